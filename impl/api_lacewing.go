@@ -111,7 +111,7 @@ func (s *Server) lacewingInput() *input {
 
 // prepareLacewing limits the size of a body, checks the names in the request, and normalizes a JSON body.
 func (s *Server) prepareLacewing(op *operation, w http.ResponseWriter, r *http.Request) error {
-	limit := lacewing.MaxBody(r, maxBody, s.o.MemoryLimit)
+	limit := lacewing.MaxBody(r, maxBody, s.o.SpareMemory)
 	if op.open {
 		limit = maxOpenBody
 	}

@@ -91,8 +91,8 @@ type Options struct {
 	MQTT http.Handler
 	// Processor returns the CPU usage since its last call, from 0 to 1, and whether it is known. It may be nil.
 	Processor func() (share float64, known bool)
-	// MemoryLimit is the memory that the node may use, in bytes, or 0 if that is unknown.
-	MemoryLimit int64
+	// SpareMemory returns how many more bytes of memory the node can use. Nil means that there is no limit.
+	SpareMemory func() int64
 	// Metrics returns additional Prometheus metrics of this node. It may be nil.
 	Metrics func() []Metric
 }

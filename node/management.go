@@ -62,7 +62,7 @@ func (n *Node) startManagement() error {
 		OneListener: func() bool { return n.listeners.URL("dashboard") == "" },
 		ListenerURL: n.listeners.URL,
 		NodeAPI:     m.nodeAPI, Console: dashboard.Files(), MQTT: n.listeners.ConsoleMQTT(),
-		Sync: n.meta.Sync, SyncLeased: n.meta.SyncLeased, Processor: cpu, Metrics: n.metrics, MemoryLimit: int64(n.memory.Limit()),
+		Sync: n.meta.Sync, SyncLeased: n.meta.SyncLeased, Processor: cpu, Metrics: n.metrics, SpareMemory: n.memory.Room,
 	})
 	if err != nil {
 		return err

@@ -43,7 +43,7 @@ func (n *Node) openReplicator(ctx context.Context, o store.Options) (err error) 
 	n.supervisor.Extend(timeout + host.ExtendBy)
 	n.replicator, err = n.cluster.OpenReplicator(ctx, cluster.ReplicatorOptions{
 		Store: o, LeadTimeout: timeout,
-		HasRoom: func(bytes int64) bool { return n.memory.HasRoom(uint64(bytes)) }, HomeBytes: n.homeBytes,
+		HasRoom: func(bytes int64) bool { return bytes < n.memory.Room() }, HomeBytes: n.homeBytes,
 		Restart: func(reason error) {
 			n.restarting.Store(true)
 			if damage, ok := errors.AsType[*store.DamageError](reason); ok { // its advice is for a node that cannot start

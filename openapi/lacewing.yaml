@@ -2065,9 +2065,10 @@ paths:
       tags: [Access]
       summary: Import device users
       description: >-
-        The body is a CSV or JSON file of at most 1 GiB; the format and the encoding are detected. The whole file is
-        checked first, and nothing is imported if any line has an error. The import then runs in the background. Poll
-        `get_device_user_import` until its state is no longer `hashing` or `storing`. A node runs one import at a time.
+        The body is a CSV or JSON file of at most 1 GiB. Above 64 MiB, the node must have ten times the file's size in
+        spare memory. The format and the encoding are detected. The whole file is checked first, and nothing is imported
+        if any line has an error. The import then runs in the background. Poll `get_device_user_import` until its state
+        is no longer `hashing` or `storing`. A node runs one import at a time.
       parameters:
         - {$ref: '#/components/parameters/device_user_kind'}
         - name: existing

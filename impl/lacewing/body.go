@@ -14,9 +14,9 @@ const (
 	alwaysImported  = 64 << 20 // earlier releases accept such a file on any node
 )
 
-// MaxBody returns the limit in bytes for the body of an authenticated request, which is usual for most operations. memory is what
-// the node may use, or 0 if that is unknown.
-func MaxBody(r *http.Request, usual, memory int64) int64 {
+// MaxBody returns the limit in bytes for the body of an authenticated request, which is usual for most operations. spareMemory returns
+// how many more bytes the node can use, and may be nil.
+func MaxBody(r *http.Request, usual int64, spareMemory func() int64) int64 {
 	if strings.HasPrefix(r.URL.Path, Path+"/schemas/") {
 		return 4 << 20 // a schema of 1 MiB in Base64, or with its quotes escaped
 	}
@@ -26,10 +26,10 @@ func MaxBody(r *http.Request, usual, memory int64) int64 {
 	case "/acl/users", "/publish":
 		return 8 << 20
 	case "/device_users/imports":
-		if memory == 0 {
+		if spareMemory == nil {
 			return userfile.MaxSize
 		}
-		return min(max(memory/importExpansion, alwaysImported), userfile.MaxSize)
+		return min(max(spareMemory()/importExpansion, alwaysImported), userfile.MaxSize)
 	}
 	return usual
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"runtime"
 	"runtime/metrics"
 	"sync/atomic"
@@ -137,9 +138,12 @@ func (g *MemoryGuard) RoomWhenEmpty() int64 {
 	return max(int64(highShare*float64(g.Limit()))-int64(min(g.Live(), idleMemory)), 1)
 }
 
-// HasRoom reports whether the given amount of additional live data would stay below the critical level.
-func (g *MemoryGuard) HasRoom(bytes uint64) bool {
-	return g.Limit() == 0 || float64(g.Live()+bytes) < criticalShare*float64(g.Limit())
+// Room returns how many more bytes of live data would reach the critical level. It is negative above that level.
+func (g *MemoryGuard) Room() int64 {
+	if g.Limit() == 0 {
+		return math.MaxInt64
+	}
+	return int64(criticalShare*float64(g.Limit())) - int64(g.Live())
 }
 
 // Run samples memory until ctx ends.

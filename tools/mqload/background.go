@@ -23,11 +23,11 @@ type feed struct {
 	n, size, pace int
 	seen          seqTracker // messages seen since the latest SUBSCRIBE
 	got           int        // their number; n if no SUBSCRIBE is in progress
-	total         int
+	total         int        // messages since start
 	duplicates    int
 	bad           int
 	paused        bool
-	start         time.Time // time of the first SUBSCRIBE
+	start         time.Time // when the current period of the pace began
 	progress      time.Time // time of the latest message
 }
 
@@ -36,6 +36,9 @@ func newFeed(c *conn, n, size, pace int) *feed {
 	c.packet = f.onPacket
 	return f
 }
+
+// restartPace forgets what f has fallen behind, which it would otherwise catch up in a burst.
+func (f *feed) restartPace(now time.Time) { f.total, f.start = 0, now }
 
 func (f *feed) subscribe() {
 	f.seen, f.got, f.progress = seqTracker{}, 0, time.Now()

@@ -552,9 +552,8 @@ func runTraffic(tg target, p plan, o options) (r result, err error) {
 
 	u0, err := tg.usage()
 	c0, g0, b0, start := t.counters, selfCPU(), machineBusy(), time.Now()
-	fed := 0
 	if t.feed != nil {
-		fed = t.feed.total
+		t.feed.restartPace(start)
 	}
 	if p.rate > 0 {
 		t.lat = new(histogram)
@@ -569,7 +568,7 @@ func runTraffic(tg target, p plan, o options) (r result, err error) {
 	lat := t.lat
 	t.lat, t.running = nil, false
 	if t.feed != nil {
-		r.SetupRate, r.SetupUnit = float64(t.feed.total-fed)/took.Seconds(), "retained/s"
+		r.SetupRate, r.SetupUnit = float64(t.feed.total)/took.Seconds(), "retained/s"
 		t.feed.pace = 0
 	}
 	u1, err2 := tg.usage()

@@ -121,6 +121,24 @@ func TestQuickReturnAfterCrashPublishesTheWillFirst(t *testing.T) {
 	}
 }
 
+// The registry has published the delayed will whose delay was shorter than the outage, so that client has to announce itself again.
+func TestDelayedWillOnNodeThatIsCutOff(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := newScene(t, 3)
+		view := engine.ClusterView{Incarnation: 1, UpSince: 1, Confirmed: true, Peers: []engine.ClusterPeer{{ID: "n1", Up: true}, {ID: "n2", Up: true}}}
+		c.nodes[0].e.FollowCluster(func() engine.ClusterView { return view }, time.Minute)
+		c.wait(time.Minute)
+		short, long := c.join("x", 0, namedWill(5)), c.join("y", 0, namedWill(30))
+		view.Confirmed = false
+		c.wait(10 * time.Second)
+		view.Confirmed, view.UpSince = true, 1000
+		c.wait(time.Second)
+		if !short.f.closed() || long.f.closed() {
+			t.Errorf("disconnected with a delay of 5 s: %v, and of 30 s: %v", short.f.closed(), long.f.closed())
+		}
+	})
+}
+
 // A node that is cut off leaves a will to the registry if it turns out to have been marked down, and otherwise publishes it late.
 func TestWillOnNodeThatIsCutOff(t *testing.T) {
 	for markedDown, want := range map[bool][]string{true: nil, false: {"x"}} {

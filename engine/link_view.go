@@ -100,7 +100,7 @@ func (l *links) tickWaits(now int64) {
 	stall := int64(0)
 	if source != nil {
 		stall = l.stallTimeout()
-		l.e.homes.copies.follow(&v)
+		l.e.homes.copies.follow(&v, now)
 		l.e.cluster.unclaimed.follow(&v) // before the lease releases the messages of those connections
 	}
 	l.catchUp.tick(&v, now, stall)

@@ -22,6 +22,7 @@ type will struct {
 
 	connection int64  // see Derivation.Connection; 0 if unknown
 	copiedIn   uint64 // the epoch in which the registry got a copy that it may publish, or 0; see home_will.go
+	copyDelay  uint32 // how long the registry waits with that copy, in seconds
 
 	// The remaining fields are used from the moment that it is due; see session_will_due.go.
 	clientID  string

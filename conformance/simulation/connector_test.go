@@ -13,7 +13,7 @@ import (
 const outboxName = "connector"
 
 // A connector is a plugin that stands for sinks, web hooks and bridges: it exports the jobs through an outbox, a few seconds late.
-// It also records the messages that its node counts as dropped from a full queue.
+// It also records the messages that its node counts as dropped from a full queue, and the clients that it accepts without a claim.
 type connector struct {
 	engine      *engine.Engine
 	outbox      *engine.Outbox
@@ -36,6 +36,11 @@ func (c *connector) Start(_ context.Context, env plugins.Env) error {
 	c.p.w.connectors = append(c.p.w.connectors, c)
 	c.p.w.mu.Unlock()
 	c.removeHooks = env.Engine.AddHooks(outboxName, engine.Hooks{
+		ClientConnected: func(client engine.ClientInfo) {
+			if !c.isClaimed(client.ClientID) {
+				c.record(func() { c.h.unclaimed[client.ClientID] = append(c.h.unclaimed[client.ClientID], now()) })
+			}
+		},
 		Accepted: func(m *engine.Message) {
 			if m.Topic == jobTopic && outbox.Put(&engine.Message{Topic: m.Topic, Payload: m.Payload, QoS: 2}, m) != nil {
 				c.record(func() { c.h.counted[outboxName]++ })
@@ -62,6 +67,15 @@ func (c *connector) Start(_ context.Context, env plugins.Env) error {
 		}
 	})
 	return nil
+}
+
+// isClaimed reports whether the node has a session for a client that the registry has granted.
+func (c *connector) isClaimed(clientID string) (claimed bool) {
+	c.engine.ClaimsFrom(clientID, func(id string, f engine.Fence, _ engine.Presence, _ bool) bool {
+		claimed = id == clientID && f != engine.Fence{}
+		return false
+	})
+	return claimed
 }
 
 // record ignores what a killed process does.

@@ -56,6 +56,7 @@ type history struct {
 	removals     []*removal
 	disturbances []*disturbance
 	unready      map[string][]moment // the failed health checks of each member
+	unclaimed    map[string][]moment // when a node has accepted each client ID without the registry
 	exported     map[*message]bool   // what has left the outbox
 	counted      map[string]int      // the messages that nodes have reported as dropped at a limit, by client ID
 }

@@ -36,7 +36,18 @@ func (j *model) isEndPersisted(k *connection) bool {
 
 // mayBeUnclaimed applies "A node without a quorum accepts clean sessions without the other nodes' knowledge".
 func (j *model) mayBeUnclaimed(k *connection) bool {
-	return k.isClean() && j.has(isolating, k.opened.from, min(k.opened.to, k.left)) && k.left < j.afterFree(isolating, k.opened.from, 0)
+	if !k.isClean() || !j.has(isolating, k.opened.from, min(k.opened.to, k.left)) {
+		return false
+	}
+	if k.session == nil || !k.CleanStart { // its node may have recorded nothing, or the fence of an earlier connection
+		return true
+	}
+	return slices.ContainsFunc(j.unclaimed[k.ClientID], func(at moment) bool { return k.opened.contains(span{at, at}) })
+}
+
+// mayStayUnclaimed reports whether such a connection may have ended before its node could make the claim.
+func (j *model) mayStayUnclaimed(k *connection) bool {
+	return j.mayBeUnclaimed(k) && k.left < j.afterFree(isolating, k.opened.from, 0)
 }
 
 func (j *model) deriveWillFate(k *connection) fate {
@@ -47,12 +58,12 @@ func (j *model) deriveWillFate(k *connection) fate {
 	}
 	life := span{k.opened.from, f.to}
 	isForced := j.mayBeDenied(k.ClientID, "", life) || j.mayBeRemoved(k.ClientID, life, false)
-	mayEndSession, mayLoseContest := isForced, j.mayBeUnclaimed(k)
+	mayEndSession, mayLoseContest := isForced, j.mayStayUnclaimed(k)
 	for o := next; o.opened.from < f.to && o.opened.from < never; o = j.next(o) {
 		mayEndSession = mayEndSession || o.CleanStart
 		// "The will of the other one is dropped if it would come too late", and "their old wills are dropped and counted".
-		during := func(c cause) bool { return j.has(c, o.opened.from, min(o.opened.to, o.left)) }
-		mayLoseContest = mayLoseContest || (o.isClean() && during(isolating)) || (o.CleanStart && during(outage))
+		mayAbandonWill := o.CleanStart && j.has(outage, o.opened.from, min(o.opened.to, o.left))
+		mayLoseContest = mayLoseContest || j.mayBeUnclaimed(o) || mayAbandonWill
 	}
 	if !mayEndSession {
 		f.from += delay
@@ -68,6 +79,9 @@ func (j *model) deriveWillFate(k *connection) fate {
 	}
 	mayBeCanceled := k.ending == disconnected || j.mayBeDenied(k.ClientID, k.will.topic, life) || (delay > 0 && next.opened.from < f.to)
 	mayBeLost := j.unreplicated && j.has(anyFault, end.from, f.to) // "if two nodes fail together"
+	// "It may not record the wills of the clients that connect meanwhile."
+	unrecorded := span{k.opened.from, j.afterFree(slowOrFullDisk, k.opened.from, 5*time.Second+spreadTime)}
+	mayBeLost = mayBeLost || (j.has(slowOrFullDisk, k.opened.from, k.opened.to) && j.beginsWithin(crashed|silent, unrecorded))
 	f.certain = k.session != nil && k.closed < never && !mayBeCanceled && !isForced && !mayLoseContest && !mayBeLost
 	return f
 }

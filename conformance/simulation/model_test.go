@@ -400,7 +400,7 @@ func (j *model) mayOvertake(newer *message, d *delivery) bool {
 		return true
 	case k == newer.conn && !newer.isWill():
 		return during(outage) && j.unreplicated
-	case during(outage), j.mayBeUnclaimed(k), j.mayBeUnclaimed(newer.conn):
+	case during(outage), j.mayStayUnclaimed(k), j.mayStayUnclaimed(newer.conn):
 		return true
 	case k != newer.conn && k.isClean() && j.has(badNetwork, k.left, k.left) && j.beginsWithin(planned, span{k.left - spreadTime, k.left}):
 		return true // its node has shut down without reaching all others

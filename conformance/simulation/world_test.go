@@ -105,7 +105,8 @@ func runCluster(t *testing.T, seed uint64, settings map[string]string, script fu
 		w.seed, w.settings, w.recordedSince = seed, settings, never
 		w.history = &history{
 			unreplicated: settings["cluster.replication.copies"] == "1",
-			connections:  map[string][]*connection{}, unready: map[string][]moment{}, exported: map[*message]bool{}, counted: map[string]int{},
+			connections:  map[string][]*connection{}, unready: map[string][]moment{}, unclaimed: map[string][]moment{},
+			exported: map[*message]bool{}, counted: map[string]int{},
 		}
 		w.linking = make(chan struct{})
 		w.net = simnet.New(w.route)

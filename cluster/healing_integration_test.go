@@ -323,18 +323,44 @@ func TestSafeToStopIsConfirmed(t *testing.T) {
 	}
 }
 
-// TestAdoptionWaitsForMemory follows the advice to give a node more memory.
-func TestAdoptionWaitsForMemory(t *testing.T) {
-	f := newFleet(t, 3, map[string]string{
-		"cluster.replication.copies": "", "cluster.start_wait": "10s", "node.memory_limit": "64MB",
+// awaitNewHeartbeat waits until peer has answered a heartbeat that b has sent after the call. Each answer changes the round trip, and
+// the first may be to an earlier heartbeat.
+func (f *fleet) awaitNewHeartbeat(b, peer *box) {
+	f.t.Helper()
+	roundTrips := map[float64]bool{}
+	testkit.Eventually(f.t, peer.Name+" answers two heartbeats of "+b.Name, func() bool {
+		s, _ := b.status() // it has no members after an error
+		for _, m := range s.Members {
+			if m.Name == peer.Name && m.Network != nil && m.Network.RoundTripMs != nil {
+				roundTrips[*m.Network.RoundTripMs] = true
+			}
+		}
+		return len(roundTrips) > 2
 	})
-	lost, rest := f.boxes[0], f.boxes[1:]
-	lost.Settings["node.memory_limit"] = "1GB"
+}
+
+// startWithLargeHome starts three nodes, of which the first has a home that does not fit the memory of the others.
+func startWithLargeHome(t *testing.T) *fleet {
+	t.Helper()
+	f := newFleet(t, 3, map[string]string{"cluster.replication.copies": "", "cluster.start_wait": "10s", "node.memory_limit": "64MB"})
+	large := f.boxes[0]
+	large.Settings["node.memory_limit"] = "1GB"
+	large.Settings["store.queue_memory"] = "0" // a queue that has moved to disk needs no memory on the adopter
 	f.start(f.boxes...)
 	f.awaitCopies(3, f.boxes...)
-	f.fillQueue(lost)
+	f.fillQueue(large)
+	return f
+}
+
+// TestAdoptionWaitsForMemory follows the advice to give a node more memory.
+func TestAdoptionWaitsForMemory(t *testing.T) {
+	f := startWithLargeHome(t)
+	lost, rest := f.boxes[0], f.boxes[1:]
 	a := f.newAudience(lost, "news", 1)
 	a.publish(lost, 5)
+	for _, b := range rest { // heartbeats carry the size of a home
+		f.awaitNewHeartbeat(b, lost)
+	}
 	f.destroy(lost)
 	f.awaitAlert(rest[0], "adoption_stalled.*node.memory_limit")
 	for _, b := range rest {
@@ -351,12 +377,8 @@ func TestAdoptionWaitsForMemory(t *testing.T) {
 
 // TestNewClientsDuringStalledAdoption restarts both survivors, so that only their copies know the lost node's clients.
 func TestNewClientsDuringStalledAdoption(t *testing.T) {
-	f := newFleet(t, 3, map[string]string{"cluster.replication.copies": "", "cluster.start_wait": "10s", "node.memory_limit": "64MB"})
+	f := startWithLargeHome(t)
 	lost, rest := f.boxes[0], f.boxes[1:]
-	lost.Settings["node.memory_limit"] = "1GB"
-	f.start(f.boxes...)
-	f.awaitCopies(3, f.boxes...)
-	f.fillQueue(lost)
 	a := f.newAudience(lost, "news", 3)
 	a.publish(lost, 5)
 	f.cutPower(f.boxes...)

@@ -232,18 +232,13 @@ func (sh *homeShard) forget(isRemoved func(node string) bool) (lostTrack bool) {
 			lostTrack = true
 		}
 	}
-	return sh.dropEntries(func(home incarnation) bool { return isRemoved(home.node) }) || lostTrack
-}
-
-// dropEntries deletes the entries of the matching homes, and reports whether any was persistent. The caller holds sh.mu.
-func (sh *homeShard) dropEntries(matches func(home incarnation) bool) (persistent bool) {
 	for id, e := range sh.entries {
-		if matches(e.home.Value()) {
+		if isRemoved(e.home.Value().node) {
 			delete(sh.entries, id)
-			persistent = persistent || !e.transient
+			lostTrack = lostTrack || !e.transient
 		}
 	}
-	return persistent
+	return lostTrack
 }
 
 // forgetRemovedNodes drops the entries and the outboxes of nodes that are no longer members.

@@ -221,10 +221,9 @@ func (r *Registry) trackReports(node string, want *ShardSet, begin bool) {
 	}
 }
 
-// finishPull marks the shards as complete for a node. It deletes the entries from the node's earlier incarnations,
-// which the node no longer has.
+// finishPull marks the shards as complete for a node.
 func (r *Registry) finishPull(v *homeView, node string, want ShardSet, round uint64) {
-	inc, searches := v.incarnations[node].Value(), false
+	isGuest, searches := r.o.Home(node).Adopted, false
 	for n := range r.shards {
 		if !want.has(n) {
 			continue
@@ -232,7 +231,7 @@ func (r *Registry) finishPull(v *homeView, node string, want ShardSet, round uin
 		sh := &r.shards[n]
 		sh.mu.Lock()
 		if r.view.Load() == v && sh.epoch == v.epoch && sh.round <= round {
-			if sh.dropEntries(func(home incarnation) bool { return home.node == node && home != inc }) {
+			if sh.dropUnlisted(v.incarnations[node], isGuest) {
 				r.search(v, n)
 				searches = true
 			}
@@ -251,6 +250,26 @@ func (r *Registry) finishPull(v *homeView, node string, want ShardSet, round uin
 	if searches {
 		r.startPulls(v)
 	}
+}
+
+// dropUnlisted deletes the entries from a home's earlier incarnations, whose sessions it no longer has. It reports whether any was
+// persistent. The caller holds sh.mu.
+//
+// A guest may still have to forward the will or the messages of a session that has ended, although its journal has no trace of that
+// session. The entry is therefore presumed to be the guest's until it is retired, so that the client's next claim waits for its links.
+func (sh *homeShard) dropUnlisted(home unique.Handle[incarnation], isGuest bool) (persistent bool) {
+	for id, e := range sh.entries {
+		if e.home == home || e.home.Value().node != home.Value().node {
+			continue
+		}
+		persistent = persistent || !e.transient
+		if isGuest && !e.transient {
+			sh.entries[id] = presumedEntry(e.fence, home)
+		} else {
+			delete(sh.entries, id)
+		}
+	}
+	return persistent
 }
 
 // merge adds a pulled session to its shard. If two nodes have a session for the client, the node with the lower fence

@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -76,6 +79,50 @@ func TestLongBrokenLink(t *testing.T) {
 			}
 			w.awaitSettled()
 			w.awaitCalm()
+		}
+	})
+}
+
+// The wills of clean sessions wait behind a broken link, and their devices return on its other end. Only the adopted journal has
+// those wills, and it has no trace of the sessions.
+func TestWillBehindBrokenLinkPrecedesNextConnection(t *testing.T) {
+	runCluster(t, 1, nil, func(w *world) {
+		const devices = 12
+		leader, aside, _ := w.leaderFirst()
+		monitor := w.connect(leader, "monitor", false)
+		monitor.subscribe("status/#", 1)
+		var all []client
+		for i := range devices {
+			will := &packet.Will{Topic: fmt.Sprint("status/", i), Payload: []byte("offline"), QoS: 1}
+			all = append(all, w.connectWith(aside, packet.Connect{Version: packet.V311, ClientID: fmt.Sprint(i), CleanStart: true, Will: will}))
+		}
+		time.Sleep(spreadTime)
+		w.separate(leader, aside)
+		var returns sync.WaitGroup
+		for i, device := range all {
+			device.Close()
+			returns.Go(func() {
+				time.Sleep(spreadTime)
+				w.await("the device returns", func() error {
+					c, _, err := load.Connect(leader.address(mqttPort), 4, load.Hello{ID: fmt.Sprint(i), Login: w.login(), Clean: true})
+					if err != nil {
+						return err
+					}
+					return errors.Join(c.Publish(fmt.Sprint("status/", i), "online", false), c.Bye())
+				})
+			})
+		}
+		returns.Wait()
+		time.Sleep(deliveryTime)
+		last := map[string]string{}
+		for len(monitor.Messages()) > 0 {
+			m := <-monitor.Messages()
+			last[m.Topic] = m.Payload
+		}
+		for i := range devices {
+			if status := last[fmt.Sprint("status/", i)]; status != "online" {
+				w.t.Errorf("the last status of device %d is %q", i, status)
+			}
 		}
 	})
 }

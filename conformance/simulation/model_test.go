@@ -345,7 +345,8 @@ func (j *model) checkExpiry() {
 			}
 		}
 		mayBeHeld := j.has(isolating, m.sent.from, j.fate(m).to+spreadTime) || j.has(isolating, d.at, d.at) || j.has(badNetwork|badDisk, m.sent.from, d.at)
-		if left < seconds(d.Expiry) && !mayBeHeld {
+		mayBeResent := d.Expiry == 0 && j.has(crashed|silent, m.sent.from, d.at) // on a link, where its delivery had begun
+		if left < seconds(d.Expiry) && !mayBeHeld && !mayBeResent {
 			j.failDelivery(d, "with an expiry of %d", d.Expiry)
 		}
 		if d.conn.Version == 5 && !d.HasExpiry {

@@ -30,7 +30,6 @@ type persistedState struct {
 	idsMayCollide   bool             // two deliveries may be far enough apart to share a packet identifier
 	releasedIDs     *releasedIDTable // if idsMayCollide: where the release of each identifier was staged
 	releasedAt      Position         // the highest position in releasedIDs
-	willLentUntil   int64            // until then a node that is taking the session over may publish its will
 	offlineSince    int64            // the wall time at which an earlier process saw the client disconnect, or 0
 	temporaryWindow int              // not 0 for a temporary session, whose in-flight window it is; immutable; see share_temporary.go
 }

@@ -1120,6 +1120,38 @@ func TestCleanStartSearchesBeyondPresumedHolder(t *testing.T) {
 	}
 }
 
+// A move that never ends postpones only the will that it has copied, and not that of the client's next connection.
+func TestWillAfterAbandonedMove(t *testing.T) {
+	m := newFabric(t, 3)
+	s, heir := m.roamer("s"), m.roamer("heir")
+	withWill := func(p *packet.Connect) {
+		p.Will = &packet.Will{Topic: "wills/s", Payload: []byte("gone"), QoS: 1, Delay: 2}
+	}
+	if !s.enter(0, withWill) || !heir.enter(2) {
+		t.Fatal("clients were not let in")
+	}
+	heir.subscribe("wills/s", 1)
+	m.quiesce()
+	s.giveUp()
+	m.intercept(func(string, func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+		return engine.MoveResult{}, context.DeadlineExceeded
+	})
+	done := make(chan error, 1)
+	go func() { done <- m.nodes[1].e.Adopt(context.Background(), "s", "n0") }()
+	m.until("the end of the adoption", func() bool { return len(done) > 0 })
+	if !s.enter(0, withWill) {
+		t.Fatalf("got code %v", s.code)
+	}
+	s.giveUp()
+	for range 30 {
+		m.pass(100 * time.Millisecond)
+		heir.work()
+	}
+	if len(heir.got) != 1 {
+		t.Errorf("the will came %d times, want once", len(heir.got))
+	}
+}
+
 // A will whose delay is over while its session is on its way to another node is published once.
 func TestWillInMove(t *testing.T) {
 	m := newFabric(t, 3)

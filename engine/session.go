@@ -447,8 +447,8 @@ func (s *Session) dueWill(a *deadlines) (w *will) {
 	}
 	if s.isUncommitted() || s.will != nil && s.e.durable.lacksQuorum() { // the old home node or an adopter may publish it
 		a.due(a.now + int64(time.Second))
-	} else if d := s.persisted.Load(); d != nil && s.willAt != 0 && d.willLentUntil > a.now { // the new home node may publish it
-		a.due(d.willLentUntil)
+	} else if s.will != nil && s.will.lentUntil > a.now { // the new home node may publish it
+		a.due(s.will.lentUntil)
 	} else if a.due(s.willAt) {
 		if w, s.will, s.willAt = s.will, nil, 0; w != nil {
 			w.clientID = s.clientID

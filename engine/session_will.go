@@ -23,6 +23,7 @@ type will struct {
 	connection int64  // see Derivation.Connection; 0 if unknown
 	copiedIn   uint64 // the epoch in which the registry got a copy that it may publish, or 0; see home_will.go
 	copyDelay  uint32 // how long the registry waits with that copy, in seconds
+	lentUntil  int64  // until then a node that is taking the session over may publish it; guarded by Session.mu
 
 	// The remaining fields are used from the moment that it is due; see session_will_due.go.
 	clientID  string
@@ -187,8 +188,15 @@ func (r recordEdit) setWill(w *will, at int64) {
 // dropWill discards the will of a session that is about to end.
 func (q sessionEdit) dropWill() { q.session.will, q.session.willAt = nil, 0 }
 
-// lendWill postpones the will of a persistent session until the given instant, because another node has a copy of it.
-func (r recordEdit) lendWill(until int64) { r.session.persisted.Load().willLentUntil = until }
+// lendWill postpones the will that a session has now until the given instant, because another node has a copy of it.
+func (r recordEdit) lendWill(until int64) {
+	s := r.session
+	if h, held := s.e.held.of(s); held {
+		h.w.lentUntil = until
+	} else if s.will != nil {
+		s.will.lentUntil = until
+	}
+}
 
 // keepWaiting makes the record of s keep a will that has to wait, if s continues without a connection. Otherwise it returns
 // false, and the fence of the will's connection if that is still known.

@@ -214,7 +214,11 @@ func (j *model) checkDenials() {
 		}
 	}
 	for d := range j.allDeliveries {
-		if j.isDenied(d.conn.Username, d.message.topic, span{d.at, d.at}, recheckTime) {
+		sent := span{d.at, d.at}
+		if d.Dup { // "It is resent until it is acknowledged."
+			sent.from = min(d.at, j.fate(d.message).from)
+		}
+		if j.isDenied(d.conn.Username, d.message.topic, sent, recheckTime) {
 			j.failDelivery(d, "although the topic is denied")
 		}
 	}

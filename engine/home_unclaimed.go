@@ -61,6 +61,14 @@ func (u *unclaimed) noteOpen(c *Conn, claim Fence) {
 	u.n.Store(int32(len(u.of)))
 }
 
+// has reports whether c, the connection of a client ID, still needs its claim.
+func (u *unclaimed) has(clientID string, c *Conn) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	x := u.of[clientID]
+	return x != nil && x.c == c
+}
+
 // PostponeDiscard reports whether the client is connected without a claim, so that the fence f does not show which session is newer.
 // The engine then calls [Engine.Discard] itself, unless its connection turns out to be the later one.
 func (e *Engine) PostponeDiscard(clientID string, f Fence) bool {

@@ -47,6 +47,21 @@ func TestIsolationDuringRestartOfPeer(t *testing.T) {
 	})
 }
 
+// A clean session that was accepted without a quorum hides the client's persistent session on another node.
+func TestDeletionWithoutQuorumFails(t *testing.T) {
+	runCluster(t, 1, nil, func(w *world) {
+		leader, isolated, _ := w.leaderFirst()
+		w.connect(leader, "device", false).Leave()
+		w.faulted.Store(true)
+		w.setPaths(isolated, simnet.Path{Cut: true})
+		time.Sleep(15 * time.Second)
+		w.connect(isolated, "device", true)
+		if _, err := isolated.ctl("sessions", "delete", "device"); err == nil || !strings.Contains(err.Error(), "may have an earlier session") {
+			w.t.Errorf("got %v, want an error about the earlier session", err)
+		}
+	})
+}
+
 // One end of a broken link steps aside, whether the other end is the leader or not, and the operator is told the true cause.
 func TestLongBrokenLink(t *testing.T) {
 	simulate(t, 1, func(w *world) {

@@ -7,6 +7,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/clients"
 )
 
@@ -17,6 +18,8 @@ func (h *handlers) DropSession(ctx context.Context, request api.DropSessionReque
 	switch err := e.DropSession(request.ClientId); {
 	case errors.Is(err, engine.ErrNotFound):
 		return api.DropSession404JSONResponse{NotFoundJSONResponse: api.NotFoundJSONResponse{Message: "this node has no session for that client ID"}}, nil
+	case errors.Is(err, engine.ErrNoQuorum):
+		return nil, admin.Fail(admin.NoLeader, "the client is disconnected, but another node may have an earlier session; try again when this node has a quorum")
 	case err != nil:
 		return nil, err
 	case session.Persistent:

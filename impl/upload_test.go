@@ -3,6 +3,7 @@ package impl
 import (
 	"errors"
 	"io"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -13,7 +14,7 @@ import (
 
 func TestImportMustFitTheMemory(t *testing.T) {
 	const mib = 1 << 20
-	for memory, limit := range map[int64]int64{-mib: 64 * mib, 256 * mib: 64 * mib, 2000 * mib: 200 * mib, 64000 * mib: 1024 * mib} {
+	for memory, limit := range map[int64]int64{-mib: 64 * mib, 256 * mib: 64 * mib, 2000 * mib: 200 * mib, 64000 * mib: 1024 * mib, math.MaxInt64: 1024 * mib} {
 		for _, size := range []int64{limit, limit + 1} {
 			r := httptest.NewRequest("POST", lacewing.Path+"/device_users/imports", strings.NewReader("x"))
 			r.ContentLength = size

@@ -5,7 +5,6 @@ package cluster_test
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -32,11 +31,8 @@ func (f *fleet) ctl(b *box, args ...string) (string, error) {
 
 // alerts returns the alerts of the cluster as a node reports them, one per line.
 func (b *box) alerts() (text string, err error) {
-	a, err := b.Call("GET", "/api/lacewing/v1/troubles", nil)
 	var list lacewing.Troubles
-	if err == nil {
-		err = json.Unmarshal([]byte(a.Body), &list)
-	}
+	err = b.Get("/api/lacewing/v1/troubles", &list)
 	for _, t := range list.Items {
 		name := ""
 		if t.Name != nil {

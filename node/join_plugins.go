@@ -21,6 +21,11 @@ const joiningFile = "newcomer"
 
 // setJoining creates or removes joiningFile.
 func (n *Node) setJoining(joining bool) error {
+	if !joining { // a power loss must not leave a member without the cluster's users, bans and plugins
+		if err := n.meta.PersistView(); err != nil {
+			return err
+		}
+	}
 	var err error
 	if name := n.data.file(joiningFile); joining {
 		err = atomicfile.WriteFile(name, nil, 0o600)

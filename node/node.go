@@ -243,7 +243,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if n.cluster != nil {
 		n.followStaleness(background)
 		n.replicator.Start(n.home)
-		isNew := n.replicator.HasNewHome()
+		isNew := n.replicator.HasNewHome() || n.isJoining()
 		n.setLockout(awaitingReplication, isNew) // before the registry lets other nodes hand sessions to this one
 		n.background.Go(func() { n.home.Links.Run(background) })
 		n.background.Go(func() { n.followRegistry(background) })

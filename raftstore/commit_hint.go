@@ -3,9 +3,12 @@ package raftstore
 import (
 	"context"
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"math"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,15 +20,88 @@ import (
 // Raft learns the commit index only from a leader, so a node that starts without a quorum would see nothing after its
 // last snapshot. The commit hint, a file next to the log, records an index that is known to be committed. Entries up to
 // it can never change, so the node shows their result until raft has caught up.
+//
+// Invariant: the hint covers an entry before any reader sees that entry, so a process that is killed forgets nothing that it has shown.
+// Only the sync is delayed, because it would double the time of each write.
 
-// commitHintInterval is the least time between two updates of the commit hint.
+// commitHintInterval is the least time between two syncs of the commit hint.
 const commitHintInterval = time.Second
 
 const commitHintName = "committed"
 
 func (s *Store) commitHintFile() string { return filepath.Join(s.raftDir(), commitHintName) }
 
-// commitHintLoop updates the commit hint after entries have been applied, and drops them from memory, until ctx ends.
+// commitHint writes the commit hint of one raft instance.
+type commitHint struct {
+	path string
+	disk *diskGuard
+
+	mu    sync.Mutex // orders the writes, and is not held during a sync
+	index uint64     // guarded by mu
+}
+
+// readCommitHint returns the index in the file, or 0 if there is none.
+func (s *Store) readCommitHint() uint64 {
+	b, err := os.ReadFile(s.commitHintFile())
+	if err != nil || len(b) < 8 {
+		return 0
+	}
+	return binary.BigEndian.Uint64(b)
+}
+
+// record raises the hint to the index of a committed entry.
+func (h *commitHint) record(index uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if index <= h.index {
+		return
+	}
+	h.index = index
+	// A committed entry applies even if the disk fails. The next sync writes the hint again, and reports the error.
+	if f, err := h.write(); err == nil {
+		f.Close()
+	}
+}
+
+// sync makes the hint durable.
+func (h *commitHint) sync() error {
+	h.mu.Lock()
+	f, err := h.write()
+	h.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close(), atomicfile.SyncDir(filepath.Dir(h.path)))
+}
+
+// write updates the file in place, which a crash cannot tear at this size. The caller holds mu, and closes the file.
+func (h *commitHint) write() (*os.File, error) {
+	if err := h.disk.checkFile(); err != nil { // a directory that has replaced ours has a different log
+		return nil, err
+	}
+	f, err := os.OpenFile(h.path, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := f.Write(binary.BigEndian.AppendUint64(nil, h.index)); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+// PersistView returns when the current view survives a power loss, even if the node then finds no leader. That otherwise takes
+// about a second.
+func (s *Store) PersistView() error {
+	if s.IsEmpty() { // the file would mark the directory as used
+		return nil
+	}
+	if err := s.run.Load().hint.sync(); err != nil {
+		return fmt.Errorf("sync the raft commit hint: %w", err)
+	}
+	return nil
+}
+
+// commitHintLoop syncs the commit hint after entries have been applied, and drops them from memory, until ctx ends.
 func (s *Store) commitHintLoop(ctx context.Context) {
 	for periodic.Sleep(ctx, commitHintInterval) {
 		applied := s.fsm.next()
@@ -33,9 +109,8 @@ func (s *Store) commitHintLoop(ctx context.Context) {
 		select {
 		case <-s.stopped:
 		default:
-			r := s.run.Load()
-			s.writeCommitHint(r)
-			r.unapplied.release(0, s.fsm.index())
+			s.persistProgress()
+			s.run.Load().unapplied.release(0, s.fsm.index())
 		}
 		s.restartMu.Unlock()
 		select {
@@ -45,34 +120,21 @@ func (s *Store) commitHintLoop(ctx context.Context) {
 	}
 }
 
-// writeCommitHint writes the current commit index. A stale or missing hint only makes the next start show older
-// metadata. The caller holds restartMu.
-func (s *Store) writeCommitHint(r *instance) {
+// persistProgress updates the files that describe the applied entries. The caller holds restartMu.
+func (s *Store) persistProgress() {
 	if s.View().UsesHomes() {
 		_ = s.dir.raiseFormat(homesFormat) // the next call tries again, and only an error message depends on it
 	}
-	at := r.raft.CommitIndex()
-	if at <= r.hinted {
-		return
+	if err := s.PersistView(); err != nil { // the log is on the same disk, and its writes report a fault
+		s.log.Debug("cannot persist the metadata view", "err", err)
 	}
-	err := r.disk.checkFile() // a directory that has replaced ours has a different log
-	if err == nil {
-		err = atomicfile.WriteFile(s.commitHintFile(), binary.BigEndian.AppendUint64(nil, at), 0o600)
-	}
-	if err != nil {
-		s.log.Debug("cannot write the raft commit hint", "err", err)
-		return
-	}
-	r.hinted = at
 }
 
 // showCommitted shows the newest snapshot in list, with the log applied up to the commit hint.
-func (s *Store) showCommitted(logs raft.LogStore, snapshots raft.SnapshotStore, list []*raft.SnapshotMeta) error {
-	b, err := os.ReadFile(s.commitHintFile())
-	if err != nil || len(b) != 8 {
-		return nil // there is no hint
+func (s *Store) showCommitted(logs raft.LogStore, snapshots raft.SnapshotStore, list []*raft.SnapshotMeta, hint uint64) (err error) {
+	if hint == 0 {
+		return nil
 	}
-	hint := binary.BigEndian.Uint64(b)
 	st, after := &state{}, uint64(0)
 	if len(list) > 0 {
 		meta, r, err := snapshots.Open(list[0].ID)

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"bytes"
 	"math/rand/v2"
+	"os"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -44,5 +45,22 @@ func TestStartAppliesTheLogOnce(t *testing.T) {
 				t.Error("the state differs from that of a node without a hint")
 			}
 		})
+	}
+}
+
+// A member that is killed right after a write, and then finds no leader, still has that write.
+func TestKilledMemberShowsWhatItHadApplied(t *testing.T) {
+	member := newWires().three(t)[2]
+	for _, who := range []string{"first", "second"} {
+		testkit.Must(t, member.PutBan(t.Context(), Ban{As: BanClientID, Who: who}))
+	}
+	atKill, err := os.ReadFile(member.commitHintFile())
+	testkit.Must(t, err)
+	testkit.Must(t, member.Close())
+	testkit.Must(t, os.WriteFile(member.commitHintFile(), atKill, 0o600))
+
+	again := newWires().open(t, Options{Dir: member.dir.path, Wait: true})
+	if _, banned := again.View().Ban(BanClientID, "second"); !banned {
+		t.Error("the node has forgotten a ban that it had acknowledged")
 	}
 }

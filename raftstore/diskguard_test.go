@@ -33,7 +33,7 @@ func TestStartOnFullDisk(t *testing.T) {
 	s := open(t, Options{})
 	testkit.Must(t, s.PutBan(t.Context(), Ban{As: BanClientID, Who: "intruder"}))
 	testkit.Must(t, s.Close())
-	testkit.Must(t, os.Remove(s.commitHintFile())) // it lags behind the log after a crash
+	testkit.Must(t, os.Remove(s.commitHintFile())) // it lags behind the log after a power loss
 
 	var full atomic.Bool
 	full.Store(true)

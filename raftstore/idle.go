@@ -144,15 +144,16 @@ func (g *idleGate) openLocked() {
 	}
 }
 
-// gatedFSM is a state machine that reports to an idleGate.
+// gatedFSM is a state machine that reports to the idleGate and the commit hint of an instance.
 type gatedFSM struct {
 	raft.FSM
-	gate *idleGate
+	r *instance
 }
 
 // Apply implements [raft.FSM].
 func (f gatedFSM) Apply(entry *raft.Log) any {
-	f.gate.noteCommit(entry)
+	f.r.transport.idle.noteCommit(entry)
+	f.r.hint.record(entry.Index)
 	return f.FSM.Apply(entry)
 }
 

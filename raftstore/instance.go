@@ -30,6 +30,7 @@ type instance struct {
 	unapplied *unappliedLog // the log as raft sees it
 	snapshots *snapshotStore
 	disk      *diskGuard
+	hint      *commitHint
 	lease     lease
 
 	hadLeader    atomic.Bool               // when observe last looked
@@ -41,7 +42,6 @@ type instance struct {
 	// settled is the last term in which this node, as leader, has applied everything that earlier leaders committed.
 	settled  atomic.Uint64
 	verified map[string]*raft.SnapshotMeta // by ID, as each snapshot was first seen; guarded by Store.restartMu
-	hinted   uint64                        // the index in the commit hint file; guarded by Store.restartMu
 
 	addresses map[string]string // by node ID; see Store.AddressOf
 
@@ -228,10 +228,17 @@ func (s *Store) launch(r *instance, path string, snapshots raft.SnapshotStore, h
 	if err != nil {
 		return err
 	}
+	last, err := r.unapplied.LastIndex()
+	if err != nil {
+		return err
+	}
+	r.lease.pending.Store(last)
+	hinted := min(s.readCommitHint(), last)
+	r.hint = &commitHint{path: s.commitHintFile(), disk: r.disk, index: hinted}
 	r.single = len(servers) == 1 && servers[0].ID == raft.ServerID(s.NodeID()) && !s.admitting.Load()
 	if !r.single {
 		r.addresses = r.unapplied.memberAddresses()
-		if err := s.showCommitted(r.unapplied, snapshots, list); err != nil {
+		if err := s.showCommitted(r.unapplied, snapshots, list, hinted); err != nil {
 			return err
 		}
 	}
@@ -250,12 +257,7 @@ func (s *Store) launch(r *instance, path string, snapshots raft.SnapshotStore, h
 	if s.o.wrapLog != nil {
 		logs.LogStore = s.o.wrapLog(r.unapplied)
 	}
-	last, err := r.unapplied.LastIndex()
-	if err != nil {
-		return errors.Join(err, transport.Close())
-	}
-	r.lease.pending.Store(last)
-	if r.raft, err = raft.NewRaft(s.raftConfig(hlog, r.single), gatedFSM{s.fsm, r.transport.idle}, gatedLog{logs, r}, stable, snapshots, r.transport); err != nil {
+	if r.raft, err = raft.NewRaft(s.raftConfig(hlog, r.single), gatedFSM{s.fsm, r}, gatedLog{logs, r}, stable, snapshots, r.transport); err != nil {
 		if allDamaged(snapshots, list) {
 			err = fmt.Errorf("no snapshot in %s is intact: %w", filepath.Join(path, "snapshots"), errCannotStart)
 		}

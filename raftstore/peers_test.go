@@ -384,7 +384,7 @@ func TestAddressesOutlastACrashAfterJoining(t *testing.T) {
 	last := stores[2]
 	w.setCut(last.NodeID(), true)
 	testkit.Must(t, last.Close())
-	testkit.Must(t, os.Remove(last.commitHintFile())) // it lags behind the log after a crash
+	testkit.Must(t, os.Remove(last.commitHintFile())) // it lags behind the log after a power loss
 	again := w.open(t, Options{Dir: last.dir.path, Wait: true})
 	for _, s := range stores[:2] {
 		if got := again.AddressOf(s.NodeID()); got != "a:1" {

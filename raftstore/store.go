@@ -243,7 +243,7 @@ func (s *Store) Close() error {
 		defer s.restartMu.Unlock()
 		r := s.run.Load()
 		if r != nil {
-			s.writeCommitHint(r)
+			s.persistProgress()
 			errs = append(errs, r.shutdown())
 		}
 		close(s.stopped)

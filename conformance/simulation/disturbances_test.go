@@ -3,6 +3,8 @@ package simulation
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -11,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -45,6 +48,38 @@ func TestIsolationDuringRestartOfPeer(t *testing.T) {
 		w.connect(isolated, "s", false).subscribe("t", 1)
 		w.awaitSettled()
 	})
+}
+
+// A node that crashes and returns without a quorum must not admit a client whose ban it has just acknowledged.
+func TestBanOutlastsCrashWithoutQuorum(t *testing.T) {
+	crashes := map[string]func(m *machine){
+		"killed process": func(*machine) {},
+		"power loss before the end of its join": func(m *machine) {
+			testkit.Must(m.w.t, os.WriteFile(filepath.Join(m.dir, "newcomer"), nil, 0o600))
+			testkit.Must(m.w.t, os.WriteFile(filepath.Join(m.dir, "raft", "committed"), nil, 0o600))
+		},
+	}
+	for name, loseWrites := range crashes {
+		t.Run(name, func(t *testing.T) {
+			runCluster(t, 1, nil, func(w *world) {
+				_, m, _ := w.leaderFirst()
+				_, err := m.ctl("banned", "add", "client_id", "stolen")
+				testkit.Must(w.t, err)
+				w.faulted.Store(true)
+				m.kill()
+				loseWrites(m)
+				w.setPaths(m, simnet.Path{Cut: true})
+				m.start()
+				time.Sleep(time.Minute)
+				socket, err := w.dial(m.address(mqttPort))
+				testkit.Must(w.t, err)
+				defer socket.Close()
+				if _, err := testclient.Over(socket, packet.Connect{Version: packet.V5, ClientID: "stolen", CleanStart: true}); err == nil {
+					w.t.Error("the banned client has connected")
+				}
+			})
+		})
+	}
 }
 
 // A clean session that was accepted without a quorum hides the client's persistent session on another node.

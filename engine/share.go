@@ -365,8 +365,8 @@ func (b *Batch) deliverSharedLocked(k *fanout, g *shareGroup, f memberFilter) bo
 	if !g.applied.keepsOrder() && (b.joinPagedBacklog(k, g, f) || b.offerToReady(k, g, f) || b.addToBacklog(k, g, f)) {
 		return true
 	}
-	for {
-		u, _ := g.choose(b, k, f)
+	for sortedFor := rankNone; ; {
+		u, rank := g.choose(b, k, f)
 		if u == nil && f.size > 0 && !k.tooLarge { // the limits are estimates, so a member decides, and counts the message
 			f.size, f.noNodes = 0, f.noNodes || k.crossed
 			continue
@@ -374,17 +374,15 @@ func (b *Batch) deliverSharedLocked(k *fanout, g *shareGroup, f memberFilter) bo
 		if u == nil {
 			return false
 		}
-		// A sticky group can choose a member whose connect has not been reported yet.
+		// A sticky group can choose a member whose connect has not been reported yet, and one can connect during this balance.
 		if g.applied == SharedSticky && u != g.chosen {
-			if g.chosen = u; len(g.holders) > 0 && !passed {
+			if rank < sortedFor && len(g.holders) > 0 && !passed {
+				sortedFor = rank
 				g.changes.Add(1)
 				b.balance(g, false)
-				u, _ = g.choose(b, k, f)
-				g.chosen = u
-			}
-			if u == nil {
 				continue
 			}
+			g.chosen = u
 		}
 		if g.applied.keepsOrder() && b.deliverBehindSort(k, g, u, &f) {
 			return true

@@ -362,6 +362,29 @@ func TestPagedKeysKeepTheirOrder(t *testing.T) {
 	}
 }
 
+// A member has its connection a moment before its group learns of that. A message in between must not overtake the backlog.
+func TestBacklogPrecedesMessageDuringConnect(t *testing.T) {
+	for _, strategy := range []engine.SharedStrategy{engine.SharedSticky, engine.SharedHash, engine.SharedHashTopic} {
+		t.Run(string(strategy), func(t *testing.T) {
+			withGroups(t, 1, 0, strategy, func(c *groupScene) {
+				const backlog, window = 20, 4
+				first := c.member("first", 0, "$share/g/#")
+				first.giveUp()
+				c.send(0, backlog, 0, "t")
+				c.member("second", 0, "$share/g/#").giveUp() // it takes the backlog, and keeps a window of it
+				c.books.overtake.Store(new(func() {
+					if _, err := c.nodes[0].e.Publish(&engine.Message{Topic: "t", From: "p", Payload: fmt.Append(nil, backlog), QoS: 1}); err != nil {
+						c.t.Error(err)
+					}
+				}))
+				first.enter(0)
+				c.consume(backlog-window+1, first)
+				c.wantAscending(first)
+			})
+		})
+	}
+}
+
 // wantEach lets the last member work until the members have got all messages, and checks how many they have got twice.
 func (c *groupScene) wantEach(mayRepeat int, members ...*roamer) {
 	c.t.Helper()

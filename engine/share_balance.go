@@ -31,7 +31,7 @@ type groupBacklog struct {
 	holders      []*sub         // members whose queues may have unsent messages of the group, oldest first
 	owners       *keyOwners     // the members of a group that keeps an order
 	sort         groupSort      // the progress of its backlog toward those members
-	chosen       *sub           // the member that got the last message of a sticky group
+	chosen       *sub           // the member that got the last message of a sticky group; nil after a change of the members
 	ration       int            // how many messages the next pass may give to a node without a persistent member
 	rationedAt   int64          // when such a node last got some
 	applied      SharedStrategy // the strategy at the last balance

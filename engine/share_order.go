@@ -52,6 +52,7 @@ func (b *Batch) applyMembers(g *shareGroup) {
 	}
 	old, before := *x, g.owners
 	*x, g.owners, g.applied = groupSort{}, nil, strategy
+	g.chosen = nil // the backlog may pass to another member
 	g.dropHolders(func(h *sub) bool { return h.isDrained(g) })
 	if strategy.keepsOrder() {
 		g.owners = g.listOwners()

@@ -24,8 +24,8 @@ func (e *Engine) Kick(id string) error {
 }
 
 // DropSession ends a session and disconnects its client. The error wraps [ErrNotFound], also if the session moves to another node first.
-// If the node has accepted the client without a quorum and still has none, it ends the session but returns an error that wraps
-// [ErrNoQuorum], because another node may have an earlier session of the client.
+// If the node has accepted the client without a quorum and has not claimed its ID since, it ends the session but returns an error that
+// wraps [ErrNoQuorum], because another node may have an earlier session of the client.
 func (e *Engine) DropSession(id string) error { return e.dropSession(id, ReasonSessionEnded) }
 
 // KickAndDrop is [Engine.Kick] and [Engine.DropSession] in one step, so that the client cannot resume its session in between.
@@ -38,7 +38,7 @@ func (e *Engine) dropSession(id, reason string) error {
 	for s := e.sessionOf(id); s != nil && !s.isUncommitted() && !e.halted.Load(); runtime.Gosched() {
 		mayHaveRival := false
 		if c := s.conn.Load(); c != nil {
-			mayHaveRival = e.links.cutOff.Load() && e.cluster.unclaimed.has(id, c)
+			mayHaveRival = e.cluster.unclaimed.has(id, c)
 			c.end(b, ending{reason: reason, code: packet.AdministrativeAction, endSession: true})
 		}
 		e.drop(b, s, ReasonSessionEnded)

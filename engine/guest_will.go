@@ -27,6 +27,10 @@ func (g *guest) handOverWill(lost *lostConnection) (done bool) {
 	}
 	ctx, cancel := context.WithTimeout(e.ctx, claimTimeout)
 	defer cancel()
+	// The host keeps the order in which it takes the wills of a client.
+	if !pollUntil(ctx, func() bool { return len(e.homes.trails.listEarlierWills(lost)) == 0 }) {
+		return false
+	}
 	// A link that has never been up may still be replaced together with its queue.
 	link := e.links.upLinkTo(h.Self())
 	for link == nil && pause(ctx) == nil {

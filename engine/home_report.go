@@ -99,8 +99,14 @@ func (l *lostConnections) reportHere(lost *lostConnection) (done bool) {
 	if x := lost.record; x != nil && x.Arrival != nil { // a guest has handed it over
 		report = lost.isLatest(claim, x.Arrival.From)
 	}
+	report = report && e.connOf(id) == nil
+	if report { // the workers get their claims in any order
+		for _, earlier := range e.homes.trails.listEarlierWills(lost) {
+			l.finish(earlier, true)
+		}
+	}
 	select {
-	case <-l.finish(lost, report && e.connOf(id) == nil):
+	case <-l.finish(lost, report):
 	case <-e.ctx.Done():
 	}
 	return true

@@ -111,9 +111,14 @@ func (t *trails) notePublished(clientID string, f Fence, hasQoS0 bool) {
 // noteWill is notePublished for a will that has just been published or dropped.
 func (t *trails) noteWill(w *will) { t.notePublished(w.clientID, Fence{}, w.m.QoS == 0) }
 
+// isInTrail reports whether the registry has known the connection. The record of a waiting will may lack the fence that shows this.
+func (lost *lostConnection) isInTrail() bool {
+	return lost.fence != (Fence{}) || lost.record != nil && lost.record.isWaitingWill()
+}
+
 // addLost adds a lost connection that the registry knows to its client's trail.
 func (t *trails) addLost(lost *lostConnection) {
-	if lost.fence == (Fence{}) {
+	if !lost.isInTrail() {
 		return
 	}
 	f := lost.fence
@@ -125,7 +130,7 @@ func (t *trails) addLost(lost *lostConnection) {
 
 // endLost removes a lost connection that has been reported, dropped or handed over.
 func (t *trails) endLost(lost *lostConnection) {
-	if lost.fence == (Fence{}) {
+	if !lost.isInTrail() {
 		return
 	}
 	t.change(lost.client.ClientID, Fence{}, func(x *trail) {
@@ -134,6 +139,24 @@ func (t *trails) endLost(lost *lostConnection) {
 			x.epoch = t.e.links.epoch.Load()
 		}
 	})
+}
+
+// listEarlierWills returns the lost connections of the same client whose wills precede lost. Records are added in the order of their
+// connections, and a persistent session's own connection is the last.
+func (t *trails) listEarlierWills(lost *lostConnection) (earlier []*lostConnection) {
+	x := t.get(lost.client.ClientID)
+	if x == nil {
+		return nil
+	}
+	for _, other := range x.lost {
+		if other == lost && lost.record != nil {
+			break
+		}
+		if other.record != nil && other.record.Will != nil {
+			earlier = append(earlier, other)
+		}
+	}
+	return earlier
 }
 
 // reportLost reports the lost connections of a client at once. The caller acts for a claim, so that the client has no newer connection.

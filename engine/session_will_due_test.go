@@ -225,6 +225,50 @@ func TestWaitingWillsAreLimited(t *testing.T) {
 	})
 }
 
+// The wills of one client's connections keep their order when another engine has to publish them.
+func TestWaitingWillsKeepTheirOrderAfterCrash(t *testing.T) {
+	recoveries := map[string]func(c *moveScene){
+		"adoption": func(c *moveScene) {
+			c.lose(lostNode, 0, firstHost)
+			c.adopt(lostNode)
+			c.retire(lostNode, heirNode)
+		},
+		"restart": func(c *moveScene) {
+			c.nodes[lostNode].prepare = func(*engine.Engine) { c.begin(lostNode) }
+			c.crash(lostNode, 0)
+			c.back(lostNode)
+		},
+	}
+	sessions := map[string]func(*packet.Connect){"clean sessions": clean, "persistent session": func(*packet.Connect) {}}
+	for recovery, recoverFrom := range recoveries {
+		for session, option := range sessions {
+			t.Run(recovery+", "+session, func(t *testing.T) {
+				testkit.Bubble(t, func(t *testing.T) {
+					c := newScene(t, 3, replicated)
+					heir := c.join("heir", heirNode)
+					heir.anyOrder = true // it is checked below
+					heir.subscribe("status", 1)
+					holdLookups(t, c.nodes[lostNode].e, 1)
+					want := []string{"a", "b", "c", "d", "e", "f"}
+					for i, text := range want {
+						x := c.join("x", lostNode, option, willSays(text, 0))
+						if i%2 == 0 { // the other connections end with a takeover or the crash
+							x.giveUp()
+						}
+						c.wait(100*time.Millisecond, heir)
+					}
+					heir.expect()
+					recoverFrom(c)
+					c.wait(5*time.Second, heir)
+					if !slices.Equal(heir.got, want) {
+						t.Errorf("got the wills %q, want %q", heir.got, want)
+					}
+				})
+			})
+		}
+	}
+}
+
 // A waiting will is published once, at whichever record its node is lost: while the will changes its record, or while it is published.
 func TestWaitingWillSurvivesLossOfNode(t *testing.T) {
 	sessions := map[string][]func(*packet.Connect){

@@ -557,6 +557,9 @@ func (c *Cluster) CheckMembership() error {
 	return nil
 }
 
+// IsOutside reports whether the node is leaving or has left its cluster, or has not joined it because of its own data.
+func (c *Cluster) IsOutside() bool { return c.left.Load() || c.CheckIsolation() != nil }
+
 // ForceLeave removes a member that is down, given its name or ID, and waits until the homes of the running members no longer count it
 // as a voter. Errors match raftstore.ErrNotFound, [ErrRefused] if the member is running, [ErrUnavailable] or [ErrUnfinished].
 func (c *Cluster) ForceLeave(request context.Context, name string) error {

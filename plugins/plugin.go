@@ -76,6 +76,9 @@ type Env struct {
 	Sockets Sockets
 	// Active reports whether another plugin is running or is about to be started. It may be nil.
 	Active func(plugin string) bool
+	// OutsideCluster reports whether the node only appears to be a single node, because it has left its cluster or has not joined it.
+	// It must then not do what only one node of that cluster may do. It may be nil.
+	OutsideCluster func() bool
 }
 
 // Descriptor describes a plugin of this build.

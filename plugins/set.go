@@ -29,6 +29,8 @@ type Options struct {
 	Lacking func(names []string)
 	// Sockets returns the listener factory for a plugin. If it is nil, plugins cannot listen.
 	Sockets func(plugin string) Sockets
+	// OutsideCluster becomes [Env.OutsideCluster].
+	OutsideCluster func() bool
 }
 
 // States persists which plugins are active on this node and how they are configured. A write is durable when it
@@ -468,6 +470,8 @@ func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 		Logger:  s.opt.Logger.With("plugin", e.Name),
 		Sockets: e.sockets,
 		Active:  s.isActive,
+
+		OutsideCluster: s.opt.OutsideCluster,
 	})
 	if err != nil {
 		err = errors.Join(err, e.sockets.Close(ctx))

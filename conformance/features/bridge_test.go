@@ -5,10 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/bridge/bridgetest"
 )
@@ -54,6 +56,26 @@ func TestRing(t *testing.T) {
 		second.Want("t", 1, payload)
 	}
 	origin.awaitAlarm("bridge_loop.far")
+}
+
+// A node outside its cluster has the same bridge in its configuration, and no lease that says who runs it.
+func TestBridgeStopsOutsideCluster(t *testing.T) {
+	t.Run("left", func(t *testing.T) {
+		settings := bridge(start(t).Address(), "forwards=up")
+		nodes := cluster(t, settings, settings)
+		testkit.Must(t, apiclient.Do(nodes[1].API.Control.ClusterLeave(t.Context(), nodeapi.ClusterLeave{Now: new(true)})))
+		nodes[0].await(api.ConnectorRunning)
+		nodes[1].await(api.ConnectorStopped)
+	})
+	t.Run("not joined", func(t *testing.T) {
+		address := testkit.Address(t)
+		b := start(t, append(bridge(start(t).Address(), "forwards=up"), "node.name=n2@127.0.0.1", "cluster.listen="+address)...)
+		b.await(api.ConnectorRunning)
+		connect(t, b.Address(), "here").Retain("own", "data")
+		b.Restart("cluster.discovery=static", "cluster.static.seeds=n1@"+testkit.Address(t)+",n2@"+address)
+		b.awaitAlarm("cluster_not_joined")
+		b.await(api.ConnectorStopped)
+	})
 }
 
 func linkTo(b *broker) func(engine.LinkInfo) bool {

@@ -156,6 +156,9 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 		}
 		l = b.updateLease(ctx, records, p)
 	}
+	if outside := b.env.OutsideCluster; outside != nil && outside() {
+		p.stopped = true // it would take the remote session, and the messages in it, from the node that has the lease
+	}
 	here := l.Node == b.env.Store.NodeID() && b.outboxFor(l) != nil
 	b.ranHere = b.ranHere || here || b.restored
 	if !here && !l.Since.IsZero() {

@@ -70,7 +70,7 @@ setup:
 # integration tier, which takes several times as long. YAML parsing and bcrypt are slow when instrumented and share nothing,
 # and the same goes for the tests in UNRACED.
 RACE = -race -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=github.com/oasdiff/yaml3=-race=false
-RACED = ./engine ./engine/transport ./engine/store ./engine/inproc ./engine/topic ./raftstore ./replica ./cluster \
+RACED = ./engine ./engine/transport ./engine/store ./engine/inproc ./engine/topic ./raftstore ./replica ./cluster/... \
 	$(addprefix ./impl/,admin diagnosis peer) ./node/websocket ./node/internal/host ./internal/logbuf ./internal/testkit \
 	$(addprefix ./plugins/,authhttp authjwt coap luahook lwm2m sn stomp internal/backend)
 UNRACED = ^Test(TrieEqualsNaive|NamesEqualNaive|TrieMemory|Output|QueueEqualsList|StalledQoS0SubscriberIsBounded|SimulationCatchesPlantedErrors)$$

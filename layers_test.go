@@ -60,7 +60,7 @@ var exceptions = map[string][]string{
 	"plugins/luahook":             {"plugins/luahook/internal/..."},
 	"plugins/lwm2m":               {"plugins/lwm2m/internal/..."},
 	"raftstore":                   {"raftstore/internal/..."},
-	"cluster":                     {"replica"},
+	"cluster":                     {"replica", "cluster/registry"},
 	"engine":                      {"engine/packet", "engine/topic", "engine/internal/..."},
 	"engine/...":                  {"engine", "engine/packet", "engine/topic", "engine/internal/..."},
 	"engine/transport/...":        {"engine/transport"},

@@ -11,16 +11,17 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // ErrUnavailable means that an operation may succeed later or on another node.
-var ErrUnavailable = errors.New("temporarily unavailable")
+var ErrUnavailable = registry.ErrUnavailable
 
 // ErrRefused means that an operation was rejected, and that retrying will not help.
-var ErrRefused = errors.New("refused")
+var ErrRefused = registry.ErrRefused
 
 // maxPeerResponse limits the size of a response from another node.
 const maxPeerResponse = 16 << 20

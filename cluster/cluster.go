@@ -22,6 +22,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
@@ -275,7 +276,7 @@ func (c *Cluster) ServeAPI(h http.Handler) {
 	c.mux.handle(Notes, func(conn net.Conn, from Hello) { c.background.Go(func() { c.answerNotes(conn, from) }) })
 	c.mux.handle(RegistryCalls, func(conn net.Conn, from Hello) {
 		c.background.Go(func() {
-			answerRegistryCalls(conn, func(x *registryCall) ([]HomeGrant, error) { return c.serveRegistryCall(from.ID, x) })
+			answerRegistryCalls(conn, func(x *registryCall) ([]registry.Grant, error) { return c.serveRegistryCall(from.ID, x) })
 		})
 	})
 	c.mux.handle(API, func(conn net.Conn, from Hello) {

@@ -19,8 +19,6 @@ const (
 	// outboxGrace is how long a drain waits for web hooks and bridges that deliver nothing. Their queues cannot move to
 	// another node, but they stay on disk.
 	outboxGrace = 5 * time.Second
-	// delayedLevel is the feature level from which all members accept another node's delayed messages.
-	delayedLevel = 4
 )
 
 // A Drain moves the sessions of this node to the other nodes. Its methods may be called concurrently.
@@ -298,13 +296,11 @@ func (d *Drain) targets() (ids []string) {
 
 // delayedTarget returns the ID of the node that gets the delayed messages, or "".
 func (d *Drain) delayedTarget() string {
-	if targets := d.targets(); len(targets) > 0 && d.canMoveDelayed() {
+	if targets := d.targets(); len(targets) > 0 {
 		return targets[0]
 	}
 	return ""
 }
-
-func (d *Drain) canMoveDelayed() bool { return d.c.store.Load().FeatureLevel() >= delayedLevel }
 
 func (d *Drain) outboxLength() (n int) {
 	for _, o := range d.engine.Outboxes() {
@@ -341,6 +337,6 @@ func (d *Drain) remaining(awaitOutboxes bool) (s api.ClusterDrain) {
 		s.Note = new(fmt.Sprintf("%d messages for web hooks or bridges stay on this node until their receivers accept them "+
 			"(see lacewing ctl webhook list and lacewing ctl bridges list)", outbound))
 	}
-	s.Done = s.Sessions+forNodes+wills == 0 && (outbound == 0 || !awaitOutboxes) && (s.Delayed == 0 || !d.canMoveDelayed())
+	s.Done = s.Sessions+forNodes+wills == 0 && (outbound == 0 || !awaitOutboxes) && s.Delayed == 0
 	return s
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
@@ -21,14 +22,14 @@ type HomeOptions struct {
 	ID       string
 	Engine   *engine.Engine
 	Driver   *transport.Driver
-	Minority string        // see RegistryOptions
+	Minority string        // see registry.Options
 	Term     func() uint64 // the term of a replicated journal
 }
 
 // A Home connects an engine to the other homes of the cluster. It is either the node's own engine or a guest, which
 // runs on the journal of a lost node. Links, the registry and moves address homes, not nodes.
 type Home struct {
-	Registry *Registry
+	Registry *registry.Registry
 	Links    *Links
 
 	c     *Cluster
@@ -54,11 +55,11 @@ func (c *Cluster) newHome(o HomeOptions, boot string) *Home {
 	s := c.store.Load()
 	h := &Home{c: c, o: o, guest: boot != c.boot}
 	h.Links = &Links{c: c, home: h}
-	h.Registry = NewRegistry(RegistryOptions{
+	h.Registry = registry.New(registry.Options{
 		Self: o.ID, Boot: boot, Sessions: o.Engine, Calls: homeCalls{c, h}, ClockCorrection: c.ClockCorrection,
 		Liveness:   func() raftstore.Liveness { return s.View().HomeLiveness() },
 		Changed:    func() <-chan struct{} { return s.Watch(raftstore.LivenessTable) },
-		HoldsLease: c.HoldsLease, QuorumLost: c.QuorumLost, Members: s.HomeIDs, Level: s.FeatureLevel,
+		HoldsLease: c.HoldsLease, QuorumLost: c.QuorumLost, Members: s.HomeIDs,
 		Home:     func(id string) raftstore.Home { row, _ := s.View().Home(id); return row },
 		RulesOut: func(home, clientID string) bool { return rulesOut(s.View(), home, clientID, time.Now()) },
 		IsHosted: func(home string) bool { return c.isAlive(s.View().HostOf(home)) },
@@ -151,9 +152,9 @@ func (c *Cluster) resolve(a homeAddress, node string) (from string, to *Home, er
 
 // Call identifies the two ends of a call between homes.
 type Call struct {
-	From     string         // ID of the calling home
-	Engine   *engine.Engine // of the called home
-	Registry *Registry      // likewise
+	From     string             // ID of the calling home
+	Engine   *engine.Engine     // of the called home
+	Registry *registry.Registry // likewise
 }
 
 // Callee returns the ends of a request that arrived on the cluster port. After an error, the caller should try again

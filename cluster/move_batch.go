@@ -12,24 +12,6 @@ import (
 )
 
 // BeginMoves implements [engine.BatchHomes].
-func (r *Registry) BeginMoves(ctx context.Context, home string, moves []engine.MoveRequest) ([]engine.MoveOffer, error) {
-	calls, ok := r.o.Calls.(engine.BatchHomes)
-	if !ok {
-		return nil, engine.ErrNoBatches
-	}
-	return calls.BeginMoves(ctx, home, moves)
-}
-
-// CommitMoves implements [engine.BatchHomes].
-func (r *Registry) CommitMoves(ctx context.Context, home string, moves []engine.MoveCommit) ([]engine.MoveResult, error) {
-	calls, ok := r.o.Calls.(engine.BatchHomes)
-	if !ok {
-		return nil, engine.ErrNoBatches
-	}
-	return calls.CommitMoves(ctx, home, moves)
-}
-
-// BeginMoves implements [engine.BatchHomes].
 func (h homeCalls) BeginMoves(ctx context.Context, home string, moves []engine.MoveRequest) ([]engine.MoveOffer, error) {
 	body := moveRequestsOut(moves)
 	var answer api.PeerMoveOffers
@@ -160,7 +142,4 @@ func convertAll[A, B any](in []A, f func(A) B) []B {
 	return out
 }
 
-var (
-	_ engine.BatchHomes = (*Registry)(nil)
-	_ engine.BatchHomes = homeCalls{}
-)
+var _ engine.BatchHomes = homeCalls{}

@@ -2,24 +2,19 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"net/http"
 
-	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
 // PagesLevel is the feature level from which nodes copy page files, and sessions move with their pages.
 const PagesLevel = 9
 
-// CallPages implements [engine.PageHomes].
-func (r *Registry) CallPages(ctx context.Context, home string, request []byte) ([]byte, error) {
-	calls, ok := r.o.Calls.(homeCalls)
-	if !ok {
-		return nil, errors.ErrUnsupported
-	}
+// CallPages implements [registry.PageCalls].
+func (h homeCalls) CallPages(ctx context.Context, home string, request []byte) ([]byte, error) {
 	var answer []byte
-	err := calls.call(home, &answer, func(cl *api.APIClient) (*http.Response, error) {
+	err := h.call(home, &answer, func(cl *api.APIClient) (*http.Response, error) {
 		return cl.PeerPages(ctx, api.PeerPagesRequest{Request: request})
 	})
 	return answer, err
@@ -35,4 +30,4 @@ func (r *Replicator) CopiesBytes() (total int64) {
 	return total
 }
 
-var _ engine.PageHomes = (*Registry)(nil)
+var _ registry.PageCalls = homeCalls{}

@@ -3,6 +3,8 @@ package cluster
 import (
 	"cmp"
 	"slices"
+
+	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 )
 
 // AutoCopies is the value of cluster.replication.copies that derives the number of copies from the cluster's size.
@@ -37,9 +39,6 @@ type candidate struct {
 	overdue  bool // it has been down for longer than cluster.replication.replace_after
 }
 
-// affinity ranks the nodes for a home by rendezvous hashing, which spreads the copies of different homes.
-func affinity(home, node string) uint64 { return mix(fnv(fnv(fnvStart, home), node)) }
-
 // place returns up to n nodes for the copies of a home, sorted by ID. The host is always one of them. In order of
 // precedence, it replaces overdue nodes, gives no rack a quorum, and leaves copies where they are.
 func place(home, host string, n int, members []candidate) []string {
@@ -56,7 +55,7 @@ func place(home, host string, n int, members []candidate) []string {
 		return 3
 	}
 	slices.SortFunc(members, func(a, b candidate) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(affinity(home, b.id), affinity(home, a.id)))
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(registry.Affinity(home, b.id), registry.Affinity(home, a.id)))
 	})
 	var chosen []string
 	inRack := map[string]int{}

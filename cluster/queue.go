@@ -53,3 +53,11 @@ func (q *connQueue) Close() error {
 
 // Addr implements [net.Listener].
 func (q *connQueue) Addr() net.Addr { return q.addr }
+
+// wake signals a goroutine that waits on a channel with a buffer of one.
+func wake(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default: // a wakeup is already pending
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 
+	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 )
@@ -17,14 +18,14 @@ type registryCall struct {
 	address homeAddress
 	epoch   uint64
 	resync  bool // see Registry.ServeReports
-	claims  []HomeClaim
-	reports []HomeReport
+	claims  []registry.Claim
+	reports []registry.Report
 }
 
 // A registryAnswer has one grant for each claim, unless the call has failed.
 type registryAnswer struct {
 	failure string
-	grants  []HomeGrant
+	grants  []registry.Grant
 }
 
 func (x *registryCall) code(c *codec) {
@@ -33,11 +34,11 @@ func (x *registryCall) code(c *codec) {
 	c.text(&x.address.term)
 	c.number(&x.epoch)
 	c.flag(&x.resync)
-	codeList(c, &x.claims, claimsPerCall, func(p *HomeClaim) {
+	codeList(c, &x.claims, registry.ClaimsPerCall, func(p *registry.Claim) {
 		c.text(&p.ClientID)
 		c.text(&p.Token)
 	})
-	codeList(c, &x.reports, reportsPerCall, func(p *HomeReport) {
+	codeList(c, &x.reports, registry.ReportsPerCall, func(p *registry.Report) {
 		c.text((*string)(&p.Kind))
 		c.text(&p.ClientID)
 		c.fence(&p.Fence)
@@ -50,7 +51,7 @@ func (x *registryCall) code(c *codec) {
 
 func (x *registryAnswer) code(c *codec) {
 	c.text(&x.failure)
-	codeList(c, &x.grants, claimsPerCall, func(g *HomeGrant) {
+	codeList(c, &x.grants, registry.ClaimsPerCall, func(g *registry.Grant) {
 		c.text((*string)(&g.State))
 		c.fence(&g.Fence)
 		c.text(&g.Holder)

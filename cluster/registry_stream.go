@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 )
 
 // Every connect makes claims and reports, so they have connections of their own, which cost a fraction of an HTTP request. The caller
@@ -164,7 +166,7 @@ func (p *idleStreams) call(ctx context.Context, node string, x *registryCall, di
 }
 
 // callRegistry is homeCalls.call for claims and reports. It returns errNoStream if the home's host runs an earlier release.
-func (h homeCalls) callRegistry(ctx context.Context, to string, x registryCall) ([]HomeGrant, error) {
+func (h homeCalls) callRegistry(ctx context.Context, to string, x registryCall) ([]registry.Grant, error) {
 	c, s := h.c, h.c.store.Load()
 	node := s.View().HostOf(to)
 	if m, _ := s.MemberRecord(node); m.Level < registryStreamLevel {
@@ -187,7 +189,7 @@ func (h homeCalls) callRegistry(ctx context.Context, to string, x registryCall) 
 }
 
 // serveRegistryCall answers a call from a node.
-func (c *Cluster) serveRegistryCall(node string, x *registryCall) ([]HomeGrant, error) {
+func (c *Cluster) serveRegistryCall(node string, x *registryCall) ([]registry.Grant, error) {
 	from, to, err := c.resolve(x.address, node)
 	switch {
 	case err != nil:
@@ -199,7 +201,7 @@ func (c *Cluster) serveRegistryCall(node string, x *registryCall) ([]HomeGrant, 
 }
 
 // answerRegistryCalls serves the stream that another node has dialed, and closes it. It leaves failures to the dialer.
-func answerRegistryCalls(conn net.Conn, serve func(*registryCall) ([]HomeGrant, error)) {
+func answerRegistryCalls(conn net.Conn, serve func(*registryCall) ([]registry.Grant, error)) {
 	s := newRegistryStream(conn)
 	defer s.close()
 	for conn.SetDeadline(time.Now().Add(streamIdleTimeout)) == nil {

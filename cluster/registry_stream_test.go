@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -16,15 +17,15 @@ import (
 func fullCall() (registryCall, registryAnswer) {
 	f := engine.Fence{Epoch: 3, Count: 1<<63 + 1}
 	will := &engine.StoredWill{Delay: 7, Message: engine.Message{Topic: "w", Payload: []byte{0, 255}, QoS: 2}}
-	report := HomeReport{Kind: ReportRelocated, ClientID: "c", Fence: f, Presence: engine.Presence{Will: will, WillAt: -4, Transient: true}, Home: "n", Since: 6, Boot: "b"}
-	return registryCall{address: homeAddress{"a", "b", "7"}, epoch: 9, resync: true, claims: []HomeClaim{{"c", "t"}}, reports: []HomeReport{report, {Kind: ReportEnded}}},
-		registryAnswer{failure: "no", grants: []HomeGrant{{State: Granted, Fence: f, Holder: "n", Held: engine.Fence{Count: 1}, Lost: true}}}
+	report := registry.Report{Kind: registry.ReportRelocated, ClientID: "c", Fence: f, Presence: engine.Presence{Will: will, WillAt: -4, Transient: true}, Home: "n", Since: 6, Boot: "b"}
+	return registryCall{address: homeAddress{"a", "b", "7"}, epoch: 9, resync: true, claims: []registry.Claim{{"c", "t"}}, reports: []registry.Report{report, {Kind: registry.ReportEnded}}},
+		registryAnswer{failure: "no", grants: []registry.Grant{{State: registry.Granted, Fence: f, Holder: "n", Held: engine.Fence{Count: 1}, Lost: true}}}
 }
 
 // streamServer is the other end of registry streams.
 type streamServer struct {
 	conns []net.Conn
-	serve func(*registryCall) ([]HomeGrant, error)
+	serve func(*registryCall) ([]registry.Grant, error)
 }
 
 func (s *streamServer) dial() (net.Conn, error) {
@@ -44,7 +45,7 @@ func TestRegistryStreamCarriesEveryField(t *testing.T) {
 				}
 			}
 		}
-		server := streamServer{serve: func(got *registryCall) ([]HomeGrant, error) {
+		server := streamServer{serve: func(got *registryCall) ([]registry.Grant, error) {
 			if !reflect.DeepEqual(*got, call) {
 				t.Errorf("got %+v, want %+v", *got, call)
 			}
@@ -63,11 +64,11 @@ func TestRegistryStreamCarriesEveryField(t *testing.T) {
 
 func TestRegistryStreamIsReusedUntilItFails(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		server := streamServer{serve: func(x *registryCall) ([]HomeGrant, error) {
+		server := streamServer{serve: func(x *registryCall) ([]registry.Grant, error) {
 			if x.resync {
 				time.Sleep(time.Second)
 			}
-			return []HomeGrant{{Fence: engine.Fence{Epoch: x.epoch}}}, nil
+			return []registry.Grant{{Fence: engine.Fence{Epoch: x.epoch}}}, nil
 		}}
 		var streams idleStreams
 		check := func(epoch uint64, conns int) {

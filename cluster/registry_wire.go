@@ -6,19 +6,20 @@ import (
 	"net/http"
 	"net/netip"
 
+	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
-// homeCalls implements HomeCalls on behalf of one home. It uses the node API, except for the calls of registry_stream.go.
+// homeCalls implements registry.Calls on behalf of one home. It uses the node API, except for the calls of registry_stream.go.
 type homeCalls struct {
 	c    *Cluster
 	from *Home
 }
 
-// Claim implements HomeCalls.
-func (h homeCalls) Claim(ctx context.Context, node string, epoch uint64, claims []HomeClaim) ([]HomeGrant, error) {
+// Claim implements registry.Calls.
+func (h homeCalls) Claim(ctx context.Context, node string, epoch uint64, claims []registry.Claim) ([]registry.Grant, error) {
 	if grants, err := h.callRegistry(ctx, node, registryCall{epoch: epoch, claims: claims}); err != errNoStream {
 		return grants, err
 	}
@@ -31,20 +32,20 @@ func (h homeCalls) Claim(ctx context.Context, node string, epoch uint64, claims 
 	if err != nil {
 		return nil, err
 	}
-	out := make([]HomeGrant, len(answer.Grants))
+	out := make([]registry.Grant, len(answer.Grants))
 	for i, g := range answer.Grants {
 		out[i] = grantIn(g)
 	}
 	return out, nil
 }
 
-func grantIn(g api.PeerHomeGrant) HomeGrant {
-	return HomeGrant{State: GrantState(g.State), Fence: fenceOr(g.Fence), Holder: g.Holder, Held: fenceOr(g.Held), Lost: g.Lost}
+func grantIn(g api.PeerHomeGrant) registry.Grant {
+	return registry.Grant{State: registry.GrantState(g.State), Fence: fenceOr(g.Fence), Holder: g.Holder, Held: fenceOr(g.Held), Lost: g.Lost}
 }
 
-func grantOut(g HomeGrant) api.PeerHomeGrant {
+func grantOut(g registry.Grant) api.PeerHomeGrant {
 	row := api.PeerHomeGrant{State: api.PeerHomeGrantState(g.State), Holder: g.Holder, Lost: g.Lost}
-	if g.State == Granted {
+	if g.State == registry.Granted {
 		f := fenceOut(g.Fence)
 		row.Fence = &f
 	}
@@ -56,10 +57,10 @@ func grantOut(g HomeGrant) api.PeerHomeGrant {
 }
 
 // HandleClaims is ServeClaims for the types of the node API.
-func (r *Registry) HandleClaims(from string, b api.PeerHomeClaims) (api.PeerHomeGrants, error) {
-	claims := make([]HomeClaim, len(b.Claims))
+func HandleClaims(r *registry.Registry, from string, b api.PeerHomeClaims) (api.PeerHomeGrants, error) {
+	claims := make([]registry.Claim, len(b.Claims))
 	for i, c := range b.Claims {
-		claims[i] = HomeClaim{c.ClientId, c.Token}
+		claims[i] = registry.Claim{ClientID: c.ClientId, Token: c.Token}
 	}
 	grants, err := r.ServeClaims(from, uint64(b.Epoch), claims)
 	out := api.PeerHomeGrants{Grants: make([]api.PeerHomeGrant, len(grants))}
@@ -69,8 +70,8 @@ func (r *Registry) HandleClaims(from string, b api.PeerHomeClaims) (api.PeerHome
 	return out, err
 }
 
-// Report implements HomeCalls.
-func (h homeCalls) Report(ctx context.Context, node string, epoch uint64, resync bool, reports []HomeReport) error {
+// Report implements registry.Calls.
+func (h homeCalls) Report(ctx context.Context, node string, epoch uint64, resync bool, reports []registry.Report) error {
 	if _, err := h.callRegistry(ctx, node, registryCall{epoch: epoch, resync: resync, reports: reports}); err != errNoStream {
 		return err
 	}
@@ -81,52 +82,53 @@ func (h homeCalls) Report(ctx context.Context, node string, epoch uint64, resync
 	return h.call(node, nil, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerHomesReport(ctx, body) })
 }
 
-func reportOut(p HomeReport) api.PeerHomeReport {
+func reportOut(p registry.Report) api.PeerHomeReport {
 	return api.PeerHomeReport{
 		Kind: api.PeerHomeReportKind(p.Kind), ClientId: p.ClientID, Fence: fenceOut(p.Fence), Will: willOut(p.Presence.Will), WillAt: p.Presence.WillAt,
 		Transient: p.Presence.Transient, Home: p.Home, Since: int64(p.Since), Boot: p.Boot,
 	}
 }
 
-func reportIn(p api.PeerHomeReport) HomeReport {
-	return HomeReport{
-		Kind: ReportKind(p.Kind), ClientID: p.ClientId, Fence: fenceIn(p.Fence), Home: p.Home, Since: uint64(p.Since), Boot: p.Boot,
+func reportIn(p api.PeerHomeReport) registry.Report {
+	return registry.Report{
+		Kind: registry.ReportKind(p.Kind), ClientID: p.ClientId, Fence: fenceIn(p.Fence), Home: p.Home, Since: uint64(p.Since), Boot: p.Boot,
 		Presence: engine.Presence{Will: willIn(p.Will), WillAt: p.WillAt, Transient: p.Transient},
 	}
 }
 
 // HandleReports is ServeReports for the types of the node API.
-func (r *Registry) HandleReports(from string, b api.PeerHomeReports) error {
-	reports := make([]HomeReport, len(b.Reports))
+func HandleReports(r *registry.Registry, from string, b api.PeerHomeReports) error {
+	reports := make([]registry.Report, len(b.Reports))
 	for i, p := range b.Reports {
 		reports[i] = reportIn(p)
 	}
 	return r.ServeReports(from, uint64(b.Epoch), b.Again, reports)
 }
 
-// Pull implements HomeCalls.
-func (h homeCalls) Pull(ctx context.Context, node string, epoch uint64, shards ShardSet, from string) (HomePage, error) {
+// Pull implements registry.Calls.
+func (h homeCalls) Pull(ctx context.Context, node string, epoch uint64, shards registry.ShardSet, from string) (registry.Page, error) {
 	body := api.PeerHomePull{Epoch: int64(epoch), Shards: shards[:], From: from}
 	var answer api.PeerHomePage
 	err := h.call(node, &answer, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerHomesPull(ctx, body) })
 	if err != nil {
-		return HomePage{}, err
+		return registry.Page{}, err
 	}
-	p := HomePage{Rows: make([]HomeRow, len(answer.Rows)), Next: answer.Next}
+	p := registry.Page{Rows: make([]registry.Row, len(answer.Rows)), Next: answer.Next}
 	for i, row := range answer.Rows {
 		p.Rows[i] = rowIn(row)
 	}
 	for _, m := range answer.Moved {
-		p.Moved = append(p.Moved, HomeMoved{m.ClientId, fenceIn(m.Fence), m.To})
+		p.Moved = append(p.Moved, registry.Move{ClientID: m.ClientId, Fence: fenceIn(m.Fence), To: m.To})
 	}
 	return p, nil
 }
 
-func rowIn(row api.PeerHomeRow) HomeRow {
-	return HomeRow{row.ClientId, fenceIn(row.Fence), engine.Presence{Will: willIn(row.Will), WillAt: row.WillAt, Transient: row.Transient}, row.Held}
+func rowIn(row api.PeerHomeRow) registry.Row {
+	presence := engine.Presence{Will: willIn(row.Will), WillAt: row.WillAt, Transient: row.Transient}
+	return registry.Row{ClientID: row.ClientId, Fence: fenceIn(row.Fence), Presence: presence, Held: row.Held}
 }
 
-func rowOut(row HomeRow) api.PeerHomeRow {
+func rowOut(row registry.Row) api.PeerHomeRow {
 	return api.PeerHomeRow{
 		ClientId: row.ClientID, Fence: fenceOut(row.Fence), Will: willOut(row.Presence.Will), WillAt: row.Presence.WillAt, Held: row.Held,
 		Transient: row.Presence.Transient,
@@ -134,8 +136,8 @@ func rowOut(row HomeRow) api.PeerHomeRow {
 }
 
 // HandlePull is ServePull for the types of the node API.
-func (r *Registry) HandlePull(from string, b api.PeerHomePull) (api.PeerHomePage, error) {
-	var shards ShardSet
+func HandlePull(r *registry.Registry, from string, b api.PeerHomePull) (api.PeerHomePage, error) {
+	var shards registry.ShardSet
 	if len(b.Shards) != len(shards) {
 		return api.PeerHomePage{}, fmt.Errorf("%w: the shard set has an invalid size of %d bytes", ErrUnavailable, len(b.Shards))
 	}
@@ -151,7 +153,7 @@ func (r *Registry) HandlePull(from string, b api.PeerHomePull) (api.PeerHomePage
 	return out, err
 }
 
-// BeginMove implements HomeCalls.
+// BeginMove implements registry.Calls.
 func (h homeCalls) BeginMove(ctx context.Context, node string, m engine.MoveRequest) (engine.MoveState, error) {
 	body := api.PeerMoveRequest{ClientId: m.ClientID, Fence: fenceOut(m.Fence), End: m.End}
 	if who := m.Claimant; who != nil {
@@ -216,7 +218,7 @@ func (h homeCalls) adopt(ctx context.Context, node string, clients []string) (a 
 	return a, err
 }
 
-// CommitMove implements HomeCalls.
+// CommitMove implements registry.Calls.
 func (h homeCalls) CommitMove(ctx context.Context, node string, m engine.MoveCommit) (engine.MoveResult, error) {
 	body := api.PeerMoveCommit{ClientId: m.ClientID, Fence: fenceOut(m.Fence), Token: m.Token, Nodes: append([]string{}, m.Nodes...)}
 	var a api.PeerMoveResult

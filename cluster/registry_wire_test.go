@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
@@ -64,16 +65,29 @@ func TestHomesOnTheWire(t *testing.T) {
 	if got := moveResultIn(carried(t, MoveResultOut(r))); !reflect.DeepEqual(got, r) {
 		t.Errorf("result: got %+v, want %+v", got, r)
 	}
-	p := HomeReport{Kind: ReportRelocated, ClientID: "c", Fence: f, Presence: engine.Presence{Will: w, WillAt: 4}, Home: "n", Since: 6, Boot: "b"}
+	p := registry.Report{Kind: registry.ReportRelocated, ClientID: "c", Fence: f, Presence: engine.Presence{Will: w, WillAt: 4}, Home: "n", Since: 6, Boot: "b"}
 	if got := reportIn(carried(t, reportOut(p))); !reflect.DeepEqual(got, p) {
 		t.Errorf("report: got %+v, want %+v", got, p)
 	}
-	row := HomeRow{ClientID: "c", Fence: f, Presence: engine.Presence{Will: w, WillAt: 4}, Held: true}
+	row := registry.Row{ClientID: "c", Fence: f, Presence: engine.Presence{Will: w, WillAt: 4}, Held: true}
 	if got := rowIn(carried(t, rowOut(row))); !reflect.DeepEqual(got, row) {
 		t.Errorf("row: got %+v, want %+v", got, row)
 	}
-	g := HomeGrant{State: Granted, Fence: f, Holder: "n", Held: f, Lost: true}
+	g := registry.Grant{State: registry.Granted, Fence: f, Holder: "n", Held: f, Lost: true}
 	if got := grantIn(carried(t, grantOut(g))); got != g {
 		t.Errorf("grant: got %+v, want %+v", got, g)
+	}
+}
+
+func TestMoveCarriesClaimant(t *testing.T) {
+	nameless := ""
+	if who := MoveRequestIn("n1", api.PeerMoveRequest{Username: &nameless, SameUserOnly: true}).Claimant; who == nil || !who.SameUserOnly {
+		t.Errorf("client without a username: got %+v", who)
+	}
+	if who := MoveRequestIn("n1", api.PeerMoveRequest{}).Claimant; who != nil {
+		t.Errorf("request of an older node: got %+v, want no claimant", who)
+	}
+	if !moveStateIn(MoveStateOut(engine.MoveState{Rejected: true})).Rejected {
+		t.Error("the rejection is lost on the wire")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 	"github.com/lacewing-mqtt/lacewing/replica"
 )
@@ -55,7 +56,7 @@ func (r *Replicator) sweepClientLists(ctx context.Context) bool {
 //
 // A committed session is in a quorum of the copies, so the lists are complete if the copies without one are no quorum.
 // Otherwise, the list of a copy that was current can lack only a session from the home's last moment, and counts after
-// doubtTimeout.
+// registry.DoubtTimeout.
 func rulesOut(v raftstore.View, home, clientID string, now time.Time) bool {
 	row, _ := v.Home(home)
 	voters, unlisted, waited := 0, 0, false
@@ -69,7 +70,7 @@ func rulesOut(v raftstore.View, home, clientID string, now time.Time) bool {
 			unlisted++
 		case list.MayHave(clientID):
 			return false
-		case !k.Behind && now.Sub(list.Created()) > doubtTimeout:
+		case !k.Behind && now.Sub(list.Created()) > registry.DoubtTimeout:
 			waited = true
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
@@ -179,7 +180,7 @@ func (r *Replicator) graceFor(row raftstore.Home) time.Duration {
 func (r *Replicator) rankFor(row raftstore.Home) int {
 	up := r.s.View().Liveness().Up
 	voters := slices.DeleteFunc(row.Voters(), func(node string) bool { return up[node].Boot == "" || r.c.isGone(node) })
-	slices.SortFunc(voters, func(a, b string) int { return cmp.Compare(affinity(row.ID, b), affinity(row.ID, a)) })
+	slices.SortFunc(voters, func(a, b string) int { return cmp.Compare(registry.Affinity(row.ID, b), registry.Affinity(row.ID, a)) })
 	if i := slices.Index(voters, r.c.self); i >= 0 {
 		return i
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
+	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
@@ -105,7 +106,7 @@ type Node struct {
 	extraPlugins []plugins.Descriptor // Options.Plugins
 
 	cluster    *cluster.Cluster    // nil if cluster.listen = off
-	registry   *cluster.Registry   // likewise
+	registry   *registry.Registry  // likewise
 	clusterTLS *certs.Bundle       // nil if cluster traffic does not use TLS
 	home       *cluster.Home       // nil if cluster is
 	replicator *cluster.Replicator // likewise

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/cluster"
+	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
@@ -312,7 +312,7 @@ func (w *world) owner(clientID string) (*node, error) {
 		ids = append(ids, m.Id)
 		names[m.Id] = m.Name
 	}
-	name := names[cluster.Owner(clientID, ids...)]
+	name := names[registry.Owner(clientID, ids...)]
 	if i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.Name == name }); i >= 0 {
 		return w.nodes[i], nil
 	}

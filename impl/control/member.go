@@ -89,7 +89,7 @@ func (h *handlers) PeerHomesClaim(ctx context.Context, request api.PeerHomesClai
 	if err != nil {
 		return api.PeerHomesClaim503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
-	out, err := call.Registry.HandleClaims(call.From, *request.Body)
+	out, err := cluster.HandleClaims(call.Registry, call.From, *request.Body)
 	if err != nil {
 		return api.PeerHomesClaim503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
@@ -100,7 +100,7 @@ func (h *handlers) PeerHomesClaim(ctx context.Context, request api.PeerHomesClai
 func (h *handlers) PeerHomesReport(ctx context.Context, request api.PeerHomesReportRequestObject) (api.PeerHomesReportResponseObject, error) {
 	call, err := h.o.Cluster().Callee(ctx)
 	if err == nil {
-		err = call.Registry.HandleReports(call.From, *request.Body)
+		err = cluster.HandleReports(call.Registry, call.From, *request.Body)
 	}
 	if err != nil {
 		return api.PeerHomesReport503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
@@ -114,7 +114,7 @@ func (h *handlers) PeerHomesPull(ctx context.Context, request api.PeerHomesPullR
 	if err != nil {
 		return api.PeerHomesPull503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}
-	out, err := call.Registry.HandlePull(call.From, *request.Body)
+	out, err := cluster.HandlePull(call.Registry, call.From, *request.Body)
 	if err != nil {
 		return api.PeerHomesPull503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
 	}

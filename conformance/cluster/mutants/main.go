@@ -50,7 +50,7 @@ var mutations = []mutants.Mutation{
 	},
 	{
 		Name: "wills held after a restart are dropped",
-		File: "cluster/registry.go",
+		File: "cluster/registry/registry.go",
 		Old:  "r.o.Sessions.ReleaseWill(p.ClientID, p.Fence, p.Kind == OrderPublishWill)",
 		New:  "r.o.Sessions.ReleaseWill(p.ClientID, p.Fence, false)",
 		Test: "TestFaults",

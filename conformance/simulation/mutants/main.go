@@ -39,7 +39,7 @@ var mutations = []mutants.Mutation{
 	},
 	{
 		Name: "a claim does not name the session's home",
-		File: "cluster/registry.go",
+		File: "cluster/registry/registry.go",
 		Old:  "				r.stats.claims.Add(1)\n				return engine.Claim{Fence: g.Fence, Holder",
 		New:  "if mutated {\nreturn engine.Claim{Fence: g.Fence}, nil\n}\nr.stats.claims.Add(1)\nreturn engine.Claim{Fence: g.Fence, Holder",
 		Test: "TestQuietCluster",

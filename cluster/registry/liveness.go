@@ -1,4 +1,4 @@
-package cluster
+package registry
 
 import (
 	"maps"
@@ -45,7 +45,7 @@ func (r *Registry) applyLiveness(m raftstore.Liveness) {
 			crashed = append(crashed, node)
 		}
 	}
-	var handOff []HomeReport // reports for the new owners
+	var handOff []Report // reports for the new owners
 	for n := range r.shards {
 		sh := &r.shards[n]
 		sh.mu.Lock()
@@ -94,7 +94,7 @@ func (r *Registry) reset() {
 
 // updateShard moves shard n from the view old to v. It appends the reports for the shard's new owner to handOff.
 // removed holds the nodes that are no longer members. The caller holds sh.mu.
-func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed map[string]bool, members []string, handOff []HomeReport) []HomeReport {
+func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed map[string]bool, members []string, handOff []Report) []Report {
 	self := r.o.Self
 	// If this node was down or has skipped an epoch, its entries may be outdated.
 	consecutive := v.isConsecutive(old, self)
@@ -155,7 +155,7 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 		case up:
 			delete(sh.entries, id)
 		default:
-			p := HomeReport{Kind: ReportRelocated, ClientID: id, Fence: e.fence, Home: home.node, Since: home.since, Boot: home.boot}
+			p := Report{Kind: ReportRelocated, ClientID: id, Fence: e.fence, Home: home.node, Since: home.since, Boot: home.boot}
 			p.Presence.Transient = e.transient
 			// Send the will in the same report. The owner could not tell a separate one from a duplicate of a will that
 			// it has published.
@@ -171,7 +171,7 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 		for id, w := range sh.wills {
 			if w.at > r.instant() {
 				l := w.home.Value()
-				handOff = append(handOff, HomeReport{Kind: ReportRelocated, ClientID: id, Fence: w.fence, Presence: engine.Presence{Will: &w.w, WillAt: r.clock.Wall(w.at)}, Home: l.node, Since: l.since, Boot: l.boot})
+				handOff = append(handOff, Report{Kind: ReportRelocated, ClientID: id, Fence: w.fence, Presence: engine.Presence{Will: &w.w, WillAt: r.clock.Wall(w.at)}, Home: l.node, Since: l.since, Boot: l.boot})
 				delete(sh.wills, id)
 			}
 		}

@@ -1,4 +1,4 @@
-package cluster
+package registry
 
 import (
 	"context"
@@ -29,10 +29,9 @@ var simSeeds = flag.Int("seeds", 20, "number of runs of TestSessionsSurviveChang
 // TestSessionsSurviveChangesOfOwners joins real engines and registries on a simulated clock. Sessions move while the shards
 // change their owners, a home is emptied and retired, and calls are late or fail. No client may get an empty session.
 func TestSessionsSurviveChangesOfOwners(t *testing.T) {
-	for seed := range uint64(*simSeeds) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			testkit.Bubble(t, func(t *testing.T) { newSimulation(t, seed).run() })
-		})
+	first := testkit.RandomSeed(t)
+	for i := range uint64(*simSeeds) {
+		testkit.RunBubble(t, fmt.Sprint(i), func(t *testing.T) { newSimulation(t, first+i).run() })
 	}
 }
 
@@ -93,7 +92,7 @@ func (s *simulation) start(id string) {
 	testkit.Must(t, err)
 	h.driver, err = transport.New(h.engine, transport.Options{Goroutines: true})
 	testkit.Must(t, err)
-	h.registry = NewRegistry(RegistryOptions{
+	h.registry = New(Options{
 		Self: id, Boot: id, Sessions: h.engine, Calls: simCalls{s, id}, Logger: log,
 		Liveness: func() raftstore.Liveness { return locked(s, &h.table) },
 		Changed:  func() <-chan struct{} { return locked(s, &h.changed) },
@@ -101,7 +100,6 @@ func (s *simulation) start(id string) {
 		// A lease outlasts a change of the table, unless that marks its holder down.
 		HoldsLease: func(uint64) bool { return locked(s, &s.table).Up[id].Boot != "" },
 		QuorumLost: func() bool { return false },
-		Level:      func() int { return connectingLevel },
 		Home: func(id string) raftstore.Home {
 			return raftstore.Home{ID: id, Copies: []raftstore.Copy{{Node: "a", Voter: true}, {Node: "b", Voter: true}}}
 		},
@@ -326,11 +324,11 @@ func simCall[T any](s *simulation, to string, serve func(*simHome) (T, error)) (
 	return response, err
 }
 
-func (c simCalls) Claim(_ context.Context, to string, epoch uint64, claims []HomeClaim) ([]HomeGrant, error) {
-	return simCall(c.s, to, func(h *simHome) ([]HomeGrant, error) { return h.registry.ServeClaims(c.from, epoch, claims) })
+func (c simCalls) Claim(_ context.Context, to string, epoch uint64, claims []Claim) ([]Grant, error) {
+	return simCall(c.s, to, func(h *simHome) ([]Grant, error) { return h.registry.ServeClaims(c.from, epoch, claims) })
 }
 
-func (c simCalls) Report(_ context.Context, to string, epoch uint64, resync bool, reports []HomeReport) error {
+func (c simCalls) Report(_ context.Context, to string, epoch uint64, resync bool, reports []Report) error {
 	if c.s.faulty.Load() && c.s.intN(3) == 0 { // nothing waits for a report, so it matters only if it is late
 		c.s.sleepUpTo(time.Second)
 	}
@@ -338,8 +336,8 @@ func (c simCalls) Report(_ context.Context, to string, epoch uint64, resync bool
 	return err
 }
 
-func (c simCalls) Pull(_ context.Context, to string, epoch uint64, shards ShardSet, from string) (HomePage, error) {
-	return simCall(c.s, to, func(h *simHome) (HomePage, error) { return h.registry.ServePull(c.from, epoch, shards, from) })
+func (c simCalls) Pull(_ context.Context, to string, epoch uint64, shards ShardSet, from string) (Page, error) {
+	return simCall(c.s, to, func(h *simHome) (Page, error) { return h.registry.ServePull(c.from, epoch, shards, from) })
 }
 
 func (c simCalls) BeginMove(ctx context.Context, to string, r engine.MoveRequest) (engine.MoveState, error) {

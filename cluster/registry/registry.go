@@ -1,4 +1,7 @@
-package cluster
+// Package registry is the distributed client registry of a cluster. It records the home node of every client, so that a
+// client ID has only one session, and it publishes the wills of a node that fails. It does no I/O: [Sessions] connects it to
+// the engine, and [Calls] to the other nodes. DESIGN.md describes the protocol.
+package registry
 
 import (
 	"context"
@@ -12,6 +15,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 	"github.com/lacewing-mqtt/lacewing/internal/steady"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -23,12 +27,23 @@ const (
 	AllowAll         = "allow"
 )
 
+// The limits of one call.
+const (
+	ClaimsPerCall  = 256
+	ReportsPerCall = 1024
+)
+
+var (
+	// ErrUnavailable means that a call may succeed later or on another node.
+	ErrUnavailable = errors.New("temporarily unavailable")
+	// ErrRefused means that a call was rejected, and that retrying will not help.
+	ErrRefused = errors.New("refused")
+)
+
 const (
 	claimExpiry         = 15 * time.Second // until an unsettled claim is dropped
 	homeRecheck         = 2 * time.Second  // between two claims for a session whose replicated home is down
-	registryCallTimeout = 2 * time.Second
-	claimsPerCall       = 256
-	reportsPerCall      = 1024
+	callTimeout         = 2 * time.Second
 	rowsPerPage         = 2000
 	scanPerPage         = 100_000 // sessions examined for one page
 	bytesPerCall        = 4 << 20 // total size of the wills in one call
@@ -57,21 +72,21 @@ type Sessions interface {
 	ReleaseWill(clientID string, f engine.Fence, publish bool)
 }
 
-// HomeCalls is the RPC client for the registries of other nodes, which are addressed by ID. The Serve methods of
+// Calls is the RPC client for the registries of other nodes, which are addressed by ID. The Serve methods of
 // [Registry] are the server side.
-type HomeCalls interface {
-	Claim(ctx context.Context, node string, epoch uint64, claims []HomeClaim) ([]HomeGrant, error)
-	Report(ctx context.Context, node string, epoch uint64, resync bool, reports []HomeReport) error
-	Pull(ctx context.Context, node string, epoch uint64, shards ShardSet, from string) (HomePage, error)
+type Calls interface {
+	Claim(ctx context.Context, node string, epoch uint64, claims []Claim) ([]Grant, error)
+	Report(ctx context.Context, node string, epoch uint64, resync bool, reports []Report) error
+	Pull(ctx context.Context, node string, epoch uint64, shards ShardSet, from string) (Page, error)
 	BeginMove(ctx context.Context, node string, r engine.MoveRequest) (engine.MoveState, error)
 	CommitMove(ctx context.Context, node string, r engine.MoveCommit) (engine.MoveResult, error)
 }
 
-// HomeClaim asks a shard's owner to make the calling node the home of a client. A retry has the same token.
-type HomeClaim struct{ ClientID, Token string }
+// Claim asks a shard's owner to make the calling node the home of a client. A retry has the same token.
+type Claim struct{ ClientID, Token string }
 
-// HomeGrant is the response to a claim.
-type HomeGrant struct {
+// Grant is the response to a claim.
+type Grant struct {
 	State  GrantState
 	Fence  engine.Fence
 	Holder string // see engine.Claim
@@ -89,8 +104,8 @@ const (
 	Refused GrantState = "refused" // the called node does not own the shard
 )
 
-// HomeReport tells another node about a change to a client's session, or orders it to act on one.
-type HomeReport struct {
+// Report tells another node about a change to a client's session, or orders it to act on one.
+type Report struct {
 	Kind     ReportKind
 	ClientID string
 	Fence    engine.Fence
@@ -105,7 +120,7 @@ type ReportKind string
 
 // Reports go to a shard's owner or backup owner. Orders go from there to a client's home node.
 const (
-	ReportConnecting ReportKind = "coming" // a client with this will is about to be accepted; needs connectingLevel
+	ReportConnecting ReportKind = "coming" // a client with this will is about to be accepted
 	ReportPresent    ReportKind = "have"   // the session is on the reporting node
 	ReportEnded      ReportKind = "gone"   // the session has ended
 	ReportAbandoned  ReportKind = "left"   // the claim was not used
@@ -116,51 +131,47 @@ const (
 	OrderDropWill    ReportKind = "drop"    // drop that will
 )
 
-// HomePage is one page of a node's clients.
-type HomePage struct {
-	Rows  []HomeRow
-	Moved []HomeMoved
+// Page is one page of a node's clients.
+type Page struct {
+	Rows  []Row
+	Moved []Move
 	Next  string // the first client ID of the next page, or "" on the last page
 }
 
-// HomeMoved is a session that is moving or has moved between the reporting node and another node.
-type HomeMoved struct {
+// Move is a session that is moving or has moved between the reporting node and another node.
+type Move struct {
 	ClientID string
 	Fence    engine.Fence // of the claim that started the move
 	To       string       // ID of the other node
 }
 
-// HomeRow is one session in a HomePage.
-type HomeRow struct {
+// Row is one session in a Page.
+type Row struct {
 	ClientID string
 	Fence    engine.Fence
 	Presence engine.Presence
 	Held     bool // see Sessions.ClaimsFrom
 }
 
-// connectingLevel is the feature level from which all members understand ReportConnecting.
-const connectingLevel = 3
-
-// RegistryOptions are the dependencies of a registry. All except Home, RulesOut, IsHosted, Logger, Now and ClockCorrection are required.
+// Options are the dependencies of a registry. All except Home, RulesOut, IsHosted, Logger, Now and ClockCorrection are required.
 //
 // The registry knows homes only. In its code, "node" means the ID of a home, and "member" a home that is not retired.
-type RegistryOptions struct {
+type Options struct {
 	Self, Boot string // the node's ID and boot ID
 	Sessions   Sessions
-	Calls      HomeCalls
+	Calls      Calls
 	Liveness   func() raftstore.Liveness
 	Changed    func() <-chan struct{} // returns a channel that is closed when Liveness next changes
 	HoldsLease func(epoch uint64) bool
 	QuorumLost func() bool
 	Members    func() []string                  // the IDs of all members
-	Level      func() int                       // the feature level that all members support
 	Home       func(id string) raftstore.Home   // the home's row in the metadata, or the zero value
 	RulesOut   func(home, clientID string) bool // whether the copies of a home that is down have no session for the client
 	IsHosted   func(home string) bool           // whether the node that hosts the home responds
 	Minority   string                           // RefusePersistent, RefuseAll or AllowAll
 	Logger     *slog.Logger
 	Now        func() time.Time
-	// ClockCorrection is [Cluster.ClockCorrection].
+	// ClockCorrection returns what must be added to a local time to get the cluster's time.
 	ClockCorrection func(time.Time) time.Duration
 }
 
@@ -170,7 +181,7 @@ type RegistryOptions struct {
 //
 // Registry implements [engine.Homes] and is safe for concurrent use.
 type Registry struct {
-	o      RegistryOptions
+	o      Options
 	log    *slog.Logger
 	now    func() time.Time
 	clock  steady.Clock // for will deadlines
@@ -183,7 +194,7 @@ type Registry struct {
 
 	scheduled chan struct{} // tells the will loop about a new will
 
-	viewMu   sync.Mutex // held while a new view is applied to the shards
+	viewMu   longlock.Mutex // held while a new view is applied to the shards
 	mu       sync.Mutex
 	outboxes map[string]*outbox // guarded by mu: by node ID
 	pulls    map[string]*homePull
@@ -198,8 +209,8 @@ var (
 	_ engine.ClaimChecker = (*Registry)(nil)
 )
 
-// NewRegistry starts a registry, which runs until Close.
-func NewRegistry(o RegistryOptions) *Registry {
+// New starts a registry, which runs until Close.
+func New(o Options) *Registry {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -289,14 +300,14 @@ func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (en
 		}
 		err := errNotUp
 		if v.up[r.o.Self].Boot == r.o.Boot {
-			var g HomeGrant
-			g, err = r.askOwner(ctx, v, HomeClaim{clientID, token})
+			var g Grant
+			g, err = r.askOwner(ctx, v, Claim{clientID, token})
 			switch {
 			case errors.Is(err, errNotOwner):
 				token = r.newToken() // the outbox abandons a late grant for the old token, which a retry must not share
 			case err != nil:
 			case g.State == Granted && g.Lost && r.o.Home(g.Holder).Replicated() && (durable || r.awaitsWill(g)):
-				r.sendReport(HomeReport{Kind: ReportAbandoned, ClientID: clientID, Fence: g.Fence})
+				r.sendReport(Report{Kind: ReportAbandoned, ClientID: clientID, Fence: g.Fence})
 				token, err = r.newToken(), errAwaitsAdoption
 				v.awaitHome(ctx, g.Holder)
 			case g.State == Granted:
@@ -327,7 +338,7 @@ const willGrace = 30 * time.Second
 
 // awaitsWill reports whether a clean start waits for the replicated home that g names, which is down. Its journal may have the client's
 // will, unless the home was stopped gracefully.
-func (r *Registry) awaitsWill(g HomeGrant) bool {
+func (r *Registry) awaitsWill(g Grant) bool {
 	v := r.view.Load() // the home may have been marked down while the claim was queued
 	return g.Held != (engine.Fence{}) && r.o.Home(g.Holder).GraceMillis == 0 &&
 		(r.now().Sub(v.downAt[g.Holder]) < willGrace || r.o.IsHosted(g.Holder))
@@ -353,11 +364,11 @@ func (r *Registry) claimWithoutQuorum(durable bool) (engine.Claim, error) {
 }
 
 // askOwner sends a claim to the owner of the client's shard, which may be this node.
-func (r *Registry) askOwner(ctx context.Context, v *homeView, c HomeClaim) (HomeGrant, error) {
+func (r *Registry) askOwner(ctx context.Context, v *homeView, c Claim) (Grant, error) {
 	owner := v.owner(shardOf(c.ClientID))
 	if owner == r.o.Self {
 		if !r.o.HoldsLease(v.epoch) {
-			return HomeGrant{}, errNoLease
+			return Grant{}, errNoLease
 		}
 		return r.grant(v, owner, c), nil
 	}
@@ -367,11 +378,9 @@ func (r *Registry) askOwner(ctx context.Context, v *homeView, c HomeClaim) (Home
 // Announce implements [engine.Homes].
 func (r *Registry) Announce(ctx context.Context, clientID string, f engine.Fence, p engine.Presence) {
 	p = r.limitPresence(clientID, p)
-	rep := HomeReport{Kind: ReportConnecting, ClientID: clientID, Fence: f, Presence: p}
+	rep := Report{Kind: ReportConnecting, ClientID: clientID, Fence: f, Presence: p}
 	if p.Will == nil {
 		rep.Kind = ReportPresent
-	} else if r.o.Level() < connectingLevel {
-		return
 	}
 	for ctx.Err() == nil {
 		v := r.view.Load()
@@ -392,25 +401,25 @@ func (r *Registry) Announce(ctx context.Context, clientID string, f engine.Fence
 // Settle implements [engine.Homes].
 func (r *Registry) Settle(clientID string, f engine.Fence, taken bool, p engine.Presence) {
 	if taken {
-		r.sendReport(HomeReport{Kind: ReportPresent, ClientID: clientID, Fence: f, Presence: r.limitPresence(clientID, p)})
+		r.sendReport(Report{Kind: ReportPresent, ClientID: clientID, Fence: f, Presence: r.limitPresence(clientID, p)})
 		return
 	}
-	r.sendReport(HomeReport{Kind: ReportAbandoned, ClientID: clientID, Fence: f})
+	r.sendReport(Report{Kind: ReportAbandoned, ClientID: clientID, Fence: f})
 }
 
 // Renew implements [engine.Homes].
 func (r *Registry) Renew(clientID string, f engine.Fence, p engine.Presence) {
-	r.sendReport(HomeReport{Kind: ReportPresent, ClientID: clientID, Fence: f, Presence: r.limitPresence(clientID, p)})
+	r.sendReport(Report{Kind: ReportPresent, ClientID: clientID, Fence: f, Presence: r.limitPresence(clientID, p)})
 }
 
 // Forget implements [engine.Homes].
 func (r *Registry) Forget(clientID string, f engine.Fence) {
-	r.sendReport(HomeReport{Kind: ReportEnded, ClientID: clientID, Fence: f})
+	r.sendReport(Report{Kind: ReportEnded, ClientID: clientID, Fence: f})
 }
 
 // Moved implements [engine.Homes].
 func (r *Registry) Moved(clientID string, f engine.Fence, to string) {
-	p := HomeReport{Kind: ReportRelocated, ClientID: clientID, Fence: f, Home: to}
+	p := Report{Kind: ReportRelocated, ClientID: clientID, Fence: f, Home: to}
 	v, n := r.view.Load(), shardOf(clientID)
 	if inc, up := v.incarnations[to]; up {
 		p.Since, p.Boot = inc.Value().since, inc.Value().boot
@@ -444,37 +453,9 @@ func willSize(w *engine.StoredWill) int {
 	return len(w.Message.Payload) + len(w.Message.Properties) + len(w.Message.Topic)
 }
 
-// BeginMove implements [engine.Homes].
-func (r *Registry) BeginMove(ctx context.Context, node string, m engine.MoveRequest) (engine.MoveState, error) {
-	// A clean start has no need for a node that is down. Without replication, the client's will waits for the end of this claim.
-	if m.End || !r.o.Home(node).Replicated() {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithCancel(ctx)
-		defer cancel()
-		go r.cancelWhenDown(ctx, node, cancel)
-	}
-	return r.o.Calls.BeginMove(ctx, node, m)
-}
-
-func (r *Registry) cancelWhenDown(ctx context.Context, node string, cancel func()) {
-	for v := r.view.Load(); v.up[node].Since != 0; v = r.view.Load() {
-		select {
-		case <-ctx.Done():
-			return
-		case <-v.superseded:
-		}
-	}
-	cancel()
-}
-
-// CommitMove implements [engine.Homes].
-func (r *Registry) CommitMove(ctx context.Context, node string, m engine.MoveCommit) (engine.MoveResult, error) {
-	return r.o.Calls.CommitMove(ctx, node, m)
-}
-
 // sendReport queues a report for the shard's owner. If that is this node, it applies the report and queues it for the
 // backup owner.
-func (r *Registry) sendReport(p HomeReport) {
+func (r *Registry) sendReport(p Report) {
 	for {
 		v := r.view.Load()
 		if v.up[r.o.Self].Boot != r.o.Boot {
@@ -497,7 +478,7 @@ func (r *Registry) sendReport(p HomeReport) {
 
 // sendOrder queues an order for a client's home node.
 func (r *Registry) sendOrder(node string, kind ReportKind, clientID string, f engine.Fence) {
-	p := HomeReport{Kind: kind, ClientID: clientID, Fence: f}
+	p := Report{Kind: kind, ClientID: clientID, Fence: f}
 	if kind == OrderDiscard {
 		r.stats.discards.Add(1)
 	}
@@ -505,7 +486,7 @@ func (r *Registry) sendOrder(node string, kind ReportKind, clientID string, f en
 }
 
 // applyOrder carries out an order from an owner or backup owner.
-func (r *Registry) applyOrder(p HomeReport) {
+func (r *Registry) applyOrder(p Report) {
 	switch p.Kind {
 	case OrderDiscard:
 		if !r.o.Sessions.PostponeDiscard(p.ClientID, p.Fence) && r.o.Sessions.Discard(p.ClientID, p.Fence) {
@@ -519,13 +500,13 @@ func (r *Registry) applyOrder(p HomeReport) {
 
 // ServeReports applies a batch of reports from another node. resync means that the sender has dropped reports, so all
 // of its sessions must be pulled again.
-func (r *Registry) ServeReports(from string, epoch uint64, resync bool, reports []HomeReport) error {
+func (r *Registry) ServeReports(from string, epoch uint64, resync bool, reports []Report) error {
 	v := r.view.Load()
 	if err := v.checkCaller(from, epoch); err != nil {
 		return err
 	}
-	if len(reports) > reportsPerCall {
-		return fmt.Errorf("%w: more than %d reports", ErrRefused, reportsPerCall)
+	if len(reports) > ReportsPerCall {
+		return fmt.Errorf("%w: more than %d reports", ErrRefused, ReportsPerCall)
 	}
 	for _, p := range reports {
 		switch p.Kind {
@@ -541,15 +522,15 @@ func (r *Registry) ServeReports(from string, epoch uint64, resync bool, reports 
 	return nil
 }
 
-// homeCounters back the counters in HomeStats.
+// homeCounters back the counters in Stats.
 type homeCounters struct {
 	claims, refused, alone, granted, busy               atomic.Int64
 	published, discards, discarded, largeWills          atomic.Int64
 	pulled, overflows, lapsed, failedCalls, reportsSent atomic.Int64
 }
 
-// HomeStats are the metrics of a registry: gauges first, then counters.
-type HomeStats struct {
+// Stats are the metrics of a registry: gauges first, then counters.
+type Stats struct {
 	Epoch     uint64
 	Entries   int64 // clients tracked as owner or backup owner
 	Unsettled int64 // claims that were granted but not settled
@@ -568,9 +549,9 @@ type HomeStats struct {
 }
 
 // Stats returns the current metrics.
-func (r *Registry) Stats() HomeStats {
+func (r *Registry) Stats() Stats {
 	c := &r.stats
-	s := HomeStats{
+	s := Stats{
 		Epoch: r.view.Load().epoch, Claims: c.claims.Load(), Refused: c.refused.Load(), Alone: c.alone.Load(), Granted: c.granted.Load(),
 		Busy: c.busy.Load(), Lapsed: c.lapsed.Load(), Published: c.published.Load(), Discards: c.discards.Load(), Discarded: c.discarded.Load(),
 		Pulled: c.pulled.Load(), Overflows: c.overflows.Load(), LargeWills: c.largeWills.Load(), FailedCalls: c.failedCalls.Load(), ReportsSent: c.reportsSent.Load(),

@@ -1,4 +1,4 @@
-package cluster
+package registry
 
 import (
 	"fmt"
@@ -44,7 +44,7 @@ type homeEntry struct {
 // homeClaim is a claim that was granted but has not been settled.
 type homeClaim struct {
 	node, token string
-	grant       HomeGrant
+	grant       Grant
 	until       time.Time
 	// orphaned says that the claimant is a replicated home that has failed. It may have replaced the session that the entry names, so the
 	// claim holds others back until that home has been pulled.
@@ -83,18 +83,18 @@ func (r *Registry) nextFence(epoch uint64, held engine.Fence) engine.Fence {
 }
 
 // ServeClaims decides a batch of claims from another node.
-func (r *Registry) ServeClaims(from string, epoch uint64, claims []HomeClaim) ([]HomeGrant, error) {
+func (r *Registry) ServeClaims(from string, epoch uint64, claims []Claim) ([]Grant, error) {
 	v := r.view.Load()
 	if err := v.checkCaller(from, epoch); err != nil {
 		return nil, err
 	}
-	if len(claims) > claimsPerCall {
-		return nil, fmt.Errorf("%w: more than %d claims", ErrRefused, claimsPerCall)
+	if len(claims) > ClaimsPerCall {
+		return nil, fmt.Errorf("%w: more than %d claims", ErrRefused, ClaimsPerCall)
 	}
 	if !r.o.HoldsLease(v.epoch) {
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, errNoLease)
 	}
-	out := make([]HomeGrant, len(claims))
+	out := make([]Grant, len(claims))
 	for i, c := range claims {
 		out[i] = r.grant(v, from, c)
 	}
@@ -102,7 +102,7 @@ func (r *Registry) ServeClaims(from string, epoch uint64, claims []HomeClaim) ([
 }
 
 // grant decides a claim as the shard's owner.
-func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
+func (r *Registry) grant(v *homeView, from string, c Claim) Grant {
 	n := shardOf(c.ClientID)
 	sh := &r.shards[n]
 	var unreported engine.Fence // of a connection that has ended with its node, and that no journal will report in time
@@ -114,7 +114,7 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	if v.owner(n) != r.o.Self || sh.epoch != v.epoch || r.view.Load() != v {
-		return HomeGrant{State: Refused}
+		return Grant{State: Refused}
 	}
 	now := r.now()
 	if p := sh.claims[c.ClientID]; p != nil {
@@ -123,7 +123,7 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 			return p.grant
 		case now.Before(p.until):
 			r.stats.busy.Add(1)
-			return HomeGrant{State: Busy}
+			return Grant{State: Busy}
 		}
 		r.stats.lapsed.Add(1)
 		delete(sh.claims, c.ClientID)
@@ -133,9 +133,9 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 	w := sh.wills[c.ClientID]
 	if w != nil && w.at <= r.instant() || len(sh.awaiting) > 0 && (sh.fresh || lost && sh.awaiting[e.home.Value().node] || !known && sh.awaitsUnsure()) {
 		r.stats.busy.Add(1)
-		return HomeGrant{State: Busy}
+		return Grant{State: Busy}
 	}
-	g := HomeGrant{State: Granted, Fence: r.nextFence(v.epoch, e.fence)}
+	g := Grant{State: Granted, Fence: r.nextFence(v.epoch, e.fence)}
 	switch {
 	case known && e.home.Value().node == from:
 		g.Held = e.fence
@@ -182,7 +182,7 @@ func (r *Registry) precedes(a, b string) bool {
 }
 
 // applyReport updates a shard from a report, as its owner or backup owner.
-func (r *Registry) applyReport(from string, p HomeReport) {
+func (r *Registry) applyReport(from string, p Report) {
 	n := shardOf(p.ClientID)
 	sh := &r.shards[n]
 	sh.mu.Lock()
@@ -245,7 +245,7 @@ func (r *Registry) applyReport(from string, p HomeReport) {
 }
 
 // applyConnecting stores the announced will of a client until its claim is settled.
-func (r *Registry) applyConnecting(sh *homeShard, inc unique.Handle[incarnation], p HomeReport) {
+func (r *Registry) applyConnecting(sh *homeShard, inc unique.Handle[incarnation], p Report) {
 	e, known := sh.entries[p.ClientID]
 	if w := sh.connecting[p.ClientID]; w != nil && p.Fence.Before(w.fence) || known && !e.fence.Before(p.Fence) {
 		return // the report is outdated
@@ -258,7 +258,7 @@ func (r *Registry) applyConnecting(sh *homeShard, inc unique.Handle[incarnation]
 
 // applyRelocated handles a report that a session is on a third node. It comes from the previous owner of the shard if
 // that node is down, or from the previous home after a move.
-func (r *Registry) applyRelocated(v *homeView, n int, sh *homeShard, from string, p HomeReport) {
+func (r *Registry) applyRelocated(v *homeView, n int, sh *homeShard, from string, p Report) {
 	home := unique.Make(incarnation{p.Home, p.Since, p.Boot})
 	e, known := sh.entries[p.ClientID]
 	if v.owner(n) != r.o.Self {
@@ -300,9 +300,9 @@ func (sh *homeShard) doubt(nodes []string, now time.Time) {
 	}
 }
 
-// doubtTimeout is how long clients without an entry wait for a crashed home whose sessions the shard has known. Only a
+// DoubtTimeout is how long clients without an entry wait for a crashed home whose sessions the shard has known. Only a
 // session that reached the home in its last moment can lack an entry, so they need not wait forever for an adoption.
-const doubtTimeout = 5 * time.Minute
+const DoubtTimeout = 5 * time.Minute
 
 // isDoubtOver reports whether a client without an entry no longer waits for a home. The caller holds sh.mu.
 func (r *Registry) isDoubtOver(v *homeView, sh *homeShard, home, clientID string, now time.Time) bool {
@@ -310,7 +310,7 @@ func (r *Registry) isDoubtOver(v *homeView, sh *homeShard, home, clientID string
 		return false
 	}
 	since, doubted := sh.doubted[home]
-	return doubted && now.Sub(since) > doubtTimeout || r.o.RulesOut(home, clientID)
+	return doubted && now.Sub(since) > DoubtTimeout || r.o.RulesOut(home, clientID)
 }
 
 func (sh *homeShard) put(clientID string, e homeEntry) {

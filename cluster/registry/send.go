@@ -1,4 +1,4 @@
-package cluster
+package registry
 
 import (
 	"cmp"
@@ -17,11 +17,11 @@ type outbox struct {
 	stop context.CancelFunc // ends its goroutines
 
 	mu      sync.Mutex
-	reports map[reportKey]HomeReport // guarded by mu: only the latest of each class for a client
-	resync  bool                     // guarded by mu: reports were dropped, so the node must pull again
-	epoch   uint64                   // guarded by mu: the epoch of the last reroute
-	claims  []*pendingClaim          // guarded by mu
-	changed chan struct{}            // guarded by mu: closed and replaced when reports are removed
+	reports map[reportKey]Report // guarded by mu: only the latest of each class for a client
+	resync  bool                 // guarded by mu: reports were dropped, so the node must pull again
+	epoch   uint64               // guarded by mu: the epoch of the last reroute
+	claims  []*pendingClaim      // guarded by mu
+	changed chan struct{}        // guarded by mu: closed and replaced when reports are removed
 
 	wakeReports, wakeClaims chan struct{} // wake sendReports and sendClaims
 }
@@ -32,7 +32,7 @@ type reportKey struct {
 	class    byte
 }
 
-func keyOf(p HomeReport) reportKey {
+func keyOf(p Report) reportKey {
 	switch p.Kind {
 	case ReportConnecting:
 		return reportKey{p.ClientID, 'c'}
@@ -50,10 +50,10 @@ func keyOf(p HomeReport) reportKey {
 
 // pendingClaim is a claim that is waiting for the owner's response.
 type pendingClaim struct {
-	c         HomeClaim
+	c         Claim
 	ctx       context.Context
 	done      chan struct{}
-	grant     HomeGrant
+	grant     Grant
 	err       error
 	answered  bool // guarded by outbox.mu
 	abandoned bool // guarded by outbox.mu: the caller has stopped waiting
@@ -65,7 +65,7 @@ func (r *Registry) outboxFor(node string) *outbox {
 	defer r.mu.Unlock()
 	b := r.outboxes[node]
 	if b == nil {
-		b = &outbox{r: r, node: node, reports: map[reportKey]HomeReport{}, wakeReports: make(chan struct{}, 1), wakeClaims: make(chan struct{}, 1), changed: make(chan struct{})}
+		b = &outbox{r: r, node: node, reports: map[reportKey]Report{}, wakeReports: make(chan struct{}, 1), wakeClaims: make(chan struct{}, 1), changed: make(chan struct{})}
 		b.epoch = r.view.Load().epoch
 		r.outboxes[node] = b
 		ctx, stop := context.WithCancel(r.ctx)
@@ -104,7 +104,7 @@ func wake(c chan struct{}) {
 
 // put queues a report, unless one with a higher fence is queued. It returns false if the caller chose this node in an
 // epoch that has ended. Queuing the report then could deliver it after newer ones.
-func (b *outbox) put(p HomeReport, epoch uint64) bool {
+func (b *outbox) put(p Report, epoch uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if epoch < b.epoch {
@@ -127,7 +127,7 @@ func (b *outbox) put(p HomeReport, epoch uint64) bool {
 
 // await waits until a report has left the outbox, and reports whether it has. If ctx ends first, the report is
 // withdrawn.
-func (b *outbox) await(ctx context.Context, p HomeReport) bool {
+func (b *outbox) await(ctx context.Context, p Report) bool {
 	for k := keyOf(p); ; {
 		b.mu.Lock()
 		waits, changed := b.reports[k] == p, b.changed
@@ -147,7 +147,7 @@ func (b *outbox) await(ctx context.Context, p HomeReport) bool {
 
 // reroute adapts the outbox to a new view. It returns the reports that must be sent again, possibly to another node,
 // and drops those that are obsolete.
-func (b *outbox) reroute(v *homeView) (out []HomeReport) {
+func (b *outbox) reroute(v *homeView) (out []Report) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.epoch = v.epoch
@@ -195,13 +195,13 @@ func (b *outbox) pending() int {
 }
 
 // nextBatch returns the reports for the next call, without removing them.
-func (b *outbox) nextBatch() (batch map[reportKey]HomeReport, resync bool) {
+func (b *outbox) nextBatch() (batch map[reportKey]Report, resync bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	batch = make(map[reportKey]HomeReport, min(len(b.reports), reportsPerCall))
+	batch = make(map[reportKey]Report, min(len(b.reports), ReportsPerCall))
 	bytes := 0
 	for k, p := range b.reports {
-		if len(batch) == reportsPerCall || bytes > bytesPerCall {
+		if len(batch) == ReportsPerCall || bytes > bytesPerCall {
 			break
 		}
 		batch[k] = p
@@ -211,7 +211,7 @@ func (b *outbox) nextBatch() (batch map[reportKey]HomeReport, resync bool) {
 }
 
 // acknowledge removes delivered reports, except those that were replaced in the meantime.
-func (b *outbox) acknowledge(batch map[reportKey]HomeReport, resync bool) {
+func (b *outbox) acknowledge(batch map[reportKey]Report, resync bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for k, p := range batch {
@@ -222,7 +222,7 @@ func (b *outbox) acknowledge(batch map[reportKey]HomeReport, resync bool) {
 	b.resync = b.resync && !resync
 	b.notify()
 	if len(b.reports) == 0 && !b.resync {
-		b.reports = map[reportKey]HomeReport{} // release the memory of a large map
+		b.reports = map[reportKey]Report{} // release the memory of a large map
 		return
 	}
 	wake(b.wakeReports)
@@ -240,7 +240,7 @@ func (b *outbox) sendReports(stopped <-chan struct{}) {
 		if len(batch) == 0 && !resync {
 			continue
 		}
-		list := make([]HomeReport, 0, len(batch))
+		list := make([]Report, 0, len(batch))
 		for _, p := range batch {
 			list = append(list, p)
 		}
@@ -254,7 +254,7 @@ func (b *outbox) sendReports(stopped <-chan struct{}) {
 		v := r.view.Load()
 		err := errNotUp
 		if _, up := v.up[b.node]; up {
-			ctx, cancel := context.WithTimeout(r.ctx, registryCallTimeout)
+			ctx, cancel := context.WithTimeout(r.ctx, callTimeout)
 			err = r.o.Calls.Report(ctx, b.node, v.epoch, resync, list)
 			cancel()
 		}
@@ -275,7 +275,7 @@ func (b *outbox) sendReports(stopped <-chan struct{}) {
 }
 
 // claim sends a claim to this outbox's node, which owns the shard in v. It stops waiting if the owner changes.
-func (b *outbox) claim(ctx context.Context, v *homeView, c HomeClaim) (HomeGrant, error) {
+func (b *outbox) claim(ctx context.Context, v *homeView, c Claim) (Grant, error) {
 	w := &pendingClaim{c: c, ctx: ctx, done: make(chan struct{})}
 	b.mu.Lock()
 	b.claims = append(b.claims, w)
@@ -300,7 +300,7 @@ func (b *outbox) claim(ctx context.Context, v *homeView, c HomeClaim) (HomeGrant
 		return w.grant, w.err
 	}
 	w.abandoned = true
-	return HomeGrant{}, cmp.Or(errors.Join(ctx.Err(), b.r.ctx.Err()), errNotOwner)
+	return Grant{}, cmp.Or(errors.Join(ctx.Err(), b.r.ctx.Err()), errNotOwner)
 }
 
 func (b *outbox) sendClaims(stopped <-chan struct{}) {
@@ -312,7 +312,7 @@ func (b *outbox) sendClaims(stopped <-chan struct{}) {
 		case <-b.wakeClaims:
 		}
 		b.mu.Lock()
-		batch := b.claims[:min(len(b.claims), claimsPerCall)]
+		batch := b.claims[:min(len(b.claims), ClaimsPerCall)]
 		if b.claims = b.claims[len(batch):]; len(b.claims) > 0 {
 			wake(b.wakeClaims)
 		} else {
@@ -320,7 +320,7 @@ func (b *outbox) sendClaims(stopped <-chan struct{}) {
 		}
 		b.mu.Unlock()
 		live := make([]*pendingClaim, 0, len(batch))
-		claims := make([]HomeClaim, 0, len(batch))
+		claims := make([]Claim, 0, len(batch))
 		for _, w := range batch {
 			if w.ctx.Err() == nil {
 				live, claims = append(live, w), append(claims, w.c)
@@ -329,7 +329,7 @@ func (b *outbox) sendClaims(stopped <-chan struct{}) {
 		if len(live) == 0 {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(r.ctx, registryCallTimeout)
+		ctx, cancel := context.WithTimeout(r.ctx, callTimeout)
 		grants, err := r.o.Calls.Claim(ctx, b.node, r.view.Load().epoch, claims)
 		cancel()
 		if err == nil && len(grants) != len(claims) {
@@ -349,7 +349,7 @@ func (b *outbox) sendClaims(stopped <-chan struct{}) {
 			close(w.done)
 			b.mu.Unlock()
 			if orphaned {
-				r.sendReport(HomeReport{Kind: ReportAbandoned, ClientID: w.c.ClientID, Fence: w.grant.Fence})
+				r.sendReport(Report{Kind: ReportAbandoned, ClientID: w.c.ClientID, Fence: w.grant.Fence})
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-package cluster
+package registry
 
 import (
 	"context"
@@ -188,11 +188,11 @@ func (r *Registry) pullPages(v *homeView, node string, want ShardSet) error {
 	}
 }
 
-func (r *Registry) fetchPage(v *homeView, node string, want ShardSet, from string) (HomePage, error) {
+func (r *Registry) fetchPage(v *homeView, node string, want ShardSet, from string) (Page, error) {
 	if node == r.o.Self {
 		return r.ServePull(node, v.epoch, want, from)
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, 5*registryCallTimeout)
+	ctx, cancel := context.WithTimeout(r.ctx, 5*callTimeout)
 	defer cancel()
 	return r.o.Calls.Pull(ctx, node, v.epoch, want, from)
 }
@@ -274,7 +274,7 @@ func (sh *homeShard) dropUnlisted(home unique.Handle[incarnation], isGuest bool)
 
 // merge adds a pulled session to its shard. If two nodes have a session for the client, the node with the lower fence
 // is ordered to discard it.
-func (r *Registry) merge(v *homeView, node string, row HomeRow) {
+func (r *Registry) merge(v *homeView, node string, row Row) {
 	n := shardOf(row.ClientID)
 	sh := &r.shards[n]
 	sh.mu.Lock()
@@ -330,7 +330,7 @@ func (r *Registry) merge(v *homeView, node string, row HomeRow) {
 
 // mergeMoved points a client's entry to the other node of a move. Either the session has moved to that node, which may
 // have failed before reporting it, or it was moving from there when the pulled node failed.
-func (r *Registry) mergeMoved(v *homeView, node string, m HomeMoved) {
+func (r *Registry) mergeMoved(v *homeView, node string, m Move) {
 	n := shardOf(m.ClientID)
 	sh := &r.shards[n]
 	sh.mu.Lock()
@@ -353,15 +353,15 @@ func (r *Registry) mergeMoved(v *homeView, node string, m HomeMoved) {
 
 // ServePull returns a page of this node's sessions in the wanted shards, starting at the client ID begin.
 // The sessions and the moves are two lists sorted by client ID. Both are cut at the same ID, which the next page begins with.
-func (r *Registry) ServePull(from string, epoch uint64, want ShardSet, begin string) (HomePage, error) {
+func (r *Registry) ServePull(from string, epoch uint64, want ShardSet, begin string) (Page, error) {
 	v := r.view.Load()
 	if err := v.checkCaller(from, epoch); err != nil {
-		return HomePage{}, err
+		return Page{}, err
 	}
 	if l := v.up[r.o.Self]; l.Boot != r.o.Boot {
-		return HomePage{}, fmt.Errorf("%w: %w", ErrUnavailable, errNotUp)
+		return Page{}, fmt.Errorf("%w: %w", ErrUnavailable, errNotUp)
 	}
-	var p HomePage
+	var p Page
 	end := "" // set if the page is cut short by the number of moves
 	r.o.Sessions.MovedFrom(begin, func(id string, f engine.Fence, to string) bool {
 		if len(p.Moved) >= rowsPerPage {
@@ -369,7 +369,7 @@ func (r *Registry) ServePull(from string, epoch uint64, want ShardSet, begin str
 			return false
 		}
 		if want.has(shardOf(id)) {
-			p.Moved = append(p.Moved, HomeMoved{id, f, to})
+			p.Moved = append(p.Moved, Move{id, f, to})
 		}
 		return true
 	})
@@ -382,7 +382,7 @@ func (r *Registry) ServePull(from string, epoch uint64, want ShardSet, begin str
 		if want.has(shardOf(id)) {
 			presence = r.limitPresence(id, presence)
 			bytes += len(id) + willSize(presence.Will)
-			p.Rows = append(p.Rows, HomeRow{id, f, presence, held})
+			p.Rows = append(p.Rows, Row{id, f, presence, held})
 		}
 		return true
 	})
@@ -390,7 +390,7 @@ func (r *Registry) ServePull(from string, epoch uint64, want ShardSet, begin str
 		p.Next = end
 	}
 	if p.Next != "" {
-		p.Moved = slices.DeleteFunc(p.Moved, func(m HomeMoved) bool { return m.ClientID >= p.Next })
+		p.Moved = slices.DeleteFunc(p.Moved, func(m Move) bool { return m.ClientID >= p.Next })
 	}
 	return p, nil
 }

@@ -1,4 +1,4 @@
-package cluster
+package registry
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 // together, over calls in memory.
 func BenchmarkRegistryEntry(b *testing.B) {
 	b.Run("memory", func(b *testing.B) {
-		_, n := three(b)
+		_, n := startThreeNodes(b)
 		var before, after runtime.MemStats
 		runtime.GC()
 		runtime.ReadMemStats(&before)
@@ -24,7 +24,7 @@ func BenchmarkRegistryEntry(b *testing.B) {
 			id := fmt.Sprintf("device-%016d", i) // with the identifier, of 23 characters
 			if n[0].reg.view.Load().owner(shardOf(id)) == "a" {
 				own++
-				n[0].reg.applyReport("b", HomeReport{Kind: ReportPresent, ClientID: id, Fence: engine.Fence{Epoch: 1, Count: uint64(i)}})
+				n[0].reg.applyReport("b", Report{Kind: ReportPresent, ClientID: id, Fence: engine.Fence{Epoch: 1, Count: uint64(i)}})
 			}
 		}
 		runtime.GC()
@@ -34,7 +34,7 @@ func BenchmarkRegistryEntry(b *testing.B) {
 		}
 	})
 	b.Run("claim", func(b *testing.B) {
-		_, n := three(b)
+		_, n := startThreeNodes(b)
 		ctx := context.Background()
 		var next atomic.Int64
 		b.ReportAllocs()
@@ -60,10 +60,10 @@ func BenchmarkRegistryEntry(b *testing.B) {
 		wg.Wait()
 	})
 	b.Run("claim-here", func(b *testing.B) {
-		h := newHall(b)
+		h := newFakeCluster(b)
 		a := h.open("a", nil)
 		h.mark(a)
-		h.settled(a)
+		h.awaitSettled(a)
 		ctx := context.Background()
 		b.ReportAllocs()
 		b.ResetTimer()

@@ -1,4 +1,4 @@
-package cluster
+package registry
 
 import (
 	"context"
@@ -33,6 +33,9 @@ func mix(h uint64) uint64 {
 }
 
 const fnvStart = 14695981039346656037
+
+// Affinity returns the weight of a node for a key in rendezvous hashing. It is the same on all nodes and in all releases.
+func Affinity(key, node string) uint64 { return mix(fnv(fnv(fnvStart, key), node)) }
 
 func shardOf(clientID string) int { return int(mix(fnv(fnvStart, clientID)) % shardCount) }
 

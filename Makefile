@@ -79,7 +79,7 @@ race race-all repeat: export GORACE = atexit_sleep_ms=0
 race:
 	$(TEST) $(RACE) -short -skip '$(UNRACED)' $(RACED)
 race-all: setup
-	$(TEST) $(RACE) -short -tags integration ./cluster ./node/... ./conformance/features ./conformance/mqtt ./raftstore ./config ./ctl ./engine/... ./impl/... ./plugins/...
+	$(TEST) $(RACE) -short -tags integration ./cluster/... ./conformance/operations ./conformance/processes ./node/... ./conformance/features ./conformance/mqtt ./raftstore ./config ./ctl ./engine/... ./impl/... ./plugins/...
 race-compile:
 	go list $(RACE) -export -test $(RACED) >/dev/null
 

@@ -249,20 +249,6 @@ func (a *authority) node(trusts *authority, names ...string) *tls.Config {
 		ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS13}
 }
 
-// NewAuthority is for the tests of whole nodes.
-func NewAuthority(t *testing.T) *authority { t.Helper(); return newAuthority(t) }
-
-// Write writes a new certificate for the host names into dir, and returns the settings that use it.
-func (a *authority) Write(dir string, names ...string) map[string]string {
-	a.t.Helper()
-	cert := a.issue(names)
-	settings := map[string]string{}
-	for name, text := range map[string][]byte{"keyfile": cert.KeyPEM(), "certfile": cert.PEM(), "cacertfile": a.ca.PEM()} {
-		settings["cluster.tls."+name] = testkit.WriteFile(a.t, filepath.Join(dir, name+".pem"), text)
-	}
-	return settings
-}
-
 // TestMutualTLS lets nodes with certificates of one authority talk, and nobody
 // else, whether or not they know the cookie.
 func TestMutualTLS(t *testing.T) {
@@ -282,7 +268,7 @@ func TestMutualTLS(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			b, _ := port(t, hello("b"), tc.cookie, tc.tls)
-			conn, _, err := b.dial(within(t), a.socket.Addr().String(), Raft)
+			conn, _, err := b.dial(t.Context(), a.socket.Addr().String(), Raft)
 			if (err == nil) != tc.good {
 				t.Errorf("got %v, want success: %v", err, tc.good)
 			}

@@ -37,7 +37,7 @@ simulation() {
 	go run ./conformance/simulation/mutants
 	LACEWING_REPLICA_RUNS=${LACEWING_REPLICA_RUNS:-1000} go test -v -count=1 -timeout=3h -run '^TestSimulation' ./replica | quiet
 	go test -count=1 -timeout=3h -run '^TestAdoptionUnderFaults$' ./engine -fault-seeds "${LACEWING_ADOPTION_RUNS:-1000}"
-	go test -count=1 -timeout=3h -run '^TestSessionsSurviveChangesOfOwners$' ./cluster -seeds "${LACEWING_REGISTRY_RUNS:-1000}"
+	go test -count=1 -timeout=3h -run '^TestSessionsSurviveChangesOfOwners$' ./cluster/registry -seeds "${LACEWING_REGISTRY_RUNS:-1000}"
 }
 
 # 200 nodes that are lost from a replicated cluster under load, and a run with one copy that must report losses.

@@ -19,7 +19,7 @@ samples='TestCrashAfterLeave TestKill'
 source='./engine/internal/boundary ./conformance/.../mutants'
 
 # The slow packages are named first so that they start first.
-all='./conformance/cluster ./cluster ./packaging ./conformance/console ./conformance/features ./node ./engine ./conformance/... ./...'
+all='./conformance/cluster ./conformance/processes ./conformance/operations ./packaging ./conformance/console ./conformance/features ./node ./engine ./conformance/... ./...'
 
 # tested prints the packages that match the patterns and have tests.
 tested() {

@@ -22,10 +22,11 @@ func (m *fakeNode) take(id string, f engine.Fence) {
 // markAndHold marks these nodes up, and holds the first between its new view and its shards: until release, or the end of the test.
 func (h *fakeCluster) markAndHold(up ...*fakeNode) (release func()) {
 	held, free := make(chan struct{}), make(chan struct{})
-	hold := sync.OnceFunc(func() { close(held); <-free })
+	hold := sync.OnceFunc(func() { close(held) })
 	h.turning.Store(new(func(node string) {
 		if node == up[0].id {
 			hold()
+			<-free
 		}
 	}))
 	release = sync.OnceFunc(func() { close(free) })

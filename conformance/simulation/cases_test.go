@@ -46,17 +46,17 @@ func TestCrashAfterLeave(t *testing.T) {
 		owner := w.members[0]
 		status, err := owner.status()
 		testkit.Must(w.t, err)
-		home := status.Replication.Homes[slices.IndexFunc(status.Replication.Homes, func(h api.Home) bool { return h.Owner == owner.name })]
+		home := status.Replication.Homes[slices.IndexFunc(status.Replication.Homes, func(h api.Home) bool { return h.Owner == owner.Name })]
 		var voters []*machine
 		var restore func()
 		for _, m := range without(w.members, owner) {
-			if slices.ContainsFunc(home.Copies, func(k api.HomeCopy) bool { return k.Node == m.name }) {
+			if slices.ContainsFunc(home.Copies, func(k api.HomeCopy) bool { return k.Node == m.Name }) {
 				voters = append(voters, m)
 			} else {
 				restore = w.throttle(m, slowBandwidth)
 			}
 		}
-		recovery := time.AfterFunc(30*time.Second, w.heal) // with the devices' traffic, the copies can take longer than a step may
+		recovery := time.AfterFunc(30*time.Second, w.Heal) // with the devices' traffic, the copies can take longer than a step may
 		w.remove(voters[0])
 		recovery.Stop()
 		restore()
@@ -73,16 +73,16 @@ func TestLeaveAfterFollowersHaveDialed(t *testing.T) {
 		c := w.connect(leader, "c", false)
 		c.subscribe("t", 1)
 		for _, follower := range w.members[1:] {
-			follower.disk.syncTime.Store(int64(4 * time.Second))
+			follower.Disk.SyncTime.Store(int64(4 * time.Second))
 			c.publish("t", 1, "x")
 			time.Sleep(pollInterval) // the entry arrives
-			w.setPath(leader.ip, follower.ip, simnet.Path{Cut: true})
+			w.SetPath(leader.IP, follower.IP, simnet.Path{Cut: true})
 			time.Sleep(3800 * time.Millisecond)
 			// The sync ends during the leader's handshake, so the follower's connection is the newer one, and stays.
-			w.setPath(leader.ip, follower.ip, simnet.Path{Latency: 100 * time.Millisecond})
-			follower.disk.syncTime.Store(int64(normalSync))
+			w.SetPath(leader.IP, follower.IP, simnet.Path{Latency: 100 * time.Millisecond})
+			follower.Disk.SyncTime.Store(int64(normalSync))
 			time.Sleep(2 * time.Second)
-			w.heal()
+			w.Heal()
 			w.awaitSettled()
 		}
 		w.command(leader, "cluster", "drain")
@@ -146,7 +146,7 @@ func TestExpiredMessageIsReleasedAfterMove(t *testing.T) {
 func TestMetadataCatchesUpOnSlowLink(t *testing.T) {
 	runCluster(t, 1, nil, func(w *world) {
 		leader, m, _ := w.leaderFirst()
-		m.stop()
+		m.Stop()
 		for i := range 100 {
 			w.command(leader, "acl", "user", "set", fmt.Sprint("user", i), "allow all "+commandPrefix(i)+"#")
 		}

@@ -36,7 +36,7 @@ func (w *world) hasReplacedOnlyDeletedSessions() (excused bool) {
 func (w *world) checkAlarmsClear() {
 	for _, m := range w.members {
 		w.await(m.String()+" has no alarm", func() error {
-			for _, a := range m.process.node.Load().Engine().Alarms().List() {
+			for _, a := range m.Process.Node.Load().Engine().Alarms().List() {
 				isExcused := a.ID == alarm.SessionsLost.ID() && w.hasReplacedOnlyDeletedSessions()
 				if (a.Severity == alarm.Critical || a.Severity == alarm.Error) && !isExcused {
 					return fmt.Errorf("%s: %s", a.ID, a.Summary)
@@ -86,5 +86,5 @@ func (w *world) checkSettled(m *machine) error {
 			return fmt.Errorf("the %s are %q (%v)", command[0], out, err)
 		}
 	}
-	return m.checkReady()
+	return m.CheckReady()
 }

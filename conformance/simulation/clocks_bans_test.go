@@ -14,11 +14,11 @@ func TestBanOutlastsWrongClockOfLoneMember(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		w.noteFault("all nodes crash")
 		w.kill(w.members...)
-		a.clockOffset = 2 * time.Hour
-		a.engine.Store(nil)
+		a.ClockOffset = 2 * time.Hour
+		a.Engine.Store(nil)
 		a.start()
 		time.Sleep(15 * time.Second)
-		isBanned := func(id string) bool { return a.engine.Load().Banned(id, "", netip.Addr{}) }
+		isBanned := func(id string) bool { return a.Engine.Load().Banned(id, "", netip.Addr{}) }
 		if !isBanned("banned") || isBanned("other") {
 			w.t.Errorf("alone: got the bans %t and %t, want only the first", isBanned("banned"), isBanned("other"))
 		}

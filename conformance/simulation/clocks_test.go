@@ -34,8 +34,8 @@ func TestWrongClockDeletesNothingEarly(t *testing.T) {
 			}
 			runCluster(t, 1, settings, func(w *world) {
 				a, b := w.members[0], w.members[1]
-				a.stop()
-				a.clockOffset = c.offset
+				a.Stop()
+				a.ClockOffset = c.offset
 				a.start()
 				w.awaitReady(a)
 				w.awaitSettled()
@@ -48,7 +48,7 @@ func TestWrongClockDeletesNothingEarly(t *testing.T) {
 				device.subscribe("t", 1)
 				device.Close()
 				time.Sleep(2 * time.Second)
-				if alerts, _ := b.ctl("alerts"); !strings.Contains(alerts, "clock of "+a.name) {
+				if alerts, _ := b.ctl("alerts"); !strings.Contains(alerts, "clock of "+a.Name) {
 					w.t.Errorf("the alerts are %q", alerts)
 				}
 				due := time.Now().Add(45 * time.Second)

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/plugins"
@@ -19,22 +20,24 @@ type connector struct {
 	outbox      *engine.Outbox
 	named       atomic.Int64 // the drops of the metric for which the hook has named a client
 	h           *history
-	p           *process
+	w           *world
+	p           *simcluster.Process
 	cancel      func()
 	removeHooks func()
 	exporting   sync.WaitGroup
 }
 
-func describeConnector(p *process) plugins.Descriptor {
-	return plugins.Descriptor{Name: outboxName, Essential: true, NoAccessControl: true, New: func() plugins.Plugin { return &connector{h: p.w.history, p: p} }}
+func describeConnector(m *machine) plugins.Descriptor {
+	create := func() plugins.Plugin { return &connector{h: m.w.history, w: m.w, p: m.Process} }
+	return plugins.Descriptor{Name: outboxName, Essential: true, NoAccessControl: true, New: create}
 }
 
 func (c *connector) Start(_ context.Context, env plugins.Env) error {
 	outbox := env.Engine.Outbox(outboxName)
 	c.engine, c.outbox = env.Engine, outbox
-	c.p.w.mu.Lock()
-	c.p.w.connectors = append(c.p.w.connectors, c)
-	c.p.w.mu.Unlock()
+	c.w.mu.Lock()
+	c.w.connectors = append(c.w.connectors, c)
+	c.w.mu.Unlock()
 	c.removeHooks = env.Engine.AddHooks(outboxName, engine.Hooks{
 		ClientConnected: func(client engine.ClientInfo) {
 			if !c.isClaimed(client.ClientID) {
@@ -80,7 +83,7 @@ func (c *connector) isClaimed(clientID string) (claimed bool) {
 
 // record ignores what a killed process does.
 func (c *connector) record(change func()) {
-	if !c.p.killed.Load() {
+	if !c.p.IsKilled() {
 		c.h.update(change)
 	}
 }

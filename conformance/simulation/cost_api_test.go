@@ -22,7 +22,7 @@ type restCaller struct {
 const restPort, restKey, restSecret = 8080, "backend", "a secret of this test"
 
 func (c restCaller) call(method, path string, body any) testkit.Response {
-	request, err := testkit.NewRequest(method, "http://"+c.m.address(restPort)+path, body)
+	request, err := testkit.NewRequest(method, "http://"+c.m.Address(restPort)+path, body)
 	testkit.Must(c.m.w.t, err)
 	request.SetBasicAuth(restKey, restSecret)
 	response, err := testkit.Do(c.client, request)
@@ -55,9 +55,9 @@ func TestCostOfAPICalls(t *testing.T) {
 		subscriber := w.connect(follower, "subscriber", false)
 		subscriber.subscribe("t", 1)
 		subscriber.Close()
-		w.impair(simnet.Path{Latency: roundTrip/2 - latency}, func(_, _ netip.Addr) bool { return true })
+		w.Impair(simnet.Path{Latency: roundTrip/2 - latency}, func(_, _ netip.Addr) bool { return true })
 		time.Sleep(2 * time.Second)
-		rest := restCaller{follower, &http.Client{Transport: &http.Transport{DialContext: follower.shell.DialContext}}}
+		rest := restCaller{follower, &http.Client{Transport: &http.Transport{DialContext: follower.Shell.DialContext}}}
 
 		type object = map[string]any
 		message := object{"topic": "t", "payload": "x", "qos": 1}
@@ -96,7 +96,7 @@ func TestCostOfAPICalls(t *testing.T) {
 		}
 
 		// The follower has a lease, and gets the revocation long after the quorum.
-		w.setPath(leader.ip, follower.ip, simnet.Path{Latency: 3 * roundTrip})
+		w.SetPath(leader.IP, follower.IP, simnet.Path{Latency: 3 * roundTrip})
 		w.command(leader, "apikeys", "delete", restKey)
 		if got := rest.call("POST", "/api/v5/publish", message).Status; got != http.StatusUnauthorized {
 			w.t.Errorf("a revoked key gets status %d", got)

@@ -20,7 +20,7 @@ const regionRoundTrip = 50 * time.Millisecond
 
 // spread gives all pairs of nodes a round-trip time, and waits until they have measured it.
 func (w *world) spread(roundTrip time.Duration) {
-	w.impair(simnet.Path{Latency: roundTrip/2 - latency}, func(from, to netip.Addr) bool { return from != devicesHost && to != devicesHost })
+	w.Impair(simnet.Path{Latency: roundTrip/2 - latency}, func(from, to netip.Addr) bool { return from != devicesHost && to != devicesHost })
 	time.Sleep(10 * time.Second)
 }
 
@@ -66,7 +66,7 @@ func (w *world) averageSyncs(n int, operation func(i int)) float64 {
 	count := func() (syncs float64) {
 		time.Sleep(3 * time.Second)
 		for _, m := range w.members {
-			syncs += float64(m.disk.syncs.Load()) - now().Seconds() // a node probes its disk once per second
+			syncs += float64(m.Disk.Syncs.Load()) - now().Seconds() // a node probes its disk once per second
 		}
 		return syncs
 	}
@@ -128,7 +128,7 @@ func TestCostOfDrain(t *testing.T) {
 		w.spread(regionRoundTrip)
 		defer w.keepBusy()()
 		w.background.Go(func() { _, _ = m.ctl("cluster", "drain") })
-		e := m.engine.Load()
+		e := m.Engine.Load()
 		for !e.Draining() {
 			time.Sleep(time.Millisecond)
 		}

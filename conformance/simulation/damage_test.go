@@ -15,7 +15,7 @@ import (
 
 // filesWith returns, by path, the contents of the files in m's data directory that match a pattern and contain a text.
 func (m *machine) filesWith(pattern, text string) map[string][]byte {
-	paths, err := filepath.Glob(filepath.Join(m.dir, pattern))
+	paths, err := filepath.Glob(filepath.Join(m.Dir, pattern))
 	testkit.Must(m.w.t, err)
 	found := map[string][]byte{}
 	for _, path := range paths {
@@ -40,7 +40,7 @@ func (w *world) loseEndOfCopy(n int, damage func(file, before []byte)) {
 	s.subscribe("t", 1)
 	s.Leave()
 	w.awaitSettled()
-	c.stop()
+	c.Stop()
 	time.Sleep(5 * time.Second)
 	const copies = "replicas/*.copy/*.log"
 	before := b.filesWith(copies, "offline-device")
@@ -56,12 +56,12 @@ func (w *world) loseEndOfCopy(n int, damage func(file, before []byte)) {
 	b.start()
 	c.start()
 	time.Sleep(40 * time.Second)
-	w.heal()
+	w.Heal()
 }
 
 func (w *world) awaitAlarm(m *machine, want alarm.Alarm) {
 	w.await(m.String()+" raises "+want.ID, func() error {
-		raised := m.process.node.Load().Engine().Alarms().List()
+		raised := m.Process.Node.Load().Engine().Alarms().List()
 		for _, a := range raised {
 			if a.ID == want.ID && a.Severity == want.Severity {
 				return nil

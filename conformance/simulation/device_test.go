@@ -73,7 +73,7 @@ func (d *device) isConnected() bool {
 
 // connect makes one attempt to connect, and waits for its result. It locks the history.
 func (d *device) connect(m *machine) {
-	socket, err := d.w.dial(m.address(mqttPort))
+	socket, err := d.w.dial(m.Address(mqttPort))
 	if err != nil {
 		return
 	}

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
@@ -29,7 +29,7 @@ const (
 	archiveTopics = 24 // that await their last change
 )
 
-var devicesHost = netip.MustParseAddr("10.0.1.1")
+var devicesHost = simcluster.ClientHost
 
 // devices are the MQTT clients of a world. They connect through the load balancer.
 type devices struct {

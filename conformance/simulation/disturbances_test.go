@@ -35,15 +35,15 @@ func TestIsolationDuringRestartOfPeer(t *testing.T) {
 	runCluster(t, 1, nil, func(w *world) {
 		_, isolated, restarted := w.leaderFirst()
 		w.faulted.Store(true)
-		restarted.stop()
+		restarted.Stop()
 		time.Sleep(5 * time.Second)
 		w.setPaths(isolated, simnet.Path{Cut: true})
 		restarted.start()
 		time.Sleep(15 * time.Second)
-		if isolated.checkReady() == nil {
+		if isolated.CheckReady() == nil {
 			w.t.Fatal("the isolated node is still ready")
 		}
-		w.heal()
+		w.Heal()
 		w.awaitReady(isolated)
 		w.connect(isolated, "s", false).subscribe("t", 1)
 		w.awaitSettled()
@@ -55,8 +55,8 @@ func TestBanOutlastsCrashWithoutQuorum(t *testing.T) {
 	crashes := map[string]func(m *machine){
 		"killed process": func(*machine) {},
 		"power loss before the end of its join": func(m *machine) {
-			testkit.Must(m.w.t, os.WriteFile(filepath.Join(m.dir, "newcomer"), nil, 0o600))
-			testkit.Must(m.w.t, os.WriteFile(filepath.Join(m.dir, "raft", "committed"), nil, 0o600))
+			testkit.Must(m.w.t, os.WriteFile(filepath.Join(m.Dir, "newcomer"), nil, 0o600))
+			testkit.Must(m.w.t, os.WriteFile(filepath.Join(m.Dir, "raft", "committed"), nil, 0o600))
 		},
 	}
 	for name, loseWrites := range crashes {
@@ -71,7 +71,7 @@ func TestBanOutlastsCrashWithoutQuorum(t *testing.T) {
 				w.setPaths(m, simnet.Path{Cut: true})
 				m.start()
 				time.Sleep(time.Minute)
-				socket, err := w.dial(m.address(mqttPort))
+				socket, err := w.dial(m.Address(mqttPort))
 				testkit.Must(w.t, err)
 				defer socket.Close()
 				if _, err := testclient.Over(socket, packet.Connect{Version: packet.V5, ClientID: "stolen", CleanStart: true}); err == nil {
@@ -108,7 +108,7 @@ func TestLongBrokenLink(t *testing.T) {
 			repair := w.cutBetween(a, b)
 			time.Sleep(serviceBounds[brokenLink].failover + time.Second)
 			if a.healthy.Load() == b.healthy.Load() || !third.healthy.Load() {
-				w.t.Errorf("exactly one end should be unready: %v, %v; the third node: %v", a.checkReady(), b.checkReady(), third.checkReady())
+				w.t.Errorf("exactly one end should be unready: %v, %v; the third node: %v", a.CheckReady(), b.CheckReady(), third.CheckReady())
 			}
 			for _, m := range w.members {
 				if m.healthy.Load() {
@@ -154,7 +154,7 @@ func TestWillBehindBrokenLinkPrecedesNextConnection(t *testing.T) {
 			returns.Go(func() {
 				time.Sleep(spreadTime)
 				w.await("the device returns", func() error {
-					c, _, err := load.Connect(leader.address(mqttPort), 4, load.Hello{ID: fmt.Sprint(i), Login: w.login(), Clean: true})
+					c, _, err := load.Connect(leader.Address(mqttPort), 4, load.Hello{ID: fmt.Sprint(i), Login: w.login(), Clean: true})
 					if err != nil {
 						return err
 					}
@@ -182,9 +182,9 @@ func TestSlowLinkIsVisible(t *testing.T) {
 	runCluster(t, 1, nil, func(w *world) {
 		_, a, b := w.leaderFirst()
 		const delay = 600 * time.Millisecond
-		w.setPath(a.ip, b.ip, simnet.Path{Latency: delay})
+		w.SetPath(a.IP, b.IP, simnet.Path{Latency: delay})
 		w.await("an alert names the link", func() error {
-			if alerts, _ := a.ctl("alerts"); !strings.Contains(alerts, "link_slow."+b.name) {
+			if alerts, _ := a.ctl("alerts"); !strings.Contains(alerts, "link_slow."+b.Name) {
 				return errors.New(alerts)
 			}
 			return nil
@@ -192,11 +192,11 @@ func TestSlowLinkIsVisible(t *testing.T) {
 		status, err := a.status()
 		testkit.Must(w.t, err)
 		for _, m := range status.Members {
-			if m.Name == a.name {
+			if m.Name == a.Name {
 				continue
 			}
 			isSlow := *m.Network.RoundTripMs >= float64(delay.Milliseconds())
-			if isSlow != (m.Name == b.name) || m.Network.SentBytes == 0 || m.Network.ReceivedBytes == 0 {
+			if isSlow != (m.Name == b.Name) || m.Network.SentBytes == 0 || m.Network.ReceivedBytes == 0 {
 				w.t.Errorf("%s has a round trip of %v ms, and %+v", m.Name, *m.Network.RoundTripMs, *m.Network)
 			}
 		}

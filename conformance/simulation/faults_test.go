@@ -94,7 +94,7 @@ func (w *world) awaitBusy(m *machine) {
 	time.Sleep(latency/2 + latency*time.Duration(w.random.IntN(int(moveTime/latency))))
 	if w.random.IntN(2) == 0 {
 		select {
-		case <-m.disk.syncing:
+		case <-m.Disk.Syncing:
 		case <-time.After(moveTime):
 		}
 	}
@@ -111,13 +111,13 @@ func (w *world) suffer(f fault, m *machine, lasts time.Duration) {
 }
 
 func (w *world) running() []*machine {
-	return slices.DeleteFunc(slices.Clone(w.members), func(m *machine) bool { return m.process == nil })
+	return slices.DeleteFunc(slices.Clone(w.members), func(m *machine) bool { return m.Process == nil })
 }
 
 // noteFault records an unplanned step. The alarms until then are still due to planned work.
 func (w *world) noteFault(format string, args ...any) {
 	for _, m := range w.running() {
-		m.checkPlannedAlarms(m.process.node.Load())
+		m.checkPlannedAlarms(m.Process.Node.Load())
 	}
 	w.faulted.Store(true)
 	w.note(format, args...)
@@ -142,7 +142,7 @@ func (w *world) crash(m *machine) func() {
 // powerOff is a crash in which the host sends nothing, so that others notice it only through their timeouts.
 func (w *world) powerOff(m *machine) func() {
 	defer m.kill()
-	restore := w.impair(cut, m.isEndOf)
+	restore := w.Impair(cut, m.isEndOf)
 	return w.beginFault(silent, m, "power off", func() {
 		restore()
 		m.start()
@@ -164,13 +164,13 @@ func (w *world) blackOut(m *machine) func() {
 
 // shutDownNode stops a node gracefully, without asking whether that is safe.
 func (w *world) shutDownNode(m *machine) func() {
-	defer m.stop()
+	defer m.Stop()
 	return w.beginFault(planned, m, "shutdown", m.start)
 }
 
 // beginDrain moves sessions while other faults happen.
 func (w *world) beginDrain(m *machine) func() {
-	p, done := m.process, make(chan struct{})
+	p, done := m.Process, make(chan struct{})
 	w.background.Go(func() {
 		defer close(done)
 		_, _ = m.ctl("cluster", "drain") // another fault may make it fail
@@ -180,7 +180,7 @@ func (w *world) beginDrain(m *machine) func() {
 		end := w.disturb(planned, m)
 		w.background.Go(func() {
 			defer end()
-			for stopped := false; !stopped && w.ctx.Err() == nil && !isClosed(p.done); time.Sleep(time.Second) {
+			for stopped := false; !stopped && w.ctx.Err() == nil && !isClosed(p.Done); time.Sleep(time.Second) {
 				returned := isClosed(done)
 				_, err := m.ctl("cluster", "drain", "--stop")
 				stopped = returned && err == nil
@@ -200,23 +200,23 @@ func isClosed(c <-chan struct{}) bool {
 
 // bootWithWrongClock has a node crash, and return with a clock that stays wrong. Only one node ever has one.
 func (w *world) bootWithWrongClock(m *machine) func() {
-	if slices.ContainsFunc(without(w.machines, m), func(other *machine) bool { return other.clockOffset != 0 }) {
+	if slices.ContainsFunc(without(w.machines, m), func(other *machine) bool { return other.ClockOffset != 0 }) {
 		return w.crash(m)
 	}
-	m.clockOffset = pick(w.random, []time.Duration{-2 * time.Hour, -10 * time.Minute, 10 * time.Minute, 2 * time.Hour})
-	w.beginFault(wrongClock, m, fmt.Sprint("the clock is wrong by ", m.clockOffset), nil)
+	m.ClockOffset = pick(w.random, []time.Duration{-2 * time.Hour, -10 * time.Minute, 10 * time.Minute, 2 * time.Hour})
+	w.beginFault(wrongClock, m, fmt.Sprint("the clock is wrong by ", m.ClockOffset), nil)
 	return w.crash(m)
 }
 
 // breakLinks gives some of the paths between nodes a fault.
 func (w *world) breakLinks(c cause, m *machine, what string, path simnet.Path, selects func(from, to netip.Addr) bool) func() {
-	restore := w.impair(path, func(from, to netip.Addr) bool { return isBetweenNodes(from, to) && selects(from, to) })
+	restore := w.Impair(path, func(from, to netip.Addr) bool { return isBetweenNodes(from, to) && selects(from, to) })
 	return w.beginFault(c, m, what, restore)
 }
 
 var cut = simnet.Path{Cut: true}
 
-func (m *machine) isEndOf(from, to netip.Addr) bool { return from == m.ip || to == m.ip }
+func (m *machine) isEndOf(from, to netip.Addr) bool { return from == m.IP || to == m.IP }
 
 func (w *world) isolate(m *machine) func() {
 	return w.breakLinks(partition, m, "cut off from the other nodes", cut, m.isEndOf)
@@ -224,13 +224,13 @@ func (w *world) isolate(m *machine) func() {
 
 func (w *world) isolateOneWay(m *machine) func() {
 	if w.random.IntN(2) == 0 {
-		return w.breakLinks(partition, m, "sends nothing", cut, func(from, _ netip.Addr) bool { return from == m.ip })
+		return w.breakLinks(partition, m, "sends nothing", cut, func(from, _ netip.Addr) bool { return from == m.IP })
 	}
-	return w.breakLinks(partition, m, "receives nothing", cut, func(_, to netip.Addr) bool { return to == m.ip })
+	return w.breakLinks(partition, m, "receives nothing", cut, func(_, to netip.Addr) bool { return to == m.IP })
 }
 
 func (w *world) separateAll(m *machine) func() {
-	restore := w.impair(cut, isBetweenNodes)
+	restore := w.Impair(cut, isBetweenNodes)
 	return w.beginFault(outage, m, "no node reaches another", restore)
 }
 
@@ -244,7 +244,7 @@ func (w *world) cutBetween(m, peer *machine) func() {
 
 func (w *world) cutLinkOneWay(m *machine) func() {
 	peer := pick(w.random, without(w.members, m))
-	return w.breakLinks(brokenLink, m, "nothing reaches "+peer.String(), cut, func(from, to netip.Addr) bool { return from == m.ip && to == peer.ip })
+	return w.breakLinks(brokenLink, m, "nothing reaches "+peer.String(), cut, func(from, to netip.Addr) bool { return from == m.IP && to == peer.IP })
 }
 
 func (w *world) slowLinks(m *machine) func() {
@@ -254,9 +254,9 @@ func (w *world) slowLinks(m *machine) func() {
 
 func (w *world) slowDisk(m *machine) func() {
 	syncTime := pick(w.random, []time.Duration{200 * time.Millisecond, 2 * time.Second, 12 * time.Second})
-	m.disk.syncTime.Store(int64(syncTime))
+	m.Disk.SyncTime.Store(int64(syncTime))
 	return w.beginFault(slowOrFullDisk, m, fmt.Sprint("each sync takes ", syncTime), func() {
-		m.disk.syncTime.Store(int64(normalSync))
+		m.Disk.SyncTime.Store(int64(normalSync))
 		time.Sleep(syncTime) // the last slow one ends
 	})
 }
@@ -266,7 +266,7 @@ func (w *world) stallDisks(m *machine) func() {
 	all := w.members
 	set := func(stalled bool) {
 		for _, x := range all {
-			x.disk.stalled.Store(stalled)
+			x.Disk.Stalled.Store(stalled)
 		}
 	}
 	set(true)
@@ -278,9 +278,9 @@ func (w *world) stallDisks(m *machine) func() {
 }
 
 func (w *world) fillDisk(m *machine) func() {
-	m.disk.full.Store(true)
+	m.Disk.Full.Store(true)
 	return w.beginFault(slowOrFullDisk, m, "full disk", func() {
-		m.disk.full.Store(false)
+		m.Disk.Full.Store(false)
 		// A store removes the oldest messages of a stream until it has noticed the free space.
 		w.recordedSince = max(w.recordedSince, now()+3*time.Second)
 	})
@@ -311,7 +311,7 @@ func (w *world) loseDisk(m *machine) {
 	w.awaitBusy(m)
 	defer w.beginFault(crashed, m, "lost with its disk", func() {})()
 	m.kill()
-	m.wipe()
+	m.Wipe()
 	w.pause(15 * time.Second)
 	if len(w.members) == minNodes {
 		m.manual = false
@@ -319,5 +319,5 @@ func (w *world) loseDisk(m *machine) {
 		return
 	}
 	w.forget(m)
-	w.command(pick(w.random, w.members), "cluster", "force-leave", m.name)
+	w.command(pick(w.random, w.members), "cluster", "force-leave", m.Name)
 }

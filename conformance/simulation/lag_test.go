@@ -52,8 +52,8 @@ func (w *world) lag() (restore func()) {
 	name, selects := w.pickConnections()
 	slow, syncTime := pick(w.random, w.members), pick(w.random, []time.Duration{normalSync, maxLag / 2})
 	w.note("lags on %s, and %s syncs in %v", name, slow, syncTime)
-	slow.disk.syncTime.Store(int64(syncTime))
-	undo := []func(){w.disturb(lagging, slow), func() { slow.disk.syncTime.Store(int64(normalSync)) }}
+	slow.Disk.SyncTime.Store(int64(syncTime))
+	undo := []func(){w.disturb(lagging, slow), func() { slow.Disk.SyncTime.Store(int64(normalSync)) }}
 	for _, m := range w.members {
 		seed := w.random.Uint64()
 		delay := func(port uint16) time.Duration {
@@ -62,7 +62,7 @@ func (w *world) lag() (restore func()) {
 			}
 			return []time.Duration{0, 0, maxLag / 4, maxLag}[rand.NewPCG(seed, uint64(port)).Uint64()%4]
 		}
-		undo = append(undo, w.impair(simnet.Path{Delay: delay}, m.isSenderToNode))
+		undo = append(undo, w.Impair(simnet.Path{Delay: delay}, m.isSenderToNode))
 	}
 	return func() {
 		for _, f := range undo {
@@ -71,7 +71,7 @@ func (w *world) lag() (restore func()) {
 	}
 }
 
-func (m *machine) isSenderToNode(from, to netip.Addr) bool { return from == m.ip && to != devicesHost }
+func (m *machine) isSenderToNode(from, to netip.Addr) bool { return from == m.IP && to != devicesHost }
 
 // stallOutput stalls some of the connections on which a node sends. The devices act both before and after the stall has begun.
 func (w *world) stallOutput(m *machine) (restore func()) {
@@ -83,9 +83,9 @@ func (w *world) stallOutput(m *machine) (restore func()) {
 	spared := pick(w.random, append([]*machine{m, m, m, m, m}, w.members...))
 	w.note("%s: stall of %s, except to %s", m, name, spared)
 	defer w.disturb(lagging, m)()
-	restore = w.impair(simnet.Path{CutIf: selects}, func(from, to netip.Addr) bool { return m.isSenderToNode(from, to) && to != spared.ip })
+	restore = w.Impair(simnet.Path{CutIf: selects}, func(from, to netip.Addr) bool { return m.isSenderToNode(from, to) && to != spared.IP })
 	if w.history.unreplicated || w.random.IntN(3) == 0 {
-		defer m.disk.syncTime.Store(m.disk.syncTime.Swap(int64(rushTime)))
+		defer m.Disk.SyncTime.Store(m.Disk.SyncTime.Swap(int64(rushTime)))
 	}
 	w.devices.stirNode(m)
 	time.Sleep(between(w.random, 2*maxLag, rushTime+2*maxLag))
@@ -130,7 +130,7 @@ func (w *world) falterWithSlowGuest(m *machine) func() {
 	restart := w.falter(m)
 	w.note("new links lag")
 	old := maps.Collect(w.purposes.Range)
-	restore := w.impair(simnet.Path{Delay: func(port uint16) time.Duration {
+	restore := w.Impair(simnet.Path{Delay: func(port uint16) time.Duration {
 		if old[port] == nil && w.purposeOf(port) == cluster.Link {
 			return 3 * maxLag
 		}
@@ -153,7 +153,7 @@ func (w *world) falterAll(m *machine) func() {
 func (w *world) falterAmidMoves(m *machine) func() {
 	w.note("%s: stall of the links between the other nodes", m)
 	path := simnet.Path{CutIf: func(port uint16) bool { return w.purposeOf(port) == cluster.Link }}
-	restore := w.impair(path, func(from, to netip.Addr) bool { return isBetweenNodes(from, to) && !m.isEndOf(from, to) })
+	restore := w.Impair(path, func(from, to netip.Addr) bool { return isBetweenNodes(from, to) && !m.isEndOf(from, to) })
 	for _, d := range w.devices.crowd {
 		d.after(0, (*device).expectMail)
 	}

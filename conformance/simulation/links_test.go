@@ -37,7 +37,7 @@ func (w *world) connectWith(m *machine, hello packet.Connect) client {
 // connectMute returns a connection that neither reads nor acknowledges by itself.
 func (w *world) connectMute(m *machine, hello packet.Connect) *testclient.Conn {
 	w.t.Helper()
-	socket, err := w.dial(m.address(mqttPort))
+	socket, err := w.dial(m.Address(mqttPort))
 	testkit.Must(w.t, err)
 	conn, err := testclient.Over(socket, hello)
 	testkit.Must(w.t, err)
@@ -154,7 +154,7 @@ func TestLinkToNodeThatIsDown(t *testing.T) {
 		p.publish("d/1", 2, "before")
 		w.collect(1, s)
 		s.Leave() // the session of a connected client would move at the shutdown
-		home.stop()
+		home.Stop()
 		const n = 50
 		for i := range n {
 			p.publish("d/1", packet.QoS(1+i%2), i)
@@ -194,7 +194,7 @@ func TestShareGroupOfThreeNodes(t *testing.T) {
 		for _, from := range w.members {
 			checkParts(from, n/10, n*3/10, members...) // the standard deviation is 9
 		}
-		w.members[1].stop()
+		w.members[1].Stop()
 		time.Sleep(time.Second)
 		checkParts(w.members[0], n*3/10, n*7/10, members[0], members[4])
 	})

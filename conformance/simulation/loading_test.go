@@ -26,7 +26,7 @@ func TestLongLoads(t *testing.T) {
 		}
 		setLoadTime := func(d time.Duration) {
 			for _, m := range w.members {
-				m.disk.loadTime.Store(int64(d))
+				m.Disk.LoadTime.Store(int64(d))
 			}
 		}
 		awaitStatus := func(text string) {
@@ -40,7 +40,7 @@ func TestLongLoads(t *testing.T) {
 		}
 		wasRaised := func() bool {
 			return slices.ContainsFunc(others, func(m *machine) bool {
-				alarms := m.process.node.Load().Engine().Alarms()
+				alarms := m.Process.Node.Load().Engine().Alarms()
 				return slices.ContainsFunc(append(alarms.History(), alarms.List()...), func(a engine.Alarm) bool { return a.ID == alarm.AdoptionStalled.ID() })
 			})
 		}
@@ -51,11 +51,11 @@ func TestLongLoads(t *testing.T) {
 		}
 
 		setLoadTime(3 * time.Second)
-		m.stop()
+		m.Stop()
 		time.Sleep(4 * time.Second)
 		began := time.Now()
 		m.start()
-		awaitStatus("Node " + m.name + " is starting: reading the store (2 of")
+		awaitStatus("Node " + m.Name + " is starting: reading the store (2 of")
 		wantLogged(`msg="node is starting"`, true)
 		wantLogged("node is up again", false)
 		w.awaitSettled()
@@ -67,7 +67,7 @@ func TestLongLoads(t *testing.T) {
 
 		w.noteFault("%s: crash", m)
 		m.kill()
-		awaitStatus("is adopting the sessions of " + m.name + ": reading the store (2 of")
+		awaitStatus("is adopting the sessions of " + m.Name + ": reading the store (2 of")
 		wantLogged("loading the sessions of a lost node", true)
 		if wasRaised() {
 			w.t.Fatal("the alarm was raised during an adoption that made progress")

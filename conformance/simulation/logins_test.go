@@ -23,7 +23,7 @@ func (slowAuthenticator) Authenticate(context.Context, *engine.ConnectRequest) e
 
 func TestSlowLoginTakesOverOnlyAnEarlierConnection(t *testing.T) {
 	runCluster(t, 1, nil, func(w *world) {
-		slow, other := w.members[0].engine.Load(), w.members[1]
+		slow, other := w.members[0].Engine.Load(), w.members[1]
 		defer slow.AddAuthenticator("slow", 0, slowAuthenticator{})()
 		listener, err := slow.AddListener(engine.ListenerOptions{Name: "slow", Protocol: "mqtt:inproc"})
 		testkit.Must(w.t, err)

@@ -87,7 +87,7 @@ func (w *world) throttle(m *machine, bandwidth int) (restore func()) {
 	end := w.disturb(slowNetwork, m)
 	w.setPaths(m, simnet.Path{Bandwidth: bandwidth})
 	return func() {
-		w.heal()
+		w.Heal()
 		end()
 	}
 }
@@ -103,7 +103,7 @@ func (w *world) bringUpWith(m *machine, bandwidth int) {
 
 func (w *world) awaitReady(m *machine) {
 	w.t.Helper()
-	w.await(m.String()+" is ready", m.checkReady)
+	w.await(m.String()+" is ready", m.CheckReady)
 	w.note("%s is ready", m)
 }
 
@@ -112,7 +112,7 @@ func (w *world) restart(m *machine) {
 	defer w.disturb(planned, m)()
 	w.note("stop %s", m)
 	w.devices.stirCrowd()
-	m.stop()
+	m.Stop()
 	time.Sleep(between(w.random, 0, 10*time.Second))
 	w.bringUp(m)
 }
@@ -151,7 +151,7 @@ func (w *world) addManual(bandwidth int) {
 	defer w.throttle(m, bandwidth)()
 	m.start()
 	w.awaitReady(m)
-	w.command(m, "cluster", "join", pick(w.random, w.members).name)
+	w.command(m, "cluster", "join", pick(w.random, w.members).Name)
 	m.listed.Store(true)
 	w.devices.probe(m)
 	w.members = append(w.members, m)
@@ -208,7 +208,7 @@ func (w *world) changeTenant(m *machine) {
 
 // visitAsTenant leaves a new persistent session of the tenant on a node.
 func (w *world) visitAsTenant(m *machine, id string) error {
-	c, present, err := load.Connect(m.address(tenantPort), 5, load.Hello{ID: id, Login: w.login()})
+	c, present, err := load.Connect(m.Address(tenantPort), 5, load.Hello{ID: id, Login: w.login()})
 	if err != nil {
 		return err
 	}

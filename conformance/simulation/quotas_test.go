@@ -46,12 +46,12 @@ func newCustomer(w *world, quotas ...string) *customer {
 }
 
 func (c *customer) connect(m *machine, device int) (*load.Conn, bool, error) {
-	return load.Connect(m.address(tenantPort), 5, load.Hello{ID: fmt.Sprint("device", device), Login: c.w.login()})
+	return load.Connect(m.Address(tenantPort), 5, load.Hello{ID: fmt.Sprint("device", device), Login: c.w.login()})
 }
 
 // send publishes up to n commands for a device through a node, and returns the first error.
 func (c *customer) send(m *machine, device, n int) error {
-	conn, _, err := load.Connect(m.address(tenantPort), 5, load.Hello{ID: "backend", Login: c.w.login(), Clean: true})
+	conn, _, err := load.Connect(m.Address(tenantPort), 5, load.Hello{ID: "backend", Login: c.w.login(), Clean: true})
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func (c *customer) send(m *machine, device, n int) error {
 
 // flood is send for commands that must all be accepted. Ten of them share a commit, which saves most of the CPU time.
 func (c *customer) flood(m *machine, device, n int) {
-	socket, err := c.w.dial(m.address(tenantPort))
+	socket, err := c.w.dial(m.Address(tenantPort))
 	testkit.Must(c.w.t, err)
 	conn, err := testclient.Over(socket, packet.Connect{ClientID: "backend", CleanStart: true})
 	testkit.Must(c.w.t, err)
@@ -156,7 +156,7 @@ func TestFloodForARestartingNode(t *testing.T) {
 		c, m := newCustomer(w, "--max-storage", "1MB", "--when-full", "refuse"), w.members[2]
 		w.awaitSafeToStop(m)
 		defer w.disturb(planned, m)()
-		m.stop()
+		m.Stop()
 		if err := c.send(w.members[0], 2, 300); err == nil || c.queued[2] < 50 || c.queued[2] > 100 {
 			w.t.Errorf("%d messages of 10 KB were acknowledged with a quota of 1 MB: %v", c.queued[2], err)
 		}
@@ -178,7 +178,7 @@ func loseNodeWithoutRoom(t *testing.T, then func(w *world, c *customer)) {
 		lost.kill()
 		w.await("an alarm says where room is missing", func() error {
 			for _, m := range without(w.members, lost) {
-				for _, a := range m.process.node.Load().Engine().Alarms().List() {
+				for _, a := range m.Process.Node.Load().Engine().Alarms().List() {
 					if a.ID == "adoption_unfinished" && strings.Contains(a.Summary, " MB for copying") {
 						return nil
 					}
@@ -186,7 +186,7 @@ func loseNodeWithoutRoom(t *testing.T, then func(w *world, c *customer)) {
 			}
 			return errors.New("no node has one")
 		})
-		w.command(w.members[0], "cluster", "force-leave", lost.name)
+		w.command(w.members[0], "cluster", "force-leave", lost.Name)
 		w.forget(lost)
 		then(w, c)
 	})

@@ -14,7 +14,7 @@ import (
 // publishAndVanish sends p in a persistent MQTT 5 session, waits for the first answer, and drops the connection.
 func (w *world) publishAndVanish(m *machine, p *packet.Publish) {
 	w.t.Helper()
-	socket, err := w.dial(m.address(mqttPort))
+	socket, err := w.dial(m.Address(mqttPort))
 	testkit.Must(w.t, err)
 	defer socket.Close()
 	conn, err := testclient.Over(socket, packet.Connect{Version: packet.V5, ClientID: "vanishing", SessionExpiry: 86400})
@@ -58,7 +58,7 @@ func TestReplacedRetainedMessageStaysAway(t *testing.T) {
 				a, c := w.members[0], w.members[2]
 				testkit.Must(w.t, w.connect(a, "p", true).Publish("door", 1, true, "open"))
 				w.awaitSettled()
-				c.stop()
+				c.Stop()
 				w.publishAndVanish(a, &packet.Publish{Topic: []byte("door"), Payload: []byte("closed"), QoS: 1, PacketID: 1, Retain: true, HasExpiry: true, Expiry: 3})
 				time.Sleep(5 * time.Second)
 				asked := a

@@ -21,9 +21,9 @@ func TestAbandonedAttemptDoesNotTakeOver(t *testing.T) {
 			w.visitOnce(home, i)
 		}
 		time.Sleep(time.Second)
-		home.stop()
+		home.Stop()
 		attempt := func(m *machine, device int) (*testclient.Conn, error) {
-			socket, err := w.dial(m.address(mqttPort))
+			socket, err := w.dial(m.Address(mqttPort))
 			if err != nil {
 				return nil, err
 			}

@@ -145,7 +145,7 @@ func (a administrator) remove(deletes bool, command ...string) {
 func (a administrator) tryWrongPassword() {
 	m := a.w.balance(a.random, true)
 	hello := load.Hello{ID: a.client, Clean: true, Login: load.Login{User: a.client, Password: "wrong", Dial: a.w.dial}}
-	if c, _, err := load.Connect(m.address(mqttPort), 5, hello); err == nil {
+	if c, _, err := load.Connect(m.Address(mqttPort), 5, hello); err == nil {
 		a.w.t.Errorf("%s has accepted a wrong password for %s at %s", m, a.client, formatMoment(now()))
 		c.Close()
 	}

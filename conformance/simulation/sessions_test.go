@@ -57,7 +57,7 @@ func TestLaterConnectionWinsWhenQuorumReturns(t *testing.T) {
 					}
 				}
 				announce(0, 2, 3, 4)
-				w.heal()
+				w.Heal()
 				time.Sleep(15 * time.Second)
 				announce(1, 0, 1, 5)
 				time.Sleep(repairTime)
@@ -65,7 +65,7 @@ func TestLaterConnectionWinsWhenQuorumReturns(t *testing.T) {
 					w.t.Error("an older connection is open")
 				}
 				for i, device := range later {
-					status := a.engine.Load().RetainedOf(fmt.Sprint("status/", i))
+					status := a.Engine.Load().RetainedOf(fmt.Sprint("status/", i))
 					if !device.isOpen() || status == nil || string(status.Payload) != "online" {
 						w.t.Errorf("device %d: open is %v, and its status is %+v", i, device.isOpen(), status)
 					}
@@ -91,7 +91,7 @@ func TestConnectionsOnBothSidesOfPartition(t *testing.T) {
 		offline.subscribe("t", 1)
 		clean.subscribe("t", 1)
 		offline.Leave()
-		w.heal()
+		w.Heal()
 		time.Sleep(15 * time.Second)
 		if slices.ContainsFunc(older, client.isOpen) {
 			w.t.Error("an older connection is open")
@@ -112,16 +112,16 @@ func TestDeletedSessionDoesNotResume(t *testing.T) {
 			id := fmt.Sprint("s", i)
 			s := w.connect(a, id, false)
 			s.subscribe("t", 1)
-			w.setPath(a.ip, c.ip, simnet.Path{Latency: 400 * time.Millisecond})
-			deleted, clients := make(chan error, 1), c.process.node.Load().Services().Clients
+			w.SetPath(a.IP, c.IP, simnet.Path{Latency: 400 * time.Millisecond})
+			deleted, clients := make(chan error, 1), c.Process.Node.Load().Services().Clients
 			go func() { deleted <- clients.EndSession(w.ctx, id) }()
 			<-s.Over()
 			w.connect(b, id, false)
 			testkit.Must(w.t, <-deleted)
-			if session, _ := b.engine.Load().Session(id); session.Subscriptions > 0 {
+			if session, _ := b.Engine.Load().Session(id); session.Subscriptions > 0 {
 				w.t.Errorf("%s has resumed its session", id)
 			}
-			w.heal()
+			w.Heal()
 			time.Sleep(time.Second)
 		}
 	})
@@ -146,7 +146,7 @@ func TestWillDueDuringRestart(t *testing.T) {
 		w.setPaths(m, simnet.Path{Bandwidth: slowBandwidth}) // the node takes seconds to get the routes
 		restart()
 		w.awaitReady(m)
-		w.heal()
+		w.Heal()
 		for i := range clients {
 			w.connect(m, fmt.Sprint(i), false)
 		}
@@ -157,7 +157,7 @@ func TestWillDueDuringRestart(t *testing.T) {
 func TestDiscardedWillIsCounted(t *testing.T) {
 	runCluster(t, 1, nil, func(w *world) {
 		w.connectDevice(w.members[0], "device")
-		e := w.members[0].engine.Load()
+		e := w.members[0].Engine.Load()
 		before := e.Metrics()[engine.MessagesDropped]
 		e.Discard("device", engine.Fence{Epoch: 1 << 40})
 		if n := e.Metrics()[engine.MessagesDropped] - before; n != 1 || e.RetainedOf("status/device") != nil {

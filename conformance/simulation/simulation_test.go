@@ -15,8 +15,6 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	// A simulation has little to do at a time. A second CPU would mostly spin, and make the runs of a seed differ more.
-	runtime.GOMAXPROCS(1)
 	debug.SetGCPercent(400)
 	m.Run()
 }

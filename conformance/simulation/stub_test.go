@@ -17,8 +17,8 @@ import (
 // stallProtocol stops what one node sends to some others in one protocol.
 func (w *world) stallProtocol(purpose cluster.Purpose, sender *machine, receivers ...*machine) {
 	w.noteFault("%s: stall of %s to %s", sender, purpose, receivers)
-	w.impair(simnet.Path{CutIf: func(port uint16) bool { return w.purposeOf(port) == purpose }}, func(from, to netip.Addr) bool {
-		return from == sender.ip && slices.ContainsFunc(receivers, func(m *machine) bool { return m.ip == to })
+	w.Impair(simnet.Path{CutIf: func(port uint16) bool { return w.purposeOf(port) == purpose }}, func(from, to netip.Addr) bool {
+		return from == sender.IP && slices.ContainsFunc(receivers, func(m *machine) bool { return m.IP == to })
 	})
 }
 
@@ -51,7 +51,7 @@ func TestRetainedMessagePrecedesForwardedOne(t *testing.T) {
 				}
 				return 0
 			}
-			w.impair(simnet.Path{Delay: delay}, func(from, to netip.Addr) bool { return from == a.ip && to == b.ip })
+			w.Impair(simnet.Path{Delay: delay}, func(from, to netip.Addr) bool { return from == a.IP && to == b.IP })
 			return overtake(w, a, b, c, p)
 		},
 	} {
@@ -67,7 +67,7 @@ func TestRetainedMessagePrecedesForwardedOne(t *testing.T) {
 				time.Sleep(spreadTime)
 				want := move(w, a, b, c, p)
 				time.Sleep(rushTime)
-				w.heal()
+				w.Heal()
 
 				s := w.connect(b, "s", false)
 				var got []string
@@ -99,7 +99,7 @@ func TestForwardedQoS0IsNotRepeatedAfterCrash(t *testing.T) {
 		p.publish("t", 0, "once")
 		s.want("t", "once")
 		b.kill()
-		w.heal()
+		w.Heal()
 		time.Sleep(serviceBounds[crashed].failover)
 		w.collect(0, w.connect(a, "s", false))
 	})

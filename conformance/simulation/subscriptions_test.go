@@ -18,7 +18,7 @@ func (w *world) leaderFirst() (leader, b, c *machine) {
 	w.awaitSettled()
 	status, err := w.members[0].status()
 	testkit.Must(w.t, err)
-	leader = w.members[slices.IndexFunc(w.members, func(m *machine) bool { return m.name == *status.Leader })]
+	leader = w.members[slices.IndexFunc(w.members, func(m *machine) bool { return m.Name == *status.Leader })]
 	followers := without(w.members, leader)
 	return leader, followers[0], followers[1]
 }
@@ -26,8 +26,8 @@ func (w *world) leaderFirst() (leader, b, c *machine) {
 // separate drops all packets between two nodes.
 func (w *world) separate(a, b *machine) {
 	w.noteFault("nothing passes between %s and %s", a, b)
-	w.setPath(a.ip, b.ip, simnet.Path{Cut: true})
-	w.setPath(b.ip, a.ip, simnet.Path{Cut: true})
+	w.SetPath(a.IP, b.IP, simnet.Path{Cut: true})
+	w.SetPath(b.IP, a.IP, simnet.Path{Cut: true})
 }
 
 // The third node cannot make its cut for either move, so its messages still pass through the first stub.
@@ -47,7 +47,7 @@ func TestSubscriptionAfterMovesWithBrokenLink(t *testing.T) {
 		moved := make(chan string, candidates)
 		for i := range candidates {
 			w.background.Go(func() {
-				if _, _, err := load.Connect(b.address(mqttPort), 4, load.Hello{ID: fmt.Sprint(i), Login: w.login()}); err == nil {
+				if _, _, err := load.Connect(b.Address(mqttPort), 4, load.Hello{ID: fmt.Sprint(i), Login: w.login()}); err == nil {
 					moved <- fmt.Sprint(i)
 				}
 			})
@@ -60,7 +60,7 @@ func TestSubscriptionAfterMovesWithBrokenLink(t *testing.T) {
 		}
 		s := w.connect(a, id, false)
 		s.subscribe("old/#", 1) // it changes nothing, so it does not wait
-		time.AfterFunc(2*time.Second, w.heal)
+		time.AfterFunc(2*time.Second, w.Heal)
 		s.subscribe("new/#", 2)
 		for i := range 100 {
 			p.publish("new/x", 2, i)
@@ -81,7 +81,7 @@ func TestSubscriptionWithBrokenLinkToLeader(t *testing.T) {
 				}
 				s, p := w.connect(to, "s", false), w.connect(from, "p", true)
 				w.separate(to, from)
-				time.AfterFunc(8*time.Second, w.heal)
+				time.AfterFunc(8*time.Second, w.Heal)
 				time.Sleep(3 * time.Second)
 				if s.Subscribe("m/#", 2) != nil { // the home of a node that is marked down may be adopted, which disconnects its clients
 					return

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"net/http"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,8 +15,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/mutants"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -31,11 +31,13 @@ const (
 	// stepTimeout is the simulated time in which the cluster must finish what the operator has asked for.
 	stepTimeout  = 3 * time.Minute
 	pollInterval = 100 * time.Millisecond
-	latency      = 500 * time.Microsecond
+	latency      = simcluster.Latency
+	normalSync   = simcluster.NormalSync
 )
 
 // A world is a cluster with its network, load balancer and devices. The test's goroutine is the operator.
 type world struct {
+	*simcluster.Site
 	t        *testing.T
 	random   *rand.Rand // of the operator
 	seed     uint64
@@ -46,12 +48,8 @@ type world struct {
 
 	settings map[string]string // of all nodes, besides those that machine.start sets
 
-	net         *simnet.Network
-	clients     *simnet.Process               // has the sockets of all MQTT clients
-	paths       map[[2]netip.Addr]simnet.Path // those with a fault; changed through net.Change
-	purposes    sync.Map                      // the cluster.Purpose of each connection between nodes, by the port that has dialed
-	linking     chan struct{}                 // a receiver is woken when a node opens a link
-	impairments []*impairment                 // further faults, which may overlap; changed through net.Change
+	purposes sync.Map      // the cluster.Purpose of each connection between nodes, by the port that has dialed
+	linking  chan struct{} // a receiver is woken when a node opens a link
 
 	members    []*machine // the cluster as the operator knows it
 	mu         sync.Mutex
@@ -98,10 +96,9 @@ func simulateWith(t *testing.T, seed uint64, x mix, script func(*world)) {
 
 // runCluster forms a cluster of three nodes that have the given settings and no clients, and runs a script.
 func runCluster(t *testing.T, seed uint64, settings map[string]string, script func(*world)) {
-	defer watchClock(t)()
-	testkit.Bubble(t, func(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
-		w := &world{t: t, ctx: ctx, random: rand.New(rand.NewPCG(seed, 0)), paths: map[[2]netip.Addr]simnet.Path{}, tenantSessions: map[string]bool{}}
+		w := &world{Site: simcluster.NewSite(t, seed), t: t, ctx: ctx, random: rand.New(rand.NewPCG(seed, 0)), tenantSessions: map[string]bool{}}
 		w.seed, w.settings, w.recordedSince = seed, settings, never
 		w.history = &history{
 			unreplicated: settings["cluster.replication.copies"] == "1",
@@ -109,8 +106,7 @@ func runCluster(t *testing.T, seed uint64, settings map[string]string, script fu
 			exported: map[*message]bool{}, counted: map[string]int{},
 		}
 		w.linking = make(chan struct{})
-		w.net = simnet.New(w.route)
-		w.clients = w.net.NewProcess(devicesHost)
+		w.OnDial = w.recordDial
 		defer w.report()
 		defer w.shutDown(cancel)
 		for range 3 {
@@ -120,7 +116,7 @@ func runCluster(t *testing.T, seed uint64, settings map[string]string, script fu
 			m.start()
 		}
 		for _, m := range w.members {
-			w.await(m.String()+" is ready", m.checkReady)
+			w.await(m.String()+" is ready", m.CheckReady)
 		}
 		script(w)
 	})
@@ -129,23 +125,15 @@ func runCluster(t *testing.T, seed uint64, settings map[string]string, script fu
 // shutDown ends all goroutines of the bubble.
 func (w *world) shutDown(cancel func()) {
 	cancel()
-	for _, m := range w.machines {
-		m.shell.Kill()
-		if m.process != nil {
-			m.process.killed.Store(true)
-			m.process.Kill()
-			m.process.stop()
-		}
-	}
-	w.clients.Kill()
-	w.heal()
-	for _, m := range w.machines {
-		if m.process != nil {
-			m.stop()
-		}
-	}
+	w.ShutDown()
 	w.background.Wait()
-	time.Sleep(stepTimeout) // the clock stops with the test, and some goroutines only end with a timeout
+}
+
+func (w *world) recordDial(port uint16, purpose cluster.Purpose) {
+	w.purposes.Store(port, purpose)
+	if purpose == cluster.Link {
+		trySend(w.linking)
+	}
 }
 
 func (w *world) report() {
@@ -209,17 +197,13 @@ func (w *world) await(what string, check func() error) {
 
 // newMachine adds a machine to the load balancer. Its node is not started.
 func (w *world) newMachine() *machine {
-	number := len(w.machines) + 1
-	m := &machine{w: w, ip: netip.AddrFrom4([4]byte{10, 0, 0, byte(number)}), dir: filepath.Join(w.t.TempDir(), "data")}
-	m.name, m.shell = fmt.Sprintf("n%d@%s", number, m.ip), w.net.NewProcess(m.ip)
-	m.client = &http.Client{Transport: &http.Transport{DialContext: m.dialControl}, Timeout: 2 * time.Second}
-	m.disk.syncTime.Store(int64(normalSync))
-	m.disk.syncing = make(chan struct{})
+	m := &machine{Machine: w.NewMachine(), w: w}
+	m.BeforeClose = m.checkPlannedAlarms
 	m.listed.Store(true)
 	w.background.Go(func() {
 		var endAside func()
 		for periodic.Sleep(w.ctx, time.Second) {
-			err := m.checkReady()
+			err := m.CheckReady()
 			m.healthy.Store(m.listed.Load() && err == nil)
 			if endAside == nil && err != nil && strings.Contains(err.Error(), "stepped aside") {
 				w.record("%s has stepped aside", m)
@@ -243,7 +227,7 @@ func (w *world) newMachine() *machine {
 func (w *world) dial(address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(w.ctx, 3*time.Second)
 	defer cancel()
-	return w.clients.DialContext(ctx, "tcp", address)
+	return w.Clients.DialContext(ctx, "tcp", address)
 }
 
 func (w *world) login() load.Login { return load.Login{Dial: w.dial} }
@@ -260,78 +244,16 @@ func (w *world) balance(random *rand.Rand, ignoreHealth bool) *machine {
 	return nil
 }
 
-// An impairment is a fault of some paths.
-type impairment struct {
-	simnet.Path
-	selects func(from, to netip.Addr) bool
-}
-
-// route combines the faults of a path.
-func (w *world) route(from, to netip.Addr) simnet.Path {
-	path := w.paths[[2]netip.Addr{from, to}]
-	if from == to {
-		return path
-	}
-	path.Latency += latency
-	for _, x := range w.impairments {
-		if x.selects(from, to) {
-			path.Latency += x.Latency
-			path.Bandwidth = max(path.Bandwidth, x.Bandwidth)
-			path.Cut = path.Cut || x.Cut
-			if earlier := path.CutIf; earlier != nil && x.CutIf != nil {
-				path.CutIf = func(port uint16) bool { return earlier(port) || x.CutIf(port) }
-			} else if x.CutIf != nil {
-				path.CutIf = x.CutIf
-			}
-			if earlier := path.Delay; earlier != nil && x.Delay != nil {
-				path.Delay = func(port uint16) time.Duration { return earlier(port) + x.Delay(port) }
-			} else if x.Delay != nil {
-				path.Delay = x.Delay
-			}
-		}
-	}
-	return path
-}
-
-// impair adds a fault to some paths.
-func (w *world) impair(path simnet.Path, selects func(from, to netip.Addr) bool) (restore func()) {
-	x := &impairment{path, selects}
-	w.net.Change(func() { w.impairments = append(w.impairments, x) })
-	return func() { w.net.Change(func() { w.impairments = without(w.impairments, x) }) }
-}
-
-// setPath gives the direction from one host to another a fault.
-func (w *world) setPath(from, to netip.Addr, path simnet.Path) {
-	w.net.Change(func() { w.paths[[2]netip.Addr{from, to}] = path })
-}
-
 // setPaths gives both directions between a machine and all others a fault.
 func (w *world) setPaths(m *machine, path simnet.Path) {
 	if path.Bandwidth > 0 {
 		m.wasSlow.Store(true)
 	}
-	for _, other := range without(w.machines, m) {
-		w.setPath(m.ip, other.ip, path)
-		w.setPath(other.ip, m.ip, path)
-	}
+	w.SetPaths(m.Machine, path)
 }
 
 func without[T comparable](list []T, x T) []T {
 	return slices.DeleteFunc(slices.Clone(list), func(other T) bool { return other == x })
-}
-
-const normalSync = 2 * time.Millisecond
-
-// heal ends all faults of the network and the disks.
-func (w *world) heal() {
-	w.net.Change(func() {
-		clear(w.paths)
-		w.impairments = nil
-	})
-	for _, m := range w.machines {
-		m.disk.syncTime.Store(int64(normalSync))
-		m.disk.full.Store(false)
-	}
 }
 
 func pick[T any](random *rand.Rand, from []T) T { return from[random.IntN(len(from))] }

@@ -412,7 +412,7 @@ func (b *bench) inside() error {
 			"LinkRoutes ns/route": "sending a route to a joining node, both ends: %.0f ns",
 			"LinkRoutes B/route":  "memory for another node's route: %.0f bytes",
 		}},
-		{"./cluster", "^BenchmarkRegistryEntry$", "300000x", map[string]string{
+		{"./cluster/registry", "^BenchmarkRegistryEntry$", "300000x", map[string]string{
 			"RegistryEntry/memory B/entry":   "a registry entry at its owner, with a 23-character client ID: %.0f bytes",
 			"RegistryEntry/claim ns/op":      "a claim and its settlement, three nodes: %.0f ns",
 			"RegistryEntry/claim-here ns/op": "a claim and its settlement on the owning node: %.0f ns",

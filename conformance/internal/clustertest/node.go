@@ -1,0 +1,114 @@
+package clustertest
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
+	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// A Node has the settings, the log and the HTTP calls of a [testkit.Node]. Start and stop it through its [Cluster].
+type Node struct {
+	*testkit.Node
+	Host    string              // its IP address
+	Machine *simcluster.Machine // nil unless the node is simulated
+
+	c       *Cluster
+	started bool
+}
+
+// Set changes settings of the form key=value for the next start.
+func (n *Node) Set(settings ...string) {
+	for _, s := range settings {
+		key, value, _ := strings.Cut(s, "=")
+		n.Settings[key] = value
+	}
+}
+
+// Ctl runs "lacewing ctl" on the node's host, and returns both of its output streams.
+func (n *Node) Ctl(args ...string) (string, error) { return n.c.runner.ctl(n, args) }
+
+// MustCtl is Ctl for a command that must succeed.
+func (n *Node) MustCtl(args ...string) string {
+	n.c.t.Helper()
+	out, err := n.Ctl(args...)
+	if err != nil {
+		n.c.t.Fatalf("%s: ctl %q: %v: %s", n.Name, args, err, out)
+	}
+	return out
+}
+
+// MustCall is Call for a request that must succeed.
+func (n *Node) MustCall(method, path string, body any) testkit.Response {
+	n.c.t.Helper()
+	r, err := n.Call(method, path, body)
+	if err := cmp.Or(err, r.Decode(nil)); err != nil {
+		n.c.t.Fatalf("%s: %s %s: %v", n.Name, method, path, err)
+	}
+	return r
+}
+
+// Status returns the state of the cluster as the node sees it.
+func (n *Node) Status() (s api.ClusterStatus, err error) {
+	err = n.Get("/api/node/cluster", &s)
+	return s, err
+}
+
+// IsReady reports whether /readyz succeeds.
+func (n *Node) IsReady() bool { return n.Get("/readyz", nil) == nil }
+
+// HasLogged reports whether any process of the node has logged the text.
+func (n *Node) HasLogged(text string) bool { return strings.Contains(n.Log.String(), text) }
+
+// Metric returns the value of a Prometheus metric, or a text that says why it has none.
+func (n *Node) Metric(name string) string {
+	all, err := n.Metrics()
+	if err != nil {
+		return err.Error()
+	}
+	for line := range strings.Lines(all) {
+		if value, found := strings.CutPrefix(line, name+" "); found {
+			return strings.TrimSpace(value)
+		}
+	}
+	return "none"
+}
+
+// AddUser creates an admin user, as an example of a change to the metadata.
+func (n *Node) AddUser(name string) {
+	n.c.t.Helper()
+	n.MustCall("POST", "/api/v3/users", map[string]string{"username": name, "password": "password1", "tags": "t"})
+}
+
+// HasUser reports whether the node lists an admin user.
+func (n *Node) HasUser(name string) bool {
+	r, err := n.Call("GET", "/api/v3/users", nil)
+	return err == nil && r.Status == 200 && strings.Contains(r.Body, `"`+name+`"`)
+}
+
+// Alerts returns the alerts of the cluster as the node reports them, one per line.
+func (n *Node) Alerts() (text string, err error) {
+	var list lacewing.Troubles
+	err = n.Get("/api/lacewing/v1/troubles", &list)
+	for _, alert := range list.Items {
+		text += fmt.Sprintln(alert.Kind, *cmp.Or(alert.Name, new("")), alert.Message)
+	}
+	return text, err
+}
+
+var advisedCommand = regexp.MustCompile(`lacewing ctl (.*?)(?:\\?"|\.(?: |$)|$)`)
+
+// FollowAdvice runs the first command in the text of an alert.
+func (n *Node) FollowAdvice(alert string) {
+	n.c.t.Helper()
+	m := advisedCommand.FindStringSubmatch(alert)
+	if m == nil {
+		n.c.t.Fatalf("the alert names no command: %s", alert)
+	}
+	n.MustCtl(strings.Fields(m[1])...)
+}

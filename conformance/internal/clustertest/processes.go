@@ -1,0 +1,130 @@
+package clustertest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node"
+)
+
+type processRunner struct{ *Cluster }
+
+func (c *Cluster) addProcessNodes(size int) {
+	c.t.Helper()
+	testkit.NeedAddress(c.t, fmt.Sprint("127.0.0.", size))
+	c.t.Parallel() // most of the time goes into waiting for timeouts
+	c.runner = processRunner{c}
+	for i, base := range testkit.NewNodes(c.t, "n", size) {
+		n := &Node{c: c, Node: base, Host: fmt.Sprint("127.0.0.", i+1)}
+		move := strings.NewReplacer("127.0.0.1", n.Host).Replace
+		n.Name, n.MQTT, n.HTTP = move(n.Name), move(n.MQTT), move(n.HTTP)
+		n.Args = []string{"--stop-on-eof"}
+		n.Settings["cluster.listen"] = move(n.Settings["cluster.listen"])
+		n.Settings["cluster.link.suback_wait"] = "20s" // a busy machine must not make a SUBACK overtake its route
+		c.Nodes = append(c.Nodes, n)
+	}
+}
+
+func (r processRunner) start(n *Node) {
+	r.t.Helper()
+	cmd := n.Command()
+	if testkit.Race || r.NameServer != "" {
+		settings, err := json.Marshal(n.AllSettings())
+		testkit.Must(r.t, err)
+		cmd = exec.Command(os.Args[0])
+		cmd.Env = append(os.Environ(), settingsVar+"="+string(settings), nameServerVar+"="+r.NameServer)
+	}
+	_, err := cmd.StdinPipe() // it closes when either process exits, so a node cannot outlive the test
+	testkit.Must(r.t, err)
+	testkit.Must(r.t, n.Launch(cmd))
+	r.t.Cleanup(n.Process.Kill)
+}
+
+func (processRunner) terminate(n *Node) {
+	_ = n.Process.Cmd.Process.Signal(syscall.SIGTERM) // it may have exited
+}
+
+func (r processRunner) wait(n *Node) int {
+	code, err := n.Process.Wait()
+	if err != nil {
+		r.t.Errorf("%s: %v", n.Name, err)
+	}
+	return code
+}
+
+func (r processRunner) kill(nodes []*Node) {
+	r.t.Helper()
+	if len(nodes) > 1 { // no node may see another one fail
+		for _, n := range nodes {
+			testkit.Must(r.t, n.Process.Pause())
+		}
+	}
+	for _, n := range nodes {
+		n.Process.Kill()
+	}
+}
+
+func (processRunner) ctl(n *Node, args []string) (string, error) {
+	out, err := n.Node.Ctl(args...).CombinedOutput()
+	return string(out), err
+}
+
+func (processRunner) dial(address string) (net.Conn, error) {
+	return net.DialTimeout("tcp", address, testkit.Timeout)
+}
+
+// These variables make the test binary a node. It replaces the real binary for a node that must run under the race detector or
+// use the test's name server.
+const (
+	settingsVar   = "LACEWING_CLUSTER_NODE"
+	nameServerVar = "LACEWING_CLUSTER_DNS"
+)
+
+// This is not left to TestMain, because a suite that forgot it would start itself without end.
+func init() {
+	if settings := os.Getenv(settingsVar); settings != "" {
+		err := runAsNode(settings, os.Getenv(nameServerVar))
+		if err != nil {
+			fmt.Fprintln(os.Stderr, err)
+		}
+		os.Exit(node.ExitCode(err))
+	}
+}
+
+// runAsNode runs a node until it gets SIGTERM or the test has exited.
+func runAsNode(settings, nameServer string) error {
+	o := node.Options{Output: os.Stderr}
+	if err := json.Unmarshal([]byte(settings), &o.Settings); err != nil {
+		return err
+	}
+	if nameServer != "" {
+		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "udp", nameServer)
+		}}
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	go func() {
+		_, _ = io.Copy(io.Discard, os.Stdin) // an error also means that the test has exited
+		stop()
+	}()
+	for {
+		n, err := node.Start(ctx, o)
+		if err == nil {
+			err = n.Supervise(ctx, nil)
+		}
+		if !errors.Is(err, node.ErrRestart) {
+			return err
+		}
+	}
+}

@@ -102,9 +102,22 @@ func (c *testCluster) advance() {
 	c.Tick(c.now, &c.view, []*Link{c.peers[0].link, c.peers[1].link})
 }
 
+// runHealthy lets time pass while all links work.
+func (c *testCluster) runHealthy(d int64) {
+	for range d / tick {
+		for i := range c.peers {
+			c.peers[i].retained = true
+			c.peers[i].commit()
+			c.peers[i].carry(1000, 1000)
+		}
+		c.advance()
+	}
+}
+
 func TestNoLeaseWithoutMissedRoutes(t *testing.T) {
 	for seed := range uint64(100) {
 		r, c := rand.New(rand.NewPCG(seed, 0)), newTestCluster()
+		c.view.Replicated = seed%2 == 0
 		behind := true
 		for step := range 1000 {
 			p := &c.peers[r.IntN(2)]
@@ -140,14 +153,7 @@ func TestNoLeaseWithoutMissedRoutes(t *testing.T) {
 			}
 			behind = c.Status() != nil
 		}
-		for range 20 {
-			for i := range c.peers {
-				c.peers[i].retained = true
-				c.peers[i].commit()
-				c.peers[i].carry(1000, 1000)
-			}
-			c.advance()
-		}
+		c.runHealthy(20 * tick)
 		if c.Status() != nil || c.now > c.LeasedUntil() {
 			t.Fatalf("seed %d: the node has not caught up over working links: %v", seed, c.Status())
 		}

@@ -37,6 +37,8 @@ type testNode struct {
 	tree    *hashtree.Tree[*row]
 	rows    map[string]*row
 	failure Failure
+	now     int64
+	limit   int             // State.MaxMessages
 	input   []func()        // packets in transit to this node
 	missed  map[string]*row // what the other node had when the link opened
 }
@@ -61,7 +63,10 @@ func connect(nodes [2]*testNode) {
 	}
 }
 
-func (n *testNode) State() State          { return State{Wall: testWall, Tree: n.tree, Enabled: true} }
+func (n *testNode) State() State {
+	return State{Now: n.now, Wall: testWall, Tree: n.tree, Enabled: true, MaxMessages: n.limit}
+}
+
 func (n *testNode) Count() int            { return len(n.rows) }
 func (n *testNode) StoreFailure() Failure { return n.failure }
 func (n *testNode) NeedsTombstones() bool { return true }

@@ -125,10 +125,11 @@ type testCopy struct {
 	routes, unconfirmed map[string]bool
 	sum                 digest.Set
 	parts               digest.Parts
+	pingAnswers         int64
 }
 
 func (c *testCopy) IsGuest() bool                { return false }
-func (c *testCopy) Activity(int64) (int64, bool) { return 0, false }
+func (c *testCopy) Activity(int64) (int64, bool) { return c.pingAnswers, false }
 
 func (c *testCopy) disconnect() {
 	if c.peer != nil {

@@ -17,15 +17,15 @@ unexport $(foreach name,$(filter LACEWING_%,$(.VARIABLES)),$(if $(findstring __,
 
 # Tests spend much of their time waiting, so more of them run at once than there are CPUs. Vet belongs to lint. The linker
 # flag makes bcrypt cheap in the test binaries.
-TEST = go test -vet=off $(if $(FRESH),-count=1 -shuffle=on) -p 4 -parallel 4 -timeout 30m \
-	-ldflags=-X=github.com/lacewing-mqtt/lacewing/raftstore.cheapHashes=true
+TEST = go test -vet=off $(if $(FRESH),-count=1 -shuffle=on) -p 4 -parallel 4 -timeout 30m $(CHEAP_HASHES)
+CHEAP_HASHES = -ldflags=-X=github.com/lacewing-mqtt/lacewing/raftstore.cheapHashes=true
 
 # FRESH=1 runs all tests in a random order, without cached results. It is the default in CI, and when a variable is set that
 # tests may read at their start, which Go's cache would not notice. The cache also knows nothing of other programs.
 FRESH ?= $(CI)$(strip $(foreach name,$(filter LACEWING_% RAPID_%,$(.VARIABLES)),$(filter environment command,$(origin $(name)))))
 test-all test-rest race race-all: FRESH = 1
 
-# Property tests try the same cases in each run. With RAPID_SEED=0, and in "make repeat", they try random ones.
+# Property tests and the users of testkit.RandomSeed try the same cases in each run. With RAPID_SEED=0, and in "make repeat", they try random ones.
 test test-changed test-full test-all test-rest race race-all: export RAPID_SEED ?= 1
 
 # help lists the targets.
@@ -74,8 +74,8 @@ RACED = ./engine ./engine/transport ./engine/store ./engine/inproc ./engine/topi
 	$(addprefix ./impl/,admin diagnosis peer) ./node/websocket ./node/internal/host ./internal/logbuf ./internal/testkit \
 	$(addprefix ./plugins/,authhttp authjwt coap luahook lwm2m sn stomp internal/backend)
 UNRACED = ^Test(TrieEqualsNaive|NamesEqualNaive|TrieMemory|Output|QueueEqualsList|StalledQoS0SubscriberIsBounded|SimulationCatchesPlantedErrors)$$
-race race-all race-compile repeat: export CGO_ENABLED = 1
-race race-all repeat: export GORACE = atexit_sleep_ms=0
+race race-all race-compile repeat-race: export CGO_ENABLED = 1
+race race-all repeat-race: export GORACE = atexit_sleep_ms=0
 race:
 	$(TEST) $(RACE) -short -skip '$(UNRACED)' $(RACED)
 race-all: setup
@@ -88,10 +88,20 @@ race-compile:
 test-32bit:
 	GOARCH=386 CGO_ENABLED=0 RAPID_SEED=1 $(TEST) -short ./engine/internal/queue ./engine/store ./config
 
-# repeat looks for rare failures by repeating each test of "make race" for REPEAT seconds. RACED and RUN select packages and tests.
-REPEAT ?= 3
+# repeat looks for rare failures of the simulated tests, with new seeds. It runs each for REPEAT seconds. SIMULATED and RUN
+# select packages and tests. With RACED on the command line, it is repeat-race.
+SIMULATED = ./conformance/operations ./conformance/simulation ./cluster/registry
+ifeq ($(origin RACED),command line)
+repeat: repeat-race
+else
 repeat:
-	BUILD='$(RACE)' tools/repeat.sh $(REPEAT) $(RACED)
+	BUILD='$(CHEAP_HASHES)' tools/repeat.sh $(or $(REPEAT),8) $(SIMULATED)
+endif
+
+# repeat-race does the same for the packages in RACED, with the race detector.
+.PHONY: repeat-race
+repeat-race:
+	BUILD='$(RACE)' tools/repeat.sh $(or $(REPEAT),3) $(RACED)
 
 # check runs everything that must pass before a change is merged, as CI does.
 check:

@@ -4,6 +4,7 @@
 # LACEWING_SOAK_BUSY busy loops run alongside, to expose guarantees that hold only on an idle machine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+export RAPID_SEED=${RAPID_SEED:-0} # new seeds in each run
 
 busy=()
 trap '[ ${#busy[@]} -eq 0 ] || kill "${busy[@]}"' EXIT

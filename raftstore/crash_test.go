@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // childVar names the directory in which this test binary, run as a child,
@@ -73,8 +75,7 @@ func TestKill(t *testing.T) {
 	if testing.Short() {
 		cycles = 5
 	}
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := testkit.RandomSeed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	dir := t.TempDir()
 	var acked [childWriters]int

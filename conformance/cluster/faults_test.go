@@ -6,7 +6,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -23,7 +22,7 @@ import (
 )
 
 var (
-	seed   = flag.Uint64("seed", uint64(number("LACEWING_CLUSTER_SEED", 0)), "seed of what happens by chance; 0 takes one (LACEWING_CLUSTER_SEED)")
+	seed   = flag.Uint64("seed", uint64(number("LACEWING_CLUSTER_SEED", 0)), "seed of the random choices; 0 leaves it to RAPID_SEED (LACEWING_CLUSTER_SEED)")
 	only   = flag.String("fault", os.Getenv("LACEWING_CLUSTER_FAULT"), "expression that the names of the faults match which TestFaults tries (LACEWING_CLUSTER_FAULT)")
 	moves  = flag.Bool("moves", os.Getenv("LACEWING_CLUSTER_MOVES") != "", "have sessions move while faults last in the short set too (LACEWING_CLUSTER_MOVES)")
 	logs   = flag.String("logs", os.Getenv("LACEWING_CLUSTER_LOGS"), "directory that gets the logs of all nodes, whole and with level debug (LACEWING_CLUSTER_LOGS)")
@@ -93,14 +92,12 @@ func needNetwork(t *testing.T) {
 	}
 }
 
-// chooseSeed gives the seed of a test, and says it.
+// chooseSeed returns the seed of a test. The flag -seed takes precedence over the seed of all tests.
 func chooseSeed(t *testing.T) uint64 {
-	s := *seed
-	if s == 0 {
-		s = rand.Uint64() >> 32
+	if *seed != 0 {
+		return *seed
 	}
-	t.Logf("seed %d: LACEWING_CLUSTER_SEED=%d repeats what is chosen", s, s)
-	return s
+	return testkit.RandomSeed(t)
 }
 
 // command gives the program that the tests start: that of this tree, or the one that the environment names.

@@ -191,7 +191,7 @@ func usedBytes(b []byte) int {
 // TestDamage damages files of the store of a node that was killed. Either it refuses to start, with one line that names the file and
 // what to do next, and goes on when that is done; or it starts and owes everything as before.
 func TestDamage(t *testing.T) {
-	seed := chance(t)
+	seed := chooseSeed(t)
 	random := rand.New(rand.NewPCG(seed, 2))
 	h := &hoard{messages: 400, retained: 5}
 	b := newBroker(command(t), filepath.Join(t.TempDir(), "data"), map[string]string{"store.segment_size": "64KB"})

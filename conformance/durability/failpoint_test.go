@@ -25,7 +25,7 @@ var points = []struct {
 // TestFailPoints ends the broker at every named point of the store, in files so small that points of the reclaiming of space come
 // soon.
 func TestFailPoints(t *testing.T) {
-	seed := chance(t)
+	seed := chooseSeed(t)
 	w := newWorkload(newBroker(child(t), filepath.Join(t.TempDir(), "data"), map[string]string{"store.segment_size": "64KB"}), seed, pace{})
 	defer w.close()
 	defer func() { w.Kill() }()

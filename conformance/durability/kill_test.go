@@ -3,7 +3,6 @@ package durability
 import (
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -17,7 +16,7 @@ import (
 
 var (
 	cycles = flag.Int("cycles", number("LACEWING_DURABILITY_CYCLES", 20), "kills of a run (LACEWING_DURABILITY_CYCLES)")
-	seed   = flag.Uint64("seed", uint64(number("LACEWING_DURABILITY_SEED", 0)), "seed of what happens by chance; 0 takes one (LACEWING_DURABILITY_SEED)")
+	seed   = flag.Uint64("seed", uint64(number("LACEWING_DURABILITY_SEED", 0)), "seed of the random choices; 0 leaves it to RAPID_SEED (LACEWING_DURABILITY_SEED)")
 )
 
 func number(name string, otherwise int) int {
@@ -42,14 +41,12 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// chance gives the seed of a test, and says it.
-func chance(t *testing.T) uint64 {
-	s := *seed
-	if s == 0 {
-		s = rand.Uint64() >> 32
+// chooseSeed returns the seed of a test. The flag -seed takes precedence over the seed of all tests.
+func chooseSeed(t *testing.T) uint64 {
+	if *seed != 0 {
+		return *seed
 	}
-	t.Logf("seed %d: -seed %d repeats what is chosen", s, s)
-	return s
+	return testkit.RandomSeed(t)
 }
 
 // must ends a test that cannot go on, and says what was broken until then.
@@ -78,7 +75,7 @@ func enough(t *testing.T, w *workload, what string, least int) {
 
 // TestKill ends the broker with kill -9 at instants of chance under load of QoS 1 and 2, over and over.
 func TestKill(t *testing.T) {
-	seed := chance(t)
+	seed := chooseSeed(t)
 	w := newWorkload(newBroker(command(t), filepath.Join(t.TempDir(), "data"), nil), seed, pace{})
 	defer w.close()
 	defer func() { w.Kill() }()

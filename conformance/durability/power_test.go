@@ -95,7 +95,7 @@ func (p *platter) data() string {
 // TestPowerLoss ends the broker and takes away what it has not synced, over and over. Syncs take a while, as those of disks do, so
 // that there is always something on its way.
 func TestPowerLoss(t *testing.T) {
-	seed := chance(t)
+	seed := chooseSeed(t)
 	disk := newPlatter(t)
 	cycles := max(*cycles/2, 1)
 	w := newWorkload(newBroker(child(t), disk.data(), map[string]string{"store.segment_size": "256KB"}), seed, pace{})
@@ -123,7 +123,7 @@ var faults = []struct {
 func TestDiskFaults(t *testing.T) {
 	for _, c := range faults {
 		t.Run(strings.ReplaceAll(c.name, " ", "_"), func(t *testing.T) {
-			seed := chance(t)
+			seed := chooseSeed(t)
 			disk := newPlatter(t)
 			w := newWorkload(newBroker(child(t), disk.data(), map[string]string{"store.segment_size": "64KB"}), seed, pace{pause: time.Millisecond})
 			defer func() { w.Kill() }()

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // inbox is the receiver's side of a persistent client, as section 4.3 describes
@@ -70,8 +71,7 @@ func TestInterruptedDelivery(t *testing.T) {
 	both(t, in311("MQTT-4.6.0-1", "MQTT-4.6.0-6", "MQTT-4.4.0-1", "MQTT-4.3.2-1", "MQTT-4.3.3-1", "MQTT-4.1.0-1"),
 		in5("MQTT-4.6.0-5", "MQTT-4.6.0-6", "MQTT-4.4.0-1", "MQTT-4.3.2-3", "MQTT-4.3.3-3", "MQTT-4.3.3-5", "MQTT-4.3.3-6", "MQTT-4.1.0-1"),
 		func(t *testing.T, v wire.Version) {
-			seed := rand.Uint64()
-			t.Logf("seed %d", seed)
+			seed := testkit.RandomSeed(t)
 			random := rand.New(rand.NewPCG(seed, 0))
 			base := unique()
 			s := wire.Session{V: v, ID: unique(), Persist: true}

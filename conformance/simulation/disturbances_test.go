@@ -52,14 +52,17 @@ func TestIsolationDuringRestartOfPeer(t *testing.T) {
 
 // A node that crashes and returns without a quorum must not admit a client whose ban it has just acknowledged.
 func TestBanOutlastsCrashWithoutQuorum(t *testing.T) {
-	crashes := map[string]func(m *machine){
-		"killed process": func(*machine) {},
-		"power loss before the end of its join": func(m *machine) {
+	crashes := map[string]struct {
+		want       packet.ReasonCode
+		loseWrites func(*machine)
+	}{
+		"killed process": {packet.Banned, func(*machine) {}},
+		"power loss before the end of its join": {packet.ServerUnavailable, func(m *machine) {
 			testkit.Must(m.w.t, os.WriteFile(filepath.Join(m.Dir, "newcomer"), nil, 0o600))
 			testkit.Must(m.w.t, os.WriteFile(filepath.Join(m.Dir, "raft", "committed"), nil, 0o600))
-		},
+		}},
 	}
-	for name, loseWrites := range crashes {
+	for name, crash := range crashes {
 		t.Run(name, func(t *testing.T) {
 			runCluster(t, 1, nil, func(w *world) {
 				_, m, _ := w.leaderFirst()
@@ -67,15 +70,15 @@ func TestBanOutlastsCrashWithoutQuorum(t *testing.T) {
 				testkit.Must(w.t, err)
 				w.faulted.Store(true)
 				m.kill()
-				loseWrites(m)
+				crash.loseWrites(m)
 				w.setPaths(m, simnet.Path{Cut: true})
 				m.start()
 				time.Sleep(time.Minute)
 				socket, err := w.dial(m.Address(mqttPort))
 				testkit.Must(w.t, err)
 				defer socket.Close()
-				if _, err := testclient.Over(socket, packet.Connect{Version: packet.V5, ClientID: "stolen", CleanStart: true}); err == nil {
-					w.t.Error("the banned client has connected")
+				if _, err := testclient.Over(socket, packet.Connect{Version: packet.V5, ClientID: "stolen", CleanStart: true}); !errors.Is(err, crash.want) {
+					w.t.Errorf("the banned client got %v, want %v", err, crash.want)
 				}
 			})
 		})

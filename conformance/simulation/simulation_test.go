@@ -7,6 +7,8 @@ import (
 	"runtime/debug"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 var (
@@ -22,7 +24,7 @@ func TestMain(m *testing.M) {
 // Without -scenarios, this runs one short scenario.
 func TestRandomOperator(t *testing.T) {
 	if *scenarios == 0 {
-		simulateWith(t, *firstSeed, smallMix(), (*world).operate)
+		simulateWith(t, *firstSeed-1+testkit.RandomSeed(t), smallMix(), (*world).operate)
 		return
 	}
 	// A node that pages its queues forces a collection whenever the heap has grown by a sixth. The ballast is never touched.

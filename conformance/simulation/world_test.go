@@ -67,9 +67,10 @@ type world struct {
 	background sync.WaitGroup
 }
 
-// simulate forms a cluster of three nodes with devices, runs the operator's script, and checks the result.
+// simulate forms a cluster of three nodes with devices, runs the operator's script, and checks the result. The seed
+// is the one that CI uses, and "make repeat" shifts it.
 func simulate(t *testing.T, seed uint64, script func(*world)) {
-	simulateWith(t, seed, plainMix(nil), script)
+	simulateWith(t, seed-1+testkit.RandomSeed(t), plainMix(nil), script)
 }
 
 // simulateWith is simulate with another mix.

@@ -25,6 +25,12 @@ func (n *Node) rejectDuringRestore(on bool) {
 	n.setLockout(restoringBackup, on)
 }
 
+// mustHoldBridges reports whether bridges must stay disconnected. During a restore, they would acknowledge messages for sessions that
+// do not exist yet.
+func (n *Node) mustHoldBridges() bool {
+	return n.cluster != nil && n.cluster.IsOutside() || n.isLockedOut(restoringBackup)
+}
+
 const (
 	firstPageCheck    = 30 * time.Second // after the start
 	pageCheckInterval = time.Hour        // between the end of one check and the next

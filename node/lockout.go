@@ -17,6 +17,7 @@ const (
 	applyingMetadata                              // see applyMetadata
 	staleMetadata                                 // the node cannot follow the changes of the other nodes
 	outsideCluster                                // see cluster.LoneOptions
+	aclFileMissing                                // the node has used an ACL file, which no longer exists
 )
 
 // lockout is the set of reasons that currently apply.

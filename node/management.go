@@ -146,6 +146,9 @@ func (n *Node) checkReady() error {
 	if n.isLockedOut(restoringBackup) {
 		return errors.New("the node does not accept clients until a backup is completely restored")
 	}
+	if n.isLockedOut(aclFileMissing) {
+		return errors.New("the node does not accept clients, because its ACL file is missing; see lacewing ctl alarms")
+	}
 	if n.isLockedOut(applyingMetadata) {
 		return errors.New("the node does not accept clients until it has applied the cluster's settings")
 	}

@@ -352,7 +352,7 @@ func (n *Node) startEngine(ctx context.Context) error {
 	n.plugins = plugins.NewSet(plugins.Options{
 		Node: n.name, Engine: n.engine, Store: n.meta, Logger: n.log, Say: n.logging.always.With("node", n.name),
 		States: (*pluginStates)(n), Lacking: n.handleMissingPlugins, Sockets: n.listeners.PluginSockets,
-		OutsideCluster: func() bool { return n.cluster != nil && n.cluster.IsOutside() },
+		OutsideCluster: n.mustHoldBridges,
 	}, n.pluginDescriptors()...)
 	return nil
 }

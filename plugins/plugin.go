@@ -77,7 +77,7 @@ type Env struct {
 	// Active reports whether another plugin is running or is about to be started. It may be nil.
 	Active func(plugin string) bool
 	// OutsideCluster reports whether the node only appears to be a single node, because it has left its cluster or has not joined it.
-	// It must then not do what only one node of that cluster may do. It may be nil.
+	// It must then not do what only one node of that cluster may do. It is also true during a restore. It may be nil.
 	OutsideCluster func() bool
 }
 

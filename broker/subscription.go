@@ -21,6 +21,7 @@ const identity = "$embedded"
 func addPrivateListener(e *engine.Engine) (*engine.Listener, error) {
 	zone := engine.DefaultZone()
 	zone.EnableACL, zone.EnableBan = false, false
+	zone.AdaptInflight = true
 	if err := e.SetZone(identity, zone); err != nil {
 		return nil, err
 	}

@@ -402,7 +402,7 @@ func zoneKeys() []Key {
 		z(Key{Name: "upgrade_qos", Type: Flag, Default: "off", V2: v2("mqtt.session.upgrade_qos", "flag"),
 			Doc: "Whether messages are delivered at the subscription's QoS even if they were published at a lower QoS."}),
 		z(Key{Name: "max_inflight", Type: Integer, Default: "32", Min: 0, Max: 65535, V2: v2("mqtt.session.max_inflight", "integer"),
-			Doc: "Maximum number of unacknowledged QoS 1 and 2 messages in flight to one client. 0 means as many as the client accepts. No more than 32767 are ever in flight."}),
+			Doc: "Maximum number of unacknowledged QoS 1 and 2 messages in flight to one client. While this key is not set and no EMQ release is emulated, the window starts at 32 and adapts to each client. A value that is set is a fixed limit, even if it is 32. 0 means as many as the client accepts. No more than 32767 are ever in flight."}),
 		z(Key{Name: "retry_interval", Type: Duration, Default: "0s", Min: 0, V2: v2("mqtt.session.retry_interval", "duration"),
 			Doc: "Time after which an unacknowledged message is resent to an MQTT 3.1 or 3.1.1 client. MQTT 5 forbids resending on an open connection. With 0, messages are resent only after a reconnect."}),
 		z(Key{Name: "max_awaiting_rel", Type: Integer, Default: "100", Min: 0, Max: 65535, V2: v2("mqtt.session.max_awaiting_rel", "integer"),

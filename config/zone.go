@@ -33,6 +33,7 @@ type Zone struct {
 	MaxSubscriptions     int     // 0 is no limit
 	UpgradeQoS           bool
 	MaxInflight          int           // 0 is as many as the client accepts
+	AdaptInflight        bool          // MaxInflight is only the initial size of the window
 	RetryInterval        time.Duration // 0 is never
 	MaxAwaitingRel       int           // 0 is no limit
 	AwaitRelTimeout      time.Duration // 0 is never
@@ -98,6 +99,7 @@ func (c *Config) Zone(name string) Zone {
 		UsernameAsClientID:   c.Bool(p + "use_username_as_clientid"),
 		RejectOtherUser:      c.String(p+"session_user_mismatch") == "reject",
 	}
+	z.AdaptInflight = z.Release == Own && c.must(p+"max_inflight").origin == OriginDefault
 	z.PublishRate, z.PublishBurst = c.Rate(p + "publish_limit")
 	typ := c.must(p+"mqueue_type", Enum)
 	prio, _ := ParsePriorities(c.String(p + "mqueue_priorities")) // validated by parse

@@ -67,6 +67,8 @@ type Conn struct {
 	hs         *handshake               // set during CONNECT, a re-authentication or a blocking call
 	tail       []byte                   // unparsed input: a partial packet, or packets held up by a suspension
 
+	priorityUntil atomic.Int64 // instant at which its priority with the driver expires, or 0; see conn_priority.go
+
 	received struct{ bytes, packets, messages atomic.Int64 }
 
 	mu             sync.Mutex
@@ -199,6 +201,9 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 	}
 	b.counts[BytesReceived] += int64(len(p))
 	c.received.bytes.Add(int64(len(p)))
+	if c.priorityUntil.Load() != 0 {
+		c.expirePriority(b.now)
+	}
 	if c.suspended.Load() {
 		if next, buffered := c.bufferInput(b, p); buffered {
 			return next

@@ -300,6 +300,7 @@ const (
 	evAcked
 	evDropped
 	evQueueAlarm
+	evBehind
 )
 
 // fireHooks writes pending traces and calls the hooks for the recorded events. No lock is held.
@@ -325,6 +326,10 @@ func (b *Batch) fireHooks() {
 			}
 		case evQueueAlarm:
 			b.e.queueAlarm(ev.s, ev.alarm, ev.reason)
+		case evBehind:
+			if c := ev.s.conn.Load(); c != nil {
+				c.prioritize(priorityLease)
+			}
 		}
 		if ev.m != nil {
 			ev.m.Unref()

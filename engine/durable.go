@@ -20,7 +20,10 @@ type persistedState struct {
 	moved           int64            // the most that can be left of what the session has brought from another node; see footprint.Moved
 	number          uint64           // the session's number in the store; immutable
 	seq             uint64           // sequence number of the newest QoS 1 or 2 delivery
-	begun           uint64           // deliveries up to this sequence number have been sent
+	begun           uint64           // deliveries up to this sequence number have been sent, or are reserved for sending
+	recorded        uint64           // the value of begun that recordSending has last staged
+	reserved        uint64           // QoS 2 deliveries up to this sequence number may be sent beyond the initial window
+	reservedAt      Position         // what has to be committed before that
 	last            Position         // position of the session's newest record
 	oldest          Position         // all live records of the session are after this position
 	barriers        []barrier        // queued QoS 2 deliveries that may not be sent yet, sorted by seq
@@ -121,7 +124,9 @@ func (q sessionEdit) storeTemporary() {
 	if c == nil || s.dead || s.persisted.Load() != nil || du.store.Err() != nil {
 		return
 	}
-	d := &persistedState{number: du.sessions.Add(1), oldest: du.store.Staged(), temporaryWindow: s.openMax(c, s.policy())}
+	z := s.policy()
+	window := lowerLimit(z.MaxInflight, s.openMax(c, z)) // recordSending covers a window that has grown
+	d := &persistedState{number: du.sessions.Add(1), oldest: du.store.Staged(), temporaryWindow: window}
 	d.seq = uint64(s.window.Last) // the packet identifiers continue to ascend
 	s.persisted.Store(d)
 	du.live.Add(sizeSession)
@@ -470,6 +475,43 @@ func (s *Session) mayBegin(b *Batch, seq uint64) bool {
 	}
 	d.removeBarrier(i)
 	return true
+}
+
+// exceedsInitialWindow reports whether only an adaptive window has room for the next delivery. s.mu is held.
+func (s *Session) exceedsInitialWindow(z *Zone) bool {
+	return z.AdaptInflight && z.MaxInflight > 0 && s.window.Live() >= z.MaxInflight
+}
+
+// recordSending stages that the persisted delivery sl is about to be sent beyond the initial window, and reports whether it may be
+// sent now. After a crash, only MaxInflight deliveries count as sent without such a record; see possiblySent. s.mu is held.
+func (s *Session) recordSending(b *Batch, c *Conn, sl *slot, z *Zone) bool {
+	d, store := s.persisted.Load(), b.e.durable.store
+	switch {
+	case d == nil:
+		return true
+	case z.QueuePriorities != nil: // a record would also cover the older deliveries that sl has overtaken
+		return sl.QoS == 1
+	case sl.QoS == 1:
+		// Only the DUP flag depends on the record, so nothing waits for it. It would keep other members from a share group's message.
+		if sl.Group == nil && d.begun >= d.recorded+uint64(z.MaxInflight) {
+			d.recorded = d.begun
+			store.Begun(d.number, d.begun)
+		}
+		return true
+	}
+	// A QoS 2 delivery that was sent must never expire or pass to another member. One commit covers all that fit into the window.
+	if sl.Seq > d.reserved {
+		room := s.openMax(c, z) - s.window.Live()
+		d.reserved = max(sl.Seq, min(d.seq, sl.Seq+uint64(room)-1))
+		d.begun = max(d.begun, d.reserved)
+		d.reservedAt = store.Begun(d.number, d.begun)
+	}
+	if d.reservedAt <= store.Committed() {
+		return true
+	}
+	b.wanted = max(b.wanted, d.reservedAt)
+	b.listBlocked(s, d)
+	return false
 }
 
 // awaitsCommit reports whether a consumer must not see the QoS 2 delivery sl yet.

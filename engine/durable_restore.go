@@ -404,7 +404,7 @@ func (r *restorer) subscription(s *Session, d *persistedState, x *StoredSubscrip
 }
 
 // possiblySent identifies the deliveries that may have been sent before a crash although no record says so. They are
-// the first deliveries of each priority, up to the size of the in-flight window. After a move, the deliveries numbered
+// the first deliveries of each priority, up to the initial in-flight window. After a move, the deliveries numbered
 // by the old home node and by the new one are counted separately, because either range may have been sent first.
 type possiblySent struct {
 	most  int         // size of the in-flight window; 0 if nothing was sent unrecorded
@@ -531,7 +531,7 @@ func (r *restorer) isRepeated(d *persistedState, x *StoredDelivery) bool {
 	key := groupDelivery{x.Body.Number, x.Share}
 	session, seen := r.shared[key]
 	r.shared[key] = d.number
-	return seen && session != d.number && x.Seq > d.begun
+	return seen && session != d.number
 }
 
 // retained returns the entry for a retained message. If the store has no stamp for it, that is derived from the time of its arrival.

@@ -149,6 +149,7 @@ type Engine struct {
 	guest                            *guest        // nil unless the engine is a guest
 	draining                         atomic.Bool   // see Drain
 	refusal                          atomic.Uint32 // see RefuseClients
+	overflows                        overflowTable
 	failureLogs                      failureLogs
 	misnamed                         loglimit.Limiter // limits the log lines about names that are invalid in a mountpoint
 	delayedFailedLog, delayedFullLog loglimit.Limiter // limit the log lines about delayed messages

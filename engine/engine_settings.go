@@ -180,6 +180,10 @@ type Zone struct {
 	DefaultPriority  int            // priority of all other topics; 0 is the lowest
 	StoreQoS0        bool           // queue QoS 0 messages for offline sessions
 
+	// AdaptInflight makes MaxInflight the initial size of each client's in-flight window. The window grows while that makes the
+	// client acknowledge faster, up to its Receive Maximum, 16,384 messages or 8 MiB. It has no effect if MaxInflight is 0.
+	AdaptInflight bool
+
 	// RefuseWhenFull rejects a QoS 1 or 2 message for a full queue, as for a full store, instead of dropping the oldest
 	// one. A message that nobody can send again, such as a will or one from another node, is queued beyond the limit.
 	RefuseWhenFull bool
@@ -202,7 +206,7 @@ const (
 // limit.
 type RateLimit = tokenbucket.Limit
 
-// DefaultZone returns the default values of the zone "external".
+// DefaultZone returns the default values of the zone "external". It leaves AdaptInflight off, so that MaxInflight is a fixed limit.
 func DefaultZone() Zone {
 	return Zone{
 		IdleTimeout:          15 * time.Second,

@@ -58,18 +58,19 @@ func (s *Session) describe() SessionInfo {
 	z := s.policy()
 	info := SessionInfo{
 		ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, CleanStart: s.cleanStart,
-		CreatedAt: time.Unix(0, s.createdAt), Zone: s.zone.Load().name, MaxSubscriptions: z.MaxSubscriptions, MaxInflight: z.MaxInflight,
+		CreatedAt: time.Unix(0, s.createdAt), Zone: s.zone.Load().name, MaxSubscriptions: z.MaxSubscriptions,
 		MaxAwaitingRel: z.MaxAwaitingRel,
 	}
 	s.e.sessions.mu.RUnlock()
 	info.Subscriptions = int(s.subs.len.Load())
 	var st sessionStatus
-	s.view(func(v sessionView) { st, info.MaxQueue = v.status(), v.reportedQueueLen(z) })
+	s.view(func(v sessionView) {
+		st, info.MaxQueue, info.MaxInflight = v.status(), v.reportedQueueLen(z), v.maxInflight(z)
+	})
 	c := st.conn
 	info.Delivered = st.deliveredEarlier
 	info.Connected = c != nil
 	if c != nil {
-		info.MaxInflight = s.openMax(c, z)
 		c.mu.Lock()
 		info.Delivered += c.sent.delivered
 		c.mu.Unlock()

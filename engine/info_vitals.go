@@ -34,6 +34,7 @@ type Vitals struct {
 	MaxQueue      int   // 0 means no limit
 	Refusing      bool  // the queue is full, so messages are rejected; see Zone.RefuseWhenFull
 	Inflight      int
+	FixedWindow   string        // describes the fixed limit that Inflight has reached, if any
 	Oldest        time.Time     // when the oldest queued message was queued, or else the oldest in-flight one was sent
 	Dropped       int64         // messages dropped because the queue was full
 	AckTime       time.Duration // moving average of the acknowledgement latency since the last mark, or 0
@@ -88,6 +89,7 @@ func (s *Session) vitals(v *Vitals, mark bool) {
 	s.view(func(q sessionView) {
 		st, oldest = q.status(), q.oldest()
 		v.MaxQueue, v.Refusing, v.AckTime = q.limit().Len, q.refuses(int(st.bytes/int64(max(st.queued, 1)))), q.ackTime(mark)
+		v.FixedWindow = q.fixedWindow()
 		if first := q.firstInflight(); first != nil {
 			if st.conn != nil && first.Flags&queue.Open != 0 {
 				v.Unanswered = s.e.timeline.Time(first.At)

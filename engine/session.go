@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/inflight"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/packetid"
@@ -55,6 +56,7 @@ type Session struct {
 	queue      queue.Queue
 	pages      *sessionPages // nil until the pager has had to know of the queue
 	window     queue.Window
+	flow       *inflight.Controller  // sizes an adaptive window; nil until the current connection has filled it
 	unsent     int32                 // slots of the window that have not been sent on the current connection
 	comp       int32                 // slots that await PUBCOMP
 	rel        *packetid.AwaitingRel // QoS 2 messages from the client that await PUBREL
@@ -109,6 +111,9 @@ func (s *Session) enqueue(b *Batch, sl slot, z *Zone) {
 	s.enqueued++
 	s.noteDeadline(sl.Msg.ExpiresAt())
 	s.noteQueued(b, &sl)
+	if c := s.conn.Load(); c != nil && (s.queue.Len() >= behindLen || s.queue.Bytes() >= behindBytes) {
+		c.requestPriority(b, s)
+	}
 	if s.refusesWhenFull(z) && s.e.links.on.Load() && s.refuses(z, sl.Msg.Size()) {
 		s.e.links.refusals.watch(s, sl.Msg.Size())
 	}
@@ -263,6 +268,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		s.queue.Trim(longQueue)
 	}
 	if s.isAwaited() && s.hasRoom(z) {
+		c.requestPriority(b, s) // the group's backlog may be in the queue of another member
 		b.ready = append(b.ready, *s.busyIn...)
 		clear(*s.busyIn)
 		*s.busyIn = (*s.busyIn)[:0]
@@ -292,6 +298,9 @@ func (s *Session) resendWindow(b *Batch, c *Conn, z *Zone) bool {
 		}
 		if !s.resend(b, c, p) {
 			return false
+		}
+		if s.isAdapting(z) {
+			s.adaptWindow(b, c, z)
 		}
 	}
 	return s.unsent == 0
@@ -348,6 +357,7 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 // attached prepares the session for a new connection. s.mu is held.
 func (s *Session) attached() {
 	s.expireAt, s.carried = 0, 0
+	s.flow = nil // the new connection may be slower
 	if s.link != nil {
 		s.link.endOutage()
 	}
@@ -427,7 +437,8 @@ func (s *Session) fire(b *Batch) {
 	s.dropUnreleased(b, &a, z)
 	s.window.Trim()
 	s.queue.Trim(0)
-	if s.window.Len() > 0 {
+	s.shrinkUnusedWindow(b.now)
+	if s.window.Len() > 0 || s.flow != nil && s.conn.Load() != nil {
 		a.due(b.now + trimAfter)
 	}
 	s.armed = a.next != 0

@@ -78,7 +78,7 @@ func (c *Conn) applyAck(b *Batch, kind packet.Type, id uint16, code packet.Reaso
 
 // continueDelivery sends the messages that were waiting for room in the in-flight window. The session's mu is held.
 func (c *Conn) continueDelivery(b *Batch) {
-	if s := c.session; s.queue.Len() > 0 || s.unsent > 0 || s.isAwaited() || !s.feeds.Empty() || s.readers != nil {
+	if s := c.session; s.hasBacklog() || s.isAwaited() || !s.feeds.Empty() || s.readers != nil {
 		s.pumpLocked(b, c)
 	}
 }
@@ -113,6 +113,9 @@ func (s *Session) acknowledge(b *Batch, state uint8, id uint16) bool {
 	}
 	m, given := p.Msg, grantedBy(p)
 	s.timeAck(b, p.At)
+	if s.flow != nil {
+		s.flow.NoteAck(b.now, p.At)
+	}
 	if p.Seq != 0 {
 		s.endDelivery(b, p.Seq, m)
 	}
@@ -143,7 +146,7 @@ func (s *Session) handlePubrec(b *Batch, c *Conn, id uint16, answer packet.Reaso
 		}
 		m, given := p.Msg, grantedBy(p)
 		s.timeAck(b, p.At)
-		p.Msg, p.IDs, p.Group, p.State = nil, nil, nil, queue.WaitComp
+		s.window.AwaitComp(p)
 		p.Flags |= queue.Sent | queue.Open
 		p.At = b.now
 		s.comp++
@@ -185,6 +188,9 @@ func (s *Session) takePubcomp(b *Batch, id uint16) bool {
 		s.unsent--
 	}
 	s.comp--
+	if s.flow != nil {
+		s.flow.NoteAck(b.now, p.At)
+	}
 	s.endDelivery(b, p.Seq, nil)
 	s.window.Free(p)
 	return true

@@ -1,8 +1,10 @@
 package engine
 
 import (
+	"fmt"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/inflight"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/output"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
@@ -21,6 +23,9 @@ const (
 	closed                 // the connection is closed; nothing was done
 )
 
+// isPending reports whether nothing was done with the message.
+func (o outcome) isPending() bool { return o >= full }
+
 // deliver delivers a message to s. It writes directly to the connection's output if ordering and limits allow that, and
 // queues the message otherwise. group is the share group that chose s, or nil. from is the publisher's client ID. A new
 // check here or in accept must also go into foresee.
@@ -34,7 +39,7 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 	if mv != nil && group == nil && !mv.accepts(b.peer) {
 		return true // another node delivers it as part of the move
 	}
-	if s.detour.Load()&detourFeed != 0 && group == nil {
+	if s.owesRetained() && group == nil {
 		s.feedAhead(b, m, false)
 	}
 	qos := d.effectiveQoS(z, m)
@@ -49,8 +54,7 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 	}
 	retain := m.Retain && d.rap // [MQTT-3.3.1-9] [MQTT-3.3.1-12] [MQTT-3.3.1-13]
 	if qos == 0 && mv == nil {
-		// The detour and the screen are read after the connection, because both are set before it.
-		if c := s.conn.Load(); c != nil && s.detour.Load() == 0 {
+		if c := s.directConn(); c != nil {
 			if s.screens(k) {
 				return false
 			}
@@ -68,13 +72,23 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 	}
 	var sl slot // a composite literal would be built elsewhere and copied (BenchmarkForward)
 	sl.Msg, sl.IDs, sl.Group, sl.At, sl.QoS = k.refMessage(), d.ids, group.handle(), k.now, qos
-	if retain {
-		sl.Flags |= queue.Retain
-	}
+	sl.Flags = queue.RetainFlag(retain)
 	s.mu.Lock()
 	taken = !s.screens(k) && s.accept(b, k, &sl, z)
 	s.mu.Unlock()
 	return taken
+}
+
+// owesRetained reports whether a subscription of s has not received all its retained messages.
+func (s *Session) owesRetained() bool { return s.detour.Load()&detourFeed != 0 }
+
+// directConn returns the connection to which a QoS 0 message may be written without s.mu, or nil. The detour and the screen
+// must be read after the connection, because both are set before it.
+func (s *Session) directConn() *Conn {
+	if c := s.conn.Load(); s.detour.Load() == 0 {
+		return c
+	}
+	return nil
 }
 
 // take is the end of deliver for an outbox. If the outbox is empty and PassOn has set a node, the message is forwarded
@@ -106,90 +120,143 @@ func (o *Outbox) take(b *Batch, k *fanout, qos packet.QoS) bool {
 
 // accept sends or queues the delivery sl. It returns false if s has ended, or declines the offer of a share group. It
 // takes its own reference to the message. It may modify sl, but does not keep the pointer. s.mu is held.
+//
+// An ordinary message passes the first three checks, is numbered if its session is persisted, and is then sent or queued.
 func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 	if s.dead {
 		return s.superseded && s.dropLate(b, k, sl)
 	}
-	c := s.conn.Load()
-	d := s.persisted.Load()
-	held := false
+	heldBack := false
 	if s.moving.Load() != nil {
-		if held = s.holdsBack(); s.isStub() && (sl.Group != nil || !held) {
+		heldBack = s.holdsBack()
+		if s.mustForward(sl, heldBack) {
 			return s.forward(b, k, sl)
 		}
 	}
-	offered := sl.Group != nil && k.offer.to != nil && k.offer.to.s == s
-	if offered && s.declines(k.offer, sl, z) {
+	if s.isOffered(k, sl) && !s.considerOffer(b, k.offer, sl, z) {
 		return false
 	}
-	if d == nil && offered && sl.QoS > 0 && k.offer.to.group.persistentAnywhere && !s.hasRoom(z) {
-		editOf(b, s).storeTemporary()
-		d = s.persisted.Load()
-	}
-	if d != nil && sl.QoS > 0 {
+
+	c, stored := s.conn.Load(), s.storeFor(sl)
+	if stored != nil {
 		k.store(b)
-		sl.Seq, sl.At = s.number(d), b.now
+		sl.Seq, sl.At = s.number(stored), b.now
 	} else {
-		d = nil
 		k.final = k.final || sl.QoS == 2
 		if c != nil && c.tenant != nil {
 			b.e.space.noteVolatile(c.tenant, sl.Msg.Size(), b.now)
 		}
 	}
-	// A persisted QoS 2 delivery waits in the queue until it is committed.
-	if c != nil && s.queue.Len() == 0 && s.unsent == 0 && !held && (d == nil || sl.QoS == 1) {
-		switch s.begin(b, c, k, sl, z) {
-		case sent:
-			if d != nil {
-				s.putDelivery(b, d, sl)
-			}
-			s.setDetour(detourBacklog, false)
-			return true
-		case dropped:
-			return true
-		}
-		if offered && s.markBusy(k.offer) {
+
+	out := waiting
+	awaitsCommit := stored != nil && sl.QoS == 2
+	switch {
+	case heldBack:
+	case s.isEnding():
+		return false
+	case c != nil && !s.hasBacklog() && !awaitsCommit:
+		out = s.begin(b, c, k, sl, z)
+		if out.isPending() && s.isOffered(k, sl) && s.markBusy(k.offer) {
 			return false
 		}
-	} else if c == nil && s.expiry == 0 && !held { // the session is ending
+	}
+	if out.isPending() {
+		out = s.queueOrDrop(b, k, sl, z, heldBack)
+	}
+	if stored != nil && out != dropped {
+		s.putDelivery(b, stored, sl)
+	}
+	if out == sent {
+		s.setDetour(detourBacklog, false)
+	}
+	return true
+}
+
+// mustForward reports whether the moving session s passes sl to its new home node now. s.mu is held.
+func (s *Session) mustForward(sl *slot, heldBack bool) bool {
+	return s.isStub() && (sl.Group != nil || !heldBack)
+}
+
+// isOffered reports whether a share group offers sl to s on the terms in k.offer.
+func (s *Session) isOffered(k *fanout, sl *slot) bool {
+	return sl.Group != nil && k.offer.to != nil && k.offer.to.s == s
+}
+
+// considerOffer reports whether s meets the terms of a share group. It stores a temporary session that will have to queue the
+// message; see share_temporary.go. s.mu is held.
+func (s *Session) considerOffer(b *Batch, o offer, sl *slot, z *Zone) bool {
+	if s.declines(o, sl, z) {
 		return false
 	}
-	if sl.QoS == 0 && c == nil && !z.StoreQoS0 {
-		b.dropped(s, sl.Msg, DropOffline)
-		return true
+	if s.persisted.Load() == nil && sl.QoS > 0 && o.to.group.persistentAnywhere && !s.hasRoom(z) {
+		editOf(b, s).storeTemporary()
 	}
-	if b.e.memoryPressure() != MemoryNormal && s.queueClosed(d != nil) && !isImported(k.m) && (sl.Group == nil || groupOf(sl).control == "") {
+	return true
+}
+
+// storeFor returns the persisted state of s if sl has to be persisted, and otherwise nil.
+func (s *Session) storeFor(sl *slot) *persistedState {
+	if sl.QoS == 0 {
+		return nil
+	}
+	return s.persisted.Load()
+}
+
+// isEnding reports whether s has lost the connection with which it ends. s.mu is held.
+func (s *Session) isEnding() bool { return s.conn.Load() == nil && s.expiry == 0 }
+
+// hasBacklog reports whether s has deliveries to send, which a new one must not overtake. s.mu is held.
+func (s *Session) hasBacklog() bool { return s.queue.Len() > 0 || s.unsent > 0 }
+
+// queueOrDrop adds sl to the queue, or to the deliveries that a move holds back, within their limits. s.mu is held.
+func (s *Session) queueOrDrop(b *Batch, k *fanout, sl *slot, z *Zone, heldBack bool) outcome {
+	offline, offered := s.conn.Load() == nil, s.isOffered(k, sl)
+	if sl.QoS == 0 && offline && !z.StoreQoS0 {
+		b.dropped(s, sl.Msg, DropOffline)
+		return dropped
+	}
+	if b.e.memoryPressure() != MemoryNormal && s.lacksMemoryFor(k.m, sl) {
 		// A message that was published with QoS 0 has not passed lacksRoom, even if the zone upgrades its delivery.
 		if sl.QoS == 0 || k.m.QoS == 0 {
 			b.dropped(s, sl.Msg, DropMemory)
-			return true
+			return dropped
 		}
 		s.boundMemory()
 	}
-	if offered && k.offer.passed && c == nil {
+	if offered && k.offer.passed && offline {
 		s.carried++
 	}
 	sl.At = b.now
-	switch {
-	case held && s.makeSpace(b, s.heldBack(), 0, sl, z):
+	if heldBack {
+		if !s.makeSpace(b, s.heldBack(), 0, sl, z) {
+			return dropped
+		}
 		sl.Msg.Ref()
 		s.heldBack().Push(0, *sl)
-	case !held && (offered && k.offer.need == needNothing || s.makeSpace(b, &s.queue, z.priority(&sl.Msg.Message), sl, z)):
-		sl.Msg.Ref()
-		s.enqueue(b, *sl, z)
-	default:
-		return true
+		return queued
 	}
-	if d != nil {
-		s.putDelivery(b, d, sl)
+	ignoresLimit := offered && k.offer.need == needNothing
+	if !ignoresLimit && !s.makeSpace(b, &s.queue, z.priority(&sl.Msg.Message), sl, z) {
+		return dropped
 	}
-	return true
+	sl.Msg.Ref()
+	s.enqueue(b, *sl, z)
+	return queued
+}
+
+// lacksMemoryFor reports whether the queue has reached its share of memory, and the delivery sl of m is not exempt. s.mu is held.
+func (s *Session) lacksMemoryFor(m *Message, sl *slot) bool {
+	isControl := sl.Group != nil && groupOf(sl).control != ""
+	return s.queueClosed(s.storeFor(sl) != nil) && !isImported(m) && !isControl
 }
 
 // begin writes sl to the output of c and, for QoS 1 and 2, adds it to the window. It takes its own reference to the
 // message. s.mu is held.
 func (s *Session) begin(b *Batch, c *Conn, k *fanout, sl *slot, z *Zone) outcome {
 	if sl.QoS > 0 && s.windowFull(c, z) {
+		return full
+	}
+	if sl.Seq != 0 && s.exceedsInitialWindow(z) && !s.recordSending(b, c, sl, z) {
 		return full
 	}
 	c.mu.Lock()
@@ -233,6 +300,9 @@ func (s *Session) begin(b *Batch, c *Conn, k *fanout, sl *slot, z *Zone) outcome
 		s.noteDelivered(b, c, k, grantedBy(sl))
 		k.hold(p.Msg)
 		s.armRetry(b, c, z)
+		if s.isAdapting(z) {
+			s.adaptWindow(b, c, z)
+		}
 		return sent
 	}
 	s.window.Free(p)
@@ -258,16 +328,76 @@ func (s *Session) windowFull(c *Conn, z *Zone) bool {
 	return s.unsent > 0 || s.window.Live() >= s.openMax(c, z)
 }
 
-// openMax returns the maximum number of unacknowledged QoS 1 and 2 deliveries.
+// openMax returns the maximum number of unacknowledged QoS 1 and 2 deliveries. s.mu is held.
 func (s *Session) openMax(c *Conn, z *Zone) int {
 	n := min(queue.MaxOpen, int(c.receiveMax))
 	if z.MaxInflight > 0 {
-		n = min(n, z.MaxInflight)
+		n = min(n, s.windowSize(z))
 	}
 	if x := s.bound.Load(); x != nil && x.oneAtATime {
 		return 1
 	}
 	return n
+}
+
+// windowSize returns the zone's MaxInflight, or the size to which the window has grown from there. s.mu is held.
+func (s *Session) windowSize(z *Zone) int {
+	if s.flow == nil || !z.AdaptInflight || s.window.Bytes() >= inflight.MaxBytes && s.unsent == 0 { // a resend takes no more memory
+		return z.MaxInflight
+	}
+	return s.flow.Size()
+}
+
+// adaptWindow reports a sent message to the window's controller. Most sessions never fill their window, and so never get a
+// controller. s.mu is held.
+func (s *Session) adaptWindow(b *Batch, c *Conn, z *Zone) {
+	if s.flow == nil || s.flow.Initial() != z.MaxInflight {
+		s.flow = inflight.New(b.now, z.MaxInflight, int(c.receiveMax))
+	}
+	s.flow.NoteSend(b.now, s.demand())
+}
+
+// isAdapting reports whether adaptWindow has to be called. s.mu is held.
+func (s *Session) isAdapting(z *Zone) bool {
+	return z.AdaptInflight && (s.flow != nil || s.demand() >= z.MaxInflight)
+}
+
+// demand returns the number of deliveries that are unacknowledged or queued. s.mu is held.
+func (s *Session) demand() int { return s.window.Live() + s.queue.Len() }
+
+// shrinkUnusedWindow shrinks the window of a session that sends nothing, and releases the controller of an idle one. s.mu is held.
+func (s *Session) shrinkUnusedWindow(now int64) {
+	if s.flow == nil {
+		return
+	}
+	s.flow.ShrinkUnused(now, s.demand())
+	if s.demand() == 0 && s.flow.Size() == s.flow.Initial() {
+		s.flow = nil
+	}
+}
+
+// maxInflight returns the current size of the in-flight window.
+func (v sessionView) maxInflight(z *Zone) int {
+	s := v.session
+	c := s.conn.Load()
+	if c == nil {
+		return z.MaxInflight
+	}
+	s.shrinkUnusedWindow(s.e.time())
+	return s.openMax(c, z)
+}
+
+// fixedWindow describes the fixed limit that the in-flight window has reached, or returns "".
+func (v sessionView) fixedWindow() string {
+	s := v.session
+	switch c, z := s.conn.Load(), s.policy(); {
+	case c == nil:
+	case s.window.Live() >= int(c.receiveMax):
+		return fmt.Sprintf("the client's Receive Maximum of %d", c.receiveMax)
+	case !z.AdaptInflight && z.MaxInflight > 0 && s.window.Live() >= z.MaxInflight:
+		return fmt.Sprintf("zone.%s.max_inflight = %d", s.zone.Load().name, z.MaxInflight)
+	}
+	return ""
 }
 
 // noteDelivered counts a message that was sent for the first time, and buffers the event for the hooks. c.mu is held.
@@ -405,14 +535,14 @@ func (s *Session) foresee(b *Batch, k *fanout, d *delivery, from string, size in
 	defer s.mu.Unlock()
 	waiting = s.queue.Len()
 	c := s.conn.Load()
-	if s.dead || c == nil && s.expiry == 0 {
+	if s.dead || s.isEnding() {
 		return FateNone, qos, waiting
 	}
 	if c != nil {
 		if !c.mayReceive(k.m.Topic) {
 			return FateNone, qos, waiting
 		}
-		direct := s.queue.Len() == 0 && s.unsent == 0 && (qos == 0 || !s.windowFull(c, z))
+		direct := !s.hasBacklog() && (qos == 0 || !s.windowFull(c, z))
 		out := c.foresee(b, k, d, qos, size)
 		if out != FateQueued && (direct || out == FateTooLarge) {
 			return out, qos, waiting

@@ -115,6 +115,8 @@ func (s *Session) isFull(q *queue.Queue, z *Zone, size int, qos packet.QoS) bool
 func (s *Session) makeSpace(b *Batch, q *queue.Queue, priority int, sl *slot, z *Zone) bool {
 	limit := s.limitFor(z, sl.QoS) // only once: it can be the queue's current size, and would shrink with each eviction
 	keepsAll := s.keepsAll(z)
+	byLength := limit.Len > 0 && q.Len() >= limit.Len
+	describe := func() string { return s.describeLimit(limit, byLength) }
 	for priority != queue.ImportedPriority && q.Full(limit, sl.Msg.Size()) {
 		old, paged, ok := q.Evict(priority, sl.QoS, keepsAll)
 		if !ok && keepsAll && sl.QoS > 0 { // nobody could be refused; see Zone.RefuseWhenFull
@@ -122,7 +124,13 @@ func (s *Session) makeSpace(b *Batch, q *queue.Queue, priority int, sl *slot, z 
 		}
 		if !ok {
 			s.countOverflow(b, sl)
+			if sl.QoS > 0 {
+				s.reportOverflow(b, 1, describe)
+			}
 			return false
+		}
+		if old.QoS > 0 || paged != nil && !paged.HasOnlyQoS0() {
+			s.reportOverflow(b, 1, describe)
 		}
 		if paged != nil {
 			s.dropPagedMessage(b, paged)
@@ -133,6 +141,24 @@ func (s *Session) makeSpace(b *Batch, q *queue.Queue, priority int, sl *slot, z 
 		old.Msg.Unref()
 	}
 	return true
+}
+
+// describeLimit describes the limit on the length or the size of the queue, and names its source. s.mu is held.
+func (s *Session) describeLimit(limit queue.Limit, byLength bool) string {
+	switch x := s.bound.Load(); {
+	case x != nil && (byLength && x.limit.Len == limit.Len || !byLength && x.limit.Bytes == limit.Bytes):
+		return "its share of the node's memory"
+	case byLength:
+		return fmt.Sprintf("its limit of %d messages (zone.%s.max_mqueue_len)", limit.Len, s.zone.Load().name)
+	}
+	return fmt.Sprintf("its limit of %d bytes (mqtt.session.max_queue_bytes)", limit.Bytes)
+}
+
+// reportOverflow records that a client has lost n QoS 1 or 2 messages at a limit. Connectors have their own alarm. s.mu is held.
+func (s *Session) reportOverflow(b *Batch, n int, describeLimit func() string) {
+	if n > 0 && s.kind.has(isClient) {
+		b.e.overflows.add(b.now, s.clientID, n, func() (string, string) { return describeLimit(), sessionView{s}.fixedWindow() })
+	}
 }
 
 // countOverflow counts a delivery that a full queue has dropped. s.mu is held.

@@ -157,9 +157,13 @@ func (s *Session) dropOldest(bytes int64, forQuota bool) (freed int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	keepsAll, unwanted := s.keepsAll(s.policy()), map[*page]bool{}
+	acknowledged := 0
 	for _, x := range byPriority(&s.queue) {
 		if freed < bytes && !keepsAll && (forQuota || x.Source.File != 0) { // a borrowed page takes no space here
 			unwanted[x], freed = true, freed+int64(x.Weight)+sizePage
+			if !x.HasOnlyQoS0() {
+				acknowledged += int(x.Count)
+			}
 		}
 	}
 	n := s.discardPages(b, func(x *page) bool { return unwanted[x] })
@@ -173,9 +177,18 @@ func (s *Session) dropOldest(bytes int64, forQuota bool) (freed int64) {
 			f := slotFootprint(p)
 			freed += f.Charged().Size
 			s.countOverflow(b, p)
+			if p.QoS > 0 {
+				acknowledged++
+			}
 			return true
 		})
 	}
+	s.reportOverflow(b, acknowledged, func() string {
+		if forQuota {
+			return "its tenant's storage quota"
+		}
+		return "its share of the message store"
+	})
 	return freed
 }
 
@@ -201,7 +214,7 @@ func (v sessionView) bind(stopped, closed bool, g *spaceplan.GroupLimits) {
 		x.limit = old.limit // see boundMemory
 	}
 	x.oneAtATime = s.kind.has(isClient) &&
-		(closed && s.windowBytes() >= g.Memory.Level || stopped && s.persisted.Load() == nil && s.windowBytes() >= g.Disk.Level)
+		(closed && s.window.Bytes() >= g.Memory.Level || stopped && s.persisted.Load() == nil && s.window.Bytes() >= g.Disk.Level)
 	switch {
 	case !stopped:
 	case s.kind == kindOutbox: // its own setting says whether it drops or rejects
@@ -231,16 +244,6 @@ func (s *Session) boundMemory() {
 	}
 }
 
-// windowBytes returns the size of the unacknowledged messages. s.mu is held.
-func (s *Session) windowBytes() (bytes int64) {
-	for p := range (sessionView{s}).window {
-		if p.Msg != nil {
-			bytes += int64(p.Msg.Size())
-		}
-	}
-	return bytes
-}
-
 // queueClosed reports whether s has reached its share of memory. persisted says that the next message is stored, so that it could
 // move to disk. s.mu is held.
 func (s *Session) queueClosed(persisted bool) bool {
@@ -253,7 +256,7 @@ func (s *Session) queueClosed(persisted bool) bool {
 	q := &s.queue
 	bytes := q.Bytes() - q.Paged().Bytes + int64(q.InMemory())*queue.DeliveryOverhead
 	if s.kind != kindLink { // a peer acknowledges at once
-		bytes += s.windowBytes()
+		bytes += s.window.Bytes()
 	}
 	return (q.InMemory() > 0 || bytes >= burstBytes) && bytes >= s.e.space.limitsOf(sessionView{s}.group()).Memory.Level
 }

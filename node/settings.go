@@ -107,7 +107,7 @@ func zone(c config.Zone) engine.Zone {
 	z.MaxTopicLevels = c.MaxTopicLevels
 	z.MaxQoS = packet.QoS(c.MaxQoS)
 	z.MaxTopicAlias = uint16(c.MaxTopicAlias)
-	z.MaxInflight = c.MaxInflight
+	z.MaxInflight, z.AdaptInflight = c.MaxInflight, c.AdaptInflight
 	z.RetryInterval = c.RetryInterval
 	z.MaxAwaitingRel = c.MaxAwaitingRel
 	z.AwaitRelTimeout = c.AwaitRelTimeout

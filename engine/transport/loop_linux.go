@@ -20,6 +20,11 @@ type loops struct {
 	gens  atomic.Uint32
 	maxFD atomic.Int64 // descriptors from this number up are reserved
 	wg    sync.WaitGroup
+
+	// priorityUntil is when the last request for priority expires, counted from origin. It concerns all loops, because any of them
+	// may have output for that subscriber.
+	priorityUntil atomic.Int64
+	origin        time.Time
 }
 
 // A loop is one goroutine that waits for its sockets and feeds their input to the engine. Only that goroutine uses
@@ -35,6 +40,7 @@ type loop struct {
 	batch     *engine.Batch
 	buf       []byte
 	events    []syscall.EpollEvent
+	priority  prioritySet
 	count     atomic.Int64 // number of sockets, used to balance new ones
 
 	plain     []byte  // decrypted input; allocated on first use
@@ -76,7 +82,7 @@ func startLoops(d *Driver) (*loops, error) {
 	if n == 0 {
 		n = defaultLoops(runtime.GOMAXPROCS(0))
 	}
-	ls := &loops{d: d}
+	ls := &loops{d: d, origin: time.Now()}
 	ls.limitFiles()
 	for range n {
 		l, err := ls.open()
@@ -117,8 +123,11 @@ func (ls *loops) open() (*loop, error) {
 	l := &loop{ls: ls, epfd: epfd, outer: os.NewFile(uintptr(outer), "epoll"), outerFD: outer, wakeFD: int(wake), batch: ls.d.eng.NewBatch(),
 		buf: make([]byte, ls.d.opts.ReadBuffer), events: make([]syscall.EpollEvent, eventsAtOnce),
 		accepts: map[int32]*acceptor{}}
-	// Setting a deadline fails if Go's poller rejected the descriptor, in which case the loop could never park.
-	err = l.outer.SetReadDeadline(time.Time{})
+	l.priority.epfd, err = syscall.EpollCreate1(syscall.EPOLL_CLOEXEC)
+	if err == nil {
+		// Setting a deadline fails if Go's poller rejected the descriptor, in which case the loop could never park.
+		err = l.outer.SetReadDeadline(time.Time{})
+	}
 	if err == nil {
 		l.raw, err = l.outer.SyscallConn()
 	}
@@ -153,6 +162,7 @@ func (l *loop) watch(on bool) {
 func (l *loop) close() {
 	_ = l.outer.Close() // these descriptors hold no data to lose
 	_ = syscall.Close(l.epfd)
+	_ = syscall.Close(l.priority.epfd)
 	_ = syscall.Close(l.wakeFD)
 }
 
@@ -240,9 +250,12 @@ func (l *loop) rounds(uintptr) (done bool) {
 
 // round handles the first n events, runs the work posted by other goroutines, and writes the resulting output.
 func (l *loop) round(n int) {
-	l.exhausted = false
+	l.exhausted, l.priority.hasRead = false, false
 	for _, ev := range l.events[:n] {
 		l.handle(ev)
+		if l.priority.input >= turnInput {
+			l.servePriority()
+		}
 	}
 	l.exhausted = l.exhausted && n == 1
 	if l.hasWork.Load() {
@@ -340,10 +353,12 @@ func (l *loop) handle(ev syscall.EpollEvent) {
 		}
 		return
 	}
-	// Earlier in this round the socket may have been closed and its descriptor reused. The generation detects that.
-	s := l.ls.table.get(int(ev.Fd))
-	if s == nil || s.gen != uint32(ev.Pad) || s.loop != l {
+	s := l.sockOf(ev)
+	if s == nil {
 		return
+	}
+	if l.priority.hasRead && s.isHeld() {
+		ev.Events &^= inputEvents
 	}
 	if ev.Events&syscall.EPOLLOUT != 0 {
 		s.drain()
@@ -351,6 +366,15 @@ func (l *loop) handle(ev syscall.EpollEvent) {
 	if ev.Events&^uint32(syscall.EPOLLOUT) != 0 {
 		s.input(ev.Events)
 	}
+}
+
+// sockOf returns the socket of an event, or nil. Earlier in this round the socket may have been closed and its descriptor reused.
+// The generation detects that.
+func (l *loop) sockOf(ev syscall.EpollEvent) *sock {
+	if s := l.ls.table.get(int(ev.Fd)); s != nil && s.gen == uint32(ev.Pad) && s.loop == l {
+		return s
+	}
+	return nil
 }
 
 // disarm removes EPOLLOUT from the sockets that have no output left.

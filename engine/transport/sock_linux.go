@@ -263,6 +263,7 @@ func (s *sock) input(events uint32) {
 		return
 	}
 	s.loop.exhausted = events == syscall.EPOLLIN && n < len(buf)
+	s.loop.priority.input += n + readCost
 	p := buf[:n]
 	if s.phase == awaitingProxy {
 		if p = s.readProxyHeader(p); len(p) == 0 {

@@ -45,6 +45,9 @@ const (
 	PageIndexed              // only in a record: the page has an index
 )
 
+// HasOnlyQoS0 reports whether all deliveries of p have QoS 0.
+func (p *Page) HasOnlyQoS0() bool { return p.Last == 0 }
+
 // Shift returns what has to be added to the wall times in p, because the clock has been set since it was written. skew is the
 // timeline's. The origin of a borrowed page corrects it.
 func (p *Page) Shift(skew int64) int64 {

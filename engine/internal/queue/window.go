@@ -107,9 +107,10 @@ const MaxOpen = 32767
 // identifiers are assigned in ascending order, so a lookup is usually a subtraction.
 type Window struct {
 	Ring
-	live int    // slots that are not free
-	Seen int    // this many leading slots are free or were sent on the current connection; see resendWindow
-	Last uint16 // the last identifier assigned
+	bytes int64  // size of the messages in the slots
+	live  int    // slots that are not free
+	Seen  int    // this many leading slots are free or were sent on the current connection; see resendWindow
+	Last  uint16 // the last identifier assigned
 	// places indexes the slots by identifier, and is nil while the identifiers ascend. They stop ascending if one
 	// delivery stays unacknowledged during more than 32,000 others, or if the session has moved. An index counts from
 	// the slot that was first when the map was built; gone is the number of slots removed since.
@@ -119,6 +120,22 @@ type Window struct {
 
 // Live returns the number of unacknowledged deliveries.
 func (w *Window) Live() int { return w.live }
+
+// Bytes returns the size of the unacknowledged messages.
+func (w *Window) Bytes() int64 { return w.bytes }
+
+// AwaitComp puts the window slot p into the state WaitComp. The caller has taken over the reference to its message.
+func (w *Window) AwaitComp(p *Slot) {
+	w.bytes -= p.messageSize()
+	p.Msg, p.IDs, p.Group, p.State = nil, nil, nil, WaitComp
+}
+
+func (p *Slot) messageSize() int64 {
+	if p.Msg == nil {
+		return 0
+	}
+	return int64(p.Msg.Size())
+}
 
 // distance returns how far id is after from, wrapping from 65535 to 1.
 func distance(from, id uint16) int {
@@ -163,6 +180,7 @@ func (w *Window) add(s *Slot, id uint16) *Slot {
 		w.places[id] = w.gone + w.n
 	}
 	w.live++
+	w.bytes += s.messageSize()
 	p := w.Ring.push(s)
 	p.ID = id
 	return p
@@ -211,8 +229,9 @@ func (w *Window) Find(id uint16) *Slot {
 	return nil
 }
 
-// Free ends the delivery in the window slot p. The caller has taken over the reference to its message.
+// Free ends the delivery in the window slot p. The caller has taken over the reference to its message, and still holds it.
 func (w *Window) Free(p *Slot) {
+	w.bytes -= p.messageSize()
 	if w.live == w.n && w.places == nil && p == w.At(0) { // the usual case: no slot is free, and the oldest is acknowledged
 		w.pop()
 		w.live, w.Seen = w.n, max(0, w.Seen-1)

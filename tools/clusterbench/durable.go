@@ -71,7 +71,7 @@ func (b *bench) compareAcks(n int) error {
 
 // publishToSession measures n publishers that send to one subscriber, which acknowledges every message.
 func (b *bench) publishToSession(n int, clean bool) (s ackSample, err error) {
-	nodes, remove, err := b.startEmpty(1, "zone.external.max_inflight=32") // the default, which the other parts lift
+	nodes, remove, err := b.startEmpty(1)
 	defer remove()
 	if err != nil {
 		return s, err

@@ -28,6 +28,7 @@ func (b *bench) withEngine(f func(*engine.Engine, *engine.Listener, *store.Disk)
 	}
 	defer func() { err = errors.Join(err, disk.Close()) }()
 	z := engine.DefaultZone()
+	z.AdaptInflight = true // as on a node
 	settings := engine.DefaultSettings()
 	settings.SysInterval, settings.SysHeartbeat = 0, 0
 	e, err := engine.New(engine.Options{Store: disk, Settings: &settings, Zones: map[string]engine.Zone{engine.DefaultZoneName: z}})

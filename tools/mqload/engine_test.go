@@ -83,6 +83,13 @@ func TestCompany(t *testing.T) {
 		}
 	}
 
+	// This engine has a fixed window of 32. The backlog that a delay leaves must not count as lost.
+	for _, sc := range []string{"burst:n=5,delay=50", "burst:n=5,work=20", "burst:n=5,qos=2,flush=50"} {
+		if r := runClean(t, sc, tg); r.MostInflight == 0 || r.MostInflight > 32 {
+			t.Errorf("%s: got %d messages in flight, want 1 to 32", sc, r.MostInflight)
+		}
+	}
+
 	// A persistent subscriber's session must outlive its connection, and be deleted after the run.
 	for _, tg.version = range []byte{4, 5} {
 		run := &traffic{plan: p2p(1, 1, stampLen, 1), target: tg}

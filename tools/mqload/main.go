@@ -42,6 +42,8 @@ type spec struct {
 	window     int
 	rate       int
 	persistent int // 1 if the subscribers have persistent sessions
+	burst      int // 1 if publishers wait only for their acknowledgments
+	ackPolicy
 	background
 }
 
@@ -60,10 +62,14 @@ var kinds = map[string]spec{
 // A preset is a named scenario.
 type preset struct{ name, spec, about string }
 
-// presets are the standard set and the scenarios for brokers that persist messages.
+// presets are the standard set and the scenarios for persistence and flow control.
 var presets = slices.Concat(standard, []preset{
 	{"persistent-q1", "p2p:n=10,qos=1,window=16,persistent=1", "10 pairs with persistent subscribers, QoS 1, 16 messages in flight each"},
 	{"persistent-q1-w1", "p2p:n=1,qos=1,window=1,persistent=1", "1 pair with a persistent subscriber, QoS 1, one message in flight"},
+	{"burst", "fanin:n=2000,qos=1,size=200,window=10,burst=1", "2000 devices empty their buffers for 1 subscriber"},
+	{"distant", "fanin:n=100,qos=1,size=200,window=100,delay=10", "1 subscriber that is 10 ms away"},
+	{"batching", "fanin:n=20,qos=1,size=200,rate=20,flush=10000", "20 msg/s for 1 subscriber that acknowledges every 10 s"},
+	{"slow-device", "p2p:n=1,qos=1,size=200,window=1000,work=100", "1 subscriber that handles 10 msg/s"},
 })
 
 // standard is the standard set, in the order it is run.
@@ -108,6 +114,7 @@ func parseSpec(s string) (spec, error) {
 	sp.name = s
 	fields := map[string]*int{"n": &sp.n, "m": &sp.m, "total": &sp.total, "qos": &sp.qos,
 		"size": &sp.size, "window": &sp.window, "rate": &sp.rate, "persistent": &sp.persistent,
+		"burst": &sp.burst, "delay": &sp.delay, "work": &sp.work, "flush": &sp.flush,
 		"stuck": &sp.stuck, "retained": &sp.retained, "pace": &sp.pace}
 	if params != "" {
 		for kv := range strings.SplitSeq(params, ",") {
@@ -127,6 +134,10 @@ func parseSpec(s string) (spec, error) {
 		return sp, fmt.Errorf("scenario %q: persistent must be 0, or 1 in a messaging scenario", s)
 	case sp.kind != "conns" && sp.size < stampLen:
 		return sp, fmt.Errorf("scenario %q: size must be at least %d", s, stampLen)
+	case sp.burst > 1:
+		return sp, fmt.Errorf("scenario %q: burst must be 0 or 1", s)
+	case sp.qos == 0 && (sp.burst == 1 || sp.ackPolicy != ackPolicy{}):
+		return sp, fmt.Errorf("scenario %q: burst, delay, work and flush need qos 1 or 2", s)
 	case sp.window > 30000:
 		return sp, fmt.Errorf("scenario %q: window must be at most 30000", s)
 	case sp.n == 0, sp.window == 0 && sp.rate == 0 && sp.kind != "conns" && sp.kind != "retained":
@@ -156,6 +167,7 @@ func (sp spec) run(tg target, o options) (r result, err error) {
 		p = wildcard(sp.n, sp.m, sp.total, qos, sp.size, sp.window)
 	}
 	p.rate, p.persistent, p.background = sp.rate, sp.persistent == 1, sp.background
+	p.burst, p.ackPolicy = sp.burst == 1, sp.ackPolicy
 	return runTraffic(tg, p, o)
 }
 
@@ -193,6 +205,11 @@ type result struct {
 	Misrouted   uint64  `json:"misrouted"`
 	BadPackets  uint64  `json:"bad"`
 	Error       string  `json:"error,omitempty"`
+
+	// These are set only for a burst, and for subscribers that delay their acknowledgments.
+	Delivered    float64 `json:"delivered,omitempty"` // relative to the messages that the broker acknowledged meanwhile
+	Backlog      int64   `json:"backlog,omitempty"`   // acknowledged but undelivered when the measurement ended
+	MostInflight int     `json:"most_inflight,omitempty"`
 }
 
 // faults describes the failed delivery checks. It returns "" if all passed.
@@ -365,7 +382,7 @@ func printList() {
 	fmt.Println("standard set:")
 	for i, p := range presets {
 		if i == len(standard) {
-			fmt.Println("persistent sessions:")
+			fmt.Println("persistent sessions and flow control:")
 		}
 		fmt.Printf("  %-16s %-40s %s\n", p.name, p.spec, p.about)
 	}

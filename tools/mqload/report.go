@@ -126,6 +126,11 @@ var columns = []struct {
 	{"p50 us", func(s, _ summary) string { return num(s.median(func(r result) float64 { return r.P50us })) }},
 	{"p99 us", func(s, _ summary) string { return num(s.median(func(r result) float64 { return r.P99us })) }},
 	{"p99.9 us", func(s, _ summary) string { return num(s.median(func(r result) float64 { return r.P999us })) }},
+	{"delivered", func(s, _ summary) string { return num(s.median(func(r result) float64 { return r.Delivered })) }},
+	{"backlog", func(s, _ summary) string { return num(s.median(func(r result) float64 { return float64(r.Backlog) })) }},
+	{"in flight", func(s, _ summary) string {
+		return num(s.median(func(r result) float64 { return float64(r.MostInflight) }))
+	}},
 	{"setup", func(s, _ summary) string {
 		return unit(s.median(func(r result) float64 { return r.SetupRate }), s.runs[0].SetupUnit)
 	}},

@@ -26,6 +26,8 @@ type plan struct {
 	fixedTopic  bool // topic does not depend on random
 	anyReceiver bool // any subscriber may get a copy (shared, wildcard)
 	persistent  bool // the subscribers have persistent sessions
+	burst       bool // publishers wait only for their acknowledgments, and not for the deliveries
+	ackPolicy
 	background
 }
 
@@ -83,6 +85,8 @@ type traffic struct {
 	lat       *histogram // nil while warming up and draining
 	setupTime time.Duration
 
+	mostInflight int // the most acknowledgments that one subscriber has delayed
+
 	counters
 }
 
@@ -115,11 +119,15 @@ type subscriber struct {
 	pending int      // SUBACK codes outstanding
 	last    []uint32 // by publisher: 1 + highest sequence number seen
 	flows   []seqTracker
+
+	delayed   []delayedAck
+	busyUntil time.Duration // since the epoch; see ackPolicy.work
 }
 
 const (
 	setupLimit       = 60 * time.Second
 	drainLimit       = 5 * time.Second
+	backlogLimit     = time.Minute // for the deliveries that remain after the measurement
 	drainIdle        = time.Second // draining also ends after this long without progress
 	maxDialing       = 64          // unanswered CONNECTs
 	filtersPerPacket = 100         // filters in one SUBSCRIBE
@@ -300,7 +308,13 @@ func (t *traffic) start(limit uint64) {
 	for _, p := range t.pubC {
 		p.mayContinue()
 	}
+	if t.burst {
+		t.lp.event = t.lp.event[:burstEvents]
+	}
 	t.lp.beforeFlush = func() time.Duration {
+		if t.burst {
+			t.drainSubscribers()
+		}
 		t.now = int64(time.Since(t.epoch))
 		if limit > 0 && t.sent >= limit {
 			t.running = false
@@ -308,11 +322,12 @@ func (t *traffic) start(limit uint64) {
 		if t.feed != nil {
 			t.feed.keepUp(t.running)
 		}
+		wait := t.sendDueAcks()
 		if t.rate > 0 {
-			return t.paced()
+			return min(wait, t.paced())
 		}
 		t.pump(limit)
-		return maxWait
+		return wait
 	}
 }
 
@@ -362,7 +377,7 @@ func (t *traffic) outstanding() (n int) {
 
 func (p *publisher) mayPublish() bool {
 	t := p.t
-	return !p.blocked && p.copiesDue+t.copies <= t.window*t.copies && p.unacked < t.window
+	return !p.blocked && (t.burst || p.copiesDue+t.copies <= t.window*t.copies) && p.unacked < t.window
 }
 
 func (p *publisher) mayContinue() {
@@ -446,8 +461,7 @@ func (s *subscriber) onPacket(first byte, body []byte) error {
 		if err != nil {
 			return err
 		}
-		s.out = appendAck(s.out, tPubcomp, pid)
-		s.touch()
+		s.acknowledge(tPubcomp, pid)
 		return nil
 	}
 	if first&0xf0 != tPublish {
@@ -459,11 +473,9 @@ func (s *subscriber) onPacket(first byte, body []byte) error {
 	}
 	switch first >> 1 & 3 {
 	case 1:
-		s.out = appendAck(s.out, tPuback, pid)
-		s.touch()
+		s.acknowledge(tPuback, pid)
 	case 2:
-		s.out = appendAck(s.out, tPubrec, pid)
-		s.touch()
+		s.acknowledge(tPubrec, pid)
 	}
 	pub, seq, at, ok := getStamp(payload)
 	if !ok || int(pub) >= len(t.pubC) || seq >= t.pubC[pub].seq || len(payload) != t.size {
@@ -582,7 +594,7 @@ func runTraffic(tg target, p plan, o options) (r result, err error) {
 
 	// Wait for the remaining deliveries. This time is not measured.
 	left, progress := -1, time.Now()
-	_, err = t.lp.until(time.Now().Add(drainLimit), func() bool {
+	_, err = t.lp.until(time.Now().Add(backlogLimit), func() bool {
 		if now := t.outstanding(); now != left {
 			left, progress = now, time.Now()
 		}
@@ -597,6 +609,11 @@ func runTraffic(tg target, p plan, o options) (r result, err error) {
 	r.Seconds = took.Seconds()
 	r.Count = c1.received - c0.received
 	r.Rate = n / took.Seconds()
+	if acked := c1.acked - c0.acked; acked > 0 && (p.burst || p.ackPolicy != ackPolicy{}) {
+		r.Delivered = n / float64(acked*uint64(p.copies))
+		r.Backlog = max(int64(c1.acked)*int64(p.copies)-int64(c1.received), 0)
+	}
+	r.MostInflight = t.mostInflight
 	if len(tg.pids) > 0 && n > 0 {
 		r.CPUus = micros(u1.CPU-u0.CPU) / n
 		r.CPUuserUs = micros(u1.User-u0.User) / n

@@ -37,7 +37,7 @@ function alarmView(id: string): ViewName | undefined {
 }
 
 /** Returns the link to the view where the alert can be investigated or fixed. */
-export function next({ kind, client_id, username, topic, name = '' }: Alert): { href: string; text: string } {
+export function next({ kind, figures, client_id, username, topic, name = '' }: Alert): { href: string; text: string } {
 	const step = t.now.next
 	const view = kind === 'alarm' ? alarmView(name) : kind === 'plugin_unhealthy' && pluginViews.get(name)
 	if (view) return { href: to(view), text: step.page(t.menu[view]) }
@@ -61,6 +61,7 @@ export function next({ kind, client_id, username, topic, name = '' }: Alert): { 
 	if (client_id) return { href: to('client', client_id), text: step.client }
 	// Without a client ID, the alert summarizes many clients.
 	if (kind === 'slow_consumer') return { href: to('clients', '', { state: 'online', sort: 'queue' }), text: step.clients }
+	if (kind === 'queue_full' && figures.lost) return { href: to('events', '', { kind: 'dropped' }), text: step.events } // the sessions may have ended
 	if (kind === 'queue_full') return { href: to('clients', '', { state: 'offline', sort: 'queue' }), text: step.clients }
 	if (kind === 'reconnects') return { href: to('clients', '', { sort: 'reconnects' }), text: step.clients }
 	return { href: to('nodes'), text: step.cluster }

@@ -129,10 +129,10 @@ func worstFirst(list []api.Trouble) {
 	})
 }
 
-// activeAlerts returns the alerts of the last round together with those for the currently active alarms.
+// activeAlerts returns the alerts of the last round together with those for the active alarms and for recent drops.
 func (m *Monitor) activeAlerts() []api.Trouble {
 	found := m.latest.Load().alerts
-	out := append(m.alarms(found), found...)
+	out := m.addOverflowAlerts(append(m.alarms(found), found...))
 	if slices.ContainsFunc(out, func(t api.Trouble) bool {
 		return conv.Deref(t.Name) == alarm.DiskHung.ID() && conv.Deref(t.Node) == m.o.Node
 	}) {
@@ -433,6 +433,9 @@ func (m *Monitor) slowClients(now *round, floods []api.BusyTopic) []api.Trouble 
 		default:
 			t.Figures["age"] = age.Seconds()
 			t.Message = fmt.Sprintf("The client %s: %d messages are queued, the oldest for %.0f s.", takes, s.queue, age.Seconds())
+		}
+		if s.out > 0 { // a larger window does not help a client that acknowledges nothing
+			t.Message += explainWindow(s.fixedWindow)
 		}
 		slow.add(float64(s.queue)+float64(s.dropRate), t)
 	}

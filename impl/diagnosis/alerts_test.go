@@ -297,7 +297,7 @@ func TestEachTrouble(t *testing.T) {
 		wrong, mend func() // wrong goes on, look after look
 	}
 	all := []breaks{
-		{"queue_full away", func() { publish("t", 1100) }, func() {}},
+		{"queue_full away", func() { publish("t", 1100) }, func() { w.Pass(w.e, engine.OverflowRetention) }},
 		{"refused_topics fromsecret", func() { publish("secret", 1) }, func() {}},
 		{"certificate_ends mqtt:ssl a, mqtt:wss b", func() {
 			soon := w.Now().Truncate(24 * time.Hour).Add(5 * 24 * time.Hour)

@@ -27,6 +27,7 @@ const stepClients = 256
 // sample holds the measurements of one client in one round. Idle clients, usually the majority, have no sample.
 type sample struct {
 	id                  string
+	fixedWindow         string // see engine.Vitals.FixedWindow
 	dropped             int64
 	oldest              int64 // arrival of the oldest queued message in Unix nanoseconds, or 0
 	in, out             float32
@@ -84,6 +85,7 @@ type sampler struct {
 	rows        [stepClients]engine.Vitals
 	known       map[string]trackedAlert      // alerts of the previous round
 	knownOffset int64                        // the clock offset of the times in known
+	loggedDrops map[string]int64             // by client ID: the count of its overflow in the previous round
 	certs       map[string]*x509.Certificate // by listener name
 	certsAt     time.Time                    // when certs was read
 
@@ -169,6 +171,7 @@ func (m *Monitor) sampleClients(ctx context.Context, pause func(context.Context,
 	m.sampleNode(next, last)
 	next.alerts = m.detectAlerts(next, last)
 	m.latest.Store(next)
+	m.logOverflows()
 	return nil
 }
 
@@ -231,7 +234,7 @@ func sampleOf(v *engine.Vitals, old *sample, now, was time.Time) (s sample, ok b
 	if s.dropRate > 0 {
 		s.losing = min(old.losing+1, 2)
 	}
-	s.refusing = v.Refusing
+	s.refusing, s.fixedWindow = v.Refusing, v.FixedWindow
 	s.state = s.classify(v, now)
 	return s, true
 }

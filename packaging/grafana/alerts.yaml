@@ -70,7 +70,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Queues on {{ $labels.instance }} are full and dropping messages
-          description: Run `lacewing ctl top` to find the clients. Raise max_mqueue_len in their zone, or end their sessions.
+          description: Run `lacewing ctl alerts` to find the clients and their limits. Raise those limits, or end their sessions.
 
       - alert: LacewingSlowConsumers
         expr: >-

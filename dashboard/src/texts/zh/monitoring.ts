@@ -19,7 +19,10 @@ const zh: typeof en = {
 			certificate_ends: (f) => (f.days ? `证书将在 ${n(f.days)} 天后到期。` : '证书已过期：会检查证书的客户端无法连接。'),
 			busy_topic: (f) => `一个客户端占了大部分流量：该主题每秒 ${n(f.messages)} 条消息，全部共 ${n(f.all_messages)} 条。`,
 			slow_consumer: (f) => (f.clients ? `${n(f.clients)} 个客户端接收消息太慢。` : `已连接，但接收太慢（每秒 ${n(f.out)} 条）：${n(f.queue)} 条消息在排队。`),
-			queue_full: (f) => (f.clients ? `${n(f.clients)} 个离线客户端的队列已满，正在丢失消息。` : `客户端离线，${n(f.queue)} 条消息的队列已满，正在丢失消息。`),
+			queue_full: (f) => {
+				if (f.lost) return `${f.clients ? `${n(f.clients)} 个` : ''}客户端的队列达到上限，已丢弃 ${n(f.lost)} 条已确认的消息。`
+				return f.clients ? `${n(f.clients)} 个离线客户端的队列已满，正在丢失消息。` : `客户端离线，${n(f.queue)} 条消息的队列已满，正在丢失消息。`
+			},
 			reconnects: (f) => (f.clients ? `${n(f.clients)} 个客户端不断重连。` : `十分钟内重连 ${n(f.reconnects)} 次。`),
 			refused_logins: (f) => (f.clients ? `${n(f.clients)} 个用户的登录不断被拒。` : `十分钟内登录被拒 ${n(f.refused)} 次。`),
 			refused_topics: (f) => (f.clients ? `访问规则不断拒绝 ${n(f.clients)} 个客户端。` : `访问规则在十分钟内拒绝了该客户端 ${n(f.refused)} 次。`),

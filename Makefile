@@ -12,12 +12,14 @@ export PATH := $(PATH):$(CURDIR)/bin/.conda
 unexport LACEWING_CONFIG LACEWING_PASSWORD NOTIFY_SOCKET WATCHDOG_USEC $(filter EMQ_% EMQX_%,$(.VARIABLES))
 unexport $(foreach name,$(filter LACEWING_%,$(.VARIABLES)),$(if $(findstring __,$(name)),$(name)))
 
-.PHONY: help test test-changed test-full test-all test-rest test-binary setup race race-all race-compile repeat check build lint lint-go lint-scripts lint-console
+.PHONY: help help-all race-core race-rest check-release
+.PHONY: test test-changed test-full test-all test-rest test-binary setup race race-all race-compile repeat check build lint lint-go lint-scripts lint-console
 .PHONY: lint-source lint-openapi api-compat api-baseline vuln fuzz conformance soak dist licences gen gen-check sdk
 
 # Tests spend much of their time waiting, so more of them run at once than there are CPUs. Vet belongs to lint. The linker
 # flag makes bcrypt cheap in the test binaries.
-TEST = go test -vet=off $(if $(FRESH),-count=1 -shuffle=on) -p 4 -parallel 4 -timeout 30m $(CHEAP_HASHES)
+TEST = go test -vet=off $(if $(FRESH),-count=1 -shuffle=on) -p 4 -parallel 4 -timeout 30m $(CHEAP_HASHES) \
+	$(if $(TEST_TIMES),-exec $(CURDIR)/tools/timed.sh)
 CHEAP_HASHES = -ldflags=-X=github.com/lacewing-mqtt/lacewing/raftstore.cheapHashes=true
 
 # FRESH=1 runs all tests in a random order, without cached results. It is the default in CI, and when a variable is set that
@@ -28,9 +30,10 @@ test-all test-rest race race-all: FRESH = 1
 # Property tests and the users of testkit.RandomSeed try the same cases in each run. With RAPID_SEED=0, and in "make repeat", they try random ones.
 test test-changed test-full test-all test-rest race race-all: export RAPID_SEED ?= 1
 
-# help lists the targets.
 help:
 	@awk -f tools/help.awk Makefile
+help-all:
+	@awk -v all=1 -f tools/help.awk Makefile
 
 # TEST_BROKER_ID is explained in internal/testkit/build.go.
 TIER = TEST_BROKER_ID=$$(go tool buildid bin/test/lacewing) tools/test.sh
@@ -40,7 +43,7 @@ QUICK_FLAGS = -short
 test: test-binary
 	@$(TIER) quick $(TEST) $(QUICK_FLAGS)
 
-# test-changed tests the packages whose files differ from the main branch, or from BASE.
+# test-changed tests the packages that differ from the main branch, or from BASE.
 test-changed:
 	@tools/test.sh changed $(TEST)
 
@@ -66,11 +69,12 @@ test-binary:
 setup:
 	tools/setup.sh $(SETUP_FLAGS)
 
-# race runs the race detector on the packages whose own goroutines share memory. race-all adds whole nodes and the
-# integration tier, which takes several times as long. YAML parsing and bcrypt are slow when instrumented and share nothing,
-# and the same goes for the tests in UNRACED.
+# race runs the race detector on the packages whose own goroutines share memory. YAML parsing and bcrypt are slow when
+# instrumented and share nothing, and the same goes for the tests in UNRACED.
 RACE = -race -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=github.com/oasdiff/yaml3=-race=false
-RACED = ./engine ./engine/transport ./engine/store ./engine/inproc ./engine/topic ./raftstore ./replica ./cluster/... \
+RACED = $(RACED_CORE) $(RACED_REST)
+RACED_CORE = ./engine ./engine/transport ./engine/store ./raftstore ./replica ./cluster/...
+RACED_REST = ./engine/inproc ./engine/topic \
 	$(addprefix ./impl/,admin diagnosis peer) ./node/websocket ./node/internal/host ./internal/logbuf ./internal/testkit \
 	$(addprefix ./plugins/,authhttp authjwt coap luahook lwm2m sn stomp internal/backend)
 UNRACED = ^Test(TrieEqualsNaive|NamesEqualNaive|TrieMemory|Output|QueueEqualsList|StalledQoS0SubscriberIsBounded|SimulationCatchesPlantedErrors)$$
@@ -78,10 +82,18 @@ race race-all race-compile repeat-race: export CGO_ENABLED = 1
 race race-all repeat-race: export GORACE = atexit_sleep_ms=0
 race:
 	$(TEST) $(RACE) -short -skip '$(UNRACED)' $(RACED)
+
+# race-core runs the part of race that precedes each merge.
+race-core:
+	$(MAKE) race RACED='$(RACED_CORE)'
+race-rest:
+	$(MAKE) race RACED='$(RACED_REST)'
+
+# race-all adds whole nodes and the integration tier to race, which takes several times as long.
 race-all: setup
 	$(TEST) $(RACE) -short -tags integration ./cluster/... ./conformance/operations ./conformance/processes ./node/... ./conformance/features ./conformance/mqtt ./raftstore ./config ./ctl ./engine/... ./impl/... ./plugins/...
 race-compile:
-	go list $(RACE) -export -test $(RACED) >/dev/null
+	go list $(RACE) -export -test $(RACED_CORE) >/dev/null
 
 # test-32bit tests the packages that count bytes as a 32-bit program, which an x86 machine runs without an emulator.
 .PHONY: test-32bit
@@ -98,14 +110,18 @@ repeat:
 	BUILD='$(CHEAP_HASHES)' tools/repeat.sh $(or $(REPEAT),8) $(SIMULATED)
 endif
 
-# repeat-race does the same for the packages in RACED, with the race detector.
+# repeat-race repeats the tests of the packages in RACED with the race detector.
 .PHONY: repeat-race
 repeat-race:
 	BUILD='$(RACE)' tools/repeat.sh $(or $(REPEAT),3) $(RACED)
 
-# check runs everything that must pass before a change is merged, as CI does.
+# check runs everything that must pass before a merge, as CI does.
 check:
 	.ci/run
+
+# check-release adds the slow checks that run daily and before a release to check.
+check-release:
+	.ci/run release
 
 # build builds the static binary as for a release, and type-checks it for other systems.
 build:
@@ -131,15 +147,15 @@ import-check:
 lint: lint-go lint-source lint-scripts lint-console lint-openapi api-compat
 
 lint-go:
-	! find . \( -name node_modules -o -path ./gen -o -path ./bin -o -path ./tools/sdk/build \) -prune -o -name '*.go' -exec gofmt -l {} + | grep .
 	go vet -tags integration ./...
 	go vet ./...
 	go vet -C tools/gen ./...
 	go vet -C tools/apicompat ./...
 	$(TOOL) staticcheck -tags integration ./...
 
-# lint-source checks that every test is in a tier, and runs the tests that read the source code.
+# lint-source checks the formatting and that every test is in a tier, and runs the tests that read the source code.
 lint-source:
+	! find . \( -name node_modules -o -path ./gen -o -path ./bin -o -path ./tools/sdk/build \) -prune -o -name '*.go' -exec gofmt -l {} + | grep .
 	tools/test.sh check
 	tools/test.sh source $(TEST)
 
@@ -225,7 +241,7 @@ dist:
 licences:
 	tools/licences.sh
 
-# gen regenerates everything that is derived from the OpenAPI documents.
+# gen regenerates what is derived from the OpenAPI documents.
 gen:
 	go run ./tools/dialect
 	$(TOOL) oapi-codegen -config openapi/codegen-v2.yaml openapi/v2.yaml

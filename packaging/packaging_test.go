@@ -49,6 +49,7 @@ func TestUnitVerifies(t *testing.T) {
 // TestEmptyRoot runs the binary as the container image does: nothing else in the root directory, no
 // privileges.
 func TestEmptyRoot(t *testing.T) {
+	testkit.SkipInMergeCheck(t)
 	if os.Getuid() != 0 {
 		testkit.Unavailable(t, "chroot needs root")
 	}
@@ -121,6 +122,7 @@ func install(t *testing.T, root, program string) {
 }
 
 func TestPackages(t *testing.T) {
+	testkit.SkipInMergeCheck(t)
 	testkit.Program(t, "rpm")
 	testkit.Program(t, "dpkg")
 	testkit.Program(t, "busybox")

@@ -4,12 +4,15 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: '17 3 * * *'
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
@@ -35,9 +38,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [tests, race, lint]
+        # A daily or manual run has the slow checks too, and searches for rare failures.
+        command: >-
+          ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch')
+          && '["make check-release", "make repeat"]'
+          || '[".ci/run tests", ".ci/run race", ".ci/run lint"]') }}
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     # The suites use Debian's packages. They need privileges for network namespaces, chroot and FUSE.
     container:
       image: golang:1.26-bookworm
@@ -56,5 +63,5 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
       - name: Trust the checkout, which belongs to the runner's user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run ${{ matrix.part }}
+      - run: ${{ matrix.command }}
         shell: bash

@@ -119,6 +119,7 @@ func (w *world) upgrade(t *testing.T, n *node, more map[string]string) {
 // TestUpgrade upgrades from the previous release, with users, the offline devices of two tenants, a schema in a file and a sink
 // with a backlog.
 func TestUpgrade(t *testing.T) {
+	testkit.SkipInMergeCheck(t)
 	schema := writeSchema(t)
 	settings := pipelineSettings(schema)
 	maps.Copy(settings, tenantListeners)

@@ -43,6 +43,14 @@ func Unavailable(t testing.TB, why string) {
 	t.Skip(why)
 }
 
+// SkipInMergeCheck skips a slow test in "make check". The test runs in every other way, and daily in "make check-release".
+func SkipInMergeCheck(t testing.TB) {
+	t.Helper()
+	if os.Getenv("MERGE_CHECK") != "" {
+		t.Skip(`too slow for each merge; "make check-release" runs it`)
+	}
+}
+
 // isIntegration reports whether the tests were built with the integration tag. A constant in a tagged file would make
 // the linters and the integration tier compile every test that imports this package a second time.
 func isIntegration() bool {

@@ -16,9 +16,11 @@ type Volume struct {
 	frozen bool
 }
 
-// NewVolume mounts an empty file system of the given size in bytes on dir, until the test ends. It needs root.
+// NewVolume mounts an empty file system of the given size in bytes on dir, until the test ends. It needs root, and
+// calls [SkipInMergeCheck].
 func NewVolume(t testing.TB, dir string, size int64) *Volume {
 	t.Helper()
+	SkipInMergeCheck(t)
 	image := filepath.Join(t.TempDir(), "volume")
 	Must(t, os.MkdirAll(dir, 0o700))
 	Must(t, os.WriteFile(image, nil, 0o600))

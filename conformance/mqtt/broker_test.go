@@ -13,6 +13,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -21,6 +22,7 @@ type broker struct {
 	addr   string // host:port of the plain TCP listener
 	wsAddr string // host:port of the WebSocket listener, empty if it has none
 	stop   func() error
+	site   *simcluster.Site // nil unless the broker is simulated
 }
 
 // Where the broker under test comes from: by default a node of this module in
@@ -83,6 +85,9 @@ func startBroker(t *testing.T, settings map[string]string) *broker {
 	t.Helper()
 	all := maps.Clone(defaultSettings)
 	maps.Copy(all, settings)
+	if s, ok := simulations.Load(t); ok {
+		return s.(*simulation).startBroker(t, all)
+	}
 	var key strings.Builder
 	for _, k := range slices.Sorted(maps.Keys(all)) {
 		fmt.Fprintf(&key, "%s=%s\n", k, all[k])

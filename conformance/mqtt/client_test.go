@@ -42,6 +42,11 @@ func (b *broker) dial(t *testing.T, v wire.Version) *conn {
 		c, _, _ := b.dialWS(t, v, "mqtt")
 		return c
 	}
+	if b.site != nil {
+		socket, err := b.site.Clients.DialContext(t.Context(), "tcp", b.addr)
+		testkit.Must(t, err)
+		return newConn(wire.NewClient(t, socket, v))
+	}
 	return newConn(wire.Dial(t, b.addr, v))
 }
 

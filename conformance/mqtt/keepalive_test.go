@@ -25,8 +25,7 @@ func timedOut(t *testing.T, c *conn, since time.Time, keepAlive time.Duration) {
 // the will; any packet counts as a sign of life.
 func TestKeepAlive(t *testing.T) {
 	both(t, in311("MQTT-3.1.2-24"), in5("MQTT-3.1.2-22", "MQTT-3.2.2-22"), func(t *testing.T, v wire.Version) {
-		t.Run("silent", func(t *testing.T) {
-			t.Parallel()
+		runTimed(t, "silent", func(t *testing.T) {
 			topic, watcher := watched(t, v)
 			start := time.Now()
 			c := shared(t).connect(t, wire.Session{V: v, KeepAlive: 2, Will: &wire.Will{Topic: topic, Payload: "silent", QoS: 1}})
@@ -36,16 +35,14 @@ func TestKeepAlive(t *testing.T) {
 			timedOut(t, c, start, 2*time.Second)
 			watcher.Receive(topic, "silent")
 		})
-		t.Run("silent after a packet", func(t *testing.T) {
-			t.Parallel()
+		runTimed(t, "silent after a packet", func(t *testing.T) {
 			c := shared(t).connect(t, wire.Session{V: v, KeepAlive: 3})
 			time.Sleep(700 * time.Millisecond) // part of the keep alive, which is the subject
 			start := time.Now()
 			c.Ping()
 			timedOut(t, c, start, 3*time.Second)
 		})
-		t.Run("parts of a packet are none", func(t *testing.T) {
-			t.Parallel()
+		runTimed(t, "parts of a packet are none", func(t *testing.T) {
 			b := shared(t)
 			start := time.Now()
 			c := b.connect(t, wire.Session{V: v, KeepAlive: 1})
@@ -65,8 +62,7 @@ func TestKeepAlive(t *testing.T) {
 			"kept by PINGREQ": wire.PingBytes(),
 			"kept by PUBLISH": wire.Publish{Topic: "t/" + unique(), Payload: "x"}.Bytes(v),
 		} {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
+			runTimed(t, name, func(t *testing.T) {
 				c := shared(t).connect(t, wire.Session{V: v, KeepAlive: 3})
 				for start := time.Now(); time.Since(start) < 6*time.Second; {
 					c.Write(b)
@@ -78,8 +74,7 @@ func TestKeepAlive(t *testing.T) {
 				c.Ping()
 			})
 		}
-		t.Run("none", func(t *testing.T) {
-			t.Parallel()
+		runTimed(t, "none", func(t *testing.T) {
 			c := shared(t).connect(t, wire.Session{V: v})
 			time.Sleep(6 * time.Second) // longer than the keep alive of the others; 0 means no limit
 			c.Ping()
@@ -90,13 +85,15 @@ func TestKeepAlive(t *testing.T) {
 // TestServerKeepAlive: the broker's value counts, whatever the client asked for.
 func TestServerKeepAlive(t *testing.T) {
 	only5(t, "MQTT-3.1.2-22")
-	b := startBroker(t, map[string]string{"zone.external.server_keepalive": "1"})
-	for _, asked := range []uint16{0, 60} {
-		start := time.Now()
-		c := b.connect(t, wire.Session{V: wire.V5, KeepAlive: asked})
-		if got := c.Connack.Props.Num(wire.PropServerKeepAlive, 0); got != 1 {
-			t.Fatalf("CONNACK announces a Server Keep Alive of %d, want 1", got)
+	simulateTime(t, func(t *testing.T) {
+		b := startBroker(t, map[string]string{"zone.external.server_keepalive": "1"})
+		for _, asked := range []uint16{0, 60} {
+			start := time.Now()
+			c := b.connect(t, wire.Session{V: wire.V5, KeepAlive: asked})
+			if got := c.Connack.Props.Num(wire.PropServerKeepAlive, 0); got != 1 {
+				t.Fatalf("CONNACK announces a Server Keep Alive of %d, want 1", got)
+			}
+			timedOut(t, c, start, time.Second)
 		}
-		timedOut(t, c, start, time.Second)
-	}
+	})
 }

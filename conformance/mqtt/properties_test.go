@@ -71,78 +71,82 @@ func TestPropertiesArePassedOn(t *testing.T) {
 // for how long it is still good.
 func TestMessageExpiry(t *testing.T) {
 	only5(t, "MQTT-3.3.2-5", "MQTT-3.3.2-6")
-	base := unique()
-	s := wire.Session{V: wire.V5, ID: unique(), Persist: true}
-	c, pub := shared(t).connect(t, s), shared(t).connect(t, wire.Session{V: wire.V5})
-	c.subscribe(base+"/#", 2)
-	send := func(topic, payload string, qos byte, retain bool, seconds uint32) {
-		t.Helper()
-		pub.publish(wire.Publish{Topic: base + topic, Payload: payload, QoS: qos, Retain: retain, Props: wire.Props{wire.Num(wire.PropMessageExpiry, seconds)}})
-	}
-	// left fails unless 100 s are shortened by so many at least, and by no more than have passed.
-	begun := time.Now()
-	left := func(p *wire.Packet, waited uint32) {
-		t.Helper()
-		passed := time.Since(begun)
-		if got := p.Props.Num(wire.PropMessageExpiry, 0); got > 100-waited || float64(got) < 99-passed.Seconds() {
-			t.Errorf("%s: expiry %d of 100 after %d s at least and %v at most", p.Topic, got, waited, passed)
+	simulateTime(t, func(t *testing.T) {
+		base := unique()
+		s := wire.Session{V: wire.V5, ID: unique(), Persist: true}
+		c, pub := shared(t).connect(t, s), shared(t).connect(t, wire.Session{V: wire.V5})
+		c.subscribe(base+"/#", 2)
+		send := func(topic, payload string, qos byte, retain bool, seconds uint32) {
+			t.Helper()
+			pub.publish(wire.Publish{Topic: base + topic, Payload: payload, QoS: qos, Retain: retain, Props: wire.Props{wire.Num(wire.PropMessageExpiry, seconds)}})
 		}
-	}
-	send("/now", "now", 1, false, 100)
-	left(c.Receive(base+"/now", "now"), 0)
-	c.disconnect()
-	send("/short", "short 1", 1, false, 1)
-	send("/short", "short 2", 2, false, 1)
-	send("/kept/short", "short", 1, true, 1)
-	send("/kept/long", "long", 1, true, 100)
-	send("/long", "long", 1, false, 100)
-	time.Sleep(2200 * time.Millisecond) // past the expiry, which is the subject
-	c = shared(t).connect(t, s)
-	left(c.Receive(base+"/kept/long", "long"), 2)
-	left(c.Receive(base+"/long", "long"), 2)
-	c.silent(pub)
-	late := shared(t).connect(t, wire.Session{V: wire.V5})
-	late.subscribe(base+"/kept/#", 1)
-	left(late.Receive(base+"/kept/long", "long"), 2)
-	late.silent(pub)
+		// left fails unless 100 s are shortened by so many at least, and by no more than have passed.
+		begun := time.Now()
+		left := func(p *wire.Packet, waited uint32) {
+			t.Helper()
+			passed := time.Since(begun)
+			if got := p.Props.Num(wire.PropMessageExpiry, 0); got > 100-waited || float64(got) < 99-passed.Seconds() {
+				t.Errorf("%s: expiry %d of 100 after %d s at least and %v at most", p.Topic, got, waited, passed)
+			}
+		}
+		send("/now", "now", 1, false, 100)
+		left(c.Receive(base+"/now", "now"), 0)
+		c.disconnect()
+		send("/short", "short 1", 1, false, 1)
+		send("/short", "short 2", 2, false, 1)
+		send("/kept/short", "short", 1, true, 1)
+		send("/kept/long", "long", 1, true, 100)
+		send("/long", "long", 1, false, 100)
+		time.Sleep(2200 * time.Millisecond) // past the expiry, which is the subject
+		c = shared(t).connect(t, s)
+		left(c.Receive(base+"/kept/long", "long"), 2)
+		left(c.Receive(base+"/long", "long"), 2)
+		c.silent(pub)
+		late := shared(t).connect(t, wire.Session{V: wire.V5})
+		late.subscribe(base+"/kept/#", 1)
+		left(late.Receive(base+"/kept/long", "long"), 2)
+		late.silent(pub)
+	})
 }
 
 // TestExpiryDoesNotStopQoS2: once begun, the exchange goes on to its end, on
 // both sides.
 func TestExpiryDoesNotStopQoS2(t *testing.T) {
 	only5(t, "MQTT-4.3.3-7", "MQTT-4.3.3-13")
-	topic := unique()
-	s := wire.Session{V: wire.V5, ID: unique(), Persist: true}
-	c, pub := shared(t).connect(t, s), shared(t).connect(t, wire.Session{V: wire.V5})
-	c.subscribe(topic, 2)
-	soon := wire.Props{wire.Num(wire.PropMessageExpiry, 1)}
-	// The broker as receiver: the PUBREL comes after the message has expired.
-	pub.Write(wire.Publish{Topic: unique(), Payload: "x", QoS: 2, ID: 9, Props: soon}.Bytes(wire.V5))
-	if rec := pub.Expect(wire.TypePubrec); rec.Code >= 0x80 {
-		t.Fatalf("got %s", rec)
-	}
-	// The broker as sender: two messages, one left before PUBREC, one before PUBCOMP.
-	pub.publish(wire.Publish{Topic: topic, Payload: "one", QoS: 2, Props: soon})
-	pub.publish(wire.Publish{Topic: topic, Payload: "two", QoS: 2, Props: soon})
-	one, two := c.Message(topic, "one"), c.Message(topic, "two")
-	c.Reply(wire.TypePubrec, two.ID, 0)
-	c.Expect(wire.TypePubrel)
-	time.Sleep(2200 * time.Millisecond) // past the expiry, which is the subject
-	if comp := pub.Release(9); comp.Code != 0 {
-		t.Errorf("PUBREL after the expiry: got %s, want code 0", comp)
-	}
-	c.Drop()
-	c = shared(t).connect(t, s)
-	again := c.Message(topic, "one")
-	if again.ID != one.ID || !again.Dup {
-		t.Errorf("got %s, want packet id %d with DUP 1", again, one.ID)
-	}
-	if rel := c.Expect(wire.TypePubrel); rel.ID != two.ID {
-		t.Errorf("got %s, want PUBREL of packet %d", rel, two.ID)
-	}
-	c.Reply(wire.TypePubcomp, two.ID, 0)
-	c.Ack(again)
-	c.silent(pub)
+	simulateTime(t, func(t *testing.T) {
+		topic := unique()
+		s := wire.Session{V: wire.V5, ID: unique(), Persist: true}
+		c, pub := shared(t).connect(t, s), shared(t).connect(t, wire.Session{V: wire.V5})
+		c.subscribe(topic, 2)
+		soon := wire.Props{wire.Num(wire.PropMessageExpiry, 1)}
+		// The broker as receiver: the PUBREL comes after the message has expired.
+		pub.Write(wire.Publish{Topic: unique(), Payload: "x", QoS: 2, ID: 9, Props: soon}.Bytes(wire.V5))
+		if rec := pub.Expect(wire.TypePubrec); rec.Code >= 0x80 {
+			t.Fatalf("got %s", rec)
+		}
+		// The broker as sender: two messages, one left before PUBREC, one before PUBCOMP.
+		pub.publish(wire.Publish{Topic: topic, Payload: "one", QoS: 2, Props: soon})
+		pub.publish(wire.Publish{Topic: topic, Payload: "two", QoS: 2, Props: soon})
+		one, two := c.Message(topic, "one"), c.Message(topic, "two")
+		c.Reply(wire.TypePubrec, two.ID, 0)
+		c.Expect(wire.TypePubrel)
+		time.Sleep(2200 * time.Millisecond) // past the expiry, which is the subject
+		if comp := pub.Release(9); comp.Code != 0 {
+			t.Errorf("PUBREL after the expiry: got %s, want code 0", comp)
+		}
+		c.Drop()
+		c = shared(t).connect(t, s)
+		again := c.Message(topic, "one")
+		if again.ID != one.ID || !again.Dup {
+			t.Errorf("got %s, want packet id %d with DUP 1", again, one.ID)
+		}
+		if rel := c.Expect(wire.TypePubrel); rel.ID != two.ID {
+			t.Errorf("got %s, want PUBREL of packet %d", rel, two.ID)
+		}
+		c.Reply(wire.TypePubcomp, two.ID, 0)
+		c.Ack(again)
+		c.silent(pub)
+	})
 }
 
 // propertyViolations are packets of 5.0 whose properties break a rule.

@@ -253,25 +253,27 @@ func TestNegativeAckEndsDelivery(t *testing.T) {
 // never uses it, and that older versions repeat with the same id and DUP 1.
 func TestNoResendOnLiveConnection(t *testing.T) {
 	both(t, in311("MQTT-3.3.1-1", "MQTT-2.3.1-4", "MQTT-4.3.2-1"), in5("MQTT-4.4.0-1"), func(t *testing.T, v wire.Version) {
-		b := startBroker(t, map[string]string{"zone.external.retry_interval": "1s"})
-		topic := unique()
-		c, pub := b.connect(t, wire.Session{V: v}), b.connect(t, wire.Session{V: v})
-		c.subscribe(topic, 2)
-		pub.send(topic, "x", 1)
-		first := c.Message(topic, "x")
-		for start := time.Now(); time.Since(start) < 2500*time.Millisecond; {
-			c.Write(wire.PingBytes())
-			for p := c.Read(); p.Type != wire.TypePingresp; p = c.Read() {
-				if v == wire.V5 {
-					t.Fatalf("got %s on a live connection", p)
+		simulateTime(t, func(t *testing.T) {
+			b := startBroker(t, map[string]string{"zone.external.retry_interval": "1s"})
+			topic := unique()
+			c, pub := b.connect(t, wire.Session{V: v}), b.connect(t, wire.Session{V: v})
+			c.subscribe(topic, 2)
+			pub.send(topic, "x", 1)
+			first := c.Message(topic, "x")
+			for start := time.Now(); time.Since(start) < 2500*time.Millisecond; {
+				c.Write(wire.PingBytes())
+				for p := c.Read(); p.Type != wire.TypePingresp; p = c.Read() {
+					if v == wire.V5 {
+						t.Fatalf("got %s on a live connection", p)
+					}
+					if p.Type != wire.TypePublish || p.ID != first.ID || !p.Dup || p.Payload != "x" {
+						t.Fatalf("got %s, want the PUBLISH of packet %d with DUP 1", p, first.ID)
+					}
 				}
-				if p.Type != wire.TypePublish || p.ID != first.ID || !p.Dup || p.Payload != "x" {
-					t.Fatalf("got %s, want the PUBLISH of packet %d with DUP 1", p, first.ID)
-				}
+				time.Sleep(50 * time.Millisecond) // the interval is the subject of this test
 			}
-			time.Sleep(50 * time.Millisecond) // the interval is the subject of this test
-		}
-		c.Reply(wire.TypePuback, first.ID, 0)
+			c.Reply(wire.TypePuback, first.ID, 0)
+		})
 	})
 }
 

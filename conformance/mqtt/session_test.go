@@ -100,22 +100,24 @@ func TestOfflineQueue(t *testing.T) {
 // whole while the connection is open.
 func TestSessionLastsAsLongAsConnection(t *testing.T) {
 	both(t, in311("MQTT-4.1.0-2"), in5("MQTT-4.1.0-1"), func(t *testing.T, v wire.Version) {
-		topic := unique()
-		s := wire.Session{V: v}
-		if v == wire.V5 {
-			s.Props = wire.Props{wire.Num(wire.PropSessionExpiry, 1)}
-		}
-		c, pub := shared(t).connect(t, s), shared(t).connect(t, wire.Session{V: v})
-		c.subscribe(topic, 2)
-		pub.send(topic, "held", 2)
-		held := c.Message(topic, "held")
-		for start := time.Now(); time.Since(start) < 2500*time.Millisecond; {
-			c.Ping()
-			time.Sleep(100 * time.Millisecond) // longer than the expiry: time is the subject
-		}
-		c.Ack(held)
-		pub.send(topic, "later", 1)
-		c.Receive(topic, "later")
+		simulateTime(t, func(t *testing.T) {
+			topic := unique()
+			s := wire.Session{V: v}
+			if v == wire.V5 {
+				s.Props = wire.Props{wire.Num(wire.PropSessionExpiry, 1)}
+			}
+			c, pub := shared(t).connect(t, s), shared(t).connect(t, wire.Session{V: v})
+			c.subscribe(topic, 2)
+			pub.send(topic, "held", 2)
+			held := c.Message(topic, "held")
+			for start := time.Now(); time.Since(start) < 2500*time.Millisecond; {
+				c.Ping()
+				time.Sleep(100 * time.Millisecond) // longer than the expiry: time is the subject
+			}
+			c.Ack(held)
+			pub.send(topic, "later", 1)
+			c.Receive(topic, "later")
+		})
 	})
 }
 
@@ -148,32 +150,27 @@ func TestSessionExpiry(t *testing.T) {
 		c.subscribe("t/"+s.ID, 1)
 		return c, s
 	}
-	t.Run("absent", func(t *testing.T) {
-		t.Parallel()
+	runTimed(t, "absent", func(t *testing.T) {
 		c, s := connect(t)
 		c.Drop()
 		gone(t, s, 0)
 	})
-	t.Run("0", func(t *testing.T) {
-		t.Parallel()
+	runTimed(t, "0", func(t *testing.T) {
 		c, s := connect(t, wire.Num(wire.PropSessionExpiry, 0))
 		c.disconnect()
 		gone(t, s, 0)
 	})
-	t.Run("one second", func(t *testing.T) {
-		t.Parallel()
+	runTimed(t, "one second", func(t *testing.T) {
 		c, s := connect(t, wire.Num(wire.PropSessionExpiry, 1))
 		c.disconnect()
 		gone(t, s, 1500*time.Millisecond)
 	})
-	t.Run("set by DISCONNECT to 0", func(t *testing.T) {
-		t.Parallel()
+	runTimed(t, "set by DISCONNECT to 0", func(t *testing.T) {
 		c, s := connect(t, wire.Num(wire.PropSessionExpiry, 300))
 		c.bye(0, wire.Props{wire.Num(wire.PropSessionExpiry, 0)})
 		gone(t, s, 0)
 	})
-	t.Run("set by DISCONNECT to more", func(t *testing.T) {
-		t.Parallel()
+	runTimed(t, "set by DISCONNECT to more", func(t *testing.T) {
 		c, s := connect(t, wire.Num(wire.PropSessionExpiry, 1))
 		c.bye(0, wire.Props{wire.Num(wire.PropSessionExpiry, 300)})
 		time.Sleep(2500 * time.Millisecond) // past the first expiry, which is the subject
@@ -182,8 +179,7 @@ func TestSessionExpiry(t *testing.T) {
 			t.Error("session gone, though DISCONNECT gave it 300 s")
 		}
 	})
-	t.Run("never", func(t *testing.T) {
-		t.Parallel()
+	runTimed(t, "never", func(t *testing.T) {
 		c, s := connect(t, wire.Num(wire.PropSessionExpiry, 0xffffffff))
 		c.disconnect()
 		s.Resume = true

@@ -120,8 +120,7 @@ func TestWillDelay(t *testing.T) {
 		return wire.Session{V: wire.V5, ID: unique(), Resume: true, Props: wire.Props{wire.Num(wire.PropSessionExpiry, expiry)},
 			Will: &wire.Will{Topic: topic, Payload: "delayed", QoS: 1, Props: wire.Props{wire.Num(wire.PropWillDelay, delay)}}}
 	}
-	t.Run("after the delay", func(t *testing.T) {
-		t.Parallel()
+	runTimed(t, "after the delay", func(t *testing.T) {
 		topic, watcher := watched(t, wire.V5)
 		c := shared(t).connect(t, delayed(topic, 1, 300))
 		start := time.Now() // before the broker can know: a busy machine only makes the wait longer
@@ -131,28 +130,24 @@ func TestWillDelay(t *testing.T) {
 			t.Errorf("will came after %v, want about 1 s", waited)
 		}
 	})
-	t.Run("at the end of the session", func(t *testing.T) {
-		t.Parallel()
+	runTimed(t, "at the end of the session", func(t *testing.T) {
 		topic, watcher := watched(t, wire.V5)
 		shared(t).connect(t, delayed(topic, 300, 1)).Drop()
 		watcher.Receive(topic, "delayed")
 	})
-	t.Run("session ends with the connection", func(t *testing.T) {
-		t.Parallel()
+	runTimed(t, "session ends with the connection", func(t *testing.T) {
 		topic, watcher := watched(t, wire.V5)
 		shared(t).connect(t, delayed(topic, 300, 0)).Drop()
 		watcher.Receive(topic, "delayed")
 	})
-	t.Run("session ended by a clean start", func(t *testing.T) {
-		t.Parallel()
+	runTimed(t, "session ended by a clean start", func(t *testing.T) {
 		topic, watcher := watched(t, wire.V5)
 		s := delayed(topic, 300, 300)
 		shared(t).connect(t, s).Drop()
 		shared(t).connect(t, wire.Session{V: wire.V5, ID: s.ID}).Ping()
 		watcher.Receive(topic, "delayed")
 	})
-	t.Run("session ended by a clean start that takes over", func(t *testing.T) {
-		t.Parallel()
+	runTimed(t, "session ended by a clean start that takes over", func(t *testing.T) {
 		topic, watcher := watched(t, wire.V5)
 		s := delayed(topic, 300, 300)
 		first := shared(t).connect(t, s)
@@ -164,8 +159,7 @@ func TestWillDelay(t *testing.T) {
 		"client back in time":    (*conn).Drop,
 		"client taken over from": func(*conn) {},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runTimed(t, name, func(t *testing.T) {
 			topic, watcher := watched(t, wire.V5)
 			s := delayed(topic, 4, 300)
 			leave(shared(t).connect(t, s))
@@ -181,8 +175,7 @@ func TestWillDelay(t *testing.T) {
 			watcher.silent(c)
 		})
 	}
-	t.Run("not after DISCONNECT", func(t *testing.T) {
-		t.Parallel()
+	runTimed(t, "not after DISCONNECT", func(t *testing.T) {
 		topic, watcher := watched(t, wire.V5)
 		shared(t).connect(t, delayed(topic, 1, 300)).disconnect()
 		c := shared(t).connect(t, wire.Session{V: wire.V5})

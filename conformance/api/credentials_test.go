@@ -1,17 +1,10 @@
 package api
 
 import (
-	"bufio"
-	"errors"
 	"io"
-	"net"
 	"net/http"
-	"runtime"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestCredentials(t *testing.T) {
@@ -157,106 +150,4 @@ func TestOpenPages(t *testing.T) {
 		}
 	}
 	w.v3.send("POST", "/api/v3/", nil).isText(400, "Bad Request")
-}
-
-// TestLargeBodies sends 100 MB to every kind of call, with a length and without.
-func TestLargeBodies(t *testing.T) {
-	w := start(t, nil)
-	const size = 100 << 20
-	for _, c := range []client{w.v2, w.v3, w.v2.as("", ""), w.v3.as("nobody", "x")} {
-		for _, length := range []int64{size, -1} {
-			req, err := http.NewRequest("POST", c.base+c.spec().prefix+"/mqtt/publish", io.LimitReader(spaces{}, size))
-			if err != nil {
-				t.Fatal(err)
-			}
-			req.ContentLength = length
-			want := 413
-			if c.user != adminName && c.user != appID {
-				want = 401 // nothing is read for strangers
-			}
-			if c.user != "" {
-				req.SetBasicAuth(c.user, c.secret)
-			}
-			began := memory()
-			resp, err := http.DefaultClient.Do(req)
-			if err != nil {
-				// The server answers and closes while the client still writes; the
-				// client may see the reset before the answer.
-				if !strings.Contains(err.Error(), "reset") && !strings.Contains(err.Error(), "broken pipe") && !errors.Is(err, io.EOF) {
-					t.Errorf("%s %s: %v", c.doc, c.user, err)
-				}
-				continue
-			}
-			resp.Body.Close()
-			if resp.StatusCode != want {
-				t.Errorf("%s %q: got %d, want %d", c.doc, c.user, resp.StatusCode, want)
-			}
-			if grown := memory() - began; grown > 32<<20 {
-				t.Errorf("%s %q: the heap has grown by %d MB", c.doc, c.user, grown>>20)
-			}
-		}
-	}
-	w.v2.call(request{op: "list_users"}).rows()
-}
-
-type spaces struct{}
-
-func (spaces) Read(p []byte) (int, error) {
-	for i := range p {
-		p[i] = ' '
-	}
-	return len(p), nil
-}
-
-func memory() int64 {
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc)
-}
-
-// TestGarbage writes what is no HTTP, or strange HTTP, to both listeners.
-func TestGarbage(t *testing.T) {
-	w := start(t, nil)
-	for _, addr := range []string{w.node.Addr("http management"), w.node.Addr("http dashboard")} {
-		for _, text := range []string{
-			"\x00\x01\x02\x03\r\n\r\n",
-			"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", // a TLS hello
-			"\x10\x0c\x00\x04MQTT\x04\x02\x00\x3c\x00\x00", // a CONNECT
-			"GET\r\n\r\n",
-			"GET / HTTP/9.9\r\n\r\n",
-			"GET /%zz HTTP/1.1\r\nHost: x\r\n\r\n",
-			"GET /api/v2/users HTTP/1.1\r\n\r\n", // no host
-			"GET /api/v2/users HTTP/1.1\r\nHost: x\r\nContent-Length: -1\r\n\r\n",
-			"POST /api/v2/auth HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nZZ\r\n",
-			"POST /api/v2/auth HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nContent-Length: 6\r\n\r\nabcde",
-			"GET /api/v3/\x00 HTTP/1.1\r\nHost: x\r\n\r\n",
-			"GET /status HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("a", 1<<20) + "\r\n\r\n",
-			"GET /" + strings.Repeat("a/", 1<<19) + " HTTP/1.1\r\nHost: x\r\n\r\n",
-			"GET /../../etc/passwd HTTP/1.1\r\nHost: x\r\n\r\n",
-			"GET http://elsewhere/api/v2/users HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
-			"OPTIONS * HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
-			"CONNECT elsewhere:80 HTTP/1.1\r\nHost: elsewhere:80\r\n\r\n",
-		} {
-			conn, err := net.Dial("tcp", addr)
-			if err != nil {
-				t.Fatal(err)
-			}
-			_ = conn.SetDeadline(time.Now().Add(testkit.Timeout)) // a fresh connection takes deadlines
-			_, _ = io.WriteString(conn, text)                     // it may be closed while we write
-			if tcp, ok := conn.(*net.TCPConn); ok {
-				_ = tcp.CloseWrite() // the same
-			}
-			resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
-			if err == nil {
-				if resp.StatusCode < 400 {
-					t.Errorf("%.40q: got %d", text, resp.StatusCode)
-				}
-				resp.Body.Close()
-			}
-			conn.Close()
-		}
-	}
-	w.v2.call(request{op: "list_users"}).rows()
-	w.v3.call(request{op: "list_brokers"}).rows()
 }

@@ -3,9 +3,7 @@
 package mosquitto
 
 import (
-	"bufio"
 	"cmp"
-	"encoding/binary"
 	"io"
 	"net"
 	"os"
@@ -13,9 +11,9 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -47,8 +45,7 @@ func start(t *testing.T, dir, conf string) *broker {
 // client acknowledges nothing by itself.
 type client struct {
 	*broker
-	conn net.Conn
-	in   *bufio.Reader
+	conn *testclient.Conn
 	id   uint16
 	got  []*packet.Publish
 }
@@ -59,8 +56,7 @@ func (b *broker) connect(id, user string) *client {
 	conn, err := net.Dial(b.network, b.address)
 	testkit.Must(b.t, err)
 	b.t.Cleanup(func() { conn.Close() })
-	testkit.Must(b.t, conn.SetDeadline(time.Now().Add(testkit.Timeout)))
-	c := &client{broker: b, conn: conn, in: bufio.NewReader(conn)}
+	c := &client{broker: b, conn: testclient.New(conn, b.version)}
 	ack := c.ask(&packet.Connect{Version: b.version, ClientID: id, KeepAlive: 600, SessionExpiry: packet.SessionNeverExpires,
 		HasUsername: user != "", Username: user, HasPassword: user != "", Password: []byte("secret")}).(*packet.Connack)
 	if ack.Code != packet.Success {
@@ -72,18 +68,10 @@ func (b *broker) connect(id, user string) *client {
 // ask gives the answer to p, and keeps the messages that come before it.
 func (c *client) ask(p packet.Packet) packet.Packet {
 	c.t.Helper()
-	_, err := c.conn.Write(p.Append(nil, c.version))
-	testkit.Must(c.t, err)
+	testkit.Must(c.t, c.conn.Send(p))
 	for {
-		first, err := c.in.ReadByte()
+		p, err := c.conn.Next(testkit.Timeout)
 		testkit.Must(c.t, err)
-		size, err := binary.ReadUvarint(c.in)
-		testkit.Must(c.t, err)
-		body := make([]byte, size)
-		_, err = io.ReadFull(c.in, body)
-		testkit.Must(c.t, err)
-		p := packet.New(packet.Type(first >> 4))
-		testkit.Must(c.t, p.Decode(c.version, first&0xf, body))
 		m, ok := p.(*packet.Publish)
 		if !ok {
 			return p
@@ -111,8 +99,7 @@ func (c *client) received() []*packet.Publish {
 }
 
 func (c *client) leave() {
-	_, err := c.conn.Write((&packet.Disconnect{}).Append(nil, c.version))
-	testkit.Must(c.t, err)
-	_, err = io.Copy(io.Discard, c.in)
+	testkit.Must(c.t, c.conn.Send(&packet.Disconnect{}))
+	_, err := io.Copy(io.Discard, c.conn)
 	testkit.Must(c.t, err)
 }

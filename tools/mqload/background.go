@@ -40,6 +40,11 @@ func newFeed(c *conn, n, size, pace int) *feed {
 // restartPace forgets what f has fallen behind, which it would otherwise catch up in a burst.
 func (f *feed) restartPace(now time.Time) { f.total, f.start = 0, now }
 
+// isAhead reports whether f has read more than its pace allows.
+func (f *feed) isAhead(now time.Time) bool {
+	return f.pace > 0 && float64(f.total) > float64(f.pace)*now.Sub(f.start).Seconds()
+}
+
 func (f *feed) subscribe() {
 	f.seen, f.got, f.progress = seqTracker{}, 0, time.Now()
 	f.out = appendSubscribe(f.out, f.version, 1, 0, []string{"mqload/r/#"})
@@ -74,7 +79,7 @@ func (f *feed) keepUp(again bool) {
 	if f.got >= f.n && again {
 		f.subscribe()
 	}
-	ahead := f.pace > 0 && float64(f.total) > float64(f.pace)*time.Since(f.start).Seconds()
+	ahead := f.isAhead(time.Now())
 	if ahead != f.paused {
 		f.paused = ahead
 		if ahead {

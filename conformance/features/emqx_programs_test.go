@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
@@ -54,24 +55,26 @@ func TestMonitoring(t *testing.T) {
 }
 
 func TestNodeWithoutQuorumDoesNotCallClientsAbsent(t *testing.T) {
-	t.Parallel()
-	nodes := nodetest.Cluster(t, nil, nil)
-	a := apiOf(t, nodes[0])
-	nodetest.Connect(t, nodes[0].Address(), "local")
-	a.want(404, "GET /api/v5/clients/other")
-	nodes[1].Stop()
-	testkit.Eventually(t, "the quorum is lost", func() bool { return !getJSON[struct{ Majority bool }](a, "/api/lacewing/v1/nodes").Majority })
-	for _, version := range []string{"/api/v4", "/api/v5"} {
-		for _, path := range []string{"/clients", "/clients/other", "/subscriptions"} {
-			a.want(503, "GET "+version+path, "no quorum")
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := startSimulated(t, 2)
+		nodes := cl.Nodes
+		a := simulatedAPI(t, nodes[0])
+		nodes[0].Connect("local")
+		a.want(404, "GET /api/v5/clients/other")
+		testkit.Must(t, cl.Stop(nodes[1]))
+		testkit.Eventually(t, "the quorum is lost", func() bool { return !getJSON[struct{ Majority bool }](a, "/api/lacewing/v1/nodes").Majority })
+		for _, version := range []string{"/api/v4", "/api/v5"} {
+			for _, path := range []string{"/clients", "/clients/other", "/subscriptions"} {
+				a.want(503, "GET "+version+path, "no quorum")
+			}
+			a.want(503, "DELETE "+version+"/clients/other", "no quorum")
+			a.want(200, "GET "+version+"/clients?node=n1@10.0.0.1", `"clientid":"local"`)
+			a.want(200, "GET "+version+"/clients/local", `"clientid":"local"`)
 		}
-		a.want(503, "DELETE "+version+"/clients/other", "no quorum")
-		a.want(200, "GET "+version+"/clients?node=n1@127.0.0.1", `"clientid":"local"`)
-		a.want(200, "GET "+version+"/clients/local", `"clientid":"local"`)
-	}
-	a.want(503, "GET /api/v5/topics")
-	a.want(503, `POST /api/v5/clients/other/subscribe/bulk [{"topic":"t"}]`)
-	a.want(204, "DELETE /api/v5/clients/local")
+		a.want(503, "GET /api/v5/topics")
+		a.want(503, `POST /api/v5/clients/other/subscribe/bulk [{"topic":"t"}]`)
+		a.want(204, "DELETE /api/v5/clients/local")
+	})
 }
 
 func TestPutRuleKeepsOmittedFields(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
@@ -27,6 +27,7 @@ const (
 // emqxAPI sends requests to the dashboard listener of a node.
 type emqxAPI struct {
 	t             *testing.T
+	client        *http.Client
 	base          string
 	authorization func(*http.Request)
 }
@@ -36,7 +37,7 @@ func basic(name, secret string) func(*http.Request) {
 }
 
 func apiOf(t *testing.T, b *nodetest.Broker) emqxAPI {
-	return emqxAPI{t, "http://" + b.Addr("http dashboard"), basic("admin", "public")}
+	return emqxAPI{t, http.DefaultClient, "http://" + b.Addr("http dashboard"), basic("admin", "public")}
 }
 
 // want fails the test unless the response to "METHOD PATH BODY" has the status and contains the texts. It returns the body.
@@ -46,7 +47,7 @@ func (a emqxAPI) want(status int, request string, texts ...string) string {
 	r, err := http.NewRequestWithContext(a.t.Context(), parts[0], a.base+parts[1], strings.NewReader(parts[2]))
 	testkit.Must(a.t, err)
 	a.authorization(r)
-	resp, err := http.DefaultClient.Do(r)
+	resp, err := a.client.Do(r)
 	testkit.Must(a.t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
@@ -78,54 +79,56 @@ func wantAccess(t *testing.T, c nodetest.Client, topic string, allowed bool) {
 
 // TestProvisioning makes the calls of a back end that sets up its broker and its devices, each through another node.
 func TestProvisioning(t *testing.T) {
-	t.Parallel()
-	nodes := nodetest.Cluster(t, nil, nil, nil)
-	a, b, c := apiOf(t, nodes[0]), apiOf(t, nodes[1]), apiOf(t, nodes[2])
-	var login struct{ Token string }
-	testkit.Must(t, json.Unmarshal([]byte(a.want(200, `POST /api/v5/login {"username":"admin","password":"public"}`)), &login))
-	b.authorization = func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+login.Token) }
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := startSimulated(t, 3)
+		nodes := cl.Nodes
+		a, b, c := simulatedAPI(t, nodes[0]), simulatedAPI(t, nodes[1]), simulatedAPI(t, nodes[2])
+		var login struct{ Token string }
+		testkit.Must(t, json.Unmarshal([]byte(a.want(200, `POST /api/v5/login {"username":"admin","password":"public"}`)), &login))
+		b.authorization = func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+login.Token) }
 
-	const authenticator = `POST /api/v5/authentication {"mechanism":"password_based","backend":"built_in_database","user_id_type":"username"}`
-	a.want(404, "GET "+users, "plugins load auth_username")
-	b.want(200, authenticator)
-	c.want(409, authenticator, "ALREADY_EXISTS")
-	a.want(204, `POST /api/v5/authorization/sources {"type":"built_in_database","enable":true}`)
-	b.want(204, "DELETE /api/v5/authorization/sources/file")
-	c.want(404, "DELETE /api/v5/authorization/sources/file")
-	c.want(200, `PUT /api/v5/authorization/settings {"no_match":"deny"}`)
-	a.want(201, "POST "+users+` {"user_id":"server","password":"secret","is_superuser":true}`)
-	b.want(201, "POST "+users+` {"user_id":"pump","password":"secret"}`)
-	c.want(204, "POST "+userRules+` [{"username":"pump","rules":[{"permission":"allow","action":"all","topic":"dev/${username}/#"}]}]`)
-	if _, err := testclient.Dial(nodes[2].Address(), helloAs("x", "stranger")); err == nil {
-		t.Error("an unknown user was accepted")
-	}
+		const authenticator = `POST /api/v5/authentication {"mechanism":"password_based","backend":"built_in_database","user_id_type":"username"}`
+		a.want(404, "GET "+users, "plugins load auth_username")
+		b.want(200, authenticator)
+		c.want(409, authenticator, "ALREADY_EXISTS")
+		a.want(204, `POST /api/v5/authorization/sources {"type":"built_in_database","enable":true}`)
+		b.want(204, "DELETE /api/v5/authorization/sources/file")
+		c.want(404, "DELETE /api/v5/authorization/sources/file")
+		c.want(200, `PUT /api/v5/authorization/settings {"no_match":"deny"}`)
+		a.want(201, "POST "+users+` {"user_id":"server","password":"secret","is_superuser":true}`)
+		b.want(201, "POST "+users+` {"user_id":"pump","password":"secret"}`)
+		c.want(204, "POST "+userRules+` [{"username":"pump","rules":[{"permission":"allow","action":"all","topic":"dev/${username}/#"}]}]`)
+		if _, err := nodes[2].Dial("x", withHello(helloAs("x", "stranger"))); err == nil {
+			t.Error("an unknown user was accepted")
+		}
 
-	server, pump := nodetest.Dial(t, nodes[1].Address(), helloAs("s", "server")), nodetest.Dial(t, nodes[0].Address(), helloAs("p", "pump"))
-	wantAccess(t, server, "anything", true)
-	wantAccess(t, pump, "dev/pump/t", true)
-	wantAccess(t, pump, "news", false)
-	b.want(204, `POST /api/v5/authorization/sources/built_in_database/rules/all {"rules":[{"permission":"allow","action":"publish","topic":"news"}]}`)
-	wantAccess(t, pump, "news", true) // the cached denial is gone
-	testkit.Must(t, pump.Subscribe("dev/pump/cmd", 1))
+		server, pump := dialSimulated(t, nodes[1], helloAs("s", "server")), dialSimulated(t, nodes[0], helloAs("p", "pump"))
+		wantAccess(t, server, "anything", true)
+		wantAccess(t, pump, "dev/pump/t", true)
+		wantAccess(t, pump, "news", false)
+		b.want(204, `POST /api/v5/authorization/sources/built_in_database/rules/all {"rules":[{"permission":"allow","action":"publish","topic":"news"}]}`)
+		wantAccess(t, pump, "news", true) // the cached denial is gone
+		testkit.Must(t, pump.Subscribe("dev/pump/cmd", 1))
 
-	// The status tells whether the device is subscribed, on whichever node.
-	c.want(200, `POST /api/v5/publish {"topic":"dev/pump/cmd","payload":"stop","qos":1}`, `"id"`)
-	pump.Want("dev/pump/cmd", 1, "stop")
-	c.want(202, `POST /api/v5/publish {"topic":"dev/other/cmd","payload":"stop","qos":1,"retain":true}`, "no_matching_subscribers")
-	c.want(202, `POST /api/v5/publish {"topic":"dev/other/cmd","payload":"stop"}`)
-	c.want(200, "GET /api/v5/clients?limit=1&page=2", `"count":2`, `"hasnext":false`)
-	c.want(200, "GET /api/v5/clients?username=pump&username=nobody", `"count":1`, `"clientid":"p"`)
-	c.want(200, `POST /api/v5/clients/s/subscribe/bulk [{"topic":"$share/g/a","qos":1}]`, `"node":"n2@127.0.0.1"`)
-	a.want(200, "GET /api/v5/subscriptions?share_group=g", `"topic":"$share/g/a"`, `"count":1`)
-	a.want(200, "GET /api/v5/prometheus/stats?mode=all_nodes_aggregated", "\nemqx_live_connections_count 2\n", "\nemqx_cluster_nodes_running 3\n")
+		// The status tells whether the device is subscribed, on whichever node.
+		c.want(200, `POST /api/v5/publish {"topic":"dev/pump/cmd","payload":"stop","qos":1}`, `"id"`)
+		pump.Want("dev/pump/cmd", 1, "stop")
+		c.want(202, `POST /api/v5/publish {"topic":"dev/other/cmd","payload":"stop","qos":1,"retain":true}`, "no_matching_subscribers")
+		c.want(202, `POST /api/v5/publish {"topic":"dev/other/cmd","payload":"stop"}`)
+		c.want(200, "GET /api/v5/clients?limit=1&page=2", `"count":2`, `"hasnext":false`)
+		c.want(200, "GET /api/v5/clients?username=pump&username=nobody", `"count":1`, `"clientid":"p"`)
+		c.want(200, `POST /api/v5/clients/s/subscribe/bulk [{"topic":"$share/g/a","qos":1}]`, `"node":"n2@10.0.0.2"`)
+		a.want(200, "GET /api/v5/subscriptions?share_group=g", `"topic":"$share/g/a"`, `"count":1`)
+		a.want(200, "GET /api/v5/prometheus/stats?mode=all_nodes_aggregated", "\nemqx_live_connections_count 2\n", "\nemqx_cluster_nodes_running 3\n")
 
-	c.want(204, "DELETE "+userRules+"/pump")
-	wantAccess(t, pump, "dev/pump/t", false)
-	testkit.Eventually(t, "the subscription is removed", func() bool { return b.want(200, "GET /api/v5/clients/p/subscriptions") == "[]\n" })
-	c.want(204, "DELETE /api/v5/clients/p")
-	b.want(404, "GET /api/v5/clients/p", "CLIENTID_NOT_FOUND")
-	run(t, nodes[0], "stored version 2", "acl", "rollback")
-	c.want(200, "GET /api/v5/authorization/sources/file")
+		c.want(204, "DELETE "+userRules+"/pump")
+		wantAccess(t, pump, "dev/pump/t", false)
+		testkit.Eventually(t, "the subscription is removed", func() bool { return b.want(200, "GET /api/v5/clients/p/subscriptions") == "[]\n" })
+		c.want(204, "DELETE /api/v5/clients/p")
+		b.want(404, "GET /api/v5/clients/p", "CLIENTID_NOT_FOUND")
+		nodes[0].WantCtl("stored version 2", "acl", "rollback")
+		c.want(200, "GET /api/v5/authorization/sources/file")
+	})
 }
 
 func TestCredentials(t *testing.T) {

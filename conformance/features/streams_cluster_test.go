@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
@@ -136,15 +137,17 @@ func TestJoinWithStreams(t *testing.T) {
 
 // A full node's operator may be working on any other node.
 func TestSessionIsDeletedThroughAnotherNode(t *testing.T) {
-	t.Parallel()
-	nodes := nodetest.Cluster(t, nil, nil)
-	nodetest.Dial(t, nodes[0].Address(), packet.Connect{ClientID: "forgotten", SessionExpiry: 3600}).Leave()
-	await(t, nodes[1], "deleted the session of client forgotten", "sessions", "delete", "forgotten")
-	if _, exists := nodes[0].Engine().Session("forgotten"); exists {
-		t.Error("the session still exists")
-	}
-	await(t, nodes[1], "no session for client forgotten on any node", "sessions", "delete", "forgotten")
-	nodetest.Dial(t, nodes[0].Address(), packet.Connect{ClientID: "stranded", SessionExpiry: 3600}).Leave()
-	nodes[0].Stop()
-	run(t, nodes[1], "no response from n1@127.0.0.1", "sessions", "delete", "stranded")
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := startSimulated(t, 2)
+		nodes := cl.Nodes
+		dialSimulated(t, nodes[0], packet.Connect{ClientID: "forgotten", SessionExpiry: 3600}).Leave()
+		nodes[1].AwaitCtl("deleted the session of client forgotten", "sessions", "delete", "forgotten")
+		if _, exists := nodes[0].Machine.Engine.Load().Session("forgotten"); exists {
+			t.Error("the session still exists")
+		}
+		nodes[1].AwaitCtl("no session for client forgotten on any node", "sessions", "delete", "forgotten")
+		dialSimulated(t, nodes[0], packet.Connect{ClientID: "stranded", SessionExpiry: 3600}).Leave()
+		testkit.Must(t, cl.Stop(nodes[0]))
+		nodes[1].WantCtl("no response from n1@10.0.0.1", "sessions", "delete", "stranded")
+	})
 }

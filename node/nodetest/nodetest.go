@@ -119,7 +119,8 @@ func (b *Broker) Restart(settings ...string) {
 	testkit.Must(b.t, b.Start())
 }
 
-// Cluster starts a node for each list of settings, and returns when all are marked up and linked.
+// Cluster starts a node for each list of settings, and returns when all are marked up and linked. It is for tests that need real
+// sockets, such as those of gateways and connectors. Others use the simulated cluster of conformance/internal/clustertest.
 func Cluster(t testing.TB, each ...[]string) (nodes []*Broker) {
 	t.Helper()
 	var seeds []string
@@ -174,6 +175,11 @@ func Dial(t testing.TB, address string, hello packet.Connect) Client {
 	t.Helper()
 	c, err := testclient.Dial(address, hello)
 	testkit.Must(t, err)
+	return NewClient(t, c)
+}
+
+// NewClient wraps a connected client, which disconnects when the test ends.
+func NewClient(t testing.TB, c *testclient.Client) Client {
 	t.Cleanup(c.Leave)
 	return Client{c, t}
 }

@@ -15,6 +15,7 @@ package clustertest
 import (
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"slices"
 	"testing"
@@ -40,8 +41,9 @@ const OneCopy = "cluster.replication.copies=1"
 // A Cluster is a set of nodes that ends with its test.
 type Cluster struct {
 	Nodes      []*Node
-	Site       *simcluster.Site // of simulated nodes: their network
-	NameServer string           // of processes: the address of the DNS server that replaces the system's
+	Site       *simcluster.Site                // of simulated nodes: their network
+	WrapHTTP   func(http.Handler) http.Handler // of simulated nodes: see node.Options
+	NameServer string                          // of processes: the address of the DNS server that replaces the system's
 
 	t      *testing.T
 	runner runner

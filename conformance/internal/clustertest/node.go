@@ -43,6 +43,26 @@ func (n *Node) MustCtl(args ...string) string {
 	return out
 }
 
+// WantCtl ends the test unless the output or the error of a command contains want. Each run of white space counts as one space.
+func (n *Node) WantCtl(want string, args ...string) {
+	n.c.t.Helper()
+	testkit.Must(n.c.t, n.checkCtl(want, args))
+}
+
+// AwaitCtl is like WantCtl, but repeats the command until it prints want.
+func (n *Node) AwaitCtl(want string, args ...string) {
+	n.c.t.Helper()
+	n.await("ctl prints "+want, func() error { return n.checkCtl(want, args) })
+}
+
+func (n *Node) checkCtl(want string, args []string) error {
+	out, _ := n.Ctl(args...) // the error is in the output
+	if got := strings.Join(strings.Fields(out), " "); !strings.Contains(got, want) {
+		return fmt.Errorf("ctl %q: got %q, want %q", args, got, want)
+	}
+	return nil
+}
+
 // MustCall is Call for a request that must succeed.
 func (n *Node) MustCall(method, path string, body any) testkit.Response {
 	n.c.t.Helper()

@@ -31,10 +31,10 @@ func (c *Cluster) addSimulatedNodes(size int) {
 	}
 }
 
-func (simulatedRunner) start(n *Node) {
+func (r simulatedRunner) start(n *Node) {
 	n.Machine.Disk.Flush() // the test may have replaced the files
 	n.Client.CloseIdleConnections()
-	n.Machine.Start(node.Options{Settings: n.AllSettings(), Output: &n.Log})
+	n.Machine.Start(node.Options{Settings: n.AllSettings(), Output: &n.Log, WrapHTTP: r.WrapHTTP})
 }
 
 func (simulatedRunner) terminate(n *Node) { n.Machine.Process.Terminate() }

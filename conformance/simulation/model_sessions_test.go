@@ -50,6 +50,13 @@ func (j *model) mayStayUnclaimed(k *connection) bool {
 	return j.mayBeUnclaimed(k) && k.left < j.afterFree(isolating, k.opened.from, 0)
 }
 
+// mayLoseQuorumAfterClaim reports whether a clean session may have been accepted without a quorum although it had its claim: the fault
+// began during its CONNECT, whose commit never came. Its will "is replicated only when the quorum returns", and it has ended before that.
+func (j *model) mayLoseQuorumAfterClaim(k *connection) bool {
+	wasHeld := j.beginsWithin(isolating, k.opened) && k.opened.to-k.opened.from > 3*time.Second
+	return k.isClean() && wasHeld && j.has(isolating, k.opened.to, k.opened.to) && k.left < j.afterFree(isolating, k.opened.to, 0)
+}
+
 func (j *model) deriveWillFate(k *connection) fate {
 	end, next, delay := j.ended(k), j.next(k), seconds(min(k.will.delay, k.SessionExpiry))
 	f := fate{span: span{end.from, j.afterCalm(k.closed, spreadTime)}}
@@ -82,6 +89,7 @@ func (j *model) deriveWillFate(k *connection) fate {
 	// "It may not record the wills of the clients that connect meanwhile."
 	unrecorded := span{k.opened.from, j.afterFree(slowOrFullDisk, k.opened.from, 5*time.Second+spreadTime)}
 	mayBeLost = mayBeLost || (j.has(slowOrFullDisk, k.opened.from, k.opened.to) && j.beginsWithin(crashed|silent, unrecorded))
+	mayBeLost = mayBeLost || j.mayLoseQuorumAfterClaim(k)
 	f.certain = k.session != nil && k.closed < never && !mayBeCanceled && !isForced && !mayLoseContest && !mayBeLost
 	return f
 }

@@ -3,7 +3,6 @@ package raftstore
 import (
 	"context"
 	"encoding/hex"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/password"
 )
@@ -75,14 +74,6 @@ func (s *Store) ReplaceCredential(ctx context.Context, c Credential, was Hash) e
 		return err
 	}
 	return s.do(ctx, cmdPutCredential, putCredential{Cred: c, When: IfPresent, Was: was})
-}
-
-// ImportUser creates an admin user from an existing hash. It returns the same errors as [Store.CreateUser].
-func (s *Store) ImportUser(ctx context.Context, name string, h Hash, tags string) error {
-	if err := firstOf(checkName("username", name, maxName), checkText("tags", tags, maxText)); err != nil {
-		return err
-	}
-	return s.do(ctx, cmdCreateUser, createUser{User{Name: name, Hash: h, Tags: tags, Created: time.Now().Unix()}, s.limits.Users})
 }
 
 // ReplaceUserHash replaces an admin user's hash. Error: [ErrNotFound] if the current hash differs from the hash in old.

@@ -18,13 +18,6 @@ type part struct {
 	name bool // text is the canonical name of a placeholder
 }
 
-// Literal returns a Text without placeholders.
-func Literal(text string) Text {
-	var t Text
-	t.add(part{text: text})
-	return t
-}
-
 // Compile parses a template. known lists the canonical names of the placeholders that are available. An error quotes
 // only the placeholder, because the template may be a secret.
 func Compile(text string, known []string) (Text, error) { return compile(text, known, scanShort) }

@@ -24,20 +24,20 @@ type fakeCluster struct {
 	listed atomic.Pointer[string] // the only client that the copies of a home have, if they have been listed
 	skew   atomic.Int64           // of all clocks, ns
 
-	mu      sync.Mutex
-	marks   raftstore.Liveness            // guarded by mu
-	changed chan struct{}                 // guarded by mu
-	nodes   map[string]*fakeNode          // guarded by mu
-	cut     map[[2]string]bool            // guarded by mu: who does not reach whom
-	frozen  map[string]raftstore.Liveness // guarded by mu: nodes that see no later marks
-	boots   int
-	gone    map[string]bool // guarded by mu: nodes that have left
-	silent  chan string     // nil: every node answers; else who is asked for a claim says so there, and never answers
-	members map[string]bool // guarded by mu: those that were ever opened
+	mu       sync.Mutex
+	liveness raftstore.Liveness            // guarded by mu
+	changed  chan struct{}                 // guarded by mu
+	nodes    map[string]*fakeNode          // guarded by mu
+	cut      map[[2]string]bool            // guarded by mu: the broken paths, by caller and callee
+	frozen   map[string]raftstore.Liveness // guarded by mu: nodes that see no later liveness table
+	boots    int
+	gone     map[string]bool // guarded by mu: nodes that have left
+	silent   chan string     // if set, a node that gets a claim sends its ID here, and never answers
+	members  map[string]bool // guarded by mu: those that were ever opened
 
-	pulled  atomic.Pointer[func(by, of string, epoch uint64)] // is called when a page is asked for, before the answer arrives
-	turning atomic.Pointer[func(node string)]                 // is called between a new view and its shards
-	asked   atomic.Pointer[func()]                            // is called when claims go to another node, before they arrive
+	onPull    atomic.Pointer[func(by, of string, epoch uint64)] // is called when a page is asked for, before the answer arrives
+	onNewView atomic.Pointer[func(node string)]                 // is called between a new view and its shards
+	onClaim   atomic.Pointer[func()]                            // is called when claims go to another node, before they arrive
 }
 
 // willCounts counts wills by text.
@@ -86,7 +86,7 @@ func newFakeCluster(t testing.TB) *fakeCluster {
 	return &fakeCluster{t: t, changed: make(chan struct{}), nodes: map[string]*fakeNode{}, cut: map[[2]string]bool{}, frozen: map[string]raftstore.Liveness{}, gone: map[string]bool{}, members: map[string]bool{}}
 }
 
-// open starts a node, with the durable sessions of one before it.
+// open starts a node, with the persistent sessions of an earlier run.
 func (h *fakeCluster) open(id string, before *fakeNode) *fakeNode {
 	h.mu.Lock()
 	h.boots++
@@ -112,7 +112,7 @@ func (h *fakeCluster) open(id string, before *fakeNode) *fakeNode {
 			if f, is := h.frozen[id]; is {
 				return f
 			}
-			return h.marks
+			return h.liveness
 		},
 		Changed: func() <-chan struct{} {
 			h.mu.Lock()
@@ -123,11 +123,11 @@ func (h *fakeCluster) open(id string, before *fakeNode) *fakeNode {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			_, frozen := h.frozen[id]
-			return m.lease.Load() && !frozen && h.marks.Epoch == epoch
+			return m.lease.Load() && !frozen && h.liveness.Epoch == epoch
 		},
 		QuorumLost: m.alone.Load,
 		Members: func() (all []string) {
-			if f := h.turning.Load(); f != nil {
+			if f := h.onNewView.Load(); f != nil {
 				(*f)(id)
 			}
 			h.mu.Lock()
@@ -162,15 +162,15 @@ func (h *fakeCluster) open(id string, before *fakeNode) *fakeNode {
 func (h *fakeCluster) mark(up ...*fakeNode) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	next := raftstore.Liveness{Epoch: h.marks.Epoch + 1, Up: map[string]raftstore.Incarnation{}}
+	next := raftstore.Liveness{Epoch: h.liveness.Epoch + 1, Up: map[string]raftstore.Incarnation{}}
 	for _, m := range up {
-		l, was := h.marks.Up[m.id]
+		l, was := h.liveness.Up[m.id]
 		if !was || l.Boot != m.reg.o.Boot {
 			l = raftstore.Incarnation{Since: next.Epoch, Boot: m.reg.o.Boot, Guest: m.guest}
 		}
 		next.Up[m.id] = l
 	}
-	h.marks = next
+	h.liveness = next
 	close(h.changed)
 	h.changed = make(chan struct{})
 }
@@ -193,7 +193,7 @@ func (h *fakeCluster) isolate(id string, off bool) {
 		h.cut[[2]string{id, o}], h.cut[[2]string{o, id}] = off, off
 	}
 	if off {
-		h.frozen[id] = h.marks
+		h.frozen[id] = h.liveness
 		return
 	}
 	delete(h.frozen, id)
@@ -220,7 +220,7 @@ func (w fakeCalls) to(node string) (*Registry, error) {
 }
 
 func (w fakeCalls) Claim(_ context.Context, node string, epoch uint64, claims []Claim) ([]Grant, error) {
-	if f := w.h.asked.Load(); f != nil {
+	if f := w.h.onClaim.Load(); f != nil {
 		(*f)()
 	}
 	r, err := w.to(node)
@@ -244,7 +244,7 @@ func (w fakeCalls) Report(_ context.Context, node string, epoch uint64, again bo
 }
 
 func (w fakeCalls) Pull(_ context.Context, node string, epoch uint64, shards ShardSet, from string) (Page, error) {
-	if f := w.h.pulled.Load(); f != nil {
+	if f := w.h.onPull.Load(); f != nil {
 		defer (*f)(w.from, node, epoch)
 	}
 	r, err := w.to(node)
@@ -423,7 +423,7 @@ func (h *fakeCluster) awaitSettled(up ...*fakeNode) {
 	h.poll("the registries are ready", func() bool {
 		for _, m := range up {
 			h.mu.Lock()
-			epoch := h.marks.Epoch
+			epoch := h.liveness.Epoch
 			h.mu.Unlock()
 			if s := m.reg.Stats(); s.Epoch != epoch || s.Unready > 0 || s.Outbox > 0 || s.Unsettled > 0 {
 				return false
@@ -456,7 +456,7 @@ func startThreeNodes(t testing.TB) (*fakeCluster, []*fakeNode) {
 	return h, nodes
 }
 
-// restartWithoutLast ends all three nodes, and starts the first two again: what is known is what those have.
+// restartWithoutLast ends all three nodes, and starts the first two again.
 func (h *fakeCluster) restartWithoutLast(n []*fakeNode) (a, b *fakeNode) {
 	for _, m := range n {
 		h.kill(m)
@@ -473,7 +473,7 @@ func testContext(t testing.TB) context.Context {
 	return ctx
 }
 
-// ownedBy finds a client identifier of a shard of one node, which another would get.
+// ownedBy finds a client ID whose shard has the given owner and, unless next is empty, backup owner.
 func ownedBy(r *Registry, owner, next string) string {
 	for i := 0; ; i++ {
 		id := fmt.Sprint("client", i)

@@ -23,7 +23,7 @@ func (m *fakeNode) take(id string, f engine.Fence) {
 func (h *fakeCluster) markAndHold(up ...*fakeNode) (release func()) {
 	held, free := make(chan struct{}), make(chan struct{})
 	hold := sync.OnceFunc(func() { close(held) })
-	h.turning.Store(new(func(node string) {
+	h.onNewView.Store(new(func(node string) {
 		if node == up[0].id {
 			hold()
 			<-free
@@ -71,7 +71,7 @@ func TestLateReportBesidePull(t *testing.T) {
 		}
 		h.awaitSettled(n...)
 		late := Report{Kind: ReportEnded, ClientID: id, Fence: engine.Fence{Epoch: had.Fence.Epoch, Count: had.Fence.Count - 1}}
-		h.pulled.Store(new(func(by, of string, _ uint64) {
+		h.onPull.Store(new(func(by, of string, _ uint64) {
 			if by == next.id && of == home.id {
 				next.reg.applyReport(home.id, late)
 			}
@@ -85,8 +85,8 @@ func TestLateReportBesidePull(t *testing.T) {
 	})
 }
 
-// A node that goes on asking for clients does not ask under new marks before its shards have them: one that has missed
-// marks forgets its entries then, and would take the answer for complete.
+// A pull must not use a new liveness table before the shards do. A node that has skipped an epoch forgets its entries at that
+// moment, and would treat the earlier answer as complete.
 func TestPullWaitsForShards(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := startThreeNodes(t)
@@ -96,7 +96,7 @@ func TestPullWaitsForShards(t *testing.T) {
 		h.mu.Unlock()
 		h.kill(n[2])
 		asked := make(chan uint64, 1000)
-		h.pulled.Store(new(func(by, of string, epoch uint64) {
+		h.onPull.Store(new(func(by, of string, epoch uint64) {
 			if by == slow.id && of == other.id {
 				select {
 				case asked <- epoch:

@@ -143,8 +143,8 @@ func TestMoveToOwnerThatDies(t *testing.T) {
 	})
 }
 
-// TestMoveToANodeThatCrashes moves clients to a node that dies before it has said so: who had them has said where they went. When the new home is back it may not
-// know itself whether it was given the sessions, and names who does.
+// The new home crashes before it reports its sessions, but the old home has reported the moves. After its restart, the new home
+// may not know whether a move was committed, and then names the old home.
 func TestMoveToANodeThatCrashes(t *testing.T) {
 	for _, unsure := range []bool{false, true} {
 		testkit.RunBubble(t, fmt.Sprint("unsure=", unsure), func(t *testing.T) {
@@ -198,8 +198,7 @@ func TestMoveToANodeThatCrashes(t *testing.T) {
 	}
 }
 
-// TestRestartedNodeReportsEarlierMoves has a node be back that has given sessions up in a life before, and nobody has heard of it: it says where they have gone,
-// whether their new home is up, is up and does not know yet, or is down.
+// A restarted node reports where its sessions have moved, whether their new home is up, does not have them yet, or is down.
 func TestRestartedNodeReportsEarlierMoves(t *testing.T) {
 	for _, down := range []bool{false, true} {
 		testkit.RunBubble(t, fmt.Sprint("down=", down), func(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// TestClaimNamesThePreviousHome has a client go from node to node: each is told who has it, and one has it in the end.
+// A client moves from node to node. Each claim names the previous home, and one session remains.
 func TestClaimNamesThePreviousHome(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := startThreeNodes(t)
@@ -64,7 +64,7 @@ func TestClaimNamesThePreviousHome(t *testing.T) {
 	})
 }
 
-// TestClaimsAreSerialized has clients connect everywhere at a time: between a claim and its end nobody else gets one.
+// A client connects to all nodes at once. No claim is granted while another is unsettled.
 func TestClaimsAreSerialized(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := startThreeNodes(t)
@@ -95,7 +95,7 @@ func TestClaimsAreSerialized(t *testing.T) {
 	})
 }
 
-// TestUnsettledClaimExpires lets a claim go unsettled: after its time the next one is granted, and the late end of the first changes nothing.
+// After a claim has expired, the next one is granted, and settling the first changes nothing.
 func TestUnsettledClaimExpires(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := startThreeNodes(t)
@@ -110,7 +110,7 @@ func TestUnsettledClaimExpires(t *testing.T) {
 		defer giveUp()
 		var questions atomic.Int32
 		returned := make(chan struct{})
-		h.asked.Store(new(func() {
+		h.onClaim.Store(new(func() {
 			if questions.Add(1) == 2 {
 				giveUp()
 				<-returned
@@ -137,7 +137,6 @@ func TestUnsettledClaimExpires(t *testing.T) {
 	})
 }
 
-// TestNewOwnerPullsBeforeItGrants kills owners: what the others have is pulled before anybody is let in.
 func TestNewOwnerPullsBeforeItGrants(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := startThreeNodes(t)
@@ -215,7 +214,7 @@ func testShardWait(t *testing.T) {
 	h.poll("the session that was not known is discarded", func() bool { return !n[1].has(id) })
 }
 
-// TestClaimNamesAHomeThatIsDown kills a home: who connects elsewhere is told that it is lost, and when the node is back its session is discarded.
+// The claim reports the home as lost. When that node returns, its session is discarded.
 func TestClaimNamesAHomeThatIsDown(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := startThreeNodes(t)
@@ -247,7 +246,7 @@ func TestClaimNamesAHomeThatIsDown(t *testing.T) {
 	})
 }
 
-// TestShardIsUnsureAboutAMissingNode starts a cluster again without one of its nodes: nobody knows what that has, and who claims is told so until it has said it.
+// A cluster restarts without one node. Claims name that node as a possible home until its sessions have been pulled.
 func TestShardIsUnsureAboutAMissingNode(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := startThreeNodes(t)
@@ -290,7 +289,6 @@ func TestShardIsUnsureAboutAMissingNode(t *testing.T) {
 	})
 }
 
-// TestRemovalOfANodeEndsUnsureShards takes a node out that has not told what it has: its clients are nobody's from then on.
 func TestRemovalOfANodeEndsUnsureShards(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := startThreeNodes(t)
@@ -312,7 +310,7 @@ func TestRemovalOfANodeEndsUnsureShards(t *testing.T) {
 	})
 }
 
-// TestClaimOfACrashedNodeBecomesAnEntry has a node and its client's claim end at once: the session that it may have made is lost, not unknown.
+// The node may have created the session before it crashed, so the session counts as lost instead of unknown.
 func TestClaimOfACrashedNodeBecomesAnEntry(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := startThreeNodes(t)
@@ -332,7 +330,7 @@ func TestClaimOfACrashedNodeBecomesAnEntry(t *testing.T) {
 	})
 }
 
-// TestPullPages has a node with more clients, here and moved away, than a page holds: each is told once, in order.
+// A pull of several pages lists each session and each move once, in order.
 func TestPullPages(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h := newFakeCluster(t)
@@ -358,7 +356,7 @@ func TestPullPages(t *testing.T) {
 		var rows, moved []string
 		pages := 0
 		for from := ""; ; pages++ {
-			p, err := a.reg.ServePull("b", h.marks.Epoch, all, from)
+			p, err := a.reg.ServePull("b", h.liveness.Epoch, all, from)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -384,7 +382,6 @@ func TestPullPages(t *testing.T) {
 	})
 }
 
-// TestNewOwnerLearnsOfAHomeThatIsDown has a shard go to a node that has never heard of a home that is down.
 func TestNewOwnerLearnsOfAHomeThatIsDown(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h := newFakeCluster(t)
@@ -421,7 +418,6 @@ func TestNewOwnerLearnsOfAHomeThatIsDown(t *testing.T) {
 	})
 }
 
-// TestNewerSessionSurvivesAPartition cuts a node off, with clients that come to both sides, and heals it: the later one stays.
 func TestNewerSessionSurvivesAPartition(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := startThreeNodes(t)
@@ -436,10 +432,10 @@ func TestNewerSessionSurvivesAPartition(t *testing.T) {
 		n[2].alone.Store(true)
 		h.mark(n[0], n[1])
 		if _, err := n[2].connect(ctx, "s-new", true, nil); !errors.Is(err, errMinority) {
-			t.Errorf("a client with a session that stays, without a majority: got %v", err)
+			t.Errorf("a client with a session that stays, without a quorum: got %v", err)
 		}
 		if c, err := n[2].connect(ctx, "s-clean", false, nil); err != nil || c != (engine.Claim{}) {
-			t.Errorf("a clean client without a majority: got %+v, %v", c, err)
+			t.Errorf("a clean client without a quorum: got %+v, %v", c, err)
 		}
 		for i := range 30 {
 			if c, err := n[i%2].connect(ctx, fmt.Sprint("s", i), true, nil); err != nil || !c.Lost {
@@ -478,7 +474,7 @@ func TestNewerSessionSurvivesAPartition(t *testing.T) {
 	})
 }
 
-// TestStaleOwner has an owner that is cut off: it grants nothing, whatever its marks say.
+// An isolated owner grants no claim, whatever its liveness table says.
 func TestStaleOwner(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := startThreeNodes(t)
@@ -522,7 +518,7 @@ func TestRepeatedClaim(t *testing.T) {
 	})
 }
 
-// TestNodeThatLeavesIsForgotten has a node leave: it goes on with its clients, and what the others have known of them is gone. The node forgets the others.
+// A node that leaves keeps its clients. It and the remaining nodes forget each other's entries.
 func TestNodeThatLeavesIsForgotten(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := startThreeNodes(t)
@@ -557,7 +553,6 @@ func TestNodeThatLeavesIsForgotten(t *testing.T) {
 	})
 }
 
-// TestOutboxOverflowCausesAPull gives an outbox up: the node asks for everything instead.
 func TestOutboxOverflowCausesAPull(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := startThreeNodes(t)
@@ -590,7 +585,7 @@ func TestOutboxOverflowCausesAPull(t *testing.T) {
 	})
 }
 
-// TestMinorityPolicies has clients connect to a node without a majority under each policy.
+// TestMinorityPolicies has clients connect to a node without a quorum under each policy.
 func TestMinorityPolicies(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := startThreeNodes(t)
@@ -618,7 +613,7 @@ func TestMinorityPolicies(t *testing.T) {
 	})
 }
 
-// A claim does not wait for the answer of an owner that is marked down meanwhile: who has the shard since is asked at once.
+// A claim stops waiting for an owner that is marked down, and goes to the new owner at once.
 func TestClaimLeavesOwner(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h := newFakeCluster(t)
@@ -682,7 +677,7 @@ func TestClaimWaitsForAnUnsureNodeThatIsUp(t *testing.T) {
 		c := h.open("c", n[2])
 		release := make(chan struct{})
 		defer close(release)
-		h.pulled.Store(new(func(by, of string, _ uint64) {
+		h.onPull.Store(new(func(by, of string, _ uint64) {
 			if by == "a" && of == "c" {
 				<-release
 			}

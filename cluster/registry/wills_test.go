@@ -145,8 +145,8 @@ func TestWillsArePublishedOnce(t *testing.T) {
 	})
 }
 
-// TestAnnouncedWillSurvivesACrash has a node die between the CONNACK of a client and its report: the will that it was announced with is published once, also if the session
-// comes back with it, or the node is back before anybody calls it down. That of a client that was not let in is not.
+// A node crashes between a CONNACK and its report. The announced will is published once, even if the session is restored or the
+// node returns before it is marked down. The will of a rejected client is not published.
 func TestAnnouncedWillSurvivesACrash(t *testing.T) {
 	for _, down := range []bool{true, false} {
 		testkit.RunBubble(t, fmt.Sprint("marked down=", down), func(t *testing.T) { testAnnouncedWill(t, down) })
@@ -223,7 +223,7 @@ func testAnnouncedWill(t *testing.T, down bool) {
 	}
 }
 
-// TestWillsAfterARestartOfAllNodes restarts all nodes: nobody knows of the wills of the others any more, and each node publishes its own.
+// No entry survives the restart, so each node publishes its own wills.
 func TestWillsAfterARestartOfAllNodes(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := startThreeNodes(t)
@@ -255,7 +255,7 @@ func TestWillsAfterARestartOfAllNodes(t *testing.T) {
 	})
 }
 
-// TestQuickRestart has a node restart before anybody calls it down: its sessions that do not stay are gone, and their wills are published.
+// A node restarts before it is marked down. Its clean sessions have ended, and their wills are published.
 func TestQuickRestart(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, n := startThreeNodes(t)
@@ -292,8 +292,8 @@ func TestQuickRestart(t *testing.T) {
 	})
 }
 
-// TestRestartWithAnEarlierFence has a node die before it has stored that its clients have connected again: it is back with the sessions of the
-// connections before, and still is their home. The wills of those connections are nobody's.
+// A node crashes before it has stored that its clients have reconnected. It remains their home, and the wills of the earlier
+// connections are dropped.
 func TestRestartWithAnEarlierFence(t *testing.T) {
 	for _, down := range []bool{true, false} {
 		testkit.RunBubble(t, fmt.Sprint("marked down=", down), func(t *testing.T) {

@@ -104,7 +104,10 @@ func TestDeletedCopiesAreRebuilt(t *testing.T) {
 		testkit.Must(t, os.Rename(filepath.Join(holder.Dir, "replicas"), filepath.Join(t.TempDir(), "deleted")))
 		sessions.Publish(owner, 5)
 		holder.AwaitAlert("copy_damaged.*" + owner.Name)
+		// The alert comes first. For a moment after it, the other nodes still count the old copies.
+		testkit.Eventually(t, "both copies are created again", func() bool { return strings.Count(holder.Log.String(), "copy of a journal created") >= 4 })
 		owner.AwaitCaughtUp()
+		cl.AwaitHealthy(cl.Nodes...)
 		cl.AwaitCopies(3, cl.Nodes...)
 		cl.Destroy(owner)
 		sessions.Resume(holder)

@@ -127,7 +127,7 @@ check-release:
 build:
 	CGO_ENABLED=0 go build -trimpath -o bin/lacewing .
 	go build -C tools/gen -o ../../bin/crosscheck ./crosscheck
-	CGO_ENABLED=0 bin/crosscheck darwin/arm64 windows/amd64 linux/arm
+	CGO_ENABLED=0 bin/crosscheck darwin/arm64 windows/amd64 linux/arm linux/386
 
 # link-check fails if the binary can call methods by name, as text/template does. The linker then keeps every exported
 # method of every type, and the binary grows by a quarter.

@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"syscall"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -21,7 +20,7 @@ func droppedDatagrams(c *net.UDPConn) int64 {
 	}
 	_ = raw.Control(func(fd uintptr) { // fails on a closed socket, as above
 		size := uint32(unsafe.Sizeof(meminfo))
-		_, _, errno := syscall.Syscall6(syscall.SYS_GETSOCKOPT, fd, syscall.SOL_SOCKET, unix.SO_MEMINFO,
+		_, _, errno := unix.Syscall6(unix.SYS_GETSOCKOPT, fd, unix.SOL_SOCKET, unix.SO_MEMINFO,
 			uintptr(unsafe.Pointer(&meminfo)), uintptr(unsafe.Pointer(&size)), 0)
 		if errno != 0 { // the kernel does not support SO_MEMINFO
 			meminfo[drops] = 0

@@ -208,9 +208,7 @@ func (a *acceptor) accept() {
 		}
 		fd, peer, errno := a.take(a.fd)
 		switch {
-		case errno == 0 && a.backlog.reject(fd, a.ln.d.handshakes.now()): // the next connection gets its permit
-			a.ln.refused(peer, errStale)
-			_ = syscall.Close(fd)
+		case errno == 0 && a.discard(fd, peer): // the next connection gets its permit
 		case errno == 0:
 			a.fails, a.permitted = 0, false
 			limitUnsent(fd, peer.Addr())
@@ -228,6 +226,18 @@ func (a *acceptor) accept() {
 	if a.backlog.waiting.Load() > 0 {
 		a.backlog.measure(a.fd) // no further call follows if the queue is empty
 	}
+}
+
+// discard closes an accepted connection that is not worth serving, and reports whether it did.
+func (a *acceptor) discard(fd int, peer netip.AddrPort) bool {
+	switch a.backlog.judge(fd, a.ln.d.handshakes.now()) {
+	case backlogServe:
+		return false
+	case backlogStale:
+		a.ln.refused(peer, errStale)
+	}
+	_ = syscall.Close(fd)
+	return true
 }
 
 // limitUnsent keeps the backlog of a slow client out of the kernel, where no reply can overtake it. It does not limit the data

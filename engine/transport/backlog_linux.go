@@ -3,6 +3,7 @@ package transport
 import (
 	"errors"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/overload"
@@ -27,27 +28,41 @@ type backlog struct {
 // measure records the length of the queue of a listening socket, which Linux reports in place of unacknowledged segments.
 func (b *backlog) measure(fd int) { b.waiting.Store(int64(tcpInfo(fd).Unacked)) }
 
-// reject reports whether an accepted connection is too old to be served.
-func (b *backlog) reject(fd int, now int64) bool {
+// A backlogVerdict says what to do with an accepted connection.
+type backlogVerdict int
+
+const (
+	backlogServe backlogVerdict = iota
+	backlogStale                // it is too old to be served
+	backlogGone                 // its peer has left nothing to serve, as a health probe does
+)
+
+// judge examines a connection that may have waited in the queue.
+func (b *backlog) judge(fd int, now int64) backlogVerdict {
 	if b.waiting.Load() == 0 {
-		return false
+		return backlogServe
 	}
 	info := tcpInfo(fd)
-	// The broker has sent nothing, so the time since the last data sent is the age of the connection.
-	waited := time.Duration(info.Last_data_sent) * time.Millisecond
-	var leftAfter time.Duration
-	switch info.State {
-	case tcpCloseWait: // the last acknowledgment came with the FIN
-		leftAfter = (time.Duration(info.Last_data_recv) - time.Duration(info.Last_ack_recv)) * time.Millisecond
-	case tcpClose: // the time of a reset is not recorded
-		leftAfter = waited
+	switch {
+	case info.State == tcpClose: // the time of a reset is not recorded, so it says nothing about a timeout
+		return backlogGone
+	case info.State == tcpCloseWait && !hasInput(fd):
+		return backlogGone
+	case info.State == tcpCloseWait: // the last acknowledgment came with the FIN
+		b.shedder.NoteLeft(now, (time.Duration(info.Last_data_recv)-time.Duration(info.Last_ack_recv))*time.Millisecond)
 	}
-	b.shedder.NoteLeft(now, leftAfter)
-	if !b.shedder.Reject(now, waited) {
-		return false
+	// The broker has sent nothing, so the time since the last data sent is the age of the connection.
+	if !b.shedder.Reject(now, time.Duration(info.Last_data_sent)*time.Millisecond) {
+		return backlogServe
 	}
 	b.abandoned.Add(1)
-	return true
+	return backlogStale
+}
+
+func hasInput(fd int) bool {
+	var first [1]byte
+	n, _, _ := syscall.Recvfrom(fd, first[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT) // n is negative after an error
+	return n > 0
 }
 
 func (b *backlog) load() overload.Load {

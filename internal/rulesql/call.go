@@ -107,7 +107,14 @@ func (a args) of(i int, k Kind) Value {
 	return a.v[i]
 }
 
-func (a args) int(i int) int64 { return a.of(i, Int).Int() }
+func (a args) int(i int) int64 {
+	if a.v[i].isQuoted() {
+		v := a.v[i].unquote()
+		a.checkRange(v.Kind() == Int)
+		return v.Int()
+	}
+	return a.of(i, Int).Int()
+}
 
 func (a args) str(i int) string { return a.of(i, String).s }
 
@@ -120,6 +127,9 @@ func (a args) text(i int) string {
 }
 
 func (a args) number(i int) float64 {
+	if a.v[i].isQuoted() {
+		return ParseNumber(a.v[i].s).Float()
+	}
 	if !a.v[i].isNumber() {
 		a.wrongType(i, "a number")
 	}

@@ -70,14 +70,19 @@ func (c *comparison) warn(e *Evaluator, a, b Value) {
 // coerce converts v for a comparison with other.
 func (c *comparison) coerce(e *Evaluator, v, other Value) Value {
 	switch {
-	case v.Kind() == String && other.isNumber():
+	case v.isText() && other.isQuoted():
+		e.spend(len(v.s))
+		if number, ok := parseExact(v.s); ok {
+			return number
+		}
+	case v.isText() && other.isNumber():
 		e.spend(len(v.s))
 		number, ok := parseNumber(v.s)
 		if !ok {
 			failf("%s: cannot compare a number with the string %s", c.text, excerpt(v.s))
 		}
 		return number
-	case v.Kind() <= Bool && other.Kind() == String:
+	case v.Kind() <= Bool && other.isText():
 		return StringValue(v.Text())
 	}
 	return v
@@ -117,7 +122,7 @@ func parseNumber(s string) (Value, bool) {
 
 // identical reports whether two values are equal without any conversion.
 func (e *Evaluator) identical(a, b Value) bool {
-	return a.Kind() == b.Kind() && e.compare(a, b, true) == 0
+	return (a.Kind() == b.Kind() || a.isInteger() && b.isInteger()) && e.compare(a, b, true) == 0
 }
 
 // rank orders the types as Erlang does, where false, null, true and undefined are atoms in alphabetical order.
@@ -132,6 +137,9 @@ func rank(v Value) int {
 func (e *Evaluator) compare(a, b Value, strict bool) int {
 	if a.Kind() == Int && b.Kind() == Int {
 		return cmp.Compare(a.Int(), b.Int())
+	}
+	if (a.isQuoted() || b.isQuoted()) && !a.isText() && !b.isText() {
+		return e.compareQuoted(a, b, strict)
 	}
 	if order := cmp.Compare(rank(a), rank(b)); order != 0 {
 		return order
@@ -157,6 +165,18 @@ func (e *Evaluator) compare(a, b Value, strict bool) int {
 		return e.compareObjects(a, b, strict)
 	}
 	return 0
+}
+
+// compareQuoted compares a quoted integer, which may be either value, with anything but text.
+func (e *Evaluator) compareQuoted(a, b Value, strict bool) int {
+	switch {
+	case !a.isQuoted():
+		return -e.compareQuoted(b, a, strict)
+	case b.isInteger(), b.Kind() == Float && !strict:
+		e.spend(nodeCost)
+		return a.bigFloat().Cmp(b.bigFloat())
+	}
+	return -1 // integers come first
 }
 
 // compareNumbers compares two numbers of which at least one is a float.

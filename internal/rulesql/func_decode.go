@@ -17,13 +17,14 @@ var decodingFunctions = map[string]*function{
 	"spb_metrics":    fn(1, 1, func(a args) Value { return newSparkplug(a).metrics(a.str(0)) }),
 	"spb_samples":    fn(1, 1, func(a args) Value { return newSparkplug(a).samples(a.str(0)) }),
 	"schema_decode": fn(2, 3, func(a args) Value {
-		v, err := a.applySchema()
+		schema, messageType := a.findSchema()
+		v, err := schema.Decode(a.v[1], messageType, a.e.timedSpend())
 		a.check(err)
 		return v
 	}),
 	"schema_check": fn(2, 3, func(a args) Value {
-		_, err := a.applySchema()
-		return BoolValue(err == nil)
+		schema, messageType := a.findSchema()
+		return BoolValue(checkData(schema, a.v[1], messageType, a.e.timedSpend()) == nil)
 	}),
 }
 
@@ -73,21 +74,32 @@ func (s *Statement) addSchemaUse(arguments []expr) {
 	}
 }
 
-// applySchema decodes the second argument. A wrong schema or type fails the evaluation, and only wrong data is returned as an error.
-func (a args) applySchema() (Value, error) {
-	var schema Schema
+// findSchema returns the schema and the type that the arguments name, or fails the evaluation.
+func (a args) findSchema() (schema Schema, messageType string) {
 	if c, ok := a.e.in.(Catalog); ok {
 		schema = c.Schema(a.str(0))
 	}
 	if schema == nil {
 		a.failf("there is no schema %s: create it with lacewing ctl schemas add", excerpt(a.str(0)))
 	}
-	messageType := ""
 	if a.has(2) {
 		messageType = a.str(2)
 	}
 	a.check(schema.CheckType(messageType))
-	return schema.Decode(a.v[1], messageType, a.e.timedSpend())
+	return schema, messageType
+}
+
+// A checker is a Schema that can check data with less work than decoding takes.
+type checker interface {
+	Check(data Value, messageType string, spend func(units int)) error
+}
+
+func checkData(s Schema, data Value, messageType string, spend func(int)) error {
+	if c, ok := s.(checker); ok {
+		return c.Check(data, messageType, spend)
+	}
+	_, err := s.Decode(data, messageType, spend)
+	return err
 }
 
 // quickTime is how long a schema may take in a quick run. Its units of work only estimate what a library does.
@@ -135,7 +147,7 @@ var errTooComplex = errors.New("the payload is too large or too complex to check
 func Validate(s Schema, payload []byte, messageType string, quick bool) error {
 	var mismatch error
 	err := withBudget("validation", payload, quick, func(a args, payload string) error {
-		_, mismatch = s.Decode(StringValue(payload), messageType, a.e.timedSpend())
+		mismatch = checkData(s, StringValue(payload), messageType, a.e.timedSpend())
 		return nil
 	})
 	switch err {
@@ -156,10 +168,10 @@ func (a args) checkDepth(depth int) {
 
 // The decoders of all formats convert what JSON cannot express in the same way.
 
-// UnsignedValue returns an integer, or its decimal digits if it is too large for one.
+// UnsignedValue returns an integer, which is quoted if it is too large for a signed one.
 func UnsignedValue(n uint64) Value {
 	if n > math.MaxInt64 {
-		return StringValue(strconv.FormatUint(n, 10))
+		return QuotedUint(n)
 	}
 	return IntValue(int64(n))
 }

@@ -2,14 +2,15 @@ package rulesql
 
 import (
 	"math"
+	"math/big"
 	"strconv"
 	"strings"
 )
 
 // operators are the binary arithmetic operators.
 var operators = map[string]*function{
-	"+": fn(2, 2, func(a args) Value {
-		if a.v[0].Kind() == String || a.v[1].Kind() == String {
+	"+": exact((*big.Int).Add, fn(2, 2, func(a args) Value {
+		if a.v[0].isText() || a.v[1].isText() {
 			return StringValue(a.format(a.v[0]) + a.format(a.v[1]))
 		}
 		if x, y, ok := a.integers(); ok {
@@ -17,30 +18,30 @@ var operators = map[string]*function{
 			return IntValue(x + y)
 		}
 		return a.float(a.number(0) + a.number(1))
-	}),
-	"-": cheap(2, 2, func(a args) Value {
+	})),
+	"-": exact((*big.Int).Sub, cheap(2, 2, func(a args) Value {
 		if x, y, ok := a.integers(); ok {
 			a.checkRange((x-y < x) == (y > 0))
 			return IntValue(x - y)
 		}
 		return a.float(a.number(0) - a.number(1))
-	}),
-	"*": cheap(2, 2, func(a args) Value {
+	})),
+	"*": exact((*big.Int).Mul, cheap(2, 2, func(a args) Value {
 		if x, y, ok := a.integers(); ok {
 			return IntValue(a.multiply(x, y))
 		}
 		return a.float(a.number(0) * a.number(1))
-	}),
+	})),
 	"/": cheap(2, 2, func(a args) Value { return a.float(a.number(0) / a.divisor()) }),
-	"div": cheap(2, 2, func(a args) Value {
+	"div": exact(dividing((*big.Int).Quo), cheap(2, 2, func(a args) Value {
 		a.divisor()
 		a.checkRange(a.int(0) != math.MinInt64 || a.int(1) != -1)
 		return IntValue(a.int(0) / a.int(1))
-	}),
-	"mod": cheap(2, 2, func(a args) Value {
+	})),
+	"mod": exact(dividing((*big.Int).Rem), cheap(2, 2, func(a args) Value {
 		a.divisor()
 		return IntValue(a.int(0) % a.int(1))
-	}),
+	})),
 }
 
 // signs are the unary operators.
@@ -48,7 +49,7 @@ var signs = map[string]*function{
 	"-": cheap(1, 1, negate),
 	"+": cheap(1, 1, func(a args) Value {
 		a.number(0)
-		return a.v[0]
+		return a.v[0].unquote()
 	}),
 }
 
@@ -69,7 +70,7 @@ func (a args) divisor() float64 {
 }
 
 func negate(a args) Value {
-	if a.v[0].Kind() == Int {
+	if a.v[0].isInteger() {
 		return IntValue(a.multiply(-1, a.int(0)))
 	}
 	return FloatValue(-a.number(0))
@@ -81,7 +82,7 @@ var numberFunctions = map[string]*function{
 		if math.Signbit(a.number(0)) {
 			return negate(a)
 		}
-		return a.v[0]
+		return a.v[0].unquote()
 	}),
 	"ceil": rounding(math.Ceil), "floor": rounding(math.Floor), "round": rounding(math.Round),
 
@@ -93,12 +94,12 @@ var numberFunctions = map[string]*function{
 	"power": cheap(2, 2, func(a args) Value { return a.float(math.Pow(a.number(0), a.number(1))) }),
 	"fmod":  cheap(2, 2, func(a args) Value { return a.float(math.Mod(a.number(0), a.number(1))) }),
 
-	"bitand": cheap(2, 2, func(a args) Value { return IntValue(a.int(0) & a.int(1)) }),
-	"bitor":  cheap(2, 2, func(a args) Value { return IntValue(a.int(0) | a.int(1)) }),
-	"bitxor": cheap(2, 2, func(a args) Value { return IntValue(a.int(0) ^ a.int(1)) }),
+	"bitand": exact((*big.Int).And, cheap(2, 2, func(a args) Value { return IntValue(a.int(0) & a.int(1)) })),
+	"bitor":  exact((*big.Int).Or, cheap(2, 2, func(a args) Value { return IntValue(a.int(0) | a.int(1)) })),
+	"bitxor": exact((*big.Int).Xor, cheap(2, 2, func(a args) Value { return IntValue(a.int(0) ^ a.int(1)) })),
 	"bitnot": cheap(1, 1, func(a args) Value { return IntValue(^a.int(0)) }),
-	"bitsl":  cheap(2, 2, func(a args) Value { return shiftLeft(a, a.int(1)) }),
-	"bitsr":  cheap(2, 2, func(a args) Value { return shiftLeft(a, -max(a.int(1), -64)) }),
+	"bitsl":  exact(shifting(1), cheap(2, 2, func(a args) Value { return shiftLeft(a, a.int(1)) })),
+	"bitsr":  exact(shifting(-1), cheap(2, 2, func(a args) Value { return shiftLeft(a, -max(a.int(1), -64)) })),
 }
 
 func real1(f func(float64) float64) *function {
@@ -116,8 +117,8 @@ func log10(x float64) float64 {
 
 func rounding(f func(float64) float64) *function {
 	return cheap(1, 1, func(a args) Value {
-		if a.v[0].Kind() == Int {
-			return a.v[0]
+		if a.v[0].isInteger() {
+			return a.v[0].unquote()
 		}
 		return a.whole(f(a.number(0)))
 	})
@@ -154,7 +155,7 @@ var typeFunctions = map[string]*function{
 	"str":       fn(1, 1, func(a args) Value { return StringValue(a.format(a.v[0])) }),
 	"float2str": fn(2, 2, func(a args) Value { return StringValue(string(appendCompact(nil, a.number(0), a.decimals(1)))) }),
 	"bool": cheap(1, 1, func(a args) Value {
-		switch v := a.v[0]; {
+		switch v := a.v[0].unquote(); {
 		case v.Bool(), v.Float() == 1, v.Str() == "true":
 			return BoolValue(true)
 		case v.Kind() == Bool, v.isNumber() && v.Float() == 0, v.Str() == "false":
@@ -174,9 +175,9 @@ var typeFunctions = map[string]*function{
 	"is_not_null_var": predicate(func(v Value) bool { return v.Kind() > Null }),
 	"is_str":          predicate(func(v Value) bool { return v.Kind() == String }),
 	"is_bool":         predicate(func(v Value) bool { return v.Kind() == Bool }),
-	"is_int":          predicate(func(v Value) bool { return v.Kind() == Int }),
+	"is_int":          predicate(Value.isInteger),
 	"is_float":        predicate(func(v Value) bool { return v.Kind() == Float }),
-	"is_num":          predicate(Value.isNumber),
+	"is_num":          predicate(func(v Value) bool { return v.isNumber() || v.isQuoted() }),
 	"is_map":          predicate(func(v Value) bool { return v.Kind() == Object }),
 	"is_array":        predicate(func(v Value) bool { return v.Kind() == Array }),
 	"is_empty": cheap(1, 1, func(a args) Value {
@@ -239,6 +240,9 @@ func (a args) numeric(i int) Value {
 	if a.v[i].Kind() != String {
 		a.number(i)
 		return a.v[i]
+	}
+	if a.v[i].unquote().isQuoted() {
+		return FloatValue(a.number(i))
 	}
 	v, ok := parseNumber(a.v[i].s)
 	if !ok {

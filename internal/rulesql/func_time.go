@@ -83,7 +83,7 @@ func cutOffset(s string) (seconds int, rest string, ok bool) {
 // offset returns an offset from UTC in seconds.
 func (a args) offset(i int) int {
 	const day = 24 * 60 * 60
-	if v := a.v[i]; v.Kind() == Int && v.Int() > -day && v.Int() < day {
+	if v := a.v[i].unquote(); v.Kind() == Int && v.Int() > -day && v.Int() < day {
 		return int(v.Int())
 	} else if v.Str() == "local" {
 		_, seconds := time.Now().Zone()

@@ -48,7 +48,7 @@ func (p *path) follow(e *Evaluator, v Value, tentative bool) Value {
 		}
 		switch s := &p.steps[i]; {
 		case s.index != nil:
-			v = v.Index(position(s.index.eval(e), v.Len()))
+			v = v.Index(position(s.index.eval(e).unquote(), v.Len()))
 		case s.slice == nil:
 			v = v.Member(s.key)
 		case tentative && v.Kind() == Undefined:
@@ -144,7 +144,7 @@ func (e *Evaluator) put(old Value, steps []step, v Value) Value {
 	if old.Kind() != Array {
 		return e.built(Array, []Member{{Value: e.put(Value{}, rest, v)}})
 	}
-	index, members := s.index.eval(e), slices.Clone(old.members())
+	index, members := s.index.eval(e).unquote(), slices.Clone(old.members())
 	switch i := position(index, len(members)); {
 	case i >= 0:
 		members[i].Value = e.put(old.Index(i), rest, v)

@@ -1,15 +1,13 @@
 package schema
 
 import (
-	"bytes"
-	"encoding/json"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
@@ -103,57 +101,42 @@ func (s *Protobuf) CheckType(messageType string) error {
 
 // Decode implements rulesql.Schema.
 func (s *Protobuf) Decode(data rulesql.Value, messageType string, spend func(int)) (rulesql.Value, error) {
+	return s.decode(data, messageType, converter{spend: spend, standard: s.standard})
+}
+
+// Check validates data without the JSON mapping, so that not even its cost decides whether a message is valid.
+func (s *Protobuf) Check(data rulesql.Value, messageType string, spend func(int)) error {
+	_, err := s.decode(data, messageType, converter{spend: spend})
+	return err
+}
+
+func (s *Protobuf) decode(data rulesql.Value, messageType string, c converter) (rulesql.Value, error) {
 	if data.Kind() != rulesql.String {
 		return data, fmt.Errorf("the data must be a string, not %v", data.Kind())
 	}
-	spend(byteCost * min(len(data.Str()), rulesql.MaxWork))
+	c.spend(byteCost * min(len(data.Str()), rulesql.MaxWork))
 	m := dynamicpb.NewMessage(s.find(messageType))
 	options := proto.UnmarshalOptions{RecursionLimit: rulesql.MaxDecodedDepth}
-	if s.standard != nil {
-		options.Resolver = s.standard
-	}
 	if err := options.Unmarshal([]byte(data.Str()), m); err != nil {
 		return data, fmt.Errorf("the payload is not a valid %s: %s", messageType, describe(err))
 	}
-	c := converter{spend: spend}
 	v := c.message(m)
-	if c.err != nil || s.standard == nil {
-		return v, c.err
-	}
-	resolver := meteredTypes{s.standard, func() { spend(len(data.Str())) }}
-	text, err := protojson.MarshalOptions{EmitDefaultValues: true, Resolver: resolver}.Marshal(m)
-	if err != nil {
-		return data, fmt.Errorf("the payload has no JSON form: %s", describe(err))
-	}
-	spend(4 * len(text))
-	var compact bytes.Buffer // the library varies its spaces between builds
-	if err := json.Compact(&compact, text); err != nil {
-		return data, err
-	}
-	return rulesql.ParseJSON(compact.String())
-}
-
-// meteredTypes charges for each Any, whose content is unmarshaled again and may be most of the payload.
-type meteredTypes struct {
-	*dynamicpb.Types
-	charge func()
-}
-
-// FindMessageByURL implements protoregistry.MessageTypeResolver.
-func (t meteredTypes) FindMessageByURL(url string) (protoreflect.MessageType, error) {
-	t.charge()
-	return t.Types.FindMessageByURL(url)
+	return v, c.err
 }
 
 // converter turns Protobuf values into those of rules.
 type converter struct {
-	spend func(int)
-	err   error
+	spend    func(int)
+	standard *dynamicpb.Types // nil without the JSON mapping
+	depth    int
+	err      error
 }
 
 // message returns an object with the fields in the order of their declaration. A field that does not track its presence has
 // its default value if it is absent.
 func (c *converter) message(m protoreflect.Message) rulesql.Value {
+	c.depth++
+	defer func() { c.depth-- }()
 	fields := m.Descriptor().Fields()
 	c.spend((fields.Len() + 2) * valueCost)
 	// The library treats a declared field with the wrong wire type as unknown. It has checked the encoding.
@@ -170,10 +153,20 @@ func (c *converter) message(m protoreflect.Message) rulesql.Value {
 	var members []rulesql.Member
 	for i := range fields.Len() {
 		if f := fields.Get(i); m.Has(f) || !f.HasPresence() {
-			members = append(members, rulesql.Member{Key: string(f.Name()), Value: c.field(f, m.Get(f))})
+			members = append(members, rulesql.Member{Key: c.name(f), Value: c.field(f, m.Get(f))})
 		}
 	}
+	if c.standard != nil {
+		return c.mapMessage(m, members)
+	}
 	return rulesql.ObjectValue(members...)
+}
+
+func (c *converter) name(f protoreflect.FieldDescriptor) string {
+	if c.standard != nil {
+		return f.JSONName()
+	}
+	return string(f.Name())
 }
 
 func (c *converter) field(f protoreflect.FieldDescriptor, v protoreflect.Value) rulesql.Value {
@@ -190,13 +183,24 @@ func (c *converter) field(f protoreflect.FieldDescriptor, v protoreflect.Value) 
 			members = append(members, rulesql.Member{Key: key.String(), Value: c.single(f.MapValue(), value)})
 			return true
 		})
-		slices.SortFunc(members, func(a, b rulesql.Member) int { return strings.Compare(a.Key, b.Key) })
+		slices.SortFunc(members, func(a, b rulesql.Member) int {
+			order := 0
+			if c.standard != nil && f.MapKey().Kind() != protoreflect.StringKind {
+				order = cmp.Compare(rulesql.ParseNumber(a.Key).Float(), rulesql.ParseNumber(b.Key).Float())
+			}
+			return cmp.Or(order, strings.Compare(a.Key, b.Key))
+		})
 		return rulesql.ObjectValue(members...)
 	}
 	return c.single(f, v)
 }
 
 func (c *converter) single(f protoreflect.FieldDescriptor, v protoreflect.Value) rulesql.Value {
+	if c.standard != nil {
+		if mapped, ok := mapScalar(f, v); ok {
+			return mapped
+		}
+	}
 	switch x := v.Interface().(type) {
 	case bool:
 		return rulesql.BoolValue(x)

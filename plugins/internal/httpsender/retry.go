@@ -10,7 +10,9 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 )
@@ -233,10 +235,10 @@ func (s *Sender) post(ctx context.Context, batch []*Event) error {
 		return err
 	}
 	defer a.Body.Close()
-	_, _ = io.Copy(io.Discard, io.LimitReader(a.Body, maxResponse)) // only the status matters
 	if a.StatusCode/100 != 2 {
-		return StatusError(a, s.o.MaxPause)
+		return s.readFailure(a)
 	}
+	_, _ = io.Copy(io.Discard, io.LimitReader(a.Body, maxResponse)) // only the status matters
 	now := time.Now()
 	s.limit.accept(now)
 	if limit := s.batch.Load(); int64(len(batch)) >= limit && now.Sub(began) < s.o.Timeout/3 {
@@ -245,6 +247,25 @@ func (s *Sender) post(ctx context.Context, batch []*Event) error {
 	s.setOutage(nil)
 	s.queue.Sent.Add(int64(len(batch)))
 	return nil
+}
+
+// readFailure returns the error for a response that reports a failure. An HTML page comes from a proxy, and is not quoted.
+func (s *Sender) readFailure(a *http.Response) error {
+	err := StatusError(a, s.o.MaxPause)
+	body, _ := io.ReadAll(io.LimitReader(a.Body, maxResponse)) // the status decides
+	reason := strings.TrimSpace(string(body))
+	if !s.o.QuoteFailures || reason == "" || reason[0] == '<' || !utf8.ValidString(reason) {
+		return err
+	}
+	return fmt.Errorf("%w: %.300s", err, strings.Join(strings.Fields(s.o.Config.Hide(reason)), " "))
+}
+
+// WithoutQuote returns err without the body of its response, which may repeat the request.
+func WithoutQuote(err error) error {
+	if status, ok := errors.Unwrap(err).(statusError); ok {
+		return status
+	}
+	return err
 }
 
 // Do is c.Do, except that the error does not contain the URL, which may have a secret.

@@ -37,6 +37,8 @@ type Options struct {
 
 	Config *config.Config // its secrets are removed from errors
 	TLS    *tls.Config
+	// QuoteFailures adds the start of the body of a failed response to its error.
+	QuoteFailures bool
 
 	Batch, Pool       int // maximum events in a request, and maximum concurrent requests
 	Timeout, MaxPause time.Duration

@@ -34,6 +34,11 @@ type rehearser interface {
 	rehearse(ctx context.Context, rows []*queuedRow) error
 }
 
+// An explainer is a writer that retries by itself, and can tell another goroutine why its write has not finished.
+type explainer interface {
+	explainDelay() error
+}
+
 // The types of errors say how much a failure reveals about the rows. An error of any other type, such as a timeout or a
 // lost connection, may or may not have to do with them.
 type (
@@ -260,9 +265,13 @@ func (b *batcher) attempt(ctx context.Context, entries []engine.OutboxEntry, reh
 		write, rehearsed = r.rehearse, true
 	}
 	// A writer may wait longer than the timeout if giving up would repeat rows. The alert is raised all the same.
-	reported := make(chan struct{})
+	reported, w := make(chan struct{}), b.writer
 	slow := time.AfterFunc(b.settings.timeout, func() {
-		b.setOutage(fmt.Errorf("no answer from the server within %v", b.settings.timeout))
+		cause := fmt.Errorf("no answer from the server within %v", b.settings.timeout)
+		if e, ok := w.(explainer); ok {
+			cause = e.explainDelay()
+		}
+		b.setOutage(cause)
 		close(reported)
 	})
 	err := write(ctx, rows)

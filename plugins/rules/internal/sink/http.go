@@ -195,6 +195,7 @@ func (t *httpTarget) start(k *Sink) (consumer, error) {
 	}
 	return httpConsumer{k, s, httpsender.Start(k.queue, httpsender.Options{
 		Config: s.config, TLS: secure, Batch: 1, Pool: s.config.Int(prefix + "pool_size"), Timeout: s.timeout, MaxPause: maxPause,
+		QuoteFailures: true,
 		Identify: func(p *packet.Publish) (client, id string) {
 			var r queuedRow
 			r.readProperties(p.Properties)
@@ -225,4 +226,6 @@ func (c httpConsumer) State() string {
 }
 
 // Health implements consumer.
-func (c httpConsumer) Health() []plugins.Outage { return c.sink.outageOf(c.settings, c.Outage()) }
+func (c httpConsumer) Health() []plugins.Outage {
+	return c.sink.outageOf(c.settings, httpsender.WithoutQuote(c.Outage()))
+}

@@ -2,6 +2,7 @@ package sink
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -148,7 +150,7 @@ func (w *influxWriter) write(ctx context.Context, rows []*queuedRow) (err error)
 	switch httpsender.CauseOf(err) {
 	case httpsender.Rejection:
 		// A line break in a string would make the numbers of the lines ambiguous.
-		if bytes.Count(body, []byte("\n")) == len(sent) && blameLines(detail, sent) || invalidPoint().Match(detail) {
+		if bytes.Count(body, []byte("\n")) == len(sent) && blameLines(detail, sent) || w.blameOldest(detail, sent) || invalidPoint().Match(detail) {
 			err = invalid{err}
 		}
 		return rejection{err}
@@ -167,7 +169,37 @@ func describeResponse(a *http.Response, body []byte) string {
 }
 
 // invalidPoint matches the objections to the content of a point.
-var invalidPoint = lazyregexp.New(`field type conflict|unable to parse '|points beyond retention policy|"line_number"`)
+var invalidPoint = lazyregexp.New(`field type conflict|unable to parse '|points (beyond|outside) retention policy|"line_number"`)
+
+// expiredPoints matches the number of points that are older than the retention period. It is anchored, because the rest of a
+// message can quote a point.
+var expiredPoints = lazyregexp.New(`^(?:failure writing points to database: )?partial write: ` +
+	`(?:points beyond retention policy dropped=(\d+)|dropped (\d+) points outside retention policy(?: of duration \w+)?)`)
+
+// blameOldest sets the fault of as many of the oldest rows as the response calls too old, and reports whether it did. The
+// other rows are sent again, so that none depends on this inference for being stored.
+func (t *influxDB) blameOldest(response []byte, rows []*queuedRow) bool {
+	var answer struct{ Error, Message string }
+	_ = json.Unmarshal(response, &answer) // any other response does not match
+	match := expiredPoints().FindStringSubmatch(cmp.Or(answer.Error, answer.Message))
+	if match == nil {
+		return false
+	}
+	byAge := func(a, b *queuedRow) int {
+		x, _ := t.line.timeOf(a) // the rows have been sent, so their times are valid
+		y, _ := t.line.timeOf(b)
+		return cmp.Compare(x/t.unit, y/t.unit)
+	}
+	rows = slices.SortedFunc(slices.Values(rows), byAge)
+	n, err := strconv.Atoi(match[1] + match[2])
+	if err != nil || n == 0 || n > len(rows) || n < len(rows) && byAge(rows[n-1], rows[n]) == 0 {
+		return false
+	}
+	for _, r := range rows[:n] {
+		r.fault = invalid{errors.New("the server rejected the point: " + match[0])}
+	}
+	return true
+}
 
 // maxListedLines is the length from which a list of rejected lines might have been cut short.
 const maxListedLines = 100

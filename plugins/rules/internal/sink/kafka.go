@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"slices"
 	"strings"
 	"time"
@@ -20,7 +19,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
-	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -93,7 +91,7 @@ func (t *kafka) preview(r *queuedRow) (string, error) {
 }
 
 func (t *kafka) probe(ctx context.Context, _ plugins.Env, _ []*queuedRow) error {
-	w, err := t.open(ctx, false)
+	w, err := t.open(ctx, false, &kafkaFailures{log: slog.New(slog.DiscardHandler)})
 	if err == nil {
 		w.close()
 	}
@@ -101,40 +99,25 @@ func (t *kafka) probe(ctx context.Context, _ plugins.Env, _ []*queuedRow) error 
 }
 
 func (t *kafka) start(k *Sink) (consumer, error) {
-	hook := kgo.WithHooks(&brokerFailures{log: k.env.Logger.With("sink", k.name)})
-	return startBatcher(k, t.settings, func(ctx context.Context) (writer, error) { return t.open(ctx, true, hook) }), nil
-}
-
-// brokerFailures logs the brokers that cannot be reached, which the library passes over without an error.
-type brokerFailures struct {
-	log   *slog.Logger
-	limit loglimit.Limiter
-}
-
-// OnBrokerConnect implements [kgo.HookBrokerConnect].
-func (f *brokerFailures) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
-	if err == nil || errors.Is(err, context.Canceled) {
-		return
-	}
-	if suppressed, ok := f.limit.Allow(time.Minute); ok {
-		f.log.Warn("cannot connect to a Kafka broker", "server", net.JoinHostPort(broker.Host, fmt.Sprint(broker.Port)), "err", err, loglimit.Key, suppressed)
-	}
+	failures := &kafkaFailures{log: k.env.Logger.With("sink", k.name)}
+	return startBatcher(k, t.settings, func(ctx context.Context) (writer, error) { return t.open(ctx, true, failures) }), nil
 }
 
 // The limits of the time that one of several brokers gets to accept a connection or to answer. The upper one is the library's default.
 const minBrokerTimeout, maxBrokerTimeout = 100 * time.Millisecond, 10 * time.Second
 
 // open connects and checks the topic. For a running sink, a broker that creates topics on demand may do so. For a test,
-// open also checks the permission to write. The producer is idempotent and waits for all in-sync replicas, which are the
+// open also checks that it could write. The producer is idempotent and waits for all in-sync replicas, which are the
 // defaults of the library.
-func (t *kafka) open(ctx context.Context, running bool, more ...kgo.Opt) (writer, error) {
+func (t *kafka) open(ctx context.Context, running bool, failures *kafkaFailures) (writer, error) {
+	failures.reset()
 	s := t.settings
 	// A server must explain an unknown version of this first request in an old format, which the mock cluster of librdkafka
 	// gets wrong. The later versions add nothing that the sink needs.
 	versions := kversion.Stable()
 	versions.SetMaxKeyVersion(kmsg.ApiVersions.Int16(), 2)
 	options := []kgo.Opt{
-		kgo.MaxVersions(versions),
+		kgo.MaxVersions(versions), kgo.WithHooks(failures), kgo.WithLogger(failures),
 		kgo.SeedBrokers(strings.Split(s.url.Host, ",")...), kgo.ClientID("lacewing"), kgo.ProducerLinger(0),
 		kgo.ManualFlushing(), kgo.DisableClientMetrics(), kgo.ProducerBatchMaxBytes(int32(t.maxBytes)),
 		kgo.ProducerBatchCompression(kafkaCodecs[s.config.String(prefix+"compression")]),
@@ -158,7 +141,7 @@ func (t *kafka) open(ctx context.Context, running bool, more ...kgo.Opt) (writer
 	default:
 		options = append(options, kgo.SASL(plain.Auth{User: s.username, Pass: s.password}.AsMechanism()))
 	}
-	client, err := kgo.NewClient(append(options, more...)...)
+	client, err := kgo.NewClient(options...)
 	if err != nil {
 		return nil, err
 	}
@@ -169,13 +152,18 @@ func (t *kafka) open(ctx context.Context, running bool, more ...kgo.Opt) (writer
 		var response *kmsg.MetadataResponse
 		if response, err = request.RequestWith(ctx, client); err == nil && len(response.Topics) > 0 {
 			err = t.checkTopic(response.Topics[0], running)
+			if err == nil && !running {
+				err = t.checkWritable(ctx, client, response)
+			}
+		} else if err != nil {
+			err = cmp.Or(failures.latest(), err)
 		}
 	}
 	if err != nil {
 		client.Close()
 		return nil, err
 	}
-	return &kafkaWriter{kafka: t, client: client}, nil
+	return &kafkaWriter{kafka: t, client: client, failures: failures}, nil
 }
 
 func (t *kafka) checkTopic(topic kmsg.MetadataResponseTopic, running bool) error {
@@ -191,11 +179,18 @@ func (t *kafka) checkTopic(topic kmsg.MetadataResponseTopic, running bool) error
 
 type kafkaWriter struct {
 	*kafka
-	client *kgo.Client
-	warm   bool // the client knows the topic's partitions
+	client   *kgo.Client
+	failures *kafkaFailures
+	warm     bool // the client knows the topic's partitions
 }
 
 func (w *kafkaWriter) close() { w.client.Close() }
+
+// explainDelay implements explainer.
+func (w *kafkaWriter) explainDelay() error {
+	cause := cmp.Or(w.failures.latest(), errors.New("no answer from the server"))
+	return fmt.Errorf("the brokers did not accept the records within %v: %w", w.settings.timeout, cause)
+}
 
 // Upper bounds of the bytes that Kafka's format adds to a batch, to a record and to a header.
 const kafkaBatchOverhead, kafkaRecordOverhead, kafkaHeaderOverhead = 128, 40, 10
@@ -241,6 +236,7 @@ func (w *kafkaWriter) flush(ctx context.Context, rows []*queuedRow, records []*k
 	// used, because it counts from the record's timestamp.
 	sending, cancel := context.WithTimeout(ctx, max(w.settings.timeout, time.Second))
 	defer cancel()
+	w.failures.reset()
 	type result struct {
 		row *queuedRow
 		err error
@@ -267,7 +263,7 @@ func (w *kafkaWriter) flush(ctx context.Context, rows []*queuedRow, records []*k
 		w.warm = true
 		return nil
 	case errors.Is(failed, context.DeadlineExceeded):
-		return outage{fmt.Errorf("the brokers did not accept the records within %v", w.settings.timeout)}
+		return outage{w.explainDelay()}
 	case errors.Is(failed, kerr.MessageTooLarge), errors.Is(failed, kerr.InvalidRecord), errors.Is(failed, kerr.InvalidTimestamp):
 		return rejection{invalid{failed}}
 	case slices.ContainsFunc(recordErrors, func(e error) bool { return errors.Is(failed, e) }):

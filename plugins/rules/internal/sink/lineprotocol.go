@@ -305,12 +305,22 @@ func (t *lineTemplate) append(dst []byte, r *queuedRow, unit int64) (_ []byte, e
 		return nil, unfitf("the row has a value for none of the fields")
 	}
 	dst[fields] = ' ' // in place of the first comma
-	timestamp := r.time
-	if p, given := t.timestamp.sole(); given && !isMissing(r.value(p)) {
-		var ok bool
-		if timestamp, ok = nanoseconds(r.value(p)); !ok {
-			return nil, unfitf("the timestamp ${%s} is neither a Unix time nor a time in RFC 3339, or is out of range", p.Name)
-		}
+	timestamp, err := t.timeOf(r)
+	if err != nil {
+		return nil, err
 	}
 	return append(strconv.AppendInt(append(dst, ' '), timestamp/unit*unit, 10), '\n'), nil
+}
+
+// timeOf returns the timestamp of a row's point in nanoseconds.
+func (t *lineTemplate) timeOf(r *queuedRow) (int64, error) {
+	p, given := t.timestamp.sole()
+	if !given || isMissing(r.value(p)) {
+		return r.time, nil
+	}
+	timestamp, ok := nanoseconds(r.value(p))
+	if !ok {
+		return 0, unfitf("the timestamp ${%s} is neither a Unix time nor a time in RFC 3339, or is out of range", p.Name)
+	}
+	return timestamp, nil
 }

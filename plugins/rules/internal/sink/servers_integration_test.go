@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -57,9 +58,7 @@ func testDatabase(t *testing.T, db *servertest.Server, kind, address, schema, bi
 		h := open(t, direct, "INSERT INTO vals (n, s, f, b, raw) VALUES (${n}, '${s}', ${f}, ${b}, ${raw})")
 		h.put(`{"n":1,"s":"'); drop table vals; -- \\ 😀","f":0.12345678901234,"b":true}`, `{"n":2.0,"s":{"a":[1]}}`)
 		h.awaitOutage("vals")
-		if h.probe() == nil {
-			t.Error("a missing table passes the test")
-		}
+		h.wantFailedProbe("vals")
 		h.put(`{"n":1}`, `{"n":"text"}`, `{"n":3,"s":"`+strings.Repeat("x", 2<<20)+`"}`, `{"n":-1}`, `{"s":"no key"}`)
 		row := rowOf(t, "{}")
 		row.Value = rulesql.ObjectValue(rulesql.Member{Key: "n", Value: rulesql.IntValue(4)}, rulesql.Member{Key: "raw", Value: rulesql.StringValue("\\x\x00\xff")})
@@ -151,6 +150,7 @@ func TestInfluxDB(t *testing.T) {
 	testkit.Must(t, err)
 	h.put(`{"n":1,"d":"a b,c=\"d\\e","s":`+string(text)+"}", `{"n":2.5}`, `{"n":3}`)
 	h.awaitOutage("database not found")
+	h.wantFailedProbe("database not found")
 	query("CREATE DATABASE iot")
 	h.awaitEmpty()
 	h.steer(plugins.Stop)
@@ -160,6 +160,16 @@ func TestInfluxDB(t *testing.T) {
 	got := query("SELECT n, device, s FROM m")
 	if len(got) != 5 || got[0][2] != `a b,c="d\e` || got[0][3] != hostile || got[4][1] != 6.0 || len(query("SHOW MEASUREMENTS")) != 1 {
 		t.Errorf("got %q", got)
+	}
+
+	query("CREATE RETENTION POLICY day ON iot DURATION 1d REPLICATION 1 DEFAULT")
+	h.steer(plugins.Stop)
+	h.change(Settings{"line": "m n=${n} ${at}"})
+	h.put(`{"n":7,"at":9}`, fmt.Sprintf(`{"n":8,"at":%d}`, time.Now().Unix()), `{"n":9,"at":5}`)
+	h.steer(plugins.Start)
+	h.wantDeadLetters("", "", "retention policy dropped=2", "retention policy dropped=2")
+	if got := query("SELECT n FROM m"); len(got) != 1 || got[0][1] != 8.0 {
+		t.Errorf("got %v, want only the current point", got)
 	}
 }
 
@@ -175,6 +185,18 @@ func TestKafkaWithKcat(t *testing.T) {
 	if got := strings.TrimSpace(testkit.Run(t, cmd)); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
+}
+
+func TestMosquittoGivesItsReason(t *testing.T) {
+	t.Parallel()
+	address, dir := testkit.Address(t), t.TempDir()
+	_, port, _ := net.SplitHostPort(address)
+	acl := testkit.WriteFile(t, filepath.Join(dir, "acl"), []byte("topic read #\n"))
+	file := testkit.WriteFile(t, filepath.Join(dir, "conf"), []byte("user root\nlistener "+port+" 127.0.0.1\nallow_anonymous true\nacl_file "+acl+"\n"))
+	testkit.Serve(t, exec.Command(testkit.Program(t, "mosquitto"), "-c", file), testkit.Listening("tcp", address))
+	h := start(t, Settings{"type": "mqtt", "url": "mqtt://" + address, "topic": "up/${n}"})
+	h.putNumbers(0, 5)
+	h.wantCause("not authorized")
 }
 
 func TestMosquitto(t *testing.T) {

@@ -232,6 +232,22 @@ func (set *Set) Probe(ctx context.Context, name string, raw Settings) error {
 	if err := s.target.probe(ctx, env, firstRows(env.Engine.FindOutbox(plugins.QueueName(plugins.KindSink, name)), probeRows)); err != nil {
 		return errors.New(oneLine(s.config.Hide(err.Error())))
 	}
+	if _, rehearsed := s.target.(*sqlTarget); rehearsed {
+		return nil
+	}
+	return set.checkRunning(name, raw)
+}
+
+// checkRunning returns the failure of a sink that runs with these settings, because some failures show only with a real row.
+func (set *Set) checkRunning(name string, raw Settings) error {
+	for _, k := range set.list() {
+		if k.name != name || !maps.Equal(k.status.Load().raw, raw) {
+			continue
+		}
+		if c := k.describe(); c.State == plugins.StateAway && c.Queue > 0 {
+			return errors.New("the server is reachable, but the latest attempt to write the queued rows failed: " + c.Error)
+		}
+	}
 	return nil
 }
 

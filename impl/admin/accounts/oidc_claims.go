@@ -39,6 +39,8 @@ func (c *claims) whyMissing(name string) string {
 	switch {
 	case slices.Contains(c.unverified, name):
 		return fmt.Sprintf("the provider has not verified your %s (%s_verified is not true)", strings.ReplaceAll(name, "_", " "), name)
+	case c.values[name] != nil:
+		return fmt.Sprintf("the claim %q names no groups; check %sgroups_claim", name, oidcKey)
 	case elsewhere[name] != nil || name == "groups" && c.values["hasgroups"] != nil:
 		return "the provider left out your groups because you are in too many (group overage); an administrator must use app roles, or send only the groups that are assigned to the application"
 	}
@@ -145,6 +147,15 @@ func claim(values map[string]any, name string) []string {
 				out = append(out, text)
 			}
 		}
+		return out
+	case map[string]any: // Zitadel maps each role to the organizations that have granted it
+		var out []string
+		for role, value := range v {
+			if grants, _ := value.(map[string]any); len(grants) > 0 {
+				out = append(out, role)
+			}
+		}
+		slices.Sort(out)
 		return out
 	}
 	for i := range len(name) {

@@ -1,8 +1,9 @@
-# A three-node cluster on one machine. Start it with:
+# A three-node cluster on one machine. In this directory, store two secrets in .env once, and then start the cluster:
 #
-#   LACEWING_COOKIE=$(openssl rand -hex 32) LACEWING_PASSWORD=$(openssl rand -hex 16) docker compose up
+#   (umask 077; set -C; printf 'LACEWING_COOKIE=%s\nLACEWING_PASSWORD=%s\n' $(openssl rand -hex 32) $(openssl rand -hex 16) >.env)
+#   docker compose up
 #
-# Use the same values at every start, for example by storing them in a .env file next to this one.
+# Log in to the console as admin, with the password in .env.
 # The ports are published on loopback only, and match those that "make cluster" uses.
 name: lacewing
 

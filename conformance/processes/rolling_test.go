@@ -130,9 +130,9 @@ func startBalancer(t *testing.T, cl *clustertest.Cluster, program string) (strin
 		pairs = append(pairs, fmt.Sprintf("10.0.0.%d:1883", i+1), b.MQTT, fmt.Sprintf("10.0.0.%d port 8080", i+1), host+" port "+port)
 	}
 	conf, file := strings.NewReplacer(pairs...).Replace(manualBlock(t, program)), filepath.Join(dir, "balancer.conf")
-	args := []string{"-db", "-n", "200", "-f", file}
+	args := []string{"-db", "-n", "2000", "-f", file}
 	if program == "nginx" {
-		conf = "load_module /usr/lib/nginx/modules/ngx_stream_module.so; daemon off; master_process off; pid nginx.pid; events {}\n" + conf
+		conf = "load_module /usr/lib/nginx/modules/ngx_stream_module.so; daemon off; master_process off; pid nginx.pid;\n" + conf
 		args = []string{"-p", dir, "-e", "stderr", "-c", file}
 	}
 	testkit.WriteFile(t, file, []byte(conf))

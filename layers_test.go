@@ -71,6 +71,7 @@ var exceptions = map[string][]string{
 	"node/internal/...":           {"node/..."},
 	"internal/audit":              {"internal/caller", "internal/lazyregexp"},
 	"internal/rulesql":            {"internal/cborwire"},
+	"internal/forwarded":          {"internal/ipaddr"},
 	"internal/servertest":         {"internal/testkit"},
 	"internal/userfile":           {"internal/textfile", "internal/lazyregexp"},
 	"internal/certfile":           {"internal/textfile", "internal/lazyregexp"},

@@ -105,7 +105,7 @@ func logKeys() []Key {
 const (
 	addressDoc        = "Listen address for %s. A port alone listens on all IPv4 and IPv6 addresses. With port 0, the system chooses a port, which is logged. off disables the listener."
 	acceptorsDoc      = "Number of connections that the listener can accept concurrently."
-	maxHTTPClientsDoc = "Maximum number of concurrent connections. At the limit, a new connection replaces the one that has been idle longest."
+	maxHTTPClientsDoc = "Maximum number of clients that are served at a time. Further requests wait for up to 10 seconds, and then get status 503. Up to 16 times as many connections can be open."
 	mountpointDoc     = "End it with a slash. ${clientid} or %c stands for the client ID, and ${username} or %u for the username. A client is refused if the substituted value begins with $, or contains /, + or #. Any other placeholder refuses all clients."
 	accessDoc         = "Rule that allows or denies connections by source address, for example allow 10.0.0.0/8. Rules are checked in numerical order, and the first match decides. If no rule matches, the connection is allowed. Behind a proxy, the rules see the proxy's address, and bans see the client's."
 )

@@ -73,7 +73,7 @@ func emqxFormat[F any](refusal func(error) (int, F), rejection func(status int, 
 	return errorFormat{
 		realm: "emqx",
 		refuse: func(w http.ResponseWriter, err error) {
-			if admin.CodeOf(err) == admin.Stopping { // its kind would blame the leader
+			if code := admin.CodeOf(err); code == admin.Stopping || code == admin.Overloaded { // its kind would blame the leader
 				err = admin.Fail(admin.NodeDown, err.Error())
 			}
 			status, body := refusal(err)

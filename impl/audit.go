@@ -16,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/auditlog"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
+	"github.com/lacewing-mqtt/lacewing/internal/forwarded"
 	"github.com/lacewing-mqtt/lacewing/internal/textfile"
 )
 
@@ -42,7 +43,7 @@ const (
 // newEntry returns an audit entry that says who calls, and from where.
 func newEntry(r *http.Request, a caller.Actor, action string) auditlog.Entry {
 	e := auditlog.Entry{Action: action, ForwardedFor: audit.Truncate(strings.Join(r.Header.Values("X-Forwarded-For"), ", "), maxAuditName)}
-	if address := remote(r); address.IsValid() {
+	if address := forwarded.Caller(r); address.IsValid() {
 		e.Address = address.String()
 	}
 	setActor(&e, a)

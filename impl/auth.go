@@ -12,27 +12,17 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
+	"github.com/lacewing-mqtt/lacewing/internal/forwarded"
 )
-
-// remote returns the peer address of the connection, ignoring forwarding headers. A unix socket has no address.
-func remote(r *http.Request) netip.Addr {
-	ap, err := netip.ParseAddrPort(r.RemoteAddr)
-	if err != nil {
-		return netip.Addr{}
-	}
-	return ap.Addr().Unmap()
-}
 
 // origin is the address that decides whether a request has the rights of this machine. A request
 // that a reverse proxy has marked as forwarded has none, whatever address it names, so these
 // headers can only take rights away.
 func origin(r *http.Request) netip.Addr {
-	for _, name := range []string{"X-Forwarded-For", "Forwarded", "X-Real-Ip"} {
-		if _, forwarded := r.Header[name]; forwarded {
-			return netip.Addr{}
-		}
+	if forwarded.IsProxied(r) {
+		return netip.Addr{}
 	}
-	return remote(r)
+	return forwarded.Caller(r)
 }
 
 // bearer returns the login token of a request. A bearer token that is not in Lacewing's format is ignored, like any
@@ -61,7 +51,7 @@ func controlActor(r *http.Request) caller.Actor {
 
 // from adds the request's address to its caller.
 func from(r *http.Request, a caller.Actor) caller.Actor {
-	if address := remote(r); address.IsValid() {
+	if address := forwarded.Caller(r); address.IsValid() {
 		a.Address = address.String()
 	}
 	return a
@@ -98,7 +88,7 @@ func (s *Server) authenticate(k Kind, required credentials, w http.ResponseWrite
 func (s *Server) apiKeyOf(r *http.Request) (caller.Actor, bool) {
 	id, secret, ok := r.BasicAuth()
 	keys := s.o.Admin.Accounts
-	if ok && (keys.KnownApp(id, secret) || !keys.KnownUser(r.Context(), id, secret) && s.failed.wait(remote(r), time.Now()) == 0 && keys.CheckApp(id, secret)) {
+	if ok && (keys.KnownApp(id, secret) || !keys.KnownUser(r.Context(), id, secret) && s.failed.wait(forwarded.Caller(r), time.Now()) == 0 && keys.CheckApp(id, secret)) {
 		return from(r, keys.AppActor(id)), true
 	}
 	return anonymous, false
@@ -157,7 +147,7 @@ func (s *Server) authenticateUser(w http.ResponseWriter, r *http.Request, api *r
 		s.rejectCredentials(w, r, api)
 	case admin.LoginLocal:
 		if suppressed, ok := s.defaultRefused.Allow(time.Minute); ok {
-			s.log.Warn("default password rejected: it is only accepted from localhost", "peer", r.RemoteAddr, "suppressed", suppressed)
+			s.log.Warn("default password rejected: it is only accepted from localhost", "peer", forwarded.Caller(r), "suppressed", suppressed)
 		}
 		e, _ := errors.AsType[*admin.Error](err)
 		s.unauthorized(w, r, api, e.Message)
@@ -202,7 +192,7 @@ func (s *Server) rejectCredentials(w http.ResponseWriter, r *http.Request, api *
 
 // rejectIfThrottled rejects a request from an address with too many failed logins, and reports whether it did.
 func (s *Server) rejectIfThrottled(w http.ResponseWriter, r *http.Request, api *restAPI) bool {
-	wait := s.failed.wait(remote(r), time.Now())
+	wait := s.failed.wait(forwarded.Caller(r), time.Now())
 	if wait <= 0 {
 		return false
 	}
@@ -218,7 +208,7 @@ func (s *Server) rejectIfThrottled(w http.ResponseWriter, r *http.Request, api *
 
 func (s *Server) loginFailed(r *http.Request) {
 	s.counts.loginsFailed.Add(1)
-	s.failed.failed(remote(r), time.Now())
+	s.failed.failed(forwarded.Caller(r), time.Now())
 }
 
 // unauthorized writes a 401 response. A non-empty reason replaces the API's standard text.

@@ -2,86 +2,174 @@ package impl
 
 import (
 	"bufio"
-	"errors"
+	"context"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-func TestGate(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+// limitedServer serves a bench over loopback.
+type limitedServer struct {
+	*Limiter
+	t       *testing.T
+	address string
+}
+
+func (b *bench) serveLimited(t *testing.T, maxRequests, room int) limitedServer {
+	l := NewLimiter(maxRequests, func() int { return room }, slog.New(slog.DiscardHandler))
+	server := httptest.NewUnstartedServer(b.server.Handler(Dashboard))
+	server.Listener = l.Listener(server.Listener)
+	l.Attach(server.Config)
+	server.Start()
+	t.Cleanup(func() {
+		server.Close()
+		testkit.Eventually(t, "all connections are closed", func() bool { return l.Stats().Connections == 0 })
+	})
+	return limitedServer{l, t, server.Listener.Addr().String()}
+}
+
+func (s limitedServer) send(text string) net.Conn {
+	c, err := net.Dial("tcp", s.address)
+	testkit.Must(s.t, err)
+	s.t.Cleanup(func() { c.Close() })
+	testkit.Must(s.t, c.SetDeadline(time.Now().Add(testkit.Timeout)))
+	_, err = io.WriteString(c, text)
+	testkit.Must(s.t, err)
+	return c
+}
+
+func (s limitedServer) get(path string) net.Conn {
+	return s.send("GET " + path + " HTTP/1.1\r\nHost: x\r\n\r\n")
+}
+
+func (s limitedServer) want(c net.Conn, status int, text string) http.Header {
+	s.t.Helper()
+	response, err := http.ReadResponse(bufio.NewReader(c), nil)
+	testkit.Must(s.t, err)
+	body, err := io.ReadAll(response.Body)
+	if err != nil || response.StatusCode != status || !strings.Contains(string(body), text) {
+		s.t.Errorf("got %d %.200s, %v, want %d with %q", response.StatusCode, body, err, status, text)
 	}
-	release, entered := make(chan struct{}), make(chan struct{}, 16)
-	g := NewConnLimiter(4)
-	server := &http.Server{ConnState: g.ConnState, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/busy" {
-			entered <- struct{}{}
-			<-release
+	return response.Header
+}
+
+func TestSurplusRequestsWaitOrGet503(t *testing.T) {
+	const served, queued = 8, 20
+	b := newBench(t)
+	held, release := context.WithCancel(t.Context())
+	b.server.o.Sync = func(context.Context) bool {
+		<-held.Done()
+		return true
+	}
+	operationsV4() // parsed before any request waits
+	s := b.serveLimited(t, served, served+queued+minSpareConns)
+	var callers []net.Conn
+	for range served + queued {
+		callers = append(callers, s.get("/api/v4/nodes"))
+	}
+	testkit.Eventually(t, "the queue is full", func() bool { return s.Stats().Waiting == queued })
+	for _, api := range b.server.apis {
+		if s.want(s.get(api.prefix+"/nodes"), 503, "too many requests").Get("Retry-After") == "" {
+			t.Errorf("API %s sends no Retry-After", api.name)
 		}
-		_, _ = io.WriteString(w, "ok") // a client that is gone cannot be told
-	})}
-	ended := make(chan error, 1)
-	go func() { ended <- server.Serve(g.Listener(l)) }()
-	defer func() {
-		if err := server.Close(); err != nil {
-			t.Error(err)
+	}
+	s.want(s.get("/api/lacewing/v1/nodes"), 503, `"code":"overloaded"`)
+	for _, path := range []string{"/livez", "/readyz", "/readyz/changes", "/status", "/metrics"} {
+		s.want(s.get(path), 200, "")
+	}
+	release()
+	for _, c := range callers {
+		s.want(c, 401, "")
+	}
+	if got := s.Stats(); got.Delayed != queued || got.Rejected != int64(len(b.server.apis)+1) || got.Evicted != 0 {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestSilentConnectionsLockNobodyOut(t *testing.T) {
+	b := newBench(t)
+	for name, text := range map[string]string{
+		"nothing":           "",
+		"incomplete header": "GET / HTTP/1.1\r\nHost: x\r\nX: ",
+		"missing body":      "POST /livez HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			const limit = 1 + minSpareConns
+			s := b.serveLimited(t, 1, 0)
+			for range limit + 10 {
+				s.send(text)
+			}
+			s.want(s.get("/api/v4/nodes"), 401, "")
+			if got := s.Stats(); got.Evicted == 0 {
+				t.Errorf("got %+v, want evictions", got)
+			}
+		})
+	}
+}
+
+func TestNewConnectionHasTimeForItsRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := NewLimiter(1, func() int { return 0 }, nil)
+		conns := map[net.Conn]*limitedConn{}
+		for range 1 + minSpareConns {
+			l.makeRoom()
+			conn, _ := net.Pipe()
+			conns[conn] = l.add(conn)
 		}
-		if err := <-ended; !errors.Is(err, http.ErrServerClosed) {
-			t.Errorf("serve ended with %v", err)
+		if evicted, wait := l.makeRoom(); evicted != nil || wait != idleGrace {
+			t.Fatalf("got %v and a wait of %v, want no eviction during the grace period", evicted, wait)
 		}
-		testkit.Eventually(t, "all connections are closed", func() bool { return g.Open() == 0 })
-	}()
-	dial := func(text string) net.Conn {
-		t.Helper()
-		c, err := net.Dial("tcp", l.Addr().String())
-		if err != nil {
-			t.Fatal(err)
+		time.Sleep(idleGrace)
+		evicted, _ := l.makeRoom()
+		if isOpen, _ := conns[evicted].markBusy(); isOpen {
+			t.Error("the request of an evicted connection would be carried out")
 		}
-		t.Cleanup(func() { c.Close() }) // it may be closed already
-		if _, err := io.WriteString(c, text); err != nil {
-			t.Fatal(err)
-		}
-		return c
-	}
-	answered := func(c net.Conn, within time.Duration) bool {
-		_ = c.SetReadDeadline(time.Now().Add(within)) // an open connection takes deadlines
-		resp, err := http.ReadResponse(bufio.NewReader(c), nil)
-		if err != nil {
-			return false
-		}
-		resp.Body.Close()
-		return resp.StatusCode == 200
-	}
-	const ask = "GET / HTTP/1.1\r\nHost: x\r\n\r\n"
-	// Headers that never end make room for who asks, the oldest first.
-	for range 20 {
-		dial("GET / HTTP/1.1\r\nHost: x\r\nX: ")
-	}
-	for range 6 {
-		if !answered(dial(ask), 5*time.Second) {
-			t.Fatal("a good client got no answer beside slow ones")
-		}
-	}
-	if g.Evicted() < 20 || g.Open() > 4 {
-		t.Errorf("%d made room, %d are open, want 20 or more and at most 4", g.Evicted(), g.Open())
-	}
-	// Connections that are being answered are left alone: a further one waits.
-	for range 4 {
-		dial("GET /busy HTTP/1.1\r\nHost: x\r\n\r\n")
-		<-entered
-	}
-	late := dial(ask)
-	if answered(late, 100*time.Millisecond) {
-		t.Error("a connection above the limit was answered")
-	}
-	close(release)
-	if !answered(late, 5*time.Second) {
-		t.Error("the one that waited got no answer")
+	})
+}
+
+// TestUsefulAnswersUnderOverload simulates callers of a listener that can serve 1,000 requests per second. As with a POST,
+// the listener learns only afterward that a caller has given up.
+func TestUsefulAnswersUnderOverload(t *testing.T) {
+	const places, work, seconds = 100, 100 * time.Millisecond, 30
+	for _, timeout := range []time.Duration{time.Second, time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			l := NewLimiter(places, func() int { return 1 << 20 }, slog.New(slog.DiscardHandler))
+			l.makeRoom()
+			r := httptest.NewRequest("POST", "/", nil)
+			var mu sync.Mutex
+			var callers sync.WaitGroup
+			useful, end := 0, time.Now().Add(seconds*time.Second)
+			for range 14 * places {
+				callers.Go(func() {
+					for time.Now().Before(end) {
+						ctx, cancel := context.WithTimeout(t.Context(), timeout)
+						if turn := l.awaitTurn(r); turn != nil {
+							time.Sleep(work)
+							l.endTurn(ctx, turn)
+							mu.Lock()
+							if ctx.Err() == nil && time.Now().Before(end) {
+								useful++
+							}
+							mu.Unlock()
+						}
+						cancel()
+					}
+				})
+			}
+			callers.Wait()
+			if rejected := l.Stats().Rejected; useful < 900*seconds || (rejected > 0) != (timeout < maxQueueWait) || l.serving != 0 {
+				t.Errorf("timeout %v: got %d useful answers per second, %d rejections and %d places in use", timeout, useful/seconds, rejected, l.serving)
+			}
+		})
 	}
 }

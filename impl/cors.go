@@ -3,23 +3,32 @@ package impl
 import (
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/forwarded"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
+
+const allowedOriginsKey = "management.allowed_origins"
+
+func (s *Server) allowsOrigin(page string) bool {
+	return page != "" && slices.ContainsFunc(s.o.Config().List(allowedOriginsKey), func(entry string) bool { return config.WebOrigin(entry) == page })
+}
 
 // applyCORS lets a browser show the response to a page of an allowed origin. It reports whether the request was that
 // page's preflight, which has no credentials and is answered here.
 //
 // Access-Control-Allow-Credentials is never set, so a page cannot read responses with a password that the browser remembers.
 func (s *Server) applyCORS(w http.ResponseWriter, r *http.Request) (answered bool) {
-	allowed := s.o.Config().List("management.allowed_origins")
-	if len(allowed) == 0 {
+	if len(s.o.Config().List(allowedOriginsKey)) == 0 {
 		return false
 	}
 	h := w.Header()
 	h.Add("Vary", "Origin")
 	page := r.Header.Get("Origin")
-	if page == "" || !slices.ContainsFunc(allowed, func(entry string) bool { return config.WebOrigin(entry) == page }) {
+	if !s.allowsOrigin(page) {
 		return false
 	}
 	h.Set("Access-Control-Allow-Origin", page)
@@ -32,4 +41,32 @@ func (s *Server) applyCORS(w http.ResponseWriter, r *http.Request) (answered boo
 	h.Set("Access-Control-Max-Age", "600")
 	w.WriteHeader(http.StatusNoContent)
 	return true
+}
+
+// crossOrigin has no trusted origins of its own, because it cannot forget one when the setting changes.
+var crossOrigin http.CrossOriginProtection
+
+// rejectCrossOrigin rejects a change from a page whose origin is not allowed, and reports whether it did. A browser adds a
+// password that it remembers to the forms of any page.
+func (s *Server) rejectCrossOrigin(api *restAPI, w http.ResponseWriter, r *http.Request) bool {
+	page := r.Header.Get("Origin")
+	if crossOrigin.Check(r) == nil || s.allowsOrigin(page) {
+		return false
+	}
+	// Over plain HTTP, a browser sends no Sec-Fetch-Site. The check then relies on Host, which many proxies replace.
+	if r.Header.Get("Sec-Fetch-Site") == "" && forwarded.IsProxied(r) && !isForgeable(r) {
+		return false
+	}
+	if suppressed, ok := s.originRefused.Allow(time.Minute); ok {
+		s.log.Warn("request from another origin rejected", "origin", audit.Truncate(page, maxAuditName), "key", allowedOriginsKey, loglimit.Key, suppressed)
+	}
+	api.format.reject(w, r, http.StatusForbidden, "a page on another origin may not make changes: add its origin to "+allowedOriginsKey)
+	return true
+}
+
+// isForgeable reports whether a request has a password that a browser may have remembered, and needs no preflight.
+func isForgeable(r *http.Request) bool {
+	_, _, hasPassword := r.BasicAuth()
+	needsPreflight := r.Method != http.MethodPost || r.Header.Get("X-Requested-With") != "" || r.Header.Get("Content-Type") == "application/json"
+	return hasPassword && !needsPreflight
 }

@@ -2,7 +2,10 @@ package impl
 
 import (
 	"net/http/httptest"
+	"strings"
 	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestAllowedOrigins(t *testing.T) {
@@ -35,5 +38,41 @@ func TestAllowedOrigins(t *testing.T) {
 				t.Errorf("got Vary: %q, want Origin", w.Header().Values("Vary"))
 			}
 		})
+	}
+}
+
+func TestOtherOriginCannotWrite(t *testing.T) {
+	b := newBench(t, "management.allowed_origins=https://app.example")
+	testkit.Must(t, b.store.CreateUser(t.Context(), "eve", "secret", ""))
+	const other, proxied = "Origin=http://other.example ", "X-Forwarded-For=192.0.2.1 "
+	for _, c := range []struct {
+		name, headers string
+		rejected      bool
+	}{
+		{"curl", "", false},
+		{"console", "Origin=http://example.com", false},
+		{"allowed origin", "Origin=https://app.example Sec-Fetch-Site=cross-site", false},
+		{"form", other + "Sec-Fetch-Site=cross-site", true},
+		{"form on another port", other + "Sec-Fetch-Site=same-site", true},
+		{"form over plain HTTP", other, true},
+		{"sandboxed form", "Origin=null", true},
+		{"form through a proxy", other + proxied + "Content-Type=text/plain;application/json", true},
+		{"script through a proxy", other + proxied + "Sec-Fetch-Site=cross-site Content-Type=application/json", true},
+		{"console behind an HTTPS proxy", other + proxied + "Sec-Fetch-Site=same-origin", false},
+		{"console behind a proxy that replaces Host", other + proxied + "Authorization=Bearer", false},
+		{"Swagger UI behind that proxy", other + proxied + "X-Requested-With=SwaggerUI", false},
+	} {
+		for _, api := range b.server.apis {
+			r, w := httptest.NewRequest("POST", api.prefix+"/banned", strings.NewReader("{}")), httptest.NewRecorder()
+			r.SetBasicAuth("eve", "secret")
+			for header := range strings.FieldsSeq(c.headers) {
+				name, value, _ := strings.Cut(header, "=")
+				r.Header.Set(name, value)
+			}
+			b.server.Handler(Dashboard).ServeHTTP(w, r)
+			if rejected := w.Code == 403 && strings.Contains(w.Body.String(), allowedOriginsKey); rejected != c.rejected {
+				t.Errorf("%s, API %s: got %d %s", c.name, api.name, w.Code, w.Body)
+			}
+		}
 	}
 }

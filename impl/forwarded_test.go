@@ -1,9 +1,11 @@
 package impl
 
 import (
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestForwardedRequestIsNotLocal(t *testing.T) {
@@ -25,5 +27,40 @@ func TestForwardedRequestIsNotLocal(t *testing.T) {
 	}
 	if got := strings.Count(b.logged.String(), "default password"); got != 1 {
 		t.Errorf("got %d warnings about three refusals, want 1", got)
+	}
+}
+
+func TestCallerBehindProxy(t *testing.T) {
+	const job, colleague = "198.51.100.1", "198.51.100.2"
+	b := newBench(t)
+	for _, c := range []struct{ name, peer, header, want string }{
+		{"local proxy", near, job, job},
+		{"local proxy over IPv6", "[::1]", job, job},
+		{"entry of the caller's own", near, colleague + ", " + job, job},
+		{"no address", near, "unknown", near},
+		{"untrusted peer", far, job, far},
+		{"untrusted peer that claims to be local", far, near, far},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			b.server.failed = newLoginThrottle(1, time.Hour, failSources)
+			logIn := func(peer, header string, want int) *http.Request {
+				t.Helper()
+				r, w := httptest.NewRequest("GET", "/api/v3/brokers", nil), httptest.NewRecorder()
+				r.RemoteAddr = peer + ":40000"
+				r.Header.Set("X-Forwarded-For", header)
+				r.SetBasicAuth("revoked", "key")
+				b.server.Handler(API).ServeHTTP(w, r)
+				if w.Code != want {
+					t.Errorf("from %s for %q: got %d, want %d", peer, header, w.Code, want)
+				}
+				return r
+			}
+			r := logIn(c.peer, c.header, 401)
+			if got := newEntry(r, anonymous, loginAction).Address; got != c.want {
+				t.Errorf("the audit log has the address %s, want %s", got, c.want)
+			}
+			logIn(c.want, "", 429)
+			logIn(near, colleague, 401)
+		})
 	}
 }

@@ -114,15 +114,16 @@ func (c *brokerCollector) Collect(ch chan<- prometheus.Metric) {
 }
 
 var (
-	alarmsDesc   = prometheus.NewDesc("lacewing_alarms", "Number of active alarms, by name and severity.", []string{"name", "severity"}, nil)
-	alertsDesc   = prometheus.NewDesc("lacewing_alerts", "Number of active alerts on this node, by kind and severity.", []string{"kind", "severity"}, nil)
-	expiryDesc   = prometheus.NewDesc("lacewing_certificate_expiry_timestamp_seconds", "Unix time at which a listener's certificate expires.", []string{"listener"}, nil)
-	lifetimeDesc = prometheus.NewDesc("lacewing_certificate_lifetime_seconds", "Validity period of a listener's certificate.", []string{"listener"}, nil)
+	alarmsDesc      = prometheus.NewDesc("lacewing_alarms", "Number of active alarms, by name and severity.", []string{"name", "severity"}, nil)
+	alertsDesc      = prometheus.NewDesc("lacewing_alerts", "Number of active alerts on this node, by kind and severity.", []string{"kind", "severity"}, nil)
+	alarmAlertsDesc = prometheus.NewDesc("lacewing_alarm_alerts", "Number of active alerts of the kind alarm, by name and severity.", []string{"name", "severity"}, prometheus.Labels{"kind": "alarm"})
+	expiryDesc      = prometheus.NewDesc("lacewing_certificate_expiry_timestamp_seconds", "Unix time at which a listener's certificate expires.", []string{"listener"}, nil)
+	lifetimeDesc    = prometheus.NewDesc("lacewing_certificate_lifetime_seconds", "Validity period of a listener's certificate.", []string{"listener"}, nil)
 )
 
 // exportHealth exports the active alarms, the active alerts and the certificate expiry times.
 func exportHealth(ch chan<- prometheus.Metric, g diagnosis.Gauges) {
-	for desc, counts := range map[*prometheus.Desc]diagnosis.Counts{alarmsDesc: g.Alarms, alertsDesc: g.Alerts} {
+	for desc, counts := range map[*prometheus.Desc]diagnosis.Counts{alarmsDesc: g.Alarms, alertsDesc: g.Alerts, alarmAlertsDesc: g.AlarmAlerts} {
 		for name, bySeverity := range counts {
 			for severity, n := range bySeverity {
 				ch <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(n), name, severity)

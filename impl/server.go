@@ -45,7 +45,7 @@ func (k Kind) plugin() string {
 const (
 	maxBody        = 1 << 20
 	maxOpenBody    = 16 << 10         // for operations that need no credentials
-	bodyTimeout    = 30 * time.Second // from the end of the header to the end of the body
+	bodyTimeout    = 30 * time.Second // from the start of handling to the end of the body
 	requestTimeout = 15 * time.Second // for handling one management request
 )
 
@@ -113,6 +113,7 @@ type Server struct {
 	caughtUp atomic.Bool  // the local metadata has been up to date at least once since the start
 
 	defaultRefused loglimit.Limiter // warnings about the default password
+	originRefused  loglimit.Limiter // warnings about other origins
 }
 
 // New returns a Server. It does not open any listener.
@@ -179,8 +180,7 @@ func (s *Server) Handler(k Kind) http.Handler {
 			}
 			s.counts.add(api, a.status, time.Since(start))
 		}()
-		_ = http.NewResponseController(w).SetReadDeadline(start.Add(bodyTimeout)) // only test writers lack deadlines
-		s.serve(k, api, a, r)
+		s.serveInTurn(k, api, a, r)
 	})
 }
 
@@ -197,10 +197,12 @@ func (s *Server) serve(k Kind, api *restAPI, w http.ResponseWriter, r *http.Requ
 		return
 	}
 	if api != nil {
-		s.serveAPI(api, k, w, r)
+		if !s.rejectCrossOrigin(api, w, r) {
+			s.serveAPI(api, k, w, r)
+		}
 		return
 	}
-	if _, _, named := r.BasicAuth(); named && !s.caughtUp.Load() {
+	if _, _, named := r.BasicAuth(); named && !s.caughtUp.Load() && !isHealthCheck(r) {
 		s.catchUp(ctx, s.o.Sync) // credentials are part of the metadata
 	}
 	s.page(k, w, r)

@@ -13,7 +13,7 @@ import (
 
 // metrics returns the Prometheus metrics that the EMQ APIs have no place for.
 func (n *Node) metrics() []impl.Metric {
-	return slices.Concat(n.registryMetrics(), n.networkMetrics(), n.listeners.Metrics(), n.admissionMetrics(), n.authMetrics(), n.accessMetrics(), n.engineMetrics(), n.pluginMetrics(), n.ruleMetrics(), n.streamMetrics(), n.tenantMetrics(), n.connectorMetrics(), n.backupMetrics(), n.backlogMetrics(), []impl.Metric{{
+	return slices.Concat(n.registryMetrics(), n.networkMetrics(), n.listeners.Metrics(), n.listeners.HTTPMetrics(), n.admissionMetrics(), n.authMetrics(), n.accessMetrics(), n.engineMetrics(), n.pluginMetrics(), n.ruleMetrics(), n.streamMetrics(), n.tenantMetrics(), n.connectorMetrics(), n.backupMetrics(), n.backlogMetrics(), []impl.Metric{{
 		Name: "lacewing_log_dropped_total", Help: "Log lines that were dropped because the log output was blocked, too slow or failing.",
 		Counter: true, Value: float64(n.logging.dropped()),
 	}, {
@@ -128,10 +128,14 @@ func (n *Node) connectorMetrics() (out []impl.Metric) {
 				Labels: map[string]string{"kind": c.Kind, "name": c.Name},
 			})
 		}
-		running := int64(0)
-		if c.State == plugins.StateRunning {
+		var running, failing int64
+		switch c.State {
+		case plugins.StateRunning:
 			running = 1
+		case plugins.StateAway:
+			failing = 1
 		}
+		add("failing", "1 while the connector on this node tries to use the remote system and fails, otherwise 0.", false, failing)
 		add("running", "1 while the web hook or bridge on this node can reach the remote system, otherwise 0.", false, running)
 		add("queue", "Messages or events queued on this node.", false, int64(c.Queue))
 		add("queue_bytes", "Size of the messages or events that are queued or not yet acknowledged, in bytes.", false, c.QueueBytes)

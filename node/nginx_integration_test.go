@@ -3,6 +3,7 @@
 package node_test
 
 import (
+	"bytes"
 	"fmt"
 	"net"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 // startManualNginx runs nginx with the example of the manual in front of upstream, and returns its address.
@@ -64,6 +66,30 @@ func TestNginxExampleOfTheManual(t *testing.T) {
 	}
 	expect(t, n, 200, "POST", "/api/v3/users", map[string]string{"username": "eve", "password": "a-password"})
 	get("/metrics", 200, "eve", "a-password")
+
+	device := nodetest.Connect(t, n.Addr("mqtt:tcp external"), "site/7")
+	defer device.Leave()
+	get("/api/lacewing/v1/clients/site%2F7", 200, "eve", "a-password")
+	get("/api/lacewing/v1/clients/site%2F7%2Fqueue", 404, "eve", "a-password")
+
+	users := []byte("username,password\n")
+	for i := range 15_000 {
+		users = fmt.Appendf(users, "device%060d,a-password\n", i)
+	}
+	for _, c := range []struct {
+		origin string
+		file   []byte
+		status int
+	}{{"http://" + proxy, users, 202}, {"http://other.example", nil, 403}} {
+		r, err := http.NewRequest("POST", base+"/api/lacewing/v1/device_users/imports?dry_run=true", bytes.NewReader(c.file))
+		testkit.Must(t, err)
+		r.SetBasicAuth("eve", "a-password")
+		r.Header.Set("Origin", c.origin)
+		r.Close = true
+		if got, err := testkit.Do(http.DefaultClient, r); err != nil || got.Status != c.status {
+			t.Errorf("import from a page of %s: got %d %.200s, %v, want %d", c.origin, got.Status, got.Body, err, c.status)
+		}
+	}
 
 	if answer := get("/api-docs", 200); answer.Request.URL.Path != "/broker/api-docs/" {
 		t.Errorf("the redirect leads to %s", answer.Request.URL)

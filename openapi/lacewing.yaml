@@ -2970,17 +2970,18 @@ components:
         | `too_many_requests` | 429 | This address has had too many failed logins. |
         | `internal` | 500 | The node has failed. |
         | `no_quorum` | 503 | The metadata cannot be changed at present. A change may still take effect. |
+        | `overloaded` | 503 | The node has too many requests, and has not carried this one out. It is safe to repeat. |
         | `stopping` | 503 | This node is shutting down. |
         | `unavailable` | 503 | A node or service that the request needs does not respond. |
       enum: [invalid_request, unknown_name, invalid_statement, unauthorized, forbidden, not_found, unknown_operation,
         method_not_allowed, already_exists, in_use, overlap, read_only, stale_version, count_mismatch, already_running, locked,
         lock_lost, limit_reached, upgrade_required, rejected, precondition_failed, too_large, invalid_file, too_many_requests,
-        internal, no_quorum, stopping, unavailable]
+        internal, no_quorum, stopping, unavailable, overloaded]
       x-enum-varnames: [CodeInvalidRequest, CodeUnknownName, CodeInvalidStatement, CodeUnauthorized, CodeForbidden, CodeNotFound,
         CodeUnknownOperation, CodeMethodNotAllowed, CodeAlreadyExists, CodeInUse, CodeOverlap, CodeReadOnly, CodeStaleVersion,
         CodeCountMismatch, CodeAlreadyRunning, CodeLocked, CodeLockLost, CodeLimitReached, CodeUpgradeRequired, CodeRejected,
         CodePreconditionFailed, CodeTooLarge, CodeInvalidFile, CodeTooManyRequests, CodeInternal, CodeNoQuorum, CodeStopping,
-        CodeUnavailable]
+        CodeUnavailable, CodeOverloaded]
 
     Troubles:
       type: object
@@ -3618,7 +3619,7 @@ components:
 
     StreamMessageProperties:
       type: object
-      description: 'MQTT 5 properties, exactly as they were published.'
+      description: 'MQTT 5 properties, exactly as they were published. To publish them, pass them as `raw_properties`.'
       properties:
         content_type: {type: string, x-go-type-skip-optional-pointer: true}
         correlation_data: {type: string, format: byte, description: In Base64., x-go-type-skip-optional-pointer: true}
@@ -4605,11 +4606,12 @@ components:
         retain: {type: boolean, x-go-type-skip-optional-pointer: true}
         from: {type: string, maxLength: 256, description: The client ID to show as the publisher. The default is `http`., x-go-type-skip-optional-pointer: true}
         properties: {$ref: '#/components/schemas/MessageProperties'}
+        raw_properties: {$ref: '#/components/schemas/StreamMessageProperties'}
       example: {topic: cmd/pump1, payload: stop, qos: 1, properties: {response_topic: replies/42, message_expiry_interval: 60}}
 
     MessageProperties:
       type: object
-      description: MQTT 5 properties.
+      description: 'MQTT 5 properties as text. For binary correlation data or repeated user properties, use `raw_properties` instead.'
       additionalProperties: false
       properties:
         content_type: {type: string, x-go-type-skip-optional-pointer: true}
@@ -5042,7 +5044,7 @@ components:
         actor: {type: string, description: 'Name of the user or ID of the API key. For a failed login, it is the name that was tried.', example: ann}
         actor_type: {$ref: '#/components/schemas/ActorType'}
         role: {$ref: '#/components/schemas/Role'}
-        address: {type: string, description: IP address of the connection. Absent for the control socket., x-go-type-skip-optional-pointer: true}
+        address: {type: string, description: 'IP address of the caller, as the connection or a reverse proxy on the same machine shows it. Absent for the control socket.', x-go-type-skip-optional-pointer: true}
         forwarded_for: {type: string, description: 'The `X-Forwarded-For` header of the request, which is not verified.', x-go-type-skip-optional-pointer: true}
         api: {type: string, description: 'The API that was called: `v2`, `v3`, `lacewing` or `node`.', x-go-type-skip-optional-pointer: true}
         action: {type: string, description: 'The operation ID, or `login`.', example: update_config}

@@ -398,6 +398,10 @@ func startNodeWithAllMetrics(t *testing.T) string {
 	resp, err := http.Post(base+"/api/lacewing/v1/tenants", "application/json", strings.NewReader(`{"name": "idle"}`))
 	testkit.Must(t, err)
 	resp.Body.Close()
+	resp, err = http.Post(base+"/api/lacewing/v1/publish", "application/json", strings.NewReader(`{"topic": "idle", "payload": "not JSON"}`))
+	testkit.Must(t, err)
+	resp.Body.Close()
+	testkit.Eventually(t, "the validation's alarm", func() bool { return strings.Contains(get(t, base+"/metrics"), "lacewing_alarm_alerts") })
 	testkit.Eventually(t, "the memory alarm", func() bool { return strings.Contains(get(t, base+"/metrics"), "process_memory_high_watermark") })
 	return base
 }

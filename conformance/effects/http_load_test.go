@@ -109,7 +109,7 @@ func (d *drip) given() int64 {
 // TestSlowRequests opens more connections than the API accepts, and sends requests on them that never end. It does the same on
 // the MQTT port. Other callers are served at once, and the slow requests are closed at their timeouts.
 func TestSlowRequests(t *testing.T) {
-	p := launch(t, 0, nil)
+	p := launch(t, 0, map[string]string{"management.listener.http.max_clients": "32"}) // fewer connections than the test opens
 	b := p.watch()
 	memory := p.grownAtMost(96 << 20)
 	var all, headers []net.Conn

@@ -62,6 +62,7 @@ const (
 	InUse              Code = "in_use"
 	LimitReached       Code = "limit_reached"
 	Overlap            Code = "overlap"
+	Overloaded         Code = "overloaded"
 	PreconditionFailed Code = "precondition_failed"
 	ReadOnly           Code = "read_only"
 	StaleVersion       Code = "stale_version"

@@ -21,6 +21,8 @@ type Gauges struct {
 	// Alerts counts the active alerts by kind, including the kinds that have none. It omits default_password, which
 	// costs a password hash to check.
 	Alerts Counts
+	// AlarmAlerts counts the alerts of the kind "alarm" by the name of their alarm.
+	AlarmAlerts Counts
 	// Certificates has the certificate expiry time of each TLS listener.
 	Certificates map[string]time.Time
 	// Lifetimes has the validity period of each of those certificates.
@@ -44,7 +46,7 @@ func (m *Monitor) Gauges(ctx context.Context) (Gauges, error) { return m.gauges(
 
 // gauges handles askGauges on this node.
 func (m *Monitor) gauges(context.Context, struct{}) (Gauges, error) {
-	g := Gauges{Alarms: Counts{}, Alerts: Counts{}, Replication: m.replication()}
+	g := Gauges{Alarms: Counts{}, Alerts: Counts{}, AlarmAlerts: Counts{}, Replication: m.replication()}
 	for _, a := range m.o.Engine.Alarms().List() {
 		name, _, _ := strings.Cut(a.ID, ".")
 		g.Alarms.add(name, a.Severity, 1)
@@ -59,6 +61,10 @@ func (m *Monitor) gauges(context.Context, struct{}) (Gauges, error) {
 	}
 	for _, t := range m.activeAlerts() {
 		g.Alerts.add(string(t.Kind), string(t.Severity), 1)
+		if t.Kind == api.TroubleKindAlarm && t.Name != nil {
+			name, _, _ := strings.Cut(*t.Name, ".")
+			g.AlarmAlerts.add(name, string(t.Severity), 1)
+		}
 	}
 	if m.o.Certificates != nil {
 		g.Certificates, g.Lifetimes = map[string]time.Time{}, map[string]time.Duration{}

@@ -64,6 +64,15 @@ func (s *Slots) Release(slot *Slot) bool {
 	return true
 }
 
+// Resize changes the limit, which must stay positive. It evicts nothing.
+func (s *Slots) Resize(limit int) {
+	s.Limit = limit
+	for s.older.Len() > limit/2 {
+		slot := s.older.Remove(s.older.Back()).(*Slot)
+		slot.half, slot.place = &s.younger, s.younger.PushFront(slot)
+	}
+}
+
 // Len returns the number of slots in use.
 func (s *Slots) Len() int { return s.older.Len() + s.younger.Len() }
 

@@ -9,11 +9,13 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/forwarded"
 	"github.com/lacewing-mqtt/lacewing/node/websocket"
 )
 
-func trusted(t *testing.T, who ...string) (a transport.Access) {
+func trusted(t *testing.T, who ...string) func(netip.Addr) bool {
 	t.Helper()
+	var a transport.Access
 	for _, w := range who {
 		r, err := transport.ParseAccessRule("allow " + w)
 		if err != nil {
@@ -21,7 +23,7 @@ func trusted(t *testing.T, who ...string) (a transport.Access) {
 		}
 		a = append(a, r)
 	}
-	return a
+	return a.Allows
 }
 
 // TestForwarded: whose address a client has by what proxies write.
@@ -60,8 +62,8 @@ func TestForwarded(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			told := ""
-			u, err := websocket.NewUpgrader(websocket.Options{Forwarding: websocket.Forwarding{
-				Address: c.header, Port: "X-Forwarded-Port", Trusted: trusted(t, "127.0.0.0/8", "::1", "10.0.0.0/8"),
+			u, err := websocket.NewUpgrader(websocket.Options{Forwarding: forwarded.Policy{
+				Address: c.header, Port: "X-Forwarded-Port", Trusts: trusted(t, "127.0.0.0/8", "::1", "10.0.0.0/8"),
 				Ignored: func(_ netip.AddrPort, header, _ string) { told = header },
 			}})
 			if err != nil {
@@ -88,7 +90,7 @@ func TestForwarded(t *testing.T) {
 func TestForwardedDrivers(t *testing.T) {
 	for name, o := range drivers {
 		t.Run(name, func(t *testing.T) {
-			_, l := listen(t, o, websocket.Options{Forwarding: websocket.Forwarding{Address: "X-Forwarded-For", Trusted: trusted(t, "127.0.0.1")}})
+			_, l := listen(t, o, websocket.Options{Forwarding: forwarded.Policy{Address: "X-Forwarded-For", Trusts: trusted(t, "127.0.0.1")}})
 			infos := make(chan engine.ConnInfo, 1)
 			if err := l.ServeFunc(func(i engine.ConnInfo, t engine.Transport) (transport.Endpoint, error) {
 				infos <- i

@@ -3,7 +3,7 @@
 // keeps only the state of the current frame, and runs on the event loops like plain TCP. Gateways use the package for
 // other protocols too; see [Messages].
 //
-// Extensions such as compression are not supported, and the Origin header is not checked. See [Forwarding] for clients
+// Extensions such as compression are not supported, and the Origin header is not checked. See [forwarded.Policy] for clients
 // behind an HTTP proxy.
 package websocket
 
@@ -23,6 +23,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/forwarded"
 )
 
 // Options configure an Upgrader. The zero value is valid.
@@ -30,7 +31,7 @@ type Options struct {
 	// Path is the URL path to serve. The default is "/mqtt". Queries and trailing slashes are ignored.
 	Path string
 	// Forwarding determines the address of a client behind a proxy.
-	Forwarding Forwarding
+	Forwarding forwarded.Policy
 	// Protocols are the accepted subprotocols. The default is the MQTT subprotocols.
 	Protocols []string
 	// Messages is for protocols other than MQTT. Text frames are then accepted, and output must go through [Messages].
@@ -121,7 +122,7 @@ func (u *Upgrader) UpgradeConn(info *engine.ConnInfo, p []byte) (c transport.Cod
 	case !complete:
 		return nil, 0, nil, nil
 	}
-	chosen, from := false, forwarded{o: &o.Forwarding}
+	chosen, from := false, o.Forwarding.NewHeaders()
 	up := ws.Upgrader{
 		ReadBufferSize: defaultRequest,
 		OnRequest: func(uri []byte) error {
@@ -132,7 +133,7 @@ func (u *Upgrader) UpgradeConn(info *engine.ConnInfo, p []byte) (c transport.Cod
 			return nil
 		},
 		OnHeader: func(key, value []byte) error {
-			from.header(string(key), string(value))
+			from.Add(string(key), string(value))
 			return nil
 		},
 		// Called for each subprotocol that the client offers, in order, until one is accepted.
@@ -144,7 +145,7 @@ func (u *Upgrader) UpgradeConn(info *engine.ConnInfo, p []byte) (c transport.Cod
 			if !chosen && !o.AnyProtocol {
 				return nil, ws.RejectConnectionError(ws.RejectionStatus(http.StatusBadRequest), ws.RejectionReason("subprotocol "+o.Protocols[0]+" is required"))
 			}
-			client, ok := from.client(info.Peer)
+			client, ok := from.Client(info.Peer)
 			if !ok {
 				return nil, ws.RejectConnectionError(ws.RejectionStatus(http.StatusBadRequest), ws.RejectionReason(o.Forwarding.Address+" does not contain an IP address"))
 			}

@@ -6,8 +6,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -39,7 +37,7 @@ func (s *Service) Compose(in api.NewMessage) (m *engine.Message, err error) {
 			return nil, admin.Fail(admin.BadParam, "the payload is not valid base64: "+err.Error())
 		}
 	}
-	if err := setProperties(m, conv.Deref(in.Properties)); err != nil {
+	if err := applyProperties(m, in); err != nil {
 		return nil, admin.Fail(admin.BadParam, err.Error())
 	}
 	if limit := s.cluster.Config().Bytes("mqtt.max_packet_size"); int64(len(m.Topic)+len(m.Properties)+len(m.Payload)+packetOverhead) > limit {
@@ -48,7 +46,8 @@ func (s *Service) Compose(in api.NewMessage) (m *engine.Message, err error) {
 	return m, nil
 }
 
-func setProperties(m *engine.Message, in api.MessageProperties) error {
+// setProperties takes the user properties from user, and all others from in.
+func setProperties(m *engine.Message, in api.MessageProperties, user []api.UserProperty) error {
 	isText := func(s string) bool { return len(s) <= packet.MaxString && packet.ValidText(s) }
 	var p packet.Properties
 	switch format := in.PayloadFormatIndicator; {
@@ -72,11 +71,11 @@ func setProperties(m *engine.Message, in api.MessageProperties) error {
 	if in.CorrelationData != "" {
 		p = p.AddCorrelationData([]byte(in.CorrelationData))
 	}
-	for _, name := range slices.Sorted(maps.Keys(in.UserProperties)) {
-		if !isText(name) || !isText(in.UserProperties[name]) {
-			return fmt.Errorf("the user property %.40q is too long or contains an invalid character", name)
+	for _, u := range user {
+		if !isText(u.Key) || !isText(u.Value) {
+			return fmt.Errorf("the user property %.40q is too long or contains an invalid character", u.Key)
 		}
-		p = p.AddUser(name, in.UserProperties[name])
+		p = p.AddUser(u.Key, u.Value)
 	}
 	m.Properties, m.HasExpiry, m.Expiry = p, in.MessageExpiryInterval != nil, uint32(conv.Deref(in.MessageExpiryInterval))
 	return nil

@@ -12,17 +12,12 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/forwarded"
 	"github.com/lacewing-mqtt/lacewing/node/websocket"
 )
 
 // maxConsoleClients limits the MQTT clients that connect from the console.
 const maxConsoleClients = 1024
-
-// localProxy gives the clients of a reverse proxy on this machine their own addresses. Otherwise
-// they would have the address 127.0.0.1, which has full access under the built-in access rules.
-var localProxy = websocket.Forwarding{Address: "X-Forwarded-For", Trusted: transport.Access{
-	{Allow: true, Prefix: netip.MustParsePrefix("127.0.0.0/8")}, {Allow: true, Prefix: netip.MustParsePrefix("::1/128")},
-}}
 
 // consoleMQTT serves MQTT over WebSocket on the console's HTTP listener, because browsers often cannot reach the MQTT
 // ports. Its clients belong to a listener named "console", which is created when the first one connects.
@@ -49,7 +44,7 @@ func (c *consoleMQTT) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	up, err := websocket.NewUpgrader(webSocketOptions(c.set.o.Config(), websocket.Options{
-		Path: r.URL.Path, Forwarding: localProxy,
+		Path: r.URL.Path, Forwarding: forwarded.LocalProxy,
 		MaxRequest: 2 * maxHeader, // the HTTP server has applied its own limit
 	}))
 	if err == nil {

@@ -34,6 +34,7 @@ const (
 // httpServers holds the HTTP listeners and the control socket.
 type httpServers struct {
 	bind func(network, address string) (net.Listener, error)
+	room func() int // for the connections of one listener
 	log  *slog.Logger
 
 	mu   sync.Mutex // guards open
@@ -50,7 +51,7 @@ type httpListener struct {
 	bound   net.Addr
 	socket  net.Listener  // below TLS
 	cert    *certs.Bundle // nil without TLS
-	limiter *impl.ConnLimiter
+	limiter *impl.Limiter // nil for the control socket
 	server  *http.Server
 	done    chan struct{} // closed when the server has stopped accepting
 }
@@ -61,7 +62,7 @@ type httpSpec struct {
 	scheme    string // http or https
 	address   string
 	acceptors int
-	max       int // connection limit
+	max       int // requests in progress
 	access    transport.Access
 	tls       *transport.TLS
 	handler   http.Handler
@@ -75,14 +76,14 @@ func (s httpSpec) equal(o httpSpec) bool {
 
 // ServeControl serves handler on the control socket, and calls remove when the set has closed it.
 func (s *Set) ServeControl(socket net.Listener, handler http.Handler, remove func() error) {
-	l := &httpListener{name: "control socket", remove: remove, socket: socket, bound: socket.Addr(), limiter: impl.NewConnLimiter(0)}
+	l := &httpListener{name: "control socket", remove: remove, socket: socket, bound: socket.Addr()}
 	s.http.serve(l, socket, handler)
 }
 
 // challengeService takes the place of a plugin's name for the listener that answers ACME challenges. It serves no API.
 const challengeService = "acme"
 
-// maxChallengeClients limits the connections of that listener, which anyone can reach.
+// maxChallengeClients takes the place of max_clients for that listener, which anyone can reach.
 const maxChallengeClients = 64
 
 // OpenChallenge opens the listener that answers ACME challenges. [Set.CloseHTTP] closes it.
@@ -105,14 +106,15 @@ func (s *Set) URL(plugin string) string {
 func (s *Set) HTTPListeners() []admin.Listener {
 	var out []admin.Listener
 	for _, l := range s.http.servingAPI() {
+		stats := l.limiter.Stats()
 		row := admin.Listener{
 			Service: admin.ServiceAPI, Protocol: l.spec.scheme, Address: displayAddress(l.spec.address, l.bound),
-			Acceptors: l.spec.acceptors, MaxConnections: l.spec.max, Connections: l.limiter.Open(),
+			Acceptors: l.spec.acceptors, MaxConnections: l.spec.max, Connections: stats.Connections,
 		}
 		if l.spec.plugin == "dashboard" {
 			row.Service = admin.ServiceDashboard
 		}
-		if n := l.limiter.Evicted(); n > 0 {
+		if n := stats.Evicted; n > 0 {
 			row.Shutdowns = map[string]int64{"overload": n}
 		}
 		out = append(out, row)
@@ -156,7 +158,8 @@ func (h *httpServers) servingAPI() []*httpListener {
 func (h *httpServers) listen(s httpSpec) (*httpListener, error) { return h.listenAt(s.address, s) }
 
 func (h *httpServers) listenAt(at string, s httpSpec) (*httpListener, error) {
-	l := &httpListener{name: s.scheme + " " + s.plugin, spec: s, limiter: impl.NewConnLimiter(s.max)}
+	l := &httpListener{name: s.scheme + " " + s.plugin, spec: s}
+	l.limiter = impl.NewLimiter(s.max, h.room, h.log.With("listener", l.name))
 	network, address, err := transport.ParseAddress(at)
 	if err != nil {
 		return nil, &startup.Error{What: "listener " + l.name, Err: err, Code: startup.ExitConfig}
@@ -192,7 +195,9 @@ func (h *httpServers) serve(l *httpListener, socket net.Listener, handler http.H
 		// The handler treats "OPTIONS *" like any other unknown path.
 		DisableGeneralOptionsHandler: true,
 		ErrorLog:                     log.New(&httpErrorLog{log: h.log.With("listener", l.name)}, "", 0),
-		ConnState:                    l.limiter.ConnState,
+	}
+	if l.limiter != nil {
+		l.limiter.Attach(l.server)
 	}
 	h.mu.Lock()
 	h.open = append(h.open, l)

@@ -33,6 +33,8 @@ type Options struct {
 	Network interface {
 		Listen(network, address string) (net.Listener, error)
 	}
+	// MemoryLimit returns the bytes that the node may use, or 0 if that is unknown.
+	MemoryLimit func() uint64
 	// EnsureZone defines a zone in the engine if only a plugin's listener refers to it.
 	EnsureZone func(cfg *config.Config, name string) error
 	// Serving returns an error while the node is starting or stopping.
@@ -59,7 +61,9 @@ func New(o Options) *Set {
 	if o.Network != nil {
 		bind = o.Network.Listen
 	}
-	return &Set{o: o, closed: map[string]closedListener{}, http: httpServers{bind: bind, log: o.Log}}
+	s := &Set{o: o, closed: map[string]closedListener{}, http: httpServers{bind: bind, log: o.Log}}
+	s.http.room = s.roomForHTTP
+	return s
 }
 
 // Serve starts accepting clients on the MQTT and gateway listeners. Gateway listeners that are opened later accept

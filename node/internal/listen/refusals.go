@@ -10,8 +10,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/impl"
+	"github.com/lacewing-mqtt/lacewing/internal/forwarded"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
-	"github.com/lacewing-mqtt/lacewing/node/websocket"
 )
 
 // refusalInterval is the minimum time between two log lines about the same misconfiguration of a listener.
@@ -33,9 +33,10 @@ func (s *Set) connectionLimitLogger(name, key string, l config.Listener) func(ne
 
 // forwarding returns the reverse proxy settings of a WebSocket listener, with a callback that logs a proxy which
 // seems to be missing from them.
-func (s *Set) forwarding(name, key string, w *config.WebSocket) websocket.Forwarding {
+func (s *Set) forwarding(name, key string, w *config.WebSocket) forwarded.Policy {
 	var limiter loglimit.Limiter
 	trusted := ipRules(w.TrustedProxies)
+	trusts := func(a netip.Addr) bool { return len(trusted) > 0 && trusted.Allows(a) }
 	ignored := func(peer netip.AddrPort, header, value string) {
 		// Any client on the internet can send such a header. From this machine or a private network it probably comes
 		// from a proxy, whose clients then all have the proxy's address and permissions.
@@ -51,7 +52,7 @@ func (s *Set) forwarding(name, key string, w *config.WebSocket) websocket.Forwar
 		switch {
 		case w.AddressHeader != header:
 			message, setting = "forwarded address ignored because its header is not configured: the client has the proxy's address and permissions", ".proxy_address_header"
-		case len(trusted) > 0 && trusted.Allows(from):
+		case trusts(from):
 			message, setting = "client rejected: the proxy's header does not contain an IP address", ".proxy_address_header"
 		default:
 			message, setting = "forwarded address ignored because the proxy is not trusted: the client has the proxy's address and permissions", ".trusted_proxies"
@@ -59,7 +60,7 @@ func (s *Set) forwarding(name, key string, w *config.WebSocket) websocket.Forwar
 		s.o.Log.Error(message, "listener", name, "key", key+setting, "peer", peer, "header", header,
 			"value", value[:min(len(value), 100)], loglimit.Key, suppressed)
 	}
-	return websocket.Forwarding{Address: w.AddressHeader, Port: w.PortHeader, Trusted: trusted, Ignored: ignored}
+	return forwarded.Policy{Address: w.AddressHeader, Port: w.PortHeader, Trusts: trusts, Ignored: ignored}
 }
 
 // Metrics returns the Prometheus metrics of the MQTT and gateway listeners.

@@ -1,23 +1,22 @@
-package websocket
+// Package forwarded determines the address of a client behind HTTP proxies.
+package forwarded
 
 import (
 	"net/netip"
 	"strconv"
 	"strings"
-
-	"github.com/lacewing-mqtt/lacewing/engine/transport"
 )
 
-// Forwarding configures how the address of a client behind an HTTP proxy is determined. Any client can send a
+// Policy configures how the address of a client behind an HTTP proxy is determined. Any client can send a
 // forwarding header, so the header counts only if it comes from a trusted proxy.
-type Forwarding struct {
+type Policy struct {
 	// Address is the name of the header that lists the client and the proxies, such as X-Forwarded-For or Forwarded
 	// (RFC 7239). If it is "", all such headers are ignored.
 	Address string
 	// Port is the name of the header with the client's port. If it is "", a port in the Address header is used.
 	Port string
-	// Trusted matches the addresses of trusted proxies. If it is empty, no proxy is trusted.
-	Trusted transport.Access
+	// Trusts reports whether an address belongs to a trusted proxy. If it is nil, no proxy is trusted.
+	Trusts func(netip.Addr) bool
 	// Ignored, if not nil, is called for a request whose forwarding header is not used. It must not block.
 	Ignored func(peer netip.AddrPort, header, value string)
 }
@@ -25,15 +24,18 @@ type Forwarding struct {
 // commonHeaders are the headers in which proxies usually pass on the client's address.
 var commonHeaders = []string{"X-Forwarded-For", "Forwarded", "X-Real-Ip", "X-Client-Ip", "True-Client-Ip", "Cf-Connecting-Ip"}
 
-// forwarded collects the forwarding headers of one request.
-type forwarded struct {
-	o                 *Forwarding
+// Headers collects the forwarding headers of one request.
+type Headers struct {
+	o                 *Policy
 	addresses, ports  []string
 	other, otherValue string // the first of commonHeaders that is present but not configured
 }
 
-// header processes one request header.
-func (f *forwarded) header(key, value string) {
+// NewHeaders returns an empty collection to which the policy applies.
+func (p *Policy) NewHeaders() Headers { return Headers{o: p} }
+
+// Add processes one request header.
+func (f *Headers) Add(key, value string) {
 	switch {
 	case f.o.Address != "" && strings.EqualFold(key, f.o.Address):
 		if strings.EqualFold(key, "Forwarded") {
@@ -56,12 +58,12 @@ func (f *forwarded) header(key, value string) {
 	}
 }
 
-// client returns the address of the client whose request arrived from peer. ok is false if a trusted proxy sent
+// Client returns the address of the client whose request arrived from peer. ok is false if a trusted proxy sent
 // something that is not an address. The client is then unknown, and must not get the proxy's permissions.
 //
 // Each proxy appends the address that it received the request from, so an entry can be trusted only if the hop to its
 // right is trusted. The client is the rightmost entry that is not a trusted proxy. Entries further left may be forged.
-func (f *forwarded) client(peer netip.AddrPort) (client netip.AddrPort, ok bool) {
+func (f *Headers) Client(peer netip.AddrPort) (client netip.AddrPort, ok bool) {
 	client = peer
 	n := len(f.addresses)
 	for i := range n {
@@ -95,7 +97,7 @@ func (f *forwarded) client(peer netip.AddrPort) (client netip.AddrPort, ok bool)
 	return client, true
 }
 
-func (f *forwarded) trusts(a netip.Addr) bool { return len(f.o.Trusted) > 0 && f.o.Trusted.Allows(a) }
+func (f *Headers) trusts(a netip.Addr) bool { return f.o.Trusts != nil && f.o.Trusts(a) }
 
 // parseEntry parses an address as proxies write it. The port, the brackets around IPv6 and quotes are optional.
 func parseEntry(s string) (netip.AddrPort, bool) {

@@ -51,7 +51,7 @@ func TestReadme(t *testing.T) {
 	for _, link := range regexp.MustCompile(`<(http://127\.0\.0\.1:.*?)>`).FindAllStringSubmatch(readText(t, "README.md"), -1) {
 		steps = append(steps, step{command: "curl --noproxy '*' -fsS -o /dev/null " + link[1] + "\n"})
 	}
-	runSteps(t, steps, dir, append(env, "no_proxy=127.0.0.1", "PATH="+linkPrograms(t, "curl", "flit")+":"+os.Getenv("PATH")))
+	runSteps(t, steps, dir, append(env, "no_proxy=127.0.0.1", "PATH="+linkPrograms(t, "curl")+":"+os.Getenv("PATH")))
 }
 
 // TestTestingGuide runs the guide's script, and then the contract tests as its CI job does.

@@ -38,6 +38,10 @@ build_python() {
 	done
 	node python/generate.mjs "$root/openapi/lacewing.yaml" "$out/lacewing_sdk" --root
 	cd "$out"
+	if [ -z "$destination" ] && ! command -v flit >/dev/null; then
+		echo "The SDK is in tools/sdk/$out. To also build a wheel, install flit."
+		return
+	fi
 	flit build --format wheel
 	package=$(echo dist/*.whl)
 }

@@ -87,6 +87,8 @@ type PublishOptions struct {
 	QoS        int
 	Retain     bool
 	Properties *lacewing.MessageProperties
+	// RawProperties replaces Properties for binary correlation data, repeated user properties, or those of a stream's message.
+	RawProperties *lacewing.StreamMessageProperties
 }
 
 // Publish publishes a payload, which may be binary. options may be nil.
@@ -96,6 +98,7 @@ func (c *Client) Publish(ctx context.Context, topic string, payload []byte, opti
 		message.Qos = options.QoS
 		message.Retain = options.Retain
 		message.Properties = options.Properties
+		message.RawProperties = options.RawProperties
 	}
 	return c.PublishMessage(ctx, message)
 }

@@ -1,11 +1,15 @@
 """Uses the installed package against the node that the environment names."""
 
+import errno
 import json
 import os
 import socket
 import unittest
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
+from threading import Barrier
+from unittest.mock import patch
 
 from lacewing_sdk import APIError, Client, LacewingError, lacewing, v2, v3, v3_code
 
@@ -107,6 +111,30 @@ class TestClient(unittest.TestCase):
         self.assertEqual(b"".join(client.export_stream(name)).count(b"\n"), 3)
         self.want_error(lambda: client.delete_stream(name, if_match='"old"'), "precondition_failed", 412)
         client.delete_stream(name, if_match=stream["etag"])
+
+    def test_parallel_publishes(self) -> None:
+        name, count = "parallel-python", 1000
+        client = Client(API, APP)
+        client.put_stream(name, {"filters": [name]})
+        self.addCleanup(client.delete_stream, name)
+        properties = {"correlation_data": b"\0\xff", "user_properties": [{"key": "k", "value": "2"}, {"key": "k", "value": "1"}]}
+        start = Barrier(count)
+
+        def publish(number: int) -> None:
+            start.wait()
+            client.publish(name, str(number), qos=1, properties=properties)
+
+        with ThreadPoolExecutor(count) as pool:
+            list(pool.map(publish, range(count)))
+        self.assertEqual(client.list_stream_messages(name, offset=count, wait=5)["items"][0]["properties"], properties)
+        self.assertCountEqual([int(message["payload"]) for message in client.iter_stream_messages(name)], range(count))
+
+    def test_early_response(self) -> None:
+        self.want_error(lambda: Client(API, "wrong:key").import_device_users(b"x" * 12_000_000), "unauthorized", 401)
+
+    def test_no_route(self) -> None:
+        with patch("socket.create_connection", side_effect=OSError(errno.EHOSTUNREACH, "No route to host")):
+            self.want_error(Client(API, APP, retries=0).list_nodes, "unreachable", 0)
 
     def test_warning(self) -> None:
         with self.assertLogs("lacewing_sdk") as logs:

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -129,5 +130,33 @@ func TestClientFaults(t *testing.T) {
 				t.Errorf("got %v, want the message %q", err, fault.Message)
 			}
 		})
+	}
+}
+
+func TestClientParallelPublishes(t *testing.T) {
+	const name, count = "parallel-go", 1000
+	ctx, client := t.Context(), must(sdk.New(api, key))
+	must(client.PutStream(ctx, name, lacewing.StreamSpec{Filters: []string{name}}))
+	defer client.DeleteStream(ctx, name, nil)
+	properties := &lacewing.StreamMessageProperties{CorrelationData: []byte{0, 0xff}, UserProperties: []lacewing.UserProperty{{Key: "k", Value: "2"}, {Key: "k", Value: "1"}}}
+	results := make(chan error)
+	for i := range count {
+		go func() {
+			results <- errorOf(client.Publish(ctx, name, fmt.Append(nil, i), &sdk.PublishOptions{QoS: 1, RawProperties: properties}))
+		}()
+	}
+	for range count {
+		wantError(t, <-results, "", 0)
+	}
+	must(client.ListStreamMessages(ctx, name, &lacewing.ListStreamMessagesParams{Offset: sdk.Ptr[int64](count), Wait: sdk.Ptr(5)}))
+	seen := map[string]bool{}
+	for message, err := range client.IterStreamMessages(ctx, name, nil) {
+		if err != nil || seen[string(message.Payload)] || !reflect.DeepEqual(message.Properties, properties) {
+			t.Fatalf("got %+v, %v, want a new message with the published properties", message, err)
+		}
+		seen[string(message.Payload)] = true
+	}
+	if len(seen) != count {
+		t.Errorf("got %d messages, want %d", len(seen), count)
 	}
 }

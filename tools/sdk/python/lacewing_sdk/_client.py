@@ -1,7 +1,7 @@
 """The client of the package's root."""
 
 import base64
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from . import models, v2, v3, v3_code
 from ._error import LacewingError
@@ -33,17 +33,25 @@ class Client(Operations):
         *,
         qos: int = 0,
         retain: bool = False,
-        properties: models.MessageProperties | None = None,
+        properties: models.MessageProperties | models.StreamMessageProperties | None = None,
     ) -> models.Published:
-        """Publish text or binary data."""
+        """Publish text or binary data. The properties can be text, or have the form in which a stream returns them."""
         try:
             encoded = base64.b64encode(payload.encode() if isinstance(payload, str) else payload).decode()
         except (TypeError, ValueError) as error:
             raise LacewingError("invalid_argument", f"the payload must be text or bytes: {error}") from error
         message: models.NewMessage = {"topic": topic, "payload": encoded, "base64": True, "qos": qos, "retain": retain}
         if properties is not None:
-            message["properties"] = properties
+            _add_properties(message, properties)
         return self.publish_message(message)
+
+    def publish_message(self, body: models.NewMessage) -> models.Published:
+        """Publish a message. The correlation data in raw_properties is bytes."""
+        encoded: Any = body
+        match encoded:
+            case {"raw_properties": {"correlation_data": bytes(data)} as raw}:
+                encoded = {**body, "raw_properties": {**raw, "correlation_data": base64.b64encode(data).decode()}}
+        return super().publish_message(encoded)
 
     @property
     def v2(self) -> _V2:
@@ -64,3 +72,20 @@ class Client(Operations):
         other = object.__new__(api)
         vars(other).update(vars(self))
         return other
+
+
+def _add_properties(message: models.NewMessage, properties: Any) -> None:
+    """Use raw_properties only if necessary, because older nodes do not have that field."""
+    if not isinstance(properties, dict):
+        raise LacewingError("invalid_argument", "the properties must be a dict")
+    data = properties.get("correlation_data", "")
+    user = properties.get("user_properties", {})
+    fields: Any = dict(properties)
+    if not isinstance(data, bytes) and not isinstance(user, list):
+        message["properties"] = fields
+        return
+    if isinstance(data, str):
+        fields["correlation_data"] = data.encode()
+    if isinstance(user, dict):
+        fields["user_properties"] = [{"key": key, "value": value} for key, value in user.items()]
+    message["raw_properties"] = fields

@@ -2,8 +2,6 @@
 
 import json
 import re
-import socket
-import ssl
 from typing import Any
 from urllib.error import URLError
 
@@ -32,11 +30,7 @@ class LacewingError(Exception):
 def network_error(error: Exception, host: str) -> LacewingError:
     """Describe a request that got no complete response."""
     reason = error.reason if isinstance(error, URLError) else error
-    code = "connection_failed"
-    if isinstance(reason, TimeoutError):
-        code = "timeout"
-    elif isinstance(reason, (ConnectionRefusedError, socket.gaierror, ssl.SSLCertVerificationError)):
-        code = "unreachable"
+    code = "timeout" if isinstance(reason, TimeoutError) else "connection_failed"
     return LacewingError(code, f"{host}: {reason}")
 
 

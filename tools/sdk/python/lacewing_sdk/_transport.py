@@ -9,8 +9,9 @@ import time
 from collections.abc import Callable, Iterator
 from http.client import HTTPException, HTTPResponse, IncompleteRead
 from typing import Any
-from urllib.request import HTTPErrorProcessor, HTTPSHandler, Request, build_opener
+from urllib.request import HTTPErrorProcessor, Request, build_opener
 
+from ._connection import Handler
 from ._error import LacewingError, check_response, network_error
 from ._http import BaseClient
 
@@ -57,7 +58,7 @@ class CheckedClient(BaseClient):
         super().__init__(url, key, timeout=timeout)
         self._retries = retries
         self._on_warning = on_warning
-        self._opener = build_opener(_EveryResponse, HTTPSHandler(context=context))
+        self._opener = build_opener(_EveryResponse, Handler(context))
 
     def _segment(self, value: Any) -> str:
         if value in (None, "", ".", ".."):
@@ -134,7 +135,7 @@ def decode_field(value: Any, *path: str) -> Any:
 def _can_retry(method: str, error: LacewingError) -> bool:
     """Report whether another attempt may succeed and cannot apply a change twice."""
     is_temporary = error.code == "connection_failed" or error.status in (502, 503, 504)
-    return error.code == "unreachable" or (method == "GET" and is_temporary)
+    return error.code in ("unreachable", "overloaded") or (method == "GET" and is_temporary)
 
 
 def _retry_delay(attempt: int, error: LacewingError) -> float:

@@ -138,9 +138,15 @@ function decodeField(value: unknown, path: string[]): unknown {
 }
 
 async function* readChunks(response: Response, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
+  const reader = response.body?.getReader(); // Safari cannot iterate over a stream
+  if (!reader) return;
   try {
-    yield* response.body ?? [];
+    for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+      yield chunk.value;
+    }
   } catch (cause) {
     throw networkError(cause, signal);
+  } finally {
+    await reader.cancel().catch(() => {}); // it fails only with the error that was just reported
   }
 }

@@ -35,7 +35,20 @@ export class LacewingError extends Error {
 }
 
 /** The codes with which Node.js reports a failure to connect, or to verify the server's certificate. */
-const unsentCodes = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|CERT_|UNABLE_TO_(GET_ISSUER|VERIFY)_|ERR_TLS_CERT_ALTNAME_)|SELF_SIGNED_CERT/;
+const unsentCodes = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|CERT_|UNABLE_TO_(GET_ISSUER|VERIFY)_|ERR_TLS_CERT_ALTNAME_)|SELF_SIGNED_CERT/;
+
+interface SystemError {
+  code?: string;
+  message?: string;
+  syscall?: string;
+  /** One for each address of the host. */
+  errors?: SystemError[];
+}
+
+/** A code such as EHOSTUNREACH can also end an established connection, so the system call decides. */
+function isUnsent(error?: SystemError): boolean {
+  return error?.errors?.every(isUnsent) ?? (error?.syscall === 'connect' || unsentCodes.test(error?.code ?? ''));
+}
 
 /** Describes a request that got no complete response. A browser does not reveal whether it was sent. */
 export function networkError(cause: unknown, signal?: AbortSignal): LacewingError {
@@ -44,9 +57,8 @@ export function networkError(cause: unknown, signal?: AbortSignal): LacewingErro
       ? new LacewingError('timeout', 'the server did not respond in time', { cause })
       : new LacewingError('canceled', 'the call was canceled', { cause });
   }
-  const reason = (cause as { cause?: { code?: string; message?: string } }).cause;
-  const isUnsent = unsentCodes.test(reason?.code ?? '');
-  return new LacewingError(isUnsent ? 'unreachable' : 'connection_failed', reason?.message || reason?.code || String(cause), { cause });
+  const reason = (cause as { cause?: SystemError }).cause;
+  return new LacewingError(isUnsent(reason) ? 'unreachable' : 'connection_failed', reason?.message || reason?.code || String(cause), { cause });
 }
 
 /** Throws the failure that a response reports. v2 and v3 report some with status 200. */

@@ -1,6 +1,6 @@
 import { segment, type CallOptions } from './base';
 import { LacewingError } from './error';
-import type { NewMessage, Published } from './lacewing';
+import type { MessageProperties, NewMessage, Published, UserProperty } from './lacewing';
 import { Operations } from './operations.gen';
 import { toBase64 } from './transport';
 import { createClient, type Client as GeneratedClient } from './v3/client';
@@ -10,7 +10,13 @@ export { LacewingError, type ClientErrorCode } from './error';
 export type * as models from './lacewing/types.gen';
 export type { ClientOptions } from './transport';
 
-export type PublishOptions = CallOptions & Pick<NewMessage, 'qos' | 'retain' | 'properties'>;
+/** MQTT 5 properties, as text or as a stream returns them. */
+export type PublishProperties = Omit<MessageProperties, 'correlation_data' | 'user_properties'> & {
+  correlation_data?: Uint8Array | string;
+  user_properties?: Record<string, string> | UserProperty[];
+};
+
+export type PublishOptions = CallOptions & Pick<NewMessage, 'qos' | 'retain'> & { properties?: PublishProperties };
 
 /** Has a method for each operation of the Lacewing API. Every failure is a {@link LacewingError}. */
 export class Client extends Operations {
@@ -20,11 +26,11 @@ export class Client extends Operations {
   readonly v3 = this.#generatedClient('/api/v3');
 
   /** Publish text or binary data. */
-  async publish(topic: string, payload: Uint8Array | string, { signal, ...options }: PublishOptions = {}): Promise<Published> {
+  async publish(topic: string, payload: Uint8Array | string, { signal, properties, ...options }: PublishOptions = {}): Promise<Published> {
     if (typeof payload !== 'string' && payload?.[Symbol.toStringTag] !== 'Uint8Array') {
       throw new LacewingError('invalid_argument', 'the payload must be a string or a Uint8Array');
     }
-    return this.publishMessage({ ...options, topic, payload: toBase64(payload), base64: true }, { signal });
+    return this.publishMessage({ ...options, ...encodeProperties(properties), topic, payload: toBase64(payload), base64: true }, { signal });
   }
 
   #generatedClient(path: string): GeneratedClient {
@@ -39,4 +45,15 @@ export class Client extends Operations {
     });
     return client;
   }
+}
+
+/** Uses `raw_properties` only if necessary, because older nodes do not have that field. */
+function encodeProperties(properties?: PublishProperties): Partial<NewMessage> {
+  if (!properties) return {};
+  const { correlation_data: data = '', user_properties: user = {} } = properties;
+  if (!ArrayBuffer.isView(data) && !Array.isArray(user)) {
+    return { properties: properties as MessageProperties };
+  }
+  const list = Array.isArray(user) ? user : Object.entries(user).map(([key, value]) => ({ key, value }));
+  return { raw_properties: { ...properties, correlation_data: toBase64(data), user_properties: list } };
 }

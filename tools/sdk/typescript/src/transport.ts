@@ -79,7 +79,7 @@ export class Transport {
 /** Reports whether another attempt may succeed and cannot apply a change twice. */
 function canRetry(method: string, error: LacewingError): boolean {
   const isTemporary = error.code === 'connection_failed' || [502, 503, 504].includes(error.status);
-  return error.code === 'unreachable' || (method === 'GET' && isTemporary);
+  return error.code === 'unreachable' || error.code === 'overloaded' || (method === 'GET' && isTemporary);
 }
 
 function retryDelay(attempt: number, error: LacewingError): number {

@@ -44,6 +44,37 @@ async function checkStream(): Promise<void> {
   await client.deleteStream(name, { ifMatch: stream.etag });
 }
 
+async function checkParallelPublishes(): Promise<void> {
+  const name = 'parallel-typescript';
+  const client = new Client(world.api, world.app);
+  await client.putStream(name, { filters: [name] });
+  const properties = { correlation_data: Uint8Array.of(0, 0xff), user_properties: [{ key: 'k', value: '2' }, { key: 'k', value: '1' }] };
+  const sent = Array.from({ length: 1000 }, (_, i) => String(i));
+  await Promise.all(sent.map((payload) => client.publish(name, payload, { qos: 1, properties })));
+  const last = await client.listStreamMessages(name, { offset: sent.length, wait: 5 });
+  await client.publish('reply', '', { properties: last.items[0]!.properties! });
+  const got: string[] = [];
+  for await (const message of client.iterStreamMessages(name)) {
+    assert.deepEqual(message.properties, properties);
+    got.push(Buffer.from(message.payload).toString());
+  }
+  assert.deepEqual(got.sort(), sent.sort());
+  await client.deleteStream(name);
+}
+
+async function checkPlatforms(): Promise<void> {
+  const using = (fetch: () => Promise<Response>) => new Client(world.api, world.app, { fetch, retries: 0 });
+  const failWith = (cause: object) => using(() => Promise.reject({ cause })).publish('a', '');
+  const noRoute = { code: 'EHOSTUNREACH', syscall: 'connect' };
+  await wantError(failWith(noRoute), 'unreachable', 0);
+  await wantError(failWith({ code: noRoute.code, errors: [noRoute, noRoute] }), 'unreachable', 0);
+  await wantError(failWith({ ...noRoute, syscall: 'read' }), 'connection_failed', 0);
+
+  const inSafari = new Response('backup', { headers: { 'Content-Type': 'application/octet-stream' } });
+  Object.defineProperty(inSafari.body, Symbol.asyncIterator, { value: undefined });
+  assert.equal(await text(await using(async () => inSafari).createBackup()), 'backup');
+}
+
 async function checkUploadAndWarning(): Promise<void> {
   const warnings: string[] = [];
   const client = new Client(world.api, world.app, { onWarning: (message) => warnings.push(message) });
@@ -71,6 +102,8 @@ async function checkFaults(): Promise<void> {
 export async function check(): Promise<void> {
   await checkErrors();
   await checkStream();
+  await checkParallelPublishes();
+  await checkPlatforms();
   await checkUploadAndWarning();
   await checkFaults();
 }

@@ -39,13 +39,14 @@ var healthy = map[string]string{
 	`lacewing_certificate_lifetime_seconds{listener="daily"}`:         "86400+0x1700",
 	`lacewing_log_dropped_total`:                                      "5+0x30",
 	`lacewing_backup_last_success_timestamp_seconds`:                  "0+0x30",
+	`emqx_messages_no_subscribers`:                                    "5+0x30",
 	`emqx_output_dropped`:                                             "5+0x30",
 	`emqx_messages_dropped`:                                           "5+0x30",
 	`lacewing_connector_running{kind="sink",name="db"}`:               "1+0x30",
 	`lacewing_connector_queue{kind="sink",name="db"}`:                 "9+0x30",
 }
 
-// alertCases replace one series of healthy, and name the only alert that fires at the end, or "" for none.
+// alertCases replace one series of healthy, or several that are separated by spaces, and name the only alert that fires at the end, or "" for none.
 var alertCases = []struct{ alert, series, values string }{
 	{"", `up`, "1+0x30"},
 	{"", `up`, "1+0x28 0 0"},
@@ -62,7 +63,14 @@ var alertCases = []struct{ alert, series, values string }{
 	{"LacewingMessagesDropped", `emqx_messages_dropped`, "0+10x30"},
 	{"LacewingConnectorDown", `lacewing_connector_running{kind="sink",name="db"}`, "1+0x20 0+0x9"},
 	{"LacewingConnectorDropping", `lacewing_connector_dropped_total{kind="bridge",name="b"}`, "0+1x30"},
-	{"LacewingStoreRejecting", `lacewing_store_refusing`, "0+0x29 1"},
+	{"", `emqx_messages_dropped emqx_messages_no_subscribers`, "0+10x30"},
+	{"LacewingAPIOverloaded", `lacewing_http_requests_rejected_total`, "0+10x30"},
+	{"LacewingStoreRejecting", `lacewing_store_refusing lacewing_alerts{kind="disk_full",severity="critical"}`, "1+0x30"},
+	{"LacewingStoreRejecting", `lacewing_store_refusing lacewing_alerts{kind="disk_fault",severity="critical"}`, "1+0x30"},
+	{"LacewingCriticalAlert", `lacewing_alerts{kind="disk_fault",severity="critical"}`, "1+0x30"},
+	{"LacewingCriticalAlert", `lacewing_store_refusing lacewing_alarm_alerts{name="replication_no_quorum",severity="warning"}`, "1+0x30"},
+	{"LacewingCriticalAlert", `lacewing_alerts{kind="plugin_unhealthy",severity="critical"}`, "1+0x30"},
+	{"LacewingConnectorDown", `lacewing_connector_failing lacewing_alerts{kind="plugin_unhealthy",severity="critical"}`, "1+0x30"},
 	{"LacewingStoreNearlyFull", `lacewing_store_max_bytes`, "1000+0x30"},
 	{"LacewingMemoryLimit", `lacewing_alarms{name="memory_limit",severity="critical"}`, "1+0x30"},
 	{"LacewingCertificateExpiring", `lacewing_certificate_expiry_timestamp_seconds{listener="l"}`, "1000000+0x30"},
@@ -72,8 +80,8 @@ var alertCases = []struct{ alert, series, values string }{
 	{"LacewingBackupFailed", `lacewing_alarms{name="backup_failed",severity="warning"}`, "1+0x30"},
 	{"", `lacewing_backup_last_success_timestamp_seconds`, "60+0x10 0+0x1500"}, // the node has restarted since
 	{"LacewingBackupOverdue", `lacewing_backup_last_success_timestamp_seconds`, "60+0x10 0+0x1600"},
-	{"LacewingAlarm", `lacewing_alerts{kind="alarm",severity="warning"}`, "1+0x30"},
-	{"LacewingCriticalAlert", `lacewing_alerts{kind="alarm",severity="critical"}`, "1+0x30"},
+	{"LacewingAlarm", `lacewing_alarm_alerts{name="clock_unset",severity="warning"}`, "1+0x30"},
+	{"LacewingCriticalAlert", `lacewing_alarm_alerts{name="store_pages",severity="critical"}`, "1+0x30"},
 }
 
 // samples returns the number of samples in promtool's notation.
@@ -104,11 +112,13 @@ func TestAlertRulesWithPromtool(t *testing.T) {
 			fmt.Fprintf(&tests, "  - {series: '%s{job=\"j\",instance=\"i\",%s}', values: %q}\n", name, labels, values)
 		}
 		for series, values := range healthy {
-			if series != c.series {
+			if !slices.Contains(strings.Fields(c.series), series) {
 				add(series, values)
 			}
 		}
-		add(c.series, c.values)
+		for series := range strings.FieldsSeq(c.series) {
+			add(series, c.values)
+		}
 		firing := ""
 		if c.alert != "" {
 			firing, tested = fmt.Sprintf(`{labels: '{alertname="%s"}', value: 1}`, c.alert), append(tested, c.alert)

@@ -21,6 +21,7 @@ import (
 var (
 	// metricSelector matches a broker metric in an expression, with its label matchers.
 	metricSelector = regexp.MustCompile(`\b((?:lacewing|emqx)_\w+)(?:\{([^}]*)\})?`)
+	labelMatcher   = regexp.MustCompile(`(\w+)([=!~]+)"(.*)"`)
 	counterUse     = regexp.MustCompile(`\b(?:rate|increase)\((\w+)`)
 )
 
@@ -33,9 +34,10 @@ func metricsWithEverySeries(t *testing.T) string {
 	}})
 	var body []byte
 	testkit.Retry(t, func() error {
-		for _, id := range []string{"node_down.other", "sessions_lost", "memory_limit", "backup_failed"} {
+		for _, id := range []string{"node_down.other", "sessions_lost", "memory_limit", "backup_failed", "replication_no_quorum", "store_pages"} {
 			n.Engine().Alarms().Raise(engine.Alarm{ID: id, Severity: "critical", Title: id})
 		}
+		n.Engine().Alarms().Raise(engine.Alarm{ID: "clock_unset", Severity: "warning"})
 		resp, err := http.Get("http://" + n.Addr("http management") + "/metrics")
 		if err != nil {
 			return err
@@ -52,6 +54,12 @@ func metricsWithEverySeries(t *testing.T) string {
 	return string(body)
 }
 
+// matchesLabel reports whether a line of /metrics satisfies a label matcher.
+func matchesLabel(line, matcher string) bool {
+	parts := labelMatcher.FindStringSubmatch(matcher)
+	return regexp.MustCompile(parts[1]+`="(`+parts[3]+`)"`).MatchString(line) != strings.HasPrefix(parts[2], "!")
+}
+
 // unservedSeries returns the selectors in expr that match no series, and the counters in it that are really gauges.
 func unservedSeries(metrics, expr string) (problems []string) {
 	lines := strings.Split(metrics, "\n")
@@ -59,7 +67,7 @@ func unservedSeries(metrics, expr string) (problems []string) {
 		matchers := strings.FieldsFunc(m[2], func(r rune) bool { return r == ',' || r == ' ' })
 		if !slices.ContainsFunc(lines, func(line string) bool {
 			return (strings.HasPrefix(line, m[1]+" ") || strings.HasPrefix(line, m[1]+"{")) &&
-				!slices.ContainsFunc(matchers, func(matcher string) bool { return !strings.Contains(line, matcher) })
+				!slices.ContainsFunc(matchers, func(matcher string) bool { return !matchesLabel(line, matcher) })
 		}) {
 			problems = append(problems, m[0]+" matches no series")
 		}

@@ -27,7 +27,7 @@ var (
 )
 
 // queryWords are those of the query language, and the labels that Prometheus adds.
-var queryWords = strings.Fields("by count histogram_quantile label_values max rate sum job instance")
+var queryWords = strings.Fields("by clamp_min count histogram_quantile label_values max rate sum job instance")
 
 // scrape starts a node with one of each object that has metrics, and returns its /metrics.
 func scrape(t *testing.T) string {

@@ -2,6 +2,8 @@
 #
 # The rules work with any job name. Severity "critical" means that clients are being rejected or acknowledged messages
 # are being lost, "warning" needs attention soon, and "info" can be normal. `lacewing ctl alerts` shows the details.
+#
+# A rule about an effect is silent while the rule about its cause is active. For that, give each cluster a job name of its own.
 groups:
   - name: lacewing-cluster
     rules:
@@ -14,9 +16,13 @@ groups:
           summary: Lacewing node {{ $labels.instance }} is down
           description: Prometheus cannot scrape the node. Without replication, its sessions and queued messages are unavailable until it returns.
 
-      # This also covers network partitions, and nodes that service discovery has removed from the targets.
+      # This covers network partitions, and nodes that service discovery has removed from the targets.
       - alert: LacewingPeerDown
-        expr: lacewing_alarms{name="node_down"} > 0
+        expr: >-
+          lacewing_alarms{name="node_down"} > 0
+          unless on (job, instance) lacewing_raft_has_leader == 0
+          unless on (job, instance) lacewing_alarms{name="node_down"} <= on (job) group_left ()
+          count by (job) (up == 0 and on (job, instance) last_over_time(lacewing_raft_has_leader[1d]))
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -44,18 +50,19 @@ groups:
     rules:
       # The delay allows for a rolling restart, during which each node's copies are briefly unreachable.
       - alert: LacewingUnderReplicated
-        expr: lacewing_replication_under_replicated_homes > 0
+        expr: lacewing_replication_under_replicated_homes > 0 unless on (job, instance) lacewing_alarms{name="node_down"}
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: Lacewing node {{ $labels.instance }} sees {{ $value }} homes with too few copies
-          description: The loss of another node can make sessions unavailable or lose them. Run `lacewing ctl cluster status`, and restart or replace the missing node.
+          description: The loss of another node can make sessions unavailable or lose them. Run `lacewing ctl cluster status`, and check the copies that are missing or lag behind.
 
       - alert: LacewingHomeUnavailable
         expr: >-
           sum without (state) (lacewing_replication_homes{state="down"})
           + sum without (state) (lacewing_replication_homes{state="adopting"}) > 0
           and lacewing_replication_wanted_copies > 1
+          unless on (job, instance) lacewing_raft_has_leader == 0
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -82,21 +89,21 @@ groups:
           summary: Subscribers on {{ $labels.instance }} are not keeping up
           description: Their messages are piling up or being dropped. Run `lacewing ctl top` to find the clients.
 
-      # As in EMQ, this counter includes messages that had no subscriber. Remove the rule if that is normal for you.
+      # As in EMQ, the first counter includes messages that had no subscriber. The threshold is below one message in five minutes.
       - alert: LacewingMessagesDropped
-        expr: rate(emqx_messages_dropped[5m]) > 0 and on (job, instance) lacewing_raft_has_leader
+        expr: rate(emqx_messages_dropped[5m]) - rate(emqx_messages_no_subscribers[5m]) > 0.001 and on (job, instance) lacewing_raft_has_leader
         for: 15m
         labels: {severity: info}
         annotations:
           summary: Lacewing node {{ $labels.instance }} is dropping {{ $value | humanize }} messages per second
-          description: The messages had no subscriber, were denied, or did not fit in a queue. See `lacewing ctl events --kind dropped`.
+          description: The messages were denied, or did not fit in a queue. See `lacewing ctl events --kind dropped`.
 
       - alert: LacewingConnectorDown
-        expr: lacewing_connector_running == 0 and lacewing_connector_queue > 0
+        expr: lacewing_connector_running == 0 and lacewing_connector_queue > 0 or lacewing_connector_failing == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The {{ $labels.kind }} {{ $labels.name }} on {{ $labels.instance }} is not sending its queue
+          summary: The {{ $labels.kind }} {{ $labels.name }} on {{ $labels.instance }} is not working
           description: The remote system is unreachable or rejects everything, or the connector is stopped. Run `lacewing ctl alerts`.
 
       - alert: LacewingConnectorDropping
@@ -108,8 +115,17 @@ groups:
 
   - name: lacewing-resources
     rules:
+      - alert: LacewingAPIOverloaded
+        expr: rate(lacewing_http_requests_rejected_total[2m]) > 0 unless on (job, instance) lacewing_raft_has_leader == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The listener {{ $labels.listener }} on {{ $labels.instance }} is rejecting API requests
+          description: Too many requests are in progress. Send fewer at a time, spread them over the nodes, or raise max_clients.
+
+      # A store also rejects messages without a quorum, which is not a fault of its disk.
       - alert: LacewingStoreRejecting
-        expr: lacewing_store_refusing == 1
+        expr: lacewing_store_refusing == 1 and on (job, instance) lacewing_alerts{kind=~"disk_full|disk_fault"} > 0
         labels: {severity: critical}
         annotations:
           summary: The message store on {{ $labels.instance }} is rejecting messages
@@ -117,8 +133,9 @@ groups:
 
       - alert: LacewingStoreNearlyFull
         expr: >-
-          sum without (kind, severity) (lacewing_alerts{kind="disk_full"}) > 0
-          or lacewing_store_bytes / (lacewing_store_max_bytes > 0) > 0.8
+          (sum without (kind, severity) (lacewing_alerts{kind="disk_full"}) > 0
+          or lacewing_store_bytes / (lacewing_store_max_bytes > 0) > 0.8)
+          unless lacewing_store_refusing == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -178,20 +195,26 @@ groups:
 
   - name: lacewing-alerts
     rules:
-      # A catch-all for the node's own critical alerts. It can fire together with a more specific rule above.
+      # A catch-all for the node's own critical alerts, except those that a rule above reports.
       - alert: LacewingCriticalAlert
-        expr: lacewing_alerts{severity="critical"} > 0
+        expr: >-
+          (lacewing_alerts{severity="critical",kind!~"alarm|node_away|no_majority|disk_full|memory_high|certificate_ends|queue_full|slow_consumer"} > 0
+          or lacewing_alarm_alerts{severity="critical",name!~"under_replicated|adoption_stalled|sessions_lost|outbox_drops"}
+          or lacewing_alarm_alerts{name="replication_no_quorum"})
+          unless (lacewing_alerts{kind="disk_fault"} and on (job, instance) lacewing_store_refusing == 1)
+          unless (lacewing_alarm_alerts{name="replication_no_quorum"} and on (job, instance) lacewing_raft_has_leader == 0)
+          unless (lacewing_alerts{kind="plugin_unhealthy"} <= on (job, instance) group_left () sum by (job, instance) (lacewing_connector_failing))
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: Lacewing node {{ $labels.instance }} reports a critical {{ $labels.kind }} alert
+          summary: Lacewing node {{ $labels.instance }} reports a critical {{ or $labels.name $labels.kind }} alert
           description: Run `lacewing ctl alerts`, or open the console's overview, for the details.
 
       # The same for alarms that are warnings.
       - alert: LacewingAlarm
-        expr: lacewing_alerts{kind="alarm",severity="warning"} > 0
+        expr: lacewing_alarm_alerts{severity="warning",name!~"backup_failed|under_replicated|replication_no_quorum"}
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Lacewing node {{ $labels.instance }} has {{ $value }} active alarms
+          summary: Lacewing node {{ $labels.instance }} has the alarm {{ $labels.name }}
           description: Run `lacewing ctl alarms` for the details.

@@ -25,7 +25,8 @@ type EarlyValidator interface {
 	Validator
 	// ValidateWill returns nil if a client may connect with the will m.
 	ValidateWill(m *Message, quick bool) (invalid *InvalidPayload, slow bool)
-	// ValidateDelayed returns nil if m, whose topic begins with $delayed/, may be accepted.
+	// ValidateDelayed returns nil if m may be accepted for later publication. Its topic begins with $delayed/, unless the
+	// caller is Engine.ValidateEarly.
 	ValidateDelayed(m *Message, quick bool) (invalid *InvalidPayload, slow bool)
 }
 
@@ -156,4 +157,19 @@ func (c *Conn) acknowledgeWithReason(b *Batch, p *packet.Publish, code packet.Re
 	c.queueAcks(b)
 	c.queueWait(b, wait{kind: ack.Kind, id: p.PacketID}, encoded)
 	return true
+}
+
+// ValidateEarly returns the *[InvalidPayload] with which [Engine.Publish] would reject m, as far as the [EarlyValidator] can tell
+// without calling the Publish hooks. It may block, and publishes nothing.
+func (e *Engine) ValidateEarly(m *Message) error {
+	v := e.hooks.Load().early
+	if v == nil {
+		return nil
+	}
+	inside := *m
+	inside.Inside = true
+	if invalid, _ := v.ValidateDelayed(&inside, false); invalid != nil {
+		return invalid
+	}
+	return nil
 }

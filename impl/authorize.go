@@ -36,7 +36,7 @@ type policy struct {
 func policyOf(method string, o *openapi3.Operation) (p policy) {
 	text := func(name string) string { s, _ := o.Extensions[name].(string); return s }
 	p.role, p.self, p.audit = caller.Role(text("x-required-role")), text("x-allow-self"), auditMode(text("x-audit"))
-	p.redact, p.auditFirst = o.Extensions["x-redact"] == true, o.Extensions["x-audit-first"] == true
+	p.redact, p.auditFirst = o.Extensions["x-redact"] != false, o.Extensions["x-audit-first"] == true
 	p.untimed = o.Extensions["x-untimed"] == true
 	switch {
 	case p.audit != "":
@@ -157,6 +157,11 @@ func (h *heldResponse) Write(p []byte) (int, error) { return h.body.Write(p) }
 // SetReadDeadline serves [http.ResponseController]. There is no Unwrap, because a flush would send the header early.
 func (h *heldResponse) SetReadDeadline(t time.Time) error {
 	return http.NewResponseController(h.ResponseWriter).SetReadDeadline(t)
+}
+
+// SetWriteDeadline serves [http.ResponseController].
+func (h *heldResponse) SetWriteDeadline(t time.Time) error {
+	return http.NewResponseController(h.ResponseWriter).SetWriteDeadline(t)
 }
 
 // accessMetrics returns the metrics of roles, the audit log and single sign-on.

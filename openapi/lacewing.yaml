@@ -54,7 +54,6 @@ paths:
     get:
       operationId: list_troubles
       x-required-role: viewer
-      x-redact: true
       tags: [Troubles]
       summary: List alerts
       description: >-
@@ -72,6 +71,7 @@ paths:
     get:
       operationId: top_clients
       x-required-role: viewer
+      x-redact: false
       tags: [Clients]
       summary: List the top clients by a metric
       description: >-
@@ -97,6 +97,7 @@ paths:
     get:
       operationId: get_usage
       x-required-role: viewer
+      x-redact: false
       tags: [Cluster]
       summary: List the largest users of disk space and memory
       description: >-
@@ -119,6 +120,7 @@ paths:
     get:
       operationId: top_topics
       x-required-role: viewer
+      x-redact: false
       tags: [Topics]
       summary: List the busiest topics
       description: >-
@@ -143,6 +145,7 @@ paths:
     get:
       operationId: list_groups
       x-required-role: viewer
+      x-redact: false
       tags: [Topics]
       summary: List shared subscriptions by queue length
       description: >-
@@ -162,6 +165,7 @@ paths:
     get:
       operationId: browse_topics
       x-required-role: viewer
+      x-redact: false
       tags: [Topics]
       summary: Browse the topic tree
       description: >-
@@ -184,6 +188,7 @@ paths:
     get:
       operationId: watch_messages
       x-required-role: operator
+      x-redact: false
       x-audit: coalesce
       tags: [Topics]
       summary: Watch the messages of a topic filter
@@ -228,6 +233,7 @@ paths:
     get:
       operationId: list_delayed
       x-required-role: viewer
+      x-redact: false
       tags: [Topics]
       summary: List delayed messages
       description: Returns the delayed messages of all nodes that are due first. Payloads are not included.
@@ -266,6 +272,7 @@ paths:
     get:
       operationId: list_delayed_payloads
       x-required-role: operator
+      x-redact: false
       x-audit: coalesce
       tags: [Topics]
       summary: List delayed messages with their payloads
@@ -286,6 +293,7 @@ paths:
     get:
       operationId: get_retained
       x-required-role: operator
+      x-redact: false
       x-audit: coalesce
       tags: [Topics]
       summary: Get the retained message of a topic
@@ -306,6 +314,7 @@ paths:
     get:
       operationId: search_clients
       x-required-role: viewer
+      x-redact: false
       tags: [Clients]
       summary: Search clients
       description: >-
@@ -336,6 +345,7 @@ paths:
     post:
       operationId: act_on_clients
       x-required-role: operator
+      x-redact: false
       x-audit: request
       x-selectors: [client_ids, q]
       tags: [Clients]
@@ -362,6 +372,7 @@ paths:
     get:
       operationId: get_client
       x-required-role: viewer
+      x-redact: false
       tags: [Clients]
       summary: Get a client
       description: 'Returns a connected client, or an offline client that has a session.'
@@ -379,6 +390,7 @@ paths:
     get:
       operationId: get_client_queue
       x-required-role: operator
+      x-redact: false
       x-audit: coalesce
       tags: [Clients]
       summary: List a client's queued messages
@@ -399,6 +411,7 @@ paths:
     post:
       operationId: watch_client
       x-required-role: operator
+      x-redact: false
       x-audit: coalesce
       x-safe: true
       tags: [Clients]
@@ -421,6 +434,7 @@ paths:
     get:
       operationId: search_subscriptions
       x-required-role: viewer
+      x-redact: false
       tags: [Topics]
       summary: Search subscriptions
       description: >-
@@ -446,7 +460,6 @@ paths:
     get:
       operationId: list_events
       x-required-role: viewer
-      x-redact: true
       tags: [Clients]
       summary: List client events
       description: >-
@@ -472,7 +485,6 @@ paths:
     get:
       operationId: get_history
       x-required-role: viewer
-      x-redact: true
       tags: [History]
       summary: Get the metrics history
       description: >-
@@ -600,6 +612,7 @@ paths:
     get:
       operationId: list_streams
       x-required-role: viewer
+      x-redact: false
       tags: [Streams]
       summary: List streams
       description: >-
@@ -643,6 +656,7 @@ paths:
     get:
       operationId: get_stream
       x-required-role: viewer
+      x-redact: false
       tags: [Streams]
       summary: Get a stream
       description: The response is 503 while the stream's home node is unreachable.
@@ -730,6 +744,7 @@ paths:
     get:
       operationId: list_stream_messages
       x-required-role: operator
+      x-redact: false
       x-audit: coalesce
       tags: [Streams]
       summary: Query the messages of a stream
@@ -775,6 +790,7 @@ paths:
       operationId: export_stream
       x-untimed: true
       x-required-role: operator
+      x-redact: false
       x-audit: always
       tags: [Streams]
       summary: Download the messages of a stream
@@ -811,6 +827,7 @@ paths:
     get:
       operationId: get_stream_series
       x-required-role: operator
+      x-redact: false
       x-audit: coalesce
       tags: [Streams]
       summary: Aggregate a numeric field over time
@@ -1352,7 +1369,6 @@ paths:
       operationId: explain
       x-required-role: viewer
       x-audit: never
-      x-redact: true
       x-safe: true
       tags: [Topics]
       summary: Explain whether a message would be delivered
@@ -1520,7 +1536,6 @@ paths:
     get:
       operationId: describe_settings
       x-required-role: viewer
-      x-redact: true
       tags: [Cluster]
       summary: List the settings of a node
       description: Returns every setting with its type, default and origin. Secrets are masked.
@@ -1538,7 +1553,6 @@ paths:
     get:
       operationId: list_plugin_states
       x-required-role: viewer
-      x-redact: true
       tags: [Cluster]
       summary: List the plugins of all nodes
       description: Returns one row per plugin and node.
@@ -1644,6 +1658,7 @@ paths:
     get:
       operationId: get_access_rules
       x-required-role: viewer
+      x-redact: false
       tags: [Access]
       summary: Get the access rules
       description: >-
@@ -1686,6 +1701,7 @@ paths:
     post:
       operationId: dry_run_access_rules
       x-required-role: operator
+      x-redact: false
       x-audit: never
       x-safe: true
       tags: [Access]
@@ -1735,6 +1751,7 @@ paths:
     get:
       operationId: list_access_rule_versions
       x-required-role: viewer
+      x-redact: false
       tags: [Access]
       summary: List the versions of the access rules
       description: The cluster keeps the last 20 versions, or fewer if they are large.
@@ -1749,6 +1766,7 @@ paths:
     get:
       operationId: get_access_rule_version
       x-required-role: viewer
+      x-redact: false
       tags: [Access]
       summary: Get one version of the access rules
       description: Returns a stored version with its text.
@@ -1767,6 +1785,7 @@ paths:
     get:
       operationId: list_user_access
       x-required-role: viewer
+      x-redact: false
       tags: [Access]
       summary: List the access rules of users
       description: >-
@@ -1813,6 +1832,7 @@ paths:
     get:
       operationId: get_user_access
       x-required-role: viewer
+      x-redact: false
       tags: [Access]
       summary: Get the access rules of a user
       parameters:
@@ -1849,6 +1869,7 @@ paths:
     get:
       operationId: get_common_access
       x-required-role: viewer
+      x-redact: false
       tags: [Access]
       summary: Get the list of access rules for all clients
       responses:
@@ -1884,6 +1905,7 @@ paths:
     get:
       operationId: list_bans
       x-required-role: viewer
+      x-redact: false
       tags: [Access]
       summary: List bans
       description: Returns the bans that have not expired.
@@ -1899,6 +1921,7 @@ paths:
     post:
       operationId: create_ban
       x-required-role: operator
+      x-redact: false
       tags: [Access]
       summary: Ban clients
       description: >-
@@ -1933,6 +1956,7 @@ paths:
     get:
       operationId: list_device_users
       x-required-role: viewer
+      x-redact: false
       tags: [Access]
       summary: List device users
       description: >-
@@ -2145,7 +2169,6 @@ paths:
     get:
       operationId: list_overrides
       x-required-role: viewer
-      x-redact: true
       tags: [Overrides]
       summary: List the settings that were changed at runtime
       description: >-
@@ -2210,7 +2233,6 @@ paths:
     get:
       operationId: list_connectors
       x-required-role: viewer
-      x-redact: true
       tags: [Connectors]
       summary: 'List web hooks, bridges and sinks'
       description: >-
@@ -2250,6 +2272,7 @@ paths:
     get:
       operationId: list_dead_letters
       x-required-role: operator
+      x-redact: false
       x-audit: coalesce
       tags: [Connectors]
       summary: List dead letters
@@ -2328,7 +2351,6 @@ paths:
     get:
       operationId: list_bridges
       x-required-role: viewer
-      x-redact: true
       tags: [Connectors]
       summary: List the settings of bridges
       description: Returns the bridges of all nodes with their settings. `list_connectors` returns their state.
@@ -2387,7 +2409,6 @@ paths:
     get:
       operationId: get_bridge
       x-required-role: viewer
-      x-redact: true
       tags: [Connectors]
       summary: Get the settings of a bridge
       description: Returns the settings that have been set. The password is masked.
@@ -2529,6 +2550,7 @@ paths:
     post:
       operationId: log_in
       x-required-role: none
+      x-redact: false
       x-audit: login
       x-safe: true
       tags: [Login]
@@ -2550,6 +2572,7 @@ paths:
     get:
       operationId: get_login
       x-required-role: any
+      x-redact: false
       tags: [Login]
       summary: Get the current login
       description: Returns the admin user that the request's credentials belong to.
@@ -2589,6 +2612,7 @@ paths:
     post:
       operationId: start_oidc_login
       x-required-role: none
+      x-redact: false
       x-audit: never
       x-safe: true
       tags: [Login]
@@ -2611,6 +2635,7 @@ paths:
     post:
       operationId: finish_oidc_login
       x-required-role: none
+      x-redact: false
       x-audit: login
       x-safe: true
       tags: [Login]

@@ -171,7 +171,6 @@ paths:
     get:
       operationId: effective_configs
       x-required-role: viewer
-      x-redact: true
       tags: [Configuration]
       summary: List all settings and their origins
       description: Returns every configuration key with its effective value. Secrets are masked.
@@ -225,7 +224,6 @@ paths:
     get:
       operationId: list_plugins
       x-required-role: viewer
-      x-redact: true
       tags: [Node]
       summary: List the plugins
       description: >-
@@ -258,7 +256,6 @@ paths:
     get:
       operationId: list_scripts
       x-required-role: viewer
-      x-redact: true
       tags: [Node]
       summary: List the Lua scripts
       description: Returns this node's scripts in the order in which they are called. Requires the `lua_hook` plugin.
@@ -304,7 +301,6 @@ paths:
       operationId: test_login
       x-required-role: operator
       x-audit: coalesce
-      x-redact: true
       tags: [Sessions]
       summary: Test a login and topic access
       description: >-
@@ -325,6 +321,7 @@ paths:
     get:
       operationId: trace
       x-required-role: operator
+      x-redact: false
       x-audit: always
       tags: [Sessions]
       summary: Trace the packets of a client or topic
@@ -358,6 +355,7 @@ paths:
     get:
       operationId: list_traces
       x-required-role: viewer
+      x-redact: false
       tags: [Sessions]
       summary: List file traces
       description: 'Returns the running traces that have a file, oldest first.'
@@ -424,6 +422,7 @@ paths:
     get:
       operationId: list_retained
       x-required-role: viewer
+      x-redact: false
       tags: [Retained]
       summary: List retained messages
       description: 'Returns one page of retained messages, sorted by topic. Payloads are not included.'
@@ -522,6 +521,12 @@ paths:
           in: query
           description: 'Delete the sessions and messages that the cluster has. Otherwise the cluster must be empty.'
           schema: {type: boolean, default: false}
+        - name: resume_bridges
+          in: query
+          description: >-
+            Let the bridges take over the sessions that the original cluster has at their remote brokers. Use it only if that
+            cluster is gone. Otherwise a bridge gets a new client ID, or is stopped if it has a fixed one.
+          schema: {type: boolean, default: false}
       requestBody:
         required: true
         content: {application/octet-stream: {schema: {type: string, format: binary}}}
@@ -555,7 +560,6 @@ paths:
     get:
       operationId: import_status
       x-required-role: viewer
-      x-redact: true
       tags: [Import]
       summary: Get the progress of a migration
       description: >-
@@ -1726,6 +1730,9 @@ components:
         expired: {type: integer, format: int64, description: Messages that were left out because their expiry interval has passed.}
         dropped: {type: integer, format: int64, description: Messages that were left out because their session or share group no longer exists.}
         warnings: {type: array, items: {type: string}, description: What a partial backup lacks.}
+        notes: {type: array, items: {type: string}, description: 'The files that are missing or differ, and the bridges that have not resumed their sessions.', x-go-type-skip-optional-pointer: true}
+        included_files: {type: array, items: {type: string}, description: The original paths of the files in the backup., x-go-type-skip-optional-pointer: true}
+        other_files: {type: array, items: {type: string}, description: The paths of the files that were in use but are not in the backup., x-go-type-skip-optional-pointer: true}
       example: {created: '2026-12-26T02:00:00Z', sessions: 1200, queued: 53000, retained: 800, delayed: 4, outbound: 0, expired: 12, dropped: 0, warnings: []}
 
     ImportStatus:
@@ -2261,6 +2268,8 @@ components:
         end: {type: boolean, description: End the session instead of moving it., x-go-type-skip-optional-pointer: true}
         username: {type: string, description: 'Username of the connecting client, or empty if it has none. Absent if the move was not caused by a client.'}
         same_user_only: {type: boolean, description: The connecting client's zone rejects it if the session belongs to another user., x-go-type-skip-optional-pointer: true}
+        bound: {type: boolean, description: The client ID is bound to the verified username of the connecting client., x-go-type-skip-optional-pointer: true}
+        anonymous: {type: boolean, description: Neither an authenticator nor a certificate has identified the connecting client., x-go-type-skip-optional-pointer: true}
 
     PeerMoveState:
       type: object

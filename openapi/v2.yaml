@@ -169,6 +169,7 @@ paths:
     get:
       operationId: list_node_clients
       x-required-role: viewer
+      x-redact: false
       tags: [Clients]
       summary: List the clients of a node
       description: >-
@@ -205,6 +206,7 @@ paths:
     get:
       operationId: lookup_node_client
       x-required-role: viewer
+      x-redact: false
       tags: [Clients]
       summary: Find a client on a node
       description: >-
@@ -237,6 +239,7 @@ paths:
     get:
       operationId: lookup_client
       x-required-role: viewer
+      x-redact: false
       tags: [Clients]
       summary: Find a client in the cluster
       description: >-
@@ -351,6 +354,7 @@ paths:
     get:
       operationId: list_node_sessions
       x-required-role: viewer
+      x-redact: false
       tags: [Sessions]
       summary: List the sessions of a node
       description: >-
@@ -387,6 +391,7 @@ paths:
     get:
       operationId: list_node_sessions_alias
       x-required-role: viewer
+      x-redact: false
       tags: [Sessions]
       summary: List the sessions of a node (alternative path)
       description: The same as `list_node_sessions`. The EMQ documentation also spells the path with `node/`.
@@ -410,6 +415,7 @@ paths:
     get:
       operationId: lookup_node_session
       x-required-role: viewer
+      x-redact: false
       tags: [Sessions]
       summary: Find a session on a node
       description: >-
@@ -442,6 +448,7 @@ paths:
     get:
       operationId: lookup_node_session_alias
       x-required-role: viewer
+      x-redact: false
       tags: [Sessions]
       summary: Find a session on a node (alternative path)
       description: 'The same as `lookup_node_session`, with `node/` in the path.'
@@ -462,6 +469,7 @@ paths:
     get:
       operationId: lookup_session
       x-required-role: viewer
+      x-redact: false
       tags: [Sessions]
       summary: Find a session in the cluster
       description: >-
@@ -501,6 +509,7 @@ paths:
     get:
       operationId: list_node_subscriptions
       x-required-role: viewer
+      x-redact: false
       tags: [Subscriptions]
       summary: List the subscriptions of a node
       description: >-
@@ -537,6 +546,7 @@ paths:
     get:
       operationId: lookup_node_subscriptions
       x-required-role: viewer
+      x-redact: false
       tags: [Subscriptions]
       summary: List the subscriptions of a client on a node
       description: >-
@@ -569,6 +579,7 @@ paths:
     get:
       operationId: lookup_subscriptions
       x-required-role: viewer
+      x-redact: false
       tags: [Subscriptions]
       summary: List the subscriptions of a client
       description: 'Returns all subscriptions of the client, on any node. If nothing matches, `objects` is empty.'
@@ -599,6 +610,7 @@ paths:
     get:
       operationId: list_routes
       x-required-role: viewer
+      x-redact: false
       tags: [Routes]
       summary: List the routes of the cluster
       description: >-
@@ -631,6 +643,7 @@ paths:
     get:
       operationId: lookup_routes
       x-required-role: viewer
+      x-redact: false
       tags: [Routes]
       summary: Find the routes of a topic filter
       description: >-
@@ -1193,6 +1206,7 @@ paths:
     get:
       operationId: list_users
       x-required-role: viewer
+      x-redact: false
       tags: [Users]
       summary: List the admin users
       description: 'Returns names and tags, but never passwords.'
@@ -1277,6 +1291,7 @@ paths:
     get:
       operationId: lookup_user
       x-required-role: viewer
+      x-redact: false
       tags: [Users]
       summary: Show an admin user
       description: "Returns the user's name and tags, or an empty list if the user does not exist."
@@ -1515,7 +1530,6 @@ paths:
     get:
       operationId: get_configs
       x-required-role: viewer
-      x-redact: true
       tags: [Configuration]
       summary: List the configuration of every node
       description: 'Returns the settings that can be changed at run time, keyed by node name.'
@@ -1545,7 +1559,6 @@ paths:
     get:
       operationId: get_node_configs
       x-required-role: viewer
-      x-redact: true
       tags: [Configuration]
       summary: List the configuration of a node
       description: Returns the settings that can be changed at run time. An unknown node returns 404 with an empty body.
@@ -1672,7 +1685,6 @@ paths:
     get:
       operationId: get_plugin_configs
       x-required-role: viewer
-      x-redact: true
       tags: [Configuration]
       summary: Show the settings of a plugin
       description: >-
@@ -1748,7 +1760,6 @@ paths:
     get:
       operationId: list_node_alarms
       x-required-role: viewer
-      x-redact: true
       tags: [Alarms]
       summary: List the alarms of a node
       description: Returns the active alarms. An unknown node returns 404 with an empty body.

@@ -50,6 +50,7 @@ paths:
     get:
       operationId: list_all_api
       x-required-role: viewer
+      x-redact: false
       tags: [API]
       summary: List the operations of this API
       description: >-
@@ -227,6 +228,7 @@ paths:
     get:
       operationId: list_connections
       x-required-role: viewer
+      x-redact: false
       tags: [Connections]
       summary: List the connections of the cluster
       description: >-
@@ -268,6 +270,7 @@ paths:
     get:
       operationId: list_node_connections
       x-required-role: viewer
+      x-redact: false
       tags: [Connections]
       summary: List the connections of a node
       description: >-
@@ -303,6 +306,7 @@ paths:
     get:
       operationId: lookup_connections
       x-required-role: viewer
+      x-redact: false
       tags: [Connections]
       summary: Find a connection in the cluster
       description: >-
@@ -374,6 +378,7 @@ paths:
     get:
       operationId: lookup_node_connections
       x-required-role: viewer
+      x-redact: false
       tags: [Connections]
       summary: Find a connection on a node
       description: >-
@@ -438,6 +443,7 @@ paths:
     get:
       operationId: list_sessions
       x-required-role: viewer
+      x-redact: false
       tags: [Sessions]
       summary: List the sessions of the cluster
       description: >-
@@ -470,6 +476,7 @@ paths:
     get:
       operationId: lookup_session
       x-required-role: viewer
+      x-redact: false
       tags: [Sessions]
       summary: Find a session in the cluster
       description: >-
@@ -501,6 +508,7 @@ paths:
     get:
       operationId: list_node_sessions
       x-required-role: viewer
+      x-redact: false
       tags: [Sessions]
       summary: List the sessions of a node
       description: >-
@@ -536,6 +544,7 @@ paths:
     get:
       operationId: lookup_node_session
       x-required-role: viewer
+      x-redact: false
       tags: [Sessions]
       summary: Find a session on a node
       description: >-
@@ -567,6 +576,7 @@ paths:
     get:
       operationId: list_subscriptions
       x-required-role: viewer
+      x-redact: false
       tags: [Subscriptions]
       summary: List the subscriptions of the cluster
       description: >-
@@ -599,6 +609,7 @@ paths:
     get:
       operationId: lookup_client_subscriptions
       x-required-role: viewer
+      x-redact: false
       tags: [Subscriptions]
       summary: List the subscriptions of a client
       description: 'Returns all subscriptions of the client, on any node. If nothing matches, the list is empty.'
@@ -629,6 +640,7 @@ paths:
     get:
       operationId: list_node_subscriptions
       x-required-role: viewer
+      x-redact: false
       tags: [Subscriptions]
       summary: List the subscriptions of a node
       description: >-
@@ -664,6 +676,7 @@ paths:
     get:
       operationId: lookup_client_subscriptions_with_node
       x-required-role: viewer
+      x-redact: false
       tags: [Subscriptions]
       summary: List the subscriptions of a client on a node
       description: >-
@@ -695,6 +708,7 @@ paths:
     get:
       operationId: list_routes
       x-required-role: viewer
+      x-redact: false
       tags: [Routes]
       summary: List the routes of the cluster
       description: >-
@@ -726,6 +740,7 @@ paths:
     get:
       operationId: lookup_routes
       x-required-role: viewer
+      x-redact: false
       tags: [Routes]
       summary: Find the routes of a topic filter
       description: >-
@@ -1254,7 +1269,6 @@ paths:
     get:
       operationId: get_all_configs
       x-required-role: viewer
-      x-redact: true
       tags: [Configuration]
       summary: List the configuration of every node
       description: Returns the settings that can be changed at run time.
@@ -1284,7 +1298,6 @@ paths:
     get:
       operationId: get_node_configs
       x-required-role: viewer
-      x-redact: true
       tags: [Configuration]
       summary: List the configuration of a node
       description: >-
@@ -1412,7 +1425,6 @@ paths:
     get:
       operationId: get_plugin_configs
       x-required-role: viewer
-      x-redact: true
       tags: [Configuration]
       summary: Show the settings of a plugin
       description: >-
@@ -1793,7 +1805,6 @@ paths:
     get:
       operationId: list_all_alarms
       x-required-role: viewer
-      x-redact: true
       tags: [Alarms]
       summary: List the alarms of every node
       description: 'Returns the active alarms, by node.'
@@ -1823,7 +1834,6 @@ paths:
     get:
       operationId: list_node_alarms
       x-required-role: viewer
-      x-redact: true
       tags: [Alarms]
       summary: List the alarms of a node
       description: >-
@@ -1855,6 +1865,7 @@ paths:
     get:
       operationId: list_banned
       x-required-role: viewer
+      x-redact: false
       tags: [Banned]
       summary: List the bans
       description: >-
@@ -1886,6 +1897,7 @@ paths:
     post:
       operationId: create_banned
       x-required-role: operator
+      x-redact: false
       tags: [Banned]
       summary: 'Ban a client ID, username or address'
       description: >-
@@ -2171,6 +2183,7 @@ paths:
     get:
       operationId: list_users
       x-required-role: viewer
+      x-redact: false
       tags: [Users]
       summary: List the admin users
       description: 'Returns names and tags, but never passwords.'
@@ -2433,6 +2446,7 @@ paths:
     get:
       operationId: list_clientid
       x-required-role: viewer
+      x-redact: false
       tags: [Credentials]
       summary: List the client IDs that have credentials
       description: >-
@@ -2559,6 +2573,7 @@ paths:
     get:
       operationId: list_username
       x-required-role: viewer
+      x-redact: false
       tags: [Credentials]
       summary: List the usernames that have credentials
       description: >-

@@ -57,6 +57,7 @@ paths:
     get:
       operationId: list_all_api
       x-required-role: viewer
+      x-redact: false
       tags: [API]
       summary: List the operations of this API
       description: >-
@@ -248,6 +249,7 @@ paths:
     get:
       operationId: list_connections
       x-required-role: viewer
+      x-redact: false
       tags: [Connections]
       summary: List the connections of the cluster
       description: >-
@@ -293,6 +295,7 @@ paths:
     get:
       operationId: list_node_connections
       x-required-role: viewer
+      x-redact: false
       tags: [Connections]
       summary: List the connections of a node
       description: >-
@@ -332,6 +335,7 @@ paths:
     get:
       operationId: lookup_connections
       x-required-role: viewer
+      x-redact: false
       tags: [Connections]
       summary: Find a connection in the cluster
       description: >-
@@ -407,6 +411,7 @@ paths:
     get:
       operationId: lookup_node_connections
       x-required-role: viewer
+      x-redact: false
       tags: [Connections]
       summary: Find a connection on a node
       description: >-
@@ -478,6 +483,7 @@ paths:
     get:
       operationId: list_sessions
       x-required-role: viewer
+      x-redact: false
       tags: [Sessions]
       summary: List the sessions of the cluster
       description: >-
@@ -514,6 +520,7 @@ paths:
     get:
       operationId: lookup_session
       x-required-role: viewer
+      x-redact: false
       tags: [Sessions]
       summary: Find a session in the cluster
       description: >-
@@ -547,6 +554,7 @@ paths:
     get:
       operationId: list_node_sessions
       x-required-role: viewer
+      x-redact: false
       tags: [Sessions]
       summary: List the sessions of a node
       description: >-
@@ -586,6 +594,7 @@ paths:
     get:
       operationId: lookup_node_session
       x-required-role: viewer
+      x-redact: false
       tags: [Sessions]
       summary: Find a session on a node
       description: >-
@@ -620,6 +629,7 @@ paths:
     get:
       operationId: list_subscriptions
       x-required-role: viewer
+      x-redact: false
       tags: [Subscriptions]
       summary: List the subscriptions of the cluster
       description: >-
@@ -656,6 +666,7 @@ paths:
     get:
       operationId: lookup_client_subscriptions
       x-required-role: viewer
+      x-redact: false
       tags: [Subscriptions]
       summary: List the subscriptions of a client
       description: 'Returns all subscriptions of the client, on any node. If nothing matches, the list is empty.'
@@ -688,6 +699,7 @@ paths:
     get:
       operationId: list_node_subscriptions
       x-required-role: viewer
+      x-redact: false
       tags: [Subscriptions]
       summary: List the subscriptions of a node
       description: >-
@@ -727,6 +739,7 @@ paths:
     get:
       operationId: lookup_client_subscriptions_with_node
       x-required-role: viewer
+      x-redact: false
       tags: [Subscriptions]
       summary: List the subscriptions of a client on a node
       description: >-
@@ -762,6 +775,7 @@ paths:
     get:
       operationId: list_routes
       x-required-role: viewer
+      x-redact: false
       tags: [Routes]
       summary: List the routes of the cluster
       description: >-
@@ -797,6 +811,7 @@ paths:
     get:
       operationId: lookup_routes
       x-required-role: viewer
+      x-redact: false
       tags: [Routes]
       summary: Find the routes of a topic filter
       description: >-
@@ -1369,7 +1384,6 @@ paths:
     get:
       operationId: get_all_configs
       x-required-role: viewer
-      x-redact: true
       tags: [Configuration]
       summary: List the configuration of every node
       description: Returns the settings that can be changed at run time.
@@ -1401,7 +1415,6 @@ paths:
     get:
       operationId: get_node_configs
       x-required-role: viewer
-      x-redact: true
       tags: [Configuration]
       summary: List the configuration of a node
       description: >-
@@ -1540,7 +1553,6 @@ paths:
     get:
       operationId: get_plugin_configs
       x-required-role: viewer
-      x-redact: true
       tags: [Configuration]
       summary: Show the settings of a plugin
       description: >-
@@ -1957,7 +1969,6 @@ paths:
     get:
       operationId: list_all_alarms
       x-required-role: viewer
-      x-redact: true
       tags: [Alarms]
       summary: List the alarms of every node
       description: 'Returns the active alarms, by node.'
@@ -1989,7 +2000,6 @@ paths:
     get:
       operationId: list_node_alarms
       x-required-role: viewer
-      x-redact: true
       tags: [Alarms]
       summary: List the alarms of a node
       description: >-
@@ -2023,6 +2033,7 @@ paths:
     get:
       operationId: list_banned
       x-required-role: viewer
+      x-redact: false
       tags: [Banned]
       summary: List the bans
       description: >-
@@ -2056,6 +2067,7 @@ paths:
     post:
       operationId: create_banned
       x-required-role: operator
+      x-redact: false
       tags: [Banned]
       summary: 'Ban a client ID, username or address'
       description: >-
@@ -2359,6 +2371,7 @@ paths:
     get:
       operationId: list_users
       x-required-role: viewer
+      x-redact: false
       tags: [Users]
       summary: List the admin users
       description: 'Returns names and tags, but never passwords.'
@@ -2637,6 +2650,7 @@ paths:
     get:
       operationId: list_clientid
       x-required-role: viewer
+      x-redact: false
       tags: [Credentials]
       summary: List the client IDs that have credentials
       description: >-
@@ -2777,6 +2791,7 @@ paths:
     get:
       operationId: list_username
       x-required-role: viewer
+      x-redact: false
       tags: [Credentials]
       summary: List the usernames that have credentials
       description: >-

@@ -91,6 +91,7 @@ paths:
     post:
       operationId: publish_batch
       x-required-role: publisher
+      x-redact: false
       x-audit: never
       tags: [Messages]
       summary: Publish several messages
@@ -125,6 +126,7 @@ paths:
     post:
       operationId: subscribe
       x-required-role: operator
+      x-redact: false
       x-audit: request
       tags: [Messages]
       summary: Subscribe a client
@@ -195,6 +197,7 @@ paths:
     get:
       operationId: list_clients
       x-required-role: viewer
+      x-redact: false
       x-unsupported-parameters: [clean_start, proto_ver, proto_name, zone, _gte_*, _lte_*]
       tags: [Clients]
       summary: List connected and offline clients
@@ -232,6 +235,7 @@ paths:
     get:
       operationId: get_client
       x-required-role: viewer
+      x-redact: false
       tags: [Clients]
       summary: Get a client
       description: The array is empty if the client does not exist.
@@ -296,6 +300,7 @@ paths:
     get:
       operationId: list_clients_of_user
       x-required-role: viewer
+      x-redact: false
       tags: [Clients]
       summary: List the clients of a username
       description: The array is not paged. A user that has more clients than `management.max_row_limit` gets the code 108.
@@ -323,6 +328,7 @@ paths:
     get:
       operationId: list_subscriptions
       x-required-role: viewer
+      x-redact: false
       tags: [Clients]
       summary: List subscriptions
       description: A subscription must pass every filter.
@@ -459,6 +465,7 @@ paths:
     get:
       operationId: get_prometheus
       x-required-role: viewer
+      x-redact: false
       x-public-metrics: true
       tags: [Nodes]
       summary: Get this node's gauges and counters
@@ -490,6 +497,7 @@ paths:
     get:
       operationId: list_users
       x-required-role: viewer
+      x-redact: false
       x-unsupported-parameters: [username]
       tags: [Users]
       summary: List device users
@@ -579,6 +587,7 @@ paths:
     get:
       operationId: get_user
       x-required-role: viewer
+      x-redact: false
       tags: [Users]
       summary: Get a device user
       description: '`data` is empty if the user does not exist.'
@@ -716,6 +725,7 @@ paths:
     get:
       operationId: list_access_rules
       x-required-role: viewer
+      x-redact: false
       tags: [Access]
       summary: List a user's access rules
       parameters:

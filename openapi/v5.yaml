@@ -81,6 +81,7 @@ paths:
     post:
       operationId: log_in
       x-required-role: none
+      x-redact: false
       security: []
       x-audit: login
       tags: [Login]
@@ -261,7 +262,6 @@ paths:
     get:
       operationId: list_alarms
       x-required-role: viewer
-      x-redact: true
       tags: [Nodes]
       summary: List the active alarms
       parameters:
@@ -291,6 +291,7 @@ paths:
     get:
       operationId: get_prometheus
       x-required-role: viewer
+      x-redact: false
       x-public-metrics: true
       tags: [Metrics]
       summary: Get the gauges and counters for Prometheus
@@ -415,7 +416,9 @@ paths:
               examples:
                 v5.publish_bulk: {$ref: '#/components/examples/v5.publish_bulk'}
         '400':
-          description: The first invalid message.
+          description: >-
+            The first invalid message. If a plugin, such as a Lua script, rejects messages only while they are being published,
+            the others are published, and `message` lists the indexes of the rejected ones.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/PublishResult'}
@@ -439,6 +442,7 @@ paths:
     get:
       operationId: list_clients
       x-required-role: viewer
+      x-redact: false
       x-unsupported-parameters: [clean_start, proto_ver, proto_name, zone, gte_*, lte_*]
       tags: [Clients]
       summary: List connected and offline clients
@@ -483,6 +487,7 @@ paths:
     get:
       operationId: get_client
       x-required-role: viewer
+      x-redact: false
       tags: [Clients]
       summary: Get a client
       parameters:
@@ -534,6 +539,7 @@ paths:
     get:
       operationId: list_client_subscriptions
       x-required-role: viewer
+      x-redact: false
       tags: [Subscriptions]
       summary: List a client's subscriptions
       parameters:
@@ -589,6 +595,7 @@ paths:
     post:
       operationId: subscribe_one
       x-required-role: operator
+      x-redact: false
       x-audit: request
       tags: [Subscriptions]
       summary: Subscribe a client to one filter
@@ -656,6 +663,7 @@ paths:
     post:
       operationId: subscribe
       x-required-role: operator
+      x-redact: false
       x-audit: request
       tags: [Subscriptions]
       summary: Subscribe a client
@@ -725,6 +733,7 @@ paths:
     get:
       operationId: list_subscriptions
       x-required-role: viewer
+      x-redact: false
       x-unsupported-parameters: [durable]
       tags: [Subscriptions]
       summary: List subscriptions
@@ -762,6 +771,7 @@ paths:
     get:
       operationId: list_topics
       x-required-role: viewer
+      x-redact: false
       tags: [Subscriptions]
       summary: List the subscribed filters of each node
       parameters:
@@ -793,6 +803,7 @@ paths:
     get:
       operationId: list_bans
       x-required-role: viewer
+      x-redact: false
       x-unsupported-parameters: [like_*]
       tags: [Bans]
       summary: List the active bans
@@ -826,6 +837,7 @@ paths:
     post:
       operationId: create_ban
       x-required-role: operator
+      x-redact: false
       tags: [Bans]
       summary: Ban a client ID, a username or an address
       description: A ban of a client ID also disconnects that client. An existing ban gets 400 `ALREADY_EXISTS`.
@@ -882,6 +894,7 @@ paths:
     get:
       operationId: list_retained
       x-required-role: viewer
+      x-redact: false
       tags: [Messages]
       summary: List retained messages
       description: Payloads are not included.
@@ -913,6 +926,7 @@ paths:
     get:
       operationId: get_retained
       x-required-role: operator
+      x-redact: false
       x-audit: coalesce
       tags: [Messages]
       summary: Get the retained message of a topic
@@ -1074,6 +1088,7 @@ paths:
     get:
       operationId: list_users
       x-required-role: viewer
+      x-redact: false
       tags: [Authentication]
       summary: List device users
       parameters:
@@ -1156,6 +1171,7 @@ paths:
     get:
       operationId: get_user
       x-required-role: viewer
+      x-redact: false
       tags: [Authentication]
       summary: Get a device user
       parameters:
@@ -1245,6 +1261,7 @@ paths:
     get:
       operationId: list_user_rules
       x-required-role: viewer
+      x-redact: false
       tags: [Authorization]
       summary: List the users' access rules
       parameters:
@@ -1304,6 +1321,7 @@ paths:
     get:
       operationId: get_user_rules
       x-required-role: viewer
+      x-redact: false
       tags: [Authorization]
       summary: Get a user's access rules
       parameters:
@@ -1379,6 +1397,7 @@ paths:
     get:
       operationId: list_client_rules
       x-required-role: viewer
+      x-redact: false
       tags: [Authorization]
       summary: List the access rules of client IDs
       description: 'Lacewing has no lists for client IDs, so the result is always empty, and storing one gets 501.'
@@ -1407,6 +1426,7 @@ paths:
     get:
       operationId: get_common_rules
       x-required-role: viewer
+      x-redact: false
       tags: [Authorization]
       summary: Get the access rules for all clients
       responses:

@@ -67,6 +67,7 @@ const (
 	ReadOnly           Code = "read_only"
 	StaleVersion       Code = "stale_version"
 	Stopping           Code = "stopping"
+	Unavailable        Code = "unavailable"
 	UnknownName        Code = "unknown_name"
 	UpgradeRequired    Code = "upgrade_required"
 )

@@ -155,6 +155,10 @@ func PublishError(err error, name string) error {
 		if code == packet.QuotaExceeded {
 			return FailBy(Quota, "the message cannot be stored", err)
 		}
+		if code == packet.ServerUnavailable || code == packet.ServerBusy || code == packet.ServerShuttingDown {
+			// NoLeader is the one kind that has status 503 in all APIs.
+			return &Error{Kind: NoLeader, Code: Unavailable, Message: code.Error() + "; try again later or on another node", cause: err}
+		}
 		return FailBy(PublishRefused, code.Error(), err)
 	}
 	return engineError(err, SessionNotFound, name)

@@ -3,6 +3,7 @@ package v2
 import (
 	"context"
 
+	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	gen "github.com/lacewing-mqtt/lacewing/gen/v2"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/clients"
@@ -115,10 +116,9 @@ func (h *Handlers) LookupRoutes(ctx context.Context, r gen.LookupRoutesRequestOb
 
 // MqttPublish handles POST mqtt/publish.
 func (h *Handlers) MqttPublish(ctx context.Context, r gen.MqttPublishRequestObject) (gen.MqttPublishResponseObject, error) {
-	err := h.admin.Clients.Publish(ctx, clients.Publication{
-		Topics: []string{r.Body.Topic}, Payload: []byte(conv.Or(r.Body.Payload, "")), QoS: byte(conv.Or(r.Body.Qos, 0)),
-		Retain: conv.Or(r.Body.Retain, false), ClientID: conv.Or(r.Body.ClientId, "http"),
-	})
+	err := h.admin.Clients.SendToEach(ctx, lacewing.NewMessage{
+		Payload: conv.Deref(r.Body.Payload), Qos: int(conv.Deref(r.Body.Qos)), Retain: conv.Deref(r.Body.Retain), From: conv.Deref(r.Body.ClientId),
+	}, r.Body.Topic)
 	return gen.MqttPublish200JSONResponse(done()), err
 }
 

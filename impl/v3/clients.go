@@ -3,6 +3,7 @@ package v3
 import (
 	"context"
 
+	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	gen "github.com/lacewing-mqtt/lacewing/gen/v3"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/clients"
@@ -112,10 +113,9 @@ func (h *Handlers) LookupRoutes(ctx context.Context, r gen.LookupRoutesRequestOb
 
 // MqttPublish handles POST mqtt/publish.
 func (h *Handlers) MqttPublish(ctx context.Context, r gen.MqttPublishRequestObject) (gen.MqttPublishResponseObject, error) {
-	err := h.admin.Clients.Publish(ctx, clients.Publication{
-		Topics: topics(r.Body.Topic, r.Body.Topics), Payload: []byte(conv.Or(r.Body.Payload, "")),
-		QoS: byte(conv.Or(r.Body.Qos, 0)), Retain: conv.Or(r.Body.Retain, false), ClientID: conv.Or(r.Body.ClientId, "http"),
-	})
+	err := h.admin.Clients.SendToEach(ctx, lacewing.NewMessage{
+		Payload: conv.Deref(r.Body.Payload), Qos: int(conv.Deref(r.Body.Qos)), Retain: conv.Deref(r.Body.Retain), From: conv.Deref(r.Body.ClientId),
+	}, topics(r.Body.Topic, r.Body.Topics)...)
 	return gen.MqttPublish200JSONResponse{}, err
 }
 

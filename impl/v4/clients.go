@@ -69,19 +69,11 @@ func (h *Handlers) compose(in gen.Message) ([]*clients.Message, error) {
 		Properties: new(api.MessageProperties(in.Properties)),
 	}
 	_ = json.Unmarshal(in.Payload, &message.Payload) // any value but a string stays JSON text
-	var all []*clients.Message
-	for _, message.Topic = range admin.SplitTopics(cmp.Or(in.Topic, in.Topics)) {
-		switch m, err := h.admin.Clients.Compose(message); {
-		case err == nil:
-			all = append(all, m)
-		case admin.KindOf(err) != admin.BadTopic:
-			return nil, err
-		}
-	}
-	if len(all) == 0 {
+	all, err := h.admin.Clients.ComposeEach(message, admin.SplitTopics(cmp.Or(in.Topic, in.Topics)))
+	if admin.KindOf(err) == admin.BadTopic {
 		return nil, errNoTopic
 	}
-	return all, nil
+	return all, err
 }
 
 // changeSubscriptions adds or removes the valid filters of a list.

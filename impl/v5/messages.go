@@ -89,12 +89,20 @@ func (h *Handlers) PublishBulk(ctx context.Context, r gen.PublishBulkRequestObje
 		if m == nil {
 			return gen.PublishBulk400JSONResponse(refusal), nil
 		}
+		if err := h.admin.Clients.Validate(m); err != nil {
+			_, refusal = describeSent(clients.Sent{Err: err})
+			return gen.PublishBulk400JSONResponse(refusal), nil
+		}
 		all = append(all, m)
 	}
 	var results gen.PublishResults
 	highest := http.StatusOK
-	for _, sent := range h.admin.Clients.Send(ctx, all...) {
+	var rejected []int
+	for i, sent := range h.admin.Clients.Send(ctx, all...) {
 		status, body := describeSent(sent)
+		if status == http.StatusBadRequest {
+			rejected = append(rejected, i)
+		}
 		results, highest = append(results, body), max(highest, status)
 	}
 	switch highest {
@@ -102,8 +110,12 @@ func (h *Handlers) PublishBulk(ctx context.Context, r gen.PublishBulkRequestObje
 		return gen.PublishBulk200JSONResponse(results), nil
 	case http.StatusAccepted:
 		return gen.PublishBulk202JSONResponse(results), nil
+	case http.StatusBadRequest: // a retry cannot succeed, and would duplicate the other messages
+		first := results[rejected[0]]
+		first.Message += fmt.Sprintf("; all messages were published except those at the indexes %v", rejected)
+		return gen.PublishBulk400JSONResponse(first), nil
 	}
-	var failed gen.PublishBulk503JSONResponse // not 400, which says that nothing was published
+	var failed gen.PublishBulk503JSONResponse
 	err := failed.FromPublishResults(results)
 	return failed, err
 }

@@ -116,7 +116,7 @@ func dialWebSocket(ctx context.Context, u *url.URL, tlsConfig *tls.Config) (net.
 	}
 	ws, resp, err := d.DialContext(ctx, u.String(), nil)
 	if err != nil && resp != nil {
-		return nil, fmt.Errorf("WebSocket handshake at %s failed with HTTP status %d", u.Path, resp.StatusCode)
+		return nil, fmt.Errorf("WebSocket handshake at %s://%s%s failed with HTTP status %d", u.Scheme, u.Host, u.EscapedPath(), resp.StatusCode)
 	} else if err != nil {
 		return nil, err
 	}

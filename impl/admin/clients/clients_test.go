@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/admintest"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/nodes"
@@ -107,7 +108,7 @@ func TestActionsFindTheOwner(t *testing.T) {
 		if err := s.Subscribe(ctx, SubscribeRequest{ClientID: "nobody", Topics: topics}); admin.KindOf(err) != admin.BadTopic {
 			t.Errorf("subscribe %.20q: %v", topics, err)
 		}
-		if err := s.Publish(ctx, Publication{Topics: topics}); len(topics) > 0 && topics[0] != "$share/g" && admin.KindOf(err) != admin.BadTopic {
+		if err := s.SendToEach(ctx, lacewing.NewMessage{}, topics...); len(topics) > 0 && topics[0] != "$share/g" && admin.KindOf(err) != admin.BadTopic {
 			t.Errorf("publish %.20q: %v", topics, err)
 		}
 	}

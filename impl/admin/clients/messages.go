@@ -2,7 +2,6 @@ package clients
 
 import (
 	"context"
-	"errors"
 
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
@@ -10,34 +9,6 @@ import (
 
 // maxTopic is the maximum topic length in bytes in both API versions.
 const maxTopic = 4096
-
-// Publication is one message for one or more topics.
-type Publication struct {
-	Topics   []string
-	Payload  []byte
-	QoS      byte
-	Retain   bool
-	ClientID string // labels the sender; not authenticated
-}
-
-// Publish routes a message to every valid topic of p and skips the invalid ones. Errors: BadTopic if no topic is valid.
-func (s *Service) Publish(ctx context.Context, p Publication) error {
-	sent := false
-	for _, t := range p.Topics {
-		if len(t) > maxTopic || !topic.ValidName(t) {
-			continue
-		}
-		err := s.cluster.Local.Publish(ctx, admin.Message{Topic: t, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain, From: p.ClientID})
-		if err != nil && !errors.Is(err, &admin.Error{Kind: admin.BadTopic}) {
-			return err
-		}
-		sent = sent || err == nil
-	}
-	if !sent {
-		return badTopic(p.Topics)
-	}
-	return nil
-}
 
 // SubscribeRequest subscribes to topic filters on behalf of a client.
 type SubscribeRequest struct {

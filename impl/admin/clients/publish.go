@@ -46,6 +46,44 @@ func (s *Service) Compose(in api.NewMessage) (m *engine.Message, err error) {
 	return m, nil
 }
 
+// ComposeEach is like Compose for each valid one of several topics. Errors: BadTopic if no topic is valid, BadParam.
+func (s *Service) ComposeEach(in api.NewMessage, topics []string) (all []*engine.Message, err error) {
+	for _, in.Topic = range topics {
+		switch m, err := s.Compose(in); {
+		case err == nil:
+			all = append(all, m)
+		case admin.KindOf(err) != admin.BadTopic:
+			return nil, err
+		}
+	}
+	if len(all) == 0 {
+		return nil, badTopic(topics)
+	}
+	return all, nil
+}
+
+// SendToEach combines ComposeEach and Send. It also skips the topics that a plugin finds invalid, and returns the first other error.
+func (s *Service) SendToEach(ctx context.Context, in api.NewMessage, topics ...string) error {
+	all, err := s.ComposeEach(in, topics)
+	if err != nil {
+		return err
+	}
+	err = badTopic(topics)
+	for _, sent := range s.Send(ctx, all...) {
+		if sent.Err == nil {
+			err = nil
+		} else if admin.KindOf(sent.Err) != admin.BadTopic {
+			return sent.Err
+		}
+	}
+	return err
+}
+
+// Validate returns the error with which a validation would reject m. It publishes nothing. Error: PublishRefused.
+func (s *Service) Validate(m *engine.Message) error {
+	return admin.PublishError(s.cluster.Engine.ValidateEarly(m), m.Topic)
+}
+
 // setProperties takes the user properties from user, and all others from in.
 func setProperties(m *engine.Message, in api.MessageProperties, user []api.UserProperty) error {
 	isText := func(s string) bool { return len(s) <= packet.MaxString && packet.ValidText(s) }
@@ -84,7 +122,7 @@ func setProperties(m *engine.Message, in api.MessageProperties, user []api.UserP
 // Sent is the result of [Service.Send] for one message.
 type Sent struct {
 	Matched bool  // a subscription on some node matches it
-	Err     error // Quota, PublishRefused or BadTopic
+	Err     error // Quota, NoLeader, PublishRefused or BadTopic
 }
 
 // Send publishes messages in order, and waits until they are stored. They share their commits.

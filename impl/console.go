@@ -18,9 +18,6 @@ import (
 const consolePolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; font-src 'self'; connect-src 'self'; " +
 	"frame-ancestors 'none'; base-uri 'none'; form-action 'none'"
 
-// mqttPath is the path of MQTT over WebSocket on the dashboard listener.
-const mqttPath = "/mqtt"
-
 // console serves the console's static files.
 //
 // The files in assets have the same names in every release, so they are served as /assets/VERSION/NAME, where VERSION

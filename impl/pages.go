@@ -15,7 +15,7 @@ func (s *Server) page(k Kind, w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if k == Dashboard && r.URL.Path == mqttPath && s.o.MQTT != nil {
-		s.o.MQTT.ServeHTTP(w, r)
+		s.serveMQTT(w, r)
 		return
 	}
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {

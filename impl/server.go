@@ -87,8 +87,9 @@ type Options struct {
 	NodeAPI http.Handler
 	// Console holds the console's static files, including index.html. It may be nil.
 	Console fs.FS
-	// MQTT handles the WebSocket connections of the console's MQTT client. It may be nil.
-	MQTT http.Handler
+	// MQTT takes over the WebSocket connection of the console's MQTT client, and closes it when the request's context ends. It
+	// calls ended when the connection has failed or ended. It may be nil.
+	MQTT func(w http.ResponseWriter, r *http.Request, ended func())
 	// Processor returns the CPU usage since its last call, from 0 to 1, and whether it is known. It may be nil.
 	Processor func() (share float64, known bool)
 	// SpareMemory returns how many more bytes of memory the node can use. Nil means that there is no limit.

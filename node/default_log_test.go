@@ -70,7 +70,7 @@ func TestWebSocketHeaderSizeCanBeRaised(t *testing.T) {
 		listener     string
 		size, status int
 	}{{"mqtt:ws external", 9000, 431}, {"mqtt:ws large", 15000, 101}, {"mqtt:ws large", 17000, 431}, {"http dashboard", 9000, 101}} {
-		dialer := websocket.Dialer{Subprotocols: []string{"mqtt"}}
+		dialer := websocket.Dialer{Subprotocols: []string{"mqtt", "lacewing.token." + newToken(t, n, "admin", "public")}}
 		conn, answer, err := dialer.Dial("ws://"+n.Addr(c.listener)+"/mqtt", http.Header{"Cookie": {strings.Repeat("x", c.size)}})
 		if answer == nil || answer.StatusCode != c.status {
 			t.Errorf("%s, %d bytes: got %v, %v, want %d", c.listener, c.size, answer, err, c.status)

@@ -103,7 +103,7 @@ func TestNginxExampleOfTheManual(t *testing.T) {
 	})
 
 	from := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
-	dialer := websocket.Dialer{Subprotocols: []string{"mqtt"}, NetDialContext: from.DialContext}
+	dialer := websocket.Dialer{Subprotocols: []string{"mqtt", "lacewing.token." + newToken(t, n, "eve", "a-password")}, NetDialContext: from.DialContext}
 	web, _, err := dialer.Dial("ws://"+proxy+"/broker/mqtt", http.Header{"X-Forwarded-For": {"127.0.0.1"}})
 	testkit.Must(t, err)
 	conn, err := testclient.Over(&framed{Conn: web.NetConn(), web: web}, packet.Connect{ClientID: "page", CleanStart: true})

@@ -32,7 +32,6 @@ var carriers = []struct{ scheme, listener, path string }{
 	{"mqtts", "mqtt:ssl external", ""},
 	{"ws", "mqtt:ws external", "/mqtt"},
 	{"wss", "mqtt:wss external", "/mqtt"},
-	{"ws", "http dashboard", "/mqtt"}, // as pages of the console do
 }
 
 // broker starts a node with all four kinds of MQTT listener on free ports.

@@ -11,6 +11,8 @@ export interface Message {
 
 export interface Options {
 	version: Version
+	/** The console's login token, without which the node refuses the WebSocket connection. */
+	token: string
 	client: string
 	username?: string
 	password?: string
@@ -121,7 +123,7 @@ export class Client {
 		private ready: () => void,
 	) {
 		this.none = o.version === 5 ? [0] : []
-		this.socket = new WebSocket(url, 'mqtt')
+		this.socket = new WebSocket(url, ['mqtt', `lacewing.token.${o.token}`])
 		this.socket.binaryType = 'arraybuffer'
 		this.socket.onopen = () => {
 			const flags = 2 | (o.username === undefined ? 0 : 128) | (o.password === undefined ? 0 : 64)

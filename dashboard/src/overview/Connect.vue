@@ -36,7 +36,7 @@ watch(first, (message) => message && (live!.paused.value = true))
 
 <template>
 	<Card :title="t.start.connect">
-		<template #actions><a class="button plain" :href="to('mqtt')">{{ t.start.in_browser }}</a></template>
+		<template #actions><a v-if="can('operator')" class="button plain" :href="to('mqtt')">{{ t.start.in_browser }}</a></template>
 		<div v-if="addresses.length" class="addresses"><Copy v-for="{ url } in addresses" :key="url" :text="url" /></div>
 		<p v-else-if="cluster().setup.data.value" class="quiet">{{ t.start.no_listener }}</p>
 		<template v-if="options">

@@ -10,7 +10,7 @@ interface View {
 	section?: keyof Texts['sections'] | 'top'
 	icon?: IconName
 	/** The role that the view needs. The default is viewer. */
-	role?: Role | 'any'
+	role?: Role
 	/** The menu entry to highlight for a view that has none of its own. */
 	parent?: ViewName
 	/** Whether the view stays mounted when only the ID in its address changes. */
@@ -31,7 +31,7 @@ export const views: Record<ViewName, View> = {
 	queues: { section: 'traffic', icon: 'layers' },
 	usage: { section: 'traffic', icon: 'disk' },
 	explain: { section: 'traffic', icon: 'route' },
-	mqtt: { section: 'traffic', icon: 'terminal', role: 'any' },
+	mqtt: { section: 'traffic', icon: 'terminal', role: 'publisher' },
 	rules: { section: 'integration', icon: 'workflow', role: 'admin' },
 	rule: { parent: 'rules', role: 'admin' },
 	sinks: { section: 'integration', icon: 'database', role: 'admin' },
@@ -57,7 +57,7 @@ export const views: Record<ViewName, View> = {
 }
 
 export const isView = (name: string): name is ViewName => Object.hasOwn(views, name)
-export const allowed = (name: ViewName) => views[name].role === 'any' || can(views[name].role ?? 'viewer')
+export const allowed = (name: ViewName) => can(views[name].role ?? 'viewer')
 
 /** Returns the menu entries that the user's role allows, in order. */
 export const menu = () => (Object.keys(views) as ViewName[]).filter((name) => views[name].section && allowed(name))

@@ -1,10 +1,10 @@
 <script setup lang="ts">
-// An MQTT test client. It connects over WebSocket to the listener that served this page, as any device would. Without a
+// An MQTT test client. It connects over WebSocket to the listener that served this page, which needs the role operator. Without a
 // connection, a user whose role allows it publishes through the REST API.
 import { onUnmounted, reactive, ref, shallowRef } from 'vue'
 import { lacewing, unwrap } from '../api'
 import { plain } from '../format'
-import { can } from '../login'
+import { can, token } from '../login'
 import { Client, type Ended, type Message, type Version } from '../mqtt'
 import { route } from '../route'
 import { t } from '../texts'
@@ -62,6 +62,7 @@ function connect() {
 		url,
 		{
 			version: Number(own.version) as Version,
+			token: token.value,
 			client: own.client,
 			username: own.username || undefined,
 			password: own.password || undefined,
@@ -119,7 +120,7 @@ const qos = ['0', '1']
 		<template #status><Badge :tone="state === 'on' ? 'good' : 'off'">{{ m.states[state] }}</Badge></template>
 		<div class="split">
 			<div class="stack">
-				<Card :title="m.connection">
+				<Card v-if="can('operator')" :title="m.connection">
 					<form class="stack" @submit.prevent="state === 'off' ? connect() : disconnect()">
 						<div class="fields">
 							<Field v-model="own.client" :label="t.clients.client" :disabled="state !== 'off'" mono />
@@ -143,7 +144,7 @@ const qos = ['0', '1']
 						</li>
 					</ul>
 				</Card>
-				<Card v-if="state === 'on' || can('publisher')" :title="m.publish">
+				<Card :title="m.publish">
 					<form class="stack" @submit.prevent="publish">
 						<div class="inline-form">
 							<Field v-model="sent.topic" :label="t.topics.topic" mono required />

@@ -2,6 +2,7 @@ package listen
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"net"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/forwarded"
 	"github.com/lacewing-mqtt/lacewing/node/websocket"
 )
@@ -26,22 +28,45 @@ type consoleMQTT struct {
 	listener func() (*engine.Listener, error)
 }
 
-// ConsoleMQTT returns the handler for the console's MQTT over WebSocket connections.
-func (s *Set) ConsoleMQTT() http.Handler {
-	return &consoleMQTT{set: s, listener: sync.OnceValues(func() (*engine.Listener, error) {
-		_, address, _ := strings.Cut(s.URL("dashboard"), "://")
+// ConsoleMQTT returns the value of impl.Options.MQTT. Its caller must have checked the console login.
+func (s *Set) ConsoleMQTT() func(w http.ResponseWriter, r *http.Request, ended func()) {
+	c := &consoleMQTT{set: s, listener: sync.OnceValues(func() (*engine.Listener, error) {
+		var address string
+		for _, l := range s.HTTPListeners() {
+			if l.Service == admin.ServiceDashboard && address == "" {
+				address = l.Address
+			}
+		}
 		return s.o.Engine.AddListener(engine.ListenerOptions{
 			Name: "console", Protocol: "mqtt:ws", Address: address, Acceptors: 1, MaxConnections: maxConsoleClients,
 		})
 	})}
+	return func(w http.ResponseWriter, r *http.Request, ended func()) {
+		if !c.serve(w, r, ended) {
+			ended()
+		}
+	}
 }
 
-// ServeHTTP hijacks the connection and replays the request to the same handshake code that WebSocket listeners use.
-func (c *consoleMQTT) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// consoleConn reports the end of a connection.
+type consoleConn struct {
+	*engine.Conn
+	ended func()
+}
+
+// Closed implements transport.Endpoint.
+func (c consoleConn) Closed(b *engine.Batch, err error) {
+	c.Conn.Closed(b, err)
+	c.ended()
+}
+
+// serve hijacks the connection and replays the request to the same handshake code that WebSocket listeners use. It reports whether
+// the driver has taken the connection.
+func (c *consoleMQTT) serve(w http.ResponseWriter, r *http.Request, ended func()) bool {
 	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
 		w.Header().Set("Upgrade", "websocket")
 		http.Error(w, "this path serves only MQTT over WebSocket", http.StatusUpgradeRequired)
-		return
+		return false
 	}
 	up, err := websocket.NewUpgrader(webSocketOptions(c.set.o.Config(), websocket.Options{
 		Path: r.URL.Path, Forwarding: forwarded.LocalProxy,
@@ -56,7 +81,7 @@ func (c *consoleMQTT) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		return
+		return false
 	}
 	var request bytes.Buffer
 	fmt.Fprintf(&request, "GET %s HTTP/1.1\r\nHost: %s\r\n", r.URL.EscapedPath(), r.Host)
@@ -66,17 +91,27 @@ func (c *consoleMQTT) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		http.Error(w, "this connection cannot be upgraded to WebSocket", http.StatusHTTPVersionNotSupported)
-		return
+		return false
 	}
-	if err := c.upgrade(conn, buffered.Reader.Buffered(), buffered.Reader.Peek, up, listener, request.Bytes()); err != nil {
+	unwatch := context.AfterFunc(r.Context(), func() { _ = conn.Close() }) // the driver notices it
+	accept := func(info engine.ConnInfo, t engine.Transport) (transport.Endpoint, error) {
+		client, err := listener.Accept(info, t)
+		return consoleConn{client, func() {
+			unwatch() // the driver may still be writing the last packets
+			ended()
+		}}, err
+	}
+	err = c.upgrade(conn, buffered.Reader.Buffered(), buffered.Reader.Peek, up, accept, request.Bytes())
+	if err != nil {
 		c.set.o.Log.Debug("console MQTT client rejected", "peer", conn.RemoteAddr().String(), "err", err)
 		_ = conn.Close() // the client has received the error response, if there is one
 	}
+	return err == nil
 }
 
 // upgrade completes the WebSocket handshake and hands the connection to the driver, together with the pending bytes
 // that the HTTP server has already read.
-func (c *consoleMQTT) upgrade(conn net.Conn, pending int, peek func(int) ([]byte, error), up *websocket.Upgrader, listener *engine.Listener, request []byte) error {
+func (c *consoleMQTT) upgrade(conn net.Conn, pending int, peek func(int) ([]byte, error), up *websocket.Upgrader, accept transport.AcceptFunc, request []byte) error {
 	info := engine.ConnInfo{Peer: addrPort(conn.RemoteAddr()), Local: addrPort(conn.LocalAddr())}
 	codec, _, response, err := up.UpgradeConn(&info, request)
 	if e := conn.SetDeadline(time.Now().Add(headerTimeout)); err == nil {
@@ -95,9 +130,7 @@ func (c *consoleMQTT) upgrade(conn net.Conn, pending int, peek func(int) ([]byte
 	if err := conn.SetDeadline(time.Time{}); err != nil {
 		return err
 	}
-	return c.set.o.Driver.CarryCoded(conn, codec, bytes.Clone(first), info, func(info engine.ConnInfo, t engine.Transport) (transport.Endpoint, error) {
-		return listener.Accept(info, t)
-	})
+	return c.set.o.Driver.CarryCoded(conn, codec, bytes.Clone(first), info, accept)
 }
 
 func addrPort(a net.Addr) netip.AddrPort {

@@ -77,13 +77,16 @@ func HandleCommitMoves(ctx context.Context, e *engine.Engine, from string, b api
 }
 
 func moveRequestsOut(moves []engine.MoveRequest) api.PeerMoveRequests {
-	return api.PeerMoveRequests{Moves: convertAll(moves, func(m engine.MoveRequest) api.PeerMoveRequest {
-		out := api.PeerMoveRequest{ClientId: m.ClientID, Fence: fenceOut(m.Fence), End: m.End}
-		if who := m.Claimant; who != nil {
-			out.Username, out.SameUserOnly = textOut(who.Username, true), who.SameUserOnly
-		}
-		return out
-	})}
+	return api.PeerMoveRequests{Moves: convertAll(moves, moveRequestOut)}
+}
+
+func moveRequestOut(m engine.MoveRequest) api.PeerMoveRequest {
+	out := api.PeerMoveRequest{ClientId: m.ClientID, Fence: fenceOut(m.Fence), End: m.End}
+	if who := m.Claimant; who != nil {
+		out.Username, out.SameUserOnly = textOut(who.Username, true), who.SameUserOnly
+		out.Bound, out.Anonymous = who.Bound, who.Anonymous
+	}
+	return out
 }
 
 func moveRequestsIn(from string, b api.PeerMoveRequests) []engine.MoveRequest {

@@ -155,10 +155,7 @@ func HandlePull(r *registry.Registry, from string, b api.PeerHomePull) (api.Peer
 
 // BeginMove implements registry.Calls.
 func (h homeCalls) BeginMove(ctx context.Context, node string, m engine.MoveRequest) (engine.MoveState, error) {
-	body := api.PeerMoveRequest{ClientId: m.ClientID, Fence: fenceOut(m.Fence), End: m.End}
-	if who := m.Claimant; who != nil {
-		body.Username, body.SameUserOnly = textOut(who.Username, true), who.SameUserOnly
-	}
+	body := moveRequestOut(m)
 	var a api.PeerMoveState
 	err := h.call(node, &a, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerMoveBegin(ctx, body) })
 	return moveStateIn(a), err
@@ -188,7 +185,7 @@ func moveStateIn(a api.PeerMoveState) engine.MoveState {
 func MoveRequestIn(from string, b api.PeerMoveRequest) engine.MoveRequest {
 	r := engine.MoveRequest{ClientID: b.ClientId, Fence: fenceIn(b.Fence), To: from, End: b.End}
 	if name, ok := textIn(b.Username); ok {
-		r.Claimant = &engine.Claimant{Username: name, SameUserOnly: b.SameUserOnly}
+		r.Claimant = &engine.Claimant{Username: name, SameUserOnly: b.SameUserOnly, Bound: b.Bound, Anonymous: b.Anonymous}
 	}
 	return r
 }

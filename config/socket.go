@@ -26,6 +26,8 @@ type Socket struct {
 	Path         string
 	Subprotocols []string // WebSocket subprotocols; a client need not offer any
 	Secure       bool     // WebSocket over TLS; plain TCP listeners have the key ssl instead
+	// SharedUserKey is the key of a username that several clients of the listener share, if it has one: "mqtt.sn.username".
+	SharedUserKey string
 }
 
 // streamsOnly lists the keys that do not apply to UDP listeners.

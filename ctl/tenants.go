@@ -174,6 +174,7 @@ func warnOfZoneDifferences(cmd *cobra.Command, settings []nodeapi.EffectiveConfi
 		}
 		if differences != nil {
 			note(cmd, "warning: the zone %s replaces all settings of the zone %s: %s", zone, other, strings.Join(differences, ", "))
+			note(cmd, "a client must still meet the rules for connecting of both zones, such as allow_anonymous")
 		}
 	}
 }

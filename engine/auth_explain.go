@@ -24,12 +24,9 @@ func (e *Engine) ExplainLogin(ctx context.Context, r *ConnectRequest) (d Decisio
 			return d, steps
 		}
 	}
-	anonymous := e.settings.Load().AllowAnonymous
-	if z, ok := e.Zone(r.Zone); ok && z.AllowAnonymous != nil {
-		anonymous = *z.AllowAnonymous
-	}
+	z, _ := e.Zone(r.Zone) // a zone that does not exist overrides nothing
 	d = Decision{Result: Deny, Why: "no authenticator recognized the client"}
-	if anonymous {
+	if e.allowsAnonymous(&z) {
 		d.Result, d.ExactUsername, d.ExactClientID, d.AnyUsername = Allow, true, true, true
 	}
 	return d, append(steps, LoginStep{Decision: d})

@@ -91,7 +91,7 @@ func (c *Conn) explainRevocation(clientID string) string {
 	}
 	return (*check)(Login{
 		ClientID: clientID, Username: c.username, Tenant: c.tenant.nameOrEmpty(), FoldClientID: c.foldClientID, FoldUsername: c.foldUsername,
-		Addr: c.info.Peer.Addr().Unmap(), Account: c.account, PeerCert: c.info.PeerCert, EnableBan: c.zone.load().EnableBan,
+		Addr: c.info.Peer.Addr().Unmap(), Account: c.account, PeerCert: c.info.PeerCert, EnableBan: c.isSubjectToBans(),
 	})
 }
 

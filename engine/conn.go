@@ -42,6 +42,8 @@ type Conn struct {
 	hasUsername   bool
 	foldUsername  bool // see ClientInfo.FoldUsername
 	foldClientID  bool
+	boundID       bool  // see Claimant.Bound
+	anonymous     bool  // see Claimant.Anonymous
 	hadAccessTurn bool  // see awaitAccessTurn
 	receiving     uint8 // see Receiving; changed by the driver
 	account       Account

@@ -24,6 +24,8 @@ type handshake struct {
 	certNameMissing bool // the listener takes usernames from certificates, but this client has no such name
 	certName        bool // the username comes from a verified certificate
 	namesOpen       bool // the login may yet add a tenant's prefix to the names, so bans of names do not apply so far
+	anonymous       bool // no authenticator has recognized the client
+	sharedLogin     bool // the client has sent ListenerOptions.SharedUsername
 	exchange        AuthExchange
 	data            []byte // authentication data for the CONNACK
 	why             string // reason for a refusal, shown to operators
@@ -135,14 +137,14 @@ func (c *Conn) banned(hs *handshake) bool {
 
 func (c *Conn) bannedAs(clientID, username string) bool {
 	check := c.l.e.banCheck.Load()
-	return check != nil && c.zone.load().EnableBan && (*check)(clientID, username, c.info.Peer.Addr().Unmap())
+	return check != nil && c.isSubjectToBans() && (*check)(clientID, username, c.info.Peer.Addr().Unmap())
 }
 
 // bannedFolded reports whether a ban matches another spelling of the client's username or ID. It checks only names that
 // the authenticator may have compared loosely; see Decision.ExactUsername.
 func (c *Conn) bannedFolded(hs *handshake) bool {
 	check := c.l.e.foldedBanCheck.Load()
-	if check == nil || !c.zone.load().EnableBan {
+	if check == nil || !c.isSubjectToBans() {
 		return false
 	}
 	var clientID, username string
@@ -188,13 +190,15 @@ func (hs *handshake) fillRequest(c *Conn) {
 		hs.req.Username, hs.req.HasUsername, hs.certName = name, true, true
 	} else {
 		hs.certNameMissing = o.PeerCertAsUsername != PeerCertNone
+		hs.sharedLogin = p.Username != "" && p.Username == o.SharedUsername
 	}
 }
 
-// checkConnect validates a well-formed CONNECT against the zone's limits, and assigns a client ID if necessary.
+// checkConnect gives a client the ID that bans and authenticators see. It also checks the limits of the listener's zone z ahead of
+// applyZones, so that no authenticator is called for a client that exceeds them.
 func (c *Conn) checkConnect(hs *handshake, z *Zone) packet.ReasonCode {
 	p, r := &hs.connect, &hs.req
-	if z.UseUsernameAsID && r.HasUsername && r.Username != "" {
+	if hs.isBoundBy(z) {
 		if r.ClientID = r.Username; !packet.ValidString([]byte(r.ClientID)) { // the username may be a DER certificate
 			return packet.ClientIdentifierNotValid
 		}
@@ -205,13 +209,7 @@ func (c *Conn) checkConnect(hs *handshake, z *Zone) packet.ReasonCode {
 		}
 		r.ClientID, hs.assigned = newClientID(), true // [MQTT-3.1.3-6] [MQTT-3.2.2-16]
 	}
-	if !z.clientIDFits(r.ClientID) {
-		return packet.ClientIdentifierNotValid
-	}
-	if z.StrictMode && p.Version == packet.V31 && len(r.ClientID) > 23 {
-		return packet.ClientIdentifierNotValid
-	}
-	return z.checkWill(p.Will)
+	return z.checkConnectLimits(p, r.ClientID)
 }
 
 // clientIDFits reports whether a client ID is within the zone's limit [MQTT-3.1.3-5].
@@ -332,13 +330,9 @@ func (c *Conn) applyDecision(b *Batch, hs *handshake, d Decision) Next {
 		if hs.certNameMissing {
 			return c.refuseMissingCertName(b)
 		}
-		anonymous := b.e.settings.Load().AllowAnonymous
-		if z := c.zone.load(); z.AllowAnonymous != nil {
-			anonymous = *z.AllowAnonymous
-		}
-		if !anonymous {
-			hs.why = "no authenticator recognized the client, and anonymous clients are not allowed"
-			return c.refuse(b, c.refusedLoginCode(packet.NotAuthorized))
+		hs.anonymous = true
+		if code := c.checkAnonymous(hs, c.zone.load()); code != packet.Success { // before it takes a turn from other clients
+			return c.refuse(b, code)
 		}
 		b.counts[AuthAnonymous]++
 	}
@@ -403,7 +397,7 @@ func (c *Conn) refuse(b *Batch, code packet.ReasonCode) Next {
 // admit configures the connection of an authenticated client from its CONNECT, its zone and d, and then goes on to find
 // its session.
 func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
-	e, z, p, r := b.e, c.zone.load(), &hs.connect, &hs.req
+	e, p, r := b.e, &hs.connect, &hs.req
 	if c.ofClient() {
 		e.admission.noteLogin(hs, b.now)
 	}
@@ -428,18 +422,12 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	}
 	if d.Username != "" {
 		r.Username, r.HasUsername = d.Username, true
-		if z.UseUsernameAsID && d.ClientID == "" {
-			if r.ClientID = d.Username; !packet.ValidString([]byte(r.ClientID)) {
-				return c.refuse(b, packet.ClientIdentifierNotValid)
-			}
-		}
 	}
 	c.foldUsername, c.foldClientID = d.Folds()
-	c.foldClientID = c.foldClientID || c.foldUsername && z.UseUsernameAsID
-	if code := c.joinTenant(hs, &d); code != packet.Success {
+	if code := c.applyZones(hs, &d); code != packet.Success {
 		return c.refuse(b, code)
 	}
-	z = c.zone.load()
+	z := c.zone.load()
 	if hs.namesOpen && c.tenant == nil && c.bannedAs(sentID, sentUsername) ||
 		(d.ClientID != "" || d.Username != "" || c.tenant != nil) && c.bannedAs(r.ClientID, r.Username) || c.bannedFolded(hs) {
 		return c.refuse(b, packet.Banned)

@@ -26,6 +26,7 @@ type zoneTable struct {
 	m  map[string]*zoneRef
 
 	refusing atomic.Bool // some zone has RefuseWhenFull
+	binding  atomic.Bool // some zone has UseUsernameAsID
 }
 
 // SetZone adds or replaces a zone. If any value is invalid, it changes nothing.
@@ -51,10 +52,12 @@ func (e *Engine) SetZone(name string, z Zone) error {
 	if name == DefaultZoneName {
 		set(importedZone)
 	}
-	refusing := false
+	refusing, binding := false, false
 	for _, r := range e.zones.m {
 		refusing = refusing || r.load().RefuseWhenFull
+		binding = binding || r.load().UseUsernameAsID
 	}
+	e.zones.binding.Store(binding)
 	e.zones.refusing.Store(refusing)
 	e.limitsVersion.Add(1)
 	return nil

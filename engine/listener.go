@@ -37,6 +37,7 @@ type ListenerOptions struct {
 	Name           string // such as "external"; unique among the listeners of one Protocol
 	Protocol       string // "mqtt:tcp", "mqtt:ssl", "mqtt:ws", "mqtt:wss"
 	ProtoName      string // value of ClientInfo.ProtoName for its clients; if empty, taken from CONNECT
+	SharedUsername string // a login that the devices of a gateway share; Zone.UseUsernameAsID does not apply to it
 	Address        string // for display only, such as "0.0.0.0:1883"
 	Acceptors      int    // for display and for the driver; the engine does not use it
 	MaxConnections int    // 0 means no limit

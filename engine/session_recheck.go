@@ -25,11 +25,19 @@ type Claimant struct {
 	Username string
 	// SameUserOnly is the Zone.RejectOtherUser setting of the client's zone, or ConnInfo.SameUserOnly.
 	SameUserOnly bool
+	// Bound means that Zone.UseUsernameAsID has made a verified username the client ID. Such a client is never rejected.
+	Bound bool
+	// Anonymous means that neither an authenticator nor a certificate has identified the client.
+	Anonymous bool
 }
 
 func (c *Conn) claimant() *Claimant {
 	owner, _ := c.sessionOwner()
-	return &Claimant{Username: owner, SameUserOnly: c.info.SameUserOnly || c.zone.load().RejectOtherUser}
+	ofListener, own := c.bothZones()
+	return &Claimant{
+		Username: owner, Bound: c.boundID, Anonymous: c.anonymous,
+		SameUserOnly: c.info.SameUserOnly || ofListener.RejectOtherUser || own.RejectOtherUser,
+	}
 }
 
 // sameUser reports whether two usernames are equal. A username that is a DER certificate is not valid UTF-8, and
@@ -38,10 +46,20 @@ func sameUser(a, b string) bool {
 	return a == b || utf8.ValidString(a) != utf8.ValidString(b) && slices.Equal([]rune(a), []rune(b))
 }
 
-// rejects reports whether the claimant may neither resume nor replace s. RejectOtherUser applies if it is set in the
-// zone of either the session or the claimant, so that a listener in another zone cannot bypass it. sessions.mu is held.
+// isReservedAgainst reports whether s is reserved for a user that the claimant is not. Client IDs are shared by all listeners, so a
+// listener in another zone must not bypass the reservation: RejectOtherUser applies if it is set in the zone of either the session or
+// the claimant, and UseUsernameAsID if it is set in any zone. sessions.mu is held.
+func (s *Session) isReservedAgainst(claimant *Claimant) bool {
+	bound := s.username == s.clientID && s.e.zones.binding.Load()
+	if sameUser(s.username, claimant.Username) {
+		return bound && claimant.Anonymous && !s.e.allowsAnonymous(s.policy()) // an anonymous client can send any username
+	}
+	return bound || claimant.SameUserOnly || s.policy().RejectOtherUser
+}
+
+// rejects reports whether the claimant may neither resume nor replace s. sessions.mu is held.
 func (s *Session) rejects(claimant *Claimant, now int64) bool {
-	if claimant == nil || sameUser(s.username, claimant.Username) || !claimant.SameUserOnly && !s.policy().RejectOtherUser ||
+	if claimant == nil || claimant.Bound || !s.isReservedAgainst(claimant) ||
 		s.isImportedOnly() && !s.hasUsername { // imported from a broker that did not record the username
 		return false
 	}

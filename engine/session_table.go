@@ -194,7 +194,7 @@ type openResult struct {
 	will      *will    // the will of an earlier connection, which is due
 	reason    string   // why the orphan ends
 	otherUser *Session // a session of another user or mountpoint that must be rechecked first; nothing was changed
-	rejected  bool     // Zone.RejectOtherUser rejected the client
+	rejected  bool     // the session is reserved for another user
 	claimLost bool     // the registry has forgotten the client's claim; nothing was changed
 }
 
@@ -226,11 +226,11 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 		o.old, o.present, o.reason = s.checkResume(b, hs.connect.CleanStart)
 		o.present = o.present || c.info.Replaces && o.old != nil && o.old.l == c.l
 		o.imported = s.isImportedOnly()
+		if c.ofClient() && s.rejects(c.claimant(), b.now) {
+			return openResult{rejected: true}, packet.NotAuthorized
+		}
 		mountpoint, known := s.knownMountpoint()
 		if c.ofClient() && (!sameUser(s.username, owner) || known && mountpoint != c.mountpoint || s == hs.straying) {
-			if s.rejects(c.claimant(), b.now) {
-				return openResult{rejected: true}, packet.NotAuthorized
-			}
 			if o.present && (hs.recheck == nil || hs.recheck.cleared != s) {
 				return openResult{otherUser: s}, packet.Success
 			}

@@ -110,9 +110,6 @@ func (e *Engine) zoneOf(t *tenant, ofListener *zoneRef) (z *zoneRef, why string)
 // joinTenant gives an authenticated client its tenant, if it has one, and that tenant's zone.
 func (c *Conn) joinTenant(hs *handshake, d *Decision) packet.ReasonCode {
 	e, r := c.l.e, &hs.req
-	if !c.ofClient() {
-		return packet.Success
-	}
 	t, source, why := e.assignTenant(r, d, c.zone.load(), hs.certName)
 	if hs.why = why; why != "" {
 		return packet.NotAuthorized
@@ -129,10 +126,7 @@ func (c *Conn) joinTenant(hs *handshake, d *Decision) packet.ReasonCode {
 	c.mu.Unlock()
 	c.zone.Store(zone)
 	r.Zone = zone.name
-	if !zone.load().clientIDFits(t.own(r.ClientID)) {
-		return packet.ClientIdentifierNotValid
-	}
-	return zone.load().checkWill(hs.connect.Will)
+	return packet.Success
 }
 
 // restoreLoginNames changes the stored names in the request of a re-authentication to those that the first login has seen.
@@ -163,12 +157,16 @@ func (c *Conn) keepsTenant(d *Decision) bool {
 func (e *Engine) ExplainAdmission(c *ClientInfo, d Decision) (step string, err error) {
 	r := ConnectRequest{ClientID: cmp.Or(d.ClientID, c.ClientID), Username: cmp.Or(d.Username, c.Username)}
 	zone := e.storedZone(c.Zone)
+	binds := zone.load().UseUsernameAsID
 	t, _, why := e.assignTenant(&r, &d, zone.load(), false)
 	if why == "" {
 		zone, why = e.zoneOf(t, zone)
 	}
 	if why != "" {
 		return "tenants", errors.New(why)
+	}
+	if (binds || zone.load().UseUsernameAsID) && r.Username != "" && d.ClientID == "" {
+		r.ClientID = r.Username
 	}
 	if c.Mountpoint, _, why = fillMountpoint(cmp.Or(d.Mountpoint, zone.load().Mountpoint), t, r.ClientID, r.Username); why != "" {
 		return "mountpoint", errors.New(why)

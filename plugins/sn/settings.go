@@ -16,6 +16,7 @@ const predefinedKeys = "mqtt.sn.predefined.topic."
 
 var socket = config.Socket{
 	Plugin: name, Key: "mqtt.sn.port", Under: "mqtt.sn", Protocol: "mqtt:sn", Title: "MQTT-SN", Address: "1884", Packets: true,
+	SharedUserKey: "mqtt.sn.username",
 }
 
 func keys() []config.Key {

@@ -30,9 +30,9 @@ const (
 var subprotocols = []string{"v12.stomp", "v11.stomp", "v10.stomp"}
 
 var sockets = []config.Socket{
-	{Plugin: name, Key: "stomp.listener", Protocol: "stomp", Title: "STOMP", Address: "61613"},
-	{Plugin: name, Key: "stomp.listener.ws", Protocol: "stomp:ws", Title: "STOMP", Path: "/stomp", Subprotocols: subprotocols},
-	{Plugin: name, Key: "stomp.listener.wss", Protocol: "stomp:wss", Title: "STOMP", Path: "/stomp", Subprotocols: subprotocols, Secure: true},
+	{Plugin: name, Key: "stomp.listener", Protocol: "stomp", Title: "STOMP", SharedUserKey: loginKey, Address: "61613"},
+	{Plugin: name, Key: "stomp.listener.ws", Protocol: "stomp:ws", Title: "STOMP", SharedUserKey: loginKey, Path: "/stomp", Subprotocols: subprotocols},
+	{Plugin: name, Key: "stomp.listener.wss", Protocol: "stomp:wss", Title: "STOMP", SharedUserKey: loginKey, Path: "/stomp", Subprotocols: subprotocols, Secure: true},
 }
 
 func keys() []config.Key {

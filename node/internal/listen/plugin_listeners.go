@@ -184,6 +184,9 @@ func (s *Set) addGatewayToEngine(cfg *config.Config, socket config.Socket, setti
 	}
 	o := engineOptions(settings, bound)
 	o.Protocol, o.Name, o.ProtoName = socket.Protocol, socket.Key, socket.Title
+	if socket.SharedUserKey != "" {
+		o.SharedUsername = cfg.String(socket.SharedUserKey)
+	}
 	return s.o.Engine.AddListener(o)
 }
 

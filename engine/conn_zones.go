@@ -1,0 +1,80 @@
+package engine
+
+import "github.com/lacewing-mqtt/lacewing/engine/packet"
+
+// applyZones gives an authenticated client its tenant, and applies the rules for connecting of both the listener's zone and the
+// tenant's zone. Where they differ, the stricter rule therefore applies.
+func (c *Conn) applyZones(hs *handshake, d *Decision) packet.ReasonCode {
+	if !c.ofClient() {
+		return packet.Success
+	}
+	r, ofListener := &hs.req, c.zone.load()
+	if code := c.joinTenant(hs, d); code != packet.Success {
+		return code
+	}
+	ofTenant := c.zone.load()
+	if d.ClientID == "" && (hs.isBoundBy(ofListener) || hs.isBoundBy(ofTenant)) {
+		if d.IDOnly && d.Username == "" && !hs.certName && r.ClientID != r.Username {
+			hs.why = "the tenant's zone uses the username as the client ID, but the login has verified another client ID"
+			return packet.NotAuthorized
+		}
+		r.ClientID = r.Username
+		if !packet.ValidString([]byte(r.ClientID)) {
+			return packet.ClientIdentifierNotValid
+		}
+		c.foldClientID = c.foldClientID || c.foldUsername
+		c.boundID = hs.certName || !hs.anonymous && !d.AnyUsername
+	}
+	c.anonymous = hs.anonymous && !hs.certName
+	for _, z := range [...]*Zone{ofListener, ofTenant} {
+		if code := c.checkAnonymous(hs, z); code != packet.Success {
+			return code
+		}
+		if code := z.checkConnectLimits(&hs.connect, c.tenant.own(r.ClientID)); code != packet.Success {
+			return code
+		}
+	}
+	return packet.Success
+}
+
+// isBoundBy reports whether z makes the client's username its client ID.
+func (hs *handshake) isBoundBy(z *Zone) bool {
+	return z.UseUsernameAsID && hs.req.Username != "" && !hs.sharedLogin
+}
+
+func (c *Conn) checkAnonymous(hs *handshake, z *Zone) packet.ReasonCode {
+	if !hs.anonymous || c.l.e.allowsAnonymous(z) {
+		return packet.Success
+	}
+	hs.why = "no authenticator recognized the client, and anonymous clients are not allowed"
+	return c.refusedLoginCode(packet.NotAuthorized)
+}
+
+func (e *Engine) allowsAnonymous(z *Zone) bool {
+	if z.AllowAnonymous != nil {
+		return *z.AllowAnonymous
+	}
+	return e.settings.Load().AllowAnonymous
+}
+
+// checkConnectLimits checks a client's will, and its ID without a tenant's prefix.
+func (z *Zone) checkConnectLimits(p *packet.Connect, clientID string) packet.ReasonCode {
+	if !z.clientIDFits(clientID) || z.StrictMode && p.Version == packet.V31 && len(clientID) > 23 {
+		return packet.ClientIdentifierNotValid
+	}
+	return z.checkWill(p.Will)
+}
+
+// bothZones returns the listener's zone and the connection's own, which differ if the client's tenant has a zone.
+func (c *Conn) bothZones() (ofListener, own *Zone) {
+	own = c.zone.load()
+	if c.tenant == nil {
+		return own, own
+	}
+	return c.l.opts.Load().zone.load(), own
+}
+
+func (c *Conn) isSubjectToBans() bool {
+	ofListener, own := c.bothZones()
+	return ofListener.EnableBan || own.EnableBan
+}

@@ -20,7 +20,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
-	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
@@ -71,7 +70,7 @@ func (s *session) backUpEverything(cmd *cobra.Command, name string, params *lace
 	if err != nil {
 		return err
 	}
-	return s.printSummary(cmd, sum, "backed up the metadata, %s to %s; the file contains secrets", describeCounts(sum.BackupCounts), name)
+	return s.printSummary(cmd, sum.Describe(), "backed up the metadata, %s to %s; the file contains secrets", describeCounts(sum.Describe()), name)
 }
 
 func isStandardOutput(name string) bool { return name == "-" || name == "/dev/stdout" }
@@ -200,7 +199,7 @@ func (d *downloadReader) findCause() error {
 const gzipMagic = "\x1f\x8b"
 
 func (s *session) restoreCommand() *cobra.Command {
-	var replace, metadataOnly, check, accept bool
+	var replace, metadataOnly, check, accept, resumeBridges bool
 	c := leaf("restore [file]", "Restore a backup of the metadata or a full backup", func(cmd *cobra.Command, args []string) error {
 		switch {
 		case accept == (len(args) > 0):
@@ -241,13 +240,19 @@ func (s *session) restoreCommand() *cobra.Command {
 		}
 		switch {
 		case full && !metadataOnly:
-			return s.restoreEverything(cmd, name, file, replace)
+			params := &nodeapi.RestoreFullParams{Replace: &replace}
+			if resumeBridges { // an older node does not know the parameter
+				params.ResumeBridges = &resumeBridges
+			}
+			return s.restoreEverything(cmd, name, file, params)
 		case full:
 			var metadata strings.Builder
 			if _, err := backup.Verify(file, &metadata); err != nil {
 				return fmt.Errorf("cannot restore %s: %w", name, err)
 			}
 			file = strings.NewReader(metadata.String())
+		case resumeBridges:
+			return fmt.Errorf("%s is not a full backup, so --resume-bridges does not apply", name)
 		case replace:
 			return fmt.Errorf("%s is not a full backup, so --replace does not apply", name)
 		}
@@ -267,6 +272,8 @@ func (s *session) restoreCommand() *cobra.Command {
 	c.Flags().BoolVar(&metadataOnly, "metadata-only", false, "restore only the metadata of a full backup")
 	c.Flags().BoolVar(&check, "check", false, "only verify and describe a backup; needs no node")
 	c.Flags().BoolVar(&accept, "accept", false, "accept clients again after an incomplete restore, with the data that was restored")
+	c.Flags().BoolVar(&resumeBridges, "resume-bridges", false, "take over the bridges' remote sessions from a cluster that is gone")
+	c.MarkFlagsMutuallyExclusive("resume-bridges", "metadata-only", "check", "accept")
 	c.MarkFlagsMutuallyExclusive("replace", "metadata-only", "check", "accept")
 	return c
 }
@@ -324,7 +331,7 @@ func (s *session) checkMetadataBackup(cmd *cobra.Command, name string, file io.R
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	return s.printSummary(cmd, backup.Summary{Manifest: backup.Manifest{Created: created}},
+	return s.printSummary(cmd, backup.Summary{Manifest: backup.Manifest{Created: created}}.Describe(),
 		"%s is intact: made at %s, with only the metadata", name, created.Format(time.RFC3339))
 }
 
@@ -333,48 +340,51 @@ func (s *session) checkBackup(cmd *cobra.Command, name string, file io.Reader) e
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	return s.printSummary(cmd, sum, "%s is intact: made at %s on %s, with the metadata, %s",
-		name, sum.Created.Format(time.RFC3339), strings.Join(sum.Nodes, ", "), describeCounts(sum.BackupCounts))
+	return s.printSummary(cmd, sum.Describe(), "%s is intact: made at %s on %s, with the metadata, %s",
+		name, sum.Created.Format(time.RFC3339), strings.Join(sum.Nodes, ", "), describeCounts(sum.Describe()))
 }
 
-func (s *session) restoreEverything(cmd *cobra.Command, name string, file io.Reader, replace bool) error {
+func (s *session) restoreEverything(cmd *cobra.Command, name string, file io.Reader, params *nodeapi.RestoreFullParams) error {
 	var v nodeapi.RestoredBackup
 	err := awaitRestore(cmd.Context(), func(ctx context.Context) error {
-		a, err := apiclient.Fetch[nodeapi.RestoredBackup](s.Control.RestoreFullWithBody(ctx,
-			&nodeapi.RestoreFullParams{Replace: &replace}, "application/octet-stream", file))
+		a, err := apiclient.Fetch[nodeapi.RestoredBackup](s.Control.RestoreFullWithBody(ctx, params, "application/octet-stream", file))
 		v = a.Value
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	sum := backup.Summary{Manifest: backup.Manifest{Created: v.Created, Warnings: v.Warnings}, BackupCounts: engine.BackupCounts{
-		Sessions: v.Sessions, Queued: v.Queued, Retained: v.Retained, Delayed: v.Delayed, Outbound: v.Outbound, Expired: v.Expired, Dropped: v.Dropped,
-	}}
 	omitted := ""
 	if v.Expired+v.Dropped > 0 {
 		omitted = fmt.Sprintf("; left out %d expired messages and %d without a receiver", v.Expired, v.Dropped)
 	}
-	return s.printSummary(cmd, sum, "restored the metadata, %s from %s%s", describeCounts(sum.BackupCounts), name, omitted)
+	return s.printSummary(cmd, v, "restored the metadata, %s from %s%s", describeCounts(v), name, omitted)
 }
 
-func describeCounts(n engine.BackupCounts) string {
+func describeCounts(n nodeapi.RestoredBackup) string {
 	return fmt.Sprintf("%s, and %d queued, %d retained, %d delayed and %d outbound messages",
 		count(n.Sessions, "session"), n.Queued, n.Retained, n.Delayed, n.Outbound)
 }
 
 // printSummary reports a full backup or restore, and warns if the backup is partial.
-func (s *session) printSummary(cmd *cobra.Command, sum backup.Summary, format string, args ...any) error {
+func (s *session) printSummary(cmd *cobra.Command, sum nodeapi.RestoredBackup, format string, args ...any) error {
 	for _, w := range sum.Warnings {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning: the backup is partial:", Visible(clean(w)))
 	}
-	if !s.json {
-		return s.report(cmd, format, args...)
+	for _, n := range sum.Notes {
+		note(cmd, "warning: %s", clean(n))
 	}
-	text, err := json.Marshal(nodeapi.RestoredBackup{
-		Created: sum.Created, Sessions: sum.Sessions, Queued: sum.Queued, Retained: sum.Retained, Delayed: sum.Delayed,
-		Outbound: sum.Outbound, Expired: sum.Expired, Dropped: sum.Dropped, Warnings: append([]string{}, sum.Warnings...),
-	})
+	if !s.json {
+		err := s.report(cmd, format, args...)
+		if err == nil && len(sum.IncludedFiles) > 0 {
+			err = s.report(cmd, "files in the backup: %s", clean(strings.Join(sum.IncludedFiles, ", ")))
+		}
+		if err == nil && len(sum.OtherFiles) > 0 {
+			err = s.report(cmd, "files that were in use but are not in the backup: %s", clean(strings.Join(sum.OtherFiles, ", ")))
+		}
+		return err
+	}
+	text, err := json.Marshal(sum)
 	if err != nil {
 		return err
 	}

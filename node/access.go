@@ -25,7 +25,6 @@ import (
 // which of its persisted sessions are older than the rules, even if the rules changed while it was down.
 const accessStampFile = "access-stamp"
 
-// invalidRulesAlarm is raised while this node cannot parse the cluster's rules.
 // revisions tracks the changes of the access rules that the engine has been told about.
 type revisions struct {
 	mu       sync.Mutex
@@ -41,6 +40,8 @@ func (n *Node) startAccess() {
 	n.acl.listsOff.Store(!n.Config().Bool(access.ListsKey))
 	latest, _ := n.meta.View().AccessRules()
 	n.acl.loadCluster(latest)
+	n.acl.loaded = make(chan struct{}, 1)
+	n.checkACLFile()
 	n.reportInvalidRules()
 
 	checksum, changed := n.accessChecksum(), latest.Time
@@ -93,6 +94,11 @@ func (n *Node) reviseAccess() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n.acl.listsOff.Store(!n.Config().Bool(access.ListsKey))
+	n.checkACLFile()
+	select {
+	case n.acl.loaded <- struct{}{}:
+	default:
+	}
 	checksum, now := n.accessChecksum(), time.Now()
 	if checksum == r.checksum {
 		return
@@ -170,7 +176,7 @@ func (a *accessRules) loadCluster(v raftstore.AccessVersion) {
 	set := &ruleSet{version: v.Number, text: v.Text}
 	name := fmt.Sprintf("cluster rules (version %d)", v.Number)
 	if set.Rules, set.invalid = acl.Parse(name, bytes.NewReader(v.Text)); set.invalid != nil {
-		set.Rules, _ = acl.Parse("unreadable "+name, strings.NewReader("{deny, all}.")) // always valid
+		set.Rules = denyAll("unreadable " + name)
 	}
 	set.digest = set.Digest()
 	a.cluster.Store(set)
@@ -178,8 +184,8 @@ func (a *accessRules) loadCluster(v raftstore.AccessVersion) {
 
 func (n *Node) reportInvalidRules() {
 	summary := ""
-	if err := n.acl.inEffect().invalid; err != nil {
-		summary = err.Error() + "; upgrade this node or roll the rules back"
+	if set := n.acl.cluster.Load(); set != nil && set.invalid != nil {
+		summary = set.invalid.Error() + "; upgrade this node or roll the rules back"
 	}
 	admin.SetAlarm(n.engine.Alarms(), alarm.AccessRulesInvalid.New(summary))
 }
@@ -244,6 +250,7 @@ func (n *Node) followAccess(ctx context.Context) {
 			}
 		}
 	})
+	n.background.Go(func() { n.followACLFile(ctx) })
 	n.background.Go(func() { n.followCRLs(ctx) })
 }
 

@@ -1,10 +1,10 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -30,7 +30,7 @@ type ruleSet struct {
 	stamp string
 
 	version int   // of the cluster's rules; otherwise 0
-	invalid error // why the cluster's rules could not be parsed; Rules then denies everything
+	invalid error // why the cluster's rules could not be parsed, or that the file is lost; Rules then denies everything
 }
 
 // accessRules is the authorizer of the users' lists, and then of the cluster's rules or, if the cluster has none, of the ACL
@@ -38,6 +38,8 @@ type ruleSet struct {
 type accessRules struct {
 	current atomic.Pointer[ruleSet] // the ACL file
 	mu      sync.Mutex              // held from reading a file until its rules are in use
+	lost    atomic.Pointer[ruleSet] // replaces the built-in rules if it is not nil; see checkACLFile
+	loaded  chan struct{}           // signals that current may have changed
 
 	cluster   atomic.Pointer[ruleSet] // nil if the ACL file applies
 	clusterMu sync.Mutex              // held from reading the metadata until its rules are in use; taken before mu
@@ -51,10 +53,19 @@ type accessRules struct {
 
 // inEffect returns the rules that decide.
 func (a *accessRules) inEffect() *ruleSet {
-	if set := a.cluster.Load(); set != nil {
-		return set
-	}
-	return a.current.Load()
+	return cmp.Or(a.cluster.Load(), a.lost.Load(), a.current.Load())
+}
+
+// fileInEffect implements backup.Options.ACLFile.
+func (a *accessRules) fileInEffect() (path string, text []byte) {
+	set := a.inEffect()
+	return set.file, set.text
+}
+
+// denyAll returns rules with the given name that deny everything.
+func denyAll(name string) *acl.Rules {
+	rules, _ := acl.Parse(name, strings.NewReader("{deny, all}.")) // always valid
+	return rules
 }
 
 // chain returns the lists, followed by the rules in effect.
@@ -104,11 +115,13 @@ func (a *accessRules) reload(name string) error {
 // next reads a new version of the file. It rejects a file that is missing or has lost all of its rules, because that is
 // more often a failed copy than an intent to allow everything.
 func (a *accessRules) next(name string) (*ruleSet, error) {
-	current := a.current.Load()
+	current, lost := a.current.Load(), a.lost.Load()
 	next, err := parseACLFile(name)
 	switch {
 	case err != nil:
 		return nil, err
+	case next.file == "" && lost != nil:
+		return nil, fmt.Errorf("%w: %w", errNoACLFile, lost.invalid)
 	case next.file == "" && current.file == "":
 		return nil, fmt.Errorf("%w, so the built-in rules stay in use; create %s or set %s", errNoACLFile, absolute(name), access.FileKey)
 	case next.file == "":
@@ -153,8 +166,9 @@ func (n *Node) ReloadACL(ctx context.Context) error {
 	if err := n.reportReload("acl", n.acl.reload(n.Config().Path(access.FileKey))); err != nil {
 		return err
 	}
-	n.logACL()
 	n.reviseAccess()
+	n.logACL()
+	_ = n.recordACLFile(ctx) // followACLFile repeats it
 	return n.recheckSubscriptions(ctx)
 }
 
@@ -166,12 +180,10 @@ func (n *Node) logACL() {
 		log.Warn("using the cluster's access rules: the ACL file is ignored", "version", set.version, "rules", set.Len(), "file", file)
 	case set.version > 0:
 		log.Info("using the cluster's access rules", "version", set.version, "rules", set.Len())
+	case set.invalid != nil:
+		log.Error("rejecting all clients", "err", set.invalid)
 	case set.file == "":
-		places := absolute(access.DefaultFile)
-		if main := n.Config().File(); main != "" {
-			places += ", " + absolute(filepath.Join(filepath.Dir(main), "acl.conf"))
-		}
-		log.Info("no ACL file: using the built-in access rules", "key", access.FileKey, "looked_for", places)
+		log.Info("no ACL file: using the built-in access rules", "key", access.FileKey, "looked_for", n.defaultACLPaths())
 	case set.Len() == 0:
 		log.Warn("ACL file contains no rules: acl_nomatch applies unless a plugin decides", "file", set.file, "acl_nomatch", n.Config().String("mqtt.acl_nomatch"))
 	default:
@@ -185,7 +197,10 @@ func (n *Node) logACL() {
 // enforcer adapts a Node to access.Enforcer.
 type enforcer struct{ n *Node }
 
-func (e enforcer) ApplyRules() { e.n.applyClusterRules() }
+func (e enforcer) ApplyRules() {
+	e.n.applyClusterRules()
+	e.n.reviseAccess() // an admin may have accepted the built-in rules
+}
 
 func (e enforcer) ApplyLists() { e.n.applyLists() }
 

@@ -110,6 +110,9 @@ func (n *Node) storeBootstrapKey(ctx context.Context, k bootstrapKey) error {
 // secret that was replaced since the backup does not work again.
 func (n *Node) applyRestored(ctx context.Context) error {
 	err := n.applyReplaced(ctx)
+	if lost := n.acl.lost.Load(); err == nil && lost != nil {
+		err = lost.invalid
+	}
 	if keysErr := n.storeBootstrapKeys(ctx); keysErr != nil {
 		n.log.Error("cannot apply the file of API keys after the restore: the keys of the backup are in effect", "err", keysErr)
 	}

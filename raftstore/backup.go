@@ -57,6 +57,25 @@ func (v View) RestoreIncomplete() bool {
 	return incomplete
 }
 
+// HasBegunRestore reports whether a full restore has ever begun or been accepted on this cluster.
+func (v View) HasBegunRestore() bool {
+	_, recorded := tree.Get(v.s.states, pairKey(Cluster, restoringName))
+	return recorded
+}
+
+// ViewBackup returns the metadata in a backup, with the keys of the cluster that wrote it. Errors: [ErrInvalid], [ErrNewer].
+func ViewBackup(r io.Reader) (View, error) {
+	st, from, err := readBackup(r)
+	if err != nil {
+		return View{}, err
+	}
+	seal, err := newSealer(from.SealKey)
+	if err != nil {
+		return View{}, fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	return View{s: st, seal: seal}, nil
+}
+
 // VerifyBackup reads a metadata backup to its end, and returns when it was made. Errors: [ErrInvalid], [ErrNewer].
 func VerifyBackup(r io.Reader) (time.Time, error) {
 	_, from, err := readBackup(r)
@@ -86,8 +105,8 @@ func (s *Store) restore(r io.Reader, full bool) error {
 		return fmt.Errorf("restore backup: %w", err)
 	}
 	st.states = tree.Delete(st.states, pairKey(Cluster, restoringName))
-	if full || s.View().RestoreIncomplete() {
-		st.states = tree.Put(st.states, pairKey(Cluster, restoringName), true)
+	if now := s.View(); full || now.HasBegunRestore() {
+		st.states = tree.Put(st.states, pairKey(Cluster, restoringName), full || now.RestoreIncomplete())
 	}
 	var b bytes.Buffer
 	out := newStreamWriter(&b)
@@ -148,6 +167,7 @@ func (s *Store) localize(st *state, from *backupRecord) error {
 	if err := firstOf(s.mayRestoreAccess(st), s.localizeStreams(st), s.localizeSchemas(st)); err != nil {
 		return err
 	}
+	s.localizeACLFiles(st, from)
 	st.config = reassigned(st.config, from, s.NodeID(), s.Members())
 	st.states = reassigned(st.states, from, s.NodeID(), s.Members())
 	st.plugins = reassigned(st.plugins, from, s.NodeID(), s.Members())

@@ -178,6 +178,7 @@ func TestRestoredSettingsThatCannotBeApplied(t *testing.T) {
 	from, file := nodetest.Start(t), filepath.Join(t.TempDir(), "metadata")
 	rules := testkit.WriteFile(t, filepath.Join(t.TempDir(), "acl.conf"), []byte("{allow, all}."))
 	succeed(t, dirOf(from), "", "config", "set", "mqtt.acl_file", rules)
+	succeed(t, dirOf(from), "", "acl", "reload") // it returns when the use of the file is recorded
 	succeed(t, dirOf(from), "", "backup", file)
 	testkit.Must(t, os.Remove(rules))
 
@@ -189,6 +190,8 @@ func TestRestoredSettingsThatCannotBeApplied(t *testing.T) {
 	}
 	succeed(t, dirOf(to), "", "config", "unset", "mqtt.acl_file")
 	awaitAlarm(t, to, "settings_rejected", false)
+	awaitAlarm(t, to, "acl_file_missing", true)
+	succeed(t, dirOf(to), "", "acl", "rollback", "0")
 	nodetest.Connect(t, to.Address(), "new")
 }
 

@@ -14,6 +14,7 @@ import (
 
 // accessRules is the section with the cluster's access rules.
 type accessRules struct {
+	nodes   []api.NodeAccessRules
 	text    string // "" if the nodes use their ACL files
 	version int
 	etag    string
@@ -27,6 +28,7 @@ func (*accessRules) schema(openapi3.Schemas) *openapi3.Schema {
 
 func (s *accessRules) read(ctx context.Context, c *cluster) error {
 	a, err := apiclient.Fetch[api.AccessRules](c.Lacewing.GetAccessRules(ctx))
+	s.nodes = a.Value.Nodes
 	s.version, s.etag = a.Value.Version, a.Value.Etag
 	if a.Value.Source == api.RulesFromCluster {
 		s.text = a.Value.Text
@@ -34,7 +36,14 @@ func (s *accessRules) read(ctx context.Context, c *cluster) error {
 	return err
 }
 
-func (s *accessRules) export(*exporter) *yaml.Node { return textNode(s.text) }
+func (s *accessRules) export(e *exporter) *yaml.Node {
+	for _, n := range s.nodes {
+		if n.Source == api.RulesFromFile {
+			e.warn("the ACL file %s of %s is not exported; to include its rules, run: lacewing ctl acl import FILE", n.File, n.Node)
+		}
+	}
+	return textNode(s.text)
+}
 
 func (s *accessRules) plan(ctx context.Context, p *planner, want *value) {
 	if want == nil || strings.TrimSpace(want.text()) == strings.TrimSpace(s.text) {

@@ -8,12 +8,14 @@ import (
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/backup"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 )
 
 // RestoreFull implements restore_full.
 func (h *handlers) RestoreFull(ctx context.Context, r api.RestoreFullRequestObject) (api.RestoreFullResponseObject, error) {
-	return restoreResponse{ctx, h.o.Services().Backups, r.Body, r.Params.Replace != nil && *r.Params.Replace}, nil
+	o := backup.RestoreOptions{Replace: conv.Deref(r.Params.Replace), ResumeBridges: conv.Deref(r.Params.ResumeBridges)}
+	return restoreResponse{ctx, h.o.Services().Backups, r.Body, o}, nil
 }
 
 // restoreResponse runs the restore while it is written, because only then can it change the connection's deadlines.
@@ -21,23 +23,20 @@ type restoreResponse struct {
 	ctx     context.Context
 	backups *backup.Service
 	body    io.Reader
-	replace bool
+	o       backup.RestoreOptions
 }
 
 // VisitRestoreFullResponse implements the generated response interface.
 func (r restoreResponse) VisitRestoreFullResponse(w http.ResponseWriter) error {
 	body := uploadReader{r.body, http.NewResponseController(w)}
 	_ = body.conn.SetWriteDeadline(time.Time{}) // only test writers lack deadlines
-	sum, err := r.backups.Restore(r.ctx, body, r.replace)
+	sum, err := r.backups.Restore(r.ctx, body, r.o)
 	if err != nil {
 		_, _ = io.Copy(io.Discard, body) // a client that is still sending would miss the response
 		return api.RestoreFull409JSONResponse{Message: err.Error()}.VisitRestoreFullResponse(w)
 	}
 	audit.Change(r.ctx, nil, sum)
-	return api.RestoreFull200JSONResponse{
-		Created: sum.Created, Sessions: sum.Sessions, Queued: sum.Queued, Retained: sum.Retained, Delayed: sum.Delayed,
-		Outbound: sum.Outbound, Expired: sum.Expired, Dropped: sum.Dropped, Warnings: append([]string{}, sum.Warnings...),
-	}.VisitRestoreFullResponse(w)
+	return api.RestoreFull200JSONResponse(sum.Describe()).VisitRestoreFullResponse(w)
 }
 
 // uploadReader gives each read its own deadline.

@@ -287,6 +287,11 @@ var (
 		Cause:  "The node cannot parse the cluster's access rules, and denies every topic.",
 		Advice: "[Rules in the cluster](../guides/access.md#rules-in-the-cluster)",
 	})
+	ACLFileMissing = declare("acl_file_missing", Definition{
+		Severity: Critical, Title: "Clients are rejected because the ACL file is missing",
+		Cause:  "The node rejects clients because the ACL file that it has used no longer exists.",
+		Advice: "[The ACL file](../guides/access.md#the-acl-file)",
+	})
 	AuthPluginsDiffer = declare("auth_plugins_differ", Definition{
 		Severity: Critical, Title: "The nodes have different authentication plugins",
 		Page:   "plugins",
@@ -358,7 +363,7 @@ var (
 	})
 	RestoreIncomplete = declare("restore_incomplete", Definition{
 		Severity: Critical, Title: "Clients are rejected after an incomplete restore",
-		Cause:  "The node rejects clients because a restore is incomplete.",
+		Cause:  "The node rejects clients because a restore is incomplete, or because it waits for one.",
 		Advice: "[An incomplete restore](../guides/backup.md#an-incomplete-restore)",
 	})
 	SettingsRejected = declare("settings_rejected", Definition{

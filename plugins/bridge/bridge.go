@@ -31,6 +31,7 @@ type bridge struct {
 	client   atomic.Pointer[client] // nil unless the bridge runs on this node
 
 	session session // owned by the client while one exists
+	lastID  string  // the client ID of that session; owned likewise
 	filters rememberedFilters
 
 	runnable          atomic.Bool // this node has the bridge's settings, and the bridge has been started
@@ -141,6 +142,8 @@ func newPlan(s *settings, o overrides) plan {
 func (b *bridge) reconcile(ctx context.Context, synced bool) {
 	defer b.queue.Look(time.Now())
 	b.adoptedOutbox() // releases a guest that has ended
+	// This is read before the records, because a restore may stop the bridge just before it ends.
+	held := b.env.OutsideCluster != nil && b.env.OutsideCluster()
 	records := outbox.Read(b.env.Store)
 	var o overrides
 	records.Get(overridePrefix+b.name, &o)
@@ -156,7 +159,7 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 		}
 		l = b.updateLease(ctx, records, p)
 	}
-	if outside := b.env.OutsideCluster; outside != nil && outside() {
+	if held {
 		p.stopped = true // it would take the remote session, and the messages in it, from the node that has the lease
 	}
 	here := l.Node == b.env.Store.NodeID() && b.outboxFor(l) != nil

@@ -3,20 +3,17 @@ package bridge
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"math"
 	"sync"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/mqttclient"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
-	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 const (
@@ -189,7 +186,12 @@ func (c *client) connect(ctx context.Context) error {
 		c.outbox, c.triage = o, triage{}
 	}
 	remote := newRemoteConn(conn, c.env.Engine, s, c.bridgeMode)
-	ack, err := s.handshake(remote, s.id(c.env.Store, c.identity), s.clean)
+	id := s.id(c.env.Store, c.identity)
+	if c.lastID != "" && c.lastID != id { // what the node knows is about another session
+		c.session = session{unreleased: true}
+	}
+	c.lastID = id
+	ack, err := s.handshake(remote, id, s.clean)
 	if errors.Is(err, packet.UnsupportedProtocolVersion) && s.bridgeMode && s.version != packet.V5 {
 		if c.bridgeMode = !c.bridgeMode; !c.bridgeMode {
 			c.log.Info("remote broker refused the bridge flag; connecting without it")
@@ -226,20 +228,6 @@ func (c *client) connect(ctx context.Context) error {
 		return nil
 	}
 	return r.run(ctx)
-}
-
-// identity derives a name for a purpose that is the same on all nodes of this cluster and differs between clusters.
-func identity(store *raftstore.Store, purpose string) string {
-	return hex.EncodeToString(store.View().Derive("bridge " + purpose)[:8])
-}
-
-// ClientID returns the client ID that the named bridge uses at its remote broker.
-func ClientID(cfg *config.Config, store *raftstore.Store, name string) string {
-	return readSettings(cfg, name).id(store, name)
-}
-
-func (s *settings) id(store *raftstore.Store, name string) string {
-	return cmp.Or(s.clientID, "bridge"+identity(store, "client "+name))
 }
 
 // handshake sends CONNECT and reads the CONNACK.

@@ -26,6 +26,7 @@ const (
 	outboxPrefix     = "bridge/"
 	leasePrefix      = "bridge/lease/"
 	overridePrefix   = "bridge/overrides/"
+	inheritedPrefix  = "bridge/inherited/"
 	definitionPrefix = "bridge/definition/"
 )
 

@@ -51,7 +51,7 @@ type relay struct {
 func newRelay(c *client, conn *remoteConn, ack *packet.Connack, resumed bool) *relay {
 	now := time.Now()
 	r := &relay{
-		client: c, remote: conn, limits: c.settings.limits, keepAlive: c.settings.keepAlive, origin: identity(c.env.Store, "origin"),
+		client: c, remote: conn, limits: c.settings.limits, keepAlive: c.settings.keepAlive, origin: identity(c.env.Store.View(), "origin"),
 		resumed: resumed, adopted: c.outbox != c.queue.Outbox, began: now, now: now, lastActivity: now, lastPing: now, lastWrite: now,
 	}
 	r.loops.enabled, r.loops.pausedAt = !c.unleased, time.Time{}

@@ -27,21 +27,55 @@ type folders []string
 // openFolders returns the script folders, and creates the default one. A lua_hook.dir that does not exist is an error,
 // because with a mistyped path no script would run.
 func openFolders(cfg *config.Config, log *slog.Logger) (folders, error) {
+	all := configuredFolders(cfg)
 	if cfg.String("lua_hook.dir") == "" {
-		data := cfg.String("node.data_dir")
-		scripts := filepath.Join(data, "scripts")
 		// The other folders may still hold scripts, so a failure does not stop the plugin.
-		if err := os.Mkdir(scripts, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
+		if err := os.Mkdir(all[len(all)-1], 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
 			log.Warn("cannot create the script directory", "err", err)
 		}
-		return folders{"hook_lua", filepath.Join(data, "hook_lua"), scripts}, nil
-	}
-	dir := cfg.Path("lua_hook.dir")
-	if _, err := os.Stat(dir); err != nil {
+	} else if _, err := os.Stat(all[0]); err != nil {
 		return nil, fmt.Errorf("lua_hook.dir: %w", err)
 	}
-	return folders{dir}, nil
+	return all, nil
 }
+
+// DefaultFolder is the folder of the scripts within the data directory.
+const DefaultFolder = "scripts"
+
+func configuredFolders(cfg *config.Config) folders {
+	if dir := cfg.Path("lua_hook.dir"); dir != "" {
+		return folders{dir}
+	}
+	data := cfg.String("node.data_dir")
+	return folders{"hook_lua", filepath.Join(data, "hook_lua"), filepath.Join(data, DefaultFolder)}
+}
+
+// Files returns the paths of all scripts and modules, including the disabled ones. Its keys are their slash-separated names within
+// their folders. The plugin need not be running.
+func Files(cfg *config.Config) (map[string]string, error) {
+	paths := map[string]string{}
+	for _, dir := range slices.Backward(configuredFolders(cfg)) {
+		err := fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
+			switch {
+			case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission): // the plugin cannot run scripts from there either
+			case err != nil:
+				return err
+			case e.IsDir() && name != "." && !isPlainName(e.Name()):
+				return fs.SkipDir
+			case !e.IsDir() && isPlainName(e.Name()) && strings.HasSuffix(EnabledName(name), extension):
+				paths[name] = filepath.Join(dir, name)
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, fmt.Errorf("read the script directory %s: %w", dir, err)
+		}
+	}
+	return paths, nil
+}
+
+// EnabledName returns the name that the file of a script has while the script is not disabled.
+func EnabledName(file string) string { return strings.TrimSuffix(file, disabled) }
 
 // fileName returns the file name of a script. It rejects a name that could refer to a file outside the folders.
 func fileName(name string) (string, error) {

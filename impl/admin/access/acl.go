@@ -156,6 +156,9 @@ func (s *Service) storeRules(ctx context.Context, v raftstore.AccessVersion, bas
 			err = s.cluster.Store.PutAccessRules(ctx, v)
 		}
 	}
+	if err == nil && len(v.Text) == 0 {
+		err = s.acceptBuiltInRules(ctx)
+	}
 	if err != nil {
 		return out, admin.FeatureError(err)
 	}
@@ -166,6 +169,24 @@ func (s *Service) storeRules(ctx context.Context, v raftstore.AccessVersion, bas
 		out.Nodes = append(out.Nodes, state.Rules)
 	}
 	return out, nil
+}
+
+// acceptBuiltInRules lets the running nodes that have lost their ACL files use the built-in rules.
+func (s *Service) acceptBuiltInRules(ctx context.Context) error {
+	view := s.cluster.Store.View()
+	for _, n := range s.cluster.Nodes() {
+		if !view.UsesACLFile(n.ID(), n.Name()) {
+			continue
+		}
+		state, err := askAccessState.AskOne(ctx, s.cluster, n.Name(), struct{}{})
+		if err != nil || state.Rules.Source == api.RulesFromFile { // the caller reports the nodes that do not respond
+			continue
+		}
+		if err := s.cluster.Store.SetUsesACLFile(ctx, n.ID(), n.Name(), false); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // storedVersion returns a version by its number. Version 0 is the empty one that precedes all others.

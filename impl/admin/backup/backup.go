@@ -22,13 +22,17 @@ type Options struct {
 	Cluster *admin.Cluster
 	Home    string // the engine's ID
 	Release string
-	Dir     string // where a restore keeps the uploaded file
+	Dir     string // the data directory
 	// ProgressLog gets the progress of a long backup and its end, whatever the log level is.
 	ProgressLog *slog.Logger
 	// Guest returns the engine of the guest that serves a home on this node, or nil.
 	Guest func(home string) *engine.Engine
 	// Refresh applies the metadata after it has been replaced.
 	Refresh func(context.Context) error
+	// ACLFile returns the path and the text of the ACL file in effect. The path is "" if other rules apply.
+	ACLFile func() (path string, text []byte)
+	// ReloadACLFile reads the ACL file after a restore has written it.
+	ReloadACLFile func() error
 	// RejectClients makes the node reject all connecting clients, or accept them again.
 	RejectClients func(bool)
 	// MemoryRoom returns the bytes of memory that the data of an empty node may take, or 0 if there is no limit.

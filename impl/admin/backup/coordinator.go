@@ -43,6 +43,8 @@ type home struct {
 	name  string // the name of its owner, which is another node for a guest
 	guest bool
 	term  uint64 // of a guest
+
+	knowsFiles bool // see reply.KnowsFiles
 }
 
 // missingHome is a home that does not take part.
@@ -79,6 +81,7 @@ func (s *Service) begin(ctx context.Context, id string) (*coordinator, error) {
 	for i, err := range errs {
 		busy = busy || admin.KindOf(err) == admin.ConfigRefused
 		if err == nil {
+			homes[i].knowsFiles = replies[i].KnowsFiles
 			c.homes, c.version = append(c.homes, homes[i]), min(c.version, max(replies[i].Version, 1))
 		}
 	}

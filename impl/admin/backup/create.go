@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -200,15 +199,20 @@ func (b *Backup) write(ctx context.Context, w *store.ArchiveWriter) error {
 		b.progress.addItem(x)
 		return w.Write(x)
 	}
-	manifest, err := json.Marshal(b.Manifest)
+	files, err := b.c.collectFiles(ctx)
 	if err != nil {
 		return err
 	}
-	if _, err := (noteWriter{w, noteManifest}).Write(manifest); err != nil {
+	if err := (noteWriter{w, noteManifest}).encode(b.Manifest); err != nil {
 		return err
 	}
 	if err := b.c.s.o.Cluster.Store.Backup(noteWriter{w, noteMetadata}); err != nil {
 		return err
+	}
+	for _, n := range files {
+		if err := (noteWriter{w, noteFiles}).encode(n); err != nil {
+			return err
+		}
 	}
 	sources := make([]*source, len(b.c.homes))
 	for i, h := range b.c.homes {

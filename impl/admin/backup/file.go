@@ -8,13 +8,15 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
-// A backup file is an archive of package store. It starts with the manifest and the metadata, which are notes with these
-// names. The retained messages and one part for each node follow. A part ends with warnings if the node could not read everything.
+// A backup file is an archive of package store. It starts with the manifest, the metadata and the files of each node, which are notes
+// with these names. The retained messages and one part for each node follow. A part ends with warnings if the node could not read everything.
 const (
 	noteManifest = "manifest"
 	noteMetadata = "metadata"
+	noteFiles    = "files"
 	noteWarning  = "warning"
 )
 
@@ -37,6 +39,33 @@ type Manifest struct {
 type Summary struct {
 	Manifest
 	engine.BackupCounts
+	Notes []string `json:"notes,omitempty"` // what a restore has left for the operator to do
+
+	files []nodeFiles // empty in a backup of release 0.6.0 or earlier
+}
+
+// Describe returns the summary in the form of the node API.
+func (s Summary) Describe() node.RestoredBackup {
+	return node.RestoredBackup{
+		Created: s.Created, Sessions: s.Sessions, Queued: s.Queued, Retained: s.Retained, Delayed: s.Delayed,
+		Outbound: s.Outbound, Expired: s.Expired, Dropped: s.Dropped, Warnings: append([]string{}, s.Warnings...),
+		Notes: s.Notes, IncludedFiles: s.listPaths(true), OtherFiles: s.listPaths(false),
+	}
+}
+
+// addFiles reads the note with the files of one node.
+func (s *Summary) addFiles(note []byte) error {
+	var n nodeFiles
+	if err := json.Unmarshal(note, &n); err != nil {
+		return fmt.Errorf("%w: the list of files is invalid: %w", store.ErrArchive, err)
+	}
+	for _, f := range n.Files {
+		if !f.hasValidName() {
+			return fmt.Errorf("%w: it includes a file with the invalid name %.80q", store.ErrArchive, f.Name)
+		}
+	}
+	s.files = append(s.files, n)
+	return nil
 }
 
 // noteWriter writes data as notes.
@@ -50,6 +79,15 @@ func (n noteWriter) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	return len(p), nil
+}
+
+// encode writes v as one note in JSON.
+func (n noteWriter) encode(v any) error {
+	text, err := json.Marshal(v)
+	if err == nil {
+		_, err = n.Write(text)
+	}
+	return err
 }
 
 // Verify reads a backup to its end and describes it. It copies the metadata to the given writer, in the format of a
@@ -75,13 +113,18 @@ func scan(a *store.ArchiveReader, metadata io.Writer, found func(clientID string
 			if x.Name == noteWarning && len(sum.Warnings) < maxWarnings {
 				sum.Warnings = append(sum.Warnings, string(x.Data))
 			}
-			if x.Name != noteMetadata {
+			if x.Name != noteMetadata && x.Name != noteFiles {
 				continue
 			}
 			if metadataBytes += len(x.Data); metadataBytes > maxMetadata {
 				return sum, fmt.Errorf("%w: the metadata is larger than %d bytes", store.ErrArchive, maxMetadata)
 			}
-			if _, err := metadata.Write(x.Data); err != nil {
+			if x.Name == noteFiles {
+				err = sum.addFiles(x.Data)
+			} else {
+				_, err = metadata.Write(x.Data)
+			}
+			if err != nil {
 				return sum, err
 			}
 		case engine.BackupSession:

@@ -75,3 +75,13 @@ func TestRestoreLeavesRoomForGarbage(t *testing.T) {
 		}
 	}
 }
+
+func TestFileNamesAreChecked(t *testing.T) {
+	for name, valid := range map[string]bool{
+		"etc/acl.conf": true, "scripts/lib/a.lua": true, "": false, "scripts/": false, "scripts/../node-id": false, "/etc/acl.conf": false, "certs/key.pem": false,
+	} {
+		if err := new(Summary).addFiles([]byte(`{"files": [{"included": true, "name": "` + name + `"}]}`)); (err == nil) != valid {
+			t.Errorf("%q: got %v, want valid = %t", name, err, valid)
+		}
+	}
+}

@@ -20,6 +20,13 @@ const (
 
 const interruptedAdvice = "The restore was interrupted. Repeat it with lacewing ctl restore --replace, or keep the data that was restored with lacewing ctl restore --accept."
 
+const awaitingAdvice = "node.await_restore is on, and no full backup has been restored. Run lacewing ctl restore FILE, or continue without a backup with lacewing ctl restore --accept."
+
+// awaitsRestore reports whether the node was started for a restore that has not begun.
+func (s *Service) awaitsRestore() bool {
+	return s.o.Cluster.Config().Bool("node.await_restore") && !s.o.Cluster.Store.View().HasBegunRestore()
+}
+
 // Run follows the mark of an incomplete restore until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	for {
@@ -41,7 +48,9 @@ func (s *Service) updateAdmission() {
 	for _, j := range s.jobs {
 		restoring = restoring || j.rejects
 	}
-	if s.o.Cluster.Store.View().RestoreIncomplete() && !restoring {
+	if s.awaitsRestore() && !restoring {
+		why = awaitingAdvice
+	} else if s.o.Cluster.Store.View().RestoreIncomplete() && !restoring {
 		why = interruptedAdvice
 	}
 	s.o.RejectClients(restoring || why != "")
@@ -56,11 +65,11 @@ func (s *Service) updateAdmission() {
 	}
 }
 
-// isInterrupted reports whether a restore has begun and has neither ended nor been accepted.
+// isInterrupted reports whether a restore is awaited, or has begun and has neither ended nor been accepted.
 func (s *Service) isInterrupted() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.incomplete == interruptedAdvice || s.o.Cluster.Store.View().RestoreIncomplete()
+	return s.incomplete == interruptedAdvice || s.awaitsRestore() || s.o.Cluster.Store.View().RestoreIncomplete()
 }
 
 // Accept makes all nodes accept clients after an incomplete restore.
@@ -97,7 +106,7 @@ func (s *Service) answerAccept(q admin.Queries) {
 	askBusy.Answer(q, func(context.Context, struct{}) (restoreState, error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return restoreState{len(s.jobs) > 0, s.incomplete != ""}, nil
+		return restoreState{len(s.jobs) > 0, s.incomplete != "" || s.awaitsRestore()}, nil
 	})
 	askAccept.Answer(q, func(ctx context.Context, _ struct{}) (bool, error) {
 		s.o.Cluster.Store.Sync(ctx) // if it fails, Run notices the removal of the mark

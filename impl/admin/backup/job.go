@@ -34,6 +34,7 @@ const (
 	stepDepartures step = "departures"
 	stepArrivals   step = "arrivals"
 	stepSnapshot   step = "snapshot"
+	stepFiles      step = "files"
 	stepRead       step = "read"
 
 	stepContents step = "contents"
@@ -42,6 +43,7 @@ const (
 	stepMetadata step = "metadata"
 	stepInstall  step = "install"
 	stepRefresh  step = "refresh"
+	stepBridges  step = "bridges"
 	stepEvict    step = "evict"
 	stepDelete   step = "delete"
 	stepStamp    step = "stamp"
@@ -64,6 +66,10 @@ type request struct {
 	Mark     bool          `json:",omitempty"` // of stepInstall: the coordinator will remove the mark of an incomplete restore
 	Version  int           `json:",omitempty"` // of stepSnapshot: the archive format; an earlier release sends none
 	Partial  bool          `json:",omitempty"` // of stepSnapshot: leave out what cannot be read
+
+	Files   []File            `json:",omitempty"` // of stepRefresh
+	Bridges map[string]string `json:",omitempty"` // of stepBridges: those of all nodes, as in reply
+	Resume  bool              `json:",omitempty"` // of stepBridges: RestoreOptions.ResumeBridges
 }
 
 type reply struct {
@@ -73,6 +79,11 @@ type reply struct {
 	Counts  engine.BackupCounts `json:",omitzero"`
 	Version int                 `json:",omitempty"` // of stepBegin: the newest archive format of the node; an earlier release sends none
 	Room    room                `json:",omitzero"`
+
+	KnowsFiles bool              `json:",omitempty"` // of stepBegin: the node's release has stepFiles, stepBridges and request.Files
+	Files      []File            `json:",omitempty"` // of stepFiles
+	Bridges    map[string]string `json:",omitempty"` // of stepRefresh: the value of client_id, or "", by the bridge's name
+	Notes      []string          `json:",omitempty"` // see Summary.Notes
 }
 
 const (
@@ -112,7 +123,7 @@ var errNoJob = unavailable("it has restarted, or has lost contact with the coord
 
 func (s *Service) handleStep(ctx context.Context, r request) (reply, error) {
 	if r.Step == stepBegin {
-		return reply{Version: store.ArchiveVersion}, s.beginJob(r.Job, r.Home)
+		return reply{Version: store.ArchiveVersion, KnowsFiles: true}, s.beginJob(r.Job, r.Home)
 	}
 	s.mu.Lock()
 	j := s.jobs[r.Home]
@@ -261,6 +272,11 @@ func (j *job) run(ctx context.Context, r *request) (out reply, err error) {
 		j.rejects = true
 		j.s.mu.Unlock()
 		j.s.updateAdmission()
+		j.s.syncBridges(ctx) // they disconnect
+	case stepFiles:
+		out.Files, err = j.s.listFiles()
+	case stepBridges:
+		out.Notes, err = j.inheritBridges(ctx, r.Bridges, r.Resume)
 	case stepMetadata:
 		j.metadata.Write(r.Data)
 	case stepInstall:
@@ -268,10 +284,9 @@ func (j *job) run(ctx context.Context, r *request) (out reply, err error) {
 		if r.Mark {
 			install = o.Cluster.Store.BeginRestore
 		}
-		err = install(&j.metadata)
-		j.metadata = bytes.Buffer{}
+		err = install(bytes.NewReader(j.metadata.Bytes())) // stepBridges reads it again
 	case stepRefresh:
-		out.Problem, err = j.refresh(ctx)
+		return j.refresh(ctx, r.Files)
 	case stepStamp:
 		out.Stamp = j.e.NextStamp()
 	default:
@@ -392,19 +407,22 @@ func (j *job) read() ([]byte, error) {
 	return io.ReadAll(io.LimitReader(j.out, chunkSize))
 }
 
-// refresh applies the restored metadata. If that fails, the data is restored all the same, but the node does not accept
+// refresh applies the restored metadata and files. If that fails, the data is restored all the same, but the node does not accept
 // clients, because it may be less strict than the restored settings.
-func (j *job) refresh(ctx context.Context) (problem string, err error) {
+func (j *job) refresh(ctx context.Context, files []File) (out reply, err error) {
 	j.changed = true
 	for !j.s.o.Cluster.Store.Sync(ctx) {
 		if !periodic.Sleep(ctx, retryInterval) {
-			return "", errors.New("it has not received the restored metadata")
+			return out, errors.New("it has not received the restored metadata")
 		}
 	}
-	if j.unfit = j.s.o.Refresh(ctx); j.unfit != nil {
-		return j.unfit.Error(), nil
+	j.unfit = errors.Join(j.s.installFiles(ctx, files), j.s.o.Refresh(ctx))
+	if j.unfit != nil {
+		out.Problem = j.unfit.Error()
 	}
-	return "", nil
+	out.Bridges = j.s.syncBridges(ctx)
+	out.Notes, err = j.s.compareFiles(files)
+	return out, err
 }
 
 // A restore commits a batch when it has this many sessions, items or bytes.

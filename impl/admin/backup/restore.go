@@ -18,9 +18,17 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
-// Restore restores a backup on the cluster, which must be empty unless replace is set. It returns when everything is
+// RestoreOptions configure [Service.Restore].
+type RestoreOptions struct {
+	// Replace deletes the cluster's sessions and messages. Otherwise the cluster must be empty.
+	Replace bool
+	// ResumeBridges lets the bridges take over the sessions that the original cluster has at their remote brokers.
+	ResumeBridges bool
+}
+
+// Restore restores a backup on the cluster. It returns when everything is
 // persisted. The error says whether the cluster has changed.
-func (s *Service) Restore(ctx context.Context, file io.Reader, replace bool) (Summary, error) {
+func (s *Service) Restore(ctx context.Context, file io.Reader, o RestoreOptions) (Summary, error) {
 	if !admin.CatchUp(ctx, s.o.Cluster.Store.Sync) {
 		return Summary{}, unavailable("the cluster has no leader; nothing has changed")
 	}
@@ -28,7 +36,7 @@ func (s *Service) Restore(ctx context.Context, file io.Reader, replace bool) (Su
 	if err != nil {
 		return Summary{}, refused("%v; nothing has changed", err)
 	}
-	r := &restore{c: c, replace: replace, newest: map[string]engine.Fence{}, sizes: map[string]int{}}
+	r := &restore{c: c, o: o, newest: map[string]engine.Fence{}, sizes: map[string]int{}}
 	err = r.run(ctx, file)
 	if ended := c.end(err == nil); err == nil && ended != nil {
 		err = refused("the data is restored, but a node may reject clients until you run lacewing ctl restore --accept: %v", ended)
@@ -37,8 +45,14 @@ func (s *Service) Restore(ctx context.Context, file io.Reader, replace bool) (Su
 		err = refused("the data is restored, but the restored settings cannot be applied: %s. Those nodes reject clients until "+
 			"you fix the cause and restart them", strings.Join(r.unfit, "; "))
 	}
+	for _, note := range r.sum.Notes {
+		s.o.Cluster.Log.Warn("restore needs attention", "detail", note)
+	}
 	if err != nil {
 		s.o.Cluster.Log.Error("restore failed", "err", err)
+		if len(r.sum.Notes) > 0 {
+			err = refused("%v. Also, %s", err, strings.Join(r.sum.Notes, ". Also, "))
+		}
 		return Summary{}, err
 	}
 	s.o.Cluster.Log.Warn("backup restored", "created", r.sum.Created, "sessions", r.sum.Sessions, "queued", r.sum.Queued,
@@ -48,12 +62,12 @@ func (s *Service) Restore(ctx context.Context, file io.Reader, replace bool) (Su
 
 // restore is the coordinator's state of a restore.
 type restore struct {
-	c       *coordinator
-	replace bool
-	sum     Summary
-	sizes   map[string]int          // by client ID: the approximate bytes of a session with its queue
-	newest  map[string]engine.Fence // by client ID; after a partition, two nodes can have a session for one client
-	unfit   []string                // why nodes cannot apply the restored settings
+	c      *coordinator
+	o      RestoreOptions
+	sum    Summary
+	sizes  map[string]int          // by client ID: the approximate bytes of a session with its queue
+	newest map[string]engine.Fence // by client ID; after a partition, two nodes can have a session for one client
+	unfit  []string                // why nodes cannot apply the restored settings
 }
 
 func (r *restore) run(ctx context.Context, file io.Reader) error {
@@ -76,7 +90,7 @@ func (r *restore) run(ctx context.Context, file io.Reader) error {
 	if _, err := c.call(ctx, leader, request{Step: stepInstall, Mark: true}, callTimeout); err != nil {
 		return refused("cannot restore the metadata: %v; no sessions or messages have changed", err)
 	}
-	if err := r.load(ctx, stored.reader()); err != nil {
+	if err := r.load(ctx, leader, stored.reader()); err != nil {
 		return refused("the restore is incomplete: %v. Clients are rejected until you repeat it with --replace, or accept it with --accept", err)
 	}
 	if err := c.s.o.Cluster.Store.EndRestore(ctx); err != nil {
@@ -94,6 +108,9 @@ func (r *restore) prepare(ctx context.Context, file io.Reader, stored *spool) (l
 	}
 	if i := slices.IndexFunc(c.homes, func(h home) bool { return h.guest }); i >= 0 {
 		return leader, fmt.Errorf("the adoption of the sessions of %s is not complete yet", c.homes[i].name)
+	}
+	if i := slices.IndexFunc(c.homes, func(h home) bool { return !h.knowsFiles }); i >= 0 && r.o.ResumeBridges {
+		return leader, fmt.Errorf("node %s runs an older release that cannot resume bridges; finish the rolling upgrade first", c.homes[i].node)
 	}
 	if err := cmp.Or(r.awaitRegistry(ctx), r.checkEmpty(ctx)); err != nil {
 		return leader, err
@@ -146,7 +163,7 @@ func (r *restore) awaitRegistry(ctx context.Context) error {
 }
 
 func (r *restore) checkEmpty(ctx context.Context) error {
-	if r.replace {
+	if r.o.Replace {
 		return nil
 	}
 	replies, err := r.c.all(ctx, request{Step: stepContents})
@@ -177,15 +194,45 @@ func total(replies []reply) (n engine.BackupCounts) {
 	return n
 }
 
+// refresh has all nodes apply the metadata and their files, and then prepares the bridges.
+func (r *restore) refresh(ctx context.Context, leader home) error {
+	c, bridges := r.c, map[string]string{}
+	if len(r.sum.files) == 0 {
+		r.sum.Notes = append(r.sum.Notes, "the backup is from an earlier release and has no files; check that each node has its ACL file and Lua scripts")
+	}
+	for _, h := range c.homes {
+		out, err := c.call(ctx, h, request{Step: stepRefresh, Wait: maxStepWait, Files: r.sum.filesFor(h.node)}, callTimeout)
+		if err != nil {
+			return err
+		}
+		if out.Problem != "" {
+			r.unfit = append(r.unfit, fmt.Sprintf("on node %s, %s", h.node, out.Problem))
+		}
+		if !h.knowsFiles {
+			out.Notes = []string{"node " + h.node + " runs an older release, which restores no files and does not keep its bridges disconnected"}
+		}
+		r.sum.Notes = append(r.sum.Notes, out.Notes...)
+		for name, id := range out.Bridges {
+			bridges[name] = cmp.Or(bridges[name], id)
+		}
+	}
+	if !leader.knowsFiles {
+		return nil
+	}
+	out, err := c.call(ctx, leader, request{Step: stepBridges, Bridges: bridges, Resume: r.o.ResumeBridges}, callTimeout)
+	r.sum.Notes = append(r.sum.Notes, out.Notes...)
+	return err
+}
+
 // load restores everything but the metadata.
-func (r *restore) load(ctx context.Context, file *store.ArchiveReader) (err error) {
+func (r *restore) load(ctx context.Context, leader home, file *store.ArchiveReader) error {
 	c := r.c
-	if r.unfit, err = c.await(ctx, maxStepWait, stepRefresh); err != nil {
+	if err := r.refresh(ctx, leader); err != nil {
 		return err
 	}
 	// Ending a session can send messages to other nodes, which must arrive before the restored sessions exist.
 	steps := []step{stepHold, stepEvict, stepFlush}
-	if r.replace {
+	if r.o.Replace {
 		steps = append(steps, stepDelete)
 	}
 	if err := r.require(ctx, steps...); err != nil {

@@ -17,7 +17,10 @@ const scope = "connectors"
 type Records map[string]string
 
 // Read returns this node's copy of the records.
-func Read(s *raftstore.Store) Records { return s.View().Config(scope) }
+func Read(s *raftstore.Store) Records { return ReadView(s.View()) }
+
+// ReadView returns the records in a version of the metadata.
+func ReadView(v raftstore.View) Records { return v.Config(scope) }
 
 // Get decodes a record into v. It reports whether the record exists and could be decoded.
 func (r Records) Get(key string, v any) bool {

@@ -65,6 +65,7 @@ func TestStress(t *testing.T) {
 			case 7:
 				z, _ := w.e.Zone("external")
 				z.MaxInflight = 1 + r.IntN(10)
+				z.AdaptInflight = z.MaxInflight%3 != 0
 				w.e.SetZone("external", z)
 			case 8:
 				strategy := []SharedStrategy{SharedRandom, SharedRoundRobin, SharedSticky, SharedHashTopic}[r.IntN(4)]

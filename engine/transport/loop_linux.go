@@ -254,12 +254,13 @@ func (l *loop) round(n int) {
 	for _, ev := range l.events[:n] {
 		l.handle(ev)
 		if l.priority.input >= turnInput {
-			l.servePriority()
+			l.yieldToSubscribers()
 		}
 	}
 	l.exhausted = l.exhausted && n == 1
 	if l.hasWork.Load() {
 		l.ended = l.work()
+		l.serveRequestedTurn()
 		l.exhausted = false // the event masks may have changed; see repoll
 	}
 	l.more = l.batch.FlushRound()

@@ -50,6 +50,10 @@ func TestPrioritizedSocketIsReadBetweenOthers(t *testing.T) {
 		<-resume.Done()
 	})
 	<-paused
+	loop.requestTurn(time.Second)
+	if loop.requestTurn(time.Second + 2*overdueTurn) {
+		t.Error("other loops wait although no subscriber is behind")
+	}
 	socks[4].Prioritize(time.Hour)
 	for i, c := range clients {
 		input := make([]byte, turnInput/2+1) // one byte remains after the first read
@@ -58,6 +62,12 @@ func TestPrioritizedSocketIsReadBetweenOthers(t *testing.T) {
 		testkit.Must(t, err)
 		testkit.Eventually(t, "the input to arrive", func() bool { return socks[i].Unread() == len(input) })
 	}
+	for _, age := range []time.Duration{0, 2 * overdueTurn, stuckTurn} {
+		if got, want := loop.requestTurn(time.Second+age), age == 2*overdueTurn; got != want {
+			t.Errorf("other loops wait after %v: got %v, want %v", age, got, want)
+		}
+	}
+	loop.priority.dueSince.Store(0) // the loop must also find the subscriber by itself
 	loop.do(func() { result <- order })
 	cancel()
 	if got := <-result; got != "ppspp" {

@@ -18,7 +18,7 @@ func fullCall() (registryCall, registryAnswer) {
 	f := engine.Fence{Epoch: 3, Count: 1<<63 + 1}
 	will := &engine.StoredWill{Delay: 7, Message: engine.Message{Topic: "w", Payload: []byte{0, 255}, QoS: 2}}
 	report := registry.Report{Kind: registry.ReportRelocated, ClientID: "c", Fence: f, Presence: engine.Presence{Will: will, WillAt: -4, Transient: true}, Home: "n", Since: 6, Boot: "b"}
-	return registryCall{address: homeAddress{"a", "b", "7"}, epoch: 9, resync: true, claims: []registry.Claim{{"c", "t"}}, reports: []registry.Report{report, {Kind: registry.ReportEnded}}},
+	return registryCall{address: homeAddress{"a", "b", "7"}, epoch: 9, resync: true, claims: []registry.Claim{{ClientID: "c", Token: "t"}}, reports: []registry.Report{report, {Kind: registry.ReportEnded}}},
 		registryAnswer{failure: "no", grants: []registry.Grant{{State: registry.Granted, Fence: f, Holder: "n", Held: engine.Fence{Count: 1}, Lost: true}}}
 }
 

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/durability/lossyfs"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 var (

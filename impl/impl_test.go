@@ -91,6 +91,7 @@ func newBench(t testing.TB, keys ...string) *bench {
 			return map[string]*x509.Certificate{"mqtt:ssl external": {NotAfter: time.Unix(2e9, 0)}}
 		},
 	}, c)
+	all.Publisher = clients.NewPublisher(c)
 	all.Clients = clients.New(c, all.Monitor, all.Access)
 	b.server, err = New(Options{Admin: all, Config: b.cfg.Load, Logger: logger, Ready: func() error { return b.ready }, Changes: func() error { return b.changes },
 		Sync: func(context.Context) bool { return !b.behind }})

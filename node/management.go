@@ -100,6 +100,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		CopiesBytes: n.copiesBytes, MemoryLimit: int64(n.memory.Limit()),
 	}, c)
 	s.Clients = clients.New(c, s.Monitor, s.Access)
+	s.Publisher = clients.NewPublisher(c)
 	s.Delayed = clients.NewDelayed(s.Clients)
 	return s
 }

@@ -45,7 +45,7 @@ var table = []row{
 	{"Routes", "list_routes", "list_routes", routesPaged},
 	{"RoutesOf", "lookup_routes", "lookup_routes", routeFound},
 
-	{"Publish", "mqtt_publish", "mqtt_publish", published},
+	{"SendToEach", "mqtt_publish", "mqtt_publish", published},
 	{"Subscribe", "mqtt_subscribe", "mqtt_subscribe", subscribed},
 	{"Unsubscribe", "mqtt_unsubscribe", "mqtt_unsubscribe", unsubscribed},
 

@@ -39,10 +39,10 @@ func (h *handlers) WatchClient(ctx context.Context, r api.WatchClientRequestObje
 
 // PublishMessage implements publish_message.
 func (h *handlers) PublishMessage(ctx context.Context, r api.PublishMessageRequestObject) (api.PublishMessageResponseObject, error) {
-	m, err := h.admin.Clients.Compose(*r.Body)
+	m, err := h.admin.Publisher.Compose(*r.Body)
 	if err != nil {
 		return nil, err
 	}
-	sent := h.admin.Clients.Send(ctx, m)[0]
+	sent := h.admin.Publisher.Send(ctx, m)[0]
 	return api.PublishMessage200JSONResponse{Matched: sent.Matched}, sent.Err
 }

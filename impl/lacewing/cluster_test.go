@@ -64,7 +64,7 @@ func cluster(t *testing.T, names ...string) map[string]*node {
 			return others
 		}, nil, log)
 		m := diagnosis.New(diagnosis.Options{Node: name, Engine: n.e, Config: get, Logger: log}, c)
-		n.http = lacewing.New(&services.Set{Cluster: c, Monitor: m, Clients: clients.New(c, m, nil)})
+		n.http = lacewing.New(&services.Set{Cluster: c, Monitor: m, Publisher: clients.NewPublisher(c), Clients: clients.New(c, m, nil)})
 		nodes[name] = n
 		go m.Run(t.Context())
 	}

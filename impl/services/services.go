@@ -26,6 +26,7 @@ type Set struct {
 	Lists       access.Lists    // the access rules of users
 	UserImports access.UserImports
 	Clients     *clients.Service // connections, sessions, subscriptions and messages
+	Publisher   clients.Publisher
 	Delayed     clients.Delayed
 	Nodes       *nodes.Service      // metrics, alarms, listeners, draining and removal
 	Settings    *settings.Service   // configuration and plugins

@@ -116,7 +116,7 @@ func (h *Handlers) LookupRoutes(ctx context.Context, r gen.LookupRoutesRequestOb
 
 // MqttPublish handles POST mqtt/publish.
 func (h *Handlers) MqttPublish(ctx context.Context, r gen.MqttPublishRequestObject) (gen.MqttPublishResponseObject, error) {
-	err := h.admin.Clients.SendToEach(ctx, lacewing.NewMessage{
+	err := h.admin.Publisher.SendToEach(ctx, lacewing.NewMessage{
 		Payload: conv.Deref(r.Body.Payload), Qos: int(conv.Deref(r.Body.Qos)), Retain: conv.Deref(r.Body.Retain), From: conv.Deref(r.Body.ClientId),
 	}, r.Body.Topic)
 	return gen.MqttPublish200JSONResponse(done()), err

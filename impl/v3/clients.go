@@ -113,7 +113,7 @@ func (h *Handlers) LookupRoutes(ctx context.Context, r gen.LookupRoutesRequestOb
 
 // MqttPublish handles POST mqtt/publish.
 func (h *Handlers) MqttPublish(ctx context.Context, r gen.MqttPublishRequestObject) (gen.MqttPublishResponseObject, error) {
-	err := h.admin.Clients.SendToEach(ctx, lacewing.NewMessage{
+	err := h.admin.Publisher.SendToEach(ctx, lacewing.NewMessage{
 		Payload: conv.Deref(r.Body.Payload), Qos: int(conv.Deref(r.Body.Qos)), Retain: conv.Deref(r.Body.Retain), From: conv.Deref(r.Body.ClientId),
 	}, topics(r.Body.Topic, r.Body.Topics)...)
 	return gen.MqttPublish200JSONResponse{}, err

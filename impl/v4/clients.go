@@ -50,7 +50,7 @@ func (h *Handlers) publish(ctx context.Context, batch ...gen.Message) []error {
 			entryOf = append(entryOf, i)
 		}
 	}
-	for i, sent := range h.admin.Clients.Send(ctx, all...) {
+	for i, sent := range h.admin.Publisher.Send(ctx, all...) {
 		if errs[entryOf[i]] == nil {
 			errs[entryOf[i]] = sent.Err
 		}
@@ -69,7 +69,7 @@ func (h *Handlers) compose(in gen.Message) ([]*clients.Message, error) {
 		Properties: new(api.MessageProperties(in.Properties)),
 	}
 	_ = json.Unmarshal(in.Payload, &message.Payload) // any value but a string stays JSON text
-	all, err := h.admin.Clients.ComposeEach(message, admin.SplitTopics(cmp.Or(in.Topic, in.Topics)))
+	all, err := h.admin.Publisher.ComposeEach(message, admin.SplitTopics(cmp.Or(in.Topic, in.Topics)))
 	if admin.KindOf(err) == admin.BadTopic {
 		return nil, errNoTopic
 	}

@@ -27,7 +27,7 @@ const (
 
 // compose builds a message. If it is invalid, compose returns nil and the body of the response.
 func (h *Handlers) compose(in gen.Message) (*clients.Message, gen.PublishResult) {
-	m, err := h.admin.Clients.Compose(api.NewMessage{
+	m, err := h.admin.Publisher.Compose(api.NewMessage{
 		Topic: in.Topic, Payload: in.Payload, Base64: in.PayloadEncoding == "base64", Qos: in.Qos, Retain: in.Retain,
 		From: "http_api", Properties: new(api.MessageProperties(in.Properties)),
 	})
@@ -69,7 +69,7 @@ func (h *Handlers) Publish(ctx context.Context, r gen.PublishRequestObject) (gen
 	if m == nil {
 		return gen.Publish400JSONResponse(refusal), nil
 	}
-	switch status, body := describeSent(h.admin.Clients.Send(ctx, m)[0]); status {
+	switch status, body := describeSent(h.admin.Publisher.Send(ctx, m)[0]); status {
 	case http.StatusOK:
 		return gen.Publish200JSONResponse(body), nil
 	case http.StatusAccepted:
@@ -89,7 +89,7 @@ func (h *Handlers) PublishBulk(ctx context.Context, r gen.PublishBulkRequestObje
 		if m == nil {
 			return gen.PublishBulk400JSONResponse(refusal), nil
 		}
-		if err := h.admin.Clients.Validate(m); err != nil {
+		if err := h.admin.Publisher.Validate(m); err != nil {
 			_, refusal = describeSent(clients.Sent{Err: err})
 			return gen.PublishBulk400JSONResponse(refusal), nil
 		}
@@ -98,7 +98,7 @@ func (h *Handlers) PublishBulk(ctx context.Context, r gen.PublishBulkRequestObje
 	var results gen.PublishResults
 	highest := http.StatusOK
 	var rejected []int
-	for i, sent := range h.admin.Clients.Send(ctx, all...) {
+	for i, sent := range h.admin.Publisher.Send(ctx, all...) {
 		status, body := describeSent(sent)
 		if status == http.StatusBadRequest {
 			rejected = append(rejected, i)

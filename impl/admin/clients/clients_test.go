@@ -108,7 +108,7 @@ func TestActionsFindTheOwner(t *testing.T) {
 		if err := s.Subscribe(ctx, SubscribeRequest{ClientID: "nobody", Topics: topics}); admin.KindOf(err) != admin.BadTopic {
 			t.Errorf("subscribe %.20q: %v", topics, err)
 		}
-		if err := s.SendToEach(ctx, lacewing.NewMessage{}, topics...); len(topics) > 0 && topics[0] != "$share/g" && admin.KindOf(err) != admin.BadTopic {
+		if err := NewPublisher(s.cluster).SendToEach(ctx, lacewing.NewMessage{}, topics...); len(topics) > 0 && topics[0] != "$share/g" && admin.KindOf(err) != admin.BadTopic {
 			t.Errorf("publish %.20q: %v", topics, err)
 		}
 	}

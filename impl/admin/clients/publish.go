@@ -26,8 +26,14 @@ const packetOverhead = 5 + 2 + 2 + 4 + 5
 // Message is a message that is ready to be sent.
 type Message = engine.Message
 
-// Compose checks a message and builds it for [Service.Send]. Errors: BadTopic, BadParam.
-func (s *Service) Compose(in api.NewMessage) (m *engine.Message, err error) {
+// Publisher publishes the messages of all REST APIs.
+type Publisher struct{ cluster *admin.Cluster }
+
+// NewPublisher returns a Publisher for the local node of c.
+func NewPublisher(c *admin.Cluster) Publisher { return Publisher{c} }
+
+// Compose checks a message and builds it for [Publisher.Send]. Errors: BadTopic, BadParam.
+func (s Publisher) Compose(in api.NewMessage) (m *engine.Message, err error) {
 	if len(in.Topic) > maxTopic || !topic.ValidName(in.Topic) || !packet.ValidText(in.Topic) {
 		return nil, admin.Fail(admin.BadTopic, fmt.Sprintf("%.100q is not a valid topic name", in.Topic))
 	}
@@ -47,7 +53,7 @@ func (s *Service) Compose(in api.NewMessage) (m *engine.Message, err error) {
 }
 
 // ComposeEach is like Compose for each valid one of several topics. Errors: BadTopic if no topic is valid, BadParam.
-func (s *Service) ComposeEach(in api.NewMessage, topics []string) (all []*engine.Message, err error) {
+func (s Publisher) ComposeEach(in api.NewMessage, topics []string) (all []*engine.Message, err error) {
 	for _, in.Topic = range topics {
 		switch m, err := s.Compose(in); {
 		case err == nil:
@@ -63,7 +69,7 @@ func (s *Service) ComposeEach(in api.NewMessage, topics []string) (all []*engine
 }
 
 // SendToEach combines ComposeEach and Send. It also skips the topics that a plugin finds invalid, and returns the first other error.
-func (s *Service) SendToEach(ctx context.Context, in api.NewMessage, topics ...string) error {
+func (s Publisher) SendToEach(ctx context.Context, in api.NewMessage, topics ...string) error {
 	all, err := s.ComposeEach(in, topics)
 	if err != nil {
 		return err
@@ -80,7 +86,7 @@ func (s *Service) SendToEach(ctx context.Context, in api.NewMessage, topics ...s
 }
 
 // Validate returns the error with which a validation would reject m. It publishes nothing. Error: PublishRefused.
-func (s *Service) Validate(m *engine.Message) error {
+func (s Publisher) Validate(m *engine.Message) error {
 	return admin.PublishError(s.cluster.Engine.ValidateEarly(m), m.Topic)
 }
 
@@ -119,14 +125,14 @@ func setProperties(m *engine.Message, in api.MessageProperties, user []api.UserP
 	return nil
 }
 
-// Sent is the result of [Service.Send] for one message.
+// Sent is the result of [Publisher.Send] for one message.
 type Sent struct {
 	Matched bool  // a subscription on some node matches it
 	Err     error // Quota, NoLeader, PublishRefused or BadTopic
 }
 
 // Send publishes messages in order, and waits until they are stored. They share their commits.
-func (s *Service) Send(ctx context.Context, messages ...*engine.Message) []Sent {
+func (s Publisher) Send(ctx context.Context, messages ...*engine.Message) []Sent {
 	all, e := make([]Sent, len(messages)), s.cluster.Engine
 	for i, result := range e.PublishAll(ctx, messages) {
 		name := messages[i].Topic

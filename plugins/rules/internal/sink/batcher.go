@@ -264,20 +264,9 @@ func (b *batcher) attempt(ctx context.Context, entries []engine.OutboxEntry, reh
 	if r, can := b.writer.(rehearser); can && rehearse {
 		write, rehearsed = r.rehearse, true
 	}
-	// A writer may wait longer than the timeout if giving up would repeat rows. The alert is raised all the same.
-	reported, w := make(chan struct{}), b.writer
-	slow := time.AfterFunc(b.settings.timeout, func() {
-		cause := fmt.Errorf("no answer from the server within %v", b.settings.timeout)
-		if e, ok := w.(explainer); ok {
-			cause = e.explainDelay()
-		}
-		b.setOutage(cause)
-		close(reported)
-	})
+	stopReports := b.reportDelay(b.writer)
 	err := write(ctx, rows)
-	if !slow.Stop() {
-		<-reported
-	}
+	stopReports()
 	// A new connection begins with a check, which would use up what a rate limit allows.
 	if err != nil && !is[rejection](err) && !httpsender.IsRateLimit(err) {
 		b.disconnect()
@@ -294,6 +283,20 @@ func (b *batcher) attempt(ctx context.Context, entries []engine.OutboxEntry, reh
 		}
 	}
 	return err
+}
+
+// reportDelay reports an outage with its latest cause after each timeout, until stop is called. A writer may wait longer than
+// the timeout if giving up would repeat rows.
+func (b *batcher) reportDelay(w writer) (stop func()) {
+	return outbox.Go(func(ctx context.Context) {
+		for outbox.Pause(ctx, b.settings.timeout) {
+			cause := fmt.Errorf("no answer from the server within %v", b.settings.timeout)
+			if e, ok := w.(explainer); ok {
+				cause = e.explainDelay()
+			}
+			b.setOutage(cause)
+		}
+	})
 }
 
 // hasRoom reports whether the server's word is enough to make a dead letter. A broken target may call every row invalid,

@@ -3,6 +3,7 @@ package impl
 import (
 	"context"
 	"net/http"
+	"runtime"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
@@ -42,6 +43,9 @@ func (s *Server) serveInTurn(k Kind, api *restAPI, w http.ResponseWriter, r *htt
 				return
 			}
 			defer c.limiter.endTurn(r.Context(), t)
+			if t.yields {
+				runtime.Gosched()
+			}
 		}
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout)) // only test writers lack deadlines
@@ -79,6 +83,9 @@ type turn struct {
 	request overload.Request
 	granted chan struct{} // nil if the request did not have to wait
 	waited  time.Duration
+	// yields lets other connections reach the queue first. Requests that never block would otherwise pile up in Go's
+	// scheduler, where a health check cannot overtake them (BenchmarkCallers).
+	yields bool
 }
 
 // awaitTurn returns nil if the request must be rejected.
@@ -110,12 +117,12 @@ func (l *Limiter) requestTurn(isScrape bool) *turn {
 	switch {
 	case l.serving < l.maxRequests, isScrape && l.serving < l.maxRequests+spareScrapes:
 		l.serving++
-		return &turn{}
+		return &turn{yields: len(l.conns) > l.maxRequests}
 	case l.serving+l.queue.Len() >= l.maxConns-max(l.maxConns/8, minSpareConns):
 		l.stats.Rejected++
 		return nil
 	}
-	t := &turn{granted: make(chan struct{})}
+	t := &turn{granted: make(chan struct{}), yields: true}
 	t.request.Value = t
 	l.queue.Push(&t.request, l.now())
 	l.stats.Delayed++

@@ -54,12 +54,12 @@ func (p *publishers) publish(ctx context.Context, address string) error {
 // BenchmarkCallers publishes to a broker process from more and more callers, and probes /livez on new connections meanwhile. The rate
 // with the most callers should be at least 90% of the best. The variable BROKER can name another binary. Run it with -benchtime 1x.
 func BenchmarkCallers(b *testing.B) {
-	const warmUp, window = 1500 * time.Millisecond, 3 * time.Second
+	const window = 3 * time.Second
 	n := &testkit.Node{Program: os.Getenv("BROKER"), Dir: b.TempDir(), HTTP: testkit.Address(b)}
 	if n.Program == "" {
 		n.Program = testkit.Lacewing(b)
 	}
-	n.Client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: window}
+	n.Client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: maxQueueWait}
 	n.Start(b)
 	testkit.Retry(b, func() error { return n.Get("/api/lacewing/v1/nodes", nil) })
 	for _, callers := range []int{50, 500, 5000} {
@@ -78,7 +78,7 @@ func BenchmarkCallers(b *testing.B) {
 					}
 				})
 			}
-			time.Sleep(warmUp)
+			testkit.Eventually(b, "the callers have connected", func() bool { return p.useful.Load() > int64(1000+2*callers) })
 			before, began := p.useful.Load(), time.Now()
 			var slowest time.Duration
 			for ; time.Since(began) < window; time.Sleep(window / 20) {

@@ -81,7 +81,7 @@ func (c *Config) With(o Overrides) (*Config, error) {
 		}
 	}
 	l.layer(OriginCluster, o.Cluster)
-	l.layer(OriginPlugin, o.Plugin)
+	l.layer(OriginPlugin, c.WithoutDefaultSecrets(o.Plugin))
 	l.layer(OriginNode, o.Node)
 	n := &Config{table: c.table, set: l.set, base: c.base, file: c.file, notices: c.notices}
 	return n, l.err()
@@ -135,6 +135,9 @@ func (c *Config) resolve(tg target) entry {
 // they only edit single lines of the file in the image. They do count for a secret, because the secrets in that file
 // are public.
 func (c *Config) pluginConfigured(k *Key) bool {
+	if k.Unless != nil {
+		return slices.ContainsFunc(k.Unless, func(name string) bool { return c.set[name].value.raw != "" })
+	}
 	for _, e := range c.set {
 		if e.key.Plugin == k.Plugin && (k.Type == SecretT || !e.fromImageVariable()) {
 			return true

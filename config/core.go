@@ -42,9 +42,9 @@ func nodeKeys() []Key {
 
 func clusterKeys() []Key {
 	return []Key{
-		{Name: "node.cookie", Type: SecretT,
+		{Name: "node.cookie", Type: SecretT, Public: shippedCookies,
 			Doc: "Secret shared by all nodes of a cluster. A node that does not know it is refused. If it is not set, a random secret is generated in the data directory, which is sufficient for a single node. It must be set if the cluster port listens on an address other than loopback."},
-		{Name: "node.alternate_cookie", Type: SecretT,
+		{Name: "node.alternate_cookie", Type: SecretT, Public: shippedCookies,
 			Doc: "A second cookie that this node accepts from other nodes. Set it only while you change node.cookie in rolling restarts."},
 		{Name: "cluster.name", Type: String, Default: "emqxcl", Check: checkWord,
 			Doc: "Cluster name. Nodes with a different cluster name are refused."},
@@ -268,7 +268,7 @@ func httpKeys() []Key {
 			Doc: "Style of metric and stat names in the v3 API: slash gives packets/received, and dot gives packets.received, as in EMQ X 3.2 and later."},
 		Key{Name: "management.bootstrap_app.id", Type: String,
 			Doc: "ID of an API key (EMQ calls it an application) that is created at startup if it does not exist."},
-		Key{Name: "management.bootstrap_app.secret", Type: SecretT,
+		Key{Name: "management.bootstrap_app.secret", Type: SecretT, Public: []string{"public"},
 			Doc: "Secret of the API key named by management.bootstrap_app.id. If it is not set, a random secret is generated."},
 	)
 	for i := range keys {

@@ -51,6 +51,8 @@ type Key struct {
 	Auto    string             // if set, the key also accepts "auto", which the APIs show as this value; see Config.IsAuto
 	Named   map[string]string  // defaults for particular instances of a pattern; these instances always exist
 	Sole    bool               // the default applies only while no key of Plugin is set; see Config.pluginConfigured
+	Unless  []string           // if set, only a value of one of these keys turns a Sole default off
+	Public  []string           // publicly known values of a secret that grants access; see Config.PublicSecrets
 	Compat  map[Release]string // defaults that replace Default when compat.release selects that release
 	Inherit string             // the key whose value applies while this one is not set
 	Follows string             // a pattern with the same placeholder; if that key is set, its value replaces the default

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -94,4 +95,34 @@ func maskURL(text string) string {
 		}
 	}
 	return URLTokens.Mask(strings.Join(parts, ""))
+}
+
+// PublicSecrets returns the keys of a plugin, or of the broker if plugin is "", that grant access with a publicly known value.
+func (c *Config) PublicSecrets(plugin string) (names []string) {
+	instances := instanceCache{}
+	for _, k := range c.table.keys {
+		if k.Plugin != plugin || k.Public == nil {
+			continue
+		}
+		for _, name := range c.concrete(k, instances) {
+			if slices.Contains(k.Public, c.Secret(name).Reveal()) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
+// WithoutDefaultSecrets returns the values of [Overrides.Plugin] without the copies of default secrets, which no operator has chosen.
+// A value stays if the file, the environment or a flag has it too.
+func (c *Config) WithoutDefaultSecrets(values map[string]string) map[string]string {
+	values = maps.Clone(values)
+	maps.DeleteFunc(values, func(name, text string) bool {
+		tg, known := c.table.find(name)
+		if !known || tg.key.Type != SecretT || tg.key.Default == "" || c.base[tg.name].value.raw == text {
+			return false
+		}
+		return text == tg.key.Default || slices.Contains(tg.key.Public, text)
+	})
+	return values
 }

@@ -72,6 +72,8 @@ type ConnectRequest struct {
 	// Tenant is ListenerOptions.Tenant. If it is set, ClientID and a nonempty Username already have its prefix. An
 	// authenticator that takes a name from other data, and looks it up, must add the prefix itself.
 	Tenant string
+	// Proxied is ConnInfo.Proxied.
+	Proxied bool
 }
 
 // Decision is the result of an Authenticator. Apart from Code and Why, the fields after Result apply only to Allow.

@@ -145,7 +145,7 @@ func (c *Conn) handleAuth(b *Batch, flags byte, body []byte) Next {
 		}
 		hs = &handshake{req: ConnectRequest{
 			ClientID: c.session.clientID, Username: c.username, HasUsername: c.hasUsername,
-			Peer: c.info.Peer, Local: c.info.Local, ProtoVer: c.version,
+			Peer: c.info.Peer, Local: c.info.Local, Proxied: c.info.Proxied, ProtoVer: c.version,
 			ProtoName: c.l.options().protoName(c.version), CleanStart: c.cleanStart,
 			KeepAlive: c.keepAlive, PeerCert: c.info.PeerCert,
 			Listener: c.l.name(), Zone: c.zone.Load().name,

@@ -174,7 +174,7 @@ func cutBridge(body []byte) (cleared []byte, bridge bool) {
 func (hs *handshake) fillRequest(c *Conn) {
 	p := &hs.connect
 	hs.req = ConnectRequest{
-		ClientID: p.ClientID, Username: p.Username, HasUsername: p.HasUsername,
+		ClientID: p.ClientID, Username: p.Username, HasUsername: p.HasUsername, Proxied: c.info.Proxied,
 		Peer: c.info.Peer, Local: c.info.Local, ProtoVer: p.Version, ProtoName: c.l.options().protoName(p.Version), CleanStart: p.CleanStart,
 		KeepAlive: p.KeepAlive, PeerCert: c.info.PeerCert, Listener: c.l.name(), Zone: c.zone.Load().name,
 	}

@@ -46,6 +46,7 @@ type ConnInfo struct {
 	Local     netip.AddrPort
 	PeerCert  *PeerCert // verified client certificate, from TLS or the PROXY protocol; nil if there is none
 	WebSocket bool
+	Proxied   bool // the connection had a PROXY or forwarding header, trusted or not
 	Paced     bool // Listener.Pace has already counted the connection against MaxConnRate
 
 	// The remaining fields are for gateways.

@@ -1,6 +1,7 @@
 package plugins
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -167,4 +168,14 @@ func (s *Set) sanitize(err error) error {
 		text = strings.ToValidUTF8(text[:maxReason], "") + "..."
 	}
 	return errors.New(text)
+}
+
+// reportPublicSecrets maintains the alarm about the publicly known secrets of a plugin, or of the broker if plugin is "".
+func (s *Set) reportPublicSecrets(plugin string, keys []string) {
+	subject := cmp.Or(plugin, "node")
+	if len(keys) == 0 {
+		s.clearAlarm(alarm.PublicSecret.IDFor(subject))
+		return
+	}
+	s.raiseAlarm(alarm.PublicSecret.NewFor(subject, "Replace EMQ's sample value of "+strings.Join(keys, ", ")+" with a secret of your own."))
 }

@@ -138,6 +138,7 @@ func (s *Set) Start(ctx context.Context) error {
 	}
 	defer s.unlock()
 	s.applyAuthOrder(s.opt.States.Config())
+	s.reportPublicSecrets("", s.opt.States.Config().PublicSecrets(""))
 	list := parseLoadedList(s.opt.States.Config().LoadedPlugins())
 	s.updateMissing(list)
 	for _, name := range s.order {
@@ -482,6 +483,7 @@ func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 		now.health = s.watchHealth(e, h)
 	}
 	e.now.Store(now)
+	s.reportPublicSecrets(e.Name, cfg.PublicSecrets(e.Name))
 	s.clearFailure(e)
 	return nil
 }
@@ -490,6 +492,7 @@ func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 func (s *Set) stop(ctx context.Context, e *entry) error {
 	err := s.stopInstance(ctx, e)
 	e.now.Store(nil)
+	s.reportPublicSecrets(e.Name, nil)
 	s.clearFailure(e)
 	return err
 }
@@ -520,6 +523,7 @@ func (s *Set) apply(ctx context.Context, e *entry, from, to *config.Config) erro
 		return named(e.Name, err)
 	}
 	e.now.Store(&state{plugin: now.plugin, config: to, health: now.health})
+	s.reportPublicSecrets(e.Name, to.PublicSecrets(e.Name))
 	return nil
 }
 

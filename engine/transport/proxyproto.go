@@ -47,6 +47,7 @@ func (h *proxyHeader) applyTo(info *engine.ConnInfo) {
 		info.Peer, info.Local = h.src, h.dst
 	}
 	info.PeerCert = h.cert
+	info.Proxied = true
 }
 
 // parseProxy parses a PROXY protocol header, version 1 or 2, at the start of p. used is its length, or 0 while the

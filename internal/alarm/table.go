@@ -292,6 +292,12 @@ var (
 		Cause:  "The node rejects clients because the ACL file that it has used no longer exists.",
 		Advice: "[The ACL file](../guides/access.md#the-acl-file)",
 	})
+	PublicSecret = declare("public_secret", Definition{
+		Severity: Critical, Title: "A publicly known secret is in effect",
+		Page:   "settings",
+		Cause:  "A JWT secret, a cookie, an API secret or a configured password has the value of EMQ's sample files.",
+		Advice: "Set your own value for the key that the alert names.",
+	})
 	AuthPluginsDiffer = declare("auth_plugins_differ", Definition{
 		Severity: Critical, Title: "The nodes have different authentication plugins",
 		Page:   "plugins",

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -32,9 +31,6 @@ func Descriptor() plugins.Descriptor {
 	}
 }
 
-// publicSecrets are the secrets in EMQ's files.
-var publicSecrets = []string{"emqsecret", "emqxsecret"}
-
 type authJWT struct {
 	now        func() time.Time
 	fetchGap   time.Duration // see minFetchGap
@@ -42,6 +38,7 @@ type authJWT struct {
 	log        *slog.Logger
 
 	secret       []byte           // nil: none
+	isTrial      bool             // the secret is the publicly known default
 	local        crypto.PublicKey // from auth.jwt.pubkey; nil: none
 	set          *keySet          // nil: none
 	fromUsername bool
@@ -63,9 +60,6 @@ func (a *authJWT) Start(_ context.Context, env plugins.Env) error {
 	}
 	a.log = backend.LimitedLogger(env.Logger, env.Config)
 	a.isUpgraded = func() bool { return env.Store.View().Upgraded() } // it changes when the node joins a cluster
-	if slices.Contains(publicSecrets, string(a.secret)) {
-		env.Logger.Error("auth.jwt.secret is the publicly known secret of EMQ, so anyone can issue tokens: set your own secret")
-	}
 	if !a.fromUsername && !a.bindsToClient() {
 		env.Logger.Warn("a valid token can be used with any username and client ID: set auth.jwt.verify_claims.username = %u or a similar check")
 	}
@@ -81,7 +75,8 @@ func (a *authJWT) Start(_ context.Context, env plugins.Env) error {
 
 func (a *authJWT) configure(cfg *config.Config) error {
 	if s := cfg.Secret("auth.jwt.secret").Reveal(); s != "" {
-		a.secret = []byte(s)
+		origin, _ := cfg.Origin("auth.jwt.secret")
+		a.secret, a.isTrial = []byte(s), origin == config.OriginDefault
 	}
 	if file := cfg.Path("auth.jwt.pubkey"); file != "" {
 		text, err := os.ReadFile(file)
@@ -157,6 +152,9 @@ func (a *authJWT) checkToken(text string, r *engine.ConnectRequest) (d engine.De
 	t, ok := parse(text)
 	if !ok {
 		return engine.Decision{Result: engine.Ignore, Why: "the credential is not a JWT"}, true
+	}
+	if a.isTrial && (r.Proxied || !r.Peer.Addr().IsLoopback()) {
+		return refused(errors.New("the default secret is valid only for local clients: set auth.jwt.secret, auth.jwt.pubkey or auth.jwt.jwks")), true
 	}
 	switch err := a.verify(t); {
 	case errors.Is(err, errUnknownKey):

@@ -16,7 +16,9 @@ func keys() []config.Key {
 	return append([]config.Key{
 		{
 			Name: "auth.jwt.secret", Type: config.SecretT, Default: "emqxsecret", Compat: map[config.Release]string{config.Release2: "emqsecret"}, Sole: true, Plugin: name,
-			Doc: "Secret of tokens signed with HS256, HS384 or HS512. The default is the publicly known secret of EMQ's file, and applies only while no auth.jwt key is set.",
+			Unless: []string{"auth.jwt.pubkey", "auth.jwt.jwks"}, Public: []string{"emqsecret", "emqxsecret"},
+			Doc: "Secret of tokens signed with HS256, HS384 or HS512. The default is the publicly known secret of EMQ's file. It applies only while " +
+				"no public key or key set is configured, and only to clients on loopback without a PROXY or forwarding header.",
 		},
 		{
 			Name: "auth.jwt.pubkey", Type: config.String, Plugin: name,

@@ -38,7 +38,7 @@ func (t Table) Keys() []config.Key {
 			Doc: "The " + t.Field + " of a credential to create when the plugin starts. An existing credential is not overwritten.",
 		},
 		{
-			Name: t.Prefix + ".$N.password", Type: config.SecretT, Plugin: t.Kind,
+			Name: t.Prefix + ".$N.password", Type: config.SecretT, Public: []string{"public"}, Plugin: t.Kind,
 			Doc: "Password of the credential with the same number.",
 		},
 		{

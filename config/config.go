@@ -21,7 +21,7 @@ const (
 	OriginEnvironment        // LACEWING_... variables
 	OriginFlag               // --set key=value
 	OriginCluster            // runtime change for all nodes
-	OriginPlugin             // runtime change of this node's plugin configuration
+	OriginPlugin             // whole configuration of a plugin, as earlier releases stored it for a node
 	OriginNode               // runtime change for this node
 )
 
@@ -345,7 +345,9 @@ func Diff(from, to *Config) []Change {
 		for _, name := range names {
 			a, _ := from.lookup(name)
 			b, _ := to.lookup(name)
-			if a.value.text() != b.value.text() {
+			// A default secret is valid for fewer clients than the same value if an operator has chosen it.
+			isChosen := k.Type == SecretT && k.Plugin != "" && a.value.raw != "" && (a.origin == OriginDefault) != (b.origin == OriginDefault)
+			if a.value.text() != b.value.text() || isChosen {
 				out = append(out, Change{Key: name, Old: a.shown(), New: b.shown(), Hot: k.Hot})
 			}
 		}

@@ -140,8 +140,16 @@ func (c *Config) Update(app, key, text string) (canonical, stored string, err er
 	case !k.Hot:
 		return "", "", fmt.Errorf("%w: %s", ErrNotHot, key)
 	}
-	// Otherwise a misspelled name would create a new instance.
-	if tg.instance != "" && !slices.Contains(c.Instances(k.Name), tg.instance) {
+	return c.CheckHot(key, text)
+}
+
+// CheckHot is like [Config.Update] for any key that can change while the node runs, whether or not the APIs of EMQ list it.
+func (c *Config) CheckHot(key, text string) (canonical, stored string, err error) {
+	tg, known := c.table.find(key)
+	switch {
+	case known && !tg.key.Hot:
+		return "", "", fmt.Errorf("%w: %s", ErrNotHot, key)
+	case !known, tg.instance != "" && !slices.Contains(c.Instances(tg.key.Name), tg.instance): // a misspelled name must create no instance
 		return "", "", fmt.Errorf("%w %s", ErrUnknownKey, key)
 	}
 	stored, err = c.textToStore(tg, key, text)

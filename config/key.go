@@ -60,6 +60,7 @@ type Key struct {
 	Min     float64            // lower bound of a number, in the displayed unit
 	Max     float64            // upper bound; 0 means none
 	Bare    time.Duration      // unit of a Duration written as a plain number; 0 makes the unit mandatory
+	Lines   bool               // a String may contain line breaks, as a query does
 	Check   func(string) error
 
 	// Hot keys take effect immediately, and other keys at the next start.

@@ -190,12 +190,6 @@ func (l *loader) displayedUnit(tg target) time.Duration {
 	return 0
 }
 
-func (l *loader) layer(origin Origin, values map[string]string) {
-	for _, name := range sortedKeys(values) {
-		l.put(origin, origin.String()+" override", name, values[name])
-	}
-}
-
 func (l *loader) environ(vars []string) {
 	for _, v := range vars {
 		name, text, _ := strings.Cut(v, "=")

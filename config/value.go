@@ -75,7 +75,11 @@ func parse(k *Key, text string, unit time.Duration) (value, error) {
 	}
 	switch k.Type {
 	case String, SecretT:
-		if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {
+		allowed := "\t"
+		if k.Lines {
+			allowed = "\t\r\n"
+		}
+		if strings.ContainsFunc(text, func(r rune) bool { return (r < ' ' || r == 0x7f) && !strings.ContainsRune(allowed, r) }) {
 			err = errors.New("contains a control character")
 		}
 	case Flag:

@@ -16,7 +16,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
-	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -111,29 +110,27 @@ func (s *session) configSet(cmd *cobra.Command, args []string) error {
 	switch {
 	case !ok:
 		return unknownKey(name)
-	case key.Hot && key.App != "":
-	case key.Plugin != "":
-		setting := name + "=VALUE"
-		if key.Type == config.SecretT {
-			setting = name // prompts for the value
-		}
-		return fmt.Errorf("%s belongs to the plugin %s; change it on each node with: lacewing ctl plugins config %s %s", name, key.Plugin, key.Plugin, setting)
-	case key.Hot:
-		return fmt.Errorf("%s cannot be set with this command; set it in the configuration file, then run: lacewing ctl reload configuration", name)
-	default:
+	case !key.Hot && key.Plugin == "":
 		return fmt.Errorf("%s cannot be changed while the node runs; set it in the configuration file and restart the node", name)
 	}
 	value, err := configValue(cmd, args, key)
 	if err != nil {
 		return err
 	}
-	if err := apiclient.Do(s.V3.UpdateConfig(cmd.Context(), key.App, v3.ConfigChange{Key: name, Value: value})); err != nil {
+	if err := s.changeSettings(cmd, "", map[string]string{name: value}); err != nil {
 		return fmt.Errorf("cannot set %s: %w", name, err)
 	}
 	if key.Type == config.SecretT {
 		value = config.Stars
 	}
 	return s.report(cmd, "set %s to %s", name, value)
+}
+
+// changeSettings sets keys on one node, or for the cluster if nodeName is "".
+func (s *session) changeSettings(cmd *cobra.Command, nodeName string, set map[string]string) error {
+	a, err := apiclient.Fetch[lacewing.OverridesChanged](s.Lacewing.ChangeOverrides(cmd.Context(), lacewing.OverridesChange{Node: nodeName, Set: set}))
+	notePending(cmd, a.Value.PendingNodes)
+	return err
 }
 
 func (s *session) configUnset() *cobra.Command {

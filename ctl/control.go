@@ -24,6 +24,9 @@ func (s *session) reload(cmd *cobra.Command, what ...nodeapi.ReloadParamsWhat) e
 	if err != nil {
 		return err
 	}
+	if file := a.Value.SkippedFile; file != nil && len(what) > 1 {
+		note(cmd, "warning: skipped %s, which has been edited; run lacewing ctl reload configuration, or restart the node", *file)
+	}
 	var done []string
 	for _, name := range a.Value.Reloaded {
 		if acl := a.Value.Acl; acl != nil && name == string(nodeapi.Acl) {

@@ -59,6 +59,7 @@ variable LACEWING_PASSWORD, or from a prompt.`,
 			if err := s.promptForAdminPassword(cmd); err != nil {
 				return err
 			}
+			s.where.Warn = func(text string) { note(cmd, "warning: %s", text) }
 			s.where.Starting = func(progress string) { fmt.Fprintf(cmd.ErrOrStderr(), "The node is starting: %s\n", progress) }
 			if err := s.connect(); err != nil {
 				return err

@@ -15,6 +15,7 @@ import (
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
 func (s *session) pluginsCommand() *cobra.Command {
@@ -63,46 +64,60 @@ func (s *session) pluginsCommand() *cobra.Command {
 		act("reload <plugin>", "Restart a plugin", "reloaded", func(cmd *cobra.Command, _, name string) error {
 			return apiclient.Do(s.Control.ReloadPlugin(cmd.Context(), name))
 		}),
-		leaf("config <plugin> [key=value,...]", "Show or change the configuration of a plugin", func(cmd *cobra.Command, args []string) error {
-			return s.withNodeName(cmd.Context(), func(nodeName string) error {
-				a, err := apiclient.Fetch[[]v3.PluginConfigEntry](s.V3.GetPluginConfigs(cmd.Context(), nodeName, args[0]))
-				if err != nil {
-					return s.pluginError(cmd.Context(), args[0], err)
-				}
-				if len(args) == 1 {
-					p := s.table(cmd, "the plugin has no configuration keys", "KEY", "VALUE")
-					for _, r := range a.Value {
-						if err := p.row(r, r.Key, text(r.Value)); err != nil {
-							return err
-						}
-					}
-					return p.end()
-				}
-				set := v3.PluginConfigValues{}
-				for _, r := range a.Value {
-					if r.Required {
-						set[r.Key] = r.Value
-					}
-				}
-				for _, setting := range splitSettings(args[1]) {
-					key, value, err := parsePluginSetting(cmd, setting)
-					if err != nil {
-						return err
-					}
-					set[key] = value
-				}
-				if err := apiclient.Do(s.V3.UpdatePluginConfigs(cmd.Context(), nodeName, args[0], set)); err != nil {
-					return fmt.Errorf("plugin %s: %w", args[0], err)
-				}
-				return s.report(cmd, "updated the configuration of plugin %s", args[0])
-			})
-		}),
+		s.pluginsConfig(),
 	)
 }
 
+func (s *session) pluginsConfig() *cobra.Command {
+	var all bool
+	c := leaf("config <plugin> [key=value,...]", "Show or change the configuration of a plugin", func(cmd *cobra.Command, args []string) error {
+		return s.withNodeName(cmd.Context(), func(nodeName string) error {
+			a, err := apiclient.Fetch[[]v3.PluginConfigEntry](s.V3.GetPluginConfigs(cmd.Context(), nodeName, args[0]))
+			switch {
+			case err != nil:
+				return s.pluginError(cmd.Context(), args[0], err)
+			case len(args) > 1 && all:
+				return s.configurePlugin(cmd, "", args[0], args[1])
+			case len(args) > 1:
+				return s.configurePlugin(cmd, nodeName, args[0], args[1])
+			}
+			p := s.table(cmd, "the plugin has no configuration keys", "KEY", "VALUE")
+			for _, r := range a.Value {
+				if err := p.row(r, r.Key, text(r.Value)); err != nil {
+					return err
+				}
+			}
+			return p.end()
+		})
+	})
+	c.Flags().BoolVar(&all, "all-nodes", false, allNodesUsage)
+	return c
+}
+
+// configurePlugin applies a comma-separated list of settings.
+func (s *session) configurePlugin(cmd *cobra.Command, nodeName, plugin, list string) error {
+	set := map[string]string{}
+	for _, setting := range splitSettings(list) {
+		key, value, err := parsePluginSetting(cmd, setting)
+		if err != nil {
+			return err
+		}
+		if k, _, known := node.Table().Lookup(key); known && k.Plugin != plugins.BareName(plugin) {
+			return fmt.Errorf("plugin %s: unknown key %s", plugin, key)
+		}
+		set[key] = value
+	}
+	if err := s.changeSettings(cmd, nodeName, set); err != nil {
+		return fmt.Errorf("cannot configure plugin %s: %w", plugin, err)
+	}
+	return s.report(cmd, "updated the configuration of plugin %s", plugin)
+}
+
+const allNodesUsage = "act on every node of the cluster, including those that are down or join later"
+
 // withAllNodes adds the flag --all-nodes to the command that loads or unloads a plugin, and returns the command.
 func (s *session) withAllNodes(load bool, c *cobra.Command) *cobra.Command {
-	all, onOneNode := c.Flags().Bool("all-nodes", false, "act on every node of the cluster, including those that are down or join later"), c.RunE
+	all, onOneNode := c.Flags().Bool("all-nodes", false, allNodesUsage), c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if !*all {
 			return onOneNode(cmd, args)

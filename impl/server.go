@@ -234,6 +234,9 @@ func (p *partialWriter) WriteHeader(status int) {
 	if p.omitted.Stale() {
 		p.Header().Set(staleHeader, "true")
 	}
+	for _, text := range p.omitted.Warnings() {
+		warn(p, text)
+	}
 	if p.omitted.Ended() {
 		p.Header().Set(endedHeader, "true")
 	}

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -14,7 +15,7 @@ func TestAlertsWhenNodesDiffer(t *testing.T) {
 	nodes := threeNodes(t)
 	file := filepath.Join(t.TempDir(), "acl.conf")
 	writeFile(t, file, twoRules)
-	testkit.Must(t, nodes[0].Services().Settings.SetConfig(t.Context(), nodes[1].Name(), "emqx", "mqtt.acl_file", file))
+	testkit.Must(t, nodes[0].Services().Settings.SetConfig(t.Context(), admin.V3, nodes[1].Name(), "emqx", "mqtt.acl_file", file))
 	plugin(t, nodes[2], "auth_username", "load")
 	awaitAlarm(t, "access_rules_differ", true, nodes...)
 	awaitAlarm(t, "auth_plugins_differ", true, nodes...)

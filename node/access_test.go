@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
 	"github.com/lacewing-mqtt/lacewing/node"
@@ -172,7 +173,7 @@ func TestTightenedSettingsRemoveSubscriptions(t *testing.T) {
 	n := start(t, map[string]string{"mqtt.acl_file": file, "module.subscription": "on", "module.subscription.1.topic": "auto/%c"})
 	c := connect(t, n, "device")
 	c.subscribe(t, "secret", 1)
-	testkit.Must(t, n.Services().Settings.SetConfig(t.Context(), "", "emqx", "mqtt.acl_nomatch", "deny"))
+	testkit.Must(t, n.Services().Settings.SetConfig(t.Context(), admin.V3, "", "emqx", "mqtt.acl_nomatch", "deny"))
 	testkit.Eventually(t, "the subscription is removed", func() bool { return n.Engine().Revocations().Subscriptions > 0 })
 	c.publish(t, "secret", 1, false, "1")
 	c.publish(t, "auto/device", 1, false, "2")
@@ -264,9 +265,9 @@ func TestUnsetConfig(t *testing.T) {
 		"auth.user.anonymous": "ignore", "auth.user.password_hash": "md5", "auth.user.1.username": "ann", "auth.user.1.password": "hunter2",
 	}
 	n := start(t, settings)
-	testkit.Must(t, n.Services().Settings.SetConfig(t.Context(), "", "emqx", "mqtt.allow_anonymous", "true"))
-	testkit.Must(t, n.Services().Settings.SetConfig(t.Context(), n.Name(), "emqx", "mqtt.allow_anonymous", "true"))
-	testkit.Must(t, n.Services().Settings.SetConfig(t.Context(), "", "emqx", "mqtt.acl_file", other))
+	testkit.Must(t, n.Services().Settings.SetConfig(t.Context(), admin.V3, "", "emqx", "mqtt.allow_anonymous", "true"))
+	testkit.Must(t, n.Services().Settings.SetConfig(t.Context(), admin.V3, n.Name(), "emqx", "mqtt.allow_anonymous", "true"))
+	testkit.Must(t, n.Services().Settings.SetConfig(t.Context(), admin.V3, "", "emqx", "mqtt.acl_file", other))
 	testkit.Must(t, n.Services().Settings.SetPluginConfig(t.Context(), "", "auth_username", map[string]string{"auth.user.password_hash": "sha"}))
 	stop(t, n)
 	n, log := startLogged(t, settings)

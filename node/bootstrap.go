@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -71,6 +73,38 @@ func parseBootstrapKeys(text string) (keys []bootstrapKey, err error) {
 		keys, lines[k.id] = append(keys, k), i+1
 	}
 	return keys, nil
+}
+
+// namingKeys has the key, or the pattern, with which a configuration creates each kind of credential.
+var namingKeys = map[string]string{
+	admin.KindAPIKey: "management.bootstrap_app.id", admin.KindAdminUser: "dashboard.default_user.login",
+	"auth_username": "auth.user.$N.username", "auth_clientid": "auth.client.$N.clientid",
+}
+
+// confirmRevocation answers admin.AskRevoked.
+func (n *Node) confirmRevocation(ctx context.Context, c admin.Credential) (source string, err error) {
+	if !n.meta.Sync(ctx) {
+		return "", admin.NodeDownError(n.name, raftstore.ErrNoLeader)
+	}
+	n.applyLists()
+	cfg, pattern := n.Config(), namingKeys[c.Kind]
+	if c.Kind == admin.KindAPIKey {
+		keys, _ := readBootstrapFile(cfg) // an invalid file creates no key
+		if slices.ContainsFunc(keys, func(k bootstrapKey) bool { return k.id == c.Name }) {
+			return cfg.Path(bootstrapFileKey), nil
+		}
+	}
+	instances := []string{""}
+	if strings.Contains(pattern, "$N") {
+		instances = cfg.Instances(pattern)
+	}
+	for _, instance := range instances {
+		if key := strings.Replace(pattern, "$N", instance, 1); cfg.Has(key) && cfg.String(key) == c.Name {
+			_, source = cfg.Origin(key)
+			return fmt.Sprintf("%s (%s)", source, key), nil
+		}
+	}
+	return "", nil
 }
 
 // storeBootstrapKeys creates the API keys of the file, or updates their secrets and roles.

@@ -37,24 +37,6 @@ func heldNode(t *testing.T) (n *Node, release func()) {
 	return n, release
 }
 
-// A plugin is configured between the storing of another setting and its effect.
-func TestSettingBesideThatOfAPlugin(t *testing.T) {
-	t.Parallel()
-	n, release := heldNode(t)
-	ctx := t.Context()
-	err := errors.Join(
-		n.meta.SetConfig(ctx, raftstore.Cluster, "allow_anonymous", "false"),
-		(*pluginStates)(n).Store(ctx, "retainer", map[string]string{"retainer.max_retained_messages": "7"}),
-	)
-	release()
-	if err := errors.Join(err, n.Reconfigure(ctx)); err != nil {
-		t.Fatal(err)
-	}
-	if z, _ := n.engine.Zone("external"); *z.AllowAnonymous {
-		t.Error("anonymous clients are still let in")
-	}
-}
-
 // TestReadsFollowTheStore changes the stored configuration behind the back of a node whose watcher is held back, as
 // after a pause: what shows the configuration or the plugins waits for it, or says that it may be old.
 func TestReadsFollowTheStore(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 	"github.com/lacewing-mqtt/lacewing/plugins"
@@ -27,12 +28,9 @@ type configState struct {
 
 	base    atomic.Pointer[config.Config] // from the file, the environment and flags
 	current atomic.Pointer[config.Config] // base with the replicated layers; the configuration in effect
-	// applied is the configuration that the engine has. current is ahead of it after a plugin was configured. It is
-	// guarded by the lock that plugins.Set.Reconfigure holds.
-	applied *config.Config
-	started *config.Config // the configuration that the node started with
+	started *config.Config                // the configuration that the node started with
 	// awaitsRestart replaces base at the next start. It is nil unless the last reload was rejected because it needs a
-	// restart, and is guarded like applied.
+	// restart, and is guarded by the lock that plugins.Set.Reconfigure holds.
 	awaitsRestart *config.Config
 	pending       atomic.Pointer[map[string]config.Change] // see Node.Pending
 
@@ -83,24 +81,13 @@ func (n *Node) LoadedConfig() *config.Config { return n.conf.base.Load() }
 
 // overrides reads the replicated layers of the configuration.
 func (n *Node) overrides() config.Overrides {
-	v := n.meta.View()
-	o := config.Overrides{
-		Cluster: v.Config(""),
-		Plugin:  make(map[string]string),
-		Node:    v.Config(n.meta.NodeID()),
-	}
-	for name, pairs := range v.PluginConfigs(n.meta.NodeID()) {
-		o.Replaced = append(o.Replaced, name)
-		for _, p := range pairs {
-			if p.Key == raftstore.FromFile {
-				o.FromFile = append(o.FromFile, p.Value)
-			} else {
-				o.Plugin[p.Key] = p.Value
-			}
-		}
-	}
-	slices.Sort(o.Replaced)
-	return o
+	return settings.StoredOverrides(n.meta.View(), n.meta.NodeID())
+}
+
+// StoredConfig implements settings.Host.
+func (n controlled) StoredConfig() *config.Config {
+	cfg, _ := n.withOverrides(n.overrides()) // Reconfigure logs the invalid values
+	return cfg
 }
 
 // withOverrides applies the replicated layers to the configuration that was loaded at the start or the last reload.
@@ -129,11 +116,11 @@ func (n *Node) Reconfigure(ctx context.Context) error {
 // apply switches the node to the configuration next. The engine's values are validated first, and then the plugins
 // are configured, because only they can still reject it. apply must be called within plugins.Set.Reconfigure.
 func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.Refresh) error {
-	old, current := n.conf.applied, n.Config()
-	changes := config.Diff(current, next)
+	old := n.Config()
+	changes := config.Diff(old, next)
 	newSettings, newZones := engineSettings(next), zones(next)
 	// The zones are compared too, because setting a key such as mqueue_type has an effect even if its value is the default.
-	if len(changes) == 0 && old == current && reflect.DeepEqual(zones(old), newZones) {
+	if len(changes) == 0 && reflect.DeepEqual(zones(old), newZones) {
 		n.setApplied(next)
 		return nil
 	}
@@ -161,7 +148,7 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 		if aclChanged {
 			n.acl.current.Store(oldRules)
 		}
-		return errors.Join(err, refresh(ctx, current))
+		return errors.Join(err, refresh(ctx, old))
 	}
 	n.closeChangedListeners(next)
 	if err := errors.Join(n.engine.Configure(newSettings), n.engine.SetGroupStrategies(groupStrategies(next))); err != nil {
@@ -193,7 +180,6 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 
 // setApplied records that all components have the configuration cfg.
 func (n *Node) setApplied(cfg *config.Config) {
-	n.conf.applied = cfg
 	n.conf.current.Store(cfg)
 	if n.cluster != nil {
 		n.cluster.Reconfigured()
@@ -256,8 +242,8 @@ func (n *Node) Reload(ctx context.Context, what ...string) ([]string, error) {
 	if len(what) == 0 {
 		what = []string{"acl", "certificates"}
 	}
-	if len(what) > 1 && !slices.Contains(what, "configuration") { // "systemctl reload" is expected to reload everything
-		n.warnChangedConfig()
+	if len(what) > 1 && !slices.Contains(what, "configuration") && n.EditedConfigFile() != "" { // "systemctl reload" is expected to reload everything
+		n.log.Warn("the configuration file has changed and was not reloaded: run lacewing ctl reload configuration, or restart the node", "file", n.conf.file)
 	}
 	var reloaded []string
 	var errs []error

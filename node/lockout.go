@@ -18,6 +18,7 @@ const (
 	staleMetadata                                 // the node cannot follow the changes of the other nodes
 	outsideCluster                                // see cluster.LoneOptions
 	aclFileMissing                                // the node has used an ACL file, which no longer exists
+	inheriting
 )
 
 // lockout is the set of reasons that currently apply.

@@ -71,6 +71,7 @@ func (n *Node) startManagement() error {
 }
 
 func (n *Node) newServices(c *admin.Cluster) *services.Set {
+	admin.AskRevoked.Answer(c.Queries, n.confirmRevocation)
 	s := &services.Set{
 		Cluster:    c,
 		Accounts:   accounts.New(c),

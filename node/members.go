@@ -90,7 +90,7 @@ func (m *members) afterChange(ctx context.Context, err error) error {
 		return err
 	}
 	n := (*Node)(m)
-	err = errors.Join(n.createDefaultUsers(ctx), n.inheritPlugins(ctx))
+	err = errors.Join(n.createDefaultUsers(ctx), n.inherit(ctx, n.applyInherited))
 	rejected, pluginErr := n.applyMetadata(ctx, true)
 	return errors.Join(err, rejected, pluginErr)
 }

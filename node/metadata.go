@@ -93,7 +93,7 @@ func (n *Node) followMetadata(ctx context.Context) {
 			n.applyStored(ctx, applied, rejections)
 		case <-tick.C:
 			now := clock.read(time.Now(), n.now())
-			if err := errors.Join(n.inheritPlugins(ctx), n.plugins.Sync(ctx)); err != nil { // the plugin set has already logged the first failure
+			if err := errors.Join(n.meta.CompleteSettings(ctx), n.plugins.Sync(ctx)); err != nil { // the plugin set has already logged the first failure
 				n.log.Debug("retrying plugins failed", "err", err)
 			}
 			if n.isLockedOut(applyingMetadata) {

@@ -224,7 +224,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		return err
 	}
 	n.background.Go(func() { n.mgmt.services.Tenants.Run(background) })
-	n.startInheritingPlugins(ctx, background)
+	_ = n.inherit(ctx, func(ctx context.Context) { n.setLockout(applyingMetadata, n.Reconfigure(ctx) != nil) }) // the node's state has the error
 	if err := n.plugins.Start(ctx); err != nil {
 		return asStartError(err)
 	}

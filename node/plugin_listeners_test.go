@@ -409,13 +409,13 @@ func TestPluginAddressInUse(t *testing.T) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
-	if err := n.Plugins().SetConfig(t.Context(), "stomp", map[string]string{"stomp.listener": n.Addr("mqtt:tcp external")}); err != nil {
+	if err := n.Services().Settings.SetPluginConfig(t.Context(), n.Name(), "stomp", map[string]string{"stomp.listener": n.Addr("mqtt:tcp external")}); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.Plugins().Load(t.Context(), "stomp"); err == nil || !strings.HasSuffix(err.Error(), "is already used by the listener mqtt:tcp external") {
 		t.Errorf("got %v", err)
 	}
-	if err := n.Plugins().SetConfig(t.Context(), "stomp", map[string]string{"stomp.listener": "off"}); err != nil {
+	if err := n.Services().Settings.SetPluginConfig(t.Context(), n.Name(), "stomp", map[string]string{"stomp.listener": "off"}); err != nil {
 		t.Fatal(err)
 	}
 	// A change before that is just being applied may be in effect for a moment longer.

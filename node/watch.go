@@ -47,18 +47,19 @@ func (n *Node) reportReload(subject string, err error) error {
 	return err
 }
 
-// warnChangedConfig warns if the configuration file differs from the version in use.
-func (n *Node) warnChangedConfig() {
+// EditedConfigFile returns the configuration file if it differs from the version in use, and "" otherwise.
+func (n *Node) EditedConfigFile() string {
 	if n.conf.file == "" || n.conf.load == nil {
-		return
+		return ""
 	}
 	base, err := n.conf.load()
 	if err == nil && n.conf.limitGuess != nil {
 		base = n.conf.limitGuess(base)
 	}
-	if err != nil || len(config.Diff(n.conf.base.Load(), base)) > 0 {
-		n.log.Warn("the configuration file has changed and was not reloaded: run lacewing ctl reload configuration, or restart the node", "file", n.conf.file)
+	if err == nil && len(config.Diff(n.conf.base.Load(), base)) == 0 {
+		return ""
 	}
+	return n.conf.file
 }
 
 // stampFiles returns a string that identifies the current version of some files. It changes when a file is rewritten,

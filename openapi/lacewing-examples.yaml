@@ -879,12 +879,16 @@ change_plugin_settings:
   after: [unset_override]
   parameters: {name: emqx_retainer}
   request: {set: {retainer.max_retained_messages: '500000'}}
+change_overrides:
+  after: [unset_override]
+  request: {set: {retainer.max_retained_messages: '500000'}}
+  response: {pending_nodes: []}
 list_overrides:
   before: [change_plugin_settings]
   response:
     items:
       - {key: retainer.max_retained_messages, conflict: false, file_source: '', file_value: '0', node: emqx@127.0.0.1,
-        scope: plugin, value: '500000'}
+        scope: cluster, value: '500000'}
 unset_override:
   before: [change_plugin_settings]
   parameters: {plugin: emqx_retainer}

@@ -1570,9 +1570,8 @@ paths:
       tags: [Cluster]
       summary: Change some settings of a plugin
       description: >-
-        Each node keeps its other settings of the plugin. All nodes validate the change before any node applies it, and
-        the request is rejected while a node that it concerns is down. From then on, the stored settings replace the
-        plugin's keys in the configuration file.
+        Stores the values that differ from those in effect. The plugin's other keys keep following the configuration file.
+        Nothing is changed if a node rejects the result, or while a node that the request concerns is down.
       parameters:
         - {name: name, in: path, required: true, description: Name of the plugin., schema: {type: string}, example: emqx_bridge_mqtt}
       requestBody:
@@ -2180,6 +2179,26 @@ paths:
           content: {application/json: {schema: {$ref: '#/components/schemas/Overrides'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
+    patch:
+      operationId: change_overrides
+      x-required-role: admin
+      tags: [Overrides]
+      summary: Change settings at runtime
+      description: >-
+        Sets and unsets keys of the broker and of plugins in one step. Other keys keep following the configuration file.
+        If a node rejects the result, nothing is changed. `Warning` headers say where a value does not apply.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/OverridesChange'}}}
+      responses:
+        '200':
+          description: The settings are in effect.
+          content: {application/json: {schema: {$ref: '#/components/schemas/OverridesChanged'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
     delete:
       operationId: unset_override
       x-required-role: admin
@@ -4294,6 +4313,7 @@ components:
         node: {type: string, description: Change only this node. The default is all nodes., x-go-type-skip-optional-pointer: true}
         set: {type: object, maxProperties: 1000, additionalProperties: {type: string}, description: 'New values by key, in the syntax of the configuration file.', x-go-type-skip-optional-pointer: true}
         unset: {type: array, maxItems: 1000, items: {type: string}, description: Keys that return to their defaults., x-go-type-skip-optional-pointer: true}
+        drop_samples: {type: boolean, description: 'Turn off the sample queries and requests of a plugin that is not loaded, as the same keys would in a file.', x-go-type-skip-optional-pointer: true}
       example: {set: {bridge.cloud.address: 'mqtts://broker.example.com', bridge.cloud.forwards: 'plant/#'}}
 
     ReachabilityTest:
@@ -4701,7 +4721,7 @@ components:
         key: {type: string}
         node: {type: string}
         value: {type: string, description: The value in effect.}
-        scope: {type: string, description: 'How the value was set: `cluster` for all nodes, `node` for this node, or `plugin` with the configuration of a plugin on this node.'}
+        scope: {type: string, description: 'How the value was set: `cluster` for all nodes, `node` for this node, or `plugin` with the whole configuration of a plugin on this node.'}
         file_value: {type: string, description: The value that applies without runtime changes.}
         file_source: {type: string, description: 'Where `file_value` is set, such as a file and line or an environment variable. Empty for a default.'}
         conflict: {type: boolean, description: 'Whether the file, the environment or a flag sets a different value.'}
@@ -4720,6 +4740,20 @@ components:
         node: {type: string}
         value: {type: string}
         source: {type: string, description: 'Where the value is set. Empty for a default.'}
+
+    OverridesChange:
+      type: object
+      properties:
+        node: {type: string, description: 'Change only this node. The default is all nodes, including those that join later.', x-go-type-skip-optional-pointer: true}
+        set: {type: object, maxProperties: 1000, additionalProperties: {type: string}, description: 'New values by key, in the syntax of the configuration file. A masked secret keeps its value.', x-go-type-skip-optional-pointer: true}
+        unset: {type: array, maxItems: 1000, items: {type: string}, description: Keys that follow the configuration file again., x-go-type-skip-optional-pointer: true}
+        drop_samples: {type: boolean, description: 'Turn off the sample queries and requests of a plugin that is not loaded, as the same keys would in a file.', x-go-type-skip-optional-pointer: true}
+
+    OverridesChanged:
+      type: object
+      required: [pending_nodes]
+      properties:
+        pending_nodes: {$ref: '#/components/schemas/PendingNodes'}
 
     OverrideUnset:
       type: object

@@ -1649,6 +1649,7 @@ components:
       required: [reloaded]
       properties:
         reloaded: {type: array, items: {type: string}, description: What was reloaded.}
+        skipped_file: {type: string, description: 'The configuration file, if it was edited and has not been reloaded.'}
         acl: {$ref: '#/components/schemas/AclFile'}
 
     AclFile:

@@ -2,10 +2,6 @@ package plugins
 
 import (
 	"context"
-	"errors"
-	"strings"
-
-	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // BridgePlugin is the name of the plugin that runs bridges.
@@ -45,37 +41,4 @@ func (s *Set) Bridging() (Bridging, error) {
 		return b, nil
 	}
 	return nil, named(BridgePlugin, ErrNotStarted)
-}
-
-// ForgetBridge removes a bridge from the plugin configuration that this node has stored, if it is there.
-func (s *Set) ForgetBridge(ctx context.Context, name string) error {
-	if err := s.lock(ctx); err != nil {
-		return err
-	}
-	defer s.unlock()
-	e, err := s.find(BridgePlugin)
-	if err != nil {
-		return err
-	}
-	store, prefix := s.opt.Store, "bridge."+name+"."
-	pairs, rest := store.View().PluginConfigs(store.NodeID())[BridgePlugin], map[string]string{}
-	for _, p := range pairs {
-		if !strings.HasPrefix(p.Key, prefix) {
-			rest[p.Key] = p.Value
-		}
-	}
-	var errs []error
-	for _, scope := range []string{"", store.NodeID()} { // keys that were set one by one
-		for key := range store.View().Config(scope) {
-			if strings.HasPrefix(key, prefix) {
-				if err := store.DeleteConfig(ctx, scope, key); !errors.Is(err, raftstore.ErrNotFound) {
-					errs = append(errs, err)
-				}
-			}
-		}
-	}
-	if len(rest) < len(pairs) {
-		errs = append(errs, s.setConfig(ctx, e, rest))
-	}
-	return errors.Join(errs...)
 }

@@ -80,7 +80,7 @@ func newBroker(t *testing.T, settings []string, d ...Descriptor) (*Set, *memory,
 	if err != nil {
 		t.Fatal(err)
 	}
-	states := &memory{base: cfg, now: cfg, active: map[string]bool{}, stored: map[string]map[string]string{}}
+	states := &memory{base: cfg, now: cfg, active: map[string]bool{}}
 	s := NewSet(Options{Engine: e, Logger: log, States: states}, d...)
 	wantError(t, s.Start(t.Context()), nil)
 	return s, states, out

@@ -58,8 +58,8 @@ func (s *Set) shouldRun(e *entry, l loadedList) bool {
 	return l.active(e)
 }
 
-// isActive is shouldRun for the plugin with the given name.
-func (s *Set) isActive(name string) bool {
+// IsActive reports whether a plugin is running or is about to be started.
+func (s *Set) IsActive(name string) bool {
 	e := s.entries[name]
 	return e != nil && s.shouldRun(e, parseLoadedList(s.opt.States.Config().LoadedPlugins()))
 }

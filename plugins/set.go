@@ -33,15 +33,11 @@ type Options struct {
 	OutsideCluster func() bool
 }
 
-// States persists which plugins are active on this node and how they are configured. A write is durable when it
-// returns.
+// States persists which plugins are active on this node. A write is durable when it returns.
 type States interface {
 	// Active returns the recorded state of a plugin. known is false if the plugin was never loaded or unloaded.
 	Active(name string) (active, known bool)
 	SetActive(ctx context.Context, name string, active bool) error
-
-	// Store persists the configuration of a plugin, as a map from canonical keys to values.
-	Store(ctx context.Context, name string, set map[string]string) error
 
 	// Loads returns the plugins that operators have loaded anywhere in the cluster, the latest first.
 	Loads() []string
@@ -51,8 +47,6 @@ type States interface {
 
 	// Config returns the node's current configuration, including stored values.
 	Config() *config.Config
-	// Preview returns the configuration that would result from storing set for a plugin.
-	Preview(name string, set map[string]string) (*config.Config, error)
 }
 
 // Set holds the plugins of one node. It is safe for concurrent use. Operations that start or stop plugins run one at a
@@ -131,7 +125,8 @@ func (s *Set) unlock() { <-s.lifecycle }
 
 // Start starts the active plugins. Whether a plugin is active depends on its recorded state, then on plugins.loaded,
 // then on its default. If one fails, Start stops the others and returns the error, because a broker that runs without
-// its authentication plugin would be open to everyone.
+// its authentication plugin would be open to everyone. If the cause may lie in the metadata, which only a running node can
+// change, the plugin is marked as failed instead.
 func (s *Set) Start(ctx context.Context) error {
 	if err := s.lock(ctx); err != nil {
 		return err
@@ -146,8 +141,29 @@ func (s *Set) Start(ctx context.Context) error {
 		if !s.shouldRun(e, list) || e.running() != nil {
 			continue
 		}
-		if err := s.start(ctx, e, s.opt.States.Config()); err != nil {
+		if err := s.start(ctx, e, s.opt.States.Config()); err != nil && s.dependsOnCluster(e) {
+			s.markFailed(e, err)
+		} else if err != nil {
 			return errors.Join(err, s.stopAll(ctx))
+		}
+	}
+	return nil
+}
+
+// dependsOnCluster reports whether a plugin has runtime settings, or was loaded at runtime in a cluster.
+func (s *Set) dependsOnCluster(e *entry) bool {
+	if _, recorded := s.opt.States.Active(e.Name); recorded && s.opt.Store != nil && len(s.opt.Store.Members()) > 1 {
+		return true
+	}
+	return slices.ContainsFunc(s.opt.States.Config().Values(), func(v config.Value) bool { return v.Row.Plugin == e.Name && v.Origin >= config.OriginCluster })
+}
+
+// CheckRunning returns an error if a plugin that checks clients or their messages has failed to start.
+func (s *Set) CheckRunning() error {
+	for _, name := range s.order {
+		e := s.entries[name]
+		if failed := e.failed.Load(); failed != nil && (e.Essential || !e.NoAccessControl) {
+			return failed.Why
 		}
 	}
 	return nil
@@ -331,50 +347,6 @@ func (s *Set) Config(name string) ([]config.PluginRow, error) {
 	return s.opt.States.Config().PluginRows(e.Name), nil
 }
 
-// SetConfig replaces the whole configuration of a plugin. set overrides the file, the environment and the flags, and a
-// key that it omits has its default. An active plugin uses the new values when SetConfig returns. If the plugin rejects
-// them, it keeps the old ones and nothing is stored.
-//
-// SetConfig returns ErrUnknown, ErrNotInstalled, ErrBadConfig, or an error of the store.
-func (s *Set) SetConfig(ctx context.Context, name string, set map[string]string) error {
-	if err := s.lock(ctx); err != nil {
-		return err
-	}
-	defer s.unlock()
-	e, err := s.find(name)
-	if err != nil {
-		return err
-	}
-	return s.setConfig(ctx, e, set)
-}
-
-// setConfig implements SetConfig. The lifecycle lock is held.
-func (s *Set) setConfig(ctx context.Context, e *entry, set map[string]string) error {
-	before := s.opt.States.Config()
-	set, err := before.CheckPlugin(e.Name, set)
-	if err != nil {
-		return named(e.Name, fmt.Errorf("%w: %w", ErrBadConfig, err))
-	}
-	after, err := s.opt.States.Preview(e.Name, set)
-	if err != nil {
-		return named(e.Name, fmt.Errorf("%w: %w", ErrBadConfig, err))
-	}
-	active := e.now.Load() != nil
-	if active {
-		if err := s.apply(ctx, e, before, after); err != nil {
-			return fmt.Errorf("%w: %w", ErrBadConfig, err)
-		}
-	}
-	if err := s.opt.States.Store(ctx, e.Name, set); err != nil {
-		err = fmt.Errorf("store the configuration: %w", err)
-		if active {
-			err = errors.Join(err, s.apply(ctx, e, after, before))
-		}
-		return named(e.Name, err)
-	}
-	return nil
-}
-
 // Refresh applies a configuration to the active plugins whose keys it changes. A plugin that rejects it keeps its old
 // values, and the other plugins are still updated.
 type Refresh func(ctx context.Context, to *config.Config) error
@@ -405,7 +377,7 @@ func (s *Set) refresh(ctx context.Context, to *config.Config) error {
 		if !seen[now.config][name] {
 			continue
 		}
-		if key := PublicSecretKey(to.Table(), name); key == "" || !hasDefaultSecret(to, key) || hasDefaultSecret(now.config, key) {
+		if key := publicSecretKey(to.Table(), name); key == "" || !hasDefaultSecret(to, key) || hasDefaultSecret(now.config, key) {
 			errs = append(errs, s.apply(ctx, e, now.config, to))
 		} else if s.shouldRun(e, parseLoadedList(to.LoadedPlugins())) { // otherwise Sync is about to stop it
 			errs = append(errs, named(name, fmt.Errorf("%s would return to its publicly known default, so anyone could log in; set your own secret in the configuration file, or unload the plugin first", key)))
@@ -414,8 +386,8 @@ func (s *Set) refresh(ctx context.Context, to *config.Config) error {
 	return errors.Join(errs...)
 }
 
-// PublicSecretKey returns the key of the plugin's secret that has a publicly known default, or "" if it has none.
-func PublicSecretKey(table *config.Table, plugin string) string {
+// publicSecretKey returns the key of the plugin's secret that has a publicly known default, or "" if it has none.
+func publicSecretKey(table *config.Table, plugin string) string {
 	for _, k := range table.Keys() {
 		if k.Plugin == plugin && k.Sole && k.Type == config.SecretT && k.Default != "" {
 			return k.Name
@@ -470,7 +442,7 @@ func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 		Config:  cfg,
 		Logger:  s.opt.Logger.With("plugin", e.Name),
 		Sockets: e.sockets,
-		Active:  s.isActive,
+		Active:  s.IsActive,
 
 		OutsideCluster: s.opt.OutsideCluster,
 	})

@@ -17,7 +17,6 @@ type memory struct {
 	base   *config.Config
 	now    *config.Config
 	active map[string]bool
-	stored map[string]map[string]string
 	fail   error // of every write
 
 	loads     []string
@@ -33,18 +32,6 @@ func (m *memory) SetActive(_ context.Context, name string, active bool) error {
 	return m.fail
 }
 
-func (m *memory) Stored(name string) (map[string]string, bool) { s, ok := m.stored[name]; return s, ok }
-
-func (m *memory) Store(_ context.Context, name string, set map[string]string) error {
-	if m.fail != nil {
-		return m.fail
-	}
-	m.stored[name] = set
-	var err error
-	m.now, err = m.Preview(name, set)
-	return err
-}
-
 func (m *memory) Loads() []string { return m.loads }
 
 func (m *memory) PutFirst(_ context.Context, name string, _ bool) error {
@@ -55,17 +42,6 @@ func (m *memory) PutFirst(_ context.Context, name string, _ bool) error {
 }
 
 func (m *memory) Config() *config.Config { return m.now }
-
-func (m *memory) Preview(name string, set map[string]string) (*config.Config, error) {
-	o := config.Overrides{Plugin: maps.Clone(set), Replaced: []string{name}}
-	for other, s := range m.stored {
-		if other != name {
-			maps.Copy(o.Plugin, s)
-			o.Replaced = append(o.Replaced, other)
-		}
-	}
-	return m.base.With(o)
-}
 
 // recorder is a plugin that writes down what happens to it.
 type recorder struct {
@@ -118,7 +94,7 @@ func newFixture(t *testing.T) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &fixture{states: &memory{base: base, now: base, active: map[string]bool{}, stored: map[string]map[string]string{}}}
+	f := &fixture{states: &memory{base: base, now: base, active: map[string]bool{}}}
 	f.hot = &recorder{name: "retainer", log: &f.log, wrong: map[string]error{}}
 	f.cold = &recorder{name: "recon", log: &f.log, wrong: map[string]error{}}
 	f.Set = NewSet(Options{Logger: slog.New(slog.DiscardHandler), States: f.states},
@@ -215,54 +191,39 @@ func TestFailures(t *testing.T) {
 	})
 }
 
-func TestSetConfig(t *testing.T) {
+// configure applies runtime values as a node does.
+func (f *fixture) configure(ctx context.Context, values map[string]string) error {
+	next, err := f.states.base.With(config.Overrides{Node: values})
+	if err != nil {
+		return err
+	}
+	f.states.now = next
+	return f.Reconfigure(ctx, func(refresh Refresh) error { return refresh(ctx, next) })
+}
+
+func TestReconfigure(t *testing.T) {
 	ctx, broken := t.Context(), errors.New("broken")
 	t.Run("a configurer goes on", func(t *testing.T) {
 		f := newFixture(t)
 		wantError(t, f.Start(ctx), nil)
-		wantError(t, f.SetConfig(ctx, "emqx_retainer", map[string]string{"retainer.n": "7"}), nil)
+		wantError(t, f.configure(ctx, map[string]string{"retainer.n": "7"}), nil)
 		f.want(t, "retainer start 1", "retainer configure 7")
 	})
 	t.Run("others are restarted", func(t *testing.T) {
 		f := newFixture(t)
 		wantError(t, f.Load(ctx, "recon"), nil)
-		wantError(t, f.SetConfig(ctx, "recon", map[string]string{"recon.n": "7"}), nil)
+		wantError(t, f.configure(ctx, map[string]string{"recon.n": "7"}), nil)
 		f.want(t, "recon start 5", "recon stop", "recon start 7")
 		wantError(t, f.Reload(ctx, "recon"), nil)
 		f.want(t, "recon stop", "recon start 7")
-	})
-	t.Run("the set replaces what the file says", func(t *testing.T) {
-		f := newFixture(t)
-		wantError(t, f.SetConfig(ctx, "recon", map[string]string{}), nil)
-		wantError(t, f.Load(ctx, "recon"), nil)
-		f.want(t, "recon start 1")
 	})
 	t.Run("a failure goes back", func(t *testing.T) {
 		f := newFixture(t)
 		f.cold.wrong["start 7"] = broken
 		wantError(t, f.Load(ctx, "recon"), nil)
-		err := f.SetConfig(ctx, "recon", map[string]string{"recon.n": "7"})
-		wantError(t, err, ErrBadConfig)
+		err := f.configure(ctx, map[string]string{"recon.n": "7"})
 		wantError(t, err, broken)
 		f.want(t, "recon start 5", "recon stop", "recon start 7", "recon start 5")
-		if _, stored := f.states.Stored("recon"); stored {
-			t.Error("a refused configuration was stored")
-		}
-	})
-	t.Run("what is not stored is not kept", func(t *testing.T) {
-		f := newFixture(t)
-		wantError(t, f.Start(ctx), nil)
-		f.states.fail = broken
-		wantError(t, f.SetConfig(ctx, "retainer", map[string]string{"retainer.n": "7"}), broken)
-		f.want(t, "retainer start 1", "retainer configure 7", "retainer configure 1")
-	})
-	t.Run("bad sets change nothing", func(t *testing.T) {
-		f := newFixture(t)
-		wantError(t, f.Load(ctx, "recon"), nil)
-		for _, set := range []map[string]string{{"recon.n": "many"}, {"recon.n": "101"}, {"retainer.n": "1"}, {"nosuch": "1"}} {
-			wantError(t, f.SetConfig(ctx, "recon", set), ErrBadConfig)
-		}
-		f.want(t, "recon start 5")
 	})
 	t.Run("rows", func(t *testing.T) {
 		f := newFixture(t)
@@ -271,11 +232,6 @@ func TestSetConfig(t *testing.T) {
 		want := []config.PluginRow{{Key: "recon.n", Value: "5", Required: true}, {Key: "recon.secret", Value: config.Stars, Required: true}}
 		if !slices.Equal(rows, want) {
 			t.Errorf("got %v, want %v", rows, want)
-		}
-		// Sent back as they were shown, the secret stays.
-		wantError(t, f.SetConfig(ctx, "recon", map[string]string{"recon.n": "6", "recon.secret": config.Stars}), nil)
-		if got := f.states.now.Secret("recon.secret").Reveal(); got != "hidden" {
-			t.Errorf("the secret became %q", got)
 		}
 	})
 }

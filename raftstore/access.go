@@ -208,14 +208,6 @@ func (v View) EachCredential(kind, after string, visit func(Credential) bool) {
 	v.s.walkCredentials(tree.Rank(v.s.creds, pairKey(kind, after+"\x00")), func(c Credential) bool { return c.Kind == kind && visit(c) })
 }
 
-// DeletePluginConfig removes the stored configuration of a plugin on a node. Errors: [ErrNotFound], [ErrOlderNode].
-func (s *Store) DeletePluginConfig(ctx context.Context, node, plugin string) error {
-	if err := firstOf(checkName("node", node, maxName), s.RequireAccessLevel()); err != nil {
-		return err
-	}
-	return s.doTo(ctx, plugin, cmdDropPluginConfig, dropPluginConfig{node, plugin})
-}
-
 func (s *state) dropPluginConfig(c *dropPluginConfig) (outcome, changes) {
 	s.access.used = true
 	return dropFrom(&s.plugins, pairKey(c.Node, c.Plugin), PluginConfigs)

@@ -59,7 +59,8 @@ func TestAccessHistoryIsLimitedInBytes(t *testing.T) {
 func TestAccessCommandsWaitForOlderNodes(t *testing.T) {
 	s := newWires().three(t)[0] // the members have no feature level
 	for i, err := range []error{
-		s.PutAccessRules(t.Context(), AccessVersion{Number: 1}), s.PutCredentials(t.Context(), nil, SkipExisting), s.DeletePluginConfig(t.Context(), "n", "p"),
+		s.PutAccessRules(t.Context(), AccessVersion{Number: 1}), s.PutCredentials(t.Context(), nil, SkipExisting),
+		s.ChangeSettings(t.Context(), Settings{"n": {Plugins: map[string][]Pair{"p": nil}}}, Settings{"n": {}}),
 		s.PutBan(t.Context(), Ban{As: BanIPAddress, Who: "10.0.0.0/8"}),
 	} {
 		if !errors.Is(err, ErrOlderNode) {

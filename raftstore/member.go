@@ -116,6 +116,17 @@ func (s *Store) LogLevel() int {
 // IsMember reports whether this node belongs to a cluster, which may be a cluster of one.
 func (s *Store) IsMember() bool { return s.isServer(s.NodeID()) }
 
+// IsFounder reports whether the log shows that this node has been a member ever since its cluster was formed.
+func (s *Store) IsFounder() (is bool) {
+	err := eachLog(s.run.Load().logs, 1, func(l *raft.Log) bool {
+		if l.Type == raft.LogConfiguration && (is || l.Index == 1) {
+			is = slices.ContainsFunc(raft.DecodeConfiguration(l.Data).Servers, func(v raft.Server) bool { return v.ID == raft.ServerID(s.NodeID()) })
+		}
+		return is
+	})
+	return is && err == nil
+}
+
 // IsAlone reports whether this node has been the only member since raft started. It then needs no timers. Watchers of
 // [Leadership] are notified when the result changes.
 func (s *Store) IsAlone() bool { return s.run.Load().single }

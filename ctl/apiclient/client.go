@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -46,6 +47,9 @@ type Target struct {
 
 	// Starting, if set, is told how far a local node is with a long start, while Connect waits for it.
 	Starting func(progress string)
+
+	// Warn, if set, receives the warnings that come with a response.
+	Warn func(text string)
 
 	// Dial, if set, opens the connections to the control socket in place of the operating system. It is meant for simulations.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -112,7 +116,7 @@ func (n *Node) Name(ctx context.Context) (string, error) {
 // URL, no connection is made until the first request.
 func (w Target) Connect() (*Node, error) {
 	transport := &http.Transport{DialContext: w.Dial}
-	httpClient := &http.Client{Transport: retryWhileStarting{transport}}
+	httpClient := &http.Client{Transport: warningReader{retryWhileStarting{transport}, w.Warn}}
 	base, authorize := "http://node", func(*http.Request) {}
 	if w.URL != "" {
 		base = strings.TrimRight(w.URL, "/")
@@ -151,6 +155,26 @@ func (w Target) Connect() (*Node, error) {
 	n.V2, err3 = v2.NewClient(base+"/api/v2", v2.WithHTTPClient(httpClient), v2.WithRequestEditorFn(edit))
 	n.Lacewing, err4 = lacewing.NewClient(base+own.Path, lacewing.WithHTTPClient(httpClient), lacewing.WithRequestEditorFn(edit))
 	return n, errors.Join(err1, err2, err3, err4)
+}
+
+// warningReader passes the Warning headers of responses to warn, which may be nil.
+type warningReader struct {
+	next http.RoundTripper
+	warn func(text string)
+}
+
+// RoundTrip implements [http.RoundTripper].
+func (w warningReader) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := w.next.RoundTrip(r)
+	if err != nil || w.warn == nil {
+		return resp, err
+	}
+	for _, header := range resp.Header.Values("Warning") {
+		if text, err := strconv.Unquote(strings.TrimPrefix(header, "299 lacewing ")); err == nil {
+			w.warn(text)
+		}
+	}
+	return resp, nil
 }
 
 func dial(ctx context.Context, path string) (net.Conn, error) {

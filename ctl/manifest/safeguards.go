@@ -22,14 +22,7 @@ func (p settingsPlan) checkPublicSecrets(ctx context.Context) {
 		text := p.texts[key.Name]
 		returns := text == key.Default || text != "" && slices.Contains(slices.Collect(maps.Values(key.Compat)), text) ||
 			p.reset[key.Plugin] && len(p.inFile[key.Plugin]) < len(p.nodes)
-		stays := p.edits[key.Plugin] == nil && slices.ContainsFunc(p.nodes, func(node string) bool {
-			rows, err := p.describe(ctx, node)
-			if err != nil {
-				p.fail(line, "%v", err)
-			}
-			row := findSetting(rows, key.Name)
-			return row.Origin == config.OriginDefault.String() && row.Value != ""
-		})
+		stays := p.lines[key.Name] == 0 && !p.setsAny(key.Unless) && p.findDefault(ctx, key.Name, line) != ""
 		const advice = "with the publicly known default of %s, so anyone could log in; set your own secret, or set the plugin to false under plugins"
 		if returns || stays && p.pluginLines[key.Plugin] > 0 {
 			p.fail(line, "plugin %s would run "+advice, pluginPrefix+key.Plugin, key.Name)
@@ -52,7 +45,7 @@ func (p settingsPlan) warnOfIdlePlugins(ctx context.Context) {
 	}
 	for _, plugin := range slices.Sorted(maps.Keys(lookups)) {
 		edit := p.edits[plugin]
-		isChanged := edit != nil || p.clusterEdits[plugin] != ""
+		isChanged := edit != nil
 		if !isChanged && p.pluginLines[plugin] == 0 {
 			continue
 		}
@@ -69,7 +62,7 @@ func (p settingsPlan) warnOfIdlePlugins(ctx context.Context) {
 					}
 				}
 				row := findSetting(rows, name)
-				return row.Value != "" && (!isChanged || row.Origin != config.OriginDefault.String()) // see withoutSamples
+				return row.Value != "" && (!isChanged || p.loaded[plugin] || row.Origin != config.OriginDefault.String()) // see showEndingSamples
 			}
 			if !slices.ContainsFunc(lookups[plugin], isOn) {
 				p.warn("plugin %s%s checks no clients, so other plugins and mqtt.allow_anonymous decide every login; set %s", pluginPrefix, plugin, lookups[plugin][0])

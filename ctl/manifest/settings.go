@@ -15,13 +15,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
-	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 )
 
 // runtimeSettings is the section with the configuration keys that were set at runtime.
 //
-// The API stores a key either for the cluster, or in the configuration of its plugin on each node. The second way copies
-// the plugin's other keys from the node's configuration file. Those copies change nothing, so they are not pruned.
+// Earlier releases stored copies of all keys of a plugin on each node. Those copies change nothing, so they are not pruned.
 type runtimeSettings struct {
 	stored    map[string]override
 	effective map[string]string // the values on the responding node
@@ -34,7 +32,6 @@ type override struct {
 	api.Override        // with its tokens masked
 	reported     string // the value as the node shows it
 	nodes        int    // that have this value
-	perNode      bool   // set for a single node, which takes precedence over the plugin's configuration
 	hasValue     bool   // on some node, it is neither empty nor the value that applies without it
 	isRedundant  bool   // only some nodes have it, and it changes nothing there
 }
@@ -62,7 +59,6 @@ func (s *runtimeSettings) read(ctx context.Context, c *cluster) error {
 		if r.Value == o.reported {
 			o.nodes++
 		}
-		o.perNode = o.perNode || r.Scope == config.OriginNode.String()
 		o.hasValue = o.hasValue || r.Value != "" && r.Value != r.FileValue || isMasked(r.Value)
 		s.stored[r.Key] = o
 		if key, _, _ := c.defaults.Table().Lookup(r.Key); r.FileSource != "" {
@@ -82,11 +78,10 @@ func (s *runtimeSettings) read(ctx context.Context, c *cluster) error {
 	return err
 }
 
-// markRedundant finds the keys that differ between the nodes only in whether they are stored. Changing one key of a plugin
-// on one node can store its defaults there, and drop its empty values.
+// markRedundant finds the keys that differ between the nodes only in whether they are stored.
 func (s *runtimeSettings) markRedundant(ctx context.Context, c *cluster) error {
 	for name, o := range s.stored {
-		if o.nodes == len(c.nodes) || o.hasValue || o.perNode {
+		if o.nodes == len(c.nodes) || o.hasValue {
 			continue
 		}
 		values := map[string]bool{}
@@ -124,7 +119,7 @@ func (s *runtimeSettings) export(e *exporter) *yaml.Node {
 			continue
 		}
 		values[name] = o.Value
-		if key, _, _ := e.defaults.Table().Lookup(name); o.inPlugin() {
+		if key, _, _ := e.defaults.Table().Lookup(name); key.Plugin != "" {
 			configured[key.Plugin] = true
 		}
 	}
@@ -140,7 +135,7 @@ func (s *runtimeSettings) export(e *exporter) *yaml.Node {
 // pluginEdit collects the changes to the keys of a plugin, because the plugin must accept them together.
 type pluginEdit struct {
 	Change
-	request api.PluginSettingsChange
+	request api.OverridesChange
 }
 
 // settingsPlan is the state of planning the section.
@@ -150,19 +145,14 @@ type settingsPlan struct {
 	lines map[string]int    // of the keys in the file, by canonical name
 	texts map[string]string // the valid values of those keys
 	edits map[string]*pluginEdit
-	// viaPlugin has the plugins whose keys all go into the plugin's configuration. That would hide a cluster's value, and
-	// only that can be set before the plugin is loaded.
-	viaPlugin map[string]bool
-	// clusterEdits has a changed key of each other plugin.
-	clusterEdits map[string]string
-	early        map[string]bool // the keys that must change before the others
-	reset        map[string]bool // the plugins that lose all their runtime values
+	early map[string]bool // the keys that must change before the others
+	reset map[string]bool // the plugins that lose all their runtime values
 }
 
 func (s *runtimeSettings) plan(ctx context.Context, planner *planner, want *value) {
 	p := settingsPlan{
 		planner: planner, runtimeSettings: s, lines: map[string]int{}, texts: map[string]string{}, edits: map[string]*pluginEdit{},
-		viaPlugin: map[string]bool{}, clusterEdits: map[string]string{}, early: map[string]bool{}, reset: map[string]bool{},
+		early: map[string]bool{}, reset: map[string]bool{},
 	}
 	if want != nil {
 		p.planKeys(ctx, want)
@@ -172,12 +162,6 @@ func (s *runtimeSettings) plan(ctx context.Context, planner *planner, want *valu
 }
 
 func (p settingsPlan) planKeys(ctx context.Context, want *value) {
-	for _, written := range want.keys {
-		key, name, _ := p.defaults.Table().Lookup(written)
-		if key.Plugin != "" && (appOf(key) == "" || !p.loaded[key.Plugin] || !p.willLoad[key.Plugin] || p.stored[name].inPlugin()) {
-			p.viaPlugin[key.Plugin] = true
-		}
-	}
 	for _, name := range want.keys {
 		p.planKey(name, want.fields[name])
 	}
@@ -189,63 +173,54 @@ func (p settingsPlan) planKeys(ctx context.Context, want *value) {
 			p.changes[i].phase = phaseEarlySettings
 		}
 	}
-	for _, plugin := range slices.Sorted(maps.Keys(p.clusterEdits)) {
-		var unsent pluginEdit // a value for the cluster turns the samples off by itself
-		p.withoutSamples(ctx, plugin, &unsent)
-		i := slices.IndexFunc(p.changes, func(c Change) bool { return c.Kind == "setting" && c.Name == p.clusterEdits[plugin] })
-		p.changes[i].Details = append(p.changes[i].Details, unsent.Details...)
-	}
 	for _, plugin := range slices.Sorted(maps.Keys(p.edits)) {
 		edit := p.edits[plugin]
-		requests := p.withoutSamples(ctx, plugin, edit)
-		edit.run = func(ctx context.Context) (err error) {
-			for i := 0; i < len(requests) && err == nil; i++ {
-				err = apiclient.Do(p.Lacewing.ChangePluginSettings(ctx, edit.Name, requests[i]))
-			}
-			return err
-		}
+		p.showEndingSamples(ctx, plugin, edit)
+		edit.run = p.send(edit.Change, edit.request)
 		p.changes = append(p.changes, edit.Change)
 	}
 }
 
-// withoutSamples returns the requests for an edit. In a configuration file, any key of a plugin turns off its sample
-// requests and queries (see config.Key.Sole), whereas the API keeps them. So the requests turn off those that a node has.
-func (p settingsPlan) withoutSamples(ctx context.Context, plugin string, edit *pluginEdit) (requests []api.PluginSettingsChange) {
-	if !slices.ContainsFunc(p.defaults.Table().Keys(), func(k config.Key) bool { return k.Sole && k.Plugin == plugin }) {
-		return []api.PluginSettingsChange{edit.request}
+// send returns the function that carries out a change.
+func (p settingsPlan) send(change Change, request api.OverridesChange) func(context.Context) error {
+	return func(ctx context.Context) error {
+		a, err := apiclient.Fetch[api.OverridesChanged](p.Lacewing.ChangeOverrides(ctx, request))
+		p.warnIfPending(change, a.Value.PendingNodes)
+		return err
 	}
+}
+
+// showEndingSamples adds the samples that an edit turns off to its details. The sample queries of a running plugin stay on.
+func (p settingsPlan) showEndingSamples(ctx context.Context, plugin string, edit *pluginEdit) {
+	for _, key := range p.defaults.Table().Keys() {
+		_, isNamed := edit.request.Set[key.Name]
+		ends := (key.IsSample() && !p.loaded[plugin]) || p.setsAny(key.Unless)
+		if key.Plugin != plugin || isNamed || !ends {
+			continue
+		}
+		if value := p.findDefault(ctx, key.Name, edit.line); value != "" {
+			edit.Action, edit.Details = Update, append(edit.Details, diffLines(key.Name, value, "")...)
+		}
+	}
+}
+
+// setsAny reports whether the file has a value for one of the keys.
+func (p settingsPlan) setsAny(names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return p.texts[name] != "" })
+}
+
+// findDefault returns the default of a key if it is in effect on some node and is not off, and "" otherwise.
+func (p settingsPlan) findDefault(ctx context.Context, name string, line int) string {
 	for _, node := range p.nodes {
 		rows, err := p.describe(ctx, node)
 		if err != nil {
-			p.fail(edit.line, "%v", err)
+			p.fail(line, "%v", err)
 		}
-		request := api.PluginSettingsChange{Node: node, Set: map[string]string{}, Unset: edit.request.Unset}
-		maps.Copy(request.Set, edit.request.Set)
-		for _, row := range rows {
-			key, _, _ := p.defaults.Table().Lookup(row.Key)
-			isOn := row.Value != "" && row.Value != "false"
-			if _, given := edit.request.Set[row.Key]; given || !key.Sole || key.Plugin != plugin || row.Origin != config.OriginDefault.String() {
-				continue
-			}
-			if !isOn {
-				if key.Type == config.SecretT && len(request.Unset) > 0 { // it would return if no other key were left
-					request.Set[row.Key] = ""
-				}
-				continue
-			}
-			request.Set[row.Key] = ""
-			if line := diffLines(row.Key, row.Value, "")[0]; !slices.Contains(edit.Details, line) {
-				edit.Action, edit.Details = Update, append(edit.Details, line)
-			}
+		if row := findSetting(rows, name); row.Origin == config.OriginDefault.String() && row.Value != "" && row.Value != "false" {
+			return row.Value
 		}
-		requests = append(requests, request)
 	}
-	// One request for all nodes changes none of them if one is down or rejects the values.
-	if !slices.ContainsFunc(requests, func(r api.PluginSettingsChange) bool { return !maps.Equal(r.Set, requests[0].Set) }) {
-		requests = requests[:1]
-		requests[0].Node = ""
-	}
-	return requests
+	return ""
 }
 
 // arrangeWatermarks checks each pair of watermarks, and orders its changes so that the low one never exceeds the high one.
@@ -278,7 +253,7 @@ func (p settingsPlan) edit(plugin string, line int) *pluginEdit {
 	if p.edits[plugin] == nil {
 		p.edits[plugin] = &pluginEdit{
 			Change{Action: Resend, Kind: "settings of plugin", Name: pluginPrefix + plugin, line: line, phase: phaseSettings},
-			api.PluginSettingsChange{Set: map[string]string{}},
+			api.OverridesChange{Set: map[string]string{}, DropSamples: true},
 		}
 	}
 	return p.edits[plugin]
@@ -286,8 +261,7 @@ func (p settingsPlan) edit(plugin string, line int) *pluginEdit {
 
 func (p settingsPlan) planKey(written string, v *value) {
 	key, name, known := p.defaults.Table().Lookup(written)
-	app, o := appOf(key), p.stored[name]
-	forCluster := app != "" && !p.viaPlugin[key.Plugin]
+	o, isCore := p.stored[name], key.Plugin == ""
 	switch {
 	case !known:
 		p.fail(v.line, "unknown key %q; to see all keys, run: lacewing ctl config list --all", written)
@@ -295,30 +269,30 @@ func (p settingsPlan) planKey(written string, v *value) {
 	case p.lines[name] > 0:
 		p.fail(v.line, "%s is already set on line %d, under another name", written, p.lines[name])
 		return
-	case app == "" && key.Plugin == "":
+	case isCore && !key.Hot:
 		p.fail(v.line, "%s cannot be set at runtime; set it in the configuration file of each node", written)
 		return
-	case forCluster && !p.hasInstance(key, name):
+	case isCore && !p.hasInstance(key, name):
 		p.fail(v.line, "%s belongs to a zone or listener that the node's configuration does not have", written)
 		return
 	}
 	p.lines[name] = v.line
 	s := p.compare(written, written, v, o.Value, func(text string) (string, string, error) {
-		if forCluster {
-			return p.normalizeSetting(app, written, text)
+		if isCore {
+			return p.normalizeSetting(written, text)
 		}
 		return p.normalizePluginSetting(key.Plugin, written, text)
 	})
 	p.texts[name] = s.text
 	// Some node lacks the value. That does not matter for an empty value that would have no effect.
-	if o.nodes < len(p.nodes) && (s.text != "" || o.nodes > 0 || p.effective[name] != "" && (forCluster || p.storesEmpty(key.Plugin, name))) {
+	if o.nodes < len(p.nodes) && (s.text != "" || o.nodes > 0 || p.effective[name] != "" && (isCore || (key.IsSample() && p.effective[name] != "false") || p.storesEmpty(key.Plugin, name))) {
 		s.outcome = differs
 	}
 	if s.outcome == same {
 		return
 	}
 	if isMasked(s.text) && !s.unresolved && o.nodes < len(p.nodes) && !p.Preview {
-		p.fail(v.line, "%s: some nodes lack this secret, as a new node does; give its value, and omit --keep-secrets", written)
+		p.fail(v.line, "%s: some nodes lack this secret; give its value, and omit --keep-secrets", written)
 	}
 	if s.text == o.Value { // the node would not recognize a token that only this package has masked
 		s.text = o.reported
@@ -330,18 +304,10 @@ func (p settingsPlan) planKey(written string, v *value) {
 			change.Details = []string{"~ " + name + ": only some nodes have this value"}
 		}
 	}
-	if forCluster {
-		if key.Plugin != "" {
-			p.clusterEdits[key.Plugin] = name
-		}
-		change.run = func(ctx context.Context) error {
-			return apiclient.Do(p.V3.UpdateConfig(ctx, app, v3.ConfigChange{Key: name, Value: s.text}))
-		}
+	if isCore {
+		change.run = p.send(change, api.OverridesChange{Set: map[string]string{name: s.text}})
 		p.changes = append(p.changes, change)
 		return
-	}
-	if o.perNode {
-		p.fail(v.line, "%s was set for a single node; first run: lacewing ctl config unset %[1]s", name)
 	}
 	edit := p.edit(key.Plugin, v.line)
 	edit.request.Set[name] = s.text
@@ -386,18 +352,15 @@ func (p settingsPlan) planUnlisted() {
 			if key.Type != config.SecretT {
 				p.warn(`%s has a secret inside and stays, although the file does not list it; to remove it, set it to ""`, name)
 			}
-		case key.Sole && o.inPlugin() && o.FileSource == "" && !o.perNode && keptPlugins[key.Plugin]: // off, not the sample
-			if o.Value != "" && p.Prune {
-				edit := p.edit(key.Plugin, 0)
-				edit.Action, edit.Details = Update, append(edit.Details, diffLines(name, o.Value, "")...)
-				edit.request.Set[name] = ""
-			} else if o.Value != "" {
-				p.prune(Change{Kind: "setting", Name: name})
-			}
-		case o.inPlugin() && !o.Conflict && (o.FileSource != "" || o.Value == o.FileValue && !isMasked(o.Value)): // a copy
+		case key.Sole && keptPlugins[key.Plugin] && o.FileSource == "" && o.Value == "": // it is off either way
+		case key.IsSample() && keptPlugins[key.Plugin] && p.running[key.Plugin] > 0 && isSampleValue(key, o): // only a file that names it turns it off
+		case o.inPlugin() && !o.Conflict && (o.FileSource != "" || (o.Value == o.FileValue && !isMasked(o.Value) && !key.Sole)): // a copy
 		case key.Plugin != "" && !keptPlugins[key.Plugin]:
 			wholePlugins[key.Plugin] = append(wholePlugins[key.Plugin], details...)
-		case p.Prune && o.inPlugin() && o.FileSource == "" && !o.perNode:
+		case p.Prune && key.Plugin != "":
+			if key.IsSample() && o.FileSource == "" {
+				details = diffLines(name, o.Value, "")
+			}
 			edit := p.edit(key.Plugin, 0)
 			edit.Action, edit.Details = Update, append(edit.Details, details...)
 			edit.request.Unset = append(edit.request.Unset, name)
@@ -409,6 +372,11 @@ func (p settingsPlan) planUnlisted() {
 		p.reset[plugin] = p.Prune
 		unset("settings of plugin", pluginPrefix+plugin, &api.UnsetOverrideParams{Plugin: &plugin}, append(wholePlugins[plugin], p.returningSamples(plugin)...))
 	}
+}
+
+// isSampleValue reports whether a runtime value is the sample of its key.
+func isSampleValue(key config.Key, o override) bool {
+	return o.FileSource == "" && (o.Value == o.FileValue || o.Value == key.Default || o.Value == "true")
 }
 
 // isHeaderKey reports whether the last level of a key is the name of an HTTP header.
@@ -444,7 +412,7 @@ func (p settingsPlan) planRespelledHeaders() {
 			key, _, _ := p.defaults.Table().Lookup(name)
 			edit := p.edit(key.Plugin, p.lines[other])
 			edit.Action, edit.Details = Update, append(edit.Details, diffLines(name, values[name], "")...)
-			edit.request.Unset = append(edit.request.Unset, name)
+			edit.request.Set[name] = ""
 		}
 	}
 }
@@ -486,22 +454,11 @@ func (c *cluster) storesEmpty(plugin, name string) bool {
 	return len(set) > 0
 }
 
-// appOf returns the application name under which the API sets a key for the cluster, or "" if it cannot.
-func appOf(key config.Key) string {
-	switch {
-	case !key.Hot:
-		return ""
-	case key.App == "" && len(key.V2) > 0:
-		return key.V2[0].App
-	}
-	return key.App
-}
-
-// normalizeSetting is the normalizer of a key that is stored for the cluster.
-func (c *cluster) normalizeSetting(app, name, text string) (stored, shown string, err error) {
+// normalizeSetting is the normalizer of a key of the broker.
+func (c *cluster) normalizeSetting(name, text string) (stored, shown string, err error) {
 	with, err := c.defaults.With(config.Overrides{Cluster: map[string]string{name: text}}) // creates the key's zone
 	if err == nil {
-		name, stored, err = with.Update(app, name, text)
+		name, stored, err = with.CheckHot(name, text)
 	}
 	if err != nil {
 		return "", "", reasonOf(err)
@@ -509,7 +466,7 @@ func (c *cluster) normalizeSetting(app, name, text string) (stored, shown string
 	return stored, c.mask(name, stored), nil
 }
 
-// normalizePluginSetting is the normalizer of a key that is stored in the configuration of a plugin.
+// normalizePluginSetting is the normalizer of a key of a plugin.
 func (c *cluster) normalizePluginSetting(plugin, name, text string) (stored, shown string, err error) {
 	set, err := c.defaults.CheckPlugin(plugin, map[string]string{name: text})
 	for canonical, stored := range set {

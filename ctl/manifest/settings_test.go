@@ -60,7 +60,7 @@ func TestKeysMeanTheSameAsInConfigurationFile(t *testing.T) {
 	for _, k := range table.Keys() {
 		// The keys of a sink, a rule, a schema or a validation are only valid together.
 		family, _, _ := strings.Cut(k.Name, ".$name.")
-		if appOf(k) == "" && k.Plugin == "" || slices.Contains([]string{"sink", "rule", "schema_registry.schemas", "schema_validation"}, family) {
+		if !k.Hot && k.Plugin == "" || slices.Contains([]string{"sink", "rule", "schema_registry.schemas", "schema_validation"}, family) {
 			continue
 		}
 		name := strings.NewReplacer("$name", "external", "$N", "1", "$claim", "sub").Replace(k.Name)
@@ -130,7 +130,7 @@ func TestSchemaAndValidationChangeTogether(t *testing.T) {
 
 func TestSampleQueriesStayOff(t *testing.T) {
 	f := newFixture(t, map[string]string{"auth.mysql.acl_query": "select 1", "coap.keepalive": "30"})
-	const file = "settings: {auth.pgsql.username: a, auth.mysql.username: a, auth.jwt.audience: a, coap.ps.max_size: 2MB}"
+	const file = "settings: {auth.pgsql.username: a, auth.mysql.username: a, auth.jwt.pubkey: a, coap.ps.max_size: 2MB}"
 	wantText(t, f.apply(file, Options{}), "- auth.pgsql.acl_query: select allow", "- auth.jwt.secret: ******")
 	expect := func() {
 		t.Helper()
@@ -298,12 +298,11 @@ func TestSettingsOfSingleNodes(t *testing.T) {
 		plan, err := f.plan(file, Options{Preview: true})
 		return err == nil && len(plan.planner.nodes) == 2
 	})
-	if out, err := f.try(file, Options{KeepSecrets: true}); err == nil || out != "" || !strings.Contains(err.Error(), "omit --keep-secrets") {
-		t.Errorf("got %v after %q, want the advice and no change", err, out)
+	if out := f.apply(file, Options{KeepSecrets: true}); out != "" {
+		t.Errorf("the new node differs:\n%s", out)
 	}
-	wantText(t, f.apply(file, Options{}), "~ auth.http.cache.ttl: only some nodes")
 
-	// The v2 and v3 APIs store every row that is sent back, including the defaults.
+	// Only one of these values differs from its default.
 	change := api.PluginSettingsChange{Node: "n1@127.0.0.1", Set: map[string]string{"auth.http.request.timeout": "9s", "auth.http.pool_size": "64", "auth.http.auth_req.answer": "status"}}
 	testkit.Must(t, apiclient.Do(f.client.Lacewing.ChangePluginSettings(t.Context(), "auth_http", change)))
 	exported, warnings := f.export()

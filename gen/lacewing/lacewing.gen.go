@@ -3148,7 +3148,7 @@ type Override struct {
 	Key       string `json:"key"`
 	Node      string `json:"node"`
 
-	// Scope How the value was set: `cluster` for all nodes, `node` for this node, or `plugin` with the configuration of a plugin on this node.
+	// Scope How the value was set: `cluster` for all nodes, `node` for this node, or `plugin` with the whole configuration of a plugin on this node.
 	Scope string `json:"scope"`
 
 	// Value The value in effect.
@@ -3167,6 +3167,27 @@ type OverrideUnset struct {
 // Overrides defines model for Overrides.
 type Overrides struct {
 	Items []Override `json:"items"`
+}
+
+// OverridesChange defines model for OverridesChange.
+type OverridesChange struct {
+	// DropSamples Turn off the sample queries and requests of a plugin that is not loaded, as the same keys would in a file.
+	DropSamples bool `json:"drop_samples,omitempty"`
+
+	// Node Change only this node. The default is all nodes, including those that join later.
+	Node string `json:"node,omitempty"`
+
+	// Set New values by key, in the syntax of the configuration file. A masked secret keeps its value.
+	Set map[string]string `json:"set,omitempty"`
+
+	// Unset Keys that follow the configuration file again.
+	Unset []string `json:"unset,omitempty"`
+}
+
+// OverridesChanged defines model for OverridesChanged.
+type OverridesChanged struct {
+	// PendingNodes Nodes that have not confirmed the change. They apply it as soon as they receive it from the cluster.
+	PendingNodes PendingNodes `json:"pending_nodes"`
 }
 
 // Packet defines model for Packet.
@@ -3276,6 +3297,9 @@ type PluginLoadedApplied struct {
 
 // PluginSettingsChange Example: {"set":{"bridge.cloud.address":"mqtts://broker.example.com","bridge.cloud.forwards":"plant/#"}}
 type PluginSettingsChange struct {
+	// DropSamples Turn off the sample queries and requests of a plugin that is not loaded, as the same keys would in a file.
+	DropSamples bool `json:"drop_samples,omitempty"`
+
 	// Node Change only this node. The default is all nodes.
 	Node string `json:"node,omitempty"`
 
@@ -5082,6 +5106,9 @@ type LogInJSONRequestBody = Credentials
 // FinishOidcLoginJSONRequestBody defines body for FinishOidcLogin for application/json ContentType.
 type FinishOidcLoginJSONRequestBody = OidcFinish
 
+// ChangeOverridesJSONRequestBody defines body for ChangeOverrides for application/json ContentType.
+type ChangeOverridesJSONRequestBody = OverridesChange
+
 // SetPluginLoadedJSONRequestBody defines body for SetPluginLoaded for application/json ContentType.
 type SetPluginLoadedJSONRequestBody = PluginLoaded
 
@@ -6063,6 +6090,24 @@ type ClientInterface interface {
 	// Corresponds with GET /overrides (the `ListOverrides` operationId).
 	ListOverrides(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
+	// ChangeOverridesWithBody Change settings at runtime
+	//
+	// Sets and unsets keys of the broker and of plugins in one step. Other keys keep following the configuration file. If a node rejects the result, nothing is changed. `Warning` headers say where a value does not apply.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with PATCH /overrides (the `ChangeOverrides` operationId).
+	ChangeOverridesWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ChangeOverrides Change settings at runtime
+	//
+	// Sets and unsets keys of the broker and of plugins in one step. Other keys keep following the configuration file. If a node rejects the result, nothing is changed. `Warning` headers say where a value does not apply.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with PATCH /overrides (the `ChangeOverrides` operationId).
+	ChangeOverrides(ctx context.Context, body ChangeOverridesJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
 	// ListPluginStates List the plugins of all nodes
 	//
 	// Returns one row per plugin and node.
@@ -6090,7 +6135,7 @@ type ClientInterface interface {
 
 	// ChangePluginSettingsWithBody Change some settings of a plugin
 	//
-	// Each node keeps its other settings of the plugin. All nodes validate the change before any node applies it, and the request is rejected while a node that it concerns is down. From then on, the stored settings replace the plugin's keys in the configuration file.
+	// Stores the values that differ from those in effect. The plugin's other keys keep following the configuration file. Nothing is changed if a node rejects the result, or while a node that the request concerns is down.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -6099,7 +6144,7 @@ type ClientInterface interface {
 
 	// ChangePluginSettings Change some settings of a plugin
 	//
-	// Each node keeps its other settings of the plugin. All nodes validate the change before any node applies it, and the request is rejected while a node that it concerns is down. From then on, the stored settings replace the plugin's keys in the configuration file.
+	// Stores the values that differ from those in effect. The plugin's other keys keep following the configuration file. Nothing is changed if a node rejects the result, or while a node that the request concerns is down.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -8562,6 +8607,44 @@ func (c *APIClient) ListOverrides(ctx context.Context, reqEditors ...RequestEdit
 	return c.Client.Do(req)
 }
 
+// ChangeOverridesWithBody Change settings at runtime
+//
+// Sets and unsets keys of the broker and of plugins in one step. Other keys keep following the configuration file. If a node rejects the result, nothing is changed. `Warning` headers say where a value does not apply.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with PATCH /overrides (the `ChangeOverrides` operationId).
+func (c *APIClient) ChangeOverridesWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewChangeOverridesRequestWithBody(c.Server, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ChangeOverrides Change settings at runtime
+//
+// Sets and unsets keys of the broker and of plugins in one step. Other keys keep following the configuration file. If a node rejects the result, nothing is changed. `Warning` headers say where a value does not apply.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with PATCH /overrides (the `ChangeOverrides` operationId).
+func (c *APIClient) ChangeOverrides(ctx context.Context, body ChangeOverridesJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewChangeOverridesRequest(c.Server, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
 // ListPluginStates List the plugins of all nodes
 //
 // Returns one row per plugin and node.
@@ -8619,7 +8702,7 @@ func (c *APIClient) SetPluginLoaded(ctx context.Context, name string, body SetPl
 
 // ChangePluginSettingsWithBody Change some settings of a plugin
 //
-// Each node keeps its other settings of the plugin. All nodes validate the change before any node applies it, and the request is rejected while a node that it concerns is down. From then on, the stored settings replace the plugin's keys in the configuration file.
+// Stores the values that differ from those in effect. The plugin's other keys keep following the configuration file. Nothing is changed if a node rejects the result, or while a node that the request concerns is down.
 //
 // Takes any type of body and a specified content type.
 //
@@ -8638,7 +8721,7 @@ func (c *APIClient) ChangePluginSettingsWithBody(ctx context.Context, name strin
 
 // ChangePluginSettings Change some settings of a plugin
 //
-// Each node keeps its other settings of the plugin. All nodes validate the change before any node applies it, and the request is rejected while a node that it concerns is down. From then on, the stored settings replace the plugin's keys in the configuration file.
+// Stores the values that differ from those in effect. The plugin's other keys keep following the configuration file. Nothing is changed if a node rejects the result, or while a node that the request concerns is down.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -14002,6 +14085,46 @@ func NewListOverridesRequest(server string) (*http.Request, error) {
 	return req, nil
 }
 
+// NewChangeOverridesRequest calls the generic ChangeOverrides builder with application/json body
+func NewChangeOverridesRequest(server string, body ChangeOverridesJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewChangeOverridesRequestWithBody(server, "application/json", bodyReader)
+}
+
+// NewChangeOverridesRequestWithBody constructs an http.Request for the ChangeOverrides method, with any body, and a specified content type
+func NewChangeOverridesRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/overrides")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPatch, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
 // NewListPluginStatesRequest constructs an http.Request for the ListPluginStates method
 func NewListPluginStatesRequest(server string) (*http.Request, error) {
 	var err error
@@ -17476,6 +17599,24 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with GET /overrides (the `ListOverrides` operationId).
 	ListOverridesWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListOverridesResponse, error)
 
+	// ChangeOverridesWithBodyWithResponse Change settings at runtime
+	//
+	// Sets and unsets keys of the broker and of plugins in one step. Other keys keep following the configuration file. If a node rejects the result, nothing is changed. `Warning` headers say where a value does not apply.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PATCH /overrides (the `ChangeOverrides` operationId).
+	ChangeOverridesWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*ChangeOverridesResponse, error)
+
+	// ChangeOverridesWithResponse Change settings at runtime
+	//
+	// Sets and unsets keys of the broker and of plugins in one step. Other keys keep following the configuration file. If a node rejects the result, nothing is changed. `Warning` headers say where a value does not apply.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PATCH /overrides (the `ChangeOverrides` operationId).
+	ChangeOverridesWithResponse(ctx context.Context, body ChangeOverridesJSONRequestBody, reqEditors ...RequestEditorFn) (*ChangeOverridesResponse, error)
+
 	// ListPluginStatesWithResponse List the plugins of all nodes
 	//
 	// Returns one row per plugin and node.
@@ -17505,7 +17646,7 @@ type ClientWithResponsesInterface interface {
 
 	// ChangePluginSettingsWithBodyWithResponse Change some settings of a plugin
 	//
-	// Each node keeps its other settings of the plugin. All nodes validate the change before any node applies it, and the request is rejected while a node that it concerns is down. From then on, the stored settings replace the plugin's keys in the configuration file.
+	// Stores the values that differ from those in effect. The plugin's other keys keep following the configuration file. Nothing is changed if a node rejects the result, or while a node that the request concerns is down.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -17514,7 +17655,7 @@ type ClientWithResponsesInterface interface {
 
 	// ChangePluginSettingsWithResponse Change some settings of a plugin
 	//
-	// Each node keeps its other settings of the plugin. All nodes validate the change before any node applies it, and the request is rejected while a node that it concerns is down. From then on, the stored settings replace the plugin's keys in the configuration file.
+	// Stores the values that differ from those in effect. The plugin's other keys keep following the configuration file. Nothing is changed if a node rejects the result, or while a node that the request concerns is down.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -22761,6 +22902,75 @@ func (r ListOverridesResponse) ContentType() string {
 	return ""
 }
 
+type ChangeOverridesResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *OverridesChanged
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ChangeOverridesResponse) GetJSON200() *OverridesChanged {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ChangeOverridesResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ChangeOverridesResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r ChangeOverridesResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r ChangeOverridesResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r ChangeOverridesResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ChangeOverridesResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ChangeOverridesResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ChangeOverridesResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type ListPluginStatesResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -27332,6 +27542,36 @@ func (c *ClientWithResponses) ListOverridesWithResponse(ctx context.Context, req
 	return ParseListOverridesResponse(rsp)
 }
 
+// ChangeOverridesWithBodyWithResponse Change settings at runtime
+//
+// Sets and unsets keys of the broker and of plugins in one step. Other keys keep following the configuration file. If a node rejects the result, nothing is changed. `Warning` headers say where a value does not apply.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PATCH /overrides (the `ChangeOverrides` operationId).
+func (c *ClientWithResponses) ChangeOverridesWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*ChangeOverridesResponse, error) {
+	rsp, err := c.ChangeOverridesWithBody(ctx, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseChangeOverridesResponse(rsp)
+}
+
+// ChangeOverridesWithResponse Change settings at runtime
+//
+// Sets and unsets keys of the broker and of plugins in one step. Other keys keep following the configuration file. If a node rejects the result, nothing is changed. `Warning` headers say where a value does not apply.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PATCH /overrides (the `ChangeOverrides` operationId).
+func (c *ClientWithResponses) ChangeOverridesWithResponse(ctx context.Context, body ChangeOverridesJSONRequestBody, reqEditors ...RequestEditorFn) (*ChangeOverridesResponse, error) {
+	rsp, err := c.ChangeOverrides(ctx, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseChangeOverridesResponse(rsp)
+}
+
 // ListPluginStatesWithResponse List the plugins of all nodes
 //
 // Returns one row per plugin and node.
@@ -27379,7 +27619,7 @@ func (c *ClientWithResponses) SetPluginLoadedWithResponse(ctx context.Context, n
 
 // ChangePluginSettingsWithBodyWithResponse Change some settings of a plugin
 //
-// Each node keeps its other settings of the plugin. All nodes validate the change before any node applies it, and the request is rejected while a node that it concerns is down. From then on, the stored settings replace the plugin's keys in the configuration file.
+// Stores the values that differ from those in effect. The plugin's other keys keep following the configuration file. Nothing is changed if a node rejects the result, or while a node that the request concerns is down.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -27394,7 +27634,7 @@ func (c *ClientWithResponses) ChangePluginSettingsWithBodyWithResponse(ctx conte
 
 // ChangePluginSettingsWithResponse Change some settings of a plugin
 //
-// Each node keeps its other settings of the plugin. All nodes validate the change before any node applies it, and the request is rejected while a node that it concerns is down. From then on, the stored settings replace the plugin's keys in the configuration file.
+// Stores the values that differ from those in effect. The plugin's other keys keep following the configuration file. Nothing is changed if a node rejects the result, or while a node that the request concerns is down.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -31839,6 +32079,60 @@ func ParseListOverridesResponse(rsp *http.Response) (*ListOverridesResponse, err
 	return response, nil
 }
 
+// ParseChangeOverridesResponse parses an HTTP response from a ChangeOverridesWithResponse call
+func ParseChangeOverridesResponse(rsp *http.Response) (*ChangeOverridesResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ChangeOverridesResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest OverridesChanged
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParseListPluginStatesResponse parses an HTTP response from a ListPluginStatesWithResponse call
 func ParseListPluginStatesResponse(rsp *http.Response) (*ListPluginStatesResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -34304,6 +34598,9 @@ type ServerInterface interface {
 	// ListOverrides List the settings that were changed at runtime
 	// (GET /overrides)
 	ListOverrides(ctx echo.Context) error
+	// ChangeOverrides Change settings at runtime
+	// (PATCH /overrides)
+	ChangeOverrides(ctx echo.Context) error
 	// ListPluginStates List the plugins of all nodes
 	// (GET /plugins)
 	ListPluginStates(ctx echo.Context) error
@@ -36083,6 +36380,15 @@ func (w *ServerInterfaceWrapper) ListOverrides(ctx echo.Context) error {
 	return err
 }
 
+// ChangeOverrides converts echo context to params.
+func (w *ServerInterfaceWrapper) ChangeOverrides(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ChangeOverrides(ctx)
+	return err
+}
+
 // ListPluginStates converts echo context to params.
 func (w *ServerInterfaceWrapper) ListPluginStates(ctx echo.Context) error {
 	var err error
@@ -37177,6 +37483,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.GET(options.BaseURL+"/nodes/:node/settings", wrapper.DescribeSettings, options.OperationMiddlewares["describe_settings"]...)
 	router.DELETE(options.BaseURL+"/overrides", wrapper.UnsetOverride, options.OperationMiddlewares["unset_override"]...)
 	router.GET(options.BaseURL+"/overrides", wrapper.ListOverrides, options.OperationMiddlewares["list_overrides"]...)
+	router.PATCH(options.BaseURL+"/overrides", wrapper.ChangeOverrides, options.OperationMiddlewares["change_overrides"]...)
 	router.GET(options.BaseURL+"/plugins", wrapper.ListPluginStates, options.OperationMiddlewares["list_plugin_states"]...)
 	router.PUT(options.BaseURL+"/plugins/:name/loaded", wrapper.SetPluginLoaded, options.OperationMiddlewares["set_plugin_loaded"]...)
 	router.PATCH(options.BaseURL+"/plugins/:name/settings", wrapper.ChangePluginSettings, options.OperationMiddlewares["change_plugin_settings"]...)
@@ -42758,6 +43065,95 @@ func (response ListOverrides403JSONResponse) VisitListOverridesResponse(w http.R
 	return err
 }
 
+type ChangeOverridesRequestObject struct {
+	Body *ChangeOverridesJSONRequestBody
+}
+
+type ChangeOverridesResponseObject interface {
+	VisitChangeOverridesResponse(w http.ResponseWriter) error
+}
+
+type ChangeOverrides200JSONResponse OverridesChanged
+
+func (response ChangeOverrides200JSONResponse) VisitChangeOverridesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ChangeOverrides400JSONResponse struct{ WrongJSONResponse }
+
+func (response ChangeOverrides400JSONResponse) VisitChangeOverridesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ChangeOverrides401TextResponse UnauthorizedTextResponse
+
+func (response ChangeOverrides401TextResponse) VisitChangeOverridesResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ChangeOverrides403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ChangeOverrides403JSONResponse) VisitChangeOverridesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ChangeOverrides404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response ChangeOverrides404JSONResponse) VisitChangeOverridesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ChangeOverrides409JSONResponse struct{ RefusedJSONResponse }
+
+func (response ChangeOverrides409JSONResponse) VisitChangeOverridesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListPluginStatesRequestObject struct {
 }
 
@@ -46511,6 +46907,9 @@ type StrictServerInterface interface {
 	// ListOverrides List the settings that were changed at runtime
 	// (GET /overrides)
 	ListOverrides(ctx context.Context, request ListOverridesRequestObject) (ListOverridesResponseObject, error)
+	// ChangeOverrides Change settings at runtime
+	// (PATCH /overrides)
+	ChangeOverrides(ctx context.Context, request ChangeOverridesRequestObject) (ChangeOverridesResponseObject, error)
 	// ListPluginStates List the plugins of all nodes
 	// (GET /plugins)
 	ListPluginStates(ctx context.Context, request ListPluginStatesRequestObject) (ListPluginStatesResponseObject, error)
@@ -49294,6 +49693,52 @@ func (sh *strictHandler) ListOverrides(ctx echo.Context) error {
 	return nil
 }
 
+// ChangeOverrides operation middleware
+func (sh *strictHandler) ChangeOverrides(ctx echo.Context) error {
+	var request ChangeOverridesRequestObject
+
+	var body ChangeOverridesJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ChangeOverrides(ctx.Request().Context(), request.(ChangeOverridesRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ChangeOverrides")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ChangeOverridesResponseObject); ok {
+		return validResponse.VisitChangeOverridesResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // ListPluginStates operation middleware
 func (sh *strictHandler) ListPluginStates(ctx echo.Context) error {
 	var request ListPluginStatesRequestObject
@@ -50958,718 +51403,722 @@ func (sh *strictHandler) PutValidation(ctx echo.Context, name string) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"5L2Jc+PIkTf6r1TQfjG2PzZbUt/6YuM99bXudV/TUns2PDOPKAJFEiMQxUYVpKbH/b+/qMysA0ABBCXN",
-	"rON73thpkQTqzMrK85e/TlK52cpSlFpNTn+dbHnFN0KLCj7xtJjXSlQl3wjzORMqrfKtzmU5OZ1crAWz",
-	"v84m00luvvxSi2o3mU7wlYl7ezqpxJc6r0Q2OdVVLaYTla7FhptmN3n5VpQrvZ6cHk8nerc1bypd5eVq",
-	"8u3bdMLrLNdznmK/7WGclUxuRcXNR/bmJVN1umZcsaTeZlyLeSrLZb5KpkxWLCnkKi+TvtFSF42x8a9u",
-	"bEcnDweHJ6vu6N7zjWByyTQtlhnFm5f2m7OPb9il2A2MR1Y3HM5Si8hwPpTFjlViW+Qp1yJjotRVLhS7",
-	"XkslWKLEl4Tliq0qwbWoZuyzEizXTEuWyqIQqWaluHZvbUWVyyxPeVH0zwEGEs5hKasN15PTSV7qxw8n",
-	"U7P/+abeTE6P3HzyUouVqIIJlTLroUHzC9NrrlklUpFfiQzW1tCbULpvXNDejZa2EqoudHws+Ftfn/Rm",
-	"2OsfK7GcnE7+cN+fw/v4q7p/Zrr7hO/47lVepqJnZ+3GcG3oDJae6XWumM77zyg2GN0hc4DumXcn/cuh",
-	"ebUSseUQXzVui9kNfIqlstQ8L1XfWKixG+1LXeq82LMwC7GUldi/JtjWDdYkLXJR6nmemXeg5S3Xa9+w",
-	"/32II0balWUpDDuYX+ZlX+Pw01C7Q9T2wvbwN9NKs8/4BRDyNvfsjJlzcC0WbC3l5XeKmXcNT0muxWJu",
-	"vvPstzn6vfdEZFXqSsW4rhlCUoqvOmFXvKjdKLeVuMplrdiWr3r3nhrtocGTxyfHD6NUmIk0yqPOskxB",
-	"78tcFBlL8LksMVxV8HTNNkIpvhLEhLd8V0iesTVXjLPLUl6XbJGXvNoxpMG+cVP/4bgzseTAq5a8UMIN",
-	"eiFlIXhJoy74TmTzZV5Eb4wzhr+YzvEky22eMlmy63Vublo//Lwo2EKwbb0ocrUW2ZRd53ota82SP1I3",
-	"989fvfjw/uX5/WTGkj8kLJNCsVJqtuE6XWPbCrnGQqzyElpgyR97r2wads9mPX706MGj6V4Bw66BHXlk",
-	"GV7AuQ2ubvdsLxkFJ/12g7vKUwFyWPPst/qjwz/usL+ERj8r4U97kW/yCBt/x7+ay5mV9WZhxJclq+S1",
-	"YnmJqzBwjrDBKDk+OpqalcBb//jo6CgQAo6jQkAh08sRbMg8ZsYjvvLNtgD5Y7stdnfGcOJSyPdm4kya",
-	"iwZuFvMU8kGaseF/vCjgBzVaIul2L5fzIldalKKH6dlfLd/lCr/KQPzNtWKmUcbLjG1lpadeWt580fpU",
-	"p1t2/PTpgztk0XLZI7qF2wYL1tMlrsohXX6JcbFtJZb5V3dd2eM8dSoMSExZVgmlpixfldK0x1KuxIwl",
-	"f0mQQxnZqtwxLb7qGTvXvNLEofLsNJmyxDR2moCqQW2dAp9Xglfp2pII13gX9FHClz0soztlpbkWfZwB",
-	"fxwtB8DSnMM72HQl+GbgfsALAX8PCEqJUslK3f9f97XYbJPOeTDbcL2WhWDYw4ydsUJciQIXKFdMloKp",
-	"LU9BfKjEslaGjhci5bUS7qlr8y8vWV0KlfKtyFjyvxLzlNz0n7Xha+Ph0bPH+xkzLcx+pkTza7ClbcFL",
-	"fWeHjIYil0sVE8VBBKZrWiHBcs0KwZVGhoUv9i0WNXsbHY4GOKS7uPHBxl6LSjCepmJr1NTfR5+hQQ7p",
-	"EUOD/M11Cy1KXuoRBIcPtu7BFFqN0Bs+fSDFabkdKyvcQD44OVA++GYGr7ayVAIMV69ltcizTIC5yOic",
-	"ooRjYYSBPAVT0f1fFFqTxnHF1zwv6kpgX917N+VFAbduZRiak2p5Uchr2BJnoppNvk0n76V+LWuU5X6P",
-	"4VVCybpKg5GJr7nSMJZPyFh/v6GAWYZdc8PTfxEpCCdGICmlXpsr1yg+6ZqXK5HBAC+kfMfLXWuA5gq+",
-	"vy143hpam1S7g5CSbcwlvuR5ITIGJkHFlpXc4Nmli3vGkk9CV7t7Z4btJEzxnblsRGnuc13tGF/xvJyx",
-	"D0UmKlYJw06FmZOhwwy5LIwPpQUzk88lr/VaVvk/O+t94+m8qEQmSp3zQjFeCbbJlTKrKCt2XclyddAA",
-	"fzBv/N6UkBtt4ooXudnub5YfwDk+S1Oh1Mtq96mGfh07+5XUKwX8INdioyanP/5qLbinE1UvTH8Lw/NS",
-	"UWlYWGRrgYlmsq032+OJM3V43ocy66TgqbjOy9X/c3w0M/93YthkXSD7KgU7OWW/ZqLcTc1R/zYBvpin",
-	"oIxf3f/DZOoN4Lavbz9jC2pyejKdKKFULkszDcPzaNSwSjg11IjhWq3LdC3SS5GBQG3m+/N0cs2rMi9X",
-	"8OnbdLKtDKPRObJBt0ady8IxaHqE7jNZF+ZAKLzVFLDuNrN1yx3TP5Z5pTRLgLUnpiUl1JQpWcEFufNy",
-	"N1wKtp1BIygM5K1UynRNg+FVxXfmM61k//zggeC21lUusv/Njpw5A9byOyO+ip7p+j3q78Y+E/REm9XT",
-	"ZnOjBxoOHwx3aWEO0EZe9fVgCae/6eu8MDyjzMBuXupiZ3ShrGGEcX1losxFBqtGlo+8XMV77tBpZwjm",
-	"a2w/y4HvW6YESkJeOaoMGRox6IaN3RJQi0t26cQfk19Hv/UtlIh+9GQwdeeqvY9u1e3QLIEGA+iuz8+u",
-	"Y7kw96EZScj4PiGfBF6cZbnpihcfg4NOxr3mIv9nfiVAg5JLlhgGb9TTK1GZOVhNNYHdT3hRzGlKSUNo",
-	"xGtpcjoJeNzsp3LSYTRBC/vNzJuNLHF+k6bZiYS/YyPu7RMsYX3NYBti4h45cUrziXpukFHA1T7rit/I",
-	"yfdN7rMSlZ8arXZMZ1ZaViJj9AR1CzYa5ExgFzbk8Z1i8rpkZy/eAoua7Ve1emgJOOjpr+2Nc05VUZom",
-	"f2xcnHTSDfnmRREQKq3KdPL1nnnv3hWHS87cQhPT0XnQiPn80TVkPv0AjX0LLub2Ar02FM3yhq1mw3fs",
-	"UogtWLHwegqNAZYvsExsRZkpJkvGSya+anMBF2zB00tRZmaJJdouS/FVo/RnCIqb/y7hUscOAyJw9vKW",
-	"f6dDI4EY8WvkZWsI67yHIkUfWRKrNBxYsVzP2KvNVu/M8pQSH/C2qQwteTOeFvNSwvdJ8GqMsElkifUe",
-	"sjcW2v97T4hVTruEspL3zJf31GW+vSe3yMbubaWh3QrFrjbLJdtfaEn3Kzz17nqcAS2jJ6t+xvqJ1rt5",
-	"GMzm95lVDSO1Lg9t9wVcFD1SwzCnMY0Z5mwa9m6SVG42hp/Moup/uDIwVOpkeJrnoPh1R/LD2ggpyPVS",
-	"uRFwv57SgauVBm12IzTPuOZTJyp9pxwvmlqKWNR5oe/lJbVmDhM65e28uONdlstQF5PpxPwymU6gjXlj",
-	"04aYjJmZel3JzQvXkPvqNbYIn5+bZt+UwG38mvzdM+bgrlvszN1flkBlsBGT08krw4jRBcNWQivgPoYj",
-	"400/oxn4W9jL9mDHOZ2cHJ08vnf04N7RycXRs9MHR6dHR/+YBJfDSfc27SEcRRb9xLScTFldZoKEWPML",
-	"cAlxhYJTmXlbVa1g7cdYmaawCl1aMSpzhmwWVfMoA3DLFmFxtEoRMtRra9Wz12EldF2VFMdRorQozYe8",
-	"atyGasbeQHhBCUaDUpImG2Pc4zSFQ84yGATJD2atTyBtrYSe4wU1N43OrdTVXbOxfNES068jNzGQPCIS",
-	"QshI7JPUA+y/30gvv+L2DbMaOlYRMcOJ3AeofOFB3SebY7PDo1NtA4IsFXjLdKjzoxkhy1cgcU8epcfL",
-	"I/GYP1s8yJ48eWjU/x7LwPGkodcT1w0YXXDgvQngR3vrHE+drA1GQxC2p0bXUvViyn78CSwK/1d9/w8/",
-	"TX7+Npt8m9o3T6YxKR3sDJFRHNLJT2VL7g8nsc/0EKxu35l3HlEbvQU6oMjYml8hrwGO1z6YwaEWmq/i",
-	"vPLVBV+hicsw7C+11EJN0RNXZsBE3yzvvQPx6DbH0mm4owjbKL4hQQ4ZNA48KbG2lLv6x7VBosIINYm4",
-	"ntqVmjufaqijDHGkiHjFtVDasn9Sg5z0D6SLDF5cwV8Z0QQ7N5uZa9jPBVee1ZKTq3tZBVw9tAk0x/TJ",
-	"G414JRjYJtmi1mxbyQVfFDuWSTBbZBLdj3g1oXGXbQQ5X25qaMBtmIa82exH1JiABDgNz9seNni23RY5",
-	"aiitI4s292FtTFkSQN9XUQme7TD0orGJNzqvREjYgfX29UscNzim8ehR2mtgOxAuXG1I+PBd39UBN8pp",
-	"Xq68bWyovY/4MBjMxgsx/9ufHpwdach5NWTmPOCE7j9PNyR9T/GWGAeJvrmWe+j+BbTYlvkDpgGX8EGS",
-	"/60u086V2RxLexfeLNm2EkqUehpQZhAZweqyEEqhJE3xFd1tGzIeNQT4PWG3B0iu0bvkzMYfGC3YbPF0",
-	"z6XCUA/f5OAwesje5c/3q8lx/diM3fCte1yZkQTn1fximkq1G37w8ydZFAueXu61xPYS2ElwzI7//0IA",
-	"g4wlsICi1se0nLEfzO19NPVmUMPC/Am0REEu2P020RiPibMLnV+J57yMWErjgizS7IKX4NBOIW8im7Gz",
-	"hdko5MIYplSXEMp7e0Wc+rD9RqWtxlsRJpzligxpQxo5zosXSjKOQgMmgpAFznppevRtwVVP7/jF8M33",
-	"nJcX5jHwJ0XjccIlxpGieCi+bvMKL7mRyjIvahGPcmnwEvOrfdrNr7nWpD4Hy9tDZbK6oEVoTuqvFC6C",
-	"8SRAUzm495e5yE6NnGt2JNvkJXlwDC+oZL1as0TmWZpM2WJnnkn4Np9fih3mPeF7FINSrpjaKS02lJBU",
-	"2gB+XcmCKZleCs3+lKS6SP48Y2eNOAkI5OelLHcbWZO3iEx64B+ZTswoJtMJdW9ucl2Yz/adkQY+WKPP",
-	"2CT8/QHbhb/PtvnfoG349AI6wB98L2adzTp9JrdN8zRXsthLgp8kqVU8piO8roSgONA32pqfxHIpUm2X",
-	"1HSy11AeRGiB6XGYCMN8OglmThhdlMrs7G9vj3HrGFNYZSHUXNXbLTj5+/mJOZw7ZOaiXMoqFRgtpWbs",
-	"zdJoU1MMj02AvBOW8pItBONK5auy4eUO0xe6VqDukKKrgyTUWZl9nFOUfFH0+XeI9ezjVZdid1NehX6n",
-	"IIy0khuzvLWKPR13xtCmjSP/9hJnNn6vzfjswlDj/Wt+LtIKg1SbK6/c924ptlypa1lle48Fvdvf6e3P",
-	"ANLL/0EHoM5y/QrT4m69OLat6AKVUQXgBWRZ+TAc8VVjNomVnYiJFkZJsGkmd+JVHDAW+3kMeMq7QmyY",
-	"f9zOM/ZntZGPHDuut0ohZq/NPd+4rKcsd5H23kNkZAqIgmrFB8duHxrTfIzE5qUa8xrGUEa0mI82vtKl",
-	"YoCoMzUySpBISA5nzipzbJRg20p+3VmiALvwhqfrvBRMrSEhSTvKsTTVFGluYz/qyaYOohhFhpmG6Mxl",
-	"yJAU23B1GegDS5hSJgqhSR1zI5icTn5Rspx94tfv0HF3yPi2eXx0hjrcrsNKZ6csuTqBYKAH5r/Wj4FJ",
-	"K4Y73cog/j/ru4QI/B5FE/JAXYy+1Z+H9wsv7ErA8pWyFHe3ZamsY76RwJQntqjoEYUpm0ydK0hn3jFV",
-	"bza8yv9pbpAGgam8XBWNDPiWTjx+mKKqYjzphzUafZErWq4jUWPBWMHbUNFSVte8ykQ2X/am9/73vdf2",
-	"KfNXwtaCZ7h0Qfr/lGI2cgx7vxIVqFK3GVweueM/l/mXWgRsGXYoKvzfBsig01gLryNqlPp1j30A+t5y",
-	"vYaTB0kazLcbdBuYz8atFNlnh20MSMu5YkqyJa9saByIQrIEm49ND2yJP+MHUglsdcxIUk7BMIxD0Fi9",
-	"vW3XhBYxGuphepB6qkQk3/GjVEAJ1qgqq8xxFRvN75jG9TovRHMvaOcarNemet2Yl/QhRfxgLygOZiW8",
-	"GL1kgvFsRSGv596KcPtIih5Tns1K4FVlTiDYU9APKdNLjDz1BDkycaujQdGTFN9mYV4CWSsIbiMC6pVX",
-	"P/XAkSTIhhOK6QrSREg8glQlcOPlpaqXyzyFsEeWkKmS3iQWvxArXk7BC2odS+aobrfI9wux1A1/Ld20",
-	"OTAzQ35ZK3jb2o3kpVlIuEBAqTSDhihpGMRYc5FZiQ+mJfjrtW0OPr20bcKnz7bhb9PJc55eLvOiaHmF",
-	"aDSnkIWm07X5+9EJhBfbFEvz8RisgPgzhnkdn9w7enZx/OT0xIZ5VfJaTU6Pnzw4mlJiYvDo8cWReY4e",
-	"pRzeSVWXJU4UExKDbFEyhboWTh5fHD21LXT8CXvu7gVNnm7v6P1iV6KT6Wfls0ZQJMxgA8pbBYbKUDoY",
-	"w0u+TSdG35svKXMorm3BFsBlBTzLzNLl/6O/w0JSWOM7CFsiM9wwwdEk0em63e6dL7RIj0GPrz99eMfS",
-	"grcF1f4Z9mXpmrk5uXchMHPQJeeid3ohRGlUoVQoNXpJt9wm+HUJgTMiN08OuWLXPNfN/I7AdmRJPjZ+",
-	"w9j8Xijtx2qnBuZSVNkQkUWuQBtcCH1tJpfAKaHMBKD3ZLwCgKetE86BndnEnC+1qA1jN+KzYV5XdP2r",
-	"vLxUI5fUJTKPG5dLz7dMz5/xTEIkLx20cdzOsq1PrhX7zUtszX4kPvjzN89L9ieq06kxjJtnKm7Ati6Z",
-	"G1yADo0ABzR1+do2L9qlm9vTGFwPsMGxq9DO+CNAkrX4+R7GexhXHTq+hbw27IfS6dmFhPvOaL6BipTy",
-	"MhXmb3vipmzLFXo3ifqnlvTxGGB7SZQ2h/25B9Jpj6vtAkTDzEHfwBpPmfhqLvv8SsxYkz/ySvhb38fx",
-	"KMDLkMvm7WMeRmt4XqZFnbXY2gGE1aCjPV5/d/MD7ZS9QVG3CNdpDW9/sIr1eQZ8Ikx9CHw/+XZuLWw/",
-	"D0jCjb19zu8iMtf6x0fbeSE7Hm29FuzlNzT1Tidaal4M2VUWvMTkoKKAzqLhUD2GdWw8undVnq0iOSX/",
-	"8xGqfT4gJbS24VqDnniY2bl9uhFXGkspgcMN7xhJIhPLvBTZDBzSyanRphKMYJjjQ8mMJcu8EMmpkc64",
-	"TTJBK3lNZnVMNxHlVV7J0gqYy4Kv1Iwl26Je5SW+D+wJPrdaQL6EasuaK7IyhHoI3+Y+HQXbGHsdw0Re",
-	"V3Jz9vHNZBp8plQU/8VHareT6YTn2oV+us3pp7XzYP/6DD9hDM/jB08fTseYgnBfOntwKXbKZfQQmN4y",
-	"/8oSfH72/uzdq5nZTeJMCYYm4RwxfMv68/AXyvEwlP4X+F+CAb1GGIXtIpMtTy8h8Y8ERmpj6sOdhHMp",
-	"oE1XtZJYnTNisq4XM/phlsrN6fHTpw8mztxonrCoRX+YwL2v5fzKHCYwQlw9amX8zo5nNt8/lZsNLzPz",
-	"IugRX8ONeHR80r+NQXtd9vFFqlgSR2/SnkPrc8CbdBRdWiek0tgABbGR2jwiLxHHbk8EDKXZmUH10+UF",
-	"5So3JxIHrTkrEYgE9A8cqAVBJEqpxLbgqVCMk22ekRX+zvhZx5Xcd/JaAgQy/Ma0vSmmRxGPGIN1X2Ay",
-	"xDoqv5GNzWK8LGVdpsjCxufBy8s+L1ajcQtp1HTIjfBAgzEHJ9VPIZ/BERqLAPgf3cFbS0e+wRsmKz2v",
-	"1e7CHuxWbOguSiifuAZ5nCmRyrIlOct6UQRiMybPA3siaf2u2jsEN1PLbRM7s3uQ17zP9NN4+TvF4FHb",
-	"sp3VFK33R4bRHY+cgWOn4zigW8Apbczgbt6esBxd3Jy2cCNicQ2X87hJ/BOggqBJR0vG08tSXhfCMGkH",
-	"+upygPnK7YMsMqME12XwhjP/hCGxhDIOkd+bvChyJDrVdb+C945tBFd1BQbGkds6JgzBYmFG3CGEPIA2",
-	"uCLHi8c7Jo6fncyOZiezJ+aCf/AwGj6xit16nbVCk5Rf1Lxkdi3GTfRWsARZBWb8AasnPUGRFbmyKwMq",
-	"N+gvhI6CboKRRrQY8oPr0qEIH86O8nJZ5Ku1HmgdNnpRa3AK74QOqbsHUGfDv85hn/px7+BnVoDE3UfE",
-	"cK3He+iFh5D10Fycs/hwvm0E3FRG1OWP9AucDps9cPABeff9xQV7NDuKnYyepfR6evNM9CQtwUPznsvx",
-	"PP+nO2it1swJg7da20RbmCsmNlu9G0nIOAp4Yx4j6nM8ywwsU5FupgwMroqldVWZwVRce+sI6TkYy6XW",
-	"VV5etl2z/VuMQ5PlPMvV5QHL7Q15smTmXXDId4karHdNkbyzMBVJey2Aokpe63Vjf+AicAzAUzN7L1Zc",
-	"51eis0uHLkcliBcOZ9G5p6xNAUxTWph7qqx1L1JYHN7U+ZbpuPgMClmxa7Bm+NMz0qHQxg+LwHD1Fm5p",
-	"UjwNiiLYw4Iuw7JQaJq0QC0BOEsbGQvPe8Cc/b0DNwFyucYO9YsxZ2lcXe4L0kwWvEwwk8XnZqhg+mrG",
-	"ElFmc7rGgmd5hej9eRXjSNZ4dJmnRvNZcAyFdg11LUjhZd2j+TlMPiN0aWY475sl3rtYQiBXPhUs+UJO",
-	"AvCrJHAgAb16n2q44V/f4I8IsNpWFcXXrZMZIrFKcQRBMPMj1rVhbtSEmckyx2tp2F/RewV+iXFV6EeL",
-	"rxqiR/OSJdh3A81sL3x2mKsU04zNb0EYGcUnUYI5ZWDtK1IynZA810A6e9xFOntpzW2AorPgZa8w6BxA",
-	"FgDtwfGjB4/HgKA5b+QhMODh0XexKY5G9h1V8Et2ky3o2+4Q++IOeoArU4ApNLIcwCKCg9owVyNvyXIF",
-	"mRa56hG7CrHUY3pSlzkIwU3MMYwWqnjJZI3OrXwjZuwTRG82nqGw5M0If0OfUzi+uAGCbxuEI9u7z6+q",
-	"SlYvzIMQd0mgxBHxlyJc9+rIVIRk4yJisdH+SbwUmqPXkRfFhyWAouynTEBAaXF/CluYE9ZtpFCDPGcn",
-	"XsRwkJJ0BzqZx7bEPn5+/unV2zjdgPxI8t4IIREfJ1F+xPOpmdgS6nRFeF8Ni9gqZxC8EsdnMhrfHNyw",
-	"PZqgKPIrQYGSI8YI+Uu7GGtGbRB/Z+CRuuJFyMpacrfVH/vzovpHcSnElpuBdwfyNyG29+C32CA80ggK",
-	"11muIImph08ElTea0YmnOt2eIgzQkfUpxO7beaiZRo6YrEsN/rvoFbg1atgeSJ1wKSGM074ST9KlR+eH",
-	"hrPUW1FZPMxuq9d5Ucz7UAWxehBuOlQMcnFBUX25x9j/z+bN0SuienpvrF975iHlt3Zq2mUrXVb2s2Nm",
-	"r/OVC1yjW96JvlZYtJ+RPXop2Jni9gvEfiWw2w9VZq2vttdQPo+FE/wGozjXjlnZUfCiCH2s8EmWBF9I",
-	"as9Ai7c2nbrL4vdLS+sPQrgwX7crKd15KEIDYfc3CkhgbxC3HRUN9NxbOWchs91tIhYcyM3Qvr7NlSaM",
-	"ndYC4evxhaEadRHFsc9QHDIlquzU8Yy7ogoOt8xXw4ujM/BsXght0zZaGoDgGaNfkdpcRalGkg+EMhBw",
-	"bYjwH7+89tt4fYBkIZWeIgwxXnMNkRdtL9dcsWVdFCOv6J5QZAh5lUoTAjnG8lpda8N3QdBrJZQsrkSG",
-	"NufousLbc67HX2Te8d9J7wc3umr7lmwcCTmr7fuHOWEH7d43t+ba4nAHFHmcToqoeOlGQyaPIG2OZg7I",
-	"82ChKCVIHj55CWgICBVD/0pxDTATo+W53pClfgM5uFEGLG9RP4vN8Rhvdhs2xMOcD962Pp+Ci7CvbGKk",
-	"U09oGqDgjnVfjLSUSxUQu+t66u3l47bQUvFIPUKRUDvm0VHGC0vmZL+IGEwP8Og3QnT2eWCpDCMFdNma",
-	"fhTzbGWucDNo9sGahdJYgS+iEAbymONZ7UkNXnn7Laaj1vPvoloANUkV167BbNWIkWrXfTtuoPaf7LMI",
-	"DqCT21AnyXgGpwESq0XbHhcNfItbtAaX8G/EX7sDMXvOEiN4JFi3roBarSwLrvIZMyILXChOOlAWRxKu",
-	"ubyRFoV8djKd2LK5GCl/aWHOx4UmmjE/ty2ZDz+IxV+xMfPpHBs0fwKI6M/hfANpvmFL59d8R7lhFDZE",
-	"cEKAcgXWN6NFT12GjpsvhfFVQle7vFzNwGhdZgvTXOMeqepShbeNLVKSXwnVEMS8KQfKW85YQkVRbNqb",
-	"65q8r2gNtPKbQFhPpY0iuuZqyMTvUzZsRBR8MKsBJ9yeWJoSHGgYysitcuvuszrcVy/CHv2Zxq6DDbNj",
-	"CPeQBuObt6MK9xrOdXerzawSSPOD2y3LyxWmALp1N9cRLh8u3Ywl27paiaThPOmsq9knJXTC6hKkZ6MB",
-	"CV4VOUSfAT+bMiW9U6EpcSMcmWnGqBIJSCMqKqgRhYInmqLbLBH+gitK0OKtw/paVgwJEtKCAErD94Jl",
-	"jip5bQR0D1J37QKgzUvkLLAZkkueF4pgDDmYg2s3V3K0EttAom8Qn7VhmPagMEe1QhAyKsx4mZuveQYJ",
-	"8+Z6QJNG8Mn8FvJleqDx1WhorlyW5zQi+wnGhR8+0uisdRrHSA/iSPHDWZa9dgMkR4Eo2l+dZdl5c+Du",
-	"0cb3DYK+veHAKYu3iLnySbeRzBILbtSDeLTfpRR6eDtP76te2oMq5gYQm49RTd/CCTkQH9EK3EaPhGyo",
-	"4LCNl76XldwcWpl7L4LWo799f/LuyX//8PzBP14+/OvFWfSdchsT/F9bsI3LacAVjtnf8uduLFTMPUA2",
-	"/k4xaA9k6udciccPG0tgpMKb4kaAb1K12VkPcgSMbDAN9TtlJ+Di/EAfMB8M8+OK/df5h/fOGmTnQ1d/",
-	"VZcpJ/fv44dmWUZNlGTL8SKid9/6be1GTNtikyFBnmKVTl+UMeocRrF8PorCr50QcUDWqrBVkOJlK/ZT",
-	"nq8StK1kVqc22V5exyNs83+K4XApwxCNLO33P1QAD5LSC5nygqoGEaFA0BOasUqiKALg7jX5R3HoCD4h",
-	"VJ7m9InAOcOUBbfQnvhpKYZ53QuL1NN2ru4B8AkFisAyYqTfXAT6SjbC6oudDY/zXBSiJ/7lVQ6iTJJn",
-	"ioqTF0UzP6eZMQOhKT92eePPscpvccKl6BZ314ZhGA+nh4ajfBuc+a0v++Bi+50TG8dkLGYti7Crm3En",
-	"7oKXIpWZyD723QdnbJGXHDCB8C5zXP98y6vLbVGvkJJSuSoNE7WIKXD28CqAcNJFvWz89J3CygoWjKbc",
-	"kcRtOwKiV6a/F88/fPJuWvGVpxrQgQTb8C2ATZi9wr64stnIH3l62fsWSuJmIhCKnl+JEiDoIJrI2ruh",
-	"TvCWV8qsfCXrMmMFr1boTF4ROlIIHGL5fboARBeslzv59aeJ/mlyenI8e/TtYJiOYDV8jEuGm3ZLjK1N",
-	"7EpLlN3WZMqSLe2c+dtMCtnHRq22PL2Mg2j8MhBLBRX65JIlaruYbwwnTJVpGg/iHKdl+7Ifwy7td7eZ",
-	"uYL9UvFr1RE1IPUzeraDoxTszOjqEHTSzqn7Nqc5AFGdF/WY8SN541FHz552SHhyiYorbgLh8QG2UTT6",
-	"c/zgqE5DnKCV3NAAUOcllB+4DGW90Mu6uDOcTyLwAZ533kcI9AMw33y5FBCU7dkdEW5QNcSBUtrC/+Mq",
-	"upmnleabrUPgwI4h4BPZFpW/nYY+mJ3gFTs5OjoC1ufwFcCdwYuWzypEAbXwLPTkgRjpMffoGBLDSe0l",
-	"sY5NVk9cx/FNLPhOZC9RiGpBfmT225NHRx2Om/lX+u9ceGQw/aAdtEetDoz1nQ+iu4H2jBBpmJo5fuuy",
-	"WoxpOy8Kc7G4tJvfWS2Pa7chOI3XcteyyBrWvsMVXHupBiprQ13lGv3SqLaSPisZJmKUjIMhmRW50jMG",
-	"dQAT8/c8w22eU/MqoTR3W3v1t9B9+3XH31XN0xjYFcKBDdLWuERLmEJHfQPOkNXOwbb/xLWL/9F9/SOe",
-	"vDjyDx2dxo/P/I9I9hNzuWd1AUCIA6UBYWOP/X5RpRjcohO3sobfXQl1/8n9tJBKQBU/ugGw3j8pC93i",
-	"MYcqPA1+FFF6XK+xM6nCQxk4pjN5jeXbMIufIlJYyksjt5ojwuiINBjr+NCJvboSYEbl5SpwYpftkbpC",
-	"gwfrT35Z4iSHEAsZpaZH2Px2Gz894NBAWE4ERMbLEs/Sp1fnF4DkfPXAIlzYOgJh1GSuaaFvI72la5mn",
-	"fZAEAMJpka4VBR+Jst4gVHdBIfYjt3P8oFw4YWxQ9GNP/agujkwrh/fd85sU0LnE2hEtkNIN/zo3SorQ",
-	"c2Jc3QiSKl/F4n88dg7KTuauV0Kf+ul1MHCmgICD9V00q+oSpDsHfo44nFMLhyMrh1rqR01oN91RXomq",
-	"yrNM9ChyXijG0bpAehwkQsk2wHo4DNZ55WiwJCdib0L13ONai6pnIJdi50MWASlkDcFwakonYg2lb8w5",
-	"AYs18qXkUuwSJr7UvCDYNeoEbGKcabHZFlyj35kS42CozdUj4Js/gjhrIwhvfvR60ZJjK46OUX4plC06",
-	"Q45SMEJVAhyG00YwdV8sNWEdxeUkJB7oTV6Xnu80FkJsvnyd482GRWZvqpj3AEsB/txXnmqGT0yZqtM1",
-	"VDWiOmBlxmwC5Y2Bw6IFmUC02W2FzTDr8pRKwMakbeIwUlQPE3AVp/pg6vOSdnXGbEIY6sstpAQUTE03",
-	"Kia59QhXWJepVc/K8ljHoppMcMx9dwdm2NYFenPX60so3Bgv/sSLlaxyvd70198KkarW3MisnuYSteYn",
-	"jx6jWWqRVrutjhvC+qHXwvyJ/kQOKPax2JmxUIgEVhXvrYh8Q0MJuX79sgwv6Ou8EK+szbK5sliR+lbp",
-	"Y5QaYJ8fOZRuce8MBwAW5jndc4IedVW3nwQDm7T3HbxUKIE3ngGOY26FY4xX/t+slBpkTijXtqGiOwOy",
-	"+sF5ecLNMRYFB17n6dHREY5HHWCQ7O5pTBXo3bsRArkf0l4XVytv0IrcNPlhSngDy96iAjy5k9OHxydH",
-	"R+j6nzy+ePnDfz342/cn7/bUcgfgMbiPjzDAZkuQ4Ban27RucbqxuMCR3/MjTMQdrJG+x/CPlNSLzj3+",
-	"ZrPLEGN24OGQS5bAwBNnzcwrfxbM+3F7QKwUxivv3GVZtTOy3s3rYNg4QFyLHjxqt1FjJkiAcqC5WOg5",
-	"w2h7EB3svg8QeNiKsnEYfMfqkooYz4YDmV1y1lqkl8A4mpQVw4meTiyK8MigLX9GXrhu/Hd/dR36785d",
-	"1/47gpf2Xzig/aB9N7Bv/mSM2RkMJbTABTHj0x5WQxsgsZVpA6zSJm/bNITfpHx1GJVgQ74tF7OUFBKs",
-	"O5puoYJhjOF3dyBxtRjoXUhcPlDaZgEGAWaR0h/cs5qFKGS5Mpt4yrgDI2F/Ij0k4bVez+3XyZ9Rs0yd",
-	"qbn5HH6fZ8mf23VKaSw+HXLcIfJTVM93n307je/R8P3mJdC//+VjEO4XXFEoI0629WZ7HIbfnU5SWVUi",
-	"1ffWslKi6zV2gX9DcX7T/VGGw6/fjaTqvVl8gaglbe5LQblGF18WfDUCaXJvvGIT7DHQByJFvv2v5+GE",
-	"u/u04OmlKBHfxj1o9feb7M9gKnUPSLB75Y7mPGAc95rSBLUem9piSdaIx3jo5oXkmRmoaf8ODdVuDv+2",
-	"kOOt+Q8dFDI9G7IHKQfufIXlGhWWM1dwYSk8VD3Ftcdeha5YyQ0s3c1ZxTj+qzJzaAUdXF+5FSWzkAkg",
-	"DgblwnuTb739ZB+cgi8F1bvg7mZIeWkzQZxQEFw6eIlEsTOCNe8WbLbQD0x81eYuKIbE3F4Ig8CM1ttM",
-	"mxGgiGH1dmd5/CeKZ7Fa28GuOcWyryCMxatBxYO95dpnFytIy+VZxoy+RkkalTC3eOmjOUrBFjvEhdRc",
-	"12r2U/lT+S9memX/YufwHfsXeyc4lJ7510/lv+7du+f+3zybWN2dhpOwf7GHR0fsX+zMGslccITZQXp8",
-	"xvBtGsoc5AT36oWtNwlpagimJStf7c62uRVF4RMsye1hm7YDc9WOmu2ff/82KITkcsMNb8sL4cfno47x",
-	"/WN6P6zUZUTiYI7XlSxXtoWlrBZgosfXH9jXoZzqd1ha2HcPc8AQJlus1jZUSj0HjB5s6CE1RDEdrgVE",
-	"UGotr2ssfDdX/uCT9dxXyKUYEa6h5KBtbyP0WmZzMxRabWzwEQ0GyhOatrAsIBxvfEfZJnhhbr7dHMap",
-	"8PVn4Z5jhHqthN9II0r6J88oBc3OXGxFmfkcfFm6N+WVqAq+DV61yYj0i3L5bFjm5jtFD9gWzFjnZjJh",
-	"G11nFfImkmqxlgIqxDhGcP6gZLWo80Kz3O2q0rwQc4Lu9J0kC66Cr6ksZlA6y4F9YjMQgznf5AqukXCw",
-	"i7q4dBW+IDTSpfDFQLpKlli0sKS9ZZRa190JVPunvliMrKgmI4Sc4mu2tUIavdY3ci43YiGzHROFEkHQ",
-	"iHkufGdeSMteLL1Arb9rrizXw/wH1WhQS3lp1h7jr8DVlBFwkWMVAPY6J0CycPHgB9Pml1pqzq4htnMh",
-	"mPiaCpH5BurtquKZmFvuH7bhMyW587TDwSq4kSnAVCm4rivhiQ5TIJqTtfwe50tJEhicj7uA0fS2kS1A",
-	"wWC9iTkVUzPtHZ8Y8nIQIWAdf7O8916Wwn5F1LYRjo9oKecQUYtNWCYGpJ8bNVBiwG2b90LFEPPKyUn4",
-	"iuEQZHAMOtjwcmevEWQMJ88so7Io0OZNs4GmRzBMhIW0le8eb2jTyCN/o9iiIvbGtHx1/qWWVb3Bp+3c",
-	"NkLzjGtuoyIWthRxxiB/A3AdZ4YbwLdw32KGpeaXwvmFAkYEElqzEzckNx87/2ng1DSSUQXJCJbBMVlr",
-	"m6Wh+BKAv7EQsecrcrulw2r7o3xcBGStwXUDoSDBZXfF84IvcNPwNSJgc65EZYT8sNQBUmQpRKb8DUTC",
-	"M7QaKPQtQcHXjpzbakntCxseaWT9uMsUyxfgfRi05O4vsFC37ypwnoS3D3RqLpcJ+tILvsWsFOT5aB7y",
-	"7HlC5aAdnw0a9GnHyN/oD2Ba5u+Qw5gBtxgGdPuLBWWNnF2Q+OkQBmtlIwPaxwcecWKqI3GbAY0jDfbb",
-	"LkBbixjOhM7EGxzHJ7en5ksq3fketzV47DzYWXywsbvmq9fBDpvP76V+TZscNP0h2Gfz9TvY6/dSn7md",
-	"Nl+f4ea8spuNQ/ms7LA+uD03nz4Jnn3AbTcfz83W/93tvPkKUoze+c0P+gizwTPx1tKA/fBWutV5a0jh",
-	"k6MEmBVSwydPDDgeRxDm48eAKJw91/xwIeVbIotgrammET3wjpe7T5428DlHH7jQ31sSwdk7MqGdCkjF",
-	"rR2Ri1FXruJlC7zO2FUNYzaBdmFKmSLYdnpIffldTGeSTJRZtFhKE3ZtMp1gKqI5OEJfy+rSnA6gOFkN",
-	"IwX3wPpTBtow3Cs4CIdXBH2IfkmCwBFC87kS1SHx4mOwiGBnLQ5Rr5rch817xoLPvug7SCqNQIxLDwEJ",
-	"MUfmoruKhKm4vuZpr2cKAe2pG9CAbxonWzUKNTVEL1nZegvx2ptB1veIAHqyFRAsTQgA2J9T6HcmdE8F",
-	"4N4eRBsvEH4pyjmt6mVOLKpCWNo5iFDBZwoDDr5xxaka0DcWohFOV/R4wDhv7QNBDvNva13sAZV31XYh",
-	"9g4DRc0p3VloFMyrLeQKCyBjoPdNi5b3en1efd0WvOQ94EKAr6X2mUQhc7diK6FVM3EFAonJllfurDUP",
-	"5MF8yUrp34Vwya1I82XerOq3A4SlUhKUUgXSiaqrOOikbU+NRp5GzW0ldE8+QsPhK7bjqfJci+1ebxw2",
-	"OXULHc4gtluvfV3tW0ak3BQOOjoqh5naTtMZDsLtja+qy1w3WVddEgLsHCPnXOEmW25qOgnj6iLEEffF",
-	"QE/7I+X+s5L1NnI+Vi3Q3V6QOLwsopNd2bb7U2fgEThOyR8BnCCxyfd1aSaS4RPxkujCjKGnxgQhucZ/",
-	"24+VR8g70DmAOUFXdw+hR+hDNjS61R/VC6NoBIx9aSCrjaltsneULfrBXXMb69c5gMfFafXS060vPqTK",
-	"oSyLWyeX/zVXWiJCeHOkCL81fqzEIyKDjaefdaVbF8A9ToLd8Opy/PDe8eoyNjglqvyAWZ7j47GGzHXQ",
-	"W1jIFs/X1xSoPibgDhaOWp66DXFjtksQ3VYIsh+oUjgCyHEE38JY/u/UAHuCX+Zj1A0cM9C8VTouo4h+",
-	"CUWyZ1RYhTKWMECpgTEml2Az85mNLCkhYT0PUM8aplSXgtHWDG2fCMtl+gtL5DsYu27G25AhBaf8wvaB",
-	"Hz/5nvCLl64//Hxue6XXg77xm/cwgm9kfNrn8sZNBIujrcwBYR7csFlz93qgt1yD5gPAo6gOqVgCbuCU",
-	"DStZHoAs21YlXQSRwznyXkLchGkAJWhTaawJ09Yz9PiCnO4WmLWZ7ZuXLC+VFnxE7mMTQTQg8Km7Nazs",
-	"EtShtHvRf1x7hJBDziwl1wxJx/SIzZVon9ywbMPNDm18D33UqXaAnGEVoEOW3K6une2eJY3jgrreLTOA",
-	"lQCSKoqmDgExt6XIKWhBi5KXmpXg+vM1IWbsFSTTd8jRMKk4pwGXp1ZMXpd+I5qsB65v6HDSKEBxe+YD",
-	"a/Nh+cJ1Q19c2N7o87uwU/rOsSDbSDAE+soxob/K+JkmNfgXWVclL6YenMDXgbClMpRfw2aJQMzabqtK",
-	"20OudDO8F3K7i13qaxkzzMWT3pWoLPrkWm7ML9fO3JDVZhsgqK7olGo+2OCQ9+TM+1R+MwDH/TClDsYE",
-	"AAWZhNLRkICmGGeluKZfoWIWkeebl9HrXF6XsVjD+JKkUD8280OKYp31oNiC06lcEU4s9Nte4xlLMnld",
-	"JqeGs0O39AAAzcJEsYX2mdP80uxHrsHSaJ8FUNr2oxt5hY8qT4ykFpHnBzOXp+Rn9tn1sKa5CkHEHFoo",
-	"zg2ixq8hYZ7Gav8c7Yox1HvuWjOfXmKL5s8z36r7SFZ7LapNnIo+8aVm5mdffCecDfr5MBm6BULRfy1B",
-	"svTcv7ZPINmQuxaA6W3NTTzXGKqQa6bWsi6yEYGoYEtFuqV5++DvzsCmln3E7xRiFd28qljNDn/nFnLF",
-	"RKmN2M4Wu4BGUrndQXCIWOcExlwInhmabJZfMpyIZXnW8LOOROs/ALkjwKc0Q4vnc/D0sj8v5DvFzAOt",
-	"vPd+4MADyo7IInqPFIJXJYaGITODRYXpBMFdNZgzrgPAY1nVG6r4SiNMeb1aa9a8hnE/JtPJlURDAPU3",
-	"2le63b21TZgPf6dm6AdsypyR7fCpsAzJ4XePicFG2x6sHPQQo+q3eXkZMTiCE1sul0rEzESBLa5J0Z57",
-	"fqcYNAIbszaStS+YGyw6FA+hyuFj7Ul7UpMoSgGHIkqH7lrk5eXst651HK0o3livpbTXRFjIgeQgxyd8",
-	"ZRVb684Kz40l9oUlDii7HlZ/aA70uRGtfY0ThxsQXIoHW/8Al2+uqzxC4WE5TeeRWQte6YUwSltP4Xms",
-	"cO2ew8iekcNR0QJtOPHQ6nmbKeNhHnc6QWHsNyXaQkrkVM+RO34MDitB1fTVjbCMzLv1QnceL4o4JyOm",
-	"3K5wB9GuzYYhyAbsIuVufFs9LtgzcsCi3bVTaiiEkPAJ33/81TpdvyUzdgaCWCK+sMRiqxm5n1ciswiS",
-	"+zXOYKpTX08VBz20TTEMNsKqOj46svk2Pi/Y4eEARHAmUouzMUp5ccQRUV7eBuUQRxbTurAoeWZRMUR4",
-	"DlGoZYhxM5hLf1fR93IryvFnqBNpD6/37ZNZlVsb593y3jwj761ESSpI7VnsJqeTNJ9Q6U4zsDb41THh",
-	"W63JxjvJxLaQO/aLXLDjh8cnTJYsze89mHQSqiNQ6pQrxLdbjHpDX3Ycb6uTKRQLtwEYomyDgdxgijNE",
-	"cylIIoOgXBfkGy0SZuc9tkbY2tm6e7DkmwN8A8H7y9wWKjGvQ/j+Mgg+xgDLEkJ9McTSCJbSZVmQ4eEA",
-	"RIlDCnjGXZmgx9BkIdTJturXrI/IggLEMXwCUWQYaZ0ElcuN5K6GIrQnt0ZNKIj+B4+ZeeaO/dm4JKW4",
-	"Ridaiwv0LFOSZwnKQ4nml2IO6zUbkaEZrSs+jQGxQyuOEG2tQF8//PG+0uFdzXdPBiKsbiT30Hx/ew5J",
-	"W3dj7kioR+2gA1jEeZg4uyfx1ZcP0kGpK9uAlTHQoBCEe8c9GoI2cxxzKnvyuOwIbWT2mpdZYasCYLhm",
-	"XPkmJXho3T9JFAg8WtPQ02epltWF6QeEsssYpNhHYgmQ3JMvSc+GhxFTRan61tFwjRz01h730gfG/0ZI",
-	"VeZZum/qH/IsxQbamdg9+YruXlOQsgixW5Qx5dMVR+jlg/MCV3UPAO1hwZ2N4kQUsqfJIEigYjauIRpt",
-	"FSdeb9ihqFOCbqwEAut4rGU8R3FMfQrdGxEgSb4feCO6XgQm3xZx+zWllm6OMaN+uZ2SAEWmCFwfsv0L",
-	"qifLNUdhYIsGbuAyvoGp+YIlFb+e+y+T0MHYvjhLLUo9twhnN8aG9GOcmzHepi26P+dYIX5ui7NH5Clf",
-	"Mj5mj3S318OTZw+fPX5y8uzRPshcwrqdY1vzvMzylOsYEs8x2wheKp+Y4mCDFft88freU6fsuWEc7wfs",
-	"VVtZKuELpN90CQ1VzLcjyLIfxiS4tEfihnWOx3txfWb4Vhxq7eAiV3uknUPuJ81XMYz8Sgg6fm+s4dhC",
-	"KFLYrunkNpbk8E7y+iovy4MnPKJOF63Jzz1bs83/JnYHhlaOn2mgTLVObRvwg3AjWWl4OqVJqvHRWO2q",
-	"XdtKbsylWasbEFFcXjjcUzBKSBJpJXqiyPE3o/9BUjIqhSuj9APXN4IQrF5jmYKNv5MqCfk+EnrOyza2",
-	"vov+t2AfNkljorQsIMWKWgoolkAvLW7I9LehyHBsHcmiUJL5BzCWy9rHbERGT32dQyEWw8SV2yKSNiM2",
-	"MHkjWNh8O7eGqXE+o+e8DGCKpvg5gDOCz28+ntlGwcOq82KgjMACAH3gUDubaq0guZUCgZY1ZiI/3/li",
-	"wPqm7MABqB7CPRuAp3sU17NU51fiOW14S3s1hwJr6nb4ajw46fOWSuBREacpy/JVro0gV2aiUil4RSEv",
-	"d7ddi5IsuBCDlmgAvwDPHIQfNGt1Tdb1Ihr2EECyjqhwbZ/ugxyyv+9ZNloWXCNrfhyUlUO0xv0Gx7Y5",
-	"0do+HndrfHizXYvxiqJQ6HxR7HotW2anEFp4W8lVxTewMblW4CRvFZc+efT45nKCJRaHcD35f388u/cP",
-	"fu+fR/eeze/9/Ovx9PHDb3+c/HtZfWDUPXdFUN9k7K67Mh2utm1jG3v1BDPbtiwN0Hq5UPcfnrhiGse+",
-	"tkK6ye733D4LKALSr5onNMyEUEQWrm7nje+Hnrh1gG63eHZaMrXGQpvNEirtourJWuttcpfEGZRPuXET",
-	"jSUeDJ/v6NgH10I54GJu6M3787AqwTfRAfbWXjngirdK4EEXWa+X8L3MxBkg7/X4Ci+oWCjptLIMoCI8",
-	"6HjnFGb5SsRCFc8IwKzehBVuqfF8VcK9lsrNBkQrQGnnO1nHbY8AORAzB8mi1gQBRL2cvXjrajncmPv2",
-	"ZhzHl85Ha7Tht8Mcv5E2UbtF5/i8EWkIECCOCo8/uqIWWNvhO9U7lJsigRN2KY7KLsXU7n8fyZ3bGMt2",
-	"jE9u83NHxJFlubqc++DaWPiEq+lhI/W0D12i0LKlq9tOYZN5yexVZNgp9FKr0aGF8HxP9REL1Axdo4Rm",
-	"a8pfV7kW7XiSXFP5LuDmm+ghwP4qIQ5Zta1NgYgVuqo0lrGjebtshbyE1GQ4R05oN8IQ1raCiBF1yCpZ",
-	"+bRv99x+4XpBZY6ikFhzy+wbqgi0dnezc3G3ZFgCizYvKJ4wpu0KU2gGfUPwUJh87RNdHNWCmV/wqx7M",
-	"QWiip5hiN3QviCV2+QUyPA09ndQVX+RFrnehsrlUuzK1aC9XEF0hl0s06MtqFzXo42U4In6Jgh6jVcsK",
-	"sRwsq9yI2XcRblTYaWOWXEujd27k1WhaKfLy8pDQjPIyjpO/oVzHdh6q+Z7B6aMCuNtKmitgeijhYRdz",
-	"SPbp7QjBxQ5sufc6LKWOuhhDMs5VGEVIifs7MgECElQ02L/WI+kFvUl9ValAVyeQPFjStKgh5kJDagKQ",
-	"RlhDy4XtdgpWjS1pE9l82tGYG+HFx8+sRkQDcPAfGQo9Hh1LyZUsVfz2ybWNmbdgXUaJcvvymxTjohCV",
-	"HtGptOwqUo6QL42mNgc9r5ehIYYFxOgjJjS3sdRy2Y7Vz5eN+3+rGlkx4a9EhlO7XFDD0ZXIklUbR8+i",
-	"xNrQ/WZKTTgpUSxv74BvNIjsbeT9b7j0HMxknUF8EiklB7kQWA63KDMvTTvBr2NDT+O9fd4ius6wu26f",
-	"bYECyh3mFSxvn9j5+Qa1VGtXSTUeEz5YSTVXe+OJPgkUnj/buor+UjjotR52HF8vrIdpRhe5nptr9ndr",
-	"OW3ZLfu4f19Jrna9uhzK1c1Yo/oH2idmgxbcURO0RapoNH2Tu3VIkVdmYtc7/0VWJCX1C2PEVFC8Jdbl",
-	"BT9rSAXBb18oUMB89tOPf7QPpcGNP7Z8H/IsfZ2XuVpHsBoKeT1UrQyj1iAKZC7zLEXEp4416ujh072u",
-	"uS+1qHqiPuEnho9iTIzPCtlW8irPAKo0yyuE0QK3RCWvqbaLv9r/71Rm4j/4Iv2pPjo6eQy5Wv/xdffP",
-	"lifx5OTp032WmCVGpuOo+5aVQoB6o57yJfuwFeWbl4zSXFFnQChgEYnniDsZwowrtx42pwN2hC1qrdvw",
-	"aH8Tu7SQ/HJcmGjfHM/N5h9COaKEwmmYKKpp4Dkh4VNN5WAHXVkdFwGEM9rwHbss5XVfwGxdFT16Ma3Q",
-	"d9RlD0xXxwNfGUUIphVdCqpk2alGVi6L3LtLjco9t5x1cl/o9L4tQeX+mJmXTh9M6GnrPQUD+oQKkGLV",
-	"UciPmHvQ98GyViqVMGZiU4Ff1gxtEilVZoc+xPT2lf1UAlKBW0Us41yvsTjxayfxS5LQzdNbEpIh0FE4",
-	"rite5ZDhNvq2Cregnw9icdMtuCC8BEmlTqlwb7R5qiY7PnuBdrGvemGrhGxCm02oT9a7PbVoJcgkSFJF",
-	"mChUphKfNN+EJgdR0haWLf3Ls1tWuxxZurItFcBqNHapSUZTT8ZDp/ZzScmIrRgmrMs6L62EMXQRf8SH",
-	"URqxk1e9xWu/U7YGbskET9eUYLjUVprAEMcGoeK6j87h8VLfvlhpGuu0NeOhJbu1xOU45s0DuT9CxeXb",
-	"hbTGIT8/BTifVqs0e6BqMODPDjSkoA4VAXH6UosyFQFuPsYammkZwsi1PZpwAQLUg24ZEPo1RCpI3cCQ",
-	"DbNKZQ+2WzyPMeT6iGZLSY1+xJTfiCbIHiUXyt53BCKKrjS/xsrZHgCw6nB81Jan4p4SW45BVZj3p6ZM",
-	"V3WJpmct2fHRycPe6rlBII6Tmj5+fv72zflfR1dqwa0nTU0hHBO82U/Qtz5adC5uUkUfd9JoKVttZNAe",
-	"oxqkTEKSEGYSZ7lKeZWNNLseDCZH9HEO84tmbuRlrnudaFp81Xhz/df5h/cMm8Hy6exjJbVc1EsHKgyw",
-	"9GAnet529Qe5ZJr3lOt+dcFXvjD5l1qCR0NLc1ggS9QXSriND/MXJcv5hiOgdkTBoEkBSojhYpkfk9K8",
-	"zHiV4WJQG4MgWxA/3leEtjZSBd94J53rnN6GKtrqAIvkULpbNcq7DfFTwARgqw/re5wn91NdiA9YLzvg",
-	"E8OnMiBimxcDwOpY5rtXULIP4NxqdfOphZUum129zS9FsWObXEFpeS9U28pOl2J3LatM/QaW5XjkGQXt",
-	"BWe7RfWBt7pJp957Ha7uXr7yNlf69pw3ZFS3kWyCds63Iv29mR4Ww0F3kmLH7N1zthBLWYH+LrMmx/D7",
-	"P8yWXgIrUr77YZ6EBUtKqb0ykom0gHR7yC29XZhu3Jji4tdX+ZUoIc0f4lnFl5oXHiCQYluhktWQ4HAg",
-	"Q4gHrgZbvScMs0N/3T6ixFLwclUbXo3Ah461WJ+w2Ve0RsHGjQw3xl7Nlk6m9OGja8EMLlSZukIJ0EqA",
-	"kwdwO+Uyrza25gLpSBdrsQP1G/xiRvmVsqTQuZ3FHDE/OdQR0osP454fQf1664o9jg10DMtjdswsvnbk",
-	"ntS+gXKM4cDOwAqRxQ39qh/bhlaaVwAwZ+mbHFbWWHfYet1CfY4I0+PUU1wKG9X8AgikZZMjVX8BEcuz",
-	"tJB1NnPAFWBYU6f376OKM6P3Zikg5jbeWcoKUJ8mp5NtwUt9/w8w7rh7peUXxgJPEm2d1oTSDu2MZSMc",
-	"XkQAZzs6P6x1BsU1wQqzxc7IAFNLGWpXav7VB2a169eRDyDs7RgK498sAQ3A+2PpNH8TOxcDouuqJCU0",
-	"r+xK7pFYNvzrG/yxMbyDJZg+SowHyGHkQtxbDhWsZRWNYf8oFYZF0S6YZ0WpyQHE4K22sSC0X2BIEAVM",
-	"zAaRclsRETCq7Up9OQxtZVvJRUFrH4kjQUc/3KRoU8SaFrK6hPvfWXZLVpcOnwzSZBcUzn7Dgu0kZFo3",
-	"Km5HMNyfh3f09ip6QB23EBMpLDzC7iG9aShQjTeg7iH7qcQSIpgaRWh9YFQZkXlu+4sN83tzh0TrhLi4",
-	"9giPdLHw1izmYuCjSGuymRNxNB0bPx5U/xgxCvMWFH2y78TRFFyAuBsQyQVDJjE/9JHmMT/Dx08fPnj0",
-	"8NHeFGgfdu4dno8fPXrwaK+DNsxtbQWA2GL9nY2izEaIf7MQD40nbFSOqym03xHQHwP/vQXbu83BPNey",
-	"EplNZ/lNSyR8QoaWF7k7DrcYeNDa7hYspdFMZ0hQYrM/HtoXQXMVMRtonWA+F1kPokejDsteQD+utdhs",
-	"9YHAjqOMtj0FYeKLdCGUPgAJ7a9SadBrt7LSTYd8tgjFzdNHDx+cNCMTHlDC1uh8kW52aDiHRoxJxJ7m",
-	"Hwijb6NRdiSAEbhjWMkzEnY3hKzdW3opiPwHdxnECRKyzroZRt2Ard9EgfOKAhqAKuYQWLDYIRL0aOca",
-	"gI9H634gEMqA11MunWN2FoYZ4hyTME7fe0cDOIFay71c0uOx0NratYiTQhiDFl0tc/VgVXJ7/2ByJDgH",
-	"BKBdExKrN/ti2BMiuThkxTXHjIksv8rNNco3ElwLmBXRIgu+5WlP3BWHyubNdu19cwSyLsbDoREJ/acY",
-	"8W/98xztWyOdaStXeKdlOOXVCmrm51UrpHhkdYM4PHxPtYXb9BbrKJ4l0VldsL9ouQLJ8SYuHreT1KVb",
-	"z+FaC5+iyMw4vLIHDXDDdyyThhCTq1xciyphleCZwvhiDSn/4msqtppgGJCSKetRwYtOPklQbLGfza8l",
-	"S2zlzgSC+TLJFlKvkdB4oST1Z1ucsss8vVRTtuAluB95SqcHkjyoTZiMa9CPNbTC4XzMMXFic1BGdDqB",
-	"Nkba5szS/t22Zz58DNo0nz/4ds3HM2ybNsUbVpondjxARotAenEoLEJtDIT2AOGoLsQZYq1GTgGAeNN5",
-	"29fKC/ss2Ep4NqfM/rguv6+QXZbzghAr9nX8kh4FpDijBmfxLrEKep+ZFyr94yNTVoprz0zY21xpxeQm",
-	"144dj15bQF+MLe3/uKO015NIqn6/MIu4uTZj5FpWlwxq+qBTdZmXPWJsFS078Q71Y5aX21rfoNLdTbyS",
-	"+I4aKkdLURHAjqBuqHPjvv704R1LC16rA82+6ksRD12Dv9Scq/kvTXyUgHrrkpbWPNbCcgse63dkQohn",
-	"iOUsl0BgxDHCXESqHG7L8e9ygWUffhf3JhrS7Pn3Z7rJM2ILMnXcL/CA2q0OmBlRYh9TPUvjoj/ergH1",
-	"wxkFmbuS1xZhWhSZsqClhpASMCBVWIkoqQTdUAneilRaEQkAq6mJzRa4UVfqW8gsIvG9RgkuLy+BQHdb",
-	"QdAHp1A4CVuj3eWXAtBmU5FBeJWRTnHP8/LyO8US00XSk4VbiVTPs1xtoSJ7NzIMogwyifUy6tJBh9kp",
-	"ezT/eExFAK/QpdzA+o94ZIAA8V/nH95HR3tDDLg9MIWnLHmBwIH3LnZbkUzNZwcAeO8l19x8RzaSe68A",
-	"oOPeG0oXNT+Rwerea+Br995YoD2qq/eJ0DvuXQDpBFPzJOrseY3aPUem9WPzn5OEUUykO+sdB4pZwu/l",
-	"uTfdbXsACEJzXaM/c4BNb2C8M39wNbdq7ogB0Hvx8kRUHaM/ll/1VZXoARAM3M6taZSyFCTKAntw1KUa",
-	"xYPMiCD5xAH6F3IFVvJybO0vz1nOsTX/xaegXf/tW+jBf34PfcVBDtsQFMHSUzEql5LES4a0NMKg2BeN",
-	"1xD3upZh+CWjKDgfwmtTFSgMEfjoNVdhwk9Ulp2jxWxk9p99yVnUIpxKXttS1aKikpTZtMGoZMUKuVqN",
-	"zpb2Q2xDdYJQI8sgM8ffr2QKHJnn3Oe3oD5gQvRQTE4ZFRer1L4eQBgQmTsjI5qt+rDQ3zVS1WEzXMn/",
-	"hUg5RXRVSCelZJWUG5vAk1cHjUFej8sf7fHeuMVxe01t+unFaG/aJuK+4/TS6zvdyw/S1ELEk1fvvv9v",
-	"OtguQKVJWrkC0AgtSpaXHfb7qOEjCX0jD2KL5xWZW0WUOxt5BCVhW4/S9T64RRtnt4bgYjJeY/e2s76N",
-	"uLt68Kks6k3Zzx/z0rC+iqegZ4DIeDzrw2IYzDf12x6U39psIQMppd6G2r9LpH+zhncRMBivsTLeW+OJ",
-	"pVcAxMyz9t1pREtMkEKxiL3Rysr1mdhCcauytewkyqOi2JXamgV5jI43+8SvA1daoJ3G1Q6vWZPDoBNW",
-	"QoXKsntGmAmFF77NKffnAEnldSU3Zx/fkABiPr2GBmisn9CH0Wd+iktvKFvhEz6CIQHNJVskg6DlPUgb",
-	"2Bi7BmeHEuUIL6kvLNSHbg4gVBRZGkRHOcvaj7+SiDrJQpxJRED51UHrraW+/8dfMeUjz775J70Y+e1n",
-	"h99otg70djITTM5fvX314oLZ96fWajozKh07OwfVDu/4nyZKlEpW6v4ffpqwH/766tOr5tM/1UdHDwQ7",
-	"OYqoRndqL2zb/VpZPb7UYb5XLlJTQx2mQQsRaqV/rGRsxMdkxjqoyoC6mivtCjxhJE2uKa2MrNFQTgF+",
-	"XwkoZlaoPsCh39pSOazsVn1JoUO4qscnT9vAqo5HBXdOMr83O03AObThO7YQYOQkoGUbxUsFu+Oq2niL",
-	"VtvodykU6HGK5aUSlYYgG0plt34+iFLHyGdS9oEoLCLJ0exkdgRX3u9BB1EDXIsvAUwXBmVZdu3yOe00",
-	"kNRhnol7LIGJgVhn5jO1lQsMzZd1UYyIMzJ7sScI2t6p5t+LKHphAgczcZVb6N6D4Ge69QPWjQauKUu+",
-	"SGX+sczK/G2jYsiy4cBC/8Rp9n+mhDQjxJr2S7o9/X3LEvgmYelaSmUW1rpEPa/4TpF1dsZ+cO5LNzDd",
-	"NedWFC+9FuklhGHYchNBIQOIcDd7thZfeSbSfMMLmLCtk7AWX5OG7/lXL8LaRXC43oFla/LrTxPDkX+a",
-	"nLKT49kjcyu0IVktLz92B8zeBSNvgAiQ+I1Y1A2E8jg/GEOoAVV+EoqwBYPlRf3tx19h+SansHg/dya6",
-	"JwqnrXm7RO0BAxjpjbHS+vnSkBL4TW1goE2xbF5lB3mM/GreSZJSgw+pWwSGwkr07luVY+zXoQLTzwFw",
-	"86O7ovc7FmpudHoCPDqKXjwJIy+P90FMxwGtj5tt7G3C1sBrm+pL5W1wzk6fyioLq/1TUoiRQvKNeW48",
-	"LlSfYNADmo/wJ1Q1mGu2FVUusykTX9OiVvkVBrCUQmSoMKRoOr5BZb9B5mOI+I2OuT7fmovHxi3AjUZh",
-	"XHijqLWstCgxc/oh+1v+3FwsdF6Z4jsAZjMnCB4nKSti8fw3s6bg2plpHnSWrHoYOUyWn94xO7whTwvN",
-	"Q7hqzqrnWg/WYJBw/LXVY/ZoUtSHIjs8XqlJpVFArpsbibsZ7Quxk7ZG/gERYQ5HIFpr2Azf8Jwuv6l4",
-	"yYwAZ7iAYTiUV5lrrMAugpHYizYoNY4844CA/OmA+ehcVNHIYwSgOgyZpg/v5ENp3TIQ86DFFiRiI+6z",
-	"a2vbw5jAUkJqR4NOuqER5k2jVVrLVidUYjjxA48BzdANu2d1rkT1wizLMk+jeTxx5PKPAWB56l9HAxbd",
-	"Q5jxhfGKIsB4CZ9HfwFXTC4AjhTjGBOebsQskxuelyrpQS0qV6LaVnkMyOP8r2f3Th49NspPdJRNhSDa",
-	"PpRljHPlIigO3SrZrFQxXLKZb/qCVV6+PyeQAXMpvfnIKLI5BJduzMFq1Ut5YJJnKb7qeeVruPagSVqw",
-	"vxKyrCuINGlunsNWsitidxtVd1aXhVCqtZsORIqgVNy7o0WSITTfOcALHVJjVM+RO41/R4liOVf5quyL",
-	"T1O1s1d7+njx/j+iCZejwvUdyfnGHYlaqmpMJlyM5oibR6djTx7gDbfO3+hym5u7Bc6FrrcxWH6EfhsZ",
-	"mw52jWbsOSS6RuNmDiqeu6jzQt/LGyG8w7V0e0vmQqzV+FV+RW/sXVwPk9eZWthvdPUpsuOAMmf/1pGS",
-	"A5njBOEYQJiNFvII8jIeNjoO5gXqBVhWaaNlDghUHFkpy+ynr5N1O4CYzqAOiGTUQWReGLNIFka6BkH9",
-	"wmAPr/OqrYTMeQxRKXh6+fvjuIRRjW7pIyVH+pP7zUa8NjPuLd69P9wtdvLAhfjrAZTTB9vopx+9+VxF",
-	"yO5vNoJxiDdv+I6lsjSiYJMwnKX6j7+adr4lcW6pe+E/IJySREHrNlA2x7zphK0EAHmmYixkY3T/3WNu",
-	"VYIl6Nv6u/C3n0crOIy/WENWcPOQS8KApCO9lEUhr9FFPHt/9u7VLOlzf09t6kpieiCnQ9B2PJYSRt11",
-	"9ZJPFqyVIS9E6+Sb9+evPl2wN+8vPjDrtmV/ysRVnoopGCn/zP5+9vbzq3P2p8ABPGVEhH+eEAjvZCuV",
-	"XlVCnd6/74FpT54gMi2kOd7PZXgj2xe+FAdWC+31F54pUq8Mk5ndpmxi+zLoYexxIJ+x1RQtlZp/m76C",
-	"HkdAt8LG5QhIGXnZS+QWKqit7ooiO+ywIb8+BOJN57oYk6tL1ws8PbVDG5qPugvmYYHbbspAtNjGsoXN",
-	"qYrZkVS9WiEAzzL/GiVcXxs2Cm/iY54iwSVrvt2KUjEQHXIF1hngKdfr3ewg7VLWOpWxk5eIMlNJu5y6",
-	"zRHF2h1h92FMD8QiKpS3FeRCqNqqbyJah6iqC9EvNjKEOdPO+Z6JNO/LRlea1s2OBtDCffLd3MorlQA5",
-	"dELOkBB/juLKp5NK1hq+gTzViUOccI1QdjVCytd4YRb5lYjWW2ob+2Gkfg+GI9eaAAe3inQkaMl9xwZh",
-	"3zJKCpj0VsA8EPFjMJHCubktol0L95VrtpFKs8foxgjNK4udFgMII4egivRUiezFwQ3Lk9naYXYq07HA",
-	"uGPgM/zq0VBwegHFct1DPZXgm5YgAaOanD58cHIEGEpQgI2+fPr4IX5JoQmYnE5eTdMFuAbmcrkEeKfj",
-	"6WTFtwpWtODBD9AOeAXnQLeTB0fZxH2eOy/iyaNnJ0f2SVzlyfF/Pp/4L+zIjo+ePHjy8Pgp1I0n47zr",
-	"h2Qja+/ATMnJ6eTk6OTxveOTeyePL46enD56dvro2T+GcfcleEDCVx9dHD09PTo6PTr6B6w4x1zvE69Z",
-	"UjSjQvCoCfoQojk/NJchQoIdV9OmX8+3ckhRvcHeUFuAMkPUM2A0IH6197l4qIA32hZD4Wwprm35ICaL",
-	"Nm5I7nBIT21gkeAbiy3h42VMX98pdnLECkqUxzRzw/itsvQnJQRLVkLPoSJQ8meHGB3Wi/KVoUqGCSYU",
-	"jjVyue7GmtOC2qBprzFLwKNC3sbq445lb/DHvp7Hq83No97u8KjVmXWMjAVo4FsVL4wgl1qUYctGkQZI",
-	"g02uVOCaw3pgAuoHen8d+ec4w5PK1jwLPXWbaV8K0NgShPy3WxTHLuPId03W2e0bpbZSHuQX9Yy3p9OQ",
-	"Cd9Vn45/j8qe6jd1Ep+P1CLunsPoXoxyzgzk/EHT3ynPO+MFFOlS+Y3GuTc3nlq+SXa8ve66JRe2Bd81",
-	"QOkgcrqBgjkqDcu00+9/gHRXWyXVcAIzomBSN2C6oVy3t2qa3xS7TOwsaHZc4gOjlM6WWhU0cw0RxMjK",
-	"bEy0D0GAcqk96RMH5XuiPOjzKPzn19gWfvHZBuhBboXSUUtnYrTBrciSxiUP4c2El2LJDQWiGUsIEDY5",
-	"bVIePI07prFAQVoJEP13Qs9YUpf8iucQRQCvBsct7ASs5lDCDSrrYuYsr4QVRsIF9DKamR/MwwPWgu7q",
-	"ujxoaT8F7eI35651/PzR9WHXOuhp0MPwsZILANS0EZXW5OvpKKyuBPCDrVrOtvh7y8NA7gkjc90epNOK",
-	"KP46Cy6Z7j3WuWRCmASgvOC+mE7sMw3hpHkre65FYka/ZnQnNmrUsW5jZDINvOsz/ZyxpGEESLw4ihNG",
-	"aC+tWAcaoBUNzntUotnJI6PaoJrv4sOdjvckjBUXu/86+scPx9dvfpG7d+cPj5ff/8d/BPHiVokm+EwU",
-	"LI4fRALJ70PM9LfpIUVBrR3KcEus0H5QWdD/OfvHeAG/T7L8AN+bI294o6JMEXMhmvaoJJEanVJ9iC3G",
-	"RsJ4i4xT8zDEFNyZJUvMbiejjDPNPd9/uoj0A6/N/zEWHse07sTU012obpZTm0tMmfjKU13sHAY/JL07",
-	"3IEZu5D2E6lQW67g0Q1owBW/DqAfkhhgJOCTzOPel/GHI/W4JvOMax6LKA3qAA2T4fhubb0SAdApc1dp",
-	"P9Y7XWutFOeE6+SwsznHR+e5BWPp9nbclieDZKHPF6/vPYWiIhHiPKSGOEK/zHuI+QA8+H34IG9Kwk+Q",
-	"EIXBC4zTM+L2pdiB6akSW8HHxyV/VqKig7C7TZTE8FGLuKnito3XZLeCabGEq5QkZ+lYOwpnWGyA6qxu",
-	"zX3HdSMj1VlFCp5eejUB8tV2HgK8G5Q7EB19sxrzN5GUBsCay2gCo7mU0rpS0pXcgzBOKATbDNKkcxBP",
-	"uaZg0b4Ltnd7EnwjadQylhDakZcQe1Eo2ep6lOIL2l7veMys1/lqLZS2ch4cdPRaTRln27pagZMs4xtD",
-	"JWAjo2bBNnY0cihIUeSTbJ1KbQuidq0UmTDXIWpvVmHjK56XZJgDlYMYIGcLnl7W2xl7xasiB5RgpHpD",
-	"x9oIeKVkhSxXosLaMPsDVixktx9+Z1X7L8qPkqKt94ufFDlX6RBU3lwA40VPfrWKR8d3ouHh2hh5aDf8",
-	"68hWNyj27H0ylomCI8I2sE+cz8DaGsLcW3KnpeWUFFePjREdY1UVy+Fa6oyNdT4+OjrqelpcIHTbboXt",
-	"Slu42rFPON6cFfLaUWf0/AzJmN+G1yRr548itU5Onz171pmB+7EfZrtt/L4J1q/tpn87fdpJI7MYz8Ac",
-	"arE8BR+eDe79MapqOhcaHIaT49kjR+3HT4mYT05mj4haT44hDRNzBfuaMrfT1szjqJHgQxRGeX2Nl50r",
-	"r7PejRlF4VgBx53SwqM8YOCoyoqEqJhELivr90MmTjV8QKsiACoq7EQV1xNc6sQieivKjfL5tBEkQxd6",
-	"3Z2anU1YwAvbmjJ5k5ywkMnGAobRIROt55a4jbQ1w/EexnRP5MA0JkiagkznEMQcbak8m7GPRk3BGmMJ",
-	"EENibu6V0NYKpg9IHo1nrXYuB1inG1wRjpSjULTBJJtF1mwxYhIelxYVdYzM10OOsAfwW0JrScRHhl5g",
-	"B1BjIC9XhfdYe2z+rgg6RCsAK0lMJlbBoz9x78KSBSXpgfE3oI9tsC+YiWcoapMr1VtDdUwusIikAo/e",
-	"Z7Lvxp01SloaN6fZbXgKUEJoHbcVYm9uZGrHIwFh25lPG3zQcQ1Pn+GGDNwZ3fjVvoiSWIxIIxKkEdzR",
-	"Ydu9HvEuarKWzhUBNQjJ7I3HF67/5I+JzfQCQ0jjJy1KXur7yQEVyuAusx9jibHO39vNw638/vPKCfZO",
-	"42GZ9Te5ePLjkzWgnCYPjrIEhPDkKIFIWuef7UCePsniOYmhW7i7rpb/RgbI+EJeCYoQzP8ZIrM8Ojp6",
-	"9zyZwahafuPOuI7/83l8YEMIQ48ftgGGpiyZU9z1vdtgCt3WTcn0upL1ypARNnU/afpOuysAYLYjMoft",
-	"AdgXpIxuCvOlmVaqnRJ/HowjloU2FLDqKkHFrao4tp5S1PCbBR/CbrBGfa7DCCSAYFpDGdlGCbRtJfqC",
-	"bEs5L2TaqPsUYlT1RcUeaFDupKDZhZr6tOUCk9LQhOsXK8o4Q3K4tVMq3NMBS0sErPiu6mVdALuM+I0x",
-	"kAsRn7m7n6/XsvCVXllCtg+P+mSNISQck7VLloJVdVlaX2ZLRwQbBVy3ttArRHpNfpo8yh4ePzw64Yv0",
-	"4eKEP3m8ePbk+Fn27PinyWQ6ob5cyN7caCQuNhK/krUOvvO1tAyrPzmaTrJKOt3EMkrfTvCdb8gs8S90",
-	"nI6syd98OH4UfLTBOI8fPXrw2MUiK3pKaVnxVRA2+fDpoyePIdc2JK8HoDMbLt8Y+SMfjOmatV9gw0af",
-	"8gGazc5Ojh8+efj0weOHT+nnZp9wHYLsNTn90aMM8hQkJRuoTRg1kyMjdKQSqMqnd9bWSfp/9L5cr0U5",
-	"X9aF0V7/KUuzPPDPaQxHy5F413in3J2ENzRgAqPrULkQCnAiUjovFF5WDtchksP72+S9fmucuUFtAdjK",
-	"Z2tC7lDwmBC1nig4t2G3aMMekr5guiYV3GUMX/v6uNEU7PGMQ6VKX0OuXeqbQkqMgGoZfMHTS0VOHUeG",
-	"hvJwDcJaEwVX2gcUL5mu+HLZUiH3Y0H01o5pcpYYNCTymTGUdw6Pfgs40QHUGpzrMe/9sBbla/P0N3v+",
-	"B8N+7SJfCrGFL8w7tGlmkQN0ilHJWu2z1TomMbprL3bzVMTOwNQyONyDcI2mnrfZ5fZswhMrMaV+GeQu",
-	"onxImrl5lE9IPYNoC4ZzckUF8rX0gcpTcj7lDcwFjIeXERkqCHcjedReo+Mi2r6HgXwU1Xt8231+YZvx",
-	"0yJ1vx25BHMxFNhmP3j4mzNpiW5DsklLFGkKEm2hoXNj7r0zXlhB3R6pZvVeK+U82RdwMnyrnNMvWDDT",
-	"9sjByrQs8lLcRe/+PopHtuBdbWtNEG4RRG+Kgu8a0fZOjz8h3TwsSvywz4YwfC01lJ5Q60Mt+aZTjxsJ",
-	"Hphz8uAEXTwpVyIKR5zcS6ZsIVY5KhXWLQRP3sKC0LmEeqpO+FJj5DktCoxnRVqYMmvVK3Z2bIu6Mtdn",
-	"x9gyPT46Ohq1Uze5/+78LruwNxaVpwXQBNUAVvpO4RMABoS/yBU5nD0sVylL0Zr1yaNHsUtvyGBCHD9i",
-	"MAkv9VgcCwlAUwobw5I05rD5s+RrsjYgG0GbtnpxrUEsqgRYIW1MNUhbS45wbCXjjTyoGTPdW9V5SsnB",
-	"eSHsc5gk5cCqbXFVtDdj71M0fcK4Ldpm4ONoQMdEstvmsXIBz2G6RmUvCrSVbXl6CdjWpoOAvkdKvIGq",
-	"N74vLW/QU+uiGJN7ZxXM3jNuiDQYSVBpht6FDDgjWkPI2fhqPKE629/7zZa8qRf3V825ySJ79brrr6fj",
-	"QXA6KFGswS0F2uzoHqzO3u2Bbj1/OoHGbQCfLFPBeGEOymqNpV7xLK0hzD6V292BY+jT/jD6Fo9Z0pCS",
-	"E8sTW0OF4nljo3wCQWRUUNCgpgqABLY6mbzmVcaSQOBA6PiN4KqujEDRyBjlKzljnWUnjiMJrGbMENuy",
-	"xcF1jhvKTaDYtJUaRz3tdelsavMQtk7N1LPIkIV5lhGchH4dwt2kvWoEZ+ZeRrkOWAqWGGh5bShMy5wi",
-	"BRUHZCkIsZ4l5pqlG8wpGhpxcFiygZbnTgJIrCQJlzPCNDRq1ZGKZ4Yyp2Q4W6JqpDJiJ32m/oFt2S9e",
-	"VnL7wTZpv/xETZs1k9s8fSuuRNFVAR1tjwihyoTYimpYdStMN8AX0nVeZJXoSTsr7HC657902YW5wvbi",
-	"7rkg+LRlEVA630AsXsW1CMVJjpkiC1HI61b7I+bfz0DDFUCHK3LGNreKr4U/P2Zcw9FObY4xMKNebrGI",
-	"Oot9L82MRqN/U3A8tI8enT0B/xFflzmOuDY1eCp9NX5ENxnY7BbPQtrx6QJEl8EGRTmHOwW3di0FB2q8",
-	"Y2m8mSQIBukM9N8phOlQAI9+AMqLCg/dsOu1O2O+XIZGih5o4VVdDdebHcX7OmwK841s2JGrwrLYAQeL",
-	"4ppd5mUWIvQYIWrOryHgvJRzqCeY692E0CsQIZA+KMMb7A9oG+QFrzYWgcd+aZ6bp7JU9QYOxaJWu7nd",
-	"g0rQhR8USJyDAhl+QWFR00kADzwnSKNtUa/ycl6Xa2Ekwh1c8BtZ7eZG54qhj/48PQDl6YwFn621nRei",
-	"0mahX5WrIlfrA6Iizsodk8CbCWm30WaQLFoyWE325iUElsMssV7ugNG4L0G+QZsInN3M0aYZYd6u2orU",
-	"rLLhikZ66E2iV0b0NvQRkFBa5TpPAZ/axlUB3FSexgGneoL4XIJhJbay0i4vFmP5MqFxLmDmwVz78fFe",
-	"A7eCWyS8GWTVvV6CIhVUumhPU+axEViP5igGS+ppcuriwSzrGGBZqo9nDd6wacy6OkLcP/CaIq4aq0cw",
-	"Sk32dXcXO6epe3FqpNg0UmuG46Hlzfu5tS5kAzrsBu5RZJr9xWjE2cfCqHHcuViAeICxZLg80BLf8hRO",
-	"/JOjp48fP3t89ODpdIIYQdCIRbI6efbw2eMnJ88eTyeEG0S+frxyJtqa8kJHwbepayDElvINuNeVDZ1q",
-	"RiL+HDzcGMwR/o+G6h0T8HHeHhN9xnW3sHRmT7Begpf0n9lm7SyqdJ1fwfZHZ2J7t6hYje7dnNqfXfcU",
-	"MOP7f9Tq3y8DFlJ+9ODx0ydHz45PILIErsXmLh7FNu/k6NmT40cnB+1cfOVdSMUhy05ujsGJPwxnbfhL",
-	"Vhdm2d3MaQ7fBpDFzMM++KXzwMmkWzesp0bLuQuzhjvKilujmOJ7mYnPfdl3Bzv/eSXA6gyGBCz8bA3L",
-	"FFqL9ymYBmqrAt4QXcLyJzvKOMsR1VmaCtXOViGA8h99LdgJB3lxKypo0H4FUqbFKsjE1f0//mov3m/3",
-	"/2C3vLInAKASugXf7gZNDAN981UJaXQANEPOAraQ2e42KAMOsH2IWN7mSn+CB1vixyYvrV/leJ+k4d6z",
-	"nQ7v2xkU1Igghu9ZUyJOI60GziFMXZxaudOu3porRsmJVrk3kqd5+TaLSugxcwfAP7S4BAPzHp69m7pR",
-	"zf6DJoeX/AUs0m2tAsHRu2GMRNP75tv7SOyq9U2XQvqK14b2qTbyjSvgQsSj2J+SzRetZ5CvztMi+XPc",
-	"bHV3q3OjtGdSqAjFEfyE26aJ7WDydZG/fXI7ro8v1jUbL1Ri277AcB9FunT9zu72YfiDiWe/GQbB7fHh",
-	"WOd/50We8XgE/P94qQ+sCxpzNWPVJI8AEOCv3Rbn0HRaV2Lui6cPEbhfP1+y0sJmxAsZvAqqaEEV4nNo",
-	"atC6EQEVViq2Mn//7dYFzUTz67woVMyCQ4kMKA6Zp+ASp53KG27LCAoNrME+z4Bgqn+tblTupCcT8CJM",
-	"n7o9MpizrNE0WyTSobnWYgfAYLTv7mgMH+mznvr/DVB1MMq7jbIuC5Zkldy2HWHopINQH5ZkuSKLRoJQ",
-	"EP4LdLt5XCiWoDSXYPq5haiDKBAjKNvgIWveMn2jPkwNmi2AFkZ6zfwavMSmgi/CRv3Xb6j5xgLeRQBl",
-	"wGFvHkTpG7ERh61kwN+YaV0EIGS2CgtnHyup5aJe2mMJxcK3PL00j+XKRWzdRbmnTqouAnFBcfCp+bCp",
-	"lWbiS80LlBkM1yAr/ZbrdU922xBP+0QuYj7I22bsg5GyrnMlyK5sHwdar3iuBFmaRaUj7G/8WhzGJTv4",
-	"SArXqC3DtEy2e9kh5pBSAj7ZhsUy/4o0gXYGLOdf7tjGHHWYxy3YaJt/7hGhmyfuByww2o9a1GNu+Ohw",
-	"yCvRBOV/arH4R7rTwkIGPeaHYbiLTScTHq9y7SVlZ5coJfhMEhjbWOytuCD+ApteWtxxI4WTKjkepIZm",
-	"R310eRsWnKqrXO9AELI+u01eGsE45tsJyvF9p5DwASueXE9Th/HO1XoheZU1nDmwL3D+uALvGA1orTXA",
-	"MoJmlPL4zXlWsrOPb9il2H2n2JuXmNYBlaFcr+b3Q/rDeh0RgQp+YFpeGgY3ckqCV+D+a/TxDapQL2W3",
-	"k5c5X5VS6TzF29gcC04BAJZ5vHr3/T1D1lzniwKmp2w0plwuRXWKjE1NfSorr9L1lIkrjNvdCF0Bwkeu",
-	"tKx2iN8oKzFjryCmzFonUnmF5eNa8fwU/i+uREWxnFiUBMWQCyz9pcwLEMVsLYws1UViiASjDM4+vpn9",
-	"VP5UXtAWAcJGdSUypGst2adX5xfw09UDsEEh0KayG67YnzAN4dW771nKiwJTFYhU1J9j+49s0FGr6t9G",
-	"DFnFmuqlZGklMlHqnBcqrMT7nQL4rUoWTMn0UmiY0l/YKyPTu82jErRYZa+gsOIcz25eIXxuYhgmntZ7",
-	"5qFkxs5gVqIKgmO5xhZWQiv28OjBDDqrKlkRYAtUyZTZjiW//jRJZSZ+mpyy2Ww2ZT9ZiYK++ZbYvcKo",
-	"XaWNRjxtgz6TdxQ6OnOkASOxeFxKboQGdkjDcuDz9g7kCAfCZMW2vOIboUXFCikvEQNjK4pC2HvbgiTb",
-	"ur2VcJbHaw+GjRcq2EkVQUGagYMulSMPIktl8gNanxK2BjDeGTsrLbYTTCP5z1cXCQVy6roqRWbLS4Bl",
-	"Y8HTS8R6djDaOJvG2FyBNeT7JRNZDk5uF0a+yXGbuC0lFITIt6CIk6lbSVh3sH2CunippmxR5RmmQYCn",
-	"xOj5cMUjx+Bg3KFql0ASvATzwNQKX7gMLDFfJhT/4yFbWCI0XyUzdi4AzLdpPADP4BpxASvCXUOcE/Lq",
-	"m9XJl6yUQISiUIKi0Mw7GTAIaNg0+V6WAts9ZX/BpgG8DWpnNNvLtcfXBmBvot21SC8dxdLAzK6YVYei",
-	"VPaubCYkITGDjZZidBTJZZY4E7zGITl8y1fCYvgADp9hUIkLQUdgROVemTIAMLGPOVBA6PXCmf6U34n/",
-	"vkeJTPc+8srwmIRMXIGLI8uzML0R97oSFkPGx8dXUPMNOnvLtS9AgmgQPMuIemfshUWJMEIo0rGlbHvZ",
-	"7OzNYo4k0iLXdCq9Z3jq42vNlcH4ArkV2QO1cGik0MSbEhQApFckOjjrUyeUm0UD3pcxzv6i0YH+F5wz",
-	"XV/mBwwM+MvspxK8Zun/x967NrdxHH+jX2WKp04pyYFISKL8JM4rSrIc/f+SpYhyfKpSKu4AOwAmXMys",
-	"Z3YJIS5/96emu+eywC6wIAnezDe2CCx2bj19718LZdMGhSclH8/E0+eHw6Q93MF7L44QeN6JOEIxPRzi",
-	"k7oUipfy4PuDF4fDwxdg5VczUIOO+Bg8k9M2oMTPwD5s2uf7Cd3E0CsG72UH+rlMA1soKAGHdKHYyev3",
-	"AOdvURI6697ypaVCPHxrdCTNsAungFwMp5AEUfQuP/j+4EdRoQ/4c+g3hhQJa3w+HCZQuaD8RbF69B+L",
-	"alg0fTbp2ukwoPZ09OU9dPt+PHzW9b4wwaOfFa+rmTbyvyLHH73Y/qO32oxkngvELLH1fM7NEjcC84AS",
-	"pumUNT4FpwU5yr+iNZPzcRVisivS+uD7gwspFlTj15ZgAVaHTWgAMlOVWDCiQF9UGfyDCEbpyMD3bY0V",
-	"tAk5nDbTREM7XxgkF2qZYuIM0EmML6FmvwGzj72jxk9O/wLDvQmMMa6NcRIxTFhp/2/gcnmOTSnsUlX8",
-	"G4Mmk+hoLDFS7JgklBP+9L0Tppb6jjaJ81O9Rpygc7zS+XIfdElRp9+b9tIK7PA+L4aPNG66H3CGGCmk",
-	"qzLcTvW/GI22/I1cLPeLv23/Bfpw8pWL+Blr7FZYZ69r2byFoNvDyx2rPuJFcZYkghHbXuOGr/V8rhW9",
-	"d4+n3hin47yd5Pe8gAo8qQvPrbJIUJacKp/qlxA0KQoWU7Wuh3WucYS1A7p+lrB+NjfHDdbTDjYQB0Ah",
-	"/kF4wZWobiNnyM3yzNQYZNVtLbFeO9sCBfZKbyks6PRFWhiRAY91a05ptKgJWBVt59XHPGj2WKiqWCY5",
-	"n5U+ZD9ptK9lsKTW5eYbs/xcq5sSnTga1UTejvDEKbTdFAinLQCqEmAqlbzbV+V4+y9+0tVbXavVu3I6",
-	"0wtn29JqC229MttxK3idA6aVEhfUf2Erd0Yy0/i05RMR0TvhJhldFCM+Pu++SqT7YokqwRYLQl/3CuSq",
-	"Otyq2BIEMcE7mgD4U6ELxurmbao0C7VWCAi/fm0+66J4xcfnN6pzfvZb9qh13vT1uaJochY+YuEg+V5d",
-	"Ra1DUKUQ2N1uha/D50ne1uAguKkwk7RtJfERN8hZSH78/eudUmOoc8MjdS3DSa85JNCBDmSyE4ENOs2d",
-	"e0ZMm6joYYr1Nr9UDzLoaWalnMd2ejMhhOWPGiIiGE1o1cl9jjg45EXuex8HFX5FZU8AxFp+seI79a5T",
-	"7/M69K77EBFQAhzFubiQYwFzRpcVr0JRQvMOvJd24yVYoTWIR3rHWtwSrSouASxqqrSBCCc1+pbuZ7/W",
-	"wixjwcivB2m+SIqD9PLlizZMoK13EeMNBz2eRKinG7qumCa9fmU/KoGxEp/BmwL1+129q/e5cT3fY+Bo",
-	"/X7ijdqPA/kHiYgaRUHBoaicMQ81xb6E7HE9oYJbjHNj91lvPLJExQN0v0WsO8UAL4ZCE+PVtrqZl2se",
-	"ZjaRFyICrER4LG59xPgwDSjytWBg5u+znwu4rFfrIwaUrTgRBDoIHals1epQbtz1fej2a0UMd9mBZNGO",
-	"esAupNcYRwZUmehM2u22blTayUjtlp5fohwDFFQbL8HzobdxMSw4cdeeYn94lQpuph1SK1pw//JTuBF7",
-	"MYzWQVd+RUmuipAGQkl2wLA9voe9uF2eHWbqEQiuMfa3Sh5Hv9G/ft8aNOael3uHSKjm8L0zN8Rw6XS2",
-	"KTIxgTHZiKCvlLyaRXXlIryyycUaSoyHvnzWUn/z9SbpcgtZPlwrwYlDTzH7ImjH+ro53c+gXyxmmhV6",
-	"yiQR7sdSqHdvGOHXBl+d99Qh7nv4GJLu8g6Oh8Pvk5p8bmsndwNJkaqriap6Q4yMUnKxdDgm4/77q1P/",
-	"KWX131+hU12LnppkPCYJAO6wV0gECkHaRWCin7Z6ed9yWdDrj4d/88ksYI1ByhZKO18BqwuBuQEIaUpY",
-	"vxFEtNKa6QLSu4WaaDMWVJLSpBCU9HCCe1LtfhKLQCD91LrjdnUAdmLBrW9R+pA0r8tQ5+uQ7BfJ0wMJ",
-	"A8n1JcxUNwNmcRRL5Zue1fZDeWIxtdtCYzVOyI9shZ59JiFMM4OBCNfWfwPaXVxFIHN6uCVkBxPzxLtZ",
-	"dCfVJHG7OmR3WureKbxX/Q1fd6bjpvP2obhjL0PK5LltkPK1kO8RPvNbu0vgi6cwXzxOtEudoAmLn0gc",
-	"eLBUU6L1NfpO+bVMzBWYk2fdG/kziJN1Kj8VKMM/452+C2R+/VLCLW4X0/94w2kueBLm/wMHRi4lVDAH",
-	"PPBeDDZf8VaW8uxcLLtV4FMoOLJJuReU4nUptKX8X/e2fWq0NESHOusWk2qz797cI102VP/csCJ7Lpb7",
-	"12Ph3PaoyOL7bzrrAEbFS7KBJB914zbdmMj9yoox8bCj32T++/Z0g0CIG6X1uzdeVtMsOwS1zPejiXqi",
-	"ufuK6NUVS9rhK5/95TTKNm3xsrogkFYfZXCf5PWoAf6xNMCrXB9MmexR9CVUZaRIkakgXEs4DSthEIzV",
-	"6qk3tiyYPirp67FSU0o4Yc6yo+gs9lJYqObAMS8SSVnkbCmqDl0U1rZzEpD71RkfV/2yD8LjCADR8/mK",
-	"G7fhvZ/Husf+zwNAZu+nEYu49+PYwr7/3kwqsUsiR//ckL1GYdzcf0DS25bwQRR6L9I7PvuO6XA47o6m",
-	"bANuTC+ecSS+ldpsZx2OR7Swjiq0Jm9pHNC8yj/AQI+X+S5d5t1u3renKl+/fb3wbMI1XLbg9rQaW0Rs",
-	"A4gelsKwQvrkIQJWwN+MqGDVOnVJjSlzS1HxqmIwyL240nhBmpfaLQLw/t67Je18xUd8fF6Xm4oeAJ2B",
-	"cYZPtraX/57NRcVzXvGBOwgL4CNVqC1aq9a1W3tj+nwtfNwNuhAjNtM6gY7A8KtU55S3ie4qS6pHgBWD",
-	"igt30uNzpReFyKfNPE2fn+XeNuOYijkSQrlZyQthSPEAuqI98DmThNEDXigMCjMJfZdrI4plqESmX03A",
-	"9oi5ZBFAgVs2EtNaDRhHbzWUF08BjAZSSXltE0yT2GYLYRnAA3bIPmMFiee42I2wCVzjq0yyLtfNKySH",
-	"LSbNCUDYRJrAtDXfnhq6nbsja4W2xpTZFMGjBTeCgBQQqjXncz6FlDxI0W1dEHv6FFJw6adIA1hthjA1",
-	"1kNMdCW2ljj2QRMODZum+AyDVYBJx0ybO/MPvWCFdqNqtuCSUoYV47mmJiQR+Cqgbo1EtXAER3iaMuJM",
-	"dMzVvbl9ot8Nk/6uL76DBr/Xl96ix5WonhK0fYPFBzCwkVQcprpqr7aycKSfh+ImGxy8xBGuRS99i9iL",
-	"bVt3wtzz4FOhG0jNX0ptLcBpUZb3XM+FqgastjU0uB0JYCWrXU5XKzj0QhWa577v3cgzBS9aXse+11uE",
-	"i+9RvMlL94pvjRv/4tPWR+4ueYxp3XU/CP6025myad9fcfXF/b7ldn8JTeGhs4+P3A3Yu0+M57kRFtL8",
-	"DaQHd8wNMZO35KNtgIPv7VZ0W+XkXiEnd9+rmARIJihYVM+U1lDXGSuFul0bjiCTfmaIwxQ6wq47Fl5x",
-	"tXtx0Z0qaIAVbLFq3a6kgTRAYnXKBtDqbWa6jnD/r1qI0KrZnuQ5qrUqybBGMnEGRUh+AY/Wypawn1Uh",
-	"zwXLMNBzNuJKiRzAtBK4P8CPHQMaVAPGGFmzB99Mmja1a2R7TAl7xdVNh9FecbUlud+diHzQ2BCvuLoq",
-	"2EhkeyBo0SLq5d711hMBQKCSnlhohOsHmra01RkRrTY2Cx5berLiVUeC/yua0D4JiYbooqKAL3iL6a7r",
-	"cX+/u8B3wyYFxSrs9eVi/sgygK3BuzuAAwm/D+3eUH8Y7ZXUwqT0KyPm2qmbRp/HF5D9Km2aYYAI2YDc",
-	"VlvRydZgfnvkbPj+Xszt2TXT5GaSfKgJAmtRf1rvBvL2MB5EAwfbzAm8L0eVIPj89jvgewW0UW4EmAQD",
-	"iLrAE+5v4g1CZ0vaeQCBN4Dw3fgB2gbujhPkCFMfzAMMiEXYuXAhi0IvkB9lT92bMvAeeTDdcBtzaava",
-	"jJLfPrHeo7Z+qb4Iz3P3dKXw5V9uASYnjvyZ3OkdWB/wrd/uStztqvpL364vokWS7HDXUsictpvWAo/j",
-	"791vW3PR0aBP5A+2NsA+I+5GZLyUmdO3M2yKmzV6yeAVWgF0JA8xz1khKmc2uRvNpRokKrpTRFhGtbsB",
-	"ujZUIlJmDXbgpZn5ngZOWnmRFbhye4p7uGA72oP+JM664Ca6LPgoLx5mkvpagtB2Mt6GEtKt94b7Eu1/",
-	"cPNb79z3QP/gLOb2vI0QfhTV3qhgeKNqyOE9AxHZkd3tCEvw2Zv/iIm3PlQ7J/Pl+0l/okP2z1X+ZaCV",
-	"CbYFOGS/QFRmDTgcnQWkvycKg1S2EryFFH8uc369PGlfWgPO9Hb0hj66+GOKWjts5SU1jJ7a/FiYSk4g",
-	"tauf4yL5AfJwQAr/8v409sXwYPag3MOda/WsOWv8dTr8Hsnw1F170xitgyTTDfHtiG/fXeFm35ha3zhQ",
-	"Wnyd/v7IiELzvNuAOwleKXySvE3p8VMo+CSePLJn+BwbWlDjOUStkM4yi79vwU+EkTbTRIeW1jg2gnZ0",
-	"L7tpbe0KV97v8qXOuemJXIepXi0y4mbsrOZ16FjoFDSZQO6D/yzqajwYv+zV0rcOTFpFgMs4uPqCGd6W",
-	"vO1m8Dq4X3cTnL/2ieuAPdLnwZDwtRqcKZZhCxq4QdBzKKJMtYcYk4rCHaG62qaxdk7rE4rhz64pyfKM",
-	"nuic1HGPGZ34thmVhsN2Ry0V5Hlhs2amTS4MZI5kON8zmWdds3KvOOgbF0aK+ejef/9wzTy5b4kEhljU",
-	"g0QZhovfEnjxm7M7qAi96wgTSW23TEsd7tCoBl0WM71gc67iZZcQkPbuS46dT3weGXZAYxMJmGQsl5OJ",
-	"gFYWChBxBt4TmQBsh5yx4+HfosM+5K8h0EpV84Lesc4uT8bVRxW55V4w6+HtvmfozVoJ6dhvtOq0F3Rd",
-	"jfXdBfa7vJFw7bsYlYzWjfRE7KbRQsRNLtS4vyeA8ccV4yEyld6drgvdbpbshBYuCrJzvv/3QZAqbsBf",
-	"D742+MBv4ds+UFmrohXEFlcrSlDs7cW7/f8/igoXvbsnwM/4JgTQG1FxWXQaQPDMfXJM+Z681ypMEiI6",
-	"Al94L+uYSitWnecy5DEvUTeiPrvoQ/c98+BXG6gKXFpXIa3tSlCly/1SIK6hg/SgIqWxa8m2PERlCCx8",
-	"T75P1oIu25jpWPPCKd0Hl0hWaaPzBa/Gsz4ugTEvqzogLNPkSz4+hzR8D9voO1MPYrwXT9jrYBggejHs",
-	"gHilvozIf0NI1ndjGImEdUNtwA/B6ZSiZEKc+Plw6Od3yE4qNte2Yi+eB42PmnQusJ10qFReu4vQb/pu",
-	"8/hPuMyuO0a74I8QoPMm3KxWhd0Ln8kvWBa7RoJ7ujctQdmYovN0cz5EpE1dCtA7vrz+lGb4OBNhXGgL",
-	"nY99nkPSq8eCamKb3YN9eS4Bn7dnJHwWfDzjI1nIal9wIOkQt5GdkIwvN3SHpNwEFd3T96LgDJINFjMB",
-	"ENyxqafjWQZWwslD3OUs7B8T6CZxbbbHB7QSzOgFlAGGn2Hva7fX7LWuFeQO2IqbKgKFh2fdFYaMBHyC",
-	"2mPzis6qNYIQp7fXZnthlC61OTyRJjueS5UPYhf72w4mbCrfu0QYt0keR7+51f5OCSr9vDFkRMZikiQb",
-	"Ftr+Yx2jZXxstEVoJEcYuyZPjgQT0JQc+qAdss+iFBwQ7KIla+vxWIjcdnlf/ELXBX8LjojbiksXv4Sh",
-	"/leiyrgJ2i4cAO6JP+InNiTUZAsxOnOfZR2gJ3cF+C6sexcv1PFGyoKaU8x0fwwtg//V3Z8Bs5UumTah",
-	"z3kko2uMLXexhlzw/IzyyHqZ1bEkWVyAvq6NEzRpi2LML7VLW4l5aHDOoUSW7I/AWVZ0XXaCnvc5X6Jx",
-	"gSD6/v2KZRAayHxqtTdrtsHrvxE8f0+LvHxmCDCSPoGOlVySe4b/kW7WlvBImoX4gN0C6TJ73Mkr+QL6",
-	"XNSjmG7aLs992mkjS7QUZs4V9CFtq1c4dpdKOb2RpNm7N4Qua7vyP2/3Wu1J8sVFnYKb+xZiMHEKoKZ3",
-	"6bmN04VEi8e+e+s5tDte3k0CtTsIgtEPXhQ+/tHrGhtRmWX3Lf6gL1bvMJVwCMgMWTPY0D3LTppYHwBj",
-	"+h90zoEzg43EWM+F78yaDLAjX8Bsz6TUCSZAoCHMaD0PHeLwt/O2RKPKLB8Zyd1hJE6VQuf3Y2x3VxyK",
-	"Uz1f2c0xNHBGCB3aVp8jncabqOflaldas7wd9kX4Q30qWxql2yFelBaxxHKuUH8CNTexGTrEAQrBLTa+",
-	"0ROWIUIa9ZGLiUvIzHBZkAZCwB3B7TDWaiINRjhg6lKrQRNdSFr2cvgCnUCAjRPdWsD+sL8eOj4wwjFD",
-	"8CMomcHcy3VgJu8AofCFAa9Gd+nMG9rhXbkdncwZ7k8fbud/4Xd779YDDIerbE16+CEgYYKk8BsrK7tO",
-	"SPfCKRwUjSZoV3Jbv+hSjq8Dr2N1jGbRekSWqoW3qD+lJvJ2FPtbpcs7EBSn9X/wZ9ghMRMvCHQMX4nW",
-	"3YM+p72pdYeEDXrnkXfL9HIoQcFhrA2yhLJA78oGKRSDf/Eh+yx4jmBmYp5w/wASPN9I3v5SPJL5H43M",
-	"26ipg/Svw52DvavPQkvuLm0q5nOsoOI08v4LPZ06SancNQmZ790qhhv7Z+yOsiuZh2lHq6q9ZRRENrRp",
-	"Fhi05ZZvjWxcE8xXRx+rB+aXDAXCSXf03Xredmgbb+L7UGfwECYUBaSa4MTfj2FiyzK3H2eeJkh1h8+Q",
-	"Npz6DtkRlHFHmvKcK0CznAkj2GImC5G81eP4+fqhdp7u6dzug9Ch6CO00Fqv9YDCk8RwIGxnv3cK28jj",
-	"5Dfci+4I32Bz4/rHpvUt0i1SxJYIxqYWoPdCvMXbui9cuDS8D+Y3OFtbGoG2ROvz/Fql0N48dX6On4i9",
-	"XU9HUJ7nDxTS6CTPryZ7WkEHXrcrOwHWpDTiQuraRmQKW/GkIq+1MU3L4f5RCDFs02NV/yokV+wmEzYJ",
-	"ivovTdKr2v4uXSLWOjiHOc24nYGX0TKOGOZwNzI5dy8/SwfMKMXCdvWR2LOe9MWjrCP0dZfqQcDYrWDd",
-	"B2N7cTA4EKqeQ2UR/AU36OuqTuJOwj339IKDugnHFFf4FkZ5ffqvg8Hap/9z+vGng6+3DvXt9uo+NVno",
-	"oWp4i5kXCw6dMDflttaqkvPA0tauD1J4PxeSqZXCBELAnnF2KP284R/dZj68oyFvRDP1g3VQh5//yPeM",
-	"up2agHWNU4ZN2k3ed6qWI50voW0De336L6YNNu8ATuIOjwpEnrEf5atDdjLSF4J9d8w+yFeDCFsIFcQY",
-	"qxGKObqyoevDE8us/K+ALgKlM8rmYq4NpcDg3Q1BHKHGGtyKCJJWoVaByZwAGArTgmpiyPLH4xhQQnEo",
-	"EMA9Qh2ZqyV2r5hhcxVhjM8PxcfQSDS1ClVWIz4+nxon5Q7ZJ10ULJuKBq8/w19mVLUjK0vl02AtQ78F",
-	"YVjmhIdUU4SXsxWYhdkhO8E9gxG1CtOAXmRu69avCdLqnuUHQtprlmvfFBP0aIxpFEbwfJnYGW2ixbfC",
-	"7hAusPOJePF/23NZwp0HoJ+eouYHGsttxw/0ovSzU3xp+tFnP0AHkL47LsaLqTayms19tkXMrQRDX2kl",
-	"Qv07UCNlW4x1Uc8Vy7zqcOZelw0oR6T5XUbN6aBoIXfKBeoZhywrCy5VxixfJh4ewPgm3C7v/8H8T7IC",
-	"l6zQ+pwBBDi9quOMwvoah+SPBEY/GBzM85fu+xnH/z7D/z1/fkz/ePkd/uPFX+mTl8+eHwwORmOzLKue",
-	"J4hE/YlGxL8+vHkZ/n36j5P038/SP3Am8U+YT/gTZxX+xLnhn69ohr+30X+sKrG8wB49ZV351jzaJDV5",
-	"/hgGAdA40kmuwWVm+fKQZbm0fFSIjLxQNry+EwKEF9VZqa2EabUekhET+c19VU/wHzRIz40/5UX1yb/D",
-	"/XHq3+P+eOPf1Ym/4lhvIH9qbwXcz9+YAH8DJJ4Rr+4EPcnN8szUardGN70NwCvqjdssv+d7U0026a1u",
-	"cwFO6uF0qjl+diOdatIdrLT2SetuAs/3cZZvZSFAPtmNs3FCBOShbSozjgd5bWY1PwnJpJ8Lsp/JTLpl",
-	"SzPrlWiZiroTJjiOuRqLAt1FCQBu0IBm0QGSwFMr0M7QbQ+/GDRSeUiyCgSdWcdthzHXrk3v7se4hH31",
-	"1h7eOGPw67kfATQ8PaeRS39uVw+efWniqDsNOwzAjJiL+UgYqCr2mjsQmakVe/Ydm5OYD5V1bfgTj/R2",
-	"P+nNw/aWRk+xL9bkssS3xjdtXQoDLsuuBvAnLDzDRkunPRK0L4fhmKkBPxKqZ8k1ys+FJd7nu6e5nz+x",
-	"TIlv4J6XaovD/TTM6x543ONkr+JynxR8+uhuX0eaqzBHRHAycAI1wob1dL3vWPSIBYpbPYgeq3rQaG+R",
-	"eOON4FYr6NH6H8zjJwx+o8uy0aW12Ql+FQRFVtaDoFDtpFTkjWJ/yvCjQyv/K7I/+7Jo24Dlh0eCxQcf",
-	"UdoN+rUMBswqHcr/yZMCLfHb3Z8/XLTDfrZYXmhYWZqAtNtzfiLOynUgb9KmheFvFPbTV7tOcGzHlLrG",
-	"pYLzfgwI9r+ruDwdOXTodZaD7F41PtcYP1iaOa/EU/fjg3uf40F029UK++Iuw3aue9XpJomLzUic3am3",
-	"4hv6zjqLyd5Cnx3LOJstS2fyVHLMi1ApBmXZjkGFPFVAgPC9gNyNM7qezlDuDxp6w4BVupRjZsTCyEqq",
-	"6YAZXeM/7IwDslE9CpOxAyiE8QEbj8bWgNgJpSHeHMVxGa8qMS/R5AMEk/yQnZZiLCdLxuPcB+nMtWEj",
-	"Xc1aw6Lk/duHZvFP98ZbqPmCVSkeh26BnKxEae9L7NEdUYDc4YFgF1BYNRKxK/mWNN7uPj90j1oAd6ZG",
-	"12W/GGRE61xFHHTyCrCB4G1Az5gjeMhO6DMQ09461IpZN1fuU4JlgPNpF+E/4ix31bH3nmRO8+ogQtzb",
-	"AUarPFDjfUsvb2NvbLSkxRSoaFxDZcVM2kpjrfBW2CcrjBRQ7o/KpyM4RAmnWoo5N+dIlvA94TsBXQYY",
-	"Eig19v0uBiHHF98FdEqt3+RcYH9n4MkFnzuNmMqUoXW/hThRzpewMT5k+8Q9rMfnrT6Of9BqtyilP0FW",
-	"MinIuEKalUfDl2jk+u8OBgdOTupchG1vTVGR09qIJjC7rMTctnhCoLv8O/zyeBi0Km4MX7pvbbUsfNpL",
-	"S9ATIGBC4ALaZK8uIHO7mAVcxqAGQhV4Z5aN0fNLqYArpXqxzrx9cgp5UmvPcX0NE0BVvTEHCOTjZkDH",
-	"cYiyZ27BENbkIytUtTZRdzFmujZds3WbvGonyHk9P/j++bPj/3P81xffHf+fwcFcKvwwFihIVYmpR8Bf",
-	"qd/HVySigQKp7mriLe2aTqklKoItIakXw+Egmd4Q/twysV5tF/YpC/yV7gTBxt14dJZETyFxLTYL3NCL",
-	"Eb+ZW60C3w2mZz8hrZD15ezDP798Cb1kmllUg6CM6VIodOto21Wc8T7MYI/EFQfpIK+4kjvSRqi5v5fp",
-	"IOSEZ3qsLVsPT+xz22GAri13XybtapSGTg5uOXetBXUyVW4Em4kitSVwlZfJbvs4YVbO66LiSuja+rgi",
-	"ql5OILnFD0I1EehuBHzoLpkczwAmwbd+AnMWa1tjuZFlU1EBBEvIkh87pS5zixJ5FlLbZrrIhXHCE76i",
-	"Tn2UK7LgEsDX3DcgRPMLabVZfs9kBVn34IFSOoRGNaWqcMUqfg5Gu5O52kcPvAGjR//BZsFkwtRqAJGF",
-	"sO8DTEECwHZ8dpBW8eKqsncT7AsY+gsWgtv4kkP2WSixcJOdC66wiAyTZcDwqmYS87szUhzoPYC8Jyfu",
-	"d9KyQtvq0KlbY7GAAqqqALzCZebUDBuLrTL8NHXw/qcGBE8g8CU04aks0wuFSi4gYISxMVtxwg0T39xh",
-	"Y2E/tX0YCzYS1UIQHCuc/RN8C/T3oo7lmE3ocyOHQxYeQGBjiC3hifvNwguRk2f7eHiMe+DzguIet0AX",
-	"83PhrsH+upPD22+4N3kcswVClheF22Vd5DaS2c2nr1zbQrc0IfEX3/E+R75WzwUk5gpnJYGQ54pQbNz9",
-	"VavJII5EGIf37MQ7gyjr0Uz5i2YjI/h5OBCMG0FElc9jWxB3rUsnZmriEe/eoH8TkQVguKy15Z27KETo",
-	"u/lS3Dsj2uP6/mYyz7wV483e1rZg+U2USMPeLbj1vCH/A1C24+7sTyD7zty/sz8HgQfcEiWal5KW1SpG",
-	"cFe7AwI/vQSxd5S9hWlCviIqSTaRF0C7ztJmpzW63Z2UC7hF4Z4C8cMNDhfESidRJCaTwsWNebuQfJJ7",
-	"peyQfXQ7sJB0Z5ogcK3qBe7jITsBScvZy+GLAQEfpXlUbTdNEcu/wj3bU0IAkpQSC17ctOe+h0CylSyK",
-	"P55YAtVs7R46lW/TLezb4Z+E0BTDZ13S5wcV9nwqVQp3DET4xLJKnwvFRqLQ0FVdDwhrCdVjSxgqhlRY",
-	"JRbgKT0Xyg5Wuv6fVryqEaYsueo0uK4rD4tAmOy+6wp00n7FrRwzd9BCVXQymNcYLuG2zMb3evqxrg76",
-	"ixO3IZBCqq7Q5bVpnOkp03XVOFh3QJuQWVbOVi17QWoBDSS1Js0zTVt84MmySrc6rXF+e2UPU6m6b8pU",
-	"qkP2LuB7eXRPJEoq1h/XBlrLQdkPlFE7GVBMnAiE7BQ5EZhbcA1H6P1YftCCNqjlQLfGQugw2+3s2EAO",
-	"FwuRCwV1LdkJzQ42/Hv2SnAjTIbNLATLuZ2NNDd58MVQVAM3jZLcY7ImyeZBRD4o9NQ6QgUduVFOTHGU",
-	"1tv1bl9B59eRXG9eem0gT9grYORU1H9jrt7nPfywX7T+ABTm6FeMayOr5cH3//66ypC6yNfzI0/hPQha",
-	"aSXaIs7wiqO5qGZ6A37aF1EUFmSf47yAZRKa0mimJxOnKkg1LQSzcqqeaoV0XRp9IUnBJbTMircjJ6AH",
-	"cSrVB5rLvknHj9NBQQuoSIM8kEg+O6fjdh2udwU2R+liVi1HmRyelvm4Ow/nFKOtIHlS3oR69aTwSXuf",
-	"/vf1D3hoI6MXFnQ/dNS4ZzKCL72QU2izXmmW1abIVo6ZavxyacALJ6HAMgtc79BN9dB/fxZfgHQFfqqR",
-	"YBOpIBcHJuZUH6HYXKq6EqS4qGVHVyBY7EeZj/cuHN0gMFob/fwC2FJeLFRxTw8vF9vZiacMDl4Ob6y0",
-	"KL3gtTLYi6uAqoI5JLdSgOdw43XAqLRnL0COH0uh3r1hBDu8mQ2m+vaV2KAjzyOkvg3t3L6FjIVkA57Y",
-	"1usF/YhIgXcyHsmd8toxIwXqvs1cKrKDdQGQ6gjqM9NQ362c9jznkP2LGTxTUTk7+cX6HXgL829egusX",
-	"/O79ONKj3L+pEO9DZwNIT5fnA9egDgV02i5NqL0R6jog+eXansYGqpThNYLCwRj3oUFjLOblMI6JaR7u",
-	"vSCt1zqhPhsO/46GOUbyuBE+qxXidHNprciz2CX12XcBXXCnLqkfIsbvirtNfOPzEk6gLLiqjv6frnwi",
-	"xLvd6JuOifXHw799N9jirL7OdPNcjPeewPIL7nRfxNykqSu4YMkQtrq9vevDQofDZrBptzCM1GCaeKCl",
-	"fYHuAj/ohz3tcQMgTOxjq5jgeMjegrYQ6zmlZbleKKfzFhjhxQC++5ePsnJo4q90JeA68wsuC8d6Vzqr",
-	"8MJqZmd6YZ3hRlyLmtnbMCFM3zTQTQDItstQ+wlWvEfqxwE6aB75bzOnI/V9VjNtRQJOrxfqtlM+FG3Y",
-	"zmk38MOj39z/fj/KDd/sM8YiY4Ludw83emHQ+SJqW0B6pn7Dp54YYgqNR8GZ6wtB0Ifox5IGXH0dIFen",
-	"lS7fuMGlmrpz3DnooidnXQmCxxtqoFcWdvhguzjqEg8XKlpg7X0pK+390I2QRVnaurS0p5Cd4slF5UAQ",
-	"WF4YWAhlYCe9TJp9Wg1xQTmfi1zyShTLv1N8HJ7OiDulJcstQONu2TdEU7DFFN/nprrpoPUN9i2DhV6W",
-	"kNaYVCH4xYZWgScBPS8iqY1otz3AWcgrSsUgYgEjLxotnWk9FphSxNUyEiJWDJAWgL+vfBiThzZIIFG1",
-	"AhrOpT1vixm7oW6SfzXA1LjXCh4o0eH2enUnWEukEm3sZv4UaMQbBBuDrE3C9Omvvjce4V500+prbMpf",
-	"JRm9MX1PlwLjnIr6+ssKTVZHUz4G5U1foKs2IoMZ+Hziy1PaoM+jfg07EGZcNi744ZKj9T7IeBZX5oSr",
-	"BOdk6ibHImL3Jf3LLWldpfcchvNAksP2iqGZPuIsdqK5OM3hfpCaz/B/wBrctVKaL5zbaoQK6IVGj0d2",
-	"VS1LMQjlS06EaiOnaBaMjajQVzTn9ry9wxy4qsSpn8U1CszrhPnBWeZhmp21Qb4KkcC9tMmxnCotWkEv",
-	"vxGURX14n/pLV8kq0VOyi+6Xmqf6Qhgjyf3RZZWirA/QyVDCCZVpOPa5WEI2Ay+K5tc0N6wFbVqyzVOY",
-	"yIKg1IS6kEaruVAVfjAp+NT6XIlA4GVZLL3h+6O8EExIMFyyc7FE+FocNEt7PiIai00wH4lZx5kM1tdo",
-	"yaEC0dSWy/OzsqL6SNvYpwLVE+K5WHYCgojlQf803sGmUXAfOssG4durjEV6oPZNb2jP4KChxbQVVURg",
-	"iU0zVypu8WedLW+Qum8HXsyfLRx0F89pJRmwdR5rFJdwS3JAB6FtwghswrA+Bj50CRS9tJjd6EUEUDgX",
-	"S4IDyUXsC0i8C0kUUCGQn/jQTcoCcKL9xKhjzXEdN0CRPSRgdLKme3Hb3tQguyKb8GCbCIPoy737UUcq",
-	"0Ah4oBfwgaOVUhjfOizuTtvJfoKHTite7fdwG+N0hWsJXeGOFKf66aRVv5dRRug93trCHm4bIAobLibv",
-	"7Cadj/yW6PeuKE5qsS+KxaqIdi8VnBwpO1RYCPaZDD7QgQ/akAs9fP8fLZUNYOv04wmXhU2znkjRMUab",
-	"0E9aW+GLpX39ZdpV+lyIMnlnK4oi0s173LMd1JAVBaGJ8rm1B2OrIL7+bJXG4m44XyUd+wSII+/GSaKm",
-	"CqgsYvpQ7Cby2B1/98yU5BaJHK5R2vmduN9KJQB35i+rlWMgwf5oVEzsrHm0sKfUZi95NZ61eIRaAB0J",
-	"PTqx3pJbyGJ6CmSSO3JKeAlhuXhOEniVrNb7yoO3/T/QkIS6ZDZC0+DaHAsI6SDnO2RvyYvr9mpA8W6g",
-	"4zBb6nmRTPmJ407L0Ipk3a5rwcGGxZCc63Q59OFYMRtFzH/9djYyMp+Ks/mvVXUf2JlfO+7HlVBkwwE5",
-	"/VSqUKjzaHqE1m1Wz1edJsH67aWppJwAcQO7XcHuTFLEQ4+bAIaG0zsCKp2zSf6pT9kzx7KeJ7IjwW1K",
-	"SysBrGjtSn3CCVGy0f7K7v0ANy2CPbrjliwqaoFCDz/IVCnaighseGkUw6TBvKNpIyqI4HZaTj+A6xlE",
-	"yIwnrfj9D0PUNjbbdyJ6tde+rFqr4T774dcEQTtWWCnHfbMLCbb3qumFN5E0eAp3v3HLOon9YfYp90WA",
-	"q1SVJATuMRMQmHXPFoJFxBL0iYCogzljzsM+e+jCdbWIvYbMXUrjdRvg9NsLYbb1H/wMc9wjEboB3EDd",
-	"vk7A8L07mEyGdsRTBe7QZfsLurdR0QZ1MyDLIabFo4YewrYrOVIrqZuEh0AVtQAIhG+vCSlFxggFNAAJ",
-	"uaHeIYnNFtb1aCN4Jdxi9yTw3atPSzG+aaAdWNIG4ks537UNuMUOTcwqqcA2CxW8YPXPhaoSWafnZWzX",
-	"etd1CiQkcM8XYqd7FHjmUSXshkScBKmb1FttOlTZLwJZ3B5p2g1x0yqsH/czBB67qcx9+0jfm5n+51ox",
-	"nkxLw5/gCmBSlQ0UiISG+8J7tJQVEY0byYtuIv9M7ZtqZfmFyFGQEHBAyGh0KkJsDZGAZAK+nFC5jf3G",
-	"GmJkrOde5mTQLiHDtVrM9Z5TYY8b7O3njx/YuOC1TbpABngg3yqkIboqjaVB4LLEFMZYRvRXBivHvlO+",
-	"cgjBQzKoVskGQSfyjWltJXjuV481VH7aRoy1yVPEc9CWOMCTSJ3jv+ehJiRZDm5TRDqCN5ItIrgZzwDy",
-	"aNbYGaUZz3PIR14TzODsctK5VgX0WFKO3I3gczZ2uphdnUALvzLLfbMrILvb4Fdu4M0MizbancoigKE4",
-	"MsDAKhxArtWjyL5mkf3FLEleuztWANCn4ZOJHDPACl2/ZJt54mZknM1scTsQ3+fQazbQB+BRUsiOGiCA",
-	"HQSJ3ojIfYJPQm4xbzGhEohBHDhnfzoe/u3PbQlu7mu6pr39zKhqXqMjuY8nFy8Pt35JD7ZoAZZ3GZ1z",
-	"QyvFyNo9plFSPYvtStM+Xci82t1Rd4pWhjdtWt0LN9GlaKc1laA/fzoX5W6cyee1dHCmT/Xtk9ptOw6G",
-	"j46D++04gBa0GBi+kg+BAusjPj6fyKLY2NE5VKH5pxFRJenljCkDWQKlAO3KqFN9TEeWlQdHcNb3XOSH",
-	"LPIDari7WVPp6PT8yq/jXugcBPG4tq1cLaHR8H3r0xxWANdtos1UYM5IgH0G8MnrVz0sOx4ee3dvsrVK",
-	"tGoad49Kro89hrV18EZ/RPetJzNplOGOQGzqMsrIRsQ3uIzhvJ9YcLacZ4xTaZn20YcWdwonXwqhNIff",
-	"AOc6l2Xp2BykJxm9cDRLnE2rsSDEZz422lqn3xhuZ15mFdomJScpq2yQe2l0Xo9FjjpSwz51U3Cizs17",
-	"qtxBAi8ez7S2gmWAsOMW6VYl1bRYEqqd3+ySQ3cFn9Pk9uQJzd8tZI5ZE1whUOmkdhwAepVBImZ6L2Xs",
-	"urwpZOOfzaXlo8JNl3hl4zywAgbFBIiMNVY6oKy0dkeTE04bHU1AFneCW1y/wuiX9QmItp/a+PzG2VQL",
-	"mMAfPLcKPfHeDbWjz6lnV246pX74PPjsVeLyrTH3U5rDPnOc+LLQPMeRNoXf6Qd3KQBvw/bspvb7tfdo",
-	"5dHOnj3tGcZ9wqw7yNB+BwfwUfb4iXtFp/Xe5T/Eo9mF8+JgN67P0xr/SF5E68/mysp8yk5yMZFKonSf",
-	"hFEGse56wY3CvFuffQ1pQe6vSI6kH9W2M/nt7lHWnvjaZp52v5yPlyK5zn4udGcrfi7sSt5RA41pjQXK",
-	"ihV8fG6TVtfueAk+bZUrDpBrtrgsgdaTrmX9UpN8gQAedqt/804Q9x5y+FO6vg1n5+4X62FlQrc5Hy9x",
-	"J0EPEVVdblUwEXjR46gRyMuAYt8Epj8TS/Am5trZtP6WJE1B2vk/jL/PvGIYoLtauC5vSX0MPT9gV32i",
-	"hggCVRpWGl0hms5lakqdiX7mWEK3AeGBRewargY2gwRslYk2bFTLAvLaJ9rMO7JzT6U6/wLD7fM4wyAd",
-	"RwoLvu2yYJiE20Z3BpcwDuBXvaw+9+QVbL5BGhQmiFcVEVWhTym0/tSGeZgpNyYGcjSzQiAQneA5K0Tl",
-	"RFxsJkiMQpvYTylGodm5hIQmqc6zboLaOzFttDfdBO6UtbkzOW1K926Uzo1nYnwu8gEb1R6pwEBLXSFy",
-	"RhHdkAZ+s3ne7pj2lGTmXn0bed6wpA1U95DVFuQgl2OKW5KtCWs/YNgT6xsgdQMGwoQb979SWytHRTAW",
-	"jF6wMSTujQRbGFlVQpGCY2QlKIrF3k1Y5ug7wxRKXlH/YOEB8JA5Ik4Kswl0CnSUxHnJjtzvO0Pn1yyu",
-	"L5H7fZdovpl9KGwVQy8R7nAXcm5JJ0Ti3u4M/CfGqoxeEL4idmVoCluKymRlbaYio9iLewznHWxNx6eB",
-	"WWPydWyX3u1ujO5FrwR456J78aVci0j0/S1k4I437VZ0q/tDORV35dAdLsU+4FHOCrxTRDC8aTF/X9x+",
-	"uxNFq9MvZWI+s5CQhQA1T1XRSFBiEfTUQ3ZCIjXgFsHDIz4+9yI3pjsB1NnAR53du37+/D60mnSvcpf6",
-	"ehIZb51+H5bG8EfVjJsOvUspyZBY0bejCzx7Je8BXFpo0EIviy04Qk6OMyiVTiJKcPkwA2QBA830nBCg",
-	"QzYo7lgODdGwbTO3LKtV6BLT5TOgDdhyGU+owQ54MWKnnQGz9XgGQ1mhrDb26P87qsS8zA7ZR4/zSVOH",
-	"lWLcH4E8tYdXx2JoZ0ujcmRAkaIsuDZMB8iDcbf5Ck2i9ovN4Fa80VOC297hK7nbKj16VgLd+AvnKalf",
-	"12XveN3ob0HC8TSzz9p60NiRpgFZoeClTT5xNiuhccGcEkp1IvjZcBhPtF8sDB5OLjblFY+BseUIkot5",
-	"ayKCqUjLanAtzrhlIyEU47kuK5H/HbHCFtKuwwC9bOscSY4iGHtfJjS8/FacRbisjVfvgTuM/MF2XM5t",
-	"8rCHZZ1S7kppnc+33BA6ltXmArxAmbuhy+OUzkBMrANQ46ttRKBORWzCcLAfErIdqaaDlbqAAF7UCckt",
-	"yrMkry0SLSFZB7ZIMmmkdSG42snAJnVgzcT+g2cZRoMcN8idXHpmO16Jnln8L4cviOijvvPEJmpas1dq",
-	"u0l/DRS/f52mF1O9L+b5FibZX4NpLRRcy7WPpnu0sZdMfBsLAmNwtjvCFDjFAP4VDHc9l1W1bq8nGsQ1",
-	"WebXRYa3r1AMHxWKa1YoUoMbo9hefl5Z1TgS30qNDbo2GuLOAlhvwQzuL7cu4P4lpjvZZjvcgdOdfe9C",
-	"X9zlBKgSC/dQsCNwJmwkplwFiG76ECtDYifnIAVQI5/WasA49HdmhVSCTaXvhjKOoCRJ9MHdUWkZH4EZ",
-	"6LQQd93TkvQx9w1OG7KF4Eywc0TiO4hQoDRjNzGQPMhk5mFFdKTu+0LbKumkpxlnOZ9zxylKPiUY8png",
-	"uTAs+/+f4gk/fa9tlQWAR1iznkxs4m2cS2sDPM3a73/kpY2/R+CX50N6B7S9XswkAbvQYuZ8CSmMYbID",
-	"ZoVjQ2RDj/W8NbfwB/j5NSmV/R6nVsT9fwDwODs8DyGqHZ7HfW1RizPHDIuMaNVdjQx3isAlM+h84Mj5",
-	"kGVje5GlVK2Leq4sy/Dt2YBllZwL+L8u5dj9AxO2zmTu/qC7ibW2mVBj7VTsbEBnLS3LKvGtwihcNuJW",
-	"fHecITo6G0nFzdJf70P2RXyrfDzalkbw3M6E8J06AIEIjHht5nXBseqXs4IQR3mpbWV0Oet0M7kf8qpd",
-	"gz+ATTsYHAhVzx3b83+P7YVjfU13k2OF7sGnF9wAkH9klG9hkP85/fjT+4NB47PXp/86+Lqro0qPK1E9",
-	"JdWmIeBoNd8f4DYerLvEWqXbRBbi0bYA20IvECd+vfv4ZlXSVzHxYsGXdkewUfcldjnJ0/h3U3gG86ZP",
-	"LxPH0gGYgvxl1P4XZNpzRoBZkIwHOFmAzmvYMfsgX7lPE9brBIV7m/de2Zlj0towMS+rJeNFNdP1dIaF",
-	"lmHHJroo9OKQvdaqkqomZOsMW9hnQUJCuB2dbpGZUWA+U45HoOREBKAvmt4bTmPASm4tPkrMLwNPdWBV",
-	"iKNWsWzBZZUdsg9BnQAvu/hWSrNkUlXCXHAs6XOvpKp+wIYLvuvQIQQ9fgSH9uw75niKpORG8vm7cZ89",
-	"/6s/AFJfcBYeNM23u7ULt+pJbWAjtPLKzvHwb5sc+h+ivfso7BrCjttxFlpUgy6IOqKviCBdEcST+2nm",
-	"TTNhqy5BAV0DO+QEt+NESuBf7r07CYmPMMe30AzXC4mfYEr42dc+qNSgMvbZQ7yJLZv3HhsWe/0a87RM",
-	"rcagf4FuLS1T9XyETvPRshL2kA3Dfq+p6F07OuffzuiZ9n397uXLF98N3HNy7rb2+Xd/PX7x8vglonfj",
-	"Z8Oww+4OTzHPe3VN/9ALQDFEXENZka7hySGNSCmtBHSKJB55yN5VkO9pk96RQGBdy3IDtK9nmKylxxru",
-	"BAB5g9F09Z96SPDjV1If/ulI4dK6w1WgyleUBUhz24BNSi08wdIOsh4wHZxUDI1lyFBreM7HJNIRkgI8",
-	"YMhKvbCssWDD/7bFA2Wm4s77oGCWt+OEgqG3Nbew2CjvobWVbOsqH7VKdH/2u03b8QQg51QUkCAK70G6",
-	"B0m7dqMsqHjdVUPyQnp3DuHWSlVpJn6teRH0SwL2TVUT6EQ3YCQMBowkBKqGF8JQswMoPwlqagAtokap",
-	"cD9pWBI31vvBnFkRElqCb4k0Iry3i0Q5sqBn/1frOZNqwMw6ODDophwNAacpwLB/jxG3Lhxf7ILK8wY3",
-	"gdQQnvvkdLEyG8hjW3BDzdNI5X4ZpHN3lOUUz+tRN14N6eYaggwlrxxBMc7+5/TjT15ZS5J95rrS5pAS",
-	"fU4U48bwJRMFQtRJ6ysCWIZE+O9nX7MBkrMH+nnmXiSVbxGBfRLPBfZWZbYUY8kLNp5xw8dg+SVvlYrl",
-	"uh4Vgv1aa1Axf6HEimwiRZETyDTNm8nKimJCIM6knlLgxBm3QIeORXMJyRqkv8Y2kPAAfjpgmePzYEg+",
-	"IysBpDB8MnRvbXqpAhGDKyp7A4pZTgW5GUHLCdxxUAdOS27Oy6KesrmojBxDlkplMT0IcZjiI4Rk7qda",
-	"Ydu4hYKLPaCab4AYMkZeiBw2Fw4258vEjU0IUF1+MLenXblWz4bPj3s0fwbpROwrGgiB9wEVBRbm7Hpn",
-	"hBcieXYui0Imd7u1SbWWquqIuT8fpjr28yH86dXsZ31MhZPC6sCfefA8M2T/sZewnoRQg7RsztUSk+aA",
-	"F2tKA0oZWtIKeuwe6GzCja9ZPQpcwl+3LGf/tgCx1c7aYfftoy3glJeT6dSIKYbWVD0XBjIqRUFtfVZ6",
-	"Gl+/QVCPwul0qy2n4P7z9SvpTxyFUwBL5MAE9WQC8S4qeU/zGqle+90bhFYDaQjcN3kjm9fW4/hjvlsQ",
-	"WyGYNJUXeDFW+9m6WZ42VrQlmRUyU7GGysaG82GenVmnPo5xsLl72FZeCOM3N7TRx8AJKnfRN3KBPUwC",
-	"3Z6U82gRWpBYlZuS+FZRK4cYRMn+QrLWfQvhOV6WghvG1RJBEKTv6wDn3rGiX3dfzRZdR4H/YydfVz/3",
-	"2V7ZaIOKW/joR3Lfgzc5ffhh2nh4t5sr7Wjp1jtdx/G/Siju9IQ+yQb0bFr375ROnuJO1Nhkr80d/4WG",
-	"2iPV4BCbss1pDXepMr8K+xJOkz75etl08V1Sva2wFqCda+uU+hEHUE5vWKbgnFXYvyeWlUZM5Le17O/B",
-	"cDiMm9wnAZweBg9yI4GQh4RBaLTckbiNe7WnxG18+W0kbtOyNlLxw86zqvzB9roVSTYVEdTRb/iPjanb",
-	"b6Qd+8L/Bnl7wKJApcDdFrLwzqmcMqidmUlXyA5iA056hC+TtMcBy8WFHEMptHGvwV7HhbTUDGjEu2o1",
-	"/I1IqjC8awjiY8nku/LIw0XZzdODL+3Mqn3ezoD89pE/DV9Cri049QHlIydVWhj6hX2VappRfFs0G+iS",
-	"Ixdz7niFIF2dueE07mNueFduuD8YFXd0xxu3BRAyDBHQHxOVwf3ZoTD8KKr9EOzwNlj0PUkD343lbsn6",
-	"PiEzfmva9nu9gBJGxpE2WJ4wZaWJl7SmaF8bidy+6jB8VB1unA2u6BpOXQ391j2juowCossjEoC9qqlT",
-	"XQPzi+V0FpyhToZqJcgHfshe+6fBRYGPSMv+K4wGAUv3jPQIrs4BTX/JMgD7zwYsg0RWbViWG12WIofs",
-	"sXFtjFCY84Eu22dD1Oa9dgO5rwjtdqKWlI/mB6C0Nz4ilT4mzxUtuB1fdEnL2OagwlAueP8rDaOx0RJs",
-	"hUY7fbBsQvq0YzvSV8IiPlC7s2W0bHhbNt0qnO9bOcWuRdudJJUuD3p7Z/Ypp/xOdzCE4KdsUh0kfz1M",
-	"X0rEWtRluHyjJaQ6OUprIGbi3l3CsaLLI4pRdPEAvKAVhTuEreSch6Bg6M1LKnSMO3sAAmAXVD3FFRse",
-	"Pvt/g75NXUPmfOlupS8+aLuHX3wcZeUa9rguMbMvqSn06X3JR5D7tp7kd68u0avaLmmrugQrfDtgo9rK",
-	"UGnzwC+QX2sIxl3dH7n5yjTE5kwWOSvEhSgofwx+vObaA0FYGQGVRhaMbT2Jlro/t0YQBu1stFJIMhZL",
-	"t9wYvzxZz/fGEE1sNQ0dgeQEk74xJxu79vh0744U7rV7+srohRVdV3WdFqnixLODkoNoh606ZB/nElq0",
-	"Tag5keOC+FWHlKzVak7vdYQl7lS4Abb2PZDStmADEty9gCdBsvGH7FQoI8S13FIDOSd91VtAB3piAV3w",
-	"QjBeCOMUDkhSsuJCGK9usBNFBROFhOwmrmKfLPIxK81Ko0eFmGOqBLyNYm02ZnXMpaqdbq9yaEHlv565",
-	"G1lZrEGEWKoH54TkBK8NAAxR0C5hiAEWKdsZKNlKAO5nyDBTOq3ugmFJQZXGZ25IxTIoSBb2kAbqgCL6",
-	"4vd3nyTvx+iQZ3hKtxkYwRmk9OqnvBXAHLxKvajz+ZAV3EydFJsaXZfI82e6yB3/9ymFZPawv+AXf8G8",
-	"HDzE0EcNimjSAB01+PeSRps1l7A37sp6VEg7E2aQFO3wCMzpxwhdUHFEyPYjOB6c4i+OwG0JZckWpdKA",
-	"3Kw55F7mmGtZLBmfQ67/TLC/4Mr/EmpyVfLlyla4XZgLbmsTMtwgl5lSD8nuwzcVWCShlY/lgMoKF80b",
-	"la2ev5/h9Hb16uxfCcR5ddwXIDkvcbH7yMNW/vy1gWiGW3gu7TnRnjv9uZhrLK5sbz+wg7xJ2gL1utRp",
-	"G6Hr7mr2r2Que6S1OMymcHay0LsU0r5o7NFuOITJby/f4qxJBJdCF44HsAs8Zxz0xpGGk/X+kfCGL9Jz",
-	"2msjszhS7H1BmdzIAGPfqTapdncJah9cazvHul+xsUuTWWfzsuS+bmhg9q6yvs0ZZIaCZQKAhx4gsZoZ",
-	"KC131HLy6d0GHPbrbmCWsOrW8NydovjrD/HF5d1GmO8SV+3hIx9f8pbCi8W4NrJaAnUmx3Lw/b+//j74",
-	"DR/92QrjPyj0VOK3X92vzUW3Pw4yXJTP4IZnc1Q+cz2u5+Tzq01x8P3BES/lkVvOQqrp0cUzMGloKetl",
-	"GAKankNVjoC0I+bz259YxitHZnSR6PJEs3/Q0QKlK4897fQUEz7Fhfs2GSCEm9YLX1o8rdZX+qGJnAJK",
-	"+gmT132wFVbOI+eEZnNcIWksYZDS6Knhc/wcXJzJKL6wYH2Y03++pwalUJAQMexUTouPUFbYU6vSEa5p",
-	"iU1gkpGQGtfH+QCxp2CvAIiUBQ9yzpfphvxDOva7PGivLEIk4Hg+cF6N40EjbP3Xv4gRm2l9bgdsZGTu",
-	"10idrHBFuSik2wVcOJl5ESyLgIGXthLzBk14P0bbwk8wDQ73+E8nr9//uZkoF1Pj4gvxN200XNtKz4Xx",
-	"8XFPC7AhQEnUKYAKlsAswFIlN/eU7ija30IRofmVo6qinkqF20w3ESqOPb4gr5wQreQ8PYSPF8IYmbfS",
-	"wXs9Pre+ehTELmmbeAKBip3OwCjJqsLhJLlsyNZNBoSXtg7mJl/pc6Gw/gO4HO07+FFH4ENuvmsKms3a",
-	"OcafDpwiws7FMqVEx3JXzhCK9ToIGap7WKGnnvY8+PVipsPuLma8Sl8JFUG/A6sf6/lcq6cN+burCHzZ",
-	"8+kPoppplIDPe8izL1p/4Mrd4IOXfWb0zlkYihf4gxe9NNmf9MLJtf8bAAD//w==",
+	"7L0Lc+PIsS74Vypob4x9Lpstqd+6cWJX/Tru435NS+254ZlZoggUSYxAFBpVkJoe93/fqMysB8ACCEqa",
+	"sffu+sSZFkmgnllZ+fzy10kqN5UsRanV5PTXScVrvhFa1PCJp8W8UaIu+UaYz5lQaZ1XOpfl5HRysRbM",
+	"/jqbTCe5+fJLI+rtZDrBVybu7emkFl+avBbZ5FTXjZhOVLoWG26a3eTlW1Gu9Hpyejyd6G1l3lS6zsvV",
+	"5Nu36YQ3Wa7nPMV+u8M4K5msRM3NR/bmJVNNumZcsaSpMq7FPJXlMl8lUyZrlhRylZdJ32ipi9bY+Fc3",
+	"tqOTh4PDk/Xu6N7zjWByyTQtlhnFm5f2m7OPb9il2A6MR9Y3HM5Si8hwPpTFltWiKvKUa5ExUeo6F4pd",
+	"r6USLFHiS8JyxVa14FrUM/ZZCZZrpiVLZVGIVLNSXLu3KlHnMstTXhT9c4CBhHNYynrD9eR0kpf68cPJ",
+	"1Ox/vmk2k9MjN5+81GIl6mBCpcx6aND8wvSaa1aLVORXIoO1NfQmlO4bF7R3o6WthWoKHR8L/tbXJ70Z",
+	"9vrHWiwnp5M/3Pfn8D7+qu6fme4+4Tu+e5WXqejZWbsxXBs6g6Vnep0rpvP+M4oNRnfIHKB75t1J/3Jo",
+	"Xq9EbDnEV43bYnYDn2KpLDXPS9U3FmrsRvvSlDov9izMQixlLfavCbZ1gzVJi1yUep5n5h1oueJ67Rv2",
+	"vw9xxEi7siyFYQfzy7zsaxx+Gmp3iNpe2B7+alpp9xm/AELe5p6dMXMOrsWCraW8/E4x867hKcm1WMzN",
+	"d579tke/956IrEpTqxjXNUNISvFVJ+yKF40bZVWLq1w2ilV81bv31GgPDZ48Pjl+GKXCTKRRHnWWZQp6",
+	"X+aiyFiCz2WJ4aqCp2u2EUrxlSAmXPFtIXnG1lwxzi5LeV2yRV7yesuQBvvGTf2H487EkgOvWvJCCTfo",
+	"hZSF4CWNuuBbkc2XeRG9Mc4Y/mI6x5MsqzxlsmTX69zctH74eVGwhWBVsyhytRbZlF3nei0bzZI/Ujf3",
+	"z1+9+PD+5fn9ZMaSPyQsk0KxUmq24TpdY9sKucZCrPISWmDJH3uvbBp2z2Y9fvTowaPpXgHDroEdeWQZ",
+	"XsC5Da5u92wvGQUn/XaDu8pTAXJY++x3+qPDP+6wv4RGPyvhT3uRb/IIG3/Hv5rLmZXNZmHElyWr5bVi",
+	"eYmrMHCOsMEoOT46mpqVwFv/+OjoKBACjqNCQCHTyxFsyDxmxiO+8k1VgPxRVcX2zhhOXAr53kycSXPR",
+	"wM1inkI+SDM2/I8XBfygRksku93L5bzIlRal6GF69lfLd7nCrzIQf3OtmGmU8TJjlaz11EvLmy9an+q0",
+	"YsdPnz64QxYtlz2iW7htsGA9XeKqHNLllxgXq2qxzL+668oe56lTYUBiyrJaKDVl+aqUpj2WciVmLPmP",
+	"BDmUka3KLdPiq56xc81rTRwqz06TKUtMY6cJqBrU1inweSV4na4tiXCNd0EfJXzZwzJ2p6w016KPM+CP",
+	"o+UAWJpzeAebrgXfDNwPeCHg7wFBKVEqWav7/+O+Fpsq2TkPZhuu17IQDHuYsTNWiCtR4ALlislSMFXx",
+	"FMSHWiwbZeh4IVLeKOGeujb/8pI1pVApr0TGkv+RmKfkpv+sDV8bD4+ePd7PmGlh9jMlml+LLVUFL/Wd",
+	"HTIailwuVUwUBxGYrmmFBMs1KwRXGhkWvti3WNTsbXQ4GuCQ7uLGBxt7LWrBeJqKyqipv48+Q4Mc0iOG",
+	"Bvmb6xZalLzUIwgOH+zcgym0GqE3fPpAitOyGisr3EA+ODlQPvhmBq8qWSoBhqvXsl7kWSbAXGR0TlHC",
+	"sTDCQJ6Cqej+LwqtSeO44mueF00tsK/dezflRQG3bm0YmpNqeVHIa9gSZ6KaTb5NJ++lfi0blOV+j+HV",
+	"QsmmToORia+50jCWT8hYf7+hgFmGXXPD038RKQgnRiAppV6bK9coPumalyuRwQAvpHzHy21ngOYKvl8V",
+	"PO8MrUuqu4OQkm3MJb7keSEyBiZBxZa13ODZpYt7xpJPQtfbe2eG7SRM8a25bERp7nNdbxlf8bycsQ9F",
+	"JmpWC8NOhZmTocMMuSyMD6UFM5PPJW/0Wtb5P3bW+8bTeVGLTJQ654VivBZskytlVlHW7LqW5eqgAf5g",
+	"3vi9KSE32sQVL3Kz3d8sP4BzfJamQqmX9fZTA/06dvYrqVcK+EGuxUZNTn/81VpwTyeqWZj+FobnpaLW",
+	"sLDI1gITzaRqNtXxxJk6PO9DmXVS8FRc5+Xq/zo+mpn/OzFssimQfZWCnZyyXzNRbqfmqH+bAF/MU1DG",
+	"r+7/YTL1BnDb17efsQU1OT2ZTpRQKpelmYbheTRqWCWcGmrEcK02ZboW6aXIQKA28/15OrnmdZmXK/j0",
+	"bTqpasNodI5s0K3RzmXhGDQ9QveZbApzIBTeagpYd5fZuuWO6R/LvFaaJcDaE9OSEmrKlKzhgtx6uRsu",
+	"BdvOoBEUBvJWKmW6psHwuuZb85lWsn9+8EBwW+s6F9n/ZEfOnAFr+Z0RX0XPdP0e9Xdjnwl6os3qabO9",
+	"0QMNhw+Gu7QwB2gjr/p6sITT3/R1XhieUWZgNy91sTW6UNYywri+MlHmIoNVI8tHXq7iPe/Q6c4QzNfY",
+	"fpYD37dMCZSEvHZUGTI0YtAtG7sloA6X3KUTf0x+Hf3Wt1Ai+tGTwdSdq+4+ulW3Q7MEGgxgd31+dh3L",
+	"hbkPzUhCxvcJ+STw4izLTVe8+BgcdDLutRf5v/IrARqUXLLEMHijnl6J2szBaqoJ7H7Ci2JOU0paQiNe",
+	"S5PTScDjZj+Vkx1GE7Sw38y82cgS5zdpm51I+Ds24t4+wRLW1wy2JSbukROnNJ+o5wYZBVzts13xGzn5",
+	"vsl9VqL2U6PVjunMSstaZIyeoG7BRoOcCezChjy+U0xel+zsxVtgUbP9qlYPLQEHPf21u3HOqSpK0+SP",
+	"rYuTTroh37woAkKlVZlOvt4z79274nDJmVtoYjo6Dxoxnz+6hsynH6Cxb8HF3F2g14aiWd6y1Wz4ll0K",
+	"UYEVC6+n0Bhg+QLLRCXKTDFZMl4y8VWbC7hgC55eijIzSyzRdlmKrxqlP0NQ3Px3CZc6dhgQgbOXd/w7",
+	"OzQSiBG/Rl62hrCd91Ck6CNLYpWGAyuW6xl7tan01ixPKfEBb5vK0JI342kxLyV8nwSvxgibRJZY7yF7",
+	"Y6H9v/eEWOV0l1BW8p758p66zKt7skI2dq+ShnZrFLu6LJdsf6El3a/w1LvrcQa0jJ6s+hnrJ1rv9mEw",
+	"m99nVjWM1Lo8tN0XcFH0SA3DnMY0Zpizadi7SVK52Rh+Mouq/+HKwFCpk+FpnoPitzuSH9ZGSEGul8qN",
+	"gPv1lA5cozRosxuhecY1nzpR6TvleNHUUsSiyQt9Ly+pNXOY0Clv58Ud77JchrqYTCfml8l0Am3MW5s2",
+	"xGTMzNTrWm5euIbcV6+xRfj83DT7pgRu49fkb54xB3fdYmvu/rIEKoONmJxOXhlGjC4YthJaAfcxHBlv",
+	"+hnNwN/CXrYHO87p5OTo5PG9owf3jk4ujp6dPjg6PTr6+yS4HE52b9MewlFk0U9My8mUNWUmSIg1vwCX",
+	"EFcoOJWZt1U1CtZ+jJVpCquwSytGZc6QzaJqHmUAbtkiLI5WKUKGem2tevY6rIVu6pLiOEqUFqX5kNet",
+	"21DN2BsILyjBaFBK0mRjjHucpnDIWQaDIPnBrPUJpK2V0HO8oOam0bmVunbXbCxftMT068hNDCSPiIQQ",
+	"MhL7JPUA++830suvuH3DrIaOVUTMcCL3ASpfeFD3yebY7PDoVNeAIEsF3jId6vxoRsjyFUjck0fp8fJI",
+	"PObPFg+yJ08eGvW/xzJwPGnp9cR1A0YXHHhvAvjR3jrHUydrg9EQhO2p0bVUs5iyH38Ci8L/0dz/w0+T",
+	"n7/NJt+m9s2TaUxKBztDZBSHdPJT2ZH7w0nsMz0Eq9t35p1H1EZvgQ4oMrbmV8hrgON1D2ZwqIXmqziv",
+	"fHXBV2jiMgz7SyO1UFP0xJUZMNE3y3vvQDy6zbF0Gu4owjaKb0iQQwaNA09KrC3lrv5xbZCoMEJNIq6n",
+	"tqXmzqca6ihDHCkiXnEtlLbsn9QgJ/0D6SKDF1fwV0Y0wc7NZuYa9nPBlWe15OTavawCrh7aBNpj+uSN",
+	"RrwWDGyTbNFoVtVywRfFlmUSzBaZRPcjXk1o3GUbQc6XmxoacBumIW82+xE1JiABTsPztocNnlVVkaOG",
+	"0jmyaHMf1saUJQH0fRW14NkWQy9am3ij80qEhB1Yb1+/xHGDYxqPHqW9BrYD4cL1hoQP3/VdHXCjnObl",
+	"ytvGhtr7iA+DwWy8EPM//enB2ZGGnNdDZs4DTuj+83RD0vcUb4lxkOjba7mH7l9Ai12ZP2AacAkfJPnf",
+	"6jLduTLbY+nuwpslq2qhRKmnAWUGkRGsKQuhFErSFF+xu21DxqOWAL8n7PYAyTV6l5zZ+AOjBZstnu65",
+	"VBjq4ZscHEYP2bv8+X41Oa4fm7EbvnWPKzOS4LyaX0xTqXbDD37+JItiwdPLvZbYXgI7CY7Z8f9XCGCQ",
+	"sQQWUNT6mJYz9oO5vY+m3gxqWJg/gZYoyAW73yYa4zFxdqHzK/GclxFLaVyQRZpd8BIc2inkTWQzdrYw",
+	"G4VcGMOUmhJCeW+viFMftt+otNV6K8KEs1yRIW1II8d58UJJxlFowEQQssBZL02Pvi246ukdvxi++Z7z",
+	"8sI8Bv6kaDxOuMQ4UhQPxdcqr/GSG6ks86IR8SiXFi8xv9qn3fzaa03qc7C8PVQm6wtahPak/kLhIhhP",
+	"AjSVg3t/mYvs1Mi5ZkeyTV6SB8fwglo2qzVLZJ6lyZQttuaZhFf5/FJsMe8J36MYlHLF1FZpsaGEpNIG",
+	"8OtaFkzJ9FJo9qck1UXy5xk7a8VJQCA/L2W53ciGvEVk0gP/yHRiRjGZTqh7c5Prwny274w08MEafcYm",
+	"4e8P2C78fVblf4W24dML6AB/8L2YdTbr9JncNu3TXMtiLwl+kqRW8ZiO8LoWguJA32hrfhLLpUi1XVLT",
+	"yV5DeRChBabHYSIM8+kkmDlhdFEqs7O/vT3GrWNMYZWFUHPVVBU4+fv5iTmcW2TmolzKOhUYLaVm7M3S",
+	"aFNTDI9NgLwTlvKSLQTjSuWrsuXlDtMXdq1Au0OKrg6S0M7K7OOcouSLos+/Q6xnH6+6FNub8ir0OwVh",
+	"pLXcmOVtVOzpuDOGNm0c+XeXOLPxe13GZxeGGu9f83OR1hik2l555b53S1Fxpa5lne09FvRuf6e3PwNI",
+	"L/8bHYAmy/UrTIu79eLYtqILVEYVgBeQZeXDcMRXjdkkVnYiJloYJcGmmdyJV3HAWOznMeAp3xViw/zj",
+	"bp6xP6utfOTYcb1VCjF7be751mU9ZbmLtPceIiNTQBRUJz44dvvQmOZjJDYv1ZjXMIYyosV8tPGVLhUD",
+	"RJ2pkVGCREJyOHNWm2OjBKtq+XVriQLswhuervNSMLWGhCTtKMfSVFukuY39qCebOohiFBlmGqIzlyFD",
+	"UmzD1WWgDyxhSpkohCZ1zI1gcjr5Rcly9olfv0PH3SHjq/L46Ax1uF2Hlc5OWXJ1AsFAD8x/rR8Dk1YM",
+	"d7qVQfxf67uECPweRRPyQF2MvtWfh/cLL+xawPKVshR3t2WpbGK+kcCUJypU9IjClE2mzhWkM2+ZajYb",
+	"Xuf/MDdIi8BUXq6KVgZ8RyceP0xR1zGe9MMajb7IFS3XkaixYKzgbahoKetrXmcimy9703v/173X9inz",
+	"V8LWgme4dEH6/5RiNnIMe78SNahStxlcHrnjP5f5l0YEbBl2KCr83wbIYKexDl5H1Cj16x77APRdcb2G",
+	"kwdJGsy3G3QbmM/GrRTZZ4dtDEjLuWJKsiWvbWgciEKyBJuPTQ/siD/jB1ILbHXMSFJOwTCMQ9BYU922",
+	"a0KLGA31MD1IPVUiku/4USqgBGtUlXXmuIqN5ndM43qdF6K9F7RzLdZrU71uzEv6kCJ+sBcUB7MSXoxe",
+	"MsF4tqKQ13NvRbh9JEWPKc9mJfC6NicQ7Cnoh5TpJUaeeoIcmbi1o0HRkxTfZmFeAlkrCG4jAuqVVz/1",
+	"wJEkyIYTiukK0kRIPIJUJXDj5aVqlss8hbBHlpCpkt4kFr8QK15OwQtqHUvmqFYV8v1CLHXLX0s3bQ7M",
+	"zJBf1gnetnYjeWkWEi4QUCrNoCFKGgYx1lxkVuKDaQn+em2bg08vbZvw6bNt+Nt08pynl8u8KDpeIRrN",
+	"KWSh6XRt/n50AuHFNsXSfDwGKyD+jGFexyf3jp5dHD85PbFhXrW8VpPT4ycPjqaUmBg8enxxZJ6jRymH",
+	"d1I3ZYkTxYTEIFuUTKGuhZPHF0dPbQs7/oQ9d/eCJk+3d/R+sSuxk+ln5bNWUCTMYAPKWw2GylA6GMNL",
+	"vk0nRt+bLylzKK5twRbAZQU8y8zS5f+jv8NCUljjOwhbIjPcMMHRJNHput3unS+0SI9Bj68/fXjH0oJ3",
+	"BdX+GfZl6Zq5Obl3ITBz0CXnond6IURpVKFUKDV6SStuE/x2CYEzIjdPDrli1zzX7fyOwHZkST42fsPY",
+	"/F4o7cdqpwbmUlTZEJFFrkAbXAh9bSaXwCmhzASg92S8AoCnbSecAzuziTlfGtEYxm7EZ8O8ruj6V3l5",
+	"qUYuqUtkHjcul55vmZ4/45mESF46aOO4nWVbn1wr9puX2Jr9SHzw52+el+xPVKdTYxg3z1TcgG1dMje4",
+	"AB0aAQ5o6vK1bV60Sze3pzG4HmCDY1ehnfFHgCTr8PM9jPcwrjp0fAt5bdgPpdOzCwn3ndF8AxUp5WUq",
+	"zN/2xE1ZxRV6N4n6p5b08Rhge0mUNof9uQfSaY+r7QJEw8xB38AaT5n4ai77/ErMWJs/8lr4W9/H8SjA",
+	"y5DL9u1jHkZreF6mRZN12NoBhNWioz1ef3fzA+2UvUFRtwjX6Qxvf7CK9XkGfCJMfQh8P3k1txa2nwck",
+	"4dbePud3EZlr/eOj7byQHY+2Xgv28huaeqcTLTUvhuwqC15iclBRQGfRcKgewzo2Ht27Os9WkZySf32E",
+	"ap8PSAmtbbjWoCceZnZun27FlcZSSuBwwztGksjEMi9FNgOHdHJqtKkEIxjm+FAyY8kyL0RyaqQzbpNM",
+	"0ErekFkd001EeZXXsrQC5rLgKzVjSVU0q7zE94E9wedOC8iXUG1Zc0VWhlAP4VXu01GwjbHXMUzkdS03",
+	"Zx/fTKbBZ0pF8V98pHZ3Mp3wXLvQT7c5/bR2Huxfn+EnjOF5/ODpw+kYUxDuy84eXIqtchk9BKa3zL+y",
+	"BJ+fvT9792pmdpM4U4KhSThHDN+y/jz8hXI8DKX/B/wvwYBeI4zCdpHJlqeXkPhHAiO1MfXhTsK5FNCm",
+	"qzpJrM4ZMVk3ixn9MEvl5vT46dMHE2duNE9Y1KI/TODe13J+ZQ4TGCGuHnUyfmfHM5vvn8rNhpeZeRH0",
+	"iK/hRjw6PunfxqC9XfbxRapYEkdv0p5D63PAm3QUXVonpNLYAAWxkdo8Ii8Rx25PBAyl2ZlB9dPlBeUq",
+	"tycSB605KxGIBPQPHKgFQSRKqUVV8FQoxsk2z8gKf2f8bMeV3HfyOgIEMvzWtL0ppkcRjxiDdV9gMsQ6",
+	"Kr+Rrc1ivCxlU6bIwsbnwcvLPi9Wq3ELadR2yI3wQIMxByfVTyGfwREaiwD4l+7graUj3+ANk5WeN2p7",
+	"YQ92JzZ0GyWUT1yDPM6USGXZkZxlsygCsRmT54E9kbR+V+0dgpupZdXGztw9yGveZ/ppvfydYvCobdnO",
+	"aorW+yPD6I5HzsCx03Ec0C3glDZmcDdvT1iOLm5OW7gRsbiGy3ncJP4JUEHQpKMl4+llKa8LYZi0A311",
+	"OcB85fZBFplRgpsyeMOZf8KQWEIZh8jvTV4UORKd2nW/gveObQRXTQ0GxpHbOiYMwWJhRtwhhDyANrgi",
+	"x4vHOyaOn53MjmYnsyfmgn/wMBo+sYrdejtrhSYpv6h5yexajJvorWAJshrM+ANWT3qCIityZVcGVG7Q",
+	"XwgdBd0EI41oMeQH16VDET6cHeXlsshXaz3QOmz0otHgFN4KHVJ3D6DOhn+dwz71497Bz6wAibuPiOFa",
+	"j/fQCw8hm6G5OGfx4XzbCLipjKjLH+kXOB02e+DgA/Lu+4sL9mh2FDsZPUvp9fT2mehJWoKH5j2X43n+",
+	"D3fQOq2ZEwZvdbaJtjBXTGwqvR1JyDgKeGMeI+pzPMsMLFORbqYMDK6KpU1dm8HUXHvrCOk5GMul1nVe",
+	"XnZds/1bjEOT5TzL1eUBy+0NebJk5l1wyO8SNVjv2iL5zsLUJO11AIpqea3Xrf2Bi8AxAE/N7L1YcZ1f",
+	"iZ1dOnQ5akG8cDiLzj1lbQpgmtLC3FNlo3uRwuLwps63TMfFZ1DIml2DNcOfnpEOhS5+WASGq7dwS5vi",
+	"aVAUwR4WdBmWhULTpAVqCcBZushYeN4D5uzvHbgJkMu1dqhfjDlL4+pyX5BmsuBlgpksPjdDBdNXM5aI",
+	"MpvTNRY8y2tE78/rGEeyxqPLPDWaz4JjKLRraNeCFF7WPZqfw+QzQpdmhvO+WeK9iyUEcuVTwZIv5CQA",
+	"v0oCBxLQq/ephhv+9Q3+iACrXVVRfK2czBCJVYojCIKZH7GuDXOjJsxMljleS8P+it4r8EuMq0I/WnzV",
+	"ED2alyzBvltoZnvhs8NcpZhmbH4LwsgoPokSzCkDa1+RkumE5LkW0tnjXaSzl9bcBig6C172CoPOAWQB",
+	"0B4cP3rweAwImvNGHgIDHh59F5viaGTfUQW/5G6yBX27O8S+uIMe4MoUYAqNLAewiOCgNszVyFuyXEGm",
+	"Ra56xK5CLPWYntRlDkJwG3MMo4VqXjLZoHMr34gZ+wTRm61nKCx5M8Lf0OcUji9ugODbBeHI9u7zq7qW",
+	"9QvzIMRdEihxRPylCNe9OjIVIdm4iFhstH8SL4Xm6HXkRfFhCaAo+ykTEFA63J/CFuaEdRsp1CDP2YkX",
+	"MRykJN2BTuaxLbGPn59/evU2TjcgP5K8N0JIxMdJlB/xfGomtoQ6XRHe18AidsoZBK/E8ZmMxjcHN2yP",
+	"JiiK/EpQoOSIMUL+0jbGmlEbxN8ZeKSueBGyso7cbfXH/ryo/lFcClFxM/DdgfxViOoe/BYbhEcaQeE6",
+	"yxUkMfXwiaDyRjs68VSn1SnCAB1Zn0Lsvp2HmmnkiMmm1OC/i16BlVHD9kDqhEsJYZz2lXiSLj06PzSc",
+	"palEbfEwd1u9zoti3ocqiNWDcNOhYpCLC4rqyz3G/n+0b45eEdXTe2v9ujMPKb+zU9NdtrLLyn52zOx1",
+	"vnKBa3TLO9HXCov2M7JHLwU7U9x+gdivBHb7oc6s9dX2GsrnsXCC32AU59oxKzsKXhShjxU+yZLgC0nt",
+	"GWjx1qZTd1n8fmlp/UEIF+brbiWlOw9FaCHs/kYBCewN4rajooGeeyvnLGS2vU3EggO5GdrXt7nShLHT",
+	"WSB8Pb4wVKMuojj2GYpDpkSVnXY8466ogsMt89Xw4ugMPJsXQtu0jY4GIHjG6FekNldRqpXkA6EMBFwb",
+	"IvzHL6/9Nl4fIFlIpacIQ4zXXEvkRdvLNVds2RTFyCu6JxQZQl6l0oRAjrG8Vtfa8G0Q9FoLJYsrkaHN",
+	"Obqu8Pac6/EXmXf876T3gxtddX1LNo6EnNX2/cOcsIN275tbc21xuAOKPE4nRVS8dKMhk0eQNkczB+R5",
+	"sFCUEiQPn7wENASEiqF/pbgGmInR8lxvyFK/gRzcKAOWt6ifxeZ4jDe7DRviYc4Hb1ufT8FF2Nc2MdKp",
+	"JzQNUHDHui9GWsqlCojddT319vJxW2ipeKQeoUioHfPoKOOFJXOyX0QMpgd49FshOvs8sFSGkQK6bE0/",
+	"inm2Mle4GTT7YM1CaazAF1EIA3nM8azupAavvP0W01Hr+TdRL4CapIpr12C2asVIdeu+HbdQ+0/2WQQH",
+	"0MltqJNkPIPTAInVomuPiwa+xS1ag0v4V+KvuwMxe84SI3gkWLeugFqtLAuu8hkzIgtcKE46UBZHEq65",
+	"vJUWhXx2Mp3YsrkYKX9pYc7HhSaaMT+3LZkPP4jFX7Ax8+kcGzR/Aojoz+F8A2m+ZUvn13xLuWEUNkRw",
+	"QoByBdY3o0VPXYaOmy+F8dVC19u8XM3AaF1mC9Nc6x6pm1KFt40tUpJfCdUSxLwpB8pbzlhCRVFs2pvr",
+	"mryvaA208ptAWE+ljSK65mrIxO9TNmxEFHwwqwEn3J5YmhIcaBjKyK1y6+6zOtxXL8Ie/ZnGroMNs2MI",
+	"95AG45u3owr3Gs717labWSWQ5ge3W5aXK0wBdOturiNcPly6GUuqpl6JpOU82VlXs09K6IQ1JUjPRgMS",
+	"vC5yiD4DfjZlSnqnQlviRjgy04xRJRKQRlRUUCMKBU80RbdZIvwFV5SgxTuH9bWsGRIkpAUBlIbvBcsc",
+	"1fLaCOgepO7aBUCbl8hZYDMklzwvFMEYcjAHN26u5GgltoFE3yI+a8Mw7UFhjnqFIGRUmPEyN1/zDBLm",
+	"zfWAJo3gk/kt5Mv0QOur0dBcuSzPaUT2E4wLP3yk0VnrNI6RHsSR4oezLHvtBkiOAlF0vzrLsvP2wN2j",
+	"re9bBH17w4FTFm8Rc+WTbiOZJRbcqAfxaL9LKfTw7jy9r3ppD6qYG0BsPkY1fQsn5EB8RCtwGz0SsqGC",
+	"wzZe+l7WcnNoZe69CFqP/vr9ybsn/+uH5w/+/vLhXy7Oou+UVUzwf23BNi6nAVc4Zn/Nn7uxUDH3ANn4",
+	"O8WgPZCpn3MlHj9sLYGRCm+KGwG+SdVlZz3IETCywTTU75SdgIvzA33AfDDMjyv23+cf3jtrkJ0PXf11",
+	"U6ac3L+PH5plGTVRki3Hi4jefeu3dTdi2habDAnyFKt0+qKMUecwiuXzURR+7YSIA7JWha2CFC9bsZ/y",
+	"fJWgqpZZk9pke3kdj7DN/yGGw6UMQzSytN//UAE8SEovZMoLqhpEhAJBT2jGKomiCIC71+QfxaEj+IRQ",
+	"eZrTJwLnDFMW3EJ74qelGOZ1LyxST9e5ugfAJxQoAsuIkX5zEegr2QirL3Y2PM5zUYie+JdXOYgySZ4p",
+	"Kk5eFO38nHbGDISm/LjLG3+OVX6LEy5Ft7i7NgzDeDg9NBzl2+DMb33ZBxfb75zYOCZjMetYhF3djDtx",
+	"F7wUqcxE9rHvPjhji7zkgAmEd5nj+ucVry+rolkhJaVyVRomahFT4OzhVQDhpItm2frpO4WVFSwYTbkl",
+	"idt2BESvTH8vnn/45N204itPNaADCbbhFYBNmL3Cvriy2cgfeXrZ+xZK4mYiEIqeX4kSIOggmsjau6FO",
+	"cMVrZVa+lk2ZsYLXK3QmrwgdKQQOsfw+XQCiC9bLnfz600T/NDk9OZ49+nYwTEewGj7GJcNNuyXG1iZ2",
+	"pSXKbmsyZUlFO2f+NpNC9rFRq4qnl3EQjV8GYqmgQp9cskRVi/nGcMJUmabxIM5xWrYv+zHs0n53m5kr",
+	"2C8Vv1YdUQNSP6Nnd3CUgp0ZXR2CTto5dd/lNAcgqvOiGTN+JG886ujZ0w4JTy5RccVNIDw+wDaKRn+O",
+	"HxzVaYgTtJIbGgDqvITyA5ehbBZ62RR3hvNJBD7A8877CIF+AOabL5cCgrI9uyPCDaqGOFBKW/h/XEU3",
+	"87TSfFM5BA7sGAI+kW1R+dtp6IPZCl6zk6OjI2B9Dl8B3Bm86PisQhRQC89CTx6IkR5zj44hMZzUXhLb",
+	"scnqies4vokF34rsJQpRHciPzH578uhoh+Nm/pX+OxceGUw/6AbtUasDY33ng+huoD0jRBqmZo7fuqwR",
+	"Y9rOi8JcLC7t5ndWy+PabQhO47XctSyylrXvcAXXXqqBytpSV7lGvzSqraTPSoaJGCXjYEhmRa70jEEd",
+	"wMT8Pc9wm+fUvEoozd3WXv0tdN9+3fF3VfM0BnaFcGCDtDUu0RKmsKO+AWfIGudg23/iusX/6L7+EU9e",
+	"HPmHjk7rx2f+RyT7ibncs6YAIMSB0oCwscd+v6hSDG7RiVtZw++uhLr/5H5aSCWgih/dAFjvn5SF3eIx",
+	"hyo8LX4UUXpcr7EzqcJDGTimM3mN5dswi58iUljKSyO3miPC6Ii0GOv40Im9uhJgRuXlKnBil92RukKD",
+	"B+tPflniJIcQCxmlpkfYfFXFTw84NBCWEwGR8bLEs/Tp1fkFIDlfPbAIF7aOQBg1mWta6NtIb+la5mkf",
+	"JAGAcFqka0XBR6JsNgjVXVCI/cjtHD8oF04YGxT92FM/ahdHppPD++75TQroXGLtiA5I6YZ/nRslReg5",
+	"Ma7dCJI6X8Xifzx2DspO5q5XQp/66e1g4EwBAQfru2hWNyVIdw78HHE4pxYOR9YOtdSPmtBudkd5Jeo6",
+	"zzLRo8h5oRhH6wLpcZAIJdsC6+EwWOeVo8GSnIi9CdVzj2st6p6BXIqtD1kEpJA1BMOpKZ2INZS+MecE",
+	"LNbIl5JLsU2Y+NLwgmDXqBOwiXGmxaYquEa/MyXGwVDbq0fAN38EcdZGEN786PWiJcdWHB2j/FIoW3SG",
+	"HKVghKoFOAynrWDqvlhqwjqKy0lIPNCbvC4932kthNh8+TrHmw2LzN5UMe8BlgL8ua881QyfmDLVpGuo",
+	"akR1wMqM2QTKGwOHRQsygWizrYTNMNvlKbWAjUm7xGGkqB4m4CpO9cHU5yXt6ozZhDDUlztICSiYmm5U",
+	"THLrEa6wLlOnnpXlsY5FtZngmPvuDsywnQv05q7Xl1C4MV78iRcrWed6vemvvxUiVa25kVk9zSVqzU8e",
+	"PUaz1CKtt5WOG8L6odfC/In+RA4o9rHYmrFQiARWFe+tiHxDQwm5fv2yDC/o67wQr6zNsr2yWJH6Vulj",
+	"lBpgnx85lN3i3hkOACzMc7rnBD3qqm4/CQY26e47eKlQAm89AxzH3ArHGK/8P1kpNcicUK5tQ0V3BmT1",
+	"g/PyhJtjLAoOvM7To6MjHI86wCC5u6cxVaB370YI5H5Ie11cnbxBK3LT5Icp4Q0se4cK8OROTh8enxwd",
+	"oet/8vji5Q///eCv35+821PLHYDH4D4+wgCbiiDBLU63ad3idGNxgSO/50eYiDtYI32P4R8pqRede/zN",
+	"ZpchxuzAwyGXLIGBJ86amdf+LJj34/aAWCmMV965y7J6a2S9m9fBsHGAuBY9eNRuo8ZMkADlQHOx0HOG",
+	"0fYgOth9HyDwsBVl4zD4ljUlFTGeDQcyu+SstUgvgXG0KSuGEz2dWBThkUFb/oy8cN347/7iOvTfnbuu",
+	"/XcEL+2/cED7QftuYN/8yRizMxhKaIELYsanPayGNkBiK9MWWKVN3rZpCL9J+eowKsGGfFsuZikpJFh3",
+	"NN1CBcMYw+/uQOLqMNC7kLh8oLTNAgwCzCKlP7hnNQtRyHJlNvGUcQdGwv5EekjCG72e26+TP6NmmTpT",
+	"c/s5/D7Pkj9365TSWHw65LhD5Keonm8/+3Za36Ph+81LoH//y8cg3C+4olBGnFTNpjoOw+9OJ6msa5Hq",
+	"e2tZK7HrNXaBf0NxftP9UYbDr9+NpOq9WXyBqCVd7ktBuUYXXxZ8NQJpcm+8YhvsMdAHIkW+/a/n4YR3",
+	"92nB00tRIr6Ne9Dq7zfZn8FU6h6QYPfKHc15wDjuNaUJaj02tcWSrBGP8dDNC8kzM1DT/h0aqt0c/m0h",
+	"xzvzHzooZHo2ZA9SDtz5Css1KixnruDCUnioeoprj70KXbGSG1i627OKcfxXZebQCnZwfWUlSmYhE0Ac",
+	"DMqF9ybfevvJPjgFXwqqd8HdzZDy0maCOKEguHTwEoliZwRrvluw2UI/MPFVm7ugGBJzeyEMAjNabzNd",
+	"RoAihtXbneXxHyiexWptB7vmFMu+gjAWrwYVD/aWa59drCAtl2cZM/oaJWnUwtzipY/mKAVbbBEXUnPd",
+	"qNlP5U/lP5nplf2TncN37J/sneBQeuafP5X/vHfvnvt/82xidXcaTsL+yR4eHbF/sjNrJHPBEWYH6fEZ",
+	"w7dpKHOQE9yrF7beJKSpIZiWrH21O9tmJYrCJ1iS28M2bQfmqh212z///m1QCMnlhhvelhfCj89HHeP7",
+	"x/R+WKnLiMTBHK9rWa5sC0tZL8BEj68/sK9DOdXvsLSw7x7mgCFMtlitbaiUeg4YPdjQQ2qIYjpcC4ig",
+	"1Fle11j4bq78wSfrua+QSzEiXEPJQdveRui1zOZmKLTa2OAjGgyUJzRtYVlAON74jrJN8MLcfNs5jFPh",
+	"68/CPccI9UYJv5FGlPRPnlEKmp25qESZ+Rx8Wbo35ZWoC14Fr9pkRPpFuXw2LHPznaIHbAtmrHMzmbCN",
+	"XWcV8iaSarGWAirEOEZw/qBktWjyQrPc7arSvBBzgu70nSQLroKvqSxmUDrLgX1iMxCDOd/kCq6RcLCL",
+	"prh0Fb4gNNKl8MVAukqWWLSwpLtllFq3uxOo9k99sRhZU01GCDnF12xrhTR6rW/kXG7EQmZbJgolgqAR",
+	"81z4zryQlr1YeoFaf9dcWa6H+Q+q1aCW8tKsPcZfgaspI+AixyoA7HVOgGTh4sEPps0vjdScXUNs50Iw",
+	"8TUVIvMNNNWq5pmYW+4ftuEzJbnztMPBKriRKcBUKbhuauGJDlMg2pO1/B7nS0kSGJyPu4DR9LaRCqBg",
+	"sN7EnIqpmfaOTwx5OYgQsI6/Wd57L0thvyJq2wjHR7SUc4ioxSYsEwPSz40aKDHgtst7oWKIeeXkJHzF",
+	"cAgyOAYdbHi5tdcIMoaTZ5ZRWRRo86bZQNMjGCbCQtrKd483tGnkkb9RbFERe2Navjr/0si62eDTdm4b",
+	"oXnGNbdREQtbijhjkL8BuI4zww3gW7hvMcNS80vh/EIBIwIJrd2JG5Kbj53/NHBqGsmohmQEy+CYbLTN",
+	"0lB8CcDfWIjY8xVZVXRYbX+Uj4uArA24biAUJLjsrnhe8AVuGr5GBGzOlaiNkB+WOkCKLIXIlL+BSHiG",
+	"VgOFviMo+NqRc1stqXthwyOtrB93mWL5ArwPg5bc/QUW6u5dBc6T8PaBTs3lMkFfesErzEpBno/mIc+e",
+	"J1QO2vHZoEGfdoz8jf4ApmX+DjmMGXCHYUC3v1hQ1sjZBYmfDmGwVjYyoHt84BEnpjoStxnQONJgv+0C",
+	"dLWI4UzoTLzBcXxye2q+pNKd73Fbg8fOg53FB1u7a756Heyw+fxe6te0yUHTH4J9Nl+/g71+L/WZ22nz",
+	"9Rluziu72TiUz8oO64Pbc/Ppk+DZB9x28/HcbP3f3M6bryDF6J3f/KCPMBs8E28tDdgPb6VbnbeGFD45",
+	"SoBZITV88sSA43EEYT5+DIjC2XPNDxdSviWyCNaaahrRA+94uf3kaQOfc/SBC/29JRGcvSMT2qmAVNza",
+	"EbkYdeUqXrbA64y7qmHMJtAtTClTBNtOD6kvv43pTJKJMosWS2nDrk2mE0xFNAdH6GtZX5rTARQn62Gk",
+	"4B5Yf8pAG4Z7BQfh8IqgD9EvSRA4Qmg+V6I+JF58DBYR7KzFIepVk/uwec9Y8NkXfQdJpRWIcekhICHm",
+	"yFx0V5EwFdfXPO31TCGgPXUDGvBN42TrVqGmlugla1tvIV57M8j6HhFAT7YCgqUJAQD7cwr9zoTuqQDc",
+	"24No4wXCL0U5p1W9zIlF1QhLOwcRKvhMYcDBN644VQv6xkI0wumKHg8Y5619IMhh/m2tiz2g8q7aLsTe",
+	"YaCoOaVbC42CebWFXGEBZAz0vmnR8l6vz6uvVcFL3gMuBPhaap9JFDJ3a7YSWrUTVyCQmGx55dZa80Ae",
+	"zJeslP5dCJesRJov83ZVvy0gLJWSoJRqkE5UU8dBJ217ajTyNGpuK6F78hFaDl9RjafKcy2qvd44bHLq",
+	"FjqcQWy3Xvu62reMSLkpHHR0VA4ztZumMxyE2xtf1ZS5brOupiQE2DlGzrnCTbbc1HQSxtVFiCPui4Ge",
+	"9kfK/VctmypyPlYd0N1ekDi8LKKTXdm2+1Nn4BE4TskfAZwgscn3TWkmkuET8ZLowoyhp8YEIbnGf9uP",
+	"lUfIO9A5gDlBV3cPoUfoQzY0utMf1QujaASMfWkhq42pbbJ3lB36wV1zG+vXOYDHxWn10tOtLz6kyqEs",
+	"i1snl/8lV1oiQnh7pAi/NX6sxCMig42nn+1Kty6Ae5wEu+H15fjhveP1ZWxwStT5AbM8x8djDZnroLew",
+	"kC2er68pUH1MwB0sHLU8dRvixmyXILqtEGQ/UKVwBJDjCL6FsfzfqQH2BL/Mx6gbOGageat0XEYR/RKK",
+	"ZM+osAplLGGAUgtjTC7BZuYzG1lSQsJ6HqCetUypLgWjqxnaPhGWy/QXlsh3MHa7GW9DhhSc8gvbB378",
+	"5HvCL166/vDzue2VXg/6xm/ewwi+kfFpn8sbNxEsjrYyB4R5cMNmzd3rgd5yDZoPAI+iOqRiCbiBUzas",
+	"ZHkAsmxXlXQRRA7nyHsJcROmAZSgTaWxJkxbz9DjC3K6W2DWZrZvXrK8VFrwEbmPbQTRgMCn7tawsktQ",
+	"h9LuRf9x7RFCDjmzlFwzJB3TIzZXontyw7INNzu08T30UafaAXKGVYAOWXK7una2e5Y0jgvqerfMAFYC",
+	"SKoo2joExNyWIqegBS1KXmpWguvP14SYsVeQTL9DjoZJxTkNuDy1YvK69BvRZj1wfUOHk1YBitszH1ib",
+	"D8sXrhv64sL2Rp/fhZ3Sd44F2UaCIdBXjgn9RcbPNKnBv8imLnkx9eAEvg6ELZWh/Bq2SwRi1nZXVaoO",
+	"udLN8F7Iahu71NcyZpiLJ70rUVv0ybXcmF+unbkha8w2QFBdsVOq+WCDQ96TM+9T+c0AHPfDlDoYEwAU",
+	"ZBJKR0MCmmKcleKafoWKWUSeb15Gr3N5XcZiDeNLkkL92MwPKYp11oNiC06nckU4sdBvd41nLMnkdZmc",
+	"Gs4O3dIDADQLE8UWumdO80uzH7kGS6N9FkBpu49u5BU+qjwxklpEnh/MXJ6Sn9ln18Oa5ioEEXNooTg3",
+	"iBq/hoR5Gqv9c7QrxlDvuWvNfHqJLZo/z3yr7iNZ7bWoN3Eq+sSXmpmfffGdcDbo58Nk6A4IRf+1BMnS",
+	"c//aPoFkQ+5aAKa3NTfxXGOoQq6ZWsumyEYEooItFemW5u2Dv3cGNrXsI36nEKvYzauK1ezwd24hV0yU",
+	"2ojtbLENaCSV1RaCQ8Q6JzDmQvDM0GS7/JLhRCzLs5afdSRa/wHIHQE+pRlaPJ+Dp5f9eSHfKWYe6OS9",
+	"9wMHHlB2RBbRe6QQvC4xNAyZGSwqTCcI7mrAnHEdAB7LutlQxVcaYcqb1Vqz9jWM+zGZTq4kGgKov9G+",
+	"0mr71jZhPvyNmqEfsClzRqrhU2EZksPvHhODjbY9WDnoIUbVb/PyMmJwBCe2XC6ViJmJAltcm6I99/xO",
+	"MWgENmZtJGtfMDdYdCgeQpXDx9qT9qQmUZQCDkWUDt21yMvL2W9d6zhaUby1Xktpr4mwkAPJQY5P+Moq",
+	"ttadFZ5bS+wLSxxQdj2s/tAe6HMjWvsaJw43ILgUD7b+AS7fXNd5hMLDcprOI7MWvNYLYZS2nsLzWOHa",
+	"PYeRPSOHo6IF2nDiodXzNlPGwzzudILC2G9KtIWUyKmeI3f8GBxWgqrpqxthGZl364XuPF4UcU5GTLlb",
+	"4Q6iXdsNQ5AN2EXK7fi2elywZ+SARbvrTqmhEELCJ3z/8VfrdP2WzNgZCGKJ+MISi61m5H5ei8wiSO7X",
+	"OIOpTn09VRz00DbFMNgIq+r46Mjm2/i8YIeHAxDBmUgtzsYo5cURR0R5eRuUQxxZTOvCouSZRcUQ4TlE",
+	"oZYhxs1gLv1dRd/LSpTjz9BOpD283rdPZlVubZx3y3vzjLy3EiWpILVnsZ2cTtJ8QqU7zcC64FfHhG+1",
+	"JhvvJBNVIbfsF7lgxw+PT5gsWZrfezDZSaiOQKlTrhCvKox6Q192HG9rJ1MoFm4DMETZBgO5wRRniOZS",
+	"kEQGQbkuyDdaJMzOe2yNsLWzdfdgybcH+AaC95e5LVRiXofw/WUQfIwBliWE+mKIpREspcuyIMPDAYgS",
+	"hxTwjLsyQY+hyUKok23Vr1kfkQUFiGP4BKLIMNI6CSqXG8ldDUVoT26NmlAQ/Q8eM/PMHfuzcUlKcY1O",
+	"tA4X6FmmJM8SlIcSzS/FHNZrNiJDM1pXfBoDYodWHCHaWoG+fvjjfaXDdzXfPRmIsLqR3EPz/e05JG3d",
+	"jbkjoR51gw5gEedh4uyexFdfPkgHpa5sA1bGQINCEO4d92gI2sxxzKnsyeOyI7SR2WteZoWtCoDhmnHl",
+	"m5TgoXX/JFEg8GhNQ0+fpVrWF6YfEMouY5BiH4klQHJPviQ9Gx5GTBWlmltHw7Vy0Dt73EsfGP8bIVWZ",
+	"Z+m+qX/IsxQb6GZi9+QruntNQcoixG5RxpRPVxyhlw/OC1zVPQC0hwV3tooTUcieJoMggYrZuIZotFWc",
+	"eL1hh6JOCbqxFgis47GW8RzFMfUpdG9EgCT5fuCN6HoRmHxXxO3XlDq6OcaM+uV2SgIUmSJwfcj2L6ie",
+	"LNcchYEKDdzAZXwDU/MFS2p+PfdfJqGDsXtxllqUem4Rzm6MDenHODdjvE1bdH/OsUL83BZnj8hTvmR8",
+	"zB7pbq+HJ88ePnv85OTZo32QuYR1O8e25nmZ5SnXMSSeY7YRvFQ+McXBBiv2+eL1vadO2XPDON4P2Ksq",
+	"WSrhC6TfdAkNVcyrEWTZD2MSXNojccN2jsd7cX1m+FYcau3gIld7pJ1D7ifNVzGM/FoIOn5vrOHYQihS",
+	"2K7p5DaW5PBO8voqL8uDJzyiThetyc89W1PlfxXbA0Mrx880UKY6p7YL+EG4kaw0PJ3SJNX4aKxu1a6q",
+	"lhtzaTbqBkQUlxcO9xSMEpJEWoueKHL8zeh/kJSMSuHKKP3A9Y0gBKvXWqZg4++kSkK+j4Se87KLre+i",
+	"/y3Yh03SmCgtC0ixopYCiiXQS4sbMv1tKDIc245kUSjJ/AMYy2XtYzYio6e+zqEQi2Hiym0RSdsRG5i8",
+	"ESxsXs2tYWqcz+g5LwOYoil+DuCM4PObj2e2UfCw6rwYKCOwAEAfONTOptooSG6lQKBlg5nIz7e+GLC+",
+	"KTtwAKqHcM8W4OkexfUs1fmVeE4b3tFezaHAmro7fDUenPS5ohJ4VMRpyrJ8lWsjyJWZqFUKXlHIy91W",
+	"a1GSBRdi0BIN4BfgmYPwg3atrsm6WUTDHgJI1hEVru3TfZBD9vc9y0bLgmtkzY+DsnKI1rjf4Ng1J1rb",
+	"x+PdGh/ebNdhvKIoFDpfFLtey47ZKYQWrmq5qvkGNibXCpzkneLSJ48e31xOsMTiEK4n//ePZ/f+zu/9",
+	"4+jes/m9n389nj5++O2Pk38vqw+MuueuCOqbjN11V6bD1bZtbWOvnmBm25WlAVovF+r+wxNXTOPY11ZI",
+	"N9n9nttnAUVA+lXzhIaZEIrIwtXtvPH90BO3DtDtFs9OS6bWWGizXUKlW1Q9WWtdJXdJnEH5lBs30Vri",
+	"wfD5HR374FooB1zMLb15fx5WLfgmOsDe2isHXPFWCTzoIuv1Er6XmTgD5L0eX+EFFQslnVaWAVSEBx3f",
+	"OYVZvhKxUMUzAjBrNmGFW2o8X5Vwr6VyswHRClDa+VY2cdsjQA7EzEGyaDRBAFEvZy/euloON+a+vRnH",
+	"8aXz0Rpd+O0wx2+kTdRu0Tk+b0QaAgSIo8Ljj66oBdZ2+E71DuWmSOCEXYqjsksxtfvfR3LnNsayG+OT",
+	"2/zcEXFkWa4u5z64NhY+4Wp62Eg97UOXKLRs6eq2U9hkXjJ7FRl2Cr00anRoITzfU33EAjVD1yih2Zry",
+	"13WuRTeeJNdUvgu4+SZ6CLC/WohDVq2yKRCxQle1xjJ2NG+XrZCXkJoM58gJ7UYYwtpWEDGiDlklK5/2",
+	"7Z7bL1wvqMxRFBJrbpl9QxWB1u5udi7ulgxLYNHmBcUTxrRdYwrNoG8IHgqTr32ii6NaMPMLftWDOQhN",
+	"9BRT3A3dC2KJXX6BDE9DTydNzRd5kettqGwu1bZMLdrLFURXyOUSDfqy3kYN+ngZjohfoqDHaNWyQiwH",
+	"yyq3YvZdhBsVdtqYJdfS6J0beTWaVoq8vDwkNKO8jOPkbyjXsZuHar5ncPqoAG5VS3MFTA8lPOxiDsk+",
+	"vR0huNiBLfdeh6XUURdjSMa5CqMIKXF/SyZAQIKKBvs3eiS9oDepryoV6OoEkgdLmhYNxFxoSE0A0ghr",
+	"aLmw3Z2CVWNL2kQ2n3Y05kZ48fEzaxDRABz8R4ZCj0fHUnIlSxW/fXJtY+YtWJdRoty+/CbFuChEpUd0",
+	"Ki27ipQj5Eujqc1Bz+tlaIhhATH6iAnNbSy1XHZj9fNl6/6vVCsrJvyVyHBqlwtqOLoSWbLu4uhZlFgb",
+	"ut9OqQknJYrl7R3wrQaRvY28/w2XnoOZbGcQn0RKyUEuBJbDLcrMS9Od4Nexoafx3j5XiK4z7K7bZ1ug",
+	"gHKHeQXL2yd2fr5BLdXGVVKNx4QPVlLN1d54ok8ChefPtq6ivxQOeq2HHcfXC+thmtFFruf2mv3NWk47",
+	"dss+7t9Xkqtbry6HcnUz1qr+gfaJ2aAFd9QEbZEqGk3f5G4dUuSVmdj1zn+RNUlJ/cIYMRUUb4l1ecHP",
+	"GlJB8NsXChQwn/304x/tQ2lw448t34c8S1/nZa7WEayGQl4PVSvDqDWIApnLPEsR8WnHGnX08Ole19yX",
+	"RtQ9UZ/wE8NHMSbGZ4VUtbzKM4AqzfIaYbTALVHLa6rt4q/2/zOVmfhPvkh/ao6OTh5DrtZ/ft3+o+NJ",
+	"PDl5+nSfJWaJkek46r5lpRCg3qinfMk+VKJ885JRmivqDAgFLCLxHHEnQ5hx5dbD5nTAjrBFo3UXHu2v",
+	"YpsWkl+OCxPtm+O52fxDKEeUUDgNE0U1DTwnJHyqqRzsoCur4yKAcEYbvmWXpbzuC5ht6qJHL6YV+o66",
+	"7IHp2vHA10YRgmlFl4IqWe5UIyuXRe7dpUblnlvOOrkvdHrflqByf8zMS6cPJvS09Z6CAX1CBUix6ijk",
+	"R8w96PtgWSuVShgzsanAL2uGNomUKrNDH2J6+8p+KgGpwJ0ilnGu11qc+LWT+CVJ6ObpLQnJEOgoHNcV",
+	"r3PIcBt9W4Vb0M8HsbhpBS4IL0FSqVMq3BttnqrJjs9eoF3sq17YKSGb0GYT6pP1bk8tWgkyCZJUESYK",
+	"lanEJ81fr2XRrXwJAqUtL1v6Jma3rHk5soBlVzaANWntVZuYpp6Yh87u55JSEjuRTFiddV5aOWPoOv6I",
+	"D6NMYievekvYfqdsJdySCZ6uKc1wqa1MgYGOLXLFdR+dyeNlv30R0zTWaWfGQ0t2a7nL8c2bh3O7sbyA",
+	"xYqEPNWymivgybGdaGpD0EsbXVoVKHHk5Ji3+MctovfAL5ohZO3UuuogQPVSbBUhBILC2XFZHO4uikfM",
+	"4owxetofwq6LMDj3UQvJLzIvoQhAfSu0Sjw7owMROzKMuLbFxRdbs3zjq3qzM7bh6tIIFBhW5StKuctm",
+	"w7+GwzmGEo03C4UEGMlYYNdfzZ7Dgi6lq7kRKewAtX6GDTQb/vUN/tga6WEGm2/7z0p2p9xuJ9FxHxf5",
+	"CBXTbxeSHofs/RTg9FqrkOGeqgEH3OxAQyjaQCIgbF8aUaYiqHuBscJmWoalGxrEqxUEWIBq0R0DYL+F",
+	"hwrKtzCgw6xw2YPNGM9DDqU2RKOmpGQ/YspPRhdCj5Eq/0dkuT9SdLT5NVaO+gCAZIfDpSqeintKVByD",
+	"IjFvV02ZrpsSXUdasuOjk4e91a+DQDqn9Xz8/Pztm/O/jK60hFtPlhaFcGrwZj9B3/pSpHMxhM/Y5yPB",
+	"nVQs5ZU2OmQPy4eUZ0jyQySALFcpr7ORbpODwSCJPs5hftHMq7zMda8TXIuvGq/f/z7/8J5hM1PUMj7W",
+	"UstFs3Sg4FBWAuy8z7uhOkEuqOY95fZfXXAyMpjD+6WR4JHU0hwWyPL2hU5uc1v+omQ533AExI8YCGhS",
+	"gPJjuFjmx6Q0LzNeZ7gY1MYgSB7kf/QVkW6MdMA33snuOqe3oQq+OsCjMJSuWo+KToH4R2ACsNWH9T0u",
+	"EuNTU4gPWO8+4BPDpzIgYpvXBoURsEx/r4pjH8C5NermUwsr1ba7eptfimLLNrnS/BKqs5FSbCuzXYrt",
+	"tawz9Rt4huKRoxR0G5ztDtUH0SZtOvXRJ+Hq7uUrb3Olb895Q0Z1c52k1c55JdLfm+lhMSt0Byt2zN49",
+	"ZwuxlDXY32TW5hh+/4fZ0ktgRcp3P8yTsOCQUZGcMSETaQFwGZAbfrsw+7gx1OWfrPIrUQJMB8Sjiy8N",
+	"LzzAJykXUIluSHA4kCHEA8+Drd4TRr1Df7t9RIml4OWqMbwagUsda7ExHWZf0ZoMGzcyXQB7NVs6mdKH",
+	"j64FM7hQ/N8VSoBWApxLgMsql3m9sTVTyLpxsRZbMJ+BX5srpqQsSZ/eWswg85NDDSK71mHc8yPo7m9d",
+	"sdaxgcphedsdM6mv/bonNXegnGo4sDOwImZxR53qx6aileY1AERa+ibjhTW2H7Zed6cKYgtjDEu4FDYr",
+	"wVt0gu0g5XsBGQeztJBNNnPAM2AYV6f376OKM6P3ZikgXrfeWcoaUNsmp5Oq4KW+/wcY9/9vO4rajv5f",
+	"aRr63S0/tdCGJFCRzmu7kupfZO6h0xQP0sXoqXjEDlTRl3U0j+ajVBiaSbtgnhWlJic0g7e6Bo/QBoNh",
+	"iRS0NRtE6+5EZcGoqpX6chjiU1XLRUFrH4llQ3MhSAN4QLGujqwvQYZx3qWSNaXDSIRU/QWl1IxlqXFB",
+	"2YZy4HYEw/15eEdvb2YIqOMWoi6lpkSuLEixHAqW5a1yG5CBWWIZI0zPJMRQMAyNQL+w/cWG+b1hxNFa",
+	"RS63JsIjXT6ONe25PJwo2qNs52UdTcfmsAQViEaMwrwFhefsO3FEF5ek4gZEss2QWc8PfaSJz8/w8dOH",
+	"Dx49fLQXhsGnvvigi8ePHj14tDdIJMyv7wSh0S+7G0XZ1RCDa2FmWk/Yu9jVNdvvhuzPw/neAn7e5mCe",
+	"a1mLzKbU/aZlWj4hQ8uL3B2HWww8aG17C5bSamZnSFDmtz8nwxdidFV5W4jB4AIQWQ+qUKsW1F5QUa61",
+	"2FT6QHDZUYbnnqJU8UW6EEofgMb4F6k0yKeVrHU7KChbhCLz6aOHD07a0VEPKGl0dM7aboZ6OIdWnFvE",
+	"JugfCDMAopG+JIARwGxYTTgS+juE7t9b/i3IPgJnPcQqE7rXup3K0SqdsYmCdxYFNKCmTCG80WKLaPSj",
+	"XftQACFaewjBmAZiLuTSBYfMwlBnnGMS5gr52IwA0qTRci+X9JhQtLZ2LeKkEMbBRlfLXD0KNFx7/2CC",
+	"Njg4BCDuExq0N11j6CWiSTl01zXHrK0sv8rNNco3EtwjmJnVIQte8bQn9tPo20WnXXvfHIGsizG5aAjD",
+	"6A3MOrIxQhxtdCMdgitX/Ktj/OX1ytA5AL8eQD2+Nky0REVPxZfb9BbrKJ6ptbO6YEPScgWS403cVG4n",
+	"qUu3nsP1Xj5F0eFxeGUPIumGb1kmDSEmV7m4FnXCasEzhTkOGmBHxNdUVJpiFpCSKfNawYtOPklQbLGf",
+	"za8lS2z14AQCijPJFlKvkdB4oST1Z1ucsss8vVRTtuAluFB5SqcHEs2oTZiMa9CPNbQk4nzMMXFic1DK",
+	"eDqBNkbaF83S/s22Zz58DNo0nz/4ds3HM2ybNqUv3Gc8SE+HQHqxcCxKdgwI+wDhqCnEGeI9R04BFBKg",
+	"87avlRf2WbCV8GxO6CJxXX5fMc0s5wWh5uzr+CU9CmiVRg3O4l2CiKb6TNXacA98ZMpKce2ZCXubg7Vs",
+	"k2vHjkevLSDAxpb2X+7s7fWGkqrfL8widrfNWruW9SWDumLoGF7mZY8YW0dL37xD/ZjlZdXoG1TbvIln",
+	"Fd9RQyWxKbID2BHULnau6NefPrxjacEbdaDpWn0p4uGz8JeaczX/pY3RFFBvU9LSmsc6eJLBY/3OWAgz",
+	"D/Hk5RIIjDhGmA/NtYDI5JSXZoe3ucDSM7+LixYNafb8+zPd5hmxBZk67hd4ce1WB8yMKLGPqZ6lcdEf",
+	"b9eA+uGMgsxdy2uLci+KTFngZENICRiQaqyGltSCbqgEb0Uq74oEgBUdxaYCbrQr9S1kFpH4XqMEl5eX",
+	"QKDbShD8yikUb8PWaHf5pQDE61RkECJmpFPc87y8/E6xxHSR9CAB1CLV8yxXlTmwkeg2iJTIJNbsaUoH",
+	"X2in7CuKxONCAoiXXcoNrP+IiQgoNP99/uF9dLQ3xKHcA5V6ypIXCF5672JbiWRqPjsQ0nsvuebmO7KR",
+	"3HsFIEH33lDKuvmJDFb3XgNfu/fGgn1Sbc9PhCB07wJIJ5iaJ1Fnz2vVDzsyrR+b/5wkjCKy3VnfcaCY",
+	"JfxennvTXdUDghKa61r9mQNsegPjnfmDq7lVc0cMgN6Ll0ijCj39+USqr7JND4hp4DrvTKOUpSBRFtiD",
+	"oy7VKmBmRgQJcK6oSCFXYCUvx9Yf9JzlHFvzX3wK2vXfvoUe/Of30FccaLULgxMsPRXEc2mRvGRISyMM",
+	"in0RhS1xb9cyDL9kFMnnEwhsuhSFUgIfveYqTDqMyrJztJiNzEC2LzmLWoRTyWtbLl/UVBY3m7YYlaxZ",
+	"IVer0YgNfohduGAQamQZZAf6+5VMgSOxFvr8FtQHTIgeiskpo2J7ldrXAwgDInNnZESzdV89hnctuAzY",
+	"DMSsERlbiJRTVFqNdFJKVku5sUmEeX3QGOT1uBz2Hu+NWxy319Smn16M9qZdIu47Ti+9vrN7+UGqbIi6",
+	"9Ord9/+LDrYLsmmTVq4AuEaLkuXlDvt91PKRhL6RB7HF84rMraLinY08gtRSNaN0vQ9u0cbZrSFAmozX",
+	"2L3trG8jXvO8aOoYfNSh9T5SWTSbsp8/5qVhfTVPQc8AkfF41ocHM5jz7rc9KAG4qSALMqXehtq/y2oj",
+	"Zg3vIugxXudpvLfGE0uvAIjZr92704iWmKSJYhF7o5WV6zNRQYG9srPsJMqjorgrtbWLghkdb/aJXweu",
+	"tEA7jasdXrMmh8FuBg8WS8zuGWEmFF54lVPm4QGSyutabs4+viEBxHx6DQ3QWD+hD6PP/BSX3lC2wid8",
+	"BEMCmku2SAYLJ/Sg/WBjFJekRDnCS+qLm/VVWAAgPIqODSK8nGXtx19JRJ1kIdYtojD96uA911Lf/+Ov",
+	"mLaSZ9/8k16M/Pazw5A1Wwd6O5kJJuev3r56ccHs+1NrNZ0ZlY6dnYNqh3f8TxMlSiVrdf8PP03YD395",
+	"9elV++mfmqOjB4KdHEVUozu1F3btfp3MJF9uNd8rFymIPzMNWphiK/1jNXUjPiYztoPsDsjPudKuyFwn",
+	"8Y6s0VDSBX5fCSioWKg+0LPf2lI5rOzWfYnpQ9jOxydPu+DOjkcFd04yvzc7TcA5tOFbthBg5CSwdxuJ",
+	"jGCccfXwAItW1+h3KRTocYrlpRK1hiAbgtOwfj6ItMfobVL2gSgsKtLR7GR2BFfe70EHUQNchy8BVCAG",
+	"ZVl27bLJ7TSQ1GGeiXssgYmBWGfmM7XVUwzNl01RjIgzMnuxJ5Db3qnm34sogmoCBzNx1aPo3oNIUbr1",
+	"A9aNBq4pS75IZf6xzMr8baNiyLLhAIv/xGn2f6akOiPEmvZLuj39fcsS+CZh6VpKZRbWukQ9r/hOkXV2",
+	"xn5w7ks3ML1rzq0p5nst0ksIw7Alb4JiKhClb/ZsLb7yTKT5hhcwYVurZS2+Ji3f869ehLWL4GoLBJat",
+	"ya8/TQxH/mlyyk6OZ4/MrdCFhba8/NgdMHsXjLwBIsUMbsSibiCUx/nBGEINqPKTUIRvGiwv6m8//grL",
+	"NzmFxft5Z6J7onC6mreDiRgwgJHe2G4QkQ/ypSEl8JvawECbJtq+yg7yGPnVvJNEqxYfUrcIDIWV6N23",
+	"OsfYr0MFpp8D8PhHd0XvdyzU3Oj0BJiYFL14EkZeHu+DuY+D6h+329jbhK3D2TXVl8rb4JydPpV1FpT9",
+	"toktRgrJN+a58dh0fYJBT+EOhGCiyuVcs0rUucymTHxNi0blVxjAUgqRocKQoun4BtVFB5mPIeI3Oub6",
+	"fGsuHhu30M6iMDeKWstaixKzvx+yv+bPzcVC55UpvgVwSHOC4HGSsiIWz38zawqunZnmQWfJqoeRw2T5",
+	"6R2zwxvytNA8hKvmrHqu9WANBgnHX1s9Zo82RX0ossPjldpUGgUFvLmReDcrfyG2krSGQyLCHBZCtN65",
+	"Gb7hObv8puYlMwKc4QKG4VBuaK4ZZDiIYCT2onVMQxDPOCAgfzpgPjqHdKkIghyA4B2GjtWHtvShtG4Z",
+	"iHnQogKJ2Ij77Nra9jAmsJSQ2tGik93QCPOm0SqtZWsnVGI48QOPAc3QDbtnda5E/cIsyzJPo3k88eoJ",
+	"H4OiCal/HQ1YdA9hxhfGK4oAYSp8Hv0FXDG5AEhkjGNMeLoRs0xueF6qpAc5rVyJuqrzGBjJ+V/O7p08",
+	"emyUn+go2wpBtH0oDRvnykVQoL5TNl6pYrhsPN/0Bau8fH9OQAnmUnrzkVFkcwhw35qD1aqX8sBE1VJ8",
+	"1fPa15HuQbS1gKMlZIrXEGnS3jyH72ZXxO42qu6sKQuhVGc3HZAdwcG4d0eLJEOI4nMANzukzrGeI3ca",
+	"/44SxXKu8lXZF5+mGmev9vTx4v1/RpNGR4XrO5LzjTsStVTVmky4GO0Rt4/Ojj15gDfcOn9jl9vc3C1w",
+	"LnRTxUqDIPzkyNh0sGu0Y88hWTcaN3NQAe9Fkxf6Xt4K4R2u591bthtircav8it6Y+/ieqjOnamF/UZX",
+	"nyI7Dii1+G8dKTmQ/U4wsgGA4mghj2B342Gj46BqoGaJZZU2WuaAQMWR1frMfvpafbcDudkZ1AGRjDqI",
+	"zAtjFsnCSNcgqF8Y7OF1XlVJyP7HEJWCp5e/PxZNGNXolj5S9qgfoMBsxGsz4yiiiy0XNBzuFjt54EL8",
+	"9QDK6YOO9dOP3nyuKu3ubzaCcYg3b/iWpbI0omCbMJyl+o+/mna+JXFuqXshTCCckkRB6zZQNse87YSt",
+	"BYAJp2IsYGx0/91jblWCJejb+rvwt59Hq8iMv1hDVnDzkEtCoG1DVoKLePb+7N2rWdLn/p7a1JXE9EBO",
+	"h6DteCwljHrX1Us+WbBWhrwQrZNv3p+/+nTB3ry/+MCs25b9KRNXeSqmYKT8M/vb2dvPr87ZnwIH8JQR",
+	"Ef55QkDgk0oqvaqFOr1/34NjnzxBdGxIc7yfy/BGti98KQ6sWNzrLzxTpF4ZJjO7TenW7mXQw9jjYERj",
+	"K7paKjX/tn0FPY6A3So/lyNgceRlL5FbuKOuuiuK7LDDhvz6EJg6netiTK4uXS/w9NQObWg+6i6YhwWf",
+	"uykD0aKKZQubUxWzI6lmtUIQoWX+NUq4vj51FN7ExzxFgkvWvKpEqRiIDrkC6wzwlOv1dnaQdikbncrY",
+	"yUtEmamEbQQPky9sjijWDwq7D2N6IBZRobytIBdCNVZ9E9FaaHVTiH6xkSFUm3bO90ykeV82utK0bnY0",
+	"ULHAJ9/NrbxSC5BDJ+QMCTH0KK58Oqllo+EbyFOdOMQJ1whlV2NZiwYvzCK/EtGab11jP4zU78Fw5Fob",
+	"4OBWkY4Ej7nv2CB0XUZJAZPeKrwHIn4MJlI4N7dF5etg13LNNlJp9hjdGKF5ZbHVYgBh5BBUkZ5Ktb1Y",
+	"vmGJRFu/0E5lOhbcdwx8hl89GgpOL6BYrnuopxZ80xEkYFST04cPTo4AQwmKQNKXTx8/xC8pNAGT08mr",
+	"aboA18BcLpcA73Q8nax4pWBFCx78AO2AV3AOdDt5cJRN3Oe58yKePHp2cmSfxFWeHP/X84n/wo7s+OjJ",
+	"gycPj5+ePHQHRrl+SDay9g7MlJycTk6OTh7fOz65d/L44ujJ6aNnp4+e/X249ocED0j46qOLo6enR0en",
+	"R0d/hxXnmOt94jVLimZUCB41QR9CNOeH5jJESLDjatr26/lWDinsOdgbagtQ6ox6BowGxOD2PhcPFfBG",
+	"24JMnC3FtS1hxmTRxQ3JHZbqqQ0sEnxjsSV8vIzp6zvFTo5YQYnymGZuGL9Vlv6khGDJSug5VCVL/uxQ",
+	"r8Oadb46XckwwYTCsUYu191YczpQGzTtNWYJeGTL21h93LHsDf7Y1/N4tbl91LsdHnU6s46RsQANvFLx",
+	"4ixyqUUZtmwUaYA02ORKBa45rEkooIap99eRf44zPKlszbPQU7eZ9qUAjS2Dyn+7RXHsMo5812adu32j",
+	"1FbKg/yinvH2dBoy4bvq0/HvUdlT/aZO4vOReui75zC6F6OcMwM5f9D0d8rzzngRV7pUfqNx7s2Np5Zv",
+	"kh1vr7vdshFVwbctUDqInG6hYI5KwzLt9PsfIN3VVmo2nMCMKJjUDZhuKNftrdzoN8UuEzsLmh2X+MAo",
+	"pbOjVgXNXEMEMbIyGxPtQxCgZHNP+sRB+Z4oD/o8Cv/5NbaFX3y2AXqQW6F01NKZGG2wElnSuuQhvJnw",
+	"Uiy5oUA0YwmB2ianbcqDp3HHNBZZSGsBov9W6BlLmpJf8RyiCODV4LiFnYDVHMpIQnVvzJzltbDCSLiA",
+	"XkYz84N5eNBd0F1dlwct7aegXfzm3LWOnz+6PuxaBz0Nehg+1nIBgJo2otKafD0dhRXeAH6wU0+e2FbX",
+	"w0DuCSNz3R6k04oo/joLLpnde2znkglhEoDygvtiOrHPtIST9q3suRaJGf2a0Z3YqFHHuo2RyTTwrs/0",
+	"c8aSlhEg8eIoThihvbRiO9AAnWhw3qMSzU4eGdUG1XwXH+50vCdhrLjY/vfR3384vn7zi9y+O394vPz+",
+	"P/8ziBe3SjTBZ6JgcfwgEkh+H2Kmv00PKUxs7VCGW/I0FZU+qDTxv87+MV7A75MsP8D35sgb3qgoU8Rc",
+	"iKY9KqukRqdUH2KLsZEw3iLj1DwMMQV3ZskSs9vJKONMe8/3ny4i/cBr87+NhccxrTsx9ewu1G6WU5dL",
+	"TJn4ylNdbF0dAUh6d7gDM3Yh7SdSoSqu4NENaMA1vw6gH5IYYCTgk8zj3pfxhyP1uCbzjGseiygNahkN",
+	"k+H4bm3NFQHQKfOcoFOivdO11klxTrhODjubc3x0nlswlt3ejrvyZJAs9Pni9b2nUBglQpzjZ14T9Mu8",
+	"h5gPwIPfhw/ypiT8BAlRGLzAOD0jbl+KLZiealEJPj4u+bMSNR2E7W2iJIaPWsRNFbdtvCa7FUyLJVyl",
+	"JDlLx9pROMNiA1TruTL3HdetjFRnFSl4eunVBMhX23oI8N2g3IHo6JuszfRGktIAWHMZTWA0l1La1Eq6",
+	"soEQxgnFqNtBmnQO4inXFCzad8H2bk+CbySteuoSQjvyEmIvCiU7XY9SfEHb6x2PmfU6X62F0lbOg4OO",
+	"Xqsp46xq6hU4yTK+MVQCNjJqFmxjRyOHghRFPsnOqdS2KPOulSIT5jpE7c0qbFCxkwxzoHIQA+RswdPL",
+	"ppqxV7wuckAJRqo3dKyNgFdKVshyJWqsb7M/YMVCdvvh76xq/0X5UVK09X7xkyLnah2CypsLYLzoya9W",
+	"8ej4nWh4uDZGHtoN/zqy1Q2KPXufjGWi4IiwDewT5zOwtoYw95YN6mg5JcXVY2NEx1hVxXK4jjpjY52P",
+	"j46Odj0tLhC6a7fCdqUtnu/YJxxvzgp57agzen6GZMxvw2uSdfNHkVonp8+ePduZgfuxH2a7a/y+Cdav",
+	"7aZ/O33aSSuzGM/AHGqxPAUfng3u/TGqajoXGhyGk+PZI0ftx0+JmE9OZo+IWk+OIQ0TcwX7mjK3U2Xm",
+	"cdRK8CEKo7y+1svOlbez3q0ZReFYAced0sKjPGDgqMqahKiYRC5r6/dDJk41fECrIgAqKk41Yx8M4Sa4",
+	"1IlF9FaUG+XzaSNIhi70endqdjZhETJsa8rkTXLCQiYbCxhGh0y0Jl3iNjIBFVNovIcx3RM5MI0JkqYg",
+	"0zkEMUdbKs9m7KNRU7BOWgLEkJibeyW0tYLpA5JH41mrO5cDrNMNrghHylEo2mCS7UJxtqAyCY9Li4o6",
+	"RubrIUfYA/gtobUk4iNDLxbtkkum8nJVeI+1x+bfFUGHaAVgJYnJxCp49CfuXViyoCQ9MP4G9FEF+4KZ",
+	"eIaiNrlSvXVgx+QCi0gq8Oh9Jvtu3FmjpKVxc5rdhqcAJYTWcVvl9uZGpm48EhC2nfm0xQcd1/D0GW7I",
+	"wJ2xG7/aF1ESixFpRYK0gjt22HavR3wXNVlL54qAOopk9sbjC9d/8sfEZnqBIaT1kxYlL/X95IAKZXCX",
+	"2Y+xxFjn793Nw639/vPaCfZO42GZ9Te5ePLjkzWgnCYPjrIEhPDkKIFIWuef3YE8fZLFcxJDt/Duulr+",
+	"Gxkg4wt5JShCMP9HiMzy6Ojo3fNkBqPq+I13xnX8X8/jAxtCGHr8sAswNGXJnOKu790GU+i2bkqm17Vs",
+	"VoaMsKn7Sdt3ursCAGY7InPYHoB9QcropjBfmmml2inx58E4YlloQwGrrhJU3KqKY+sppw2/WfAh7Abr",
+	"7Oc6jEACCKY1lMJtlUCratEXZFvKeSHTVt2nEKOqLyr2QIPyTgqaXaipT1suMCkNTbh+saKMMySHWzul",
+	"wj0dsLREwIrvql7WBbDLiN8YA7kQ8Zm7+/l6LQtfrZYlZPvwqE/WGELCMVm7ZClY3ZSl9WV2dESwUcB1",
+	"a4vVQqTX5KfJo+zh8cOjE75IHy5O+JPHi2dPjp9lz45/mkymE+rLhezNjUbiYiPxK9no4DtfS8uw+pOj",
+	"KdRDtbqJZZS+neA735BZ4l/oOB1Zk7/5cPwo+GiDcR4/evTgsYtFVvSU0rLmqyBs8uHTR08eQ65tSF4P",
+	"QGc2XL418kc+GNM1a7/Aho0+5QM0252dHD988vDpg8cPn9LP7T7hOgTZa3L6o0cZ5ClISjZQmzBqJkdG",
+	"6EglUJVP72ysk/R/6325XotyvmwKo73+Q5ZmeeCf0xiOliPxXeOdcncS3tCACYyuQ+VCKMCJSOm8UDxa",
+	"OVyHSA7vb5P3+q115ga1BWArn60JeYeCx4So9UTBuQ27RRv2kPQF07Wp4C5j+LrXx42mYI9nHCpV+hpy",
+	"3XLlFFJiBFTL4AueXipy6jgyNJSHaxDWmii40j6geMl0zZfLjgq5Hwuit3ZMm7PEoCGRz4yhvHN49FvA",
+	"iQ6g1uBcj3nvh7UoX5unv9nzPxj2axf5UogKvjDv0KaZRQ7QKUYla3XPVueYxOiuu9jtUxE7A1PL4HAP",
+	"wjWaet5ml9uzCU+sxJT6ZZC7iPIhaebmUT4h9QyiLRjOyRUV+dfSBypPyfmUtzAXMB5eRmSoINyN5FF7",
+	"jY6LaPseBvJR1O/xbff5hW3GT4vU/W7kEszFUGCX/eDhb8+kI7oNySYdUaQtSHSFhp0bc++d8cIK6vZI",
+	"tav3Winnyb6Ak+Fb5Zx+wYKZtkcOVqZlkZfiLnr391E8sgXvaltrgnCLIHpTFHzbirZ3evwJ6eZhUeKH",
+	"fTaE4WuppfSEWh9qyTedetxI8MCckwcn6OJJuRJROOLkXjJlC7HKUamwbiF48hYWhJ1LqKfqhC81Rp7T",
+	"osB4VqSFKbNWvWJrx7ZoanN97hhbpsdHR0ejduom99+d32UX9sai8rQAmqBawErfKXwCwIDwF7kih7OH",
+	"5SplKTqzPnn0KHbpDRlMiONHDCbhpR6LYyEBaEphY1iSxhw2f5Z8TdYWZCNo01YvbjSIRbUAK6SNqQZp",
+	"a8kRjq1kvJUHNWOme6s6Tyk5OC+EfQ6TpBxYtS2uivZm7H2Kpk8Yt0XbDHwcLeiYSHbbPFYu4DlM16js",
+	"RYG2soqnl4BtbToI6HukxBuoeuP70vIGPXUuijG5d1bB7D3jhkiDkQSVZuhdyIAzojWEnI2vxhOqs/29",
+	"32zJ23pxf9WcmyyyV693/fV0PAhOByWKNbilQJsd3YPV2Xd7oFvPn06gcRvAJ8tUMF6Yg7JaY6lXPEtr",
+	"CLNPZbU9cAx92h9G3+IxS1pScmJ5YmeoUDxvbJRPIIiMCgoa1FQBkMBWJ5PXvM5YEggcCB2/EVw1tREo",
+	"WhmjfCVnbGfZieNIAqsZM8SubHFwneOWchMoNl2lxlFPd112NrV9CDunZupZZMjCPMsITkK/DuFu0l41",
+	"gjNzL6NcBywFSwx0vDYUpmVOkYKKA7IUhFjPEnPN0g3mFA2NODgs2UDLcycBJFaShMsZYRpatepIxTND",
+	"mVMynC1RNVIZsZM+U3/HtuwXL2tZfbBN2i8/UdNmzWSVp2/FlSh2VUBH2yNCqDIhKlEPq26F6Qb4QrrO",
+	"i6wWPWlnhR3O7vkvXXZhrrC9uHsuCD7tWASUzjcQi1dzLUJxkmOmyEIU8rrT/oj59zPQcAXQ4Yqcscut",
+	"4mvhz48Z13C0U5djDMyol1ssos5i30s7o9Ho3xQcD+2jR2dPwH/E12WOI65NA55KX40f0U0GNrvDs5B2",
+	"fLoA0WWwQVHO4U7BrV1LwYEa71gabyYJgkF2BvrvFMJ0KIBHPwDlRY2Hbtj1ujtjvlyGRooeaOFVUw/X",
+	"mx3F+3bYFOYb2bAjV4VlsQUOFsU1u8zLLEToMULUnF9DwHkp51BPMNfbCaFXIEIgfVCGN9gf0DbIC15v",
+	"LAKP/dI8N09lqZoNHIpFo7Zzuwe1oAs/KJA4BwUy/ILCoqaTAB54TpBGVdGs8nLelGthJMItXPAbWW/n",
+	"RueKoY/+PD0A5emMBZ+ttZ0XotZmoV+VqyJX6wOiIs7KLZPAmwlpt9VmkCxaMlhN9uYlBJbDLLFe7oDR",
+	"uC9BvkWbCJzdztGmGWHerqpEalbZcEUjPfQm0Ssjehv6CEgorXOdp4BPbeOqAG4qT+OAUz1BfC7BsBaV",
+	"rLXLi8VYvkxonAuYeTDXfny818Ct4BYJbwZZ714vQZEKKl20pynz2AisR3MUgyX1NDl18WCWdQywLNXH",
+	"swZv2DRmXR0h7h94TRFXjdUjGKUm+7q7i63T1L04NVJsGqk1w/HQ8ub93FoXsgEddgP3KDLt/mI04uxj",
+	"YdQ47lwsQDzAWDJcHmiJVzyFE//k6Onjx88eHz14Op0gRhA0YpGsTp49fPb4ycmzx9MJ4QaRrx+vnIm2",
+	"przQUfBt6hoIsaV8A+51ZUOn2pGIPwcPtwZzhP+joXrHBHycd8dEn3HdLSyd2ROsl+Al/We2WTuLOl3n",
+	"V7D90ZnY3i0qVqt7N6fuZ9c9Bcz4/h91+vfLgIWUHz14/PTJ0bPjE4gsgWuxvYtHsc07OXr25PjRyUE7",
+	"F195F1JxyLKTm2Nw4g/DWRv+kjWFWXY3c5rDtwFkMfOwD37ZeeBksls3rKdGy7kLs4Y7yopbo5jie5mJ",
+	"z33Zdwc7/3ktwOoMhgQs/GwNyxRai/cpmAYaqwLeEF3C8ic7yjjLEfVZmgrVzVYhgPIffS3YCQd5sRI1",
+	"NGi/AinTYhVk4ur+H3+1F++3+3+wW17bEwBQCbsF3+4GTQwDffNVCWl0ADRDzgK2kNn2NigDDrB9iFje",
+	"5kp/ggc74scmL61f5XifpOHes50O79sZFNSIIIbvWVMiTiOtBs4hTF2cWrnTrt6aK0bJiVa5N5Knefk2",
+	"i0roMXMHwD+0uAQD8x6evZu6Ue3+gyaHl/wFLNJtrQLB0bthjETb++bb+0jsqvPNLoX0Fa8N7VNd5BtX",
+	"wIWIR7E/JZsvWs8gX52nRfLnuNnq7lbnRmnPpFARiiP4Cau2ie1g8nWRv31yO66PL9Y1Gy9UYtu+wHAf",
+	"Rbp0/Z3d7cPwBxPPfjMMgtvjw7HO/8aLPOPxCPh/eakPrAsaczVj1SSPABDgr90W59B02tRi7ounDxG4",
+	"Xz9fstLCZsQLGbwKqmhBFeJzaGrQuhEBFVYqtjJ/++3WBc1E8+u8KFTMgkOJDCgOmafgEqedyltuywgK",
+	"DazBPs+AYKp/rW5U7qQnE/AiTJ+6PTKYs6zRNDskskNzncUOgMFo393RGD7SZz31/1ug6mCUdxtlXRYs",
+	"yWpZdR1h6KSDUB+WZLkii0aCUBD+C3S7eVwolqA0l2D6uYWogygQIyjb4CFr3jJ9oz5MDZotgBZGes38",
+	"GrzEpoIvwkb912+o+dYC3kUAZcBhbx5E6RuxEYedZMDfmGldBCBktgoLZx9rqeWiWdpjCcXCK55emsdy",
+	"5SK27qLc006qLgJxQXHwqfmwaZRm4kvDC5QZDNcgK33F9bonu22Ip30iFzEf5G0z9sFIWde5EmRXto8D",
+	"rdc8V4IszaLWEfY3fi0O45I7+EgK16grw3RMtnvZIeaQUgI+2YbFMv+KNIF2BiznX27Zxhx1mMct2GiX",
+	"f+4Rodsn7gcsMNqPWtRjbvjocMhr0Qblf2qx+Ee608JCBj3mh2G4i81OJjxe5dpLys4uUUrwmSQwtrHY",
+	"W3FB/AU2vbS440YKJ1VyPEgNzY762OVtWHCqqXO9BUHI+uw2eWkE45hvJyjH951CwgeseHI9TR3GO1fr",
+	"heR11nLmwL7A+eMKvGM0oLXWAMsImlHK4zfnWcnOPr5hl2L7nWJvXmJaB1SGcr2a3w/pD+t1RAQq+IFp",
+	"eWkY3MgpCV6D+6/VxzeoQr2Uu528zPmqlErnKd7G5lhwCgCwzOPVu+/vGbLmOl8UMD1lozHlcinqU2Rs",
+	"aupTWXmdrqdMXGHc7kboGhA+cqVlvUX8RlmLGXsFMWXWOpHKKywf14nnp/B/cSVqiuXEoiQohlxg6S9l",
+	"XoAoZmthZKkuEkMkGGVw9vHN7Kfyp/KCtggQNuorkSFda8k+vTq/gJ+uHoANCoE2ld1wxf6EaQiv3n3P",
+	"Ul4UmKpApKL+HNt/ZIOOWlX/NmLIKtZULyVLa5GJUue8UGEl3u8UwG/VsmBKppdCw5T+g70yMr3bPCpB",
+	"i1X2CgorzvHs5jXC5yaGYeJpvWceSmbsDGYl6iA4lmtsYSW0Yg+PHsygs7qWNQG2QJVMmW1Z8utPk1Rm",
+	"4qfJKZvNZlP2k5Uo6Jtvid0rjNpV2mjE0y7oM3lHoaMzRxowEovHpeRGaGCHNCwHPm/vQI5wIEzWrOI1",
+	"3wgtalZIeYkYGJUoCmHvbQuSbOv21sJZHq89GDZeqGAnVQQFaQYOulSOPIgslckPaH1K2BrAeGfsrLTY",
+	"TjCN5L9eXSQUyKmbuhSZLS8Blo0FTy8R69nBaONsWmNzBdaQ75dMZDk4uV0Y+SbHbeK2lFAQIt+BIk6m",
+	"biVh3cH2CeripZqyRZ1nmAYBnhKj58MVjxyDg3GHql0CSfASzANTK3zhMrDEfJlQ/I+HbGGJ0HyVzNi5",
+	"ADDftvEAPINrxAWsCXcNcU7Iq29WJ1+yUgIRikIJikIz72TAIKBh0+R7WQps95T9BzYN4G1QO6PdXq49",
+	"vjYAexPtrkV66SiWBmZ2xaw6FKWyd2U7IQmJGWy0FKOjSC6zxJngNQ7J4RVfCYvhAzh8hkElLgQdgRGV",
+	"e2XK/h/23rW5bSPZG/8qU/rXv7ybh5boW85u9pVsJ1mfY8deS9mcqn1cwpAYkrMCZ5AZQDQ3le/+1HT3",
+	"XEACJCiJukVvEosEMbeevvevAcDEPxZAAWHU0+D6s/Ek/vcpFTI9/cSN4zEZubiSEEcu87S8Ec/aCI8h",
+	"E/PjDfR8g8He8yo2IEE0CJ7nRL2H7I1HiXBKKNKxp2wvbJZesrgribTIK7qVMTI8iPm1TmQwPkJuRf7A",
+	"SgQ0UnjFOwUGANIrEh3c9UFQyt2mAe/LGWffVBhA/wbXTOLLfYGJAd8c/l8FUbOxUDZtUHhc8vFMPH1+",
+	"OEzawx289+IIgeediCMU08MhPqlLoXgpD747eHE4PHwBVn41AzXoiI/BMzltA0r8DOzDpn2+n9BNDL1i",
+	"8F52oJ/LNLCFghJwSBeKHb95D3D+FiWhs+4tX1oqxMO3RkfSDLtwCsjFcApJEEXv8oPvDn4UFfqAP4d+",
+	"Y0iRsMbnw2EClQvKXxSrR/+2qIZF02eTrp0OA2pPR1/eQ7fvL4fPut4XJnj0s+J1NdNG/kfk+KMX23/0",
+	"gzYjmecCMUtsPZ9zs8SNwDyghGk6ZY1PwWlBjvIvaM3kfFyFmOyKtD747uBCigXV+LUlWIDVYRMagMxU",
+	"JRaMKNAXVQb/IIJROjLwfVtjBW1CDifNNNHQzhcGyYVappg4A3QS40uo2W/A7GPvqPGT07/AcG8CY4xr",
+	"Y5xEDBNW2v8buFyeY1MKu1QV/8qgySQ6GkuMFDsmCeWEP33nhKmlvqNN4vxUrxEn6Byvdb7cB11S1On3",
+	"pr20Aju8z4vhI42b7gecIUYK6aoMt1P9L0ajLX8jF8v94q/bf4E+nHzlIn7GGrsV1tnrWjZvIej28HLH",
+	"qo94UZwliWDEtte44Rs9n2tF793jqTfG6ThvJ/k9L6ACT+rCc6ssEpQlp8qn+iUETYqCxVSt62Gdaxxh",
+	"7YCunyWsn83NcYP1tIMNxAFQiH8QXnAlqtvIGXKzPDM1Bll1W0usN862QIG90lsKCzp9kRZGZMBj3ZpT",
+	"Gi1qAlZF23n1MQ+aPRaqKpZJzmelD9lPGu1rGSypdbn51iw/1+qmRCeORjWRtyM8cQptNwXCaQuAqgSY",
+	"SiXv9lV5uf0XP+nqB12r1btyMtMLZ9vSagttvTLbcSt4nQOmlRIX1H9hK3dGMtP4tOUTEdE74SYZXRQj",
+	"Pj7vvkqk+2KJKsEWC0Jf9wrkqjrcqtgSBDHBO5oA+FOhC8bq5m2qNAu1VggIv35tPuuieM3H5zeqc372",
+	"W/aodd709bmiaHIWPmLhIPleXUWtQ1ClENjdboWvw+dJ3tbgILipMJO0bSXxETfIWUh+/P3LnVJjqHPD",
+	"I3Utw0mvOSTQgQ5kshOBDTrNnXtGTJuo6GGK9Ta/VA8y6GlmpZzHdnozIYTljxoiIhhNaNXJfY44OORF",
+	"7nsfBxV+RWVPAMRafrHiO/WuU+/zOvSu+xARUAIcxbm4kGMBc0aXFa9CUULzDryXduMlWKE1iEd6x1rc",
+	"Eq0qLgEsaqq0gQgnNfqW7me/1sIsY8HIrwdpvkiKg/Tq1Ys2TKCtdxHjDQc9nkSopxu6rpgmvX5lPyqB",
+	"sRKfwZsC9ftdvav3uXE932PgaP1+4o3ajwP5e4mIGkVBwaGonDEPNcVOQ/a4nlDBLca5sfusNx5ZouIB",
+	"ut8i1p1igBdDoYnxalvdzMs1DzObyAsRAVYiPBa3PmJ8mAYU+VowMPP32c8FXNar9REDylacCAIdhI5U",
+	"tmp1KDfu+j50+7UihrvsQLJoRz1gF9IbjCMDqkx0Ju12Wzcq7WSkdkvP0yjHAAXVxkvwfOhtXAwLTty1",
+	"p9gfXqWCm2mH1IoW3D/9FG7EXgyjddCVX1GSqyKkgVCSHTBsj+9hL26XZ4eZegSCa4z9rZLH0W/0r9+3",
+	"Bo255+XeIRKqOXzvzA0xXDqdbYpMTGBMNiLoKyWvZlFduQivbHKxhhLjoS+ftdTffLlJutxClg/XSnDi",
+	"0FPMvgjasb5uTvcz6BeLmWaFnjJJhPuxFOrdW0b4tcFX5z11iPsePoaku7yD4+Hw+6Qmn9vayd1AUqTq",
+	"aqKq3hAjo5RcLB2Oybj/+uLUf0pZ/dcX6FTXoqcmGY9JAoA77BUSgUKQdhGY6KetXt4fuCzo9S+Hf/XJ",
+	"LGCNQcoWSjtfAasLgbkBCGlKWL8RRLTSmukC0ruFmmgzFlSS0qQQlPRwgntS7X4Si0Ag/dS6l+3qAOzE",
+	"glvfovQhaV6Xoc43IdkvkqcHEgaS60uYqW4GzOIolso3Pavth/LEYmq3hcZqnJAf2Qo9+0xCmGYGAxGu",
+	"rf8GtLu4ikDm9HBLyA4m5ol3s+hOqknidnXI7rTUvVN4r/obvuxMx03n7UNxx16GlMlz2yDlayHfI3zm",
+	"t3aXwKmnMF88TrRLnaAJi59IHHiwVFOi9TX6Tvm1TMwVmJNn3Rv5M4iTdSo/ESjDP+Odvgtkfv1Swi1u",
+	"F9P/5YbTXPAkzP8HDoxcSqhgDnjgvRhsvuKtLOXZuVh2q8AnUHBkk3IvKMXrUmhL+T/ubfvUaGmIDnXW",
+	"LSbVZt+9vUe6bKj+uWFF9lws96/HwrntUZHF99901gGMipdkA0k+6sZtujGR+5UVY+JhR7/J/Pft6QaB",
+	"EDdK63dvvaymWXYIapnvRxP1RHP3FdGrK5a0w1c++8tplG3a4mV1QSCtPsrgPsnrUQP8Y2mAV7k+mDLZ",
+	"o+hLqMpIkSJTQbiWcBpWwiAYq9VTb2xZMH1U0tdjpaaUcMKcZUfRWeylsFDNgWNeJJKyyNlSVB26KKxt",
+	"5yQg96szPq76ZR+ExxEAoufzFTduw3s/j3WP/Z8HgMzeTyMWce/HsYV9/72ZVGKXRI7+uSF7jcK4uX+P",
+	"pLct4YMo9F6kd3z2HdPhcNwdTdkG3JhePONIfC212c46HI9oYR1VaE3e0jigeZW/h4EeL/Ndusy73byv",
+	"T1W+fvt64dmEa7hswe1pNbaI2AYQPSyFYYX0yUMErIC/GVHBqnXqkhpT5pai4lXFYJB7caXxgjQvtVsE",
+	"4P29d0va+YqP+Pi8LjcVPQA6A+MMn2xtL/8dm4uK57ziA3cQFsBHqlBbtFata7f2xvT5Wvi4G3QhRmym",
+	"dQIdgeFXqc4pbxPdVZZUjwArBhUX7qTH50ovCpFPm3maPj/LvW3GMRVzJIRys5IXwpDiAXRFe+BzJgmj",
+	"B7xQGBRmEvou10YUy1CJTL+agO0Rc8kigAK3bCSmtRowjt5qKC+eAhgNpJLy2iaYJrHNFsIygAfskH3G",
+	"ChLPcbEbYRO4xleZZF2um9dIDltMmmOAsIk0gWlrvj01dDt3R9YKbY0psymCRwtuBAEpIFRrzud8Cil5",
+	"kKLbuiD29Cmk4NJPkQaw2gxhaqyHmOhKbC1x7IMmHBo2TfEZBqsAk46ZNnfm73rBCu1G1WzBJaUMK8Zz",
+	"TU1IIvBVQN0aiWrhCI7wNGXEmeiYq3tz+0S/HSb9XV98Cw1+ry+9RY8rUT0laPsGiw9gYCOpOEx11V5t",
+	"ZeFIPw/FTTY4eIUjXIte+gNiL7Zt3TFzz4NPhW4gNX8ptbUAp0VZ3nM9F6oasNrW0OB2JICVrHY5Xa3g",
+	"0AtVaJ77vncjzxS8aHkT+15vES6+R/EmL91rvjVu/ItPWx+5u+QxpnXX/SD4025nyqZ9f83Vqft9y+0+",
+	"DU3hobOPj9wN2LtPjOe5ERbS/A2kB3fMDTGTt+SjbYCD7+1WdFvl5F4hJ3ffq5gESCYoWFTPlNZQ1xkr",
+	"hbpdG44gk35miMMUOsKuOxZec7V7cdGdKmiAFWyxat2upIE0QGJ1ygbQ6m1muo5w/69aiNCq2R7nOaq1",
+	"KsmwRjJxBkVIfgGP1sqWsJ9VIc8FyzDQczbiSokcwLQSuD/Ajx0DGlQDxhhZswffTJo2tWtke0wJe83V",
+	"TYfRXnO1JbnfnYh80NgQr7m6KthIZHsgaNEi6uXe9dYTAUCgkp5YaITrB5q2tNUZEa02NgseW3qy4lVH",
+	"gv9rmtA+CYmG6KKigC94i+mu63F/v7vAd8MmBcUq7PXlYv7IMoCtwbs7gAMJvw/t3lB/GO2V1MKk9Csj",
+	"5tqpm0afxxeQ/SptmmGACNmA3FZb0cnWYH575Gz4/l7M7dk10+RmknyoCQJrUX9a7wby9jAeRAMH28wJ",
+	"vC9HlSD4/PY74HsFtFFuBJgEA4i6wBPub+INQmdL2nkAgTeA8N34AdoG7o4T5AhTH8wDDIhF2LlwIYtC",
+	"L5AfZU/dmzLwHnkw3XAbc2mr2oyS3z6x3qO2fqlOhee5e7pS+PLTW4DJiSN/Jnd6B9YHfOu3uxJ3u6r+",
+	"0rfrVLRIkh3uWgqZ03bTWuBx/L37bWsuOhr0ifzB1gbYZ8TdiIyXMnP6doZNcbNGLxm8QiuAjuQh5jkr",
+	"ROXMJnejuVSDREV3igjLqHY3QNeGSkTKrMEOvDQz39PASSsvsgJXbk9xDxdsR3vQn8RZF9xElwUf5cXD",
+	"TFJfSxDaTsbbUEK69d5wX6L9D25+6537HugfnMXcnrcRwo+i2hsVDG9UDTm8ZyAiO7K7HWEJPnvzHzHx",
+	"1odq52S+fD/pT3TI/rHKvwy0MsG2AIfsF4jKrAGHo7OA9PdEYZDKVoK3kOLPZc6vlyftS2vAmd6O3tBH",
+	"F39MUWuHrbykhtFTmx8LU8kJpHb1c1wkP0AeDkjhp+9PYl8MD2YPyj3cuVbPmrPG36TD75EMT9y1N43R",
+	"Okgy3RDfjvj23RVu9o2p9Y0DpcXX6e+PjCg0z7sNuOPglcInyduUHj+Fgo/jySN7hs+xoQU1nkPUCuks",
+	"s/j7FvxEGGkzTXRoaY1jI2hH97Kb1taucOX9Ll/qnJueyHWY6tUiI27Gzmpeh46FTkGTCeQ++M+irsaD",
+	"8cteL33rwKRVBLiMg6svmOFtydtuBm+C+3U3wflrn7gO2CN9HgwJX6vBmWIZtqCBGwQ9hyLKVHuIMako",
+	"3BGqq20aa+e0PqEY/uyakizP6InOSb3sMaNj3zaj0nDY7qilgjwvbNbMtMmFgcyRDOd7JvOsa1buFQd9",
+	"48JIMR/d++8frpkn9y2RwBCLepAow3DxWwIvfnN2BxWhdx1hIqntlmmpwx0a1aDLYqYXbM5VvOwSAtLe",
+	"fcmx84nPI8MOaGwiAZOM5XIyEdDKQgEizsB7IhOA7ZAz9nL41+iwD/lrCLRS1bygd6yzy+Nx9VFFbrkX",
+	"zHp4u+8ZerNWQjr2W6067QVdV2N9d4H9Lm8kXPsuRiWjdSM9EbtptBBxkws17u8xYPxxxXiITKV3p+tC",
+	"t5slO6GFi4LsnO/+dRCkihvw14MvDT7wW/i2D1TWqmgFscXVihIUe3vxbv//j6LCRe/uCfAzvgkB9FZU",
+	"XBadBhA8c58cU74n77UKk4SIjsAX3ss6ptKKVee5DHnMS9SNqM8u+tB9zzz41QaqApfWVUhruxJU6XK/",
+	"FIhr6CA9qEhp7FqyLQ9RGQIL35Pvk7WgyzZmOta8cEr3wSWSVdrofMGr8ayPS2DMy6oOCMs0+ZKPzyEN",
+	"38M2+s7UgxjvxRP2OhgGiF4MOyBeqS8j8t8QkvXdGEYiYd1QG/B9cDqlKJkQJ34+HPr5HbLjis21rdiL",
+	"50HjoyadC2wnHSqV1+4i9Ju+2zz+Ey6z647RLvgjBOi8CTerVWH3wmfyC5bFrpHgnu5NS1A2pug83ZwP",
+	"EWlTlwL0jtM3n9IMH2cijAttofOxz3NIevVYUE1ss3uwL88l4PP2jITPgo9nfCQLWe0LDiQd4jayE5Lx",
+	"5YbukJSboKJ7+l4UnEGywWImAII7NvV0PMvASjh5iLuchf1jAt0krs32+IBWghm9gDLA8DPsfe32mr3R",
+	"tYLcAVtxU0Wg8PCsu8KQkYBPUHtsXtFZtUYQ4vT22mwvjNKlNocn0mTHc6nyQexif9vBhE3le5cI4zbJ",
+	"4+g3t9rfKUGlnzeGjMhYTJJkw0Lbf6xjtIyPjbYIjeQIY9fkyZFgApqSQx+0Q/ZZlIIDgl20ZG09HguR",
+	"2y7vi1/ouuBvwRFxW3Hp4pcw1P9IVBk3QduFA8A98Uf8xIaEmmwhRmfus6wD9OSuAN+Fde/ihXq5kbKg",
+	"5hQz3R9Dy+B/dfdnwGylS6ZN6HMeyegaY8tdrCEXPD+jPLJeZnUsSRYXoK9r4wRN2qIY80vt0lZiHhqc",
+	"cyiRJfsjcJYVXZcdo+d9zpdoXCCIvn+/YhmEBjKfWu3Nmm3w+m8Fz9/TIi+fGQKMpE+gYyWX5J7hf6Sb",
+	"tSU8kmYhPmC3QLrMHnfySr6APhf1KKabtstzn3bayBIthZlzBX1I2+oVXrpLpZzeSNLs3VtCl7Vd+Z+3",
+	"e632JPniok7AzX0LMZg4BVDTu/TcxulCosVj3731HNodL+8mgdodBMHoBy8KH//odY2NqMyy+xZ/0Ber",
+	"d5hKOARkhqwZbOieZcdNrA+AMf03OufAmcFGYqznwndmTQbYkS9gtmdS6gQTINAQZrSehw5x+Nt5W6JR",
+	"ZZaPjOTuMBKnSqHz+zG2uysOxYmer+zmGBo4I4QObavPkU7jTdTzcrUrrVneDvsi/KE+lS2N0u0QL0qL",
+	"WGI5V6g/gZqb2Awd4gCF4BYb3+gJyxAhjfrIxcQlZGa4LEgDIeCO4HYYazWRBiMcMHWp1aCJLiQtezV8",
+	"gU4gwMaJbi1gf9hfDx0fGOGYIfgRlMxg7uU6MJN3gFD4woBXo7t05i3t8K7cjk7mDPenD7fzv/C7vXfr",
+	"AYbDVbYmPXwfkDBBUviNlZVdJ6R74RQOikYTtCu5rae6lOPrwOtYHaNZtB6RpWrhLepPqYm8HcX+Vuny",
+	"DgTFaf0f/Bl2SMzECwIdw1eidfegz2lvat0hYYPeeeTdMr0cSlBwGGuDLKEs0LuyQQrF4F98yD4LniOY",
+	"mZgn3D+ABM83kre/FI9k/kcj8zZq6iD963DnYO/qs9CSu0ubivkcK6g4jbz/Qk+nTlIqd01C5nu3iuHG",
+	"/hm7o+xK5mHa0apqbxkFkQ1tmgUGbbnlWyMb1wTz1dHH6oH5JUOBcNIdfbeetx3axtv4PtQZPIQJRQGp",
+	"Jjjx92OY2LLM7ceZpwlS3eEzpA2nvkN2BGXckaY85wrQLGfCCLaYyUIkb/U4fr5+qJ2nezq3+yB0KPoI",
+	"LbTWaz2g8CQxHAjb2e+dwjbyOPkN96I7wjfY3Lj+sWl9i3SLFLElgrGpBei9EG/xtu4LFy4N74P5Dc7W",
+	"lkagLdH6PL9WKbQ3T52f4ydib9fTEZTn+QOFNDrO86vJnlbQgTftyk6ANSmNuJC6thGZwlY8qchrbUzT",
+	"crh/FEIM2/RY1b8KyRW7yYRNgqL+S5P0qra/S5eItQ7OYU4zbmfgZbSMI4Y53I1Mzt3Lz9IBM0qxsF19",
+	"JPasJ516lHWEvu5SPQgYuxWs+2BsLw4GB0LVc6gsgr/gBn1Z1UncSbjnnl5wUDfhmOIKf4BR3pz882Cw",
+	"9ul/n3z86eDLrUN9u726T00Weqga3mLmxYJDJ8xNua21quQ8sLS164MU3s+FZGqlMIEQsGecHUo/b/hH",
+	"t5kP72jIG9FM/WAd1OHnP/I9o26nJmBd45Rhk3aT952q5UjnS2jbwN6c/JNpg807gJO4w6MCkWfsR/n6",
+	"kB2P9IVg375kH+TrQYQthApijNUIxRxd2dD14YllVv5HQBeB0hllczHXhlJg8O6GII5QYw1uRQRJq1Cr",
+	"wGROAAyFaUE1MWT543EMKKE4FAjgHqGOzNUSu1fMsLmKMMbnh+JjaCSaWoUqqxEfn0+Nk3KH7JMuCpZN",
+	"RYPXn+EvM6rakZWl8mmwlqHfgjAsc8JDqinCy9kKzMLskB3jnsGIWoVpQC8yt3Xr1wRpdc/yAyHtNcu1",
+	"b4oJejTGNAojeL5M7Iw20eJbYXcIF9j5RLz4v+25LOHOA9BPT1HzPY3ltuN7elH62Qm+NP3osx+gA0jf",
+	"HRfjxVQbWc3mPtsi5laCoa+0EqH+HaiRsi3GuqjnimVedThzr8sGlCPS/C6j5nRQtJA75QL1jEOWlQWX",
+	"KmOWLxMPD2B8E26X9/9g/idZgUtWaH3OAAKcXtVxRmF9jUPyRwKjHwwO5vkr9/2M43+f4f+eP39J/3j1",
+	"Lf7jxV/ok1fPnh8MDkZjsyyrnieIRP2JRsS/Prx9Ff598vfj9N/P0j9wJvFPmE/4E2cV/sS54Z+vaYa/",
+	"t9F/rCqxvMAePWVd+dY82iQ1ef4YBgHQONJJrsFlZvnykGW5tHxUiIy8UDa8vhMChBfVWamthGm1HpIR",
+	"E/nVfVVP8B80SM+NP+FF9cm/w/1x4t/j/njr39WJv+JYbyB/am8F3M/fmAB/AySeEa/uBD3JzfLM1Gq3",
+	"Rje9DcAr6o3bLL/ne1NNNumtbnMBTurhdKp5+exGOtWkO1hp7ZPW3QSe7+Msf5CFAPlkN87GCRGQh7ap",
+	"zDge5LWZ1fwkJJN+Lsh+JjPpli3NrFeiZSrqTpjgOOZqLAp0FyUAuEEDmkUHSAJPrUA7Q7c9/GLQSOUh",
+	"ySoQdGYdtx3GXLs2vbsf4xL21Vt7eOOMwa/nfgTQ8PScRi79uV09eHbaxFF3GnYYgBkxF/ORMFBV7DV3",
+	"IDJTK/bsWzYnMR8q69rwJx7p7X7Sm4ftLY2eYl+syWWJb41v2roUBlyWXQ3gj1l4ho2WTnskaF8OwzFT",
+	"A34kVM+Sa5SfC0u8z3dPcz9/YpkSX8E9L9UWh/tJmNc98LjHyV7F5T4p+PTR3b6ONFdhjojgZOAEaoQN",
+	"6+l637HoEQsUt3oQPVb1oNHeIvHGG8GtVtCj9d+Yx08Y/EaXZaNLa7MT/CoIiqysB0Gh2kmpyBvF/pTh",
+	"R4dW/kdkf/Zl0bYByw+PBIsPPqK0G/RrGQyYVTqU/5MnBVrit7s/v79oh/1ssbzQsLI0AWm35/xEnJXr",
+	"QN6kTQvD3yjsp692neDYjil1jUsF5/0YEOx/V3F5OnLo0OssB9m9anyuMX6wNHNeiafuxwf3PseD6Lar",
+	"FfbFXYbtXPeq000SF5uROLtTb8VX9J11FpP9AH12LONstiydyVPJMS9CpRiUZTsGFfJUAQHC9wJyN87o",
+	"ejpDuT9o6A0DVulSjpkRCyMrqaYDZnSN/7AzDshG9ShMxg6gEMYHbDwaWwNiJ5SGeHMUx2W8qsS8RJMP",
+	"EEzyQ3ZSirGcLBmPcx+kM9eGjXQ1aw2LkvdvH5rFP9wbb6HmC1aleBy6BXKyEqW9L7FHd0QBcocHgl1A",
+	"YdVIxK7kW9J4u/v80D1qAdyZGl2X/WKQEa1zFXHQySvABoK3AT1jjuAhO6bPQEx761ArZt1cuU8JlgHO",
+	"p12E/4iz3FXH3nuSOc2rgwhxbwcYrfJAjfctvbyNvbHRkhZToKJxDZUVM2krjbXCW2GfrDBSQLk/Kp+O",
+	"4BAlnGop5tycI1nC94TvBHQZYEig1Nj3uxiEHF98F9AptX6Tc4H9nYEnF3zuNGIqU4bW/RbiRDlfwsb4",
+	"kO0T97Aen7f6OP5Oq92ilP4EWcmkIOMKaVYeDV+ikeu/OxgcODmpcxG2vTVFRU5rI5rA7LISc9viCYHu",
+	"8u/wy5fDoFVxY/jSfWurZeHTXlqCngABEwIX0CZ7dQGZ28Us4DIGNRCqwDuzbIyeX0oFXCnVi3Xm7ZNT",
+	"yJNae47ra5gAquqNOUAgHzcDOo5DlD1zC4awJh9Zoaq1ibqLMdO16Zqt2+RVO0HO6/nBd8+fvfyvl395",
+	"8e3L/xoczKXCD2OBglSVmHoE/JX6fXxFIhookOquJt7SrumUWqIi2BKSejEcDpLpDeHPLRPr1XZhn7LA",
+	"X+lOEGzcjUdnSfQUEtdis8ANvRjxm7nVKvDdYHr2E9IKWV/OPvzj9DT0kmlmUQ2CMqZLodCto21Xccb7",
+	"MIM9ElccpIO84kruSBuh5v5epoOQE57psbZsPTyxz22HAbq23H2ZtKtRGjo5uOXctRbUyVS5EWwmitSW",
+	"wFVeJrvt44RZOa+Liiuha+vjiqh6OYHkFj8I1USguxHwobtkcjwDmATf+gnMWaxtjeVGlk1FBRAsIUt+",
+	"7JS6zC1K5FlIbZvpIhfGCU/4ijr1Ua7IgksAX3PfgBDNL6TVZvkdkxVk3YMHSukQGtWUqsIVq/g5GO1O",
+	"5mofPfAGjB79G5sFkwlTqwFEFsK+DzAFCQDb8dlBWsWLq8reTbAvYOgvWAhu40sO2WehxMJNdi64wiIy",
+	"TJYBw6uaSczvzkhxoPcA8p6cuN9Jywptq0Onbo3FAgqoqgLwCpeZUzNsLLbK8NPUwfvvGhA8gcCX0ISn",
+	"skwvFCq5gIARxsZsxQk3THx1h42F/dT2YSzYSFQLQXCscPZP8C3Q34s6lmM2oc+NHA5ZeACBjSG2hCfu",
+	"NwsvRE6e7ZfDl7gHPi8o7nELdDE/F+4a7K87Obz9hnuTxzFbIGR5Ubhd1kVuI5ndfPrKtS10SxMSf/Ed",
+	"73Pka/VcQGKucFYSCHmuCMXG3V+1mgziSIRxeM9OvDOIsh7NlE81GxnBz8OBYNwIIqp8HtuCuGtdOjFT",
+	"E4949xb9m4gsAMNlrS3v3EUhQt/Nl+LeGdEe1/c3k3nmrRhv9ra2BctvokQa9m7BrecN+R+Ash13Z38C",
+	"2Xfm/p39OQg84JYo0byUtKxWMYK72h0Q+OkliL2j7C1ME/IVUUmyibwA2nWWNjup0e3upFzALQr3FIgf",
+	"bnC4IFY6iSIxmRQubszbheST3Ctlh+yj24GFpDvTBIFrVS9wHw/ZMUhazl4NXwwI+CjNo2q7aYpY/hXu",
+	"2Z4SApCklFjw4qY99z0Ekq1kUfzxxBKoZmv30Kl8m25h3w7/JISmGD7rkj7fq7DnU6lSuGMgwieWVfpc",
+	"KDYShYau6npAWEuoHlvCUDGkwiqxAE/puVB2sNL1/6TiVY0wZclVp8F1XXlYBMJk911XoJP2a27lmLmD",
+	"Fqqik8G8xnAJt2U2vtfTj3V10F+cuA2BFFJ1hS6vTeNMT5muq8bBugPahMyycrZq2QtSC2ggqTVpnmna",
+	"4gNPllW61WmN89sre5hK1X1TplIdsncB38ujeyJRUrH+uDbQWg7KfqCM2smAYuJEIGSnyInA3IJrOELv",
+	"x/KDFrRBLQe6NRZCh9luZ8cGcrhYiFwoqGvJjml2sOHfsdeCG2EybGYhWM7tbKS5yYMvhqIauGmU5B6T",
+	"NUk2DyLyQaGn1hEq6MiNcmKKo7Ternf7Cjq/ieR689JrA3nCXgEjp6L+G3P1Pu/hhz3V+gNQmKNfMa6N",
+	"rJYH3/3ryypD6iJfz488hfcgaKWVaIs4wyuO5qKa6Q34aaeiKCzIPsd5AcskNKXRTE8mTlWQaloIZuVU",
+	"PdUK6bo0+kKSgktomRVvR05AD+JUqg80l32Tjh+ng4IWUJEGeSCRfHZOx+06XO8KbI7SxaxajjI5PC3z",
+	"cXcezglGW0HypLwJ9epJ4ZP2Pv3Pm+/x0EZGLyzofuiocc9kBF96IafQZr3SLKtNka0cM9X45dKAF05C",
+	"gWUWuN6hm+qh//4svgDpCvxUI8EmUkEuDkzMqT5CsblUdSVIcVHLjq5AsNiPMh/vXTi6QWC0Nvr5BbCl",
+	"vFio4p4eXi62sxNPGRy8Gt5YaVF6wWtlsBdXAVUFc0hupQDP4cbrgFFpz16AHD+WQr17ywh2eDMbTPXt",
+	"K7FBR55HSH0b2rl9DRkLyQY8sa3XC/oRkQLvZDySO+W1Y0YK1H2buVRkB+sCINUR1Gemob5bOe15ziH7",
+	"FzN4pqJydvKL9TvwA8y/eQmuX/C79+NIj3L/pkK8D50NID1dng9cgzoU0Gm7NKH2RqjrgOSXa3saG6hS",
+	"htcICgdj3IcGjbGYV8M4JqZ5uPeCtF7rhPpsOPwbGuYYyeNG+KxWiNPNpbUiz2KX1GffBnTBnbqkfogY",
+	"vyvuNvGVz0s4gbLgqjr6/7ryiRDvdqNvOibWvxz+9dvBFmf1daab52K89wSWX3Cn+yLmJk1dwQVLhrDV",
+	"7e1dHxY6HDaDTbuFYaQG08QDLe0LdBf4QT/saY8bAGFiH1vFBMdD9gNoC7GeU1qW64VyOm+BEV4M4Lt/",
+	"+Sgrhyb+SlcCrjO/4LJwrHelswovrGZ2phfWGW7EtaiZvQ0TwvRNA90EgGy7DLWfYMV7pH4coIPmkf82",
+	"czpS32c101Yk4PR6oW475UPRhu2cdgM/PPrN/e/3o9zwzT5jLDIm6H73cKMXBp0vorYFpGfqN3ziiSGm",
+	"0HgUnLm+EAR9iH4sacDV1wFydVLp8q0bXKqpO8edgy56ctaVIPhyQw30ysIOH2wXR13i4UJFC6y9L2Wl",
+	"vR+6EbIoS1uXlvYUslM8uagcCALLCwMLoQzspJdJs0+rIS4o53ORS16JYvk3io/D0xlxp7RkuQVo3C37",
+	"hmgKtpji+9xUNx20vsG+ZbDQyxLSGpMqBL/Y0CrwOKDnRSS1Ee22BzgLeUWpGEQsYORFo6UzrccCU4q4",
+	"WkZCxIoB0gLw95UPY/LQBgkkqlZAw7m0520xYzfUTfKvBpga91rBAyU63F6v7gRriVSijd3MnwKNeINg",
+	"Y5C1SZg+/dX3xiPci25afYNN+askozem7+lSYJxTUV9/WaHJ6mjKx6C86Qt01UZkMAOfT3x5Shv0edSv",
+	"YQfCjMvGBT9ccrTeBxnP4sqccJXgnEzd5FhE7L6kf7klrav0nsNwHkhy2F4xNNNHnMVONBenOdwPUvMZ",
+	"/g9Yg7tWSvOFc1uNUAG90OjxyK6qZSkGoXzJiVBt5BTNgrERFfqK5tyet3eYA1eVOPGzuEaBeZ0wPzjL",
+	"PEyzszbIVyESuJc2OZZTpUUr6OU3grKoD+9Tf+kqWSV6SnbR/VLzVF8IYyS5P7qsUpT1AToZSjihMg3H",
+	"PhdLyGbgRdH8muaGtaBNS7Z5ChNZEJSaUBfSaDUXqsIPJgWfWp8rEQi8LIulN3x/lBeCCQmGS3Yulghf",
+	"i4Nmac9HRGOxCeYjMes4k8H6Gi05VCCa2nJ5flZWVB9pG/tUoHpCPBfLTkAQsTzon8Y72DQK7kNn2SB8",
+	"e5WxSA/UvukN7RkcNLSYtqKKCCyxaeZKxS3+rLPlDVL37cCL+bOFg+7iOa0kA7bOY43iEm5JDuggtE0Y",
+	"gU0Y1sfAhy6BopcWsxu9iAAK52JJcCC5iH0BiXchiQIqBPITH7pJWQBOtJ8Ydaw5ruMGKLKHBIxO1nQv",
+	"btubGmRXZBMebBNhEH25dz/qSBoS8Wo8a8mhEeT4qt0dtm4vAg7AyOhzyrHVk4BbAC4GBD6hRHf80bkQ",
+	"JZsANA51k2wRZZuFziBFfvc1Ayz7hRuF0KOC58JYZvmSfP2cKDa0rQR6bQEYhZc1SXAPmQP+/TjcTacP",
+	"rAyfb7sDcGWlCrnLj9w4dLOJW3SJS5d4aejS9AIbcfy5FMa364scqY2bfoKHTipe7ZehNsbpSpEgznBH",
+	"CsL9dNJK+8sYAPQe7+HAvokbYEEbbl0fYCI7i7gNxpoqyk2w2IvIYiVSu2cYTo4MDCrmBZ+IDHGHgQ+U",
+	"UtgqfP9vLZUNDQ7oxxMuC5tmGpJxYYw2oYe7tsIDFPia57STO3D6+M5W5FKkm/e4Zzuo/itKeRNZd2vf",
+	"01bl9/r5fGNxN8zk07GPgTi6+bxvZIIGGqbsxQ4+D43d30Q2WHKLRA7XqGKF4BbrQIj7rVTf8NyZ3bVy",
+	"DCTY/I0qpauIluCATfxkXbpeFdpWpLYo1sv7QIW7+1EnYJG/P7HEBHbR9n5a0+egkU+3AqgNNa5Ns0VS",
+	"JPmxVmMB4VZL6Q/tuh4Jrk6/XR8WFFO6xPzXr2cjI/OpOJv/WlX3gT/5te+ijHY4sB81xu0ao56veh6D",
+	"C6mX6pFebQTf7I6nuDNJYUM9+AhaP+w4Qjs6w/4f+oQ9czfreSIMEvCztD4ZEL/WrtQnnBBl7O0Pu8IP",
+	"cNMy1UOkbklFpD5C9PCDzDekrYjooJeGAg0IskjTRlSQBtFpCn0P8Rtg+jNuIyy3/2FIfThknwWHbDgn",
+	"c4PlT6JZVq0lpZ/98GuCoB1wr5Tjvim6hH191Rzdm8i8BQ0gb9yyTmJ/mM3+fSXtKlUlWbV7TKcFZt2z",
+	"D2cRATl9Ni0aY05D89jpHv+zRfV6A+nvlAvvNsAprBfCbGvi+RnmuEcidAO4gboDBgCEfXeAzQztiKcK",
+	"3KHLNul0b6PKJ2oJQqZArC1BMzvkPqwkGq7kPxOoCJWlA6oWvr0muKFE4YYuOiHB2nv1sWPJuh5tBK+E",
+	"W+yeBL579UkpxjeNVgVL2kB8Kee7tgG3GJb+jOHooFQ+lMGDGT8XqkpknZ6XsefxXdcpkJAgxlWIne5R",
+	"4JlHlbAbstkSM5PUW206VNlTgSxujzTthrhpFdaP+xns6G4qc98+0vdmpv+5Vown09LwJ7gCmFRlA0ol",
+	"oeG+GDkttXlE40byopvIP1MPtFpZfiFyFCSEvhHSgp2KEPurJEizANIoVG5j076GGBnruZc5GfQcyXCt",
+	"Fgsm5lQd5wb74fPHD2xc8NomrVQDxpbvt9MQXZXG+jrwQWIecKzF+wuDlWPzNl9+hwg8GZR8ZYOgE/nu",
+	"zrYSPPerx0JEP20jxtrkadsA0JY4YPxIneO/56GwKlkOblOEC4M3ki0iuBnPADds1tgZpRnPc0jqXxPM",
+	"kELrpHOtCmhUBoFTI/icjZ0uZlcn0MKvzHLf7ArI7jb4lRt4M8OijXansgieQEcGmJ0AB5Br9Siyr1lk",
+	"n5olyWt3xwpAyzV8MpFjBoC765dsM0/cDC+1mS1uR7P8HBo2B/oAUFeKwVEXEbCDoFoCYe2P8Unwe/MW",
+	"EyrB6cSBc/anl8O//rktS9R9Tde0t58ZVc1rdCT38eTi5eHWL+nBVv7A8i6jc27oRxpZuwcGS0rQsedv",
+	"2uwOmVe7O+pO0crwpk2re+EmuhTttOYG9OdP56LcjTP5qFoHZ/pU3z6p3bbjYPjoOLjfjgPo41wWfHxF",
+	"HwJFykd8fD6RRbGxLXoo5fRPIyxR0hAdcwCyBI8Eev5pKzFd3uf0y8ojjDjrey7yQxb5AXWt3qypdLRL",
+	"f+3XcS90DsJJXdtWrpbQrfu+NTsPK4DrNtFmKjAJJGCnA4Lr9aselr0cvvTu3mRrlWjVNO4elVwfewxr",
+	"6+CN/ojuW2Nz0ijDHYHY1GWUkY2wiXAZw3k/seBsOc8Yp/pM7aMPLe4UTr4UnwHufwOc61yWpWNzgO1k",
+	"9MLRLHE2rcaCYNP52GhrnX5juJ15mVVom9RtpayyQe6l0Xk9FjnqSA371E3BiTo376lyBwm8eDzT2gqW",
+	"AUyVW6RblVTTYknQkH6zSw4tSnwWktuTJzR/t5A5Zk1whWi/k9pxAGj4B5mV6b1Mk9g3hGz8s7m0fFS4",
+	"6RKvbJwHlpGhmACRscZKB5Rm1u5ocsJpo6MJyOJOcIvrVxj9sj4B0fZTG5/fOJtqQeT4g+dWoSfeu6F2",
+	"9Dn1bG1Pp9QP5AqfvUpcvjXmfkJz2GeOE18Wmuc40qbwO/3gLgXgbdie3dR+v/Ye/XDa2bOnPYOFRjLH",
+	"gww9rHAAH2WPn7hXdFrvXf5DPJpdOC8OduP6PK3xj+RFtP5srqzMp+wkFxOpJEr3SRhlEMELFlj5ZkMZ",
+	"BqYFub8iOZJ+VNvO5Le7R1l74mubedr9cj5eiuQ6myLRna34ubAreUcNSLM1FigrVvDxuU36xbvjJQzC",
+	"Va44QK7Z4rIEWk9a//VLTaJsDjrsVv/mnSDuPeTwp3R9G87O3S/Ww8qEbnM+XuJOgh4iqrrcqmBiRbMH",
+	"IySkpAHFvqkjxUwswZuYa2fT+luSdNZp5/8w/j7zimGA7nLjurwl9TE0zoFd9YkaIghUaVhpdIWQVJcp",
+	"EnUm+pljCd0GhEfnsWvgNNhRFQCKJtqwUS0LyGufaDPvyM49ker8FIbb53GGQTqOFBZ823W+MAm3je4M",
+	"LmEcwK96WX3uySvYfIM0KEw4ySrCEkOzX+ifqw3zWG1uTAzkaGaFQDRHwXNWiMqJuNiRkxiFNrEpWYxC",
+	"s3MJCU1SnWfdBLV3Ytpob7oJ3Clrc2dy2pTu3SidG8/E+FzkAzaqPdyHgb7UQuSMIrohDfxm87zdMe0p",
+	"ycy9+jbyvGFJG6juIastyEEuxxS3JFtTw4rQCIJY3wCpG0ANJty4/5XaWjkqgrFg9IKNIXFvJNjCyKoS",
+	"ihQcIytBUSz2bsIyR98ZplDyippwC48iicwRwYaYTfCHoC0rzkt25H7fGTq/ZnF9idzvu0TzzexDYasY",
+	"eomYobuQc0s6IRL3dmfgPzBWZfSCQEqxtUlT2FJUJitrMxUZxV7cYzjvYGs6Pg3MGpOvq5mYdzJ2cjdG",
+	"96JXArxz0b34Uq5FJPr+FjJwx5t2K7rV/aGcirty6A6XYh8ENmcF3ikiGN60mL8vbr/diaLV6ZcyMZ9Z",
+	"SFBBAD2pqmgkKLEIeuohOyaRGoCI4OERH597kRvTnQBHZOCjzu5dP39+H/q1ule5S309iYy3Tr8PS2P4",
+	"o2rGTYfepZRkSKzo2xYJnr2S9wAuLXQ5opfFPjYhJ8cZlEonESW4fJgBsoCBZnpOMOohGxR3LIeugtj7",
+	"nFuW1Sq0WuryGdAGbLmMx9SlCrwYsV3VgNl6PIOhrFBWG3v0f44qMS+zQ/bRg+XS1GGlGPdHNFztexRg",
+	"MbSzpVE5MqBIURZcG6YD5MG423yFTmv7xWZwK97oKcFt7/CV3G2VHj0rgW78hfOU1K91eYJm2u1vQcLx",
+	"NLPP2nrQ2JGmAVmh4KVNPnE2KyJm4ZwSSnUi+NlwGE+0XywMHk4uNuUVj4Gx5Yg0jXlrIoKpSMtqcC3O",
+	"uGUjIRTjuS4rkf8N8bwW0q7DAL1qa79KjiIYe18mNLz8VpxFuKyNV++BO4z8wXZczm3ysIdlnVLuSmmd",
+	"z7fcEDqW1eYCvECZu7VowCmdgZhYR3HHV9sI456K2IThYFMxZDtSTQcrdQEBvKgT116UZ0leWyRagoMP",
+	"bJFk0kjrQnC1k4FN6sCaif0HzzKMBjlukDu59Mx2vBI9s/hfDV8Q0Ud954lN1LRmw+F2k/4aKH7/Ok0v",
+	"pnpfzPMtTLK/BtNaKLiWax9N92hjL5n4OhYExuBsd4QpcIoB/CsY7nouq2rdXk80iGuyzK+LDG9foRg+",
+	"KhTXrFCkBjdGsb38vLKqcSS+lhq73G00xJ0FsN7HHNxfbl3A/UtMd7LNntIDpzv7BqC+uMsJUCUW7qFg",
+	"R+BM2EhMuQqY2/QhVobEduhBCqBGPq3VgHFoks4KqQSbSt9SaBxBSZLog7uj0jI+AjPQaSHuuqcl6WNu",
+	"E+jcIFsIzgTbryS+gwgFSjN2EwPJg0xmHlZER+q+L7StknaUmnGW8zl3nKLkU8IVx44NLPvfp3jCT99r",
+	"W2UB4BHWrCcTm3gb59LaAE+z9vsfeWnj7xH45fmQ3gFw/YuZJGAXWsycLyGFMUx2wKxwbIhs6LGet+YW",
+	"fg8/vyalst/j1M+7/w8AHmeH5yFEtcPzuK8tanHmmGGREa26q5HhThG4ZAatDBw5H7JsbC+ylKp1Uc+V",
+	"ZRm+PRuwrJJzAf/XpRy7f2DC1pnM3R90N7HWNhNqrJ2KnQ3orKVlWSW+VhiFy0bcim9fZgh3zkZScbP0",
+	"1/uQnYqvlY9H29IIntuZEL7dDSAQgRGvzbwuOFb9clYQ4igvta2MLmedbib3Q161a/AHsGkHgwOh6rlj",
+	"e/7vsb1wrK/pbnKs0D349IIbQOaPjPIHGOS/Tz7+9P5g0Pjszck/D77s6qjS40pUT0m1aQg4Ws13B7iN",
+	"B+susVbpNpGFeLQtwLbQCwR+X2/hv1mV9FVMvFjwpd0RbNR9iV1L8jT+3RSewbzp05zEsXQApiB/GfXQ",
+	"Bpn2nBFgFiTjAU4WoPMa9pJ9kK/dpwnrdYLCvc17r+zMMWltmJiX1ZLxoprpejrDQsuwYwg1f8jeaFVJ",
+	"VROydTaujdUmCxISwu3odIvMjALzmXI8AiUnIgCdanpvOI0BK7m1+Cgxvww81YFVIY5axbIFl1V2yD4E",
+	"dQK87OJrKc2SSVUJc8GxpM+9kqr6ARsu+K5Dyw/0+BEc2rNvmeMpkpIbyefvxn32/C/+AEh9wVl40DTf",
+	"M9ou3KontYGN0MorOy+Hf93k0P8Q7d1HYdcQdtyOs9DnHXRB1BF9RQTpiiCe3E8zb5oJW3UJCmi92SEn",
+	"uB0nUgL/cu/dSUh8hDn+AB2lvZD4CaaEn33pg0oNKmOfPcSb2LJ577Hrt9evMU/L1GoM+hfo1tIyVc9H",
+	"6DQfLSthD9kw7Peait61o3P+9Yyead/Xb1+9evHtwD0n525rn3/7l5cvXr18hejd+Nkw7LC7w1PM815d",
+	"09/1AlAMEddQVqRreHJII1JKKwHtVolHHrJ3FeR72qQBKxBY17LcAO3rGSZr6bGGOwFA3mA0XQ2lHhL8",
+	"+JXUh384Uri07nAVqPIVZQHS3DZgk1IfXLC0g6wHTAcnFcnC5IoMtYbnfEwiHSEpwAOGrNQLyxoLNvxv",
+	"WzxQZiruvA8KZnk7TigYeltzC4vdJh9ab9aVXvhNzwe5P/vdpu14ApBzKgpIEIX3IN2DpF27URZUvO6q",
+	"IXkhvTuHcGulqjQTv9a8CPolAfumqgm0lhswEgYDRhICVcMLYajZAZSfBDU1gBZRt2Hs+4TDkrix3g/m",
+	"zIqQ0BJ8S6QR4b1dJMqRBT37P1rPmVQDZtbBgUE35WgIOE0Bhv1bjLh14fhiK2GeN7gJpIbw3Ceni5XZ",
+	"QB7bghvqhkYq96sgnbujLCd4Xo+68WpIN9cQZCh55QiKcfbfJx9/8spakuwz15U2h5Toc6wYN4YvmSgQ",
+	"ok5aXxHAMiTCfz37kg2QnD3QzzP3Iql8iwhsfHgusEExs6UYS16w8YwbPgbLL3mrVCzX9agQ7Ndag4r5",
+	"CyVWZBMpipxApmneTFZWFBMCcSb1lAIn2PCMQy+yiktI1iD9NfZ1hAfw0wHLHJ8HQ/IZWQkgheGToXtr",
+	"00sViBhcUdlbUMxyKsjNCFpO4I6DOnBScnNeFvWUzUVl5BiyVCqL6UGIwxQfISRzP9UKntQLBRd7QDXf",
+	"ADFkjLwQOWwuHGzOl4kbmxCguvxgbk+7cq2eDZ+/7NFBHaQTsa9oIATeB1QUWJiz650RXojk2bksCpnc",
+	"7dZO71qqqiPm/nyY6tjPh/CnV7Of9TEVjgurA3/mwfPMkP3Hhtx6EkIN0rI5V0tMmgNerCkNKGVoST/1",
+	"sXugs5M9vmb1KHAJf9mynP3bAsRWO2uH3bePtoBTXo6nUyOmGFpT9VwYyKgUBbX1WelRfP0GQT0Kp9Ot",
+	"tpyA+8/Xr6Q/cRROASyRU1PxCcS7qOQ9zWukeu13bxFaDaQhcN/kjWxeW4/jj/luQWyFYNJUXgjV1qDW",
+	"zfKksaItyayQmYo1VHhr4Z6GeXZmnfo4xsHm7mFbeSGM39zQRh8DJ6jcRd/IBfYwCXR7Us6jRWhBYlVu",
+	"SuJrRa0cYhAl+4ZkrfsWwnO8LAU3jKslgiBI39cBzr1jRb/uvpotuo4C/8dOvq5+7rO9stEGFbfw0Y/k",
+	"vgdvcvrww7Tx8G43V9rR0q13uo7jf5VQ3OkJfZIN6Nm07t8pnTzFnaixyV6bO/6Uhtoj1eAQm7LNaQ13",
+	"qTK/CvsSTpM++XLZdPFdUr2tsBagnWvrlPoRB1BOb1im4JxV2L8nlpVGTOTXtezvwXA4jJvcJwGcHgYP",
+	"ciOBkIeEwY6OyJCRg3u1p8RtfPltJG7TsjZS8cPOs6r8wfa6FUk2FRHU0W/4j42p22+lHfvC/wZ5e8Ci",
+	"QKXA3Ray8M6pnDKonZlJV8gOYgNOeoQvk7THAcvFhRxDKbRxr8Fex4W01AxoxLtqNfyNSKowvGsI4mPJ",
+	"5LvyyMNF2c3Tgy/tzKp93s6A/PaRPw1fQq4tOPUB5SMnVVoY+oV9lWqaUXxbNBvokiMXc+54hSBdnbnh",
+	"NO5jbnhXbrg/GBV3dMcbtwUQMgwR0B8TlcH92aEw/Ciq/RDs8DZY9D1JA9+N5W7J+j4mM35r2vZ7vYAS",
+	"RsaRNlieMGWliZe0pmhfG4ncvuowfFQdbpwNrugaTl0N/dY9o7qMAqLLIxKAvaqpU10D84vldBacoU6G",
+	"aiXIB37I3vinwUWBj0jL/iOMBgFL94z0CK7OAU1/yTIA+88GLINEVm1YlhtdliKH7LFxbYxQmPOBLttn",
+	"Q9TmvXYDua8I7XaslpSP5gegtDc+IpU+Js8VLbgdp7qkZWxzUGEoF7z/lYbR2GgJtkKjnT5YNiF92rEd",
+	"6SthER+o3dkyWja8LZtuFc73BznFrkXbnSSVLg96e2f2Kaf8TncwhOCnbFIdJH89TF9KxFrUZbh8oyWk",
+	"OjlKayBm4t5dwrGiyyOKUXTxALygFYU7hK3knIegYOjNSyp0jDt7AAJgF1Q9xRUbHj77/4O+TV1D5nzp",
+	"bqUvPmi7h6c+jrJyDXtcl5jZl9QU+vS+5CPIfVtP8rtXl+h1bZe0VV2CFb4dsFFtZai0eeAXyK81BOOu",
+	"7o/cfGUaYnMmi5wV4kIUlD8GP15z7YEgrIyASiMLxraeREvdn1sjCIN2NlopJBmLpVtujF8er+d7Y4gm",
+	"tpqGjkBygknfmJONXXt8undHCvfaPX1t9MKKrqu6TotUceLZQclBtMNWHbKPcwkt2ibUnMhxQfyqQ0rW",
+	"ajWn9zrCEncq3ABb+x5IaVuwAQnuXsCTINn4Q3YqlBHiWm6pgZyTvuotoAM9sYAueCEYL4RxCgckKVlx",
+	"IYxXN9ixooKJQkJ2E1exTxb5mJVmpdGjQswxVQLeRrE2G7M65lLVTrdXObSg8l/P3I2sLNYgQizVg3NC",
+	"coLXBgCGKGiXMMQAi5TtDJRsJQD3M2SYKZ1Wd8GwpKBK4zM3pGIZFCQLe0gDdUARnfr93SfJ+zE65Bme",
+	"0m0GRnAGKb36KW8FMAevUi/qfD5kBTdTJ8WmRtcl8vyZLnLH/31KIZk97Bv84hvMy8FDDH3UoIgmDdBR",
+	"g38vabRZcwl7466sR4W0M2EGSdEOj8CcfozQBRVHhGw/guPBKf7iCNyWUJZsUSoNyM2aQ+5ljrmWxZLx",
+	"OeT6zwT7Blf+TajJVcmXK1vhdmEuuK1NyHCDXGZKPSS7D99UYJGEVj6WAyorXDRvVLZ6/n6G09vVq7N/",
+	"JRDn1XFfgOS8xMXuIw9b+fPXBqIZbuG5tOdEe+7052Kusbiyvf3ADvImaQvU61KnbYSuu6vZP5O57JHW",
+	"4jCbwtnJQu9SSPuisUe74RAmv718i7MmEVwKXTgewC7wnHHQG0caTtb7R8IbvkjPaa+NzOJIsfcFZXIj",
+	"A4x9p9qk2t0lqH1wre0c637Fxi5NZp3Ny5L7uqGB2bvK+jZnkBkKlgkAHnqAxGpmoLTcUcvxp3cbcNiv",
+	"u4FZwqpbw3N3iuKvP8QXl3cbYb5LXLWHj3x8yVsKLxbj2shqCdSZHMvBd//68vvgN3z0ZyuM/6DQU4nf",
+	"fnG/Nhfd/jjIcFE+gxuezVH5zPW4npPPrzbFwXcHR7yUR245C6mmRxfPwKShpayXYQhoeg5VOQLSjpjP",
+	"b39iGa8cmdFFossTzf5BRwuUrjz2tNNTTPgUF+7bZIAQblovfGnxtFpf6Ycmcgoo6SdMXvfBVlg5j5wT",
+	"ms1xhaSxhEFKo6eGz/FzcHEmo/jCgvVhTv7xnhqUQkFCxLBTOS0+QllhT61KR7imJTaBSUZCalwf5wPE",
+	"noK9AiBSFjzIOV+mG/J36djv8qC9sgiRgOP5wHk1jgeNsPVf/yJGbKb1uR2wkZG5XyN1ssIV5aKQbhdw",
+	"4WTmRbAsAgZe2krMGzTh/RhtCz/GNDjc4z8dv3n/52aiXEyNiy/E37TRcG0rPRfGx8c9LcCGACVRpwAq",
+	"WAKzAEuV3NxTuqNofwtFhOZXjqqKeioVbjPdRKg49viCvHJCtJLz9BA+XghjZN5KB+/1+Nz66lEQu6Rt",
+	"4gkEKnY6A6MkqwqHk+SyIVs3GRBe2jqYm3ylz4XC+g/gcrTv4EcdgQ+5+a4paDZr5xh/OnCKCDsXy5QS",
+	"HctdOUMo1usgZKjuYYWeetrz4NeLmQ67u5jxKn0lVAT9Dqx+rOdzrZ425O+uIvBVz6c/iGqmUQI+7yHP",
+	"TrX+wJW7wQev+szonbMwFC/wBy96abI/6YWTa/8vAAD//w==",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

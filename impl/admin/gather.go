@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -21,10 +22,11 @@ const (
 // Absent collects the caveats of a response: nodes that did not respond, metadata that may be stale, and a ban that had
 // already expired. It is safe for concurrent use.
 type Absent struct {
-	mu    sync.Mutex
-	names []string // guarded by mu: sorted
-	stale bool     // guarded by mu
-	ended bool     // guarded by mu
+	mu       sync.Mutex
+	names    []string // guarded by mu: sorted
+	stale    bool     // guarded by mu
+	warnings []string // guarded by mu
+	ended    bool     // guarded by mu
 }
 
 type absentKey struct{}
@@ -72,6 +74,22 @@ func NoteEnded(ctx context.Context) {
 		defer a.mu.Unlock()
 		a.ended = true
 	}
+}
+
+// Warn records something that the caller of a successful operation must know.
+func Warn(ctx context.Context, format string, args ...any) {
+	if a, ok := ctx.Value(absentKey{}).(*Absent); ok {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.warnings = append(a.warnings, fmt.Sprintf(format, args...))
+	}
+}
+
+// Warnings returns what [Warn] has recorded.
+func (a *Absent) Warnings() []string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.Clone(a.warnings)
 }
 
 func (a *Absent) add(name string) {

@@ -225,11 +225,6 @@ func (l *Local) PluginConfig(ctx context.Context, name string) ([]PluginSetting,
 	return conv.Map(rows, func(r config.PluginRow) PluginSetting { return PluginSetting(r) }), nil
 }
 
-// SetPluginConfig implements [Node].
-func (l *Local) SetPluginConfig(ctx context.Context, name string, settings map[string]string) error {
-	return pluginError(l.o.Plugins.SetConfig(ctx, name, settings), name)
-}
-
 // Listeners implements [Node].
 func (l *Local) Listeners(context.Context) ([]Listener, error) {
 	rows := conv.Map(l.o.Engine.Listeners(), func(i engine.ListenerInfo) Listener {
@@ -379,9 +374,7 @@ func pluginError(err error, name string) error {
 	if e := StoreError(err); KindOf(e) == NoLeader {
 		return e
 	}
-	e := FailBy(PluginRefused, err.Error(), err)
-	e.UnknownKey = errors.Is(err, config.ErrUnknownKey)
-	return e
+	return FailBy(PluginRefused, err.Error(), err)
 }
 
 var _ Node = (*Local)(nil)

@@ -57,8 +57,6 @@ type Node interface {
 	UnloadPlugin(ctx context.Context, name string) error
 	// PluginConfig lists a plugin's settings as they would appear in its configuration file.
 	PluginConfig(ctx context.Context, name string) ([]PluginSetting, error)
-	// SetPluginConfig replaces all settings of a plugin. An active plugin has applied them when the call returns.
-	SetPluginConfig(ctx context.Context, name string, settings map[string]string) error
 
 	// Listeners lists the open listeners, including HTTP listeners.
 	Listeners(ctx context.Context) ([]Listener, error)
@@ -281,4 +279,13 @@ type Alarm struct {
 	Title    string
 	Summary  string
 	At       time.Time
+}
+
+// AskSetPluginConfig replaces the configuration of a plugin on a node. It serves the call that earlier releases make for that.
+const AskSetPluginConfig Query[PluginForm, struct{}] = "plugins.form"
+
+// PluginForm is the whole configuration of a plugin.
+type PluginForm struct {
+	Plugin   string
+	Settings map[string]string
 }

@@ -63,6 +63,8 @@ type Node interface {
 	Reload(ctx context.Context, what ...string) ([]string, error)
 	// ReplaceCertificates orders the certificates of acme.domains with new keys, after revoking the current ones if asked.
 	ReplaceCertificates(ctx context.Context, revoke bool) error
+	// EditedConfigFile returns the configuration file if it differs from the version in use, and "" otherwise.
+	EditedConfigFile() string
 	// ACLFile describes the ACL file in use.
 	ACLFile() api.AclFile
 	// Pending returns the settings that a restart would change, by key.

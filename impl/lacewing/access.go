@@ -190,6 +190,12 @@ func (h *handlers) ListOverrides(ctx context.Context, _ api.ListOverridesRequest
 	return api.ListOverrides200JSONResponse{Items: all}, err
 }
 
+// ChangeOverrides implements change_overrides.
+func (h *handlers) ChangeOverrides(ctx context.Context, r api.ChangeOverridesRequestObject) (api.ChangeOverridesResponseObject, error) {
+	done, err := h.admin.Settings.ChangeOverrides(ctx, *r.Body)
+	return api.ChangeOverrides200JSONResponse(done), err
+}
+
 // UnsetOverride implements unset_override.
 func (h *handlers) UnsetOverride(ctx context.Context, r api.UnsetOverrideRequestObject) (api.UnsetOverrideResponseObject, error) {
 	done, err := h.admin.Settings.UnsetConfig(ctx, conv.Deref(r.Params.Key), conv.Deref(r.Params.Plugin), conv.Deref(r.Params.Node))

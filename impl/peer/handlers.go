@@ -226,7 +226,10 @@ func (h *Handlers) PeerPluginConfig(ctx context.Context, r api.PeerPluginConfigR
 
 // PeerSetPluginConfig implements peer_set_plugin_config.
 func (h *Handlers) PeerSetPluginConfig(ctx context.Context, r api.PeerSetPluginConfigRequestObject) (api.PeerSetPluginConfigResponseObject, error) {
-	return api.PeerSetPluginConfig204Response{}, h.do(func(n admin.Node) error { return n.SetPluginConfig(ctx, r.Body.Plugin, r.Body.Settings) })
+	return api.PeerSetPluginConfig204Response{}, h.do(func(n admin.Node) error {
+		_, err := admin.AskSetPluginConfig.With(admin.PluginForm{Plugin: r.Body.Plugin, Settings: r.Body.Settings})(ctx, n)
+		return err
+	})
 }
 
 // PeerListeners implements peer_listeners.

@@ -266,16 +266,6 @@ func (r *Node) PluginConfig(ctx context.Context, name string) ([]admin.PluginSet
 	})
 }
 
-// SetPluginConfig implements [admin.Node].
-func (r *Node) SetPluginConfig(ctx context.Context, name string, settings map[string]string) error {
-	if settings == nil {
-		settings = map[string]string{}
-	}
-	return r.act(func(c *api.APIClient) (*http.Response, error) {
-		return c.PeerSetPluginConfig(ctx, api.PeerPluginConfig{Plugin: name, Settings: settings})
-	})
-}
-
 // Listeners implements [admin.Node].
 func (r *Node) Listeners(ctx context.Context) ([]admin.Listener, error) {
 	return askList(r, listenerIn, func(c *api.APIClient) (*http.Response, error) { return c.PeerListeners(ctx) })

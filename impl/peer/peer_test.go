@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -57,13 +56,6 @@ func (s *states) SetActive(_ context.Context, name string, active bool) error {
 func (s *states) Loads() []string                              { return nil }
 func (s *states) PutFirst(context.Context, string, bool) error { return nil }
 func (s *states) Config() *config.Config                       { return s.now }
-func (s *states) Preview(name string, set map[string]string) (*config.Config, error) {
-	return s.base.With(config.Overrides{Plugin: maps.Clone(set), Replaced: []string{name}})
-}
-func (s *states) Store(_ context.Context, name string, set map[string]string) (err error) {
-	s.now, err = s.Preview(name, set)
-	return err
-}
 
 // quiet is a plugin that does nothing.
 type quiet struct{}
@@ -358,12 +350,6 @@ func suite(t *testing.T, p *parts, n admin.Node) {
 	if len(before) != 1 || before[0].Key != "retainer.n" || before[0].Value != "1" {
 		t.Errorf("plugin config: %+v", before)
 	}
-	must("set plugin config", n.SetPluginConfig(ctx, "emqx_retainer", map[string]string{"retainer.n": "7"}))
-	if after := settings(); len(after) != 1 || after[0].Value != "7" || !after[0].Required {
-		t.Errorf("plugin config: %+v", after)
-	}
-	must("set plugin config to nothing", n.SetPluginConfig(ctx, "emqx_retainer", nil))
-	kind("set plugin config", n.SetPluginConfig(ctx, "emqx_retainer", map[string]string{"retainer.n": "x"}), admin.PluginRefused)
 	_, err = n.PluginConfig(ctx, "nonsense")
 	kind("plugin config", err, admin.UnknownPlugin)
 	must("unload", n.UnloadPlugin(ctx, "emqx_retainer"))

@@ -138,12 +138,12 @@ func (h *Handlers) GetNodeConfigs(ctx context.Context, r gen.GetNodeConfigsReque
 
 // UpdateConfig handles PUT configs/{app}.
 func (h *Handlers) UpdateConfig(ctx context.Context, r gen.UpdateConfigRequestObject) (gen.UpdateConfigResponseObject, error) {
-	return gen.UpdateConfig200JSONResponse(done()), h.admin.Settings.SetConfig(ctx, "", r.App, r.Body.Key, r.Body.Value)
+	return gen.UpdateConfig200JSONResponse(done()), h.admin.Settings.SetConfig(ctx, admin.V2, "", r.App, r.Body.Key, r.Body.Value)
 }
 
 // UpdateNodeConfig handles PUT nodes/{node}/configs/{app}.
 func (h *Handlers) UpdateNodeConfig(ctx context.Context, r gen.UpdateNodeConfigRequestObject) (gen.UpdateNodeConfigResponseObject, error) {
-	return gen.UpdateNodeConfig200JSONResponse(done()), h.admin.Settings.SetConfig(ctx, r.Node, r.App, r.Body.Key, r.Body.Value)
+	return gen.UpdateNodeConfig200JSONResponse(done()), h.admin.Settings.SetConfig(ctx, admin.V2, r.Node, r.App, r.Body.Key, r.Body.Value)
 }
 
 // ListNodeAlarms handles GET nodes/{node}/alarms.

@@ -10,6 +10,7 @@ import (
 	gen "github.com/lacewing-mqtt/lacewing/gen/v5"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/emqx"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
@@ -125,7 +126,7 @@ func (h *Handlers) CreateAuthenticator(ctx context.Context, r gen.CreateAuthenti
 	}
 	_, err := h.admin.Settings.SetPluginLoaded(ctx, "auth_"+idType, true)
 	if err == nil { // EMQX rejects unknown clients once it has an authenticator
-		err = h.admin.Settings.SetConfig(ctx, "", "emqx", anonymousKey, "false")
+		_, err = h.admin.Settings.Change(ctx, settings.Change{Set: map[string]string{anonymousKey: "false"}})
 	}
 	audit.Target(ctx, "authenticator "+builtInID)
 	audit.Change(ctx, nil, map[string]string{"plugin": "auth_" + idType, anonymousKey: "false"})

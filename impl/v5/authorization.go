@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -151,7 +152,7 @@ func (h *Handlers) GetSourceStatus(ctx context.Context, r gen.GetSourceStatusReq
 func (h *Handlers) changeSource(ctx context.Context, c gen.SourceChange) error {
 	switch c.Type {
 	case builtIn:
-		return h.admin.Settings.SetConfig(ctx, "", "emqx", access.ListsKey, strconv.FormatBool(conv.Or(c.Enable, true)))
+		return h.admin.Settings.SaveForm(ctx, map[string]string{access.ListsKey: strconv.FormatBool(conv.Or(c.Enable, true))})
 	case "file":
 		return invalid("the source file cannot be changed through this API; run: lacewing ctl acl import FILE")
 	}
@@ -212,20 +213,9 @@ func (h *Handlers) UpdateSettings(ctx context.Context, r gen.UpdateSettingsReque
 	if in.Cache.MaxSize != nil {
 		values["acl_cache_max_size"] = strconv.Itoa(*in.Cache.MaxSize)
 	}
-	var keys []string
-	for key, value := range values { // an invalid value must change nothing
-		if value == "" {
-			continue
-		}
-		if _, _, err := h.admin.Cluster.Config().Update("emqx", key, value); err != nil {
-			return nil, invalid(err.Error())
-		}
-		keys = append(keys, key)
-	}
-	for _, key := range keys {
-		if err := h.admin.Settings.SetConfig(ctx, "", "emqx", key, values[key]); err != nil {
-			return nil, err
-		}
+	maps.DeleteFunc(values, func(_, value string) bool { return value == "" })
+	if err := h.admin.Settings.SaveForm(ctx, values); err != nil {
+		return nil, err
 	}
 	return gen.UpdateSettings200JSONResponse(h.settings()), nil
 }

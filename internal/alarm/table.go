@@ -298,6 +298,12 @@ var (
 		Cause:  "A JWT secret, a cookie, an API secret or a configured password has the value of EMQ's sample files.",
 		Advice: "Set your own value for the key that the alert names.",
 	})
+	AuthSettingsDiffer = declare("auth_settings_differ", Definition{
+		Severity: Warning, Title: "The nodes admit clients by different settings",
+		Page:   "settings",
+		Cause:  "A key of an authentication plugin, a zone or a listener that decides who gets in differs between the nodes.",
+		Advice: "[Settings in a cluster](../guides/settings.md#in-a-cluster)",
+	})
 	AuthPluginsDiffer = declare("auth_plugins_differ", Definition{
 		Severity: Critical, Title: "The nodes have different authentication plugins",
 		Page:   "plugins",

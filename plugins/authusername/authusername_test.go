@@ -49,7 +49,7 @@ func TestConfigured(t *testing.T) {
 	})
 	b.Connect(plugintest.User("a", "ann", "first"))
 	b.Connect(plugintest.User("b", "bob", "third"))
-	if err := b.Plugins.SetConfig(t.Context(), Kind, map[string]string{"auth.user.3.username": "eve"}); err == nil {
+	if err := b.TryConfigure(map[string]string{"auth.user.3.username": "eve"}); err == nil {
 		t.Error("a user without a password was taken")
 	}
 	b.Connect(plugintest.User("a", "ann", "first")) // the plugin goes on as it was

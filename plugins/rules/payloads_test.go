@@ -295,7 +295,7 @@ func TestSchemaFiles(t *testing.T) {
 				changed[k] = v
 			}
 		}
-		if b.Plugins.SetConfig(t.Context(), Name, changed) == nil {
+		if b.TryConfigure(changed) == nil {
 			t.Errorf("%s = %s is accepted", key, wrong)
 		}
 	}

@@ -292,7 +292,7 @@ func TestNameInBothPlaces(t *testing.T) {
 	if !b.alarmed("rule_conflict.r") || !b.alarmed("rule_invalid.newer") {
 		t.Errorf("alarms: %+v", b.Engine.Alarms().List())
 	}
-	if err := b.Plugins.SetConfig(t.Context(), Name, map[string]string{"rule.s.sql": `SELECT 1 FROM "a"`}); err == nil || !strings.Contains(err.Error(), "through the API") {
+	if err := b.TryConfigure(map[string]string{"rule.s.sql": `SELECT 1 FROM "a"`}); err == nil || !strings.Contains(err.Error(), "through the API") {
 		t.Errorf("a second conflict: %v", err)
 	}
 }

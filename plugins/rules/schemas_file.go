@@ -19,7 +19,7 @@ const (
 
 var schemaAndValidationKeys = []config.Key{
 	{Name: schemaKeys + "$name.type", Type: config.Enum, Enum: []string{"json", "protobuf"}, Doc: "Language of the schema."},
-	{Name: schemaKeys + "$name.source", Type: config.String, Doc: "A JSON Schema of up to 1 MB. It must not refer to other documents."},
+	{Name: schemaKeys + "$name.source", Type: config.String, Lines: true, Doc: "A JSON Schema of up to 1 MB. It must not refer to other documents."},
 	{Name: schemaKeys + "$name.file", Type: config.String, Doc: "File of up to 1 MB with a JSON Schema, or with the output of protoc --include_imports --descriptor_set_out. A reload of the configuration reads it again."},
 	{Name: schemaKeys + "$name.json_mapping", Type: config.Flag, Default: "off", Doc: "Decodes Protobuf with its standard JSON mapping, and not with the declared fields."},
 	{Name: validationKeys + "$name.topics", Type: config.List, Doc: "Topic filters of the messages that are validated. They include the prefix of a tenant and any mountpoint."},

@@ -27,7 +27,7 @@ func keys() []config.Key {
 		{Name: mapAliasesKey, Type: config.Flag, Default: "on", Doc: "If on, rules take the names and data types of Sparkplug metrics from the birth certificates that the plugin sparkplug stores."},
 		{Name: checkSeqKey, Type: config.Flag, Default: "on", Doc: "If on, the births of an edge node are not used after a gap in its sequence numbers, because a newer birth may have been missed."},
 		{Name: rebirthKey, Type: config.Flag, Default: "off", Doc: "If on, a rule that lacks the birth of a live message asks the edge node for a rebirth, at most every 10 seconds."},
-		{Name: p + "sql", Type: config.String, Doc: "The rule's statement."},
+		{Name: p + "sql", Type: config.String, Lines: true, Doc: "The rule's statement."},
 		{Name: p + "dialect", Type: config.Integer, Default: "5", Min: 3, Max: 5, Doc: "Major version of EMQX whose language the statement is written in."},
 		{Name: p + "enabled", Type: config.Flag, Default: "on", Doc: "Whether the rule runs."},
 		{Name: p + "description", Type: config.String, Doc: "Free text that the API and the console show."},

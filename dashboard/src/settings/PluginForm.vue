@@ -40,8 +40,9 @@ const loading = useTask()
 loading.run(load)
 
 const change = computed(() => ({
-	// A setting is one line, but a query is easier to edit on several.
-	set: Object.fromEntries(Object.entries(values.value).flatMap(([key, value]) => (value === saved.value[key] ? [] : [[key, value.replace(/\s*\n\s*/g, ' ')]]))),
+	set: Object.fromEntries(Object.entries(values.value).filter(([key, value]) => value !== saved.value[key])),
+	// A user who writes a query has a schema of their own, which EMQ's other sample queries would not match.
+	drop_samples: Object.entries(values.value).some(([key, value]) => value !== '' && /\.auth_(query|cmd|req)$/.test(key)),
 	unset: Object.keys(saved.value).filter((key) => !(key in values.value)),
 }))
 const changes = computed(() => Object.keys(change.value.set).length + change.value.unset.length)
@@ -55,7 +56,7 @@ const save = () =>
 		return t.common.saved
 	})
 
-const stored = computed(() => settings.value?.some((s) => s.origin === 'plugin'))
+const stored = computed(() => settings.value?.some((s) => ['cluster', 'plugin', 'node'].includes(s.origin)))
 const useFile = () =>
 	ask({
 		title: t.plugins.to_file_title,

@@ -28,9 +28,10 @@ const (
 // nodeState is what decides who gets access on one node.
 type nodeState struct {
 	Rules       api.NodeAccessRules
-	NoMatch     string   // mqtt.acl_nomatch
-	AuthPlugins []string // the active authentication and ACL plugins, sorted
-	CRLs        []string // checksums of the CRL files, sorted
+	NoMatch     string            // mqtt.acl_nomatch
+	AuthPlugins []string          // the active authentication and ACL plugins, sorted
+	Admission   map[string]string // see config.Config.AdmissionDigests; nil from an earlier release
+	CRLs        []string          // checksums of the CRL files, sorted
 }
 
 // rulesText holds the access rules that a node has in effect.

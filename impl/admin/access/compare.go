@@ -3,6 +3,7 @@ package access
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,29 +15,55 @@ import (
 // compareInterval is how often the leader compares the nodes' access settings.
 const compareInterval = 5 * time.Second
 
-// differences are the alarms for nodes that treat the same client differently. Nodes differ if they have different
-// keys, and describe says what a node has.
+// differences are the alarms for nodes that treat the same client differently. find describes a difference, or returns "".
 var differences = []struct {
-	alarm    *alarm.Definition
-	advice   string
-	describe func(nodeState) (key, text string)
+	alarm  *alarm.Definition
+	advice string
+	find   func([]admin.Of[nodeState]) string
 }{
 	{alarm.AccessRulesDiffer,
 		"Resolve any metadata_stale alarm first. To give all nodes the same rules, run: lacewing ctl acl import FILE",
-		func(s nodeState) (key, text string) {
+		compareBy(func(s nodeState) (key, text string) {
 			return s.Rules.Digest + s.NoMatch, fmt.Sprintf("%s rules with checksum %.8s, acl_nomatch %s",
 				strings.ReplaceAll(string(s.Rules.Source), "_", "-"), s.Rules.Digest, s.NoMatch)
-		}},
+		})},
 	{alarm.AuthPluginsDiffer, "To load a plugin everywhere, run: lacewing ctl plugins load NAME --all-nodes",
-		func(s nodeState) (key, text string) {
+		compareBy(func(s nodeState) (key, text string) {
 			text = listOrNone(s.AuthPlugins)
 			return text, text
-		}},
+		})},
+	{alarm.AuthSettingsDiffer, "Correct the nodes' files, or run: lacewing ctl config set KEY VALUE", compareAdmission},
 	{alarm.CRLsDiffer, "Copy the current CRL file to every node",
-		func(s nodeState) (key, text string) {
+		compareBy(func(s nodeState) (key, text string) {
 			text = listOrNone(s.CRLs)
 			return text, "checksum " + text
-		}},
+		})},
+}
+
+// compareBy compares the nodes by the key that describe returns. Its text says what a node has.
+func compareBy(describe func(nodeState) (key, text string)) func([]admin.Of[nodeState]) string {
+	return func(states []admin.Of[nodeState]) string { return describeDifference(states, describe) }
+}
+
+// compareAdmission names the settings that differ between nodes with the same plugins. It omits the values, which may be secrets.
+func compareAdmission(states []admin.Of[nodeState]) string {
+	var found []string
+	for _, s := range states {
+		i := slices.IndexFunc(states, func(o admin.Of[nodeState]) bool {
+			return o.Value.Admission != nil && slices.Equal(o.Value.AuthPlugins, s.Value.AuthPlugins)
+		})
+		if s.Value.Admission == nil {
+			continue
+		}
+		ours, theirs := s.Value.Admission, states[i].Value.Admission
+		differing := maps.Clone(ours)
+		maps.Copy(differing, theirs)
+		maps.DeleteFunc(differing, func(key, _ string) bool { return ours[key] == theirs[key] })
+		if len(differing) > 0 {
+			found = append(found, fmt.Sprintf("%s and %s differ in %s", states[i].Node, s.Node, strings.Join(slices.Sorted(maps.Keys(differing)), ", ")))
+		}
+	}
+	return strings.Join(found, "; ")
 }
 
 func listOrNone(names []string) string {
@@ -63,7 +90,7 @@ func (s *Service) compareNodes(ctx context.Context) {
 			states, _ = askAccessState.Ask(ctx, s.cluster, "", struct{}{}) // it fails only when the node stops
 		}
 		for i, d := range differences {
-			found := describeDifference(states, d.describe)
+			found := d.find(states)
 			if found == "" {
 				s.cluster.Engine.Alarms().Clear(d.alarm.ID())
 			} else if previous[i] != "" {

@@ -65,7 +65,11 @@ func (s *Service) DeleteCredential(ctx context.Context, kind CredentialKind, id 
 	if err := s.RequirePlugin(ctx, kind); err != nil {
 		return err
 	}
-	return credentialError(s.cluster.Store.DeleteCredential(ctx, string(kind), id), id)
+	err := s.cluster.Store.DeleteCredential(ctx, string(kind), id)
+	if err == nil {
+		s.cluster.ConfirmRevocation(ctx, admin.Credential{Kind: string(kind), Name: id})
+	}
+	return credentialError(err, id)
 }
 
 func (s *Service) putCredential(ctx context.Context, kind CredentialKind, id, password string, when raftstore.When) error {

@@ -149,7 +149,11 @@ func (s *Service) SetSuperuser(ctx context.Context, kind CredentialKind, name st
 // DeleteDeviceUser deletes a user. The nodes then disconnect its clients. Error: *[MissingError].
 func (s *Service) DeleteDeviceUser(ctx context.Context, kind CredentialKind, name string) error {
 	audit.Target(ctx, string(kind)+" "+name)
-	return s.finishUser(ctx, s.cluster.Store.DeleteCredential(ctx, string(kind), name), kind, name)
+	err := s.cluster.Store.DeleteCredential(ctx, string(kind), name)
+	if err == nil {
+		s.cluster.ConfirmRevocation(ctx, admin.Credential{Kind: string(kind), Name: name})
+	}
+	return deviceUserError(err, kind, name)
 }
 
 // finishUser waits until the reachable nodes know a change that was stored, so that a device can log in on any of them.

@@ -83,6 +83,7 @@ func (s *Service) accessState() nodeState {
 		}
 	}
 	slices.Sort(state.AuthPlugins)
+	state.Admission = s.cluster.Config().AdmissionDigests(state.AuthPlugins)
 	slices.Sort(state.CRLs)
 	state.CRLs = slices.Compact(state.CRLs)
 	return state

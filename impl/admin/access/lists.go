@@ -17,9 +17,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// askCatchUp makes a node apply the device users and the access lists that are stored now.
-const askCatchUp admin.Query[struct{}, struct{}] = "access.catch_up"
-
 // askClearCache makes a node clear all cached access decisions.
 const askClearCache admin.Query[struct{}, struct{}] = "access.clear_cache"
 
@@ -33,7 +30,7 @@ type Lists struct {
 func NewLists(s *Service) Lists { return Lists{s.cluster, s} }
 
 func (s *Service) answerLists(q admin.Queries) {
-	askCatchUp.Answer(q, func(ctx context.Context, none struct{}) (struct{}, error) {
+	admin.AskCatchUp.Answer(q, func(ctx context.Context, none struct{}) (struct{}, error) {
 		if !s.cluster.Store.Sync(ctx) {
 			return none, admin.NodeDownError(s.cluster.NodeName(), errNotCaughtUp)
 		}
@@ -52,7 +49,7 @@ func (s *Service) awaitNodes(ctx context.Context) (pending []string) {
 	s.enforcer.ApplyLists()
 	ctx, cancel := context.WithTimeout(ctx, admin.NodeTimeout) // a program that adds many users must not wait long for a hung node
 	defer cancel()
-	_, pending = admin.Confirm(ctx, s.cluster.Peers(), askCatchUp.With(struct{}{}))
+	_, pending = admin.Confirm(ctx, s.cluster.Peers(), admin.AskCatchUp.With(struct{}{}))
 	return pending
 }
 

@@ -121,7 +121,11 @@ func (s *Service) DeleteApp(ctx context.Context, id string) error {
 // RevokeApp deletes an API key that must exist. Error: AppUnknown.
 func (s *Service) RevokeApp(ctx context.Context, id string) error {
 	s.auditApp(ctx, id, func(App) *App { return nil })
-	return appError(s.cluster.Store.DeleteApplication(ctx, id), id)
+	err := s.cluster.Store.DeleteApplication(ctx, id)
+	if err == nil {
+		s.cluster.ConfirmRevocation(ctx, admin.Credential{Kind: admin.KindAPIKey, Name: id})
+	}
+	return appError(err, id)
 }
 
 func app(a raftstore.Application) App {

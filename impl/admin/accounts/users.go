@@ -96,7 +96,11 @@ func (s *Service) DeleteUser(ctx context.Context, name string) error {
 	if s.cluster.Store.View().IsLastAdmin(name) { // the store checks this only if all nodes support roles
 		return admin.StoreError(raftstore.ErrLastAdmin)
 	}
-	return userError(s.cluster.Store.DeleteUser(ctx, name), name)
+	err := s.cluster.Store.DeleteUser(ctx, name)
+	if err == nil {
+		s.cluster.ConfirmRevocation(ctx, admin.Credential{Kind: admin.KindAdminUser, Name: name})
+	}
+	return userError(err, name)
 }
 
 // ChangePassword replaces an admin user's password after checking the old one. Errors: MissingParam, EmptyCredential,

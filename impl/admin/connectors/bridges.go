@@ -163,9 +163,25 @@ func (s *Service) answerBridges(q admin.Queries) {
 		return err == nil, nil
 	})
 	askForgetBridge.Answer(q, func(ctx context.Context, name string) (bool, error) {
-		if err := s.cluster.Plugins.ForgetBridge(ctx, name); err != nil {
+		if err := s.forgetBridge(ctx, name); err != nil {
 			return false, bridgeError(err)
 		}
 		return true, nil
 	})
+}
+
+// forgetBridge deletes the runtime settings that define a bridge on this node.
+func (s *Service) forgetBridge(ctx context.Context, name string) error {
+	store := s.cluster.Store
+	view := store.View()
+	next := view.Settings(store.NodeID())
+	for _, o := range s.cluster.Config().Overrides() {
+		if strings.HasPrefix(o.Key, "bridge."+name+".") {
+			next.Delete(raftstore.Cluster, o.Key)
+		}
+	}
+	if err := store.ChangeSettings(ctx, view.Settings(store.NodeID()), next); err != nil {
+		return err
+	}
+	return s.cluster.Local.Reconfigure(ctx)
 }

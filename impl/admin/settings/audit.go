@@ -4,8 +4,10 @@ package settings
 // change, so that a request that fails is recorded with what it asked for.
 
 import (
-	"cmp"
 	"context"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -38,42 +40,39 @@ func (s *Service) shownValue(key, value string) string {
 	return value
 }
 
-func (s *Service) auditConfig(ctx context.Context, node, key, value string) {
+// auditValues records the values of several keys by key, and those of a single key by themselves.
+func (s *Service) auditValues(ctx context.Context, node string, set map[string]string, unset []string) {
 	if !audit.Recorded(ctx) {
 		return
 	}
-	var before any
-	_, name, known := s.cluster.Config().Table().Lookup(key)
-	if known {
-		if old, found := s.currentValue(ctx, node, name); found {
-			before = s.shownValue(name, old)
+	quick, cancel := peek(ctx)
+	defer cancel()
+	before, after := map[string]any{}, map[string]any{}
+	for _, key := range slices.AppendSeq(slices.Clone(unset), maps.Keys(set)) {
+		_, name, known := s.cluster.Config().Table().Lookup(key)
+		if !known {
+			name = key
+		} else if old, found := s.currentValue(quick, node, name); found {
+			before[name] = s.shownValue(name, old)
+		}
+		after[name] = nil
+		if value, isSet := set[key]; isSet {
+			after[name] = s.shownValue(key, value)
 		}
 	}
-	audit.Target(ctx, onNodeName(cmp.Or(name, key), node))
-	audit.Change(ctx, before, s.shownValue(key, value))
+	names := slices.Sorted(maps.Keys(after))
+	audit.Target(ctx, onNodeName(strings.Join(names, ", "), node))
+	if len(names) == 1 {
+		audit.Change(ctx, before[names[0]], after[names[0]])
+	} else {
+		audit.Change(ctx, before, after)
+	}
 }
 
 // currentValue returns the value of a key on a node, or on this node if node is "".
 func (s *Service) currentValue(ctx context.Context, node, key string) (value string, found bool) {
-	n, err := s.cluster.Node(node)
-	if err != nil {
-		return "", false
-	}
-	if n == s.cluster.Local {
-		return s.cluster.Config().Raw(key), true
-	}
-	if value, found = s.cluster.Store.View().Config(n.ID())[key]; found {
-		return value, true
-	}
-	ctx, cancel := peek(ctx)
-	defer cancel()
-	rows, _ := n.Settings(ctx, admin.V3) // without them, the entry has no previous value
-	for _, r := range rows {
-		if r.Key == key {
-			return r.Value, true
-		}
-	}
-	return "", false
+	v, err := askValue.AskOne(ctx, s.cluster, node, key)
+	return v.Value, err == nil && v.Node != ""
 }
 
 func (s *Service) auditPluginState(ctx context.Context, node, name string, load bool) {

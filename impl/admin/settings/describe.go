@@ -2,9 +2,6 @@ package settings
 
 import (
 	"context"
-	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -12,21 +9,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
-	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
 const (
 	askSettings     admin.Query[struct{}, []api.DescribedSetting] = "settings.describe"
 	askPluginStates admin.Query[struct{}, []api.PluginState]      = "plugins.states"
-	askChangePlugin admin.Query[pluginChange, string]             = "plugins.settings"
 )
-
-// pluginChange is the query that changes some settings of a plugin.
-type pluginChange struct {
-	Plugin string // without prefix
-	Change api.PluginSettingsChange
-	Apply  bool // if false, the change is only validated
-}
 
 func (s *Service) answerSettings(q admin.Queries) {
 	askSettings.Answer(q, func(context.Context, struct{}) ([]api.DescribedSetting, error) {
@@ -40,7 +28,6 @@ func (s *Service) answerSettings(q admin.Queries) {
 		return rows, nil
 	})
 	askPluginStates.Answer(q, s.pluginStates)
-	askChangePlugin.Answer(q, s.changePlugin)
 }
 
 // Describe describes the settings of one node. Errors: UnknownNode, NodeDown.
@@ -52,12 +39,16 @@ func (s *Service) Describe(ctx context.Context, node string) (api.DescribedSetti
 // describeSettings returns the values of cfg, followed by a template for each key of a plugin that has placeholders.
 func describeSettings(cfg *config.Config) (rows []api.DescribedSetting) {
 	base, _ := cfg.With(config.Overrides{}) // only an override can be invalid
+	conflicts := map[string]bool{}
+	for _, o := range cfg.Overrides() {
+		conflicts[o.Key] = o.Conflict
+	}
 	for _, v := range cfg.Values() {
 		row := describeKey(v.Row)
 		row.Key, row.Value, row.Origin, row.Source = v.Key, v.Text, v.Origin.String(), v.Source
 		if isInherited(cfg, v) { // it has no value of its own to reset
 			row.Origin, row.Source = config.OriginDefault.String(), ""
-		} else if origin, _ := base.Origin(v.Key); v.Origin >= config.OriginCluster && origin != config.OriginDefault && base.Text(v.Key) != v.Text {
+		} else if conflicts[v.Key] {
 			row.Overridden = new(base.Text(v.Key))
 		}
 		for instance, text := range v.Row.Named {
@@ -123,85 +114,4 @@ func (s *Service) pluginStates(context.Context, struct{}) (rows []api.PluginStat
 		rows = append(rows, row)
 	}
 	return rows, nil
-}
-
-// ChangePluginSettings sets and unsets keys of a plugin on one node or on all nodes. Every node validates the change
-// before any node applies it. Errors: UnknownNode, UnknownPlugin, BadParam, ConfigRefused, NodeDown.
-func (s *Service) ChangePluginSettings(ctx context.Context, plugin string, change api.PluginSettingsChange) error {
-	wanted := slices.Sorted(maps.Values(s.cluster.Members()))
-	if change.Node != "" {
-		if change.Node != s.cluster.NodeName() && !slices.Contains(wanted, change.Node) {
-			return &admin.Error{Kind: admin.UnknownNode, Subject: change.Node, Message: "node not found"}
-		}
-		wanted = []string{change.Node}
-	}
-	defer s.auditPluginConfig(ctx, change.Node, plugin, change.Set)()
-	for _, apply := range []bool{false, true} {
-		done, err := askChangePlugin.TellAll(ctx, s.cluster, pluginChange{plugins.BareName(plugin), change, apply})
-		if err != nil {
-			return err
-		}
-		missing := strings.Join(slices.DeleteFunc(slices.Clone(wanted), func(node string) bool { return slices.Contains(done, node) }), ", ")
-		if missing != "" && apply {
-			return &admin.Error{Kind: admin.NodeDown, Message: "the change may not have reached " + missing + ": save it again when all nodes respond"}
-		} else if missing != "" {
-			return &admin.Error{Kind: admin.ConfigRefused, Message: "nothing was changed, because there was no response from " + missing}
-		}
-	}
-	return nil
-}
-
-// changePlugin handles askChangePlugin on this node, and returns the node's name.
-func (s *Service) changePlugin(ctx context.Context, q pluginChange) (string, error) {
-	if q.Change.Node != "" && q.Change.Node != s.cluster.NodeName() {
-		return s.cluster.NodeName(), nil
-	}
-	if !slices.ContainsFunc(s.cluster.Plugins.List(), func(p plugins.Status) bool { return p.Name == q.Plugin }) {
-		return "", &admin.Error{Kind: admin.UnknownPlugin, Subject: q.Plugin, Message: "plugin not found"}
-	}
-	set, err := changedPluginSettings(s.cluster.Config(), q.Plugin, q.Change)
-	if err != nil {
-		return "", &admin.Error{Kind: admin.BadParam, Message: err.Error()}
-	}
-	if q.Apply {
-		if err := s.SetPluginConfig(ctx, s.cluster.NodeName(), q.Plugin, set); admin.KindOf(err) == admin.NoLeader {
-			return "", err
-		} else if err != nil {
-			return "", &admin.Error{Kind: admin.ConfigRefused, Message: s.cluster.NodeName() + ": " + err.Error()}
-		}
-	}
-	return s.cluster.NodeName(), nil
-}
-
-// storesDefault reports whether the default of a key must be stored to stay in effect. A Sole default, such as an ACL
-// query, would stop applying as soon as any other key is set. The default of a secret is public, so it must stop.
-func storesDefault(k *config.Key) bool { return k.Sole && k.Type != config.SecretT }
-
-// changedPluginSettings returns the complete configuration of a plugin after a change. Unchanged secrets are masked,
-// which keeps their values.
-func changedPluginSettings(cfg *config.Config, plugin string, change api.PluginSettingsChange) (map[string]string, error) {
-	set := map[string]string{}
-	for _, v := range cfg.Values() {
-		if v.Row.Plugin == plugin && (v.Origin != config.OriginDefault || storesDefault(v.Row) && v.Text != "") {
-			set[v.Key] = cfg.Raw(v.Key)
-		}
-	}
-	for _, name := range slices.Concat(change.Unset, slices.Sorted(maps.Keys(change.Set))) {
-		key, canonical, ok := cfg.Table().Lookup(name)
-		if !ok || key.Plugin != plugin {
-			return nil, fmt.Errorf("%s: the plugin has no such key", name)
-		}
-		if origin, _ := cfg.Origin(canonical); origin == config.OriginNode {
-			return nil, fmt.Errorf("%s: a runtime value of this node takes precedence; reset it first", name)
-		}
-		if value, ok := change.Set[name]; ok {
-			set[canonical] = value
-		} else if storesDefault(&key) && key.Default != "" {
-			set[canonical] = key.Default
-		} else {
-			delete(set, canonical)
-		}
-	}
-	_, err := cfg.CheckPlugin(plugin, set)
-	return set, err
 }

@@ -1,8 +1,6 @@
 package settings
 
 import (
-	"maps"
-	"strings"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -34,28 +32,6 @@ func pluginConfig(t *testing.T, o config.Overrides, set ...string) *config.Confi
 	return cfg
 }
 
-func TestChangedPluginSettings(t *testing.T) {
-	type values = map[string]string
-	for name, c := range map[string]struct {
-		cfg    *config.Config
-		change api.PluginSettingsChange
-		want   values
-		fault  string
-	}{
-		"a default query survives the first change": {pluginConfig(t, config.Overrides{}), api.PluginSettingsChange{Set: values{"db.pool": "2"}}, values{"db.pool": "2", "db.acl_query": "select"}, ""},
-		"other values stay":                         {pluginConfig(t, config.Overrides{}, "db.password=x", "db.pool=3"), api.PluginSettingsChange{Set: values{"db.header.a": "b"}, Unset: []string{"db.pool"}}, values{"db.password": config.Stars, "db.header.a": "b"}, ""},
-		"invalid value":                             {pluginConfig(t, config.Overrides{}), api.PluginSettingsChange{Set: values{"db.pool": "0"}}, nil, "db.pool"},
-		"key of another plugin":                     {pluginConfig(t, config.Overrides{}), api.PluginSettingsChange{Unset: []string{"other.n"}}, nil, "no such key"},
-		"template":                                  {pluginConfig(t, config.Overrides{}), api.PluginSettingsChange{Set: values{"db.header.$name": "b"}}, nil, "no such key"},
-		"a node's value would hide the change":      {pluginConfig(t, config.Overrides{Node: values{"db.pool": "4"}}), api.PluginSettingsChange{Set: values{"db.pool": "2"}}, nil, "takes precedence"},
-	} {
-		got, err := changedPluginSettings(c.cfg, "db", c.change)
-		if c.fault != "" && (err == nil || !strings.Contains(err.Error(), c.fault)) || c.fault == "" && (err != nil || !maps.Equal(got, c.want)) {
-			t.Errorf("%s: got %v, %v", name, got, err)
-		}
-	}
-}
-
 func TestDescribeSettings(t *testing.T) {
 	rows := map[string]api.DescribedSetting{}
 	for _, row := range describeSettings(pluginConfig(t, config.Overrides{Cluster: map[string]string{"db.pool": "5", "db.password": "new"}}, "db.pool=3", "db.password=old")) {
@@ -67,7 +43,7 @@ func TestDescribeSettings(t *testing.T) {
 	if heir := rows["other.pool"]; heir.Value != "5" || heir.Origin != "default" || heir.Overridden != nil {
 		t.Errorf("got %+v, want an inherited value that overrides nothing", heir)
 	}
-	if secret := rows["db.password"]; secret.Value != config.Stars || secret.Default != "" || secret.Overridden != nil {
+	if secret := rows["db.password"]; secret.Value != config.Stars || secret.Default != "" || conv.Deref(secret.Overridden) != config.Stars {
 		t.Errorf("a secret is not masked: %+v", secret)
 	}
 	if template := rows["db.header.$name"]; template.Pattern != template.Key || template.Plugin != "emqx_db" {

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -23,14 +24,40 @@ func (s *Service) Plugins(ctx context.Context, node string) ([]admin.Plugin, err
 
 // LoadPlugin starts a plugin on one node. Errors: UnknownNode and those of [Node.LoadPlugin].
 func (s *Service) LoadPlugin(ctx context.Context, node, name string) error {
-	s.auditPluginState(ctx, node, name, true)
-	return s.cluster.OnNode(ctx, node, func(ctx context.Context, n admin.Node) error { return n.LoadPlugin(ctx, name) })
+	return s.switchPlugin(ctx, node, name, true)
 }
 
 // UnloadPlugin stops a plugin on one node.
 func (s *Service) UnloadPlugin(ctx context.Context, node, name string) error {
-	s.auditPluginState(ctx, node, name, false)
-	return s.cluster.OnNode(ctx, node, func(ctx context.Context, n admin.Node) error { return n.UnloadPlugin(ctx, name) })
+	return s.switchPlugin(ctx, node, name, false)
+}
+
+// switchPlugin loads or unloads a plugin on one node, and warns if the other nodes differ.
+func (s *Service) switchPlugin(ctx context.Context, node, name string, load bool) error {
+	s.auditPluginState(ctx, node, name, load)
+	verb, change := "unload", admin.Node.UnloadPlugin
+	if load {
+		verb, change = "load", admin.Node.LoadPlugin
+	}
+	if err := s.cluster.OnNode(ctx, node, func(ctx context.Context, n admin.Node) error { return change(n, ctx, name) }); err != nil {
+		return err
+	}
+	quick, cancel := peek(ctx)
+	defer cancel()
+	name = plugins.BareName(name)
+	others := slices.DeleteFunc(s.cluster.Nodes(), func(n admin.Node) bool { return n.Name() == cmp.Or(node, s.cluster.NodeName()) })
+	lists, errs := admin.OnEach(quick, others, func(ctx context.Context, n admin.Node) ([]admin.Plugin, error) { return n.Plugins(ctx) })
+	var differing []string
+	for i, n := range others {
+		if errs[i] != nil || (nodeState{plugins: lists[i]}).runs(name) != load {
+			differing = append(differing, n.Name())
+		}
+	}
+	if len(differing) > 0 {
+		admin.Warn(ctx, "the nodes differ, because this did not %s plugin %s on %s; to include them, run: lacewing ctl plugins %[1]s %[2]s --all-nodes",
+			verb, name, strings.Join(differing, ", "))
+	}
+	return nil
 }
 
 // PluginConfig returns the settings of a plugin on one node.
@@ -38,12 +65,6 @@ func (s *Service) PluginConfig(ctx context.Context, node, name string) ([]admin.
 	return admin.AskOne(ctx, s.cluster, node, func(ctx context.Context, n admin.Node) ([]admin.PluginSetting, error) {
 		return n.PluginConfig(ctx, name)
 	})
-}
-
-// SetPluginConfig replaces the configuration of a plugin on one node.
-func (s *Service) SetPluginConfig(ctx context.Context, node, name string, settings map[string]string) error {
-	defer s.auditPluginConfig(ctx, node, name, settings)()
-	return s.cluster.OnNode(ctx, node, func(ctx context.Context, n admin.Node) error { return n.SetPluginConfig(ctx, name, settings) })
 }
 
 // SetPluginLoaded loads or unloads a plugin on every node. For a node that does not respond it stores the state, so
@@ -88,6 +109,8 @@ func (s *Service) SetPluginLoaded(ctx context.Context, name string, loaded bool)
 		list, err := &out.Nodes, errs[i]
 		if admin.KindOf(err) == admin.NodeDown {
 			list, err = &out.PendingNodes, s.cluster.Store.SetPluginState(ctx, n.ID(), name, loaded)
+		} else if err != nil && loaded && s.cluster.Plugins.Protects(name) { // it must not admit clients that the others refuse
+			err = cmp.Or(s.cluster.Store.SetPluginState(ctx, n.ID(), name, true), fmt.Errorf("%w; it rejects clients until the plugin starts", err))
 		}
 		if err != nil {
 			failures = append(failures, fmt.Sprintf("node %s: %v", n.Name(), err))

@@ -221,7 +221,7 @@ func checkUnknownPlaceholder(s *scenario) {
 	s.fault.Settings = nil // the broker starts with the valid configuration
 	s.start()
 	want := cmp.Or(s.fault.Mention, "${nonsense}")
-	if err := s.broker.Plugins.SetConfig(s.t.Context(), s.plugin.Descriptor.Name, rejected); err == nil || !strings.Contains(err.Error(), want) {
+	if err := s.broker.TryConfigure(rejected); err == nil || !strings.Contains(err.Error(), want) {
 		s.t.Errorf("got error %v, want one that mentions %s", err, want)
 	}
 	s.wantRefused("with a wrong password", s.hello("c", withWrongPassword(Ann)))

@@ -38,6 +38,7 @@ type Broker struct {
 
 	t        testing.TB
 	name     string
+	states   *states
 	messages engine.Store // may be nil
 	clock    *engine.Clock
 	listener *engine.Listener
@@ -66,8 +67,9 @@ func StartWithStore(t testing.TB, store engine.Store, d plugins.Descriptor, sett
 	cfg, log := b.startEngine(d, settings, b.clock.Now)
 
 	d.Default = false
+	b.states = &states{cfg: cfg, active: map[string]bool{d.Name: true}}
 	b.Plugins = plugins.NewSet(plugins.Options{
-		Node: Node, Engine: b.Engine, Store: b.Store, Logger: log, States: &states{cfg: cfg, active: map[string]bool{d.Name: true}},
+		Node: Node, Engine: b.Engine, Store: b.Store, Logger: log, States: b.states,
 	}, d)
 	testkit.Must(t, b.Plugins.Start(t.Context()))
 	t.Cleanup(func() {
@@ -117,9 +119,28 @@ func (b *Broker) Now() time.Time { return b.clock.Now() }
 // Configure replaces the plugin's whole configuration, as the APIs do. An omitted key has its default.
 func (b *Broker) Configure(set map[string]string) {
 	b.t.Helper()
-	if err := b.Plugins.SetConfig(b.t.Context(), b.name, set); err != nil {
-		b.t.Fatal(err)
+	testkit.Must(b.t, b.TryConfigure(set))
+}
+
+// TryConfigure is like Configure, but returns the error of a configuration that is rejected.
+func (b *Broker) TryConfigure(set map[string]string) error {
+	set, err := b.states.Config().CheckPlugin(b.name, set)
+	if err != nil {
+		return err
 	}
+	next, err := b.states.Config().With(config.Overrides{Node: set, Replaced: []string{b.name}})
+	if err != nil {
+		return err
+	}
+	return b.Plugins.Reconfigure(b.t.Context(), func(refresh plugins.Refresh) error {
+		if err := refresh(b.t.Context(), next); err != nil {
+			return err
+		}
+		b.states.mu.Lock()
+		defer b.states.mu.Unlock()
+		b.states.cfg = next
+		return nil
+	})
 }
 
 // Login sends a CONNECT and returns the code of the CONNACK. The client is nil if the login was rejected.
@@ -316,22 +337,10 @@ func (s *states) PutFirst(_ context.Context, name string, _ bool) error {
 	return nil
 }
 
-func (s *states) Store(_ context.Context, name string, set map[string]string) error {
-	next, err := s.Preview(name, set)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.cfg = next
-	return err
-}
-
 func (s *states) Config() *config.Config {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.cfg
-}
-
-func (s *states) Preview(name string, set map[string]string) (*config.Config, error) {
-	return s.Config().With(config.Overrides{Plugin: set, Replaced: []string{name}})
 }
 
 var _ plugins.States = (*states)(nil)

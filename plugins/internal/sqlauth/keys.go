@@ -16,8 +16,8 @@ func (d Database) Keys() []config.Key {
 		return config.Key{Name: d.Prefix + "." + name, Type: kind, Default: value, Plugin: d.Plugin, Doc: doc}
 	}
 	query := func(name, value, doc string) config.Key {
-		k := key(name, config.String, value, doc+" If other keys of the plugin are set and this one is not, the query is off.")
-		k.Sole = true
+		k := key(name, config.String, value, doc+" An empty value turns the query off, and so does a file that sets only other keys of the plugin.")
+		k.Sole, k.Lines = true, true
 		return k
 	}
 	return append([]config.Key{

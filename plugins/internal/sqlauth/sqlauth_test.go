@@ -32,7 +32,7 @@ func TestRejectedQueryNamesItsKey(t *testing.T) {
 			"super_query": "select 1 from u where role like '%user%'",
 			"acl_query":   "select * from r where p = '%P'",
 		} {
-			err := b.Plugins.SetConfig(t.Context(), d.Name, map[string]string{prefix + ".server": address, prefix + "." + key: query})
+			err := b.TryConfigure(map[string]string{prefix + ".server": address, prefix + "." + key: query})
 			if err == nil || !strings.Contains(err.Error(), prefix+"."+key+": ") {
 				t.Errorf("%s: got %v, want an error that names %s.%s", query, err, prefix, key)
 			}

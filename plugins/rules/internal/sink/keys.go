@@ -64,7 +64,7 @@ func Keys(plugin string) []config.Key {
 		},
 		{Name: p + "username", Type: config.String, Doc: "Username at the server. It takes precedence over one in the URL."},
 		{Name: p + "password", Type: config.SecretT, Doc: "Password at the server. It takes precedence over one in the URL."},
-		{Name: p + "sql", Type: config.String, Doc: "PostgreSQL and MySQL: the statement to run for each row. Placeholders such as ${temp} become bound parameters."},
+		{Name: p + "sql", Type: config.String, Lines: true, Doc: "PostgreSQL and MySQL: the statement to run for each row. Placeholders such as ${temp} become bound parameters."},
 		{
 			Name: p + "position_table", Type: config.String, Default: "lacewing_sink_positions",
 			Doc: "PostgreSQL and MySQL: the table that records which rows have been written. The sink creates it if it does not exist.",

@@ -1,0 +1,183 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// Change is a change of runtime settings. Keys that it does not name keep following the configuration file.
+type Change struct {
+	Node  string            // "" means the cluster, including the nodes that join later
+	Set   map[string]string // in the syntax of the configuration file
+	Unset []string          // keys that follow the configuration file again
+	// DropSamples turns off the sample queries of a plugin that does not run, as the same keys would in a file.
+	DropSamples bool
+
+	reset       []string // keys that return to their defaults, even if the file sets them
+	unsetPlugin string   // a plugin that loses all its runtime values
+	isForm      bool     // values that are already in effect were only sent back
+	needsAll    bool     // every node in scope must respond
+}
+
+// errNothingToUnset is the result of a change that only unsets keys without a runtime value.
+var errNothingToUnset = errors.New("there is no runtime value to unset")
+
+// Change is the one way to write settings. It stores the change atomically, and returns when the nodes have applied it. If one of them
+// rejects it, the change is rolled back. The result names the nodes that did not respond, which apply it when they return. Errors:
+// BadParam, UnknownNode, NodeDown, NoLeader, ConfigRefused.
+func (s *Service) Change(ctx context.Context, c Change) (pending []string, err error) {
+	p, err := s.newPlan(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.build(); err != nil {
+		return nil, err
+	}
+	if len(c.Set)+len(c.reset) == 0 && !c.isForm && reflect.DeepEqual(p.before, p.after) {
+		return nil, admin.FailBy(admin.ConfigRefused, errNothingToUnset.Error(), errNothingToUnset)
+	}
+	// A caller that disconnects must not leave a value behind that no node has accepted.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 6*admin.ChangeTimeout)
+	defer cancel()
+	if err := s.cluster.Store.ChangeSettings(ctx, p.before, p.after); err != nil {
+		return nil, admin.FeatureError(err)
+	}
+	pending, err = s.reconfigure(ctx, p.nodes)
+	if err == nil {
+		err = s.checkOlderNodes(ctx, p)
+	}
+	if err != nil {
+		return nil, s.rollBack(ctx, p, err)
+	}
+	if len(pending) > 0 && (c.needsAll || c.Node != "") && len(p.written) > 0 {
+		return nil, admin.Fail(admin.NodeDown, "the change is stored, but was not confirmed by "+strings.Join(pending, ", "))
+	}
+	s.warnOfEffects(ctx, p)
+	return pending, nil
+}
+
+// reconfigure applies the stored settings on the nodes, and returns those that did not respond.
+func (s *Service) reconfigure(ctx context.Context, nodes []admin.Node) (pending []string, err error) {
+	done, err := admin.Gather(ctx, s.cluster, nodes, admin.ChangeTimeout, func(ctx context.Context, n admin.Node) (string, error) {
+		err := n.Reconfigure(ctx)
+		if admin.KindOf(err) == admin.ConfigRefused {
+			err = admin.Fail(admin.ConfigRefused, fmt.Sprintf("nothing was changed, because node %s rejects the result: %v", n.Name(), err))
+		}
+		return n.Name(), err
+	})
+	pending = []string{}
+	for _, n := range nodes {
+		if !slices.ContainsFunc(done, func(r admin.NodeResult[string]) bool { return r.Value == n.Name() }) {
+			pending = append(pending, n.Name())
+		}
+	}
+	return pending, err
+}
+
+// rollBack undoes a change, and returns the error for its caller.
+func (s *Service) rollBack(ctx context.Context, p *plan, cause error) error {
+	if err := s.cluster.Store.ChangeSettings(ctx, p.after, p.before); err != nil {
+		return admin.Fail(admin.ConfigRefused, fmt.Sprintf("%v; but the rejected values could not be removed: %v", cause, err))
+	}
+	_, _ = s.reconfigure(ctx, p.nodes) // the nodes also follow the metadata by themselves
+	return admin.Fail(admin.ConfigRefused, s.cluster.Config().Hide(cause.Error()))
+}
+
+// checkOlderNodes returns an error if a node runs an older release, and has ignored a stored value because it does not know the key or
+// the value.
+func (s *Service) checkOlderNodes(ctx context.Context, p *plan) error {
+	levels := map[string]int{}
+	for _, m := range s.cluster.Store.Members() {
+		levels[m.ID] = m.Level
+	}
+	older := slices.DeleteFunc(slices.Clone(p.nodes), func(n admin.Node) bool { return levels[n.ID()] >= levels[s.cluster.Store.NodeID()] })
+	overrides, errs := admin.OnEach(ctx, older, askOverrides.With(struct{}{}))
+	for i, n := range older {
+		for _, key := range p.written {
+			isApplied := func(o config.Override) bool { return o.Key == key && (p.Node == "" || o.Origin == config.OriginNode) }
+			if errs[i] == nil && !slices.ContainsFunc(overrides[i], isApplied) {
+				return fmt.Errorf("node %s %w that does not support this value of %s: upgrade it first", n.Name(), raftstore.ErrOlderNode, key)
+			}
+		}
+	}
+	return nil
+}
+
+// warnOfEffects tells the caller which samples a change has left on, and where its values do not apply.
+func (s *Service) warnOfEffects(ctx context.Context, p *plan) {
+	if len(p.samples) > 0 {
+		admin.Warn(ctx, "EMQ's sample values of these keys stay in effect until you set them, or set them to an empty value: %s", strings.Join(p.samples, ", "))
+	}
+	if len(p.written) == 0 {
+		return
+	}
+	quick, cancel := peek(ctx)
+	defer cancel()
+	nodes := s.cluster.Nodes()
+	all, _ := admin.OnEach(quick, nodes, describeNode) // a node that does not respond has no rows
+	for _, key := range p.written {
+		var others []string
+		heirs := map[string][]string{} // nodes by the setting that overrides key
+		target := slices.IndexFunc(nodes, func(n admin.Node) bool { return n.Name() == p.Node })
+		for i, rows := range all {
+			if target >= 0 && i != target {
+				if value := all[target][key].Value; rows[key].Value != value || strings.Contains(value, config.Stars) {
+					others = append(others, nodes[i].Name())
+				}
+				continue
+			}
+			for _, heir := range rows.overriding(p.cfg.Table(), key) {
+				heirs[heir] = append(heirs[heir], nodes[i].Name())
+			}
+		}
+		if len(others) > 0 {
+			admin.Warn(ctx, "%s was set only on %s, and can differ on %s; to set it on all nodes, run: lacewing ctl config set %[1]s VALUE",
+				key, p.Node, strings.Join(others, ", "))
+		}
+		for _, heir := range slices.Sorted(maps.Keys(heirs)) {
+			admin.Warn(ctx, "%s takes precedence over %s on %s", heir, key, strings.Join(heirs[heir], ", "))
+		}
+	}
+}
+
+// nodeSettings are the values in effect on one node, by key.
+type nodeSettings map[string]api.DescribedSetting
+
+func describeNode(ctx context.Context, n admin.Node) (nodeSettings, error) {
+	rows, err := askSettings.With(struct{}{})(ctx, n)
+	all := nodeSettings{}
+	for _, r := range rows {
+		if r.Key != r.Pattern {
+			all[r.Key] = r
+		}
+	}
+	return all, err
+}
+
+// isSet reports whether any layer sets a key.
+func (n nodeSettings) isSet(key string) bool {
+	return n[key].Origin != "" && n[key].Origin != config.OriginDefault.String()
+}
+
+// overriding describes the settings, such as those of zones, that would inherit from key but have another value.
+func (n nodeSettings) overriding(table *config.Table, key string) (found []string) {
+	for name, row := range n {
+		if !n.isSet(name) || row.Value == n[key].Value {
+			continue
+		}
+		if k, _, _ := table.Lookup(name); k.Inherit == key {
+			found = append(found, fmt.Sprintf("%s = %s (%s)", name, row.Value, row.Source))
+		}
+	}
+	return found
+}

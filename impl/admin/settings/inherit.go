@@ -1,0 +1,215 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// askJoining asks whether a node is new itself, and so says nothing about the cluster.
+const askJoining admin.Query[struct{}, bool] = "settings.joining"
+
+// ErrNoMember means that a new node has not reached a member that it could inherit from.
+var ErrNoMember = errors.New("no other member has reported its plugins and settings yet")
+
+// inheritance is what a new node takes over from the members of its cluster.
+type inheritance struct {
+	*Service
+	self    string
+	view    raftstore.View
+	members []nodeState
+	names   []string // of the members
+	silent  []string // the IDs of the nodes that did not respond
+}
+
+// Inherit gives a new node the plugin states and settings that all members have in common. The error says why the node must not admit
+// clients yet. Nodes that have founded a cluster together may differ, so a founder takes only the plugins.
+//
+// The node gets rows of its own, because an earlier release, to which it may be rolled back, reads no plugin states of the cluster.
+func (s *Service) Inherit(ctx context.Context, isFounder bool) error {
+	in := inheritance{Service: s, self: s.cluster.Local.ID(), view: s.cluster.Store.View()}
+	in.askMembers(ctx, isFounder)
+	if len(in.members) == 0 {
+		return ErrNoMember
+	}
+	authPlugins, disputed, err := in.copyStates(ctx)
+	switch {
+	case err != nil, isFounder:
+		return err
+	case disputed != "":
+		return fmt.Errorf("only some members run the plugin %s; run lacewing ctl plugins load %[1]s --all-nodes, or unload it in the same way", disputed)
+	}
+	if err := in.copyValues(ctx); err != nil {
+		return err
+	}
+	return in.matchAdmission(ctx, authPlugins)
+}
+
+func (in *inheritance) askMembers(ctx context.Context, isFounder bool) {
+	ctx, cancel := context.WithTimeout(ctx, admin.NodeTimeout)
+	defer cancel()
+	peers := in.cluster.Peers()
+	states, errs := admin.OnEach(ctx, peers, func(ctx context.Context, n admin.Node) (nodeState, error) {
+		if m, _ := in.cluster.Store.MemberRecord(n.ID()); m.Level < raftstore.SettingsLevel {
+			state, err := readState(ctx, n)
+			if state.plugins != nil && m.Level < raftstore.AccessLevel { // its release lists only the plugins
+				err = nil
+			}
+			return state, err
+		}
+		if joining, err := askJoining.With(struct{}{})(ctx, n); err != nil || (joining && !isFounder) {
+			return nodeState{}, err
+		}
+		return readState(ctx, n)
+	})
+	for i, n := range peers {
+		if errs[i] != nil {
+			in.silent = append(in.silent, n.ID())
+		} else if states[i].id != "" {
+			in.members, in.names = append(in.members, states[i]), append(in.names, n.Name())
+		}
+	}
+}
+
+// copyStates records the plugin states of this node. It returns the authentication plugins that the node shares with a member, and
+// one on which the members disagree, if the node cannot decide it.
+func (in *inheritance) copyStates(ctx context.Context) (authPlugins []string, disputed string, err error) {
+	set := in.cluster.Plugins
+	_, hasOwnList := in.cluster.Config().LoadedPlugins()
+	for _, p := range set.List() {
+		load, isKnown := in.storedState(p.Name)
+		_, hasOwnState := in.view.PluginStates(in.self)[p.Name]
+		with, without := in.findRunning(p.Name)
+		if set.Protects(p.Name) { // a node never inherits the absence of such a plugin
+			load = load || (with && !without && !hasOwnList)
+			isKnown = load
+			if with && !load && !hasOwnState && !hasOwnList {
+				disputed = p.Name
+			}
+		}
+		if isKnown && !hasOwnState {
+			if err := in.cluster.Store.SetPluginState(ctx, in.self, p.Name, load); err != nil {
+				return nil, "", fmt.Errorf("record the state of plugin %s: %w", p.Name, err)
+			}
+		}
+		if with && set.Protects(p.Name) && set.IsActive(p.Name) {
+			authPlugins = append(authPlugins, p.Name)
+		}
+	}
+	return authPlugins, disputed, nil
+}
+
+// storedState returns the state of a plugin that is stored for every member, or else the one for the cluster.
+func (in *inheritance) storedState(plugin string) (load, isKnown bool) {
+	load = in.view.PluginStates(in.members[0].id)[plugin]
+	for _, m := range in.members {
+		if state, has := in.view.PluginStates(m.id)[plugin]; !has || state != load {
+			load, isKnown = in.view.PluginStates(raftstore.Cluster)[plugin]
+			return load, isKnown
+		}
+	}
+	return load, true
+}
+
+// findRunning reports whether there are members with and without a plugin.
+func (in *inheritance) findRunning(plugin string) (with, without bool) {
+	var states []bool
+	for _, m := range in.members {
+		states = append(states, m.runs(plugin) || in.view.PluginStates(m.id)[plugin]) // it may have failed to start
+	}
+	for _, id := range in.silent {
+		if state, has := in.view.PluginStates(id)[plugin]; has {
+			states = append(states, state)
+		}
+	}
+	return slices.Contains(states, true), slices.Contains(states, false)
+}
+
+// valuesOf returns the values that are stored for one node alone.
+func (in *inheritance) valuesOf(id string) map[string]string {
+	o := StoredOverrides(in.view, id)
+	values := in.cluster.Config().WithoutDefaultSecrets(o.Plugin)
+	maps.Copy(values, o.Node)
+	return values
+}
+
+// copyValues stores the values that are stored alike for every member. An address in the node's own file stays in effect.
+func (in *inheritance) copyValues(ctx context.Context) error {
+	common, own, cfg := in.valuesOf(in.members[0].id), in.valuesOf(in.self), in.host.StoredConfig()
+	for _, m := range in.members[1:] {
+		theirs := in.valuesOf(m.id)
+		maps.DeleteFunc(common, func(key, value string) bool {
+			other, has := theirs[key]
+			return !has || other != value
+		})
+	}
+	maps.DeleteFunc(common, func(key, _ string) bool {
+		k, _, known := cfg.Table().Lookup(key)
+		if _, has := own[key]; has || !known {
+			return true
+		}
+		origin, _ := cfg.Origin(key)
+		return k.Type == config.Address && origin != config.OriginDefault
+	})
+	return in.storeOwn(ctx, common)
+}
+
+func (in *inheritance) storeOwn(ctx context.Context, values map[string]string) error {
+	view := in.cluster.Store.View()
+	next := view.Settings(in.self)
+	for key, value := range values {
+		next.Set(in.self, key, value)
+	}
+	return in.cluster.Store.ChangeSettings(ctx, view.Settings(in.self), next)
+}
+
+// matchAdmission handles the keys that decide admission, and that members set but this node does not. If they agree, it takes their
+// value below its own file. It cannot take a secret from their files.
+func (in *inheritance) matchAdmission(ctx context.Context, authPlugins []string) error {
+	cfg, values := in.host.StoredConfig(), map[string]string{}
+	var missing []string
+	for _, key := range in.listAdmissionKeys(cfg.Table(), authPlugins) {
+		k, _, _ := cfg.Table().Lookup(key)
+		var theirs []string
+		for _, m := range in.members {
+			if _, has := m.settings[key]; (k.Plugin == "" && has) || m.runs(k.Plugin) {
+				theirs = append(theirs, m.settings[key].Value)
+			}
+		}
+		origin, _ := cfg.Origin(key)
+		switch theirs = slices.Compact(theirs); {
+		case origin != config.OriginDefault, len(theirs) == 0:
+		case len(theirs) > 1, strings.Contains(theirs[0], config.Stars):
+			missing = append(missing, key)
+		case k.IsSample() && k.Type == config.Enum && theirs[0] == "": // the plugin's other keys have the same effect here
+		case theirs[0] != cfg.Text(key) || (k.IsSample() && theirs[0] != ""):
+			values[key] = config.Fallback(theirs[0])
+		}
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("this node lacks %s, which the members (%s) set differently or as a secret in their files; "+
+			"run lacewing ctl config set KEY VALUE, or add the key to this node's file", strings.Join(missing, ", "), strings.Join(in.names, ", "))
+	}
+	return in.storeOwn(ctx, values)
+}
+
+// listAdmissionKeys returns the keys that decide admission and that a member sets. The keys of listeners belong to each node's file.
+func (in *inheritance) listAdmissionKeys(table *config.Table, authPlugins []string) []string {
+	keys := map[string]bool{}
+	for _, m := range in.members {
+		for key := range m.settings {
+			k, _, known := table.Lookup(key)
+			if known && (m.settings.isSet(key) || k.IsSample()) && k.DecidesAdmission(authPlugins) && !strings.HasPrefix(key, "listener.") {
+				keys[key] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(keys))
+}

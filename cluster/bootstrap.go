@@ -16,14 +16,19 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // Marker files in the data directory, which carry a membership change across a restart.
 const (
 	leftFile    = "left"    // the node has left; at its next start it asks to rejoin, and never forms a cluster
+	removedFile = "removed" // the node was removed, according to the node at the address in the file
 	joiningFile = "joining" // the node has deleted its metadata in order to join the node named in the file
 )
+
+// retiredMark is the content of leftFile. Earlier releases left the file empty.
+const retiredMark = "retired"
 
 func (c *Cluster) hasMarker(name string) bool {
 	_, err := os.Stat(filepath.Join(c.o.Dir, name))
@@ -31,7 +36,7 @@ func (c *Cluster) hasMarker(name string) bool {
 }
 
 func (c *Cluster) writeMarker(name, text string) error {
-	if err := os.WriteFile(filepath.Join(c.o.Dir, name), []byte(text+"\n"), 0o600); err != nil {
+	if err := atomicfile.WriteFile(filepath.Join(c.o.Dir, name), []byte(text+"\n"), 0o600); err != nil {
 		return fmt.Errorf("update the data directory: %w", err)
 	}
 	return nil

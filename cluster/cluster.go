@@ -26,6 +26,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -74,6 +75,14 @@ type Options struct {
 	// Replication returns the current replication settings. If it is nil, each home has one copy.
 	Replication func() ReplicationSettings
 
+	// Gate, if set, is told whether the node has left its cluster or was removed.
+	Gate *gate.Gate
+	// RequiresLogin, if set, reports whether the node rejects anonymous clients.
+	RequiresLogin func() bool
+	// OnExpected, if set, is called on a node that has always been alone, whenever the node at address has found it in place of a
+	// member with the same name.
+	OnExpected func(address string)
+
 	// Autoclean is how long a non-voting member may be down before it is removed. Zero means forever.
 	Autoclean time.Duration
 	// Heartbeat is the heartbeat interval, 1 s by default. A member that has not responded for three intervals is down.
@@ -104,7 +113,7 @@ type Cluster struct {
 	metadataDamage         *raftstore.Damage // heartbeat loop only: the last one that it has reported
 	boot                   string            // a random ID that identifies this process
 	ready                  atomic.Bool       // see Ready
-	left                   atomic.Bool       // the node has left its cluster and has not been restarted since
+	left                   atomic.Bool       // the node is leaving or has left its cluster
 	rejoining              atomic.Bool       // the node was restarted after leaving and has not rejoined yet
 	adoptions, retirements atomic.Int64
 	hadLeader              atomic.Bool       // this process has seen a leader
@@ -167,6 +176,9 @@ func Listen(o Options) (*Cluster, error) {
 	}
 	if o.Discovery == "" {
 		o.Discovery = Manual
+	}
+	if o.Gate == nil {
+		o.Gate = new(gate.Gate)
 	}
 	if o.Sockets == nil {
 		o.Sockets = SystemSockets()
@@ -255,7 +267,7 @@ func (c *Cluster) Network(self string) (raftstore.Network, error) {
 // ServeAPI serves the node API on the cluster port. The handler can identify the calling node with [PeerOf].
 func (c *Cluster) ServeAPI(h http.Handler) {
 	c.server = &http.Server{
-		Handler: withHomeAddress(h), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
+		Handler: c.forMembers(withHomeAddress(h)), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 		ErrorLog: slog.NewLogLogger(c.log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
 			if p, ok := conn.(*peerConn); ok {
@@ -303,7 +315,7 @@ func (c *Cluster) Start(s *raftstore.Store) {
 	c.store.Store(s)
 	c.unreviewed.Store(c.isLone())
 	c.checkOwnAddress()
-	c.prepareRejoin(s)
+	c.restoreRetirement(s)
 	c.background.Go(func() { c.reconcileLoop(c.ctx) })
 	c.background.Go(func() { c.heartbeatLoop(c.ctx) })
 	c.background.Go(func() { c.livenessLoop(c.ctx) })

@@ -148,6 +148,7 @@ func (c *Cluster) poll(ctx context.Context, m raftstore.Member, p *peer) {
 		}
 	}
 	switch {
+	case s.Leader == nil && c.isRemovedLocked(): // an election is no news
 	case s.You || s.Leader == nil:
 		c.removedSince = time.Time{}
 	case c.removedSince.IsZero():
@@ -195,7 +196,7 @@ func (c *Cluster) updateAlarms() (pending bool) {
 	if len(members) == 0 { // a late heartbeat may have arrived after this node left
 		c.removedSince = time.Time{}
 	}
-	removed, removedBy := !c.removedSince.IsZero() && now.Sub(c.removedSince) > removedAfter, c.removedBy
+	removed, removedBy := c.isRemovedLocked(), c.removedBy
 	c.mu.Unlock()
 	c.setDiskAlarm(c.o.Node, c.diskWaitOf(c.self))
 	c.setAsideAlarm(c.o.Node, c.standsAside())
@@ -337,7 +338,9 @@ func (c *Cluster) State(caller string) (api.PeerState, error) {
 		Id: c.self, Name: c.o.Node, Address: c.address, Version: c.o.Version, Level: Level,
 		Member: s.IsMember(), Empty: s.IsEmpty() && !c.rejoining.Load(), Applied: int64(s.AppliedIndex()),
 	}
-	if l := s.Leader(); l != "" {
+	if c.left.Load() && s.IsAlone() { // nobody may join it, or believe it about who is a member
+		out.Member = false
+	} else if l := s.Leader(); l != "" {
 		out.Leader = &l
 	}
 	for _, m := range s.Members() {

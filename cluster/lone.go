@@ -20,8 +20,8 @@ import (
 type LoneOptions struct {
 	// OwnData names the kinds of data that the node has stored, apart from what its configuration would create again.
 	OwnData func() []string
-	// Isolate is called with true when the node must reject clients, and with false when that ends.
-	Isolate func(bool)
+	// Isolate is called with the reason when the node must reject clients, and with nil when that ends.
+	Isolate func(error)
 }
 
 // ErrReset means that a node has discarded its empty single-node cluster. It must be closed and started again.
@@ -158,7 +158,7 @@ func (c *Cluster) setLone(rival *api.PeerState, failed []unreachable) {
 	c.lone.Store(&l)
 	switch {
 	case l.isolated != nil:
-		l.Isolate(true)
+		l.Isolate(l.isolated)
 		c.clearAlarm(alarm.ClusterIncomplete.ID())
 		c.raiseAlarm(alarm.ClusterNotJoined.New("Clients are rejected: " + l.isolated.Error() + "."))
 		if was == nil || was.Error() != l.isolated.Error() {
@@ -178,7 +178,7 @@ func (c *Cluster) endLone() {
 	if l := c.lone.Swap(nil); l != nil {
 		c.clearAlarm(alarm.ClusterIncomplete.ID())
 		c.clearAlarm(alarm.ClusterNotJoined.ID())
-		l.Isolate(false)
+		l.Isolate(nil)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -110,6 +111,9 @@ func (c *Cluster) reconcile(ctx context.Context) (note string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	s := c.store.Load()
+	if err := c.recordRemoval(); err != nil {
+		return "", err
+	}
 	switch {
 	case !s.IsMember() && c.unreviewed.Load():
 		return "", nil // the node has been reset, and must not join under its old ID
@@ -119,7 +123,7 @@ func (c *Cluster) reconcile(ctx context.Context) (note string, err error) {
 		return c.discover(ctx)
 	case !s.IsMember():
 		return "this node is not a member of a cluster", nil
-	case !s.HasLeader() && c.rejoining.Load() && c.isRemoved():
+	case !s.HasLeader() && c.rejoining.Load() && c.isRemoved() && c.o.Discovery != Manual:
 		return "", s.Forget(false) // the node left, but stopped before it had deleted its metadata
 	case !s.HasLeader():
 		return c.diagnoseNoLeader(ctx), nil
@@ -266,6 +270,9 @@ func (c *Cluster) AddMember(ctx context.Context, m raftstore.Member, check bool)
 	if s == nil || c.unreviewed.Load() {
 		return fmt.Errorf("%w: the node is starting", ErrUnavailable)
 	}
+	if c.o.Gate.Has(gate.Outside) || c.o.Gate.Has(gate.Expected) {
+		return fmt.Errorf("%w: node %s is outside its cluster; run lacewing ctl status on that node", ErrRefused, c.o.Node)
+	}
 	if c.CheckIsolation() != nil { // with a second member, it would take precedence over the first seed
 		return fmt.Errorf("%w: node %s has data of its own, and must join the cluster itself; run lacewing ctl alerts on that node", ErrRefused, c.o.Node)
 	}
@@ -384,8 +391,8 @@ func retryUnavailable(ctx context.Context, f func() error) error {
 
 // Join makes this node a member of the cluster of target, which has the form of a seed. The node's own metadata is
 // deleted. If that includes data that an operator has stored, force must be set. After [ErrUnfinished], the join continues in the
-// background.
-func (c *Cluster) Join(request context.Context, target string, force bool) error {
+// background. prepare is called before anything changes, with whether the cluster rejects anonymous clients.
+func (c *Cluster) Join(request context.Context, target string, force bool, prepare func(requiresLogin bool) error) error {
 	ctx, cancel := context.WithTimeout(request, changeTimeout)
 	defer cancel()
 	c.membershipMu.Lock()
@@ -409,7 +416,18 @@ func (c *Cluster) Join(request context.Context, target string, force bool) error
 	if s.HasOwn() && !force && !c.isRemoved() {
 		return fmt.Errorf("%w: joining deletes this node's users, API keys, bans and runtime configuration; confirm with --force (force: true)", ErrRefused)
 	}
-	if err := errors.Join(c.abandonHome(), c.writeMarker(joiningFile, target), c.removeMarker(leftFile)); err != nil {
+	theirs, err := c.sendNotes(ctx, remote.Id, notes{})
+	if err != nil {
+		return fmt.Errorf("%w: %s: %w", ErrUnavailable, target, err)
+	}
+	if err := prepare(theirs.RequiresLogin); err != nil {
+		return err
+	}
+	if c.isRemoved() { // if the join fails, the node must stay retired without its metadata
+		c.left.Store(true)
+		err = c.writeMarker(leftFile, retiredMark)
+	}
+	if err := errors.Join(err, c.abandonHome(), c.writeMarker(joiningFile, target)); err != nil {
 		return err
 	}
 	if err := s.Forget(false); err != nil {
@@ -421,11 +439,7 @@ func (c *Cluster) Join(request context.Context, target string, force bool) error
 		return errors.Join(err, c.removeMarker(joiningFile), s.Forget(true))
 	}
 	c.endLone()
-	c.left.Store(false)
-	c.rejoining.Store(false)
-	c.mu.Lock()
-	c.removedSince = time.Time{}
-	c.mu.Unlock()
+	err = errors.Join(err, c.endRetirement())
 	if err == nil {
 		err = c.awaitMembership(request)
 	}
@@ -468,76 +482,6 @@ func (c *Cluster) resumeJoin(ctx context.Context) (string, error) {
 	return "joining the cluster of " + target, err
 }
 
-// Leave removes this node from its cluster. It becomes a single-node cluster with empty metadata. With static or DNS
-// discovery, it is not ready for clients until it has been restarted and has rejoined. Leave returns when no home counts
-// the node as a voter. After [ErrUnfinished], the node has left, but some still do.
-func (c *Cluster) Leave(request context.Context) error {
-	ctx, cancel := context.WithTimeout(request, changeTimeout)
-	defer cancel()
-	s := c.store.Load()
-	others := c.otherMembers()
-	if len(others) == 0 {
-		return fmt.Errorf("%w: this node is the only member of its cluster", ErrRefused)
-	}
-	if err := c.writeMarker(leftFile, ""); err != nil {
-		return err
-	}
-	c.left.Store(true)
-	err := retryUnavailable(ctx, func() error {
-		if s.Leads() {
-			if err := s.HandOver(); err != nil {
-				return fmt.Errorf("%w: leadership transfer failed: %w", ErrUnavailable, err)
-			}
-			return fmt.Errorf("%w: the new leader is not known yet", ErrUnavailable)
-		}
-		err := c.RemoveMember(ctx, c.self)
-		if errors.Is(err, raftstore.ErrNotFound) {
-			return nil
-		}
-		return err
-	})
-	if err != nil {
-		c.left.Store(false)
-		return errors.Join(err, c.removeMarker(leftFile))
-	}
-	c.membershipMu.Lock()
-	defer c.membershipMu.Unlock()
-	if err := c.abandonHome(); err != nil {
-		return err
-	}
-	var unfinished error
-	if slices.ContainsFunc(s.View().Homes(), raftstore.Home.Replicated) {
-		unfinished = awaitNoVotes(request, c.o.Node, func() (votes, error) { return c.askVotes(request, others) })
-	}
-	return cmp.Or(s.Forget(true), unfinished)
-}
-
-// prepareRejoin runs at startup. If the node had left its cluster, it deletes the node's single-node cluster so that
-// discovery can rejoin. It does not do so if an operator has stored data on the node in the meantime.
-func (c *Cluster) prepareRejoin(s *raftstore.Store) {
-	if c.o.Discovery == Manual || !c.hasMarker(leftFile) {
-		return
-	}
-	if s.IsMember() && len(c.otherMembers()) == 0 {
-		err := s.AwaitLeader(c.ctx, changeTimeout)
-		if err == nil && s.HasOwn() {
-			c.left.Store(true)
-			c.log.Error("not rejoining the cluster: this node has stored its own users, API keys, bans or configuration since it left",
-				"hint", "the node is not ready until you delete them with lacewing ctl cluster join --force NAME, or set cluster.discovery = manual")
-			return
-		}
-		if err == nil {
-			err = s.Forget(false)
-		}
-		if err != nil {
-			c.left.Store(true)
-			c.log.Error("cannot prepare to rejoin the cluster", "err", err)
-			return
-		}
-	}
-	c.rejoining.Store(true)
-}
-
 // CheckMembership returns an error if the node should not get clients because they would be isolated from the cluster. Losing the
 // leader is not such an error. Never having seen one is, because the node may be misconfigured.
 func (c *Cluster) CheckMembership() error {
@@ -546,9 +490,9 @@ func (c *Cluster) CheckMembership() error {
 	case s == nil:
 		return errors.New("the node is starting")
 	case c.left.Load():
-		return errors.New("the node has left its cluster; restart it to rejoin")
+		return errLeft
 	case c.isRemoved():
-		return errors.New("the node was removed from its cluster; to add it again, use lacewing ctl cluster join")
+		return errRemoved
 	case !s.IsMember():
 		return errors.New("the node has not joined a cluster yet")
 	case !c.hadLeader.Load() && !s.HasLeader():
@@ -556,9 +500,6 @@ func (c *Cluster) CheckMembership() error {
 	}
 	return nil
 }
-
-// IsOutside reports whether the node is leaving or has left its cluster, or has not joined it because of its own data.
-func (c *Cluster) IsOutside() bool { return c.left.Load() || c.CheckIsolation() != nil }
 
 // ForceLeave removes a member that is down, given its name or ID, and waits until the homes of the running members no longer count it
 // as a voter. Errors match raftstore.ErrNotFound, [ErrRefused] if the member is running, [ErrUnavailable] or [ErrUnfinished].
@@ -643,12 +584,6 @@ func (c *Cluster) reachesQuorum(ctx context.Context) bool {
 	}
 	calls.Wait()
 	return others.Load() > 0 && own+int(others.Load()) >= quorumOf(voters)
-}
-
-func (c *Cluster) isRemoved() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return !c.removedSince.IsZero() && time.Since(c.removedSince) > removedAfter
 }
 
 // Status returns the state of the cluster as this node sees it.

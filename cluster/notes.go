@@ -11,10 +11,12 @@ import (
 
 // notes are what two nodes tell each other on a connection with the purpose Notes: one JSON object in each direction.
 type notes struct {
-	Stop    stopState         `json:"stop"`
-	Sources map[string]string `json:"sources,omitempty"` // see mux.sources; only in the response
-	Left    bool              `json:"left,omitempty"`    // only in the request: the sender has left the cluster, and asks for Votes
-	Votes   *votes            `json:"votes,omitempty"`   // only in the response, once the responder knows that the sender has left
+	Stop          stopState         `json:"stop"`
+	Sources       map[string]string `json:"sources,omitempty"`        // see mux.sources; only in the response
+	Left          bool              `json:"left,omitempty"`           // only in the request: the sender has left the cluster, and asks for Votes
+	Expected      bool              `json:"expected,omitempty"`       // only in the request; see Cluster.noteExpected
+	RequiresLogin bool              `json:"requires_login,omitempty"` // only in the response
+	Votes         *votes            `json:"votes,omitempty"`          // only in the response, once the responder knows that the sender has left
 }
 
 // maxNotes limits the size of notes, in bytes.
@@ -54,10 +56,14 @@ func (c *Cluster) answerNotes(conn net.Conn, from Hello) {
 	if conn.SetDeadline(time.Now().Add(handshakeTimeout)) == nil && json.NewDecoder(io.LimitReader(conn, maxNotes)).Decode(&theirs) == nil {
 		c.stopping.note(from.ID, theirs.Stop)
 		own := notes{Stop: c.stopping.own(), Sources: c.mux.copySources()}
+		own.RequiresLogin = c.o.RequiresLogin != nil && c.o.RequiresLogin()
 		// A node that is leaving too, or is behind, does not know the homes.
 		if s := c.store.Load(); theirs.Left && s != nil && !c.left.Load() && s.Sync(c.ctx) && !c.isMember(from.ID) {
 			own.Votes = new(c.findVotes(from.ID, true))
 		}
 		_ = json.NewEncoder(conn).Encode(own)
+		if theirs.Expected {
+			c.noteExpected(from)
+		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -119,6 +120,9 @@ func (c *Cluster) dialAddress(ctx context.Context, id, address string, p Purpose
 		if err == nil && peer.ID != id {
 			conn.Close()
 			c.rememberAddress(peer)
+			if p == Heartbeat && peer.Node == c.nameOf(id) && !c.o.Gate.Has(gate.Outside) {
+				_, _ = c.sendNotes(ctx, peer.ID, notes{Expected: true}) // the next heartbeat repeats it
+			}
 			return nil, true, fmt.Errorf("address %s now belongs to node %s with another ID, %s", address, peer.Node, peer.ID)
 		}
 		return conn, peer.ID != "" && peer.ID != id, err

@@ -27,6 +27,9 @@ func (s *session) statusCommand() *cobra.Command {
 			v := st.Value
 			uptime := time.Duration(v.UptimeSeconds) * time.Second
 			fmt.Fprintf(cmd.OutOrStdout(), "Node %s is started\nlacewing %s is running (uptime %s, compatible with EMQ %s)\n", v.Node, v.Version, uptime, v.Compatible)
+			if v.NotReady != nil && v.State != nil {
+				fmt.Fprintf(cmd.OutOrStdout(), "Its state is %s\n", *v.State)
+			}
 			if v.NotReady != nil {
 				fmt.Fprintf(cmd.OutOrStdout(), "It is not ready for clients: %s\n", *v.NotReady)
 			}

@@ -50,7 +50,8 @@ func (s *session) clusterCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return s.report(cmd, "%s left the cluster", a.Value.Node)
+		return s.report(cmd, "%s left the cluster and serves no clients; to add it again, run: lacewing ctl cluster join NODE; "+
+			"to use it by itself, run: lacewing ctl cluster standalone", a.Value.Node)
 	})
 	leave.Flags().BoolVar(&now, "now", false, "leave without draining; without replication, the sessions and messages on this node are lost to the cluster")
 	drain := leaf("drain", "Move this node's sessions to other nodes and stop accepting clients", func(cmd *cobra.Command, _ []string) error {
@@ -80,7 +81,19 @@ func (s *session) clusterCommand() *cobra.Command {
 			return s.report(cmd, "removed %s from the cluster", args[0])
 		}),
 		recoverAlone,
+		leaf("standalone", "Turn a node that has left its cluster into a standalone broker", s.clusterStandalone),
 	)
+}
+
+func (s *session) clusterStandalone(cmd *cobra.Command, _ []string) error {
+	a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStandalone(cmd.Context()))
+	if err == nil {
+		err = s.awaitRestart(cmd.Context(), a.Value)
+	}
+	if err != nil {
+		return err
+	}
+	return s.report(cmd, "%s is now a standalone broker; the plugin bridge_mqtt is unloaded, so that it takes no remote session from the cluster", a.Value.Node)
 }
 
 // restartTimeout is how long a node may take to restart after it has joined or left a cluster.

@@ -31,6 +31,8 @@ type Login struct {
 	Account                    Account   // from the Decision
 	PeerCert                   *PeerCert // nil if there is none
 	EnableBan                  bool      // from the client's zone
+	// AnonymousEnded means that the client is anonymous, which its zone no longer allows. In a Lenient zone, such a client may stay, as in EMQ.
+	AnonymousEnded bool
 }
 
 // A LoginCheck returns why a login is no longer valid, or "" if it still is. The text is shown to operators and sent
@@ -40,6 +42,19 @@ type LoginCheck func(Login) (why string)
 // SetLoginCheck sets the check for RecheckLogins. It is also called, with only PeerCert set, for each CONNECT of a
 // client that has a certificate, because the TLS handshake may have been completed before the certificate was revoked.
 func (e *Engine) SetLoginCheck(check LoginCheck) { e.revocation.loginCheck.Store(&check) }
+
+// SetLoginDoubt sets a function that reports whether the authenticators may lack recent accounts. A failed login then gets
+// ServerUnavailable, so that a valid client retries. The function must not block.
+func (e *Engine) SetLoginDoubt(inDoubt func() bool) { e.revocation.inDoubt.Store(&inDoubt) }
+
+// softenRefusal returns the code for a client that is refused with code.
+func (e *Engine) softenRefusal(code packet.ReasonCode) packet.ReasonCode {
+	isLogin := code == packet.BadUserNameOrPassword || code == packet.NotAuthorized
+	if inDoubt := e.revocation.inDoubt.Load(); isLogin && inDoubt != nil && (*inDoubt)() {
+		return packet.ServerUnavailable
+	}
+	return code
+}
 
 // RecheckLogins disconnects the clients that the LoginCheck rejects, including those that are logging in during the
 // call. Their wills are published and their persistent sessions remain. The error is that of ctx.
@@ -89,8 +104,11 @@ func (c *Conn) explainRevocation(clientID string) string {
 	if check == nil {
 		return ""
 	}
+	z := c.zone.load()
+	isClosed := !c.l.e.allowsAnonymous(z) || !c.l.e.allowsAnonymous(c.l.opts.Load().zone.load())
 	return (*check)(Login{
-		ClientID: clientID, Username: c.username, Tenant: c.tenant.nameOrEmpty(), FoldClientID: c.foldClientID, FoldUsername: c.foldUsername,
+		AnonymousEnded: c.anonymous && isClosed && !z.Lenient,
+		ClientID:       clientID, Username: c.username, Tenant: c.tenant.nameOrEmpty(), FoldClientID: c.foldClientID, FoldUsername: c.foldUsername,
 		Addr: c.info.Peer.Addr().Unmap(), Account: c.account, PeerCert: c.info.PeerCert, EnableBan: c.isSubjectToBans(),
 	})
 }

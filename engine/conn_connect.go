@@ -341,6 +341,7 @@ func (c *Conn) applyDecision(b *Batch, hs *handshake, d Decision) Next {
 
 // refuse sends a CONNACK with a failure code and closes the connection [MQTT-3.2.2-5] [MQTT-3.2.2-7].
 func (c *Conn) refuse(b *Batch, code packet.ReasonCode) Next {
+	code = b.e.softenRefusal(code)
 	ack := packet.Connack{Code: code}
 	if p := ack.Append(nil, c.version); len(p) > 0 && (c.hs == nil || c.hs.connect.MaximumPacketSize == 0 || len(p) <= int(c.hs.connect.MaximumPacketSize)) {
 		c.send(b, p)

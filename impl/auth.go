@@ -183,7 +183,7 @@ func (s *Server) authenticateAPIKey(w http.ResponseWriter, r *http.Request, api 
 // rejectCredentials responds to credentials that this node does not accept. Until the node's metadata has caught up
 // with the cluster, the credentials may be valid but unknown here, so the client is told to retry instead.
 func (s *Server) rejectCredentials(w http.ResponseWriter, r *http.Request, api *restAPI) {
-	if s.caughtUp.Load() {
+	if s.caughtUp.Load() && !isUnconfirmed(w) {
 		s.unauthorized(w, r, api, "")
 		return
 	}

@@ -76,10 +76,19 @@ func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Req
 	if found && slices.Contains(leasedOperations, m.op.id) {
 		syncStore = s.o.SyncLeased
 	}
+	if k != Control {
+		if err := s.checkState(w, r, m.op, syncStore); err != nil && a.operator {
+			a.format.reject(w, r, http.StatusServiceUnavailable, err.Error())
+			return
+		} else if err != nil {
+			s.refuse(w, a, err)
+			return
+		}
+	}
 	if !a.operator {
 		ctx, cancel := context.WithTimeout(r.Context(), s.timeout)
 		defer cancel()
-		if !s.catchUp(ctx, syncStore) {
+		if k == Control && !s.catchUp(ctx, syncStore) {
 			w.Header().Set(staleHeader, "true")
 		}
 		if found && m.op.untimed {
@@ -87,8 +96,6 @@ func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Req
 		}
 		ctx, omitted := admin.WithAbsent(ctx)
 		w, r = &partialWriter{w, omitted}, r.WithContext(ctx)
-	} else if k != Control {
-		s.catchUp(r.Context(), syncStore)
 	}
 
 	c := &call{match: m, api: a, listener: k, actor: anonymous}
@@ -107,6 +114,9 @@ func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Req
 	if !found {
 		a.notFound(w, r)
 		return
+	}
+	if k != Control && isUnconfirmed(w) && m.op.role == caller.Viewer && c.actor.Role.Allows(caller.Viewer) {
+		c.actor.Role = caller.Viewer // so that secrets are masked
 	}
 	if m.op.open && !a.compatible {
 		w.Header().Set("Cache-Control", "no-store") // the response to a login has a token

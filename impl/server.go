@@ -20,6 +20,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/services"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
@@ -66,6 +67,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Ready returns nil if the node accepts MQTT clients, and otherwise the reason why it does not.
 	Ready func() error
+	// Gate says whether the node may serve management calls. It may be nil.
+	Gate *gate.Gate
 	// Stopping reports whether the node has begun to shut down. The APIs then respond with 503. It may be nil.
 	Stopping func() bool
 	// Live returns an error when the node is stuck and should be restarted. If Live is nil, /livez always succeeds.

@@ -205,6 +205,8 @@ func (n *Node) checkLogin(l engine.Login) string {
 	switch {
 	case n.lacksTenant(l):
 		return "a tenant with the client's prefix was added"
+	case l.AnonymousEnded:
+		return "anonymous access was turned off"
 	case !exists:
 		return "the client's user was deleted"
 	case l.EnableBan && view.Disconnects(l.ClientID, l.Username, l.FoldClientID, l.FoldUsername, l.Addr, n.banTime()):

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -36,7 +38,7 @@ func (n *Node) checkACLFile() {
 		summary = standIn.invalid.Error()
 	}
 	n.acl.lost.Store(standIn)
-	n.setLockout(aclFileMissing, missing)
+	n.gate.Set(gate.ACLMissing, reasonIf(missing, errors.New(summary)))
 	admin.SetAlarm(n.engine.Alarms(), alarm.ACLFileMissing.New(summary))
 }
 

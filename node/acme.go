@@ -18,7 +18,7 @@ func (n *Node) loadACME(always *slog.Logger) (err error) {
 	if len(s.Domains) == 0 {
 		return nil
 	}
-	n.acme, err = autotls.New(autotls.Options{Settings: s, Store: n.meta, Log: n.log, Always: always, Install: n.installIssued, Report: n.reportACME})
+	n.acme, err = autotls.New(autotls.Options{Settings: s, Store: n.meta, Gate: &n.gate, Log: n.log, Always: always, Install: n.installIssued, Report: n.reportACME})
 	if err != nil {
 		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
 	}

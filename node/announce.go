@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -102,7 +103,7 @@ func (n *Node) announceAPI() {
 
 // warnAnonymous warns about listeners on all interfaces that accept clients without credentials.
 func (n *Node) warnAnonymous(cfg *config.Config) {
-	if n.isLockedOut(authPluginMissing) || n.plugins.Strict() {
+	if n.gate.Has(gate.PluginMissing) || n.plugins.Strict() {
 		return
 	}
 	open := map[string][]string{} // addresses, by the key that allows anonymous clients there

@@ -3,12 +3,15 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -24,8 +27,13 @@ func (n *Node) applyMetadata(ctx context.Context, replaced bool) (rejected, plug
 	next := n.meta.Watch(raftstore.Replaced)
 	replaced, n.conf.replaced = replaced || isClosed(n.conf.replaced), next
 	if replaced {
-		n.setLockout(applyingMetadata, true)
+		n.gate.Set(gate.Applying, errApplying)
 	}
+	generation := n.meta.View().Generation()
+	if replaced && generation != n.conf.generation {
+		n.engine.DisconnectClients(ctx, "the users and settings have been replaced")
+	}
+	n.conf.generation = generation
 	n.applyClusterRules()
 	n.applyLists()
 	n.plugins.Arrange()
@@ -34,14 +42,32 @@ func (n *Node) applyMetadata(ctx context.Context, replaced bool) (rejected, plug
 	if replaced || !n.isImporting() {
 		n.openListeners(replaced)
 	}
-	summary := ""
-	if rejected == nil {
-		n.setLockout(applyingMetadata, false)
-	} else if n.isLockedOut(applyingMetadata) {
-		summary = n.Config().Hide(rejected.Error()) + "; fix the cause, or undo the setting with lacewing ctl config unset"
+	if rejected == nil || n.gate.Has(gate.Applying) {
+		n.reportRejected(rejected)
 	}
-	admin.SetAlarm(n.engine.Alarms(), alarm.SettingsRejected.New(summary))
 	return rejected, pluginErr
+}
+
+// reportRejected closes the node because it cannot apply the stored settings, or ends that if err is nil.
+func (n *Node) reportRejected(err error) {
+	summary := ""
+	if err != nil {
+		summary = n.Config().Hide(err.Error()) + "; fix the cause, or undo the setting with lacewing ctl config unset"
+		err = fmt.Errorf("%w: %s", errApplying, summary)
+	}
+	n.gate.Set(gate.Applying, err)
+	admin.SetAlarm(n.engine.Alarms(), alarm.SettingsRejected.New(summary))
+}
+
+// closeIfOutdated closes a node that has rejected stored settings, if they change who gets in.
+func (n *Node) closeIfOutdated(rejected error) {
+	for _, c := range config.Diff(n.Config(), controlled{n}.StoredConfig()) {
+		k, _, _ := n.Config().Table().Lookup(c.Key)
+		if k.DecidesAdmission(nil) || c.Key == access.FileKey || n.plugins.Protects(k.Plugin) {
+			n.reportRejected(rejected)
+			return
+		}
+	}
 }
 
 // applyReplaced waits until this node has the cluster's latest metadata, and applies it as a replacement.

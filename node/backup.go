@@ -6,6 +6,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 )
 
 func (n *Node) guestEngine(home string) *engine.Engine {
@@ -18,17 +19,11 @@ func (n *Node) guestEngine(home string) *engine.Engine {
 // rejectDuringRestore starts or stops rejecting clients. The first client that returns must find the restored streams
 // and tenants.
 func (n *Node) rejectDuringRestore(on bool) {
-	if !on && n.isLockedOut(restoringBackup) {
+	if !on && n.gate.Has(gate.Restoring) {
 		_ = n.mgmt.services.Streams.Refresh(n.backgroundCtx) // the service repeats it, and raises an alarm
 		_ = n.mgmt.services.Tenants.Refresh()                // the service repeats it, and logs the error
 	}
-	n.setLockout(restoringBackup, on)
-}
-
-// mustHoldBridges reports whether bridges must stay disconnected. During a restore, they would acknowledge messages for sessions that
-// do not exist yet.
-func (n *Node) mustHoldBridges() bool {
-	return n.cluster != nil && n.cluster.IsOutside() || n.isLockedOut(restoringBackup)
+	n.gate.Set(gate.Restoring, reasonIf(on, errRestoring))
 }
 
 const (

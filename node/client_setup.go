@@ -6,12 +6,13 @@ import (
 	"encoding/hex"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 )
 
 // Endpoints returns the open client listeners.
 func (n controlled) Endpoints() (rows []api.Endpoint) {
-	cfg, closed := n.Config(), n.isLockedOut(authPluginMissing) || n.plugins.Strict()
+	cfg, closed := n.Config(), n.gate.Has(gate.PluginMissing) || n.plugins.Strict()
 	for _, l := range n.listeners.Endpoints() {
 		anonymous := !closed && !l.RequiresCert && cfg.Zone(l.Zone).AllowAnonymous
 		rows = append(rows, api.Endpoint{Node: n.name, Name: l.Name, Address: l.Address, Zone: l.Zone, Anonymous: anonymous})

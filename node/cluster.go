@@ -88,7 +88,8 @@ func (n *Node) openCluster(cfg *config.Config) error {
 		Discovery: cfg.String("cluster.discovery"), Seeds: cfg.List("cluster.static.seeds"),
 		DNSName: cfg.String("cluster.dns.name"), DNSType: cfg.String("cluster.dns.type"), Expect: cfg.Int("cluster.dns.expect"),
 		Replication: n.replicationSettings,
-		Autoclean:   cfg.Duration("cluster.autoclean"), Heartbeat: cfg.Duration("cluster.heartbeat"), Logger: n.log,
+		Gate:        &n.gate, RequiresLogin: n.requiresLogin, OnExpected: n.replaceMember,
+		Autoclean: cfg.Duration("cluster.autoclean"), Heartbeat: cfg.Duration("cluster.heartbeat"), Logger: n.log,
 	})
 	if err != nil {
 		return startup.ListenError("cluster", listen, err)

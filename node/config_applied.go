@@ -58,15 +58,16 @@ func (n *Node) applyStored(ctx context.Context, previous storeVersion, rejection
 }
 
 // rollbackWait is how long a rejected value may stay in the store before it is logged. It exceeds the time that
-// settings.Service.SetConfig waits for all nodes.
+// settings.Service.Change waits for all nodes.
 const rollbackWait = 15 * time.Second
 
 // rejectionLog logs a stored configuration that this node cannot apply. It waits first, because a request stores its
 // value before the nodes try it, and rolls it back if one of them rejects it. That request reports the error to its
 // caller, and there is nothing for an operator to fix.
 type rejectionLog struct {
-	log     *slog.Logger
-	pending *time.Timer
+	log       *slog.Logger
+	onLasting func(error) // if set, it is called with each error that is logged
+	pending   *time.Timer
 }
 
 // update records the result of the latest attempt to apply the configuration.
@@ -77,6 +78,9 @@ func (r *rejectionLog) update(rejected error) {
 	if rejected != nil {
 		r.pending = time.AfterFunc(rollbackWait, func() {
 			r.log.Error("cannot apply the stored configuration: the previous values stay in effect", "err", rejected)
+			if r.onLasting != nil {
+				r.onLasting(rejected)
+			}
 		})
 	}
 }

@@ -37,6 +37,8 @@ type configState struct {
 	applying longlock.Mutex  // held during applyMetadata
 	replaced <-chan struct{} // closed when the metadata is replaced after the last applyMetadata; guarded by applying
 
+	generation uint64 // of the metadata at the last applyMetadata; guarded by applying
+
 	progress applyProgress
 	stamps   stamps
 }
@@ -44,6 +46,7 @@ type configState struct {
 // loadStoredConfig computes the configuration that the node starts with.
 func (n *Node) loadStoredConfig() *config.Config {
 	n.conf.replaced = n.meta.Watch(raftstore.Replaced)
+	n.conf.generation = n.meta.View().Generation()
 	n.conf.progress.set(n.currentVersion(), nil)
 	cfg, err := n.withOverrides(n.overrides())
 	n.warnOverrides(err)
@@ -172,6 +175,9 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 		n.logACL()
 	}
 	n.listeners.Configure(next)
+	if slices.ContainsFunc(changes, func(c config.Change) bool { return strings.HasSuffix(c.Key, ".allow_anonymous") }) {
+		_ = n.engine.RecheckLogins(n.backgroundCtx) // it fails only when the node stops
+	}
 	for _, c := range changes {
 		n.log.Info("configuration changed", "key", c.Key, "old", c.Old, "new", c.New)
 	}

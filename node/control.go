@@ -11,6 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/control"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 )
@@ -44,7 +45,9 @@ func (n controlled) Status() api.NodeStatus {
 		Descriptors:   int64(n.limits.Descriptors), Cores: limits.Cores, Memory: int64(limits.Memory),
 		Listeners: []api.OpenListener{},
 	}
-	if err := n.checkReady(); err != nil {
+	status := n.status()
+	s.State = new(string(status.State))
+	if err := status.Check(gate.Ready); err != nil {
 		s.NotReady = new(err.Error())
 	}
 	tasks := n.mgmt.services.Backups.DescribeProgress()

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
@@ -50,13 +52,13 @@ const inheritInterval = 500 * time.Millisecond
 // inherit gives a new member the plugins and settings of its cluster, and calls apply to put them into effect. If that is not possible yet,
 // the node rejects clients and keeps trying in the background, and the error says why.
 func (n *Node) inherit(ctx context.Context, apply func(context.Context)) error {
-	if n.cluster == nil || !n.isJoining() {
+	if n.cluster == nil || !n.isJoining() || n.gate.Has(gate.Outside) {
 		return nil
 	}
 	err := n.tryInherit(ctx, apply)
 	n.background.Go(func() {
 		for n.isJoining() && periodic.Sleep(n.backgroundCtx, inheritInterval) {
-			if isClosed(n.serving) {
+			if isClosed(n.serving) && !n.gate.Has(gate.Outside) && !n.gate.Has(gate.Joining) {
 				_ = n.tryInherit(n.backgroundCtx, n.applyInherited) // the node's state has the error
 			}
 		}
@@ -69,9 +71,15 @@ func (n *Node) applyInherited(ctx context.Context) {
 }
 
 func (n *Node) tryInherit(ctx context.Context, apply func(context.Context)) (err error) {
-	defer func() { n.setLockout(inheriting, err != nil) }()
+	defer func() { n.gate.Set(gate.Inheriting, err) }()
+	if !n.isJoining() { // another attempt has succeeded
+		return nil
+	}
 	if !n.meta.IsMember() || !n.meta.Sync(ctx) {
-		return errors.New("the node has not received the metadata of its cluster yet")
+		if isClosed(n.serving) && !n.gate.Has(gate.Inheriting) && !n.gate.Has(gate.Joining) { // a founder has had the metadata before
+			return nil
+		}
+		return cmp.Or(n.cluster.CheckMembership(), errors.New("the node has not received the metadata of its cluster yet"))
 	}
 	isFounder := n.meta.IsFounder()
 	if len(n.cluster.Peers()) > 0 {
@@ -82,8 +90,8 @@ func (n *Node) tryInherit(ctx context.Context, apply func(context.Context)) (err
 		return nil
 	case err != nil:
 		return err
-	case !isFounder:
+	case !isFounder || n.gate.Has(gate.Inheriting):
 		apply(ctx)
 	}
-	return n.setJoining(false)
+	return errors.Join(n.deleteParting(), n.setJoining(false))
 }

@@ -1,8 +1,6 @@
 package node
 
 import (
-	"cmp"
-	"errors"
 	"math"
 	"net/http"
 
@@ -59,6 +57,7 @@ func (n *Node) startManagement() error {
 	cpu() // starts the first measurement period
 	m.server, err = impl.New(impl.Options{
 		Admin: m.services, Config: n.Config, Logger: n.log, Stopping: n.isStopping, Live: n.liveness.err, Ready: n.checkReady, Changes: n.checkWritable,
+		Gate:        &n.gate,
 		OneListener: func() bool { return n.listeners.URL("dashboard") == "" },
 		ListenerURL: n.listeners.URL,
 		NodeAPI:     m.nodeAPI, Console: dashboard.Files(), MQTT: n.listeners.ConsoleMQTT(),
@@ -125,68 +124,4 @@ func (n *Node) machineSampler() func() diagnosis.Machine {
 		}
 		return m
 	}
-}
-
-// checkReady returns an error if a load balancer should not send clients to this node. It does not normally require
-// a leader: clients are served without one, and a cluster that loses its quorum must not lose all its addresses too.
-func (n *Node) checkReady() error {
-	if n.checkServing() == nil && n.cluster != nil {
-		if err := n.cluster.CheckAside(); err != nil {
-			return err
-		}
-	}
-	if err := n.checkRunning(); errors.Is(err, errStarting) {
-		return n.explainUnready(err)
-	} else if err != nil {
-		return err
-	}
-	if n.isLockedOut(outsideCluster) {
-		return cmp.Or(n.cluster.CheckIsolation(), errStarting)
-	}
-	if n.drain != nil && n.drain.Status() != nil {
-		return errDraining
-	}
-	if n.isLockedOut(restoringBackup) {
-		return errors.New("the node does not accept clients until a backup is completely restored")
-	}
-	if n.isLockedOut(aclFileMissing) {
-		return errors.New("the node does not accept clients, because its ACL file is missing; see lacewing ctl alarms")
-	}
-	if n.isLockedOut(applyingMetadata) {
-		return errors.New("the node does not accept clients until it has applied the cluster's settings")
-	}
-	if n.isLockedOut(staleMetadata) {
-		return errors.New("the node does not accept clients until it has caught up with the cluster's metadata")
-	}
-	if n.isLockedOut(awaitingReplication) {
-		return n.explainUnready(errors.New("the node does not accept clients until it is part of its cluster"))
-	}
-	if n.replicator != nil {
-		if err := n.replicator.CheckReady(); err != nil {
-			return err
-		}
-	}
-	if n.cluster != nil && n.Config().String("cluster.minority.connect") == "refuse_all" && !n.meta.HasLeader() && n.cluster.QuorumLost() {
-		return errors.New("the cluster has no leader, so clients are rejected (cluster.minority.connect = refuse_all)")
-	}
-	return nil
-}
-
-// checkWritable returns an error if metadata cannot be changed through this node.
-func (n *Node) checkWritable() error {
-	if err := n.checkRunning(); err != nil {
-		return err
-	}
-	if !n.meta.HasLeader() {
-		return errors.New("the cluster has no leader: metadata cannot be written")
-	}
-	return nil
-}
-
-// checkRunning returns an error if the node is starting or stopping, or is not a working member of its cluster.
-func (n *Node) checkRunning() error {
-	if err := n.checkServing(); err != nil || n.cluster == nil {
-		return err
-	}
-	return n.cluster.CheckMembership()
 }

@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
+	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/control"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 )
 
 // members implements the cluster membership operations of the node API.
@@ -90,7 +92,10 @@ func (m *members) afterChange(ctx context.Context, err error) error {
 		return err
 	}
 	n := (*Node)(m)
-	err = errors.Join(n.createDefaultUsers(ctx), n.inherit(ctx, n.applyInherited))
+	err = n.createDefaultUsers(ctx)
+	if cause := n.inherit(ctx, func(context.Context) {}); cause != nil {
+		err = errors.Join(err, fmt.Errorf("%w: the node has joined, but does not accept clients yet: %w", cluster.ErrUnfinished, cause))
+	}
 	rejected, pluginErr := n.applyMetadata(ctx, true)
 	return errors.Join(err, rejected, pluginErr)
 }
@@ -100,6 +105,16 @@ func (m *members) Join(ctx context.Context, address string, force bool) error {
 	if m.cluster == nil {
 		return errNoCluster
 	}
+	m.replacement.mu.Lock()
+	defer m.replacement.mu.Unlock()
+	if m.replacement.hasJoined && m.cluster.IsWith(ctx, address) { // a script that replaces a node expects its join to succeed
+		return nil
+	}
+	return m.join(ctx, address, force)
+}
+
+// join implements Join. The caller holds replacement.mu.
+func (m *members) join(ctx context.Context, address string, force bool) error {
 	n := (*Node)(m)
 	alone := len(m.cluster.Peers()) == 0
 	if alone {
@@ -113,16 +128,23 @@ func (m *members) Join(ctx context.Context, address string, force bool) error {
 			return fmt.Errorf("%w: %w", cluster.ErrRefused, err)
 		}
 	}
-	if err := n.setJoining(true); err != nil {
+	hasBegun := false
+	err := m.cluster.Join(ctx, address, force, func(requiresLogin bool) error {
+		hasBegun = true
+		n.gate.Set(gate.Joining, errJoining)
+		return m.prepareJoin(ctx, requiresLogin, force)
+	})
+	if !hasBegun {
 		return err
 	}
-	n.setLockout(joiningCluster, true)
-	err := m.cluster.Join(ctx, address, force)
+	if err == nil || errors.Is(err, cluster.ErrUnfinished) {
+		n.gate.Set(gate.Expected, nil)
+	}
 	if errors.Is(err, cluster.ErrUnfinished) {
 		n.background.Go(func() { m.finishJoin(n.backgroundCtx) })
 		return err
 	}
-	defer n.setLockout(joiningCluster, false)
+	defer n.gate.Set(gate.Joining, nil)
 	if err != nil && (!alone || len(m.cluster.Peers()) == 0) {
 		err = errors.Join(err, n.setJoining(false)) // the membership is unchanged
 	}
@@ -138,6 +160,33 @@ func (m *members) Join(ctx context.Context, address string, force bool) error {
 	return err
 }
 
+// prepareJoin ends the logins that the node's own metadata has granted. What anonymous clients have published must not enter a cluster
+// that would have refused them.
+func (m *members) prepareJoin(ctx context.Context, requiresLogin, force bool) error {
+	n := (*Node)(m)
+	discards := requiresLogin && !n.requiresLogin() && !n.gate.Has(gate.Outside)
+	if held := n.engine.Contents(); discards && !force && held.Retained+held.Delayed > 0 {
+		return fmt.Errorf("%w: this node admits anonymous clients and the cluster does not, so joining deletes its retained and delayed messages; "+
+			"confirm with --force (force: true), or keep them by turning mqtt.allow_anonymous off first", cluster.ErrRefused)
+	}
+	n.engine.DisconnectClients(ctx, errJoining.Error())
+	if discards {
+		delayed, err := n.engine.DeleteDelayed(ctx, engine.DelayedQuery{})
+		if err != nil {
+			return err
+		}
+		if retained := n.engine.CleanRetained("#"); retained+delayed > 0 {
+			n.logging.always.Warn("deleted the messages that anonymous clients may have published", "node", n.name, "retained", retained, "delayed", delayed)
+		}
+	}
+	return n.setJoining(true)
+}
+
+// requiresLogin reports whether the default listeners reject anonymous clients.
+func (n *Node) requiresLogin() bool {
+	return !n.Config().Zone("external").AllowAnonymous || (isClosed(n.serving) && n.plugins.Strict())
+}
+
 // finishJoin continues a join whose request has ended. Clients are rejected until the cluster's metadata is in effect.
 func (m *members) finishJoin(ctx context.Context) {
 	n := (*Node)(m)
@@ -148,7 +197,7 @@ func (m *members) finishJoin(ctx context.Context) {
 		n.log.Error("cannot apply the cluster's metadata", "err", err)
 	}
 	n.awaitSafeStart(ctx, true)
-	n.setLockout(joiningCluster, false)
+	n.gate.Set(gate.Joining, nil)
 }
 
 // Leave implements control.Members. With now, the node leaves even if it has not been drained.
@@ -162,7 +211,7 @@ func (m *members) Leave(ctx context.Context, now bool) error {
 			return err
 		}
 	}
-	err := n.cluster.Leave(ctx)
+	err := n.cluster.Leave(ctx, n.saveParting)
 	if err != nil && !errors.Is(err, cluster.ErrUnfinished) || m.awaitsRestart() {
 		return err
 	}
@@ -216,7 +265,7 @@ func (m *members) awaitsRestart() bool {
 	if !m.cluster.WillRestart() {
 		return false
 	}
-	(*Node)(m).setLockout(awaitingReplication, true)
+	m.gate.Set(gate.CatchingUp, errCatchingUp)
 	return true
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -51,6 +52,9 @@ func (n *Node) createDefaultUsers(ctx context.Context) error {
 			}
 		}
 	}
+	if n.gate.Has(gate.Outside) { // API keys would count as data of its own, which prevents the rejoin
+		return nil
+	}
 	if err := n.storeBootstrapKeys(ctx); err != nil {
 		return err
 	}
@@ -78,7 +82,7 @@ func (n *Node) followMetadata(ctx context.Context) {
 	defer tick.Stop()
 	var clock cautiousClock
 	clock.read(time.Now(), n.now())
-	rejections := &rejectionLog{log: n.log}
+	rejections := &rejectionLog{log: n.log, onLasting: n.closeIfOutdated}
 	defer rejections.update(nil)
 	for {
 		applied, _, _ := n.conf.progress.get()
@@ -96,7 +100,7 @@ func (n *Node) followMetadata(ctx context.Context) {
 			if err := errors.Join(n.meta.CompleteSettings(ctx), n.plugins.Sync(ctx)); err != nil { // the plugin set has already logged the first failure
 				n.log.Debug("retrying plugins failed", "err", err)
 			}
-			if n.isLockedOut(applyingMetadata) {
+			if n.gate.Has(gate.Applying) {
 				n.applyStored(ctx, applied, rejections)
 			} else if !n.isImporting() {
 				n.openListeners(false) // an import may have been abandoned
@@ -108,39 +112,4 @@ func (n *Node) followMetadata(ctx context.Context) {
 			}
 		}
 	}
-}
-
-// staleRecheck is how often a node with stale metadata looks for connected clients.
-const staleRecheck = 250 * time.Millisecond
-
-// followStaleness has the node reject clients while its metadata is stale. If its disk is the cause, it also disconnects them, because
-// it cannot learn which of them have been banned or deleted.
-func (n *Node) followStaleness(ctx context.Context) {
-	changed := make(chan struct{}, 1)
-	n.cluster.OnStale(func(stale bool) {
-		n.setLockout(staleMetadata, stale)
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
-	})
-	n.background.Go(func() {
-		for {
-			var again <-chan time.Time // a login may have begun before the lockout
-			if n.isLockedOut(staleMetadata) {
-				again = time.After(staleRecheck)
-				if err := n.meta.WriteErr(); err != nil {
-					if count := n.engine.DisconnectClients(ctx, "the node cannot store changes of bans and users"); count > 0 {
-						n.log.Error("clients disconnected: the node cannot store metadata", "clients", count, "err", err)
-					}
-				}
-			}
-			select {
-			case <-changed:
-			case <-again:
-			case <-ctx.Done():
-				return
-			}
-		}
-	})
 }

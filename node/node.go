@@ -23,6 +23,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/impl/services"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/node/internal/autotls"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
@@ -101,16 +102,17 @@ type Node struct {
 	acl          accessRules
 	crls         certs.CRLs
 	acme         *autotls.Manager // nil unless acme.domains is set
-	lockout      lockout
+	gate         gate.Gate
 	plugins      *plugins.Set
 	extraPlugins []plugins.Descriptor // Options.Plugins
 
-	cluster    *cluster.Cluster    // nil if cluster.listen = off
-	registry   *registry.Registry  // likewise
-	clusterTLS *certs.Bundle       // nil if cluster traffic does not use TLS
-	home       *cluster.Home       // nil if cluster is
-	replicator *cluster.Replicator // likewise
-	drain      *cluster.Drain      // likewise
+	cluster     *cluster.Cluster    // nil if cluster.listen = off
+	registry    *registry.Registry  // likewise
+	clusterTLS  *certs.Bundle       // nil if cluster traffic does not use TLS
+	home        *cluster.Home       // nil if cluster is
+	replicator  *cluster.Replicator // likewise
+	replacement replacement
+	drain       *cluster.Drain // likewise
 
 	mgmt          management
 	monitor       *host.Monitor
@@ -224,7 +226,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		return err
 	}
 	n.background.Go(func() { n.mgmt.services.Tenants.Run(background) })
-	_ = n.inherit(ctx, func(ctx context.Context) { n.setLockout(applyingMetadata, n.Reconfigure(ctx) != nil) }) // the node's state has the error
+	_ = n.inherit(ctx, func(ctx context.Context) { n.reportRejected(n.Reconfigure(ctx)) }) // the node's state has the error
 	if err := n.plugins.Start(ctx); err != nil {
 		return asStartError(err)
 	}
@@ -242,10 +244,10 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		return err
 	}
 	if n.cluster != nil {
-		n.followStaleness(background)
+		n.cluster.OnStale(func(stale bool) { n.gate.Set(gate.Stale, reasonIf(stale, errStale)) })
 		n.replicator.Start(n.home)
 		isNew := n.replicator.HasNewHome() || n.isJoining()
-		n.setLockout(awaitingReplication, isNew) // before the registry lets other nodes hand sessions to this one
+		n.gate.Set(gate.CatchingUp, reasonIf(isNew, errCatchingUp)) // before the registry lets other nodes hand sessions to this one
 		n.background.Go(func() { n.home.Links.Run(background) })
 		n.background.Go(func() { n.followRegistry(background) })
 		n.background.Go(func() { n.drain.PassOnStranded(background) })
@@ -337,6 +339,7 @@ func (n *Node) startEngine(ctx context.Context) error {
 	n.engine.AddAuthorizer(access.Authorizer, -1, &n.acl) // checked after the authorizers of plugins
 	n.engine.SetBanCheck(n.banned)
 	n.engine.SetFoldedBanCheck(n.bannedFolded)
+	n.enforceState()
 	n.startAccess()
 	driver := transport.Options{
 		Logger: n.log, Loops: cfg.Int("node.event_loops"), Network: n.sockets,
@@ -352,7 +355,7 @@ func (n *Node) startEngine(ctx context.Context) error {
 	n.plugins = plugins.NewSet(plugins.Options{
 		Node: n.name, Engine: n.engine, Store: n.meta, Logger: n.log, Say: n.logging.always.With("node", n.name),
 		States: (*pluginStates)(n), Lacking: n.handleMissingPlugins, Sockets: n.listeners.PluginSockets,
-		OutsideCluster: n.mustHoldBridges,
+		Gate: &n.gate,
 	}, n.pluginDescriptors()...)
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -16,7 +17,7 @@ func (n *Node) reviewDiscovery(ctx context.Context) error {
 	if n.cluster == nil {
 		return nil
 	}
-	err := n.cluster.ReviewDiscovery(ctx, cluster.LoneOptions{OwnData: n.listOwnData, Isolate: func(on bool) { n.setLockout(outsideCluster, on) }})
+	err := n.cluster.ReviewDiscovery(ctx, cluster.LoneOptions{OwnData: n.listOwnData, Isolate: func(reason error) { n.gate.Set(gate.Lone, reason) }})
 	if err != nil && ctx.Err() == nil && !errors.Is(err, cluster.ErrReset) {
 		return n.data.unusable(err)
 	}

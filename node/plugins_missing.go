@@ -1,8 +1,10 @@
 package node
 
 import (
+	"fmt"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -21,7 +23,8 @@ func (n *Node) handleMissingPlugins(names []string) {
 	if len(others) > 0 {
 		log.Warn("plugins.loaded lists plugins that do not exist in this build", "plugins", strings.Join(others, ","))
 	}
-	n.setLockout(authPluginMissing, len(auth) > 0)
+	n.gate.Set(gate.PluginMissing, reasonIf(len(auth) > 0,
+		fmt.Errorf("plugins.loaded lists %s, which does not exist; correct the list, or run lacewing ctl plugins unload NAME", strings.Join(auth, ", "))))
 	if len(auth) > 0 {
 		log.Error("rejecting all MQTT clients: plugins.loaded lists authentication or ACL plugins that do not exist in this build; "+
 			"remove them from the list, or run lacewing ctl plugins unload NAME for each", "plugins", strings.Join(auth, ","))

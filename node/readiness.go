@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 )
@@ -30,11 +31,11 @@ func (n *Node) awaitSafeStart(ctx context.Context, isNew bool) {
 	defer cancel()
 	err := n.pollSafeStart(ctx)
 	unsafe := err != nil && isNew
-	n.setLockout(awaitingReplication, unsafe)
+	n.gate.Set(gate.CatchingUp, reasonIf(unsafe, errCatchingUp))
 	if unsafe {
 		n.background.Go(func() {
 			if n.pollSafeStart(n.backgroundCtx) == nil {
-				n.setLockout(awaitingReplication, false)
+				n.gate.Set(gate.CatchingUp, nil)
 			}
 		})
 	}
@@ -65,7 +66,7 @@ func (n *Node) pollSafeStart(ctx context.Context) error {
 // awaitCatchUp waits until a node that has joined a cluster accepts clients, for as long as it makes progress.
 func (n *Node) awaitCatchUp(ctx context.Context) error {
 	last, changed := "", time.Now()
-	for n.isLockedOut(awaitingReplication) {
+	for n.gate.Has(gate.CatchingUp) {
 		err := fmt.Errorf("the node has joined, but does not accept clients yet: %w", n.explainUnready(errors.New("it has not yet confirmed that it has caught up with the other nodes")))
 		if err.Error() != last || errors.Is(err, engine.ErrCatchingUp) { // the engine watches its own progress
 			last, changed = err.Error(), time.Now()

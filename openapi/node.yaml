@@ -697,8 +697,8 @@ paths:
       tags: [Cluster]
       summary: Leave the cluster
       description: >-
-        This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with
-        empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is
+        This node hands over leadership if it has it, and leaves the cluster. It then serves no clients until it joins a
+        cluster or becomes a standalone broker. Drain the node first: the request is
         rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to
         abandon them.
       requestBody:
@@ -728,6 +728,23 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /cluster/standalone:
+    post:
+      operationId: cluster_standalone
+      x-required-role: admin
+      tags: [Cluster]
+      summary: Turn a retired node into a standalone broker
+      description: >-
+        A node that has left its cluster or was removed serves clients again, with the users, bans, access rules and
+        settings that the cluster had then. Its bridge plugin is unloaded. Such a node accepts the request only on its control socket.
+      responses:
+        '200':
+          description: The node is the only member and the leader.
+          content: {application/json: {schema: {$ref: '#/components/schemas/ClusterStatus'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
         '409': {$ref: '#/components/responses/Refused'}
 
   /cluster/recover:
@@ -1562,6 +1579,7 @@ components:
         cores: {type: number, format: double, description: 'Number of CPUs, or the CPU quota if there is one.'}
         memory: {type: integer, format: int64, description: 'Memory in bytes, or the memory limit if there is one. 0 if it is unknown.'}
         listeners: {type: array, items: {$ref: '#/components/schemas/OpenListener'}}
+        state: {type: string, description: 'What the node may do: serving, isolated, draining, closed, waiting or retired.'}
         not_ready: {type: string, description: 'Why the node is not ready for clients, and how far it is. Absent if it is ready.'}
         in_progress: {type: array, items: {type: string}, description: 'How far the long tasks are that the node knows of, such as an adoption, as one sentence each. Absent if there are none.'}
 

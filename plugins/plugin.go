@@ -19,6 +19,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -76,9 +77,8 @@ type Env struct {
 	Sockets Sockets
 	// Active reports whether another plugin is running or is about to be started. It may be nil.
 	Active func(plugin string) bool
-	// OutsideCluster reports whether the node only appears to be a single node, because it has left its cluster or has not joined it.
-	// It must then not do what only one node of that cluster may do. It is also true during a restore. It may be nil.
-	OutsideCluster func() bool
+	// Gate says whether the node may act toward other systems. It may be nil.
+	Gate *gate.Gate
 }
 
 // Descriptor describes a plugin of this build.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -29,8 +30,8 @@ type Options struct {
 	Lacking func(names []string)
 	// Sockets returns the listener factory for a plugin. If it is nil, plugins cannot listen.
 	Sockets func(plugin string) Sockets
-	// OutsideCluster becomes [Env.OutsideCluster].
-	OutsideCluster func() bool
+	// Gate becomes [Env.Gate], and is told about plugins that fail to start. It may be nil.
+	Gate *gate.Gate
 }
 
 // States persists which plugins are active on this node. A write is durable when it returns.
@@ -92,6 +93,9 @@ func (e *entry) running() Plugin {
 func NewSet(opt Options, descriptors ...Descriptor) *Set {
 	if opt.Say == nil {
 		opt.Say = opt.Logger
+	}
+	if opt.Gate == nil {
+		opt.Gate = new(gate.Gate)
 	}
 	s := &Set{opt: opt, entries: make(map[string]*entry), lifecycle: make(chan struct{}, 1)}
 	for _, d := range descriptors {
@@ -158,8 +162,8 @@ func (s *Set) dependsOnCluster(e *entry) bool {
 	return slices.ContainsFunc(s.opt.States.Config().Values(), func(v config.Value) bool { return v.Row.Plugin == e.Name && v.Origin >= config.OriginCluster })
 }
 
-// CheckRunning returns an error if a plugin that checks clients or their messages has failed to start.
-func (s *Set) CheckRunning() error {
+// checkRunning returns an error if a plugin that checks clients or their messages has failed to start.
+func (s *Set) checkRunning() error {
 	for _, name := range s.order {
 		e := s.entries[name]
 		if failed := e.failed.Load(); failed != nil && (e.Essential || !e.NoAccessControl) {
@@ -443,8 +447,7 @@ func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 		Logger:  s.opt.Logger.With("plugin", e.Name),
 		Sockets: e.sockets,
 		Active:  s.IsActive,
-
-		OutsideCluster: s.opt.OutsideCluster,
+		Gate:    s.opt.Gate,
 	})
 	if err != nil {
 		err = errors.Join(err, e.sockets.Close(ctx))

@@ -11,6 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 )
 
 // standIn replaces an authentication plugin that is restarting or has failed to start, so that the broker fails closed.
@@ -81,6 +82,7 @@ func (s *Set) markFailed(e *entry, err error) {
 		return
 	}
 	e.failed.Store(&outage)
+	s.opt.Gate.Set(gate.PluginFailed, s.checkRunning())
 	summary := outage.Why.Error()
 	s.installStandIn(e)
 	if e.standIn != nil {
@@ -95,6 +97,7 @@ func (s *Set) markFailed(e *entry, err error) {
 func (s *Set) clearFailure(e *entry) {
 	if e.failed.Swap(nil) != nil {
 		s.clearAlarm(alarm.PluginFailed.IDFor(e.Name))
+		s.opt.Gate.Set(gate.PluginFailed, s.checkRunning())
 	}
 	if e.standIn != nil {
 		for _, remove := range e.standIn.remove {

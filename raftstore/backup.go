@@ -180,6 +180,9 @@ const (
 	requestsAhead = 1 << 20
 )
 
+// Generation changes with every restore, and otherwise once in about a million writes.
+func (v View) Generation() uint64 { return v.s.clock / requestsAhead }
+
 func all[V any](t tree.Map[V]) []V {
 	rows, _ := page(t, 0, -1)
 	return rows

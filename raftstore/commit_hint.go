@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -22,7 +23,7 @@ import (
 // it can never change, so the node shows their result until raft has caught up.
 //
 // Invariant: the hint covers an entry before any reader sees that entry, so a process that is killed forgets nothing that it has shown.
-// Only the sync is delayed, because it would double the time of each write.
+// Only the sync is delayed, because each write would otherwise wait for the disk twice.
 
 // commitHintInterval is the least time between two syncs of the commit hint.
 const commitHintInterval = time.Second
@@ -36,8 +37,10 @@ type commitHint struct {
 	path string
 	disk *diskGuard
 
-	mu    sync.Mutex // orders the writes, and is not held during a sync
-	index uint64     // guarded by mu
+	mu     sync.Mutex    // orders the writes, and is not held during a sync
+	index  uint64        // guarded by mu
+	file   *os.File      // guarded by mu: open from a write until the next sync
+	synced atomic.Uint64 // the index that is durable
 }
 
 // readCommitHint returns the index in the file, or 0 if there is none.
@@ -58,35 +61,42 @@ func (h *commitHint) record(index uint64) {
 	}
 	h.index = index
 	// A committed entry applies even if the disk fails. The next sync writes the hint again, and reports the error.
-	if f, err := h.write(); err == nil {
-		f.Close()
-	}
+	_ = h.write()
 }
 
 // sync makes the hint durable.
 func (h *commitHint) sync() error {
 	h.mu.Lock()
-	f, err := h.write()
+	index := h.index
+	if index == h.synced.Load() {
+		h.mu.Unlock()
+		return nil
+	}
+	err := h.write()
+	f := h.file
+	h.file = nil
 	h.mu.Unlock()
-	if err != nil {
+	if f == nil {
 		return err
 	}
-	return errors.Join(f.Sync(), f.Close(), atomicfile.SyncDir(filepath.Dir(h.path)))
+	if err = errors.Join(err, f.Sync(), f.Close(), atomicfile.SyncDir(filepath.Dir(h.path))); err == nil {
+		h.synced.Store(index)
+	}
+	return err
 }
 
-// write updates the file in place, which a crash cannot tear at this size. The caller holds mu, and closes the file.
-func (h *commitHint) write() (*os.File, error) {
-	if err := h.disk.checkFile(); err != nil { // a directory that has replaced ours has a different log
-		return nil, err
+// write updates the file in place, which a crash cannot tear at this size. The caller holds mu.
+func (h *commitHint) write() (err error) {
+	if h.file == nil {
+		if err := h.disk.checkFile(); err != nil { // a directory that has replaced ours has a different log
+			return err
+		}
+		if h.file, err = os.OpenFile(h.path, os.O_WRONLY|os.O_CREATE, 0o600); err != nil {
+			return err
+		}
 	}
-	f, err := os.OpenFile(h.path, os.O_WRONLY|os.O_CREATE, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := f.Write(binary.BigEndian.AppendUint64(nil, h.index)); err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
+	_, err = h.file.WriteAt(binary.BigEndian.AppendUint64(nil, h.index), 0)
+	return err
 }
 
 // PersistView returns when the current view survives a power loss, even if the node then finds no leader. That otherwise takes
@@ -125,8 +135,8 @@ func (s *Store) persistProgress() {
 	if s.View().UsesHomes() {
 		_ = s.dir.raiseFormat(homesFormat) // the next call tries again, and only an error message depends on it
 	}
-	if err := s.PersistView(); err != nil { // the log is on the same disk, and its writes report a fault
-		s.log.Debug("cannot persist the metadata view", "err", err)
+	if err := s.PersistView(); err != nil && !s.IsAlone() { // a single node needs no hint
+		s.log.Error("cannot record the committed metadata: a restart without a quorum may forget recent bans and users", "err", err)
 	}
 }
 

@@ -996,7 +996,10 @@ type NodeStatus struct {
 	Node string `json:"node"`
 
 	// NotReady Why the node is not ready for clients, and how far it is. Absent if it is ready.
-	NotReady      *string `json:"not_ready,omitempty"`
+	NotReady *string `json:"not_ready,omitempty"`
+
+	// State What the node may do: serving, isolated, draining, closed, waiting or retired.
+	State         *string `json:"state,omitempty"`
 	UptimeSeconds int64   `json:"uptime_seconds"`
 
 	// Version Lacewing version.
@@ -2411,7 +2414,7 @@ type ClientInterface interface {
 
 	// ClusterLeaveWithBody Leave the cluster
 	//
-	// This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
+	// This node hands over leadership if it has it, and leaves the cluster. It then serves no clients until it joins a cluster or becomes a standalone broker. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2420,7 +2423,7 @@ type ClientInterface interface {
 
 	// ClusterLeave Leave the cluster
 	//
-	// This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
+	// This node hands over leadership if it has it, and leaves the cluster. It then serves no clients until it joins a cluster or becomes a standalone broker. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2451,6 +2454,13 @@ type ClientInterface interface {
 	//
 	// Corresponds with POST /cluster/recover (the `ClusterRecover` operationId).
 	ClusterRecover(ctx context.Context, body ClusterRecoverJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ClusterStandalone Turn a retired node into a standalone broker
+	//
+	// A node that has left its cluster or was removed serves clients again, with the users, bans, access rules and settings that the cluster had then. Its bridge plugin is unloaded. Such a node accepts the request only on its control socket.
+	//
+	// Corresponds with POST /cluster/standalone (the `ClusterStandalone` operationId).
+	ClusterStandalone(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// EffectiveConfigs List all settings and their origins
 	//
@@ -3324,7 +3334,7 @@ func (c *APIClient) ClusterJoin(ctx context.Context, body ClusterJoinJSONRequest
 
 // ClusterLeaveWithBody Leave the cluster
 //
-// This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
+// This node hands over leadership if it has it, and leaves the cluster. It then serves no clients until it joins a cluster or becomes a standalone broker. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3343,7 +3353,7 @@ func (c *APIClient) ClusterLeaveWithBody(ctx context.Context, contentType string
 
 // ClusterLeave Leave the cluster
 //
-// This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
+// This node hands over leadership if it has it, and leaves the cluster. It then serves no clients until it joins a cluster or becomes a standalone broker. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3405,6 +3415,23 @@ func (c *APIClient) ClusterRecoverWithBody(ctx context.Context, contentType stri
 // Corresponds with POST /cluster/recover (the `ClusterRecover` operationId).
 func (c *APIClient) ClusterRecover(ctx context.Context, body ClusterRecoverJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewClusterRecoverRequest(c.Server, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ClusterStandalone Turn a retired node into a standalone broker
+//
+// A node that has left its cluster or was removed serves clients again, with the users, bans, access rules and settings that the cluster had then. Its bridge plugin is unloaded. Such a node accepts the request only on its control socket.
+//
+// Corresponds with POST /cluster/standalone (the `ClusterStandalone` operationId).
+func (c *APIClient) ClusterStandalone(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewClusterStandaloneRequest(c.Server)
 	if err != nil {
 		return nil, err
 	}
@@ -5355,6 +5382,33 @@ func NewClusterRecoverRequestWithBody(server string, contentType string, body io
 	}
 
 	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
+// NewClusterStandaloneRequest constructs an http.Request for the ClusterStandalone method
+func NewClusterStandaloneRequest(server string) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/cluster/standalone")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
 
 	return req, nil
 }
@@ -8193,7 +8247,7 @@ type ClientWithResponsesInterface interface {
 
 	// ClusterLeaveWithBodyWithResponse Leave the cluster
 	//
-	// This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
+	// This node hands over leadership if it has it, and leaves the cluster. It then serves no clients until it joins a cluster or becomes a standalone broker. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -8202,7 +8256,7 @@ type ClientWithResponsesInterface interface {
 
 	// ClusterLeaveWithResponse Leave the cluster
 	//
-	// This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
+	// This node hands over leadership if it has it, and leaves the cluster. It then serves no clients until it joins a cluster or becomes a standalone broker. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -8235,6 +8289,15 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with POST /cluster/recover (the `ClusterRecover` operationId).
 	ClusterRecoverWithResponse(ctx context.Context, body ClusterRecoverJSONRequestBody, reqEditors ...RequestEditorFn) (*ClusterRecoverResponse, error)
+
+	// ClusterStandaloneWithResponse Turn a retired node into a standalone broker
+	//
+	// A node that has left its cluster or was removed serves clients again, with the users, bans, access rules and settings that the cluster had then. Its bridge plugin is unloaded. Such a node accepts the request only on its control socket.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /cluster/standalone (the `ClusterStandalone` operationId).
+	ClusterStandaloneWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ClusterStandaloneResponse, error)
 
 	// EffectiveConfigsWithResponse List all settings and their origins
 	//
@@ -9594,6 +9657,61 @@ func (r ClusterRecoverResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r ClusterRecoverResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ClusterStandaloneResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *ClusterStatus
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ClusterStandaloneResponse) GetJSON200() *ClusterStatus {
+	return r.JSON200
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ClusterStandaloneResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r ClusterStandaloneResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r ClusterStandaloneResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ClusterStandaloneResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ClusterStandaloneResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ClusterStandaloneResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -13261,7 +13379,7 @@ func (c *ClientWithResponses) ClusterJoinWithResponse(ctx context.Context, body 
 
 // ClusterLeaveWithBodyWithResponse Leave the cluster
 //
-// This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
+// This node hands over leadership if it has it, and leaves the cluster. It then serves no clients until it joins a cluster or becomes a standalone broker. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -13276,7 +13394,7 @@ func (c *ClientWithResponses) ClusterLeaveWithBodyWithResponse(ctx context.Conte
 
 // ClusterLeaveWithResponse Leave the cluster
 //
-// This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
+// This node hands over leadership if it has it, and leaves the cluster. It then serves no clients until it joins a cluster or becomes a standalone broker. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -13332,6 +13450,21 @@ func (c *ClientWithResponses) ClusterRecoverWithResponse(ctx context.Context, bo
 		return nil, err
 	}
 	return ParseClusterRecoverResponse(rsp)
+}
+
+// ClusterStandaloneWithResponse Turn a retired node into a standalone broker
+//
+// A node that has left its cluster or was removed serves clients again, with the users, bans, access rules and settings that the cluster had then. Its bridge plugin is unloaded. Such a node accepts the request only on its control socket.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /cluster/standalone (the `ClusterStandalone` operationId).
+func (c *ClientWithResponses) ClusterStandaloneWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ClusterStandaloneResponse, error) {
+	rsp, err := c.ClusterStandalone(ctx, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseClusterStandaloneResponse(rsp)
 }
 
 // EffectiveConfigsWithResponse List all settings and their origins
@@ -15061,6 +15194,46 @@ func ParseClusterRecoverResponse(rsp *http.Response) (*ClusterRecoverResponse, e
 			return nil, err
 		}
 		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseClusterStandaloneResponse parses an HTTP response from a ClusterStandaloneWithResponse call
+func ParseClusterStandaloneResponse(rsp *http.Response) (*ClusterStandaloneResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ClusterStandaloneResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest ClusterStatus
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
 
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
@@ -17692,6 +17865,9 @@ type ServerInterface interface {
 	// ClusterRecover Recover from a lost quorum
 	// (POST /cluster/recover)
 	ClusterRecover(ctx echo.Context) error
+	// ClusterStandalone Turn a retired node into a standalone broker
+	// (POST /cluster/standalone)
+	ClusterStandalone(ctx echo.Context) error
 	// EffectiveConfigs List all settings and their origins
 	// (GET /configs)
 	EffectiveConfigs(ctx echo.Context) error
@@ -18003,6 +18179,15 @@ func (w *ServerInterfaceWrapper) ClusterRecover(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.ClusterRecover(ctx)
+	return err
+}
+
+// ClusterStandalone converts echo context to params.
+func (w *ServerInterfaceWrapper) ClusterStandalone(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ClusterStandalone(ctx)
 	return err
 }
 
@@ -18993,6 +19178,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.POST(options.BaseURL+"/cluster/drain", wrapper.ClusterDrain, options.OperationMiddlewares["cluster_drain"]...)
 	router.POST(options.BaseURL+"/cluster/leave", wrapper.ClusterLeave, options.OperationMiddlewares["cluster_leave"]...)
 	router.DELETE(options.BaseURL+"/cluster/members/:name", wrapper.ClusterForceLeave, options.OperationMiddlewares["cluster_force_leave"]...)
+	router.POST(options.BaseURL+"/cluster/standalone", wrapper.ClusterStandalone, options.OperationMiddlewares["cluster_standalone"]...)
 	router.POST(options.BaseURL+"/cluster/recover", wrapper.ClusterRecover, options.OperationMiddlewares["cluster_recover"]...)
 	router.GET(options.BaseURL+"/peer/state", wrapper.PeerState, options.OperationMiddlewares["peer_state"]...)
 	router.POST(options.BaseURL+"/peer/members", wrapper.PeerAdmit, options.OperationMiddlewares["peer_admit"]...)
@@ -19725,6 +19911,66 @@ func (response ClusterRecover403JSONResponse) VisitClusterRecoverResponse(w http
 type ClusterRecover409JSONResponse struct{ RefusedJSONResponse }
 
 func (response ClusterRecover409JSONResponse) VisitClusterRecoverResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ClusterStandaloneRequestObject struct {
+}
+
+type ClusterStandaloneResponseObject interface {
+	VisitClusterStandaloneResponse(w http.ResponseWriter) error
+}
+
+type ClusterStandalone200JSONResponse ClusterStatus
+
+func (response ClusterStandalone200JSONResponse) VisitClusterStandaloneResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ClusterStandalone401TextResponse UnauthorizedTextResponse
+
+func (response ClusterStandalone401TextResponse) VisitClusterStandaloneResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ClusterStandalone403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ClusterStandalone403JSONResponse) VisitClusterStandaloneResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ClusterStandalone409JSONResponse struct{ RefusedJSONResponse }
+
+func (response ClusterStandalone409JSONResponse) VisitClusterStandaloneResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
@@ -23330,6 +23576,9 @@ type StrictServerInterface interface {
 	// ClusterRecover Recover from a lost quorum
 	// (POST /cluster/recover)
 	ClusterRecover(ctx context.Context, request ClusterRecoverRequestObject) (ClusterRecoverResponseObject, error)
+	// ClusterStandalone Turn a retired node into a standalone broker
+	// (POST /cluster/standalone)
+	ClusterStandalone(ctx context.Context, request ClusterStandaloneRequestObject) (ClusterStandaloneResponseObject, error)
 	// EffectiveConfigs List all settings and their origins
 	// (GET /configs)
 	EffectiveConfigs(ctx context.Context, request EffectiveConfigsRequestObject) (EffectiveConfigsResponseObject, error)
@@ -23868,6 +24117,29 @@ func (sh *strictHandler) ClusterRecover(ctx echo.Context) error {
 		return err
 	} else if validResponse, ok := response.(ClusterRecoverResponseObject); ok {
 		return validResponse.VisitClusterRecoverResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ClusterStandalone operation middleware
+func (sh *strictHandler) ClusterStandalone(ctx echo.Context) error {
+	var request ClusterStandaloneRequestObject
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ClusterStandalone(ctx.Request().Context(), request.(ClusterStandaloneRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ClusterStandalone")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ClusterStandaloneResponseObject); ok {
+		return validResponse.VisitClusterStandaloneResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -25963,345 +26235,348 @@ func (sh *strictHandler) VmProfile(ctx echo.Context, name VmProfileParamsName, p
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7P39c9w2si+M/yuoubcq51TRY/ktN9H3lyvb8UZnbUcr2Zv6PrtbGgyJmUFEAgwAajSb8v/+FLoBEJwB",
-	"ORy92LGfPadqY0kkATQajX799B+TXFa1FEwYPTn+Y1JTRStmmIKf3nJtmGDqPa2Y/blgOle8NlyKyfHk",
-	"w4qR0j3xnSZmUzNCRUEErRihmuiVXAvCBTErRrShptEZ0U2+sn+cVb8bc2zymrAbw5Sg5SwjUhFuoi/R",
-	"olBMa/v7WiqTevvJDz88m00n2YTbKdXUrCbZRMB88T/ZRLHfG65YMTk2qmHZROcrVlG7noqLt0wszWpy",
-	"/CSb2GEnxxNtFBfLyadP2eSMMXVydvp3pjQsOUWBa/wjkQtY58nZaUae2hk/C7P6vWFq006L1nx4VvSG",
-	"V001OX6W2Rniv5+G+XFh2JKpMMFXJWfCnL5OTy+Hv5LT132zwQcueTE4pzRt3vDSMLU78AkxsuY5WcDf",
-	"+0bGv95i2Le84mZ31HdINyKaas6U3RAl17pv9BI+MmofnhzB/0W7cdS7G78sFpolJve+MyliJNFXvO6b",
-	"nMSv7OHdfXM5K5slF2f2SO9OCP8IhzUja25Wlmftf2VjSK3Ygt/0za6GVw/auE/2YV1LoRlIljdSzXlR",
-	"MDhUuRSGCSAareuS59TO8fFvGs9c+9X/rdhicjz5X49bofUY/6ofv6G8bBTDsRLngJYliCklS0YKyTQR",
-	"0hBalnINB1fWTMG408mnbPJemjeyEcXnmp5iWjYqj2bGbrg2MBe7leds0Wh2f9OB07tvSr83TBuyppoo",
-	"9hvLDSumxP5lLosNWVFNKKlovuKCPVKMFnReMsKUkopccVHA3O973rea83tpVlwsYcr5ioolKwi7yVlt",
-	"yHpFDWx/xbSmS0Y03WiY+UdBG7OSiv97Z/qG3ZjHdUn51sQTTN+d4ivFCiYMp6UmVDFSca3txOzJU1Is",
-	"/cDXlJeWmp+bbDkVlvXmjGimrllBhFxPyTkzakNKaqz8UkQKQoU0K6aIkAWDOf9qZ/+5Z8s14eKaltyy",
-	"2icvfUC8nOQ50/pE6DVeT7Wyx9twFD40/J4JK0H/MQExMLGDCSvn+FJIxSb/2tEJssl8k75n3fF1WkDB",
-	"cm61gmNCCUrLDLWDV2/tpcjwJ9WUzK6BUGLkFROgANk/LGhZzml+RTQzhlu+SMyk4mXJNculKHTEfXj7",
-	"2QfWq036Dm3F9j/sejJPkK1vtsuXc3uU7DdP8vINL3uUQb86YuypwjNYSlqwwi6guweL5FdO5lqWjWHE",
-	"KnKW0yw1kMsSFAD6DV61nsBAVF7Gn4kvy5ggMDH/7RQJXja8NHh7JlgrN/yaRWSfS1kyKuyLVp5cSlWk",
-	"NKYzqbn9p5+sfdZKCjw/BN7KrBKtLD8QasiTKTmZa6vbLaQKbIakD5eIoVeWlsoAl3W+OZ1E+syTXbJk",
-	"E7qmCWaPxBMpWM1EwUTOmfas79ndq+pWoS+ooXOqWZgyh2cVAykopICN4YZVeu/FBZ9/z1hhp+gmTZWi",
-	"m8m2sPhjl2OEM2SGz4SzG+KPZX5nUxzxqmy0Yeq1cjfC1tYquUQrZhHY+TtNCvt0IMh6hecG/2xFm90+",
-	"eMad/y6fFaykG7yY+ph/5p65rJt5yfVq5u84jQcLxijcYcV9MKRoGNkwA/f8hlTymllVNZb3mZ1rviLu",
-	"q0zbWVdTcrqw6gCzo38HB59RHakzuqmtCQejgfTbWG7eEOQCa+spFr5ZECnKTXeadGHvH27gFi/ZwqTO",
-	"cjYppEjIlV9XDBYAstkS1VLYclfJTCwUotPqiTVE4kDQ3xvWsAIXY49jSy6d2ROhgZQF0Uzba0GT9Upq",
-	"1r5vF68NL0uiZGNYQcxKyWa5atefXq2QJrlaCrfjvJT5lRUXYdlJMeonNbTSMHGcZbwz6ZlpLnKY2kKq",
-	"iprJ8aSghj0yHI7W8PnDd91eRvOLNiULJ2DgQP6PTInohVS5I9qCNqWZHC9oqdm2pvGa65yqol3nd5pU",
-	"zFAry9IcYx9K2cJ4KPzxz3FuGbgxrKT5vyupzSzc/cHnsQDR6R53/g/7jn382P4Ibg92Qy0XT44nrPr9",
-	"5v8+OZra/3+Cwn3QudGReHbqA5R8yyjeal1SCrneT0h4l/CqYgWnhpUbPO5zKgp3wQfmsn9ICqkUwT/1",
-	"T/cdUDxxOyNtE5vUEj0S0THtu7T2ZD5+8ez/HKXOFNU8xQwfVMO2ZT2o2naZzlejyZzltNGMSME8G5Rc",
-	"XGk408pqimkGLORaXIaDtzUyr4J2WlKr60thaG7Q9I/VrDEHNpvw1N1jl3P6OiNLJqwxzQrirCtH0AVX",
-	"2qAWk5REv0ku8FIbN4mSXbMyrYsuGDWNYgQewTuupTjeRTotuSypd795YagJBPTGon2UzJlZM+aY1Z11",
-	"y8gGzfpaisLKYCBvrLIl/m63mpWLKZlZa8te2FTodvL+4/mVkOuSFfaUGCmJLuW63Dg98OLjy5NXf7W3",
-	"9ppyHIkj9zpbp6kn2cR+f4IckzRzvKLUL152X2FmLdXVGM/De/eolUIyaQeQhbQmGVNEMTQjUdEIIpjM",
-	"m0jPvZZ4jfs1lowWYNDYPyhgavxccrGqEVbLSmvt133O37c0Z2u7c+6J6d57DXysTrn0oqgdwLOzo0k7",
-	"rQG5fM5yeZ2SdNEl13GRNhrMe6OaPpnasYXgKwPjX4BXf3d4JzkTIoK2Ysg9tHuL5WWKvwquYbGb2HCv",
-	"qGiofVwbanhuWVro5CYXXjsfYs6OJg8Chhb7loHP7GryyqnxIm284mEGao0yfLpXW8L2SasfrebrFekV",
-	"FUXJvHwCV0pyggO6ZWynWCljT8FCqszadVRswNuWtthZ8AntW+959Ch6j53x23Or8kVnWnQuG2OloHsR",
-	"7jmr9xtNaiVze9vD1UeJYGuykhXL0FxFqbJjblj9TDG8oQhtxVIR8/Gu+LB8uccgCVN2Aj7bImtsTdgV",
-	"2buR0FaR5JrYaYEjUTBQJNH3gjbHQsmKOC4Mxwa5KJu4YSZ49+K/3IuJU7QlHvwpd7wXH1G/8JbPk1JE",
-	"liX4aBMCTDFWXM43Jsgz1Ae4MN8/H+HFiV5Pj9yI5Li5/UN0E/QNgM+lPv3TYsHAV/BKigVfJrRQy5q7",
-	"LPG6/cmLliu22T1G2eTm0VI+sr98pK94/UjCO7R8VEs7W4XRGKuE1nVaOYpcsxitbUTBlDPsz3+6+EBO",
-	"zk7J9TPnLddhMl3/jf0VyalAax28xuho2va1HTzzlTT9Z4a6aYF3SxMG9A6hK+pPfPo8XrFN0jMkFXcO",
-	"PX9GvFWTeZcgE9dcSVExAb8sqV1RewZCVGzLmGrHqBmoeuk9KfhiwZQl7jUtG+eW6azQC152Y/was9aT",
-	"xjXpu2rQN50elt1YIwCfaJ12uIOgxpZcsCn5qaqN1zAdYXCeyQHhL0kyr6UqdA9TgoZW4GfBFKPEbZwV",
-	"aXZb/IEIF+bO9zuX4lh+2zralkX8GgJjBCoic6YOvg9b7Bx4Zy7sdzz6B1Nf/1lWSUXZmVa/yUYJWmat",
-	"PVdbvVIby1EdA9v5qoKdDZfirocxl7X71yj1xE7vlaw3Kc1kJbUZ1qFaR6Szhu0v7Z2MESgndYpGgfNb",
-	"EGavjaTOPV7GpCxYy4enr/2s7ASmBEnsPHYwJ3u70kLW9vKHY6gjLcJpFc5jinkXu9JmLfaplS1JcsWo",
-	"cQobTCl5xtN6xszSk4vl7BiD3HbcbRpPyczagbNjImTHJcHNlMxgofiF2A1s5Y2h4F3khthL3z/LisSj",
-	"lbzGR3XLjEa6KBiYOd5biooXXkWBC7gmBSuZwUiSl9Bubd6OtUYVztX/M6XEWAaxH3h0TZW9+7T9kuXe",
-	"i/A1+9Nr/KL950n71fCj/bLldKaqNBed04Uh9s+gjx35G9OvxhqtrQrZcbv0aTjZBG7py/a1YbUShrLa",
-	"64JZOzpvFNwueK4tZ9lzT/RKNmUxwhYE4xX51q271fF2JpZ58dEnyUBU7AhKe6UOOKFLuSRMGGXnP99E",
-	"PJLLegPOMbbizvPirbIzxUB2gIoCm+DtIO5PANo/I+iftrB65JiRyp0xO7u0NUTzqzT3OKFuH4h1LmeO",
-	"pG3K8ZKvz+dSMqqsfOBengFduxFF0HuJkWuqClze741UTUUaYXjpZ5jTZrkypKkHnTJuvJFn1LLMW/8J",
-	"+8Pf3WfcH/BT9pjU4+wtxWi+ovNyjCfEGTjOM9PUScY+rWqpDOYevOV453UZPESsR92p8ffOm5Kl7tZG",
-	"MyWS6ZmtymZcoqYL9VnlHy1JWpbe6bzfexVGGgqO70w5GSHvic7WTEFGTM+fIadwvxIVfSXzo/mXB6Zc",
-	"VKlgUU/AOJvUVGurzI7bwzP/dO/pu+ZWSmchBKoyl5EmIemG2ulh9pVXv+0phd/eQRIYukzo0bfUmx1z",
-	"BMoMELvuuIG2Q9s6v/2csgm7qXFGu5kL/Ia45JYxEv8Ac5Xq1eGMgAroyByFu0r3L8NfmuUqlQ2Lssnp",
-	"RC51yt2YcFFTe4usehXdRqd89SmFxU0gvNbPky9pKp0nYauGhOmMeJEIiev1pfPpJ6c939xlT+96JhSj",
-	"OiVVx38BrvfPeabWK7lf1lM9wSeH9tXkq9Q1ZK+oS3st3u5Chgv+th4Ha59UXBw8MlxSdxh0mcxQOim1",
-	"JBxGIDAbl8AHbiX4NSvInC2kS9VZ0WtGIM5M5owJb5pB+ktClzrIYenvhYNJU3fCBbck0JwePPBLepcB",
-	"ozyuA8Z87d66/biKGepj7QcM/M45qG4/cJxsdMDAF/jaXQaGW+bSimyfC8Lx0bOOYBjpW0xmJoOtAp7L",
-	"soTLIQreu1tuRXVmjVf0FuONa2hZbsjMxV1wijO0tDShmlyxGr8RDmP0bZ+5RyuJmV4VfvSKbcjMPncJ",
-	"2voMLAC02Py15b4AxxnlIWbMZsFqSMzMfS46507iHnCX6EMCn8gAH3Ui6nmAotpzO7xuz9+WFtqw8Xko",
-	"kYP3sDO0Tonj11wbLpYNZlcGP227V8BOVu0oGkbsnDJXb2WFc003paTF9PZ379YdWzSszbwbuGjfuryZ",
-	"7UwAX142XJ7WHpS54sUSmFQTasBlaPnPMMx9Ukn1qlCyrofzYbuEjEZaUU3c++5WazOFDFXj/XO9xiK6",
-	"3MdPzp5p56ZvM4XSJOiLTzpjLK7uc7NoidW/l+9aht5Sm8z4UwGGWCKD3H2c4N8JsN41LQkXXpPMUPj5",
-	"4PWMYq5jGLbhwjx7mtwD+8Jd9Fx3fDqrnG8Mu4MRtGveRrT424cP5MX0iLQPuRIArsiaK0aYyGXh8inu",
-	"a0a/y25Q3dLzB3vIfcXj0zso7qhaJAy0A9wSPZ6errtr2DTY5/B575y52xmisjaXtOb9LkSMckxpzWfW",
-	"RtbM3E3nhREXGDscl+sQohuXcZL6Aa8dlPEdIl13EY3wET0Q0weawmnvpSmWpHAzLEmDjrSVa++Ta+EG",
-	"RU+2EJB8AgUPyVnjBaH3XF3hRmkTxd2LBLN43XHuiHB9QBzbJaXqwViBXAs/7Ohimujivr1i7Rz0u+EE",
-	"DTl9LjTCVUSww9buwy6JbLJr3l+Y7//qYzPOwA11vnorK5jb2VbgCyfvMdfK/l1W3GBWmA/aYRkLQhow",
-	"MpM1E7P7U7dcpMEdmJYHW+b3JE+c54Rk2JEwQyLRsH4X+Pb25pDe1CAxwdyI69DsW1NyCm5EQGuY0ry8",
-	"XPCSzYJO07U5rPLKojQTYQ8LpvGxa6YGsgp7GSQExUcYmPAo3D2FvIsCkay6vBsvOF0OVzO8fYeaVbDl",
-	"iTO35a3evSfLpdxlCqiJzghVSyme8iIj81xtapOR16d/+enig//vI90sFvwGYD3mV8Xi6SP/9zWkMuFP",
-	"kDZQvMiIXlH4n6dPn+N/X3wP/332w3P7Cb2iL548TTKG98sP602fQBip1u10a9VH09Lcn+a47eu0JHdr",
-	"6mcC7ygZNsR2dXVXRDxOswdL4vO7jpp5YLaD/UfRu3eYQr/6ectNbXdlaEsNhrS3NnTFUukDf6clt5sX",
-	"53e3yZF1XW4wEedOSqsvneyphceqdU0KtuACMvsCUBDmoP1bCi/yFatLCoql1dLkgjCqSg6FHzB3faeJ",
-	"2gtn0N23VzR0l/eGl4w4kAN05GGGx/ZVCKqDYgtw00nCaL7aToo92G0G1VOXPUXv51DqHrwHwByt136G",
-	"TjvIRXK/Ml3VER64S6gP733dBzQDZq21rLGW/QGyOHvxAE5CpS+heTm1m3Wn7Bk7yiVkq9r/HYSDwGyd",
-	"LUVHyyTxI/SNym6Qz2O4vltMxR/GoUPQtwEHsmi/m/UinZ1oKSUbk8uKHbu8lCLz/3CZgLTNdZbXTClA",
-	"DfIHL6Ih5OsCg1sieitw6vTz7VK67Rch1A3ltmglbrvtEUxGx+lMK1kW2pVQ2P9esRrywikvQUm3445M",
-	"bUIi/ew+iD/96j6LP/0VP44/vPFD4I+/wEAdWqdqsiC/8mD1sEiqh5qXDuVl27UHxR4uZ4wXzmSCIsdD",
-	"jL6EHmxp4YYduCrja363piTAlfWUs+51MB5gFcvLUua0vJMf7DP46S6pvgywC3earPselJe5KoeHmbhe",
-	"UXV/Gphjin6e+kDLkg8rEfsPkv1IImj4V7axl/SmTdFrQ4hkTk2+cvARs47yOwPNaYYO/UQorjP3RJ4t",
-	"JPgkbsqflJJKO/u7476J8wJQwj3IDW7Nv0HnXjuL4LcRcm3v2bQHD4Ty3g/aSdWgLWHhPcCTgKPQJZN5",
-	"cAZXQOnyYxEPC455ogh4axaX4/xkYS4ws++QHx6+5gUI78jVfxQgCPs5ciTrAK/UJRZAKMVZV/ALvLR5",
-	"kc4Xa2qmGt2R+4cKt+0M01DpNSLj8a1ccvGBpbKBO3AUDkJj8uTp/wk19n1O5+80OT3zSCEYrVet/o+o",
-	"TESKrpXXkmTYFRDvWncCvzhXqJHEWKuSepeuC02Drutf7wQGwjezgbTeNIaoVA5G1A4LZg2BNCZtdnyI",
-	"ycX2J0iPWo5/fX9+9LApH9iAJb1pUPo2nLbuJlfRjQ9dpGMkpXRHZ5Se10HKS2h6TjfY95kPdq/c8lpX",
-	"zZwd/F50WPeSYr6xfOWqLHoYoS871JM8HtPTLrV/79m63xsaH5kUzx8CxTMoTKw+3ou5IKuaGj7vQ+f7",
-	"6d3fPCyXj4mdnJ3qZACkA8nwdPps+uRJRp71IX/kUg3jZL06+6gDwNGrs4/k90Yamqpdbf2PspmXkUOm",
-	"hTUsqKGXBU/r8X4GUiUmBLjBVi5a0wzcMeiN0jK/Yka3lVocwhaNuBJyLUZGOFP+8L9Irxf4bGsulkRv",
-	"tGGVAz3LV9yw3DSYOdkSfSmfTJ9+P/2BlFw0N49pVcTjRoaLuKwdwNzu+D/LNVlQVwAC6WFUXyHaWFeH",
-	"sgu1WmdUASwwJgtzp7A/RDNhmMgZuLNGYvmNiGw6x+BokWXtXY9MnvpixSqZzjuxvydcEMAFCAyJzxMA",
-	"hN7hydszhI9KbUPoRPd7CnPjUjFabFLyb7ODDwiPwvXv/BboUl25bYdZb9WPYd1TkS5Ia2rDK3YZgYqO",
-	"WOdBADktMY6mT6dHk1HAZDFGTiTl4MztTDoSEF1x4OVUYJCY91LCtsNnQ8pbvCj4/+MnP/zwbDIKVmkH",
-	"Bn8/SboAQqmZA259EdVS9U598GbK4hjDEMTbL6LcON1svV1ot5ZNaS0r9LC5jJFdrQWV0T3TCXhf/bl3",
-	"e74QMet9YDX1Ex9rhHcrXNnCDKWT+Js5JK/kQL7gF/agzAeJWAcz3aKp9ED6QAUOKWl+pdu6QaqWVjkG",
-	"6zSeWSxXlMS8HYCcBbD1RrP7LAfZ2hyg4iDtB0KgCQqcvtYtKFVyG+DKlO0eQKaScbjyAd5tcFcqenOK",
-	"f3wCzQQGPZ5+qr2LLClWnt8+PbPH/NPsmilu0igpuqkqqtJ/M9yUbOTBCoP419pPZ3YRvcvG0MDuwrko",
-	"2E3iCpJLAn8K2yurioqxWWsuNrH73aM2WvGE0BLvYUDs1xl5CudgIRtRZOSZ0yug2JgVIzJ3cSnt4L20",
-	"AHj6wdw0h6hhTds1L0v0FICc9qiw21ZTl6qYe3Qnr3Bun7+EAM4dvzPkswi5fJeHnIArxupLWnYBuw/3",
-	"R5eRjnDboOJ2rCASG7IRBh6/U1oz6wl81EoamcvyTh9337js9QTehxNuMPk3dbNHB/nfDhX6nnM2HF39",
-	"9m1Toqu3Rhzad6ShVpEVr2TlGtwcksKzYA74dW/fD3gQPG9XLKG3n0KPigX3iJvy+iDvl5+J/37fYrFv",
-	"0e4qe4XOXmlya0HQQ9FB+bDnaEZnbou6wXGL5TqyBwvXvn2ZM2UOPLZ7TpvddkUXC3S57mOVD+7ROx0+",
-	"e/Vc9qf0p89mUm2IICjcwYsZIqJKfPKiXdziDzd21wXo2G+Ya31DtPHn8yBncTvQWbIKJyiZ41omtIct",
-	"YRwYaWgqicX+equVlm9OUXJtRigy+GWvEveuEyp91LgkrX5VLfnt19ySf970mANQYLm79FdYeMkFqeWa",
-	"qUdy8cisJZk34CXsKPnjJ9amTjTVbQAt3WTx/T5a9iLQXXFRpBqmDTRvGi5zTMgcnEm/dYkf99Csaf8T",
-	"OtguHUhjf+sfKwQKQvsS77abaGX3FPgDMg7XQrYX7G68SRWYG2P1c8orhODpdujrASPd4Zah7m/ZhNUy",
-	"Xx383tZi8SPZANKpXSuAednVHKqujFM+gFDo1dSGbnRb+7peMdE+gn7NmtGug2mEsjKspITlJUGu/e9H",
-	"i+GWWh2HwNMX3+8KirCJWzka9tcBe5pfM2FVCQPnF7wSLSwaov2toeuZ1Gyc47qPC3CxQ3T6i6Ipfe5w",
-	"vXTFyuKwF2SZhOluoRwjNEXEwSuxg13UfuIuOaFlEuGyDVlSE/z2hYsg3D6h0+dS+kTEpaU7hDLnjd4A",
-	"gDM23dsL4NxfUdLZ0wTvL8PvD+J9ZJF96X7u40PzegcI1Z/BQtrPVDI6cY6VgLXAUXhbw2lw8WmlsPIk",
-	"2dJm0g5NyG5CX+ZWgyfswkI3rtUPPhiBxRpFhXZpE6s2cnsQH+D23aHmkN2YZI8OZcLmsBtDarpsm264",
-	"bjPQ/QT+cCcIxfXh3H8u13t5Hz48uPkN5px3N7//xu8vkR8gXoduPhSA3VvuSjm9okkI6BMy56aitZ/C",
-	"k6Onzwk+vL/0ve/WcoMN0fMcCjoTbgiZwiB/IxWZWWkPgLpOrH8XWgrchTD3LbtWSc91vIDU9bh7Qx28",
-	"kLSxMctl1QIRO6U3btQQhQg9iDXX4Lcm/9Xt5vMMgcmpYeq/p2RmJdTOZ91hx3Ldtv/ObCmFfTgCIgZh",
-	"zUQBxQIlW5jwLatXAtYz9qrCB/zet1lIrJRi6ZT5HUJC8gTOos30bZ8yikKdDjdES7KgakpOkOsDVrNw",
-	"OKsooS1x9ZTMCmxP5qbilwIxuPVOi1YyCz0AIXG4ULKeHbvmt5IU0rfCAGq3tQ+BQC38V4yu7xUQ3Fmo",
-	"TbzGsDx4VSBK53Qj7A1BIRvKp5QhEEkSKb+niVXf6eMip0qEtpb3B0KHd12y1CFuOuIJBXsFpIRaEvQ1",
-	"QQYN1Pw4NBvHN4IxDOyGPk108Bwerina3RwjMn61z3lHHU0rsnicgD/s1BqWWV0A4P8EFdJDAJKjqL1Z",
-	"exqD2+0Bg8LOON/Vp/ZL/4SC2wOV555HbDzLiaGcS7Gc8WumSNVoQxbM5CsofPRp3VbCqO/aCiMY4E7b",
-	"e8idr9p1Hqay4O24Fb5++nyPFuPvXz/s4BZgE8GHVeS9SZkqVm2FnBOA27IO/Q9bTXniNs9WiDqpRqQC",
-	"MKm7Vtj+f1byPJB0GC8WTn0qQU+GwaEeFHyxb7SBBLM8ZyGRNYWoE5K4+sLhPXgGeJgv9z40HGNi6pqn",
-	"7ugZACPZi7qgejWXVkmBVMsW2+Pd3z58SNdqrBpjee+uwYBtC1hqVkSHAroHICRuonZq20fiFtqJLrUZ",
-	"Ye0u7VK1uxFDHODq5QaQwv64Qy5bGwuLP9k7Hwd/lk4lpm3jNyttSkmheyX1DWgSraqTHZlfbkwH0xCA",
-	"ZBWjReabZ4q42it+BtLUxqbw4OPJrktxRQEmg3dnkk5U7IuXWbUeo2UuBCGcugSZP3fJLd/2EIQVhQ7J",
-	"OKe+De0F80s7Ak5ISeesDJccai7pGPVYsLy2ljWuAB0OYvTiyI1vBYCPtfPEWYRPO1dIL93kNftcqRih",
-	"ODuZmGj1yND+L2p7EuUeYp9CLq4OBNf6PDkgfoH7Sa3Tjs3DNNduHs3+UMt+6q9k1Uf90GfnYOpvd/+C",
-	"dY4h1S+LRSrccSKItH+JeuEhRtkW+IFXGh3gBHT5d0nFXcqPws/yk3IIWp/2zTuxwzL8fvQWt2TYR1b3",
-	"8SF6nmNZ1N582v5rpiMIejXBYji7FacCEe7EVIQUm0o2qUIrxhFEUUA9rD25OTR2EKDa5/YjC+jMBHzK",
-	"/dkuPHgN6Chi6eyDO2n+c9mIvVi/XBN4zrcAu2YK59OW9i4eYG57IbAS0VbXTio42IQ2jBYA2etbmt0N",
-	"oOjgq0LTCmHML6Uoe/Ikduj2nQbMJY9jQkKlU1hZ7MZ0vkM7yJ0W1197+3HfRkcmw1bjq60epCC91tR1",
-	"p6KNRjcr3WWY0bfWiPN5L9dUfN73XVLJu2J4oropE3Kk6Kbb3cLtdJM7UIX7hyTYs5oE1VX7hwPpDuTZ",
-	"G45znx+idAA32lYR7ynzHds/3rN7xPdJukx5Od+3Hl3X163ja4IXNZ7L4FSKOsRhcfpO3eEBNs+Bq9jc",
-	"L2UW/g7bNTx6guxjcwJ8qUhPbsAhYDu/hcbZ/T7NHpnu3ZmNwEbKxZ2EvK8pv8URRK3rLs1Efr/fndf8",
-	"3z3V8/PWXxFvKjZohp7X4JYI7WIRiQ9AfC37Q1AA3AtQK+ds6+p+z8LtADKDGHtoiMzb+oXHS6goPHW/",
-	"lL3X+hEUL4M3ym1hzJb8miWjVtjtp83jwWwg8I9ooqUyDm3PZ/Qgr26Yj8wXrOTXTEUNKWJmi2W91dGg",
-	"XNJ1O5/2F1zc3/7cJ9raoR6qB0VQGzmZLwyehrTr4+j3zKyl6ut0i38kc2bWjFk5WgGGoPcCe/RA7+eC",
-	"fIo2obJiVDcKe1Xvpk+XMr+6lIuFZuay2oOPgcNCgFbmV5CZsmK0CKzd6W8LPmI3djEStwTQ2i7pkvVO",
-	"BSA6whGVyvvUQ9Pj1j+9HYkMs6e5VbJKViwrZ/2MmJqLXRd9FeLorPdPtcXPbqvazhBbm3Vgk4gwDZVE",
-	"C92aRQ3ZMfYKCHUp1F6yjCozZ9SExjJjiWDF8qVRvE5u0GtfZeBTrzuDBTbB7Ifwew1oeSNnYD8wvAUw",
-	"hHOa3DPxYfAhwsPY90v0nVBbWP8OT8YT3OaUrbPVK4eSHV8iUIBdopSSFk+6dYS9uwfPvjjg4bHPVvTm",
-	"MuBYj9hJhDe5DIGq8a9A1vi4N3pVPIHpHOMKL1XreN31IVB91bMtt8CpSYOo+PETKDJ2HVu07NLJzzDe",
-	"oCywk+cdv9WBP/q488wK/V7vr2r/cFgmrH+xd9iAtLjbpvu6pwo37dI7axt/RAGIWrEFv0kqgddPx5gC",
-	"PjxuX3h20As9uDm4sGF6vIK6sgTQW6BWIiHizjjbvTiT4dvDs05XpfZhaUb7lWEwX6oxG5ee5PDMLnAB",
-	"Y5t9Q+31pqfnjx86xZmA5b0/Lmw/7h92zZWjB/qWci4bw8YW5I4IvH7ZutveRiHU6ZaXFKGfEqlH/gl7",
-	"Avc8ovoAm/aX8o9D/Oh5Oe00HbyMgo07Nsuo7Tk54mkm2i6QYx7vaZ74Ee6pqFfiSPWOi0XJlyvTnw+2",
-	"f8vsU/u/E5rDpP+846TafWzgCyPeHt8iMI78RNACXUyBltHCpnTYa3tOqVVG5N+iol9sTLqWs7bOUWKf",
-	"su5x3T6bMVNHLLhHJtwX6EBf0+Y/hfTruZBoXaeBRamh+MsDLqvbXUd+JOiH3r+CdNRpKC2UtuhZW+GL",
-	"GCILDDrfg6OUS/A+bMb2edS8YIMAa1XcIgLGY7RgCqtxZQk5AdqwmsCnAiQ7IuIrecUEJNpEfpkSCqAj",
-	"aMzoq1JZ9smlMDQ3PkH6sAypdCHYdp06VhWHOrCu16htmsnUNQs1AOlOxlxfXdpDnPRCvONlyb3je2EV",
-	"thBncrUw9n0XLDdkwQW4JQkla8UN23JTQA67fd65DsZeJhCXH06oDDlpQpK8bLRhyiUjSQFjprMrl8lk",
-	"0T72AX9Yjum9rsdklORr2j47rtPUwnKSYGsiBTswT27FqCr2b0nrjekk58GZckRmRSidxeKsTpxUsGs8",
-	"DCO3YiUr1vqM7i1n+idteGWvOI+O61FzXWArrhcWjBUYYyxk3WmvYycHTbIgRw4RLnaEWY+Chwd4KNTq",
-	"jjjV2zjGPbD3A+ihLo35tj0+Qtr0pxRmv/Pi7vQb1T57ei+JKqpS3V87UBCO5F1EiJFMhIdqxIHmLtbp",
-	"TnRGuMjLxmWAay6WJXsED7oH0oe813eEIIljTOjoa8NTtiTpeih9OzbkYOdFtZJKN3nOWMEK2A9YRs9+",
-	"KJnq+/Uz1Z3dcCnyXkK78+4BcaU02ihat9Sckp98vtMuoPYB2f/ZZCObPQD6sXDiuo26+Go1Wg3u4a3A",
-	"cgOf+QvEEbJVTHDm/RqPVEnNNIi/EayOGQ+jn4YM4ktrco0SAh3AqfD+YaOZ0TZieP7yEAoUjaJzXvZB",
-	"vDqc576/jB1lqWRTX2r+79sRzoqxg1ZlLaNDnq+VrLjuE0NWWTJMHPRFzSDk1mOVakOXozdWb0R+GZXV",
-	"HvDarbzhEUu0lMkmPvLS0razMdGSw/piJm7Zvz12u0zrp51Y9e5OBCbsMtjWQe0VIHFXkkPqOQ7ODBhZ",
-	"n9LFocJalaFI+nBeyKg1fJG53ptDYShF6U/gVfjgSXkYENot6d87ixbfc7twGP5Acge5iEZ1azL5vveW",
-	"RBgYI0fTJ9gB32erJW7eSx+NHSmm8CXNhDnoBefYGh3RxDSKQycX3jtgfjUFZMhDh/KvjR5piyO2iJ+Y",
-	"R4oMHfpvTWJ7+duk7+O4X3kKk4gGgPJ959pBmaMPnt6X1/s2ScTbHWOAGpjxvAm5DYd7332l5a0Rtg8o",
-	"tKwP6G/94Mlxh5VvHuK831PbmWRViEW+5dqMvnVeNrw0LkaeuHBc3JWlsOgChs246FNon7DTHtJ3XXLN",
-	"/VCFQadHreS8RMHctpR5t7n421t0NSryBFvSPDl+9uzoe0z6BiubdpJNogzdFYbMxnwu/X5PSVIlwQWW",
-	"M2EQCtYFnTXLFTOaVFRfYbJSO3TBaUlMXneHPY6uLOKxDveFqWFdHlgIp5likXNmmSnZoy8v9/fSK9/w",
-	"krnElvCdBB7uGkCh8JHD/JCuPSjkm/TWfkWYuPa5zPkW7ais4IYV2CbKOYldwXs7m30ZJW5pafrVJc+p",
-	"STaEQgTf8IDVM9oGKzpykWjWk9HpW5INdptztbrobPOfhOoL7MrjnLTcHJghl8uaD/e5wydwaPAxgVNP",
-	"r8Djs6KdGuotH24KEc/XHWeQoY11bYAKNhpv8WdZJft3I/iFTncZw2odyxmaLhjGY2QdeawfpHc/M1yx",
-	"Kt2fp6Ww38LePWZVbfjt99iu+NLIS7vifhcau2bKeWyvGKs1oeT3RqqmAiZwoSDHDODNC4xtZK19rfXu",
-	"vajbqOTuycE+9XJBZt4xF52lKY42CxA+XBC2WLgmoa1EpY2Re0+4n0Zgec+iW/TJovPY3cG0aEDgjpc0",
-	"v2rqzh3zhw+oT44nT4+efv/oydNHT7//cPT0+Ojo+Ojo/5k4xdA+8DxKvDjyVWzF5PjJU2iZ4+qPj1xg",
-	"vZgcv3gG7ZaUq4GYHP9gf/SCx75of15TJTB96x//2lGiwux6gdHmsCiQsBUttlpZ7kk6wXXt5BvjH0I+",
-	"+EgGjpJSkrqsOzSIX8YWhsjGxH2vuQq1TVIBEiEj4GohQkKCumV/aHQ0NlboN+j2E9pWv+05h86vxejk",
-	"l7xsCndr6vTxkoovuaAlqalZhXAj4sLweJMfRPwJafomhlPAsJtixDVzA5wxvlgwFQBzCLauiGOj2CRS",
-	"N1UIkIb2bQ+xCgipDBE5Qdt297kgds/njXGRD/MZCN+KjF7+hDA7m5OVlFc6C1QGTHou7K/aKFjBaEFK",
-	"ZgxTYw9ImxbWM74jAjynE434xhZXePm3tzpsdMWAF6E7qaVMacA1M4fOshXDSb2ZkpoqY60CJ3ChWeEd",
-	"MFe8ZI9WE3YkolkrpyOOaWVbnLEVVpC+A/GDvZBMh+QrpuGbXgWUDY/l7GrT0hBOvW5hXwp7a4dx7CR2",
-	"n3Nz7gVB8eS5D3/xNqmH3MV3dv6eN8Ju+gdF88OCCwcUpScNvjNqVh7rOKdlCTVgFfZ1SUPsHeiVSO/1",
-	"7csFWTDCU3S8gKUlKEjLctjysg9E2Tf4FOhjrV07RltRqq+nYp8DgxsNVxmCUvfRfYGteQYXYZ9hBa4l",
-	"C510AccHHPAbDzu7XI5e0BDbtNewZyFv3u1MH+6+NF3sn8iiET7rKpTI4xYUbMEPzrZKV5i8sTPt1JfM",
-	"pmVDZ2lG326T4bwW2aQR4Z8F13ReoldcbTWCiVjdfuLRNQXPpLUQHJ++9Z/BHz+238VfvG6/jr946cbo",
-	"KU3xx8NgURvSPHPMH7FQ/8k5yb3nJV51WPPEO6YgGdi5AB0NRq7crtmd0myCKw4/ovMs/PgTjBB+dNRw",
-	"P1sj68LagxeGmkYPJHVstSng/w6gQWBPfoenD7QwTFEb685pM0F6pQo+ghqY1blcQHu0wwiC0vWLo7hU",
-	"bVvLKzgVBMIboa4WOy3g6BikQxPMSAfva7+bEahYZQXBv1BsVwbEWcuRJad+ij/+mKym2/fiIPVwzu7B",
-	"WDZ7/PhDU2JSValBHfZ7FQyl8OqhQx2U9YEekssR3Bo7B9uEYMvCaGK0GZV6Sk6DD652bTkOYe1uio8X",
-	"BQu9ETnUIqAdbXXZxSKJv99zDf662rT16bAQwDWZM1I7jb8A0s+ZtYU8Rs1u0vEGnkLoXFb03Jc+2WjP",
-	"bQl5zc4a24h8LIkwfaR+cdR7JMWOGKiZus+z56bw449ja4Y7OVF9+bo6Yjn7BimooQcLx046VYKnsam1",
-	"/6hDt12AqoJ/GzlOTZe9a0KHQcT9sXPTvugFP2ZYrmRZIIQCWspjZ9AmgqUMThEhKrQmMtGNuubX/moA",
-	"yBl/5EjVp0QpBlG0XpiFi5rmjNCylDlspaXnooHGJ8jlsadB1/YMAQXuKi4S+W5p5AX3GJlv7DmoaT62",
-	"48ZWelzfkXbPuFWlPxPy6HpuA1qW4cC6liojJ7gRef89jTlEcE3rGtL1sYwBhU7WlxIwAPbgk/X6iNF+",
-	"/TYo0X+ilL4D0vmsPI4FY1KHSmotKZ0Y0rE+MG2S8dyylOu+8lEq9PoQRNoTaKN/Am/t9Tn5kdthkpNX",
-	"NGfFGaTn3M1PtK+QNlWwdQ4BQpJ3RVmsYnDFdowNKFaXjUnqFEVT92Dqca1TR7o9Ci5Jibjgd6RL1opd",
-	"c9noYHiPzru6TEP2DrTK73WVDaW6pBHlzjBpBS/r+Goe723zz8apGmcfX749vfh5b4APUiESbezbTXVf",
-	"SDHm398lsE+hSCilSkHxkLVouTY811Ni1QcN+l+87u2+t2UZtaYYUwbFaD3y0ZJqc+lG2MrVGzxGgt2E",
-	"9xLFH4zWuJ3UxEV57MaQJVVzqzS0y0IbaOz9jLQfndlOG832XWRFhGaUmB58Y+xN5moeU0JEA9Z0Ryd1",
-	"T2fYDeGQPggBrqXoZTTFTKMEC8DSlqkoAGXpjTbj8BZRycivRjf4TicduxkFc081ArSHFdVEzl3EJVj8",
-	"t5xokyTGW6v2O6YBw8jvsAsMRmk/4RyQDTO30TP85ru5uJMYSBjtWRb86J6ft85U1jn324ycEkX2+i2a",
-	"MtU9ZymVbAwXrA/ZiRom8s145wzQrv0qxlfXFLKpjLTbO+jiGDDr/EwO9sE42ve2CDIrxWihR0Q4Imq1",
-	"r3UGSFMsPft/7QO2cddFvIHJdzTLG8XN5sKqWT4DrOLio05VK76nFTrha6r1WipAabcGnH0lgJmDygaX",
-	"NNUQn3LDroypJ58+IVRGou3vL3hCpYDekr7aMW7luGLkp3d/ewSWkeHzkpGTs1NNCgnHDdoQTMmspDlb",
-	"A865KWdYe+cQlKXLFDo5O53+U/xTWPv35OzUPoN2I9bY+sWEHpehzxIUMzBhh0GDkJZa+ne9yzxXDErX",
-	"aRk+kEthlCyJllYx8vFmX09ODSWoGEi18ca2FOUmfmpbfiHOcE6F/YuYkp+UksodGojoy2JDZn/80yec",
-	"/3NyTKbT6acZrPwlXBw6QrXTwfo3sEqdESo2fljsZeGkP3n+5IVravY/F7+8x6Gwv6WrWrbrBSC9Tc0y",
-	"8vzpjx78VEpS2c8611Ipl1zojLw4OsIkixdHz6LKeV88qY2sa5eSgW0PsdzdVb9jmfL0n1AIyXMm0NmA",
-	"IY7JSU3zFXv0dHoUJQFP3nomgTFOzk6jcsrjyZPpET5uaUtrPjmePJseTZ+BzDQrOCePaWNWj40HE0v2",
-	"Jz9vBNK40zUCfBpSFUxl2IbJPnHy6i3RslE505kDNZACG+CBv/K99FzscnPx4rEEhyYJOoShiyl5TQ2d",
-	"U+28duzGMEC5dJ22AsRjW4n6e8MA/5Jqt7GK0RK3xx7pwAWnhVVwmDZvJQJnOfSzl7LYoF4JG+9wPnzu",
-	"3OPfNJoxaM3ts/Xg2x8As78r10Imo2NY+6GnR0f3PzArcOhdd1loSCgXmIDa7Qdiyd3u5NSy0HOcYGrc",
-	"sJDHvyqJOvDzoyf7n/4osPKD/xt7fD8/erb/pTdSzXlRMCwu1k1VUWtQwG4SinuNiU7WHgLfMWgdhi4x",
-	"IufTN/6VTW4e0abg9u7MJS2Zhozvm0d+px4pCYcM2Ubibfh4HtISl8wkk2QaJay0dpknztVUMUOtiDyO",
-	"JXMGcvuKbXRG5tSKEI/glhHES0MsDDwAkUSekg9tMiGglnChfYo89HKEgAHktdq7kZWb3QPgEiwP4kSZ",
-	"G2YeaaMYrboc2RaQcEHh0t62LZOc6FO2PhfT2Dd+3P/GuSsX6DKZpRh48gFgBDc04q13/lcd3qLlmm50",
-	"krOAFZCtouY7dh516TNEkhL5Fyt2HaJM9CJIvRnNKzYtZGV5YoY3mmBrx2YeCHi9kiVr8Rksf1klNUJJ",
-	"x+AL17qxsvgUVCQQ93DtAe4wotrb67CUYpm5exhEqRXlruaiTTx0SByYC23UxsF+d9nyHBf/KloXXFiK",
-	"VsyAs+0fu4fuWl6xDsBOlyxcaQOI0CsKzXjsnqOvswC6wPpAb4C1ZfY+vmIbXARMB8sv7GD2ktl4HIPj",
-	"iYKxvcJIca9ccfyClpolUBH+tXPmnvehXq+7K8EESNyTP6lYvtMJc5vvtQ1ZUcPzDgmi8/YqrmDBQzd0",
-	"wpDX90ruGD1ot9rErFgVh1digBlRkJWH57bqYYQZAka06/PuW0UhytEiLnVBuQ6jxX1SAJQqivtiow69",
-	"Rkule3xe4TJdusQDqhndgXrEe8AG+Sq47y/MxJr5dxo2qenwnOOiJLddc7Z2VrNnt8eFCg3CS5ZCzfYa",
-	"SZSO3Wn/YuewcSYYVyASkAmCpOYqdAtXzLfV6WOM13Y+F1iW8WV5AwG3ILgfQZ19FYxi6UdgZxHSyC5l",
-	"LJO06mTWc7ufKVZTxSK8Kntrlwzvrth0lMoZOiBzrIEZSRDfww0uESRvRgqug+UV35dSeBwi1YZ0yNHN",
-	"j6/If33ULNjEWN/53xnwpoY0o7Y2TxSk2CpHCR7WVnpl/kF+7ZWY8DSmVDstRWrm81xee1pb9uSiCeyP",
-	"RWhgWltNI1DMUsslHETeZMJuuHHa8wz2b0YWnJVFmypmOZbolVyHytmlAqS+D13lhhesqqWBFnSuT5JP",
-	"ZMH2JtGS4Y+Y+jt8Lr/4mQSaIMoV1sMBMiJmUnhKfB1HFOjZ3t6Hn85YiP8mHfZ58rx+CCqCfU53T6jD",
-	"+aIV9NIPEIOg5uD5kWsRrAk8gp07CHTTneeCUuFac2VktpAqZzNkRFxUt8sUFGnpFkfMgXlHagVkacHJ",
-	"wTf8g6A/93Lu/8gH86HEI3xmL8r4KyzCRfsmdXJL/ZZr+g6SN3d9I4Fx2vhj4LYxR2tFRaGJvGbK6dt6",
-	"xeuo5yc3mRP68fFB2dxeGlSnAQjxLGAfUX/G0Du+FJB5CfcmlPPG944Hov0NSLSkXLirKrq67dk53jWN",
-	"3VWx5SYGyevu02z3MpWq/fdWLmjmEW5nQq5nGAwAEEM6p6JA9bHqPcNvYRse9BDjEJ/cMf7ipxY6cbNF",
-	"R+H/Jo/vW+aDKbc4wfC7R8DDKHJHHmtnQD/+w158n4bMn3OGmiSNbiroz4c1qdYm39G9wulxXn5UrVzf",
-	"Lww8RVfZfGOvT1Yuern/jb05/REY9DS9ByBbWrHgDqqpWbXeoNAvJr6mYt9QxcVbJpZmNTl+susiHe8Y",
-	"chdPW2z9NVxBz/e/8V6aN1A1eVc/EvR7plhoi4LY51DsOQYjuNta2dcumyB5bX2EmnSuyXrForsTK9KZ",
-	"qqhdRbkhpbQMbbSDhbCM7u+7sXdW7IsOoc8VdQYLDBApdwgb7QKg/n2uiL3H8M77sPeiihdDfdiy72id",
-	"O1I96NXiB/kzq4hgBItys9230NPvm3TmwrbgyaPIi8jo96VEggNY73XpIg5LF/Doim3aukyEQOHXDj1l",
-	"Si4c2hQgKQTEqS6H/+RfeuWmcUdWG5VBvDVoIok4yYWwrM9ounc1EK4NBEF9dNMzvxU8AKdxoFc/9rPy",
-	"qpbYGmiIBTDwBaFu1BLs0cNXWdF6sLDdrXemBmiM0NsFOt1CrMxnyIEN7tGG2jS9ssAmFAnBeAqjPrx/",
-	"vjNOD1tADOIrc857PxQWPFZ86Til5SBc+VjWeTynJl8NZL+4nhdE+qw9uGqh/zF2qOjcmTkVZA74ZYAY",
-	"cUzgWEfwJc5hA8AsoBMXBFDcMSvQI5pYwemKIKbkVFzTkhfuU/YRn+HunEnAxi4pQBYQt4TqKswFe/ri",
-	"e/KOv+xjxZew/oe5oOMRPvPtjEN/oGXJWe8BkI3JZcVa6XDFBTiDOSTXfoOXMpLF5590fPfetTDyKEUX",
-	"sTtJmhlMjelz5nRkrr8L6rrcgKMCjL7QDwGUI7m2Z6pWLGcFEzlDfw5UhRahQ4rEvj+MqpKDdgt8rF3S",
-	"wgb2Ep3YeIxkay1Z21FDZkNZwKuQhNzNZMB0B5jT86Mf0aHkCsdc3lqvkAd6POTJwhG+yMl6D1BUY8/V",
-	"t36e2sQtV2yKmWdENaVL38KErlscLp+t670pdkq+HWL6oL0qpXZ+UP+y85RySMEVLmPT/lMD4qdXhFtQ",
-	"wkgJm5KfbrBZaqdvEsalayZSOTwww7du8F2vSorS7SOP/YvQqXS8V6RdrHYT+1a9G0BeK7fe/e3Dh7Du",
-	"iLegifWICNcOc3lEy34RHqiMKJUYwd9ijsyl7A6yDTk1jgXBdY7OEm58zDZETlmEzdnlswsj6y/JZNhT",
-	"7FtlM8hyuA8ea+hKyqsRmVfO+fWddqhAAdQOEw+BR1zJHKYnApZVMSXnOAGUebOyoZd2xJkTuruMY/ce",
-	"EWY+j9nu0GxGWutu8V+JYQbmvaX724b6qY/iktgWczzy+A8EC/jUL4JmpaTFDOTLDFGKZkQxWkRgUg7r",
-	"x2V1OugqcFcKD8nVKQp2JRMuMdVnapAZoiHNoDNYlG/lc7OdYNJTMnPgSDMspVEMcJDIDCIFZUNnVlEN",
-	"P01vZigfZwiuNAsvcAMJ0QgRJmkB6NbkJ3BfIWG6qSeHM/7Fmpt8FcCWBoMdlhVb7IZEtIP6IuD+eMf+",
-	"Q+GwqD59yvbjeEUVRi6JB6mrm8WC3+C1jwBzfem62q/8wUM0br/WVPsuqf8JzYC4kBRMMDxchEZiY5TU",
-	"iDTjmjH1mJZUVfqgywVfieHSsYFf96hAxxH8+Oe4IsJwY28JxXRTmuno7YDe9H5LssmLMVzyUdBryksA",
-	"fosrLSfH//hX8g6g6Eannm5tbQQEhBHTzm2cvnr8BxjGwwLfrjUUup2cnfpiZMyeQiro1vfadSHoUBXW",
-	"ddOh4wyXSeay4A5sAEoB0Q2MFS2kYDVD95+H17XCxyVW4ZO+CxKgzLZPhXa5OJsXR896mExf7YrihLj1",
-	"tBqUXkl5Ncb9cMfSnru4H+69qujPdDTOG0GoSwBEtpDpvMTEEcEW866lSPp0vFbWCJOCRUbWd5rkNF+x",
-	"IhT6+YJIqIpLc+ErO9ZJXj6Qv6rtezaKXQ69VL/wJttd8DQ/efW2pfu+/eWOsIN317+ZkvbKtLus5Fr3",
-	"bSD3vboOMYPbV09fp8zgB7rq3Gy/xrtOSqgCjFvijdnmfh3lwushhq25hoyl3MNz26sGUfTkghy51A3d",
-	"FtYDWMYQQ+hbccQvi4VmdntGPf3WTvDuzDOOZwD1u4dParpkfzKNKPZ9ycVoyS+rijqIjwFXnKs8A1EI",
-	"qd34WqL7OjS9EbksXJmEaJv5k5MQrgwfWDJXIAKF9UFTck3UEXjW8IpNyQlgIlCr3mQRvjipKODsqE0b",
-	"zhFs3ZsvBPuLg0++ApXlcOY9cc2r+yrlHOH5LW62h+LhEwjNRVwl+0ufdzgYWgE9zkvKqz1cjImfMoLD",
-	"8hkYiM+L50csiQZFHE6QLytai1BkwRVRbMm1ZTm9omqbs+1M7pOvM1JLrfm83IINCa23dhn8Z0uTV3Yi",
-	"D6hl2UFeIdm/AJvb0f+iqL13Bu/yAD0B+wLAmN42A2fv9N65GWjSXqx6DPvWTTmge5+ARHM8qALig+fJ",
-	"LW4kDQblkHsXzOQ++5IJYy3UDNFq5xt3jfVy0FlTlg/MQDDEF2KfURf8Q1zWrYfICyAXfljyaybcNo5h",
-	"G0zJ2SP2rDTDZFwArWndy/4c6CbPGSsCbm/k9+3njXMY+oG549yt7y6mnKMRJkUplttTX9z/1uJUuxD9",
-	"UfF9HnTkgU294vnVIQliUd/RKEiY2rK/2i8/3F6hwowBzm/Q6oY8hwPssBDs7rXETrEDHGoDP3/4cBbi",
-	"nj1G99vwyc9lOId499fsJpY1Ey1ph3fN1RINoOFEJawLqdZUFR056nRFZ3mMFKYnhTVpH+5o2u9D7t2d",
-	"TmZPAeqXtBmKItRyyZ56m/5NfvwHLwbLxQ7b6+TOvubakn5UqRfGhRK+eF583jIvs73FBwbs7vlOddVV",
-	"+wqrkhttFM/7JTDawo2wu0JcmpNBD+jaowy6ligeGnl3i9+5QR7aH+Xm+TWI3ouVXDvlxE16eJvkNdOP",
-	"obBhWIsNKCgIbqCvYsgkexrpFcOy7RgrZEouBmouMBW+rboAuKPIlwUpZPbHHiPpnbxmJzD1h5TfmGrw",
-	"RVxJWG+yJ/l2+gCyXdZtq05f19XhgDFcNWfLITiNC8Bcle1JD3DUoLnj6FPywf7W1UOGdFdkI2vAtSo4",
-	"hnpbcC/3BYfuNMBCL9nDoYP6Mc5dpdsX4CI7/AX0kOtLQ+sSCsB0qCBcFL4zvwc0Vr4Y2e/OvbMe7AWh",
-	"oem05aTRvHa5p8TnZ8dbWAYIvdPtJy7tJy7hC7M2k93NIIMGxIiZ6EEVf5MNINRCcMZag+iAxOQAn8ME",
-	"0rEFJO7mCDw/et4ixDmHIzjrsUg+Yl+M+c7tOPtY+CELfLb4WH8pRv5lsRi4iIO5393BpM/xi2rPyObg",
-	"ZIcNh2ZH10wB7LEeEVFGrsfGN/0M/8ZKbiHXRGIpQDhWc1ZKsQzudcuBXrIPIGD1898rnMjD8p4b5Atx",
-	"3jkoeZ/9LsZF30IiuqZIdxGJ+Ilby8Rb89HnEGSvXOOqL8pNe+uqvCiz2/FnlGOOO+8gyITrN7UXq9V5",
-	"7H0Ot0vsA+Ry0ujeQMp7VFYfdENhjAFciPuXClgk3cYxuMBI+F7XaE1dj9u0OPgVcUxiWaOzLnRjhD3i",
-	"YRyl733XIphCaTxo7W28A4JoAlMUoPtpgWBVICjMWhImltBLBfMXOv4eryuFSK59U7MS5kc1meG7j89O",
-	"/nL6/i/TqpgRXNmc9fgOzlwJ7EMJGfj+van99546ifT6TgeKPkRIhhaktFYecB3aFfrKtwyBYH6FZe4G",
-	"kKAYw3bZQ/wL9Q6XWLc4Sm60BcjaNU2XTVkQWteMKh8nws+iPRmBh0B1SZp74AUHznGbxCv8wJn95WfM",
-	"xsNRL5AkX2NkIXJvxRsFGBG4iUn+ySZ1k+QTh88Zo5ZMyYnw+e2uAmjVRsSQaYOLMsgjAOLrU20umNli",
-	"mAeTOvEw32IsMEaOP4wHtmSIHiU95g0vzSMufFl3XEzi8eH6pMPnixXieF91pNDR94DUSffG41LS4qCo",
-	"PfbRbxPwsFm4kaoveo/kfWvHeeiT+83G8C8wxHPIAX2MpWOfY28/4kj/2d1b766sx24uNv4acFpJRf4m",
-	"L8gT2LunWes6Ddvs264jJHz/3rqhHtCTgBP5JvfUUQ8C0khuFwEeJZ0Vo8UlFwW7GZXaDle5qrDWrwV+",
-	"DinsvttWKZcEvuqQyyX0FkDgP2iK3+3PP2cLqTqWZJpTrKlyCpN9YFcBDtJzMcPCHspZwLB6nrtVDm6d",
-	"V6wGELtDBpUDXUTBi/Bn1B/LA+jfDvm1nxvMpsfsQyBCR03dQ3rZGHZQAdGCl4apO1QPneOQ30zxEKzn",
-	"K6sdwk3UPs7aYuFrops5urEU+NrHsM+lXIyybeBpdO7f0NwAq3AdOOpXXhY5JLR7sEJ2U1NR9N22yEi/",
-	"LG7FSm9g0Hv0hPS0x/8ayw9hn4Y33jls76nC1OXsfC0lpn66X/Um60Dz/dv82StML9pQzjdyS7gVfWX3",
-	"RJsTMtpL4r2avSzz0edUXTF0aWnfzAirYU7OTn3Qrde5iSPchjlOzk7/7hpZf06B8dX6vwMrqEYYXrFH",
-	"qHjb94IDew9DQCpYHzcgBhXmYDro1JyWpUv2BAPcyqpcigIbFqwYVWbOqJmS99izEkqSFSOllFdcLB0i",
-	"he8mYL9GuCFGyh52gvk99PEfzIcLaNkPGrN1qfArXuOI+7dtXD0LV2TFl6tHa2qgjFVd6X5K/yd3OhVc",
-	"WtKmi4+c3BCp7O0xKgZpqOHa8DzIVh9hj/CY0Vzs2yoc7MGPBQ7zFeyVPU27ZO2Qcs/+ecNqf3IU1JC7",
-	"DCkQehcfX168Oj99+VNcFMGhR+S8Ma5+XUj73Mmrv/ZsaRj/4dyT7RjfooMSS5DcPtaYqCxHq9LRa7fT",
-	"p51v8j58MBedyXw7Sna0rK9N04535BB1O35vyBETOMtzz37GuKVr5UtY5NG0v2ote4cNqDv/w1zQiBG3",
-	"y4Ur+yfMmlm8qxeEtvAr39UvnkqaWT5Go/4H3O0O5Y6dK8VVP+29VEYmlWC4xOUV+c7F84aXxXZqCXYT",
-	"UGzBb1iBZSMzVv1+czmbkp9oviJKrgmPC9lDFlstNUdYAsxSoo29qowv50GUbeiwITakacnjQDCZyHkq",
-	"bdIei3tKbRnkMky34Lo3294R+0v2uYpyVg4Gwfb5DaHPw3Caw4cYitrDRevt3g19Df2cYPEc54qMIb0t",
-	"1dDBfv/Mh/EHC6fxKWDVzPWYVqH6Cfn2C3fPdGu2giZqLvBNduDTfek1owCW93HguWO7tsU5dD/pIJxi",
-	"7+OTV2/hb1mnK4n+juRMGb6wAgH7G+/m7yGU+8sNKdiCNiUkmatoYP/ptm4u+iQkgV+c/uXnj2dwd1pl",
-	"HB7eOgrYGyXqEITZwIIxa0s4LoEM0DAc1x7tffszgOwglvYz0GZYuv53Ehu5Q08YPJg7EPSgSrT9be04",
-	"2tANANc0mrXFgeiKQ3K3qdJIF1ZMyS+i01IXG3+uqBXt0WbMaF7O0rQIDSvxINtxYUywd2TFTafjXZst",
-	"nhYd+4TGrxDhlG4B9ivspi6hBgSFQArMfb2iVuFKKKJMNJXlcgp4tjFD2B+3Owzuiwk+pD107nas70rD",
-	"HW7bx4Ud/jblFWDCw5oPawnZEVro5RmQWlF2d+idixh+HsQNlCAHq8nx4HvhAIdyuwMYOY36/Gbg6enH",
-	"Jfn/gX4VARrg6YP+D3ZgjLYM4ZicM+/J+lMgZfbcsy1t3U2LKXlfzdXpU5SSgJfuVyO58TG2SRrAEnRw",
-	"k4sGxDgObunGhWFKNbVhRRb1yEOW8bgZrnN0W1Ze0Stkoco1aAoIGwGNte0YHRqZhj0ir/zTgM7RtglU",
-	"LNxuS2YIq2oDJegJq+AExo05dSzkjd6a81fCMrhghEiwr5XMME/Su7DOYhCE0hFYW96xkgmu5NnZLxcf",
-	"yGMUZjPvBe90UXD1eOuVLFkruFz3fLpBB4OVU6KBcJ9c4N5YWbhxaC+wYN1J4yP+0rI6xDVTfMFBkVHa",
-	"WEMWqTMkSE9ioQyaCUjrAlWQGBm24LrFiMG6T6fExFiKeJK4tYtwS3ql6RuE1RzUU14DLlU36B73zgyQ",
-	"GHGb9Cn5JWhO8Z+gJfuc4Snq61jj1t/Rc5wmPDle0FKzILLnUpaMJnvpvHW5nnPFC5hmgOXpLCXMHvsy",
-	"07Lb7d0EnN1KGuZaHOsp+agZNG6z6iLYldSEF7kmSylYTAPqpoFovBQKQCP3uVQugRta3KJCis3m0eXh",
-	"EC/SxNJNxS7dKg+j2b++Odhpx9fFSxADfRqm03h4e0Wjh8laJPprsIzvhVZvKC8bNRTiDDdyEDPOvltQ",
-	"Xvr2yyHQaG229YqBjkfFBoQbVjhj/+dpj77hNADclNvdGoZywYohFD2UYl5w4/OtCMM7H1qFaFJRh1Mc",
-	"olmz/zVr3dDuz/hsA4C2s/998f+/eDzbFbPQYeTcT2+PoD3Bj0ZRkNR5x7/eq8/o/o4fpjj0Wnbtver6",
-	"ekMg+Ru17Ny9ucNsEYcHztjTUjIbdqRLgYFDRODeGi72pWMvHHJGN+hL8tnMznVepP3cY/n3fdhdJdcA",
-	"qKOveN3HxxLDtMn76iizPMyrpoJ/Ow62ZsESHcfbQ7+jN/bpiMF8Sm9qaAhNp0d+cmTHxq/BT0fxXJ4k",
-	"5vKwnhKk/MiI8Z/u/OzGCg45DQXNW91lOIzgtbnHf6BSdbkHU/V10KNjEL3WExiUbFTBC3d5RHiObQPp",
-	"bmDUPu6wQPwSd0/VayXr3szyRJQgLOpzhArCAql2C/922jimBHQqoBmyvEf0+tWGmkYfAtyD7mXn/85I",
-	"UxsO/uaiUExrK7ILZlDfCrg+ILOQvQbwud/LAgAOmweNSkaj7IP6+fxixpf4+a7KnhqHxSWDP3XvnhaN",
-	"onNecrMhlSxYhvg/AMOELtXc8Gv7V5/u6Hxs1JCVLAsdrA7R4oxmzugEQeI6iwfJ6QQS3cQihryL/AfO",
-	"pNHMShbDyk2yjbj6DJwSDzOQYoyZi1+QYcanT45jH6No3s8+F2BHo94G3TflHDybNVOk5IK1KHM1za+Y",
-	"ySLvjkPILKILzIUQrRBxWXdg2EJrPmgIPZfg53eXHDClMzWsAgi1DRmhbjB00aCRY18cUhd9t2k3KcUg",
-	"QCkl0aVcl5vMfdKF6644eDfAp4V2AuGCzCquNStm3jsn2I0BKuwy7QeFXqG9LZzbQp8eDTC+UPsbiWa3",
-	"s9DgmcM+/CHaO+GKCnrVV/fntAL7fUeB/eH753sV2OyPnhjcVoMq3GOoLEfJB0w+JSf4Dx9Nwrg0QEqF",
-	"3iP2xoKDpTAIZTmACjJnweU198EhHEYPWL9dv2BFb7zS8/zox++zezV+bx6J4pa5f8CrxRnw/9i8P3da",
-	"MjTonDBAJwt+tgVycz7M3xsmcrD7SoCLw4bvMMg3aVMDVTGJx0mWKBERBKE7e2lFjjYFN3YXyjXd2AM0",
-	"wszoKnvIwUOmxYWRtW578DuW3yktDiLKzrov79V+6wOO+AWlHmAS3ovc+4/r6TOZNgBCE/HfLUybbETV",
-	"fCMABd/xuAusQt4o5trIsmDaYCgs7VsK3P3w2djnOFtUIkZKZFzZl0yuHLeJB7hKGg1NZzDfsqZar6XC",
-	"fLc0LKDGgNVCqqU0hgni38GLSZZF+I1PqfTDJwQaM2d+yDGOj/tIj7z/3O/3bB1WcZdkkZhumplvRhTd",
-	"6Yq/cPZ7II694QWBcA+xzHubCNF1tdeWr1gl1SYjS6lkY6wVBnhp1ohqrOIb2ankDeVlaF/wI2lEyTSK",
-	"xBkgBs2iHOO+/OK/Vw9peP/93Z/J3r4TQ1j7/C/SV3lH8z/YKr+uHi/zgbSSxt1rS6rm1vbPZVmy3EjV",
-	"aajSCDtJxy+hKy/urVgSvdGGVffFI69wCpMHVZxgiH7ViVZWtbLn0K15odhXk9TmVuf39NB08Ovqca0k",
-	"ZGe6O7NXkJy55zqqUa1kzrRLfZ7ldTMj7nv2kbZnAAJMtEqqs/G3kp+dI0XQWq+k2RVErsBhl8HaQgfs",
-	"aIO29quzj2E2XPs5p9jQre1+7myfqZzXzSSbrBitJ9mElqWEIx3k7ySbzEsJzUKrxiBS20oxWuSKUcMS",
-	"Wcy7psvrDiJutN7srn6WJ7Gb5fuDfSxHYecxb4ZgHg10nVhKYqQsSW3nOsvIE7tnT/EFdmP6pluwebPs",
-	"j6f6uT7dE1v915cFY3f78216L+iVtY3qcJh2RVHSQ5GWTt3yvT/w9x+tgnT8j3/ZbdRMXfd7C3wUCc02",
-	"eLZA10Qh86ZiwhyTgurVXFJVkP968sPRD8/+OypXMUqWRMv8igFHNqqcHE8e05pjHws7Abe8P9LbbOUi",
-	"iDduNKlovnI+X8fO2Eki222V5jDsfVIvVy5zL8RJSkkLQFux0jj6YjenPvXpKLsRv+y8TNFHguW1+/75",
-	"dmw7ei3Etndfe9mm3/uUKxeDUAwPGnwSNd3ok0H5TYi9kOc8K30CbMWXiho2I7zCLtRYzemuAsxrjL5+",
-	"Ck8lvv3KZ3IGzJaYxK4f5u5rp8Iw6IqDGDpzZtaMiTYvFL8G9+QGbznkSNdEp5NEameWkTU0YcOG+m3r",
-	"O4he1Epes9Ce40pAOkr0gVzKK+48qzgfl8cVdTSfwY7Moj5CM7KUSDVo3SErFrVpxI+tEK6VzHze8aM3",
-	"SlaPfpYVc98Lf/gg3a+hwNW4vh8wtE86wNqvqC+g/o7ItcCHpvG3mKpmvoLpnC4MMUxVno18Syv72pSc",
-	"IO4QeusFkY0pgMPsG5CIiiBFuDyfGwu5z20httQmgxxAdwxfHD3rMCZWA38CiZbLqpLiUedOef7kxSh7",
-	"8n8ufnkPMvfpCJn7Qcp3VGywFnrExeE5cnTx9Htp3su1lbz/bwAAAP//",
+	"7P39k9s2si+M/yso3VuVc6poefyWm8z3lzu2482ctZ3ZGXtT32c3NYJISMIOCTAAOBptyv/7U+gGQFAC",
+	"KWpe7NjP3lt1Nh6RBNBoNPr1039MclnVUjBh9OT4j0lNFa2YYQr+9ZZrwwRT72nF7L8LpnPFa8OlmBxP",
+	"PqwYKd0T32liNjUjVBRE0IoRqoleybUgXBCzYkQbahqdEd3kK/vjrPrdmGOT14TdGKYELWcZkYpwE32J",
+	"FoViWtu/11KZ1NtPfvjh2Ww6ySbcTqmmZjXJJgLmi/+TTRT7veGKFZNjoxqWTXS+YhW166m4eMvE0qwm",
+	"x0+yiR12cjzRRnGxnHz6lE3OGFMnZ6d/Z0rDklMUuMYfiVzAOk/OTjPy1M74WZjV7w1Tm3ZatObDs6I3",
+	"vGqqyfGzzM4Q//tpmB8Xhi2ZChN8VXImzOnr9PRy+JWcvu6bDT5wyYvBOaVp84aXhqndgU+IkTXPyQJ+",
+	"7xsZf73FsG95xc3uqO+QbkQ01ZwpuyFKrnXf6CV8ZNQ+PDmC/xftxlHvbvyyWGiWmNz7zqSIkURf8bpv",
+	"chK/sod3983lrGyWXJzZI707IfwRDmtG1tysLM/a/5WNIbViC37TN7saXj1o4z7Zh3UthWYgWd5INedF",
+	"weBQ5VIYJoBotK5LnlM7x8f/0njm2q/+b8UWk+PJ/3rcCq3H+Kt+/IbyslEMx0qcA1qWIKaULBkpJNNE",
+	"SENoWco1HFxZMwXjTiefssl7ad7IRhSfa3qKadmoPJoZu+HawFzsVp6zRaPZ/U0HTu++Kf3eMG3Immqi",
+	"2L9YblgxJfaXuSw2ZEU1oaSi+YoL9kgxWtB5yQhTSipyxUUBc7/ved9qzu+lWXGxhCnnKyqWrCDsJme1",
+	"IesVNbD9FdOaLhnRdKNh5h8FbcxKKv7vnekbdmMe1yXlWxNPMH13iq8UK5gwnJaaUMVIxbW2E7MnT0mx",
+	"9ANfU15aan5usuVUWNabM6KZumYFEXI9JefMqA0pqbHySxEpCBXSrJgiQhYM5vyrnf3nni3XhItrWnLL",
+	"ap+89AHxcpLnTOsTodd4PdXKHm/DUfjQ8HcmrAT9xwTEwMQOJqyc40shFZv8tqMTZJP5Jn3PuuPrtICC",
+	"5dxqBceEEpSWGWoHr97aS5Hhv1RTMrsGQomRV0yAAmR/WNCynNP8imhmDLd8kZhJxcuSa5ZLUeiI+/D2",
+	"sw+sV5v0HdqK7X/Y9WSeIFvfbJcv5/Yo2W+e5OUbXvYog351xNhThWewlLRghV1Adw8Wya+czLUsG8OI",
+	"VeQsp1lqIJclKAD0G7xqPYGBqLyMPxNfljFBYGL+2ykSvGx4afD2TLBWbvg1i8g+l7JkVNgXrTy5lKpI",
+	"aUxnUnP7n36y9lkrKfD8EHgrs0q0svxAqCFPpuRkrq1ut5AqsBmSPlwihl5ZWioDXNb55nQS6TNPdsmS",
+	"TeiaJpg9Ek+kYDUTBRM5Z9qzvmd3r6pbhb6ghs6pZmHKHJ5VDKSgkAI2hhtW6b0XF3z+PWOFnaKbNFWK",
+	"bibbwuKPXY4RzpAZPhPObog/lvmdTXHEq7LRhqnXyt0IW1ur5BKtmEVg5+80KezTgSDrFZ4b/NmKNrt9",
+	"8Iw7/10+K1hJN3gx9TH/zD1zWTfzkuvVzN9xGg8WjFG4w4r7YEjRMLJhBu75DankNbOqaizvMzvXfEXc",
+	"V5m2s66m5HRh1QFmR/8ODj6jOlJndFNbEw5GA+m3sdy8IcgF1tZTLHyzIFKUm+406cLeP9zALV6yhUmd",
+	"5WxSSJGQK7+uGCwAZLMlqqWw5a6SmVgoRKfVE2uIxIGgvzesYQUuxh7Hllw6sydCAykLopm214Im65XU",
+	"rH3fLl4bXpZEycawgpiVks1y1a4/vVohTXK1FG7HeSnzKysuwrKTYtRPamilYeI4y3hn0jPTXOQwtYVU",
+	"FTWT40lBDXtkOByt4fOH77q9jOYXbUoWTsDAgfwfmRLRC6lyR7QFbUozOV7QUrNtTeM11zlVRbvO7zSp",
+	"mKFWlqU5xj6UsoXxUPjjn+PcMnBjWEnzf1dSm1m4+4PPYwGi0z3u/B/2Hfv4sf0nuD3YDbVcPDmesOr3",
+	"m//75Ghq//8TFO6Dzo2OxLNTH6DkW0bxVuuSUsj1fkLCu4RXFSs4Nazc4HGfU1G4Cz4wl/0hKaRSBP/U",
+	"P913QPHE7Yy0TWxSS/RIRMe079Lak/n4xbP/c5Q6U1TzFDN8UA3blvWgattlOl+NJnOW00YzIgXzbFBy",
+	"caXhTCurKaYZsJBrcRkO3tbIvAraaUmtri+FoblB0z9Ws8Yc2GzCU3ePXc7p64wsmbDGNCuIs64cQRdc",
+	"aYNaTFIS/UtygZfauEmU7JqVaV10wahpFCPwCN5xLcXxLtJpyWVJvfvNC0NNIKA3Fu2jZM7MmjHHrO6s",
+	"W0Y2aNbXUhRWBgN5Y5Ut8bvdalYupmRmrS17YVOh28n7j+dXQq5LVthTYqQkupTrcuP0wIuPL09e/dXe",
+	"2mvKcSSO3OtsnaaeZBP7/QlyTNLM8YpSv3jZfYWZtVRXYzwP792jVgrJpB1AFtKaZEwRxdCMREUjiGAy",
+	"byI991riNe7XWDJagEFjf1DA1Pi55GJVI6yWldbar/ucv29pztZ259wT0733GvhYnXLpRVE7gGdnR5N2",
+	"WgNy+Zzl8jol6aJLruMibTSY90Y1fTK1YwvBVwbGvwCv/u7wTnImRARtxZB7aPcWy8sUfxVcw2I3seFe",
+	"UdFQ+7g21PDcsrTQyU0uvHY+xJwdTR4EDC32LQOf2dXklVPjRdp4xcMM1Bpl+HSvtoTtk1Y/Ws3XK9Ir",
+	"KoqSefkErpTkBAd0y9hOsVLGnoKFVJm166jYgLctbbGz4BPat97z6FH0Hjvjt+dW5YvOtOhcNsZKQfci",
+	"3HNW7zea1Erm9raHq48SwdZkJSuWobmKUmXH3LD6mWJ4QxHaiqUi5uNd8WH5co9BEqbsBHy2RdbYmrAr",
+	"sncjoa0iyTWx0wJHomCgSKLvBW2OhZIVcVwYjg1yUTZxw0zw7sX/ci8mTtGWePCn3PFefET9wls+T0oR",
+	"WZbgo00IMMVYcTnfmCDPUB/gwnz/fIQXJ3o9PXIjkuPm9ofoJugbAJ9LffqnxYKBr+CVFAu+TGihljV3",
+	"WeJ1+y8vWq7YZvcYZZObR0v5yP7xkb7i9SMJ79DyUS3tbBVGY6wSWtdp5ShyzWK0thEFU86wP//p4gM5",
+	"OTsl18+ct1yHyXT9N/ZPJKcCrXXwGqOjadvXdvDMV9L0nxnqpgXeLU0Y0DuErqg/8enzeMU2Sc+QVNw5",
+	"9PwZ8VZN5l2CTFxzJUXFBPyxpHZF7RkIUbEtY6odo2ag6qX3pOCLBVOWuNe0bJxbprNCL3jZjfFrzFpP",
+	"Gtek76pB33R6WHZjjQB8onXa4Q6CGltywabkp6o2XsN0hMF5JgeEX5JkXktV6B6mBA2twM+CKUaJ2zgr",
+	"0uy2+AMRLsyd73cuxbH8tnW0LYv4NQTGCFRE5kwdfB+22DnwzlzY73j0D6a+/rOskoqyM63+JRslaJm1",
+	"9lxt9UptLEd1DGznqwp2NlyKux7GXNbuv0apJ3Z6r2S9SWkmK6nNsA7VOiKdNWz/aO9kjEA5qVM0Cpzf",
+	"gjB7bSR17vEyJmXBWj48fe1nZScwJUhi57GDOdnblRaytpc/HEMdaRFOq3AeU8y72JU2a7FPrWxJkitG",
+	"jVPYYErJM57WM2aWnlwsZ8cY5LbjbtN4SmbWDpwdEyE7LglupmQGC8UvxG5gK28MBe8iN8Re+v5ZViQe",
+	"reQ1PqpbZjTSRcHAzPHeUlS88CoKXMA1KVjJDEaSvIR2a/N2rDWqcK7+P1NKjGUQ+4FH11TZu0/bL1nu",
+	"vQhfs/96jV+0/3nSfjX8037ZcjpTVZqLzunCEPsz6GNH/sb0q7FGa6tCdtwufRpONoFb+rJ9bVithKGs",
+	"9rpg1o7OGwW3C55ry1n23BO9kk1ZjLAFwXhFvnXrbnW8nYllXnz0STIQFTuC0l6pA07oUi4JE0bZ+c83",
+	"EY/kst6Ac4ytuPO8eKvsTDGQHaCiwCZ4O4j7E4D2zwj6py2sHjlmpHJnzM4ubQ3R/CrNPU6o2wdincuZ",
+	"I2mbcrzk6/O5lIwqKx+4l2dA125EEfReYuSaqgKX93sjVVORRhhe+hnmtFmuDGnqQaeMG2/kGbUs89Z/",
+	"wv7j7+4z7gf8lD0m9Th7SzGar+i8HOMJcQaO88w0dZKxT6taKoO5B2853nldBg8R61F3avy986Zkqbu1",
+	"0UyJZHpmq7IZl6jpQn1W+UdLkpaldzrv916FkYaC4ztTTkbIe6KzNVOQEdPzM+QU7leioq9kfjT/8sCU",
+	"iyoVLOoJGGeTmmptldlxe3jmn+49fdfcSukshEBV5jLSJCTdUDs9zL7y6rc9pfDXO0gCQ5cJPfqWerNj",
+	"jkCZAWLXHTfQdmhb57efUzZhNzXOaDdzgd8Ql9wyRuIfYK5SvTqcEVABHZmjcFfp/mX4S7NcpbJhUTY5",
+	"ncilTrkbEy5qam+RVa+i2+iUrz6lsLgJhNf6efIlTaXzJGzVkDCdES8SIXG9vnQ+/eS055u77Oldz4Ri",
+	"VKek6vgvwPX+Oc/UeiX3y3qqJ/jk0L6afJW6huwVdWmvxdtdyHDB39bjYO2TiouDR4ZL6g6DLpMZSiel",
+	"loTDCARm4xL4wK0Ef2YFmbOFdKk6K3rNCMSZyZwx4U0zSH9J6FIHOSz9vXAwaepOuOCWBJrTgwd+Se8y",
+	"YJTHdcCYr91btx9XMUN9rP2Agd85B9XtB46TjQ4Y+AJfu8vAcMtcWpHtc0E4PnrWEQwjfYvJzGSwVcBz",
+	"WZZwOUTBe3fLrajOrPGK3mK8cQ0tyw2ZubgLTnGGlpYmVJMrVuM3wmGMvu0z92glMdOrwo9esQ2Z2ecu",
+	"QVufgQWAFpu/ttwX4DijPMSM2SxYDYmZuc9F59xJ3APuEn1I4BMZ4KNORD0PUFR7bofX7fnb0kIbNj4P",
+	"JXLwHnaG1ilx/Jprw8WywezK4Kdt9wrYyaodRcOInVPm6q2scK7pppS0mN7+7t26Y4uGtZl3AxftW5c3",
+	"s50J4MvLhsvT2oMyV7xYApNqQg24DC3/GYa5TyqpXhVK1vVwPmyXkNFIK6qJe9/dam2mkKFqvH+u11hE",
+	"l/v4ydkz7dz0baZQmgR98UlnjMXVfW4WLbH69/Jdy9BbapMZfyrAEEtkkLuPE/ydAOtd05Jw4TXJDIWf",
+	"D17PKOY6hmEbLsyzp8k9sC/cRc91x6ezyvnGsDsYQbvmbUSLv334QF5Mj0j7kCsB4IqsuWKEiVwWLp/i",
+	"vmb0u+wG1S09f7CH3Fc8Pr2D4o6qRcJAO8At0ePp6bq7hk2DfQ6f986Zu50hKmtzSWve70LEKMeU1nxm",
+	"bWTNzN10XhhxgbHDcbkOIbpxGSepH/DaQRnfIdJ1F9EIH9EDMX2gKZz2XppiSQo3w5I06EhbufY+uRZu",
+	"UPRkCwHJJ1DwkJw1XhB6z9UVbpQ2Udy9SDCL1x3njgjXB8SxXVKqHowVyLXww44upoku7tsr1s5BvxtO",
+	"0JDT50IjXEUEO2ztPuySyCa75v2F+f5XH5txBm6o89VbWcHczrYCXzh5j7lW9ndZcYNZYT5oh2UsCGnA",
+	"yEzWTMzuT91ykQZ3YFoebJnfkzxxnhOSYUfCDIlEw/pd4Nvbm0N6U4PEBHMjrkOzb03JKbgRAa1hSvPy",
+	"csFLNgs6TdfmsMori9JMhD0smMbHrpkayCrsZZAQFB9hYMKjcPcU8i4KRLLq8m684HQ5XM3w9h1qVsGW",
+	"J87clrd6954sl3KXKaAmOiNULaV4youMzHO1qU1GXp/+5aeLD/5/H+lmseA3AOsxvyoWTx/539eQyoT/",
+	"grSB4kVG9IrC/3n69Dn+74vv4X+f/fDcfkKv6IsnT5OM4f3yw3rTJxBGqnU73Vr10bQ096c5bvs6Lcnd",
+	"mvqZwDtKhg2xXV3dFRGP0+zBkvj8rqNmHpjtYP9R9O4dptCvft5yU9tdGdpSgyHtrQ1dsVT6wN9pye3m",
+	"xfndbXJkXZcbTMS5k9LqSyd7auGxal2Tgi24gMy+ABSEOWj/lsKLfMXqkoJiabU0uSCMqpJD4QfMXd9p",
+	"ovbCGXT37RUN3eW94SUjDuQAHXmY4bF9FYLqoNgC3HSSMJqvtpNiD3abQfXUZU/R+zmUugfvATBH67Wf",
+	"odMOcpHcn0xXdYQH7hLqw3tf9wHNgFlrLWusZX+ALM5ePICTUOlLaF5O7WbdKXvGjnIJ2ar2/w7CQWC2",
+	"zpaio2WS+BH6RmU3yOcxXN8tpuIP49Ah6NuAA1m03816kc5OtJSSjcllxY5dXkqR+f9wmYC0zXWW10wp",
+	"QA3yBy+iIeTrAoNbInorcOr08+1Suu0XIdQN5bZoJW677RFMRsfpTCtZFtqVUNj/vWI15IVTXoKSbscd",
+	"mdqERPrZfRD/9av7LP7rr/hx/McbPwT+8xcYqEPrVE0W5FcerB4WSfVQ89KhvGy79qDYw+WM8cKZTFDk",
+	"eIjRl9CDLS3csANXZXzN79aUBLiynnLWvQ7GA6xieVnKnJZ38oN9Bj/dJdWXAXbhTpN134PyMlfl8DAT",
+	"1yuq7k8Dc0zRz1MfaFnyYSVi/0GyH0kEDf/KNvaS3rQpem0IkcypyVcOPmLWUX5noDnN0KGfCMV15p7I",
+	"s4UEn8RN+ZNSUmlnf3fcN3FeAEq4B7nBrfk36NxrZxH8NkKu7T2b9uCBUN77QTupGrQlLLwHeBJwFLpk",
+	"Mg/O4AooXX4s4mHBMU8UAW/N4nKcnyzMBWb2HfLDw9e8AOEdufqPAgRhP0eOZB3glbrEAgilOOsK/oCX",
+	"Ni/S+WJNzVSjO3L/UOG2nWEaKr1GZDy+lUsuPrBUNnAHjsJBaEyePP0/oca+z+n8nSanZx4pBKP1qtX/",
+	"EZWJSNG18lqSDLsC4l3rTuAX5wo1khhrVVLv0nWhadB1/eudwED4ZjaQ1pvGEJXKwYjaYcGsIZDGpM2O",
+	"DzG52P4E6VHL8a/vz48eNuUDG7CkNw1K34bT1t3kKrrxoYt0jKSU7uiM0vM6SHkJTc/pBvs+88HulVte",
+	"66qZs4Pfiw7rXlLMN5avXJVFDyP0ZYd6ksdjetql9u89W/d7Q+Mjk+L5Q6B4BoWJ1cd7MRdkVVPD533o",
+	"fD+9+5uH5fIxsZOzU50MgHQgGZ5On02fPMnIsz7kj1yqYZysV2cfdQA4enX2kfzeSENTtaut/1E28zJy",
+	"yLSwhgU19LLgaT3ez0CqxIQAN9jKRWuagTsGvVFa5lfM6LZSi0PYohFXQq7FyAhnyh/+F+n1Ap9tzcWS",
+	"6I02rHKgZ/mKG5abBjMnW6Iv5ZPp0++nP5CSi+bmMa2KeNzIcBGXtQOY2x3/Z7kmC+oKQCA9jOorRBvr",
+	"6lB2oVbrjCqABcZkYe4U9odoJgwTOQN31kgsvxGRTecYHC2yrL3rkclTX6xYJdN5J/bvhAsCuACBIfF5",
+	"AoDQOzx5e4bwUaltCJ3ofk9hblwqRotNSv5tdvAB4VG4/p3fAl2qK7ftMOut+jGseyo2hxSRdjE/7AVU",
+	"yGPiqi8zwrUsqWFFFvAKM5KXUtu/eBgLAM8wVsalL+na8IpdRmimIwh8EDJPuwtH06fTo8koRLQYnCcS",
+	"r3DYdyYdSaauHPICMnBmzPQpKd9h8CGtMV4U/P/jJz/88GwyCs9pB39/P0m6yEWpmQNgfhEVcfVOffBK",
+	"zOLgxhC23C+i3DilcL1d4beWTWlNOnTtGVak1SXUgvdMJwCN9Sf97flCxKz3ARLVT3wsTt4trWULM5TH",
+	"4lWCkDWTA/mCQ9qjQR8k2x2+dQvj0iNXoPSHlDS/0m3BIlVLq5WDWRzPLBZoSmLCEGDdAsp7o9l91qFs",
+	"bQ5QcZD2A7HXBAVOX+sWDSu5DXBXy3YPIEXKOED7gCs3uCsVvTnFH59AF4NBV6ufau8iS4ol77fPC+2x",
+	"OzW7ZoqbNDyLbqqKqvRvhpuSjTxYYRD/WvvpzC6id9kYk9hdOBcFu0lcQXJJ4KewvbKqqBibLueCIrvf",
+	"PWrDJE8ILVEBgFYBOiNP4RwsZCOKjDxzCg1UObNiRMowLqUdvJcWgIs/mBTnoDysTb3mZYkuCpDTHo52",
+	"21zrUhWTnu7kjs7t85cQObrjd4acJSGJ8PKQE3DFWH1Jyy5S+OGO8DLSEW4bzdwOUkRiQzbCwON3yqdm",
+	"PRGXWkkjc1ne6ePuG5e9Lsj78P4NZh2nbvboIP/bwVHfc7KIo6vfvm1KdPXWiEP7jjQUSbLilaxcZ51D",
+	"cocWzCHO7m04Ag+Cy++KJfT2U2iOseAe6lNeH+R28zPx3+9bLDZM2l1lr9DZK01uLQh6KDooH/YczejM",
+	"bVE3eIyxTkj2gPDaty9zpsyBx3bPabPbruhigb7efazywT16p8Nnr57L/lqC9NlMqg0R9oU7eDFDRFSJ",
+	"T160i1v84cbu+h4d+w1zre/ENv58HuSlbgc6S5b/BCVzXK+G9rAljAMjDU1lz9g/b/Xw8l0xSq7NCEUG",
+	"v+xV4t51QomRGpcd1q+qJb/9mlvyz5secwAqO3eX/gorPrkgtVwz9UguHpm1JPMG3JMdJX/8xNqcjaa6",
+	"DZKmmyy+30fLXui7Ky6KVKe2ga5Rw/WVCZmDM+m3LvHjHhM27X9Cz96lQ4fs7zlkhUBBaF/G33b3ruye",
+	"Io5AxuEizPaC3Q10qQKTcqx+TnmF2D/d1oA9KKg73DLUdi6bsFrmq4Pf21osfiQbgFi1awUUMbuaQ9WV",
+	"ccoHEArdqdrQjW6LbtcrJtpH0KFaM2qSrs0BZWVYSQnLS6Jr+7+PFsMttToOgacvvt8VFGETt5JD7J8D",
+	"6DW/ZsKqEgbOL3glWjw2hBlcQ7s1qdk4j3kfF+Bih+j0F0VT+tzheumKlcVhL8gyiQ/eYkhGMI4IwFdi",
+	"67yo78VdklHLJLRmGyulJgQMChe6uH0mqY8O+AzIpaU7xFDnjd4AcjR2+9uLHN1fytLZ0wTvL8PfD+J9",
+	"ZJF9eYbu40PzegfQ2J/BQtrPVDI6cY6VgLXAUXhbw2lw8WmlsPIk2dJm0g5NSKtCX+ZWZyls/0I3rscQ",
+	"Phih1BpFhXb5Gqs2ZHwQH+D23aHYkd2YZHMQZcLmsBtDarpsu324NjfQdgV+uBN24/pw7j+X6728Dx8e",
+	"3PwGk927m99/4/fX5g8Qr0M3HwrAtjF3pZxe0ST29AmZc1PR2k/hydHT5wQf3l9z33drucGG6HkOlaQJ",
+	"N4RMgZ+/kYrMrLQHJF8n1r8LvQzuQpj7ll2rpOc6XkDqety9oQ5eSNrYmOWyahGQndIbd4iIQoQePZtr",
+	"8FuT/+q2EXqGiOjUMPXfUzKzEmrns+6wY51w2/hntpTCPhwhIIOwZqKAKoWSLUz4ltUrAWQam2ThA37v",
+	"2/QnVkqxdMr8DiEhawNn0aYYt08ZRaFAiBuiJVlQNSUnyPUBJFo4gFeU0Ja4ekpmBfZFc1PxS4EY3Hqn",
+	"NyyZheaDkLFcKFnPjl3XXUkK6XtwALXbootAoBZ3LIb19woI7iwURV5jWB68KhClc7oRNqWgkIblc9kQ",
+	"ASUJ0d/TPavv9HGRUyVCP837Q7/Duy5ZYxF3O/GEgr0CUkIRC/qaIHUHio0cjI7jG8EYBnZDgyg6eA4P",
+	"1xTtbo4RGb/a57yjjqYVWTxOwB92ag3LrC4AuIOCCumxB8lR1FetPY3B7faAQWFnnO/qU/ulf0LB7cHo",
+	"c88jKJ/lxFBHpljO+DVTpGq0IQtm8hVUXPp8cith1HdtaRMMcKftPeTOV+06D1NZ8HbcCl8/fb5Hi/H3",
+	"rx92cAuwe+HDKvLepExVybZCzgnAbVmH/oetbkBxf2krRJ1UI1IBitVdS3v/Pyt5Hkg6jBcLpz6VoCfD",
+	"4FAPCr7YN9pAglmes5BBm4LyCUlcfeHwHiAFPMyXex8ajjExdc1Td/QMEJnsRV1QvZpLq6RAjmcLKvLu",
+	"bx8+pBMfV42xvHfXYMC2BSw1K6JDAW0LEIs3UbS17SNxC+1El9qMsHaXdqna3YghDnCFegMQZX/cIZet",
+	"jYXFn+ydj8NdS+cw07bjnJU2paTQNpP6zjeJHtnJVtAvN6YDpggItorRIvNdO0VcZhY/A2lqY1N48PFk",
+	"u6e4lAGz0LszSScq9sXLrFqP0TIXghBOXYLMn7sktW97CMKKQmtmnFPfhvaiCKYdASekpHNWhksONZd0",
+	"jHosSl9bRBuXng4HMXoB7Mb3IMDH2nniLMKnnSukl27ymn2uVIxQFZ5MTLR6ZOg7GPVbiXIPsUEiF1cH",
+	"onp9nhwQv8D9pNZpx+Zhmms3j2Z/qGU/9Vey6qN+aPBzMPW3247BOseQ6pfFIhXuOBFE2l+iJnwIjraF",
+	"uuCVRod0Ycf1ScVdyo8C7vKTctBdn/bNO7HDMvx99Ba3ZNhHVvfxIXqeYz3W3nza/mumIwh6NcFiOLsV",
+	"pwIR7sRUhBSbSjapCi/GEb1RQCGuPbk5dJQQoNrn9iMLaAkFfMr92S48ag7oKGLp7IM7af5z2Yi9IMNc",
+	"E3jO9x67Zgrn09YULx5gbnuxtxLRVtfHKjjYhDaMFoAV7Hup3Q0Z6eCrQtMK8dMvpSh78iR26PadBrAn",
+	"D6BCQolVWFnsxnS+QzvInRbXX/T7cd9GRybDVsetreanIL3W1LXFoo1GNyvdZZjRt9aI83kv11R83vdd",
+	"Usm7YniiuikTcqToptvdwu10kzs0h/vHQtizmgTVVfvDgXQH8uwNx7nPD1E6oCptq4j3lPmOfSfv2T3i",
+	"GzRdpryc71uPrmso1/E1wYsaz2VwKkWt6bAqfqfg8QCb58BVbO6XMgt/h+0aHj1B9rE5Ab5UpCc34BCU",
+	"n3+Fjt39Ps0eme7dmY3ADs7FnYS8L2a/xRFEresuXUx+v9+d1/zfPWX789ZfEW8qdoaGZtvglgh9ahEC",
+	"ENCDLftDUADcC1Ar52zr6n7Pwu2QOYMYe2hsztv6hcdLqCg8db+Uvdf6ERQvgzfKbfHTlvyaJaNW2Gao",
+	"zePBbCDwj2iipTIO5s9n9CCvbpiPzBes5NdMRZ0wYmaLZb3V0aBc0rVZn/YXXNzf/twnzNuhHqoHhW4b",
+	"OZkvjNqGtOvj6PfMrKXqa7GLP5I5M2vGrBytALzQe4E9bKH3c0E+RZtQWTGqG4VNsnfTp0uZX13KxUIz",
+	"c1ntAebAYSFAK/MryExZMVoE1u401gUfsRu7GAmYAjBxl3TJeqcC2CDhiErlfeqh23Lrn96ORIbZ09wq",
+	"WSUrlpWzfkZMzcWui74KcXTW+6fa4me3VW1Liq3NOrA7RZiGSuJfbM2ihuwYewWEuhRqL1lGlZkzakJH",
+	"m7FEsGL50iheJzfota8y8KnXncECm2D2Q/i7Bpi+kTOwHxjeAhjCOU3umfgw+BDhYez7JfpOqC2sf4cn",
+	"4wluc8rW2eqVQ8lWMxEowC5RSkmLJ906wt7dg2dfHPDw2GcrenMZALRH7CTCm1yGQNX4VyBrfNwbvSqe",
+	"wHSOcYWXqnW87voQqL7q2ZZb4NSkQVT8+AkUGbuOLVp26eRnGG9QFtjJ847f6sAffdx5ZoV+r/dXtT8c",
+	"lgnrX+wdNkA87vYHv+6pwk279M7ajiNRAKJWbMFvkkrg9dMxpoAPj9sXnh30Qg9uDi5smB6voK4sgTAX",
+	"qJVIiLgzwHcvwGX49vCs01WpfSCe0X5lGMyXaszGpSc5PLMLXMDYLuNQe73paTbkh05xJoCI748L24/7",
+	"h11X5+iBvqWcy8awsQW5IwKvX7butrdDCXW65SVF6KdE6pF/wp7APY+oPsCm/aX84xA/el5OO00HL6Ng",
+	"447NMmqbXY54mom2/eSYx3u6Nn6Eeypq0jhSveNiUfLlyvTng+3fMvvU/u+ErjTpn3ecVLuPDXxhxNvj",
+	"exPGkZ8IWqCLKdAyWtiUDnttzym1yoj8W1T0i41J13LW1jlK7FPWPa7bZzNm6ogF98iE+wId6OsW/aeQ",
+	"fj0XEq3rNKIpNRT/eMBldbvryI8Ejdj7V5COOg2lhdIWPWsrfBFDZIFB55t/lHIJ3ofN2AaTmhdsEGCt",
+	"intTwHiMFkxhNa4sISdAG1YT+FTAgkcofiWvmIBEm8gvU0IBdITJGX1VKss+uRSG5sYnSB+WIZUuBNuu",
+	"U8eq4lAH1vUatd06mbpmoQYg3UKZ66tLe4iTXoh3vCy5d3wvrMIW4kyuFsa+74Llhiy4ALckoWStuGFb",
+	"bgrIYbfPO9fB2MsE4vLDCZUhJ01IkpeNNky5ZCQpYMx0duUymSzaxz7gD0OMU9/cMkryNW2DH9fiamE5",
+	"SbA1kYIdmCe3YlQV+7ek9cZ0kvPgTDkisyKUzmJxVidOKtg1HoaRW7GSFWt9RveWM/2TNryyV5yH5fVw",
+	"vS6wFdcLC8YKjDEWsu709bGTg+5ckCOHCBc7wqxHwcMDPBRqdUec6m0A5R68/QH0UJfGfNvmIiFt+lOq",
+	"WYDz4u40OtU+e3oviSqqUm1nO1AQjuRdRIiRTISHasSB5i7W6U50RrjIy8ZlgGsuliV7BA+6B9KHvNd3",
+	"hCCJY0zo6GvDU7Yk6XoofR845GDnRbWSSjd5zljBCtgPWEbPfiiZajj2M9Wd3XAp8l5Cu/PuAXGlNNoo",
+	"WrfUnJKffL7TLpL3Adn/2WQjmz3I/bFw4rqNuvhqNVoN7uGtwHIDn/kLxBGyVUxw5v0aj1RJzTSIvxGs",
+	"jhkPo5+GDOJLa3KNEgIdwKnw/mGjmdE2Ynj+8hAKFI2ic172Qbw6nOe+X8aOslSyqS81//ftCGfF2EGr",
+	"spbRIc/XSlZc94khqywZJg76omYQcuuxSrWhy9Ebqzciv4zKag947Vbe8IglWspkEx95aWnb2ZhoyWF9",
+	"MRO37N8eu12m9dNOrHp3JwITdhls66D2CpC4Hcoh9RwHZwaMrE/p4lBhrcpQJH04L2TUGr7IXO/NoTCU",
+	"ovQn8Cp88KQ8DAjtlvTvnUWL77ldOAw/kNxBLqJR3ZpMvuG+JREGxsjR9Am23vfZaomb99JHY0eKKXxJ",
+	"M2EOesE5tkZHNDGN4tDJhfcOmF9NARny0KH8a6NH2uKILeIn5pEiQ4f+W5PYXv426fs47leewiSiAaB8",
+	"37l2UObog6f35fW+TRLxdqsaoAZmPG9CbsPh3ndfaXlrhO0DCi3rAxprP3hy3GHlm4c47/fUdiZZFWKR",
+	"b7k2o2+dlw0vjYuRJy4cF3dlKSy6gGEzLvoU2ifs9KX07Z5cV0FUYdDpUSs5L1Ewty1l3m0u/vYWXY2K",
+	"PMGWNE+Onz07+h6TvsHKpp1kkyhDd4UhszGfS7/fU5JUSXCB5UwYhIJ1QWfNcsWMJhXVV5is1A5dcFoS",
+	"k9fdYY+jK4t4rMN9YWpYlwcWwmmmWOScWWZKNgfMy/1N/Mo3vGQusSV8J4GHuwZQKHzkMD+k60sK+Sa9",
+	"tV8RJq59LnO+RTsqK7hhBfanck5iV/DezmZfRolbWpp+dclzapINoRDBNzxg9Yy2wYqOXCSa9WR0+l5o",
+	"g23uXK0uOtv8J6H6ArvyOCctNwdmyOWy5sMN9vAJHBp8TODU0yvw+Kxop4Z6y4ebQsTzdccZZGhjXRug",
+	"go3GW/xZVsnG4Qh+odPtzbBax3KGpguG8RhZRx7rh2g5jG3JqnR/npbCfgt795hVteG332O74ksjL+2K",
+	"+11o7Jop57G9YqzWhJLfG6maCpjAhYIcM4A3LzC2kbX2tda796Juo5K7Jwcb5MsFmXnHXHSWpjjaLED4",
+	"cEHYYuG6k7YSlTZG7j3hfhqB5T2LbtEni85jdwfTogGBO17S/KqpO3fMHz6gPjmePD16+v2jJ08fPf3+",
+	"w9HT46Oj46Oj/2fiFEP7wPMo8eLIV7EVk+MnT6Fljqs/PnKB9WJy/OIZtFtSrgZicvyD/acXPPZF++81",
+	"VQLTt/7x244SFWbXC4w2h0WBhK1osdVDc0/SCa5rJ98Yfwj54CMZOEpKSeqy7tAgfhlbGCIbEzfc5irU",
+	"NkkFSISMgKuFCAkJ6pb9odHR2Fih36DbT2hb/bbnHFrOFqOTX/KyKdytqdPHSyq+5IKWpKZmFcKNiAvD",
+	"401+EPEnpOmbGE4Bw26KEdfMDXDG+GLBVADMIdi6Io6NYndK3VQhQBratz3EKiCkMkTkBG3b3eeC2D2f",
+	"N8ZFPsxnIHwrMnr5E8LsbE5WUl7pLFAZMOm5sH9qo2AFowUpmTFMjT0gbVpYz/iOCPCcTjTiG1tc4eXf",
+	"3uqw0RUDXoTupJYypQHXzBw6y1YMJ/VmSmqqjLUKnMCFZoV3wFzxkj1aTdiRiGatnI44ppVtccZWWEH6",
+	"DsQP9kIyHZKvmIZvehVQNjyWs6tNS0M49bqFfSnsrR3GsZPYfc7NuRcExZPnPvzF26Qechff2fl73gi7",
+	"6R8UzQ8LLhxQlJ40+M6oWXms45yWJdSAVdjXJQ2xd6BXIr3Xty8XZMEIT9HxApaWoCAty2HLyz4QZd/g",
+	"U6CPtXbtGG1Fqb6ein0ODG40XGUISt1H9wW25hlchH2GFbiWLHTSBRwfcMBvPOzscjl6QUNs017DnoW8",
+	"ebczfbj70nSxP5FFI3zWVSiRxy0o2IIfnG2VrjB5Y2faqS+ZTcuGzoabaHuUaue1yCaNCP9ZcE3nJXrF",
+	"1VYjmIjV7SceXVPwTFoLwfHpW/8Z/OfH9rv4h9ft1/EPL90YPaUp/ngYLGpDmmeO+SMW6j85J7n3vMSr",
+	"DmueeMcUJAM7F6CjwciV2zW7U5pNcMXhn+g8C//8CUYI/3TUcP+2RtaFtQcvDDWNHkjq2GpTwP8dQIPA",
+	"nvwOTx9oYZiiNtad02aC9EoVfAQ1MKtzuYD2aIcRBKXrF0dxqdq2lldwKgiEN0JdLXZawNExSIcmmJEO",
+	"3td+NyNQscoKgr9QbFcGxFnLkSWnfoo//pisptv34iD1cM7uwVg2e/z4Q1NiUlWpQR32exUMpfDqoUMd",
+	"lPWBHpLLEdwaOwfbhGDLwmhitBmVekpOgw+udm05DmHtboqPFwULvRE51CKgHW112cUiib/fcw3+utq0",
+	"9emwEMA1mTNSO42/ANLPmbWFPEbNbtLxBp5C6FxW9NyXPtloz20Jec3OGtuIfCyJMH2kfnHUeyTFjhio",
+	"mbrPs+em8OOPY2uGOzlRffm6OmI5+wYpqKEHC8dOOlWCp7Gptf+oQ7ddgKqCv40cp6bL3jWhwyDi/ti5",
+	"aV/0gh8zLFeyLBBCAS3lsTNoE8FSBqeIEBVaE5noRl3za381AOSMP3Kk6lOiFIMoWi/MwkVNc0ZoWcoc",
+	"ttLSc9FA4xPk8tjToGt7hoACdxUXiXy3NPKCe4zMN/Yc1DQf23FjKz2u70i7Z9yq0p8JeXQ9twEty3Bg",
+	"XUuVkRPciLz/nsYcIrimdQ3p+ljGgEIn60sJGAB78Ml6fcRov34blOg/UUrfAel8Vh7HgjGpQyW1lpRO",
+	"DOlYH5g2yXhuWcp1X/koFXp9CCLtCbTRP4G39vqc/MjtMMnJK5qz4gzSc+7mJ9pXSJsq2DqHACHJu6Is",
+	"VjG4YjvGBhSry8YkdYqiqXsw9bjWqSPdHgWXpERc8DvSJWvFrrlsdDC8R+ddXaYhewda5fe6yoZSXdKI",
+	"cmeYtIKXdXw1j/e2+WfjVI2zjy/fnl78vDfAB6kQiTb27aa6L6QY8+/vEtinUCSUUqWgeMhatFwbnusp",
+	"seqDBv0vXvd239uyjFpTjCmDYrQe+WhJtbl0I2zl6g0eI8FuwnuJ4g9Ga9xOauKiPHZjyJKquVUa2mWh",
+	"DTT2fkbaj85sp41m+y6yIkIzSkwPvjH2JnM1jykhogFruqOTuqcz7IZwSB+EANdS9DKaYqZRggVgactU",
+	"FICy9EabcXiLqGTkV6MbfKeTjt2MgrmnGgHaw4pqIucu4hIs/ltOtEkS461V+x3TgGHkd9gFBqO0n3AO",
+	"yIaZ2+gZfvPdXNxJDCSM9iwLfnTPz1tnKuuc+21GTokie/0WTZnqnrOUSjaGC9aH7EQNE/lmvHMGaNd+",
+	"FeOrawrZVEba7R10cQyYdX4mB/tgHO17WwSZlWK00CMiHBG12tc6A6Qplp79b/uAbdx1EW9g8h3N8kZx",
+	"s7mwapbPAKu4+KhT1YrvaYVO+JpqvZYKUNqtAWdfCWDmoLLBJU01xKfcsCtj6smnTwiVkWj7+wueUCmg",
+	"t6SvdoxbOa4Y+end3x6BZWT4vGTk5OxUk0LCcYM2BFMyK2nO1oBzbsoZ1t45BGXpMoVOzk6n/xT/FNb+",
+	"PTk7tc+g3Yg1tn4xocdl6LMExQxM2GHQIKSllv5d7zLPFYPSdVqGD+RSGCVLoqVVjHy82deTU0MJKgZS",
+	"bbyxLUW5iZ/all+IM5xTYX8RU/KTUlK5QwMRfVlsyOyPf/qE839Ojsl0Ov00g5W/hItDR6h2Olj/Blap",
+	"M0LFxg+LvSyc9CfPn7xwTc3+5+KX9zgU9rd0Vct2vQCkt6lZRp4//dGDn0pJKvtZ51oq5ZILnZEXR0eY",
+	"ZPHi6FlUOe+LJ7WRde1SMrDtIZa7u+p3LFOe/hMKIXnOBDobMMQxOalpvmKPnk6PoiTgyVvPJDDGydlp",
+	"VE55PHkyPcLHLW1pzSfHk2fTo+kzkJlmBefkMW3M6rHxYGLJ/uTnjUAad7pGgE9DqoKpDNsw2SdOXr0l",
+	"WjYqZzpzoAZSYAM88Fe+l56LXW4uXjyW4NAkQYcwdDElr6mhc6qd147dGAYol67TVoB4bCtRf28Y4F9S",
+	"7TZWMVri9tgjHbjgtLAKDtPmrUTgLId+9lIWG9QrYeMdzofPnXv8L41mDFpz+2w9+PYHwOzvyrWQyegY",
+	"1n7o6dHR/Q/MChx6110WGhLKBSagdvuBWHK3Ozm1LPQcJ5gaNyzk8a9Kog78/OjJ/qc/Cqz84P/GHt/P",
+	"j57tf+mNVHNeFAyLi3VTVdQaFLCbhOJeY6KTtYfAdwxah6FLjMj59I3fssnNI9oU3N6duaQl05DxffPI",
+	"79QjJeGQIdtIvA0fz0Na4pKZZJJMo4SV1i7zxLmaKmaoFZHHsWTOQG5fsY3OyJxaEeIR3DKCeGmIhYEH",
+	"IJLIU/KhTSYE1BIutE+Rh16OEDCAvFZ7N7Jys3sAXILlQZwoc8PMI20Uo1WXI9sCEi4oXNrbtmWSE33K",
+	"1udiGvvGj/vfOHflAl0msxQDTz4AjOCGRrz1zv+pw1u0XNONTnIWsAKyVdR8x86jLn2GSFIi/2LFrkOU",
+	"iV4EqTejecWmhawsT8zwRhNs7djMAwGvV7JkLT6D5S+rpEYo6Rh84Vo3VhafgooE4h6uPcAdRlR7ex2W",
+	"Uiwzdw+DKLWi3NVctImHDokDc6GN2jjY7y5bnuPiX0XrggtL0YoZcLb9Y/fQXcsr1gHY6ZKFK20AEXpF",
+	"oRmP3XP0dRZAF1gf6A2wtszex1dsg4uA6WD5hR3MXjIbj2NwPFEwtlcYKe6VK45f0FKzBCrCbztn7nkf",
+	"6vW6uxJMgMQ9+ZOK5TudMLf5XtuQFTU875AgOm+v4goWPHRDJwx5fa/kjtGDdqtNzIpVcXglBpgRBVl5",
+	"eG6rHkaYIWBEuz7vvlUUohwt4lIXlOswWtwnBUCporgvNurQa7RUusfnFS7TpUs8oJrRHahHvAdskK+C",
+	"+/7CTKyZf6dhk5oOzzkuSnLbNWdrZzV7dntcqNAgvGQp1GyvkUTp2J32L3YOG2eCcQUiAZkgSGquQrdw",
+	"xXxbnT7GeG3nc4FlGV+WNxBwC4L7EdTZV8Eoln4EdhYhjexSxjJJq05mPbf7mWI1VSzCq7K3dsnw7opN",
+	"R6mcoQMyxxqYkQTxPdzgEkHyZqTgOlhe8X0phcchUm1Ihxzd/PiK/NdHzYJNjPWd/50Bb2pIM2pr80RB",
+	"iq1ylOBhbaVX5h/k116JCU9jSrXTUqRmPs/ltae1ZU8umsD+WIQGprXVNALFLLVcwkHkTSbshhunPc9g",
+	"/2ZkwVlZtKlilmOJXsl1qJxdKkDq+9BVbnjBqloaaEHn+iT5RBZsbxItGX7E1N/hc/nFzyTQBFGusB4O",
+	"kBExk8JT4us4okDP9vY+/HTGQvxf0mGfJ8/rh6Ai2Od094Q6nC9aQS/9ADEIag6eH7kWwZrAI9i5g0A3",
+	"3XkuKBWuNVdGZgupcjZDRsRFdbtMQZGWbnHEHJh3pFZAlhacHHzDPwj6cy/n/o98MB9KPMJn9qKMv8Ii",
+	"XLRvUie31G+5pu8geXPXNxIYp40/Bm4bc7RWVBSayGumnL6tV7yOen5yJ4dR8MdHCLzc4KF0sKpCBn0p",
+	"XCJ4cml8s85ZDtXD0B1ZFLSUgiG0rHIXUnRB2xNyvGsAuwthyxkM8tXdmtnulSlV+99bGZ+Zx7GdCbme",
+	"ocsfoArpnIoClcSq96S+BWI/6FHFIT65w/rFzyb022aLjlr/TR7St8yHTG5xTuFvj4CHUbCOPLzOTH78",
+	"h73ePg0ZOecM9UUa3UfQhQ8rT63lvaNhhdPjfPmoQLnuXhheii6s+cZekqxc9HL/G3s/+iMw6E96D3C1",
+	"tGLB6VNTs2p9PqErTHwZxR6giou3TCzNanL8ZNcROt79466XtqT6a7honu9/4700b6A28q7eIujqTLGc",
+	"FgWxz5TYcwxGcLe1pa9dzkDycvoIledck/WKRTck1p0zVVG7inJDSmkZ2mgH/mAZ3d9qrTlDdRoat9UI",
+	"g+7nA5wr6swSGCBS4RAc2oU5/ftcEVkWEKftP2rtRRUvhvrgZN/ROneketCrxQ/yZ1YEwdQV5Wa7O6Gn",
+	"3zfpsoVtwZNHkReR0e9ZVWy1sP4jGds74e7H7tNBr0NQJedb6wDtE7qkXGTtkXNROozNYSyRqKb0dSQu",
+	"WNfmdbSHBrZdWNVTOyQAH9EDbC1XbEoumnzlL0XvCouVSOAlKVw5V5x+MeT59WT6qk7Fn53PP1hhSgnC",
+	"17jbhgso6tmxD25z60AwQ+8NTyCmUBe864pt2hpjhPPh1w4JaEouHHIaoIIE9LQu7/zkX3rlpnFH1hmV",
+	"Db81aCIhPslVsKzP6Ibq6tlcGwjoh8PvmNlerwANc2CEKo4Z8KqW2OZqiAUwiAtpG6gL26OEr4JEc95Y",
+	"bN3sJVuAeQl9iqBrM8R9vbAEf5JHzmpTTsvCW707bHMKoz58rKkzTg9bQDztKws0eZ8qFu9WfOk4peUg",
+	"XPlY1nk8pyZfDWRyuf4tRPoMVFAooZc3dlvpaIY5FWQOWHyAfnJM4FhHUDzO+QggQ2D5FQQ6EmCGq0fn",
+	"seqBK+iZklNxTUteuE/ZR3y1hnOMAhu7BBdZQAweKgUxr/Hpi+/JO/6yjxVfwvofRg2NR/jMOigO/YGW",
+	"JWe9B0A2JpcVa6XDFRcQ2OCQKP4Nqp5IFq+ldeJQ3oE28ihFF7E7SZoZTPPqc0x2ZK6/C+q63IA7Dlwb",
+	"obcHKDtybc9UrVjOCiZyhv5KqHAuQrcfiT2sGFUlBxsO+Fi7BJwN7CUGZPAYydYnQFQDi7cSG16FhPpu",
+	"Vg6m7sCcnh/9iGllrgjS5WD2Cnmgx0OeLBzhi5ys9wCrNvZcfevnqU1CdIXTO5YPmjK3OFw+89z7DO2U",
+	"fGvP9EF7VUrt/Pn+Zef155BOLlz2sf1PDei1XhFuATYjJWxKfrrBxr+dHmCYY1EzkcpHgxm+dYPv+g5T",
+	"lG4feexfhK67431/7WK1m9i36sMD8lq59e5vHz6EdUe8BQ3ZR0Rrd5jLo7P2i/BAZURcRRN8izkyl34+",
+	"yDbk1DgWBB8CugS58fkHIQuARTizXT67MLL+kkyG/fG+VTaDjJ374LGGrqS8GpFF6Fy832mHcBUAGjGJ",
+	"FnjElX9iqi3gshVTco4TQJk3Kxt6aUecOaG7yzh27xEt6fOY7Q6ZaaS17hb/lRhmYN5bur9tqJ/6KC6J",
+	"bTHHI4//QOCLT/0iaFZKWsxAvswQcWtGFKNFBIzmcKtchrKDYQOnvPDwcp0Cd1f+45KsfdYRmaHPcQZd",
+	"7qLcQe+VdIJJT8nMAX3NsCxMMcD0IjOIh5UNnVlFNfxrejND+ThDoLBZeIEbSO7HoLykBSC1k5/AfYWE",
+	"6aZRHc74F2tu8lUADhsM6VlWbHFIEjE96gva+6N6+w+Fw1X79Cnbj0kXVcu5hDSkrm4WC36D1z6CJfal",
+	"nmu/8gcPRLr9WlPtO/7+JwAJ4kJSMMHwcBEaiY1RUiPSjGvG1GNaUlXpgy4XfCWG/sdmlN2jAt1z8OOf",
+	"44oIw429JRTTTWmmo7fDDhC2JJu8GMMlHwW9prwEEMO4anhy/I/fkncARTc69XRr63wg7QHxGd3G6avH",
+	"f4BhPCzw7VpD0ebJ2akvrMdMQKSCbn2vXReCDhWOXTcdOs5wmWQuC+6AM6CsFd3AWJ1FClYzdP95qGgr",
+	"fFzQDJ/0Hb0AMbl9KrR+xtm8OHrWw2T6alcUJ8Stp9Wg9ErKqzHuhzuWqd3F/XDvFXJ/pqNx3ghCXTIr",
+	"soVM59gmjkheMiouXXuc9Ol4rawRJgWLjKzvNMlpvmJFKFr1xb1Q4Znmwld2rJO8fCB/VdvDbxS7HHqp",
+	"fuFNtrvgaX7y6m1L9337yx1hB++ufzMl7ZVpd1nJte7bQO77zh1iBrevnr5OmcEPdNW52X6Nd52UUNEa",
+	"t3ccs839OsqF10MMW3MNeXm5h5q3Vw0iQsoFOXIJSroFiQDglyGG0LfiiF8WC83s9ox6+q2d4N2ZZxzP",
+	"AIJ9D5/UdMn+ZBpR7PuSi9GSX1YVdXA1A644V0UJohBSsfE1h9QronIaaOAkclm4kh8RtBPLYT5cGT6w",
+	"ZC6rBkAigqZEdQSibHjFpuQE8D2oVW+yCCufVBQwo9SmDecItu7NioP9xcEnX4HKcjjznrhG7H1Vn47w",
+	"/BY320Px8AmE5iKukv1l/DscDG2tHucl5dUeLsb0MxlBu4XcMtWeH7EkGhRxOEG+RG4tQsEQV0SxJdeW",
+	"5fSKqm3OtjO5T77OSC215vNyCwIntJHbZfCfLU1e2Yk8oJZlB3mFZP8CbG5H/4ui9t4ZvMsDjArsC4C8",
+	"hgQ+5TPc7pWbgSbtxarHsG/dlOVg5iRbex5UAb3E8+QWN5IGg3LIvQtmcp9jzISxFmqGyMvzjbvGejno",
+	"zM7qYRkIhvhC7DPqgn+Iy7r1EHkB5MIPS37NhNvGMWyDKTl7xJ6VZphyDgBMrXvZnwPd5DljRcCgjvy+",
+	"/bxxDkM/MHecu/XdxZRzNMKkKMVye+qL+99anGq33UQEJJEHHXlgU694fnVIgljUQzcKEqa27K/2yw+3",
+	"V6gwY4DzG7S6Ic/hADssBLt7LbFT7GaI2sDPHz6chbhnj9H9NnzycxnOId79NbuJZc1ES9rhXXMVcwPI",
+	"TlE59kKqNVVFR446XdFZHiOF6UlhTdqHO5r2+5B7d6eT2VNM/SVthqIIFYuyp6qsf5Mf/8GLwaLIw/Y6",
+	"ubOvubakH1XQiHGhhC+eF5+3mNFsb/GBAbt7vlNdDeG+8sHkRhvF834JjLZwI+yuEJfmZNADuvaIma69",
+	"j4f53t3id26Qh/ZHuXl+DaL3YiXXTjlxkx7eJnnN9GMobBjWYgOiD9Zj6asY/sueRnrFEIIgxr2ZkouB",
+	"mgtMhW+rLgC6K/JlQQqZ/WePkfROXrMTmPpDym9MNfgiriSsN9mTfDt9ANku67btrK9e7HDAGK6as+UQ",
+	"NMwF4AfL9qSHykTQ3HH0Kflg/+qqfkO6K7LRdzpWwTHU2wLVuS84pLIBFnrJHg7p1o9x7uo5vwAX2eEv",
+	"oB9iXxpal1AADEUF4aJwg4YiTuVL7v3u3DvrwV4QGhqoW04azWuXe0p8fna8hWWA1iyc2U9c2k9cwhdm",
+	"bSa7m0EGzbQR/9MDhP5LNoC27CpQc4YOSEwO8DlMIB1bcO1ujsDzo+ct2qFzOIKzHqEgIvbFmO/cjrOP",
+	"hR+ywGeLj/WXYuRfFouBiziY+90dTPocv6j2jGwOTnbYcGjcdc0UQHjrERFl5Hps4tTP8G+s5BZyTSSW",
+	"AoRjNWelhOpsGTjQS/YBNLd+/nuFE3lY3nODfCHOOwcl77PfxbjoW0hE1+DrLiIRP3FrmXhrPvocguyV",
+	"a8L2Rblpb12VF2V2O/6Mcsxx5x0EmXC90/biDjuPvc/hdol9gMJPGt0bSHmPyuqDbiiMMYDzcP9SAYuk",
+	"2zgGFxgJ3+saranr15wWB78iWk8sa3TWhSGNEHY8JKn0fRxbNF4ojQetvY13QBBNYIoCdPItEJINBIVZ",
+	"S8LEEvoCYf5Cx9/jdaUQybVvalbC/KgmM3z38dnJX07f/2VaFTOCK5uzHt/BmSuBfSghA9+/N7X/3lMn",
+	"kV7f6UDRhwjJ0IKU1soDrkO7Ql/59jcQzK+wzN0A3hlj2Pp9iH+h3uES6xZHyY22AFljPdFaNmVBaF0z",
+	"qnycCD+L9mQEHgLVJWnugRccOMdtEq/wA2f2j58xGw9HvUCSfI2Rhci9FW8UYETgJib5J5vUTZJPHNZs",
+	"jFoyJSfC57e7CqBVGxFDpg0uyiCPAG6yT7W5YGaLYR5M6sTDfIuxwLgLwmE8sCVD9CjpMW94aR5x4cu6",
+	"42ISj4LYJx0+X6wQx/uqI4WOvgekTro3HpeSFgdF7SFFIErAQ8AyI1Vf9B7J+9aO89An95uN4V9giOeQ",
+	"A/oYS8c+x95+xJH+s7u33l1Zj91cbGI34LSSivxNXpAnsHdPs9Z1GrbZGSOuvUH/3rqhHtCTgBP5JvfU",
+	"UQ8C0khuFwEeJZ0Vo8UlFwW7GZXaDle5qrDWrwUxDynsvnNcKZcEvupQ+CX0yUDgv7XixpLzSsh1yYql",
+	"vaXZQqqOJZnmFGuqnMJkH9hVgIP0XMywsIdyFjCsnudulYNb5xWrATTRkEHlQBdR8CL8GfXH8gD6t0N+",
+	"7ecGs+kx+xCI0FFT95BeNoYdVEC04CXg+N+6eugch/xmiodgPV9Z7RBuYgDLbfs6aKKbObqxFPjax7DP",
+	"pVyMsm3gaXTu39DcAKtwHTjqV14WOSS0e7BCdlNTUfTdtshIvyxuxUpvYNB79IRsOcG+5vJD2KfhjXcO",
+	"23uqMHU5O19Liamf7le9yTrQfP82f/YK04s2lPON3BJuRV/ZPdHmhIz2knivZi/LfPQ5VVcMXVraN+bC",
+	"apiTs1MfdOt1buIIt2GOk7PTv7um7J9TYHy1/u/ACqoRhlfsESre9r3gwN7DEJAK1scNiEGFOZgOOjWn",
+	"ZemSPcEAt7Iql6LAthwrRpWZM2qm5D32X4WSZMVIKeUVF0uHSOHh/+3XCDfESNnDTjC/hz7+g/lwAS37",
+	"QWO2LhV+xWsccf+2jatn4Yqs+HL1aE0NlLGqK91P6f/kTqeCS0vadPGRkxsilb09RsUgDTVcG54H2eoj",
+	"7BEeM5qLfVuFgz34scBhvoK9sqdpl6wdUu7ZP29Y7U+OghpylyEFQu/i48uLV+enL3+KiyI49DudN8bV",
+	"rwtpnzt59deeLQ3jP5x7sh3jW3RQYgmS28caE5XlaFU6eu12+rTzTd6HD+aiM5lvR8mOlvW1adrxjhyi",
+	"bsfvDTliAmd57tnPGLd0rXwJizya9letZe+wAXXnf5gLGjHidrlwZf+EWTOLd/WCQmLbASyU2p5Kmlk+",
+	"RqP+B9ztDuWOnSvFVT/tvVRGJpVguMT3O3MIgfOGl8V2agl2E1BswW9YgWUjM1b9fnM5m5KfaL4iSq4J",
+	"jwvZQxZbLTVHWALMUqKNvaqML+dBlG3osCE2pGnJ40Awmch5Km3SHot7Sm0Z5DJMt+C6N9veEftL9rmK",
+	"clYOBsH2+Q2hz8NwmsOHGIraw0Xr7d4NfW0rnWBpO+xBkTGkt6UaOtjvn/kw/mDhND4FrOraAkoVqp+Q",
+	"b79wj1i3ZmxqGJoLfJN9JnVfes0ogOV9HHju2K5t1w/dTzoIp9jh++TVW/gt63Ql0d+RnCnDF1YgYBfv",
+	"3fw9hHJ/uSEFW9CmhCRzFQ3sP93WzUWfhCTwi9O//PzxDO5Oq4zDw1tHAXujRB2CMBtYMFZAA0OgI2SA",
+	"huG49mjv258BZAextJ+BhprS9b+DvlKuJwwezB0IelAl2i7Odhxt6AaAaxrN2uJAdMUhudtUaaQLK6bk",
+	"F9FpHI3tbVfUivZoM2Y0L2dpWoQGlHiQ7bgwJtg7suKm0/GuzRZPi459QuNXiHBKtwD7FXZTl1ADgkIg",
+	"Bea+XlGrcCUUUSaaynI5BTzbmCHsP7c7DO6LCT6kPXTudqzvSsMdbtvHhR3+NuUVYMLDmg9rCdkRWujl",
+	"GZBaUXZ36BCNGH4exA2UIAeryfHge+EAh3K7Axg5jbpZZ+Dp6ccl+f+BfhUBGuDpg/4PdmCMtgzhmJwz",
+	"78n6UyBl9tyzLW3dTYspeV/N1elTlJKAl+5PI7nxMbZJGsASdHCTiwbEOA5u6caFYUo1tWFFFvXIQ5bx",
+	"uBmuP3pbVl7RK2ShyjVoCggbAY217YseGpmGPSKv/NOAztG2CVQs3G5LZgiragMl6Amr4ATGjTl1LOSN",
+	"3przV8IyuGCESLCvlcwwT9K7sM5iEITSEVhb3rGSCa7k2dkvFx/IYxRmM+8F73RRcPV465UsWSu4sAar",
+	"oht0MFg5JRoI98kF7o2VhZve7tuo1nj96JopvuCgyChtrCGL1BkSpCexUAbNBKR1gSpIjAxbcN1ixGDd",
+	"p1NiYixFPEnc2kW4Jb3S9A3Cag7qKa8Bl6obdI97Z6b6musp+SVoTvFPVaMNmTM8RX0da9z6O3qO04Qn",
+	"xwtaahZE9lzKktFkL523LtcT+6rrCJans5Qwe+zLTMt4GQR/A5zdShrfuFtPyUfNoHGbVRfBrqQmvMg1",
+	"WUrBYhpQ394d0HgpFIBG7nOpXAI3tLhFhRSGJ+jycIgXaWLppmKXbpWH0ey3bw522vF18RLEQJ+G6TQe",
+	"3l7R6GGyFon+Gizje6HVG8rLRg2FOMONHMSMs+8WlJe+/XIINFqbbb1ioONRsQHhhhXO2P952qNvOA0A",
+	"N+V2t4ahXLBiCEUPpZgX3Ph8K8LwzodWIZpU1OEUh2jW7H/NWje0+xmfbQDQdva/L/7/F49nu2IWOoyc",
+	"++ntEbQn+NEoCpI67/jrvfqM7u/4YYpDr2XX3quurzcEkr9Ry87dmzvMFnF44Iw9LSWzYUe6FBg4RATu",
+	"reFiXzr2wiFndIO+JJ/N7FznRdrPPZZ/34fdVXINgDr6itd9fCwxTJu8r44yy8O8air4b8fB1ixYouN4",
+	"e+h39MY+HTGYT+lNDQ2h6fTIT47s2Pg1+NdRPJcnibk8rKcEKT8yYvynOz+7sYJDTkNB81Z3GQ4jeG3u",
+	"8R+oVF3uwVR9HfToGESv9QQGJRtV8MJdHhGeY9tAuhsYtY87LBC/xN1T9VrJujezPBElCIv6HKGCsECq",
+	"3cK/nTaOKQGdCmiGLO8RvX61oabRhwD3oHvZ+b8z0tSGg7+5KBTT2orsghnUtwKuD8gsZK8BfO73sgCA",
+	"w+ZBo5LRKPugfj6/mPElfr6rsqfGYXHJ4E/du6dFo+icl9xsSCULliH+D8AwoUs1N/za/urTHZ2PjRqy",
+	"kmWhg9UhWpzRzBmdIEhcZ/EgOZ1AoptYxJB3kf/AmTSaWcliWLlJthFXn4FT4mEGUowxc/ELMsz49Mlx",
+	"7GMUzfvZ5wLsaNTboPumnINns2aKlFywFmWupvkVM1nk3XEImUV0gbkQohUiLusODFtozQcNoecS/Pzu",
+	"kgOmdKaGVQChtiEj1A2GLho0cuyLQ+qi7zbtJqUYBCilJLqU63KTuU+6cN0VB+8G+LTQTiBckFnFtWbF",
+	"zHvnBLsxQIVdpv2g0Cu0t4VzW+jTowHGF2p/I9HsdhYaPHPYhz9EeydcUUGv+up+Tiuw33cU2B++f75X",
+	"gc3+6InBbTWowj2GynKUfMDkU3KC/+GjSRiXBkip0HvE3lhwsBQGoSwHUEHmLLi85j44hMPoAeu36xes",
+	"6I1Xep4f/fh9dq/G780jUdwy9w94tTgD/h+b9+dOS4YGnRMG6GTBz7ZAbs6H+XvDRA52XwlwcdjwHQb5",
+	"Jm1qoCom8TjJEiUigiB0Zy+tyNGm4MbuQrmmG3uARpgZXWUPOXjItLgwstZtD37H8julxUFE2Vn35b3a",
+	"b33AEb+g1ANMwnuRe/9xPX0m0wZAaCL+u4Vpk42omm8EoOA7HneBVcgbxVwbWRZMGwyFpX1LgbsfPhv7",
+	"HGeLSsRIiYwr+5LJleM28QBXSaOh6QzmW9ZU67VUmO+WhgXUGLBaSLWUxjBB/Dt4McmyCH/xKZV++IRA",
+	"Y+bMDznG8XEf6ZH3n/v9nq3DKu6SLBLTTTPzzYiiO13xF85+D8SxN7wgEO4hlnlvEyG6rvba8hWrpNpk",
+	"ZCmVbIy1wgAvzRpRjVV8IzuVvKG8DO0LfiSNKJlGkTgDxKBZlGPcl1/89+ohDe+/v/sz2dt3Yghrn/9F",
+	"+irvaP4HW+XX1eNlPpBW0rh7bUnV3Nr+uSxLlhupOg1VGmEn6fgldOXFvRVLojfasOq+eOQVTmHyoIoT",
+	"DNGvOtHKqlb2HLo1LxT7apLa3Or8nh6aDn5dPa6VhOxMd2f2CpIz91xHNaqVzJl2qc+zvG5mxH3PPtL2",
+	"DECAiVZJdTb+VvKzc6QIWuuVNLuCyBU47DJYW+iAHW3Q1n519jHMhms/5xQburXdz53tM5XzuplkkxWj",
+	"9SSb0LKUcKSD/J1kk3kpoVlo1RhEalspRotcMWpYIot513R53UHEjdab3dXP8iR2s3x/sI/lKOw85s0Q",
+	"zKOBrhNLSYyUJantXGcZeWL37Cm+wG5M33QLNm+W/fFUP9ene2Krv31ZMHa3P9+m94JeWduoDodpVxQl",
+	"PRRp6dQt3/sD//7RKkjH//jNbqNm6rrfW+CjSGi2wbMFuiYKmTcVE+aYFFSv5pKqgvzXkx+Ofnj231G5",
+	"ilGyJFrmVww4slHl5HjymNYc+1jYCbjl/ZHeZisXQbxxo0lF85Xz+Tp2xk4S2W6rNIdh75N6uXKZeyFO",
+	"UkpaANqKlcbRF7s59alPR9mN+GXnZYo+Eiyv3ffPt2Pb0Wshtr372ss2/d6nXLkYhGJ40OCTqOlGnwzK",
+	"b0LshTznWekTYCu+VNSwGeEVdqHGak53FWBeY/T1U3gq8e1XPpMzYLbEJHb9MHdfOxWGQVccxNCZM7Nm",
+	"TLR5ofg1uCc3eMshR7omOp0kUjuzjKyhCRs21G9b30H0olbymoX2HFcC0lGiD+RSXnHnWcX5uDyuqKP5",
+	"DHZkFvURmpGlRKpB6w5ZsahNI35shXCtZObzjh+9UbJ69LOsmPte+OGDdH+GAlfj+n7A0D7pAGu/or6A",
+	"+jsi1wIfmsbfYqqa+Qqmc7owxDBVeTbyLa3sa1NygrhD6K0XRDamAA6zb0AiKoIU4fJ8bizkPreF2FKb",
+	"DHIA3TF8cfSsw5hYDfwJJFouq0qKR5075fmTF6Psyf+5+OU9yNynI2TuBynfUbHBWugRF4fnyNHF0++l",
+	"eS/XVvL+vwEAAP//",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

@@ -84,6 +84,15 @@ func (h *handlers) ClusterForceLeave(ctx context.Context, request api.ClusterFor
 	}
 }
 
+// ClusterStandalone implements cluster_standalone.
+func (h *handlers) ClusterStandalone(ctx context.Context, _ api.ClusterStandaloneRequestObject) (api.ClusterStandaloneResponseObject, error) {
+	s, err := h.statusAfter(h.o.Members.Standalone(ctx))
+	if err != nil {
+		return api.ClusterStandalone409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
+	}
+	return api.ClusterStandalone200JSONResponse(s), nil
+}
+
 // ClusterRecover implements cluster_recover.
 func (h *handlers) ClusterRecover(ctx context.Context, request api.ClusterRecoverRequestObject) (api.ClusterRecoverResponseObject, error) {
 	s, err := h.statusAfter(h.o.Members.Recover(ctx, request.Body.Force))

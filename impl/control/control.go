@@ -86,6 +86,7 @@ type Members interface {
 	Leave(ctx context.Context, now bool) error
 	ForceLeave(ctx context.Context, name string) error
 	Recover(ctx context.Context, force bool) error
+	Standalone(ctx context.Context) error
 	Drain() error
 	StopDrain()
 }

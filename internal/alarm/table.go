@@ -146,6 +146,7 @@ var (
 		Logged: true,
 		Cause:  "The node has data of its own, so it does not join automatically. It rejects clients.",
 		Advice: "`lacewing ctl cluster join`; see [Nodes that have run before](../guides/cluster.md#nodes-that-have-run-before)",
+		Hides:  []*Definition{NotServing},
 	})
 	ClockOffset = declare("clock_offset", Definition{
 		Severity: Warning, Title: "The clocks of the nodes differ",
@@ -163,10 +164,17 @@ var (
 		Cause:    "Two nodes rejected each other because of their cookie, cluster name or release, or a copy of a running node was rejected.",
 		Advice:   "`node.cookie`, `cluster.name`",
 	})
+	NotServing = declare("node_not_serving", Definition{
+		Severity: Critical, Title: "This node rejects all clients",
+		Logged: true,
+		Cause:  "The node is retired, waiting or closed. The alert has the reason.",
+		Advice: "[What a node does in each state](../guides/maintenance.md#what-a-node-does-in-each-state)",
+	})
 	ClusterRemoved = declare("cluster_removed", Definition{
 		Severity: Critical, Title: "This node was removed from its cluster",
 		Cause:  "The node was removed from its cluster.",
 		Advice: "[Adding a node](../guides/cluster.md#adding-a-node)",
+		Hides:  []*Definition{NotServing},
 	})
 	DiskHung = declare("disk_hung", Definition{
 		Severity: Critical, Title: "The disk of {subject} hangs or fails",
@@ -186,6 +194,7 @@ var (
 		Severity: Critical, Title: "The node rejects clients because its metadata is stale",
 		Cause:  "The node cannot follow the metadata of the other nodes, and rejects connecting clients.",
 		Advice: "[When a disk goes bad](replication.md#when-a-disk-goes-bad)",
+		Hides:  []*Definition{NotServing},
 	})
 	LinkBroken = declare("link_broken", Definition{
 		Severity: Error, Title: "The link to {subject} is broken",
@@ -291,6 +300,7 @@ var (
 		Severity: Critical, Title: "Clients are rejected because the ACL file is missing",
 		Cause:  "The node rejects clients because the ACL file that it has used no longer exists.",
 		Advice: "[The ACL file](../guides/access.md#the-acl-file)",
+		Hides:  []*Definition{NotServing},
 	})
 	PublicSecret = declare("public_secret", Definition{
 		Severity: Critical, Title: "A publicly known secret is in effect",
@@ -377,11 +387,13 @@ var (
 		Severity: Critical, Title: "Clients are rejected after an incomplete restore",
 		Cause:  "The node rejects clients because a restore is incomplete, or because it waits for one.",
 		Advice: "[An incomplete restore](../guides/backup.md#an-incomplete-restore)",
+		Hides:  []*Definition{NotServing},
 	})
 	SettingsRejected = declare("settings_rejected", Definition{
 		Severity: Critical, Title: "Clients are rejected because the cluster's settings cannot be applied",
 		Cause:  "The node rejects clients because it cannot apply the settings from a restore or a join.",
 		Advice: "Fix the cause, or undo the setting with `lacewing ctl config unset`.",
+		Hides:  []*Definition{NotServing},
 	})
 )
 

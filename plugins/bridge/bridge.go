@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
@@ -143,7 +144,7 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 	defer b.queue.Look(time.Now())
 	b.adoptedOutbox() // releases a guest that has ended
 	// This is read before the records, because a restore may stop the bridge just before it ends.
-	held := b.env.OutsideCluster != nil && b.env.OutsideCluster()
+	held := b.env.Gate.Check(gate.ClusterWork) != nil
 	records := outbox.Read(b.env.Store)
 	var o overrides
 	records.Get(overridePrefix+b.name, &o)

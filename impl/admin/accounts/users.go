@@ -128,7 +128,11 @@ func (s *Service) ChangePassword(ctx context.Context, name string, p PasswordPai
 	if !right {
 		return admin.FailOn(admin.OldPasswordWrong, name, "the old password is wrong")
 	}
-	return userError(s.cluster.Store.SetUserPassword(ctx, name, *after), name)
+	if err := s.cluster.Store.SetUserPassword(ctx, name, *after); err != nil {
+		return userError(err, name)
+	}
+	s.cluster.ConfirmRevocation(ctx, admin.Credential{})
+	return nil
 }
 
 func userError(err error, name string) error {

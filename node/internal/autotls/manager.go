@@ -21,6 +21,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/certfile"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -42,6 +43,7 @@ const (
 type Options struct {
 	Settings
 	Store *raftstore.Store
+	Gate  *gate.Gate
 	Log   *slog.Logger
 	// Always reports new certificates, whatever log.level says.
 	Always *slog.Logger
@@ -250,7 +252,7 @@ func (m *Manager) lead(ctx context.Context) {
 	var term stopwatch
 	for wait := time.Duration(0); periodic.Sleep(ctx, wait); {
 		wait = periodic.Until(pollInterval)
-		leads := m.o.Store.Leads()
+		leads := m.o.Store.Leads() && m.o.Gate.Check(gate.ClusterWork) == nil
 		if elapsed := term.measure(leads, time.Now()); !leads || elapsed < leaderDelay && len(m.o.Store.Members()) > 1 {
 			continue
 		}

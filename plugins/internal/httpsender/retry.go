@@ -96,6 +96,9 @@ func (s *Sender) deliver(ctx context.Context, batch []*Event, retrying func()) b
 		}
 	}
 	for {
+		if !s.queue.AwaitDelivery(ctx) {
+			return false
+		}
 		split, err := s.postWithRetry(ctx, batch, retrying)
 		switch {
 		case err == nil:

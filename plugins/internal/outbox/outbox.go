@@ -16,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/inproc"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
@@ -96,6 +97,13 @@ func Open(env plugins.Env, name string) *Queue {
 		evicted: had.Dropped, deadEvicted: hadDead.Dropped, ratesAt: time.Now(), deadLimits: limits,
 		deadSummary: "some messages could not be delivered",
 	}
+}
+
+// AwaitDelivery waits until the node's state allows it to deliver its queues. It returns false if ctx ends first.
+func (q *Queue) AwaitDelivery(ctx context.Context) bool {
+	for q.env.Gate.Check(gate.OwnQueues) != nil && Pause(ctx, time.Second) {
+	}
+	return ctx.Err() == nil
 }
 
 // Close clears the alarms. Queued messages and dead letters remain.

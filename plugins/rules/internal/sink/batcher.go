@@ -148,7 +148,7 @@ func (b *batcher) disconnect() {
 func (b *batcher) run(ctx context.Context) {
 	defer b.disconnect()
 	defer func() { b.sink.queue.Delete(slices.Sorted(maps.Keys(b.written))...) }()
-	for ctx.Err() == nil {
+	for b.sink.queue.AwaitDelivery(ctx) {
 		if err := b.step(ctx); err != nil {
 			b.backOff(ctx, err)
 		}

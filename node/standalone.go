@@ -1,0 +1,113 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/cluster"
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/internal/longlock"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// This file handles a node that is outside its cluster: one that has left, was removed, or has lost its data directory.
+
+// partingFile is a backup of the cluster's metadata from the moment when the node left. It exists until the node joins a cluster or
+// becomes a standalone broker.
+const partingFile = "left.backup"
+
+// saveParting writes partingFile. A node must be able to leave with a full disk, so a failure is only logged.
+func (n *Node) saveParting() {
+	var backup bytes.Buffer
+	err := errors.Join(n.deleteParting(), n.meta.Backup(&backup))
+	if err == nil {
+		err = atomicfile.WriteFile(n.data.file(partingFile), backup.Bytes(), 0o600)
+	}
+	if err != nil {
+		n.log.Warn("cannot save the cluster's users and settings for lacewing ctl cluster standalone", "err", err)
+	}
+}
+
+func (n *Node) deleteParting() error {
+	if err := os.Remove(n.data.file(partingFile)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// Standalone implements control.Members.
+func (m *members) Standalone(ctx context.Context) error {
+	if m.cluster == nil {
+		return errNoCluster
+	}
+	n := (*Node)(m)
+	ctx = context.WithoutCancel(ctx)
+	m.replacement.mu.Lock()
+	defer m.replacement.mu.Unlock()
+	if n.gate.Has(gate.Expected) {
+		return fmt.Errorf("%w: a cluster expects this node; give it another name, or remove it there with lacewing ctl cluster force-leave, and restart it", cluster.ErrRefused)
+	}
+	err := n.cluster.Standalone(n.saveParting, func() error {
+		n.gate.Set(gate.CatchingUp, errApplying)
+		return n.adoptParting(ctx)
+	})
+	if err != nil {
+		return err
+	}
+	if err := n.deleteParting(); err != nil || m.awaitsRestart() {
+		return err
+	}
+	defer n.gate.Set(gate.CatchingUp, nil)
+	n.gate.Set(gate.Inheriting, nil)
+	return m.afterChange(ctx, nil)
+}
+
+// adoptParting gives the node metadata that is no more open than that of its cluster. Without partingFile, it denies everything.
+func (n *Node) adoptParting(ctx context.Context) error {
+	backup, err := os.ReadFile(n.data.file(partingFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		latest, _ := n.meta.View().AccessRules()
+		rules := raftstore.AccessVersion{Number: latest.Number + 1, Time: time.Now().UnixNano(), By: "cluster standalone", Rules: 1, Text: []byte("{deny, all}.\n")}
+		err = errors.Join(n.meta.SetConfig(ctx, raftstore.Cluster, "mqtt.allow_anonymous", "false"), n.meta.PutAccessRules(ctx, rules))
+	} else if err == nil {
+		err = n.meta.Restore(bytes.NewReader(backup))
+	}
+	if err != nil {
+		return err
+	}
+	// Its bridges would take the remote sessions from the cluster.
+	return errors.Join(n.meta.SetPluginState(ctx, n.meta.NodeID(), plugins.BridgePlugin, false), n.setJoining(false))
+}
+
+// replacement coordinates the automatic join of a node that has lost its data directory with an operator's commands.
+type replacement struct {
+	mu        longlock.Mutex // held during a join
+	hasJoined bool           // guarded by mu
+}
+
+// replaceMember is called whenever the member at address has found this node in place of a member with the same name. An empty node
+// joins, and any other waits.
+func (n *Node) replaceMember(address string) {
+	if !n.replacement.mu.TryLock() {
+		return
+	}
+	defer n.replacement.mu.Unlock()
+	if len(n.cluster.Peers()) > 0 {
+		return
+	}
+	n.gate.Set(gate.Expected, fmt.Errorf("a cluster has a member with this node's name; to take its place, run: lacewing ctl cluster join --force %s", address))
+	if n.checkServing() != nil || n.meta.HasSettings() || n.hasOwnUsers() || n.hasOwnAPIKeys() {
+		return
+	}
+	err := (*members)(n).join(n.backgroundCtx, address, true)
+	if n.replacement.hasJoined = err == nil || errors.Is(err, cluster.ErrUnfinished); err != nil {
+		n.log.Debug("cannot replace the member with this node's name yet", "err", err)
+	}
+}

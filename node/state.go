@@ -1,0 +1,130 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
+)
+
+// The reasons of conditions that have no details.
+var (
+	errJoining    = errors.New("the node is joining a cluster")
+	errRestoring  = errors.New("the node does not accept clients until a backup is completely restored")
+	errApplying   = errors.New("the node does not accept clients until it has applied the cluster's settings")
+	errStale      = errors.New("the node does not accept clients until it has caught up with the cluster's metadata")
+	errCatchingUp = errors.New("the node does not accept clients until it is part of its cluster")
+)
+
+// reasonIf returns the reason of a condition if it applies, and nil otherwise.
+func reasonIf(applies bool, reason error) error {
+	if applies {
+		return reason
+	}
+	return nil
+}
+
+// status returns the node's state. It adds the conditions that the listeners and the engine enforce by themselves to the reported ones.
+func (n *Node) status() gate.Status {
+	facts := n.gate.Facts()
+	facts[gate.Starting] = n.checkServing()
+	if cause := n.unsafeStart.Load(); cause != nil {
+		facts[gate.CatchingUp] = reasonIf(facts[gate.CatchingUp] != nil, *cause)
+		if errors.Is(facts[gate.Starting], errStarting) {
+			facts[gate.Starting] = *cause
+		}
+	}
+	if n.cluster != nil && facts[gate.Starting] == nil {
+		outage := cmp.Or(n.cluster.CheckAside(), n.cluster.CheckMembership()) // it explains why a new member makes no progress
+		facts[gate.CatchingUp] = reasonIf(facts[gate.CatchingUp] != nil, cmp.Or(outage, facts[gate.CatchingUp]))
+		facts[gate.Drain] = reasonIf(n.drain.Status() != nil, errDraining)
+		facts[gate.NoQuorum] = cmp.Or(outage, n.replicator.CheckReady(), n.checkMinority())
+	}
+	return gate.Derive(facts)
+}
+
+// checkMinority returns an error if the node rejects all clients for lack of a leader. Otherwise readiness needs no leader, because a
+// cluster that loses its quorum must not lose all its addresses too.
+func (n *Node) checkMinority() error {
+	if n.Config().String("cluster.minority.connect") == "refuse_all" && !n.meta.HasLeader() && n.cluster.QuorumLost() {
+		return errors.New("the cluster has no leader, so clients are rejected (cluster.minority.connect = refuse_all)")
+	}
+	return nil
+}
+
+// checkReady returns an error if a load balancer should not send clients to this node.
+func (n *Node) checkReady() error { return n.status().Check(gate.Ready) }
+
+// checkWritable returns an error if metadata cannot be changed through this node.
+func (n *Node) checkWritable() error {
+	err := cmp.Or(n.checkServing(), n.gate.Check(gate.API))
+	if err == nil && n.cluster != nil {
+		err = n.cluster.CheckMembership()
+	}
+	return cmp.Or(err, reasonIf(!n.meta.HasLeader(), errors.New("the cluster has no leader: metadata cannot be written")))
+}
+
+const (
+	stateRecheck = 250 * time.Millisecond // between two checks of a node that rejects clients
+	alarmDelay   = 5 * time.Second        // a shorter refusal raises no alarm
+)
+
+// enforceState makes the engine, and so every listener and gateway, follow the node's state.
+func (n *Node) enforceState() {
+	changed := make(chan struct{}, 1)
+	n.engine.SetLoginDoubt(func() bool { return !n.meta.HasLeader() && len(n.meta.Members()) > 1 })
+	n.gate.Follow(func(s gate.Status) {
+		code := packet.Success
+		if s.Check(gate.Devices) != nil {
+			code = packet.ServerUnavailable
+		}
+		n.engine.RefuseClients(code)
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
+	})
+	n.background.Go(func() {
+		for {
+			select {
+			case <-changed:
+				n.watchRefusal(n.backgroundCtx)
+			case <-n.backgroundCtx.Done():
+				return
+			}
+		}
+	})
+}
+
+// watchRefusal maintains the alarm while the node rejects clients. If the node cannot learn which clients have been banned or deleted,
+// it also disconnects them. It repeats that, because a login may have begun earlier.
+func (n *Node) watchRefusal(ctx context.Context) {
+	defer n.engine.Alarms().Clear(alarm.NotServing.ID())
+	for began := time.Now(); ; {
+		s := gate.Derive(n.gate.Facts())
+		if s.Check(gate.Devices) == nil {
+			return
+		}
+		if s.State == gate.Retired || s.Cause == gate.Expected {
+			n.engine.DisconnectClients(ctx, "the node is not a member of its cluster")
+		} else if err := n.meta.WriteErr(); err != nil && n.gate.Has(gate.Stale) {
+			if count := n.engine.DisconnectClients(ctx, "the node cannot store changes of bans and users"); count > 0 {
+				n.log.Error("clients disconnected: the node cannot store metadata", "clients", count, "err", err)
+			}
+		}
+		summary := ""
+		if time.Since(began) >= alarmDelay && s.Cause != gate.CatchingUp { // that ends by itself, or has alarms of its own
+			summary = s.Reason.Error()
+		}
+		admin.SetAlarm(n.engine.Alarms(), alarm.NotServing.New(summary))
+		if !periodic.Sleep(ctx, stateRecheck) {
+			return
+		}
+	}
+}

@@ -68,7 +68,7 @@ func TestNewcomer(t *testing.T) {
 	listed := maps.Clone(found)
 	listed["plugins.loaded"] = "emqx_dashboard,emqx_recon"
 	d := start(t, settings("d", testkit.Address(t), listed))
-	want(d, "")
+	want(d, "auth_username") // the cluster takes precedence over its list
 	for _, joined := range []*node.Node{b, n, d} {
 		if _, running := joined.Plugins().Running("sparkplug"); !running || joined.Config().Bool("schema_registry.sparkplugb.check_seq") {
 			t.Errorf("%s lacks a plugin or a setting of the cluster", joined.Name())
@@ -83,7 +83,7 @@ func TestNewcomer(t *testing.T) {
 	stop(t, n)
 	n = start(t, c)
 	want(n, "")
-	if names := []string{active(a), active(b), active(d)}; !slices.Equal(names, []string{"auth_clientid auth_username", "auth_clientid auth_username", "auth_clientid"}) {
+	if names := []string{active(a), active(b), active(d)}; !slices.Equal(names, []string{"auth_clientid auth_username", "auth_clientid auth_username", "auth_clientid auth_username"}) {
 		t.Errorf("the others have %q", names)
 	}
 }

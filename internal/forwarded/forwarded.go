@@ -97,6 +97,9 @@ func (f *Headers) Client(peer netip.AddrPort) (client netip.AddrPort, ok bool) {
 	return client, true
 }
 
+// Any reports whether the request has a forwarding header, trusted or not.
+func (f *Headers) Any() bool { return len(f.addresses) > 0 || f.other != "" }
+
 func (f *Headers) trusts(a netip.Addr) bool { return f.o.Trusts != nil && f.o.Trusts(a) }
 
 // parseEntry parses an address as proxies write it. The port, the brackets around IPv6 and quotes are optional.

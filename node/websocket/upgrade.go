@@ -150,7 +150,7 @@ func (u *Upgrader) UpgradeConn(info *engine.ConnInfo, p []byte) (c transport.Cod
 				return nil, ws.RejectConnectionError(ws.RejectionStatus(http.StatusBadRequest), ws.RejectionReason(o.Forwarding.Address+" does not contain an IP address"))
 			}
 			info.Peer = client
-			info.Proxied = info.Proxied || len(from.addresses) > 0 || from.other != ""
+			info.Proxied = info.Proxied || from.Any()
 			return nil, nil
 		},
 	}

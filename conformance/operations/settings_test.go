@@ -244,3 +244,27 @@ func TestNewNodesStartBeforeTheSecuredOne(t *testing.T) {
 		}
 	})
 }
+
+// Release 0.6.0 wrote the backup after "plugins config" for auth_jwt, auth_mysql and retainer, and "apply" for auth_pgsql.
+func TestStoredSettingsOfEarlierRelease(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := clustertest.Simulated.New(t, 2, "retainer.max_retained_messages=5")
+		first := cl.Nodes[0]
+		startAlone(cl, cl.Nodes...)
+		first.MustCtl("restore", "testdata/settings-0.6.0.backup")
+		joinTo(first, cl.Nodes[1])
+		sample, _, _ := node.Table().Lookup("auth.mysql.acl_query")
+		for _, n := range cl.Nodes {
+			got := readSettings(t, n)
+			for key, want := range map[string]string{
+				"auth.jwt.pubkey": "idp.pem", "auth.jwt.secret": "", "auth.mysql.pool": "3", sample.Name: sample.Default,
+				"auth.pgsql.username": "broker", "auth.pgsql.acl_query": "", "retainer.max_payload_size": "2048", "retainer.max_retained_messages": "0",
+			} {
+				if got[key].Value != want {
+					t.Errorf("%s: %s is %q, want %q", n.Name, key, got[key].Value, want)
+				}
+			}
+		}
+		first.WantCtl(`now uses "5"`, "config", "unset", "retainer.max_retained_messages")
+	})
+}

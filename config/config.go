@@ -346,7 +346,7 @@ func Diff(from, to *Config) []Change {
 			a, _ := from.lookup(name)
 			b, _ := to.lookup(name)
 			// A default secret is valid for fewer clients than the same value if an operator has chosen it.
-			isChosen := k.Type == SecretT && k.Plugin != "" && a.value.raw != "" && (a.origin == OriginDefault) != (b.origin == OriginDefault)
+			isChosen := k.Type == SecretT && k.Sole && a.value.raw != "" && (a.origin == OriginDefault) != (b.origin == OriginDefault)
 			if a.value.text() != b.value.text() || isChosen {
 				out = append(out, Change{Key: name, Old: a.shown(), New: b.shown(), Hot: k.Hot})
 			}

@@ -24,7 +24,7 @@ func TestNamesOfDots(t *testing.T) {
 	}
 }
 
-// A restored ban treats connected clients as it did when it was created.
+// A restore disconnects the clients that its bans match, also without --disconnect.
 func TestRestoredBans(t *testing.T) {
 	n, file := start(t), filepath.Join(t.TempDir(), "backup")
 	led(t, n)
@@ -41,9 +41,10 @@ func TestRestoredBans(t *testing.T) {
 		dial(t, n, id)
 	}
 	must("restore", file)
-	testkit.Eventually(t, "the client is disconnected", func() bool {
-		_, err := ctl(t.Context(), n, "clients", "show", "now")
-		return err != nil && strings.Contains(err.Error(), "not connected")
-	})
-	must("clients", "show", "later")
+	for _, id := range []string{"now", "later"} {
+		testkit.Eventually(t, "the client is disconnected", func() bool {
+			_, err := ctl(t.Context(), n, "clients", "show", id)
+			return err != nil && strings.Contains(err.Error(), "not connected")
+		})
+	}
 }

@@ -49,7 +49,10 @@ func (s *Server) authorizeMQTT(w http.ResponseWriter, r *http.Request) (c call, 
 		writeText(w, http.StatusUnauthorized, "this path serves only the console's test client, and needs a console login; connect devices to a WebSocket listener\n")
 		return c, false
 	}
-	s.catchUp(r.Context(), s.o.Sync)
+	if err := s.checkState(w, r, connectMQTT, s.o.Sync); err != nil {
+		s.refuse(w, nil, err)
+		return c, false
+	}
 	c.op = connectMQTT
 	if c.actor, ok = s.authenticateUser(w, r, nil); !ok {
 		return c, false

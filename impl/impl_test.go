@@ -229,13 +229,14 @@ func TestNotCaughtUp(t *testing.T) {
 		}
 	}
 	b.behind = false
-	for range 2 {
-		for _, path := range paths {
-			if w := b.ask(Dashboard, far, "GET", path, "", "nobody", "secret"); w.Code != 401 {
-				t.Errorf("%s: got %d, want 401", path, w.Code)
-			}
+	for _, path := range paths {
+		if w := b.ask(Dashboard, far, "GET", path, "", "nobody", "secret"); w.Code != 401 {
+			t.Errorf("%s: got %d, want 401", path, w.Code)
 		}
-		b.behind = true
+	}
+	b.behind = true
+	if w := b.ask(Dashboard, far, "GET", "/api/v2/users", "", "nobody", "secret"); w.Code != 503 {
+		t.Errorf("behind again: got %d, want 503", w.Code)
 	}
 }
 

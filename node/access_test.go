@@ -266,7 +266,7 @@ func TestUnsetConfig(t *testing.T) {
 	}
 	n := start(t, settings)
 	testkit.Must(t, n.Services().Settings.SetConfig(t.Context(), admin.V3, "", "emqx", "mqtt.allow_anonymous", "true"))
-	testkit.Must(t, n.Services().Settings.SetConfig(t.Context(), admin.V3, n.Name(), "emqx", "mqtt.allow_anonymous", "true"))
+	wantResponse(t, n, 200, "PATCH", "/overrides", map[string]any{"node": n.Name(), "set": map[string]string{"mqtt.allow_anonymous": "true"}})
 	testkit.Must(t, n.Services().Settings.SetConfig(t.Context(), admin.V3, "", "emqx", "mqtt.acl_file", other))
 	testkit.Must(t, n.Services().Settings.SetPluginConfig(t.Context(), "", "auth_username", map[string]string{"auth.user.password_hash": "sha"}))
 	stop(t, n)

@@ -186,6 +186,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	memoryLimit := n.memoryLimit.Apply()
 	n.mgmt.nodeAPI = n.newNodeAPI()
 	existed := n.data.hasMetadata()
+	n.replacement.isNew = !existed
 	n.warnOtherOwner()
 	if err := n.markNewDirectory(); err != nil {
 		return err

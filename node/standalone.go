@@ -90,6 +90,7 @@ func (n *Node) adoptParting(ctx context.Context) error {
 type replacement struct {
 	mu        longlock.Mutex // held during a join
 	hasJoined bool           // guarded by mu
+	isNew     bool           // the data directory was created at this start, so its sessions and messages are those of the first moments
 }
 
 // replaceMember is called whenever the member at address has found this node in place of a member with the same name. An empty node
@@ -103,7 +104,7 @@ func (n *Node) replaceMember(address string) {
 		return
 	}
 	n.gate.Set(gate.Expected, fmt.Errorf("a cluster has a member with this node's name; to take its place, run: lacewing ctl cluster join --force %s", address))
-	if n.checkServing() != nil || n.meta.HasSettings() || n.hasOwnUsers() || n.hasOwnAPIKeys() {
+	if n.checkServing() != nil || n.meta.HasSettings() || n.hasOwnUsers() || n.hasOwnAPIKeys() || (!n.replacement.isNew && len(n.listOwnData()) > 0) {
 		return
 	}
 	err := (*members)(n).join(n.backgroundCtx, address, true)

@@ -103,13 +103,9 @@ func TestDrainUnderLoadLosesNothing(t *testing.T) {
 		close(stop)
 		loads.Wait()
 		if s, err := old.Status(); err != nil || len(s.Members) != 1 || s.Drain != nil {
-			t.Errorf("the node that has left shows %+v, %v, want it alone and taking clients", s, err)
+			t.Errorf("the node that has left shows %+v, %v, want it alone and not draining", s, err)
 		}
-		if g, err := old.Open("back"); err != nil {
-			t.Errorf("the node that has left rejects clients: %v", err)
-		} else {
-			g.Close()
-		}
+		wantLogin(t, old, "back", packet.ServerUnavailable)
 
 		if counts[0] == 0 || counts[1] == 0 {
 			t.Fatalf("%v messages were acknowledged: the test shows nothing", counts)

@@ -50,17 +50,12 @@ func TestNodeThatHasLeftKeepsItsNewData(t *testing.T) {
 		cl.Start(a, b)
 		cl.AwaitMembers(2, a, b)
 		b.MustCall("POST", "/api/node/cluster/leave", map[string]any{"now": true})
-		testkit.Eventually(t, "it takes users of its own", func() bool {
-			r, err := b.Call("POST", "/api/v3/users", map[string]string{"username": "own", "password": "password1", "tags": "t"})
-			return err == nil && r.Status == 200
-		})
+		b.MustCtl("admins", "add", "own", "password1")
 		testkit.Must(t, cl.Stop(b))
 		cl.Start(b)
 		awaitProbes(b, "has left its cluster", "has left its cluster")
-		if !b.HasUser("own") {
-			t.Error("the user is lost")
-		}
-		b.MustCall("POST", "/api/node/cluster/join", map[string]any{"node": a.Settings["cluster.listen"], "force": true})
+		b.WantCtl("own", "admins", "list")
+		joinTo(a, b)
 		cl.AwaitMembers(2, a, b)
 		awaitProbes(b, "ok", "ok")
 	})

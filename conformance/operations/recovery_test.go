@@ -40,10 +40,11 @@ func TestForceLeaveAndRecover(t *testing.T) {
 		cl.AwaitMembers(2, a, b)
 		cl.Kill(b)
 		testkit.Eventually(t, "there is no leader", func() bool { s, err := a.Status(); return err == nil && s.Leader == nil })
-		if r, err := a.Call("POST", "/api/node/cluster/recover", map[string]any{"force": false}); err != nil || r.Status != 409 {
-			t.Errorf("recover without force: %v %d %s", err, r.Status, r.Body)
+		if r, err := a.Call("POST", "/api/node/cluster/recover", map[string]any{"force": true}); err != nil || r.Status != 503 {
+			t.Errorf("recover with credentials that the node cannot confirm: %v %d %s", err, r.Status, r.Body)
 		}
-		a.MustCall("POST", "/api/node/cluster/recover", map[string]any{"force": true})
+		a.WantCtl("needs --force", "cluster", "recover")
+		a.MustCtl("cluster", "recover", "--force")
 		cl.AwaitMembers(1, a)
 		if !a.HasUser("kept") {
 			t.Error("the user is lost")
@@ -93,9 +94,9 @@ func TestRecoverFromOneCopy(t *testing.T) {
 		own.Publish(cl.Nodes[0], 10)
 		cl.Destroy(cl.Nodes[0])
 		testkit.Eventually(t, "the cluster is recovered", func() bool {
-			a, err := survivor.Call("POST", "/api/node/cluster/recover", map[string]bool{"force": true})
+			_, err := survivor.Ctl("cluster", "recover", "--force")
 			// The recovery restarts the node, which on a busy machine can close the connection before the response.
-			return err == nil && a.Status/100 == 2 || survivor.HasLogged("cluster recovered")
+			return err == nil || survivor.HasLogged("cluster recovered")
 		})
 		lost.Resume(survivor)
 		own.Resume(survivor)

@@ -58,9 +58,9 @@ func TestKeysMeanTheSameAsInConfigurationFile(t *testing.T) {
 	files, all, ambiguous := make([]map[string]string, 8), map[string]string{}, map[string]string{}
 	position := map[string]int{}
 	for _, k := range table.Keys() {
-		// The keys of a sink, a rule, a schema or a validation are only valid together.
+		// The keys of a stream, a sink, a rule, a schema or a validation are only valid together.
 		family, _, _ := strings.Cut(k.Name, ".$name.")
-		if !k.Hot && k.Plugin == "" || slices.Contains([]string{"sink", "rule", "schema_registry.schemas", "schema_validation"}, family) {
+		if !k.Hot && k.Plugin == "" || slices.Contains([]string{"stream", "sink", "rule", "schema_registry.schemas", "schema_validation"}, family) {
 			continue
 		}
 		name := strings.NewReplacer("$name", "external", "$N", "1", "$claim", "sub").Replace(k.Name)

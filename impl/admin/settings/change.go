@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -42,6 +43,9 @@ func (s *Service) Change(ctx context.Context, c Change) (pending []string, err e
 	}
 	if err := p.build(); err != nil {
 		return nil, err
+	}
+	if caller := plugins.Caller(ctx); slices.Contains(p.nodes, s.cluster.Local) && p.closesListeners(caller) {
+		return nil, admin.Fail(admin.ConfigRefused, "nothing was changed, because this request arrived on a listener of the plugin "+caller)
 	}
 	if len(c.Set)+len(c.reset) == 0 && !c.isForm && reflect.DeepEqual(p.before, p.after) {
 		return nil, admin.FailBy(admin.ConfigRefused, errNothingToUnset.Error(), errNothingToUnset)
@@ -90,7 +94,7 @@ func (s *Service) rollBack(ctx context.Context, p *plan, cause error) error {
 		return admin.Fail(admin.ConfigRefused, fmt.Sprintf("%v; but the rejected values could not be removed: %v", cause, err))
 	}
 	_, _ = s.reconfigure(ctx, p.nodes) // the nodes also follow the metadata by themselves
-	return admin.Fail(admin.ConfigRefused, s.cluster.Config().Hide(cause.Error()))
+	return admin.Fail(admin.ConfigRefused, cause.Error())
 }
 
 // checkOlderNodes returns an error if a node runs an older release, and has ignored a stored value because it does not know the key or

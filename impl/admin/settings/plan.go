@@ -132,6 +132,10 @@ func (p *plan) build() error {
 		return admin.FailBy(admin.BadParam, err.Error(), err)
 	}
 	for _, k := range p.cfg.Table().Keys() {
+		unsetsSecret := k.Plugin == p.unsetPlugin || slices.ContainsFunc(p.Unset, func(name string) bool { return name == k.Name || slices.Contains(k.Unless, name) })
+		if k.Sole && k.Public != nil && unsetsSecret && len(p.silent) > 0 { // only a running node can refuse that
+			return admin.Fail(admin.ConfigRefused, fmt.Sprintf("%v, which might start with the publicly known default of %s", p.refuseSilent(), k.Name))
+		}
 		if !k.IsSample() || !p.plugins[k.Plugin] || p.named[k.Name] {
 			continue
 		}
@@ -234,6 +238,18 @@ func (p *plan) unsetAll(plugin string) {
 			maps.DeleteFunc(rows.Values, func(name, _ string) bool { return p.pluginOf(name) == plugin })
 		}
 	}
+}
+
+// closesListeners reports whether the change turns off the last HTTP listener of a plugin.
+func (p *plan) closesListeners(plugin string) bool {
+	isOff := func(name string) bool {
+		value := p.cfg.String(name)
+		if k, _, _ := p.cfg.Table().Lookup(name); p.named[name] {
+			value = strings.TrimSpace(p.after[p.scopeOf(k)].Values[name])
+		}
+		return value == "" || value == "off"
+	}
+	return plugin != "" && p.plugins[plugin] && isOff(plugin+".listener.http") && isOff(plugin+".listener.https")
 }
 
 func (p *plan) pluginOf(name string) string {

@@ -122,7 +122,7 @@ func (s *Service) SetPluginConfig(ctx context.Context, node, plugin string, form
 	}
 	c, err := translateForm(s.cluster.Config().Table(), plugins.BareName(plugin), rows, form)
 	if err == nil {
-		c.Node = node
+		c.Node = cmp.Or(node, s.cluster.NodeName())
 		_, err = s.Change(ctx, c)
 	}
 	if kind := admin.KindOf(err); kind != admin.BadParam && kind != admin.ConfigRefused {

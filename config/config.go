@@ -118,6 +118,9 @@ func (c *Config) resolve(tg target) entry {
 	if !named {
 		text = k.Default
 	}
+	if k.Name == "zone.$name.mqueue_type" && len(c.queuePriorities(tg.instance)) > 0 {
+		text = "priority"
+	}
 	if k.Sole && c.pluginConfigured(k) {
 		text = ""
 	}

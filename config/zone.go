@@ -101,12 +101,15 @@ func (c *Config) Zone(name string) Zone {
 	}
 	z.AdaptInflight = z.Release == Own && c.must(p+"max_inflight").origin == OriginDefault
 	z.PublishRate, z.PublishBurst = c.Rate(p + "publish_limit")
-	typ := c.must(p+"mqueue_type", Enum)
-	prio, _ := ParsePriorities(c.String(p + "mqueue_priorities")) // validated by parse
-	if len(prio) > 0 && (typ.value.raw == "priority" || typ.origin == OriginDefault) {
-		z.MqueuePriorities = prio
+	if priorities := c.queuePriorities(name); len(priorities) > 0 && c.String(p+"mqueue_type") == "priority" {
+		z.MqueuePriorities = priorities
 	}
 	return z
+}
+
+func (c *Config) queuePriorities(zone string) map[string]int {
+	priorities, _ := ParsePriorities(c.String("zone." + zone + ".mqueue_priorities")) // validated by parse
+	return priorities
 }
 
 // Listener holds the effective settings of an MQTT listener.

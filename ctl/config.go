@@ -16,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -122,6 +123,8 @@ func (s *session) configSet(cmd *cobra.Command, args []string) error {
 	}
 	if key.Type == config.SecretT {
 		value = config.Stars
+	} else if strings.Contains(value, "@") { // a URL may have a password
+		value = audit.MaskText(value)
 	}
 	return s.report(cmd, "set %s to %s", name, value)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
@@ -122,7 +123,7 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 	old := n.Config()
 	changes := config.Diff(old, next)
 	newSettings, newZones := engineSettings(next), zones(next)
-	// The zones are compared too, because setting a key such as mqueue_type has an effect even if its value is the default.
+	// The zones are compared too, because setting a key such as max_inflight has an effect even if its value is the default.
 	if len(changes) == 0 && reflect.DeepEqual(zones(old), newZones) {
 		n.setApplied(next)
 		return nil
@@ -272,6 +273,9 @@ func (n *Node) Reload(ctx context.Context, what ...string) ([]string, error) {
 			continue
 		}
 		reloaded = append(reloaded, w)
+	}
+	if n.gate.Has(gate.PluginFailed) || n.gate.Has(gate.Applying) { // a file that was missing may exist now
+		errs = append(errs, errors.Join(n.applyMetadata(ctx, false)))
 	}
 	return reloaded, errors.Join(errs...)
 }

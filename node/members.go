@@ -97,7 +97,10 @@ func (m *members) afterChange(ctx context.Context, err error) error {
 		err = errors.Join(err, fmt.Errorf("%w: the node has joined, but does not accept clients yet: %w", cluster.ErrUnfinished, cause))
 	}
 	rejected, pluginErr := n.applyMetadata(ctx, true)
-	return errors.Join(err, rejected, pluginErr)
+	if cause := errors.Join(rejected, pluginErr); cause != nil {
+		err = errors.Join(err, fmt.Errorf("the membership has changed, but the node cannot apply its settings: %w", cause))
+	}
+	return err
 }
 
 // Join implements control.Members.

@@ -336,13 +336,13 @@ func configSet(t *testing.T, w *world, c client, op string) {
 		t.Helper()
 		return c.call(request{op: op, path: nodePath(c, op, map[string]string{"app": app}), body: map[string]any{"key": key, "value": value}})
 	}
-	stays := w.connect(unique("stays"))
+	earlier := w.connect(unique("earlier"))
 	set(app, "mqtt.allow_anonymous", "false").done()
 	if d, err := w.dial(unique("anonymous")); err == nil {
 		t.Errorf("anonymous client %s was let in", d.id)
 	}
-	if err := stays.Subscribe("still/here", 0); err != nil {
-		t.Errorf("a client that was connected has been cut off: %v", err)
+	if earlier.Subscribe("still/here", 0) == nil {
+		t.Error("an anonymous client has stayed connected")
 	}
 	if rows := configRows(c, "get_node_configs"); len(find(rows, map[string]any{"key": "mqtt.allow_anonymous", "value": "false"})) != 1 {
 		t.Error("the list does not show the new value")

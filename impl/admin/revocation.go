@@ -44,7 +44,7 @@ func (c *Cluster) ConfirmRevocation(ctx context.Context, deleted Credential) {
 		if errs[i] != nil && n != c.Local {
 			pending = append(pending, n.Name())
 		} else if sources[i] != "" {
-			Warn(ctx, "node %s will create %.100q again at its next start, unless you remove it from %s", n.Name(), deleted.Name, sources[i])
+			Warn(ctx, "node %s will create %.100q again when it or the plugin restarts, unless you remove it from %s", n.Name(), deleted.Name, sources[i])
 		}
 	}
 	if len(pending) > 0 {

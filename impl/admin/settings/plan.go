@@ -177,7 +177,7 @@ func (p *plan) set(written, text string) error {
 	if err != nil {
 		return err
 	}
-	if shown := next.Text(name); next.IsAuto(name) || strings.Contains(shown, config.Stars) || !p.isUnchanged(name, shown) {
+	if shown := next.Text(name); (next.IsAuto(name) && !p.cfg.IsAuto(name)) || strings.Contains(shown, config.Stars) || !p.isUnchanged(name, shown) {
 		p.store(k, name, text)
 		p.written = append(p.written, name)
 	}

@@ -122,7 +122,11 @@ func (n *Node) watchRefusal(ctx context.Context) {
 		if time.Since(began) >= alarmDelay && s.Cause != gate.CatchingUp { // that ends by itself, or has alarms of its own
 			summary = s.Reason.Error()
 		}
-		admin.SetAlarm(n.engine.Alarms(), alarm.NotServing.New(summary))
+		a := alarm.NotServing.New(summary)
+		if s.State == gate.Retired { // a leave is planned work, and a removal has a critical alarm of its own
+			a.Severity = alarm.Warning
+		}
+		admin.SetAlarm(n.engine.Alarms(), a)
 		if !periodic.Sleep(ctx, stateRecheck) {
 			return
 		}

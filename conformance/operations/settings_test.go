@@ -248,7 +248,7 @@ func TestNewNodesStartBeforeTheSecuredOne(t *testing.T) {
 // Release 0.6.0 wrote the backup after "plugins config" for auth_jwt, auth_mysql and retainer, and "apply" for auth_pgsql.
 func TestStoredSettingsOfEarlierRelease(t *testing.T) {
 	simcluster.Bubble(t, func(t *testing.T) {
-		cl := clustertest.Simulated.New(t, 2, "retainer.max_retained_messages=5")
+		cl := clustertest.Simulated.New(t, 2, "retainer.max_retained_messages=5", "auth.jwt.secret=withdrawn")
 		first := cl.Nodes[0]
 		startAlone(cl, cl.Nodes...)
 		first.MustCtl("restore", "testdata/settings-0.6.0.backup")

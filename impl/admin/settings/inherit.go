@@ -150,6 +150,12 @@ func (in *inheritance) copyValues(ctx context.Context) error {
 			return !has || other != value
 		})
 	}
+	for _, v := range cfg.Values() { // the file may have a secret that the members have withdrawn
+		isInFile := v.Origin != config.OriginDefault && v.Origin < config.OriginCluster
+		if _, has := common[v.Key]; isInFile && !has && in.ignoreFile(v) {
+			common[v.Key] = v.Row.Reset()
+		}
+	}
 	maps.DeleteFunc(common, func(key, _ string) bool {
 		k, _, known := cfg.Table().Lookup(key)
 		if _, has := own[key]; has || !known {
@@ -159,6 +165,15 @@ func (in *inheritance) copyValues(ctx context.Context) error {
 		return k.Type == config.Address && origin != config.OriginDefault
 	})
 	return in.storeOwn(ctx, common)
+}
+
+// ignoreFile reports whether all members have reset a key, through the whole configuration of its plugin that an earlier release stored.
+func (in *inheritance) ignoreFile(v config.Value) bool {
+	return !slices.ContainsFunc(in.members, func(m nodeState) bool {
+		o := StoredOverrides(in.view, m.id)
+		hasValue := m.settings.isSet(v.Key) || (v.Row.IsSample() && m.settings[v.Key].Value != "")
+		return hasValue || !slices.Contains(o.Replaced, v.Row.Plugin) || slices.Contains(o.FromFile, v.Key)
+	})
 }
 
 func (in *inheritance) storeOwn(ctx context.Context, values map[string]string) error {

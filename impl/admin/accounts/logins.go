@@ -157,6 +157,9 @@ func (l *logins) check(ctx context.Context, u raftstore.User, password string) (
 	case <-ctx.Done():
 		return false, admin.FailBy(admin.LoginLimited, "too many concurrent logins", ctx.Err())
 	}
+	if l.known(u, password) { // another request verified it during the wait
+		return true, nil
+	}
 	if !u.Check(password) {
 		return false, nil
 	}

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/admintest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 func TestKnownLogins(t *testing.T) {
@@ -95,4 +97,25 @@ func TestDefaultPasswordIsReportedUntilItIsChanged(t *testing.T) {
 	if c.DefaultPassword() {
 		t.Error("the default password is still reported after it was changed")
 	}
+}
+
+func TestWaitingLoginsUseTheCache(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLogins()
+		u := raftstore.User{Name: "u", Hash: "invalid"} // so only the cache can accept a password
+		for range cap(l.slots) {
+			l.slots <- struct{}{}
+		}
+		for password, want := range map[string]bool{"right": true, "wrong": false} {
+			go func() {
+				if got, err := l.check(t.Context(), u, password); got != want || err != nil {
+					t.Errorf("password %q: got %v (%v), want %v", password, got, err, want)
+				}
+			}()
+		}
+		synctest.Wait()
+		l.remember(l.mac(u.Name, "right"), u.Hash)
+		<-l.slots
+		synctest.Wait()
+	})
 }

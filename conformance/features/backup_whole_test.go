@@ -51,6 +51,9 @@ func TestLostACLFile(t *testing.T) {
 		wantConnectError(t, b.Address(), resumable("new"), packet.ServerUnavailable)
 	}
 	awaitAlarm(t, b, "acl_file_missing", true)
+	full := filepath.Join(t.TempDir(), "full")
+	succeed(t, dirOf(b), "warning: the backup lacks the ACL file", "backup", "--full", full)
+	succeed(t, dirOf(b), "warning: the backup lacks the ACL file", "restore", "--check", full)
 	fail(t, dirOf(b), rules, "acl", "reload")
 	writeDataFile(t, b, "etc/acl.conf", denySecret)
 	succeed(t, dirOf(b), "", "acl", "reload")

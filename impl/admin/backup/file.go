@@ -39,7 +39,7 @@ type Manifest struct {
 type Summary struct {
 	Manifest
 	engine.BackupCounts
-	Notes []string `json:"notes,omitempty"` // what a restore has left for the operator to do
+	Notes []string `json:"notes,omitempty"` // what a backup or restore has left for the operator to do
 
 	files []nodeFiles // empty in a backup of release 0.6.0 or earlier
 }
@@ -65,6 +65,7 @@ func (s *Summary) addFiles(note []byte) error {
 		}
 	}
 	s.files = append(s.files, n)
+	s.Notes = append(s.Notes, n.Notes...)
 	return nil
 }
 

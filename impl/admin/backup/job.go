@@ -275,6 +275,7 @@ func (j *job) run(ctx context.Context, r *request) (out reply, err error) {
 		j.s.syncBridges(ctx) // they disconnect
 	case stepFiles:
 		out.Files, err = j.s.listFiles()
+		out.Notes = j.s.noteLostFiles()
 	case stepBridges:
 		out.Notes, err = j.inheritBridges(ctx, r.Bridges, r.Resume)
 	case stepMetadata:

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook"
@@ -87,6 +88,17 @@ func (s *Service) listFiles() (files []File, err error) {
 		}
 	}
 	return files, nil
+}
+
+// noteLostFiles returns a note if this node lacks the ACL file that it has used.
+func (s *Service) noteLostFiles() []string {
+	for _, a := range s.o.Cluster.Engine.Alarms().List() {
+		if a.ID == alarm.ACLFileMissing.ID() {
+			return []string{"the backup lacks the ACL file of node " + s.o.Cluster.NodeName() +
+				", because the file was missing; a restored node rejects clients until it has access rules"}
+		}
+	}
+	return nil
 }
 
 // listNamedFiles returns the paths that the configuration, the bridges and the sinks name, by their use.
@@ -195,8 +207,9 @@ func (s *Service) compareFiles(files []File) (notes []string, err error) {
 
 // nodeFiles are the files of one node of a backup.
 type nodeFiles struct {
-	Node  string `json:"node"`
-	Files []File `json:"files"`
+	Node  string   `json:"node"`
+	Files []File   `json:"files"`
+	Notes []string `json:"notes,omitempty"` // about the files that the node had lost
 }
 
 // collectFiles returns the files of the nodes that can list them, beginning with this node.
@@ -213,7 +226,7 @@ func (c *coordinator) collectFiles(ctx context.Context) (all []nodeFiles, err er
 		if h.node == c.s.o.Cluster.NodeName() {
 			at = 0
 		}
-		all = slices.Insert(all, at, nodeFiles{h.node, r.Files})
+		all = slices.Insert(all, at, nodeFiles{h.node, r.Files, r.Notes})
 	}
 	return all, nil
 }

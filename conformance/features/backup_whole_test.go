@@ -106,6 +106,18 @@ function register_hook() return "on_message_publish" end`)
 	}
 }
 
+func TestRestoreWarnsOfMissingZone(t *testing.T) {
+	from, file := nodetest.Start(t, "zone.small.max_qos_allowed=1"), filepath.Join(t.TempDir(), "backup")
+	succeed(t, dirOf(from), "", "tenants", "add", "acme", "--zone", "small")
+	succeed(t, dirOf(from), "", "tenants", "add", "bolt", "--zone", "external")
+	succeed(t, dirOf(from), "", "tenants", "add", "corp")
+	succeed(t, dirOf(from), "", "backup", "--full", file)
+	out, err := runCtl(dirOf(nodetest.Start(t)), "restore", file)
+	if err != nil || strings.Count(out, "lacks the zone") != 1 || !strings.Contains(out, "rejects the clients of tenant acme") {
+		t.Errorf("got %q (%v), want a warning only about tenant acme", out, err)
+	}
+}
+
 func TestRestoreResumesBridges(t *testing.T) {
 	for name, c := range map[string]struct {
 		inFile    bool

@@ -423,7 +423,20 @@ func (j *job) refresh(ctx context.Context, files []File) (out reply, err error) 
 	}
 	out.Bridges = j.s.syncBridges(ctx)
 	out.Notes, err = j.s.compareFiles(files)
+	out.Notes = append(out.Notes, j.s.noteMissingZones()...)
 	return out, err
+}
+
+// noteMissingZones returns a note for each tenant whose zone this node lacks.
+func (s *Service) noteMissingZones() (notes []string) {
+	c := s.o.Cluster
+	for _, t := range c.Store.View().Tenants() {
+		if _, found := c.Engine.Zone(t.Zone); t.Zone != "" && !found && !t.Deleting {
+			notes = append(notes, fmt.Sprintf("node %s lacks the zone %s, so it rejects the clients of tenant %s; "+
+				"add the zone's keys to its configuration file and reload it", c.NodeName(), t.Zone, t.Name))
+		}
+	}
+	return notes
 }
 
 // A restore commits a batch when it has this many sessions, items or bytes.

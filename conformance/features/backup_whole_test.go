@@ -176,6 +176,11 @@ func TestAwaitRestore(t *testing.T) {
 	b, file := nodetest.Start(t, "node.await_restore=on"), filepath.Join(t.TempDir(), "backup")
 	wantConnectError(t, b.Address(), resumable("early"), packet.ServerUnavailable)
 	awaitAlarm(t, b, "restore_incomplete", true)
+	for _, a := range b.Engine().Alarms().List() {
+		if strings.Contains(a.Title, "incomplete") {
+			t.Errorf("got the alarm %q before any restore", a.Title)
+		}
+	}
 	fail(t, dirOf(b), "restore", "backup", "--full", file)
 	succeed(t, dirOf(b), "", "restore", "--accept")
 	succeed(t, dirOf(b), "", "backup", file)

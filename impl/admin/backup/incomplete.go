@@ -61,7 +61,11 @@ func (s *Service) updateAdmission() {
 	alarms := s.o.Cluster.Engine.Alarms()
 	alarms.Clear(alarm.RestoreIncomplete.ID())
 	if why != "" {
-		alarms.Raise(alarm.RestoreIncomplete.New(why))
+		a := alarm.RestoreIncomplete.New(why)
+		if why == awaitingAdvice {
+			a.Title = "Clients are rejected until a backup is restored"
+		}
+		alarms.Raise(a)
 	}
 }
 

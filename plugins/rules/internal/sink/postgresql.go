@@ -227,11 +227,11 @@ const (
 )
 
 // checkAccess runs the statement with NULL for every parameter, because the server checks privileges only then. Other
-// objections to that row say nothing about real ones, and neither does a policy for row-level security.
+// objections to that row say nothing about real ones, and neither does a policy for row-level security, so the catalog decides.
 func (db *postgreSQL) checkAccess(ctx context.Context) error {
 	err := db.execute(ctx, testSeries, []*queuedRow{{}}, nil, nil)
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && is[rejection](err) && (e.Code != pgInsufficientPrivilege || e.Routine == "ExecWithCheckOptions") {
-		return nil
+		return db.checkTable(ctx)
 	}
 	return err
 }

@@ -100,7 +100,7 @@ func TestDefaultPasswordIsReportedUntilItIsChanged(t *testing.T) {
 }
 
 func TestWaitingLoginsUseTheCache(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		l := newLogins()
 		u := raftstore.User{Name: "u", Hash: "invalid"} // so only the cache can accept a password
 		for range cap(l.slots) {

@@ -298,7 +298,7 @@ func mqttKeys() []Key {
 		{Name: "mqtt.acl_nomatch", Aliases: []string{"acl_nomatch"}, Type: Enum, Enum: []string{"allow", "deny"}, Default: "allow", Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.acl_nomatch", Datatype: enumWord}},
 			Doc: "Whether a publish or subscribe is allowed when no access rule (ACL) matches it."},
-		{Name: "mqtt.acl_file", Aliases: []string{"acl_file"}, Type: String, Default: "etc/acl.conf", Hot: true, App: "emqx",
+		{Name: ACLFileKey, Aliases: []string{"acl_file"}, Type: String, Default: DefaultACLFile, Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.acl_file", Datatype: "string"}},
 			Doc: "File with this node's access rules (ACL); see docs/guides/access.md. By default, the node looks for acl.conf beside the configuration file, then for etc/acl.conf in the working directory and in the data directory. If none of these exists at startup, the built-in rules apply, but a node that has used a file before rejects clients."},
 		{Name: "mqtt.user_acl", Type: Flag, Default: "on", Hot: true, App: "emqx", Unlisted: true,
@@ -564,3 +564,9 @@ func ParsePriorities(s string) (map[string]int, error) {
 	}
 	return out, nil
 }
+
+// ACLFileKey is the key that names a node's ACL file.
+const ACLFileKey = "mqtt.acl_file"
+
+// DefaultACLFile is the default of [ACLFileKey]. A file of that name need not exist.
+const DefaultACLFile = "etc/acl.conf"

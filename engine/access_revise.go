@@ -29,7 +29,7 @@ type revocation struct {
 	revisions  atomic.Uint32
 	exemptions chain[func(*ClientInfo, Subscription) bool]
 
-	inDoubt    atomic.Pointer[func() bool] // see SetLoginDoubt
+	inDoubt    atomic.Value // the function of SetLoginDoubt
 	loginCheck atomic.Pointer[LoginCheck]
 	logins     atomic.Uint64 // number of calls to RecheckLogins
 

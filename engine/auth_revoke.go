@@ -45,12 +45,12 @@ func (e *Engine) SetLoginCheck(check LoginCheck) { e.revocation.loginCheck.Store
 
 // SetLoginDoubt sets a function that reports whether the authenticators may lack recent accounts. A failed login then gets
 // ServerUnavailable, so that a valid client retries. The function must not block.
-func (e *Engine) SetLoginDoubt(inDoubt func() bool) { e.revocation.inDoubt.Store(&inDoubt) }
+func (e *Engine) SetLoginDoubt(inDoubt func() bool) { e.revocation.inDoubt.Store(inDoubt) }
 
 // softenRefusal returns the code for a client that is refused with code.
 func (e *Engine) softenRefusal(code packet.ReasonCode) packet.ReasonCode {
 	isLogin := code == packet.BadUserNameOrPassword || code == packet.NotAuthorized
-	if inDoubt := e.revocation.inDoubt.Load(); isLogin && inDoubt != nil && (*inDoubt)() {
+	if inDoubt, _ := e.revocation.inDoubt.Load().(func() bool); isLogin && inDoubt != nil && inDoubt() {
 		return packet.ServerUnavailable
 	}
 	return code

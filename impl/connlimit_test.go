@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -118,7 +117,7 @@ func TestSilentConnectionsLockNobodyOut(t *testing.T) {
 }
 
 func TestNewConnectionHasTimeForItsRequest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		l := NewLimiter(1, func() int { return 0 }, nil)
 		conns := map[net.Conn]*limitedConn{}
 		for range 1 + minSpareConns {
@@ -142,7 +141,7 @@ func TestNewConnectionHasTimeForItsRequest(t *testing.T) {
 func TestUsefulAnswersUnderOverload(t *testing.T) {
 	const places, work, seconds = 100, 100 * time.Millisecond, 30
 	for _, timeout := range []time.Duration{time.Second, time.Minute} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			l := NewLimiter(places, func() int { return 1 << 20 }, slog.New(slog.DiscardHandler))
 			l.makeRoom()
 			r := httptest.NewRequest("POST", "/", nil)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/impl"
@@ -155,7 +156,7 @@ func (n *Node) applyClusterRules() {
 		current != nil && current.version == latest.Number && bytes.Equal(current.text, latest.Text) {
 		return
 	}
-	if name := n.Config().Path(access.FileKey); !inUse && a.changed(name) != "" {
+	if name := n.Config().Path(config.ACLFileKey); !inUse && a.changed(name) != "" {
 		if err := a.reload(name); err != nil {
 			n.log.Error("cannot reload the ACL file: using the version that was loaded earlier", "err", err)
 		}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
@@ -123,7 +124,7 @@ func (a *accessRules) next(name string) (*ruleSet, error) {
 	case next.file == "" && lost != nil:
 		return nil, fmt.Errorf("%w: %w", errNoACLFile, lost.invalid)
 	case next.file == "" && current.file == "":
-		return nil, fmt.Errorf("%w, so the built-in rules stay in use; create %s or set %s", errNoACLFile, absolute(name), access.FileKey)
+		return nil, fmt.Errorf("%w, so the built-in rules stay in use; create %s or set %s", errNoACLFile, absolute(name), config.ACLFileKey)
 	case next.file == "":
 		return nil, fmt.Errorf("ACL file %s no longer exists; the previous rules stay in use", current.file)
 	case next.Len() == 0 && current.Len() > 0:
@@ -163,7 +164,7 @@ func (n *Node) ReloadACL(ctx context.Context) error {
 		n.reportReload("acl", nil)
 		return fmt.Errorf("%w: version %d of the cluster's access rules is in use; to change them, run: lacewing ctl acl import FILE", errNoACLFile, set.version)
 	}
-	if err := n.reportReload("acl", n.acl.reload(n.Config().Path(access.FileKey))); err != nil {
+	if err := n.reportReload("acl", n.acl.reload(n.Config().Path(config.ACLFileKey))); err != nil {
 		return err
 	}
 	n.reviseAccess()
@@ -183,7 +184,7 @@ func (n *Node) logACL() {
 	case set.invalid != nil:
 		log.Error("rejecting all clients", "err", set.invalid)
 	case set.file == "":
-		log.Info("no ACL file: using the built-in access rules", "key", access.FileKey, "looked_for", n.defaultACLPaths())
+		log.Info("no ACL file: using the built-in access rules", "key", config.ACLFileKey, "looked_for", n.defaultACLPaths())
 	case set.Len() == 0:
 		log.Warn("ACL file contains no rules: acl_nomatch applies unless a plugin decides", "file", set.file, "acl_nomatch", n.Config().String("mqtt.acl_nomatch"))
 	default:
@@ -219,7 +220,7 @@ func (e enforcer) RulesInEffect() access.RuleSet {
 }
 
 func (e enforcer) FileRules() *acl.Rules {
-	if set, err := e.n.acl.next(e.n.Config().Path(access.FileKey)); err == nil {
+	if set, err := e.n.acl.next(e.n.Config().Path(config.ACLFileKey)); err == nil {
 		return set.Rules
 	}
 	return e.n.acl.current.Load().Rules // as in applyClusterRules

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -44,7 +44,7 @@ func (n *Node) checkACLFile() {
 
 // defaultACLPaths names the places of the ACL file if mqtt.acl_file is not set.
 func (n *Node) defaultACLPaths() string {
-	places := absolute(access.DefaultFile) + ", " + absolute(n.data.file(access.DefaultFile))
+	places := absolute(config.DefaultACLFile) + ", " + absolute(n.data.file(config.DefaultACLFile))
 	if main := n.Config().File(); main != "" {
 		places = absolute(filepath.Join(filepath.Dir(main), "acl.conf")) + ", " + places
 	}

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -56,7 +55,7 @@ func (n *Node) announceFiles() {
 			log.Warn("configuration file is not in use: pass it with --config", "file", absolute(name))
 		}
 	}
-	for _, name := range []string{"acl.conf", access.DefaultFile} {
+	for _, name := range []string{"acl.conf", config.DefaultACLFile} {
 		if isUnused(name, n.acl.current.Load().file) {
 			log.Warn("ACL file is not in use: name it in mqtt.acl_file", "file", absolute(name))
 		}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -63,7 +62,7 @@ func (n *Node) reportRejected(err error) {
 func (n *Node) closeIfOutdated(rejected error) {
 	for _, c := range config.Diff(n.Config(), controlled{n}.StoredConfig()) {
 		k, _, _ := n.Config().Table().Lookup(c.Key)
-		if k.DecidesAdmission(nil) || c.Key == access.FileKey || n.plugins.Protects(k.Plugin) {
+		if k.DecidesAdmission(nil) || c.Key == config.ACLFileKey || n.plugins.Protects(k.Plugin) {
 			n.reportRejected(rejected)
 			return
 		}

@@ -18,7 +18,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/node/internal/autotls"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
@@ -129,7 +128,7 @@ func (c *checker) run(ctx context.Context) (err error) {
 	if err := n.createDefaultUsers(ctx); err != nil {
 		c.errs = append(c.errs, err) // a start has no exit code for some of these either
 	}
-	if set, err := parseACLFile(cfg.Path(access.FileKey)); err != nil {
+	if set, err := parseACLFile(cfg.Path(config.ACLFileKey)); err != nil {
 		c.add(err)
 	} else {
 		for _, warning := range set.Warnings() {

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -87,9 +87,9 @@ func TestRolledBackValueIsNotLogged(t *testing.T) {
 	n, err := Start(t.Context(), Options{Settings: settings, Output: log})
 	testkit.Must(t, err)
 	defer n.Close(context.Background())
-	testkit.Must(t, n.meta.SetConfig(t.Context(), raftstore.Cluster, access.FileKey, filepath.Join(t.TempDir(), "missing")))
+	testkit.Must(t, n.meta.SetConfig(t.Context(), raftstore.Cluster, config.ACLFileKey, filepath.Join(t.TempDir(), "missing")))
 	testkit.Eventually(t, "the value is rejected", func() bool { _, _, rejected := n.conf.progress.get(); return rejected != nil })
-	testkit.Must(t, n.meta.DeleteConfig(t.Context(), raftstore.Cluster, access.FileKey))
+	testkit.Must(t, n.meta.DeleteConfig(t.Context(), raftstore.Cluster, config.ACLFileKey))
 	testkit.Eventually(t, "the rollback is applied", func() bool { return n.awaitApplied(t.Context()) })
 	testkit.Must(t, n.Close(t.Context()))
 	if strings.Contains(log.String(), "level=ERROR") {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 )
@@ -70,7 +69,7 @@ func (n *Node) restricts(k config.Key, c config.Change) bool {
 		return false
 	case k.Type == config.Address:
 		return c.Old != "" && c.Old != "off" && (c.New == "off" || imports.IsWider(c.Old, c.New))
-	case k.Type == config.SecretT && k.Plugin == "", n.plugins.Protects(k.Plugin), c.Key == access.FileKey, k.Type == config.Access:
+	case k.Type == config.SecretT && k.Plugin == "", n.plugins.Protects(k.Plugin), c.Key == config.ACLFileKey, k.Type == config.Access:
 		return true
 	default:
 		return last == "acl_nomatch" && c.Old == "allow" || last == "verify" && c.New == "verify_peer" ||

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
@@ -139,11 +138,11 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 	if err := streams.CheckReload(old, next, n.meta.View()); err != nil {
 		return fmt.Errorf("apply configuration: %w", err)
 	}
-	aclChanged := old.Path(access.FileKey) != next.Path(access.FileKey)
+	aclChanged := old.Path(config.ACLFileKey) != next.Path(config.ACLFileKey)
 	var oldRules *ruleSet
 	if aclChanged {
 		var err error
-		if oldRules, err = n.acl.load(next.Path(access.FileKey)); err != nil {
+		if oldRules, err = n.acl.load(next.Path(config.ACLFileKey)); err != nil {
 			return fmt.Errorf("apply configuration: %w", err)
 		}
 	}

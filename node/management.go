@@ -4,6 +4,7 @@ import (
 	"math"
 	"net/http"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/dashboard"
 	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
@@ -85,7 +86,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Backups: backup.New(backup.Options{
 			Cluster: c, Home: n.homeID(), Release: n.release, Dir: n.data.path,
 			Guest: n.guestEngine, Refresh: n.applyRestored, RejectClients: n.rejectDuringRestore,
-			ACLFile: n.acl.fileInEffect, ReloadACLFile: func() error { return n.acl.reload(n.Config().Path(access.FileKey)) },
+			ACLFile: n.acl.fileInEffect, ReloadACLFile: func() error { return n.acl.reload(n.Config().Path(config.ACLFileKey)) },
 			MemoryRoom: n.memory.RoomWhenEmpty, CopiesBytes: n.copiesBytes, ProgressLog: n.logging.always,
 		}),
 	}

@@ -308,7 +308,7 @@ func (n *Node) openMetadata(ctx context.Context) error {
 func (n *Node) startEngine(ctx context.Context) error {
 	cfg := n.Config()
 	s := engineSettings(cfg)
-	if _, err := n.acl.load(cfg.Path(access.FileKey)); err != nil {
+	if _, err := n.acl.load(cfg.Path(config.ACLFileKey)); err != nil {
 		return err
 	}
 	var err error

@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/plugins/reloader"
 )
@@ -17,12 +16,12 @@ import (
 // watchedFiles returns the files that the reloader plugin polls for changes.
 func (n *Node) watchedFiles() []reloader.File {
 	files := []reloader.File{{
-		Name: "ACL file " + n.Config().String(access.FileKey),
+		Name: "ACL file " + n.Config().String(config.ACLFileKey),
 		Changed: func() string {
 			if n.acl.cluster.Load() != nil { // the file is not in use
 				return ""
 			}
-			return n.acl.changed(n.Config().Path(access.FileKey))
+			return n.acl.changed(n.Config().Path(config.ACLFileKey))
 		},
 		Reload: n.ReloadACL,
 	}}

@@ -98,7 +98,7 @@ func TestProvisioning(t *testing.T) {
 		a.want(201, "POST "+users+` {"user_id":"server","password":"secret","is_superuser":true}`)
 		b.want(201, "POST "+users+` {"user_id":"pump","password":"secret"}`)
 		c.want(204, "POST "+userRules+` [{"username":"pump","rules":[{"permission":"allow","action":"all","topic":"dev/${username}/#"}]}]`)
-		if _, err := nodes[2].Dial("x", withHello(helloAs("x", "stranger"))); err == nil {
+		if _, err := nodes[2].Dial("x", withHello(helloAs("x", "unknown"))); err == nil {
 			t.Error("an unknown user was accepted")
 		}
 

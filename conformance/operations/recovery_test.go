@@ -50,7 +50,7 @@ func TestForceLeaveAndRecover(t *testing.T) {
 			t.Error("the user is lost")
 		}
 		a.AddUser("after")
-		// The node that was removed is told so when it comes back, and can join anew.
+		// When the removed node restarts, it reports its removal and can join again.
 		cl.Start(c)
 		testkit.Retry(t, func() error {
 			s, err := c.Status()

@@ -102,17 +102,18 @@ func (s Status) Check(a Activity) error {
 
 // A Gate holds the reported facts of a node. It is safe for concurrent use. The zero value has none, and so has a nil Gate.
 type Gate struct {
-	mu     sync.Mutex // orders the changes and the calls of follow
-	facts  atomic.Pointer[Facts]
+	mu     sync.Mutex   // orders the changes and the calls of follow
+	facts  atomic.Value // a Facts; every importer would compile an atomic.Pointer again
 	follow func(Status)
 }
 
 // Facts returns the reported facts.
 func (g *Gate) Facts() Facts {
-	if g == nil || g.facts.Load() == nil {
+	if g == nil {
 		return Facts{}
 	}
-	return *g.facts.Load()
+	facts, _ := g.facts.Load().(Facts)
+	return facts
 }
 
 // Has reports whether a condition applies.
@@ -127,7 +128,7 @@ func (g *Gate) Set(c Condition, reason error) {
 	defer g.mu.Unlock()
 	facts := g.Facts()
 	facts[c] = reason
-	g.facts.Store(&facts)
+	g.facts.Store(facts)
 	if g.follow != nil {
 		g.follow(Derive(facts))
 	}

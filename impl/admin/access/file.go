@@ -9,12 +9,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 )
 
-// FileKey is the configuration key that names a node's ACL file.
-const FileKey = "mqtt.acl_file"
-
-// DefaultFile is the default of mqtt.acl_file. A file of that name need not exist.
-const DefaultFile = "etc/acl.conf"
-
 // BuiltInRules is the name of the default rules in messages.
 const BuiltInRules = "built-in rules"
 
@@ -25,7 +19,7 @@ func ReadFile(name string) (text, from string, err error) {
 	if err == nil {
 		from = name
 		text, err = config.Text(file)
-	} else if errors.Is(err, fs.ErrNotExist) && name == DefaultFile {
+	} else if errors.Is(err, fs.ErrNotExist) && name == config.DefaultACLFile {
 		err = nil
 	}
 	return text, from, err

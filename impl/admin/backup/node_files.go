@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/plugins"
@@ -47,7 +46,7 @@ const (
 // hasValidName reports whether a restore of f would write nothing but the ACL file or a script.
 func (f File) hasValidName() bool {
 	script, isScript := strings.CutPrefix(f.Name, luahook.DefaultFolder+"/")
-	return !f.Included || f.Name == access.DefaultFile || isScript && filepath.IsLocal(script)
+	return !f.Included || f.Name == config.DefaultACLFile || isScript && filepath.IsLocal(script)
 }
 
 // correspondsTo reports whether two files have the same purpose on their nodes.
@@ -69,7 +68,7 @@ func (s *Service) listFiles() (files []File, err error) {
 		files = append(files, f)
 	}
 	if path, text := s.o.ACLFile(); path != "" {
-		add(File{Use: useACL, Path: path, Name: access.DefaultFile, Included: true, Data: text})
+		add(File{Use: useACL, Path: path, Name: config.DefaultACLFile, Included: true, Data: text})
 	}
 	var scripts map[string]string
 	if cfg.Has("lua_hook.dir") { // an embedding program can replace the plugin
@@ -122,7 +121,7 @@ func (s *Service) listNamedFiles(cfg *config.Config) map[string]string {
 		}
 	}
 	for _, v := range cfg.Values() {
-		if v.Row.Type == config.String && v.Key != access.FileKey && namesInputFile(v.Key) {
+		if v.Row.Type == config.String && v.Key != config.ACLFileKey && namesInputFile(v.Key) {
 			paths[v.Key] = cfg.Path(v.Key)
 		}
 	}

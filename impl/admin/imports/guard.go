@@ -12,7 +12,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -42,8 +41,8 @@ func newCheckRequest(s raftstore.Setup, request applyRequest, in *api.ImportSetu
 			c.Digests[key] = digestOf(file)
 		}
 	}
-	if slices.Contains(request.Keys, access.FileKey) && (!in.RulesAllowAll || s.FirstRules != "") {
-		c.Digests[access.FileKey] = digestOf([]byte(s.FirstRules + "\n" + s.Rules))
+	if slices.Contains(request.Keys, config.ACLFileKey) && (!in.RulesAllowAll || s.FirstRules != "") {
+		c.Digests[config.ACLFileKey] = digestOf([]byte(s.FirstRules + "\n" + s.Rules))
 	}
 	return c
 }
@@ -150,11 +149,11 @@ func (im *Service) findOpenings(c checkRequest, own OwnConfig) (notes api.Import
 		add(key, "the listener would be more permissive than any listener of the source: "+why,
 			"remove the node's own settings for this listener and its zone, or turn the listener off")
 	}
-	if rules := c.Digests[access.FileKey]; rules != "" && own.whyIgnored(access.FileKey) != "" && digestOfFile(own.Config, access.FileKey) != rules {
-		add(access.FileKey, "the node's own ACL file would replace the source's access rules", "remove that key from the node's configuration")
+	if rules := c.Digests[config.ACLFileKey]; rules != "" && own.whyIgnored(config.ACLFileKey) != "" && digestOfFile(own.Config, config.ACLFileKey) != rules {
+		add(config.ACLFileKey, "the node's own ACL file would replace the source's access rules", "remove that key from the node's configuration")
 	}
-	if _, inUse := im.cluster.Store.View().AccessRules(); inUse && c.Digests[access.FileKey] != "" {
-		add(access.FileKey, "the cluster's access rules would replace the source's", "run: lacewing ctl acl rollback 0")
+	if _, inUse := im.cluster.Store.View().AccessRules(); inUse && c.Digests[config.ACLFileKey] != "" {
+		add(config.ACLFileKey, "the cluster's access rules would replace the source's", "run: lacewing ctl acl rollback 0")
 	}
 	for key, permissive := range permissiveValues(own.Table(), c.Plugins) {
 		if next.String(key) == permissive && source.String(key) != permissive {
@@ -174,7 +173,7 @@ func uncoveredListeners(c checkRequest, own OwnConfig, source, next *config.Conf
 	found := map[string]string{}
 	theirs := admissions(source, func(key string) string { return c.Digests[key] })
 	hasLogins := slices.ContainsFunc(c.Plugins, plugins.Protects)
-	hasRules := c.Digests[access.FileKey] != "" || slices.ContainsFunc(c.Plugins, func(name string) bool {
+	hasRules := c.Digests[config.ACLFileKey] != "" || slices.ContainsFunc(c.Plugins, func(name string) bool {
 		return plugins.Protects(name) && name != "auth_username" && name != "auth_clientid" // the others have rules too
 	})
 	for _, a := range admissions(next, func(key string) string {

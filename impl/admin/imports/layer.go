@@ -122,7 +122,7 @@ func (c OwnConfig) unpack(s raftstore.Setup, dir string) (map[string]string, err
 		write(key, file, func() ([]byte, error) { return file, nil })
 	}
 	if s.Rules != "" || s.FirstRules != "" {
-		write(access.FileKey, []byte(s.FirstRules+s.Rules), func() ([]byte, error) { return c.rules(s) })
+		write(config.ACLFileKey, []byte(s.FirstRules+s.Rules), func() ([]byte, error) { return c.rules(s) })
 	}
 	return values, err
 }
@@ -134,7 +134,7 @@ func (c OwnConfig) rules(s raftstore.Setup) ([]byte, error) {
 	}
 	var err error
 	if s.Rules == "" {
-		s.Rules, _, err = access.ReadFile(c.Path(access.FileKey))
+		s.Rules, _, err = access.ReadFile(c.Path(config.ACLFileKey))
 	}
 	return []byte(s.FirstRules + "\n" + s.Rules), err
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -155,7 +154,7 @@ func (im *Service) add(s raftstore.Setup, in *api.ImportSetup) (_ raftstore.Setu
 		s.FirstRules = in.FirstRules
 	}
 	if in.Rules != "" || in.FirstRules != "" {
-		request.Keys = append(request.Keys, access.FileKey)
+		request.Keys = append(request.Keys, config.ACLFileKey)
 	}
 	for _, name := range in.Plugins {
 		if !slices.ContainsFunc(im.cluster.Plugins.List(), func(p plugins.Status) bool { return p.Name == name }) {
@@ -177,7 +176,7 @@ func (im *Service) check(_ context.Context, c checkRequest) (out applyResult, er
 	own := im.host.OwnConfig().under(c.Setup)
 	imported, _ := own.With(config.Overrides{Cluster: c.Settings}) // already validated
 	for _, key := range c.Keys {
-		if note := im.describeKey(key, own, imported); note.State == api.ImportKept && key != access.FileKey {
+		if note := im.describeKey(key, own, imported); note.State == api.ImportKept && key != config.ACLFileKey {
 			out.Notes = append(out.Notes, note)
 		}
 	}
@@ -211,7 +210,7 @@ func (im *Service) validate(s raftstore.Setup, withFiles bool) error {
 		return err
 	}
 	cfg, _ := own.withImported(values) // any remaining errors are not caused by the import
-	if err := im.host.CheckConfig(cfg, unmasked.Path(access.FileKey)); err != nil || !withFiles {
+	if err := im.host.CheckConfig(cfg, unmasked.Path(config.ACLFileKey)); err != nil || !withFiles {
 		return err
 	}
 	return im.validateListeners(cfg, s)
@@ -280,13 +279,13 @@ func (im *Service) describeKey(key string, own OwnConfig, imported *config.Confi
 	k, _, known := own.Table().Lookup(key)
 	_, clusterRules := im.cluster.Store.View().AccessRules()
 	switch why := own.whyIgnored(key); {
-	case key == access.FileKey && clusterRules:
+	case key == config.ACLFileKey && clusterRules:
 		note.State, note.Why = api.ImportKept, "the imported access rules are not in effect: the cluster has its own"
 		note.Todo = "merge " + imported.Path(key) + " into them"
 	case !known:
 		note.State, note.Why = api.ImportFailed, why
 	case why != "" && k.Type != config.SecretT && own.Text(key) == imported.Text(key):
-	case why != "" && key == access.FileKey:
+	case why != "" && key == config.ACLFileKey:
 		note.State, note.Why = api.ImportKept, "the imported access rules are not in effect: "+why
 		note.Todo = "remove that key, or copy the rules from " + imported.Path(key) + " into " + own.Path(key)
 	case why != "" && isListenerAddress(key) && imported.String(key) != "off":
@@ -294,7 +293,7 @@ func (im *Service) describeKey(key string, own OwnConfig, imported *config.Confi
 		note.Todo = "if clients use that address, remove the key from the node's configuration"
 	case why != "":
 		note.State, note.Why = api.ImportKept, why
-	case key == access.FileKey:
+	case key == config.ACLFileKey:
 		note.Why = "the ACL file is now " + imported.Path(key)
 	case !k.Hot && k.Plugin == "" && !strings.HasPrefix(key, "listener.") && im.host.StartedConfig().Text(key) != imported.Text(key):
 		note.State, note.Why, note.Todo = api.ImportWaits, "the value is stored and takes effect after a restart", "restart the node"

@@ -13,8 +13,60 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// askJoining asks whether a node is new itself, and so says nothing about the cluster.
-const askJoining admin.Query[struct{}, bool] = "settings.joining"
+const askMemberState admin.Query[struct{}, memberState] = "settings.member"
+
+// memberState is what a new node needs to know about a member. It is small, because it must arrive in time on a slow link.
+type memberState struct {
+	IsJoining bool              // the member is new itself, and so says nothing about the cluster
+	Running   []string          // its plugins
+	Set       map[string]string // the values that any layer sets
+	Defaults  map[string]string // the other values, if they are samples or decide admission
+	id        string
+}
+
+func (m memberState) runs(plugin string) bool { return slices.Contains(m.Running, plugin) }
+
+func (m memberState) isSet(key string) bool {
+	_, has := m.Set[key]
+	return has
+}
+
+func (m memberState) lookup(key string) (value string, has bool) {
+	if value, has = m.Set[key]; !has {
+		value, has = m.Defaults[key]
+	}
+	return value, has
+}
+
+// summarize reads the whole state of a node, and keeps what a new node needs.
+func (s *Service) summarize(ctx context.Context, n admin.Node) (memberState, error) {
+	state, err := readState(ctx, n)
+	if r, _ := s.cluster.Store.MemberRecord(n.ID()); state.plugins != nil && n != s.cluster.Local && r.Level < raftstore.AccessLevel {
+		err = nil // its release lists only the plugins
+	}
+	m := memberState{Set: map[string]string{}, Defaults: map[string]string{}}
+	for _, p := range state.plugins {
+		if p.Active {
+			m.Running = append(m.Running, p.Name)
+		}
+	}
+	table := s.cluster.Config().Table()
+	for key, row := range state.settings {
+		if state.settings.isSet(key) {
+			m.Set[key] = row.Value
+		} else if k, _, known := table.Lookup(key); known && (k.IsSample() || k.DecidesAdmission(m.Running)) {
+			m.Defaults[key] = row.Value
+		}
+	}
+	return m, err
+}
+
+func (s *Service) reportMemberState(ctx context.Context, _ struct{}) (memberState, error) {
+	isJoining := s.host.IsJoining() // first, so that a state from before the end of a join is never passed on
+	m, err := s.summarize(ctx, s.cluster.Local)
+	m.IsJoining = isJoining
+	return m, err
+}
 
 // ErrNoMember means that a new node has not reached a member that it could inherit from.
 var ErrNoMember = errors.New("no other member has reported its plugins and settings yet")
@@ -24,7 +76,7 @@ type inheritance struct {
 	*Service
 	self    string
 	view    raftstore.View
-	members []nodeState
+	members []memberState
 	names   []string // of the members
 	silent  []string // the IDs of the nodes that did not respond
 }
@@ -56,23 +108,17 @@ func (in *inheritance) askMembers(ctx context.Context, isFounder bool) {
 	ctx, cancel := context.WithTimeout(ctx, admin.NodeTimeout)
 	defer cancel()
 	peers := in.cluster.Peers()
-	states, errs := admin.OnEach(ctx, peers, func(ctx context.Context, n admin.Node) (nodeState, error) {
+	states, errs := admin.OnEach(ctx, peers, func(ctx context.Context, n admin.Node) (memberState, error) {
 		if m, _ := in.cluster.Store.MemberRecord(n.ID()); m.Level < raftstore.SettingsLevel {
-			state, err := readState(ctx, n)
-			if state.plugins != nil && m.Level < raftstore.AccessLevel { // its release lists only the plugins
-				err = nil
-			}
-			return state, err
+			return in.summarize(ctx, n)
 		}
-		if joining, err := askJoining.With(struct{}{})(ctx, n); err != nil || (joining && !isFounder) {
-			return nodeState{}, err
-		}
-		return readState(ctx, n)
+		return askMemberState.With(struct{}{})(ctx, n)
 	})
 	for i, n := range peers {
 		if errs[i] != nil {
 			in.silent = append(in.silent, n.ID())
-		} else if states[i].id != "" {
+		} else if isFounder || !states[i].IsJoining {
+			states[i].id = n.ID()
 			in.members, in.names = append(in.members, states[i]), append(in.names, n.Name())
 		}
 	}
@@ -169,9 +215,9 @@ func (in *inheritance) copyValues(ctx context.Context) error {
 
 // ignoreFile reports whether all members have reset a key, through the whole configuration of its plugin that an earlier release stored.
 func (in *inheritance) ignoreFile(v config.Value) bool {
-	return !slices.ContainsFunc(in.members, func(m nodeState) bool {
+	return !slices.ContainsFunc(in.members, func(m memberState) bool {
 		o := StoredOverrides(in.view, m.id)
-		hasValue := m.settings.isSet(v.Key) || (v.Row.IsSample() && m.settings[v.Key].Value != "")
+		hasValue := m.isSet(v.Key) || (v.Row.IsSample() && m.Defaults[v.Key] != "")
 		return hasValue || !slices.Contains(o.Replaced, v.Row.Plugin) || slices.Contains(o.FromFile, v.Key)
 	})
 }
@@ -194,8 +240,8 @@ func (in *inheritance) matchAdmission(ctx context.Context, authPlugins []string)
 		k, _, _ := cfg.Table().Lookup(key)
 		var theirs []string
 		for _, m := range in.members {
-			if _, has := m.settings[key]; (k.Plugin == "" && has) || m.runs(k.Plugin) {
-				theirs = append(theirs, m.settings[key].Value)
+			if value, has := m.lookup(key); (k.Plugin == "" && has) || m.runs(k.Plugin) {
+				theirs = append(theirs, value)
 			}
 		}
 		origin, _ := cfg.Origin(key)
@@ -219,9 +265,9 @@ func (in *inheritance) matchAdmission(ctx context.Context, authPlugins []string)
 func (in *inheritance) listAdmissionKeys(table *config.Table, authPlugins []string) []string {
 	keys := map[string]bool{}
 	for _, m := range in.members {
-		for key := range m.settings {
+		for _, key := range slices.AppendSeq(slices.Collect(maps.Keys(m.Set)), maps.Keys(m.Defaults)) {
 			k, _, known := table.Lookup(key)
-			if known && (m.settings.isSet(key) || k.IsSample()) && k.DecidesAdmission(authPlugins) && !strings.HasPrefix(key, "listener.") {
+			if known && (m.isSet(key) || k.IsSample()) && k.DecidesAdmission(authPlugins) && !strings.HasPrefix(key, "listener.") {
 				keys[key] = true
 			}
 		}

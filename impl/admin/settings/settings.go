@@ -22,7 +22,7 @@ func New(c *admin.Cluster, h Host) *Service {
 	s.answerOverrides(c.Queries)
 	s.answerSettings(c.Queries)
 	s.answerOlderNodes(c.Queries)
-	askJoining.Answer(c.Queries, func(context.Context, struct{}) (bool, error) { return h.IsJoining(), nil })
+	askMemberState.Answer(c.Queries, s.reportMemberState)
 	return s
 }
 

@@ -132,6 +132,9 @@ func redacted(next http.HandlerFunc) http.HandlerFunc {
 			if body, err = audit.MaskJSON(body); err != nil {
 				panic(fmt.Errorf("mask the response: %w", err)) // the handlers encode valid JSON
 			}
+			if bytes.HasSuffix(held.body.Bytes(), []byte("\n")) {
+				body = append(body, '\n')
+			}
 		} else {
 			body = []byte(audit.MaskText(string(body)))
 		}

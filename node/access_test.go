@@ -328,7 +328,7 @@ func TestUnsetNeverRestoresThePublicSecret(t *testing.T) {
 		}
 		return nil
 	})
-	if _, stored := n.Store().View().PluginConfig(down.Store().NodeID(), "auth_jwt"); !stored {
+	if n.Store().View().Config(down.Store().NodeID())[key] != "mine" {
 		t.Error("the stopped node has lost its secret")
 	}
 }

@@ -254,6 +254,9 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		n.background.Go(func() { n.drain.PassOnStranded(background) })
 		n.background.Go(func() { n.logReadiness(background) })
 		n.awaitSafeStart(ctx, isNew)
+		if n.isJoining() && n.gate.Check(gate.Devices) == nil { // a founder that started first can reach the others now
+			_ = n.tryInherit(ctx, n.applyInherited) // the node's state has the error
+		}
 	}
 	if loaded, _, _ := n.conf.progress.get(); loaded.outdated() { // the metadata has changed during the start
 		_, _ = n.applyMetadata(ctx, false) // followMetadata repeats this, and reports the errors

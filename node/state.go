@@ -123,7 +123,7 @@ func (n *Node) watchRefusal(ctx context.Context) {
 			summary = s.Reason.Error()
 		}
 		a := alarm.NotServing.New(summary)
-		if s.State == gate.Retired { // a leave is planned work, and a removal has a critical alarm of its own
+		if s.Cause == gate.Outside || s.Cause == gate.Joining || s.Cause == gate.Stale { // a planned leave, join or restart causes these
 			a.Severity = alarm.Warning
 		}
 		admin.SetAlarm(n.engine.Alarms(), a)

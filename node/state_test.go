@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pion/dtls/v3"
+	dtlsnet "github.com/pion/dtls/v3/pkg/net"
+
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
@@ -48,7 +51,7 @@ var entryPoints = map[string]entryPoint{
 	"stomp":    {"tcp", "CONNECT\n\n\x00", "CONNECTED", "ERROR"},
 	"mqtt:sn":  {"udp", "\x07\x04\x04\x01\x0e\x10b", "\x03\x05\x00", "\x03\x05\x01"},
 	"coap":     {"udp", "\x41\x03\x00\x01T\xb4mqtt\x01t\x43c=c\xffx", "\x44\x00\x01T", "\xa3\x00\x01T"},
-	"lwm2m":    {"udp", "\x41\x02\x00\x01T\xb2rd\x44ep=d\xff</3/0>", "\x41\x00\x01T", "\xa3\x00\x01T"},
+	"lwm2m":    {"udp", "\x41\x02\x00\x01T\xb2rd\x44ep=d\x09lwm2m=1.1\xff</3/0>", "\x41\x00\x01T", "\xa3\x00\x01T"},
 }
 
 func (e entryPoint) admits(t *testing.T, protocol, address string) bool {
@@ -58,6 +61,10 @@ func (e entryPoint) admits(t *testing.T, protocol, address string) bool {
 	t.Cleanup(func() { c.Close() })
 	if protocol == "mqtt:ssl" || protocol == "mqtt:wss" {
 		c = tls.Client(c, &tls.Config{InsecureSkipVerify: true})
+	}
+	if strings.HasSuffix(protocol, ":dtls") {
+		c, err = dtls.ClientWithOptions(dtlsnet.PacketConnFromConn(c), c.RemoteAddr(), dtls.WithInsecureSkipVerify(true))
+		testkit.Must(t, err)
 	}
 	if strings.HasPrefix(protocol, "mqtt:ws") {
 		exchange(t, c, "GET /mqtt HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n"+
@@ -100,7 +107,7 @@ func TestEveryEntryPointAsksTheState(t *testing.T) {
 		n.gate.Set(c.condition, reasonIf(c.applies, errors.New("a reason")))
 		for _, l := range n.Listening() {
 			protocol, _, _ := strings.Cut(strings.TrimSuffix(l.Name, ":udp"), " ")
-			switch e, known := entryPoints[protocol]; {
+			switch e, known := entryPoints[strings.TrimSuffix(protocol, ":dtls")]; {
 			case strings.Contains(l.Name, "management"), strings.Contains(l.Name, "dashboard"):
 			case !known:
 				t.Errorf("the listener %s has no row in entryPoints", l.Name)
@@ -108,7 +115,7 @@ func TestEveryEntryPointAsksTheState(t *testing.T) {
 				t.Errorf("%s: %s does not follow the state", n.status().State, l.Name)
 			}
 		}
-		for _, path := range []string{"v2/routes", "v3/banned", "v4/banned", "v5/banned", "lacewing/v1/plugins", "node/plugins"} {
+		for _, path := range []string{"v2/routes", "v3/banned", "v4/clients", "v5/banned", "lacewing/v1/plugins", "node/plugins"} {
 			wantStatus(impl.Dashboard, "/api/"+path, c.api)
 			wantStatus(impl.Control, "/api/"+path, 200)
 		}

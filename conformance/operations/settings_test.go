@@ -98,7 +98,7 @@ func chooseChanges() map[string][2]string {
 		}
 		switch k.Type {
 		case config.Integer:
-			changes[k.Plugin] = [2]string{k.Name, "7"}
+			changes[k.Plugin] = [2]string{k.Name, strconv.Itoa(max(7, int(k.Min)))}
 		case config.Duration:
 			changes[k.Plugin] = [2]string{k.Name, "7m"}
 		case config.Enum:

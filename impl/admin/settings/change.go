@@ -120,7 +120,7 @@ func (s *Service) checkOlderNodes(ctx context.Context, p *plan) error {
 // warnOfEffects tells the caller which samples a change has left on, and where its values do not apply.
 func (s *Service) warnOfEffects(ctx context.Context, p *plan) {
 	if len(p.samples) > 0 {
-		admin.Warn(ctx, "EMQ's sample values of these keys stay in effect until you set them, or set them to an empty value: %s", strings.Join(p.samples, ", "))
+		admin.Warn(ctx, "these keys still have EMQ's sample values: %s; set each to your own value, or to an empty value to turn it off", strings.Join(p.samples, ", "))
 	}
 	if len(p.written) == 0 {
 		return

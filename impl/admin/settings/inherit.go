@@ -255,7 +255,7 @@ func (in *inheritance) matchAdmission(ctx context.Context, authPlugins []string)
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("this node lacks %s, which the members (%s) set differently or as a secret in their files; "+
+		return fmt.Errorf("this node lacks %s, and cannot copy from the members (%s), because their values differ or are secrets in their files; "+
 			"run lacewing ctl config set KEY VALUE, or add the key to this node's file", strings.Join(missing, ", "), strings.Join(in.names, ", "))
 	}
 	return in.storeOwn(ctx, values)

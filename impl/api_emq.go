@@ -29,8 +29,8 @@ var (
 
 // emqCredentials returns the rule of an API whose ordinary operations require onAPI on API listeners. Everything else
 // requires an admin user.
-func emqCredentials(onAPI credentials) func(Kind, *operation, *http.Request) credentials {
-	return func(k Kind, op *operation, _ *http.Request) credentials {
+func emqCredentials(onAPI credentials) func(Kind, *operation) credentials {
+	return func(k Kind, op *operation) credentials {
 		if k == Dashboard || op != nil && op.dashboard {
 			return adminUser
 		}

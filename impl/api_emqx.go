@@ -28,14 +28,14 @@ import (
 
 // credentialsV4 rejects API keys on the dashboard listener. The exporter of EMQX tries v4 there first, and uses v5 only if
 // that fails.
-func credentialsV4(k Kind, op *operation, _ *http.Request) credentials {
+func credentialsV4(k Kind, op *operation) credentials {
 	if k == Dashboard && (op == nil || !op.metrics) {
 		return adminUser
 	}
 	return anyAccount
 }
 
-func (s *Server) credentialsV5(k Kind, _ *operation, _ *http.Request) credentials {
+func (s *Server) credentialsV5(k Kind, _ *operation) credentials {
 	if k == API && !s.o.OneListener() {
 		return notServed
 	}
@@ -90,7 +90,7 @@ func emqxFormat[F any](refusal func(error) (int, F), rejection func(status int, 
 			case status != http.StatusUnauthorized || message != "":
 				message = cmp.Or(message, strings.ToLower(http.StatusText(status)))
 			case scheme == "basic":
-				message = "the credentials are wrong, or this listener does not accept their kind"
+				message = withAccepted(w, "the credentials are wrong")
 			case scheme == "bearer":
 				message = "the token is invalid: log in again"
 			default:

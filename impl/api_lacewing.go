@@ -22,14 +22,16 @@ import (
 
 // lacewingCredentials admits the callers that may use v3 on a listener. The login operations exist only on listeners that
 // accept admin users.
-func (s *Server) lacewingCredentials(k Kind, op *operation, r *http.Request) credentials {
+func (s *Server) lacewingCredentials(k Kind, op *operation) credentials {
 	users := k == Dashboard || k == API && s.o.OneListener()
 	login := op != nil && op.segments[0].text == "login"
 	switch {
 	case login && !users && k != Control:
 		return notServed
-	case k == Dashboard || login || users && s.isUser(r):
+	case k == Dashboard || login:
 		return adminUser
+	case users:
+		return userOrKey
 	}
 	return apiKey
 }
@@ -77,7 +79,7 @@ var formatLacewing = errorFormat{
 		case status == http.StatusNotFound:
 			f.Code = gen.CodeUnknownOperation
 		case status == http.StatusUnauthorized && message == "":
-			f.Message = "the credentials are missing or wrong, or this listener does not accept their kind"
+			f.Message = withAccepted(w, "the credentials are missing or wrong")
 		}
 		writeJSON(w, status, f)
 	},

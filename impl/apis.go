@@ -23,7 +23,7 @@ type restAPI struct {
 	operations func() *operations
 
 	// credentials says who may send a request on a listener of kind k. op is nil if the path matches no operation.
-	credentials func(k Kind, op *operation, r *http.Request) credentials
+	credentials func(k Kind, op *operation) credentials
 	input       *input
 	format      errorFormat
 	// handler is the generated server with the API's adapter. It gets only authorized and valid requests.
@@ -90,7 +90,7 @@ func (s *Server) newAPIs() []*restAPI {
 		credentials: s.lacewingCredentials, input: s.lacewingInput(), format: formatLacewing, handler: onFirstRequest(s.handlerLacewing),
 	}, {
 		name: "node", prefix: prefixNode, operator: true, documents: []document{{openapi.Node, "Node API (dashboard listener)"}}, operations: operationsNode,
-		credentials: func(Kind, *operation, *http.Request) credentials { return adminUser }, input: nodeInput, format: s.formatNode(), handler: s.o.NodeAPI,
+		credentials: func(Kind, *operation) credentials { return adminUser }, input: nodeInput, format: s.formatNode(), handler: s.o.NodeAPI,
 	}}
 }
 

@@ -65,11 +65,40 @@ const (
 	adminUser                    // a username and password, or a login token
 	apiKey
 	anyAccount // an API key or an admin user
+	userOrKey  // like anyAccount, but an admin user's name is never tried as an API key
 )
+
+// acceptedHeader names the required credentials in a 401 response, whose body EMQ's APIs prescribe.
+const acceptedHeader = "X-Accepted-Credentials"
+
+// describe says what to send. It does not depend on what was sent, and so reveals nothing about that.
+func (c credentials) describe() string {
+	switch c {
+	case adminUser:
+		return "an admin user's name and password, or a login token"
+	case apiKey:
+		return "an API key's ID and secret (to create one, run: lacewing ctl apikeys add)"
+	}
+	return "an API key's ID and secret, an admin user's name and password, or a login token"
+}
+
+// withAccepted adds the required credentials to the message of a 401 response.
+func withAccepted(w http.ResponseWriter, message string) string {
+	return message + "; on this listener, this API takes " + w.Header().Get(acceptedHeader)
+}
 
 // authenticate identifies the caller: on the control socket without credentials, and elsewhere by the required ones.
 // If it fails, it writes the error response.
 func (s *Server) authenticate(k Kind, required credentials, w http.ResponseWriter, r *http.Request, api *restAPI) (caller.Actor, bool) {
+	w.Header().Set(acceptedHeader, required.describe())
+	a, ok := s.identify(k, required, w, r, api)
+	if ok {
+		w.Header().Del(acceptedHeader)
+	}
+	return a, ok
+}
+
+func (s *Server) identify(k Kind, required credentials, w http.ResponseWriter, r *http.Request, api *restAPI) (caller.Actor, bool) {
 	switch {
 	case k == Control:
 		return controlActor(r), true
@@ -78,7 +107,7 @@ func (s *Server) authenticate(k Kind, required credentials, w http.ResponseWrite
 			return a, true
 		}
 		return s.authenticateUser(w, r, api)
-	case required == adminUser:
+	case required == adminUser, required == userOrKey && s.isUser(r):
 		return s.authenticateUser(w, r, api)
 	}
 	return s.authenticateAPIKey(w, r, api)

@@ -29,7 +29,7 @@ const docsBase = "/api-docs/"
 //	PREFIX/openapi.{json,yaml}    the current document of each API
 type docs struct {
 	apis  []*restAPI
-	site  func(Kind, *http.Request) docsSite
+	site  func(Kind) docsSite
 	files map[string]func() docFile // by path
 }
 
@@ -57,7 +57,7 @@ func (f docFile) serve(w http.ResponseWriter, r *http.Request) {
 }
 
 // newDocs returns the documentation of the APIs. Each file is prepared on first use.
-func newDocs(apis []*restAPI, site func(Kind, *http.Request) docsSite) *docs {
+func newDocs(apis []*restAPI, site func(Kind) docsSite) *docs {
 	d := &docs{apis: apis, site: site, files: make(map[string]func() docFile)}
 	for _, a := range apis {
 		for _, doc := range a.documents {
@@ -154,7 +154,7 @@ func (d *docs) serve(k Kind, w http.ResponseWriter, r *http.Request) {
 		return
 	case docsBase + "documents.js":
 		h.Set("Content-Type", "text/javascript; charset=utf-8")
-		script := fmt.Appendf(nil, "const site = %s;\n%s", embedded(json.Marshal(d.site(k, r))), docsScript)
+		script := fmt.Appendf(nil, "const site = %s;\n%s", embedded(json.Marshal(d.site(k))), docsScript)
 		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(script))
 		return
 	}
@@ -194,7 +194,7 @@ var securitySchemes = map[credentials][]string{
 }
 
 // docsSite describes a listener with the APIs that it serves. The v3 document of the configured dialect is listed first.
-func (s *Server) docsSite(k Kind, r *http.Request) docsSite {
+func (s *Server) docsSite(k Kind) docsSite {
 	site := docsSite{Node: s.o.Admin.Cluster.NodeName(), APIOnly: k == API && !s.o.OneListener()}
 	other := API
 	if k == API {
@@ -206,7 +206,7 @@ func (s *Server) docsSite(k Kind, r *http.Request) docsSite {
 	for _, a := range s.apis {
 		accepted := anyAccount
 		if !s.o.OneListener() {
-			accepted = a.credentials(k, nil, r)
+			accepted = a.credentials(k, nil)
 		}
 		if accepted == notServed || (k == API && a.operator) {
 			continue

@@ -99,7 +99,7 @@ func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Req
 	}
 
 	c := &call{match: m, api: a, listener: k, actor: anonymous}
-	switch required := a.credentials(k, m.op, r); {
+	switch required := a.credentials(k, m.op); {
 	case required == notServed:
 		a.format.reject(w, r, http.StatusNotFound, notOnThisListener)
 		return

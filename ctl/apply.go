@@ -160,6 +160,7 @@ func (s *session) applyCommand() *cobra.Command {
 		}
 		return errors.Join(err, printErr)
 	})
+	c.Flags().BoolVar(&o.Force, "force", false, forceUsage)
 	c.Flags().BoolVar(&o.Prune, "prune", false, "delete what the sections of the file do not list")
 	c.Flags().BoolVar(&o.KeepSecrets, "keep-secrets", false, "do not read or send the secrets that the cluster already has")
 	return c

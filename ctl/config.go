@@ -24,8 +24,8 @@ func (s *session) configCommand() *cobra.Command {
 	return withAliases(group("config", "Show and change the configuration",
 		s.configList(),
 		leaf("get <key>", "Print the current value of a key", s.configGet),
-		leaf("set <key> [value]", "Change a key on all nodes, without a restart", s.configSet),
-		s.configUnset(),
+		s.withForce(leaf("set <key> [value]", "Change a key on all nodes, without a restart", s.configSet)),
+		s.withForce(s.configUnset()),
 		leaf("overrides", "List the keys that were changed at runtime", s.configOverrides),
 	), "configs")
 }
@@ -131,7 +131,7 @@ func (s *session) configSet(cmd *cobra.Command, args []string) error {
 
 // changeSettings sets keys on one node, or for the cluster if nodeName is "".
 func (s *session) changeSettings(cmd *cobra.Command, nodeName string, set map[string]string) error {
-	a, err := apiclient.Fetch[lacewing.OverridesChanged](s.Lacewing.ChangeOverrides(cmd.Context(), lacewing.OverridesChange{Node: nodeName, Set: set}))
+	a, err := apiclient.Fetch[lacewing.OverridesChanged](s.Lacewing.ChangeOverrides(cmd.Context(), lacewing.OverridesChange{Node: nodeName, Set: set, Force: s.force}))
 	notePending(cmd, a.Value.PendingNodes)
 	return err
 }
@@ -144,6 +144,9 @@ func (s *session) configUnset() *cobra.Command {
 		}
 		key := strings.Join(args, "")
 		params := &lacewing.UnsetOverrideParams{Key: optional[string](key), Plugin: optional[string](plugin), Node: optional[string](nodeName)}
+		if s.force { // an older node rejects the parameter
+			params.Force = &s.force
+		}
 		a, err := apiclient.Fetch[lacewing.OverrideUnset](s.Lacewing.UnsetOverride(cmd.Context(), params))
 		if err != nil {
 			return err

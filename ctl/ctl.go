@@ -28,6 +28,7 @@ const offline = "offline"
 type session struct {
 	where    apiclient.Target
 	json     bool
+	force    bool // see withForce
 	terminal bool // standard output is a terminal
 
 	*apiclient.Node

@@ -55,17 +55,52 @@ func (s *session) pluginsCommand() *cobra.Command {
 			}
 			return p.end()
 		}),
-		s.withAllNodes(true, act("load <plugin>", "Load a plugin", "loaded", func(cmd *cobra.Command, nodeName, name string) error {
+		s.withForce(s.withAllNodes(true, act("load <plugin>", "Load a plugin", "loaded", func(cmd *cobra.Command, nodeName, name string) error {
+			if s.force {
+				return apiclient.Do(s.Lacewing.SetPluginLoaded(cmd.Context(), name, lacewing.PluginLoaded{Loaded: true, Node: nodeName, Force: true}))
+			}
 			return apiclient.Do(s.V3.LoadPlugin(cmd.Context(), nodeName, name))
-		})),
+		}))),
 		s.withAllNodes(false, act("unload <plugin>", "Unload a plugin", "unloaded", func(cmd *cobra.Command, nodeName, name string) error {
 			return apiclient.Do(s.V3.UnloadPlugin(cmd.Context(), nodeName, name))
 		})),
 		act("reload <plugin>", "Restart a plugin", "reloaded", func(cmd *cobra.Command, _, name string) error {
 			return apiclient.Do(s.Control.ReloadPlugin(cmd.Context(), name))
 		}),
-		s.pluginsConfig(),
+		s.withForce(s.pluginsConfig()),
+		leaf("test <plugin> [key=value,...]", "Log in to a plugin's server from every node, and try its queries", s.testPlugin),
 	)
+}
+
+const forceUsage = "skip the checks of a plugin's server and credentials"
+
+// withForce adds the flag --force to a command that loads or configures plugins, and returns the command.
+func (s *session) withForce(c *cobra.Command) *cobra.Command {
+	c.Flags().BoolVar(&s.force, "force", false, forceUsage)
+	return c
+}
+
+func (s *session) testPlugin(cmd *cobra.Command, args []string) (err error) {
+	var change lacewing.PluginSettingsChange
+	if len(args) > 1 {
+		if change.Set, err = parsePluginSettings(cmd, args[0], args[1]); err != nil {
+			return err
+		}
+	}
+	a, err := apiclient.Fetch[lacewing.PluginTestResult](s.Lacewing.TestPlugin(cmd.Context(), args[0], change))
+	if err != nil {
+		return s.pluginError(cmd.Context(), args[0], err)
+	}
+	p := s.table(cmd, "nothing to test", "NODE", "CHECK", "RESULT", "DETAIL")
+	for _, c := range a.Value.Items {
+		if err := p.row(c, c.Node, c.Subject, string(c.Outcome), c.Detail); err != nil {
+			return err
+		}
+	}
+	if err := p.end(); err != nil || a.Value.Ok {
+		return err
+	}
+	return fmt.Errorf("plugin %s did not pass every check", args[0])
 }
 
 func (s *session) pluginsConfig() *cobra.Command {
@@ -94,18 +129,27 @@ func (s *session) pluginsConfig() *cobra.Command {
 	return c
 }
 
-// configurePlugin applies a comma-separated list of settings.
-func (s *session) configurePlugin(cmd *cobra.Command, nodeName, plugin, list string) error {
+// parsePluginSettings reads a comma-separated list of settings.
+func parsePluginSettings(cmd *cobra.Command, plugin, list string) (map[string]string, error) {
 	set := map[string]string{}
 	for _, setting := range splitSettings(list) {
 		key, value, err := parsePluginSetting(cmd, setting)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if k, _, known := node.Table().Lookup(key); known && k.Plugin != plugins.BareName(plugin) {
-			return fmt.Errorf("plugin %s: unknown key %s", plugin, key)
+			return nil, fmt.Errorf("plugin %s: unknown key %s", plugin, key)
 		}
 		set[key] = value
+	}
+	return set, nil
+}
+
+// configurePlugin applies a comma-separated list of settings.
+func (s *session) configurePlugin(cmd *cobra.Command, nodeName, plugin, list string) error {
+	set, err := parsePluginSettings(cmd, plugin, list)
+	if err != nil {
+		return err
 	}
 	if err := s.changeSettings(cmd, nodeName, set); err != nil {
 		return fmt.Errorf("cannot configure plugin %s: %w", plugin, err)
@@ -122,7 +166,7 @@ func (s *session) withAllNodes(load bool, c *cobra.Command) *cobra.Command {
 		if !*all {
 			return onOneNode(cmd, args)
 		}
-		a, err := apiclient.Fetch[lacewing.PluginLoadedApplied](s.Lacewing.SetPluginLoaded(cmd.Context(), args[0], lacewing.PluginLoaded{Loaded: load}))
+		a, err := apiclient.Fetch[lacewing.PluginLoadedApplied](s.Lacewing.SetPluginLoaded(cmd.Context(), args[0], lacewing.PluginLoaded{Loaded: load, Force: s.force}))
 		if err != nil {
 			return s.pluginError(cmd.Context(), args[0], err)
 		}

@@ -322,7 +322,7 @@ func TestUnsetNeverRestoresThePublicSecret(t *testing.T) {
 
 	stop(t, down)
 	testkit.Retry(t, func() error { // the stopped node may have been the leader
-		_, err := n.Services().Settings.UnsetConfig(t.Context(), "", "auth_jwt", down.Name())
+		_, err := n.Services().Settings.UnsetConfig(t.Context(), "", "auth_jwt", down.Name(), false)
 		if err == nil || !strings.Contains(err.Error(), "might start with the publicly known default") {
 			return fmt.Errorf("got %v, want a refusal", err)
 		}

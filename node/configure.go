@@ -88,8 +88,11 @@ func (n *Node) overrides() config.Overrides {
 }
 
 // StoredConfig implements settings.Host.
-func (n controlled) StoredConfig() *config.Config {
-	cfg, _ := n.withOverrides(n.overrides()) // Reconfigure logs the invalid values
+func (n controlled) StoredConfig() *config.Config { return n.ConfigWith(n.overrides()) }
+
+// ConfigWith implements settings.Host.
+func (n controlled) ConfigWith(o config.Overrides) *config.Config {
+	cfg, _ := n.withOverrides(o) // Reconfigure logs the invalid values
 	return cfg
 }
 

@@ -879,6 +879,11 @@ change_plugin_settings:
   after: [unset_override]
   parameters: {name: emqx_retainer}
   request: {set: {retainer.max_retained_messages: '500000'}}
+test_plugin:
+  parameters: {name: emqx_auth_pgsql}
+  request: {set: {auth.pgsql.server: /run/missing/.s.PGSQL.5432, auth.pgsql.username: lacewing, auth.pgsql.password: s3cret}}
+  varies: [detail]
+  response: {ok: false, items: [{node: emqx@127.0.0.1, subject: login, outcome: unreachable, detail: 'connect: no such file or directory'}]}
 change_overrides:
   after: [unset_override]
   request: {set: {retainer.max_retained_messages: '500000'}}

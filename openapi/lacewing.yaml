@@ -1585,6 +1585,32 @@ paths:
         '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
 
+  /plugins/{name}/test:
+    post:
+      operationId: test_plugin
+      x-required-role: admin
+      x-safe: true
+      tags: [Cluster]
+      summary: Test a plugin's settings against its server
+      description: >-
+        Each node logs in to the plugin's server with the settings that the change would give it, and runs the plugin's queries for a
+        made-up client. The web hook posts one event with the action `test`. Nothing is stored, and the plugin need not be loaded.
+        If the change names another server, it must also have the secrets. `force` and `base_etags` have no effect.
+      parameters:
+        - {name: name, in: path, required: true, description: Name of the plugin., schema: {type: string}, example: emqx_auth_pgsql}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/PluginSettingsChange'}}}
+      responses:
+        '200':
+          description: The results by node.
+          content: {application/json: {schema: {$ref: '#/components/schemas/PluginTestResult'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+
   /connection-test:
     post:
       operationId: test_reachability
@@ -2212,6 +2238,7 @@ paths:
         - {name: key, in: query, description: Name of the key., schema: {type: string, minLength: 1}}
         - {name: plugin, in: query, description: Name of the plugin., schema: {type: string, minLength: 1}}
         - {name: node, in: query, description: Remove only the values that were set for this node. The default is all values., schema: {type: string}}
+        - {name: force, in: query, description: Change a plugin even if its server then rejects the broker's login., schema: {type: boolean}}
       responses:
         '200':
           description: The runtime values are removed.
@@ -2231,6 +2258,7 @@ paths:
       description: >-
         A node that is already in the requested state counts as a success. A node that is down applies the change when
         it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+        If the plugin's server rejects the login of any node, no node loads the plugin. A server that is unreachable does not prevent loading.
       parameters:
         - {name: name, in: path, required: true, description: Name of the plugin., schema: {type: string}}
       requestBody:
@@ -2939,7 +2967,7 @@ components:
       description: The caller's role does not allow the operation.
       content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
     Unauthorized:
-      description: Credentials are missing or wrong. Older releases respond with plain text.
+      description: Credentials are missing or wrong. The message and the header `X-Accepted-Credentials` name the kind that is required. Older releases respond with plain text.
       content:
         application/json: {schema: {$ref: '#/components/schemas/Failure'}}
         text/plain: {schema: {type: string}}
@@ -3000,13 +3028,14 @@ components:
         | `in_use` | 409 | Another object depends on this one. |
         | `overlap` | 409 | A filter overlaps another stream's filter. |
         | `read_only` | 409 | A configuration file or a plugin defines the object, or it is built in. |
-        | `stale_version` | 409 | `base_version` is not the latest version. |
+        | `stale_version` | 409 | `base_version` or an entry of `base_etags` is not the latest version. |
         | `count_mismatch` | 409 | A bulk action found another number of clients than `expected`. |
         | `already_running` | 409 | Another import, backfill or backup is running. |
         | `locked` | 409 | Somebody else holds the lock. |
         | `lock_lost` | 409 | The lock was released, or somebody else took it after it had expired. |
         | `limit_reached` | 409 | A limit or quota would be exceeded. |
         | `upgrade_required` | 409 | A node runs a release that lacks the feature. |
+        | `login_rejected` | 409 | A plugin's server rejects the broker's login. `force` overrides this. |
         | `rejected` | 409 | The request was rejected for another reason. |
         | `precondition_failed` | 412 | `If-Match` or `If-None-Match` is not met. |
         | `too_large` | 413 | The file is too large. |
@@ -3020,12 +3049,12 @@ components:
       enum: [invalid_request, unknown_name, invalid_statement, unauthorized, forbidden, not_found, unknown_operation,
         method_not_allowed, already_exists, in_use, overlap, read_only, stale_version, count_mismatch, already_running, locked,
         lock_lost, limit_reached, upgrade_required, rejected, precondition_failed, too_large, invalid_file, too_many_requests,
-        internal, no_quorum, stopping, unavailable, overloaded]
+        internal, no_quorum, stopping, unavailable, overloaded, login_rejected]
       x-enum-varnames: [CodeInvalidRequest, CodeUnknownName, CodeInvalidStatement, CodeUnauthorized, CodeForbidden, CodeNotFound,
         CodeUnknownOperation, CodeMethodNotAllowed, CodeAlreadyExists, CodeInUse, CodeOverlap, CodeReadOnly, CodeStaleVersion,
         CodeCountMismatch, CodeAlreadyRunning, CodeLocked, CodeLockLost, CodeLimitReached, CodeUpgradeRequired, CodeRejected,
         CodePreconditionFailed, CodeTooLarge, CodeInvalidFile, CodeTooManyRequests, CodeInternal, CodeNoQuorum, CodeStopping,
-        CodeUnavailable, CodeOverloaded]
+        CodeUnavailable, CodeOverloaded, CodeLoginRejected]
 
     Troubles:
       type: object
@@ -4290,6 +4319,7 @@ components:
       required: [items]
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/DescribedSetting'}}
+        etags: {type: object, additionalProperties: {type: string}, description: 'The version of each plugin key that has a runtime value on any node, for `base_etags`.', x-go-type-skip-optional-pointer: true}
 
     PluginState:
       type: object
@@ -4300,6 +4330,7 @@ components:
         active: {type: boolean}
         auth_order: {type: integer, description: 'Position in the authentication order, starting at 1. Absent for other plugins.'}
         problems: {type: array, items: {type: string}, description: 'What keeps the plugin from working, such as an unreachable database.'}
+        testable: {type: boolean, description: Whether `test_plugin` supports the plugin., x-go-type-skip-optional-pointer: true}
 
     PluginStates:
       type: object
@@ -4314,7 +4345,33 @@ components:
         set: {type: object, maxProperties: 1000, additionalProperties: {type: string}, description: 'New values by key, in the syntax of the configuration file.', x-go-type-skip-optional-pointer: true}
         unset: {type: array, maxItems: 1000, items: {type: string}, description: Keys that return to their defaults., x-go-type-skip-optional-pointer: true}
         drop_samples: {type: boolean, description: 'Turn off the sample queries and requests of a plugin that is not loaded, as the same keys would in a file.', x-go-type-skip-optional-pointer: true}
+        force: {type: boolean, description: 'Change a plugin even if its server then rejects the broker''s login, or a stored secret goes to another server.', x-go-type-skip-optional-pointer: true}
+        base_etags: {type: object, maxProperties: 2000, additionalProperties: {type: string}, description: 'The entries of `etags` in `describe_settings` that must still be current, by key. An empty value stands for no entry.', x-go-type-skip-optional-pointer: true}
       example: {set: {bridge.cloud.address: 'mqtts://broker.example.com', bridge.cloud.forwards: 'plant/#'}}
+
+    PluginTestResult:
+      type: object
+      required: [ok, items]
+      properties:
+        ok: {type: boolean, description: Whether every check has passed on every node.}
+        items: {type: array, items: {$ref: '#/components/schemas/PluginCheck'}}
+
+    PluginCheck:
+      type: object
+      required: [node, subject, outcome, detail]
+      properties:
+        node: {type: string}
+        subject: {type: string, description: 'What was tried: `login`, `settings`, or the key of a query or URL.'}
+        outcome: {$ref: '#/components/schemas/PluginCheckOutcome'}
+        detail: {type: string, description: Why the check has not passed. Empty if it has.}
+
+    PluginCheckOutcome:
+      type: string
+      description: >-
+        `rejected`: the server rejects the broker's own login. `unreachable`: the server does not answer. `failed`: any other error.
+        `inconclusive`: the answer does not show whether the settings work, or the node has not responded.
+      enum: [passed, rejected, unreachable, failed, inconclusive]
+      x-enum-varnames: [PluginCheckPassed, PluginCheckRejected, PluginCheckUnreachable, PluginCheckFailed, PluginCheckInconclusive]
 
     ReachabilityTest:
       type: object
@@ -4748,6 +4805,7 @@ components:
         set: {type: object, maxProperties: 1000, additionalProperties: {type: string}, description: 'New values by key, in the syntax of the configuration file. A masked secret keeps its value.', x-go-type-skip-optional-pointer: true}
         unset: {type: array, maxItems: 1000, items: {type: string}, description: Keys that follow the configuration file again., x-go-type-skip-optional-pointer: true}
         drop_samples: {type: boolean, description: 'Turn off the sample queries and requests of a plugin that is not loaded, as the same keys would in a file.', x-go-type-skip-optional-pointer: true}
+        force: {type: boolean, description: 'Change a plugin even if its server then rejects the broker''s login, or a stored secret goes to another server.', x-go-type-skip-optional-pointer: true}
 
     OverridesChanged:
       type: object
@@ -4768,6 +4826,8 @@ components:
       additionalProperties: false
       properties:
         loaded: {type: boolean}
+        node: {type: string, description: Change only this node. The default is all nodes., x-go-type-skip-optional-pointer: true}
+        force: {type: boolean, description: Load the plugin even if its server rejects the broker's login., x-go-type-skip-optional-pointer: true}
       example: {loaded: true}
 
     PluginLoadedApplied:

@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
@@ -82,7 +83,7 @@ func (s *Set) watchHealth(e *entry, h Health) *healthWatch {
 func (w *healthWatch) update(reported []Outage, now time.Time) {
 	outages := slices.Clone(reported)
 	for i := range outages {
-		outages[i].Why = w.set.sanitize(outages[i].Why)
+		outages[i].Why = sanitize(w.set.opt.States.Config(), outages[i].Why)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -159,11 +160,11 @@ func (s *Set) clearAlarm(id string) {
 const maxReason = 300
 
 // sanitize returns an error that is safe to display: one short line without secrets.
-func (s *Set) sanitize(err error) error {
+func sanitize(cfg *config.Config, err error) error {
 	if err == nil {
 		return errors.New("unknown cause")
 	}
-	text := strings.Join(strings.FieldsFunc(s.opt.States.Config().Hide(err.Error()), func(r rune) bool { return r == ' ' || unicode.IsControl(r) }), " ")
+	text := strings.Join(strings.FieldsFunc(cfg.Hide(err.Error()), func(r rune) bool { return r == ' ' || unicode.IsControl(r) }), " ")
 	if len(text) > maxReason {
 		text = strings.ToValidUTF8(text[:maxReason], "") + "..."
 	}

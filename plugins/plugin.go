@@ -98,6 +98,8 @@ type Descriptor struct {
 	// NoAccessControl declares that the plugin neither authenticates nor authorizes MQTT clients. Any other plugin protects
 	// access: while it restarts or has failed, the clients that it would check are rejected.
 	NoAccessControl bool
+	// SentSecrets are the keys or patterns of the secrets that the plugin sends to the servers in ServerKeys.
+	SentSecrets, ServerKeys []string
 }
 
 // Status is one row of a plugin list.

@@ -75,7 +75,7 @@ func (s *Set) markFailed(e *entry, err error) {
 	if e.now.Load() == nil {
 		e.now.Store(&state{config: s.opt.States.Config()})
 	}
-	outage := Outage{What: "plugin " + e.Name, Message: "plugin " + e.Name + " failed to start", Since: time.Now(), Why: s.sanitize(err)}
+	outage := Outage{What: "plugin " + e.Name, Message: "plugin " + e.Name + " failed to start", Since: time.Now(), Why: sanitize(s.opt.States.Config(), err)}
 	if before := e.failed.Load(); before != nil {
 		outage.Since = before.Since
 		e.failed.Store(&outage)

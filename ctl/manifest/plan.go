@@ -20,6 +20,7 @@ import (
 type Options struct {
 	Prune       bool // delete what the sections of the file do not list
 	KeepSecrets bool // do not read or send the secrets for which the cluster has a value
+	Force       bool // skip the node's checks of a plugin's server and credentials
 	// Preview makes a plan that is only shown. It needs no secrets, and the node connects to no other server.
 	Preview bool
 }

@@ -97,7 +97,7 @@ func (s *pluginStates) plan(_ context.Context, p *planner, want *value) {
 			change.Action, change.phase = Load, phaseLoad
 		}
 		change.run = func(ctx context.Context) error {
-			a, err := apiclient.Fetch[api.PluginLoadedApplied](p.Lacewing.SetPluginLoaded(ctx, change.Name, api.PluginLoaded{Loaded: load}))
+			a, err := apiclient.Fetch[api.PluginLoadedApplied](p.Lacewing.SetPluginLoaded(ctx, change.Name, api.PluginLoaded{Loaded: load, Force: p.Force}))
 			p.warnIfPending(change, a.Value.PendingNodes)
 			return err
 		}

@@ -183,6 +183,7 @@ func (p settingsPlan) planKeys(ctx context.Context, want *value) {
 
 // send returns the function that carries out a change.
 func (p settingsPlan) send(change Change, request api.OverridesChange) func(context.Context) error {
+	request.Force = p.Force
 	return func(ctx context.Context) error {
 		a, err := apiclient.Fetch[api.OverridesChanged](p.Lacewing.ChangeOverrides(ctx, request))
 		p.warnIfPending(change, a.Value.PendingNodes)
@@ -330,6 +331,9 @@ func (p settingsPlan) planUnlisted() {
 	}
 	unset := func(kind, name string, params *api.UnsetOverrideParams, details []string) {
 		change := Change{Kind: kind, Name: name, Details: details, phase: phaseUnset}
+		if p.Force { // an older node rejects the parameter
+			params.Force = new(true)
+		}
 		change.run = func(ctx context.Context) error {
 			a, err := apiclient.Fetch[api.OverrideUnset](p.Lacewing.UnsetOverride(ctx, params))
 			p.warnIfPending(change, a.Value.PendingNodes)

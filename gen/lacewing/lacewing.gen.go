@@ -423,6 +423,7 @@ const (
 	CodeLimitReached       ErrorCode = "limit_reached"
 	CodeLockLost           ErrorCode = "lock_lost"
 	CodeLocked             ErrorCode = "locked"
+	CodeLoginRejected      ErrorCode = "login_rejected"
 	CodeMethodNotAllowed   ErrorCode = "method_not_allowed"
 	CodeNoQuorum           ErrorCode = "no_quorum"
 	CodeNotFound           ErrorCode = "not_found"
@@ -468,6 +469,8 @@ func (e ErrorCode) Valid() bool {
 	case CodeLockLost:
 		return true
 	case CodeLocked:
+		return true
+	case CodeLoginRejected:
 		return true
 	case CodeMethodNotAllowed:
 		return true
@@ -808,6 +811,33 @@ func (e PayloadSchemaType) Valid() bool {
 	case SchemaJSON:
 		return true
 	case SchemaProtobuf:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for PluginCheckOutcome.
+const (
+	PluginCheckFailed       PluginCheckOutcome = "failed"
+	PluginCheckInconclusive PluginCheckOutcome = "inconclusive"
+	PluginCheckPassed       PluginCheckOutcome = "passed"
+	PluginCheckRejected     PluginCheckOutcome = "rejected"
+	PluginCheckUnreachable  PluginCheckOutcome = "unreachable"
+)
+
+// Valid indicates whether the value is a known member of the PluginCheckOutcome enum.
+func (e PluginCheckOutcome) Valid() bool {
+	switch e {
+	case PluginCheckFailed:
+		return true
+	case PluginCheckInconclusive:
+		return true
+	case PluginCheckPassed:
+		return true
+	case PluginCheckRejected:
+		return true
+	case PluginCheckUnreachable:
 		return true
 	default:
 		return false
@@ -1883,13 +1913,14 @@ type ClientActionRefused struct {
 	// | `in_use` | 409 | Another object depends on this one. |
 	// | `overlap` | 409 | A filter overlaps another stream's filter. |
 	// | `read_only` | 409 | A configuration file or a plugin defines the object, or it is built in. |
-	// | `stale_version` | 409 | `base_version` is not the latest version. |
+	// | `stale_version` | 409 | `base_version` or an entry of `base_etags` is not the latest version. |
 	// | `count_mismatch` | 409 | A bulk action found another number of clients than `expected`. |
 	// | `already_running` | 409 | Another import, backfill or backup is running. |
 	// | `locked` | 409 | Somebody else holds the lock. |
 	// | `lock_lost` | 409 | The lock was released, or somebody else took it after it had expired. |
 	// | `limit_reached` | 409 | A limit or quota would be exceeded. |
 	// | `upgrade_required` | 409 | A node runs a release that lacks the feature. |
+	// | `login_rejected` | 409 | A plugin's server rejects the broker's login. `force` overrides this. |
 	// | `rejected` | 409 | The request was rejected for another reason. |
 	// | `precondition_failed` | 412 | `If-Match` or `If-None-Match` is not met. |
 	// | `too_large` | 413 | The file is too large. |
@@ -2296,6 +2327,8 @@ type DescribedSetting struct {
 
 // DescribedSettings defines model for DescribedSettings.
 type DescribedSettings struct {
+	// Etags The version of each plugin key that has a runtime value on any node, for `base_etags`.
+	Etags map[string]string  `json:"etags,omitempty"`
 	Items []DescribedSetting `json:"items"`
 }
 
@@ -2333,13 +2366,14 @@ type DeviceUserFileErrors struct {
 	// | `in_use` | 409 | Another object depends on this one. |
 	// | `overlap` | 409 | A filter overlaps another stream's filter. |
 	// | `read_only` | 409 | A configuration file or a plugin defines the object, or it is built in. |
-	// | `stale_version` | 409 | `base_version` is not the latest version. |
+	// | `stale_version` | 409 | `base_version` or an entry of `base_etags` is not the latest version. |
 	// | `count_mismatch` | 409 | A bulk action found another number of clients than `expected`. |
 	// | `already_running` | 409 | Another import, backfill or backup is running. |
 	// | `locked` | 409 | Somebody else holds the lock. |
 	// | `lock_lost` | 409 | The lock was released, or somebody else took it after it had expired. |
 	// | `limit_reached` | 409 | A limit or quota would be exceeded. |
 	// | `upgrade_required` | 409 | A node runs a release that lacks the feature. |
+	// | `login_rejected` | 409 | A plugin's server rejects the broker's login. `force` overrides this. |
 	// | `rejected` | 409 | The request was rejected for another reason. |
 	// | `precondition_failed` | 412 | `If-Match` or `If-None-Match` is not met. |
 	// | `too_large` | 413 | The file is too large. |
@@ -2461,13 +2495,14 @@ type Endpoint struct {
 // | `in_use` | 409 | Another object depends on this one. |
 // | `overlap` | 409 | A filter overlaps another stream's filter. |
 // | `read_only` | 409 | A configuration file or a plugin defines the object, or it is built in. |
-// | `stale_version` | 409 | `base_version` is not the latest version. |
+// | `stale_version` | 409 | `base_version` or an entry of `base_etags` is not the latest version. |
 // | `count_mismatch` | 409 | A bulk action found another number of clients than `expected`. |
 // | `already_running` | 409 | Another import, backfill or backup is running. |
 // | `locked` | 409 | Somebody else holds the lock. |
 // | `lock_lost` | 409 | The lock was released, or somebody else took it after it had expired. |
 // | `limit_reached` | 409 | A limit or quota would be exceeded. |
 // | `upgrade_required` | 409 | A node runs a release that lacks the feature. |
+// | `login_rejected` | 409 | A plugin's server rejects the broker's login. `force` overrides this. |
 // | `rejected` | 409 | The request was rejected for another reason. |
 // | `precondition_failed` | 412 | `If-Match` or `If-None-Match` is not met. |
 // | `too_large` | 413 | The file is too large. |
@@ -2558,13 +2593,14 @@ type Failure struct {
 	// | `in_use` | 409 | Another object depends on this one. |
 	// | `overlap` | 409 | A filter overlaps another stream's filter. |
 	// | `read_only` | 409 | A configuration file or a plugin defines the object, or it is built in. |
-	// | `stale_version` | 409 | `base_version` is not the latest version. |
+	// | `stale_version` | 409 | `base_version` or an entry of `base_etags` is not the latest version. |
 	// | `count_mismatch` | 409 | A bulk action found another number of clients than `expected`. |
 	// | `already_running` | 409 | Another import, backfill or backup is running. |
 	// | `locked` | 409 | Somebody else holds the lock. |
 	// | `lock_lost` | 409 | The lock was released, or somebody else took it after it had expired. |
 	// | `limit_reached` | 409 | A limit or quota would be exceeded. |
 	// | `upgrade_required` | 409 | A node runs a release that lacks the feature. |
+	// | `login_rejected` | 409 | A plugin's server rejects the broker's login. `force` overrides this. |
 	// | `rejected` | 409 | The request was rejected for another reason. |
 	// | `precondition_failed` | 412 | `If-Match` or `If-None-Match` is not met. |
 	// | `too_large` | 413 | The file is too large. |
@@ -2798,13 +2834,14 @@ type LockRefused struct {
 	// | `in_use` | 409 | Another object depends on this one. |
 	// | `overlap` | 409 | A filter overlaps another stream's filter. |
 	// | `read_only` | 409 | A configuration file or a plugin defines the object, or it is built in. |
-	// | `stale_version` | 409 | `base_version` is not the latest version. |
+	// | `stale_version` | 409 | `base_version` or an entry of `base_etags` is not the latest version. |
 	// | `count_mismatch` | 409 | A bulk action found another number of clients than `expected`. |
 	// | `already_running` | 409 | Another import, backfill or backup is running. |
 	// | `locked` | 409 | Somebody else holds the lock. |
 	// | `lock_lost` | 409 | The lock was released, or somebody else took it after it had expired. |
 	// | `limit_reached` | 409 | A limit or quota would be exceeded. |
 	// | `upgrade_required` | 409 | A node runs a release that lacks the feature. |
+	// | `login_rejected` | 409 | A plugin's server rejects the broker's login. `force` overrides this. |
 	// | `rejected` | 409 | The request was rejected for another reason. |
 	// | `precondition_failed` | 412 | `If-Match` or `If-None-Match` is not met. |
 	// | `too_large` | 413 | The file is too large. |
@@ -3174,6 +3211,9 @@ type OverridesChange struct {
 	// DropSamples Turn off the sample queries and requests of a plugin that is not loaded, as the same keys would in a file.
 	DropSamples bool `json:"drop_samples,omitempty"`
 
+	// Force Change a plugin even if its server then rejects the broker's login, or a stored secret goes to another server.
+	Force bool `json:"force,omitempty"`
+
 	// Node Change only this node. The default is all nodes, including those that join later.
 	Node string `json:"node,omitempty"`
 
@@ -3281,9 +3321,30 @@ type PayloadSchemaType string
 // PendingNodes Nodes that have not confirmed the change. They apply it as soon as they receive it from the cluster.
 type PendingNodes = []string
 
+// PluginCheck defines model for PluginCheck.
+type PluginCheck struct {
+	// Detail Why the check has not passed. Empty if it has.
+	Detail string `json:"detail"`
+	Node   string `json:"node"`
+
+	// Outcome `rejected`: the server rejects the broker's own login. `unreachable`: the server does not answer. `failed`: any other error. `inconclusive`: the answer does not show whether the settings work, or the node has not responded.
+	Outcome PluginCheckOutcome `json:"outcome"`
+
+	// Subject What was tried: `login`, `settings`, or the key of a query or URL.
+	Subject string `json:"subject"`
+}
+
+// PluginCheckOutcome `rejected`: the server rejects the broker's own login. `unreachable`: the server does not answer. `failed`: any other error. `inconclusive`: the answer does not show whether the settings work, or the node has not responded.
+type PluginCheckOutcome string
+
 // PluginLoaded Example: {"loaded":true}
 type PluginLoaded struct {
+	// Force Load the plugin even if its server rejects the broker's login.
+	Force  bool `json:"force,omitempty"`
 	Loaded bool `json:"loaded"`
+
+	// Node Change only this node. The default is all nodes.
+	Node string `json:"node,omitempty"`
 }
 
 // PluginLoadedApplied defines model for PluginLoadedApplied.
@@ -3297,8 +3358,14 @@ type PluginLoadedApplied struct {
 
 // PluginSettingsChange Example: {"set":{"bridge.cloud.address":"mqtts://broker.example.com","bridge.cloud.forwards":"plant/#"}}
 type PluginSettingsChange struct {
+	// BaseEtags The entries of `etags` in `describe_settings` that must still be current, by key. An empty value stands for no entry.
+	BaseEtags map[string]string `json:"base_etags,omitempty"`
+
 	// DropSamples Turn off the sample queries and requests of a plugin that is not loaded, as the same keys would in a file.
 	DropSamples bool `json:"drop_samples,omitempty"`
+
+	// Force Change a plugin even if its server then rejects the broker's login, or a stored secret goes to another server.
+	Force bool `json:"force,omitempty"`
 
 	// Node Change only this node. The default is all nodes.
 	Node string `json:"node,omitempty"`
@@ -3323,11 +3390,22 @@ type PluginState struct {
 
 	// Problems What keeps the plugin from working, such as an unreachable database.
 	Problems []string `json:"problems"`
+
+	// Testable Whether `test_plugin` supports the plugin.
+	Testable bool `json:"testable,omitempty"`
 }
 
 // PluginStates defines model for PluginStates.
 type PluginStates struct {
 	Items []PluginState `json:"items"`
+}
+
+// PluginTestResult defines model for PluginTestResult.
+type PluginTestResult struct {
+	Items []PluginCheck `json:"items"`
+
+	// Ok Whether every check has passed on every node.
+	Ok bool `json:"ok"`
 }
 
 // Published defines model for Published.
@@ -3546,13 +3624,14 @@ type RuleFailure struct {
 	// | `in_use` | 409 | Another object depends on this one. |
 	// | `overlap` | 409 | A filter overlaps another stream's filter. |
 	// | `read_only` | 409 | A configuration file or a plugin defines the object, or it is built in. |
-	// | `stale_version` | 409 | `base_version` is not the latest version. |
+	// | `stale_version` | 409 | `base_version` or an entry of `base_etags` is not the latest version. |
 	// | `count_mismatch` | 409 | A bulk action found another number of clients than `expected`. |
 	// | `already_running` | 409 | Another import, backfill or backup is running. |
 	// | `locked` | 409 | Somebody else holds the lock. |
 	// | `lock_lost` | 409 | The lock was released, or somebody else took it after it had expired. |
 	// | `limit_reached` | 409 | A limit or quota would be exceeded. |
 	// | `upgrade_required` | 409 | A node runs a release that lacks the feature. |
+	// | `login_rejected` | 409 | A plugin's server rejects the broker's login. `force` overrides this. |
 	// | `rejected` | 409 | The request was rejected for another reason. |
 	// | `precondition_failed` | 412 | `If-Match` or `If-None-Match` is not met. |
 	// | `too_large` | 413 | The file is too large. |
@@ -4860,6 +4939,9 @@ type UnsetOverrideParams struct {
 
 	// Node Remove only the values that were set for this node. The default is all values.
 	Node *string `form:"node,omitempty" json:"node,omitempty"`
+
+	// Force Change a plugin even if its server then rejects the broker's login.
+	Force *bool `form:"force,omitempty" json:"force,omitempty"`
 }
 
 // GetRetainedParams defines parameters for GetRetained.
@@ -5114,6 +5196,9 @@ type SetPluginLoadedJSONRequestBody = PluginLoaded
 
 // ChangePluginSettingsJSONRequestBody defines body for ChangePluginSettings for application/json ContentType.
 type ChangePluginSettingsJSONRequestBody = PluginSettingsChange
+
+// TestPluginJSONRequestBody defines body for TestPlugin for application/json ContentType.
+type TestPluginJSONRequestBody = PluginSettingsChange
 
 // PublishMessageJSONRequestBody defines body for PublishMessage for application/json ContentType.
 type PublishMessageJSONRequestBody = NewMessage
@@ -6117,7 +6202,7 @@ type ClientInterface interface {
 
 	// SetPluginLoadedWithBody Load or unload a plugin on all nodes
 	//
-	// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+	// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change. If the plugin's server rejects the login of any node, no node loads the plugin. A server that is unreachable does not prevent loading.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -6126,7 +6211,7 @@ type ClientInterface interface {
 
 	// SetPluginLoaded Load or unload a plugin on all nodes
 	//
-	// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+	// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change. If the plugin's server rejects the login of any node, no node loads the plugin. A server that is unreachable does not prevent loading.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -6150,6 +6235,24 @@ type ClientInterface interface {
 	//
 	// Corresponds with PATCH /plugins/{name}/settings (the `ChangePluginSettings` operationId).
 	ChangePluginSettings(ctx context.Context, name string, body ChangePluginSettingsJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// TestPluginWithBody Test a plugin's settings against its server
+	//
+	// Each node logs in to the plugin's server with the settings that the change would give it, and runs the plugin's queries for a made-up client. The web hook posts one event with the action `test`. Nothing is stored, and the plugin need not be loaded. If the change names another server, it must also have the secrets. `force` and `base_etags` have no effect.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /plugins/{name}/test (the `TestPlugin` operationId).
+	TestPluginWithBody(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// TestPlugin Test a plugin's settings against its server
+	//
+	// Each node logs in to the plugin's server with the settings that the change would give it, and runs the plugin's queries for a made-up client. The web hook posts one event with the action `test`. Nothing is stored, and the plugin need not be loaded. If the change names another server, it must also have the secrets. `force` and `base_etags` have no effect.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with POST /plugins/{name}/test (the `TestPlugin` operationId).
+	TestPlugin(ctx context.Context, name string, body TestPluginJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PublishMessageWithBody Publish a message
 	//
@@ -8664,7 +8767,7 @@ func (c *APIClient) ListPluginStates(ctx context.Context, reqEditors ...RequestE
 
 // SetPluginLoadedWithBody Load or unload a plugin on all nodes
 //
-// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change. If the plugin's server rejects the login of any node, no node loads the plugin. A server that is unreachable does not prevent loading.
 //
 // Takes any type of body and a specified content type.
 //
@@ -8683,7 +8786,7 @@ func (c *APIClient) SetPluginLoadedWithBody(ctx context.Context, name string, co
 
 // SetPluginLoaded Load or unload a plugin on all nodes
 //
-// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change. If the plugin's server rejects the login of any node, no node loads the plugin. A server that is unreachable does not prevent loading.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -8728,6 +8831,44 @@ func (c *APIClient) ChangePluginSettingsWithBody(ctx context.Context, name strin
 // Corresponds with PATCH /plugins/{name}/settings (the `ChangePluginSettings` operationId).
 func (c *APIClient) ChangePluginSettings(ctx context.Context, name string, body ChangePluginSettingsJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewChangePluginSettingsRequest(c.Server, name, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// TestPluginWithBody Test a plugin's settings against its server
+//
+// Each node logs in to the plugin's server with the settings that the change would give it, and runs the plugin's queries for a made-up client. The web hook posts one event with the action `test`. Nothing is stored, and the plugin need not be loaded. If the change names another server, it must also have the secrets. `force` and `base_etags` have no effect.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /plugins/{name}/test (the `TestPlugin` operationId).
+func (c *APIClient) TestPluginWithBody(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewTestPluginRequestWithBody(c.Server, name, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// TestPlugin Test a plugin's settings against its server
+//
+// Each node logs in to the plugin's server with the settings that the change would give it, and runs the plugin's queries for a made-up client. The web hook posts one event with the action `test`. Nothing is stored, and the plugin need not be loaded. If the change names another server, it must also have the secrets. `force` and `base_etags` have no effect.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with POST /plugins/{name}/test (the `TestPlugin` operationId).
+func (c *APIClient) TestPlugin(ctx context.Context, name string, body TestPluginJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewTestPluginRequest(c.Server, name, body)
 	if err != nil {
 		return nil, err
 	}
@@ -14044,6 +14185,18 @@ func NewUnsetOverrideRequest(server string, params *UnsetOverrideParams) (*http.
 
 		}
 
+		if params.Force != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "force", *params.Force, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -14237,6 +14390,53 @@ func NewChangePluginSettingsRequestWithBody(server string, name string, contentT
 	}
 
 	req, err := http.NewRequest(http.MethodPatch, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
+// NewTestPluginRequest calls the generic TestPlugin builder with application/json body
+func NewTestPluginRequest(server string, name string, body TestPluginJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewTestPluginRequestWithBody(server, name, "application/json", bodyReader)
+}
+
+// NewTestPluginRequestWithBody constructs an http.Request for the TestPlugin method, with any body, and a specified content type
+func NewTestPluginRequestWithBody(server string, name string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/plugins/%s/test", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
 	if err != nil {
 		return nil, err
 	}
@@ -17628,7 +17828,7 @@ type ClientWithResponsesInterface interface {
 
 	// SetPluginLoadedWithBodyWithResponse Load or unload a plugin on all nodes
 	//
-	// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+	// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change. If the plugin's server rejects the login of any node, no node loads the plugin. A server that is unreachable does not prevent loading.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -17637,7 +17837,7 @@ type ClientWithResponsesInterface interface {
 
 	// SetPluginLoadedWithResponse Load or unload a plugin on all nodes
 	//
-	// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+	// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change. If the plugin's server rejects the login of any node, no node loads the plugin. A server that is unreachable does not prevent loading.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -17661,6 +17861,24 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with PATCH /plugins/{name}/settings (the `ChangePluginSettings` operationId).
 	ChangePluginSettingsWithResponse(ctx context.Context, name string, body ChangePluginSettingsJSONRequestBody, reqEditors ...RequestEditorFn) (*ChangePluginSettingsResponse, error)
+
+	// TestPluginWithBodyWithResponse Test a plugin's settings against its server
+	//
+	// Each node logs in to the plugin's server with the settings that the change would give it, and runs the plugin's queries for a made-up client. The web hook posts one event with the action `test`. Nothing is stored, and the plugin need not be loaded. If the change names another server, it must also have the secrets. `force` and `base_etags` have no effect.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /plugins/{name}/test (the `TestPlugin` operationId).
+	TestPluginWithBodyWithResponse(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*TestPluginResponse, error)
+
+	// TestPluginWithResponse Test a plugin's settings against its server
+	//
+	// Each node logs in to the plugin's server with the settings that the change would give it, and runs the plugin's queries for a made-up client. The web hook posts one event with the action `test`. Nothing is stored, and the plugin need not be loaded. If the change names another server, it must also have the secrets. `force` and `base_etags` have no effect.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /plugins/{name}/test (the `TestPlugin` operationId).
+	TestPluginWithResponse(ctx context.Context, name string, body TestPluginJSONRequestBody, reqEditors ...RequestEditorFn) (*TestPluginResponse, error)
 
 	// PublishMessageWithBodyWithResponse Publish a message
 	//
@@ -23150,6 +23368,75 @@ func (r ChangePluginSettingsResponse) ContentType() string {
 	return ""
 }
 
+type TestPluginResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *PluginTestResult
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r TestPluginResponse) GetJSON200() *PluginTestResult {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r TestPluginResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r TestPluginResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r TestPluginResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r TestPluginResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r TestPluginResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r TestPluginResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r TestPluginResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r TestPluginResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type PublishMessageResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -27589,7 +27876,7 @@ func (c *ClientWithResponses) ListPluginStatesWithResponse(ctx context.Context, 
 
 // SetPluginLoadedWithBodyWithResponse Load or unload a plugin on all nodes
 //
-// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change. If the plugin's server rejects the login of any node, no node loads the plugin. A server that is unreachable does not prevent loading.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -27604,7 +27891,7 @@ func (c *ClientWithResponses) SetPluginLoadedWithBodyWithResponse(ctx context.Co
 
 // SetPluginLoadedWithResponse Load or unload a plugin on all nodes
 //
-// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change.
+// A node that is already in the requested state counts as a success. A node that is down applies the change when it returns, and a new node when it joins. If the change fails on any node, the error names those nodes, and the other nodes keep the change. If the plugin's server rejects the login of any node, no node loads the plugin. A server that is unreachable does not prevent loading.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -27645,6 +27932,36 @@ func (c *ClientWithResponses) ChangePluginSettingsWithResponse(ctx context.Conte
 		return nil, err
 	}
 	return ParseChangePluginSettingsResponse(rsp)
+}
+
+// TestPluginWithBodyWithResponse Test a plugin's settings against its server
+//
+// Each node logs in to the plugin's server with the settings that the change would give it, and runs the plugin's queries for a made-up client. The web hook posts one event with the action `test`. Nothing is stored, and the plugin need not be loaded. If the change names another server, it must also have the secrets. `force` and `base_etags` have no effect.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /plugins/{name}/test (the `TestPlugin` operationId).
+func (c *ClientWithResponses) TestPluginWithBodyWithResponse(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*TestPluginResponse, error) {
+	rsp, err := c.TestPluginWithBody(ctx, name, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseTestPluginResponse(rsp)
+}
+
+// TestPluginWithResponse Test a plugin's settings against its server
+//
+// Each node logs in to the plugin's server with the settings that the change would give it, and runs the plugin's queries for a made-up client. The web hook posts one event with the action `test`. Nothing is stored, and the plugin need not be loaded. If the change names another server, it must also have the secrets. `force` and `base_etags` have no effect.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /plugins/{name}/test (the `TestPlugin` operationId).
+func (c *ClientWithResponses) TestPluginWithResponse(ctx context.Context, name string, body TestPluginJSONRequestBody, reqEditors ...RequestEditorFn) (*TestPluginResponse, error) {
+	rsp, err := c.TestPlugin(ctx, name, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseTestPluginResponse(rsp)
 }
 
 // PublishMessageWithBodyWithResponse Publish a message
@@ -32270,6 +32587,60 @@ func ParseChangePluginSettingsResponse(rsp *http.Response) (*ChangePluginSetting
 	return response, nil
 }
 
+// ParseTestPluginResponse parses an HTTP response from a TestPluginWithResponse call
+func ParseTestPluginResponse(rsp *http.Response) (*TestPluginResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &TestPluginResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest PluginTestResult
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParsePublishMessageResponse parses an HTTP response from a PublishMessageWithResponse call
 func ParsePublishMessageResponse(rsp *http.Response) (*PublishMessageResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -34610,6 +34981,9 @@ type ServerInterface interface {
 	// ChangePluginSettings Change some settings of a plugin
 	// (PATCH /plugins/{name}/settings)
 	ChangePluginSettings(ctx echo.Context, name string) error
+	// TestPlugin Test a plugin's settings against its server
+	// (POST /plugins/{name}/test)
+	TestPlugin(ctx echo.Context, name string) error
 	// PublishMessage Publish a message
 	// (POST /publish)
 	PublishMessage(ctx echo.Context) error
@@ -36366,6 +36740,13 @@ func (w *ServerInterfaceWrapper) UnsetOverride(ctx echo.Context) error {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter node: %s", err))
 	}
 
+	// ------------- Optional query parameter "force" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "force", ctx.QueryParams(), &params.Force, runtime.BindQueryParameterOptions{Type: "boolean", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter force: %s", err))
+	}
+
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.UnsetOverride(ctx, params)
 	return err
@@ -36427,6 +36808,22 @@ func (w *ServerInterfaceWrapper) ChangePluginSettings(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.ChangePluginSettings(ctx, name)
+	return err
+}
+
+// TestPlugin converts echo context to params.
+func (w *ServerInterfaceWrapper) TestPlugin(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name string
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.TestPlugin(ctx, name)
 	return err
 }
 
@@ -37487,6 +37884,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.GET(options.BaseURL+"/plugins", wrapper.ListPluginStates, options.OperationMiddlewares["list_plugin_states"]...)
 	router.PUT(options.BaseURL+"/plugins/:name/loaded", wrapper.SetPluginLoaded, options.OperationMiddlewares["set_plugin_loaded"]...)
 	router.PATCH(options.BaseURL+"/plugins/:name/settings", wrapper.ChangePluginSettings, options.OperationMiddlewares["change_plugin_settings"]...)
+	router.POST(options.BaseURL+"/plugins/:name/test", wrapper.TestPlugin, options.OperationMiddlewares["test_plugin"]...)
 	router.POST(options.BaseURL+"/publish", wrapper.PublishMessage, options.OperationMiddlewares["publish_message"]...)
 	router.GET(options.BaseURL+"/retained", wrapper.GetRetained, options.OperationMiddlewares["get_retained"]...)
 	router.GET(options.BaseURL+"/rules", wrapper.ListRules, options.OperationMiddlewares["list_rules"]...)
@@ -43374,6 +43772,96 @@ func (response ChangePluginSettings409JSONResponse) VisitChangePluginSettingsRes
 	return err
 }
 
+type TestPluginRequestObject struct {
+	Name string `json:"name"`
+	Body *TestPluginJSONRequestBody
+}
+
+type TestPluginResponseObject interface {
+	VisitTestPluginResponse(w http.ResponseWriter) error
+}
+
+type TestPlugin200JSONResponse PluginTestResult
+
+func (response TestPlugin200JSONResponse) VisitTestPluginResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type TestPlugin400JSONResponse struct{ WrongJSONResponse }
+
+func (response TestPlugin400JSONResponse) VisitTestPluginResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type TestPlugin401TextResponse UnauthorizedTextResponse
+
+func (response TestPlugin401TextResponse) VisitTestPluginResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type TestPlugin403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response TestPlugin403JSONResponse) VisitTestPluginResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type TestPlugin404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response TestPlugin404JSONResponse) VisitTestPluginResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type TestPlugin409JSONResponse struct{ RefusedJSONResponse }
+
+func (response TestPlugin409JSONResponse) VisitTestPluginResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type PublishMessageRequestObject struct {
 	Body *PublishMessageJSONRequestBody
 }
@@ -46919,6 +47407,9 @@ type StrictServerInterface interface {
 	// ChangePluginSettings Change some settings of a plugin
 	// (PATCH /plugins/{name}/settings)
 	ChangePluginSettings(ctx context.Context, request ChangePluginSettingsRequestObject) (ChangePluginSettingsResponseObject, error)
+	// TestPlugin Test a plugin's settings against its server
+	// (POST /plugins/{name}/test)
+	TestPlugin(ctx context.Context, request TestPluginRequestObject) (TestPluginResponseObject, error)
 	// PublishMessage Publish a message
 	// (POST /publish)
 	PublishMessage(ctx context.Context, request PublishMessageRequestObject) (PublishMessageResponseObject, error)
@@ -49858,6 +50349,54 @@ func (sh *strictHandler) ChangePluginSettings(ctx echo.Context, name string) err
 	return nil
 }
 
+// TestPlugin operation middleware
+func (sh *strictHandler) TestPlugin(ctx echo.Context, name string) error {
+	var request TestPluginRequestObject
+
+	request.Name = name
+
+	var body TestPluginJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.TestPlugin(ctx.Request().Context(), request.(TestPluginRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "TestPlugin")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(TestPluginResponseObject); ok {
+		return validResponse.VisitTestPluginResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // PublishMessage operation middleware
 func (sh *strictHandler) PublishMessage(ctx echo.Context) error {
 	var request PublishMessageRequestObject
@@ -51403,722 +51942,736 @@ func (sh *strictHandler) PutValidation(ctx echo.Context, name string) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7L0Lc+PIsS74Vypob4x9Lpstqd+6cWJX/Tru435NS+254ZlZoggUSYxAFBpVkJoe93/fqMysB8ACCEqa",
-	"sffu+sSZFkmgnllZ+fzy10kqN5UsRanV5PTXScVrvhFa1PCJp8W8UaIu+UaYz5lQaZ1XOpfl5HRysRbM",
-	"/jqbTCe5+fJLI+rtZDrBVybu7emkFl+avBbZ5FTXjZhOVLoWG26a3eTlW1Gu9Hpyejyd6G1l3lS6zsvV",
-	"5Nu36YQ3Wa7nPMV+u8M4K5msRM3NR/bmJVNNumZcsaSpMq7FPJXlMl8lUyZrlhRylZdJ32ipi9bY+Fc3",
-	"tqOTh4PDk/Xu6N7zjWByyTQtlhnFm5f2m7OPb9il2A6MR9Y3HM5Si8hwPpTFltWiKvKUa5ExUeo6F4pd",
-	"r6USLFHiS8JyxVa14FrUM/ZZCZZrpiVLZVGIVLNSXLu3KlHnMstTXhT9c4CBhHNYynrD9eR0kpf68cPJ",
-	"1Ox/vmk2k9MjN5+81GIl6mBCpcx6aND8wvSaa1aLVORXIoO1NfQmlO4bF7R3o6WthWoKHR8L/tbXJ70Z",
-	"9vrHWiwnp5M/3Pfn8D7+qu6fme4+4Tu+e5WXqejZWbsxXBs6g6Vnep0rpvP+M4oNRnfIHKB75t1J/3Jo",
-	"Xq9EbDnEV43bYnYDn2KpLDXPS9U3FmrsRvvSlDov9izMQixlLfavCbZ1gzVJi1yUep5n5h1oueJ67Rv2",
-	"vw9xxEi7siyFYQfzy7zsaxx+Gmp3iNpe2B7+alpp9xm/AELe5p6dMXMOrsWCraW8/E4x867hKcm1WMzN",
-	"d579tke/956IrEpTqxjXNUNISvFVJ+yKF40bZVWLq1w2ilV81bv31GgPDZ48Pjl+GKXCTKRRHnWWZQp6",
-	"X+aiyFiCz2WJ4aqCp2u2EUrxlSAmXPFtIXnG1lwxzi5LeV2yRV7yesuQBvvGTf2H487EkgOvWvJCCTfo",
-	"hZSF4CWNuuBbkc2XeRG9Mc4Y/mI6x5MsqzxlsmTX69zctH74eVGwhWBVsyhytRbZlF3nei0bzZI/Ujf3",
-	"z1+9+PD+5fn9ZMaSPyQsk0KxUmq24TpdY9sKucZCrPISWmDJH3uvbBp2z2Y9fvTowaPpXgHDroEdeWQZ",
-	"XsC5Da5u92wvGQUn/XaDu8pTAXJY++x3+qPDP+6wv4RGPyvhT3uRb/IIG3/Hv5rLmZXNZmHElyWr5bVi",
-	"eYmrMHCOsMEoOT46mpqVwFv/+OjoKBACjqNCQCHTyxFsyDxmxiO+8k1VgPxRVcX2zhhOXAr53kycSXPR",
-	"wM1inkI+SDM2/I8XBfygRksku93L5bzIlRal6GF69lfLd7nCrzIQf3OtmGmU8TJjlaz11EvLmy9an+q0",
-	"YsdPnz64QxYtlz2iW7htsGA9XeKqHNLllxgXq2qxzL+668oe56lTYUBiyrJaKDVl+aqUpj2WciVmLPmP",
-	"BDmUka3KLdPiq56xc81rTRwqz06TKUtMY6cJqBrU1inweSV4na4tiXCNd0EfJXzZwzJ2p6w016KPM+CP",
-	"o+UAWJpzeAebrgXfDNwPeCHg7wFBKVEqWav7/+O+Fpsq2TkPZhuu17IQDHuYsTNWiCtR4ALlislSMFXx",
-	"FMSHWiwbZeh4IVLeKOGeujb/8pI1pVApr0TGkv+RmKfkpv+sDV8bD4+ePd7PmGlh9jMlml+LLVUFL/Wd",
-	"HTIailwuVUwUBxGYrmmFBMs1KwRXGhkWvti3WNTsbXQ4GuCQ7uLGBxt7LWrBeJqKyqipv48+Q4Mc0iOG",
-	"Bvmb6xZalLzUIwgOH+zcgym0GqE3fPpAitOyGisr3EA+ODlQPvhmBq8qWSoBhqvXsl7kWSbAXGR0TlHC",
-	"sTDCQJ6Cqej+LwqtSeO44mueF00tsK/dezflRQG3bm0YmpNqeVHIa9gSZ6KaTb5NJ++lfi0blOV+j+HV",
-	"QsmmToORia+50jCWT8hYf7+hgFmGXXPD038RKQgnRiAppV6bK9coPumalyuRwQAvpHzHy21ngOYKvl8V",
-	"PO8MrUuqu4OQkm3MJb7keSEyBiZBxZa13ODZpYt7xpJPQtfbe2eG7SRM8a25bERp7nNdbxlf8bycsQ9F",
-	"JmpWC8NOhZmTocMMuSyMD6UFM5PPJW/0Wtb5P3bW+8bTeVGLTJQ654VivBZskytlVlHW7LqW5eqgAf5g",
-	"3vi9KSE32sQVL3Kz3d8sP4BzfJamQqmX9fZTA/06dvYrqVcK+EGuxUZNTn/81VpwTyeqWZj+FobnpaLW",
-	"sLDI1gITzaRqNtXxxJk6PO9DmXVS8FRc5+Xq/zo+mpn/OzFssimQfZWCnZyyXzNRbqfmqH+bAF/MU1DG",
-	"r+7/YTL1BnDb17efsQU1OT2ZTpRQKpelmYbheTRqWCWcGmrEcK02ZboW6aXIQKA28/15OrnmdZmXK/j0",
-	"bTqpasNodI5s0K3RzmXhGDQ9QveZbApzIBTeagpYd5fZuuWO6R/LvFaaJcDaE9OSEmrKlKzhgtx6uRsu",
-	"BdvOoBEUBvJWKmW6psHwuuZb85lWsn9+8EBwW+s6F9n/ZEfOnAFr+Z0RX0XPdP0e9Xdjnwl6os3qabO9",
-	"0QMNhw+Gu7QwB2gjr/p6sITT3/R1XhieUWZgNy91sTW6UNYywri+MlHmIoNVI8tHXq7iPe/Q6c4QzNfY",
-	"fpYD37dMCZSEvHZUGTI0YtAtG7sloA6X3KUTf0x+Hf3Wt1Ai+tGTwdSdq+4+ulW3Q7MEGgxgd31+dh3L",
-	"hbkPzUhCxvcJ+STw4izLTVe8+BgcdDLutRf5v/IrARqUXLLEMHijnl6J2szBaqoJ7H7Ci2JOU0paQiNe",
-	"S5PTScDjZj+Vkx1GE7Sw38y82cgS5zdpm51I+Ds24t4+wRLW1wy2JSbukROnNJ+o5wYZBVzts13xGzn5",
-	"vsl9VqL2U6PVjunMSstaZIyeoG7BRoOcCezChjy+U0xel+zsxVtgUbP9qlYPLQEHPf21u3HOqSpK0+SP",
-	"rYuTTroh37woAkKlVZlOvt4z79274nDJmVtoYjo6Dxoxnz+6hsynH6Cxb8HF3F2g14aiWd6y1Wz4ll0K",
-	"UYEVC6+n0Bhg+QLLRCXKTDFZMl4y8VWbC7hgC55eijIzSyzRdlmKrxqlP0NQ3Px3CZc6dhgQgbOXd/w7",
-	"OzQSiBG/Rl62hrCd91Ck6CNLYpWGAyuW6xl7tan01ixPKfEBb5vK0JI342kxLyV8nwSvxgibRJZY7yF7",
-	"Y6H9v/eEWOV0l1BW8p758p66zKt7skI2dq+ShnZrFLu6LJdsf6El3a/w1LvrcQa0jJ6s+hnrJ1rv9mEw",
-	"m99nVjWM1Lo8tN0XcFH0SA3DnMY0Zpizadi7SVK52Rh+Mouq/+HKwFCpk+FpnoPitzuSH9ZGSEGul8qN",
-	"gPv1lA5cozRosxuhecY1nzpR6TvleNHUUsSiyQt9Ly+pNXOY0Clv58Ud77JchrqYTCfml8l0Am3MW5s2",
-	"xGTMzNTrWm5euIbcV6+xRfj83DT7pgRu49fkb54xB3fdYmvu/rIEKoONmJxOXhlGjC4YthJaAfcxHBlv",
-	"+hnNwN/CXrYHO87p5OTo5PG9owf3jk4ujp6dPjg6PTr6+yS4HE52b9MewlFk0U9My8mUNWUmSIg1vwCX",
-	"EFcoOJWZt1U1CtZ+jJVpCquwSytGZc6QzaJqHmUAbtkiLI5WKUKGem2tevY6rIVu6pLiOEqUFqX5kNet",
-	"21DN2BsILyjBaFBK0mRjjHucpnDIWQaDIPnBrPUJpK2V0HO8oOam0bmVunbXbCxftMT068hNDCSPiIQQ",
-	"MhL7JPUA++830suvuH3DrIaOVUTMcCL3ASpfeFD3yebY7PDoVNeAIEsF3jId6vxoRsjyFUjck0fp8fJI",
-	"PObPFg+yJ08eGvW/xzJwPGnp9cR1A0YXHHhvAvjR3jrHUydrg9EQhO2p0bVUs5iyH38Ci8L/0dz/w0+T",
-	"n7/NJt+m9s2TaUxKBztDZBSHdPJT2ZH7w0nsMz0Eq9t35p1H1EZvgQ4oMrbmV8hrgON1D2ZwqIXmqziv",
-	"fHXBV2jiMgz7SyO1UFP0xJUZMNE3y3vvQDy6zbF0Gu4owjaKb0iQQwaNA09KrC3lrv5xbZCoMEJNIq6n",
-	"tqXmzqca6ihDHCkiXnEtlLbsn9QgJ/0D6SKDF1fwV0Y0wc7NZuYa9nPBlWe15OTavawCrh7aBNpj+uSN",
-	"RrwWDGyTbNFoVtVywRfFlmUSzBaZRPcjXk1o3GUbQc6XmxoacBumIW82+xE1JiABTsPztocNnlVVkaOG",
-	"0jmyaHMf1saUJQH0fRW14NkWQy9am3ij80qEhB1Yb1+/xHGDYxqPHqW9BrYD4cL1hoQP3/VdHXCjnObl",
-	"ytvGhtr7iA+DwWy8EPM//enB2ZGGnNdDZs4DTuj+83RD0vcUb4lxkOjba7mH7l9Ai12ZP2AacAkfJPnf",
-	"6jLduTLbY+nuwpslq2qhRKmnAWUGkRGsKQuhFErSFF+xu21DxqOWAL8n7PYAyTV6l5zZ+AOjBZstnu65",
-	"VBjq4ZscHEYP2bv8+X41Oa4fm7EbvnWPKzOS4LyaX0xTqXbDD37+JItiwdPLvZbYXgI7CY7Z8f9XCGCQ",
-	"sQQWUNT6mJYz9oO5vY+m3gxqWJg/gZYoyAW73yYa4zFxdqHzK/GclxFLaVyQRZpd8BIc2inkTWQzdrYw",
-	"G4VcGMOUmhJCeW+viFMftt+otNV6K8KEs1yRIW1II8d58UJJxlFowEQQssBZL02Pvi246ukdvxi++Z7z",
-	"8sI8Bv6kaDxOuMQ4UhQPxdcqr/GSG6ks86IR8SiXFi8xv9qn3fzaa03qc7C8PVQm6wtahPak/kLhIhhP",
-	"AjSVg3t/mYvs1Mi5ZkeyTV6SB8fwglo2qzVLZJ6lyZQttuaZhFf5/FJsMe8J36MYlHLF1FZpsaGEpNIG",
-	"8OtaFkzJ9FJo9qck1UXy5xk7a8VJQCA/L2W53ciGvEVk0gP/yHRiRjGZTqh7c5Prwny274w08MEafcYm",
-	"4e8P2C78fVblf4W24dML6AB/8L2YdTbr9JncNu3TXMtiLwl+kqRW8ZiO8LoWguJA32hrfhLLpUi1XVLT",
-	"yV5DeRChBabHYSIM8+kkmDlhdFEqs7O/vT3GrWNMYZWFUHPVVBU4+fv5iTmcW2TmolzKOhUYLaVm7M3S",
-	"aFNTDI9NgLwTlvKSLQTjSuWrsuXlDtMXdq1Au0OKrg6S0M7K7OOcouSLos+/Q6xnH6+6FNub8ir0OwVh",
-	"pLXcmOVtVOzpuDOGNm0c+XeXOLPxe13GZxeGGu9f83OR1hik2l555b53S1Fxpa5lne09FvRuf6e3PwNI",
-	"L/8bHYAmy/UrTIu79eLYtqILVEYVgBeQZeXDcMRXjdkkVnYiJloYJcGmmdyJV3HAWOznMeAp3xViw/zj",
-	"bp6xP6utfOTYcb1VCjF7be751mU9ZbmLtPceIiNTQBRUJz44dvvQmOZjJDYv1ZjXMIYyosV8tPGVLhUD",
-	"RJ2pkVGCREJyOHNWm2OjBKtq+XVriQLswhuervNSMLWGhCTtKMfSVFukuY39qCebOohiFBlmGqIzlyFD",
-	"UmzD1WWgDyxhSpkohCZ1zI1gcjr5Rcly9olfv0PH3SHjq/L46Ax1uF2Hlc5OWXJ1AsFAD8x/rR8Dk1YM",
-	"d7qVQfxf67uECPweRRPyQF2MvtWfh/cLL+xawPKVshR3t2WpbGK+kcCUJypU9IjClE2mzhWkM2+ZajYb",
-	"Xuf/MDdIi8BUXq6KVgZ8RyceP0xR1zGe9MMajb7IFS3XkaixYKzgbahoKetrXmcimy9703v/173X9inz",
-	"V8LWgme4dEH6/5RiNnIMe78SNahStxlcHrnjP5f5l0YEbBl2KCr83wbIYKexDl5H1Cj16x77APRdcb2G",
-	"kwdJGsy3G3QbmM/GrRTZZ4dtDEjLuWJKsiWvbWgciEKyBJuPTQ/siD/jB1ILbHXMSFJOwTCMQ9BYU922",
-	"a0KLGA31MD1IPVUiku/4USqgBGtUlXXmuIqN5ndM43qdF6K9F7RzLdZrU71uzEv6kCJ+sBcUB7MSXoxe",
-	"MsF4tqKQ13NvRbh9JEWPKc9mJfC6NicQ7Cnoh5TpJUaeeoIcmbi1o0HRkxTfZmFeAlkrCG4jAuqVVz/1",
-	"wJEkyIYTiukK0kRIPIJUJXDj5aVqlss8hbBHlpCpkt4kFr8QK15OwQtqHUvmqFYV8v1CLHXLX0s3bQ7M",
-	"zJBf1gnetnYjeWkWEi4QUCrNoCFKGgYx1lxkVuKDaQn+em2bg08vbZvw6bNt+Nt08pynl8u8KDpeIRrN",
-	"KWSh6XRt/n50AuHFNsXSfDwGKyD+jGFexyf3jp5dHD85PbFhXrW8VpPT4ycPjqaUmBg8enxxZJ6jRymH",
-	"d1I3ZYkTxYTEIFuUTKGuhZPHF0dPbQs7/oQ9d/eCJk+3d/R+sSuxk+ln5bNWUCTMYAPKWw2GylA6GMNL",
-	"vk0nRt+bLylzKK5twRbAZQU8y8zS5f+jv8NCUljjOwhbIjPcMMHRJNHput3unS+0SI9Bj68/fXjH0oJ3",
-	"BdX+GfZl6Zq5Obl3ITBz0CXnond6IURpVKFUKDV6SStuE/x2CYEzIjdPDrli1zzX7fyOwHZkST42fsPY",
-	"/F4o7cdqpwbmUlTZEJFFrkAbXAh9bSaXwCmhzASg92S8AoCnbSecAzuziTlfGtEYxm7EZ8O8ruj6V3l5",
-	"qUYuqUtkHjcul55vmZ4/45mESF46aOO4nWVbn1wr9puX2Jr9SHzw52+el+xPVKdTYxg3z1TcgG1dMje4",
-	"AB0aAQ5o6vK1bV60Sze3pzG4HmCDY1ehnfFHgCTr8PM9jPcwrjp0fAt5bdgPpdOzCwn3ndF8AxUp5WUq",
-	"zN/2xE1ZxRV6N4n6p5b08Rhge0mUNof9uQfSaY+r7QJEw8xB38AaT5n4ai77/ErMWJs/8lr4W9/H8SjA",
-	"y5DL9u1jHkZreF6mRZN12NoBhNWioz1ef3fzA+2UvUFRtwjX6Qxvf7CK9XkGfCJMfQh8P3k1txa2nwck",
-	"4dbePud3EZlr/eOj7byQHY+2Xgv28huaeqcTLTUvhuwqC15iclBRQGfRcKgewzo2Ht27Os9WkZySf32E",
-	"ap8PSAmtbbjWoCceZnZun27FlcZSSuBwwztGksjEMi9FNgOHdHJqtKkEIxjm+FAyY8kyL0RyaqQzbpNM",
-	"0ErekFkd001EeZXXsrQC5rLgKzVjSVU0q7zE94E9wedOC8iXUG1Zc0VWhlAP4VXu01GwjbHXMUzkdS03",
-	"Zx/fTKbBZ0pF8V98pHZ3Mp3wXLvQT7c5/bR2Huxfn+EnjOF5/ODpw+kYUxDuy84eXIqtchk9BKa3zL+y",
-	"BJ+fvT9792pmdpM4U4KhSThHDN+y/jz8hXI8DKX/B/wvwYBeI4zCdpHJlqeXkPhHAiO1MfXhTsK5FNCm",
-	"qzpJrM4ZMVk3ixn9MEvl5vT46dMHE2duNE9Y1KI/TODe13J+ZQ4TGCGuHnUyfmfHM5vvn8rNhpeZeRH0",
-	"iK/hRjw6PunfxqC9XfbxRapYEkdv0p5D63PAm3QUXVonpNLYAAWxkdo8Ii8Rx25PBAyl2ZlB9dPlBeUq",
-	"tycSB605KxGIBPQPHKgFQSRKqUVV8FQoxsk2z8gKf2f8bMeV3HfyOgIEMvzWtL0ppkcRjxiDdV9gMsQ6",
-	"Kr+Rrc1ivCxlU6bIwsbnwcvLPi9Wq3ELadR2yI3wQIMxByfVTyGfwREaiwD4l+7graUj3+ANk5WeN2p7",
-	"YQ92JzZ0GyWUT1yDPM6USGXZkZxlsygCsRmT54E9kbR+V+0dgpupZdXGztw9yGveZ/ppvfydYvCobdnO",
-	"aorW+yPD6I5HzsCx03Ec0C3glDZmcDdvT1iOLm5OW7gRsbiGy3ncJP4JUEHQpKMl4+llKa8LYZi0A311",
-	"OcB85fZBFplRgpsyeMOZf8KQWEIZh8jvTV4UORKd2nW/gveObQRXTQ0GxpHbOiYMwWJhRtwhhDyANrgi",
-	"x4vHOyaOn53MjmYnsyfmgn/wMBo+sYrdejtrhSYpv6h5yexajJvorWAJshrM+ANWT3qCIityZVcGVG7Q",
-	"XwgdBd0EI41oMeQH16VDET6cHeXlsshXaz3QOmz0otHgFN4KHVJ3D6DOhn+dwz71497Bz6wAibuPiOFa",
-	"j/fQCw8hm6G5OGfx4XzbCLipjKjLH+kXOB02e+DgA/Lu+4sL9mh2FDsZPUvp9fT2mehJWoKH5j2X43n+",
-	"D3fQOq2ZEwZvdbaJtjBXTGwqvR1JyDgKeGMeI+pzPMsMLFORbqYMDK6KpU1dm8HUXHvrCOk5GMul1nVe",
-	"XnZds/1bjEOT5TzL1eUBy+0NebJk5l1wyO8SNVjv2iL5zsLUJO11AIpqea3Xrf2Bi8AxAE/N7L1YcZ1f",
-	"iZ1dOnQ5akG8cDiLzj1lbQpgmtLC3FNlo3uRwuLwps63TMfFZ1DIml2DNcOfnpEOhS5+WASGq7dwS5vi",
-	"aVAUwR4WdBmWhULTpAVqCcBZushYeN4D5uzvHbgJkMu1dqhfjDlL4+pyX5BmsuBlgpksPjdDBdNXM5aI",
-	"MpvTNRY8y2tE78/rGEeyxqPLPDWaz4JjKLRraNeCFF7WPZqfw+QzQpdmhvO+WeK9iyUEcuVTwZIv5CQA",
-	"v0oCBxLQq/ephhv+9Q3+iACrXVVRfK2czBCJVYojCIKZH7GuDXOjJsxMljleS8P+it4r8EuMq0I/WnzV",
-	"ED2alyzBvltoZnvhs8NcpZhmbH4LwsgoPokSzCkDa1+RkumE5LkW0tnjXaSzl9bcBig6C172CoPOAWQB",
-	"0B4cP3rweAwImvNGHgIDHh59F5viaGTfUQW/5G6yBX27O8S+uIMe4MoUYAqNLAewiOCgNszVyFuyXEGm",
-	"Ra56xK5CLPWYntRlDkJwG3MMo4VqXjLZoHMr34gZ+wTRm61nKCx5M8Lf0OcUji9ugODbBeHI9u7zq7qW",
-	"9QvzIMRdEihxRPylCNe9OjIVIdm4iFhstH8SL4Xm6HXkRfFhCaAo+ykTEFA63J/CFuaEdRsp1CDP2YkX",
-	"MRykJN2BTuaxLbGPn59/evU2TjcgP5K8N0JIxMdJlB/xfGomtoQ6XRHe18AidsoZBK/E8ZmMxjcHN2yP",
-	"JiiK/EpQoOSIMUL+0jbGmlEbxN8ZeKSueBGyso7cbfXH/ryo/lFcClFxM/DdgfxViOoe/BYbhEcaQeE6",
-	"yxUkMfXwiaDyRjs68VSn1SnCAB1Zn0Lsvp2HmmnkiMmm1OC/i16BlVHD9kDqhEsJYZz2lXiSLj06PzSc",
-	"palEbfEwd1u9zoti3ocqiNWDcNOhYpCLC4rqyz3G/n+0b45eEdXTe2v9ujMPKb+zU9NdtrLLyn52zOx1",
-	"vnKBa3TLO9HXCov2M7JHLwU7U9x+gdivBHb7oc6s9dX2GsrnsXCC32AU59oxKzsKXhShjxU+yZLgC0nt",
-	"GWjx1qZTd1n8fmlp/UEIF+brbiWlOw9FaCHs/kYBCewN4rajooGeeyvnLGS2vU3EggO5GdrXt7nShLHT",
-	"WSB8Pb4wVKMuojj2GYpDpkSVnXY8466ogsMt89Xw4ugMPJsXQtu0jY4GIHjG6FekNldRqpXkA6EMBFwb",
-	"IvzHL6/9Nl4fIFlIpacIQ4zXXEvkRdvLNVds2RTFyCu6JxQZQl6l0oRAjrG8Vtfa8G0Q9FoLJYsrkaHN",
-	"Obqu8Pac6/EXmXf876T3gxtddX1LNo6EnNX2/cOcsIN275tbc21xuAOKPE4nRVS8dKMhk0eQNkczB+R5",
-	"sFCUEiQPn7wENASEiqF/pbgGmInR8lxvyFK/gRzcKAOWt6ifxeZ4jDe7DRviYc4Hb1ufT8FF2Nc2MdKp",
-	"JzQNUHDHui9GWsqlCojddT319vJxW2ipeKQeoUioHfPoKOOFJXOyX0QMpgd49FshOvs8sFSGkQK6bE0/",
-	"inm2Mle4GTT7YM1CaazAF1EIA3nM8azupAavvP0W01Hr+TdRL4CapIpr12C2asVIdeu+HbdQ+0/2WQQH",
-	"0MltqJNkPIPTAInVomuPiwa+xS1ag0v4V+KvuwMxe84SI3gkWLeugFqtLAuu8hkzIgtcKE46UBZHEq65",
-	"vJUWhXx2Mp3YsrkYKX9pYc7HhSaaMT+3LZkPP4jFX7Ax8+kcGzR/Aojoz+F8A2m+ZUvn13xLuWEUNkRw",
-	"QoByBdY3o0VPXYaOmy+F8dVC19u8XM3AaF1mC9Nc6x6pm1KFt40tUpJfCdUSxLwpB8pbzlhCRVFs2pvr",
-	"mryvaA208ptAWE+ljSK65mrIxO9TNmxEFHwwqwEn3J5YmhIcaBjKyK1y6+6zOtxXL8Ie/ZnGroMNs2MI",
-	"95AG45u3owr3Gs717labWSWQ5ge3W5aXK0wBdOturiNcPly6GUuqpl6JpOU82VlXs09K6IQ1JUjPRgMS",
-	"vC5yiD4DfjZlSnqnQlviRjgy04xRJRKQRlRUUCMKBU80RbdZIvwFV5SgxTuH9bWsGRIkpAUBlIbvBcsc",
-	"1fLaCOgepO7aBUCbl8hZYDMklzwvFMEYcjAHN26u5GgltoFE3yI+a8Mw7UFhjnqFIGRUmPEyN1/zDBLm",
-	"zfWAJo3gk/kt5Mv0QOur0dBcuSzPaUT2E4wLP3yk0VnrNI6RHsSR4oezLHvtBkiOAlF0vzrLsvP2wN2j",
-	"re9bBH17w4FTFm8Rc+WTbiOZJRbcqAfxaL9LKfTw7jy9r3ppD6qYG0BsPkY1fQsn5EB8RCtwGz0SsqGC",
-	"wzZe+l7WcnNoZe69CFqP/vr9ybsn/+uH5w/+/vLhXy7Oou+UVUzwf23BNi6nAVc4Zn/Nn7uxUDH3ANn4",
-	"O8WgPZCpn3MlHj9sLYGRCm+KGwG+SdVlZz3IETCywTTU75SdgIvzA33AfDDMjyv23+cf3jtrkJ0PXf11",
-	"U6ac3L+PH5plGTVRki3Hi4jefeu3dTdi2habDAnyFKt0+qKMUecwiuXzURR+7YSIA7JWha2CFC9bsZ/y",
-	"fJWgqpZZk9pke3kdj7DN/yGGw6UMQzSytN//UAE8SEovZMoLqhpEhAJBT2jGKomiCIC71+QfxaEj+IRQ",
-	"eZrTJwLnDFMW3EJ74qelGOZ1LyxST9e5ugfAJxQoAsuIkX5zEegr2QirL3Y2PM5zUYie+JdXOYgySZ4p",
-	"Kk5eFO38nHbGDISm/LjLG3+OVX6LEy5Ft7i7NgzDeDg9NBzl2+DMb33ZBxfb75zYOCZjMetYhF3djDtx",
-	"F7wUqcxE9rHvPjhji7zkgAmEd5nj+ucVry+rolkhJaVyVRomahFT4OzhVQDhpItm2frpO4WVFSwYTbkl",
-	"idt2BESvTH8vnn/45N204itPNaADCbbhFYBNmL3Cvriy2cgfeXrZ+xZK4mYiEIqeX4kSIOggmsjau6FO",
-	"cMVrZVa+lk2ZsYLXK3QmrwgdKQQOsfw+XQCiC9bLnfz600T/NDk9OZ49+nYwTEewGj7GJcNNuyXG1iZ2",
-	"pSXKbmsyZUlFO2f+NpNC9rFRq4qnl3EQjV8GYqmgQp9cskRVi/nGcMJUmabxIM5xWrYv+zHs0n53m5kr",
-	"2C8Vv1YdUQNSP6Nnd3CUgp0ZXR2CTto5dd/lNAcgqvOiGTN+JG886ujZ0w4JTy5RccVNIDw+wDaKRn+O",
-	"HxzVaYgTtJIbGgDqvITyA5ehbBZ62RR3hvNJBD7A8877CIF+AOabL5cCgrI9uyPCDaqGOFBKW/h/XEU3",
-	"87TSfFM5BA7sGAI+kW1R+dtp6IPZCl6zk6OjI2B9Dl8B3Bm86PisQhRQC89CTx6IkR5zj44hMZzUXhLb",
-	"scnqies4vokF34rsJQpRHciPzH578uhoh+Nm/pX+OxceGUw/6AbtUasDY33ng+huoD0jRBqmZo7fuqwR",
-	"Y9rOi8JcLC7t5ndWy+PabQhO47XctSyylrXvcAXXXqqBytpSV7lGvzSqraTPSoaJGCXjYEhmRa70jEEd",
-	"wMT8Pc9wm+fUvEoozd3WXv0tdN9+3fF3VfM0BnaFcGCDtDUu0RKmsKO+AWfIGudg23/iusX/6L7+EU9e",
-	"HPmHjk7rx2f+RyT7ibncs6YAIMSB0oCwscd+v6hSDG7RiVtZw++uhLr/5H5aSCWgih/dAFjvn5SF3eIx",
-	"hyo8LX4UUXpcr7EzqcJDGTimM3mN5dswi58iUljKSyO3miPC6Ii0GOv40Im9uhJgRuXlKnBil92RukKD",
-	"B+tPflniJIcQCxmlpkfYfFXFTw84NBCWEwGR8bLEs/Tp1fkFIDlfPbAIF7aOQBg1mWta6NtIb+la5mkf",
-	"JAGAcFqka0XBR6JsNgjVXVCI/cjtHD8oF04YGxT92FM/ahdHppPD++75TQroXGLtiA5I6YZ/nRslReg5",
-	"Ma7dCJI6X8Xifzx2DspO5q5XQp/66e1g4EwBAQfru2hWNyVIdw78HHE4pxYOR9YOtdSPmtBudkd5Jeo6",
-	"zzLRo8h5oRhH6wLpcZAIJdsC6+EwWOeVo8GSnIi9CdVzj2st6p6BXIqtD1kEpJA1BMOpKZ2INZS+MecE",
-	"LNbIl5JLsU2Y+NLwgmDXqBOwiXGmxaYquEa/MyXGwVDbq0fAN38EcdZGEN786PWiJcdWHB2j/FIoW3SG",
-	"HKVghKoFOAynrWDqvlhqwjqKy0lIPNCbvC4932kthNh8+TrHmw2LzN5UMe8BlgL8ua881QyfmDLVpGuo",
-	"akR1wMqM2QTKGwOHRQsygWizrYTNMNvlKbWAjUm7xGGkqB4m4CpO9cHU5yXt6ozZhDDUlztICSiYmm5U",
-	"THLrEa6wLlOnnpXlsY5FtZngmPvuDsywnQv05q7Xl1C4MV78iRcrWed6vemvvxUiVa25kVk9zSVqzU8e",
-	"PUaz1CKtt5WOG8L6odfC/In+RA4o9rHYmrFQiARWFe+tiHxDQwm5fv2yDC/o67wQr6zNsr2yWJH6Vulj",
-	"lBpgnx85lN3i3hkOACzMc7rnBD3qqm4/CQY26e47eKlQAm89AxzH3ArHGK/8P1kpNcicUK5tQ0V3BmT1",
-	"g/PyhJtjLAoOvM7To6MjHI86wCC5u6cxVaB370YI5H5Ie11cnbxBK3LT5Icp4Q0se4cK8OROTh8enxwd",
-	"oet/8vji5Q///eCv35+821PLHYDH4D4+wgCbiiDBLU63ad3idGNxgSO/50eYiDtYI32P4R8pqRede/zN",
-	"ZpchxuzAwyGXLIGBJ86amdf+LJj34/aAWCmMV965y7J6a2S9m9fBsHGAuBY9eNRuo8ZMkADlQHOx0HOG",
-	"0fYgOth9HyDwsBVl4zD4ljUlFTGeDQcyu+SstUgvgXG0KSuGEz2dWBThkUFb/oy8cN347/7iOvTfnbuu",
-	"/XcEL+2/cED7QftuYN/8yRizMxhKaIELYsanPayGNkBiK9MWWKVN3rZpCL9J+eowKsGGfFsuZikpJFh3",
-	"NN1CBcMYw+/uQOLqMNC7kLh8oLTNAgwCzCKlP7hnNQtRyHJlNvGUcQdGwv5EekjCG72e26+TP6NmmTpT",
-	"c/s5/D7Pkj9365TSWHw65LhD5Keonm8/+3Za36Ph+81LoH//y8cg3C+4olBGnFTNpjoOw+9OJ6msa5Hq",
-	"e2tZK7HrNXaBf0NxftP9UYbDr9+NpOq9WXyBqCVd7ktBuUYXXxZ8NQJpcm+8YhvsMdAHIkW+/a/n4YR3",
-	"92nB00tRIr6Ne9Dq7zfZn8FU6h6QYPfKHc15wDjuNaUJaj02tcWSrBGP8dDNC8kzM1DT/h0aqt0c/m0h",
-	"xzvzHzooZHo2ZA9SDtz5Css1KixnruDCUnioeoprj70KXbGSG1i627OKcfxXZebQCnZwfWUlSmYhE0Ac",
-	"DMqF9ybfevvJPjgFXwqqd8HdzZDy0maCOKEguHTwEoliZwRrvluw2UI/MPFVm7ugGBJzeyEMAjNabzNd",
-	"RoAihtXbneXxHyiexWptB7vmFMu+gjAWrwYVD/aWa59drCAtl2cZM/oaJWnUwtzipY/mKAVbbBEXUnPd",
-	"qNlP5U/lP5nplf2TncN37J/sneBQeuafP5X/vHfvnvt/82xidXcaTsL+yR4eHbF/sjNrJHPBEWYH6fEZ",
-	"w7dpKHOQE9yrF7beJKSpIZiWrH21O9tmJYrCJ1iS28M2bQfmqh212z///m1QCMnlhhvelhfCj89HHeP7",
-	"x/R+WKnLiMTBHK9rWa5sC0tZL8BEj68/sK9DOdXvsLSw7x7mgCFMtlitbaiUeg4YPdjQQ2qIYjpcC4ig",
-	"1Fle11j4bq78wSfrua+QSzEiXEPJQdveRui1zOZmKLTa2OAjGgyUJzRtYVlAON74jrJN8MLcfNs5jFPh",
-	"68/CPccI9UYJv5FGlPRPnlEKmp25qESZ+Rx8Wbo35ZWoC14Fr9pkRPpFuXw2LHPznaIHbAtmrHMzmbCN",
-	"XWcV8iaSarGWAirEOEZw/qBktWjyQrPc7arSvBBzgu70nSQLroKvqSxmUDrLgX1iMxCDOd/kCq6RcLCL",
-	"prh0Fb4gNNKl8MVAukqWWLSwpLtllFq3uxOo9k99sRhZU01GCDnF12xrhTR6rW/kXG7EQmZbJgolgqAR",
-	"81z4zryQlr1YeoFaf9dcWa6H+Q+q1aCW8tKsPcZfgaspI+AixyoA7HVOgGTh4sEPps0vjdScXUNs50Iw",
-	"8TUVIvMNNNWq5pmYW+4ftuEzJbnztMPBKriRKcBUKbhuauGJDlMg2pO1/B7nS0kSGJyPu4DR9LaRCqBg",
-	"sN7EnIqpmfaOTwx5OYgQsI6/Wd57L0thvyJq2wjHR7SUc4ioxSYsEwPSz40aKDHgtst7oWKIeeXkJHzF",
-	"cAgyOAYdbHi5tdcIMoaTZ5ZRWRRo86bZQNMjGCbCQtrKd483tGnkkb9RbFERe2Navjr/0si62eDTdm4b",
-	"oXnGNbdREQtbijhjkL8BuI4zww3gW7hvMcNS80vh/EIBIwIJrd2JG5Kbj53/NHBqGsmohmQEy+CYbLTN",
-	"0lB8CcDfWIjY8xVZVXRYbX+Uj4uArA24biAUJLjsrnhe8AVuGr5GBGzOlaiNkB+WOkCKLIXIlL+BSHiG",
-	"VgOFviMo+NqRc1stqXthwyOtrB93mWL5ArwPg5bc/QUW6u5dBc6T8PaBTs3lMkFfesErzEpBno/mIc+e",
-	"J1QO2vHZoEGfdoz8jf4ApmX+DjmMGXCHYUC3v1hQ1sjZBYmfDmGwVjYyoHt84BEnpjoStxnQONJgv+0C",
-	"dLWI4UzoTLzBcXxye2q+pNKd73Fbg8fOg53FB1u7a756Heyw+fxe6te0yUHTH4J9Nl+/g71+L/WZ22nz",
-	"9Rluziu72TiUz8oO64Pbc/Ppk+DZB9x28/HcbP3f3M6bryDF6J3f/KCPMBs8E28tDdgPb6VbnbeGFD45",
-	"SoBZITV88sSA43EEYT5+DIjC2XPNDxdSviWyCNaaahrRA+94uf3kaQOfc/SBC/29JRGcvSMT2qmAVNza",
-	"EbkYdeUqXrbA64y7qmHMJtAtTClTBNtOD6kvv43pTJKJMosWS2nDrk2mE0xFNAdH6GtZX5rTARQn62Gk",
-	"4B5Yf8pAG4Z7BQfh8IqgD9EvSRA4Qmg+V6I+JF58DBYR7KzFIepVk/uwec9Y8NkXfQdJpRWIcekhICHm",
-	"yFx0V5EwFdfXPO31TCGgPXUDGvBN42TrVqGmlugla1tvIV57M8j6HhFAT7YCgqUJAQD7cwr9zoTuqQDc",
-	"24No4wXCL0U5p1W9zIlF1QhLOwcRKvhMYcDBN644VQv6xkI0wumKHg8Y5619IMhh/m2tiz2g8q7aLsTe",
-	"YaCoOaVbC42CebWFXGEBZAz0vmnR8l6vz6uvVcFL3gMuBPhaap9JFDJ3a7YSWrUTVyCQmGx55dZa80Ae",
-	"zJeslP5dCJesRJov83ZVvy0gLJWSoJRqkE5UU8dBJ217ajTyNGpuK6F78hFaDl9RjafKcy2qvd44bHLq",
-	"FjqcQWy3Xvu62reMSLkpHHR0VA4ztZumMxyE2xtf1ZS5brOupiQE2DlGzrnCTbbc1HQSxtVFiCPui4Ge",
-	"9kfK/VctmypyPlYd0N1ekDi8LKKTXdm2+1Nn4BE4TskfAZwgscn3TWkmkuET8ZLowoyhp8YEIbnGf9uP",
-	"lUfIO9A5gDlBV3cPoUfoQzY0utMf1QujaASMfWkhq42pbbJ3lB36wV1zG+vXOYDHxWn10tOtLz6kyqEs",
-	"i1snl/8lV1oiQnh7pAi/NX6sxCMig42nn+1Kty6Ae5wEu+H15fjhveP1ZWxwStT5AbM8x8djDZnroLew",
-	"kC2er68pUH1MwB0sHLU8dRvixmyXILqtEGQ/UKVwBJDjCL6FsfzfqQH2BL/Mx6gbOGageat0XEYR/RKK",
-	"ZM+osAplLGGAUgtjTC7BZuYzG1lSQsJ6HqCetUypLgWjqxnaPhGWy/QXlsh3MHa7GW9DhhSc8gvbB378",
-	"5HvCL166/vDzue2VXg/6xm/ewwi+kfFpn8sbNxEsjrYyB4R5cMNmzd3rgd5yDZoPAI+iOqRiCbiBUzas",
-	"ZHkAsmxXlXQRRA7nyHsJcROmAZSgTaWxJkxbz9DjC3K6W2DWZrZvXrK8VFrwEbmPbQTRgMCn7tawsktQ",
-	"h9LuRf9x7RFCDjmzlFwzJB3TIzZXontyw7INNzu08T30UafaAXKGVYAOWXK7una2e5Y0jgvqerfMAFYC",
-	"SKoo2joExNyWIqegBS1KXmpWguvP14SYsVeQTL9DjoZJxTkNuDy1YvK69BvRZj1wfUOHk1YBitszH1ib",
-	"D8sXrhv64sL2Rp/fhZ3Sd44F2UaCIdBXjgn9RcbPNKnBv8imLnkx9eAEvg6ELZWh/Bq2SwRi1nZXVaoO",
-	"udLN8F7Iahu71NcyZpiLJ70rUVv0ybXcmF+unbkha8w2QFBdsVOq+WCDQ96TM+9T+c0AHPfDlDoYEwAU",
-	"ZBJKR0MCmmKcleKafoWKWUSeb15Gr3N5XcZiDeNLkkL92MwPKYp11oNiC06nckU4sdBvd41nLMnkdZmc",
-	"Gs4O3dIDADQLE8UWumdO80uzH7kGS6N9FkBpu49u5BU+qjwxklpEnh/MXJ6Sn9ln18Oa5ioEEXNooTg3",
-	"iBq/hoR5Gqv9c7QrxlDvuWvNfHqJLZo/z3yr7iNZ7bWoN3Eq+sSXmpmfffGdcDbo58Nk6A4IRf+1BMnS",
-	"c//aPoFkQ+5aAKa3NTfxXGOoQq6ZWsumyEYEooItFemW5u2Dv3cGNrXsI36nEKvYzauK1ezwd24hV0yU",
-	"2ojtbLENaCSV1RaCQ8Q6JzDmQvDM0GS7/JLhRCzLs5afdSRa/wHIHQE+pRlaPJ+Dp5f9eSHfKWYe6OS9",
-	"9wMHHlB2RBbRe6QQvC4xNAyZGSwqTCcI7mrAnHEdAB7LutlQxVcaYcqb1Vqz9jWM+zGZTq4kGgKov9G+",
-	"0mr71jZhPvyNmqEfsClzRqrhU2EZksPvHhODjbY9WDnoIUbVb/PyMmJwBCe2XC6ViJmJAltcm6I99/xO",
-	"MWgENmZtJGtfMDdYdCgeQpXDx9qT9qQmUZQCDkWUDt21yMvL2W9d6zhaUby1Xktpr4mwkAPJQY5P+Moq",
-	"ttadFZ5bS+wLSxxQdj2s/tAe6HMjWvsaJw43ILgUD7b+AS7fXNd5hMLDcprOI7MWvNYLYZS2nsLzWOHa",
-	"PYeRPSOHo6IF2nDiodXzNlPGwzzudILC2G9KtIWUyKmeI3f8GBxWgqrpqxthGZl364XuPF4UcU5GTLlb",
-	"4Q6iXdsNQ5AN2EXK7fi2elywZ+SARbvrTqmhEELCJ3z/8VfrdP2WzNgZCGKJ+MISi61m5H5ei8wiSO7X",
-	"OIOpTn09VRz00DbFMNgIq+r46Mjm2/i8YIeHAxDBmUgtzsYo5cURR0R5eRuUQxxZTOvCouSZRcUQ4TlE",
-	"oZYhxs1gLv1dRd/LSpTjz9BOpD283rdPZlVubZx3y3vzjLy3EiWpILVnsZ2cTtJ8QqU7zcC64FfHhG+1",
-	"JhvvJBNVIbfsF7lgxw+PT5gsWZrfezDZSaiOQKlTrhCvKox6Q192HG9rJ1MoFm4DMETZBgO5wRRniOZS",
-	"kEQGQbkuyDdaJMzOe2yNsLWzdfdgybcH+AaC95e5LVRiXofw/WUQfIwBliWE+mKIpREspcuyIMPDAYgS",
-	"hxTwjLsyQY+hyUKok23Vr1kfkQUFiGP4BKLIMNI6CSqXG8ldDUVoT26NmlAQ/Q8eM/PMHfuzcUlKcY1O",
-	"tA4X6FmmJM8SlIcSzS/FHNZrNiJDM1pXfBoDYodWHCHaWoG+fvjjfaXDdzXfPRmIsLqR3EPz/e05JG3d",
-	"jbkjoR51gw5gEedh4uyexFdfPkgHpa5sA1bGQINCEO4d92gI2sxxzKnsyeOyI7SR2WteZoWtCoDhmnHl",
-	"m5TgoXX/JFEg8GhNQ0+fpVrWF6YfEMouY5BiH4klQHJPviQ9Gx5GTBWlmltHw7Vy0Dt73EsfGP8bIVWZ",
-	"Z+m+qX/IsxQb6GZi9+QruntNQcoixG5RxpRPVxyhlw/OC1zVPQC0hwV3tooTUcieJoMggYrZuIZotFWc",
-	"eL1hh6JOCbqxFgis47GW8RzFMfUpdG9EgCT5fuCN6HoRmHxXxO3XlDq6OcaM+uV2SgIUmSJwfcj2L6ie",
-	"LNcchYEKDdzAZXwDU/MFS2p+PfdfJqGDsXtxllqUem4Rzm6MDenHODdjvE1bdH/OsUL83BZnj8hTvmR8",
-	"zB7pbq+HJ88ePnv85OTZo32QuYR1O8e25nmZ5SnXMSSeY7YRvFQ+McXBBiv2+eL1vadO2XPDON4P2Ksq",
-	"WSrhC6TfdAkNVcyrEWTZD2MSXNojccN2jsd7cX1m+FYcau3gIld7pJ1D7ifNVzGM/FoIOn5vrOHYQihS",
-	"2K7p5DaW5PBO8voqL8uDJzyiThetyc89W1PlfxXbA0Mrx880UKY6p7YL+EG4kaw0PJ3SJNX4aKxu1a6q",
-	"lhtzaTbqBkQUlxcO9xSMEpJEWoueKHL8zeh/kJSMSuHKKP3A9Y0gBKvXWqZg4++kSkK+j4Se87KLre+i",
-	"/y3Yh03SmCgtC0ixopYCiiXQS4sbMv1tKDIc245kUSjJ/AMYy2XtYzYio6e+zqEQi2Hiym0RSdsRG5i8",
-	"ESxsXs2tYWqcz+g5LwOYoil+DuCM4PObj2e2UfCw6rwYKCOwAEAfONTOptooSG6lQKBlg5nIz7e+GLC+",
-	"KTtwAKqHcM8W4OkexfUs1fmVeE4b3tFezaHAmro7fDUenPS5ohJ4VMRpyrJ8lWsjyJWZqFUKXlHIy91W",
-	"a1GSBRdi0BIN4BfgmYPwg3atrsm6WUTDHgJI1hEVru3TfZBD9vc9y0bLgmtkzY+DsnKI1rjf4Ng1J1rb",
-	"x+PdGh/ebNdhvKIoFDpfFLtey47ZKYQWrmq5qvkGNibXCpzkneLSJ48e31xOsMTiEK4n//ePZ/f+zu/9",
-	"4+jes/m9n389nj5++O2Pk38vqw+MuueuCOqbjN11V6bD1bZtbWOvnmBm25WlAVovF+r+wxNXTOPY11ZI",
-	"N9n9nttnAUVA+lXzhIaZEIrIwtXtvPH90BO3DtDtFs9OS6bWWGizXUKlW1Q9WWtdJXdJnEH5lBs30Vri",
-	"wfD5HR374FooB1zMLb15fx5WLfgmOsDe2isHXPFWCTzoIuv1Er6XmTgD5L0eX+EFFQslnVaWAVSEBx3f",
-	"OYVZvhKxUMUzAjBrNmGFW2o8X5Vwr6VyswHRClDa+VY2cdsjQA7EzEGyaDRBAFEvZy/euloON+a+vRnH",
-	"8aXz0Rpd+O0wx2+kTdRu0Tk+b0QaAgSIo8Ljj66oBdZ2+E71DuWmSOCEXYqjsksxtfvfR3LnNsayG+OT",
-	"2/zcEXFkWa4u5z64NhY+4Wp62Eg97UOXKLRs6eq2U9hkXjJ7FRl2Cr00anRoITzfU33EAjVD1yih2Zry",
-	"13WuRTeeJNdUvgu4+SZ6CLC/WohDVq2yKRCxQle1xjJ2NG+XrZCXkJoM58gJ7UYYwtpWEDGiDlklK5/2",
-	"7Z7bL1wvqMxRFBJrbpl9QxWB1u5udi7ulgxLYNHmBcUTxrRdYwrNoG8IHgqTr32ii6NaMPMLftWDOQhN",
-	"9BRT3A3dC2KJXX6BDE9DTydNzRd5kettqGwu1bZMLdrLFURXyOUSDfqy3kYN+ngZjohfoqDHaNWyQiwH",
-	"yyq3YvZdhBsVdtqYJdfS6J0beTWaVoq8vDwkNKO8jOPkbyjXsZuHar5ncPqoAG5VS3MFTA8lPOxiDsk+",
-	"vR0huNiBLfdeh6XUURdjSMa5CqMIKXF/SyZAQIKKBvs3eiS9oDepryoV6OoEkgdLmhYNxFxoSE0A0ghr",
-	"aLmw3Z2CVWNL2kQ2n3Y05kZ48fEzaxDRABz8R4ZCj0fHUnIlSxW/fXJtY+YtWJdRoty+/CbFuChEpUd0",
-	"Ki27ipQj5Eujqc1Bz+tlaIhhATH6iAnNbSy1XHZj9fNl6/6vVCsrJvyVyHBqlwtqOLoSWbLu4uhZlFgb",
-	"ut9OqQknJYrl7R3wrQaRvY28/w2XnoOZbGcQn0RKyUEuBJbDLcrMS9Od4Nexoafx3j5XiK4z7K7bZ1ug",
-	"gHKHeQXL2yd2fr5BLdXGVVKNx4QPVlLN1d54ok8ChefPtq6ivxQOeq2HHcfXC+thmtFFruf2mv3NWk47",
-	"dss+7t9Xkqtbry6HcnUz1qr+gfaJ2aAFd9QEbZEqGk3f5G4dUuSVmdj1zn+RNUlJ/cIYMRUUb4l1ecHP",
-	"GlJB8NsXChQwn/304x/tQ2lw448t34c8S1/nZa7WEayGQl4PVSvDqDWIApnLPEsR8WnHGnX08Ole19yX",
-	"RtQ9UZ/wE8NHMSbGZ4VUtbzKM4AqzfIaYbTALVHLa6rt4q/2/zOVmfhPvkh/ao6OTh5DrtZ/ft3+o+NJ",
-	"PDl5+nSfJWaJkek46r5lpRCg3qinfMk+VKJ885JRmivqDAgFLCLxHHEnQ5hx5dbD5nTAjrBFo3UXHu2v",
-	"YpsWkl+OCxPtm+O52fxDKEeUUDgNE0U1DTwnJHyqqRzsoCur4yKAcEYbvmWXpbzuC5ht6qJHL6YV+o66",
-	"7IHp2vHA10YRgmlFl4IqWe5UIyuXRe7dpUblnlvOOrkvdHrflqByf8zMS6cPJvS09Z6CAX1CBUix6ijk",
-	"R8w96PtgWSuVShgzsanAL2uGNomUKrNDH2J6+8p+KgGpwJ0ilnGu11qc+LWT+CVJ6ObpLQnJEOgoHNcV",
-	"r3PIcBt9W4Vb0M8HsbhpBS4IL0FSqVMq3BttnqrJjs9eoF3sq17YKSGb0GYT6pP1bk8tWgkyCZJUESYK",
-	"lanEJ81fr2XRrXwJAqUtL1v6Jma3rHk5soBlVzaANWntVZuYpp6Yh87u55JSEjuRTFiddV5aOWPoOv6I",
-	"D6NMYievekvYfqdsJdySCZ6uKc1wqa1MgYGOLXLFdR+dyeNlv30R0zTWaWfGQ0t2a7nL8c2bh3O7sbyA",
-	"xYqEPNWymivgybGdaGpD0EsbXVoVKHHk5Ji3+MctovfAL5ohZO3UuuogQPVSbBUhBILC2XFZHO4uikfM",
-	"4owxetofwq6LMDj3UQvJLzIvoQhAfSu0Sjw7owMROzKMuLbFxRdbs3zjq3qzM7bh6tIIFBhW5StKuctm",
-	"w7+GwzmGEo03C4UEGMlYYNdfzZ7Dgi6lq7kRKewAtX6GDTQb/vUN/tga6WEGm2/7z0p2p9xuJ9FxHxf5",
-	"CBXTbxeSHofs/RTg9FqrkOGeqgEH3OxAQyjaQCIgbF8aUaYiqHuBscJmWoalGxrEqxUEWIBq0R0DYL+F",
-	"hwrKtzCgw6xw2YPNGM9DDqU2RKOmpGQ/YspPRhdCj5Eq/0dkuT9SdLT5NVaO+gCAZIfDpSqeintKVByD",
-	"IjFvV02ZrpsSXUdasuOjk4e91a+DQDqn9Xz8/Pztm/O/jK60hFtPlhaFcGrwZj9B3/pSpHMxhM/Y5yPB",
-	"nVQs5ZU2OmQPy4eUZ0jyQySALFcpr7ORbpODwSCJPs5hftHMq7zMda8TXIuvGq/f/z7/8J5hM1PUMj7W",
-	"UstFs3Sg4FBWAuy8z7uhOkEuqOY95fZfXXAyMpjD+6WR4JHU0hwWyPL2hU5uc1v+omQ533AExI8YCGhS",
-	"gPJjuFjmx6Q0LzNeZ7gY1MYgSB7kf/QVkW6MdMA33snuOqe3oQq+OsCjMJSuWo+KToH4R2ACsNWH9T0u",
-	"EuNTU4gPWO8+4BPDpzIgYpvXBoURsEx/r4pjH8C5NermUwsr1ba7eptfimLLNrnS/BKqs5FSbCuzXYrt",
-	"tawz9Rt4huKRoxR0G5ztDtUH0SZtOvXRJ+Hq7uUrb3Olb895Q0Z1c52k1c55JdLfm+lhMSt0Byt2zN49",
-	"ZwuxlDXY32TW5hh+/4fZ0ktgRcp3P8yTsOCQUZGcMSETaQFwGZAbfrsw+7gx1OWfrPIrUQJMB8Sjiy8N",
-	"LzzAJykXUIluSHA4kCHEA8+Drd4TRr1Df7t9RIml4OWqMbwagUsda7ExHWZf0ZoMGzcyXQB7NVs6mdKH",
-	"j64FM7hQ/N8VSoBWApxLgMsql3m9sTVTyLpxsRZbMJ+BX5srpqQsSZ/eWswg85NDDSK71mHc8yPo7m9d",
-	"sdaxgcphedsdM6mv/bonNXegnGo4sDOwImZxR53qx6aileY1AERa+ibjhTW2H7Zed6cKYgtjDEu4FDYr",
-	"wVt0gu0g5XsBGQeztJBNNnPAM2AYV6f376OKM6P3ZikgXrfeWcoaUNsmp5Oq4KW+/wcY9/9vO4rajv5f",
-	"aRr63S0/tdCGJFCRzmu7kupfZO6h0xQP0sXoqXjEDlTRl3U0j+ajVBiaSbtgnhWlJic0g7e6Bo/QBoNh",
-	"iRS0NRtE6+5EZcGoqpX6chjiU1XLRUFrH4llQ3MhSAN4QLGujqwvQYZx3qWSNaXDSIRU/QWl1IxlqXFB",
-	"2YZy4HYEw/15eEdvb2YIqOMWoi6lpkSuLEixHAqW5a1yG5CBWWIZI0zPJMRQMAyNQL+w/cWG+b1hxNFa",
-	"RS63JsIjXT6ONe25PJwo2qNs52UdTcfmsAQViEaMwrwFhefsO3FEF5ek4gZEss2QWc8PfaSJz8/w8dOH",
-	"Dx49fLQXhsGnvvigi8ePHj14tDdIJMyv7wSh0S+7G0XZ1RCDa2FmWk/Yu9jVNdvvhuzPw/neAn7e5mCe",
-	"a1mLzKbU/aZlWj4hQ8uL3B2HWww8aG17C5bSamZnSFDmtz8nwxdidFV5W4jB4AIQWQ+qUKsW1F5QUa61",
-	"2FT6QHDZUYbnnqJU8UW6EEofgMb4F6k0yKeVrHU7KChbhCLz6aOHD07a0VEPKGl0dM7aboZ6OIdWnFvE",
-	"JugfCDMAopG+JIARwGxYTTgS+juE7t9b/i3IPgJnPcQqE7rXup3K0SqdsYmCdxYFNKCmTCG80WKLaPSj",
-	"XftQACFaewjBmAZiLuTSBYfMwlBnnGMS5gr52IwA0qTRci+X9JhQtLZ2LeKkEMbBRlfLXD0KNFx7/2CC",
-	"Njg4BCDuExq0N11j6CWiSTl01zXHrK0sv8rNNco3EtwjmJnVIQte8bQn9tPo20WnXXvfHIGsizG5aAjD",
-	"6A3MOrIxQhxtdCMdgitX/Ktj/OX1ytA5AL8eQD2+Nky0REVPxZfb9BbrKJ6ptbO6YEPScgWS403cVG4n",
-	"qUu3nsP1Xj5F0eFxeGUPIumGb1kmDSEmV7m4FnXCasEzhTkOGmBHxNdUVJpiFpCSKfNawYtOPklQbLGf",
-	"za8lS2z14AQCijPJFlKvkdB4oST1Z1ucsss8vVRTtuAluFB5SqcHEs2oTZiMa9CPNbQk4nzMMXFic1DK",
-	"eDqBNkbaF83S/s22Zz58DNo0nz/4ds3HM2ybNqUv3Gc8SE+HQHqxcCxKdgwI+wDhqCnEGeI9R04BFBKg",
-	"87avlRf2WbCV8GxO6CJxXX5fMc0s5wWh5uzr+CU9CmiVRg3O4l2CiKb6TNXacA98ZMpKce2ZCXubg7Vs",
-	"k2vHjkevLSDAxpb2X+7s7fWGkqrfL8widrfNWruW9SWDumLoGF7mZY8YW0dL37xD/ZjlZdXoG1TbvIln",
-	"Fd9RQyWxKbID2BHULnau6NefPrxjacEbdaDpWn0p4uGz8JeaczX/pY3RFFBvU9LSmsc6eJLBY/3OWAgz",
-	"D/Hk5RIIjDhGmA/NtYDI5JSXZoe3ucDSM7+LixYNafb8+zPd5hmxBZk67hd4ce1WB8yMKLGPqZ6lcdEf",
-	"b9eA+uGMgsxdy2uLci+KTFngZENICRiQaqyGltSCbqgEb0Uq74oEgBUdxaYCbrQr9S1kFpH4XqMEl5eX",
-	"QKDbShD8yikUb8PWaHf5pQDE61RkECJmpFPc87y8/E6xxHSR9CAB1CLV8yxXlTmwkeg2iJTIJNbsaUoH",
-	"X2in7CuKxONCAoiXXcoNrP+IiQgoNP99/uF9dLQ3xKHcA5V6ypIXCF5672JbiWRqPjsQ0nsvuebmO7KR",
-	"3HsFIEH33lDKuvmJDFb3XgNfu/fGgn1Sbc9PhCB07wJIJ5iaJ1Fnz2vVDzsyrR+b/5wkjCKy3VnfcaCY",
-	"JfxennvTXdUDghKa61r9mQNsegPjnfmDq7lVc0cMgN6Ll0ijCj39+USqr7JND4hp4DrvTKOUpSBRFtiD",
-	"oy7VKmBmRgQJcK6oSCFXYCUvx9Yf9JzlHFvzX3wK2vXfvoUe/Of30FccaLULgxMsPRXEc2mRvGRISyMM",
-	"in0RhS1xb9cyDL9kFMnnEwhsuhSFUgIfveYqTDqMyrJztJiNzEC2LzmLWoRTyWtbLl/UVBY3m7YYlaxZ",
-	"IVer0YgNfohduGAQamQZZAf6+5VMgSOxFvr8FtQHTIgeiskpo2J7ldrXAwgDInNnZESzdV89hnctuAzY",
-	"DMSsERlbiJRTVFqNdFJKVku5sUmEeX3QGOT1uBz2Hu+NWxy319Smn16M9qZdIu47Ti+9vrN7+UGqbIi6",
-	"9Ord9/+LDrYLsmmTVq4AuEaLkuXlDvt91PKRhL6RB7HF84rMraLinY08gtRSNaN0vQ9u0cbZrSFAmozX",
-	"2L3trG8jXvO8aOoYfNSh9T5SWTSbsp8/5qVhfTVPQc8AkfF41ocHM5jz7rc9KAG4qSALMqXehtq/y2oj",
-	"Zg3vIugxXudpvLfGE0uvAIjZr92704iWmKSJYhF7o5WV6zNRQYG9srPsJMqjorgrtbWLghkdb/aJXweu",
-	"tEA7jasdXrMmh8FuBg8WS8zuGWEmFF54lVPm4QGSyutabs4+viEBxHx6DQ3QWD+hD6PP/BSX3lC2wid8",
-	"BEMCmku2SAYLJ/Sg/WBjFJekRDnCS+qLm/VVWAAgPIqODSK8nGXtx19JRJ1kIdYtojD96uA911Lf/+Ov",
-	"mLaSZ9/8k16M/Pazw5A1Wwd6O5kJJuev3r56ccHs+1NrNZ0ZlY6dnYNqh3f8TxMlSiVrdf8PP03YD395",
-	"9elV++mfmqOjB4KdHEVUozu1F3btfp3MJF9uNd8rFymIPzMNWphiK/1jNXUjPiYztoPsDsjPudKuyFwn",
-	"8Y6s0VDSBX5fCSioWKg+0LPf2lI5rOzWfYnpQ9jOxydPu+DOjkcFd04yvzc7TcA5tOFbthBg5CSwdxuJ",
-	"jGCccfXwAItW1+h3KRTocYrlpRK1hiAbgtOwfj6ItMfobVL2gSgsKtLR7GR2BFfe70EHUQNchy8BVCAG",
-	"ZVl27bLJ7TSQ1GGeiXssgYmBWGfmM7XVUwzNl01RjIgzMnuxJ5Db3qnm34sogmoCBzNx1aPo3oNIUbr1",
-	"A9aNBq4pS75IZf6xzMr8baNiyLLhAIv/xGn2f6akOiPEmvZLuj39fcsS+CZh6VpKZRbWukQ9r/hOkXV2",
-	"xn5w7ks3ML1rzq0p5nst0ksIw7Alb4JiKhClb/ZsLb7yTKT5hhcwYVurZS2+Ji3f869ehLWL4GoLBJat",
-	"ya8/TQxH/mlyyk6OZ4/MrdCFhba8/NgdMHsXjLwBIsUMbsSibiCUx/nBGEINqPKTUIRvGiwv6m8//grL",
-	"NzmFxft5Z6J7onC6mreDiRgwgJHe2G4QkQ/ypSEl8JvawECbJtq+yg7yGPnVvJNEqxYfUrcIDIWV6N23",
-	"OsfYr0MFpp8D8PhHd0XvdyzU3Oj0BJiYFL14EkZeHu+DuY+D6h+329jbhK3D2TXVl8rb4JydPpV1FpT9",
-	"toktRgrJN+a58dh0fYJBT+EOhGCiyuVcs0rUucymTHxNi0blVxjAUgqRocKQoun4BtVFB5mPIeI3Oub6",
-	"fGsuHhu30M6iMDeKWstaixKzvx+yv+bPzcVC55UpvgVwSHOC4HGSsiIWz38zawqunZnmQWfJqoeRw2T5",
-	"6R2zwxvytNA8hKvmrHqu9WANBgnHX1s9Zo82RX0ossPjldpUGgUFvLmReDcrfyG2krSGQyLCHBZCtN65",
-	"Gb7hObv8puYlMwKc4QKG4VBuaK4ZZDiIYCT2onVMQxDPOCAgfzpgPjqHdKkIghyA4B2GjtWHtvShtG4Z",
-	"iHnQogKJ2Ij77Nra9jAmsJSQ2tGik93QCPOm0SqtZWsnVGI48QOPAc3QDbtnda5E/cIsyzJPo3k88eoJ",
-	"H4OiCal/HQ1YdA9hxhfGK4oAYSp8Hv0FXDG5AEhkjGNMeLoRs0xueF6qpAc5rVyJuqrzGBjJ+V/O7p08",
-	"emyUn+go2wpBtH0oDRvnykVQoL5TNl6pYrhsPN/0Bau8fH9OQAnmUnrzkVFkcwhw35qD1aqX8sBE1VJ8",
-	"1fPa15HuQbS1gKMlZIrXEGnS3jyH72ZXxO42qu6sKQuhVGc3HZAdwcG4d0eLJEOI4nMANzukzrGeI3ca",
-	"/44SxXKu8lXZF5+mGmev9vTx4v1/RpNGR4XrO5LzjTsStVTVmky4GO0Rt4/Ojj15gDfcOn9jl9vc3C1w",
-	"LnRTxUqDIPzkyNh0sGu0Y88hWTcaN3NQAe9Fkxf6Xt4K4R2u591bthtircav8it6Y+/ieqjOnamF/UZX",
-	"nyI7Dii1+G8dKTmQ/U4wsgGA4mghj2B342Gj46BqoGaJZZU2WuaAQMWR1frMfvpafbcDudkZ1AGRjDqI",
-	"zAtjFsnCSNcgqF8Y7OF1XlVJyP7HEJWCp5e/PxZNGNXolj5S9qgfoMBsxGsz4yiiiy0XNBzuFjt54EL8",
-	"9QDK6YOO9dOP3nyuKu3ubzaCcYg3b/iWpbI0omCbMJyl+o+/mna+JXFuqXshTCCckkRB6zZQNse87YSt",
-	"BYAJp2IsYGx0/91jblWCJejb+rvwt59Hq8iMv1hDVnDzkEtCoG1DVoKLePb+7N2rWdLn/p7a1JXE9EBO",
-	"h6DteCwljHrX1Us+WbBWhrwQrZNv3p+/+nTB3ry/+MCs25b9KRNXeSqmYKT8M/vb2dvPr87ZnwIH8JQR",
-	"Ef55QkDgk0oqvaqFOr1/34NjnzxBdGxIc7yfy/BGti98KQ6sWNzrLzxTpF4ZJjO7TenW7mXQw9jjYERj",
-	"K7paKjX/tn0FPY6A3So/lyNgceRlL5FbuKOuuiuK7LDDhvz6EJg6netiTK4uXS/w9NQObWg+6i6YhwWf",
-	"uykD0aKKZQubUxWzI6lmtUIQoWX+NUq4vj51FN7ExzxFgkvWvKpEqRiIDrkC6wzwlOv1dnaQdikbncrY",
-	"yUtEmamEbQQPky9sjijWDwq7D2N6IBZRobytIBdCNVZ9E9FaaHVTiH6xkSFUm3bO90ykeV82utK0bnY0",
-	"ULHAJ9/NrbxSC5BDJ+QMCTH0KK58Oqllo+EbyFOdOMQJ1whlV2NZiwYvzCK/EtGab11jP4zU78Fw5Fob",
-	"4OBWkY4Ej7nv2CB0XUZJAZPeKrwHIn4MJlI4N7dF5etg13LNNlJp9hjdGKF5ZbHVYgBh5BBUkZ5Ktb1Y",
-	"vmGJRFu/0E5lOhbcdwx8hl89GgpOL6BYrnuopxZ80xEkYFST04cPTo4AQwmKQNKXTx8/xC8pNAGT08mr",
-	"aboA18BcLpcA73Q8nax4pWBFCx78AO2AV3AOdDt5cJRN3Oe58yKePHp2cmSfxFWeHP/X84n/wo7s+OjJ",
-	"gycPj5+ePHQHRrl+SDay9g7MlJycTk6OTh7fOz65d/L44ujJ6aNnp4+e/X249ocED0j46qOLo6enR0en",
-	"R0d/hxXnmOt94jVLimZUCB41QR9CNOeH5jJESLDjatr26/lWDinsOdgbagtQ6ox6BowGxOD2PhcPFfBG",
-	"24JMnC3FtS1hxmTRxQ3JHZbqqQ0sEnxjsSV8vIzp6zvFTo5YQYnymGZuGL9Vlv6khGDJSug5VCVL/uxQ",
-	"r8Oadb46XckwwYTCsUYu191YczpQGzTtNWYJeGTL21h93LHsDf7Y1/N4tbl91LsdHnU6s46RsQANvFLx",
-	"4ixyqUUZtmwUaYA02ORKBa45rEkooIap99eRf44zPKlszbPQU7eZ9qUAjS2Dyn+7RXHsMo5812adu32j",
-	"1FbKg/yinvH2dBoy4bvq0/HvUdlT/aZO4vOReui75zC6F6OcMwM5f9D0d8rzzngRV7pUfqNx7s2Np5Zv",
-	"kh1vr7vdshFVwbctUDqInG6hYI5KwzLt9PsfIN3VVmo2nMCMKJjUDZhuKNftrdzoN8UuEzsLmh2X+MAo",
-	"pbOjVgXNXEMEMbIyGxPtQxCgZHNP+sRB+Z4oD/o8Cv/5NbaFX3y2AXqQW6F01NKZGG2wElnSuuQhvJnw",
-	"Uiy5oUA0YwmB2ianbcqDp3HHNBZZSGsBov9W6BlLmpJf8RyiCODV4LiFnYDVHMpIQnVvzJzltbDCSLiA",
-	"XkYz84N5eNBd0F1dlwct7aegXfzm3LWOnz+6PuxaBz0Nehg+1nIBgJo2otKafD0dhRXeAH6wU0+e2FbX",
-	"w0DuCSNz3R6k04oo/joLLpnde2znkglhEoDygvtiOrHPtIST9q3suRaJGf2a0Z3YqFHHuo2RyTTwrs/0",
-	"c8aSlhEg8eIoThihvbRiO9AAnWhw3qMSzU4eGdUG1XwXH+50vCdhrLjY/vfR3384vn7zi9y+O394vPz+",
-	"P/8ziBe3SjTBZ6JgcfwgEkh+H2Kmv00PKUxs7VCGW/I0FZU+qDTxv87+MV7A75MsP8D35sgb3qgoU8Rc",
-	"iKY9KqukRqdUH2KLsZEw3iLj1DwMMQV3ZskSs9vJKONMe8/3ny4i/cBr87+NhccxrTsx9ewu1G6WU5dL",
-	"TJn4ylNdbF0dAUh6d7gDM3Yh7SdSoSqu4NENaMA1vw6gH5IYYCTgk8zj3pfxhyP1uCbzjGseiygNahkN",
-	"k+H4bm3NFQHQKfOcoFOivdO11klxTrhODjubc3x0nlswlt3ejrvyZJAs9Pni9b2nUBglQpzjZ14T9Mu8",
-	"h5gPwIPfhw/ypiT8BAlRGLzAOD0jbl+KLZiealEJPj4u+bMSNR2E7W2iJIaPWsRNFbdtvCa7FUyLJVyl",
-	"JDlLx9pROMNiA1TruTL3HdetjFRnFSl4eunVBMhX23oI8N2g3IHo6JuszfRGktIAWHMZTWA0l1La1Eq6",
-	"soEQxgnFqNtBmnQO4inXFCzad8H2bk+CbySteuoSQjvyEmIvCiU7XY9SfEHb6x2PmfU6X62F0lbOg4OO",
-	"Xqsp46xq6hU4yTK+MVQCNjJqFmxjRyOHghRFPsnOqdS2KPOulSIT5jpE7c0qbFCxkwxzoHIQA+RswdPL",
-	"ppqxV7wuckAJRqo3dKyNgFdKVshyJWqsb7M/YMVCdvvh76xq/0X5UVK09X7xkyLnah2CypsLYLzoya9W",
-	"8ej4nWh4uDZGHtoN/zqy1Q2KPXufjGWi4IiwDewT5zOwtoYw95YN6mg5JcXVY2NEx1hVxXK4jjpjY52P",
-	"j46Odj0tLhC6a7fCdqUtnu/YJxxvzgp57agzen6GZMxvw2uSdfNHkVonp8+ePduZgfuxH2a7a/y+Cdav",
-	"7aZ/O33aSSuzGM/AHGqxPAUfng3u/TGqajoXGhyGk+PZI0ftx0+JmE9OZo+IWk+OIQ0TcwX7mjK3U2Xm",
-	"cdRK8CEKo7y+1svOlbez3q0ZReFYAced0sKjPGDgqMqahKiYRC5r6/dDJk41fECrIgAqKk41Yx8M4Sa4",
-	"1IlF9FaUG+XzaSNIhi70endqdjZhETJsa8rkTXLCQiYbCxhGh0y0Jl3iNjIBFVNovIcx3RM5MI0JkqYg",
-	"0zkEMUdbKs9m7KNRU7BOWgLEkJibeyW0tYLpA5JH41mrO5cDrNMNrghHylEo2mCS7UJxtqAyCY9Li4o6",
-	"RubrIUfYA/gtobUk4iNDLxbtkkum8nJVeI+1x+bfFUGHaAVgJYnJxCp49CfuXViyoCQ9MP4G9FEF+4KZ",
-	"eIaiNrlSvXVgx+QCi0gq8Oh9Jvtu3FmjpKVxc5rdhqcAJYTWcVvl9uZGpm48EhC2nfm0xQcd1/D0GW7I",
-	"wJ2xG7/aF1ESixFpRYK0gjt22HavR3wXNVlL54qAOopk9sbjC9d/8sfEZnqBIaT1kxYlL/X95IAKZXCX",
-	"2Y+xxFjn793Nw639/vPaCfZO42GZ9Te5ePLjkzWgnCYPjrIEhPDkKIFIWuef3YE8fZLFcxJDt/Duulr+",
-	"Gxkg4wt5JShCMP9HiMzy6Ojo3fNkBqPq+I13xnX8X8/jAxtCGHr8sAswNGXJnOKu790GU+i2bkqm17Vs",
-	"VoaMsKn7Sdt3ursCAGY7InPYHoB9QcropjBfmmml2inx58E4YlloQwGrrhJU3KqKY+sppw2/WfAh7Abr",
-	"7Oc6jEACCKY1lMJtlUCratEXZFvKeSHTVt2nEKOqLyr2QIPyTgqaXaipT1suMCkNTbh+saKMMySHWzul",
-	"wj0dsLREwIrvql7WBbDLiN8YA7kQ8Zm7+/l6LQtfrZYlZPvwqE/WGELCMVm7ZClY3ZSl9WV2dESwUcB1",
-	"a4vVQqTX5KfJo+zh8cOjE75IHy5O+JPHi2dPjp9lz45/mkymE+rLhezNjUbiYiPxK9no4DtfS8uw+pOj",
-	"KdRDtbqJZZS+neA735BZ4l/oOB1Zk7/5cPwo+GiDcR4/evTgsYtFVvSU0rLmqyBs8uHTR08eQ65tSF4P",
-	"QGc2XL418kc+GNM1a7/Aho0+5QM0252dHD988vDpg8cPn9LP7T7hOgTZa3L6o0cZ5ClISjZQmzBqJkdG",
-	"6EglUJVP72ysk/R/6325XotyvmwKo73+Q5ZmeeCf0xiOliPxXeOdcncS3tCACYyuQ+VCKMCJSOm8UDxa",
-	"OVyHSA7vb5P3+q115ga1BWArn60JeYeCx4So9UTBuQ27RRv2kPQF07Wp4C5j+LrXx42mYI9nHCpV+hpy",
-	"3XLlFFJiBFTL4AueXipy6jgyNJSHaxDWmii40j6geMl0zZfLjgq5Hwuit3ZMm7PEoCGRz4yhvHN49FvA",
-	"iQ6g1uBcj3nvh7UoX5unv9nzPxj2axf5UogKvjDv0KaZRQ7QKUYla3XPVueYxOiuu9jtUxE7A1PL4HAP",
-	"wjWaet5ml9uzCU+sxJT6ZZC7iPIhaebmUT4h9QyiLRjOyRUV+dfSBypPyfmUtzAXMB5eRmSoINyN5FF7",
-	"jY6LaPseBvJR1O/xbff5hW3GT4vU/W7kEszFUGCX/eDhb8+kI7oNySYdUaQtSHSFhp0bc++d8cIK6vZI",
-	"tav3Winnyb6Ak+Fb5Zx+wYKZtkcOVqZlkZfiLnr391E8sgXvaltrgnCLIHpTFHzbirZ3evwJ6eZhUeKH",
-	"fTaE4WuppfSEWh9qyTedetxI8MCckwcn6OJJuRJROOLkXjJlC7HKUamwbiF48hYWhJ1LqKfqhC81Rp7T",
-	"osB4VqSFKbNWvWJrx7ZoanN97hhbpsdHR0ejduom99+d32UX9sai8rQAmqBawErfKXwCwIDwF7kih7OH",
-	"5SplKTqzPnn0KHbpDRlMiONHDCbhpR6LYyEBaEphY1iSxhw2f5Z8TdYWZCNo01YvbjSIRbUAK6SNqQZp",
-	"a8kRjq1kvJUHNWOme6s6Tyk5OC+EfQ6TpBxYtS2uivZm7H2Kpk8Yt0XbDHwcLeiYSHbbPFYu4DlM16js",
-	"RYG2soqnl4BtbToI6HukxBuoeuP70vIGPXUuijG5d1bB7D3jhkiDkQSVZuhdyIAzojWEnI2vxhOqs/29",
-	"32zJ23pxf9WcmyyyV693/fV0PAhOByWKNbilQJsd3YPV2Xd7oFvPn06gcRvAJ8tUMF6Yg7JaY6lXPEtr",
-	"CLNPZbU9cAx92h9G3+IxS1pScmJ5YmeoUDxvbJRPIIiMCgoa1FQBkMBWJ5PXvM5YEggcCB2/EVw1tREo",
-	"WhmjfCVnbGfZieNIAqsZM8SubHFwneOWchMoNl2lxlFPd112NrV9CDunZupZZMjCPMsITkK/DuFu0l41",
-	"gjNzL6NcBywFSwx0vDYUpmVOkYKKA7IUhFjPEnPN0g3mFA2NODgs2UDLcycBJFaShMsZYRpatepIxTND",
-	"mVMynC1RNVIZsZM+U3/HtuwXL2tZfbBN2i8/UdNmzWSVp2/FlSh2VUBH2yNCqDIhKlEPq26F6Qb4QrrO",
-	"i6wWPWlnhR3O7vkvXXZhrrC9uHsuCD7tWASUzjcQi1dzLUJxkmOmyEIU8rrT/oj59zPQcAXQ4Yqcscut",
-	"4mvhz48Z13C0U5djDMyol1ssos5i30s7o9Ho3xQcD+2jR2dPwH/E12WOI65NA55KX40f0U0GNrvDs5B2",
-	"fLoA0WWwQVHO4U7BrV1LwYEa71gabyYJgkF2BvrvFMJ0KIBHPwDlRY2Hbtj1ujtjvlyGRooeaOFVUw/X",
-	"mx3F+3bYFOYb2bAjV4VlsQUOFsU1u8zLLEToMULUnF9DwHkp51BPMNfbCaFXIEIgfVCGN9gf0DbIC15v",
-	"LAKP/dI8N09lqZoNHIpFo7Zzuwe1oAs/KJA4BwUy/ILCoqaTAB54TpBGVdGs8nLelGthJMItXPAbWW/n",
-	"RueKoY/+PD0A5emMBZ+ttZ0XotZmoV+VqyJX6wOiIs7KLZPAmwlpt9VmkCxaMlhN9uYlBJbDLLFe7oDR",
-	"uC9BvkWbCJzdztGmGWHerqpEalbZcEUjPfQm0Ssjehv6CEgorXOdp4BPbeOqAG4qT+OAUz1BfC7BsBaV",
-	"rLXLi8VYvkxonAuYeTDXfny818Ct4BYJbwZZ714vQZEKKl20pynz2AisR3MUgyX1NDl18WCWdQywLNXH",
-	"swZv2DRmXR0h7h94TRFXjdUjGKUm+7q7i63T1L04NVJsGqk1w/HQ8ub93FoXsgEddgP3KDLt/mI04uxj",
-	"YdQ47lwsQDzAWDJcHmiJVzyFE//k6Onjx88eHz14Op0gRhA0YpGsTp49fPb4ycmzx9MJ4QaRrx+vnIm2",
-	"przQUfBt6hoIsaV8A+51ZUOn2pGIPwcPtwZzhP+joXrHBHycd8dEn3HdLSyd2ROsl+Al/We2WTuLOl3n",
-	"V7D90ZnY3i0qVqt7N6fuZ9c9Bcz4/h91+vfLgIWUHz14/PTJ0bPjE4gsgWuxvYtHsc07OXr25PjRyUE7",
-	"F195F1JxyLKTm2Nw4g/DWRv+kjWFWXY3c5rDtwFkMfOwD37ZeeBksls3rKdGy7kLs4Y7yopbo5jie5mJ",
-	"z33Zdwc7/3ktwOoMhgQs/GwNyxRai/cpmAYaqwLeEF3C8ic7yjjLEfVZmgrVzVYhgPIffS3YCQd5sRI1",
-	"NGi/AinTYhVk4ur+H3+1F++3+3+wW17bEwBQCbsF3+4GTQwDffNVCWl0ADRDzgK2kNn2NigDDrB9iFje",
-	"5kp/ggc74scmL61f5XifpOHes50O79sZFNSIIIbvWVMiTiOtBs4hTF2cWrnTrt6aK0bJiVa5N5Knefk2",
-	"i0roMXMHwD+0uAQD8x6evZu6Ue3+gyaHl/wFLNJtrQLB0bthjETb++bb+0jsqvPNLoX0Fa8N7VNd5BtX",
-	"wIWIR7E/JZsvWs8gX52nRfLnuNnq7lbnRmnPpFARiiP4Cau2ie1g8nWRv31yO66PL9Y1Gy9UYtu+wHAf",
-	"Rbp0/Z3d7cPwBxPPfjMMgtvjw7HO/8aLPOPxCPh/eakPrAsaczVj1SSPABDgr90W59B02tRi7ounDxG4",
-	"Xz9fstLCZsQLGbwKqmhBFeJzaGrQuhEBFVYqtjJ/++3WBc1E8+u8KFTMgkOJDCgOmafgEqedyltuywgK",
-	"DazBPs+AYKp/rW5U7qQnE/AiTJ+6PTKYs6zRNDskskNzncUOgMFo393RGD7SZz31/1ug6mCUdxtlXRYs",
-	"yWpZdR1h6KSDUB+WZLkii0aCUBD+C3S7eVwolqA0l2D6uYWogygQIyjb4CFr3jJ9oz5MDZotgBZGes38",
-	"GrzEpoIvwkb912+o+dYC3kUAZcBhbx5E6RuxEYedZMDfmGldBCBktgoLZx9rqeWiWdpjCcXCK55emsdy",
-	"5SK27qLc006qLgJxQXHwqfmwaZRm4kvDC5QZDNcgK33F9bonu22Ip30iFzEf5G0z9sFIWde5EmRXto8D",
-	"rdc8V4IszaLWEfY3fi0O45I7+EgK16grw3RMtnvZIeaQUgI+2YbFMv+KNIF2BiznX27Zxhx1mMct2GiX",
-	"f+4Rodsn7gcsMNqPWtRjbvjocMhr0Qblf2qx+Ee608JCBj3mh2G4i81OJjxe5dpLys4uUUrwmSQwtrHY",
-	"W3FB/AU2vbS440YKJ1VyPEgNzY762OVtWHCqqXO9BUHI+uw2eWkE45hvJyjH951CwgeseHI9TR3GO1fr",
-	"heR11nLmwL7A+eMKvGM0oLXWAMsImlHK4zfnWcnOPr5hl2L7nWJvXmJaB1SGcr2a3w/pD+t1RAQq+IFp",
-	"eWkY3MgpCV6D+6/VxzeoQr2Uu528zPmqlErnKd7G5lhwCgCwzOPVu+/vGbLmOl8UMD1lozHlcinqU2Rs",
-	"aupTWXmdrqdMXGHc7kboGhA+cqVlvUX8RlmLGXsFMWXWOpHKKywf14nnp/B/cSVqiuXEoiQohlxg6S9l",
-	"XoAoZmthZKkuEkMkGGVw9vHN7Kfyp/KCtggQNuorkSFda8k+vTq/gJ+uHoANCoE2ld1wxf6EaQiv3n3P",
-	"Ul4UmKpApKL+HNt/ZIOOWlX/NmLIKtZULyVLa5GJUue8UGEl3u8UwG/VsmBKppdCw5T+g70yMr3bPCpB",
-	"i1X2CgorzvHs5jXC5yaGYeJpvWceSmbsDGYl6iA4lmtsYSW0Yg+PHsygs7qWNQG2QJVMmW1Z8utPk1Rm",
-	"4qfJKZvNZlP2k5Uo6Jtvid0rjNpV2mjE0y7oM3lHoaMzRxowEovHpeRGaGCHNCwHPm/vQI5wIEzWrOI1",
-	"3wgtalZIeYkYGJUoCmHvbQuSbOv21sJZHq89GDZeqGAnVQQFaQYOulSOPIgslckPaH1K2BrAeGfsrLTY",
-	"TjCN5L9eXSQUyKmbuhSZLS8Blo0FTy8R69nBaONsWmNzBdaQ75dMZDk4uV0Y+SbHbeK2lFAQIt+BIk6m",
-	"biVh3cH2CeripZqyRZ1nmAYBnhKj58MVjxyDg3GHql0CSfASzANTK3zhMrDEfJlQ/I+HbGGJ0HyVzNi5",
-	"ADDftvEAPINrxAWsCXcNcU7Iq29WJ1+yUgIRikIJikIz72TAIKBh0+R7WQps95T9BzYN4G1QO6PdXq49",
-	"vjYAexPtrkV66SiWBmZ2xaw6FKWyd2U7IQmJGWy0FKOjSC6zxJngNQ7J4RVfCYvhAzh8hkElLgQdgRGV",
-	"e2XK/h/23rW5bSPZG/8qU/rXv7ybh5boW85u9pVsJ1mfY8deS9mcqn1cwpAYkrMCZ5AZQDQ3le/+1HT3",
-	"XEACJCiJukVvEosEMbeevvevAcDEPxZAAWHU0+D6s/Ek/vcpFTI9/cSN4zEZubiSEEcu87S8Ec/aCI8h",
-	"E/PjDfR8g8He8yo2IEE0CJ7nRL2H7I1HiXBKKNKxp2wvbJZesrgribTIK7qVMTI8iPm1TmQwPkJuRf7A",
-	"SgQ0UnjFOwUGANIrEh3c9UFQyt2mAe/LGWffVBhA/wbXTOLLfYGJAd8c/l8FUbOxUDZtUHhc8vFMPH1+",
-	"OEzawx289+IIgeediCMU08MhPqlLoXgpD747eHE4PHwBVn41AzXoiI/BMzltA0r8DOzDpn2+n9BNDL1i",
-	"8F52oJ/LNLCFghJwSBeKHb95D3D+FiWhs+4tX1oqxMO3RkfSDLtwCsjFcApJEEXv8oPvDn4UFfqAP4d+",
-	"Y0iRsMbnw2EClQvKXxSrR/+2qIZF02eTrp0OA2pPR1/eQ7fvL4fPut4XJnj0s+J1NdNG/kfk+KMX23/0",
-	"gzYjmecCMUtsPZ9zs8SNwDyghGk6ZY1PwWlBjvIvaM3kfFyFmOyKtD747uBCigXV+LUlWIDVYRMagMxU",
-	"JRaMKNAXVQb/IIJROjLwfVtjBW1CDifNNNHQzhcGyYVappg4A3QS40uo2W/A7GPvqPGT07/AcG8CY4xr",
-	"Y5xEDBNW2v8buFyeY1MKu1QV/8qgySQ6GkuMFDsmCeWEP33nhKmlvqNN4vxUrxEn6Byvdb7cB11S1On3",
-	"pr20Aju8z4vhI42b7gecIUYK6aoMt1P9L0ajLX8jF8v94q/bf4E+nHzlIn7GGrsV1tnrWjZvIej28HLH",
-	"qo94UZwliWDEtte44Rs9n2tF793jqTfG6ThvJ/k9L6ACT+rCc6ssEpQlp8qn+iUETYqCxVSt62Gdaxxh",
-	"7YCunyWsn83NcYP1tIMNxAFQiH8QXnAlqtvIGXKzPDM1Bll1W0usN862QIG90lsKCzp9kRZGZMBj3ZpT",
-	"Gi1qAlZF23n1MQ+aPRaqKpZJzmelD9lPGu1rGSypdbn51iw/1+qmRCeORjWRtyM8cQptNwXCaQuAqgSY",
-	"SiXv9lV5uf0XP+nqB12r1btyMtMLZ9vSagttvTLbcSt4nQOmlRIX1H9hK3dGMtP4tOUTEdE74SYZXRQj",
-	"Pj7vvkqk+2KJKsEWC0Jf9wrkqjrcqtgSBDHBO5oA+FOhC8bq5m2qNAu1VggIv35tPuuieM3H5zeqc372",
-	"W/aodd709bmiaHIWPmLhIPleXUWtQ1ClENjdboWvw+dJ3tbgILipMJO0bSXxETfIWUh+/P3LnVJjqHPD",
-	"I3Utw0mvOSTQgQ5kshOBDTrNnXtGTJuo6GGK9Ta/VA8y6GlmpZzHdnozIYTljxoiIhhNaNXJfY44OORF",
-	"7nsfBxV+RWVPAMRafrHiO/WuU+/zOvSu+xARUAIcxbm4kGMBc0aXFa9CUULzDryXduMlWKE1iEd6x1rc",
-	"Eq0qLgEsaqq0gQgnNfqW7me/1sIsY8HIrwdpvkiKg/Tq1Ys2TKCtdxHjDQc9nkSopxu6rpgmvX5lPyqB",
-	"sRKfwZsC9ftdvav3uXE932PgaP1+4o3ajwP5e4mIGkVBwaGonDEPNcVOQ/a4nlDBLca5sfusNx5ZouIB",
-	"ut8i1p1igBdDoYnxalvdzMs1DzObyAsRAVYiPBa3PmJ8mAYU+VowMPP32c8FXNar9REDylacCAIdhI5U",
-	"tmp1KDfu+j50+7UihrvsQLJoRz1gF9IbjCMDqkx0Ju12Wzcq7WSkdkvP0yjHAAXVxkvwfOhtXAwLTty1",
-	"p9gfXqWCm2mH1IoW3D/9FG7EXgyjddCVX1GSqyKkgVCSHTBsj+9hL26XZ4eZegSCa4z9rZLH0W/0r9+3",
-	"Bo255+XeIRKqOXzvzA0xXDqdbYpMTGBMNiLoKyWvZlFduQivbHKxhhLjoS+ftdTffLlJutxClg/XSnDi",
-	"0FPMvgjasb5uTvcz6BeLmWaFnjJJhPuxFOrdW0b4tcFX5z11iPsePoaku7yD4+Hw+6Qmn9vayd1AUqTq",
-	"aqKq3hAjo5RcLB2Oybj/+uLUf0pZ/dcX6FTXoqcmGY9JAoA77BUSgUKQdhGY6KetXt4fuCzo9S+Hf/XJ",
-	"LGCNQcoWSjtfAasLgbkBCGlKWL8RRLTSmukC0ruFmmgzFlSS0qQQlPRwgntS7X4Si0Ag/dS6l+3qAOzE",
-	"glvfovQhaV6Xoc43IdkvkqcHEgaS60uYqW4GzOIolso3Pavth/LEYmq3hcZqnJAf2Qo9+0xCmGYGAxGu",
-	"rf8GtLu4ikDm9HBLyA4m5ol3s+hOqknidnXI7rTUvVN4r/obvuxMx03n7UNxx16GlMlz2yDlayHfI3zm",
-	"t3aXwKmnMF88TrRLnaAJi59IHHiwVFOi9TX6Tvm1TMwVmJNn3Rv5M4iTdSo/ESjDP+Odvgtkfv1Swi1u",
-	"F9P/5YbTXPAkzP8HDoxcSqhgDnjgvRhsvuKtLOXZuVh2q8AnUHBkk3IvKMXrUmhL+T/ubfvUaGmIDnXW",
-	"LSbVZt+9vUe6bKj+uWFF9lws96/HwrntUZHF99901gGMipdkA0k+6sZtujGR+5UVY+JhR7/J/Pft6QaB",
-	"EDdK63dvvaymWXYIapnvRxP1RHP3FdGrK5a0w1c++8tplG3a4mV1QSCtPsrgPsnrUQP8Y2mAV7k+mDLZ",
-	"o+hLqMpIkSJTQbiWcBpWwiAYq9VTb2xZMH1U0tdjpaaUcMKcZUfRWeylsFDNgWNeJJKyyNlSVB26KKxt",
-	"5yQg96szPq76ZR+ExxEAoufzFTduw3s/j3WP/Z8HgMzeTyMWce/HsYV9/72ZVGKXRI7+uSF7jcK4uX+P",
-	"pLct4YMo9F6kd3z2HdPhcNwdTdkG3JhePONIfC212c46HI9oYR1VaE3e0jigeZW/h4EeL/Ndusy73byv",
-	"T1W+fvt64dmEa7hswe1pNbaI2AYQPSyFYYX0yUMErIC/GVHBqnXqkhpT5pai4lXFYJB7caXxgjQvtVsE",
-	"4P29d0va+YqP+Pi8LjcVPQA6A+MMn2xtL/8dm4uK57ziA3cQFsBHqlBbtFata7f2xvT5Wvi4G3QhRmym",
-	"dQIdgeFXqc4pbxPdVZZUjwArBhUX7qTH50ovCpFPm3maPj/LvW3GMRVzJIRys5IXwpDiAXRFe+BzJgmj",
-	"B7xQGBRmEvou10YUy1CJTL+agO0Rc8kigAK3bCSmtRowjt5qKC+eAhgNpJLy2iaYJrHNFsIygAfskH3G",
-	"ChLPcbEbYRO4xleZZF2um9dIDltMmmOAsIk0gWlrvj01dDt3R9YKbY0psymCRwtuBAEpIFRrzud8Cil5",
-	"kKLbuiD29Cmk4NJPkQaw2gxhaqyHmOhKbC1x7IMmHBo2TfEZBqsAk46ZNnfm73rBCu1G1WzBJaUMK8Zz",
-	"TU1IIvBVQN0aiWrhCI7wNGXEmeiYq3tz+0S/HSb9XV98Cw1+ry+9RY8rUT0laPsGiw9gYCOpOEx11V5t",
-	"ZeFIPw/FTTY4eIUjXIte+gNiL7Zt3TFzz4NPhW4gNX8ptbUAp0VZ3nM9F6oasNrW0OB2JICVrHY5Xa3g",
-	"0AtVaJ77vncjzxS8aHkT+15vES6+R/EmL91rvjVu/ItPWx+5u+QxpnXX/SD4025nyqZ9f83Vqft9y+0+",
-	"DU3hobOPj9wN2LtPjOe5ERbS/A2kB3fMDTGTt+SjbYCD7+1WdFvl5F4hJ3ffq5gESCYoWFTPlNZQ1xkr",
-	"hbpdG44gk35miMMUOsKuOxZec7V7cdGdKmiAFWyxat2upIE0QGJ1ygbQ6m1muo5w/69aiNCq2R7nOaq1",
-	"KsmwRjJxBkVIfgGP1sqWsJ9VIc8FyzDQczbiSokcwLQSuD/Ajx0DGlQDxhhZswffTJo2tWtke0wJe83V",
-	"TYfRXnO1JbnfnYh80NgQr7m6KthIZHsgaNEi6uXe9dYTAUCgkp5YaITrB5q2tNUZEa02NgseW3qy4lVH",
-	"gv9rmtA+CYmG6KKigC94i+mu63F/v7vAd8MmBcUq7PXlYv7IMoCtwbs7gAMJvw/t3lB/GO2V1MKk9Csj",
-	"5tqpm0afxxeQ/SptmmGACNmA3FZb0cnWYH575Gz4/l7M7dk10+RmknyoCQJrUX9a7wby9jAeRAMH28wJ",
-	"vC9HlSD4/PY74HsFtFFuBJgEA4i6wBPub+INQmdL2nkAgTeA8N34AdoG7o4T5AhTH8wDDIhF2LlwIYtC",
-	"L5AfZU/dmzLwHnkw3XAbc2mr2oyS3z6x3qO2fqlOhee5e7pS+PLTW4DJiSN/Jnd6B9YHfOu3uxJ3u6r+",
-	"0rfrVLRIkh3uWgqZ03bTWuBx/L37bWsuOhr0ifzB1gbYZ8TdiIyXMnP6doZNcbNGLxm8QiuAjuQh5jkr",
-	"ROXMJnejuVSDREV3igjLqHY3QNeGSkTKrMEOvDQz39PASSsvsgJXbk9xDxdsR3vQn8RZF9xElwUf5cXD",
-	"TFJfSxDaTsbbUEK69d5wX6L9D25+6537HugfnMXcnrcRwo+i2hsVDG9UDTm8ZyAiO7K7HWEJPnvzHzHx",
-	"1odq52S+fD/pT3TI/rHKvwy0MsG2AIfsF4jKrAGHo7OA9PdEYZDKVoK3kOLPZc6vlyftS2vAmd6O3tBH",
-	"F39MUWuHrbykhtFTmx8LU8kJpHb1c1wkP0AeDkjhp+9PYl8MD2YPyj3cuVbPmrPG36TD75EMT9y1N43R",
-	"Okgy3RDfjvj23RVu9o2p9Y0DpcXX6e+PjCg0z7sNuOPglcInyduUHj+Fgo/jySN7hs+xoQU1nkPUCuks",
-	"s/j7FvxEGGkzTXRoaY1jI2hH97Kb1taucOX9Ll/qnJueyHWY6tUiI27Gzmpeh46FTkGTCeQ++M+irsaD",
-	"8cteL33rwKRVBLiMg6svmOFtydtuBm+C+3U3wflrn7gO2CN9HgwJX6vBmWIZtqCBGwQ9hyLKVHuIMako",
-	"3BGqq20aa+e0PqEY/uyakizP6InOSb3sMaNj3zaj0nDY7qilgjwvbNbMtMmFgcyRDOd7JvOsa1buFQd9",
-	"48JIMR/d++8frpkn9y2RwBCLepAow3DxWwIvfnN2BxWhdx1hIqntlmmpwx0a1aDLYqYXbM5VvOwSAtLe",
-	"fcmx84nPI8MOaGwiAZOM5XIyEdDKQgEizsB7IhOA7ZAz9nL41+iwD/lrCLRS1bygd6yzy+Nx9VFFbrkX",
-	"zHp4u+8ZerNWQjr2W6067QVdV2N9d4H9Lm8kXPsuRiWjdSM9EbtptBBxkws17u8xYPxxxXiITKV3p+tC",
-	"t5slO6GFi4LsnO/+dRCkihvw14MvDT7wW/i2D1TWqmgFscXVihIUe3vxbv//j6LCRe/uCfAzvgkB9FZU",
-	"XBadBhA8c58cU74n77UKk4SIjsAX3ss6ptKKVee5DHnMS9SNqM8u+tB9zzz41QaqApfWVUhruxJU6XK/",
-	"FIhr6CA9qEhp7FqyLQ9RGQIL35Pvk7WgyzZmOta8cEr3wSWSVdrofMGr8ayPS2DMy6oOCMs0+ZKPzyEN",
-	"38M2+s7UgxjvxRP2OhgGiF4MOyBeqS8j8t8QkvXdGEYiYd1QG/B9cDqlKJkQJ34+HPr5HbLjis21rdiL",
-	"50HjoyadC2wnHSqV1+4i9Ju+2zz+Ey6z647RLvgjBOi8CTerVWH3wmfyC5bFrpHgnu5NS1A2pug83ZwP",
-	"EWlTlwL0jtM3n9IMH2cijAttofOxz3NIevVYUE1ss3uwL88l4PP2jITPgo9nfCQLWe0LDiQd4jayE5Lx",
-	"5YbukJSboKJ7+l4UnEGywWImAII7NvV0PMvASjh5iLuchf1jAt0krs32+IBWghm9gDLA8DPsfe32mr3R",
-	"tYLcAVtxU0Wg8PCsu8KQkYBPUHtsXtFZtUYQ4vT22mwvjNKlNocn0mTHc6nyQexif9vBhE3le5cI4zbJ",
-	"4+g3t9rfKUGlnzeGjMhYTJJkw0Lbf6xjtIyPjbYIjeQIY9fkyZFgApqSQx+0Q/ZZlIIDgl20ZG09HguR",
-	"2y7vi1/ouuBvwRFxW3Hp4pcw1P9IVBk3QduFA8A98Uf8xIaEmmwhRmfus6wD9OSuAN+Fde/ihXq5kbKg",
-	"5hQz3R9Dy+B/dfdnwGylS6ZN6HMeyegaY8tdrCEXPD+jPLJeZnUsSRYXoK9r4wRN2qIY80vt0lZiHhqc",
-	"cyiRJfsjcJYVXZcdo+d9zpdoXCCIvn+/YhmEBjKfWu3Nmm3w+m8Fz9/TIi+fGQKMpE+gYyWX5J7hf6Sb",
-	"tSU8kmYhPmC3QLrMHnfySr6APhf1KKabtstzn3bayBIthZlzBX1I2+oVXrpLpZzeSNLs3VtCl7Vd+Z+3",
-	"e632JPniok7AzX0LMZg4BVDTu/TcxulCosVj3731HNodL+8mgdodBMHoBy8KH//odY2NqMyy+xZ/0Ber",
-	"d5hKOARkhqwZbOieZcdNrA+AMf03OufAmcFGYqznwndmTQbYkS9gtmdS6gQTINAQZrSehw5x+Nt5W6JR",
-	"ZZaPjOTuMBKnSqHz+zG2uysOxYmer+zmGBo4I4QObavPkU7jTdTzcrUrrVneDvsi/KE+lS2N0u0QL0qL",
-	"WGI5V6g/gZqb2Awd4gCF4BYb3+gJyxAhjfrIxcQlZGa4LEgDIeCO4HYYazWRBiMcMHWp1aCJLiQtezV8",
-	"gU4gwMaJbi1gf9hfDx0fGOGYIfgRlMxg7uU6MJN3gFD4woBXo7t05i3t8K7cjk7mDPenD7fzv/C7vXfr",
-	"AYbDVbYmPXwfkDBBUviNlZVdJ6R74RQOikYTtCu5rae6lOPrwOtYHaNZtB6RpWrhLepPqYm8HcX+Vuny",
-	"DgTFaf0f/Bl2SMzECwIdw1eidfegz2lvat0hYYPeeeTdMr0cSlBwGGuDLKEs0LuyQQrF4F98yD4LniOY",
-	"mZgn3D+ABM83kre/FI9k/kcj8zZq6iD963DnYO/qs9CSu0ubivkcK6g4jbz/Qk+nTlIqd01C5nu3iuHG",
-	"/hm7o+xK5mHa0apqbxkFkQ1tmgUGbbnlWyMb1wTz1dHH6oH5JUOBcNIdfbeetx3axtv4PtQZPIQJRQGp",
-	"Jjjx92OY2LLM7ceZpwlS3eEzpA2nvkN2BGXckaY85wrQLGfCCLaYyUIkb/U4fr5+qJ2nezq3+yB0KPoI",
-	"LbTWaz2g8CQxHAjb2e+dwjbyOPkN96I7wjfY3Lj+sWl9i3SLFLElgrGpBei9EG/xtu4LFy4N74P5Dc7W",
-	"lkagLdH6PL9WKbQ3T52f4ydib9fTEZTn+QOFNDrO86vJnlbQgTftyk6ANSmNuJC6thGZwlY8qchrbUzT",
-	"crh/FEIM2/RY1b8KyRW7yYRNgqL+S5P0qra/S5eItQ7OYU4zbmfgZbSMI4Y53I1Mzt3Lz9IBM0qxsF19",
-	"JPasJ516lHWEvu5SPQgYuxWs+2BsLw4GB0LVc6gsgr/gBn1Z1UncSbjnnl5wUDfhmOIKf4BR3pz882Cw",
-	"9ul/n3z86eDLrUN9u726T00Weqga3mLmxYJDJ8xNua21quQ8sLS164MU3s+FZGqlMIEQsGecHUo/b/hH",
-	"t5kP72jIG9FM/WAd1OHnP/I9o26nJmBd45Rhk3aT952q5UjnS2jbwN6c/JNpg807gJO4w6MCkWfsR/n6",
-	"kB2P9IVg375kH+TrQYQthApijNUIxRxd2dD14YllVv5HQBeB0hllczHXhlJg8O6GII5QYw1uRQRJq1Cr",
-	"wGROAAyFaUE1MWT543EMKKE4FAjgHqGOzNUSu1fMsLmKMMbnh+JjaCSaWoUqqxEfn0+Nk3KH7JMuCpZN",
-	"RYPXn+EvM6rakZWl8mmwlqHfgjAsc8JDqinCy9kKzMLskB3jnsGIWoVpQC8yt3Xr1wRpdc/yAyHtNcu1",
-	"b4oJejTGNAojeL5M7Iw20eJbYXcIF9j5RLz4v+25LOHOA9BPT1HzPY3ltuN7elH62Qm+NP3osx+gA0jf",
-	"HRfjxVQbWc3mPtsi5laCoa+0EqH+HaiRsi3GuqjnimVedThzr8sGlCPS/C6j5nRQtJA75QL1jEOWlQWX",
-	"KmOWLxMPD2B8E26X9/9g/idZgUtWaH3OAAKcXtVxRmF9jUPyRwKjHwwO5vkr9/2M43+f4f+eP39J/3j1",
-	"Lf7jxV/ok1fPnh8MDkZjsyyrnieIRP2JRsS/Prx9Ff598vfj9N/P0j9wJvFPmE/4E2cV/sS54Z+vaYa/",
-	"t9F/rCqxvMAePWVd+dY82iQ1ef4YBgHQONJJrsFlZvnykGW5tHxUiIy8UDa8vhMChBfVWamthGm1HpIR",
-	"E/nVfVVP8B80SM+NP+FF9cm/w/1x4t/j/njr39WJv+JYbyB/am8F3M/fmAB/AySeEa/uBD3JzfLM1Gq3",
-	"Rje9DcAr6o3bLL/ne1NNNumtbnMBTurhdKp5+exGOtWkO1hp7ZPW3QSe7+Msf5CFAPlkN87GCRGQh7ap",
-	"zDge5LWZ1fwkJJN+Lsh+JjPpli3NrFeiZSrqTpjgOOZqLAp0FyUAuEEDmkUHSAJPrUA7Q7c9/GLQSOUh",
-	"ySoQdGYdtx3GXLs2vbsf4xL21Vt7eOOMwa/nfgTQ8PScRi79uV09eHbaxFF3GnYYgBkxF/ORMFBV7DV3",
-	"IDJTK/bsWzYnMR8q69rwJx7p7X7Sm4ftLY2eYl+syWWJb41v2roUBlyWXQ3gj1l4ho2WTnskaF8OwzFT",
-	"A34kVM+Sa5SfC0u8z3dPcz9/YpkSX8E9L9UWh/tJmNc98LjHyV7F5T4p+PTR3b6ONFdhjojgZOAEaoQN",
-	"6+l637HoEQsUt3oQPVb1oNHeIvHGG8GtVtCj9d+Yx08Y/EaXZaNLa7MT/CoIiqysB0Gh2kmpyBvF/pTh",
-	"R4dW/kdkf/Zl0bYByw+PBIsPPqK0G/RrGQyYVTqU/5MnBVrit7s/v79oh/1ssbzQsLI0AWm35/xEnJXr",
-	"QN6kTQvD3yjsp692neDYjil1jUsF5/0YEOx/V3F5OnLo0OssB9m9anyuMX6wNHNeiafuxwf3PseD6Lar",
-	"FfbFXYbtXPeq000SF5uROLtTb8VX9J11FpP9AH12LONstiydyVPJMS9CpRiUZTsGFfJUAQHC9wJyN87o",
-	"ejpDuT9o6A0DVulSjpkRCyMrqaYDZnSN/7AzDshG9ShMxg6gEMYHbDwaWwNiJ5SGeHMUx2W8qsS8RJMP",
-	"EEzyQ3ZSirGcLBmPcx+kM9eGjXQ1aw2LkvdvH5rFP9wbb6HmC1aleBy6BXKyEqW9L7FHd0QBcocHgl1A",
-	"YdVIxK7kW9J4u/v80D1qAdyZGl2X/WKQEa1zFXHQySvABoK3AT1jjuAhO6bPQEx761ArZt1cuU8JlgHO",
-	"p12E/4iz3FXH3nuSOc2rgwhxbwcYrfJAjfctvbyNvbHRkhZToKJxDZUVM2krjbXCW2GfrDBSQLk/Kp+O",
-	"4BAlnGop5tycI1nC94TvBHQZYEig1Nj3uxiEHF98F9AptX6Tc4H9nYEnF3zuNGIqU4bW/RbiRDlfwsb4",
-	"kO0T97Aen7f6OP5Oq92ilP4EWcmkIOMKaVYeDV+ikeu/OxgcODmpcxG2vTVFRU5rI5rA7LISc9viCYHu",
-	"8u/wy5fDoFVxY/jSfWurZeHTXlqCngABEwIX0CZ7dQGZ28Us4DIGNRCqwDuzbIyeX0oFXCnVi3Xm7ZNT",
-	"yJNae47ra5gAquqNOUAgHzcDOo5DlD1zC4awJh9Zoaq1ibqLMdO16Zqt2+RVO0HO6/nBd8+fvfyvl395",
-	"8e3L/xoczKXCD2OBglSVmHoE/JX6fXxFIhookOquJt7SrumUWqIi2BKSejEcDpLpDeHPLRPr1XZhn7LA",
-	"X+lOEGzcjUdnSfQUEtdis8ANvRjxm7nVKvDdYHr2E9IKWV/OPvzj9DT0kmlmUQ2CMqZLodCto21Xccb7",
-	"MIM9ElccpIO84kruSBuh5v5epoOQE57psbZsPTyxz22HAbq23H2ZtKtRGjo5uOXctRbUyVS5EWwmitSW",
-	"wFVeJrvt44RZOa+Liiuha+vjiqh6OYHkFj8I1USguxHwobtkcjwDmATf+gnMWaxtjeVGlk1FBRAsIUt+",
-	"7JS6zC1K5FlIbZvpIhfGCU/4ijr1Ua7IgksAX3PfgBDNL6TVZvkdkxVk3YMHSukQGtWUqsIVq/g5GO1O",
-	"5mofPfAGjB79G5sFkwlTqwFEFsK+DzAFCQDb8dlBWsWLq8reTbAvYOgvWAhu40sO2WehxMJNdi64wiIy",
-	"TJYBw6uaSczvzkhxoPcA8p6cuN9Jywptq0Onbo3FAgqoqgLwCpeZUzNsLLbK8NPUwfvvGhA8gcCX0ISn",
-	"skwvFCq5gIARxsZsxQk3THx1h42F/dT2YSzYSFQLQXCscPZP8C3Q34s6lmM2oc+NHA5ZeACBjSG2hCfu",
-	"NwsvRE6e7ZfDl7gHPi8o7nELdDE/F+4a7K87Obz9hnuTxzFbIGR5Ubhd1kVuI5ndfPrKtS10SxMSf/Ed",
-	"73Pka/VcQGKucFYSCHmuCMXG3V+1mgziSIRxeM9OvDOIsh7NlE81GxnBz8OBYNwIIqp8HtuCuGtdOjFT",
-	"E4949xb9m4gsAMNlrS3v3EUhQt/Nl+LeGdEe1/c3k3nmrRhv9ra2BctvokQa9m7BrecN+R+Ash13Z38C",
-	"2Xfm/p39OQg84JYo0byUtKxWMYK72h0Q+OkliL2j7C1ME/IVUUmyibwA2nWWNjup0e3upFzALQr3FIgf",
-	"bnC4IFY6iSIxmRQubszbheST3Ctlh+yj24GFpDvTBIFrVS9wHw/ZMUhazl4NXwwI+CjNo2q7aYpY/hXu",
-	"2Z4SApCklFjw4qY99z0Ekq1kUfzxxBKoZmv30Kl8m25h3w7/JISmGD7rkj7fq7DnU6lSuGMgwieWVfpc",
-	"KDYShYau6npAWEuoHlvCUDGkwiqxAE/puVB2sNL1/6TiVY0wZclVp8F1XXlYBMJk911XoJP2a27lmLmD",
-	"Fqqik8G8xnAJt2U2vtfTj3V10F+cuA2BFFJ1hS6vTeNMT5muq8bBugPahMyycrZq2QtSC2ggqTVpnmna",
-	"4gNPllW61WmN89sre5hK1X1TplIdsncB38ujeyJRUrH+uDbQWg7KfqCM2smAYuJEIGSnyInA3IJrOELv",
-	"x/KDFrRBLQe6NRZCh9luZ8cGcrhYiFwoqGvJjml2sOHfsdeCG2EybGYhWM7tbKS5yYMvhqIauGmU5B6T",
-	"NUk2DyLyQaGn1hEq6MiNcmKKo7Ternf7Cjq/ieR689JrA3nCXgEjp6L+G3P1Pu/hhz3V+gNQmKNfMa6N",
-	"rJYH3/3ryypD6iJfz488hfcgaKWVaIs4wyuO5qKa6Q34aaeiKCzIPsd5AcskNKXRTE8mTlWQaloIZuVU",
-	"PdUK6bo0+kKSgktomRVvR05AD+JUqg80l32Tjh+ng4IWUJEGeSCRfHZOx+06XO8KbI7SxaxajjI5PC3z",
-	"cXcezglGW0HypLwJ9epJ4ZP2Pv3Pm+/x0EZGLyzofuiocc9kBF96IafQZr3SLKtNka0cM9X45dKAF05C",
-	"gWUWuN6hm+qh//4svgDpCvxUI8EmUkEuDkzMqT5CsblUdSVIcVHLjq5AsNiPMh/vXTi6QWC0Nvr5BbCl",
-	"vFio4p4eXi62sxNPGRy8Gt5YaVF6wWtlsBdXAVUFc0hupQDP4cbrgFFpz16AHD+WQr17ywh2eDMbTPXt",
-	"K7FBR55HSH0b2rl9DRkLyQY8sa3XC/oRkQLvZDySO+W1Y0YK1H2buVRkB+sCINUR1Gemob5bOe15ziH7",
-	"FzN4pqJydvKL9TvwA8y/eQmuX/C79+NIj3L/pkK8D50NID1dng9cgzoU0Gm7NKH2RqjrgOSXa3saG6hS",
-	"htcICgdj3IcGjbGYV8M4JqZ5uPeCtF7rhPpsOPwbGuYYyeNG+KxWiNPNpbUiz2KX1GffBnTBnbqkfogY",
-	"vyvuNvGVz0s4gbLgqjr6/7ryiRDvdqNvOibWvxz+9dvBFmf1daab52K89wSWX3Cn+yLmJk1dwQVLhrDV",
-	"7e1dHxY6HDaDTbuFYaQG08QDLe0LdBf4QT/saY8bAGFiH1vFBMdD9gNoC7GeU1qW64VyOm+BEV4M4Lt/",
-	"+Sgrhyb+SlcCrjO/4LJwrHelswovrGZ2phfWGW7EtaiZvQ0TwvRNA90EgGy7DLWfYMV7pH4coIPmkf82",
-	"czpS32c101Yk4PR6oW475UPRhu2cdgM/PPrN/e/3o9zwzT5jLDIm6H73cKMXBp0vorYFpGfqN3ziiSGm",
-	"0HgUnLm+EAR9iH4sacDV1wFydVLp8q0bXKqpO8edgy56ctaVIPhyQw30ysIOH2wXR13i4UJFC6y9L2Wl",
-	"vR+6EbIoS1uXlvYUslM8uagcCALLCwMLoQzspJdJs0+rIS4o53ORS16JYvk3io/D0xlxp7RkuQVo3C37",
-	"hmgKtpji+9xUNx20vsG+ZbDQyxLSGpMqBL/Y0CrwOKDnRSS1Ee22BzgLeUWpGEQsYORFo6UzrccCU4q4",
-	"WkZCxIoB0gLw95UPY/LQBgkkqlZAw7m0520xYzfUTfKvBpga91rBAyU63F6v7gRriVSijd3MnwKNeINg",
-	"Y5C1SZg+/dX3xiPci25afYNN+askozem7+lSYJxTUV9/WaHJ6mjKx6C86Qt01UZkMAOfT3x5Shv0edSv",
-	"YQfCjMvGBT9ccrTeBxnP4sqccJXgnEzd5FhE7L6kf7klrav0nsNwHkhy2F4xNNNHnMVONBenOdwPUvMZ",
-	"/g9Yg7tWSvOFc1uNUAG90OjxyK6qZSkGoXzJiVBt5BTNgrERFfqK5tyet3eYA1eVOPGzuEaBeZ0wPzjL",
-	"PEyzszbIVyESuJc2OZZTpUUr6OU3grKoD+9Tf+kqWSV6SnbR/VLzVF8IYyS5P7qsUpT1AToZSjihMg3H",
-	"PhdLyGbgRdH8muaGtaBNS7Z5ChNZEJSaUBfSaDUXqsIPJgWfWp8rEQi8LIulN3x/lBeCCQmGS3Yulghf",
-	"i4Nmac9HRGOxCeYjMes4k8H6Gi05VCCa2nJ5flZWVB9pG/tUoHpCPBfLTkAQsTzon8Y72DQK7kNn2SB8",
-	"e5WxSA/UvukN7RkcNLSYtqKKCCyxaeZKxS3+rLPlDVL37cCL+bOFg+7iOa0kA7bOY43iEm5JDuggtE0Y",
-	"gU0Y1sfAhy6BopcWsxu9iAAK52JJcCC5iH0BiXchiQIqBPITH7pJWQBOtJ8Ydaw5ruMGKLKHBIxO1nQv",
-	"btubGmRXZBMebBNhEH25dz/qSBoS8Wo8a8mhEeT4qt0dtm4vAg7AyOhzyrHVk4BbAC4GBD6hRHf80bkQ",
-	"JZsANA51k2wRZZuFziBFfvc1Ayz7hRuF0KOC58JYZvmSfP2cKDa0rQR6bQEYhZc1SXAPmQP+/TjcTacP",
-	"rAyfb7sDcGWlCrnLj9w4dLOJW3SJS5d4aejS9AIbcfy5FMa364scqY2bfoKHTipe7ZehNsbpSpEgznBH",
-	"CsL9dNJK+8sYAPQe7+HAvokbYEEbbl0fYCI7i7gNxpoqyk2w2IvIYiVSu2cYTo4MDCrmBZ+IDHGHgQ+U",
-	"UtgqfP9vLZUNDQ7oxxMuC5tmGpJxYYw2oYe7tsIDFPia57STO3D6+M5W5FKkm/e4Zzuo/itKeRNZd2vf",
-	"01bl9/r5fGNxN8zk07GPgTi6+bxvZIIGGqbsxQ4+D43d30Q2WHKLRA7XqGKF4BbrQIj7rVTf8NyZ3bVy",
-	"DCTY/I0qpauIluCATfxkXbpeFdpWpLYo1sv7QIW7+1EnYJG/P7HEBHbR9n5a0+egkU+3AqgNNa5Ns0VS",
-	"JPmxVmMB4VZL6Q/tuh4Jrk6/XR8WFFO6xPzXr2cjI/OpOJv/WlX3gT/5te+ijHY4sB81xu0ao56veh6D",
-	"C6mX6pFebQTf7I6nuDNJYUM9+AhaP+w4Qjs6w/4f+oQ9czfreSIMEvCztD4ZEL/WrtQnnBBl7O0Pu8IP",
-	"cNMy1UOkbklFpD5C9PCDzDekrYjooJeGAg0IskjTRlSQBtFpCn0P8Rtg+jNuIyy3/2FIfThknwWHbDgn",
-	"c4PlT6JZVq0lpZ/98GuCoB1wr5Tjvim6hH191Rzdm8i8BQ0gb9yyTmJ/mM3+fSXtKlUlWbV7TKcFZt2z",
-	"D2cRATl9Ni0aY05D89jpHv+zRfV6A+nvlAvvNsAprBfCbGvi+RnmuEcidAO4gboDBgCEfXeAzQztiKcK",
-	"3KHLNul0b6PKJ2oJQqZArC1BMzvkPqwkGq7kPxOoCJWlA6oWvr0muKFE4YYuOiHB2nv1sWPJuh5tBK+E",
-	"W+yeBL579UkpxjeNVgVL2kB8Kee7tgG3GJb+jOHooFQ+lMGDGT8XqkpknZ6XsefxXdcpkJAgxlWIne5R",
-	"4JlHlbAbstkSM5PUW206VNlTgSxujzTthrhpFdaP+xns6G4qc98+0vdmpv+5Vown09LwJ7gCmFRlA0ol",
-	"oeG+GDkttXlE40byopvIP1MPtFpZfiFyFCSEvhHSgp2KEPurJEizANIoVG5j076GGBnruZc5GfQcyXCt",
-	"Fgsm5lQd5wb74fPHD2xc8NomrVQDxpbvt9MQXZXG+jrwQWIecKzF+wuDlWPzNl9+hwg8GZR8ZYOgE/nu",
-	"zrYSPPerx0JEP20jxtrkadsA0JY4YPxIneO/56GwKlkOblOEC4M3ki0iuBnPADds1tgZpRnPc0jqXxPM",
-	"kELrpHOtCmhUBoFTI/icjZ0uZlcn0MKvzHLf7ArI7jb4lRt4M8OijXansgieQEcGmJ0AB5Br9Siyr1lk",
-	"n5olyWt3xwpAyzV8MpFjBoC765dsM0/cDC+1mS1uR7P8HBo2B/oAUFeKwVEXEbCDoFoCYe2P8Unwe/MW",
-	"EyrB6cSBc/anl8O//rktS9R9Tde0t58ZVc1rdCT38eTi5eHWL+nBVv7A8i6jc27oRxpZuwcGS0rQsedv",
-	"2uwOmVe7O+pO0crwpk2re+EmuhTttOYG9OdP56LcjTP5qFoHZ/pU3z6p3bbjYPjoOLjfjgPo41wWfHxF",
-	"HwJFykd8fD6RRbGxLXoo5fRPIyxR0hAdcwCyBI8Eev5pKzFd3uf0y8ojjDjrey7yQxb5AXWt3qypdLRL",
-	"f+3XcS90DsJJXdtWrpbQrfu+NTsPK4DrNtFmKjAJJGCnA4Lr9aselr0cvvTu3mRrlWjVNO4elVwfewxr",
-	"6+CN/ojuW2Nz0ijDHYHY1GWUkY2wiXAZw3k/seBsOc8Yp/pM7aMPLe4UTr4UnwHufwOc61yWpWNzgO1k",
-	"9MLRLHE2rcaCYNP52GhrnX5juJ15mVVom9RtpayyQe6l0Xk9FjnqSA371E3BiTo376lyBwm8eDzT2gqW",
-	"AUyVW6RblVTTYknQkH6zSw4tSnwWktuTJzR/t5A5Zk1whWi/k9pxAGj4B5mV6b1Mk9g3hGz8s7m0fFS4",
-	"6RKvbJwHlpGhmACRscZKB5Rm1u5ocsJpo6MJyOJOcIvrVxj9sj4B0fZTG5/fOJtqQeT4g+dWoSfeu6F2",
-	"9Dn1bG1Pp9QP5AqfvUpcvjXmfkJz2GeOE18Wmuc40qbwO/3gLgXgbdie3dR+v/Ye/XDa2bOnPYOFRjLH",
-	"gww9rHAAH2WPn7hXdFrvXf5DPJpdOC8OduP6PK3xj+RFtP5srqzMp+wkFxOpJEr3SRhlEMELFlj5ZkMZ",
-	"BqYFub8iOZJ+VNvO5Le7R1l74mubedr9cj5eiuQ6myLRna34ubAreUcNSLM1FigrVvDxuU36xbvjJQzC",
-	"Va44QK7Z4rIEWk9a//VLTaJsDjrsVv/mnSDuPeTwp3R9G87O3S/Ww8qEbnM+XuJOgh4iqrrcqmBiRbMH",
-	"IySkpAHFvqkjxUwswZuYa2fT+luSdNZp5/8w/j7zimGA7nLjurwl9TE0zoFd9YkaIghUaVhpdIWQVJcp",
-	"EnUm+pljCd0GhEfnsWvgNNhRFQCKJtqwUS0LyGufaDPvyM49ker8FIbb53GGQTqOFBZ823W+MAm3je4M",
-	"LmEcwK96WX3uySvYfIM0KEw4ySrCEkOzX+ifqw3zWG1uTAzkaGaFQDRHwXNWiMqJuNiRkxiFNrEpWYxC",
-	"s3MJCU1SnWfdBLV3Ytpob7oJ3Clrc2dy2pTu3SidG8/E+FzkAzaqPdyHgb7UQuSMIrohDfxm87zdMe0p",
-	"ycy9+jbyvGFJG6juIastyEEuxxS3JFtTw4rQCIJY3wCpG0ANJty4/5XaWjkqgrFg9IKNIXFvJNjCyKoS",
-	"ihQcIytBUSz2bsIyR98ZplDyippwC48iicwRwYaYTfCHoC0rzkt25H7fGTq/ZnF9idzvu0TzzexDYasY",
-	"eomYobuQc0s6IRL3dmfgPzBWZfSCQEqxtUlT2FJUJitrMxUZxV7cYzjvYGs6Pg3MGpOvq5mYdzJ2cjdG",
-	"96JXArxz0b34Uq5FJPr+FjJwx5t2K7rV/aGcirty6A6XYh8ENmcF3ikiGN60mL8vbr/diaLV6ZcyMZ9Z",
-	"SFBBAD2pqmgkKLEIeuohOyaRGoCI4OERH597kRvTnQBHZOCjzu5dP39+H/q1ule5S309iYy3Tr8PS2P4",
-	"o2rGTYfepZRkSKzo2xYJnr2S9wAuLXQ5opfFPjYhJ8cZlEonESW4fJgBsoCBZnpOMOohGxR3LIeugtj7",
-	"nFuW1Sq0WuryGdAGbLmMx9SlCrwYsV3VgNl6PIOhrFBWG3v0f44qMS+zQ/bRg+XS1GGlGPdHNFztexRg",
-	"MbSzpVE5MqBIURZcG6YD5MG423yFTmv7xWZwK97oKcFt7/CV3G2VHj0rgW78hfOU1K91eYJm2u1vQcLx",
-	"NLPP2nrQ2JGmAVmh4KVNPnE2KyJm4ZwSSnUi+NlwGE+0XywMHk4uNuUVj4Gx5Yg0jXlrIoKpSMtqcC3O",
-	"uGUjIRTjuS4rkf8N8bwW0q7DAL1qa79KjiIYe18mNLz8VpxFuKyNV++BO4z8wXZczm3ysIdlnVLuSmmd",
-	"z7fcEDqW1eYCvECZu7VowCmdgZhYR3HHV9sI456K2IThYFMxZDtSTQcrdQEBvKgT116UZ0leWyRagoMP",
-	"bJFk0kjrQnC1k4FN6sCaif0HzzKMBjlukDu59Mx2vBI9s/hfDV8Q0Ud954lN1LRmw+F2k/4aKH7/Ok0v",
-	"pnpfzPMtTLK/BtNaKLiWax9N92hjL5n4OhYExuBsd4QpcIoB/CsY7nouq2rdXk80iGuyzK+LDG9foRg+",
-	"KhTXrFCkBjdGsb38vLKqcSS+lhq73G00xJ0FsN7HHNxfbl3A/UtMd7LNntIDpzv7BqC+uMsJUCUW7qFg",
-	"R+BM2EhMuQqY2/QhVobEduhBCqBGPq3VgHFoks4KqQSbSt9SaBxBSZLog7uj0jI+AjPQaSHuuqcl6WNu",
-	"E+jcIFsIzgTbryS+gwgFSjN2EwPJg0xmHlZER+q+L7StknaUmnGW8zl3nKLkU8IVx44NLPvfp3jCT99r",
-	"W2UB4BHWrCcTm3gb59LaAE+z9vsfeWnj7xH45fmQ3gFw/YuZJGAXWsycLyGFMUx2wKxwbIhs6LGet+YW",
-	"fg8/vyalst/j1M+7/w8AHmeH5yFEtcPzuK8tanHmmGGREa26q5HhThG4ZAatDBw5H7JsbC+ylKp1Uc+V",
-	"ZRm+PRuwrJJzAf/XpRy7f2DC1pnM3R90N7HWNhNqrJ2KnQ3orKVlWSW+VhiFy0bcim9fZgh3zkZScbP0",
-	"1/uQnYqvlY9H29IIntuZEL7dDSAQgRGvzbwuOFb9clYQ4igvta2MLmedbib3Q161a/AHsGkHgwOh6rlj",
-	"e/7vsb1wrK/pbnKs0D349IIbQOaPjPIHGOS/Tz7+9P5g0Pjszck/D77s6qjS40pUT0m1aQg4Ws13B7iN",
-	"B+susVbpNpGFeLQtwLbQCwR+X2/hv1mV9FVMvFjwpd0RbNR9iV1L8jT+3RSewbzp05zEsXQApiB/GfXQ",
-	"Bpn2nBFgFiTjAU4WoPMa9pJ9kK/dpwnrdYLCvc17r+zMMWltmJiX1ZLxoprpejrDQsuwYwg1f8jeaFVJ",
-	"VROydTaujdUmCxISwu3odIvMjALzmXI8AiUnIgCdanpvOI0BK7m1+Cgxvww81YFVIY5axbIFl1V2yD4E",
-	"dQK87OJrKc2SSVUJc8GxpM+9kqr6ARsu+K5Dyw/0+BEc2rNvmeMpkpIbyefvxn32/C/+AEh9wVl40DTf",
-	"M9ou3KontYGN0MorOy+Hf93k0P8Q7d1HYdcQdtyOs9DnHXRB1BF9RQTpiiCe3E8zb5oJW3UJCmi92SEn",
-	"uB0nUgL/cu/dSUh8hDn+AB2lvZD4CaaEn33pg0oNKmOfPcSb2LJ577Hrt9evMU/L1GoM+hfo1tIyVc9H",
-	"6DQfLSthD9kw7Peait61o3P+9Yyead/Xb1+9evHtwD0n525rn3/7l5cvXr18hejd+Nkw7LC7w1PM815d",
-	"09/1AlAMEddQVqRreHJII1JKKwHtVolHHrJ3FeR72qQBKxBY17LcAO3rGSZr6bGGOwFA3mA0XQ2lHhL8",
-	"+JXUh384Uri07nAVqPIVZQHS3DZgk1IfXLC0g6wHTAcnFcnC5IoMtYbnfEwiHSEpwAOGrNQLyxoLNvxv",
-	"WzxQZiruvA8KZnk7TigYeltzC4vdJh9ab9aVXvhNzwe5P/vdpu14ApBzKgpIEIX3IN2DpF27URZUvO6q",
-	"IXkhvTuHcGulqjQTv9a8CPolAfumqgm0lhswEgYDRhICVcMLYajZAZSfBDU1gBZRt2Hs+4TDkrix3g/m",
-	"zIqQ0BJ8S6QR4b1dJMqRBT37P1rPmVQDZtbBgUE35WgIOE0Bhv1bjLh14fhiK2GeN7gJpIbw3Ceni5XZ",
-	"QB7bghvqhkYq96sgnbujLCd4Xo+68WpIN9cQZCh55QiKcfbfJx9/8spakuwz15U2h5Toc6wYN4YvmSgQ",
-	"ok5aXxHAMiTCfz37kg2QnD3QzzP3Iql8iwhsfHgusEExs6UYS16w8YwbPgbLL3mrVCzX9agQ7Ndag4r5",
-	"CyVWZBMpipxApmneTFZWFBMCcSb1lAIn2PCMQy+yiktI1iD9NfZ1hAfw0wHLHJ8HQ/IZWQkgheGToXtr",
-	"00sViBhcUdlbUMxyKsjNCFpO4I6DOnBScnNeFvWUzUVl5BiyVCqL6UGIwxQfISRzP9UKntQLBRd7QDXf",
-	"ADFkjLwQOWwuHGzOl4kbmxCguvxgbk+7cq2eDZ+/7NFBHaQTsa9oIATeB1QUWJiz650RXojk2bksCpnc",
-	"7dZO71qqqiPm/nyY6tjPh/CnV7Of9TEVjgurA3/mwfPMkP3Hhtx6EkIN0rI5V0tMmgNerCkNKGVoST/1",
-	"sXugs5M9vmb1KHAJf9mynP3bAsRWO2uH3bePtoBTXo6nUyOmGFpT9VwYyKgUBbX1WelRfP0GQT0Kp9Ot",
-	"tpyA+8/Xr6Q/cRROASyRU1PxCcS7qOQ9zWukeu13bxFaDaQhcN/kjWxeW4/jj/luQWyFYNJUXgjV1qDW",
-	"zfKksaItyayQmYo1VHhr4Z6GeXZmnfo4xsHm7mFbeSGM39zQRh8DJ6jcRd/IBfYwCXR7Us6jRWhBYlVu",
-	"SuJrRa0cYhAl+4ZkrfsWwnO8LAU3jKslgiBI39cBzr1jRb/uvpotuo4C/8dOvq5+7rO9stEGFbfw0Y/k",
-	"vgdvcvrww7Tx8G43V9rR0q13uo7jf5VQ3OkJfZIN6Nm07t8pnTzFnaixyV6bO/6Uhtoj1eAQm7LNaQ13",
-	"qTK/CvsSTpM++XLZdPFdUr2tsBagnWvrlPoRB1BOb1im4JxV2L8nlpVGTOTXtezvwXA4jJvcJwGcHgYP",
-	"ciOBkIeEwY6OyJCRg3u1p8RtfPltJG7TsjZS8cPOs6r8wfa6FUk2FRHU0W/4j42p22+lHfvC/wZ5e8Ci",
-	"QKXA3Ray8M6pnDKonZlJV8gOYgNOeoQvk7THAcvFhRxDKbRxr8Fex4W01AxoxLtqNfyNSKowvGsI4mPJ",
-	"5LvyyMNF2c3Tgy/tzKp93s6A/PaRPw1fQq4tOPUB5SMnVVoY+oV9lWqaUXxbNBvokiMXc+54hSBdnbnh",
-	"NO5jbnhXbrg/GBV3dMcbtwUQMgwR0B8TlcH92aEw/Ciq/RDs8DZY9D1JA9+N5W7J+j4mM35r2vZ7vYAS",
-	"RsaRNlieMGWliZe0pmhfG4ncvuowfFQdbpwNrugaTl0N/dY9o7qMAqLLIxKAvaqpU10D84vldBacoU6G",
-	"aiXIB37I3vinwUWBj0jL/iOMBgFL94z0CK7OAU1/yTIA+88GLINEVm1YlhtdliKH7LFxbYxQmPOBLttn",
-	"Q9TmvXYDua8I7XaslpSP5gegtDc+IpU+Js8VLbgdp7qkZWxzUGEoF7z/lYbR2GgJtkKjnT5YNiF92rEd",
-	"6SthER+o3dkyWja8LZtuFc73BznFrkXbnSSVLg96e2f2Kaf8TncwhOCnbFIdJH89TF9KxFrUZbh8oyWk",
-	"OjlKayBm4t5dwrGiyyOKUXTxALygFYU7hK3knIegYOjNSyp0jDt7AAJgF1Q9xRUbHj77/4O+TV1D5nzp",
-	"bqUvPmi7h6c+jrJyDXtcl5jZl9QU+vS+5CPIfVtP8rtXl+h1bZe0VV2CFb4dsFFtZai0eeAXyK81BOOu",
-	"7o/cfGUaYnMmi5wV4kIUlD8GP15z7YEgrIyASiMLxraeREvdn1sjCIN2NlopJBmLpVtujF8er+d7Y4gm",
-	"tpqGjkBygknfmJONXXt8undHCvfaPX1t9MKKrqu6TotUceLZQclBtMNWHbKPcwkt2ibUnMhxQfyqQ0rW",
-	"ajWn9zrCEncq3ABb+x5IaVuwAQnuXsCTINn4Q3YqlBHiWm6pgZyTvuotoAM9sYAueCEYL4RxCgckKVlx",
-	"IYxXN9ixooKJQkJ2E1exTxb5mJVmpdGjQswxVQLeRrE2G7M65lLVTrdXObSg8l/P3I2sLNYgQizVg3NC",
-	"coLXBgCGKGiXMMQAi5TtDJRsJQD3M2SYKZ1Wd8GwpKBK4zM3pGIZFCQLe0gDdUARnfr93SfJ+zE65Bme",
-	"0m0GRnAGKb36KW8FMAevUi/qfD5kBTdTJ8WmRtcl8vyZLnLH/31KIZk97Bv84hvMy8FDDH3UoIgmDdBR",
-	"g38vabRZcwl7466sR4W0M2EGSdEOj8CcfozQBRVHhGw/guPBKf7iCNyWUJZsUSoNyM2aQ+5ljrmWxZLx",
-	"OeT6zwT7Blf+TajJVcmXK1vhdmEuuK1NyHCDXGZKPSS7D99UYJGEVj6WAyorXDRvVLZ6/n6G09vVq7N/",
-	"JRDn1XFfgOS8xMXuIw9b+fPXBqIZbuG5tOdEe+7052Kusbiyvf3ADvImaQvU61KnbYSuu6vZP5O57JHW",
-	"4jCbwtnJQu9SSPuisUe74RAmv718i7MmEVwKXTgewC7wnHHQG0caTtb7R8IbvkjPaa+NzOJIsfcFZXIj",
-	"A4x9p9qk2t0lqH1wre0c637Fxi5NZp3Ny5L7uqGB2bvK+jZnkBkKlgkAHnqAxGpmoLTcUcvxp3cbcNiv",
-	"u4FZwqpbw3N3iuKvP8QXl3cbYb5LXLWHj3x8yVsKLxbj2shqCdSZHMvBd//68vvgN3z0ZyuM/6DQU4nf",
-	"fnG/Nhfd/jjIcFE+gxuezVH5zPW4npPPrzbFwXcHR7yUR245C6mmRxfPwKShpayXYQhoeg5VOQLSjpjP",
-	"b39iGa8cmdFFossTzf5BRwuUrjz2tNNTTPgUF+7bZIAQblovfGnxtFpf6Ycmcgoo6SdMXvfBVlg5j5wT",
-	"ms1xhaSxhEFKo6eGz/FzcHEmo/jCgvVhTv7xnhqUQkFCxLBTOS0+QllhT61KR7imJTaBSUZCalwf5wPE",
-	"noK9AiBSFjzIOV+mG/J36djv8qC9sgiRgOP5wHk1jgeNsPVf/yJGbKb1uR2wkZG5XyN1ssIV5aKQbhdw",
-	"4WTmRbAsAgZe2krMGzTh/RhtCz/GNDjc4z8dv3n/52aiXEyNiy/E37TRcG0rPRfGx8c9LcCGACVRpwAq",
-	"WAKzAEuV3NxTuqNofwtFhOZXjqqKeioVbjPdRKg49viCvHJCtJLz9BA+XghjZN5KB+/1+Nz66lEQu6Rt",
-	"4gkEKnY6A6MkqwqHk+SyIVs3GRBe2jqYm3ylz4XC+g/gcrTv4EcdgQ+5+a4paDZr5xh/OnCKCDsXy5QS",
-	"HctdOUMo1usgZKjuYYWeetrz4NeLmQ67u5jxKn0lVAT9Dqx+rOdzrZ425O+uIvBVz6c/iGqmUQI+7yHP",
-	"TrX+wJW7wQev+szonbMwFC/wBy96abI/6YWTa/8vAAD//w==",
+	"7L0Lc+PIkT/4VSpoX4z9/7PZkvqtjY079Wvd635NS+3Z8MwcUQSKJEYgio0qSE2P+7tfVGbWA0ABBCXN",
+	"rG/vvLHTIgnUMysrn7/8dZLKzVaWotRqcvrrZMsrvhFaVPCJp8W8VqIq+UaYz5lQaZVvdS7LyenkYi2Y",
+	"/XU2mU5y8+WXWlS7yXSCr0zc29NJJb7UeSWyyamuajGdqHQtNtw0u8nLt6Jc6fXk9Hg60buteVPpKi9X",
+	"k2/fphNeZ7me8xT7bQ/jrGRyKypuPrI3L5mq0zXjiiX1NuNazFNZLvNVMmWyYkkhV3mZ9I2WumiMjX91",
+	"Yzs6eTg4PFl1R/eebwSTS6Zpscwo3ry035x9fMMuxW5gPLK64XCWWkSG86EsdqwS2yJPuRYZE6WucqHY",
+	"9VoqwRIlviQsV2xVCa5FNWOflWC5ZlqyVBaFSDUrxbV7ayuqXGZ5youifw4wkHAOS1ltuJ6cTvJSP344",
+	"mZr9zzf1ZnJ65OaTl1qsRBVMqJRZDw2aX5hec80qkYr8SmSwtobehNJ944L2brS0lVB1oeNjwd/6+qQ3",
+	"w17/WInl5HTyh/v+HN7HX9X9M9PdJ3zHd6/yMhU9O2s3hmtDZ7D0TK9zxXTef0axwegOmQN0z7w76V8O",
+	"zauViC2H+KpxW8xu4FMslaXmean6xkKN3Whf6lLnxZ6FWYilrMT+NcG2brAmaZGLUs/zzLwDLW+5XvuG",
+	"/e9DHDHSrixLYdjB/DIv+xqHn4baHaK2F7aHv5pWmn3GL4CQt7lnZ8ycg2uxYGspL79TzLxreEpyLRZz",
+	"851nv83R770nIqtSVyrGdc0QklJ81Qm74kXtRrmtxFUua8W2fNW799RoDw2ePD45fhilwkykUR51lmUK",
+	"el/moshYgs9lieGqgqdrthFK8ZUgJrzlu0LyjK25YpxdlvK6ZIu85NWOIQ32jZv6D8ediSUHXrXkhRJu",
+	"0AspC8FLGnXBdyKbL/MiemOcMfzFdI4nWW7zlMmSXa9zc9P64edFwRaCbetFkau1yKbsOtdrWWuW/JG6",
+	"uX/+6sWH9y/P7yczlvwhYZkUipVSsw3X6RrbVsg1FmKVl9ACS/7Ye2XTsHs26/GjRw8eTfcKGHYN7Mgj",
+	"y/ACzm1wdbtne8koOOm3G9xVngqQw5pnv9UfHf5xh/0lNPpZCX/ai3yTR9j4O/7VXM6srDcLI74sWSWv",
+	"FctLXIWBc4QNRsnx0dHUrATe+sdHR0eBEHAcFQIKmV6OYEPmMTMe8ZVvtgXIH9ttsbszhhOXQr43E2fS",
+	"XDRws5inkA/SjA3/40UBP6jREkm3e7mcF7nSohQ9TM/+avkuV/hVBuJvrhUzjTJeZmwrKz310vLmi9an",
+	"Ot2y46dPH9whi5bLHtEt3DZYsJ4ucVUO6fJLjIttK7HMv7rryh7nqVNhQGLKskooNWX5qpSmPZZyJWYs",
+	"+V8JcigjW5U7psVXPWPnmleaOFSenSZTlpjGThNQNaitU+DzSvAqXVsS4Rrvgj5K+LKHZXSnrDTXoo8z",
+	"4I+j5QBYmnN4B5uuBN8M3A94IeDvAUEpUSpZqfv/+74Wm23SOQ9mG67XshAMe5ixM1aIK1HgAuWKyVIw",
+	"teUpiA+VWNbK0PFCpLxWwj11bf7lJatLoVK+FRlL/ndinpKb/rM2fG08PHr2eD9jpoXZz5Rofg22tC14",
+	"qe/skNFQ5HKpYqI4iMB0TSskWK5ZIbjSyLDwxb7FomZvo8PRAId0Fzc+2NhrUQnG01RsjZr6++gzNMgh",
+	"PWJokL+5bqFFyUs9guDwwdY9mEKrEXrDpw+kOC23Y2WFG8gHJwfKB9/M4NVWlkqA4eq1rBZ5lgkwFxmd",
+	"U5RwLIwwkKdgKrr/i0Jr0jiu+JrnRV0J7Kt776a8KODWrQxDc1ItLwp5DVviTFSzybfp5L3Ur2WNstzv",
+	"MbxKKFlXaTAy8TVXGsbyCRnr7zcUMMuwa254+i8iBeHECCSl1Gtz5RrFJ13zciUyGOCFlO94uWsN0FzB",
+	"97cFz1tDa5NqdxBSso25xJc8L0TGwCSo2LKSGzy7dHHPWPJJ6Gp378ywnYQpvjOXjSjNfa6rHeMrnpcz",
+	"9qHIRMUqYdipMHMydJghl4XxobRgZvK55LVeyyr/R2e9bzydF5XIRKlzXijGK8E2uVJmFWXFritZrvDe",
+	"tTqaWWdDjmvBzaiT/7p3RuzrXtBQgsKjedBoFe6qtQzioEn/YEbxe1NXbjSUK17khoS+WR4DvMFMWKmX",
+	"1e5TDf06FvkrqWwKeEyuxUZNTn/81VqFTyeqXpj+FoaPpqLSsFnIKgOzz2Rbb7bHE2c+8fwU5eBJwVNx",
+	"nZer/+v4aGb+78Sw3rpAllgKdnLKfs1EuZsa9vFtArw2T0HBv7r/h8nUG9VtX99+xhbU5PRkOlFCqVyW",
+	"ZhqGj9KoYZVwaqhlw1Vdl+lapJciAyHdzPfn6eSaV2VeruDTt+lkWxnmpXNkrW6NOheQY/r0CN2Rsi7M",
+	"IVN4Uyq4DtoM3C13TKdZ5pXSLIHrIjEtKaGmTMkKLt2dl+XhorHtDBpWYSBvpVKmaxoMryq+M59pJfvn",
+	"Bw8EEoCucpH9GztyJhJYy++MSCx6puv3qL8b+0zQE21WT5vNjR5oOHww3KWFOUAbedXXgyWc/qav88Lw",
+	"oTIDW3ypi53Rr7KGYcf1lYkyFxmsGllT8nIV77lDp50hmK+x/SyHu8QyJWCAeeWoMmSSxPQbdntLQC3O",
+	"26UTf0x+Hf3Wt1DK+tGTwdSdq/Y+ulW3Q7MEGgyguz4/u47lwtyxZiQh4/uEfBJ4cZblpitefAwOOhkM",
+	"m4v8H/mVAK1MLlliGLxRea9EZeZgtd8Edj/hRTGnKSUNQRSvusnpJOBxs5/KSYfRBC3sN11vNrLE+U2a",
+	"piwSKI+NCLlPWIX1NYNtiJ57ZM8pzSfqDUJGAeLCrCvSIyffN7nPSlR+arTaMT1caVmJjNET1C3YfZAz",
+	"ga3ZkMd3isnrkp29eAssarZffeuhJeCgp7+2N845akVpmvyxcXHSSTfkmxdFQKi0KtPJ13vmvXtXHC45",
+	"cwtNTEfnQSPm80fXkPn0AzT2LbiY2wv02lA0yxv2nw3fsUshtmAZw+spNDBYvsAysRVlppgsGS+Z+KrN",
+	"BVywBU8vRZmZJZZoDy3FV40SpSEobv67hEsdOwyIwNngWz6jDo0EYsSvkZetca3zHooUfWRJrNJwYMVy",
+	"PWOvNlu9M8tTSnzA27sytA7OeFrMSwnfJ8GrMcImkSXWe8jeWOhT6D0hVuHtEspK3jNf3lOX+fae3CIb",
+	"u7eVhnYrFLvaLJfsiaF13q/w1IcA4AxoGT1Z9TPWT7TezcNgNr/PVGsYqXWjaLsv4PbokRqGOY1pzDBn",
+	"07B3vaRyszH8ZBY1KYQrA0OlToaneQ7KZHckP6yNkIJcL5UbAffrKR24WmnQkDdC84xrPnWi0nfK8aKp",
+	"pYhFnRf6Xl5Sa+YwoaPfzos73mW5DHUxmU7ML5PpBNqYNzZtiMmYmanXldy8cA25r15ji/D5uWn2TQnc",
+	"xq/J3zxjDu66xc7c/WUJVAYbMTmdvDKMGN06bCW0Au5jODLe9DOagb+FvWwPtqHTycnRyeN7Rw/uHZ1c",
+	"HD07fXB0enT090lwOZx0b9MewlHkJUhMy8mU1WUmSIhFFZBrJq5QcCozb/+qFaz9GMvVFFahSytGDc+Q",
+	"zaK6H2UAbtkiLI5WKUKGem0thfY6rISuq5JiQ0qUFqX5kFeN21DN2BsIWSjBEFFK0mRjjHucpnDIWQYj",
+	"I/nWrEULpK2V0HO8oOam0bmVurprNpYvWmL6deQmBpJHREIIGYl9knqA/fcb6eVX3L5hVkPHKiJmOJH7",
+	"AJUvPKj7ZHNsdnh0qm1AkKUCD5wOdX40I2T5CiTuyaP0eHkkHvNniwfZkycPjfrfYxk4njT0euK6AaML",
+	"Drw3Afxob53jqZO1wRAJwvbU6FqqXkzZjz+BReH/qO//4afJz99mk29T++bJNCalg50hMopDOvmpbMn9",
+	"4ST2mR6C1e07887LaiPCQAcUGVvzK+Q1wPHaBzM41ELzVZxXvrrgKzRxGYb9pZZaqCl698oMmOib5b13",
+	"IB7d5lg6DXcUYRvFNyTIIYPGgScl1pZyV/+4NkhUGKEmEddTu1Jz56cNdZQhjhQRr7gWSlv2T2qQk/6B",
+	"dJHBiyv4KyOaYOdmM3MN+7ngyrNacpx1L6uAq4c2geaYPnmjEa8EA9skW9SabSu54ItixzIJZotMoksT",
+	"ryY0GLONIIfOTQ0NuA3TkDeb/YgaE5AAp+F528MGz7bbIkcNpXVk0Y4/rI0pSwLoTysqwbMdhnM0NvFG",
+	"55UICTuwHsR+ieMGxzQekUp7DWwHQpCrDQkfvuu7OuBGOc3LlbeNDbX3ER8Gg9l4Iebf/OnB2ZGGnFdD",
+	"Zs4DTuj+83RD0vcUb4lxkOiba7mH7l9Ai22ZP2AacAkfJPnf6jLtXJnNsbR34c2SbSuhRKmnAWUG0Ras",
+	"LguhFErSFLPR3bYh41FDgN8TynuA5Bq9S85sTIPRgs0WT/dcKgz18E0ODqOH7F3+fL+aHNePzdgN37rH",
+	"lRlJcF7NL6apVLvhBz9/kkWx4OnlXktsL4GdBMfs+P8rBDDIWAILKGp9TMsZ+8Hc3kdTbwY1LMyfQEsU",
+	"5NbdbxON8Zg4u9D5lXjOy4ilNC7IIs0ueAlO8hRyMbIZO1uYjUIujP7YuoTw4Nsr4tSH7TcqbTXeijDh",
+	"LFdkSBvSyHFevFCScRQaMLmELHDWS9OjbwuuenrHL4Zvvue8vDCPgT8pGuMTLjGOFMVD8XWbV3jJjVSW",
+	"eVGLeORMg5eYX+3Tbn7NtSb1OVjeHiqT1QUtQnNSf6EQFIxRAZrKwdO/zEV2auRcsyPZJi/Jg2N4QSXr",
+	"1ZolMs/SZMoWO/NMwrf5/FLsMJcK36O4lnLF1E5psaEkp9ImBehKFkzJ9FJo9qck1UXy5xk7a8ReQHIA",
+	"L2W528iavEVk0gP/yHRiRjGZTqh7c5Prwny274w08MEafcYm4e8P2C78fbbN/wptw6cX0AH+4Hsx62zW",
+	"6TO5bZqnuZLFXhL8JEmt4jEd4XUlBMWWvtHW/CSWS5Fqu6Smk72G8iDqC0yPw0QY5uhJMHPC6KJUZmd/",
+	"e3uMW8eYwioLoeaq3m7Byd/PT8zh3CEzF+VSVqnACCw1Y2+WRpuaYshtAuSdsJSXbCEYVypflQ0vd5gS",
+	"0bUCdYcUXR0koc7K7OOcouSLos+/Q6xnH6+6FLub8ir0OwWhqZXcmOWtVezpuDOGNm0c+beXOLMxgW3G",
+	"ZxeGGu9f83ORVhj42lx55b53S7HlSl3LKtt7LOjd/k5vfwaQXv4HHYA6y/UrTLW79eLYtqILVEYVgBeQ",
+	"ueXDcMRXjRkqVnYiJloYJcGmrtyJV3HAWOznMeAp7wqxYU5zO3fZn9VGjnPsuN4qLZm9Nvd847KestxF",
+	"73sPkZEpIAqqFXMcu31oTPMxEpuXasxrGJcZ0WI+2phNl94Bos7UyChBciI5nDmrzLFRgm0r+XVniQLs",
+	"whuervNSMLWGJCftKMfSVFOkuY39qCdDO4hiFBlmL6IzlyFDUmzD1WWgDyxhSpkohCZ1zI1gcjr5Rcly",
+	"9olfv0PH3SHj2+bx0RnqcLsOK52dsuTqBIKBHpj/Wj8GJsIY7nQrg/h/r+8Sovp7FE3ILXVx/1Z/Ht4v",
+	"vLArActXylLc3Zalso75RgJTntiiokcUpmyCdq4gRXrHVL3Z8Cr/h7lBGgSm8nJVNLLqWzrx+GGKqorx",
+	"pB/WaPRFrmi5jkSNBWMFb0NFS1ld8yoT2XzZmzL8X/de26fMX4mNk7ZGZJz8lGI2cgylvxIVqFK3GVwe",
+	"ueM/l/mXWgRsGXYoKvzfBhyh01gLAyRqlPp1j30A+t5yvYaTB4kfzLcbdBuYz8atFNlnh20MSMu5Ykqy",
+	"Ja9saByIQrIEm49NOWyJP+MHUglsdcxIUk7BMIxD0Fi9vW3XhEAxGj5iepB6qkQkh/KjVEAJ1qgqq8xx",
+	"FRvN75jG9TovRHMvaOcarNemj92Yl/ShT/xgLygOZiW8GL1kgvFsRSGv596KcPtIih5Tns1K4FVlTiDY",
+	"U9APKdNLjDz1BDkyGayjQdGTFN9moWMCWSsIbiMC6pVXP/VAnCTIhhOK6QpST0g8gvQncOPlpaqXyzyF",
+	"sEeWkKmS3iQWvxArXk7BC2odS+aobrfI9wux1A1/Ld20OTAzQ35ZK3jb2o3kpVlIuEBAqTSDhihpGMRY",
+	"c5FZiQ+mJfjrtW0OPr20bcKnz7bhb9PJc55eLvOiaHmFaDSnkNmm07X5+9EJhBfbtE3z8RisgPgzhnkd",
+	"n9w7enZx/OT0xIZ5VfJaTU6Pnzw4mlKyY/Do8cWReY4epbzgSVWXJU4UkxyDDFQyhboWTh5fHD21LXT8",
+	"CXvu7gVNnm7v6P1iV6KTPWjls0ZQJMxgA8pbBYbKUDoYw0u+TSdG35svKXMorm3BFrj0KJilwxRAf4dN",
+	"obLGdxC2RGa4YYKjSaLTdbvdO19okR6DHl9/+vCOpQVvC6r9M+zL/A1yvxRbCMxGdAm/6J1eCFEaVSgV",
+	"So1e0i23SYNdQuCMyM2TQ67YNc91M78jsB1Zko+N3zA2vxdK+7HaqYG5FFU2RHmRK9AGF0Jfm8klcEoo",
+	"MwHoPRmvAOBp64RzYGc2MedLLWrD2I34bJjXFV3/Ki8v1cgldcnR48blUv4t0/NnPJMQyUsHbRy3s2zr",
+	"k2vFfvMSW7MfiQ/+/M3zkv3J73RqDOPmmYobsK1L5gYXoEM4wAFNXQ64zbV2Kez2NAbXA2xw7Cq0M/4I",
+	"MGctfr6H8R7GVYeObyGvDfuhFH12IeG+M5pvoCKlvEyF+dueuCnbcoXeTaL+qSV9PAbYXhKlzWF/7oF0",
+	"2uNquwDRMHNwOrDGUya+mss+vxIz1uSPvBL+1vdxPAowOOSyefuYh9EanpdpUWcttnYAYTXoaI/X3938",
+	"QDtlb1DULcJ1WsPbH6xifZ4BnwhTHwLfT76dWwvbzwOScGNvn/O7iMy1/vHRdl7IuEdbrwWQ+Q1NvdOJ",
+	"lpoXQ3aVBS8xOagooLNoOFSPYR0bj+5dlWerSE7Jf3+Eap8PSAmtbbjWoCceZnZun27ElcZSSuBwwztG",
+	"ksjEMi9FNgOHdHJqtKkEIxjm+FAyY8kyL0RyaqQzbpNM0Epek1kd001EeZVXsrQC5rLgKzVjybaoV3mJ",
+	"7wN7gs+tFpAvodqy5oqsDKEewre5T0fBNsZexzCR15XcnH18M5kGnykVxX/xkdrtZDrhuXahn25z+mnt",
+	"PNi/PsNPGMPz+MHTh9MxpiDcl84eXIqdchk9BNC3zL+yBJ+fvT9792pmdpM4U9JEIUAjE/rz8BfK8TCU",
+	"/r/gfwkG9BphFLaLTLY8vYTEPxIYqY2pD3cSzqWANl3VSmJ1zojJul7M6IdZKjenx0+fPpg4c6N5wiIh",
+	"/WEC976W8ytzmMAIcfWolfE7O57ZfP9Ubja8zMyLoEd8DTfi0fFJ/zYG7XXZxxepYkkcvUl7DgHQgXnS",
+	"UXRpnZBKYwMUxEZq84i8RGy8PREwlGZnBtVPlxeUq9ycSBwI56xEcBPQP3CgFliRKKUS24KnQjFOtnlG",
+	"Vvg742cdV3LfyWsJEMjwG9P2ppgeRTxiDNZ9gckQ66j8RjY2i/GylHWZIgsbnwcvL/u8WI3GLUxS0yE3",
+	"wgMNxhycVD+FfAZHaCwC4L91B28tHfkGb5is9LxWuwt7sFuxobsooXziGuRxpkQqy5bkLOtFEYjNmDwP",
+	"7Imk9btq7xAsTi23TTzO7kFe8z7TT+Pl7xSDR23LdlZTtN4fGUZ3PHIGjp2O44BuAae0MYO7eXvCcnRx",
+	"c9rCjYjFNVzO4ybxT4AKgiYdLRlPL0t5XQjDpB2QrMsB5iu3D7LIjBJcl8EbzvwThsQScjlEfm/yosiR",
+	"6FTX/QreO7YRXNUVGBhHbuuYMASLrxlxhxDyANrgihwvHu+YOH52MjuancyemAv+wcNo+MQqdut11gpN",
+	"Un5R85LZtRg30VvBEmQVmPEHrJ70BEVW5MquDKjcoL8QOgq6CUYa0WLID65Lh0x8ODvKy2WRr9Z6oHXY",
+	"6EWtwSm8Ezqk7h5AnQ3/Ood96sfSg59ZARJ3HxHDtR7voRceQtZDc3HO4sP5thFwUxlRlz/SL3A6bPbA",
+	"wQfk3fcXF+zR7Ch2MnqW0uvpzTPRk7QED817Lsfz/B/uoLVaMycM3mptE21hrpjYbPVuJCHjKOCNeYyo",
+	"z/EsM7BMRbqZMjC4KpbWVWUGU3HtrSOk52Asl1pXeXnZds32bzEOTZbzLFeXByy3N+TJkpl3wSHfJWqw",
+	"3jVF8s7CVCTttQCKKnmt1439gYvAMQBPzey9WHGdX4nOLh26HJUgXjicReeesjYFME1pYe6psta9SGFx",
+	"yFTnW6bj4jMoZMWuwZrhT89Ih0IbPywCw9VbDKZJ8TQoimAPi8QMy0KhadICtQTgLG1kLDzvAXP29w7c",
+	"BMjlGjvUL8acpXF1uS9IM1nwMsFMFp+boYLpqxlLRJnN6RoLnuUVVgTIqxhHssajyzw1ms+CYyi0a6hr",
+	"QQov6x7Nz2HyGaFLM8N53yzx3sWyBLnyqWDJF3ISgF8lgQMJiNj7VMMN//oGf0TQ1raqKL5uncwQiVWK",
+	"IwiCmR/xsw1zoybMTJY5XkvD/oreK/BLjKtCP1p81RA9mpcswb4baGZ7IbnDXKWYZmx+C8LIKD6JEswp",
+	"A2tf4ZPphOS5BtLZ4y7S2UtrbgMUnQUve4VB5wCyAGgPjh89eDwGBM15Iw+BFg+PvotNcTSy76iCX7Kb",
+	"bEHfdofYF3fQA1yZAkyhkeUAFhEc1Ia5GnlLlivItMhVj9hViKUe05O6zEEIbmKOYbRQxUsma3Ru5Rsx",
+	"Y58gerPxDIUlb0b4G/qcwvHFDVCB2yAc2d59flVVsnphHoS4SwI6joi/FOG6V0emwiYbFxGLjfZP4qXQ",
+	"HL2OvCg+LAEUZT9lAgJKi/tT2MKcsG4jxR/kOTvxIoaDlKQ70Mk8tiX28fPzT6/exukG5EeS90YIifg4",
+	"ifIjnk/NxJZQ+yvC+2pYxFaJhOCVOD6T0fjm4Ibt0QRFkV8JCpQcMUbIX9rFWDNqg/g7A4/UFS9CVtaS",
+	"u63+2J8X1T+KSyG23Ay8O5C/CrG9B7/FBuGRRlC4znIFSUw9fCKo5tGMTjzV6fYUYYCOrE8hdt/OQ800",
+	"csRkXWrw30WvwK1Rw/ZA6oRLCWGc9pV4ki49Oj80nKXeisriYXZbvc6LYt6HKogViXDToQqRiwuK6ss9",
+	"xv5/NG+OXhHV03tj/dozDym/tVPTLlvpsrKfHTN7na9c4Brd8k70tcKi/Yzs0UvBzhS3XyD2K4Hdfqgy",
+	"a321vYbyeSyc4DcYxbl2zMqOghdF6GOFT7Ik+EJSewZavLXp1F0Wv19aWn8QwoX5ul2d6c5DERoIu79R",
+	"QAJ7g7jtqGig597KOQuZ7W4TseBAbob29W2uNGHstBYIX48vDNW9iyiOfYbikClRtaiOZ9wVanC4Zb7C",
+	"XhydgWfzQmibttHSAATPGP2K1OaqVDWSfCCUgYBrQ4T/+OW138brAyQLqfQUYYjxmmuIvGh7ueaKLeui",
+	"GHlF94QiQ8irVJoQyDGW1+paG74Lgl4roWRxJTK0OUfXFd6ecz3+IvOO/056P7jRVdu3ZONIyFlt3z/M",
+	"CTto9765NdcWnDugcOR0UkTFSzcaMnkEaXM0c0CeBwtFKUHy8MlLQENAqBj6V4prgJkYLc/1hiz1G8jB",
+	"jTJgeYv6WWyOx3iz27AhHuZ88Lb1+RRchH1lEyOdekLTAAV3rPtipKVcqoDYXddTby8ft4WWikfqEYqE",
+	"2jGPjjJeWDIn+0XEYHqAR78RorPPA0ulHSmgy9YJpJhnK3OFm0GzD9YslMYKfBGFMJDHHM9qT2rwyttv",
+	"MR21nn8T1QKoSaq4dg1mq0aMVLuW3HEDtf9kn0VwAJ3chjpJxjM4DZBYLdr2uGjgW9yiNbiEfyX+2h0I",
+	"FN5JjOCRYC28Auq/siy4ymfMiCxwoTjpQFkcSbjm8kZaFPLZyXRiS/FipPylhTkfF5poxvzctmQ+/CAW",
+	"f8HGzKdzbND8CSCiP4fzDaT5hi2dX/Md5YZR2BDBCQHKFVjfjBY9dRk6br4UxlcJXe3ycjUDo3WZLUxz",
+	"jXukqksV3ja2SEl+JVRDEPOmHCiZOWMJFUWxaW+ua/K+ojXQym8CYT2VNoromqshE79P2bARUfDBrAac",
+	"cHtiaUpwoGEoI7fKrbvP6nBfvQh79Gcauw42zI4h3EMajG/ejircazjX3a02s0ogzQ9utywvV5gC6Nbd",
+	"XEe4fLh0M5Zs62olkobzpLOuZp+U0AmrS5CejQYkeFXkEH0G/GzKlPROhabEjXBkphmjSiQgjaiooEYU",
+	"Cp5oim6zRPgLrihBi7cO62tZMSRISAsCKA3fC5Y5quS1EdA9SN21C4A2L5GzwGZILnleKIIx5GAOrt1c",
+	"ydFKbAOJvkF81oZh2oPCHNUKQcio2ONlbr7mGSTMm+sBTRrBJ/NbyJfpgcZXo6G5clme04jsJxgXfvhI",
+	"o7PWaRwjPYgjxQ9nWfbaDZAcBaJof3WWZefNgbtHG983CPr2hgOnLN4i5son3UYySyy4UQ/i0X6XUujh",
+	"7Ty9ryJqD6qYG0BsPkY1fQsn5EB8RCtwGz0SsqGCwzZe+l5WcnNote+9CFqP/vr9ybsn//XD8wd/f/nw",
+	"Lxdn0XfKbUzwf23BNi6nAVc4Zn/Nn7uxUIH4ANn4O8WgPZCpn3MlHj9sLIGRCm+KGwG+SdVmZz3IETCy",
+	"wTTU75SdgIvzA33AfDDMjyv2n+cf3jtrkJ0PXf1VXaac3L+PH5plGTVRki3Hi4jefeu3tRsxbQtYhgR5",
+	"ipU/faHHqHMYxfL5KAq/dkLEAVmrwlZBipet2E95vkrQtpJZndpke3kdj7DN/yGGw6UMQzSytN//UAE8",
+	"SEovZMoLqhpEhAJBT2jGKomiCIC71+QfxaEj+IRQeZrTJwLnDFMW3EJ74qelGOZ1LyxST9u5ugfAJxQo",
+	"AsuIkX5zEegr2QirL3Y2PM5zUYie+JdXOYgySZ4pKnheFM38nGbGDISm/NjljT/HKr/FCZeiW9xdG4Zh",
+	"PJweGo7ybXDmt77sg4vtd05sHJOxmLUswq5uxp24C16KVGYi+9h3H5yxRV5ywATCu8xx/fMtry63Rb1C",
+	"SkrlqjRM1CKmwNnDqwDCSRf1svHTdworK1gwmnJHErftCIhemf5ePP/wybtpxVeeakAHEmzDtwA2YfYK",
+	"++LKZiN/5Oll71soiZuJQCh6fiVKgKCDaCJr74baw1teKbPylazLjBW8WqEzeUXoSCFwiOX36QIQXbBe",
+	"7uTXnyb6p8npyfHs0beDYTqC1fAxLhlu2i0xtjaxKy1RdluTKUu2tHPmbzMpZB8btdry9DIOovHLQCwV",
+	"VOiTS5ao7WK+MZwwVaZpPIhznJbty34Mu7Tf3WbmCvZLxa9VR9SA1M/o2Q6OUrAzo6tD0Ek7p+7bnOYA",
+	"RHVe1GPGj+SNRx09e9oh4cklKq64CYTHB9hG0ejP8YOjOg1xglZyQwNAnZdQfuAylPVCL+viznA+icAH",
+	"eN55HyHQD8B88+VSQFC2Z3dEuEHVEAdKCdFfk7EV3czTSvPN1iFwYMcQ8Ilsi8rfTkMfzE7wip0cHR0B",
+	"63P4CuDO4EXLZxWigFp4FnryQIz0mHt0DInhpPaSWMcmqyeu4/gmFnwnspcoRLUgPzL77cmjow7Hzfwr",
+	"/XcuPDKYftAO2qNWB8b6zgfR3UB7Rog0TM0cv3VZLca0nReFuVhc2s3vrJbHtdsQnMZruWtZZA1r3+EK",
+	"rr1UA5W1oa5yjX5pVFtJn5UMEzFKxsGQzIpc6RmDOoCJ+Xue4TbPqXmVUJq7rb36W+i+/brj76rmaQzs",
+	"CuHABmlrXKIlTKGjvgFnyGrnYNt/4trF/+i+/hFPXhz5h45O48dn/kck+4m53LO6ACDEgdKAsLHHfr+o",
+	"Ugxu0YlbWcPvroS6/+R+WkgloIof3QBY75+UhW7xmEMVngY/iig9rtfYmVThoQwc05m8xvJtmMVPESks",
+	"5aWRW80RYXREGox1fOjEXl0JMKPychU4scv2SF2hwYP1J78scZJDiIWMUtMjbH67jZ8ecGggLCcCIuNl",
+	"iWfp06vzC0ByvnpgES5sHYEwajLXtNC3kd7StczTPkgCAOG0SNeKgo9EWW8QqrugEPuR2zl+UC6cMDYo",
+	"+rGnflQXR6aVw/vu+U0K6Fxi7YgWSOmGf50bJUXoOTGubgRJla9i8T8eOwdlJ3PXK6FP/fQ6GDhTQMDB",
+	"+i6aVXUJ0p0DP0cczqmFw5GVQy31oya0m+4or0RV5VkmehQ5LxTjaF0gPQ4SoWQbYD0cBuu8cjRYkhOx",
+	"N6F67nGtRdUzkEux8yGLgBSyhmA4NaUTsYbSN+acgMUa+VJyKXYJE19qXhDsGnUCNjHOtNhsC67R70yJ",
+	"cTDU5uoR8M0fQZy1EYQ3P3q9aMmxFUfHKL8UyhadIUcpGKEqAQ7DaSOYui+WmrCO4nISEg/0Jq9Lz3ca",
+	"CyE2X77O8WbDIrM3Vcx7gKUAf+4rTzXDJ6ZM1ekaqhpRHbAyYzaB8sbAYdGCTCDa7LbCZph1eUolYGPS",
+	"NnEYKaqHCbiKU30w9XlJuzpjNiEM9eUWUgIKpqYbFZPceoQrrMvUqmdleaxjUU0mOOa+64k2vi00uS0R",
+	"Z9VJoklz9J3XoMNSSnPqgeNhJCuWh4XhJLeBND9UzGpJBDf3Jb+ESpTxala8WMkq1+tNf0GxEHprzY0Q",
+	"7g9Rotb85NFjtLMt0mq31XHLXj+WXJgQ0p+ZAtVLFjszFor5wDLpvSWeb2j5IV+2X5bhBX2dF+KVNcI2",
+	"VxZLbN8qH45yHezzI4fSrVae4QDAZD6ni1vQo66M+JNgYJP2voPbDVWKxjPAQs0pOsYA7H9jpdQgREP9",
+	"uQ1VERpQPg5ONBRujrGwPnCjT4+OjnA86gALa3dPY7pN796N0DD8kPb67FqJkFaHoMkPU8IbWPYWFeDJ",
+	"nZw+PD45OsJYhsnji5c//OeDv35/8m5PcXpAUgMB4wgjhraEcW6Bx03rFngcqyUc+T0/wsziwaLvezwZ",
+	"SEm9cOPjmbBdhhizA5eNXLIEBp4482xe+bNg3o8bOGK1PV55bzXLqp25aW5e2MMGNuJa9ABsu40aM0FC",
+	"yANVzGLpGUbbA1Fh932AwMNWlA0s4TtWl1SVeTYcme2yzdYivQTG0aSsGPD1dGJhkUdGofkz8sJ147/7",
+	"i+vQf3fuuvbfEV62/8JVDgjadwP75k/GmJ3B2EiLxBCzpu1hNbQBEluZNtA3bTa6zav4Tepxh2EWNobd",
+	"cjFLSSHBuqPpFioYxhh+dwee/BYDvQuJy0d+27TGIGIuUsuEe1azEIUsV2YTTxl36CrsTyTEJrzW67n9",
+	"Ovkzqsqps503n8Pv8yz5c7vwKo3F53eOO0R+iur57rNvp/E9WvLfvAT69798DOIXgysKZcTJtt5sj8N4",
+	"wtNJKqtKpPreWlZKdN3gLpJxKHBxuj9scvj1u5FUvXuOLxCGpc19Kco41woMHyOgM/cGYDbRKwN9IFK1",
+	"3P96Hk64u08Lnl6KEgF73IPWIHGT/RnMDe9BPXav3NGcB6z9XlOaoNZjc3UsyRrxGA/dvJA8MwM17d+h",
+	"5d3N4V8WQ701/6GDQrZ0Q/Yg5cCdr7D+pML67AouLIWHqqda+Nir0FVfuYHpvjmrGMd/VWYOfqEDVCy3",
+	"omQWAwLEwaD+eW82sTcI7cOH8LWtehfc3QwpL21qixMKgksHL5EoGEiw5t0K1BbLgomv2twFxZCY24vJ",
+	"ENgFe5tpMwIUMaze7kyp/0DxLFY8PNg1p1j2VbixADyoeLC3XPt0aQV5xjzLmNHXKOukEuYWL314SinY",
+	"YodAl5rrWs1+Kn8q/8lMr+yf7By+Y/9k7wSHWjr//Kn8571799z/m2cTq7vTcBL2T/bw6Ij9k51Zq5+L",
+	"9jA7SI/PGL5NQ5mDnOBevbAFNCHvDtHBZOXL99k2t6IofMYo+XFs03ZgrnxTs/3z798GlZ1csrvhbXkh",
+	"/Ph8GDW+f0zvh6XHjEgczPG6kuXKtrCU1QJ8Dvj6A/s61If9Dmsl++5hDhiTZavv2oZKqecAOoQNPaSG",
+	"KEjFtYCQUK3ldY2F7+bKH3xyB/iSvxT0wjXUULTtbYRey2xuhkKrjQ0+osFAvUXTFtY5hOON7yjbBC/M",
+	"zbebwzgVvv4s3HMMua+V8BtpREn/5Bnl1NmZi60oMw8qIEv3prwSVcG3was2u5J+US5BD+v2fKfoAduC",
+	"GevcTCZso+t9Q95EUi0Wh0CFGMcI3iyUrBZ1XmiWu11VmhdiTsZg3wkadt3XFFMOdQyNKhaYfW0N0KBO",
+	"mEM2xS4g4HS+yRVcMeFEFnVx6cqZQRyoy1eMIZKVLLHQaEl7OymPsLtLaBKY+so4sqIClBBfi6/Z1gpp",
+	"dF7fyLnciIXMdkwUSgQRMua58J15IS3rsbQEhQ2vubIcEZM9VKNBLeWl2RcMNgO/WkYoTY6NALLtnNDX",
+	"wsWDH0ybX2qpObuGQNaFYOJrKkTmG6i3q4pnYm5vhrANnxbKXVgBHLqCG3kDzJiC67oSfrbmtrdZH2Fb",
+	"SH3fKaZEdeUyQ2zCqbwEbgOvz4ArpSLxPko4Op7o260HJaFpTSnrBLMdcKcxPcE2sgVsHXSPzKk6nWnv",
+	"+MSQt8NcAev8m+W997IU9iui6I1wfExLOYcQZWzCMlE4erlRQyVGMLd5P5RgMa+cnISvGA5FBs+ggw0v",
+	"d/YaQ8Z08swySgurbd40RGJ6BMNIWJlc+e5RQjCNPPI3mq3SYm9sy9fnX2pZ1Rt82s5tIzTPuOY2zGRh",
+	"aztnDBJiAChzZrgRfAv3Paasan4pnKMtYIQgITY7cUNy87HznwZeYiOZVZDdYRksk7W2aS+KLwFJHSs7",
+	"e74mt1tiCLY/SnBGhNsaXEcQWxNctlc8L/gCNw1fo0Nizq6ojJIR1o5AiiyFyJS/AUl4h1YDg0JLUPHF",
+	"OOe2/FRbYIBHGmlU7jLHehB4HwctufsTLOTtuxKcN+HtB52ay22CwQkF32KaD945aJ7y18OE6ms7Xh40",
+	"6PO4kYfSH8AYzd8hFzMDbjEl6PYXi3IbObugcdAhDNbKhlq0jw884sRkR+I2pRxHGuy3XQDUYszYQzY3",
+	"Otc8E29wYJ/cJpsvqTjqe9zn4LHzYKvxwcZ2m69eB1tuPr+X+jXtetD0h2DjzdfvYPPfS33mtt58fYa7",
+	"9cruPg7ls7LD+uCIwHz6JHj2AenAfDw3tPA3RwrmK0jieuepIegjzLfPxFtLFPbDW+lW562hjU+ONGBW",
+	"SB6fPHXgeByFmI8fAypxBmbzw4WUb4lOgrWmqlH0wDte7j55YsHnHMHgQn9vaQZn7+iGdiqgHbd2ln5w",
+	"mqu8dGP+2ehUV/FiEV6x7eqvMcNFuxyoTBHiPD2kqv8upthJJsosWqKmCXY3mU7wTjenS+hrWV2aIwRU",
+	"KKthfOaeYgqU9zcMsgtezOEVQUenX5IgXIcwlK5EdUiU/hgEKNhZi/7Uq8v3ISKfseCzL7UP4kwj/OXS",
+	"A29CWIa5Da8iwUGur3na6z7DMgLUDajpN41OrhrlsRrymaxslYt4xdMg135E2gIZNAgMKIRd7M/k9DsT",
+	"+tACSHUPXY63DL8U5ZxW9TIntlUhGPAc7oXgMwVfB9+4kmANwCELjAmnK3o8YJy3dtQgh/mXNYH2QPm7",
+	"GscQ8YjhueaU7iwgDWYzF3KFZacxvP6mpeJ7XVOvvm4LXvIeSCdANVP77LaQL12xldCqmS4E4dtkcCx3",
+	"1uQIQmO+ZKX070KQ6lak+TJv1lLcAa5VKQnAqgIRRtVVHOrTtqdG432jCrkSuicLpOGVFtvxVHmuxXav",
+	"yxCbnLqFDmcQ263Xvpr5LcNmbgrCHR2VQ6ptJ0cNhz73BoHVZa6brKsuCXd3jvGKrlyWLfI1nYTRjBHi",
+	"iDuMoKf98Yn/Ucl6GzkfqxbUcS80H14W0cmubNv9CUvwCByn5I8ACZFYyIO6NBPJ8Il4IXphxtBT2YPw",
+	"c+O/7UcoJLwj6BwgtKCruwcuJMwnG5De6o+qtFHIBAboNPDsxlSU2TvKFv3grrmN9escgBLjtHrp6dYX",
+	"H1LlUG7LrVP6/5IrLRGXvTlSBD0bP1biEZHBxpP+utKtC5sfJ8FueHU5fnjveHUZG5wSVX7ALM/x8VhD",
+	"5jroLee0EPpaiJLpa0oPGBMVCAtHLU/dhrgx2yWIbiukNgzUhhwBnzmCb2EGxXdqgD3BL/Mx6gaOGWje",
+	"Kh2XURzFhPIHMipnQ3liGEXVQHaTSzCs+XxSlpQAE5AHWHMNe6tLfGlrhrZPBEMz/cHWVIJvPM6frLp5",
+	"hkPGFZzyC9sHfvzke8IvXrr+8PO57ZVeD/rGb97DCL6RhWqfXx43EcySth4KxKJww2bN3evh9XINmg/A",
+	"vVpTeCTtOfAch/VDD8DzbauSLszJoUt5VyZuwjQAcLQJTNbOaatIelRHTncLzNrM9s1LlpdKCz4i47SJ",
+	"2xoQ+NTdGlZ2Cap/2r3oP649QsghZ5ZSmoakY3rEZqi0T25YLONmhza+hz40VjsY1LD20iFLblfXznbP",
+	"ksbRWF3vlhnASgBJFUVTh4DA4FLkFFmhRclLzUrwT/pKHDP2CiAMOuRomFSc04BfVismr0u/EU3WA9c3",
+	"dDhplP24PfOBtfmwfOG6oS8ubG/0+V3YKX3nWJBtJBgCfeWY0F9k/EyTGvyLrKuSF1MPCeGrb9gCJcqv",
+	"YbMwI+bKt1Wl7SFXuhneC7ndxS71tYwZ5uJQA+AhVMRRN+aXa2duyGqzDeBuLjoFsg82OOQ9SAUeQMEM",
+	"wHE/TGSEMQEsRCahYDek/SnGWSmu6VeoU0bk+eZl9DqX12UsIDK+JClU7c38kKIIcz3YweCZKleEzgv9",
+	"ttd4xpJMXpfJqeHs0C09APC+MFFsoX3mNL80+5FrsDTaZwEKuP3oRl7ho8oTI6lF5B7CfPEpObw9pgGs",
+	"aa5C6DaH0Ypzg9D2a4ApoLHaP0e7Zwz1nrvWzKeX2KL588y36j6S1V6LahOnok98qZn52Zc8CmeDzkBM",
+	"QW9Bf/RfS5CiPvev7RNINuTThXIAttIpnmuMmcg1U2tZF9mIaFmwpSLd0rx9hHpnYFPLPuJ3CrGKbvJX",
+	"rFKKv3MLuYJAEzP+xS6gkVRudxDBItY5QWAXgmeGJptFrwwnYlmeNZyxI2skHICXEqCCmqHFk054etmf",
+	"vPKdYuaBFtpAP1zjAcVeZBG9RwrBqxLj15CZwaLCdIIItBrMGdcBzLSs6g3V2aURprxerTVrXsO4H5Pp",
+	"5EqiIYD6G+0/3e7e2ibMh79RM/QDNmXOyHb4VFiG5FDTxwSKo20PVg56iFH127y8jBgcwdMtl0slYmai",
+	"wBbXpGjPPb9TDBqBjVkbydqXKQ4WHUq2UL32sfakPflTFMqAQxGlw9Qt8vJy9ltXmI7WcW+s11LaayIs",
+	"n0FykOMTvp6NrTBohefGEvtyHgcUuw9rbjQH+tyI1r6yjENrCC7Fg61/gIY411UeofCwiKnzyKwFr/RC",
+	"GKWtp9w/1hV3z2H4z8jhqGhZPJx4aPW8zZTxMI87naAw9psSbfmq/tR4Agjqq9ZhGZl364XuPF4UcU5G",
+	"TLldVxBCcpsNQyQO2EXK3fi2elywZ+SARbtrp8BTCNzhs9L/+Kt1un5LZuwMBLFEfGGJRbQzcj+vRGZx",
+	"O/drnMFUp76KLQ56aJtiyHeEEHZ8dGSTgnzyskMhAmDmTKQW3WSU8uKII6K8vA2KUI4sYXZhsQnNomIc",
+	"81yWiTmGAbLQYML/XaUIyK0ox5+hTjoAvN63T2ZVbm2cd8t787TBtxIlqSD/aLGbnE7SfEIFU83A2pBj",
+	"x4QqtiYb7yQT20Lu2C9ywY4fHp8wWbI0v/dg0sn6jgDYU0IT324xNA592XGUs046UyzcBsCfsg1Gm4Mp",
+	"zhCNQ+CA6GAXbRwtzWbnPbYy29rZunsQ/JsDfAMZBsvclocxr0OOwTKIgsYozBJijjEO0wiW0qWCkOHh",
+	"ANiLQ8qmxl2ZoMfQZCHUybbq16yPyIKyzzEQBVFkGPKdBPXijeSuhkLFJ7eGdiiI/gePmXnmjv3ZuCSl",
+	"uEYnWosL9CxTkmcJykOJ5pdiDus1G5FGGq3mHkOvKaAVR4i2QqOv2v54X8H2rua7J00SVjeSIGm+vz2H",
+	"pK27MXckrKl20AEs4jzM7t2TneuLNumgwJhtwMoYaFAIYsLjHg1BmzmOOZU9yWZ2hDZ8e83LrLC1GDCE",
+	"M658kxI8tO6fJAoEHiNr6OmzVMvqwvQDQtllDMjtI7EEyEDKl6Rnw8MI/KJUfetouEaifGuPe+kDY4Ij",
+	"pCrzLN039Q95lmID7XTxnqRKd68pyKuE2C1K6/I5lSP08sF5gau6B/b3sODORkkoCtnTZBAkKDcb1xCN",
+	"tooTrzfsUNQpAWZWAtF/PMI1nqN4JQMK3RsRIEm+H3gjul4E4d8Wcfs1pZZujjGjfrmdkgClvaikAUAS",
+	"FFTFl2uOwsAWDdzAZXwDU/MFSyp+PfdfJqGDsX1xllqUem5x5W6MyOnHODdjvE1bdH/OsS7/3JbEj8hT",
+	"vlB/zB7pbq+HJ88ePnv85OTZo31AxYQwPMe25nmZ5SnXMbigY7YRvFQ+e8WBNSv2+eL1vadO2XPDON4P",
+	"k6y2slTCl6W/6RIaqphvR5BlP9bKgaBzsdon78X1meFbcTy4g0uL7ZF2DrmfLOBfqzJBJQQdvzfWcGyB",
+	"Kyls13RyG0tyeCd5fZWX5cETHlEdjdbk556t2eZ/FbsDQyvHzzRQplqnto1KQmidrDQ8nfI11fhorHat",
+	"tG0lN+bSrNUNiCguLxzuKRglJIm0Ej1R5Pib0f8gcxqVwpVR+oHrG0EIVq+xTMHG30ltinwfCT3nZbui",
+	"gYv+t4gkNkljorQsIO2KWgoolqBGLbjJ9LehyHBsHcmiUJL5BzCWy9rHbERGT1WjQ3Egw8SV2+LANiM2",
+	"MHkjWNh8O7eGqXE+o+e8DLCUpvg5wFyCz28+ntlGwcOq82KgeMMCUIfgUDubaq0gA5YCgZY1pkQ/3/kS",
+	"zPqm7MDB1h7CPRsws3sU17NU51fiOW14S3s1hwIrGXf4ajw46fOWCg9S6awpy/JVro0gV2aiUil4RSF5",
+	"d7ddi5IsuBCDlmhA6ADPHIQfNCukTdb1Ihr2EADhjqgrbp/uw0Wyv+9ZNloWXCNrfhyUlUNIyf0Gx7Y5",
+	"0do+Hncrq3izXYvxiqJQ6HxR7HotW2anENB5W8lVxTewMblW4CRvlfQ+efT45nKCJRaHKz75v388u/d3",
+	"fu8fR/eeze/9/Ovx9PHDb3+c/GtZfWDUPXdFUFVm7K674iiuonBjG3v1BDPbtiwN+H+5UPcfnrgSJse+",
+	"okW6ye733D4LKL3Sr5onNMyEoE4Wrlrqje+Hnrh1AMy3oHtaMrXG8qbNwjXtUvbJWuttcpfEGRStuXET",
+	"jSUeDJ/v6NgHV6A54GJu6M3787AqwTfRAfZWvDngirdK4EEXWa+X8L3MxBnAA/b4Ci+oRCvptLIM8CQ8",
+	"1HvnFGb5SsRCFc8IZa3ehHWFqfF8VcK9lsrNBkQrwMbnO1nHbY+ASxAzB8mi1oRTRL2cvXjrKmjcmPv2",
+	"ZhzHl85Ha7QxwsMcv5E2UbtF5/i8EWkIJCCOxe+B54OKGt+p3qHcFK6cAFZxVHYppnb/+0ju3MZYtmN8",
+	"cpufOyKOLMvV5dwH18bCJ1wlFRupp33oEoWWLV21fAqbzEtmryLDTqGXWo0OLYTne2q+WDRp6BolNFvJ",
+	"/7rKtWjHk+SaiqYBN99EDwH2VwlxyKptbQpErLxYpbF4IM3bZSvkJaQmwzlyQrsRhrCiGESMqENWycqn",
+	"fbvn9gvXC4olFIXESmdm31BFoLW7m52LuyXDwmO0eUHJijFtV5hCM+gbgofC5Guf6OKoFsz8gl/1ACNC",
+	"Ez0lLLuhe0EsscsvkOFp6OmkrvgiL3K9C5XNpdqVqYWEuYLoCrlcokFfVruoQR8vwxHxSxT0GK0VV4jl",
+	"YDHrRsy+i3Cjclobs+RaGr1zI69G00qRl5eHhGaUl3Ew/w3lOrbzUM33DE4flR3eVtJcAdNDCQ+7mEOy",
+	"T29HiHJ2YMu912EpddTFGJJxrsIoQkrc35EJEOCiosH+tR5JL+hN6qsFBro6YanBkqZFDTEXGlITgDTC",
+	"ymUubLdTJmxsIaHI5tOOxtwILz5+ZjUiGoCD/8hQ6PHoWEquZKnit0+ubcy8RfQySpTbl9+kBBqFqPSI",
+	"TqVlV5EikHxpNLU56Hm9DA0xLCBGH4GruY2llst2rH6+bNz/W9XIigl/JTKc2uWCypmuMJms2oB+FsrW",
+	"hu43U2rCSYlieXsHfKNBZG8j73/DpedgJusM4pNIKTnIhcByuEWZeWnaCX4dG3oa7+3zFtF1ht11+2wL",
+	"FFDucLBgefvEzs83qGBbu/q18Zjwwfq1udobT/RJoPD82Vaz9JfCQa/1sOP4emEVUjO6yPXcXLO/Wctp",
+	"y27Zx/37CqG1qwTmUCRwxholStA+MRu04I6aoC0NRqPpm9ytQ4q8MhO73vkvsiIpqV8YI6ZCtcCQdXnB",
+	"zxpSQfDbFwoUMJ/99OMf7UNpcOOPLd+HPEtf52Wu1hGshkJeD9WIw6g1iAKZyzxLEfGpY406evh0r2vu",
+	"Sy2qnqhP+InhoxgT47NCtpW8yjPAM83yCmG0CEP1mgrQ+Kv9/0xlJv6dL9Kf6qOjk8eQq/XvX3f/aHkS",
+	"T06ePt1niVliZDqOum9ZKQSoN+opX7IPW1G+eckozRV1BsQrFpF4jriTIcy4cuthczpgR9ii1roNj/ZX",
+	"sUsLyS/HhYn2zfHcbP4hlCNKqO6GiaKaBp47sFuoZB3soKv94yKAcEYbvmOXpbzuC5itq6JHL6YVsvi6",
+	"PTBdHQ98ZRQhmFZ0KQibt1MyrVwWuXeXGpV7bjnr5L7Q6X1bJ8v9MTMvnT6Y0NPWewoG9AmVfcVar5Af",
+	"MffI9IO1t1QqYczEpgK/rBnaJFJPzQ59iOntK7aqBKQCt0qHxrleY3Hi107ilyShm6e3EKfD4fbjuuJV",
+	"Dhluo2+rcAv6+SCWlN2CC8JLkFQNksolR5unGr7jsxdoF/tKLLYK9ya02YT6ZL3bU4tWgkyCJFWEiUJl",
+	"KvFJ89drWbTrjYJAaYv6lr6J2S0rjY4sG9qWDWBNGnvVJKapJ+ahs/u5pJTEViQT1sSdl1bOGLqOP+LD",
+	"KJPYyavewsHfKV8sFAqLYprhUluZAgMdG+SK6z46k8fLfvsipmms09aMh5bs1nKX45s3D+d2Y3kBixUJ",
+	"earkdq6AJ8d2oq4MQS9tdOm2QIkjJ8e8BUluEL0HftEMYWyn1lUHAaqXYqcIIRAUzpbL4gY+Qxnlijhl",
+	"Py5xJUrMjHbI8tooQP3w8li7m2rE2cCklRRgQXT1FqCpW00gHvJL45d46Vsu0vZxBowrauL5ReYllFOo",
+	"bgW3iYf/hlWC34trW5N+sTP7P74YPDtjG64u/fL7ul3uttzwr+FwjqEQ5k0LCNdlNPf6r4ZoYUGX0lU2",
+	"iZTPgIpKwxamDf/6Bn9sjPQwi9O3/Yc9u1N23cnU3McGP0Kh/dvF1Mcxhz8FQMPWrGXYv6rBgzg70JKL",
+	"RpwIityXWpSpCCqIYLCzmZa5kwwNomwAEjhgzeiWBbPfRIXtNEGsw7R22QMuGU+kDsVO5GGUVe1HTAnW",
+	"6APpsbLl/4gs90cK7za/xqqYH4Dw7IDE1Jan4p4SW45RnZh4rKZMV3WJvi8t2fHRycPeoulBJKBT2z5+",
+	"fv72zflfRtezwq0nU5FCPDh4s5+gb32r07kYApjsc/LgTiqW8q02SnAPy4ecbchSRCiDLFcpr7KRfp+D",
+	"0SyJPs5hftHUsbzMda8XX4uvGuWH/zz/8J5hM3Tzfqyklot66VDNoXgGGKqft2ONgmRWHQOGMX29uuBk",
+	"JTGH90stwaWqpTkskKbuy7nc5rb8RclyvuGI8h+xcNCkAKbIcLHMj0lpXma8ynAxqI1BlD9IYOkr1V0b",
+	"6YBvfJSA65zeZvD2AS6RoXzbalR4DQRwAhOArT6s73GhJJ/qQnyo8lVehnxi+FQGRGwT86DaA1zuqldH",
+	"sw/g3Gp186mF9YCbXb3NL0WxY5tcaX4JNfBIq7f17y7F7lpWmfoNXFvx0FeKGg7Odovqg3CZJp368Jlw",
+	"dffylbe50rfnvCGjurlS1WjnfCvS35vpYVkw9GcrdszePWcLsZQVGBBl1uQYfv+H2dJLYEXKdz/Mk7Cs",
+	"ktHxnDUkE2kBeB+Q3H67PIG4Ndcl0KzyK1ECzggE1IsvNS88QikpF1Dvb0hwOJAhxCPng63eEwfeob9u",
+	"H1FiKXi5qg2vRuRVx1psUIrZVzSHw8aNzHfAXs2WTqb04aNrwQwuFP+7QonMRAOoE/C+ymVebWzRFzLP",
+	"XKzFDux/4JjniikpSzII7CzokfnJwR6RYe4w7vkRlHyoNR87jprHMzV2NFaRXroaYVBVOrOGJYelNjsM",
+	"SqXWKWFwDpKZH/YHegOKNCP9xANMrs3iVbnITqmKXjJlifWhJU7GvhQ7pBj0EcmKff70djZWNrZD8DOZ",
+	"2mWM8sTuPGIQ0lSOD+Elh8r7mVvNlvirSwe/1nzTFxst1TVASlJ5vlPErcfQiaqS5qe8TKWRllV+ZZvB",
+	"13wzEFV+HahSzjF5LatLj4JsY4MDWMAm1CRSULMUWTALI4bbMlPhsEae3GCtP9qOgu+C4lbBt58b3Qc/",
+	"uIJXwXdvGoNy2/vWFZwem8cQlujueFF67HamF+TfvXa7gYqQt7l0fEHtSDXmu7DRze4qP3GgSHa4VWfg",
+	"dsnikQ2qH8yPODuvAFHX3qdk7bXeycP4892ZnrCFMZZ4XAqbxuVN4AGBkrFvASlas7SQdTZzSF3gSVSn",
+	"9+8jjc3ovVkKJQIa7yxlBTCXk9PJtuClvv8HGHc3nwaL3d7CmIp+YoQrlEuW2OK5JUvwwYWYu8uAKrIb",
+	"GQnxWBbChotNyRY7Y2clE3DVobsFxD2MGS8lluqNWFlPbmVl/f/dDv9T3A7/r/Qq/O5Og0poQ9Nog80r",
+	"u5Lqv8lTQIwxnqCCkcPxW5DXej2XVTSH9KNUmJZAu2CeFaWmACwGb7Vt5aH5HumaApZng5UqWhHJMKrt",
+	"Sn05DO1wW8lFQWsfEbPR0xQIIlhTTlaXoP66yIqSBaIdwNQsKJ10/O2ohdIgmvXnWppH5jYCQdXbrax0",
+	"OLxbsIK4jceGUSI5BMv18zBF3d5CHlDnLaw00MqFUPqTUJSpdPtRoYIZ2UF5uS962yuZqB5AXIOrTTgC",
+	"wEpeOpqKTpjyYCPiHuA5DGXm8EZtL4B7KHFciAVB8OTgxBkxUttfbJjfm6s7WhjRJfJGLiWX/GvdcC7p",
+	"NwotLZtJ4EfTsQmzQbnDEaMwb0GVW/tOHD7OZcS6AZGmNOSC80Mf6Y7zM3z89OGDRw8f7cV88nm2PsLz",
+	"8aNHDx7tjUgNwXxaEe/0S3ejCMqlRtJHTLvGE1Z6c0VU9xsr+pN+v7fo4rc58+cggtn8/d+0JtwnvEHy",
+	"InfH4RYDD1rb3YKHNprpDAksKwNGNVf1maG1o1WeANz1IuuBMGwUntyLYM61NirMgUj2owxhPRUw44t0",
+	"IZQ+APr5L1Jp0GjMZd6MQM4Wobp5+ujhg5NmKPYDQqgYnSDfhcMJ59AIqo/47/wDYbphNK2IJF5Csw8s",
+	"B7E8o6FSQr21ZoNUZ4gMhMQoghJdN/NGG3W6NlGk8KKABtSUKcRSXOyw9M3oOMK/kN22W+gQkR8HAjyN",
+	"Cm+XIsyrwjkmYWKyDwQN8NNqLfdySQ9ASWtr1yJOCmHSTXS1zNWjwDpk7x9Eg4FgBAHlfaj0hHczY54H",
+	"Qlc6KPk1xxTxLL/KzTXKNxJCGTANvEUWfMvTnkQTrkEhbbRr75sjUC4wAQidVkuvXruAZI7+tJHBOytX",
+	"abRluuTVytA5oMwfQD2+EF20HlZPebnb9BbrKJ4W3lld8PdouQLJ8SYhJW4nqUu3nsPF5T7Joi/llpc9",
+	"8OcbvmOZNISYXOXiWlQJqwTPFAreGjDOxNdUbDXZWZCSCeZFwYtOPklQbLGfFVjOEkOjXMsqgeylTLKF",
+	"1GskNF4oSf3ZFqfsMk8v1ZQteAnhTjyl0wNZ7dQmTMY16Mca+hhwPuaYOLEZEPhhMADLv8nLkR4Fs7R/",
+	"s+2ZDx+DNs3nD75d8/EM26ZN6YstHo8I2CKQXuA9W5IjVnXjAOGoLsQZFpeInAKoWkTnbV8rL+yzYJzi",
+	"2ZygzOLGk32Vu7OcF+T129fxS3oUoLH5oujzWoCIpvrcytpwD3xkykpx7ZkJe5uDfXWTa8eOR68twM3H",
+	"lva/PTCrN3KJbBv9wiwWCrGOwmtZXTIoYopBXMu87BFjq2idvXeoH7O83Nb6BqW9bxIFhe+ogehMG4UJ",
+	"7EhcIfAjynWvP314x9KC14cattSXIp6rA3+pOVfzX5qAkAH11iUtrXmsBV4dPNYfOAU5bWHxGol2eOIY",
+	"IfgK1wLSoFJemh3e5QLr3P0u4VRoubTn35/pJs+ILcjUcb8g4spudcDMiBL7mOpZGhf98XYNqB/OKMjc",
+	"lby2JXVEkSlbpcEQUgIGpApLryaVoBsqwVuRaskjAWD5aLHZAjfqSn0LmUUkvtcoweXlJRDobisI6+0U",
+	"KsVia7S7/FJAeY1UZBDOLa+scz8vL79TLDFdJD2wQ5VI9TzL1dYc2EgkOkQ1ZhIjAerSYSXbKfvyZfEY",
+	"zgBPrku5gbsFAZgB8u4/zz+8j472hqDXe3DZT1nyApHS713stiKZms8O8fzeS665+Y5sJPdeASLhvTeE",
+	"j2N+IoPVvdfA1+69scjiVEj8E8EV3rsA0gmm5knU2fMa4SRHpvVj85+ThFH6lzvrHY+VWcLv5bk33W17",
+	"ENdCc12jP3OATW9gvDN/cDW3au6IAdB78XqsVA6wP3lZ9ZXR60FMD8LcWtMoZSlIlAX24KhLNaqlmhFB",
+	"tr2rYFbIFbgFyrGBKp6znGNr/otPQbv+27fQg//8HvqKo7q3MfeCpafquw6DgZcMaWmEQbEv+r8h7nUt",
+	"w/BLRlH3PlvR5mZT5BDw0WuuQoSDqCw7p/igcXAn9iVnUYtwKnlN1921qKgGfzZtMCpZsUKuVqPhofwQ",
+	"27UJQKiRZQBF4O9XMgWOBHbq81tQHxjdQMJURE4ZlYej1L4eQBgQmTsjI5qt+oo/vWtgc8Fm2CAxthAp",
+	"pwjyCumklKyScmMRC/LqoDHI63GAOT3em6mPY3PhatCmn16M9qZtIu47Ti+9vtO9/ACXI4R4fPXu+/+i",
+	"g+0CYpuklStAydOiZHnZYb+PGj6S0DfyILZ4XpG5VQabs5FHYOG29Shd74NbtHF2a0hmIuM1dm8769uI",
+	"1zwv6iqGVXlocbFUFvWm7OePeWlYX8VT0DNAZDye9YHPDQLs+G0P6g1vtgC5kFJvQ+3fZWkzs4Z3kaAQ",
+	"Lyo53lvjiaVXAESojfbdaURLRIRAsYi90crK9ZnYQjXfsrXsJMqjotiV2poVSI2ON/vErwNXWqCdxtUO",
+	"r1mTw6CbbYuVmbN7RpgJhRe+zQnm4ABJ5XUlN2cf35AAYj69hgZorJ/Qh9FnfopLbyhb4RM+ZCQBzSVb",
+	"JINVmnqgBbEximRTohzhJfWVVPvKOQHqLmWyBNGRzrL2468kok6yEFgfIR9/dVjia6nv//FXTDHNs2/+",
+	"SS9GfvvZAdabrQO9ncwEk/NXb1+9uGD2/am1ms6MSsfOzkG1wzv+p4kSpZKVuv+Hnybsh7+8+vSq+fRP",
+	"9dHRA8FOjiKq0Z3aC9t2v1YWsa/tnu+VixRELJoGbU0EK/1f5kZVMuJjMmOdMjJQZiJX2lW0bSXJkzUa",
+	"6sfB7ysB1ZsL1Yew+ltbKoeV3aoPBWeokMTxydN2JQnHo4I7J5nfm50m4Bza8B1bCDByUmUZmzWEyN9x",
+	"9fAAi1bb6HcpFOhxiuWlEpWGIBvC7rJ+PsiKw0wrUvaBKCwE49HsZHYEV97vQQdRA1yLLwEuMUbBWXbt",
+	"oGvsNJDUYZ6JeyyBiYFYZ+YztaXaDM2XdVGMiDMye7En6creqebfiyhcewIHM3GlKuneg9hiuvUD1o0G",
+	"rilLvkhl/rHMyvxto2LIsuGqI/yJ0+z/TDkkRog17Zd0e/r7liXwTcLStZTKLKx1iXpe8Z0i6+yM/eDc",
+	"l25gumvOrSg/ay3SSwjDsPX1gsptkFFn9mwtvvJMpPmGFzBhWxhuLb4mDd/zr16EtYvgChkFlq3Jrz9N",
+	"DEf+aXLKTo5nj8yt0K5BYXn5sTtg9i4YeQNEKifdiEXdQCiP84MxhBpQpQ9RDJYX9bcff4Xlm5zC4v3c",
+	"meieKJy25u0wqQYMYKQ3Nht02XClRL+pDQy0kA7Nq+wgj5FfzTtJim7woYOS2zuOyOt+UfuiyjH261CB",
+	"6eegUs2ju6L3OxZqbnR6AgBuil48CSMvj/fV1IlX8DlutrG3CVv0u22qL5W3wTk7fSqrTASI6ZSEaqSQ",
+	"fGOeGw+E2ycY9FQJwzyeDCU8rtlWVLnMpkx8pcQ7kFFKITJUGFI0Hd+glPkg8zFE/EbHXJ9vzcVj4xaa",
+	"eTfmRlFrWWlRIlLLQ/bX/Lm5WOi8MsV3gERtThA8TlJWxOL5L2ZNwbUz0zzoLFn1MHKYLD+9Y3Z4Q54W",
+	"modw1ZxVz7UerMEg4eyNrG9S1IciOzxeqUmlUQTimxuJuwg6C7GTpDUcEhHmcItirglthm94TpffVLxk",
+	"RoAzXMAwHMJxyDWDlBIRjMRetI5pCOIZBwTkD+UPnEOCXQSuFhB3D4Pi7IN2/FBatwzEPGixBYnYiPvs",
+	"2tr2MCawlJBL06CTbmiEeRMTZ9Cy1QmVGDwLdAxohm7YPatzJaoXZlmWeRpNnIqXavoYVGhK/etowKJ7",
+	"CFPsMF5RBHCW4fPapv7LBdRfwDjGhKcbMcvkhuelSnpgWsuVqLZVHgMOO//L2b2TR4+N8hMdZVMhiLYP",
+	"dejjXLnIlbkiqmbO1uaL1qdKFUx81UZhimdt8U1fsMrL9+cEamQupTcfGUU2h9V0GnOwWvVSHggqUYqv",
+	"el6JUlzzoTqfFt28BFSXCiJNmpvnwGTtitjdRtWd1WUhlGrtpkPNJeg29+5okWSofMkckFTH373mFeRO",
+	"499RoljOVb4q++LTAqALTx8v3v97NOF6VLi+I7kQwoJI1FJVYzLhYjRH3Dw6HXvyAG+4df5Gl9vc3C1w",
+	"LnS9jdUhQ6zrkbHpYNdoxp5Dons0bgZF93lY53wAr7DOC30vb4TwYrK6tchY26BtL26sEmUGsVbjV/kV",
+	"vbF3cT0ueGdqYb/R1afIjgPqOv9LR0oOIEcQZn2A1jxayCOM/3jY6DhYOSiQZlmljZY5IFBxZGlgs5++",
+	"MPDtAOk6gzogklEHkXlhzCJZGOkaBPULgz28zguANUbihRCVgqeXvz9uXBjV6JY+UmOxH9zDbMRrM+Mo",
+	"+pqtTTgc7hY7eeBC/PUAyunDqffTj958rgR+9zcbwTjEmzd8x1JZGlGwSRjOUv3HX00735I4t9S9cGMQ",
+	"TkmioHUbKJvU33TCVgIqF6RiLDp9dP/dY25VgiXo2/q78LefR0vWjb9YQ1ZwO0CXyza8NLiIZ+/P3r2a",
+	"JX3u76lNXUlMD+R0CNqOx1LCqLuuXvLJgrUy5IVonXzz/vzVpwv25v3FB2bdtuxPmbjKUzEFI+Wf2d/O",
+	"3n5+dc7+FDiAp4yI8M8Tqjoy2UqlV5VQp/fv+0ocJ0+wFAekOd7PZXgj2xe+FBEj/57DHPcXnilSrwyT",
+	"md2mTnz7Muhh7HHgwLHl4y2Vmn+H4Az6jWOITbAfXaCPyC00YVvdFUV22GFDfn0IpKzOdTEmV5euF3h6",
+	"aoc2NB91F8zDAsXelIFosY1lC5tTFbMjqXq1QgCuZf41Srh48pqo4kFOtY95igSXrPl2K0rFQHTIFVhn",
+	"gKdcr3c3xj5suVpFmamEbQQPky9sjigWKwy772DqKZS3FeRCqNqqbyJaeLWqC9EvNjKEVdXO+Z6JNO/L",
+	"Rlea1s2OBoCafPLd3MorlQA5dELOkBDvluLKp5NK1hq+gTzViUOccI1QdjXW0KrxwizyKxEtMNs29sNI",
+	"Q9TGoci1JsDBrSIdCcp637FBmNmMkgImvSX/D0T8GEykcG5ui6Dbwpnnmm2k0uwxujFC88pip8UAwsgh",
+	"qCI9ZfF7cffDesy2WLKdynQsEP8Y+Ay/ejQUnF5AsVz3UE8l+KYlSMCoJqcPH5wcAWgVVJymL58+fohf",
+	"UmgCJqeTV9N0Aa6BuVwuAU/reDpZ8a2CFS148AO0A17BOdDt5MFRNnGf586LePLoGeLUmV9wlSfH//F8",
+	"4r+wIzs+evLgycPjpycP3YFRrh+Sjay9AzMlJ6eTk6OTx/eOT+6dPL44enL66Nnpo2d/Hy40JsEDEr76",
+	"6OLo6enR0enR0d9hxTnmep94zZKiGRWidU3QhxDN+aG5DBES7LiaNv16vpVDqogP9obaAtRVpZ4BowHr",
+	"ZXifi4cKeKNt9UfOluLa1ktlsmjjhuQO9/zUBhYJvrHYEj5exvT1nWInR6ygRHlMMzeM3ypLf1JCsGQl",
+	"9BxKoCZ/boK8UoFcXwq3ZJhgQuFYI5frbqw5LagNmjbi0DKPQn0bq487lr3BH/t6Hq82N496u8OjVmfW",
+	"MTIWoIFvVbwSnFxqUYYtG0UaIA02OaBy2dOPBZAFFEz3/jryz3GGJ5WteRZ66jbTvhSgsTXX+W+3KI5d",
+	"xqEGm6yz2zdKbaU8yC/qGW9PpyETvqs+Hf8elT3Vb+okPt8RxGPnMLoXo5wzAzl/0PR3yvPOeMV4ulR+",
+	"o3HuzY2nlm+SHW+vu26Jp23Bdw1QOoicbsCOjkrDMu30+x8g3RWVJgWcwIwomNQNmG4o1+0tE+03xS4T",
+	"OwuaHZf4wCils6VWBc1cQwQxsjIbE+1DEMSGapZF0icOyvdEedDnUfjPr7Et/OKzDdCD3Aqlo5bOxGiD",
+	"W48VjwsF4c2El2LJDQWiGUsIEDo5bVIePG3h2qEgUloJEP13QgO8PL/ieUHw8uYedsct7ASs5lCz2jxC",
+	"mbO8ElYYCRfQy2hmfjAPD1gNuqvr8qCl/RS0i9+cu9bx80fXh13roKdBD8PHSi4AwdRGVFqTr6ejsJws",
+	"wA8G+AnmViS21fYwkHvCyFy3iMUkE48VUfx1Flwy3Xusc8mEMAlAecF9MZ3YZxrCSfNW9lyLxIx+zehO",
+	"bNSoY93GyGQaeNdn+jljScMIkHhxFCeM0F5asQ40QCsanPeoRLOTR0a1QTXfxYc7He9JGCsudv959Pcf",
+	"jq/f/CJ3784fHi+///d/D+LFrRJN8JkoWBw/iASS34eY6W/xYMOeMA5rhzLckqep2LbFtn9V+8d4Ab9P",
+	"svwA35sjb3ijokwRcyGa9qgEohqdUn2ILcZGwniLjFPzMMQU3JklS8xuJ6OMM80933+6iPQDr83/GAuP",
+	"Y1p3YurpLlQ3y6nNJaZMfOWpLnau5g8kvTvcgRm7kPYTqVBbruDRDWjAFb8OoB+SGGAk4JPM496X8Ycj",
+	"9bgm84xrHosoDeoODpPh+G5tfTQB0CnznKBTor3TtdZKcU64Tg47m3N8dJ5bMJZub8dteTJIFvp88fre",
+	"UyhiFiHO8TOvCPpl3kPMBwDw78MHeVMSfoKEKAxeYJyeEbcvxQ5MT5XYCj4+LvmzEhUdhN1toiSGj1rE",
+	"TRW3bbwmuxVMiyVcpSQ5S8faUTjD6g5LdLJszX3HdSMj1VlFCp5eejUB8tV2HgK8G5Q7EB19k7WZ3khS",
+	"GgBrLqMJjOZSSutKSVfiF8I4zcq0gjTpHMRTrilYtO+C7d2eBN8gsYv2QUJoR15C7EWhZKvrUYovaHu9",
+	"4zGzXuertVDaynlw0NFrNWWcbetqBU6yjG8MlYCNjJoF29jRyKEgRZFPsnUqNSHhqK6VIhPmOkTtzSps",
+	"UF2bDHNUHgUYIGcLnl7W2xl7xasiB5RgpHpDx1BupZSskOVKVFiLbn/AioXs9sPvrGr/RflRUrT1fvGT",
+	"IucqHYLKmwtgvOjJr1bx6PhONDxcGyMP7YZ/HdnqBsWevU/GMlFwRNgG9onzGVhbQ5h7i5C1tBxb4ggb",
+	"IzrGMjaWw7XUGRvrfHx0dNT1tLhA6LbdCtul6jmBlQWON2eFvHbUGT0/QzLmt+E1ydr5o0itk9Nnz551",
+	"ZuB+7IfZbhu/b4L1a7vp306fdtLILMYzMIfiN0/Bh2eDe3+MqprOhQaH4eR49shR+/FTIuaTk9kjotaT",
+	"Y0jDxFzBvqbM7bQ18zhqJPgQhVFeX+Nl58rrrHdjRlE4VsBxp7TwKA8YOKqyIiEqJpHLyvr9kIlT0STQ",
+	"qgiAigq7zdgHQ7gJLnViEb0V5Ub5fNoIkqELve5Ozc4mLBiKbU2ZvElOWMhkYwHD6JCJ1o9N3EYmoGIK",
+	"jfcwpnsiB6YxQdIUZDqHIOZoS+XZjH00agrWNE2AGBJzc6+EtlYwfUDyaDxrtXM5wDrd4IpwpByFog0m",
+	"2SzqSpq/FR6XFhV1jMzXQ46wB/BbQmtJxOdKe1JlO5WXq8J7rD02f1cEHaIVgJUkJhOr4NGfuHdhyYKS",
+	"9MD4G9DHNtgXzMQzFLXJleqt2T4mF1hEUoFH7zPZd+POGiUtjZvT7DY8BSghtI7bivR3VqkSCdvOfNrg",
+	"g45rePoMN2TgzujGr/ZFlMRiRBqRII3gjm6N0j6PeBc1WUvnioCax2T2xuML13/yx8RmeoEhpPGTFiUv",
+	"9f3kgJJwcJfZj7HEWOfv7ebhVn7/eeUEe6fxsMz6m1w8+fHJGlBOkwdHGVYZTo4SWyYS/bMdyNMnWTwn",
+	"MXQLd9fV8t/IABlfyCtBEYL5P0JklkdHR++eJzMYVctv3BnX8X88jw9sCGHo8cM2wNCUJXOKu753G0yh",
+	"27opmV5Xsl4ZMsKm7idN32l3BQDMdkTmsD0A+4KU0U1hvjTTSrVT4s+DccSy0IYCVl0lqLhVFccWpyH8",
+	"zYIPYTcMXbk6jEACCKY1lK1vlEDbVqIvyLaU80KmjbpPkULBtw0Z7KSg2YWa+rTlApPS0ITrFyvKOENy",
+	"uLVTKtzTAUtLBKz4ruplXQC7jPiNMZALEZ+5u5+v17LwleVZQrYPj/pkjSEkHJO1S5aCVXVZWl9mS0cE",
+	"GwVct7b0NUR6TX6aPMoeHj88OuGL9OHihD95vHj25PhZ9uz4p8lkOqG+XMje3GgkLjYSv5K1Dr7ztbQM",
+	"qz85wgq6VjexjNK3E3znGwrKkZ8eWZO/+XD8KPhog3EeP3r04LGLRVb0lNKy4qsgbPLh00dPHkOubUhe",
+	"D0BnNly+MfJHPhjTNWu/wIaNPuUDNJudnRw/fPLw6YPHD5/Sz80+4ToE2Wty+qNHGeQpSEo2UJswaiZH",
+	"RuhIJVCVT++srZP0f/S+XK9FOV/WhdFe/yFLszzwz2kMR8uReNd4p9ydhDc0YAKj61C5EApwIlI675UA",
+	"T7LFdYjk8P42ea/fGmduUFsAtvLZmpA7FDwmRK0nCs5t2C3asIekL5iuSQV3GcPXvj5uNAV7PONQqdLX",
+	"kGtqoS78xgiolsEXPL1U5NRxZGgoD9cgrDVRcKV9QPGS6Yovly0Vcj8WRG/tmCZniUFDIp8ZQ3nn8Oi3",
+	"gBMdQK3BuR7z3g9rUb42T3+z538w7Ncu8qUQW/jCvEObZhY5QKcYlazVPlutYxKju/ZiN09F7AxMLYPD",
+	"PQjXaOp5m11uzyY8sRJT6pdB7iLKh6SZm0f5hNQziLZgOCdX6AQx7NMFKk/J+ZQ3MBcwHl5GZKgg3I3k",
+	"UXuNjoto+x4G8lFU7/Ft9/mFbcZPi9T9duQSzMVQYJv94OFvzqQlug3JJi1RpClItIWGzo259854YQV1",
+	"e6Sa1XutlPNkX8DJ8K1yTr9gwUzbIwcr07LIS3EXvfv7KB7Zgne1rTVBuEUQvSkKvmtE2zs9/oR087Ao",
+	"8cM+G8LwtdRQekKtD7Xkm049biR4YM7JgxN08aRciSgccXIvmbKFWOWoVFi3EDx5CwtC5xLqqTrhS42R",
+	"57QoMJ4VaWHKrFWv2NmxLerKXJ8dY8v0+OjoaNRO3eT+u/O77MLeWFSeFkATVANY6TuFTwAYEP4iV+Rw",
+	"9rBcpSxFa9Ynjx7FLr0hgwlx/IjBJLzUY3EsJABNKWwMS9KYw+bPkq/J2oBsBG3a6sW1BrGoEmCFtDHV",
+	"IG0tOcKxlYw38qBmzHRvVecpJQfnhbDPYZKUA6u2xVXR3oy9T9H0CeO2aJuBj6MBHRPJbpvHygU8h+ka",
+	"lb0o0Fa25eklYFubDgL6HinxBqre+L60vEFPrYtiTO6dVTB7z7gh0mAkQaUZehcy4IxoDSFn46vxhOps",
+	"f+83W/KmXtxfNecmi+zV666/no4HwemgRLEGtxRos6N7sDp7twe69fzpBBq3AXyyTAXjhTkoqzWWesWz",
+	"tIYw+1RudweOoU/7w+hbPGZJQ0pOLE9sDRWK542N8gkEkVFBQYOaKgAS2Opk8ppXGUsCgQOh4zeCq7oy",
+	"AkUjY5Sv5Ix1lp04jiSwmjFDbMsWB9c5big3gWLTVmoc9bTXpbOpzUPYOjVTzyJDFuZZRnAS+nUId5P2",
+	"qhGcmXsZ5TpgKVhioOW1oTAtc4oUVByQpSDEepaYa5ZuMKdoaMTBYckGWp47CSCxkiRczgjT0KhVRyqe",
+	"GcqckuFsiaqRyoid9Jn6O7Zlv3hZye0H26T98hM1bdZMbvP0rbgSRVcFdLQ9IoQqE2IrqmHVrTDdAF9I",
+	"13mRVaIn7ayww+me/9JlF+YK24u754Lg05ZFQOl8A7F4FdciFCc5ZoosRCGvW+2PmH8/Aw1XAB2uyBnb",
+	"3Cq+Fv78mHENRzu1OcbAjHq5xSLqLPa9NDMajf5NwfHQPnp09gT8R3xd5jji2tTgqfTV+BHdZGCzWzwL",
+	"acenCxBdBhsU5RzuFNzatRQcqPGOpfFmkiAYpDPQf6UQpkMBPPoBKC8qPHTDrtfujPlyGRopeqCFV3U1",
+	"XG92FO/rsCnMN7JhR64Ky2IHHCyKa3aZl1mI0GOEqDm/hoDzUs6hnmCudxNCr0CEQPqgDG+wP6BtkBe8",
+	"2lgEHvuleW6eylLVGzgUi1rt5nYPKkEXflAgcQ4KZPgFhUVNJwE88JwgjbZFvcrLeV2uhZEId3DBb2S1",
+	"mxudK4Y++vP0AJSnMxZ8ttZ2XohKm4V+Va6KXK0PiIo4K3dMAm8mpN1Gm0GyaMlgNdmblxBYDrPEerkD",
+	"RuO+BPkGbSJwdjNHm2aEebtqK1KzyoYrGumhN4leGdHb0EdAQmmV6zwFfGobVwVwU3kaB5zqCeJzCYaV",
+	"2MpKu7xYjOXLhMa5gJkHc+3Hx3sN3ApukfBmkFX3egmKVFDpoj1NmcdGYD2aoxgsqafJqYsHs6xjgGWp",
+	"Pp41eMOmMevqCHH/wGuKuGqsHsEoNdnX3V3snKbuxamRYtNIrRmOh5Y37+fWupAN6LAbuEeRafYXoxFn",
+	"HwujxnHnYgHiAcaS4fJAS3zLUzjxT46ePn787PHRg6fTCWIEQSMWyerk2cNnj5+cPHs8nRBuEPn68cqZ",
+	"aGvKCx0F36augRBbyjfgXlc2dKoZifhz8HBjMEf4Pxqqd0zAx3l7TPQZ193C0pk9wXoJXtJ/Zpu1s6jS",
+	"dX4F2x+die3domI1undzan923VPAjO//Uat/vwxYSPnRg8dPnxw9Oz6ByBK4Fpu7eBTbvJOjZ0+OH50c",
+	"tHPxlXchFYcsO7k5Bif+MJy14S9ZXZhldzOnOXwbQBYzD/vgl84DJ5Nu3bCeGi3nLswa7igrbo1iiu9l",
+	"Jj73Zd8d7PznlQCrMxgSsPCzNSxTaC3ep2AaqK0KeEN0Ccuf7CjjLEdUZ2kqVDtbhQDKf/S1YCcc5MWt",
+	"qKBB+xVImRarIBNX9//4q714v93/g93yyp4AgEroFny7GzQxDPTNVyWk0QHQDDkL2EJmu9ugDDjA9iFi",
+	"eZsr/QkebIkfm7y0fpXjfZKGe892OrxvZ1BQI4IYvmdNiTiNtBo4hzB1cWrlTrt6a64YJSda5d5Inubl",
+	"2ywqocfMHQD/0OISDMx7ePZu6kY1+w+aHF7yF7BIt7UKBEfvhjESTe+bb+8jsavWN10K6SteG9qn2sg3",
+	"roALEY9if0o2X7SeQb46T4vkz3Gz1d2tzo3SnkmhIhRH8BNumya2g8nXRf72ye24Pr5Y12y8UIlt+wLD",
+	"fRTp0vU7u9uH4Q8mnv1mGAS3x4djnf+NF3nG4xHw/+2lPrAuaMzVjFWTPAJAgL92W5xD02ldibkvnj5E",
+	"4H79fMlKC5sRL2TwKqiiBVWIz6GpQetGBFRYqdjK/O23Wxc0E82v86JQMQsOJTKgOGSegkucdipvuC0j",
+	"KDSwBvs8A4Kp/rW6UbmTnkzAizB96vbIYM6yRtNskUiH5lqLHQCD0b67ozF8pM966v83QNXBKO82yros",
+	"WJJVctt2hKGTDkJ9WJLliiwaCUJB+C/Q7eZxoViC0lyC6ecWog6iQIygbIOHrHnL9I36MDVotgBaGOk1",
+	"82vwEpsKvggb9V+/oeYbC3gXAZQBh715EKVvxEYctpIBf2OmdRGAkNkqLJx9rKSWi3ppjyUUC9/y9NI8",
+	"lisXsXUX5Z46qboIxAXFwafmw6ZWmokvNS9QZjBcg6z0W67XPdltQzztE7mI+SBvm7EPRsq6zpUgu7J9",
+	"HGi94rkSZGkWlY6wv/FrcRiX7OAjKVyjtgzTMtnuZYeYQ0oJ+GQbFsv8K9IE2hmwnH+5Yxtz1GEet2Cj",
+	"bf65R4RunrgfsMBoP2pRj7nho8Mhr0QTlP+pxeIf6U4LCxn0mB+G4S42nUx4vMq1l5SdXaKU4DNJYGxj",
+	"sbfigvgLbHppcceNFE6q5HiQGpod9dHlbVhwqq5yvQNByPrsNnlpBOOYbycox/edQsIHrHhyPU0dxjtX",
+	"64XkVdZw5sC+wPnjCrxjNKC11gDLCJpRyuM351nJzj6+YZdi951ib15iWgdUhnK9mt8P6Q/rdUQEKviB",
+	"aXlpGNzIKQlegfuv0cc3qEK9lN1OXuZ8VUql8xRvY3MsOAUAWObx6t339wxZc50vCpiestGYcrkU1Sky",
+	"NjX1qay8StdTJq4wbncjdAUIH7nSstohfqOsxIy9gpgya51I5RWWj2vF81P4v7gSFcVyYlESFEMusPSX",
+	"Mi9AFLO1MLJUF4khEowyOPv4ZvZT+VN5QVsECBvVlciQrrVkn16dX8BPVw/ABoVAm8puuGJ/wjSEV+++",
+	"ZykvCkxVIFJRf47tP7JBR62qfxsxZBVrqpeSpZXIRKlzXqiwEu93CuC3KlkwJdNLoWFK/4u9MjK92zwq",
+	"QYtV9goKK87x7OYVwucm/w97397cxo3s+1VQunXLu7k0Rdtyzq73L9lOsj7Hjh1L2ZyqXZcG5IAkVkNg",
+	"AgxFc1P57rfQ3XgMOUMOJVGv6J/EIoeDV6Pf/WvHMPG2PnUPZX12DKsSJkmO5RW+YSIqy44GL/owmDHa",
+	"EGALdMnU+ZJlv/3rYKRz8a+DV6zf7/fYv7xGQZ/8nvmzwqxdWzmLuLcK+kzRURjoOJAGzMTjcVk9ExWw",
+	"Q5pWAJ/3MpAjHAjThpXc8JmohGGF1ueIgVGKohBebnuQZN+314jgeVxEMGwUqOAntQQF6SYOtpREHkSe",
+	"yuwX9D5lbApgvH12rDy2Eywj++G704wSOau5USL37SXAszHko3PEeg4w2ria2txCgzXk+4qJXEKQO6SR",
+	"zyQeE/ethJIU+RUo4qwXdhL2HXyfYC6e2x4bGpljGQRESpydDyIeOQYH5w51uwSS4ArcAz2vfOE2sMx9",
+	"mFH+T4RsYZmo+CTrsxMBYL515wFEBqeIC2gIdw1xTiiq73ZHjpnSQISisIKy0NxvcmAQ8GL3yh+1Evje",
+	"V+wbfDWAt0HvjPr7ZBXxtQHYm2h3KkbngWJpYu5U3K5DUyovK+sFSUjM4KOlHB1LepknzgzFOBSHl3wi",
+	"PIYP4PA5BpWFFHQERrThJz0GACb+sQAKCKOeBtefjSfxv0+pkOnpJ24cj8nIxZWEOHKZp+WNeNZGeAyZ",
+	"mB9voOcbDPaeV7EBCaJB8Dwn6u2zNx4lwimhSMeesr2wWXrJ4q4k0iKv6FbGyHAv5tc6kcH4ELkV+QMr",
+	"EdBI4RXvFBgASK9IdHDXe0Epd5sGvC9nnH1TYQD9G1wziS/3BSYGfNP/l4Ko2UgomzYoPC75aCqePu8P",
+	"kvZwB++9OELgeSfiCMW0P8AndSkUL+XBq4MX/UH/BVj51RTUoEM+As/kpAko8TOwD5v2+X5CNzH0isF7",
+	"2YJ+LtPAFgpKwCFdKHb85j3A+VuUhM66t3xpqRAP3xodSVPswikgF8MpJEEUvcsPXh38ICr0AX8O/caQ",
+	"ImGNzweDBCoXlL8oVg//bVENi6bPJl07HQbUnpa+vH2370eDZ23vCxM8/FnxeTXVRv5H5PijF9t/9L02",
+	"Q5nnAjFL7Hw242aJG4F5QAnTdMoan4DTghzlX9CayfmoCjHZFWl98OrgQooF1fg1JViA1WETGoDMVCUW",
+	"jCjQF1UG/yCCUToy8H1bYwVtQg4n9TTR0M4XBsmFWqaYOD10EuNLqNlvwOxj76jxk9O/wHCvA2OM5sY4",
+	"iRgmrLT/N3C5PMemFHapKv6VQZNJdDSWGCl2TBLKCX985YSppb6jdeL8NF8jTtA5Xut8uQ+6pKjT73V7",
+	"aQV2eJ8Xw0caN90POEOMFNJVGWyn+l+MRlv+Ri6W+8Vft/8CfTj5ykX8jDV2K6yz07Ws30LQ7eHljlUf",
+	"8qI4SxLBiG2vccM3ejbTit67x1OvjdNy3k7ye15ABZ7UhedWWSQoS06VT/VLCJoUBYupWtfDOtc4wtoB",
+	"XT9LWD+bm+MG62kHG4gDoBD/ILzgSlS3kTPkZnlm5hhk1U0tsd442wIF9kpvKSzo9EVaGJEBj3VjTmm0",
+	"qAlYFW3n1cc8aPZIqKpYJjmfle6zHzXa1zJYUuty861Zfp6rmxKdOBrVRN6O8MQpNN0UCKctAKoSYCqV",
+	"vNtX5Wj7L37U1fd6rlbvyslUL5xtS6sttPXKbMut4PMcMK2UuKD+C1u5M5KZxqctH4uI3gk3yeiiGPLR",
+	"eftVIt0XS1QJtlgQ+rpXIFfV4UbFliCICd7RBMCfCl0wVtdvU6VZqLVCQPj1a/NZF8VrPjq/UZ3zs9+y",
+	"R63zpq/PFUWTs/ARCwfJ9+oq6jwEVQqB3e1W+Dp8nuRt9Q6CmwozSZtWEh9xg5yF5Mffv9wpNYY6NzxS",
+	"1zKc9JpDAh3oQCY7EViv1dy5Z8S0iYoeplhv8kt1IIOOZlbKeWyrNxNCWP6oISKC0YRGndzniINDXuS+",
+	"93FQ4VdU9gRArOEXK75T7zr1Pq++d92HiIAS4CjOxYUcCZgzuqx4FYoS6nfgvbQbL8EKrUE80jvW4pZo",
+	"VXEJYFETpQ1EOKnRt3Q/+3UuzDIWjPx6kOaLpDhIL1++aMIE2noXMd5w0OFJhHq6oeuKadLrV/ajEhgr",
+	"8Rm8KVC/39W7ep9r1/M9Bo7W7yfeqP04kL+TiKhRFBQcisoZ81BT7DRkj+sxFdxinBu7z3rjkSUqHqD7",
+	"LWLdKQZ4MRSaGK+20c28XPMws7G8EBFgJcJjcesjxv00oMjXgoGZv89+LuCyXq2P6FG24lgQ6CB0pLJV",
+	"o0O5dtf3oduvFTHcZQeSRTvqAbuQ3mAcGVBlojNpt9u6UWknI7Vdep5GOQYoqDZegucDb+NiWHDsrj3F",
+	"/vAqFdxMWqRWtOD+4adwI/ZiGK2FrvyKklwVIQ2EkmyPYXt8D3txuzw7zNQjEFxj7G+VPA5/o3/9vjVo",
+	"zD0v9w6RUM3he2duiOHS6WxTZGICY7IRQV8peTWN6spFeGWdi9WUGA99+ayh/ubLTdLlFrJ8uFaCE4ee",
+	"YvZF0I71tXO6n0G/WEw1K/SESSLcj6VQ794ywq8NvjrvqUPc9/AxJN3lLRwPh98nNfnc1lbuBpIiVVcT",
+	"VfWGGBml5GLpcEzG/ecXp/5Tyuo/v0CnugY9Ncl4TBIA3GGvkAgUgjSLwEQ/bfTyfs9lQa8/GvzVJ7OA",
+	"NQYpWyjtfAWsLgTmBiCkKWH9RhDRSmumC0jvFmqszUhQSUqdQlDSwwnuSbX7USwCgXRT646a1QHYiQW3",
+	"vkXpQ9K8LkOdb0KyXyRPDyQMJNeVMFPdDJjFYSyVr3tWmw/licXUbguN1TghP7IVevaZhDDNDAYiXFv/",
+	"DWh3cRWBzOnhhpAdTMwT72bRnVSTxO1qkd1pqXur8F71N3zZmY7rztuH4o69DCmT57ZGytdCvof4zG/N",
+	"LoFTT2G+eJxolzpBExY/kTjwYKkmROtr9J3ya5mYKzAnz7o38mcQJ+tUfiJQhn/GO30XyPz6pYRb3C6m",
+	"/9GG01zwJMz/Bw6MXEqoYA544L0YbL7irSzl2blYtqvAJ1BwZJNyLyjFa1NoS/k/7m371GhpiBZ11i0m",
+	"1Wbfvb1Humyo/rlhRfZcLPevx8K57VGRxfffdNYBjIqXZANJPurGTboxkfuVFWPiYYe/yfz37ekGgRA3",
+	"Sut3b72splm2CGqZ70cT9URz9xXRqyuWtMNXPvvLaZRN2uJldUEgrS7K4D7J61ED/GNpgFe5Ppgy2aHo",
+	"S6jKSJEiU0G4lnAaVsIgGKvVE29sWTB9VNLXY6WmlHDCnGVH0VnspbBQ9YFjXiSSssjZUlQtuiisbeck",
+	"IPerMz6qumUfhMcRAKLj8xU3bsM7P491j92fB4DMzk8jFnHnx7GFffe9GVdil0SO7rkhe43CuLl/h6S3",
+	"LeGDKPRepHd89h3T4XDcHU3ZBtyYTjzjUHwttdnOOhyPaGAdVWhN3tA4oH6Vv4OBHi/zXbrMu928r09V",
+	"vn77OuHZhGu4bMDtaTS2iNh6ED0shWGF9MlDBKyAvxlSwap16pIaUeaWouJVxWCQe3Gl8YLUL7VbBOD9",
+	"vXdL2vmKD/nofF5uKnoAdAbGGT7Z2F7+FZuJiue84j13EBbAR6pQW7RWrWu39sb0+Vr4uBt0IYZsqnUC",
+	"HYHhV6nOKW8T3VWWVI8AKwYVF+6kR+dKLwqRT+p5mj4/y71tyjEVcyiEcrOSF8KQ4gF0RXvgcyYJowe8",
+	"UBgUZhL6Ls+NKJahEpl+NQbbI+aSRQAFbtlQTOaqxzh6q6G8eAJgNJBKyuc2wTSJbbYQlgE8YH32GStI",
+	"PMfFboR14BpfZZK1uW5eIzlsMWmOAcIm0gSmrfn21NDt3B1ZI7Q1psymCB4NuBEEpIBQrTmf8Qmk5EGK",
+	"buOC2NOnkIJLP0UawGozhKmxHmKiLbG1xLEP6nBo2DTFZxisAkw6Zlrfmb/rBSu0G1WzBZeUMqwYzzU1",
+	"IYnAVwF1ayiqhSM4wtOUEWeiZa7uzc0T/XaQ9Hd98S00+L2+9BY9qkT1lKDtayw+gIENpeIw1VV7tZGF",
+	"I/08FDdZ7+AljnAteun3iL3YtHXHzD0PPhW6gdT8pdTWApwWZXnP9Eyoqsfmdg4NbocCWMlql9PVCg69",
+	"UIXmue97N/RMwYuWN7Hv9Rbh4nsUb/LSveZb48a/+LT1obtLHmNat90Pgj9td6Zs2vfXXJ263zfc7tPQ",
+	"FB46+/jIXY+9+8R4nhthIc3fQHpwy9wQM3lLPtoGOPjObkW3VU7uFXJ8972KSYBkjIJFdUxpDXWdsVKo",
+	"3bXhCDLpZ4Y4TKEj7Lpj4TVXuxcX3amCBljBFqvW7UoaSAMkVqdsAK3eZqbrEPf/qoUIjZrtcZ6jWquS",
+	"DGskE2dQhOQX8GitbAn7WRXyXLAMAz1nQ66UyAFMK4H7A/zYEaBB1WCMkTV78M2kaVOzRrbHlLDXXN10",
+	"GO01V1uS+92JyAeNDfGaq6uCjUS2B4IWLaJO7l1vPREABCrpiYVGuH6gaUtbnRHRamOz4LGlJytetST4",
+	"v6YJ7ZOQaIg2Kgr4greY7roe9/e7C3w3bFJQrMJeXy7mjywD2Bq8uwU4kPD70O4N9YfRXkktTEq/MmKm",
+	"nbpp9Hl8Admv0qYZBoiQDchtcyta2RrMb4+cDd/fibk9u2aa3EySDzVBYC3qT+vdQN4exoNo4GCbOYH3",
+	"5bASBJ/ffAd8r4Amyo0Ak2AAURd4wv1NvEHobEk7DyDwBhC+Gz9A28DdcYIcYeqDeYABsQg7Fy5kUegF",
+	"8qPsqXtTBt4jD6YbbmMubTU3w+S3T6z3qK1fqlPhee6erhS+/PQWYHLiyJ/Jnd6C9QHf+u2uxN2uqr/0",
+	"7ToVDZJkh7uWQuY03bQGeBx/737bmouOBn0if7C1AfYZcTci46XMnL6dYVPcrNZLBq/QCqAjeYh5zgpR",
+	"ObPJ3WguVS9R0Z0iwjKq3Q3QtaESkTJrsAMvzcz3NHDSyouswJWbU9zDBdvRHvQncdYGN9FmwUd58TCT",
+	"1NcShLaT8TaUkHa9N9yXaP+Dm996574H+gdnMbfnTYTwg6j2RgWDG1VD+vcMRGRHdrcjLMFnb/4jJt76",
+	"UM2czJfvJ/2J+uynVf5loJUJtgXos18gKrMGHI7OAtLfE4VBKlsJ3kCKP5c5v16etC+tAWd6O3pDF138",
+	"MUWtGbbykhpGR21+JEwlx5Da1c1xkfwAeTgghZ++P4l9MTyYPSj3cOcaPWvOGn+TDr9HMjxx197URmsh",
+	"yXRDfDvi23dXuNnXptY1DpQWX6e/PzSi0DxvN+COg1cKnyRvU3r8FAo+jieP7Bk+x4YW1HgOUSuks8zi",
+	"7xvwE2GkzTTRoqXVjo2gHd3Lblpbu8KV97t8qXOueyLXYapXi4y4GTmreR06FjoFjceQ++A/i7oaD8Yv",
+	"e730rQOTVhHgMg6uvmCGNyVvuxm8Ce7X3QTnr13iOmCPdHkwJHytBmeKZdiCGm4Q9ByKKFPNIcakonBH",
+	"qK6maayd0/qEYvizbUqyPKMnWid11GFGx75tRqXhsN1RSwV5XtismWmTCwOZIxnO90zmWdus3CsOusaF",
+	"kWI+uvffP1wzT+5bIoEhFvUgUYbh4jcEXvzm7A4qQu86xERS2y7TUoc7NKpBl8VUL9iMq3jZJQSkvfuS",
+	"Y+cTn0eGHdDYWAImGcvleCyglYUCRJye90QmANshZ+xo8NfosA/5awi0Us15Qe9YZ5fHo+qjitxyL5j1",
+	"8HbfM/RmrYR07LdatdoLel6N9N0F9ru8kXDtuxiVjMaN9ETsptFAxHUuVLu/x4DxxxXjITKV3p22C91s",
+	"luyEFi4KsnNe/fMgSBU34K8HX2p84LfwbReorFXRCmKLqxUlKPb24u3+/x9EhYve3RPgZ3wTAuitqLgs",
+	"Wg0geOY+OaZ8T95rFSYJER2CL7yTdUylFavOcxnymJeoG1GfXfSh+5558KsNVAUurauQ1nYlqNLlfikQ",
+	"19BCelCRUtu1ZFseojIEFr4n3ydrQZdtzHSkeeGU7oNLJKs00fmCV6NpF5fAiJfVPCAs0+RLPjqHNHwP",
+	"2+g7U/divBdP2OtgGCB6MWiBeKW+jMh/Q0jWd2MYioR1Q23Ad8HplKJkQpz4+WDg59dnxxWbaVuxF8+D",
+	"xkdNOhfYTjpUKq/dReg3fbd5/CdcZtsdo13wRwjQeWNuVqvC7oXP5Bcsi10jwT3dm4agbEzRebo5HyLS",
+	"pi4F6B2nbz6lGT7ORBgV2kLnY5/nkPTqsaCa2Hr3YF+eS8DnzRkJnwUfTflQFrLaFxxIOsRtZCck48sN",
+	"3SEpN0FF9/S9KDiDZIPFVAAEd2zq6XiWgZVw8hC3OQu7xwTaSVyb7fEBrQQzegFlgOFn2Pva7TV7o+cK",
+	"cgdsxU0VgcLDs+4KQ0YCPkHtsXlFZ9UYQYjT22uzvTBKm9ocnkiTHc+lynuxi/1tBxM2le9dIoxbJ4/D",
+	"39xqf6cElW7eGDIiYzFJkg0Lbf+xjtEyPjLaIjSSI4xdkyeHggloSg590PrssygFBwS7aMna+WgkRG7b",
+	"vC9+oeuCvwFHxG3FpYtfwlD/I1Fl3ARtFw4A98Qf8RMbEmqyhRieuc+yFtCTuwJ8F9a9ixfqaCNlQc0p",
+	"Zro/hpbB/+ruT4/ZSpdMm9DnPJLRNcaW21hDLnh+RnlknczqWJIsLkBf18YJmrRFMeaX2qWtxCw0OOdQ",
+	"Ikv2R+AsK7ouO0bP+4wv0bhAEH3/fsUyCA1kPrXamzXb4PXfCp6/p0VePjMEGEmXQMdKLsk9w/9IN2tL",
+	"eCTNQnzAboF0mR3u5JV8AV0u6mFMN22W5z7ttJYlWgoz4wr6kDbVKxy5S6Wc3kjS7N1bQpe1bfmft3ut",
+	"9iT54qJOwM19CzGYOAVQ09v03NrpQqLFY9+99RzaHS/vJoHaHgTB6AcvCh//6HSNjajMsv0Wf9AXq3eY",
+	"SjgEZIasGWzonmXHdawPgDH9NzrnwJnBhmKkZ8J3Zk0G2JEvYLZnUuoEEyDQEGa0noUOcfjbWVOiUWWW",
+	"j4zk7jASp0qh8/sxtrsrDsWJnq3s5ggaOCOEDm2rz5FO403U83K1K61Z3g77IvyhLpUttdLtEC9Ki1hi",
+	"OVeoP4Gam9gMHeIAheAWG9/oMcsQIY36yMXEJWRmuCxIAyHgjuB2GGk1lgYjHDB1qVWvji4kLXs5eIFO",
+	"IMDGiW4tYH/YXw8dHxjhmCL4EZTMYO7lOjCTd4BQ+MKAV6O9dOYt7fCu3I5O5gz3pwu387/wu7136wGG",
+	"w1U2Jj18F5AwQVL4jZWVXSeke+EUDopGHbQrua2nupSj68DrWB2jXrQekaXmwlvUn1ITeTuK/a3S5R0I",
+	"itP6P/gzbJGYiRcEOoavROvuQZ/TztS6Q8IGvfPQu2U6OZSg4DDWBllCWaB3Zb0UisG/uM8+C54jmJmY",
+	"Jdw/gATPNpK3vxSPZP5HI/Mmamoh/etw52Dv6rPQkrtNm4r5HCuoOLW8/0JPJk5SKndNQuZ7u4rhxv4Z",
+	"u6PsSuZh2tGqam4ZBZENbeoFBk255VsjG9cE89XSx+qB+SVDgXDSHX23nrct2sbb+D7UGTyECUUBqSY4",
+	"8fdjmNiyzO3HmacJUt3hM6QNp75DdgRl3JGmPOMK0Cynwgi2mMpCJG/1OH6+fqiZp3s6t/sgdCj6CC20",
+	"1ms9oPAkMRwI29nvncI28jj5DfeiPcLX29y4/rFpfYN0ixSxJYKxqQXovRBv8bbuCxcuDe+D+Q3O1oZG",
+	"oA3R+jy/Vim0N0+dn+MnYm/X0xGU5/kDhTQ6zvOryZ5G0IE3zcpOgDUpjbiQem4jMoWteFKR19iYpuFw",
+	"/yiEGLbpsap/FZIrdpMJmwRF/Zcm6VVtf5cuEWsdnMOcptxOwctoGUcMc7gbmZy5l5+lA2aUYmHb+kjs",
+	"WU869SjrCH3dpnoQMHYjWPfByF4c9A6Ems+gsgj+ghv0ZVUncSfhnnt6wUHdhGOKK/weRnlz8o+D3tqn",
+	"/33y8ceDL7cO9e326j41WeiganiLmRcLDp0wN+W2zlUlZ4GlrV0fpPBuLiQzVwoTCAF7xtmh9POaf3Sb",
+	"+fCOhrwRzdQP1kIdfv5D3zPqdmoC1jVOGTZpN3nfqloOdb6Etg3szck/mDbYvAM4iTs8KhB5xn6Qr/vs",
+	"eKgvBPv2iH2Qr3sRthAqiDFWIxRzdGVD14cnlln5HwFdBEpnlM3ETBtKgcG7G4I4Qo00uBURJK1CrQKT",
+	"OQEwFKYF1cSQ5Y/H0aOE4lAggHuEOjJXS+xeMcXmKsIYnx+Kj6GRaOYqVFkN+eh8YpyU67NPuihYNhE1",
+	"Xn+Gv8yoakdWlsqnwVqGfgvCsMwJD6kmCC9nKzALsz47xj2DEbUK04BeZG7r1q8J0uqe5QdC2muWa98U",
+	"E/RojGkURvB8mdgZTaLFt8JuES6w84l48X/bc1nCnQegn46i5jsay23Hd/Si9LMTfGn60Wc/QAuQvjsu",
+	"xouJNrKazny2RcytBENfaSVC/TtQI2VbjHQxnymWedXhzL0u61GOSP27jJrTQdFC7pQL1DP6LCsLLlXG",
+	"LF8mHh7A+CbcLu//wfxPsgKXrND6nAEEOL2q5YzC+mqH5I8ERj/oHczyl+77Kcf/PsP/PX9+RP94+S3+",
+	"48Vf6JOXz54f9A6GI7Msq44niET9iUbEvz68fRn+ffL34/Tfz9I/cCbxT5hP+BNnFf7EueGfr2mGvzfR",
+	"f6wqsbzAHj3lvPKtebRJavL8MfQCoHGkk1yDy8zyZZ9lubR8WIiMvFA2vL4VAoQX1VmprYRpNR6SEWP5",
+	"1X01H+M/aJCOG3/Ci+qTf4f748S/x/3x1r+rFX/Fsd5A/tTeCrifvzEB/gZIPCNe3Qp6kpvlmZmr3Rrd",
+	"dDYAr6g3brP8nu9NNdmkt7rNBTiph9Op5ujZjXSqSXew0tonrbsJPN/HWX4vCwHyyW6cjRMiIA9tXZlx",
+	"PMhrM6v5SUgm3VyQ3Uxm0i0bmlmvRMtU1J0wwXHE1UgU6C5KAHCDBjSNDpAEnlqBdoZue/hFr5bKQ5JV",
+	"IOjMOm47jLl2bTp3P8Yl7Ku39uDGGYNfz/0IoOHpOY1c+nO7evDstI6j7jTsMAAzYiZmQ2Ggqthr7kBk",
+	"Zq7Ys2/ZjMR8qKxrwp94pLf7SW8etrc0eoJ9scaXJb41vmnnpTDgsmxrAH/MwjNsuHTaI0H7chiOmTng",
+	"R0L1LLlG+bmwxPt89zT38yeWKfEV3PNSbXG4n4R53QOPe5zsVVzu44JPHt3t60hzFeaICE4GTqBG2LCO",
+	"rvcdix6xQHGrB9FjVfdq7S0Sb7wR3GoFPVr/jXn8hMFvdFnWurTWO8GvgqDIynoQFKqdlIq8UexPGX7U",
+	"t/I/IvuzL4u2NVh+eCRYfPARpd2gX8tgwKzSofyfPCnQEr/Z/fndRTPsZ4PlhYaVpQlIuz3nJ+KsXAfy",
+	"Jm1aGP5GYT99tesYx3ZMqW1cKjjvxoBg/9uKy9ORQ4deZznI9lXjc7Xxg6WZ80o8dT8+uPc5HkS3ba2w",
+	"L+4ybOe6V51ukrjYjMTZnnorvqLvrLWY7Hvos2MZZ9Nl6UyeSo54ESrFoCzbMaiQpwoIEL4XkLtxRs8n",
+	"U5T7vZre0GOVLuWIGbEwspJq0mNGz/EfdsoB2Wg+DJOxPSiE8QEbj8ZWg9gJpSHeHMVxGa8qMSvR5AME",
+	"k7zPTkoxkuMl43HuvXTm2rChrqaNYVHy/u1Ds/jJvfEWar5gVYrHoRsgJytR2vsSe3RHFCB3eCDYBRRW",
+	"DUXsSr4ljbe9zw/dowbAnYnR87JbDDKida4iDjp5BdhA8DagZ8wR7LNj+gzEtLcOtWLWzZX7lGAZ4Hya",
+	"RfgPOMtddey9J5nTvFqIEPe2h9EqD9R439LLm9gbGy5pMQUqGtdQWTGVttJYK7wV9skKIwWU+6Py6QgO",
+	"UcKplmLGzTmSJXxP+E5AlwGGBEqNfb+LXsjxxXcBnVLrNzkT2N8ZeHLBZ04jpjJlaN1vIU6U8yVsjA/Z",
+	"PnEP69F5o4/j77TaLUrpj5CVTAoyrpBm5dHwJRq5/ruD3oGTkzoXYdsbU1TkZG5EHZhdVmJmGzwh0F3+",
+	"HX55NAhaFTeGL923tloWPu2lIegJEDAhcAFtslcXkLldzAIuY1ADoQq8NcvG6NmlVMCVUr1YZ948OYU8",
+	"qbHnuL6GCaCqXpsDBPJxM6DjOETZM7dgCGvyoRWqWpuouxhTPTdts3WbvGonyNl8dvDq+bOj/zr6y4tv",
+	"j/6rdzCTCj+MBQpSVWLiEfBX6vfxFYlooECqu5p4S9umU2qJimBDSOrFYNBLpjeAP7dMrFPbhX3KAn+l",
+	"W0GwcTcenSXRU0hci00DN/RixG/mVqvAd4Pp2E9IK2R9Ofvw0+lp6CVTz6LqBWVMl0KhW0fbtuKM92EG",
+	"eySuOEgLecWV3JE2QvX9vUwHISc802Nt2Hp4Yp/bDgO0bbn7MmlXozR0cnDLuWstqJOpciPYVBSpLYGr",
+	"vEx228cxs3I2LyquhJ5bH1dE1csJJLf4XqgmAt2NgA/dJZOjKcAk+NZPYM5ibWssN7JsIiqAYAlZ8iOn",
+	"1GVuUSLPQmrbVBe5ME54wlfUqY9yRRZcAvia+waEaH4hrTbLV0xWkHUPHiilQ2hUU6oKV6zi52C0O5mr",
+	"ffTAGzB6+G9sFkwmzFz1ILIQ9r2HKUgA2I7P9tIqXlxV9m6MfQFDf8FCcBtf0mefhRILN9mZ4AqLyDBZ",
+	"BgyvaioxvzsjxYHeA8h7cux+Jy0rtK36Tt0aiQUUUFUF4BUuM6dm2FhsleGnqYP333NA8AQCX0ITnsoy",
+	"vVCo5AICRhgbsxXH3DDx1R02FvZT24eRYENRLQTBscLZP8G3QH8v6liO2YQ+N3IwYOEBBDaG2BKeuN8s",
+	"vBA5ebaPBke4Bz4vKO5xA3QxPxfuGuyvOzm8/YZ7k8cxGyBkeVG4XdZFbiOZ3Xz6yrUtdEsTEn/xHe9z",
+	"5Gv1TEBirnBWEgh5rgjFxt1ftZoM4kiEcXjPTrwziLIOzZRPNRsawc/DgWDcCCKqfBbbgrhrXToxMyce",
+	"8e4t+jcRWQCGyxpb3rmLQoS+my/FvTOiPa7vbybzzFsx3uxtbAuW30SJNOzdglvPG/I/AGU77s7+BLLv",
+	"zP07+3MQeMAtUaJ5KWnZXMUI7mp3QOCnlyD2lrK3ME3IV0QlySbyAmjXWdrsZI5udyflAm5RuKdA/HCD",
+	"wwWx0kkUicmkcHFj3i4kn+ReKeuzj24HFpLuTB0ErlG9wH3ss2OQtJy9HLzoEfBRmkfVdNMUsfwr3LM9",
+	"JQQgSSmx4MVNe+47CCRbyaL444klUM3W7qFT+Tbdwq4d/kkITTB81iZ9vlNhzydSpXDHQIRPLKv0uVBs",
+	"KAoNXdV1j7CWUD22hKFiSIVVYgGe0nOhbG+l6/9Jxas5wpQlV50G1/PKwyIQJrvvugKdtF9zK0fMHbRQ",
+	"FZ0M5jWGS7gts/G9nnycVwfdxYnbEEghVVfo8lo3zvSE6XlVO1h3QJuQWVbOVi07QWoBDSS1JvUzTVt8",
+	"4MmySjc6rXF+e2UPE6nab8pEqj57F/C9PLonEiUV64/mBlrLQdkPlFE7GVCMnQiE7BQ5FphbcA1H6P1Y",
+	"ftCCNqjhQLfGQugwm+3s2EAOFwuRCwV1LdkxzQ42/BV7LbgRJsNmFoLl3E6Hmps8+GIoqoGbRknuMVmT",
+	"ZHMvIh8UemIdoYKOXCsnpjhK4+16t6+g85tIrjcvvTaQJ+wVMHIq6r8xV+/zDn7YU60/AIU5+hWjuZHV",
+	"8uDVP7+sMqQ28vX8yFN4B4JWWommiDO84nAmqqnegJ92KorCguxznBewTEJTGs30eOxUBakmhWBWTtRT",
+	"rZCuS6MvJCm4hJZZ8WbkBPQgTqT6QHPZN+n4cVooaAEVaZAHEsln53TctsP1rsD6KG3MquEok8PTMh+1",
+	"5+GcYLQVJE/Km1CvHhc+ae/T/7z5Dg9taPTCgu6Hjhr3TEbwpRdyAm3WK82yuSmylWOmGr9cGvDCSSiw",
+	"zALX67up9v33Z/EFSFfgpxoKNpYKcnFgYk71EYrNpJpXghQXtWzpCgSL/Sjz0d6FoxsERmuin18AW8qL",
+	"hSruaf9ysZ2deErv4OXgxkqL0gs+VwZ7cRVQVTCD5FYK8PQ3XgeMSnv2AuT4sRTq3VtGsMOb2WCqb1+J",
+	"DTryPETq29DO7WvIWEg24IltvF7Qj4gUeCfjkdwprx0zUqDu28ykIjtYFwCpjqA+Uw313cppzzMO2b+Y",
+	"wTMRlbOTX6zfge9h/vVLcP2C370fR3qU+zcV4n3obADp6fJ84BrUoYBO26YJNTdCXQckv1zb09hAlTK8",
+	"hlA4GOM+NGiMxbwcxDExzcO9F6T1WifUZ4PB39Awx0geN8JntUKcbiatFXkWu6Q++zagC+7UJfVDxPhd",
+	"cbeJr3xWwgmUBVfV4f9pyydCvNuNvumYWH80+Ou3vS3O6utMN8/FaO8JLL/gTndFzE2auoILlgxhq5vb",
+	"uz4sdDhsBpt2C8NIDaaJB1raF+gu8INu2NMeNwDCxD62igmOffY9aAuxnlNaluuFcjpvgRFeDOC7f/ko",
+	"K4cm/kpXAq4zv+CycKx3pbMKL6xmdqoX1hluxLWomb0NE8L0TQPdBIBs2wy1H2HFe6R+HKCF5pH/1nM6",
+	"Ut9nNdVWJOD0eqFuO+VD0YbtnHYDPzz8zf3v98Pc8M0+YywyJuh+93CtFwadL6K2BaRn6jd84okhptB4",
+	"FJyZvhAEfYh+LGnA1dcCcnVS6fKtG1yqiTvHnYMuenzWliB4tKEGemVh/QfbxVGXeLhQ0QJr70pZae+H",
+	"doQsytLWpaU9hewUTy4qB4LA8sLAQigDO+llUu/TaogLytlM5JJXolj+jeLj8HRG3CktWW4AGnfLviGa",
+	"gi2m+D431U0HrW+wbxks9LKEtMakCsEvNrQKPA7oeRFJbUi77QHOQl5RKgYRCxh50XDpTOuRwJQirpaR",
+	"ELFigLQA/H3lw5g8tEECiaoV0HAu7XlTzNgNdZP8qwamxr1W8ECJDrfXqzvBWiKVaGM386dAI94g2Bhk",
+	"rROmT3/1vfEI96KdVt9gU/4qyeiN6Xu6FBjnVNTXX1Zosjqa8jEob/oCXTURGczA5xNfntJ6XR71a9iB",
+	"MOOyccEPlxyt90HGs7gyJ1wlOCdTNzkWEbsv6V9uSesqvecwnAeSHLZXDM30EWexFc3FaQ73g9R8hv8D",
+	"1uCuldJ84dxWI1RALzR6PLKralmKXihfciJUGzlBs2BkRIW+ohm3580d5sBVJU78LK5RYF4nzA/OMg/T",
+	"bK0N8lWIBO6lTY7lVGnRCnr5jaAs6v596i9dJatET8kuul9qnuoLYYwk90ebVYqyPkAnQwknVKbh2Odi",
+	"CdkMvCjqX9PcsBa0bsnWT2EsC4JSE+pCGq1mQlX4wbjgE+tzJQKBl2Wx9IbvD/JCMCHBcMnOxRLha3HQ",
+	"LO35iGgsNsF8JGYdZ9JbX6MlhwpEUxsuz8/KiuojbWOXClRPiOdi2QoIIpYH3dN4e5tGwX1oLRuEb68y",
+	"FumB2je9oT2Dg4YW01ZUEYElNs1cqbjFn7W2vEHq3qHlDeH1e+JLclidzWsuYqw70sTQ6HOI6wWoqhY8",
+	"+lHjZFawPvcVtyZKA7Jr44CNBAyW12PF5BLubA5YJbRNGA9O2OfHwBUvgemXltYbvYhwDudiSeAkuYhd",
+	"ComT4oUBjArkbj6QlDIknGg3oe4ERVzHDVBkB3kcXb7pXty2bzdI0si0PPQngjL64vNu1JG0R+LVaNqQ",
+	"0SPIDTd3d9i6vQioBMiDUIMbBxQFcHggDAul3eOPzoUo2RiAeqi3ZYNg3SwCeykOva9gYNkv3CgEQhU8",
+	"F8Yyy5cUeeBEsaGJJtBrA9wpvKxOgnvIY/Dvx+FuOplhZfh82x2AK+vkEWVSP3LjIKvjFl3i0iU+I7o0",
+	"naBPHH8uhfFaQuRITdz0Ezx0UvFqvwy1Nk5bwgZxhjtSnu6nk9b9X8Ycofd4fwt2cdwAUlpzMvtwF1l9",
+	"xG0w8lVRpoTFzkgW66Ka/dRwcmTuUGkxeGhkiIL0fNiWgmjh+39rqWxot0A/HnNZ2DTvkUwdY7QJHeW1",
+	"FR4uwVdgp33lgdPHd4YhcMOeBKU2ZfCYhaPHybhK43yxw3diH7DjqBbjVqRpQIHVU2k3/F6qSSOcK5Lv",
+	"ezy6HeyhFUulDje8tRlsY23j9Yub2uJuWNakYx8DjbaLG9/dBa1WzGOMbY0emtS5iRS55DKLHG5zxQrB",
+	"LRbHEBNeKUniOdOGzZW7LtEWTUu3riLhglc6cR62qZxV6OWRGugIIuCjN44FRdWEnabsRe+sdP64plZC",
+	"d6N2PVQb6uabptCk8PojrUYCYtCWckKaVU6Sn63OzC4sKOa5idmvX8+GRuYTcTb7taruA3/ya99FJ27x",
+	"6j8qrtsVVz1bdccGv1onDaj9alfCbghvxrRSqCqDHPVGrSD4GuqmbqrggOdhIi8Ek9SfDLoR1N726xyR",
+	"AjErfsZz8XReUmIJNT0TQzbV+py5CaOKjQpDmAGHuBjL3MqyGpdAURXVH+KWSmALDjYUvqv3in7lm41T",
+	"Xw5Ycg+wXea2wsw5bPUGGwCekz7LwI9HTceH3Ioz4c4q8+BDrbWup8JbAtfCWaDfeTmxvxYPlbFctwLk",
+	"DuAzyIxW9yfhjteNoz84s3LbFjgTsAbP2CdcKlslrvHd+FZDFj7hKrdzrtOpqCFCe1wpdCWx44ja6/jG",
+	"T/qEPXP6wfNEpU1wLVPoCQBzXLu0n3BClIy9P1giP8BNXwyPfr0ly5xaxNHDDzKVnLYiAj9fGuU5gIOj",
+	"ZDaiggy3Vr/SdxCaB3E85TZ2XPA/DFltffZZgPkM8jHY1iTNZNWIFvDZD78mdJqxVEs56lp9QW0Nrlp+",
+	"cRNFFWDH5LVb1krsD4btN4IkrFJVUjCxx0oJYNYdWywXEWvZF0qgaufsTN8Ww0M7NxiQb6Cyicqc3AY4",
+	"s9tps1v6M3+GOe6RCN0AbqD26Cv0OLg7mJWGdsRTBe7QZfsvu7dRUSt1eyKHRvQXos8ypLWt5JCvlLYQ",
+	"XhQhjgBgIr59TkhyidsAGqSF2hkfIsVmVOveACN4Jdxi9yTw3atPSjG6aSBCWNIG4ks537UNuMU95s8Y",
+	"jg5QUALCCTgjZ84KjLJOz8rYzv6u6xRISJAwUIid7lHgmVss+TUz2O1dsyoL5s9+adoNcdMqrB+3i2X3",
+	"SN+bmf7nuWI8mZaGP8HtwKQqayhZCQ13hT9rMPiIxo3kRTuRf6b2lnNl+YXIUZAQsFKo+HAqQmydlYCI",
+	"A/6uULmN/VhrYmSkZ17mZNBOKsO1WvTozKjw2Q32/eePH9io4HObdMkO8Im+lVpNdFUaS6fB94UlHrHM",
+	"+i8MVo59OX1lNYKrZVDNm/WCTuQb99tK8NyvHmvM/bSNGGmTpx1hQFviAN8mdY7/noWa2WQ5uE0RCRLe",
+	"SLaI4GY0BUjIaW1nlGY8z6Fea00wQ46ck85zVUAPSshCMYLP2MjpYnZ1Ag38yiz3za6A7G6DX7mBNzMs",
+	"2mh3KosQz3BkgA5XOIBcq0eRfc0i+9QsSV67O1YAELrh47EcMcBSX79km3niZuTAzWxxO1Dx59CLP9AH",
+	"4HVTQgM1iAI7CArhsGPJMT4J0TveYEIlEMw4cM7+dDT465+bCgDc13RNO/u0UdW8Rq91l3gUXh5u/ZIe",
+	"bFEnLO8yOueGVtORtXvMxwRdBNu5p31MkXk1u6PuFK0Mbtq0uhduokvRTmOiVXf+dC7K3TiTzw1o4Uyf",
+	"5rdParftOBg8Og7ut+MAWvSXBR9d0YdASQFDPjofy6LYpFHEKn3/NCLORRCbDDOZsgRqCtq5aiuxEsqX",
+	"a8nKg0c563sm8j6L/EBWHTSVdc8cwJy89uu4FzoHQWCvbStXSzbT5t5IBtx7xsMK4LqNtZkITGULbTEA",
+	"nPv6VQ/LjgZH3t2bbK0SjZrG3aOS62OPYW0tvNEfUf+eBadIowx3BGJTl1FGNiLiwmUM5/3EgrPlPKMU",
+	"I+udK43uFE6+FF9O438DnOtclqVjc5BfZfTC0SxxNq1Ggjpi8JHR1jr9xnA79TKrcJ+FktyUVdbIvTQ6",
+	"n49EjjpSzT51U3Cizs17otxBAi8eTbW2gmWAQOgW6VYl1aRYEuqv3+ySQ/cpn0vp9uQJzd8tZIZZE1wh",
+	"kPt47jgA9HKFNPX0XqYVQRtCNv7ZXFo+LNx0iVfWzgMrhFFMgMhYY6U9SpZtdjQ54bTR0QRkcSe4xfUr",
+	"jH5Zn4Bou6mNz2+cTTWALf3Bk67QE+/dUDv6nIiQtjUioVPqhl+Iz14lLt8Ycz+hOewzx4kvC81zHGlT",
+	"+J1+cJcC8DZsz25qv197h1ZnzezZ057Bqk2Z40GG9oQ4gI+yx0/cK1qt9zb/IR7NLpwXB7txfZ7W+Efy",
+	"Ilp/NldW5lN2kouxVBKl+ziM0ou4NAssI7YhqRvTgtxfkRxJP5rb1uS3u0dZe+Jrm3na/XI+XorkWvvd",
+	"0Z2t+LmwK3lHNbTKNRYoK1bw0bmNGaGAlkTwsqtcsYdcs8FlCbSedHXtlppE2Rx02I3+zTtB3HsoGEjp",
+	"+jacnbtfrIeVCd3kfLzEnQQ9RFTzcquCifAQHmeWQPB6FPumZkNTsQRvYq6dTetvSdI0rZn/w/j7zCuG",
+	"AdqxG+blLamPoSca7KpP1BBBoErDSqMrRBu8TMW9M9HPHEtoNyA88Jpdwx3DZtmAPTfWhg3nsoC89rE2",
+	"s5bs3BOpzk9huH0eZxik5UhhwbcNmgCTcNvozuASxgH8qpPV5568gs3XS4PCBIGvIuI89HGH1ujaMA/D",
+	"6cbEQI5mVggE6hU8Z4WonIiLzZaJUWgT+03GKDQ7l5DQJNV51k5Qeyemjfamm8CdsjZ3JqdN6d61AuDR",
+	"VIzORd5jw7nHToIC07RIM6SB32yetzumPSWZuVffRp43LGkD1T1ktQU5yOWY4pZka+pFFHr8EOvrIXUD",
+	"QsyYG/e/Ulsrh0UwFoxesBEk7g0FWxhZVUKRgmNkJSiKxd6NWeboO8MUSl4hCAsTHiAYmSMit/mSZLhf",
+	"0HEb5yVbcr/vDJ1fs7i+RO73XaL5plpbCr1EOOhdyLkhnRCJe7sz8CeMVRm9IPxp7FpVF7a+EL+cm4nI",
+	"KPbiHsN5B1vT8Wlg1ph8XU3FrJWxk7sxuhe9EuCdi+7Fl3ItItF3t5CBO960W9Gt7g/lVNyVQ7e4FLvA",
+	"WTor8E4RweCmxfx9cfvtThSNTr+UifnMQsJdA1ThFFREiUXQUxHKzBFUgDKDh4d8dO5Fbkx3AjSkno86",
+	"u3f9/Pl9aMXtXuUu9fUkMt46/T4sjeGPqhnXHXqXUpIhsaJrxzt49kreA7i00MCOXhZblIWcHGdQKp1E",
+	"lODyYQbIAgaa6hl1yAjZoLhjOTSMlQD1yC3L5ip00WvzGdAGbLmMx9SAELwYsRNhj9n5aApDWaGsNvbw",
+	"/x1WYlZmffbR46DT1GGlGPdHoHPt289gMbSzpVE5MqBIURZcE6YD5MG423yFJpr7xWZwK97oKcFtb/GV",
+	"3G2VHj0rgW78hfOU9KUTmEICDd3ub0HC8TSzz9p60NiRpgFZoeClTT4ZR0wtmFNCqU4EPxsM4ol2i4XB",
+	"w8nFprziETC2HJsIYN6aiGAq0rI5uBan3LKhEIrxXJeVyP+GqIQLaddhgF42ddYmRxGMvS8TGl5+K84i",
+	"XNbGq/fAHUb+YFsu5zZ52MGyTil3pbTO51tuCB3LanMBXqDM3brv4JTOQEysd8LAV9vYoSMVsQnDwX6R",
+	"yHakmvRW6gICeFFryxJRniV5bZFoqdNHYIsd2mUcbWSN6yb2HzzLMBrkuEHu5NIz2/FKdMzifzl4QUQf",
+	"9Z0nNlHT6iDSzSb9NVD8/nWaTkz1vpjnW5hkdw2msVBwLdc+mu7Rxl4y8XUkCIzB2e4IU+AUA/hXMNz1",
+	"TFbVur2eaBDXZJlfFxnevkIxeFQorlmhSA1ujGJ7+XllVeNQfC01NjDdaIg7CwDwPqSaxKsF7i+3LuD+",
+	"JaY7OV28yJ1FAKAiPac7+97OvrjLCVAlFu6hYEfgTNhQTLgKALv0IVaGIExKTdFGjXwyVz3GWcFtxQqp",
+	"BMAIU/uECEqSRB/cHZWW8SGYgU4Lcdc9LUkfcZsAgAfZQnAm2Msq8R1EKFCasZsYSB5kMrOwIjpS932h",
+	"bZV0GtaMs5zPuOMUJZ9QkwZsf8Oy/32KJ/z0vbZVFgAeYc16PLaJt3EmrQ3wNGu//4GXNv4egV+eD+gd",
+	"0PtkMZUE7EKLmfElpDCGyfaYFY4NkQ090rPG3MLv4OfXpFR2exxNxx1+APA4OzwPIaodnsd9bVCLM8cM",
+	"i4xo1V2NDHeKwCUz6AvjyLnPspG9yFKq1sV8pizL8O1Zj2WVnAn4vy7lyP0DE7bOZO7+oLtJaNNCjbRT",
+	"sbMenbW0LKvE1wqjcIBG/e1RRjDbQ6m4Wfrr3Wen4mvl49G2NILndiqE7x0GCERgxGszmxccq345Kwhx",
+	"lJfaVkaXU7Ghv92MV80a/AFs2kHvQKj5zLE9//fIXjjWV3c3OVboHnx6wQ1gdEdG+T0M8t8nH398f9Cr",
+	"ffbm5B8HX3Z1VOlRJaqnpNrUBByt5tUBbuPBukusUbqNZfEIG422hV5g+4oaShdm+29UJX0VEy8WfGl3",
+	"BBt1X2ILqDyNf9eFZzBvunR6ciwdgCnIX4bmLsq054wAsyAZD3CyAJ3XsCP2Qb52nyas1wkK9zbvvbJT",
+	"x6S1YWJWVkvGi2qq55MpFlqGHcOGGX32RqtKqjkhW2ejubHaZEFCQrgdnW6RmVFgPlOOR6DkRASgU03v",
+	"DafRYyW3Fh8l5peBpzqwKsRRq1i24LLK+uxDUCfAyy6+ltIsmVSVMBccS/rcK6mqH7Dhgu869E9Cjx/B",
+	"oT37NnQKcPtJPn837rPnf/EHQOoLzsKDplGoQNmFW/V4bmAjtPLKztHgr5sc+h+ivfso7GrCjttR5l3E",
+	"qAuijugrIkhXBPHkfpp500zYqk1QQFflFjnB7SiREviXe+9OQuIjzPF7N7UgJH6EKeFnX7qgUoPK2GUP",
+	"8SY2bN57QPsL+jXmaZm5GoH+Bbq1tEzNZ0N0mg+XlbB9Ngj7vaait+3ojH89o2ea9/Xbly9ffNtzz8mZ",
+	"29rn3/7l6MXLo5eI3o2fDcIOuzs8wTzv1TX9XS8AxRBxDWXlW3oQOaQRKaWVgE7axCP77F0F+Z426a0N",
+	"BNa2LDdA83oGyVo6rOFOAJDXGE1bd76HBD9+JfXhJ0cKl9YdrgJVvqIsQJrbBmxSanEOlnaQ9YDp4KQi",
+	"WZhckaFW85yPSKQjJAV4wJCVemE5x4IN/9sGD5SZiDvvg4JZ3o4TCobe1tzCYuveh9bouo4nsOL5IPdn",
+	"t9u0HU8Ack5FAQmi8B6ke5C0azfKgorXXjUkL6R35xBurVSVZuLXOS+CfknAvqlqAn06e4yEQY+RhEDV",
+	"8EIYanYA5SdBTQ2gRdRIHrvX4bAkbqz3gzmzIiS0BN8SaUR4bxeJcmRBz/6P1jMmVY+ZdXBg0E05GgJO",
+	"U4Bh/xYjbm04vtiXnec1bgKpITz3yeliZTaQx7bghno6ksr9Mkjn9ijLCZ7Xo268GtLNNQQZSl45gmKc",
+	"/ffJxx+9spYk+8x0pU2fEn2OFePG8CUTBULUSesrAliGRPjPZ1+yHpKzB/p55l4klW8RgV1kzwV2e2e2",
+	"FCPJCzaacsNHYPklb5WK5Xo+LAT7da5BxfyFEiuysRRFTiDTNG8mKyuKMYE4k3pKgRNs28iho2LFJSRr",
+	"kP4am+TCA/hpj2WOz4Mh+YysBJDC8MnAvbXupQpEDK6o7C0oZjkV5GYELSdwx0EdOCm5OS+L+YTNRGXk",
+	"CLJUKovpQYjDFB8hJHM/VexcpRcKLnaPar4BYsgYeSFy2Fw42JwvEzc2IUC1+cHcnrblWj0bPD9q7JHT",
+	"IJ2IfUUDIfA+oKLAwpxd74zwQiTPzmRRyORuN8201FJVLTH354NUx34+gD+9mv2si6lwXFgd+DMPnmdm",
+	"Yy9AYMV6HEIN0rIZV0tMmgNerCkNKGVo1IgUy8q0Faptffia1aPAJfxly3L2bwsQW22tHXbfPtoCTnk5",
+	"nkyMmGBoTc1nwkBGpSiorc9Kw/frNwjmw3A67WrLCbj/fP1K+hNH4RTAEjkwQT0eQ7yLSt7TvEaq1373",
+	"FqHVQBoC903eiP0pEccf892C2ArBpIm8EKqpzbab5UltRVuSWSEz1XdGHINlI22cZ2vWqY9jHGzuHraV",
+	"F8L49Q2t9TFwgspd9I1cYA+TQLcn5TxahBYkVuWmJL5W1MohBlGyb0jWum8hPMfLUnDDuFoiCIL0fR3g",
+	"3FtW9Ovuq9mi6yjwf+zk6+rmPtsrG61RcQMf/Ujue/Ampw8/TBsP73Z9pS0t3Tqn6zj+VwnFnZ7QJdmA",
+	"nk3r/p3SyVPciTk22Wtyx5/SUHukGhxiU7Y5reEuVeZXYV/CadInXy6bLr5LqrcV1gK089w6pX7IAZTT",
+	"G5YpOGcV9u+JZaURY/l1Lfu7NxgM4iZ3SQCnh8GDXEsg5CFhsKWvO2Tk4F7tKXEbX34bidu0rI1U/LDz",
+	"rCp/sJ1uRZJNRQR1+Bv+Y2Pq9ltpR77wv0beHrAoUClwt4UsvHMqpwxqbJAMV8j2YgNOeoQvk7THHsvF",
+	"hRxBKbRxr8Fex4W01AxoyNtqNfyNSKowvGsIG51XCVU055GHi7Kbpwdf2ppV+7yZAfntI38avoRcW3Dq",
+	"PcpHTqq0MPQL+yrVJKP4tqg30CVHLubc8QpBulpzw2ncx9zwttxwfzAq7uiON24LIGQYIqA/JiqD+7NF",
+	"YfhBVPsh2MFtsOh7kga+G8vdkvV9TGb81rTt93oBJYyMI22wPGHKShMvaUzRvjYSuX3VYfCoOtw4G1zR",
+	"NZy6Gvqte0Z1GQVEl4ckADtVU6e6BuYXy8k0OEOdDNVKkA+8z974p8FFgY9Iy/4jjAYBS/eM9AiuzgFN",
+	"f8kyAPvPeiyDRFZtWJYbXZYih+yx0dwYoTDnA122zwaozXvtBnJfEdrtWC0pH80PQGlvfEgqfUyeKxpw",
+	"O051ScvY5qDCUC54/ysNo7HhEmyFWjt9sGxC+rRjO9JXwiI+ULOzZbiseVs23Sqc7/dygl2LtjtJKl0e",
+	"dPbO7FNO+Z1uYQjBT1mnOkj+epi+lIi1qMtw+YZLSHVylFZDzMS9u4RjRZeHFKNo4wF4QSsKdwhbyRkP",
+	"QcHQm5dU6Bh39gAEwC6oeoorNug/+79B36auITO+dLfSFx803cNTH0dZuYYdrkvM7EtqCn16X/IR5L6t",
+	"J/ndq0v0em6XtFVtghW+7bHh3MpQafPAL5BfawjGXd0fufnK1MTmVBY5K8SFKCh/DH685toDQVgZAZVG",
+	"FoxtPY6Wuj+3WhAG7Wy0UkgyFku33Bi/PF7P98YQTWw1DR2B5BiTvjEnG7v2+HTvlhTutXv62uiFFW1X",
+	"dZ0WqeLEs4OSg2iHreqzjzMJLdrG1JzIcUH8qkVKztVqTu91hCXuVLgBtvY9kNK2YAMS3L2AJ0Gy8Yfs",
+	"VCgjxLXcUgM5J13VW0AHemIBXfBCMF4I4xQOSFKy4kIYr26wY0UFE4WE7CauYp8s8jErzUqjh4WYYaoE",
+	"vI1ibTZmdcykmjvdXuXQgsp/PXU3srJYgwixVA/OCckJXhsAGKKgXcIQPSxStlNQspUA3M+QYaZ0Wt0F",
+	"w5KCKo3P3JCKZVCQLGyfBmqBIjr1+7tPkvdjtMgzPKXbDIzgDFJ69VPeCmAOXqVO1Pl8wApuJk6KTYye",
+	"l8jzp7rIHf/3KYVk9rBv8ItvMC8HDzH0UYMimjRARw3+vaTRZs0l7I27cj4spJ0K00uKdngE5vRjhC6o",
+	"OCJk+xEcD07xF0fgtoSyZItSqUdu1hxyL3PMtSyWjM8g138q2De48m9CTa5KvlzZCrcLM8Ht3IQMN8hl",
+	"ptRDsvvwTQUWSWjlYzmgssJF80Zlo+fvZzi9Xb06+1cCcV4t9wVIzktc7D7ysJU/f20gmuEWnkt7TrTn",
+	"Tn8mZhqLK5vbD+wgb5K2QJ0uddpG6Lq7mv0jmcseaS0OsymcnSz0LoW0L2p7tBsOYfLby7c4qxPBpdCF",
+	"4wHsAs8ZB71xpOFkvX8kvOGL9Jz22sgsjhR7X1AmNzLA2HeqSardXYLaB9fazrHuV2zs0mTW2rwsua8b",
+	"Gpi9q6xvcwaZoWCZAOChB0ispgZKyx21HH96twGH/bobmCWsujE8d6co/vpDfHF5txHmu8RVe/jIx5e8",
+	"pfBiMZobWS2BOpNjOXj1zy+/937DR3+2wvgPCj2R+O0X92tz0e6PgwwX5TO44dkclc9cj+Yz8vnNTXHw",
+	"6uCQl/LQLWch1eTw4hmYNLSU9TIMAU3PoSpHQNoR8/ntTyzjlSMzukh0eaLZ32tpgdKWx552eooJn+LC",
+	"fZsMEMJN64UvDZ5W6yv90EROASX9hMnr3tsKK+eRc0KzOa6QNJYwSGn0xPAZfg4uzmQUX1iwPszJT++p",
+	"QSkUJEQMO5XT4iOUFfbUqnSEa1piE5hkJKTG9XE+QOwp2CsAImXBg5zzZbohf5eO/S4PmiuLEAk4ng+c",
+	"V+140Ahb//UvYsimWp/bHhsamfs1UicrXFEuCul2ARdOZl4EyyJg4KWtxKxGE96P0bTwY0yDwz3+0/Gb",
+	"93+uJ8rF1Lj4QvxNEw3PbaVnwvj4uKcF2BCgJOoUQAVLYBZgqZKbe0p3FO1voIjQ/MpRVTGfSIXbTDcR",
+	"Ko49viCvnBCt5Cw9hI8XwhiZN9LBez06t756FMQuaZt4AoGKnc7AKMmqwuEkuWzI1k0GhJc2DuYmX+lz",
+	"obD+A7gc7Tv4UYfgQ66/awKazdo5xp/2nCLCzsUypUTHclfOEIr1WggZqntYoSee9jz49WKqw+4uprxK",
+	"XwkVQb8Dqx/p2UyrpzX5u6sIfNnx6Q+immqUgM87yLNTrT9w5W7wwcsuM3rnLAzFC/zBi06a7I964eTa",
+	"/w8AAP//",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

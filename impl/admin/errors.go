@@ -61,6 +61,7 @@ const (
 	AlreadyRunning     Code = "already_running"
 	InUse              Code = "in_use"
 	LimitReached       Code = "limit_reached"
+	LoginRejected      Code = "login_rejected"
 	Overlap            Code = "overlap"
 	Overloaded         Code = "overloaded"
 	PreconditionFailed Code = "precondition_failed"

@@ -198,12 +198,12 @@ func (h *handlers) ChangeOverrides(ctx context.Context, r api.ChangeOverridesReq
 
 // UnsetOverride implements unset_override.
 func (h *handlers) UnsetOverride(ctx context.Context, r api.UnsetOverrideRequestObject) (api.UnsetOverrideResponseObject, error) {
-	done, err := h.admin.Settings.UnsetConfig(ctx, conv.Deref(r.Params.Key), conv.Deref(r.Params.Plugin), conv.Deref(r.Params.Node))
+	done, err := h.admin.Settings.UnsetConfig(ctx, conv.Deref(r.Params.Key), conv.Deref(r.Params.Plugin), conv.Deref(r.Params.Node), conv.Deref(r.Params.Force))
 	return api.UnsetOverride200JSONResponse(done), err
 }
 
 // SetPluginLoaded implements set_plugin_loaded.
 func (h *handlers) SetPluginLoaded(ctx context.Context, r api.SetPluginLoadedRequestObject) (api.SetPluginLoadedResponseObject, error) {
-	done, err := h.admin.Settings.SetPluginLoaded(ctx, r.Name, r.Body.Loaded)
+	done, err := h.admin.Settings.SetPluginLoaded(ctx, r.Name, *r.Body)
 	return api.SetPluginLoaded200JSONResponse(done), err
 }

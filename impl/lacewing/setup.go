@@ -43,6 +43,12 @@ func (h *handlers) ChangePluginSettings(ctx context.Context, r api.ChangePluginS
 	return api.ChangePluginSettings204Response{}, h.admin.Settings.ChangePluginSettings(ctx, r.Name, *r.Body)
 }
 
+// TestPlugin implements test_plugin.
+func (h *handlers) TestPlugin(ctx context.Context, r api.TestPluginRequestObject) (api.TestPluginResponseObject, error) {
+	result, err := h.admin.Settings.TestPlugin(ctx, r.Name, *r.Body)
+	return api.TestPlugin200JSONResponse(result), err
+}
+
 // TestReachability implements test_reachability.
 func (h *handlers) TestReachability(ctx context.Context, r api.TestReachabilityRequestObject) (api.TestReachabilityResponseObject, error) {
 	all, err := h.admin.Monitor.Reach(ctx, r.Body.Address)

@@ -124,7 +124,7 @@ func (h *Handlers) CreateAuthenticator(ctx context.Context, r gen.CreateAuthenti
 	case absent == nil && (old.UserIdType != idType || !h.admin.Cluster.Config().Bool(anonymousKey)):
 		return nil, admin.Fail(admin.CredentialExists, "authenticator "+builtInID+" already exists, with the user_id_type "+old.UserIdType)
 	}
-	_, err := h.admin.Settings.SetPluginLoaded(ctx, "auth_"+idType, true)
+	_, err := h.admin.Settings.SetPluginLoaded(ctx, "auth_"+idType, api.PluginLoaded{Loaded: true})
 	if err == nil { // EMQX rejects unknown clients once it has an authenticator
 		_, err = h.admin.Settings.Change(ctx, settings.Change{Set: map[string]string{anonymousKey: "false"}})
 	}

@@ -24,6 +24,8 @@ func Descriptor() plugins.Descriptor {
 		Description: "EMQ X Authentication/ACL with HTTP API",
 		Keys:        keys(),
 		New:         func() plugins.Plugin { return &authHTTP{network: systemNetwork()} },
+		ServerKeys:  requestKeys[:],
+		SentSecrets: []string{"auth.http.header.$name"},
 	}
 }
 
@@ -40,7 +42,23 @@ type authHTTP struct {
 }
 
 // Start implements plugins.Plugin.
-func (a *authHTTP) Start(_ context.Context, env plugins.Env) (err error) {
+func (a *authHTTP) Start(_ context.Context, env plugins.Env) error {
+	if err := a.prepare(env); err != nil {
+		return err
+	}
+	a.logSettings(env.Logger)
+	a.service.watch()
+	if a.auth != nil {
+		a.remove = append(a.remove, env.Engine.AddAuthenticator(name, 0, a))
+	}
+	if a.acl != nil {
+		a.remove = append(a.remove, a.policy.AddTopicSource(a.acl.breaker.server, a))
+	}
+	return nil
+}
+
+// prepare reads the settings. It sends nothing to the server.
+func (a *authHTTP) prepare(env plugins.Env) (err error) {
 	cfg := env.Config
 	a.engine = env.Engine
 	a.policy = backend.NewPolicy(env, name, "auth.http")
@@ -63,14 +81,6 @@ func (a *authHTTP) Start(_ context.Context, env plugins.Env) (err error) {
 		}
 	}
 	a.anonymous = backend.Anonymous(cfg.String("auth.http.anonymous"))
-	a.logSettings(env.Logger)
-	a.service.watch()
-	if a.auth != nil {
-		a.remove = append(a.remove, env.Engine.AddAuthenticator(name, 0, a))
-	}
-	if a.acl != nil {
-		a.remove = append(a.remove, a.policy.AddTopicSource(a.acl.breaker.server, a))
-	}
 	return nil
 }
 

@@ -28,6 +28,7 @@ func Descriptor() plugins.Descriptor {
 		Description: "EMQ X Authentication with JWT",
 		Keys:        keys(),
 		New:         func() plugins.Plugin { return &authJWT{now: time.Now, fetchGap: minFetchGap} },
+		ServerKeys:  []string{"auth.jwt.jwks"},
 	}
 }
 

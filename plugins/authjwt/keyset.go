@@ -59,6 +59,14 @@ type publicKey struct {
 
 // watchKeys returns a keySet that fetches the set at address periodically until stop is called.
 func watchKeys(cfg *config.Config, address string, now func() time.Time, gap time.Duration) (*keySet, error) {
+	k, err := newKeySet(cfg, address, now, gap)
+	if err == nil {
+		k.server = backend.Watch("key set "+k.publicURL, k.refresh)
+	}
+	return k, err
+}
+
+func newKeySet(cfg *config.Config, address string, now func() time.Time, gap time.Duration) (*keySet, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, errors.New("auth.jwt.jwks is not an HTTP URL such as https://login.example.com/certs")
@@ -74,7 +82,6 @@ func watchKeys(cfg *config.Config, address string, now func() time.Time, gap tim
 			CheckRedirect: backend.FollowPublic,
 		},
 	}
-	k.server = backend.Watch("key set "+k.publicURL, k.refresh)
 	return k, nil
 }
 
@@ -173,7 +180,7 @@ func (k *keySet) fetch(ctx context.Context) ([]publicKey, error) {
 	}
 	defer a.Body.Close()
 	if a.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the server answered %s", a.Status)
+		return nil, backend.WithStatus(a.StatusCode, fmt.Errorf("the server answered %s", a.Status))
 	}
 	text, err := io.ReadAll(io.LimitReader(a.Body, maxSetBytes+1))
 	if err != nil {

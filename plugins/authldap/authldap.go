@@ -37,6 +37,8 @@ func Descriptor() plugins.Descriptor {
 		Description: "EMQ X Authentication/ACL with LDAP",
 		Keys:        keys(),
 		New:         func() plugins.Plugin { return new(authLDAP) },
+		ServerKeys:  []string{"auth.ldap.servers", "auth.ldap.port"},
+		SentSecrets: []string{"auth.ldap.bind_password"},
 	}
 }
 
@@ -60,7 +62,22 @@ type authLDAP struct {
 }
 
 // Start implements [plugins.Plugin]. It does not wait for the server.
-func (a *authLDAP) Start(_ context.Context, env plugins.Env) (err error) {
+func (a *authLDAP) Start(_ context.Context, env plugins.Env) error {
+	if err := a.prepare(env); err != nil {
+		return err
+	}
+	servers := a.readers.dialer.String()
+	a.server = backend.Watch("LDAP server "+servers, a.ping)
+	a.remove = append(a.remove, env.Engine.AddAuthenticator(name, 0, a))
+	if !a.legacy {
+		a.remove = append(a.remove, a.policy.AddRuleSource(a.server, a))
+	}
+	env.Logger.Info("using LDAP for authentication", "servers", servers, "passwords", true, "topics", !a.legacy)
+	return nil
+}
+
+// prepare reads the settings, and creates the connection pools.
+func (a *authLDAP) prepare(env plugins.Env) (err error) {
 	cfg := env.Config
 	if a.search, err = newSearch(cfg); err != nil {
 		return err
@@ -81,13 +98,6 @@ func (a *authLDAP) Start(_ context.Context, env plugins.Env) (err error) {
 	if err := a.makePools(cfg); err != nil {
 		return err
 	}
-	servers := a.readers.dialer.String()
-	a.server = backend.Watch("LDAP server "+servers, a.ping)
-	a.remove = append(a.remove, env.Engine.AddAuthenticator(name, 0, a))
-	if !a.legacy {
-		a.remove = append(a.remove, a.policy.AddRuleSource(a.server, a))
-	}
-	env.Logger.Info("using LDAP for authentication", "servers", servers, "passwords", true, "topics", !a.legacy)
 	return nil
 }
 

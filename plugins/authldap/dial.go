@@ -108,6 +108,9 @@ func (d *dialer) dial(ctx context.Context, login func(*ldap.Conn) error) (*conn,
 		}
 		d.markFailed(s, err)
 	}
+	if i := slices.IndexFunc(errs, isFailedBind); i >= 0 {
+		return nil, backend.LoginRejected(errors.New(errs[i].Error()))
+	}
 	if slices.ContainsFunc(errs, isRejection) { // one server that answers rules out an outage
 		return nil, errors.New(errors.Join(errs...).Error())
 	}

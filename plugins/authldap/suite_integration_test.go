@@ -16,6 +16,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/authtest"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
@@ -100,8 +101,8 @@ func TestFailsClosed(t *testing.T) {
 			return authtest.Backend{Settings: []string{"auth.ldap.servers=" + line.Addr, "auth.ldap.acl_nomatch=deny"}, Stop: func() { line.Cut(true) }}
 		},
 		Faults: []authtest.Fault{
-			{Case: authtest.LoginError, Name: "broker may not bind", Settings: []string{"auth.ldap.bind_password=hunter2"}},
-			{Case: authtest.LoginError, Name: "container is missing", Settings: []string{"auth.ldap.device_dn=ou=typo,dc=emqx,dc=io"}},
+			{Case: authtest.LoginError, Name: "broker may not bind", Probe: plugins.Rejected, Settings: []string{"auth.ldap.bind_password=hunter2"}},
+			{Case: authtest.LoginError, Name: "container is missing", Probe: plugins.Failed, Settings: []string{"auth.ldap.device_dn=ou=typo,dc=emqx,dc=io"}},
 			{Case: authtest.LoginError, Name: "base of the filter is missing", Settings: []string{"auth.ldap.device_dn=dc=typo", "auth.ldap.filter=(uid=%u)"}},
 			{
 				Case: authtest.LoginError, Name: "two entries match", Settings: []string{"auth.ldap.filter=(uid=%u*)"},

@@ -26,6 +26,8 @@ func Descriptor() plugins.Descriptor {
 		Description: "EMQ X Authentication/ACL with MongoDB",
 		Keys:        keys(),
 		New:         func() plugins.Plugin { return new(authMongo) },
+		ServerKeys:  []string{"auth.mongo.server"},
+		SentSecrets: []string{"auth.mongo.password"},
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/authtest"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
@@ -56,8 +57,8 @@ func testFailsClosed(t *testing.T, addr string, db *mongo.Database) {
 			}
 		},
 		Faults: []authtest.Fault{
-			{Case: authtest.LoginError, Name: "query fails", Settings: []string{"auth.mongo.auth_query.collection=failing"}},
-			{Case: authtest.LoginError, Name: "broker may not log in", Settings: []string{"auth.mongo.login=nobody", "auth.mongo.password=hunter2", "auth.mongo.query_timeout=500ms"}},
+			{Case: authtest.LoginError, Name: "query fails", Probe: plugins.Failed, Settings: []string{"auth.mongo.auth_query.collection=failing"}},
+			{Case: authtest.LoginError, Name: "broker may not log in", Probe: plugins.Rejected, Settings: []string{"auth.mongo.login=nobody", "auth.mongo.password=hunter2", "auth.mongo.query_timeout=500ms"}},
 			{Case: authtest.RulesError, Name: "query fails", Settings: []string{"auth.mongo.acl_query.collection=failing"}},
 			{Case: authtest.SuperuserError, Name: "query fails", Settings: []string{"auth.mongo.super_query.collection=failing"}},
 			{Case: authtest.MalformedLogin, Name: "null", Apply: set("mqtt_user", bson.M{"password": nil})},

@@ -31,6 +31,7 @@ var database = sqlauth.Database{
 		return errors.Is(err, mysql.ErrInvalidConn) || errors.Is(err, driver.ErrBadConn) ||
 			slices.Contains([]uint16{serverShutdown, connectionKilled, idleTimeout}, errorNumber(err))
 	},
+	Rejection: rejection,
 	NoTable:   func(err error) bool { return errorNumber(err) == noSuchTable },
 	BadValue:  func(error) bool { return false }, // MySQL converts any text to the type of a column
 	Connector: connector,
@@ -50,6 +51,23 @@ func errorNumber(err error) uint16 {
 		return e.Number
 	}
 	return 0
+}
+
+// loginErrors are the numbers of the errors that reject a login.
+var loginErrors = []uint16{
+	1044, 1045, 1698, // access denied
+	1049,       // unknown database
+	1130,       // host not allowed
+	1820, 1862, // password expired
+	3118, 4151, // account locked, in MySQL and in MariaDB
+	3159, // TLS required
+}
+
+func rejection(err error) string {
+	if e, ok := errors.AsType[*mysql.MySQLError](err); ok && slices.Contains(loginErrors, e.Number) {
+		return e.Message
+	}
+	return ""
 }
 
 func verify(ctx context.Context, conn *sql.Conn, q placeholder.Query) error {
@@ -76,6 +94,8 @@ func Descriptor() plugins.Descriptor {
 		Description: "EMQ X Authentication/ACL with MySQL",
 		Keys:        database.Keys(),
 		New:         func() plugins.Plugin { return &sqlauth.Plugin{Database: database} },
+		ServerKeys:  []string{"auth.mysql.server"},
+		SentSecrets: []string{"auth.mysql.password"},
 	}
 }
 

@@ -38,6 +38,7 @@ var database = sqlauth.Database{
 		return errors.Is(err, driver.ErrBadConn) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) ||
 			slices.Contains([]string{adminShutdown, crashShutdown, cannotConnectNow, idleSessionTimeout}, sqlState(err))
 	},
+	Rejection: rejection,
 	NoTable:   func(err error) bool { return sqlState(err) == undefinedTable },
 	BadValue:  isBadParameter,
 	Connector: connector,
@@ -45,18 +46,33 @@ var database = sqlauth.Database{
 
 // SQLSTATE codes.
 const (
-	undefinedTable     = "42P01"
-	adminShutdown      = "57P01"
-	crashShutdown      = "57P02"
-	cannotConnectNow   = "57P03"
-	idleSessionTimeout = "57P05"
-	dataException      = "22" // a class of codes
+	undefinedTable       = "42P01"
+	adminShutdown        = "57P01"
+	crashShutdown        = "57P02"
+	cannotConnectNow     = "57P03"
+	idleSessionTimeout   = "57P05"
+	unknownDatabase      = "3D000"
+	noPrivilege          = "42501"
+	invalidAuthorization = "28" // a class of codes
+	dataException        = "22" // a class of codes
 )
 
 // sqlState returns "" for an error that is not from the server.
 func sqlState(err error) string {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return e.Code
+	}
+	return ""
+}
+
+func rejection(err error) string {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok {
+		return ""
+	}
+	byPooler := strings.Contains(e.Message, "authentication failed") // PgBouncer has one code for all its errors
+	if byPooler || strings.HasPrefix(e.Code, invalidAuthorization) || e.Code == unknownDatabase || e.Code == noPrivilege {
+		return e.Message
 	}
 	return ""
 }
@@ -89,7 +105,9 @@ func Descriptor() plugins.Descriptor {
 			Name: "auth.pgsql.encoding", Type: config.String, Default: "utf8", Plugin: database.Plugin,
 			Doc: "Accepted and ignored, as in EMQ: names and passwords are UTF-8.",
 		}),
-		New: func() plugins.Plugin { return &sqlauth.Plugin{Database: database} },
+		New:         func() plugins.Plugin { return &sqlauth.Plugin{Database: database} },
+		ServerKeys:  []string{"auth.pgsql.server"},
+		SentSecrets: []string{"auth.pgsql.password"},
 	}
 }
 

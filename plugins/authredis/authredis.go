@@ -28,6 +28,8 @@ func Descriptor() plugins.Descriptor {
 		Description: "EMQ X Authentication/ACL with Redis",
 		Keys:        keys(),
 		New:         func() plugins.Plugin { return new(authRedis) },
+		ServerKeys:  []string{"auth.redis.server"},
+		SentSecrets: []string{"auth.redis.password", "auth.redis.sentinel_password"},
 	}
 }
 
@@ -45,7 +47,25 @@ type authRedis struct {
 }
 
 // Start implements [plugins.Plugin]. It does not wait for the server.
-func (a *authRedis) Start(_ context.Context, env plugins.Env) (err error) {
+func (a *authRedis) Start(_ context.Context, env plugins.Env) error {
+	if err := a.prepare(env); err != nil {
+		return err
+	}
+	a.policy = backend.NewPolicy(env, name, "auth.redis")
+	a.server = backend.Watch(a.client.name, a.client.ping)
+	if a.login != nil {
+		a.remove = append(a.remove, env.Engine.AddAuthenticator(name, 0, a))
+	}
+	if a.topics != nil {
+		a.remove = append(a.remove, a.policy.AddRuleSource(a.server, a))
+	}
+	env.Logger.Info("using Redis for authentication", "server", a.client.name,
+		"passwords", a.login != nil, "superusers", a.login != nil && a.super != nil, "topics", a.topics != nil)
+	return nil
+}
+
+// prepare reads the settings, and creates the connection pools.
+func (a *authRedis) prepare(env plugins.Env) (err error) {
 	cfg := env.Config
 	if a.login, err = parseLoginCommand(cfg.String("auth.redis.auth_cmd")); err != nil {
 		return fmt.Errorf("auth.redis.auth_cmd: %w", err)
@@ -65,16 +85,6 @@ func (a *authRedis) Start(_ context.Context, env plugins.Env) (err error) {
 	if a.client, err = newClient(cfg, env.Logger); err != nil {
 		return err
 	}
-	a.policy = backend.NewPolicy(env, name, "auth.redis")
-	a.server = backend.Watch(a.client.name, a.client.ping)
-	if a.login != nil {
-		a.remove = append(a.remove, env.Engine.AddAuthenticator(name, 0, a))
-	}
-	if a.topics != nil {
-		a.remove = append(a.remove, a.policy.AddRuleSource(a.server, a))
-	}
-	env.Logger.Info("using Redis for authentication", "server", a.client.name,
-		"passwords", a.login != nil, "superusers", a.login != nil && a.super != nil, "topics", a.topics != nil)
 	return nil
 }
 

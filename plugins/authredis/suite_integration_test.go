@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/authtest"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
@@ -40,10 +41,10 @@ func TestFailsClosed(t *testing.T) {
 		},
 		Faults: []authtest.Fault{
 			{Case: authtest.LoginError, Name: "key of another type", Apply: do("SET", "mqtt_user:ann", "text")},
-			{Case: authtest.LoginError, Name: "broker may not log in", Settings: []string{"auth.redis.username=nobody", "auth.redis.password=hunter2"}},
+			{Case: authtest.LoginError, Name: "broker may not log in", Probe: plugins.Rejected, Settings: []string{"auth.redis.username=nobody", "auth.redis.password=hunter2"}},
 			{Case: authtest.RulesError, Name: "key of another type", Apply: do("SET", "mqtt_acl:ann", "text")},
 			{
-				Case: authtest.RulesError, Name: "broker may not read the key", Apply: do("ACL", "SETUSER", "logins", "on", ">hunter2", "~mqtt_user:*", "+@read"),
+				Case: authtest.RulesError, Name: "broker may not read the key", Probe: plugins.Failed, Apply: do("ACL", "SETUSER", "logins", "on", ">hunter2", "~mqtt_user:*", "+@read"),
 				Settings: []string{"auth.redis.username=logins", "auth.redis.password=hunter2"},
 			},
 			{Case: authtest.SuperuserError, Name: "unknown command", Settings: []string{"auth.redis.super_cmd=NONSENSE %u"}},

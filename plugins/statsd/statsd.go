@@ -38,6 +38,7 @@ func Descriptor(figures func(context.Context) ([]byte, error)) plugins.Descripto
 		Description: "Statsd for EMQ X",
 		Keys:        keys(),
 		New:         func() plugins.Plugin { return &statsd{metrics: figures} },
+		ServerKeys:  []string{serverKey},
 
 		NoAccessControl: true,
 	}
@@ -90,6 +91,17 @@ type statsd struct {
 
 // Start implements plugins.Plugin. The first push begins immediately.
 func (s *statsd) Start(_ context.Context, env plugins.Env) error {
+	if err := s.prepare(env); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	s.cancel, s.done = cancel, make(chan struct{})
+	go s.run(ctx, env.Config.Duration("statsd.interval"))
+	return nil
+}
+
+// prepare reads the settings. It sends nothing to the server.
+func (s *statsd) prepare(env plugins.Env) error {
 	server, err := parseAddress(env.Config.String(serverKey))
 	if err != nil {
 		return fmt.Errorf("%s %w", serverKey, err)
@@ -105,10 +117,16 @@ func (s *statsd) Start(_ context.Context, env plugins.Env) error {
 		Timeout: pushTimeout, CheckRedirect: backend.Follow,
 		Transport: &http.Transport{TLSClientConfig: secure, Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute},
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	s.cancel, s.done = cancel, make(chan struct{})
-	go s.run(ctx, env.Config.Duration("statsd.interval"))
 	return nil
+}
+
+// Probe implements [plugins.Prober]. It pushes the metrics once.
+func (s *statsd) Probe(ctx context.Context, env plugins.Env, _ plugins.ProbeDepth) ([]plugins.Check, error) {
+	if err := s.prepare(env); err != nil {
+		return nil, err
+	}
+	defer s.client.CloseIdleConnections()
+	return []plugins.Check{backend.NewCheck(serverKey, s.push(ctx))}, nil
 }
 
 // Stop implements plugins.Plugin. It cancels a push that is in progress.
@@ -165,9 +183,9 @@ func (s *statsd) push(ctx context.Context) error {
 	case a.Header.Get("Location") != "":
 		return fmt.Errorf("the gateway answered %s with a redirect to %s", a.Status, a.Header.Get("Location"))
 	case err != nil || len(text) == 0:
-		return fmt.Errorf("the gateway answered %s", a.Status)
+		return backend.WithStatus(a.StatusCode, fmt.Errorf("the gateway answered %s", a.Status))
 	}
-	return fmt.Errorf("the gateway answered %s: %s", a.Status, text)
+	return backend.WithStatus(a.StatusCode, fmt.Errorf("the gateway answered %s: %s", a.Status, text))
 }
 
 // Health implements plugins.Health.

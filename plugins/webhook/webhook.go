@@ -29,6 +29,8 @@ func Descriptor() plugins.Descriptor {
 		Description: "EMQ X Webhook Plugin",
 		Keys:        keys(),
 		New:         func() plugins.Plugin { return &webHook{idPrefix: rand.Text()[:12]} },
+		ServerKeys:  []string{urlKey},
+		SentSecrets: []string{"web.hook.headers.$name"},
 
 		NoAccessControl: true,
 	}

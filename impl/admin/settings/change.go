@@ -23,11 +23,14 @@ type Change struct {
 	Unset []string          // keys that follow the configuration file again
 	// DropSamples turns off the sample queries of a plugin that does not run, as the same keys would in a file.
 	DropSamples bool
+	// Force skips the checks of [Service.checkServers].
+	Force bool
 
-	reset       []string // keys that return to their defaults, even if the file sets them
-	unsetPlugin string   // a plugin that loses all its runtime values
-	isForm      bool     // values that are already in effect were only sent back
-	needsAll    bool     // every node in scope must respond
+	baseETags   map[string]string // the ETags that keys must still have
+	reset       []string          // keys that return to their defaults, even if the file sets them
+	unsetPlugin string            // a plugin that loses all its runtime values
+	isForm      bool              // values that are already in effect were only sent back
+	needsAll    bool              // every node in scope must respond
 }
 
 // errNothingToUnset is the result of a change that only unsets keys without a runtime value.
@@ -49,6 +52,12 @@ func (s *Service) Change(ctx context.Context, c Change) (pending []string, err e
 	}
 	if len(c.Set)+len(c.reset) == 0 && !c.isForm && reflect.DeepEqual(p.before, p.after) {
 		return nil, admin.FailBy(admin.ConfigRefused, errNothingToUnset.Error(), errNothingToUnset)
+	}
+	if err := s.checkServers(ctx, p); err != nil {
+		return nil, err
+	}
+	if err := s.checkETags(c.baseETags); err != nil {
+		return nil, err
 	}
 	// A caller that disconnects must not leave a value behind that no node has accepted.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 6*admin.ChangeTimeout)

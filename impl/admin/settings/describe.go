@@ -2,6 +2,8 @@ package settings
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -32,8 +34,38 @@ func (s *Service) answerSettings(q admin.Queries) {
 
 // Describe describes the settings of one node. Errors: UnknownNode, NodeDown.
 func (s *Service) Describe(ctx context.Context, node string) (api.DescribedSettings, error) {
+	etags := s.etags() // before the values, so that a change in between is detected
 	rows, err := askSettings.AskOne(ctx, s.cluster, node, struct{}{})
-	return api.DescribedSettings{Items: rows}, err
+	return api.DescribedSettings{Items: rows, Etags: etags}, err
+}
+
+// etags returns the version of each plugin key that has a runtime value. Unlike a masked value, it shows that a secret has changed.
+func (s *Service) etags() map[string]string {
+	view := s.cluster.Store.View()
+	stored := view.Settings(conv.Map(s.cluster.Nodes(), admin.Node.ID)...)
+	etags := map[string]string{}
+	for _, scope := range slices.Sorted(maps.Keys(stored)) {
+		for name, value := range stored[scope].Values {
+			if k, _, _ := s.cluster.Config().Table().Lookup(name); k.Plugin != "" {
+				etags[name] = admin.ETag(view, etags[name], scope, name, value)
+			}
+		}
+	}
+	return etags
+}
+
+// checkETags returns an error if one of the keys has another version than its caller has read.
+func (s *Service) checkETags(read map[string]string) error {
+	if len(read) == 0 {
+		return nil
+	}
+	current := s.etags()
+	for _, name := range slices.Sorted(maps.Keys(read)) {
+		if read[name] != current[name] {
+			return admin.Refuse(admin.StaleVersion, "%s has changed since it was read: read it again, and repeat the change", name)
+		}
+	}
+	return nil
 }
 
 // describeSettings returns the values of cfg, followed by a template for each key of a plugin that has placeholders.
@@ -108,6 +140,7 @@ func (s *Service) PluginStates(ctx context.Context) (api.PluginStates, error) {
 func (s *Service) pluginStates(context.Context, struct{}) (rows []api.PluginState, _ error) {
 	for _, p := range s.cluster.Plugins.List() {
 		row := api.PluginState{Name: "emqx_" + p.Name, Node: s.cluster.NodeName(), Active: p.Active, AuthOrder: conv.NonZero(p.AuthOrder), Problems: []string{}}
+		row.Testable = s.cluster.Plugins.CanProbe(p.Name)
 		for _, a := range p.Outages {
 			row.Problems = append(row.Problems, s.cluster.Config().Hide(admin.Sentence(a.Title(), a.Why.Error())))
 		}

@@ -22,7 +22,10 @@ const (
 
 // StoredOverrides returns the replicated layers of a node's configuration.
 func StoredOverrides(v raftstore.View, node string) config.Overrides {
-	stored := v.Settings(node)
+	return overridesOf(v.Settings(node), node)
+}
+
+func overridesOf(stored raftstore.Settings, node string) config.Overrides {
 	o := config.Overrides{Cluster: stored[raftstore.Cluster].Values, Plugin: map[string]string{}, Node: stored[node].Values}
 	for name, pairs := range stored[node].Plugins {
 		o.Replaced = append(o.Replaced, name)
@@ -54,13 +57,13 @@ func (s *Service) Overrides(ctx context.Context) ([]api.Override, error) {
 
 // UnsetConfig removes the runtime values of a key, or of all keys of a plugin. If node is not "", only the values for that node are
 // removed. Errors: *[MissingError], and those of [Service.Change].
-func (s *Service) UnsetConfig(ctx context.Context, key, plugin, node string) (out api.OverrideUnset, err error) {
+func (s *Service) UnsetConfig(ctx context.Context, key, plugin, node string, force bool) (out api.OverrideUnset, err error) {
 	if (key == "") == (plugin == "") {
 		return out, admin.Fail(admin.BadParam, "give either key or plugin")
 	}
-	subject, c := key, Change{Node: node, Unset: []string{key}}
+	subject, c := key, Change{Node: node, Unset: []string{key}, Force: force}
 	if plugin != "" {
-		subject, c = "plugin "+plugin, Change{Node: node, unsetPlugin: plugins.BareName(plugin)}
+		subject, c = "plugin "+plugin, Change{Node: node, unsetPlugin: plugins.BareName(plugin), Force: force}
 	}
 	_, key, known := s.cluster.Config().Table().Lookup(key)
 	var before any

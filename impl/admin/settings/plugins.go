@@ -24,17 +24,25 @@ func (s *Service) Plugins(ctx context.Context, node string) ([]admin.Plugin, err
 
 // LoadPlugin starts a plugin on one node. Errors: UnknownNode and those of [Node.LoadPlugin].
 func (s *Service) LoadPlugin(ctx context.Context, node, name string) error {
-	return s.switchPlugin(ctx, node, name, true)
+	return s.switchPlugin(ctx, name, api.PluginLoaded{Node: node, Loaded: true})
 }
 
 // UnloadPlugin stops a plugin on one node.
 func (s *Service) UnloadPlugin(ctx context.Context, node, name string) error {
-	return s.switchPlugin(ctx, node, name, false)
+	return s.switchPlugin(ctx, name, api.PluginLoaded{Node: node})
 }
 
 // switchPlugin loads or unloads a plugin on one node, and warns if the other nodes differ.
-func (s *Service) switchPlugin(ctx context.Context, node, name string, load bool) error {
+func (s *Service) switchPlugin(ctx context.Context, name string, in api.PluginLoaded) error {
+	node, load := in.Node, in.Loaded
 	s.auditPluginState(ctx, node, name, load)
+	target, err := s.cluster.Node(node)
+	if err != nil {
+		return err
+	}
+	if err := s.checkLoad(ctx, []admin.Node{target}, plugins.BareName(name), in); err != nil {
+		return err
+	}
 	verb, change := "unload", admin.Node.UnloadPlugin
 	if load {
 		verb, change = "load", admin.Node.LoadPlugin
@@ -67,10 +75,18 @@ func (s *Service) PluginConfig(ctx context.Context, node, name string) ([]admin.
 	})
 }
 
-// SetPluginLoaded loads or unloads a plugin on every node. For a node that does not respond it stores the state, so
+// SetPluginLoaded loads or unloads a plugin on one node or on all. For a node that does not respond it stores the state, so
 // that the node cannot come back without an authentication plugin that the others have. Errors: *[MissingError],
 // PluginRefused.
-func (s *Service) SetPluginLoaded(ctx context.Context, name string, loaded bool) (out api.PluginLoadedApplied, err error) {
+func (s *Service) SetPluginLoaded(ctx context.Context, name string, in api.PluginLoaded) (out api.PluginLoadedApplied, err error) {
+	if in.Node != "" {
+		err := s.switchPlugin(ctx, name, in)
+		if kind := admin.KindOf(err); kind == admin.PluginStarted || kind == admin.PluginStopped {
+			err = nil
+		}
+		return api.PluginLoadedApplied{Nodes: []string{in.Node}, PendingNodes: []string{}}, err
+	}
+	loaded := in.Loaded
 	s.auditPluginState(ctx, "", name, loaded)
 	name = plugins.BareName(name)
 	known, err := s.cluster.Local.Plugins(ctx)
@@ -82,6 +98,9 @@ func (s *Service) SetPluginLoaded(ctx context.Context, name string, loaded bool)
 	}
 	if !admin.CatchUp(ctx, s.cluster.Store.Sync) {
 		return out, admin.Fail(admin.NoLeader, "the cluster has no leader, so plugins cannot be loaded or unloaded")
+	}
+	if err := s.checkLoad(ctx, s.cluster.Nodes(), name, in); err != nil {
+		return out, err
 	}
 	act := func(ctx context.Context, n admin.Node) (struct{}, error) {
 		change, already := n.UnloadPlugin, admin.PluginStopped

@@ -20,7 +20,7 @@ import (
 // ChangeOverrides sets and unsets any keys. Its errors are those of [Service.Change].
 func (s *Service) ChangeOverrides(ctx context.Context, in api.OverridesChange) (out api.OverridesChanged, err error) {
 	s.auditValues(ctx, in.Node, in.Set, in.Unset)
-	out.PendingNodes, err = s.Change(ctx, Change{Node: in.Node, Set: in.Set, Unset: in.Unset, DropSamples: in.DropSamples})
+	out.PendingNodes, err = s.Change(ctx, Change{Node: in.Node, Set: in.Set, Unset: in.Unset, DropSamples: in.DropSamples, Force: in.Force})
 	return out, err
 }
 
@@ -92,7 +92,7 @@ func (s *Service) ChangePluginSettings(ctx context.Context, plugin string, in ap
 }
 
 func (s *Service) translatePluginChange(plugin string, in api.PluginSettingsChange) (Change, error) {
-	c := Change{Node: in.Node, Set: map[string]string{}, DropSamples: in.DropSamples, isForm: true, needsAll: true}
+	c := Change{Node: in.Node, Set: map[string]string{}, DropSamples: in.DropSamples, Force: in.Force, baseETags: in.BaseEtags, isForm: true, needsAll: true}
 	if !slices.ContainsFunc(s.cluster.Plugins.List(), func(p plugins.Status) bool { return p.Name == plugin }) {
 		return c, admin.FailOn(admin.UnknownPlugin, plugin, "plugin not found")
 	}

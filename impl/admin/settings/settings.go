@@ -22,6 +22,7 @@ func New(c *admin.Cluster, h Host) *Service {
 	s.answerOverrides(c.Queries)
 	s.answerSettings(c.Queries)
 	s.answerOlderNodes(c.Queries)
+	askProbe.Answer(c.Queries, s.probe)
 	askMemberState.Answer(c.Queries, s.reportMemberState)
 	return s
 }
@@ -30,6 +31,8 @@ func New(c *admin.Cluster, h Host) *Service {
 type Host interface {
 	// Overrides returns the runtime changes that are in effect.
 	Overrides() []config.Override
+	// ConfigWith returns the configuration that the node would have with other runtime changes.
+	ConfigWith(config.Overrides) *config.Config
 	// Pending returns the settings that a restart would change, by key.
 	Pending() map[string]config.Change
 	// StoredConfig returns the configuration with all stored changes, even if the node has not applied them.

@@ -65,6 +65,9 @@ type Fault struct {
 	Settings []string
 	// Mention is what the error of an UnknownPlaceholder fault must contain. The default is "${nonsense}".
 	Mention string
+	// Probe is the outcome with which a probe must report a LoginError or RulesError fault. If it is empty, the probe may miss the
+	// fault, but must not call the broker's login rejected.
+	Probe plugins.Outcome
 }
 
 // Case names a part of the suite.

@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/fold"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -41,6 +42,7 @@ func checkHealthy(s *scenario) {
 		c.wantAllowed(ownTopic)
 		c.wantNoAccess(foreignTopic)
 	})
+	s.wantProbe(plugins.Passed)
 }
 
 func checkSuperuser(s *scenario) {
@@ -66,12 +68,14 @@ func (s *scenario) wantUnavailable() {
 func checkLoginError(s *scenario) {
 	s.prepare(Ann)
 	s.withAndWithoutFailOpen(s.wantUnavailable)
+	s.wantProbe(s.fault.Probe)
 }
 
 func checkLoginServerDown(s *scenario) {
 	s.prepare(Ann)
 	s.stopServer()
 	s.withAndWithoutFailOpen(s.wantUnavailable, s.plugin.ShortTimeout...)
+	s.wantProbe(plugins.Unreachable)
 }
 
 func checkRulesError(s *scenario) {
@@ -80,6 +84,7 @@ func checkRulesError(s *scenario) {
 		s.connect(s.hello("c5", Ann)).wantNoAccess(foreignTopic)
 		s.connect(mqtt311(s.hello("c3", Ann))).wantDisconnected(ownTopic)
 	})
+	s.wantProbe(s.fault.Probe)
 }
 
 func checkRulesServerDown(s *scenario) {
@@ -226,4 +231,20 @@ func checkUnknownPlaceholder(s *scenario) {
 	}
 	s.wantRefused("with a wrong password", s.hello("c", withWrongPassword(Ann)))
 	s.connect(s.hello("c", Ann)).wantNoAccess(foreignTopic)
+}
+
+// wantProbe checks the first outcome of a probe that has not passed, and that only a rejected login would keep the plugin from loading.
+func (s *scenario) wantProbe(want plugins.Outcome) {
+	s.t.Helper()
+	checks, got := s.broker.Probe(plugins.ProbeQueries), plugins.Passed
+	if i := slices.IndexFunc(checks, func(c plugins.Check) bool { return c.Outcome != plugins.Passed }); i >= 0 {
+		got = checks[i].Outcome
+	}
+	if len(checks) == 0 || want != "" && got != want {
+		s.t.Errorf("probe: got %v, want %s", checks, want)
+	}
+	checks = s.broker.Probe(plugins.ProbeLogin)
+	if slices.ContainsFunc(checks, func(c plugins.Check) bool { return c.Outcome == plugins.Rejected }) != (want == plugins.Rejected) {
+		s.t.Errorf("probe of the login: got %v, although the full probe should be %q", checks, want)
+	}
 }

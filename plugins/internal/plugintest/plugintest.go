@@ -116,6 +116,11 @@ func (b *Broker) Pass(d time.Duration) { b.clock.Pass(b.Engine, d) }
 // Now returns the time on the engine's clock.
 func (b *Broker) Now() time.Time { return b.clock.Now() }
 
+// Probe tries the plugin's settings against its server.
+func (b *Broker) Probe(depth plugins.ProbeDepth) []plugins.Check {
+	return b.Plugins.Probe(b.t.Context(), b.name, b.states.Config(), depth)
+}
+
 // Configure replaces the plugin's whole configuration, as the APIs do. An omitted key has its default.
 func (b *Broker) Configure(set map[string]string) {
 	b.t.Helper()

@@ -42,6 +42,8 @@ type Database struct {
 	Answered func(error) bool
 	// ConnectionLost reports whether an error only says that the connection has ended, even if the server sent it.
 	ConnectionLost func(error) bool
+	// Rejection returns the server's reason if an error says that the broker may not log in to the database, and "" otherwise.
+	Rejection func(error) string
 	// NoTable reports whether an error says that a table does not exist.
 	NoTable func(error) bool
 	// BadValue reports whether an error says that a parameter is not a valid value of its type.
@@ -83,6 +85,23 @@ type Plugin struct {
 
 // Start implements [plugins.Plugin]. It does not wait for the database.
 func (p *Plugin) Start(_ context.Context, env plugins.Env) error {
+	if err := p.prepare(env); err != nil {
+		return err
+	}
+	d, cfg := p.Database, env.Config
+	p.server = backend.Watch(d.Name+" server "+cfg.String(d.Prefix+".server"), p.checkHealth)
+	if p.login.Text != "" {
+		p.removes = append(p.removes, env.Engine.AddAuthenticator(d.Plugin, 0, p))
+	}
+	if p.acl.Text != "" {
+		p.removes = append(p.removes, p.policy.AddRuleSource(p.server, p))
+	}
+	env.Logger.Info("database queries enabled", "logins", p.login.Text != "", "superusers", p.super.Text != "", "access_rules", p.acl.Text != "")
+	return nil
+}
+
+// prepare reads the settings, and creates the connection pools.
+func (p *Plugin) prepare(env plugins.Env) error {
 	d, cfg := p.Database, env.Config
 	if err := p.configure(cfg); err != nil {
 		return err
@@ -100,14 +119,6 @@ func (p *Plugin) Start(_ context.Context, env plugins.Env) error {
 	p.db.SetMaxOpenConns(p.pool)
 	p.db.SetMaxIdleConns(p.pool)
 	p.probe.SetMaxOpenConns(1)
-	p.server = backend.Watch(d.Name+" server "+cfg.String(d.Prefix+".server"), p.checkHealth)
-	if p.login.Text != "" {
-		p.removes = append(p.removes, env.Engine.AddAuthenticator(d.Plugin, 0, p))
-	}
-	if p.acl.Text != "" {
-		p.removes = append(p.removes, p.policy.AddRuleSource(p.server, p))
-	}
-	env.Logger.Info("database queries enabled", "logins", p.login.Text != "", "superusers", p.super.Text != "", "access_rules", p.acl.Text != "")
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/internal/servertest"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/authmysql"
 	"github.com/lacewing-mqtt/lacewing/plugins/authpgsql"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/authtest"
@@ -44,9 +45,11 @@ func (k kind) suite(t *testing.T, s *servertest.Server) {
 			return authtest.Backend{Settings: settings, Stop: func() { line.Cut(true) }}
 		},
 		Faults: []authtest.Fault{
-			{Case: authtest.LoginError, Name: "no table", Settings: key("auth_query=select password from nowhere where username = '%u'")},
+			{Case: authtest.LoginError, Name: "no table", Probe: plugins.Failed, Settings: key("auth_query=select password from nowhere where username = '%u'")},
 			{Case: authtest.LoginError, Name: "at run time", Settings: key("auth_query=select " + failing + " from mqtt_user where username = '%u'")},
-			{Case: authtest.RulesError, Name: "at run time", Settings: key("acl_query=select 1, null, '%u', null, " + failing + ", '#'")},
+			{Case: authtest.LoginError, Name: "broker may not log in", Probe: plugins.Rejected, Settings: key("username=nobody")},
+			{Case: authtest.LoginError, Name: "no database", Probe: plugins.Rejected, Settings: key("database=nowhere")},
+			{Case: authtest.RulesError, Name: "at run time", Probe: plugins.Failed, Settings: key("acl_query=select 1, null, '%u', null, " + failing + ", '#'")},
 			{Case: authtest.SuperuserError, Name: "at run time", Settings: key("super_query=select " + failing + " > 0")},
 			{Case: authtest.MalformedLogin, Name: "NULL", Apply: exec("update mqtt_user set password = null")},
 			{Case: authtest.MalformedLogin, Name: "empty", Apply: exec("update mqtt_user set password = ''")},

@@ -1,0 +1,173 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+)
+
+// askProbe has a node try a plugin's server. Each node does that itself, because it has its own file and its own address.
+const askProbe admin.Query[probeRequest, []api.PluginCheck] = "plugins.probe"
+
+type probeRequest struct {
+	Plugin    string // without prefix
+	Purpose   probePurpose
+	Overrides config.Overrides // the node's runtime settings after the change; not used before loading
+	Given     []string         // the keys whose values come with the change
+}
+
+type probePurpose string
+
+const (
+	forTest   probePurpose = "test"
+	forLoad   probePurpose = "load"
+	forChange probePurpose = "change"
+)
+
+// TestPlugin tries the settings that a change would give a plugin, and stores nothing. Errors: UnknownPlugin, UnknownNode, BadParam,
+// ConfigRefused, NoLeader.
+func (s *Service) TestPlugin(ctx context.Context, plugin string, in api.PluginSettingsChange) (out api.PluginTestResult, err error) {
+	plugin = plugins.BareName(plugin)
+	audit.Target(ctx, onNodeName("plugin "+plugin, in.Node))
+	c, err := s.translatePluginChange(plugin, in)
+	if err != nil {
+		return out, err
+	}
+	if !s.cluster.Plugins.CanProbe(plugin) {
+		return out, admin.Fail(admin.BadParam, "plugin "+plugin+" has no server to test")
+	}
+	c.needsAll = false
+	p, err := s.newPlan(ctx, c)
+	if err != nil {
+		return out, err
+	}
+	if err := p.build(); err != nil {
+		return out, err
+	}
+	out.Items, err = probeNodes(ctx, p.nodes, p.askProbe(plugin, forTest))
+	out.Ok = !slices.ContainsFunc(out.Items, func(c api.PluginCheck) bool { return c.Outcome != api.PluginCheckPassed })
+	return out, err
+}
+
+// checkLoad refuses to load a plugin whose server rejects the login of one of the nodes.
+func (s *Service) checkLoad(ctx context.Context, nodes []admin.Node, plugin string, in api.PluginLoaded) error {
+	if !in.Loaded || in.Force || !s.cluster.Plugins.CanProbe(plugin) {
+		return nil
+	}
+	checks, err := probeNodes(ctx, nodes, askProbe.With(probeRequest{Plugin: plugin, Purpose: forLoad}))
+	if err != nil {
+		return err
+	}
+	return refuseRejected(checks, admin.PluginRefused, plugin)
+}
+
+// checkServers refuses a change that sends a stored secret to another server, or makes a server reject the login of a running plugin.
+func (s *Service) checkServers(ctx context.Context, p *plan) error {
+	changed := map[string]bool{p.unsetPlugin: true}
+	for _, name := range slices.Concat(p.Unset, p.reset, slices.Collect(maps.Keys(p.Set))) {
+		changed[p.pluginOf(name)] = true
+	}
+	nodes := slices.DeleteFunc(slices.Clone(p.nodes), func(n admin.Node) bool { return slices.Contains(p.silent, n.Name()) })
+	for _, plugin := range slices.Sorted(maps.Keys(changed)) {
+		if p.Force || !s.cluster.Plugins.CanProbe(plugin) {
+			continue
+		}
+		checks, err := probeNodes(ctx, nodes, p.askProbe(plugin, forChange))
+		if err != nil {
+			return err
+		}
+		if err := refuseRejected(checks, admin.ConfigRefused, plugin); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isRejected(c api.PluginCheck) bool { return c.Outcome == api.PluginCheckRejected }
+
+func refuseRejected(checks []api.PluginCheck, kind admin.Kind, plugin string) error {
+	i := slices.IndexFunc(checks, isRejected)
+	if i < 0 {
+		return nil
+	}
+	return &admin.Error{Kind: kind, Code: admin.LoginRejected, Message: fmt.Sprintf(
+		"nothing was changed, because the server of %s rejects the login of node %s: %s; correct the plugin's settings, or use lacewing ctl with --force",
+		plugin, checks[i].Node, checks[i].Detail)}
+}
+
+// askProbe returns the call that probes a plugin with the planned settings.
+func (p *plan) askProbe(plugin string, purpose probePurpose) func(context.Context, admin.Node) ([]api.PluginCheck, error) {
+	return func(ctx context.Context, n admin.Node) ([]api.PluginCheck, error) {
+		return askProbe.With(probeRequest{plugin, purpose, overridesOf(p.after, n.ID()), p.written})(ctx, n)
+	}
+}
+
+// probeNodes returns the checks of all nodes. A node that is down or runs an older release has one inconclusive check.
+func probeNodes(ctx context.Context, nodes []admin.Node, ask func(context.Context, admin.Node) ([]api.PluginCheck, error)) ([]api.PluginCheck, error) {
+	results, errs := admin.OnEach(ctx, nodes, ask)
+	all := []api.PluginCheck{}
+	for i, n := range nodes {
+		switch {
+		case errs[i] == nil:
+			all = append(all, results[i]...)
+		case admin.KindOf(errs[i]) == admin.BadParam:
+			return nil, errs[i]
+		default:
+			all = append(all, api.PluginCheck{Node: n.Name(), Subject: "login", Outcome: api.PluginCheckInconclusive, Detail: errs[i].Error()})
+		}
+	}
+	return all, ctx.Err() // a canceled probe must not count as an unreachable server
+}
+
+// probe handles askProbe on this node.
+func (s *Service) probe(ctx context.Context, r probeRequest) ([]api.PluginCheck, error) {
+	set, current := s.cluster.Plugins, s.cluster.Config()
+	_, isRunning := set.Running(r.Plugin)
+	switch {
+	case !set.CanProbe(r.Plugin):
+		return nil, admin.FailOn(admin.PluginAbsent, r.Plugin, "this node cannot test the plugin")
+	case r.Purpose == forLoad && isRunning:
+		return nil, nil
+	case r.Purpose == forLoad:
+		return s.runProbe(ctx, r.Plugin, current, plugins.ProbeLogin), nil
+	case r.Purpose == forChange && !isRunning && set.HasDefaultServer(r.Plugin, current):
+		return nil, nil // the first setup may store the secret before the address
+	}
+	next := s.host.ConfigWith(r.Overrides)
+	var faults []error
+	for _, key := range set.RedirectedSecrets(r.Plugin, current, next, r.Given) {
+		faults = append(faults, fmt.Errorf("%s: the server has changed, so enter this secret again in the same change", key))
+	}
+	switch {
+	case len(faults) > 0 && (r.Purpose == forTest || len(r.Given) > 0): // a mere return to the file names no server
+		return nil, admin.Fail(admin.BadParam, errors.Join(faults...).Error())
+	case r.Purpose == forTest:
+		return s.runProbe(ctx, r.Plugin, next, plugins.ProbeQueries), nil
+	case !isRunning || len(config.Diff(current, next)) == 0:
+		return nil, nil
+	}
+	checks := s.runProbe(ctx, r.Plugin, next, plugins.ProbeLogin)
+	if slices.ContainsFunc(checks, isRejected) && slices.ContainsFunc(s.runProbe(ctx, r.Plugin, current, plugins.ProbeLogin), isRejected) {
+		return nil, nil // a login that is already rejected may be corrected one key at a time
+	}
+	return checks, nil
+}
+
+func (s *Service) runProbe(ctx context.Context, plugin string, cfg *config.Config, depth plugins.ProbeDepth) (rows []api.PluginCheck) {
+	for _, c := range s.cluster.Plugins.Probe(ctx, plugin, cfg, depth) {
+		row := api.PluginCheck{Node: s.cluster.NodeName(), Subject: c.Subject, Outcome: api.PluginCheckOutcome(c.Outcome)}
+		if c.Why != nil {
+			row.Detail = c.Why.Error()
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}

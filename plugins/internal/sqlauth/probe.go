@@ -1,0 +1,61 @@
+package sqlauth
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
+)
+
+// Probe implements [plugins.Prober].
+func (p *Plugin) Probe(ctx context.Context, env plugins.Env, depth plugins.ProbeDepth) ([]plugins.Check, error) {
+	if err := p.prepare(env); err != nil {
+		return nil, err
+	}
+	defer p.db.Close()
+	defer p.probe.Close()
+	conn, err := p.probe.Conn(ctx)
+	if err == nil {
+		defer conn.Close()
+		err = conn.PingContext(ctx)
+	}
+	if reason := p.Database.Rejection(err); reason != "" {
+		err = backend.LoginRejected(errors.New(reason))
+	} else if p.Database.ConnectionLost(err) {
+		err = backend.Unreachable(err)
+	}
+	return backend.Probe(err, depth, func(values placeholder.Values) (checks []plugins.Check) {
+		if p.login.Text == "" && p.acl.Text == "" {
+			checks = append(checks, backend.IdleCheck(p.login.key))
+		}
+		for _, q := range []*query{p.login, p.super, p.acl} {
+			if q.Text != "" {
+				checks = append(checks, backend.NewCheck(q.key, p.tryQuery(ctx, conn, q, values)))
+			}
+		}
+		return checks
+	}), nil
+}
+
+// tryQuery also runs the query, because PostgreSQL checks privileges only then.
+func (p *Plugin) tryQuery(ctx context.Context, conn *sql.Conn, q *query, values placeholder.Values) error {
+	if err := p.Database.Verify(ctx, conn, q.Query); err != nil {
+		return err
+	}
+	r, err := p.runOnce(ctx, q, q.Args(values), 1)
+	switch {
+	case p.Database.BadValue(err):
+		return backend.Inconclusive(fmt.Errorf("the query is valid, but cannot run for the made-up client: %w", err))
+	case err != nil:
+		return err
+	case q == p.super && len(r.columns) != 1:
+		return errors.New("the query must return one column")
+	case q == p.acl && len(r.columns) != 6:
+		return errors.New("the query must return the columns allow, ipaddr, username, clientid, access and topic")
+	}
+	return nil
+}

@@ -106,9 +106,9 @@ func (r *Rules) Digest() string {
 // Len returns the number of rules.
 func (r *Rules) Len() int { return len(r.rules) }
 
-// Warnings describes the rules of a file that are valid but probably do not do what their author meant. Each entry
-// begins with the file name and line.
-func (r *Rules) Warnings() []string { return slices.Clone(r.warnings) }
+// Warnings describes the rules that are valid but probably do not do what their author meant. For the rules of a file,
+// each entry begins with the file name and line.
+func (r *Rules) Warnings() []string { return slices.Concat(r.warnings, r.shadowWarnings()) }
 
 func (r *Rules) add(u rule) {
 	r.rules = append(r.rules, u)

@@ -106,11 +106,19 @@ func (c *compiler) compileTopic(t *term, deny bool) (pattern, *fault) {
 		c.warnings = append(c.warnings, t.fault("%s in %s is literal text because it is not a whole level; "+
 			"write ${username} or ${clientid} within a level, or ${%%} for a literal %%", stray, clip(t)))
 	}
-	if warning := ReplayWarning(t.word); warning != "" {
+	if warning := TopicWarning(t.word); warning != "" {
 		c.warnings = append(c.warnings, t.fault("%s", warning))
 	}
 	p.setParts(parts)
 	return p, nil
+}
+
+// TopicWarning says why the topic of a rule does not match the subscriptions that its prefix suggests. Otherwise it returns "".
+func TopicWarning(name string) string {
+	if strings.HasPrefix(name, "$share/") || strings.HasPrefix(name, "$queue/") {
+		return fmt.Sprintf("%.100q matches no shared subscription, because the prefix is removed before the rules are checked", name)
+	}
+	return ReplayWarning(name)
 }
 
 func compileSelector(t *term, s spelling) (selector, *fault) {

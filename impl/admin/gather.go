@@ -85,6 +85,13 @@ func Warn(ctx context.Context, format string, args ...any) {
 	}
 }
 
+// WarnAll calls [Warn] for each text.
+func WarnAll(ctx context.Context, texts []string) {
+	for _, text := range texts {
+		Warn(ctx, "%s", text)
+	}
+}
+
 // Warnings returns what [Warn] has recorded.
 func (a *Absent) Warnings() []string {
 	a.mu.Lock()

@@ -128,7 +128,8 @@ func (h *Handlers) addAccessRule(ctx context.Context, r gen.AccessRule) error {
 	rules := conv.Map(actions[r.Action], func(action string) api.ListRule {
 		return api.ListRule{Permission: r.Access, Action: action, Topic: r.Topic}
 	})
-	_, err := h.admin.Lists.Edit(ctx, access.PrependRules, api.UserAccess{Username: r.Username, Rules: rules})
+	applied, err := h.admin.Lists.Edit(ctx, access.PrependRules, api.UserAccess{Username: r.Username, Rules: rules})
+	admin.WarnAll(ctx, applied.Warnings)
 	return err
 }
 

@@ -36,7 +36,8 @@ func (h *Handlers) editLists(ctx context.Context, edit access.ListEdit, lists ..
 			all[i].Rules = append(all[i].Rules, api.ListRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic})
 		}
 	}
-	_, err := h.admin.Lists.Edit(ctx, edit, all...)
+	applied, err := h.admin.Lists.Edit(ctx, edit, all...)
+	admin.WarnAll(ctx, applied.Warnings)
 	return err
 }
 

@@ -269,6 +269,7 @@ func (s *Service) DryRunAccessRules(ctx context.Context, r api.AccessDryRunReque
 			return out, err
 		}
 		ask, out.Rules = askDryRunList.With(listDryRun{*list, q.Limit}), len(list.Rules)
+		out.Warnings = listWarnings(listFromAPI(*list))
 	} else if r.Text != nil || q.Text != "" {
 		rules, err := parseRules([]byte(q.Text))
 		if err != nil {

@@ -213,14 +213,8 @@ func (s Lists) Edit(ctx context.Context, edit raftstore.ListEdit, lists ...api.U
 		return out, admin.FeatureError(err)
 	}
 	for _, l := range lists {
-		for _, r := range l.Rules {
-			prefix, _, _ := strings.Cut(strings.TrimPrefix(r.Topic, "eq "), "/")
-			if kind := removedPrefixes[prefix]; kind != "" && len(out.Warnings) == 0 {
-				out.Warnings = append(out.Warnings, fmt.Sprintf("%s: %.100q matches no %s subscription, because the prefix is removed before the rules are checked", accesslist.Describe(l.Username), r.Topic, kind))
-			}
-			if warning := acl.ReplayWarning(strings.TrimPrefix(r.Topic, "eq ")); warning != "" && len(out.Warnings) == 0 {
-				out.Warnings = append(out.Warnings, accesslist.Describe(l.Username)+": "+warning)
-			}
+		if edited := s.cluster.Store.View().AccessList(l.Username); edited != nil && len(out.Warnings) == 0 {
+			out.Warnings = listWarnings(edited)
 		}
 	}
 	if !enabled {
@@ -284,5 +278,19 @@ const (
 	AllClients                  = raftstore.AllClients
 )
 
-// removedPrefixes names the kinds of subscription whose first level the access rules do not see.
-var removedPrefixes = map[string]string{"$share": "shared", "$queue": "shared"}
+// listWarnings describes the rules of a list that do not match what their author meant. The result is never nil.
+func listWarnings(l *raftstore.AccessList) []string {
+	warnings := []string{}
+	for _, r := range l.Rules {
+		if warning := acl.TopicWarning(strings.TrimPrefix(r.Topic, "eq ")); warning != "" && len(warnings) == 0 {
+			warnings = append(warnings, warning)
+		}
+	}
+	if rules, err := accesslist.Compile(l.Rules); err == nil { // checkList reports an invalid list
+		warnings = append(warnings, rules.Warnings()...)
+	}
+	for i := range warnings {
+		warnings[i] = accesslist.Describe(l.Username) + ": " + warnings[i]
+	}
+	return warnings
+}

@@ -47,13 +47,10 @@ func (d *Drain) Status() *api.ClusterDrain {
 }
 
 // Start rejects new clients and moves all sessions in the background, until Stop is called. It returns [ErrRefused] if
-// no other node can take them.
+// the node is not in a cluster. Sessions stay while no other node can take them.
 func (d *Drain) Start() error {
-	switch {
-	case len(d.c.Peers()) == 0:
+	if len(d.c.Peers()) == 0 {
 		return fmt.Errorf("%w: the node is not in a cluster", ErrRefused)
-	case len(d.targets()) == 0:
-		return fmt.Errorf("%w: all other nodes are down", ErrRefused)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

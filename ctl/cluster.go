@@ -14,7 +14,7 @@ import (
 )
 
 func (s *session) clusterCommand() *cobra.Command {
-	var force, forceRecover, now, stop bool
+	var force, forceDrain, forceRecover, now, stop bool
 	join := leaf("join <node>", "Join this node to another node's cluster", func(cmd *cobra.Command, args []string) error {
 		a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterJoin(cmd.Context(), nodeapi.ClusterJoin{Node: args[0], Force: &force}))
 		if err == nil {
@@ -62,12 +62,16 @@ func (s *session) clusterCommand() *cobra.Command {
 			}
 			return s.report(cmd, "%s is accepting clients", a.Value.Node)
 		}
+		if forceDrain {
+			return s.forceDrain(cmd)
+		}
 		if err := s.drain(cmd); err != nil {
 			return err
 		}
 		return s.report(cmd, "the node is drained and refuses clients; to accept them again, run: lacewing ctl cluster drain --stop")
 	})
 	drain.Flags().BoolVar(&stop, "stop", false, "end the drain and accept clients again")
+	drain.Flags().BoolVar(&forceDrain, "force", false, "drain even if no other node serves clients, and do not wait")
 	return group("cluster", "Manage the cluster's membership",
 		leaf("status", "Show the cluster's nodes and the copies of their sessions", s.clusterStatus),
 		s.safeToStopCommand(),
@@ -135,6 +139,18 @@ func (s *session) awaitOwnHome(ctx context.Context, st nodeapi.ClusterStatus) er
 		}
 	}
 	return nil
+}
+
+// forceDrain starts a drain without waiting for it, because the sessions may have nowhere to go.
+func (s *session) forceDrain(cmd *cobra.Command) error {
+	a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(cmd.Context()))
+	if err == nil {
+		err = apiclient.Do(s.Lacewing.ForceDrainNode(cmd.Context(), a.Value.Node))
+	}
+	if err != nil {
+		return err
+	}
+	return s.report(cmd, "the node refuses clients, and its sessions move when another node can take them; to accept clients again, run: lacewing ctl cluster drain --stop")
 }
 
 // drainStallTimeout is how long a drain may make no progress before it is canceled.

@@ -85,7 +85,7 @@ variable LACEWING_PASSWORD, or from a prompt.`,
 		s.pluginsCommand(), s.listenersCommand(), s.certificatesCommand(), s.configCommand(), s.adminsCommand(), s.apiKeysCommand(), s.auditCommand(),
 		s.withBulkCommands(s.usersCommand()), s.withBulkCommands(s.clientidCommand()), s.bannedCommand(), s.authCommand(), s.aclCommand(), s.alarmsCommand(),
 		s.logCommand(), s.traceCommand(), s.vmCommand(), s.retainerCommand(), s.storeCommand(), s.backupCommand(), s.restoreCommand(), s.reloadCommand(),
-		s.historyCommand(), s.explainCommand(), s.devCommand(), s.alertsCommand(), s.topCommand(), s.luahookCommand(),
+		s.historyCommand(), s.explainCommand(), s.devCommand(), s.alertsCommand(), s.checklistCommand(), s.topCommand(), s.luahookCommand(),
 		s.exportCommand(), s.diffCommand(), s.applyCommand(), schemaCommand(),
 	)
 	help := helpCommand(c)

@@ -1,7 +1,9 @@
 package ctl
 
 import (
+	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -12,24 +14,64 @@ import (
 )
 
 func (s *session) alertsCommand() *cobra.Command {
-	return withAliases(leaf("alerts", "List the cluster's current problems, most severe first", func(cmd *cobra.Command, _ []string) error {
+	var past bool
+	var last time.Duration
+	c := leaf("alerts", "List the cluster's current problems, most severe first", func(cmd *cobra.Command, _ []string) error {
+		if past || cmd.Flags().Changed("last") {
+			return s.listPastAlerts(cmd, last)
+		}
 		a, err := apiclient.Fetch[lacewing.Troubles](s.Lacewing.ListTroubles(cmd.Context()))
 		return s.show(cmd, a.Raw, err, func() error {
 			if len(a.Value.Items) == 0 {
 				return s.report(cmd, "no alerts; clients: %d, messages per second: %.0f in, %.0f out", a.Value.Clients, a.Value.MessagesIn, a.Value.MessagesOut)
 			}
-			p := s.printer(cmd)
-			for _, t := range a.Value.Items {
-				if err := p.row(nil, t.Severity, t.Since.Local().Format(time.DateTime), alertSubject(&t)); err != nil {
-					return err
-				}
-				if err := p.row(nil, "", "", t.Message); err != nil {
-					return err
-				}
-			}
-			return p.end()
+			return s.printAlerts(cmd, a.Value.Items)
 		})
-	}), "troubles")
+	})
+	c.Flags().BoolVar(&past, "past", false, "list the alerts that have ended instead, latest first")
+	DurationVar(c.Flags(), &last, "last", "like --past, but only for this period")
+	return withAliases(c, "troubles")
+}
+
+func (s *session) listPastAlerts(cmd *cobra.Command, last time.Duration) error {
+	var params lacewing.ListPastTroublesParams
+	if cmd.Flags().Changed("last") {
+		if last < time.Second {
+			return errors.New("--last must be at least one second")
+		}
+		params.Last = new(int(min(last/time.Second, math.MaxInt32)))
+	}
+	resp, err := s.Lacewing.ListPastTroubles(cmd.Context(), &params)
+	a, err := apiclient.Fetch[lacewing.PastTroubles](resp, err)
+	if err != nil {
+		return err
+	}
+	if absent := resp.Header.Get("X-Cluster-Partial"); absent != "" {
+		warnOfMissing(cmd, strings.Split(absent, ", "), "past alerts")
+	}
+	return s.show(cmd, a.Raw, nil, func() error {
+		if len(a.Value.Items) == 0 {
+			return s.report(cmd, "no past alerts")
+		}
+		return s.printAlerts(cmd, a.Value.Items)
+	})
+}
+
+func (s *session) printAlerts(cmd *cobra.Command, alerts []lacewing.Trouble) error {
+	p := s.printer(cmd)
+	for _, t := range alerts {
+		lasted := ""
+		if t.Until != nil {
+			lasted = "for " + max(t.Until.Sub(t.Since), 0).Round(time.Second).String()
+		}
+		if err := p.row(nil, t.Severity, t.Since.Local().Format(time.DateTime), alertSubject(&t)); err != nil {
+			return err
+		}
+		if err := p.row(nil, "", lasted, t.Message); err != nil {
+			return err
+		}
+	}
+	return p.end()
 }
 
 // alertSubject returns an alert's kind and the client, topic or node that it concerns.

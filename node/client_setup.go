@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 )
@@ -18,6 +19,14 @@ func (n controlled) Endpoints() (rows []api.Endpoint) {
 		rows = append(rows, api.Endpoint{Node: n.name, Name: l.Name, Address: l.Address, Zone: l.Zone, Anonymous: anonymous})
 	}
 	return rows
+}
+
+// clientListeners returns the listeners that the checklist probes.
+func (n *Node) clientListeners() (all []diagnosis.ClientListener) {
+	for _, l := range n.listeners.Endpoints() {
+		all = append(all, diagnosis.ClientListener{Listener: l.Engine, Name: l.Name, Address: l.Address, RequiresCert: l.RequiresCert})
+	}
+	return all
 }
 
 // Certificates implements nodes.Listeners.

@@ -98,7 +98,11 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Node: n.name, Dir: n.data.path, Engine: n.engine, Config: n.Config, Logger: n.log, Machine: n.machineSampler(), Plugins: n.plugins,
 		Certificates: n.certificatesToExpire, RenewsItself: n.renewsItself,
 		Endpoints: controlled{n}.Endpoints, ClusterStatus: (*members)(n).Status, DefaultPassword: s.Accounts.DefaultPassword,
-		CopiesBytes: n.copiesBytes, MemoryLimit: int64(n.memory.Limit()),
+		CopiesBytes: n.copiesBytes, MemoryLimit: int64(n.memory.Limit()), Status: n.status,
+		Checklist: diagnosis.ChecklistSources{
+			Listeners: n.clientListeners, Certificates: controlled{n}.Certificates, Overrides: controlled{n}.Overrides,
+			AccessDifferences: s.Access.ReportDifferences, Descriptors: n.limits.Descriptors,
+		},
 	}, c)
 	s.Clients = clients.New(c, s.Monitor, s.Access)
 	s.Publisher = clients.NewPublisher(c)

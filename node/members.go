@@ -292,11 +292,14 @@ func (m *members) Recover(ctx context.Context, force bool) error {
 }
 
 // Drain implements control.Members.
-func (m *members) Drain() error {
+func (m *members) Drain(ctx context.Context, force bool) error {
 	if m.cluster == nil {
 		return errNoCluster
 	}
-	return m.drain.Start()
+	if force {
+		return m.drain.Start()
+	}
+	return m.mgmt.services.Monitor.GuardDrain(ctx, m.drain.Start)
 }
 
 // StopDrain implements control.Members.

@@ -774,6 +774,25 @@ cancel_device_user_import:
 
 # Cluster
 
+list_past_troubles:
+  varies: [items]
+  response:
+    items:
+      - {client_id: pump-7, kind: reconnects, figures: {reconnects: 5},
+        message: The client has reconnected 5 times in the last ten minutes., node: emqx@127.0.0.1, severity: warning,
+        since: '2026-12-26T08:00:00Z', until: '2026-12-26T08:12:00Z'}
+get_checklist:
+  varies: [ready, items]
+  response:
+    ready: false
+    items:
+      - id: admin_password
+        group: security
+        title: The default admin password is changed
+        status: failed
+        findings:
+          - {status: failed, nodes: [emqx@127.0.0.1], message: An admin user still has the default password.,
+            fix: lacewing ctl admins passwd admin}
 list_troubles:
   varies: [items, clients, messages_in, messages_out, subscriptions]
   response:
@@ -821,6 +840,9 @@ list_nodes:
     majority: true
 drain_node:
   skip: it needs a second node to take the sessions
+  parameters: {node: emqx@127.0.0.1}
+force_drain_node:
+  skip: it needs a second node
   parameters: {node: emqx@127.0.0.1}
 stop_draining_node:
   parameters: {node: emqx@127.0.0.1}

@@ -67,6 +67,51 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
 
+  /troubles/past:
+    get:
+      operationId: list_past_troubles
+      x-required-role: viewer
+      tags: [Troubles]
+      summary: List past alerts
+      description: >-
+        Returns the alerts that have ended, latest first. Each node stores up to 500 alerts of the last seven days with
+        its metrics history. The request is rejected if `history.enabled` is off.
+      parameters:
+        - {name: last, in: query, description: Return only the alerts that ended within this number of seconds., schema: {type: integer, minimum: 1, maximum: 2147483647}}
+      responses:
+        '200':
+          description: The alerts.
+          content: {application/json: {schema: {$ref: '#/components/schemas/PastTroubles'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /checklist:
+    get:
+      operationId: get_checklist
+      x-required-role: viewer
+      tags: [Troubles]
+      summary: Check whether the cluster is ready for production
+      description: >-
+        Runs the production checklist on every node. Each node tries logins and topics against the authenticators and
+        access rules of each listener and gateway. That creates no session and counts no failed login. External
+        authentication servers are asked about random usernames. No item passes while a node does not answer.
+      parameters:
+        - name: skip
+          in: query
+          description: The IDs of the items or groups that are not checked.
+          style: form
+          explode: false
+          schema: {type: array, maxItems: 100, items: {type: string}}
+      responses:
+        '200':
+          description: The result, whether or not the cluster is ready.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Checklist'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+
   /top/clients:
     get:
       operationId: top_clients
@@ -488,7 +533,7 @@ paths:
       tags: [History]
       summary: Get the metrics history
       description: >-
-        Returns one series per node and metric, with marks for node starts and for changes to settings, plugins and
+        Returns one series per node and metric, with marks for node starts, drains, alerts and changes to settings, plugins and
         members. The time range is clamped to the last seven days by the node's clock.
       parameters:
         - name: figures
@@ -1446,7 +1491,7 @@ paths:
       summary: Drain a node
       description: >-
         The node stops accepting clients and moves its sessions to the other nodes. The request returns immediately;
-        `list_nodes` shows the progress.
+        `list_nodes` shows the progress. The request is rejected if no other node serves clients; see `force_drain_node`.
       parameters:
         - {$ref: '#/components/parameters/of_node'}
       responses:
@@ -1467,6 +1512,24 @@ paths:
         - {$ref: '#/components/parameters/of_node'}
       responses:
         '204': {description: The node accepts clients.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /nodes/{node}/drain/force:
+    post:
+      operationId: force_drain_node
+      x-required-role: operator
+      tags: [Cluster]
+      summary: Drain a node even if no other node serves clients
+      description: >-
+        Like `drain_node`, but also drains the last serving node. No client can connect then, and the sessions stay on
+        the node until another node can take them.
+      parameters:
+        - {$ref: '#/components/parameters/of_node'}
+      responses:
+        '204': {description: The drain has started.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -3066,6 +3129,44 @@ components:
         messages_out: {type: number, format: double, description: Messages sent to clients per second.}
         subscriptions: {type: integer, format: int64}
 
+    PastTroubles:
+      type: object
+      required: [items]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/Trouble'}}
+
+    Checklist:
+      type: object
+      required: [ready, items]
+      properties:
+        ready: {type: boolean, description: Whether every item has passed or was skipped.}
+        items: {type: array, items: {$ref: '#/components/schemas/ChecklistItem'}}
+
+    ChecklistItem:
+      type: object
+      required: [id, group, title, status, findings]
+      properties:
+        id: {type: string, description: 'Identifies the item, such as `anonymous`. Later releases may add items.'}
+        group: {type: string, description: '`security`, `resources`, `cluster` or `operations`.'}
+        title: {type: string, description: 'What must be true, in English.'}
+        status: {$ref: '#/components/schemas/ChecklistStatus'}
+        findings: {type: array, description: Why the item has not passed., items: {$ref: '#/components/schemas/ChecklistFinding'}}
+
+    ChecklistStatus:
+      type: string
+      description: An item has failed if any finding has. Otherwise it is unknown if a node could not decide it.
+      enum: [passed, failed, unknown, skipped]
+      x-enum-varnames: [ChecklistPassed, ChecklistFailed, ChecklistUnknown, ChecklistSkipped]
+
+    ChecklistFinding:
+      type: object
+      required: [status, nodes, message, fix]
+      properties:
+        status: {$ref: '#/components/schemas/ChecklistStatus'}
+        nodes: {type: array, description: The affected nodes. Empty for a finding about the whole cluster., items: {type: string}}
+        message: {type: string, description: 'What was found, in English.'}
+        fix: {type: string, description: The command or the change that fixes it.}
+
     Trouble:
       type: object
       required: [kind, severity, message, since, figures]
@@ -3076,6 +3177,7 @@ components:
         severity: {type: string, enum: [critical, warning, notice]}
         message: {type: string, description: A description of the alert in English.}
         since: {type: string, format: date-time, description: When the reporting node first detected the problem.}
+        until: {type: string, format: date-time, description: When the node noticed that the problem had ended. Only past alerts have it.}
         node: {type: string, description: The affected node. Absent if the alert is not specific to one node.}
         client_id: {type: string, description: The affected client.}
         username: {type: string, description: The affected user.}
@@ -3489,7 +3591,7 @@ components:
       properties:
         at: {type: string, format: date-time}
         node: {type: string, description: Absent if several nodes reported the same change.}
-        kind: {type: string, enum: [started, setting, plugin, member]}
+        kind: {type: string, enum: [started, setting, plugin, member, alert_raised, alert_cleared]}
         text: {type: string}
 
     Figure:
@@ -4175,6 +4277,7 @@ components:
         disk_copies: {type: integer, format: int64, description: 'Bytes of the copies that the node stores for other nodes, in addition to disk_used.'}
         disk_free: {type: integer, format: int64}
         sync_time: {type: number, format: double, description: 'Recent duration of a disk sync, in milliseconds.'}
+        state: {type: string, description: '`serving`, `isolated`, `draining`, `closed`, `waiting` or `retired`. Absent if the node is down or runs release 0.6.0 or earlier.'}
         draining: {type: boolean, description: Whether the node is moving its clients to other nodes.}
         drained: {type: boolean, description: 'Whether the drain is complete, so that the node can leave.'}
         left: {type: integer, format: int64, description: Number of sessions and messages that remain to be moved.}

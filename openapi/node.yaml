@@ -666,7 +666,7 @@ paths:
         current ones with reason code 0x9C (Use another server), moves its sessions and delayed messages to the other
         nodes, and delivers the messages queued for those nodes. Draining continues until it is stopped, the node
         leaves, or the process exits. The `drain` field of the status shows the progress. The request is idempotent, and
-        is rejected if no other node is running.
+        is rejected if no other node serves clients.
       responses:
         '200':
           description: The drain has started or is in progress.

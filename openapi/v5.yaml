@@ -263,11 +263,11 @@ paths:
       operationId: list_alarms
       x-required-role: viewer
       tags: [Nodes]
-      summary: List the active alarms
+      summary: List the active or the cleared alarms
       parameters:
         - {$ref: '#/components/parameters/page'}
         - {$ref: '#/components/parameters/page_size'}
-        - {name: activated, in: query, description: 'With `false` the list is empty, because cleared alarms are not stored.', schema: {type: boolean}, x-go-type-skip-optional-pointer: false}
+        - {name: activated, in: query, description: 'With `false`, the list has the last 1000 alarms that each node has cleared since it started.', schema: {type: boolean}, x-go-type-skip-optional-pointer: false}
       responses:
         '200':
           description: One page of alarms.
@@ -2129,6 +2129,7 @@ components:
         message: {type: string}
         details: {type: object, additionalProperties: {type: number, format: double}}
         activate_at: {type: string}
+        deactivate_at: {type: string, description: Absent while the alarm is active.}
         duration: {type: integer, format: int64, description: In milliseconds.}
 
     Alarms:

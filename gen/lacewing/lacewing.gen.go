@@ -157,6 +157,30 @@ func (e BridgeSource) Valid() bool {
 	}
 }
 
+// Defines values for ChecklistStatus.
+const (
+	ChecklistFailed  ChecklistStatus = "failed"
+	ChecklistPassed  ChecklistStatus = "passed"
+	ChecklistSkipped ChecklistStatus = "skipped"
+	ChecklistUnknown ChecklistStatus = "unknown"
+)
+
+// Valid indicates whether the value is a known member of the ChecklistStatus enum.
+func (e ChecklistStatus) Valid() bool {
+	switch e {
+	case ChecklistFailed:
+		return true
+	case ChecklistPassed:
+		return true
+	case ChecklistSkipped:
+		return true
+	case ChecklistUnknown:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for ClientActionAction.
 const (
 	Ban        ClientActionAction = "ban"
@@ -732,15 +756,21 @@ func (e HomeCopyRole) Valid() bool {
 
 // Defines values for MarkKind.
 const (
-	Member  MarkKind = "member"
-	Plugin  MarkKind = "plugin"
-	Setting MarkKind = "setting"
-	Started MarkKind = "started"
+	AlertCleared MarkKind = "alert_cleared"
+	AlertRaised  MarkKind = "alert_raised"
+	Member       MarkKind = "member"
+	Plugin       MarkKind = "plugin"
+	Setting      MarkKind = "setting"
+	Started      MarkKind = "started"
 )
 
 // Valid indicates whether the value is a known member of the MarkKind enum.
 func (e MarkKind) Valid() bool {
 	switch e {
+	case AlertCleared:
+		return true
+	case AlertRaised:
+		return true
 	case Member:
 		return true
 	case Plugin:
@@ -1795,6 +1825,50 @@ type BusyTopic struct {
 type BusyTopics struct {
 	Items []BusyTopic `json:"items"`
 }
+
+// Checklist defines model for Checklist.
+type Checklist struct {
+	Items []ChecklistItem `json:"items"`
+
+	// Ready Whether every item has passed or was skipped.
+	Ready bool `json:"ready"`
+}
+
+// ChecklistFinding defines model for ChecklistFinding.
+type ChecklistFinding struct {
+	// Fix The command or the change that fixes it.
+	Fix string `json:"fix"`
+
+	// Message What was found, in English.
+	Message string `json:"message"`
+
+	// Nodes The affected nodes. Empty for a finding about the whole cluster.
+	Nodes []string `json:"nodes"`
+
+	// Status An item has failed if any finding has. Otherwise it is unknown if a node could not decide it.
+	Status ChecklistStatus `json:"status"`
+}
+
+// ChecklistItem defines model for ChecklistItem.
+type ChecklistItem struct {
+	// Findings Why the item has not passed.
+	Findings []ChecklistFinding `json:"findings"`
+
+	// Group `security`, `resources`, `cluster` or `operations`.
+	Group string `json:"group"`
+
+	// Id Identifies the item, such as `anonymous`. Later releases may add items.
+	Id string `json:"id"`
+
+	// Status An item has failed if any finding has. Otherwise it is unknown if a node could not decide it.
+	Status ChecklistStatus `json:"status"`
+
+	// Title What must be true, in English.
+	Title string `json:"title"`
+}
+
+// ChecklistStatus An item has failed if any finding has. Otherwise it is unknown if a node could not decide it.
+type ChecklistStatus string
 
 // Client defines model for Client.
 type Client struct {
@@ -3101,6 +3175,9 @@ type NodeState struct {
 	Self     bool   `json:"self"`
 	Sessions *int64 `json:"sessions,omitempty"`
 
+	// State `serving`, `isolated`, `draining`, `closed`, `waiting` or `retired`. Absent if the node is down or runs release 0.6.0 or earlier.
+	State *string `json:"state,omitempty"`
+
 	// SyncTime Recent duration of a disk sync, in milliseconds.
 	SyncTime *float64 `json:"sync_time,omitempty"`
 
@@ -3262,6 +3339,11 @@ type Packets struct {
 
 	// Total Number of packets captured, including those that have since been discarded.
 	Total int64 `json:"total"`
+}
+
+// PastTroubles defines model for PastTroubles.
+type PastTroubles struct {
+	Items []Trouble `json:"items"`
 }
 
 // PayloadSchema defines model for PayloadSchema.
@@ -4358,6 +4440,9 @@ type Trouble struct {
 	// Topic The affected topic or filter.
 	Topic *string `json:"topic,omitempty"`
 
+	// Until When the node noticed that the problem had ended. Only past alerts have it.
+	Until *time.Time `json:"until,omitempty"`
+
 	// Username The affected user.
 	Username *string `json:"username,omitempty"`
 }
@@ -4712,6 +4797,12 @@ type ListBansParams struct {
 
 	// Limit Maximum number of rows in the page.
 	Limit *Limit `form:"limit,omitempty" json:"limit,omitempty"`
+}
+
+// GetChecklistParams defines parameters for GetChecklist.
+type GetChecklistParams struct {
+	// Skip The IDs of the items or groups that are not checked.
+	Skip *[]string `form:"skip,omitempty" json:"skip,omitempty"`
 }
 
 // SearchClientsParams defines parameters for SearchClients.
@@ -5102,6 +5193,12 @@ type BrowseTopicsParams struct {
 
 	// Limit Maximum number of rows in the page.
 	Limit *Limit `form:"limit,omitempty" json:"limit,omitempty"`
+}
+
+// ListPastTroublesParams defines parameters for ListPastTroubles.
+type ListPastTroublesParams struct {
+	// Last Return only the alerts that ended within this number of seconds.
+	Last *int `form:"last,omitempty" json:"last,omitempty"`
 }
 
 // GetUsageParams defines parameters for GetUsage.
@@ -5689,6 +5786,13 @@ type ClientInterface interface {
 	// Corresponds with POST /certificates/reload (the `ReloadCertificates` operationId).
 	ReloadCertificates(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
+	// GetChecklist Check whether the cluster is ready for production
+	//
+	// Runs the production checklist on every node. Each node tries logins and topics against the authenticators and access rules of each listener and gateway. That creates no session and counts no failed login. External authentication servers are asked about random usernames. No item passes while a node does not answer.
+	//
+	// Corresponds with GET /checklist (the `GetChecklist` operationId).
+	GetChecklist(ctx context.Context, params *GetChecklistParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
 	// SearchClients Search clients
 	//
 	// Searches connected clients and offline clients that have a session. By default the result is sorted by client ID.
@@ -5981,7 +6085,7 @@ type ClientInterface interface {
 
 	// GetHistory Get the metrics history
 	//
-	// Returns one series per node and metric, with marks for node starts and for changes to settings, plugins and members. The time range is clamped to the last seven days by the node's clock.
+	// Returns one series per node and metric, with marks for node starts, drains, alerts and changes to settings, plugins and members. The time range is clamped to the last seven days by the node's clock.
 	//
 	// Corresponds with GET /history (the `GetHistory` operationId).
 	GetHistory(ctx context.Context, params *GetHistoryParams, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -6128,10 +6232,17 @@ type ClientInterface interface {
 
 	// DrainNode Drain a node
 	//
-	// The node stops accepting clients and moves its sessions to the other nodes. The request returns immediately; `list_nodes` shows the progress.
+	// The node stops accepting clients and moves its sessions to the other nodes. The request returns immediately; `list_nodes` shows the progress. The request is rejected if no other node serves clients; see `force_drain_node`.
 	//
 	// Corresponds with POST /nodes/{node}/drain (the `DrainNode` operationId).
 	DrainNode(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ForceDrainNode Drain a node even if no other node serves clients
+	//
+	// Like `drain_node`, but also drains the last serving node. No client can connect then, and the sessions stay on the node until another node can take them.
+	//
+	// Corresponds with POST /nodes/{node}/drain/force (the `ForceDrainNode` operationId).
+	ForceDrainNode(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// RemoveNode Remove a node from the cluster
 	//
@@ -6719,6 +6830,13 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /troubles (the `ListTroubles` operationId).
 	ListTroubles(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListPastTroubles List past alerts
+	//
+	// Returns the alerts that have ended, latest first. Each node stores up to 500 alerts of the last seven days with its metrics history. The request is rejected if `history.enabled` is off.
+	//
+	// Corresponds with GET /troubles/past (the `ListPastTroubles` operationId).
+	ListPastTroubles(ctx context.Context, params *ListPastTroublesParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// GetUsage List the largest users of disk space and memory
 	//
@@ -7604,6 +7722,23 @@ func (c *APIClient) ReloadCertificates(ctx context.Context, reqEditors ...Reques
 	return c.Client.Do(req)
 }
 
+// GetChecklist Check whether the cluster is ready for production
+//
+// Runs the production checklist on every node. Each node tries logins and topics against the authenticators and access rules of each listener and gateway. That creates no session and counts no failed login. External authentication servers are asked about random usernames. No item passes while a node does not answer.
+//
+// Corresponds with GET /checklist (the `GetChecklist` operationId).
+func (c *APIClient) GetChecklist(ctx context.Context, params *GetChecklistParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewGetChecklistRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
 // SearchClients Search clients
 //
 // Searches connected clients and offline clients that have a session. By default the result is sorted by client ID.
@@ -8256,7 +8391,7 @@ func (c *APIClient) ListGroups(ctx context.Context, params *ListGroupsParams, re
 
 // GetHistory Get the metrics history
 //
-// Returns one series per node and metric, with marks for node starts and for changes to settings, plugins and members. The time range is clamped to the last seven days by the node's clock.
+// Returns one series per node and metric, with marks for node starts, drains, alerts and changes to settings, plugins and members. The time range is clamped to the last seven days by the node's clock.
 //
 // Corresponds with GET /history (the `GetHistory` operationId).
 func (c *APIClient) GetHistory(ctx context.Context, params *GetHistoryParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -8593,11 +8728,28 @@ func (c *APIClient) StopDrainingNode(ctx context.Context, node OfNode, reqEditor
 
 // DrainNode Drain a node
 //
-// The node stops accepting clients and moves its sessions to the other nodes. The request returns immediately; `list_nodes` shows the progress.
+// The node stops accepting clients and moves its sessions to the other nodes. The request returns immediately; `list_nodes` shows the progress. The request is rejected if no other node serves clients; see `force_drain_node`.
 //
 // Corresponds with POST /nodes/{node}/drain (the `DrainNode` operationId).
 func (c *APIClient) DrainNode(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewDrainNodeRequest(c.Server, node)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ForceDrainNode Drain a node even if no other node serves clients
+//
+// Like `drain_node`, but also drains the last serving node. No client can connect then, and the sessions stay on the node until another node can take them.
+//
+// Corresponds with POST /nodes/{node}/drain/force (the `ForceDrainNode` operationId).
+func (c *APIClient) ForceDrainNode(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewForceDrainNodeRequest(c.Server, node)
 	if err != nil {
 		return nil, err
 	}
@@ -9915,6 +10067,23 @@ func (c *APIClient) BrowseTopics(ctx context.Context, params *BrowseTopicsParams
 // Corresponds with GET /troubles (the `ListTroubles` operationId).
 func (c *APIClient) ListTroubles(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewListTroublesRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListPastTroubles List past alerts
+//
+// Returns the alerts that have ended, latest first. Each node stores up to 500 alerts of the last seven days with its metrics history. The request is rejected if `history.enabled` is off.
+//
+// Corresponds with GET /troubles/past (the `ListPastTroubles` operationId).
+func (c *APIClient) ListPastTroubles(ctx context.Context, params *ListPastTroublesParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListPastTroublesRequest(c.Server, params)
 	if err != nil {
 		return nil, err
 	}
@@ -11619,6 +11788,60 @@ func NewReloadCertificatesRequest(server string) (*http.Request, error) {
 	}
 
 	req, err := http.NewRequest(http.MethodPost, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewGetChecklistRequest constructs an http.Request for the GetChecklist method
+func NewGetChecklistRequest(server string, params *GetChecklistParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/checklist")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Skip != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", false, "skip", *params.Skip, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "array", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -13954,6 +14177,40 @@ func NewDrainNodeRequest(server string, node OfNode) (*http.Request, error) {
 	}
 
 	operationPath := fmt.Sprintf("/nodes/%s/drain", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewForceDrainNodeRequest constructs an http.Request for the ForceDrainNode method
+func NewForceDrainNodeRequest(server string, node OfNode) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "node", node, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/nodes/%s/drain/force", pathParam0)
 	if operationPath[0] == '/' {
 		operationPath = "." + operationPath
 	}
@@ -16594,6 +16851,60 @@ func NewListTroublesRequest(server string) (*http.Request, error) {
 	return req, nil
 }
 
+// NewListPastTroublesRequest constructs an http.Request for the ListPastTroubles method
+func NewListPastTroublesRequest(server string, params *ListPastTroublesParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/troubles/past")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Last != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "last", *params.Last, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
 // NewGetUsageRequest constructs an http.Request for the GetUsage method
 func NewGetUsageRequest(server string, params *GetUsageParams) (*http.Request, error) {
 	var err error
@@ -17243,6 +17554,15 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with POST /certificates/reload (the `ReloadCertificates` operationId).
 	ReloadCertificatesWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ReloadCertificatesResponse, error)
 
+	// GetChecklistWithResponse Check whether the cluster is ready for production
+	//
+	// Runs the production checklist on every node. Each node tries logins and topics against the authenticators and access rules of each listener and gateway. That creates no session and counts no failed login. External authentication servers are asked about random usernames. No item passes while a node does not answer.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /checklist (the `GetChecklist` operationId).
+	GetChecklistWithResponse(ctx context.Context, params *GetChecklistParams, reqEditors ...RequestEditorFn) (*GetChecklistResponse, error)
+
 	// SearchClientsWithResponse Search clients
 	//
 	// Searches connected clients and offline clients that have a session. By default the result is sorted by client ID.
@@ -17569,7 +17889,7 @@ type ClientWithResponsesInterface interface {
 
 	// GetHistoryWithResponse Get the metrics history
 	//
-	// Returns one series per node and metric, with marks for node starts and for changes to settings, plugins and members. The time range is clamped to the last seven days by the node's clock.
+	// Returns one series per node and metric, with marks for node starts, drains, alerts and changes to settings, plugins and members. The time range is clamped to the last seven days by the node's clock.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -17738,12 +18058,21 @@ type ClientWithResponsesInterface interface {
 
 	// DrainNodeWithResponse Drain a node
 	//
-	// The node stops accepting clients and moves its sessions to the other nodes. The request returns immediately; `list_nodes` shows the progress.
+	// The node stops accepting clients and moves its sessions to the other nodes. The request returns immediately; `list_nodes` shows the progress. The request is rejected if no other node serves clients; see `force_drain_node`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /nodes/{node}/drain (the `DrainNode` operationId).
 	DrainNodeWithResponse(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*DrainNodeResponse, error)
+
+	// ForceDrainNodeWithResponse Drain a node even if no other node serves clients
+	//
+	// Like `drain_node`, but also drains the last serving node. No client can connect then, and the sessions stay on the node until another node can take them.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /nodes/{node}/drain/force (the `ForceDrainNode` operationId).
+	ForceDrainNodeWithResponse(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*ForceDrainNodeResponse, error)
 
 	// RemoveNodeWithResponse Remove a node from the cluster
 	//
@@ -18401,6 +18730,15 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with GET /troubles (the `ListTroubles` operationId).
 	ListTroublesWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListTroublesResponse, error)
+
+	// ListPastTroublesWithResponse List past alerts
+	//
+	// Returns the alerts that have ended, latest first. Each node stores up to 500 alerts of the last seven days with its metrics history. The request is rejected if `history.enabled` is off.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /troubles/past (the `ListPastTroubles` operationId).
+	ListPastTroublesWithResponse(ctx context.Context, params *ListPastTroublesParams, reqEditors ...RequestEditorFn) (*ListPastTroublesResponse, error)
 
 	// GetUsageWithResponse List the largest users of disk space and memory
 	//
@@ -20370,6 +20708,61 @@ func (r ReloadCertificatesResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r ReloadCertificatesResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type GetChecklistResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Checklist
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r GetChecklistResponse) GetJSON200() *Checklist {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r GetChecklistResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r GetChecklistResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetBody returns the raw response body bytes
+func (r GetChecklistResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r GetChecklistResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r GetChecklistResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r GetChecklistResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -22777,6 +23170,61 @@ func (r DrainNodeResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r DrainNodeResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ForceDrainNodeResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ForceDrainNodeResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r ForceDrainNodeResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r ForceDrainNodeResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r ForceDrainNodeResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ForceDrainNodeResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ForceDrainNodeResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ForceDrainNodeResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -25928,6 +26376,68 @@ func (r ListTroublesResponse) ContentType() string {
 	return ""
 }
 
+type ListPastTroublesResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *PastTroubles
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListPastTroublesResponse) GetJSON200() *PastTroubles {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ListPastTroublesResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ListPastTroublesResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r ListPastTroublesResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r ListPastTroublesResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListPastTroublesResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListPastTroublesResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListPastTroublesResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type GetUsageResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -26901,6 +27411,21 @@ func (c *ClientWithResponses) ReloadCertificatesWithResponse(ctx context.Context
 	return ParseReloadCertificatesResponse(rsp)
 }
 
+// GetChecklistWithResponse Check whether the cluster is ready for production
+//
+// Runs the production checklist on every node. Each node tries logins and topics against the authenticators and access rules of each listener and gateway. That creates no session and counts no failed login. External authentication servers are asked about random usernames. No item passes while a node does not answer.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /checklist (the `GetChecklist` operationId).
+func (c *ClientWithResponses) GetChecklistWithResponse(ctx context.Context, params *GetChecklistParams, reqEditors ...RequestEditorFn) (*GetChecklistResponse, error) {
+	rsp, err := c.GetChecklist(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGetChecklistResponse(rsp)
+}
+
 // SearchClientsWithResponse Search clients
 //
 // Searches connected clients and offline clients that have a session. By default the result is sorted by client ID.
@@ -27443,7 +27968,7 @@ func (c *ClientWithResponses) ListGroupsWithResponse(ctx context.Context, params
 
 // GetHistoryWithResponse Get the metrics history
 //
-// Returns one series per node and metric, with marks for node starts and for changes to settings, plugins and members. The time range is clamped to the last seven days by the node's clock.
+// Returns one series per node and metric, with marks for node starts, drains, alerts and changes to settings, plugins and members. The time range is clamped to the last seven days by the node's clock.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -27726,7 +28251,7 @@ func (c *ClientWithResponses) StopDrainingNodeWithResponse(ctx context.Context, 
 
 // DrainNodeWithResponse Drain a node
 //
-// The node stops accepting clients and moves its sessions to the other nodes. The request returns immediately; `list_nodes` shows the progress.
+// The node stops accepting clients and moves its sessions to the other nodes. The request returns immediately; `list_nodes` shows the progress. The request is rejected if no other node serves clients; see `force_drain_node`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -27737,6 +28262,21 @@ func (c *ClientWithResponses) DrainNodeWithResponse(ctx context.Context, node Of
 		return nil, err
 	}
 	return ParseDrainNodeResponse(rsp)
+}
+
+// ForceDrainNodeWithResponse Drain a node even if no other node serves clients
+//
+// Like `drain_node`, but also drains the last serving node. No client can connect then, and the sessions stay on the node until another node can take them.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /nodes/{node}/drain/force (the `ForceDrainNode` operationId).
+func (c *ClientWithResponses) ForceDrainNodeWithResponse(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*ForceDrainNodeResponse, error) {
+	rsp, err := c.ForceDrainNode(ctx, node, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseForceDrainNodeResponse(rsp)
 }
 
 // RemoveNodeWithResponse Remove a node from the cluster
@@ -28832,6 +29372,21 @@ func (c *ClientWithResponses) ListTroublesWithResponse(ctx context.Context, reqE
 		return nil, err
 	}
 	return ParseListTroublesResponse(rsp)
+}
+
+// ListPastTroublesWithResponse List past alerts
+//
+// Returns the alerts that have ended, latest first. Each node stores up to 500 alerts of the last seven days with its metrics history. The request is rejected if `history.enabled` is off.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /troubles/past (the `ListPastTroubles` operationId).
+func (c *ClientWithResponses) ListPastTroublesWithResponse(ctx context.Context, params *ListPastTroublesParams, reqEditors ...RequestEditorFn) (*ListPastTroublesResponse, error) {
+	rsp, err := c.ListPastTroubles(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListPastTroublesResponse(rsp)
 }
 
 // GetUsageWithResponse List the largest users of disk space and memory
@@ -30351,6 +30906,46 @@ func ParseReloadCertificatesResponse(rsp *http.Response) (*ReloadCertificatesRes
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseGetChecklistResponse parses an HTTP response from a GetChecklistWithResponse call
+func ParseGetChecklistResponse(rsp *http.Response) (*GetChecklistResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &GetChecklistResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Checklist
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
 
 	}
 
@@ -32106,6 +32701,49 @@ func ParseDrainNodeResponse(rsp *http.Response) (*DrainNodeResponse, error) {
 	}
 
 	response := &DrainNodeResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseForceDrainNodeResponse parses an HTTP response from a ForceDrainNodeWithResponse call
+func ParseForceDrainNodeResponse(rsp *http.Response) (*ForceDrainNodeResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ForceDrainNodeResponse{
 		Body:         bodyBytes,
 		HTTPResponse: rsp,
 	}
@@ -34508,6 +35146,53 @@ func ParseListTroublesResponse(rsp *http.Response) (*ListTroublesResponse, error
 	return response, nil
 }
 
+// ParseListPastTroublesResponse parses an HTTP response from a ListPastTroublesWithResponse call
+func ParseListPastTroublesResponse(rsp *http.Response) (*ListPastTroublesResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListPastTroublesResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest PastTroubles
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParseGetUsageResponse parses an HTTP response from a GetUsageWithResponse call
 func ParseGetUsageResponse(rsp *http.Response) (*GetUsageResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -34822,6 +35507,9 @@ type ServerInterface interface {
 	// ReloadCertificates Reload the certificates
 	// (POST /certificates/reload)
 	ReloadCertificates(ctx echo.Context) error
+	// GetChecklist Check whether the cluster is ready for production
+	// (GET /checklist)
+	GetChecklist(ctx echo.Context, params GetChecklistParams) error
 	// SearchClients Search clients
 	// (GET /clients)
 	SearchClients(ctx echo.Context, params SearchClientsParams) error
@@ -34951,6 +35639,9 @@ type ServerInterface interface {
 	// DrainNode Drain a node
 	// (POST /nodes/{node}/drain)
 	DrainNode(ctx echo.Context, node OfNode) error
+	// ForceDrainNode Drain a node even if no other node serves clients
+	// (POST /nodes/{node}/drain/force)
+	ForceDrainNode(ctx echo.Context, node OfNode) error
 	// RemoveNode Remove a node from the cluster
 	// (POST /nodes/{node}/leave)
 	RemoveNode(ctx echo.Context, node OfNode) error
@@ -35113,6 +35804,9 @@ type ServerInterface interface {
 	// ListTroubles List alerts
 	// (GET /troubles)
 	ListTroubles(ctx echo.Context) error
+	// ListPastTroubles List past alerts
+	// (GET /troubles/past)
+	ListPastTroubles(ctx echo.Context, params ListPastTroublesParams) error
 	// GetUsage List the largest users of disk space and memory
 	// (GET /usage)
 	GetUsage(ctx echo.Context, params GetUsageParams) error
@@ -35713,6 +36407,24 @@ func (w *ServerInterfaceWrapper) ReloadCertificates(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.ReloadCertificates(ctx)
+	return err
+}
+
+// GetChecklist converts echo context to params.
+func (w *ServerInterfaceWrapper) GetChecklist(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params GetChecklistParams
+	// ------------- Optional query parameter "skip" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", false, false, "skip", ctx.QueryParams(), &params.Skip, runtime.BindQueryParameterOptions{Type: "array", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter skip: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.GetChecklist(ctx, params)
 	return err
 }
 
@@ -36630,6 +37342,22 @@ func (w *ServerInterfaceWrapper) DrainNode(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.DrainNode(ctx, node)
+	return err
+}
+
+// ForceDrainNode converts echo context to params.
+func (w *ServerInterfaceWrapper) ForceDrainNode(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "node" -------------
+	var node OfNode
+
+	err = runtime.BindStyledParameterWithOptions("simple", "node", ctx.Param("node"), &node, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter node: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ForceDrainNode(ctx, node)
 	return err
 }
 
@@ -37675,6 +38403,24 @@ func (w *ServerInterfaceWrapper) ListTroubles(ctx echo.Context) error {
 	return err
 }
 
+// ListPastTroubles converts echo context to params.
+func (w *ServerInterfaceWrapper) ListPastTroubles(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ListPastTroublesParams
+	// ------------- Optional query parameter "last" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "last", ctx.QueryParams(), &params.Last, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter last: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListPastTroubles(ctx, params)
+	return err
+}
+
 // GetUsage converts echo context to params.
 func (w *ServerInterfaceWrapper) GetUsage(ctx echo.Context) error {
 	var err error
@@ -37831,6 +38577,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.POST(options.BaseURL+"/bridges/test", wrapper.TestBridge, options.OperationMiddlewares["test_bridge"]...)
 	router.GET(options.BaseURL+"/certificates", wrapper.ListCertificates, options.OperationMiddlewares["list_certificates"]...)
 	router.POST(options.BaseURL+"/certificates/reload", wrapper.ReloadCertificates, options.OperationMiddlewares["reload_certificates"]...)
+	router.GET(options.BaseURL+"/checklist", wrapper.GetChecklist, options.OperationMiddlewares["get_checklist"]...)
 	router.GET(options.BaseURL+"/clients", wrapper.SearchClients, options.OperationMiddlewares["search_clients"]...)
 	router.GET(options.BaseURL+"/clients/:client_id", wrapper.GetClient, options.OperationMiddlewares["get_client"]...)
 	router.GET(options.BaseURL+"/clients/:client_id/queue", wrapper.GetClientQueue, options.OperationMiddlewares["get_client_queue"]...)
@@ -37874,6 +38621,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.GET(options.BaseURL+"/nodes", wrapper.ListNodes, options.OperationMiddlewares["list_nodes"]...)
 	router.DELETE(options.BaseURL+"/nodes/:node/drain", wrapper.StopDrainingNode, options.OperationMiddlewares["stop_draining_node"]...)
 	router.POST(options.BaseURL+"/nodes/:node/drain", wrapper.DrainNode, options.OperationMiddlewares["drain_node"]...)
+	router.POST(options.BaseURL+"/nodes/:node/drain/force", wrapper.ForceDrainNode, options.OperationMiddlewares["force_drain_node"]...)
 	router.POST(options.BaseURL+"/nodes/:node/leave", wrapper.RemoveNode, options.OperationMiddlewares["remove_node"]...)
 	router.POST(options.BaseURL+"/nodes/:node/listeners/:name/restart", wrapper.RestartListener, options.OperationMiddlewares["restart_listener"]...)
 	router.POST(options.BaseURL+"/nodes/:node/listeners/:name/stop", wrapper.StopListener, options.OperationMiddlewares["stop_listener"]...)
@@ -37928,6 +38676,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.GET(options.BaseURL+"/top/topics", wrapper.TopTopics, options.OperationMiddlewares["top_topics"]...)
 	router.GET(options.BaseURL+"/topics", wrapper.BrowseTopics, options.OperationMiddlewares["browse_topics"]...)
 	router.GET(options.BaseURL+"/troubles", wrapper.ListTroubles, options.OperationMiddlewares["list_troubles"]...)
+	router.GET(options.BaseURL+"/troubles/past", wrapper.ListPastTroubles, options.OperationMiddlewares["list_past_troubles"]...)
 	router.GET(options.BaseURL+"/usage", wrapper.GetUsage, options.OperationMiddlewares["get_usage"]...)
 	router.GET(options.BaseURL+"/validations", wrapper.ListValidations, options.OperationMiddlewares["list_validations"]...)
 	router.DELETE(options.BaseURL+"/validations/:name", wrapper.DeleteValidation, options.OperationMiddlewares["delete_validation"]...)
@@ -40238,6 +40987,67 @@ func (response ReloadCertificates409JSONResponse) VisitReloadCertificatesRespons
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetChecklistRequestObject struct {
+	Params GetChecklistParams
+}
+
+type GetChecklistResponseObject interface {
+	VisitGetChecklistResponse(w http.ResponseWriter) error
+}
+
+type GetChecklist200JSONResponse Checklist
+
+func (response GetChecklist200JSONResponse) VisitGetChecklistResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetChecklist400JSONResponse struct{ WrongJSONResponse }
+
+func (response GetChecklist400JSONResponse) VisitGetChecklistResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetChecklist401TextResponse UnauthorizedTextResponse
+
+func (response GetChecklist401TextResponse) VisitGetChecklistResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type GetChecklist403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response GetChecklist403JSONResponse) VisitGetChecklistResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -43047,6 +43857,75 @@ func (response DrainNode404JSONResponse) VisitDrainNodeResponse(w http.ResponseW
 type DrainNode409JSONResponse struct{ RefusedJSONResponse }
 
 func (response DrainNode409JSONResponse) VisitDrainNodeResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ForceDrainNodeRequestObject struct {
+	Node OfNode `json:"node"`
+}
+
+type ForceDrainNodeResponseObject interface {
+	VisitForceDrainNodeResponse(w http.ResponseWriter) error
+}
+
+type ForceDrainNode204Response struct {
+}
+
+func (response ForceDrainNode204Response) VisitForceDrainNodeResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type ForceDrainNode401TextResponse UnauthorizedTextResponse
+
+func (response ForceDrainNode401TextResponse) VisitForceDrainNodeResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ForceDrainNode403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ForceDrainNode403JSONResponse) VisitForceDrainNodeResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ForceDrainNode404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response ForceDrainNode404JSONResponse) VisitForceDrainNodeResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ForceDrainNode409JSONResponse struct{ RefusedJSONResponse }
+
+func (response ForceDrainNode409JSONResponse) VisitForceDrainNodeResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
@@ -46817,6 +47696,81 @@ func (response ListTroubles403JSONResponse) VisitListTroublesResponse(w http.Res
 	return err
 }
 
+type ListPastTroublesRequestObject struct {
+	Params ListPastTroublesParams
+}
+
+type ListPastTroublesResponseObject interface {
+	VisitListPastTroublesResponse(w http.ResponseWriter) error
+}
+
+type ListPastTroubles200JSONResponse PastTroubles
+
+func (response ListPastTroubles200JSONResponse) VisitListPastTroublesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListPastTroubles400JSONResponse struct{ WrongJSONResponse }
+
+func (response ListPastTroubles400JSONResponse) VisitListPastTroublesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListPastTroubles401TextResponse UnauthorizedTextResponse
+
+func (response ListPastTroubles401TextResponse) VisitListPastTroublesResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ListPastTroubles403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ListPastTroubles403JSONResponse) VisitListPastTroublesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListPastTroubles409JSONResponse struct{ RefusedJSONResponse }
+
+func (response ListPastTroubles409JSONResponse) VisitListPastTroublesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type GetUsageRequestObject struct {
 	Params GetUsageParams
 }
@@ -47248,6 +48202,9 @@ type StrictServerInterface interface {
 	// ReloadCertificates Reload the certificates
 	// (POST /certificates/reload)
 	ReloadCertificates(ctx context.Context, request ReloadCertificatesRequestObject) (ReloadCertificatesResponseObject, error)
+	// GetChecklist Check whether the cluster is ready for production
+	// (GET /checklist)
+	GetChecklist(ctx context.Context, request GetChecklistRequestObject) (GetChecklistResponseObject, error)
 	// SearchClients Search clients
 	// (GET /clients)
 	SearchClients(ctx context.Context, request SearchClientsRequestObject) (SearchClientsResponseObject, error)
@@ -47377,6 +48334,9 @@ type StrictServerInterface interface {
 	// DrainNode Drain a node
 	// (POST /nodes/{node}/drain)
 	DrainNode(ctx context.Context, request DrainNodeRequestObject) (DrainNodeResponseObject, error)
+	// ForceDrainNode Drain a node even if no other node serves clients
+	// (POST /nodes/{node}/drain/force)
+	ForceDrainNode(ctx context.Context, request ForceDrainNodeRequestObject) (ForceDrainNodeResponseObject, error)
 	// RemoveNode Remove a node from the cluster
 	// (POST /nodes/{node}/leave)
 	RemoveNode(ctx context.Context, request RemoveNodeRequestObject) (RemoveNodeResponseObject, error)
@@ -47539,6 +48499,9 @@ type StrictServerInterface interface {
 	// ListTroubles List alerts
 	// (GET /troubles)
 	ListTroubles(ctx context.Context, request ListTroublesRequestObject) (ListTroublesResponseObject, error)
+	// ListPastTroubles List past alerts
+	// (GET /troubles/past)
+	ListPastTroubles(ctx context.Context, request ListPastTroublesRequestObject) (ListPastTroublesResponseObject, error)
 	// GetUsage List the largest users of disk space and memory
 	// (GET /usage)
 	GetUsage(ctx context.Context, request GetUsageRequestObject) (GetUsageResponseObject, error)
@@ -48675,6 +49638,31 @@ func (sh *strictHandler) ReloadCertificates(ctx echo.Context) error {
 		return err
 	} else if validResponse, ok := response.(ReloadCertificatesResponseObject); ok {
 		return validResponse.VisitReloadCertificatesResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// GetChecklist operation middleware
+func (sh *strictHandler) GetChecklist(ctx echo.Context, params GetChecklistParams) error {
+	var request GetChecklistRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.GetChecklist(ctx.Request().Context(), request.(GetChecklistRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "GetChecklist")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(GetChecklistResponseObject); ok {
+		return validResponse.VisitGetChecklistResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -50028,6 +51016,31 @@ func (sh *strictHandler) DrainNode(ctx echo.Context, node OfNode) error {
 		return err
 	} else if validResponse, ok := response.(DrainNodeResponseObject); ok {
 		return validResponse.VisitDrainNodeResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ForceDrainNode operation middleware
+func (sh *strictHandler) ForceDrainNode(ctx echo.Context, node OfNode) error {
+	var request ForceDrainNodeRequestObject
+
+	request.Node = node
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ForceDrainNode(ctx.Request().Context(), request.(ForceDrainNodeRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ForceDrainNode")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ForceDrainNodeResponseObject); ok {
+		return validResponse.VisitForceDrainNodeResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -51791,6 +52804,31 @@ func (sh *strictHandler) ListTroubles(ctx echo.Context) error {
 	return nil
 }
 
+// ListPastTroubles operation middleware
+func (sh *strictHandler) ListPastTroubles(ctx echo.Context, params ListPastTroublesParams) error {
+	var request ListPastTroublesRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ListPastTroubles(ctx.Request().Context(), request.(ListPastTroublesRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListPastTroubles")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListPastTroublesResponseObject); ok {
+		return validResponse.VisitListPastTroublesResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // GetUsage operation middleware
 func (sh *strictHandler) GetUsage(ctx echo.Context, params GetUsageParams) error {
 	var request GetUsageRequestObject
@@ -51942,736 +52980,751 @@ func (sh *strictHandler) PutValidation(ctx echo.Context, name string) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7L0Lc+PIkT/4VSpoX4z9/7PZkvqtjY079Wvd635NS+3Z8MwcUQSKJEYgio0qSE2P+7tfVGbWA0ABBCXN",
-	"rG/vvLHTIgnUMysrn7/8dZLKzVaWotRqcvrrZMsrvhFaVPCJp8W8VqIq+UaYz5lQaZVvdS7LyenkYi2Y",
-	"/XU2mU5y8+WXWlS7yXSCr0zc29NJJb7UeSWyyamuajGdqHQtNtw0u8nLt6Jc6fXk9Hg60buteVPpKi9X",
-	"k2/fphNeZ7me8xT7bQ/jrGRyKypuPrI3L5mq0zXjiiX1NuNazFNZLvNVMmWyYkkhV3mZ9I2WumiMjX91",
-	"Yzs6eTg4PFl1R/eebwSTS6Zpscwo3ry035x9fMMuxW5gPLK64XCWWkSG86EsdqwS2yJPuRYZE6WucqHY",
-	"9VoqwRIlviQsV2xVCa5FNWOflWC5ZlqyVBaFSDUrxbV7ayuqXGZ5youifw4wkHAOS1ltuJ6cTvJSP344",
-	"mZr9zzf1ZnJ65OaTl1qsRBVMqJRZDw2aX5hec80qkYr8SmSwtobehNJ944L2brS0lVB1oeNjwd/6+qQ3",
-	"w17/WInl5HTyh/v+HN7HX9X9M9PdJ3zHd6/yMhU9O2s3hmtDZ7D0TK9zxXTef0axwegOmQN0z7w76V8O",
-	"zauViC2H+KpxW8xu4FMslaXmean6xkKN3Whf6lLnxZ6FWYilrMT+NcG2brAmaZGLUs/zzLwDLW+5XvuG",
-	"/e9DHDHSrixLYdjB/DIv+xqHn4baHaK2F7aHv5pWmn3GL4CQt7lnZ8ycg2uxYGspL79TzLxreEpyLRZz",
-	"851nv83R770nIqtSVyrGdc0QklJ81Qm74kXtRrmtxFUua8W2fNW799RoDw2ePD45fhilwkykUR51lmUK",
-	"el/moshYgs9lieGqgqdrthFK8ZUgJrzlu0LyjK25YpxdlvK6ZIu85NWOIQ32jZv6D8ediSUHXrXkhRJu",
-	"0AspC8FLGnXBdyKbL/MiemOcMfzFdI4nWW7zlMmSXa9zc9P64edFwRaCbetFkau1yKbsOtdrWWuW/JG6",
-	"uX/+6sWH9y/P7yczlvwhYZkUipVSsw3X6RrbVsg1FmKVl9ACS/7Ye2XTsHs26/GjRw8eTfcKGHYN7Mgj",
-	"y/ACzm1wdbtne8koOOm3G9xVngqQw5pnv9UfHf5xh/0lNPpZCX/ai3yTR9j4O/7VXM6srDcLI74sWSWv",
-	"FctLXIWBc4QNRsnx0dHUrATe+sdHR0eBEHAcFQIKmV6OYEPmMTMe8ZVvtgXIH9ttsbszhhOXQr43E2fS",
-	"XDRws5inkA/SjA3/40UBP6jREkm3e7mcF7nSohQ9TM/+avkuV/hVBuJvrhUzjTJeZmwrKz310vLmi9an",
-	"Ot2y46dPH9whi5bLHtEt3DZYsJ4ucVUO6fJLjIttK7HMv7rryh7nqVNhQGLKskooNWX5qpSmPZZyJWYs",
-	"+V8JcigjW5U7psVXPWPnmleaOFSenSZTlpjGThNQNaitU+DzSvAqXVsS4Rrvgj5K+LKHZXSnrDTXoo8z",
-	"4I+j5QBYmnN4B5uuBN8M3A94IeDvAUEpUSpZqfv/+74Wm23SOQ9mG67XshAMe5ixM1aIK1HgAuWKyVIw",
-	"teUpiA+VWNbK0PFCpLxWwj11bf7lJatLoVK+FRlL/ndinpKb/rM2fG08PHr2eD9jpoXZz5Rofg22tC14",
-	"qe/skNFQ5HKpYqI4iMB0TSskWK5ZIbjSyLDwxb7FomZvo8PRAId0Fzc+2NhrUQnG01RsjZr6++gzNMgh",
-	"PWJokL+5bqFFyUs9guDwwdY9mEKrEXrDpw+kOC23Y2WFG8gHJwfKB9/M4NVWlkqA4eq1rBZ5lgkwFxmd",
-	"U5RwLIwwkKdgKrr/i0Jr0jiu+JrnRV0J7Kt776a8KODWrQxDc1ItLwp5DVviTFSzybfp5L3Ur2WNstzv",
-	"MbxKKFlXaTAy8TVXGsbyCRnr7zcUMMuwa254+i8iBeHECCSl1Gtz5RrFJ13zciUyGOCFlO94uWsN0FzB",
-	"97cFz1tDa5NqdxBSso25xJc8L0TGwCSo2LKSGzy7dHHPWPJJ6Gp378ywnYQpvjOXjSjNfa6rHeMrnpcz",
-	"9qHIRMUqYdipMHMydJghl4XxobRgZvK55LVeyyr/R2e9bzydF5XIRKlzXijGK8E2uVJmFWXFritZrvDe",
-	"tTqaWWdDjmvBzaiT/7p3RuzrXtBQgsKjedBoFe6qtQzioEn/YEbxe1NXbjSUK17khoS+WR4DvMFMWKmX",
-	"1e5TDf06FvkrqWwKeEyuxUZNTn/81VqFTyeqXpj+FoaPpqLSsFnIKgOzz2Rbb7bHE2c+8fwU5eBJwVNx",
-	"nZer/+v4aGb+78Sw3rpAllgKdnLKfs1EuZsa9vFtArw2T0HBv7r/h8nUG9VtX99+xhbU5PRkOlFCqVyW",
-	"ZhqGj9KoYZVwaqhlw1Vdl+lapJciAyHdzPfn6eSaV2VeruDTt+lkWxnmpXNkrW6NOheQY/r0CN2Rsi7M",
-	"IVN4Uyq4DtoM3C13TKdZ5pXSLIHrIjEtKaGmTMkKLt2dl+XhorHtDBpWYSBvpVKmaxoMryq+M59pJfvn",
-	"Bw8EEoCucpH9GztyJhJYy++MSCx6puv3qL8b+0zQE21WT5vNjR5oOHww3KWFOUAbedXXgyWc/qav88Lw",
-	"oTIDW3ypi53Rr7KGYcf1lYkyFxmsGllT8nIV77lDp50hmK+x/SyHu8QyJWCAeeWoMmSSxPQbdntLQC3O",
-	"26UTf0x+Hf3Wt1DK+tGTwdSdq/Y+ulW3Q7MEGgyguz4/u47lwtyxZiQh4/uEfBJ4cZblpitefAwOOhkM",
-	"m4v8H/mVAK1MLlliGLxRea9EZeZgtd8Edj/hRTGnKSUNQRSvusnpJOBxs5/KSYfRBC3sN11vNrLE+U2a",
-	"piwSKI+NCLlPWIX1NYNtiJ57ZM8pzSfqDUJGAeLCrCvSIyffN7nPSlR+arTaMT1caVmJjNET1C3YfZAz",
-	"ga3ZkMd3isnrkp29eAssarZffeuhJeCgp7+2N845akVpmvyxcXHSSTfkmxdFQKi0KtPJ13vmvXtXHC45",
-	"cwtNTEfnQSPm80fXkPn0AzT2LbiY2wv02lA0yxv2nw3fsUshtmAZw+spNDBYvsAysRVlppgsGS+Z+KrN",
-	"BVywBU8vRZmZJZZoDy3FV40SpSEobv67hEsdOwyIwNngWz6jDo0EYsSvkZetca3zHooUfWRJrNJwYMVy",
-	"PWOvNlu9M8tTSnzA27sytA7OeFrMSwnfJ8GrMcImkSXWe8jeWOhT6D0hVuHtEspK3jNf3lOX+fae3CIb",
-	"u7eVhnYrFLvaLJfsiaF13q/w1IcA4AxoGT1Z9TPWT7TezcNgNr/PVGsYqXWjaLsv4PbokRqGOY1pzDBn",
-	"07B3vaRyszH8ZBY1KYQrA0OlToaneQ7KZHckP6yNkIJcL5UbAffrKR24WmnQkDdC84xrPnWi0nfK8aKp",
-	"pYhFnRf6Xl5Sa+YwoaPfzos73mW5DHUxmU7ML5PpBNqYNzZtiMmYmanXldy8cA25r15ji/D5uWn2TQnc",
-	"xq/J3zxjDu66xc7c/WUJVAYbMTmdvDKMGN06bCW0Au5jODLe9DOagb+FvWwPtqHTycnRyeN7Rw/uHZ1c",
-	"HD07fXB0enT090lwOZx0b9MewlHkJUhMy8mU1WUmSIhFFZBrJq5QcCozb/+qFaz9GMvVFFahSytGDc+Q",
-	"zaK6H2UAbtkiLI5WKUKGem0thfY6rISuq5JiQ0qUFqX5kFeN21DN2BsIWSjBEFFK0mRjjHucpnDIWQYj",
-	"I/nWrEULpK2V0HO8oOam0bmVurprNpYvWmL6deQmBpJHREIIGYl9knqA/fcb6eVX3L5hVkPHKiJmOJH7",
-	"AJUvPKj7ZHNsdnh0qm1AkKUCD5wOdX40I2T5CiTuyaP0eHkkHvNniwfZkycPjfrfYxk4njT0euK6AaML",
-	"Drw3Afxob53jqZO1wRAJwvbU6FqqXkzZjz+BReH/qO//4afJz99mk29T++bJNCalg50hMopDOvmpbMn9",
-	"4ST2mR6C1e07887LaiPCQAcUGVvzK+Q1wPHaBzM41ELzVZxXvrrgKzRxGYb9pZZaqCl698oMmOib5b13",
-	"IB7d5lg6DXcUYRvFNyTIIYPGgScl1pZyV/+4NkhUGKEmEddTu1Jz56cNdZQhjhQRr7gWSlv2T2qQk/6B",
-	"dJHBiyv4KyOaYOdmM3MN+7ngyrNacpx1L6uAq4c2geaYPnmjEa8EA9skW9SabSu54ItixzIJZotMoksT",
-	"ryY0GLONIIfOTQ0NuA3TkDeb/YgaE5AAp+F528MGz7bbIkcNpXVk0Y4/rI0pSwLoTysqwbMdhnM0NvFG",
-	"55UICTuwHsR+ieMGxzQekUp7DWwHQpCrDQkfvuu7OuBGOc3LlbeNDbX3ER8Gg9l4Iebf/OnB2ZGGnFdD",
-	"Zs4DTuj+83RD0vcUb4lxkOiba7mH7l9Ai22ZP2AacAkfJPnf6jLtXJnNsbR34c2SbSuhRKmnAWUG0Ras",
-	"LguhFErSFLPR3bYh41FDgN8TynuA5Bq9S85sTIPRgs0WT/dcKgz18E0ODqOH7F3+fL+aHNePzdgN37rH",
-	"lRlJcF7NL6apVLvhBz9/kkWx4OnlXktsL4GdBMfs+P8rBDDIWAILKGp9TMsZ+8Hc3kdTbwY1LMyfQEsU",
-	"5NbdbxON8Zg4u9D5lXjOy4ilNC7IIs0ueAlO8hRyMbIZO1uYjUIujP7YuoTw4Nsr4tSH7TcqbTXeijDh",
-	"LFdkSBvSyHFevFCScRQaMLmELHDWS9OjbwuuenrHL4Zvvue8vDCPgT8pGuMTLjGOFMVD8XWbV3jJjVSW",
-	"eVGLeORMg5eYX+3Tbn7NtSb1OVjeHiqT1QUtQnNSf6EQFIxRAZrKwdO/zEV2auRcsyPZJi/Jg2N4QSXr",
-	"1ZolMs/SZMoWO/NMwrf5/FLsMJcK36O4lnLF1E5psaEkp9ImBehKFkzJ9FJo9qck1UXy5xk7a8ReQHIA",
-	"L2W528iavEVk0gP/yHRiRjGZTqh7c5Prwny274w08MEafcYm4e8P2C78fbbN/wptw6cX0AH+4Hsx62zW",
-	"6TO5bZqnuZLFXhL8JEmt4jEd4XUlBMWWvtHW/CSWS5Fqu6Smk72G8iDqC0yPw0QY5uhJMHPC6KJUZmd/",
-	"e3uMW8eYwioLoeaq3m7Byd/PT8zh3CEzF+VSVqnACCw1Y2+WRpuaYshtAuSdsJSXbCEYVypflQ0vd5gS",
-	"0bUCdYcUXR0koc7K7OOcouSLos+/Q6xnH6+6FLub8ir0OwWhqZXcmOWtVezpuDOGNm0c+beXOLMxgW3G",
-	"ZxeGGu9f83ORVhj42lx55b53S7HlSl3LKtt7LOjd/k5vfwaQXv4HHYA6y/UrTLW79eLYtqILVEYVgBeQ",
-	"ueXDcMRXjRkqVnYiJloYJcGmrtyJV3HAWOznMeAp7wqxYU5zO3fZn9VGjnPsuN4qLZm9Nvd847KestxF",
-	"73sPkZEpIAqqFXMcu31oTPMxEpuXasxrGJcZ0WI+2phNl94Bos7UyChBciI5nDmrzLFRgm0r+XVniQLs",
-	"whuervNSMLWGJCftKMfSVFOkuY39qCdDO4hiFBlmL6IzlyFDUmzD1WWgDyxhSpkohCZ1zI1gcjr5Rcly",
-	"9olfv0PH3SHj2+bx0RnqcLsOK52dsuTqBIKBHpj/Wj8GJsIY7nQrg/h/r+8Sovp7FE3ILXVx/1Z/Ht4v",
-	"vLArActXylLc3Zalso75RgJTntiiokcUpmyCdq4gRXrHVL3Z8Cr/h7lBGgSm8nJVNLLqWzrx+GGKqorx",
-	"pB/WaPRFrmi5jkSNBWMFb0NFS1ld8yoT2XzZmzL8X/de26fMX4mNk7ZGZJz8lGI2cgylvxIVqFK3GVwe",
-	"ueM/l/mXWgRsGXYoKvzfBhyh01gLAyRqlPp1j30A+t5yvYaTB4kfzLcbdBuYz8atFNlnh20MSMu5Ykqy",
-	"Ja9saByIQrIEm49NOWyJP+MHUglsdcxIUk7BMIxD0Fi9vW3XhEAxGj5iepB6qkQkh/KjVEAJ1qgqq8xx",
-	"FRvN75jG9TovRHMvaOcarNemj92Yl/ShT/xgLygOZiW8GL1kgvFsRSGv596KcPtIih5Tns1K4FVlTiDY",
-	"U9APKdNLjDz1BDkyGayjQdGTFN9moWMCWSsIbiMC6pVXP/VAnCTIhhOK6QpST0g8gvQncOPlpaqXyzyF",
-	"sEeWkKmS3iQWvxArXk7BC2odS+aobrfI9wux1A1/Ld20OTAzQ35ZK3jb2o3kpVlIuEBAqTSDhihpGMRY",
-	"c5FZiQ+mJfjrtW0OPr20bcKnz7bhb9PJc55eLvOiaHmFaDSnkNmm07X5+9EJhBfbtE3z8RisgPgzhnkd",
-	"n9w7enZx/OT0xIZ5VfJaTU6Pnzw4mlKyY/Do8cWReY4epbzgSVWXJU4UkxyDDFQyhboWTh5fHD21LXT8",
-	"CXvu7gVNnm7v6P1iV6KTPWjls0ZQJMxgA8pbBYbKUDoYw0u+TSdG35svKXMorm3BFrj0KJilwxRAf4dN",
-	"obLGdxC2RGa4YYKjSaLTdbvdO19okR6DHl9/+vCOpQVvC6r9M+zL/A1yvxRbCMxGdAm/6J1eCFEaVSgV",
-	"So1e0i23SYNdQuCMyM2TQ67YNc91M78jsB1Zko+N3zA2vxdK+7HaqYG5FFU2RHmRK9AGF0Jfm8klcEoo",
-	"MwHoPRmvAOBp64RzYGc2MedLLWrD2I34bJjXFV3/Ki8v1cgldcnR48blUv4t0/NnPJMQyUsHbRy3s2zr",
-	"k2vFfvMSW7MfiQ/+/M3zkv3J73RqDOPmmYobsK1L5gYXoEM4wAFNXQ64zbV2Kez2NAbXA2xw7Cq0M/4I",
-	"MGctfr6H8R7GVYeObyGvDfuhFH12IeG+M5pvoCKlvEyF+dueuCnbcoXeTaL+qSV9PAbYXhKlzWF/7oF0",
-	"2uNquwDRMHNwOrDGUya+mss+vxIz1uSPvBL+1vdxPAowOOSyefuYh9EanpdpUWcttnYAYTXoaI/X3938",
-	"QDtlb1DULcJ1WsPbH6xifZ4BnwhTHwLfT76dWwvbzwOScGNvn/O7iMy1/vHRdl7IuEdbrwWQ+Q1NvdOJ",
-	"lpoXQ3aVBS8xOagooLNoOFSPYR0bj+5dlWerSE7Jf3+Eap8PSAmtbbjWoCceZnZun27ElcZSSuBwwztG",
-	"ksjEMi9FNgOHdHJqtKkEIxjm+FAyY8kyL0RyaqQzbpNM0Epek1kd001EeZVXsrQC5rLgKzVjybaoV3mJ",
-	"7wN7gs+tFpAvodqy5oqsDKEewre5T0fBNsZexzCR15XcnH18M5kGnykVxX/xkdrtZDrhuXahn25z+mnt",
-	"PNi/PsNPGMPz+MHTh9MxpiDcl84eXIqdchk9BNC3zL+yBJ+fvT9792pmdpM4U9JEIUAjE/rz8BfK8TCU",
-	"/r/gfwkG9BphFLaLTLY8vYTEPxIYqY2pD3cSzqWANl3VSmJ1zojJul7M6IdZKjenx0+fPpg4c6N5wiIh",
-	"/WEC976W8ytzmMAIcfWolfE7O57ZfP9Ubja8zMyLoEd8DTfi0fFJ/zYG7XXZxxepYkkcvUl7DgHQgXnS",
-	"UXRpnZBKYwMUxEZq84i8RGy8PREwlGZnBtVPlxeUq9ycSBwI56xEcBPQP3CgFliRKKUS24KnQjFOtnlG",
-	"Vvg742cdV3LfyWsJEMjwG9P2ppgeRTxiDNZ9gckQ66j8RjY2i/GylHWZIgsbnwcvL/u8WI3GLUxS0yE3",
-	"wgMNxhycVD+FfAZHaCwC4L91B28tHfkGb5is9LxWuwt7sFuxobsooXziGuRxpkQqy5bkLOtFEYjNmDwP",
-	"7Imk9btq7xAsTi23TTzO7kFe8z7TT+Pl7xSDR23LdlZTtN4fGUZ3PHIGjp2O44BuAae0MYO7eXvCcnRx",
-	"c9rCjYjFNVzO4ybxT4AKgiYdLRlPL0t5XQjDpB2QrMsB5iu3D7LIjBJcl8EbzvwThsQScjlEfm/yosiR",
-	"6FTX/QreO7YRXNUVGBhHbuuYMASLrxlxhxDyANrgihwvHu+YOH52MjuancyemAv+wcNo+MQqdut11gpN",
-	"Un5R85LZtRg30VvBEmQVmPEHrJ70BEVW5MquDKjcoL8QOgq6CUYa0WLID65Lh0x8ODvKy2WRr9Z6oHXY",
-	"6EWtwSm8Ezqk7h5AnQ3/Ood96sfSg59ZARJ3HxHDtR7voRceQtZDc3HO4sP5thFwUxlRlz/SL3A6bPbA",
-	"wQfk3fcXF+zR7Ch2MnqW0uvpzTPRk7QED817Lsfz/B/uoLVaMycM3mptE21hrpjYbPVuJCHjKOCNeYyo",
-	"z/EsM7BMRbqZMjC4KpbWVWUGU3HtrSOk52Asl1pXeXnZds32bzEOTZbzLFeXByy3N+TJkpl3wSHfJWqw",
-	"3jVF8s7CVCTttQCKKnmt1439gYvAMQBPzey9WHGdX4nOLh26HJUgXjicReeesjYFME1pYe6psta9SGFx",
-	"yFTnW6bj4jMoZMWuwZrhT89Ih0IbPywCw9VbDKZJ8TQoimAPi8QMy0KhadICtQTgLG1kLDzvAXP29w7c",
-	"BMjlGjvUL8acpXF1uS9IM1nwMsFMFp+boYLpqxlLRJnN6RoLnuUVVgTIqxhHssajyzw1ms+CYyi0a6hr",
-	"QQov6x7Nz2HyGaFLM8N53yzx3sWyBLnyqWDJF3ISgF8lgQMJiNj7VMMN//oGf0TQ1raqKL5uncwQiVWK",
-	"IwiCmR/xsw1zoybMTJY5XkvD/oreK/BLjKtCP1p81RA9mpcswb4baGZ7IbnDXKWYZmx+C8LIKD6JEswp",
-	"A2tf4ZPphOS5BtLZ4y7S2UtrbgMUnQUve4VB5wCyAGgPjh89eDwGBM15Iw+BFg+PvotNcTSy76iCX7Kb",
-	"bEHfdofYF3fQA1yZAkyhkeUAFhEc1Ia5GnlLlivItMhVj9hViKUe05O6zEEIbmKOYbRQxUsma3Ru5Rsx",
-	"Y58gerPxDIUlb0b4G/qcwvHFDVCB2yAc2d59flVVsnphHoS4SwI6joi/FOG6V0emwiYbFxGLjfZP4qXQ",
-	"HL2OvCg+LAEUZT9lAgJKi/tT2MKcsG4jxR/kOTvxIoaDlKQ70Mk8tiX28fPzT6/exukG5EeS90YIifg4",
-	"ifIjnk/NxJZQ+yvC+2pYxFaJhOCVOD6T0fjm4Ibt0QRFkV8JCpQcMUbIX9rFWDNqg/g7A4/UFS9CVtaS",
-	"u63+2J8X1T+KSyG23Ay8O5C/CrG9B7/FBuGRRlC4znIFSUw9fCKo5tGMTjzV6fYUYYCOrE8hdt/OQ800",
-	"csRkXWrw30WvwK1Rw/ZA6oRLCWGc9pV4ki49Oj80nKXeisriYXZbvc6LYt6HKogViXDToQqRiwuK6ss9",
-	"xv5/NG+OXhHV03tj/dozDym/tVPTLlvpsrKfHTN7na9c4Brd8k70tcKi/Yzs0UvBzhS3XyD2K4Hdfqgy",
-	"a321vYbyeSyc4DcYxbl2zMqOghdF6GOFT7Ik+EJSewZavLXp1F0Wv19aWn8QwoX5ul2d6c5DERoIu79R",
-	"QAJ7g7jtqGig597KOQuZ7W4TseBAbob29W2uNGHstBYIX48vDNW9iyiOfYbikClRtaiOZ9wVanC4Zb7C",
-	"XhydgWfzQmibttHSAATPGP2K1OaqVDWSfCCUgYBrQ4T/+OW138brAyQLqfQUYYjxmmuIvGh7ueaKLeui",
-	"GHlF94QiQ8irVJoQyDGW1+paG74Lgl4roWRxJTK0OUfXFd6ecz3+IvOO/056P7jRVdu3ZONIyFlt3z/M",
-	"CTto9765NdcWnDugcOR0UkTFSzcaMnkEaXM0c0CeBwtFKUHy8MlLQENAqBj6V4prgJkYLc/1hiz1G8jB",
-	"jTJgeYv6WWyOx3iz27AhHuZ88Lb1+RRchH1lEyOdekLTAAV3rPtipKVcqoDYXddTby8ft4WWikfqEYqE",
-	"2jGPjjJeWDIn+0XEYHqAR78RorPPA0ulHSmgy9YJpJhnK3OFm0GzD9YslMYKfBGFMJDHHM9qT2rwyttv",
-	"MR21nn8T1QKoSaq4dg1mq0aMVLuW3HEDtf9kn0VwAJ3chjpJxjM4DZBYLdr2uGjgW9yiNbiEfyX+2h0I",
-	"FN5JjOCRYC28Auq/siy4ymfMiCxwoTjpQFkcSbjm8kZaFPLZyXRiS/FipPylhTkfF5poxvzctmQ+/CAW",
-	"f8HGzKdzbND8CSCiP4fzDaT5hi2dX/Md5YZR2BDBCQHKFVjfjBY9dRk6br4UxlcJXe3ycjUDo3WZLUxz",
-	"jXukqksV3ja2SEl+JVRDEPOmHCiZOWMJFUWxaW+ua/K+ojXQym8CYT2VNoromqshE79P2bARUfDBrAac",
-	"cHtiaUpwoGEoI7fKrbvP6nBfvQh79Gcauw42zI4h3EMajG/ejircazjX3a02s0ogzQ9utywvV5gC6Nbd",
-	"XEe4fLh0M5Zs62olkobzpLOuZp+U0AmrS5CejQYkeFXkEH0G/GzKlPROhabEjXBkphmjSiQgjaiooEYU",
-	"Cp5oim6zRPgLrihBi7cO62tZMSRISAsCKA3fC5Y5quS1EdA9SN21C4A2L5GzwGZILnleKIIx5GAOrt1c",
-	"ydFKbAOJvkF81oZh2oPCHNUKQcio2ONlbr7mGSTMm+sBTRrBJ/NbyJfpgcZXo6G5clme04jsJxgXfvhI",
-	"o7PWaRwjPYgjxQ9nWfbaDZAcBaJof3WWZefNgbtHG983CPr2hgOnLN4i5son3UYySyy4UQ/i0X6XUujh",
-	"7Ty9ryJqD6qYG0BsPkY1fQsn5EB8RCtwGz0SsqGCwzZe+l5WcnNote+9CFqP/vr9ybsn//XD8wd/f/nw",
-	"Lxdn0XfKbUzwf23BNi6nAVc4Zn/Nn7uxUIH4ANn4O8WgPZCpn3MlHj9sLIGRCm+KGwG+SdVmZz3IETCy",
-	"wTTU75SdgIvzA33AfDDMjyv2n+cf3jtrkJ0PXf1VXaac3L+PH5plGTVRki3Hi4jefeu3tRsxbQtYhgR5",
-	"ipU/faHHqHMYxfL5KAq/dkLEAVmrwlZBipet2E95vkrQtpJZndpke3kdj7DN/yGGw6UMQzSytN//UAE8",
-	"SEovZMoLqhpEhAJBT2jGKomiCIC71+QfxaEj+IRQeZrTJwLnDFMW3EJ74qelGOZ1LyxST9u5ugfAJxQo",
-	"AsuIkX5zEegr2QirL3Y2PM5zUYie+JdXOYgySZ4pKnheFM38nGbGDISm/NjljT/HKr/FCZeiW9xdG4Zh",
-	"PJweGo7ybXDmt77sg4vtd05sHJOxmLUswq5uxp24C16KVGYi+9h3H5yxRV5ywATCu8xx/fMtry63Rb1C",
-	"SkrlqjRM1CKmwNnDqwDCSRf1svHTdworK1gwmnJHErftCIhemf5ePP/wybtpxVeeakAHEmzDtwA2YfYK",
-	"++LKZiN/5Oll71soiZuJQCh6fiVKgKCDaCJr74baw1teKbPylazLjBW8WqEzeUXoSCFwiOX36QIQXbBe",
-	"7uTXnyb6p8npyfHs0beDYTqC1fAxLhlu2i0xtjaxKy1RdluTKUu2tHPmbzMpZB8btdry9DIOovHLQCwV",
-	"VOiTS5ao7WK+MZwwVaZpPIhznJbty34Mu7Tf3WbmCvZLxa9VR9SA1M/o2Q6OUrAzo6tD0Ek7p+7bnOYA",
-	"RHVe1GPGj+SNRx09e9oh4cklKq64CYTHB9hG0ejP8YOjOg1xglZyQwNAnZdQfuAylPVCL+viznA+icAH",
-	"eN55HyHQD8B88+VSQFC2Z3dEuEHVEAdKCdFfk7EV3czTSvPN1iFwYMcQ8Ilsi8rfTkMfzE7wip0cHR0B",
-	"63P4CuDO4EXLZxWigFp4FnryQIz0mHt0DInhpPaSWMcmqyeu4/gmFnwnspcoRLUgPzL77cmjow7Hzfwr",
-	"/XcuPDKYftAO2qNWB8b6zgfR3UB7Rog0TM0cv3VZLca0nReFuVhc2s3vrJbHtdsQnMZruWtZZA1r3+EK",
-	"rr1UA5W1oa5yjX5pVFtJn5UMEzFKxsGQzIpc6RmDOoCJ+Xue4TbPqXmVUJq7rb36W+i+/brj76rmaQzs",
-	"CuHABmlrXKIlTKGjvgFnyGrnYNt/4trF/+i+/hFPXhz5h45O48dn/kck+4m53LO6ACDEgdKAsLHHfr+o",
-	"Ugxu0YlbWcPvroS6/+R+WkgloIof3QBY75+UhW7xmEMVngY/iig9rtfYmVThoQwc05m8xvJtmMVPESks",
-	"5aWRW80RYXREGox1fOjEXl0JMKPychU4scv2SF2hwYP1J78scZJDiIWMUtMjbH67jZ8ecGggLCcCIuNl",
-	"iWfp06vzC0ByvnpgES5sHYEwajLXtNC3kd7StczTPkgCAOG0SNeKgo9EWW8QqrugEPuR2zl+UC6cMDYo",
-	"+rGnflQXR6aVw/vu+U0K6Fxi7YgWSOmGf50bJUXoOTGubgRJla9i8T8eOwdlJ3PXK6FP/fQ6GDhTQMDB",
-	"+i6aVXUJ0p0DP0cczqmFw5GVQy31oya0m+4or0RV5VkmehQ5LxTjaF0gPQ4SoWQbYD0cBuu8cjRYkhOx",
-	"N6F67nGtRdUzkEux8yGLgBSyhmA4NaUTsYbSN+acgMUa+VJyKXYJE19qXhDsGnUCNjHOtNhsC67R70yJ",
-	"cTDU5uoR8M0fQZy1EYQ3P3q9aMmxFUfHKL8UyhadIUcpGKEqAQ7DaSOYui+WmrCO4nISEg/0Jq9Lz3ca",
-	"CyE2X77O8WbDIrM3Vcx7gKUAf+4rTzXDJ6ZM1ekaqhpRHbAyYzaB8sbAYdGCTCDa7LbCZph1eUolYGPS",
-	"NnEYKaqHCbiKU30w9XlJuzpjNiEM9eUWUgIKpqYbFZPceoQrrMvUqmdleaxjUU0mOOa+64k2vi00uS0R",
-	"Z9VJoklz9J3XoMNSSnPqgeNhJCuWh4XhJLeBND9UzGpJBDf3Jb+ESpTxala8WMkq1+tNf0GxEHprzY0Q",
-	"7g9Rotb85NFjtLMt0mq31XHLXj+WXJgQ0p+ZAtVLFjszFor5wDLpvSWeb2j5IV+2X5bhBX2dF+KVNcI2",
-	"VxZLbN8qH45yHezzI4fSrVae4QDAZD6ni1vQo66M+JNgYJP2voPbDVWKxjPAQs0pOsYA7H9jpdQgREP9",
-	"uQ1VERpQPg5ONBRujrGwPnCjT4+OjnA86gALa3dPY7pN796N0DD8kPb67FqJkFaHoMkPU8IbWPYWFeDJ",
-	"nZw+PD45OsJYhsnji5c//OeDv35/8m5PcXpAUgMB4wgjhraEcW6Bx03rFngcqyUc+T0/wsziwaLvezwZ",
-	"SEm9cOPjmbBdhhizA5eNXLIEBp4482xe+bNg3o8bOGK1PV55bzXLqp25aW5e2MMGNuJa9ABsu40aM0FC",
-	"yANVzGLpGUbbA1Fh932AwMNWlA0s4TtWl1SVeTYcme2yzdYivQTG0aSsGPD1dGJhkUdGofkz8sJ147/7",
-	"i+vQf3fuuvbfEV62/8JVDgjadwP75k/GmJ3B2EiLxBCzpu1hNbQBEluZNtA3bTa6zav4Tepxh2EWNobd",
-	"cjFLSSHBuqPpFioYxhh+dwee/BYDvQuJy0d+27TGIGIuUsuEe1azEIUsV2YTTxl36CrsTyTEJrzW67n9",
-	"Ovkzqsqps503n8Pv8yz5c7vwKo3F53eOO0R+iur57rNvp/E9WvLfvAT69798DOIXgysKZcTJtt5sj8N4",
-	"wtNJKqtKpPreWlZKdN3gLpJxKHBxuj9scvj1u5FUvXuOLxCGpc19Kco41woMHyOgM/cGYDbRKwN9IFK1",
-	"3P96Hk64u08Lnl6KEgF73IPWIHGT/RnMDe9BPXav3NGcB6z9XlOaoNZjc3UsyRrxGA/dvJA8MwM17d+h",
-	"5d3N4V8WQ701/6GDQrZ0Q/Yg5cCdr7D+pML67AouLIWHqqda+Nir0FVfuYHpvjmrGMd/VWYOfqEDVCy3",
-	"omQWAwLEwaD+eW82sTcI7cOH8LWtehfc3QwpL21qixMKgksHL5EoGEiw5t0K1BbLgomv2twFxZCY24vJ",
-	"ENgFe5tpMwIUMaze7kyp/0DxLFY8PNg1p1j2VbixADyoeLC3XPt0aQV5xjzLmNHXKOukEuYWL314SinY",
-	"YodAl5rrWs1+Kn8q/8lMr+yf7By+Y/9k7wSHWjr//Kn8571799z/m2cTq7vTcBL2T/bw6Ij9k51Zq5+L",
-	"9jA7SI/PGL5NQ5mDnOBevbAFNCHvDtHBZOXL99k2t6IofMYo+XFs03ZgrnxTs/3z798GlZ1csrvhbXkh",
-	"/Ph8GDW+f0zvh6XHjEgczPG6kuXKtrCU1QJ8Dvj6A/s61If9Dmsl++5hDhiTZavv2oZKqecAOoQNPaSG",
-	"KEjFtYCQUK3ldY2F7+bKH3xyB/iSvxT0wjXUULTtbYRey2xuhkKrjQ0+osFAvUXTFtY5hOON7yjbBC/M",
-	"zbebwzgVvv4s3HMMua+V8BtpREn/5Bnl1NmZi60oMw8qIEv3prwSVcG3was2u5J+US5BD+v2fKfoAduC",
-	"GevcTCZso+t9Q95EUi0Wh0CFGMcI3iyUrBZ1XmiWu11VmhdiTsZg3wkadt3XFFMOdQyNKhaYfW0N0KBO",
-	"mEM2xS4g4HS+yRVcMeFEFnVx6cqZQRyoy1eMIZKVLLHQaEl7OymPsLtLaBKY+so4sqIClBBfi6/Z1gpp",
-	"dF7fyLnciIXMdkwUSgQRMua58J15IS3rsbQEhQ2vubIcEZM9VKNBLeWl2RcMNgO/WkYoTY6NALLtnNDX",
-	"wsWDH0ybX2qpObuGQNaFYOJrKkTmG6i3q4pnYm5vhrANnxbKXVgBHLqCG3kDzJiC67oSfrbmtrdZH2Fb",
-	"SH3fKaZEdeUyQ2zCqbwEbgOvz4ArpSLxPko4Op7o260HJaFpTSnrBLMdcKcxPcE2sgVsHXSPzKk6nWnv",
-	"+MSQt8NcAev8m+W997IU9iui6I1wfExLOYcQZWzCMlE4erlRQyVGMLd5P5RgMa+cnISvGA5FBs+ggw0v",
-	"d/YaQ8Z08swySgurbd40RGJ6BMNIWJlc+e5RQjCNPPI3mq3SYm9sy9fnX2pZ1Rt82s5tIzTPuOY2zGRh",
-	"aztnDBJiAChzZrgRfAv3Paasan4pnKMtYIQgITY7cUNy87HznwZeYiOZVZDdYRksk7W2aS+KLwFJHSs7",
-	"e74mt1tiCLY/SnBGhNsaXEcQWxNctlc8L/gCNw1fo0Nizq6ojJIR1o5AiiyFyJS/AUl4h1YDg0JLUPHF",
-	"OOe2/FRbYIBHGmlU7jLHehB4HwctufsTLOTtuxKcN+HtB52ay22CwQkF32KaD945aJ7y18OE6ms7Xh40",
-	"6PO4kYfSH8AYzd8hFzMDbjEl6PYXi3IbObugcdAhDNbKhlq0jw884sRkR+I2pRxHGuy3XQDUYszYQzY3",
-	"Otc8E29wYJ/cJpsvqTjqe9zn4LHzYKvxwcZ2m69eB1tuPr+X+jXtetD0h2DjzdfvYPPfS33mtt58fYa7",
-	"9cruPg7ls7LD+uCIwHz6JHj2AenAfDw3tPA3RwrmK0jieuepIegjzLfPxFtLFPbDW+lW562hjU+ONGBW",
-	"SB6fPHXgeByFmI8fAypxBmbzw4WUb4lOgrWmqlH0wDte7j55YsHnHMHgQn9vaQZn7+iGdiqgHbd2ln5w",
-	"mqu8dGP+2ehUV/FiEV6x7eqvMcNFuxyoTBHiPD2kqv8upthJJsosWqKmCXY3mU7wTjenS+hrWV2aIwRU",
-	"KKthfOaeYgqU9zcMsgtezOEVQUenX5IgXIcwlK5EdUiU/hgEKNhZi/7Uq8v3ISKfseCzL7UP4kwj/OXS",
-	"A29CWIa5Da8iwUGur3na6z7DMgLUDajpN41OrhrlsRrymaxslYt4xdMg135E2gIZNAgMKIRd7M/k9DsT",
-	"+tACSHUPXY63DL8U5ZxW9TIntlUhGPAc7oXgMwVfB9+4kmANwCELjAmnK3o8YJy3dtQgh/mXNYH2QPm7",
-	"GscQ8YjhueaU7iwgDWYzF3KFZacxvP6mpeJ7XVOvvm4LXvIeSCdANVP77LaQL12xldCqmS4E4dtkcCx3",
-	"1uQIQmO+ZKX070KQ6lak+TJv1lLcAa5VKQnAqgIRRtVVHOrTtqdG432jCrkSuicLpOGVFtvxVHmuxXav",
-	"yxCbnLqFDmcQ263Xvpr5LcNmbgrCHR2VQ6ptJ0cNhz73BoHVZa6brKsuCXd3jvGKrlyWLfI1nYTRjBHi",
-	"iDuMoKf98Yn/Ucl6GzkfqxbUcS80H14W0cmubNv9CUvwCByn5I8ACZFYyIO6NBPJ8Il4IXphxtBT2YPw",
-	"c+O/7UcoJLwj6BwgtKCruwcuJMwnG5De6o+qtFHIBAboNPDsxlSU2TvKFv3grrmN9escgBLjtHrp6dYX",
-	"H1LlUG7LrVP6/5IrLRGXvTlSBD0bP1biEZHBxpP+utKtC5sfJ8FueHU5fnjveHUZG5wSVX7ALM/x8VhD",
-	"5jroLee0EPpaiJLpa0oPGBMVCAtHLU/dhrgx2yWIbiukNgzUhhwBnzmCb2EGxXdqgD3BL/Mx6gaOGWje",
-	"Kh2XURzFhPIHMipnQ3liGEXVQHaTSzCs+XxSlpQAE5AHWHMNe6tLfGlrhrZPBEMz/cHWVIJvPM6frLp5",
-	"hkPGFZzyC9sHfvzke8IvXrr+8PO57ZVeD/rGb97DCL6RhWqfXx43EcySth4KxKJww2bN3evh9XINmg/A",
-	"vVpTeCTtOfAch/VDD8DzbauSLszJoUt5VyZuwjQAcLQJTNbOaatIelRHTncLzNrM9s1LlpdKCz4i47SJ",
-	"2xoQ+NTdGlZ2Cap/2r3oP649QsghZ5ZSmoakY3rEZqi0T25YLONmhza+hz40VjsY1LD20iFLblfXznbP",
-	"ksbRWF3vlhnASgBJFUVTh4DA4FLkFFmhRclLzUrwT/pKHDP2CiAMOuRomFSc04BfVismr0u/EU3WA9c3",
-	"dDhplP24PfOBtfmwfOG6oS8ubG/0+V3YKX3nWJBtJBgCfeWY0F9k/EyTGvyLrKuSF1MPCeGrb9gCJcqv",
-	"YbMwI+bKt1Wl7SFXuhneC7ndxS71tYwZ5uJQA+AhVMRRN+aXa2duyGqzDeBuLjoFsg82OOQ9SAUeQMEM",
-	"wHE/TGSEMQEsRCahYDek/SnGWSmu6VeoU0bk+eZl9DqX12UsIDK+JClU7c38kKIIcz3YweCZKleEzgv9",
-	"ttd4xpJMXpfJqeHs0C09APC+MFFsoX3mNL80+5FrsDTaZwEKuP3oRl7ho8oTI6lF5B7CfPEpObw9pgGs",
-	"aa5C6DaH0Ypzg9D2a4ApoLHaP0e7Zwz1nrvWzKeX2KL588y36j6S1V6LahOnok98qZn52Zc8CmeDzkBM",
-	"QW9Bf/RfS5CiPvev7RNINuTThXIAttIpnmuMmcg1U2tZF9mIaFmwpSLd0rx9hHpnYFPLPuJ3CrGKbvJX",
-	"rFKKv3MLuYJAEzP+xS6gkVRudxDBItY5QWAXgmeGJptFrwwnYlmeNZyxI2skHICXEqCCmqHFk054etmf",
-	"vPKdYuaBFtpAP1zjAcVeZBG9RwrBqxLj15CZwaLCdIIItBrMGdcBzLSs6g3V2aURprxerTVrXsO4H5Pp",
-	"5EqiIYD6G+0/3e7e2ibMh79RM/QDNmXOyHb4VFiG5FDTxwSKo20PVg56iFH127y8jBgcwdMtl0slYmai",
-	"wBbXpGjPPb9TDBqBjVkbydqXKQ4WHUq2UL32sfakPflTFMqAQxGlw9Qt8vJy9ltXmI7WcW+s11LaayIs",
-	"n0FykOMTvp6NrTBohefGEvtyHgcUuw9rbjQH+tyI1r6yjENrCC7Fg61/gIY411UeofCwiKnzyKwFr/RC",
-	"GKWtp9w/1hV3z2H4z8jhqGhZPJx4aPW8zZTxMI87naAw9psSbfmq/tR4Agjqq9ZhGZl364XuPF4UcU5G",
-	"TLldVxBCcpsNQyQO2EXK3fi2elywZ+SARbtrp8BTCNzhs9L/+Kt1un5LZuwMBLFEfGGJRbQzcj+vRGZx",
-	"O/drnMFUp76KLQ56aJtiyHeEEHZ8dGSTgnzyskMhAmDmTKQW3WSU8uKII6K8vA2KUI4sYXZhsQnNomIc",
-	"81yWiTmGAbLQYML/XaUIyK0ox5+hTjoAvN63T2ZVbm2cd8t787TBtxIlqSD/aLGbnE7SfEIFU83A2pBj",
-	"x4QqtiYb7yQT20Lu2C9ywY4fHp8wWbI0v/dg0sn6jgDYU0IT324xNA592XGUs046UyzcBsCfsg1Gm4Mp",
-	"zhCNQ+CA6GAXbRwtzWbnPbYy29rZunsQ/JsDfAMZBsvclocxr0OOwTKIgsYozBJijjEO0wiW0qWCkOHh",
-	"ANiLQ8qmxl2ZoMfQZCHUybbq16yPyIKyzzEQBVFkGPKdBPXijeSuhkLFJ7eGdiiI/gePmXnmjv3ZuCSl",
-	"uEYnWosL9CxTkmcJykOJ5pdiDus1G5FGGq3mHkOvKaAVR4i2QqOv2v54X8H2rua7J00SVjeSIGm+vz2H",
-	"pK27MXckrKl20AEs4jzM7t2TneuLNumgwJhtwMoYaFAIYsLjHg1BmzmOOZU9yWZ2hDZ8e83LrLC1GDCE",
-	"M658kxI8tO6fJAoEHiNr6OmzVMvqwvQDQtllDMjtI7EEyEDKl6Rnw8MI/KJUfetouEaifGuPe+kDY4Ij",
-	"pCrzLN039Q95lmID7XTxnqRKd68pyKuE2C1K6/I5lSP08sF5gau6B/b3sODORkkoCtnTZBAkKDcb1xCN",
-	"tooTrzfsUNQpAWZWAtF/PMI1nqN4JQMK3RsRIEm+H3gjul4E4d8Wcfs1pZZujjGjfrmdkgClvaikAUAS",
-	"FFTFl2uOwsAWDdzAZXwDU/MFSyp+PfdfJqGDsX1xllqUem5x5W6MyOnHODdjvE1bdH/OsS7/3JbEj8hT",
-	"vlB/zB7pbq+HJ88ePnv85OTZo31AxYQwPMe25nmZ5SnXMbigY7YRvFQ+e8WBNSv2+eL1vadO2XPDON4P",
-	"k6y2slTCl6W/6RIaqphvR5BlP9bKgaBzsdon78X1meFbcTy4g0uL7ZF2DrmfLOBfqzJBJQQdvzfWcGyB",
-	"Kyls13RyG0tyeCd5fZWX5cETHlEdjdbk556t2eZ/FbsDQyvHzzRQplqnto1KQmidrDQ8nfI11fhorHat",
-	"tG0lN+bSrNUNiCguLxzuKRglJIm0Ej1R5Pib0f8gcxqVwpVR+oHrG0EIVq+xTMHG30ltinwfCT3nZbui",
-	"gYv+t4gkNkljorQsIO2KWgoolqBGLbjJ9LehyHBsHcmiUJL5BzCWy9rHbERGT1WjQ3Egw8SV2+LANiM2",
-	"MHkjWNh8O7eGqXE+o+e8DLCUpvg5wFyCz28+ntlGwcOq82KgeMMCUIfgUDubaq0gA5YCgZY1pkQ/3/kS",
-	"zPqm7MDB1h7CPRsws3sU17NU51fiOW14S3s1hwIrGXf4ajw46fOWCg9S6awpy/JVro0gV2aiUil4RSF5",
-	"d7ddi5IsuBCDlmhA6ADPHIQfNCukTdb1Ihr2EADhjqgrbp/uw0Wyv+9ZNloWXCNrfhyUlUNIyf0Gx7Y5",
-	"0do+Hncrq3izXYvxiqJQ6HxR7HotW2anENB5W8lVxTewMblW4CRvlfQ+efT45nKCJRaHKz75v388u/d3",
-	"fu8fR/eeze/9/Ovx9PHDb3+c/GtZfWDUPXdFUFVm7K674iiuonBjG3v1BDPbtiwN+H+5UPcfnrgSJse+",
-	"okW6ye733D4LKL3Sr5onNMyEoE4Wrlrqje+Hnrh1AMy3oHtaMrXG8qbNwjXtUvbJWuttcpfEGRStuXET",
-	"jSUeDJ/v6NgHV6A54GJu6M3787AqwTfRAfZWvDngirdK4EEXWa+X8L3MxBnAA/b4Ci+oRCvptLIM8CQ8",
-	"1HvnFGb5SsRCFc8IZa3ehHWFqfF8VcK9lsrNBkQrwMbnO1nHbY+ASxAzB8mi1oRTRL2cvXjrKmjcmPv2",
-	"ZhzHl85Ha7QxwsMcv5E2UbtF5/i8EWkIJCCOxe+B54OKGt+p3qHcFK6cAFZxVHYppnb/+0ju3MZYtmN8",
-	"cpufOyKOLMvV5dwH18bCJ1wlFRupp33oEoWWLV21fAqbzEtmryLDTqGXWo0OLYTne2q+WDRp6BolNFvJ",
-	"/7rKtWjHk+SaiqYBN99EDwH2VwlxyKptbQpErLxYpbF4IM3bZSvkJaQmwzlyQrsRhrCiGESMqENWycqn",
-	"fbvn9gvXC4olFIXESmdm31BFoLW7m52LuyXDwmO0eUHJijFtV5hCM+gbgofC5Guf6OKoFsz8gl/1ACNC",
-	"Ez0lLLuhe0EsscsvkOFp6OmkrvgiL3K9C5XNpdqVqYWEuYLoCrlcokFfVruoQR8vwxHxSxT0GK0VV4jl",
-	"YDHrRsy+i3Cjclobs+RaGr1zI69G00qRl5eHhGaUl3Ew/w3lOrbzUM33DE4flR3eVtJcAdNDCQ+7mEOy",
-	"T29HiHJ2YMu912EpddTFGJJxrsIoQkrc35EJEOCiosH+tR5JL+hN6qsFBro6YanBkqZFDTEXGlITgDTC",
-	"ymUubLdTJmxsIaHI5tOOxtwILz5+ZjUiGoCD/8hQ6PHoWEquZKnit0+ubcy8RfQySpTbl9+kBBqFqPSI",
-	"TqVlV5EikHxpNLU56Hm9DA0xLCBGH4GruY2llst2rH6+bNz/W9XIigl/JTKc2uWCypmuMJms2oB+FsrW",
-	"hu43U2rCSYlieXsHfKNBZG8j73/DpedgJusM4pNIKTnIhcByuEWZeWnaCX4dG3oa7+3zFtF1ht11+2wL",
-	"FFDucLBgefvEzs83qGBbu/q18Zjwwfq1udobT/RJoPD82Vaz9JfCQa/1sOP4emEVUjO6yPXcXLO/Wctp",
-	"y27Zx/37CqG1qwTmUCRwxholStA+MRu04I6aoC0NRqPpm9ytQ4q8MhO73vkvsiIpqV8YI6ZCtcCQdXnB",
-	"zxpSQfDbFwoUMJ/99OMf7UNpcOOPLd+HPEtf52Wu1hGshkJeD9WIw6g1iAKZyzxLEfGpY406evh0r2vu",
-	"Sy2qnqhP+InhoxgT47NCtpW8yjPAM83yCmG0CEP1mgrQ+Kv9/0xlJv6dL9Kf6qOjk8eQq/XvX3f/aHkS",
-	"T06ePt1niVliZDqOum9ZKQSoN+opX7IPW1G+eckozRV1BsQrFpF4jriTIcy4cuthczpgR9ii1roNj/ZX",
-	"sUsLyS/HhYn2zfHcbP4hlCNKqO6GiaKaBp47sFuoZB3soKv94yKAcEYbvmOXpbzuC5itq6JHL6YVsvi6",
-	"PTBdHQ98ZRQhmFZ0KQibt1MyrVwWuXeXGpV7bjnr5L7Q6X1bJ8v9MTMvnT6Y0NPWewoG9AmVfcVar5Af",
-	"MffI9IO1t1QqYczEpgK/rBnaJFJPzQ59iOntK7aqBKQCt0qHxrleY3Hi107ilyShm6e3EKfD4fbjuuJV",
-	"Dhluo2+rcAv6+SCWlN2CC8JLkFQNksolR5unGr7jsxdoF/tKLLYK9ya02YT6ZL3bU4tWgkyCJFWEiUJl",
-	"KvFJ89drWbTrjYJAaYv6lr6J2S0rjY4sG9qWDWBNGnvVJKapJ+ahs/u5pJTEViQT1sSdl1bOGLqOP+LD",
-	"KJPYyavewsHfKV8sFAqLYprhUluZAgMdG+SK6z46k8fLfvsipmms09aMh5bs1nKX45s3D+d2Y3kBixUJ",
-	"earkdq6AJ8d2oq4MQS9tdOm2QIkjJ8e8BUluEL0HftEMYWyn1lUHAaqXYqcIIRAUzpbL4gY+Qxnlijhl",
-	"Py5xJUrMjHbI8tooQP3w8li7m2rE2cCklRRgQXT1FqCpW00gHvJL45d46Vsu0vZxBowrauL5ReYllFOo",
-	"bgW3iYf/hlWC34trW5N+sTP7P74YPDtjG64u/fL7ul3uttzwr+FwjqEQ5k0LCNdlNPf6r4ZoYUGX0lU2",
-	"iZTPgIpKwxamDf/6Bn9sjPQwi9O3/Yc9u1N23cnU3McGP0Kh/dvF1Mcxhz8FQMPWrGXYv6rBgzg70JKL",
-	"RpwIityXWpSpCCqIYLCzmZa5kwwNomwAEjhgzeiWBbPfRIXtNEGsw7R22QMuGU+kDsVO5GGUVe1HTAnW",
-	"6APpsbLl/4gs90cK7za/xqqYH4Dw7IDE1Jan4p4SW45RnZh4rKZMV3WJvi8t2fHRycPeoulBJKBT2z5+",
-	"fv72zflfRtezwq0nU5FCPDh4s5+gb32r07kYApjsc/LgTiqW8q02SnAPy4ecbchSRCiDLFcpr7KRfp+D",
-	"0SyJPs5hftHUsbzMda8XX4uvGuWH/zz/8J5hM3Tzfqyklot66VDNoXgGGKqft2ONgmRWHQOGMX29uuBk",
-	"JTGH90stwaWqpTkskKbuy7nc5rb8RclyvuGI8h+xcNCkAKbIcLHMj0lpXma8ynAxqI1BlD9IYOkr1V0b",
-	"6YBvfJSA65zeZvD2AS6RoXzbalR4DQRwAhOArT6s73GhJJ/qQnyo8lVehnxi+FQGRGwT86DaA1zuqldH",
-	"sw/g3Gp186mF9YCbXb3NL0WxY5tcaX4JNfBIq7f17y7F7lpWmfoNXFvx0FeKGg7Odovqg3CZJp368Jlw",
-	"dffylbe50rfnvCGjurlS1WjnfCvS35vpYVkw9GcrdszePWcLsZQVGBBl1uQYfv+H2dJLYEXKdz/Mk7Cs",
-	"ktHxnDUkE2kBeB+Q3H67PIG4Ndcl0KzyK1ECzggE1IsvNS88QikpF1Dvb0hwOJAhxCPng63eEwfeob9u",
-	"H1FiKXi5qg2vRuRVx1psUIrZVzSHw8aNzHfAXs2WTqb04aNrwQwuFP+7QonMRAOoE/C+ymVebWzRFzLP",
-	"XKzFDux/4JjniikpSzII7CzokfnJwR6RYe4w7vkRlHyoNR87jprHMzV2NFaRXroaYVBVOrOGJYelNjsM",
-	"SqXWKWFwDpKZH/YHegOKNCP9xANMrs3iVbnITqmKXjJlifWhJU7GvhQ7pBj0EcmKff70djZWNrZD8DOZ",
-	"2mWM8sTuPGIQ0lSOD+Elh8r7mVvNlvirSwe/1nzTFxst1TVASlJ5vlPErcfQiaqS5qe8TKWRllV+ZZvB",
-	"13wzEFV+HahSzjF5LatLj4JsY4MDWMAm1CRSULMUWTALI4bbMlPhsEae3GCtP9qOgu+C4lbBt58b3Qc/",
-	"uIJXwXdvGoNy2/vWFZwem8cQlujueFF67HamF+TfvXa7gYqQt7l0fEHtSDXmu7DRze4qP3GgSHa4VWfg",
-	"dsnikQ2qH8yPODuvAFHX3qdk7bXeycP4892ZnrCFMZZ4XAqbxuVN4AGBkrFvASlas7SQdTZzSF3gSVSn",
-	"9+8jjc3ovVkKJQIa7yxlBTCXk9PJtuClvv8HGHc3nwaL3d7CmIp+YoQrlEuW2OK5JUvwwYWYu8uAKrIb",
-	"GQnxWBbChotNyRY7Y2clE3DVobsFxD2MGS8lluqNWFlPbmVl/f/dDv9T3A7/r/Qq/O5Og0poQ9Nog80r",
-	"u5Lqv8lTQIwxnqCCkcPxW5DXej2XVTSH9KNUmJZAu2CeFaWmACwGb7Vt5aH5HumaApZng5UqWhHJMKrt",
-	"Sn05DO1wW8lFQWsfEbPR0xQIIlhTTlaXoP66yIqSBaIdwNQsKJ10/O2ohdIgmvXnWppH5jYCQdXbrax0",
-	"OLxbsIK4jceGUSI5BMv18zBF3d5CHlDnLaw00MqFUPqTUJSpdPtRoYIZ2UF5uS962yuZqB5AXIOrTTgC",
-	"wEpeOpqKTpjyYCPiHuA5DGXm8EZtL4B7KHFciAVB8OTgxBkxUttfbJjfm6s7WhjRJfJGLiWX/GvdcC7p",
-	"NwotLZtJ4EfTsQmzQbnDEaMwb0GVW/tOHD7OZcS6AZGmNOSC80Mf6Y7zM3z89OGDRw8f7cV88nm2PsLz",
-	"8aNHDx7tjUgNwXxaEe/0S3ejCMqlRtJHTLvGE1Z6c0VU9xsr+pN+v7fo4rc58+cggtn8/d+0JtwnvEHy",
-	"InfH4RYDD1rb3YKHNprpDAksKwNGNVf1maG1o1WeANz1IuuBMGwUntyLYM61NirMgUj2owxhPRUw44t0",
-	"IZQ+APr5L1Jp0GjMZd6MQM4Wobp5+ujhg5NmKPYDQqgYnSDfhcMJ59AIqo/47/wDYbphNK2IJF5Csw8s",
-	"B7E8o6FSQr21ZoNUZ4gMhMQoghJdN/NGG3W6NlGk8KKABtSUKcRSXOyw9M3oOMK/kN22W+gQkR8HAjyN",
-	"Cm+XIsyrwjkmYWKyDwQN8NNqLfdySQ9ASWtr1yJOCmHSTXS1zNWjwDpk7x9Eg4FgBAHlfaj0hHczY54H",
-	"Qlc6KPk1xxTxLL/KzTXKNxJCGTANvEUWfMvTnkQTrkEhbbRr75sjUC4wAQidVkuvXruAZI7+tJHBOytX",
-	"abRluuTVytA5oMwfQD2+EF20HlZPebnb9BbrKJ4W3lld8PdouQLJ8SYhJW4nqUu3nsPF5T7Joi/llpc9",
-	"8OcbvmOZNISYXOXiWlQJqwTPFAreGjDOxNdUbDXZWZCSCeZFwYtOPklQbLGfFVjOEkOjXMsqgeylTLKF",
-	"1GskNF4oSf3ZFqfsMk8v1ZQteAnhTjyl0wNZ7dQmTMY16Mca+hhwPuaYOLEZEPhhMADLv8nLkR4Fs7R/",
-	"s+2ZDx+DNs3nD75d8/EM26ZN6YstHo8I2CKQXuA9W5IjVnXjAOGoLsQZFpeInAKoWkTnbV8rL+yzYJzi",
-	"2ZygzOLGk32Vu7OcF+T129fxS3oUoLH5oujzWoCIpvrcytpwD3xkykpx7ZkJe5uDfXWTa8eOR68twM3H",
-	"lva/PTCrN3KJbBv9wiwWCrGOwmtZXTIoYopBXMu87BFjq2idvXeoH7O83Nb6BqW9bxIFhe+ogehMG4UJ",
-	"7EhcIfAjynWvP314x9KC14cattSXIp6rA3+pOVfzX5qAkAH11iUtrXmsBV4dPNYfOAU5bWHxGol2eOIY",
-	"IfgK1wLSoFJemh3e5QLr3P0u4VRoubTn35/pJs+ILcjUcb8g4spudcDMiBL7mOpZGhf98XYNqB/OKMjc",
-	"lby2JXVEkSlbpcEQUgIGpApLryaVoBsqwVuRaskjAWD5aLHZAjfqSn0LmUUkvtcoweXlJRDobisI6+0U",
-	"KsVia7S7/FJAeY1UZBDOLa+scz8vL79TLDFdJD2wQ5VI9TzL1dYc2EgkOkQ1ZhIjAerSYSXbKfvyZfEY",
-	"zgBPrku5gbsFAZgB8u4/zz+8j472hqDXe3DZT1nyApHS713stiKZms8O8fzeS665+Y5sJPdeASLhvTeE",
-	"j2N+IoPVvdfA1+69scjiVEj8E8EV3rsA0gmm5knU2fMa4SRHpvVj85+ThFH6lzvrHY+VWcLv5bk33W17",
-	"ENdCc12jP3OATW9gvDN/cDW3au6IAdB78XqsVA6wP3lZ9ZXR60FMD8LcWtMoZSlIlAX24KhLNaqlmhFB",
-	"tr2rYFbIFbgFyrGBKp6znGNr/otPQbv+27fQg//8HvqKo7q3MfeCpafquw6DgZcMaWmEQbEv+r8h7nUt",
-	"w/BLRlH3PlvR5mZT5BDw0WuuQoSDqCw7p/igcXAn9iVnUYtwKnlN1921qKgGfzZtMCpZsUKuVqPhofwQ",
-	"27UJQKiRZQBF4O9XMgWOBHbq81tQHxjdQMJURE4ZlYej1L4eQBgQmTsjI5qt+oo/vWtgc8Fm2CAxthAp",
-	"pwjyCumklKyScmMRC/LqoDHI63GAOT3em6mPY3PhatCmn16M9qZtIu47Ti+9vtO9/ACXI4R4fPXu+/+i",
-	"g+0CYpuklStAydOiZHnZYb+PGj6S0DfyILZ4XpG5VQabs5FHYOG29Shd74NbtHF2a0hmIuM1dm8769uI",
-	"1zwv6iqGVXlocbFUFvWm7OePeWlYX8VT0DNAZDye9YHPDQLs+G0P6g1vtgC5kFJvQ+3fZWkzs4Z3kaAQ",
-	"Lyo53lvjiaVXAESojfbdaURLRIRAsYi90crK9ZnYQjXfsrXsJMqjotiV2poVSI2ON/vErwNXWqCdxtUO",
-	"r1mTw6CbbYuVmbN7RpgJhRe+zQnm4ABJ5XUlN2cf35AAYj69hgZorJ/Qh9FnfopLbyhb4RM+ZCQBzSVb",
-	"JINVmnqgBbEximRTohzhJfWVVPvKOQHqLmWyBNGRzrL2468kok6yEFgfIR9/dVjia6nv//FXTDHNs2/+",
-	"SS9GfvvZAdabrQO9ncwEk/NXb1+9uGD2/am1ms6MSsfOzkG1wzv+p4kSpZKVuv+Hnybsh7+8+vSq+fRP",
-	"9dHRA8FOjiKq0Z3aC9t2v1YWsa/tnu+VixRELJoGbU0EK/1f5kZVMuJjMmOdMjJQZiJX2lW0bSXJkzUa",
-	"6sfB7ysB1ZsL1Yew+ltbKoeV3aoPBWeokMTxydN2JQnHo4I7J5nfm50m4Bza8B1bCDByUmUZmzWEyN9x",
-	"9fAAi1bb6HcpFOhxiuWlEpWGIBvC7rJ+PsiKw0wrUvaBKCwE49HsZHYEV97vQQdRA1yLLwEuMUbBWXbt",
-	"oGvsNJDUYZ6JeyyBiYFYZ+YztaXaDM2XdVGMiDMye7En6creqebfiyhcewIHM3GlKuneg9hiuvUD1o0G",
-	"rilLvkhl/rHMyvxto2LIsuGqI/yJ0+z/TDkkRog17Zd0e/r7liXwTcLStZTKLKx1iXpe8Z0i6+yM/eDc",
-	"l25gumvOrSg/ay3SSwjDsPX1gsptkFFn9mwtvvJMpPmGFzBhWxhuLb4mDd/zr16EtYvgChkFlq3Jrz9N",
-	"DEf+aXLKTo5nj8yt0K5BYXn5sTtg9i4YeQNEKifdiEXdQCiP84MxhBpQpQ9RDJYX9bcff4Xlm5zC4v3c",
-	"meieKJy25u0wqQYMYKQ3Nht02XClRL+pDQy0kA7Nq+wgj5FfzTtJim7woYOS2zuOyOt+UfuiyjH261CB",
-	"6eegUs2ju6L3OxZqbnR6AgBuil48CSMvj/fV1IlX8DlutrG3CVv0u22qL5W3wTk7fSqrTASI6ZSEaqSQ",
-	"fGOeGw+E2ycY9FQJwzyeDCU8rtlWVLnMpkx8pcQ7kFFKITJUGFI0Hd+glPkg8zFE/EbHXJ9vzcVj4xaa",
-	"eTfmRlFrWWlRIlLLQ/bX/Lm5WOi8MsV3gERtThA8TlJWxOL5L2ZNwbUz0zzoLFn1MHKYLD+9Y3Z4Q54W",
-	"modw1ZxVz7UerMEg4eyNrG9S1IciOzxeqUmlUQTimxuJuwg6C7GTpDUcEhHmcItirglthm94TpffVLxk",
-	"RoAzXMAwHMJxyDWDlBIRjMRetI5pCOIZBwTkD+UPnEOCXQSuFhB3D4Pi7IN2/FBatwzEPGixBYnYiPvs",
-	"2tr2MCawlJBL06CTbmiEeRMTZ9Cy1QmVGDwLdAxohm7YPatzJaoXZlmWeRpNnIqXavoYVGhK/etowKJ7",
-	"CFPsMF5RBHCW4fPapv7LBdRfwDjGhKcbMcvkhuelSnpgWsuVqLZVHgMOO//L2b2TR4+N8hMdZVMhiLYP",
-	"dejjXLnIlbkiqmbO1uaL1qdKFUx81UZhimdt8U1fsMrL9+cEamQupTcfGUU2h9V0GnOwWvVSHggqUYqv",
-	"el6JUlzzoTqfFt28BFSXCiJNmpvnwGTtitjdRtWd1WUhlGrtpkPNJeg29+5okWSofMkckFTH373mFeRO",
-	"499RoljOVb4q++LTAqALTx8v3v97NOF6VLi+I7kQwoJI1FJVYzLhYjRH3Dw6HXvyAG+4df5Gl9vc3C1w",
-	"LnS9jdUhQ6zrkbHpYNdoxp5Dons0bgZF93lY53wAr7DOC30vb4TwYrK6tchY26BtL26sEmUGsVbjV/kV",
-	"vbF3cT0ueGdqYb/R1afIjgPqOv9LR0oOIEcQZn2A1jxayCOM/3jY6DhYOSiQZlmljZY5IFBxZGlgs5++",
-	"MPDtAOk6gzogklEHkXlhzCJZGOkaBPULgz28zguANUbihRCVgqeXvz9uXBjV6JY+UmOxH9zDbMRrM+Mo",
-	"+pqtTTgc7hY7eeBC/PUAyunDqffTj958rgR+9zcbwTjEmzd8x1JZGlGwSRjOUv3HX00735I4t9S9cGMQ",
-	"TkmioHUbKJvU33TCVgIqF6RiLDp9dP/dY25VgiXo2/q78LefR0vWjb9YQ1ZwO0CXyza8NLiIZ+/P3r2a",
-	"JX3u76lNXUlMD+R0CNqOx1LCqLuuXvLJgrUy5IVonXzz/vzVpwv25v3FB2bdtuxPmbjKUzEFI+Wf2d/O",
-	"3n5+dc7+FDiAp4yI8M8Tqjoy2UqlV5VQp/fv+0ocJ0+wFAekOd7PZXgj2xe+FBEj/57DHPcXnilSrwyT",
-	"md2mTnz7Muhh7HHgwLHl4y2Vmn+H4Az6jWOITbAfXaCPyC00YVvdFUV22GFDfn0IpKzOdTEmV5euF3h6",
-	"aoc2NB91F8zDAsXelIFosY1lC5tTFbMjqXq1QgCuZf41Srh48pqo4kFOtY95igSXrPl2K0rFQHTIFVhn",
-	"gKdcr3c3xj5suVpFmamEbQQPky9sjigWKwy772DqKZS3FeRCqNqqbyJaeLWqC9EvNjKEVdXO+Z6JNO/L",
-	"Rlea1s2OBoCafPLd3MorlQA5dELOkBDvluLKp5NK1hq+gTzViUOccI1QdjXW0KrxwizyKxEtMNs29sNI",
-	"Q9TGoci1JsDBrSIdCcp637FBmNmMkgImvSX/D0T8GEykcG5ui6Dbwpnnmm2k0uwxujFC88pip8UAwsgh",
-	"qCI9ZfF7cffDesy2WLKdynQsEP8Y+Ay/ejQUnF5AsVz3UE8l+KYlSMCoJqcPH5wcAWgVVJymL58+fohf",
-	"UmgCJqeTV9N0Aa6BuVwuAU/reDpZ8a2CFS148AO0A17BOdDt5MFRNnGf586LePLoGeLUmV9wlSfH//F8",
-	"4r+wIzs+evLgycPjpycP3YFRrh+Sjay9AzMlJ6eTk6OTx/eOT+6dPL44enL66Nnpo2d/Hy40JsEDEr76",
-	"6OLo6enR0enR0d9hxTnmep94zZKiGRWidU3QhxDN+aG5DBES7LiaNv16vpVDqogP9obaAtRVpZ4BowHr",
-	"ZXifi4cKeKNt9UfOluLa1ktlsmjjhuQO9/zUBhYJvrHYEj5exvT1nWInR6ygRHlMMzeM3ypLf1JCsGQl",
-	"9BxKoCZ/boK8UoFcXwq3ZJhgQuFYI5frbqw5LagNmjbi0DKPQn0bq487lr3BH/t6Hq82N496u8OjVmfW",
-	"MTIWoIFvVbwSnFxqUYYtG0UaIA02OaBy2dOPBZAFFEz3/jryz3GGJ5WteRZ66jbTvhSgsTXX+W+3KI5d",
-	"xqEGm6yz2zdKbaU8yC/qGW9PpyETvqs+Hf8elT3Vb+okPt8RxGPnMLoXo5wzAzl/0PR3yvPOeMV4ulR+",
-	"o3HuzY2nlm+SHW+vu26Jp23Bdw1QOoicbsCOjkrDMu30+x8g3RWVJgWcwIwomNQNmG4o1+0tE+03xS4T",
-	"OwuaHZf4wCils6VWBc1cQwQxsjIbE+1DEMSGapZF0icOyvdEedDnUfjPr7Et/OKzDdCD3Aqlo5bOxGiD",
-	"W48VjwsF4c2El2LJDQWiGUsIEDo5bVIePG3h2qEgUloJEP13QgO8PL/ieUHw8uYedsct7ASs5lCz2jxC",
-	"mbO8ElYYCRfQy2hmfjAPD1gNuqvr8qCl/RS0i9+cu9bx80fXh13roKdBD8PHSi4AwdRGVFqTr6ejsJws",
-	"wA8G+AnmViS21fYwkHvCyFy3iMUkE48VUfx1Flwy3Xusc8mEMAlAecF9MZ3YZxrCSfNW9lyLxIx+zehO",
-	"bNSoY93GyGQaeNdn+jljScMIkHhxFCeM0F5asQ40QCsanPeoRLOTR0a1QTXfxYc7He9JGCsudv959Pcf",
-	"jq/f/CJ3784fHi+///d/D+LFrRJN8JkoWBw/iASS34eY6W/xYMOeMA5rhzLckqep2LbFtn9V+8d4Ab9P",
-	"svwA35sjb3ijokwRcyGa9qgEohqdUn2ILcZGwniLjFPzMMQU3JklS8xuJ6OMM80933+6iPQDr83/GAuP",
-	"Y1p3YurpLlQ3y6nNJaZMfOWpLnau5g8kvTvcgRm7kPYTqVBbruDRDWjAFb8OoB+SGGAk4JPM496X8Ycj",
-	"9bgm84xrHosoDeoODpPh+G5tfTQB0CnznKBTor3TtdZKcU64Tg47m3N8dJ5bMJZub8dteTJIFvp88fre",
-	"UyhiFiHO8TOvCPpl3kPMBwDw78MHeVMSfoKEKAxeYJyeEbcvxQ5MT5XYCj4+LvmzEhUdhN1toiSGj1rE",
-	"TRW3bbwmuxVMiyVcpSQ5S8faUTjD6g5LdLJszX3HdSMj1VlFCp5eejUB8tV2HgK8G5Q7EB19k7WZ3khS",
-	"GgBrLqMJjOZSSutKSVfiF8I4zcq0gjTpHMRTrilYtO+C7d2eBN8gsYv2QUJoR15C7EWhZKvrUYovaHu9",
-	"4zGzXuertVDaynlw0NFrNWWcbetqBU6yjG8MlYCNjJoF29jRyKEgRZFPsnUqNSHhqK6VIhPmOkTtzSps",
-	"UF2bDHNUHgUYIGcLnl7W2xl7xasiB5RgpHpDx1BupZSskOVKVFiLbn/AioXs9sPvrGr/RflRUrT1fvGT",
-	"IucqHYLKmwtgvOjJr1bx6PhONDxcGyMP7YZ/HdnqBsWevU/GMlFwRNgG9onzGVhbQ5h7i5C1tBxb4ggb",
-	"IzrGMjaWw7XUGRvrfHx0dNT1tLhA6LbdCtul6jmBlQWON2eFvHbUGT0/QzLmt+E1ydr5o0itk9Nnz551",
-	"ZuB+7IfZbhu/b4L1a7vp306fdtLILMYzMIfiN0/Bh2eDe3+MqprOhQaH4eR49shR+/FTIuaTk9kjotaT",
-	"Y0jDxFzBvqbM7bQ18zhqJPgQhVFeX+Nl58rrrHdjRlE4VsBxp7TwKA8YOKqyIiEqJpHLyvr9kIlT0STQ",
-	"qgiAigq7zdgHQ7gJLnViEb0V5Ub5fNoIkqELve5Ozc4mLBiKbU2ZvElOWMhkYwHD6JCJ1o9N3EYmoGIK",
-	"jfcwpnsiB6YxQdIUZDqHIOZoS+XZjH00agrWNE2AGBJzc6+EtlYwfUDyaDxrtXM5wDrd4IpwpByFog0m",
-	"2SzqSpq/FR6XFhV1jMzXQ46wB/BbQmtJxOdKe1JlO5WXq8J7rD02f1cEHaIVgJUkJhOr4NGfuHdhyYKS",
-	"9MD4G9DHNtgXzMQzFLXJleqt2T4mF1hEUoFH7zPZd+POGiUtjZvT7DY8BSghtI7bivR3VqkSCdvOfNrg",
-	"g45rePoMN2TgzujGr/ZFlMRiRBqRII3gjm6N0j6PeBc1WUvnioCax2T2xuML13/yx8RmeoEhpPGTFiUv",
-	"9f3kgJJwcJfZj7HEWOfv7ebhVn7/eeUEe6fxsMz6m1w8+fHJGlBOkwdHGVYZTo4SWyYS/bMdyNMnWTwn",
-	"MXQLd9fV8t/IABlfyCtBEYL5P0JklkdHR++eJzMYVctv3BnX8X88jw9sCGHo8cM2wNCUJXOKu753G0yh",
-	"27opmV5Xsl4ZMsKm7idN32l3BQDMdkTmsD0A+4KU0U1hvjTTSrVT4s+DccSy0IYCVl0lqLhVFccWpyH8",
-	"zYIPYTcMXbk6jEACCKY1lK1vlEDbVqIvyLaU80KmjbpPkULBtw0Z7KSg2YWa+rTlApPS0ITrFyvKOENy",
-	"uLVTKtzTAUtLBKz4ruplXQC7jPiNMZALEZ+5u5+v17LwleVZQrYPj/pkjSEkHJO1S5aCVXVZWl9mS0cE",
-	"GwVct7b0NUR6TX6aPMoeHj88OuGL9OHihD95vHj25PhZ9uz4p8lkOqG+XMje3GgkLjYSv5K1Dr7ztbQM",
-	"qz85wgq6VjexjNK3E3znGwrKkZ8eWZO/+XD8KPhog3EeP3r04LGLRVb0lNKy4qsgbPLh00dPHkOubUhe",
-	"D0BnNly+MfJHPhjTNWu/wIaNPuUDNJudnRw/fPLw6YPHD5/Sz80+4ToE2Wty+qNHGeQpSEo2UJswaiZH",
-	"RuhIJVCVT++srZP0f/S+XK9FOV/WhdFe/yFLszzwz2kMR8uReNd4p9ydhDc0YAKj61C5EApwIlI675UA",
-	"T7LFdYjk8P42ea/fGmduUFsAtvLZmpA7FDwmRK0nCs5t2C3asIekL5iuSQV3GcPXvj5uNAV7PONQqdLX",
-	"kGtqoS78xgiolsEXPL1U5NRxZGgoD9cgrDVRcKV9QPGS6Yovly0Vcj8WRG/tmCZniUFDIp8ZQ3nn8Oi3",
-	"gBMdQK3BuR7z3g9rUb42T3+z538w7Ncu8qUQW/jCvEObZhY5QKcYlazVPlutYxKju/ZiN09F7AxMLYPD",
-	"PQjXaOp5m11uzyY8sRJT6pdB7iLKh6SZm0f5hNQziLZgOCdX6AQx7NMFKk/J+ZQ3MBcwHl5GZKgg3I3k",
-	"UXuNjoto+x4G8lFU7/Ft9/mFbcZPi9T9duQSzMVQYJv94OFvzqQlug3JJi1RpClItIWGzo259854YQV1",
-	"e6Sa1XutlPNkX8DJ8K1yTr9gwUzbIwcr07LIS3EXvfv7KB7Zgne1rTVBuEUQvSkKvmtE2zs9/oR087Ao",
-	"8cM+G8LwtdRQekKtD7Xkm049biR4YM7JgxN08aRciSgccXIvmbKFWOWoVFi3EDx5CwtC5xLqqTrhS42R",
-	"57QoMJ4VaWHKrFWv2NmxLerKXJ8dY8v0+OjoaNRO3eT+u/O77MLeWFSeFkATVANY6TuFTwAYEP4iV+Rw",
-	"9rBcpSxFa9Ynjx7FLr0hgwlx/IjBJLzUY3EsJABNKWwMS9KYw+bPkq/J2oBsBG3a6sW1BrGoEmCFtDHV",
-	"IG0tOcKxlYw38qBmzHRvVecpJQfnhbDPYZKUA6u2xVXR3oy9T9H0CeO2aJuBj6MBHRPJbpvHygU8h+ka",
-	"lb0o0Fa25eklYFubDgL6HinxBqre+L60vEFPrYtiTO6dVTB7z7gh0mAkQaUZehcy4IxoDSFn46vxhOps",
-	"f+83W/KmXtxfNecmi+zV666/no4HwemgRLEGtxRos6N7sDp7twe69fzpBBq3AXyyTAXjhTkoqzWWesWz",
-	"tIYw+1RudweOoU/7w+hbPGZJQ0pOLE9sDRWK542N8gkEkVFBQYOaKgAS2Opk8ppXGUsCgQOh4zeCq7oy",
-	"AkUjY5Sv5Ix1lp04jiSwmjFDbMsWB9c5big3gWLTVmoc9bTXpbOpzUPYOjVTzyJDFuZZRnAS+nUId5P2",
-	"qhGcmXsZ5TpgKVhioOW1oTAtc4oUVByQpSDEepaYa5ZuMKdoaMTBYckGWp47CSCxkiRczgjT0KhVRyqe",
-	"GcqckuFsiaqRyoid9Jn6O7Zlv3hZye0H26T98hM1bdZMbvP0rbgSRVcFdLQ9IoQqE2IrqmHVrTDdAF9I",
-	"13mRVaIn7ayww+me/9JlF+YK24u754Lg05ZFQOl8A7F4FdciFCc5ZoosRCGvW+2PmH8/Aw1XAB2uyBnb",
-	"3Cq+Fv78mHENRzu1OcbAjHq5xSLqLPa9NDMajf5NwfHQPnp09gT8R3xd5jji2tTgqfTV+BHdZGCzWzwL",
-	"acenCxBdBhsU5RzuFNzatRQcqPGOpfFmkiAYpDPQf6UQpkMBPPoBKC8qPHTDrtfujPlyGRopeqCFV3U1",
-	"XG92FO/rsCnMN7JhR64Ky2IHHCyKa3aZl1mI0GOEqDm/hoDzUs6hnmCudxNCr0CEQPqgDG+wP6BtkBe8",
-	"2lgEHvuleW6eylLVGzgUi1rt5nYPKkEXflAgcQ4KZPgFhUVNJwE88JwgjbZFvcrLeV2uhZEId3DBb2S1",
-	"mxudK4Y++vP0AJSnMxZ8ttZ2XohKm4V+Va6KXK0PiIo4K3dMAm8mpN1Gm0GyaMlgNdmblxBYDrPEerkD",
-	"RuO+BPkGbSJwdjNHm2aEebtqK1KzyoYrGumhN4leGdHb0EdAQmmV6zwFfGobVwVwU3kaB5zqCeJzCYaV",
-	"2MpKu7xYjOXLhMa5gJkHc+3Hx3sN3ApukfBmkFX3egmKVFDpoj1NmcdGYD2aoxgsqafJqYsHs6xjgGWp",
-	"Pp41eMOmMevqCHH/wGuKuGqsHsEoNdnX3V3snKbuxamRYtNIrRmOh5Y37+fWupAN6LAbuEeRafYXoxFn",
-	"HwujxnHnYgHiAcaS4fJAS3zLUzjxT46ePn787PHRg6fTCWIEQSMWyerk2cNnj5+cPHs8nRBuEPn68cqZ",
-	"aGvKCx0F36augRBbyjfgXlc2dKoZifhz8HBjMEf4Pxqqd0zAx3l7TPQZ193C0pk9wXoJXtJ/Zpu1s6jS",
-	"dX4F2x+die3domI1undzan923VPAjO//Uat/vwxYSPnRg8dPnxw9Oz6ByBK4Fpu7eBTbvJOjZ0+OH50c",
-	"tHPxlXchFYcsO7k5Bif+MJy14S9ZXZhldzOnOXwbQBYzD/vgl84DJ5Nu3bCeGi3nLswa7igrbo1iiu9l",
-	"Jj73Zd8d7PznlQCrMxgSsPCzNSxTaC3ep2AaqK0KeEN0Ccuf7CjjLEdUZ2kqVDtbhQDKf/S1YCcc5MWt",
-	"qKBB+xVImRarIBNX9//4q714v93/g93yyp4AgEroFny7GzQxDPTNVyWk0QHQDDkL2EJmu9ugDDjA9iFi",
-	"eZsr/QkebIkfm7y0fpXjfZKGe892OrxvZ1BQI4IYvmdNiTiNtBo4hzB1cWrlTrt6a64YJSda5d5Inubl",
-	"2ywqocfMHQD/0OISDMx7ePZu6kY1+w+aHF7yF7BIt7UKBEfvhjESTe+bb+8jsavWN10K6SteG9qn2sg3",
-	"roALEY9if0o2X7SeQb46T4vkz3Gz1d2tzo3SnkmhIhRH8BNumya2g8nXRf72ye24Pr5Y12y8UIlt+wLD",
-	"fRTp0vU7u9uH4Q8mnv1mGAS3x4djnf+NF3nG4xHw/+2lPrAuaMzVjFWTPAJAgL92W5xD02ldibkvnj5E",
-	"4H79fMlKC5sRL2TwKqiiBVWIz6GpQetGBFRYqdjK/O23Wxc0E82v86JQMQsOJTKgOGSegkucdipvuC0j",
-	"KDSwBvs8A4Kp/rW6UbmTnkzAizB96vbIYM6yRtNskUiH5lqLHQCD0b67ozF8pM966v83QNXBKO82yros",
-	"WJJVctt2hKGTDkJ9WJLliiwaCUJB+C/Q7eZxoViC0lyC6ecWog6iQIygbIOHrHnL9I36MDVotgBaGOk1",
-	"82vwEpsKvggb9V+/oeYbC3gXAZQBh715EKVvxEYctpIBf2OmdRGAkNkqLJx9rKSWi3ppjyUUC9/y9NI8",
-	"lisXsXUX5Z46qboIxAXFwafmw6ZWmokvNS9QZjBcg6z0W67XPdltQzztE7mI+SBvm7EPRsq6zpUgu7J9",
-	"HGi94rkSZGkWlY6wv/FrcRiX7OAjKVyjtgzTMtnuZYeYQ0oJ+GQbFsv8K9IE2hmwnH+5Yxtz1GEet2Cj",
-	"bf65R4RunrgfsMBoP2pRj7nho8Mhr0QTlP+pxeIf6U4LCxn0mB+G4S42nUx4vMq1l5SdXaKU4DNJYGxj",
-	"sbfigvgLbHppcceNFE6q5HiQGpod9dHlbVhwqq5yvQNByPrsNnlpBOOYbycox/edQsIHrHhyPU0dxjtX",
-	"64XkVdZw5sC+wPnjCrxjNKC11gDLCJpRyuM351nJzj6+YZdi951ib15iWgdUhnK9mt8P6Q/rdUQEKviB",
-	"aXlpGNzIKQlegfuv0cc3qEK9lN1OXuZ8VUql8xRvY3MsOAUAWObx6t339wxZc50vCpiestGYcrkU1Sky",
-	"NjX1qay8StdTJq4wbncjdAUIH7nSstohfqOsxIy9gpgya51I5RWWj2vF81P4v7gSFcVyYlESFEMusPSX",
-	"Mi9AFLO1MLJUF4khEowyOPv4ZvZT+VN5QVsECBvVlciQrrVkn16dX8BPVw/ABoVAm8puuGJ/wjSEV+++",
-	"ZykvCkxVIFJRf47tP7JBR62qfxsxZBVrqpeSpZXIRKlzXqiwEu93CuC3KlkwJdNLoWFK/4u9MjK92zwq",
-	"QYtV9goKK87x7OYVwucm/w97397cxo3s+1VQunXLu7k0Rdtyzq73L9lOsj7Hjh1L2ZyqXZcG5IAkVkNg",
-	"AgxFc1P57rfQ3XgMOUMOJVGv6J/EIoeDV6Pf/WvHMPG2PnUPZX12DKsSJkmO5RW+YSIqy44GL/owmDHa",
-	"EGALdMnU+ZJlv/3rYKRz8a+DV6zf7/fYv7xGQZ/8nvmzwqxdWzmLuLcK+kzRURjoOJAGzMTjcVk9ExWw",
-	"Q5pWAJ/3MpAjHAjThpXc8JmohGGF1ueIgVGKohBebnuQZN+314jgeVxEMGwUqOAntQQF6SYOtpREHkSe",
-	"yuwX9D5lbApgvH12rDy2Eywj++G704wSOau5USL37SXAszHko3PEeg4w2ria2txCgzXk+4qJXEKQO6SR",
-	"zyQeE/ethJIU+RUo4qwXdhL2HXyfYC6e2x4bGpljGQRESpydDyIeOQYH5w51uwSS4ArcAz2vfOE2sMx9",
-	"mFH+T4RsYZmo+CTrsxMBYL515wFEBqeIC2gIdw1xTiiq73ZHjpnSQISisIKy0NxvcmAQ8GL3yh+1Evje",
-	"V+wbfDWAt0HvjPr7ZBXxtQHYm2h3KkbngWJpYu5U3K5DUyovK+sFSUjM4KOlHB1LepknzgzFOBSHl3wi",
-	"PIYP4PA5BpWFFHQERrThJz0GACb+sQAKCKOeBtefjSfxv0+pkOnpJ24cj8nIxZWEOHKZp+WNeNZGeAyZ",
-	"mB9voOcbDPaeV7EBCaJB8Dwn6u2zNx4lwimhSMeesr2wWXrJ4q4k0iKv6FbGyHAv5tc6kcH4ELkV+QMr",
-	"EdBI4RXvFBgASK9IdHDXe0Epd5sGvC9nnH1TYQD9G1wziS/3BSYGfNP/l4Ko2UgomzYoPC75aCqePu8P",
-	"kvZwB++9OELgeSfiCMW0P8AndSkUL+XBq4MX/UH/BVj51RTUoEM+As/kpAko8TOwD5v2+X5CNzH0isF7",
-	"2YJ+LtPAFgpKwCFdKHb85j3A+VuUhM66t3xpqRAP3xodSVPswikgF8MpJEEUvcsPXh38ICr0AX8O/caQ",
-	"ImGNzweDBCoXlL8oVg//bVENi6bPJl07HQbUnpa+vH2370eDZ23vCxM8/FnxeTXVRv5H5PijF9t/9L02",
-	"Q5nnAjFL7Hw242aJG4F5QAnTdMoan4DTghzlX9CayfmoCjHZFWl98OrgQooF1fg1JViA1WETGoDMVCUW",
-	"jCjQF1UG/yCCUToy8H1bYwVtQg4n9TTR0M4XBsmFWqaYOD10EuNLqNlvwOxj76jxk9O/wHCvA2OM5sY4",
-	"iRgmrLT/N3C5PMemFHapKv6VQZNJdDSWGCl2TBLKCX985YSppb6jdeL8NF8jTtA5Xut8uQ+6pKjT73V7",
-	"aQV2eJ8Xw0caN90POEOMFNJVGWyn+l+MRlv+Ri6W+8Vft/8CfTj5ykX8jDV2K6yz07Ws30LQ7eHljlUf",
-	"8qI4SxLBiG2vccM3ejbTit67x1OvjdNy3k7ye15ABZ7UhedWWSQoS06VT/VLCJoUBYupWtfDOtc4wtoB",
-	"XT9LWD+bm+MG62kHG4gDoBD/ILzgSlS3kTPkZnlm5hhk1U0tsd442wIF9kpvKSzo9EVaGJEBj3VjTmm0",
-	"qAlYFW3n1cc8aPZIqKpYJjmfle6zHzXa1zJYUuty861Zfp6rmxKdOBrVRN6O8MQpNN0UCKctAKoSYCqV",
-	"vNtX5Wj7L37U1fd6rlbvyslUL5xtS6sttPXKbMut4PMcMK2UuKD+C1u5M5KZxqctH4uI3gk3yeiiGPLR",
-	"eftVIt0XS1QJtlgQ+rpXIFfV4UbFliCICd7RBMCfCl0wVtdvU6VZqLVCQPj1a/NZF8VrPjq/UZ3zs9+y",
-	"R63zpq/PFUWTs/ARCwfJ9+oq6jwEVQqB3e1W+Dp8nuRt9Q6CmwozSZtWEh9xg5yF5Mffv9wpNYY6NzxS",
-	"1zKc9JpDAh3oQCY7EViv1dy5Z8S0iYoeplhv8kt1IIOOZlbKeWyrNxNCWP6oISKC0YRGndzniINDXuS+",
-	"93FQ4VdU9gRArOEXK75T7zr1Pq++d92HiIAS4CjOxYUcCZgzuqx4FYoS6nfgvbQbL8EKrUE80jvW4pZo",
-	"VXEJYFETpQ1EOKnRt3Q/+3UuzDIWjPx6kOaLpDhIL1++aMIE2noXMd5w0OFJhHq6oeuKadLrV/ajEhgr",
-	"8Rm8KVC/39W7ep9r1/M9Bo7W7yfeqP04kL+TiKhRFBQcisoZ81BT7DRkj+sxFdxinBu7z3rjkSUqHqD7",
-	"LWLdKQZ4MRSaGK+20c28XPMws7G8EBFgJcJjcesjxv00oMjXgoGZv89+LuCyXq2P6FG24lgQ6CB0pLJV",
-	"o0O5dtf3oduvFTHcZQeSRTvqAbuQ3mAcGVBlojNpt9u6UWknI7Vdep5GOQYoqDZegucDb+NiWHDsrj3F",
-	"/vAqFdxMWqRWtOD+4adwI/ZiGK2FrvyKklwVIQ2EkmyPYXt8D3txuzw7zNQjEFxj7G+VPA5/o3/9vjVo",
-	"zD0v9w6RUM3he2duiOHS6WxTZGICY7IRQV8peTWN6spFeGWdi9WUGA99+ayh/ubLTdLlFrJ8uFaCE4ee",
-	"YvZF0I71tXO6n0G/WEw1K/SESSLcj6VQ794ywq8NvjrvqUPc9/AxJN3lLRwPh98nNfnc1lbuBpIiVVcT",
-	"VfWGGBml5GLpcEzG/ecXp/5Tyuo/v0CnugY9Ncl4TBIA3GGvkAgUgjSLwEQ/bfTyfs9lQa8/GvzVJ7OA",
-	"NQYpWyjtfAWsLgTmBiCkKWH9RhDRSmumC0jvFmqszUhQSUqdQlDSwwnuSbX7USwCgXRT646a1QHYiQW3",
-	"vkXpQ9K8LkOdb0KyXyRPDyQMJNeVMFPdDJjFYSyVr3tWmw/licXUbguN1TghP7IVevaZhDDNDAYiXFv/",
-	"DWh3cRWBzOnhhpAdTMwT72bRnVSTxO1qkd1pqXur8F71N3zZmY7rztuH4o69DCmT57ZGytdCvof4zG/N",
-	"LoFTT2G+eJxolzpBExY/kTjwYKkmROtr9J3ya5mYKzAnz7o38mcQJ+tUfiJQhn/GO30XyPz6pYRb3C6m",
-	"/9GG01zwJMz/Bw6MXEqoYA544L0YbL7irSzl2blYtqvAJ1BwZJNyLyjFa1NoS/k/7m371GhpiBZ11i0m",
-	"1Wbfvb1Humyo/rlhRfZcLPevx8K57VGRxfffdNYBjIqXZANJPurGTboxkfuVFWPiYYe/yfz37ekGgRA3",
-	"Sut3b72splm2CGqZ70cT9URz9xXRqyuWtMNXPvvLaZRN2uJldUEgrS7K4D7J61ED/GNpgFe5Ppgy2aHo",
-	"S6jKSJEiU0G4lnAaVsIgGKvVE29sWTB9VNLXY6WmlHDCnGVH0VnspbBQ9YFjXiSSssjZUlQtuiisbeck",
-	"IPerMz6qumUfhMcRAKLj8xU3bsM7P491j92fB4DMzk8jFnHnx7GFffe9GVdil0SO7rkhe43CuLl/h6S3",
-	"LeGDKPRepHd89h3T4XDcHU3ZBtyYTjzjUHwttdnOOhyPaGAdVWhN3tA4oH6Vv4OBHi/zXbrMu928r09V",
-	"vn77OuHZhGu4bMDtaTS2iNh6ED0shWGF9MlDBKyAvxlSwap16pIaUeaWouJVxWCQe3Gl8YLUL7VbBOD9",
-	"vXdL2vmKD/nofF5uKnoAdAbGGT7Z2F7+FZuJiue84j13EBbAR6pQW7RWrWu39sb0+Vr4uBt0IYZsqnUC",
-	"HYHhV6nOKW8T3VWWVI8AKwYVF+6kR+dKLwqRT+p5mj4/y71tyjEVcyiEcrOSF8KQ4gF0RXvgcyYJowe8",
-	"UBgUZhL6Ls+NKJahEpl+NQbbI+aSRQAFbtlQTOaqxzh6q6G8eAJgNJBKyuc2wTSJbbYQlgE8YH32GStI",
-	"PMfFboR14BpfZZK1uW5eIzlsMWmOAcIm0gSmrfn21NDt3B1ZI7Q1psymCB4NuBEEpIBQrTmf8Qmk5EGK",
-	"buOC2NOnkIJLP0UawGozhKmxHmKiLbG1xLEP6nBo2DTFZxisAkw6Zlrfmb/rBSu0G1WzBZeUMqwYzzU1",
-	"IYnAVwF1ayiqhSM4wtOUEWeiZa7uzc0T/XaQ9Hd98S00+L2+9BY9qkT1lKDtayw+gIENpeIw1VV7tZGF",
-	"I/08FDdZ7+AljnAteun3iL3YtHXHzD0PPhW6gdT8pdTWApwWZXnP9Eyoqsfmdg4NbocCWMlql9PVCg69",
-	"UIXmue97N/RMwYuWN7Hv9Rbh4nsUb/LSveZb48a/+LT1obtLHmNat90Pgj9td6Zs2vfXXJ263zfc7tPQ",
-	"FB46+/jIXY+9+8R4nhthIc3fQHpwy9wQM3lLPtoGOPjObkW3VU7uFXJ8972KSYBkjIJFdUxpDXWdsVKo",
-	"3bXhCDLpZ4Y4TKEj7Lpj4TVXuxcX3amCBljBFqvW7UoaSAMkVqdsAK3eZqbrEPf/qoUIjZrtcZ6jWquS",
-	"DGskE2dQhOQX8GitbAn7WRXyXLAMAz1nQ66UyAFMK4H7A/zYEaBB1WCMkTV78M2kaVOzRrbHlLDXXN10",
-	"GO01V1uS+92JyAeNDfGaq6uCjUS2B4IWLaJO7l1vPREABCrpiYVGuH6gaUtbnRHRamOz4LGlJytetST4",
-	"v6YJ7ZOQaIg2Kgr4greY7roe9/e7C3w3bFJQrMJeXy7mjywD2Bq8uwU4kPD70O4N9YfRXkktTEq/MmKm",
-	"nbpp9Hl8Admv0qYZBoiQDchtcyta2RrMb4+cDd/fibk9u2aa3EySDzVBYC3qT+vdQN4exoNo4GCbOYH3",
-	"5bASBJ/ffAd8r4Amyo0Ak2AAURd4wv1NvEHobEk7DyDwBhC+Gz9A28DdcYIcYeqDeYABsQg7Fy5kUegF",
-	"8qPsqXtTBt4jD6YbbmMubTU3w+S3T6z3qK1fqlPhee6erhS+/PQWYHLiyJ/Jnd6C9QHf+u2uxN2uqr/0",
-	"7ToVDZJkh7uWQuY03bQGeBx/737bmouOBn0if7C1AfYZcTci46XMnL6dYVPcrNZLBq/QCqAjeYh5zgpR",
-	"ObPJ3WguVS9R0Z0iwjKq3Q3QtaESkTJrsAMvzcz3NHDSyouswJWbU9zDBdvRHvQncdYGN9FmwUd58TCT",
-	"1NcShLaT8TaUkHa9N9yXaP+Dm996574H+gdnMbfnTYTwg6j2RgWDG1VD+vcMRGRHdrcjLMFnb/4jJt76",
-	"UM2czJfvJ/2J+uynVf5loJUJtgXos18gKrMGHI7OAtLfE4VBKlsJ3kCKP5c5v16etC+tAWd6O3pDF138",
-	"MUWtGbbykhpGR21+JEwlx5Da1c1xkfwAeTgghZ++P4l9MTyYPSj3cOcaPWvOGn+TDr9HMjxx197URmsh",
-	"yXRDfDvi23dXuNnXptY1DpQWX6e/PzSi0DxvN+COg1cKnyRvU3r8FAo+jieP7Bk+x4YW1HgOUSuks8zi",
-	"7xvwE2GkzTTRoqXVjo2gHd3Lblpbu8KV97t8qXOueyLXYapXi4y4GTmreR06FjoFjceQ++A/i7oaD8Yv",
-	"e730rQOTVhHgMg6uvmCGNyVvuxm8Ce7X3QTnr13iOmCPdHkwJHytBmeKZdiCGm4Q9ByKKFPNIcakonBH",
-	"qK6maayd0/qEYvizbUqyPKMnWid11GFGx75tRqXhsN1RSwV5XtismWmTCwOZIxnO90zmWdus3CsOusaF",
-	"kWI+uvffP1wzT+5bIoEhFvUgUYbh4jcEXvzm7A4qQu86xERS2y7TUoc7NKpBl8VUL9iMq3jZJQSkvfuS",
-	"Y+cTn0eGHdDYWAImGcvleCyglYUCRJye90QmANshZ+xo8NfosA/5awi0Us15Qe9YZ5fHo+qjitxyL5j1",
-	"8HbfM/RmrYR07LdatdoLel6N9N0F9ru8kXDtuxiVjMaN9ETsptFAxHUuVLu/x4DxxxXjITKV3p22C91s",
-	"luyEFi4KsnNe/fMgSBU34K8HX2p84LfwbReorFXRCmKLqxUlKPb24u3+/x9EhYve3RPgZ3wTAuitqLgs",
-	"Wg0geOY+OaZ8T95rFSYJER2CL7yTdUylFavOcxnymJeoG1GfXfSh+5558KsNVAUurauQ1nYlqNLlfikQ",
-	"19BCelCRUtu1ZFseojIEFr4n3ydrQZdtzHSkeeGU7oNLJKs00fmCV6NpF5fAiJfVPCAs0+RLPjqHNHwP",
-	"2+g7U/divBdP2OtgGCB6MWiBeKW+jMh/Q0jWd2MYioR1Q23Ad8HplKJkQpz4+WDg59dnxxWbaVuxF8+D",
-	"xkdNOhfYTjpUKq/dReg3fbd5/CdcZtsdo13wRwjQeWNuVqvC7oXP5Bcsi10jwT3dm4agbEzRebo5HyLS",
-	"pi4F6B2nbz6lGT7ORBgV2kLnY5/nkPTqsaCa2Hr3YF+eS8DnzRkJnwUfTflQFrLaFxxIOsRtZCck48sN",
-	"3SEpN0FF9/S9KDiDZIPFVAAEd2zq6XiWgZVw8hC3OQu7xwTaSVyb7fEBrQQzegFlgOFn2Pva7TV7o+cK",
-	"cgdsxU0VgcLDs+4KQ0YCPkHtsXlFZ9UYQYjT22uzvTBKm9ocnkiTHc+lynuxi/1tBxM2le9dIoxbJ4/D",
-	"39xqf6cElW7eGDIiYzFJkg0Lbf+xjtEyPjLaIjSSI4xdkyeHggloSg590PrssygFBwS7aMna+WgkRG7b",
-	"vC9+oeuCvwFHxG3FpYtfwlD/I1Fl3ARtFw4A98Qf8RMbEmqyhRieuc+yFtCTuwJ8F9a9ixfqaCNlQc0p",
-	"Zro/hpbB/+ruT4/ZSpdMm9DnPJLRNcaW21hDLnh+RnlknczqWJIsLkBf18YJmrRFMeaX2qWtxCw0OOdQ",
-	"Ikv2R+AsK7ouO0bP+4wv0bhAEH3/fsUyCA1kPrXamzXb4PXfCp6/p0VePjMEGEmXQMdKLsk9w/9IN2tL",
-	"eCTNQnzAboF0mR3u5JV8AV0u6mFMN22W5z7ttJYlWgoz4wr6kDbVKxy5S6Wc3kjS7N1bQpe1bfmft3ut",
-	"9iT54qJOwM19CzGYOAVQ09v03NrpQqLFY9+99RzaHS/vJoHaHgTB6AcvCh//6HSNjajMsv0Wf9AXq3eY",
-	"SjgEZIasGWzonmXHdawPgDH9NzrnwJnBhmKkZ8J3Zk0G2JEvYLZnUuoEEyDQEGa0noUOcfjbWVOiUWWW",
-	"j4zk7jASp0qh8/sxtrsrDsWJnq3s5ggaOCOEDm2rz5FO403U83K1K61Z3g77IvyhLpUttdLtEC9Ki1hi",
-	"OVeoP4Gam9gMHeIAheAWG9/oMcsQIY36yMXEJWRmuCxIAyHgjuB2GGk1lgYjHDB1qVWvji4kLXs5eIFO",
-	"IMDGiW4tYH/YXw8dHxjhmCL4EZTMYO7lOjCTd4BQ+MKAV6O9dOYt7fCu3I5O5gz3pwu387/wu7136wGG",
-	"w1U2Jj18F5AwQVL4jZWVXSeke+EUDopGHbQrua2nupSj68DrWB2jXrQekaXmwlvUn1ITeTuK/a3S5R0I",
-	"itP6P/gzbJGYiRcEOoavROvuQZ/TztS6Q8IGvfPQu2U6OZSg4DDWBllCWaB3Zb0UisG/uM8+C54jmJmY",
-	"Jdw/gATPNpK3vxSPZP5HI/Mmamoh/etw52Dv6rPQkrtNm4r5HCuoOLW8/0JPJk5SKndNQuZ7u4rhxv4Z",
-	"u6PsSuZh2tGqam4ZBZENbeoFBk255VsjG9cE89XSx+qB+SVDgXDSHX23nrct2sbb+D7UGTyECUUBqSY4",
-	"8fdjmNiyzO3HmacJUt3hM6QNp75DdgRl3JGmPOMK0Cynwgi2mMpCJG/1OH6+fqiZp3s6t/sgdCj6CC20",
-	"1ms9oPAkMRwI29nvncI28jj5DfeiPcLX29y4/rFpfYN0ixSxJYKxqQXovRBv8bbuCxcuDe+D+Q3O1oZG",
-	"oA3R+jy/Vim0N0+dn+MnYm/X0xGU5/kDhTQ6zvOryZ5G0IE3zcpOgDUpjbiQem4jMoWteFKR19iYpuFw",
-	"/yiEGLbpsap/FZIrdpMJmwRF/Zcm6VVtf5cuEWsdnMOcptxOwctoGUcMc7gbmZy5l5+lA2aUYmHb+kjs",
-	"WU869SjrCH3dpnoQMHYjWPfByF4c9A6Ems+gsgj+ghv0ZVUncSfhnnt6wUHdhGOKK/weRnlz8o+D3tqn",
-	"/33y8ceDL7cO9e326j41WeiganiLmRcLDp0wN+W2zlUlZ4GlrV0fpPBuLiQzVwoTCAF7xtmh9POaf3Sb",
-	"+fCOhrwRzdQP1kIdfv5D3zPqdmoC1jVOGTZpN3nfqloOdb6Etg3szck/mDbYvAM4iTs8KhB5xn6Qr/vs",
-	"eKgvBPv2iH2Qr3sRthAqiDFWIxRzdGVD14cnlln5HwFdBEpnlM3ETBtKgcG7G4I4Qo00uBURJK1CrQKT",
-	"OQEwFKYF1cSQ5Y/H0aOE4lAggHuEOjJXS+xeMcXmKsIYnx+Kj6GRaOYqVFkN+eh8YpyU67NPuihYNhE1",
-	"Xn+Gv8yoakdWlsqnwVqGfgvCsMwJD6kmCC9nKzALsz47xj2DEbUK04BeZG7r1q8J0uqe5QdC2muWa98U",
-	"E/RojGkURvB8mdgZTaLFt8JuES6w84l48X/bc1nCnQegn46i5jsay23Hd/Si9LMTfGn60Wc/QAuQvjsu",
-	"xouJNrKazny2RcytBENfaSVC/TtQI2VbjHQxnymWedXhzL0u61GOSP27jJrTQdFC7pQL1DP6LCsLLlXG",
-	"LF8mHh7A+CbcLu//wfxPsgKXrND6nAEEOL2q5YzC+mqH5I8ERj/oHczyl+77Kcf/PsP/PX9+RP94+S3+",
-	"48Vf6JOXz54f9A6GI7Msq44niET9iUbEvz68fRn+ffL34/Tfz9I/cCbxT5hP+BNnFf7EueGfr2mGvzfR",
-	"f6wqsbzAHj3lvPKtebRJavL8MfQCoHGkk1yDy8zyZZ9lubR8WIiMvFA2vL4VAoQX1VmprYRpNR6SEWP5",
-	"1X01H+M/aJCOG3/Ci+qTf4f748S/x/3x1r+rFX/Fsd5A/tTeCrifvzEB/gZIPCNe3Qp6kpvlmZmr3Rrd",
-	"dDYAr6g3brP8nu9NNdmkt7rNBTiph9Op5ujZjXSqSXew0tonrbsJPN/HWX4vCwHyyW6cjRMiIA9tXZlx",
-	"PMhrM6v5SUgm3VyQ3Uxm0i0bmlmvRMtU1J0wwXHE1UgU6C5KAHCDBjSNDpAEnlqBdoZue/hFr5bKQ5JV",
-	"IOjMOm47jLl2bTp3P8Yl7Ku39uDGGYNfz/0IoOHpOY1c+nO7evDstI6j7jTsMAAzYiZmQ2Ggqthr7kBk",
-	"Zq7Ys2/ZjMR8qKxrwp94pLf7SW8etrc0eoJ9scaXJb41vmnnpTDgsmxrAH/MwjNsuHTaI0H7chiOmTng",
-	"R0L1LLlG+bmwxPt89zT38yeWKfEV3PNSbXG4n4R53QOPe5zsVVzu44JPHt3t60hzFeaICE4GTqBG2LCO",
-	"rvcdix6xQHGrB9FjVfdq7S0Sb7wR3GoFPVr/jXn8hMFvdFnWurTWO8GvgqDIynoQFKqdlIq8UexPGX7U",
-	"t/I/IvuzL4u2NVh+eCRYfPARpd2gX8tgwKzSofyfPCnQEr/Z/fndRTPsZ4PlhYaVpQlIuz3nJ+KsXAfy",
-	"Jm1aGP5GYT99tesYx3ZMqW1cKjjvxoBg/9uKy9ORQ4deZznI9lXjc7Xxg6WZ80o8dT8+uPc5HkS3ba2w",
-	"L+4ybOe6V51ukrjYjMTZnnorvqLvrLWY7Hvos2MZZ9Nl6UyeSo54ESrFoCzbMaiQpwoIEL4XkLtxRs8n",
-	"U5T7vZre0GOVLuWIGbEwspJq0mNGz/EfdsoB2Wg+DJOxPSiE8QEbj8ZWg9gJpSHeHMVxGa8qMSvR5AME",
-	"k7zPTkoxkuMl43HuvXTm2rChrqaNYVHy/u1Ds/jJvfEWar5gVYrHoRsgJytR2vsSe3RHFCB3eCDYBRRW",
-	"DUXsSr4ljbe9zw/dowbAnYnR87JbDDKida4iDjp5BdhA8DagZ8wR7LNj+gzEtLcOtWLWzZX7lGAZ4Hya",
-	"RfgPOMtddey9J5nTvFqIEPe2h9EqD9R439LLm9gbGy5pMQUqGtdQWTGVttJYK7wV9skKIwWU+6Py6QgO",
-	"UcKplmLGzTmSJXxP+E5AlwGGBEqNfb+LXsjxxXcBnVLrNzkT2N8ZeHLBZ04jpjJlaN1vIU6U8yVsjA/Z",
-	"PnEP69F5o4/j77TaLUrpj5CVTAoyrpBm5dHwJRq5/ruD3oGTkzoXYdsbU1TkZG5EHZhdVmJmGzwh0F3+",
-	"HX55NAhaFTeGL923tloWPu2lIegJEDAhcAFtslcXkLldzAIuY1ADoQq8NcvG6NmlVMCVUr1YZ948OYU8",
-	"qbHnuL6GCaCqXpsDBPJxM6DjOETZM7dgCGvyoRWqWpuouxhTPTdts3WbvGonyNl8dvDq+bOj/zr6y4tv",
-	"j/6rdzCTCj+MBQpSVWLiEfBX6vfxFYlooECqu5p4S9umU2qJimBDSOrFYNBLpjeAP7dMrFPbhX3KAn+l",
-	"W0GwcTcenSXRU0hci00DN/RixG/mVqvAd4Pp2E9IK2R9Ofvw0+lp6CVTz6LqBWVMl0KhW0fbtuKM92EG",
-	"eySuOEgLecWV3JE2QvX9vUwHISc802Nt2Hp4Yp/bDgO0bbn7MmlXozR0cnDLuWstqJOpciPYVBSpLYGr",
-	"vEx228cxs3I2LyquhJ5bH1dE1csJJLf4XqgmAt2NgA/dJZOjKcAk+NZPYM5ibWssN7JsIiqAYAlZ8iOn",
-	"1GVuUSLPQmrbVBe5ME54wlfUqY9yRRZcAvia+waEaH4hrTbLV0xWkHUPHiilQ2hUU6oKV6zi52C0O5mr",
-	"ffTAGzB6+G9sFkwmzFz1ILIQ9r2HKUgA2I7P9tIqXlxV9m6MfQFDf8FCcBtf0mefhRILN9mZ4AqLyDBZ",
-	"BgyvaioxvzsjxYHeA8h7cux+Jy0rtK36Tt0aiQUUUFUF4BUuM6dm2FhsleGnqYP333NA8AQCX0ITnsoy",
-	"vVCo5AICRhgbsxXH3DDx1R02FvZT24eRYENRLQTBscLZP8G3QH8v6liO2YQ+N3IwYOEBBDaG2BKeuN8s",
-	"vBA5ebaPBke4Bz4vKO5xA3QxPxfuGuyvOzm8/YZ7k8cxGyBkeVG4XdZFbiOZ3Xz6yrUtdEsTEn/xHe9z",
-	"5Gv1TEBirnBWEgh5rgjFxt1ftZoM4kiEcXjPTrwziLIOzZRPNRsawc/DgWDcCCKqfBbbgrhrXToxMyce",
-	"8e4t+jcRWQCGyxpb3rmLQoS+my/FvTOiPa7vbybzzFsx3uxtbAuW30SJNOzdglvPG/I/AGU77s7+BLLv",
-	"zP07+3MQeMAtUaJ5KWnZXMUI7mp3QOCnlyD2lrK3ME3IV0QlySbyAmjXWdrsZI5udyflAm5RuKdA/HCD",
-	"wwWx0kkUicmkcHFj3i4kn+ReKeuzj24HFpLuTB0ErlG9wH3ss2OQtJy9HLzoEfBRmkfVdNMUsfwr3LM9",
-	"JQQgSSmx4MVNe+47CCRbyaL444klUM3W7qFT+Tbdwq4d/kkITTB81iZ9vlNhzydSpXDHQIRPLKv0uVBs",
-	"KAoNXdV1j7CWUD22hKFiSIVVYgGe0nOhbG+l6/9Jxas5wpQlV50G1/PKwyIQJrvvugKdtF9zK0fMHbRQ",
-	"FZ0M5jWGS7gts/G9nnycVwfdxYnbEEghVVfo8lo3zvSE6XlVO1h3QJuQWVbOVi07QWoBDSS1JvUzTVt8",
-	"4MmySjc6rXF+e2UPE6nab8pEqj57F/C9PLonEiUV64/mBlrLQdkPlFE7GVCMnQiE7BQ5FphbcA1H6P1Y",
-	"ftCCNqjhQLfGQugwm+3s2EAOFwuRCwV1LdkxzQ42/BV7LbgRJsNmFoLl3E6Hmps8+GIoqoGbRknuMVmT",
-	"ZHMvIh8UemIdoYKOXCsnpjhK4+16t6+g85tIrjcvvTaQJ+wVMHIq6r8xV+/zDn7YU60/AIU5+hWjuZHV",
-	"8uDVP7+sMqQ28vX8yFN4B4JWWommiDO84nAmqqnegJ92KorCguxznBewTEJTGs30eOxUBakmhWBWTtRT",
-	"rZCuS6MvJCm4hJZZ8WbkBPQgTqT6QHPZN+n4cVooaAEVaZAHEsln53TctsP1rsD6KG3MquEok8PTMh+1",
-	"5+GcYLQVJE/Km1CvHhc+ae/T/7z5Dg9taPTCgu6Hjhr3TEbwpRdyAm3WK82yuSmylWOmGr9cGvDCSSiw",
-	"zALX67up9v33Z/EFSFfgpxoKNpYKcnFgYk71EYrNpJpXghQXtWzpCgSL/Sjz0d6FoxsERmuin18AW8qL",
-	"hSruaf9ysZ2deErv4OXgxkqL0gs+VwZ7cRVQVTCD5FYK8PQ3XgeMSnv2AuT4sRTq3VtGsMOb2WCqb1+J",
-	"DTryPETq29DO7WvIWEg24IltvF7Qj4gUeCfjkdwprx0zUqDu28ykIjtYFwCpjqA+Uw313cppzzMO2b+Y",
-	"wTMRlbOTX6zfge9h/vVLcP2C370fR3qU+zcV4n3obADp6fJ84BrUoYBO26YJNTdCXQckv1zb09hAlTK8",
-	"hlA4GOM+NGiMxbwcxDExzcO9F6T1WifUZ4PB39Awx0geN8JntUKcbiatFXkWu6Q++zagC+7UJfVDxPhd",
-	"cbeJr3xWwgmUBVfV4f9pyydCvNuNvumYWH80+Ou3vS3O6utMN8/FaO8JLL/gTndFzE2auoILlgxhq5vb",
-	"uz4sdDhsBpt2C8NIDaaJB1raF+gu8INu2NMeNwDCxD62igmOffY9aAuxnlNaluuFcjpvgRFeDOC7f/ko",
-	"K4cm/kpXAq4zv+CycKx3pbMKL6xmdqoX1hluxLWomb0NE8L0TQPdBIBs2wy1H2HFe6R+HKCF5pH/1nM6",
-	"Ut9nNdVWJOD0eqFuO+VD0YbtnHYDPzz8zf3v98Pc8M0+YywyJuh+93CtFwadL6K2BaRn6jd84okhptB4",
-	"FJyZvhAEfYh+LGnA1dcCcnVS6fKtG1yqiTvHnYMuenzWliB4tKEGemVh/QfbxVGXeLhQ0QJr70pZae+H",
-	"doQsytLWpaU9hewUTy4qB4LA8sLAQigDO+llUu/TaogLytlM5JJXolj+jeLj8HRG3CktWW4AGnfLviGa",
-	"gi2m+D431U0HrW+wbxks9LKEtMakCsEvNrQKPA7oeRFJbUi77QHOQl5RKgYRCxh50XDpTOuRwJQirpaR",
-	"ELFigLQA/H3lw5g8tEECiaoV0HAu7XlTzNgNdZP8qwamxr1W8ECJDrfXqzvBWiKVaGM386dAI94g2Bhk",
-	"rROmT3/1vfEI96KdVt9gU/4qyeiN6Xu6FBjnVNTXX1Zosjqa8jEob/oCXTURGczA5xNfntJ6XR71a9iB",
-	"MOOyccEPlxyt90HGs7gyJ1wlOCdTNzkWEbsv6V9uSesqvecwnAeSHLZXDM30EWexFc3FaQ73g9R8hv8D",
-	"1uCuldJ84dxWI1RALzR6PLKralmKXihfciJUGzlBs2BkRIW+ohm3580d5sBVJU78LK5RYF4nzA/OMg/T",
-	"bK0N8lWIBO6lTY7lVGnRCnr5jaAs6v596i9dJatET8kuul9qnuoLYYwk90ebVYqyPkAnQwknVKbh2Odi",
-	"CdkMvCjqX9PcsBa0bsnWT2EsC4JSE+pCGq1mQlX4wbjgE+tzJQKBl2Wx9IbvD/JCMCHBcMnOxRLha3HQ",
-	"LO35iGgsNsF8JGYdZ9JbX6MlhwpEUxsuz8/KiuojbWOXClRPiOdi2QoIIpYH3dN4e5tGwX1oLRuEb68y",
-	"FumB2je9oT2Dg4YW01ZUEYElNs1cqbjFn7W2vEHq3qHlDeH1e+JLclidzWsuYqw70sTQ6HOI6wWoqhY8",
-	"+lHjZFawPvcVtyZKA7Jr44CNBAyW12PF5BLubA5YJbRNGA9O2OfHwBUvgemXltYbvYhwDudiSeAkuYhd",
-	"ComT4oUBjArkbj6QlDIknGg3oe4ERVzHDVBkB3kcXb7pXty2bzdI0si0PPQngjL64vNu1JG0R+LVaNqQ",
-	"0SPIDTd3d9i6vQioBMiDUIMbBxQFcHggDAul3eOPzoUo2RiAeqi3ZYNg3SwCeykOva9gYNkv3CgEQhU8",
-	"F8Yyy5cUeeBEsaGJJtBrA9wpvKxOgnvIY/Dvx+FuOplhZfh82x2AK+vkEWVSP3LjIKvjFl3i0iU+I7o0",
-	"naBPHH8uhfFaQuRITdz0Ezx0UvFqvwy1Nk5bwgZxhjtSnu6nk9b9X8Ycofd4fwt2cdwAUlpzMvtwF1l9",
-	"xG0w8lVRpoTFzkgW66Ka/dRwcmTuUGkxeGhkiIL0fNiWgmjh+39rqWxot0A/HnNZ2DTvkUwdY7QJHeW1",
-	"FR4uwVdgp33lgdPHd4YhcMOeBKU2ZfCYhaPHybhK43yxw3diH7DjqBbjVqRpQIHVU2k3/F6qSSOcK5Lv",
-	"ezy6HeyhFUulDje8tRlsY23j9Yub2uJuWNakYx8DjbaLG9/dBa1WzGOMbY0emtS5iRS55DKLHG5zxQrB",
-	"LRbHEBNeKUniOdOGzZW7LtEWTUu3riLhglc6cR62qZxV6OWRGugIIuCjN44FRdWEnabsRe+sdP64plZC",
-	"d6N2PVQb6uabptCk8PojrUYCYtCWckKaVU6Sn63OzC4sKOa5idmvX8+GRuYTcTb7taruA3/ya99FJ27x",
-	"6j8qrtsVVz1bdccGv1onDaj9alfCbghvxrRSqCqDHPVGrSD4GuqmbqrggOdhIi8Ek9SfDLoR1N726xyR",
-	"AjErfsZz8XReUmIJNT0TQzbV+py5CaOKjQpDmAGHuBjL3MqyGpdAURXVH+KWSmALDjYUvqv3in7lm41T",
-	"Xw5Ycg+wXea2wsw5bPUGGwCekz7LwI9HTceH3Ioz4c4q8+BDrbWup8JbAtfCWaDfeTmxvxYPlbFctwLk",
-	"DuAzyIxW9yfhjteNoz84s3LbFjgTsAbP2CdcKlslrvHd+FZDFj7hKrdzrtOpqCFCe1wpdCWx44ja6/jG",
-	"T/qEPXP6wfNEpU1wLVPoCQBzXLu0n3BClIy9P1giP8BNXwyPfr0ly5xaxNHDDzKVnLYiAj9fGuU5gIOj",
-	"ZDaiggy3Vr/SdxCaB3E85TZ2XPA/DFltffZZgPkM8jHY1iTNZNWIFvDZD78mdJqxVEs56lp9QW0Nrlp+",
-	"cRNFFWDH5LVb1krsD4btN4IkrFJVUjCxx0oJYNYdWywXEWvZF0qgaufsTN8Ww0M7NxiQb6Cyicqc3AY4",
-	"s9tps1v6M3+GOe6RCN0AbqD26Cv0OLg7mJWGdsRTBe7QZfsvu7dRUSt1eyKHRvQXos8ypLWt5JCvlLYQ",
-	"XhQhjgBgIr59TkhyidsAGqSF2hkfIsVmVOveACN4Jdxi9yTw3atPSjG6aSBCWNIG4ks537UNuMU95s8Y",
-	"jg5QUALCCTgjZ84KjLJOz8rYzv6u6xRISJAwUIid7lHgmVss+TUz2O1dsyoL5s9+adoNcdMqrB+3i2X3",
-	"SN+bmf7nuWI8mZaGP8HtwKQqayhZCQ13hT9rMPiIxo3kRTuRf6b2lnNl+YXIUZAQsFKo+HAqQmydlYCI",
-	"A/6uULmN/VhrYmSkZ17mZNBOKsO1WvTozKjw2Q32/eePH9io4HObdMkO8Im+lVpNdFUaS6fB94UlHrHM",
-	"+i8MVo59OX1lNYKrZVDNm/WCTuQb99tK8NyvHmvM/bSNGGmTpx1hQFviAN8mdY7/noWa2WQ5uE0RCRLe",
-	"SLaI4GY0BUjIaW1nlGY8z6Fea00wQ46ck85zVUAPSshCMYLP2MjpYnZ1Ag38yiz3za6A7G6DX7mBNzMs",
-	"2mh3KosQz3BkgA5XOIBcq0eRfc0i+9QsSV67O1YAELrh47EcMcBSX79km3niZuTAzWxxO1Dx59CLP9AH",
-	"4HVTQgM1iAI7CArhsGPJMT4J0TveYEIlEMw4cM7+dDT465+bCgDc13RNO/u0UdW8Rq91l3gUXh5u/ZIe",
-	"bFEnLO8yOueGVtORtXvMxwRdBNu5p31MkXk1u6PuFK0Mbtq0uhduokvRTmOiVXf+dC7K3TiTzw1o4Uyf",
-	"5rdParftOBg8Og7ut+MAWvSXBR9d0YdASQFDPjofy6LYpFHEKn3/NCLORRCbDDOZsgRqCtq5aiuxEsqX",
-	"a8nKg0c563sm8j6L/EBWHTSVdc8cwJy89uu4FzoHQWCvbStXSzbT5t5IBtx7xsMK4LqNtZkITGULbTEA",
-	"nPv6VQ/LjgZH3t2bbK0SjZrG3aOS62OPYW0tvNEfUf+eBadIowx3BGJTl1FGNiLiwmUM5/3EgrPlPKMU",
-	"I+udK43uFE6+FF9O438DnOtclqVjc5BfZfTC0SxxNq1Ggjpi8JHR1jr9xnA79TKrcJ+FktyUVdbIvTQ6",
-	"n49EjjpSzT51U3Cizs17otxBAi8eTbW2gmWAQOgW6VYl1aRYEuqv3+ySQ/cpn0vp9uQJzd8tZIZZE1wh",
-	"kPt47jgA9HKFNPX0XqYVQRtCNv7ZXFo+LNx0iVfWzgMrhFFMgMhYY6U9SpZtdjQ54bTR0QRkcSe4xfUr",
-	"jH5Zn4Bou6mNz2+cTTWALf3Bk67QE+/dUDv6nIiQtjUioVPqhl+Iz14lLt8Ycz+hOewzx4kvC81zHGlT",
-	"+J1+cJcC8DZsz25qv197h1ZnzezZ057Bqk2Z40GG9oQ4gI+yx0/cK1qt9zb/IR7NLpwXB7txfZ7W+Efy",
-	"Ilp/NldW5lN2kouxVBKl+ziM0ou4NAssI7YhqRvTgtxfkRxJP5rb1uS3u0dZe+Jrm3na/XI+XorkWvvd",
-	"0Z2t+LmwK3lHNbTKNRYoK1bw0bmNGaGAlkTwsqtcsYdcs8FlCbSedHXtlppE2Rx02I3+zTtB3HsoGEjp",
-	"+jacnbtfrIeVCd3kfLzEnQQ9RFTzcquCifAQHmeWQPB6FPumZkNTsQRvYq6dTetvSdI0rZn/w/j7zCuG",
-	"AdqxG+blLamPoSca7KpP1BBBoErDSqMrRBu8TMW9M9HPHEtoNyA88Jpdwx3DZtmAPTfWhg3nsoC89rE2",
-	"s5bs3BOpzk9huH0eZxik5UhhwbcNmgCTcNvozuASxgH8qpPV5568gs3XS4PCBIGvIuI89HGH1ujaMA/D",
-	"6cbEQI5mVggE6hU8Z4WonIiLzZaJUWgT+03GKDQ7l5DQJNV51k5Qeyemjfamm8CdsjZ3JqdN6d61AuDR",
-	"VIzORd5jw7nHToIC07RIM6SB32yetzumPSWZuVffRp43LGkD1T1ktQU5yOWY4pZka+pFFHr8EOvrIXUD",
-	"QsyYG/e/Ulsrh0UwFoxesBEk7g0FWxhZVUKRgmNkJSiKxd6NWeboO8MUSl4hCAsTHiAYmSMit/mSZLhf",
-	"0HEb5yVbcr/vDJ1fs7i+RO73XaL5plpbCr1EOOhdyLkhnRCJe7sz8CeMVRm9IPxp7FpVF7a+EL+cm4nI",
-	"KPbiHsN5B1vT8Wlg1ph8XU3FrJWxk7sxuhe9EuCdi+7Fl3ItItF3t5CBO960W9Gt7g/lVNyVQ7e4FLvA",
-	"WTor8E4RweCmxfx9cfvtThSNTr+UifnMQsJdA1ThFFREiUXQUxHKzBFUgDKDh4d8dO5Fbkx3AjSkno86",
-	"u3f9/Pl9aMXtXuUu9fUkMt46/T4sjeGPqhnXHXqXUpIhsaJrxzt49kreA7i00MCOXhZblIWcHGdQKp1E",
-	"lODyYQbIAgaa6hl1yAjZoLhjOTSMlQD1yC3L5ip00WvzGdAGbLmMx9SAELwYsRNhj9n5aApDWaGsNvbw",
-	"/x1WYlZmffbR46DT1GGlGPdHoHPt289gMbSzpVE5MqBIURZcE6YD5MG423yFJpr7xWZwK97oKcFtb/GV",
-	"3G2VHj0rgW78hfOU9KUTmEICDd3ub0HC8TSzz9p60NiRpgFZoeClTT4ZR0wtmFNCqU4EPxsM4ol2i4XB",
-	"w8nFprziETC2HJsIYN6aiGAq0rI5uBan3LKhEIrxXJeVyP+GqIQLaddhgF42ddYmRxGMvS8TGl5+K84i",
-	"XNbGq/fAHUb+YFsu5zZ52MGyTil3pbTO51tuCB3LanMBXqDM3brv4JTOQEysd8LAV9vYoSMVsQnDwX6R",
-	"yHakmvRW6gICeFFryxJRniV5bZFoqdNHYIsd2mUcbWSN6yb2HzzLMBrkuEHu5NIz2/FKdMzifzl4QUQf",
-	"9Z0nNlHT6iDSzSb9NVD8/nWaTkz1vpjnW5hkdw2msVBwLdc+mu7Rxl4y8XUkCIzB2e4IU+AUA/hXMNz1",
-	"TFbVur2eaBDXZJlfFxnevkIxeFQorlmhSA1ujGJ7+XllVeNQfC01NjDdaIg7CwDwPqSaxKsF7i+3LuD+",
-	"JaY7OV28yJ1FAKAiPac7+97OvrjLCVAlFu6hYEfgTNhQTLgKALv0IVaGIExKTdFGjXwyVz3GWcFtxQqp",
-	"BMAIU/uECEqSRB/cHZWW8SGYgU4Lcdc9LUkfcZsAgAfZQnAm2Msq8R1EKFCasZsYSB5kMrOwIjpS932h",
-	"bZV0GtaMs5zPuOMUJZ9QkwZsf8Oy/32KJ/z0vbZVFgAeYc16PLaJt3EmrQ3wNGu//4GXNv4egV+eD+gd",
-	"0PtkMZUE7EKLmfElpDCGyfaYFY4NkQ090rPG3MLv4OfXpFR2exxNxx1+APA4OzwPIaodnsd9bVCLM8cM",
-	"i4xo1V2NDHeKwCUz6AvjyLnPspG9yFKq1sV8pizL8O1Zj2WVnAn4vy7lyP0DE7bOZO7+oLtJaNNCjbRT",
-	"sbMenbW0LKvE1wqjcIBG/e1RRjDbQ6m4Wfrr3Wen4mvl49G2NILndiqE7x0GCERgxGszmxccq345Kwhx",
-	"lJfaVkaXU7Ghv92MV80a/AFs2kHvQKj5zLE9//fIXjjWV3c3OVboHnx6wQ1gdEdG+T0M8t8nH398f9Cr",
-	"ffbm5B8HX3Z1VOlRJaqnpNrUBByt5tUBbuPBukusUbqNZfEIG422hV5g+4oaShdm+29UJX0VEy8WfGl3",
-	"BBt1X2ILqDyNf9eFZzBvunR6ciwdgCnIX4bmLsq054wAsyAZD3CyAJ3XsCP2Qb52nyas1wkK9zbvvbJT",
-	"x6S1YWJWVkvGi2qq55MpFlqGHcOGGX32RqtKqjkhW2ejubHaZEFCQrgdnW6RmVFgPlOOR6DkRASgU03v",
-	"DafRYyW3Fh8l5peBpzqwKsRRq1i24LLK+uxDUCfAyy6+ltIsmVSVMBccS/rcK6mqH7Dhgu869E9Cjx/B",
-	"oT37NnQKcPtJPn837rPnf/EHQOoLzsKDplGoQNmFW/V4bmAjtPLKztHgr5sc+h+ivfso7GrCjttR5l3E",
-	"qAuijugrIkhXBPHkfpp500zYqk1QQFflFjnB7SiREviXe+9OQuIjzPF7N7UgJH6EKeFnX7qgUoPK2GUP",
-	"8SY2bN57QPsL+jXmaZm5GoH+Bbq1tEzNZ0N0mg+XlbB9Ngj7vaait+3ojH89o2ea9/Xbly9ffNtzz8mZ",
-	"29rn3/7l6MXLo5eI3o2fDcIOuzs8wTzv1TX9XS8AxRBxDWXlW3oQOaQRKaWVgE7axCP77F0F+Z426a0N",
-	"BNa2LDdA83oGyVo6rOFOAJDXGE1bd76HBD9+JfXhJ0cKl9YdrgJVvqIsQJrbBmxSanEOlnaQ9YDp4KQi",
-	"WZhckaFW85yPSKQjJAV4wJCVemE5x4IN/9sGD5SZiDvvg4JZ3o4TCobe1tzCYuveh9bouo4nsOL5IPdn",
-	"t9u0HU8Ack5FAQmi8B6ke5C0azfKgorXXjUkL6R35xBurVSVZuLXOS+CfknAvqlqAn06e4yEQY+RhEDV",
-	"8EIYanYA5SdBTQ2gRdRIHrvX4bAkbqz3gzmzIiS0BN8SaUR4bxeJcmRBz/6P1jMmVY+ZdXBg0E05GgJO",
-	"U4Bh/xYjbm04vtiXnec1bgKpITz3yeliZTaQx7bghno6ksr9Mkjn9ijLCZ7Xo268GtLNNQQZSl45gmKc",
-	"/ffJxx+9spYk+8x0pU2fEn2OFePG8CUTBULUSesrAliGRPjPZ1+yHpKzB/p55l4klW8RgV1kzwV2e2e2",
-	"FCPJCzaacsNHYPklb5WK5Xo+LAT7da5BxfyFEiuysRRFTiDTNG8mKyuKMYE4k3pKgRNs28iho2LFJSRr",
-	"kP4am+TCA/hpj2WOz4Mh+YysBJDC8MnAvbXupQpEDK6o7C0oZjkV5GYELSdwx0EdOCm5OS+L+YTNRGXk",
-	"CLJUKovpQYjDFB8hJHM/VexcpRcKLnaPar4BYsgYeSFy2Fw42JwvEzc2IUC1+cHcnrblWj0bPD9q7JHT",
-	"IJ2IfUUDIfA+oKLAwpxd74zwQiTPzmRRyORuN8201FJVLTH354NUx34+gD+9mv2si6lwXFgd+DMPnmdm",
-	"Yy9AYMV6HEIN0rIZV0tMmgNerCkNKGVo1IgUy8q0Faptffia1aPAJfxly3L2bwsQW22tHXbfPtoCTnk5",
-	"nkyMmGBoTc1nwkBGpSiorc9Kw/frNwjmw3A67WrLCbj/fP1K+hNH4RTAEjkwQT0eQ7yLSt7TvEaq1373",
-	"FqHVQBoC903eiP0pEccf892C2ArBpIm8EKqpzbab5UltRVuSWSEz1XdGHINlI22cZ2vWqY9jHGzuHraV",
-	"F8L49Q2t9TFwgspd9I1cYA+TQLcn5TxahBYkVuWmJL5W1MohBlGyb0jWum8hPMfLUnDDuFoiCIL0fR3g",
-	"3FtW9Ovuq9mi6yjwf+zk6+rmPtsrG61RcQMf/Ujue/Ampw8/TBsP73Z9pS0t3Tqn6zj+VwnFnZ7QJdmA",
-	"nk3r/p3SyVPciTk22Wtyx5/SUHukGhxiU7Y5reEuVeZXYV/CadInXy6bLr5LqrcV1gK089w6pX7IAZTT",
-	"G5YpOGcV9u+JZaURY/l1Lfu7NxgM4iZ3SQCnh8GDXEsg5CFhsKWvO2Tk4F7tKXEbX34bidu0rI1U/LDz",
-	"rCp/sJ1uRZJNRQR1+Bv+Y2Pq9ltpR77wv0beHrAoUClwt4UsvHMqpwxqbJAMV8j2YgNOeoQvk7THHsvF",
-	"hRxBKbRxr8Fex4W01AxoyNtqNfyNSKowvGsIG51XCVU055GHi7Kbpwdf2ppV+7yZAfntI38avoRcW3Dq",
-	"PcpHTqq0MPQL+yrVJKP4tqg30CVHLubc8QpBulpzw2ncx9zwttxwfzAq7uiON24LIGQYIqA/JiqD+7NF",
-	"YfhBVPsh2MFtsOh7kga+G8vdkvV9TGb81rTt93oBJYyMI22wPGHKShMvaUzRvjYSuX3VYfCoOtw4G1zR",
-	"NZy6Gvqte0Z1GQVEl4ckADtVU6e6BuYXy8k0OEOdDNVKkA+8z974p8FFgY9Iy/4jjAYBS/eM9AiuzgFN",
-	"f8kyAPvPeiyDRFZtWJYbXZYih+yx0dwYoTDnA122zwaozXvtBnJfEdrtWC0pH80PQGlvfEgqfUyeKxpw",
-	"O051ScvY5qDCUC54/ysNo7HhEmyFWjt9sGxC+rRjO9JXwiI+ULOzZbiseVs23Sqc7/dygl2LtjtJKl0e",
-	"dPbO7FNO+Z1uYQjBT1mnOkj+epi+lIi1qMtw+YZLSHVylFZDzMS9u4RjRZeHFKNo4wF4QSsKdwhbyRkP",
-	"QcHQm5dU6Bh39gAEwC6oeoorNug/+79B36auITO+dLfSFx803cNTH0dZuYYdrkvM7EtqCn16X/IR5L6t",
-	"J/ndq0v0em6XtFVtghW+7bHh3MpQafPAL5BfawjGXd0fufnK1MTmVBY5K8SFKCh/DH685toDQVgZAZVG",
-	"FoxtPY6Wuj+3WhAG7Wy0UkgyFku33Bi/PF7P98YQTWw1DR2B5BiTvjEnG7v2+HTvlhTutXv62uiFFW1X",
-	"dZ0WqeLEs4OSg2iHreqzjzMJLdrG1JzIcUH8qkVKztVqTu91hCXuVLgBtvY9kNK2YAMS3L2AJ0Gy8Yfs",
-	"VCgjxLXcUgM5J13VW0AHemIBXfBCMF4I4xQOSFKy4kIYr26wY0UFE4WE7CauYp8s8jErzUqjh4WYYaoE",
-	"vI1ibTZmdcykmjvdXuXQgsp/PXU3srJYgwixVA/OCckJXhsAGKKgXcIQPSxStlNQspUA3M+QYaZ0Wt0F",
-	"w5KCKo3P3JCKZVCQLGyfBmqBIjr1+7tPkvdjtMgzPKXbDIzgDFJ69VPeCmAOXqVO1Pl8wApuJk6KTYye",
-	"l8jzp7rIHf/3KYVk9rBv8ItvMC8HDzH0UYMimjRARw3+vaTRZs0l7I27cj4spJ0K00uKdngE5vRjhC6o",
-	"OCJk+xEcD07xF0fgtoSyZItSqUdu1hxyL3PMtSyWjM8g138q2De48m9CTa5KvlzZCrcLM8Ht3IQMN8hl",
-	"ptRDsvvwTQUWSWjlYzmgssJF80Zlo+fvZzi9Xb06+1cCcV4t9wVIzktc7D7ysJU/f20gmuEWnkt7TrTn",
-	"Tn8mZhqLK5vbD+wgb5K2QJ0uddpG6Lq7mv0jmcseaS0OsymcnSz0LoW0L2p7tBsOYfLby7c4qxPBpdCF",
-	"4wHsAs8ZB71xpOFkvX8kvOGL9Jz22sgsjhR7X1AmNzLA2HeqSardXYLaB9fazrHuV2zs0mTW2rwsua8b",
-	"Gpi9q6xvcwaZoWCZAOChB0ispgZKyx21HH96twGH/bobmCWsujE8d6co/vpDfHF5txHmu8RVe/jIx5e8",
-	"pfBiMZobWS2BOpNjOXj1zy+/937DR3+2wvgPCj2R+O0X92tz0e6PgwwX5TO44dkclc9cj+Yz8vnNTXHw",
-	"6uCQl/LQLWch1eTw4hmYNLSU9TIMAU3PoSpHQNoR8/ntTyzjlSMzukh0eaLZ32tpgdKWx552eooJn+LC",
-	"fZsMEMJN64UvDZ5W6yv90EROASX9hMnr3tsKK+eRc0KzOa6QNJYwSGn0xPAZfg4uzmQUX1iwPszJT++p",
-	"QSkUJEQMO5XT4iOUFfbUqnSEa1piE5hkJKTG9XE+QOwp2CsAImXBg5zzZbohf5eO/S4PmiuLEAk4ng+c",
-	"V+140Ahb//UvYsimWp/bHhsamfs1UicrXFEuCul2ARdOZl4EyyJg4KWtxKxGE96P0bTwY0yDwz3+0/Gb",
-	"93+uJ8rF1Lj4QvxNEw3PbaVnwvj4uKcF2BCgJOoUQAVLYBZgqZKbe0p3FO1voIjQ/MpRVTGfSIXbTDcR",
-	"Ko49viCvnBCt5Cw9hI8XwhiZN9LBez06t756FMQuaZt4AoGKnc7AKMmqwuEkuWzI1k0GhJc2DuYmX+lz",
-	"obD+A7gc7Tv4UYfgQ66/awKazdo5xp/2nCLCzsUypUTHclfOEIr1WggZqntYoSee9jz49WKqw+4uprxK",
-	"XwkVQb8Dqx/p2UyrpzX5u6sIfNnx6Q+immqUgM87yLNTrT9w5W7wwcsuM3rnLAzFC/zBi06a7I964eTa",
-	"/w8AAP//",
+	"7L0Lc+PIkT/4VSpoX4z9/7PZkvqtjY079Wvd635NS+3Z8MwcUQSKJEYgCo0qSE2P+7tfVGbWA2ABBCXN",
+	"rG/vvLHTIgnUMysrn7/8dZLKTSVLUWo1Of11UvGab4QWNXziaTFvlKhLvhHmcyZUWueVzmU5OZ1crAWz",
+	"v84m00luvvzSiHo7mU7wlYl7ezqpxZcmr0U2OdV1I6YTla7FhptmN3n5VpQrvZ6cHk8neluZN5Wu83I1",
+	"+fZtOuFNlus5T7Hf7jDOSiYrUXPzkb15yVSTrhlXLGmqjGsxT2W5zFfJlMmaJYVc5WXSN1rqojU2/tWN",
+	"7ejk4eDwZL07uvd8I5hcMk2LZUbx5qX95uzjG3YptgPjkfUNh7PUIjKcD2WxZbWoijzlWmRMlLrOhWLX",
+	"a6kES5T4krBcsVUtuBb1jH1WguWaaclSWRQi1awU1+6tStS5zPKUF0X/HGAg4RyWst5wPTmd5KV+/HAy",
+	"Nfufb5rN5PTIzScvtViJOphQKbMeGjS/ML3mmtUiFfmVyGBtDb0JpfvGBe3daGlroZpCx8eCv/X1SW+G",
+	"vf6xFsvJ6eQP9/05vI+/qvtnprtP+I7vXuVlKnp21m4M14bOYOmZXueK6bz/jGKD0R0yB+ieeXfSvxya",
+	"1ysRWw7xVeO2mN3Ap1gqS83zUvWNhRq70b40pc6LPQuzEEtZi/1rgm3dYE3SIhelnueZeQdarrhe+4b9",
+	"70McMdKuLEth2MH8Mi/7GoefhtodorYXtoe/mlbafcYvgJC3uWdnzJyDa7Fgaykvv1PMvGt4SnItFnPz",
+	"nWe/7dHvvSciq9LUKsZ1zRCSUnzVCbviReNGWdXiKpeNYhVf9e49NdpDgyePT44fRqkwE2mUR51lmYLe",
+	"l7koMpbgc1liuKrg6ZpthFJ8JYgJV3xbSJ6xNVeMs8tSXpdskZe83jKkwb5xU//huDOx5MCrlrxQwg16",
+	"IWUheEmjLvhWZPNlXkRvjDOGv5jO8STLKk+ZLNn1Ojc3rR9+XhRsIVjVLIpcrUU2Zde5XstGs+SP1M39",
+	"81cvPrx/eX4/mbHkDwnLpFCslJptuE7X2LZCrrEQq7yEFljyx94rm4bds1mPHz168Gi6V8Cwa2BHHlmG",
+	"F3Bug6vbPdtLRsFJv93grvJUgBzWPvud/ujwjzvsL6HRz0r4017kmzzCxt/xr+ZyZmWzWRjxZclqea1Y",
+	"XuIqDJwjbDBKjo+OpmYl8NY/Pjo6CoSA46gQUMj0cgQbMo+Z8YivfFMVIH9UVbG9M4YTl0K+NxNn0lw0",
+	"cLOYp5AP0owN/+NFAT+o0RLJbvdyOS9ypUUpepie/dXyXa7wqwzE31wrZhplvMxYJWs99dLy5ovWpzqt",
+	"2PHTpw/ukEXLZY/oFm4bLFhPl7gqh3T5JcbFqlos86/uurLHeepUGJCYsqwWSk1ZviqlaY+lXIkZS/5X",
+	"ghzKyFbllmnxVc/Yuea1Jg6VZ6fJlCWmsdMEVA1q6xT4vBK8TteWRLjGu6CPEr7sYRm7U1aaa9HHGfDH",
+	"0XIALM05vINN14JvBu4HvBDw94CglCiVrNX9/31fi02V7JwHsw3Xa1kIhj3M2BkrxJUocIFyxWQpmKp4",
+	"CuJDLZaNMnS8EClvlHBPXZt/ecmaUqiUVyJjyf9OzFNy03/Whq+Nh0fPHu9nzLQw+5kSza/FlqqCl/rO",
+	"DhkNRS6XKiaKgwhM17RCguWaFYIrjQwLX+xbLGr2NjocDXBId3Hjg429FrVgPE1FZdTU30efoUEO6RFD",
+	"g/zNdQstSl7qEQSHD3buwRRajdAbPn0gxWlZjZUVbiAfnBwoH3wzg1eVLJUAw9VrWS/yLBNgLjI6pyjh",
+	"WBhhIE/BVHT/F4XWpHFc8TXPi6YW2NfuvZvyooBbtzYMzUm1vCjkNWyJM1HNJt+mk/dSv5YNynK/x/Bq",
+	"oWRTp8HIxNdcaRjLJ2Ssv99QwCzDrrnh6b+IFIQTI5CUUq/NlWsUn3TNy5XIYIAXUr7j5bYzQHMF368K",
+	"nneG1iXV3UFIyTbmEl/yvBAZA5OgYstabvDs0sU9Y8knoevtvTPDdhKm+NZcNqI097mut4yveF7O2Ici",
+	"EzWrhWGnwszJ0GGGXBbGh9KCmcnnkjd6Lev8HzvrfePpvKhFJkqd80IxXgu2yZUyqyhrdl3LcoX3rtXR",
+	"zDobclwLbkad/Ne9M2Jf94KGEhQezYNGq3BXrWUQB036BzOK35u6cqOhXPEiNyT0zfIY4A1mwkq9rLef",
+	"GujXschfSWVTwGNyLTZqcvrjr9YqfDpRzcL0tzB8NBW1hs1CVhmYfSZVs6mOJ8584vkpysGTgqfiOi9X",
+	"/9fx0cz834lhvU2BLLEU7OSU/ZqJcjs17OPbBHhtnoKCf3X/D5OpN6rbvr79jC2oyenJdKKEUrkszTQM",
+	"H6VRwyrh1FDLhqu6KdO1SC9FBkK6me/P08k1r8u8XMGnb9NJVRvmpXNkrW6Ndi4gx/TpEbojZVOYQ6bw",
+	"plRwHXQZuFvumE6zzGulWQLXRWJaUkJNmZI1XLpbL8vDRWPbGTSswkDeSqVM1zQYXtd8az7TSvbPDx4I",
+	"JABd5yL7N3bkTCSwlt8ZkVj0TNfvUX839pmgJ9qsnjbbGz3QcPhguEsLc4A28qqvB0s4/U1f54XhQ2UG",
+	"tvhSF1ujX2Utw47rKxNlLjJYNbKm5OUq3vMOne4MwXyN7Wc53CWWKQEDzGtHlSGTJKbfsttbAupw3l06",
+	"8cfk19FvfQulrB89GUzdueruo1t1OzRLoMEAdtfnZ9exXJg71owkZHyfkE8CL86y3HTFi4/BQSeDYXuR",
+	"/yO/EqCVySVLDIM3Ku+VqM0crPabwO4nvCjmNKWkJYjiVTc5nQQ8bvZTOdlhNEEL+03Xm40scX6TtimL",
+	"BMpjI0LuE1Zhfc1gW6LnHtlzSvOJeoOQUYC4MNsV6ZGT75vcZyVqPzVa7ZgerrSsRcboCeoW7D7ImcDW",
+	"bMjjO8XkdcnOXrwFFjXbr7710BJw0NNfuxvnHLWiNE3+2Lo46aQb8s2LIiBUWpXp5Os98969Kw6XnLmF",
+	"Jqaj86AR8/mja8h8+gEa+xZczN0Fem0omuUt+8+Gb9mlEBVYxvB6Cg0Mli+wTFSizBSTJeMlE1+1uYAL",
+	"tuDppSgzs8QS7aGl+KpRojQExc1/l3CpY4cBETgbfMdntEMjgRjxa+Rla1zbeQ9Fij6yJFZpOLBiuZ6x",
+	"V5tKb83ylBIf8PauDK2DM54W81LC90nwaoywSWSJ9R6yNxb6FHpPiFV4dwllJe+ZL++py7y6JytkY/cq",
+	"aWi3RrGry3LJnhha5/0KT30IAM6AltGTVT9j/UTr3T4MZvP7TLWGkVo3irb7Am6PHqlhmNOYxgxzNg17",
+	"10sqNxvDT2ZRk0K4MjBU6mR4muegTO6O5Ie1EVKQ66VyI+B+PaUD1ygNGvJGaJ5xzadOVPpOOV40tRSx",
+	"aPJC38tLas0cJnT023lxx7ssl6EuJtOJ+WUynUAb89amDTEZMzP1upabF64h99VrbBE+PzfNvimB2/g1",
+	"+ZtnzMFdt9iau78sgcpgIyank1eGEaNbh62EVsB9DEfGm35GM/C3sJftwTZ0Ojk5Onl87+jBvaOTi6Nn",
+	"pw+OTo+O/j4JLoeT3du0h3AUeQkS03IyZU2ZCRJiUQXkmokrFJzKzNu/GgVrP8ZyNYVV2KUVo4ZnyGZR",
+	"3Y8yALdsERZHqxQhQ722lkJ7HdZCN3VJsSElSovSfMjr1m2oZuwNhCyUYIgoJWmyMcY9TlM45CyDkZF8",
+	"a9aiBdLWSug5XlBz0+jcSl27azaWL1pi+nXkJgaSR0RCCBmJfZJ6gP33G+nlV9y+YVZDxyoiZjiR+wCV",
+	"Lzyo+2RzbHZ4dKprQJClAg+cDnV+NCNk+Qok7smj9Hh5JB7zZ4sH2ZMnD43632MZOJ609HriugGjCw68",
+	"NwH8aG+d46mTtcEQCcL21OhaqllM2Y8/gUXh/2ju/+Gnyc/fZpNvU/vmyTQmpYOdITKKQzr5qezI/eEk",
+	"9pkegtXtO/POy2ojwkAHFBlb8yvkNcDxugczONRC81WcV7664Cs0cRmG/aWRWqgpevfKDJjom+W9dyAe",
+	"3eZYOg13FGEbxTckyCGDxoEnJdaWclf/uDZIVBihJhHXU9tSc+enDXWUIY4UEa+4Fkpb9k9qkJP+gXSR",
+	"wYsr+CsjmmDnZjNzDfu54MqzWnKc7V5WAVcPbQLtMX3yRiNeCwa2SbZoNKtqueCLYssyCWaLTKJLE68m",
+	"NBizjSCHzk0NDbgN05A3m/2IGhOQAKfhedvDBs+qqshRQ+kcWbTjD2tjypIA+tOKWvBsi+EcrU280Xkl",
+	"QsIOrAexX+K4wTGNR6TSXgPbgRDkekPCh+/6rg64UU7zcuVtY0PtfcSHwWA2Xoj5N396cHakIef1kJnz",
+	"gBO6/zzdkPQ9xVtiHCT69lruofsX0GJX5g+YBlzCB0n+t7pMd67M9li6u/BmyapaKFHqaUCZQbQFa8pC",
+	"KIWSNMVs7G7bkPGoJcDvCeU9QHKN3iVnNqbBaMFmi6d7LhWGevgmB4fRQ/Yuf75fTY7rx2bshm/d48qM",
+	"JDiv5hfTVKrd8IOfP8miWPD0cq8ltpfAToJjdvz/FQIYZCyBBRS1PqbljP1gbu+jqTeDGhbmT6AlCnLr",
+	"7reJxnhMnF3o/Eo852XEUhoXZJFmF7wEJ3kKuRjZjJ0tzEYhF0Z/bFNCePDtFXHqw/YblbZab0WYcJYr",
+	"MqQNaeQ4L14oyTgKDZhcQhY466Xp0bcFVz294xfDN99zXl6Yx8CfFI3xCZcYR4riofha5TVeciOVZV40",
+	"Ih450+Il5lf7tJtfe61JfQ6Wt4fKZH1Bi9Ce1F8oBAVjVICmcvD0L3ORnRo51+xItslL8uAYXlDLZrVm",
+	"icyzNJmyxdY8k/Aqn1+KLeZS4XsU11KumNoqLTaU5FTapABdy4IpmV4Kzf6UpLpI/jxjZ63YC0gO4KUs",
+	"txvZkLeITHrgH5lOzCgm0wl1b25yXZjP9p2RBj5Yo8/YJPz9AduFv8+q/K/QNnx6AR3gD74Xs85mnT6T",
+	"26Z9mmtZ7CXBT5LUKh7TEV7XQlBs6RttzU9iuRSptktqOtlrKA+ivsD0OEyEYY6eBDMnjC5KZXb2t7fH",
+	"uHWMKayyEGqumqoCJ38/PzGHc4vMXJRLWacCI7DUjL1ZGm1qiiG3CZB3wlJesoVgXKl8Vba83GFKxK4V",
+	"aHdI0dVBEtpZmX2cU5R8UfT5d4j17ONVl2J7U16FfqcgNLWWG7O8jYo9HXfG0KaNI//uEmc2JrDL+OzC",
+	"UOP9a34u0hoDX9srr9z3bikqrtS1rLO9x4Le7e/09mcA6eV/0AFosly/wlS7Wy+ObSu6QGVUAXgBmVs+",
+	"DEd81ZihYmUnYqKFURJs6sqdeBUHjMV+HgOe8l0hNsxp7uYu+7PaynGOHddbpSWz1+aeb13WU5a76H3v",
+	"ITIyBURBdWKOY7cPjWk+RmLzUo15DeMyI1rMRxuz6dI7QNSZGhklSE4khzNntTk2SrCqll+3lijALrzh",
+	"6TovBVNrSHLSjnIsTbVFmtvYj3oytIMoRpFh9iI6cxkyJMU2XF0G+sASppSJQmhSx9wIJqeTX5QsZ5/4",
+	"9Tt03B0yviqPj85Qh9t1WOnslCVXJxAM9MD81/oxMBHGcKdbGcT/e32XENXfo2hCbqmL+7f68/B+4YVd",
+	"C1i+Upbi7rYslU3MNxKY8kSFih5RmLIJ2rmCFOktU81mw+v8H+YGaRGYystV0cqq7+jE44cp6jrGk35Y",
+	"o9EXuaLlOhI1FowVvA0VLWV9zetMZPNlb8rwf917bZ8yfyU2TtoakXHyU4rZyDGU/krUoErdZnB55I7/",
+	"XOZfGhGwZdihqPB/G3CEncY6GCBRo9Sve+wD0HfF9RpOHiR+MN9u0G1gPhu3UmSfHbYxIC3niinJlry2",
+	"oXEgCskSbD425bAj/owfSC2w1TEjSTkFwzAOQWNNdduuCYFiNHzE9CD1VIlIDuVHqYASrFFV1pnjKjaa",
+	"3zGN63VeiPZe0M61WK9NH7sxL+lDn/jBXlAczEp4MXrJBOPZikJez70V4faRFD2mPJuVwOvanECwp6Af",
+	"UqaXGHnqCXJkMtiOBkVPUnybhY4JZK0guI0IqFde/dQDcZIgG04opitIPSHxCNKfwI2Xl6pZLvMUwh5Z",
+	"QqZKepNY/EKseDkFL6h1LJmjWlXI9wux1C1/Ld20OTAzQ35ZJ3jb2o3kpVlIuEBAqTSDhihpGMRYc5FZ",
+	"iQ+mJfjrtW0OPr20bcKnz7bhb9PJc55eLvOi6HiFaDSnkNmm07X5+9EJhBfbtE3z8RisgPgzhnkdn9w7",
+	"enZx/OT0xIZ51fJaTU6Pnzw4mlKyY/Do8cWReY4epbzgSd2UJU4UkxyDDFQyhboWTh5fHD21Lez4E/bc",
+	"3QuaPN3e0fvFrsRO9qCVz1pBkTCDDShvNRgqQ+lgDC/5Np0YfW++pMyhuLYFW+DSo2CWDlMA/R02hcoa",
+	"30HYEpnhhgmOJolO1+1273yhRXoMenz96cM7lha8K6j2z7Av8zfI/VJsITAb0SX8ond6IURpVKFUKDV6",
+	"SStukwZ3CYEzIjdPDrli1zzX7fyOwHZkST42fsPY/F4o7cdqpwbmUlTZEOVFrkAbXAh9bSaXwCmhzASg",
+	"92S8AoCnbSecAzuziTlfGtEYxm7EZ8O8ruj6V3l5qUYuqUuOHjcul/JvmZ4/45mESF46aOO4nWVbn1wr",
+	"9puX2Jr9SHzw52+el+xPfqdTYxg3z1TcgG1dMje4AB3CAQ5o6nLAba61S2G3pzG4HmCDY1ehnfFHgDnr",
+	"8PM9jPcwrjp0fAt5bdgPpeizCwn3ndF8AxUp5WUqzN/2xE1ZxRV6N4n6p5b08Rhge0mUNof9uQfSaY+r",
+	"7QJEw8zB6cAaT5n4ai77/ErMWJs/8lr4W9/H8SjA4JDL9u1jHkZreF6mRZN12NoBhNWioz1ef3fzA+2U",
+	"vUFRtwjX6Qxvf7CK9XkGfCJMfQh8P3k1txa2nwck4dbePud3EZlr/eOj7byQcY+2Xgsg8xuaeqcTLTUv",
+	"huwqC15iclBRQGfRcKgewzo2Ht27Os9WkZyS//4I1T4fkBJa23CtQU88zOzcPt2KK42llMDhhneMJJGJ",
+	"ZV6KbAYO6eTUaFMJRjDM8aFkxpJlXojk1Ehn3CaZoJW8IbM6ppuI8iqvZWkFzGXBV2rGkqpoVnmJ7wN7",
+	"gs+dFpAvodqy5oqsDKEewqvcp6NgG2OvY5jI61puzj6+mUyDz5SK4r/4SO3uZDrhuXahn25z+mntPNi/",
+	"PsNPGMPz+MHTh9MxpiDcl509uBRb5TJ6CKBvmX9lCT4/e3/27tXM7CZxpqSNQoBGJvTn4S+U42Eo/X/B",
+	"/xIM6DXCKGwXmWx5egmJfyQwUhtTH+4knEsBbbqqk8TqnBGTdbOY0Q+zVG5Oj58+fTBx5kbzhEVC+sME",
+	"7n0t51fmMIER4upRJ+N3djyz+f6p3Gx4mZkXQY/4Gm7Eo+OT/m0M2ttlH1+kiiVx9CbtOQRAB+ZJR9Gl",
+	"dUIqjQ1QEBupzSPyErHx9kTAUJqdGVQ/XV5QrnJ7InEgnLMSwU1A/8CBWmBFopRaVAVPhWKcbPOMrPB3",
+	"xs92XMl9J68jQCDDb03bm2J6FPGIMVj3BSZDrKPyG9naLMbLUjZliixsfB68vOzzYrUatzBJbYfcCA80",
+	"GHNwUv0U8hkcobEIgP/WHby1dOQbvGGy0vNGbS/swe7Ehm6jhPKJa5DHmRKpLDuSs2wWRSA2Y/I8sCeS",
+	"1u+qvUOwOLWs2nicuwd5zftMP62Xv1MMHrUt21lN0Xp/ZBjd8cgZOHY6jgO6BZzSxgzu5u0Jy9HFzWnr",
+	"xVqkl0Ue482HDcY19EaLTTQgRvBsuy8MxnQFgpjh9N51aGTZalSsC/YyHTPj17lzQ7Unvsy/9igseJtb",
+	"SzmFWhMY5Nf+VHqiiwEXx1I2ZQax7q/KlaHjXh9hz7XAIcRQZIRPSlgA6Pdd4kQZX1gZDUEbySZ/2FWh",
+	"NNfNeGo4x8dj1p4mzNnYOE+5Wf3BfQMCi2waTFL1G7YdbZVSE32NzuDZIZrIyqxq2UQQ9RIl0qbO9TaZ",
+	"ssSiuCnzgdYfQyxcsJCK26Bj7uU3NgZYuQkG6J1BPC57y3UI9rXhWyMce7iUqGnyBts8nehcF32UvmmU",
+	"ZgvBIK92mNhj7jFcYNvF1BOR2/tBujl3U9qRNh1pkDkuXwJGrD04a65m7INhU9c5VlPwkfvwLCqQKaAi",
+	"QQKgSPNMEDuwmiSSXGi2tM6s6YQY3EjN0k3po23S06dt233z2XXiV8L2ZpYHbuJYYNvlPO4T/QSwUGjT",
+	"15Lx1LRfCCOlOyRxBwLBV+4ilkUmlGZNGbzh7P9hTgSVrgAK2eRFkaPUoXbjbyB8g20EV00NHqaR9/qY",
+	"ODQLsBzxhxP0DDphihw1D++ZPn52MjuancyeGA3vwcNo/FzsNjjbWSv0SfhFzUtm12LcRG+FS5PV4Mcd",
+	"cHvRExRalyu7MmBzBQMWwWOhn3ikFyUG/eO6dND0h8ujebks8tVaD7QOG71oNJzirdAhdfcgqm341zns",
+	"Uz+YKvzMCjC59BEx6HXxHnrxgWQzNBcXLXS44F5LLVMZsZd+pF/gdNj0sYMPyLvvLy7Yo9lR7GT0LKU3",
+	"1LbPRE/WKjw079GOzvN/uIPWac2cMHirs020hbliwghWIwkZRwFvzGNEfY5nmYFrItLNlIHHTbG0qWsz",
+	"mJprbx4nQxfeRmpd5+VlNzanf4txaLKcZ7m6PGC5vSdHlsy8CxFZu0QN7pu2TWZnYWpS9zsIdbW81uvW",
+	"/sBF4BiAp2b2Xqy4zq/Ezi4duhy1IF44nEbtnrJGZfBNaGHuqbLRvVCRccxsF1xEx8Wn0Bm1B8zZ/vSM",
+	"9Ch3ASQjOIy91cDaFE+DohSmsErYsKgW+qYsUleAztWFRsTzHjBnf+/ATYBcrrVDUSkPej1L4/bSvij9",
+	"ZMHLBFMZfXKeCqavZiwRZTanayx4ltdYEiavYxzJynyXeXo5mU4WHHNhXEO7gl54WffoeA6U1QhdmhnO",
+	"+2aJ9y7WpcmVzwVOvpCXGBzrCRxIKImwzza44V/f4I+I2t1Vc8TXyskMkWDVOIQs+HmxgIJhbtSEmYmR",
+	"sfcnIPdegV9iXBX60eKrhvSBvGQJ9t2Cs9xbkyFMVo2ZRs1vQRwxBagSwgil4O6rfDWdkDzXgrp8vAt1",
+	"+dL6WwBGbcHLXmHQRQBYBMwHx48ePB6DgunCUQ6pLREefRec6Ghk31GFwJTdbDv6dneIfYFnPcjFXiMD",
+	"XFyIUDLM1chbslxBql2uesSuQiz1mJ5Id+uATmK4aM1LJhuMbsg3YsY+Qfh+6xnKS9mMcDj3RQXFFzeA",
+	"he+iMGV79/lVXcv6hXkQAu8J6T4i/nrb1p57Ae+CwNADjfZP4qXQHMNOeFF8WAIq1n7KBAisDvenuLU5",
+	"2T8i1X/kOTvxIobDFKY70Mk8tiX28fPzT6/exukG5EeS90YIifg4ifIjnk/NxJZQ/DHC+xpYxE6NnOCV",
+	"OECf0fjmEIfTowmKIr8SFCk/YoyQwLqNsWbUBvF3BiEJV7wIWVlH7rb6Y39ibP8oLoWouBn47kD+KkR1",
+	"D36LDcJDTaFwneUKslh7+ERQzqkdnn6q0+oUceCOrFM5dt/OQ800csRkU2oI4IhegZVRw/ZgqoVLCXH8",
+	"9pU4SgM9Oj80nrGpRG0BkXdbvc6LYt4HK4sl6XDToQydCwyN6ss93t5/tG+OXhHV03tr/bozDym/s1PT",
+	"Xbayy8q8ge11vnKRy3TLO9HXCov2M7JHLwU7U9x+gdivBHb7oc6s+832GsrnsXiy32AU59oxKzsKXhRh",
+	"kA18kiXh15LaM9DirX1n7rL4/fKS+6PQLszX3fJ8dx6L1oJY/40i0tgbLNyBigaGblk5ZyGz7W1C1hzK",
+	"2dC+vs2VJpC1rmew6YMqdWVTI4pjn6E4ZEpULnAnNMpV6nHAlb7Eahyeh2fzQmibt9fRAATPGP2K1ObK",
+	"FLayPMEVQcjlYYmX+OW138brI+QLqfQUcejxmmuJvGh7AWdmUxQjr+ieXBTIeZBKUwkKTOawutaGb4Os",
+	"h1ooWVyJDG3O0XWFt+dcj7/IfOTXDr4LxFGpbnCBDSSkaCX7/mGu1UG7982tubbi6AGVg6eTIipeutGQ",
+	"ySPIm6aZQ+kRsFCUEiQPn70KNASEirHfpbgGnKHR8lxvzGq/gRzcKAOWt6ifxSb5jTe7DRviYc4Hb1uf",
+	"T8GlWNU2M96pJzQNUHDHui9GWsqlCojddT319vJxW2ipeKQeoUioHfPoKOOFJXOyX0QMpgeEdLViNPeF",
+	"4FBtX4rotYViKenFylzhZtDsgzULpbECX0QhDOQxx7O6kxq88vZbTEet599EvQBqkiquXYPZqhUk2y0m",
+	"etwq23KyzyI4UJ7CxrpKiHGQNSJriK49Lhr5HLdoDS7hX4m/7g4EKq8lRvBIsBhqgSE5WXCVz5gRWeBC",
+	"cdKBskDCcM21owiQz06mE1uLHVOlLm2di3ERBGbMz21L5sMPYvEXbMx8OscGzZ+AIv1zON9Amm/Z0vk1",
+	"31JyMMWNEp4cBEuA9c1o0VOXounmS3HctdD1Ni9XMzBal9nCNNe6R+qmVOFtY6tU5VdCtQQxb8qBmskz",
+	"llBVLJv37Lom7ytaA638JhDXWWmjiK65GjLx+5w9GxILH8xqwAm3J5amBAcahjI22MMO1af1ua9ehD36",
+	"M41dBxtmxxDuIQ3GN29HFe41nOtISJOWVQJ53nC7ZXm5whxwt+7mOsLlw6WbsaRq6pVIWs6TnXWFCCmh",
+	"E9aUID0bDUjwusgh/Bj42ZQp6Z0KbYkb8ShNM0aVSEAaUVFBjSgUPNEU3myJ8BdcUaot0Tmsr2XNkCAh",
+	"LxSwlHwvWOeultdGQPcopdcuA8a8RM4CmyK/5HmhCMeWgzm4cXMlRyuxDST6FvFZG4ZpDyoz1StEoaRq",
+	"v5e5+ZpngJhirgc0aQSfzG8hX6YHWl+NxmbMZXlOI7KfYFz44SONzlqncYz0II4UP5xl2Ws3QHIUiKL7",
+	"1VmWnbcH7h5tfd8i6NsbDpyyeIugW4+6EEkttOh2PZB3+11KoYd35+l9JbF7YCXdAGLzMarpWzghBwLk",
+	"WoHb6JGQDhsctvHS97KWmxEh5sPh5V0IxUd//f7k3ZP/+uH5g7+/fPiXi7PoO2UVE/xfW7Sly2nAFY7Z",
+	"X/Pnbix8W0iehdD23ykG7YFM/Zwr8fhhawmMVHhT4CDwTaouO+uBDoKRDeIQfKfsBFycH+gD5oNhflyx",
+	"/zz/8N5Zg+x86OqvmzLl5P59/NAsy6iJkmw5XkT07lu/rbspM7aCcUiQp1j62Vf6jTqHUSyfj6LwaydE",
+	"HABbIGwZvHjdov2U58vEVbXMmtSircjreNBv/g8xHC5lGKKRpf3+hwrgQVJ6IVNeUNk4IhThg9ZLoiiq",
+	"wNBr8o8CkRJ+Tqg8zekToTOHOWtuoT3x01IM87oXFqqt61zdg+AWChSBZcRIv7kI9JVshNUXOxse57ko",
+	"RE/8y6scRJkkzxRGofOiaCdotlMmITTlx13e+HOs9GeccCm6xd21YRjGw+mh4SjfBmd+68s+uNh+58z2",
+	"MSnrWcci7Aon3Ym74KVIZSayj333wRlb5CUHUDi8yxzXP694fVkVzQopKZWr0jBRC5kFZw+vAggnXTTL",
+	"1k/fKSytY9HIyi1J3LYjIHpl+nvx/MMn76YVX3mqAR5OsA2vAG3I7BX2xZWFo/jI08vet1ASNxOBUPT8",
+	"SpSAQQrRRNbeDcXnK14rs/K1bMqMFbxeoTN5RfB4IXKU5ffpAiC9sGD65NefJvqnyenJ8ezRt4NxmoLV",
+	"8DEuGW7aLUEWN7ErLVF2W5MpSyraOchjWUhKYtmoVcXTy3gGyy8DsVRQolUuWaKqxXxjOGEKKTJ4EOc4",
+	"LduX/Rh2ab+7zcwV7JeKX6uOqKFUC6Nnd4D0gp0ZnVxEJ+2cuu9ymgNKavCiGTN+JG886ujZ0w4KVS5R",
+	"ccVNIEBWALeLRn+OHxwV6okTtJIbGgDqvDa5xlyGslnoZVPcGdAzEfgAzzvvIwT6AZhvvlwKCMr27I4I",
+	"Nygb5VCJIfprMrakp3laab6pHAQTdgwBn8i2qP75NPTBbAWv2cnR0RGwPgewA+4MXnR8ViEMtMXnoicP",
+	"LJIRc4+OITGc1F4S27HJ6onrOL6JBd+K7CUKUR3Mp8x+e/LoaIfjZv6V/jsXHhlMP+gG7VGrA2N954Po",
+	"bqA9I0Ym5uaP37qsEWPazovCXCwu7eZ3Vsvj2m2ITua13LUsspa173AF116qgcraUle5Rr80qq2kz0qG",
+	"iRgl42BIZkWu9IxBIdjE/D3PcJvn1LxKCOfEZgz/Frpvv+74u6p5GgO7QjzIQdoal2kPU9hR34AzZI1z",
+	"sO0/cd3qr3Rf/4gnLw79Rken9eMz/yOS/cRc7llTABLuQG1Y2Nhjv19UKgy36MStrOF3V0Ldf3I/LaQS",
+	"UMaVboDJ6Y8/O2Vht3rYoQpPix9FlB7Xa+xMqvBQBo7pTF5j/U6EcaGIFJby0sit5ogwOiItxjo+dGKv",
+	"rgSggXm5CpzYZXekrtLswfqTX5Y4ySHGTkbYJBE2X1U9af2Vw2VGRHy8LPEsfXp1fgFQ/lcPLMSRLSQT",
+	"Rk3mmhb6NtJbupZ52gs+UBTy2pY6UBR8JMpmg7UaCgqxH7md4wflwgljg6IfewoI7gKJdXJ43z2/SQW1",
+	"Sywe1EGp3vCvc6OkCD0nxrUbQVLnq1j8jwdPQ9kJ0DCEPvXT2wFBmwIEGhb40qxuSpDuXPULBB2YWjw0",
+	"WTvYaj9qgjvbHeWVqOs8y0SPIueFYhytC6THQSKWeAutjcNgnVeOBktyIvYmVM89rrWoewZyKbY+ZBGg",
+	"otYQDKemdCLWUPvMnBOwWCNfSi7FNmHiS8MLwt2kTsAmxpkWm6rgGv3OlBgHQ22vHiGf/RHEWRtBePOj",
+	"1wuXH1txdIzyS6Fs1TFylIIRqhbgMJy2gqn7YqkJ7C4uJyHxQG/yuvR8p7UQYvPl6xxvNqwyflPFvAdZ",
+	"EABIv/JUM3zCg19wKgRZZswmUN4YOTJakQ9Em20lbIbZLk+pBWxM2iUOI0X1MAFXcrCvTkle0q7OmE0I",
+	"Q325g5SAgqnpRsUktx7hCgvzdQoaWh7rWFSbCY6573qijW9bm8LWCLXqJNGkOfrOa7DDUkoA9jAcDyNZ",
+	"sT44DCe5TU2LQ8WsjkRwc1/ySyhFHC9nyIuVrHO93vRXlAyxF9fcCOEBgoxa85NHj9HOtkjrbaXjlr1+",
+	"MNEwIaQ/MwXKVy22AJCCMR8cotR7a/zf0PJDvmy/LMML+jovxCtrhG2vLKQn3C4fjnId7PMjh9JVWDCV",
+	"b5KXYDKf08Ut6NEf7UifBAObdPcd3G6oUrSeARZqTtExBmD/GyulBiEaCpBuqIzcgPJxcKKhcHOMhfWB",
+	"G316dHSE41EHWFh39zSm2/Tu3QgNww9pr8+ukwhpdQia/DAlvIFl71ABntzJ6cPjk6MjjGWYPL54+cN/",
+	"Pvjr9yfvhjVQhNIEAePIAxHB31R5wrRuK09guZwjv+dHmFnsq7z/+POhngykpN56E+OZsF2GGLMDl41c",
+	"sgQGnjjzbF77s2Dejxs4YuhbIcRaVm/NTXPzyk42sBHXoqfCgtuoMRMkiFRQxSyYqmG0PRAVdt8HCDxs",
+	"RdnAEr5lTUll+WfDkdku22wt0ktgHG3KilU+mE4sLv7IKDR/Rl64bvx3f3Ed+u/OXdf+OyqY4L9wuFpB",
+	"+25g3/zJGLMzGBtpkRhi1rQ9rIY2QGIr0xb8ss1Gt3kVu837o/rraAvLQJiFjWG3XMxSUkiw7mi6hQqG",
+	"MYbf3YEnv8NA70Li8pHfNq0xiJiL4N9xz2oWopDlymziKeMOXYX9iYTYhDd6PbdfJ39GVTl1tvP2c/h9",
+	"niV/7lbeprH4/M5xh8hPUT3ffvbttL5HS/6bl0D//pePQfxicEWhjDipmk11HMYTnk5SWdci1ffWslZi",
+	"1w3uIhmHAhen+8Mmh1+/G0nVu+f4AmFYutyXooxzrcDwMQLRdG8AZhu+ONAHzA9mhql2N6T/9Tyc8O4+",
+	"LXh6KUoE7HEPWoPETfZnMDe8B/bevXJHcx6w9ntNaYJaj83VsSRrxGM8dPNC8swMFGAs787y7ubwL1tE",
+	"ozP/oYNCtnRD9oiNaS5jhQWIFeMrnpcKLiyFh0rFgQjGXoWu/NYNTPftWcU4/qsyc/ALO9ihshIlsxgQ",
+	"IA5a6Khdd7/PJvYGoX34EL64Ye+Cu5sh5aVNbXFCQXDp4CUSBQMJ1twe6F0sCya+anMXFENibi8mQ2AX",
+	"7G2mywhQxLB6uzOl/gPFM7800V1zimVfiTMLwIOKRx9IrtHXKOukFuYWL314SinYYotAl4AuO/up/Kn8",
+	"JzO9sn8yRJxl/2TvBIdiav/8qfznvXv33P+bZxOru9NwEvZP9vDoiP2TnVmrn4v2MDtIj88Yvk1DmYOc",
+	"4F69sBWUIe8O0cFk7eu32jYrURQ+Y5T8OLZpOzBXv6/d/vn3b4PSfi7Z3fC2vBB+fD6MGt8/pvfD2pNG",
+	"JA7meF3LcmVbWMp6AT4HfP2BfR0KhH+HxfJ99zAHjMmyiMq2oVLqOYAOYUMPqSEKUnEtICRUZ3ldY+G7",
+	"ufIHn9wBvuY7Bb1wDUV0bXsbodcym5uh0Gpjg49oMFBw17SFhW7heOM7yjbBCwA5n8M4Fb7+LNxzDLlv",
+	"lPAbaURJ/+QZ5dTZmYtKlJkHFZCle1NeibrgVfCqza6kX5RL0MPCbd8pesC2YMY6N5MJ29j1viFvIqkW",
+	"qwOhQoxjBG8WSlaLJi80y92uKs0LMSdjsO8EDbvua4oph0K2RhULzL62CHRQKNIhm2IXEHA63+QKrphw",
+	"IoumuHT1LCEO1OUrxhDJSpZYaLSku52UR7i7S2gSmPrSaLKmCsQQX4uv2dYKaXRe38i53IiFzLZMFEoE",
+	"ETLmufCdeSEt67G0BJVtr7myHBGTPVSrQS3lpdkXDDYDv1pGKE2OjQCy7ZzQ18LFgx9Mm18aqTm7hkDW",
+	"hWDiaypE5htoqlXNMzG3N0PYhk8L5S6sAA5dwY28AWZMwXVTCz9bc9vbrI+wLaS+7xRTor5ymSE24VRe",
+	"AreB12fAlVKReB8lHB1P9N3WLwLAN1xTyjrBbAfcaUxPsI1UgK2D7pE5lSc17R2fGPJ2mCtgnX+zvPde",
+	"lsJ+RRS9EY6PaSnnEKKMTVgmCkcvN2qoxAjmLu+HGlzmlZOT8BXDocjgGXSw4eXWXmPImE6eWUZpYbXN",
+	"m4ZITI9gGCHIdZQMffcoIZhGHvkbzZbpsje25evzL42smw0+bee2EZpnXHMbZrKwFRsyBgkxAJQ5M9wI",
+	"6ziY+x5TVjW/FM7RFjBCkBDbnbghufnY+U8DL7GRzGrI7rAMlslG27QXxZeApI6l/T1fk1VFDMH2RwnO",
+	"iHDbgOsIYmuCy/aK5wVf4Kbha3RIzNkVtVEywuJBSJGlEJnyNyAJ79BqYFDoCCoewH5u6w92BQZ4pJVG",
+	"5S5zLAiE93HQkrs/wULevSvBeRPeftCpudwmGJxQ8ArTfPDOQfOUvx4gSTvk5UGDPo8beSj9AYzR/B1y",
+	"MTPgDlOCbn+xKLeRswsaBx3CYK1sqEX3+MAjTkx2JG5TynGkwX7bBUAtxow9ZHOjc80z8QYH9sltsvmS",
+	"igi8x30OHjsPthofbG23+ep1sOXm83upX9OuB01/CDbefP0ONv+91Gdu683XZ7hbr+zu41A+KzusD44I",
+	"zKdPgmcfkA7Mx3NDC39zpGC+giSud54agj7CfPtMvLVEYT+8lW513hra+ORIA2aF5PHJUweOx1GI+fgx",
+	"oBJfuEFm4kLKt0QnwVpT2UB64B0vt588seBzjmBwob+3NIOzd3RDOxXQjls7Sz84zVVeujH/bHSqq3ix",
+	"CK/Y7uqvMcNFtx60TBHiPD0A63oRrSYkmSizaI2yNtjdZDrBO92cLqGvZX1pjhBQoayH8Zl7iilQ3t8w",
+	"yC54MYdXBB2dfkmCcB3CULoS9SFR+mMQoGBnLfpTry7fh4h8xoLPLqsZxZlW+MulB96EsAxzG15FgoNc",
+	"X/O0132GZQSoG1DTbxqdXLfqI7bkM1nbKhfxktdBrv2ItAUyaBAYUAi72J/J6Xcm9KEFkOoeuhxvGX4p",
+	"yjmt6mVObKtGMOA53AvBZwq+Dr5xNSFbgEMWGBNOV/R4wDhv7ahBDvMvawLtgfJ3Re4h4hHDc7GiGQHS",
+	"YDZzISEn0obX37Cidb9r6tXXquAl74F0AlQztc9uC/nSNVsJrdrpQhC+TQbHcmtNjiA05ktWSv8uBKlW",
+	"Is2XebuY7lZgzS8CsKpBhFFNHYf6tO2p0XjfqEKuhO7JAml5pUU1nirPtaj2ugyxyalb6HAGsd0yVz6B",
+	"wt4ybOamINzRUTmk2m5y1HDoc28QWFPmus26mpJwd+cYr+jqJdoqj9NJGM0YIY64wwh62h+f+B+2UFvn",
+	"fKw6UMe90Hx4WUQn21MELkxYgkfgOCV/BEiIxEIeNKWZSIZP9FQSNGPoqexB+Lnx3/YjFBLeEXQOEFrQ",
+	"1d0DFxLmkw1I7/RHZTopZAIDdFp4dmMqyuwdZYd+bGU52li/zgEoMU6rl55uffEhVQ7lttw6pf8vudIS",
+	"cdm7xRPNmR8/VuIRkcHGk/52pVsXNj9Ogt3w+nL88N7x+jJau1LU+QGzPMfHo0UwRdVfzmkh9LUQJdPX",
+	"lB4wJioQFo5anroNcWO2SxDdVkhtGCgOPAI+cwTfwgyK79QAe4Jf5mPUDRwz0LxVOi6jOIoJ5Q9kVM6G",
+	"8sQwiqqF7CaXYFjz+aQsKQEmIA+w5lr2Vpf40tUMbZ8Ihmb6g62pBd94nD9Z7+YZDhlXcMovbB/48ZPv",
+	"Cb946frDz+e2V3o96Bu/eQ8j+EYWqn1+edxEMEvaeigQi8INmzV3r4fXyzVoPgD3ak3hkbTnwHMcFpA+",
+	"AM+3q0q6MCeHLuVdmbgJ0wDA0SYwWTunrSLpUR053S0wazPbNy9ZXiot+IiM0zZua0Dgvh6plV2C8s92",
+	"L/qPa48QcsiZpZSmIemYHrEZKt2TGxbLuNmhje+hD43VDgY1rL10yJLb1bWz3bOkcTRW17tlBrASQFJF",
+	"0dYhIDC4FDlFVmhR8lKzEvyTvhLHjL0CCIMdcjRMKs5pwC+rFZPXpd+INuuB6xs6nLTKftye+cDafFi+",
+	"cN3QFxe2N/r8LuyUvnMsyDYSDIG+ckzoLzJ+pkkN/kU2dcmLqYeE8NU3bIES5dewXZgRc+W7qlJ1yJVu",
+	"hvdCVtvYpb6WMcNcHGoAPISKOOrG/HLtzA1ZU0O17ZJZ4K3bGBzyHqQCD6BgBuC4HyYywpgAFiKTlRYZ",
+	"g7Q/xTgrxTX9CnXKiDzfvIxe5/K6jAVExpckhaq9mR9SX1lpEa2RXV/l5YrQeaHf7hrPWJLJ6zI5NZwd",
+	"uqUHAN4XJootdM+c5pdmP3INlkb7LEABdx/dyCt8VHliJLWI3EOYLz4lh7fHNIA1zVUI3eYwWnFuENoO",
+	"dZjtWO2fo90zhnrPXWvm00ts0fx55lt1H8lqr0W9iVPRJ77UzPzsSx6Fs0FnIKagd6A/+q8lSFGf+9f2",
+	"CSQb8ulCOQBb6RTPNcZM5JqptWyKMfX/wZaKdEvz9hHqOwObWvYRv1OIVewmf8Uqpfg7t5ArCDQx419s",
+	"AxpJZbWFCBaxzgkCuxA8MzTZLnplOBHL8qzljB1ZI+EAvJQAFdQMLZ50wtPL/uSV7xQzD3TQBvrhGg8o",
+	"9iKL6D1SCF6XGL+GzAwWFaYTRKA1YM64DmCmZd1sqM4ujTDlzWqtWfsaxv2YTCdXEg0B1N9o/2m1fWub",
+	"MB/+Rs3QD9iUOSPV8KmwDMmhpo8JFEfbHqwc9BCj6rd5eRkxOIKnWy6XSsTMRIEtrk3Rnnt+pxg0Ahuz",
+	"NpK1L1McLDqUbKF67WPtSXvypyiUAYciSoepW+Tl5ey3rjAdrePeWq+ltNdEWD6D5CDHJ3w9G1th0ArP",
+	"rSX25TwOKHYf1txoD/S5Ea19ZRmH1hBcigdb/wANca7rPELhYRFT55FZC17rhTBKW0+5f6wr7p7D8J+R",
+	"w1HRsng48dDqeZsp42EedzpBYew3JdryVf2p8QQQ1FetwzIy79YL3Xm8KOKcjJhyt64ghOS2G4ZIHLCL",
+	"lNvxbfW4YM/IAYt2150CTyFwh89K/+Ov1un6LZmxMxDEEvGFJRbRzsj9vBaZxe3cr3EGU536KrY46KFt",
+	"iiHfEULY8dGRTQryycsOhQiAmTORWnSTUcqLI46I8vI2KEI5soTZhcUmNIuKccxzWSbmGAbIQoMJ/3eV",
+	"IiArUY4/QzvpAPB63z6ZVbm1cd4t783TBt9KlKSC/KPFdnI6SfMJFUw1A+tCjh0TqtiabLyTTFSF3LJf",
+	"5IIdPzw+YbJkaX7vwWQn6zsCYE8JTbyqMDQOfdlxlLOddKZYuA2AP2UbjDYHU5whGofAAdHBLto4WprN",
+	"zntsZba1s3X3IPi3B/gGMgyWuS0PY16HHINlEAWNUZglxBxjHKYRLKVLBSHDwwGwF4eUTY27MkGPoclC",
+	"qJNt1a9ZH5EFZZ9jIAqiyDDkOwnqxRvJXQ2Fik9uDe1QEP0PHjPzzB37s3FJSnGNTrQOF+hZpiTPEpSH",
+	"Es0vxRzWazYijTRazT2GXlNAK44QbYVGX7X98b6C7bua7540SVjdSIKk+f72HJK27sbckbCmukEHsIjz",
+	"MLt3T3auL9qkgwJjtgErY6BBIYgJj3s0BG3mOOZU9iSb2RHa8O01L7PC1mLAEM648k1K8NC6f5IoEHiM",
+	"rKGnz1It6wvTDwhllzEgt4/EEiADKV+Sng0PI/CLUs2to+FaifKdPe6lD4wJjpCqzLN039Q/5FmKDXTT",
+	"xXuSKt29piCvEmK3KK3L51SO0MsH5wWu6h7Y38OCO1sloShkT5NBkKDcbFwDaAKi1vOa54qi6s3HtBBG",
+	"bo4GY8Vp29t9KCiV8DRrgeBAHgAbj1m80AFF9o2InyTXELwRXU5C+O9KwP2KVEd1x5BSvxtOh4DKX1Tx",
+	"ABALCiryyzVHWaFC+zcwId/A1HzBkppfz/2XSeh/7N6rpRalnlvYuRsDdvoxzs0Yb9MWXa9zLNs/txXz",
+	"I+KWr+MfM1e6y+3hybOHzx4/OXn2aB+OMQEQz7GteV5mecp1DE3omG0EL5VPbnFYzop9vnh976nTBd0w",
+	"jvejKKtKlkr4qvU3XUJDFfNqBFn2Q7EciEkXK43yXlyfGbYWh4s7uPLYHmHokOvL4gF2ChfUQtDxe2Pt",
+	"yhbXkqJ6TSe3MTSHV5ZXZ3lZHjzhEcXTaE1+7tmaKv+r2B4YeTl+poGu1Tm1XdASAvNkpeHplM6pxgdr",
+	"dUupVbXcmDu1UTcgorg4cbgjYZQMJdJa9ASZ429GPYTEatQZV6IUNXB9IyfB6rWWKdj4Oyldke8joee8",
+	"7BY8cMkBFrDE5nBMlJYFZGVRSwHFEhKpxT6Z/jYUGY5tR7IolGT+AQz1suYzG7DRU/ToUJjIMK/ltjCx",
+	"7YAOzO0IFjav5tZuNc6l9JyXAdTSFD8HkEzw+c3HM9soOGB1XgzUdlgAKBEcamdybRQkyFKc0LLBjOnn",
+	"W1+hWd+UHThU20O4ZwuFdo9ee5bq/Eo8pw3vKLfmUGCh4x2+Go9d+lxRXUKqrDVlWb7KtRHkykzUKgWn",
+	"KeT2bqu1KMnACyFqiQYAD3DcQXRCu4DaZN0solERAU7uiLLj9uk+2CT7+55lo2XBNbLWyUFZOUSc3G+P",
+	"7FobrWnk8W7hFW/V6zBeURQKfTOKXa9lxyoV4j1XtVzVfAMbk2sFPvROxe+TR49vLidYYnGw45P/+8ez",
+	"e3/n9/5xdO/Z/N7Pvx5PHz/89sfJv5ZRCEbdc1cERWfG7rqrneIKDre2sVdPMLPtytIAD5gLdf/hiatw",
+	"cuwLXqSb7H7P7bOAyiz9mntCw0wICWXhiqne+H7oCWsHPH2LyaclU2usftqua9OtdJ+sta6SuyTOoKbN",
+	"jZtoLfFgdP2Ojn1wgZoDLuaW3rw/TasWfBMdYG9BnAOueKsEHnSR9ToR38tMnAF6YI8r8YIquJJOK8sA",
+	"bsIjwe+cwixfiVgk4xmBsDWbsOwwNZ6vSrjXUrnZgGgF0Pl8K5u4aRJgC2LmIFk0mmCMqJezF29dgY0b",
+	"c9/ehOT40vlgji6EeJgCONJkarfoHJ83Ig1hCMSh+j0ufVBw4zvVO5SbopkT/iqOyi7F1O5/H8md2xDM",
+	"bghQbtN3R4SZZbm6nPvY21h0hSu0YgP5tI9sosizpSumT1GVecnsVWTYKfTSqNGRh/B8T0kYCzYNXaOE",
+	"Zgv9X9e5Ft1wk1xTTTXg5pvoIcD+aiEOWbXKZkjEqo/VGmsL0rxdMkNeQuYynCMntBthCAuOQUCJOmSV",
+	"rHzat3tuv3C9oJZCUUgshGb2DVUEWru72bm41zKsS0abF1S0GNN2jRk2g64jeCjMzfZ5MI5qwQsg+FUP",
+	"biI00VPhcjeyLwg1dukHMjwNPZ00NV/kRa63obK5VNsytYgxVxB8IZdLtPfLehs16ONlOCK8iWIio6Xk",
+	"CrEcrHXdCul3AXBUbWtjllxLo3du5NVoWiny8vKQyI3yMo71v6FUyG6aqvmewemjqsRVLc0VMD2U8LCL",
+	"OeQC9XaEIGgHttx7HZZSRz2QIRnnKgwypLz+LZkAAU0qmgvQ6JH0gs6mvlJhoKsT1BosaVo0EJKhIXMB",
+	"SCMsbOaieneqiI2tMxTZfNrRmBvhxcfPrEHAA/D/HxkKPR4dasmVLFX89sm1Dam3gF9GiXL78ptUSKMI",
+	"lh7RqbTsKlIjki+NpjYHPa+XoSHEBYTwI641t6HWctkN5c+Xrfu/Uq2kmfBXIsOpXS4orOnqlsm6i/dn",
+	"kW5tZH874yaclCiWt/fPtxpE9jby/t+X/TJlSa5kYe5Y87e9UKDudSEVfktnF3H/aqEBEXFoHd2K2fU6",
+	"mj2eQYlgwesi7ym8am6UOZj0dsb7SaSU5+SieTnc+My8NN2J4x0bRRvv7XOFQEHDrsV9dhCKjXeQXkAK",
+	"fSLy5xsU421cKd54ePtgKd5c7Q2N+iRQ0P9sC3P6C+yg13qujvh6YUFVM7qIKNFes79ZK2/Hxtp3U/XV",
+	"dOsWPMyh3uGMtaqtoC1lNmhtHjVBW+WMRtM3uVtHR3nFKyaK8F9kTRJdv+BIDJDKmiGb9UKqNfqCkLov",
+	"qilglPvpxz/aBzjhxh9bvg95lr7Oy1ytI7AThbweKneHAXgQ0DKXeZYieNWO5ezo4dO9bsQvjah7Aljh",
+	"J4aPYniPT3CpanmVZwDNmuU1IoIRHOw11dLxYsj/mcpM/DtfpD81R0cnj4Hb//vX7T86Xs+Tk6dP91mN",
+	"lhhkj6PuW1aKZuoN4MqX7EMlyjcvGWXson6D0MsiEnsSd4iEyWNuPWx6CuwIWzRad5He/iq2aSH55biI",
+	"1745npvNP4RyRAmF6jDnVdPAc4fbC0W5gx10ZYxctBLOaMO37LKU132xv01d9OjwtEIWKrgHcWwnWqA2",
+	"ShtMK7oUBDO8U/2tXBa5d+0u80LMLWed3Bc6vW9Lfrk/Zual0wcTetp6esHYP6EKtli2FlI95h5kf7CM",
+	"mEoljJnYVOBDNkObRErD2aEPMb19dWOVgKzmThXUONdrLU782kn8kiR08/TWFHWQ4n5cV7zOIVlv9G0V",
+	"bkE/H8TquBW4S7y0S4UtqfJztHkqRzw+EYN2sa9aZKcGcUKbTQBW1hM/tcAryCRIqkbEK1T8Ep//f72W",
+	"Rbd0KgiUtj5x6ZuY3bJo6sgKqF3ZANaktVdtYpp6Yh46u59Lyq7sRF1hed95aeWMoev4Iz6MMomdvOqt",
+	"gfyd8nVPoUYqZkwutZUpMCizRa647qOTkrzsty/4m8Y67cx4aMluLXc5vnnzyHQ3lhewWJHwrFpWcwU8",
+	"ObYTTW0IemkjYasCJY6cgggs3nOL6D2GjWaIyDu1bkUIpr0UW0Vgh6Acd9wrN/BvyihXxCn7cYkrUWKS",
+	"twPJ10YB6kfKxzLkVO7OBlGtpABrpysdAU3dagLx8GQav8RL33KRrj82YFxRc9QvMi+hMkR9K+RQPPw3",
+	"LHj8Xlzb8vqLrdn/8XXt2RnbcHXpl9+XIHO35YZ/DYdzDDU9b1oLuSmjaeR/NUQLC7qUrkhLpBIIFIca",
+	"toZt+Nc3+GNrpIdZx77tP+zZnbLrnaTTfWzwI08vY1fGIekBcfjkTwFmsjUdGfavGvB2zg60OqMRJwKI",
+	"96URZSqCYigYmG2mZe4kQ4MoG4AEDrA5umNt7TenYTttPO4wQ1/24GTGc8JDsRN5GCWI+xFTrjj6a3os",
+	"gvk/Isv9kULRza+xguwHgFU7TDRV8VTcU6LiGIGKOdRqynTdlOin05IdH5087K3/HkQtOrXt4+fnb9+c",
+	"/2V0aa7GJpQAShVC28Gb/QR961udzsUQVmafQwp3UrGUV9oowT0sH9LPIeESURmyXKW8zkb6qA4G5vzI",
+	"lb6owTR668Whdm4h8RC1nkOD0Zy8vMx1b/yDFl81SjP/ef7hPcNmSA74WEstF83SwcVDVRIw8T/vRmkF",
+	"WcI6hrhj+np1wclmY1jJl0aCM1pLc3Qh/9/XybnN3f2LkuV8w7F8QsTeQpMC/CfDUzM/JqV5mfE6w8Wg",
+	"NgbhEyH1p68GemNkFb7x8RWuc3qbwdsHOJOGEpnrUYFJEPoKLAm2+rC+xwXhfGoK8aHOV3kZcq1hHhEQ",
+	"sc14hDIaIGqoXo3RPoBza9TNpxYWWm539Ta/FMWWbXKl+SUUFyQbgy0seCm217LO1G/gFIwHDVO8dXC2",
+	"O1QfBBq16dQHHoWru5evvM2Vvv09EDKqO2J455VIf2+mh/XWMBJAsWP27jlbiKWswZwpszbH8Ps/zJZe",
+	"AitSvvthnoT1qozG6WwzmUgLAFIB1IDbZVjEbcsu9WiVX4kSAFwgFUF8aXjhoV9J1YFCikNizIEMIZ5z",
+	"EGz1ngj6Hfrb7SNKLAUvV43h1Qhp61iLDecx+4rGedi4kZki2KvZ0smUPnx0LZjBhcrIrogkM9FCQAUg",
+	"tXKZ1xtbTYeMRRdrsQVrJIQ0cMWUlCWZJ7YWTcr85PCkyEx4GPf8CCYHKOIfO46ax3NctjRWkV664mtQ",
+	"rjuzZi4HUjc7DKOm0SmBmw6SmR/2B3oDql8j/cRDc67N4tW5yE6pPGEyZYn16CVO4r8UW6QY9FjJmn3+",
+	"9HY2VlK3Q/AzmdpljPLE3XnEsLmpziHidg7VTTS3mq2d2JQO1679pq/iWqprwOqkuoenWBAAg07qWpqf",
+	"8jKVRnZX+ZVtBl/zzUA8/nWg2Dk36bWsLz28tI2qDvAW2xieSEHtGm/BLIxSYOt3hcMaeXKDtf5oOwq+",
+	"C6qGBd9+bnUf/OAqiQXfvWkNym3vW1fJe2wGSFj7fMen02NFNL0g/+61Ig6U2rzNpeMrlUfKXN+FxXB2",
+	"V5mdA9XHw606AydQFo+zUP0oicTZeQ1QxfY+Jduz9ZUexp/vzhCGLYzxC+BS2AQ4b5APCJRMjwtIbpul",
+	"hWyymYNAA7+mOr1/H2lsRu/NUqi90HpnKWvAD52cTqqCl/r+H2Dcu5lIWEX4FqZd9FojDqRcssRWJS5Z",
+	"gg8uxNxdBlTq3shICHSzEDbQbkqW4Rk7K5mAqw6dPyDuYbR9KbEGcsTme3Irm+//7wT5n+IE+X+lj+N3",
+	"d2HUQhuaRotwXtuVVP9NfgtijPHUHoy5jt+CvNHruayj2bcfpcKEDtoF86woNYWDMXira7kPnQlI1xTq",
+	"PRssAdKJ5YZRVSv15TAYyaqWi4LWPiJmo98rEESwWJ+sL0H9dXEeJQtEOwD4WVAi7vjbUQulQTTrz1I1",
+	"j8xtPIRqqkrWOhzeLVhB3MZjgzqRHILl+nmYom5vrw+o8xZWGmjlQij9SSjK8br9qFDBjOygvNwX9+6V",
+	"TFQPIMrCFX0cgQwmLx1NRSdMGcQRcQ+QMIZymniraBoAZZQ4LkTRINx3cCmNGKntLzbM783VHa046VKg",
+	"I5eSS5u2TkGXLh3F7Jbt9Pmj6dhU46CO5IhRmLegfLB9J47L53KJ3YBIUxpyCPqhj3QO+hk+fvrwwaOH",
+	"j/aiZfkMZR9v+vjRoweP9sbHhjBInfh7+mV3owgEp0HSR7DA1hNWenPVafcbK/rTpb+3sO23OfPnIIJZ",
+	"5IPftNjeJ7xB8iJ3x+EWAw9a296Ch7aa2RkSWFYGjGqunDZDa0en7gMED4isBxuyVdFzLzQ819qoMAeW",
+	"CBhlCOspLRpfpAuh9AGY2n+RSoNGYy7zdjx0tgjVzdNHDx+ctAPDHxC2x2hogV0goXAOrRD/iP/OPxAm",
+	"akYTiUjipTIBgeUglqE1VKOpt4hvkCQOcYqQUkYYret2xm2rANomCsFeFNCAmjKFKJSLLdYUGh3V+Bey",
+	"2+5WkERIzYFwU6PC26UIM9JwjkmY0u3DUgPkuUbLvVzSI3vS2tq1iJNCmAIUXS1z9SiwDtn7B3F0IDRC",
+	"QN0kqunh3cyYdYKgnw6jf80xuT7Lr3JzjfKNhMAKTKDvkAWveNqT9sI1KKStdu19cwTKBaYjodNq6dVr",
+	"Fx7N0Z82MpRo5Uq4dkyXvF4ZOgf4/gOox1f4ixYa66nbd5veYh3FE+p3Vhf8PVquQHK8SYCL20nq0q3n",
+	"cNW+T7LoS1bmZQ+u/IZvWSYNISZXubgWdcJqwTOFgrcGdDjxNRWVJjsLUjIB5Ch40cknCYot9rMCy1li",
+	"aJRrWSeQS5VJtpB6jYTGCyWpP9vilF3m6aWasgUvIfiKp3R6IH2T2oTJuAb9WEMfA87HHBMnNkNpAxgM",
+	"1DvY5OVIj4JZ2r/Z9syHj0Gb5vMH3675eIZt06b0RTqPx1LsEEgvZKGtdRIrZ3KAcNQU4gyrdkROAZSD",
+	"ovO2r5UX9lkwTvFsTiBwcePJvpLoWc4L8vrt6/glPQqY43xR9HktQERTfW5lbbgHPjJlpbj2zIS9zcG+",
+	"usm1Y8ej1xZw/GNL+98emNUbuUS2jX5hFiuwWEfhtawvGVSHxSCuZV72iLF1NIX7HerHLC+rRt+gZvpN",
+	"oqDwHTUQK2pjQoEdiSuEzES57vWnD+9YWvDmUMOW+lLEM4fgLzXnav5LG0ozoN6mpKU1j3Vgv4PH+gOn",
+	"IMMurAok0Q5PHCOEreFaQFJWykuzw9tcYAHB3yWcCi2X9vz7M93mGbEFmTruF0Rc2a0OmBlRYh9TPUvj",
+	"oj/ergH1wxkFmbuW17ZWkSgyZctfGEJKwIBUY03bpBZ0QyV4K1KRfiQArMstNhVwo12pbyGziMT3GiW4",
+	"vLwEAt1WglDyTqEEL7ZGu8svBdQtSUUGweXyyjr38/LyO8US00XSA9hUi1TPs1xV5sBG4uIhqjGTGAnQ",
+	"lA5l2k7Z14WLx3AGSHy7lBu4WxC6GsAC//P8w/voaG8IF74H0f6UJS8QY/7exbYSydR8dljx915yzc13",
+	"ZCO59wqwHO+9IWQh8xMZrO69Br52743FZKcK7Z8I6PHeBZBOMDVPos6e1wonOTKtH5v/nCSMktHcWd/x",
+	"WJkl/F6ee9Nd1YNVF5rrWv2ZA2x6A+Od+YOruVVzRwyA3ovDZ1Cdxf5UatVXn7AHaz4Ic+tMo5SlIFEW",
+	"2IOjLtUqQ2tGBLn/rjRcIVfgFijHBqp4znKOrfkvPgXt+m/fQg/+83voK46H30UrDJaeyho7RAheMqSl",
+	"EQbFvlyElri3axmGXzLKAfC5kzZTnCKHgI9ecxXiLURl2TnFB40DirEvOYtahFPJa7rurkUtqGbltMWo",
+	"ZM0KuVqNBtbyQ+xWdQChRpYBMIK/X8kUOBISq89vQX1gdAMJUxE5ZVRWkFL7egBhQGTujIxotu6rqvWu",
+	"hWoGm2GDxNhCpJwiyGukk1KyWsqNxU/I64PGIK/HQQ31eG+mPo7NhatBm356Mdqbdom47zi99PrO7uUH",
+	"KCEhOOard9//Fx1sFxDbJq1cAb6gFiXLyx32+6jlIwl9Iw9ii+cVmVvl0zkbeQRQr2pG6Xof3KKNs1tD",
+	"ahUZr7F721nfRrzmedHUMZTPQ6u2pbJoNmU/f8xLw/pqnoKeASLj8awPtm8Q7sdve1DIeVMBAERKvQ21",
+	"f5c148wa3kWCQrxa53hvjSeWXgEQgT+6d6cRLRGfAsUi9kYrK9dnooIyyWVn2UmUR0VxV2prl3Y1Ot7s",
+	"E78OXGmBdhpXO7xmTQ6D3dxfLHmd3TPCTCi88Con0IUDJJXXtdycfXxDAoj59BoaoLF+Qh9Gn/kpLr2h",
+	"bIVP+JCRBDSXbJEM1rfqAWXExiiSTYlyhJfUl6jtK4QFeMWUyRJERzrL2o+/kog6ycKSBAiW+atDYV9L",
+	"ff+Pv2LCa5598096MfLbzw7q32wd6O1kJpicv3r76sUFs+9PrdV0ZlQ6dnYOqh3e8T9NlCiVrNX9P/w0",
+	"YT/85dWnV+2nf2qOjh4IdnIUUY3u1F7Ytft1cpp90fx8r1ykIGLRNGirSVjp/zI3qpIRH5MZ2ynAAwU6",
+	"cqVdqeBOyj5Zo6EwH/y+ElAWu1B92LS/taVyWNmt+zB5hkpwHJ887dbgcDwquHOS+b3ZaQLOoQ3fsoUA",
+	"IyfV5LFZQ4iZHlcPD7BodY1+l0KBHqdYXipRawiyISQx6+eDrDjMtCJlH4jCgzGezI7gyvs96CBqgOvw",
+	"JUB0xig4y64dkI6dBpI6zDNxjyUwMRDrzHymtsidofmyKYoRcUZmL/YkXdk71fx7EQW6T+BgJq4GKN17",
+	"EFtMt37AutHANWXJF6kQaROZlfnbRsWQZcPVlfgTp9n/mXJIjBBr2i/p9vT3LUvgm4SlaymVWVjrEvW8",
+	"4jtF1tkZ+8G5L93A9K45t6b8rLVILyEMw1YmDGreQUad2bO1+MozkeYbXsCEbUm9tfiatHzPv3oR1i6C",
+	"KwEVWLYmv/40MRz5p8kpOzmePTK3Qrd6h+Xlx+6A2btg5A0QqTl1IxZ1A6E8zg/GEGpAlT5EMVhe1N9+",
+	"/BWWb3IKi/fzzkT3ROF0NW+HkDVgACO9sd2gy4YrJfpNbWCgBZhoX2UHeYz8at5JUnSLDx2U3L7jiLzu",
+	"F7Uv6hxjvw4VmH4Oavw8uit6v2Oh5kanJ4Aup+jFkzDy8nhfNaJ47aPjdht7m7DV1Lum+lJ5G5yz06ey",
+	"zkSANU9JqEYKyTfmufGwvH2CQU99NczjyVDC45pVos5lNmXiKyXegYxSCpGhwpCi6fgGNeIHmY8h4jc6",
+	"5vp8ay4eG7fQzrsxN4pay1qLEnFjHrK/5s/NxULnlSm+BQxvc4LgcZKyIhbPfzFrCq6dmeZBZ8mqh5HD",
+	"ZPnpHbPDG/K00DyEq+aseq71YA0GCWdvZH2boj4U2eHxSm0qjeIh39xIvIvnsxBbSVrDIRFhDkUp5prQ",
+	"ZviG5+zym5qXzAhwhgsYhkM4DrlmkFIigpHYi9YxDUE844CA/KH8gXNIsIuA5wL+72HAoH1Akx9K65aB",
+	"mActKpCIjbjPrq1tD2MCSwm5NC062Q2NMG9i4gxatnZCJQbPAh0DmqEbds/qXIn6hVmWZZ5GE6fiRa4+",
+	"BrWtUv86GrDoHsIUO4xXFAG4Zvi8tqn/cgGVKzCOMeHpRswyueF5qZIe0NhyJeqqzmMwZud/Obt38uix",
+	"UX6io2wrBNH2ocB/nCsXuTJXRN3O2dp80fpUqYKJr9ooTPGsLb7pC1Z5+f6cQI3MpfTmI6PI5rAOUWsO",
+	"VqteygNBJUrxVc9rUYprPlQh1WKtl4DqUkOkSXvzHLStXRG726i6s6YshFKd3XQYvgQk594dLZIMFX6Z",
+	"A67r+LvXvILcafw7ShTLucpXZV98WgB04enjxft/jyZcjwrXdyQXQlgQiVqqak0mXIz2iNtHZ8eePMAb",
+	"bp2/scttbu4WOBe6qWIV3BB5e2RsOtg12rHnkOgejZtB0X0eVogfQE9s8kLfy1shvJisbi0y1jZo24sb",
+	"q0SZQazV+FV+RW/sXVyPUr4ztbDf6OpTZMcBFbH/pSMlB5AjCEE/wI4eLeRRxYF42Og4WDkoLWdZpY2W",
+	"OSBQcWRRZbOfvqTy7QDpdgZ1QCSjDiLzwphFsjDSNQjqFwZ7eJ0XAGuMxAshKgVPL39/3LgwqtEtfaQ6",
+	"ZT+4h9mI12bGUfQ1W9VxONwtdvLAhfjrAZTTh5rvpx+9+SDdIP6bjWAc4s0bvmWpLI0o2CYMZ6n+46+m",
+	"nW9JnFvqXrgxCKckUdC6DZRN6m87YWsBdRRSMRYrP7r/7jG3KsES9G39Xfjbz6PF/sZfrCEruB2gy2UX",
+	"7BpcxLP3Z+9ezZI+9/fUpq4kpgdyOgRtx2MpYdS7rl7yyYK1MuSFaJ188/781acL9ub9xQdm3bbsT5m4",
+	"ylMxBSPln9nfzt5+fnXO/hQ4gKeMiPDPE6qBMqmk0qtaqNP7931dkJMnWBgE0hzv5zK8ke0LX4qIkX/P",
+	"YY77C88UqVeGycxuU2G/exn0MPY4cODYwvuWSs2/Q3AG/cYxxCbYjy7QR+QWmrCr7ooiO+ywIb8+BFJW",
+	"57oYk6tL1ws8PbVDG5qPugvmYYFib8pAtKhi2cLmVMXsSKpZrRCAa5l/jRIunrw2xnmQU+1jniLBJWte",
+	"VaJUDESHXIF1BnjK9Xp7Y+zDjqtVlJlK2EbwMPnC5ohimcew+x1MPYXytoJcCNVY9U1ES9bWTSH6xUaG",
+	"sKraOd8zkeZ92ehK07rZ0QBQk0++m1t5pRYgh07IGRLi3VJc+XRSy0bDN5CnOnGIE64Ryq7Gil4NXphF",
+	"fiWipXm7xn4YaYjaOBS51gY4uFWkI0FZ7zs2CDObUVIA2Kdqubk14sdgIoVzc1sE3Q7qPddsI5Vmj9GN",
+	"EZpXFlstBhBGDkEVsVkFY6sAhJWsbZlpO5Xp2LIAY+Az/OrRUHB6AcVy3UM9teCbjiABo5qcPnxwcgSg",
+	"VVCrm758+vghfkmhCZicTl5N0wW4BuZyuQQ8rePpZMUrBSta8OAHaAe8gnOg28mDo2ziPs+dF/Hk0TPE",
+	"qTO/4CpPjv/j+cR/YUd2fPTkwZOHx09PHroDo1w/JBtZewdmSk5OJydHJ4/vHZ/cO3l8cfTk9NGz00fP",
+	"/j5c9kyCByR89dHF0dPTo6PTo6O/w4pzzPU+8ZolRTNSNdgJ+hCiOT80lyFCgh1X07Zfz7dySP31wd5Q",
+	"W4Aqr9QzYDRg9Q7vc/FQAW+0rUXJ2VJc2+qtTBZd3JDc4Z6f2sAiwTcWW8LHy5i+vlPs5IgVlCiPaeaG",
+	"8Vtl6U9KCJashJ5DQdbkz22Q125JXF4yTDChcKyRy3U31pwO1AZNG3FomUehvo3Vxx3L3uCPfT2PV5vb",
+	"R73b4VGnM+sYGQvQwCsVr0snl1qUYctGkQZIg00OqFz29GPpaAGl5r2/jvxznOFJZWuehZ66zbQvBWhs",
+	"tXr+2y2KY5dxqME269ztG6W2Uh7kF/WMt6fTkAnfVZ+Of4/Knuo3dRKf3xHEY+cwuhejnDMDOX/Q9HfK",
+	"8854rX26VH6jce7NjaeWb5Idb6+73YJTVcG3LVA6iJxuwY6OSsMy7fT7HyDdFZUmBZzAjCiY1A2YbijX",
+	"7S1a7TfFLhM7C5odl/jAKKWzo1YFzVxDBDGyMhsT7UMQxIYqqEXSJw7K90R50OdR+M+vsS384rMN0IPc",
+	"it4q91pWlceKx4WC8GbCS7HkhgLRjCUECJ2ctikPnrZw7VCeKa0FiP5boQFenl/xvCB4eXMPu+MWdgJW",
+	"c6igbR6hzFleCyuMhAvoZTQzP5iHB6wG3dV1edDSfgraxW/OXev4+aPrw6510NOgh+FjLReAYGojKq3J",
+	"19NRWNwW4AcD/ARzKxLb6noYyD1hZK5bxGKSiceKKP46Cy6Z3Xts55IJYRKA8oL7Yjqxz7SEk/at7LkW",
+	"iRn9mtGd2KhRx7qNkck08K7P9HPGkpYRIPHiKE4Yob20YjvQAJ1ocN6jEs1OHhnVBtV8Fx/udLwnYay4",
+	"2P7n0d9/OL5+84vcvjt/eLz8/t//PYgXt0o0wWeiYHH8IBJIfh9ipr/Fgw17wjisHcpwS56mouqKbf+q",
+	"9o/xAn6fZPkBvjdH3vBGRZki5kI07VFBRjU6pfoQW4yNhPEWGafmYYgpuDNLlpjdTkYZZ9p7vv90EekH",
+	"Xpv/MRYex7TuxNSzu1C7WU5dLjFl4itPdbF1NX8g6d3hDszYhbSfSIWquIJHN6AB1/w6gH5IYoCRgE8y",
+	"j3tfxh+O1OOazDOueSyiNKg7OEyG47u19dEEQKfMc4JOifZO11onxTnhOjnsbM7x0XluwVh2ezvuypNB",
+	"stDni9f3nkIRswhxjp95TdAv8x5iPgCAfx8+yJuS8BMkRGHwAuP0jLh9KbZgeqpFJfj4uOTPStR0ELa3",
+	"iZIYPmoRN1XctvGa7FYwLZZwlZLkLB1rR+EMqzss0clSmfuO61ZGqrOKFDy99GoC5KttPQT4blDuQHT0",
+	"TdZmeiNJaQCsuYwmMJpLKW1qJV3BYQjjNCvTCdKkcxBPuaZg0b4Ltnd7EnyDxC7aBwmhHXkJsReFkp2u",
+	"Rym+oO31jsfMep2v1kJpK+fBQUev1ZRxVjX1CpxkGd8YKgEbGTULtrGjkUNBiiKfZOdUakLCUbtWikyY",
+	"6xC1N6uwQa1vMsxReRRggJwteHrZVDP2itdFDijBSPWGjqHcSilZIcuVqLEW3f6AFQvZ7Ye/s6r9F+VH",
+	"SdHW+8VPipyrdQgqby6A8aInv1rFo+N3ouHh2hh5aDf868hWNyj27H0ylomCI8I2sE+cz8DaGsLcW4Ss",
+	"o+XYEkfYGNExlrGxHK6jzthY5+Ojo6NdT4sLhO7arbBdqp4TWFngeHNWyGtHndHzMyRjfhtek6ybP4rU",
+	"Ojl99uzZzgzcj/0w213j902wfm03/dvp005amcV4BuZQ/OYp+PBscO+PUVXTudDgMJwczx45aj9+SsR8",
+	"cjJ7RNR6cgxpmJgr2NeUuZ0qM4+jVoIPURjl9bVedq68nfVuzSgKxwo47pQWHuUBA0dV1iRExSRyWVu/",
+	"HzJxKpoEWhUBUFFhtxn7YAg3waVOLKK3otwon08bQTJ0ode7U7OzCQuGYltTJm+SExYy2VjAMDpkovVj",
+	"E7eRCaiYQuM9jOmeyIFpTJA0BZnOIYg52lJ5NmMfjZqCNU0TIIbE3Nwroa0VTB+QPBrPWt25HGCdbnBF",
+	"OFKOQtEGk2wXdSXN3wqPS4uKOkbm6yFH2AP4LaG1JOJzpT2psp3Ky1XhPdYem39XBB0scG+eJiYTq+DR",
+	"n7h3YcmCkvTA+BvQRxXsC2biGYra5Er11mwfkwssIqnAo/eZ7LtxZ42SlsbNaXYbngKUEFrHbUX6O6tU",
+	"iYRtZz5t8UHHNTx9hhsycGfsxq/2RZTEYkRakSCt4I7dGqV9HvFd1GQtnSsCah6T2RuPL1z/yR8Tm+kF",
+	"hpDWT1qUvNT3kwNKwsFdZj/GEmOdv3c3D7f2+89rJ9g7jYdl1t/k4smPT9aAcpo8OMqwynBylNgykeif",
+	"3YE8fZLFcxJDt/Duulr+Gxkg4wt5JShCMP9HiMzy6Ojo3fNkBqPq+I13xnX8H8/jAxtCGHr8sAswNGXJ",
+	"nOKu790GU+i2bkqm17VsVoaMsKn7Sdt3ursCAGY7InPYHoB9QcropjBfmmml2inx58E4YlloQwGrrhJU",
+	"3KqKY4vTEP5mwYewG4auXB1GIAEE0xrK1rdKoFW16AuyLeW8kGmr7lOkUPBtQwZ3UtDsQk192nKBSWlo",
+	"wvWLFWWcITnc2ikV7umApSUCVnxX9bIugF1G/MYYyIWIz9zdz9drWfjK8iwh24dHfbLGEBKOydolS8Hq",
+	"piytL7OjI4KNAq5bW/oaIr0mP00eZQ+PHx6d8EX6cHHCnzxePHty/Cx7dvzTZDKdUF8uZG9uNBIXG4lf",
+	"yUYH3/laWobVnxxhBV2rm1hG6dsJvvMNBeXIT4+syd98OH4UfLTBOI8fPXrw2MUiK3pKaVnzVRA2+fDp",
+	"oyePIdc2JK8HoDMbLt8a+SMfjOmatV9gw0af8gGa7c5Ojh8+efj0weOHT+nndp9wHYLsNTn90aMM8hQk",
+	"JRuoTRg1kyMjdKQSqMqndzbWSfo/el+u16KcL5vCaK//kKVZHvjnNIaj5Uh813in3J2ENzRgAqPrULkQ",
+	"CnAiUjrvlQBPssV1iOTw/jZ5r99aZ25QWwC28tmakHcoeEyIWk8UnNuwW7RhD0lfMF2bCu4yhq97fdxo",
+	"CvZ4xqFSpa8h19ZCXfiNEVAtgy94eqnIqePI0FAerkFYa6LgSvuA4iXTNV8uOyrkfiyI3toxbc4Sg4ZE",
+	"PjOG8s7h0W8BJzqAWoNzPea9H9aifG2e/mbP/2DYr13kSyEq+MK8Q5tmFjlApxiVrNU9W51jEqO77mK3",
+	"T0XsDEwtg8M9CNdo6nmbXW7PJjyxElPql0HuIsqHpJmbR/mE1DOItmA4J1foBDHs0wUqT8n5lLcwFzAe",
+	"XkZkqCDcjeRRe42Oi2j7HgbyUdTv8W33+YVtxk+L1P1u5BLMxVBgl/3g4W/PpCO6DckmHVGkLUh0hYad",
+	"G3PvnfHCCur2SLWr91op58m+gJPhW+WcfsGCmbZHDlamZZGX4i569/dRPLIF72pba4JwiyB6UxR824q2",
+	"d3r8CenmYVHih302hOFrqaX0hFofask3nXrcSPDAnJMHJ+jiSbkSUTji5F4yZQuxylGpsG4hePIWFoSd",
+	"S6in6oQvNUae06LAeFakhSmzVr1ia8e2aGpzfe4YW6bHR0dHo3bqJvffnd9lF/bGovK0AJqgWsBK3yl8",
+	"AsCA8Be5Ioezh+UqZSk6sz559Ch26Q0ZTIjjRwwm4aUei2MhAWhKYWNYksYcNn+WfE3WFmQjaNNWL240",
+	"iEW1ACukjakGaWvJEY6tZLyVBzVjpnurOk8pOTgvhH0Ok6QcWLUtror2Zux9iqZPGLdF2wx8HC3omEh2",
+	"2zxWLuA5TNeo7EWBtrKKp5eAbW06COh7pMQbqHrj+9LyBj11LooxuXdWwew944ZIg5EElWboXciAM6I1",
+	"hJyNr8YTqrP9vd9sydt6cX/VnJssslevd/31dDwITgclijW4pUCbHd2D1dl3e6Bbz59OoHEbwCfLVDBe",
+	"mIOyWmOpVzxLawizT2W1PXAMfdofRt/iMUtaUnJieWJnqFA8b2yUTyCIjAoKGtRUAZDAVieT17zOWBII",
+	"HAgdvxFcNbURKFoZo3wlZ2xn2YnjSAKrGTPErmxxcJ3jlnITKDZdpcZRT3dddja1fQg7p2bqWWTIwjzL",
+	"CE5Cvw7hbtJeNYIzcy+jXAcsBUsMdLw2FKZlTpGCigOyFIRYzxJzzdIN5hQNjTg4LNlAy3MnASRWkoTL",
+	"GWEaWrXqSMUzQ5lTMpwtUTVSGbGTPlN/x7bsFy9rWX2wTdovP1HTZs1kladvxZUodlVAR9sjQqgyISpR",
+	"D6tuhekG+EK6zousFj1pZ4Udzu75L112Ya6wvbh7Lgg+7VgElM43EItXcy1CcZJjpshCFPK60/6I+fcz",
+	"0HAF0OGKnLHLreJr4c+PGddwtFOXYwzMqJdbLKLOYt9LO6PR6N8UHA/to0dnT8B/xNdljiOuTQOeSl+N",
+	"H9FNBja7w7OQdny6ANFlsEFRzuFOwa1dS8GBGu9YGm8mCYJBdgb6rxTCdCiARz8A5UWNh27Y9bo7Y75c",
+	"hkaKHmjhVVMP15sdxft22BTmG9mwI1eFZbEFDhbFNbvMyyxE6DFC1JxfQ8B5KedQTzDX2wmhVyBCIH1Q",
+	"hjfYH9A2yAtebywCj/3SPDdPZamaDRyKRaO2c7sHtaALPyiQOAcFMvyCwqKmkwAeeE6QRlXRrPJy3pRr",
+	"YSTCLVzwG1lv50bniqGP/jw9AOXpjAWfrbWdF6LWZqFflasiV+sDoiLOyi2TwJsJabfVZpAsWjJYTfbm",
+	"JQSWwyyxXu6A0bgvQb5Fmwic3c7Rphlh3q6qRGpW2XBFIz30JtErI3ob+ghIKK1znaeAT23jqgBuKk/j",
+	"gFM9QXwuwbAWlay1y4vFWL5MaJwLmHkw1358vNfAreAWCW8GWe9eL3uLVLihw4Bx6lmQEoTDBRQMge4Z",
+	"CCCtuNK4D8p6/cZPyVZR2jMr89gI2EnDFYLd9cdj6kLTLBcb4J6qj30OXvZpzNA7QvM48MYkBh8rjTBK",
+	"Y/clgBdbZzTwkt1ICW6kAg8nVcub93NrtczGltgN3KNTtfuL0Ygz1YUB7LhzsVj1AO7JXDhAS7ziKTCf",
+	"J0dPHz9+9vjowdPpBOGKoBELqnXy7OGzx09Onj2eTgjCiMIO8PabaGtVDH0W36augRDmyjfgXlc2iqsd",
+	"FPlz8HBrMEf4Pxqq95HAx3l3TPQZ190i5Jk9wdINXul4Zpu1s6jTdX4F2x+die3dAnS1undz6n523VPs",
+	"ju//Uad/vwxY0/nRg8dPnxw9Oz6BIBe4odu7eBTbvJOjZ0+OH50ctHPxlXfRHYcsO3lcBif+MJy14S9Z",
+	"U5hldzOnOXwbADkzD/s4nJ0HTia7Jcx6ysWcu4hvvH1I8hvFFN/LTHzuSwQ8OA6B1wIM4GDTwBrU1sZN",
+	"Ub54tYOVorHa6A2BLix/sqOMsxxRn6WpUN3EGcJK/9GXpZ1wEF0rUUOD9isQeC1sQiau7v/xV3vxfrv/",
+	"B7vltT0BgNqwW3vuboDNMOY4X5WQ0QeYN+S3YAuZbW8DeOCw44eI5W2u9Cd4sCN+bPLSuniO90ka7j3b",
+	"6fC+nUFtjwh4+Z41JeI0gnPgp8IsyqkVge3qrblilCdp7QxGCDYv32ZRCchm7moBDC0uIdK8h2fvpoRV",
+	"u/+gyeElfwGLdFsDRXD0bhiu0XYE+vY+ErvqfLNLIX11dENTWReEx9WSIeJR7E/J5ovWM0id52mR/Dlu",
+	"Qbu71blRBjbpdgQoCS7Lqm3tO5h8XRByn9yO6+Prhs3GC5XYtq913EeRDjlgZ3f7ygmAtWm/RQhx9vHh",
+	"WOd/40We8Xgw/n971REsURrzemMBJw9GEEDB3RZy0XTa1GLu67gPEbhfP1890yJ4xGsqvAoKekFB5HNo",
+	"atDQEsE3Viq2Mn/77dYFLVbz67woVMyYRDkVKA6Zp+ASp53KWx7UCCAOrME+J4Vgqn+tblR5pScp8SLM",
+	"5Lo9SJkz8tE0OySyQ3OdxQ4wymjf3dEYPtJnjoQH8N3BP+A2ynpPWJLVsur65NBfCFFHLMlyRRaNBFEp",
+	"/BfoAfQQVSxBaS7BTHiLlgcBKUZQtnFM1tJm+kZ9mBo0WwAtjHTg+TV4iU0FX4SN+q/fUPOtBbyLWM6A",
+	"w948ntM3YoMfO3mJvzHTugjw0GxBGM4+1lLLRbO0xxLqllc8vTSP5coFj91F5amdrGHEBIM65VPzYdMo",
+	"zcSXhhcoMxiuQQ6Diut1T6LdEE/7RN5qPsjbZuyDkbKucyXIxG0fB1qvea4EGb1FrSPsb/xaHMYld6Ca",
+	"FK5RV4bpWI/3skNMZyUsALL7imX+FWkC7Qxwtnm5ZRtz1GEet2CjXf65R4Run7gfsNZpP4BSj7nho4NE",
+	"r0W7PsBTWxZgpGfv/2HvXZvbuJE20L+C0qlT3s2hKdqWs7veT/IlWb+vb7GUzVu169KAHJDEagZggKFo",
+	"bir//RS6G5chZ8ihJOoWf0kscji4NRqNvjxPyqnQ4n7YjLxRrhXl41FeRUs5+CWUhvBNBn3rCgPWbIi/",
+	"wlePPQS6s8LpKtkdL4dGR22s6zbkvpobWS3BEPLhw1IqZxg3hZkSZsBHFgUfYOspCtYLcPPcToeam7wW",
+	"V4J1gf3HLQTqqEPTqgKESLgZjXjzyXms2PGnt+xcLB9Z9vY1VpgASVVo1X2/S3tIHdJgUMEXrNLnTsF1",
+	"HJLgBiKRtTZ+B0LssV5v5LXkE6VtJUd4GrttwSkXwSuPN+9/euzEmldyWMDwrE8M1eOxMC8ostOLVbXc",
+	"jKY9Ji4whbgUlQGwEWkrbZYIJamN6LM3kN7mvRMjfYFMdiulBVSJIC6EobRS5EdBM+QUWcis+wEkVHsP",
+	"IxtVReaEBBMejj+97f9b/Vud0hIB2Ie5EDnKdaXZ5zcnp/DVxTPwQSHmp/ULbtmfsCLizfuf2IgXBVZN",
+	"kKjYPzetP6rBIK22fRkxexbp3ZVmIyNyoSrJC5uSAj+ygARmdMGsHp2LCob0HXvjbPqweMSGi4R/BWU4",
+	"S9y70iCSb+YUJu7Wx+6hrM+OYVTCJHm6vMI3TERl2dHgWR8aM0YbCuQBYafOlyz77d8HI52Lfx+8YP1+",
+	"v8f+7S0K+uT3zK8VJhDbyt2Ie6v40xSohYaOg2hATzw0mNWlqEAdUrcCDr4/AzkikzBt2IwbXopKGFZo",
+	"fY5wHDNRFMKf2x6v2VMIGxE8j4uIy40HKvhJLaFSuo7DXUqiDiJPZfYLep8yNgVc4D47Vh5mCoaR/fjm",
+	"NKOc0mpulMg90wV4NoZ8dI6w0wHRG0dT61vgekO9r5jIJcTbQ0Z7KXGZuGc1SrL1V1CRs16YSZh38H3C",
+	"dfHc9tjQyBwrMiBS4u75cMSjxuDg3CHiTRAJrsA90PPGF04Dy9yHGaUiRfQYlomKT7I+OxGAK1x3HkBk",
+	"cIoQhYYg4BByhRIM3OzIMVMahFAUVlBCnPtNDgoCXuxe+UErge99wb7DVwOOHNB41N8nqwj1DRjjJLtT",
+	"MToPEksdc6viZh34sfxZWa+NQmEGHy2lC1myy7xwZniMQ536jE+EhxMCSECnoLKQDY8YjTb8pMcgWO8f",
+	"C/iE0OppcP3ZuBL/95hqqh5/4sbpmIxcXEmII5d5WmmJa22Eh7OJqfoG6OegsXe8ilwoCEzB85ykt89e",
+	"ecAKZ4SiHHvJ9ofN0p8sbkuiLPKKdmWMDPdiqq87MhgforYif2AlAjAqvOKtggsAyisKHez1XjDK3aSB",
+	"7ssZZ99VGED/DsdMx5f7AhMDvuv/W0HUbCSUTbkSj2d8NBWPn/YHCVPdwTt/HCEGvjviCFC1P8An9Uwo",
+	"PpMHLw6e9Qf9Z3DLr6ZgBh3yEXgmJ02YjZ9BfdiUcvwR7cRAW4P7sgWIXaaBLTwoARJ1odjxq3fALGDx",
+	"JHS3e8uXlmoC8a3RkTRFQlABuRjOIAlH0dv84MXBj6JCH/DnQH2GEgljfDoYJKi9YPzFY/XwPxbNsHj1",
+	"2WRrp82A2dNCEdx38340eNL2vtDBw58Vn1dTbeR/RY4/erb9Rz9oM5R5LhA+xc7LkpslTgSmJCVK0xlr",
+	"fAJOC3KUf8HbTM5HVYjJrpzWBy8OLqRYULlhU4IF3DpsIgOQJKvEgpEE+vrO4B9EXEwnBp5CNhbzJuJw",
+	"Us9YDczC0Egu1DKF5+mhkxhfQrzDAT6QvSUOKmd/wcW9jtExmhvjTsTQYaX9v0HL5TnyY9ilqvhXBnyX",
+	"6GicYaTYKUmobPzwwh2mlihQ68L5ab4mnGBzvNT5ch9ySVGn3+v3pRUE5H1uDB9p3LQ/YA0xUkhbZbBd",
+	"6n8xGu/yN7Kx3C/+tv0X6MPJVzbiZyz3W1GdnbZlfReCbQ8vd6r6kBfFWZIIRmp7TRu+0mWpFb13j6te",
+	"a6dlvd3J73UB1ZoSIdCtqkgwlpwpn9qXEDQpChZTta5Hda5phLUFun6VsL42N6cN1tMONggHoDL+QXTB",
+	"laRuo2bIzfLMzDHIqpvYuV65uwUe2Cs0V1hb6uvFMCIDHuvGnNJ4oyaMV7w7rz7m8btHQlXFMsn5rHSf",
+	"fdB4v5bhJrV+br42y89zdVNHJ7ZG5Zm3c3hiF5p2CoTTFoCaCYiZSt7trXK0/RcfdPWDnqvVvXIy1Qt3",
+	"t6XRFtp6Y7ZlV/B5DvBaSlwQFcRW7YxipvFpy8ciAonCTjK6KIZ8dN6+lcj2xWpZQlAWBATvDchVc7jR",
+	"sCU0ZEKaNAF7qEIXjNX13VRpFsq+EJt+fdt81kXxko/Ob9Tm/Oyn7JvVedPb54pHk7vhIywPiu/VTdR5",
+	"CKoUAon2VvQ6fJ7kbfUOgpsKM0mbRhIfcY2cheTH37/cKTOGSCS+SdcyrPSaQwId6CAmOwlYr/W6c8+E",
+	"aZMUPcxjvckv1UEMOl6zUs1jW72ZEMLySw0REYwmNNrkPkccHPIi9zTMwYRfMdkTLLOGX6z4Tr3r1Pu8",
+	"+t51HyICSoCjOBcXciSgz+iy4lUoSqjvgXfSbtwEK7IG8UjvWItTolXFJeBWTZQ2EOEkznHpfvbrXJhl",
+	"LBj59SDNF0khmZ4/f9YET7R1L2K84aDDk4g6dUPbFdOk17fsRyUwVuIzeFPOAD+rd3U/17bnOwwcre9P",
+	"3FH7cSC/kQjuURQUHIrGGfOoV+w0ZI/rMdX+YpwbiXD95ZElJh4ADS5iCSwGeDEUmlxebaObebnmYWZj",
+	"eSEi1ktE6uLWR4z7aUCRrwUDM7+ffV/AZb1aH9GjbMWxIPxDIMeyVaNDubbX92HbrxUx3GUHksV71AN2",
+	"Ib3CODIA3ERn0m67daPRTpfU9tPzNJ5jAMhq4yZ4OvB3XAwLjt22p9gfbqWCm0nLqRVvcP/0XbiR+2Jo",
+	"rUWu/IiSXBUhDYSSbI8hU79H4LhdnR166sEQrjH2tyoeh7/Rv37fGjTmXpd7h0io5vA0nhtiuLQ62wyZ",
+	"mMCYTESwV2a8mkZz5SK8sq7FakaMR+F80lB/8+Um5XKLWD7cW4I7Dr3E7Eugnepr13Q/g32xmGpW6AmT",
+	"JLgfZ0K9fc0ISjf46rynDiHow8eQdJe3aDxsfp/S5HNbW7UbnBSpuZqYqjekyCglF0uHYzLuv744859S",
+	"Vv/1BUjzGuzUJOMxSQBwi70iIlAI0nwEJvZpo5f3By4Lev3R4G8+mQVuY5Cyhaedr4DVhcDcAERXJdjh",
+	"iGdaac10AendQo21GXmQkrqE4EkPK7gn0+6DWAQB6WbWHTWbAzATC249W+pDsrwuI52vQrJfFE+PaQwi",
+	"11UwU9sMlMVhLJWve1abF+WRxdRuCxxvnEAo2Yo8+0xC6GYGDRHErv8GrLs4iiDm9HBDyA465oV389Gd",
+	"VJPE6Wo5u9NS99bDe9Xf8GVnOa47bx+KO/Yyokye25ooX4v4HuIzvzW7BE69hPnicZJdIqUmWgAScdDB",
+	"Uk1I1tfkO9XXMrmuQJ+86t6on+E4WZfyE4Fn+Gfc03dBzK//lHCD2+Xqf7RhNRc8CfP/gQMjlzpUMAc8",
+	"6F4MNl9xV87k2blYtpvAJ1BwZJNyLyjFazNoZ/J/3dv2adFSEy3mrBtMas2+fX2PbNlQ/XPDhuy5WO7f",
+	"joV126Mhi++/6awDaBU3yQaR/GYbN9nGJO5XNoxJhx3+JvPft6cbBEHceFq/fe3Pauply0Et8/1Yol5o",
+	"7r4henXDkmb4ymt/OYuyyVq8rC0IotXFGNyneH2zAP9YFuBVtg+mTHYo+hKqMlKkyFQQriWchpUwCMZq",
+	"9cRftixcfVRCMbJSU0o4Ye5mR9FZpHVYqHrDMS8SRVnkbCmqFlsUxrZzEpD71RkfVd2yD8LjCADR8fmK",
+	"GzfhnZ/HusfuzwNAZuenEYu48+MI19x9bsaV2CWRo3tuyF6jMK7vb1D0tiV8kITei/SOz568HRbH7dFU",
+	"bcCO6aQzDsXXmTbbVYfTEQ2qowos6Q0cBvWt/AYa+raZ79Jm3m3nfX2s8vXd1wnPJmzDZQNuT+Nli4St",
+	"B9HDmTCskD55iIAV8DdDKli1zlxSI8rcUlS8qhg0ci+2NG6Q+qZ2gwC8v3duSDtv8SEfnc9nm4oeAJ2B",
+	"cYZPNjLdv2ClqHjOK95zC2EBfKQKtUVr1bp2K02nz9fCx12jCzFkU60T6AgMv0p1Tnmb6K6yZHoEWDGo",
+	"uHArPTpXelGIfFLP0/T5We5tU46pmEMhlOuVvBCGDA+QK5oDnzNJGD3ghcKgMJNAAT03oliGSmT61Rju",
+	"HjGXLAIocMuGYjJXPcbRWw3lxRMAo4FUUj63CaZJZPxCWAbwgPXZZ6wg8RoXiRHrwDW+yiRrc928RHHY",
+	"cqU5BgibKBOYtuaZsoF43S1ZI7Q1psymCB4NuBEEpIBQrTkv+QRS8iBFt3FA7PFjSMGln6IMYLUZwtRY",
+	"DzHRltg6w7YP6nBoyN/iMwxWASadMq3PzD/0ghXatarZgktKGVaM55r4UCLwVUDdGopq4QSO8DRlxJlo",
+	"6at7c3NHvx8kVLPPvgeu4etLb9GjSlSPCdq+puIDGNhQKg5dXb2vNqpwlJ+H4ibrHTzHFq7FLv0BsReb",
+	"pu6YuefBp0I7kHhoZtpagNOiLO9Sl0JVPTa3c+DaHQpQJauEq6sVHHqhCs1zT8E39ErBHy2vIgX3lsPF",
+	"0yVv8tK95Fvjxr/4tPWh20seY1q37Q+CP213pmya95dcnbrfN+zu08BPDyRDPnLXY28/MZ7nRlhI8zeQ",
+	"HtzSN8RM3pKPtgEOvrNb0U2VO/cKOb77XsUkQDLGg0V1TGkNdZ2xUqjdteEEMqFWQxymQE677lh4ydXu",
+	"xUV3qqABRrDlVutmJQ2kARKrMzZAVm8z03WI83/VQoRGy/Y4z9GsVUmGNYqJu1CE5BfwaK1MCftZFfJc",
+	"sAwDPWdDrpTIAUwrgfsD/NgRoEHVYIxRNXvwzYS0qdki22NK2EuubjqM9pKrLcn9bkXkg8aGeMnVVcFG",
+	"otqDgxZvRJ3cu/72RAAQaKQnNzTC9QNLW9rqjIRWG5sFjy09WfGqJcH/JXVon4JETbRJUcAXvMV01/W4",
+	"v59d0LthkoJhFeb6cjF/VBmg1uDdLcCBhN+H995QfxjvK+kNk9KvjCi1MzeNPo8voPurtGmGASJkA3Lb",
+	"3IpWtQb926Nmw/d3Um5PrlkmN4vkQ00QWIv603g3iLeH8SAZONh2ncD9clgJgs9v3gOeK6BJciPAJFyA",
+	"iJCecH8TbxA6W1LmAQTeAMF37QdoG9g77iBHmPpwPcCAWISdCxuyKPQC9VH22L0pA++RB9MNuzGXtpqb",
+	"YfLbR9Z71NY31anwOndPWwpffnoLMDmx5c/kTm/B+oBv/XRX4m5X1V96d52KhpNkh72WQuY07bQGeBy/",
+	"737bmouOF/rk/EFqA+QZcTsi4zOZOXs7Q37erMYlg1toBdCRPMQ8Z4Wo3LXJ7WguVS8x0Z0hwjKq3Q3Q",
+	"taESkTJrkAyYeuY5Ddxp5Y+soJWbU9zDBtvxPuhX4qwNbqLtBh/Pi4eZpL6WILRdjLehhLTbvWG/xPs/",
+	"uPmtd+57oH9wFnN73iQIP4pqb1IwuFEzpH/PQER2VHc7whJ89td/xMRbb6pZk/ny/YSfqM9+WtVfBqhM",
+	"kBagz36BqMwacDg6C8h+TwwGqWwleIMo/jzL+fXqpH1ZDdjT27Ebutji31LUmmErL2lhdLTmR8JUcgyp",
+	"Xd0cF8kPUIcDUvjpu5PIi+HB7MG4hz3X6Flzt/FXafN7FMMTt+1NrbUWkUwnxNMR3767wvW+1rWucaC0",
+	"+Dr9/aERheZ5+wXuOHil8EnyNqXLT6Hg47jyqJ7hcyS0IOI5RK2Q7mYWf9+AnwgtbZaJFiuttmwE7ehe",
+	"dtPW2hW2vJ/lS61z3RMJUfiC+O2at/Sc9vPM6HyOTqbwq3rqaB8ZaPCqDollVOEKmRCIQwv3cl8gPq+m",
+	"QlWu/8BRskok4tVDjUdnwiux4EtnA/J4AivtL9vwEFELKs2QIRE70mdvvlbCKF6kTbvf4L5BUQRTktgk",
+	"DFe5LkPk0PbZB81kJUqwPgUwIRQhPhucAVzZBRYQroN+hwnfhv81Fezt6wAYAklZ7kaEFPL1pFuCMwPu",
+	"xK+zAkjYyRXdFNO053JWy0doJ2Qr+de3+OWTwWCdtMxWSxCqsTblfm3kOG8b/Qk9tiC6Y0CnqlJoN6yY",
+	"4vn9SB6DAYfRNA0DnL9xVyYK4BS5S2wHTb8GU79aZMjNaCpsA3Q0MIWNx5D75D+LdzUenF/s5dJThyZU",
+	"MRAyCq7+4IZrKt5wPXgVwi+7Gc6/donrgj+iy4Mh4XM1OFsswxTUcMOAcyyizDVvx6SieEeovqZurK3T",
+	"eodi+kNbl+TsjJ5o7dRRhx4de9qcSsNiu6WWCvI8kaydaZMLA5ljGfb3TOZZW6/cKw665oWgxHx0779/",
+	"uIZe3LdkAoRY9INEGYeN3xB49ZOzO6gQvesQE8ltu02bBtyAqApdllO9YCVXcbNLSEjx4QuOzEc+jxQZ",
+	"ENlYAiYhy+V4LIDKRgEiVs9HIhKA/ZAzejT4WwzYhfxVBFqq5rygd6yry+NR9VFFbbkXzgp4u+cMvlkv",
+	"Qdr2a61a/QV6Xo303QX2vLyT4NpnMV4yGifSC7HrRoMQ17VQbf8eA8YnV4yHyHS6d9o2dLNbYie2AFGQ",
+	"n+PFvw7CqeIa/PXgS00P/Ba+7QKVt3q0wrHF1YoRFLn9eHv8z10E4OndPYG+xzdxAL0WFZdFqwMEnrlP",
+	"jmnPyX2th0kiRIcQC+vkHaPSqtXgmQx1DEu0jYhnG2NonjMTfrVBqsClfRXR2m4EVXq2XwnEMbSIHlSk",
+	"1WYtmZaHaAyBh8+L76O1oOs2ZTrSvHBG98ElktWa5HzBq9G0i0twxGfVPCCsU+dnfHQOZTgettUz0/di",
+	"vgeusLfBMED8bNAC8Uy8rKh/gxfGs7EMRaK6oTYouqlSlFzIE3k6GPj+9dlxxUptK/bsabD4iKR3gXTy",
+	"AalgbS8C3/zd1vGfcJhte4xmwS8hQGeOuVmtCr0XPtNfsCx+TQT3tG8akjJiit7jzflQUTb1TIDdcfrq",
+	"U5rhB/7NQltgPvd5TglXlwXTxNbZwxs8hesZSZ8FH035UBay2hccUNrEbWQnJe3LDeywlJukYnjqXvgM",
+	"IdkodRl6JayYgZFw8nS3BQu6xwTbRVyb7fFBrQQzegFlwOFnyH0PcYRXeq4gd8hW3FSRKCA867YwZCTh",
+	"E0SPzytaq8YIYuzeXsk2QyttZnN4Ik12Ppcq72FmU5iGWwwmbirfvUQaR108Dn9zo/2dEtS6eWPoEhmL",
+	"yZJseNczqmO2jI+MtgiN5gRj1+TpoWDul8SD2GefxUxwQLCMN1k7H42EyG2b98UPdP3gb8ARclNx6eK3",
+	"0NT/SjQZN0FbhgXAOfFL/MiGhLpsIYZn7rOsBfTorgBfhnHv4oU62ihZUHOOlS7fUkvA/+r2T4/ZSs+Y",
+	"NuShjPtFm2vMLWlTDbng+RnlkXa6VkdIAnEB9ro27qBJKcoxv9wubSVKlsscI7ZQIk/3j6BZVmxddoye",
+	"95Iv8XKBJBr+/YplEBrIfGmFv9Zso9d4LXj+jgZ5+cwwUCRdAh0ruWT3DP8nnawt4ZE0C/kBuwXSYXbY",
+	"k1fyBXTZqIcx3bz5PPdp57Us8ZkwJVfAQ9xUr3TkNpVydiOdZm9fE7q0bcv/vt1ttaeTLw7qBNzctxCD",
+	"iV0AM73Nzq2tLiRafePdXM+h33HzbjpQ24MgGP3gReHjH522sRGVWbbv4vf6YnUPUwmXgMyQtQsbumfZ",
+	"cR3rB7JZ/oPOOXBmsKEY6VJ4ZuakgR31AmZ7J6WO0AECDWJG6zIwROJvy6ZEw8osvymSu6NInCmFzu9v",
+	"sd1dcWhOdLkymyMgcEcILZpWXyORxpuI83aVldosb0d9Ef5Yl8q2GnRDiBelRWyxnDPUn0HNXagYzSEO",
+	"UAhukfhKj1mGCInEIxkTl1CZ4bAgDWQ1MXSk1VgajHBA16VWvTq6mLTs+eAZOoEAGyu6tUD9Ib8mOj4w",
+	"wjFF8DMomcPc63VgNu8AofCFAa9Ge+nca5rhXbUdrcwZzk8Xbed/4Wd777cHaA5H2Zj08CakM8NJ4SdW",
+	"VnZdkO6FUzgYGnXQvjRdFFKzrwGvZ7WNOmhFRJabC3+j/pRekbezWNyqXN6BoDiN/71fw5YTM/GCcFPI",
+	"1WjdPeA57iytOyRs0DsPvVumk0MJCo5jbaAllBV6V9ZLoVj8i/vss+A5ghmKMtH+ASS83CjeflN8E/M/",
+	"mpg3SVOL6F+HOwe5688CJX+bNRXzOVZQsWp5/4WeTNxJqdw2CZnv7SaGa/tnZEfaVcxDt+OtqpkyDiIb",
+	"2tQLDJpyy7dGNq4J5q+Fx+6B+SUDQAAuVQMJ1jbO6xZr43V8H9oMHsKIooCECZD4+zFMbFnm5uPMywSZ",
+	"7vAZyoYz3yE7gjLuyFIuuQI026kwgqq94ls9jqevH2zW6V7O7T4EHYo+AoXeeq0HFJ4kFwfCdvdzp5ic",
+	"KE2Aihv2RXuEb33ria9VnH7YgD6BvYetAYwet60FMb/uXglzn4o7UonYEsHYRAF8L463uFv3hQuZhvfh",
+	"+g3O1gYi4IZofZ5f6ym0N0+d7+MnUm/XwwjM8/yBQpod5/nVzp5G0JFXzcZOgDWaGXEh9dxGZBpb8aQi",
+	"r5GYqmFx/yiCGKbpG6rHWu1vYJMKkwSgHpcW6VVrfxeWmDUG99CnKbdT8DJaxpHDAPZGJkv38rO0wYxS",
+	"LGwbj8ye7aRTz7KA0PdtpgcB4zeC9R+M7MVB70CoeQmVRfAX7KAvqzaJWwn33OMLjsAB7gdxhD9AK69O",
+	"/nnQW/v0f04+fjj4cutQ/26u7hPJSgdTw9+YebHgwIS7Kbd1ripZBpW2tn1Qwru5kMxcKUwgBOwpdw+l",
+	"n9f8o9uuD2+pyRuxTH1jLdLh+z/0nHG3UxOwbnHKMEm7nfetpuVQ50ugbWGvTv7JtEHyHtAkbvGoQOQJ",
+	"+1G+7LPjob4Q7Psj9l6+7EXYUqggxliNUMzJlQ2sL48ss/K/AlhEZu5SVopSG0qBwb0bgjhCjTS4FREk",
+	"sUKrApM5ATAYugXVxJDlj8vRo4TiUCCAc4Q2MldLZK+ZIrmSMMbnh+JjeEk0cxWqrIZ8dD4x7pTrs0+6",
+	"KFg2ETVdf4a/zKhqR1aWyqfhtgx8K8KwzB0eUk0QXtJWcC3M+uwY5wxa1Cp0A7gI3dStbxOU1T2fH0hp",
+	"oVmuPSku2NEY0ygQjyPeM5qOFk+F33K4wMwnx4v/m8BaCPC+41Hzhtpy0/GGXpR+doIvTT/67BtoIdJw",
+	"y8V4MdFGVtPSZ1vE3Eq46CutRKh/B2mkbIuRLualYpk3Hc7c67Ie5YjUv8uInBKKFnJnXKCd0WfZrOBS",
+	"ZczyZeLhAYx/wu3z/h/M/6Rb4JIVWp8zoACgV7WsURhfbZH8kkDrB72DMn/uvp9y/O8T/N/Tp0f0j+ff",
+	"4z+e/ZU+ef7k6UHvYDgyy1nVcQVRqD9Ri/jX+9fPw79P/nGc/vtJ+gf2JP4J/Ql/Yq/Cn9g3/PMl9fD3",
+	"JvmPVSWWF8jRNZtXnppLm6Qmzy9DLwCaRznJNbjMLF/2WZZLy4eFyMgLZcPrWyFAeFGdzbSVhHjTsEhG",
+	"jOVX99V8jP+gRjpO/Akvqk/+He6PE/8e98dr/65W/BWA7fHiT/R2oP38jgnwNyDiGenqVtCT3CzPzFzt",
+	"RnTV+QJ4Rbtx283v6d5Mk012q5tcgJN7OExVR09uhKkqncFKa5+07jrwdB9r+YMsBJxPdmNv3CEC56Gt",
+	"GzNOB3lrZjU/CcWkmwuy25WZbMsGMvuVaJmKthMmOI64GokC3UUJAHawgKbRAZLA0yuwztBtD7/o1VJ5",
+	"6GQVCDqzztsAba5tm87s5ziEfXHrD25cMfjx3I8AGq6es8ilX7erB89O6zwKc0Bm9LJqRCnKoTBQVewt",
+	"dxAyM1fsyfespGM+VNY14U98k7f7KW8etntm9AR58caXFb41vWnnM2HAZfnit2bP+jELz7DhkqA1eVHU",
+	"4EAJ5IFco/xcWNJ9nj3R/fyRZUp8rQjvc7PD/ST06x543GNnr+JyHxd88s3dvo40V2GOiOB0wQnSCBPW",
+	"0fW+Y9EjFihu9SB6rPpejd4m8cYbwa1WwNH8H8zjJw4Oo2ezGkuzEoukmHEVBEVW1oOgUO2kVOSNYn/K",
+	"8KO+lf8V2Z99WbSt0XLAI+HGBx9R2g36tQwGzCodyv/JkwJovc3uzzcXzbCfDTcvvFhZ6oC023N+Is7K",
+	"dSBv0qSF5m8U9tNXu46xbaeU2tqlgvNuCgjmv624PG05MHS7m4NsHzU+V2s/3DRzXonH7scH9z7Hg+S2",
+	"jQr/4i7Ddq571WkniYvNSJztqbfiK/rOWovJfgCeLcs4my5n7spTyREvQqUYlGU7BRXyVAEBwnOBuR1n",
+	"9HwyxXO/V7Mbegg9zoxYGFlJNekxo+f4DzvlgGw0H4bO2B4UwviAjUdjq0HshNIQfx3FdhmvKlHO8MoH",
+	"CCZ5n53MxEiOl4zHvvfSnmvDhrqaNoZFyfu3D8viJ/fGW6j5glEpHptugJysxMzel9ijW6IAucODwC6g",
+	"sGoovPxAzcKmNN52ni/aRw2AOwgF3ykGGdE6VxEH3XkF2EDwNpBnzBHss2P6DI5pfzsEtPwLYbhPCZYB",
+	"zqf5CP8Re7mrjb33JHPqV4sQ4tz2MFrlgRrvW3p5k3pjwyUNpkBD4xoqK6bSVhprhbfCPlkBzBAzKmID",
+	"gUOUcKqlKLk5R7GE79HZ0GO5wQxSXghD6PN4iYGyY8990wv5vvhekFmigZSlQK530M8FL511TCXLBXfT",
+	"BTGjnC9hknz49pF7WI/OG/0d/6CRbzFQP0CGMhnLOFrqlUfGl3jh9d91ZHIYy8ncCLszmcPRVi6HNWMP",
+	"4GBCEAMo81cHkLlZzAJGYzAJoSK8NePG6PJS5uBK2V6sOW/unEL91NSFSl9DB9Bsr/UBgvo4GT3ms1Iz",
+	"N2AIcfKhFapa66jbJFM9N229dZO8emeQ5bw8ePH0ydFfjv767Pujv/QOSqnww1isIFUlJh4Nf6WWH1+R",
+	"HBMUVHXbFHdsW3dmWqJR2BCeejYY9JLuDeDPLR3rRMGwz3PBb+lWQGycjW+Ok+g1JK3FpkEb+iPFT+bW",
+	"G4Ln+OnILaYVqr6cvf/p9DQwBNUzqhIymJlQ6OLRtq1Q413owR6FKzbSIl5xJHeEUqw+v5dhE3OHZ7qs",
+	"DVMPT+xz2qGBtil3XybUNUoDq4Mbzl2jo0+6yo1gU1Gk9woc5WUy3T6OmZXlvKi4EnpufYwRzTB3ILnB",
+	"90JlEdhxBILoNpkcTQEywdPAwdUW61xj6ZFlE1EBHEvImB85Ay9zgxJ5FtLcprrIhXGHJ3xFrJ2UN7Lg",
+	"EoDY3DdwiOYX0mqzfMFkBRn4goi/fJhUU9oKV6zi53CBd2eu9pEEf5nRw/8gcThdZ+aqB1GGMO89TEcC",
+	"8HZ8tpdW9OKosrdj5AgNXKOF4Da+pM8+CyUWrrOl4IrowyBxBi5h1VRirndGhgO9B1D45Nj9TlpWaFv1",
+	"nbk1EgsopqoKwC5cZs7MsLHwKsNPU2fvf+aA5gkCvgRCnsoyvVBo5AIaRmgbMxfH3DDx1S02FvkTBcRI",
+	"sKGoFoKgWWHtH+FbgOvP01VBZqHPkxwMWHgAQY4hzoQr7icLN0ROXu6jwRHOgc8RinPcAGPMz4XbBnvy",
+	"mnwQC3h7J6fJk2tVX61wsrwo3CzrIrdRzG4+leXaBrqFkMRvfKf7nPhaXQpI0hXulgSHPFeEaOP2r1pN",
+	"DHEiwji8ZyfdGY6yDsTqp5oNjeDnYUEwhgTRVV5GihC3rWfumJmTjnj7Gn2diDIAzWWN9Jduo5Cg7+ZX",
+	"ce+MyI/r85vJPPO3GH/tbaQIy2+iXBrmbsGt1w35H0CynXZnf4Kz78z9O/tzOPBAW+KJ5k9Jy+YqRnNX",
+	"mUJBn15C2FtK4EI3IXcRjSSbnBcgu+6mzU7m6IJ3p1zAMAr7FIQfdnDYIFa6E0ViYils3JjDC4kouTfK",
+	"+uyjm4GFpD1TB4RrNC9wHvvsGE5azp4PnvUIBCnNqWraaYpU/hX22Z6SA1CklFjw4qa9+B0OJFvJovjj",
+	"HUtgmq3tQ2fybdqF26MAtUNogqG0ttPnjQpzPpEqhT4GIXxkWaXPhWJDUWg1cX/1CHcJzWNLeCqGTFgl",
+	"FuApPRfK9mrgaX12UvFqjpBlyVanxvW88hAJhM/uGViAVf8lt3K0QsWLOY5hE27LcnynJx/n1UH348RN",
+	"CKSTqiswPtcvZ3rC9LyqLaxboE0oLStrq5ad4LVABpK6k/qapnQfuLKs0o1Oa+zfXtXDRKr2nQJUzG8D",
+	"1pdH+kShpML90dwAzRyUAEFJtTsDirE7AiFTRY4F5hlcwxJ6P5ZvtKAJaljQrXERWszme3Ykk8PBQuRC",
+	"QY1Ldky9gwl/wV4KboTJkNhCsJzb6VBzkwdfDEU1cNIo4T0mbtLZ3IsoCIWeWCeoYCPXSospjtK4u97u",
+	"KwD9KorrzZ9eG8QT5goUORX435ir92kHP+yp1u9Bwpz8itHcyGp58OJfX1YVUpv4en3kJbyDQCutRFP0",
+	"GV5xWIpqqjdgqZ2KorBw9jnNC7gmgaBGMz0eO1NBqkkhmJUT9VgrlOuZ0ReSDFxCzqx4M4oCehAnUr2n",
+	"vuxbdHw7LRK0gOo0yAmJ4rNzam7b4npXYL2VNmXVsJTJ4mmZj9pzck6QWccz9QfdhHb1uPAJfJ/+99Ub",
+	"XLSh0QsLth86atwzGUGZXsgJMPVXmmVzU2Qry0z1frk04IWTUGyZBa3Xd13t++/P4gtQrsBPNRRsLBXk",
+	"5UDHnOkjFCulmleCDBe1bGEIgsF+lPlo74ejawRaa5KfXwBnyh8LVZzT/uViOzvplN7B88GNlRmlG3yu",
+	"DPJyFVBhUEKiKwV4+hu3A0alvXoBcfw4E+rta0YQxJvVYGpvX0kNOvE8ROnbQO32NWQsJBPwyDZuL+Am",
+	"IgPenfEo7pTjjtkpUANuSqnoHqwLgFdHgJ+phlpv5aznkkMmMGbzTETl7snP1vfAD9D/+ia4/oPfvR9b",
+	"+nbu31SI96GrAZSny+uBazCHAlJtmyXUTIq6Dk5+OQrUSKZK2V5DKCKMcR9qNMZing9im5jm4d4Lp/Ua",
+	"K+qTweDveDHHSB43wme4QpyulNaKPIuMqU++D0iDOzGmvo94vyvuNvGVlzNYgVnBVXX4/7TlEyH27Ubf",
+	"dEyyPxr87fveFmf1daae52K09wSWX3Cmu6LnJgSv4IKli7DVzVSvDwspDolhU+YwjNRgyniQpX0B8II+",
+	"6IZD7TEEIEzsY6uY4NhnP4C1EGs7pWW5Xihn8xYY4cUAvvuXj7JyIPRXuhKwnfkFl4VTvSssK7ywmtmp",
+	"Xlh3cSOtRcT2NnQIUzkNMAuA2LZd1D7AiPco/dhAi8yj/q3ndKS+z2qqrUiA6vVC3XbKh6IJ2zntBn54",
+	"+Jv73++HkD27yWeMBccE4+8ervFi0PoigltAfSbu4RMvDDGFxiPilPpCEAwi+rGkAVdfC+DVSaVnr13j",
+	"Uk3cOu4cdNHjs7YEwaMN9dArA+s/WEZHPcPFheoWGHtXyUp5INrRsihjW88szSlkp3hxUTkIBJYaBhVC",
+	"GdgJr0mds9WQFpRlKXLJK1Es/07xcXg6I+2Uli/X35BSTAFbVNIYEiKHpf87s0KwbKzNSJzBVEEjDTF4",
+	"kNMbElLoCCUMcFPddBT8BknRYKCXlcxmrXcIi9l+K38nzwXLkrXuseG8wnMPiw7SCgFz4UQa6Xg+aF8Z",
+	"52zcBBdfReKdIOaJEkTBQ4Peh/PJRlch56yBIuIHN5BvcrdnuQtZB5v0xDUIZyH4xQaxPA64kRFDcEhL",
+	"4qH9QhZdavShusOTd7hkIP0oj1wtozxifQzZvPj7ygfteSAAA/tRK9DYubTnTRkSrqmbPK1rMILc28AP",
+	"VDJxer1oBt8AXQA28vg/Bhnx19+NKQV1wfTJ3p4VkhBf2mX1VaF92qn/cUxW1TOBUX0F/wTfPjhonEz5",
+	"iKt39IBcNQkZ9MBnz19e0npdHvVj2EEw47BxwA9XHK33uMe1uLImXBU4Z0FucqMjamXC3O+P15n3k4f1",
+	"QJFDYtHFNMlV3oBj5Ozk+yFqvp7lAd9XrlXSfJnoVpeLABZAejyqq2o5E71QrOeOUG3kBC/BIyMq9IyW",
+	"3J43cyuCY1ac+F5c44F5nQBX2Ms8dLO1Es7X3BKsnTY5Fg+mJVoY0zKCagb694lZvUpGiX7BXS4mqTNG",
+	"XwhjJDn72nwweNYH0HAoWIY6TGz7XCwhd4cXRf1r6htWPtf9NvVVGMuCQASFupBGq1KoCj8YF9yN0RCP",
+	"Iwn4bFYsvZvnR3khmJBgEWfnYonAzdholrKd4l3bJminpKxjT3rrY7TkPoTcgYbN87OyovpI09il3toL",
+	"4rlYtkLhiOVB96T13qZWcB5ai2Th26u0RXag9nRPNGew0ECubkUVsYciXexKfTn+rJXsCaV7B7InYqrw",
+	"wpdkbFu8MYXMjigTQ6PPIYodQNpamBhGjZ1ZQbndV5YGSRqIXZsGbBRguHl9qw9ewp7NAaWHpgmzHxL1",
+	"+TFoxUugWaagEkYvIpDJuVgSLE8uIj8naVLcMIDOgtrNh01ThYQd7Xaou4MijuMGJLLDeRwDHOlc3HYk",
+	"I5ykUWl50FuEI/VQC92kIyEG49Vo2pC/JsjpPHd72Lq5CBgcqIPQghsHzBBweCAAERWZ4I/OhZixMUBU",
+	"Eatrw8G6+QjspQwMvl6HZb9woxACWPBcGMssX1KcjZPEBvpYkNcGoF94WV0E95C149+Pzd106s5K8/m2",
+	"PQBb1p1HVDfwTRuHszpO0SU2XeIzok3TCfTH6eeZMN5KiBqpSZt+godOKl7tV6HW2mlLTyLNcEfAGHx3",
+	"UpSLy1xH6D3e34L8pRvgeWtOZh/cpVsfaRuM81aUF2SRE8xiFWCznxpWjq47VEgPHhoZYn49n6RAIePw",
+	"/X+0VDYQjdCPx1wWNs3ypauOMdoQRyzG9wkcxIdoksgjavr4ztAETtijYNSmCh5zzvQ4aVdp7C9y2yf3",
+	"A3YczWKcijTpLah6AjKA30s1aQQyRvF9h0u3w31o5aZSB9reSoPcWMl7/cdNbXA3fNakbR+DjLYfN57X",
+	"CG+tmLUbCb0e2qlzEwmhyWYWOezmihWCWywFIyW8UoDHc6YNmyu3XeJdNC1UvMoJF7zSifOwzeSsAotN",
+	"ekFHyAwfvXEqKJom7DRVL3pno/PDmlkJvF7tdqg2xGOdJoylxBIjrUYCMi4sZUA1m5x0frY6M7uooJjV",
+	"Kcpfv54Njcwn4qz8tarug37yY9/FJm7x6n8zXLcbrrpcdccGv1onC6h9a1fCbghvxiRqqKGEioxGqyD4",
+	"GupX3dTAAc/DRF4IJomZD3g4am/7dY4YmVgDUvJcPJ7PKPOA6P7EkE21Pmeuw2hio8EQesAhLsYyN7Ks",
+	"piXwqIrmD2lLJZB8hg2F57Nfsa88zT4x0sCQe4BkNLeUL4MkhzAB4DnpUyoV0e0PuRVnwq1V5qG2Wiu7",
+	"T4W/CVyLZgGm/9nE/lo8VMVy3QaQW4DPcGa0uj8Jcb9+OfqDKys3bUEzgWrwin3CpbJV4hrfTW811JwQ",
+	"oni75jqdihoWukdRQ1cSO4541U5v/KRP2BNnHzxNTNoExTUFWgHo0rVN+wk7RKUH+wPh8g3c9MbwuO9b",
+	"aiqIHJEefpCFEzQVEfL80vjmARYfT2YjKshwa/UrvYHQPBzHU24j14j/Ychq67PPAq7PcD6GuzWdZrJq",
+	"xMb47JtfO3SakYNnctS11ogIPa5abHQTJURwj8lru6xV2B+M2m+EBFmVqqQ8aI91QaCsO5KLFxFZ3JcF",
+	"oWnn7pmeEMYDmTdcIF9BHR8V9bkJcNduZ81uYSb/DH3coxC6BlxD7dFXYPe4OwithmbESwXO0GWZx93b",
+	"qISbeM7IoRH9heizDGltKxUTK4VchI5G+DoAD4pvnxNuYuI2AGrAUCnmQ6RIw7buDTCCV8INdk8Hvnv1",
+	"yUyMbhp2E4a0QfhSzXdtDW5xjyU1LVIB5k/A8wFnZOlugfGs0+VMFqJ/P2wKFCRIGCjETvso6MwtN/m1",
+	"a7Cbu2ZTFq4/+5Vp18RNm7C+3S43u2/yvVnpf54rxpNuafgT3A5MqlkNEy6R4a5gfw0XPpJxI3nRLuSf",
+	"idh1riy/EDkeJFR5FCo+nIkQSeMSyHxAmxYqt5GJuHaMjHTpz5wMiNQyHKtFj05JZf6usR8+f3zPRgWf",
+	"24QfPoCFehLB2tFVaQQKAN8XlnhEUIG/Mhg5MtJ6HAGEEsygdj3rBZsIzzB34RY896NHRAXfbSNG2uQp",
+	"FxJYSxzACqXO8d9lqBBPhoPTFHFP4Y10FxHcjKYAgDqtzYzSjOd5Wp0YD2bIkXOn81wVwL4KWShG8JKN",
+	"nC1mVzvQoK/Mct/qCsTuNvSVa3izwqKJdquyCPEMJwbocIUFyLX6dmRf85F9apZ0Xrs9VgDsv+HjsRwx",
+	"YA5Y32SbdeJmnMzNanE7LPdnrBNO5QPQ6SmhgajR4B4EhXDIz3OMT0L0jjdcoRLAcWw4Z386Gvztz00F",
+	"AO5r2qadfdpoal6j17pLPAo3D7d+SA+28hOGdxmbcwPJelTtHuE0wdKBfJQagy8qr2Z31J2SlcFNX63u",
+	"hZvoUrLTmGjVXT+di9lumsnnBrRopk/z2xe123YcDL45Du6340AbgB/ioyv6ECgpYMhH52NZFJssilil",
+	"759GfMUI2ZRhJlOWAKsBkbG2EiuhfLmWrDxUmrt9lyLvs6gPZNXBUln3zAGoz0s/jnthcxDg+9q0crVk",
+	"pTb35mTAuWc8jAC221ibicBUtkACA1D01296WHY0OPLu3mRqlWi0NO6elFyfegxja9GNfon69yw4RRZl",
+	"2CMQm7qMMbIR/xk2Y1jvRxacLecZpRhZ71xpdKdw8qX4chr/G9Bc53I2c2oO8quMXjiZJc2m1UgQ/wsf",
+	"GW2ts28Mt1N/ZhXus1CSm6rKmrjPjM7nI5GjjVS7n7ouuKPO9Xui3EKCLh5NtbaCZQDP4wbpRiXVpFgS",
+	"xrWf7BkHrjWfS+nm5BH13w2kxKwJrpC2YDx3GgDYtSFNPd2XaUXQhpCNfzaXlg8L113SlbX1wAphPCbg",
+	"yFhTpT1Klm12NLnDaaOjCcTiTmiL6zcY/bA+gdB2Mxuf3riaakBk+oMnXaEn3ruhdvQ5kSBto92hVeqG",
+	"1onPXiUu3xhzP6E+7DPHiS8LzXNsaVP4nX5wlwLwNkzPbma/H3sHYr9m9exlz2DVpsxxIQMZJzbgo+zx",
+	"E/eK1tt7m/8Ql2YXzYuN3bg9T2P8I3kRrV+bKxvzqTrJxVgqiaf7OLTSi7g0CywjtiGpG9OC3F9RHMk+",
+	"mtvW5Le7J1l70mubddr9cj5eSuRa2R1pz1b8XNiVvKMaNuuaCpQVK/jo3MaMUEBLIjDlVa3YQ63Z4LIE",
+	"WU84jLulJlE2By12o3/zTgj3HgoGUrm+DWfn7hvrYWVCNzkfL7EnwQ4R1Xy21cBEeAiPqkwgeD2KfRO1",
+	"1lQswZuYa3en9bskoQhs1v/Q/j7ziqGBduyG+eyWzMfAAIh4vpSoIcKBKg2bGV0h2uBlKu7dFf3MqYT2",
+	"C4QHXrNruGNIDQ/Yc2Nt2HAuC8hrH2tTtmTnnkh1fgrN7XM5QyMtSwoDvm3QBOiEm0a3Bpe4HMCvOt36",
+	"3JNXuPP10qAwET6oyK/QZ6cawNUhaZFgOF2bGMjRAF0OQL2C56wQlTviIrU4KQptIrtqjEKzcwkJTVKd",
+	"Z+0CtXdh2njfdB24U7fNncVpU7p3rQB4NBWjc5EjEjlqAygwTYs0Qxr4zeZ5u2XaU5KZe/Vt5HnDkDZI",
+	"3UM2W1CDXE4pbkm2JuatwGhFqq+H0g0IMWNu3P9m2lo5LMJlwegFG0Hi3lCwhZFV5SH13R+Coljs7Zhl",
+	"Tr4zTKHkFYKwMOEBglE5InKbL0mG/QX88tgv2ZL7fWfk/JqP60vkft8lmW+qtaXQS4SD3kWcG9IJUbi3",
+	"OwN/wliV0QvCn0ZKh/ph6wvxZ3MzERnFXoD5Afod7ppOT4OyxuRrYIBgm92N0b3ojQDvXHQvvpRrEYW+",
+	"+w0ZtONNuxXd6P5QTsVdNXSLS7ELnKW7Bd4pIRjc9DF/X9x+uwtFo9MvVWI+s5Bw1wBVOAUVUWIR7FSE",
+	"MnMCFaDM4OEhH537IzemOwEaUs9Hnd27fv78LhDPu1e5TX09iYy3Lr8Py2L4o1rGdYfepYxkSKzoyu8I",
+	"z17JewCbFuga6WWRkC/k5LgLpdJJRAk2H2aALKChqS6JISNkg+KM5UCPLAHqkVuWzVXgjGzzGdAEbNmM",
+	"x0S3CV6MyLvZY3Y+mkJTViirjT38/w4rUc6yPvvocdCp6zBSjPsj0Ln29DNYDO3u0mgcGTCkKAuuCdMB",
+	"8mDcbr4CZex+sRnciDd6SnDaW3wld9ukR89KkBu/4bwkfekEppBAQ7f7W1BwvMzss7YeLHaUaUBWKPjM",
+	"Jp+MI6YW9CmRVHcEPxkM4op2i4XBw8nGprziESi2HEkEMG9NRDAVadkcXItTbtlQCMV4rmeVyP+OqIQL",
+	"addhgJ438ciTowja3tcVGl5+K84iHNbGrffAHUZ+YVs257bzsMPNOpXcldI6n2+5IXQsq80FeEEyd2Pf",
+	"wS6dwTGxzoSBr7aRoSM9YhOFg+yoqHakmvRW6gICeFErZYmYnSV5bVFoiekjqMUOdBlHG1Xj+hX7D55l",
+	"GC/kOEFu5dI123FLdMzifz54RkIf7Z1HNjHT6iDSzVf6a5D4/ds0nZTqfbmeb1GS3S2YxkLBtVz7eHWP",
+	"d+wlE19HgsAY3N0dYQqcYQD/Chd3XcqqWr+vJxbENd3Mr0sMb9+gGHwzKK7ZoEgv3BjF9ufnlU2NQ/F1",
+	"ppHAdONF3N0AAO9DqkncWuD+cuMC7T/DdCdnixe5uxEAqEjP2c6eydwXd7kDVImFeyjcI7AnbCgmXAWA",
+	"XfoQK0MQJqVmaKNFPpmrHuNIRF1IJQBGmOgTIihJEn1we1RaxodwDXRWiNvuaUn6iNsEADycLQRnglxW",
+	"ie8gQoFSj13H4ORBJVOGEdGSuu8LbauEaVgzznJecqcpZnxCJA1If8Oy/3uMK/z4nbZVFgAeYcx6PLaJ",
+	"t7GU1gZ4mrXf/8hnNv4egV+eDugdwH2ymEoCdqHBlHwJKYyhsz1mhVNDdIce6bIxt/AN/PyajMpuj+PV",
+	"cYcfADzODs9DiGqH53FeG8zizCnDIiNZdVsjw5kicMkMeGGcOPdZNrIXWSrVupiXyrIM3571WFbJUsD/",
+	"9UyO3D8wYetM5u4P2puENi3USDsTO+vRWkvLskp8rTAKB2jU3x9lBLM9lIqbpd/efXYqvlY+Hm1nRvDc",
+	"ToXw3GGAQASXeG3KecGx6pezghBH+UzbyujZVGzgtyt51WzBH8CkHfQOhJqXTu35v0f2wqm+urvJqUL3",
+	"4OMLbgCjOyrKH6CR/zn5+OHdQa/22auTfx582dVRpUeVqB6TaVM74Gg0Lw5wGg/WXWKNp9tYFt9go/Fu",
+	"oRdIX1FD6cJs/42mpK9i4sWCL+2OYKPuS6SAytP4d/3wDNebLkxPTqUDMAX5y/C6i2faU0aAWZCMBzhZ",
+	"gM5r2BF7L1+6TxPV6w4K9zbvvbJTp6S1YaKcVUvGi2qq55MpFlqGGUPCjD57pVUl1ZyQrbPR3FhtsnBC",
+	"QrgdnW5RmVFgPlNOR+DJiQhAp5reG1ajx2bcWnyUlF8GnuqgqhBHrWLZgssq67P3wZwAL7v4OpNmyaSq",
+	"hLngWNLnXklV/YANF3zXgT8JPX4Eh/bk+8AU4OaTfP6u3SdP/+oXgMwX7IUHTaNQgbILN+rx3MBEaOWN",
+	"naPB3zY59N/H++63w6522HE7yryLGG1BtBF9RQTZinA8uZ9m/mombNV2UACrcss5we0oOSXwL/fenQ6J",
+	"j9DHH1zXwiHxAbqEn33pgkoNJmOXOcSd2DB57wDtL9jXmKdl5moE9hfY1tIyNS+H6DQfLith+2wQ5nvN",
+	"RG+b0ZJ/PaNnmuf1++fPn33fc8/J0k3t0+//evTs+dFzRO/GzwZhht0enmCe9+qY/qEXgGKIuIay8pQe",
+	"JA5pREppJYBJm3Rkn72tIN/TJtzaIGBtw3INNI9nkIylwxjuBAB5TdG0sfM9JPjxK5kPPzlRuLTtcBWo",
+	"8hVjAdLcNmCTEsU53LTDWQ+YDu5UpBsmV3RRq3nOR3SkIyQFeMBQlfrDco4FG/63DR4oMxF33gcFvbwd",
+	"JxQ0vY3cwiJ170Mjuq7jCax4Psj92W03bccTgJxTUUCCKLwH5R5O2rUdZcHEa68akhfSu3MIt1aqSjPx",
+	"65wXwb4kYN/UNAGezh6jw6DH6IRA0/BCGCI7gPKTYKYG0CIikkf2OmyWjhvr/WDuWhESWoJviSwi3LeL",
+	"xDiyYGf/V+uSSdVjZh0cGGxTjhcBZylAs3+PEbc2HF/kZed5TZtAagjPfXK6WOkN5LEtuCFORzK5n4fT",
+	"uT3KcoLr9c02Xg3p5hqCDDNeOYFinP3PyccP3lhLkn1KXWnTp0SfY8W4MXzJRIEQddL6igCWoRD+68mX",
+	"rIfi7IF+nrgXSeUpIpBF9lwg2zuzMzGSvGCjKTd8BDe/5K1SsVzPh4Vgv841mJi/UGJFNpaiyAlkmvrN",
+	"ZGVFMSYQZzJPKXCCtI0cGBUrLiFZg+zXSJILD+CnPZY5PQ8XySd0S4BTGD4ZuLfWvVRBiMEVlb0Gwyyn",
+	"gtyMoOUEzjiYAyczbs5nxXzCSlEZOYIslcpiehDiMMVHCMncdxWZq/RCwcbuUc03QAwZIy9EDpMLC5vz",
+	"ZeLGJgSoNj+Ym9O2XKsng6dHjRw5DacTqa94QQi6D6QoqDB3r3eX8EIkz5ayKGSyt5t6OtNSVS0x96eD",
+	"1MZ+OoA/vZn9pMtV4biwOuhnHjzPzEYuQFDFehxCDdKykqslJs2BLtaUBpQqNCIixbIybYVqGx++ZnUp",
+	"cAh/3TKc/d8FSK221g67b7/dBZzxcjyZGDHB0Jqal8JARqUoiNZnhfD9+i8E82FYnXaz5QTcf75+Jf2J",
+	"k3AKYIkclKAejyHeRSXvaV4j1Wu/fY3QanAagvZN3oj8lIjjj/lu4dgKwaSJvBCqiWbb9fKkNqItyayQ",
+	"meqZEcdws5E29rM169THMQ42s4dt1YXQfn1CazwG7qByG32jFthDJ9DtSTmPFqEFSVW5LomvFVE5xCBK",
+	"9h2dte5bCM/x2Uxww7haIgiC9LwOsO4tI/p199FssXUU+D928nV1c5/tVY3WpLhBj34k9z14k9OHH+Yd",
+	"D/d2faQtlG6d03Wc/quE4s5O6JJsQM+mdf/O6OQp7sQcSfaa3PGn1NQepQab2JRtTmO4S5X5VZiXsJr0",
+	"yZfLpovvkupthbUA7Ty3zqgfcgDl9BfLFJyzCvP3yLKZEWP5dS37uzcYDOIkd0kAp4fBg1xLIOQhYbCF",
+	"1x0ycnCu9pS4jS+/jcRtGtZGKX7YeVaVX9hOuyLJpiKBOvwN/7Exdfu1tCNf+F8Tbw9YFKQUtNtCFt45",
+	"lVMGNRIkwxayvUjASY/wZZL22GO5uJAjKIU27jXIdVxIS2RAQ95Wq+F3RFKF4V1DSHReJVLRnEceNspu",
+	"nh58aWtW7dNmBeSnj/xp+BJybcGq9ygfOanSwtAvzKtUk4zi26JOoEuOXMy54xWCdLXmhlO733LD23LD",
+	"/cKoOKM77rgtgJChiYD+mJgM7s8Wg+FHUe1HYAe3oaLvSRr4bip3S9b3MV3jt6Ztv9MLKGFkHGWD5YlS",
+	"Vpp0SWOK9rWJyO2bDoNvpsONq8EVW8OZq4Fv3SuqyxggenZIB2CnaurU1sD8YjmZBmeoO0O1EuQD77NX",
+	"/mlwUeAj0rL/CqPhgKV9RnYEV+eApr9kGYD9Zz2WQSKrNizLjZ7NRA7ZY6O5MUJhzge6bJ8M0Jr31g3k",
+	"viK027FaUj6ab4DS3viQTPqYPFc04Hac6hkNY5uDCkO54P2vNLTGhku4K9To9OFmE9KnndqRvhIW8YGa",
+	"nS3DZc3bsmlXYX9/kBNkLdruJKn07KCzd2af55Sf6RaFEPyUdamD5K+H6UuJWIt6FjbfcAmpTk7SaoiZ",
+	"OHeXcKzo2SHFKNp0AG7QisIdwlay5CEoGLh5yYSOcWcPQADqgqqnuGKD/pP/N9jbxBpS8qXblb74oGkf",
+	"nvo4yso27LBdYmZfUlPo0/uSjyD3bT3J715topdzu6SpajtY4dseG86tDJU2D3wD+bGGYNzV/ZGbt0zt",
+	"2JzKImeFuBAF5Y/Bj9dce3AQVkZApZGFy7Yex5u6X7daEAbv2XhLoZOxWLrhxvjl8Xq+N4ZoItU0MALJ",
+	"MSZ9Y042svb4dO+WFO61ffrS6IUVbVt1XRap4sSrgxmHox2mqs8+lhIo2sZETuS0IH7VckrO1WpO73WE",
+	"Je5UuAGm9h2I0rZgAwrcvYAnQbHxi+xMKCPEtexSAzknXc1bQAd6ZAFd8EIwXgjjDA5IUrLiQhhvbrBj",
+	"RQUThYTsJq4iTxb5mJVmM6OHhSgxVQLeRrE2G7M6SqnmzrZXOVBQ+a+nbkdWFmsQIZbqwTkhOcFbAwBD",
+	"FKxLaKKHRcp2Cka2EoD7GTLMlE6ru6BZMlCl8ZkbUrEMCpKF7VNDLVBEp35+9ynyvo2W8wxX6TYDI9iD",
+	"VF59l790FdDDGbdVJynFxhIQKiA67HnWOpLPNx7eGjkcLF2Vng8G/gWkcqEG1MIBkPOlje4vNDEtm0r3",
+	"hqV39wa6UyP+g7kEcswy/5BQwKEGZ4Qej5uF5hOvCc7GQwJHHpMR09HDwP1GWilj2JJ05EbdnJLz9MnR",
+	"X47++uz7o7/cYm5ObYa6iP3DCq3ApnIb4io7C/y1nXbU0wEruJk4uZ4YPZ+hNTXVRe4sK5+sSw4F9h1+",
+	"8R1mvKF6DAyFUJ6Whr57dLknG06btWCLd5vM5sNC2qkwvaQcjkfIW99G4BfGFiGPloCusIu/uKPDzqDg",
+	"36K916MARg5ZzTlmMRdLxkuoopkK9h2O/LtQ7a6SL1emws1CKbidm5A7ClUClNRLew/fVGD5kVY+Sgr6",
+	"BY4w765p9Kn/DKu3q790/9cr7FfLlgSR84oVeX0e9rXKbxuIE7qB59Kek+y51S9FqbFsuZnYYwdLLiHc",
+	"6rSpU4Ku6+YL/GfSlz3KWmxmU6JIMtC7lCxyUZuj3RA+k99enjywLgSXwu2OC7AL8G1s9MYxvJPx/pGQ",
+	"vC/SddorRWBsKbLKUI0EKsDI6NZ0qt1dgdqH1tquse5X1PnSYtZKC5js1w3UgG8r6wkEIecabn0AJeqh",
+	"R6upAdAGJy3Hn95uYDi4bmrARFU3Br7vlMRff/A8Du82AuiX2GoPH1P8krsUXixGcyOrJUhnsiwHL/71",
+	"5ffeb/joz1YY/0GhJxK//eJ+bS7aPd2QO6Z8bQQ8m6PxmevRvCRv+twUBy8ODvlMHrrhLKSaHF48gSsN",
+	"DWW9wCk6RIDHiivmK0ceWcYrJ2a0kWjzRM9Cr4VcqK1CJOVQi6nU4sJ9mzQQArnrJWUNMQzra2jxipxC",
+	"tfoOUzyrtxWw0WNSBRpHrlA0ltDIzOiJ4SV+Di6hpBVfsrPezMlP74j6F0p9IjqkymnwESQO2eoqHYHQ",
+	"lkivlLSE0rjezntyuTW75pIX/APdbQfNNXuIsR3XB9artjx4CVv/9S9iyKZan9seGxqZ+zESRxyOKBeF",
+	"dLOAA6drXoShI8jtpa1EWZMJ78doGvgxJpjiHP/p+NW7P9dTUGPSaXwh/qZJhue20qUwPvPEywJMCEgS",
+	"cXBQKSBcC7AI0PU9lTvKo2mQiEAr56SqmE+kwmmmnQi1/B65k1fuEK1kmS7CxwthjMwb5eCdHp1bX5cN",
+	"xy5Zm7gCQYqdzcAofbHC5iS5bOiumzQIL21szHW+0udCYWUVaDmad4hQDCE6U3/XBCybtXWMP+05Q4Sd",
+	"i2UqiU7lrqwhlMG2CDLUzbFCT7zseVj5xVSH2V1MeZW+EmrtfgdVP9JlqdXj2vm76xH4vOPT70U11XgC",
+	"Pu1wnp1q/Z4rt4MPnnfp0Vt3w1C8wB8862TJftALd679/wEAAP//",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

@@ -31,8 +31,11 @@ type AccessRule struct {
 
 // Alarm defines model for Alarm.
 type Alarm struct {
-	ActivateAt string             `json:"activate_at"`
-	Details    map[string]float64 `json:"details"`
+	ActivateAt string `json:"activate_at"`
+
+	// DeactivateAt Absent while the alarm is active.
+	DeactivateAt string             `json:"deactivate_at,omitempty"`
+	Details      map[string]float64 `json:"details"`
 
 	// Duration In milliseconds.
 	Duration int64  `json:"duration"`
@@ -645,7 +648,7 @@ type ListAlarmsParams struct {
 	// Limit The page size.
 	Limit PageSize `form:"limit,omitempty" json:"limit,omitempty"`
 
-	// Activated With `false` the list is empty, because cleared alarms are not stored.
+	// Activated With `false`, the list has the last 1000 alarms that each node has cleared since it started.
 	Activated *bool `form:"activated,omitempty" json:"activated,omitempty"`
 }
 
@@ -1157,7 +1160,7 @@ func (t *PublishBulk503JSONResponseBody) UnmarshalJSON(b []byte) error {
 
 // ServerInterface represents all server handlers.
 type ServerInterface interface {
-	// ListAlarms List the active alarms
+	// ListAlarms List the active or the cleared alarms
 	// (GET /alarms)
 	ListAlarms(ctx echo.Context, params ListAlarmsParams) error
 	// ListAuthenticators List the authenticators
@@ -6794,7 +6797,7 @@ func (response ChangePwd404JSONResponse) VisitChangePwdResponse(w http.ResponseW
 
 // StrictServerInterface represents all server handlers.
 type StrictServerInterface interface {
-	// ListAlarms List the active alarms
+	// ListAlarms List the active or the cleared alarms
 	// (GET /alarms)
 	ListAlarms(ctx context.Context, request ListAlarmsRequestObject) (ListAlarmsResponseObject, error)
 	// ListAuthenticators List the authenticators

@@ -54,11 +54,3 @@ func FormatLoad(l float64) string { return strconv.FormatFloat(l, 'f', 2, 64) }
 
 // SplitTopics splits a comma-separated list of topics.
 func SplitTopics(list string) []string { return strings.Split(list, ",") }
-
-// Sentence joins a title and an optional detail into a sentence.
-func Sentence(title, more string) string {
-	if more != "" {
-		title += ": " + more
-	}
-	return strings.TrimSuffix(title, ".") + "."
-}

@@ -103,8 +103,8 @@ func (h *handlers) ClusterRecover(ctx context.Context, request api.ClusterRecove
 }
 
 // ClusterDrain implements cluster_drain.
-func (h *handlers) ClusterDrain(context.Context, api.ClusterDrainRequestObject) (api.ClusterDrainResponseObject, error) {
-	s, err := h.statusAfter(h.o.Members.Drain())
+func (h *handlers) ClusterDrain(ctx context.Context, _ api.ClusterDrainRequestObject) (api.ClusterDrainResponseObject, error) {
+	s, err := h.statusAfter(h.o.Members.Drain(ctx, false))
 	if err != nil {
 		return api.ClusterDrain409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
 	}

@@ -87,7 +87,7 @@ type Members interface {
 	ForceLeave(ctx context.Context, name string) error
 	Recover(ctx context.Context, force bool) error
 	Standalone(ctx context.Context) error
-	Drain() error
+	Drain(ctx context.Context, force bool) error
 	StopDrain()
 }
 

@@ -132,7 +132,7 @@ func worstFirst(list []api.Trouble) {
 // activeAlerts returns the alerts of the last round together with those for the active alarms and for recent drops.
 func (m *Monitor) activeAlerts() []api.Trouble {
 	found := m.latest.Load().alerts
-	out := m.addOverflowAlerts(append(m.alarms(found), found...))
+	out := m.addOverflowAlerts(append(m.alarms(m.o.Engine.Alarms().List(), found), found...))
 	if slices.ContainsFunc(out, func(t api.Trouble) bool {
 		return conv.Deref(t.Name) == alarm.DiskHung.ID() && conv.Deref(t.Node) == m.o.Node
 	}) {
@@ -149,10 +149,9 @@ func explainsCPULoad(t api.Trouble) bool {
 		(t.Kind == api.TroubleKindReconnects || t.Kind == api.TroubleKindRefusedLogins) && t.Figures["clients"] > 0
 }
 
-// alarms converts the engine's active alarms to alerts, as their definitions say. sampled are the alerts of the last
+// alarms converts alarms to alerts, as their definitions say. sampled are the alerts of the last
 // round.
-func (m *Monitor) alarms(sampled []api.Trouble) (found []api.Trouble) {
-	raised := m.o.Engine.Alarms().List()
+func (m *Monitor) alarms(raised []engine.Alarm, sampled []api.Trouble) (found []api.Trouble) {
 	var hidden []*alarm.Definition
 	for _, a := range raised {
 		if d, subject := alarm.Lookup(a.ID); d.Scope != alarm.SubjectNode || subject == m.o.Node {
@@ -580,9 +579,7 @@ func (m *Monitor) Troubles(ctx context.Context) (api.Troubles, error) {
 		out.MessagesIn += t.MessagesIn
 		out.MessagesOut += t.MessagesOut
 		for _, x := range t.Items {
-			if x.Kind == api.TroubleKindPluginUnhealthy || x.Kind == api.TroubleKindAlarm && definitionOf(x).QuotesRemoteError {
-				x.Message = audit.TitledError(ctx, x.Message)
-			}
+			x = visibleAlert(ctx, x)
 			cause := causeOf(x)
 			i, there := places[cause]
 			if !there {
@@ -590,17 +587,29 @@ func (m *Monitor) Troubles(ctx context.Context) (api.Troubles, error) {
 				out.Items = append(out.Items, x)
 				continue
 			}
-			y := &out.Items[i]
-			if x.Since.Before(y.Since) {
-				y.Since = x.Since
-			}
-			if conv.Deref(x.Node) != conv.Deref(y.Node) && y.ClientId == nil {
-				y.Node = nil // the alert is not specific to one node
-			}
+			mergeAlert(&out.Items[i], x)
 		}
 	}
 	worstFirst(out.Items)
 	return out, nil
+}
+
+// visibleAlert returns an alert as the caller may see it.
+func visibleAlert(ctx context.Context, t api.Trouble) api.Trouble {
+	if t.Kind == api.TroubleKindPluginUnhealthy || t.Kind == api.TroubleKindAlarm && definitionOf(t).QuotesRemoteError {
+		t.Message = audit.TitledError(ctx, t.Message)
+	}
+	return t
+}
+
+// mergeAlert adds another node's report of the same cause to t.
+func mergeAlert(t *api.Trouble, other api.Trouble) {
+	if other.Since.Before(t.Since) {
+		t.Since = other.Since
+	}
+	if conv.Deref(other.Node) != conv.Deref(t.Node) && t.ClientId == nil {
+		t.Node = nil // the alert is not specific to one node
+	}
 }
 
 // hasDashboard reports whether this node has a dashboard listener.

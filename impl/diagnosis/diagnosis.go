@@ -1,5 +1,6 @@
 // Package diagnosis monitors the clients, topics and nodes of a cluster. It provides alerts, the event log, the metrics
-// history, and explanations of why a message does or does not reach a client. It changes nothing in the cluster.
+// history, the production checklist, and explanations of why a message does or does not reach a client.
+// It changes nothing in the cluster.
 //
 // Each node monitors itself: it samples its engine's counters and keeps recent events and a week of metrics. The node
 // that receives an API request queries all nodes and merges their results. Results use the generated types of the
@@ -20,6 +21,7 @@ import (
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/history"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -50,6 +52,10 @@ type Options struct {
 	DefaultPassword func() bool
 	// Plugins provides the node's plugins and rules. It may be nil.
 	Plugins *plugins.Set
+	// Status returns the node's state. If it is nil, the node counts as serving.
+	Status func() gate.Status
+	// Checklist is required for [Monitor.Checklist], together with CopiesBytes.
+	Checklist ChecklistSources
 }
 
 // Monitor monitors one node and queries the others. It is safe for concurrent use.
@@ -63,6 +69,9 @@ type Monitor struct {
 	metrics atomic.Pointer[[history.Width]float32] // latest values, indexed like metrics; nil before the first reading
 	events  *eventLog
 	watches watches
+	past    pastAlerts
+	// drainRequests counts the requests to drain this node that are being checked.
+	drainRequests atomic.Int32
 }
 
 // New returns a Monitor and registers its queries.
@@ -70,10 +79,15 @@ func New(o Options, c *admin.Cluster) *Monitor {
 	if o.Now == nil {
 		o.Now = func() time.Time { return o.Engine.ClusterTime(time.Now()) }
 	}
+	if o.Status == nil {
+		o.Status = func() gate.Status { return gate.Status{State: gate.Serving} }
+	}
 	m := &Monitor{o: o, cluster: c, clock: &steadyClock{read: o.Now, start: o.Now()}}
 	q := c.Queries
 	m.watch(q)
 	askHistory.Answer(q, m.ownHistory)
+	askPastAlerts.Answer(q, m.ownPastAlerts)
+	askChecklist.Answer(q, m.ownChecklist)
 	askGauges.Answer(q, m.gauges)
 	askLoad.Answer(q, m.load)
 	askState.Answer(q, m.state)
@@ -92,6 +106,7 @@ func (m *Monitor) Run(ctx context.Context) {
 	parts.Go(func() { m.keepHistory(ctx) })
 	parts.Go(func() { m.events.run(ctx) })
 	parts.Go(func() { m.runSampler(ctx) })
+	parts.Go(func() { m.watchServing(ctx) })
 	parts.Wait()
 }
 

@@ -356,7 +356,7 @@ func (m *Monitor) login(ctx context.Context, w *messagePath, c *engine.ClientInf
 		return
 	}
 	const what = "the client is not connected; the following steps apply once it connects"
-	isExternal := func(w engine.AuthWait) bool { return w.Name != "auth_username" && w.Name != "auth_clientid" }
+	isExternal := func(w engine.AuthWait) bool { return !isBuiltIn(w.Name) }
 	if slices.ContainsFunc(e.AuthWaits(), isExternal) { // an external service might count the attempt as a failed login
 		w.step(m, api.StepStageLogin, api.StepOutcomeNote, id, what).Advice = sprintfPtr("test its login with: lacewing ctl auth test")
 		return

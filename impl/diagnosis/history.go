@@ -17,6 +17,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/history"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 )
 
 const (
@@ -31,9 +32,10 @@ type historyWriter struct {
 	synced time.Time
 	failed bool // the last write failed and was logged
 
-	cfg     *config.Config
-	plugins map[string]bool   // active plugins
-	members map[string]string // member names by ID
+	cfg      *config.Config
+	plugins  map[string]bool   // active plugins
+	members  map[string]string // member names by ID
+	draining bool
 }
 
 // keepHistory writes a record every ten seconds until ctx is done, and a mark whenever settings, plugins or members
@@ -83,6 +85,9 @@ func (k *historyWriter) step(ctx context.Context) {
 			return
 		}
 		m.history.Store(h)
+		if err := m.past.load(filepath.Join(m.o.Dir, pastAlertsFile)); err != nil {
+			m.o.Logger.Warn("past alerts are unreadable: starting a new list", "file", pastAlertsFile, "err", err)
+		}
 	}
 	err := h.Put(now.at, &metrics)
 	for _, mark := range k.changes(ctx) {
@@ -92,7 +97,7 @@ func (k *historyWriter) step(ctx context.Context) {
 	if err == nil && now.at.Sub(k.synced).Abs() >= historySync {
 		err, k.synced = h.Sync(), now.at
 	}
-	k.logResult(err)
+	k.logResult(cmp.Or(err, m.recordAlerts(now.at)))
 }
 
 // logResult logs once when writing starts to fail and once when it recovers.
@@ -176,6 +181,14 @@ func (k *historyWriter) changes(ctx context.Context) (marks []history.Mark) {
 		}
 	}
 	k.members = members
+
+	draining := k.m.o.Status().State == gate.Draining
+	if draining && !k.draining {
+		mark(history.Member, "drain of %s started", k.m.o.Node)
+	} else if !draining && k.draining {
+		mark(history.Member, "drain of %s ended", k.m.o.Node)
+	}
+	k.draining = draining
 	return marks
 }
 
@@ -229,7 +242,9 @@ func (m *Monitor) ownHistory(_ context.Context, q historyQuestion) (out historyA
 		}
 		out.Series[i].Values = values
 	}
-	for _, mark := range h.Marks(span.From, span.From.Add(span.Step*time.Duration(span.Len))) {
+	end := span.From.Add(span.Step * time.Duration(span.Len))
+	out.Marks = m.alertMarks(span.From, end)
+	for _, mark := range h.Marks(span.From, end) {
 		if kind := api.MarkKind(mark.Kind.String()); kind.Valid() { // a newer release may have written other kinds
 			out.Marks = append(out.Marks, api.Mark{At: mark.At.UTC(), Node: &m.o.Node, Kind: kind, Text: mark.Text})
 		}

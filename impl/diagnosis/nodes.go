@@ -30,6 +30,8 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (nodeReport, error) {
 		Sessions: new(m.o.Engine.Stats().Sessions.Count), Durability: conv.NonZero(api.NodeStateDurability(store.Durability)), DiskUsed: new(store.Bytes),
 		DiskPages: new(store.PageBytes), DiskReserved: new(store.Reserved), MemoryLimit: conv.NonZero(m.o.MemoryLimit),
 	}}
+	s.AboutToDrain = m.drainRequests.Load() > 0 // read first, because the drain starts before its request ends
+	s.State = new(string(m.o.Status().State))
 	if m.o.CopiesBytes != nil {
 		s.DiskCopies = new(m.o.CopiesBytes())
 	}

@@ -8,7 +8,8 @@ import (
 // nodeReport is the result of askState. A release without replication sends only the NodeState.
 type nodeReport struct {
 	api.NodeState
-	Hosted []nodeapi.Home `json:"hosted,omitempty"` // the homes that the node serves
+	Hosted       []nodeapi.Home `json:"hosted,omitempty"` // the homes that the node serves
+	AboutToDrain bool           `json:"about_to_drain,omitempty"`
 }
 
 // addReplication adds a node's own view of replication to its report.

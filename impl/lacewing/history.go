@@ -19,6 +19,12 @@ func (h *handlers) GetHistory(ctx context.Context, r api.GetHistoryRequestObject
 	return api.GetHistory200JSONResponse(out), err
 }
 
+// ListPastTroubles implements list_past_troubles.
+func (h *handlers) ListPastTroubles(ctx context.Context, r api.ListPastTroublesRequestObject) (api.ListPastTroublesResponseObject, error) {
+	out, err := h.admin.Monitor.PastTroubles(ctx, time.Duration(conv.Deref(r.Params.Last))*time.Second)
+	return api.ListPastTroubles200JSONResponse(out), err
+}
+
 // Explain implements explain.
 func (h *handlers) Explain(ctx context.Context, r api.ExplainRequestObject) (api.ExplainResponseObject, error) {
 	out, err := h.admin.Monitor.Explain(ctx, *r.Body)

@@ -19,6 +19,11 @@ func (h *handlers) DrainNode(ctx context.Context, r api.DrainNodeRequestObject) 
 	return api.DrainNode204Response{}, h.admin.Nodes.Drain(ctx, r.Node)
 }
 
+// ForceDrainNode implements force_drain_node.
+func (h *handlers) ForceDrainNode(ctx context.Context, r api.ForceDrainNodeRequestObject) (api.ForceDrainNodeResponseObject, error) {
+	return api.ForceDrainNode204Response{}, h.admin.Nodes.ForceDrain(ctx, r.Node)
+}
+
 // StopDrainingNode implements stop_draining_node.
 func (h *handlers) StopDrainingNode(ctx context.Context, r api.StopDrainingNodeRequestObject) (api.StopDrainingNodeResponseObject, error) {
 	return api.StopDrainingNode204Response{}, h.admin.Nodes.StopDrain(ctx, r.Node)

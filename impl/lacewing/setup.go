@@ -15,6 +15,12 @@ func (h *handlers) GetSetup(ctx context.Context, _ api.GetSetupRequestObject) (a
 	return api.GetSetup200JSONResponse(setup), err
 }
 
+// GetChecklist implements get_checklist.
+func (h *handlers) GetChecklist(ctx context.Context, r api.GetChecklistRequestObject) (api.GetChecklistResponseObject, error) {
+	out, err := h.admin.Monitor.Checklist(ctx, conv.Deref(r.Params.Skip))
+	return api.GetChecklist200JSONResponse(out), err
+}
+
 // ListCertificates implements list_certificates.
 func (h *handlers) ListCertificates(ctx context.Context, _ api.ListCertificatesRequestObject) (api.ListCertificatesResponseObject, error) {
 	all, err := h.admin.Nodes.Certificates(ctx)

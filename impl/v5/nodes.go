@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"math"
+	"time"
 
 	gen "github.com/lacewing-mqtt/lacewing/gen/v5"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
@@ -113,25 +114,48 @@ func (h *Handlers) GetCurrent(ctx context.Context, _ gen.GetCurrentRequestObject
 
 // ListAlarms handles GET /alarms.
 func (h *Handlers) ListAlarms(ctx context.Context, r gen.ListAlarmsRequestObject) (gen.ListAlarmsResponseObject, error) {
-	nodes, err := h.admin.Nodes.AllAlarms(ctx)
+	list := h.activeAlarms
+	if !conv.Or(r.Params.Activated, true) {
+		list = h.clearedAlarms
+	}
+	all, err := list(ctx)
 	if err != nil {
 		return nil, err
-	}
-	all := []gen.Alarm{}
-	for _, n := range nodes {
-		for _, a := range n.Value {
-			all = append(all, gen.Alarm{
-				Node: n.Node, Name: a.ID, Message: admin.Sentence(a.Title, a.Summary), Details: map[string]float64{},
-				ActivateAt: formatTime(a.At), Duration: max(h.admin.Cluster.Now().Sub(a.At).Milliseconds(), 0),
-			})
-		}
-	}
-	if !conv.Or(r.Params.Activated, true) { // cleared alarms are not stored
-		all = all[:0]
 	}
 	w := h.window(r.Params.Page, r.Params.Limit)
 	p, err := emqx.PageOf(h.admin.Cluster, w, all)
 	return gen.ListAlarms200JSONResponse{Data: p.Rows, Meta: emqx.Meta(w, p)}, err
+}
+
+func (h *Handlers) activeAlarms(ctx context.Context) ([]gen.Alarm, error) {
+	nodes, err := h.admin.Nodes.AllAlarms(ctx)
+	all := []gen.Alarm{}
+	for _, n := range nodes {
+		for _, a := range n.Value {
+			all = append(all, alarmOf(n.Node, a, h.admin.Cluster.Now()))
+		}
+	}
+	return all, err
+}
+
+func (h *Handlers) clearedAlarms(ctx context.Context) ([]gen.Alarm, error) {
+	nodes, err := h.admin.Nodes.ClearedAlarms(ctx)
+	all := []gen.Alarm{}
+	for _, n := range nodes {
+		for _, a := range n.Value {
+			row := alarmOf(n.Node, admin.Alarm{ID: a.ID, Title: a.Title, Summary: a.Summary, At: a.RaisedAt}, a.ClearedAt)
+			row.DeactivateAt = formatTime(a.ClearedAt)
+			all = append(all, row)
+		}
+	}
+	return all, err
+}
+
+func alarmOf(node string, a admin.Alarm, until time.Time) gen.Alarm {
+	return gen.Alarm{
+		Node: node, Name: a.ID, Message: admin.Sentence(a.Title, a.Summary), Details: map[string]float64{},
+		ActivateAt: formatTime(a.At), Duration: max(until.Sub(a.At).Milliseconds(), 0),
+	}
 }
 
 // GetPrometheus handles GET /prometheus/stats.

@@ -170,6 +170,12 @@ var (
 		Cause:  "The node is retired, waiting or closed. The alert has the reason.",
 		Advice: "[What a node does in each state](../guides/maintenance.md#what-a-node-does-in-each-state)",
 	})
+	NoServingNode = declare("no_serving_node", Definition{
+		Severity: Critical, Title: "No node serves clients",
+		Scope:  Cluster,
+		Cause:  "Every node of the cluster is drained, down or not ready.",
+		Advice: "`lacewing ctl cluster drain --stop` on a drained node",
+	})
 	ClusterRemoved = declare("cluster_removed", Definition{
 		Severity: Critical, Title: "This node was removed from its cluster",
 		Cause:  "The node was removed from its cluster.",

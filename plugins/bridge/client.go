@@ -104,7 +104,11 @@ func (c *client) health() (all []plugins.Outage) {
 			all = append(all, plugins.Outage{What: what, Message: message, Missing: missing, Why: errors.New(c.settings.config.Hide(why.Error()))})
 		}
 	}
-	add("far end of "+c.title, "remote broker of "+c.title+" is unreachable", c.lastErr, false)
+	problem := "remote broker of " + c.title + " is unreachable"
+	if _, answered := errors.AsType[packet.ReasonCode](c.lastErr); answered {
+		problem = c.title + " is not connected"
+	}
+	add("far end of "+c.title, problem, c.lastErr, false)
 	add("a subscription of "+c.title, "a subscription of "+c.title+" was refused", c.refused, true)
 	add("messages of "+c.title, "remote broker of "+c.title+" is not accepting messages", cmp.Or(c.stalled, c.heldUp, c.overQuota), false)
 	return all

@@ -13,7 +13,7 @@ const askDrain admin.Query[string, bool] = "node.drain"
 
 // Members manages a node's cluster membership. Its errors are shown to operators.
 type Members interface {
-	Drain() error
+	Drain(ctx context.Context, force bool) error
 	StopDrain()
 	Leave(ctx context.Context, now bool) error
 	ForceLeave(ctx context.Context, name string) error
@@ -22,6 +22,7 @@ type Members interface {
 // The arguments of askDrain.
 const (
 	drainBegin = "begin"
+	drainForce = "force"
 	drainEnd   = "end"
 	drainLeave = "leave"
 )
@@ -30,8 +31,8 @@ const (
 func (s *Service) drain(ctx context.Context, what string) (bool, error) {
 	var err error
 	switch what {
-	case drainBegin:
-		err = s.members.Drain()
+	case drainBegin, drainForce:
+		err = s.members.Drain(ctx, what == drainForce)
 	case drainEnd:
 		s.members.StopDrain()
 	case drainLeave:
@@ -48,6 +49,11 @@ func (s *Service) drain(ctx context.Context, what string) (bool, error) {
 // Drain makes a node move its clients to the other nodes. Errors: UnknownNode, NodeDown, ConfigRefused.
 func (s *Service) Drain(ctx context.Context, node string) error {
 	return s.tell(ctx, node, drainBegin)
+}
+
+// ForceDrain is like Drain, but also drains the last node that serves clients.
+func (s *Service) ForceDrain(ctx context.Context, node string) error {
+	return s.tell(ctx, node, drainForce)
 }
 
 // StopDrain makes a node accept clients again. Errors: UnknownNode, NodeDown.

@@ -7,6 +7,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
@@ -23,6 +24,7 @@ type Service struct {
 func New(c *admin.Cluster, m Members, l Listeners) *Service {
 	s := &Service{cluster: c, members: m, listeners: l}
 	askDrain.Answer(c.Queries, s.drain)
+	askClearedAlarms.Answer(c.Queries, func(context.Context, struct{}) ([]engine.Alarm, error) { return c.Engine.Alarms().History(), nil })
 	s.answerListeners(c.Queries)
 	return s
 }
@@ -95,11 +97,29 @@ func (s *Service) Alarms(ctx context.Context, node string) ([]admin.Alarm, error
 func visibleAlarms(ctx context.Context, n admin.Node) ([]admin.Alarm, error) {
 	alarms, err := n.Alarms(ctx)
 	for i, a := range alarms {
-		if d, _ := alarm.Lookup(a.ID); d.QuotesRemoteError {
-			alarms[i].Summary = audit.RemoteError(ctx, a.Summary)
-		}
+		alarms[i].Summary = visibleSummary(ctx, a.ID, a.Summary)
 	}
 	return alarms, err
+}
+
+func visibleSummary(ctx context.Context, id, summary string) string {
+	if d, _ := alarm.Lookup(id); d.QuotesRemoteError {
+		return audit.RemoteError(ctx, summary)
+	}
+	return summary
+}
+
+const askClearedAlarms admin.Query[struct{}, []engine.Alarm] = "alarms.cleared"
+
+// ClearedAlarms returns the latest alarms that each node has cleared since it started, newest first.
+func (s *Service) ClearedAlarms(ctx context.Context) ([]admin.Of[[]engine.Alarm], error) {
+	nodes, err := askClearedAlarms.Ask(ctx, s.cluster, "", struct{}{})
+	for _, n := range nodes {
+		for i, a := range n.Value {
+			n.Value[i].Summary = visibleSummary(ctx, a.ID, a.Summary)
+		}
+	}
+	return nodes, err
 }
 
 // RaftInfo is this node's view of Raft leadership.

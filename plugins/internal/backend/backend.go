@@ -120,7 +120,7 @@ func (s *Server) Err() error {
 // Health returns the server's entry for [plugins.Health], if it is down.
 func (s *Server) Health() []plugins.Outage {
 	if why := s.Err(); why != nil {
-		return []plugins.Outage{{What: s.name, Why: why}}
+		return []plugins.Outage{{What: s.name, Message: s.describeFailure(why), Why: why}}
 	}
 	return nil
 }

@@ -18,8 +18,9 @@ func Unavailable(why string) engine.Decision {
 
 // Screen is like [Anonymous.Screen], and also rejects a client immediately while the server is down.
 func (s *Server) Screen(r *engine.ConnectRequest, a Anonymous) (d engine.Decision, known bool) {
-	if d, known = a.Screen(r); !known && s.Err() != nil {
-		return Unavailable(s.name + " is unreachable"), true
+	d, known = a.Screen(r)
+	if why := s.Err(); !known && why != nil {
+		return Unavailable(s.describeFailure(why)), true
 	}
 	return d, known
 }

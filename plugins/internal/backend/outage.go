@@ -52,3 +52,11 @@ func (s *Server) isOutage(ctx context.Context, err error) bool {
 	}
 	return IsUnreachable(why) || isConnectionLost(why)
 }
+
+// describeFailure returns the title for a failed health check. A server that rejects a password is not unreachable.
+func (s *Server) describeFailure(why error) string {
+	if IsUnreachable(why) || isConnectionLost(why) {
+		return s.name + " is unreachable"
+	}
+	return s.name + " cannot be used"
+}

@@ -1,0 +1,198 @@
+package diagnosis
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+)
+
+// askChecklist is the query for a node's findings. It takes the IDs of items, and omits the items that its release lacks.
+const askChecklist admin.Query[[]string, map[string][]finding] = "checklist"
+
+type finding = api.ChecklistFinding
+
+func failed(fix, format string, args ...any) []finding {
+	return []finding{{Status: api.ChecklistFailed, Message: fmt.Sprintf(format, args...), Fix: fix}}
+}
+
+func undecided(fix, format string, args ...any) []finding {
+	return []finding{{Status: api.ChecklistUnknown, Message: fmt.Sprintf(format, args...), Fix: fix}}
+}
+
+func failedIf(applies bool, fix, format string, args ...any) []finding {
+	if !applies {
+		return nil
+	}
+	return failed(fix, format, args...)
+}
+
+// ChecklistSources are the facts about a node that only the checklist needs.
+type ChecklistSources struct {
+	Listeners    func() []ClientListener
+	Certificates func() []api.ServerCertificate
+	Overrides    func() []config.Override
+	// AccessDifferences compares the nodes now, and calls report for each way in which they treat a client differently.
+	AccessDifferences func(ctx context.Context, report func(difference, advice string)) error
+	Descriptors       uint64 // the limit on open files, or 0 if it is unknown
+}
+
+// A checklistItem is one requirement for production. It passes if it has no findings.
+type checklistItem struct {
+	id, group, title string
+	onNode           func(*Monitor, context.Context) []finding // runs on every node
+	once             func(*Monitor, context.Context) []finding // runs on the node that has received the request
+	// alarms are the item's subject, so the item "alerts" ignores them. If alarmFix is set, each of them is a finding.
+	alarms   []*alarm.Definition
+	alarmFix string
+}
+
+// checklistItems returns the checklist. Pipelines name its IDs and groups, so they must not change.
+func checklistItems() []checklistItem {
+	type alarms = []*alarm.Definition
+	return []checklistItem{
+		{id: "admin_password", group: "security", title: "The default admin password is changed", onNode: (*Monitor).checkAdminPassword},
+		{id: "anonymous", group: "security", title: "Clients must authenticate", onNode: (*Monitor).checkAnonymous},
+		{id: "known_credentials", group: "security", title: "No well-known credential is valid", onNode: (*Monitor).checkKnownCredentials,
+			alarms: alarms{alarm.PublicSecret}, alarmFix: inFile("the key to the output of openssl rand -hex 16")},
+		{id: "topics", group: "security", title: "Access rules deny arbitrary topics", onNode: (*Monitor).checkTopics},
+		{id: "client_ids", group: "security", title: "A user cannot take another user's client ID", onNode: (*Monitor).checkClientIDs},
+		{id: "certificates", group: "security", title: "No certificate is self-signed or expired", onNode: (*Monitor).checkCertificates},
+
+		{id: "durability", group: "resources", title: "Messages are synced to disk before they are acknowledged", onNode: (*Monitor).checkDurability},
+		{id: "disk", group: "resources", title: "The data directory is on a disk with room for the store", onNode: (*Monitor).checkDisk},
+		{id: "memory", group: "resources", title: "Memory use is below 60% of the limit",
+			alarms: alarms{alarm.MemoryLimit}, alarmFix: "Add memory, or find its largest users with: lacewing ctl top --by memory"},
+		{id: "file_descriptors", group: "resources", title: "The file descriptor limit leaves room for connections", onNode: (*Monitor).checkDescriptors,
+			alarms: alarms{alarm.TooManyProcesses}, alarmFix: raiseDescriptors},
+		{id: "clock", group: "resources", title: "The clocks are set and agree",
+			alarms: alarms{alarm.ClockOffset, alarm.ClockUnset}, alarmFix: "Synchronize the clock, for example with: timedatectl set-ntp true"},
+
+		{id: "cluster_size", group: "cluster", title: "The cluster has at least three nodes", once: (*Monitor).checkClusterSize},
+		{id: "cookie", group: "cluster", title: "The cluster's cookie is long enough", onNode: (*Monitor).checkCookie},
+		{id: "same_access", group: "cluster", title: "All nodes have the same authentication and access rules", once: (*Monitor).checkSameAccess,
+			alarms: alarms{alarm.AccessRulesDiffer, alarm.AuthPluginsDiffer, alarm.AuthSettingsDiffer, alarm.CRLsDiffer}},
+		{id: "replication", group: "cluster", title: "Sessions are replicated", onNode: (*Monitor).checkReplication,
+			alarms: alarms{alarm.UnderReplicated}, alarmFix: "Find the missing copies with: lacewing ctl cluster status"},
+		{id: "racks", group: "cluster", title: "The copies of sessions are in different racks", onNode: (*Monitor).checkRack,
+			alarms: alarms{alarm.ReplicationRacks}, alarmFix: "Spread the nodes over at least three racks, and set cluster.replication.rack accordingly."},
+
+		{id: "serving", group: "operations", title: "Every node serves clients", onNode: (*Monitor).checkServing,
+			alarms: alarms{alarm.NotServing, alarm.NoServingNode}},
+		{id: "log_level", group: "operations", title: "Warnings are logged", onNode: (*Monitor).checkLogLevel},
+		{id: "overrides", group: "operations", title: "No runtime change contradicts a configuration file", onNode: (*Monitor).checkOverrides},
+		{id: "alerts", group: "operations", title: "There are no other alerts", once: (*Monitor).checkAlerts},
+	}
+}
+
+// Checklist checks whether the cluster is ready for production. skip names items or groups. Errors: BadParam.
+func (m *Monitor) Checklist(ctx context.Context, skip []string) (api.Checklist, error) {
+	ids, err := selectItems(skip)
+	if err != nil {
+		return api.Checklist{}, err
+	}
+	nodes := m.cluster.Nodes()
+	reports, _ := admin.OnEach(ctx, nodes, askChecklist.With(ids)) // the report of a node that fails lacks every item
+	out := api.Checklist{Ready: true}
+	for _, item := range checklistItems() {
+		row := api.ChecklistItem{Id: item.id, Group: item.group, Title: item.title, Status: api.ChecklistSkipped, Findings: []finding{}}
+		if slices.Contains(ids, item.id) {
+			row.Status = api.ChecklistPassed
+			m.checkOnce(ctx, item, &row)
+			for i, n := range nodes {
+				found, answered := reports[i][item.id]
+				if !answered {
+					found = noAnswer()
+				}
+				addFindings(&row, found, n.Name())
+			}
+			out.Ready = out.Ready && row.Status == api.ChecklistPassed
+		}
+		out.Items = append(out.Items, row)
+	}
+	return out, ctx.Err()
+}
+
+// selectItems returns the IDs of the items that skip does not name.
+func selectItems(skip []string) (ids []string, err error) {
+	skip = conv.Map(skip, func(name string) string {
+		return strings.ReplaceAll(strings.ToLower(strings.TrimSpace(name)), "-", "_")
+	})
+	var known, groups []string
+	for _, item := range checklistItems() {
+		known, groups = append(known, item.id), append(groups, item.group)
+		if !slices.Contains(skip, item.id) && !slices.Contains(skip, item.group) {
+			ids = append(ids, item.id)
+		}
+	}
+	for _, name := range skip {
+		if name != "" && !slices.Contains(known, name) && !slices.Contains(groups, name) {
+			return nil, admin.Fail(admin.BadParam, fmt.Sprintf("cannot skip %.40q: the items are %s, and the groups are %s",
+				name, strings.Join(known, ", "), strings.Join(slices.Compact(groups), ", ")))
+		}
+	}
+	return ids, nil
+}
+
+func noAnswer() []finding {
+	return undecided("Start or upgrade the node. To see its state and release, run: lacewing ctl cluster status",
+		"The node has not answered: it is down, or its release does not have this check.")
+}
+
+// checkOnce adds the findings about the whole cluster to row.
+func (m *Monitor) checkOnce(ctx context.Context, item checklistItem, row *api.ChecklistItem) {
+	if item.once == nil {
+		return
+	}
+	ctx, absent := admin.WithAbsent(ctx)
+	addFindings(row, item.once(m, ctx))
+	for _, node := range absent.Names() {
+		addFindings(row, noAnswer(), node)
+	}
+}
+
+// addFindings adds the findings of some nodes to row, and updates its status. Nodes with the same finding share it.
+func addFindings(row *api.ChecklistItem, found []finding, nodes ...string) {
+	for _, f := range found {
+		i := slices.IndexFunc(row.Findings, func(o finding) bool { return o.Message == f.Message && o.Fix == f.Fix })
+		if i < 0 {
+			i = len(row.Findings)
+			row.Findings = append(row.Findings, f)
+		}
+		all := append([]string{}, slices.Concat(row.Findings[i].Nodes, f.Nodes, nodes)...)
+		slices.Sort(all)
+		row.Findings[i].Nodes = slices.Compact(all)
+		if row.Status != api.ChecklistFailed {
+			row.Status = f.Status
+		}
+	}
+}
+
+// ownChecklist handles askChecklist on this node.
+func (m *Monitor) ownChecklist(ctx context.Context, ids []string) (map[string][]finding, error) {
+	ctx, cancel := context.WithTimeout(ctx, admin.ChangeTimeout*3/4) // a slow database must not cost the whole answer
+	defer cancel()
+	report, raised := map[string][]finding{}, m.o.Engine.Alarms().List()
+	for _, item := range checklistItems() {
+		if !slices.Contains(ids, item.id) {
+			continue
+		}
+		var found []finding
+		if item.onNode != nil {
+			found = item.onNode(m, ctx)
+		}
+		for _, a := range raised {
+			if d, _ := alarm.Lookup(a.ID); item.alarmFix != "" && slices.Contains(item.alarms, d) {
+				found = append(found, failed(item.alarmFix, "%s", m.alertOf(a).Message)...)
+			}
+		}
+		report[item.id] = found
+	}
+	return report, nil
+}

@@ -1,0 +1,162 @@
+package diagnosis
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
+)
+
+const (
+	minCookieLength  = 16
+	minDescriptors   = 10_000 // the defaults of many systems, 1024 and 4096, are too low for a broker
+	raiseDescriptors = "Raise LimitNOFILE in the service, or run ulimit -n 1048576 before you start the node."
+)
+
+// inFile describes the fix for keys that cannot be changed at runtime.
+func inFile(setting string) string {
+	return "Set " + setting + " in the configuration file, and restart the node."
+}
+
+func (m *Monitor) checkAdminPassword(context.Context) []finding {
+	if !m.o.DefaultPassword() {
+		return m.checkAccessInEffect()
+	}
+	return failed("lacewing ctl admins passwd "+cmp.Or(m.o.Config().String("dashboard.default_user.login"), "admin"),
+		"An admin user still has the default password.")
+}
+
+func (m *Monitor) checkCertificates(context.Context) (found []finding) {
+	var selfSigned []string
+	for _, c := range m.o.Checklist.Certificates() {
+		switch {
+		case c.NotAfter.Before(m.o.Now()):
+			found = append(found, failed("Renew the certificate, and run: lacewing ctl reload certificates", "The certificate of %s has expired.", c.Listener)...)
+		case c.SelfSigned && c.Listener != "cluster port": // the nodes may trust one shared certificate
+			selfSigned = append(selfSigned, c.Listener)
+		}
+	}
+	return append(found, failedIf(len(selfSigned) > 0, inFile("acme.domains, or the listener's certfile and keyfile,"),
+		"Clients get a self-signed certificate on %s.", strings.Join(selfSigned, ", "))...)
+}
+
+func (m *Monitor) checkDurability(context.Context) []finding {
+	mode := m.o.Config().String("store.durability")
+	return failedIf(mode != "fsync", inFile("store.durability = fsync"), "A power loss can lose acknowledged messages, because store.durability is %s.", mode)
+}
+
+func (m *Monitor) checkDisk(context.Context) []finding {
+	if kind := volatileFileSystem(m.o.Dir); kind != "" {
+		return failed("Move the data directory to a persistent disk or volume.", "The data directory is on %s.", kind)
+	}
+	cfg := m.o.Config()
+	if cfg.IsAuto("store.max_bytes") {
+		return nil
+	}
+	room, _, ok := diskFree(m.o.Dir)
+	if !ok {
+		return undecided("Compare the disk with store.max_bytes yourself, and skip this item.", "The free space of the disk is unknown.")
+	}
+	store, _ := m.o.Engine.StoreStats() // a store error has its alert
+	room += store.Bytes + store.Reserved + m.o.CopiesBytes()
+	limit, copies := int64(cfg.Bytes("store.max_bytes")), int64(m.copies())
+	return failedIf(limit > room/copies, inFile("store.max_bytes = auto"),
+		"The disk has room for %d MB for each copy, but store.max_bytes is %d MB.", room/copies>>20, limit>>20)
+}
+
+func (m *Monitor) checkDescriptors(context.Context) []finding {
+	limit := m.o.Checklist.Descriptors
+	if limit == 0 {
+		return undecided("Check the limit yourself, and skip this item.", "The file descriptor limit is unknown.")
+	}
+	return failedIf(limit < minDescriptors, raiseDescriptors, "The node can open only %d files and connections.", limit)
+}
+
+// addNodes is the fix for a cluster that is too small.
+const addNodes = "Add nodes with lacewing ctl cluster join NODE. To accept a single node, run: lacewing ctl checklist --skip cluster"
+
+func (m *Monitor) checkClusterSize(context.Context) []finding {
+	return failedIf(len(m.cluster.Nodes()) < 3, addNodes, "With fewer than three nodes, the cluster tolerates the loss of none.")
+}
+
+func (m *Monitor) checkCookie(context.Context) (found []finding) {
+	for _, key := range []string{"node.cookie", "node.alternate_cookie"} {
+		cookie := m.o.Config().Secret(key).Reveal() // without one, the node generates it
+		found = append(found, failedIf(cookie != "" && len(cookie) < minCookieLength, "Give all nodes a new cookie from: openssl rand -hex 16",
+			"The value of %s has fewer than %d characters.", key, minCookieLength)...)
+	}
+	return found
+}
+
+func (m *Monitor) checkSameAccess(ctx context.Context) (found []finding) {
+	err := m.o.Checklist.AccessDifferences(ctx, func(difference, advice string) { found = append(found, failed(advice, "%s", difference)...) })
+	if err != nil {
+		return undecided("lacewing ctl acl status", "The nodes cannot be compared: %v.", err)
+	}
+	return found
+}
+
+// copies returns the number of nodes that should store each session.
+func (m *Monitor) copies() int {
+	if r := m.replication(); r != nil {
+		return max(r.Copies, 1)
+	}
+	return 1
+}
+
+func (m *Monitor) checkReplication(context.Context) []finding {
+	fix := "lacewing ctl config set cluster.replication.copies auto"
+	if len(m.cluster.Nodes()) < 3 {
+		fix = addNodes
+	}
+	return failedIf(m.copies() == 1, fix, "Each session is stored on one node, and is lost with that node's disk.")
+}
+
+func (m *Monitor) checkRack(context.Context) []finding {
+	return failedIf(m.copies() > 1 && m.o.Config().String("cluster.replication.rack") == "",
+		inFile("cluster.replication.rack to the node's rack or availability zone"), "The node has no rack, so all copies of a session may fail together.")
+}
+
+func (m *Monitor) checkServing(context.Context) []finding {
+	s := m.o.Status()
+	if s.State == gate.Draining {
+		return failed("lacewing ctl cluster drain --stop", "The node is drained.")
+	}
+	return failedIf(s.State != gate.Serving, "lacewing ctl alerts", "The node is %s: %v.", s.State, s.Reason)
+}
+
+func (m *Monitor) checkLogLevel(context.Context) []finding {
+	level := m.o.Config().String("log.level")
+	return failedIf(!slices.Contains([]string{"debug", "info", "notice", "warning"}, level), "lacewing ctl config set log.level warning",
+		"Alarms are not logged, because log.level is %s.", level)
+}
+
+func (m *Monitor) checkOverrides(context.Context) (found []finding) {
+	for _, o := range m.o.Checklist.Overrides() {
+		found = append(found, failedIf(o.Conflict, "Put the current value there, or run: lacewing ctl config unset "+o.Key,
+			"A runtime change of %s takes precedence over %s.", o.Key, o.FileSource)...)
+	}
+	return found
+}
+
+func (m *Monitor) checkAlerts(ctx context.Context) (found []finding) {
+	all, err := m.Troubles(ctx)
+	if err != nil {
+		return undecided("lacewing ctl alerts", "The alerts cannot be listed: %v.", err)
+	}
+	for _, t := range all.Items {
+		hasItem := slices.ContainsFunc(checklistItems(), func(item checklistItem) bool { return slices.Contains(item.alarms, definitionOf(t)) })
+		if t.Severity == api.Notice || hasItem {
+			continue
+		}
+		f := finding{Status: api.ChecklistFailed, Message: t.Message, Fix: "lacewing ctl alerts"}
+		if t.Node != nil {
+			f.Nodes = []string{*t.Node}
+		}
+		found = append(found, f)
+	}
+	return found
+}

@@ -107,6 +107,7 @@ func (c *Cluster) beginPoll(m raftstore.Member) *peer {
 		return nil
 	}
 	p.polling = true
+	c.lease.noteAttempt(time.Now())
 	return p
 }
 

@@ -59,7 +59,7 @@ func (c *Cluster) newHome(o HomeOptions, boot string) *Home {
 		Self: o.ID, Boot: boot, Sessions: o.Engine, Calls: homeCalls{c, h}, ClockCorrection: c.ClockCorrection,
 		Liveness:   func() raftstore.Liveness { return s.View().HomeLiveness() },
 		Changed:    func() <-chan struct{} { return s.Watch(raftstore.LivenessTable) },
-		HoldsLease: c.HoldsLease, QuorumLost: c.QuorumLost, Members: s.HomeIDs,
+		HoldsLease: c.HoldsLease, QuorumLost: c.hasFailedToReachQuorum, Members: s.HomeIDs,
 		Home:     func(id string) raftstore.Home { row, _ := s.View().Home(id); return row },
 		RulesOut: func(home, clientID string) bool { return rulesOut(s.View(), home, clientID, time.Now()) },
 		IsHosted: func(home string) bool { return c.isAlive(s.View().HostOf(home)) },

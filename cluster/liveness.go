@@ -11,8 +11,9 @@ import (
 
 // A lease is the leader's promise not to mark this node down before a given time.
 type lease struct {
-	until time.Time
-	epoch uint64 // the leader's liveness epoch; the lease is not valid for earlier epochs
+	until       time.Time
+	epoch       uint64    // the leader's liveness epoch; the lease is not valid for earlier epochs
+	soughtSince time.Time // when the first heartbeat after its expiry was sent; outdated unless it is after until
 }
 
 // renewLease extends the lease after a heartbeat to the leader. asked is when the request was sent, and heard is how
@@ -67,6 +68,22 @@ func (c *Cluster) QuorumLost() bool {
 		return time.Since(c.started) > max(timeout, bootstrapGrace)
 	}
 	return time.Since(c.lease.until) > timeout
+}
+
+// noteAttempt records that a heartbeat is being sent. The caller holds c.mu.
+func (l *lease) noteAttempt(now time.Time) {
+	if !l.soughtSince.After(l.until) {
+		l.soughtSince = now
+	}
+}
+
+// hasFailedToReachQuorum is QuorumLost, but counts only from the node's first attempt to get a new lease. That leaves out a pause of
+// this process.
+func (c *Cluster) hasFailedToReachQuorum() bool {
+	c.mu.Lock()
+	l := c.lease
+	c.mu.Unlock()
+	return l.soughtSince.After(l.until) && time.Since(l.soughtSince) > downAfter*c.o.Heartbeat && c.QuorumLost()
 }
 
 // HasLiveness reports whether the cluster has more than one home and a liveness table. The registry needs both.

@@ -36,3 +36,25 @@ func TestNotAloneAfterALongStart(t *testing.T) {
 		t.Error("a node that has just heard the leader refuses its first clients")
 	}
 }
+
+func TestPauseIsNoAttemptToReachQuorum(t *testing.T) {
+	now := time.Now()
+	for _, tc := range []struct {
+		name     string
+		attempts []time.Duration // ago; the lease expired an hour ago
+		want     bool
+	}{
+		{"still paused", []time.Duration{2 * time.Hour}, false},
+		{"just resumed", []time.Duration{2 * time.Hour, time.Minute, 0}, false},
+		{"cut off", []time.Duration{2 * time.Hour, 4 * time.Minute, 0}, true},
+	} {
+		c := &Cluster{o: Options{Heartbeat: time.Minute}, started: now.Add(-3 * time.Hour)}
+		c.lease.until = now.Add(-time.Hour)
+		for _, ago := range tc.attempts {
+			c.lease.noteAttempt(now.Add(-ago))
+		}
+		if got := c.hasFailedToReachQuorum(); got != tc.want {
+			t.Errorf("%s: got %v, want %v", tc.name, got, tc.want)
+		}
+	}
+}

@@ -158,6 +158,8 @@ func (e *Engine) eachClientSession(ctx context.Context, visit func(*Session)) {
 
 // lastLogin is what the access rules need to know about an offline client, apart from its names and its zone.
 type lastLogin struct {
+	requestedAt int64 // see Conn.requestedAt
+
 	peer                                  netip.Addr
 	superuser, foldUsername, foldClientID bool
 	cert                                  *PeerCert // without DER
@@ -171,7 +173,7 @@ func (c *Conn) summarizeLogin() *lastLogin {
 	if cert := c.info.PeerCert; cert != nil {
 		l.cert = &PeerCert{CommonName: cert.CommonName, Subject: cert.Subject}
 	}
-	l.attributes, l.rules = c.attributes(), c.loginRules()
+	l.attributes, l.rules, l.requestedAt = c.attributes(), c.loginRules(), c.requestedAt
 	return l
 }
 

@@ -64,7 +64,7 @@ func (hm *homes) isOvertaken(ctx context.Context, a *claimRequest, cl Claim) boo
 	}
 	ctx, cancel := context.WithTimeout(ctx, staleLogin)
 	defer cancel()
-	rival, err := hm.e.cluster.unclaimed.askRival(ctx, cl.Holder, rivalRequest{ClientID: a.clientID, Claimant: a.who})
+	rival, err := hm.askRival(ctx, cl.Holder, rivalRequest{ClientID: a.clientID, Claimant: a.who})
 	return err == nil && rival.Age > 0 && rival.Age < waited
 }
 

@@ -115,7 +115,7 @@ func (c *cluster) repairDrop(b *Batch, s *Session, m *Message, reason string) {
 // holdsWill reports whether a due will has to wait for other nodes.
 func (c *cluster) holdsWill(w *will) bool {
 	r := &c.e.links.catchUp
-	if !r.hasRoutes() || c.e.homes.copies.mustWait(w) {
+	if !r.hasRoutes() || c.e.homes.copies.mustWait(w) || c.unclaimed.holdsWill(w) {
 		return true
 	}
 	// A will cannot be rejected, so it waits for the lease only as long as a publisher does. A retained one does not wait, because it

@@ -44,7 +44,7 @@ func (k Backlog) Serve(ctx context.Context, from string, request []byte) ([]byte
 	c := pagefile.Fields{Rest: request}
 	switch kind := c.Byte(); {
 	case kind == requestRival && !k.p.e.halted.Load():
-		return k.p.e.cluster.unclaimed.serveRival(c.Rest)
+		return k.p.e.homes.serveRival(c.Rest)
 	case k.p.store == nil || k.p.e.halted.Load():
 		return nil, ErrClosed
 	case kind == requestRead:

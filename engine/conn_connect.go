@@ -38,9 +38,11 @@ type handshake struct {
 	recheck    *recheck          // set when the client resumes a session of another user or mountpoint
 	straying   *Session          // see strayingSession
 	waited     bool              // the client has waited in an auth pool, possibly for long
+	publishes  bool              // a PUBLISH follows the CONNECT; see isAbandoned
 	reclaims   bool              // the registry has lost the client's previous claim
 	hadSession bool              // the registry knew of a session of the client, on any node
 	announced  bool              // another node was told that the session is here
+	claimed    bool              // the session was opened under a claim
 	logins     uint64            // revocation.logins when the CONNECT arrived
 	claim      Fence             // registry claim that still has to be settled; zero if none
 	// hasClaimTurn means that the client has waited at the claimGate since its authentication.
@@ -505,6 +507,9 @@ func (c *Conn) findSession(b *Batch, hs *handshake) Next {
 	if c.ofClient() && b.e.homes.registry() != nil {
 		return c.claimHome(b, hs)
 	}
+	if c.mayBeAbandoned(hs, false) {
+		return c.openUnlessAbandoned(hs)
+	}
 	return c.openSession(b, hs)
 }
 
@@ -529,6 +534,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 		c.settle(b, hs, false)
 		return c.claimHome(b, hs)
 	}
+	hs.claimed = hs.claim != (Fence{})
 	c.settle(b, hs, code == packet.Success)
 	if code != packet.Success {
 		if c.ended.Load() {
@@ -566,7 +572,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 			t.KeepAlive()
 		}
 	}
-	c.beginRecord(b)
+	c.beginRecord(b, hs)
 	if c.link != nil {
 		hs.greeting = c.linkGreeting(b, o.present)
 	}
@@ -608,11 +614,10 @@ func (e *Engine) fireSessionHooks(s *Session, resumed bool) {
 
 // sendConnack queues a successful CONNACK [MQTT-3.1.4-4] [MQTT-3.1.4-5] [MQTT-3.2.0-1], after which deliveries may
 // follow. The CONNACK waits until the session's changes are committed. It does not wait while the store is failing, so
-// that a client can still resume an existing session and drain its queue. Without a quorum it does wait, because another
-// node may take that session over. c.mu is held.
+// that a client can still resume an existing session and drain its queue. c.mu is held.
 func (c *Conn) sendConnack(b *Batch, hs *handshake, z *Zone, present bool) {
 	w := wait{at: b.staged, kind: packet.TypeConnack}
-	if du := &b.e.durable; du.cannotCommit() && (c.session.persisted.Load() == nil || !du.lacksQuorum()) {
+	if du := &b.e.durable; du.cannotCommit() && !c.awaitsQuorum(hs) {
 		w.at = 0
 	}
 	if c.link != nil { // another node accepts any packet in place of a CONNACK
@@ -627,6 +632,18 @@ func (c *Conn) sendConnack(b *Batch, hs *handshake, z *Zone, present bool) {
 	c.queueWait(b, w, out)
 	b.counts[PacketsConnack]++
 	c.traceOut(b, packet.TypeConnack, 0, packet.Success)
+}
+
+// awaitsQuorum reports whether the CONNACK waits for a journal that has no quorum. Another node may adopt that journal, and must then find
+// the persistent session, or the will of a connection that the registry knows. A node that has given up but still follows the leader is not
+// about to be adopted, so it treats a will as any failing store does. c.mu is held.
+func (c *Conn) awaitsQuorum(hs *handshake) bool {
+	e := c.l.e
+	if c.session.isPersistent() {
+		return e.durable.lacksQuorum()
+	}
+	mayBeAdopted := e.IsHolding() || (e.links.catchUp.LacksLeader() && e.durable.hasGivenUp())
+	return hs.claimed && c.recordedWill() != nil && mayBeAdopted
 }
 
 // connack builds the CONNACK for an accepted client.

@@ -57,7 +57,7 @@ func (c *Conn) end(b *Batch, x ending) {
 			s.update(b, recordEdit.save)
 		}
 	} else if s != nil && !owned { // see lineUpWill
-		b.leaveLine(left)
+		b.endWill(left)
 	}
 	if hadWill && owned && !sessionEnded {
 		e.homes.renewPresence(s)

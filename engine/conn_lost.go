@@ -23,11 +23,13 @@ type lostConnections struct {
 }
 
 type lostConnection struct {
-	client ClientInfo
-	fence  Fence
-	willOf *Session       // if set, there is nothing to report, and only the held will of this session is to be released
-	record *StoredSession // nil for a persistent session, which has its own will
-	token  string         // set once a guest has offered the record to its host
+	client  ClientInfo
+	fence   Fence
+	willOf  *Session       // if set, there is nothing to report, and only the held will of this session is to be released
+	record  *StoredSession // nil for a persistent session, which has its own will
+	will    *will          // of the record, or nil
+	removed chan struct{}  // closed by lostConnections.remove
+	token   string         // set once a guest has offered the record to its host
 
 	started  atomic.Bool // a worker has taken it
 	finished atomic.Bool // lostConnections.finish has been called
@@ -41,6 +43,13 @@ func (l *lostConnections) add(lost *lostConnection) {
 			l.offers[x.Arrival.Token] = lost
 			return
 		}
+	}
+	lost.removed = make(chan struct{})
+	if x := lost.record; x != nil && x.Will != nil {
+		w := restoredWill(x.Will)
+		w.clientID, w.connection, w.record, w.lost = x.ClientID, lost.client.Connection, x, lost
+		lost.will = w
+		l.e.waitingWills.enterRecovered(w)
 	}
 	l.e.cluster.addLost(lost)
 	l.queue = append(l.queue, lost)
@@ -108,48 +117,57 @@ func (e *Engine) ReportLostConnections() {
 	}
 }
 
-// finish reports a lost connection if report is set, and removes its record. The result is closed when
-// that is done, which is later if the will has to wait. Only the first call has an effect.
-func (l *lostConnections) finish(lost *lostConnection, report bool) <-chan struct{} {
-	e := l.e
-	done := make(chan struct{})
-	if e.halted.Load() || lost.finished.Swap(true) {
-		close(done)
-		return done
-	}
-	x := lost.record
-	finish := func() {
-		if x != nil {
-			l.endRecord(x)
+// finish reports a lost connection if report is set, and removes it, which happens later if its will has to wait. Only the first call has
+// an effect. The workers get their claims in any order, so a report includes the client's earlier wills.
+func (l *lostConnections) finish(lost *lostConnection, report bool) {
+	if report && l.e.guest == nil {
+		for _, w := range l.e.waitingWills.release(lost) {
+			l.finishOne(w.lost, true)
 		}
-		e.cluster.endLost(lost)
-		l.pending.Add(-1)
-		close(done)
 	}
+	l.finishOne(lost, report)
+}
+
+func (l *lostConnections) finishOne(lost *lostConnection, report bool) {
+	e := l.e
+	if e.halted.Load() || lost.finished.Swap(true) {
+		return
+	}
+	b := e.borrowBatch()
+	defer b.release()
+	wasConnected := lost.record == nil || lost.record.Connected
 	switch {
 	case lost.willOf != nil:
 		e.endHold(lost.willOf, report)
-		finish()
-	case !report && lost.token == "" && x != nil && x.Will != nil:
-		e.dropLateWill(x.ClientID)
-		finish()
-	case !report || x != nil && x.Will == nil && !x.Connected:
-		finish()
-	case x == nil || x.Will == nil:
-		e.reportNodeDown(lost.client)
-		finish()
+		l.remove(lost)
+	case lost.will == nil:
+		if report && wasConnected {
+			e.reportNodeDown(lost.client)
+		}
+		l.remove(lost)
+	case !report:
+		if lost.token == "" {
+			e.dropLateWill(lost.client.ClientID)
+		}
+		l.remove(lost)
+		b.endWill(lost.will)
 	case e.closing.Load(): // lookups fail now, so leave the will to the next start
 	default:
-		b := e.borrowBatch()
-		defer b.release()
-		w := restoredWill(x.Will)
-		w.clientID, w.connection, w.record, w.endRecord = x.ClientID, lost.client.Connection, x.Number, finish
-		b.resumeWill(w)
-		if x.Connected {
+		b.resumeWill(lost.will)
+		if wasConnected {
 			e.reportNodeDown(lost.client)
 		}
 	}
-	return done
+}
+
+// remove forgets a lost connection that has been reported, dropped or handed over.
+func (l *lostConnections) remove(lost *lostConnection) {
+	if lost.record != nil {
+		l.endRecord(lost.record)
+	}
+	l.e.cluster.endLost(lost)
+	l.pending.Add(-1)
+	close(lost.removed)
 }
 
 // endRecordLocked removes the record of a lost connection, an offer or a waiting will. lostConnections.mu is held.

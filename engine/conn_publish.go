@@ -107,9 +107,6 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 	if p.QoS > 0 && !b.hasRoutes && first == 0 && !b.mayPublish() {
 		return c.publishAfterCatchUp(b, p, en.topic)
 	}
-	if u := &b.e.cluster.unclaimed; u.n.Load() > 0 && first == 0 && !u.admitMessage(c) {
-		return c.publishAfterClaim(b, p, en.topic)
-	}
 	if t := &b.e.waitingWills; t.clients.Load() > 0 && first == 0 && t.pending(c.session.clientID) != nil {
 		return c.publishAfterWill(b, p, en.topic)
 	}

@@ -28,19 +28,20 @@ func (r connRecord) stored() bool { return r.number != 0 }
 func (x *StoredSession) isConnRecord() bool { return x.Expiry == 0 && x.Departure == nil }
 
 // beginRecord records a new connection if it needs that, or sets its timer to do so later.
-func (c *Conn) beginRecord(b *Batch) {
+func (c *Conn) beginRecord(b *Batch, hs *handshake) {
 	if !c.needsRecord() {
 		return
 	}
 	c.mu.Lock()
 	withWill := c.recordedWill() != nil
+	isRequired := withWill && c.awaitsQuorum(hs)
 	c.recordDue = !withWill && len(b.e.hooks.Load().clientDisconnected) > 0
 	if c.recordDue {
 		b.e.setTimer(&c.timer, b.now+int64(recordDelay))
 	}
 	c.mu.Unlock()
-	if withWill {
-		b.stage(c.putRecord(b))
+	if isRequired || (withWill && !c.postponeRecord(b)) {
+		b.stage(c.stageRecord(b))
 	}
 }
 
@@ -80,6 +81,11 @@ func (c *Conn) putRecord(b *Batch) Position {
 	if c.postponeRecord(b) {
 		return 0
 	}
+	return c.stageRecord(b)
+}
+
+// stageRecord is putRecord regardless of the store's state.
+func (c *Conn) stageRecord(b *Batch) Position {
 	s, du := c.session, &b.e.durable
 	info := c.describe()
 	fence := s.status().fence

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -25,6 +26,15 @@ type suspension struct {
 	in   []byte    // input that arrived during the suspension
 	held bool      // the driver was told to stop reading
 	call *poolCall // what it waits for in an auth pool, or nil
+
+	changed chan struct{} // closed when in grows or the connection ends; nil if nobody waits for that
+}
+
+func (q *suspension) notify() {
+	if q.changed != nil {
+		close(q.changed)
+		q.changed = nil
+	}
 }
 
 // suspendedCheckInterval is how often the timer of a suspended connection fires, so that its idle and keep-alive checks
@@ -56,8 +66,33 @@ func (p *suspensions) remove(c *Conn) {
 		if q.call != nil {
 			q.call.ticket.Cancel()
 		}
+		q.notify()
 		delete(p.of, c)
 	}
+}
+
+// awaitInput lets the driver read until more than n bytes are buffered for the suspended connection c, and returns them without taking
+// them. open is false if the connection or ctx ends first.
+func (p *suspensions) awaitInput(ctx context.Context, c *Conn, n int) (in []byte, open bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for q := p.of[c]; q != nil && ctx.Err() == nil; q = p.of[c] {
+		if len(q.in) > n {
+			return q.in, true
+		}
+		changed, held := make(chan struct{}), q.held
+		q.changed, q.held = changed, false
+		p.mu.Unlock()
+		if held {
+			c.t.Resume()
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		p.mu.Lock()
+	}
+	return nil, false
 }
 
 // takeInput returns the input that was buffered during the suspension. If there is none, it ends the suspension and
@@ -108,6 +143,7 @@ func (c *Conn) bufferInput(b *Batch, in []byte) (Next, bool) {
 	defer p.mu.Unlock()
 	if len(in) > 0 {
 		q.in, q.held = append(q.in, in...), true
+		q.notify()
 	}
 	if q.held {
 		return Hold, true

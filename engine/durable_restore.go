@@ -268,7 +268,7 @@ func (r *restorer) session(x *StoredSession, n int, deliveries iter.Seq[*StoredD
 	}
 	du.live.Add(sizeSession)
 	if w := x.Will; w != nil {
-		s.will, s.willAt = restoredWill(w), r.b.restoredDeadline(x.WillAt, time.Duration(w.Delay)*time.Second)
+		s.delayWill(restoredWill(w), r.b.restoredDeadline(x.WillAt, time.Duration(w.Delay)*time.Second))
 	}
 	for i := range x.Subscriptions {
 		if stored := &x.Subscriptions[i]; e.guest == nil || s.kind != kindLink || stored.Share != "" {

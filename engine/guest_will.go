@@ -28,8 +28,12 @@ func (g *guest) handOverWill(lost *lostConnection) (done bool) {
 	ctx, cancel := context.WithTimeout(e.ctx, claimTimeout)
 	defer cancel()
 	// The host keeps the order in which it takes the wills of a client.
-	if !pollUntil(ctx, func() bool { return len(e.homes.trails.listEarlierWills(lost)) == 0 }) {
-		return false
+	if earlier := e.waitingWills.recoveredBefore(lost.will); earlier != nil {
+		select {
+		case <-earlier.removed:
+		case <-ctx.Done():
+			return false
+		}
 	}
 	// A link that has never been up may still be replaced together with its queue.
 	link := e.links.upLinkTo(h.Self())
@@ -86,7 +90,7 @@ func (g *guest) keepHeldWill(s *Session) {
 		l := &e.lostConns
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.add(&lostConnection{client: ClientInfo{ClientID: s.clientID, Connection: f.connection()}, fence: f, record: l.records[h.w.record]})
+		l.add(&lostConnection{client: ClientInfo{ClientID: s.clientID, Connection: f.connection()}, fence: f, record: h.w.record})
 	})
 }
 

@@ -57,7 +57,7 @@ func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 	e, id := b.e, hs.req.ClientID
 	a := c.newClaim(id, hs.connect.CleanStart, c.expiry > 0 || !hs.connect.CleanStart)
 	persistent := c.expiry > 0
-	a.conn = c
+	a.conn, a.login = c, hs
 	a.slot = e.admission.claims.take(b.now)
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
 		defer e.admission.claims.release(a.slot)
@@ -65,6 +65,13 @@ func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 			_ = sleep(ctx, reclaimPause) // the claim fails if ctx has ended
 		}
 		claim, code := e.homes.claimAwaitingAdoption(ctx, c, &a)
+		if c.isAbandoned(ctx, hs, a.hadSession) {
+			return func(b *Batch) Next {
+				hs.claim = claim
+				c.settle(b, hs, false)
+				return c.endAbandoned(b)
+			}
+		}
 		announced := code != packet.Success || c.announce(ctx, hs, claim, persistent && !a.resumesHere)
 		return func(b *Batch) Next {
 			if !announced {
@@ -147,7 +154,8 @@ func (hm *homes) claim(ctx context.Context, a *claimRequest) (Fence, packet.Reas
 		if s := hm.e.homed(id); s != nil && cl.Holder == "" && cl.Held != (Fence{}) {
 			a.resumesHere = s.isPersistent()
 		}
-		if hm.isOvertaken(ctx, a, cl) {
+		isAbandoned := a.conn != nil && cl.Holder != "" && a.conn.isAbandoned(ctx, a.login, true)
+		if isAbandoned || hm.isOvertaken(ctx, a, cl) {
 			h.Settle(id, cl.Fence, false, Presence{})
 			return Fence{}, packet.ServerUnavailable
 		}
@@ -192,8 +200,9 @@ type claimRequest struct {
 	mayRetry       bool      // set by homes.claim: the claim was granted, but the session was not available
 	adopt          bool      // the client is offline; see Engine.Adopt
 
-	conn *Conn          // nil unless the client is connecting
-	slot *overload.Slot // of the claimGate; likewise
+	conn  *Conn          // nil unless the client is connecting
+	login *handshake     // likewise
+	slot  *overload.Slot // of the claimGate; likewise
 }
 
 // newClaim describes the connecting client of c.
@@ -321,7 +330,9 @@ func (e *Engine) Discard(clientID string, f Fence) bool {
 	if superseded {
 		e.losses.logDiscard(clientID, has, f)
 	}
-	if c := s.conn.Load(); c != nil {
+	if c := s.conn.Load(); c != nil && e.cluster.unclaimed.has(clientID, c) { // it may be the later connection, and has to return
+		c.end(b, reconnectToClaim)
+	} else if c != nil {
 		c.end(b, ending{reason: ReasonTakenOver, code: packet.SessionTakenOver, noWill: true, lateWill: true, endSession: true})
 	}
 	s.edit(b, sessionEdit.dropWill)

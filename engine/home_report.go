@@ -32,8 +32,8 @@ func (l *lostConnections) startReports() {
 // reportNow reports a lost connection out of turn. The caller acts for a claim, so that the client has no newer connection.
 func (l *lostConnections) reportNow(lost *lostConnection) {
 	e := l.e
-	switch x := lost.record; {
-	case e.guest != nil && x != nil && x.Will != nil: // the handover needs no claim
+	switch {
+	case e.guest != nil && lost.will != nil: // the handover needs no claim
 		if !lost.started.Swap(true) {
 			e.workers.start(func() { l.reportInCluster(lost) })
 		}
@@ -100,13 +100,9 @@ func (l *lostConnections) reportHere(lost *lostConnection) (done bool) {
 		report = lost.isLatest(claim, x.Arrival.From)
 	}
 	report = report && e.connOf(id) == nil
-	if report { // the workers get their claims in any order
-		for _, earlier := range e.homes.trails.listEarlierWills(lost) {
-			l.finish(earlier, true)
-		}
-	}
+	l.finish(lost, report)
 	select {
-	case <-l.finish(lost, report):
+	case <-lost.removed:
 	case <-e.ctx.Done():
 	}
 	return true

@@ -141,26 +141,11 @@ func (t *trails) endLost(lost *lostConnection) {
 	})
 }
 
-// listEarlierWills returns the lost connections of the same client whose wills precede lost. Records are added in the order of their
-// connections, and a persistent session's own connection is the last.
-func (t *trails) listEarlierWills(lost *lostConnection) (earlier []*lostConnection) {
-	x := t.get(lost.client.ClientID)
-	if x == nil {
-		return nil
-	}
-	for _, other := range x.lost {
-		if other == lost && lost.record != nil {
-			break
-		}
-		if other.record != nil && other.record.Will != nil {
-			earlier = append(earlier, other)
-		}
-	}
-	return earlier
-}
-
-// reportLost reports the lost connections of a client at once. The caller acts for a claim, so that the client has no newer connection.
+// reportLost reports the lost connections of a client at once, and releases the will of an unclaimed one. The caller acts for a claim,
+// so that the client has no newer connection.
 func (t *trails) reportLost(clientID string) {
+	u := &t.e.cluster.unclaimed
+	u.forget(u.get(clientID))
 	if x := t.get(clientID); x != nil {
 		for _, lost := range x.lost {
 			t.e.lostConns.reportNow(lost)

@@ -2,45 +2,44 @@ package engine
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// A node without a quorum accepts clients without a claim. Such a client may have a rival: a session with its ID on another node, from
-// before the outage or from the other side of a partition. When the quorum returns, the node makes the claim, and the later connection wins.
+// A node without a quorum accepts clients without a claim, so nothing orders such a connection with the client's other ones. It never gets a
+// claim: when the quorum returns, the node closes it, and the client returns in the ordinary way.
 //
-// Fences cannot order the two, and wall clocks may differ. The rival's node therefore says how long its client has been connected. The
-// time that this answer takes counts for the rival, so an older connection never replaces a newer session. In doubt, the unclaimed
-// connection is closed: a client that still uses it connects again, and is then the later one.
+// A client may have left by then. The node therefore remembers the last unclaimed connection of each client ID until some claim for that ID
+// succeeds, and concludes what the connection could not: it ends the session that a clean start has replaced, and releases a retained will.
 
 const (
-	maxLateClaims  = 1024 // in progress at a time
-	lateClaimPause = 100 * time.Millisecond
+	maxUnclaimed  = 1 << 16 // beyond this number, the connections that have ended are forgotten
+	maxConcluding = 256     // claims in progress at a time
 )
+
+// reconnectToClaim ends an unclaimed connection. Its will is dropped, because the client may have a newer connection.
+var reconnectToClaim = ending{
+	reason: ReasonBusy, code: packet.ServerBusy, noWill: true, lateWill: true,
+	detail: "the client was accepted without a quorum, and has to connect again now that the quorum has returned",
+}
 
 // unclaimed holds the connections that were accepted without a claim.
 type unclaimed struct {
-	e      *Engine
-	n      atomic.Int32 // the length of of
-	leased atomic.Bool  // claims are possible
+	e          *Engine
+	n          atomic.Int32 // the length of of
+	concluding atomic.Int32
+	outvoted   atomic.Bool // the other nodes are enough for a quorum of their own
 
-	mu      sync.Mutex            // a leaf lock; also guards each lateClaim
-	of      map[string]*lateClaim // by client ID
-	running int
+	mu sync.Mutex                // a leaf lock
+	of map[string]*unclaimedConn // by client ID
 }
 
-// lateClaim is the claim that a connection still needs.
-type lateClaim struct {
-	c         *Conn // immutable
-	running   bool
-	published bool  // a message of c has been routed, so the rival's will would come too late
-	discard   Fence // see PostponeDiscard
+type unclaimedConn struct {
+	c       *Conn
+	will    *will // or nil
+	started bool  // conclude has been started; guarded by e.stepping
 }
 
 // noteOpen records the claim, which may be zero, under which c has got its session. sessions.mu is held.
@@ -48,227 +47,134 @@ func (u *unclaimed) noteOpen(c *Conn, claim Fence) {
 	if claim != (Fence{}) || !c.ofClient() || u.e.homes.registry() == nil || u.e.links.source.Load() == nil {
 		return
 	}
+	c.mu.Lock()
+	x := &unclaimedConn{c: c, will: c.will}
+	c.mu.Unlock()
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.of == nil {
-		u.of = map[string]*lateClaim{}
-	}
-	x := &lateClaim{c: c}
-	if previous := u.of[c.session.clientID]; previous != nil {
-		x.discard = previous.discard
+		u.of = map[string]*unclaimedConn{}
 	}
 	u.of[c.session.clientID] = x
 	u.n.Store(int32(len(u.of)))
 }
 
-// has reports whether c, the connection of a client ID, still needs its claim.
-func (u *unclaimed) has(clientID string, c *Conn) bool {
+// get returns the last unclaimed connection of a client ID, or nil.
+func (u *unclaimed) get(clientID string) *unclaimedConn {
+	if u.n.Load() == 0 {
+		return nil
+	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	x := u.of[clientID]
+	return u.of[clientID]
+}
+
+// has reports whether c, the connection of a client ID, was accepted without a claim.
+func (u *unclaimed) has(clientID string, c *Conn) bool {
+	x := u.get(clientID)
 	return x != nil && x.c == c
 }
 
-// PostponeDiscard reports whether the client is connected without a claim, so that the fence f does not show which session is newer.
-// The engine then calls [Engine.Discard] itself, unless its connection turns out to be the later one.
-func (e *Engine) PostponeDiscard(clientID string, f Fence) bool {
-	u := &e.cluster.unclaimed
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	x := u.of[clientID]
-	if x != nil && x.discard.Before(f) {
-		x.discard = f
-	}
-	return x != nil
-}
-
-// admitMessage reports whether c may publish now. Once its claim is possible, its messages wait for it, and so follow the rival's will.
-func (u *unclaimed) admitMessage(c *Conn) bool {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	x := u.of[c.session.clientID]
-	if x == nil || x.c != c {
-		return true
-	}
-	if x.running || u.leased.Load() {
-		return false
-	}
-	x.published = true
-	return true
-}
-
-// publishAfterClaim suspends the current message, whose topic is name, for a moment. It is then checked again.
-func (c *Conn) publishAfterClaim(b *Batch, p *packet.Publish, name string) Next {
-	return c.publishAfter(b, p, name, func(ctx context.Context) { _ = sleep(ctx, lateClaimPause) }) // publishAfter notices a shutdown
-}
-
-// follow starts the claims that the view allows, and forgets the connections that have ended. e.stepping is held.
-func (u *unclaimed) follow(v *ClusterView) {
-	leased := v.isLeased() || len(v.Peers) == 0
-	if u.leased.Store(leased); u.n.Load() == 0 {
+// forget removes x, which may be nil, if its connection has ended. That releases its will.
+func (u *unclaimed) forget(x *unclaimedConn) {
+	if x == nil || !x.c.ended.Load() {
 		return
 	}
-	var due []*lateClaim
 	u.mu.Lock()
-	for _, x := range u.of {
-		if u.running == maxLateClaims {
-			break
-		}
-		if !x.running && (leased || x.c.ended.Load()) {
-			x.running = true
-			u.running++
-			due = append(due, x)
-		}
-	}
-	u.mu.Unlock()
-	for _, x := range due {
-		u.e.workers.start(func() { u.finish(x, u.claim(x)) }) // it fails only while the engine closes
-	}
-}
-
-// finish ends the work on x. Unless x is decided, it waits for the next lease.
-func (u *unclaimed) finish(x *lateClaim, decided bool) {
-	id := x.c.session.clientID
-	u.mu.Lock()
-	x.running = false
-	u.running--
-	decided = decided && u.of[id] == x
-	if decided {
+	defer u.mu.Unlock()
+	if id := x.c.session.clientID; u.of[id] == x {
 		delete(u.of, id)
 		u.n.Store(int32(len(u.of)))
 	}
-	discard := x.discard
-	u.mu.Unlock()
-	if decided {
-		u.e.Discard(id, discard) // a session that has won has a higher fence by now
+}
+
+// holdsWill reports whether w could replace the retained status of a connection that a quorum of other nodes has accepted.
+func (u *unclaimed) holdsWill(w *will) bool {
+	x := u.get(w.clientID)
+	return x != nil && x.will == w && w.m.Retain && u.outvoted.Load() && u.e.connOf(w.clientID) == nil
+}
+
+// PostponeDiscard returns false.
+//
+// Deprecated: A connection that was accepted without a claim is closed when the quorum returns, so [Engine.Discard] need not wait.
+func (e *Engine) PostponeDiscard(clientID string, f Fence) bool { return false }
+
+// follow closes and concludes the connections if the view allows claims. e.stepping is held.
+func (u *unclaimed) follow(v *ClusterView) {
+	u.outvoted.Store(len(v.Peers) >= 2)
+	leased, h := v.isLeased() || len(v.Peers) == 0, u.e.homes.registry()
+	if n := u.n.Load(); n == 0 || (!leased && n <= maxUnclaimed) {
+		return
+	}
+	for _, x := range u.list(leased) {
+		if !leased {
+			u.e.losses.abandonOrder()
+			u.forget(x)
+			continue
+		}
+		x.c.closeUnclaimed(h)
+		if u.concluding.Load() < maxConcluding {
+			x.started = true
+			u.concluding.Add(1)
+			u.e.workers.start(func() { u.conclude(h, x) }) // it fails only while the engine closes
+		}
 	}
 }
 
-// claim gives the connection of x a fence or closes it. It returns false if the quorum is lost again first.
-func (u *unclaimed) claim(x *lateClaim) (decided bool) {
+// list returns the connections that are still to be concluded, with or without the open ones. e.stepping is held.
+func (u *unclaimed) list(withOpen bool) (some []*unclaimedConn) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, x := range u.of {
+		if !x.started && (withOpen || x.c.ended.Load()) {
+			some = append(some, x)
+		}
+	}
+	return some
+}
+
+// closeUnclaimed makes the client of c connect again. h may be nil.
+func (c *Conn) closeUnclaimed(h Homes) {
+	if c.ended.Load() {
+		return
+	}
+	if s := c.session; h != nil && s.isPersistent() { // the client must find its session through any node
+		h.Renew(s.clientID, s.status().fence, Presence{})
+	}
+	c.Do(func(b *Batch) { c.end(b, reconnectToClaim) })
+}
+
+// conclude claims the client ID of x, whose connection has ended. Its will is dropped unless the client is known to have no later
+// connection. h may be nil.
+func (u *unclaimed) conclude(h Homes, x *unclaimedConn) {
+	defer u.concluding.Add(-1)
+	defer u.forget(x)
+	if h == nil {
+		return
+	}
+	hm, id := &u.e.homes, x.c.session.clientID
 	ctx, cancel := context.WithTimeout(u.e.ctx, claimTimeout)
 	defer cancel()
-	for {
-		h := u.e.homes.registry()
-		if h == nil || x.c.ended.Load() {
-			return true
-		}
-		err := u.tryClaim(ctx, h, x)
-		switch {
-		case err == nil:
-			return true
-		case !u.leased.Load() || u.e.closing.Load():
-			return false
-		case sleep(ctx, lateClaimPause) != nil:
-			detail := "the client was accepted without a quorum, and its ID cannot be claimed: " + err.Error()
-			x.c.Do(func(b *Batch) {
-				x.c.end(b, ending{reason: ReasonBusy, code: packet.ServerBusy, detail: detail, noWill: true, lateWill: true})
-			})
-			return true
-		}
+	cl, err := h.Claim(ctx, id, false)
+	defer hm.settle(id, cl.Fence, nil, false)
+	if err == nil && cl.Fence != (Fence{}) && hm.endEarlierSession(ctx, h, x.c, cl) {
+		_ = hm.trails.await(ctx, id) // a will that is slower than this keeps its timestamp
+	} else if x.will != nil {
+		x.will.overtaken.Store(true)
 	}
 }
 
-// tryClaim is one attempt of claim.
-func (u *unclaimed) tryClaim(ctx context.Context, h Homes, x *lateClaim) error {
-	c, s := x.c, x.c.session
-	cl, err := h.Claim(ctx, s.clientID, false)
-	if err != nil {
-		return err
+// endEarlierSession ends the session that the claim cl names, if c has made a clean start since that session's last CONNECT. It returns false
+// if the client may have a connection on another node. The time that the answer takes counts against c, so a later session never ends.
+func (hm *homes) endEarlierSession(ctx context.Context, h Homes, c *Conn, cl Claim) (isOffline bool) {
+	if cl.Holder == "" || cl.Lost {
+		return true
 	}
-	taken := false
-	defer func() { u.e.homes.settle(s.clientID, cl.Fence, s, taken) }()
-	if cl.Holder != "" {
-		if err := u.contest(ctx, h, x, cl); err != nil {
-			return err
-		}
+	id := c.session.clientID
+	rival, err := hm.askRival(ctx, cl.Holder, rivalRequest{ClientID: id, Claimant: c.claimant()})
+	if err != nil || !c.cleanStart || hm.e.homed(id) != nil || max(rival.Age, rival.EndedAge) <= c.age() {
+		return err == nil && rival.Age == 0
 	}
-	if cl.Fence == (Fence{}) || !isClaimValid(h, s.clientID, cl.Fence) {
-		return errClaimLost
-	}
-	b := u.e.borrowBatch()
-	defer b.release()
-	s.update(b, func(r recordEdit) {
-		if taken = s.conn.Load() == c; taken {
-			r.setFence(cl.Fence)
-			r.save()
-		}
-	})
-	if taken {
-		c.mu.Lock()
-		c.noteCopy(cl.Fence)
-		c.mu.Unlock()
-		c.updateRecord(b)
-	}
-	return nil
-}
-
-// contest ends either the session of x or its rival, which the claim cl names.
-func (u *unclaimed) contest(ctx context.Context, h Homes, x *lateClaim, cl Claim) error {
-	if cl.Lost {
-		return errors.New("a node that may have a newer session is down")
-	}
-	e, c := u.e, x.c
-	q := rivalRequest{ClientID: c.session.clientID, Claimant: c.claimant()}
-	rival, err := u.askRival(ctx, cl.Holder, q)
-	if err != nil || c.ended.Load() {
-		return err
-	}
-	if rival.Exists && rival.Age <= c.age() {
-		e.Discard(q.ClientID, cl.Fence)
-		return nil
-	}
-	// Unlike a takeover, Discard drops the will, and counts the messages of a persistent session as lost.
-	if x.published || !c.cleanStart { // published does not change while x is running
-		q.Discard = cl.Fence
-		if _, err := u.askRival(ctx, cl.Holder, q); err != nil {
-			return err
-		}
-	}
-	st, err := h.BeginMove(ctx, cl.Holder, MoveRequest{ClientID: q.ClientID, Fence: cl.Fence, To: h.Self(), End: true, Claimant: q.Claimant})
-	if st.Rejected {
-		e.Discard(q.ClientID, cl.Fence)
-	}
-	return err
-}
-
-// age returns the time since the CONNECT of c arrived. Attempts that wait can be accepted in any order.
-func (c *Conn) age() time.Duration { return time.Duration(c.l.e.time() - c.requestedAt) }
-
-// rivalRequest asks a node about its session for a client ID that the caller has claimed. Earlier releases answer with an error.
-type rivalRequest struct {
-	ClientID string
-	Claimant *Claimant
-	Discard  Fence // a session with a lower fence is discarded
-}
-
-// rivalState is the answer to a rivalRequest.
-type rivalState struct {
-	Exists bool
-	Age    time.Duration // of its connection; 0 if it has none, or if the claimant may not take it over
-}
-
-func (u *unclaimed) askRival(ctx context.Context, node string, q rivalRequest) (rival rivalState, err error) {
-	request, _ := json.Marshal(q) // these types cannot fail
-	answer, err := u.e.callNode(ctx, node, append([]byte{requestRival}, request...))
-	if err != nil {
-		return rival, err
-	}
-	err = json.Unmarshal(answer, &rival)
-	return rival, err
-}
-
-// serveRival answers askRival.
-func (u *unclaimed) serveRival(request []byte) ([]byte, error) {
-	var q rivalRequest
-	if err := json.Unmarshal(request, &q); err != nil {
-		return nil, fmt.Errorf("request about a session: %w", err)
-	}
-	e := u.e
-	rival := rivalState{Exists: e.homed(q.ClientID) != nil || e.moves.movedTo(q.ClientID) != ""}
-	if c := e.connOf(q.ClientID); c != nil && !e.rejects(q.ClientID, q.Claimant) {
-		rival.Age = c.age()
-		e.Discard(q.ClientID, q.Discard)
-	}
-	return json.Marshal(rival)
+	_, err = h.BeginMove(ctx, cl.Holder, MoveRequest{ClientID: id, Fence: cl.Fence, To: h.Self(), End: true, Claimant: c.claimant()})
+	return err == nil
 }

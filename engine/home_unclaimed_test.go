@@ -11,7 +11,7 @@ import (
 )
 
 // The node is no longer cut off, but only the claim shows whether another node has an earlier session of the client.
-func TestDeletionBeforeLateClaimFails(t *testing.T) {
+func TestDeletionOfUnclaimedSessionFails(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		w, registry := newWorld(t), newBooks()
 		registry.zero = true

@@ -24,7 +24,7 @@ func (e *Engine) Kick(id string) error {
 }
 
 // DropSession ends a session and disconnects its client. The error wraps [ErrNotFound], also if the session moves to another node first.
-// If the node has accepted the client without a quorum and has not claimed its ID since, it ends the session but returns an error that
+// If the node has accepted the client without a quorum, it ends the session but returns an error that
 // wraps [ErrNoQuorum], because another node may have an earlier session of the client.
 func (e *Engine) DropSession(id string) error { return e.dropSession(id, ReasonSessionEnded) }
 

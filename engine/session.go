@@ -451,24 +451,6 @@ func (s *Session) fire(b *Batch) {
 	}
 }
 
-// dueWill removes and returns the will if its delay has passed [MQTT-3.1.2-8]. s.mu is held.
-func (s *Session) dueWill(a *deadlines) (w *will) {
-	if s.will != nil && s.will.waiting {
-		return nil
-	}
-	if s.isUncommitted() || s.will != nil && s.e.durable.lacksQuorum() { // the old home node or an adopter may publish it
-		a.due(a.now + int64(time.Second))
-	} else if s.will != nil && s.will.lentUntil > a.now { // the new home node may publish it
-		a.due(s.will.lentUntil)
-	} else if a.due(s.willAt) {
-		if w, s.will, s.willAt = s.will, nil, 0; w != nil {
-			w.clientID = s.clientID
-			s.e.waitingWills.enter(w)
-		}
-	}
-	return w
-}
-
 // retry resends the deliveries that an MQTT 3.x client has not acknowledged in time. s.mu is held.
 func (s *Session) retry(b *Batch, a *deadlines, z *Zone) {
 	c := s.conn.Load()

@@ -105,7 +105,7 @@ func (v sessionView) status() sessionStatus {
 	mv := s.moving.Load()
 	return sessionStatus{
 		conn: s.conn.Load(), moving: mv, fence: s.fence, dead: s.dead, superseded: s.superseded, publishing: !s.publishFinished(),
-		holdsBack: s.holdsBack(), willWaits: s.will != nil && s.will.waiting,
+		holdsBack: s.holdsBack(), willWaits: s.will.isDue(),
 		expiry: s.expiry, expireAt: s.expireAt, newest: v.newest(),
 		queued: s.queue.Len(), bytes: s.queue.Bytes(), paged: s.queue.Paged().Messages, inflight: s.window.Live(), awaitingComp: int(s.comp),
 		releases: s.rel.Len(), enqueued: s.enqueued, dropped: s.dropped, deliveredEarlier: s.delivered,

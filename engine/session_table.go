@@ -124,7 +124,7 @@ func (e *Engine) install(b *Batch, x *sessionSeed, admit func() error) (*Session
 	s := e.newSession(&x.StoredSession, x.zone)
 	s.expireAt = x.expireAt
 	if x.Will != nil {
-		s.will, s.willAt = restoredWill(x.Will), x.willAt
+		s.delayWill(restoredWill(x.Will), x.willAt)
 	}
 	if x.arrival != nil {
 		s.arrive(x.arrival)
@@ -426,7 +426,7 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, mine, over bool
 		e.setTimer(&s.timer, s.expireAt)
 	}
 	if w != nil && (w.delay > 0 && !c.skipsWillDelay(x) || x.postponeWill) {
-		s.will, s.willAt = w, b.now+int64(w.delay)*int64(time.Second)
+		s.delayWill(w, b.now+int64(w.delay)*int64(time.Second))
 		e.setTimer(&s.timer, s.willAt)
 		w = nil
 	}

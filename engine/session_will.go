@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"sync/atomic"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
@@ -11,14 +12,16 @@ import (
 // will is a client's will message [MQTT-3.1.2-8] [MQTT-3.1.2-7]. It belongs to the connection, and then to the session
 // while it waits for its delay.
 type will struct {
+	current atomic.Uint32 // its willState; only session_will_state.go changes it
+
 	m     Message
 	delay uint32                   // in seconds
 	info  *ClientInfo              // the client, for the access rules; nil if there are no rules
 	acl   atomic.Pointer[aclCache] // the client's cached access rules
 	// local means that the rules from the client's login deny the will. Those rules are not persisted, so the will is
 	// neither persisted nor sent to other nodes.
-	local   bool
-	waiting bool // it is due, and its session only keeps it persisted; guarded by Session.mu
+	local     bool
+	overtaken atomic.Bool // its client may have a later connection, so it is dropped and counted
 
 	connection int64  // see Derivation.Connection; 0 if unknown
 	copiedIn   uint64 // the epoch in which the registry got a copy that it may publish, or 0; see home_will.go
@@ -26,11 +29,10 @@ type will struct {
 	lentUntil  int64  // until then a node that is taking the session over may publish it; guarded by Session.mu
 
 	// The remaining fields are used from the moment that it is due; see session_will_due.go.
-	clientID  string
-	session   *Session // nil if the client had no session in this process
-	record    uint64   // number of the connection record that keeps it if its session does not, or 0
-	endRecord func()   // removes that record
-	parked    bool     // it only waits for an earlier will; guarded by waitingWills.mu
+	clientID string
+	session  *Session        // nil if the client had no session in this process
+	record   *StoredSession  // the connection record that keeps it if its session does not, or nil
+	lost     *lostConnection // the connection that it was recovered with, or nil
 }
 
 // restoredWill converts a will from the store or from another node. Neither records how the client logged in, so deny
@@ -118,7 +120,7 @@ func (c *Conn) SetWill(w *packet.Will) error {
 	c.noteWill(f)
 	c.mu.Unlock()
 	c.Do(func(b *Batch) {
-		b.leaveLine(replaced)
+		b.endWill(replaced)
 		c.session.update(b, recordEdit.save)
 		c.updateRecord(b)
 	})
@@ -181,7 +183,7 @@ func (v sessionView) hasWill() bool {
 // setWill gives an offline session a will that is due at the given instant.
 func (r recordEdit) setWill(w *will, at int64) {
 	s := r.session
-	s.will, s.willAt = w, at
+	s.delayWill(w, at)
 	s.e.setTimer(&s.timer, at)
 }
 
@@ -205,7 +207,7 @@ func (s *Session) keepWaiting(b *Batch, w *will) (kept bool, f Fence) {
 		if s.dead {
 			f = s.fence
 		} else if kept = s.conn.Load() == nil && s.will == nil && s.isPersistent() && !s.isStub(); kept {
-			s.will, s.willAt, w.waiting = w, b.now, true
+			s.will, s.willAt = w, b.now
 			r.save()
 		}
 	})
@@ -217,7 +219,7 @@ func (s *Session) takeWaiting(w *will) (had bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if had = s.will == w; had {
-		s.will, s.willAt, w.waiting = nil, 0, false
+		s.will, s.willAt = nil, 0
 	}
 	return had
 }
@@ -227,7 +229,7 @@ func (s *Session) takeWaiting(w *will) (had bool) {
 func (s *Session) takeWill(b *Batch) *will {
 	w := s.will
 	s.will, s.willAt = nil, 0
-	if w == nil || !w.waiting {
+	if !w.isDue() {
 		return w
 	}
 	b.recordWill(w, s.fence)
@@ -239,11 +241,29 @@ func (s *Session) takeWill(b *Batch) *will {
 func (s *Session) takeDueWill(b *Batch, connection int64) *will {
 	at := s.willAt
 	w := s.takeWill(b)
-	if w == nil || w.delay > 0 && at > b.now {
+	if w == nil || (w.delay > 0 && at > b.now) {
 		return nil
 	}
 	w.clientID, w.connection = s.clientID, cmp.Or(w.connection, connection-1)
 	b.recordWill(w, s.fence)
 	b.e.waitingWills.enter(w)
+	return w
+}
+
+// dueWill removes and returns the will if its delay has passed [MQTT-3.1.2-8]. s.mu is held.
+func (s *Session) dueWill(a *deadlines) (w *will) {
+	if s.will.isDue() {
+		return nil
+	}
+	if s.isUncommitted() || s.will != nil && s.e.durable.lacksQuorum() { // the old home node or an adopter may publish it
+		a.due(a.now + int64(time.Second))
+	} else if s.will != nil && s.will.lentUntil > a.now { // the new home node may publish it
+		a.due(s.will.lentUntil)
+	} else if a.due(s.willAt) {
+		if w, s.will, s.willAt = s.will, nil, 0; w != nil {
+			w.clientID = s.clientID
+			s.e.waitingWills.enter(w)
+		}
+	}
 	return w
 }

@@ -3,9 +3,6 @@ package engine
 import (
 	"cmp"
 	"context"
-	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -20,107 +17,6 @@ import (
 //
 // It stays in order. From the end of its connection until it is published or dropped, the later messages and wills of its client ID wait, and the session does not
 // move to another node.
-
-// maxWaitingWills limits the waiting wills of one client ID. Further ones are dropped, and counted.
-const maxWaitingWills = 64
-
-// waitingWills holds the wills that are due and have to wait.
-type waitingWills struct {
-	clients atomic.Int32 // the length of of
-	mu      sync.Mutex   // a leaf lock
-	of      map[string]*willLine
-}
-
-// willLine holds the waiting wills of one client ID, oldest first.
-type willLine struct {
-	wills []*will
-	empty chan struct{} // closed when the last one has left
-}
-
-// enter adds w to its line, unless it is there already. It returns false if the line is full.
-func (t *waitingWills) enter(w *will) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	l := t.of[w.clientID]
-	if l == nil {
-		if t.of == nil {
-			t.of = map[string]*willLine{}
-		}
-		l = &willLine{empty: make(chan struct{})}
-		t.of[w.clientID] = l
-		t.clients.Add(1)
-	}
-	if slices.Contains(l.wills, w) {
-		return true
-	}
-	if len(l.wills) == maxWaitingWills {
-		return false
-	}
-	l.wills = append(l.wills, w)
-	return true
-}
-
-// isBehind reports whether an earlier will of the same client ID is waiting. If so, and if park is set, leave will return w when
-// its turn has come.
-func (t *waitingWills) isBehind(w *will, park bool) bool {
-	if t.clients.Load() == 0 {
-		return false
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	l := t.of[w.clientID]
-	behind := l != nil && l.wills[0] != w
-	w.parked = behind && park
-	return behind
-}
-
-// leave removes w from its line, if it is in one. It returns the parked will whose turn it is now, or nil.
-func (t *waitingWills) leave(w *will) (next *will) {
-	if t.clients.Load() == 0 {
-		return nil
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	l := t.of[w.clientID]
-	if l == nil {
-		return nil
-	}
-	if l.wills = slices.DeleteFunc(l.wills, func(x *will) bool { return x == w }); len(l.wills) == 0 {
-		close(l.empty)
-		delete(t.of, w.clientID)
-		t.clients.Add(-1)
-	} else if l.wills[0].parked {
-		next, l.wills[0].parked = l.wills[0], false
-	}
-	return next
-}
-
-// pending returns a channel that is closed when no will of the client ID waits any more, or nil if none does.
-func (t *waitingWills) pending(clientID string) <-chan struct{} {
-	if t.clients.Load() == 0 {
-		return nil
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if l := t.of[clientID]; l != nil {
-		return l.empty
-	}
-	return nil
-}
-
-// await waits until no will of the client ID waits any more, and returns false if ctx ends first.
-func (t *waitingWills) await(ctx context.Context, clientID string) bool {
-	empty := t.pending(clientID)
-	if empty == nil {
-		return true
-	}
-	select {
-	case <-empty:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
 
 // publishWill publishes a due will of a client if the access rules allow that, and otherwise drops it. If it has to wait, it is
 // persisted and handled later. In each case, the caller then stages the end of the record that had the will. s is the client's
@@ -151,7 +47,11 @@ func (b *Batch) resumeWill(w *will) {
 		b.e.publishDueWill(b, s, w)
 		return
 	}
-	receipt := b.beginReceipt(willReceipt, w.record, Fence{})
+	var number uint64
+	if w.record != nil {
+		number = w.record.Number
+	}
+	receipt := b.beginReceipt(willReceipt, number, Fence{})
 	b.continueWill(w)
 	b.endReceipt(receipt)
 }
@@ -159,41 +59,34 @@ func (b *Batch) resumeWill(w *will) {
 // continueWill takes a due will as far as it can get without waiting.
 func (b *Batch) continueWill(w *will) {
 	e := b.e
+	inLine := e.waitingWills.enter(w)
 	q, done := b.tryWill(w)
 	b.receipt = 0 // it must not mark another message if the will has not been published
 	switch {
 	case done:
-	case q != nil && q.failed && e.closing.Load() && b.keepWill(w): // lookups fail now, so leave the will to the next start
+	case q != nil && q.failed && e.closing.Load() && inLine && b.keepWill(w): // lookups fail now, so leave the will to the next start
 		return
 	case q != nil && q.failed:
 		b.countUnknown(q, "will dropped")
 		b.dropUnknown(&w.m)
-	case !e.waitingWills.enter(w):
+	case !inLine:
 		b.dropUnknown(&w.m)
 	default:
 		b.keepWill(w)
 		if q != nil {
 			q.runDetached(b, &w.acl, func(b *Batch) { b.resumeWill(w) })
-		} else if !e.waitingWills.isBehind(w, true) && !e.links.catchUp.holdWill(w) {
+		} else if !e.waitingWills.park(w) && !e.links.catchUp.holdWill(w) {
 			b.resumeWill(w)
 		}
 		return
 	}
-	if w.endRecord != nil {
-		w.endRecord()
-	}
 	e.cluster.endWill(w)
-	b.leaveLine(w)
-}
-
-// leaveLine lets the later wills and messages of its client ID pass w, which may be nil.
-func (b *Batch) leaveLine(w *will) {
-	if w == nil {
-		return
+	if w.lost != nil {
+		e.lostConns.remove(w.lost)
+	} else if w.record != nil {
+		e.lostConns.endRecord(w.record)
 	}
-	if next := b.e.waitingWills.leave(w); next != nil {
-		b.resumeWill(next)
-	}
+	b.endWill(w)
 }
 
 // tryWill publishes w, or finds that it is not allowed. If done is false, w needs the lookup q, or without one has to wait for an
@@ -214,8 +107,12 @@ func (b *Batch) tryWill(w *will) (q *aclLookup, done bool) {
 			return nil, true
 		}
 	}
-	if e.waitingWills.isBehind(w, false) || e.cluster.holdsWill(w) {
+	if e.waitingWills.isBehind(w) || e.cluster.holdsWill(w) {
 		return nil, false
+	}
+	if w.overtaken.Load() { // it is set before the hold ends
+		e.dropLateWill(w.clientID)
+		return nil, true
 	}
 	if w.info != nil && len(e.hooks.Load().publish) > 0 {
 		defer e.willsInProgress.add(w.clientID, w)()
@@ -235,7 +132,7 @@ func (b *Batch) tryWill(w *will) (q *aclLookup, done bool) {
 
 // keepWill persists a will that has to wait, and reports whether the store has it.
 func (b *Batch) keepWill(w *will) bool {
-	if w.record != 0 {
+	if w.record != nil {
 		return true
 	}
 	kept, f := false, Fence{}
@@ -253,7 +150,7 @@ func (b *Batch) recordWill(w *will, f Fence) bool {
 		return false
 	}
 	x := &StoredSession{Number: du.sessions.Add(1), ClientID: w.clientID, Fence: f, Will: &StoredWill{Message: w.m, Author: w.info}}
-	w.record, w.endRecord = x.Number, func() { e.lostConns.endRecord(x) }
+	w.record = x
 	du.live.Add(sizeSession)
 	l := &e.lostConns
 	l.mu.Lock()

@@ -29,9 +29,8 @@ func (h *heldWills) hold(s *Session) {
 	if h.m == nil {
 		h.m = map[*Session]heldWill{}
 	}
-	h.m[s] = heldWill{s.will, s.willAt}
+	h.m[s] = s.holdWill()
 	h.n.Add(1)
-	s.will, s.willAt = nil, 0
 }
 
 // of returns the held will of s.
@@ -66,7 +65,7 @@ func (h *heldWills) giveBack(s *Session) {
 	if held, ok := h.drop(s); ok && (h.private || s.e.homes.registry() == nil) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.will, s.willAt = held.w, held.at
+		s.delayWill(held.w, held.at)
 	}
 }
 
@@ -108,7 +107,7 @@ func (e *Engine) endHold(s *Session, publish bool) {
 	h, held := e.held.drop(s)
 	live := held && !s.dead && s.conn.Load() == nil && s.will == nil
 	if live && publish {
-		s.will, s.willAt = h.w, h.at
+		s.delayWill(h.w, h.at)
 		e.setTimer(&s.timer, s.willAt)
 	}
 	if live {

@@ -312,9 +312,6 @@ func (m *fakeNode) PublishWill(_ string, w engine.StoredWill) {
 	m.h.wills.add(string(w.Message.Payload))
 }
 
-// PostponeDiscard implements Sessions.
-func (m *fakeNode) PostponeDiscard(string, engine.Fence) bool { return false }
-
 // IsForwardingFor implements Sessions.
 func (m *fakeNode) IsForwardingFor(string) bool { return false }
 

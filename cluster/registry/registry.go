@@ -61,8 +61,6 @@ type Sessions interface {
 	// [engine.Engine.MovedFrom].
 	MovedFrom(from string, yield func(clientID string, f engine.Fence, node string) bool)
 	Discard(clientID string, f engine.Fence) bool
-	// PostponeDiscard reports whether the client is connected without a claim, so that fences do not decide about its session.
-	PostponeDiscard(clientID string, f engine.Fence) bool
 	PublishWill(clientID string, w engine.StoredWill)
 	// IsForwardingFor reports whether a will that PublishWill has got is still on its way to other nodes.
 	IsForwardingFor(clientID string) bool
@@ -489,7 +487,7 @@ func (r *Registry) sendOrder(node string, kind ReportKind, clientID string, f en
 func (r *Registry) applyOrder(p Report) {
 	switch p.Kind {
 	case OrderDiscard:
-		if !r.o.Sessions.PostponeDiscard(p.ClientID, p.Fence) && r.o.Sessions.Discard(p.ClientID, p.Fence) {
+		if r.o.Sessions.Discard(p.ClientID, p.Fence) {
 			r.stats.discarded.Add(1)
 			r.log.Debug("session discarded: the client has a newer session on another node", "clientid", p.ClientID)
 		}

@@ -82,7 +82,13 @@ func (d *device) connect(m *machine) {
 	conn := testclient.New(socket, l.Version)
 	d.w.background.Go(func() { d.write(l, conn) })
 	d.w.background.Go(func() { d.read(l, conn) })
+	var timeout <-chan time.Time
+	if m.frozen.Load() {
+		timeout = time.After(connectTimeout)
+	}
 	select {
+	case <-timeout:
+		d.w.history.update(func() { l.end(dropped) })
 	case <-l.answered:
 	case <-l.over:
 	}

@@ -15,7 +15,7 @@ const moveTime = 30 * time.Millisecond
 // A fault happens to a running member, and lasts until it is repaired. It destroys nothing that was synced, so faults may overlap.
 type fault func(*world, *machine) (repair func())
 
-var partitions = []fault{(*world).isolate, (*world).isolateOneWay, (*world).separateAll, (*world).cutLink, (*world).cutLinkOneWay}
+var partitions = []fault{(*world).isolate, (*world).isolateOneWay, (*world).separateAll, (*world).cutLink, (*world).cutLinkOneWay, (*world).freeze}
 
 var faults = append([]fault{
 	(*world).crash, (*world).falter, (*world).powerOff, (*world).blackOut, (*world).shutDownNode, (*world).beginDrain,

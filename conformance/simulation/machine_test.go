@@ -24,6 +24,7 @@ type machine struct {
 	w       *world
 	manual  bool        // the node has no seeds, and joins on the operator's command
 	wasSlow atomic.Bool // its bandwidth has been limited
+	frozen  atomic.Bool // see world.freeze
 	healthy atomic.Bool // the last health check has succeeded
 	listed  atomic.Bool // the load balancer knows the machine
 }

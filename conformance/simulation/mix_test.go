@@ -12,6 +12,7 @@ const queueLimit = "zone.external.max_mqueue_len"
 // A mix is what can happen in a scenario.
 type mix struct {
 	settings map[string]string // of all nodes
+	nodes    int               // at the start; 0 means three
 
 	devices                         int
 	fleet                           int           // subscriptions and retained messages with long topics
@@ -90,6 +91,7 @@ func drawMix(seed uint64) mix {
 		x.length, x.steps = 3, []step{(*world).strike}
 	case 5:
 		x.settings["cluster.replication.copies"] = "1"
+		x.nodes = 3 - int(seed/8%2)
 		x.length, x.steps, x.sanctions = 5, append(x.steps, (*world).strike), nil // a deletion leads to a clean start; see startClean
 	case 7:
 		x.length, x.steps = 6, append(drawSome(random, plannedSteps), (*world).restart, (*world).drain)

@@ -158,3 +158,27 @@ func (j *model) checkRetainedRepaired() {
 		}
 	}
 }
+
+// checkOnline has no allowance. It applies to each probe of a calm cluster, and to each device that is connected throughout that probe.
+func (j *model) checkOnline() {
+	for _, s := range j.sessions {
+		i := slices.IndexFunc(s.subscriptions, func(x *subscription) bool { return x.prefix == "status/" && x.made.to < never })
+		if !s.isProbe || i < 0 {
+			continue
+		}
+		probe := span{s.subscriptions[i].made.from - spreadTime, s.subscriptions[i].conn.left}
+		if j.has(anyCause, probe.from, probe.to) {
+			continue
+		}
+		status := map[string]*message{}
+		for _, d := range s.deliveries {
+			status[d.message.topic] = d.message
+		}
+		for _, m := range j.below["status/"] {
+			isOnline := m.retain && !m.isWill() && span{m.sent.to, m.conn.left}.contains(probe)
+			if got := status[m.topic]; isOnline && (got == nil || got.isWill()) {
+				j.fail(m.conn.ClientID, m.sent.to, m, "is connected after %v, but its status at %s is %v", m, formatMoment(probe.to), got)
+			}
+		}
+	}
+}

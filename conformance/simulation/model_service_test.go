@@ -125,7 +125,7 @@ func (j *model) checkConnectionsServed() {
 		case k.ending != lost, j.mayDisconnect(k), j.mayBeDenied(k.ClientID, "", life), j.mayBeRemoved(k.ClientID, life, false):
 		case k.session == nil && !j.has(anyCause, life.from, life.to):
 			j.failConnection(k, "was refused")
-		case k.session != nil && !slices.ContainsFunc(j.timeline, isPlanned) && !j.mayBeOvertaken(k):
+		case k.session != nil && !slices.ContainsFunc(j.timeline, isPlanned):
 			j.failConnection(k, "was closed")
 		}
 	}
@@ -153,13 +153,6 @@ func (j *model) isHarmless(at moment) bool {
 		}
 	}
 	return causes == 1 && j.has(harmless, at, at)
-}
-
-// mayBeOvertaken reports whether an earlier CONNECT, which the client has given up, can have taken k over.
-func (j *model) mayBeOvertaken(k *connection) bool {
-	return slices.ContainsFunc(j.connections[k.ClientID], func(o *connection) bool {
-		return o.session == nil && o.opened.from < k.opened.from && k.left < j.afterCalm(o.left, spreadTime)
-	})
 }
 
 func (j *model) checkRequestsServed() {

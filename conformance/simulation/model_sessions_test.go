@@ -45,18 +45,6 @@ func (j *model) mayBeUnclaimed(k *connection) bool {
 	return slices.ContainsFunc(j.unclaimed[k.ClientID], func(at moment) bool { return k.opened.contains(span{at, at}) })
 }
 
-// mayStayUnclaimed reports whether such a connection may have ended before its node could make the claim.
-func (j *model) mayStayUnclaimed(k *connection) bool {
-	return j.mayBeUnclaimed(k) && k.left < j.afterFree(isolating, k.opened.from, 0)
-}
-
-// mayLoseQuorumAfterClaim reports whether a clean session may have been accepted without a quorum although it had its claim: the fault
-// began during its CONNECT, whose commit never came. Its will "is replicated only when the quorum returns", and it has ended before that.
-func (j *model) mayLoseQuorumAfterClaim(k *connection) bool {
-	wasHeld := j.beginsWithin(isolating, k.opened) && k.opened.to-k.opened.from > 3*time.Second
-	return k.isClean() && wasHeld && j.has(isolating, k.opened.to, k.opened.to) && k.left < j.afterFree(isolating, k.opened.to, 0)
-}
-
 func (j *model) deriveWillFate(k *connection) fate {
 	end, next, delay := j.ended(k), j.next(k), seconds(min(k.will.delay, k.SessionExpiry))
 	f := fate{span: span{end.from, j.afterCalm(k.closed, spreadTime)}}
@@ -65,12 +53,12 @@ func (j *model) deriveWillFate(k *connection) fate {
 	}
 	life := span{k.opened.from, f.to}
 	isForced := j.mayBeDenied(k.ClientID, "", life) || j.mayBeRemoved(k.ClientID, life, false)
-	mayEndSession, mayLoseContest := isForced, j.mayStayUnclaimed(k)
+	mayEndSession, mayBeDropped := isForced, j.mayBeUnclaimed(k)
 	for o := next; o.opened.from < f.to && o.opened.from < never; o = j.next(o) {
 		mayEndSession = mayEndSession || o.CleanStart
-		// "The will of the other one is dropped if it would come too late", and "their old wills are dropped and counted".
+		// A will "is dropped and counted if it could come too late", and "their old wills are dropped and counted".
 		mayAbandonWill := o.CleanStart && j.has(outage, o.opened.from, min(o.opened.to, o.left))
-		mayLoseContest = mayLoseContest || j.mayBeUnclaimed(o) || mayAbandonWill
+		mayBeDropped = mayBeDropped || j.mayBeUnclaimed(o) || mayAbandonWill
 	}
 	if !mayEndSession {
 		f.from += delay
@@ -89,8 +77,7 @@ func (j *model) deriveWillFate(k *connection) fate {
 	// "It may not record the wills of the clients that connect meanwhile."
 	unrecorded := span{k.opened.from, j.afterFree(slowOrFullDisk, k.opened.from, 5*time.Second+spreadTime)}
 	mayBeLost = mayBeLost || (j.has(slowOrFullDisk, k.opened.from, k.opened.to) && j.beginsWithin(crashed|silent, unrecorded))
-	mayBeLost = mayBeLost || j.mayLoseQuorumAfterClaim(k)
-	f.certain = k.session != nil && k.closed < never && !mayBeCanceled && !isForced && !mayLoseContest && !mayBeLost
+	f.certain = k.session != nil && k.closed < never && !mayBeCanceled && !isForced && !mayBeDropped && !mayBeLost
 	return f
 }
 

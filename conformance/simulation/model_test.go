@@ -30,6 +30,7 @@ var rules = []struct {
 	{"A retained message that was replaced or deleted does not return", (*model).checkRetainedCurrent},
 	{"A subscriber that has missed a new retained message", (*model).checkRetainedRepaired},
 	{"All nodes converge on the same retained messages.", (*model).checkRetainedConverge},
+	{"a connected device whose retained `online` was acknowledged has that status", (*model).checkOnline},
 	{"A client resumes its session on any other node, with Session Present set.", (*model).checkSessionsLast},
 	{"A deletion that reports success has ended the session, even if it was moving.", (*model).checkSessionsEnd},
 	{"A client ID has one session and at most one connection in the whole cluster.", (*model).checkOneConnection},
@@ -391,7 +392,7 @@ func (j *model) mayOvertake(newer *message, d *delivery) bool {
 	}
 	mayHaveBeenDropped := j.countedFor(d.conn.ClientID) > 0 || (d.Dup && j.mayExpire(m, d.at))
 	switch {
-	case m.resent && m.qos == 1, k.session == nil: // this may be the second copy, or the will of a CONNECT that was overtaken
+	case m.resent && m.qos == 1: // this may be the second copy
 		return true
 	case m.resent && j.has(slowOrFullDisk, m.sent.from, m.sent.from): // the client may have missed the rejection of the first copy
 		return true
@@ -401,7 +402,7 @@ func (j *model) mayOvertake(newer *message, d *delivery) bool {
 		return true
 	case k == newer.conn && !newer.isWill():
 		return during(outage) && j.unreplicated
-	case during(outage), j.mayStayUnclaimed(k), j.mayStayUnclaimed(newer.conn):
+	case during(outage), j.mayBeUnclaimed(k), j.mayBeUnclaimed(newer.conn):
 		return true
 	case k != newer.conn && k.isClean() && j.has(badNetwork, k.left, k.left) && j.beginsWithin(planned, span{k.left - spreadTime, k.left}):
 		return true // its node has shut down without reaching all others

@@ -30,51 +30,6 @@ func (c client) isOpen() bool {
 	}
 }
 
-// Half of the devices report their status before the quorum returns, and some visit two nodes without a quorum.
-func TestLaterConnectionWinsWhenQuorumReturns(t *testing.T) {
-	for _, copies := range []string{"1", "3"} {
-		t.Run("copies="+copies, func(t *testing.T) {
-			runCluster(t, 1, map[string]string{"cluster.replication.copies": copies}, func(w *world) {
-				a, b, c := w.members[0], w.members[1], w.members[2]
-				time.Sleep(10 * time.Second)
-				var older, later []client
-				for i := range 6 {
-					older = append(older, w.connectDevice(a, fmt.Sprint(i)))
-					testkit.Must(w.t, older[i].Publish(fmt.Sprint("status/", i), 1, true, "online"))
-				}
-				w.separate(a, b)
-				w.separate(a, c)
-				w.separate(b, c)
-				time.Sleep(7 * time.Second)
-				older = append(older, w.connectDevice(b, "0"), w.connectDevice(b, "1"))
-				time.Sleep(time.Second)
-				for i := range 6 {
-					later = append(later, w.connectDevice(c, fmt.Sprint(i)))
-				}
-				announce := func(qos packet.QoS, devices ...int) {
-					for _, i := range devices {
-						testkit.Must(w.t, later[i].Publish(fmt.Sprint("status/", i), qos, true, "online"))
-					}
-				}
-				announce(0, 2, 3, 4)
-				w.Heal()
-				time.Sleep(15 * time.Second)
-				announce(1, 0, 1, 5)
-				time.Sleep(repairTime)
-				if slices.ContainsFunc(older, client.isOpen) {
-					w.t.Error("an older connection is open")
-				}
-				for i, device := range later {
-					status := a.Engine.Load().RetainedOf(fmt.Sprint("status/", i))
-					if !device.isOpen() || status == nil || string(status.Payload) != "online" {
-						w.t.Errorf("device %d: open is %v, and its status is %+v", i, device.isOpen(), status)
-					}
-				}
-			})
-		})
-	}
-}
-
 // Without replication, the node that is cut off keeps its connections, because no other node adopts its home.
 func TestConnectionsOnBothSidesOfPartition(t *testing.T) {
 	settings := map[string]string{"cluster.replication.copies": "1", "cluster.takeover.wait_home": "0"}
@@ -89,15 +44,14 @@ func TestConnectionsOnBothSidesOfPartition(t *testing.T) {
 		connected, offline, clean := w.connect(a, "connected", false), w.connect(a, "offline", false), w.connect(c, "clean", true)
 		connected.subscribe("t", 1)
 		offline.subscribe("t", 1)
-		clean.subscribe("t", 1)
 		offline.Leave()
 		w.Heal()
 		time.Sleep(15 * time.Second)
-		if slices.ContainsFunc(older, client.isOpen) {
-			w.t.Error("an older connection is open")
+		if slices.ContainsFunc(append(older, clean), client.isOpen) {
+			w.t.Error("an older or unclaimed connection is open")
 		}
 		connected.publish("t", 1, "m")
-		for _, s := range []client{connected, clean, w.connect(a, "offline", false)} {
+		for _, s := range []client{connected, w.connect(a, "offline", false)} {
 			s.want("t", "m")
 		}
 	})

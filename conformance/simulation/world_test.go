@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -75,7 +76,7 @@ func simulate(t *testing.T, seed uint64, script func(*world)) {
 
 // simulateWith is simulate with another mix.
 func simulateWith(t *testing.T, seed uint64, x mix, script func(*world)) {
-	runCluster(t, seed, x.settings, func(w *world) {
+	runNodes(t, seed, cmp.Or(x.nodes, 3), x.settings, func(w *world) {
 		w.awaitSettled()
 		w.history.update(func() { clear(w.history.unready) })
 		w.startDevices(x)
@@ -97,12 +98,17 @@ func simulateWith(t *testing.T, seed uint64, x mix, script func(*world)) {
 
 // runCluster forms a cluster of three nodes that have the given settings and no clients, and runs a script.
 func runCluster(t *testing.T, seed uint64, settings map[string]string, script func(*world)) {
+	runNodes(t, seed, 3, settings, script)
+}
+
+// runNodes is runCluster with another number of nodes.
+func runNodes(t *testing.T, seed uint64, nodes int, settings map[string]string, script func(*world)) {
 	simcluster.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		w := &world{Site: simcluster.NewSite(t, seed), t: t, ctx: ctx, random: rand.New(rand.NewPCG(seed, 0)), tenantSessions: map[string]bool{}}
 		w.seed, w.settings, w.recordedSince = seed, settings, never
 		w.history = &history{
-			unreplicated: settings["cluster.replication.copies"] == "1",
+			unreplicated: settings["cluster.replication.copies"] == "1" || nodes < 3,
 			connections:  map[string][]*connection{}, unready: map[string][]moment{}, unclaimed: map[string][]moment{},
 			exported: map[*message]bool{}, counted: map[string]int{},
 		}
@@ -110,7 +116,7 @@ func runCluster(t *testing.T, seed uint64, settings map[string]string, script fu
 		w.OnDial = w.recordDial
 		defer w.report()
 		defer w.shutDown(cancel)
-		for range 3 {
+		for range nodes {
 			w.members = append(w.members, w.newMachine())
 		}
 		for _, m := range w.members {

@@ -48,7 +48,7 @@ func (s *sock) feedLayer(p []byte) engine.Next {
 		if s.phase > established {
 			return engine.Stop
 		}
-		if err != nil {
+		if err != nil && next != engine.Hold { // the next Read repeats the error, after the engine has handled its input
 			var ne net.Error
 			//lint:ignore SA1019 errAgain; crypto/tls keeps its state over an error by this very method
 			if errors.As(err, &ne) && ne.Temporary() {

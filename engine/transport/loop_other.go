@@ -30,3 +30,6 @@ func fileLimit() int { return 1 << 20 }
 
 // allow allows every connection. The system enforces its own limit.
 func (f *files) allow(net.Conn) bool { return true }
+
+// isPeerClosed returns false, because only Linux reports the end of a stream behind unread input.
+func isPeerClosed(net.Conn) bool { return false }

@@ -40,7 +40,7 @@ const (
 	ended                      // the descriptor is closed
 )
 
-type sockFlag uint8
+type sockFlag uint16
 
 const (
 	wantIn      sockFlag = 1 << iota // EPOLLIN is armed
@@ -51,6 +51,8 @@ const (
 	closing                          // the engine has asked to close
 	gone                             // the descriptor is closed
 	noKeepAlive                      // TCP keep-alive is disabled on this listener
+	answered                         // the engine has written something
+	muted                            // see awaitLogin
 )
 
 const (
@@ -98,7 +100,7 @@ func (s *sock) launch(conn Endpoint) {
 // arm sets the flags to f and updates the epoll mask to match. The caller holds s.mu.
 func (s *sock) arm(f sockFlag) {
 	more := f.events()&^s.flags.events() != 0
-	s.flags = f
+	s.flags = f &^ muted
 	if errno := epollControl(s.loop.epfd, syscall.EPOLL_CTL_MOD, int(s.fd), f.events(), s.gen); errno != 0 {
 		shutdown(int(s.fd), syscall.SHUT_RDWR)
 	}
@@ -128,6 +130,7 @@ func (s *sock) Write(bufs [][]byte) (int, error) {
 	if s.flags&full != 0 {
 		return 0, nil // EPOLLOUT is already armed, and the loop will call Writable
 	}
+	s.flags |= answered
 	if s.layer != nil {
 		return s.writeLayer(bufs)
 	}
@@ -240,6 +243,9 @@ func (s *sock) input(events uint32) {
 		return
 	}
 	if events&(syscall.EPOLLIN|syscall.EPOLLERR|syscall.EPOLLHUP) > syscall.EPOLLIN && s.isHeld() {
+		if s.awaitLogin() {
+			return
+		}
 		// The connection is dead in both directions, and its unread input must not be delivered.
 		s.end(io.ErrUnexpectedEOF)
 		return
@@ -283,6 +289,21 @@ func (s *sock) input(events uint32) {
 	if next := s.feed(p); next != engine.ReadOn {
 		s.hold()
 	}
+}
+
+// awaitLogin keeps a socket that was reset while the engine holds its login, and reports whether it has. A client that publishes and closes
+// without reading causes such a reset, for example with an unread TLS session ticket. The socket is silent until arm is called again.
+func (s *sock) awaitLogin() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, isMQTT := s.conn.(*engine.Conn); !isMQTT || s.flags&answered != 0 {
+		return false
+	}
+	// epoll reports a reset whatever the mask says. This limits it to one more report.
+	if s.flags&muted == 0 && epollControl(s.loop.epfd, syscall.EPOLL_CTL_MOD, int(s.fd), syscall.EPOLLONESHOT, s.gen) == 0 {
+		s.flags |= muted
+	}
+	return s.flags&muted != 0
 }
 
 func (s *sock) feed(p []byte) engine.Next {

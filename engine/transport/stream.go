@@ -14,13 +14,13 @@ import (
 // A stream serves one connection with a reader goroutine. A net.Conn has no non-blocking write, so output is queued,
 // up to maxStreamOutput, for a writer goroutine that exists only while there is output.
 type stream struct {
-	d     *Driver
-	nc    net.Conn // the connection on which MQTT or the codec runs
-	codec Codec
-	rest  []byte // input that was read before the stream started
-	conn  Endpoint
-	tcp   *net.TCPConn // the socket underneath nc, for KeepAlive; nil for connections from Carry
-	probe KeepAlive
+	d      *Driver
+	nc     net.Conn // the connection on which MQTT or the codec runs
+	codec  Codec
+	rest   []byte // input that was read before the stream started
+	conn   Endpoint
+	socket net.Conn // underneath nc; nil for connections from Carry
+	probe  KeepAlive
 
 	call sync.Mutex // serializes the calls to conn
 
@@ -75,8 +75,7 @@ func putOutBuffer(buf []byte) {
 
 // stream offers a connection to the engine and starts its reader.
 func (d *Driver) stream(l *Listener, c *preparedConn, info engine.ConnInfo, k KeepAlive) error {
-	tcp, _ := c.wire.Conn.(*net.TCPConn)
-	return d.run(&stream{nc: c.conn(), codec: c.codec, rest: c.rest, tcp: tcp, probe: k}, info, l.admit)
+	return d.run(&stream{nc: c.conn(), codec: c.codec, rest: c.rest, socket: c.wire.Conn, probe: k}, info, l.admit)
 }
 
 // Carry serves a connection that the caller has established. first holds any input that the caller has already read.
@@ -413,10 +412,18 @@ func (s *stream) wake() {
 	}
 }
 
+// IsPeerClosed reports whether the end of the stream has arrived, even behind unread input.
+func (s *stream) IsPeerClosed() bool {
+	if own, ok := s.socket.(interface{ IsPeerClosed() bool }); ok {
+		return own.IsPeerClosed()
+	}
+	return isPeerClosed(s.socket)
+}
+
 // KeepAlive implements engine.KeepAliver. It enables TCP keep-alive probes.
 func (s *stream) KeepAlive() {
-	if s.tcp != nil && !s.probe.Off {
-		_ = s.tcp.SetKeepAliveConfig(s.probe.config()) // fails only on a closed connection
+	if tcp, ok := s.socket.(*net.TCPConn); ok && !s.probe.Off {
+		_ = tcp.SetKeepAliveConfig(s.probe.config()) // fails only on a closed connection
 	}
 }
 

@@ -156,6 +156,14 @@ func (c *conn) Write(b []byte) (int, error) {
 	}
 }
 
+// IsPeerClosed reports whether the end of the stream has arrived, even behind unread data.
+func (c *conn) IsPeerClosed() bool {
+	c.p.n.mu.Lock()
+	defer c.p.n.mu.Unlock()
+	isUnderWay := func(s segment) bool { return s.arrival.After(time.Now()) }
+	return c.in.ended && !c.pathIn().Cut && !slices.ContainsFunc(c.in.segments, isUnderWay)
+}
+
 // CloseWrite is like [net.TCPConn.CloseWrite].
 func (c *conn) CloseWrite() error { return c.update("close", c.endOutput) }
 

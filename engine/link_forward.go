@@ -241,6 +241,11 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	if m.Retain || b.e.retainer.late.any.Load() {
 		b.retainForwarded(m)
 	}
+	if p.Dup && p.HasExpiry && p.Expiry == 0 { // a link must repeat what it has begun, but no subscriber's delivery has begun [MQTT-3.3.2-5]
+		b.droppedForAll(m, DropExpired)
+		c.acknowledge(b, p, packet.Success, nil)
+		return ReadOn
+	}
 	_, sh := b.publish(m, en, publisher)
 	// The publication is never revoked: after a store failure, the peer repeats it with a packet identifier that the
 	// link session already knows.

@@ -137,8 +137,7 @@ func (s *Session) makeSpace(b *Batch, q *queue.Queue, priority int, sl *slot, z 
 			continue
 		}
 		s.countOverflow(b, &old)
-		s.endDelivery(b, old.Seq, old.Msg)
-		old.Msg.Unref()
+		s.endQueued(b, &old)
 	}
 	return true
 }

@@ -53,13 +53,56 @@ func (q sessionEdit) removeFirst(most int, gone func(*slot) bool) (n int) {
 func (s *Session) removeMessages(b *Batch, keepOpen bool, denied func(topic string) bool) int {
 	s.mu.Lock()
 	keepOpen = keepOpen && s.conn.Load() != nil
-	removed := s.takeInflight(func(p *slot) bool { return !(keepOpen && p.Flags&queue.Open != 0) && denied(p.Msg.Topic) })
-	removed = append(removed, s.queue.Remove(func(p *slot) bool { return denied(p.Msg.Topic) })...)
+	isRemoved := func(p *slot) bool { return !(keepOpen && p.Flags&queue.Open != 0) && denied(p.Msg.Topic) }
+	released := 0
+	for p := range (sessionView{s}).window {
+		if p.Msg != nil && s.owesRelease(p) && isRemoved(p) {
+			b.dropped(s, p.Msg, DropDenied)
+			s.skipToRelease(b, p)
+			released++
+		}
+	}
+	removed := s.takeInflight(isRemoved)
+	for _, sl := range s.queue.Remove(func(p *slot) bool { return denied(p.Msg.Topic) }) {
+		if s.owesRelease(&sl) {
+			b.dropped(s, sl.Msg, DropDenied)
+			s.endQueued(b, &sl)
+			released++
+		} else {
+			removed = append(removed, sl)
+		}
+	}
 	s.screenPages(b)
 	s.clearQueueAlarm(b, s.policy())
 	s.mu.Unlock()
 	s.discardDeliveries(b, removed, DropDenied)
-	return len(removed)
+	return len(removed) + released
+}
+
+// owesRelease reports whether the client needs a PUBREL even if the delivery p is dropped; see mayAwaitRelease. s.mu is held.
+func (s *Session) owesRelease(p *slot) bool {
+	return p.QoS == 2 && p.Flags&queue.Sent != 0 && s.kind.has(isClient) && !s.dead && !s.isStub()
+}
+
+// skipToRelease drops the message of the in-flight delivery p, which continues with its PUBREL. A client that has never got the message
+// answers as it does to a repeated PUBREL. s.mu is held.
+func (s *Session) skipToRelease(b *Batch, p *slot) {
+	m := p.Msg
+	s.window.AwaitComp(p)
+	s.comp++
+	s.noteRecorded(b, p.Seq, m)
+	m.Unref()
+}
+
+// endQueued ends a delivery that has been dropped from the queue, except for a PUBREL that it owes. s.mu is held.
+func (s *Session) endQueued(b *Batch, sl *slot) {
+	if !s.owesRelease(sl) || sl.Seq == 0 || !s.window.IsUnused(sl.Seq) {
+		s.endDelivery(b, sl.Seq, sl.Msg)
+		sl.Msg.Unref()
+		return
+	}
+	s.skipToRelease(b, s.window.PushNumbered(sl))
+	s.unsent++
 }
 
 // discardDeliveries ends deliveries that the caller has removed from the window or the queue. Messages from a shared

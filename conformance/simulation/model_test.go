@@ -323,8 +323,7 @@ func (j *model) checkDuplicates() {
 func (j *model) checkReleased() {
 	for _, s := range j.sessions {
 		for _, d := range slices.AppendSeq(slices.Clone(s.displaced), maps.Values(s.unreleased)) {
-			mayBeDropped := j.countedFor(s.client) > 0 || j.mayBeDenied(s.client, d.message.topic, span{d.at, now()})
-			if !mayBeDropped && (j.due(s, d.at) < never || slices.Contains(s.displaced, d)) {
+			if j.due(s, d.at) < never || slices.Contains(s.displaced, d) {
 				j.failDelivery(d, "and was never released")
 			}
 		}
@@ -346,8 +345,7 @@ func (j *model) checkExpiry() {
 			}
 		}
 		mayBeHeld := j.has(isolating, m.sent.from, j.fate(m).to+spreadTime) || j.has(isolating, d.at, d.at) || j.has(badNetwork|badDisk, m.sent.from, d.at)
-		mayBeResent := d.Expiry == 0 && j.has(crashed|silent, m.sent.from, d.at) // on a link, where its delivery had begun
-		if left < seconds(d.Expiry) && !mayBeHeld && !mayBeResent {
+		if left < seconds(d.Expiry) && !mayBeHeld {
 			j.failDelivery(d, "with an expiry of %d", d.Expiry)
 		}
 		if d.conn.Version == 5 && !d.HasExpiry {

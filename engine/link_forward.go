@@ -242,6 +242,7 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 		b.retainForwarded(m)
 	}
 	if p.Dup && p.HasExpiry && p.Expiry == 0 { // a link must repeat what it has begun, but no subscriber's delivery has begun [MQTT-3.3.2-5]
+		b.countDrops(DropExpired, 1)
 		b.droppedForAll(m, DropExpired)
 		c.acknowledge(b, p, packet.Success, nil)
 		return ReadOn

@@ -1441,6 +1441,10 @@ func TestMoveForClientThatGivesUp(t *testing.T) {
 	}
 	m.quiesce()
 	s.ask(1)
+	m.until("start of the move", func() bool { // a CONNECT that is abandoned earlier moves nothing
+		_, come := m.nodes[1].e.Sessions(0, 10)
+		return come == 1
+	})
 	s.giveUp()
 	m.until("move of the session", func() bool {
 		p.work()

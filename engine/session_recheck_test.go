@@ -67,8 +67,11 @@ func TestOtherUserGetsOnlyWhatItsRulesAllow(t *testing.T) {
 
 					bob := w.connect(v, "id", persistent, as(user))
 					bob.expect("news", "first", 1)
+					if got := want[*packet.Ack](bob); got.Kind != packet.TypePubrel { // the device may remember the identifier
+						t.Errorf("got %v, want the PUBREL of the dropped QoS 2 message", got)
+					}
 					bob.expect("news", "second", 1)
-					if got := fmt.Sprint(lost); got != "[dev/ann/1 denied dev/ann/2 denied dev/ann/3 denied]" {
+					if got := fmt.Sprint(lost); got != "[dev/ann/2 denied dev/ann/1 denied dev/ann/3 denied]" {
 						t.Errorf("lost: got %s", got)
 					}
 					if m := w.e.Metrics(); m[MessagesDropped] != 3 || m[SessionsRechecked] != 1 {

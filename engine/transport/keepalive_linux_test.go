@@ -86,7 +86,7 @@ func probes(t *testing.T, carrier engine.Transport) (got [4]int) {
 		read(int(s.fd))
 		return got
 	}
-	rc, err := carrier.(*stream).tcp.SyscallConn()
+	rc, err := carrier.(*stream).socket.(syscall.Conn).SyscallConn()
 	if err == nil {
 		err = rc.Control(func(fd uintptr) { read(int(fd)) })
 	}

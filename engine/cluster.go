@@ -95,11 +95,14 @@ func (c *cluster) tick(now int64) {
 }
 
 // forgetSession tells the links, the moves and the registry that s has ended. No lock is held.
-func (c *cluster) forgetSession(b *Batch, s *Session) {
+func (c *cluster) forgetSession(b *Batch, s *Session, wasStored bool) {
 	if s.link != nil && s.link.full.Swap(false) {
 		c.e.links.full.Add(-1)
 	}
 	if s.kind.has(hasHome) {
+		if wasStored {
+			c.e.homes.trails.noteEnd(s)
+		}
 		b.forgetMove(s)
 		c.e.homes.forgetPresence(s)
 	}

@@ -58,6 +58,7 @@ type trail struct {
 	fence   Fence             // of the latest session, or zero
 	epoch   uint64            // the backlog epoch of the last message, or 0; see link_backlog.go
 	at      int64             // when it last changed
+	endsAt  Position          // a crash before this is committed brings the client's session back
 	hasQoS0 bool              // some of its messages had QoS 0
 	lost    []*lostConnection // not yet reported
 }
@@ -106,6 +107,27 @@ func (t *trails) notePublished(clientID string, f Fence, hasQoS0 bool) {
 		x.epoch = l.epoch.Load()
 		x.hasQoS0 = x.hasQoS0 || hasQoS0
 	})
+}
+
+// noteEnd adds the end of a stored session, which has just been staged, to its client's trail. An adopter that found the session
+// without its end would have to discard it in favor of the client's next one, and would report that as a loss.
+func (t *trails) noteEnd(s *Session) {
+	st := s.status()
+	if !t.e.replicated.Load() || st.isStub() || st.fence == (Fence{}) || t.n.Load() >= maxTrails {
+		return
+	}
+	store := t.e.durable.store
+	at := store.Staged()
+	t.change(s.clientID, st.fence, func(x *trail) { x.endsAt = max(x.endsAt, at) })
+	store.Want(at)
+}
+
+// awaitEnd waits until a crash can no longer bring back a session of the client that has ended.
+func (t *trails) awaitEnd(ctx context.Context, clientID string) error {
+	if x := t.get(clientID); x != nil {
+		return t.e.await(ctx, x.endsAt)
+	}
+	return nil
 }
 
 // noteWill is notePublished for a will that has just been published or dropped.
@@ -270,6 +292,9 @@ func (t *trails) sweep(before int64) {
 	t.mu.Unlock()
 	h := t.e.homes.registry()
 	for _, x := range some {
+		if x.endsAt != 0 && x.endsAt > t.e.durable.store.Committed() {
+			continue
+		}
 		if x.at > before || !t.hasEnded(x.clientID, x.trail) || !t.remove(x) || h == nil || x.fence == (Fence{}) {
 			continue
 		}

@@ -38,9 +38,9 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (MoveState, error
 	if j.err != nil || e.durable.store == nil {
 		return j.state, j.err
 	}
-	if j.session == nil { // a clean start does not depend on this store
+	if j.session == nil { // without replication, a clean start does not depend on this store
 		e.durable.store.Want(e.durable.store.Staged())
-		return j.state, nil
+		return j.state, e.homes.trails.awaitEnd(ctx, r.ClientID)
 	}
 	return j.state, e.await(ctx, e.moves.offeredTo(jobs))
 }

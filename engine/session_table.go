@@ -479,9 +479,10 @@ func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 		receipt = b.beginWillReceipt(s)
 		e.publishWill(b, s.clientID, s, w)
 	}
+	wasStored := s.persisted.Load() != nil
 	s.edit(b, sessionEdit.end) // last, so that after a crash each redispatched message is in at least one session
 	b.endReceipt(receipt)
-	e.cluster.forgetSession(b, s)
+	e.cluster.forgetSession(b, s, wasStored)
 	if !s.kind.has(isClient) {
 		return
 	}

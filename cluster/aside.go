@@ -21,7 +21,7 @@ const asideLevel = 12
 
 // Timeouts, in heartbeat intervals.
 const (
-	brokenAfter = 7 // from the first failed heartbeat until a node steps aside
+	brokenAfter = 7 // from the first failed heartbeat or path check until a node steps aside
 	// returnAfter is how long the links of such a node must work before it returns. The time doubles with each relapse.
 	returnAfter = 10
 	maxRelapses = 5
@@ -151,7 +151,7 @@ func (c *Cluster) reaches() map[string]bool {
 	all := make(map[string]bool, len(c.peers))
 	for id, p := range c.peers {
 		if p.lastError != "" || p.state.Id != "" {
-			all[id] = p.lastError == ""
+			all[id] = p.isReached()
 		}
 	}
 	return all
@@ -197,6 +197,8 @@ func (c *Cluster) updateAside(members []raftstore.Member) {
 	running := c.runningNodes(members, v)
 	c.arbiter.observe(running, now)
 	switch {
+	case decides && c.isBadlyConnected(running, len(members)):
+		c.yieldLeadership()
 	case decides:
 		was := slices.DeleteFunc(slices.Clone(c.aside.nodes), func(id string) bool { return c.peers[id] == nil })
 		c.aside = verdict{c.arbiter.decide(was, running, c.self, len(members), now, c.o.Heartbeat), now, now}

@@ -35,6 +35,7 @@ type peer struct {
 	silent    bool             // the last heartbeat that failed got no answer from its machine
 	stalledAt time.Time        // when it last reported a long stall of its disk
 	network   measurements
+	path      pathCheck
 	roundTrip time.Duration // of the last heartbeat that has succeeded
 	clock     clockOffset
 }
@@ -57,6 +58,7 @@ func (c *Cluster) heartbeatLoop(ctx context.Context) {
 					c.collectClocks()
 					c.updateStaleness()
 					c.actOnGone()
+					c.checkPath(ctx, m, p)
 				})
 			}
 		}

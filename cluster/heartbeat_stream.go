@@ -25,8 +25,9 @@ const streamIdleTimeout = 2 * time.Minute
 
 // The requests on a heartbeatStream. A node treats one that it does not know as askState.
 const (
-	askState = '\n'
-	askDisk  = 'd' // the node writes to its disk before it answers
+	askState   = '\n'
+	askDisk    = 'd' // the node writes to its disk before it answers
+	askPadding = 'p' // the node answers with padding, and expects paddingSize bytes before the next request
 )
 
 // A heartbeatStream is a connection on which each byte asks for the other node's state. The answer is a heartbeatReply
@@ -36,6 +37,7 @@ type heartbeatStream struct {
 	replies chan heartbeatReply // closed when the connection has ended
 	state   api.PeerState       // the last one that was received
 	timing  timing              // of the last reply
+	padded  bool                // the last reply had padding
 }
 
 type heartbeatReply struct {
@@ -45,6 +47,7 @@ type heartbeatReply struct {
 	Correction *time.Duration  `json:"correction_ns,omitempty"`
 	State      json.RawMessage `json:"state,omitempty"` // without heard_ms; absent if it has not changed
 	Error      string          `json:"error,omitempty"`
+	Padding    string          `json:"padding,omitempty"` // see askPadding
 }
 
 // sendHeartbeat returns the state of a member. The caller has set p.polling.
@@ -137,9 +140,9 @@ func (s *heartbeatStream) read() {
 }
 
 // ask sends a heartbeat. After an error the stream must be closed, because a late reply would pass for a current one.
-func (s *heartbeatStream) ask(ctx context.Context, request byte) (api.PeerState, error) {
+func (s *heartbeatStream) ask(ctx context.Context, request ...byte) (api.PeerState, error) {
 	asked := time.Now()
-	if _, err := s.conn.Write([]byte{request}); err != nil {
+	if _, err := s.conn.Write(request); err != nil {
 		return api.PeerState{}, err
 	}
 	select {
@@ -157,7 +160,7 @@ func (s *heartbeatStream) ask(ctx context.Context, request byte) (api.PeerState,
 				return api.PeerState{}, err
 			}
 		}
-		s.state.HeardMs = reply.HeardMs
+		s.state.HeardMs, s.padded = reply.HeardMs, reply.Padding != ""
 		s.timing = timing{roundTrip: time.Since(asked), answered: time.Now(), peerMicro: reply.UnixMicro, correction: reply.Correction}
 		return s.state, nil
 	}
@@ -173,6 +176,12 @@ func (c *Cluster) answerHeartbeats(conn net.Conn, caller string) {
 		}
 		if _, err := io.ReadFull(conn, request); err != nil {
 			return
+		}
+		if request[0] == askPadding {
+			if answerPadding(conn) != nil {
+				return
+			}
+			continue
 		}
 		reply := c.describeClock()
 		state, err := c.State(caller)

@@ -247,6 +247,7 @@ func (l *Links) open(conn net.Conn, peer linkEnd, properties []packet.UserProper
 	if err := l.c.checkHost(peer.home, peer.node, propertyOf(properties, termProperty)); err != nil {
 		return err
 	}
+	l.c.requestPathCheck(peer.node)
 	o := engine.LinkOptions{
 		Peer: peer.home, Name: l.c.nameOf(peer.node), Epoch: epoch, Resume: resume,
 		Retained: propertyOf(properties, retainedProperty) != "", CatchesUp: propertyOf(properties, catchUpProperty) != "",

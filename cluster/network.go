@@ -143,7 +143,7 @@ func (n *measurements) sample(total *traffic, link engine.LinkInfo, owed time.Du
 // isOnlyLinkBroken reports whether other members have kept reaching a member that this node does not reach. The caller holds c.mu.
 func (c *Cluster) isOnlyLinkBroken(id string, p *peer) bool {
 	since, broken := c.arbiter.brokenSince[pairOf(c.self, id)]
-	return broken && p.lastError != "" && time.Since(since) > downAfter*c.o.Heartbeat
+	return broken && !p.isReached() && time.Since(since) > downAfter*c.o.Heartbeat
 }
 
 // isBehindBrokenLink is isOnlyLinkBroken for a caller that does not hold c.mu.
@@ -159,7 +159,13 @@ func (c *Cluster) describeLink(id string, p *peer) (broken, slow string) {
 	if !c.isDown(p, time.Now()) && p.network.slowSamples >= slowLinkSamples {
 		slow = p.network.slowText
 	}
-	if c.isOnlyLinkBroken(id, p) {
+	switch {
+	case !c.isOnlyLinkBroken(id, p):
+	case p.lastError == "":
+		slow = ""
+		broken = fmt.Sprintf("Node %s exchanges heartbeats with %s, but large packets or new connections do not get through. "+
+			"Check the MTU and the firewalls between the two.", c.o.Node, p.name)
+	default:
 		broken = fmt.Sprintf("Node %s has not reached %s since %s, although other nodes do. Check the network and the firewalls between the two.",
 			c.o.Node, p.name, p.lastSeen.Format(time.RFC3339))
 	}

@@ -114,6 +114,7 @@ func (s *Site) route(from, to netip.Addr) simnet.Path {
 		if x.selects(from, to) {
 			path.Latency += x.Latency
 			path.Bandwidth = max(path.Bandwidth, x.Bandwidth)
+			path.MaxPacket = max(path.MaxPacket, x.MaxPacket)
 			path.Cut = path.Cut || x.Cut
 			if earlier := path.CutIf; earlier != nil && x.CutIf != nil {
 				path.CutIf = func(port uint16) bool { return earlier(port) || x.CutIf(port) }

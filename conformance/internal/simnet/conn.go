@@ -32,6 +32,9 @@ type segment struct {
 	arrival time.Time
 }
 
+// blocks reports whether the path loses a segment, however often it is sent.
+func (p Path) blocks(s segment) bool { return p.Cut || (p.MaxPacket > 0 && len(s.data) > p.MaxPacket) }
+
 // send adds a segment. It never overtakes an earlier one, because the reader only looks at the first.
 func (p *pipe) send(data []byte, path Path) {
 	if now := time.Now(); p.busyUntil.Before(now) {
@@ -48,8 +51,8 @@ func (p *pipe) send(data []byte, path Path) {
 }
 
 // receive moves the data that has arrived into b.
-func (p *pipe) receive(b []byte, now time.Time) (n int) {
-	for n < len(b) && len(p.segments) > 0 && p.segments[0].data != nil && !p.segments[0].arrival.After(now) {
+func (p *pipe) receive(b []byte, now time.Time, path Path) (n int) {
+	for n < len(b) && len(p.segments) > 0 && p.segments[0].data != nil && !p.segments[0].arrival.After(now) && !path.blocks(p.segments[0]) {
 		s := &p.segments[0]
 		k := copy(b[n:], s.data)
 		if n, s.data = n+k, s.data[k:]; len(s.data) == 0 {
@@ -62,8 +65,8 @@ func (p *pipe) receive(b []byte, now time.Time) (n int) {
 }
 
 // dropUndelivered discards what is still under way, which is everything if the path is cut.
-func (p *pipe) dropUndelivered(cut bool) {
-	if i := slices.IndexFunc(p.segments, func(s segment) bool { return cut || s.arrival.After(time.Now()) }); i >= 0 {
+func (p *pipe) dropUndelivered(path Path) {
+	if i := slices.IndexFunc(p.segments, func(s segment) bool { return path.blocks(s) || s.arrival.After(time.Now()) }); i >= 0 {
 		p.segments, p.ended, p.busyUntil = p.segments[:i], false, time.Time{}
 	}
 }
@@ -109,10 +112,12 @@ func (c *conn) Read(b []byte) (int, error) {
 		if err := c.check("read", c.readDeadline); err != nil {
 			return 0, err
 		}
-		switch now := time.Now(); {
-		case len(c.in.segments) == 0:
+		if len(c.in.segments) == 0 {
 			n.wait(c.in.readable.next(), nil, c.readDeadline)
-		case c.pathIn().Cut:
+			continue
+		}
+		switch now, path := time.Now(), c.pathIn(); {
+		case path.blocks(c.in.segments[0]):
 			n.wait(c.in.readable.next(), n.rerouted.next(), c.readDeadline)
 		case c.in.segments[0].arrival.After(now):
 			until := c.in.segments[0].arrival
@@ -123,7 +128,7 @@ func (c *conn) Read(b []byte) (int, error) {
 		case c.in.segments[0].data == nil:
 			return 0, io.EOF
 		default:
-			return c.in.receive(b, now), nil
+			return c.in.receive(b, now, path), nil
 		}
 	}
 }
@@ -146,7 +151,7 @@ func (c *conn) Write(b []byte) (int, error) {
 		default:
 			size := window
 			if path.Bandwidth > 0 {
-				size = segmentSize
+				size = max(segmentSize, path.MaxPacket+1)
 			}
 			for data := range slices.Chunk(bytes.Clone(b), size) {
 				c.out.send(data, path)

@@ -21,6 +21,9 @@ type Path struct {
 	// follows it on its own connection.
 	Bandwidth int
 	Cut       bool // nothing arrives
+	// MaxPacket, unless it is 0, is the size of the largest write that arrives. A larger one holds up its connection, as it does
+	// on a path with a wrong MTU.
+	MaxPacket int
 	// CutIf, if set, cuts single open connections, as packet loss does. It gets the port of the end that has dialed.
 	CutIf func(port uint16) bool
 	// Delay, if set, adds to the latency of single open connections. It gets the same port.
@@ -109,7 +112,7 @@ func (p *Process) Kill() {
 		}
 	}
 	for c := range p.conns {
-		c.out.dropUndelivered(c.pathOut().Cut)
+		c.out.dropUndelivered(c.pathOut())
 		c.close()
 	}
 }

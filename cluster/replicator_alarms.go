@@ -19,6 +19,8 @@ const (
 	// and homes adopted, in less time.
 	alarmHeartbeats    = 10
 	failureLogInterval = 10 * time.Second
+	// pairGrace is how long a cluster may have two nodes without a warning, because it has two on its way from one to three.
+	pairGrace = 5 * time.Minute
 )
 
 // replicationAlarms is the state of the replication alarms. Only the loop uses it.
@@ -45,15 +47,29 @@ func (r *Replicator) updateAlarms() {
 	r.setAlarm(alarm.AdoptionStalled, r.describeStalledAdoption())
 	r.setAlarm(alarm.AdoptionUnfinished, r.describeUnfinishedAdoptions())
 	advice := ""
-	if settings.Recommend && len(members) >= 3 && r.s.FeatureLevel() >= raftstore.HomesLevel {
+	if settings.Recommend && len(members) >= 3 && r.s.HasLeader() && r.s.FeatureLevel() >= raftstore.HomesLevel {
 		advice = "Each session is stored on one node, and is lost with that node's disk. To replicate sessions, run " +
 			"\"lacewing ctl config set cluster.replication.copies auto\". To keep one copy and clear this alarm, set the key to 1."
 	}
 	r.setAlarm(alarm.ReplicationRecommended, advice)
+	r.setAlarmAfter(pairGrace, alarm.ClusterTwoNodes, describePair(members))
 }
 
-// setAlarm raises an alarm once it has had a summary for alarmHeartbeats, and clears it when the summary is empty.
+func describePair(members []raftstore.Member) string {
+	if len(members) != 2 {
+		return ""
+	}
+	return "While either node is down, even for a planned restart, the other has no quorum: it rejects persistent clients that connect, " +
+		"and settings cannot be changed. Add a third node, or run a single node."
+}
+
+// setAlarm is setAlarmAfter with a delay of alarmHeartbeats.
 func (r *Replicator) setAlarm(d *alarm.Definition, summary string) {
+	r.setAlarmAfter(alarmHeartbeats*r.c.o.Heartbeat, d, summary)
+}
+
+// setAlarmAfter raises an alarm once it has had a summary for the given time, and clears it when the summary is empty.
+func (r *Replicator) setAlarmAfter(delay time.Duration, d *alarm.Definition, summary string) {
 	id := d.ID()
 	since, applies := r.alarms.since[id]
 	switch {
@@ -63,7 +79,7 @@ func (r *Replicator) setAlarm(d *alarm.Definition, summary string) {
 	case summary == "":
 	case !applies:
 		r.alarms.since[id] = time.Now()
-	case time.Since(since) > alarmHeartbeats*r.c.o.Heartbeat:
+	case time.Since(since) > delay:
 		r.c.raiseAlarm(d.New(summary))
 	}
 }
@@ -164,6 +180,8 @@ func (r *Replicator) describeMissingVoters(row raftstore.Home) (text string) {
 		case !r.isOtherMember(node):
 		case hasLostCopy(st, node):
 			text += fmt.Sprintf(" The copy on %s is damaged or missing.", name)
+		case !r.c.isAlive(node) && !r.s.HasLeader(): // a removal needs a quorum
+			advice += fmt.Sprintf(" Start %s.", name)
 		case !r.c.isAlive(node):
 			advice += fmt.Sprintf(" Start %s. If that node is lost for good, run \"lacewing ctl cluster force-leave %[1]s\".", name)
 		case !r.c.canWrite(node):

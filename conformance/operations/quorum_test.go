@@ -139,6 +139,7 @@ func TestLostQuorumAlerts(t *testing.T) {
 		if all, _ := left.Alerts(); strings.Contains(all, "disk") {
 			t.Errorf("an alert blames the disk:\n%s", all)
 		}
+		wantNoAlert(t, left, "force-leave")
 		if left.IsReady() {
 			t.Error("a node that rejects all persistent clients is ready")
 		}

@@ -205,7 +205,10 @@ func (m *Monitor) alertOf(a engine.Alarm) api.Trouble {
 			t.Figures["copies"] = float64(r.Copies)
 			t.Message = "The node is down. The other nodes take over its persistent sessions and queued messages if they have a quorum of the copies."
 		}
-		t.Message += ` Start the node, or check its network. If it is lost for good, run "lacewing ctl cluster force-leave ` + subject + `".`
+		t.Message += " Start the node, or check its network."
+		if m.hasLeader() { // a removal needs a quorum
+			t.Message += ` If it is lost for good, run "lacewing ctl cluster force-leave ` + subject + `".`
+		}
 	case api.TroubleKindNoMajority:
 		t.Message = "The cluster has no quorum: too few nodes can reach each other, so settings cannot be changed. " +
 			"Start the nodes that are down, or repair the network. " +
@@ -216,6 +219,15 @@ func (m *Monitor) alertOf(a engine.Alarm) api.Trouble {
 		}
 	}
 	return t
+}
+
+// hasLeader reports whether the node knows a leader of its cluster.
+func (m *Monitor) hasLeader() bool {
+	if m.o.ClusterStatus == nil {
+		return false
+	}
+	status, err := m.o.ClusterStatus()
+	return err == nil && status.Leader != nil
 }
 
 func isDiskHung(a engine.Alarm) bool {

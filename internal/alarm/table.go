@@ -182,6 +182,12 @@ var (
 		Advice: "[Adding a node](../guides/cluster.md#adding-a-node)",
 		Hides:  []*Definition{NotServing},
 	})
+	ClusterTwoNodes = declare("cluster_two_nodes", Definition{
+		Severity: Warning, Title: "The cluster has only two nodes",
+		Scope:  Cluster,
+		Cause:  "The cluster has had two nodes for five minutes, so it loses its quorum when either one stops.",
+		Advice: "[Cluster size](../guides/cluster.md#cluster-size)",
+	})
 	DiskHung = declare("disk_hung", Definition{
 		Severity: Critical, Title: "The disk of {subject} hangs or fails",
 		Alert: "disk_fault", Scope: SubjectNode, Hides: []*Definition{ClusterNoLeader},
@@ -204,7 +210,7 @@ var (
 	})
 	LinkBroken = declare("link_broken", Definition{
 		Severity: Error, Title: "The link to {subject} is broken",
-		Cause:  "This node cannot reach another node, although other nodes can.",
+		Cause:  "This node cannot reach another node although other nodes can, or only its heartbeats get through.",
 		Advice: "[A broken or slow link](../guides/node-failures.md#a-broken-or-slow-link)",
 	})
 	LinkSlow = declare("link_slow", Definition{

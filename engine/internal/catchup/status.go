@@ -71,7 +71,7 @@ func (n need) String() string {
 	case needRelay:
 		return fmt.Sprintf("the subscriptions of %s, which is down, from node %s (%d have arrived)", node, n.via, n.done)
 	case needReturn:
-		return fmt.Sprintf("the subscriptions of %s, which is down (start that node, or remove it with: lacewing ctl cluster force-leave %s)", node, n.node)
+		return fmt.Sprintf("the subscriptions of %s, which is down (start that node, or if the cluster has a quorum, remove it with: lacewing ctl cluster force-leave %s)", node, n.node)
 	case needRoom:
 		return fmt.Sprintf("room in its store for the subscriptions of %s, which is down", node)
 	case needRetained:

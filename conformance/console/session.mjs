@@ -25,7 +25,7 @@ export async function open(program, address) {
 	page.on('request', (request) => request.url().replace(/^blob:.*/, address).startsWith(address) || faults.push(`request outside the console: ${request.url()}`))
 	page.on('response', (response) => response.status() === 403 && faults.push(`the page made a call that its role does not allow: ${response.url()}`))
 	page.on('request', (request) => /\/api\/(?!.*\/login)/.test(request.url()) && !request.headers().authorization && faults.push(`call without a token: ${request.url()}`))
-	page.on('dialog', (dialog) => faults.push(`dialog: ${dialog.message()}`))
+	page.on('dialog', (dialog) => (dialog.type() === 'beforeunload' ? dialog.accept() : faults.push(`dialog: ${dialog.message()}`)))
 
 	const main = page.locator('main')
 	const dialog = page.getByRole('dialog')
@@ -52,9 +52,12 @@ export async function open(program, address) {
 			s.failed ||= !!error
 			console.log(JSON.stringify({ name, error }))
 		},
-		/** Opens a view, and waits until the previous one is gone. */
+		/** Opens a view, and waits until the previous one is gone. A draft is discarded. */
 		async go(view) {
 			await page.evaluate(() => (location.hash = '#/nowhere'))
+			const question = page.getByRole('dialog', { name: 'Discard your changes?' })
+			await main.getByRole('heading', { name: 'Page not found' }).or(question).waitFor()
+			if (await question.isVisible()) await s.button('Discard changes', question).click()
 			await main.getByRole('heading', { name: 'Page not found' }).waitFor()
 			await page.goto(`${address}#/${view}`)
 			await main.getByRole('heading', { name: 'Page not found' }).waitFor({ state: 'detached' })
@@ -94,10 +97,17 @@ export async function open(program, address) {
 			await s.button('Log out', page).click()
 			await s.button('Log in').waitFor()
 		},
-		/** Calls an API with the page's login, and returns the status. */
-		async call(method, path, data) {
+		/** Calls an API with the page's login, and returns the response. */
+		async request(method, path, data) {
 			const token = await page.evaluate(() => sessionStorage.getItem('lacewing.token'))
-			return (await context.request.fetch(address + path, { method, data, headers: { Authorization: `Bearer ${token}` } })).status()
+			return context.request.fetch(address + path, { method, data, headers: { Authorization: `Bearer ${token}` } })
+		},
+		call: async (method, path, data) => (await s.request(method, path, data)).status(),
+		/** Replaces the text of a code editor. */
+		async write(label, text) {
+			await s.field(label).click()
+			await page.keyboard.press('Control+a')
+			await page.keyboard.insertText(text)
 		},
 		publish: async (topic, payload) => same(await s.call('POST', 'api/v3/mqtt/publish', { topic, payload, qos: 1, client_id: 'test' }), 200, 'status of a publish'),
 		/** Repeats an action until a locator appears. */

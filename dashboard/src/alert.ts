@@ -2,6 +2,7 @@
 import { alarmViews } from './alarms.gen'
 import type { Schemas } from './api'
 import { to, type ViewName } from './route'
+import { allowed } from './shell/views'
 import { t } from './texts'
 
 export type Alert = Schemas['Trouble']
@@ -40,6 +41,7 @@ function alarmView(id: string): ViewName | undefined {
 export function next({ kind, figures, client_id, username, topic, name = '' }: Alert): { href: string; text: string } {
 	const step = t.now.next
 	const view = kind === 'alarm' ? alarmView(name) : kind === 'plugin_unhealthy' && pluginViews.get(name)
+	if (view && !allowed(view)) return { href: to('nodes'), text: step.cluster }
 	if (view) return { href: to(view), text: step.page(t.menu[view]) }
 	switch (kind) {
 		case 'busy_topic':

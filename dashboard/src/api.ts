@@ -7,7 +7,7 @@ import type { components, paths as Lacewing } from './gen/lacewing'
 import type { paths as Node } from './gen/node'
 import type { paths as V3 } from './gen/v3'
 import { sentence } from './format'
-import { leave, token } from './login'
+import { expire, token } from './login'
 import { t } from './texts'
 
 export type Schemas = components['schemas']
@@ -17,7 +17,7 @@ export const missing = ref('')
 
 let replacingToken = false
 
-/** Runs work that revokes the login token and gets a new one. A poll that fails in between does not log the user out. */
+/** Runs work that revokes the login token. A poll that fails in the meantime does not count as an expired login. */
 export async function renewing(work: () => Promise<void>) {
 	replacingToken = true
 	await work().finally(() => (replacingToken = false))
@@ -31,7 +31,7 @@ const session: Middleware = {
 		if (!logsIn) return new Response(null, { status: 401 })
 	},
 	onResponse({ request, response }) {
-		if (response.status === 401 && !replacingToken && request.headers.get('Authorization') === `Bearer ${token.value}`) leave()
+		if (response.status === 401 && !replacingToken && request.headers.get('Authorization') === `Bearer ${token.value}`) expire()
 	},
 }
 
@@ -89,7 +89,8 @@ export async function unwrap<T>(call: Promise<Answer<T>>): Promise<T> {
 	const { data, error, response } = answer
 	if (response.ok) return data as T
 	const message = typeof error === 'string' ? error.trim() : (error as { message?: string } | undefined)?.message
-	throw new ApiError(response.status, describe(response.status, message), error)
+	const isStale = (error as Schemas['Failure'] | undefined)?.code === 'stale_version'
+	throw new ApiError(response.status, isStale ? t.common.changed_elsewhere : describe(response.status, message), error)
 }
 
 /** Returns the sentence for a failed call. */

@@ -1,7 +1,7 @@
 <script setup lang="ts">
-import { onMounted, onUnmounted, ref } from 'vue'
+import { computed, onMounted, onUnmounted, ref, watch } from 'vue'
 import { unwrap, lacewing } from './api'
-import { enter, later, login, token } from './login'
+import { enter, later, login, suspended, token } from './login'
 import Frame from './shell/Frame.vue'
 import Login from './shell/Login.vue'
 import { t } from './texts'
@@ -29,10 +29,14 @@ onMounted(() => {
 	timer = setInterval(renew, 60_000)
 })
 onUnmounted(() => clearInterval(timer))
+watch(token, () => !login.value && renew()) // another tab has shared its login
+
+const needsLogin = computed(() => !token.value || (login.value?.default_password && !later.value))
+const owner = computed(() => suspended.value ?? (needsLogin.value ? undefined : login.value))
 </script>
 
 <template>
-	<Login v-if="!token || (login?.default_password && !later)" />
-	<Frame v-else-if="login" :key="login.role" />
-	<main v-else><Empty :text="loginError || t.common.loading" /></main>
+	<Login v-if="needsLogin" />
+	<main v-else-if="!owner"><Empty :text="loginError || t.common.loading" /></main>
+	<Frame v-if="owner" v-show="!suspended" :key="[owner.source, owner.role, owner.username].join()" />
 </template>

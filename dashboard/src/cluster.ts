@@ -1,6 +1,7 @@
 // The state of the cluster that the frame and several views share. It is polled once for all of them.
 import { computed } from 'vue'
 import { lacewing, unwrap } from './api'
+import { editedDrafts } from './drafts'
 import { poll } from './poll'
 import { parameter } from './route'
 
@@ -21,7 +22,9 @@ export const runningNodes = () => shared.nodes.data.value?.items.filter((n) => n
 /** The node that a per-node page shows. The default does not depend on which node answers behind a load balancer. */
 export function chosenNode() {
 	const named = parameter('node', '')
-	return computed({ get: () => named.value || runningNodes()[0] || '', set: (name) => (named.value = name) })
+	// A draft must not be lost because another node has become the first.
+	const first = computed<string | undefined>((before) => (before && editedDrafts().length ? [before, ...runningNodes()] : runningNodes())[0])
+	return computed({ get: () => named.value || first.value || '', set: (name) => (named.value = name) })
 }
 
 /** Splits a listener's address, and says whether only its own machine can reach it. */

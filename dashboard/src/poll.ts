@@ -1,4 +1,5 @@
 import { onUnmounted, ref, shallowRef, watch, type WatchSource } from 'vue'
+import { suspended } from './login'
 
 /**
  * Repeats a request `seconds` after each response while the page is visible, and at once when a source in `when` changes.
@@ -13,7 +14,7 @@ export function poll<T>(question: (signal: AbortSignal) => Promise<T>, seconds =
 
 	async function refresh() {
 		stop()
-		if (document.hidden || unmounted) return
+		if (document.hidden || unmounted || suspended.value) return
 		const mine = (asked = new AbortController())
 		try {
 			const answer = await question(mine.signal)
@@ -37,7 +38,7 @@ export function poll<T>(question: (signal: AbortSignal) => Promise<T>, seconds =
 		document.removeEventListener('visibilitychange', refresh)
 		stop()
 	})
-	if (when.length) watch(when, refresh)
+	watch([...when, suspended], refresh)
 	refresh()
 	return { data, error, refresh }
 }

@@ -1,5 +1,6 @@
 // Routing by URL fragment: #/view/id?name=value.
 import { computed, shallowRef } from 'vue'
+import { confirmDiscard, editedDrafts } from './drafts'
 import type { Texts } from './texts/en'
 
 export type ViewName = keyof Texts['menu']
@@ -14,8 +15,8 @@ export interface Route {
 	query: Record<string, string>
 }
 
-function read(): Route {
-	const [path = '', query = ''] = location.hash.replace(/^#\/?/, '').split(/\?(.*)/s)
+function read(hash = location.hash): Route {
+	const [path = '', query = ''] = hash.replace(/^#\/?/, '').split(/\?(.*)/s)
 	const [name = '', id = ''] = (moved.get(path) ?? path).split('/', 2)
 	let plain = id
 	try {
@@ -27,7 +28,23 @@ function read(): Route {
 }
 
 export const route = shallowRef(read())
-window.addEventListener('hashchange', () => (route.value = read()))
+
+function losesDraft(next: Route) {
+	const now = route.value
+	return editedDrafts().some(({ parameters }) => now.view !== next.view || now.id !== next.id || parameters.some((name) => now.query[name] !== next.query[name]))
+}
+
+window.addEventListener('hashchange', async () => {
+	const { view, id, query } = route.value
+	if (losesDraft(read()) && !(await confirmDiscard())) history.pushState(null, '', to(view as ViewName, id, query))
+	else route.value = read()
+})
+
+/** Opens a URL without asking about drafts, after their object has been saved or deleted. */
+export function proceed(hash: string) {
+	if (hash !== location.hash) history.pushState(null, '', hash)
+	route.value = read()
+}
 
 /** Returns the URL of a view, for `href`. Empty query values are omitted. */
 export function to(name: ViewName, id = '', query: Record<string, string | undefined> = {}): string {
@@ -37,8 +54,13 @@ export function to(name: ViewName, id = '', query: Record<string, string | undef
 
 /** Updates query parameters of the current view without adding a browser history entry. */
 export function refine(query: Record<string, string | undefined>) {
-	history.replaceState(null, '', to(route.value.view as ViewName, route.value.id, { ...route.value.query, ...query }))
-	route.value = read()
+	const hash = to(route.value.view as ViewName, route.value.id, { ...route.value.query, ...query })
+	function show() {
+		history.replaceState(null, '', hash)
+		route.value = read()
+	}
+	if (losesDraft(read(hash))) confirmDiscard().then((discard) => discard && show())
+	else show()
 }
 
 /** Returns a writable reference to a query parameter. The parameter is omitted while it has its default value. */

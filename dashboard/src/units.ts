@@ -35,7 +35,7 @@ export function normalize(type: string, text: string): string {
 			return amount === undefined ? text : withUnit(type, amount)
 		}
 		case 'flag':
-			return String(/^(on|true)$/i.test(text))
+			return String(/^(on|true|yes)$/i.test(text))
 		case 'percent':
 			return text.endsWith('%') ? text : `${Number((Number(text) * 100).toFixed(2))}%`
 		case 'float':

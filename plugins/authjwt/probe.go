@@ -15,7 +15,7 @@ func (a *authJWT) Probe(ctx context.Context, env plugins.Env, _ plugins.ProbeDep
 		return nil, err
 	}
 	if a.isTrial {
-		return nil, errors.New("auth.jwt.secret has its publicly known default, so anyone can sign a token")
+		return nil, errors.New("auth.jwt.secret has its well-known default, so anyone can sign a token")
 	}
 	if env.Config.String(key) == "" {
 		return []plugins.Check{backend.NewCheck("settings", nil)}, nil

@@ -44,7 +44,7 @@ export default async function ({ page, dialog, step, go, button, link, field, ro
 		await field('message.publish').check()
 		await field('message.publish: Topic filter').fill('hook/#')
 		await button('Test connection').click()
-		await see('accepts connections')
+		await see('All checks passed.')
 		await picture('web hook form')
 		await button('Save and start').click()
 		await row('Running').nth(2).waitFor()

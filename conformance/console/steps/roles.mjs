@@ -44,6 +44,7 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 		await go('keys')
 		await button('Add API key').click()
 		await submit('Add', { 'Key ID': 'grafana', Expires: '2099-01-01' })
+		await see(/API listener, on port \d+/, dialog)
 		const secret = await dialog.locator('code').textContent()
 		await answer('Close')
 		same(await page.getByText(secret).count(), 0, 'secrets on the page')

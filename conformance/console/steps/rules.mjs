@@ -1,13 +1,7 @@
 // Rules and sinks.
 import { same } from '../session.mjs'
 
-export default async function ({ page, main, step, go, button, link, field, row, see, errorAt, publish, until, picture, endpoint, call }) {
-	const write = async (label, text) => {
-		await field(label).click()
-		await page.keyboard.press('Control+a')
-		await page.keyboard.insertText(text)
-	}
-
+export default async function ({ page, main, step, go, button, link, field, row, see, errorAt, publish, until, picture, endpoint, call, write }) {
 	await step('the form of a sink describes only the chosen type', async () => {
 		await go('sink')
 		const types = { postgresql: /postgres/i, mysql: /mysql/i, influxdb: /influx/i, kafka: /kafka/i, http: /HTTP/, mqtt: /mqtt/i }

@@ -3,6 +3,7 @@
 import { computed, ref, shallowRef, watch } from 'vue'
 import { withPending } from '../actions'
 import { ApiError, ifMatch, lacewing, orNull, unwrap, type Schemas } from '../api'
+import { useDraft } from '../drafts'
 import { showToast, useTask } from '../feedback'
 import { can } from '../login'
 import { poll } from '../poll'
@@ -17,9 +18,11 @@ type Rule = Schemas['ListRule']
 const { username } = defineProps<{ username?: string }>()
 const l = t.lists
 
-async function load(signal: AbortSignal): Promise<{ text: string; etag?: string; exists: boolean }> {
+const lineOf = (r: Rule) => `${r.permission} ${r.action} ${r.topic}`
+
+async function load(signal: AbortSignal): Promise<{ rules?: Rule[]; text: string; etag?: string; exists: boolean }> {
 	const list = await (username ? unwrap(lacewing.GET('/acl/user', { params: { query: { username } }, signal })).catch(orNull) : unwrap(lacewing.GET('/acl/all_clients', { signal })))
-	return { text: (list?.rules ?? []).map((r) => `${r.permission} ${r.action} ${r.topic}`).join('\n'), etag: list?.etag, exists: !!list }
+	return { rules: list?.rules, text: (list?.rules ?? []).map(lineOf).join('\n'), etag: list?.etag, exists: !!list }
 }
 const stored = poll(load, 10)
 
@@ -27,11 +30,14 @@ const stored = poll(load, 10)
 const draft = ref('')
 const base = shallowRef(stored.data.value)
 const edited = computed(() => draft.value !== (base.value?.text ?? ''))
+useDraft(() => edited.value)
 const restart = () => ([base.value, draft.value] = [stored.data.value, stored.data.value?.text ?? ''])
 watch(stored.data, () => !edited.value && restart())
 
 function parse(): Rule[] {
 	return draft.value.split('\n').flatMap((line, i) => {
+		const unchanged = base.value?.rules?.find((rule) => lineOf(rule) === line)
+		if (unchanged) return [unchanged] // its topic may begin or end with a space
 		const [, permission, action, topic] = /^\s*(allow|deny)\s+(publish|subscribe|all)\s+(\S.*?)\s*$/.exec(line) ?? []
 		if (topic) return [{ permission, action, topic } as Rule]
 		if (line.trim()) throw new ApiError(400, l.invalid(i + 1))

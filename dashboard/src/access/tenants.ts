@@ -3,7 +3,6 @@ import { ifMatch, lacewing, unwrap, type Schemas } from '../api'
 import { ask, type DialogField } from '../feedback'
 import { count } from '../format'
 import { t } from '../texts'
-import { normalize } from '../units'
 
 export type Tenant = Schemas['Tenant']
 
@@ -55,7 +54,7 @@ const quotaFields = (tenant?: Tenant): Record<keyof Quotas, DialogField<keyof Qu
 	max_connections: countField(s.connections, tenant?.max_connections),
 	max_sessions: countField(s.sessions, tenant?.max_sessions),
 	max_subscriptions: countField(s.subscriptions, tenant?.max_subscriptions),
-	max_storage: { label: s.storage_bytes, type: 'bytesize', value: tenant?.max_storage_bytes ? normalize('bytesize', tenant.max_storage) : '0GB', hint: s.zero_means, required: true, blame: /max_storage/ },
+	max_storage: { label: s.storage_bytes, type: 'bytesize', value: tenant?.max_storage_bytes ? tenant.max_storage : '0GB', hint: s.zero_means, required: true, blame: /max_storage/ },
 	...limitFields(tenant),
 	when_full: { label: s.when_full, choices: s.when_full_choices, value: tenant?.when_full ?? 'zone' },
 	zone: { label: s.zone, value: tenant?.zone, placeholder: t.common.optional, hint: s.zone_about, mono: true, blame: /the zone/ },
@@ -90,7 +89,11 @@ export const change = (tenant: Tenant) =>
 		action: t.common.save,
 		fields: quotaFields(tenant),
 		async run(quotas) {
-			await unwrap(lacewing.PUT('/tenants/{tenant}', { params: paramsOf(tenant), body: specOf(quotas) }))
+			const body = specOf(quotas)
+			const shown = quotaFields(tenant)
+			if (quotas.max_storage === shown.max_storage.value) body.max_storage = tenant.max_storage
+			if (quotas.publish_limit === shown.publish_limit.value && quotas.burst === shown.burst.value) body.publish_limit = tenant.publish_limit
+			await unwrap(lacewing.PUT('/tenants/{tenant}', { params: paramsOf(tenant), body }))
 			return t.common.saved
 		},
 	})

@@ -3,14 +3,16 @@
 import { computed, ref, shallowRef, watch } from 'vue'
 import { ifMatch, lacewing, unwrap, type Schemas } from '../api'
 import { runningNodes } from '../cluster'
+import { useDraftOf } from '../drafts'
 import { useTask } from '../feedback'
 import { sentence } from '../format'
 import { can } from '../login'
 import { poll } from '../poll'
-import { route, to } from '../route'
+import { proceed, route, to } from '../route'
 import { entryOf, fetchSettings, withoutEmpty, type Entry, type Values } from '../settings/entries'
 import SettingsForm from '../settings/SettingsForm.vue'
 import { t } from '../texts'
+import { splitFilters } from '../topics/filters'
 import Card from '../ui/Card.vue'
 import Empty from '../ui/Empty.vue'
 import Field from '../ui/Field.vue'
@@ -38,14 +40,21 @@ const entries = poll(
 // The numbered keys subscription.N.topic and subscription.N.qos are edited as one list of filters.
 const stored = bridge?.settings ?? {}
 const subscribed = Object.keys(stored).flatMap((key) => (/^subscription\.\d+\.topic$/.test(key) ? { topic: stored[key]!, qos: stored[key.replace(/topic$/, 'qos')] ?? '' } : []))
-const listed = subscribed.map(({ topic }) => topic).join(',')
+const topics = subscribed.map(({ topic }) => topic)
 const name = ref(bridge?.name ?? '')
-const values = ref<Values>({ ...Object.fromEntries(Object.entries(stored).filter(([key]) => !key.startsWith('subscription.'))), subscriptions: listed })
+const values = ref<Values>({ ...stored, subscriptions: topics.join('\n') })
+const markSaved = useDraftOf(() => [name.value, values.value])
+
 function settings(): Values {
-	const { subscriptions = '', ...rest } = values.value
-	const topics = subscriptions === listed ? subscribed.map(({ topic }) => topic) : subscriptions.split(',').map((topic) => topic.trim()).filter(Boolean)
-	topics.forEach((topic, i) => Object.assign(rest, { [`subscription.${i + 1}.topic`]: topic, [`subscription.${i + 1}.qos`]: subscribed.find((s) => s.topic === topic)?.qos ?? '' }))
-	return withoutEmpty(rest)
+	const { subscriptions = '', ...all } = values.value
+	if (all.forwards && all.forwards !== stored.forwards) all.forwards = splitFilters(all.forwards).join(',')
+	if (subscriptions === topics.join('\n')) return withoutEmpty(all, stored)
+	const rest = Object.fromEntries(Object.entries(all).filter(([key]) => !key.startsWith('subscription.')))
+	for (const [i, topic] of splitFilters(subscriptions, topics).entries()) {
+		rest[`subscription.${i + 1}.topic`] = topic
+		rest[`subscription.${i + 1}.qos`] = subscribed.find((s) => s.topic === topic)?.qos ?? ''
+	}
+	return withoutEmpty(rest, stored)
 }
 
 const { busy, error, run } = useTask()
@@ -56,8 +65,9 @@ const save = () =>
 		if (!/^[\w-]+$/.test(name.value)) throw new Error(t.common.name_rule)
 		if (bridge) base = await unwrap(lacewing.PUT('/bridges/{name}', { params: { path: { name: bridge.name }, header: ifMatch(base) }, body: { settings: settings() } }))
 		else base = await unwrap(lacewing.POST('/bridges', { body: { name: name.value, settings: settings() } }))
+		markSaved()
 		emit('saved', base)
-		if (route.value.view === 'bridge') location.hash = to('bridge', name.value) // the user may have gone elsewhere meanwhile
+		if (route.value.view === 'bridge') proceed(to('bridge', name.value)) // the user may have gone elsewhere meanwhile
 		return t.common.saved
 	})
 

@@ -3,6 +3,7 @@ import { lacewing, unwrap, type Schemas } from '../api'
 import { can } from '../login'
 import { poll } from '../poll'
 import { to } from '../route'
+import { allowed } from '../shell/views'
 import type { Tone } from '../ui/Badge.vue'
 
 export type OnNode = Schemas['Connector']
@@ -31,8 +32,8 @@ export const pollConnectors = (seconds: number) =>
 		return [...new Set(items.map(id))].map((one) => combine(items.filter((row) => id(row) === one)))
 	}, seconds)
 
-/** Returns the address of a connector's page. */
-export const pageOf = ({ kind, name }: Pick<OnNode, 'kind' | 'name'>, tab?: string) => (kind === 'web_hook' ? to('webhook', '', { tab }) : to(kind, name, { tab }))
+/** Returns the address of a connector's page, unless the user's role cannot open it. */
+export const pageOf = ({ kind, name }: Pick<OnNode, 'kind' | 'name'>, tab?: string) => (kind === 'web_hook' ? to('webhook', '', { tab }) : allowed(kind) ? to(kind, name, { tab }) : undefined)
 
 export type Tab = 'status' | 'dead_letters' | 'settings'
 export const tabsFor = (settings: boolean): Tab[] => (['status', 'dead_letters', 'settings'] as const).filter((tab) => (tab === 'dead_letters' ? can('operator') : tab === 'status' || settings))

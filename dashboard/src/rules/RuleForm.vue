@@ -2,8 +2,9 @@
 // The editor of a new or existing rule.
 import { computed, reactive, ref, shallowRef, useTemplateRef, watch } from 'vue'
 import { ifMatch, lacewing, unwrap, type ApiError, type Schemas } from '../api'
+import { useDraftOf } from '../drafts'
 import { useTask } from '../feedback'
-import { route, to } from '../route'
+import { proceed, route, to } from '../route'
 import { t } from '../texts'
 import Card from '../ui/Card.vue'
 import Editor from '../ui/Editor.vue'
@@ -22,6 +23,7 @@ const readonly = rule?.source === 'file'
 const example = 'SELECT\n  clientid,\n  payload.temp AS temp\nFROM "sensors/#"\nWHERE payload.temp > 20'
 const draft = reactive({ name: rule?.name ?? '', description: rule?.description ?? '', sql: rule?.sql ?? example, dialect: String(rule?.dialect ?? 5), enabled: String(rule?.enabled ?? true), dead_letters: String(rule?.dead_letters ?? false) })
 const actions = ref(rule?.actions ?? [])
+const markSaved = useDraftOf(() => [draft, actions.value], [])
 const trying = useTemplateRef('trying')
 
 const invalid = shallowRef<{ message: string; line?: number }>()
@@ -41,8 +43,9 @@ const save = () =>
 			if (!((fault as ApiError).body as Schemas['RuleFailure'] | undefined)?.line) throw fault
 			return void showInvalid(fault as Error)
 		}
+		markSaved()
 		emit('saved', base)
-		if (route.value.view === 'rule') location.hash = to('rule', draft.name) // the user may have gone elsewhere meanwhile
+		if (route.value.view === 'rule') proceed(to('rule', draft.name)) // the user may have gone elsewhere meanwhile
 		return t.common.saved
 	})
 </script>

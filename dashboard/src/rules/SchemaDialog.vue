@@ -17,6 +17,8 @@ const maxSize = 1 << 20
 const name = ref(schema?.name ?? '')
 const type = ref<string>(schema?.json_mapping ? 'mapped' : (schema?.type ?? 'json'))
 const definition = ref(schema?.definition ?? '')
+const state = () => JSON.stringify([name.value, type.value, definition.value])
+const initial = state()
 const { busy, error, run } = useTask()
 
 const load = (event: Event) =>
@@ -42,7 +44,7 @@ const save = () =>
 </script>
 
 <template>
-	<Dialog :title="schema?.name ?? s.new" class="schema-dialog" wide :busy="busy" @close="emit('close')" @submit="save">
+	<Dialog :title="schema?.name ?? s.new" class="schema-dialog" wide :busy="busy" :edited="state() !== initial" @close="emit('close')" @submit="save">
 		<Field v-if="!schema" v-model="name" :label="t.common.name" mono required />
 		<Field v-model="type" :label="t.access.what" :choices="s.types" />
 		<Field v-model="definition" type="text" :label="s.definition" :hint="s.definition_about" mono required />

@@ -2,10 +2,11 @@
 // The settings of a new or existing sink. The node describes the fields of each type.
 import { computed, ref, shallowRef, watch } from 'vue'
 import { ifMatch, lacewing, unwrap, type Schemas } from '../api'
+import { useDraftOf } from '../drafts'
 import { useTask } from '../feedback'
 import { sentence } from '../format'
 import { poll } from '../poll'
-import { route, to } from '../route'
+import { proceed, route, to } from '../route'
 import { withoutEmpty, type Entry, type Values } from '../settings/entries'
 import SettingsForm from '../settings/SettingsForm.vue'
 import { t } from '../texts'
@@ -46,8 +47,8 @@ const entries = computed(() =>
 )
 const main = computed(() => entries.value?.map(({ key }) => key).filter((key) => !/^(ssl|queue\.|dead_letters\.|timeout|batch_size|pool_size|position_table)/.test(key)))
 
-// A setting is one line, but a statement is easier to edit on several.
-const spec = () => ({ name: name.value || undefined, type: type.value, description: description.value, settings: withoutEmpty({ ...values.value, sql: values.value.sql?.replace(/\s*\n\s*/g, ' ') ?? '' }) })
+const spec = () => ({ name: name.value || undefined, type: type.value, description: description.value, settings: withoutEmpty(values.value, base?.settings) })
+const markSaved = useDraftOf(() => [name.value, description.value, values.value])
 
 const { busy, error, run } = useTask()
 defineExpose({ busy })
@@ -56,8 +57,9 @@ const save = () =>
 	run(async () => {
 		if (!/^[\w.:-]+$/.test(name.value)) throw new Error(t.common.name_rule)
 		base = await unwrap(sink ? lacewing.PUT('/sinks/{name}', { params: { path: { name: sink.name }, header: ifMatch(base) }, body: spec() }) : lacewing.POST('/sinks', { body: spec() }))
+		markSaved()
 		emit('saved', base)
-		if (route.value.view === 'sink') location.hash = to('sink', name.value) // the user may have gone elsewhere meanwhile
+		if (route.value.view === 'sink') proceed(to('sink', name.value)) // the user may have gone elsewhere meanwhile
 		return t.common.saved
 	})
 

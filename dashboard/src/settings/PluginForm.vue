@@ -3,14 +3,15 @@
 import { computed, ref, shallowRef } from 'vue'
 import { lacewing, unwrap, type Schemas } from '../api'
 import { runningNodes } from '../cluster'
-import { ask, useTask } from '../feedback'
-import { millis } from '../format'
+import { useDraft } from '../drafts'
+import { ask, showToast, useTask } from '../feedback'
 import { can } from '../login'
 import { t } from '../texts'
 import Card from '../ui/Card.vue'
 import Empty from '../ui/Empty.vue'
-import Notice from '../ui/Notice.vue'
-import { entryOf, fetchSettings, written, type Entry, type Setting, type Values } from './entries'
+import { entryOf, written, type Entry, type Setting, type Values } from './entries'
+import { findProblem, offerForce, testPlugin } from './plugins'
+import PluginTest from './PluginTest.vue'
 import SettingsForm from './SettingsForm.vue'
 
 const props = defineProps<{
@@ -19,20 +20,29 @@ const props = defineProps<{
 	main?: string[]
 	/** Keys that the default slot edits, and that the form therefore leaves out. */
 	hidden?: RegExp
-	action?: string
-	/** Runs after saving. */
-	after?: () => Promise<unknown>
+	testable?: boolean
+	/** Whether any node runs the plugin. */
+	running?: boolean
+	/** Makes the main button start the plugin after saving, on the nodes that were saved to. */
+	start?: { label: string; run: (node?: string) => Promise<unknown> }
 }>()
 defineSlots<{ default?(props: { values: Values; update: (values: Values) => void }): unknown }>()
 
 const settings = shallowRef<Setting[]>()
 const saved = ref<Values>({})
 const values = ref<Values>({})
-const entries = computed((): Entry[] => settings.value!.filter(({ key }) => !props.hidden?.test(key)).map(entryOf))
 const scope = ref('')
+let etags: Values = {}
+
+// A user who writes a query has a schema of their own, which EMQ's other sample queries would not match.
+const dropsSamples = computed(() => !props.running && Object.entries(values.value).some(([key, value]) => value !== '' && /\.auth_(query|cmd|req)$/.test(key)))
+const isSample = ({ key, origin }: Setting) => origin === 'default' && /\.(super|acl)_(query|cmd|req|req\.method)$/.test(key)
+const entries = computed(() => settings.value!.filter(({ key }) => !props.hidden?.test(key)).map((s): Entry => (dropsSamples.value && isSample(s) ? { ...entryOf(s), default: '' } : entryOf(s))))
 
 async function load() {
-	settings.value = (await fetchSettings(props.node)).filter((s) => s.plugin === props.plugin)
+	const described = await unwrap(lacewing.GET('/nodes/{node}/settings', { params: { path: { node: props.node } } }))
+	etags = described.etags ?? {}
+	settings.value = described.items.filter((s) => s.plugin === props.plugin)
 	saved.value = Object.fromEntries(settings.value.filter((s) => s.origin !== 'default').map((s) => [s.key, written(s)]))
 	values.value = { ...saved.value }
 }
@@ -41,19 +51,30 @@ loading.run(load)
 
 const change = computed(() => ({
 	set: Object.fromEntries(Object.entries(values.value).filter(([key, value]) => value !== saved.value[key])),
-	// A user who writes a query has a schema of their own, which EMQ's other sample queries would not match.
-	drop_samples: Object.entries(values.value).some(([key, value]) => value !== '' && /\.auth_(query|cmd|req)$/.test(key)),
 	unset: Object.keys(saved.value).filter((key) => !(key in values.value)),
+	drop_samples: dropsSamples.value,
+	node: scope.value || undefined,
 }))
-const changes = computed(() => Object.keys(change.value.set).length + change.value.unset.length)
+const edited = computed(() => [...Object.keys(change.value.set), ...change.value.unset])
+useDraft(() => edited.value.length > 0)
+
+/** Stores the edited keys, and resolves to false if the user decides against that. */
+async function store() {
+	const body = { ...change.value, base_etags: Object.fromEntries(edited.value.map((key) => [key, etags[key] ?? ''])) }
+	const send = (force?: boolean) => unwrap(lacewing.PATCH('/plugins/{name}/settings', { params: { path: { name: props.plugin } }, body: { ...body, force } })).then(load)
+	const problem = props.running && props.testable && (await findProblem(props.plugin, change.value))
+	if (!problem) return offerForce(t.plugins.save_anyway, send)
+	return ask({ title: t.plugins.save_title, text: problem.text, action: t.plugins.save_anyway, danger: true, run: () => send(problem.force) })
+}
 
 const { busy, error, run } = useTask()
-const save = () =>
+const save = (start?: typeof props.start) =>
 	run(async () => {
-		if (changes.value) await unwrap(lacewing.PATCH('/plugins/{name}/settings', { params: { path: { name: props.plugin } }, body: { ...change.value, node: scope.value || undefined } }))
-		await load()
-		await props.after?.()
-		return t.common.saved
+		if (edited.value.length) {
+			if (!(await store())) return
+			showToast(t.common.saved)
+		}
+		await start?.run(change.value.node)
 	})
 
 const stored = computed(() => settings.value?.some((s) => ['cluster', 'plugin', 'node'].includes(s.origin)))
@@ -66,40 +87,32 @@ const useFile = () =>
 		run: () => unwrap(lacewing.DELETE('/overrides', { params: { query: { plugin: props.plugin } } })).then(load).then(() => t.common.saved),
 	})
 
-// The connection test uses the first server in the form, saved or not.
-const ports: Values = { http: '80', https: '443', ldap: '389', ldaps: '636', emqx_auth_pgsql: '5432', emqx_auth_mysql: '3306', emqx_auth_redis: '6379', emqx_auth_mongo: '27017' }
-const current = (key: RegExp) => entries.value.filter((entry) => key.test(entry.key)).map((entry) => values.value[entry.key] ?? entry.default).find(Boolean)
-const server = computed(() => {
-	const text = settings.value && current(/^auth\.\w+\.servers?$|\.auth_req$|\.api\.url$/)?.split(',')[0]!.trim()
-	const [, scheme = props.plugin, host, port] = /^(?:(\w+):\/\/)?(?:[^/]*@)?(\[.+?\]|[^/:]+)(?::(\d+))?/.exec(text ?? '') ?? []
-	return host && (/^\d+$/.test(host) ? `127.0.0.1:${host}` : `${host}:${port ?? ports[scheme] ?? current(/\.port$/)}`)
-})
-const tested = shallowRef<{ address: string; items: Schemas['Reachability'][] }>()
+// A result is shown only while the form has the values that were tested.
+const tested = shallowRef<{ change: typeof change.value; result: Schemas['PluginTestResult'] }>()
 const test = () =>
 	run(async () => {
-		const address = server.value!
 		tested.value = undefined
-		tested.value = { address, ...(await unwrap(lacewing.POST('/connection-test', { body: { address } }))) }
+		tested.value = { change: change.value, result: await testPlugin(props.plugin, change.value) }
 	})
 </script>
 
 <template>
-	<Card v-if="!settings?.length" flush><Empty :text="loading.error.value || (settings ? t.plugins.no_settings : t.common.loading)" /></Card>
-	<SettingsForm v-else v-model="values" :entries="entries" :main="main" :error="error" :disabled="!can('admin')" :busy="busy || !(changes || after)" :action="action ?? t.common.save" @submit="save">
+	<Card v-if="!settings?.length" flush>
+		<Empty :text="loading.error.value || (settings ? t.plugins.no_settings : t.common.loading)">
+			<button v-if="settings && start && can('admin')" type="button" class="primary" @click="save(start)">{{ t.plugins.load }}</button>
+		</Empty>
+	</Card>
+	<SettingsForm v-else v-model="values" :entries="entries" :main="main" :error="error" :disabled="!can('admin')" :busy="busy || !(edited.length || start)" :action="start?.label ?? t.common.save" @submit="save(start)">
 		<slot :values="values" :update="(next) => (values = next)" />
-		<template #result>
-			<Notice v-if="tested && tested.address === server" :tone="tested.items.some((r) => r.error) ? 'critical' : 'good'">
-				{{ tested.items.some((r) => r.error) ? t.plugins.unreachable(tested.address) : t.plugins.reachable(tested.address) }}
-				<p v-for="r in tested.items" :key="r.node" class="quiet small">{{ r.node }}: {{ r.error ?? millis(r.milliseconds) }}</p>
-			</Notice>
-		</template>
+		<template #result><PluginTest v-if="tested?.change === change" :result="tested.result" /></template>
 		<template #buttons>
 			<button v-if="stored" type="button" class="plain" @click="useFile">{{ t.plugins.to_file }}</button>
-			<button v-if="server" type="button" :disabled="busy" @click="test">{{ t.common.test_connection }}</button>
+			<button v-if="testable" type="button" :disabled="busy" @click="test">{{ t.common.test_connection }}</button>
 			<select v-if="runningNodes().length > 1" v-model="scope" :aria-label="t.settings.scope">
 				<option value="">{{ t.history.every_node }}</option>
 				<option :value="node">{{ t.settings.here(node) }}</option>
 			</select>
+			<button v-if="start" type="button" :disabled="busy || !edited.length" @click="save()">{{ t.common.save }}</button>
 		</template>
 	</SettingsForm>
 </template>

@@ -65,12 +65,16 @@ watch(
 		await nextTick()
 		const alert = form.value?.querySelector('.field [role=alert]')
 		alert?.closest('details')?.setAttribute('open', '')
-		alert?.closest('.field')?.querySelector<HTMLElement>('input, select')?.focus({ preventScroll: true })
+		alert?.closest('.field')?.querySelector<HTMLElement>('input, select, textarea')?.focus({ preventScroll: true })
 		alert?.scrollIntoView({ block: 'center' })
 	},
 )
 
-const typeOf = ({ key, type }: Entry) => (type === 'string' && /(^sql|_query)$/.test(key) ? 'sql' : type === 'string' && /^(body|payload|value|line)$/.test(key) ? 'text' : type)
+function typeOf({ key, type }: Entry) {
+	if (/^(forwards|subscriptions)$/.test(key)) return 'filters'
+	if (type === 'string' && /(^sql|_query)$/.test(key)) return 'sql'
+	return type === 'string' && /^(body|payload|value|line)$/.test(key) ? 'text' : type
+}
 const valueOf = (entry: Entry) => (entry.type === 'flag' ? normalize('flag', values.value[entry.key] ?? entry.default) : (values.value[entry.key] ?? entry.default))
 const set = (key: string, value: string) => (values.value = { ...values.value, [key]: value })
 const unset = (key: string) => (values.value = Object.fromEntries(Object.entries(values.value).filter(([other]) => other !== key)))

@@ -49,5 +49,5 @@ export function labelOf(key: string): string {
 	return words.charAt(0).toUpperCase() + words.slice(1)
 }
 
-/** Returns the values that are set, for APIs in which an absent key has its default. */
-export const withoutEmpty = (values: Values) => Object.fromEntries(Object.entries(values).filter(([, value]) => value !== ''))
+/** Returns the values that are set, for APIs in which an absent key has its default. A stored empty value stays. */
+export const withoutEmpty = (values: Values, stored: Values = {}) => Object.fromEntries(Object.entries(values).filter(([key, value]) => stored[key] === '' || value !== ''))

@@ -2,7 +2,8 @@
 // The user's menu: role, theme, language, password and logout.
 import { useTemplateRef } from 'vue'
 import { changeOwnPassword } from '../access/password'
-import { lacewing } from '../api'
+import { lacewing, renewing } from '../api'
+import { confirmDiscard, editedDrafts } from '../drafts'
 import { leave, login } from '../login'
 import { choose, language, languages, t } from '../texts'
 import { preference } from '../theme'
@@ -17,8 +18,8 @@ function password() {
 	changeOwnPassword()
 }
 async function logOut() {
-	await lacewing.DELETE('/login').catch(() => {}) // an unreachable node must not keep the user logged in here
-	leave()
+	if (editedDrafts().length && !(await confirmDiscard())) return
+	await renewing(() => lacewing.DELETE('/login').then(leave, leave)) // an unreachable node must not keep the user logged in here
 }
 </script>
 

@@ -3,11 +3,13 @@
 import { computed, onUnmounted, ref, useTemplateRef, watch } from 'vue'
 import { missing } from '../api'
 import { watchCluster } from '../cluster'
+import { answerDiscard } from '../drafts'
 import { question, toast } from '../feedback'
 import { can } from '../login'
 import { route, to, type ViewName } from '../route'
 import { t } from '../texts'
 import Card from '../ui/Card.vue'
+import Dialog from '../ui/Dialog.vue'
 import Empty from '../ui/Empty.vue'
 import Icon from '../ui/Icon.vue'
 import Notice from '../ui/Notice.vue'
@@ -95,6 +97,13 @@ watch(
 				</p>
 			</div>
 			<Question v-if="question" />
+			<Dialog v-if="answerDiscard" :title="t.common.discard_title" @close="answerDiscard?.(false)" @submit="answerDiscard(true)">
+				<p class="quiet">{{ t.common.discard_means }}</p>
+				<template #buttons>
+					<button type="button" @click="answerDiscard(false)">{{ t.common.keep_editing }}</button>
+					<button class="primary danger">{{ t.common.discard }}</button>
+				</template>
+			</Dialog>
 		</main>
 	</div>
 </template>

@@ -3,13 +3,13 @@
 import { nextTick, onMounted, ref, shallowRef, useTemplateRef } from 'vue'
 import { unwrap, lacewing, ApiError, v3, type Schemas } from '../api'
 import { useTask } from '../feedback'
-import { enter, later, login } from '../login'
+import { enter, expired, later, login, suspended } from '../login'
 import { choose, language, languages, t } from '../texts'
 import Field from '../ui/Field.vue'
 import Notice from '../ui/Notice.vue'
 import Logo from './Logo.vue'
 
-const username = ref(login.value?.username ?? '')
+const username = ref((login.value ?? suspended.value)?.username ?? '')
 const password = ref('')
 const fresh = ref('')
 const methods = shallowRef<Schemas['LoginMethods']>()
@@ -67,6 +67,7 @@ onMounted(async () => {
 		<p class="product"><Logo /> Lacewing</p>
 		<form v-if="!login" ref="form" class="card stack" @submit.prevent="logIn">
 			<h1>{{ t.login.title }}</h1>
+			<Notice v-if="expired">{{ t.login.expired }} {{ suspended && t.login.draft_kept }}</Notice>
 			<template v-if="methods?.oidc">
 				<button type="button" :disabled="busy" @click="startSingleSignOn">{{ t.login.with(methods.oidc.name) }}</button>
 				<p class="or quiet small">{{ t.login.or }}</p>

@@ -37,7 +37,7 @@ async function submit() {
 </script>
 
 <template>
-	<Dialog :title="q.title" :wide="isLong" :class="{ columns: isLong }" :busy="busy" @close="close(false)" @submit="submit">
+	<Dialog :title="q.title" :wide="isLong" :class="{ columns: isLong }" :busy="busy" :edited="fields.some(({ name, value }) => values[name] !== value)" @close="close(false)" @submit="submit">
 		<p v-if="q.text" class="quiet">{{ q.text }}</p>
 		<Field v-for="{ name, props } in fields" :key="name" v-model="values[name]" v-bind="props" :error="errors[name]" @update:model-value="errors[name] = undefined" />
 		<Notice v-if="error" tone="critical">{{ error }}</Notice>

@@ -8,7 +8,7 @@ import { t } from '../texts'
 import { hasWildcard } from '../topics/filters'
 import Icon, { type IconName } from '../ui/Icon.vue'
 import Name from '../ui/Name.vue'
-import { menu, views } from './views'
+import { findPages } from './pages'
 
 type Result = { icon: IconName; text: string; kind: string; href: string; untrusted?: boolean }
 const perKind = 5
@@ -43,11 +43,10 @@ watch(typed, (value, _, onCleanup) => {
 
 const results = computed((): Result[] => {
 	const text = typed.value.trim()
-	const pages = menu()
-		.filter((name) => t.menu[name].toLowerCase().includes(text.toLowerCase()))
-		.map((name): Result => ({ icon: views[name].icon!, text: t.menu[name], kind: t.shell.page, href: to(name) }))
+	const pages = findPages(text)
 	if (!text) return pages
-	return [...pages, ...found.value, { icon: 'search', text: t.shell.all_clients(text), kind: '', href: to('clients', '', { q: text }) }, { icon: 'arrow', text: t.shell.open_topic(text), kind: '', href: to('topics', text) }]
+	const settings: Result = { icon: 'settings', text: t.shell.all_settings(text), kind: '', href: to('settings', '', { q: text }) }
+	return [...pages, ...found.value, { icon: 'search', text: t.shell.all_clients(text), kind: '', href: to('clients', '', { q: text }) }, { icon: 'arrow', text: t.shell.open_topic(text), kind: '', href: to('topics', text) }, settings]
 })
 
 function show() {

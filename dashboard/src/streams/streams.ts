@@ -4,6 +4,7 @@ import { ask, type DialogField } from '../feedback'
 import { count, fromBase64, plain, sentence, span } from '../format'
 import { refine } from '../route'
 import { t } from '../texts'
+import { splitFilters } from '../topics/filters'
 import { normalize } from '../units'
 import type { Bounds } from './period'
 
@@ -90,12 +91,12 @@ export const chooseField = () =>
 type Definition = Record<'filters' | 'max_age' | 'max_size' | 'replay', string>
 
 const definitionFields = (stream?: Stream): Record<keyof Definition, DialogField<keyof Definition>> => ({
-	filters: { label: s.filters, type: 'text', value: stream?.filters.join('\n'), placeholder: 'sensors/#', hint: s.filters_about, required: true, mono: true, blame: /filter|overlap/i },
-	max_age: { label: s.max_age, type: 'duration', value: normalize('duration', stream?.max_age || '7d'), hint: s.max_age_about, required: true, blame: /max_age/ },
-	max_size: { label: s.max_size, type: 'bytesize', value: normalize('bytesize', stream?.max_size || '1GB'), hint: s.max_size_about, required: true, blame: /max_size/ },
+	filters: { label: s.filters, type: 'filters', value: stream?.filters.join('\n'), placeholder: 'sensors/#', hint: s.filters_about, required: true, mono: true, blame: /filter|overlap/i },
+	max_age: { label: s.max_age, type: 'duration', value: stream?.max_age || '7d', hint: s.max_age_about, required: true, blame: /max_age/ },
+	max_size: { label: s.max_size, type: 'bytesize', value: stream?.max_size || '1GB', hint: s.max_size_about, required: true, blame: /max_size/ },
 	replay: { label: s.replay, type: 'flag', value: String(stream?.replay ?? true), hint: s.replay_about },
 })
-const specOf = ({ filters, max_age, max_size, replay }: Definition) => ({ filters: filters.split('\n').map((line) => line.trim()).filter(Boolean), max_age, max_size, replay: replay === 'true' })
+const specOf = ({ filters, max_age, max_size, replay }: Definition, stream?: Stream) => ({ filters: splitFilters(filters, stream?.filters), max_age, max_size, replay: replay === 'true' })
 
 const withWarnings = (message: string, { warnings = [] }: Stream) => [message, ...warnings.map(sentence)].join(' ')
 
@@ -117,7 +118,7 @@ export const change = (stream: Stream) =>
 		action: t.common.save,
 		fields: definitionFields(stream),
 		async run(definition) {
-			await unwrap(lacewing.PUT('/streams/{name}', { params: { ...pathOf(stream), header: ifMatch(stream) }, body: specOf(definition) }))
+			await unwrap(lacewing.PUT('/streams/{name}', { params: { ...pathOf(stream), header: ifMatch(stream) }, body: specOf(definition, stream) }))
 			return t.common.saved
 		},
 	})

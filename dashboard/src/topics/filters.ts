@@ -15,3 +15,10 @@ export function intersect(a: string, b: string): string | undefined {
 	}
 	return shared.join('/')
 }
+
+/** Reads a list of filters that are separated by line breaks or commas. A line that is a stored filter keeps its commas and spaces. */
+export const splitFilters = (text: string, stored: string[] = []) =>
+	text
+		.split('\n')
+		.flatMap((line) => (stored.includes(line) ? line : line.split(',').map((filter) => filter.trim())))
+		.filter(Boolean)

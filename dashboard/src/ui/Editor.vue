@@ -63,6 +63,9 @@ const current = () => [
 	EditorView.decorations.compute(['doc'], ({ doc }) => (props.errorLine && props.errorLine <= doc.lines ? Decoration.set(Decoration.line({ class: 'faulty' }).range(doc.line(props.errorLine).from)) : Decoration.none)),
 ]
 
+// The editor converts line ends, which must not count as an edit.
+const showsModel = (state: EditorState) => state.doc.eq(state.toText(model.value))
+
 let view: EditorView | undefined
 onMounted(() => {
 	const root = host.value!.attachShadow({ mode: 'open' })
@@ -78,13 +81,13 @@ onMounted(() => {
 			keymap.of([{ key: 'Mod-Enter', run: () => (emit('submit'), true) }, ...defaultKeymap, ...historyKeymap]),
 			[language, history(), bracketMatching(), closeBrackets(), syntaxHighlighting(colors), theme, replaceSelection, EditorView.lineWrapping],
 			EditorView.contentAttributes.of({ 'aria-label': props.label, tabindex: '0' }),
-			EditorView.updateListener.of((update) => update.docChanged && (model.value = update.state.doc.toString())),
+			EditorView.updateListener.of((update) => update.docChanged && !showsModel(update.state) && (model.value = update.state.doc.toString())),
 			changing.of(current()),
 		],
 	})
 })
 onUnmounted(() => view?.destroy())
-watch(model, (text) => view && text !== view.state.doc.toString() && view.dispatch({ changes: { from: 0, to: view.state.doc.length, insert: text } }))
+watch(model, (text) => view && !showsModel(view.state) && view.dispatch({ changes: { from: 0, to: view.state.doc.length, insert: text } }))
 watch([() => props.errorLine, () => props.readonly], () => view?.dispatch({ effects: changing.reconfigure(current()) }))
 </script>
 

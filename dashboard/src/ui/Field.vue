@@ -2,12 +2,12 @@
 // A labeled input whose control fits the type of its value. Every value is a string, as in the configuration file.
 import { computed, defineAsyncComponent, ref, useId, watch } from 'vue'
 import { t } from '../texts'
-import { units, type Measure } from '../units'
+import { normalize, units, type Measure } from '../units'
 import Icon from './Icon.vue'
 
 export interface FieldProps {
 	label: string
-	/** A configuration type, such as flag, secret or duration, or one of text (several lines), sql, date, datetime-local and radio. */
+	/** A configuration type, such as flag, secret or duration, or one of text (several lines), filters, sql, date, datetime-local and radio. */
 	type?: string
 	/** The allowed values, or their labels by value. */
 	choices?: string[] | Record<string, string>
@@ -39,6 +39,7 @@ const typing = computed(() => ({ ...shared.value, placeholder: props.placeholder
 const options = computed(() => (Array.isArray(props.choices) ? props.choices.map((value) => [value, value] as const) : Object.entries(props.choices ?? {})))
 const grouped = computed(() => props.type === 'radio' || (props.type === 'list' && options.value.length > 0))
 const revealed = ref(false)
+const hasLines = model.value.includes('\n') // an input element would remove the line breaks
 
 // A duration or a size is edited as a number and a unit.
 const measure = computed(() => (props.type === 'duration' || props.type === 'bytesize' ? (props.type as Measure) : undefined))
@@ -49,7 +50,8 @@ watch(
 	model,
 	(text) => {
 		if (!measure.value || text === joined()) return
-		const [, number = text, name] = /^([\d.]+)([a-zA-Z]+)$/.exec(text) ?? []
+		const hasOneUnit = Object.hasOwn(units[measure.value], text.replace(/^[\d.]+/, ''))
+		const [, number = text, name] = /^([\d.]+)([a-zA-Z]+)$/.exec(hasOneUnit ? text : normalize(measure.value, text)) ?? []
 		amount.value = number
 		if (name) unit.value = name
 	},
@@ -84,7 +86,7 @@ const toggle = (value: string) => (model.value = (listed.value.includes(value) ?
 			<template v-else-if="measure">
 				<input v-model="amount" v-bind="typing" inputmode="decimal" @input="model = joined()" />
 				<select v-model="unit" class="unit" :disabled="disabled" :aria-label="t.common.unit_of(label)" @change="model = joined()">
-					<option v-for="name in Object.keys(units[measure])" :key="name" :value="name">{{ t.common.units[name] ?? name }}</option>
+					<option v-for="name in new Set([...Object.keys(units[measure]), unit])" :key="name" :value="name">{{ t.common.units[name] ?? name }}</option>
 				</select>
 			</template>
 			<template v-else-if="type === 'secret'">
@@ -92,7 +94,8 @@ const toggle = (value: string) => (model.value = (listed.value.includes(value) ?
 				<button type="button" class="tool reveal" :aria-label="t.common.reveal" :aria-pressed="revealed" :disabled="disabled" @click="revealed = !revealed"><Icon :name="revealed ? 'hide' : 'show'" /></button>
 			</template>
 			<Editor v-else-if="type === 'sql'" v-model="model" language="sql" :label="label" :readonly="disabled" :example="placeholder" compact />
-			<textarea v-else-if="type === 'text'" v-model="model" v-bind="typing" rows="4"></textarea>
+			<textarea v-else-if="type === 'filters'" v-model="model" v-bind="typing" rows="2"></textarea>
+			<textarea v-else-if="type === 'text' || hasLines" v-model="model" v-bind="typing" rows="4"></textarea>
 			<input v-else-if="type === 'datetime-local'" v-model="model" v-bind="shared" type="datetime-local" step="1" max="9999-01-01T00:00" />
 			<input v-else v-model="model" v-bind="typing" :type="type === 'date' ? 'date' : 'text'" :inputmode="type === 'integer' ? 'numeric' : undefined" />
 		</div>

@@ -16,7 +16,7 @@ export interface Column<Row> {
 	/** Untrusted text, such as a client ID. */
 	name?: (row: Row) => string | undefined
 	/** Makes `name` a link. */
-	link?: (row: Row) => string
+	link?: (row: Row) => string | undefined
 	/** Aligns the column to the right. */
 	numeric?: boolean
 	/** The smallest screen that shows the column: medium or large. */
@@ -72,7 +72,7 @@ const orders = computed(() => props.columns.filter((c) => c.sorts))
 				<tr v-for="row in rows" :key="by(row)" :class="{ chosen: chosen === by(row) }">
 					<td v-for="c in columns" :key="c.id" :class="kind(c)">
 						<slot :name="c.id" :row="row">
-							<a v-if="c.link && c.name?.(row)" :href="c.link(row)"><Name :text="c.name(row)" /></a>
+							<a v-if="c.link?.(row) && c.name?.(row)" :href="c.link(row)"><Name :text="c.name(row)" /></a>
 							<Name v-else-if="c.name" :text="c.name(row)" />
 							<span v-else :class="{ quiet: ['0', '–'].includes(c.text?.(row) ?? '') }">{{ c.text?.(row) }}</span>
 						</slot>

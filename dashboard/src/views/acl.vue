@@ -7,6 +7,7 @@ import DryRun from '../access/DryRun.vue'
 import UserLists from '../access/UserLists.vue'
 import { withPending } from '../actions'
 import { ifMatch, lacewing, node, unwrap, type Schemas } from '../api'
+import { useDraft } from '../drafts'
 import { ask, attempt, useTask } from '../feedback'
 import { count, moment, plain } from '../format'
 import { can } from '../login'
@@ -35,6 +36,7 @@ const versions = poll((signal) => unwrap(lacewing.GET('/acl/versions', { signal 
 const base = shallowRef<{ text: string; version: number; etag?: string }>()
 const draft = ref('')
 const edited = computed(() => !!base.value && draft.value !== base.value.text)
+useDraft(() => edited.value, [])
 const restart = () => ([base.value, draft.value] = [data.value, data.value!.text])
 watch(data, (now) => !edited.value && now!.version !== base.value?.version && restart())
 

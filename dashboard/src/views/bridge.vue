@@ -6,7 +6,7 @@ import BridgeForm from '../connectors/BridgeForm.vue'
 import ConnectorPage from '../connectors/ConnectorPage.vue'
 import { ask } from '../feedback'
 import { poll } from '../poll'
-import { route, to } from '../route'
+import { proceed, route, to } from '../route'
 import { t } from '../texts'
 import Card from '../ui/Card.vue'
 import Empty from '../ui/Empty.vue'
@@ -32,7 +32,7 @@ const remove = (seen: Schemas['Bridge']) =>
 		danger: true,
 		async run() {
 			await unwrap(lacewing.DELETE('/bridges/{name}', { params: { ...params, header: ifMatch(seen) } }))
-			location.hash = to('connectors')
+			proceed(to('connectors'))
 			return t.access.deleted(name)
 		},
 	})

@@ -3,6 +3,7 @@
 import { shallowRef } from 'vue'
 import { changeRole, roleField } from '../access/roles'
 import { lacewing, unwrap, v3, type Schemas } from '../api'
+import { parseAddress } from '../cluster'
 import { ask, attempt } from '../feedback'
 import { moment, plain } from '../format'
 import { can, type Role } from '../login'
@@ -21,6 +22,15 @@ const a = t.access
 const { data, error, refresh } = poll((signal) => unwrap(lacewing.GET('/api_keys', { signal })), 30)
 const shown = shallowRef<{ id: string; secret: string }>()
 const path = ({ id }: Key) => ({ params: { path: { appid: id } } })
+
+// The console's own port takes API keys only for some APIs.
+const apiPages = poll(async (signal) => {
+	const [first] = await unwrap(v3.GET('/listeners', { signal }))
+	const listener = first?.listeners.find(({ protocol }) => protocol.endsWith(':management'))
+	if (!listener) return undefined
+	const { host, port, wildcard } = parseAddress(listener.listen_on)
+	return { port, url: `${listener.protocol.split(':')[0]}://${wildcard ? location.hostname : host}:${port}/api-docs/` }
+}, 600).data
 
 async function add() {
 	let created: typeof shown.value
@@ -83,6 +93,7 @@ const columns: Column<Key>[] = [
 		<Dialog v-if="shown" :title="t.team.secret_of(plain(shown.id))" @close="shown = undefined" @submit="shown = undefined">
 			<p class="quiet">{{ t.team.secret_about }}</p>
 			<Copy :text="shown.secret" />
+			<p v-if="apiPages" class="quiet">{{ t.team.key_port(apiPages.port) }} <a :href="apiPages.url" target="_blank" rel="noreferrer">{{ apiPages.url }}</a></p>
 			<template #buttons><button class="primary">{{ t.common.close }}</button></template>
 		</Dialog>
 	</Page>

@@ -54,7 +54,7 @@ const stop = (row: Row) =>
 
 const full = (r: Row) => !!r.limit && r.clients! >= 0.9 * r.limit
 const columns: Column<Row>[] = [
-	{ id: 'protocol', head: t.client.listener, text: (r) => r.name ?? r.protocol, wraps: true },
+	{ id: 'protocol', head: t.client.listener, wraps: true },
 	{ id: 'address', head: t.clients.address, name: (r) => r.address },
 	{ id: 'node', head: t.clients.node, text: (r) => r.node, from: 'm' },
 	{ id: 'state', head: t.clients.state, from: 'm' },
@@ -69,6 +69,10 @@ const columns: Column<Row>[] = [
 		<template #actions><NodeSelect v-model="only" all /></template>
 		<Card flush>
 			<Table :label="t.menu.listeners" :columns="columns" :rows="rows" :by="(r) => r.node + r.protocol + r.address">
+				<template #protocol="{ row }">
+					{{ row.name ?? row.protocol }}
+					<p class="quiet small listener-node">{{ row.node }}<template v-if="!row.open"> · {{ l.shut }}</template></p>
+				</template>
 				<template #state="{ row }"><Badge :tone="row.open ? 'good' : 'critical'">{{ row.open ? l.open : l.shut }}</Badge></template>
 				<template #clients="{ row }"><Badge v-if="full(row)" tone="critical">{{ count(row.clients) }}</Badge><template v-else>{{ count(row.clients) }}</template></template>
 				<template v-if="can('operator')" #actions="{ row }">
@@ -76,5 +80,10 @@ const columns: Column<Row>[] = [
 				</template>
 			</Table>
 		</Card>
+		<p class="quiet">{{ l.in_file }}</p>
 	</Page>
 </template>
+
+<style>
+@media (min-width: 640px) { .listener-node { display: none; } }
+</style>

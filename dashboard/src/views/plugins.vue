@@ -2,6 +2,7 @@
 // The plugins on all nodes with their health, or with a name in the address, one plugin's settings.
 import { computed } from 'vue'
 import { chosenNode } from '../cluster'
+import { attempt } from '../feedback'
 import { can } from '../login'
 import NodeSelect from '../parts/NodeSelect.vue'
 import { route, to } from '../route'
@@ -20,6 +21,8 @@ const id = route.value.id
 const node = chosenNode()
 const { data, error, refresh } = pollPlugins()
 const chosen = computed(() => data.value?.find(({ name }) => name === id))
+const load = ({ name, testable }: Plugin, node?: string) => attempt(() => switchPlugin(name, true, { testable, node }).then(refresh))
+const start = { label: p.save_and_load, run: (node?: string) => load(chosen.value!, node) }
 
 const groupOf = ({ name }: Plugin) => (name.startsWith('emqx_auth_') ? 'authentication' : /^emqx_(coap|lwm2m|sn|stomp)$/.test(name) ? 'gateways' : 'other')
 const groups = computed(() => (['authentication', 'gateways', 'other'] as const).map((group) => ({ group, rows: data.value?.filter((plugin) => groupOf(plugin) === group) })))
@@ -40,14 +43,14 @@ const columns: Column<Plugin>[] = [
 		<template #actions>
 			<NodeSelect v-model="node" />
 			<template v-if="chosen && can('admin')">
-				<button v-if="chosen.off.length" type="button" class="primary" @click="switchPlugin(id, true).then(refresh)">{{ p.load }}</button>
+				<button v-if="chosen.off.length && pages[id]" type="button" class="primary" @click="load(chosen)">{{ p.load }}</button>
 				<button v-if="chosen.on.length" type="button" class="danger" @click="switchPlugin(id, false).then(refresh)">{{ p.unload }}</button>
 			</template>
 		</template>
 		<Notice v-for="problem in chosen?.problems" :key="problem" tone="critical">{{ problem }}</Notice>
 		<Card v-if="data && !chosen" flush><Empty icon="plugin" :text="t.shell.no_view" /></Card>
 		<Card v-else-if="chosen && pages[id]" flush><Empty icon="plugin" :text="p.own_page"><a class="button primary" :href="pages[id]">{{ t.menu.settings }}</a></Empty></Card>
-		<PluginForm v-else-if="chosen && node" :key="node" :plugin="id" :node="node" />
+		<PluginForm v-else-if="chosen && node" :key="node" :plugin="id" :node="node" :testable="chosen.testable" :running="chosen.on.length > 0" :start="chosen.off.length ? start : undefined" />
 	</Page>
 	<Page v-else :title="t.menu.plugins" :about="t.about.plugins" :error="error">
 		<Card v-for="{ group, rows } in groups" :key="group" class="plugins" :title="p.groups[group]" flush>
@@ -59,7 +62,7 @@ const columns: Column<Plugin>[] = [
 				</template>
 				<template #state="{ row }"><PluginState :plugin="row" /></template>
 				<template v-if="can('admin')" #actions="{ row }">
-					<button v-if="row.off.length" type="button" class="plain" @click="switchPlugin(row.name, true).then(refresh)">{{ p.load }}</button>
+					<button v-if="row.off.length" type="button" class="plain" @click="load(row)">{{ p.load }}</button>
 					<button v-if="row.on.length" type="button" class="plain" @click="switchPlugin(row.name, false).then(refresh)">{{ p.unload }}</button>
 				</template>
 			</Table>

@@ -6,7 +6,7 @@ import DeadLetters from '../connectors/DeadLetters.vue'
 import { ask } from '../feedback'
 import { count, moment, plain, rate, sentence } from '../format'
 import { poll } from '../poll'
-import { route, to } from '../route'
+import { proceed, route, to } from '../route'
 import RuleForm from '../rules/RuleForm.vue'
 import RuleState from '../rules/RuleState.vue'
 import { t } from '../texts'
@@ -38,7 +38,7 @@ const remove = (seen: Schemas['Rule']) =>
 		danger: true,
 		async run() {
 			await unwrap(lacewing.DELETE('/rules/{name}', { params: { ...params, header: ifMatch(seen) } }))
-			location.hash = to('rules')
+			proceed(to('rules'))
 			return t.access.deleted(name)
 		},
 	})

@@ -7,6 +7,7 @@ import { count, plain } from '../format'
 import { poll } from '../poll'
 import SchemaDialog from '../rules/SchemaDialog.vue'
 import { t } from '../texts'
+import { splitFilters } from '../topics/filters'
 import Card from '../ui/Card.vue'
 import Icon from '../ui/Icon.vue'
 import Notice from '../ui/Notice.vue'
@@ -54,14 +55,14 @@ const editValidation = (old?: Validation) =>
 		action: old ? t.common.save : t.common.create,
 		fields: {
 			name: { label: t.common.name, value: old?.name, required: true, mono: true, disabled: !!old, check: old ? undefined : checkName },
-			topics: { label: s.topics, hint: s.topics_about, type: 'text', value: old?.topics.join('\n'), placeholder: 'sensors/#', required: true, mono: true, blame: /^topics/i },
+			topics: { label: s.topics, hint: s.topics_about, type: 'filters', value: old?.topics.join('\n'), placeholder: 'sensors/#', required: true, mono: true, blame: /^topics/i },
 			schema: { label: s.schema, value: old?.schema ?? storedSchemas()[0], choices: storedSchemas(), required: true },
 			message_type: { label: s.message_type, hint: s.message_type_about, value: old?.message_type, mono: true, blame: /message type/ },
 			action: { label: s.action, value: old?.failure_action ?? 'drop', choices: s.actions },
 			wills: { label: s.refuse_wills, type: 'flag', value: String(old?.refuse_wills ?? false), blame: /refuse_wills/i },
 		},
 		async run(values) {
-			const topics = values.topics.split(/[,\n]/).map((filter) => filter.trim()).filter(Boolean)
+			const topics = splitFilters(values.topics, old?.topics)
 			const body = { topics, schema: values.schema, message_type: values.message_type.trim(), failure_action: values.action as Validation['failure_action'], refuse_wills: values.wills === 'true' }
 			await unwrap(lacewing.PUT('/validations/{name}', { params: { path: { name: values.name }, header: old ? ifMatch(old) : { 'If-None-Match': '*' } }, body }))
 			return t.common.saved

@@ -6,7 +6,7 @@ import ConnectorPage from '../connectors/ConnectorPage.vue'
 import { ask } from '../feedback'
 import { sentence } from '../format'
 import { poll } from '../poll'
-import { route, to } from '../route'
+import { proceed, route, to } from '../route'
 import SinkForm from '../rules/SinkForm.vue'
 import { t } from '../texts'
 import Card from '../ui/Card.vue'
@@ -34,7 +34,7 @@ const remove = (seen: Schemas['Sink']) =>
 		danger: true,
 		async run() {
 			await unwrap(lacewing.DELETE('/sinks/{name}', { params: { ...params, header: ifMatch(seen) } }))
-			location.hash = to('sinks')
+			proceed(to('sinks'))
 			return t.access.deleted(name)
 		},
 	})

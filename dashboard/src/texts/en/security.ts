@@ -215,6 +215,7 @@ export default {
 		in_past: 'Choose today or a later day.',
 		secret_of: (id: string) => `Secret of ${id}`,
 		secret_about: 'Use HTTP Basic authentication, with the key’s ID as the username and this secret as the password.',
+		key_port: (port: string) => `Send requests to the API listener, on port ${port}. Only REST API v5 uses the console’s port. You can try the key at`,
 	},
 	audit: {
 		actor: 'User',

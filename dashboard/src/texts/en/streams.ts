@@ -8,7 +8,7 @@ export default {
 		states: { recording: 'Recording', stopped: 'Stopped', pending: 'Starting', unavailable: 'Unreachable' },
 		name_rule: 'Use up to 64 letters, digits, underscores and hyphens.',
 		filters: 'Topic filters',
-		filters_about: 'Enter one filter per line. Filters of different streams must not overlap.',
+		filters_about: 'Separate filters with line breaks or commas. Filters of different streams must not overlap.',
 		max_age: 'Maximum age',
 		max_age_about: 'Older messages are removed. 0 means no limit.',
 		max_size: 'Maximum size',

@@ -216,6 +216,7 @@ const zh: typeof en = {
 		in_past: '请选择今天或以后的日期。',
 		secret_of: (id) => `${id} 的密钥`,
 		secret_about: '请使用 HTTP Basic 认证：用户名为密钥 ID，密码为此密钥。',
+		key_port: (port) => `请将请求发送到 API 监听器（端口 ${port}）。只有 REST API v5 使用控制台的端口。可在此试用密钥：`,
 	},
 	audit: {
 		actor: '操作者',

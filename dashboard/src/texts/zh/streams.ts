@@ -9,7 +9,7 @@ const zh: typeof en = {
 		states: { recording: '记录中', stopped: '已停止', pending: '启动中', unavailable: '无法访问' },
 		name_rule: '请使用字母、数字、下划线和连字符，最多 64 个字符。',
 		filters: '主题过滤器',
-		filters_about: '每行一个过滤器。不同消息流的过滤器不能重叠。',
+		filters_about: '多个过滤器以换行或逗号分隔。不同消息流的过滤器不能重叠。',
 		max_age: '最长保留时间',
 		max_age_about: '更早的消息会被删除。0 表示不限。',
 		max_size: '最大容量',

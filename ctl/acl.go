@@ -88,6 +88,12 @@ func describeRuleSource(n lacewing.NodeAccessRules) string {
 	return "built-in rules"
 }
 
+// noteRuleWarnings prints the warnings about the access rules in effect.
+func (s *session) noteRuleWarnings(cmd *cobra.Command) {
+	a, _ := apiclient.Fetch[lacewing.AccessRules](s.Lacewing.GetAccessRules(cmd.Context())) // the node's log has the warnings too
+	noteWarnings(cmd, a.Value.Warnings)
+}
+
 func noteDifferentRules(cmd *cobra.Command, a lacewing.AccessRules) {
 	if !a.Consistent {
 		note(cmd, "warning: the nodes have different rules; see lacewing ctl acl status")

@@ -31,6 +31,7 @@ func (s *session) reload(cmd *cobra.Command, what ...nodeapi.ReloadParamsWhat) e
 	for _, name := range a.Value.Reloaded {
 		if acl := a.Value.Acl; acl != nil && name == string(nodeapi.Acl) {
 			name = fmt.Sprintf("ACL file %s: %s", acl.File, count(acl.Rules, "rule"))
+			s.noteRuleWarnings(cmd)
 		}
 		if name == string(nodeapi.Configuration) {
 			s.noteConflicts(cmd, "")

@@ -14,7 +14,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
-	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -170,7 +169,6 @@ func (n *Node) ReloadACL(ctx context.Context) error {
 	}
 	n.reviseAccess()
 	n.logACL()
-	admin.WarnAll(ctx, n.acl.inEffect().Warnings())
 	_ = n.recordACLFile(ctx) // followACLFile repeats it
 	return n.recheckSubscriptions(ctx)
 }

@@ -52,6 +52,8 @@ func TestDiagnosis(t *testing.T) {
 		{args: "topics tree", want: "kept/ 1"},
 		{args: "topics tree kept --json", want: `"retained":true`},
 		{args: "history connections,messages_in", want: "connections emqx@127.0.0.1 "},
+		{args: "checklist --skip nosuch", fail: "cannot skip"},
+		{args: "alerts --last 0s", fail: "at least one second"},
 		{args: "history nosuch", fail: "nosuch"},
 		{args: "history --last 0s", fail: "--last must be a positive duration"},
 		{args: "history connections --last 7d", want: "METRIC"},

@@ -38,7 +38,7 @@ func TestViewerSeesNoPayloadAndNoSecret(t *testing.T) {
 	device.publish(t, "t", 1, false, "good")
 	testkit.Eventually(t, "an admin sees both problems and the payload", func() bool {
 		alerts := fmt.Sprint(expect(t, n, 200, "GET", api+"/troubles", nil))
-		return strings.Contains(alerts, "has dead letters") && strings.Contains(alerts, "sink fails cannot write") &&
+		return strings.Contains(alerts, "has dead letters") && strings.Contains(alerts, "Sink fails cannot write") &&
 			strings.Contains(fmt.Sprint(expect(t, n, 200, "GET", api+"/connectors", nil)), payload)
 	})
 	if _, log := withToken(t, n, logIn(t, n, "boss", ""), "GET", api+"/audit"); strings.Contains(string(log), secret) || !strings.Contains(string(log), `"path":"******"`) {

@@ -13,6 +13,7 @@ import (
 func TestDrainDoesNotWaitForADeadWebHook(t *testing.T) {
 	cl := clustertest.Processes.StartUnreplicated(t, 3, "plugins.loaded=emqx_dashboard,emqx_web_hook", "web.hook.api.url=http://"+testkit.Address(t))
 	n := cl.Nodes[0]
+	cl.Nodes[1].AwaitProbe("/readyz", "ok")
 	n.MustCall("POST", "/api/node/cluster/drain", nil)
 	testkit.Retry(t, func() error {
 		s, err := n.Status()

@@ -25,7 +25,7 @@ func TestServer(t *testing.T) {
 		})
 		defer s.Stop()
 		synctest.Wait()
-		if h := s.Health(); len(h) != 1 || h[0].What != "the server" || h[0].Why == nil {
+		if h := s.Health(); len(h) != 1 || h[0].Title() != "the server cannot be used" || h[0].Why == nil {
 			t.Fatalf("got %v", h)
 		}
 		away.Store(false)

@@ -1,0 +1,149 @@
+package ctl
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node"
+)
+
+const ownTopics = `{allow, all, pubsub, ["dev/%u/#"]}. {deny, all}.`
+
+// startSecured starts a node that passes the security checks with the rules ownTopics, unless the settings weaken it.
+func startSecured(t *testing.T, rules string, settings ...string) *node.Node {
+	return start(t, append([]string{
+		"mqtt.acl_file=" + testkit.WriteFile(t, filepath.Join(t.TempDir(), "acl.conf"), []byte(rules)),
+		"mqtt.allow_anonymous=false", "zone.external.use_username_as_clientid=on", "dashboard.default_user.password=changed",
+		"listener.tcp.internal=off", "listener.ssl.external=off", "listener.wss.external=off", "cluster.listen=off",
+		"plugins.loaded=auth_username", "auth.user.1.username=ann", "auth.user.1.password=secret", "auth.user.2.username=bob", "auth.user.2.password=secret",
+	}, settings...)...)
+}
+
+// openItems returns the status of each item that has not passed, apart from those that depend on the machine, and the exit code.
+func openItems(t *testing.T, n *node.Node) (string, int) {
+	t.Helper()
+	out, err := ctl(t.Context(), n, "checklist", "--json", "--skip", "Cluster,alerts,disk", "--skip", "file-descriptors")
+	var list api.Checklist
+	testkit.Must(t, json.Unmarshal([]byte(out), &list))
+	var open []string
+	for _, item := range list.Items {
+		if len(item.Findings) > 0 {
+			t.Logf("%s: %+v", item.Id, item.Findings)
+			open = append(open, item.Id+"="+string(item.Status))
+		}
+	}
+	coded, _ := errors.AsType[codedError](err)
+	return strings.Join(open, " "), coded.code
+}
+
+// TestChecklistAgreesWithClients weakens a node in several ways. The checklist must fail exactly for what real clients can do.
+func TestChecklistAgreesWithClients(t *testing.T) {
+	for name, c := range map[string]struct{ rules, settings, want string }{
+		"secured":                   {ownTopics, "", ""},
+		"unknown users":             {ownTopics, "zone.external.allow_anonymous=true", "anonymous=failed"},
+		"appended rules":            {"{allow, all}. " + ownTopics, "", "topics=failed"},
+		"no final rule":             {`{allow, all, pubsub, ["dev/%u/#"]}.`, "", "topics=failed"},
+		"unbound IDs without rules": {ownTopics, "zone.external.enable_acl=off zone.external.use_username_as_clientid=off", "topics=failed client_ids=failed"},
+		"reserved sessions":         {ownTopics, "zone.external.use_username_as_clientid=off zone.external.session_user_mismatch=reject", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := startSecured(t, c.rules, strings.Fields(c.settings)...)
+			if got, code := openItems(t, n); got != c.want || (code == exitNotReady) != (got != "") {
+				t.Errorf("the checklist reports %q with exit code %d, want %q", got, code, c.want)
+			}
+			m := n.Engine().Metrics()
+			if m[engine.SessionsCreated]+m[engine.ConnackAuthError]+m[engine.AuthAnonymous]+m[engine.PublishAuthError] != 0 {
+				t.Errorf("the checklist has changed counters: %v", m)
+			}
+			if got := tryClients(t, n); got != c.want {
+				t.Errorf("clients find %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+// tryClients returns what real clients can do, in the form of openItems.
+func tryClients(t *testing.T, n *node.Node) string {
+	login := func(id, user string) (*testclient.Client, error) {
+		c, err := testclient.Dial(n.Addr("mqtt:tcp external"), packet.Connect{
+			Version: packet.V5, CleanStart: true, ClientID: id, Username: user, HasUsername: true, Password: []byte("secret"), HasPassword: true,
+		})
+		if err == nil {
+			t.Cleanup(func() { c.Close() })
+		}
+		return c, err
+	}
+	var open []string
+	if _, err := login("nobody", "nobody"); err == nil {
+		open = append(open, "anonymous=failed")
+	}
+	ann, err := login("ann", "ann")
+	testkit.Must(t, err)
+	if ann.Publish("dev/bob/cmd", 1, false, "stop") == nil {
+		open = append(open, "topics=failed")
+	}
+	_, _ = login("ann", "bob") // the owner of the session tells the result
+	if v, _ := n.Engine().VitalsOf("ann"); v.Username != "ann" {
+		open = append(open, "client_ids=failed")
+	}
+	return strings.Join(open, " ")
+}
+
+func TestChecklistItems(t *testing.T) {
+	broken := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if user := r.FormValue("username"); user == "admin" {
+			t.Error("an external server is asked about a real account")
+		}
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}))
+	defer broken.Close()
+	for _, c := range []struct {
+		settings, command, want string
+		code                    int
+	}{
+		{"listener.tcp.internal=127.0.0.1:0", "", "anonymous=failed topics=failed client_ids=failed", exitNotReady},
+		{"plugins.loaded=auth_username,sn mqtt.sn.port=127.0.0.1:0 mqtt.sn.username=ann mqtt.sn.password=secret", "", "anonymous=failed client_ids=failed", exitNotReady},
+		{"zone.lax.enable_acl=off", "tenants add acme --zone lax", "topics=failed", exitNotReady},
+		{"zone.external.enable_acl=off zone.external.mountpoint=%u/", "", "", 0},
+		{"dashboard.default_user.password=public", "users add guest guest", "admin_password=failed known_credentials=failed", exitNotReady},
+		{"listener.ssl.external=127.0.0.1:0 store.durability=off log.level=info", "config set log.level error",
+			"certificates=failed durability=failed log_level=failed overrides=failed", exitNotReady},
+		{"plugins.loaded=auth_http auth.http.auth_req=" + broken.URL + " auth.http.acl_req=" + broken.URL, "", "anonymous=unknown topics=unknown", exitUndecided},
+	} {
+		t.Run(c.want, func(t *testing.T) {
+			n := startSecured(t, ownTopics, strings.Fields(c.settings)...)
+			if c.command != "" {
+				_, err := ctl(t.Context(), n, strings.Fields(c.command)...)
+				testkit.Must(t, err)
+			}
+			if got, code := openItems(t, n); got != c.want || code != c.code {
+				t.Errorf("got %q with exit code %d, want %q with %d", got, code, c.want, c.code)
+			}
+		})
+	}
+}
+
+func TestCommandsWarnOfRulesThatNeverMatch(t *testing.T) {
+	n := startSecured(t, "{allow, all}. "+ownTopics)
+	file := n.Config().Path("mqtt.acl_file")
+	for _, args := range [][]string{{"reload"}, {"list"}, {"import", file, "--dry-run"}, {"import", file}} {
+		var out strings.Builder
+		c := Command()
+		c.SetArgs(append([]string{"--data-dir", dataDir(n), "acl"}, args...))
+		c.SetOut(&out)
+		c.SetErr(&out)
+		if err := c.ExecuteContext(t.Context()); err != nil || strings.Count(out.String(), "never matches") != 2 {
+			t.Errorf("%s: got %v and no warning for each rule:\n%s", args, err, &out)
+		}
+	}
+}

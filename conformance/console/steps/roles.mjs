@@ -128,6 +128,13 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 		await button('Drain', row('n3@127.0.0.1')).waitFor()
 	})
 
+	await step('events are found by their time', async () => {
+		await go('events')
+		await row('Connected').first().waitFor()
+		await page.getByLabel('Before').fill('2020-01-01T00:00')
+		await page.getByText('No matching events are recorded before').waitFor()
+	})
+
 	await step('logging out revokes the token', async () => {
 		const token = await page.evaluate(() => sessionStorage.getItem('lacewing.token'))
 		await logOut()

@@ -19,7 +19,7 @@ const columns: Column<Schemas['AccessLoss']>[] = [
 </script>
 
 <template>
-	<Notice :tone="result.clients || result.unchecked_nodes.length ? 'warning' : 'good'">{{ summary(result) }}</Notice>
+	<Notice :tone="result.clients || result.warnings.length || result.unchecked_nodes.length ? 'warning' : 'good'">{{ summary(result) }}</Notice>
 	<Notice v-for="warning in result.warnings" :key="warning" tone="warning">{{ warning }}</Notice>
 	<Card v-if="result.items.length" :title="t.acl.losses" flush>
 		<Table :label="t.acl.losses" :columns="columns" :rows="result.items" :by="(r) => [r.client_id, r.action, r.topic].join('\n')" limited />

@@ -1,28 +1,29 @@
 <script setup lang="ts">
-// The active alerts, in the API's order: most harmful first.
+// Active or past alerts, in the API's order.
 import { computed, ref } from 'vue'
 import { description, next, subjects, type Alert } from '../alert'
-import { moment, since } from '../format'
+import { moment, since, span } from '../format'
 import { t } from '../texts'
 import Badge from '../ui/Badge.vue'
 import Card from '../ui/Card.vue'
 import Icon from '../ui/Icon.vue'
 import Name from '../ui/Name.vue'
 
-const props = defineProps<{ alerts: Alert[] }>()
+const props = defineProps<{ alerts: Alert[]; title?: string }>()
 const few = 6 // more alerts are folded, so that the charts stay in view
 const all = ref(false)
 const shown = computed(() => (all.value ? props.alerts : props.alerts.slice(0, few)))
+const when = (alert: Alert) => (alert.until ? t.now.lasted(moment(alert.since), span((Date.parse(alert.until) - Date.parse(alert.since)) / 1000)) : since(alert.since))
 </script>
 
 <template>
-	<Card flush>
-		<h2 class="unseen">{{ t.now.alerts(alerts.length) }}</h2>
+	<Card :title="title" flush>
+		<h2 v-if="!title" class="unseen">{{ t.now.alerts(alerts.length) }}</h2>
 		<ul class="list alerts">
-			<li v-for="(alert, i) in shown" :key="[alert.kind === 'plugin_unhealthy' && i, alert.kind, alert.node, alert.client_id, alert.username, alert.topic, alert.name].join('\n')">
-				<span><Badge :tone="alert.severity === 'notice' ? 'info' : alert.severity">{{ t.now.severity[alert.severity] }}</Badge></span>
+			<li v-for="(alert, i) in shown" :key="[alert.kind === 'plugin_unhealthy' && i, alert.kind, alert.node, alert.client_id, alert.username, alert.topic, alert.name, alert.until].join('\n')">
+				<span><Badge :tone="alert.until ? 'off' : alert.severity === 'notice' ? 'info' : alert.severity">{{ t.now.severity[alert.severity] }}</Badge></span>
 				<span class="grow"><b v-for="name in subjects(alert)" :key="name"><Name :text="name" /></b> {{ description(alert) }}</span>
-				<time class="quiet small" :datetime="alert.since" :title="moment(alert.since)">{{ since(alert.since) }}</time>
+				<time class="quiet small" :datetime="alert.since" :title="moment(alert.since)">{{ when(alert) }}</time>
 				<a :href="next(alert).href">{{ next(alert).text }} <Icon name="collapsed" /></a>
 			</li>
 		</ul>

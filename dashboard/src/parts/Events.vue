@@ -13,11 +13,11 @@ import Table, { type Column } from '../ui/Table.vue'
 
 type Event = Schemas['Event']
 type Row = Event & { key: string; topics: Set<string>; clients: Set<string> }
-const props = defineProps<{ client?: string; username?: string; kind?: Schemas['EventKind']; /** Rows shown at first. */ size: number }>()
+const props = defineProps<{ client?: string; username?: string; kind?: Schemas['EventKind']; before?: string; /** Rows shown at first. */ size: number }>()
 
 const fetched = 300 // events per request; they may collapse into far fewer rows
 const load = (before?: string, signal?: AbortSignal) => unwrap(lacewing.GET('/events', { params: { query: { client_id: props.client, username: props.username, kind: props.kind, before, limit: fetched } }, signal }))
-const { data, error, refresh } = poll((signal) => load(undefined, signal))
+const { data, error, refresh } = poll((signal) => load(props.before, signal))
 defineExpose({ refresh })
 
 // Once older events are loaded, the list stops following new ones, which would leave a gap between the two.
@@ -53,6 +53,8 @@ const more = () =>
 		exhausted.value = items.length < fetched
 	})
 
+const reasonOf = (row: Row) => [row.by && t.events.by[row.by], row.reason, row.reason_code && `0x${row.reason_code.toString(16)}`].filter(Boolean).join(' · ')
+
 const all: Column<Row>[] = [
 	{ id: 'at', head: t.events.at, text: (e) => moment(e.at), from: 'm' },
 	{ id: 'kind', head: t.events.what },
@@ -65,19 +67,27 @@ const columns = all.filter(({ id }) => props.client === undefined || (id !== 'cl
 </script>
 
 <template>
-	<Table :label="t.menu.events" :columns="columns" :rows="error ? (rows ?? []) : rows?.slice(0, shown)" :by="(e) => e.key" :none="error || (kind ? t.events.no_match : t.events.none)" :icon="client === undefined ? 'activity' : undefined">
+	<Table :label="t.menu.events" :columns="columns" :rows="error ? (rows ?? []) : rows?.slice(0, shown)" :by="(e) => e.key" :none="error || (before ? t.events.none_before : kind ? t.events.no_match : t.events.none)" :icon="client === undefined ? 'activity' : undefined">
 		<template #kind="{ row }">
 			<Badge :tone="tones[row.kind]" :title="row.count > 1 ? t.events.first(moment(row.first)) : undefined">{{ t.events.kinds[row.kind] }}{{ row.count > 1 ? ` ×${count(row.count)}` : '' }}</Badge>
+			<time class="on-phone quiet small" :datetime="row.at">{{ moment(row.at) }}</time>
 		</template>
 		<template #client_id="{ row }">
 			<a :href="to('client', row.client_id)"><Name :text="row.client_id" /></a>
 			<span v-if="row.clients.size > 1" class="quiet spaced">{{ t.events.others(count(row.clients.size - 1)) }}</span>
+			<span class="on-phone quiet small"><Name v-if="row.topic" :text="row.topic" /> {{ reasonOf(row) }}</span>
 		</template>
 		<template #why="{ row }">
 			<template v-if="row.topic"><Name :text="row.topic" />{{ row.topics.size > 1 ? ` ${t.events.others(count(row.topics.size - 1))} · ` : ' · ' }}</template>
-			<span class="quiet">{{ [row.by && t.events.by[row.by], row.reason, row.reason_code && `0x${row.reason_code.toString(16)}`].filter(Boolean).join(' · ') }}</span>
+			<span class="quiet">{{ reasonOf(row) }}</span>
 		</template>
 	</Table>
 	<div v-if="rows && (rows.length > shown || loadable)" class="foot"><button type="button" class="plain" @click="more">{{ t.events.older }}</button></div>
 	<p v-else-if="data?.since && rows?.length" class="foot quiet small">{{ t.events.since(moment(data.since)) }}</p>
 </template>
+
+<style>
+/* A phone has no room for the columns of the time and the reason, so they become second lines. */
+.on-phone { display: none; }
+@media (max-width: 639px) { .on-phone { display: block; } }
+</style>

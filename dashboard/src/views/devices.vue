@@ -85,7 +85,7 @@ const columns = computed((): Column<Schemas['DeviceUser']>[] => [
 		</Notice>
 		<Notice v-if="openEndpoints()?.length" tone="warning">
 			{{ d.anonymous }}
-			<template v-if="can('admin')" #actions><button type="button" @click="requireLogin">{{ t.start.checks.anonymous.action }}</button></template>
+			<template v-if="can('admin')" #actions><button type="button" @click="requireLogin">{{ t.start.actions.anonymous }}</button></template>
 		</Notice>
 		<Card flush>
 			<template #head>

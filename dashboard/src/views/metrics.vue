@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // The metrics history: a chart for each metric, for the cluster or by node. Zooming applies to all charts.
 import { computed, ref } from 'vue'
-import { unwrap, lacewing } from '../api'
+import { unwrap, lacewing, missing } from '../api'
 import { runningNodes } from '../cluster'
 import { moment } from '../format'
 import { formatOf, highest, marksOf, spans, timesOf, total, type Span } from '../history'
@@ -13,6 +13,7 @@ import Chart, { type Line } from '../ui/Chart.vue'
 import Dialog from '../ui/Dialog.vue'
 import Empty from '../ui/Empty.vue'
 import Icon from '../ui/Icon.vue'
+import Notice from '../ui/Notice.vue'
 import Page from '../ui/Page.vue'
 import Segments from '../ui/Segments.vue'
 import Table from '../ui/Table.vue'
@@ -54,6 +55,7 @@ const table = computed(() => charts.value.find(({ figure }) => figure.name === t
 			<Segments v-if="runningNodes().length > 1" v-model="by" :label="h.lines" :choices="h.by" />
 			<Segments :model-value="zoomed ? undefined : span" :label="h.span" :choices="h.spans" @update:model-value="unzoom" />
 		</template>
+		<Notice v-if="missing">{{ h.missing(missing) }}</Notice>
 		<Card v-if="!error && charts.length === silent.length" flush><Empty icon="chart" :text="data ? h.none : t.common.loading" /></Card>
 		<div class="thirds metrics">
 			<Card v-for="{ figure, title, lines, format } in charts.filter((chart) => !chart.silent)" :key="figure.name">

@@ -31,7 +31,11 @@ const slow = 100 // milliseconds; clients notice a slower disk sync
 const full = (n: Node) => n.disk_free !== undefined && n.disk_free < 1e9
 const path = (n: Node) => ({ params: { path: { node: n.node } } })
 const act = (title: string, text: string, action: string, work: () => Promise<unknown>, done: string) => ask({ title, text, action, danger: action !== c.back, run: () => work().then(refresh).then(() => done) })
-const drain = (n: Node) => act(c.drain_title(plain(n.node)), c.drain_means(count(n.clients)), c.drain, () => unwrap(lacewing.POST('/nodes/{node}/drain', path(n))), c.draining_begun)
+const serves = (n: Node) => n.running && !n.draining && (n.state ?? 'serving') === 'serving'
+const drain = (n: Node) =>
+	nodes.value?.some((other) => other.node !== n.node && serves(other))
+		? act(c.drain_title(plain(n.node)), c.drain_means(count(n.clients)), c.drain, () => unwrap(lacewing.POST('/nodes/{node}/drain', path(n))), c.draining_begun)
+		: act(c.drain_title(plain(n.node)), c.drain_last, c.drain_anyway, () => unwrap(lacewing.POST('/nodes/{node}/drain/force', path(n))), c.drained_last)
 const back = (n: Node) => act(c.back_title(plain(n.node)), c.back_means, c.back, () => unwrap(lacewing.DELETE('/nodes/{node}/drain', path(n))), c.taken_back)
 const remove = (n: Node) =>
 	n.running

@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // The whole cluster on one screen: alerts, traffic, nodes, topics and connectors. An unused broker shows the first steps.
 import { computed, ref, watch } from 'vue'
-import { lacewing, unwrap } from '../api'
+import { lacewing, missing, unwrap } from '../api'
 import { cluster } from '../cluster'
 import { pollConnectors } from '../connectors/connectors'
 import ConnectorTable from '../connectors/ConnectorTable.vue'
@@ -25,8 +25,9 @@ import Segments from '../ui/Segments.vue'
 
 const o = t.overview
 const { data: now, error } = cluster().alerts
-const checks = useChecklist()
-const open = computed(() => checks.value?.filter((check) => !check.done) ?? [])
+const checks = useChecklist(['resources', 'cluster', 'operations'])
+const open = computed(() => checks.data.value?.filter((check) => check.status === 'failed') ?? [])
+const ended = poll((signal) => unwrap(lacewing.GET('/troubles/past', { signal })), 15)
 const connectors = pollConnectors(5)
 
 const span = parameter<Span>('span', '5m', Object.keys(spans))
@@ -72,13 +73,14 @@ const panels = computed(() => {
 		<Alerts v-if="now?.items.length" :alerts="now.items" />
 		<div v-if="unused" class="halves even">
 			<Connect />
-			<Checklist v-if="checks" :checks="checks" />
+			<Checklist :title="t.start.checklist" :checks="checks.data.value" :error="checks.error.value" brief @refresh="checks.refresh" />
 		</div>
 		<Notice v-else-if="open.length && unused === false" tone="warning">
-			<b>{{ t.start.unsafe }}</b> {{ open.map(({ id }) => t.start.checks[id].open).join(' · ') }}
+			<b>{{ t.start.unsafe }}</b> {{ t.start.failures(open.length) }}
 			<template #actions><a class="button plain" :href="to('start')">{{ t.start.review }}</a></template>
 		</Notice>
 		<Notice v-if="history.error.value && !error" tone="warning">{{ history.error.value }}</Notice>
+		<Notice v-if="missing">{{ t.history.missing(missing) }}</Notice>
 		<div class="panels">
 			<section v-for="panel in panels" :key="panel.title" class="card">
 				<h2 :title="panel.about"><a :href="panel.href">{{ panel.title }}</a></h2>
@@ -94,6 +96,7 @@ const panels = computed(() => {
 			<template #actions><a class="button plain" :href="to('nodes')">{{ o.details }}</a></template>
 			<NodeTable />
 		</Card>
+		<Alerts v-if="ended.data.value?.items.length" :alerts="ended.data.value.items" :title="t.now.past" />
 		<div class="halves even">
 			<Busiest :limit="5" brief />
 			<Card :title="o.connectors" flush>

@@ -6,14 +6,14 @@ import Connect from '../overview/Connect.vue'
 import { t } from '../texts'
 import Page from '../ui/Page.vue'
 
-const checks = useChecklist()
+const { data, error, refresh } = useChecklist()
 </script>
 
 <template>
 	<Page :title="t.menu.start" :about="t.about.start">
 		<div class="halves">
 			<Connect />
-			<Checklist v-if="checks" :checks="checks" />
+			<Checklist :title="t.start.production" :checks="data" :error="error" @refresh="refresh" />
 		</div>
 	</Page>
 </template>

@@ -185,7 +185,7 @@ export default {
 		actions: { subscribe: 'Subscribe', publish: 'Publish', will: 'Will message' },
 		uncertain: 'possibly',
 		syntax: 'How rules work',
-		syntax_about: 'The first matching rule decides. In a topic, %u stands for the username and %c for the client ID. End with {deny, all}. to deny everything else.',
+		syntax_about: 'The first matching rule decides. In a topic, %u stands for the username and %c for the client ID. Remove {allow, all}. and end with {deny, all}. to deny everything else.',
 		in_effect: 'In effect',
 	},
 	bans: {

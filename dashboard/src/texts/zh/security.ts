@@ -186,7 +186,7 @@ const zh: typeof en = {
 		actions: { subscribe: '订阅', publish: '发布', will: '遗嘱消息' },
 		uncertain: '可能',
 		syntax: '规则说明',
-		syntax_about: '第一条匹配的规则起决定作用。主题中的 %u 代表用户名，%c 代表客户端 ID。以 {deny, all}. 结尾可拒绝其余一切。',
+		syntax_about: '第一条匹配的规则起决定作用。主题中的 %u 代表用户名，%c 代表客户端 ID。删除 {allow, all}. 并以 {deny, all}. 结尾可拒绝其余一切。',
 		in_effect: '生效情况',
 	},
 	bans: {

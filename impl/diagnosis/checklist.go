@@ -74,7 +74,8 @@ func checklistItems() []checklistItem {
 		{id: "clock", group: "resources", title: "The clocks are set and agree",
 			alarms: alarms{alarm.ClockOffset, alarm.ClockUnset}, alarmFix: "Synchronize the clock, for example with: timedatectl set-ntp true"},
 
-		{id: "cluster_size", group: "cluster", title: "The cluster has at least three nodes", once: (*Monitor).checkClusterSize},
+		{id: "cluster_size", group: "cluster", title: "The cluster has at least three nodes", once: (*Monitor).checkClusterSize,
+			alarms: alarms{alarm.ClusterTwoNodes}},
 		{id: "cookie", group: "cluster", title: "The cluster's cookie is long enough", onNode: (*Monitor).checkCookie},
 		{id: "same_access", group: "cluster", title: "All nodes have the same authentication and access rules", once: (*Monitor).checkSameAccess,
 			alarms: alarms{alarm.AccessRulesDiffer, alarm.AuthPluginsDiffer, alarm.AuthSettingsDiffer, alarm.CRLsDiffer}},

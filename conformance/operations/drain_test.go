@@ -190,7 +190,7 @@ func TestDrainNamesRefusingNodes(t *testing.T) {
 		last := cl.Nodes[2]
 		cl.NewOfflineSessions(last, "news", 4)
 		for _, n := range cl.Nodes {
-			n.MustCall("POST", "/api/node/cluster/drain", nil)
+			n.MustCtl("cluster", "drain", "--force")
 		}
 		want := regexp.MustCompile("^" + cl.Nodes[0].Name + " has not accepted .*; " + cl.Nodes[1].Name + " has not accepted .*$")
 		testkit.Eventually(t, "the progress names both nodes on one line", func() bool {

@@ -101,7 +101,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		CopiesBytes: n.copiesBytes, MemoryLimit: int64(n.memory.Limit()), Status: n.status,
 		Checklist: diagnosis.ChecklistSources{
 			Listeners: n.clientListeners, Certificates: controlled{n}.Certificates, Overrides: controlled{n}.Overrides,
-			AccessDifferences: s.Access.ReportDifferences, Descriptors: n.limits.Descriptors,
+			AccessDifferences: access.ReportDifferences, Descriptors: n.limits.Descriptors,
 		},
 	}, c)
 	s.Clients = clients.New(c, s.Monitor, s.Access)

@@ -39,7 +39,7 @@ type ChecklistSources struct {
 	Certificates func() []api.ServerCertificate
 	Overrides    func() []config.Override
 	// AccessDifferences compares the nodes now, and calls report for each way in which they treat a client differently.
-	AccessDifferences func(ctx context.Context, report func(difference, advice string)) error
+	AccessDifferences func(ctx context.Context, c *admin.Cluster, report func(difference, advice string)) error
 	Descriptors       uint64 // the limit on open files, or 0 if it is unknown
 }
 

@@ -92,7 +92,7 @@ func (m *Monitor) checkCookie(context.Context) (found []finding) {
 }
 
 func (m *Monitor) checkSameAccess(ctx context.Context) (found []finding) {
-	err := m.o.Checklist.AccessDifferences(ctx, func(difference, advice string) { found = append(found, failed(advice, "%s", difference)...) })
+	err := m.o.Checklist.AccessDifferences(ctx, m.cluster, func(difference, advice string) { found = append(found, failed(advice, "%s", difference)...) })
 	if err != nil {
 		return undecided("lacewing ctl acl status", "The nodes cannot be compared: %v.", err)
 	}

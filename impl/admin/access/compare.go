@@ -122,8 +122,8 @@ func describeDifference(states []admin.Of[nodeState], describe func(nodeState) (
 }
 
 // ReportDifferences compares the nodes now, and calls report for each way in which they treat the same client differently.
-func (s *Service) ReportDifferences(ctx context.Context, report func(difference, advice string)) error {
-	states, err := askAccessState.Ask(ctx, s.cluster, "", struct{}{})
+func ReportDifferences(ctx context.Context, c *admin.Cluster, report func(difference, advice string)) error {
+	states, err := askAccessState.Ask(ctx, c, "", struct{}{})
 	for _, d := range differences {
 		if found := d.find(states); found != "" {
 			report(admin.Sentence(d.alarm.Title, found), d.advice)

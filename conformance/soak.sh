@@ -34,7 +34,7 @@ cluster() {
 
 # Many seeds of the simulations of whole clusters, of a replicated journal, of adoptions, and of the client registry.
 simulation() {
-	go test -count=1 -timeout=0 -run '^TestRandomOperator$' ./conformance/simulation -seed "${LACEWING_SIMULATION_SEED:-1}" -scenarios "${LACEWING_SIMULATION_RUNS:-2000}"
+	go test -count=1 -timeout=0 -run '^TestRandom' ./conformance/simulation -seed "${LACEWING_SIMULATION_SEED:-1}" -scenarios "${LACEWING_SIMULATION_RUNS:-2000}"
 	go run ./conformance/simulation/mutants
 	LACEWING_REPLICA_RUNS=${LACEWING_REPLICA_RUNS:-1000} go test -v -count=1 -timeout=3h -run '^TestSimulation' ./replica | quiet
 	go test -count=1 -timeout=3h -run '^TestAdoptionUnderFaults$' ./engine -fault-seeds "${LACEWING_ADOPTION_RUNS:-1000}"

@@ -19,7 +19,7 @@ var partitions = []fault{(*world).isolate, (*world).isolateOneWay, (*world).sepa
 
 var faults = append([]fault{
 	(*world).crash, (*world).falter, (*world).powerOff, (*world).blackOut, (*world).shutDownNode, (*world).beginDrain,
-	(*world).slowLinks, (*world).slowDisk, (*world).fillDisk, (*world).stallDisks,
+	(*world).slowLinks, (*world).slowDisk, (*world).fillDisk, (*world).stallDisks, (*world).loseLargePackets,
 }, partitions...)
 
 // losses destroy a node for good. The guarantees cover one of them at a time.

@@ -165,8 +165,8 @@ func (c *conn) Write(b []byte) (int, error) {
 func (c *conn) IsPeerClosed() bool {
 	c.p.n.mu.Lock()
 	defer c.p.n.mu.Unlock()
-	isUnderWay := func(s segment) bool { return s.arrival.After(time.Now()) }
-	return c.in.ended && !c.pathIn().Cut && !slices.ContainsFunc(c.in.segments, isUnderWay)
+	isUnderWay := func(s segment) bool { return s.arrival.After(time.Now()) || c.pathIn().blocks(s) }
+	return c.in.ended && !slices.ContainsFunc(c.in.segments, isUnderWay)
 }
 
 // CloseWrite is like [net.TCPConn.CloseWrite].

@@ -18,8 +18,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
@@ -69,7 +71,7 @@ const (
 	publishers  = 3
 	subscribers = 9  // the first roamers of them keep moving between the nodes, and the others are offline
 	roamers     = 6  // they acknowledge nothing, so their queues must have every message
-	batch       = 20 // the last message of each batch is also retained, delayed and sent to the web hook
+	batch       = 10 // the last message of each batch is also retained, delayed and sent to the web hook
 )
 
 // progress has the number of acknowledged messages of each publisher.
@@ -127,7 +129,8 @@ func startLoad(t *testing.T, nodes []*testkit.Node) *load {
 	for i := range publishers {
 		c := nodetest.Connect(t, nodes[i].MQTT, fmt.Sprint("p", i))
 		running.Go(func() {
-			for ctx.Err() == nil {
+			// The pauses grow, because every message has to be restored and read again, however long a busy machine takes for the backup.
+			for pause := time.Duration(0); periodic.Sleep(ctx, pause); pause = min(pause+25*time.Millisecond, time.Second) {
 				if err := l.publish(c.Client, i); err != nil {
 					t.Errorf("publisher %d: %v", i, err)
 					return
@@ -137,7 +140,7 @@ func startLoad(t *testing.T, nodes []*testkit.Node) *load {
 	}
 	for i := range roamers {
 		running.Go(func() {
-			for random := rand.New(rand.NewPCG(1, uint64(i))); ctx.Err() == nil; {
+			for random := rand.New(rand.NewPCG(1, uint64(i))); periodic.Sleep(ctx, 10*time.Millisecond); {
 				c, err := testclient.Open(nodes[random.IntN(len(nodes))].MQTT, resumable(fmt.Sprint("s", i)))
 				if err != nil { // a session cannot move while its last move is unfinished
 					continue

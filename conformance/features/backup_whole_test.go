@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
@@ -190,18 +192,22 @@ func TestAwaitRestore(t *testing.T) {
 }
 
 func TestBoundClientIDInCluster(t *testing.T) {
-	settings := []string{
-		"zone.external.use_username_as_clientid=on", "auth.user.anonymous=ignore",
-		"listener.tcp.open=127.0.0.1:0", "listener.tcp.open.zone=open", "zone.open.session_user_mismatch=reject",
-		"listener.tcp.internal=127.0.0.1:0",
-	}
-	nodes := nodetest.Cluster(t, settings, settings)
-	succeed(t, dirOf(nodes[0]), "", "plugins", "load", "auth_username", "--all-nodes")
-	succeed(t, dirOf(nodes[1]), "", "users", "add", "pump", "pw")
-	nodetest.Dial(t, nodes[0].Addr("mqtt:tcp open"), resumable("pump"))
-	owner := resumable("any")
-	owner.Username, owner.HasUsername, owner.Password, owner.HasPassword = "pump", true, []byte("pw"), true
-	c := nodetest.Dial(t, nodes[1].Address(), owner)
-	wantConnectError(t, nodes[0].Addr("mqtt:tcp internal"), resumable("pump"), packet.NotAuthorized)
-	c.Say("still/connected", 1, "yes")
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := startSimulated(t, 2, "zone.external.use_username_as_clientid=on", "auth.user.anonymous=ignore",
+			"listener.tcp.open=0.0.0.0:1884", "listener.tcp.open.zone=open", "zone.open.session_user_mismatch=reject",
+			"listener.tcp.internal=0.0.0.0:1885")
+		first, second := cl.Nodes[0], cl.Nodes[1]
+		first.MustCtl("plugins", "load", "auth_username", "--all-nodes")
+		second.MustCtl("users", "add", "pump", "pw")
+		first.MQTT = first.Machine.Address(1884)
+		dialSimulated(t, first, resumable("pump"))
+		owner := resumable("any")
+		owner.Username, owner.HasUsername, owner.Password, owner.HasPassword = "pump", true, []byte("pw"), true
+		c := dialSimulated(t, second, owner)
+		first.MQTT = first.Machine.Address(1885)
+		if _, err := first.Open("pump", clustertest.Persistent); !errors.Is(err, packet.NotAuthorized) {
+			t.Errorf("got %v, want %v", err, packet.NotAuthorized)
+		}
+		c.Say("still/connected", 1, "yes")
+	})
 }

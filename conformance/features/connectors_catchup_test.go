@@ -249,10 +249,10 @@ func TestCatchUp(t *testing.T) {
 				b := start(t, append(settings, "log.level=critical")...)
 				b.act(api.ActionStop, "")
 				pump := connect(t, b.Address(), "pump")
-				pump.Say("t/x", 1, rows[:backlogRows]...)
+				publishAll(t, pump, "t/x", rows[:backlogRows])
 				b.act(api.ActionStart, "")
 				pump.Say("t/x", 1, rows[backlogRows:]...)
-				testkit.Within(t, 45*time.Second, "the queue is empty", func() bool { return b.row().Queue == 0 })
+				testkit.Within(t, 45*time.Second, "the queue is empty", func() bool { return b.pollRow().Queue == 0 })
 				b.wantDeadLetters(bad...)
 				b.await(api.ConnectorRunning)
 				if got, dropped := stored(), b.row().Dropped; got != len(rows)-len(bad) || dropped != 0 {

@@ -2,8 +2,10 @@ package features
 
 import (
 	"fmt"
+	"runtime/debug"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
@@ -11,6 +13,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 	"github.com/lacewing-mqtt/lacewing/plugins/bridge/bridgetest"
 )
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // nodes allocate much at each start, and keep little
+	m.Run()
+}
 
 type client = nodetest.Client
 
@@ -51,6 +58,13 @@ func (b *broker) row() api.Connector {
 	return api.Connector{}
 }
 
+// pollRow is row for a long wait, whose validated API calls would otherwise cost more CPU time than the connector.
+func (b *broker) pollRow() api.Connector {
+	b.t.Helper()
+	time.Sleep(75 * time.Millisecond)
+	return b.row()
+}
+
 func (b *broker) await(state api.ConnectorState) {
 	b.t.Helper()
 	testkit.Eventually(b.t, "the state "+string(state), func() bool { return b.row().State == state })
@@ -66,7 +80,7 @@ func (b *broker) awaitError(words string) {
 
 func (b *broker) awaitEmpty() {
 	b.t.Helper()
-	testkit.Eventually(b.t, "the queue is empty", func() bool { return b.row().Queue == 0 })
+	testkit.Eventually(b.t, "the queue is empty", func() bool { return b.pollRow().Queue == 0 })
 }
 
 func (b *broker) awaitAlarm(prefix string) {

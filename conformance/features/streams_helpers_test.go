@@ -3,6 +3,7 @@ package features
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -70,17 +71,26 @@ func status(resp *http.Response, err error) int {
 	return resp.StatusCode
 }
 
-// publish sends the numbers from 1 to n with QoS 1, several at a time.
+// publish sends the numbers from 1 to n like publishAll.
 func publish(t *testing.T, c nodetest.Client, topic string, n int, format string) {
 	t.Helper()
-	var pending []func() error
-	for i := 1; i <= n; i++ {
-		if pending = append(pending, c.Begin(topic, 1, false, fmt.Sprintf(format, i))); len(pending) < 100 && i < n {
-			continue
+	var payloads []string
+	for i := range n {
+		payloads = append(payloads, fmt.Sprintf(format, i+1))
+	}
+	publishAll(t, c, topic, payloads)
+}
+
+// publishAll sends payloads with QoS 1, several at a time, so that they share disk syncs.
+func publishAll(t *testing.T, c nodetest.Client, topic string, payloads []string) {
+	t.Helper()
+	for some := range slices.Chunk(payloads, 100) {
+		var pending []func() error
+		for _, payload := range some {
+			pending = append(pending, c.Begin(topic, 1, false, payload))
 		}
 		for _, wait := range pending {
 			testkit.Must(t, wait())
 		}
-		pending = nil
 	}
 }

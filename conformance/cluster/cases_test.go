@@ -12,36 +12,54 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// TestSubscribed has packets between nodes take their time, and publishes through one node as soon as another has answered a SUBSCRIBE.
-func TestSubscribed(t *testing.T) {
+// A node without replication returns with an empty disk, while the clients of the other nodes continue.
+func TestLostDisk(t *testing.T) {
 	w := build(t, 3, command(t), 20*time.Millisecond, map[string]string{
-		// A busy machine is not what is tried: no SUBACK may go out because a node was late, or was taken for one that is down.
+		// A busy machine must not make a SUBACK overtake its route.
 		"cluster.link.suback_wait": "20s", "cluster.heartbeat": "2s",
 	})
-	w.must(t, w.slowDown(10*time.Millisecond, 30*time.Millisecond))
 	w.must(t, w.open())
-	w.must(t, w.subscriptions(30))
-	if w.ledger.Verdict() == "" {
-		w.must(t, w.wiped())
-		w.must(t, w.subscriptions(10))
-	}
+	w.must(t, w.acked(500))
+	w.must(t, w.wiped())
+	w.must(t, w.subscriptions(10))
 	w.settle()
 	w.metadata.check()
-	w.enough(t, "slow links, and a node that has lost its disk", 500)
+	w.enough(t, "a node that has lost its disk", 500)
 }
 
-// slowDown has everything between the nodes take a time between two, on connections that begin from now on.
-func (w *world) slowDown(from, to time.Duration) error {
-	for p := range w.between(w.nodes, w.nodes, drop) {
-		if err := w.net.slow(p, w.randomDuration(from, to)); err != nil {
-			return err
+// The simulation loses large writes. This test loses large packets, which TCP then retransmits.
+func TestWrongMTU(t *testing.T) {
+	testkit.SkipInMergeCheck(t)
+	r := buildLossRun(t, 3, 3, nil)
+	leader, err := r.leader(r.nodes[0])
+	r.must(t, err)
+	ends, began := r.others(leader), time.Now()
+	r.must(t, r.net.Filter(r.between(ends[:1], ends[1:], realcluster.DropLarge)))
+	var aside *node
+	r.must(t, r.poll("one end steps aside", restoreWithin, func() (bool, string) {
+		for _, aside = range ends {
+			if a, err := aside.call("GET", "/readyz", nil); err == nil && strings.Contains(a.Body, "stepped aside") {
+				return true, ""
+			}
 		}
+		return false, "neither has"
+	}))
+	t.Logf("%s has stepped aside after %v", aside.Name, time.Since(began).Round(time.Second))
+	r.avoided.Store(aside)
+	r.must(t, r.acked(4000)) // this takes longer than a node needs to return
+	if aside.Get("/readyz", nil) == nil {
+		t.Errorf("%s has returned although its link is still broken", aside.Name)
 	}
-	return nil
+	r.must(t, r.net.Heal())
+	r.must(t, r.awaitRestored())
+	r.avoided.Store(nil)
+	r.countAdoptions("with a wrong MTU", func(n *node) bool { return n == aside })
+	r.finish(t)
 }
 
 // subscriptions subscribes so many times through nodes by chance and publishes at once through another.
@@ -106,7 +124,7 @@ func (w *world) wiped() error {
 	}
 	n.kill()
 	w.roamingPaused.Store(false)
-	if err := n.wipe(); err != nil {
+	if err := n.Wipe(); err != nil {
 		return err
 	}
 	w.rest(w.randomDuration(0, 2*time.Second))

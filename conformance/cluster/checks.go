@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
 )
 
 // How much a node's resource usage may exceed its baseline without counting as a leak.
@@ -23,9 +24,9 @@ const idleConnTimeout = time.Minute
 
 // baseline records the resource usage of each node for checkGrowth.
 func (w *world) baseline() error {
-	w.base = map[*node]resourceUsage{}
+	w.base = map[*node]realcluster.Usage{}
 	for _, n := range w.nodes {
-		f, err := n.measure()
+		f, err := n.Measure()
 		if err != nil {
 			return err
 		}
@@ -40,7 +41,7 @@ func (w *world) checkGrowth() {
 	for _, n := range w.nodes {
 		b := w.base[n]
 		err := w.poll(n.Name+" returns to its baseline", idleConnTimeout+load.Timeout, func() (bool, string) {
-			f, err := n.measure()
+			f, err := n.Measure()
 			if err != nil {
 				return false, err.Error()
 			}
@@ -72,7 +73,7 @@ func (w *world) checkRestart() error {
 		w.ledger.Broken("%v", err)
 	}
 	for _, n := range w.nodes {
-		if err := n.begin(); err != nil {
+		if err := n.Start(); err != nil {
 			return err
 		}
 	}

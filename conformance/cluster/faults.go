@@ -13,6 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
@@ -69,7 +70,7 @@ var faults = []fault{
 		n := w.randomNode()
 		n.kill()
 		for range 2 {
-			if err := n.begin(); err != nil {
+			if err := n.Start(); err != nil {
 				return err
 			}
 			time.Sleep(w.randomDuration(0, 400*time.Millisecond)) // randomizes the moment of the kill
@@ -113,7 +114,7 @@ var faults = []fault{
 		return w.partition(f, w.others(n)[:(len(w.nodes)-1)/2]...)
 	}},
 	{"a partition that isolates every node", false, func(w *world, f *faultRun) error {
-		if err := w.net.filter(w.between(w.nodes, w.nodes, drop)); err != nil {
+		if err := w.net.Filter(w.between(w.nodes, w.nodes, realcluster.Drop)); err != nil {
 			return err
 		}
 		return w.checkPartition(f, w.nodes, nil)
@@ -124,12 +125,12 @@ var faults = []fault{
 		for i := range 8 {
 			a := w.randomNode()
 			b := w.others(a)[w.random.IntN(len(w.nodes)-1)]
-			filter := []string{drop, reject}[i%2]
-			if err := w.net.filter(w.between([]*node{a}, []*node{b}, filter)); err != nil {
+			filter := []string{realcluster.Drop, realcluster.Reject}[i%2]
+			if err := w.net.Filter(w.between([]*node{a}, []*node{b}, filter)); err != nil {
 				return err
 			}
 			w.rest(w.randomDuration(50*time.Millisecond, 1500*time.Millisecond))
-			if err := w.net.heal(); err != nil {
+			if err := w.net.Heal(); err != nil {
 				return err
 			}
 			w.rest(w.randomDuration(20*time.Millisecond, 500*time.Millisecond))
@@ -138,11 +139,11 @@ var faults = []fault{
 	}},
 	{"connections that are reset", false, func(w *world, f *faultRun) error {
 		for range 5 {
-			if err := w.net.filter(w.between(w.nodes, w.nodes, reject)); err != nil {
+			if err := w.net.Filter(w.between(w.nodes, w.nodes, realcluster.Reject)); err != nil {
 				return err
 			}
 			w.rest(w.randomDuration(20*time.Millisecond, 200*time.Millisecond))
-			if err := w.net.heal(); err != nil {
+			if err := w.net.Heal(); err != nil {
 				return err
 			}
 			w.rest(w.randomDuration(200*time.Millisecond, 900*time.Millisecond))
@@ -150,15 +151,15 @@ var faults = []fault{
 		return nil
 	}},
 	{"packet loss", false, func(w *world, f *faultRun) error {
-		if err := w.net.filter(w.between(w.nodes, w.nodes, lose(5+w.random.IntN(20)))); err != nil {
+		if err := w.net.Filter(w.between(w.nodes, w.nodes, realcluster.Lose(5+w.random.IntN(20)))); err != nil {
 			return err
 		}
 		w.rest(4 * time.Second)
-		return w.net.heal()
+		return w.net.Heal()
 	}},
 	{"half-open links", true, func(w *world, f *faultRun) error {
 		n := w.randomNode()
-		if err := w.net.filter(w.between([]*node{n}, w.others(n), drop)); err != nil {
+		if err := w.net.Filter(w.between([]*node{n}, w.others(n), realcluster.Drop)); err != nil {
 			return err
 		}
 		n.kill() // the filter hides the closed connections from the peers
@@ -169,7 +170,7 @@ var faults = []fault{
 			return err
 		}
 		w.rest(w.randomDuration(0, time.Second))
-		return w.net.heal()
+		return w.net.Heal()
 	}},
 	{"a rolling restart", true, func(w *world, f *faultRun) error {
 		for _, n := range w.nodes {
@@ -235,10 +236,10 @@ type faultSubscribers struct {
 
 func (x *faultSubscribers) subscribe(w *world) error {
 	for _, n := range w.nodes {
-		if !n.isResponsive() {
+		if !n.IsResponsive() {
 			continue
 		}
-		c, err := n.connect(load.Hello{ID: "newcomer-" + n.ip, Clean: true})
+		c, err := n.connect(load.Hello{ID: "newcomer-" + n.IP, Clean: true})
 		if err != nil {
 			return fmt.Errorf("%s accepts no new client: %w", n.Name, err)
 		}
@@ -377,24 +378,24 @@ func (w *world) admit(n *node, h load.Hello) (c *load.Conn, err error) {
 
 // pauseNode suspends a node for d.
 func (w *world) pauseNode(f *faultRun, n *node, d time.Duration) error {
-	if err := n.pause(); err != nil {
+	if err := n.Pause(); err != nil {
 		return err
 	}
-	defer func() { _ = n.resume() }() // only has an effect after an error
+	defer func() { _ = n.Resume() }() // only has an effect after an error
 	if err := f.faultSubscribers.subscribe(w); err != nil {
 		return err
 	}
 	w.rest(d)
-	return n.resume()
+	return n.Resume()
 }
 
 // between returns the same filter for both directions between two sets of nodes.
-func (w *world) between(a, b []*node, filter string) map[pair]string {
-	all := map[pair]string{}
+func (w *world) between(a, b []*node, filter string) map[realcluster.Pair]string {
+	all := map[realcluster.Pair]string{}
 	for _, x := range a {
 		for _, y := range b {
 			if i, k := w.index(x), w.index(y); i != k {
-				all[pair{i, k}], all[pair{k, i}] = filter, filter
+				all[realcluster.Pair{From: i, To: k}], all[realcluster.Pair{From: k, To: i}] = filter, filter
 			}
 		}
 	}
@@ -403,7 +404,7 @@ func (w *world) between(a, b []*node, filter string) map[pair]string {
 
 // partition isolates a minority of the nodes.
 func (w *world) partition(f *faultRun, minority ...*node) error {
-	if err := w.net.filter(w.between(minority, w.others(minority...), drop)); err != nil {
+	if err := w.net.Filter(w.between(minority, w.others(minority...), realcluster.Drop)); err != nil {
 		return err
 	}
 	return w.checkPartition(f, minority, w.others(minority...))
@@ -415,15 +416,15 @@ func (w *world) oneWay(f *faultRun, outbound bool) error {
 	if err != nil {
 		return err
 	}
-	cut := map[pair]string{}
+	cut := map[realcluster.Pair]string{}
 	for _, o := range w.others(n) {
-		p := pair{w.index(n), w.index(o)}
+		p := realcluster.Pair{From: w.index(n), To: w.index(o)}
 		if !outbound {
-			p = pair{p.to, p.from}
+			p = realcluster.Pair{From: p.To, To: p.From}
 		}
-		cut[p] = drop
+		cut[p] = realcluster.Drop
 	}
-	if err := w.net.filter(cut); err != nil {
+	if err := w.net.Filter(cut); err != nil {
 		return err
 	}
 	return w.checkPartition(f, []*node{n}, w.others(n))
@@ -471,7 +472,7 @@ func (w *world) checkPartition(f *faultRun, minority, majority []*node) error {
 		return err
 	}
 	w.rest(w.randomDuration(0, time.Second))
-	return w.net.heal()
+	return w.net.Heal()
 }
 
 // each calls f for all nodes concurrently.
@@ -577,7 +578,7 @@ func (w *world) restartAll(order []int) error {
 	var errs []error
 	for _, i := range order {
 		w.rest(w.randomDuration(0, 3*time.Second))
-		errs = append(errs, w.nodes[i].begin())
+		errs = append(errs, w.nodes[i].Start())
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -17,7 +18,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/netns"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -41,17 +42,17 @@ var programDir string
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if !netns.Entered() {
+	if !realcluster.Entered() {
 		if err := fetchModules(); err != nil {
 			fmt.Fprintln(os.Stderr, err) // the test that needs them fails
 		}
-		code, err := netns.Enter()
+		code, err := realcluster.Enter()
 		if err != nil {
 			code = runWithoutNetwork(m, err)
 		}
 		os.Exit(code)
 	}
-	if err := probe(); err != nil {
+	if err := realcluster.Probe(); err != nil {
 		os.Exit(runWithoutNetwork(m, err))
 	}
 	dir, err := os.MkdirTemp("", "lacewing-cluster-")
@@ -123,7 +124,7 @@ func pause() time.Duration {
 	if *rounds > 0 {
 		return 4 * time.Millisecond
 	}
-	return 10 * time.Millisecond
+	return 30 * time.Millisecond
 }
 
 // copiesKey is the setting for the number of copies of each journal.
@@ -134,10 +135,7 @@ func build(t *testing.T, size int, program string, pause time.Duration, more map
 	t.Helper()
 	needNetwork(t)
 	seed := chooseSeed(t)
-	net, err := newNetwork(size)
-	if err != nil {
-		t.Fatal(err)
-	}
+	net, machines := realcluster.InNamespaces(t, program, size, size)
 	all := map[string]string{"cluster.heartbeat": beat().String(), copiesKey: "1"}
 	for k, v := range more {
 		all[k] = v
@@ -145,7 +143,7 @@ func build(t *testing.T, size int, program string, pause time.Duration, more map
 	if *logs != "" {
 		all["log.level"] = "debug"
 	}
-	w := newWorld(net, newNodes(net, t.TempDir(), program, all), seed, pause)
+	w := newWorld(net, newNodes(machines, all), seed, pause)
 	if *logs != "" {
 		if err := w.keepLogs(t, *logs); err != nil {
 			t.Fatal(err)
@@ -164,7 +162,7 @@ func (w *world) keepLogs(t *testing.T, dir string) error {
 			return err
 		}
 		t.Cleanup(func() { _ = f.Close() }) // it has served
-		n.fullLog = f
+		n.Output = io.MultiWriter(n.Output, f)
 	}
 	return nil
 }

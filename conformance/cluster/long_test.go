@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
 )
 
 // long is the part of the suite that make soak runs: what takes its time, and what needs the test build.
@@ -74,7 +75,7 @@ func clocks(t *testing.T) {
 	w := tried(t, nil)
 	w.must(t, w.open())
 	jump := func(n *node, shift time.Duration) error {
-		if err := n.setClock(shift); err != nil || !n.isResponsive() {
+		if err := n.setClock(shift); err != nil || !n.IsResponsive() {
 			return err
 		}
 		is, err := n.clockOffset()
@@ -162,7 +163,7 @@ func snapshot(t *testing.T) {
 			}
 			cutOff := i == 1
 			if cutOff {
-				err = w.net.filter(w.between([]*node{n}, w.others(n), drop))
+				err = w.net.Filter(w.between([]*node{n}, w.others(n), realcluster.Drop))
 			} else {
 				n.kill()
 			}
@@ -177,7 +178,7 @@ func snapshot(t *testing.T) {
 			}
 			w.rest(3 * time.Second) // of which every second may have a snapshot
 			if cutOff {
-				return w.net.heal()
+				return w.net.Heal()
 			}
 			return n.start()
 		}}, beat()))

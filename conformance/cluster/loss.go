@@ -247,14 +247,8 @@ func (r *lossRun) awaitRestored() error {
 			return ok, missing
 		}
 		for _, n := range r.nodes {
-			s, err := n.replication()
-			if err != nil {
+			if err := n.CheckCopies(len(r.nodes), r.copies); err != nil {
 				return false, err.Error()
-			}
-			if !s.SafeToStop || s.Copies != r.copies || len(s.Homes) != len(r.nodes) || slices.ContainsFunc(s.Homes, func(h api.Home) bool {
-				return h.State != api.HomeServing || h.UnderReplicated || len(h.Copies) != r.copies
-			}) {
-				return false, fmt.Sprintf("%s reports %+v", n.Name, s)
 			}
 		}
 		return true, ""
@@ -265,7 +259,7 @@ func (r *lossRun) awaitRestored() error {
 func (r *lossRun) lose(l loss, victim *node) error {
 	starts := map[*node]int{}
 	for _, n := range r.nodes {
-		starts[n] = n.starts
+		starts[n] = n.Starts()
 	}
 	for _, step := range []func() error{
 		r.gather,
@@ -275,7 +269,7 @@ func (r *lossRun) lose(l loss, victim *node) error {
 			return l.do(r, victim)
 		},
 		func() error {
-			defer r.countAdoptions("during "+l.name, func(n *node) bool { return n == victim || n.starts > starts[n] })
+			defer r.countAdoptions("during "+l.name, func(n *node) bool { return n == victim || n.Starts() > starts[n] })
 			return r.awaitRestored()
 		},
 		func() error { return r.witness.check(r) },

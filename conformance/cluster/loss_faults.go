@@ -17,6 +17,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
@@ -51,7 +52,7 @@ func (r *lossRun) wipe(victims ...*node) (time.Time, error) {
 		n.kill()
 	}
 	r.lost += len(victims)
-	return r.failed(), each(victims, (*node).wipe)
+	return r.failed(), each(victims, (*node).Wipe)
 }
 
 // destroy loses nodes with their disks, and starts empty ones after the clients have resumed.
@@ -211,14 +212,14 @@ func (r *lossRun) rollBack(n *node) error {
 
 // pauseOwner suspends a node until its clients have resumed elsewhere. It then continues with its old sessions.
 func (r *lossRun) pauseOwner(n *node) error {
-	return r.cutOff(n, n.pause, n.resume)
+	return r.cutOff(n, n.Pause, n.Resume)
 }
 
 // isolateOwner partitions a node until its clients have resumed elsewhere.
 func (r *lossRun) isolateOwner(n *node) error {
 	return r.cutOff(n,
-		func() error { return r.net.filter(r.between([]*node{n}, r.others(n), drop)) },
-		func() error { return errors.Join(r.checkMinority(n), r.net.heal()) })
+		func() error { return r.net.Filter(r.between([]*node{n}, r.others(n), realcluster.Drop)) },
+		func() error { return errors.Join(r.checkMinority(n), r.net.Heal()) })
 }
 
 // cutOff makes a node unreachable with begin, waits until its clients have resumed, and calls end.
@@ -257,7 +258,7 @@ func (r *lossRun) killAdopter(n *node) error {
 	if r.copies < 5 {
 		return each([]*node{n, adopter}, (*node).start)
 	}
-	if err := errors.Join(r.awaitResumed(time.Now(), n, adopter), adopter.wipe()); err != nil {
+	if err := errors.Join(r.awaitResumed(time.Now(), n, adopter), adopter.Wipe()); err != nil {
 		return err
 	}
 	return each([]*node{n, adopter}, (*node).start)

@@ -32,7 +32,11 @@ func buildLossRunOf(t *testing.T, program string, size, copies int, stream bool,
 		settings[copiesKey] = "" // the default
 	}
 	maps.Copy(settings, more)
-	r := newLossRun(build(t, size, program, time.Duration(size)*5*time.Millisecond, settings), copies)
+	pause := time.Duration(size) * 5 * time.Millisecond
+	if *losses == 0 { // the short set leaves the machine to others
+		pause *= 2
+	}
+	r := newLossRun(build(t, size, program, pause, settings), copies)
 	r.nodes[size-1].Settings["store.segment_size"] = "64KB" // so that this journal is compacted all the time
 	if *losses > 0 && size == 3 && copies == 3 {            // for hungDisk
 		for _, n := range r.nodes {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -24,16 +25,18 @@ import (
 // linearizable. The others are created once and must exist from then on. Reads that are marked as stale are not
 // checked. The registers are replaced every few seconds, to keep each history short enough to check.
 type metadata struct {
-	nodes  []*node
-	ledger *load.Ledger
-	seed   uint64
-	zero   time.Time
+	nodes   []*node
+	ledger  *load.Ledger
+	seed    uint64
+	zero    time.Time
+	lookups atomic.Int64
 
 	mu          sync.Mutex
 	history     []porcupine.Operation
 	made        map[string]bool // bans that were created successfully
 	written     int             // last value written to a register
 	known       int             // operations with a known result
+	reads       int             // the reads among them
 	stale       int             // reads that were marked as stale
 	unavailable int             // writes answered with 503
 }
@@ -43,6 +46,7 @@ const (
 	registerLifetime = 5 * time.Second       // how long a set of registers is used
 	metaPause        = 40 * time.Millisecond // pause between two operations of a client
 	metaClients      = 4                     // number of clients
+	listEvery        = 50                    // lookups
 	maxCreatedBans   = 8000                  // leaves room for the registers in a page of 10,000 bans
 )
 
@@ -107,7 +111,7 @@ func registerName(key int) string { return fmt.Sprint("register-", key) }
 
 // ban writes a ban through a node.
 func ban(n *node, who, text string) (testkit.Response, error) {
-	return n.call("POST", "/api/v3/banned", map[string]any{"who": who, "as": "client_id", "reason": "a test", "desc": text, "until": 4102444800})
+	return n.call("POST", "/api/v3/banned", map[string]any{"who": who, "as": "client_id", "reason": text, "desc": text, "until": 4102444800})
 }
 
 // bans returns all bans and their descriptions, as read through n.
@@ -121,6 +125,20 @@ func bans(n *node) (all map[string]string, stale bool, err error) {
 		all[x.Who] = x.Desc
 	}
 	return all, stale, err
+}
+
+// lookUp returns the text of one ban, or "". Only some calls read the whole list, which soon has thousands of rows.
+func (m *metadata) lookUp(n *node, who string) (text string, stale bool, err error) {
+	if m.lookups.Add(1)%listEvery == 1 {
+		all, stale, err := bans(n)
+		return all[who], stale, err
+	}
+	var page struct{ Data []struct{ Reason string } }
+	stale, err = n.get("/api/v5/banned?clientid="+who, &page)
+	if len(page.Data) > 0 {
+		text = page.Data[0].Reason
+	}
+	return text, stale, err
 }
 
 // run is the main loop of one client.
@@ -172,7 +190,7 @@ func (m *metadata) write(client, key int, at *node) {
 // read reads a register.
 func (m *metadata) read(client, key int, at *node) {
 	o := porcupine.Operation{ClientId: client, Input: register{key: key, at: at.Name}, Call: int64(time.Since(m.zero))}
-	all, stale, err := bans(at)
+	text, stale, err := m.lookUp(at, registerName(key))
 	o.Return = int64(time.Since(m.zero))
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -183,7 +201,7 @@ func (m *metadata) read(client, key int, at *node) {
 		return
 	}
 	v := 0
-	if text := all[registerName(key)]; text != "" { // an unwritten register reads as 0
+	if text != "" { // an unwritten register reads as 0
 		if v, err = strconv.Atoi(text); err != nil {
 			m.ledger.Broken("%s: register %d is %q", at.Name, key, text)
 			return
@@ -191,6 +209,7 @@ func (m *metadata) read(client, key int, at *node) {
 	}
 	o.Output = v
 	m.known++
+	m.reads++
 	m.history = append(m.history, o)
 }
 
@@ -223,7 +242,7 @@ func (m *metadata) create(who string, at, through *node) {
 	m.made[who] = true
 	m.known++
 	m.mu.Unlock()
-	if all, stale, err := bans(through); err == nil && !stale && all[who] == "" {
+	if text, stale, err := m.lookUp(through, who); err == nil && !stale && text == "" {
 		m.ledger.Broken("%s: the ban of %s, answered with %d by %s, is missing", through.Name, who, a.Status, at.Name)
 	}
 }
@@ -233,6 +252,9 @@ func (m *metadata) create(who string, at, through *node) {
 func (m *metadata) check() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.reads < m.known/10 {
+		m.ledger.Broken("only %d of %d answered operations are reads, so the history proves little", m.reads, m.known)
+	}
 	if result := porcupine.CheckOperationsTimeout(registerModel, decidable(m.history), time.Minute); result != porcupine.Ok {
 		m.ledger.Broken("the history of %d writes and reads of metadata is not linearizable: %v%s", len(m.history), result, m.describeViolations())
 	}
@@ -273,5 +295,5 @@ func (m *metadata) describeViolations() (text string) {
 func (m *metadata) report() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return fmt.Sprintf("%d metadata operations answered, %d writes refused without a quorum, %d stale reads", m.known, m.unavailable, m.stale)
+	return fmt.Sprintf("%d metadata operations answered (%d reads), %d writes refused without a quorum, %d stale reads", m.known, m.reads, m.unavailable, m.stale)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -50,7 +51,7 @@ func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { retur
 
 // The clients keep running while their history is checked, so a read can be recorded before the write that it has seen returns.
 func TestCheckDuringWrite(t *testing.T) {
-	n := &node{Node: &testkit.Node{Name: "n1", HTTP: "192.0.2.1:18083", Process: &testkit.Process{}}}
+	n := &node{Machine: &realcluster.Machine{Node: &testkit.Node{Name: "n1", HTTP: "192.0.2.1:18083", Process: &testkit.Process{}}}}
 	m := newMetadata([]*node{n}, load.NewLedger(), 1)
 	n.Client = &http.Client{Transport: roundTripper(func(r *http.Request) (*http.Response, error) {
 		if r.Method == http.MethodPost {

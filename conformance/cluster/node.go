@@ -7,19 +7,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
-	"os"
-	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/netns"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 
@@ -30,8 +25,6 @@ const password = "a password of this suite"
 
 // settings turn off the limits that could drop messages and the background traffic that would disturb the checks.
 var settings = map[string]string{
-	"node.cookie":                     "a cookie of this suite",
-	"cluster.listen":                  "", // each node has a host of its own, so the default applies
 	"cluster.start_wait":              "1s",
 	"management.listener.http":        "off",
 	"dashboard.default_user.password": password,
@@ -43,21 +36,13 @@ var settings = map[string]string{
 	"zone.external.max_awaiting_rel":  "0",
 }
 
-// node is one broker: its host, its current process, and the state that outlives a process.
+// node adds what the clients and the checks know about a machine.
 type node struct {
-	*testkit.Node
-	ip     string
-	volume *testkit.Volume // the file system of Dir, if the node has one of its own
-	clock  string          // clock offset file of the test build
-	host   *netns.Namespace
-	place  *load.Place // the address for its clients; empty while it is down
-
+	*realcluster.Machine
+	volume    *testkit.Volume // the file system of Dir, if the node has one of its own
+	clock     string          // clock offset file of the test build
+	place     *load.Place     // the address for its clients; empty while it is down
 	adoptions adoptionLog
-	fullLog   io.Writer // if not nil, also receives the output
-
-	mu     sync.Mutex // also guards Process, which is nil while the node does not run
-	starts int
-	paused bool
 }
 
 // logged counts how often a text appears in the log.
@@ -95,60 +80,24 @@ func (l *adoptionLog) of(owner string) int {
 	return l.counts[owner]
 }
 
-// newNodes creates one node for each host of the network, without starting it. An empty value in more selects the
-// default.
-func newNodes(net *network, dir, program string, more map[string]string) (nodes []*node) {
-	var all []*testkit.Node
-	for i, h := range net.Hosts {
-		ip := net.Address(i)
-		n := &node{ip: ip, host: h, place: load.NewPlace(), Node: &testkit.Node{
-			Name: fmt.Sprintf("n%d@%s", i+1, ip), Dir: filepath.Join(dir, fmt.Sprint("n", i+1)), Program: program,
-			MQTT: ip + ":1883", HTTP: ip + ":18083", Settings: maps.Clone(settings),
-			Client: &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 8, IdleConnTimeout: 5 * time.Second}},
-		}}
-		nodes, all = append(nodes, n), append(all, n.Node)
-	}
-	testkit.Seed(all, all)
-	for _, n := range nodes {
+// newNodes configures a node on each machine. An empty value in more selects the default.
+func newNodes(machines []*realcluster.Machine, more map[string]string) (nodes []*node) {
+	for _, m := range machines {
+		n := &node{Machine: m, place: load.NewPlace()}
+		n.Output = &n.adoptions
+		n.Client = &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 8, IdleConnTimeout: 5 * time.Second}}
+		maps.Copy(n.Settings, settings)
 		maps.Copy(n.Settings, more)
+		nodes = append(nodes, n)
 	}
 	return nodes
-}
-
-// isResponsive reports whether the node is running and not paused.
-func (n *node) isResponsive() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.Process != nil && !n.paused
-}
-
-// begin starts the node's process and returns without waiting for it.
-func (n *node) begin() error {
-	c := n.Command()
-	c.Stdout = &n.adoptions
-	if n.fullLog != nil {
-		c.Stdout = io.MultiWriter(c.Stdout, n.fullLog)
-	}
-	c.Stderr = c.Stdout
-	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // dies with the namespace's thread
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.starts++
-	return n.host.In(func() error { return n.Launch(c) })
-}
-
-// running returns the current process, or nil.
-func (n *node) running() *testkit.Process {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.Process
 }
 
 // awaitListening waits until the node accepts MQTT clients, and then directs its clients to it.
 func (n *node) awaitListening() error {
 	var c *load.Conn
-	if err := n.running().Await(func() (err error) {
-		c, _, err = load.Connect(n.MQTT, 5, load.Hello{ID: "knock-" + n.ip, Clean: true})
+	if err := n.Current().Await(func() (err error) {
+		c, _, err = load.Connect(n.MQTT, 5, load.Hello{ID: "knock-" + n.IP, Clean: true})
 		return err
 	}); err != nil {
 		return fmt.Errorf("%s accepts no clients: %w", n.Name, err)
@@ -178,49 +127,23 @@ func (n *node) connect(h load.Hello) (c *load.Conn, err error) {
 
 // start starts the node and waits until it accepts clients.
 func (n *node) start() error {
-	if err := n.begin(); err != nil {
+	if err := n.Start(); err != nil {
 		return err
 	}
 	return n.awaitListening()
 }
 
-// kill ends the process with SIGKILL.
+// kill withdraws the node from its clients, and kills it.
 func (n *node) kill() {
 	n.place.Set("")
-	n.mu.Lock()
-	p := n.Process
-	n.Process, n.paused = nil, false
-	n.mu.Unlock()
-	if p == nil {
-		return
-	}
-	p.Kill()
-	n.Client.CloseIdleConnections()
+	n.Kill()
 }
 
-// stop shuts the process down gracefully.
+// stop withdraws the node from its clients, and shuts it down gracefully.
 func (n *node) stop() error {
 	n.place.Set("")
-	defer n.kill()
-	if err := n.running().Stop(); err != nil {
-		return fmt.Errorf("stop %s: %w", n.Name, err)
-	}
-	return nil
+	return n.Stop()
 }
-
-// pause suspends the process with SIGSTOP, and resume continues it.
-func (n *node) pause() error  { return n.hold(true, syscall.SIGSTOP) }
-func (n *node) resume() error { return n.hold(false, syscall.SIGCONT) }
-
-func (n *node) hold(paused bool, s syscall.Signal) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.paused = paused
-	return n.Process.Cmd.Process.Signal(s)
-}
-
-// wipe deletes the data directory of a stopped node.
-func (n *node) wipe() error { return os.RemoveAll(n.Dir) }
 
 // isStale reports whether a response is marked as possibly out of date.
 func isStale(r testkit.Response) bool { return r.Header.Get("X-Cluster-Stale") != "" }
@@ -229,7 +152,7 @@ func isStale(r testkit.Response) bool { return r.Header.Get("X-Cluster-Stale") !
 var errDown = errors.New("the node is down")
 
 func (n *node) call(method, path string, body any) (testkit.Response, error) {
-	if !n.isResponsive() {
+	if !n.IsResponsive() {
 		return testkit.Response{}, errDown
 	}
 	return n.Call(method, path, body)
@@ -249,7 +172,7 @@ func (n *node) get(path string, into any) (stale bool, err error) {
 
 // metrics returns the node's Prometheus metrics.
 func (n *node) metrics() (string, error) {
-	if !n.isResponsive() {
+	if !n.IsResponsive() {
 		return "", errDown
 	}
 	return n.Metrics()
@@ -259,34 +182,4 @@ func (n *node) metrics() (string, error) {
 func (n *node) status() (s api.ClusterStatus, err error) {
 	_, err = n.get("/api/node/cluster", &s)
 	return s, err
-}
-
-// resourceUsage holds the quantities that are checked for leaks.
-type resourceUsage struct {
-	Goroutines, Descriptors, Heap, Resident int
-}
-
-// measure runs the node's garbage collector and returns its resource usage.
-func (n *node) measure() (f resourceUsage, err error) {
-	if a, err := n.call("POST", "/api/node/vm/gc", nil); err != nil || a.Status/100 != 2 {
-		return f, fmt.Errorf("%s: collect garbage: %w %d %s", n.Name, err, a.Status, a.Body)
-	}
-	var vm api.VM
-	if _, err := n.get("/api/node/vm", &vm); err != nil {
-		return f, err
-	}
-	n.mu.Lock()
-	process := filepath.Join("/proc", strconv.Itoa(n.Process.Cmd.Process.Pid))
-	n.mu.Unlock()
-	files, err := os.ReadDir(filepath.Join(process, "fd"))
-	if err != nil {
-		return f, err
-	}
-	text, err := os.ReadFile(filepath.Join(process, "statm"))
-	if err != nil {
-		return f, err
-	}
-	fields := strings.Fields(string(text))
-	pages, err := strconv.Atoi(fields[1])
-	return resourceUsage{int(vm.Scheduler.Goroutines), len(files), int(vm.Memory.Used), pages * os.Getpagesize()}, err
 }

@@ -43,7 +43,7 @@ func (r *lossRun) newBacklog(t *testing.T, n *node) *backlog {
 // connect connects the client to n. It receives one message at a time, so that the rest of its queue stays on disk.
 func (b *backlog) connect(n *node) (c *load.Conn, present bool, err error) {
 	err = b.r.poll(b.id+" is connected", restoreWithin, func() (bool, string) {
-		c, present, err = load.Connect(n.ip+":"+mountedPort, 5, load.Hello{ID: b.id, Login: load.Login{User: b.id, Password: "unchecked"}, Window: 1})
+		c, present, err = load.Connect(n.IP+":"+mountedPort, 5, load.Hello{ID: b.id, Login: load.Login{User: b.id, Password: "unchecked"}, Window: 1})
 		return err == nil, fmt.Sprint(err)
 	})
 	return c, present, err

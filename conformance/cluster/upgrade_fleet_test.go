@@ -36,7 +36,7 @@ type offlineFleet struct {
 // device returns the client ID of device i, which is also its topic, the payload of its message, and its address on the next node but skip.
 func (f *offlineFleet) device(i, skip int) (id, payload, address string) {
 	tenant := fleetTenants[i%len(fleetTenants)]
-	return fmt.Sprint("device-", i/len(fleetTenants)), fmt.Sprint(tenant.name, " ", i), f.r.nodes[(i+skip)%len(f.r.nodes)].ip + ":" + tenant.port
+	return fmt.Sprint("device-", i/len(fleetTenants)), fmt.Sprint(tenant.name, " ", i), f.r.nodes[(i+skip)%len(f.r.nodes)].IP + ":" + tenant.port
 }
 
 // enrollFleet adds the tenants and their devices.

@@ -401,10 +401,10 @@ func (w *world) refuseDowngrade(n *node, old string) error {
 	}
 	current := n.Program
 	n.Program = old
-	if err := n.begin(); err != nil {
+	if err := n.Start(); err != nil {
 		return err
 	}
-	if code, err := n.running().Wait(); err != nil || code == 0 {
+	if code, err := n.Current().Wait(); err != nil || code == 0 {
 		return fmt.Errorf("the earlier release did not refuse the newer data: exit code %d, %v", code, err)
 	}
 	n.kill()

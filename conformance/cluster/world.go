@@ -18,12 +18,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // world is a cluster, the clients that load it, and the ledger of the messages that they must receive.
 type world struct {
-	net      *network
+	net      *realcluster.Network
 	nodes    []*node
 	ledger   *load.Ledger
 	metadata *metadata
@@ -42,7 +43,7 @@ type world struct {
 	metaClients      int           // number of clients that write and read metadata
 	slowest          time.Duration // longest recovery after a fault
 	slowestWhat      string
-	base             map[*node]resourceUsage // usage before the load started
+	base             map[*node]realcluster.Usage // usage before the load started
 
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -63,7 +64,7 @@ type clientGroup struct {
 var agreeWithin = 30 * time.Second
 
 // newWorld creates the clients for the given nodes. Nothing runs until open is called.
-func newWorld(net *network, nodes []*node, seed uint64, pause time.Duration) *world {
+func newWorld(net *realcluster.Network, nodes []*node, seed uint64, pause time.Duration) *world {
 	w := &world{net: net, nodes: nodes, ledger: load.NewLedger(), metaClients: metaClients, seed: seed, random: rand.New(rand.NewPCG(seed, 1))}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.metadata = newMetadata(nodes, w.ledger, seed)
@@ -173,7 +174,7 @@ func (w *world) nodePicker(s *load.Subscriber, random *rand.Rand) func() string 
 func (w *world) form() error {
 	var errs []error
 	for _, n := range w.nodes {
-		errs = append(errs, n.begin())
+		errs = append(errs, n.Start())
 	}
 	for _, n := range w.nodes {
 		errs = append(errs, n.awaitListening())
@@ -269,19 +270,20 @@ func (w *world) publish(c *clientGroup) {
 	}
 }
 
-// close stops all clients and nodes, and removes the network.
+// close stops all clients and nodes.
 func (w *world) close() {
 	w.cancel()
 	for _, n := range w.nodes {
 		n.kill()
 	}
 	w.tasks.Wait()
-	w.net.close()
 }
 
 // poll waits for a state that must be reached in time. ready also describes the current state, for the error.
 func (w *world) poll(what string, within time.Duration, ready func() (bool, string)) error {
+	began := time.Now()
 	return testkit.Poll(context.Background(), within, func() error {
+		time.Sleep(min(time.Since(began)/20, 200*time.Millisecond)) // the calls of a long wait would cost more CPU time than the load
 		if ok, state := ready(); !ok {
 			return fmt.Errorf("%s: %s", what, state)
 		}
@@ -319,7 +321,7 @@ func isFormed(nodes []*node) (ok bool, missing string) {
 		if running != len(nodes) {
 			return false, fmt.Sprintf("%s sees %d of %d nodes running", n.Name, running, len(nodes))
 		}
-		if _, stale, err := bans(n); err != nil || stale {
+		if stale, err := n.get("/api/v3/banned?_limit=1", nil); err != nil || stale {
 			return false, fmt.Sprintf("%s reads metadata: stale %t, %v", n.Name, stale, err)
 		}
 	}
@@ -447,7 +449,7 @@ func (w *world) leader(of *node) (found *node, err error) {
 		if err != nil || s.Leader == nil {
 			return false, fmt.Sprint(s, err)
 		}
-		i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.Name == *s.Leader && n.isResponsive() })
+		i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.Name == *s.Leader && n.IsResponsive() })
 		if i < 0 {
 			return false, *s.Leader + " is not running"
 		}

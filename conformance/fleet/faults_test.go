@@ -111,7 +111,7 @@ func (r *run) injectFault(number int, random *rand.Rand) {
 		r.rollingRestarts++
 	case 1:
 		r.interrupt("kill", n, downtime, func(n *node) {
-			n.Process.Kill()
+			n.Kill()
 			r.checkStore(n)
 		})
 	case 2:
@@ -125,8 +125,8 @@ func (r *run) injectFault(number int, random *rand.Rand) {
 		r.addAndRemoveNode(n)
 	case 6:
 		r.interrupt("wipe", n, downtime, func(n *node) {
-			n.Process.Kill()
-			testkit.Must(r.t, os.RemoveAll(n.Dir))
+			n.Kill()
+			testkit.Must(r.t, n.Wipe())
 		})
 	}
 }
@@ -182,7 +182,7 @@ func (r *run) addAndRemoveNode(n *node) {
 	defer r.outages.excuse(r.spare, time.Now())()
 	r.awaitDrained(r.spare)
 	testkit.Must(r.t, r.spare.ctl("cluster", "leave"))
-	testkit.Must(r.t, r.spare.Process.Stop())
+	testkit.Must(r.t, r.spare.Stop())
 	testkit.Must(r.t, os.RemoveAll(r.spare.Dir))
 	r.awaitHealthy()
 	r.removals++
@@ -232,7 +232,7 @@ func (r *run) stop(n *node) {
 		return count
 	}
 	before := elsewhere()
-	testkit.Must(r.t, n.Process.Stop())
+	testkit.Must(r.t, n.Stop())
 	r.streamMoves += elsewhere() - before
 	r.checkStore(n)
 }

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/netns"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -62,10 +62,10 @@ type period struct{ from, to time.Time }
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if *duration == 0 || netns.Entered() {
+	if *duration == 0 || realcluster.Entered() {
 		os.Exit(m.Run())
 	}
-	code, err := netns.Enter()
+	code, err := realcluster.Enter()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		code = 1
@@ -137,7 +137,7 @@ func TestFleet(t *testing.T) {
 func (r *run) checkStores() {
 	r.faults.Add(1) // the last nodes lose their quorum, and may log that
 	for _, n := range r.nodes {
-		testkit.Must(r.t, n.Process.Stop())
+		testkit.Must(r.t, n.Stop())
 		r.checkStore(n)
 	}
 }

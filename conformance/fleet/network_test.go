@@ -4,13 +4,12 @@ package fleet
 
 import (
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/netns"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -60,8 +59,8 @@ func (r *run) injectGap(number int, random *rand.Rand) {
 // dropPackets takes the node off the bridge. Its own interface stays up, so it gets no error.
 func (n *node) dropPackets() (end func()) {
 	port := n.network.Port(n.host)
-	testkit.Must(n.t, netns.Tool("", "ip", "link", "set", port, "nomaster"))
-	return func() { testkit.Must(n.t, netns.Tool("", "ip", "link", "set", port, "master", n.network.Bridge)) }
+	testkit.Must(n.t, realcluster.Tool("", "ip", "link", "set", port, "nomaster"))
+	return func() { testkit.Must(n.t, realcluster.Tool("", "ip", "link", "set", port, "master", n.network.Bridge)) }
 }
 
 // holdPackets queues the node's packets in both directions. It uses a token bucket, because many kernels lack netem.
@@ -70,22 +69,11 @@ func (n *node) holdPackets() (end func()) {
 		command := func(device string) []string {
 			return strings.Fields("tc qdisc replace dev " + device + " root handle 1: tbf limit 64mb " + bucket)
 		}
-		testkit.Must(n.t, netns.Tool("", command(n.network.Port(n.host))...))
-		n.runOnHost("", command("eth0")...)
+		testkit.Must(n.t, realcluster.Tool("", command(n.network.Port(n.host))...))
+		testkit.Must(n.t, n.network.Hosts[n.host].In(func() error { return realcluster.Tool("", command("eth0")...) }))
 	}
 	shape("rate 800bit burst 1600")
 	return func() { shape("rate 10gbit burst 10mb") } // deleting the bucket would drop its queue
-}
-
-func (n *node) runOnHost(input string, command ...string) {
-	testkit.Must(n.t, n.network.Hosts[n.host].In(func() error { return netns.Tool(input, command...) }))
-}
-
-// ignore drops the packets that the node receives from another.
-func (n *node) ignore(from *node) (end func()) {
-	const table = "table ip faults {\nchain input {\ntype filter hook input priority 0; ip saddr %s drop\n}\n}\n"
-	n.runOnHost(fmt.Sprintf(table, n.network.Address(from.host)), "nft", "-f", "-")
-	return func() { n.runOnHost("", "nft", "delete", "table", "ip", "faults") }
 }
 
 // breakLink separates two nodes, which both still reach the third. One must step aside, and only that one may disconnect its clients.
@@ -94,7 +82,7 @@ func (r *run) breakLink(a, b *node, downtime time.Duration) {
 	r.logf("break the link between %s and %s", a.Name, b.Name)
 	r.faults.Add(1)
 	began := time.Now()
-	endA, endB := a.ignore(b), b.ignore(a)
+	testkit.Must(r.t, r.network.Filter(map[realcluster.Pair]string{{From: a.host, To: b.host}: realcluster.Drop, {From: b.host, To: a.host}: realcluster.Drop}))
 	var aside *node
 	testkit.Must(r.t, testkit.Poll(r.t.Context(), recoveryTimeout, func() error {
 		time.Sleep(time.Second) // metrics are too expensive for a faster poll
@@ -112,8 +100,7 @@ func (r *run) breakLink(a, b *node, downtime time.Duration) {
 	r.awaitSensors()
 	time.Sleep(downtime)
 	endExcuse()
-	endA()
-	endB()
+	testkit.Must(r.t, r.network.Heal())
 	r.awaitHealthy()
 	r.brokenLinks++
 	r.faults.Add(1)

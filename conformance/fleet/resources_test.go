@@ -17,7 +17,6 @@ import (
 	"syscall"
 	"time"
 
-	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -53,15 +52,9 @@ func peak(samples ...usage) (p usage) {
 }
 
 func (n *node) usage() usage {
-	var vm api.VM
-	testkit.Must(n.t, n.Request("POST", "/api/node/vm/gc", nil, nil))
-	testkit.Must(n.t, n.Get("/api/node/vm", &vm))
-	proc := fmt.Sprint("/proc/", n.Process.Cmd.Process.Pid)
-	statm, err := os.ReadFile(proc + "/statm")
+	u, err := n.Measure()
 	testkit.Must(n.t, err)
-	var size, pages, disk int
-	_, err = fmt.Sscan(string(statm), &size, &pages)
-	testkit.Must(n.t, err)
+	disk := 0
 	// Files are deleted during the walk, so errors are skipped.
 	_ = filepath.Walk(n.Dir, func(_ string, info fs.FileInfo, err error) error {
 		if err == nil {
@@ -69,12 +62,13 @@ func (n *node) usage() usage {
 		}
 		return nil
 	})
-	return usage{pages * os.Getpagesize() >> 20, int(vm.Memory.Used) >> 20, int(vm.Scheduler.Goroutines), n.otherDescriptors(proc), disk >> 20}
+	return usage{u.Resident >> 20, u.Heap >> 20, u.Goroutines, n.otherDescriptors(), disk >> 20}
 }
 
 // otherDescriptors counts the descriptors of the node's process that are not established MQTT connections. A socket that only the
 // client has closed is counted.
-func (n *node) otherDescriptors(proc string) (count int) {
+func (n *node) otherDescriptors() (count int) {
+	proc := fmt.Sprint("/proc/", n.Current().Cmd.Process.Pid)
 	sockets, err := os.ReadFile(proc + "/net/tcp")
 	testkit.Must(n.t, err)
 	const localAddress, state, inode, established = 1, 3, 9, "01"
@@ -152,11 +146,11 @@ var problemLine = regexp.MustCompile(`(?m)^.*? level=(WARNING|ERROR) msg=("[^"]*
 
 // Write implements [io.Writer].
 func (r *logReader) Write(p []byte) (int, error) {
+	r.log.mu.Lock()
+	defer r.log.mu.Unlock()
 	text := append(r.partial, p...)
 	end := bytes.LastIndexByte(text, '\n') + 1
 	r.partial = text[end:]
-	r.log.mu.Lock()
-	defer r.log.mu.Unlock()
 	if r.log.counts == nil {
 		r.log.counts = map[string]int{}
 	}

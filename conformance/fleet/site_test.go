@@ -4,7 +4,6 @@ package fleet
 
 import (
 	"crypto/tls"
-	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
@@ -20,8 +19,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/netns"
-	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
 	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -55,7 +53,7 @@ func devicesPerTenant() int { return *devices / len(modestTenants) }
 type site struct {
 	t        *testing.T
 	dir      string
-	network  *netns.Network
+	network  *realcluster.Network
 	nodes    []*node
 	spare    *node    // a fourth node, which is a member only during one kind of fault
 	balancer string   // the address for clients
@@ -72,16 +70,17 @@ type site struct {
 // node is a broker, which outlives its processes.
 type node struct {
 	*site
-	*testkit.Node
+	*realcluster.Machine
 	host int // its number in the network
 }
 
 // newSite starts the servers. The nodes follow the production checklist. They have default settings otherwise, except for the size of
 // the store and the features in use.
 func newSite(t *testing.T) *site {
-	network, err := netns.New(4)
-	testkit.Must(t, err)
-	t.Cleanup(network.Close)
+	if *program == "" {
+		*program = testkit.Lacewing(t)
+	}
+	network, machines := realcluster.InNamespaces(t, *program, 4, 3)
 	s := &site{t: t, dir: t.TempDir(), network: network, balancer: testkit.Address(t), remote: network.Here() + ":1883", database: servertest.PostgreSQL(t)}
 	s.database.Exec("CREATE TABLE readings (topic text, qos int, payload text)")
 	s.startRemote()
@@ -98,8 +97,9 @@ func newSite(t *testing.T) *site {
 		sources = append(sources, `"`+storedPrefix(tenant)+`t/#"`)
 		forwards = append(forwards, storedPrefix(tenant)+bridged+"#")
 	}
-	for i, base := range newNodes(t, network) {
-		n := &node{site: s, Node: base, host: i}
+	for i, m := range machines {
+		n := &node{site: s, Machine: m, host: i}
+		n.MQTT, n.Client = n.IP+":8883", &http.Client{Timeout: time.Minute}
 		// The name in the certificate tells a device which node the load balancer has chosen.
 		certFile, keyFile := ca.Issue(t, testkit.LeafTemplate(n.Name)).Write(t, t.TempDir())
 		maps.Copy(n.Settings, map[string]string{
@@ -138,24 +138,6 @@ func newSite(t *testing.T) *site {
 	alerts, _ := s.nodes[0].Ctl("alerts").CombinedOutput() // a busy machine may raise some
 	t.Logf("before the load: %s", alerts)
 	return s
-}
-
-// newNodes returns the three nodes of a cluster, and a fourth that can join it. Unlike [testkit.NewNodes], it builds no program if the flag names one.
-func newNodes(t *testing.T, network *netns.Network) (nodes []*testkit.Node) {
-	path := *program
-	if path == "" {
-		path = testkit.Lacewing(t)
-	}
-	for i := range network.Hosts {
-		ip := network.Address(i)
-		nodes = append(nodes, &testkit.Node{
-			Name: fmt.Sprintf("n%d@%s", i+1, ip), Dir: filepath.Join(t.TempDir(), "data"), Program: path,
-			MQTT: ip + ":8883", HTTP: ip + ":18083", Client: &http.Client{Timeout: time.Minute},
-			Settings: map[string]string{"node.cookie": "a cookie of this suite", "cluster.listen": ip + ":5370"},
-		})
-	}
-	testkit.Seed(nodes, nodes[:3])
-	return nodes
 }
 
 func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
@@ -248,15 +230,8 @@ func (s *site) checkHealth(members []*node) error {
 		if err := n.Get("/readyz", nil); err != nil {
 			return err
 		}
-		var status api.ClusterStatus
-		if err := n.Get("/api/node/cluster", &status); err != nil {
+		if err := n.CheckCopies(len(members), len(s.nodes)); err != nil {
 			return err
-		}
-		r := status.Replication
-		if r == nil || !r.SafeToStop || r.Copies != len(s.nodes) || len(r.Homes) != len(members) ||
-			slices.ContainsFunc(r.Homes, func(h api.Home) bool { return h.State != api.HomeServing || h.UnderReplicated }) {
-			text, _ := json.Marshal(r) // it was just decoded
-			return fmt.Errorf("%s reports %s", n.Name, text)
 		}
 	}
 	return nil
@@ -264,10 +239,9 @@ func (s *site) checkHealth(members []*node) error {
 
 // start starts the node's process, and does not wait for it.
 func (n *node) start() {
-	cmd := n.Command()
-	cmd.Stdout = io.MultiWriter(&logReader{site: n.site}, n.openLog(n.Name))
-	testkit.Must(n.t, n.network.Hosts[n.host].In(func() error { return n.Launch(cmd) }))
-	n.t.Cleanup(n.Process.Kill)
+	n.Output = io.MultiWriter(&logReader{site: n.site}, n.openLog(n.Name))
+	testkit.Must(n.t, n.Start())
+	n.t.Cleanup(n.Kill) // before the servers that it uses
 }
 
 func (n *node) ctl(args ...string) error {

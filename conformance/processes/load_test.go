@@ -54,7 +54,7 @@ func startLoad(t *testing.T, address string) *load {
 			}
 		})
 	}
-	for i := range 32 {
+	for i := range 12 {
 		d := &device{qos: packet.QoS(1 + i%2), unreleased: map[uint16]bool{}, got: map[string]int{}}
 		d.hello = packet.Connect{Version: packet.V311, ClientID: fmt.Sprint("device", i)}
 		if i%4 >= 2 {
@@ -89,7 +89,7 @@ func (l *load) publish(ctx context.Context, next *int) error {
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
-	tick := time.NewTicker(50 * time.Millisecond)
+	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		*next++

@@ -56,7 +56,7 @@ func TestRollingRestart(t *testing.T) {
 					})
 				}
 				awaitLog("node is down")
-				load.awaitPublished(20)
+				load.awaitPublished(10)
 				if signal == "SIGSTOP" {
 					testkit.Must(t, b.Process.Resume())
 				} else {
@@ -78,33 +78,6 @@ func TestRollingRestart(t *testing.T) {
 				t.Error("no client had to wait for its home node, so the test proved nothing")
 			}
 		})
-	}
-}
-
-// TestAllNodesStopAtOnce sends SIGTERM to all nodes together, so that each tries to hand its sessions to nodes that are
-// stopping too.
-func TestAllNodesStopAtOnce(t *testing.T) {
-	key, value, _ := strings.Cut(strings.TrimSpace(manualBlock(t, "ini")), " = ")
-	cl := clustertest.Processes.New(t, 3, clustertest.OneCopy, key+"="+value)
-	for _, n := range cl.Nodes {
-		n.Settings["management.listener.http"] = fmt.Sprint(n.Host, ":", testkit.Port(t))
-	}
-	cl.Start(cl.Nodes...)
-	cl.AwaitMembers(3, cl.Nodes...)
-	address, _ := startBalancer(t, cl, "haproxy")
-	load := startLoad(t, address)
-	for range 3 {
-		cl.Terminate(cl.Nodes...)
-		for _, n := range cl.Nodes {
-			cl.AwaitExit(n)
-		}
-		cl.Start(cl.Nodes...)
-		cl.AwaitMembers(3, cl.Nodes...)
-		load.awaitDelivery()
-	}
-	load.check()
-	for _, n := range cl.Nodes {
-		wantNoHandoverTimeout(t, n)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -105,4 +106,59 @@ func TestSubscriptionWithBrokenLinkToLeader(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A message is published through another node as soon as the SUBACK has arrived, also after a node has lost its disk.
+func TestSubscriptionOnSlowLinks(t *testing.T) {
+	runUnreplicated(t, func(w *world) {
+		for _, m := range w.members {
+			w.Impair(simnet.Path{Latency: between(w.random, 10*time.Millisecond, 30*time.Millisecond)}, m.isSenderToNode)
+		}
+		subscribeAndPublish := func(prefix string, times int) {
+			w.awaitSettled()
+			var subscribers, publishers []client
+			for _, m := range w.members {
+				subscribers = append(subscribers, w.connect(m, fmt.Sprint(prefix, "s", m), true))
+				publishers = append(publishers, w.connect(m, fmt.Sprint(prefix, "p", m), true))
+			}
+			for i := range times {
+				here, topic := i%len(w.members), fmt.Sprint(prefix, i)
+				subscribers[here].subscribe(topic, 1)
+				pick(w.random, without(publishers, publishers[here])).publish(topic, 1, "at once")
+				subscribers[here].want(topic, "at once")
+			}
+		}
+		subscribeAndPublish("before/", 30)
+		lost := pick(w.random, w.members)
+		restart := w.crash(lost)
+		lost.Wipe()
+		restart()
+		subscribeAndPublish("after/", 10)
+	})
+}
+
+// The only member of a share group moves to a node that the publisher's node cannot reach. The old home must keep forwarding.
+func TestGroupMemberMovesDuringPartition(t *testing.T) {
+	runUnreplicated(t, func(w *world) {
+		oldHome, newHome, third := w.leaderFirst() // both ends of the broken link keep their leader
+		status, err := oldHome.status()
+		testkit.Must(w.t, err)
+		var nodes []string
+		names := map[string]string{}
+		for _, m := range status.Members {
+			nodes, names[m.Id] = append(nodes, m.Id), m.Name
+		}
+		id := "member"
+		for i := 0; names[registry.Owner(id, nodes...)] != oldHome.Name; i++ { // the new home must be able to claim the client
+			id = fmt.Sprint("member", i)
+		}
+		w.connect(oldHome, id, false).subscribe("$share/g/jobs", 1)
+		publisher, bystander := w.connect(third, "publisher", true), w.connect(oldHome, "bystander", true)
+
+		w.separate(newHome, third)
+		member := w.connect(newHome, id, false)
+		bystander.subscribe("later", 0) // its route follows the route changes of the move
+		publisher.publish("jobs", 1, "job")
+		member.want("jobs", "job")
+	})
 }

@@ -21,13 +21,6 @@ var mutations = []mutants.Mutation{
 		Test: "TestFaults",
 	},
 	{
-		Name: "SUBACK does not wait for other nodes",
-		File: "engine/session_subscribe.go",
-		Old:  "know: x.know,",
-		New:  "know: 0,",
-		Test: "TestSubscribed",
-	},
-	{
 		Name: "QoS 2 duplicates on links are delivered",
 		File: "engine/link_forward.go",
 		Old:  "		if known {\n",

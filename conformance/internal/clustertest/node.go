@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
@@ -19,6 +20,7 @@ type Node struct {
 	Machine *simcluster.Machine // nil unless the node is simulated
 
 	c       *Cluster
+	real    *realcluster.Machine // nil if the node is simulated
 	started bool
 }
 

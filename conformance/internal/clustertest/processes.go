@@ -10,9 +10,9 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
-	"strings"
 	"syscall"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
@@ -21,15 +21,10 @@ type processRunner struct{ *Cluster }
 
 func (c *Cluster) addProcessNodes(size int) {
 	c.t.Helper()
-	testkit.NeedAddress(c.t, fmt.Sprint("127.0.0.", size))
 	c.t.Parallel() // most of the time goes into waiting for timeouts
 	c.runner = processRunner{c}
-	for i, base := range testkit.NewNodes(c.t, "n", size) {
-		n := &Node{c: c, Node: base, Host: fmt.Sprint("127.0.0.", i+1)}
-		move := strings.NewReplacer("127.0.0.1", n.Host).Replace
-		n.Name, n.MQTT, n.HTTP = move(n.Name), move(n.MQTT), move(n.HTTP)
-		n.Args = []string{"--stop-on-eof"}
-		n.Settings["cluster.listen"] = move(n.Settings["cluster.listen"])
+	for _, m := range realcluster.OnLoopback(c.t, size) {
+		n := &Node{c: c, Node: m.Node, Host: m.IP, real: m}
 		n.Settings["cluster.link.suback_wait"] = "20s" // a busy machine must not make a SUBACK overtake its route
 		c.Nodes = append(c.Nodes, n)
 	}
@@ -44,10 +39,8 @@ func (r processRunner) start(n *Node) {
 		cmd = exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), settingsVar+"="+string(settings), nameServerVar+"="+r.NameServer)
 	}
-	_, err := cmd.StdinPipe() // it closes when either process exits, so a node cannot outlive the test
-	testkit.Must(r.t, err)
-	testkit.Must(r.t, n.Launch(cmd))
-	r.t.Cleanup(n.Process.Kill)
+	testkit.Must(r.t, n.real.Launch(cmd))
+	r.t.Cleanup(n.real.Kill) // before a volume that the test has added is unmounted
 }
 
 func (processRunner) terminate(n *Node) {
@@ -66,11 +59,11 @@ func (r processRunner) kill(nodes []*Node) {
 	r.t.Helper()
 	if len(nodes) > 1 { // no node may see another one fail
 		for _, n := range nodes {
-			testkit.Must(r.t, n.Process.Pause())
+			testkit.Must(r.t, n.real.Pause())
 		}
 	}
 	for _, n := range nodes {
-		n.Process.Kill()
+		n.real.Kill()
 	}
 }
 

@@ -17,6 +17,13 @@ var mutations = []mutants.Mutation{
 		Test: "TestSlowStart",
 	},
 	{
+		Name: "SUBACK does not wait for other nodes",
+		File: "engine/session_subscribe.go",
+		Old:  "know: x.know,",
+		New:  "know: map[bool]uint64{false: x.know}[mutated],",
+		Test: "TestSubscriptionOnSlowLinks",
+	},
+	{
 		Name: "leave returns while the node still votes",
 		File: "cluster/removal.go",
 		Old:  "if err == nil && len(v.Owners) == 0 {",

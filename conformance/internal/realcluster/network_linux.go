@@ -1,14 +1,19 @@
-package netns
+package realcluster
 
 import (
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // enteredVar is set in the environment of the test process that runs in its own network namespace.
@@ -93,15 +98,42 @@ type Network struct {
 	Bridge string
 	Hosts  []*Namespace
 	prefix string // common prefix of the IP addresses
+
+	mu      sync.Mutex
+	filters map[Pair]string // guarded by mu
 }
 
 // networks counts the networks of this process.
 var networks atomic.Int64
 
-// New creates a network with size hosts.
-func New(size int) (*Network, error) {
+// InNamespaces returns a network with a machine on each host. The nodes use the default ports, and the first ones are their seeds.
+// The test's process must have been started by [Enter].
+func InNamespaces(t testing.TB, program string, size, seeds int) (network *Network, machines []*Machine) {
+	t.Helper()
+	network, err := newNetwork(size)
+	testkit.Must(t, err)
+	t.Cleanup(network.close)
+	var nodes []*testkit.Node
+	for i, host := range network.Hosts {
+		ip := network.Address(i)
+		n := &testkit.Node{
+			Name: fmt.Sprintf("n%d@%s", i+1, ip), Dir: filepath.Join(t.TempDir(), "data"), Program: program, MQTT: ip + ":1883", HTTP: ip + ":18083",
+			Settings: map[string]string{"node.cookie": "a cookie of this test", "cluster.listen": ""},
+		}
+		m := &Machine{Node: n, IP: ip, launch: func(cmd *exec.Cmd) error {
+			cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // it dies with the namespace's thread
+			return host.In(func() error { return n.Launch(cmd) })
+		}}
+		t.Cleanup(m.Kill)
+		nodes, machines = append(nodes, n), append(machines, m)
+	}
+	testkit.Seed(nodes, nodes[:seeds])
+	return network, machines
+}
+
+func newNetwork(size int) (*Network, error) {
 	id := networks.Add(1)
-	n := &Network{Bridge: fmt.Sprint("br", id), prefix: fmt.Sprintf("10.89.%d.", id)}
+	n := &Network{Bridge: fmt.Sprint("br", id), prefix: fmt.Sprintf("10.89.%d.", id), filters: map[Pair]string{}}
 	err := errors.Join(
 		Tool("", "ip", "link", "set", "lo", "up"),
 		Tool("", "ip", "link", "add", "name", n.Bridge, "type", "bridge"),
@@ -111,7 +143,7 @@ func New(size int) (*Network, error) {
 		err = n.add(i)
 	}
 	if err != nil {
-		n.Close()
+		n.close()
 		return nil, err
 	}
 	return n, nil
@@ -147,8 +179,8 @@ func (n *Network) Address(i int) string { return n.prefix + fmt.Sprint(i+1) }
 // Port returns the interface that connects host i to the bridge.
 func (n *Network) Port(i int) string { return fmt.Sprint(n.Bridge, "-", i) }
 
-// Close removes the hosts and the bridge.
-func (n *Network) Close() {
+// close removes the hosts and the bridge.
+func (n *Network) close() {
 	for _, d := range n.Hosts {
 		d.close()
 	}

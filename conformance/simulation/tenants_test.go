@@ -195,7 +195,13 @@ func (l *tenantLoad) turnOver(departures *sync.WaitGroup) {
 		if err != nil {
 			return err
 		}
-		return c.Subscribe("$share/repeatable/t/#", 1) // it reads nothing further
+		for err = c.Write(load.SubscribeBytes(5, 1, "$share/repeatable/t/#", 1)); err == nil; { // a message may precede the SUBACK
+			var p *wire.Packet
+			if p, err = c.Read(); err == nil && p.Type == wire.TypeSuback {
+				return nil // the client reads nothing further
+			}
+		}
+		return err
 	})
 	time.Sleep(time.Second)
 

@@ -73,7 +73,9 @@ func TestNodeWithoutQuorumDoesNotCallClientsAbsent(t *testing.T) {
 		}
 		a.want(503, "GET /api/v5/topics")
 		a.want(503, `POST /api/v5/clients/other/subscribe/bulk [{"topic":"t"}]`)
-		a.want(204, "DELETE /api/v5/clients/local")
+		a.want(503, "DELETE /api/v5/clients/local") // the credentials may have been revoked
+		a.want(200, "GET /api/v5/clients/local", `"connected":true`)
+		nodes[0].MustCtl("clients", "kick", "local")
 	})
 }
 

@@ -59,7 +59,11 @@ func TestForceLeaveAndRecover(t *testing.T) {
 			}
 			return err
 		})
-		c.MustCall("POST", "/api/node/cluster/join", map[string]any{"node": a.Settings["cluster.listen"]})
+		address := a.Settings["cluster.listen"]
+		if r, err := c.Call("POST", "/api/node/cluster/join", map[string]any{"node": address}); err != nil || r.Status != 503 {
+			t.Errorf("join with credentials that the cluster may have revoked: %v %d %s", err, r.Status, r.Body)
+		}
+		c.MustCtl("cluster", "join", address)
 		cl.AwaitMembers(2, a, c)
 		if !c.HasUser("after") {
 			t.Error("the node that is back does not have the user")

@@ -106,6 +106,15 @@ func (q *Queue) AwaitDelivery(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
+// Read is [engine.Outbox.Read], but returns entries only while the node's state allows their delivery.
+func (q *Queue) Read(ctx context.Context, limit, maxBytes int) ([]engine.OutboxEntry, error) {
+	entries, err := q.Outbox.Read(ctx, limit, maxBytes)
+	if err == nil && q.env.Gate.Check(gate.OwnQueues) != nil && !q.AwaitDelivery(ctx) {
+		return nil, ctx.Err()
+	}
+	return entries, err
+}
+
 // Close clears the alarms. Queued messages and dead letters remain.
 func (q *Queue) Close() {
 	q.alarms.Clear(alarm.OutboxDrops.IDFor(q.Name()))

@@ -293,7 +293,7 @@ func (k *Sink) skip(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxPause)
 	defer cancel()
-	first, err := k.queue.Read(ctx, 1, maxBatchBytes)
+	first, err := k.queue.Outbox.Read(ctx, 1, maxBatchBytes) // skipping delivers nothing, so it works in every state
 	if err != nil {
 		return fmt.Errorf("read the first row: %w", err)
 	}

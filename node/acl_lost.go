@@ -64,11 +64,14 @@ func (n *Node) recordACLFile(ctx context.Context) error {
 
 // followACLFile keeps that record current until ctx ends.
 func (n *Node) followACLFile(ctx context.Context) {
+	var failures retryLog
 	for {
 		states, rules := n.meta.Watch(raftstore.PluginStates), n.meta.Watch(raftstore.AccessRules)
 		var retry <-chan time.Time
 		if err := n.recordACLFile(ctx); err != nil {
-			n.log.Debug("cannot record the use of the ACL file", "err", err)
+			if ctx.Err() == nil {
+				failures.warn(n.log, "cannot record the use of the ACL file yet", err)
+			}
 			retry = time.After(aclRecordTimeout)
 		}
 		select {

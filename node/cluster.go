@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/impl/peer"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
@@ -169,6 +170,14 @@ func (n *Node) localForPeers() (admin.Node, error) {
 		return nil, admin.Fail(admin.NodeDown, err.Error())
 	}
 	return n.mgmt.local, nil
+}
+
+// localForQuery is localForPeers for one query. The founders of a cluster compare their plugins before any of them serves.
+func (n *Node) localForQuery(query string) (admin.Node, error) {
+	if query == settings.MemberQuery && isClosed(n.configured) && !n.isStopping() {
+		return n.mgmt.local, nil
+	}
+	return n.localForPeers()
 }
 
 // handOverSessions begins a graceful shutdown by moving the sessions of connected clients to other nodes. It uses at

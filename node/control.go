@@ -25,7 +25,7 @@ func (n *Node) newNodeAPI() http.Handler {
 		Node: controlled{n}, Members: (*members)(n), Logger: n.log,
 		Engine: n.Engine, Store: n.Store, Plugins: n.Plugins, Services: n.Services,
 		Cluster: func() *cluster.Cluster { return n.cluster },
-		Asked:   n.localForPeers, Closing: n.closing,
+		Asked:   n.localForPeers, Queried: n.localForQuery, Closing: n.closing,
 	})
 }
 

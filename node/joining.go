@@ -50,12 +50,14 @@ func (n controlled) IsJoining() bool { return n.isJoining() }
 const inheritInterval = 500 * time.Millisecond
 
 // inherit gives a new member the plugins and settings of its cluster, and calls apply to put them into effect. If that is not possible yet,
-// the node rejects clients and keeps trying in the background, and the error says why.
-func (n *Node) inherit(ctx context.Context, apply func(context.Context)) error {
+// the node rejects clients and keeps trying in the background, and its state says why.
+func (n *Node) inherit(ctx context.Context, apply func(context.Context)) {
 	if n.cluster == nil || !n.isJoining() || n.gate.Has(gate.Outside) {
-		return nil
+		return
 	}
-	err := n.tryInherit(ctx, apply)
+	if n.tryInherit(ctx, apply) == nil {
+		return
+	}
 	n.background.Go(func() {
 		for n.isJoining() && periodic.Sleep(n.backgroundCtx, inheritInterval) {
 			if isClosed(n.serving) && !n.gate.Has(gate.Outside) && !n.gate.Has(gate.Joining) {
@@ -63,35 +65,43 @@ func (n *Node) inherit(ctx context.Context, apply func(context.Context)) error {
 			}
 		}
 	})
-	return err
 }
 
 func (n *Node) applyInherited(ctx context.Context) {
 	_, _ = n.applyMetadata(ctx, true) // the node's state has the errors
 }
 
+// awaitInherited repeats the attempt to inherit for as long as no member responds, and at most for cluster.start_wait. Nodes that start
+// together do not block each other, because each responds before it calls this.
+func (n *Node) awaitInherited(ctx context.Context) error {
+	if !n.gate.Has(gate.Inheriting) || n.gate.Has(gate.Outside) {
+		return nil
+	}
+	timeout := n.Config().Duration("cluster.start_wait")
+	for began := time.Now(); ; {
+		err := n.tryInherit(ctx, n.applyInherited)
+		if !errors.Is(err, settings.ErrNoMember) || time.Since(began) >= timeout || !periodic.Sleep(ctx, safeStartInterval) {
+			return err
+		}
+	}
+}
+
+// tryInherit makes one attempt, and reports the result to the gate.
 func (n *Node) tryInherit(ctx context.Context, apply func(context.Context)) (err error) {
+	n.inheriting.Lock()
+	defer n.inheriting.Unlock()
 	defer func() { n.gate.Set(gate.Inheriting, err) }()
 	if !n.isJoining() { // another attempt has succeeded
 		return nil
 	}
 	if !n.meta.IsMember() || !n.meta.Sync(ctx) {
-		if isClosed(n.serving) && !n.gate.Has(gate.Inheriting) && !n.gate.Has(gate.Joining) { // a founder has had the metadata before
-			return nil
-		}
 		return cmp.Or(n.cluster.CheckMembership(), errors.New("the node has not received the metadata of its cluster yet"))
 	}
-	isFounder := n.meta.IsFounder()
-	if len(n.cluster.Peers()) > 0 {
-		err = n.mgmt.services.Settings.Inherit(ctx, isFounder)
+	if len(n.meta.Members()) > 1 {
+		if err := n.mgmt.services.Settings.Inherit(ctx, n.meta.IsFounder()); err != nil {
+			return err
+		}
 	}
-	switch {
-	case isFounder && errors.Is(err, settings.ErrNoMember): // the founders start together, so none can wait for another
-		return nil
-	case err != nil:
-		return err
-	case !isFounder || n.gate.Has(gate.Inheriting):
-		apply(ctx)
-	}
+	apply(ctx)
 	return errors.Join(n.deleteParting(), n.setJoining(false))
 }

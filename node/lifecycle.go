@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 )
 
@@ -23,10 +24,12 @@ type lifecycle struct {
 	started    time.Time
 	supervisor *host.Notifier // valid only during the start
 
-	serving chan struct{} // closed when the listeners accept clients
-	closing chan struct{} // closed when Close begins
-	failed  chan error    // capacity 1; the first fatal error
+	configured chan struct{} // closed when the plugins have started
+	serving    chan struct{} // closed when the listeners accept clients
+	closing    chan struct{} // closed when Close begins
+	failed     chan error    // capacity 1; the first fatal error
 
+	inheriting  longlock.Mutex        // held during tryInherit
 	restarting  atomic.Bool           // the engine has been halted; see ErrRestart
 	unsafeStart atomic.Pointer[error] // what pollSafeStart is waiting for, or nil
 
@@ -41,7 +44,7 @@ type lifecycle struct {
 // begin initializes l and returns the context for background goroutines, which ends with stopBackground.
 func (l *lifecycle) begin(ctx context.Context) (background context.Context) {
 	l.started = time.Now()
-	l.serving, l.closing = make(chan struct{}), make(chan struct{})
+	l.configured, l.serving, l.closing = make(chan struct{}), make(chan struct{}), make(chan struct{})
 	l.failed = make(chan error, 1)
 	l.backgroundCtx, l.stopBackground = context.WithCancel(context.WithoutCancel(ctx))
 	return l.backgroundCtx

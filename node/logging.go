@@ -153,3 +153,13 @@ func formatAttr(groups []string, a slog.Attr) slog.Attr {
 	}
 	return a
 }
+
+// A retryLog logs the failures of an operation that is retried. It leaves out an error that repeats the previous one.
+type retryLog struct{ last string }
+
+func (r *retryLog) warn(log *slog.Logger, message string, err error) {
+	if err.Error() != r.last {
+		r.last = err.Error()
+		log.Warn(message, "err", err)
+	}
+}

@@ -93,7 +93,8 @@ func (m *members) afterChange(ctx context.Context, err error) error {
 	}
 	n := (*Node)(m)
 	err = n.createDefaultUsers(ctx)
-	if cause := n.inherit(ctx, func(context.Context) {}); cause != nil {
+	n.inherit(ctx, func(context.Context) {})
+	if cause := n.awaitInherited(ctx); cause != nil {
 		err = errors.Join(err, fmt.Errorf("%w: the node has joined, but does not accept clients yet: %w", cluster.ErrUnfinished, cause))
 	}
 	rejected, pluginErr := n.applyMetadata(ctx, true)

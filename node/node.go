@@ -227,10 +227,11 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		return err
 	}
 	n.background.Go(func() { n.mgmt.services.Tenants.Run(background) })
-	_ = n.inherit(ctx, func(ctx context.Context) { n.reportRejected(n.Reconfigure(ctx)) }) // the node's state has the error
+	n.inherit(ctx, func(ctx context.Context) { n.reportRejected(n.Reconfigure(ctx)) })
 	if err := n.plugins.Start(ctx); err != nil {
 		return asStartError(err)
 	}
+	close(n.configured)
 	n.engine.ReportLostConnections() // the plugins see these events before any client reconnects
 	// The retainer plugin must be running first, because some of the first $SYS messages are retained.
 	n.background.Go(func() {
@@ -254,9 +255,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		n.background.Go(func() { n.drain.PassOnStranded(background) })
 		n.background.Go(func() { n.logReadiness(background) })
 		n.awaitSafeStart(ctx, isNew)
-		if n.isJoining() && n.gate.Check(gate.Devices) == nil { // a founder that started first can reach the others now
-			_ = n.tryInherit(ctx, n.applyInherited) // the node's state has the error
-		}
+		_ = n.awaitInherited(ctx) // the node's state has the error
 	}
 	if loaded, _, _ := n.conf.progress.get(); loaded.outdated() { // the metadata has changed during the start
 		_, _ = n.applyMetadata(ctx, false) // followMetadata repeats this, and reports the errors

@@ -89,6 +89,7 @@ func (n *Node) adoptParting(ctx context.Context) error {
 // replacement coordinates the automatic join of a node that has lost its data directory with an operator's commands.
 type replacement struct {
 	mu        longlock.Mutex // held during a join
+	failures  retryLog       // guarded by mu
 	hasJoined bool           // guarded by mu
 	isNew     bool           // the data directory was created at this start, so its sessions and messages are those of the first moments
 }
@@ -109,6 +110,6 @@ func (n *Node) replaceMember(address string) {
 	}
 	err := (*members)(n).join(n.backgroundCtx, address, true)
 	if n.replacement.hasJoined = err == nil || errors.Is(err, cluster.ErrUnfinished); err != nil {
-		n.log.Debug("cannot replace the member with this node's name yet", "err", err)
+		n.replacement.failures.warn(n.log, "cannot replace the member with this node's name yet", err)
 	}
 }

@@ -45,6 +45,8 @@ type Options struct {
 	Cluster  func() *cluster.Cluster // only used for calls from other members
 	// Asked returns the local node for management calls from other members, or an error if it is starting or stopping.
 	Asked func() (admin.Node, error)
+	// Queried is Asked for the named query.
+	Queried func(query string) (admin.Node, error)
 	// Closing is closed when the node stops, which ends streaming responses.
 	Closing <-chan struct{}
 }
@@ -102,7 +104,7 @@ var _ api.StrictServerInterface = (*handlers)(nil)
 
 // New returns the handler of the API under [Path]. The caller must authenticate and validate requests first.
 func New(o Options) http.Handler {
-	h := &handlers{o: o, Handlers: &peer.Handlers{Node: o.Asked, Sync: func(ctx context.Context) bool { return o.Store().Sync(ctx) }}}
+	h := &handlers{o: o, Handlers: &peer.Handlers{Node: o.Asked, Queried: o.Queried, Sync: func(ctx context.Context) bool { return o.Store().Sync(ctx) }}}
 	operations := peer.NewRouter(h, Path, writeFailure, h.Failures)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// A request is canceled when its read deadline passes, so the shorter deadline for bodies would interrupt a

@@ -21,6 +21,8 @@ import (
 type Handlers struct {
 	// Node returns the local node, or an error if it is starting or stopping.
 	Node func() (admin.Node, error)
+	// Queried is Node for the named query, which a starting node may be able to answer.
+	Queried func(query string) (admin.Node, error)
 	// Sync waits until the local metadata includes everything stored before the call.
 	Sync func(ctx context.Context) bool
 }
@@ -284,7 +286,7 @@ func (h *Handlers) PeerAsk(ctx context.Context, r api.PeerAskRequestObject) (api
 	if err != nil {
 		return nil, err
 	}
-	n, err := h.Node()
+	n, err := h.Queried(r.Question)
 	if err != nil {
 		return nil, err
 	}

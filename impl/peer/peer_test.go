@@ -135,6 +135,7 @@ func (p *parts) serve(t testing.TB) *api.APIClient {
 		Node: func() (admin.Node, error) { return p.local, nil },
 		Sync: func(context.Context) bool { p.synced++; return !p.behind && p.synced > p.slow },
 	}
+	h.Queried = func(string) (admin.Node, error) { return h.Node() }
 	failed := func(w http.ResponseWriter, status int, message string) { http.Error(w, message, status) }
 	return client(t, peer.NewRouter(struct {
 		rest

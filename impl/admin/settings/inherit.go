@@ -15,6 +15,9 @@ import (
 
 const askMemberState admin.Query[struct{}, memberState] = "settings.member"
 
+// MemberQuery is the query that [Service.Inherit] sends. A node can answer it as soon as its plugins have started.
+const MemberQuery = string(askMemberState)
+
 // memberState is what a new node needs to know about a member. It is small, because it must arrive in time on a slow link.
 type memberState struct {
 	IsJoining bool              // the member is new itself, and so says nothing about the cluster

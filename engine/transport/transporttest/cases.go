@@ -18,11 +18,8 @@ import (
 
 // random returns n reproducible pseudorandom bytes.
 func random(n int) []byte {
-	r := rand.New(rand.NewPCG(uint64(n), 7))
 	p := make([]byte, n)
-	for i := range p {
-		p[i] = byte(r.Uint32())
-	}
+	_, _ = rand.NewChaCha8([32]byte{byte(n), byte(n >> 8)}).Read(p) // it never fails
 	return p
 }
 
@@ -406,7 +403,10 @@ func driverCloses(t *testing.T, w *fixture) {
 }
 
 func thousand(t *testing.T, w *fixture) {
-	const n = 1000
+	n := 1000
+	if testkit.Race { // it makes handshakes ten times slower
+		n = 100
+	}
 	w.serve(func(*endpoint) {})
 	conns := make([]net.Conn, n)
 	var wg sync.WaitGroup

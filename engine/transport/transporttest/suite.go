@@ -204,17 +204,14 @@ func (e *endpoint) send(p []byte) {
 	if e.failed != nil {
 		return
 	}
-	if len(e.pending) > 0 {
-		e.pending = append(e.pending, p...)
-		p = e.pending
-	}
+	p = append(e.pending, p...)
 	if len(p) == 0 {
 		return
 	}
 	half := len(p) / 2
 	n, err := e.t.Write([][]byte{p[:half], nil, p[half:]})
 	e.failed = err
-	e.pending = append([]byte(nil), p[n:]...)
+	e.pending = p[n:]
 }
 
 func (e *endpoint) left() int {

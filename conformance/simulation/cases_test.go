@@ -143,8 +143,9 @@ func TestExpiredMessageIsReleasedAfterMove(t *testing.T) {
 }
 
 // The metadata that a node has missed takes longer to cross its link than one Raft call may take.
+// The start waits for it, because the election of the node's journal needs the same link.
 func TestMetadataCatchesUpOnSlowLink(t *testing.T) {
-	runCluster(t, 1, nil, func(w *world) {
+	runCluster(t, 1, map[string]string{"cluster.start_wait": "1m"}, func(w *world) {
 		leader, m, _ := w.leaderFirst()
 		m.Stop()
 		for i := range 100 {

@@ -45,6 +45,8 @@ type handshake struct {
 	claimed    bool              // the session was opened under a claim
 	logins     uint64            // revocation.logins when the CONNECT arrived
 	claim      Fence             // registry claim that still has to be settled; zero if none
+	// wasPersistent means that the claim has found a persistent session on this node.
+	wasPersistent bool
 	// hasClaimTurn means that the client has waited at the claimGate since its authentication.
 	hasClaimTurn bool
 	// These come from a Handover. resubscribe means that some of the client's subscriptions were not imported, and
@@ -635,15 +637,15 @@ func (c *Conn) sendConnack(b *Batch, hs *handshake, z *Zone, present bool) {
 }
 
 // awaitsQuorum reports whether the CONNACK waits for a journal that has no quorum. Another node may adopt that journal, and must then find
-// the persistent session, or the will of a connection that the registry knows. A node that has given up but still follows the leader is not
-// about to be adopted, so it treats a will as any failing store does. c.mu is held.
+// a persistent session. For a clean session that the registry knows, it must find the will and the end of the previous session. A node that
+// has given up but still follows the leader is not about to be adopted, so it treats clean sessions as any failing store does. c.mu is held.
 func (c *Conn) awaitsQuorum(hs *handshake) bool {
 	e := c.l.e
 	if c.session.isPersistent() {
 		return e.durable.lacksQuorum()
 	}
 	mayBeAdopted := e.IsHolding() || (e.links.catchUp.LacksLeader() && e.durable.hasGivenUp())
-	return hs.claimed && c.recordedWill() != nil && mayBeAdopted
+	return hs.claimed && (hs.wasPersistent || c.recordedWill() != nil) && mayBeAdopted
 }
 
 // connack builds the CONNACK for an accepted client.

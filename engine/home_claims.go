@@ -86,6 +86,7 @@ func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 				return c.refuse(b, code)
 			}
 			hs.claim, hs.hadSession = claim, hs.hadSession || a.hadSession
+			hs.wasPersistent = a.resumesHere
 			if c.bannedAs(id, c.username) || c.bannedFolded(hs) { // the ban has arrived during the wait
 				c.settle(b, hs, false)
 				return c.refuse(b, packet.Banned)

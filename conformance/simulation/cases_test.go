@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
+	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -139,6 +140,30 @@ func TestExpiredMessageIsReleasedAfterMove(t *testing.T) {
 				w.t.Errorf("the client got %v, and awaits the release of %v", s.deliveries, s.unreleased)
 			}
 		})
+	})
+}
+
+// A link repeats a message after a crash, when the message has expired.
+func TestLinkDoesNotDeliverExpiredRepetition(t *testing.T) {
+	runUnreplicated(t, func(w *world) {
+		_, from, to := w.leaderFirst()
+		subscriber := w.connect(to, "subscriber", false)
+		subscriber.subscribe("t", 2)
+		d := (&devices{w: w}).newDevice("device", 0)
+		d.connect(from)
+		w.SetPath(from.IP, to.IP, cut)
+		testkit.Must(w.t, d.complete(func(d *device) { d.publish(message{topic: "t", qos: 2, expiry: 2}) }))
+		time.Sleep(spreadTime)
+		restart := w.crash(from)
+		w.Heal()
+		time.Sleep(2 * timerSlack)
+		restart()
+		w.awaitReady(from)
+		w.connect(from, "publisher", true).publish("t", 2, "current")
+		subscriber.want("t", "current")
+		if n := to.Engine.Load().Metrics()[engine.MessagesExpired]; n != 1 {
+			w.t.Errorf("the subscriber's node has counted %d expired messages", n)
+		}
 	})
 }
 

@@ -128,7 +128,7 @@ func (j *model) checkSessionsEnd() {
 		}
 		hasExpired := j.ended(previous).to+seconds(previous.SessionExpiry)+timerSlack < j.next(previous).opened.from
 		if previous.isClean() {
-			hasExpired = hasExpired || !j.has(isolating, previous.opened.from, k.opened.to)
+			hasExpired = hasExpired || !(j.mayBeUnclaimed(previous) || j.has(slowOrFullDisk, previous.opened.from, previous.opened.to))
 		}
 		if k.present && (k.CleanStart || hasExpired || slices.ContainsFunc(j.removals, hasDeleted)) {
 			j.failConnection(k, "has resumed a session that had ended")

@@ -201,18 +201,28 @@ func TestReplicatedNodeAcceptsCleanSessionsWithoutQuorum(t *testing.T) {
 	})
 }
 
-// The node has a claim, but cannot replicate the will. A CONNACK would promise a will that an adopter does not find.
-func TestConnackWaitsForReplicatedWill(t *testing.T) {
+// The node has a claim, but cannot commit. A CONNACK would promise a will, or the end of a session, that a crash then undoes.
+func TestCleanConnackWaitsForHoldingJournal(t *testing.T) {
 	runCluster(t, 1, nil, func(w *world) {
 		_, m, _ := w.leaderFirst()
+		w.connect(m, "persistent", false).Leave()
 		publisher := w.connect(m, "publisher", true)
-		repair := w.stallDisks(m)
-		w.background.Go(func() { _ = publisher.Publish("t", 1, true, "uncommitted") }) // the node crashes
-		for !m.Engine.Load().IsHolding() {
-			time.Sleep(pollInterval)
+		for name, connect := range map[string]func(){
+			"a will":        func() { w.connectDevice(m, "device") },
+			"a clean start": func() { w.connect(m, "persistent", true) },
+		} {
+			repair := w.stallDisks(m)
+			w.background.Go(func() { _ = publisher.Publish("t", 1, true, name) }) // it only makes the journal wait
+			for !m.Engine.Load().IsHolding() {
+				time.Sleep(pollInterval)
+			}
+			time.AfterFunc(time.Second, repair)
+			connect()
+			if m.Disk.Stalled.Load() {
+				w.t.Errorf("%s was acknowledged before its commit", name)
+			}
+			time.Sleep(deliveryTime)
 		}
-		time.AfterFunc(time.Second, repair)
-		w.connectDevice(m, "device")
 		w.crash(m)()
 		w.awaitSettled()
 		time.Sleep(deliveryTime)

@@ -38,8 +38,10 @@ type unclaimed struct {
 
 type unclaimedConn struct {
 	c       *Conn
-	will    *will // or nil
-	started bool  // conclude has been started; guarded by e.stepping
+	will    *will       // or nil
+	started atomic.Bool // conclude has been started
+	// concluded is shared with the wills of the client's unclaimed connections. Those that still wait when it is set are dropped.
+	concluded *atomic.Bool
 }
 
 // noteOpen records the claim, which may be zero, under which c has got its session. sessions.mu is held.
@@ -47,8 +49,14 @@ func (u *unclaimed) noteOpen(c *Conn, claim Fence) {
 	if claim != (Fence{}) || !c.ofClient() || u.e.homes.registry() == nil || u.e.links.source.Load() == nil {
 		return
 	}
+	x := &unclaimedConn{c: c, concluded: new(atomic.Bool)}
+	if previous := u.get(c.session.clientID); previous != nil && !previous.started.Load() {
+		x.concluded = previous.concluded
+	}
 	c.mu.Lock()
-	x := &unclaimedConn{c: c, will: c.will}
+	if c.will != nil {
+		x.will, c.will.tooLate = c.will, x.concluded
+	}
 	c.mu.Unlock()
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -114,19 +122,19 @@ func (u *unclaimed) follow(v *ClusterView) {
 		}
 		x.c.closeUnclaimed(h)
 		if u.concluding.Load() < maxConcluding {
-			x.started = true
+			x.started.Store(true)
 			u.concluding.Add(1)
 			u.e.workers.start(func() { u.conclude(h, x) }) // it fails only while the engine closes
 		}
 	}
 }
 
-// list returns the connections that are still to be concluded, with or without the open ones. e.stepping is held.
+// list returns the connections that are still to be concluded, with or without the open ones.
 func (u *unclaimed) list(withOpen bool) (some []*unclaimedConn) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, x := range u.of {
-		if !x.started && (withOpen || x.c.ended.Load()) {
+		if !x.started.Load() && (withOpen || x.c.ended.Load()) {
 			some = append(some, x)
 		}
 	}
@@ -144,8 +152,8 @@ func (c *Conn) closeUnclaimed(h Homes) {
 	c.Do(func(b *Batch) { c.end(b, reconnectToClaim) })
 }
 
-// conclude claims the client ID of x, whose connection has ended. Its will is dropped unless the client is known to have no later
-// connection. h may be nil.
+// conclude claims the client ID of x, whose connection has ended. Its wills are published only during that claim, and only if
+// the client has no later connection. h may be nil.
 func (u *unclaimed) conclude(h Homes, x *unclaimedConn) {
 	defer u.concluding.Add(-1)
 	defer u.forget(x)
@@ -158,10 +166,11 @@ func (u *unclaimed) conclude(h Homes, x *unclaimedConn) {
 	cl, err := h.Claim(ctx, id, false)
 	defer hm.settle(id, cl.Fence, nil, false)
 	if err == nil && cl.Fence != (Fence{}) && hm.endEarlierSession(ctx, h, x.c, cl) {
-		_ = hm.trails.await(ctx, id) // a will that is slower than this keeps its timestamp
-	} else if x.will != nil {
-		x.will.overtaken.Store(true)
+		u.forget(x)
+		u.e.waitingWills.await(ctx, id)
+		_ = hm.trails.await(ctx, id) // a published will that is slower than this keeps its timestamp
 	}
+	x.concluded.Store(true)
 }
 
 // endEarlierSession ends the session that the claim cl names, if c has made a clean start since that session's last CONNECT. It returns false

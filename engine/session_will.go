@@ -20,8 +20,8 @@ type will struct {
 	acl   atomic.Pointer[aclCache] // the client's cached access rules
 	// local means that the rules from the client's login deny the will. Those rules are not persisted, so the will is
 	// neither persisted nor sent to other nodes.
-	local     bool
-	overtaken atomic.Bool // its client may have a later connection, so it is dropped and counted
+	local   bool
+	tooLate *atomic.Bool // see unclaimedConn.concluded; nil unless its connection was accepted without a claim
 
 	connection int64  // see Derivation.Connection; 0 if unknown
 	copiedIn   uint64 // the epoch in which the registry got a copy that it may publish, or 0; see home_will.go

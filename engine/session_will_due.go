@@ -110,7 +110,7 @@ func (b *Batch) tryWill(w *will) (q *aclLookup, done bool) {
 	if e.waitingWills.isBehind(w) || e.cluster.holdsWill(w) {
 		return nil, false
 	}
-	if w.overtaken.Load() { // it is set before the hold ends
+	if w.tooLate != nil && w.tooLate.Load() { // it is set before the hold ends
 		e.dropLateWill(w.clientID)
 		return nil, true
 	}

@@ -3,6 +3,7 @@ package simulation
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -179,6 +180,42 @@ func TestUnclaimedConnections(t *testing.T) {
 		}
 		moved.publish("t", 1, "queued")
 		w.connect(a, "persistent", false).want("t", "queued")
+	})
+}
+
+// The quorum returns before the routes that the wills need, and the devices are online on another node by then.
+func TestUnclaimedWillDoesNotOutlastItsClaim(t *testing.T) {
+	runUnreplicated(t, func(w *world) {
+		a, b, c := w.leaderFirst()
+		rejoin, repairLink := w.isolate(c), w.cutBetween(b, c)
+		time.Sleep(15 * time.Second)
+		online := make([]bool, 40)
+		for i := range online {
+			w.goOnline(c, fmt.Sprint(i), 1).Close()
+		}
+		rejoin()
+		time.Sleep(20 * time.Second)
+		var wg sync.WaitGroup
+		for i := range online {
+			wg.Go(func() { // the broken link can keep some of them out
+				d := (&devices{w: w}).newDevice(fmt.Sprint(i), 0)
+				d.connect(a)
+				online[i] = d.act(func(d *device) {
+					d.send(&packet.Publish{Topic: fmt.Append(nil, "status/", i), Retain: true, Payload: []byte("online")})
+				})
+			})
+		}
+		wg.Wait()
+		repairLink()
+		w.awaitCalm()
+		if !slices.Contains(online, true) {
+			w.t.Error("no device was accepted")
+		}
+		for i := range online {
+			if online[i] {
+				w.wantStatus(fmt.Sprint(i), "online")
+			}
+		}
 	})
 }
 

@@ -180,6 +180,12 @@ func (v sessionView) hasWill() bool {
 	return w != nil
 }
 
+// delayWill is setWill without the timer. s.mu is held, or s cannot be found yet.
+func (s *Session) delayWill(w *will, at int64) {
+	w.startDelay()
+	s.will, s.willAt = w, at
+}
+
 // setWill gives an offline session a will that is due at the given instant.
 func (r recordEdit) setWill(w *will, at int64) {
 	s := r.session

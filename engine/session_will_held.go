@@ -29,8 +29,10 @@ func (h *heldWills) hold(s *Session) {
 	if h.m == nil {
 		h.m = map[*Session]heldWill{}
 	}
-	h.m[s] = s.holdWill()
+	h.m[s] = heldWill{s.will, s.willAt}
 	h.n.Add(1)
+	s.will.hold()
+	s.will, s.willAt = nil, 0
 }
 
 // of returns the held will of s.

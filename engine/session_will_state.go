@@ -9,8 +9,8 @@ import (
 
 // willState says what a will waits for. This file has all transitions:
 //
-//	armed, held                -> delayed    Session.delayWill
-//	delayed                    -> held       Session.holdWill
+//	armed, held                -> delayed    will.startDelay
+//	delayed                    -> held       will.hold
 //	armed                      -> recovered  waitingWills.enterRecovered
 //	recovered                  -> due        waitingWills.release
 //	armed, delayed             -> due        waitingWills.enter
@@ -45,19 +45,11 @@ func (w *will) isDue() bool {
 	return state == willDue || state == willParked
 }
 
-// delayWill gives the offline session s a will that becomes due at the given instant. s.mu is held, or s cannot be found yet.
-func (s *Session) delayWill(w *will, at int64) {
-	w.setState(willDelayed)
-	s.will, s.willAt = w, at
-}
+// startDelay leaves w to the timer of its offline session.
+func (w *will) startDelay() { w.setState(willDelayed) }
 
-// holdWill takes the will from a session that is being restored.
-func (s *Session) holdWill() heldWill {
-	held := heldWill{s.will, s.willAt}
-	held.w.setState(willHeld)
-	s.will, s.willAt = nil, 0
-	return held
-}
+// hold takes w from the timer of a session that is being restored.
+func (w *will) hold() { w.setState(willHeld) }
 
 // endWill lets the later wills and messages of its client ID pass w, which may be nil.
 func (b *Batch) endWill(w *will) {

@@ -38,7 +38,6 @@ type unclaimed struct {
 
 type unclaimedConn struct {
 	c       *Conn
-	will    *will       // or nil
 	started atomic.Bool // conclude has been started
 	// concluded is shared with the wills of the client's unclaimed connections. Those that still wait when it is set are dropped.
 	concluded *atomic.Bool
@@ -55,7 +54,7 @@ func (u *unclaimed) noteOpen(c *Conn, claim Fence) {
 	}
 	c.mu.Lock()
 	if c.will != nil {
-		x.will, c.will.tooLate = c.will, x.concluded
+		c.will.tooLate = x.concluded
 	}
 	c.mu.Unlock()
 	u.mu.Lock()
@@ -99,7 +98,7 @@ func (u *unclaimed) forget(x *unclaimedConn) {
 // holdsWill reports whether w could replace the retained status of a connection that a quorum of other nodes has accepted.
 func (u *unclaimed) holdsWill(w *will) bool {
 	x := u.get(w.clientID)
-	return x != nil && x.will == w && w.m.Retain && u.outvoted.Load() && u.e.connOf(w.clientID) == nil
+	return x != nil && x.concluded == w.tooLate && w.m.Retain && u.outvoted.Load() && u.e.connOf(w.clientID) == nil
 }
 
 // PostponeDiscard returns false.

@@ -78,12 +78,12 @@ func (l *lease) noteAttempt(now time.Time) {
 }
 
 // hasFailedToReachQuorum is QuorumLost, but counts only from the node's first attempt to get a new lease. That leaves out a pause of
-// this process.
+// this process. A node whose membership the others deny has reached them, and must not admit the clients that they may have revoked.
 func (c *Cluster) hasFailedToReachQuorum() bool {
 	c.mu.Lock()
-	l := c.lease
+	l, isDenied := c.lease, !c.removedSince.IsZero()
 	c.mu.Unlock()
-	return l.soughtSince.After(l.until) && time.Since(l.soughtSince) > downAfter*c.o.Heartbeat && c.QuorumLost()
+	return !isDenied && l.soughtSince.After(l.until) && time.Since(l.soughtSince) > downAfter*c.o.Heartbeat && c.QuorumLost()
 }
 
 // HasLiveness reports whether the cluster has more than one home and a liveness table. The registry needs both.

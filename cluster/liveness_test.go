@@ -56,5 +56,9 @@ func TestPauseIsNoAttemptToReachQuorum(t *testing.T) {
 		if got := c.hasFailedToReachQuorum(); got != tc.want {
 			t.Errorf("%s: got %v, want %v", tc.name, got, tc.want)
 		}
+		c.removedSince = now
+		if c.hasFailedToReachQuorum() {
+			t.Errorf("%s: a node that has heard of its removal admits clients without a claim", tc.name)
+		}
 	}
 }

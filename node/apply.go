@@ -23,6 +23,10 @@ import (
 func (n *Node) applyMetadata(ctx context.Context, replaced bool) (rejected, pluginErr error) {
 	n.conf.applying.Lock()
 	defer n.conf.applying.Unlock()
+	if n.meta.HasLostOwnRows() { // applying that would unload its authentication plugins
+		n.gate.Set(gate.Applying, errNoMember)
+		return nil, nil
+	}
 	next := n.meta.Watch(raftstore.Replaced)
 	replaced, n.conf.replaced = replaced || isClosed(n.conf.replaced), next
 	if replaced {

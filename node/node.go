@@ -257,7 +257,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		n.awaitSafeStart(ctx, isNew)
 		_ = n.awaitInherited(ctx) // the node's state has the error
 	}
-	if loaded, _, _ := n.conf.progress.get(); loaded.outdated() { // the metadata has changed during the start
+	if loaded, _, _ := n.conf.progress.get(); loaded.outdated() || n.meta.HasLostOwnRows() { // the metadata that was loaded does not apply
 		_, _ = n.applyMetadata(ctx, false) // followMetadata repeats this, and reports the errors
 	}
 	n.mgmt.services.Streams.Start(ctx)

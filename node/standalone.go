@@ -26,7 +26,7 @@ const partingFile = "left.backup"
 // saveParting writes partingFile. A node must be able to leave with a full disk, so a failure is only logged.
 func (n *Node) saveParting() {
 	var backup bytes.Buffer
-	err := errors.Join(n.deleteParting(), n.meta.Backup(&backup))
+	err := errors.Join(n.deleteParting(), n.meta.BackupAsMember(&backup))
 	if err == nil {
 		err = atomicfile.WriteFile(n.data.file(partingFile), backup.Bytes(), 0o600)
 	}

@@ -16,6 +16,7 @@ import (
 // The reasons of conditions that have no details.
 var (
 	errJoining    = errors.New("the node is joining a cluster")
+	errNoMember   = errors.New("the node is not a member of its cluster")
 	errRestoring  = errors.New("the node does not accept clients until a backup is completely restored")
 	errApplying   = errors.New("the node does not accept clients until it has applied the cluster's settings")
 	errStale      = errors.New("the node does not accept clients until it has caught up with the cluster's metadata")
@@ -112,7 +113,7 @@ func (n *Node) watchRefusal(ctx context.Context) {
 			return
 		}
 		if s.State == gate.Retired || s.Cause == gate.Expected {
-			n.engine.DisconnectClients(ctx, "the node is not a member of its cluster")
+			n.engine.DisconnectClients(ctx, errNoMember.Error())
 		} else if err := n.meta.WriteErr(); err != nil && n.gate.Has(gate.Stale) {
 			if count := n.engine.DisconnectClients(ctx, "the node cannot store changes of bans and users"); count > 0 {
 				n.log.Error("clients disconnected: the node cannot store metadata", "clients", count, "err", err)

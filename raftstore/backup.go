@@ -14,14 +14,15 @@ import (
 
 // Backup writes all metadata in the format that [Store.Restore] reads. The output includes the key to the API key
 // secrets, so protect it like the data directory.
-func (s *Store) Backup(w io.Writer) error {
+func (s *Store) Backup(w io.Writer) error { return s.backup(w, *s.fsm.view()) }
+
+func (s *Store) backup(w io.Writer, st state) error {
 	out := newStreamWriter(w)
 	names := map[string]string{}
 	for _, m := range s.Members() {
 		names[m.ID] = m.Name
 	}
 	out.record(recBackup, backupRecord{Node: s.NodeID(), SealKey: s.dir.seal.Load().key, Time: time.Now().Unix(), Members: names})
-	st := *s.fsm.view()
 	st.members, st.key, st.marks, st.homes = tree.Map[Member]{}, clusterKey{}, Liveness{}, nil // these describe the cluster, not its data
 	st.recent, st.recentAge = tree.Map[request]{}, tree.Map[string]{}
 	st.write(out)

@@ -26,6 +26,10 @@ type fsm struct {
 	// replay is the work of showCommitted that raft has yet to reach. While it has skipped entries, the state of current lacks them.
 	replay replay
 
+	// beforeRemoval is the last state that had the rows of the node self, if it has since seen their deletion.
+	beforeRemoval atomic.Pointer[indexedState]
+	self          string
+
 	logBytes atomic.Int64  // of the commands since the last snapshot
 	grown    chan struct{} // asks for Store.compactLog; a signal is dropped if one is waiting
 
@@ -58,6 +62,9 @@ func (f *fsm) show(next *indexedState, ch changes) {
 		if shown.index > next.index {
 			return
 		}
+		if !next.state.hasMember(f.self) && shown.state.hasMember(f.self) {
+			f.beforeRemoval.Store(shown)
+		}
 		if f.shown.CompareAndSwap(shown, next) {
 			f.wake(ch)
 			return
@@ -73,6 +80,7 @@ func (f *fsm) reset(forget bool) {
 	f.logBytes.Store(0)
 	f.replay = replay{}
 	if forget {
+		f.beforeRemoval.Store(nil)
 		f.shown.Store(f.current.Load())
 		f.wake(^changes(0))
 	}

@@ -145,6 +145,7 @@ func Open(o Options) (*Store, error) {
 		return nil, fmt.Errorf("open metadata: %w", err)
 	}
 	s := &Store{log: o.Logger, limits: o.Limits.withDefaults(), dir: dir, fsm: newFSM(), o: o, stopped: make(chan struct{}), stop: func() {}}
+	s.fsm.self = s.NodeID()
 	s.leaseUsed = make(chan struct{}, 1)
 	if err := s.start(); err != nil {
 		return nil, fmt.Errorf("open metadata in %s: %w", o.Dir, errors.Join(err, s.Close()))

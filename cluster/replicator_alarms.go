@@ -43,7 +43,7 @@ func (r *Replicator) updateAlarms() {
 	r.alarms.checked = now
 	settings, members := r.c.o.Replication(), r.s.Members()
 	r.setAlarm(alarm.UnderReplicated, r.describeMissingCopies(members))
-	r.setAlarm(alarm.ReplicationRacks, r.describeRackRisk(members))
+	r.setAlarm(alarm.ReplicationRacks, r.DescribeRackRisk())
 	r.setAlarm(alarm.AdoptionStalled, r.describeStalledAdoption())
 	r.setAlarm(alarm.AdoptionUnfinished, r.describeUnfinishedAdoptions())
 	advice := ""
@@ -120,7 +120,9 @@ func (r *Replicator) describeMissingCopies(members []raftstore.Member) string {
 		strings.Join(slices.Compact(owners), ", "), wanted, disks, remedy)
 }
 
-func (r *Replicator) describeRackRisk(members []raftstore.Member) string {
+// DescribeRackRisk names a rack whose loss would cost a quorum, or returns "".
+func (r *Replicator) DescribeRackRisk() string {
+	members := r.s.Members()
 	row, _ := r.s.View().Home(r.own.id)
 	if !row.Replicated() {
 		return ""

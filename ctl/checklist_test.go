@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -113,6 +114,7 @@ func TestChecklistItems(t *testing.T) {
 	}{
 		{"listener.tcp.internal=127.0.0.1:0", "", "anonymous=failed topics=failed client_ids=failed", exitNotReady},
 		{"plugins.loaded=auth_username,sn mqtt.sn.port=127.0.0.1:0 mqtt.sn.username=ann mqtt.sn.password=secret", "", "anonymous=failed client_ids=failed", exitNotReady},
+		{"", "admins add ops public", "known_credentials=failed", exitNotReady},
 		{"zone.lax.enable_acl=off", "tenants add acme --zone lax", "topics=failed", exitNotReady},
 		{"zone.external.enable_acl=off zone.external.mountpoint=%u/", "", "", 0},
 		{"dashboard.default_user.password=public", "users add guest guest", "admin_password=failed known_credentials=failed", exitNotReady},
@@ -145,5 +147,28 @@ func TestCommandsWarnOfRulesThatNeverMatch(t *testing.T) {
 		if err := c.ExecuteContext(t.Context()); err != nil || strings.Count(out.String(), "never matches") != 2 {
 			t.Errorf("%s: got %v and no warning for each rule:\n%s", args, err, &out)
 		}
+	}
+}
+
+func TestChecklistFindsRightsOfUnverifiedClientIDs(t *testing.T) {
+	for rule, want := range map[string]string{
+		`{allow, {client, "backend"}, pubsub, ["#"]}.`:                                   "client_ids=failed",
+		`{allow, all, pubsub, ["dev/%c/#"]}.`:                                            "client_ids=failed",
+		`{allow, all, pubsub, ["dev/%u/%c/#"]}. {deny, {client, "old"}, pubsub, ["#"]}.`: "",
+	} {
+		n := startSecured(t, rule+" {deny, all}.", "zone.external.use_username_as_clientid=off", "zone.external.session_user_mismatch=reject")
+		if got, _ := openItems(t, n); got != want {
+			t.Errorf("%s: the checklist reports %q, want %q", rule, got, want)
+		}
+	}
+}
+
+func TestChecklistFindsTheCookieOfTheManual(t *testing.T) {
+	guide, err := os.ReadFile("../docs/guides/cluster.md")
+	testkit.Must(t, err)
+	_, rest, _ := strings.Cut(string(guide), "node.cookie = ")
+	n := startSecured(t, ownTopics, "node.cookie="+strings.Fields(rest)[0])
+	if out, _ := ctl(t.Context(), n, "checklist"); !strings.Contains(out, "example from the manual") {
+		t.Errorf("the cookie passes:\n%s", out)
 	}
 }

@@ -126,6 +126,9 @@ func (s *session) configSet(cmd *cobra.Command, args []string) error {
 	} else if strings.Contains(value, "@") { // a URL may have a password
 		value = audit.MaskText(value)
 	}
+	if strings.ContainsAny(value, "\r\n") {
+		value = strconv.Quote(value)
+	}
 	return s.report(cmd, "set %s to %s", name, value)
 }
 

@@ -102,6 +102,8 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Checklist: diagnosis.ChecklistSources{
 			Listeners: n.clientListeners, Certificates: controlled{n}.Certificates, Overrides: controlled{n}.Overrides,
 			AccessDifferences: access.ReportDifferences, Descriptors: n.limits.Descriptors,
+			TrustsClientIDs: func() bool { return n.acl.inEffect().TrustsClientIDs() },
+			RackRisk:        n.replicator.DescribeRackRisk,
 		},
 	}, c)
 	s.Clients = clients.New(c, s.Monitor, s.Access)

@@ -38,6 +38,10 @@ type ChecklistSources struct {
 	Listeners    func() []ClientListener
 	Certificates func() []api.ServerCertificate
 	Overrides    func() []config.Override
+	// TrustsClientIDs reports whether the access rules grant a right by the client ID alone.
+	TrustsClientIDs func() bool
+	// RackRisk names a rack that holds a quorum, without the delay of its alarm. It is called only with replication.
+	RackRisk func() string
 	// AccessDifferences compares the nodes now, and calls report for each way in which they treat a client differently.
 	AccessDifferences func(ctx context.Context, c *admin.Cluster, report func(difference, advice string)) error
 	Descriptors       uint64 // the limit on open files, or 0 if it is unknown
@@ -60,6 +64,7 @@ func checklistItems() []checklistItem {
 		{id: "admin_password", group: "security", title: "The default admin password is changed", onNode: (*Monitor).checkAdminPassword},
 		{id: "anonymous", group: "security", title: "Clients must authenticate", onNode: (*Monitor).checkAnonymous},
 		{id: "known_credentials", group: "security", title: "No well-known credential is valid", onNode: (*Monitor).checkKnownCredentials,
+			once:   (*Monitor).checkKnownAdminPasswords,
 			alarms: alarms{alarm.PublicSecret}, alarmFix: inFile("the key to the output of openssl rand -hex 16")},
 		{id: "topics", group: "security", title: "Access rules deny arbitrary topics", onNode: (*Monitor).checkTopics},
 		{id: "client_ids", group: "security", title: "A user cannot take another user's client ID", onNode: (*Monitor).checkClientIDs},
@@ -76,13 +81,13 @@ func checklistItems() []checklistItem {
 
 		{id: "cluster_size", group: "cluster", title: "The cluster has at least three nodes", once: (*Monitor).checkClusterSize,
 			alarms: alarms{alarm.ClusterTwoNodes}},
-		{id: "cookie", group: "cluster", title: "The cluster's cookie is long enough", onNode: (*Monitor).checkCookie},
+		{id: "cookie", group: "cluster", title: "The cluster's cookie is hard to guess", onNode: (*Monitor).checkCookie},
 		{id: "same_access", group: "cluster", title: "All nodes have the same authentication and access rules", once: (*Monitor).checkSameAccess,
 			alarms: alarms{alarm.AccessRulesDiffer, alarm.AuthPluginsDiffer, alarm.AuthSettingsDiffer, alarm.CRLsDiffer}},
 		{id: "replication", group: "cluster", title: "Sessions are replicated", onNode: (*Monitor).checkReplication,
 			alarms: alarms{alarm.UnderReplicated}, alarmFix: "Find the missing copies with: lacewing ctl cluster status"},
 		{id: "racks", group: "cluster", title: "The copies of sessions are in different racks", onNode: (*Monitor).checkRack,
-			alarms: alarms{alarm.ReplicationRacks}, alarmFix: "Spread the nodes over at least three racks, and set cluster.replication.rack accordingly."},
+			alarms: alarms{alarm.ReplicationRacks}},
 
 		{id: "serving", group: "operations", title: "Every node serves clients", onNode: (*Monitor).checkServing,
 			alarms: alarms{alarm.NotServing, alarm.NoServingNode}},

@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // ClientListener is an open listener for MQTT clients or of a gateway.
@@ -153,6 +154,36 @@ func (m *Monitor) checkKnownCredentials(ctx context.Context) []finding {
 	})
 }
 
+// maxCheckedAdmins limits the work of checkKnownAdminPasswords, because each password hash is slow on purpose.
+const maxCheckedAdmins = 100
+
+// checkKnownAdminPasswords tries the passwords that knownLogins has for admin on all admin users.
+func (m *Monitor) checkKnownAdminPasswords(ctx context.Context) (found []finding) {
+	users, total := m.cluster.Store.View().Users(0, maxCheckedAdmins)
+	previous, _ := m.knownPasswords.Load().(map[raftstore.Hash]bool)
+	results := map[raftstore.Hash]bool{}
+	for _, u := range users {
+		isKnown, isChecked := previous[u.Hash]
+		if !isChecked && ctx.Err() != nil {
+			continue
+		}
+		if !isChecked {
+			isKnown = slices.ContainsFunc(knownLogins, func(login [2]string) bool { return login[0] == "admin" && u.Check(login[1]) })
+		}
+		results[u.Hash] = isKnown
+		total--
+		// A viewer can read the checklist, so it does not name the user.
+		if isKnown {
+			found = failed("lacewing ctl admins passwd NAME", "An admin user has a well-known password.")
+		}
+	}
+	m.knownPasswords.Store(results)
+	if found == nil && total > 0 {
+		return undecided("Run the checklist again, or skip this item.", "The passwords of %d admin users were not checked.", total)
+	}
+	return found
+}
+
 // probeUsers calls check for an arbitrary user with valid credentials on each listener, without a tenant and in each zone of tenants.
 func (m *Monitor) probeUsers(ctx context.Context, check func(ClientListener, engine.ProbeResult) []finding) []finding {
 	tenants, zones := []string{""}, map[string]bool{}
@@ -220,6 +251,9 @@ func (m *Monitor) probeTopics(ctx context.Context, l ClientListener, c *engine.C
 
 func (m *Monitor) checkClientIDs(ctx context.Context) []finding {
 	return m.probeUsers(ctx, func(l ClientListener, r engine.ProbeResult) []finding {
+		if !r.Claimant.Bound && m.o.Checklist.TrustsClientIDs() {
+			return failed(l.zoneFix(r.Client.Zone, "use_username_as_clientid", "on"), "The access rules grant rights by client ID, but any user can choose any ID")
+		}
 		if !r.Claimant.Bound && !r.Claimant.SameUserOnly {
 			return failed(l.zoneFix(r.Client.Zone, "session_user_mismatch", "reject"), "Another user can take over the session of a client")
 		}

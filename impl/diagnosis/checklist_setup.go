@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -12,6 +13,8 @@ import (
 
 const (
 	minCookieLength  = 16
+	sampleCookie     = "2f6c0de1a85b4f0c9bb6b7a0e5d3c1f4" // from docs/guides/cluster.md
+	renewCookie      = "Give all nodes a new cookie from: openssl rand -hex 16"
 	minDescriptors   = 10_000 // the defaults of many systems, 1024 and 4096, are too low for a broker
 	raiseDescriptors = "Raise LimitNOFILE in the service, or run ulimit -n 1048576 before you start the node."
 )
@@ -85,8 +88,9 @@ func (m *Monitor) checkClusterSize(context.Context) []finding {
 func (m *Monitor) checkCookie(context.Context) (found []finding) {
 	for _, key := range []string{"node.cookie", "node.alternate_cookie"} {
 		cookie := m.o.Config().Secret(key).Reveal() // without one, the node generates it
-		found = append(found, failedIf(cookie != "" && len(cookie) < minCookieLength, "Give all nodes a new cookie from: openssl rand -hex 16",
+		found = append(found, failedIf(cookie != "" && len(cookie) < minCookieLength, renewCookie,
 			"The value of %s has fewer than %d characters.", key, minCookieLength)...)
+		found = append(found, failedIf(cookie == sampleCookie, renewCookie, "The value of %s is the example from the manual.", key)...)
 	}
 	return found
 }
@@ -116,7 +120,13 @@ func (m *Monitor) checkReplication(context.Context) []finding {
 }
 
 func (m *Monitor) checkRack(context.Context) []finding {
-	return failedIf(m.copies() > 1 && m.o.Config().String("cluster.replication.rack") == "",
+	if m.copies() == 1 {
+		return nil
+	}
+	if risk := m.o.Checklist.RackRisk(); risk != "" {
+		return failed(inFile("cluster.replication.rack"), "%s", risk)
+	}
+	return failedIf(m.o.Config().String("cluster.replication.rack") == "",
 		inFile("cluster.replication.rack to the node's rack or availability zone"), "The node has no rack, so all copies of a session may fail together.")
 }
 
@@ -136,7 +146,7 @@ func (m *Monitor) checkLogLevel(context.Context) []finding {
 
 func (m *Monitor) checkOverrides(context.Context) (found []finding) {
 	for _, o := range m.o.Checklist.Overrides() {
-		found = append(found, failedIf(o.Conflict, "Put the current value there, or run: lacewing ctl config unset "+o.Key,
+		found = append(found, failedIf(o.Conflict, inFile(o.Key+" to its current value"),
 			"A runtime change of %s takes precedence over %s.", o.Key, o.FileSource)...)
 	}
 	return found
@@ -153,6 +163,9 @@ func (m *Monitor) checkAlerts(ctx context.Context) (found []finding) {
 			continue
 		}
 		f := finding{Status: api.ChecklistFailed, Message: t.Message, Fix: "lacewing ctl alerts"}
+		if t.ClientId != nil {
+			f.Message = fmt.Sprintf("Client %q: %s", *t.ClientId, t.Message)
+		}
 		if t.Node != nil {
 			f.Nodes = []string{*t.Node}
 		}

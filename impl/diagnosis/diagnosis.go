@@ -60,6 +60,8 @@ type Options struct {
 
 // Monitor monitors one node and queries the others. It is safe for concurrent use.
 type Monitor struct {
+	knownPasswords atomic.Value // a map[raftstore.Hash]bool with the results of checkKnownAdminPasswords
+
 	o       Options
 	cluster *admin.Cluster // used to query all nodes
 	clock   *steadyClock

@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
@@ -52,6 +54,10 @@ func (p *Plugin) tryQuery(ctx context.Context, conn *sql.Conn, q *query, values 
 		return backend.Inconclusive(fmt.Errorf("the query is valid, but cannot run for the made-up client: %w", err))
 	case err != nil:
 		return err
+	case q == p.login && (len(r.columns) == 0 || slices.Contains([]string{"id", "name", "username"}, strings.ToLower(r.columns[0]))):
+		return errors.New("the first column of the query must be the password")
+	case q == p.login && len(r.rows) > 0 && r.rows[0][0] != nil:
+		return errors.New("the query returns a password for a made-up client; check its WHERE clause and its comments")
 	case q == p.super && len(r.columns) != 1:
 		return errors.New("the query must return one column")
 	case q == p.acl && len(r.columns) != 6:

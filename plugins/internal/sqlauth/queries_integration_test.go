@@ -9,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/servertest"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -30,6 +31,19 @@ func (k kind) placeholderForms(t *testing.T, s *servertest.Server) {
 		k.reconfigure(t, b, s.Addr, "auth_query=select password from mqtt_user where "+condition)
 		wantLogin(t, b, "ann", "secret", packet.Success)
 		wantLogin(t, b, "ann", "wrong", packet.BadUserNameOrPassword)
+	}
+}
+
+func (k kind) probeFindsWrongLogins(t *testing.T, s *servertest.Server) {
+	b := k.open(t, s)
+	for query, cause := range map[string]string{
+		"select password from mqtt_user -- where username = '%u'":        "made-up client",
+		"select username, password from mqtt_user where username = '%u'": "first column",
+	} {
+		k.reconfigure(t, b, s.Addr, "auth_query="+query)
+		if c := b.Probe(plugins.ProbeQueries)[1]; c.Outcome != plugins.Failed || !strings.Contains(c.Why.Error(), cause) {
+			t.Errorf("%s: got %v, want a failure that names the %s", query, c, cause)
+		}
 	}
 }
 

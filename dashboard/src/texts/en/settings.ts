@@ -118,6 +118,7 @@ export default {
 			rule_engine: ['Rule engine', 'Runs the rules and their sinks.'],
 			adopt: ['Session adoption', 'Takes over sessions from another broker during a migration.'],
 			lua_hook: ['Lua scripts', 'Runs your scripts on client and message events.'],
+			sparkplug: ['Sparkplug', 'Stores the birth certificates of Sparkplug B nodes and devices.'],
 			statsd: ['Metrics push', 'Pushes metrics to a monitoring system.'],
 			reloader: ['File reloader', 'Reloads files when they change.'],
 			recon: ['Runtime diagnostics', 'Provides the recon commands of EMQ.'],

@@ -99,7 +99,7 @@ const zh: typeof en = {
 			file_descriptors: '文件描述符上限足够',
 			clock: '时钟已设置且一致',
 			cluster_size: '集群至少有三个节点',
-			cookie: '集群的 cookie 足够长',
+			cookie: '集群的 cookie 难以猜测',
 			same_access: '所有节点的认证和访问规则相同',
 			replication: '会话已复制',
 			racks: '会话副本位于不同机架',

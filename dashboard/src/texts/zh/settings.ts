@@ -119,6 +119,7 @@ const zh: typeof en = {
 			rule_engine: ['规则引擎', '运行规则及其数据目标。'],
 			adopt: ['会话接管', '迁移期间从其他服务器接管会话。'],
 			lua_hook: ['Lua 脚本', '在客户端和消息事件上运行您的脚本。'],
+			sparkplug: ['Sparkplug', '保存 Sparkplug B 节点和设备的出生证书。'],
 			statsd: ['指标推送', '将指标推送到监控系统。'],
 			reloader: ['文件重载', '文件变化时自动重新加载。'],
 			recon: ['运行时诊断', '提供 EMQ 的 recon 命令。'],

@@ -119,6 +119,10 @@ func (c *Cluster) reconcile(ctx context.Context) (note string, err error) {
 		return "", nil // the node has been reset, and must not join under its old ID
 	case !s.IsMember() && c.hasMarker(joiningFile):
 		return c.resumeJoin(ctx)
+	case !s.IsMember() && len(s.Members()) > 0 && !c.rejoining.Load():
+		// The node has received its own removal, or has yet to receive its admission. A removed node has lost its home and its plugins,
+		// so discovery must not add it again.
+		return "the metadata does not list this node as a member", nil
 	case !s.IsMember() && c.o.Discovery != Manual && !c.left.Load():
 		return c.discover(ctx)
 	case !s.IsMember():

@@ -140,3 +140,18 @@ func TestAnonymousLoginsEnd(t *testing.T) {
 		})
 	}
 }
+
+// A node that returns just after its removal can still receive it from the leader. Discovery must not take it for a new node.
+func TestDiscoveryDoesNotUndoRemoval(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := clustertest.Simulated.StartUnreplicated(t, 3)
+		leader := cl.Nodes[0].AwaitLeader()
+		n := cl.Others(leader)[0]
+		cl.Site.SetPaths(n.Machine, simnet.Path{Cut: true})
+		leader.AwaitCtl("removed "+n.Name, "cluster", "force-leave", n.Name)
+		cl.Site.SetPaths(n.Machine, simnet.Path{})
+		time.Sleep(30 * time.Second) // simulated
+		n.WantCtl(`"retired"`, "status", "--json")
+		cl.AwaitMembers(2, cl.Others(n)...)
+	})
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // fault is a failure that is injected into a loaded cluster of three or five nodes. Its do function removes the failure
@@ -252,12 +253,21 @@ func (x *faultSubscribers) subscribe(w *world) error {
 }
 
 func (x *faultSubscribers) checkDelivery(w *world) error {
-	if len(x.ends) == 0 { // the fault has not connected any, so connect them now
-		if err := x.subscribe(w); err != nil {
-			return err
+	return testkit.Poll(w.ctx, agreeWithin, func() error {
+		if len(x.ends) == 0 {
+			if err := x.subscribe(w); err != nil {
+				return testkit.Final(err)
+			}
 		}
-	}
-	return w.awaitDelivery(x.topic, x.ends)
+		err := w.awaitDelivery(x.topic, x.ends)
+		if errors.Is(err, errReconnect) {
+			x.close()
+			x.ends = nil
+		} else if err != nil {
+			return testkit.Final(err)
+		}
+		return err
+	})
 }
 
 func (x *faultSubscribers) close() {

@@ -387,10 +387,13 @@ func subscribe(c *load.Conn, filter string, qos byte) error {
 	})
 }
 
+// errReconnect means that a node has closed a subscriber which it had accepted without a quorum.
+var errReconnect = errors.New("a subscriber was told to reconnect")
+
 // awaitDelivery publishes to topic through every node until each of the subscribers in ends has received a message
 // through each node.
 func (w *world) awaitDelivery(topic string, ends []*load.Conn) error {
-	const again = 100 * time.Millisecond
+	const again, serverBusy = 100 * time.Millisecond, 0x89
 	ctx, cancel := context.WithTimeout(w.ctx, agreeWithin)
 	defer cancel()
 	var sending, receiving sync.WaitGroup
@@ -415,6 +418,7 @@ func (w *world) awaitDelivery(topic string, ends []*load.Conn) error {
 		})
 	}
 	missing := make([]string, len(ends))
+	var mustReconnect atomic.Bool
 	for i, c := range ends {
 		receiving.Go(func() {
 			got := map[string]bool{}
@@ -423,6 +427,10 @@ func (w *world) awaitDelivery(topic string, ends []*load.Conn) error {
 				if err != nil {
 					missing[i] = fmt.Sprintf("a subscriber has only received messages through %v: %v", slices.Sorted(maps.Keys(got)), err)
 					return
+				}
+				if p.Type == wire.TypeDisconnect && p.Code == serverBusy {
+					mustReconnect.Store(true)
+					cancel()
 				}
 				if p.Type == wire.TypePublish && p.Topic == topic {
 					got[p.Payload] = true
@@ -436,6 +444,9 @@ func (w *world) awaitDelivery(topic string, ends []*load.Conn) error {
 	receiving.Wait()
 	cancel()
 	sending.Wait()
+	if mustReconnect.Load() {
+		return errReconnect
+	}
 	if text := strings.TrimSpace(strings.Join(append(missing, said...), " ")); text != "" {
 		return errors.New(text)
 	}

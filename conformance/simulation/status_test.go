@@ -229,11 +229,14 @@ func TestReplicatedNodeAcceptsCleanSessionsWithoutQuorum(t *testing.T) {
 		unclaimed := w.goOnline(c, "device", 0)
 		heal()
 		time.Sleep(15 * time.Second)
-		if older.isOpen() || unclaimed.isOpen() {
-			w.t.Errorf("open: older %t, unclaimed %t", older.isOpen(), unclaimed.isOpen())
+		if unclaimed.isOpen() {
+			w.t.Error("the unclaimed connection outlasts the return of the quorum")
 		}
 		w.goOnline(c, "device", 1)
 		time.Sleep(spreadTime)
+		if older.isOpen() {
+			w.t.Error("the older connection outlasts the reconnect")
+		}
 		w.wantStatus("device", "online")
 	})
 }

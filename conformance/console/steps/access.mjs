@@ -118,7 +118,7 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 		await button('Require login').click()
 		await answer('Require login')
 		await go('start')
-		await see('Clients must log in')
+		await page.locator('.checklist > li').filter({ hasText: /Clients must authenticate.*Passed/ }).waitFor()
 		await go('acl?tab=test')
 		await field('Client ID').fill('m1')
 		await field('Username').fill('meter')

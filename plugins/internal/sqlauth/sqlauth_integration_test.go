@@ -93,7 +93,7 @@ func TestDatabases(t *testing.T) {
 		{"Suite", "", kind.suite},
 		{"PlaceholderForms", "", kind.placeholderForms},
 		{"ValueIsNoWildcard", "", kind.valueIsNoWildcard},
-		{"probe finds wrong logins", "probe finds wrong logins", kind.probeFindsWrongLogins},
+		{"ProbeFindsWrongLogins", "", kind.probeFindsWrongLogins},
 		{"TopicBuiltByQuery", "", kind.topicBuiltByQuery},
 		{"ColumnTypes", "", kind.columnTypes},
 		{"UnreadableDeny", "", kind.unreadableDeny},

@@ -78,13 +78,14 @@ RACED_REST = ./engine/inproc ./engine/topic \
 	$(addprefix ./impl/,admin diagnosis peer) ./node/websocket ./node/internal/host ./internal/logbuf ./internal/testkit \
 	$(addprefix ./plugins/,authhttp authjwt coap luahook lwm2m sn stomp internal/backend)
 UNRACED = ^Test(TrieEqualsNaive|NamesEqualNaive|TrieMemory|Output|QueueEqualsList|StalledQoS0SubscriberIsBounded|SimulationCatchesPlantedErrors)$$
-# These tests repeat the paths of smaller ones, with many messages or at every crash point. They take more than half of the race
+# These tests repeat the paths of smaller ones, with many messages or at every crash point. They take nearly half of the race
 # detector's time, so the merge check runs them without it, and check-release with it.
 RACED_DAILY = SpaceSimulation RetainedAboveLimits RetainedForNewNode AdoptionInHandshakes AdoptionAtMoveCrashPoints \
 	ComparisonsCompleteACopyThatFails PublisherDoesNotOvertakeItsBridgeBacklog RestartSendsOnlyRoutesThatDiffer StreamMoveCrashPoints \
 	WillSurvivesLossOfHost MoveOwesRetained DevicesThatCatchUpShareTheirScans MoveBehindCrash WideFanOut GroupMemberCrashPoints \
 	NodeIsReadyOnlyWithAllRoutesAndRetainedMessages ConnectedClientLosesNothingInBurst PagedKeysKeepTheirOrder BusyTopics ShareWeights \
-	EmptyNodeGetsEachRetainedMessageOnce TurningReplayOffStopsReadersAtOnce BatchOfOneCrashPoints StormFinishesBegunHandshakes
+	EmptyNodeGetsEachRetainedMessageOnce TurningReplayOffStopsReadersAtOnce BatchOfOneCrashPoints StormFinishesBegunHandshakes \
+	SessionsSurviveChangesOfOwners
 SKIP_DAILY = $(if $(MERGE_CHECK),$(shell printf '|^Test%s$$' $(RACED_DAILY)))
 race race-all race-compile repeat-race: export CGO_ENABLED = 1
 race race-all repeat-race: export GORACE = atexit_sleep_ms=0

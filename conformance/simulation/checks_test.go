@@ -6,15 +6,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
-
-// repairTime is the time in which the nodes repair the retained messages that a fault has made them miss: two comparisons.
-const repairTime = 11 * time.Second
 
 var replacedSession = regexp.MustCompile(`msg="persistent session replaced.* clientid=(\S+)`)
 

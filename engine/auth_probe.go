@@ -45,7 +45,7 @@ func ProbeLogin(ctx context.Context, l *Listener, p Probe) (out ProbeResult) {
 	var d Decision
 	d, out.Authenticator = p.authenticate(ctx, l, hs)
 	hs.anonymous = d.Result == Ignore
-	if d.Result == Deny || hs.certNameMissing && (hs.anonymous || d.IDOnly && d.Username == "") {
+	if d.Result == Deny || hs.lacksVerifiedName(&d) {
 		out.Code = cmp.Or(d.Code, packet.NotAuthorized)
 		return out
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/pagefile"
 )
 
-// This file carries the calls between two engines. The pager, streams and late claims use them.
+// This file carries the calls between two engines. The pager, streams and claims use them.
 
 // The requests between the pagers of two nodes.
 const (

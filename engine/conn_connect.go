@@ -319,21 +319,16 @@ func (c *Conn) startBlocking(b *Batch) Next {
 
 // applyDecision admits or refuses the client according to the result of the authenticator chain.
 func (c *Conn) applyDecision(b *Batch, hs *handshake, d Decision) Next {
-	switch d.Result {
-	case Deny:
+	switch {
+	case d.Result == Deny:
 		if d.Code == packet.Success {
 			d.Code = packet.NotAuthorized
 		}
 		hs.why = d.Why
 		return c.refuse(b, c.refusedLoginCode(d.Code))
-	case Allow:
-		if hs.certNameMissing && d.IDOnly && d.Username == "" {
-			return c.refuseMissingCertName(b)
-		}
-	case Ignore:
-		if hs.certNameMissing {
-			return c.refuseMissingCertName(b)
-		}
+	case hs.lacksVerifiedName(&d):
+		return c.refuseMissingCertName(b)
+	case d.Result == Ignore:
 		hs.anonymous = true
 		if code := c.checkAnonymous(hs, c.zone.load()); code != packet.Success { // before it takes a turn from other clients
 			return c.refuse(b, code)
@@ -341,6 +336,11 @@ func (c *Conn) applyDecision(b *Batch, hs *handshake, d Decision) Next {
 		b.counts[AuthAnonymous]++
 	}
 	return c.admit(b, hs, d)
+}
+
+// lacksVerifiedName reports whether the client's name should have come from a certificate, and no authenticator has verified one instead.
+func (hs *handshake) lacksVerifiedName(d *Decision) bool {
+	return hs.certNameMissing && (d.Result == Ignore || (d.IDOnly && d.Username == ""))
 }
 
 // refuse sends a CONNACK with a failure code and closes the connection [MQTT-3.2.2-5] [MQTT-3.2.2-7].

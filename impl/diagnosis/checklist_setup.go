@@ -157,8 +157,9 @@ func (m *Monitor) checkAlerts(ctx context.Context) (found []finding) {
 	if err != nil {
 		return undecided("lacewing ctl alerts", "The alerts cannot be listed: %v.", err)
 	}
+	items := checklistItems()
 	for _, t := range all.Items {
-		hasItem := slices.ContainsFunc(checklistItems(), func(item checklistItem) bool { return slices.Contains(item.alarms, definitionOf(t)) })
+		hasItem := slices.ContainsFunc(items, func(item checklistItem) bool { return slices.Contains(item.alarms, definitionOf(t)) })
 		if t.Severity == api.Notice || hasItem {
 			continue
 		}

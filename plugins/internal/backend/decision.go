@@ -18,8 +18,10 @@ func Unavailable(why string) engine.Decision {
 
 // Screen is like [Anonymous.Screen], and also rejects a client immediately while the server is down.
 func (s *Server) Screen(r *engine.ConnectRequest, a Anonymous) (d engine.Decision, known bool) {
-	d, known = a.Screen(r)
-	if why := s.Err(); !known && why != nil {
+	if d, known = a.Screen(r); known {
+		return d, true
+	}
+	if why := s.Err(); why != nil {
 		return Unavailable(s.describeFailure(why)), true
 	}
 	return d, known

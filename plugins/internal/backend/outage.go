@@ -50,13 +50,16 @@ func (s *Server) isOutage(ctx context.Context, err error) bool {
 	if why == nil {
 		why = s.checkNow(ctx)
 	}
-	return IsUnreachable(why) || isConnectionLost(why)
+	return isConnectionFailure(why)
 }
 
 // describeFailure returns the title for a failed health check. A server that rejects a password is not unreachable.
 func (s *Server) describeFailure(why error) string {
-	if IsUnreachable(why) || isConnectionLost(why) {
+	if isConnectionFailure(why) {
 		return s.name + " is unreachable"
 	}
 	return s.name + " cannot be used"
 }
+
+// isConnectionFailure reports whether err means that a connection could not be opened or has ended.
+func isConnectionFailure(err error) bool { return IsUnreachable(err) || isConnectionLost(err) }

@@ -52,7 +52,7 @@ func NewCheck(subject string, err error) plugins.Check {
 		c.Outcome = plugins.Rejected
 	case errors.Is(err, context.DeadlineExceeded):
 		c.Outcome, c.Why = plugins.Unreachable, errors.New("the server did not answer in time")
-	case IsUnreachable(err) || isConnectionLost(err):
+	case isConnectionFailure(err):
 		c.Outcome = plugins.Unreachable
 	}
 	return c

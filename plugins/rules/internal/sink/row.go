@@ -57,10 +57,6 @@ const (
 	maxLabel = 256     // bytes of the client ID, rule name and topic that are stored with a row
 	maxInput = 1 << 10 // bytes of the input that are stored
 	maxRow   = 64 << 20
-
-	// describedRows is how many rows of an input are stored with their rule and topic. Those serve only dead letters, and can be
-	// as large as the row.
-	describedRows = 16
 )
 
 // label returns the part of a name that is stored as a property.
@@ -78,10 +74,9 @@ func (r *Row) appendProperties(p packet.Properties, series string, number uint64
 	p = p.AddUser(plugins.RowID, string(strconv.AppendUint(append(append(scratch[:0], series...), '-'), number, 10)))
 	p = p.AddUser(timeProperty, string(strconv.AppendInt(scratch[:0], nanoseconds, 36)))
 	p = p.AddUser(plugins.RowClient, label(r.ClientID))
-	if r.Index < describedRows {
-		p = p.AddUser(plugins.RowRule, label(r.Rule)).AddUser(plugins.RowTopic, label(r.Topic))
-	}
-	if r.JSON != "" && (r.Index < describedRows || r.mayHoldJSON()) {
+	p = p.AddUser(plugins.RowRule, label(r.Rule))
+	p = p.AddUser(plugins.RowTopic, label(r.Topic))
+	if r.JSON != "" && (r.Index == 0 || r.mayHoldJSON()) {
 		p = p.AddUser(jsonProperty, r.JSON)
 	}
 	if r.Body != "" {

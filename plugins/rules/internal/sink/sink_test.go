@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
@@ -66,9 +68,53 @@ func TestRowsOfOneInputAreSmall(t *testing.T) {
 	for r.Index = range 500 {
 		testkit.Must(t, h.putRow(r))
 	}
-	if size := h.state().QueueBytes / 500; size > 150 {
-		t.Errorf("a row takes %d bytes", size)
+	origin := packet.Properties{}.AddUser(plugins.RowRule, r.Rule).AddUser(plugins.RowTopic, r.Topic)
+	if size := int(h.state().QueueBytes)/500 - len(origin); size > 150 {
+		t.Errorf("a row takes %d bytes besides its rule and topic", size)
 	}
+}
+
+// startWithRejectingServer starts a sink whose server rejects the rows that contain "bad".
+func startWithRejectingServer(t *testing.T) *harness {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		if body, err := io.ReadAll(q.Body); err != nil || strings.Contains(string(body), "bad") {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+	}))
+	t.Cleanup(server.Close)
+	return start(t, Settings{"type": "http", "url": server.URL})
+}
+
+func TestEveryDeadLetterHasItsTopicAndRule(t *testing.T) {
+	h := startWithRejectingServer(t)
+	r := rowOf(t, `{"n":"bad"}`)
+	for _, r.Index = range []int{0, 16, 99_999} {
+		testkit.Must(t, h.putRow(r))
+	}
+	check := func(when string) {
+		for i, d := range h.wantDeadLetters("400", "400", "400") {
+			if d.Topic != r.Topic || d.Rule != r.Rule {
+				t.Errorf("%s, dead letter %d has the topic %q and the rule %q", when, i, d.Topic, d.Rule)
+			}
+		}
+	}
+	check("at first")
+	h.retryDeadLetters()
+	check("after a retry")
+}
+
+// Release 0.6.0 stored the rows after an input's 16th with only these properties.
+func TestStoredRowsWithoutTopicAndRule(t *testing.T) {
+	h := startWithRejectingServer(t)
+	for i, text := range []string{`{"n":"good"}`, `{"n":"bad"}`} {
+		properties := packet.Properties{}.AddUser("id", fmt.Sprint("OLD-", 17+i)).AddUser("time", "1").AddUser("client", "pump")
+		m := &engine.Message{Topic: "$SYS/row", QoS: 2, Properties: properties, Payload: rowOf(t, text).AppendStored(nil)}
+		testkit.Must(t, h.set.Get("s").queue.Transfer(m))
+	}
+	if d := h.wantDeadLetters("400")[0]; string(d.Payload) != `{"n":"bad"}` || d.From != "pump" {
+		t.Errorf("got %+v", d)
+	}
+	testkit.Eventually(t, "the good row", func() bool { return h.state().Sent == 1 })
 }
 
 func TestTenantLeavesRoomForOthers(t *testing.T) {

@@ -63,6 +63,23 @@ func run(ctx context.Context, out io.Writer, args []string) error {
 	return c.ExecuteContext(ctx)
 }
 
+func TestErrorsNameThePluginOnce(t *testing.T) {
+	n := start(t)
+	for command, plugin := range map[string]string{
+		"unload rule_engine":             "rule_engine",
+		"unload emqx_rule_engine":        "rule_engine",
+		"unload rule_engine --all-nodes": "rule_engine",
+		"reload auth_username":           "auth_username",
+		"load retainer":                  "retainer",
+		"config modules module.subscription=on,module.subscription.1.topic=#/a": "modules",
+	} {
+		_, err := ctl(t.Context(), n, strings.Fields("plugins "+command)...)
+		if err == nil || strings.Count(err.Error(), plugin+": ") != 1 {
+			t.Errorf("plugins %s: got %v", command, err)
+		}
+	}
+}
+
 // dial connects a client whose session stays.
 func dial(t *testing.T, n *node.Node, id string) *testclient.Client {
 	t.Helper()

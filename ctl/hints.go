@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
 // emqCommandHints has advice for emqx_ctl and emqttd_ctl commands that do not exist in ctl. Each key is the parent
@@ -67,6 +69,14 @@ func (s *session) pluginError(ctx context.Context, name string, err error) error
 		if listed == nil && !apiclient.HasPlugin(all.Value, name) {
 			return fmt.Errorf("plugin %s is not built into this node; to see the available plugins, run: lacewing ctl plugins list", name)
 		}
+	}
+	return namePlugin(name, err)
+}
+
+// namePlugin adds the name of a plugin to an error, unless the node has already done so.
+func namePlugin(name string, err error) error {
+	if strings.Contains(err.Error(), "plugin "+plugins.BareName(name)+": ") {
+		return err
 	}
 	return fmt.Errorf("plugin %s: %w", name, err)
 }

@@ -152,7 +152,7 @@ func (s *session) configurePlugin(cmd *cobra.Command, nodeName, plugin, list str
 		return err
 	}
 	if err := s.changeSettings(cmd, nodeName, set); err != nil {
-		return fmt.Errorf("cannot configure plugin %s: %w", plugin, err)
+		return namePlugin(plugin, err)
 	}
 	return s.report(cmd, "updated the configuration of plugin %s", plugin)
 }

@@ -63,6 +63,7 @@ func quantile(all []time.Duration, q float64) time.Duration {
 
 // BenchmarkAPI is the management API over HTTP on loopback, one request at a time over one connection: pages of 20 rows at the beginning, in the
 // middle and at the end, look-ups and publications, while the tables grow tenfold and again.
+// Expect a median below a millisecond for each, whatever the size of the tables.
 func BenchmarkAPI(b *testing.B) {
 	const node = "emqx@127.0.0.1"
 	for _, size := range []struct{ clients, each int }{{1000, 10}, {10_000, 10}, {100_000, 10}, {1_000_000, 0}} {

@@ -186,6 +186,7 @@ func TestReloadMissesNothing(t *testing.T) {
 }
 
 // BenchmarkPublish sends 100 bytes with QoS 0 from a client to a subscriber, both within the process.
+// Expect a script that wraps the payload to take about four times as long as no script.
 func BenchmarkPublish(b *testing.B) {
 	run := func(b *testing.B, k *plugintest.Broker) {
 		from, to := k.Connect(plugintest.Anonymous("from")), k.Connect(plugintest.Anonymous("to"))

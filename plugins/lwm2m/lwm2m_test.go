@@ -262,6 +262,7 @@ func TestTopics(t *testing.T) {
 
 // BenchmarkSleeping gives the memory of 10,000 devices in queue mode right after they have registered, and of as many idle
 // clients of MQTT with a subscription each and no socket.
+// Expect about 4 KB of heap for each device. DTLS adds 16 KB of buffers.
 func BenchmarkSleeping(b *testing.B) {
 	const n = 10000
 	for name, enter := range map[string]func(g *plugintest.Gateway, d *coaptest.Device, id string){

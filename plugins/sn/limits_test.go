@@ -145,6 +145,7 @@ func TestFlood(t *testing.T) {
 
 // BenchmarkIdle reports the heap and the goroutines for each of many clients that do nothing. Those of MQTT have no
 // sockets here, so their figure is the part of the engine alone.
+// Expect about 2 KB of heap for a sleeping device with one subscription.
 func BenchmarkIdle(b *testing.B) {
 	for _, n := range []int{10_000, 100_000} {
 		b.Run(fmt.Sprint("sleeping/", n), func(b *testing.B) {

@@ -95,8 +95,17 @@ func (p *suspensions) awaitInput(ctx context.Context, c *Conn, n int) (in []byte
 	return nil, false
 }
 
-// takeInput returns the input that was buffered during the suspension. If there is none, it ends the suspension and
-// tells the driver to read again.
+// takeBuffered returns the input that was buffered during the suspension of c.
+func (p *suspensions) takeBuffered(c *Conn) (in []byte) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if q := p.of[c]; q != nil {
+		in, q.in = q.in, nil
+	}
+	return in
+}
+
+// takeInput is like takeBuffered. If there is no input, it ends the suspension and tells the driver to read again.
 func (p *suspensions) takeInput(c *Conn, now int64) (in []byte, over bool) {
 	c.lastSeen.Store(now) // time spent suspended does not count against the keep-alive
 	c.mu.Lock()
@@ -166,6 +175,9 @@ func (c *Conn) resume(then func(*Batch) Next) {
 	if next == ReadOn && len(c.tail) > 0 {
 		next = c.read(b, nil)
 	}
+	if next == ReadOn { // before any reply: a client that has closed its socket answers with a reset, which ends the connection
+		next = c.readBuffered(b, e.suspended.takeBuffered(c))
+	}
 	for {
 		now := b.now
 		b.release()
@@ -177,9 +189,17 @@ func (c *Conn) resume(then func(*Batch) Next) {
 			return
 		}
 		b = e.borrowBatch()
-		if c.limits != nil { // Feed buffered these bytes without charging them
-			c.limits.chargeBytes(b.now, len(in))
-		}
-		next = c.read(b, in)
+		next = c.readBuffered(b, in)
 	}
+}
+
+// readBuffered parses input that has arrived during a suspension.
+func (c *Conn) readBuffered(b *Batch, in []byte) Next {
+	if len(in) == 0 {
+		return ReadOn
+	}
+	if c.limits != nil { // Feed buffered these bytes without charging them
+		c.limits.chargeBytes(b.now, len(in))
+	}
+	return c.read(b, in)
 }

@@ -187,12 +187,40 @@ func (r *Replicator) rankFor(row raftstore.Home) int {
 	return len(voters)
 }
 
+// campaign runs the election for the journal of a home. It ends early if the leader marks that home up, which follows a moment after its
+// node has become ready. A brief fault of one link would otherwise depose a healthy node.
+func (r *Replicator) campaign(ctx context.Context, home string) (*replica.Journal, error) {
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	ctx, cancel := context.WithTimeout(ctx, adoptionTimeout)
+	defer cancel()
+	isBack := func() bool {
+		v := r.s.View()
+		row, _ := v.Home(home)
+		_, up := v.HomeLiveness().Up[home]
+		return up && r.c.isAlive(row.Host) && !r.c.isGone(row.Host)
+	}
+	watcher.Go(func() {
+		defer cancel()
+		for changed := r.s.Watch(raftstore.LivenessTable); !isBack(); changed = r.s.Watch(raftstore.LivenessTable) {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	j, err := r.copies.Adopt(ctx, home)
+	if err != nil && isBack() {
+		return nil, replica.ErrHosted
+	}
+	return j, err
+}
+
 // host adopts a home and runs its guest. It returns nil once the home is retired.
 func (r *Replicator) host(ctx context.Context, row raftstore.Home) error {
 	began := time.Now()
-	election, cancel := context.WithTimeout(ctx, adoptionTimeout)
-	j, err := r.copies.Adopt(election, row.ID)
-	cancel()
+	j, err := r.campaign(ctx, row.ID)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"unique"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // A node that takes over a shard rebuilds its entries by pulling the sessions from each home node. Homes keep reporting
@@ -223,7 +224,7 @@ func (r *Registry) trackReports(node string, want *ShardSet, begin bool) {
 
 // finishPull marks the shards as complete for a node.
 func (r *Registry) finishPull(v *homeView, node string, want ShardSet, round uint64) {
-	isGuest, searches := r.o.Home(node).Adopted, false
+	row, searches := r.o.Home(node), false
 	for n := range r.shards {
 		if !want.has(n) {
 			continue
@@ -231,7 +232,7 @@ func (r *Registry) finishPull(v *homeView, node string, want ShardSet, round uin
 		sh := &r.shards[n]
 		sh.mu.Lock()
 		if r.view.Load() == v && sh.epoch == v.epoch && sh.round <= round {
-			if sh.dropUnlisted(v.incarnations[node], isGuest) {
+			if sh.dropUnlisted(v.incarnations[node], row) {
 				r.search(v, n)
 				searches = true
 			}
@@ -255,15 +256,17 @@ func (r *Registry) finishPull(v *homeView, node string, want ShardSet, round uin
 // dropUnlisted deletes the entries from a home's earlier incarnations, whose sessions it no longer has. It reports whether any was
 // persistent. The caller holds sh.mu.
 //
-// A guest may still have to forward the will or the messages of a session that has ended, although its journal has no trace of that
-// session. The entry is therefore presumed to be the guest's until it is retired, so that the client's next claim waits for its links.
-func (sh *homeShard) dropUnlisted(home unique.Handle[incarnation], isGuest bool) (persistent bool) {
+// A replicated home may still have to forward the will or the messages of a session that has ended, although its journal has no trace of
+// that session. The entry therefore becomes a presumed one, so that the client's next claim waits for the home's links. It lasts until a
+// guest is retired, or until the next restart of any other home.
+func (sh *homeShard) dropUnlisted(home unique.Handle[incarnation], row raftstore.Home) (persistent bool) {
 	for id, e := range sh.entries {
 		if e.home == home || e.home.Value().node != home.Value().node {
 			continue
 		}
 		persistent = persistent || !e.transient
-		if isGuest && !e.transient {
+		mayForward := row.Adopted || (row.Replicated() && !e.fence.IsPresumed())
+		if mayForward && !e.transient {
 			sh.entries[id] = presumedEntry(e.fence, home)
 		} else {
 			delete(sh.entries, id)

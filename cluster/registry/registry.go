@@ -335,11 +335,10 @@ func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (en
 const willGrace = 30 * time.Second
 
 // awaitsWill reports whether a clean start waits for the replicated home that g names, which is down. Its journal may have the client's
-// will, unless the home was stopped gracefully.
+// will or an earlier session. That also applies after a graceful shutdown, which does not wait for a broken link.
 func (r *Registry) awaitsWill(g Grant) bool {
 	v := r.view.Load() // the home may have been marked down while the claim was queued
-	return g.Held != (engine.Fence{}) && r.o.Home(g.Holder).GraceMillis == 0 &&
-		(r.now().Sub(v.downAt[g.Holder]) < willGrace || r.o.IsHosted(g.Holder))
+	return g.Held != (engine.Fence{}) && (r.now().Sub(v.downAt[g.Holder]) < willGrace || r.o.IsHosted(g.Holder))
 }
 
 // IsClaimValid implements [engine.ClaimChecker].

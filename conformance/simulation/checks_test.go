@@ -3,7 +3,6 @@ package simulation
 import (
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -12,29 +11,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
-var replacedSession = regexp.MustCompile(`msg="persistent session replaced.* clientid=(\S+)`)
-
-// hasReplacedOnlyDeletedSessions reports whether the nodes have discarded sessions, and each had a deletion that a crash may have undone.
-func (w *world) hasReplacedOnlyDeletedSessions() (excused bool) {
-	replaced := replacedSession.FindAllStringSubmatch(w.log.String(), -1)
-	w.history.update(func() {
-		for _, match := range replaced {
-			excused = slices.ContainsFunc(w.history.removals, func(r *removal) bool { return r.client == match[1] && r.deletes && !r.succeeded })
-			if !excused {
-				return
-			}
-		}
-	})
-	return excused
-}
-
 // checkAlarmsClear requires that no alarm outlasts its cause.
 func (w *world) checkAlarmsClear() {
 	for _, m := range w.members {
 		w.await(m.String()+" has no alarm", func() error {
 			for _, a := range m.Process.Node.Load().Engine().Alarms().List() {
-				isExcused := a.ID == alarm.SessionsLost.ID() && w.hasReplacedOnlyDeletedSessions()
-				if (a.Severity == alarm.Critical || a.Severity == alarm.Error) && !isExcused {
+				if a.Severity == alarm.Critical || a.Severity == alarm.Error {
 					return fmt.Errorf("%s: %s", a.ID, a.Summary)
 				}
 			}

@@ -134,7 +134,7 @@ func (j *model) checkConnectionsServed() {
 // mayDisconnect reports whether a fault explains the end of k.
 func (j *model) mayDisconnect(k *connection) bool {
 	if k.session != nil && j.isHarmless(k.left) {
-		return false
+		return j.mayBeUnclaimed(k) // its node "closes them when the quorum returns"
 	}
 	return j.has(anyFault, k.left, k.left) || j.isAside(k.node, k.left)
 }

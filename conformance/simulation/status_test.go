@@ -269,3 +269,56 @@ func TestCleanConnackWaitsForHoldingJournal(t *testing.T) {
 		w.wantStatus("device", "offline")
 	})
 }
+
+// The wills are still on a link when their node shuts down. The devices wait until that node or its adopter has sent them.
+func TestWillsKeepTheirOrderInShutdownWithBrokenLink(t *testing.T) {
+	for name, downtime := range map[string]time.Duration{"restart": 6 * time.Second, "adoption": 25 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			runCluster(t, 1, nil, func(w *world) {
+				const n = 12
+				next, home, other := w.leaderFirst()
+				watcher := w.connect(other, "watcher", true)
+				watcher.subscribe("status/#", 1)
+				for i := range n {
+					w.connectDevice(home, fmt.Sprint(i))
+				}
+				repair := w.cutBetween(home, other)
+				restart := w.shutDownNode(home)
+				repair()
+				var wg sync.WaitGroup
+				for i := range n {
+					wg.Go(func() { w.announceOnline(next, fmt.Sprint(i)) })
+				}
+				time.Sleep(downtime)
+				restart()
+				wg.Wait()
+				w.awaitCalm()
+				got := map[string][]string{}
+				for len(watcher.Messages()) > 0 {
+					m := <-watcher.Messages()
+					got[m.Topic] = append(got[m.Topic], m.Payload)
+				}
+				for i := range n {
+					if seen := got[fmt.Sprint("status/", i)]; !slices.Equal(slices.Compact(seen), []string{"offline", "online"}) {
+						w.t.Errorf("device %d was reported as %q (the watcher is connected: %t)", i, seen, watcher.isOpen())
+					}
+				}
+			})
+		})
+	}
+}
+
+// announceOnline connects a clean session, also after refusals, and publishes its retained status.
+func (w *world) announceOnline(m *machine, id string) {
+	w.await(id+" is online", func() error {
+		socket, err := w.dial(m.Address(mqttPort))
+		if err != nil {
+			return err
+		}
+		conn, err := testclient.Over(socket, packet.Connect{Version: packet.V311, ClientID: id, CleanStart: true})
+		if err != nil {
+			return err
+		}
+		return testclient.Run(conn, 0).Publish("status/"+id, 1, true, "online")
+	})
+}

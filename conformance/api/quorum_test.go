@@ -17,8 +17,9 @@ import (
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/getkin/kin-openapi/routers"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
-	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -27,9 +28,9 @@ import (
 // that the node serves.
 func TestContractWithoutAQuorum(t *testing.T) {
 	for dialect, prefixes := range map[string][]string{"items": {"/api/lacewing/v1", "/api/v2", "/api/v3", "/api/v4", "/api/v5"}, "code": {"/api/v3"}} {
-		t.Run(dialect, func(t *testing.T) {
-			t.Parallel()
-			nodes := nodetest.Cluster(t, []string{"management.v3_dialect=" + dialect, "log.level=critical"}, []string{"log.level=critical"})
+		simcluster.RunBubble(t, dialect, func(t *testing.T) {
+			cl := clustertest.Simulated.StartValidated(t, []string{"management.v3_dialect=" + dialect}, nil)
+			nodes := cl.Nodes
 			var apis []*servedAPI
 			for _, prefix := range prefixes {
 				apis = append(apis, loadServed(t, nodes[0], prefix))
@@ -38,8 +39,8 @@ func TestContractWithoutAQuorum(t *testing.T) {
 				resp, _ := apis[0].send("GET", "/nodes", nil, adminPass)
 				return resp.StatusCode == http.StatusOK && resp.Header.Get("X-Cluster-Stale") == ""
 			})
-			nodes[1].Stop()
-			testkit.Eventually(t, "the quorum is lost", func() bool { return !nodes[0].Store().HasLeader() })
+			testkit.Must(t, cl.Stop(nodes[1]))
+			testkit.Eventually(t, "the quorum is lost", func() bool { return !nodes[0].Running().Store().HasLeader() })
 			for _, c := range []struct {
 				password string
 				status   int
@@ -73,12 +74,13 @@ func TestContractWithoutAQuorum(t *testing.T) {
 // servedAPI is an API of a node, with the document that the node serves for it.
 type servedAPI struct {
 	t          *testing.T
+	client     *http.Client
 	base, node string
 	doc        *openapi3.T
 }
 
-func loadServed(t *testing.T, n *nodetest.Broker, prefix string) *servedAPI {
-	a := &servedAPI{t: t, base: "http://" + n.Addr("http dashboard") + prefix, node: n.Name()}
+func loadServed(t *testing.T, n *clustertest.Node, prefix string) *servedAPI {
+	a := &servedAPI{t: t, client: &http.Client{Transport: n.Client.Transport}, base: "http://" + n.HTTP + prefix, node: n.Name}
 	_, text := a.send("GET", "/openapi.json", nil, "")
 	var err error
 	a.doc, err = openapi3.NewLoader().LoadFromData(text)
@@ -95,7 +97,7 @@ func (a *servedAPI) send(method, path string, body []byte, password string) (*ht
 	if r.Close = true; password != "" {
 		r.SetBasicAuth(adminName, password)
 	}
-	resp, err := http.DefaultClient.Do(r)
+	resp, err := a.client.Do(r)
 	if err != nil {
 		a.t.Error(err)
 		return &http.Response{Request: r}, nil

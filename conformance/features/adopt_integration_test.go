@@ -46,7 +46,7 @@ func TestAdopt(t *testing.T) {
 	b.expect("both", "a", "a")
 	c := device(t, b.Address(), durable("both", packet.V5), true)
 	c.Want("both", 1, "a", "a", "b")
-	if !b.expect("both", "a", "a").InUse {
+	if !b.expect("both", "a", "a") {
 		t.Error("a session is imported into after its client has come")
 	}
 	nothingMore(c, "both")
@@ -161,16 +161,17 @@ func TestAdoptWhileTheOldIsAway(t *testing.T) {
 }
 
 func TestAdoptInACluster(t *testing.T) {
+	t.Parallel()
 	old := startMosquitto(t)
-	nodes := cluster(t, adopting(old.address), adopting(old.address), adopting(old.address))
+	_, nodes := startProcesses(t, adopting(old.address), adopting(old.address), adopting(old.address))
 	hello := durable("d", packet.V311)
 	asleep(t, old.address, hello, 1, numbers(2, 50)...)
 	nodes[0].expect("d", "0", "1")
-	if !nodes[2].expect("d").InUse {
+	if !nodes[2].expect("d") {
 		t.Error("two nodes have the session")
 	}
-	connect(t, nodes[0].Address(), "here").Say("d", 1, "50")
-	c := device(t, nodes[1].Address(), hello, true)
+	connect(t, nodes[0].MQTT, "here").Say("d", 1, "50")
+	c := device(t, nodes[1].MQTT, hello, true)
 	c.Want("d", 1, numbers(0, 51)...)
 	nothingMore(c, "d")
 }

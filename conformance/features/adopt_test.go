@@ -1,15 +1,14 @@
 package features
 
 import (
-	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
@@ -37,16 +36,18 @@ func asleep(t *testing.T, address string, hello packet.Connect, qos packet.QoS, 
 	connect(t, address, "filler").Say(hello.ClientID, qos, payloads...)
 }
 
-// expect imports the session of such a device.
-func (b *broker) expect(id string, payloads ...string) engine.Imported {
+// expect imports the session of such a device. It reports whether the session was in use, and so was left unchanged.
+func (b remoteControl) expect(id string, payloads ...string) (inUse bool) {
 	b.t.Helper()
-	s := engine.ImportedSession{ClientID: id, Subscriptions: []engine.Subscription{{Filter: id, QoS: 2}}}
+	s := nodeapi.ImportSession{ClientId: id, Subscriptions: []nodeapi.ImportSubscription{{Filter: id, Qos: 2}}}
 	for _, p := range payloads {
-		s.Queue = append(s.Queue, &engine.Message{Topic: id, QoS: 1, Payload: []byte(p)})
+		s.Queue = append(s.Queue, nodeapi.ImportMessage{Topic: id, Qos: 1, Payload: []byte(p)})
 	}
-	done, err := b.Engine().ImportSession(b.t.Context(), s)
-	testkit.Must(b.t, errors.Join(err, b.Engine().Sync(b.t.Context())))
-	return done
+	done := b.importSession(s)
+	if len(done.Faults) > 0 {
+		b.t.Fatalf("import: %q", done.Faults)
+	}
+	return done.Kept == 1
 }
 
 func adopting(address string, more ...string) []string {

@@ -5,13 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
@@ -20,11 +25,12 @@ import (
 )
 
 // connectsWithTLS reports whether a client with the given certificates gets a CONNACK.
-func connectsWithTLS(b *nodetest.Broker, certificates []tls.Certificate) bool {
-	c, err := tls.Dial("tcp", b.Addr("mqtt:ssl external"), &tls.Config{InsecureSkipVerify: true, Certificates: certificates})
+func connectsWithTLS(b anyNode, certificates []tls.Certificate) bool {
+	socket, err := b.DialListener("mqtt:ssl external")
 	if err != nil {
 		return false
 	}
+	c := tls.Client(socket, &tls.Config{InsecureSkipVerify: true, Certificates: certificates})
 	defer c.Close()
 	connect := packet.Connect{Version: packet.V311, ClientID: "device", CleanStart: true}
 	ack := make([]byte, 4)
@@ -34,10 +40,10 @@ func connectsWithTLS(b *nodetest.Broker, certificates []tls.Certificate) bool {
 }
 
 func TestImportedListenersFollowTheMetadata(t *testing.T) {
-	t.Parallel()
 	const tlsListener, cookie = "listener.ssl.external=127.0.0.1:0", "node.cookie=a cookie of this test"
 	ca, clusterPort, plain := testkit.NewCA(t), testkit.Address(t), testkit.Address(t)
 	device := ca.Issue(t, testkit.LeafTemplate("device")).TLS()
+	issued := time.Now()
 	from := nodetest.Start(t, tlsListener, cookie, "node.name=from@127.0.0.1", "cluster.listen="+clusterPort)
 	importSettings := func(b *nodetest.Broker, settings map[string]string) {
 		testkit.Must(t, apiclient.Do(b.API.Control.ImportSetup(t.Context(), nodeapi.ImportSetup{
@@ -50,11 +56,11 @@ func TestImportedListenersFollowTheMetadata(t *testing.T) {
 	succeed(t, dirOf(from), "", "backup", metadata)
 	succeed(t, t.TempDir(), "is intact", "restore", "--check", metadata)
 
-	check := func(t *testing.T, nodes ...*nodetest.Broker) {
+	check := func(t *testing.T, nodes ...anyNode) {
 		t.Helper()
-		for _, b := range nodes {
+		for i, b := range nodes {
 			if without, with := connectsWithTLS(b, nil), connectsWithTLS(b, device); without || !with {
-				t.Errorf("%s: connects without a certificate: %v, with one: %v", b.Name(), without, with)
+				t.Errorf("node %d: connects without a certificate: %v, with one: %v", i+1, without, with)
 			}
 		}
 	}
@@ -73,17 +79,11 @@ func TestImportedListenersFollowTheMetadata(t *testing.T) {
 			}
 		})
 	}
-	t.Run("metadata restore in a cluster", func(t *testing.T) {
-		nodes := nodetest.Cluster(t, []string{tlsListener}, []string{tlsListener})
-		testkit.Retry(t, func() error {
-			_, first := runCtl(dirOf(nodes[0]), "restore", metadata)
-			if first == nil {
-				return nil
-			}
-			_, second := runCtl(dirOf(nodes[1]), "restore", metadata) // only the leader accepts it
-			return second
-		})
-		check(t, nodes...)
+	simcluster.RunBubble(t, "metadata restore in a cluster", func(t *testing.T) {
+		time.Sleep(time.Until(issued)) // the simulated clock begins in 2000, when the certificates are not valid yet
+		nodes := startSimulated(t, 2, tlsListener).Nodes
+		nodes[0].AwaitLeader().MustCtl("restore", metadata)
+		check(t, nodes[0], nodes[1])
 	})
 	t.Run("join", func(t *testing.T) {
 		b := nodetest.Start(t, tlsListener, cookie, "node.name=to@127.0.0.1", "cluster.listen="+testkit.Address(t))
@@ -93,43 +93,43 @@ func TestImportedListenersFollowTheMetadata(t *testing.T) {
 }
 
 func TestIncompleteRestoreSurvivesRestarts(t *testing.T) {
-	t.Parallel()
-	plain := []string{"cluster.replication.copies=1"}
-	for name, start := range map[string]func(*testing.T) []*nodetest.Broker{
-		"one node": func(t *testing.T) []*nodetest.Broker { return []*nodetest.Broker{nodetest.Start(t, plain...)} },
-		"cluster":  func(t *testing.T) []*nodetest.Broker { return nodetest.Cluster(t, plain, plain, plain) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			nodes := start(t)
+	plain := []string{clustertest.OneCopy}
+	alone := []string{clustertest.OneCopy, "cluster.listen=off", "cluster.discovery=", "cluster.static.seeds="}
+	for name, settings := range map[string][][]string{"one node": {alone}, "cluster": {plain, plain, plain}} {
+		simcluster.RunBubble(t, name, func(t *testing.T) {
+			cl := clustertest.Simulated.StartValidated(t, settings...)
+			nodes := cl.Nodes
 			last := nodes[len(nodes)-1]
-			fail(t, dirOf(last), "no incomplete restore", "restore", "--accept")
-			failRestore(t, nodes...)
-			last.Restart()
+			failOn(t, last, "no incomplete restore", "restore", "--accept")
+			var engines []*engine.Engine
+			for _, n := range nodes {
+				engines = append(engines, n.Running().Engine())
+			}
+			failRestore(t, last, engines...)
+			cl.Restart(last)
 			for _, b := range nodes {
-				if _, err := testclient.Dial(b.Address(), resumable("new")); !errors.Is(err, packet.ServerUnavailable) {
-					t.Errorf("%s: got %v, want %v", b.Name(), err, packet.ServerUnavailable)
+				if _, err := b.Open("new", clustertest.Persistent); !errors.Is(err, packet.ServerUnavailable) {
+					t.Errorf("%s: got %v, want %v", b.Name, err, packet.ServerUnavailable)
 				}
-				if ready := getManagement(t, b, "/readyz"); !strings.Contains(ready, "restored") {
-					t.Errorf("%s: /readyz: got %q, want the restore as the reason", b.Name(), ready)
+				if ready, err := b.Call("GET", "/readyz", nil); !strings.Contains(ready.Body, "restored") {
+					t.Errorf("%s: /readyz: got %q (%v), want the restore as the reason", b.Name, ready.Body, err)
 				}
 			}
-			succeed(t, dirOf(last), "restore_incomplete", "alarms")
+			succeedOn(t, last, "restore_incomplete", "alarms")
 			partial := filepath.Join(t.TempDir(), "partial")
-			fail(t, dirOf(last), "the last restore is incomplete", "backup", "--full", partial)
+			failOn(t, last, "the last restore is incomplete", "backup", "--full", partial)
 			if len(nodes) == 1 {
-				succeed(t, dirOf(last), "", "backup", "--full", "--partial", partial)
+				succeedOn(t, last, "", "backup", "--full", "--partial", partial)
 				succeed(t, t.TempDir(), "after an incomplete restore", "restore", "--check", partial)
 			}
-			testkit.Retry(t, func() error { _, err := runCtl(dirOf(last), "restore", "--accept"); return err })
-			last.Restart()
+			// At the end of a restore, a node calls the others while it holds a mutex, so those calls must take no simulated time.
+			restoreLatency := cl.Site.Impair(simnet.Path{Latency: -simcluster.Latency}, func(_, _ netip.Addr) bool { return true })
+			time.Sleep(30 * time.Second) // simulated; the restarted node has its links again
+			last.MustCtl("restore", "--accept")
+			restoreLatency()
+			cl.Restart(last)
 			for _, b := range nodes {
-				testkit.Retry(t, func() error {
-					c, err := testclient.Dial(b.Address(), packet.Connect{ClientID: b.Name(), CleanStart: true})
-					if err == nil {
-						c.Leave()
-					}
-					return err
-				})
+				b.Connect(b.Name)
 			}
 		})
 	}

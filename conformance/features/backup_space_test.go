@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -17,7 +19,7 @@ import (
 )
 
 // publishMany publishes numbered messages of the given size, and returns their payloads once they are persisted.
-func publishMany(t *testing.T, b *nodetest.Broker, topic string, count, size int) (payloads []string) {
+func publishMany(t *testing.T, b interface{ Engine() *engine.Engine }, topic string, count, size int) (payloads []string) {
 	t.Helper()
 	for i := range count {
 		payloads = append(payloads, fmt.Sprintf("%0*d", size, i))
@@ -57,10 +59,10 @@ func TestBroadcastsFitIntoTheirStore(t *testing.T) {
 	b.Restart()
 	nodetest.Dial(t, b.Address(), resumable("device7")).Want("news", 1, payloads...)
 
-	nodes := nodetest.Cluster(t, settings, settings)
-	succeed(t, dirOf(nodes[0]), queued, "restore", file)
+	nodes := clustertest.Processes.StartValidated(t, settings, settings).Nodes
+	succeedOn(t, nodes[0], queued, "restore", file)
 	for _, id := range []string{"device0", "device19"} {
-		nodetest.Dial(t, nodes[1].Address(), resumable(id)).Want("news", 1, payloads...)
+		nodetest.Dial(t, nodes[1].MQTT, resumable(id)).Want("news", 1, payloads...)
 	}
 }
 
@@ -154,32 +156,35 @@ func TestDamagedPage(t *testing.T) {
 }
 
 func TestStoreCheckCoversMetadataAndCopies(t *testing.T) {
-	t.Parallel()
-	nodes := nodetest.Cluster(t, nil, nil, nil)
-	b := nodes[0]
-	subscribeOffline(t, nodes[1].Address(), "meter", "#")
-	testkit.Retry(t, func() error { _, err := runCtl(dirOf(b), "cluster", "safe-to-stop"); return err })
-	publishMany(t, nodes[1], "news", 200, 1000)
-	succeed(t, dirOf(b), "", "banned", "add", "client_id", "intruder")
-	fail(t, dirOf(b), "stop it first", "store", "check")
-	b.Stop()
-	for _, want := range []string{"metadata: snapshots", ".copy: ", "no damage"} {
-		succeed(t, dirOf(b), want, "store", "check")
-	}
-	copies, _ := filepath.Glob(filepath.Join(dirOf(b), "replicas", "*.copy"))
-	for _, dir := range copies {
-		segments, _ := filepath.Glob(filepath.Join(dir, "*.log"))
-		data, err := os.ReadFile(segments[0])
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := clustertest.Simulated.StartValidated(t, nil, nil, nil)
+		b, other := cl.Nodes[0], cl.Nodes[1]
+		meter := dialSimulated(t, other, resumable("meter"))
+		testkit.Must(t, meter.Subscribe("news", 2))
+		meter.Leave()
+		testkit.Retry(t, func() error { _, err := b.Ctl("cluster", "safe-to-stop"); return err })
+		publishMany(t, other.Running(), "news", 200, 1000)
+		b.MustCtl("banned", "add", "client_id", "intruder")
+		fail(t, b.Dir, "stop it first", "store", "check")
+		testkit.Must(t, cl.Stop(b))
+		for _, want := range []string{"metadata: snapshots", ".copy: ", "no damage"} {
+			succeed(t, b.Dir, want, "store", "check")
+		}
+		copies, _ := filepath.Glob(filepath.Join(b.Dir, "replicas", "*.copy"))
+		for _, dir := range copies {
+			segments, _ := filepath.Glob(filepath.Join(dir, "*.log"))
+			data, err := os.ReadFile(segments[0])
+			testkit.Must(t, err)
+			clear(data[70:200]) // the first group
+			testkit.WriteFile(t, segments[0], data)
+		}
+		fail(t, b.Dir, "a copy of another node's store is damaged", "store", "check")
+		log := filepath.Join(b.Dir, "raft", "raft.db")
+		data, err := os.ReadFile(log)
 		testkit.Must(t, err)
-		clear(data[70:200]) // the first group
-		testkit.WriteFile(t, segments[0], data)
-	}
-	fail(t, dirOf(b), "a copy of another node's store is damaged", "store", "check")
-	log := filepath.Join(dirOf(b), "raft", "raft.db")
-	data, err := os.ReadFile(log)
-	testkit.Must(t, err)
-	testkit.WriteFile(t, log, []byte(strings.ReplaceAll(string(data), "intruder", "intrudes")))
-	fail(t, dirOf(b), "the metadata is damaged", "store", "check")
+		testkit.WriteFile(t, log, []byte(strings.ReplaceAll(string(data), "intruder", "intrudes")))
+		fail(t, b.Dir, "the metadata is damaged", "store", "check")
+	})
 }
 
 func TestStoreStatusIsConsistent(t *testing.T) {

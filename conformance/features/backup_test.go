@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
@@ -188,18 +189,18 @@ func TestOneBackupAtATime(t *testing.T) {
 }
 
 // failRestore makes a restore fail after it has begun: the nodes have room for it, but their memory fills up meanwhile.
-func failRestore(t *testing.T, nodes ...*nodetest.Broker) {
+func failRestore(t *testing.T, through anyNode, engines ...*engine.Engine) {
 	t.Helper()
-	for _, b := range nodes {
-		b.Engine().SetMemoryPressure(engine.MemoryHigh)
-		defer b.Engine().SetMemoryPressure(engine.MemoryNormal)
+	for _, e := range engines {
+		e.SetMemoryPressure(engine.MemoryHigh)
+		defer e.SetMemoryPressure(engine.MemoryNormal)
 	}
-	fail(t, dirOf(nodes[len(nodes)-1]), "the restore is incomplete", "restore", "testdata/format1.backup")
+	failOn(t, through, "the restore is incomplete", "restore", "testdata/format1.backup")
 }
 
 func TestIncompleteRestoreRejectsClients(t *testing.T) {
 	to := nodetest.Start(t)
-	failRestore(t, to)
+	failRestore(t, to, to.Engine())
 	if _, err := testclient.Dial(to.Address(), resumable("meter")); !errors.Is(err, packet.ServerUnavailable) {
 		t.Errorf("got %v, want %v", err, packet.ServerUnavailable)
 	}
@@ -244,19 +245,18 @@ func TestEveryNodeRejectsWhatTheBackupRejected(t *testing.T) {
 	succeed(t, dirOf(from), "", "plugins", "load", "auth_username")
 	succeed(t, dirOf(from), "", "users", "add", "ann", "the password of ann")
 	succeed(t, dirOf(from), contents, "backup", "--full", file)
-	nodes := nodetest.Cluster(t, nil, nil)
-	follower := nodes[slices.IndexFunc(nodes, func(b *nodetest.Broker) bool { return !b.Store().Leads() })]
-	succeed(t, dirOf(follower), contents, "restore", file)
-	for i, b := range nodes {
+	cl := clustertest.Processes.StartValidated(t, nil, nil)
+	follower := cl.Others(cl.Nodes[0].AwaitLeader())[0]
+	succeedOn(t, follower, contents, "restore", file)
+	for i, b := range cl.Nodes {
 		c := resumable(fmt.Sprint("client", i))
 		c.Username, c.HasUsername, c.Password, c.HasPassword = "ann", true, []byte("wrong"), true
-		if _, err := testclient.Dial(b.Address(), c); !errors.Is(err, packet.BadUserNameOrPassword) {
-			t.Errorf("%s: got %v, want %v", b.Name(), err, packet.BadUserNameOrPassword)
+		if _, err := b.Open(c.ClientID, withHello(c)); !errors.Is(err, packet.BadUserNameOrPassword) {
+			t.Errorf("%s: got %v, want %v", b.Name, err, packet.BadUserNameOrPassword)
 		}
 		c.Password = []byte("the password of ann")
-		if b.Engine().RetainedOf("state") == nil {
-			t.Errorf("%s lacks the retained message", b.Name())
-		}
-		nodetest.Dial(t, b.Address(), c)
+		ann := nodetest.Dial(t, b.MQTT, c)
+		testkit.Must(t, ann.Subscribe("state", 1))
+		ann.Want("state", 1, "on")
 	}
 }

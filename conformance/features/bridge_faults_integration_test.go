@@ -109,12 +109,9 @@ func TestAdoptedHandshakes(t *testing.T) {
 	t.Parallel()
 	far := bridgetest.NewRemote(t)
 	settings := []string{"cluster.replication.copies=3", "cluster.replication.restart_grace=0"}
-	nodes := cluster(t, settings, settings, settings)
-	testkit.Eventually(t, "the journals are replicated", func() bool {
-		homes := nodes[0].Store().View().Homes()
-		return len(homes) == 3 && len(homes[0].Voters())+len(homes[1].Voters())+len(homes[2].Voters()) == 9
-	})
-	testkit.Must(t, apiclient.Do(nodes[0].API.Lacewing.CreateBridge(t.Context(), api.NewBridge{Name: "far", Settings: api.BridgeSettings{
+	cl, nodes := startProcesses(t, settings, settings, settings)
+	cl.AwaitCopies(3, cl.Nodes...)
+	testkit.Must(t, apiclient.Do(nodes[0].api.Lacewing.CreateBridge(t.Context(), api.NewBridge{Name: "far", Settings: api.BridgeSettings{
 		"address": far.Address, "forwards": "up", "subscription.1.topic": "down", "subscription.1.qos": "2", "proto_ver": "mqttv5",
 		"keepalive": "0", "max_packet_size": "200", "reconnect_interval": "50ms", "ack_timeout": "1h",
 	}})))
@@ -125,7 +122,7 @@ func TestAdoptedHandshakes(t *testing.T) {
 		return nodes[0].row().State == api.ConnectorRunning
 	})
 	nodes[1].await(api.ConnectorStandby)
-	here := connect(t, nodes[1].Address(), "here", "down")
+	here := connect(t, nodes[1].MQTT, "here", "down")
 	here.Say("up", 2, strings.Repeat("large", 100), "received", "unanswered")
 	released, unanswered := far.Want("received").PacketID, far.Want("unanswered").PacketID
 	far.Ack(packet.TypePubrec, released)
@@ -135,12 +132,13 @@ func TestAdoptedHandshakes(t *testing.T) {
 	here.Want("down", 2, "before")
 
 	// A draining node must keep the bridge while handshakes are open. It has reconciled when it has stored a new forward.
-	nodes[0].Engine().Drain(true)
+	testkit.Must(t, apiclient.Do(nodes[0].api.Lacewing.DrainNode(t.Context(), nodes[0].Name)))
+	testkit.Eventually(t, "the node drains", func() bool { return !nodes[0].Admits("probe") })
 	nodes[0].act(api.ActionAddForward, "more")
-	if lease := nodes[0].Store().View().Config("connectors")["bridge/lease/far"]; !strings.Contains(lease, "more") || strings.Contains(lease, "leaving") {
+	if lease := nodes[0].metadata().Config("connectors")["bridge/lease/far"]; !strings.Contains(lease, "more") || strings.Contains(lease, "leaving") {
 		t.Fatalf("got the lease %s", lease)
 	}
-	nodes[0].Stop()
+	testkit.Must(t, cl.Stop(nodes[0].Node))
 	far.Accept(packet.V5, packet.Connack{SessionPresent: true})
 	far.WantAck(packet.TypePubrel, released)
 	if m := far.Want("unanswered"); m.PacketID != unanswered || !m.Dup {
@@ -161,12 +159,12 @@ func TestAdoptedHandshakes(t *testing.T) {
 	here.Want("down", 2, "after")
 	here.Say("up", 2, "next")
 	far.Want("next")
-	testkit.Eventually(t, "the lost home is retired", func() bool { return len(nodes[1].Store().HomeIDs()) == 2 })
+	nodes[1].AwaitHomeCount(2)
 	got := nodes[1].deadLetters()
 	if len(got) != 1 || got[0].Size != 500 {
 		t.Fatalf("got the dead letters %+v", got)
 	}
-	testkit.Must(t, apiclient.Do(nodes[1].API.Lacewing.DrainNode(t.Context(), got[0].Node)))
+	testkit.Must(t, apiclient.Do(nodes[1].api.Lacewing.DrainNode(t.Context(), got[0].Node)))
 	testkit.Eventually(t, "a drain moves the dead letter", func() bool {
 		now := nodes[1].deadLetters()
 		return len(now) == 1 && now[0].Id == got[0].Id && now[0].Node != got[0].Node

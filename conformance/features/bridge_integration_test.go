@@ -10,6 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -119,7 +120,7 @@ func TestMoves(t *testing.T) {
 	settings := bridge(net.address, "client_id=site", "forwards=up/#", "subscription.1.topic=down", "subscription.1.qos=2")
 	const unreplicated = "cluster.replication.copies=1" // TestAdoptedHandshakes covers replicated journals
 	settings = append(settings, unreplicated)
-	nodes := cluster(t, settings, settings, []string{unreplicated})
+	cl, nodes := startProcesses(t, settings, settings, []string{unreplicated})
 	runner, heir, bare := nodes[0], nodes[1], nodes[2]
 	testkit.Eventually(t, "one runs it", func() bool {
 		runner, heir = heir, runner
@@ -129,8 +130,8 @@ func TestMoves(t *testing.T) {
 	bare.await(api.ConnectorStandby)
 	there := connect(t, far.address, "there", "up/#")
 	var clients []client
-	for i, b := range []*broker{runner, heir, bare} {
-		clients = append(clients, connect(t, b.Address(), fmt.Sprint("c", i), "down"))
+	for i, b := range []member{runner, heir, bare} {
+		clients = append(clients, connect(t, b.MQTT, fmt.Sprint("c", i), "down"))
 		for qos := range packet.QoS(3) {
 			clients[i].Say("up/x", qos, "a", "b")
 			there.Want("up/x", qos, "a", "b")
@@ -140,10 +141,14 @@ func TestMoves(t *testing.T) {
 
 	net.set(false)
 	clients[0].Say("up/late", 2, numbers(0, 20)...)
-	runner.Stop()
+	testkit.Must(t, cl.Stop(runner.Node))
 	leaveOpen(t, far.address, "site")
 	there.Say("down", 2, "meanwhile")
-	testkit.Eventually(t, "the link is down", func() bool { return !slices.ContainsFunc(bare.Engine().Links(), linkTo(runner)) })
+	bare.AwaitStatus("the link is down", func(s nodeapi.ClusterStatus) bool {
+		return slices.ContainsFunc(s.Members, func(m nodeapi.ClusterMember) bool {
+			return m.Name == runner.Name && m.Link != nil && *m.Link == nodeapi.Down
+		})
+	})
 	clients[2].Say("up/x", 2, numbers(0, 20)...)
 	net.set(true)
 	there.Want("up/open", 2, "half sent")
@@ -151,7 +156,8 @@ func TestMoves(t *testing.T) {
 	clients[1].Want("down", 2, "meanwhile")
 	clients[2].Want("down", 2, "meanwhile")
 
-	testkit.Must(t, runner.Start())
+	cl.Start(runner.Node)
+	runner.AwaitProbe("/readyz", "ok")
 	there.Want("up/late", 2, numbers(0, 20)...)
 	testkit.Eventually(t, "it says that they were late", func() bool { return runner.row().Late == 20 })
 	clients[2].Say("up/end", 2, "nothing twice")
@@ -160,7 +166,7 @@ func TestMoves(t *testing.T) {
 	heir.awaitEmpty()
 	heir.act(api.ActionStop, "")
 	clients[1].Say("up/x", 2, numbers(0, 20)...)
-	testkit.Must(t, apiclient.Do(heir.API.Lacewing.DrainNode(t.Context(), heir.Name())))
+	testkit.Must(t, apiclient.Do(heir.api.Lacewing.DrainNode(t.Context(), heir.Name)))
 	heir.awaitEmpty() // a node that is drained hands the bridge over, with its queue
 	runner.act(api.ActionStart, "")
 	there.Want("up/x", 2, numbers(0, 20)...)

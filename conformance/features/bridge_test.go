@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
-	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
@@ -62,8 +61,8 @@ func TestRing(t *testing.T) {
 func TestBridgeStopsOutsideCluster(t *testing.T) {
 	t.Run("left", func(t *testing.T) {
 		settings := bridge(start(t).Address(), "forwards=up")
-		nodes := cluster(t, settings, settings)
-		testkit.Must(t, apiclient.Do(nodes[1].API.Control.ClusterLeave(t.Context(), nodeapi.ClusterLeave{Now: new(true)})))
+		_, nodes := startProcesses(t, settings, settings)
+		testkit.Must(t, apiclient.Do(nodes[1].api.Control.ClusterLeave(t.Context(), nodeapi.ClusterLeave{Now: new(true)})))
 		nodes[0].await(api.ConnectorRunning)
 		nodes[1].await(api.ConnectorStopped)
 	})
@@ -76,10 +75,6 @@ func TestBridgeStopsOutsideCluster(t *testing.T) {
 		b.awaitAlarm("cluster_not_joined")
 		b.await(api.ConnectorStopped)
 	})
-}
-
-func linkTo(b *broker) func(engine.LinkInfo) bool {
-	return func(l engine.LinkInfo) bool { return l.Peer == b.Store().NodeID() && l.Connected }
 }
 
 // leaveOpen does what a node does that dies in a handshake: the remote broker waits for the PUBREL of the identifier 1.

@@ -17,11 +17,11 @@ import (
 )
 
 // deadLetters reads the dead letters of the node's first connector in small pages.
-func (b *broker) deadLetters() (all []api.DeadLetter) {
+func (b remoteControl) deadLetters() (all []api.DeadLetter) {
 	b.t.Helper()
 	c := b.row()
 	for params := (api.ListDeadLettersParams{Limit: new(3)}); ; {
-		page, err := apiclient.Fetch[api.DeadLetters](b.API.Lacewing.ListDeadLetters(b.t.Context(), c.Kind, c.Name, &params))
+		page, err := apiclient.Fetch[api.DeadLetters](b.api.Lacewing.ListDeadLetters(b.t.Context(), c.Kind, c.Name, &params))
 		testkit.Must(b.t, err)
 		if all, params.Cursor = append(all, page.Value.Items...), page.Value.Next; params.Cursor == nil {
 			return all

@@ -1,5 +1,6 @@
-// Package features tests features that need a whole node or a cluster, through MQTT, the APIs and lacewing ctl. The nodes run
-// in the test's process. The subjects share one package because each test binary that contains a node takes seconds to link.
+// Package features tests features that need a whole node or a cluster, through MQTT, the APIs and lacewing ctl. A cluster is
+// simulated, unless its nodes need a gateway or another server, or complete a full restore, which can stop the simulated clock.
+// The subjects share one package because each test binary that contains a node takes seconds to link.
 //
 // A file's name begins with its subject:
 //

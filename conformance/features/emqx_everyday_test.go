@@ -13,7 +13,7 @@ func TestEverydayOperationsOfV5(t *testing.T) {
 	simcluster.Bubble(t, func(t *testing.T) {
 		cl := startSimulated(t, 2)
 		nodes := cl.Nodes
-		a, b := simulatedAPI(t, nodes[0]), simulatedAPI(t, nodes[1])
+		a, b := memberAPI(t, nodes[0]), memberAPI(t, nodes[1])
 		one := dialSimulated(t, nodes[0], helloAs("one", "pump"))
 		dialSimulated(t, nodes[1], helloAs("two", "pump"))
 

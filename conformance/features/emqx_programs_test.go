@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
@@ -30,8 +31,8 @@ func acceptingServer(t *testing.T) string {
 func TestMonitoring(t *testing.T) {
 	t.Parallel()
 	settings := []string{"node.memory_limit=2GB"}
-	nodes := nodetest.Cluster(t, settings, settings, settings)
-	a := apiOf(t, nodes[0])
+	cl := clustertest.Processes.StartValidated(t, settings, settings, settings)
+	a := memberAPI(t, cl.Nodes[0])
 	a.want(200, `POST /api/v5/authentication {"mechanism":"password_based","backend":"built_in_database"}`)
 	a.want(200, `POST /api/v4/resources {"type":"web_hook","config":{"url":"`+acceptingServer(t)+`"}}`, `"code":0`)
 	a.want(201, `POST /api/v5/rules {"sql":"SELECT * FROM \"t\""}`)
@@ -41,7 +42,7 @@ func TestMonitoring(t *testing.T) {
 		a.want(200, "GET /api/v5/nodes", `"edition":"Opensource"`, `"node_status":"`+status+`"`, `"memory_total":"2.00G"`)
 		getJSON[map[string]int64](a, "/api/v5/monitor_current")
 		rule := getJSON[struct{ Data list }](a, "/api/v5/rules").Data[0]
-		a.want(200, "GET /api/v5/rules/"+rule.ID+"/metrics", `"matched":1,`, `"node":"n2@127.0.0.1"`)
+		a.want(200, "GET /api/v5/rules/"+rule.ID+"/metrics", `"matched":1,`, `"node":"n2@127.0.0.2"`)
 		bridge := getJSON[list](a, "/api/v5/bridges")[0]
 		a.want(200, "GET /api/v5/bridges/"+bridge.Type+":"+bridge.Name+"/metrics", `"queuing":0`)
 		a.want(200, "GET /api/v5/authentication/"+getJSON[list](a, "/api/v5/authentication")[0].ID+"/status", `"connected"`)
@@ -50,7 +51,7 @@ func TestMonitoring(t *testing.T) {
 		}
 	}
 	scrape("running")
-	nodes[2].Stop()
+	testkit.Must(t, cl.Stop(cl.Nodes[2]))
 	scrape("stopped")
 }
 
@@ -58,7 +59,7 @@ func TestNodeWithoutQuorumDoesNotCallClientsAbsent(t *testing.T) {
 	simcluster.Bubble(t, func(t *testing.T) {
 		cl := startSimulated(t, 2)
 		nodes := cl.Nodes
-		a := simulatedAPI(t, nodes[0])
+		a := memberAPI(t, nodes[0])
 		nodes[0].Connect("local")
 		a.want(404, "GET /api/v5/clients/other")
 		testkit.Must(t, cl.Stop(nodes[1]))

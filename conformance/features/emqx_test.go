@@ -82,7 +82,7 @@ func TestProvisioning(t *testing.T) {
 	simcluster.Bubble(t, func(t *testing.T) {
 		cl := startSimulated(t, 3)
 		nodes := cl.Nodes
-		a, b, c := simulatedAPI(t, nodes[0]), simulatedAPI(t, nodes[1]), simulatedAPI(t, nodes[2])
+		a, b, c := memberAPI(t, nodes[0]), memberAPI(t, nodes[1]), memberAPI(t, nodes[2])
 		var login struct{ Token string }
 		testkit.Must(t, json.Unmarshal([]byte(a.want(200, `POST /api/v5/login {"username":"admin","password":"public"}`)), &login))
 		b.authorization = func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+login.Token) }

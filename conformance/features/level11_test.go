@@ -24,11 +24,11 @@ func TestDataOfRelease050(t *testing.T) {
 			old, err := zip.OpenReader("testdata/level11.zip")
 			testkit.Must(s.t, err)
 			defer old.Close()
-			testkit.Must(s.t, os.CopyFS(s.near.Settings["node.data_dir"], old))
-			testkit.Must(s.t, s.near.Start())
+			testkit.Must(s.t, os.CopyFS(s.standalone().Settings["node.data_dir"], old))
+			testkit.Must(s.t, s.standalone().Start())
 		},
 		"backup": func(s site) {
-			testkit.Must(s.t, s.near.Start())
+			testkit.Must(s.t, s.standalone().Start())
 			s.ctl("1 retained, 0 delayed and 3 outbound", "restore", "testdata/level11.backup")
 		},
 	} {

@@ -6,13 +6,11 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
-	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -22,10 +20,10 @@ import (
 const secret = "hunter2"
 
 // runWithSecret runs ctl on a node, and fails unless its output or its error contains want.
-func runWithSecret(t *testing.T, b *nodetest.Broker, want string, args ...string) {
+func runWithSecret(t *testing.T, b anyNode, want string, args ...string) {
 	t.Helper()
 	var out testkit.Log
-	_ = execute(t.Context(), dirOf(b), secret, &out, &out, args...) // the error is in the output
+	_ = executeOn(t.Context(), b.Target(), secret, &out, &out, args...) // the error is in the output
 	if got := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(got, want) || strings.Contains(got, secret) {
 		t.Fatalf("ctl %q: got %q, want %q and no secret", args, got, want)
 	}
@@ -197,7 +195,7 @@ func TestRulesInACluster(t *testing.T) {
 			t.Fatalf("no request for %q", want)
 		}
 	}
-	nodes := nodetest.Cluster(t, []string{`rule.local.sql=SELECT 1 FROM "file"`}, nil, nil)
+	cl, nodes := startProcesses(t, []string{`rule.local.sql=SELECT 1 FROM "file"`}, nil, nil)
 	a, b, c := nodes[0], nodes[1], nodes[2]
 
 	const sql = `SELECT node, payload.t AS t FROM "s/#"`
@@ -210,13 +208,13 @@ func TestRulesInACluster(t *testing.T) {
 	runWithSecret(t, a, "used by rule r", "sinks", "delete", "web")
 
 	// The rule is in effect on every node when the call returns, and runs only where the message was published.
-	nodetest.Connect(t, c.Address(), "listener", "s/#")
+	nodetest.Connect(t, c.MQTT, "listener", "s/#")
 	for i, n := range nodes {
-		nodetest.Connect(t, n.Address(), fmt.Sprint("p", i)).Say("s/1", 1, `{"t":1}`, "text")
-		wantRequest(fmt.Sprintf(`{"node":"n%d@127.0.0.1","t":1}`, i+1))
+		nodetest.Connect(t, n.MQTT, fmt.Sprint("p", i)).Say("s/1", 1, `{"t":1}`, "text")
+		wantRequest(fmt.Sprintf(`{"node":%q,"t":1}`, n.Name))
 	}
 	runWithSecret(t, b, "matched 6 passed 3 failed 3", "rules", "show", "r")
-	runWithSecret(t, b, "on n3@127.0.0.1: the payload is not valid JSON", "rules", "show", "r")
+	runWithSecret(t, b, "on n3@127.0.0.3: the payload is not valid JSON", "rules", "show", "r")
 	runWithSecret(t, b, "r enabled api s/# sink web 6 3 3 0", "rules", "list")
 	runWithSecret(t, a, "rule r runs on the message; actions for its rows: sink web", "explain", "s/1", "--from", "p1")
 
@@ -225,15 +223,16 @@ func TestRulesInACluster(t *testing.T) {
 	runWithSecret(t, c, "Error", "sinks", "update", "web", "url=http://"+testkit.Address(t))
 	runWithSecret(t, c, "password ******", "sinks", "show", "web")
 	runWithSecret(t, c, "can connect", "sinks", "test", "web")
-	b.Restart()
-	p := nodetest.Connect(t, b.Address(), "p")
+	cl.Restart(b.Node)
+	b.AwaitProbe("/readyz", "ok")
+	p := nodetest.Connect(t, b.MQTT, "p")
 	p.Say("s/1", 2, `{"t":2}`)
 	wantRequest("2")
 
 	testkit.Eventually(t, "the trial sees the traffic of another node", func() bool {
 		done := make(chan api.RuleTrialResult)
 		go func() {
-			r, _ := apiclient.Fetch[api.RuleTrialResult](a.API.Lacewing.TryRule(t.Context(), api.RuleTrial{
+			r, _ := apiclient.Fetch[api.RuleTrialResult](a.api.Lacewing.TryRule(t.Context(), api.RuleTrial{
 				Sql: `SELECT payload AS t FROM "trial"`, Limit: new(1), Actions: &[]api.RuleAction{{Type: api.RuleActionSink, Sink: new("web")}},
 			}))
 			done <- r.Value
@@ -241,17 +240,13 @@ func TestRulesInACluster(t *testing.T) {
 		for {
 			select {
 			case r := <-done:
-				return len(r.Items) == 1 && r.Items[0].Node == b.Name() && strings.Contains(r.Items[0].Requests[0].Text, "sample")
+				return len(r.Items) == 1 && r.Items[0].Node == b.Name && strings.Contains(r.Items[0].Requests[0].Text, "sample")
 			default:
 				p.Say("trial", 1, "sample")
 			}
 		}
 	})
-	testkit.Eventually(t, "the files are reported to differ", func() bool {
-		return slices.ContainsFunc(a.Engine().Alarms().List(), func(al engine.Alarm) bool {
-			return al.ID == "rule_files_differ" && strings.Contains(al.Summary, "rule local")
-		})
-	})
+	a.AwaitAlert("rule_files_differ.*rule local")
 	runWithSecret(t, a, "deleted rule r", "rules", "delete", "r")
 	runWithSecret(t, b, "deleted sink web", "sinks", "delete", "web")
 	p.Say("s/1", 1, `{"t":3}`)

@@ -22,7 +22,7 @@ func startSimulated(t *testing.T, size int, settings ...string) *clustertest.Clu
 	return cl
 }
 
-func simulatedAPI(t *testing.T, n *clustertest.Node) emqxAPI {
+func memberAPI(t *testing.T, n *clustertest.Node) emqxAPI {
 	return emqxAPI{t, n.Client, "http://" + n.HTTP, basic("admin", "public")}
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -19,37 +20,19 @@ import (
 func TestStreamsInACluster(t *testing.T) {
 	t.Parallel()
 	settings := []string{"stream.file.filters=f/#", "cluster.replication.restart_grace=0", "cluster.handover_timeout=0"}
-	nodes, server := nodetest.Cluster(t, settings, settings, settings), newBodyCounter(t)
+	cl, nodes := startProcesses(t, settings, settings, settings)
+	server := newBodyCounter(t)
 	await(t, nodes[0], "state recording", "streams", "show", "file")
 	run(t, nodes[1], "created stream plant", "streams", "add", "plant", "s/#")
 	run(t, nodes[2], "may not fit into the", "streams", "set", "plant", "--max-size", "1TB")
 	for _, n := range nodes {
-		nodetest.Connect(t, n.Address(), "p").Say("s/1", 2, n.Name()[:2])
-		await(t, nodes[0], n.Name()[:2], "streams", "read", "s/#")
+		nodetest.Connect(t, n.MQTT, "p").Say("s/1", 2, n.Name[:2])
+		await(t, nodes[0], n.Name[:2], "streams", "read", "s/#")
 	}
 
-	// Of overlapping streams that are created at once, only one exists.
-	var created atomic.Int32
-	var calls sync.WaitGroup
-	for _, n := range nodes {
-		calls.Go(func() {
-			if check(t, n, "created stream", "streams", "add", n.Name()[:2], "race/#") == nil {
-				created.Add(1)
-			}
-		})
-	}
-	calls.Wait()
-	existing := 0
-	for _, n := range nodes {
-		existing += len(n.Engine().Streams().Local())
-	}
-	if created.Load() != 1 || existing != 3 {
-		t.Errorf("%d of the overlapping streams were created, and the nodes have %d streams in total", created.Load(), existing)
-	}
-
-	a, err := apiclient.Fetch[api.Stream](nodes[0].API.Lacewing.GetStream(t.Context(), "plant"))
+	a, err := apiclient.Fetch[api.Stream](nodes[0].api.Lacewing.GetStream(t.Context(), "plant"))
 	testkit.Must(t, err)
-	i := slices.IndexFunc(nodes, func(n *nodetest.Broker) bool { return n.Name() == *a.Value.Node })
+	i := slices.IndexFunc(nodes, func(n member) bool { return n.Name == *a.Value.Node })
 	home, other, third := nodes[i], nodes[(i+1)%3], nodes[(i+2)%3]
 	out, _ := follow(t, other, "s/#")
 	awaitPayloads(t, out, "n1 n2 n3")
@@ -60,12 +43,9 @@ func TestStreamsInACluster(t *testing.T) {
 	await(t, other, "rows 2 paused", "rules", "backfill", "r")
 
 	// The reader and the backfill continue without the stream's home.
-	testkit.Eventually(t, "the home is replicated", func() bool {
-		row, _ := other.Store().View().Home(other.Store().View().HomeOf(home.Store().NodeID()))
-		return len(row.Voters()) == 3
-	})
-	home.Stop()
-	nodetest.Connect(t, third.Address(), "p").Say("s/2", 2, "after")
+	cl.AwaitCopies(3, cl.Nodes...)
+	testkit.Must(t, cl.Stop(home.Node))
+	nodetest.Connect(t, third.MQTT, "p").Say("s/2", 2, "after")
 	awaitPayloads(t, out, "n1 n2 n3 after")
 	await(t, other, "web", "sinks", "start", "web")
 	run(t, third, "matched 3 failed 0 rows 3", "rules", "backfill", "r", "--wait")
@@ -75,41 +55,72 @@ func TestStreamsInACluster(t *testing.T) {
 	run(t, other, "stream plant does not exist", "streams", "show", "plant")
 }
 
-func TestGracefulShutdownLeavesNoHole(t *testing.T) {
-	t.Parallel()
-	settings := []string{"stream.s.filters=s/#", "cluster.replication.copies=1"}
-	nodes := nodetest.Cluster(t, settings, settings, settings)
-	await(t, nodes[0], "state recording", "streams", "show", "s")
-	isHome := func(n *nodetest.Broker) bool { return len(n.Engine().Streams().Local()) > 0 }
-	i := slices.IndexFunc(nodes, isHome)
-	home, other := nodes[i], nodes[(i+1)%3]
-	run(t, other, "created stream", "streams", "add", "second", "t/#")
-	run(t, other, "created stream", "streams", "add", "third", "u/#")
-	if !isHome(other) || !isHome(nodes[(i+2)%3]) {
-		t.Error("three streams were not spread over three nodes")
-	}
+// Of overlapping streams that are created at once, only one exists.
+func TestOverlappingStreamsAreCreatedAtOnce(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		nodes := startSimulated(t, 3, "stream.file.filters=f/#").Nodes
+		await(t, nodes[0], "state recording", "streams", "show", "file")
+		run(t, nodes[1], "created stream plant", "streams", "add", "plant", "s/#")
+		var created atomic.Int32
+		var calls sync.WaitGroup
+		for _, n := range nodes {
+			calls.Go(func() {
+				if check(t, n, "created stream", "streams", "add", n.Name[:2], "race/#") == nil {
+					created.Add(1)
+				}
+			})
+		}
+		calls.Wait()
+		existing := 0
+		for _, n := range nodes {
+			existing += len(n.Running().Engine().Streams().Local())
+		}
+		if created.Load() != 1 || existing != 3 {
+			t.Errorf("%d of the overlapping streams were created, and the nodes have %d streams in total", created.Load(), existing)
+		}
+	})
+}
 
-	p := nodetest.Connect(t, other.Address(), "p", "s/#")
-	var sent []string
-	send := func() {
-		sent = append(sent, strconv.Itoa(len(sent)))
-		p.Say("s/1", 0, sent[len(sent)-1])
-		p.Want("s/1", 0, sent[len(sent)-1])
-	}
-	out, _ := follow(t, other, "s/#")
-	send()
-	awaitPayloads(t, out, "0")
-	var stopped atomic.Bool
-	go func() {
-		defer stopped.Store(true)
-		home.Stop()
-	}()
-	for !stopped.Load() {
+func TestGracefulShutdownLeavesNoHole(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		settings := []string{"stream.s.filters=s/#", "cluster.replication.copies=1"}
+		cl := clustertest.Simulated.StartValidated(t, settings, settings, settings)
+		nodes := cl.Nodes
+		await(t, nodes[0], "state recording", "streams", "show", "s")
+		isHome := func(n *clustertest.Node) bool { return len(n.Running().Engine().Streams().Local()) > 0 }
+		i := slices.IndexFunc(nodes, isHome)
+		home, other := nodes[i], nodes[(i+1)%3]
+		run(t, other, "created stream", "streams", "add", "second", "t/#")
+		run(t, other, "created stream", "streams", "add", "third", "u/#")
+		if !isHome(other) || !isHome(nodes[(i+2)%3]) {
+			t.Error("three streams were not spread over three nodes")
+		}
+
+		p := dialSimulated(t, other, hello("p"))
+		testkit.Must(t, p.Subscribe("s/#", 2))
+		var sent []string
+		send := func() {
+			sent = append(sent, strconv.Itoa(len(sent)))
+			p.Say("s/1", 0, sent[len(sent)-1])
+			p.Want("s/1", 0, sent[len(sent)-1])
+		}
+		out, _ := follow(t, other, "s/#")
 		send()
-	}
-	send()
-	awaitPayloads(t, out, strings.Join(sent, " "))
-	run(t, other, "gaps 0", "streams", "show", "s")
+		awaitPayloads(t, out, "0")
+		var stopped atomic.Bool
+		go func() {
+			defer stopped.Store(true)
+			if err := cl.Stop(home); err != nil {
+				t.Error(err)
+			}
+		}()
+		for !stopped.Load() {
+			send()
+		}
+		send()
+		awaitPayloads(t, out, strings.Join(sent, " "))
+		run(t, other, "gaps 0", "streams", "show", "s")
+	})
 }
 
 func TestJoinWithStreams(t *testing.T) {

@@ -35,11 +35,11 @@ func read(t *testing.T, b *nodetest.Broker, want string, args ...string) {
 }
 
 // follow runs "streams read --follow" until the test ends.
-func follow(t *testing.T, b *nodetest.Broker, args ...string) (out, notes *testkit.Log) {
+func follow(t *testing.T, b anyNode, args ...string) (out, notes *testkit.Log) {
 	out, notes = &testkit.Log{}, &testkit.Log{}
 	var running sync.WaitGroup
 	running.Go(func() {
-		_ = execute(t.Context(), dirOf(b), "", out, notes, append([]string{"streams", "read", "--follow"}, args...)...)
+		_ = executeOn(t.Context(), b.Target(), "", out, notes, append([]string{"streams", "read", "--follow"}, args...)...)
 	})
 	t.Cleanup(running.Wait)
 	return out, notes

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -23,7 +24,7 @@ function register_hook() return "on_message_publish", "on_client_subscribe" end`
 func TestFeatures(t *testing.T) {
 	dir := t.TempDir()
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "a.lua"), []byte(script), 0o600))
-	onOneAndTwoNodes(t, func(s site) {
+	onOneAndTwoNodes(t, clustertest.Simulated, func(s site) {
 		s.row("retained messages", listedRetained)
 		s.row("explain", explain)
 		s.row("rules", republish)

@@ -7,9 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
-	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 // guideCommand matches a command, which may follow a prompt or be given a password.
@@ -35,38 +36,39 @@ func (s site) followGuide(section string) {
 }
 
 func TestGuide(t *testing.T) {
-	t.Parallel()
-	settings := []string{"listener.tcp.acme=127.0.0.1:0", "listener.tcp.acme.tenant=acme"}
-	both := nodetest.Cluster(t, settings, settings)
-	s := site{t, both[0], both[1]}
+	simcluster.Bubble(t, func(t *testing.T) {
+		settings := []string{"listener.tcp.acme=127.0.0.1:0", "listener.tcp.acme.tenant=acme"}
+		both := clustertest.Simulated.StartValidated(t, settings, settings).Nodes
+		s := site{t, both[0], both[1]}
 
-	s.followGuide("Two customers")
-	s.dial(s.far, "external", login("a", "acme:pump", "secret"))
-	s.dial(s.far, "acme", login("b", "pump", "secret"))
-	for _, listener := range []string{"external", "acme"} {
-		for _, user := range []string{"nobody", "nope:pump", "acme:nobody"} {
-			s.refused(packet.NotAuthorized, listener, login("c", user, "wrong"))
+		s.followGuide("Two customers")
+		s.dial(s.far, "external", login("a", "acme:pump", "secret"))
+		s.dial(s.far, "acme", login("b", "pump", "secret"))
+		for _, listener := range []string{"external", "acme"} {
+			for _, user := range []string{"nobody", "nope:pump", "acme:nobody"} {
+				s.refused(packet.NotAuthorized, listener, login("c", user, "wrong"))
+			}
 		}
-	}
-	s.ctl("added", "users", "add", "plain")
-	s.refused(packet.NotAuthorized, "external", login("c", "plain", "secret"))
-	if out := s.try("auth", "test", "--client", "c", "--user", "plain"); !strings.Contains(out, "tenants.required is on") || strings.Contains(out, "mountpoint") {
-		t.Errorf("want the tenants as the reason, got %s", out)
-	}
+		s.ctl("added", "users", "add", "plain")
+		s.refused(packet.NotAuthorized, "external", login("c", "plain", "secret"))
+		if out := s.try("auth", "test", "--client", "c", "--user", "plain"); !strings.Contains(out, "tenants.required is on") || strings.Contains(out, "mountpoint") {
+			t.Errorf("want the tenants as the reason, got %s", out)
+		}
 
-	s.followGuide("Quotas")
-	s.row("a full queue rejects", func(s site) {
-		s.ctl("updated", "tenants", "set", "acme", "--max-storage", "300KB")
-		device := login("offline", "acme:pump", "secret")
-		device.CleanStart, device.SessionExpiry = false, 3600
-		s.dial(s.near, "external", device, "t").Leave()
-		p, payload := s.dial(s.near, "external", login("p", "acme:pump", "secret")), strings.Repeat("x", 10_000)
-		p.Say("t", 1, "oldest")
-		testkit.Eventually(s.t, "a message is rejected", func() bool { return errors.Is(p.Publish("t", 1, false, payload), packet.QuotaExceeded) })
-		s.dial(s.near, "external", device).Want("t", 1, "oldest")
+		s.followGuide("Quotas")
+		s.row("a full queue rejects", func(s site) {
+			s.ctl("updated", "tenants", "set", "acme", "--max-storage", "300KB")
+			device := login("offline", "acme:pump", "secret")
+			device.CleanStart, device.SessionExpiry = false, 3600
+			s.dial(s.near, "external", device, "t").Leave()
+			p, payload := s.dial(s.near, "external", login("p", "acme:pump", "secret")), strings.Repeat("x", 10_000)
+			p.Say("t", 1, "oldest")
+			testkit.Eventually(s.t, "a message is rejected", func() bool { return errors.Is(p.Publish("t", 1, false, payload), packet.QuotaExceeded) })
+			s.dial(s.near, "external", device).Want("t", 1, "oldest")
+		})
+
+		s.followGuide("Deleting a tenant")
+		s.refused(packet.NotAuthorized, "external", login("a", "acme:pump", "secret"))
+		s.dial(s.far, "external", login("a", "bolt:pump", "secret"))
 	})
-
-	s.followGuide("Deleting a tenant")
-	s.refused(packet.NotAuthorized, "external", login("a", "acme:pump", "secret"))
-	s.dial(s.far, "external", login("a", "bolt:pump", "secret"))
 }

@@ -3,12 +3,12 @@ package features
 import (
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
-	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -17,45 +17,58 @@ import (
 
 // site is one node, or two. Subscribers connect to far, and publishers to near.
 type site struct {
-	t         *testing.T
-	near, far *nodetest.Broker
+	t         testing.TB
+	near, far anyNode
 }
 
+// standalone returns the node of a site that is no cluster.
+func (s site) standalone() *nodetest.Broker { return s.near.(*nodetest.Broker) }
+
 // onOneAndTwoNodes runs a test on a standalone node and on a cluster. Both have the tenants acme and bolt, each with a listener of its
-// name. On the listener external, an HTTP service answers a login with its password.
-func onOneAndTwoNodes(t *testing.T, test func(site), settings ...string) {
-	t.Parallel()
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		answer := r.FormValue("password")
-		if !strings.HasPrefix(answer, "{") {
-			answer = "ignore"
-		}
-		_, _ = io.WriteString(w, answer)
-	}))
-	t.Cleanup(service.Close)
-	settings = append(settings, "auth.http.auth_req="+service.URL, "auth.http.anonymous=ignore", "auth.user.anonymous=ignore", "listener.tcp.internal=127.0.0.1:0",
+// name.
+func onOneAndTwoNodes(t *testing.T, kind clustertest.Kind, test func(site), settings ...string) {
+	settings = append(settings, "auth.user.anonymous=ignore", "listener.tcp.internal=127.0.0.1:0",
 		"listener.tcp.acme=127.0.0.1:0", "listener.tcp.acme.tenant=acme", "listener.tcp.bolt=127.0.0.1:0", "listener.tcp.bolt.tenant=bolt")
-	for _, nodes := range []int{1, 2} {
-		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
-			t.Parallel()
-			s := site{t: t}
-			if nodes == 1 {
-				s.near = nodetest.Start(t, settings...)
-				s.far = s.near
-			} else {
-				both := nodetest.Cluster(t, settings, settings)
-				s.near, s.far = both[0], both[1]
-			}
-			s.ctl("created tenant acme", "tenants", "add", "acme")
-			s.ctl("created tenant bolt", "tenants", "add", "bolt")
-			test(s)
-		})
+	withTenants := func(s site) {
+		s.ctl("created tenant acme", "tenants", "add", "acme")
+		s.ctl("created tenant bolt", "tenants", "add", "bolt")
+		test(s)
+	}
+	t.Run("one node", func(t *testing.T) {
+		b := nodetest.Start(t, settings...)
+		withTenants(site{t, b, b})
+	})
+	onCluster := func(t *testing.T) {
+		both := kind.StartValidated(t, settings, settings).Nodes
+		withTenants(site{t, both[0], both[1]})
+	}
+	if kind == clustertest.Simulated {
+		simcluster.RunBubble(t, "two nodes", onCluster)
+	} else {
+		t.Run("two nodes", onCluster)
 	}
 }
 
-// row runs a part of a test, whose clients disconnect when it ends.
+// row runs a part of a test, whose clients disconnect when it ends. It is no subtest, because a bubble cannot have any.
 func (s site) row(name string, test func(site)) {
-	s.t.Run(name, func(t *testing.T) { test(site{t, s.near, s.far}) })
+	s.t.Log(name)
+	part := &testPart{TB: s.t}
+	defer part.end()
+	test(site{part, s.near, s.far})
+}
+
+// A testPart is a part of a test that has its own cleanup.
+type testPart struct {
+	testing.TB
+	cleanups []func()
+}
+
+func (p *testPart) Cleanup(f func()) { p.cleanups = append(p.cleanups, f) }
+
+func (p *testPart) end() {
+	for _, f := range slices.Backward(p.cleanups) {
+		f()
+	}
 }
 
 // try returns the output or the error of lacewing ctl on the near node. Every password is "secret".
@@ -99,10 +112,19 @@ func login(id, username, password string) packet.Connect {
 	return c
 }
 
-// dial connects to a listener of a node, and subscribes with QoS 1.
-func (s site) dial(n *nodetest.Broker, listener string, c packet.Connect, filters ...string) nodetest.Client {
+func (s site) logIn(n anyNode, listener string, c packet.Connect) (*testclient.Conn, error) {
 	s.t.Helper()
-	client := nodetest.Dial(s.t, n.Addr("mqtt:tcp "+listener), c)
+	socket, err := n.DialListener("mqtt:tcp " + listener)
+	testkit.Must(s.t, err)
+	return testclient.Over(socket, c)
+}
+
+// dial connects to a listener of a node, and subscribes with QoS 1.
+func (s site) dial(n anyNode, listener string, c packet.Connect, filters ...string) nodetest.Client {
+	s.t.Helper()
+	conn, err := s.logIn(n, listener, c)
+	testkit.Must(s.t, err)
+	client := nodetest.NewClient(s.t, testclient.Run(conn, c.KeepAlive))
 	for _, f := range filters {
 		testkit.Must(s.t, client.Subscribe(f, 1))
 	}
@@ -112,7 +134,7 @@ func (s site) dial(n *nodetest.Broker, listener string, c packet.Connect, filter
 // refused fails the test unless the far node answers a login with the code.
 func (s site) refused(want packet.ReasonCode, listener string, c packet.Connect) {
 	s.t.Helper()
-	conn, err := testclient.Open(s.far.Addr("mqtt:tcp "+listener), c)
+	conn, err := s.logIn(s.far, listener, c)
 	if err == nil {
 		conn.Close()
 	}

@@ -4,22 +4,36 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
-	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 // TestLeaks has a row for each path on which a message or a name could pass from one tenant to another.
 func TestLeaks(t *testing.T) {
-	onOneAndTwoNodes(t, func(s site) {
+	t.Parallel()
+	// The service answers a login with its password.
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		answer := r.FormValue("password")
+		if !strings.HasPrefix(answer, "{") {
+			answer = "ignore"
+		}
+		_, _ = io.WriteString(w, answer)
+	}))
+	t.Cleanup(service.Close)
+	onOneAndTwoNodes(t, clustertest.Processes, func(s site) {
 		s.load("auth_username", "auth_http", "stomp", "coap", "sn", "lwm2m")
 		s.row("sessions", sessions)
 		s.row("special prefixes and wills", specialPrefixes)
@@ -30,6 +44,7 @@ func TestLeaks(t *testing.T) {
 		s.row("searches, actions and bans", management)
 		s.row("the operator's programs", operator)
 	}, "module.subscription=on", "module.subscription.1.topic=auto/%c", "module.rewrite=on", `module.rewrite.rule.1=$tenant/+/old/# ^.*/old/(.+)$ $tenant/bolt/$1`,
+		"auth.http.auth_req="+service.URL, "auth.http.anonymous=ignore",
 		"stream.all.filters=$tenant/+/recorded/#", "stream.plain.filters=+/+/recorded/#",
 		"stomp.listener=127.0.0.1:0", "stomp.listener.tenant=acme", "coap.port=127.0.0.1:0",
 		"mqtt.sn.port=127.0.0.1:0", "mqtt.sn.tenant=acme", "lwm2m.port=127.0.0.1:0", "lwm2m.opts.tenant=acme")
@@ -104,7 +119,7 @@ func logins(s site) {
 		s.ctl(user, "users", "add", user)
 	}
 	testkit.Eventually(s.t, "the far node has the users", func() bool {
-		_, ok := s.far.Store().View().Credential("auth_username", "plain")
+		_, ok := controlOf(s.t, s.far).metadata().Credential("auth_username", "plain")
 		return ok
 	})
 	own := s.dial(s.far, "acme", hello("s"), "t")
@@ -160,7 +175,7 @@ func (s site) scram(listener string, users []string) (accepted int) {
 	return accepted
 }
 
-func (s site) open(network string, n *nodetest.Broker, listener string) net.Conn {
+func (s site) open(network string, n anyNode, listener string) net.Conn {
 	s.t.Helper()
 	conn, err := net.Dial(network, n.Addr(listener))
 	testkit.Must(s.t, err)
@@ -253,13 +268,16 @@ func (s site) want(c nodetest.Client, prefix string) {
 }
 
 func imports(s site) {
-	if _, err := s.far.Engine().ImportSession(s.t.Context(), engine.ImportedSession{ClientID: "acme:old"}); !errors.Is(err, packet.ClientIdentifierNotValid) {
-		s.t.Errorf("a session with a tenant's prefix: got %v, want ClientIdentifierNotValid", err)
+	got := controlOf(s.t, s.far).importSession(nodeapi.ImportSession{ClientId: "acme:old"})
+	if len(got.Faults) != 1 || !strings.Contains(got.Faults[0], packet.ClientIdentifierNotValid.Error()) {
+		s.t.Errorf("a session with a tenant's prefix: got %+v, want ClientIdentifierNotValid", got)
 	}
-	_, err := s.near.Engine().ImportSession(s.t.Context(), engine.ImportedSession{
-		ClientID: "old", Subscriptions: []engine.Subscription{{Filter: "$tenant/#", QoS: 1}, {Filter: "end", QoS: 1}},
+	got = controlOf(s.t, s.near).importSession(nodeapi.ImportSession{
+		ClientId: "old", Subscriptions: []nodeapi.ImportSubscription{{Filter: "$tenant/#", Qos: 1}, {Filter: "end", Qos: 1}},
 	})
-	testkit.Must(s.t, err)
+	if got.Here != 1 {
+		s.t.Fatalf("got %+v, want an imported session", got)
+	}
 	inTenant := s.dial(s.near, "acme", persistent("old"))
 	if inTenant.Ack.SessionPresent {
 		s.t.Error("a client of a tenant has resumed an imported session")
@@ -279,7 +297,7 @@ func management(s site) {
 	s.ctl("target", "banned", "add", "client_id", "target")
 	s.ctl("target", "banned", "add", "client_id", "acme:target")
 	testkit.Eventually(s.t, "the far node has the bans", func() bool {
-		_, ok := s.far.Store().View().Ban("client_id", "acme:target")
+		_, ok := controlOf(s.t, s.far).metadata().Ban("client_id", "acme:target")
 		return ok
 	})
 	s.refused(packet.Banned, "acme", hello("target"))

@@ -5,12 +5,14 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestManagement(t *testing.T) {
-	onOneAndTwoNodes(t, func(s site) {
+	t.Parallel()
+	onOneAndTwoNodes(t, clustertest.Processes, func(s site) {
 		s.load("auth_username")
 		s.row("invalid input", invalidInput)
 		s.row("quotas", quotas)

@@ -39,7 +39,7 @@ func prepareLevel10(t *testing.T) *nodetest.Broker {
 }
 
 func checkTenantOfLevel10(s site) {
-	b := s.near
+	b := s.standalone()
 	s.await("tenant_quota.acme", "alarms") // the quota has been applied
 	s.ctl("scope node when full zone zone - connections 0 (0 of 2 on the fullest node) sessions 1 (1 of 3 on the fullest node) "+
 		"subscriptions 1 (1 of 5 on the fullest node)", "tenants", "show", "acme")

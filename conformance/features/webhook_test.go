@@ -244,11 +244,11 @@ func TestSignedBatch(t *testing.T) {
 func TestOnceInACluster(t *testing.T) {
 	t.Parallel()
 	r := newReceiver(t, httptest.NewServer, nil)
-	settings := r.hook(published)
+	settings := append(r.hook(published), "plugins.loaded=web_hook,retainer,dashboard")
 	for _, e := range []string{"client.connected", "client.disconnected", "session.created", "session.terminated"} {
 		settings = append(settings, fmt.Sprintf(`web.hook.rule.%s.1={"action": "on_%s"}`, e, strings.Replace(e, ".", "_", 1)))
 	}
-	nodes := cluster(t, settings, settings, settings)
+	_, nodes := startProcesses(t, settings, settings, settings)
 	want := func(actions ...string) (connection int64) {
 		t.Helper()
 		got := r.events(len(actions))
@@ -257,14 +257,14 @@ func TestOnceInACluster(t *testing.T) {
 		}
 		return got[0].Connection
 	}
-	connect(t, nodes[0].Address(), "reader", "t")
+	connect(t, nodes[0].MQTT, "reader", "t")
 	want("session_created", "client_connected")
 	var c *testclient.Client
 	last := int64(0)
 	for i := range 6 {
 		testkit.Eventually(t, "the client is let in", func() (ok bool) {
 			var err error
-			c, err = testclient.Dial(nodes[i%3].Address(), packet.Connect{Version: packet.V311, ClientID: "rover"})
+			c, err = testclient.Dial(nodes[i%3].MQTT, packet.Connect{Version: packet.V311, ClientID: "rover"})
 			return err == nil
 		})
 		defer c.Close()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/plgd-dev/go-coap/v3/message/codes"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
@@ -22,7 +23,7 @@ func certificates(t *testing.T) (settings, meter []string) {
 	ca := testkit.NewCA(t)
 	caFile, _ := ca.Write(t, t.TempDir())
 	cert, key := ca.Issue(t, testkit.LeafTemplate("meter")).Write(t, t.TempDir())
-	return []string{"plugins.loaded=lwm2m", "lwm2m.port=127.0.0.1:0", "lwm2m.dtls.verify=verify_peer", "lwm2m.dtls.cacertfile=" + caFile},
+	return []string{"plugins.loaded=lwm2m,dashboard", "lwm2m.port=127.0.0.1:0", "lwm2m.dtls.verify=verify_peer", "lwm2m.dtls.cacertfile=" + caFile},
 		[]string{"-n", "-c", cert, "-j", key}
 }
 
@@ -33,7 +34,7 @@ func register(t *testing.T, want, at, query string, args ...string) {
 
 func TestLwM2MNameIsProtectedInACluster(t *testing.T) {
 	settings, meter := certificates(t)
-	nodes := nodetest.Cluster(t, settings, settings, settings)
+	nodes := clustertest.Processes.StartValidated(t, settings, settings, settings).Nodes
 	wantRejected := func() {
 		t.Helper()
 		for _, n := range nodes {
@@ -44,17 +45,22 @@ func TestLwM2MNameIsProtectedInACluster(t *testing.T) {
 	register(t, "2.01", "coap://"+nodes[2].Addr("lwm2m:udp"), "ep=meter")        // an impostor that comes first is evicted
 	register(t, "2.01", "coaps://"+nodes[0].Addr("lwm2m:dtls"), "b=U", meter...) // the certificate supplies the name
 	wantRejected()
-	if info, connected := nodes[0].Engine().Client("meter"); !connected || info.HasUsername {
+	var info []struct{ Node, Username string }
+	testkit.Must(t, nodes[0].Get("/api/v3/connections/meter", &info))
+	if len(info) != 1 || info[0].Node != nodes[0].Name || info[0].Username != "undefined" {
 		t.Fatalf("got %+v, want the device without a username", info)
 	}
 
 	register(t, "2.01", "coaps://"+nodes[1].Addr("lwm2m:dtls"), "ep=meter", meter...)
-	testkit.Must(t, nodes[1].Engine().Kick("meter")) // its session still holds its commands
+	nodes[1].MustCtl("clients", "kick", "meter") // its session still holds its commands
 	wantRejected()
 }
 
+// anyNode is a standalone node or a node of a cluster.
+type anyNode interface{ Addr(listener string) string }
+
 // lwm2mRegister registers a device in queue mode from a new port.
-func lwm2mRegister(t *testing.T, b *nodetest.Broker) net.Conn {
+func lwm2mRegister(t *testing.T, b anyNode) net.Conn {
 	t.Helper()
 	c, err := net.Dial("udp", b.Addr("lwm2m:udp"))
 	testkit.Must(t, err)
@@ -82,31 +88,28 @@ func lwm2mAwait(t *testing.T, c net.Conn, code codes.Code) string {
 }
 
 func TestLwM2MCommandFollowsTheDevice(t *testing.T) {
-	settings := []string{"plugins.loaded=lwm2m", "lwm2m.port=127.0.0.1:0", "lwm2m.qmode_time_window=0"}
-	wantCommand := func(b *nodetest.Broker) {
+	settings := []string{"plugins.loaded=lwm2m,dashboard", "lwm2m.port=127.0.0.1:0", "lwm2m.qmode_time_window=0"}
+	wantCommand := func(b anyNode) {
 		t.Helper()
 		if got := lwm2mAwait(t, lwm2mRegister(t, b), codes.POST); !strings.HasSuffix(got, "reboot") {
 			t.Fatalf("got %q, want the command", got)
 		}
 	}
-	queueCommand := func(b *nodetest.Broker) {
+	queueCommand := func(b anyNode) {
 		lwm2mRegister(t, b)
-		nodetest.Connect(t, b.Address(), "app").Say("lwm2m/s/dn", 1, `{"msgType":"execute","data":{"path":"/3/0/4","args":"reboot"}}`)
+		nodetest.Connect(t, b.Addr("mqtt:tcp external"), "app").Say("lwm2m/s/dn", 1, `{"msgType":"execute","data":{"path":"/3/0/4","args":"reboot"}}`)
 	}
 	alone := nodetest.Start(t, settings...)
 	queueCommand(alone)
 	alone.Restart()
 	wantCommand(alone)
 
-	nodes := nodetest.Cluster(t, settings, settings, settings)
+	nodes := clustertest.Processes.StartValidated(t, settings, settings, settings).Nodes
 	queueCommand(nodes[0])
 	wantCommand(nodes[1])
 	// The device has not acknowledged the command.
-	testkit.Must(t, apiclient.Do(nodes[1].API.Lacewing.DrainNode(t.Context(), nodes[1].Name())))
-	testkit.Eventually(t, "the session leaves the drained node", func() bool {
-		_, here := nodes[1].Engine().Session("s")
-		return !here
-	})
+	testkit.Must(t, apiclient.Do(nodes[1].API().Lacewing.DrainNode(t.Context(), nodes[1].Name)))
+	nodes[1].AwaitDrained()
 	wantCommand(nodes[2])
 }
 

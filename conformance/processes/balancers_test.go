@@ -15,6 +15,7 @@ import (
 
 // TestBalancersOfTheManualHoldAFleet connects more clients than the default limits of nginx allow.
 func TestBalancersOfTheManualHoldAFleet(t *testing.T) {
+	t.Parallel()
 	key, value, _ := strings.Cut(strings.TrimSpace(manualBlock(t, "ini")), " = ")
 	cl := clustertest.Processes.New(t, 3, clustertest.OneCopy, key+"="+value, "cluster.heartbeat=2s")
 	for _, b := range cl.Nodes {

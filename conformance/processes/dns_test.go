@@ -21,6 +21,7 @@ import (
 )
 
 func TestDiscoveryBySRVRecords(t *testing.T) {
+	t.Parallel()
 	cl := clustertest.Processes.New(t, 3, clustertest.OneCopy, "cluster.discovery=dns", "cluster.dns.name=nodes.cluster.test", "cluster.dns.type=srv", "cluster.static.seeds=")
 	var ports []string
 	for _, n := range cl.Nodes {
@@ -40,6 +41,7 @@ func TestDiscoveryBySRVRecords(t *testing.T) {
 // Each node has two addresses and a certificate for its name. The second address of the third node is unreachable.
 // The cluster port uses a new certificate after a reload.
 func TestDiscoveryByARecordsWithTLS(t *testing.T) {
+	t.Parallel()
 	cl := clustertest.Processes.New(t, 3, clustertest.OneCopy, "cluster.discovery=dns", "cluster.dns.name=all.cluster.test", "cluster.static.seeds=")
 	port := strconv.Itoa(testkit.Port(t))
 	ca := testkit.NewCA(t)

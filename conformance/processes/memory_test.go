@@ -64,7 +64,11 @@ func TestNewClientsDuringStalledAdoption(t *testing.T) {
 // startWithLargeHome starts three nodes, of which the first has a home that does not fit the memory of the others.
 func startWithLargeHome(t *testing.T) *clustertest.Cluster {
 	t.Helper()
+	t.Parallel()
 	cl := clustertest.Processes.New(t, 3, "cluster.start_wait=10s", "node.memory_limit=64MB")
+	for _, n := range cl.Nodes {
+		n.Env = []string{testkit.DefaultGC}
+	}
 	large := cl.Nodes[0]
 	large.Settings["node.memory_limit"] = "1GB"
 	large.Settings["store.queue_memory"] = "0" // a queue that has moved to disk needs no memory on the adopter

@@ -23,6 +23,7 @@ import (
 
 // The clients of a paused node connect elsewhere. When the node resumes, their old connections and sessions end.
 func TestPausedNodeGivesUpMovedClients(t *testing.T) {
+	t.Parallel()
 	cl := clustertest.Processes.StartUnreplicated(t, 3, "cluster.takeover.wait_home=0")
 	paused := cl.Nodes[2]
 	var before, after []*testclient.Client
@@ -66,6 +67,7 @@ func TestPausedNodeGivesUpMovedClients(t *testing.T) {
 
 // Lists leave out a node that is paused or killed, and say so, both before and after it is marked down.
 func TestListsWithoutANode(t *testing.T) {
+	t.Parallel()
 	cl := clustertest.Processes.StartUnreplicated(t, 3)
 	lead := cl.Nodes[0].AwaitLeader()
 	victim := cl.Others(lead)[0]
@@ -143,6 +145,7 @@ func TestListsWithoutANode(t *testing.T) {
 
 // All nodes have the same retained messages, including nodes that were down, were paused, or have lost their store.
 func TestRetainedMessagesConverge(t *testing.T) {
+	t.Parallel()
 	cl := clustertest.Processes.StartUnreplicated(t, 3)
 	readers := 0
 	want := map[string]string{}
@@ -239,6 +242,7 @@ func readRetained(b *clustertest.Node, n int) (map[string]string, error) {
 
 // TestOwnerReturnsAfterAdoption checks that a node continues with a new home, whether it was paused or restarted.
 func TestOwnerReturnsAfterAdoption(t *testing.T) {
+	t.Parallel()
 	cl := clustertest.Processes.StartReplicated(t, 3, 3)
 	owner, other := cl.Nodes[0], cl.Nodes[1]
 	sessions := cl.NewOfflineSessions(owner, "news", 5)
@@ -268,6 +272,7 @@ func TestOwnerReturnsAfterAdoption(t *testing.T) {
 
 // TestSafeToStopIsConfirmed asks right after another node has stopped responding, long before it counts as down.
 func TestSafeToStopIsConfirmed(t *testing.T) {
+	t.Parallel()
 	cl := clustertest.Processes.StartReplicated(t, 3, 3)
 	cl.Nodes[0].AwaitReplication("it is safe to stop", func(r api.Replication) bool { return r.SafeToStop })
 	testkit.Must(t, cl.Nodes[1].Process.Pause())
@@ -278,6 +283,7 @@ func TestSafeToStopIsConfirmed(t *testing.T) {
 
 // TestHandoverEndsWhenANodeFails stops a node just after another one has frozen, before that has been detected.
 func TestHandoverEndsWhenANodeFails(t *testing.T) {
+	t.Parallel()
 	cl := clustertest.Processes.StartUnreplicated(t, 3)
 	stopping, frozen := cl.Nodes[0], cl.Nodes[2]
 	connect := func(n *clustertest.Node, i int) (c *testclient.Conn) {

@@ -22,6 +22,7 @@ func TestRollingRestart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			balancer, signal, _ := strings.Cut(name, " ")
 			key, value, _ := strings.Cut(strings.TrimSpace(manualBlock(t, "ini")), " = ")
+			t.Parallel()
 			cl := clustertest.Processes.New(t, 3, clustertest.OneCopy, key+"="+value)
 			for _, b := range cl.Nodes {
 				for _, tuned := range []string{"cluster.heartbeat", "cluster.start_wait", "cluster.link.suback_wait", "log.level"} {

@@ -20,6 +20,7 @@ import (
 // startOnVolumes starts three replicated nodes, each on its own file system.
 func startOnVolumes(t *testing.T) (*clustertest.Cluster, map[*clustertest.Node]*testkit.Volume) {
 	t.Helper()
+	t.Parallel()
 	cl := clustertest.Processes.New(t, 3, "cluster.start_wait=10s", "store.segment_size=1MB")
 	volumes := map[*clustertest.Node]*testkit.Volume{}
 	for _, n := range cl.Nodes {
@@ -76,6 +77,7 @@ func TestSafeToStopConfirmsDisks(t *testing.T) {
 
 // TestStopWithHungDisk checks the node's last words, because the kernel keeps its process until the volume is thawed.
 func TestStopWithHungDisk(t *testing.T) {
+	t.Parallel()
 	cl := clustertest.Processes.New(t, 1, clustertest.OneCopy, "node.shutdown_timeout=1s", "store.segment_size=1MB")
 	n := cl.Nodes[0]
 	volume := testkit.NewVolume(t, filepath.Dir(n.Dir), 256<<20)
@@ -120,6 +122,7 @@ func TestDiskRejectsWrites(t *testing.T) {
 
 // TestStaleNodeWithOneCopy has no adoption to take the stale node out of the registry.
 func TestStaleNodeWithOneCopy(t *testing.T) {
+	t.Parallel()
 	cl := clustertest.Processes.New(t, 3, clustertest.OneCopy, "store.segment_size=1MB")
 	for _, n := range cl.Nodes {
 		testkit.NewVolume(t, filepath.Dir(n.Dir), 256<<20)

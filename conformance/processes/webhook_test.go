@@ -11,6 +11,7 @@ import (
 )
 
 func TestDrainDoesNotWaitForADeadWebHook(t *testing.T) {
+	t.Parallel()
 	cl := clustertest.Processes.StartUnreplicated(t, 3, "plugins.loaded=emqx_dashboard,emqx_web_hook", "web.hook.api.url=http://"+testkit.Address(t))
 	n := cl.Nodes[0]
 	cl.Nodes[1].AwaitProbe("/readyz", "ok")

@@ -15,9 +15,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/impl/admin/auditlog"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
-	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 // The console is below a path, behind a load balancer that starts each login on one node and finishes it on another.
@@ -28,15 +27,16 @@ func TestSingleSignOn(t *testing.T) {
 		}
 	}
 	browser, script := testkit.Program(t, "chromium-headless-shell"), testkit.Program(t, "node")
-	var nodes []*nodetest.Broker
+	var nodes []*clustertest.Node
 	var requests atomic.Int64
-	proxy := httptest.NewUnstartedServer(http.StripPrefix("/broker", &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+	balancer := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		n := nodes[requests.Add(1)%3]
 		if i := slices.Index([]string{"/api/lacewing/v1/login/oidc", "/api/lacewing/v1/login/oidc/finish"}, r.In.URL.Path); i >= 0 {
 			n = nodes[i]
 		}
-		r.SetURL(&url.URL{Scheme: "http", Host: n.Addr("http dashboard")})
-	}}))
+		r.SetURL(&url.URL{Scheme: "http", Host: n.HTTP})
+	}}
+	proxy := httptest.NewUnstartedServer(http.StripPrefix("/broker", balancer))
 	t.Cleanup(proxy.Close)
 	console, issuer := "http://"+proxy.Listener.Addr().String()+"/broker/", "http://"+testkit.Address(t)
 	settings := []string{
@@ -45,7 +45,8 @@ func TestSingleSignOn(t *testing.T) {
 		"dashboard.oidc.client_id=lacewing", "dashboard.oidc.client_secret=a client secret",
 		"dashboard.oidc.groups.admin=mqtt-admins", "dashboard.oidc.groups.viewer=staff",
 	}
-	nodes = nodetest.Cluster(t, settings, settings, settings)
+	nodes = clustertest.Processes.StartValidated(t, settings, settings, settings).Nodes
+	balancer.Transport = nodes[0].Client.Transport // it validates the responses of any node
 	proxy.Start()
 
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testkit.Timeout)
@@ -54,8 +55,17 @@ func TestSingleSignOn(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	testkit.Retry(t, func() error {
+		var log struct {
+			Items []struct {
+				Actor, Role, Result string
+				Count               int
+			}
+		}
+		if err := nodes[2].Get("/api/lacewing/v1/audit?action=login&target=subject", &log); err != nil {
+			return err
+		}
 		var got []string
-		for e := range nodes[2].Services().Audit.All(auditlog.Filter{Action: "login", Target: "subject"}) {
+		for _, e := range slices.Backward(log.Items) {
 			if e.Count == 0 {
 				got = append(got, e.Actor+" "+e.Role+" "+e.Result)
 			}

@@ -5,6 +5,10 @@ import (
 	"slices"
 )
 
+// DefaultGC belongs in the environment of a process whose memory a test measures or limits. The Makefile lets all other
+// processes collect their garbage less often.
+const DefaultGC = "GOGC=100"
+
 // NodeSettings returns the settings of a node that is independent of the machine and of other tests, with the given
 // settings on top. The node listens for MQTT over TCP, HTTP and its peers on free loopback ports.
 func NodeSettings(more ...map[string]string) map[string]string {

@@ -1,11 +1,12 @@
-// Package nodetest runs nodes in the test process, and provides MQTT clients that fail the test on any error.
+// Package nodetest runs single nodes in the test process, and provides MQTT clients that fail the test on any error. Clusters are
+// in conformance/internal/clustertest.
 package nodetest
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"maps"
+	"net"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -99,7 +100,7 @@ func Start(t testing.TB, settings ...string) *Broker {
 // Start starts the node with its existing data directory.
 func (b *Broker) Start() (err error) {
 	if b.Node, err = node.Start(b.t.Context(), node.Options{Settings: b.Settings, Logger: b.Logger, Output: b.t.Output(), WrapHTTP: b.checkAPI}); err == nil {
-		b.API, err = apiclient.Target{DataDir: b.Settings["node.data_dir"]}.Connect()
+		b.API, err = b.Target().Connect()
 	}
 	return err
 }
@@ -119,36 +120,14 @@ func (b *Broker) Restart(settings ...string) {
 	testkit.Must(b.t, b.Start())
 }
 
-// Cluster starts a node for each list of settings, and returns when all are marked up and linked. It is for tests that need real
-// sockets, such as those of gateways and connectors. Others use the simulated cluster of conformance/internal/clustertest.
-func Cluster(t testing.TB, each ...[]string) (nodes []*Broker) {
-	t.Helper()
-	var seeds []string
-	for i, settings := range each {
-		b, address := Prepare(t, settings...), testkit.Address(t)
-		b.Set(fmt.Sprintf("node.name=n%d@127.0.0.1", i+1), "node.cookie=a cookie of this test", "cluster.listen="+address)
-		nodes, seeds = append(nodes, b), append(seeds, fmt.Sprintf("n%d@%s", i+1, address))
-	}
-	errs := make(chan error, len(nodes))
-	for _, b := range nodes {
-		b.Set("cluster.discovery=static", "cluster.static.seeds="+strings.Join(seeds, ","), "cluster.heartbeat=2s")
-		go func() { errs <- b.Start() }()
-	}
-	for range nodes {
-		testkit.Must(t, <-errs)
-	}
-	for _, b := range nodes {
-		testkit.Eventually(t, "the cluster is formed", func() bool {
-			up := 1
-			for _, l := range b.Engine().Links() {
-				if l.Up {
-					up++
-				}
-			}
-			return up == len(nodes) && len(b.Store().View().Liveness().Up) == len(nodes)
-		})
-	}
-	return nodes
+// Target tells lacewing ctl and the API clients where the node is.
+func (b *Broker) Target() apiclient.Target {
+	return apiclient.Target{DataDir: b.Settings["node.data_dir"]}
+}
+
+// DialListener opens a TCP connection to a listener, such as "mqtt:tcp external".
+func (b *Broker) DialListener(name string) (net.Conn, error) {
+	return net.DialTimeout("tcp", b.Addr(name), testkit.Timeout)
 }
 
 // Address returns the address of the MQTT listener.

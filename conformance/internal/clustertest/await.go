@@ -93,6 +93,23 @@ func (c *Cluster) AwaitHealthy(nodes ...*Node) {
 	}
 }
 
+// AwaitServing waits until the given nodes are the only members, are marked up, and are ready. It connects no client.
+func (c *Cluster) AwaitServing(nodes ...*Node) {
+	c.t.Helper()
+	for _, n := range nodes {
+		n.AwaitProbe("/readyz", "ok")
+	}
+	if len(nodes) == 1 {
+		return
+	}
+	c.AwaitMembers(len(nodes), nodes...)
+	for _, n := range nodes {
+		n.await("all nodes are marked up", testkit.Check(func() bool {
+			return n.Metric("lacewing_registry_epoch") != "0" && n.Metric(`lacewing_replication_homes{state="serving"}`) == fmt.Sprint(len(nodes))
+		}))
+	}
+}
+
 // AwaitProbe waits until a health check succeeds if want is "ok", and otherwise until it fails with that reason.
 func (n *Node) AwaitProbe(path, want string) {
 	n.c.t.Helper()

@@ -22,6 +22,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/openapi/openapitest"
 )
 
 // Kind says how the nodes of a cluster run.
@@ -30,8 +31,8 @@ type Kind int
 const (
 	// Simulated nodes run in the test's process, in a [simcluster.Bubble].
 	Simulated Kind = iota
-	// Processes run the real binary, each on a loopback address of its own. They make the test parallel. Use them only for what a
-	// simulation cannot show: signals, memory limits, real volumes, DNS and other programs.
+	// Processes run the real binary, each on a loopback address of its own. Use them only for what a simulation cannot show:
+	// signals, memory limits, real volumes, DNS, gateways and other servers. They mostly wait, so the test should be parallel.
 	Processes
 )
 
@@ -42,7 +43,7 @@ const OneCopy = "cluster.replication.copies=1"
 type Cluster struct {
 	Nodes      []*Node
 	Site       *simcluster.Site                // of simulated nodes: their network
-	WrapHTTP   func(http.Handler) http.Handler // of simulated nodes: see node.Options
+	WrapHTTP   func(http.Handler) http.Handler // see node.Options; with processes, it sees the calls through Client and Target
 	NameServer string                          // of processes: the address of the DNS server that replaces the system's
 
 	t      *testing.T
@@ -57,6 +58,8 @@ type runner interface {
 	kill(nodes []*Node)
 	ctl(n *Node, args []string) (output string, err error)
 	dial(address string) (net.Conn, error)
+	dialLocally(address string) (net.Conn, error)
+	addr(n *Node, listener string) string
 }
 
 // New returns nodes that have each other as static seeds, and does not start them. Settings have the form key=value, and an
@@ -102,6 +105,34 @@ func (k Kind) StartReplicated(t *testing.T, size, copies int, settings ...string
 	c.Start(c.Nodes...)
 	c.AwaitCopies(copies, c.Nodes...)
 	return c
+}
+
+// StartValidated starts a node for each list of settings, and waits until all serve clients. It is for tests of features: queues
+// are unlimited, API responses are validated against the OpenAPI documents, and the nodes must shut down gracefully at the end.
+func (k Kind) StartValidated(t *testing.T, each ...[]string) *Cluster {
+	t.Helper()
+	validate := openapitest.Middleware(t)
+	c := k.New(t, len(each), "cluster.heartbeat=2s", "cluster.start_wait=", "history.enabled=false",
+		"zone.external.max_mqueue_len=0", "zone.external.max_inflight=1000")
+	c.WrapHTTP = validate
+	for i, n := range c.Nodes {
+		n.Set(each[i]...)
+	}
+	c.Start(c.Nodes...)
+	t.Cleanup(c.stopAll)
+	c.AwaitServing(c.Nodes...)
+	return c
+}
+
+// stopAll shuts the running nodes down at once.
+func (c *Cluster) stopAll() {
+	running := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return !n.started })
+	c.Terminate(running...)
+	for _, n := range running {
+		if code := c.AwaitExit(n); code != 0 {
+			c.t.Errorf("%s has exited with code %d", n.Name, code)
+		}
+	}
 }
 
 // SetSeeds gives all nodes the same static seeds, from their next start.
@@ -152,6 +183,14 @@ func (c *Cluster) Stop(n *Node) error {
 		return fmt.Errorf("%s has exited with code %d", n.Name, code)
 	}
 	return nil
+}
+
+// Restart shuts a node down gracefully, starts it, and waits until it has opened its listeners.
+func (c *Cluster) Restart(n *Node) {
+	c.t.Helper()
+	testkit.Must(c.t, c.Stop(n))
+	c.Start(n)
+	n.Addr("mqtt:tcp external")
 }
 
 // Kill crashes nodes at the same moment. It skips nodes that are down.

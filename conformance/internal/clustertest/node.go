@@ -2,15 +2,19 @@ package clustertest
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"net"
 	"regexp"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node"
 )
 
 // A Node has the settings, the log and the HTTP calls of a [testkit.Node]. Start and stop it through its [Cluster].
@@ -19,10 +23,13 @@ type Node struct {
 	Host    string              // its IP address
 	Machine *simcluster.Machine // nil unless the node is simulated
 
-	c       *Cluster
-	real    *realcluster.Machine // nil if the node is simulated
-	started bool
+	c           *Cluster
+	real        *realcluster.Machine // nil if the node is simulated
+	started     bool
+	dialControl dialFunc
 }
+
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
 // Set changes settings of the form key=value for the next start.
 func (n *Node) Set(settings ...string) {
@@ -30,6 +37,37 @@ func (n *Node) Set(settings ...string) {
 		key, value, _ := strings.Cut(s, "=")
 		n.Settings[key] = value
 	}
+}
+
+// Addr waits until the node has opened a listener, such as "coap:udp", and returns its address.
+func (n *Node) Addr(listener string) string {
+	n.c.t.Helper()
+	return n.c.runner.addr(n, listener)
+}
+
+// DialListener opens a TCP connection to a listener, from a loopback address.
+func (n *Node) DialListener(name string) (net.Conn, error) {
+	return n.c.runner.dialLocally(n.Addr(name))
+}
+
+// Running waits until a simulated node has started, and returns it.
+func (n *Node) Running() *node.Node {
+	n.c.t.Helper()
+	n.await("it has started", testkit.Check(func() bool { return n.Machine.Process.Node.Load() != nil }))
+	return n.Machine.Process.Node.Load()
+}
+
+// Target tells the commands and API clients in the test's process where the node is.
+func (n *Node) Target() apiclient.Target {
+	return apiclient.Target{DataDir: n.Dir, Dial: n.dialControl}
+}
+
+// API returns the generated clients, which use the node's control socket.
+func (n *Node) API() *apiclient.Node {
+	n.c.t.Helper()
+	clients, err := n.Target().Connect()
+	testkit.Must(n.c.t, err)
+	return clients
 }
 
 // Ctl runs "lacewing ctl" on the node's host, and returns both of its output streams.

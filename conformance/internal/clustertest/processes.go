@@ -7,9 +7,14 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
+	"regexp"
 	"syscall"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
@@ -21,7 +26,6 @@ type processRunner struct{ *Cluster }
 
 func (c *Cluster) addProcessNodes(size int) {
 	c.t.Helper()
-	c.t.Parallel() // most of the time goes into waiting for timeouts
 	c.runner = processRunner{c}
 	for _, m := range realcluster.OnLoopback(c.t, size) {
 		n := &Node{c: c, Node: m.Node, Host: m.IP, real: m}
@@ -39,8 +43,36 @@ func (r processRunner) start(n *Node) {
 		cmd = exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), settingsVar+"="+string(settings), nameServerVar+"="+r.NameServer)
 	}
+	if n.real.Starts() == 0 {
+		if r.WrapHTTP != nil {
+			n.dialControl = r.startProxy(n.dialControlSocket)
+			n.Client = &http.Client{Transport: &http.Transport{DialContext: r.startProxy(nil)}, Timeout: testkit.Timeout}
+		}
+		r.t.Cleanup(n.real.Kill) // before a volume that the test has added is unmounted
+	}
 	testkit.Must(r.t, n.real.Launch(cmd))
-	r.t.Cleanup(n.real.Kill) // before a volume that the test has added is unmounted
+}
+
+// startProxy applies WrapHTTP outside the node. The proxy reaches the node with dial or, if that is nil, at the host of each
+// request. It returns the function that connects to the proxy.
+func (r processRunner) startProxy(dial dialFunc) dialFunc {
+	proxy := httptest.NewServer(r.WrapHTTP(&httputil.ReverseProxy{
+		Rewrite:   func(p *httputil.ProxyRequest) { p.Out.URL.Scheme, p.Out.URL.Host = "http", p.In.Host },
+		Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true},
+		// The caller of a node that is down must get no response.
+		ErrorHandler: func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
+	}))
+	r.t.Cleanup(proxy.Close)
+	return func(context.Context, string, string) (net.Conn, error) { return r.dial(proxy.Listener.Addr().String()) }
+}
+
+func (n *Node) dialControlSocket(ctx context.Context, _, _ string) (net.Conn, error) {
+	name, done, err := node.ShortSocket(filepath.Join(n.Dir, node.ControlSocket))
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	return new(net.Dialer).DialContext(ctx, "unix", name)
 }
 
 func (processRunner) terminate(n *Node) {
@@ -74,6 +106,15 @@ func (processRunner) ctl(n *Node, args []string) (string, error) {
 
 func (processRunner) dial(address string) (net.Conn, error) {
 	return net.DialTimeout("tcp", address, testkit.Timeout)
+}
+
+func (r processRunner) dialLocally(address string) (net.Conn, error) { return r.dial(address) }
+
+func (r processRunner) addr(n *Node, listener string) string {
+	r.t.Helper()
+	address, err := n.Process.Match(&n.Process.Output, `listener="?`+regexp.QuoteMeta(listener)+`"? address=(\S+)\s`)
+	testkit.Must(r.t, err)
+	return address
 }
 
 // These variables make the test binary a node. It replaces the real binary for a node that must run under the race detector or

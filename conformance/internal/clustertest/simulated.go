@@ -21,7 +21,7 @@ func (c *Cluster) addSimulatedNodes(size int) {
 	c.Site = simcluster.NewSite(c.t, testkit.RandomSeed(c.t))
 	for range size {
 		m := c.Site.NewMachine()
-		n := &Node{c: c, Machine: m, Host: m.IP.String(), Node: &testkit.Node{
+		n := &Node{c: c, Machine: m, dialControl: m.DialControl, Host: m.IP.String(), Node: &testkit.Node{
 			Name: m.Name, Dir: m.Dir, MQTT: m.Address(simcluster.MQTTPort), HTTP: m.Address(consolePort), Settings: m.Settings(),
 			Client: &http.Client{Transport: &http.Transport{DialContext: c.Site.Localhost.DialContext}, Timeout: 15 * time.Second},
 		}}
@@ -70,3 +70,9 @@ func (r simulatedRunner) dial(address string) (net.Conn, error) {
 	defer cancel()
 	return r.Site.Clients.DialContext(ctx, "tcp", address)
 }
+
+func (r simulatedRunner) dialLocally(address string) (net.Conn, error) {
+	return r.Site.Localhost.DialContext(r.t.Context(), "tcp", address)
+}
+
+func (simulatedRunner) addr(n *Node, listener string) string { return n.Running().Addr(listener) }

@@ -1,7 +1,10 @@
 package simcluster
 
 import (
+	"context"
 	"fmt"
+	"os"
+	"os/signal"
 	"regexp"
 	"runtime"
 	"strings"
@@ -22,6 +25,9 @@ func Bubble(t *testing.T, test func(*testing.T)) {
 	// A simulation has little to do at a time. A second CPU would mostly spin, and make the runs of a seed differ more.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer watchClock(t)()
+	// Some commands catch signals. The runtime sets that up once, which must not happen in a bubble.
+	_, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	stop()
 	testkit.Bubble(t, test)
 }
 

@@ -54,6 +54,13 @@ func (n *Network) Change(change func()) {
 	n.rerouted.notify()
 }
 
+// nextPort returns an ephemeral port. The network is locked.
+func (n *Network) nextPort() uint16 {
+	const firstEphemeral = 1 << 15
+	n.ports++
+	return firstEphemeral | n.ports
+}
+
 // A signal wakes the goroutines that wait for a change of something that Network.mu guards.
 type signal struct{ c chan struct{} }
 
@@ -125,7 +132,11 @@ func (p *Process) Listen(network, address string) (net.Listener, error) {
 	}
 	p.n.mu.Lock()
 	defer p.n.mu.Unlock()
-	l := &listener{p: p, address: netip.AddrPortFrom(p.host, uint16(parsed.Port))}
+	port := uint16(parsed.Port)
+	if port == 0 {
+		port = p.n.nextPort()
+	}
+	l := &listener{p: p, address: netip.AddrPortFrom(p.host, port)}
 	switch {
 	case p.killed:
 		return nil, opError("listen", net.ErrClosed)
@@ -177,9 +188,7 @@ type listener struct {
 
 // connect adds a connection to the backlog, and returns its other end.
 func (l *listener) connect(from *Process) *conn {
-	const firstEphemeral = 1 << 15
-	l.p.n.ports++
-	near := &conn{p: from, local: netip.AddrPortFrom(from.host, firstEphemeral|l.p.n.ports), remote: l.address, in: &pipe{}, out: &pipe{}}
+	near := &conn{p: from, local: netip.AddrPortFrom(from.host, l.p.n.nextPort()), remote: l.address, in: &pipe{}, out: &pipe{}}
 	far := &conn{p: l.p, local: near.remote, remote: near.local, in: near.out, out: near.in}
 	from.conns[near], l.p.conns[far] = struct{}{}, struct{}{}
 	l.backlog = append(l.backlog, far)

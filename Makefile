@@ -30,6 +30,10 @@ test-all test-rest race race-all: FRESH = 1
 # Property tests and the users of testkit.RandomSeed try the same cases in each run. With RAPID_SEED=0, and in "make repeat", they try random ones.
 test test-changed test-full test-all test-rest race race-all: export RAPID_SEED ?= 1
 
+# Tests and their nodes allocate much and keep little, so by default they spend a sixth of their time collecting garbage. A test
+# that measures the memory of a node gives it testkit.DefaultGC.
+test test-changed test-full test-all test-rest race race-all gen: export GOGC = 400
+
 help:
 	@awk -f tools/help.awk Makefile
 help-all:
@@ -77,7 +81,7 @@ RACED_CORE = ./engine ./engine/transport ./engine/store ./raftstore ./replica ./
 RACED_REST = ./engine/inproc ./engine/topic \
 	$(addprefix ./impl/,admin diagnosis peer) ./node/websocket ./node/internal/host ./internal/logbuf ./internal/testkit \
 	$(addprefix ./plugins/,authhttp authjwt coap luahook lwm2m sn stomp internal/backend)
-UNRACED = ^Test(TrieEqualsNaive|NamesEqualNaive|TrieMemory|Output|QueueEqualsList|StalledQoS0SubscriberIsBounded|SimulationCatchesPlantedErrors)$$
+UNRACED = TrieEqualsNaive|NamesEqualNaive|TrieMemory|Output|QueueEqualsList|StalledQoS0SubscriberIsBounded|SimulationCatchesPlantedErrors
 # These tests repeat the paths of smaller ones, with many messages or at every crash point. They take nearly half of the race
 # detector's time, so the merge check runs them without it, and check-release with it.
 RACED_DAILY = SpaceSimulation RetainedAboveLimits RetainedForNewNode AdoptionInHandshakes AdoptionAtMoveCrashPoints \
@@ -86,11 +90,13 @@ RACED_DAILY = SpaceSimulation RetainedAboveLimits RetainedForNewNode AdoptionInH
 	NodeIsReadyOnlyWithAllRoutesAndRetainedMessages ConnectedClientLosesNothingInBurst PagedKeysKeepTheirOrder BusyTopics ShareWeights \
 	EmptyNodeGetsEachRetainedMessageOnce TurningReplayOffStopsReadersAtOnce BatchOfOneCrashPoints StormFinishesBegunHandshakes \
 	SessionsSurviveChangesOfOwners
-SKIP_DAILY = $(if $(MERGE_CHECK),$(shell printf '|^Test%s$$' $(RACED_DAILY)))
+SKIP_DAILY = $(if $(MERGE_CHECK),$(shell printf '|%s' $(RACED_DAILY)))
 race race-all race-compile repeat-race: export CGO_ENABLED = 1
-race race-all repeat-race: export GORACE = atexit_sleep_ms=0
+# Above the threshold, the detector maps new shadow memory for each allocation, and then faults on each of its pages.
+race race-all repeat-race: export GORACE = atexit_sleep_ms=0 clear_shadow_mmap_threshold=67108864
+# The skipped tests are one group, because go test would compile each alternative outside parentheses again for every subtest.
 race:
-	$(TEST) $(RACE) -short -skip '$(UNRACED)$(SKIP_DAILY)' $(RACED)
+	$(TEST) $(RACE) -short -skip '^Test($(UNRACED)$(SKIP_DAILY))$$' $(RACED)
 
 # race-core runs the part of race that precedes each merge.
 race-core:

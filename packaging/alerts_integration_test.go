@@ -102,14 +102,18 @@ func TestAlertRulesWithPromtool(t *testing.T) {
 	testkit.Must(t, err)
 	testkit.Run(t, exec.Command(promtool, "check", "rules", rules, "grafana/emq-rules.yaml"))
 
-	var tests strings.Builder
+	// The cases that last a day evaluate the rules less often, because they would take most of the time.
+	var short, long strings.Builder
 	var tested []string
-	fmt.Fprintf(&tests, "rule_files: [%q]\ntests:\n", rules)
 	for _, c := range alertCases {
-		fmt.Fprintf(&tests, "- name: %q\n  interval: 1m\n  input_series:\n", c.series+" "+c.values)
+		tests := &short
+		if samples(c.values) > 24*60 {
+			tests = &long
+		}
+		fmt.Fprintf(tests, "- name: %q\n  interval: 1m\n  input_series:\n", c.series+" "+c.values)
 		add := func(series, values string) {
 			name, labels, _ := strings.Cut(strings.TrimSuffix(series, "}"), "{")
-			fmt.Fprintf(&tests, "  - {series: '%s{job=\"j\",instance=\"i\",%s}', values: %q}\n", name, labels, values)
+			fmt.Fprintf(tests, "  - {series: '%s{job=\"j\",instance=\"i\",%s}', values: %q}\n", name, labels, values)
 		}
 		for series, values := range healthy {
 			if !slices.Contains(strings.Fields(c.series), series) {
@@ -123,10 +127,13 @@ func TestAlertRulesWithPromtool(t *testing.T) {
 		if c.alert != "" {
 			firing, tested = fmt.Sprintf(`{labels: '{alertname="%s"}', value: 1}`, c.alert), append(tested, c.alert)
 		}
-		fmt.Fprintf(&tests, "  promql_expr_test:\n  - {expr: 'count by (alertname) (ALERTS{alertstate=\"firing\"})', eval_time: %dm, exp_samples: [%s]}\n",
+		fmt.Fprintf(tests, "  promql_expr_test:\n  - {expr: 'count by (alertname) (ALERTS{alertstate=\"firing\"})', eval_time: %dm, exp_samples: [%s]}\n",
 			samples(c.values)-1, firing)
 	}
-	testkit.Run(t, exec.Command(promtool, "test", "rules", testkit.WriteFile(t, filepath.Join(t.TempDir(), "tests.yaml"), []byte(tests.String()))))
+	for interval, tests := range map[string]string{"1m": short.String(), "5m": long.String()} {
+		text := fmt.Appendf(nil, "rule_files: [%q]\nevaluation_interval: %s\ntests:\n%s", rules, interval, tests)
+		testkit.Run(t, exec.Command(promtool, "test", "rules", testkit.WriteFile(t, filepath.Join(t.TempDir(), "tests.yaml"), text)))
+	}
 
 	text, err := os.ReadFile(rules)
 	testkit.Must(t, err)

@@ -107,6 +107,7 @@ func runNodes(t *testing.T, bin string, nodes map[string]map[string]string, all 
 		list = append(list, c)
 	}
 	testkit.Retry(t, func() error {
+		time.Sleep(500 * time.Millisecond) // each attempt starts a process
 		for _, c := range list {
 			out, err := exec.Command(bin, "ctl", "--data-dir", filepath.Join(c.root, "data"), "cluster", "status").CombinedOutput()
 			if err != nil || strings.Count(string(out), " up") != len(list)-1 {

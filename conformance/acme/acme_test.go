@@ -83,6 +83,7 @@ func (a *authority) awaitIssued(t *testing.T, address string, key x509.PublicKey
 func awaitOutput(t *testing.T, n *testkit.Node, command string, parts ...string) {
 	t.Helper()
 	testkit.Retry(t, func() error {
+		time.Sleep(250 * time.Millisecond) // each attempt starts a process
 		out, err := n.Ctl(strings.Fields(command)...).CombinedOutput()
 		if slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(string(out), part) }) {
 			return errors.Join(err, fmt.Errorf("ctl %s lacks one of %q: %s", command, parts, out))

@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node"
 )
 
 // A node must reject queued messages before it exceeds its memory limit, keep serving connected clients, start again
@@ -26,7 +27,7 @@ func TestQueuedMessagesStayWithinTheMemoryLimit(t *testing.T) {
 	var address string
 	start := func() {
 		cmd := exec.Command(testkit.Lacewing(t), testkit.SetFlags(settings)...)
-		cmd.Env = append(os.Environ(), fmt.Sprintf("GOMEMLIMIT=%dMiB", limitMB))
+		cmd.Env = append(os.Environ(), testkit.DefaultGC, fmt.Sprintf("GOMEMLIMIT=%dMiB", limitMB))
 		node = testkit.Start(t, cmd)
 		var err error
 		address, err = node.Address("mqtt:tcp external")

@@ -29,6 +29,7 @@ func TestStartMemory(t *testing.T) {
 func compareStartMemory(t *testing.T, sessions, topics, messages, size int) {
 	const workers = 128
 	b := newBroker(child(t), filepath.Join(t.TempDir(), "data"), nil)
+	b.Env = []string{testkit.DefaultGC}
 	address, err := b.start()
 	testkit.Must(t, err)
 	defer func() { b.Kill() }()

@@ -41,6 +41,7 @@ func newHogScene(t testing.TB, storeMB int) *hogScene {
 		"zone.keep.mqueue_when_full": "refuse", "listener.tcp.keep": "127.0.0.1:0", "listener.tcp.keep.zone": "keep",
 	})}
 	for _, n := range s.nodes {
+		n.Env = []string{testkit.DefaultGC}
 		n.Start(t)
 	}
 	for i, n := range s.nodes {

@@ -32,7 +32,9 @@ func launch(t *testing.T, descriptors int, settings map[string]string, flags ...
 	all["node.data_dir"] = t.TempDir()
 	args := []string{"-c", `[ "$0" = 0 ] || ulimit -n "$0"; exec "$@"`, strconv.Itoa(descriptors), testkit.Lacewing(t)}
 	args = slices.Concat(args, flags, testkit.SetFlags(all))
-	p := &program{Process: testkit.Start(t, exec.Command("/bin/sh", args...)), t: t, address: map[string]string{}}
+	cmd := exec.Command("/bin/sh", args...)
+	cmd.Env = append(os.Environ(), testkit.DefaultGC)
+	p := &program{Process: testkit.Start(t, cmd), t: t, address: map[string]string{}}
 	t.Cleanup(p.stop)
 	listening := regexp.MustCompile(`listener="([^"]+)" address=(\S+)\s`)
 	testkit.Must(t, p.Await(testkit.Check(func() bool {

@@ -106,9 +106,8 @@ const listSources = `{{if and .Module .Module.Main}}{{$dir := .Dir}}{{.Module.Go
 // variables that the test process looks at, but not those of a child process such as the compiler. The program itself is of no
 // use for this: it may be out of date when go test consults the cache.
 func dependOnSources(target Target) error {
-	// The cache takes the modification times when the test ends, so it would miss an edit during the run. "make test" sets
-	// this variable to the broker's build ID before the run.
-	os.Getenv("TEST_BROKER_ID")
+	// The cache takes the modification times when the test ends, so it would miss an edit during the run.
+	os.Getenv(brokerIDVar)
 
 	cmd := exec.Command("go", "list", "-deps", "-f", listSources, target.Package)
 	var stderr strings.Builder
@@ -130,8 +129,14 @@ func dependOnSources(target Target) error {
 	return nil
 }
 
+// brokerIDVar has the build ID of the broker, if make has built it just before the run. Reading it makes it an input of the test.
+const brokerIDVar = "TEST_BROKER_ID"
+
 // Lacewing returns the path of the broker, built from this tree.
 func Lacewing(t testing.TB) string {
 	t.Helper()
+	if os.Getenv(brokerIDVar) != "" { // the go command needs over a second to find that nothing has changed
+		return filepath.Join(Root(), "bin", "test", "lacewing")
+	}
 	return Build(t, Target{Name: "lacewing", Package: "."})
 }

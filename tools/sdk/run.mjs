@@ -85,8 +85,8 @@ if (process.env.LACEWING_API) {
   try {
     const binary = join(scratch, 'lacewing');
     const example = join(scratch, 'apiclient');
-    await must('go', ['build', '-o', binary, '.'], { cwd: root });
-    await must('go', ['build', '-o', example, './examples/apiclient'], { cwd: root });
+    await must('go', ['build', '-ldflags=-s -w', '-o', binary, '.'], { cwd: root });
+    await must('go', ['build', '-ldflags=-s -w', '-o', example, './examples/apiclient'], { cwd: root });
     for (const dialect of ['items', 'code']) {
       const node = await start(binary, join(scratch, dialect), dialect);
       try {

@@ -15,7 +15,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
-	"github.com/lacewing-mqtt/lacewing/node"
 )
 
 // A node must reject queued messages before it exceeds its memory limit, keep serving connected clients, start again

@@ -402,6 +402,8 @@ func (j *model) mayOvertake(newer *message, d *delivery) bool {
 		return during(outage) && j.unreplicated
 	case during(outage), j.mayBeUnclaimed(k), j.mayBeUnclaimed(newer.conn):
 		return true
+	case k != newer.conn && k.isClean() && j.has(badNetwork, k.left, k.left) && j.beginsWithin(planned, span{k.left - spreadTime, k.left + spreadTime}):
+		return true // its node has shut down without reaching all others, and the registry may have lost its entry with one of them
 	case m.qos == 0, k.isClean() && k.will == nil:
 		return during(anyFault)
 	case k != newer.conn && k.session != newer.conn.session && j.beginsWithin(crashed|silent, span{k.left, k.closed + spreadTime}):

@@ -92,6 +92,12 @@ func (o *Outbox) Hold() {
 	})
 }
 
+// IsPassingTo reports whether the node peer has yet to receive a message that this node's outboxes have forwarded.
+func (o *Outbox) IsPassingTo(peer string) bool {
+	link := o.s.e.links.sessionOf(peer)
+	return link != nil && link.hasOutboxMessages()
+}
+
 // cross queues a delivery on the link o.via if that is up and has room, and reports whether it did. The outbox is locked too.
 func (o *Outbox) cross(link sessionEdit, k *fanout, sl *slot) bool {
 	e, l := o.s.e, o.via

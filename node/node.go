@@ -61,7 +61,7 @@ type Options struct {
 	StoreOptions func(*store.Options)
 	// WrapHTTP, if set, wraps the handlers of the HTTP listeners and of the control socket. It is meant for tests.
 	WrapHTTP func(http.Handler) http.Handler
-	// Sockets, if set, replaces the operating system's network for the cluster, the MQTT and HTTP listeners and the control socket.
+	// Sockets, if set, replaces the operating system's network for the cluster, bridges, the MQTT and HTTP listeners and the control socket.
 	// It is meant for simulations.
 	Sockets cluster.Sockets
 	// FS, if set, replaces the file system of the message stores and of the disk probe. It is meant for simulations.
@@ -358,7 +358,7 @@ func (n *Node) startEngine(ctx context.Context) error {
 	n.plugins = plugins.NewSet(plugins.Options{
 		Node: n.name, Engine: n.engine, Store: n.meta, Logger: n.log, Say: n.logging.always.With("node", n.name),
 		States: (*pluginStates)(n), Lacking: n.handleMissingPlugins, Sockets: n.listeners.PluginSockets,
-		Gate: &n.gate,
+		Gate: &n.gate, Dialer: n.sockets,
 	}, n.pluginDescriptors()...)
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -79,6 +80,13 @@ type Env struct {
 	Active func(plugin string) bool
 	// Gate says whether the node may act toward other systems. It may be nil.
 	Gate *gate.Gate
+	// Dialer, if set, opens the unencrypted TCP connections of bridges. It is meant for simulations.
+	Dialer Dialer
+}
+
+// A Dialer replaces a [net.Dialer].
+type Dialer interface {
+	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Descriptor describes a plugin of this build.

@@ -32,6 +32,8 @@ type Options struct {
 	Sockets func(plugin string) Sockets
 	// Gate becomes [Env.Gate], and is told about plugins that fail to start. It may be nil.
 	Gate *gate.Gate
+	// Dialer becomes [Env.Dialer]. It may be nil.
+	Dialer Dialer
 }
 
 // States persists which plugins are active on this node. A write is durable when it returns.
@@ -446,6 +448,7 @@ func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 		Config:  cfg,
 		Logger:  s.opt.Logger.With("plugin", e.Name),
 		Sockets: e.sockets,
+		Dialer:  s.opt.Dialer,
 		Active:  s.IsActive,
 		Gate:    s.opt.Gate,
 	})

@@ -46,6 +46,7 @@ type bridge struct {
 	forwarding    []string
 	vacantSince   time.Time // when the lease became available; zero while it is held
 	drainingSince time.Time // when this node, as the lease holder, began to drain
+	flushBegan    time.Time // when it last began a flush
 	leftAt        time.Time // when it offered the lease
 	lateLog       loglimit.Limiter
 }
@@ -111,6 +112,10 @@ type queueSettings struct {
 	MaxBytes int64    `json:"max_bytes,omitempty"`
 }
 
+func (q queueSettings) equal(other queueSettings) bool {
+	return slices.Equal(q.Forwards, other.Forwards) && q.MaxLen == other.MaxLen && q.MaxBytes == other.MaxBytes
+}
+
 // plan is the desired state of a bridge: its settings with the overrides applied.
 type plan struct {
 	queueSettings
@@ -159,6 +164,7 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 			b.filters.complete(p.subscriptions)
 		}
 		l = b.updateLease(ctx, records, p)
+		defer b.confirmFlush(ctx, l, records) // after the outbox has been told to hold
 	}
 	if held {
 		p.stopped = true // it would take the remote session, and the messages in it, from the node that has the lease
@@ -186,6 +192,10 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 	if p.elsewhere {
 		b.session = session{}
 		b.handOver(l)
+		return
+	}
+	if l.isFlushed() {
+		b.queue.Hold()
 		return
 	}
 	if synced { // until then, another node may turn out to run the bridge
@@ -250,17 +260,17 @@ func (b *bridge) skipFirst() error {
 }
 
 // handOver sends the messages queued on this node to the node that runs the bridge. If the home of the lease has been adopted,
-// they wait until the adopter has taken the lease.
+// they wait until the adopter has taken the lease. They also wait during a flush.
 func (b *bridge) handOver(l lease) {
 	view := b.env.Store.View()
 	home := view.HomeOf(l.Node)
-	if home == "" || l.Home != "" && view.HostOf(l.Home) != l.Node {
+	if home == "" || b.mustHold(l) || l.Home != "" && view.HostOf(l.Home) != l.Node {
 		b.queue.Hold()
 		return
 	}
 	oldest := b.queue.Info().Oldest
 	n := b.queue.PassOn(home)
-	if n == 0 || !b.ranHere || oldest.IsZero() || oldest.After(l.Since) {
+	if n == 0 || !b.ranHere || l.InOrder || oldest.IsZero() || oldest.After(l.Since) {
 		return
 	}
 	b.queue.Late.Add(int64(n))

@@ -173,7 +173,7 @@ func (c *client) connect(ctx context.Context) error {
 	s := c.settings
 	dialCtx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
-	conn, err := s.dial(dialCtx)
+	conn, err := s.dial(dialCtx, c.env.Dialer)
 	if err != nil {
 		return err
 	}

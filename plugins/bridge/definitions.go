@@ -184,7 +184,7 @@ func (s *settings) test(ctx context.Context, env plugins.Env, identity string) (
 	ctx, cancel := context.WithTimeout(ctx, testTimeout)
 	defer cancel()
 	connect := func(bridgeMode bool) (*packet.Connack, error) {
-		conn, err := s.dial(ctx)
+		conn, err := s.dial(ctx, env.Dialer)
 		if err != nil {
 			return nil, err
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/internal/mqttclient"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
 
@@ -40,7 +41,7 @@ func maskAddress(address string) string {
 
 // dial opens the network connection to the remote broker. An invalid address or certificate is reported here and not at
 // node startup, because EMQ's configuration files contain example bridges that never connect.
-func (s *settings) dial(ctx context.Context) (net.Conn, error) {
+func (s *settings) dial(ctx context.Context, dialer plugins.Dialer) (net.Conn, error) {
 	u, secure, err := s.endpoint()
 	if err != nil {
 		return nil, err
@@ -58,6 +59,8 @@ func (s *settings) dial(ctx context.Context) (net.Conn, error) {
 	}
 	if secure {
 		tlsConfig.NextProtos = s.config.List(s.key + ".alpn")
+	} else if dialer != nil {
+		return dialer.DialContext(ctx, "tcp", host)
 	}
 	return mqttclient.Dial(ctx, host, tlsConfig, responseTimeout)
 }

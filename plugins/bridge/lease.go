@@ -15,12 +15,7 @@ const (
 	claimStagger = 500 * time.Millisecond
 	// abandonedAfter is how long nodes keep queuing for a bridge that is no longer in any node's configuration.
 	abandonedAfter = 10 * time.Second
-	// How long a draining node waits for a moment without open handshakes. With a replicated journal it can afford to wait
-	// longer, because an adopter completes them if the node stops first.
-	idleWait, replicatedIdleWait = 2 * time.Second, time.Minute
-	// successorWait is how long a draining node stays disconnected for another node to take over.
-	successorWait = 5 * time.Second
-	writeTimeout  = 2 * time.Second // for writing a record; the next reconciliation retries
+	writeTimeout   = 2 * time.Second // for writing a record; the next reconciliation retries
 )
 
 // lease is the replicated record of which node runs a bridge. It is valid while the cluster considers that node up.
@@ -32,6 +27,10 @@ type lease struct {
 	Home    string    `json:"home,omitempty"`
 	Since   time.Time `json:"since,omitzero"`
 	Leaving bool      `json:"leaving,omitempty"` // the node is draining, and runs the bridge only if no other takes over
+	// Flush, unless it is 0, identifies an attempt of a draining node to send all messages that have been passed to it. The other
+	// nodes hold theirs meanwhile. Together with Leaving, it means that the attempt has succeeded.
+	Flush   int64 `json:"flush,omitempty"`
+	InOrder bool  `json:"in_order,omitempty"` // the lease was taken after a successful flush
 	// Inherited means that the session at the remote broker may still have open QoS 2 handshakes from the previous
 	// node.
 	Inherited bool `json:"inherited,omitempty"`
@@ -63,27 +62,25 @@ func (b *bridge) updateLease(ctx context.Context, records outbox.Records, p plan
 	rank, next := slices.Index(up, self), l
 	switch {
 	case mine && !p.started:
-		next.Node, next.Home = "", ""
+		next.Node, next.Home, next.Flush = "", "", 0
 	case adopted && !mine && p.started:
-		next.Node, next.Leaving = self, false
+		next.Node, next.Leaving, next.Flush = self, false, 0
 	case adopted:
 		if !mine || !b.finishAdopted(ctx, source) {
 			return l
 		}
 		next.Home, next.Since = home, b.env.Engine.ClusterTime(time.Now())
 	case mine:
-		if !draining {
-			b.drainingSince = time.Time{}
-		}
-		draining = draining && (l.Leaving || b.prepareToLeave(awaitsAdoption(view, l.Home)))
-		if slices.Equal(l.Forwards, p.Forwards) && l.MaxLen == p.MaxLen && l.MaxBytes == p.MaxBytes && l.Leaving == draining && l.Home == home {
+		next.queueSettings, next.Home = p.queueSettings, home
+		next.Leaving, next.Flush = b.planDeparture(l, records)
+		if next.equal(l.queueSettings) && next.Leaving == l.Leaving && next.Flush == l.Flush && next.Home == l.Home {
 			return l
 		}
-		next.queueSettings, next.Leaving, next.Home = p.queueSettings, draining, home
 	case p.started && running && !exists: // a single node has become a cluster
 		next = lease{queueSettings: p.queueSettings, Node: self, Home: home, Since: b.env.Engine.ClusterTime(time.Now())}
 	case p.started && !draining && rank >= 0 && free(time.Duration(rank+1)*claimStagger):
 		next = lease{queueSettings: p.queueSettings, Node: self, Home: home, Since: b.env.Engine.ClusterTime(time.Now()), Inherited: true}
+		next.InOrder = l.isFlushed()
 	case exists && !p.started && free(abandonedAfter) &&
 		!slices.ContainsFunc(members, func(m raftstore.Member) bool { return m.ID == l.Node }):
 		next = lease{}
@@ -98,28 +95,6 @@ func (b *bridge) updateLease(ctx context.Context, records outbox.Records, p plan
 		b.log.Info("this node now runs the bridge")
 	}
 	return next
-}
-
-// prepareToLeave reports whether a draining node may offer its lease now, and if so disconnects. A successor would repeat
-// the messages whose handshakes are open.
-func (b *bridge) prepareToLeave(replicated bool) bool {
-	if b.drainingSince.IsZero() {
-		b.drainingSince = time.Now()
-	}
-	wait := idleWait
-	if replicated {
-		wait = replicatedIdleWait
-	}
-	ready := func() bool { i := b.queue.Info(); return i.Open+i.Releases == 0 || time.Since(b.drainingSince) > wait }
-	if !ready() {
-		return false
-	}
-	b.disconnect()
-	if !ready() {
-		return false
-	}
-	b.leftAt = time.Now()
-	return true
 }
 
 // upNodes returns the IDs of the members that are up, in the same order on every node.

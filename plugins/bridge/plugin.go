@@ -9,11 +9,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -25,6 +25,7 @@ const name = plugins.BridgePlugin
 const (
 	outboxPrefix     = "bridge/"
 	leasePrefix      = "bridge/lease/"
+	flushedPrefix    = "bridge/flushed/"
 	overridePrefix   = "bridge/overrides/"
 	inheritedPrefix  = "bridge/inherited/"
 	definitionPrefix = "bridge/definition/"
@@ -51,7 +52,7 @@ type plugin struct {
 	config atomic.Pointer[config.Config]
 	list   atomic.Pointer[[]*bridge] // sorted by name, for readers that must not wait for mu
 
-	mu      sync.Mutex // held while reconciling; guards the fields below and the bridges
+	mu      longlock.Mutex // held while reconciling; guards the fields below and the bridges
 	bridges map[string]*bridge
 	synced  bool // the local records have caught up with the cluster at least once
 	stopped bool

@@ -1,0 +1,102 @@
+package operations
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// TestBridgeKeepsOrderWhenItsNodeLeaves publishes on two nodes while the third, which runs the bridge, restarts, drains or leaves. Its
+// links are slow, so that messages are on their way to it, and its shutdown is long enough for a handover.
+func TestBridgeKeepsOrderWhenItsNodeLeaves(t *testing.T) {
+	const tookOver = "this node now runs the bridge"
+	hasRunBridge := func(n *clustertest.Node) bool { return n.HasLogged(tookOver) }
+	restart := func(t *testing.T, cl *clustertest.Cluster, holder *clustertest.Node) {
+		testkit.Must(t, cl.Stop(holder))
+		cl.Start(holder)
+		holder.AwaitProbe("/readyz", "ok")
+	}
+	for name, leave := range map[string]func(*testing.T, *clustertest.Cluster, *clustertest.Node){
+		"restart": restart,
+		"restart with a backlog": func(t *testing.T, cl *clustertest.Cluster, holder *clustertest.Node) {
+			holder.MustCtl("bridges", "stop", "hub")
+			restart(t, cl, holder)
+			holder.MustCtl("bridges", "start", "hub")
+		},
+		"removal": func(_ *testing.T, _ *clustertest.Cluster, holder *clustertest.Node) {
+			holder.MustCtl("cluster", "leave")
+			time.Sleep(3 * time.Second) // simulated
+		},
+		"drain": func(t *testing.T, cl *clustertest.Cluster, holder *clustertest.Node) {
+			holder.MustCall("POST", "/api/node/cluster/drain", nil)
+			time.Sleep(8 * time.Second) // simulated
+			if !slices.ContainsFunc(cl.Others(holder), hasRunBridge) {
+				t.Error("no other node has taken the bridge over")
+			}
+		},
+	} {
+		simcluster.RunBubble(t, name, func(t *testing.T) {
+			cl := clustertest.Simulated.New(t, 4, "cluster.heartbeat=", "cluster.start_wait=10s")
+			members, remote := cl.Nodes[:3], cl.Nodes[3]
+			cl.SetSeeds(members...)
+			startAlone(cl, remote)
+			recorder := remote.Connect("recorder")
+			testkit.Must(t, recorder.Subscribe("up/#", 2))
+			cl.Start(members...)
+			cl.AwaitCopies(3, members...)
+			members[0].MustCtl("bridges", "add", "hub", "address="+remote.MQTT, "forwards=up/#", "max_qos=1")
+			members[0].AwaitCtl("running", "bridges", "list")
+			holder := members[slices.IndexFunc(members, hasRunBridge)]
+			holder.Connect("resident", clustertest.Persistent)
+			others := cl.Others(holder)[:2]
+
+			var publishing sync.WaitGroup
+			var sent atomic.Int64
+			var done atomic.Bool
+			defer done.Store(true)
+			for _, n := range others {
+				client := n.Connect("sensor-" + n.Host)
+				cl.Site.SetPath(n.Machine.IP, holder.Machine.IP, simnet.Path{Latency: 150 * time.Millisecond})
+				publishing.Go(func() {
+					for i := 0; !done.Load(); i++ {
+						if err := client.Publish("up/"+n.Host, 1, false, fmt.Sprint(i)); err != nil {
+							t.Error(err)
+							return
+						}
+						sent.Add(1)
+						time.Sleep(100 * time.Millisecond) // simulated
+					}
+				})
+			}
+			leave(t, cl, holder)
+			done.Store(true)
+			publishing.Wait()
+
+			next := map[string]int{}
+			for sent.Load() > 0 {
+				m, err := recorder.Message()
+				testkit.Must(t, err)
+				number, err := strconv.Atoi(m.Payload)
+				testkit.Must(t, err)
+				if number > next[m.Topic] {
+					t.Fatalf("%s: message %d has overtaken message %d", m.Topic, number, next[m.Topic])
+				} else if number == next[m.Topic] { // QoS 1 allows repetitions
+					next[m.Topic]++
+					sent.Add(-1)
+				}
+			}
+			if slices.ContainsFunc(members, func(n *clustertest.Node) bool { return n.HasLogged("out of order") }) {
+				t.Error("a node has reported messages as out of order")
+			}
+		})
+	}
+}

@@ -287,7 +287,7 @@ func (m *moves) installArrival(b *Batch, a *claimRequest, in *arrival, st *MoveS
 	})
 	if err != nil {
 		b.counts[SessionsRefused]++
-		if e.durable.lacksQuorum() {
+		if errors.Is(err, ErrExists) || e.closing.Load() || e.durable.lacksQuorum() { // no limit was reached, and a retry can succeed
 			return nil, packet.ServerUnavailable
 		}
 		return nil, packet.QuotaExceeded

@@ -1695,3 +1695,12 @@ func TestUnsureArrivalFromRemovedNode(t *testing.T) {
 		t.Fatalf("code %v, session present %v", s.code, s.present)
 	}
 }
+
+// An earlier attempt of the client, or an adoption, may bring the session here while a move is under way.
+func TestOverlappingArrivalIsNoQuota(t *testing.T) {
+	m := newFabric(t, 2)
+	m.roamer("s").enter(0)
+	if got := packet.ReasonCode(m.nodes[0].e.InstallArrival("s")); got != packet.ServerUnavailable {
+		t.Errorf("got %v, want %v", got, packet.ServerUnavailable)
+	}
+}

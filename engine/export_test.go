@@ -1,0 +1,9 @@
+package engine
+
+// InstallArrival begins the arrival of an empty session, and returns the reason code that its client would get.
+func (e *Engine) InstallArrival(clientID string) byte {
+	b := e.borrowBatch()
+	defer b.release()
+	_, code := e.moves.installArrival(b, &claimRequest{clientID: clientID}, &arrival{}, &MoveState{})
+	return byte(code)
+}

@@ -23,8 +23,13 @@ const (
 	remotePrefix = "hub/" // the bridge adds it to the stored topic
 )
 
-// sensorPause returns the time between two messages of a sensor.
-func sensorPause() time.Duration { return min(time.Minute, *duration/20) }
+// sensorPause returns the time between two messages of a sensor. A smaller fleet publishes as much as the default one.
+func sensorPause() time.Duration {
+	return min(time.Minute, time.Duration(*devices)*20*time.Millisecond)
+}
+
+// burstLength is how many messages each publisher sends at once in a burst.
+const burstLength = 5
 
 // tenant is the clients of a modest tenant, and the ledger of what they must receive. All tenants use the same client IDs and topics,
 // but each payload names its tenant, so the ledger recognizes a message of another one.
@@ -117,6 +122,29 @@ func (m *tenant) startClients(ctx context.Context) {
 	}
 }
 
+// burst makes the whole fleet publish at the same moment, and waits until it has.
+func (r *run) burst() {
+	began := time.Now()
+	before, _ := r.counts()
+	size := 0
+	for _, m := range r.modest {
+		for _, p := range m.publishers {
+			for range burstLength - len(p.Burst) {
+				p.Burst <- struct{}{}
+				size++
+			}
+		}
+	}
+	testkit.Must(r.t, testkit.Poll(r.t.Context(), recoveryTimeout, func() error {
+		if acked, _ := r.counts(); acked-before < size {
+			return fmt.Errorf("%d messages of a burst of %d are acknowledged", acked-before, size)
+		}
+		return nil
+	}))
+	r.logf("a burst of %d messages was acknowledged in %v", size, time.Since(began).Round(100*time.Millisecond))
+	r.bursts++
+}
+
 // reconnect returns the address of the load balancer after a pause, as a device does that has lost its connection.
 func (r *run) reconnect() string {
 	time.Sleep(time.Second + r.upTo(time.Second))
@@ -129,7 +157,7 @@ func (m *tenant) slowly(d time.Duration) func() { return func() { wait(m.loaded,
 // publisher adds a publisher without sources. Clients alternate between MQTT 3.1.1 and 5.0.
 func (m *tenant) publisher(id string, device int, pause time.Duration) *load.Publisher {
 	p := &load.Publisher{ID: id, Login: m.deviceLogin(id, device, true), Version: wire.Version(4 + len(m.publishers)%2), Window: 8, Pause: pause,
-		Ledger: m.ledger, Roam: m.reconnect, Random: rand.New(rand.NewPCG(*seed, uint64(device)))}
+		Ledger: m.ledger, Roam: m.reconnect, Random: rand.New(rand.NewPCG(*seed, uint64(device))), Burst: make(chan struct{}, burstLength)}
 	p.Interrupted = func() {
 		if m.faults.Load()%2 == 0 {
 			m.ledger.Refuse("%s was disconnected with an unacknowledged message, and without a fault", id)

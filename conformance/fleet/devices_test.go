@@ -76,7 +76,10 @@ func (c *deviceConn) Read(p []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		if connack[reasonCode] == 0 && c.giveUp.Stop() {
+		if connack[reasonCode] == 0 {
+			if !c.giveUp.Stop() { // the device has given up at the same moment
+				return 0, net.ErrClosed
+			}
 			c.node, c.accepted = c.ConnectionState().PeerCertificates[0].Subject.CommonName, time.Now()
 			c.device.log.recordConnect(c.device)
 		}

@@ -26,8 +26,8 @@ const (
 	firstQuiet = 22 // the flood has ended
 )
 
-// faultKinds is the number of cases in injectFault.
-const faultKinds = 7
+// faultKinds is the number of cases in injectFault. Their order keeps nodes from leaving while their sinks wait for the database.
+const faultKinds = 9
 
 // injectFaults lets the load run for its duration, with one sample in each step. The first node is stopped only by the first fault,
 // so that its figures show almost a whole run.
@@ -72,9 +72,16 @@ func (r *run) injectFaults() {
 func (r *run) beginStep(step int) {
 	switch step {
 	case firstFlood:
+		r.awaitSensors()
+		r.deleteDevice(r.enrollDevice())
 		r.logf("the flood begins")
 		r.noisy.startFlood()
+	case 4, 15:
+		r.burst()
+	case 5: // the drain of this step may delete its queues
+		r.awaitQuotaCheck()
 	case quotaRaise:
+		r.awaitQuotaCheck()
 		r.logf("the quota of the noisy tenant is raised")
 		r.space.raised.Store(true)
 		testkit.Must(r.t, r.nodes[0].ctl("tenants", "set", noisyTenant, "--max-storage", fmt.Sprint(storeSize)))
@@ -115,7 +122,7 @@ func (r *run) injectFault(number int, random *rand.Rand) {
 			r.checkStore(n)
 		})
 	case 2:
-		ends := r.busiestNodes()
+		ends := r.busiestOf(r.nodes)
 		r.breakLink(ends[0], ends[1], downtime)
 	case 3:
 		r.drain(slices.MaxFunc(r.nodes, func(a, b *node) int { return a.streams() - b.streams() }), downtime)
@@ -128,7 +135,48 @@ func (r *run) injectFault(number int, random *rand.Rand) {
 			n.Kill()
 			testkit.Must(r.t, n.Wipe())
 		})
+	case 7:
+		r.leaveAndRejoin(r.busiestOf(r.nodes[1:])[0], downtime)
+	case 8:
+		r.pause(r.busiestOf(r.nodes[1:])[0], downtime)
 	}
+}
+
+// pause suspends a node until the others have taken over and have served all sensors for the downtime. The node then wakes up with
+// connections, wills and CONNECT packets that are out of date.
+func (r *run) pause(n *node, downtime time.Duration) {
+	r.logf("pause %s", n.Name)
+	r.faults.Add(1)
+	defer r.outages.excuse(n, time.Now())()
+	testkit.Must(r.t, n.Pause())
+	time.Sleep(2 * gapAftermath) // the load balancer has closed its connections by then
+	r.awaitSensors()
+	time.Sleep(downtime)
+	r.logf("resume %s", n.Name)
+	testkit.Must(r.t, n.Resume())
+	r.awaitHealthy()
+	r.pauses++
+	r.faults.Add(1)
+}
+
+// leaveAndRejoin takes a running node out of the cluster, deletes a device that the node knows, and lets the node join again.
+func (r *run) leaveAndRejoin(n *node, downtime time.Duration) {
+	doomed := r.enrollDevice()
+	r.logf("%s leaves", n.Name)
+	r.faults.Add(1)
+	endExcuse := r.outages.excuse(n, time.Now())
+	r.awaitDrained(n)
+	testkit.Must(r.t, n.ctl("cluster", "leave"))
+	endExcuse()
+	r.deleteDevice(doomed)
+	r.expectRefusal(n, r.login(modestTenants[0], 0)) // a retired node serves nobody
+	r.awaitSensors()
+	time.Sleep(downtime)
+	r.logf("%s rejoins", n.Name)
+	testkit.Must(r.t, n.ctl("cluster", "join", r.nodes[0].Name))
+	r.awaitHealthy()
+	r.rejoins++
+	r.faults.Add(1)
 }
 
 // awaitSensors waits until all sensors are connected.
@@ -158,7 +206,7 @@ func (r *run) checkFleet() {
 		r.logf("%s was disconnected needlessly:\n%s", device, events)
 		r.explained = len(needless)
 	}
-	r.logf("so far %d wrong statuses and %d needless disconnects; %v", r.wrongStatuses, len(needless), &r.outages)
+	r.logf("so far %d wrong statuses, %d wrong admissions and %d needless disconnects; %v", r.wrongStatuses, r.admissions.wrong.Load(), len(needless), &r.outages)
 }
 
 // addAndRemoveNode adds an empty fourth node, restarts n so that the load balancer sends its clients there, and removes the fourth node.
@@ -178,7 +226,6 @@ func (r *run) addAndRemoveNode(n *node) {
 	if values["emqx_connections_count"] == 0 {
 		r.t.Errorf("%s has got no clients", r.spare.Name)
 	}
-	defer r.allowOvertaking()()
 	defer r.outages.excuse(r.spare, time.Now())()
 	r.awaitDrained(r.spare)
 	testkit.Must(r.t, r.spare.ctl("cluster", "leave"))
@@ -210,9 +257,9 @@ func roomWait() time.Duration { return max(*duration/steps/4, 10*time.Second) }
 func (r *run) makeRoom(reason string) bool {
 	isCrowded := func(n *node) bool {
 		values, err := n.metrics()
-		return err == nil && values["lacewing_store_live_bytes"] > storeSize/2
+		return err == nil && values["lacewing_store_live_bytes"] > firstQuota
 	}
-	if !r.space.raised.Load() || !slices.ContainsFunc(r.nodes, isCrowded) {
+	if !slices.ContainsFunc(r.nodes, isCrowded) {
 		return false
 	}
 	r.logf("the sessions of the noisy tenant are deleted: %s", reason)
@@ -241,7 +288,6 @@ func (r *run) stop(n *node) {
 func (r *run) drain(n *node, downtime time.Duration) {
 	r.logf("drain %s with %d streams, and end that after %v", n.Name, n.streams(), downtime.Round(time.Second))
 	r.faults.Add(1)
-	defer r.allowOvertaking()()
 	endExcuse := r.outages.excuse(n, time.Now())
 	r.awaitDrained(n)
 	time.Sleep(downtime)
@@ -249,18 +295,6 @@ func (r *run) drain(n *node, downtime time.Duration) {
 	testkit.Must(r.t, n.Request("DELETE", "/api/node/cluster/drain", nil, nil))
 	r.awaitHealthy()
 	r.faults.Add(1)
-}
-
-// allowOvertaking suspends the check of the bridge's order until end is called. The manual allows that what a drained node has queued
-// for a bridge is overtaken.
-func (r *run) allowOvertaking() (end func()) {
-	require := func(on bool) {
-		for _, m := range r.modest {
-			m.ledger.RequireOrder(m.bridge, on)
-		}
-	}
-	require(false)
-	return func() { require(true) }
 }
 
 // awaitDrained begins to drain a node, and waits until that is done.

@@ -35,19 +35,22 @@ const recoveryTimeout = 5 * time.Minute
 // run is one soak: the servers, the tenants and the operator.
 type run struct {
 	*site
-	modest   []*tenant
-	noisy    *neighbor
-	space    spaceWatch
-	outages  outageLog
-	operator *load.Ledger // has only the violations that concern no tenant
-	begun    time.Time
-	random   *rand.Rand // for choices whose order depends on timing
+	modest     []*tenant
+	noisy      *neighbor
+	space      spaceWatch
+	quota      quotaWatch
+	admissions admissionLog
+	outages    outageLog
+	operator   *load.Ledger // has only the violations that concern no tenant
+	begun      time.Time
+	random     *rand.Rand // for choices whose order depends on timing
 
 	clients sync.WaitGroup
 
 	// Only the goroutine of the test uses these.
 	drains, cleanups, rollingRestarts, streamMoves, removals int
 	droppingGaps, holdingGaps, brokenLinks, wrongStatuses    int
+	pauses, rejoins, bursts                                  int
 	explained                                                int // the needless disconnects that earlier checks have seen
 	calmWithFlood, calmWithoutFlood                          period
 
@@ -103,12 +106,17 @@ func TestFleet(t *testing.T) {
 	}
 	r.begun = time.Now()
 	r.every(2*time.Second, r.watchSpace)
+	r.every(2*time.Second, r.watchQuota)
 	r.every(time.Second, r.pollAPI)
+	r.startDeletedDevices()
 	r.every(max(*duration/10, 2*time.Minute), r.backUp)
 	r.injectFaults()
 	r.endLoad()
 	r.chores.Wait()
 	r.checkSpace()
+	if r.admissions.denied.Load() == 0 {
+		t.Error("no node has denied the login of a deleted device")
+	}
 
 	for _, m := range r.modest {
 		m.checkStatuses(load.Online)
@@ -265,9 +273,11 @@ func (r *run) report() {
 		r.faults.Load()/2, r.rollingRestarts, r.drains, r.removals, r.streamMoves, r.cleanups, r.requests.Load(), r.backups.Load())
 	r.logf("%d gaps that dropped packets, %d that held them, and %d broken links; acknowledgments in the whole run: %s",
 		r.droppingGaps, r.holdingGaps, r.brokenLinks, r.describeLatency(period{r.begun, time.Now()}))
+	r.logf("%d bursts, %d paused nodes, and %d nodes that left and rejoined; %v; %v", r.bursts, r.pauses, r.rejoins, &r.admissions, &r.quota)
 	needless := r.outages.needless()
 	if len(needless) > 0 {
 		r.t.Errorf("clients were disconnected from a node without a fault:\n%s", describeDisconnects(needless))
 	}
-	r.logf("result: %d lost messages, %d wrong statuses, %d needless disconnects; %v", sum.Lost, r.wrongStatuses, len(needless), &r.outages)
+	r.logf("result: %d lost messages, %d wrong statuses, %d wrong admissions, %d needless disconnects; %v",
+		sum.Lost, r.wrongStatuses, r.admissions.wrong.Load(), len(needless), &r.outages)
 }

@@ -187,14 +187,10 @@ func (r *run) watchSpace() {
 	}
 }
 
-// checkSpace checks that the run has caused the shortages that it is meant to test, and that the quota has applied.
+// checkSpace checks that the run has caused the shortages that it is meant to test.
 func (r *run) checkSpace() {
 	if r.space.atQuota == 0 {
 		r.t.Error("the noisy tenant never reached its quota; raise -flood or -duration")
-	}
-	// Queues that move can bring the quotas of all nodes together on one, and a tenant can grow a little between two passes.
-	if most := float64(len(r.nodes)*firstQuota) * 9 / 8; r.space.peakTenant > most {
-		r.t.Errorf("the noisy tenant had %.0f MiB on one node, want at most %.0f", r.space.peakTenant/(1<<20), most/(1<<20))
 	}
 	if r.space.nearlyFull == 0 {
 		r.t.Error("no store became nearly full; raise -flood or -duration")

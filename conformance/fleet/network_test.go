@@ -20,20 +20,20 @@ const (
 	gapAftermath = 10 * time.Second
 )
 
-// busiestNodes returns the two nodes with the most clients. The third often has none, because clients do not return after a restart.
-func (r *run) busiestNodes() []*node {
+// busiestOf returns the two nodes with the most clients. The third often has none, because clients do not return after a restart.
+func (r *run) busiestOf(nodes []*node) []*node {
 	clients := map[*node]int{}
-	for _, n := range r.nodes {
+	for _, n := range nodes {
 		values, err := n.metrics()
 		testkit.Must(r.t, err)
 		clients[n] = int(values["emqx_connections_count"])
 	}
-	return slices.SortedFunc(slices.Values(r.nodes), func(a, b *node) int { return clients[b] - clients[a] })[:2]
+	return slices.SortedFunc(slices.Values(nodes), func(a, b *node) int { return clients[b] - clients[a] })[:2]
 }
 
 // injectGap separates one node from all others and from the load balancer for a moment. Gaps drop and hold packets in turn.
 func (r *run) injectGap(number int, random *rand.Rand) {
-	n := r.busiestNodes()[random.IntN(2)]
+	n := r.busiestOf(r.nodes)[random.IntN(2)]
 	length := shortestGap + time.Duration(random.Int64N(int64(longestGap-shortestGap)))
 	verb, begin, count := "dropped", n.dropPackets, &r.droppingGaps
 	if number%2 == 1 {

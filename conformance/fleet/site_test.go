@@ -57,7 +57,7 @@ type site struct {
 	nodes    []*node
 	spare    *node    // a fourth node, which is a member only during one kind of fault
 	balancer string   // the address for clients
-	direct   []string // for each of the nodes, an address of the load balancer that leads only there
+	direct   []string // for each host, an address of the load balancer that leads only there
 	remote   string   // the address of mosquitto
 	tls      *tls.Config
 	database *servertest.Server
@@ -187,7 +187,7 @@ listen mqtt
 	for i, n := range s.members(s.spare) {
 		text += fmt.Sprintf("    server n%d %s send-proxy-v2 check port %s\n", i+1, n.MQTT, healthPort)
 	}
-	for i, n := range s.nodes {
+	for i, n := range s.members(s.spare) {
 		s.direct = append(s.direct, testkit.Address(s.t))
 		text += fmt.Sprintf("listen n%d\n    bind %s\n    server only %s send-proxy-v2\n", i+1, s.direct[i], n.MQTT)
 	}

@@ -197,6 +197,11 @@ func (c codeError) Error() string { return fmt.Sprintf("refused with 0x%02x", by
 // IsOverQuota reports whether err says that the broker has refused a connection or a message with [CodeQuota].
 func IsOverQuota(err error) bool { return errors.Is(err, codeError(CodeQuota)) }
 
+// IsDenied reports whether err says that the broker has refused an MQTT 5.0 client for its credentials or a ban.
+func IsDenied(err error) bool {
+	return errors.Is(err, codeError(codeBadLogin)) || errors.Is(err, codeError(codeNotAuthorized)) || errors.Is(err, codeError(codeBanned))
+}
+
 // IsUnavailable reports whether err says that the broker has refused a connection with "server unavailable".
 func IsUnavailable(err error) bool { return errors.Is(err, codeError(codeUnavailable)) }
 

@@ -30,6 +30,8 @@ type Publisher struct {
 	Interrupted func()
 	// StatusTopic, if not empty, gets a retained [Online] on each connection, and a retained [Offline] as its will.
 	StatusTopic string
+	// Burst, if not nil, ends one Pause early for each value that it gets.
+	Burst chan struct{}
 
 	dialer   dialer
 	attempts int  // the connections that were tried
@@ -255,6 +257,7 @@ func (p *Publisher) send(l *Conn, ended <-chan struct{}) {
 		if p.Pause > 0 {
 			select {
 			case <-time.After(p.Pause): // limits the message rate
+			case <-p.Burst:
 			case <-ended:
 			}
 		}

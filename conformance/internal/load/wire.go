@@ -9,9 +9,12 @@ import (
 
 // MQTT 5.0 reason codes that the suites check for.
 const (
-	CodeQuota       = 0x97 // quota exceeded
-	codeUnavailable = 0x88 // server unavailable
-	codeNotFound    = 0x92 // packet identifier not found
+	CodeQuota         = 0x97 // quota exceeded
+	codeBadLogin      = 0x86 // bad user name or password
+	codeNotAuthorized = 0x87
+	codeUnavailable   = 0x88 // server unavailable
+	codeBanned        = 0x8A
+	codeNotFound      = 0x92 // packet identifier not found
 )
 
 // Login is how a client identifies itself and the broker. The zero value is an anonymous client without TLS.

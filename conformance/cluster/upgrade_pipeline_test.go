@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -47,18 +46,9 @@ func pipelineSettings(schemaFile string) map[string]string {
 // startPipeline adds the user, the sink and its rule, and gives each node a backlog.
 func (r *lossRun) startPipeline(t *testing.T) *pipeline {
 	p := &pipeline{t: t, r: r}
-	l, err := net.Listen("tcp", r.net.Here()+":0")
-	testkit.Must(t, err)
-	server := &http.Server{Handler: p}
-	var serving sync.WaitGroup
-	serving.Go(func() { _ = server.Serve(l) }) // it returns when the server is closed
-	t.Cleanup(func() {
-		server.Close()
-		serving.Wait()
-	})
 	for _, line := range []string{
 		"plugins|load|auth_username|--all-nodes", "users|add|" + meterLogin.User + "|" + meterLogin.Password,
-		"sinks|add|archive|http|url=http://" + l.Addr().String(), `rules|add|readings|SELECT payload.n AS n FROM "readings"|--sink|archive`,
+		"sinks|add|archive|http|url=" + r.serve(t, p), `rules|add|readings|SELECT payload.n AS n FROM "readings"|--sink|archive`,
 	} {
 		testkit.Run(t, r.nodes[0].ctl(line))
 	}

@@ -30,7 +30,8 @@ var (
 	beforePages         = release{"84e3d5811eb10b17930e65cc58ad3837a0074517", "0.2.0"}
 	beforeTenants       = release{"173251f1735ee7d976e0da7332f522bd8714372a", "0.3.0"}
 	beforeClusterQuotas = release{"3dbb77bc251f0c081d36cef0d260307fbf15b127", "0.4.0"}
-	previous            = release{"94145f68c3baf78ee143ce1d5aa48e1c040d16f5", "0.5.0"}
+	beforeSchemas       = release{"94145f68c3baf78ee143ce1d5aa48e1c040d16f5", "0.5.0"}
+	previous            = release{"116545f26d9dd75debdc4eb5242be7af74c4daa6", "0.6.0"}
 )
 
 // addedField matches the field of an audit entry that earlier releases do not have.
@@ -59,7 +60,7 @@ func fetchModules() error {
 	trees := []string{"../.."}
 	releases := []release{previous}
 	if *rounds > 0 {
-		releases = append(releases, beforeReplication, beforePages, beforeTenants, beforeClusterQuotas)
+		releases = append(releases, beforeReplication, beforePages, beforeTenants, beforeClusterQuotas, beforeSchemas)
 	}
 	for _, r := range releases {
 		tree := filepath.Join(dir, r.version)
@@ -116,17 +117,39 @@ func (w *world) upgrade(t *testing.T, n *node, more map[string]string) {
 	}}, beat()))
 }
 
-// TestUpgrade upgrades from the previous release, with users, the offline devices of two tenants, a schema in a file and a sink
+// TestUpgrade upgrades a secured cluster of the previous release, with the offline devices of two tenants, a schema in a file and a sink
 // with a backlog.
 func TestUpgrade(t *testing.T) {
 	testkit.SkipInMergeCheck(t)
-	schema := writeSchema(t)
-	settings := pipelineSettings(schema)
+	settings := pipelineSettings(writeSchema(t))
 	maps.Copy(settings, tenantListeners)
+	maps.Copy(settings, securedListener)
 	r, old := buildRunOfRelease(t, previous, settings)
 	fleet := r.enrollFleet(t, *devices)
 	pipeline := r.startPipeline(t)
-	r.upgradeAll(t, old, pipeline.publish, "schemas|add|new|json|"+schema)
+	access := r.secure(t)
+	r.upgradeAll(t, old, func() {
+		access.check()
+		pipeline.publish()
+	}, "config|get|auth.pgsql.auth_query", "config|set|auth.pgsql.auth_query|select password\nfrom new")
+	access.check() // one node has lost its disk, and has inherited its settings
+	pipeline.check()
+	fleet.check(t)
+	r.finish(t)
+}
+
+// TestUpgradeToSchemas upgrades from the last release that has schemas only in files.
+func TestUpgradeToSchemas(t *testing.T) {
+	if *rounds == 0 {
+		t.Skip("part of the long set; set LACEWING_CLUSTER_ROUNDS to run it")
+	}
+	schema := writeSchema(t)
+	settings := pipelineSettings(schema)
+	maps.Copy(settings, tenantListeners)
+	r, old := buildRunOfRelease(t, beforeSchemas, settings)
+	fleet := r.enrollFleet(t, *devices)
+	pipeline := r.startPipeline(t)
+	r.upgradeAll(t, old, pipeline.publish, "schemas|show|new", "schemas|add|new|json|"+schema)
 	pipeline.check()
 	fleet.check(t)
 	r.finish(t)
@@ -139,7 +162,7 @@ func TestUpgradeToClusterQuotas(t *testing.T) {
 	}
 	r, old := buildRunOfRelease(t, beforeClusterQuotas, tenantListeners)
 	fleet := r.enrollFleet(t, *devices)
-	r.upgradeAll(t, old, func() {}, "tenants|add|new|--scope|cluster", "tenants|set|acme|--when-full|refuse",
+	r.upgradeAll(t, old, func() {}, "tenants|show|new", "tenants|add|new|--scope|cluster", "tenants|set|acme|--when-full|refuse",
 		`rules|add|early|SELECT cbor_decode(payload) AS p FROM "early"|--republish|late`)
 	fleet.check(t)
 	r.finish(t)
@@ -151,7 +174,7 @@ func TestUpgradeToTenants(t *testing.T) {
 		t.Skip("part of the long set; set LACEWING_CLUSTER_ROUNDS to run it")
 	}
 	r, old := buildRunOfRelease(t, beforeTenants, nil)
-	r.upgradeAll(t, old, func() {}, "tenants|add|new", "streams|add|closed|closed/#|--replay=off")
+	r.upgradeAll(t, old, func() {}, "tenants|show|new", "tenants|add|new", "streams|add|closed|closed/#|--replay=off")
 	r.must(t, r.refuseDowngrade(r.randomNode(), old))
 	r.must(t, r.awaitRestored())
 	r.finish(t)
@@ -170,9 +193,9 @@ func buildRunOfRelease(t *testing.T, from release, more map[string]string) (r *l
 
 // upgradeAll performs a rolling upgrade, in which each node stops while it borrows or lends a queue. One node is then rolled back and
 // upgraded again, and a node is lost. It calls afterRestart for each mix of releases. newFeatures are commands that the old program
-// lacks; the first adds an object with the name "new".
-func (r *lossRun) upgradeAll(t *testing.T, old string, afterRestart func(), newFeatures ...string) {
-	r.ledger.RequireOrder(r.outbound.bridged, false) // a slow shutdown hands the bridge over, as in TestUpgradeToPages
+// lacks; after the first one, the command show prints "new".
+func (r *lossRun) upgradeAll(t *testing.T, old string, afterRestart func(), show string, newFeatures ...string) {
+	r.ledger.RequireOrder(r.outbound.bridged, false) // the earlier releases hand the bridge over with queued messages
 	var backlogs []*backlog
 	for _, n := range r.nodes {
 		backlogs = append(backlogs, r.newBacklog(t, n))
@@ -212,11 +235,10 @@ func (r *lossRun) upgradeAll(t *testing.T, old string, afterRestart func(), newF
 		out, err := first.ctl(newFeatures[0]).CombinedOutput()
 		return err == nil, string(out)
 	}))
-	kind, _, _ := strings.Cut(newFeatures[0], "|")
 	for _, n := range r.nodes {
 		r.must(t, r.poll(n.Name+" has the new object", agreeWithin, func() (bool, string) {
-			out, err := n.ctl(kind + "|show|new").CombinedOutput()
-			return err == nil, string(out)
+			out, err := n.ctl(show).CombinedOutput()
+			return err == nil && strings.Contains(string(out), "new"), string(out)
 		}))
 	}
 

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/golang-jwt/jwt/v5"
+
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
@@ -17,11 +19,34 @@ import (
 // testdata/level11.zip is a data directory that commit 94145f68 (0.5.0) wrote, and level11.backup is its full backup. Nothing in them
 // expires. The user "acme:meter" has published three readings. They are in a stream, and queued for the session "keeper" and the sink
 // "archive". The last one is retained.
-func TestDataOfRelease050(t *testing.T) {
+func TestDataOfRelease050(t *testing.T) { checkDataOfRelease(t, "testdata/level11", func(site) {}) }
+
+// Commit 116545f2 (0.6.0) wrote testdata/level12.zip and level12.backup with the same content. They also have a schema, and plugin
+// settings from "plugins config" (auth_jwt), "apply" (auth_clientid) and the console's API (retainer). Anonymous access is off.
+func TestDataOfRelease060(t *testing.T) {
+	checkDataOfRelease(t, "testdata/level12", func(s site) {
+		s.ctl("json", "schemas", "show", "reading")
+		s.ctl("ignore", "config", "get", "auth.client.anonymous")
+		s.ctl("77", "config", "get", "retainer.max_retained_messages")
+		token := func(secret string) string {
+			text, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": "ann"}).SignedString([]byte(secret))
+			testkit.Must(s.t, err)
+			return text
+		}
+		s.dial(s.near, "external", login("token", "ann", token("the-secret-of-this-sample")))
+		s.dial(s.near, "external", login("valve", "anyone", "secret"))
+		s.refused(packet.NotAuthorized, "external", login("token", "bob", token("the-secret-of-this-sample")))
+		s.refused(packet.NotAuthorized, "external", login("token", "ann", token("emqxsecret")))
+		s.refused(packet.NotAuthorized, "external", login("unknown", "unknown", "secret"))
+	})
+}
+
+// checkDataOfRelease starts a node from each of the two samples, and checks what all releases have written before it calls checkMore.
+func checkDataOfRelease(t *testing.T, sample string, checkMore func(site)) {
 	t.Parallel()
 	for name, start := range map[string]func(site){
 		"directory": func(s site) {
-			old, err := zip.OpenReader("testdata/level11.zip")
+			old, err := zip.OpenReader(sample + ".zip")
 			testkit.Must(s.t, err)
 			defer old.Close()
 			testkit.Must(s.t, os.CopyFS(s.standalone().Settings["node.data_dir"], old))
@@ -29,7 +54,7 @@ func TestDataOfRelease050(t *testing.T) {
 		},
 		"backup": func(s site) {
 			testkit.Must(s.t, s.standalone().Start())
-			s.ctl("1 retained, 0 delayed and 3 outbound", "restore", "testdata/level11.backup")
+			s.ctl("1 retained, 0 delayed and 3 outbound", "restore", sample+".backup")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -58,6 +83,7 @@ func TestDataOfRelease050(t *testing.T) {
 					return written
 				})
 			}
+			checkMore(s)
 		})
 	}
 }

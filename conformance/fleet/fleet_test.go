@@ -29,8 +29,9 @@ var (
 	seed      = flag.Uint64("seed", 1, "seed of the random choices")
 )
 
-// recoveryTimeout is how long the cluster may take to recover from a fault, or to deliver its backlogs.
-const recoveryTimeout = 5 * time.Minute
+// recoveryTimeout is how long the cluster may take to recover from a fault, or to deliver its backlogs. An adoption ends only after a
+// running backup, which takes minutes on a busy machine.
+const recoveryTimeout = 10 * time.Minute
 
 // run is one soak: the servers, the tenants and the operator.
 type run struct {

@@ -219,7 +219,10 @@ func (s *site) addTenants() {
 
 // awaitHealthy waits for what an operator would wait for before the next node may stop.
 func (s *site) awaitHealthy(added ...*node) {
-	testkit.Must(s.t, testkit.Poll(s.t.Context(), recoveryTimeout, func() error { return s.checkHealth(s.members(added...)) }))
+	testkit.Must(s.t, testkit.Poll(s.t.Context(), recoveryTimeout, func() error {
+		time.Sleep(time.Second) // a faster poll would slow the recovery down
+		return s.checkHealth(s.members(added...))
+	}))
 }
 
 // members returns the three permanent nodes and the added ones.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -122,11 +120,8 @@ func TestIncompleteRestoreSurvivesRestarts(t *testing.T) {
 				succeedOn(t, last, "", "backup", "--full", "--partial", partial)
 				succeed(t, t.TempDir(), "after an incomplete restore", "restore", "--check", partial)
 			}
-			// At the end of a restore, a node calls the others while it holds a mutex, so those calls must take no simulated time.
-			restoreLatency := cl.Site.Impair(simnet.Path{Latency: -simcluster.Latency}, func(_, _ netip.Addr) bool { return true })
 			time.Sleep(30 * time.Second) // simulated; the restarted node has its links again
 			last.MustCtl("restore", "--accept")
-			restoreLatency()
 			cl.Restart(last)
 			for _, b := range nodes {
 				b.Connect(b.Name)

@@ -8,10 +8,10 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 )
 
 // Level is the feature level that all members need.
@@ -46,7 +46,7 @@ type Options struct {
 type Service struct {
 	o Options
 
-	mu         sync.Mutex
+	mu         longlock.Mutex
 	jobs       map[string]*job // by home; all belong to one backup or restore
 	incomplete string          // why a restore has left this node unfit for clients, or ""
 	alarm      string          // the summary of alarm.RestoreIncomplete while it is raised

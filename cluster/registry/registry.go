@@ -430,6 +430,10 @@ func (r *Registry) Moved(clientID string, f engine.Fence, to string) {
 			r.outboxFor(backup).put(p, v.epoch)
 		}
 	}
+	// If this node owns the shard, the backup owner has the old entry, and would publish its will when this node fails.
+	if backup := v.backupOwner(n, r.o.Self); v.owner(n) == r.o.Self && backup != "" && !r.o.Home(r.o.Self).Replicated() {
+		r.outboxFor(backup).put(Report{Kind: ReportEnded, ClientID: clientID, Fence: f}, v.epoch)
+	}
 	r.sendReport(p)
 }
 

@@ -340,3 +340,26 @@ func TestRestartWithAnEarlierFence(t *testing.T) {
 		})
 	}
 }
+
+// The old home owns the shard, so the copy of the will is on the backup owner, which the new home does not report to.
+func TestWillOfMovedSessionDoesNotFollowCrashOfOldHome(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		h, n := startThreeNodes(t)
+		ctx, id := testContext(t), ownedBy(n[0].reg, "a", "")
+		first, err := n[0].reg.Claim(ctx, id, true)
+		testkit.Must(t, err)
+		n[0].reg.Settle(id, first.Fence, true, engine.Presence{Will: &engine.StoredWill{Message: engine.Message{Payload: []byte("will")}, Delay: 3}})
+		time.Sleep(time.Second)
+		second, err := n[1].reg.Claim(ctx, id, true)
+		testkit.Must(t, err)
+		n[0].reg.Moved(id, second.Fence, "b")
+		n[1].reg.Settle(id, second.Fence, true, engine.Presence{})
+		time.Sleep(time.Second)
+		h.kill(n[0])
+		h.mark(n[1], n[2])
+		time.Sleep(time.Minute)
+		if got := h.wills.of("will"); got != 0 {
+			t.Errorf("the canceled will was published %d times", got)
+		}
+	})
+}

@@ -93,6 +93,7 @@ func (r *run) beginStep(step int) {
 		r.logf("the database starts")
 		r.database.Start()
 	case 13:
+		time.Sleep(15 * time.Second) // a run that is behind its schedule has only just restarted the database
 		r.databaseDown.Store(false)
 	case firstCalm:
 		r.calmWithFlood.from = time.Now()

@@ -254,13 +254,14 @@ func (x *faultSubscribers) subscribe(w *world) error {
 
 func (x *faultSubscribers) checkDelivery(w *world) error {
 	return testkit.Poll(w.ctx, agreeWithin, func() error {
+		var err error
 		if len(x.ends) == 0 {
-			if err := x.subscribe(w); err != nil {
-				return testkit.Final(err)
-			}
+			err = x.subscribe(w)
 		}
-		err := w.awaitDelivery(x.topic, x.ends)
-		if errors.Is(err, errReconnect) {
+		if err == nil {
+			err = w.awaitDelivery(x.topic, x.ends)
+		}
+		if errors.Is(err, load.ErrBusy) {
 			x.close()
 			x.ends = nil
 		} else if err != nil {

@@ -387,13 +387,10 @@ func subscribe(c *load.Conn, filter string, qos byte) error {
 	})
 }
 
-// errReconnect means that a node has closed a subscriber which it had accepted without a quorum.
-var errReconnect = errors.New("a subscriber was told to reconnect")
-
 // awaitDelivery publishes to topic through every node until each of the subscribers in ends has received a message
 // through each node.
 func (w *world) awaitDelivery(topic string, ends []*load.Conn) error {
-	const again, serverBusy = 100 * time.Millisecond, 0x89
+	const again = 100 * time.Millisecond
 	ctx, cancel := context.WithTimeout(w.ctx, agreeWithin)
 	defer cancel()
 	var sending, receiving sync.WaitGroup
@@ -428,7 +425,7 @@ func (w *world) awaitDelivery(topic string, ends []*load.Conn) error {
 					missing[i] = fmt.Sprintf("a subscriber has only received messages through %v: %v", slices.Sorted(maps.Keys(got)), err)
 					return
 				}
-				if p.Type == wire.TypeDisconnect && p.Code == serverBusy {
+				if load.IsBusy(p) {
 					mustReconnect.Store(true)
 					cancel()
 				}
@@ -445,7 +442,7 @@ func (w *world) awaitDelivery(topic string, ends []*load.Conn) error {
 	cancel()
 	sending.Wait()
 	if mustReconnect.Load() {
-		return errReconnect
+		return load.ErrBusy
 	}
 	if text := strings.TrimSpace(strings.Join(append(missing, said...), " ")); text != "" {
 		return errors.New(text)

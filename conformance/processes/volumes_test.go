@@ -4,6 +4,7 @@ package processes
 
 import (
 	"crypto/rand"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -158,8 +159,14 @@ func TestStaleNodeWithOneCopy(t *testing.T) {
 	}
 	makeStale(t, full, leader)
 	awaitEnd("the stale node disconnects its clients", intruder)
-	full.MustCall("DELETE", "/api/lacewing/v1/bans?type=client_id&value=early", nil)
-	testkit.Eventually(t, "the ban has been lifted through the stale node", func() bool { return leader.Admits("early") })
+	const ban = "/api/lacewing/v1/bans?type=client_id&value=early"
+	reply, err := full.Call("DELETE", ban, nil)
+	testkit.Must(t, err)
+	if reply.Status != http.StatusServiceUnavailable || leader.Admits("early") {
+		t.Errorf("the stale node, which cannot know whether the caller was revoked, answers a change with status %d", reply.Status)
+	}
+	other.MustCall("DELETE", ban, nil)
+	testkit.Eventually(t, "the ban has been lifted", func() bool { return leader.Admits("early") })
 
 	cl.Stop(other) // its return begins an epoch that the stale node cannot store
 	cl.Start(other)

@@ -162,6 +162,9 @@ func (l *Conn) Want(typ byte) (*wire.Packet, error) {
 	if err != nil {
 		return nil, err
 	}
+	if p.Type != typ && IsBusy(p) {
+		return nil, ErrBusy
+	}
 	if p.Type != typ {
 		return nil, fmt.Errorf("got a packet of type %d, want %d", p.Type, typ)
 	}
@@ -196,6 +199,13 @@ func (c codeError) Error() string { return fmt.Sprintf("refused with 0x%02x", by
 
 // IsOverQuota reports whether err says that the broker has refused a connection or a message with [CodeQuota].
 func IsOverQuota(err error) bool { return errors.Is(err, codeError(CodeQuota)) }
+
+// ErrBusy means that a node has told its client to connect again. It had accepted the client without a quorum, or could not
+// confirm a subscription.
+var ErrBusy = errors.New("disconnected with the reason \"server busy\"")
+
+// IsBusy reports whether p is the DISCONNECT that [ErrBusy] stands for.
+func IsBusy(p *wire.Packet) bool { return p.Type == wire.TypeDisconnect && p.Code == codeBusy }
 
 // IsDenied reports whether err says that the broker has refused an MQTT 5.0 client for its credentials or a ban.
 func IsDenied(err error) bool {

@@ -13,6 +13,7 @@ const (
 	codeBadLogin      = 0x86 // bad user name or password
 	codeNotAuthorized = 0x87
 	codeUnavailable   = 0x88 // server unavailable
+	codeBusy          = 0x89
 	codeBanned        = 0x8A
 	codeNotFound      = 0x92 // packet identifier not found
 )

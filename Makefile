@@ -19,7 +19,9 @@ unexport $(foreach name,$(filter LACEWING_%,$(.VARIABLES)),$(if $(findstring __,
 # Tests spend much of their time waiting, so more of them run at once than there are CPUs. Vet belongs to lint. The linker
 # flag makes bcrypt cheap in the test binaries.
 TEST = go test -vet=off $(if $(FRESH),-count=1 -shuffle=on) -p 4 -parallel 4 -timeout 30m $(CHEAP_HASHES) \
-	$(if $(TEST_TIMES),-exec $(CURDIR)/tools/timed.sh)
+	$(if $(TEST_EXEC),-exec '$(TEST_EXEC)')
+# TEST_PROCS sets GOMAXPROCS for the tests, but not for the compiler.
+TEST_EXEC = $(strip $(if $(TEST_PROCS),env GOMAXPROCS=$(TEST_PROCS)) $(if $(TEST_TIMES),$(CURDIR)/tools/timed.sh))
 CHEAP_HASHES = -ldflags=-X=github.com/lacewing-mqtt/lacewing/raftstore.cheapHashes=true
 
 # FRESH=1 runs all tests in a random order, without cached results. It is the default in CI, and when a variable is set that

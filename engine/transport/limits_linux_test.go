@@ -44,7 +44,7 @@ func limitedChild() {
 	// Go raises the soft limit of its own accord; what counts is what is set here.
 	check(syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: childLimit, Max: childLimit}))
 	t := new(testing.T)
-	d := newDriver(t, transport.Options{ReserveFiles: childReserve, Goroutines: os.Getenv("TRANSPORT_LIMITED") == "goroutines"})
+	d := newDriver(t, transport.Options{Loops: 2, ReserveFiles: childReserve, Goroutines: os.Getenv("TRANSPORT_LIMITED") == "goroutines"})
 	l, err := d.Open(transport.ListenOptions{Address: "127.0.0.1:0"})
 	check(err)
 	serveMirror(t, l)

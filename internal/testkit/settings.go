@@ -22,6 +22,9 @@ func NodeSettings(more ...map[string]string) map[string]string {
 		"management.listener.http": "127.0.0.1:0",
 		"dashboard.listener.http":  "127.0.0.1:0",
 
+		// On two CPUs the default is one loop, which hides the races between the loops of an ordinary machine.
+		"node.event_loops": "3",
+
 		// The first reading comes after one interval, so the machine's load, memory and descriptor limit raise no alarm.
 		"os_mon.cpu_check_interval": "24h",
 		"os_mon.mem_check_interval": "24h",

@@ -89,7 +89,7 @@ func (c *Conn) divert(b *Batch, p *packet.Publish, l limit) Next {
 // dropAbandoned drops b.msg, whose connection has ended while it was offloaded. It has not been acknowledged, and must not follow the will.
 func (c *Conn) dropAbandoned(b *Batch, p *packet.Publish) Next {
 	if p.QoS == 2 {
-		c.rejectQoS2(p.PacketID)
+		c.forgetQoS2(p.PacketID)
 	}
 	b.counts[PublishError]++
 	return Stop

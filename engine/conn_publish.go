@@ -291,7 +291,7 @@ func (c *Conn) rejectAtLimit(b *Batch, p *packet.Publish, l limit) Next {
 	}
 	b.counts[PublishError]++
 	if p.QoS == 2 {
-		c.rejectQoS2(p.PacketID)
+		c.forgetQoS2(p.PacketID)
 	}
 	c.end(b, ending{reason: ReasonBusy, detail: string(l)})
 	return Stop
@@ -348,7 +348,7 @@ func (c *Conn) acknowledge(b *Batch, p *packet.Publish, code packet.ReasonCode, 
 		w.kind = packet.TypePubrec // [MQTT-4.3.3-8]
 		b.counts[PacketsPubrecSent]++
 		if code.Failed() && c.version == packet.V5 { // [MQTT-4.3.3-9]; an MQTT 3.x client still sends PUBREL
-			c.rejectQoS2(p.PacketID)
+			c.forgetQoS2(p.PacketID)
 		}
 	}
 	c.answer(b, w, code)

@@ -205,8 +205,8 @@ func (c *Conn) recordQoS2(b *Batch, id uint16, z *Zone) (known bool, code packet
 	s := c.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.conn.Load() != c {
-		return true, packet.Success
+	if s.conn.Load() != c { // the message is not published, so it must not be acknowledged
+		return false, packet.SessionTakenOver
 	}
 	if s.rel.Has(id) {
 		if !s.publishFinished() {
@@ -246,16 +246,6 @@ func (s *Session) timeAck(b *Batch, at int64) {
 
 // forgetQoS2 undoes recordQoS2 for a message that has not been published, so that its packet ID has not been staged.
 func (c *Conn) forgetQoS2(id uint16) {
-	s := c.session
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.conn.Load() == c { // otherwise the ID may belong to the message that the next connection has sent again
-		s.rel.Remove(id)
-	}
-}
-
-// rejectQoS2 is forgetQoS2 for a message that has been rejected. A connection that takes the session over may send it again.
-func (c *Conn) rejectQoS2(id uint16) {
 	s := c.session
 	s.mu.Lock()
 	defer s.mu.Unlock()

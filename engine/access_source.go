@@ -365,10 +365,6 @@ func (c *Conn) continuePublish(b *Batch, p *packet.Publish, name string, next in
 	in, m, hooks := *p, b.msg.Clone(), b.e.hooks.Load()
 	in.Topic, in.Payload, in.Properties = nil, nil, nil // these point into the read buffer
 	return func(b *Batch) Next {
-		if in.QoS == 2 {
-			c.publishing.Store(true)
-			defer c.publishing.Store(false)
-		}
 		if b.e.hooks.Load() != hooks {
 			next = 0
 		}

@@ -237,8 +237,11 @@ func TestSourceLeft(t *testing.T) {
 		if got := o.questions(); got != "p publish t" {
 			t.Errorf("asked %q", got)
 		}
-		q := w.connect(packet.V311, "p", persistent) // while the other waits
+		q := w.dial(packet.V311)
+		q.say(&packet.Connect{Version: packet.V311, ClientID: "p"}) // while the other waits
+		time.Sleep(blockedInputTimeout)
 		synctest.Wait()
+		want[*packet.Connack](q)
 		if o.asked[0].ctx.Err() != nil || !p.isClosed() {
 			t.Error("the connection must end, and its call must continue")
 		}

@@ -69,6 +69,8 @@ func (hm *homes) isOvertaken(ctx context.Context, a *claimRequest, cl Claim) boo
 }
 
 func (c *Conn) refuseReplaced(b *Batch) Next {
-	c.hs.why = "the client connected again while this login was waiting"
+	c.hs.why = replacedLoginText
 	return c.refuse(b, packet.ServerUnavailable)
 }
+
+const replacedLoginText = "the client connected again while this login was waiting"

@@ -56,9 +56,8 @@ type Conn struct {
 	will          *will  // guarded by mu
 
 	ended      atomic.Bool   // end was called
-	publishing atomic.Bool   // a QoS 2 PUBLISH is being handled
 	suspended  atomic.Bool   // the connection is in Engine.suspended
-	input      atomic.Int32  // see inputOffloaded
+	activity   atomic.Int32  // see inputOffloaded
 	limitsSeen atomic.Uint32 // the value of Engine.limitsVersion that limits reflects
 	published  atomic.Uint32 // bit 1<<q is set once the client has published at QoS q
 	lastSeen   atomic.Int64  // instant at which the client last showed activity
@@ -69,7 +68,8 @@ type Conn struct {
 	hs         *handshake               // set during CONNECT, a re-authentication or a blocking call
 	tail       []byte                   // unparsed input: a partial packet, or packets held up by a suspension
 
-	priorityUntil atomic.Int64 // instant at which its priority with the driver expires, or 0; see conn_priority.go
+	takeover      atomic.Pointer[takeover] // nil unless another connection or a move waits for this one
+	priorityUntil atomic.Int64             // instant at which its priority with the driver expires, or 0; see conn_priority.go
 
 	received struct{ bytes, packets, messages atomic.Int64 }
 
@@ -198,6 +198,8 @@ func (c *Conn) Do(f func(b *Batch)) {
 // when b is flushed. The caller may reuse p after Feed returns.
 func (c *Conn) Feed(b *Batch, p []byte) Next {
 	b.begin()
+	activity := c.beginHandling()
+	defer c.endHandling()
 	if c.ended.Load() {
 		return Stop
 	}
@@ -218,9 +220,9 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 		}
 		return next
 	}
-	if b.e.hooks.Load().deriver != nil {
-		c.beginInput()
-		defer c.endInput()
+	if activity&inputCutOff != 0 {
+		c.end(b, c.takeover.Load().how)
+		return Stop
 	}
 	c.updateLimits()
 	limits := c.limits // nil for the read that contains the CONNECT
@@ -455,9 +457,6 @@ func (c *Conn) dispatch(b *Batch, h packet.Header, body []byte) Next {
 	case packet.TypePublish:
 		if c.limits != nil {
 			c.limits.chargeMessage(b.now)
-		}
-		if packet.QoS(h.Flags>>1&3) == 2 {
-			return c.handleQoS2Publish(b, h.Flags, body)
 		}
 		if c.link != nil {
 			return c.handleForward(b, h.Flags, body)

@@ -37,6 +37,7 @@ type handshake struct {
 	lastPool   *authPool         // the pool of the latest call for the login
 	recheck    *recheck          // set when the client resumes a session of another user or mountpoint
 	straying   *Session          // see strayingSession
+	replaced   *Conn             // the connection that this one has ended, or nil
 	waited     bool              // the client has waited in an auth pool, possibly for long
 	publishes  bool              // a PUBLISH follows the CONNECT; see isAbandoned
 	reclaims   bool              // the registry has lost the client's previous claim
@@ -501,11 +502,6 @@ func (c *Conn) seekSession(b *Batch, hs *handshake) Next {
 
 // findSession opens the session of an admitted client. In a cluster, it first claims the client ID in the registry.
 func (c *Conn) findSession(b *Batch, hs *handshake) Next {
-	if b.e.hooks.Load().deriver != nil {
-		if old := b.e.pendingConn(hs.req.ClientID, c.claimant()); old != nil {
-			return c.findSessionAfter(hs, old)
-		}
-	}
 	if c.ofClient() && b.e.homes.registry() != nil {
 		return c.claimHome(b, hs)
 	}
@@ -515,7 +511,7 @@ func (c *Conn) findSession(b *Batch, hs *handshake) Next {
 	return c.openSession(b, hs)
 }
 
-// openSession completes the login. It creates or resumes the session, ends the previous connection, sends CONNACK,
+// openSession completes the login. It ends the previous connection, creates or resumes the session, sends CONNACK,
 // calls the hooks and starts delivering queued messages.
 func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	e, z := b.e, c.zone.load()
@@ -529,7 +525,15 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 			c.settle(b, hs, false)
 			return c.recheckSession(b, hs, o.otherUser)
 		}
-		o, code = c.openRechecked(b, hs, o.otherUser)
+		if o.occupant == nil {
+			o, code = c.openRechecked(b, hs, o.otherUser)
+		}
+	}
+	if o.occupant != nil {
+		if hs.recheck != nil { // the occupant can still subscribe
+			hs.recheck.cleared = nil
+		}
+		return c.takeOver(b, hs, o.occupant)
 	}
 	if o.claimLost {
 		hs.reclaims = true
@@ -557,9 +561,6 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	}
 	if o.will != nil {
 		b.resumeWill(o.will)
-	}
-	if o.old != nil { // [MQTT-3.1.4-2] [MQTT-3.1.4-3]
-		o.old.end(b, ending{reason: ReasonTakenOver, code: packet.SessionTakenOver})
 	}
 	c.resumeBucket()
 	if o.orphan != nil {

@@ -281,6 +281,10 @@ func (e *Engine) releaseCommitted() {
 // releaseDeferred sends the deferred packets that are ready, and reports whether any remain. No lock other than
 // durability.answering is held.
 func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool) {
+	if refused > committed { // the next connection must not find the packet ID of a message that is revoked here
+		c.beginHandling()
+		defer c.endHandling()
+	}
 	c.mu.Lock()
 	q := c.wait
 	if q == nil || c.dead || c.ended.Load() {
@@ -363,11 +367,7 @@ func (c *Conn) rejectUnstored(b *Batch, list []wait) bool {
 		if w.m == nil {
 			continue
 		}
-		c.session.edit(b, func(q sessionEdit) {
-			if c.session.conn.Load() == c {
-				q.endRelease(w.id)
-			}
-		})
+		c.session.edit(b, func(q sessionEdit) { q.endRelease(w.id) })
 		w.m.Unref()
 	}
 	if c.version != packet.V5 || c.link != nil {

@@ -12,6 +12,8 @@ type ending struct {
 	noWill     bool              // the client disconnected normally, which discards its will [MQTT-3.14.4-3]
 	lateWill   bool              // with noWill: the will is dropped and counted, because it could contradict a newer connection
 	endSession bool              // end the session regardless of its expiry interval
+	// keepSession keeps even a clean session for the connection that is taking it over.
+	keepSession bool
 	// postponeWill leaves the will to the timer of a session that continues, even if the will has no delay.
 	postponeWill bool
 }
@@ -19,6 +21,8 @@ type ending struct {
 // end closes the connection, whatever the reason. It may be called from any goroutine, and only the first call has an
 // effect. That call detaches the session, publishes the will and calls the hooks.
 func (c *Conn) end(b *Batch, x ending) {
+	c.beginHandling()
+	defer c.endHandling()
 	if !c.ended.CompareAndSwap(false, true) {
 		return
 	}
@@ -40,9 +44,10 @@ func (c *Conn) end(b *Batch, x ending) {
 	left := c.will
 	c.mu.Unlock()
 	hadWill := left != nil
-	s, owned, sessionEnded, w := e.leave(b, c, x)
+	s, sessionEnded, w := e.leave(b, c, x)
+	sessionContinues := s != nil && !sessionEnded
 	connectedFired := c.closeTransport(b, x)
-	if owned && !sessionEnded {
+	if sessionContinues {
 		e.router.updateMemberships(b, s)
 	}
 	c.l.count(x.reason)
@@ -51,22 +56,20 @@ func (c *Conn) end(b *Batch, x ending) {
 	}
 	var receipt receipt
 	if w != nil {
-		receipt = c.beginWillReceipt(b, owned)
+		receipt = c.beginWillReceipt(b)
 		e.publishWill(b, s.clientID, s, w)
-		if owned && !sessionEnded {
+		if sessionContinues {
 			s.update(b, recordEdit.save)
 		}
-	} else if s != nil && !owned { // see lineUpWill
-		b.endWill(left)
 	}
-	if hadWill && owned && !sessionEnded {
+	if hadWill && sessionContinues {
 		e.homes.renewPresence(s)
 	}
 	if connectedFired {
 		c.fireDisconnected(x)
 	}
 	c.endRecord(b, hadWill)
-	if sessionEnded && owned {
+	if sessionEnded {
 		e.terminate(b, s, x.reason)
 	}
 	b.endReceipt(receipt)

@@ -10,6 +10,9 @@ func (c *Conn) sessionOwner() (username string, ok bool) {
 	return c.username, c.hasUsername
 }
 
+// continues reports whether c resumes the session of old, which may be nil, even with a clean start; see ConnInfo.Replaces.
+func (c *Conn) continues(old *Conn) bool { return c.info.Replaces && old != nil && old.l == c.l }
+
 // skipsWillDelay reports whether the will is due at once, whatever its delay; see ConnInfo.Sleeps.
 func (c *Conn) skipsWillDelay(x ending) bool {
 	return c.info.Sleeps && (x.reason == ReasonKeepAlive || x.reason == ReasonKicked)

@@ -39,15 +39,13 @@ func (c *Conn) offloadPublish(b *Batch, p *packet.Publish, step func(*Conn, *Bat
 	if p.QoS == 2 {
 		c.forgetQoS2(p.PacketID)
 	}
-	c.input.Or(inputOffloaded)
-	c.beginInput()
+	c.activity.Or(inputOffloaded)
 	in, m, staged := *p, b.msg.Clone(), b.staged
 	in.Topic, in.Payload, in.Properties = nil, nil, nil // these point into the read buffer
 	c.flushAcks(b)
 	r := &b.e.links.catchUp
 	var err error
 	return c.offloadAfter(func(ctx context.Context) { err = r.awaitRoutes(ctx) }, func(b *Batch) Next {
-		c.endInput() // resume counts from here on
 		if c.ended.Load() {
 			b.counts[PublishError]++
 			return Stop
@@ -59,13 +57,8 @@ func (c *Conn) offloadPublish(b *Batch, p *packet.Publish, step func(*Conn, *Bat
 		defer c.flushAcks(b)
 		b.in, b.msg, b.staged = in, *m, staged
 		if in.QoS == 2 {
-			c.publishing.Store(true)
-			defer c.publishing.Store(false)
-			switch known, code := c.recordQoS2(b, in.PacketID, c.zone.load()); {
-			case code != packet.Success:
+			if _, code := c.recordQoS2(b, in.PacketID, c.zone.load()); code != packet.Success {
 				return c.fail(b, code)
-			case known: // another connection has taken the session over, and sends the message again
-				return ReadOn
 			}
 		}
 		b.derivation.offloaded, b.derivation.publisher = true, c

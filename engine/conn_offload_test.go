@@ -95,12 +95,12 @@ func TestOffloadedInputComesFirst(t *testing.T) {
 			if code := want[*packet.Connack](next).Code; code != packet.ServerUnavailable {
 				t.Errorf("got %v, want %v", code, packet.ServerUnavailable)
 			}
-		}, []string{"1", "2"}},
+		}, []string{"will"}},
 		"move that gives up": {func(t *testing.T, w *world, old *client, finish func()) {
 			ctx, cancel := context.WithTimeout(t.Context(), batchWait)
 			defer cancel()
-			if w.e.moves.disconnectFor(ctx, old.c.session, true) == nil {
-				t.Error("the session was released")
+			if _, err := w.e.BeginMove(ctx, MoveRequest{ClientID: "p", Fence: Fence{Epoch: 1}, End: true}); err != errInputPending {
+				t.Errorf("got %v, want %v", err, errInputPending)
 			}
 			finish()
 		}, []string{"1", "2"}},

@@ -8,16 +8,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// handleQoS2Publish handles a QoS 2 PUBLISH from a client or another node.
-func (c *Conn) handleQoS2Publish(b *Batch, flags byte, body []byte) Next {
-	c.publishing.Store(true) // read by Session.publishFinished after a takeover; see recordQoS2
-	defer c.publishing.Store(false)
-	if c.link != nil {
-		return c.handleForward(b, flags, body)
-	}
-	return c.handleClientPublish(b, flags, body)
-}
-
 // handleClientPublish decodes a client's PUBLISH into b.msg, validates it against the zone's limits, and routes it.
 // The payload stays in the read buffer, and is copied only if a session or the retainer needs to keep it.
 func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {

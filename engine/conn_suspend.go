@@ -163,8 +163,8 @@ func (c *Conn) bufferInput(b *Batch, in []byte) (Next, bool) {
 // resume continues a suspended connection on the calling goroutine. It calls then and parses the buffered input, until
 // the input is exhausted, the connection is suspended again, or it ends.
 func (c *Conn) resume(then func(*Batch) Next) {
-	c.beginInput()
-	defer c.endInput()
+	c.beginHandling()
+	defer c.endHandling()
 	e := c.l.e
 	b := e.borrowBatch()
 	b.staged, b.hasRoutes = 0, false // the response must not depend on the Batch's last user
@@ -173,7 +173,7 @@ func (c *Conn) resume(then func(*Batch) Next) {
 		next = c.startBlocking(b)
 	}
 	if next == ReadOn && len(c.tail) > 0 {
-		next = c.read(b, nil)
+		next = c.readResumed(b, nil)
 	}
 	if next == ReadOn { // before any reply: a client that has closed its socket answers with a reset, which ends the connection
 		next = c.readBuffered(b, e.suspended.takeBuffered(c))
@@ -201,5 +201,14 @@ func (c *Conn) readBuffered(b *Batch, in []byte) Next {
 	if c.limits != nil { // Feed buffered these bytes without charging them
 		c.limits.chargeBytes(b.now, len(in))
 	}
-	return c.read(b, in)
+	return c.readResumed(b, in)
+}
+
+// readResumed parses c.tail and then in, on behalf of Feed.
+func (c *Conn) readResumed(b *Batch, in []byte) Next {
+	if c.link == nil {
+		return c.read(b, in)
+	}
+	b.counts[BytesReceived] += int64(len(in)) // feedLink subtracts them
+	return c.feedLink(b, in)
 }

@@ -94,22 +94,18 @@ func (b *Batch) beginWillReceipt(s *Session) receipt {
 	return b.beginReceipt(willReceipt, number, f)
 }
 
-// beginWillReceipt is beginReceipt for the will of a connection that has ended. owned says that the session's record
-// still describes this connection.
-func (c *Conn) beginWillReceipt(b *Batch, owned bool) receipt {
+// beginWillReceipt is beginReceipt for the will of a connection that has ended.
+func (c *Conn) beginWillReceipt(b *Batch) receipt {
 	if !b.e.replicated.Load() {
 		return 0
 	}
 	c.mu.Lock()
 	record := c.record
 	c.mu.Unlock()
-	switch {
-	case record.stored():
+	if record.stored() {
 		return b.beginReceipt(willReceipt, record.number, Fence{})
-	case owned:
-		return b.beginWillReceipt(c.session)
 	}
-	return 0
+	return b.beginWillReceipt(c.session)
 }
 
 func (x *StoredSession) isReceipt() bool { return strings.HasPrefix(x.ClientID, receiptPrefix) }

@@ -181,8 +181,8 @@ func (s *Session) persistDeadlines(b *Batch, before Position) {
 	if s.conn.Load() == nil {
 		s.putSession(b)
 	}
-	for id, at := range s.rel.All() {
-		if s.publishFinished() && (s.conn.Load() == nil || !s.conn.Load().publishing.Load()) { // else its message may not be staged yet
+	if c := e.sessions.occupant(s.clientID, s); c == nil || !c.hasHandler() { // otherwise the last message may not be staged yet
+		for id, at := range s.rel.All() {
 			d.last = e.durable.store.PutRelease(d.number, id, e.timeline.Wall(at))
 		}
 	}

@@ -45,7 +45,7 @@ func (hm *homes) disconnectPage(ctx context.Context, from string, how ending, wi
 		return nil, "", nil
 	}
 	b := hm.e.borrowBatch()
-	var ended []*Session
+	var ended []*Conn
 	for _, s := range some {
 		next = s.clientID + "\x00"
 		if !s.kind.has(hasHome) {
@@ -53,7 +53,7 @@ func (hm *homes) disconnectPage(ctx context.Context, from string, how ending, wi
 		}
 		if c := s.conn.Load(); c != nil {
 			c.end(b, how)
-			ended = append(ended, s)
+			ended = append(ended, c)
 		} else if !withOffline {
 			continue
 		}
@@ -62,9 +62,9 @@ func (hm *homes) disconnectPage(ctx context.Context, from string, how ending, wi
 		}
 	}
 	b.release()
-	for _, s := range ended {
-		if err := s.awaitPublished(ctx); err != nil {
-			return nil, "", err
+	for _, c := range ended {
+		if !pollUntil(ctx, c.hasFinished) {
+			return nil, "", ctx.Err()
 		}
 	}
 	return clientIDs, next, nil

@@ -99,6 +99,7 @@ const (
 	SubscriptionsRefused     // subscriptions that were refused because a node that is marked up did not acknowledge them
 	RetainedIncomplete       // catch-ups that ended without all retained messages of another node
 	OrderAbandoned           // times that the order of messages was given up, because earlier ones were held up for too long
+	TakeoversForced          // takeovers that dropped the blocked input of the old connection
 	NumMetrics
 )
 

@@ -61,11 +61,10 @@ func (e *Engine) BeginMoves(ctx context.Context, rs []MoveRequest) ([]MoveOffer,
 	jobs := make([]*offerJob, len(rs))
 	for i, r := range rs {
 		jobs[i] = &offerJob{request: r}
-		if e.pendingConn(r.ClientID, r.Claimant) != nil { // it must not use up the time of the others
-			jobs[i].err = errInputPending
-		}
 	}
-	e.moves.releaseAll(soon, jobs)
+	sooner, cancelSooner := context.WithTimeout(soon, batchWait/2) // a busy connection must not use up the time of the others
+	defer cancelSooner()
+	e.moves.releaseAll(sooner, jobs)
 	if len(rs) > 0 && rs[0].Claimant == nil {
 		e.moves.awaitShortQueue(soon, rs[0].To)
 	}

@@ -20,6 +20,8 @@ const moveWait = 2 * time.Second
 
 var errMove = errors.New("session cannot be moved at the moment")
 
+var errInputPending = fmt.Errorf("%w: the messages of its previous connection are still being processed", errMove)
+
 // willLendTime is how long the old home postpones a will after BeginMove has copied it to the new home, so that only
 // one of them publishes it. It is longer than any move.
 const willLendTime = time.Minute
@@ -65,17 +67,33 @@ func (m *moves) offeredTo(jobs []*offerJob) (at Position) {
 
 // offerJob is one session that another node has asked for. A single move is a batch of one job.
 type offerJob struct {
-	request MoveRequest
-	session *Session // nil if there is none to offer
-	state   MoveState
-	err     error // the session cannot move at the moment
+	request  MoveRequest
+	session  *Session // nil if there is none to offer
+	occupant *Conn    // the connection that has to finish first, or nil
+	state    MoveState
+	err      error // the session cannot move at the moment
 }
 
 // releaseAll disconnects the clients of all jobs before any is offered, so that they wait for the same backlog.
 func (m *moves) releaseAll(ctx context.Context, jobs []*offerJob) {
 	for _, j := range jobs {
-		if j.err == nil {
-			j.session, j.state, j.err = m.releaseSession(ctx, j.request)
+		j.session, j.state, j.err = m.findRequested(ctx, j.request)
+		if j.err == nil && !j.state.Rejected {
+			j.occupant = m.e.sessions.occupant(j.request.ClientID, j.session)
+		}
+		if c := j.occupant; c != nil {
+			c.Do(func(b *Batch) { c.beginTakeover(b, takenOver) })
+		}
+	}
+	for _, j := range jobs {
+		switch {
+		case !j.occupant.awaitFinish(ctx):
+			j.session, j.err = nil, errInputPending
+		case j.session != nil && j.request.End:
+			b := m.e.borrowBatch()
+			m.e.drop(b, j.session, ReasonTakenOver)
+			b.release()
+			j.session = nil
 		}
 	}
 }
@@ -97,8 +115,8 @@ func (m *moves) offerAll(ctx context.Context, jobs []*offerJob) {
 	}
 }
 
-// releaseSession checks r and disconnects its client. It returns the session to offer, or nil and the answer to r.
-func (m *moves) releaseSession(ctx context.Context, r MoveRequest) (_ *Session, st MoveState, err error) {
+// findRequested checks r. It returns the session that r asks for, or nil and the answer to r.
+func (m *moves) findRequested(ctx context.Context, r MoveRequest) (_ *Session, st MoveState, err error) {
 	if code := m.resolveArrival(ctx, r.ClientID); code != packet.Success {
 		return nil, st, fmt.Errorf("%w: the outcome of its previous move is not known yet", errMove)
 	}
@@ -116,9 +134,6 @@ func (m *moves) releaseSession(ctx context.Context, r MoveRequest) (_ *Session, 
 	m.e.homes.trails.reportLost(r.ClientID)
 	if g := m.e.guest; g != nil && r.End {
 		g.keepHeldWill(s)
-	}
-	if err := m.disconnectFor(ctx, s, r.End); err != nil || r.End {
-		return nil, st, err
 	}
 	return s, st, nil
 }
@@ -163,34 +178,6 @@ func (s *Session) offer(ctx context.Context, to string) (st MoveState, err error
 		}
 	})
 	return st, err
-}
-
-// disconnectFor closes the connection of s because its client has connected to another node, and discards s if end is
-// set. It then waits like awaitPublished.
-func (m *moves) disconnectFor(ctx context.Context, s *Session, end bool) error {
-	if !s.conn.Load().awaitTakeover(ctx) {
-		return errInputPending
-	}
-	if c := s.conn.Load(); c != nil || end {
-		b := m.e.borrowBatch()
-		if c != nil {
-			c.end(b, ending{reason: ReasonTakenOver, code: packet.SessionTakenOver, endSession: end})
-		}
-		if end {
-			m.e.drop(b, s, ReasonTakenOver)
-		}
-		b.release()
-	}
-	return s.awaitPublished(ctx)
-}
-
-// awaitPublished waits until the QoS 2 message that the client was publishing when its connection closed, if any, has
-// been routed.
-func (s *Session) awaitPublished(ctx context.Context) error {
-	if !pollUntil(ctx, func() bool { return !s.status().publishing }) {
-		return ctx.Err()
-	}
-	return nil
 }
 
 // awaitUnblocked waits until the previous move of s allows another one: no deliveries are held back, and the node to

@@ -108,7 +108,7 @@ func (c *Conn) screenDelayed(b *Batch, p *packet.Publish, en *topicEntry, h *hoo
 
 // TakeInvalid reports whether the Validator has rejected a message of c since the last call. It is for gateways that answer
 // messages with QoS 0, and may be called from any goroutine.
-func (c *Conn) TakeInvalid() bool { return c.input.And(^inputInvalid)&inputInvalid != 0 }
+func (c *Conn) TakeInvalid() bool { return c.activity.And(^inputInvalid)&inputInvalid != 0 }
 
 // accept calls the Accepted hooks.
 func (b *Batch) accept(h *hookSet, m *Message) {
@@ -121,7 +121,7 @@ func (b *Batch) accept(h *hookSet, m *Message) {
 // rejectInvalid is reject for a message that the Validator has rejected.
 func (c *Conn) rejectInvalid(b *Batch, p *packet.Publish, invalid *InvalidPayload) Next {
 	const code = packet.PayloadFormatInvalid
-	c.input.Or(inputInvalid)
+	c.activity.Or(inputInvalid)
 	c.reportRejection(b, code, invalid.Summary)
 	if !c.acknowledgeWithReason(b, p, code, invalid.Reason) {
 		c.acknowledge(b, p, code, nil)

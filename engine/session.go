@@ -60,7 +60,6 @@ type Session struct {
 	unsent     int32                 // slots of the window that have not been sent on the current connection
 	comp       int32                 // slots that await PUBCOMP
 	rel        *packetid.AwaitingRel // QoS 2 messages from the client that await PUBREL
-	busy       *Conn                 // a replaced connection that is still publishing one of those; usually nil
 	feeds      feedList              // subscriptions with undelivered retained messages
 	readers    *sessionReaders       // nil until the session has had a replay subscription
 	fedAhead   map[string]uint32     // topics that the feeds up to this number must skip; see feedAhead

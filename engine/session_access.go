@@ -76,7 +76,6 @@ type sessionStatus struct {
 	fence  Fence
 
 	dead, superseded bool
-	publishing       bool // a replaced connection is still routing a QoS 2 message
 	holdsBack        bool // a move holds new deliveries back
 	willWaits        bool // its will is due, and waits for an access check
 
@@ -104,7 +103,7 @@ func (v sessionView) status() sessionStatus {
 	s := v.session
 	mv := s.moving.Load()
 	return sessionStatus{
-		conn: s.conn.Load(), moving: mv, fence: s.fence, dead: s.dead, superseded: s.superseded, publishing: !s.publishFinished(),
+		conn: s.conn.Load(), moving: mv, fence: s.fence, dead: s.dead, superseded: s.superseded,
 		holdsBack: s.holdsBack(), willWaits: s.will.isDue(),
 		expiry: s.expiry, expireAt: s.expireAt, newest: v.newest(),
 		queued: s.queue.Len(), bytes: s.queue.Bytes(), paged: s.queue.Paged().Messages, inflight: s.window.Live(), awaitingComp: int(s.comp),

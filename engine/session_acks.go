@@ -198,9 +198,6 @@ func (s *Session) takePubcomp(b *Batch, id uint16) bool {
 
 // recordQoS2 records the packet ID of a QoS 2 message until its PUBREL arrives. known is true if the packet is a
 // retransmission of a message that was already accepted [MQTT-4.3.3-10].
-//
-// It returns ServerBusy if the session's previous connection may still be routing that message. Continuing would let
-// the client's next message overtake it, and waiting would block the driver's other connections.
 func (c *Conn) recordQoS2(b *Batch, id uint16, z *Zone) (known bool, code packet.ReasonCode) {
 	s := c.session
 	s.mu.Lock()
@@ -209,9 +206,6 @@ func (c *Conn) recordQoS2(b *Batch, id uint16, z *Zone) (known bool, code packet
 		return false, packet.SessionTakenOver
 	}
 	if s.rel.Has(id) {
-		if !s.publishFinished() {
-			return true, packet.ServerBusy
-		}
 		b.staged = max(b.staged, s.storedTo())
 		return true, packet.Success
 	}

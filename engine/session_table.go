@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"sync"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/ordered"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // sessionTable holds all sessions, sorted by client ID.
@@ -16,6 +18,9 @@ type sessionTable struct {
 	tree       ordered.Map[string, *Session]
 	persistent int   // sessions of clients that connected without clean start
 	numbered   int64 // the highest connection number so far
+
+	ending    endingConns
+	forcedLog loglimit.Limiter
 }
 
 // number returns the ClientInfo.Connection of a new connection. It is derived from the claim, or without one from the
@@ -189,7 +194,7 @@ func (e *Engine) registerNew(b *Batch, s *Session, x *sessionSeed, admit func() 
 type openResult struct {
 	present   bool     // an existing session was resumed
 	imported  bool     // the session was imported, and this is its first connection
-	old       *Conn    // the session's previous connection
+	occupant  *Conn    // the connection that must finish first; nothing was changed
 	orphan    *Session // the session that the new one replaces
 	will      *will    // the will of an earlier connection, which is due
 	reason    string   // why the orphan ends
@@ -222,9 +227,13 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 		return o, code
 	}
 	owner, hasOwner := c.sessionOwner()
+	occupant := r.occupant(id, s)
+	addsSession := s == nil && hs.replaced == nil
 	if s != nil {
-		o.old, o.present, o.reason = s.checkResume(b, hs.connect.CleanStart)
-		o.present = o.present || c.info.Replaces && o.old != nil && o.old.l == c.l
+		o.present, o.reason = s.checkResume(b, hs.connect.CleanStart)
+		if old := cmp.Or(s.conn.Load(), hs.replaced); c.continues(old) && old.session == s {
+			o.present = true
+		}
 		o.imported = s.isImportedOnly()
 		if c.ofClient() && s.rejects(c.claimant(), b.now) {
 			return openResult{rejected: true}, packet.NotAuthorized
@@ -232,12 +241,12 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 		mountpoint, known := s.knownMountpoint()
 		if c.ofClient() && (!sameUser(s.username, owner) || known && mountpoint != c.mountpoint || s == hs.straying) {
 			if o.present && (hs.recheck == nil || hs.recheck.cleared != s) {
-				return openResult{otherUser: s}, packet.Success
+				return openResult{otherUser: s, occupant: occupant}, packet.Success
 			}
 		}
 	} else if e.homes.isClaimLost(id, hs.claim) {
 		return openResult{claimLost: true}, packet.Success
-	} else if e.atSessionLimit() && c.link == nil {
+	} else if addsSession && e.atSessionLimit() && c.link == nil {
 		b.counts[SessionsRefused]++
 		return o, packet.QuotaExceeded
 	}
@@ -248,16 +257,16 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 		b.counts[SessionsRefused]++
 		return openResult{}, packet.QuotaExceeded
 	}
-	if !o.present && (c.expiry > 0 && e.cannotStore(c.link != nil) ||
-		c.ofClient() && (s == nil || c.expiry > 0 && !s.isPersistent()) && c.lacksRoomForSession()) {
+	needsRoom := addsSession || (c.expiry > 0 && (s == nil || !s.isPersistent()))
+	if !o.present && ((c.expiry > 0 && e.cannotStore(c.link != nil)) || (c.ofClient() && needsRoom && c.lacksRoomForSession())) {
 		b.counts[SessionsRefused]++
 		return openResult{}, packet.QuotaExceeded
 	}
+	if occupant != nil { // last, so that a client that is refused ends no connection
+		return openResult{occupant: occupant}, packet.Success
+	}
 	if s != nil {
 		e.held.giveBack(s)
-	}
-	if o.old != nil {
-		o.old.lineUpWill()
 	}
 	if !o.present {
 		o.orphan = s
@@ -305,10 +314,9 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 	return o, packet.Success
 }
 
-// checkResume reports whether a connecting client resumes s, and otherwise the reason with which s ends. old is the
-// session's current connection. sessions.mu is held.
-func (s *Session) checkResume(b *Batch, cleanStart bool) (old *Conn, present bool, reason string) {
-	old = s.conn.Load()
+// checkResume reports whether a connecting client resumes s, and otherwise the reason with which s ends. sessions.mu is held.
+func (s *Session) checkResume(b *Batch, cleanStart bool) (present bool, reason string) {
+	old := s.conn.Load()
 	s.mu.Lock()
 	expired := s.expireAt != 0 && s.expireAt <= b.now // [MQTT-4.1.0-2]
 	s.mu.Unlock()
@@ -321,7 +329,7 @@ func (s *Session) checkResume(b *Batch, cleanStart bool) (old *Conn, present boo
 	if expired && old == nil {
 		reason = ReasonExpired
 	}
-	return old, !cleanStart && !expired, reason
+	return !cleanStart && !expired, reason
 }
 
 // replace creates a session for c. If orphan is not nil, it is the previous session and is marked dead. sessions.mu is
@@ -330,7 +338,6 @@ func (e *Engine) replace(b *Batch, orphan *Session, c *Conn, id string) *Session
 	if orphan != nil {
 		orphan.mu.Lock()
 		orphan.dead = true
-		orphan.conn.Store(nil)
 		orphan.mu.Unlock()
 		e.durable.end(orphan)
 	}
@@ -347,9 +354,6 @@ func (s *Session) setConn(c *Conn) {
 		old.mu.Lock()
 		s.delivered += old.sent.delivered
 		old.mu.Unlock()
-		if old.publishing.Load() {
-			s.busy = old
-		}
 		editOf(nil, s).noteBacklog(old)
 		s.carried = int32(s.queue.Len())
 	}
@@ -360,23 +364,15 @@ func (s *Session) setConn(c *Conn) {
 	s.conn.Store(c)
 }
 
-// publishFinished reports whether no replaced connection is still publishing for s. s.mu is held.
-func (s *Session) publishFinished() bool {
-	if s.busy != nil && !s.busy.publishing.Load() {
-		s.busy = nil
-	}
-	return s.busy == nil
-}
-
-// leave detaches c from its session. mine is false if another connection has already taken the session over. over
-// reports that the session ends. w is the will to publish now, or nil.
-func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, mine, over bool, w *will) {
+// leave detaches c from its session. over reports that the session ends. w is the will to publish now, or nil.
+func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, over bool, w *will) {
 	r := &e.sessions
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s = c.session; s == nil {
-		return nil, false, false, nil
+		return nil, false, nil
 	}
+	r.ending.add(c)
 	defer func() {
 		if w != nil { // before the client can connect again
 			e.waitingWills.enter(w)
@@ -391,22 +387,15 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, mine, over bool
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.conn.Load() != c {
-		// After a takeover, a delayed will is not published if the session continues [MQTT-3.1.3-9].
-		if w != nil && w.delay > 0 && !s.dead {
-			w = nil
-		}
-		if s.link == nil {
-			editOf(b, s).noteBacklog(c)
-		}
-		return s, false, false, w
+	if x.keepSession {
+		expiry = max(expiry, uint32(takeoverTimeout/time.Second))
 	}
 	s.setConn(nil)
 	s.expiry = expiry
 	over = expiry == 0 || x.endSession && (x.reason != ReasonShutdown || s.persisted.Load() == nil)
 	if over {
 		e.kill(s)
-		return s, true, true, w
+		return s, true, w
 	}
 	e.indexSession(s)
 	if s.kind == kindLink && s.queue.QoS0() > 0 { // a node that is down gets no QoS 0 messages
@@ -440,7 +429,7 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, mine, over bool
 		}
 		d.last = b.stage(e.durable.store.Begun(d.number, d.begun))
 	}
-	return s, true, false, w
+	return s, false, w
 }
 
 // expire ends an expired session, unless its client has reconnected.

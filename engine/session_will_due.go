@@ -212,12 +212,3 @@ func (c *Conn) publishAfter(b *Batch, p *packet.Publish, name string, call func(
 		return next
 	})
 }
-
-// lineUpWill makes the next connection wait for the will of c, which another goroutine may be about to publish. sessions.mu is held.
-func (c *Conn) lineUpWill() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.will != nil {
-		c.l.e.waitingWills.enter(c.will)
-	}
-}

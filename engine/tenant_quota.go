@@ -146,7 +146,10 @@ func (c *Conn) checkTenant(b *Batch, hs *handshake, s *Session) packet.ReasonCod
 		hs.why = "the tenant " + t.name + " is being deleted"
 		return packet.NotAuthorized
 	}
-	c.returning = s != nil || hs.hadSession
+	c.returning = s != nil || hs.hadSession || hs.replaced != nil
+	if hs.replaced != nil { // it takes the place of that connection
+		return packet.Success
+	}
 	if s == nil && !t.admits(r, quotaSessions, c.returning) {
 		hs.why = "the tenant " + t.name + " has reached max_sessions"
 		return t.refuse(b, quotaSessions)

@@ -22,3 +22,14 @@ func (c *Client) Decline(packetID uint16) error {
 	c.conn.Decline(packetID)
 	return nil
 }
+
+// SetBacklog says whether the gateway has packets from the device that it has not passed to Send yet. A takeover waits for them.
+func (c *Client) SetBacklog(hasBacklog bool) { c.hasBacklog.Store(hasBacklog) }
+
+// MarkInput tells a takeover whether it has to wait for the gateway.
+func (c *transport) MarkInput() (isFed func() bool) {
+	if !c.hasBacklog.Load() {
+		return nil
+	}
+	return func() bool { return !c.hasBacklog.Load() }
+}

@@ -15,6 +15,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/pipe"
@@ -39,6 +40,8 @@ type Client struct {
 	conn *engine.Conn
 	end  pipe.End
 	wake func()
+
+	hasBacklog atomic.Bool // see SetBacklog
 
 	call   sync.Mutex // serializes the calls to conn, as a driver must
 	hungUp bool       // under call: conn.Closed has been called

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -21,6 +22,8 @@ type sock struct {
 	gen          uint32   // distinguishes this socket from earlier ones with the same descriptor
 	phase        phase    // loop goroutine only
 	discardedKiB uint16   // input discarded while lingering
+
+	reads atomic.Uint32 // twice the number of reads that the engine has got, plus one while a read is on its way
 
 	mu    sync.Mutex
 	fd    int32    // under mu; valid until the gone flag is set
@@ -51,8 +54,7 @@ const (
 	closing                          // the engine has asked to close
 	gone                             // the descriptor is closed
 	noKeepAlive                      // TCP keep-alive is disabled on this listener
-	answered                         // the engine has written something
-	muted                            // see awaitLogin
+	muted                            // see postponeReset
 )
 
 const (
@@ -130,7 +132,6 @@ func (s *sock) Write(bufs [][]byte) (int, error) {
 	if s.flags&full != 0 {
 		return 0, nil // EPOLLOUT is already armed, and the loop will call Writable
 	}
-	s.flags |= answered
 	if s.layer != nil {
 		return s.writeLayer(bufs)
 	}
@@ -243,7 +244,7 @@ func (s *sock) input(events uint32) {
 		return
 	}
 	if events&(syscall.EPOLLIN|syscall.EPOLLERR|syscall.EPOLLHUP) > syscall.EPOLLIN && s.isHeld() {
-		if s.awaitLogin() {
+		if s.postponeReset() {
 			return
 		}
 		// The connection is dead in both directions, and its unread input must not be delivered.
@@ -254,9 +255,11 @@ func (s *sock) input(events uint32) {
 	if s.early != nil { // its input may be buffered for long
 		buf = buf[:min(len(buf), maxHandshakeInput)]
 	}
+	s.beginRead()
 	n, errno := rawReceive(int(s.fd), buf)
 	switch {
 	case errno == syscall.EAGAIN || errno == syscall.EINTR:
+		s.endRead()
 		return
 	case errno != 0:
 		s.end(fmt.Errorf("read: %w", errno))
@@ -291,12 +294,12 @@ func (s *sock) input(events uint32) {
 	}
 }
 
-// awaitLogin keeps a socket that was reset while the engine holds its login, and reports whether it has. A client that publishes and closes
-// without reading causes such a reset, for example with an unread TLS session ticket. The socket is silent until arm is called again.
-func (s *sock) awaitLogin() bool {
+// postponeReset keeps a socket that was reset while the engine has paused it, and reports whether it has. A client that sends its last packets
+// and closes without reading causes such a reset. The socket is silent until arm is called again.
+func (s *sock) postponeReset() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, isMQTT := s.conn.(*engine.Conn); !isMQTT || s.flags&answered != 0 {
+	if _, isMQTT := s.conn.(*engine.Conn); !isMQTT {
 		return false
 	}
 	// epoll reports a reset whatever the mask says. This limits it to one more report.
@@ -306,11 +309,17 @@ func (s *sock) awaitLogin() bool {
 	return s.flags&muted != 0
 }
 
-func (s *sock) feed(p []byte) engine.Next {
-	if s.layer != nil {
-		return s.feedLayer(p)
+func (s *sock) feed(p []byte) (next engine.Next) {
+	s.beginRead()
+	if s.layer == nil {
+		next = s.conn.Feed(s.loop.batch, p)
+	} else {
+		next = s.feedLayer(p)
 	}
-	return s.conn.Feed(s.loop.batch, p)
+	if s.layer == nil || next == engine.ReadOn { // otherwise the layer may keep a part of p
+		s.endRead()
+	}
+	return next
 }
 
 func (s *sock) isHeld() bool {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -22,7 +23,8 @@ type stream struct {
 	socket net.Conn // underneath nc; nil for connections from Carry
 	probe  KeepAlive
 
-	call sync.Mutex // serializes the calls to conn
+	mark atomic.Pointer[inputMark] // nil unless a takeover waits for the reader
+	call sync.Mutex                // serializes the calls to conn
 
 	mu      sync.Mutex
 	out     []byte        // under mu: output that the writer has not taken yet
@@ -160,7 +162,7 @@ func (s *stream) readAll() error {
 		s.rest = nil
 	}
 	for {
-		n, err := s.nc.Read(small[:])
+		n, err := s.receive(small[:])
 		if n > 0 {
 			if ferr := s.feed(small[:n]); ferr != nil {
 				return ferr
@@ -181,7 +183,7 @@ func (s *stream) readMuch() error {
 	buf := largeBuffers.Get().(*[streamLarge]byte)
 	defer largeBuffers.Put(buf)
 	for {
-		n, err := s.nc.Read(buf[:])
+		n, err := s.receive(buf[:])
 		if n > 0 {
 			if ferr := s.feed(buf[:n]); ferr != nil {
 				return ferr
@@ -369,6 +371,9 @@ func (s *stream) write() {
 		s.mu.Unlock()
 		_, err := s.nc.Write(out)
 		putOutBuffer(out)
+		if err != nil && s.IsPeerClosed() { // its last packets may be unread, and the reader finds the end after them
+			err = nil
+		}
 		s.mu.Lock()
 		if err != nil {
 			s.failed = err

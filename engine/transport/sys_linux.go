@@ -154,20 +154,10 @@ func fileLimit() int {
 // allow reports whether nc stays within the descriptors that connections may use. The kernel assigns the lowest free
 // number, so the descriptor itself shows how many are open.
 func (f *files) allow(nc net.Conn) bool {
-	sc, ok := nc.(syscall.Conn)
-	if !ok {
-		return true
-	}
-	rc, err := sc.SyscallConn()
-	if err != nil {
-		return true
-	}
 	_, usable := f.limits()
-	ok = true
-	if err := rc.Control(func(fd uintptr) { ok = int(fd) < usable }); err != nil {
-		return true // already closed, which the handshake detects
-	}
-	return ok
+	allowed := true // the handshake detects a socket that is already closed
+	withDescriptor(nc, func(fd uintptr) { allowed = int(fd) < usable })
+	return allowed
 }
 
 // tcpInfo returns the state of a TCP socket, or the zero value for any other descriptor.

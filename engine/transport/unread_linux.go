@@ -6,15 +6,52 @@ import (
 	"unsafe"
 )
 
-// Unread returns the number of bytes that wait in the kernel. The engine calls it before a takeover, from any goroutine.
-func (s *sock) Unread() int {
+func (s *sock) beginRead() {
+	if reads := s.reads.Load(); reads%2 == 0 {
+		s.reads.Store(reads + 1)
+	}
+}
+
+func (s *sock) endRead() { s.reads.Add(1) }
+
+// MarkInput returns a function that reports whether the engine has got the input that has arrived so far, or nil if it already has. The
+// engine calls both for a takeover, from any goroutine.
+func (s *sock) MarkInput() (isFed func() bool) {
+	// Input moves from the kernel into a read, so they are examined in that order.
+	unread := s.unread()
+	first := s.reads.Load()
+	if unread == 0 && first%2 == 0 {
+		return nil
+	}
+	size := len(s.loop.buf)
+	needed := first%2 + 2*uint32((unread+size-1)/size)
+	return func() bool {
+		isEmpty := s.unread() == 0
+		reads := s.reads.Load()
+		return reads-first >= needed || (isEmpty && reads%2 == 0)
+	}
+}
+
+// unread returns the number of bytes that wait in the kernel.
+func (s *sock) unread() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var n int32
-	if s.flags&gone == 0 {
-		// A socket on which this fails has no input.
-		_, _, _ = syscall.RawSyscall(syscall.SYS_IOCTL, uintptr(s.fd), syscall.TIOCINQ, uintptr(unsafe.Pointer(&n)))
+	if s.flags&gone != 0 {
+		return 0
 	}
+	return countUnread(uintptr(s.fd))
+}
+
+// unreadOf is sock.unread for the socket of a stream. known is false for any other connection.
+func unreadOf(nc net.Conn) (n int, known bool) {
+	known = withDescriptor(nc, func(fd uintptr) { n = countUnread(fd) })
+	return n, known
+}
+
+func countUnread(fd uintptr) int {
+	var n int32
+	// A socket on which this fails has no input.
+	_, _, _ = syscall.RawSyscall(syscall.SYS_IOCTL, fd, syscall.TIOCINQ, uintptr(unsafe.Pointer(&n)))
 	return int(n)
 }
 
@@ -28,12 +65,18 @@ func (s *sock) IsPeerClosed() bool {
 
 // isPeerClosed is sock.IsPeerClosed for the socket of a stream.
 func isPeerClosed(nc net.Conn) (closed bool) {
-	if sc, ok := nc.(syscall.Conn); ok {
-		if raw, err := sc.SyscallConn(); err == nil {
-			_ = raw.Control(func(fd uintptr) { closed = hasHungUp(int32(fd)) }) // the reader reports a socket that is closed here
-		}
-	}
+	withDescriptor(nc, func(fd uintptr) { closed = hasHungUp(int32(fd)) })
 	return closed
+}
+
+// withDescriptor calls f if nc is an open socket, and reports whether it has.
+func withDescriptor(nc net.Conn, f func(fd uintptr)) bool {
+	sc, ok := nc.(syscall.Conn)
+	if !ok {
+		return false
+	}
+	raw, err := sc.SyscallConn()
+	return err == nil && raw.Control(f) == nil
 }
 
 func hasHungUp(fd int32) bool {

@@ -87,8 +87,7 @@ func (g *gateway) open(from netip.AddrPort, pending willExchange, last message) 
 		here.resumeWithWill(pending, last)
 		return
 	case here.hello.data == pending.hello.data: // the same device is reconnecting, so its will must not be published
-		here.sendToEngine(&packet.Disconnect{})
-		here.end()
+		here.disconnectAfterInbox()
 	case here.sleeps():
 		here.yieldAddress()
 	default:
@@ -108,6 +107,18 @@ func (g *gateway) open(from netip.AddrPort, pending willExchange, last message) 
 		former.suspendWill(+1)
 	}
 	d.login()
+	d.serve()
+}
+
+// disconnectAfterInbox frees the address of d, and ends its connection normally once the engine has got its messages.
+func (d *device) disconnectAfterInbox() {
+	if (d.inbox.empty() && d.sendToEngine(&packet.Disconnect{})) || d.state == connecting {
+		d.end()
+		return
+	}
+	delete(d.g.devices, d.addr)
+	d.addr = netip.AddrPort{}
+	d.inbox.push(message{kind: disconnect})
 	d.serve()
 }
 

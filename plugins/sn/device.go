@@ -69,6 +69,7 @@ func (d *device) receive(m message) {
 
 // serve does all work for the device that is possible without blocking.
 func (d *device) serve() {
+	defer func() { d.client.SetBacklog(!d.inbox.empty()) }()
 	for range maxTurn {
 		if d.state == ended {
 			return

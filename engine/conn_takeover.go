@@ -1,0 +1,238 @@
+package engine
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+)
+
+// A takeover is a handover. The old connection handles the input that had reached this node at the first attempt, ends, and reports its end.
+//
+// Invariant: a client ID has at most one occupant. A connection occupies it from Engine.open until it has finished, which means that
+// Conn.end has returned and no goroutine is handling its input. Neither Engine.open nor a move proceeds while there is an occupant. They
+// wait on goroutines of their own, and nothing else waits.
+
+const (
+	// burstGrace is how long a takeover also awaits later input, while that keeps arriving. A client's last burst may exceed the socket's buffer.
+	burstGrace = 250 * time.Millisecond
+	// blockedInputTimeout is how long a takeover waits for input that is held up, as by a rate limit or a back end.
+	blockedInputTimeout = 5 * time.Second
+	// takeoverTimeout is when the new connection is refused. Only a hook or a rule that does not return takes that long.
+	takeoverTimeout = 8 * time.Second
+
+	// The input is polled at intervals that grow from the first of these to the second.
+	minInputPoll, maxInputPoll = 100 * time.Microsecond, 50 * time.Millisecond
+)
+
+// takenOver is the end of a connection whose client has connected again [MQTT-3.1.4-2] [MQTT-3.1.4-3].
+var takenOver = ending{reason: ReasonTakenOver, code: packet.SessionTakenOver}
+
+// inputMarker is a Transport that can have input which it has not passed to Conn.Feed.
+type inputMarker interface {
+	// MarkInput returns a function that reports whether Feed has got all the input that had arrived before the call. It may return
+	// nil if that is already so. Neither blocks.
+	MarkInput() (isFed func() bool)
+}
+
+// takeover is the state of a connection that another one waits for.
+type takeover struct {
+	how      ending
+	finished chan struct{} // closed when the connection finishes, unless it has done so before
+}
+
+// endingConns holds the occupants that have left their sessions.
+type endingConns struct {
+	mu sync.Mutex // a leaf
+	of map[string]*Conn
+}
+
+// add keeps c as the occupant of its client ID. sessions.mu is held.
+func (t *endingConns) add(c *Conn) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.of == nil {
+		t.of = map[string]*Conn{}
+	}
+	t.of[c.session.clientID] = c
+}
+
+func (t *endingConns) remove(c *Conn) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if id := c.session.clientID; t.of[id] == c {
+		delete(t.of, id)
+	}
+}
+
+// occupant returns the occupant of a client ID, or nil. s is its session, or nil.
+func (r *sessionTable) occupant(clientID string, s *Session) *Conn {
+	if s != nil {
+		if c := s.conn.Load(); c != nil {
+			return c
+		}
+	}
+	r.ending.mu.Lock()
+	defer r.ending.mu.Unlock()
+	if c := r.ending.of[clientID]; !c.hasFinished() {
+		return c
+	}
+	return nil
+}
+
+// finish frees the client ID of a connection that has ended, unless the connection has a handler again.
+func (c *Conn) finish() {
+	if c.hasHandler() || c.activity.Or(connFinished)&connFinished != 0 {
+		return
+	}
+	if c.session != nil {
+		c.l.e.sessions.ending.remove(c)
+	}
+	if t := c.takeover.Load(); t != nil {
+		close(t.finished)
+	}
+}
+
+// hasFinished reports whether c has finished or is nil.
+func (c *Conn) hasFinished() bool { return c == nil || c.activity.Load()&connFinished != 0 }
+
+// beginTakeover makes c end once it has handled the input that has arrived. A silent connection finishes during the call. Only the first call
+// has an effect, so further attempts do not restart the wait.
+func (c *Conn) beginTakeover(b *Batch, how ending) {
+	if !c.takeover.CompareAndSwap(nil, &takeover{how, make(chan struct{})}) || c.ended.Load() {
+		return
+	}
+	if !c.ofClient() { // another node and a connector repeat what was not acknowledged
+		c.end(b, how)
+		return
+	}
+	isFed := c.markInput()
+	isSilent := isFed == nil && c.isIdle() && c.cutOffInput()
+	if isSilent || !b.e.workers.start(func() { c.endAfterInput(isFed) }) {
+		c.end(b, how)
+	}
+}
+
+func (c *Conn) markInput() (isFed func() bool) {
+	if t, ok := c.t.(inputMarker); ok {
+		return t.MarkInput()
+	}
+	return nil
+}
+
+// cutOffInput keeps c from handling further input, and reports whether it has handled the earlier input.
+func (c *Conn) cutOffInput() bool {
+	c.activity.Or(inputCutOff)
+	return c.isIdle()
+}
+
+// endAfterInput is the part of beginTakeover that waits. isFed is the result of markInput.
+func (c *Conn) endAfterInput(isFed func() bool) {
+	e, t := c.l.e, c.takeover.Load()
+	ctx, cancel := context.WithTimeout(e.ctx, blockedInputTimeout)
+	defer cancel()
+	isHandled := c.awaitFed(ctx, isFed) && c.pollInput(ctx, c.cutOffInput)
+	if c.ended.Load() {
+		return
+	}
+	b := e.borrowBatch()
+	defer b.release()
+	how := t.how
+	if !isHandled && e.ctx.Err() == nil {
+		how.detail = "its last packets were dropped, because they were still blocked after " + blockedInputTimeout.String()
+		b.counts[TakeoversForced]++
+		if suppressed, ok := mayLog(&e.sessions.forcedLog, b.now); ok {
+			e.log.Warn("client has reconnected: dropped the blocked input of its previous connection", "clientid", c.session.clientID,
+				"peer", c.info.Peer, "waited", blockedInputTimeout, loglimit.Key, suppressed)
+		}
+	}
+	c.end(b, how)
+}
+
+// awaitFed waits until the driver has passed on the marked input, and what follows it within burstGrace. It returns false if the
+// connection or ctx ends first.
+func (c *Conn) awaitFed(ctx context.Context, isFed func() bool) bool {
+	for began := time.Now(); isFed != nil; isFed = c.markInput() {
+		before := c.received.bytes.Load()
+		if !c.pollInput(ctx, isFed) {
+			return false
+		}
+		if c.received.bytes.Load() == before || time.Since(began) >= burstGrace {
+			break
+		}
+	}
+	return true
+}
+
+// pollInput waits until done returns true. It returns false if the connection or ctx ends first.
+func (c *Conn) pollInput(ctx context.Context, done func() bool) bool {
+	for interval := minInputPoll; !done(); interval = min(2*interval, maxInputPoll) {
+		if c.ended.Load() || sleep(ctx, interval) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// awaitFinish waits until c has finished, and returns false if that takes too long. c is nil, or its takeover has begun.
+func (c *Conn) awaitFinish(ctx context.Context) bool {
+	if !c.hasFinished() {
+		select {
+		case <-c.takeover.Load().finished:
+		case <-time.After(takeoverTimeout):
+		case <-ctx.Done():
+		}
+	}
+	return c.hasFinished()
+}
+
+// takeOver continues with openSession when old, the occupant of the client ID, has finished. In a cluster, c keeps its claim meanwhile.
+func (c *Conn) takeOver(b *Batch, hs *handshake, old *Conn) Next {
+	how := takenOver
+	if !old.ended.Load() {
+		hs.replaced = old
+		how.keepSession = c.continues(old)
+	}
+	old.beginTakeover(b, how)
+	if old.hasFinished() {
+		return c.openSession(b, hs)
+	}
+	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
+		finished := old.awaitFinish(ctx)
+		abandoned := finished && c.isAbandoned(ctx, hs, true)
+		return func(b *Batch) Next {
+			code := c.recheckAfterTakeover(hs, finished)
+			if code == packet.Success && !abandoned {
+				return c.openSession(b, hs)
+			}
+			c.settle(b, hs, false)
+			if abandoned {
+				return c.endAbandoned(b)
+			}
+			return c.refuse(b, code)
+		}
+	})
+}
+
+// recheckAfterTakeover repeats those checks of a login whose results can change during the wait for the previous connection.
+func (c *Conn) recheckAfterTakeover(hs *handshake, finished bool) packet.ReasonCode {
+	id := hs.req.ClientID
+	switch {
+	case !finished:
+		hs.why = "the messages of the client's previous connection are still being processed"
+		return packet.ServerUnavailable
+	case !c.ofClient():
+		return packet.Success
+	case c.bannedAs(id, c.username) || c.bannedFolded(hs):
+		return packet.Banned
+	case c.isOvertaken(id):
+		hs.why = replacedLoginText
+		return packet.ServerUnavailable
+	}
+	if hs.why = c.explainRevocation(id); hs.why != "" {
+		return packet.NotAuthorized
+	}
+	return c.l.e.refusalCode()
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -30,8 +31,9 @@ func (n *Node) announce() {
 	for _, l := range n.Listening() {
 		log.Info("listening", "listener", l.Name, "address", l.Address)
 	}
+	n.ownDescriptors.Store(int64(max(host.CountDescriptors()-n.connections(), 0)))
 	log.Info("resource limits", "descriptors", n.limits.Descriptors, "max_connections", n.maxConnections(),
-		"cores", fmt.Sprintf("%.3g", n.limits.Cores), "GOMAXPROCS", runtime.GOMAXPROCS(0), "memory", megabytes(n.limits.Memory))
+		"cores", fmt.Sprintf("%.3g", n.limits.Cores), "GOMAXPROCS", runtime.GOMAXPROCS(0), "event_loops", n.driver.Loops(), "memory", megabytes(n.limits.Memory))
 	n.announceAPI()
 	n.warnAnonymous(cfg)
 	n.announceDefaultPassword(cfg)

@@ -46,7 +46,7 @@ var ownKeys = []config.Key{
 	},
 	{
 		Name: "node.event_loops", Type: config.Integer, Default: "0", Min: 0, Max: 1024,
-		Doc: "Number of event loops that serve MQTT connections. Each loop uses at most one CPU. 0 means the number of CPUs minus one, but at least one: this leaves a CPU for the kernel, the store and the API, and fewer loops need less CPU time per message. A dedicated machine under heavy load may reach a higher throughput with one loop per CPU.",
+		Doc: "Number of event loops that serve MQTT connections. Each loop uses at most one CPU. 0 means the number of CPUs minus one, but at least one: this leaves a CPU for the kernel, the store and the API, and fewer loops need less CPU time per message. The default is also at most one loop for each 16 MB of the memory limit, and for each 64 file descriptors. A dedicated machine under heavy load may reach a higher throughput with one loop per CPU.",
 	},
 	{
 		Name: "cluster.stop_wait", Type: config.Duration, Default: "0s", Min: 0,

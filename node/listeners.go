@@ -97,7 +97,7 @@ func (n *Node) reservedDescriptors() int {
 // maxConnections returns how many connections the file descriptor limit allows, or 0 if that is unknown.
 func (n *Node) maxConnections() int {
 	_, usable := n.driver.MaxFiles()
-	return usable
+	return max(usable-int(n.ownDescriptors.Load()), 0)
 }
 
 // connections counts the clients that use a file descriptor of their own.

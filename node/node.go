@@ -12,6 +12,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
@@ -114,12 +115,13 @@ type Node struct {
 	replacement replacement
 	drain       *cluster.Drain // likewise
 
-	mgmt          management
-	monitor       *host.Monitor
-	memory        *host.MemoryGuard
-	maxHandshakes int   // transport.Options.MaxHandshakes
-	queueMemory   int64 // the value of store.queue_memory
-	liveness      liveness
+	mgmt           management
+	monitor        *host.Monitor
+	memory         *host.MemoryGuard
+	ownDescriptors atomic.Int64 // the descriptors that no client was using at the start
+	startMemory    uint64       // the memory limit at the start; 0 if unknown
+	queueMemory    int64        // the value of store.queue_memory
+	liveness       liveness
 }
 
 // Start starts a node and returns when all of its listeners accept connections. The caller must end it with
@@ -208,7 +210,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := n.openJournal(ctx, cfg, storeOptions); err != nil {
 		return err
 	}
-	n.maxHandshakes = handshakeLimit(memoryLimit)
+	n.startMemory = memoryLimit
 	n.queueMemory = n.queueMemoryBytes(cfg, memoryLimit)
 	if err := n.startEngine(ctx); err != nil {
 		return err
@@ -346,7 +348,7 @@ func (n *Node) startEngine(ctx context.Context) error {
 	n.startAccess()
 	driver := transport.Options{
 		Logger: n.log, Loops: cfg.Int("node.event_loops"), Network: n.sockets,
-		ReserveFiles: n.reservedDescriptors(), MaxHandshakes: n.maxHandshakes,
+		ReserveFiles: n.reservedDescriptors(), MaxHandshakes: handshakeLimit(n.startMemory), MemoryLimit: n.startMemory,
 	}
 	if n.driver, err = transport.New(n.engine, driver); err != nil {
 		return fmt.Errorf("start transport: %w", err)

@@ -33,8 +33,10 @@ var ErrDescriptors = errors.New("transport: descriptor limit reached")
 type Options struct {
 	// Logger receives rejections and failures, at most one line of each kind every ten seconds. Nil discards them.
 	Logger *slog.Logger
-	// Loops is the number of event loops. 0 means GOMAXPROCS minus one, and at least one.
+	// Loops is the number of event loops. 0 means GOMAXPROCS minus one, and at least one. A low descriptor limit or MemoryLimit reduces that default.
 	Loops int
+	// MemoryLimit is the memory that the program may use, in bytes. 0 means that it is unknown.
+	MemoryLimit uint64
 	// Goroutines serves every connection with its own goroutine, as on systems without epoll.
 	Goroutines bool
 	// Network, if not nil, opens the listeners in place of the operating system. It implies Goroutines.
@@ -126,6 +128,14 @@ func New(e *engine.Engine, o Options) (*Driver, error) {
 
 // MaxFiles returns the file descriptor limit of the process and the part of it that connections may use.
 func (d *Driver) MaxFiles() (limit, usable int) { return d.files.limits() }
+
+// Loops returns the number of event loops, which is 0 if goroutines serve all connections.
+func (d *Driver) Loops() int {
+	if d.loops == nil {
+		return 0
+	}
+	return d.loops.count()
+}
 
 // Close closes all listeners and connections, reports each closed connection to the engine, and waits for the
 // driver's goroutines. Call Engine.Close first, so that clients are disconnected gracefully. If ctx ends first, Close

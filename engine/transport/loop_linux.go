@@ -80,7 +80,8 @@ const eventsAtOnce = 256
 func startLoops(d *Driver) (*loops, error) {
 	n := d.opts.Loops
 	if n == 0 {
-		n = defaultLoops(runtime.GOMAXPROCS(0))
+		_, usable := d.files.limits()
+		n = defaultLoops(runtime.GOMAXPROCS(0), usable, d.opts.MemoryLimit)
 	}
 	ls := &loops{d: d, origin: time.Now()}
 	ls.limitFiles()
@@ -102,7 +103,16 @@ func startLoops(d *Driver) (*loops, error) {
 
 // defaultLoops leaves one CPU to the kernel's network processing, the store and the API. Loops that share a CPU form
 // smaller batches and move messages between CPU caches. See DESIGN.md.
-func defaultLoops(procs int) int { return max(1, procs-1) }
+func defaultLoops(procs, descriptors int, memory uint64) int {
+	n := min(procs-1, descriptors/descriptorsPerLoop)
+	if memory > 0 {
+		n = int(min(uint64(n), memory/memoryPerLoop))
+	}
+	return max(1, n)
+}
+
+// A loop uses four descriptors and up to about 1 MiB. The default number of loops takes at most a sixteenth of either limit.
+const descriptorsPerLoop, memoryPerLoop = 64, 16 << 20
 
 func (ls *loops) open() (*loop, error) {
 	epfd, err := syscall.EpollCreate1(syscall.EPOLL_CLOEXEC)
@@ -182,6 +192,8 @@ func (ls *loops) limitFiles() {
 	_, usable := ls.d.files.limits()
 	ls.maxFD.Store(int64(usable))
 }
+
+func (ls *loops) count() int { return len(ls.all) }
 
 // least returns the loop with the fewest sockets.
 func (ls *loops) least() *loop {

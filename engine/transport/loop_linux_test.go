@@ -81,3 +81,23 @@ func TestInputWhileHeld(t *testing.T) {
 		}
 	}
 }
+
+func TestDefaultLoops(t *testing.T) {
+	for _, tc := range []struct {
+		procs, descriptors int
+		memory             uint64
+		want               int
+	}{
+		{1, 1 << 20, 0, 1},
+		{8, 768, 1 << 30, 7},
+		{192, 1 << 20, 0, 191},
+		{192, 1 << 20, 64 << 30, 191},
+		{192, 1 << 20, 128 << 20, 8},
+		{192, 768, 64 << 30, 12},
+		{192, 48, 8 << 20, 1},
+	} {
+		if got := defaultLoops(tc.procs, tc.descriptors, tc.memory); got != tc.want {
+			t.Errorf("%+v: got %d loops", tc, got)
+		}
+	}
+}

@@ -11,6 +11,7 @@ func startLoops(*Driver) (*loops, error) { return nil, nil }
 
 func (*loops) stop()       {}
 func (*loops) limitFiles() {}
+func (*loops) count() int  { return 0 }
 
 func (*loops) listen(*Listener, string, string, ListenOptions) (*acceptor, error) {
 	return nil, ErrClosed // unreachable: Open checks that loops exist

@@ -117,3 +117,9 @@ func ProcessCPUTime() time.Duration {
 	}
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
+
+// CountDescriptors returns the number of open file descriptors, or 0 if that is unknown.
+func CountDescriptors() int {
+	open, _ := os.ReadDir("/proc/self/fd") // /proc may not be mounted
+	return max(len(open)-1, 0)             // the list includes the directory itself
+}

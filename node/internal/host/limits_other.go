@@ -14,3 +14,6 @@ func machineMemoryUsed() uint64     { return 0 }
 func ProcessMemory() uint64         { return 0 }
 func cpuTimes() (busy, all uint64)  { return 0, 0 }
 func ProcessCPUTime() time.Duration { return 0 }
+
+// CountDescriptors returns 0, because descriptors are counted only on Linux.
+func CountDescriptors() int { return 0 }

@@ -83,6 +83,8 @@ type linkSession struct {
 	backlog  backlog
 	outage   linkOutage
 	senders  senders
+
+	queuedRetained queuedTopics
 }
 
 // linkConn is the additional state of a link's connection.

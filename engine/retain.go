@@ -10,6 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/retained"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/turns"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
@@ -36,6 +37,7 @@ type retainer struct {
 	restored   atomic.Bool                     // restored messages still lack the default expiry
 	clock      hlc.Clock
 	late       lateRetained
+	turns      turns.Table      // by topic; see Batch.publish
 	refusedLog loglimit.Limiter // limits the log lines about messages that were not retained
 	aheadLog   loglimit.Limiter // limits the log lines about timestamps in the future
 }

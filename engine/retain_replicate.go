@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/digest"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hashtree"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/retained"
@@ -109,9 +110,9 @@ func (r *retainer) noteAhead(b *Batch, m *Message) {
 	}
 }
 
-// replicateRetained sends a local change of a retained message to the other nodes. It skips the nodes in en, which may
-// be nil, because routing sends them the message anyway.
-func (b *Batch) replicateRetained(en *topicEntry, m *Message) {
+// replicateRetained sends a local change of a retained message to the other nodes. It skips the nodes in links,
+// because routing sends them the message anyway.
+func (b *Batch) replicateRetained(links []delivery, m *Message) {
 	l := &b.e.links
 	if message.StateOf(m).Stamp == (Stamp{}) || l.retaining.Load() == 0 {
 		return
@@ -120,7 +121,7 @@ func (b *Batch) replicateRetained(en *topicEntry, m *Message) {
 	conns := l.conns
 	l.mu.Unlock()
 	for _, c := range conns {
-		routed := en != nil && slices.ContainsFunc(en.links, func(d delivery) bool { return d.s == c.session })
+		routed := slices.ContainsFunc(links, func(d delivery) bool { return d.s == c.session })
 		if routed || !c.link.retains {
 			continue
 		}
@@ -133,6 +134,46 @@ func (b *Batch) replicateRetained(en *topicEntry, m *Message) {
 			b.e.needPump(c.session)
 		}
 	}
+}
+
+// queuedTopics has, by the hash of its topic, the last retained message that had to wait in the queue of a link. Each element is one
+// more than the link's newest sequence number at that time, or 0. It is guarded by Session.mu.
+type queuedTopics [1024]uint64
+
+func (t *queuedTopics) of(name string) *uint64 { return &t[digest.Text(name)%uint64(len(t))] }
+
+// noteQueuedRetained follows the delivery of a retained message to the link session s.
+func (s *Session) noteQueuedRetained(name string) {
+	if s.directConn() == nil {
+		s.view(func(v sessionView) { *s.link.queuedRetained.of(name) = v.newest() + 1 })
+	}
+}
+
+// mayQueueRetained reports whether a retained message of the topic may still wait in the link session s.
+func (s *Session) mayQueueRetained(name string) (waits bool) {
+	if s.directConn() != nil {
+		return false
+	}
+	s.view(func(v sessionView) {
+		next := *s.link.queuedRetained.of(name) // a QoS 0 message has no number, but precedes this one
+		waits = next != 0 && (next > v.newest() || !v.hasDelivered(next))
+	})
+	return waits
+}
+
+// keepRetainedOrder adds to links the nodes that have no route for the topic any more, but an earlier value in their queue. The new value
+// must follow that one, or a subscriber that returns would get the earlier value last.
+func (b *Batch) keepRetainedOrder(links []delivery, name string) []delivery {
+	if b.e.links.retaining.Load() == 0 {
+		return links
+	}
+	for _, c := range b.e.links.connected() {
+		isRouted := slices.ContainsFunc(links, func(d delivery) bool { return d.s == c.session })
+		if !isRouted && c.link.retains && c.session.mayQueueRetained(name) {
+			links = append(slices.Clip(links), delivery{s: c.session, qos: 2, rap: true})
+		}
+	}
+	return links
 }
 
 // oweRetained schedules the replication of m after it was dropped from the link session s.

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/turns"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
@@ -27,16 +28,23 @@ func (b *Batch) publish(m *Message, en *topicEntry, publisher qos2Packet) (n int
 	if b.unsampled--; b.unsampled < 0 {
 		b.sample(m, en)
 	}
+	var turn *turns.Turn
+	if m.Retain && !en.crossed { // subscribers get the values of a topic in the order in which they are retained
+		turn = b.e.retainer.turns.Take(en.topic)
+	}
 	locked := b.e.moves.on.Load() && (m.QoS > 0 || !en.sys && len(b.e.streams.defined()) > 0) // a stream that moves misses no QoS 0 message
 	if locked {
 		b.publishLock.RLock()
 	}
-	if m.Retain && !en.crossed { // under the lock, so that no marker gets between the change and its live copy; see retain_late.go
+	if turn != nil { // under the lock, so that no marker gets between the change and its live copy; see retain_late.go
 		b.e.retainer.put(b, m)
 	}
 	n, revocable = b.fanOut(m, en, publisher)
 	if locked {
 		b.publishLock.RUnlock()
+	}
+	if turn != nil {
+		turn.Release()
 	}
 	if n == 0 {
 		b.unmatched(m, en.sys)
@@ -47,8 +55,10 @@ func (b *Batch) publish(m *Message, en *topicEntry, publisher qos2Packet) (n int
 // fanOut is the routing step of publish.
 func (b *Batch) fanOut(m *Message, en *topicEntry, publisher qos2Packet) (n int, revocable *refMessage) {
 	b.route(en)
+	links := en.links
 	if message.StateOf(m).Stamp != (Stamp{}) && !en.crossed {
-		b.replicateRetained(en, m)
+		links = b.keepRetainedOrder(links, m.Topic)
+		b.replicateRetained(links, m)
 	}
 	deliveries, groups := en.deliveries, en.groups
 	if en.crossed {
@@ -57,13 +67,13 @@ func (b *Batch) fanOut(m *Message, en *topicEntry, publisher qos2Packet) (n int,
 	k := &b.fanout
 	k.begin(b, m, !en.sys)
 	k.crossed, k.generation = en.crossed, en.generation
-	if len(deliveries)+len(en.links)+len(groups) == 0 {
+	if len(deliveries)+len(links)+len(groups) == 0 {
 		if publisher.isPersisted() {
 			k.closePublication(b, publisher)
 		}
 		return 0, nil
 	}
-	k.several = len(deliveries)+len(en.links)+len(groups) > 1
+	k.several = len(deliveries)+len(links)+len(groups) > 1
 	k.sole = !k.several && len(deliveries) == 1
 	k.open = publisher.isPersisted() || k.several
 	for i := range deliveries {
@@ -75,11 +85,14 @@ func (b *Batch) fanOut(m *Message, en *topicEntry, publisher qos2Packet) (n int,
 			b.writeTouched()
 		}
 	}
-	if len(en.links) > 0 && (!m.Inside || packet.ValidString([]byte(m.Topic))) {
-		for i := range en.links {
-			d := &en.links[i]
-			if d.s.deliver(b, k, d, nil, "") {
+	if len(links) > 0 && (!m.Inside || packet.ValidString([]byte(m.Topic))) {
+		for i := range links {
+			d := &links[i]
+			if d.s.deliver(b, k, d, nil, "") && i < len(en.links) {
 				n++
+			}
+			if m.Retain {
+				d.s.noteQueuedRetained(m.Topic)
 			}
 		}
 	}

@@ -112,6 +112,12 @@ race-all: setup
 race-compile:
 	go list $(RACE) -export -test $(RACED_CORE) >/dev/null
 
+# races repeats conformance/races with random pauses around locks, and then with the whole program under the race detector.
+.PHONY: races
+races:
+	$(TEST) -count=1 -tags integration ./conformance/races -build perturbed
+	CGO_ENABLED=1 $(TEST) -count=1 -tags integration ./conformance/races -build race
+
 # test-32bit tests the packages that count bytes as a 32-bit program, which an x86 machine runs without an emulator.
 .PHONY: test-32bit
 test-32bit:

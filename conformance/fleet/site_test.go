@@ -108,7 +108,7 @@ func newSite(t *testing.T) *site {
 			"listener.ssl.external.certfile": certFile, "listener.ssl.external.keyfile": keyFile,
 			"mqtt.allow_anonymous": "false", "tenants.required": "on", "store.max_bytes": fmt.Sprint(storeSize),
 			"mqtt.acl_file": aclFile, "zone.external.session_user_mismatch": "reject",
-			"node.memory_limit": "1GB", "cluster.replication.rack": fmt.Sprint("rack-", i),
+			"node.memory_limit": "1GB", "node.event_loops": "7", "cluster.replication.rack": fmt.Sprint("rack-", i),
 			"plugins.loaded": "dashboard,management,modules,recon,retainer,delayed_publish,bridge_mqtt,auth_username",
 
 			"rule.readings.sql": "SELECT topic, qos, payload FROM " + strings.Join(sources, ", "), "rule.readings.sink": "db",

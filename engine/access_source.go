@@ -369,8 +369,7 @@ func (c *Conn) continuePublish(b *Batch, p *packet.Publish, name string, next in
 			next = 0
 		}
 		b.in, b.msg = in, *m
-		b.name = append(b.name[:0], name...)
-		return c.authorizeAndRoute(b, &b.in, c.zone.load(), b.lookup(b.name), next)
+		return c.authorizeAndRoute(b, &b.in, c.zone.load(), b.lookupString(name), next)
 	}
 }
 

@@ -29,6 +29,8 @@ func (e *Engine) HoldForBackup() (*BackupHold, error) {
 	}
 	// Wait for the departures and the delayed messages that have passed their check.
 	e.moves.awaitPublications()
+	e.delayed.turn.Lock()
+	defer e.delayed.turn.Unlock()
 	for _, s := range e.streams.sessions() { // and for the bookmarks
 		s.stream.changing.Lock()
 		defer s.stream.changing.Unlock()

@@ -72,19 +72,18 @@ func (c *cluster) finishRestore() {
 	c.e.links.restoredAt, c.e.links.restored = c.e.time(), c.e.links.on.Load()
 }
 
-// placeDelayed lets a guest or a draining node hand its delayed messages over, together with whatever else a guest gives its host.
-// It reports whether this engine may publish those that are due. e.stepping is held.
-func (c *cluster) placeDelayed(now int64) (mayPublish bool) {
+// mayUseDelayed reports whether delayed messages may be published or handed over. Without a quorum, the node that adopts the journal
+// would publish them again.
+func (c *cluster) mayUseDelayed() bool {
 	e := c.e
-	if e.guest != nil {
-		e.guest.tick(now)
+	return !e.durable.lacksQuorum() && e.hold.Load() == nil && e.links.catchUp.hasLeasedRoutes()
+}
+
+// tickGuest does the periodic work of a guest. e.stepping is held.
+func (c *cluster) tickGuest(now int64) {
+	if g := c.e.guest; g != nil {
+		g.tick(now)
 	}
-	// Without a quorum, the node that adopts the journal would publish them again.
-	if e.durable.lacksQuorum() || e.hold.Load() != nil || !e.links.catchUp.hasLeasedRoutes() {
-		return false
-	}
-	e.homes.giveDelayed()
-	return true
 }
 
 // tick does the periodic work of links and moves, and reports losses. e.stepping is held.

@@ -83,7 +83,7 @@ type Conn struct {
 	writing        bool              // a goroutine is in Transport.Write
 	blocked        bool              // the transport is full
 	gotWritable    bool              // Writable was called since the current Write began
-	touched        bool              // a Batch has the connection on its list to flush
+	touched        uint8             // the kinds of Batch that have the connection on their lists to flush
 	dead           bool              // output is discarded
 	closing        bool              // the next flush closes the transport
 	held           bool              // Feed returned Hold because the client does not read its replies
@@ -444,6 +444,9 @@ func (c *Conn) handlePacket(b *Batch, h packet.Header, body []byte) Next {
 	next := c.dispatch(b, h, body)
 	if len(b.events)+len(b.lines) > 0 {
 		b.fireHooks()
+	}
+	if b.spent >= laneBudget && b.role == ownGoroutine {
+		c.renewBudget(b)
 	}
 	return next
 }

@@ -24,6 +24,12 @@ type Batch struct {
 	required    uint64 // the route version that the SUBACK for the last new subscription needs
 	congesting  int    // bytes that the current read has added to a congested store or link; see Conn.yieldToBacklog
 
+	role      batchRole
+	touch     uint8              // the bit of Conn.touched that this round sets
+	spent     int                // the used part of the round's budget; see route_budget.go
+	postponed fifo[func(*Batch)] // the publishers that wait for the next round
+	lane      *lane
+
 	counts    [NumMetrics]int64   // counted in this round
 	swept     uint32              // value of Engine.sweeps at the last sweep
 	now       int64               // instant at which the round began; 0 between rounds
@@ -31,7 +37,7 @@ type Batch struct {
 	skew      int64               // the difference between at and now
 	touched   []*Conn             // connections with output that this Batch will write
 	urgent    []*Conn             // touched connections with enough output to be written early
-	feeds     sessionQueue        // sessions that are ready for more retained messages
+	feeds     fifo[*Session]      // sessions that are ready for more retained messages
 	ready     []*sub              // members of share groups that have room again
 	members   []*sub              // members of share groups that have joined, left, connected or disconnected
 	oversized []oversizedDelivery // deliveries of share groups that their members cannot take
@@ -99,13 +105,17 @@ type Batch struct {
 // NewBatch returns a Batch for use by one driver goroutine.
 func (e *Engine) NewBatch() *Batch {
 	i := e.batchCount.Add(1) % uint32(len(e.counters))
-	return &Batch{e: e, shard: &e.counters[i], publishLock: &e.moves.locks[i], seen: map[*Session]int32{}}
+	return &Batch{
+		e: e, shard: &e.counters[i], publishLock: &e.moves.locks[i], lane: &e.lanes[i],
+		touch: touchedByRound, seen: map[*Session]int32{},
+	}
 }
 
 // makeShards creates the counters. There is one shard for every CPU, and the event loops create their Batches in a row, so no two
 // loops write to the same cache line.
 func (e *Engine) makeShards() {
 	e.counters = make([]counterShard, max(minShards, runtime.GOMAXPROCS(0)))
+	e.lanes = make([]lane, len(e.counters))
 }
 
 // minShards leaves shards for the pooled Batches on a small machine.
@@ -117,6 +127,7 @@ type cacheLinePad [64]byte
 // borrowBatch returns a pooled Batch for work outside a driver. The caller must call release.
 func (e *Engine) borrowBatch() *Batch {
 	b := e.batches.Get().(*Batch)
+	b.role = sharedGoroutine
 	b.begin()
 	return b
 }
@@ -139,51 +150,58 @@ func (b *Batch) begin() {
 // Retained messages that remain to be delivered are left to Engine.Run.
 func (b *Batch) Flush() {
 	b.finish()
+	for b.postponed.len() > 0 { // no further round may follow
+		b.runPostponed()
+	}
 	for b.feeds.len() > 0 {
 		b.e.needPump(b.feeds.pop())
 	}
 }
 
-// FlushRound is Flush for an event loop. It also delivers one chunk of pending retained messages, after all other
-// output. While it returns true, the driver must poll for input without blocking and call it again.
+// FlushRound is Flush for an event loop. After all other output, it continues the publishers that had used up the round's budget of
+// deliveries, and delivers one chunk of pending retained messages. While it returns true, the driver must poll for input without blocking and call it again.
 //
 // Leaving those messages to Engine.Run, as Flush does, would keep the Go scheduler on a single CPU from polling the
 // network for 10 ms at a time.
 func (b *Batch) FlushRound() (more bool) {
+	b.role = eventLoop
 	b.finish()
+	if b.postponed.len() > 0 {
+		b.runPostponed()
+	}
 	if b.feeds.len() > 0 {
 		b.begin()
 		b.e.feedDue(b, b.feeds.pop())
 		b.finish()
 	}
-	return b.feeds.len() > 0
+	return b.feeds.len()+b.postponed.len() > 0
 }
 
-// sessionQueue is a FIFO queue of sessions.
-type sessionQueue struct {
-	list []*Session
+// fifo is a first-in, first-out queue.
+type fifo[T any] struct {
+	list []T
 	head int // index of the first element
 }
 
-func (q *sessionQueue) len() int { return len(q.list) - q.head }
+func (q *fifo[T]) len() int { return len(q.list) - q.head }
 
-func (q *sessionQueue) push(s *Session) {
+func (q *fifo[T]) push(x T) {
 	if q.head > 64 && q.head > len(q.list)/2 {
 		n := copy(q.list, q.list[q.head:])
 		clear(q.list[n:])
 		q.list, q.head = q.list[:n], 0
 	}
-	q.list = append(q.list, s)
+	q.list = append(q.list, x)
 }
 
-// pop removes and returns the first session. The queue must not be empty.
-func (q *sessionQueue) pop() *Session {
-	s := q.list[q.head]
-	q.list[q.head] = nil
+// pop removes and returns the first element. The queue must not be empty.
+func (q *fifo[T]) pop() T {
+	x := q.list[q.head]
+	clear(q.list[q.head : q.head+1])
 	if q.head++; q.head == len(q.list) {
 		q.list, q.head = q.list[:0], 0
 	}
-	return s
+	return x
 }
 
 // finish ends a round.
@@ -208,6 +226,8 @@ func (b *Batch) finish() {
 		b.sweep()
 	}
 	b.now, b.described, b.permit.cache = 0, nil, nil
+	b.spent = 0
+	b.touch = touchedByRound
 	if used {
 		b.e.resumeTicks()
 	}

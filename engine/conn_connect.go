@@ -29,10 +29,11 @@ type handshake struct {
 	exchange        AuthExchange
 	data            []byte // authentication data for the CONNACK
 	why             string // reason for a refusal, shown to operators
-	// The next four fields describe a blocking call until startBlocking starts it.
+	// The next five fields describe a blocking call until startBlocking starts it.
 	work       func(context.Context) func(*Batch) Next
 	fallback   func(*Batch) Next // runs if the call cannot be made or times out; nil refuses the client
 	pool       *authPool         // runs work; if nil, work gets its own goroutine
+	placement  placement         // where work runs instead, unless it is publishNow; work then does not block
 	lookup     *aclLookup        // the ACL lookup that work performs, if any
 	lastPool   *authPool         // the pool of the latest call for the login
 	recheck    *recheck          // set when the client resumes a session of another user or mountpoint
@@ -295,6 +296,8 @@ func (c *Conn) runBlocking(d *authPool, work func(context.Context) func(*Batch) 
 // must already be in c.tail.
 func (c *Conn) startBlocking(b *Batch) Next {
 	e, work, d := b.e, c.hs.work, c.hs.pool
+	where := c.hs.placement
+	c.hs.placement = publishNow
 	reading := d != nil && len(c.tail) == 0
 	var call *poolCall
 	if d != nil {
@@ -303,10 +306,17 @@ func (c *Conn) startBlocking(b *Batch) Next {
 	again := e.suspended.suspend(c, call, reading)
 	c.hs.work, c.hs.pool, c.hs.fallback, c.hs.lookup = nil, nil, nil, nil
 	next := Hold
-	if d != nil {
+	started := true
+	switch {
+	case d != nil:
 		c.hs.waited = true
 		next = call.submit(b)
-	} else if !e.workers.start(func() { c.resume(work(e.ctx)) }) {
+	case where != publishNow:
+		started = !e.closing.Load() && b.postpone(where, func(b *Batch) { c.resumeOn(b, work(e.ctx)) })
+	default:
+		started = e.workers.start(func() { c.resume(work(e.ctx)) })
+	}
+	if !started {
 		next = c.refuseShuttingDown(b)
 	}
 	if c.ended.Load() { // end may have run before there was a suspension to remove

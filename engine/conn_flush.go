@@ -10,10 +10,13 @@ import (
 // with many publishers could overflow the output of a subscriber that is keeping up.
 const earlyFlush = 128 << 10
 
+// The bits of Conn.touched. A round with broadcasts is long, so other rounds do not leave their output to it.
+const touchedByRound, touchedByBroadcast = 1, 2
+
 // touch adds c to the connections that b will flush. c.mu is held.
 func (c *Conn) touch(b *Batch) {
-	if !c.touched {
-		c.touched = true
+	if c.touched&b.touch == 0 {
+		c.touched |= b.touch
 		b.touched = append(b.touched, c)
 	}
 }
@@ -47,7 +50,7 @@ func (c *Conn) queueMany(b *Batch, p []byte, n int) {
 // lock is held.
 func (c *Conn) flush(b *Batch) {
 	c.mu.Lock()
-	c.touched = false
+	c.touched = 0
 	if c.tenant != nil {
 		c.countSent()
 	}

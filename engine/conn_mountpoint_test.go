@@ -178,7 +178,7 @@ func TestReconnectKeepsThePublishLimit(t *testing.T) {
 	for i := range 6 {
 		p := w.connect(packet.V5, "p")
 		p.burst(4)
-		if i%2 == 0 { // otherwise the next connection takes over
+		if i != 1 { // the third connection takes over, which would wait for a client that is above its limit
 			p.hangUp()
 		}
 	}

@@ -33,9 +33,44 @@ func (c *Conn) offloadAfter(call func(context.Context), work func(*Batch) Next) 
 	return Hold
 }
 
-// offloadPublish passes b.msg, which has passed the access rules and the Publish hooks, to step on a separate goroutine. As in
-// postponePublish, a QoS 2 packet ID is released meanwhile.
-func (c *Conn) offloadPublish(b *Batch, p *packet.Publish, step func(*Conn, *Batch, *packet.Publish, *topicEntry) Next) Next {
+// A publishStep continues with b.msg, which has passed the access rules and the Publish hooks.
+type publishStep func(*Conn, *Batch, *packet.Publish, *topicEntry) Next
+
+// offloadPublish passes b.msg to step on a separate goroutine.
+func (c *Conn) offloadPublish(b *Batch, p *packet.Publish, step publishStep) Next {
+	r := &b.e.links.catchUp
+	var err error
+	await := func(ctx context.Context) { err = r.awaitRoutes(ctx) }
+	return c.offloadAfter(await, c.setAside(b, p, func(c *Conn, b *Batch, p *packet.Publish, en *topicEntry) Next {
+		if err != nil {
+			c.endBehind(b)
+			return c.dropAbandoned(b, p)
+		}
+		b.derivation.offloaded, b.derivation.publisher = true, c
+		defer func() { b.derivation.offloaded, b.derivation.publisher = false, nil }()
+		return step(c, b, p, en)
+	}))
+}
+
+// postponeRouting repeats Conn.route for b.msg where Batch.place has put it.
+func (c *Conn) postponeRouting(b *Batch, p *packet.Publish, where placement) Next {
+	b.counts[PublishesPostponed]++
+	again := c.setAside(b, p, func(c *Conn, b *Batch, p *packet.Publish, en *topicEntry) Next {
+		if p.QoS > 0 && !b.e.links.catchUp.mayAcknowledge() { // the routes have become uncertain during the wait
+			return c.offloadPublish(b, p, (*Conn).route)
+		}
+		return c.route(b, p, en)
+	})
+	if pace := &b.e.links.pace; where == afterPeers {
+		return c.offloadAfter(func(ctx context.Context) { _ = pace.await(ctx) }, again) // route asks again
+	}
+	next := c.offload(again)
+	c.hs.placement = where
+	return next
+}
+
+// setAside returns a function that passes b.msg to step after a suspension. As in postponePublish, a QoS 2 packet ID is released meanwhile.
+func (c *Conn) setAside(b *Batch, p *packet.Publish, step publishStep) func(*Batch) Next {
 	if p.QoS == 2 {
 		c.forgetQoS2(p.PacketID)
 	}
@@ -43,15 +78,10 @@ func (c *Conn) offloadPublish(b *Batch, p *packet.Publish, step func(*Conn, *Bat
 	in, m, staged := *p, b.msg.Clone(), b.staged
 	in.Topic, in.Payload, in.Properties = nil, nil, nil // these point into the read buffer
 	c.flushAcks(b)
-	r := &b.e.links.catchUp
-	var err error
-	return c.offloadAfter(func(ctx context.Context) { err = r.awaitRoutes(ctx) }, func(b *Batch) Next {
+	return func(b *Batch) Next {
 		if c.ended.Load() {
 			b.counts[PublishError]++
 			return Stop
-		}
-		if err != nil {
-			return c.endBehind(b)
 		}
 		defer finishPacket(&c.acl)
 		defer c.flushAcks(b)
@@ -61,11 +91,8 @@ func (c *Conn) offloadPublish(b *Batch, p *packet.Publish, step func(*Conn, *Bat
 				return c.fail(b, code)
 			}
 		}
-		b.derivation.offloaded, b.derivation.publisher = true, c
-		defer func() { b.derivation.offloaded, b.derivation.publisher = false, nil }()
-		b.name = append(b.name[:0], m.Topic...)
-		return step(c, b, &b.in, b.lookup(b.name))
-	})
+		return step(c, b, &b.in, b.lookupString(m.Topic))
+	}
 }
 
 // divert handles a message that cannot be routed now, because derive has returned l.

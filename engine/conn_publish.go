@@ -135,6 +135,11 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 
 // route publishes b.msg, which has passed the access rules and the hooks.
 func (c *Conn) route(b *Batch, p *packet.Publish, en *topicEntry) Next {
+	if !b.isSmall(en) || b.spent >= roundBudget {
+		if where := b.place(en); where != publishNow && !b.derivation.offloaded {
+			return c.postponeRouting(b, p, where)
+		}
+	}
 	if m := &b.msg; p.QoS == 0 {
 		if b.derives(en) {
 			l := limitOffload
@@ -191,8 +196,7 @@ func (c *Conn) runPublishHooks(b *Batch, p *packet.Publish, en *topicEntry, hook
 		if !topic.ValidName(m.Topic) {
 			return nil, c.reject(b, p, packet.TopicNameInvalid)
 		}
-		b.name = append(b.name[:0], m.Topic...)
-		en = b.lookup(b.name)
+		en = b.lookupString(m.Topic)
 	}
 	b.stage(message.StateOf(m).Staged)
 	return en, ReadOn

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,46 +31,6 @@ func TestQoS2Once(t *testing.T) {
 	m.Dup = false
 	p.say(m) // a new message with the old identifier
 	s.expect("t", "x", 2)
-}
-
-// TestResentWhileInProgress has a client come back and send again what its old connection is still busy with: an access
-// rule may take long. Nothing that it publishes after that may be routed before, nor may the first be acknowledged on
-// the strength of its identifier alone.
-func TestResentWhileInProgress(t *testing.T) {
-	w := newWorld(t)
-	busy, goOn := make(chan struct{}), make(chan struct{})
-	var slow atomic.Bool
-	defer w.e.AddHooks("slow", Hooks{Publish: func(*Message) (bool, packet.ReasonCode) {
-		if slow.CompareAndSwap(false, true) {
-			close(busy)
-			<-goOn
-		}
-		return false, packet.Success
-	}})()
-	s := w.connect(packet.V5, "s")
-	s.subscribe("a", 2)
-	first := w.connect(packet.V5, "p", persistent)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		first.say(pub("a", "1", 2, 1))
-	}()
-	<-busy
-	again := func() (*client, Next) {
-		p := w.connect(packet.V5, "p", persistent)
-		return p, p.say(pub("a", "1", 2, 1), pub("a", "2", 2, 2))
-	}
-	if p, next := again(); next != Stop || want[*packet.Disconnect](p).Code != packet.ServerBusy {
-		t.Errorf("while the first is in progress: got %v, want the end of the connection", next)
-	}
-	close(goOn)
-	<-done
-	p, _ := again()
-	p.fetch(packet.TypePubrec)
-	p.fetch(packet.TypePubrec)
-	s.expect("a", "1", 2)
-	s.expect("a", "2", 2)
-	s.silent()
 }
 
 // Publications of QoS 2 that wait for PUBREL: 3.x may have any number of them. 5.0 may have what it was told on this

@@ -95,17 +95,7 @@ func (p *suspensions) awaitInput(ctx context.Context, c *Conn, n int) (in []byte
 	return nil, false
 }
 
-// takeBuffered returns the input that was buffered during the suspension of c.
-func (p *suspensions) takeBuffered(c *Conn) (in []byte) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if q := p.of[c]; q != nil {
-		in, q.in = q.in, nil
-	}
-	return in
-}
-
-// takeInput is like takeBuffered. If there is no input, it ends the suspension and tells the driver to read again.
+// takeInput returns the input that was buffered during the suspension of c. If there is none, it ends the suspension and tells the driver to read again.
 func (p *suspensions) takeInput(c *Conn, now int64) (in []byte, over bool) {
 	c.lastSeen.Store(now) // time spent suspended does not count against the keep-alive
 	c.mu.Lock()
@@ -163,11 +153,16 @@ func (c *Conn) bufferInput(b *Batch, in []byte) (Next, bool) {
 // resume continues a suspended connection on the calling goroutine. It calls then and parses the buffered input, until
 // the input is exhausted, the connection is suspended again, or it ends.
 func (c *Conn) resume(then func(*Batch) Next) {
+	b := c.l.e.borrowBatch()
+	defer b.release()
+	c.resumeOn(b, then)
+}
+
+// resumeOn is resume within the round of b.
+func (c *Conn) resumeOn(b *Batch, then func(*Batch) Next) {
 	c.beginHandling()
 	defer c.endHandling()
-	e := c.l.e
-	b := e.borrowBatch()
-	b.staged, b.hasRoutes = 0, false // the response must not depend on the Batch's last user
+	b.staged, b.hasRoutes, b.awaitsRound = 0, false, false // the response must not depend on the Batch's last user
 	next := then(b)
 	if next == Hold {
 		next = c.startBlocking(b)
@@ -175,29 +170,18 @@ func (c *Conn) resume(then func(*Batch) Next) {
 	if next == ReadOn && len(c.tail) > 0 {
 		next = c.readResumed(b, nil)
 	}
-	if next == ReadOn { // before any reply: a client that has closed its socket answers with a reset, which ends the connection
-		next = c.readBuffered(b, e.suspended.takeBuffered(c))
-	}
-	for {
-		now := b.now
-		b.release()
-		if next != ReadOn {
-			return
-		}
-		in, over := e.suspended.takeInput(c, now)
+	for next == ReadOn {
+		in, over := b.e.suspended.takeInput(c, b.now)
 		if over {
-			return
+			break
 		}
-		b = e.borrowBatch()
 		next = c.readBuffered(b, in)
 	}
+	b.fireHooks()
 }
 
 // readBuffered parses input that has arrived during a suspension.
 func (c *Conn) readBuffered(b *Batch, in []byte) Next {
-	if len(in) == 0 {
-		return ReadOn
-	}
 	if c.limits != nil { // Feed buffered these bytes without charging them
 		c.limits.chargeBytes(b.now, len(in))
 	}

@@ -107,6 +107,7 @@ type Engine struct {
 	sessions                         sessionTable
 	retainer                         retainer
 	delayed                          delayed
+	lanes                            []lane // one for each counter shard
 	durable                          durability
 	pager                            pager
 	streams                          streamTable

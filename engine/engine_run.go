@@ -149,9 +149,8 @@ func (e *Engine) advance(now time.Time, timerRounds int) {
 		e.sweeps.Add(1)
 		e.retainer.sweepTombstones()
 	}
-	if e.cluster.placeDelayed(t) {
-		e.runDelayed(t)
-	}
+	e.cluster.tickGuest(t)
+	e.runDelayed(t)
 	e.cluster.tick(t)
 	e.tickShares()
 	e.space.tick(t)

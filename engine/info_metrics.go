@@ -100,6 +100,7 @@ const (
 	RetainedIncomplete       // catch-ups that ended without all retained messages of another node
 	OrderAbandoned           // times that the order of messages was given up, because earlier ones were held up for too long
 	TakeoversForced          // takeovers that dropped the blocked input of the old connection
+	PublishesPostponed       // times that a publisher had to wait because its messages have many receivers
 	NumMetrics
 )
 
@@ -131,6 +132,7 @@ var metricNames = [NumMetrics]string{
 	"messages/no_subscribers", "access/checks", "sessions/created", "sessions/discarded", "messages/delayed",
 	"limits/replays_rejected",
 	"messages/unconfirmed", "subscriptions/unconfirmed", "subscriptions/refused", "retained/incomplete", "messages/order_abandoned",
+	"sessions/takeovers_forced", "messages/postponed",
 }
 
 // Name returns the metric's name in the style of EMQ X 3.0, such as "packets/publish/received". Metrics from EMQ X 3.2

@@ -58,6 +58,7 @@ type links struct {
 	cutOff  atomic.Bool                   // see ClusterView.CutOff
 
 	refusals refusals
+	pace     peerPace
 	usage    usageExchange
 	someDown atomic.Bool // there are tenants, and a link session has no connection
 	catchUp  catchUp
@@ -105,6 +106,10 @@ type linkConn struct {
 	told         announced
 	toldCutsOwed bool                  // see announceOwedCuts
 	toldUsage    map[string]quotaUsage // immutable
+
+	// Guarded by peerPace.mu.
+	audiences, toldAudiences audiences // of the peer, and what it knows of this node
+	toldAudiencesAt          uint64    // see peerPace.version
 
 	// Guarded by links.mu.
 	created    bool                  // this connection has created the link session
@@ -171,6 +176,7 @@ func (l *links) init() error {
 	l.catchUp.e = e
 	l.catchUp.Init()
 	l.refusals.announcing.init(e, l.announceRefusals)
+	l.pace.confirming.init(e, l.confirmOwed)
 	l.usage.running.init(e, l.exchangeUsage)
 	z := Zone{
 		IdleTimeout: 5 * time.Second, KeepAliveBackoff: 0.75, WildcardSubscription: true, SharedSubscription: true,
@@ -338,6 +344,7 @@ func (l *links) hasHalfOpen() bool {
 // remove unregisters a link connection that has closed for the given reason.
 func (l *links) remove(c *Conn, reason string) {
 	e := l.e
+	defer l.pace.forgetPeer()
 	if reason == ReasonKeepAlive {
 		if suppressed, ok := l.silentLog.Allow(time.Minute); ok {
 			e.log.Warn("link closed: the other node has sent nothing for 3 seconds", "peer_node", c.link.name, "id", c.link.peer, loglimit.Key, suppressed)
@@ -385,6 +392,7 @@ func (l *links) tick(now int64) {
 		e.Progress()
 	}
 	l.resumeComparisons()
+	l.tickAudiences(conns)
 	for _, c := range conns {
 		if c.link.retains && c.link.retained.OwesSecondComparison() {
 			c.Do(c.compareRetained)

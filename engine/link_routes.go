@@ -192,7 +192,7 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 	if code, handled := c.handleConfirmation(b, name); handled {
 		return code, true
 	}
-	if c.handleRefusal(name) || c.handleUsage(name) {
+	if c.handleRefusal(name) || c.handleUsage(name) || c.handleAudience(name) {
 		return packet.Success, true
 	}
 	if ids, ok := linkproto.ParseInFlight(name); ok {

@@ -28,6 +28,8 @@ type delayed struct {
 
 	ledger *ledger // of the waiting messages
 
+	turn sync.Mutex // held while messages are published or handed over; the lane can inherit it from a tick
+
 	mu         sync.Mutex
 	waiting    delayedHeap
 	publishing *delayedMessage // popped, but not yet removed from the store
@@ -173,31 +175,56 @@ func (d *delayed) push(x delayedMessage) {
 	d.next.Store(d.waiting[0].due)
 }
 
-// runDelayed publishes the delayed messages that are due.
+// runDelayed publishes the delayed messages that are due, unless a lane is still doing so.
 func (e *Engine) runDelayed(now int64) {
 	d := &e.delayed
-	for {
-		if next := d.next.Load(); next == 0 || next > now || d.options.Load() == nil || e.durable.isOverrun() {
-			return
+	if !d.turn.TryLock() {
+		return
+	}
+	if e.cluster.mayUseDelayed() {
+		e.homes.giveDelayed()
+	}
+	if next := d.next.Load(); next == 0 || next > now {
+		d.turn.Unlock()
+		return
+	}
+	b := e.borrowBatch()
+	defer b.release()
+	b.publishDelayed(now)
+}
+
+// delayedPerFlush is the number of delayed messages after which their output is written.
+const delayedPerFlush = 1000
+
+// publishDelayed publishes the messages that are due at now. It releases delayed.turn, or passes it to the lane.
+func (b *Batch) publishDelayed(now int64) {
+	e, d := b.e, &b.e.delayed
+	where := publishNow
+	for n := 1; d.options.Load() != nil && !e.durable.isOverrun() && !e.closing.Load() && e.cluster.mayUseDelayed(); n++ {
+		x, ok := d.pop(now)
+		if !ok {
+			break
 		}
-		b := e.borrowBatch()
-		for n := 0; n < 1000 && !e.durable.isOverrun(); n++ { // flush after this many messages
-			x, ok := d.pop(now)
-			if !ok {
-				break
-			}
-			receipt := b.beginReceipt(delayedReceipt, x.m.Number.Load(), Fence{})
-			m := *e.withCurrentAge(&x.m.Message)
-			message.FlagsOf(&m).MustRetain = m.Retain && m.QoS > 0 // Delay has checked the retainer's limits
-			if _, err := b.inject(&m, true); err != nil {
-				if suppressed, ok := mayLog(&e.delayedFailedLog, e.clock.Load()); ok {
-					e.log.Warn("delayed message not published", "topic", x.m.Topic, "err", err, loglimit.Key, suppressed)
-				}
-			}
-			e.endDelayed(x)
-			b.endReceipt(receipt)
+		if where = b.placeTopic(x.m.Topic); where != publishNow {
+			d.giveBack(x)
+			break
 		}
-		b.release()
+		receipt := b.beginReceipt(delayedReceipt, x.m.Number.Load(), Fence{})
+		m := *e.withCurrentAge(&x.m.Message)
+		message.FlagsOf(&m).MustRetain = m.Retain && m.QoS > 0 // Delay has checked the retainer's limits
+		if _, err := b.inject(&m, true); err != nil {
+			if suppressed, ok := mayLog(&e.delayedFailedLog, e.clock.Load()); ok {
+				e.log.Warn("delayed message not published", "topic", x.m.Topic, "err", err, loglimit.Key, suppressed)
+			}
+		}
+		e.endDelayed(x)
+		b.endReceipt(receipt)
+		if n%delayedPerFlush == 0 {
+			b.writeTouched()
+		}
+	}
+	if where != inLane || !b.postpone(inLane, func(b *Batch) { b.publishDelayed(now) }) {
+		d.turn.Unlock()
 	}
 }
 

@@ -26,6 +26,7 @@ import (
 type moves struct {
 	e           *Engine
 	on          atomic.Bool   // QoS 1 and 2 messages are routed under a publish lock
+	broadcasts  publishLock   // a broadcast holds it in place of one of the locks
 	locks       []publishLock // one for each counter shard; see Engine.makeShards
 	cutsPending atomic.Bool   // requestCuts may have work to do
 	resolving   atomic.Bool   // resolveAll is in progress
@@ -104,6 +105,7 @@ type publishLock struct {
 // lockPublications waits for the QoS 1 and 2 messages that are being routed, and blocks new ones until
 // unlockPublications.
 func (m *moves) lockPublications() {
+	m.broadcasts.Lock() // first, so that the event loops continue during that wait
 	for i := range m.locks {
 		m.locks[i].Lock()
 	}
@@ -113,6 +115,7 @@ func (m *moves) unlockPublications() {
 	for i := range m.locks {
 		m.locks[i].Unlock()
 	}
+	m.broadcasts.Unlock()
 }
 
 // awaitPublications waits for the messages that are being routed, and for the steps of moves that are in progress.

@@ -132,3 +132,30 @@ func TestExpiringMessageReplacesOlderOne(t *testing.T) {
 		m.want(map[string]string{})
 	}
 }
+
+// The first value waits for its commit in the queue of the link, and the second has no route.
+func TestUnroutedValueFollowsQueuedOne(t *testing.T) {
+	m := newMesh(t, 2)
+	m.heal()
+	p, s := m.nodes[0].connect(packet.V5, "p", clean), m.nodes[1].connect(packet.V5, "s", clean)
+	s.say(sub("t", 0))
+	m.quiesce()
+	p.say(retained("t", "1", 2, 1))
+	s.say(&packet.Unsubscribe{PacketID: 2, Filters: []string{"t"}})
+	m.carry(1, 0, 1<<20)
+	p.say(retained("t", "2", 2, 2))
+	m.carry(0, 1, 1<<20)
+	if err := m.nodes[1].e.Subscribe("s", engine.Subscription{Filter: "t"}); err != nil {
+		t.Fatal(err)
+	}
+	m.pass(12)
+	got := ""
+	for _, x := range s.all() {
+		if x, ok := x.(*packet.Publish); ok {
+			got += string(x.Payload)
+		}
+	}
+	if got != "12" {
+		t.Errorf("got the values %q, want 1 and then 2", got)
+	}
+}

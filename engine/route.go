@@ -294,6 +294,8 @@ func (r *router) count(u *sub, local bool, d int32) {
 		}
 		if u.group != nil {
 			r.countMember(u, d)
+		} else {
+			r.links.pace.noteSubscribers(node.filter, *here-d, *here)
 		}
 	}
 	if after := node.foreign() && node.far > 0; after && !before {
@@ -341,7 +343,8 @@ type delivery struct {
 }
 
 // match fills en with the subscriptions that currently match its topic.
-func (r *router) match(b *Batch, en *topicEntry) {
+// It leaves en unmatched if a filter has more subscribers than limit.
+func (r *router) match(b *Batch, en *topicEntry, limit int) {
 	b.name = append(b.name[:0], en.topic...)
 	if g := r.generation.Load(); en.generation != g {
 		en.generation, en.exact = g, r.trie.Exact(b.name, topic.Hash(b.name))
@@ -352,15 +355,28 @@ func (r *router) match(b *Batch, en *topicEntry) {
 		nodes = slices.DeleteFunc(nodes, func(n *filterNode) bool { return topic.Hidden(n.filter, en.topic) })
 	}
 	several := len(nodes) > 1
-	for _, node := range nodes {
+	en.matched, en.remote = true, 0
+	if !en.crossed {
+		en.remote = r.links.pace.countRemote(nodes)
+	}
+	if several && r.links.pace.hasLocal.Load() {
+		moveLargestLast(nodes)
+	}
+	for n, node := range nodes {
 		node.mu.Lock()
 		subs := node.subs()
+		if len(subs) > limit {
+			node.mu.Unlock()
+			en.matched = false
+			break
+		}
+		en.deliveries = slices.Grow(en.deliveries, len(subs))
 		for i := range subs {
 			m := &subs[i]
 			if m.far || en.crossed && !m.crosses {
 				en.far(m)
 			} else if several {
-				b.overlap(en, m)
+				b.overlap(en, m, n == len(nodes)-1)
 			} else {
 				en.deliveries = append(en.deliveries, m.delivery())
 			}
@@ -373,6 +389,20 @@ func (r *router) match(b *Batch, en *topicEntry) {
 	}
 	clear(nodes)
 	b.nodes = nodes[:0]
+}
+
+// moveLargestLast saves overlap from indexing the subscribers of a whole fleet.
+func moveLargestLast(nodes []*filterNode) {
+	largest, most := 0, 0
+	for i, node := range nodes {
+		node.mu.Lock()
+		if n := len(node.subs()); n >= most {
+			largest, most = i, n
+		}
+		node.mu.Unlock()
+	}
+	last := len(nodes) - 1
+	nodes[largest], nodes[last] = nodes[last], nodes[largest]
 }
 
 func (u *sub) delivery() delivery {
@@ -409,10 +439,13 @@ func (b *Batch) forgetSeen() {
 
 // overlap adds m to the deliveries of en, merging it with an existing delivery to the same session. A session receives
 // one copy, with the highest QoS and all subscription identifiers [MQTT-3.3.5-1] [MQTT-3.3.4-2] [MQTT-3.3.4-4].
-func (b *Batch) overlap(en *topicEntry, m *member) {
+// isLast says that no further filter matches.
+func (b *Batch) overlap(en *topicEntry, m *member, isLast bool) {
 	i, exists := b.seen[m.s]
 	if !exists {
-		b.seen[m.s] = int32(len(en.deliveries))
+		if !isLast {
+			b.seen[m.s] = int32(len(en.deliveries))
+		}
 		en.deliveries = append(en.deliveries, m.delivery())
 		return
 	}

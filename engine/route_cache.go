@@ -2,6 +2,7 @@ package engine
 
 import (
 	"hash/maphash"
+	"math"
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
@@ -22,7 +23,11 @@ type topicEntry struct {
 	deliveries []delivery
 	links      []delivery // other nodes
 	groups     []*shareGroup
+	remote     int // about how many subscribers another node has, if they are many; see peerPace
 }
+
+// receivers returns the number of deliveries that a message causes on this node.
+func (en *topicEntry) receivers() int { return len(en.deliveries) + len(en.groups) }
 
 // empty clears the receivers.
 func (en *topicEntry) empty() {
@@ -97,6 +102,12 @@ func (b *Batch) lookup(name []byte) *topicEntry {
 		b.cacheMisses++
 	}
 	return en
+}
+
+// lookupString is lookup for a string.
+func (b *Batch) lookupString(name string) *topicEntry {
+	b.name = append(b.name[:0], name...)
+	return b.lookup(b.name)
 }
 
 // manyCacheMisses is the number of cache misses in one read from which the next read is prefetched.
@@ -208,7 +219,6 @@ func (t *topicCache) lookup(r *router, name []byte) *topicEntry {
 // route brings the match result of en up to date.
 func (b *Batch) route(en *topicEntry) {
 	if r := &b.e.router; !en.matched || en.generation != r.generation.Load() {
-		r.match(b, en)
-		en.matched = true
+		r.match(b, en, math.MaxInt)
 	}
 }

@@ -92,6 +92,20 @@ func (d *Derivation) Connection() int64 { return d.connection }
 // CanOffload reports whether the Deriver may return [ErrOffload]. That is the case for a message from a connection.
 func (d *Derivation) CanOffload() bool { return d.m == &d.b.msg && !d.offloaded }
 
+// HasBroadcasts reports whether [Derivation.IsBroadcast] is worth calling, because some filter has many subscribers.
+func (d *Derivation) HasBroadcasts() bool {
+	p := &d.b.e.links.pace
+	return p.hasLocal.Load() || p.isAhead()
+}
+
+// IsBroadcast reports whether a message on the topic would take too long for an event loop, because of its receivers on this node or
+// on others. A Deriver that is about to publish one should return [ErrOffload] if it can.
+func (d *Derivation) IsBroadcast(name string) bool {
+	b := d.b.e.borrowBatch()
+	defer b.release()
+	return b.placeTopic(name) != publishNow
+}
+
 // Offloaded reports whether the call has a goroutine of its own because of [ErrOffload], so that it may block.
 func (d *Derivation) Offloaded() bool { return d.root.offloaded }
 
@@ -157,12 +171,18 @@ func (d *Derivation) Publish(m *Message, direct bool) error {
 	}
 	b := d.b.e.borrowBatch()
 	defer b.release()
+	if d.Offloaded() {
+		_ = b.awaitPeers(b.e.ctx, m.Topic) // an engine that is closing need not wait
+	}
 	inside := *m
 	inside.Inside = true
 	b.staged, b.cause, b.direct = 0, d, direct
 	_, err := b.inject(&inside, false)
 	b.cause, b.direct = nil, false
 	d.b.stage(b.staged)
+	if b.spent > 0 {
+		d.b.spent += b.spent + len(b.touched)*costFlush
+	}
 	return err
 }
 

@@ -28,20 +28,25 @@ func (b *Batch) publish(m *Message, en *topicEntry, publisher qos2Packet) (n int
 	if b.unsampled--; b.unsampled < 0 {
 		b.sample(m, en)
 	}
+	lock := b.publishLock
+	if !b.isSmall(en) && b.isBroadcast(en) {
+		lock = &b.e.moves.broadcasts
+		b.beginBroadcast()
+	}
 	var turn *turns.Turn
 	if m.Retain && !en.crossed { // subscribers get the values of a topic in the order in which they are retained
 		turn = b.e.retainer.turns.Take(en.topic)
 	}
 	locked := b.e.moves.on.Load() && (m.QoS > 0 || !en.sys && len(b.e.streams.defined()) > 0) // a stream that moves misses no QoS 0 message
 	if locked {
-		b.publishLock.RLock()
+		lock.RLock()
 	}
 	if turn != nil { // under the lock, so that no marker gets between the change and its live copy; see retain_late.go
 		b.e.retainer.put(b, m)
 	}
 	n, revocable = b.fanOut(m, en, publisher)
 	if locked {
-		b.publishLock.RUnlock()
+		lock.RUnlock()
 	}
 	if turn != nil {
 		turn.Release()
@@ -106,6 +111,9 @@ func (b *Batch) fanOut(m *Message, en *topicEntry, publisher qos2Packet) (n int,
 		if m.QoS == 2 && k.stored && !k.final && !m.Retain {
 			revocable = k.ref.Ref()
 		}
+	}
+	if len(deliveries)+len(groups)+en.remote >= countedFanOut {
+		b.charge(k, en, len(deliveries)+len(groups))
 	}
 	k.end()
 	if len(b.urgent) > 0 {
@@ -186,8 +194,7 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 		}
 		b.accept(h, &own)
 	}
-	b.name = append(b.name[:0], own.Topic...)
-	en := b.lookup(b.name)
+	en := b.lookupString(own.Topic)
 	if !unattended && (b.cannotPersist(&own, en, qos2Packet{}) || b.lacksRoom(&own, en) != "") {
 		return 0, packet.QuotaExceeded
 	}

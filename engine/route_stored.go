@@ -41,6 +41,9 @@ func (e *Engine) stagePublish(ctx context.Context, m *Message) (matched int, at 
 	}
 	b := e.borrowBatch()
 	defer b.release()
+	if err := b.awaitPeers(ctx, m.Topic); err != nil {
+		return 0, 0, err
+	}
 	b.staged = 0
 	inside := *m
 	inside.Inside = true

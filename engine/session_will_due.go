@@ -60,7 +60,8 @@ func (b *Batch) resumeWill(w *will) {
 func (b *Batch) continueWill(w *will) {
 	e := b.e
 	inLine := e.waitingWills.enter(w)
-	q, done := b.tryWill(w)
+	isPostponed := inLine && b.mustPostponeWill(w)
+	q, done := b.tryWill(w, isPostponed)
 	b.receipt = 0 // it must not mark another message if the will has not been published
 	switch {
 	case done:
@@ -76,7 +77,9 @@ func (b *Batch) continueWill(w *will) {
 		if q != nil {
 			q.runDetached(b, &w.acl, func(b *Batch) { b.resumeWill(w) })
 		} else if !e.waitingWills.park(w) && !e.links.catchUp.holdWill(w) {
-			b.resumeWill(w)
+			if !isPostponed || !b.postpone(inLane, func(b *Batch) { b.resumeWill(w) }) {
+				b.resumeWill(w)
+			}
 		}
 		return
 	}
@@ -89,9 +92,14 @@ func (b *Batch) continueWill(w *will) {
 	b.endWill(w)
 }
 
+// mustPostponeWill reports whether w has too many receivers to be published in the current round.
+func (b *Batch) mustPostponeWill(w *will) bool {
+	return !b.e.closing.Load() && b.placeLocally(b.lookupString(w.m.Topic)) != publishNow
+}
+
 // tryWill publishes w, or finds that it is not allowed. If done is false, w needs the lookup q, or without one has to wait for an
-// earlier will or for the routes of other nodes.
-func (b *Batch) tryWill(w *will) (q *aclLookup, done bool) {
+// earlier will, for the routes of other nodes, or because it is postponed.
+func (b *Batch) tryWill(w *will, isPostponed bool) (q *aclLookup, done bool) {
 	e, m := b.e, &w.m
 	if len(m.Topic) > packet.MaxString || !topic.ValidName(m.Topic) || e.cluster.isWillPublished(w) {
 		return nil, true
@@ -107,7 +115,7 @@ func (b *Batch) tryWill(w *will) (q *aclLookup, done bool) {
 			return nil, true
 		}
 	}
-	if e.waitingWills.isBehind(w) || e.cluster.holdsWill(w) {
+	if isPostponed || e.waitingWills.isBehind(w) || e.cluster.holdsWill(w) {
 		return nil, false
 	}
 	if w.tooLate != nil && w.tooLate.Load() { // it is set before the hold ends

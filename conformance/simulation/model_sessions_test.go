@@ -64,8 +64,9 @@ func (j *model) deriveWillFate(k *connection) fate {
 		f.from += delay
 	}
 	isCanceled := k.ending == disconnected || (next.present && next.opened.to < f.from)
-	// A takeover does not wait for a DISCONNECT behind input that a limit holds back.
-	mayBeUnread := k.ending == disconnected && k.unanswered > 0 && next.opened.from < k.left+spreadTime
+	// A takeover waits only five seconds for a DISCONNECT behind input that a limit holds back.
+	mayBeForced := next.opened.from < k.left+spreadTime && next.opened.to >= k.left+5*time.Second
+	mayBeUnread := k.ending == disconnected && k.unanswered > 0 && mayBeForced
 	if isCanceled && !isForced && !mayBeUnread && (j.isEndPersisted(k) || !j.has(anyCause, end.from, end.to)) {
 		return fate{span: notYet}
 	}

@@ -208,6 +208,7 @@ func (ls *loops) least() *loop {
 
 func (l *loop) run() {
 	defer l.close()
+	l.batch.FlushRound() // tells the engine that the Batch belongs to an event loop
 	for !l.ended {
 		if l.timing = l.needsSweep(); l.timing {
 			// This fails only on a closed descriptor, and this one is open.

@@ -144,13 +144,30 @@ func (x *execution) evaluate(d *engine.Derivation, rules []*rule) bool {
 			res.rows, res.err = x.evaluator.Run(r.statement)
 		}
 		// A republished message cannot be offloaded on its own.
-		if res.err == rulesql.ErrSlow || quick && r.republishes && len(res.rows) > 0 && x.e.current.Load().usesJQ {
+		republishes := quick && r.republishes && len(res.rows) > 0
+		if res.err == rulesql.ErrSlow || (republishes && (x.e.current.Load().usesJQ || res.broadcasts(d))) {
 			return false
 		}
 		x.results = append(x.results, res)
 	}
 	x.evaluator.Quick = false
 	return true
+}
+
+// broadcasts reports whether a row of res is republished to a topic with too many receivers for an event loop.
+func (res result) broadcasts(d *engine.Derivation) bool {
+	if !d.HasBroadcasts() {
+		return false
+	}
+	for _, value := range res.rows {
+		row := rulesql.Row{Value: value, UndefinedAsText: res.rule.UndefinedAsText}
+		for _, a := range res.rule.actions {
+			if a.republish != nil && d.IsBroadcast(a.republish.topic.Render(row)) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // mustDefer reports whether jq must not run during this call, and the input can wait in a queue instead. That is the case

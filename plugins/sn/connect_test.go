@@ -215,3 +215,41 @@ func TestStop(t *testing.T) {
 	})
 	run(t, func(*testing.T, *world) {}, "mqtt.sn.port=off")
 }
+
+// slowRules is a source of access rules that allows everything once it is closed.
+type slowRules chan struct{}
+
+func (slowRules) AuthLimits() engine.AuthLimits      { return engine.AuthLimits{} }
+func (slowRules) OnFailure() engine.Verdict          { return engine.Deny }
+func (slowRules) Concerns(c *engine.ClientInfo) bool { return c.ClientID == "d" }
+
+func (s slowRules) AskTopic(context.Context, *engine.ClientInfo, engine.Action, string) (engine.Verdict, error) {
+	<-s
+	return engine.Allow, nil
+}
+
+// The gateway has messages of the previous connection that the engine has not accepted yet.
+func TestReconnectFollowsInbox(t *testing.T) {
+	for name, moves := range map[string]bool{"same address": false, "new address": true} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(t *testing.T, w *world) {
+				rules := make(slowRules)
+				w.Engine.AddTopicSource("slow", 0, rules)
+				d := w.device("d", clean).send(REGISTER, 0, 1, "a/b").want(REGACK, firstID, 1, ok)
+				for range 5 {
+					d.send(PUBLISH, qos0, firstID, 0, "x")
+				}
+				if moves {
+					d = w.stranger()
+				}
+				d.send(CONNECT, clean, version, 600, "d").quiet()
+				close(rules)
+				time.Sleep(time.Second)
+				d.want(CONNACK, ok)
+				if n := w.Engine.Metrics()[engine.MessagesReceived]; n != 5 {
+					t.Errorf("the engine got %d messages, want 5", n)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,247 @@
+package engine
+
+import (
+	"context"
+	"maps"
+	"math/bits"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
+)
+
+// A link is one ordered stream, so everything on it waits while the peer delivers a broadcast. Its bytes do not show that cost. Each node
+// therefore announces its audiences, which are the sizes of its filters with many subscribers. Releases before 0.8.0 ignore that.
+//
+// Invariant: publishers to such filters wait while the peers owe more than maxOwed. Other publishers never wait for that.
+
+const (
+	// minAudience is the number of subscribers from which a filter is announced. It is a power of two.
+	minAudience = 256
+	// maxOwed is in the unit of roundBudget. Its first half is confirmed while the second is published.
+	maxOwed = 4 * roundBudget
+	// maxPeerWait keeps a peer that is connected but acknowledges nothing from stopping these publishers.
+	maxPeerWait = 10 * time.Second
+)
+
+// audiences has the number of subscribers by filter, rounded down to a power of two.
+type audiences map[string]int
+
+// peerPace slows down the publishers of messages that are expensive for other nodes.
+type peerPace struct {
+	hasLocal   atomic.Bool               // local is not empty
+	remote     atomic.Pointer[audiences] // the largest of any connected peer; nil if there are none
+	owed       atomic.Int64              // the cost of the messages that the peers have not confirmed
+	hasQoS0    atomic.Bool               // some of those have QoS 0
+	confirming task
+
+	mu        sync.Mutex // a leaf; it also guards linkConn.audiences
+	local     audiences
+	version   uint64        // counts the changes of local
+	isStale   bool          // remote lacks a change
+	confirmed chan struct{} // closed when owed shrinks; nil if nobody waits for that
+}
+
+// set changes the size of a filter. 0 removes the filter.
+func (a *audiences) set(filter string, size int) {
+	switch {
+	case size == 0:
+		delete(*a, filter)
+	case *a == nil:
+		*a = audiences{filter: size}
+	default:
+		(*a)[filter] = size
+	}
+}
+
+func roundAudience(subscribers int32) int {
+	if subscribers < minAudience {
+		return 0
+	}
+	return 1 << (bits.Len32(uint32(subscribers)) - 1)
+}
+
+// noteSubscribers records that the number of a filter's local subscribers has changed.
+func (p *peerPace) noteSubscribers(filter string, before, after int32) {
+	size := roundAudience(after)
+	if size == roundAudience(before) {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.local.set(filter, size)
+	p.version++
+	p.hasLocal.Store(len(p.local) > 0)
+}
+
+// handleAudience handles an announcement of the peer. It returns false if name is none.
+func (c *Conn) handleAudience(name string) bool {
+	filter, size, ok := linkproto.ParseAudience(name)
+	if p := &c.l.e.links.pace; ok {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		c.link.audiences.set(filter, size)
+		p.isStale = true
+	}
+	return ok
+}
+
+// forgetPeer is called when a link has closed.
+func (p *peerPace) forgetPeer() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.isStale = true
+}
+
+// tickAudiences exchanges the changes of the audiences with the connected peers. e.stepping is held.
+func (l *links) tickAudiences(conns []*Conn) {
+	if l.pace.mergeRemote(conns) {
+		l.e.router.generation.Add(1) // the match results have the previous sizes
+	}
+	for _, c := range conns {
+		if !c.link.routes.HasBegun() {
+			continue
+		}
+		if names := l.pace.takeChanges(c.link); len(names) > 0 {
+			c.Do(func(b *Batch) {
+				l.sending.Lock()
+				defer l.sending.Unlock()
+				c.sendRequest(b, names, routesync.Request{})
+			})
+		}
+	}
+}
+
+// mergeRemote updates p.remote, and reports whether it was stale.
+func (p *peerPace) mergeRemote(conns []*Conn) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.isStale {
+		return false
+	}
+	p.isStale = false
+	var all audiences
+	for _, c := range conns {
+		for filter, size := range c.link.audiences {
+			all.set(filter, max(all[filter], size))
+		}
+	}
+	if all == nil {
+		return p.remote.Swap(nil) != nil
+	}
+	p.remote.Store(&all)
+	return true
+}
+
+// takeChanges returns the announcements that the peer of k lacks.
+func (p *peerPace) takeChanges(k *linkConn) (names []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if k.toldAudiencesAt == p.version {
+		return nil
+	}
+	for filter, size := range p.local {
+		if k.toldAudiences[filter] != size {
+			names = linkproto.AppendAudience(names, filter, size)
+		}
+	}
+	for filter := range k.toldAudiences {
+		if p.local[filter] == 0 {
+			names = linkproto.AppendAudience(names, filter, 0)
+		}
+	}
+	k.toldAudiences, k.toldAudiencesAt = maps.Clone(p.local), p.version
+	return names
+}
+
+// countRemote returns about how many subscribers a peer has on the given filters.
+func (p *peerPace) countRemote(nodes []*filterNode) (n int) {
+	if all := p.remote.Load(); all != nil {
+		for _, node := range nodes {
+			n += (*all)[node.filter]
+		}
+	}
+	return n
+}
+
+// charge adds the message m, which the links have taken for that many subscribers, to what the peers owe.
+func (p *peerPace) charge(m *Message, subscribers int) {
+	cost := int64(costStored)
+	if m.QoS == 0 {
+		cost = costKept
+		p.hasQoS0.Store(true)
+	}
+	if p.owed.Add(cost*int64(subscribers)) >= maxOwed/2 {
+		p.confirming.start()
+	}
+}
+
+func (p *peerPace) isAhead() bool { return p.owed.Load() >= maxOwed }
+
+// await waits until publishers may continue. The error is that of ctx.
+func (p *peerPace) await(ctx context.Context) error {
+	for {
+		p.mu.Lock()
+		if p.confirmed == nil {
+			p.confirmed = make(chan struct{})
+		}
+		confirmed := p.confirmed
+		p.mu.Unlock()
+		if !p.isAhead() {
+			return nil
+		}
+		select {
+		case <-confirmed:
+		case <-p.confirming.e.ctx.Done():
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// awaitPeers applies the pace to a publisher that has a goroutine of its own. The error is that of ctx.
+func (b *Batch) awaitPeers(ctx context.Context, name string) error {
+	if p := &b.e.links.pace; p.isAhead() && b.placeTopic(name) == afterPeers {
+		return p.await(ctx)
+	}
+	return nil
+}
+
+// confirmOwed waits until the peers with audiences have handled what their links have now.
+func (l *links) confirmOwed() (unfinished bool) {
+	p := &l.pace
+	owed := p.owed.Load()
+	needsMarker := p.hasQoS0.Swap(false) && !l.e.storeFails() // a peer does not acknowledge QoS 0 messages
+	last := map[*Conn]uint64{}
+	for _, c := range l.connected() {
+		p.mu.Lock()
+		hasAudience := len(c.link.audiences) > 0
+		p.mu.Unlock()
+		if !hasAudience {
+			continue
+		}
+		if needsMarker {
+			c.Do(func(b *Batch) { b.sendMarker(endOfEpoch, c.session) })
+		}
+		last[c] = c.session.status().newest
+	}
+	ctx, cancel := context.WithTimeout(l.e.ctx, maxPeerWait)
+	defer cancel()
+	for c, seq := range last {
+		pollUntil(ctx, func() (delivered bool) {
+			c.session.view(func(v sessionView) { delivered = v.hasDelivered(seq) })
+			return delivered || c.ended.Load()
+		})
+	}
+	p.owed.Add(-owed)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.confirmed != nil {
+		close(p.confirmed)
+		p.confirmed = nil
+	}
+	return false
+}

@@ -1,0 +1,181 @@
+package engine
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// addFleet gives the topic "fleet" that many subscribers, and returns the last one. Only that one is connected.
+func (w *world) addFleet(size int) (last *client) {
+	for i := range size {
+		last = w.connect(packet.V311, fmt.Sprint("device", i), persistent)
+		last.subscribe("fleet", 1)
+		if i < size-1 {
+			last.hangUp()
+		}
+	}
+	return last
+}
+
+// testLoop drives clients as one event loop does.
+type testLoop struct{ *Batch }
+
+func (w *world) newLoop() testLoop {
+	l := testLoop{w.e.NewBatch()}
+	l.FlushRound()
+	return l
+}
+
+func (l testLoop) feed(p *client, list ...packet.Packet) {
+	var input []byte
+	for _, m := range list {
+		input = m.Append(input, p.v)
+	}
+	p.c.Feed(l.Batch, input)
+}
+
+func TestRoundHasBudgetOfDeliveries(t *testing.T) {
+	const devices, messages = 2048, 300
+	w := newWorld(t)
+	device, l := w.addFleet(devices), w.newLoop()
+	publisher, bystander := w.connect(packet.V311, "publisher"), w.connect(packet.V311, "bystander")
+	var burst []packet.Packet
+	var sent []string
+	for i := range messages {
+		sent = append(sent, strconv.Itoa(i))
+		burst = append(burst, pub("fleet", sent[i], 2, uint16(i+1)))
+	}
+	l.feed(publisher, burst...)
+	acknowledged := 0
+	for more := true; more; {
+		l.feed(bystander, pub("other", "", 1, 1))
+		more = l.FlushRound()
+		bystander.fetch(packet.TypePuback)
+		before := acknowledged
+		for m := publisher.next(); m != nil; m = publisher.next() {
+			if acknowledged++; int(m.(*packet.Ack).PacketID) != acknowledged {
+				t.Fatalf("got %s, want PUBREC %d", show(m), acknowledged)
+			}
+		}
+		if n := acknowledged - before; n == 0 || n > 128 {
+			t.Fatalf("a round has published %d messages, want 1 to 128", n)
+		}
+	}
+	if got := payloads(device.take(-1), "fleet"); !slices.Equal(got, sent) || acknowledged != messages {
+		t.Errorf("%d messages were acknowledged, and the device got %q", acknowledged, got)
+	}
+}
+
+// fleetRule republishes the messages of "source" to "fleet".
+type fleetRule struct{}
+
+func (fleetRule) Match(name string) any {
+	if name == "source" {
+		return true
+	}
+	return nil
+}
+
+func (fleetRule) Derive(d *Derivation, m *Message, _ any) error {
+	if d.CanOffload() && d.HasBroadcasts() && d.IsBroadcast("fleet") {
+		return ErrOffload
+	}
+	return d.Publish(&Message{Topic: "fleet", Payload: m.Payload, QoS: 1, Retain: true}, true)
+}
+
+// The test stops a broadcast at its last receiver. It would deadlock if the loop or the timers ran that broadcast, or waited for it.
+func TestBroadcastStallsNobody(t *testing.T) {
+	message := func() *Message { return &Message{Topic: "fleet", Payload: []byte("1"), QoS: 1, Retain: true} }
+	retained := func(name, payload string) *packet.Publish {
+		m := pub(name, payload, 1, 1)
+		m.Retain = true
+		return m
+	}
+	withWill := func(c *packet.Connect) {
+		c.KeepAlive = 1
+		c.Will = &packet.Will{Topic: "fleet", Payload: []byte("1"), QoS: 1, Retain: true}
+	}
+	for name, publish := range map[string]func(*world, testLoop){
+		"client":             func(w *world, l testLoop) { l.feed(w.connect(packet.V5, "p"), retained("fleet", "1")) },
+		"will after a close": func(w *world, l testLoop) { w.connect(packet.V5, "p", withWill).c.Closed(l.Batch, nil) },
+		"will after a timeout": func(w *world, _ testLoop) {
+			w.connect(packet.V5, "p", withWill)
+			w.pass(3 * time.Second)
+		},
+		"rule": func(w *world, l testLoop) {
+			w.e.SetDeriver(fleetRule{})
+			l.feed(w.connect(packet.V5, "p"), pub("source", "1", 1, 1))
+		},
+		"bridge": func(w *world, _ testLoop) {
+			bridge := *w
+			bridge.l = w.e.Outbox("bridge").Listener()
+			p := bridge.connect(packet.V311, w.e.Outbox("bridge").s.clientID, persistent)
+			p.c.Do(func(b *Batch) { testLoop{b}.feed(p, retained("fleet", "1")) })
+		},
+		"delayed message": func(w *world, _ testLoop) {
+			testkit.Must(w.t, w.e.EnableDelayed(DelayedOptions{}))
+			testkit.Must(w.t, w.e.Delay(message(), "fleet", w.Now().Add(time.Second)))
+			w.pass(2 * time.Second)
+		},
+		"API": func(w *world, _ testLoop) {
+			w.e.workers.start(func() { w.e.PublishAll(w.e.ctx, []*Message{message()}) })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.e.moves.on.Store(true)
+			device, l := w.addFleet(maxLoopFanOut+1), w.newLoop()
+			bystander, rival := w.connect(packet.V5, "bystander"), w.connect(packet.V5, "rival")
+			device.c.session.mu.Lock()
+			publish(w, l)
+			l.FlushRound()
+			testkit.Eventually(t, "the broadcast to begin", func() bool { return w.e.sessionOf("device0").status().queued == 1 })
+			w.e.workers.start(w.e.moves.awaitPublications)
+			testkit.Eventually(t, "the move to wait", func() bool {
+				isFree := w.e.moves.broadcasts.TryRLock()
+				if isFree {
+					w.e.moves.broadcasts.RUnlock()
+				}
+				return !isFree
+			})
+
+			l.feed(rival, retained("fleet", "2"))
+			l.feed(bystander, retained("other", "x"))
+			l.FlushRound()
+			bystander.fetch(packet.TypePuback)
+			rival.silent()
+
+			device.c.session.mu.Unlock()
+			w.e.workers.wg.Wait()
+			rival.fetch(packet.TypePuback)
+			device.expect("fleet", "1", 1)
+			device.expect("fleet", "2", 1)
+			device.silent()
+		})
+	}
+}
+
+// A hook runs outside the turn of its topic.
+func TestHookMayRetainOnItsOwnTopic(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		w.e.AddHooks("echo", Hooks{DroppedFor: func(_ ClientName, m *Message, _ string) {
+			if string(m.Payload) == "1" {
+				_, err := w.e.Publish(&Message{Topic: "t", Payload: []byte("2"), Retain: true})
+				testkit.Must(t, err)
+			}
+		}})
+		w.connect(packet.V5, "p").say(&packet.Publish{Topic: []byte("t"), Payload: []byte("1"), Retain: true})
+		synctest.Wait()
+		if got := string(w.e.RetainedOf("t").Payload); got != "2" {
+			t.Errorf("retained %q, want the value of the hook", got)
+		}
+	})
+}

@@ -1,0 +1,70 @@
+package transport_test
+
+import (
+	"crypto/tls"
+	"net"
+	"runtime"
+	"strconv"
+	"sync"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+func TestTakeoverFollowsInput(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux counts the unread input of a socket")
+	}
+	k := newKeys(t)
+	for driver, o := range map[string]transport.Options{"loops": {Loops: 3}, "goroutines": {Goroutines: true}} {
+		for layer, secure := range map[string]*transport.TLS{"TCP": nil, "TLS": {CertFile: k.cert, KeyFile: k.key}} {
+			t.Run(driver+"/"+layer, func(t *testing.T) {
+				b := startBroker(t, nil, o, transport.ListenOptions{TLS: secure})
+				connect := func(id string) *testclient.Conn {
+					nc, err := net.Dial("tcp", b.ln.Addr().String())
+					testkit.Must(t, err)
+					if secure != nil {
+						config := k.client.Clone()
+						config.ServerName = "127.0.0.1"
+						nc = tls.Client(nc, config)
+					}
+					c, err := testclient.Over(nc, packet.Connect{ClientID: id, CleanStart: true})
+					testkit.Must(t, err)
+					t.Cleanup(func() { _ = c.Close() })
+					return c
+				}
+				watcher := testclient.Run(connect("watcher"), 0)
+				testkit.Must(t, watcher.Subscribe("t", 0))
+				c := connect("device")
+				for range 50 {
+					for i := range 3 {
+						testkit.Must(t, c.Send(&packet.Publish{Topic: []byte("t"), Payload: []byte(strconv.Itoa(i))}))
+					}
+					c = connect("device")
+					testkit.Must(t, c.Send(&packet.Publish{Topic: []byte("t"), Payload: []byte("3")}))
+					for i := range 4 {
+						if m, err := watcher.Message(); err != nil || m.Payload != strconv.Itoa(i) {
+							t.Fatalf("got %q and %v, want message %d", m.Payload, err, i)
+						}
+					}
+				}
+
+				var flood sync.WaitGroup
+				flood.Go(func() {
+					for m := (&packet.Publish{Topic: []byte("flood"), Payload: random(4000)}); c.Send(m) == nil; {
+					}
+				})
+				testkit.Eventually(t, "the flood", func() bool { return b.e.Metrics()[engine.BytesReceived] > 1<<20 })
+				connect("device")
+				flood.Wait()
+				if n := b.e.Metrics()[engine.TakeoversForced]; n != 0 {
+					t.Errorf("%d takeovers have waited for their timeout", n)
+				}
+			})
+		}
+	}
+}

@@ -22,7 +22,7 @@ var rules = []struct {
 	{"applies likewise to UNSUBACK and to changed subscription options.", (*model).checkSubscribed},
 	{"QoS 0 delivers at most once, QoS 1 at least once, and QoS 2 exactly once.", (*model).checkDuplicates},
 	{"QoS 2 messages are delivered exactly once", (*model).checkReleased},
-	{"On one topic, a subscriber gets messages in the order in which the node accepted them", (*model).checkOrder},
+	{"On one topic, a subscriber gets each publisher's messages in order", (*model).checkOrder},
 	{"The message expires.", (*model).checkExpiry},
 	{"a connection that ends abnormally has its will published once**, unless a will delay cancels it.", (*model).checkPublished},
 	{"An acknowledged message with the retain flag is therefore retained", (*model).checkRetainedArrive},

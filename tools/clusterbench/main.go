@@ -44,10 +44,11 @@ type bench struct {
 	work            string // directory for the binaries and the nodes' data
 	program, mqload string
 
-	baseline, rabbitMQ, nats, mosquitto string  // the programs that run beside Lacewing, or ""
-	helpers                             []*node // further processes that those programs need
+	baseline, rabbitMQ, nats, mosquitto, flashMQ string  // the programs that run beside Lacewing, or ""
+	helpers                                      []*node // further processes that those programs need
 
 	devices              int
+	scale                float64 // of the fleets in the broadcast parts
 	fleetDir, profileDir string
 	traits               *traits
 	storm                *stormOptions
@@ -58,6 +59,11 @@ type bench struct {
 type part struct {
 	name string
 	run  func() error
+}
+
+// hasDevices reports whether the named part connects a fleet of devices from this process.
+func hasDevices(part string) bool {
+	return strings.HasPrefix(part, "fleet-") || strings.HasPrefix(part, "broadcast-")
 }
 
 func main() {
@@ -74,7 +80,9 @@ func main() {
 	baseline := flag.String("baseline", "", "`path` of another Lacewing binary, for the fleet parts and the parts compare, idle, queue-rates and stream-rates")
 	rabbitMQ := flag.String("rabbitmq", "", "`path` of rabbitmq-server, for the parts compare, queue-rates and stream-rates")
 	nats := flag.String("nats", "", "`path` of nats-server, for the parts compare, idle, queue-rates and stream-rates")
-	mosquitto := flag.String("mosquitto", "", "`path` of mosquitto, for the parts idle and fleet-storm")
+	mosquitto := flag.String("mosquitto", "", "`path` of mosquitto, for the parts idle, fleet-storm, broadcast-connected and broadcast-return")
+	flashMQ := flag.String("flashmq", "", "`path` of FlashMQ, for the parts broadcast-connected and broadcast-return")
+	scale := flag.Float64("scale", 1, "`factor` for the number of devices in the parts whose names begin with broadcast-")
 	idleTime := flag.Duration("idle", 30*time.Second, "length of each round in the part idle, and keep-alive interval in the part connected")
 	payload := flag.Int("payload", 64, "payload size in the part durable, in bytes")
 	devices := flag.Int("devices", 100_000, "number of devices in the fleet parts and in the part connected")
@@ -94,7 +102,7 @@ func main() {
 	})
 	traits, storm := traitFlags(), stormFlags()
 	flag.Parse()
-	if strings.Contains(*parts, "fleet-") {
+	if slices.ContainsFunc(strings.Split(*parts, ","), hasDevices) {
 		debug.SetGCPercent(800) // the devices should leave the CPUs to the nodes
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -105,6 +113,8 @@ func main() {
 	b.publishers, b.payload, b.idleTime = publishers, *payload, *idleTime
 	b.devices, b.fleetDir, b.profileDir = *devices, *fleetDir, *profileDir
 	b.traits, b.storm = traits, storm
+	b.flashMQ = *flashMQ
+	b.scale = *scale
 	if err := b.run(*dir, strings.Split(*parts, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "clusterbench:", err)
 		os.Exit(1)
@@ -127,6 +137,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 		b.fleetPart("fleet-reconnect", (*fleet).measureReconnects),
 		b.fleetPart("fleet-storm", (*fleet).measureStorm), b.fleetPart("fleet-outage", (*fleet).measureOutage),
 	}
+	all = append(all, b.broadcastParts()...)
 	for _, p := range parts {
 		if !slices.ContainsFunc(all, func(a part) bool { return a.name == p }) {
 			return fmt.Errorf("-parts: unknown part %q", p)
@@ -152,7 +163,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 	}
 	b.mqload = filepath.Join(b.work, "mqload")
 	builds := map[string]string{}
-	if slices.ContainsFunc(parts, func(p string) bool { return p != "connected" && !strings.HasPrefix(p, "fleet-") }) {
+	if slices.ContainsFunc(parts, func(p string) bool { return p != "connected" && !hasDevices(p) }) {
 		builds[b.mqload] = "./tools/mqload"
 	}
 	if b.program == "" && !slices.Equal(parts, []string{"connected"}) {

@@ -9,10 +9,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
-// This file starts clusters of other brokers. Their settings are those of "Comparing brokers" in mqload's README.
+// This file starts other brokers. Their settings are those of "Comparing brokers" in mqload's README.
 
 func portOf(address string) string {
 	_, port, _ := net.SplitHostPort(address) // freeAddress has made it
@@ -112,4 +113,54 @@ func (b *bench) startRabbitMQ(c *contender, program string, size int) (err error
 		}
 	}
 	return b.awaitClients(c.nodes)
+}
+
+// standalonePeer is a broker that runs as one process, and keeps its queues in memory.
+type standalonePeer struct {
+	name, program string
+	config        string // with a verb for the port
+}
+
+const flashMQConfig = `allow_anonymous true
+log_level error
+max_qos_msg_pending_per_client 65535
+max_qos_bytes_pending_per_client 100000000
+client_max_write_buffer_size 16777216
+listen {
+  protocol mqtt
+  inet_protocol ip4
+  inet4_bind_address 127.0.0.1
+  port %s
+  tcp_nodelay true
+}
+`
+
+const mosquittoConfig = `allow_anonymous true
+log_type error
+set_tcp_nodelay true
+persistence false
+max_inflight_messages 32767
+max_queued_messages 0
+listener %s 127.0.0.1
+`
+
+// standalonePeers returns the brokers that -flashmq and -mosquitto name.
+func (b *bench) standalonePeers() []standalonePeer {
+	all := []standalonePeer{{"FlashMQ", b.flashMQ, flashMQConfig}, {"mosquitto", b.mosquitto, mosquittoConfig}}
+	return slices.DeleteFunc(all, func(p standalonePeer) bool { return p.program == "" })
+}
+
+// startPeer starts peer as the only node of f.
+func (f *fleet) startPeer(peer standalonePeer) (err error) {
+	if f.nodes, err = f.prepare(1, 0); err != nil {
+		return err
+	}
+	n := f.nodes[0]
+	if err := writeFiles(n.Dir, map[string]string{"broker.conf": fmt.Sprintf(peer.config, portOf(n.MQTT))}); err != nil {
+		return err
+	}
+	if err := n.launch(exec.CommandContext(f.ctx, peer.program, "-c", filepath.Join(n.Dir, "broker.conf"))); err != nil {
+		return err
+	}
+	return f.awaitClients(f.nodes)
 }

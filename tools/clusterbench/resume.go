@@ -215,13 +215,16 @@ func (c *mqtt) disconnect(last ...byte) error {
 	return errors.Join(err, c.Close())
 }
 
-// createSession leaves an offline session with one subscription.
-func createSession(address string, i int, filter string) error {
+// createSession leaves an offline session with QoS 1 subscriptions.
+func createSession(address string, i int, filters ...string) error {
 	c, _, err := connectDevice(address, i)
 	if err != nil {
 		return err
 	}
-	subscribe := packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: filter, QoS: 1}}}
+	subscribe := packet.Subscribe{PacketID: 1}
+	for _, filter := range filters {
+		subscribe.Filters = append(subscribe.Filters, packet.Subscription{Filter: filter, QoS: 1})
+	}
 	_, err = c.request(subscribe.Append(nil, packet.V311), packet.TypeSuback)
 	return errors.Join(err, c.disconnect())
 }

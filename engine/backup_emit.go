@@ -244,11 +244,9 @@ const memoryTogether, entryMemory = 8 << 20, 256
 func (w *itemEmitter) emitTogether(owners []*queuePosition, pages []*queue.PageCopy) {
 	b := w.e.NewBatch()
 	for len(pages) > 0 && !w.stopped {
-		n, skew := 0, w.e.timeline.Skew()
+		n := 0
 		for size := int64(0); n < len(pages) && size < memoryTogether; n++ {
-			if size += int64(pages[n].Skip+pages[n].Count) * entryMemory; pages[n].Shift(skew) != 0 {
-				size += int64(pages[n].Bytes) // after a clock step, each entry gets a corrected copy of its body
-			}
+			size += int64(pages[n].Skip+pages[n].Count) * entryMemory
 		}
 		r, numbers := entryReader{b: b, group: remoteGroup}, map[*byte]uint64{} // by the address of a body
 		for i, c := range w.e.pager.read(w.e.ctx, pages[:n]) {

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
-	"github.com/lacewing-mqtt/lacewing/engine/internal/pagefile"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 )
 
@@ -120,7 +119,7 @@ func (n *RestoreEstimate) addDelivery(m *estimatedMessage) (journal int64) {
 	n.unshared += pagedEntry + body
 	if !m.used {
 		journal, memory, cost = journal+journalMessage+m.size, memory+memoryMessage+m.size, queue.DeliveryOverhead+m.size
-	} else if body >= pagefile.MinSharedBody {
+	} else {
 		body = pagedReference
 	}
 	m.used = true

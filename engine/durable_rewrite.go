@@ -32,7 +32,7 @@ func (c storeClient) Rewrite(before Position) bool {
 		return false
 	}
 	du.rewritten.Store(uint64(before)) // must come first, so that concurrent deliveries see it
-	e.moves.forgetShared()
+	e.forgetShared()
 	for from := ""; e.ctx.Err() == nil; {
 		some := e.sessionsFrom(from)
 		if len(some) == 0 {

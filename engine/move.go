@@ -388,7 +388,7 @@ func (a *arrival) overdue(now, timeout, lastForwarded int64) bool {
 // uncommitted moves once per second. e.stepping is held.
 func (m *moves) tick(now int64) {
 	e := m.e
-	m.shared.sweep(&e.durable, now-sharedIdleTime)
+	m.sweepShared(now)
 	list := m.arrivals()
 	if len(list) == 0 {
 		return

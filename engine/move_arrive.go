@@ -154,7 +154,7 @@ func (s *Session) applyTransfer(q sessionEdit, k *fanout, d *linkproto.Transfer,
 	case mv.out != nil: // the session has moved on, so s is now a stub itself
 		mv.out.forward(b, s, k, *d)
 		k.closePublication(b, from)
-	case s.isShareable(k.m, d):
+	case s.isShareable(d):
 		s.acceptSharedTransfer(q, mv.in, k, d, group, from)
 	default:
 		q.appendTransfer(mv.in, k, d, group)

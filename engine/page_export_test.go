@@ -93,3 +93,17 @@ func ScanCacheSize(e *Engine) int64 {
 func AddReplays(e *Engine, clientID string, n int64) {
 	e.space.replays.add(owner{clientID: clientID}, "", amount{n: n})
 }
+
+// RewriteJournal stages again what depends on the records up to the given position.
+func RewriteJournal(e *Engine, before Position) { storeClient{e}.Rewrite(before) }
+
+// LoadedBytes returns the size of the messages that are remembered for further loads.
+func LoadedBytes(e *Engine) (bytes int) {
+	t := &e.pager.loaded
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, x := range t.entries {
+		bytes += x.m.Size()
+	}
+	return bytes
+}

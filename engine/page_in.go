@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"slices"
+	"sync"
 	"time"
 	"weak"
 
@@ -40,7 +41,7 @@ func (s *Session) readAhead() {
 		return
 	}
 	first, share := l.Pages()[0], s.e.pager.share.Load()
-	// Unacknowledged messages take memory too, and unlike others they are not shared with other sessions.
+	// Unacknowledged messages take memory too, and cannot be paged out.
 	unacknowledged := int64(s.window.Live()) * (first.Cost() - queue.DeliveryOverhead)
 	if s.pages.loading || int64(l.Len())*first.Cost() >= share/2 || unacknowledged >= max(share, burstBytes) {
 		return
@@ -253,29 +254,49 @@ type pageLoad struct {
 	foreign []slot
 	entries int
 	cost    int64
+	sharing bool // it holds the lock of pager.loaded
 }
 
-// beginLoad returns a load into the queue of s. s.subMu and s.mu are held.
+var pageLoads = sync.Pool{New: func() any { return new(pageLoad) }}
+
+// beginLoad returns a load into the queue of s, which the caller has to finish. s.subMu and s.mu are held.
 func (s *Session) beginLoad(b *Batch, groups map[string]*shareGroup) *pageLoad {
 	s.clearLoaded()
-	return &pageLoad{s: s, groups: groups, entryReader: entryReader{b: b, group: func(name string) *shareGroup {
+	l := pageLoads.Get().(*pageLoad)
+	l.s = s
+	l.groups = groups
+	l.entryReader = entryReader{b: b, group: func(name string) *shareGroup {
 		if u := s.subs.get(name); u != nil {
 			return u.group
 		}
 		return nil
-	}}}
+	}}
+	return l
 }
 
 // add loads the entry x of p, and returns the size of its message. The delivery gets the given flags.
 func (l *pageLoad) add(p *page, x *pagefile.Entry, flags uint8) (size int) {
-	s, b, sl := l.s, l.b, l.slot(x)
-	if m := &sl.Msg.Message; p.Restored && !p.Fixed { // the message gets back the time that the earlier process has stored
+	s, b := l.s, l.b
+	sl := l.bareSlot(x)
+	m := l.readMessage(x)
+	if p.Restored && !p.Fixed { // the message gets back the time that the earlier process has stored
 		state := message.StateOf(m)
 		m.At = time.Unix(0, message.Received(m)+p.RestoredSkew)
 		state.Skew, state.Restored = p.RestoredSkew, &b.e.timeline
 	}
+	existed := false
+	if l.mayShare(p, x) {
+		sl.Msg, existed = l.shareMessage(m)
+	} else {
+		sl.Msg = l.copyMessage(m)
+	}
 	size = sl.Msg.Size()
-	l.entries, l.cost = l.entries+1, l.cost+int64(size+queue.DeliveryOverhead)
+	l.entries++
+	if existed {
+		l.cost += queue.SlotSize
+	} else {
+		l.cost += int64(size + queue.DeliveryOverhead)
+	}
 	var former *shareGroup
 	if sl.Group == nil && sl.QoS > 0 && x.MayChangeMember() {
 		former = l.groups[string(x.Share)]
@@ -295,8 +316,9 @@ func (l *pageLoad) add(p *page, x *pagefile.Entry, flags uint8) (size int) {
 		sl.Seq = 0
 	}
 	if sl.Seq != 0 {
+		isStaged := sl.Msg.StoredAt.Load() != 0
 		b.e.durable.assignNumber(sl.Msg)
-		l.change.Load = append(l.change.Load, LoadedDelivery{*recordOf(&sl, b), b.e.onCurrentClock(&sl.Msg.Message)})
+		l.change.Load = append(l.change.Load, LoadedDelivery{*recordOf(&sl, b), b.e.onCurrentClock(&sl.Msg.Message), isStaged})
 		l.loaded = append(l.loaded, sl.Msg)
 	}
 	if former != nil && (screened || !slices.Contains(s.pages.sorting, former)) { // a sort passes them on in order
@@ -312,16 +334,24 @@ func (l *pageLoad) add(p *page, x *pagefile.Entry, flags uint8) (size int) {
 
 // finish stages the deliveries together with the changes to their pages, and returns those for other members.
 func (l *pageLoad) finish(put, gone []*page) (foreign []slot) {
+	defer l.recycle()
 	if l.entries == 0 {
 		return nil
 	}
 	l.s.noteLoaded(l.loaded, l.b.stage(l.s.stagePages(&l.change, put, gone)))
+	l.endSharing()
 	p := &l.b.e.pager
 	p.grow(l.cost)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stats.PagedIn += int64(l.entries)
 	return l.foreign
+}
+
+// recycle passes the buffers of l on to a later load.
+func (l *pageLoad) recycle() {
+	*l = pageLoad{change: PageChange{Load: emptied(l.change.Load)}, loaded: emptied(l.loaded)}
+	pageLoads.Put(l)
 }
 
 // restoreEntries loads entries that take up to limit bytes of memory from the given pages, as far as those are still the first of
@@ -331,6 +361,11 @@ func (s *Session) restoreEntries(b *Batch, pages []*queue.PageCopy, contents []p
 		return nil
 	}
 	l := s.beginLoad(b, groups)
+	count := 0
+	for i := range contents {
+		count += len(contents[i].entries)
+	}
+	s.queue.ReserveLoaded(pages[0].Of, min(count, int(limit/queue.SlotSize)))
 	var put, gone []*page
 	for i, old := range pages {
 		p := old.Of
@@ -405,8 +440,13 @@ func (s *Session) noteLoaded(messages []*refMessage, at Position) {
 	du := &s.e.durable
 	s.pages.loadedAt = at
 	for _, m := range messages {
-		m.StoredAt.Store(uint64(at))
-		m.EndedAt.Store(uint64(at))
+		if storedAt := Position(m.StoredAt.Load()); storedAt != 0 { // it is shared, and can be older than all records of s
+			d := s.persisted.Load()
+			d.oldest = min(d.oldest, storedAt-1)
+		} else {
+			m.StoredAt.Store(uint64(at))
+			m.EndedAt.Store(uint64(at))
+		}
 		du.addUse(m)
 	}
 	du.live.Add(sizeDelivery * int64(len(messages)))
@@ -447,16 +487,25 @@ type entryReader struct {
 
 // slot returns x as a queued delivery, which owns a reference to its message.
 func (r *entryReader) slot(x *pagefile.Entry) slot {
-	b, m := r.b, &r.message
-	_ = pagefile.ReadBody(x.Body, m) // pager.read has checked it
-	message.StateOf(m).Skew = m.At.UnixNano() - b.e.timeline.Past(m.At.UnixNano(), b.now)
 	sl := r.bareSlot(x)
-	if len(m.Payload) >= largePayload {
-		sl.Msg = b.e.pager.sharePayload(m)
-	} else {
-		sl.Msg = message.NewRef(m, &b.spares)
-	}
+	sl.Msg = r.copyMessage(r.readMessage(x))
 	return sl
+}
+
+// readMessage decodes the message of x. The result aliases x, and is valid until the next call.
+func (r *entryReader) readMessage(x *pagefile.Entry) *Message {
+	m := &r.message
+	_ = pagefile.ReadBody(x.Body, m) // pager.read has checked it
+	message.StateOf(m).Skew = m.At.UnixNano() - r.b.e.timeline.Past(m.At.UnixNano(), r.b.now)
+	return m
+}
+
+// copyMessage returns a copy of m with one reference.
+func (r *entryReader) copyMessage(m *Message) *refMessage {
+	if len(m.Payload) >= largePayload {
+		return r.b.e.pager.sharePayload(m)
+	}
+	return message.NewRef(m, &r.b.spares)
 }
 
 // bareSlot is slot without the message.

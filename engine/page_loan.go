@@ -268,10 +268,12 @@ func (from qos2Packet) stageWith(b *Batch, stage func(*PageChange) Position) {
 func (p *pager) readBorrowed(ctx context.Context, origin string, pages []*queue.PageCopy, indexes []int, out []pageContent) {
 	for len(indexes) > 0 {
 		request, n := []byte{requestRead}, 0
+		var previous *queue.PageCopy
 		for size := int64(0); n < len(indexes) && size < maxBorrowedRead; n++ {
 			x := pages[indexes[n]]
 			request = binary.AppendUvarint(binary.AppendUvarint(request, x.Source.OriginLoan), x.ID)
-			size += x.Size()
+			size += readSize(x, previous)
+			previous = x
 		}
 		answer, err := p.e.callNode(ctx, origin, request)
 		c, places := pagefile.Fields{Rest: answer}, make([]pagefile.Extent, n)
@@ -324,6 +326,7 @@ func (p *pager) serveRead(ctx context.Context, c *pagefile.Fields) (places []byt
 		return nil, fmt.Errorf("request for pages: %w", pagefile.ErrFields)
 	}
 	var file pagefile.Builder
+	added := map[pagefile.BodyKey]pagefile.BodyID{}
 	contents := p.read(ctx, pages)
 	for _, ok := range found {
 		offset := file.BeginPage()
@@ -332,7 +335,11 @@ func (p *pager) serveRead(ctx context.Context, c *pagefile.Fields) (places []byt
 				return nil, err
 			}
 			for i := 0; contents[0].err == nil && i < len(contents[0].entries); i++ {
-				file.Add(&contents[0].entries[i], pagefile.Extent{})
+				x := &contents[0].entries[i]
+				known := added[x.BodyKey()]
+				if body := file.Add(x, known); known == 0 && x.Flags&pagefile.EntryRef != 0 {
+					added[x.BodyKey()] = body
+				}
 			}
 			contents = contents[1:]
 		}

@@ -25,6 +25,7 @@ const (
 	maxPageFile              = 8 << 20
 	maxReadAhead             = 4 << 20
 	minReadAhead             = 1 << 10
+	maxKeptSlots             = 256
 )
 
 // pageSize returns the bytes of entries at which a page is full.
@@ -32,9 +33,18 @@ func (p *pager) pageSize() int64 {
 	return min(max(cmp.Or(p.budget.Load()/256, minPageSize), minPageSize), maxPageSize)
 }
 
-// shortQueue returns the bytes of memory below which a client's queue gets no first page: at most 1 KiB. The page's record would
-// take about as much, and the session would then need a loan to move.
-func (p *pager) shortQueue() int64 { return p.pageSize() / 256 }
+// minPagedCost returns the bytes of memory below which the queue of s gets no new page, whose record would take about as much. A
+// first page has to save more, up to 1 KiB, because the session then needs a loan to move. s.mu is held.
+func (s *Session) minPagedCost() int64 {
+	switch size := s.e.pager.pageSize(); {
+	case !s.kind.has(isClient):
+		return 1
+	case s.queue.Paged().Pages == 0:
+		return max(size/256, 1)
+	default:
+		return max(size/1024, 1)
+	}
+}
 
 // fileSize returns the bytes at which a page file is full.
 func (p *pager) fileSize() int64 {
@@ -80,7 +90,7 @@ func (s *Session) eachRun(visit func(part *queue.Lane, before *page, from, to in
 				p := part.At(i)
 				needed := before == nil && (keep > 0 || p.Seq != 0 && p.Seq <= read)
 				if needed {
-					keep -= int64(p.Msg.Size() + queue.DeliveryOverhead)
+					keep -= p.Cost()
 				} else if !mustStay(p) && p.IsSettled(committed) {
 					cost, stored = cost+p.Cost(), stored || p.Seq != 0
 					continue
@@ -128,9 +138,10 @@ func (p *pager) pageOut() (unfinished bool) {
 			c.cost += cost
 			return true
 		})
-		short := s.kind.has(isClient) && s.queue.Paged().Pages == 0 && c.cost < p.shortQueue()
+		short := c.cost < s.minPagedCost()
+		s.queue.TrimTails()
 		s.mu.Unlock()
-		if c.cost > 0 && !short {
+		if !short {
 			all, total = append(all, c), total+c.cost
 		}
 	}
@@ -144,9 +155,12 @@ func (p *pager) pageOut() (unfinished bool) {
 	slices.SortFunc(all, func(a, b candidate) int {
 		return cmp.Or(bits.Len64(uint64(b.cost))-bits.Len64(uint64(a.cost)), cmp.Compare(a.number, b.number))
 	})
+	// The queues of a broadcast fill up again at once, and new buffers for each round would be most of its garbage.
+	keepSlots := int(min(4*budget/queue.SlotSize/int64(max(len(all), 1)), maxKeptSlots))
 	for len(all) > 0 && total > floor {
 		w, selected := p.newWriter(), int64(0)
-		for i := 0; i < len(all) && total-selected > floor && (w.hasRoom(false) || len(w.known) > 0 && w.hasRoom(true)); i++ {
+		w.keepSlots = keepSlots
+		for i := 0; i < len(all) && total-selected > floor && w.hasRoom(len(w.known) > 0); i++ {
 			cost, complete := w.selectRuns(all[i].s)
 			selected += cost
 			if complete {
@@ -173,18 +187,37 @@ type pageWriter struct {
 	skew       int64 // the timeline's when the writer began
 	size       int64 // of a page
 	room       int64 // estimated bytes that may still be selected
-	sharedRoom int64 // the same for messages that the file already has, which take time but little space
+	sharedRoom int64 // the same for the entries whose messages the file already has
+	keepSlots  int   // see queue.Span
 	spans      []selectedSpan
 	freed      int64 // bytes of memory
 
 	file    pagefile.Builder
-	known   map[*refMessage]pagefile.Extent // the bodies of messages with several deliveries
+	known   map[*refMessage]*writtenMessage      // the messages with several deliveries
+	copied  map[pagefile.BodyKey]*writtenMessage // the shared messages of the old pages that are in memory
 	indexer pagefile.Indexer
 	x       pagefile.Entry // scratch space
 	message Message        // likewise
 
-	runs   arena[slot]
-	copies arena[queue.PageCopy]
+	runs    arena[slot]
+	copies  arena[queue.PageCopy]
+	written arena[writtenMessage]
+}
+
+// writtenMessage is what a page needs to know about a message. With it, a further delivery of the message costs only its entry.
+type writtenMessage struct {
+	body         pagefile.BodyID // 0 until the file has it
+	size         int32
+	expires      int64
+	restored     bool
+	restoredSkew int64
+}
+
+func describeWritten(m *Message) writtenMessage {
+	return writtenMessage{
+		size: int32(message.Size(m)), expires: message.ExpiresAt(m),
+		restored: message.StateOf(m).Restored != nil, restoredSkew: m.At.UnixNano() - message.Received(m),
+	}
 }
 
 // maxSpans bounds the memory of a writer, which needs more for a small page than the page takes in the file.
@@ -203,8 +236,10 @@ type selectedSpan struct {
 
 func (p *pager) newWriter() *pageWriter {
 	w, size := pageWriters.Get().(*pageWriter), p.fileSize()
-	w.pager, w.size, w.room, w.sharedRoom = p, p.pageSize(), size, 256*size
-	w.known, w.skew = map[*refMessage]pagefile.Extent{}, p.e.timeline.Skew()
+	w.pager, w.size, w.room, w.sharedRoom = p, p.pageSize(), size, size
+	w.known = map[*refMessage]*writtenMessage{}
+	w.copied = map[pagefile.BodyKey]*writtenMessage{}
+	w.skew = p.e.timeline.Skew()
 	return w
 }
 
@@ -212,11 +247,13 @@ func (p *pager) newWriter() *pageWriter {
 func (w *pageWriter) recycle() {
 	w.runs.reset()
 	w.copies.reset()
-	*w = pageWriter{spans: emptied(w.spans), file: pagefile.Builder{Data: w.file.Data[:0]}, runs: w.runs, copies: w.copies}
+	w.written.reset()
+	w.file.Reset()
+	*w = pageWriter{spans: emptied(w.spans), file: w.file, runs: w.runs, copies: w.copies, written: w.written}
 	pageWriters.Put(w)
 }
 
-// hasRoom reports whether the file can take more messages. shared says that it probably has them already.
+// hasRoom reports whether the file can take another span. shared says that it probably has the span's messages already.
 func (w *pageWriter) hasRoom(shared bool) bool {
 	if shared {
 		return w.sharedRoom > 0
@@ -224,15 +261,26 @@ func (w *pageWriter) hasRoom(shared bool) bool {
 	return w.room > 0 && len(w.spans) < maxSpans
 }
 
-// takeRoom reserves room for messages of the given size, and reports whether there was any.
-func (w *pageWriter) takeRoom(size int64, shared bool) bool {
+// maxSharing bounds the size of the messages in all entries of a file, as a multiple of its own size. A rewrite reads a shared
+// message again in each step.
+const maxSharing = 128 * maxReadSharing
+
+// takeRoom reserves room for a delivery of m, and reports whether there was any. first says that it begins a span.
+func (w *pageWriter) takeRoom(m *refMessage, first bool) bool {
+	size := int64(m.Size() + pagefile.EntryOverhead)
+	shared := w.known[m] != nil
 	switch {
-	case !w.hasRoom(shared):
+	case first && !w.hasRoom(shared):
 		return false
 	case shared:
-		w.sharedRoom -= max(size, 256*pagefile.EntryOverhead) // the entries alone must not fill another file
+		w.sharedRoom -= max(size/maxSharing, pagefile.EntryOverhead)
+	case w.room <= 0:
+		return false
 	default:
 		w.room -= size
+		if m.Uses.Load() > 1 {
+			w.known[m] = &w.written.take(1)[0]
+		}
 	}
 	return true
 }
@@ -243,20 +291,16 @@ func (w *pageWriter) selectRuns(s *Session) (selected int64, complete bool) {
 	defer s.mu.Unlock()
 	complete = true
 	s.eachRun(func(part *queue.Lane, before *page, from, to int, _ int64) bool {
-		sp, bytes := selectedSpan{s: s, Span: queue.Span{Priority: part.Priority(), Before: before}}, int64(0)
+		sp, bytes := selectedSpan{s: s, Span: queue.Span{Priority: part.Priority(), Before: before, KeepSlots: w.keepSlots}}, int64(0)
 		for i := from; i < to; i++ {
 			p := part.At(i)
 			size := int64(p.Msg.Size() + pagefile.EntryOverhead)
-			_, known := w.known[p.Msg]
-			complete = w.takeRoom(size, known)
+			complete = w.takeRoom(p.Msg, i == from)
 			if !complete {
 				break
 			}
-			if !known && p.Msg.Uses.Load() > 1 && p.Msg.Size() >= pagefile.MinSharedBody {
-				w.known[p.Msg] = pagefile.Extent{}
-			}
 			if sp.Run == nil {
-				sp.Run = w.runs.take(min(to-from, int(max(w.room, 0)/size)+1))[:0]
+				sp.Run = w.runs.take(min(to-from, int(max(w.room, 0)/size)+len(w.known)+1))[:0]
 			}
 			p.Msg.Ref()
 			sp.Run, sp.cost, bytes = append(sp.Run, *p), sp.cost+p.Cost(), bytes+size
@@ -292,7 +336,11 @@ func (w *pageWriter) mergeable(l *queue.Lane, last *page, bytes int64) (merged [
 	merged = w.copies.take(len(list) - from)
 	for i, p := range list[from:] {
 		merged[i] = queue.CopyPage(p)
-		w.room -= int64(p.Weight)
+		if p.SharesMessages() {
+			w.sharedRoom -= int64(p.Weight)
+		} else {
+			w.room -= int64(p.Weight)
+		}
 	}
 	return merged
 }
@@ -303,21 +351,26 @@ const readStep = 2 << 20
 // encodeSpans builds the file. It leaves out the pages that cannot be read, and further merges and old files once the file
 // is large. The error is that of a span with nothing else to write.
 func (w *pageWriter) encodeSpans(ctx context.Context) error {
-	w.file.Data = slices.Grow(w.file.Data, int(max(w.fileSize()-w.room, 0)+w.size))
+	w.file.Data = slices.Grow(w.file.Data, int(max(w.fileSize()-min(w.room, w.sharedRoom), 0)+w.size))
 	reader := pageReaders.Get().(*pageReader)
 	defer pageReaders.Put(reader)
 	var old []*queue.PageCopy
 	for rest := w.spans; len(rest) > 0; {
 		old = old[:0]
 		n := 0
+		var previous *queue.PageCopy
 		for size := int64(0); n < len(rest) && size < readStep && rest[n].fromFile == rest[0].fromFile; n++ {
 			if len(rest[n].Run) > 0 && int64(len(w.file.Data)) > 2*w.fileSize() {
 				rest[n].Pages = nil
 			}
 			for i := range rest[n].Pages {
-				old, size = append(old, &rest[n].Pages[i]), size+rest[n].Pages[i].Size()
+				x := &rest[n].Pages[i]
+				old = append(old, x)
+				size += readSize(x, previous)
+				previous = x
 			}
 		}
+		clear(w.copied) // the reader reuses its memory
 		contents := reader.read(ctx, w.pager, old)
 		for i := range rest[:n] {
 			sp := &rest[i]
@@ -343,15 +396,10 @@ func (w *pageWriter) encodeSpans(ctx context.Context) error {
 
 // weigh divides the size of the file among the fresh pages.
 func (w *pageWriter) weigh() {
-	total := 0.0
+	weights := w.file.Weights()
 	for i := range w.spans {
 		for _, p := range w.spans[i].fresh {
-			total += float64(p.Size())
-		}
-	}
-	for i := range w.spans {
-		for _, p := range w.spans[i].fresh {
-			p.Weight = max(uint32(float64(len(w.file.Data))*float64(p.Size())/total), 1)
+			p.Weight, weights = weights[0], weights[1:]
 		}
 	}
 }
@@ -369,9 +417,10 @@ func (w *pageWriter) write(ctx context.Context) error {
 		return cmp.Or(err, unread)
 	}
 	paged := 0
+	var ended arena[uint64]
 	// From last to first, because replacing a run moves the deliveries after it to another part of the queue.
 	for i := len(w.spans) - 1; i >= 0; i-- {
-		if sp := &w.spans[i]; len(sp.fresh) > 0 && sp.s.replaceSpan(sp, src) {
+		if sp := &w.spans[i]; len(sp.fresh) > 0 && sp.s.replaceSpan(sp, src, &ended) {
 			paged, w.freed = paged+len(sp.Run), w.freed+sp.cost
 			unrefAll(sp.Run)
 		}
@@ -414,58 +463,91 @@ func (w *pageWriter) releaseFile(src *pagefile.Source) {
 
 // encode appends the entries of the pages of sp and then its run to the file, and sets sp.fresh.
 func (w *pageWriter) encode(sp *selectedSpan, contents []pageContent) {
-	e, x := w.e, &w.x
 	for i, c := range contents {
 		for j := range c.entries {
-			old := &c.entries[j]
-			_ = pagefile.ReadBody(old.Body, &w.message) // read has checked it
-			message.StateOf(&w.message).Skew = e.timeline.Skew()
-			w.add(sp, old, &w.message, pagefile.Extent{}, sp.Pages[i].Flags&queue.PageScreened)
+			w.copyEntry(sp, &c.entries[j], sp.Pages[i].Flags&queue.PageScreened)
 		}
 	}
 	for i := range sp.Run {
-		p := &sp.Run[i]
-		*x = pagefile.Entry{
-			Flags: byte(p.QoS) | flagIf(p.Flags&queue.Retain != 0, pagefile.EntryRetain) | flagIf(p.Flags&queue.Sent != 0, pagefile.EntrySent),
-			Seq:   p.Seq, At: e.timeline.Wall(p.At) / int64(time.Millisecond), IDs: x.IDs[:0], Share: x.Share[:0], Body: x.Body[:0],
-		}
-		if p.IDs != nil {
-			for _, id := range *p.IDs {
-				x.IDs = binary.AppendUvarint(x.IDs, uint64(id))
-			}
-		}
-		if p.Group != nil {
-			x.Share = append(x.Share, groupOf(p).subscription()...)
-		}
-		known, shared := w.known[p.Msg]
-		m := e.onCurrentClock(&p.Msg.Message)
-		if state := message.StateOf(m); state.Restored != nil && state.Skew != w.skew && !sp.s.kind.has(hasOffsets) {
-			m, known, shared = e.withCurrentAge(m), pagefile.Extent{}, false // only the page of a stream can keep the stored time
-		}
-		if known.Length == 0 {
-			x.Body = pagefile.AppendBody(x.Body, m)
-		}
-		body := w.add(sp, x, &p.Msg.Message, known, 0)
-		if shared {
-			w.known[p.Msg] = body
-		}
+		w.addDelivery(sp, &sp.Run[i])
 	}
 	if n := len(sp.fresh); n > 0 {
 		w.indexer.Finish(sp.fresh[n-1].Index, &w.file)
 	}
 }
 
-// add appends the entry x with the message m to the last fresh page of sp, or to a new one.
+// copyEntry appends the entry x of an old page, whose flags the new page inherits.
+func (w *pageWriter) copyEntry(sp *selectedSpan, x *pagefile.Entry, flags uint8) {
+	shared := x.Flags&pagefile.EntryRef != 0 && !sp.s.kind.has(hasOffsets) // the index of a stream needs each message
+	if shared {
+		if known := w.copied[x.BodyKey()]; known != nil {
+			w.add(sp, x, known, flags)
+			return
+		}
+	}
+	m := &w.message
+	_ = pagefile.ReadBody(x.Body, m) // read has checked it
+	message.StateOf(m).Skew = w.e.timeline.Skew()
+	written := describeWritten(m)
+	w.add(sp, x, &written, flags)
+	w.index(sp, m)
+	if shared {
+		w.copied[x.BodyKey()] = new(written)
+	}
+}
+
+// addDelivery appends an entry for the queued delivery p.
+func (w *pageWriter) addDelivery(sp *selectedSpan, p *slot) {
+	e, x := w.e, &w.x
+	x.Flags = byte(p.QoS) | flagIf(p.Flags&queue.Retain != 0, pagefile.EntryRetain) | flagIf(p.Flags&queue.Sent != 0, pagefile.EntrySent)
+	x.Seq = p.Seq
+	x.At = e.timeline.Wall(p.At) / int64(time.Millisecond)
+	x.IDs = x.IDs[:0]
+	if p.IDs != nil {
+		for _, id := range *p.IDs {
+			x.IDs = binary.AppendUvarint(x.IDs, uint64(id))
+		}
+	}
+	x.Share = x.Share[:0]
+	if p.Group != nil {
+		x.Share = append(x.Share, groupOf(p).subscription()...)
+	}
+	isStream := sp.s.kind.has(hasOffsets) // only the page of a stream can keep the time that an earlier process has stored
+	written := w.known[p.Msg]
+	if written == nil || isStream {
+		written = &writtenMessage{}
+	}
+	if written.body == 0 {
+		m := e.onCurrentClock(&p.Msg.Message)
+		if state := message.StateOf(m); state.Restored != nil && state.Skew != w.skew && !isStream {
+			m = e.withCurrentAge(m)
+		}
+		x.Body = pagefile.AppendBody(x.Body[:0], m)
+		*written = describeWritten(&p.Msg.Message)
+	}
+	w.add(sp, x, written, 0)
+	w.index(sp, &p.Msg.Message)
+}
+
+// index adds m, which is the message of the last entry, to the index of its page if that belongs to a stream.
+func (w *pageWriter) index(sp *selectedSpan, m *Message) {
+	if sp.s.kind.has(hasOffsets) {
+		p := sp.fresh[len(sp.fresh)-1]
+		p.Index = w.indexer.Add(p.Index, w.e.onCurrentClock(m))
+	}
+}
+
+// add appends the entry x with the message m to the last fresh page of sp, or to a new one. It sets m.body.
 //
 // A restore orders pages and deliveries by their sequence numbers. Those of a page must therefore ascend, and come from
 // one range: a move interleaves the forwarded deliveries with direct ones, whose numbers are far higher.
-func (w *pageWriter) add(sp *selectedSpan, x *pagefile.Entry, m *Message, known pagefile.Extent, flags uint8) (body pagefile.Extent) {
+func (w *pageWriter) add(sp *selectedSpan, x *pagefile.Entry, m *writtenMessage, flags uint8) {
 	var p *page
 	if n := len(sp.fresh); n > 0 {
 		p = sp.fresh[n-1]
 	}
-	full := p != nil && p.Size()+pagefile.EntryOverhead+int64(message.Size(m)) > w.size
-	restored, restoredSkew := message.StateOf(m).Restored != nil, m.At.UnixNano()-message.Received(m)
+	full := p != nil && p.Size()+pagefile.EntryOverhead+int64(m.size) > w.size
+	restored, restoredSkew := m.restored, m.restoredSkew
 	fixed := restored && sp.s.kind.has(hasOffsets)
 	if len(sp.Run) == 0 {
 		restored, restoredSkew, fixed = sp.Pages[0].Restored, sp.Pages[0].RestoredSkew, sp.Pages[0].Fixed
@@ -481,27 +563,23 @@ func (w *pageWriter) add(sp *selectedSpan, x *pagefile.Entry, m *Message, known 
 		}
 		sp.fresh = append(sp.fresh, p)
 	}
-	if sp.s.kind.has(hasOffsets) {
-		p.Index = w.indexer.Add(p.Index, w.e.onCurrentClock(m))
-	}
 	p.RestoredSkew = max(p.RestoredSkew, restoredSkew) // in doubt, all are as young as the newest
-	body = w.file.Add(x, known)
-	p.Length, p.Count, p.Bytes = uint32(len(w.file.Data))-p.Offset, p.Count+1, p.Bytes+int32(message.Size(m))
+	m.body = w.file.Add(x, m.body)
+	p.Length, p.Count, p.Bytes = uint32(len(w.file.Data))-p.Offset, p.Count+1, p.Bytes+m.size
 	p.First, p.Last = cmp.Or(p.First, x.Seq), max(p.Last, x.Seq)
 	p.Flags |= flags | flagIf(len(x.Share) > 0, queue.PageShared)
 	p.NoteEntry(x)
 	wasSent := x.Flags&pagefile.EntrySent != 0 // see mayAwaitRelease
-	if at := message.ExpiresAt(m); at == 0 || p.Expires == 0 || wasSent {
+	if m.expires == 0 || p.Expires == 0 || wasSent {
 		p.Expires = 0
 	} else {
-		p.Expires = max(p.Expires, at)
+		p.Expires = max(p.Expires, m.expires)
 	}
-	return body
 }
 
 // replaceSpan puts the fresh pages of sp, which are in the file src, in the place of the span. It reports false if the
 // span has changed.
-func (s *Session) replaceSpan(sp *selectedSpan, src *pagefile.Source) bool {
+func (s *Session) replaceSpan(sp *selectedSpan, src *pagefile.Source, scratch *arena[uint64]) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d := s.persisted.Load()
@@ -509,7 +587,8 @@ func (s *Session) replaceSpan(sp *selectedSpan, src *pagefile.Source) bool {
 		return false
 	}
 	du := &s.e.durable
-	c := &PageChange{End: make([]uint64, 0, len(sp.Run))}
+	scratch.reset()
+	c := &PageChange{End: scratch.take(len(sp.Run))[:0]}
 	for i := range sp.Run {
 		p := &sp.Run[i]
 		if p.Seq == 0 {

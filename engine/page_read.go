@@ -1,8 +1,12 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"iter"
+	"slices"
+	"sort"
 	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/pagefile"
@@ -40,6 +44,7 @@ type pageReader struct {
 	parts    arena[FilePart]
 	data     arena[byte]
 	entries  arena[pagefile.Entry]
+	ranges   []pagefile.Extent // scratch space of readSharedBodies
 }
 
 var pageReaders = sync.Pool{New: func() any { return new(pageReader) }}
@@ -82,7 +87,8 @@ func (r *pageReader) read(ctx context.Context, p *pager, pages []*queue.PageCopy
 	for origin, indexes := range origins {
 		p.readBorrowed(ctx, origin, pages, indexes, out)
 	}
-	var v pagefile.Body
+	var checker pagefile.Checker
+	shifter := pagefile.Shifter{}
 	skew := p.e.timeline.Skew()
 	for i := range out {
 		c, x := &out[i], pages[i]
@@ -90,14 +96,14 @@ func (r *pageReader) read(ctx context.Context, p *pager, pages []*queue.PageCopy
 			c.err = pagefile.ErrFormat
 		}
 		for j := 0; c.err == nil && j < len(c.entries); j++ {
-			c.err = v.Read(c.entries[j].Body)
+			c.err = checker.Check(&c.entries[j])
 		}
 		if c.skew = skew; c.err != nil {
 			continue
 		}
 		c.entries = c.entries[x.Skip:]
 		if shift := x.Shift(skew); shift != 0 {
-			pagefile.ShiftTimes(c.entries, shift)
+			shifter.ShiftTimes(c.entries, shift)
 		}
 	}
 	return out
@@ -117,29 +123,75 @@ func (r *pageReader) readFile(ctx context.Context, store PageStore, file uint64,
 	if err := store.ReadPageFile(ctx, file, parts); err != nil {
 		return err
 	}
-	var more []FilePart
-	bodies, size := map[pagefile.Extent][]byte{}, pages[indexes[0]].Source.Size
 	for j, i := range indexes {
 		room := r.entries.take(int(min(uint32(pages[i].Skip+pages[i].Count), pages[i].Length)))
 		if out[i].entries, err = pagefile.AppendEntries(room[:0], parts[j].Data); err != nil {
 			return err
 		}
-		for k := range out[i].entries {
-			x := &out[i].entries[k]
-			if x.Flags&pagefile.EntryRef == 0 {
-				continue
-			}
-			if size > 0 && int64(x.Ref.Offset)+int64(x.Ref.Length) > size {
-				return pagefile.ErrFormat
-			}
-			if x.Body = bodies[x.Ref]; x.Body == nil {
-				x.Body = r.data.take(int(x.Ref.Length))
-				bodies[x.Ref], more = x.Body, append(more, FilePart{int64(x.Ref.Offset), x.Body})
+	}
+	return r.readSharedBodies(ctx, store, pages[indexes[0]].Source, func(yield func(*pagefile.Entry) bool) {
+		for _, i := range indexes {
+			for k := range out[i].entries {
+				if x := &out[i].entries[k]; x.Flags&pagefile.EntryRef != 0 && !yield(x) {
+					return
+				}
 			}
 		}
+	})
+}
+
+// readSharedBodies gives the entries the bodies that they refer to. Those mostly lie next to each other, in the first page that
+// has them, so they are read as a few ranges.
+func (r *pageReader) readSharedBodies(ctx context.Context, store PageStore, src *pagefile.Source, entries iter.Seq[*pagefile.Entry]) error {
+	r.ranges = r.ranges[:0]
+	for x := range entries {
+		r.ranges = appendRange(r.ranges, x.Ref)
 	}
-	if len(more) == 0 {
+	if len(r.ranges) == 0 {
 		return nil
 	}
-	return store.ReadPageFile(ctx, file, more)
+	slices.SortFunc(r.ranges, func(a, b pagefile.Extent) int { return cmp.Compare(a.Offset, b.Offset) })
+	disjoint := r.ranges[:0]
+	for _, x := range r.ranges {
+		disjoint = appendRange(disjoint, x)
+	}
+	if src.Size > 0 && disjoint[len(disjoint)-1].End() > src.Size {
+		return pagefile.ErrFormat
+	}
+	parts := r.parts.take(len(disjoint))
+	for i, x := range disjoint {
+		parts[i] = FilePart{int64(x.Offset), r.data.take(int(x.Length))}
+	}
+	for x := range entries {
+		i := sort.Search(len(disjoint), func(i int) bool { return disjoint[i].End() >= x.Ref.End() })
+		x.Body = parts[i].Data[x.Ref.Offset-disjoint[i].Offset:][:x.Ref.Length:x.Ref.Length]
+	}
+	return store.ReadPageFile(ctx, src.File, parts)
+}
+
+// maxRangeGap is the most bytes between two bodies of a range. It is less than a block of the file, so damage that affects
+// neither body does not affect the range.
+const maxRangeGap = 256
+
+// appendRange extends the last of the ranges if x begins in it or closely follows it, and otherwise appends x.
+func appendRange(ranges []pagefile.Extent, x pagefile.Extent) []pagefile.Extent {
+	if n := len(ranges); n > 0 {
+		if last := &ranges[n-1]; x.Offset >= last.Offset && int64(x.Offset) <= last.End()+maxRangeGap {
+			last.Length = uint32(max(last.End(), x.End())) - last.Offset
+			return ranges
+		}
+	}
+	return append(ranges, x)
+}
+
+// maxReadSharing is the most pages that readSize expects to have the same messages.
+const maxReadSharing = 64
+
+// readSize estimates the bytes that x adds to a read whose last page is previous, which may be nil. The pages of one file need
+// their shared messages only once. If that estimate is too low, the size of the file still bounds the read.
+func readSize(x, previous *queue.PageCopy) int64 {
+	if previous == nil || previous.FileKey() != x.FileKey() {
+		return x.Size()
+	}
+	return min(x.Size(), max(int64(x.Weight), x.Size()/maxReadSharing)+int64(x.Count)*entryMemory)
 }

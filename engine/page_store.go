@@ -74,10 +74,11 @@ type PageChange struct {
 	Release   StoredRelease
 }
 
-// LoadedDelivery is a delivery that returns from a page. Its message is stored under a new number.
+// LoadedDelivery is a delivery that returns from a page.
 type LoadedDelivery struct {
 	Delivery StoredDelivery
 	Message  *Message
+	IsStaged bool // the store has the message under the number in Delivery, and need not stage it again
 }
 
 // PageHomes is a [Homes] through which engines can read each other's pages and streams. A session with pages can move only to an

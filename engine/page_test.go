@@ -359,12 +359,7 @@ func TestManyQueuesShareFilesAndMergePages(t *testing.T) {
 	paged(t, 1, 64<<20, "unused", func(t *testing.T, m *fabric, _, p *roamer) {
 		const queues, messages = 20, 100
 		w := m.nodes[0]
-		for i := range queues {
-			r := m.roamer(fmt.Sprint("r", i))
-			r.enter(0)
-			r.subscribe("from/p", 2)
-			r.giveUp()
-		}
+		m.offlineFleet(queues)
 		p.padding = 2000
 		for range messages {
 			p.publishMany(1)
@@ -385,14 +380,7 @@ func TestPagedBroadcastIsStoredOnce(t *testing.T) {
 		const queues, messages, size = 30, 40, 10_000
 		// A round that runs beside the publisher may split the queues of a message among a few files.
 		const mostWritten = queues / 5 * messages * size
-		var all []*roamer
-		for i := range queues {
-			r := m.roamer(fmt.Sprint("r", i))
-			r.enter(0)
-			r.subscribe("from/p", 2)
-			r.giveUp()
-			all = append(all, r)
-		}
+		all := m.offlineFleet(queues)
 		p.padding = size
 		p.publishMany(messages)
 		if s := m.nodes[0].e.Backlog().Stats(); s.PagedOut < queues*messages/2 || s.WrittenBytes > mostWritten {

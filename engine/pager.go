@@ -73,6 +73,8 @@ type pager struct {
 
 	backupGarbage atomic.Int64 // bytes of page files that only backups keep
 
+	loaded loadedMessages
+
 	pagingOut, tidying, lending task
 	timer                       timer // see fire
 	lendingDue                  int64 // the end of a long pause of lending; only that task uses it
@@ -113,6 +115,7 @@ type sessionPages struct {
 
 func (p *pager) init(e *Engine, store Store, budget int64) {
 	p.e, p.timer.Owner = e, p
+	p.loaded.timer.Owner = &p.loaded
 	p.store, _ = store.(PageStore)
 	p.sessions, p.files, p.borrowed, p.loans = map[*Session]struct{}{}, map[uint64]*pagefile.Source{}, map[pagefile.LoanRef]*pagefile.Source{}, map[uint64]*loan{}
 	p.backups = map[*backupPin]struct{}{}

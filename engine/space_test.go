@@ -274,7 +274,7 @@ func TestUsageHasRealSizes(t *testing.T) {
 	inSpaceScene(t, 1, func(t *testing.T, c *spaceScene) {
 		c.addStream(0, "history")
 		for i := range 2000 {
-			if c.send(0, engine.Message{Topic: "history/t", From: fmt.Sprintf("%100d", 0)}, "1", 0); i%200 == 0 {
+			if c.send(0, engine.Message{Topic: "history/t", From: fmt.Sprintf("%100d", i)}, "1", 0); i%200 == 0 {
 				c.step()
 			}
 		}

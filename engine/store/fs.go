@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"syscall"
 )
 
 // FS is the file system interface of a store. The default is [SystemFS]; tests substitute their own.
@@ -99,7 +100,8 @@ func (systemFS) Open(path string) (File, error) {
 }
 
 func (systemFS) OpenParts(path string) (FileParts, int64, error) {
-	f, err := os.Open(path)
+	// O_NONBLOCK has no effect on a regular file. Without it, package os sets and clears that flag with four system calls.
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, 0, err
 	}

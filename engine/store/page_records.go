@@ -12,10 +12,13 @@ func (j *journal) ChangePages(c *engine.PageChange) engine.Position {
 	const recordsSize = 64 // about what the records of a message and its delivery add to the message
 	size := 0
 	for i := range c.Load {
-		size += messageSize(c.Load[i].Message) + recordsSize
+		size += recordsSize
+		if !c.Load[i].IsStaged {
+			size += messageSize(c.Load[i].Message)
+		}
 	}
 	g := j.beginMessages(size, groupTarget)
-	from, records := g.end(), len(c.Put)+len(c.Remove)+2*len(c.Load)+len(c.End)+len(c.Complete)
+	from, records := g.end(), len(c.Put)+len(c.Remove)+len(c.Load)+len(c.End)+len(c.Complete)
 	for i := range c.Put {
 		g.buf = appendPage(g.buf, c.Session, &c.Put[i])
 	}
@@ -23,9 +26,13 @@ func (j *journal) ChangePages(c *engine.PageChange) engine.Position {
 		g.buf = appendPair(g.buf, kindPageEnd, c.Session, id)
 	}
 	for i := range c.Load {
-		x, before := &c.Load[i], len(g.buf)
-		g.buf = appendMessage(g.buf, x.Delivery.Message, x.Message, false)
-		g.bodies += len(g.buf) - before
+		x := &c.Load[i]
+		if !x.IsStaged {
+			before := len(g.buf)
+			g.buf = appendMessage(g.buf, x.Delivery.Message, x.Message, false)
+			g.bodies += len(g.buf) - before
+			records++
+		}
 		g.buf = appendDelivery(g.buf, c.Session, &x.Delivery, false)
 	}
 	for _, seq := range c.End {

@@ -3,11 +3,9 @@
 package pagefile
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"math"
 	"time"
 
@@ -35,8 +33,6 @@ const (
 
 const (
 	QoSBits = 3
-	// MinSharedBody is the size from which a file holds a message only once, however many of its pages have it.
-	MinSharedBody = 256
 	// EntryOverhead is about what an entry takes in a page besides the content of its message.
 	EntryOverhead = 32
 )
@@ -66,6 +62,9 @@ func (x *Entry) MayChangeMember() bool {
 
 // Extent is a range of a file.
 type Extent struct{ Offset, Length uint32 }
+
+// End returns the offset that follows x.
+func (x Extent) End() int64 { return int64(x.Offset) + int64(x.Length) }
 
 func AppendField[S ~string | ~[]byte](b []byte, s S) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
@@ -138,20 +137,57 @@ func ReadBody(body []byte, m *message.Message) error {
 	return err
 }
 
-// ShiftTimes adds shift nanoseconds to the times of the entries, whose bodies are valid. It gives them new bodies.
-func ShiftTimes(entries []Entry, shift int64) {
-	size := 0
-	for i := range entries {
-		size += len(entries[i].Body) + binary.MaxVarintLen64
+// BodyKey is the same for entries whose bodies are in the same memory. It recognizes a shared body without reading it.
+type BodyKey *byte
+
+// BodyKey returns the key of the body of x, which is valid.
+func (x *Entry) BodyKey() BodyKey { return &x.Body[0] }
+
+// A Checker validates the bodies of entries. It remembers recent shared bodies, which the pages of a broadcast repeat.
+type Checker struct{ valid [127][]byte }
+
+// Check returns ErrFormat if the body of x cannot be decoded.
+func (c *Checker) Check(x *Entry) error {
+	var v Body
+	if x.Flags&EntryRef == 0 || len(x.Body) == 0 {
+		return v.Read(x.Body)
 	}
-	data := make([]byte, 0, size)
+	last := &c.valid[x.Ref.Offset%uint32(len(c.valid))]
+	if len(*last) == len(x.Body) && &(*last)[0] == &x.Body[0] {
+		return nil
+	}
+	if err := v.Read(x.Body); err != nil {
+		return err
+	}
+	*last = x.Body
+	return nil
+}
+
+// A Shifter corrects the times of entries. Entries that share a body share its corrected copy too.
+type Shifter map[shiftedBody][]byte
+
+type shiftedBody struct {
+	key   BodyKey
+	shift int64
+}
+
+// ShiftTimes adds shift nanoseconds to the times of the entries, whose bodies are valid. It gives them new bodies.
+func (s Shifter) ShiftTimes(entries []Entry, shift int64) {
 	for i := range entries {
-		x, from := &entries[i], len(data)
-		c := Fields{Rest: x.Body}
-		data = append(data, c.Byte())
-		data = binary.AppendVarint(data, c.Int()+shift)
-		data = append(data, c.Rest...)
-		x.At, x.Body = x.At+shift/int64(time.Millisecond), data[from:len(data):len(data)]
+		x := &entries[i]
+		key := shiftedBody{x.BodyKey(), shift}
+		body := s[key]
+		if body == nil {
+			c := Fields{Rest: x.Body}
+			body = append(make([]byte, 0, len(x.Body)), c.Byte())
+			body = binary.AppendVarint(body, c.Int()+shift)
+			body = append(body, c.Rest...)
+			if x.Flags&EntryRef != 0 {
+				s[key] = body
+			}
+		}
+		x.At += shift / int64(time.Millisecond)
+		x.Body = body
 	}
 }
 
@@ -159,7 +195,8 @@ func ShiftTimes(entries []Entry, shift int64) {
 func AppendEntries(entries []Entry, data []byte) ([]Entry, error) {
 	c := Fields{Rest: data}
 	for previous := (Entry{}); len(c.Rest) > 0; {
-		x := Entry{Flags: c.Byte()}
+		entries = append(entries, Entry{Flags: c.Byte()})
+		x := &entries[len(entries)-1]
 		x.At = previous.At + c.Int()
 		if x.Flags&QoSBits != 0 {
 			x.Seq = previous.Seq + c.Uint()
@@ -178,7 +215,6 @@ func AppendEntries(entries []Entry, data []byte) ([]Entry, error) {
 		} else {
 			x.Body = c.Field()
 		}
-		entries = append(entries, x)
 	}
 	if c.Bad {
 		return nil, ErrFormat
@@ -196,60 +232,6 @@ func (x *Entry) SubscriptionIDs() *[]uint32 {
 		ids = append(ids, uint32(c.Int32()))
 	}
 	return &ids
-}
-
-// Builder builds the content of a page file.
-type Builder struct {
-	Data     []byte
-	previous Entry             // the last entry of the current page; only its time and sequence number
-	bodies   map[uint64]Extent // by hash
-}
-
-var bodySeed = maphash.MakeSeed()
-
-// BeginPage returns the offset of the page that the following entries belong to.
-func (f *Builder) BeginPage() uint32 {
-	f.previous = Entry{}
-	return uint32(len(f.Data))
-}
-
-// Add appends an entry to the current page, and returns where its body is. If known is not zero, it is an earlier result
-// for the same body, which x then need not have.
-func (f *Builder) Add(x *Entry, known Extent) (body Extent) {
-	var hash uint64
-	if known.Length == 0 && len(x.Body) >= MinSharedBody {
-		hash = maphash.Bytes(bodySeed, x.Body)
-		if at, ok := f.bodies[hash]; ok && bytes.Equal(f.Data[at.Offset:][:at.Length], x.Body) {
-			known = at
-		}
-	}
-	flags := x.Flags&(QoSBits|EntryRetain|EntrySent) | flagIf(len(x.IDs) > 0, entryIDs) | flagIf(len(x.Share) > 0, entryShare) |
-		flagIf(known.Length > 0, EntryRef)
-	b := binary.AppendVarint(append(f.Data, flags), x.At-f.previous.At)
-	f.previous.At = x.At
-	if flags&QoSBits != 0 {
-		b = binary.AppendUvarint(b, x.Seq-f.previous.Seq)
-		f.previous.Seq = x.Seq
-	}
-	if len(x.IDs) > 0 {
-		b = AppendField(b, x.IDs)
-	}
-	if len(x.Share) > 0 {
-		b = AppendField(b, x.Share)
-	}
-	if known.Length > 0 {
-		f.Data = binary.AppendUvarint(binary.AppendUvarint(b, uint64(known.Offset)), uint64(known.Length))
-		return known
-	}
-	f.Data = AppendField(b, x.Body)
-	body = Extent{uint32(len(f.Data) - len(x.Body)), uint32(len(x.Body))}
-	if len(x.Body) >= MinSharedBody {
-		if f.bodies == nil {
-			f.bodies = map[uint64]Extent{}
-		}
-		f.bodies[hash] = body
-	}
-	return body
 }
 
 // ReadPage decodes the page at the given place of a file that is in memory.

@@ -16,7 +16,7 @@ type Page struct {
 	Source         *pagefile.Source
 	Offset, Length uint32 // in the file; 0 if the page is borrowed
 	OriginFile     uint32 // if it is lent or borrowed: the low bits of the number of its file
-	Weight         uint32 // its part of the file's size, in proportion to its messages, which pages can share
+	Weight         uint32 // its part of the file's size; see pagefile.Builder.Weights
 
 	First, Last  uint64           // bounds of its sequence numbers, which ascend; 0 if it has only QoS 0 deliveries
 	Oldest       int64            // the instant at which its first delivery was queued; only the next page bounds its last
@@ -134,6 +134,9 @@ func (p *Page) FileKey() FileKey {
 
 // Size returns about how many bytes the entries of p take if they share no message.
 func (p *Page) Size() int64 { return int64(p.Bytes) + int64(p.Count)*pagefile.EntryOverhead }
+
+// SharesMessages reports whether p takes less space than its messages, because other pages have them too.
+func (p *Page) SharesMessages() bool { return int64(p.Weight) < int64(p.Bytes) }
 
 // Cost returns the memory that one delivery of p takes on average once it is loaded.
 func (p *Page) Cost() int64 { return int64(p.Bytes)/int64(p.Count) + DeliveryOverhead }

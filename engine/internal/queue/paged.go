@@ -2,6 +2,7 @@ package queue
 
 import (
 	"iter"
+	"math/bits"
 	"slices"
 )
 
@@ -13,7 +14,10 @@ import (
 // in this file need the session's mu.
 
 // pageList holds the pages of a lane, in order. It is never empty.
-type pageList struct{ list []*Page }
+type pageList struct {
+	list []*Page
+	tail *Lane // the next of the last page, or nil if it has to be looked up; it saves a broadcast two cache misses for each queue
+}
 
 // PageCounts are the parts of a queue's counters that are in pages.
 type PageCounts struct {
@@ -53,7 +57,10 @@ func (l *Lane) tail() *Lane {
 	if l.paged == nil {
 		return l
 	}
-	return l.after(l.paged.list[len(l.paged.list)-1])
+	if l.paged.tail == nil {
+		l.paged.tail = l.after(l.paged.list[len(l.paged.list)-1])
+	}
+	return l.paged.tail
 }
 
 // IndexOf returns the index of a page of l. Most changes are at one of the ends.
@@ -172,6 +179,7 @@ func (q *Queue) PushPage(p *Page) {
 		l.paged = &pageList{}
 	}
 	l.paged.list = append(l.paged.list, p)
+	l.paged.tail = nil
 	q.countPage(p, 1)
 }
 
@@ -193,6 +201,13 @@ func (q *Queue) SkipEntries(p *Page, n, bytes int32) {
 	}
 	if q.n == 0 {
 		q.more = nil
+	}
+}
+
+// ReserveLoaded makes room for n deliveries from the first page of a lane, if that lane's head is empty.
+func (q *Queue) ReserveLoaded(from *Page, n int) {
+	if l := q.Lane(int(from.Priority)); l.slots.n == 0 && n > len(l.slots.buf) {
+		l.slots = Ring{buf: make([]Slot, 1<<bits.Len(uint(n-1)))}
 	}
 }
 
@@ -218,6 +233,7 @@ func (q *Queue) RemovePages(gone func(*Page) bool) (removed []*Page) {
 		if l.paged == nil {
 			continue
 		}
+		l.paged.tail = nil
 		var kept *Page
 		l.paged.list = slices.DeleteFunc(l.paged.list, func(p *Page) bool {
 			if !gone(p) {
@@ -248,6 +264,8 @@ type Span struct {
 	Pages    []PageCopy
 	Before   *Page  // the page that the run follows, or nil if the run is in the head
 	Run      []Slot // with references of their own
+	// KeepSlots is the largest buffer that the queue keeps for its next deliveries once the run has left it.
+	KeepSlots int
 }
 
 // PageCopy is a page with its state at some moment, which can be read without a lock.
@@ -288,7 +306,11 @@ func (q *Queue) Replace(sp *Span, fresh []*Page) bool {
 	if len(sp.Run) == 0 {
 		rest = before.next
 	} else if part := l.after(before); part.hasRun(sp.Run, len(sp.Pages) > 0) {
-		rest = q.cutRun(part, sp.Run)
+		keep := sp.KeepSlots
+		if at < len(l.Pages()) { // no delivery will follow the fresh pages
+			keep = 0
+		}
+		rest = q.cutRun(part, sp.Run, keep)
 	} else {
 		return false
 	}
@@ -307,6 +329,7 @@ func (q *Queue) Replace(sp *Span, fresh []*Page) bool {
 		before.next = nil
 	}
 	l.paged.list = slices.Replace(l.paged.list, from, at, fresh...)
+	l.paged.tail = nil
 	return true
 }
 
@@ -333,11 +356,21 @@ func (l *Lane) hasRun(run []Slot, atStart bool) bool {
 	return i == 0 || i > 0 && !atStart
 }
 
-// cutRun removes run from l, and returns the deliveries that followed it, or nil.
-func (q *Queue) cutRun(l *Lane, run []Slot) (rest *Lane) {
+// cutRun removes run from l, and returns the deliveries that followed it, or nil. If l begins with the run and has a buffer of at
+// most keep slots, the result takes that buffer over, even if it is empty.
+func (q *Queue) cutRun(l *Lane, run []Slot, keep int) (rest *Lane) {
 	i, old := l.findRun(run), l.slots
 	for j := range run {
 		q.count(l, old.At(i+j), -1)
+	}
+	if i == 0 && len(old.buf) <= keep {
+		for range run {
+			old.pop()
+		}
+		rest = &Lane{priority: l.priority, slots: old, qos0: l.qos0}
+		l.slots = Ring{}
+		l.qos0 = 0
+		return rest
 	}
 	for j := i + len(run); j < old.n; j++ {
 		if rest == nil {
@@ -352,6 +385,16 @@ func (q *Queue) cutRun(l *Lane, run []Slot) (rest *Lane) {
 		l.slots.push(old.At(j))
 	}
 	return rest
+}
+
+// TrimTails releases the buffers of the empty tails.
+func (q *Queue) TrimTails() {
+	for l := range q.Lanes {
+		if list := l.Pages(); len(list) > 0 && list[len(list)-1].Following() == 0 {
+			list[len(list)-1].next = nil
+			l.paged.tail = nil
+		}
+	}
 }
 
 // LastOffset returns the highest offset in a stream's queue, or 0.

@@ -1,0 +1,208 @@
+package engine_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+)
+
+// offlineFleet returns clients that have subscribed to p on node 0 and disconnected.
+func (m *fabric) offlineFleet(size int) (fleet []*roamer) {
+	for i := range size {
+		r := m.roamer(fmt.Sprint("r", i))
+		r.enter(0)
+		r.subscribe("from/p", 2)
+		r.giveUp()
+		fleet = append(fleet, r)
+	}
+	return fleet
+}
+
+// fetchAll has r connect to a node, receive everything from p and disconnect.
+func (r *roamer) fetchAll(node int, p *roamer) {
+	r.m.t.Helper()
+	for !r.enter(node) {
+		r.m.pass(time.Second)
+	}
+	r.m.until("end of the queue", func() bool {
+		r.work()
+		r.m.pass(10 * time.Millisecond)
+		info, _ := r.of.Session(r.id)
+		return len(r.got) >= p.next && len(r.held)+info.QueueLen+info.Inflight == 0
+	})
+	r.all(p)
+	r.giveUp()
+}
+
+func TestBroadcastOfAnySizeStaysShared(t *testing.T) {
+	const queues, messages = 24, 16
+	moveAll := func(m *fabric, fleet []*roamer) {
+		for _, r := range fleet {
+			go m.nodes[1].e.AdoptAll(context.Background(), []string{r.id}, "n0")
+		}
+		m.until("the moves", func() bool { return m.nodes[0].e.Contents().Sessions == 2 })
+		m.atRest()
+	}
+	// Each case returns the node that has the queues afterward.
+	for name, fill := range map[string]func(m *fabric, p *roamer, fleet []*roamer) int{
+		"burst": func(_ *fabric, p *roamer, _ []*roamer) int {
+			p.publishMany(messages)
+			return 0
+		},
+		"merged": func(m *fabric, p *roamer, _ []*roamer) int {
+			for range messages {
+				p.publishMany(1)
+				engine.PageOutAll(m.nodes[0].e)
+				m.pass(time.Second)
+			}
+			return 0
+		},
+		"restarted": func(m *fabric, p *roamer, _ []*roamer) int {
+			p.publishMany(messages)
+			m.crash(0, 0)
+			m.back(0)
+			return 0
+		},
+		"moved in memory": func(m *fabric, p *roamer, fleet []*roamer) int {
+			p.publishMany(messages)
+			moveAll(m, fleet)
+			return 1
+		},
+		"moved in pages": func(m *fabric, p *roamer, fleet []*roamer) int {
+			p.publishMany(messages)
+			engine.PageOutAll(m.nodes[0].e)
+			moveAll(m, fleet)
+			return 1
+		},
+	} {
+		for _, size := range []int{0, 150, 3000} {
+			t.Run(fmt.Sprint(name, "/", size), func(t *testing.T) {
+				paged(t, 2, 64<<20, "unused", func(t *testing.T, m *fabric, _, p *roamer) {
+					fleet := m.offlineFleet(queues)
+					p.padding = size
+					node := fill(m, p, fleet)
+					engine.PageOutAll(m.nodes[node].e)
+					m.nodes[node].wantOnDisk("r7", messages)
+					most := int64(messages * (size + 50 + 14*queues))
+					if s := m.nodes[node].e.Backlog().Stats(); s.Borrowed > 0 || s.LiveBytes > most {
+						t.Errorf("got %+v, want at most %d live bytes", s, most)
+					}
+					fleet[7].fetchAll(node, p)
+				})
+			})
+		}
+	}
+}
+
+// The clients return one at a time, so no session has the message when the next one loads it.
+func TestReturningClientsStageBroadcastOnce(t *testing.T) {
+	const messages = 20
+	for node, name := range []string{"own pages", "borrowed pages"} {
+		for _, size := range []int{400, 40_000} {
+			t.Run(fmt.Sprint(name, "/", size), func(t *testing.T) {
+				paged(t, 2, 64<<20, "unused", func(t *testing.T, m *fabric, _, p *roamer) {
+					fleet := m.offlineFleet(5)
+					p.padding = size
+					p.publishMany(messages)
+					engine.PageOutAll(m.nodes[0].e)
+					w := m.nodes[node]
+					for i, r := range fleet {
+						before := w.m.Staged()
+						r.fetchAll(node, p)
+						if staged := w.m.Staged() - before; i >= 2 && staged > messages*200 {
+							t.Errorf("client %d has staged %d bytes", i, staged)
+						}
+						for range 3 {
+							m.pass(time.Second)
+						}
+					}
+					m.wantNoPages()
+					m.until("the release of the loaded messages", func() bool {
+						m.pass(time.Second)
+						return engine.LoadedBytes(w.e) == 0
+					})
+				})
+			})
+		}
+	}
+}
+
+func TestLoadedMessagesAreBounded(t *testing.T) {
+	const memory = 256 << 10
+	paged(t, 1, memory, "unused", func(t *testing.T, m *fabric, _, p *roamer) {
+		fleet := m.offlineFleet(3)
+		p.padding = 4000
+		p.publishMany(200)
+		fleet[1].fetchAll(0, p)
+		m.pass(3 * time.Second)
+		if n := engine.LoadedBytes(m.nodes[0].e); n == 0 || n > memory/4 {
+			t.Errorf("%d bytes of messages are remembered, want 1 to %d", n, memory/4)
+		}
+	})
+}
+
+// A session that has just arrived refers to a message that is older than all its own records.
+func TestRewriteKeepsSharedLoadedMessage(t *testing.T) {
+	paged(t, 2, 64<<20, "unused", func(t *testing.T, m *fabric, _, p *roamer) {
+		fleet := m.offlineFleet(2)
+		p.padding = 50_000
+		p.publishMany(1)
+		engine.PageOutAll(m.nodes[0].e)
+		w := m.nodes[1]
+		fleet[0].fetchAll(1, p)
+		old := w.m.Staged()
+		fleet[1].ask(1) // it acknowledges nothing
+		m.until("the load", func() bool { return w.e.Backlog().Stats().PagedIn == 2 })
+		loaded := w.m.Staged()
+		engine.RewriteJournal(w.e, old)
+		if rewritten := w.m.Staged() - loaded; int(loaded-old) > p.padding || int(rewritten) < p.padding {
+			t.Errorf("the load has staged %d bytes and the rewrite %d; want the message only in the rewrite", loaded-old, rewritten)
+		}
+	})
+}
+
+func TestPagedBroadcastUnderFaults(t *testing.T) {
+	seeds := uint64(6)
+	if testing.Short() {
+		seeds = 2
+	}
+	for seed := range seeds {
+		nodes := 1 + int(seed%2)
+		paged(t, nodes, []int64{16 << 10, 256 << 10, 64 << 20}[seed%3], "unused", func(t *testing.T, m *fabric, _, p *roamer) {
+			random := rand.New(rand.NewPCG(seed, 1))
+			fleet := m.offlineFleet(6)
+			p.mixed = true
+			p.padding = int(seed%6) * 200
+			p.publishMany(120)
+			engine.PageOutAll(m.nodes[0].e)
+			for range 80 {
+				r := fleet[random.IntN(len(fleet))]
+				switch node := random.IntN(nodes); random.IntN(8) {
+				case 0:
+					m.crash(node, random.IntN(20))
+					m.back(node)
+				case 1:
+					m.nodes[node].m.Clean()
+				case 2:
+					m.pass(time.Second)
+				case 3:
+					engine.PageOutAll(m.nodes[node].e)
+				default:
+					r.try(node)
+					for i := random.IntN(3); i > 0 && r.f != nil; i-- {
+						m.work()
+						r.work()
+					}
+				}
+			}
+			for _, r := range fleet {
+				r.fetchAll(nodes-1, p)
+			}
+			m.wantNoPages()
+		})
+	}
+}

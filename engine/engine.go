@@ -315,7 +315,7 @@ func (e *Engine) Close(ctx context.Context) error {
 		}
 		b.release()
 	}
-	e.moves.forgetShared()
+	e.forgetShared()
 	if err != nil {
 		return fmt.Errorf("close engine: wait for logins and background work: %w", err)
 	}

@@ -429,7 +429,7 @@ func (r *reader) queueSome(b *Batch) (progress bool, err error) {
 		if stored {
 			sl.Seq, sl.Flags = s.number(d), sl.Flags|flagIf(u.QoS == 2, queue.Loaded)
 			du.assignNumber(sl.Msg)
-			change.Load, loaded = append(change.Load, LoadedDelivery{*recordOf(&sl, b), &sl.Msg.Message}), append(loaded, sl.Msg)
+			change.Load, loaded = append(change.Load, LoadedDelivery{Delivery: *recordOf(&sl, b), Message: &sl.Msg.Message}), append(loaded, sl.Msg)
 		}
 		turn := &s.readers.turn
 		turn.Len, turn.Bytes = turn.Len-1, turn.Bytes-int64(sl.Msg.Size())

@@ -75,7 +75,7 @@ func (d *Disk) settle(now time.Time) error {
 		live = 0
 	}
 	size := d.sizeFor(live)
-	if size == d.o.SegmentSize {
+	if d.sizeFor(live/8) == d.o.SegmentSize { // the disk is scarce, or the live data of several segments is too much to write again
 		return nil
 	}
 	d.size.Store(min(size, d.segmentSize()))

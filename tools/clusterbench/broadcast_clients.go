@@ -55,6 +55,9 @@ func fetchBroadcast(address string, device int, sizes []int, commands int) error
 	return c.disconnect()
 }
 
+// duplicates counts the repeated messages of a broadcast. QoS 1 allows them, for example after a link has closed.
+var duplicates atomic.Int64
+
 // receiveBroadcast receives and acknowledges the messages of publishBroadcast in order, and a number of commands for the device.
 func (c *mqtt) receiveBroadcast(device int, sizes []int, commands int) error {
 	c.r = bufio.NewReader(c.r) // a larger buffer
@@ -77,6 +80,8 @@ func (c *mqtt) receiveBroadcast(device int, sizes []int, commands int) error {
 		switch {
 		case topic == broadcastTopic && isNext:
 			next++
+		case topic == broadcastTopic && int(binary.BigEndian.Uint32(payload)) < next:
+			duplicates.Add(1)
 		case topic == deviceTopic(device) && commands > 0:
 			commands--
 		default:

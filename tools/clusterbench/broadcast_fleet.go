@@ -44,7 +44,11 @@ func (f *fleet) withAudience(start func() error, devices int, run func() error) 
 	if err != nil {
 		return fmt.Errorf("create sessions: %w", err)
 	}
-	return run()
+	err = run()
+	if n := duplicates.Swap(0); n > 0 {
+		f.record(f.part+": duplicate messages", float64(n))
+	}
+	return err
 }
 
 // withLacewing is withAudience for size nodes of Lacewing with default settings.
@@ -62,7 +66,7 @@ func (f *fleet) withLacewing(size, devices int, run func() error) error {
 		return f.awaitClients(f.nodes)
 	}
 	return f.withAudience(start, devices, func() error {
-		endProfile := f.profile(f.nodes)
+		endProfile := f.profile(f.nodes[size/2:]) // the first node of a cluster may be destroyed
 		return errors.Join(run(), endProfile())
 	})
 }
@@ -103,6 +107,9 @@ func (f *fleet) recordSpace(situation string, nodes []*node) {
 // writtenMB returns what the node's process has written to files.
 func (n *node) writtenMB() float64 { return n.procValue("io", "write_bytes:") / 1e6 }
 
+// settleTime is longer than an idle store takes to free the garbage in its journal.
+const settleTime = 15 * time.Second
+
 // measureStall measures how long other clients wait while a broadcast is queued for offline devices.
 func (f *fleet) measureStall(situation string, size, devices int, sizes []int) error {
 	return f.withLacewing(size, devices, func() error {
@@ -120,6 +127,8 @@ func (f *fleet) measureStall(situation string, size, devices int, sizes []int) e
 		f.recordSpace(situation, f.nodes)
 		alerts, _ := f.nodes[0].Ctl("alerts").CombinedOutput() // the exit status only repeats the output
 		fmt.Printf("%s", alerts)
+		sleep(f.ctx, settleTime)
+		f.record(situation+": disk space at rest (MB)", diskBytes(f.nodes[0].Dir)/1e6)
 		return f.returnDevices(f.nodes, minDevices, sizes, 0)
 	})
 }

@@ -66,6 +66,7 @@ func (ds *devices) addBystanders() {
 
 // stirCrowd has a third of the crowd change its connection, with errands just before and after.
 func (ds *devices) stirCrowd() {
+	ds.broadcast()
 	random := ds.w.random
 	for _, d := range ds.crowd {
 		if random.IntN(3) > 0 {
@@ -91,6 +92,7 @@ func (ds *devices) stirCrowd() {
 
 // stirNode has the crowd on one node act without leaving it.
 func (ds *devices) stirNode(m *machine) {
+	ds.broadcast()
 	random := ds.newRandom()
 	if len(ds.crowd) > 0 {
 		ds.publishByAPI(m, message{topic: pick(random, ds.crowd).mailbox + "order", qos: 1})

@@ -249,6 +249,7 @@ func (ds *devices) reconnect(d *device, random *rand.Rand) {
 				d.renewCancelable()
 			}
 		}
+		d.joinBroadcasts()
 		if !slices.Contains(ds.random, d) || ds.active.Err() != nil {
 			return
 		}

@@ -23,6 +23,7 @@ type mix struct {
 
 	crowdSize           int
 	errands, departures []action // of the crowd
+	broadcasts          int      // messages in each burst to the whole crowd
 
 	sanctions           []func(administrator)
 	steps               []step
@@ -102,6 +103,9 @@ func drawMix(seed uint64) mix {
 	if oneIn(4) {
 		x.faults = append(x.faults, (*world).bootWithWrongClock)
 		x.briefFaults = append(x.briefFaults, (*world).bootWithWrongClock)
+	}
+	if x.padding > 0 || oneIn(3) {
+		x.broadcasts = 3
 	}
 	return x
 }

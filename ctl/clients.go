@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
+	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 )
 
@@ -76,12 +77,28 @@ func (s *session) sessionsCommand() *cobra.Command {
 					fmt.Sprintf("%d/%d", r.InflightLen, r.MaxInflight), fmt.Sprintf("%d/%d", r.MqueueLen, r.MaxMqueue), r.MqueueDropped, r.DeliverMsg, r.Node)
 			})
 		}), &limit),
-		leaf("show <clientid>", "Show the session of a client", func(cmd *cobra.Command, args []string) error {
-			a, err := apiclient.Fetch[[]v3.SessionRow](s.V3.LookupSession(cmd.Context(), apiclient.Segment(args[0])))
-			return s.printSingleRow(cmd, a.Raw, len(a.Value), err, fmt.Sprintf("client %q has no session", args[0]))
-		}),
+		leaf("show <clientid>", "Show the session of a client", s.sessionsShow),
 		s.sessionsDelete(),
 	)
+}
+
+// sessionsShow prints a session as the v3 API reports it, but with the real limit of its queue. That API reports EMQ's default.
+func (s *session) sessionsShow(cmd *cobra.Command, args []string) error {
+	id := apiclient.Segment(args[0])
+	a, err := apiclient.Fetch[[]map[string]any](s.V3.LookupSession(cmd.Context(), id))
+	if err != nil || len(a.Value) == 0 || s.json {
+		return s.printSingleRow(cmd, a.Raw, len(a.Value), err, fmt.Sprintf("client %q has no session", args[0]))
+	}
+	client, err := apiclient.Fetch[lacewing.ClientDetail](s.Lacewing.GetClient(cmd.Context(), id))
+	if err != nil {
+		return err
+	}
+	fields := a.Value[0]
+	fields["max_mqueue"] = "unlimited"
+	if limit := client.Value.MaxQueue; limit != nil {
+		fields["max_mqueue"] = *limit
+	}
+	return s.printFields(cmd, fields)
 }
 
 func (s *session) subscriptionsCommand() *cobra.Command {

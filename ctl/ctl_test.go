@@ -138,6 +138,7 @@ func TestCommands(t *testing.T) {
 				{args: "clients show nosuch", fail: `client "nosuch" is not connected`},
 				{args: "sessions list", want: "dev/1   false"},
 				{args: "sessions show dev/1", want: "max_inflight        32"},
+				{args: "sessions show dev/1", want: "max_mqueue          unlimited"},
 				{args: "sessions list persistent", want: "dev/1   false"},
 				{args: "sessions list transient", want: ""},
 				{args: "sessions list some", fail: "use persistent or transient"},

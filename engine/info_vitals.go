@@ -40,6 +40,11 @@ type Vitals struct {
 	AckTime       time.Duration // moving average of the acknowledgement latency since the last mark, or 0
 	Unanswered    time.Time     // when the oldest unacknowledged message was sent; zero if there is none
 
+	// SharedInflight is the part of Inflight that belongs to share groups. No other member gets those messages meanwhile.
+	SharedInflight int
+	SharedPacketID uint16    // identifies the oldest of them
+	SharedSentAt   time.Time // when that message was last sent
+
 	// NewReceived and NewSent count the messages since the last mark, or since the client connected.
 	NewReceived, NewSent int64
 }
@@ -90,6 +95,11 @@ func (s *Session) vitals(v *Vitals, mark bool) {
 		st, oldest = q.status(), q.oldest()
 		v.MaxQueue, v.Refusing, v.AckTime = q.limit().Len, q.refuses(int(st.bytes/int64(max(st.queued, 1)))), q.ackTime(mark)
 		v.FixedWindow = q.fixedWindow()
+		if first, n := q.sharedInflight(); n > 0 {
+			v.SharedInflight = n
+			v.SharedPacketID = first.ID
+			v.SharedSentAt = s.e.timeline.Time(first.At)
+		}
 		if first := q.firstInflight(); first != nil {
 			if st.conn != nil && first.Flags&queue.Open != 0 {
 				v.Unanswered = s.e.timeline.Time(first.At)

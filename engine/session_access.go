@@ -137,6 +137,18 @@ func (v sessionView) firstInflight() *slot {
 	return nil
 }
 
+// sharedInflight returns the oldest unacknowledged delivery of a share group, and the number of such deliveries.
+func (v sessionView) sharedInflight() (first *slot, n int) {
+	w := &v.session.window
+	for i := w.Len() - 1; i >= 0; i-- {
+		if p := w.At(i); p.Group != nil {
+			first = p
+			n++
+		}
+	}
+	return first, n
+}
+
 // inflight returns the unacknowledged delivery with a packet identifier, if it still has its message, and otherwise nil.
 func (v sessionView) inflight(id uint16) *slot {
 	if p := v.session.window.Find(id); p != nil && p.Msg != nil {

@@ -30,6 +30,7 @@ const (
 	longWait           = 30 * time.Second       // a message has been queued this long for a client that was connected throughout
 	soonEmpty          = 5 * time.Minute        // a queue that will drain within this time raises no alert
 	slowAck            = 10 * time.Second       // a client that acknowledges more slowly is slow itself, not the victim of a flood
+	longHeld           = time.Minute            // a member of a share group has not acknowledged a message for this long
 	floodRate          = 1000                   // per second from one client to one topic, if that is also half of all traffic
 	repeatThreshold    = 5                      // reconnects, rejected logins or denied topics within repeatWindow
 	slowSync           = 100 * time.Millisecond // average duration of a disk sync
@@ -90,6 +91,7 @@ func (m *Monitor) detectAlerts(now *round, last *round) []api.Trouble {
 		})
 	}
 	found = append(found, m.slowClients(now, floods)...)
+	found = addHeldJobs(found, now)
 	found = append(found, m.repeatAlerts(at)...)
 
 	summarized := map[api.TroubleKind]bool{} // kinds that are reported as one row for many clients
@@ -433,10 +435,12 @@ func (m *Monitor) slowClients(now *round, floods []api.BusyTopic) []api.Trouble 
 		t.Figures["out"] = float64(s.out)
 		takes := fmt.Sprintf("consumes %.0f messages per second, fewer than arrive", s.out)
 		switch {
-		case s.out < 1:
+		case s.out == 0 && now.ended.Sub(time.Unix(0, s.ackedAt)) > longWait:
 			takes = "is connected but not consuming messages"
 		case float64(s.ackTime) >= milliseconds(slowAck): // sent messages may be sitting in network buffers
 			takes = fmt.Sprintf("takes %.0f s to acknowledge a message", s.ackTime/1000)
+		case s.out < 1:
+			takes = "consumes messages more slowly than they arrive"
 		}
 		switch {
 		case s.losing > 0:

@@ -77,4 +77,54 @@ func TestSlowConsumerAlertNamesFixedWindow(t *testing.T) {
 	if got := w.m.activeAlerts(); names(got) != "slow_consumer s" || !strings.Contains(got[0].Message, "Receive Maximum of 1.") {
 		t.Errorf("got %+v, want a slow consumer with its Receive Maximum", got)
 	}
+	for _, wantStopped := range []bool{false, false, false, true} {
+		if got := w.round()[0].Message; strings.Contains(got, "not consuming") != wantStopped {
+			t.Errorf("got %q, want the client to count as stopped: %v", got, wantStopped)
+		}
+	}
+}
+
+func TestAlertNamesMemberThatHoldsJobs(t *testing.T) {
+	for _, c := range []struct {
+		name, id, filter string
+		retry            time.Duration
+		offline          bool
+		want             string
+	}{
+		{"hung", "w", "$share/g/t", 0, false, `"lacewing ctl sessions delete w"`},
+		{"killed", "w", "$share/g/t", 0, true, "The offline client has not acknowledged 3 of"},
+		{"with resends", "w", "$share/g/t", 15 * time.Second, false, "The client has not acknowledged 3 of"},
+		{"unsafe ID", "w;x", "$share/g/t", 0, false, "sessions delete CLIENTID"},
+		{"no group", "w", "t", 0, false, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w, z := watch(t, false), engine.DefaultZone()
+			z.RetryInterval = c.retry
+			testkit.Must(t, w.e.SetZone(engine.DefaultZoneName, z))
+			s := w.connect(c.id, func(p *packet.Connect) {
+				p.Version = packet.V311
+				p.CleanStart = false
+			})
+			w.subscribe(c.id, c.filter, 1)
+			for range 3 {
+				_, err := w.e.Publish(&engine.Message{Topic: "t", QoS: 1})
+				testkit.Must(t, err)
+			}
+			if c.offline {
+				s.Close()
+			}
+			for range longHeld/sampleInterval - 1 {
+				if got := names(w.round()); got != "" {
+					t.Fatalf("got %s within a minute, want no alert", got)
+				}
+			}
+			got := w.round()
+			if c.want == "" && len(got) > 0 {
+				t.Errorf("got %+v, want no alert", got)
+			}
+			if c.want != "" && (names(got) != "slow_consumer "+c.id || !strings.Contains(got[0].Message, c.want)) {
+				t.Errorf("got %+v, want an alert with %s", got, c.want)
+			}
+		})
+	}
 }

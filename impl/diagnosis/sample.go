@@ -34,9 +34,31 @@ type sample struct {
 	queueRate, dropRate float32
 	ackTime             float32 // milliseconds, or 0 if nothing was acknowledged
 	queue, inflight     int32
+	jobs                heldJobs
+	ackedAt             int64 // the last round that saw an acknowledgment, in Unix nanoseconds, or 0
 	losing              uint8 // consecutive rounds with dropped messages, at most 2
 	refusing            bool  // see engine.Vitals.Refusing
 	state               clientState
+}
+
+// heldJobs describes the unacknowledged messages that a client has from its share groups.
+type heldJobs struct {
+	age      time.Duration // of the oldest, since it was first sent
+	count    int32
+	packetID uint16 // of the oldest
+	offline  bool
+}
+
+// heldJobsOf returns a client's jobs. old is the result of the previous round, which was elapsed ago.
+func heldJobsOf(v *engine.Vitals, old heldJobs, now time.Time, elapsed time.Duration) heldJobs {
+	if v.SharedInflight == 0 {
+		return heldJobs{}
+	}
+	jobs := heldJobs{age: now.Sub(v.SharedSentAt), count: int32(v.SharedInflight), packetID: v.SharedPacketID, offline: !v.Connected}
+	if jobs.packetID == old.packetID { // a resend does not make the job younger
+		jobs.age = max(jobs.age, old.age+elapsed)
+	}
+	return jobs
 }
 
 // clientState classifies whether a client keeps up with its messages.
@@ -235,6 +257,11 @@ func sampleOf(v *engine.Vitals, old *sample, now, was time.Time) (s sample, ok b
 		s.losing = min(old.losing+1, 2)
 	}
 	s.refusing, s.fixedWindow = v.Refusing, v.FixedWindow
+	s.jobs = heldJobsOf(v, old.jobs, now, now.Sub(was))
+	s.ackedAt = old.ackedAt
+	if v.AckTime > 0 {
+		s.ackedAt = now.UnixNano()
+	}
 	s.state = s.classify(v, now)
 	return s, true
 }

@@ -103,7 +103,8 @@ func (b *Broker) receive(ctx context.Context, filter string, subscribed chan<- s
 	defer client.Send(&packet.Disconnect{}) // it only changes the reason in the log
 
 	// The engine pauses a client's input while too much of its output is unread, so reading goes on while packets are unsent.
-	unsent := []packet.Packet{&packet.Connect{CleanStart: true, ClientID: "embedded-" + rand.Text()}}
+	// A Receive Maximum lets the in-flight window grow at once.
+	unsent := []packet.Packet{&packet.Connect{CleanStart: true, ReceiveMaximum: 1 << 14, ClientID: "embedded-" + rand.Text()}}
 	for ctx.Err() == nil {
 		if len(unsent) > 0 && !errors.Is(client.Send(unsent...), inproc.ErrBusy) {
 			unsent = unsent[:0]

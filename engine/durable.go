@@ -479,7 +479,7 @@ func (s *Session) mayBegin(b *Batch, seq uint64) bool {
 
 // exceedsInitialWindow reports whether only an adaptive window has room for the next delivery. s.mu is held.
 func (s *Session) exceedsInitialWindow(z *Zone) bool {
-	return z.AdaptInflight && z.MaxInflight > 0 && s.window.Live() >= z.MaxInflight
+	return z.adaptsInflight() && s.window.Live() >= z.MaxInflight
 }
 
 // recordSending stages that the persisted delivery sl is about to be sent beyond the initial window, and reports whether it may be
@@ -489,8 +489,6 @@ func (s *Session) recordSending(b *Batch, c *Conn, sl *slot, z *Zone) bool {
 	switch {
 	case d == nil:
 		return true
-	case z.QueuePriorities != nil: // a record would also cover the older deliveries that sl has overtaken
-		return sl.QoS == 1
 	case sl.QoS == 1:
 		// Only the DUP flag depends on the record, so nothing waits for it. It would keep other members from a share group's message.
 		if sl.Group == nil && d.begun >= d.recorded+uint64(z.MaxInflight) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/inflight"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/ordered"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/retained"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/timerwheel"
@@ -151,6 +152,7 @@ type Engine struct {
 	draining                         atomic.Bool   // see Drain
 	refusal                          atomic.Uint32 // see RefuseClients
 	overflows                        overflowTable
+	windowBackoffs                   inflight.Backoffs
 	failureLogs                      failureLogs
 	misnamed                         loglimit.Limiter // limits the log lines about names that are invalid in a mountpoint
 	delayedFailedLog, delayedFullLog loglimit.Limiter // limit the log lines about delayed messages

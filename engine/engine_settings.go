@@ -181,7 +181,9 @@ type Zone struct {
 	StoreQoS0        bool           // queue QoS 0 messages for offline sessions
 
 	// AdaptInflight makes MaxInflight the initial size of each client's in-flight window. The window grows while that makes the
-	// client acknowledge faster, up to its Receive Maximum, 16,384 messages or 8 MiB. It has no effect if MaxInflight is 0.
+	// client acknowledge faster, up to its Receive Maximum, 16,384 messages or 8 MiB. Without a Receive Maximum, it grows only if the
+	// client falls behind, and beyond 1,024 messages only if its queue may overflow.
+	// It has no effect if MaxInflight is 0 or QueuePriorities is set.
 	AdaptInflight bool
 
 	// RefuseWhenFull rejects a QoS 1 or 2 message for a full queue, as for a full store, instead of dropping the oldest

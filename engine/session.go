@@ -56,7 +56,8 @@ type Session struct {
 	queue      queue.Queue
 	pages      *sessionPages // nil until the pager has had to know of the queue
 	window     queue.Window
-	flow       *inflight.Controller  // sizes an adaptive window; nil until the current connection has filled it
+	flow       *inflight.Controller  // sizes an adaptive window; nil unless considerGrowth has found that it may grow
+	trend      *inflight.Trend       // nil while there is no backlog
 	unsent     int32                 // slots of the window that have not been sent on the current connection
 	comp       int32                 // slots that await PUBCOMP
 	rel        *packetid.AwaitingRel // QoS 2 messages from the client that await PUBREL
@@ -216,6 +217,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 	}
 	z := s.policy()
 	if s.unsent > 0 && !s.resendWindow(b, c, z) {
+		s.considerGrowth(b.now, s)
 		return
 	}
 	k := &b.fed
@@ -258,6 +260,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		}
 		s.queue.Pop().Msg.Unref()
 	}
+	s.considerGrowth(b.now, s)
 	s.clearQueueAlarm(b, z)
 	if s.queue.Paged().Pages > 0 {
 		s.readAhead()
@@ -298,8 +301,8 @@ func (s *Session) resendWindow(b *Batch, c *Conn, z *Zone) bool {
 		if !s.resend(b, c, p) {
 			return false
 		}
-		if s.isAdapting(z) {
-			s.adaptWindow(b, c, z)
+		if s.flow != nil {
+			s.noteSend(b.now, z)
 		}
 	}
 	return s.unsent == 0
@@ -356,7 +359,6 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 // attached prepares the session for a new connection. s.mu is held.
 func (s *Session) attached() {
 	s.expireAt, s.carried = 0, 0
-	s.flow = nil // the new connection may be slower
 	if s.link != nil {
 		s.link.endOutage()
 	}
@@ -437,7 +439,7 @@ func (s *Session) fire(b *Batch) {
 	s.window.Trim()
 	s.queue.Trim(0)
 	s.shrinkUnusedWindow(b.now)
-	if s.window.Len() > 0 || s.flow != nil && s.conn.Load() != nil {
+	if s.window.Len() > 0 || s.flow != nil {
 		a.due(b.now + trimAfter)
 	}
 	s.armed = a.next != 0

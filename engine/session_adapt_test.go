@@ -7,18 +7,25 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/inflight"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // newAdaptiveWorld returns a world whose windows start at 4 messages.
-func newAdaptiveWorld(t *testing.T, adapt bool) *world {
+func newAdaptiveWorld(t *testing.T, adapt bool, change ...func(*engine.Zone)) *world {
 	w, z := newWorld(t), engine.DefaultZone()
 	z.MaxInflight, z.AdaptInflight = 4, adapt
+	for _, f := range change {
+		f(&z)
+	}
 	w.zones = map[string]engine.Zone{engine.DefaultZoneName: z}
 	testkit.Must(t, w.e.SetZone(engine.DefaultZoneName, z))
 	return w
 }
+
+// allowGrowth states a Receive Maximum, so that the window grows at once.
+func allowGrowth(c *packet.Connect) { c.ReceiveMaximum = 2000 }
 
 // subscribeToBacklog subscribes p, and publishes n numbered messages to the topic "t".
 func (p *wire) subscribeToBacklog(filter string, qos packet.QoS, n, padding int) {
@@ -73,12 +80,13 @@ func TestAdaptiveWindowGrows(t *testing.T) {
 		{"shared", "$share/g/t", true, persistent, 0, 64},
 		{"fixed", "t", false, persistent, 0, 4},
 		{"Receive Maximum", "t", true, func(c *packet.Connect) { c.ReceiveMaximum = 10 }, 0, 10},
+		{"no Receive Maximum", "t", true, func(c *packet.Connect) { c.ReceiveMaximum = 65535 }, 0, 4},
 		{"large messages", "t", true, clean, 256 << 10, 32},
 	} {
 		for qos := packet.QoS(1); qos <= 2; qos++ {
 			t.Run(fmt.Sprint(c.name, "/", qos), func(t *testing.T) {
 				w := newAdaptiveWorld(t, c.adapt)
-				s := w.connect(packet.V5, "s", c.connect)
+				s := w.connect(packet.V5, "s", allowGrowth, c.connect)
 				s.subscribeToBacklog(c.filter, qos, 130, c.padding)
 				s.ackWindows(4)
 				if got := len(s.ackWindows(1)); got != c.want {
@@ -99,12 +107,12 @@ func TestAdaptiveWindowIsResent(t *testing.T) {
 		for qos := packet.QoS(1); qos <= 2; qos++ {
 			t.Run(fmt.Sprint(name, "/", qos), func(t *testing.T) {
 				w := newAdaptiveWorld(t, true)
-				s := w.connect(packet.V5, "s")
+				s := w.connect(packet.V5, "s", allowGrowth)
 				s.subscribeToBacklog("t", qos, 200, 0)
 				left := 200 - len(s.ackWindows(4))
 				window := s.readWindow()
 				interrupt(s)
-				again := w.connect(packet.V5, "s").ackWindows(6)
+				again := w.connect(packet.V5, "s", allowGrowth).ackWindows(12)
 				if len(window) != 64 || len(again) != left {
 					t.Fatalf("got %d in flight and then %d messages, want 64 and %d", len(window), len(again), left)
 				}
@@ -125,7 +133,7 @@ func TestAdaptiveWindowIsResent(t *testing.T) {
 func TestAdaptiveWindowKeepsQoS2FromOtherMembers(t *testing.T) {
 	for commits := range 3 {
 		w := newAdaptiveWorld(t, true)
-		s := w.connect(packet.V5, "s")
+		s := w.connect(packet.V5, "s", allowGrowth)
 		s.subscribeToBacklog("$share/g/t", 2, 200, 0)
 		s.ackWindows(4)
 		w.commit()
@@ -140,7 +148,7 @@ func TestAdaptiveWindowKeepsQoS2FromOtherMembers(t *testing.T) {
 			sent[string(x.(*packet.Publish).Payload)] = true
 		}
 		w.crash(0)
-		other := w.connect(packet.V5, "other")
+		other := w.connect(packet.V5, "other", allowGrowth)
 		other.subscribeToBacklog("$share/g/t", 2, 0, 0)
 		passed := other.ackWindows(8)
 		for _, m := range passed {
@@ -148,8 +156,143 @@ func TestAdaptiveWindowKeepsQoS2FromOtherMembers(t *testing.T) {
 				t.Fatalf("%d commits: both members got %s", commits, short(m))
 			}
 		}
-		if own := w.connect(packet.V5, "s").ackWindows(8); len(passed) == 0 || len(own)+len(passed) != 140 {
+		if own := w.connect(packet.V5, "s", allowGrowth).ackWindows(8); len(passed) == 0 || len(own)+len(passed) != 140 {
 			t.Errorf("%d commits: the members got %d and %d messages, want them to share 140", commits, len(own), len(passed))
 		}
+	}
+}
+
+// publishMany publishes n messages with QoS 1 to the topic "t".
+func (w *world) publishMany(n int) {
+	for range n {
+		if _, err := w.e.Publish(&engine.Message{Topic: "t", QoS: 1}); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+}
+
+// largestWindow acknowledges windows, and returns the largest. With refill, it keeps the backlog constant.
+func (p *wire) largestWindow(rounds int, refill bool) (largest int) {
+	for range rounds {
+		n := len(p.ackWindows(1))
+		largest = max(largest, n)
+		if refill {
+			p.w.publishMany(n)
+		}
+	}
+	return largest
+}
+
+// roundsToGrow covers the three seconds in which a stall is detected, and the growth to 1,024.
+const roundsToGrow = 315
+
+func TestWindowGrowsOnlyIfNeeded(t *testing.T) {
+	defaults := func(*engine.Zone) {}
+	for _, c := range []struct {
+		name           string
+		zone           func(*engine.Zone)
+		shared, refill bool
+		want           int
+	}{
+		{"draining", defaults, false, false, 4},
+		{"stalled", defaults, false, true, 1024},
+		{"draining in another member's queue", defaults, true, false, 4},
+		{"stalled in another member's queue", defaults, true, true, 1024},
+		{"near the limit", func(z *engine.Zone) { z.MaxQueueLen = 5000 }, false, false, 1024},
+		{"near the size limit", func(z *engine.Zone) { z.MaxQueueBytes = 5000 }, false, false, 1024},
+		{"priorities", func(z *engine.Zone) { z.QueuePriorities = map[string]int{"urgent": 1} }, false, true, 4},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newAdaptiveWorld(t, true, c.zone)
+			s := w.connect(packet.V311, "s", clean)
+			if c.shared {
+				w.connect(packet.V311, "holder", clean).subscribeToBacklog("$share/g/t", 1, 3000, 0)
+				s.say(sub("$share/g/t", 1))
+			} else {
+				s.say(sub("t", 1))
+				w.publishMany(3000)
+			}
+			if got := s.largestWindow(roundsToGrow, c.refill); got != c.want {
+				t.Errorf("got a window of %d, want %d", got, c.want)
+			}
+			s.ackWindows(750)
+			w.pass(3 * time.Second)
+			w.publishMany(900)
+			if got := s.largestWindow(10, false); got != 4 {
+				t.Errorf("got a window of %d for a later short backlog, want 4", got)
+			}
+		})
+	}
+}
+
+func TestWindowOutgrowsItsCeilingBeforeTheQueueOverflows(t *testing.T) {
+	w := newAdaptiveWorld(t, true, func(z *engine.Zone) { z.MaxQueueLen = 20_000 })
+	s := w.connect(packet.V311, "s", clean)
+	s.say(sub("t", 1))
+	w.publishMany(10_100)
+	for range 40 {
+		s.ackWindows(1)
+		w.publishMany(1100)
+	}
+	if info, _ := w.e.Session("s"); info.QueueDropped > 0 || info.QueueLen > 0 {
+		t.Errorf("got %d dropped and %d queued messages, want none", info.QueueDropped, info.QueueLen)
+	}
+}
+
+func TestRetainedMessagesCauseNoGrowth(t *testing.T) {
+	w := newAdaptiveWorld(t, true)
+	for i := range 500 {
+		_, err := w.e.Publish(&engine.Message{Topic: fmt.Sprint("r/", i), Payload: []byte("x"), QoS: 1, Retain: true})
+		testkit.Must(t, err)
+	}
+	s := w.connect(packet.V5, "s", clean, allowGrowth)
+	s.say(sub("r/#", 1))
+	if got := s.largestWindow(125, false); got != 4 {
+		t.Errorf("got a window of %d, want 4", got)
+	}
+}
+
+func TestBrokenConnectionHalvesTheCeiling(t *testing.T) {
+	for name, session := range map[string]func(*packet.Connect){"clean": clean, "persistent": func(*packet.Connect) {}} {
+		for _, takeover := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/", takeover), func(t *testing.T) {
+				w := newAdaptiveWorld(t, true)
+				var s *wire
+				for _, want := range []int{64, 32, 16} {
+					if s != nil && !takeover {
+						s.hangUp()
+					}
+					s = w.connect(packet.V5, "s", session, func(c *packet.Connect) { c.ReceiveMaximum = 64 })
+					s.subscribeToBacklog("t", 1, 200, 0)
+					if got := s.largestWindow(10, true); got != want {
+						t.Fatalf("got a window of %d, want %d", got, want)
+					}
+				}
+				w.pass(inflight.BackoffTime)
+				if got := s.largestWindow(10, true); got != 64 {
+					t.Errorf("got a window of %d after the backoff, want 64", got)
+				}
+			})
+		}
+	}
+}
+
+// A replay keeps its queue short, so only its distance from the end of the stream shows whether it will finish within a minute.
+func TestWindowOfReplay(t *testing.T) {
+	for messages, wantGrowth := range map[int]bool{1100: false, 1500: true} {
+		testkit.Bubble(t, func(t *testing.T) {
+			c, z := newStreamScene(t, 1), engine.DefaultZone()
+			c.sendNumbers(0, 1, messages)
+			z.MaxInflight = 1 // 20 messages per second
+			z.AdaptInflight = true
+			testkit.Must(t, c.nodes[0].e.SetZone(engine.DefaultZoneName, z))
+			r := c.replay("r", 0, "$replay/all/from/#", 1)
+			for range 100 {
+				c.step()
+			}
+			if grown := len(r.got) > 110; grown != wantGrowth {
+				t.Errorf("got %d of %d messages in 100 round trips, want growth: %v", len(r.got), messages, wantGrowth)
+			}
+		})
 	}
 }

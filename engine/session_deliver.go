@@ -241,6 +241,9 @@ func (s *Session) queueOrDrop(b *Batch, k *fanout, sl *slot, z *Zone, heldBack b
 	}
 	sl.Msg.Ref()
 	s.enqueue(b, *sl, z)
+	if s.queue.Len() == 1 { // acknowledgments repeat this while the backlog lasts
+		s.considerGrowth(b.now, s)
+	}
 	return queued
 }
 
@@ -300,8 +303,8 @@ func (s *Session) begin(b *Batch, c *Conn, k *fanout, sl *slot, z *Zone) outcome
 		s.noteDelivered(b, c, k, grantedBy(sl))
 		k.hold(p.Msg)
 		s.armRetry(b, c, z)
-		if s.isAdapting(z) {
-			s.adaptWindow(b, c, z)
+		if s.flow != nil {
+			s.noteSend(b.now, z)
 		}
 		return sent
 	}
@@ -328,11 +331,18 @@ func (s *Session) windowFull(c *Conn, z *Zone) bool {
 	return s.unsent > 0 || s.window.Live() >= s.openMax(c, z)
 }
 
+// maxBridgeQoS2 is the number of incomplete QoS 2 messages that mosquitto holds by default. While it has that many, it discards
+// further QoS 1 and 2 messages. It acknowledges them nevertheless, because MQTT 3 has no reason codes.
+const maxBridgeQoS2 = 20
+
 // openMax returns the maximum number of unacknowledged QoS 1 and 2 deliveries. s.mu is held.
 func (s *Session) openMax(c *Conn, z *Zone) int {
 	n := min(queue.MaxOpen, int(c.receiveMax))
 	if z.MaxInflight > 0 {
 		n = min(n, s.windowSize(z))
+	}
+	if s.hasFullBridge(c) {
+		n = min(n, maxBridgeQoS2)
 	}
 	if x := s.bound.Load(); x != nil && x.oneAtATime {
 		return 1
@@ -340,26 +350,97 @@ func (s *Session) openMax(c *Conn, z *Zone) int {
 	return n
 }
 
+// hasFullBridge reports whether c is an MQTT 3 bridge that has reached maxBridgeQoS2. s.mu is held.
+func (s *Session) hasFullBridge(c *Conn) bool {
+	return c.bridge && c.version != packet.V5 && s.window.QoS2() >= maxBridgeQoS2
+}
+
 // windowSize returns the zone's MaxInflight, or the size to which the window has grown from there. s.mu is held.
 func (s *Session) windowSize(z *Zone) int {
-	if s.flow == nil || !z.AdaptInflight || s.window.Bytes() >= inflight.MaxBytes && s.unsent == 0 { // a resend takes no more memory
+	if s.flow == nil || !z.adaptsInflight() {
+		return z.MaxInflight
+	}
+	if s.window.Bytes() >= inflight.MaxBytes && s.unsent == 0 { // a resend takes no more memory
 		return z.MaxInflight
 	}
 	return s.flow.Size()
 }
 
-// adaptWindow reports a sent message to the window's controller. Most sessions never fill their window, and so never get a
-// controller. s.mu is held.
-func (s *Session) adaptWindow(b *Batch, c *Conn, z *Zone) {
-	if s.flow == nil || s.flow.Initial() != z.MaxInflight {
-		s.flow = inflight.New(b.now, z.MaxInflight, int(c.receiveMax))
-	}
-	s.flow.NoteSend(b.now, s.demand())
+// adaptsInflight reports whether windows may grow. With priorities they may not, because nothing overtakes a message in flight.
+func (z *Zone) adaptsInflight() bool {
+	return z.AdaptInflight && z.MaxInflight > 0 && z.QueuePriorities == nil
 }
 
-// isAdapting reports whether adaptWindow has to be called. s.mu is held.
-func (s *Session) isAdapting(z *Zone) bool {
-	return z.AdaptInflight && (s.flow != nil || s.demand() >= z.MaxInflight)
+// statesReceiveMaximum reports whether the client has said how many messages it accepts. A gateway's value is not its client's.
+func (c *Conn) statesReceiveMaximum() bool {
+	return c.receiveMax < packet.DefaultReceiveMaximum && c.l.options().protoName(c.version) == "MQTT"
+}
+
+// considerGrowth gives the window a controller if the backlog of holder calls for one. It is called when s has taken as much of that
+// backlog as it can. holder is s, or another member of its share group. The locks of both are held.
+func (s *Session) considerGrowth(now int64, holder *Session) {
+	c, z := s.conn.Load(), s.policy()
+	if c == nil || !z.adaptsInflight() {
+		return
+	}
+	backlog := holder.backlogLen()
+	ceiling := min(holder.observeBacklog(now, backlog), int(c.receiveMax))
+	if backlog > 0 && c.statesReceiveMaximum() {
+		ceiling = int(c.receiveMax)
+	}
+	switch {
+	case s.flow != nil:
+		s.flow.RaiseCeiling(ceiling)
+	case ceiling > z.MaxInflight && s.demand() >= z.MaxInflight:
+		s.flow = inflight.New(now, z.MaxInflight, ceiling)
+		s.e.windowBackoffs.Apply(s.clientID, s.flow)
+		s.flow.NoteSend(now, s.demand())
+	}
+}
+
+// backlogLen returns the number of messages that s has yet to send, without the retained messages of its new subscriptions. s.mu
+// is held.
+func (s *Session) backlogLen() int {
+	n := s.queue.Len() - int(s.queue.Fed()) + int(s.unsent)
+	if s.readers != nil {
+		return clampToInt(int64(n) + s.readers.unread)
+	}
+	return n
+}
+
+// observeBacklog records the length of the backlog of s, and returns the ceiling that it justifies, or 0. s.mu is held.
+func (s *Session) observeBacklog(now int64, backlog int) (ceiling int) {
+	z := s.policy()
+	if backlog <= z.MaxInflight { // it drains in one round
+		s.trend = nil
+		return 0
+	}
+	if s.trend == nil {
+		s.trend = inflight.NewTrend(now, backlog)
+	}
+	// Retained messages and replays fill half of a queue without any risk of an overflow.
+	limit := s.limit(z)
+	nearsLen := limit.Len > 0 && s.queue.Len()-int(s.queue.Fed()) > limit.Len/2
+	nearsBytes := limit.Bytes > 0 && s.queue.Bytes() > limit.Bytes/2
+	messageSize := s.queue.Bytes() / int64(max(s.queue.Len(), 1))
+	return s.trend.Observe(now, inflight.Backlog{Len: backlog, MessageSize: messageSize, NearLimit: nearsLen || nearsBytes})
+}
+
+// noteSend reports a sent message to the window's controller, and releases a controller that is no longer needed. s.mu is held.
+func (s *Session) noteSend(now int64, z *Zone) {
+	s.flow.NoteSend(now, s.demand())
+	if s.flow.IsIdle(now) || s.flow.Initial() != z.MaxInflight {
+		s.flow = nil
+	}
+}
+
+// resetWindow returns the window to its initial size when s loses or changes its connection. s.mu is held.
+func (s *Session) resetWindow() {
+	if s.flow != nil {
+		s.e.windowBackoffs.NoteDisconnect(s.e.time(), s.clientID, s.flow, s.window.Live())
+	}
+	s.flow = nil
+	s.trend = nil
 }
 
 // demand returns the number of deliveries that are unacknowledged or queued. s.mu is held.
@@ -371,7 +452,7 @@ func (s *Session) shrinkUnusedWindow(now int64) {
 		return
 	}
 	s.flow.ShrinkUnused(now, s.demand())
-	if s.demand() == 0 && s.flow.Size() == s.flow.Initial() {
+	if s.flow.IsIdle(now) {
 		s.flow = nil
 	}
 }
@@ -394,7 +475,11 @@ func (v sessionView) fixedWindow() string {
 	case c == nil:
 	case s.window.Live() >= int(c.receiveMax):
 		return fmt.Sprintf("the client's Receive Maximum of %d", c.receiveMax)
-	case !z.AdaptInflight && z.MaxInflight > 0 && s.window.Live() >= z.MaxInflight:
+	case s.hasFullBridge(c):
+		return fmt.Sprintf("the limit of %d QoS 2 messages for an MQTT 3 bridge", maxBridgeQoS2)
+	case z.adaptsInflight() && !c.statesReceiveMaximum() && s.window.Live() == inflight.DefaultCeiling:
+		return fmt.Sprintf("the limit of %d for a client without a Receive Maximum", inflight.DefaultCeiling)
+	case !z.adaptsInflight() && z.MaxInflight > 0 && s.window.Live() >= z.MaxInflight:
 		return fmt.Sprintf("zone.%s.max_inflight = %d", s.zone.Load().name, z.MaxInflight)
 	}
 	return ""

@@ -741,6 +741,7 @@ func (b *Batch) passRun(h *sub, o offer, n int) (drained bool) {
 		n--
 		return queue.Taken
 	})
+	to.considerGrowth(b.now, from)
 	from.afterPass(b)
 	return drained && (search.sort == 0 || !from.hasUnsent(h))
 }

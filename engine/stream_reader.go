@@ -42,12 +42,14 @@ type reader struct {
 	parked  bool
 	unsaved bool  // it has queued QoS 0 messages since its position was staged
 	savedAt int64 // when that was
+	unread  int64 // its distance from the end of the stream, including the messages that do not match
 }
 
 // sessionReaders holds the readers of a session. It is guarded by Session.mu.
 type sessionReaders struct {
 	all    map[*reader]struct{}
 	parked list.List[*reader]
+	unread int64 // the sum of reader.unread
 
 	// While other messages keep the queue long, the readers take turns with them; see Session.replayLimit.
 	turn    queue.Limit // what they may still add in this turn
@@ -93,6 +95,14 @@ func (s *Session) endReader(r *reader) {
 	delete(s.readers.all, r)
 	r.parked = false
 	r.dropBatches()
+	r.noteStreamEnd(0)
+}
+
+// noteStreamEnd updates r.unread from the offset of the stream's end. Session.mu is held.
+func (r *reader) noteStreamEnd(end uint64) {
+	unread := int64(end - min(end, r.offset))
+	r.s.readers.unread += unread - r.unread
+	r.unread = unread
 }
 
 // dropBatches frees what r has read and not yet queued. Session.mu is held.
@@ -438,9 +448,13 @@ func (r *reader) queueSome(b *Batch) (progress bool, err error) {
 	}
 	progress = len(rest) < len(r.batch.Messages)
 	r.batch.Messages = rest
+	end := r.batch.end
 	if len(rest) == 0 {
 		r.advance(r.batch.Next)
 		r.batch = StreamBatch{}
+	}
+	if end != 0 { // otherwise nothing was read
+		r.noteStreamEnd(end)
 	}
 	if len(loaded) > 0 {
 		change.Session, change.Subscription = d.number, u.record()

@@ -59,11 +59,15 @@ func TestClients(t *testing.T) {
 	}
 }
 
-func mqttjs(t *testing.T, url string) {
+func requireMQTTJS(t *testing.T) {
 	testkit.Program(t, "node")
 	if _, err := os.Stat("node_modules/mqtt"); err != nil {
 		testkit.Missing(t, "MQTT.js")
 	}
+}
+
+func mqttjs(t *testing.T, url string) {
+	requireMQTTJS(t)
 	for _, version := range []string{"3", "4", "5"} {
 		t.Run("v"+version, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)

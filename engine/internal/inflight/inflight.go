@@ -1,6 +1,9 @@
 // Package inflight adapts the size of a subscriber's in-flight window.
 //
-// Like TCP Vegas, it compares the current latency with a baseline. A round begins when the window is full, and ends when as many
+// The window is also the size of the client's buffers and the number of its concurrent handlers, which timing cannot reveal. A [Trend]
+// therefore decides whether a window has to grow at all, and [Backoffs] keeps it from breaking the same client repeatedly.
+//
+// Like TCP Vegas, a [Controller] compares the latency with a baseline. A round begins when the window is full, and ends when as many
 // messages have been acknowledged as the window holds. The baseline is the duration of a round at the initial size. If the window is
 // the bottleneck, because the client is far away or acknowledges in batches, a larger window leaves that duration unchanged. If the
 // client is the bottleneck, the duration grows with the window.
@@ -14,6 +17,8 @@ import "time"
 const (
 	// MaxSize is the largest window. It leaves most packet identifiers free, also after a restore has added to the window.
 	MaxSize = 1 << 14
+	// DefaultCeiling is the largest window for a client that has not said how many messages it accepts, unless its queue may overflow.
+	DefaultCeiling = 1 << 10
 	// MaxBytes is the size of the unacknowledged messages from which only the initial window applies. The caller enforces it.
 	MaxBytes = 8 << 20
 )
@@ -33,6 +38,7 @@ const (
 // A Controller sizes the window of one connection. It is not safe for concurrent use.
 type Controller struct {
 	size, initial, ceiling int
+	backoff                backoff
 
 	baseline    int64 // the shorter of the last two rounds at the initial size, so that one stall does not count
 	lastInitial int64 // the last of those rounds
@@ -49,7 +55,7 @@ type Controller struct {
 
 // New returns a controller for a window that has the initial size, and does not grow beyond ceiling.
 func New(now int64, initial, ceiling int) *Controller {
-	return &Controller{size: initial, initial: initial, ceiling: min(ceiling, MaxSize), peakSince: now}
+	return &Controller{size: initial, initial: initial, ceiling: min(ceiling, MaxSize), ackedAt: now, peakSince: now}
 }
 
 // Size returns the number of messages that may be unacknowledged.
@@ -57,6 +63,14 @@ func (c *Controller) Size() int { return c.size }
 
 // Initial returns the size at which the window began.
 func (c *Controller) Initial() int { return c.initial }
+
+// RaiseCeiling lets the window grow to at least the given size.
+func (c *Controller) RaiseCeiling(ceiling int) { c.ceiling = max(c.ceiling, min(ceiling, MaxSize)) }
+
+// IsIdle reports whether the window has its initial size and has not been full lately, so that it needs no controller.
+func (c *Controller) IsIdle(now int64) bool {
+	return c.size == c.initial && c.awaited == 0 && now-c.ackedAt > c.timeout()
+}
 
 // NoteSend records that a message was sent. demand is the number of messages that are unacknowledged or queued.
 func (c *Controller) NoteSend(now int64, demand int) {
@@ -83,7 +97,7 @@ func (c *Controller) NoteAck(now, sentAt int64) {
 	c.ackedAt = now
 	c.awaited--
 	if c.awaited == 0 {
-		c.endRound(max(now-c.beganAt, 1))
+		c.endRound(now)
 	}
 }
 
@@ -107,7 +121,8 @@ func (c *Controller) ShrinkUnused(now int64, demand int) {
 func (c *Controller) timeout() int64 { return max(4*c.baseline, minTimeout) }
 
 // endRound scales the window so that the next round takes the target time, if the client's rate stays the same.
-func (c *Controller) endRound(took int64) {
+func (c *Controller) endRound(now int64) {
+	took := max(now-c.beganAt, 1)
 	if c.size == c.initial {
 		c.baseline = min(took, c.lastInitial)
 		c.lastInitial = took
@@ -123,7 +138,11 @@ func (c *Controller) endRound(took int64) {
 		target = 2 * took
 	}
 	factor := min(float64(max(target, harmlessRound))/float64(took), 2)
-	c.resize(int(factor*float64(c.size) + 0.5))
+	size := int(factor*float64(c.size) + 0.5)
+	if now < c.backoff.until {
+		size = min(size, c.backoff.ceiling)
+	}
+	c.resize(size)
 }
 
 // resize sets the size within its bounds, and abandons the current round.

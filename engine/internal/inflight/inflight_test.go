@@ -2,6 +2,7 @@ package inflight
 
 import (
 	"math/rand/v2"
+	"strconv"
 	"testing"
 	"time"
 )
@@ -133,5 +134,97 @@ func TestWindowFollowsChanges(t *testing.T) {
 				t.Errorf("got a window of %d, want %d", s.Size(), c.want)
 			}
 		})
+	}
+}
+
+func TestWindowDoublesUpToMaxSize(t *testing.T) {
+	c := New(0, initial, 65535)
+	var now int64
+	for _, want := range []int{32, 48, 96, 192, 384, 768, 1536, 3072, 6144, 12288, MaxSize, MaxSize} {
+		ackWindow(c, now, 600*ms, c.Size())
+		now += int64(600 * ms)
+		if c.Size() != want {
+			t.Fatalf("got a window of %d, want %d", c.Size(), want)
+		}
+	}
+}
+
+// ackWindow sends n messages, which are all acknowledged after the same delay.
+func ackWindow(c *Controller, now int64, delay time.Duration, n int) {
+	c.NoteSend(now, n)
+	for range n {
+		c.NoteAck(now+int64(delay), now)
+	}
+}
+
+// The device reads its socket ten times per second, and reconnects if the acknowledgments overflow its buffer.
+func TestPollingDevice(t *testing.T) {
+	const poll, buffer = 100 * ms, 56
+	for backlog, wantBreaks := range map[int]int{500: 0, 15_000: 0, 100_000: 1} {
+		var backoffs Backoffs
+		var c *Controller
+		trend, breaks := NewTrend(0, backlog), 0
+		for now, left := int64(0), backlog; left > 0 && breaks < 10; now += int64(poll) {
+			if trend.Observe(now, Backlog{Len: left}) > 0 && c == nil {
+				c = New(now, initial, DefaultCeiling)
+				backoffs.Apply("device", c)
+			}
+			switch {
+			case c == nil:
+				left -= initial
+			case c.Size() > buffer:
+				backoffs.NoteDisconnect(now, "device", c, c.Size())
+				c = nil
+				trend = NewTrend(now, left)
+				breaks++
+			default:
+				left -= c.Size()
+				ackWindow(c, now, poll, c.Size())
+			}
+		}
+		if breaks != wantBreaks {
+			t.Errorf("backlog of %d: got %d broken connections, want %d", backlog, breaks, wantBreaks)
+		}
+	}
+}
+
+func TestTrend(t *testing.T) {
+	const usual = DefaultCeiling
+	for _, c := range []struct {
+		name     string
+		interval time.Duration
+		Backlog
+		backlogs, want []int
+	}{
+		{"drains within a minute", second, Backlog{}, []int{60000, 59000, 58000, 57000, 56000}, []int{0, 0, 0, 0, 0}},
+		{"drains too slowly", second, Backlog{}, []int{70000, 69000, 68000, 67000, 100}, []int{0, 0, 0, usual, usual}},
+		{"burst", second, Backlog{}, []int{100, 9000, 20000, 19000, 18000}, []int{0, 0, 0, 0, 0}},
+		{"one pause", 30 * second, Backlog{}, []int{9000, 9000, 100}, []int{0, 0, 0}},
+		{"long and constant", second, Backlog{}, []int{1000, 1000, 1000, 1000}, []int{0, 0, 0, usual}},
+		{"short and growing", 5 * second, Backlog{}, []int{100, 200, 300, 400}, []int{0, 0, 0, usual}},
+		{"surge", ms, Backlog{}, []int{90000, 100, 25000, 25100, 100}, []int{0, 0, 0, MaxSize, MaxSize}},
+		{"surge of large messages", ms, Backlog{MessageSize: 16 << 10}, []int{100, 1000, 1100}, []int{0, 0, MaxSize}},
+		{"near the limit", ms, Backlog{NearLimit: true}, []int{5000, 4000, 5100}, []int{usual, usual, MaxSize}},
+	} {
+		trend := NewTrend(0, c.backlogs[0])
+		for i, backlog := range c.backlogs {
+			c.Len = backlog
+			if got := trend.Observe(int64(i)*int64(c.interval), c.Backlog); got != c.want[i] {
+				t.Errorf("%s: got a ceiling of %d at observation %d, want %d", c.name, got, i, c.want[i])
+			}
+		}
+	}
+}
+
+func TestBackoffsAreBounded(t *testing.T) {
+	var b Backoffs
+	grown := &Controller{initial: initial, size: DefaultCeiling}
+	for i := range maxBackoffs + 10 {
+		b.NoteDisconnect(0, strconv.Itoa(i), grown, DefaultCeiling)
+	}
+	full := len(b.clients)
+	b.NoteDisconnect(int64(BackoffTime), "late", grown, DefaultCeiling)
+	if full != maxBackoffs || len(b.clients) != 1 {
+		t.Errorf("got %d clients, and %d after they have expired; want %d and 1", full, len(b.clients), maxBackoffs)
 	}
 }

@@ -111,6 +111,7 @@ type Window struct {
 	live  int    // slots that are not free
 	Seen  int    // this many leading slots are free or were sent on the current connection; see resendWindow
 	Last  uint16 // the last identifier assigned
+	qos2  uint16 // live slots with QoS 2
 	// places indexes the slots by identifier, and is nil while the identifiers ascend. They stop ascending if one
 	// delivery stays unacknowledged during more than 32,000 others, or if the session has moved. An index counts from
 	// the slot that was first when the map was built; gone is the number of slots removed since.
@@ -120,6 +121,9 @@ type Window struct {
 
 // Live returns the number of unacknowledged deliveries.
 func (w *Window) Live() int { return w.live }
+
+// QoS2 returns the number of QoS 2 deliveries that await PUBREC or PUBCOMP.
+func (w *Window) QoS2() int { return int(w.qos2) }
 
 // Bytes returns the size of the unacknowledged messages.
 func (w *Window) Bytes() int64 { return w.bytes }
@@ -180,6 +184,9 @@ func (w *Window) add(s *Slot, id uint16) *Slot {
 		w.places[id] = w.gone + w.n
 	}
 	w.live++
+	if s.QoS == 2 {
+		w.qos2++
+	}
 	w.bytes += s.messageSize()
 	p := w.Ring.push(s)
 	p.ID = id
@@ -232,6 +239,9 @@ func (w *Window) Find(id uint16) *Slot {
 // Free ends the delivery in the window slot p. The caller has taken over the reference to its message, and still holds it.
 func (w *Window) Free(p *Slot) {
 	w.bytes -= p.messageSize()
+	if p.QoS == 2 {
+		w.qos2--
+	}
 	if w.live == w.n && w.places == nil && p == w.At(0) { // the usual case: no slot is free, and the oldest is acknowledged
 		w.pop()
 		w.live, w.Seen = w.n, max(0, w.Seen-1)

@@ -1,0 +1,80 @@
+package inflight
+
+import "time"
+
+const (
+	// sampleInterval is the shortest time over which the rate of a backlog is measured.
+	sampleInterval = int64(time.Second)
+	// drainTime is the time within which a backlog must be expected to drain. Otherwise it is stalled.
+	drainTime = int64(time.Minute)
+	// longBacklog is the length from which mosquitto and EMQ drop messages by default.
+	longBacklog = 1000
+	// A backlog may be stalled for this long, because the arrival of a burst looks like a stall.
+	longBacklogGrace  = int64(2 * time.Second)
+	shortBacklogGrace = int64(10 * time.Second)
+	// surgeLen and surgeBytes are the growth of a backlog that ends the grace period. In less time than that period, a fleet can fill
+	// a queue, or make it page to disk, from where it drains more slowly.
+	surgeLen   = 25_000
+	surgeBytes = 8 << 20
+)
+
+// A Backlog describes the messages that wait for a window.
+type Backlog struct {
+	Len         int
+	MessageSize int64 // the average
+	NearLimit   bool  // their queue may soon overflow
+}
+
+// A Trend follows one backlog until it has drained, and decides how far a window may grow for it. It is not safe for
+// concurrent use.
+type Trend struct {
+	sampledAt int64
+	stalledAt int64 // the first of the consecutive samples that found a stall, so that one long pause does not count
+	sampled   int   // the length at sampledAt
+	shortest  int
+	stalled   bool
+	ceiling   int
+}
+
+// NewTrend returns the trend of a backlog that has the given length now.
+func NewTrend(now int64, backlog int) *Trend {
+	return &Trend{sampledAt: now, sampled: backlog, shortest: backlog}
+}
+
+// Observe records the state of the backlog. It returns the ceiling for a client that has not said how many messages it accepts, or 0 if
+// the initial window is enough. The ceiling never falls, because a larger window hides the stall that it was needed for.
+func (t *Trend) Observe(now int64, b Backlog) (ceiling int) {
+	t.shortest = min(t.shortest, b.Len)
+	growth := b.Len - t.shortest
+	threatens := b.NearLimit || growth >= surgeLen || int64(growth)*b.MessageSize >= surgeBytes
+	switch {
+	case threatens && growth >= longBacklog:
+		// Publishers on several event loops outrun DefaultCeiling, and an overflow is worse than a large window.
+		t.ceiling = MaxSize
+	case t.ceiling > 0:
+	case b.NearLimit, t.sample(now, b.Len):
+		t.ceiling = DefaultCeiling
+	}
+	return t.ceiling
+}
+
+// sample measures the rate of the backlog if that is due, and reports whether a stall has outlasted its grace period.
+func (t *Trend) sample(now int64, backlog int) bool {
+	elapsed := now - t.sampledAt
+	if elapsed < sampleInterval {
+		return false
+	}
+	netRate := float64(t.sampled-backlog) / float64(elapsed)
+	if !t.stalled {
+		t.stalledAt = now
+	}
+	t.stalled = netRate*float64(drainTime) < float64(backlog)
+	t.sampledAt = now
+	t.sampled = backlog
+
+	grace := shortBacklogGrace
+	if backlog >= longBacklog {
+		grace = longBacklogGrace
+	}
+	return t.stalled && now-t.stalledAt >= grace
+}

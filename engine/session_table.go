@@ -360,6 +360,7 @@ func (s *Session) setConn(c *Conn) {
 	if c == nil && s.readers != nil {
 		s.detachReaders()
 	}
+	s.resetWindow()
 	s.setDetour(detourBacklog, true) // the window is resent first
 	s.conn.Store(c)
 }

@@ -448,6 +448,9 @@ func (c *Conn) handlePacket(b *Batch, h packet.Header, body []byte) Next {
 	if b.spent >= laneBudget && b.role == ownGoroutine {
 		c.renewBudget(b)
 	}
+	if b.awaitsRound && b.role == broadcastLane && next == ReadOn {
+		return c.yieldToPager(b)
+	}
 	return next
 }
 

@@ -329,8 +329,7 @@ func (c *Conn) resolveAlias(b *Batch, p *packet.Publish, z *Zone) packet.ReasonC
 func (c *Conn) acknowledge(b *Batch, p *packet.Publish, code packet.ReasonCode, m *refMessage) {
 	w := wait{at: b.staged, id: p.PacketID, m: m}
 	if b.awaitsRound {
-		w.round = b.e.pager.rounds.Load() + 1
-		b.e.pager.pagingOut.start()
+		w.round = b.e.pager.requestRound()
 	}
 	switch p.QoS {
 	case 0:

@@ -248,6 +248,10 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 		return ReadOn
 	}
 	_, sh := b.publish(m, en, publisher)
+	if b.awaitsRound && en.receivers() >= minAudience { // all later answers on the link would wait behind its acknowledgment
+		b.awaitsRound = false
+		b.e.links.pace.awaitedRound.Store(b.e.pager.requestRound())
+	}
 	// The publication is never revoked: after a store failure, the peer repeats it with a packet identifier that the
 	// link session already knows.
 	c.acknowledge(b, p, packet.Success, nil)

@@ -20,6 +20,8 @@ import (
 const (
 	// minAudience is the number of subscribers from which a filter is announced. It is a power of two.
 	minAudience = 256
+	// pagerIsBehind is not a valid filter. A node announces it as an audience while broadcasts have outrun its pager.
+	pagerIsBehind = ""
 	// maxOwed is in the unit of roundBudget. Its first half is confirmed while the second is published.
 	maxOwed = 4 * roundBudget
 	// maxPeerWait keeps a peer that is connected but acknowledges nothing from stopping these publishers.
@@ -36,6 +38,8 @@ type peerPace struct {
 	owed       atomic.Int64              // the cost of the messages that the peers have not confirmed
 	hasQoS0    atomic.Bool               // some of those have QoS 0
 	confirming task
+
+	awaitedRound atomic.Uint64 // pagerIsBehind applies until this round of the pager has ended
 
 	mu        sync.Mutex // a leaf; it also guards linkConn.audiences
 	local     audiences
@@ -65,12 +69,17 @@ func roundAudience(subscribers int32) int {
 
 // noteSubscribers records that the number of a filter's local subscribers has changed.
 func (p *peerPace) noteSubscribers(filter string, before, after int32) {
-	size := roundAudience(after)
-	if size == roundAudience(before) {
-		return
+	if size := roundAudience(after); size != roundAudience(before) {
+		p.setLocal(filter, size)
 	}
+}
+
+func (p *peerPace) setLocal(filter string, size int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.local[filter] == size {
+		return
+	}
 	p.local.set(filter, size)
 	p.version++
 	p.hasLocal.Store(len(p.local) > 0)
@@ -83,7 +92,7 @@ func (c *Conn) handleAudience(name string) bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		c.link.audiences.set(filter, size)
-		p.isStale = true
+		p.isStale = p.isStale || filter != pagerIsBehind
 	}
 	return ok
 }
@@ -97,6 +106,11 @@ func (p *peerPace) forgetPeer() {
 
 // tickAudiences exchanges the changes of the audiences with the connected peers. e.stepping is held.
 func (l *links) tickAudiences(conns []*Conn) {
+	behind := 0
+	if l.e.pager.rounds.Load() < l.pace.awaitedRound.Load() {
+		behind = 1
+	}
+	l.pace.setLocal(pagerIsBehind, behind)
 	if l.pace.mergeRemote(conns) {
 		l.e.router.generation.Add(1) // the match results have the previous sizes
 	}
@@ -210,7 +224,7 @@ func (b *Batch) awaitPeers(ctx context.Context, name string) error {
 	return nil
 }
 
-// confirmOwed waits until the peers with audiences have handled what their links have now.
+// confirmOwed waits until the peers with audiences have handled what their links have now, and have room for more.
 func (l *links) confirmOwed() (unfinished bool) {
 	p := &l.pace
 	owed := p.owed.Load()
@@ -233,7 +247,9 @@ func (l *links) confirmOwed() (unfinished bool) {
 	for c, seq := range last {
 		pollUntil(ctx, func() (delivered bool) {
 			c.session.view(func(v sessionView) { delivered = v.hasDelivered(seq) })
-			return delivered || c.ended.Load()
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			return (delivered && c.link.audiences[pagerIsBehind] == 0) || c.ended.Load()
 		})
 	}
 	p.owed.Add(-owed)

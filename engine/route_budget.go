@@ -1,6 +1,9 @@
 package engine
 
-import "sync"
+import (
+	"context"
+	"sync"
+)
 
 // A few bytes of input can cause millions of deliveries, so a round also has a budget of deliveries. Batch.place applies it before a message
 // has any effect, and a fan-out that has begun is never interrupted.
@@ -124,6 +127,23 @@ func (c *Conn) renewBudget(b *Batch) {
 	b.spent = 0
 	b.now = 0
 	b.begin()
+}
+
+// requestRound starts a round of paging out, and returns the value of p.rounds at its end.
+func (p *pager) requestRound() uint64 {
+	round := p.rounds.Load() + 1
+	p.pagingOut.start()
+	return round
+}
+
+// yieldToPager pauses a publisher whose broadcasts fill the queues faster than they move to disk. Its acknowledgments wait too, but a
+// publisher need not wait for those.
+func (c *Conn) yieldToPager(b *Batch) Next {
+	p := &b.e.pager
+	round := p.requestRound()
+	c.flushAcks(b)
+	await := func(ctx context.Context) { pollUntil(ctx, func() bool { return p.rounds.Load() >= round }) }
+	return c.offloadAfter(await, func(*Batch) Next { return ReadOn })
 }
 
 // postpone has job called in the next round or in the lane of b. It returns false if the engine is closing.

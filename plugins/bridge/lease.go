@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	// claimStagger separates the claims of different nodes to a free lease, because the store has no compare-and-set.
-	claimStagger = 500 * time.Millisecond
+	// claimDelay is how long a lease must be free before a node claims it. A single node that has become a cluster needs that time to
+	// record the bridges that it already runs.
+	claimDelay = 500 * time.Millisecond
 	// abandonedAfter is how long nodes keep queuing for a bridge that is no longer in any node's configuration.
 	abandonedAfter = 10 * time.Second
 	writeTimeout   = 2 * time.Second // for writing a record; the next reconciliation retries
@@ -59,7 +60,7 @@ func (b *bridge) updateLease(ctx context.Context, records outbox.Records, p plan
 		b.vacantSince = time.Now()
 	}
 	free := func(d time.Duration) bool { return !b.vacantSince.IsZero() && time.Since(b.vacantSince) >= d }
-	rank, next := slices.Index(up, self), l
+	next := l
 	switch {
 	case mine && !p.started:
 		next.Node, next.Home, next.Flush = "", "", 0
@@ -78,7 +79,7 @@ func (b *bridge) updateLease(ctx context.Context, records outbox.Records, p plan
 		}
 	case p.started && running && !exists: // a single node has become a cluster
 		next = lease{queueSettings: p.queueSettings, Node: self, Home: home, Since: b.env.Engine.ClusterTime(time.Now())}
-	case p.started && !draining && rank >= 0 && free(time.Duration(rank+1)*claimStagger):
+	case p.started && !draining && slices.Contains(up, self) && free(claimDelay):
 		next = lease{queueSettings: p.queueSettings, Node: self, Home: home, Since: b.env.Engine.ClusterTime(time.Now()), Inherited: true}
 		next.InOrder = l.isFlushed()
 	case exists && !p.started && free(abandonedAfter) &&
@@ -97,7 +98,7 @@ func (b *bridge) updateLease(ctx context.Context, records outbox.Records, p plan
 	return next
 }
 
-// upNodes returns the IDs of the members that are up, in the same order on every node.
+// upNodes returns the IDs of the members that are up.
 func upNodes(store *raftstore.Store, members []raftstore.Member) (ids []string) {
 	marks := store.View().Liveness()
 	for _, m := range members {
@@ -105,7 +106,6 @@ func upNodes(store *raftstore.Store, members []raftstore.Member) (ids []string) 
 			ids = append(ids, m.ID)
 		}
 	}
-	slices.Sort(ids)
 	return ids
 }
 
@@ -122,9 +122,12 @@ func (b *bridge) writeLease(ctx context.Context, seen outbox.Records, next lease
 	if !b.env.Store.Sync(ctx) {
 		return errNoQuorum
 	}
-	if outbox.Read(b.env.Store)[key] != seen[key] {
-		return errMoved
-	}
+	ctx = raftstore.WithCondition(ctx, func(v raftstore.View) error {
+		if outbox.ReadView(v)[key] != seen[key] {
+			return errMoved
+		}
+		return nil
+	})
 	return outbox.Write(ctx, b.env.Store, key, next)
 }
 

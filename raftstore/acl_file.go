@@ -30,11 +30,12 @@ func (s *Store) SetUsesACLFile(ctx context.Context, id, name string, uses bool) 
 	return nil
 }
 
-// localizeACLFiles records that the members need an ACL file if their predecessors in a backup used one.
-func (s *Store) localizeACLFiles(st *state, from *backupRecord) {
-	for _, m := range s.Members() {
-		if id := from.predecessor(m); (View{s: st}).UsesACLFile(id, from.Members[id]) {
-			st.states = tree.Put(st.states, pairKey(aclFileScope, m.ID), true)
+// reassignACLFiles records that the members need an ACL file if their predecessors in the backup used one.
+func (r restoration) reassignACLFiles(recordKind) error {
+	for _, m := range r.store.Members() {
+		if id := r.from.predecessor(m); (View{s: r.next}).UsesACLFile(id, r.from.Members[id]) {
+			r.next.states = tree.Put(r.next.states, pairKey(aclFileScope, m.ID), true)
 		}
 	}
+	return nil
 }

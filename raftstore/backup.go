@@ -105,9 +105,8 @@ func (s *Store) restore(r io.Reader, full bool) error {
 	if err := firstOf(s.localizeTenants(st, full), s.localize(st, from)); err != nil {
 		return fmt.Errorf("restore backup: %w", err)
 	}
-	st.states = tree.Delete(st.states, pairKey(Cluster, restoringName))
-	if now := s.View(); full || now.HasBegunRestore() {
-		st.states = tree.Put(st.states, pairKey(Cluster, restoringName), full || now.RestoreIncomplete())
+	if full {
+		st.states = tree.Put(st.states, pairKey(Cluster, restoringName), true)
 	}
 	var b bytes.Buffer
 	out := newStreamWriter(&b)
@@ -145,7 +144,6 @@ func (s *Store) localize(st *state, from *backupRecord) error {
 	// instead of being applied again.
 	st.clock = now.clock + requestsAhead
 	st.remember("restore", done)
-	st.keepLogouts(now)
 	if err := s.keepAuditLog(st, now); err != nil {
 		return err
 	}
@@ -153,7 +151,12 @@ func (s *Store) localize(st *state, from *backupRecord) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	s.localizeSecrets(st, theirs)
+	r := restoration{store: s, current: s.View(), next: st, from: from, theirs: theirs}
+	for _, k := range recordKinds {
+		if err := k.restore(r, k); err != nil {
+			return err
+		}
+	}
 	if err := s.localizeRules(st, theirs); err != nil {
 		return err
 	}
@@ -168,11 +171,10 @@ func (s *Store) localize(st *state, from *backupRecord) error {
 	if err := firstOf(s.mayRestoreAccess(st), s.localizeStreams(st), s.localizeSchemas(st)); err != nil {
 		return err
 	}
-	s.localizeACLFiles(st, from)
 	st.config = reassigned(st.config, from, s.NodeID(), s.Members())
 	st.states = reassigned(st.states, from, s.NodeID(), s.Members())
 	st.plugins = reassigned(st.plugins, from, s.NodeID(), s.Members())
-	return s.localizeImports(st, theirs)
+	return nil
 }
 
 // A restore advances the epoch and the request count by more than concurrent writes can, so that neither goes backward.

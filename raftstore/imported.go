@@ -138,17 +138,18 @@ func openSetup(pairs []Pair, seal *sealer) (u Setup, fault error) {
 	return u, fault
 }
 
-// localizeImports does for the imported Setup what localize does for the other rows.
-func (s *Store) localizeImports(st *state, theirs *sealer) error {
+// resealSetup encrypts the imported files of the backup with this node's key.
+func (r restoration) resealSetup(k recordKind) error {
+	st := r.next
 	if !st.hasImports() {
 		return nil
 	}
-	at := pairKey(Cluster, importName)
+	at := k.prefix()
 	pairs, _ := tree.Get(st.plugins, at)
-	u, err := openSetup(pairs, theirs)
+	u, err := openSetup(pairs, r.theirs)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	st.plugins = tree.Put(st.plugins, at, u.pairs(s.dir.seal.Load()))
-	return s.MayImport()
+	st.plugins = tree.Put(st.plugins, at, u.pairs(r.current.seal))
+	return r.store.MayImport()
 }

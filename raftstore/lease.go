@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"bytes"
 	"context"
 	"maps"
 	"slices"
@@ -37,9 +36,6 @@ const (
 	renewFor      = time.Minute // after the last use, so that an idle cluster stays quiet
 )
 
-// logoutStart begins the body of the command of [Store.PutLogout].
-var logoutStart = []byte(`{"cred":{"kind":"` + logoutKind + `"`)
-
 // isLeased reports whether a command writes to the leased tables.
 func isLeased(entry []byte) bool {
 	if len(entry) < headerSize {
@@ -50,7 +46,7 @@ func isLeased(entry []byte) bool {
 		cmdCreateRestricted, cmdSetRole, cmdClusterKey, cmdPutBan, cmdDeleteBan:
 		return true
 	case cmdPutCredential:
-		return bytes.Contains(entry[headerSize:], logoutStart)
+		return putsLeasedRecord(entry[headerSize:])
 	}
 	return false
 }

@@ -59,11 +59,3 @@ func (s *state) countCredentials(kind string) int {
 	_, n := View{s: s}.Credentials(kind, 0, 0)
 	return n
 }
-
-// keepLogouts adds the current logouts to a restored state, in which their tokens would be valid again.
-func (s *state) keepLogouts(now *state) {
-	View{s: now}.EachCredential(logoutKind, "", func(c Credential) bool {
-		s.storeCredential(c)
-		return true
-	})
-}

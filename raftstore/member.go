@@ -165,8 +165,8 @@ func (s *Store) HasOwn() bool {
 // rules, access lists, rules, sinks, schemas, streams or tenants.
 func (s *Store) HasSettings() bool {
 	v := s.fsm.view()
-	credentials := tree.Len(v.creds) - v.countCredentials(logoutKind) - v.countCredentials(lockKind) - v.countCredentials(secretKind)
-	return tree.Len(v.bans)+tree.Len(v.config)+tree.Len(v.plugins)+credentials+len(v.access.versions)+tree.Len(v.lists.byName)+
+	rows := countOperatorRows(Credentials, v.creds) + countOperatorRows(Config, v.config) + countOperatorRows(PluginConfigs, v.plugins)
+	return rows+tree.Len(v.bans)+len(v.access.versions)+tree.Len(v.lists.byName)+
 		tree.Len(v.rules.rules)+tree.Len(v.rules.sinks)+tree.Len(v.rules.schemas)+tree.Len(v.streams.byName)+tree.Len(v.tenants.byName) > 0
 }
 

@@ -42,21 +42,22 @@ func (s *Store) PutClusterSecret(ctx context.Context, name string, old, value []
 	return s.do(ctx, cmdPutCredential, putCredential{Cred: c, Max: math.MaxInt32}) // a full table must not prevent it
 }
 
-// localizeSecrets encrypts the secrets of a backup with this node's key. The current secrets take precedence, because
+// mergeSecrets encrypts the secrets of a backup with this node's key. The current secrets take precedence, because
 // those of the backup may have expired.
-func (s *Store) localizeSecrets(st *state, theirs *sealer) {
-	now := s.View()
-	restored, _ := View{s: st}.Credentials(secretKind, 0, -1)
+func (r restoration) mergeSecrets(recordKind) error {
+	now := r.current
+	restored, _ := View{s: r.next}.Credentials(secretKind, 0, -1)
 	for _, c := range restored {
-		if value, err := theirs.open(c.Salt, secretOwner(c.ID)); err == nil { // otherwise its owner replaces it
+		if value, err := r.theirs.open(c.Salt, secretOwner(c.ID)); err == nil { // otherwise its owner replaces it
 			c.Salt = now.seal.seal(value, secretOwner(c.ID))
-			st.storeCredential(c)
+			r.next.storeCredential(c)
 		}
 	}
 	now.EachCredential(secretKind, "", func(c Credential) bool {
 		if _, err := now.ClusterSecret(c.ID); err == nil {
-			st.storeCredential(c)
+			r.next.storeCredential(c)
 		}
 		return true
 	})
+	return nil
 }

@@ -91,6 +91,15 @@ func (v View) intent() string {
 	return text
 }
 
+// completeIntent applies a change that was in progress during the backup, because its steps name the nodes of the backup.
+func (r restoration) completeIntent(recordKind) error {
+	for _, step := range decodeIntent(View{s: r.next}.intent()) {
+		step.applyTo(r.next)
+	}
+	r.next.config = without(r.next.config, intentScope)
+	return nil
+}
+
 func decodeIntent(text string) (steps []settingStep) {
 	_ = json.Unmarshal([]byte(text), &steps) // it fails only if there is no intent
 	return steps

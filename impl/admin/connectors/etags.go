@@ -28,7 +28,7 @@ func bridgeETag(v raftstore.View, shown api.Bridge) string {
 
 // storedBridge returns the record in which the bridge plugin stores a bridge, or "".
 func storedBridge(v raftstore.View, name string) string {
-	return v.Config("connectors")["bridge/definition/"+name]
+	return v.Config(raftstore.ConnectorScope)["bridge/definition/"+name]
 }
 
 // ifRuleMatches returns the context for writing a rule under the request's precondition.

@@ -9,10 +9,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// scope is the scope of the records in the replicated configuration. It is not the name of a node, so a release without
-// connectors preserves the records and ignores them.
-const scope = "connectors"
-
 // Records holds the cluster-wide state of connectors, as JSON by key.
 type Records map[string]string
 
@@ -20,7 +16,7 @@ type Records map[string]string
 func Read(s *raftstore.Store) Records { return ReadView(s.View()) }
 
 // ReadView returns the records in a version of the metadata.
-func ReadView(v raftstore.View) Records { return v.Config(scope) }
+func ReadView(v raftstore.View) Records { return v.Config(raftstore.ConnectorScope) }
 
 // Get decodes a record into v. It reports whether the record exists and could be decoded.
 func (r Records) Get(key string, v any) bool {
@@ -34,9 +30,9 @@ func Write(ctx context.Context, s *raftstore.Store, key string, v any) error {
 	switch {
 	case err != nil:
 	case string(text) == "{}":
-		err = s.DeleteConfig(ctx, scope, key)
+		err = s.DeleteConfig(ctx, raftstore.ConnectorScope, key)
 	default:
-		err = s.SetConfig(ctx, scope, key, string(text))
+		err = s.SetConfig(ctx, raftstore.ConnectorScope, key, string(text))
 	}
 	if err != nil && !errors.Is(err, raftstore.ErrNotFound) {
 		return fmt.Errorf("store the change in the cluster: %w", err)

@@ -218,6 +218,8 @@ func (m *Monitor) alertOf(a engine.Alarm) api.Trouble {
 		if slices.ContainsFunc(m.o.Engine.Alarms().List(), isDiskHung) {
 			t.Message = "The cluster has no quorum: too few nodes are running with a working disk, so settings cannot be changed. " +
 				"Repair the disks that hang, and start any node that is down."
+		} else if a.Summary == alarm.LeaderElsewhere {
+			t.Message = a.Summary
 		}
 	}
 	return t

@@ -57,6 +57,9 @@ const (
 	Critical = "critical"
 )
 
+// LeaderElsewhere is the summary of [ClusterNoLeader] on a node that can see its cluster working. A recovery would split that cluster.
+const LeaderElsewhere = "This node has no leader, but another member has one. Check the network between the nodes."
+
 // subjectMark stands for the subject in a title.
 const subjectMark = "{subject}"
 

@@ -180,7 +180,13 @@ var (
 		Severity: Critical, Title: "This node was removed from its cluster",
 		Cause:  "The node was removed from its cluster.",
 		Advice: "[Adding a node](../guides/cluster.md#adding-a-node)",
-		Hides:  []*Definition{NotServing},
+		Hides:  []*Definition{NotServing, ClusterNoLeader},
+	})
+	ClusterSplit = declare("cluster_split", Definition{
+		Severity: Critical, Title: "The cluster has split in two",
+		Cause:  "A current or former member runs in another cluster, usually after `cluster recover`.",
+		Advice: "[If the old nodes return](../guides/node-failures.md#if-the-old-nodes-return)",
+		Hides:  []*Definition{ClusterNoLeader},
 	})
 	ClusterTwoNodes = declare("cluster_two_nodes", Definition{
 		Severity: Warning, Title: "The cluster has only two nodes",
@@ -310,7 +316,7 @@ var (
 	})
 	ACLFileMissing = declare("acl_file_missing", Definition{
 		Severity: Critical, Title: "Clients are rejected because the ACL file is missing",
-		Cause:  "The node rejects clients because the ACL file that it has used no longer exists.",
+		Cause:  "The node rejects clients because it lacks the ACL file that it has used, that the members use, or that a runtime setting names.",
 		Advice: "[The ACL file](../guides/access.md#the-acl-file)",
 		Hides:  []*Definition{NotServing},
 	})
@@ -325,6 +331,11 @@ var (
 		Page:   "settings",
 		Cause:  "A key of an authentication plugin, a zone or a listener that decides who gets in differs between the nodes.",
 		Advice: "[Settings in a cluster](../guides/settings.md#in-a-cluster)",
+	})
+	InheritedSettings = declare("inherited_settings", Definition{
+		Severity: Warning, Title: "The node uses inherited settings that no member's configuration has",
+		Cause:  "The node took a value or a plugin from the members when it joined, and no member sets it any more.",
+		Advice: "[Inherited settings](../guides/credentials.md#inherited-settings)",
 	})
 	AuthPluginsDiffer = declare("auth_plugins_differ", Definition{
 		Severity: Critical, Title: "The nodes have different authentication plugins",
@@ -403,7 +414,7 @@ var (
 	})
 	SettingsRejected = declare("settings_rejected", Definition{
 		Severity: Critical, Title: "Clients are rejected because the cluster's settings cannot be applied",
-		Cause:  "The node rejects clients because it cannot apply the settings from a restore or a join.",
+		Cause:  "The node rejects clients because it cannot apply the stored settings.",
 		Advice: "Fix the cause, or undo the setting with `lacewing ctl config unset`.",
 		Hides:  []*Definition{NotServing},
 	})

@@ -3098,7 +3098,7 @@ components:
         | `lock_lost` | 409 | The lock was released, or somebody else took it after it had expired. |
         | `limit_reached` | 409 | A limit or quota would be exceeded. |
         | `upgrade_required` | 409 | A node runs a release that lacks the feature. |
-        | `login_rejected` | 409 | A plugin's server rejects the broker's login. `force` overrides this. |
+        | `login_rejected` | 409 | A plugin's server rejects the broker's login, or answers changed settings with an error. `force` overrides this. |
         | `rejected` | 409 | The request was rejected for another reason. |
         | `precondition_failed` | 412 | `If-Match` or `If-None-Match` is not met. |
         | `too_large` | 413 | The file is too large. |
@@ -4277,7 +4277,7 @@ components:
         disk_copies: {type: integer, format: int64, description: 'Bytes of the copies that the node stores for other nodes, in addition to disk_used.'}
         disk_free: {type: integer, format: int64}
         sync_time: {type: number, format: double, description: 'Recent duration of a disk sync, in milliseconds.'}
-        state: {type: string, description: '`serving`, `isolated`, `draining`, `closed`, `waiting` or `retired`. Absent if the node is down or runs release 0.6.0 or earlier.'}
+        state: {type: string, description: '`serving`, `degraded`, `isolated`, `draining`, `closed`, `waiting` or `retired`. Absent if the node is down or runs release 0.6.0 or earlier.'}
         draining: {type: boolean, description: Whether the node is moving its clients to other nodes.}
         drained: {type: boolean, description: 'Whether the drain is complete, so that the node can leave.'}
         left: {type: integer, format: int64, description: Number of sessions and messages that remain to be moved.}
@@ -4433,6 +4433,7 @@ components:
         active: {type: boolean}
         auth_order: {type: integer, description: 'Position in the authentication order, starting at 1. Absent for other plugins.'}
         problems: {type: array, items: {type: string}, description: 'What keeps the plugin from working, such as an unreachable database.'}
+        inherited: {type: boolean, description: True if the plugin is loaded only because the members ran it when the node joined., x-go-type-skip-optional-pointer: true}
         testable: {type: boolean, description: Whether `test_plugin` supports the plugin., x-go-type-skip-optional-pointer: true}
 
     PluginStates:
@@ -4885,6 +4886,7 @@ components:
         file_value: {type: string, description: The value that applies without runtime changes.}
         file_source: {type: string, description: 'Where `file_value` is set, such as a file and line or an environment variable. Empty for a default.'}
         conflict: {type: boolean, description: 'Whether the file, the environment or a flag sets a different value.'}
+        inherited: {type: boolean, description: 'True if no command has set the value, and the node took it from the members when it joined.', x-go-type-skip-optional-pointer: true}
       example: {key: mqtt.allow_anonymous, node: lacewing@10.0.0.1, value: 'true', scope: cluster, file_value: 'false', file_source: '/etc/lacewing/lacewing.conf:3', conflict: true}
 
     Overrides:

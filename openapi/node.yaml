@@ -741,7 +741,7 @@ paths:
         settings that the cluster had then. Its bridge plugin is unloaded. Such a node accepts the request only on its control socket.
       responses:
         '200':
-          description: The node is the only member and the leader.
+          description: The node is the only member and the leader or, after `undo`, is no longer retired.
           content: {application/json: {schema: {$ref: '#/components/schemas/ClusterStatus'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
@@ -756,8 +756,8 @@ paths:
       summary: Recover from a lost quorum
       description: >-
         Use this when a cluster has permanently lost its quorum. This node continues as a single-node cluster with the
-        metadata that it has. The lost nodes must never return with their old data. The request is rejected while the
-        cluster has a leader.
+        metadata that it has. The lost nodes must never return with their old data. The request is rejected while this
+        node, or a member that it can reach, has a leader.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/ClusterRecover'}}}
@@ -1545,6 +1545,7 @@ components:
         name: {type: string}
         description: {type: string}
         active: {type: boolean}
+        inherited: {type: boolean, description: True if the plugin is loaded only because the members ran it when the node joined.}
         auth_order:
           type: integer
           minimum: 1
@@ -1579,7 +1580,7 @@ components:
         cores: {type: number, format: double, description: 'Number of CPUs, or the CPU quota if there is one.'}
         memory: {type: integer, format: int64, description: 'Memory in bytes, or the memory limit if there is one. 0 if it is unknown.'}
         listeners: {type: array, items: {$ref: '#/components/schemas/OpenListener'}}
-        state: {type: string, description: 'What the node may do: serving, isolated, draining, closed, waiting or retired.'}
+        state: {type: string, description: 'What the node may do: serving, degraded, isolated, draining, closed, waiting or retired.'}
         not_ready: {type: string, description: 'Why the node is not ready for clients, and how far it is. Absent if it is ready.'}
         in_progress: {type: array, items: {type: string}, description: 'How far the long tasks are that the node knows of, such as an adoption, as one sentence each. Absent if there are none.'}
 
@@ -2041,6 +2042,7 @@ components:
             itself. `late` means that the member acknowledges too slowly for a SUBACK to wait for it.
         down_since: {type: string, format: date-time, description: Time of the last contact with the node.}
         joined: {type: string, format: date-time}
+        state: {type: string, description: 'What the node may do, as in its own status. Absent if it is down or runs release 0.7.0 or earlier.'}
         aside: {type: boolean, description: True while the node serves no clients because one of its links is broken.}
         network: {$ref: '#/components/schemas/PeerNetwork'}
 
@@ -2085,7 +2087,8 @@ components:
       type: object
       required: [force]
       properties:
-        force: {type: boolean, description: Must be true.}
+        force: {type: boolean, description: 'Must be true, unless `undo` is set.'}
+        undo: {type: boolean, description: 'Instead of recovering, return a node that another node''s recovery has retired to its former cluster.'}
 
     PeerState:
       type: object
@@ -2109,6 +2112,9 @@ components:
         gone: {type: array, items: {type: string}, description: IDs of the members that have closed their connections to the node and refuse new ones.}
         home_bytes: {type: object, additionalProperties: {type: integer, format: int64}, description: 'Estimated memory in bytes that another node needs to adopt the node''s home, by home ID.'}
         loading: {type: object, additionalProperties: {$ref: '#/components/schemas/PeerLoad'}, description: 'The journals that the node is loading, by home ID.'}
+        state: {type: string, description: 'What the node may do, as in its own status.', x-go-type-skip-optional-pointer: true}
+        logins: {type: array, items: {type: string}, description: The plugins whose servers accept the node's own login.}
+        recovered: {type: boolean, description: Whether the node has recovered its cluster without the calling node., x-go-type-skip-optional-pointer: true}
         reaches: {type: object, additionalProperties: {type: boolean}, description: 'Whether the node''s last heartbeat to each other member has succeeded, by node ID.'}
         aside: {type: array, items: {type: string}, description: IDs of the members that the leader has told to step aside because of a broken link. Absent unless the node is the leader or in contact with it.}
 

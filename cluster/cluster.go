@@ -77,6 +77,8 @@ type Options struct {
 
 	// Gate, if set, is told whether the node has left its cluster or was removed.
 	Gate *gate.Gate
+	// Service, if set, says how the node serves clients. It must not block.
+	Service func() Service
 	// RequiresLogin, if set, reports whether the node rejects anonymous clients.
 	RequiresLogin func() bool
 	// OnExpected, if set, is called on a node that has always been alone, whenever the node at address has found it in place of a
@@ -109,6 +111,7 @@ type Cluster struct {
 	clocks                 clocks
 	staleness              staleness
 	stopping               stopStates
+	recovery               recoveryState
 	sourceWanted           chan struct{}     // see sourceLoop
 	metadataDamage         *raftstore.Damage // heartbeat loop only: the last one that it has reported
 	boot                   string            // a random ID that identifies this process
@@ -180,6 +183,9 @@ func Listen(o Options) (*Cluster, error) {
 	if o.Gate == nil {
 		o.Gate = new(gate.Gate)
 	}
+	if o.Service == nil {
+		o.Service = func() Service { return Service{} }
+	}
 	if o.Sockets == nil {
 		o.Sockets = SystemSockets()
 	}
@@ -196,6 +202,7 @@ func Listen(o Options) (*Cluster, error) {
 	c.readied, c.created = make(chan struct{}, 1), time.Now()
 	c.sourceWanted, c.reviewed = make(chan struct{}, 1), make(chan struct{}, 1)
 	c.readIncidents()
+	c.readRecovery()
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.address = advertised(socket.Addr(), o.Node)
 	alias := ""
@@ -251,6 +258,10 @@ func (c *Cluster) Network(self string) (raftstore.Network, error) {
 	c.incoming = newConnQueue(fixedAddr(self))
 	c.mux.handle(Raft, func(conn net.Conn, from Hello) {
 		c.rememberAddress(from)
+		if c.admitRaft(c.ctx, from.ID) != nil {
+			conn.Close()
+			return
+		}
 		c.mu.Lock()
 		l := c.raft
 		c.mu.Unlock()
@@ -316,6 +327,8 @@ func (c *Cluster) Start(s *raftstore.Store) {
 	c.unreviewed.Store(c.isLone())
 	c.checkOwnAddress()
 	c.restoreRetirement(s)
+	c.checkSuperseded()
+	c.background.Go(func() { c.splitLoop(c.ctx) })
 	c.background.Go(func() { c.reconcileLoop(c.ctx) })
 	c.background.Go(func() { c.heartbeatLoop(c.ctx) })
 	c.background.Go(func() { c.livenessLoop(c.ctx) })

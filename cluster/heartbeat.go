@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -38,6 +39,9 @@ type peer struct {
 	path      pathCheck
 	roundTrip time.Duration // of the last heartbeat that has succeeded
 	clock     clockOffset
+
+	alarmName  string    // the name in the alarms about it
+	disownedAt time.Time // since when it follows another leader and denies that this node is a member, or zero
 }
 
 // heartbeatLoop polls the state of every other member once per interval, and sooner when a connection has ended.
@@ -150,13 +154,7 @@ func (c *Cluster) poll(ctx context.Context, m raftstore.Member, p *peer) {
 			wake(c.readied)
 		}
 	}
-	switch {
-	case s.Leader == nil && c.isRemovedLocked(): // an election is no news
-	case s.You || s.Leader == nil:
-		c.removedSince = time.Time{}
-	case c.removedSince.IsZero():
-		c.removedSince, c.removedBy = time.Now(), s.Address
-	}
+	c.noteMembership(p)
 }
 
 // updateAlarms logs and raises alarms for members that are down, forgets removed members, and clears alarms that no
@@ -181,6 +179,10 @@ func (c *Cluster) updateAlarms() (pending bool) {
 	for id, p := range c.peers {
 		// If no heartbeat has failed, it is this node that was paused.
 		failing := c.isDown(p, now) && p.lastError != ""
+		if p.alarmName != p.name {
+			all = slices.Insert(all, 0, status{name: p.alarmName}) // this clears the alarms of its former name
+			p.alarmName = p.name
+		}
 		x := status{name: p.name, since: p.lastSeen}
 		if members[id] {
 			x.down = failing && (p.logged == loggedDown || !c.isReachedByPeer(id)) && !c.isOnlyLinkBroken(id, p)
@@ -218,7 +220,11 @@ func (c *Cluster) updateAlarms() (pending bool) {
 		}
 	}
 	if removed && !c.left.Load() {
-		c.raiseAlarm(alarm.ClusterRemoved.New("To rejoin, run: lacewing ctl cluster join " + removedBy))
+		summary := "To rejoin, run: lacewing ctl cluster join " + removedBy
+		if c.IsSuperseded() {
+			summary = "Another member has recovered the cluster; " + undoAdvice + ". " + summary
+		}
+		c.raiseAlarm(alarm.ClusterRemoved.New(summary))
 	} else {
 		c.clearAlarm(alarm.ClusterRemoved.ID())
 	}
@@ -348,6 +354,12 @@ func (c *Cluster) State(caller string) (api.PeerState, error) {
 	}
 	for _, m := range s.Members() {
 		out.You = out.You || m.ID == caller
+	}
+	out.Recovered = c.hasLeftBehind(caller)
+	service := c.o.Service()
+	out.State = string(service.State)
+	if len(service.Logins) > 0 {
+		out.Logins = &service.Logins
 	}
 	if wait := c.diskWaitOf(c.self); wait > 0 {
 		out.DiskWaitMs = new(wait.Milliseconds())

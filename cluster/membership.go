@@ -10,8 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
@@ -71,8 +69,7 @@ func (c *Cluster) reconcileLoop(ctx context.Context) {
 		} else if leaderless.IsZero() || c.left.Load() { // a node that is leaving has no leader until it is done
 			leaderless = time.Now()
 		} else if time.Since(leaderless) > downAfter*c.o.Heartbeat {
-			c.raiseAlarm(alarm.ClusterNoLeader.New(
-				"Metadata cannot be changed, and reads may be stale. Check that a quorum of the nodes is running and connected."))
+			c.raiseAlarm(alarm.ClusterNoLeader.New(c.describeNoLeader()))
 		}
 		next := c.nextRound(!settled, reconcileInterval)
 		if lone {
@@ -141,6 +138,9 @@ func (c *Cluster) reconcile(ctx context.Context) (note string, err error) {
 		}
 		c.rejoining.Store(false)
 	}
+	if err := c.forgetRejoined(); err != nil {
+		return "", err
+	}
 	if err := c.updateOwnRecord(ctx); err != nil {
 		return "updating this node's member record", err
 	}
@@ -189,10 +189,29 @@ func (c *Cluster) updateOwnRecord(ctx context.Context) error {
 		return nil
 	}
 	err := s.PutMember(ctx, c.ownRecord(), true)
+	if errors.Is(err, raftstore.ErrExists) && c.isNameVacated() {
+		// Nodes that have exchanged their names would wait for each other, so this one releases its old name first.
+		want.Name = c.self + "@" + hostOf(c.o.Node)
+		if row != want {
+			return s.PutMember(ctx, want, true)
+		}
+	}
 	if errors.Is(err, raftstore.ErrExists) {
 		return fmt.Errorf("another member already has the name %s", c.o.Node)
 	}
 	return err
+}
+
+// isNameVacated reports whether the member whose record has this node's name runs under another name.
+func (c *Cluster) isNameVacated() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range c.peers {
+		if p.name == c.o.Node && p.state.Name != "" && p.state.Name != c.o.Node {
+			return true
+		}
+	}
+	return false
 }
 
 // reconcileMembers runs on the leader and makes at most one change per call. It promotes members until there are
@@ -208,7 +227,7 @@ func (c *Cluster) reconcileMembers(ctx context.Context) error {
 		}
 	}
 	for _, m := range members {
-		if m.Voter || voters >= raftstore.MaxVoters || !c.caughtUp(m.ID) {
+		if m.Voter || voters >= raftstore.MaxVoters || !c.mayPromote(m.ID, voters) {
 			continue
 		}
 		c.log.Info("promoting node to voter", "peer_node", m.Name)
@@ -437,6 +456,9 @@ func (c *Cluster) Join(request context.Context, target string, force bool, prepa
 	if err := s.Forget(false); err != nil {
 		return err
 	}
+	if err := c.forgetRecovery(); err != nil {
+		return err
+	}
 	err = retryUnavailable(ctx, func() error { return c.requestAdmission(ctx, remote.Id, false) })
 	if errors.Is(err, ErrRefused) && !s.IsMember() {
 		// Fall back to a single-node cluster. The old metadata is already gone.
@@ -532,64 +554,6 @@ func (c *Cluster) ForceLeave(request context.Context, name string) error {
 	return raftstore.ErrNotFound
 }
 
-// Recover turns this node into a single-node cluster with its current metadata, after the quorum was lost for good. It
-// is refused while the cluster has a leader, or enough running voters to elect one.
-func (c *Cluster) Recover(ctx context.Context) error {
-	c.membershipMu.Lock()
-	defer c.membershipMu.Unlock()
-	s := c.store.Load()
-	switch {
-	case s.HasLeader():
-		return fmt.Errorf("%w: the cluster has a leader, so it does not need recovery", ErrRefused)
-	case s.IsEmpty():
-		return fmt.Errorf("%w: this node has no metadata to recover", ErrRefused)
-	case c.reachesQuorum(ctx):
-		return fmt.Errorf("%w: a quorum of the nodes is running, so they will elect a leader; if they do not, check their alerts, or stop them first", ErrRefused)
-	}
-	if err := s.Recover(); err != nil {
-		return err
-	}
-	c.log.Warn("cluster recovered: this node is now its only member")
-	for _, row := range s.View().Homes() {
-		if row.Replicated() && !slices.Contains(row.Voters(), c.self) {
-			c.noteLost(c.nameOf(row.Owner))
-		}
-	}
-	for _, m := range s.MemberRecords() {
-		if m.ID != c.self {
-			if err := s.DropRow(ctx, m.ID); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// reachesQuorum reports whether a quorum of the voters responds now, and at least one other member does.
-func (c *Cluster) reachesQuorum(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, (downAfter-1)*c.o.Heartbeat)
-	defer cancel()
-	var calls sync.WaitGroup
-	var others atomic.Int32
-	voters, own := 0, 0
-	for _, m := range c.store.Load().Members() {
-		if !m.Voter {
-			continue
-		}
-		if voters++; m.ID == c.self {
-			own = 1
-			continue
-		}
-		calls.Go(func() {
-			if state, err := c.fetchState(ctx, m.ID); err == nil && state.You {
-				others.Add(1)
-			}
-		})
-	}
-	calls.Wait()
-	return others.Load() > 0 && own+int(others.Load()) >= quorumOf(voters)
-}
-
 // Status returns the state of the cluster as this node sees it.
 func (c *Cluster) Status() (api.ClusterStatus, error) {
 	s := c.store.Load()
@@ -646,6 +610,9 @@ func (c *Cluster) Status() (api.ClusterStatus, error) {
 		if p, other := down[m.ID]; other && p.Down {
 			row.Running = false
 			row.DownSince = &p.Since
+		}
+		if state := c.stateOf(m.ID); state != "" {
+			row.State = new(string(state))
 		}
 		c.describeNetwork(&row)
 		out.Members = append(out.Members, row)

@@ -15,6 +15,7 @@ type notes struct {
 	Sources       map[string]string `json:"sources,omitempty"`        // see mux.sources; only in the response
 	Left          bool              `json:"left,omitempty"`           // only in the request: the sender has left the cluster, and asks for Votes
 	Expected      bool              `json:"expected,omitempty"`       // only in the request; see Cluster.noteExpected
+	Split         bool              `json:"split,omitempty"`          // only in the request; see Cluster.checkSplit
 	RequiresLogin bool              `json:"requires_login,omitempty"` // only in the response
 	Votes         *votes            `json:"votes,omitempty"`          // only in the response, once the responder knows that the sender has left
 }
@@ -62,6 +63,9 @@ func (c *Cluster) answerNotes(conn net.Conn, from Hello) {
 			own.Votes = new(c.findVotes(from.ID, true))
 		}
 		_ = json.NewEncoder(conn).Encode(own)
+		if theirs.Split {
+			c.noteSplit(from.Node)
+		}
 		if theirs.Expected {
 			c.noteExpected(from)
 		}

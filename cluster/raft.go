@@ -89,6 +89,9 @@ func (l *raftLayer) Dial(id raft.ServerAddress, timeout time.Duration) (net.Conn
 func (l *raftLayer) dialOnce(id raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(l.ctx, timeout)
 	defer cancel()
+	if err := l.c.admitRaft(ctx, string(id)); err != nil {
+		return nil, err
+	}
 	return l.c.dialNode(ctx, string(id), Raft)
 }
 

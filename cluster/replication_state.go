@@ -175,6 +175,9 @@ func (c *Cluster) replication(silent map[string]bool) Replication {
 	if reason := c.describeUncertainty(members, silent); reason != "" {
 		out.addReason(reason, c.canWrite(c.self) && !silent[c.self])
 	}
+	if reason := c.describeServiceHazard(members); reason != "" {
+		out.addReason(reason, false)
+	}
 	out.SafeToStop = len(out.Reasons) == 0
 	return out
 }

@@ -70,17 +70,15 @@ func (c *Cluster) Leave(request context.Context, save func()) error {
 		unfinished = awaitNoVotes(request, c.o.Node, func() (votes, error) { return c.askVotes(request, others) })
 	}
 	save()
-	return cmp.Or(s.Forget(true), unfinished)
+	return cmp.Or(s.Forget(true), c.forgetRecovery(), unfinished)
 }
 
 // restoreRetirement reads the marker files at startup. With discovery, a node that has left deletes its single-node cluster in order to
 // rejoin, unless an operator has stored data on it in the meantime.
 func (c *Cluster) restoreRetirement(s *raftstore.Store) {
 	if by, err := os.ReadFile(filepath.Join(c.o.Dir, removedFile)); err == nil && len(c.otherMembers()) > 0 {
-		c.mu.Lock()
-		c.removedSince, c.removedBy = time.Now().Add(-2*removedAfter), strings.TrimSpace(string(by))
-		c.mu.Unlock()
-		c.o.Gate.Set(gate.Outside, errRemoved)
+		c.recovery.superseded.Store(c.hasMarker(supersededFile))
+		c.retireAtOnce(strings.TrimSpace(string(by)))
 	}
 	marker, err := os.ReadFile(filepath.Join(c.o.Dir, leftFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -112,6 +110,19 @@ func (c *Cluster) restoreRetirement(s *raftstore.Store) {
 	c.o.Gate.Set(gate.Outside, errLeft)
 }
 
+// retireAtOnce treats a starting node as removed by the member at an address.
+func (c *Cluster) retireAtOnce(by string) {
+	c.mu.Lock()
+	c.removedSince = time.Now().Add(-2 * removedAfter)
+	c.removedBy = by
+	c.mu.Unlock()
+	reason := errRemoved
+	if c.IsSuperseded() {
+		reason = errSuperseded
+	}
+	c.o.Gate.Set(gate.Outside, reason)
+}
+
 func (c *Cluster) isRemoved() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -136,12 +147,12 @@ func (c *Cluster) recordRemoval() error {
 		return c.writeMarker(removedFile, by)
 	}
 	c.o.Gate.Set(gate.Outside, nil)
-	return c.removeMarker(removedFile)
+	return errors.Join(c.removeMarker(removedFile), c.endSuperseded())
 }
 
 // endRetirement lets a retired node serve again. The caller holds membershipMu.
 func (c *Cluster) endRetirement() error {
-	err := errors.Join(c.removeMarker(removedFile), c.removeMarker(leftFile))
+	err := errors.Join(c.removeMarker(removedFile), c.removeMarker(leftFile), c.endSuperseded())
 	c.left.Store(false)
 	c.rejoining.Store(false)
 	c.mu.Lock()
@@ -172,7 +183,7 @@ func (c *Cluster) Standalone(save func(), secure func() error) error {
 	if err := secure(); err != nil {
 		return err
 	}
-	return c.endRetirement()
+	return errors.Join(c.forgetRecovery(), c.endRetirement())
 }
 
 // forMembers rejects the management calls of nodes that are not members. They may ask for the state, for admission and for their own

@@ -14,6 +14,7 @@ type State string
 // The states.
 const (
 	Serving  State = "serving"
+	Degraded State = "degraded" // it admits clients, but another node serves them better
 	Isolated State = "isolated" // a member that lacks its quorum or its store; the engine decides about each client
 	Draining State = "draining" // the engine sends clients to other nodes
 	Closed   State = "closed"   // the metadata is valid, but the node cannot enforce it or lacks its sessions
@@ -41,6 +42,7 @@ const (
 	CatchingUp // the sessions of a new member have no copies yet
 	Drain
 	NoQuorum
+	LoginRejected // a plugin's server rejects this node's login, and accepts that of another member
 	conditions
 )
 
@@ -48,8 +50,9 @@ var states = [conditions]State{
 	Outside:  Retired,
 	Starting: Waiting, Expected: Waiting, Joining: Waiting, Stale: Waiting,
 	Inheriting: Closed, Lone: Closed, Restoring: Closed, ACLMissing: Closed, Applying: Closed, PluginMissing: Closed, PluginFailed: Closed, CatchingUp: Closed,
-	Drain:    Draining,
-	NoQuorum: Isolated,
+	Drain:         Draining,
+	NoQuorum:      Isolated,
+	LoginRejected: Degraded,
 }
 
 // Facts has the reason for each condition that applies, and nil for the others.
@@ -86,10 +89,10 @@ const (
 
 var allowed = map[Activity][]State{
 	Ready:       {Serving},
-	Devices:     {Serving, Isolated, Draining},
-	ClusterWork: {Serving, Isolated, Draining},
-	API:         {Serving, Isolated, Draining, Closed},
-	OwnQueues:   {Serving, Isolated, Draining, Closed, Waiting},
+	Devices:     {Serving, Degraded, Isolated, Draining},
+	ClusterWork: {Serving, Degraded, Isolated, Draining},
+	API:         {Serving, Degraded, Isolated, Draining, Closed},
+	OwnQueues:   {Serving, Degraded, Isolated, Draining, Closed, Waiting},
 }
 
 // Check returns nil if the state allows an activity, and otherwise its reason.

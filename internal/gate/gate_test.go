@@ -10,11 +10,22 @@ func TestActivitiesOfEachState(t *testing.T) {
 	want := map[State][]Activity{
 		Retired: nil, Waiting: {OwnQueues}, Closed: {API, OwnQueues},
 		Draining: {Devices, ClusterWork, API, OwnQueues}, Isolated: {Devices, ClusterWork, API, OwnQueues},
+		Degraded: {Devices, ClusterWork, API, OwnQueues},
+	}
+	wantStates := map[Condition]State{
+		Outside:  Retired,
+		Starting: Waiting, Expected: Waiting, Joining: Waiting, Stale: Waiting,
+		Inheriting: Closed, Lone: Closed, Restoring: Closed, ACLMissing: Closed, Applying: Closed,
+		PluginMissing: Closed, PluginFailed: Closed, CatchingUp: Closed,
+		Drain: Draining, NoQuorum: Isolated, LoginRejected: Degraded,
 	}
 	for c := range conditions {
 		var facts Facts
 		facts[c] = errors.New("a reason")
 		s := Derive(facts)
+		if s.State != wantStates[c] {
+			t.Errorf("condition %d has the state %q, want %q", c, s.State, wantStates[c])
+		}
 		activities, known := want[s.State]
 		for a := range allowed {
 			if err := s.Check(a); !known || (err == nil) != slices.Contains(activities, a) {

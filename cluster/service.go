@@ -1,0 +1,71 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// Service says how a node serves clients. Heartbeats carry it to the other members.
+type Service struct {
+	State  gate.State
+	Logins []string // the plugins whose servers accept the node's own login, sorted
+}
+
+// stateOf returns the state of a member, or "" if it is down or its release does not report one.
+func (c *Cluster) stateOf(id string) gate.State {
+	if id == c.self {
+		return c.o.Service().State
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p := c.peers[id]; p != nil && !c.isDown(p, time.Now()) {
+		return gate.State(p.state.State)
+	}
+	return ""
+}
+
+// LogsInElsewhere reports whether the server of a plugin accepts the login of another member that is up.
+func (c *Cluster) LogsInElsewhere(plugin string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range c.peers {
+		if !c.isDown(p, time.Now()) && p.state.Logins != nil && slices.Contains(*p.state.Logins, plugin) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayPromote reports whether a member may become a further voter. A node that cannot serve is likely to exit or to be stopped, so it
+// must not raise the quorum.
+func (c *Cluster) mayPromote(id string, voters int) bool {
+	state := c.stateOf(id)
+	canServe := state != gate.Waiting && state != gate.Closed
+	return c.caughtUp(id) && (canServe || quorumOf(voters+1) == quorumOf(voters))
+}
+
+// describeServiceHazard says why too few nodes would serve clients without this one, or returns "". A node that does not serve may
+// always stop, because a restart may be what repairs it.
+func (c *Cluster) describeServiceHazard(members []raftstore.Member) string {
+	var idle []string
+	serving := 0
+	for _, m := range members {
+		if m.ID == c.self || !c.isAlive(m.ID) {
+			continue
+		}
+		if state := c.stateOf(m.ID); state == "" || state == gate.Serving {
+			serving++
+		} else {
+			idle = append(idle, fmt.Sprintf("%s is %s", c.nameOf(m.ID), state))
+		}
+	}
+	if len(idle) == 0 || serving >= quorumOf(len(members)) || c.stateOf(c.self) != gate.Serving {
+		return ""
+	}
+	return fmt.Sprintf("Only %d of the %d nodes would serve clients: %s.", serving, len(members), strings.Join(idle, ", "))
+}

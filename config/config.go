@@ -82,7 +82,9 @@ func (c *Config) With(o Overrides) (*Config, error) {
 	}
 	l.layer(OriginCluster, o.Cluster)
 	l.layer(OriginPlugin, c.WithoutDefaultSecrets(o.Plugin))
-	l.layer(OriginNode, o.Node)
+	inherited, commanded := c.table.SplitInherited(o)
+	l.layer(OriginNode, commanded.Node)
+	l.inherit(inherited)
 	n := &Config{table: c.table, set: l.set, base: c.base, file: c.file, notices: c.notices}
 	return n, l.err()
 }

@@ -14,6 +14,8 @@ type Override struct {
 	FileValue, FileSource string
 	// Conflict means that the file, the environment or a flag sets a different value.
 	Conflict bool
+	// Inherited means that no command has set the value; see [InheritedSource].
+	Inherited bool
 }
 
 // Overrides returns the runtime changes that are in effect, sorted by key. They include the keys of the file that a
@@ -25,7 +27,8 @@ func (c *Config) Overrides() (all []Override) {
 		was, _ := loaded.lookup(name)
 		all = append(all, Override{
 			Key: name, Value: now.masked(now.value.raw), Origin: origin, FileValue: was.masked(was.value.raw), FileSource: was.source,
-			Conflict: was.origin != OriginDefault && was.value.text() != now.value.text(),
+			Conflict:  was.origin != OriginDefault && was.value.text() != now.value.text(),
+			Inherited: now.source == InheritedSource,
 		})
 	}
 	for name, e := range c.set {

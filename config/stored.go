@@ -1,18 +1,71 @@
 package config
 
 import (
+	"maps"
+	"slices"
 	"strings"
 )
 
-// A stored value can end with a mark. Both marks are white space, which earlier releases trim, so those releases read a plain value
+// A stored value can end with a mark. The marks are white space, which earlier releases trim, so those releases read a plain value
 // with the same effect. Values from an API are trimmed, and so never have a mark.
 const (
-	fallbackMark = "\v"
-	resetMark    = "\f"
+	fallbackMark  = "\v"
+	inheritedMark = "\t" + fallbackMark
+	resetMark     = "\f"
 )
 
 // Fallback returns the stored form of a value that applies only while no lower layer, such as the file, sets its key.
 func Fallback(text string) string { return text + fallbackMark }
+
+// InheritedSource is the source of a value that a node has taken from the members of its cluster.
+const InheritedSource = "inherited from the members"
+
+// Inherited returns the stored form of such a value. It applies like a [Fallback].
+func Inherited(text string) string { return text + inheritedMark }
+
+// SplitInherited separates the inherited values of a node from the runtime changes that commands have made.
+func (t *Table) SplitInherited(o Overrides) (inherited map[string]string, commanded Overrides) {
+	inherited = map[string]string{}
+	commanded = o
+	commanded.Node = map[string]string{}
+	for name, stored := range o.Node {
+		// Release 0.7.0 stored inherited values as plain fallbacks.
+		isUnmarked := strings.HasSuffix(stored, fallbackMark) && !t.isKeptSample(o, name)
+		if isUnmarked || strings.HasSuffix(stored, inheritedMark) {
+			inherited[name] = strings.TrimSpace(stored)
+		} else {
+			commanded.Node[name] = stored
+		}
+	}
+	return inherited, commanded
+}
+
+// isKeptSample reports whether a node's value is a sample that stayed on when a command set another key of its plugin.
+func (t *Table) isKeptSample(o Overrides, name string) bool {
+	k, _, _ := t.Lookup(name)
+	samples := append(slices.Collect(maps.Values(k.Compat)), k.Default, "true")
+	if !k.IsSample() || !slices.Contains(samples, strings.TrimSpace(o.Node[name])) {
+		return false
+	}
+	for _, layer := range []map[string]string{o.Cluster, o.Node} {
+		for other, stored := range layer {
+			if sibling, _, _ := t.Lookup(other); sibling.Plugin == k.Plugin && !strings.HasSuffix(stored, fallbackMark) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// inherit applies the inherited values to the keys that nothing else sets.
+func (l *loader) inherit(values map[string]string) {
+	for _, name := range sortedKeys(values) {
+		tg, _ := l.find(name)
+		if _, isSet := l.set[tg.name]; !isSet {
+			l.put(OriginNode, InheritedSource, name, values[name])
+		}
+	}
+}
 
 // Reset returns the stored value that hides the lower layers. The key then has its default, but a sample is off.
 func (k *Key) Reset() string {

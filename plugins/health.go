@@ -104,6 +104,9 @@ func (w *healthWatch) update(reported []Outage, now time.Time) {
 			continue
 		}
 		away := alarm.PluginAway.NewFor(w.alarmSubject(a), "plugin "+w.plugin+": "+a.Why.Error())
+		if contradiction := w.set.describeContradiction(w.set.entries[w.plugin]); contradiction != "" {
+			away.Summary += "; " + contradiction
+		}
 		away.Title, away.RaisedAt = alarm.PluginAway.TitleFor(a.Title()), outages[i].Since
 		w.set.raiseAlarm(away)
 	}

@@ -64,6 +64,30 @@ func (s *Set) IsActive(name string) bool {
 	return e != nil && s.shouldRun(e, parseLoadedList(s.opt.States.Config().LoadedPlugins()))
 }
 
+// IsListed reports whether the node's configuration makes a plugin active, whatever its recorded state is.
+func (s *Set) IsListed(name string) bool {
+	e := s.entries[name]
+	return e != nil && (e.Essential || parseLoadedList(s.opt.States.Config().LoadedPlugins()).active(e))
+}
+
+// isInherited reports whether a plugin is active only because the node has inherited it.
+func (s *Set) isInherited(name string) bool {
+	store := s.opt.Store
+	return store != nil && store.View().IsPluginInherited(store.NodeID(), name) && !s.IsListed(name)
+}
+
+// describeContradiction says how the recorded state of a plugin differs from plugins.loaded, or returns "".
+func (s *Set) describeContradiction(e *entry) string {
+	_, hasList := s.opt.States.Config().LoadedPlugins()
+	switch isActive := s.IsActive(e.Name); {
+	case !hasList, isActive == s.IsListed(e.Name):
+		return ""
+	case isActive:
+		return "plugins.loaded omits the plugin, but its stored state loads it; to end that, run: lacewing ctl plugins unload " + e.Name
+	}
+	return "plugins.loaded includes the plugin, but a command has unloaded it; to end that, run: lacewing ctl plugins load " + e.Name
+}
+
 // updateMissing finds the listed plugins that this build lacks, and reports a change to Options.Lacking. The lifecycle
 // lock is held.
 func (s *Set) updateMissing(l loadedList) {

@@ -115,6 +115,7 @@ type Status struct {
 	Name                 string // without prefix
 	Description, Version string
 	Active               bool
+	Inherited            bool // no command has loaded it, but the members ran it when the node joined
 	// AuthOrder is the plugin's position in the authentication chain, starting at 1. It is 0 for a plugin outside the
 	// chain.
 	AuthOrder int

@@ -33,6 +33,9 @@ type Check struct {
 	Why     error // nil if it has passed
 }
 
+// SettingsSubject is the subject of a check that asks no server.
+const SettingsSubject = "settings"
+
 // Outcome is the result of a Check. Its values appear in the API.
 type Outcome string
 
@@ -71,7 +74,7 @@ func (s *Set) Probe(ctx context.Context, name string, cfg *config.Config, depth 
 	defer cancel()
 	checks, err := p.Probe(ctx, Env{Node: s.opt.Node, Config: cfg, Logger: slog.New(slog.DiscardHandler), Active: s.IsActive}, depth)
 	if err != nil {
-		checks = []Check{{Subject: "settings", Outcome: Failed, Why: err}}
+		checks = []Check{{Subject: SettingsSubject, Outcome: Failed, Why: err}}
 	}
 	for i, c := range checks {
 		if c.Why != nil {

@@ -144,10 +144,13 @@ func (s *Set) Start(ctx context.Context) error {
 	s.updateMissing(list)
 	for _, name := range s.order {
 		e := s.entries[name]
+		if contradiction := s.describeContradiction(e); contradiction != "" {
+			s.opt.Say.Warn("a stored plugin state overrides plugins.loaded", "plugin", name, "detail", contradiction)
+		}
 		if !s.shouldRun(e, list) || e.running() != nil {
 			continue
 		}
-		if err := s.start(ctx, e, s.opt.States.Config()); err != nil && s.dependsOnCluster(e) {
+		if err := s.start(ctx, e, s.opt.States.Config()); err != nil && s.dependsOnMetadata(e) {
 			s.markFailed(e, err)
 		} else if err != nil {
 			return errors.Join(err, s.stopAll(ctx))
@@ -156,9 +159,12 @@ func (s *Set) Start(ctx context.Context) error {
 	return nil
 }
 
-// dependsOnCluster reports whether a plugin has runtime settings, or was loaded at runtime in a cluster.
-func (s *Set) dependsOnCluster(e *entry) bool {
-	if _, recorded := s.opt.States.Active(e.Name); recorded && s.opt.Store != nil && len(s.opt.Store.Members()) > 1 {
+// dependsOnMetadata reports whether a plugin has runtime settings, or runs because of its recorded state. On a single node, a state that
+// only repeats the configuration file does not count.
+func (s *Set) dependsOnMetadata(e *entry) bool {
+	_, isRecorded := s.opt.States.Active(e.Name)
+	isClustered := s.opt.Store != nil && len(s.opt.Store.Members()) > 1
+	if isRecorded && (isClustered || !s.IsListed(e.Name)) {
 		return true
 	}
 	return slices.ContainsFunc(s.opt.States.Config().Values(), func(v config.Value) bool { return v.Row.Plugin == e.Name && v.Origin >= config.OriginCluster })
@@ -169,7 +175,7 @@ func (s *Set) checkRunning() error {
 	for _, name := range s.order {
 		e := s.entries[name]
 		if failed := e.failed.Load(); failed != nil && (e.Essential || !e.NoAccessControl) {
-			return failed.Why
+			return e.adviseOn(failed.Why)
 		}
 	}
 	return nil
@@ -237,7 +243,7 @@ func (s *Set) List() []Status {
 	}
 	rows := make([]Status, 0, len(s.order))
 	for _, e := range s.entries {
-		row := Status{Name: e.Name, Description: e.Description, Version: e.Version}
+		row := Status{Name: e.Name, Description: e.Description, Version: e.Version, Inherited: s.isInherited(e.Name)}
 		now, failed := e.now.Load(), e.failed.Load()
 		switch {
 		case failed != nil:
@@ -272,7 +278,8 @@ func (s *Set) Strict() bool {
 }
 
 // Load starts a plugin and records it as active. It returns ErrUnknown, ErrNotInstalled, ErrAlreadyStarted, or an error
-// of the plugin or the store. After an error, the plugin's state is unchanged.
+// of the plugin or the store. After an error, the plugin's state is unchanged. An inherited plugin keeps running, and
+// counts as loaded by a command from then on.
 func (s *Set) Load(ctx context.Context, name string) error {
 	if err := s.lock(ctx); err != nil {
 		return err
@@ -281,6 +288,9 @@ func (s *Set) Load(ctx context.Context, name string) error {
 	e, err := s.find(name)
 	if err != nil {
 		return err
+	}
+	if e.running() != nil && s.isInherited(e.Name) {
+		return s.opt.States.SetActive(ctx, e.Name, true)
 	}
 	if e.running() != nil {
 		return named(e.Name, ErrAlreadyStarted)

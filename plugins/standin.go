@@ -3,6 +3,7 @@ package plugins
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -83,7 +84,7 @@ func (s *Set) markFailed(e *entry, err error) {
 	}
 	e.failed.Store(&outage)
 	s.opt.Gate.Set(gate.PluginFailed, s.checkRunning())
-	summary := outage.Why.Error()
+	summary := e.adviseOn(outage.Why).Error()
 	s.installStandIn(e)
 	if e.standIn != nil {
 		close(e.standIn.gaveUp)
@@ -91,6 +92,15 @@ func (s *Set) markFailed(e *entry, err error) {
 	}
 	s.opt.Say.Error("plugin failed to start", "plugin", e.Name, "err", summary)
 	s.raiseAlarm(alarm.PluginFailed.NewFor(e.Name, summary))
+}
+
+// adviseOn adds the commands that end a failed start to its error.
+func (e *entry) adviseOn(failure error) error {
+	advice := "fix the cause and run lacewing ctl plugins reload " + e.Name
+	if !e.Essential {
+		advice += `, or run "lacewing ctl plugins unload ` + e.Name + `"`
+	}
+	return fmt.Errorf("%w; %s", failure, advice)
 }
 
 // clearFailure clears the alarm of markFailed and removes the stand-in.

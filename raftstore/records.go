@@ -41,6 +41,7 @@ var recordKinds = []recordKind{
 	{table: PluginStates, scope: Cluster, key: replicatesName, restore: restoration.takeBackup},
 	{table: PluginStates, scope: Cluster, key: restoringName, restore: restoration.keepCurrent},
 	{table: PluginStates, scope: aclFileScope, restore: restoration.reassignACLFiles},
+	{table: PluginStates, scope: eachNode, key: inheritedPrefix, restore: restoration.takeBackup},
 
 	{table: PluginConfigs, scope: Cluster, key: importName, restore: restoration.resealSetup, isOperatorData: true},
 	{table: PluginConfigs, scope: Cluster, pair: loadKey, restore: restoration.takeBackup, isOperatorData: true},

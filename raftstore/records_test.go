@@ -60,6 +60,10 @@ func listRecordCases(t *testing.T) map[string]recordCase {
 			put: func(s *Store) error { return s.SetUsesACLFile(ctx, s.NodeID(), "old", true) },
 			has: func(s *Store) bool { return s.View().UsesACLFile(s.NodeID(), "new") }, isRestored: true,
 		},
+		"*/$inherited": {
+			put: func(s *Store) error { return s.InheritPlugin(ctx, s.NodeID(), "p") },
+			has: func(s *Store) bool { return s.View().IsPluginInherited(s.NodeID(), "p") }, isRestored: true,
+		},
 		"/$import": {
 			put: func(s *Store) error { return s.PutSetup(ctx, Setup{Files: map[string][]byte{"k": []byte("x")}}) },
 			has: func(s *Store) bool { u, _ := s.Setup(); return string(u.Files["k"]) == "x" }, isRestored: true, blocksJoin: true,

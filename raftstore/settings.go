@@ -169,8 +169,18 @@ var errOtherIntent = fmt.Errorf("another change of settings is in progress: %w",
 // ChangeSettings writes the differences between from and to atomically. Both must have the same scopes. Errors: [ErrLimit],
 // [ErrInvalid], [ErrOlderNode].
 func (s *Store) ChangeSettings(ctx context.Context, from, to Settings) error {
+	return s.ChangeSettingsIf(ctx, from, to, acceptAny)
+}
+
+func acceptAny(View) error { return nil }
+
+// ChangeSettingsIf is [Store.ChangeSettings] with a condition as in [WithCondition].
+func (s *Store) ChangeSettingsIf(ctx context.Context, from, to Settings, check func(View) error) error {
 	steps := stepsBetween(from, to)
-	if err := s.checkSteps(steps); err != nil || len(steps) == 0 {
+	if len(steps) == 0 {
+		return check(s.View())
+	}
+	if err := s.checkSteps(steps); err != nil {
 		return err
 	}
 	first := steps[0]
@@ -182,7 +192,7 @@ func (s *Store) ChangeSettings(ctx context.Context, from, to Settings) error {
 		first = settingStep{Set: &setConfig{intentScope, intentKey, string(intent), math.MaxInt32}}
 	}
 	for {
-		err := s.writeStep(ctx, "", first)
+		err := s.writeStep(ctx, "", first, check)
 		if err != nil && !errors.Is(err, errOtherIntent) {
 			return err
 		}
@@ -199,7 +209,7 @@ func (s *Store) CompleteSettings(ctx context.Context) error {
 		return nil
 	}
 	for _, step := range append(decodeIntent(intent), settingStep{Delete: &deleteConfig{intentScope, intentKey}}) {
-		if err := s.writeStep(ctx, intent, step); errors.Is(err, errOtherIntent) {
+		if err := s.writeStep(ctx, intent, step, acceptAny); errors.Is(err, errOtherIntent) {
 			break // another writer has completed it
 		} else if err != nil {
 			return err
@@ -208,13 +218,13 @@ func (s *Store) CompleteSettings(ctx context.Context) error {
 	return nil
 }
 
-// writeStep writes a step if the stored intent is the given one.
-func (s *Store) writeStep(ctx context.Context, intent string, step settingStep) (err error) {
+// writeStep writes a step if the stored intent is the given one, and check accepts the metadata.
+func (s *Store) writeStep(ctx context.Context, intent string, step settingStep, check func(View) error) (err error) {
 	ctx = WithCondition(ctx, func(v View) error {
 		if v.intent() != intent {
 			return errOtherIntent
 		}
-		return nil
+		return check(v)
 	})
 	switch {
 	case step.Set != nil:

@@ -26,7 +26,7 @@ func TestInterruptedChangeOfSettingsIsWhole(t *testing.T) {
 		testkit.Must(t, err)
 		testkit.Must(t, s.SetConfig(ctx, intentScope, intentKey, string(intent)))
 		for _, step := range steps[:written] {
-			testkit.Must(t, s.writeStep(ctx, string(intent), step))
+			testkit.Must(t, s.writeStep(ctx, string(intent), step, acceptAny))
 		}
 		if got := s.View().Settings(node); !reflect.DeepEqual(got, to) {
 			t.Errorf("after %d steps: got %v, want %v", written, got, to)
@@ -35,7 +35,7 @@ func TestInterruptedChangeOfSettingsIsWhole(t *testing.T) {
 		next := s.View().Settings(node)
 		next.Set(Cluster, "server", "later")
 		testkit.Must(t, s.ChangeSettings(ctx, to, next))
-		if err := s.writeStep(ctx, string(intent), steps[1]); !errors.Is(err, errOtherIntent) {
+		if err := s.writeStep(ctx, string(intent), steps[1], acceptAny); !errors.Is(err, errOtherIntent) {
 			t.Errorf("a late step of the first change got %v, want %v", err, errOtherIntent)
 		}
 		if v := s.View(); v.intent() != "" || !maps.Equal(v.Config(Cluster), next[Cluster].Values) || len(v.Config(node)) > 0 {

@@ -200,7 +200,11 @@ func (s *Store) SetPluginState(ctx context.Context, node, plugin string, loaded 
 	if err := firstOf(checkName("node", node, maxName), checkName("plugin", plugin, maxName)); err != nil {
 		return err
 	}
-	return s.do(ctx, cmdPluginState, pluginState{node, plugin, loaded, s.limits.Plugins})
+	err := s.do(ctx, cmdPluginState, pluginState{node, plugin, loaded, s.limits.Plugins})
+	if err != nil || !s.View().hasInheritedMark(node, plugin) {
+		return err
+	}
+	return s.do(ctx, cmdPluginState, pluginState{node, inheritedPrefix + plugin, false, s.limits.Plugins})
 }
 
 // SetPluginConfig replaces the whole configuration of a plugin on a node. keys lists all keys of the plugin. The node's

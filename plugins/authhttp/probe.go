@@ -36,7 +36,7 @@ func (r *request) hasOwnLogin() bool {
 	return r.url.User != nil || slices.ContainsFunc(r.headers, func(h field) bool { return strings.EqualFold(h.name, "Authorization") && h.value.IsLiteral() })
 }
 
-// try sends the request for a made-up client. Services also deny clients with 401 and 403, so only a challenge shows that the broker
+// try sends the request for a made-up client. Services also deny clients with 401 and 403, so neither shows that the broker
 // itself is rejected.
 func (r *request) try(ctx context.Context) error {
 	q, _, err := r.build(backend.ProbeValues())
@@ -45,7 +45,7 @@ func (r *request) try(ctx context.Context) error {
 	}
 	a, err := r.service.send(ctx, q)
 	switch {
-	case a.status == http.StatusProxyAuthRequired, a.status == http.StatusUnauthorized && a.challenged && r.hasOwnLogin():
+	case a.status == http.StatusProxyAuthRequired:
 		return backend.LoginRejected(statusError(a.status))
 	case err != nil:
 		return err

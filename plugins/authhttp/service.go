@@ -81,7 +81,6 @@ type response struct {
 	status     int    // 0: no response
 	body       []byte // only with status 200
 	redirected bool
-	challenged bool // it has the header WWW-Authenticate
 }
 
 // maxBody is the largest response body in bytes.
@@ -102,7 +101,7 @@ func (s *service) send(ctx context.Context, q *http.Request) (response, error) {
 		return response{}, err
 	}
 	defer got.Body.Close()
-	a := response{status: got.StatusCode, redirected: got.Request.Response != nil, challenged: got.Header.Get("WWW-Authenticate") != ""}
+	a := response{status: got.StatusCode, redirected: got.Request.Response != nil}
 	if err != nil { // a redirect that must not be followed
 		return a, err
 	}

@@ -18,7 +18,7 @@ func (a *authJWT) Probe(ctx context.Context, env plugins.Env, _ plugins.ProbeDep
 		return nil, errors.New("auth.jwt.secret has its well-known default, so anyone can sign a token")
 	}
 	if env.Config.String(key) == "" {
-		return []plugins.Check{backend.NewCheck("settings", nil)}, nil
+		return []plugins.Check{backend.NewCheck(plugins.SettingsSubject, nil)}, nil
 	}
 	set, err := newKeySet(env.Config, env.Config.String(key), a.now, a.fetchGap)
 	if err != nil {

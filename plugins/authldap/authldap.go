@@ -67,7 +67,7 @@ func (a *authLDAP) Start(_ context.Context, env plugins.Env) error {
 		return err
 	}
 	servers := a.readers.dialer.String()
-	a.server = backend.Watch("LDAP server "+servers, a.ping)
+	a.server = backend.WatchAccount("LDAP server "+servers, a.ping)
 	a.remove = append(a.remove, env.Engine.AddAuthenticator(name, 0, a))
 	if !a.legacy {
 		a.remove = append(a.remove, a.policy.AddRuleSource(a.server, a))
@@ -153,6 +153,9 @@ func (a *authLDAP) ping(ctx context.Context) error {
 	}
 	return nil
 }
+
+// Login implements [plugins.Account].
+func (a *authLDAP) Login() plugins.Login { return a.server.Login() }
 
 // Health implements [plugins.Health].
 func (a *authLDAP) Health() []plugins.Outage {

@@ -28,6 +28,7 @@ type dialer struct {
 	tls      *tls.Config // nil: no encryption
 	starttls bool
 	log      *slog.Logger
+	hasBound atomic.Bool // a server has accepted a connection
 }
 
 type server struct {
@@ -100,6 +101,7 @@ func (d *dialer) dial(ctx context.Context, login func(*ldap.Conn) error) (*conn,
 		c, err := d.connect(attempt, s.address, login)
 		cancel()
 		if err == nil {
+			d.hasBound.Store(true)
 			return &conn{Conn: c, server: s, opened: time.Now()}, nil
 		}
 		errs = append(errs, fmt.Errorf("directory server %s: %w", s.address, err))
@@ -107,6 +109,9 @@ func (d *dialer) dial(ctx context.Context, login func(*ldap.Conn) error) (*conn,
 			break // the client has left, which says nothing about the server
 		}
 		d.markFailed(s, err)
+		if ldap.IsErrorWithCode(err, ldap.LDAPResultInvalidCredentials) && !d.hasBound.Load() {
+			break // each replica would count the wrong password against the same account
+		}
 	}
 	if i := slices.IndexFunc(errs, isFailedBind); i >= 0 {
 		return nil, backend.LoginRejected(errors.New(errs[i].Error()))

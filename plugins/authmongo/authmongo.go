@@ -66,7 +66,7 @@ func (a *authMongo) Start(_ context.Context, env plugins.Env) (err error) {
 		return fmt.Errorf("settings of the MongoDB driver: %w", err)
 	}
 	a.db = a.client.Database(cfg.String(prefix + "database"))
-	a.server = backend.Watch("MongoDB server "+displayName(cfg.String(prefix+"server")), a.ping)
+	a.server = backend.WatchAccount("MongoDB server "+displayName(cfg.String(prefix+"server")), a.ping)
 	if a.users != "" {
 		a.removes = append(a.removes, env.Engine.AddAuthenticator(plugin, 0, a))
 	}
@@ -85,6 +85,9 @@ func (a *authMongo) Stop(ctx context.Context) error {
 	a.server.Stop()
 	return a.client.Disconnect(ctx)
 }
+
+// Login implements [plugins.Account].
+func (a *authMongo) Login() plugins.Login { return a.server.Login() }
 
 // Health implements [plugins.Health].
 func (a *authMongo) Health() []plugins.Outage {

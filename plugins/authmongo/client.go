@@ -15,6 +15,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/event"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
+	"go.mongodb.org/mongo-driver/v2/x/mongo/driver"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/topology"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -116,7 +117,11 @@ func displayName(server string) string {
 
 // ping is the health check.
 func (a *authMongo) ping(ctx context.Context) error {
-	return explain(a.client.Ping(ctx, readpref.Nearest()))
+	err := explain(a.client.Ping(ctx, readpref.Nearest()))
+	if e, ok := errors.AsType[driver.Error](err); ok && e.Code == authenticationFailed {
+		return backend.LoginRejected(e)
+	}
+	return err
 }
 
 // find calls visit for at most limit documents, each of which is valid only during the call. It does not wait for a

@@ -12,7 +12,6 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/event"
 	"go.mongodb.org/mongo-driver/v2/mongo"
-	"go.mongodb.org/mongo-driver/v2/x/mongo/driver"
 
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
@@ -61,9 +60,7 @@ func (a *authMongo) Probe(ctx context.Context, env plugins.Env, depth plugins.Pr
 // tryLogin also reads from a collection, because the server answers a ping without any login.
 func (a *authMongo) tryLogin(ctx context.Context) error {
 	err := a.ping(ctx)
-	if e, ok := errors.AsType[driver.Error](err); ok && e.Code == authenticationFailed {
-		return backend.LoginRejected(e)
-	} else if err != nil {
+	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	if collection := cmp.Or(a.users, a.rules); collection != "" {

@@ -52,7 +52,7 @@ func (a *authRedis) Start(_ context.Context, env plugins.Env) error {
 		return err
 	}
 	a.policy = backend.NewPolicy(env, name, "auth.redis")
-	a.server = backend.Watch(a.client.name, a.client.ping)
+	a.server = backend.WatchAccount(a.client.name, a.ping)
 	if a.login != nil {
 		a.remove = append(a.remove, env.Engine.AddAuthenticator(name, 0, a))
 	}
@@ -98,6 +98,18 @@ func (a *authRedis) Stop(context.Context) error {
 	a.client.close()
 	return nil
 }
+
+// ping is the health check.
+func (a *authRedis) ping(ctx context.Context) error {
+	err := a.client.ping(ctx)
+	if hasErrorPrefix(err, "NOAUTH", "WRONGPASS", "DENIED", "AUTH ", "invalid password", "Client sent AUTH", "DB index") {
+		return backend.LoginRejected(err)
+	}
+	return err
+}
+
+// Login implements [plugins.Account].
+func (a *authRedis) Login() plugins.Login { return a.server.Login() }
 
 // Health implements [plugins.Health].
 func (a *authRedis) Health() []plugins.Outage {

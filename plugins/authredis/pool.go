@@ -104,6 +104,11 @@ func (p *pools) send(ctx context.Context, address string, requests ...request) [
 	return replies
 }
 
+// setupError is a failure to connect, to log in or to select the database.
+type setupError struct{ error }
+
+func (e setupError) Unwrap() error { return e.error }
+
 func (p *pools) exchange(ctx context.Context, server *pool, requests []request) ([]any, error) {
 	select {
 	case server.inUse <- struct{}{}:
@@ -117,7 +122,7 @@ func (p *pools) exchange(ctx context.Context, server *pool, requests []request) 
 	defer cancel()
 	conn, err := server.GetContext(ctx)
 	if err != nil {
-		return nil, err
+		return nil, setupError{err}
 	}
 	defer conn.Close()
 	for _, r := range requests {
@@ -148,7 +153,7 @@ func decode(value any) (_ any, err error) {
 // ping accepts the replies of a working server that does not offer PING, as to a user with only read commands.
 func (p *pools) ping(ctx context.Context, address string) error {
 	err := p.send(ctx, address, request{args: []any{"PING"}})[0].err
-	if hasErrorPrefix(err, "NOPERM", "unknown command") {
+	if hasErrorPrefix(err, "NOPERM", "unknown command") && !errors.As(err, new(setupError)) {
 		return nil
 	}
 	return err

@@ -15,11 +15,7 @@ func (a *authRedis) Probe(ctx context.Context, env plugins.Env, depth plugins.Pr
 	}
 	defer a.client.close()
 	defer a.client.interrupt()
-	err := a.client.ping(ctx)
-	if hasErrorPrefix(err, "NOAUTH", "WRONGPASS", "DENIED", "AUTH ", "invalid password", "Client sent AUTH", "DB index") {
-		err = backend.LoginRejected(err)
-	}
-	return backend.Probe(err, depth, func(values placeholder.Values) (checks []plugins.Check) {
+	return backend.Probe(a.ping(ctx), depth, func(values placeholder.Values) (checks []plugins.Check) {
 		if a.login == nil && a.topics == nil {
 			checks = append(checks, backend.IdleCheck("auth.redis.auth_cmd"))
 		}

@@ -18,6 +18,14 @@ const (
 	checkTimeout    = 5 * time.Second
 )
 
+// The pause after a rejected login doubles each time, so that a shared account does not stay locked. Its limit is lower for credentials
+// that have worked, because their rejection usually affects all nodes.
+const (
+	firstLoginPause    = 4 * time.Second
+	maxLoginPause      = 5 * time.Minute
+	maxKnownLoginPause = 30 * time.Second
+)
+
 // Server tracks the health of an external server, or of a group of interchangeable servers.
 type Server struct {
 	name    string
@@ -26,24 +34,36 @@ type Server struct {
 	cancel  context.CancelFunc
 	ended   chan struct{}
 
-	mu       sync.Mutex
-	why      error     // why the server is down, or nil; guarded by mu
-	answered time.Time // time of the last successful request; guarded by mu
+	hasAccount bool // see WatchAccount
+
+	mu        sync.Mutex
+	why       error     // why the server is down, or nil; guarded by mu
+	answered  time.Time // time of the last successful request; guarded by mu
+	hasWorked bool      // a check or a request has succeeded; guarded by mu
 	// checked is closed when the next health check to start has ended. It is guarded by mu.
 	checked chan struct{}
 }
 
 // Watch checks the health of a server until Stop is called. name appears in alerts, such as "MySQL server
 // 10.0.0.1:3306". ping should send a cheap request.
-func Watch(name string, ping func(context.Context) error) *Server {
+func Watch(name string, ping func(context.Context) error) *Server { return watch(name, ping, false) }
+
+// WatchAccount is [Watch] for a server that may lock the broker's account. It backs off while ping returns [LoginRejected].
+func WatchAccount(name string, ping func(context.Context) error) *Server {
+	return watch(name, ping, true)
+}
+
+func watch(name string, ping func(context.Context) error, hasAccount bool) *Server {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Server{name: name, ping: ping, recheck: make(chan struct{}, 1), cancel: cancel, ended: make(chan struct{}), checked: make(chan struct{})}
+	s.hasAccount = hasAccount
 	go s.run(ctx)
 	return s
 }
 
 func (s *Server) run(ctx context.Context) {
 	defer close(s.ended)
+	var loginPause time.Duration
 	for {
 		begin := time.Now()
 		s.mu.Lock()
@@ -61,19 +81,47 @@ func (s *Server) run(ctx context.Context) {
 			err = nil // a request has succeeded since the check began
 		}
 		s.why = err
+		s.hasWorked = s.hasWorked || err == nil
 		s.mu.Unlock()
 		close(checked)
 		wait := healthyInterval
-		if err != nil {
+		recheck := s.recheck
+		switch login := s.Login(); {
+		case err == nil:
+			loginPause = 0
+		case login.Rejection != nil:
+			loginPause = nextLoginPause(loginPause, login)
+			wait = loginPause
+			recheck = nil // failing clients must not shorten the pause
+		default:
 			wait = retryInterval
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(wait):
-		case <-s.recheck:
+		case <-recheck:
 		}
 	}
+}
+
+func nextLoginPause(last time.Duration, login plugins.Login) time.Duration {
+	limit := maxLoginPause
+	if login.HasWorked {
+		limit = maxKnownLoginPause
+	}
+	return min(max(2*last, firstLoginPause), limit)
+}
+
+// Login returns the result for [plugins.Account].
+func (s *Server) Login() plugins.Login {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	login := plugins.Login{Works: s.hasWorked && s.why == nil, HasWorked: s.hasWorked}
+	if s.hasAccount && s.why != nil && NewCheck("login", s.why).Outcome == plugins.Rejected {
+		login.Rejection = s.why
+	}
+	return login
 }
 
 // Recheck triggers an immediate health check. Call it after a request has failed.
@@ -108,6 +156,7 @@ func (s *Server) RecordResult(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.why, s.answered = nil, time.Now()
+	s.hasWorked = true
 }
 
 // Err returns why the server is down, or nil if it is not known to be down. Callers use it to fail fast.

@@ -43,3 +43,30 @@ func TestServer(t *testing.T) {
 		}
 	})
 }
+
+func TestRejectedLoginBacksOff(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		var isAccepted atomic.Bool
+		var failed atomic.Int32
+		s := WatchAccount("the server", func(context.Context) error {
+			if isAccepted.Load() {
+				return nil
+			}
+			failed.Add(1)
+			return LoginRejected(errors.New("wrong password"))
+		})
+		defer s.Stop()
+		for range 3600 {
+			s.Recheck()
+			time.Sleep(time.Second)
+		}
+		if login := s.Login(); failed.Load() != 18 || login.Rejection == nil || login.HasWorked {
+			t.Errorf("got %+v after %d failed logins in an hour, want a rejection after 18", login, failed.Load())
+		}
+		isAccepted.Store(true)
+		time.Sleep(maxLoginPause)
+		if login := s.Login(); !login.Works || login.Rejection != nil {
+			t.Errorf("got %+v, want a working login", login)
+		}
+	})
+}

@@ -27,7 +27,10 @@ func (p *Plugin) Probe(ctx context.Context, env plugins.Env, depth plugins.Probe
 	}
 	if reason := p.Database.Rejection(err); reason != "" {
 		err = backend.LoginRejected(errors.New(reason))
-	} else if p.Database.ConnectionLost(err) {
+	} else if err == nil { // MariaDB answers a ping although the password has expired
+		err = conn.QueryRowContext(ctx, "select 1").Scan(new(any))
+	}
+	if p.Database.ConnectionLost(err) {
 		err = backend.Unreachable(err)
 	}
 	return backend.Probe(err, depth, func(values placeholder.Values) (checks []plugins.Check) {

@@ -39,6 +39,9 @@ type result struct {
 
 // run returns at most limit rows.
 func (p *Plugin) run(ctx context.Context, q *query, values placeholder.Values, limit int) (r result, err error) {
+	if login := p.Login(); login.Rejection != nil && p.db.Stats().OpenConnections == 0 { // each client would cost a failed login
+		return r, login.Rejection
+	}
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
 	args := q.Args(values)

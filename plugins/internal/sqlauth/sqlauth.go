@@ -89,7 +89,7 @@ func (p *Plugin) Start(_ context.Context, env plugins.Env) error {
 		return err
 	}
 	d, cfg := p.Database, env.Config
-	p.server = backend.Watch(d.Name+" server "+cfg.String(d.Prefix+".server"), p.checkHealth)
+	p.server = backend.WatchAccount(d.Name+" server "+cfg.String(d.Prefix+".server"), p.checkHealth)
 	if p.login.Text != "" {
 		p.removes = append(p.removes, env.Engine.AddAuthenticator(d.Plugin, 0, p))
 	}
@@ -155,6 +155,9 @@ func (p *Plugin) Stop(context.Context) error {
 	return nil
 }
 
+// Login implements [plugins.Account].
+func (p *Plugin) Login() plugins.Login { return p.server.Login() }
+
 // Health implements [plugins.Health].
 func (p *Plugin) Health() []plugins.Outage {
 	outages := append(p.server.Health(), p.policy.Health()...)
@@ -174,7 +177,9 @@ func (p *Plugin) Health() []plugins.Outage {
 func (p *Plugin) checkHealth(ctx context.Context) error {
 	return p.retry(ctx, func() error {
 		conn, err := p.probe.Conn(ctx)
-		if err != nil {
+		if p.Database.Rejection(err) != "" {
+			return backend.LoginRejected(err)
+		} else if err != nil {
 			return err
 		}
 		defer conn.Close() // it returns to the pool

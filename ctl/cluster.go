@@ -11,10 +11,11 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 )
 
 func (s *session) clusterCommand() *cobra.Command {
-	var force, forceDrain, forceRecover, now, stop bool
+	var force, forceDrain, forceRecover, now, stop, undo bool
 	join := leaf("join <node>", "Join this node to another node's cluster", func(cmd *cobra.Command, args []string) error {
 		a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterJoin(cmd.Context(), nodeapi.ClusterJoin{Node: args[0], Force: &force}))
 		if err == nil {
@@ -27,6 +28,9 @@ func (s *session) clusterCommand() *cobra.Command {
 	})
 	join.Flags().BoolVar(&force, "force", false, "discard this node's users, API keys, bans and runtime configuration changes")
 	recoverAlone := leaf("recover", "Make this node a single-node cluster after the quorum is permanently lost", func(cmd *cobra.Command, _ []string) error {
+		if undo {
+			return s.undoRecovery(cmd)
+		}
 		a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterRecover(cmd.Context(), nodeapi.ClusterRecover{Force: forceRecover}))
 		if err == nil {
 			err = s.awaitOwnHome(cmd.Context(), a.Value)
@@ -37,6 +41,7 @@ func (s *session) clusterCommand() *cobra.Command {
 		return s.report(cmd, "%s is now a single-node cluster; the other nodes must not return with their old data", a.Value.Node)
 	})
 	recoverAlone.Flags().BoolVar(&forceRecover, "force", false, "confirm that the other nodes will never return with their data")
+	recoverAlone.Flags().BoolVar(&undo, "undo", false, "return a node that another node's recovery has retired to its former cluster")
 	leave := leaf("leave", "Drain this node and remove it from the cluster", func(cmd *cobra.Command, _ []string) error {
 		if !now {
 			if err := s.drain(cmd); err != nil {
@@ -89,6 +94,14 @@ func (s *session) clusterCommand() *cobra.Command {
 	)
 }
 
+func (s *session) undoRecovery(cmd *cobra.Command) error {
+	a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterRecover(cmd.Context(), nodeapi.ClusterRecover{Undo: new(true)}))
+	if err != nil {
+		return err
+	}
+	return s.report(cmd, "%s is a member of its former cluster again; repeat this on the other retired nodes", a.Value.Node)
+}
+
 func (s *session) clusterStandalone(cmd *cobra.Command, _ []string) error {
 	a, err := apiclient.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStandalone(cmd.Context()))
 	if err == nil {
@@ -123,7 +136,8 @@ func (s *session) awaitRestart(ctx context.Context, st nodeapi.ClusterStatus) er
 // awaitOwnHome waits until a recovered node serves its sessions without the votes of the lost nodes. It restarts for that.
 func (s *session) awaitOwnHome(ctx context.Context, st nodeapi.ClusterStatus) error {
 	needsOthers := func(h nodeapi.Home) bool {
-		return h.Owner == st.Node && (h.State == nodeapi.HomeDown || h.State == nodeapi.HomeServing && len(h.Copies) > 1)
+		hasLostCopy := slices.ContainsFunc(h.Copies, func(c nodeapi.HomeCopy) bool { return !c.Up }) // replacements may have copies already
+		return h.Owner == st.Node && (h.State == nodeapi.HomeDown || (h.State == nodeapi.HomeServing && hasLostCopy))
 	}
 	for since := time.Now(); st.Replication != nil && slices.ContainsFunc(st.Replication.Homes, needsOthers); {
 		if time.Since(since) > restartTimeout {
@@ -245,6 +259,8 @@ func (s *session) clusterStatus(cmd *cobra.Command, _ []string) error {
 			state = "down"
 		} else if m.Aside != nil {
 			state = "aside"
+		} else if m.State != nil && *m.State != string(gate.Serving) {
+			state = *m.State
 		}
 		if m.Link != nil {
 			link = string(*m.Link)

@@ -179,7 +179,11 @@ func (s *session) configOverrides(cmd *cobra.Command, _ []string) error {
 	}
 	p := s.table(cmd, "no key has been changed at runtime", "KEY", "NODE", "VALUE", "SCOPE", "OVERRIDES", "SOURCE")
 	for _, o := range a.Value.Items {
-		if err := p.row(o, o.Key, o.Node, orDash(&o.Value), o.Scope, orDash(&o.FileValue), cmp.Or(o.FileSource, "default")); err != nil {
+		scope := o.Scope
+		if o.Inherited {
+			scope = "inherited"
+		}
+		if err := p.row(o, o.Key, o.Node, orDash(&o.Value), scope, orDash(&o.FileValue), cmp.Or(o.FileSource, "default")); err != nil {
 			return err
 		}
 	}

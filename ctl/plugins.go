@@ -49,7 +49,11 @@ func (s *session) pluginsCommand() *cobra.Command {
 						problems += fmt.Sprintf("; %s (since %s): %s", what, a.Since.Local().Format(time.DateTime), a.Why)
 					}
 				}
-				if err := p.row(r, r.Name, r.Active, r.Description, order, strings.TrimPrefix(problems, "; ")); err != nil {
+				description := r.Description
+				if r.Inherited != nil && *r.Inherited {
+					description += " (inherited)"
+				}
+				if err := p.row(r, r.Name, r.Active, description, order, strings.TrimPrefix(problems, "; ")); err != nil {
 					return err
 				}
 			}

@@ -79,7 +79,7 @@ func TestRejectedLoginBlocksLoading(t *testing.T) {
 	server, _ := guardedService(t)
 	url := strings.Replace(server.URL, "//", "//broker:hunter2@", 1)
 	f := newProbeFixture(t, "auth.http.auth_req="+url, "auth.jwt.jwks="+url, "web.hook.api.url="+url, "statsd.push.gateway.server="+url)
-	for _, plugin := range []string{"emqx_auth_http", "emqx_auth_jwt", "emqx_web_hook", "emqx_statsd"} {
+	for _, plugin := range []string{"emqx_auth_jwt", "emqx_web_hook", "emqx_statsd"} {
 		file := "plugins: {" + plugin + ": true}"
 		f.want("rejected", f.ctl("plugins", "test", plugin))
 		f.want(loginRefusal, f.ctl("plugins", "load", plugin))
@@ -96,6 +96,9 @@ func TestRejectedLoginBlocksLoading(t *testing.T) {
 		f.want("loaded plugin", f.apply(file, "--force"))
 		f.want("unloaded plugin", f.ctl("plugins", "unload", plugin))
 	}
+	f.want("inconclusive", f.ctl("plugins", "test", "auth_http")) // the challenge may be meant for the made-up client
+	f.want("loaded plugin", f.ctl("plugins", "load", "auth_http"))
+	f.want("unloaded plugin", f.ctl("plugins", "unload", "auth_http"))
 	f.want("set auth", f.ctl("config", "set", "auth.http.auth_req", "http://broker:hunter2@"+testkit.Address(t)))
 	f.want("unreachable", f.ctl("plugins", "test", "auth_http"))
 	f.want("loaded plugin", f.ctl("plugins", "load", "auth_http"))
@@ -128,4 +131,29 @@ func TestChangeKeepsLoginAndSecrets(t *testing.T) {
 
 	f.want("to ******", f.ctl("config", "set", header, "hunter2", "--force"))
 	f.want("to ******", f.ctl("config", "set", header, "hunter3")) // the login is rejected either way
+}
+
+func TestNewServerErrorNeedsForce(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/auth" {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+		fmt.Fprint(w, "deny")
+	}))
+	defer server.Close()
+	const key = "auth.http.auth_req"
+	base := strings.Replace(server.URL, "//", "//broker:right@", 1)
+	f := newProbeFixture(t, key+"="+base+"/typo")
+	set := func(args ...string) string { return f.ctl(append([]string{"config", "set", key}, args...)...) }
+	f.want("fails the check", f.ctl("plugins", "load", "auth_http"))
+	f.want("set auth", set(base+"/other")) // it fails either way
+	f.want("set auth", set(base+"/auth"))
+	f.want("--force", set(base+"/typo"))
+	f.want("set auth", set(base+"/typo", "--force"))
+	f.want("set auth", set(base+"/auth"))
+	f.want("set auth", set("http://broker:right@"+testkit.Address(t)))
+	f.want("set auth", set(base+"/auth"))
+	f.put("/api/v3/nodes/NODE/plugin_configs/emqx_auth_http", fmt.Sprintf(`{%q:%q}`, key, base+"/typo")) // this API has no override
+	f.want("/typo", f.node.Config().String(key))
 }

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"time"
@@ -20,26 +19,57 @@ import (
 // aclRecordTimeout limits one attempt to write that record, and is the pause before the next.
 const aclRecordTimeout = 2 * time.Second
 
-// checkACLFile makes the node reject clients and deny every topic while it lacks the ACL file that it has used. It is called before the
+// loadACLFile reads the ACL file at the start. A file that only a runtime value names closes the node instead of failing the start,
+// because only a running node can undo that value.
+func (n *Node) loadACLFile() error {
+	name := n.Config().Path(config.ACLFileKey)
+	_, err := n.acl.load(name)
+	if err == nil || name == n.LoadedConfig().Path(config.ACLFileKey) {
+		return err
+	}
+	standIn := newACLStandIn(fmt.Errorf(`%v; fix the file and run lacewing ctl acl reload, or run "lacewing ctl config unset %s"`, err, config.ACLFileKey))
+	standIn.stamp = stampFiles(name)
+	n.acl.current.Store(standIn)
+	return nil
+}
+
+// newACLStandIn returns rules that deny everything in place of an ACL file.
+func newACLStandIn(reason error) *ruleSet {
+	rules := denyAll("missing ACL file")
+	return &ruleSet{Rules: rules, digest: rules.Digest(), invalid: reason}
+}
+
+// checkACLFile makes the node reject clients and deny every topic while it lacks the ACL file that it needs. It is called before the
 // node serves, or with revisions.mu held.
 func (n *Node) checkACLFile() {
-	view := n.meta.View()
-	_, clusterRules := view.AccessRules()
-	missing := !clusterRules && n.acl.current.Load().file == "" && view.UsesACLFile(n.meta.NodeID(), n.name)
-	if missing == (n.acl.lost.Load() != nil) {
+	reason := n.findMissingACLFile()
+	if reason == nil && n.acl.lost.Load() == nil {
 		return
 	}
 	var standIn *ruleSet
 	summary := ""
-	if missing {
-		standIn = &ruleSet{Rules: denyAll("missing ACL file"), invalid: fmt.Errorf("the ACL file is missing (looked for %s); "+
-			"put it back and run lacewing ctl acl reload, or accept the built-in rules with lacewing ctl acl rollback 0", n.defaultACLPaths())}
-		standIn.digest = standIn.Digest()
-		summary = standIn.invalid.Error()
+	if reason != nil {
+		standIn = newACLStandIn(reason)
+		summary = reason.Error()
 	}
 	n.acl.lost.Store(standIn)
-	n.gate.Set(gate.ACLMissing, reasonIf(missing, errors.New(summary)))
+	n.gate.Set(gate.ACLMissing, reason)
 	admin.SetAlarm(n.engine.Alarms(), alarm.ACLFileMissing.New(summary))
+}
+
+func (n *Node) findMissingACLFile() error {
+	view := n.meta.View()
+	current := n.acl.current.Load()
+	switch _, hasClusterRules := view.AccessRules(); {
+	case hasClusterRules:
+		return nil
+	case current.invalid != nil:
+		return current.invalid
+	case current.file == "" && view.UsesACLFile(n.meta.NodeID(), n.name):
+		return fmt.Errorf("the ACL file is missing (looked for %s); "+
+			"put it there and run lacewing ctl acl reload, or accept the built-in rules with lacewing ctl acl rollback 0", n.defaultACLPaths())
+	}
+	return nil
 }
 
 // defaultACLPaths names the places of the ACL file if mqtt.acl_file is not set.

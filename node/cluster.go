@@ -89,7 +89,7 @@ func (n *Node) openCluster(cfg *config.Config) error {
 		Discovery: cfg.String("cluster.discovery"), Seeds: cfg.List("cluster.static.seeds"),
 		DNSName: cfg.String("cluster.dns.name"), DNSType: cfg.String("cluster.dns.type"), Expect: cfg.Int("cluster.dns.expect"),
 		Replication: n.replicationSettings,
-		Gate:        &n.gate, RequiresLogin: n.requiresLogin, OnExpected: n.replaceMember,
+		Gate:        &n.gate, RequiresLogin: n.requiresLogin, OnExpected: n.replaceMember, Service: n.describeService,
 		Autoclean: cfg.Duration("cluster.autoclean"), Heartbeat: cfg.Duration("cluster.heartbeat"), Logger: n.log,
 	})
 	if err != nil {
@@ -110,6 +110,9 @@ func (n *Node) joinCluster(ctx context.Context) error {
 	}
 	n.cluster.ServeAPI(impl.PeerHandler(n.mgmt.nodeAPI))
 	n.cluster.Start(n.meta)
+	if n.cluster.IsSuperseded() { // it will get no leader
+		return nil
+	}
 	timeout := n.Config().Duration("cluster.start_wait")
 	n.supervisor.Extend(timeout + host.ExtendBy)
 	err := n.meta.AwaitLeader(ctx, timeout)

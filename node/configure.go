@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -43,13 +44,17 @@ type configState struct {
 	stamps   stamps
 }
 
-// loadStoredConfig computes the configuration that the node starts with.
-func (n *Node) loadStoredConfig() *config.Config {
+// loadStoredConfig computes the configuration that the node starts with. If the runtime values make it invalid, the node starts
+// without those of the engine and must reject clients, because only a running node can undo them.
+func (n *Node) loadStoredConfig() (cfg *config.Config, rejected error) {
 	n.conf.replaced = n.meta.Watch(raftstore.Replaced)
 	n.conf.generation = n.meta.View().Generation()
 	n.conf.progress.set(n.currentVersion(), nil)
 	cfg, err := n.withOverrides(n.overrides())
 	n.warnOverrides(err)
+	if rejected = validateForEngine(cfg); rejected != nil {
+		cfg = controlled{n}.ConfigWith(withoutEngineKeys(n.overrides()))
+	}
 	n.conf.started = cfg
 	n.setApplied(cfg)
 	n.logging.configure(cfg)
@@ -57,7 +62,28 @@ func (n *Node) loadStoredConfig() *config.Config {
 		n.logNotice(notice)
 	}
 	n.logOverrides()
-	return cfg
+	return cfg, rejected
+}
+
+// withoutEngineKeys deletes the values that validateForEngine checks. The others may protect the management API.
+func withoutEngineKeys(o config.Overrides) config.Overrides {
+	isEngineKey := func(key, _ string) bool {
+		group, _, _ := strings.Cut(key, ".")
+		return slices.Contains([]string{"mqtt", "zone", "broker"}, group)
+	}
+	maps.DeleteFunc(o.Cluster, isEngineKey)
+	maps.DeleteFunc(o.Node, isEngineKey)
+	return o
+}
+
+// validateForEngine returns an error if values that are each valid do not fit together.
+func validateForEngine(cfg *config.Config) error {
+	for name, z := range zones(cfg) {
+		if err := z.Validate(); err != nil {
+			return fmt.Errorf("zone %s: %w", name, err)
+		}
+	}
+	return engineSettings(cfg).Validate()
 }
 
 // logOverrides reports each runtime value that overrides a different value in the file, regardless of the log level.
@@ -130,13 +156,8 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 		n.setApplied(next)
 		return nil
 	}
-	if err := newSettings.Validate(); err != nil {
+	if err := validateForEngine(next); err != nil {
 		return fmt.Errorf("apply configuration: %w", err)
-	}
-	for name, z := range newZones {
-		if err := z.Validate(); err != nil {
-			return fmt.Errorf("apply configuration: zone %s: %w", name, err)
-		}
 	}
 	if err := streams.CheckReload(old, next, n.meta.View()); err != nil {
 		return fmt.Errorf("apply configuration: %w", err)

@@ -16,7 +16,7 @@ import (
 )
 
 // joiningFile exists in the data directory from the moment a node is about to join a cluster until it has inherited
-// the cluster's plugins and settings.
+// the cluster's plugins and settings. It is empty until the node has seen other members, and then has its notes about them.
 const joiningFile = "newcomer"
 
 // setJoining creates or removes joiningFile.
@@ -45,6 +45,20 @@ func (n *Node) isJoining() bool {
 
 // IsJoining implements settings.Host.
 func (n controlled) IsJoining() bool { return n.isJoining() }
+
+// JoinNotes implements settings.Host.
+func (n controlled) JoinNotes() []byte {
+	notes, err := os.ReadFile(n.data.file(joiningFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return []byte(settings.EmptyJoinNotes) // the node must not conclude that it has always been alone
+	}
+	return notes
+}
+
+// SaveJoinNotes implements settings.Host.
+func (n controlled) SaveJoinNotes(notes []byte) error {
+	return atomicfile.WriteFile(n.data.file(joiningFile), notes, 0o600)
+}
 
 // inheritInterval is the time between two attempts of a new node to inherit from its cluster.
 const inheritInterval = 500 * time.Millisecond
@@ -94,14 +108,22 @@ func (n *Node) tryInherit(ctx context.Context, apply func(context.Context)) (err
 	if !n.isJoining() { // another attempt has succeeded
 		return nil
 	}
+	host := controlled{n}
+	hasNotes := len(host.JoinNotes()) > 0
+	if !hasNotes && len(n.meta.Members()) > 1 && !n.meta.IsFounder() {
+		if err := host.SaveJoinNotes([]byte(settings.EmptyJoinNotes)); err != nil {
+			return err
+		}
+	}
 	if !n.meta.IsMember() || !n.meta.Sync(ctx) {
 		return cmp.Or(n.cluster.CheckMembership(), errors.New("the node has not received the metadata of its cluster yet"))
 	}
-	if len(n.meta.Members()) > 1 {
+	if hasNotes || len(n.meta.Members()) > 1 {
 		if err := n.mgmt.services.Settings.Inherit(ctx, n.meta.IsFounder()); err != nil {
 			return err
 		}
 	}
+	n.reviseAccess() // the members may use an ACL file
 	apply(ctx)
 	return errors.Join(n.deleteParting(), n.setJoining(false))
 }

@@ -292,6 +292,14 @@ func (m *members) Recover(ctx context.Context, force bool) error {
 	return m.afterChange(ctx, m.cluster.Recover(ctx))
 }
 
+// UndoRecovery implements control.Members.
+func (m *members) UndoRecovery(ctx context.Context) error {
+	if m.cluster == nil {
+		return errNoCluster
+	}
+	return m.cluster.UndoRecovery(ctx)
+}
+
 // Drain implements control.Members.
 func (m *members) Drain(ctx context.Context, force bool) error {
 	if m.cluster == nil {

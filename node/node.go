@@ -200,7 +200,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := n.loadCompatMode(existed); err != nil {
 		return err
 	}
-	cfg := n.loadStoredConfig()
+	cfg, rejected := n.loadStoredConfig()
 	if err := n.ensureDefaultUsers(ctx, background); err != nil {
 		return err
 	}
@@ -215,6 +215,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := n.startEngine(ctx); err != nil {
 		return err
 	}
+	n.reportRejected(rejected)
 	if err := n.reviewDiscovery(ctx); err != nil {
 		return err
 	}
@@ -280,6 +281,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	n.background.Go(func() { n.mgmt.services.Rules.Run(background) })
 	n.background.Go(func() { n.mgmt.services.Streams.Run(background) })
 	n.background.Go(func() { n.mgmt.services.Access.Run(background) })
+	n.background.Go(func() { n.mgmt.services.Settings.ReviewInherited(background, n.logging.always.With("node", n.name)) })
 	n.background.Go(func() { n.followMetadata(background) })
 	if n.acme != nil {
 		n.background.Go(func() { n.acme.Run(background) })
@@ -312,7 +314,7 @@ func (n *Node) openMetadata(ctx context.Context) error {
 func (n *Node) startEngine(ctx context.Context) error {
 	cfg := n.Config()
 	s := engineSettings(cfg)
-	if _, err := n.acl.load(cfg.Path(config.ACLFileKey)); err != nil {
+	if err := n.loadACLFile(); err != nil {
 		return err
 	}
 	var err error

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
@@ -46,8 +49,34 @@ func (n *Node) status() gate.Status {
 		facts[gate.CatchingUp] = reasonIf(facts[gate.CatchingUp] != nil, cmp.Or(outage, facts[gate.CatchingUp]))
 		facts[gate.Drain] = reasonIf(n.drain.Status() != nil, errDraining)
 		facts[gate.NoQuorum] = cmp.Or(outage, n.replicator.CheckReady(), n.checkMinority())
+		facts[gate.LoginRejected] = n.checkOwnLogins()
 	}
 	return gate.Derive(facts)
+}
+
+// checkOwnLogins returns an error if a plugin's server has never accepted this node's credentials, but accepts those of another member.
+// A failure that all nodes share leaves them ready, because a load balancer has no better node to choose.
+func (n *Node) checkOwnLogins() error {
+	logins := n.plugins.Logins()
+	for _, plugin := range sortedKeys(logins) {
+		login := logins[plugin]
+		if login.Rejection != nil && !login.HasWorked && n.cluster.LogsInElsewhere(plugin) {
+			return fmt.Errorf("the server of plugin %s rejects the login of this node, and accepts that of another member; "+
+				"correct the plugin's settings on this node (see lacewing ctl plugins list)", plugin)
+		}
+	}
+	return nil
+}
+
+// describeService implements cluster.Options.Service.
+func (n *Node) describeService() cluster.Service {
+	service := cluster.Service{State: n.status().State}
+	if service.State != gate.Serving && service.State != gate.Degraded {
+		return service
+	}
+	logins := n.plugins.Logins()
+	service.Logins = slices.DeleteFunc(sortedKeys(logins), func(plugin string) bool { return !logins[plugin].Works })
+	return service
 }
 
 // checkMinority returns an error if the node rejects all clients for lack of a leader. Otherwise readiness needs no leader, because a

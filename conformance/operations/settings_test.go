@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -266,5 +267,34 @@ func TestStoredSettingsOfEarlierRelease(t *testing.T) {
 			}
 		}
 		first.WantCtl(`now uses "5"`, "config", "unset", "retainer.max_retained_messages")
+	})
+}
+
+func TestSettingsETagHasOneWinner(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		const key = "auth.mysql.pool"
+		cl := clustertest.Simulated.StartUnreplicated(t, 3)
+		for round := range 10 {
+			var read api.DescribedSettings
+			testkit.Must(t, cl.Nodes[0].Get(ownAPI+"/nodes/"+cl.Nodes[0].Name+"/settings", &read))
+			valueOf := func(i int) string { return strconv.Itoa(10 + 3*round + i) }
+			statuses := make([]int, len(cl.Nodes))
+			var calls sync.WaitGroup
+			for i, n := range cl.Nodes {
+				change := api.PluginSettingsChange{Set: map[string]string{key: valueOf(i)}, BaseEtags: map[string]string{key: read.Etags[key]}}
+				if round%2 == 1 { // several keys take another path through the store
+					change.Set["auth.mysql.username"] = valueOf(i)
+				}
+				calls.Go(func() {
+					r, _ := n.Call("PATCH", ownAPI+"/plugins/auth_mysql/settings", change)
+					statuses[i] = r.Status
+				})
+			}
+			calls.Wait()
+			got := readSettings(t, cl.Nodes[0])[key].Value
+			if !slices.Equal(slices.Sorted(slices.Values(statuses)), []int{204, 409, 409}) || got != valueOf(slices.Index(statuses, 204)) {
+				t.Errorf("round %d: got the statuses %v and the value %s, want one winner with its value", round, statuses, got)
+			}
+		}
 	})
 }

@@ -51,6 +51,9 @@ func (s *runtimeSettings) read(ctx context.Context, c *cluster) error {
 	}
 	s.stored, s.effective, s.inFile = map[string]override{}, map[string]string{}, map[string]map[string]bool{}
 	for _, r := range rows {
+		if r.Inherited { // it comes from a file, and apply would turn it into a command
+			continue
+		}
 		o, seen := s.stored[r.Key]
 		if !seen {
 			o.Override, o.reported = r, r.Value

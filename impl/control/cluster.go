@@ -95,7 +95,13 @@ func (h *handlers) ClusterStandalone(ctx context.Context, _ api.ClusterStandalon
 
 // ClusterRecover implements cluster_recover.
 func (h *handlers) ClusterRecover(ctx context.Context, request api.ClusterRecoverRequestObject) (api.ClusterRecoverResponseObject, error) {
-	s, err := h.statusAfter(h.o.Members.Recover(ctx, request.Body.Force))
+	var err error
+	if undo := request.Body.Undo; undo != nil && *undo {
+		err = h.o.Members.UndoRecovery(ctx)
+	} else {
+		err = h.o.Members.Recover(ctx, request.Body.Force)
+	}
+	s, err := h.statusAfter(err)
 	if err != nil {
 		return api.ClusterRecover409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
 	}

@@ -88,6 +88,7 @@ type Members interface {
 	Leave(ctx context.Context, now bool) error
 	ForceLeave(ctx context.Context, name string) error
 	Recover(ctx context.Context, force bool) error
+	UndoRecovery(ctx context.Context) error
 	Standalone(ctx context.Context) error
 	Drain(ctx context.Context, force bool) error
 	StopDrain()

@@ -145,6 +145,9 @@ func (h *handlers) ListPlugins(ctx context.Context, _ api.ListPluginsRequestObje
 	out := api.ListPlugins200JSONResponse{}
 	for _, p := range h.o.Plugins().List() {
 		row := api.BuiltPlugin{Active: p.Active, Description: p.Description, Name: "emqx_" + p.Name}
+		if p.Inherited {
+			row.Inherited = new(true)
+		}
 		if p.AuthOrder > 0 {
 			row.AuthOrder = &p.AuthOrder
 		}

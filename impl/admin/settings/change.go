@@ -30,6 +30,7 @@ type Change struct {
 	reset       []string          // keys that return to their defaults, even if the file sets them
 	unsetPlugin string            // a plugin that loses all its runtime values
 	isForm      bool              // values that are already in effect were only sent back
+	offersForce bool              // the API has a way to set Force
 	needsAll    bool              // every node in scope must respond
 }
 
@@ -56,13 +57,11 @@ func (s *Service) Change(ctx context.Context, c Change) (pending []string, err e
 	if err := s.checkServers(ctx, p); err != nil {
 		return nil, err
 	}
-	if err := s.checkETags(c.baseETags); err != nil {
-		return nil, err
-	}
 	// A caller that disconnects must not leave a value behind that no node has accepted.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 6*admin.ChangeTimeout)
 	defer cancel()
-	if err := s.cluster.Store.ChangeSettings(ctx, p.before, p.after); err != nil {
+	isCurrent := func(v raftstore.View) error { return s.checkETags(v, c.baseETags) }
+	if err := s.cluster.Store.ChangeSettingsIf(ctx, p.before, p.after, isCurrent); err != nil {
 		return nil, admin.FeatureError(err)
 	}
 	pending, err = s.reconfigure(ctx, p.nodes)

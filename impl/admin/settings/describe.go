@@ -11,6 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 const (
@@ -34,14 +35,13 @@ func (s *Service) answerSettings(q admin.Queries) {
 
 // Describe describes the settings of one node. Errors: UnknownNode, NodeDown.
 func (s *Service) Describe(ctx context.Context, node string) (api.DescribedSettings, error) {
-	etags := s.etags() // before the values, so that a change in between is detected
+	etags := s.etags(s.cluster.Store.View()) // before the values, so that a change in between is detected
 	rows, err := askSettings.AskOne(ctx, s.cluster, node, struct{}{})
 	return api.DescribedSettings{Items: rows, Etags: etags}, err
 }
 
 // etags returns the version of each plugin key that has a runtime value. Unlike a masked value, it shows that a secret has changed.
-func (s *Service) etags() map[string]string {
-	view := s.cluster.Store.View()
+func (s *Service) etags(view raftstore.View) map[string]string {
 	stored := view.Settings(conv.Map(s.cluster.Nodes(), admin.Node.ID)...)
 	etags := map[string]string{}
 	for _, scope := range slices.Sorted(maps.Keys(stored)) {
@@ -55,11 +55,11 @@ func (s *Service) etags() map[string]string {
 }
 
 // checkETags returns an error if one of the keys has another version than its caller has read.
-func (s *Service) checkETags(read map[string]string) error {
+func (s *Service) checkETags(view raftstore.View, read map[string]string) error {
 	if len(read) == 0 {
 		return nil
 	}
-	current := s.etags()
+	current := s.etags(view)
 	for _, name := range slices.Sorted(maps.Keys(read)) {
 		if read[name] != current[name] {
 			return admin.Refuse(admin.StaleVersion, "%s has changed since it was read: read it again, and repeat the change", name)
@@ -140,6 +140,7 @@ func (s *Service) PluginStates(ctx context.Context) (api.PluginStates, error) {
 func (s *Service) pluginStates(context.Context, struct{}) (rows []api.PluginState, _ error) {
 	for _, p := range s.cluster.Plugins.List() {
 		row := api.PluginState{Name: "emqx_" + p.Name, Node: s.cluster.NodeName(), Active: p.Active, AuthOrder: conv.NonZero(p.AuthOrder), Problems: []string{}}
+		row.Inherited = p.Inherited
 		row.Testable = s.cluster.Plugins.CanProbe(p.Name)
 		for _, a := range p.Outages {
 			row.Problems = append(row.Problems, s.cluster.Config().Hide(admin.Sentence(a.Title(), a.Why.Error())))

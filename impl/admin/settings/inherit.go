@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -24,6 +26,7 @@ type memberState struct {
 	Running   []string          // its plugins
 	Set       map[string]string // the values that any layer sets
 	Defaults  map[string]string // the other values, if they are samples or decide admission
+	Notes     []byte            // the joinNotes of a member that is new itself
 	id        string
 }
 
@@ -68,6 +71,7 @@ func (s *Service) reportMemberState(ctx context.Context, _ struct{}) (memberStat
 	isJoining := s.host.IsJoining() // first, so that a state from before the end of a join is never passed on
 	m, err := s.summarize(ctx, s.cluster.Local)
 	m.IsJoining = isJoining
+	m.Notes = s.host.JoinNotes()
 	return m, err
 }
 
@@ -90,14 +94,20 @@ type inheritance struct {
 // The node gets rows of its own, because an earlier release, to which it may be rolled back, reads no plugin states of the cluster.
 func (s *Service) Inherit(ctx context.Context, isFounder bool) error {
 	in := inheritance{Service: s, self: s.cluster.Local.ID(), view: s.cluster.Store.View()}
-	in.askMembers(ctx, isFounder)
-	if len(in.members) == 0 {
-		return ErrNoMember
+	if !isFounder {
+		if err := in.requireACLFile(ctx); err != nil {
+			return err
+		}
+	}
+	if err := in.findMembers(ctx, isFounder); err != nil {
+		return err
 	}
 	authPlugins, disputed, err := in.copyStates(ctx)
 	switch {
 	case err != nil, isFounder:
 		return err
+	case len(in.members) == 0:
+		return in.checkOwnAccess()
 	case disputed != "":
 		return fmt.Errorf("only some members run the plugin %s; run lacewing ctl plugins load %[1]s --all-nodes, or unload it in the same way", disputed)
 	}
@@ -107,24 +117,30 @@ func (s *Service) Inherit(ctx context.Context, isFounder bool) error {
 	return in.matchAdmission(ctx, authPlugins)
 }
 
-func (in *inheritance) askMembers(ctx context.Context, isFounder bool) {
-	ctx, cancel := context.WithTimeout(ctx, admin.NodeTimeout)
-	defer cancel()
-	peers := in.cluster.Peers()
-	states, errs := admin.OnEach(ctx, peers, func(ctx context.Context, n admin.Node) (memberState, error) {
-		if m, _ := in.cluster.Store.MemberRecord(n.ID()); m.Level < raftstore.SettingsLevel {
-			return in.summarize(ctx, n)
-		}
-		return askMemberState.With(struct{}{})(ctx, n)
-	})
-	for i, n := range peers {
-		if errs[i] != nil {
-			in.silent = append(in.silent, n.ID())
-		} else if isFounder || !states[i].IsJoining {
-			states[i].id = n.ID()
-			in.members, in.names = append(in.members, states[i]), append(in.names, n.Name())
-		}
+// requireACLFile records that this node needs an ACL file if a member uses one. Without it, the node is then closed.
+func (in *inheritance) requireACLFile(ctx context.Context) error {
+	usesFile := func(m raftstore.Member) bool { return in.view.UsesACLFile(m.ID, m.Name) }
+	if _, hasRules := in.view.AccessRules(); hasRules || !slices.ContainsFunc(in.cluster.Store.Members(), usesFile) {
+		return nil
 	}
+	return in.cluster.Store.SetUsesACLFile(ctx, in.self, in.cluster.NodeName(), true)
+}
+
+// checkOwnAccess decides about a node whose cluster has lost all members that it could have inherited from. The node may serve only if
+// somebody has chosen its access settings.
+func (in *inheritance) checkOwnAccess() error {
+	const lost = "the members have gone before this node could take over their access settings; "
+	cfg := in.host.StoredConfig()
+	set := in.cluster.Plugins
+	if set.IsActive(jwtPlugin) && !hasJWTKey(cfg) {
+		return errors.New(lost + "set " + strings.Join(jwtKeys, " or ") + " with lacewing ctl config set")
+	}
+	origin, _ := cfg.Origin("mqtt.allow_anonymous")
+	checksClients := slices.ContainsFunc(set.List(), func(p plugins.Status) bool { return set.Protects(p.Name) && set.IsActive(p.Name) })
+	if origin == config.OriginDefault && !checksClients {
+		return errors.New(lost + `load an authentication plugin, or run "lacewing ctl config set mqtt.allow_anonymous false" (or true)`)
+	}
+	return nil
 }
 
 // copyStates records the plugin states of this node. It returns the authentication plugins that the node shares with a member, and
@@ -136,17 +152,22 @@ func (in *inheritance) copyStates(ctx context.Context) (authPlugins []string, di
 		load, isKnown := in.storedState(p.Name)
 		_, hasOwnState := in.view.PluginStates(in.self)[p.Name]
 		with, without := in.findRunning(p.Name)
-		if set.Protects(p.Name) { // a node never inherits the absence of such a plugin
-			load = load || (with && !without && !hasOwnList)
-			isKnown = load
-			if with && !load && !hasOwnState && !hasOwnList {
-				disputed = p.Name
-			}
+		isInherited := false
+		if set.Protects(p.Name) {
+			isKnown = load // a node never inherits the absence of such a plugin
+			isInherited = with && !load && !hasOwnList
 		}
-		if isKnown && !hasOwnState {
-			if err := in.cluster.Store.SetPluginState(ctx, in.self, p.Name, load); err != nil {
-				return nil, "", fmt.Errorf("record the state of plugin %s: %w", p.Name, err)
-			}
+		switch {
+		case hasOwnState:
+		case isKnown:
+			err = in.cluster.Store.SetPluginState(ctx, in.self, p.Name, load)
+		case isInherited && without:
+			disputed = p.Name
+		case isInherited:
+			err = in.cluster.Store.InheritPlugin(ctx, in.self, p.Name)
+		}
+		if err != nil {
+			return nil, "", fmt.Errorf("record the state of plugin %s: %w", p.Name, err)
 		}
 		if with && set.Protects(p.Name) && set.IsActive(p.Name) {
 			authPlugins = append(authPlugins, p.Name)
@@ -155,16 +176,19 @@ func (in *inheritance) copyStates(ctx context.Context) (authPlugins []string, di
 	return authPlugins, disputed, nil
 }
 
-// storedState returns the state of a plugin that is stored for every member, or else the one for the cluster.
+// storedState returns the state of a plugin that commands have stored for every member, or else the one for the cluster.
 func (in *inheritance) storedState(plugin string) (load, isKnown bool) {
-	load = in.view.PluginStates(in.members[0].id)[plugin]
+	var states []bool
 	for _, m := range in.members {
-		if state, has := in.view.PluginStates(m.id)[plugin]; !has || state != load {
-			load, isKnown = in.view.PluginStates(raftstore.Cluster)[plugin]
-			return load, isKnown
+		if state, has := in.view.PluginStates(m.id)[plugin]; has && !in.view.IsPluginInherited(m.id, plugin) {
+			states = append(states, state)
 		}
 	}
-	return load, true
+	if len(states) == len(in.members) && len(slices.Compact(states)) == 1 {
+		return states[0], true
+	}
+	load, isKnown = in.view.PluginStates(raftstore.Cluster)[plugin]
+	return load, isKnown
 }
 
 // findRunning reports whether there are members with and without a plugin.
@@ -181,9 +205,9 @@ func (in *inheritance) findRunning(plugin string) (with, without bool) {
 	return slices.Contains(states, true), slices.Contains(states, false)
 }
 
-// valuesOf returns the values that are stored for one node alone.
+// valuesOf returns the values that commands have stored for one node alone.
 func (in *inheritance) valuesOf(id string) map[string]string {
-	o := StoredOverrides(in.view, id)
+	_, o := in.cluster.Config().Table().SplitInherited(StoredOverrides(in.view, id))
 	values := in.cluster.Config().WithoutDefaultSecrets(o.Plugin)
 	maps.Copy(values, o.Node)
 	return values
@@ -238,6 +262,7 @@ func (in *inheritance) storeOwn(ctx context.Context, values map[string]string) e
 // value below its own file. It cannot take a secret from their files.
 func (in *inheritance) matchAdmission(ctx context.Context, authPlugins []string) error {
 	cfg, values := in.host.StoredConfig(), map[string]string{}
+	own := in.configWithoutInherited()
 	var missing []string
 	for _, key := range in.listAdmissionKeys(cfg.Table(), authPlugins) {
 		k, _, _ := cfg.Table().Lookup(key)
@@ -250,11 +275,12 @@ func (in *inheritance) matchAdmission(ctx context.Context, authPlugins []string)
 		origin, _ := cfg.Origin(key)
 		switch theirs = slices.Compact(theirs); {
 		case origin != config.OriginDefault, len(theirs) == 0:
-		case len(theirs) > 1, strings.Contains(theirs[0], config.Stars):
+		case slices.Contains(jwtKeys, key) && hasJWTKey(own) && !canCopyJWTKey(cfg, key, theirs):
+		case !canCopy(theirs):
 			missing = append(missing, key)
 		case k.IsSample() && k.Type == config.Enum && theirs[0] == "": // the plugin's other keys have the same effect here
 		case theirs[0] != cfg.Text(key) || (k.IsSample() && theirs[0] != ""):
-			values[key] = config.Fallback(theirs[0])
+			values[key] = config.Inherited(theirs[0])
 		}
 	}
 	if len(missing) > 0 {
@@ -262,6 +288,21 @@ func (in *inheritance) matchAdmission(ctx context.Context, authPlugins []string)
 			"run lacewing ctl config set KEY VALUE, or add the key to this node's file", strings.Join(missing, ", "), strings.Join(in.names, ", "))
 	}
 	return in.storeOwn(ctx, values)
+}
+
+// canCopy reports whether the distinct values of the members are one value without a secret.
+func canCopy(theirs []string) bool {
+	return len(theirs) == 1 && !strings.Contains(theirs[0], config.Stars)
+}
+
+// canCopyJWTKey is canCopy for a JWT key, whose file must also exist on this node.
+func canCopyJWTKey(cfg *config.Config, key string, theirs []string) bool {
+	if !canCopy(theirs) || key != jwtKeyFile {
+		return canCopy(theirs)
+	}
+	next, _ := cfg.With(config.Overrides{Node: map[string]string{key: theirs[0]}}) // any text is valid
+	_, err := os.ReadFile(next.Path(key))
+	return err == nil
 }
 
 // listAdmissionKeys returns the keys that decide admission and that a member sets. The keys of listeners belong to each node's file.

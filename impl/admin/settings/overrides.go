@@ -48,6 +48,7 @@ func (s *Service) Overrides(ctx context.Context) ([]api.Override, error) {
 		for _, o := range n.Value {
 			all = append(all, api.Override{
 				Key: o.Key, Node: n.Node, Value: o.Value, Scope: o.Origin.String(), FileValue: o.FileValue, FileSource: o.FileSource, Conflict: o.Conflict,
+				Inherited: o.Inherited,
 			})
 		}
 	}
@@ -65,6 +66,7 @@ func (s *Service) UnsetConfig(ctx context.Context, key, plugin, node string, for
 	if plugin != "" {
 		subject, c = "plugin "+plugin, Change{Node: node, unsetPlugin: plugins.BareName(plugin), Force: force}
 	}
+	c.offersForce = true
 	_, key, known := s.cluster.Config().Table().Lookup(key)
 	var before any
 	if audit.Recorded(ctx) && known {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
@@ -22,7 +23,14 @@ type probeRequest struct {
 	Purpose   probePurpose
 	Overrides config.Overrides // the node's runtime settings after the change; not used before loading
 	Given     []string         // the keys whose values come with the change
+	IsStrict  bool             // any new error of the server counts as a rejection
 }
+
+// currentLogin is the subject of a check that says that the settings in effect have cost a failed login.
+const currentLogin = "current login"
+
+// probeBudget is the time after which no further node is asked. One node that hangs does not use it up.
+const probeBudget = admin.ChangeTimeout + 2*time.Second
 
 type probePurpose string
 
@@ -66,6 +74,11 @@ func (s *Service) checkLoad(ctx context.Context, nodes []admin.Node, plugin stri
 	if err != nil {
 		return err
 	}
+	for _, c := range checks {
+		if c.Outcome == api.PluginCheckFailed && c.Subject != plugins.SettingsSubject { // invalid settings fail the load itself
+			admin.Warn(ctx, "plugin %s fails the check %q on node %s: %s", plugin, c.Subject, c.Node, c.Detail)
+		}
+	}
 	return refuseRejected(checks, admin.PluginRefused, plugin)
 }
 
@@ -106,22 +119,35 @@ func refuseRejected(checks []api.PluginCheck, kind admin.Kind, plugin string) er
 // askProbe returns the call that probes a plugin with the planned settings.
 func (p *plan) askProbe(plugin string, purpose probePurpose) func(context.Context, admin.Node) ([]api.PluginCheck, error) {
 	return func(ctx context.Context, n admin.Node) ([]api.PluginCheck, error) {
-		return askProbe.With(probeRequest{plugin, purpose, overridesOf(p.after, n.ID()), p.written})(ctx, n)
+		return askProbe.With(probeRequest{plugin, purpose, overridesOf(p.after, n.ID()), p.written, p.offersForce})(ctx, n)
 	}
 }
 
-// probeNodes returns the checks of all nodes. A node that is down or runs an older release has one inconclusive check.
+// probeNodes returns the checks of all nodes. A node that is down, runs an older release or is skipped has one inconclusive check.
+//
+// The nodes usually share an account, which a few failed logins can lock. They therefore take turns, and the first failed login ends that.
 func probeNodes(ctx context.Context, nodes []admin.Node, ask func(context.Context, admin.Node) ([]api.PluginCheck, error)) ([]api.PluginCheck, error) {
-	results, errs := admin.OnEach(ctx, nodes, ask)
 	all := []api.PluginCheck{}
-	for i, n := range nodes {
-		switch {
-		case errs[i] == nil:
-			all = append(all, results[i]...)
-		case admin.KindOf(errs[i]) == admin.BadParam:
-			return nil, errs[i]
+	began := time.Now()
+	askInTurn := func(n admin.Node) ([]api.PluginCheck, error) {
+		if slices.ContainsFunc(all, func(c api.PluginCheck) bool { return isRejected(c) || c.Subject == currentLogin }) {
+			return nil, errors.New("skipped, because another failed login could lock the account")
+		}
+		if time.Since(began) > probeBudget {
+			return nil, errors.New("skipped, because the other nodes took too long")
+		}
+		ctx, cancel := context.WithTimeout(ctx, admin.ChangeTimeout)
+		defer cancel()
+		return ask(ctx, n)
+	}
+	for _, n := range nodes {
+		switch checks, err := askInTurn(n); {
+		case err == nil:
+			all = append(all, checks...)
+		case admin.KindOf(err) == admin.BadParam:
+			return nil, err
 		default:
-			all = append(all, api.PluginCheck{Node: n.Name(), Subject: "login", Outcome: api.PluginCheckInconclusive, Detail: errs[i].Error()})
+			all = append(all, api.PluginCheck{Node: n.Name(), Subject: "login", Outcome: api.PluginCheckInconclusive, Detail: err.Error()})
 		}
 	}
 	return all, ctx.Err() // a canceled probe must not count as an unreachable server
@@ -154,11 +180,33 @@ func (s *Service) probe(ctx context.Context, r probeRequest) ([]api.PluginCheck,
 	case !isRunning || len(config.Diff(current, next)) == 0:
 		return nil, nil
 	}
-	checks := s.runProbe(ctx, r.Plugin, next, plugins.ProbeLogin)
-	if slices.ContainsFunc(checks, isRejected) && slices.ContainsFunc(s.runProbe(ctx, r.Plugin, current, plugins.ProbeLogin), isRejected) {
-		return nil, nil // a login that is already rejected may be corrected one key at a time
+	return s.compareProbes(ctx, r, current, next), nil
+}
+
+// compareProbes returns the checks of the next settings of a running plugin. A login that is already rejected may be corrected one key at
+// a time, so the next settings are then not tried.
+func (s *Service) compareProbes(ctx context.Context, r probeRequest, current, next *config.Config) []api.PluginCheck {
+	if s.cluster.Plugins.Logins()[r.Plugin].Rejection != nil {
+		return nil
 	}
-	return checks, nil
+	before := s.runProbe(ctx, r.Plugin, current, plugins.ProbeLogin)
+	if slices.ContainsFunc(before, isRejected) {
+		return []api.PluginCheck{{Node: s.cluster.NodeName(), Subject: currentLogin, Outcome: api.PluginCheckInconclusive}}
+	}
+	// An ambiguous answer, such as HTTP status 401, is about the broker's login if nothing else has changed.
+	changesOnlySecrets := !slices.ContainsFunc(config.Diff(current, next), func(c config.Change) bool {
+		k, _, _ := next.Table().Lookup(c.Key)
+		return k.Plugin == r.Plugin && k.Type != config.SecretT && c.Old != c.New // the password in a URL is masked
+	})
+	checks := s.runProbe(ctx, r.Plugin, next, plugins.ProbeLogin)
+	for i, c := range checks {
+		hasPassed := slices.Contains(before, api.PluginCheck{Node: c.Node, Subject: c.Subject, Outcome: api.PluginCheckPassed})
+		isError := c.Outcome == api.PluginCheckFailed || (c.Outcome == api.PluginCheckInconclusive && changesOnlySecrets)
+		if r.IsStrict && hasPassed && isError && c.Subject != plugins.SettingsSubject {
+			checks[i].Outcome = api.PluginCheckRejected
+		}
+	}
+	return checks
 }
 
 func (s *Service) runProbe(ctx context.Context, plugin string, cfg *config.Config, depth plugins.ProbeDepth) (rows []api.PluginCheck) {

@@ -20,7 +20,7 @@ import (
 // ChangeOverrides sets and unsets any keys. Its errors are those of [Service.Change].
 func (s *Service) ChangeOverrides(ctx context.Context, in api.OverridesChange) (out api.OverridesChanged, err error) {
 	s.auditValues(ctx, in.Node, in.Set, in.Unset)
-	out.PendingNodes, err = s.Change(ctx, Change{Node: in.Node, Set: in.Set, Unset: in.Unset, DropSamples: in.DropSamples, Force: in.Force})
+	out.PendingNodes, err = s.Change(ctx, Change{Node: in.Node, Set: in.Set, Unset: in.Unset, DropSamples: in.DropSamples, Force: in.Force, offersForce: true})
 	return out, err
 }
 
@@ -86,6 +86,7 @@ func (s *Service) ChangePluginSettings(ctx context.Context, plugin string, in ap
 	defer s.auditPluginConfig(ctx, in.Node, plugin, in.Set)()
 	c, err := s.translatePluginChange(plugins.BareName(plugin), in)
 	if err == nil {
+		c.offersForce = true
 		_, err = s.Change(ctx, c)
 	}
 	return err

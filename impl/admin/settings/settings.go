@@ -24,6 +24,7 @@ func New(c *admin.Cluster, h Host) *Service {
 	s.answerOlderNodes(c.Queries)
 	askProbe.Answer(c.Queries, s.probe)
 	askMemberState.Answer(c.Queries, s.reportMemberState)
+	askSources.Answer(c.Queries, s.findOwnSources)
 	return s
 }
 
@@ -39,6 +40,9 @@ type Host interface {
 	StoredConfig() *config.Config
 	// IsJoining reports whether the node has yet to complete [Service.Inherit].
 	IsJoining() bool
+	// JoinNotes returns what SaveJoinNotes has persisted since the node began to join.
+	JoinNotes() []byte
+	SaveJoinNotes([]byte) error
 }
 
 // AllSettings returns the runtime-changeable settings of every node, under the key names of API version v.

@@ -41,6 +41,7 @@ type peer struct {
 	clock     clockOffset
 
 	alarmName  string    // the name in the alarms about it
+	isRival    bool      // this node has had a leader long after disownedAt, so both clusters run
 	disownedAt time.Time // since when it follows another leader and denies that this node is a member, or zero
 }
 

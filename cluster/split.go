@@ -25,15 +25,18 @@ func (c *Cluster) noteMembership(p *peer) {
 	ownLeader := c.store.Load().Leader()
 	if s.You || !hasLeader(s) || *s.Leader == ownLeader {
 		p.disownedAt = time.Time{}
+		p.isRival = p.isRival && !s.You
 	} else if p.disownedAt.IsZero() {
 		p.disownedAt = time.Now()
 		wake(c.recovery.changed)
+	} else if ownLeader != "" && time.Since(p.disownedAt) > splitAfter {
+		p.isRival = true
 	}
 	switch {
 	case !hasLeader(s) && c.isRemovedLocked(): // an election is no news
 	case s.You || !hasLeader(s):
 		c.removedSince = time.Time{}
-	case s.Recovered && (ownLeader != "" || !c.supersedes(s)): // a running cluster is never retired, and a copy retires nobody
+	case s.Recovered && (ownLeader != "" || p.isRival || !c.supersedes(s)): // a running cluster is never retired, and a copy retires nobody
 	case c.removedSince.IsZero():
 		c.removedSince, c.removedBy = time.Now(), s.Address
 	}

@@ -146,7 +146,13 @@ func TestNewServerErrorNeedsForce(t *testing.T) {
 	base := strings.Replace(server.URL, "//", "//broker:right@", 1)
 	f := newProbeFixture(t, key+"="+base+"/typo")
 	set := func(args ...string) string { return f.ctl(append([]string{"config", "set", key}, args...)...) }
-	f.want("fails the check", f.ctl("plugins", "load", "auth_http"))
+	var warnings strings.Builder
+	load := Command()
+	load.SetArgs([]string{"--data-dir", dataDir(f.node), "plugins", "load", "auth_http"})
+	load.SetOut(io.Discard)
+	load.SetErr(&warnings)
+	testkit.Must(t, load.ExecuteContext(t.Context()))
+	f.want("fails the check", warnings.String())
 	f.want("set auth", set(base+"/other")) // it fails either way
 	f.want("set auth", set(base+"/auth"))
 	f.want("--force", set(base+"/typo"))

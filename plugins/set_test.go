@@ -182,8 +182,16 @@ func TestFailures(t *testing.T) {
 		wantError(t, f.Unload(ctx, "recon"), ErrInUse)
 		f.want(t, "retainer start 1", "recon start 5")
 	})
+	t.Run("a plugin that only a command has loaded does not fail the start", func(t *testing.T) {
+		f := newFixture(t)
+		f.states.active["recon"] = true
+		f.cold.wrong["start 5"] = broken
+		wantError(t, f.Start(ctx), nil)
+		f.want(t, "retainer start 1", "recon start 5")
+	})
 	t.Run("a start that fails stops what was started", func(t *testing.T) {
 		f := newFixture(t)
+		f.entries["recon"].Default = true
 		f.states.active["recon"] = true
 		f.cold.wrong["start 5"] = broken
 		wantError(t, f.Start(ctx), broken)

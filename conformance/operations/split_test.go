@@ -105,7 +105,12 @@ func TestBothSidesReportASplit(t *testing.T) {
 					t.Errorf("%s does not serve its own cluster any more", n.Name)
 				}
 			}
-			cl.Kill(cl.Others(recovered)...)
+			cl.Kill(cl.Nodes[2])
+			time.Sleep(30 * time.Second)
+			if status := cl.Nodes[1].MustCtl("status", "--json"); strings.Contains(status, `"retired"`) {
+				t.Errorf("a running node has retired when it lost its leader: %s", status)
+			}
+			cl.Kill(cl.Nodes[1])
 			recovered.AwaitNoAlert("cluster_split")
 		})
 	}

@@ -108,6 +108,14 @@ func (a *authJWT) Stop(context.Context) error {
 	return nil
 }
 
+// Login implements plugins.Account, for the credentials in the URL of the key set.
+func (a *authJWT) Login() plugins.Login {
+	if a.set == nil {
+		return plugins.Login{}
+	}
+	return a.set.server.Login()
+}
+
 // Health implements plugins.Health.
 func (a *authJWT) Health() []plugins.Outage {
 	if a.set == nil {

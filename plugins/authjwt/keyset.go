@@ -60,10 +60,15 @@ type publicKey struct {
 // watchKeys returns a keySet that fetches the set at address periodically until stop is called.
 func watchKeys(cfg *config.Config, address string, now func() time.Time, gap time.Duration) (*keySet, error) {
 	k, err := newKeySet(cfg, address, now, gap)
-	if err == nil {
-		k.server = backend.Watch("key set "+k.publicURL, k.refresh)
+	if err != nil {
+		return nil, err
 	}
-	return k, err
+	watch := backend.Watch
+	if u, _ := url.Parse(address); u.User != nil { // newKeySet has validated it
+		watch = backend.WatchAccount
+	}
+	k.server = watch("key set "+k.publicURL, k.refresh)
+	return k, nil
 }
 
 func newKeySet(cfg *config.Config, address string, now func() time.Time, gap time.Duration) (*keySet, error) {
@@ -131,7 +136,8 @@ func (k *keySet) awaitFetch(ctx context.Context) error {
 	done, err := k.done, k.err
 	pause := min(k.attemptedAt.Add(k.gap).Sub(k.now()), k.gap)
 	k.mu.Unlock()
-	if pause > 0 && err != nil {
+	isBackingOff := k.server.Login().Rejection != nil
+	if err != nil && (pause > 0 || isBackingOff) {
 		return err
 	}
 	timer := time.NewTimer(pause)

@@ -104,12 +104,13 @@ func (s *Service) findOwnSources(_ context.Context, items []inheritedItem) (foun
 			isInheritedSetup[k.Plugin] = true
 		}
 	}
+	own := s.configWithoutInherited()
 	for _, item := range items {
 		k, _, isKnown := file.Table().Lookup(item.Key)
 		if !isKnown || file.Text(item.Key) != item.Value {
 			continue
 		}
-		runsSample := k.IsSample() && s.cluster.Plugins.IsActive(k.Plugin) && !isInheritedSetup[k.Plugin]
+		runsSample := k.IsSample() && own.Text(item.Key) == item.Value && s.cluster.Plugins.IsActive(k.Plugin) && !isInheritedSetup[k.Plugin]
 		if runsSample || isConfigured(file, item.Key) {
 			found = append(found, item)
 		}

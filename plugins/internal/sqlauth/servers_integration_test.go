@@ -18,6 +18,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -139,5 +140,13 @@ default_pool_size = 2
 		if left != 0 {
 			t.Errorf("%d prepared statements are left on a server connection", left)
 		}
+	}
+}
+
+func (k kind) expiredPassword(t *testing.T, s *servertest.Server) {
+	s.Exec("create user expired@'%' identified by 'public' password expire", "grant select on mqtt.* to expired@'%'")
+	b := plugintest.Start(t, k.descriptor, k.settings(t, s.Addr, "username=expired")...)
+	if checks := b.Probe(plugins.ProbeLogin); len(checks) != 1 || checks[0].Outcome != plugins.Failed {
+		t.Errorf("got %v, want a failed login", checks)
 	}
 }

@@ -103,6 +103,7 @@ func TestDatabases(t *testing.T) {
 		{"KilledConnections", "", kind.killedConnections},
 		{"ServerForcesCharset", "mysql", kind.serverForcesCharset},
 		{"NoBackslashEscapes", "mysql", kind.noBackslashEscapes},
+		{"ExpiredPassword", "mysql", kind.expiredPassword},
 		{"DatabaseEncoding", "pgsql", kind.databaseEncoding},
 		{"NameOfAnotherType", "pgsql", kind.nameOfAnotherType},
 		{"PgBouncer", "pgsql", kind.pgBouncer},

@@ -69,6 +69,7 @@ func TestWrongDatabasePassword(t *testing.T) {
 		}
 	}
 	good.WantCtl("NOPERM", "config", "set", "auth.redis.database", "2")
+	good.WantCtl("--force", "config", "set", "auth.redis.ssl", "on")
 
 	bad.Set("auth.redis.password=typo")
 	cl.Restart(bad)

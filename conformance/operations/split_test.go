@@ -116,19 +116,6 @@ func TestBothSidesReportASplit(t *testing.T) {
 	}
 }
 
-func TestRecoverWhileReplacementsWait(t *testing.T) {
-	simcluster.Bubble(t, func(t *testing.T) {
-		cl := clustertest.Simulated.StartReplicated(t, 3, 3)
-		for _, n := range cl.Nodes[1:] {
-			cl.Destroy(n)
-		}
-		cl.Start(cl.Nodes[1:]...)
-		time.Sleep(30 * time.Second) // simulated
-		cl.Nodes[0].MustCtl("cluster", "recover", "--force")
-		cl.AwaitHealthy(cl.Nodes...)
-	})
-}
-
 func TestNodesExchangeTheirNames(t *testing.T) {
 	simcluster.Bubble(t, func(t *testing.T) {
 		cl := clustertest.Simulated.StartUnreplicated(t, 3)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -193,20 +194,31 @@ func (s *Service) compareProbes(ctx context.Context, r probeRequest, current, ne
 	if slices.ContainsFunc(before, isRejected) {
 		return []api.PluginCheck{{Node: s.cluster.NodeName(), Subject: currentLogin, Outcome: api.PluginCheckInconclusive}}
 	}
-	// An ambiguous answer, such as HTTP status 401, is about the broker's login if nothing else has changed.
-	changesOnlySecrets := !slices.ContainsFunc(config.Diff(current, next), func(c config.Change) bool {
-		k, _, _ := next.Table().Lookup(c.Key)
-		return k.Plugin == r.Plugin && k.Type != config.SecretT && c.Old != c.New // the password in a URL is masked
-	})
+	errorOutcomes := listErrorOutcomes(r.Plugin, current, next)
 	checks := s.runProbe(ctx, r.Plugin, next, plugins.ProbeLogin)
 	for i, c := range checks {
 		hasPassed := slices.Contains(before, api.PluginCheck{Node: c.Node, Subject: c.Subject, Outcome: api.PluginCheckPassed})
-		isError := c.Outcome == api.PluginCheckFailed || (c.Outcome == api.PluginCheckInconclusive && changesOnlySecrets)
-		if r.IsStrict && hasPassed && isError && c.Subject != plugins.SettingsSubject {
+		if r.IsStrict && hasPassed && slices.Contains(errorOutcomes, c.Outcome) && c.Subject != plugins.SettingsSubject {
 			checks[i].Outcome = api.PluginCheckRejected
 		}
 	}
 	return checks
+}
+
+// listErrorOutcomes returns the outcomes that show a change to be wrong, if the current settings have just passed.
+func listErrorOutcomes(plugin string, current, next *config.Config) []api.PluginCheckOutcome {
+	besideSecrets := slices.DeleteFunc(config.Diff(current, next), func(c config.Change) bool {
+		k, _, _ := next.Table().Lookup(c.Key)
+		return k.Plugin != plugin || k.Type == config.SecretT || c.Old == c.New // the password in a URL is masked
+	})
+	outcomes := []api.PluginCheckOutcome{api.PluginCheckFailed}
+	switch {
+	case len(besideSecrets) == 0: // an ambiguous answer, such as HTTP status 401, can only be about the broker's login
+		return append(outcomes, api.PluginCheckInconclusive)
+	case len(besideSecrets) == 1 && strings.HasSuffix(besideSecrets[0].Key, ".ssl"): // a port without TLS drops the handshake
+		return append(outcomes, api.PluginCheckUnreachable)
+	}
+	return outcomes
 }
 
 func (s *Service) runProbe(ctx context.Context, plugin string, cfg *config.Config, depth plugins.ProbeDepth) (rows []api.PluginCheck) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
@@ -56,4 +57,14 @@ func (p *pager) dropDamagedPages(ctx context.Context, file uint64) (failure erro
 		p.unpinPages(pages...)
 	}
 	return failure
+}
+
+// QueueName describes the owner of x for an operator, such as `client "pump1"` or `stream events`.
+func (x *StoredSession) QueueName() string {
+	for _, k := range [...]struct{ prefix, kind string }{{streamPrefix, HolderStream}, {outboxPrefix, HolderConnector}, {LinkPrefix, HolderNode}} {
+		if name, ok := strings.CutPrefix(x.ClientID, k.prefix); ok {
+			return k.kind + " " + name
+		}
+	}
+	return fmt.Sprintf("client %q", x.ClientID)
 }

@@ -8,6 +8,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -46,7 +47,7 @@ func (e *Engine) restore(store Store, hold bool, watcher LoadWatcher) error {
 	}
 	stored.Pages = nil
 	store.Start(storeClient{e})
-	r := &restorer{e: e, b: b, pages: pages, orderly: stored.Orderly, hold: hold, progress: progress}
+	r := &restorer{e: e, b: b, pages: pages, orderly: stored.Orderly, hold: hold, progress: progress, lostRecords: stored.LostRecords}
 	r.passed, r.shared, r.queueNext = map[passedMessage]bool{}, map[groupDelivery]uint64{}, r.nextDelivery
 	reader := stored.Reader
 	if reader == nil {
@@ -68,6 +69,7 @@ func (e *Engine) restore(store Store, hold bool, watcher LoadWatcher) error {
 	}
 	e.pager.finishRestore(pages)
 	e.moves.resume(b)
+	e.streams.markDamage(b, &stored.Stored)
 	if !stored.Orderly || r.links { // other nodes do not queue QoS 0 messages for a node that is down
 		e.streams.markGaps(onlyQoS0, "its node was down")
 	}
@@ -193,6 +195,8 @@ type restorer struct {
 	slab     []refMessage // preallocated messages
 	ids      *[]uint32    // the previous delivery's subscription identifiers, shared if they repeat
 
+	lostRecords bool // see Stored
+
 	receipts    []uint64 // session numbers
 	transfers   []storedTransfer
 	temporaries []restoredTemporary
@@ -256,6 +260,9 @@ func (r *restorer) session(x *StoredSession, n int, deliveries iter.Seq[*StoredD
 	if x.Departure == nil && x.Number < r.newest[x.ClientID] || x.Departure != nil && r.aborted[x.Departure.Token] {
 		du.store.EndSession(x.Number)
 		return
+	}
+	if r.lostRecords && strings.HasPrefix(x.ClientID, streamPrefix) {
+		x.Seq += moveSeqGap // readers may have seen offsets that the store has forgotten
 	}
 	s := e.newSession(x, e.storedZone(x.Zone))
 	s.expireAt = r.expiryOf(x)

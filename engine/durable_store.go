@@ -138,6 +138,10 @@ type Stored struct {
 	LastSession, LastMessage uint64 // the highest numbers in use
 	Orderly                  bool   // the last shutdown was graceful, so Begun is exact
 	Bytes                    int64  // bytes read while loading
+
+	// These describe what damage has cost since an engine last ran.
+	LostRecords bool     // any record may be missing
+	LostPages   []uint64 // the numbers of the sessions that have lost pages
 }
 
 // StoredSession is the stored form of a persistent session. All its times are Unix times in nanoseconds. With an Expiry

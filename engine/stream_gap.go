@@ -92,9 +92,42 @@ func (s *Session) markGap(b *Batch, lost lossKind, cause string) {
 			r.save()
 		}
 	})
-	if !added {
-		return
+	if added {
+		e.countGap(name, cause)
 	}
+}
+
+// markDamage marks the places at which the restored streams lack offsets, if the store has lost some of their data.
+func (t *streamTable) markDamage(b *Batch, stored *Stored) {
+	for _, s := range t.sessions() {
+		d := s.persisted.Load()
+		if d == nil || (!stored.LostRecords && !slices.Contains(stored.LostPages, d.number)) {
+			continue
+		}
+		s.update(b, func(r recordEdit) {
+			previous := s.stream.Removed
+			visit := func(first, last uint64) {
+				if first > previous+1 {
+					s.stream.addGap(first)
+				}
+				previous = last
+			}
+			pages, rest := r.streamParts()
+			for _, p := range pages {
+				visit(p.First, p.Last)
+			}
+			for i := range rest.Len() {
+				visit(rest.At(i).Seq, rest.At(i).Seq)
+			}
+			visit(r.newest()+1, 0)
+			r.save()
+		})
+		t.e.countGap(s.streamName(), "its store was damaged")
+	}
+}
+
+// countGap counts and logs a new mark of the named stream.
+func (e *Engine) countGap(name, cause string) {
 	t := &e.streams
 	if e.guest != nil { // nobody reads a guest's counts
 		t = &e.guest.host.streams

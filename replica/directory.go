@@ -150,7 +150,7 @@ func (n *Node) openCopy(home string) (*group, error) {
 		delete(n.unopened, home)
 		return n.groups[home], nil
 	}
-	if _, known := n.unopened[home]; !known {
+	if earlier, known := n.unopened[home]; !known || isDamage(err) != isDamage(earlier.err) {
 		n.o.Logger.Error("cannot open the copy of a journal", "home", home, "err", describe(err))
 		if isDamage(err) {
 			n.o.Unusable(home, err)
@@ -158,6 +158,19 @@ func (n *Node) openCopy(home string) (*group, error) {
 	}
 	n.unopened[home] = failure{err, time.Now()}
 	return nil, err
+}
+
+// OpenErrors returns, by home, why copies cannot be opened although they are not damaged. Such a copy is tried again, but never replaced.
+func (n *Node) OpenErrors() map[string]error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	errs := map[string]error{}
+	for home, f := range n.unopened {
+		if !isDamage(f.err) {
+			errs[home] = f.err
+		}
+	}
+	return errs
 }
 
 // createCopy creates an empty copy with a new raft ID, which can join the group as a learner.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/internal/badblock"
 )
 
 // Page files do not pass through the raft log, where they would delay commits. The leader copies them on connections of
@@ -162,7 +163,9 @@ func (j *Journal) awaitPages(ctx context.Context, heartbeats int, check func(*gr
 // ReadPageFile implements [engine.PageStore]. A file that is missing or damaged here is fetched from another copy.
 func (j *Journal) ReadPageFile(ctx context.Context, id uint64, parts []engine.FilePart) error {
 	failure := j.PageFiles().Read(id, parts)
-	if !store.IsUnreadable(failure) || j.group.Load() == nil {
+	// Fetching a file discards nothing, so it needs no proof of damage.
+	mayFetch := store.IsUnreadable(failure) || errors.Is(failure, badblock.ErrUnavailable)
+	if !mayFetch || j.group.Load() == nil {
 		return failure
 	}
 	s := &j.pages

@@ -35,6 +35,10 @@ type Report struct {
 	Paged, PageFiles int   // queued messages in page files, which are not among Deliveries, and those files
 	PageBytes        int64 // the part of Bytes that is in them
 
+	// Queues and Recovery describe the consequences of a repair.
+	Queues   []QueueLoss
+	Recovery Recovery
+
 	// Saved is the directory to which Repair has moved the damaged files, or "" if there was no damage.
 	Saved string
 }
@@ -81,18 +85,22 @@ func lockOffline(dir string) (io.Closer, error) {
 
 // read replays the store. The report lacks the totals, which consume adds.
 func read(dir string) (*Report, *engine.StoredParts, error) {
-	if _, err := os.Stat(dir); err != nil {
+	_, err := os.Stat(homeName(dir))
+	hasExisted := err == nil
+	if _, err := os.Stat(dir); err != nil && !hasExisted {
 		return nil, nil, fmt.Errorf("check the store: %w", err)
 	}
 	r, err := readDir(systemFS{}, dir, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, nil, fmt.Errorf("check the store: %w", err)
 	}
+	r.requireJournal(hasExisted || len(r.spares) > 0)
 	if r.replicated && len(r.damage) == 0 {
 		if err := r.replayLog(); err != nil {
 			return nil, nil, fmt.Errorf("check the store: %w", err)
 		}
 	}
+	lost := r.state.countLostMessages()
 	s := r.state.parts()
 	report := &Report{
 		Replicated: r.replicated, Dir: dir, Damage: r.damage, Torn: r.torn, Flaw: r.flaw, Orderly: s.Orderly && r.torn == 0,
@@ -106,8 +114,13 @@ func read(dir string) (*Report, *engine.StoredParts, error) {
 			Name: f.name, Base: f.base, End: f.end, Bytes: int64(f.size), Used: int64(f.used), Groups: f.groups, Records: f.records,
 		})
 	}
+	paged := countPaged(s.Pages)
 	if s.Pages, err = report.checkPages(r.pages, s.Pages); err != nil {
 		return nil, nil, fmt.Errorf("check the store: %w", err)
+	}
+	if len(report.Damage) > 0 && !r.replicated {
+		report.Recovery.LostRecords = len(r.damage) > 0 || errors.Is(r.flaw, ErrEndDamaged)
+		report.addLosses(s, lost, paged)
 	}
 	return report, s, nil
 }
@@ -143,11 +156,20 @@ func repair(dir string) (*Report, error) {
 	if report.Replicated { // a repaired copy would vote with a log that lacks entries it has acknowledged
 		return nil, fmt.Errorf("%w and cannot be repaired: if its other copies are intact, move %s away and start the node again", ErrReplicated, dir)
 	}
+	// Without the directory, the next start would take a half-written replacement for a complete one.
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
 	fresh := dir + repairSuffix
 	if err := os.RemoveAll(fresh); err != nil { // left by an interrupted repair
 		return nil, err
 	}
 	if err := write(fresh, report, parts); err != nil {
+		return nil, err
+	}
+	recovery := readRecovery(systemFS{}, dir)
+	recovery.add(report.Recovery)
+	if err := recovery.write(systemFS{}, fresh); err != nil {
 		return nil, err
 	}
 	if err := fileowner.Inherit(fresh); err != nil {

@@ -50,7 +50,7 @@ func TestRepair(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		data[at] ^= 0x10
+		data[at] ^= 0x11 // one bit would be corrected
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -101,6 +101,9 @@ func (d *Disk) round(final bool) time.Duration {
 		err = d.writeMarkers(now, final)
 	}
 	if err == nil && !final {
+		err = d.rollIfAsked()
+	}
+	if err == nil && !final {
 		err = d.settle(now)
 	}
 	if err == nil && final {
@@ -638,7 +641,8 @@ func (d *Disk) fault(err error) {
 	case isNoSpace(err):
 		hint = "the disk is full: free disk space, or delete sessions, retained messages or streams"
 	case errors.Is(err, errDeleted):
-		hint = "stop the node, restore the data directory from a backup if you have one, and start the node again"
+		hint = `do not stop the node yet: save what is in its memory with "lacewing ctl backup --full --partial NEWFILE", ` +
+			"and then restore that backup into an empty data directory"
 	}
 	d.setFailing(err)
 	d.refused.Store(uint64(d.Staged()))

@@ -25,6 +25,9 @@ type Damage struct {
 }
 
 func (d Damage) String() string {
+	if d == lostJournal {
+		return d.File + ": lost: " + d.Lost
+	}
 	return fmt.Sprintf("%s, byte %d: lost: %s", d.File, d.Offset, d.Lost)
 }
 

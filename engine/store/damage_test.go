@@ -174,32 +174,31 @@ func TestTornTails(t *testing.T) {
 	}
 }
 
-// Each byte of each file is turned over: what was known to be acknowledged is never silently different.
+// One wrong bit in any byte loses nothing, and two never change the content silently.
 func TestFlippedBytes(t *testing.T) {
 	m, whole, _ := small(t)
-	names := m.names()
-	for _, name := range names {
-		for at := range used(m[name]) + 40 {
-			if at >= len(m[name]) {
-				break
-			}
+	for _, name := range m.names() {
+		for at := range min(used(m[name])+40, len(m[name])) {
 			bad := m.clone()
-			bad[name][at] ^= 1 << (at % 8)
-			got, d, err := load(t, bad.fs())
+			flip(bad[name], 8*at+at%8)
+			f := bad.fs()
+			got, d, err := load(t, f)
 			_ = d.Close()
-			if err == nil {
-				if !same(got, whole) {
-					t.Fatalf("%s, byte %d: different without a word", name, at)
-				}
+			if err != nil || !same(got, whole) {
+				t.Fatalf("%s, byte %d: one bit has changed the content: %v", name, at, err)
+			}
+			original := f.contents()[filepath.Join(testDir+originalsSuffix, filepath.Base(name))]
+			if d.HasCorrections() && !slices.Equal(original, bad[name]) {
+				t.Fatalf("%s, byte %d: the original was not kept", name, at)
+			}
+			flip(bad[name], 8*at+(at+1)%8)
+			got, d, err = load(t, bad.fs())
+			_ = d.Close()
+			if err == nil && isPrefix(got, whole, 11) == nil { // no header confirms the last write
 				continue
 			}
-			var damage *DamageError
-			if !errors.As(err, &damage) {
-				t.Fatalf("%s, byte %d: %v", name, at, err)
-				continue
-			}
-			if !strings.HasSuffix(name, damage.File) && damage.More == 0 || !strings.Contains(err.Error(), "lacewing ctl store repair --data-dir /data") {
-				t.Fatalf("%s, byte %d: %v", name, at, err)
+			if _, ok := errors.AsType[*DamageError](err); !ok || !strings.Contains(err.Error(), "lacewing ctl store repair --data-dir /data") {
+				t.Fatalf("%s, byte %d: got %v for two bits, want damage", name, at, err)
 			}
 		}
 	}
@@ -230,7 +229,7 @@ func TestDamageInTheLastGroup(t *testing.T) {
 		h, payload, _ := parseGroup(m[name][off:], seed)
 		off += groupHeaderSize + h.length
 		if h.end() == d.Staged() {
-			payload[0] ^= 1
+			payload[0] ^= 3 // one bit would be corrected
 			break
 		}
 	}

@@ -2,7 +2,6 @@ package store
 
 import (
 	"crypto/rand"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -83,9 +82,13 @@ func (d *Disk) loadFiles() (*engine.StoredParts, error) {
 	if err == nil && r.replicated {
 		err = ErrReplicated
 	}
+	if errors.Is(err, ErrNewer) && d.home != "" { // the operator is told to move the directory away in order to start without it
+		err = errors.Join(err, ignoreMissing(d.o.FS.Remove(homeName(d.o.Dir))))
+	}
 	if err != nil {
 		return nil, fmt.Errorf("load the store: %w", err)
 	}
+	r.requireJournal(d.hasHadJournal() || len(r.spares) > 0) // only a Log gets its spares before its first segment
 	if len(r.damage) > 0 {
 		return nil, &DamageError{Damage: r.damage[0], Dir: d.o.Dir, More: len(r.damage) - 1}
 	}
@@ -97,6 +100,11 @@ func (d *Disk) loadFiles() (*engine.StoredParts, error) {
 	}
 	if err := d.resumePages(state.Pages); err != nil {
 		return nil, err
+	}
+	d.recovery = readRecovery(d.o.FS, d.o.Dir)
+	d.recordFlaws(r)
+	if d.recovery.Started.IsZero() {
+		state.LostRecords, state.LostPages = d.recovery.LostRecords, d.recovery.LostPages
 	}
 	if err := d.resume(r); err != nil {
 		return nil, fmt.Errorf("load the store: %w", err)
@@ -138,7 +146,7 @@ func (d *Disk) resume(r *scan) error {
 	if len(r.files) > 0 {
 		last := r.files[len(r.files)-1]
 		r.logEnd(last)
-		if r.torn == 0 && r.flaw == nil && r.durable == r.end && int64(last.used) < d.segmentSize() && last.head.version == d.version {
+		if r.torn == 0 && !last.flawed && r.durable == r.end && int64(last.used) < d.segmentSize() && last.head.version == d.version {
 			return d.reopen(last)
 		}
 		if err := d.rewriteTail(r, last); err != nil {
@@ -287,7 +295,8 @@ type scannedFile struct {
 	overhead int64 // bytes of the records other than messages
 	bad      bool  // its header is damaged
 
-	corrected map[int][]byte // by offset: the groups that have a flipped bit in the file; set for the last file only
+	corrected map[int][]byte // by offset: the groups that have a flipped bit in the file
+	flawed    bool           // it has a corrected bit or a damaged end
 }
 
 // readDir replays the journal in dir. Damaged parts are recorded in the result and skipped. An error means that the
@@ -329,6 +338,16 @@ func readDirInto(state *replay, fsys FS, dir string, log *slog.Logger) (*scan, e
 		r.lose(r.files[0], 0, lost.String())
 	}
 	return r, nil
+}
+
+// lostJournal is the damage of a store that has no segment left.
+var lostJournal = Damage{File: "*" + segmentSuffix, Lost: "the whole journal, whose files are missing"}
+
+// requireJournal records damage if there are no segments, although the caller or a page file shows that there were some.
+func (r *scan) requireJournal(hasExisted bool) {
+	if len(r.files) == 0 && (hasExisted || len(r.pages) > 0) {
+		r.damage = append(r.damage, lostJournal)
+	}
 }
 
 // listFiles finds the segments, spares and temporary files.
@@ -409,6 +428,12 @@ func (r *scan) readHeader(f *scannedFile) error {
 	f.size = r.window.size
 	r.bytes += int64(f.size)
 	h, err := parseSegmentHeader(r.window.at(0, segmentHeaderSize))
+	if errors.Is(err, errBadHeader) {
+		if corrected, invalid := correctSegmentHeader(r.window.at(0, segmentHeaderSize)); invalid == nil && corrected.version < logVersion {
+			h, err = corrected, nil
+			r.noteFlaw(f, ErrBitFlipped)
+		}
+	}
 	switch {
 	case errors.Is(err, ErrNewer):
 		return fmt.Errorf("%w (format version %d; this release reads up to version %d)", err, h.version, logVersion)
@@ -422,25 +447,6 @@ func (r *scan) readHeader(f *scannedFile) error {
 	if !f.bad {
 		r.discard, f.head = max(r.discard, h.discard), h
 		r.replicated = r.replicated || h.version == logVersion
-	}
-	return nil
-}
-
-// recoverSeed finds the checksum seed, and whether the files are a Log, if every segment header is damaged.
-func (r *scan) recoverSeed() error {
-	for _, f := range r.files {
-		if r.known {
-			break
-		}
-		if err := r.withWindow(f, func() error {
-			if r.seed, r.known = guessSeed(&r.window); r.known {
-				_, payload, _ := r.window.group(segmentHeaderSize, r.seed)
-				r.replicated = len(payload) > 0 && payload[0] >= logEntry && payload[0] <= logReset
-			}
-			return nil
-		}); err != nil {
-			return err
-		}
 	}
 	return nil
 }
@@ -475,6 +481,9 @@ func span(from, to engine.Position) string {
 
 func (r *scan) lose(f *scannedFile, off int, what string) {
 	r.damage = append(r.damage, Damage{f.name, int64(off), what})
+	if r.state.suspects == nil {
+		r.state.suspects = map[uint64]bool{}
+	}
 }
 
 // replayFile replays the groups of f up to limit, the base of the next file.
@@ -498,18 +507,21 @@ func (r *scan) replayFile(f *scannedFile, limit engine.Position, last bool) erro
 			off += groupHeaderSize + h.length
 			continue
 		}
+		mayBeTorn := last && r.durable <= r.end // no header marks the rest as committed
+		// The other copies of a log are more reliable than a correction, but they may lack its last writes.
+		if (mayBeTorn || !r.replicated) && r.correct(f, off, mayBeTorn) {
+			continue
+		}
 		rest := w.rest(off)
-		if last && r.durable <= r.end { // no header marks the rest as committed
-			if rest > 0 && r.correct(f, off) {
-				continue
-			}
+		if mayBeTorn {
 			if r.torn = rest; !r.looksTorn(off, rest) {
-				r.flaw = ErrEndDamaged
+				r.noteFlaw(f, ErrEndDamaged)
 			}
 			return nil
 		}
 		next := r.nextGroup(off, limit)
 		r.lose(f, off, r.describeLoss(off, next, limit))
+		r.suspectSessions(off)
 		r.state.commitOpen()
 		if next < 0 {
 			if !last {
@@ -578,30 +590,4 @@ func (r *scan) describeLoss(off, next int, limit engine.Position) string {
 		return span(r.end, limit)
 	}
 	return "at least " + span(r.end, r.durable)
-}
-
-// guessSeed recovers the checksum seed from the first group, by running its header's CRC backward. It returns false if
-// the group's payload does not confirm the result.
-func guessSeed(w *window) (uint32, bool) {
-	b := w.at(segmentHeaderSize, groupHeaderSize)
-	if len(b) < groupHeaderSize {
-		return 0, false
-	}
-	seed := unwind(binary.LittleEndian.Uint32(b[4:]), b[8:groupHeaderSize])
-	_, _, ok := w.group(segmentHeaderSize, seed)
-	return seed, ok
-}
-
-// unwind returns the seed with which p has the checksum sum.
-func unwind(sum uint32, p []byte) uint32 {
-	crc := ^sum
-	for i := len(p) - 1; i >= 0; i-- {
-		for k, v := range castagnoli {
-			if v>>24 == crc>>24 {
-				crc = (crc^v)<<8 | uint32(byte(k)^p[i])
-				break
-			}
-		}
-	}
-	return ^crc
 }

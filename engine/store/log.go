@@ -76,9 +76,11 @@ func OpenLog(o Options) (*Log, []Entry, error) {
 func (l *Log) load() error {
 	d := l.d
 	r, err := readDir(d.o.FS, d.o.Dir, d.o.Logger)
-	switch {
-	case err != nil:
+	if err != nil {
 		return fmt.Errorf("load the log: %w", err)
+	}
+	r.requireJournal(false)
+	switch {
 	case len(r.damage) > 0:
 		return &DamageError{Damage: r.damage[0], Dir: d.o.Dir, More: len(r.damage) - 1, Replicated: true}
 	case len(r.files) > 0 && !r.replicated:

@@ -16,10 +16,10 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/bufpool"
+	"github.com/lacewing-mqtt/lacewing/internal/badblock"
 )
 
 // A page file is a sequence of blocks, each of which ends with its checksum. Without the checksums, it is a header and the
@@ -69,6 +69,8 @@ type PageFiles struct {
 	dir  string
 	// admit returns an error if a file of the given size must not be written.
 	admit func(size int64) error
+	// checkDir returns an error if the directory is not in its place, as when its disk is not mounted.
+	checkDir func() error
 
 	bytes    atomic.Int64 // on disk
 	capacity atomic.Int64 // see PageSpace
@@ -79,7 +81,7 @@ type PageFiles struct {
 }
 
 func newPageFiles(fsys FS, dir string) *PageFiles {
-	return &PageFiles{fsys: fsys, dir: dir, sizes: map[uint64]int64{}, admit: func(int64) error { return nil }}
+	return &PageFiles{fsys: fsys, dir: dir, sizes: map[uint64]int64{}, admit: func(int64) error { return nil }, checkDir: func() error { return nil }}
 }
 
 func (p *PageFiles) path(id uint64) string { return filepath.Join(p.dir, pageFileName(id)) }
@@ -242,7 +244,11 @@ func (p *PageFiles) with(id uint64, use func(*blockReader) error) error {
 		}
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF) {
-		err = fmt.Errorf("%w: %w", engine.ErrPageLost, err)
+		verdict := engine.ErrPageLost
+		if p.checkDir() != nil {
+			verdict = badblock.ErrUnavailable
+		}
+		err = fmt.Errorf("%w: %w", verdict, err)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", p.path(id), err)
@@ -263,10 +269,8 @@ func (p *PageFiles) Remove(id uint64) error {
 	return err
 }
 
-// IsUnreadable reports whether err means that a page file is damaged, missing, or on a bad part of the disk.
-func IsUnreadable(err error) bool {
-	return errors.Is(err, engine.ErrPageLost) || errors.Is(err, syscall.EIO)
-}
+// IsUnreadable reports whether err wraps [engine.ErrPageLost].
+func IsUnreadable(err error) bool { return errors.Is(err, engine.ErrPageLost) }
 
 // blockReader reads the content of a page file without its checksums.
 type blockReader struct {
@@ -284,7 +288,7 @@ func (r *blockReader) read(off int64, into []byte) error {
 		for range blocks {
 			n := min(len(raw), blockSize) - (blockSize - blockData)
 			if n <= skip || blockChecksum(r.id, block, raw[:n]) != binary.LittleEndian.Uint32(raw[n:]) {
-				return fmt.Errorf("%w: wrong checksum at byte %d", engine.ErrPageLost, block*blockSize)
+				return fmt.Errorf("%w: the block at byte %d is damaged", engine.ErrPageLost, block*blockSize)
 			}
 			copied := copy(into, raw[skip:n])
 			into, off, raw, block, skip = into[copied:], off+int64(copied), raw[min(len(raw), blockSize):], block+1, 0
@@ -346,12 +350,8 @@ func (d *Disk) VerifyPageFiles(pace func(bytes int) error, failed func(file uint
 // yet, and a power loss must not bring back a page without its file.
 func (d *Disk) RemovePageFiles(ctx context.Context, files []uint64) error {
 	w := d.writing()
-	to := w.Committed()
-	if !w.awaitOr(ctx.Done(), func() (done, failed bool) {
-		w.syncTo = max(w.syncTo, to)
-		return w.synced >= to, w.failing
-	}) {
-		return errors.Join(errors.New("delete page files: the journal cannot be synced"), ctx.Err(), w.Err())
+	if err := w.awaitSync(ctx, w.Committed()); err != nil {
+		return fmt.Errorf("delete page files: %w", err)
 	}
 	err := w.checkDirectory()
 	for _, id := range files {
@@ -361,6 +361,17 @@ func (d *Disk) RemovePageFiles(ctx context.Context, files []uint64) error {
 	}
 	w.remeasure()
 	return err
+}
+
+// awaitSync returns when the journal is on disk up to a position, whatever the durability.
+func (d *Disk) awaitSync(ctx context.Context, to engine.Position) error {
+	if !d.awaitOr(ctx.Done(), func() (done, failed bool) {
+		d.syncTo = max(d.syncTo, to)
+		return d.synced >= to, d.failing
+	}) {
+		return errors.Join(errors.New("the journal cannot be synced"), ctx.Err(), d.Err())
+	}
+	return nil
 }
 
 // PageSpace implements [engine.PageStore].

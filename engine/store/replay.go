@@ -25,6 +25,7 @@ type replay struct {
 	open     []*message      // messages whose publication is open
 	pinned   map[uint64]bool // messages that stay even while nothing refers to them; see restart
 	pages    pageTable
+	suspects map[uint64]bool // the sessions that seem to have lost records; nil until there is damage
 
 	lastSession, lastMessage uint64
 	orderly                  bool
@@ -436,6 +437,9 @@ func (l *replay) delivery(number, seq uint64) (*session, *delivery) {
 
 func (l *replay) deliver(r *record) {
 	s := l.session(r.session)
+	if l.suspects != nil && r.seq > s.seq+1 {
+		l.suspects[r.session] = true
+	}
 	s.seq = max(s.seq, r.seq)
 	d := delivery{seq: r.seq, at: r.at, options: s.deliveries.optionsFor(r)}
 	if r.message != 0 && r.flags&deliveryRecorded == 0 {

@@ -86,13 +86,18 @@ func (d *Disk) settle(now time.Time) error {
 	if !wasteful && d.head.length <= d.segmentSize() {
 		return nil
 	}
+	return d.roll(wasteful && !follower)
+}
+
+// roll starts a new segment. With freeOlder, the cleaner then frees all others.
+func (d *Disk) roll(freeOlder bool) error {
 	if err := d.seal(); err != nil {
 		return err
 	}
 	if err := d.create(); err != nil {
 		return err
 	}
-	if wasteful && !follower {
+	if freeOlder {
 		d.mu.Lock()
 		d.settleTo = d.head.base
 		d.mu.Unlock()
@@ -110,7 +115,7 @@ func (d *Disk) isLoading() bool {
 	return f != nil && (f.client.Load() == nil || f.d.loading.Load())
 }
 
-// isSettling reports whether settle has left segments for the cleaner. The caller holds d.mu.
+// isSettling reports whether roll has left segments for the cleaner. The caller holds d.mu.
 func (d *Disk) isSettling() bool { return len(d.segments) > 1 && d.segments[0].base < d.settleTo }
 
 // trimSpares deletes the spares that the reserve does not need, and truncates the others to the segment size.

@@ -2,7 +2,7 @@
 // [engine.Store]: [Disk], a journal on disk, and [Memory], for tests.
 //
 // The engine stages changes in memory. A Disk appends them to segment files, many changes with one write and one sync,
-// and reads these files only at startup. To reclaim space, it has the engine stage its live data again and then deletes
+// and loads these files only at startup. To reclaim space, it has the engine stage its live data again and then deletes
 // the oldest segments. Long queues are in [PageFiles] instead. In a cluster, a Disk can instead pass its changes to a consensus library through a [Feed], and
 // each copy stores them in a [Log]. DESIGN.md describes the file format and the guarantees.
 package store
@@ -132,6 +132,10 @@ type Disk struct {
 
 	watchedDir *watched
 
+	home      string   // see SetHome
+	recovery  Recovery // set by Load
+	corrected bool     // see HasCorrections
+
 	pages       *PageFiles   // shared with the Disk of a Log
 	unusedPages []uint64     // see resumePages
 	size        atomic.Int64 // see segmentSize
@@ -174,6 +178,7 @@ type Disk struct {
 	roomEnd    engine.Position // up to here, staged records fit on the disk, including the reserve
 	lastResort int64           // size of the largest file that an essential write can get
 	settleTo   engine.Position // see isSettling
+	mustRoll   bool            // see RewriteJournal
 	freed      bool            // the cleaner has freed segments since the last measurement
 	lastStep   bool            // see finishStep
 	cleaning   bool            // a cleaning step is in progress
@@ -245,6 +250,7 @@ func open(o Options, lock io.Closer) *Disk {
 	}
 	d.version, d.pages = formatVersion, newPageFiles(o.FS, o.Dir)
 	d.pages.admit = d.admitPageFile
+	d.pages.checkDir = func() error { return d.writing().checkDirectory() }
 	d.size.Store(o.SegmentSize)
 	opened := time.Now()
 	d.journal = &journal{now: func() int64 { return int64(time.Since(opened)) }, awake: d.scheduleCommit}
@@ -264,6 +270,7 @@ func (d *Disk) Start(c engine.StoreClient) {
 	d.journal.mu.Unlock()
 	d.stageKind(kindBoot)
 	d.o.FailPoint("boot")
+	defer d.recordHome()
 	if f := d.feed.Load(); f != nil {
 		f.start(c)
 		return

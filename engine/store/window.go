@@ -2,11 +2,12 @@ package store
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/badblock"
 )
 
 // windowSize is how many bytes are read at a time. It exceeds any group without very large messages.
@@ -14,6 +15,9 @@ const windowSize = 2 << 20
 
 // window reads a file in parts, to bound the memory of a load. A slice that it returns is valid until the next call,
 // unless it is longer than windowSize: such a buffer is never reused.
+//
+// All reads of segments and page files go through a window. A damaged block yields wrong bytes, so it fails a checksum like any
+// other damage. A read error therefore never means that data is lost.
 type window struct {
 	file io.ReaderAt // nil if buf holds the whole file
 	size int         // of the file
@@ -21,6 +25,9 @@ type window struct {
 	buf  []byte      // the part that has been read
 	off  int         // file offset of buf
 	err  error       // the first read error; after it, every read returns nothing
+
+	path       string
+	unreadable []int64 // the offsets of the damaged blocks that have been met
 }
 
 // whole returns a window onto b.
@@ -38,7 +45,7 @@ func (w *window) open(fsys FS, path string) (done func() error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	*w = window{file: f, size: int(size), step: windowSize, buf: w.buf[:0]}
+	*w = window{file: f, path: path, size: int(size), step: windowSize, buf: w.buf[:0]}
 	return func() error {
 		_ = f.Close() // nothing was written, so the error does not matter
 		return w.err
@@ -66,12 +73,17 @@ func (w *window) read(off, n int) {
 		w.buf = make([]byte, max(n, w.step))
 	}
 	w.buf, w.off = w.buf[:n], off
-	if got, err := w.file.ReadAt(w.buf, int64(off)); got < n {
-		if errors.Is(err, io.EOF) {
-			err = io.ErrUnexpectedEOF
-		}
-		w.err, w.buf = fmt.Errorf("read %d bytes at %d: %w", n, off, err), nil
+	damaged, err := badblock.File{ReaderAt: w.file, Path: w.path, Size: int64(w.size)}.Fill(w.buf, int64(off))
+	w.unreadable = append(w.unreadable, damaged...)
+	if err != nil {
+		w.err = fmt.Errorf("read %d bytes at %d: %w", n, off, err)
+		w.buf = nil
 	}
+}
+
+// isUnreadable reports whether the n bytes from off, which have been read, overlap a damaged block.
+func (w *window) isUnreadable(off, n int) bool {
+	return slices.ContainsFunc(w.unreadable, func(at int64) bool { return at < int64(off+n) && int64(off) < at+badblock.Size })
 }
 
 // at returns n bytes from off, or fewer at the end of the file.
@@ -96,21 +108,25 @@ func (w *window) group(off int, seed uint32) (h groupHeader, payload []byte, ok 
 
 // find returns the first valid group header at or after off, or the offset -1.
 func (w *window) find(off int, seed uint32) (int, groupHeader) {
-	for {
-		b := w.from(off, len(groupMagicText))
-		if len(b) < len(groupMagicText) {
-			return -1, groupHeader{}
-		}
-		i := bytes.Index(b, groupMagicText)
-		if i < 0 {
-			off += len(b) - len(groupMagicText) + 1
-			continue
-		}
-		off += i
+	for off = w.findMagic(off); off >= 0; off = w.findMagic(off + 1) {
 		if h, ok := w.header(off, seed); ok {
 			return off, h
 		}
-		off++
+	}
+	return -1, groupHeader{}
+}
+
+// findMagic returns the first offset from off on that has the magic number of a group, or -1.
+func (w *window) findMagic(off int) int {
+	for {
+		b := w.from(off, len(groupMagicText))
+		if len(b) < len(groupMagicText) {
+			return -1
+		}
+		if i := bytes.Index(b, groupMagicText); i >= 0 {
+			return off + i
+		}
+		off += len(b) - len(groupMagicText) + 1
 	}
 }
 
@@ -137,13 +153,19 @@ func (c *headerPositions) gather(w *window, off int, seed uint32) {
 	for {
 		h, ok := w.header(off, seed)
 		if !ok {
+			h, _, ok = w.correctedHeader(off, seed)
+		}
+		if !ok {
 			if off, h = w.find(off+1, seed); off < 0 {
 				return
 			}
 		}
 		c.durable, c.discard = max(c.durable, h.durable), max(c.discard, h.discard)
 		off += groupHeaderSize
-		if _, ok := w.header(off+h.length, seed); ok {
+		if _, ok = w.header(off+h.length, seed); !ok {
+			_, _, ok = w.correctedHeader(off+h.length, seed)
+		}
+		if ok {
 			off += h.length
 		}
 	}

@@ -1,157 +1,135 @@
 package raftstore
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
 
-	"github.com/hashicorp/raft"
+	"github.com/lacewing-mqtt/lacewing/internal/fileowner"
 )
 
-// CheckReport is the result of [Check].
+// CheckReport is the result of [Check] or [Repair].
 type CheckReport struct {
 	Snapshots, Entries int      // the intact ones
 	Damage             []string // one line for each damaged file
+	Incomplete         bool     // committed changes are lost, or may be
+	WrongKey           bool     // the key in the file differs from that in the log, which a start with a cluster port corrects
+	LostSecrets        []string // what cannot be decrypted, because its key is lost
+
+	// Saved is the directory in which Repair has kept the damaged files, or "" if it has changed nothing.
+	Saved    string
+	Salvaged bool // see Store.IsSalvaged
+}
+
+// inspection is a CheckReport with what a repair needs.
+type inspection struct {
+	CheckReport
+	*stored
+	files  smallFiles
+	tables *state
 }
 
 // Check reads the metadata in the data directory of a stopped node, and changes nothing. An error, such as [ErrInUse] or
 // [ErrNewer], means that it cannot be checked.
 func Check(dir string) (*CheckReport, error) {
-	lock, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_RDWR, 0)
-	if err == nil {
-		defer lock.Close() // nothing was written
-		if err := lockFile(lock); err != nil {
-			return nil, fmt.Errorf("%w: %s (%v)", ErrInUse, dir, err)
-		}
-	} else if !errors.Is(err, fs.ErrNotExist) {
+	lock, err := lockOffline(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer lock.Close() // nothing was written
+	x, err := inspect(dir)
+	if err != nil {
 		return nil, fmt.Errorf("check the metadata: %w", err)
 	}
-	r := &CheckReport{}
-	var failure error
-	check := func(name string, read func(path string) error) {
-		switch err := read(filepath.Join(dir, name)); {
-		case errors.Is(err, ErrNewer), errors.Is(err, fs.ErrPermission):
-			failure = fmt.Errorf("check the metadata: %w", err)
-		case errors.Is(err, fs.ErrNotExist):
-			r.Damage = append(r.Damage, name+": the file is missing")
-		case err != nil:
-			r.Damage = append(r.Damage, name+": "+strings.TrimSuffix(err.Error(), ": "+errCannotStart.Error()))
-		}
-	}
-	for _, name := range []string{"format", "node_id", sealKeyFile} {
-		check(name, checkSmallFile)
-	}
-	if failure != nil {
-		return nil, failure
-	}
-	var covered uint64 // by the newest intact snapshot
-	check(filepath.Join("raft", "snapshots"), func(path string) error {
-		entries, err := os.ReadDir(path)
-		for _, e := range entries {
-			if e.IsDir() && !strings.HasSuffix(e.Name(), ".tmp") { // the next start deletes a partial one
-				check(filepath.Join("raft", "snapshots", e.Name()), func(path string) error {
-					index, err := checkSnapshot(path)
-					if err == nil {
-						covered, r.Snapshots = max(covered, index), r.Snapshots+1
-					}
-					return err
-				})
-			}
-		}
-		if errors.Is(err, fs.ErrNotExist) { // the log shows whether a snapshot is needed
-			return nil
-		}
-		return err
-	})
-	check(filepath.Join("raft", logFile), func(path string) (err error) {
-		r.Entries, err = checkLog(path, covered)
-		return err
-	})
-	if failure != nil {
-		return nil, failure
-	}
-	return r, nil
+	return &x.CheckReport, nil
 }
 
-func checkSmallFile(path string) error {
-	content, err := os.ReadFile(path)
+// lockOffline locks the data directory of a stopped node.
+func lockOffline(dir string) (io.Closer, error) {
+	path := filepath.Join(dir, "lock")
+	lock, err := os.OpenFile(path, os.O_RDWR, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		if lock, err = os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600); err == nil {
+			err = fileowner.Inherit(path)
+		}
+	}
+	if err == nil {
+		err = lockFile(lock)
+	}
+	if err != nil {
+		lock.Close() // nothing was written, and it may be nil
+		return nil, err
+	}
+	return lock, nil
+}
+
+func inspect(dir string) (x inspection, err error) {
+	if x.files, err = readSmallFiles(dir); err != nil {
+		return x, err
+	}
+	if x.stored, err = readStored(dir, true); err != nil {
+		return x, err
+	}
+	if x.tables, err = x.replay(); err != nil {
+		return x, err
+	}
+	x.Snapshots, x.Entries = x.snapshots, x.entries
+	x.Damage = slices.Clone(x.flaws)
+	if loss := x.loss(); loss != "" {
+		x.Damage = append(x.Damage, loss)
+		x.Incomplete = true
+	}
+	if x.files.format == 0 {
+		x.Damage = append(x.Damage, formatFile+": it is missing, or does not contain a format version")
+	}
+	if id := x.resolveID(x.files.nodeID); id == "" || id != x.files.nodeID {
+		x.Damage = append(x.Damage, nodeIDFile+": it is missing, or does not contain the ID of this node")
+	}
+	if x.files.seal == nil {
+		x.Damage = append(x.Damage, sealKeyFile+": it is missing, or does not contain a key")
+		x.files.seal, _ = newSealer(newSealKey()) // the size is right
+	}
+	if inLog := x.tables.key.ID; inLog != "" {
+		x.WrongKey = inLog != keyID(x.files.seal.key)
+	} else {
+		x.LostSecrets = x.tables.listUnreadableSecrets(x.files.seal)
+	}
+	return x, nil
+}
+
+// listUnreadableSecrets names the rows that a restore would fail to decrypt with a key.
+func (st *state) listUnreadableSecrets(seal *sealer) (names []string) {
+	v := View{s: st, seal: seal}
+	for _, a := range all(st.apps) {
+		if _, err := v.Secret(a); err != nil {
+			names = append(names, fmt.Sprintf("API key %q", a.ID))
+		}
+	}
+	for _, sink := range all(st.rules.sinks) {
+		if _, err := v.SinkDefinition(sink); err != nil {
+			names = append(names, fmt.Sprintf("sink %q", sink.Name))
+		}
+	}
+	pairs, _ := v.PluginConfig(Cluster, importName)
+	if _, err := openSetup(pairs, seal); err != nil {
+		names = append(names, "the files that lacewing migrate has imported")
+	}
+	return names
+}
+
+// checkSecrets returns an error if a backup of st with this key could not be restored.
+func (st *state) checkSecrets(key []byte) error {
+	seal, err := newSealer(key)
 	if err != nil {
 		return err
 	}
-	text := strings.TrimSpace(string(content))
-	switch filepath.Base(path) {
-	case sealKeyFile:
-		_, err = newSealer(content)
-	case "node_id":
-		if text == "" || len(text) > maxName {
-			err = errors.New("it does not contain a node ID")
-		}
-	default:
-		if format, _ := strconv.Atoi(text); format < 1 { // anything but a number gives 0
-			err = errors.New("it does not contain a format version")
-		} else if format > homesFormat {
-			err = fmt.Errorf("%w: format %d, but this release supports up to %d", ErrNewer, format, homesFormat)
-		}
+	if names := st.listUnreadableSecrets(seal); len(names) > 0 {
+		return fmt.Errorf("%s cannot be decrypted with the node's %s", strings.Join(names, ", "), sealKeyFile)
 	}
-	return err
-}
-
-// checkSnapshot reads the snapshot in a directory, and returns its last index. Raft's own reader would write to the disk.
-func checkSnapshot(dir string) (index uint64, err error) {
-	text, err := os.ReadFile(filepath.Join(dir, "meta.json"))
-	if err != nil {
-		return 0, err
-	}
-	var meta raft.SnapshotMeta
-	if err := json.Unmarshal(text, &meta); err != nil {
-		return 0, fmt.Errorf("its description is invalid: %w", err)
-	}
-	if name := filepath.Base(dir); meta.ID != name || !strings.HasPrefix(name, fmt.Sprintf("%d-%d-", meta.Term, meta.Index)) {
-		return 0, errors.New("its description does not match its name")
-	}
-	f, err := os.Open(filepath.Join(dir, "state.bin"))
-	if err != nil {
-		return 0, err
-	}
-	defer f.Close() // read-only
-	_, _, err = readStream(f)
-	return meta.Index, err
-}
-
-// checkLog reads all entries of the log, which must continue the snapshot that ends at covered.
-func checkLog(path string, covered uint64) (entries int, err error) {
-	if info, err := os.Stat(path); err != nil {
-		return 0, err
-	} else if info.Size() == 0 {
-		return 0, errors.New("the file is empty")
-	}
-	if err := checkPages(path); err != nil {
-		return 0, err
-	}
-	logs, err := openLogDatabase(path, true)
-	if err != nil {
-		return 0, err
-	}
-	defer logs.Close() // read-only
-	first, err := logs.FirstIndex()
-	if err != nil {
-		return 0, err
-	}
-	last, err := logs.LastIndex()
-	if err != nil {
-		return 0, err
-	}
-	for i := min(max(first, 1), covered+1); i <= last; i++ {
-		if _, err := readEntry(logs, i); err == nil {
-			entries++
-		} else if !errors.Is(err, raft.ErrLogNotFound) || i > covered {
-			return entries, err
-		}
-	}
-	return entries, nil
+	return nil
 }

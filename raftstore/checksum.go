@@ -115,9 +115,6 @@ func (c checkedLog) StoreLogs(entries []*raft.Log) error {
 	return c.update(func() error { return c.BoltStore.StoreLogs(stored) })
 }
 
-// errCannotStart is ErrDamaged with the advice for a node that finds it while it starts.
-var errCannotStart = fmt.Errorf("%w: in a cluster, start the node with an empty data directory; otherwise start it with a new data directory, and then restore a backup", ErrDamaged)
-
 // GetLog implements [raft.LogStore]. An entry that an earlier release has written has no checksum.
 func (c checkedLog) GetLog(index uint64, entry *raft.Log) error {
 	stored, err := readValue(c, func() (l raft.Log, err error) {
@@ -130,7 +127,7 @@ func (c checkedLog) GetLog(index uint64, entry *raft.Log) error {
 	case err != nil, stored.Index != index, stored.Type > raft.LogConfiguration,
 		len(stored.Extensions) > 0 && !bytes.Equal(stored.Extensions, entryChecksum(&stored)):
 		c.markDamaged(fmt.Errorf("read entry %d of the raft log: %w", index, ErrDamaged))
-		return errCannotStart
+		return ErrDamaged
 	}
 	*entry, entry.Extensions = stored, nil
 	return nil
@@ -183,7 +180,7 @@ func checkPages(path string) error {
 	if _, system := errors.AsType[syscall.Errno](err); err == nil || system || errors.Is(err, bolterrors.ErrTimeout) {
 		return err
 	}
-	return fmt.Errorf("%s: %w: %w", path, err, errCannotStart)
+	return fmt.Errorf("%s: %w: %w", path, err, ErrDamaged)
 }
 
 func checkKeys(b *bbolt.Bucket) error {

@@ -41,7 +41,6 @@ func TestDamagedFilesAreRefused(t *testing.T) {
 		{"truncated log", "raft/raft.db", cut(2*os.Getpagesize() + 100)},
 		{"erased pages", "raft/raft.db", erasePages},
 		{"keys out of order", "raft/raft.db", replacing("\x00\x00\x00\x02\x86", "\x00\x00\x01\x02\x86")}, // index 2, and the start of its entry
-		{"empty node ID", "node_id", cut(0)},
 		{"empty key", "seal.key", cut(0)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -53,11 +52,11 @@ func TestDamagedFilesAreRefused(t *testing.T) {
 			data, err := os.ReadFile(path)
 			testkit.Must(t, err)
 			testkit.WriteFile(t, path, c.change(data))
-			if s, err := Open(Options{Dir: dir}); !errors.Is(err, errCannotStart) {
+			if s, err := Open(Options{Dir: dir}); !errors.Is(err, ErrDamaged) {
 				if err == nil {
 					s.Close()
 				}
-				t.Fatalf("got %v, want %v", err, errCannotStart)
+				t.Fatalf("got %v, want %v", err, ErrDamaged)
 			}
 		})
 	}
@@ -73,7 +72,6 @@ func TestMissingFilesAreRefused(t *testing.T) {
 		{"raft", true},
 		{"raft/*", true},
 		{"raft/snapshots/*/state.bin", false},
-		{"node_id", false},
 		{"seal.key", false},
 	} {
 		dir := directoryWithSnapshot(t)
@@ -122,8 +120,8 @@ func wantCannotStart(t *testing.T, what string, o Options) {
 	if err == nil {
 		s.Close()
 	}
-	if !errors.Is(err, errCannotStart) {
-		t.Errorf("%s: got %v, want %v", what, err, errCannotStart)
+	if !errors.Is(err, ErrDamaged) {
+		t.Errorf("%s: got %v, want %v", what, err, ErrDamaged)
 	}
 }
 

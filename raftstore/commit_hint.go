@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"math"
 	"os"
 	"path/filepath"
@@ -35,6 +36,7 @@ func (s *Store) commitHintFile() string { return filepath.Join(s.raftDir(), comm
 // commitHint writes the commit hint of one raft instance.
 type commitHint struct {
 	path string
+	node string // the ID of this node
 	disk *diskGuard
 
 	mu     sync.Mutex    // orders the writes, and is not held during a sync
@@ -43,14 +45,52 @@ type commitHint struct {
 	synced atomic.Uint64 // the index that is durable
 }
 
-// readCommitHint returns the index in the file, or 0 if there is none.
-func (s *Store) readCommitHint() uint64 {
-	b, err := os.ReadFile(s.commitHintFile())
-	if err != nil || len(b) < 8 {
-		return 0
-	}
-	return binary.BigEndian.Uint64(b)
+// hintContent is the decoded file. That starts with the index, which is all that releases up to 0.7.0 read and overwrite. A checked part
+// follows: the index again, the node's ID, and a CRC32C of both. After a rollback, it is out of date but still true.
+type hintContent struct {
+	index   uint64
+	isBare  bool   // the file has no checked part
+	checked uint64 // 0 if that part is missing or damaged
+	node    string // "" likewise
 }
+
+func encodeHint(index uint64, node string) []byte {
+	b := binary.BigEndian.AppendUint64(nil, index)
+	b = append(binary.BigEndian.AppendUint64(b, index), node...)
+	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b[8:], castagnoli))
+}
+
+func decodeHint(b []byte) (h hintContent) {
+	if len(b) < 8 {
+		return h
+	}
+	h = hintContent{index: binary.BigEndian.Uint64(b), isBare: len(b) == 8}
+	if end := len(b) - 4; end >= 16 && crc32.Checksum(b[8:end], castagnoli) == binary.BigEndian.Uint32(b[end:]) {
+		h.checked = binary.BigEndian.Uint64(b[8:])
+		h.node = string(b[16:end])
+		h.index = max(h.index, h.checked)
+	}
+	return h
+}
+
+// readCommitHint returns the zero value for a file that is missing or damaged.
+func readCommitHint(path string) (hintContent, error) {
+	b, err := readUnlessDamaged(path)
+	return decodeHint(b), err
+}
+
+// committed returns an index that the log must reach. An index without a checksum counts only if it is plausible for a log that ends at last.
+func (h hintContent) committed(last uint64) uint64 {
+	const plausible = 1 << 16 // raft takes several snapshots within that many entries
+	if h.isBare && h.index < last+plausible {
+		return h.index
+	}
+	return h.checked
+}
+
+// HasLostEntries reports whether the log ended before a committed entry when the store was opened. The node must then not rely on its
+// metadata until it has caught up with a leader.
+func (s *Store) HasLostEntries() bool { return s.lostEntries }
 
 // record raises the hint to the index of a committed entry.
 func (h *commitHint) record(index uint64) {
@@ -95,7 +135,8 @@ func (h *commitHint) write() (err error) {
 			return err
 		}
 	}
-	_, err = h.file.WriteAt(binary.BigEndian.AppendUint64(nil, h.index), 0)
+	content := encodeHint(h.index, h.node)
+	_, err = h.file.WriteAt(content, 0)
 	return err
 }
 
@@ -135,7 +176,7 @@ func (s *Store) persistProgress() {
 	if s.View().UsesHomes() {
 		_ = s.dir.raiseFormat(homesFormat) // the next call tries again, and only an error message depends on it
 	}
-	if err := s.PersistView(); err != nil && !s.IsAlone() { // a single node needs no hint
+	if err := s.PersistView(); err != nil && !s.IsAlone() { // a single node starts without a hint
 		s.log.Error("cannot record the committed metadata: a restart without a quorum may forget recent bans and users", "err", err)
 	}
 }
@@ -187,7 +228,7 @@ func (s *Store) showLog(logs raft.LogStore, from indexedState, last uint64) (rep
 // replay is what showLog has read and applied. Raft passes the same snapshot and commands to the state machine, which takes their
 // result from here. A start would otherwise take twice the time, and hold two copies of the tables.
 //
-// The hint has no checksum, so the result is used only after raft has committed every one of the commands.
+// The index of the hint may be wrong, so the result is used only after raft has committed every one of the commands.
 type replay struct {
 	snapshot indexedState // zero once raft has restored it
 	commands []*raft.Log

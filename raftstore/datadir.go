@@ -1,18 +1,20 @@
 package raftstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/badblock"
 )
 
 // dirFormat is the version of the data directory's layout:
@@ -28,8 +30,50 @@ const dirFormat = 1
 // a clear message, instead of failing on a log entry that they cannot read.
 const homesFormat = 2
 
-// sealKeyFile is binary, unlike the other small files.
-const sealKeyFile = "seal.key"
+const (
+	formatFile  = "format"
+	nodeIDFile  = "node_id"
+	sealKeyFile = "seal.key" // binary, unlike the other small files
+)
+
+// smallFiles is the content of those files. A field is zero if its file is missing or evidently damaged.
+type smallFiles struct {
+	format int
+	nodeID string
+	seal   *sealer
+}
+
+func readSmallFiles(dir string) (f smallFiles, err error) {
+	content := map[string][]byte{}
+	for _, name := range []string{formatFile, nodeIDFile, sealKeyFile} {
+		if content[name], err = readUnlessDamaged(filepath.Join(dir, name)); err != nil {
+			return f, err
+		}
+	}
+	format, _ := strconv.Atoi(strings.TrimSpace(string(content[formatFile]))) // anything but a number gives 0
+	if format > homesFormat {
+		return f, fmt.Errorf("%w: format %d, but this release supports up to %d; if no newer release has run here, delete the damaged file %s",
+			ErrNewer, format, homesFormat, filepath.Join(dir, formatFile))
+	}
+	seal, _ := newSealer(content[sealKeyFile]) // nil for a wrong size
+	return smallFiles{max(format, 0), strings.TrimSpace(string(content[nodeIDFile])), seal}, nil
+}
+
+// readUnlessDamaged returns nothing, and no error, for a file that is missing or has a damaged block.
+func readUnlessDamaged(path string) ([]byte, error) {
+	b, err := badblock.ReadFile(path)
+	if isDamage(err) {
+		return nil, nil
+	}
+	return b, err
+}
+
+// encode returns the content of the files by name.
+func (f smallFiles) encode() map[string][]byte {
+	return map[string][]byte{formatFile: encodeFormat(f.format), nodeIDFile: []byte(f.nodeID), sealKeyFile: f.seal.key}
+}
+
+func encodeFormat(format int) []byte { return []byte(strconv.Itoa(format) + "\n") }
 
 // dataDir is a data directory that this process has locked.
 type dataDir struct {
@@ -40,7 +84,7 @@ type dataDir struct {
 	seal   atomic.Pointer[sealer]
 }
 
-// openDataDir locks a data directory and creates whatever is missing in it.
+// openDataDir creates a data directory if necessary, and locks it.
 func openDataDir(path string) (*dataDir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, fmt.Errorf("create the data directory: %w", err)
@@ -50,13 +94,13 @@ func openDataDir(path string) (*dataDir, error) {
 		return nil, fmt.Errorf("cannot write to the data directory: %w", err)
 	}
 	d := &dataDir{path: path, lock: lock}
-	if err := d.fill(); err != nil {
+	if err := d.takeLock(); err != nil {
 		return nil, errors.Join(err, d.release())
 	}
 	return d, nil
 }
 
-func (d *dataDir) fill() error {
+func (d *dataDir) takeLock() error {
 	if err := lockFile(d.lock); err != nil {
 		return err
 	}
@@ -64,32 +108,64 @@ func (d *dataDir) fill() error {
 	if _, err := d.lock.WriteAt([]byte(fmt.Sprintf("%-20d\n", os.Getpid())), 0); err != nil {
 		return fmt.Errorf("cannot write to the data directory: %w", err)
 	}
-	if err := d.checkFormat(); err != nil {
-		return err
-	}
-	// A new ID or key would not match the metadata.
-	_, hintErr := os.Stat(filepath.Join(d.path, "raft", commitHintName))
-	for _, name := range []string{"node_id", sealKeyFile} {
-		if path := filepath.Join(d.path, name); hintErr == nil && isMissing(path) {
-			return fmt.Errorf("%s is missing: %w", path, errCannotStart)
+	return nil
+}
+
+// loadIdentity sets the format and the node's ID. It creates their files in a new directory, and recreates them if they are damaged.
+func (s *Store) loadIdentity(files smallFiles, x *stored) error {
+	d := s.dir
+	d.format = files.format
+	if d.format == 0 {
+		if path := filepath.Join(d.path, formatFile); !isMissing(path) && x.logErr != nil {
+			return fmt.Errorf("%s does not contain a format version: check that %s is a Lacewing data directory", path, d.path)
+		}
+		d.format = dirFormat // persistProgress raises it
+		if err := s.writeSmallFile(formatFile, encodeFormat(d.format), x); err != nil {
+			return err
 		}
 	}
-	id, err := d.readOrCreate("node_id", func() []byte { return []byte(uuid.NewString()) })
-	if err != nil {
-		return err
+	id := x.resolveID(files.nodeID)
+	if id == "" && x.expected > 0 { // a new ID would not match the metadata
+		return fmt.Errorf("%w: %s is missing, or does not contain a node ID", ErrDamaged, nodeIDFile)
 	}
-	if d.nodeID = strings.TrimSpace(string(id)); d.nodeID == "" || len(d.nodeID) > maxName {
-		return fmt.Errorf("%s does not contain a valid node ID: %w", filepath.Join(d.path, "node_id"), errCannotStart)
+	if d.nodeID = cmp.Or(id, uuid.NewString()); d.nodeID == files.nodeID {
+		return nil
 	}
-	key, err := d.readOrCreate(sealKeyFile, newSealKey)
-	if err != nil {
+	return s.writeSmallFile(nodeIDFile, []byte(d.nodeID), x)
+}
+
+// loadSealKey sets the sealing key. Without one in the file, it creates a key for a new directory, and otherwise takes it from the log.
+func (s *Store) loadSealKey(inFile *sealer, x *stored) error {
+	if inFile != nil { // keyLoop replaces a wrong key
+		s.dir.seal.Store(inFile)
+		return nil
+	}
+	var key []byte
+	if x.expected == 0 && isMissing(filepath.Join(s.dir.path, sealKeyFile)) {
+		key = newSealKey()
+	} else if st, err := x.replay(); err != nil {
 		return err
+	} else if s.wrap != nil {
+		key, _ = s.wrap.open(st.key.Sealed, keyOwner) // newSealer rejects a missing key
 	}
 	seal, err := newSealer(key)
 	if err != nil {
-		return fmt.Errorf("read %s: %w: %w", filepath.Join(d.path, sealKeyFile), err, errCannotStart)
+		return fmt.Errorf("%w: %s does not contain a key, and the log has no readable copy (put the original file back if you have it)", ErrDamaged, sealKeyFile)
 	}
-	d.seal.Store(seal)
+	s.dir.seal.Store(seal)
+	return s.writeSmallFile(sealKeyFile, key, x)
+}
+
+// writeSmallFile writes a file during the start, and reports that as damage unless the directory is new.
+func (s *Store) writeSmallFile(name string, content []byte, x *stored) error {
+	path := filepath.Join(s.dir.path, name)
+	if err := atomicfile.WriteFile(path, content, 0o600); err != nil {
+		return fmt.Errorf("write the data directory: %w", err)
+	}
+	if x.expected > 0 {
+		s.log.Warn("recreated a damaged or missing file: check the disk", "file", path)
+		s.damage.Store(&Damage{At: time.Now()})
+	}
 	return nil
 }
 
@@ -102,50 +178,16 @@ func (d *dataDir) reseal(to *sealer) error {
 	return nil
 }
 
-func (d *dataDir) checkFormat() error {
-	b, err := d.readOrCreate("format", func() []byte { return []byte(strconv.Itoa(dirFormat) + "\n") })
-	if err != nil {
-		return err
-	}
-	n, err := strconv.Atoi(strings.TrimSpace(string(b)))
-	switch {
-	case err != nil || n < 1:
-		return fmt.Errorf("%s does not contain a format version: check that %s is a Lacewing data directory", filepath.Join(d.path, "format"), d.path)
-	case n > homesFormat:
-		return fmt.Errorf("%w: format %d, but this release supports up to %d: %s", ErrNewer, n, homesFormat, d.path)
-	}
-	d.format = n
-	return nil
-}
-
 // raiseFormat records that the directory needs a release that supports the given format.
 func (d *dataDir) raiseFormat(format int) error {
 	if format <= d.format {
 		return nil
 	}
-	if err := atomicfile.WriteFile(filepath.Join(d.path, "format"), []byte(strconv.Itoa(format)+"\n"), 0o600); err != nil {
+	if err := atomicfile.WriteFile(filepath.Join(d.path, formatFile), encodeFormat(format), 0o600); err != nil {
 		return err
 	}
 	d.format = format
 	return nil
-}
-
-// readOrCreate returns the content of a file in the directory. If the file does not exist, it is created atomically
-// with the result of generate.
-func (d *dataDir) readOrCreate(name string, generate func() []byte) ([]byte, error) {
-	path := filepath.Join(d.path, name)
-	b, err := os.ReadFile(path)
-	if err == nil || !errors.Is(err, fs.ErrNotExist) {
-		if err != nil {
-			return nil, fmt.Errorf("read the data directory: %w", err)
-		}
-		return b, nil
-	}
-	b = generate()
-	if err := atomicfile.WriteFile(path, b, 0o600); err != nil {
-		return nil, fmt.Errorf("write the data directory: %w", err)
-	}
-	return b, nil
 }
 
 // heldBy returns the error for a lock that another process holds.
@@ -162,5 +204,5 @@ func (d *dataDir) release() error { return d.lock.Close() }
 
 // files returns the content of the small files that the next start needs, by name. The caller holds Store.restartMu.
 func (d *dataDir) files() map[string][]byte {
-	return map[string][]byte{"format": []byte(strconv.Itoa(d.format) + "\n"), "node_id": []byte(d.nodeID), sealKeyFile: d.seal.Load().key}
+	return smallFiles{d.format, d.nodeID, d.seal.Load()}.encode()
 }

@@ -13,7 +13,7 @@ func TestFailedLockIsNotAnotherNode(t *testing.T) {
 	lock, err := os.Create(filepath.Join(t.TempDir(), "lock"))
 	testkit.Must(t, err)
 	testkit.Must(t, lock.Close())
-	if err := (&dataDir{lock: lock}).fill(); err == nil || errors.Is(err, ErrInUse) {
+	if err := (&dataDir{lock: lock}).takeLock(); err == nil || errors.Is(err, ErrInUse) {
 		t.Errorf("got %v, want the error of the system call", err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -97,17 +98,25 @@ func (s *Store) raftDir() string { return filepath.Join(s.dir.path, "raft") }
 // forgottenDir holds the files that [Store.Forget] has discarded, until a new log exists.
 func (s *Store) forgottenDir() string { return s.raftDir() + ".old" }
 
-// checkLogExists returns an error if the log is missing from a directory that had one. The node would otherwise start as a
-// new installation, with the default password and without its settings.
-func (s *Store) checkLogExists() error {
-	path := filepath.Join(s.raftDir(), logFile)
-	if !isMissing(path) || !isMissing(s.forgottenDir()) {
-		return nil
+// checkStored returns an error if the node would start without a committed part of its metadata, and so perhaps with the default password
+// and without its bans. A member whose log merely ends early gets the rest from its leader.
+func (s *Store) checkStored(x *stored) error {
+	if errors.Is(x.logErr, fs.ErrNotExist) {
+		isNew := !s.o.Used && x.expected == 0 && isMissing(s.commitHintFile())
+		if isNew || !isMissing(s.forgottenDir()) {
+			return nil
+		}
 	}
-	snapshots, _ := os.ReadDir(filepath.Join(s.raftDir(), "snapshots")) // openSnapshots reports an error
-	if s.o.Used || len(snapshots) > 0 || !isMissing(s.commitHintFile()) {
-		return fmt.Errorf("%s is missing: %w", path, errCannotStart)
+	loss := x.loss()
+	hasPeers := len(x.servers) > 1 || (len(x.servers) == 0 && s.o.Wait)
+	if x.logErr != nil || (loss != "" && !hasPeers) {
+		return fmt.Errorf("%w: %s", ErrDamaged, strings.Join(append(x.flaws, loss), "; "))
 	}
+	// Raft falls back to an earlier snapshot, but not to the log alone, and it does not notice every damaged description.
+	if len(x.flaws) > 0 && (!hasPeers || x.snapshot == "") {
+		return fmt.Errorf("%w: %s", ErrDamaged, x.flaws[0])
+	}
+	s.lostEntries = loss != ""
 	return nil
 }
 
@@ -138,7 +147,7 @@ func (s *Store) startRaft(form bool) error {
 	// Raft panics about some entries and snapshots that it cannot read while it starts.
 	if err := catchFaults(func() error { return s.launch(r, path, snapshots, hlog, form) }); err != nil {
 		if errors.Is(err, errDamagedPage) || errors.Is(err, raft.ErrLogNotFound) {
-			err = fmt.Errorf("%w: %w", err, errCannotStart)
+			err = fmt.Errorf("%w: %w", err, ErrDamaged)
 		}
 		return errors.Join(err, r.logs.Close())
 	}
@@ -233,8 +242,12 @@ func (s *Store) launch(r *instance, path string, snapshots raft.SnapshotStore, h
 		return err
 	}
 	r.lease.pending.Store(last)
-	hinted := min(s.readCommitHint(), last)
-	r.hint = &commitHint{path: s.commitHintFile(), disk: r.disk, index: hinted}
+	hint, err := readCommitHint(s.commitHintFile())
+	if err != nil {
+		return err
+	}
+	hinted := min(hint.index, last) // Store.checkStored has judged a log that ends earlier
+	r.hint = &commitHint{path: s.commitHintFile(), node: s.NodeID(), disk: r.disk, index: hinted}
 	r.single = len(servers) == 1 && servers[0].ID == raft.ServerID(s.NodeID()) && !s.admitting.Load()
 	if !r.single {
 		r.addresses = r.unapplied.memberAddresses()
@@ -258,9 +271,6 @@ func (s *Store) launch(r *instance, path string, snapshots raft.SnapshotStore, h
 		logs.LogStore = s.o.wrapLog(r.unapplied)
 	}
 	if r.raft, err = raft.NewRaft(s.raftConfig(hlog, r.single), gatedFSM{s.fsm, r}, gatedLog{logs, r}, stable, snapshots, r.transport); err != nil {
-		if allDamaged(snapshots, list) {
-			err = fmt.Errorf("no snapshot in %s is intact: %w", filepath.Join(path, "snapshots"), errCannotStart)
-		}
 		return errors.Join(err, transport.Close())
 	}
 	return nil
@@ -302,7 +312,7 @@ func openLogs(dir string) (checkedLog, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = createLogFile(path)
 	} else if err == nil && info.Size() == 0 {
-		err = fmt.Errorf("%s is empty: %w", path, errCannotStart)
+		err = fmt.Errorf("%s is empty: %w", path, ErrDamaged)
 	} else if err == nil {
 		err = checkPages(path)
 	}

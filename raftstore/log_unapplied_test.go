@@ -115,11 +115,11 @@ func TestUnusableEntriesStopTheStartWithAdvice(t *testing.T) {
 			logs, err := openLogs(s.raftDir())
 			testkit.Must(t, err)
 			testkit.Must(t, errors.Join(change(logs), logs.Close()))
-			if s, err := Open(Options{Dir: dir}); !errors.Is(err, errCannotStart) {
+			if s, err := Open(Options{Dir: dir}); !errors.Is(err, ErrDamaged) {
 				if err == nil {
 					s.Close()
 				}
-				t.Fatalf("got %v, want %v", err, errCannotStart)
+				t.Fatalf("got %v, want %v", err, ErrDamaged)
 			}
 		})
 	}

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -104,21 +103,6 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 		return nil, nil, err
 	}
 	return meta, indexedReader{r, meta.Index}, nil
-}
-
-// allDamaged reports whether there are snapshots, and the content of each is missing or has a wrong checksum.
-func allDamaged(snapshots raft.SnapshotStore, list []*raft.SnapshotMeta) bool {
-	for _, meta := range list {
-		_, content, err := snapshots.Open(meta.ID)
-		if err == nil {
-			content.Close() // opened for reading only
-			return false
-		}
-		if _, system := errors.AsType[syscall.Errno](err); system && !errors.Is(err, fs.ErrNotExist) {
-			return false
-		}
-	}
-	return len(list) > 0
 }
 
 // indexOf returns the last log index of a snapshot that raft passes to Restore.

@@ -106,6 +106,8 @@ type Store struct {
 	o      Options
 	reads  readBatcher
 
+	lostEntries bool // see HasLostEntries
+
 	leaseUsed chan struct{} // wakes leaseLoop; a signal is dropped if one is waiting
 
 	pinning    longlock.Mutex // held during a conditional write
@@ -145,7 +147,6 @@ func Open(o Options) (*Store, error) {
 		return nil, fmt.Errorf("open metadata: %w", err)
 	}
 	s := &Store{log: o.Logger, limits: o.Limits.withDefaults(), dir: dir, fsm: newFSM(), o: o, stopped: make(chan struct{}), stop: func() {}}
-	s.fsm.self = s.NodeID()
 	s.leaseUsed = make(chan struct{}, 1)
 	if err := s.start(); err != nil {
 		return nil, fmt.Errorf("open metadata in %s: %w", o.Dir, errors.Join(err, s.Close()))
@@ -154,17 +155,31 @@ func Open(o Options) (*Store, error) {
 }
 
 func (s *Store) start() error {
-	if err := s.checkLogExists(); err != nil {
+	files, err := readSmallFiles(s.dir.path)
+	if err != nil {
 		return err
 	}
+	x, err := readStored(s.dir.path, false)
+	if err != nil {
+		return err
+	}
+	if err := s.checkStored(x); err != nil {
+		return err
+	}
+	if err := s.loadIdentity(files, x); err != nil {
+		return err
+	}
+	s.fsm.self = s.NodeID()
 	if s.o.Network != nil {
-		var err error
 		if s.net, err = s.o.Network(s.NodeID()); err != nil {
 			return err
 		}
 		if s.wrap, err = newWrap(s.net.Secret()); err != nil {
 			return err
 		}
+	}
+	if err := s.loadSealKey(files.seal, x); err != nil {
+		return err
 	}
 	if err := s.startRaft(!s.o.Wait); err != nil {
 		return err

@@ -457,7 +457,7 @@ func TestDirectory(t *testing.T) {
 	}{
 		{"newer format", func(t *testing.T, dir string) { write(t, dir, "format", "3\n") }, ErrNewer, "format 3"},
 		{"no format", func(t *testing.T, dir string) { write(t, dir, "format", "hello") }, nil, "does not contain a format version"},
-		{"short key", func(t *testing.T, dir string) { write(t, dir, "seal.key", "x") }, nil, "has 1 bytes"},
+		{"short key", func(t *testing.T, dir string) { write(t, dir, "seal.key", "x") }, nil, "does not contain a key"},
 		{"a file in the way", func(t *testing.T, dir string) { write(t, dir, "raft", "x") }, nil, "raft"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

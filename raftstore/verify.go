@@ -214,11 +214,7 @@ func (r *instance) verifyLog() error {
 
 func readEntry(logs raft.LogStore, index uint64) (*raft.Log, error) {
 	var entry raft.Log
-	err := logs.GetLog(index, &entry)
-	if errors.Is(err, ErrDamaged) {
-		err = ErrDamaged // without the advice for a node that cannot start
-	}
-	if err != nil {
+	if err := logs.GetLog(index, &entry); err != nil {
 		return nil, fmt.Errorf("read entry %d of the raft log: %w", index, err)
 	}
 	return &entry, nil

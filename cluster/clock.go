@@ -66,18 +66,38 @@ type clockReadings struct {
 
 // agreedTime returns the cluster's time at now, when this node's clock shows own.
 func (r *clockReadings) agreedTime(now, own time.Time) time.Time {
+	earlier, _ := r.middleTimes(now, own)
+	return earlier
+}
+
+// middleTimes returns the two middle clocks, which are the same if there is an odd number.
+func (r *clockReadings) middleTimes(now, own time.Time) (earlier, later time.Time) {
 	times := append(make([]time.Time, 0, 8), own)
 	for _, k := range r.peers {
 		if !r.complete && k.correction != nil { // that node remembers the clocks which this one has never read
-			return k.timeAt(now).Add(*k.correction)
+			agreed := k.timeAt(now).Add(*k.correction)
+			return agreed, agreed
 		}
 		times = append(times, k.timeAt(now))
 	}
 	if times = slices.DeleteFunc(times, steady.IsUnset); len(times) == 0 {
-		return own
+		return own, own
 	}
 	slices.SortFunc(times, time.Time.Compare)
-	return times[(len(times)-1)/2]
+	return times[(len(times)-1)/2], times[len(times)/2]
+}
+
+// ClockLag returns how far the cluster's time is behind if the later of two middle clocks is the right one, in whole seconds.
+func (c *Cluster) ClockLag() time.Duration {
+	r, now := c.clocks.readings.Load(), time.Now()
+	if r == nil {
+		return 0
+	}
+	earlier, later := r.middleTimes(now, c.wallTimeAt(now))
+	if lag := later.Sub(earlier); lag >= maxClockOffset {
+		return lag.Round(time.Second)
+	}
+	return 0
 }
 
 // clocks is a node's knowledge of the cluster's time.

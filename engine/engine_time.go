@@ -83,7 +83,7 @@ func (e *Engine) followWallClock(now time.Time) {
 	step := time.Duration(e.timeline.Skew() - e.persistedSkew)
 	switch {
 	case correctsStart:
-		e.timeline.Confirm()
+		e.timeline.Confirm(e.clockAdvance())
 	case step.Abs() < minStep:
 		return
 	case !e.clockWasSet && e.timeline.CorrectStart(e.clock.Load()):

@@ -72,6 +72,7 @@ func (e *Engine) NewGuest(o GuestOptions) (*Engine, error) {
 		ID: o.ID, Node: e.node, Logger: o.Logger, Settings: &settings, Zones: zones, Store: o.Store, HoldWills: true, Replicated: true,
 		QueueMemory: e.pager.budget.Load(), LoadWatcher: o.LoadWatcher, ClockCorrection: e.clockCorrection,
 		ClockInDoubt: e.clockInDoubt, ClockIsSet: true, // the journal was on the same clock, so a step says nothing about its age
+		TombstoneMemory: e.retainer.table.TombstoneMemory,
 	}
 	if e.customNow {
 		options.Now = e.now

@@ -57,6 +57,9 @@ const (
 	HolderNode      = "node"      // the queue for another node, and its routes
 )
 
+// TombstonesHolder is the name of the holder of the kind [HolderRetained] that stands for the deleted retained messages of all clients.
+const TombstonesHolder = "$tombstones"
+
 // A Holder is something that takes disk or memory. A message that several holders share is divided among them.
 type Holder struct {
 	Kind     string
@@ -75,6 +78,9 @@ func (h Holder) String() string {
 		name = fmt.Sprintf("client %.80q", h.Name)
 	case HolderRetained, HolderDelayed:
 		name = fmt.Sprintf("%s messages of client %.80q", h.Kind, h.Name)
+	}
+	if h.Kind == HolderRetained && h.Name == TombstonesHolder {
+		name = "tombstones of deleted retained messages"
 	}
 	return fmt.Sprintf("%s (%s)", name, formatBytes(h.Bytes))
 }
@@ -144,6 +150,11 @@ func (sp *space) describe(c *spaceplan.Census, planned bool) *Usage {
 			u.Disk.addHolder(Holder{h.Kind, h.Name, g.Name, h.Disk, h.Messages, h.Limited})
 			u.Memory.addHolder(Holder{h.Kind, h.Name, g.Name, h.Memory, h.Messages, h.Closed})
 		}
+	}
+	if tree := e.retainer.table.Tree(); tree != nil { // tombstones have a limit of their own, so the census leaves them out
+		n, bytes := tree.Tombstones()
+		u.Memory.Used += bytes
+		u.Memory.addHolder(Holder{Kind: HolderRetained, Name: TombstonesHolder, Bytes: bytes, Messages: n})
 	}
 	for _, was := range limited {
 		for _, rows := range [][]Holder{u.Disk.Holders, u.Memory.Holders} {

@@ -6,7 +6,10 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // clockOptions returns the engine's options about the clock, once the cluster's time is known as well as it can be.
@@ -17,8 +20,61 @@ func (n *Node) clockOptions(ctx context.Context) (o engine.Options) {
 			c.AwaitClock(ctx)
 		}
 		o.ClockCorrection, o.ClockInDoubt = c.ClockCorrection, c.IsClockInDoubt
+		lag := n.readClockLag()
+		o.ClockAdvance = func() time.Duration { return max(lag-c.ClockLag(), 0) }
+		o.ClockIsSet = o.ClockIsSet || lag > 0 // a step is then the correction of the time that the store has
 	}
 	return o
+}
+
+// clockLagFile has the result of [cluster.Cluster.ClockLag] for the times in the store, unless that is 0. If the lag is smaller at the next
+// start, a clock was corrected meanwhile, which would otherwise look like downtime.
+const clockLagFile = "clock-lag"
+
+const (
+	clockLagInterval = 250 * time.Millisecond
+	// clockLagHold is how long a larger lag stays recorded while the engine stores its deadlines again.
+	clockLagHold = time.Minute
+)
+
+func (n *Node) readClockLag() time.Duration {
+	text, _ := os.ReadFile(n.data.file(clockLagFile)) // without the file, the clocks have agreed
+	lag, _ := time.ParseDuration(string(text))
+	return lag
+}
+
+// recordClockLag keeps clockLagFile up to date until ctx ends.
+func (n *Node) recordClockLag(ctx context.Context) {
+	var failures retryLog
+	recorded, seenAt := n.readClockLag(), time.Now()
+	for running := true; running; {
+		if joined := n.meta.Watch(raftstore.Leadership); n.meta.IsAlone() && recorded == 0 {
+			select {
+			case <-joined:
+			case <-ctx.Done():
+			}
+		}
+		running = periodic.Sleep(ctx, clockLagInterval)
+		lag := n.cluster.ClockLag()
+		if lag >= recorded || n.cluster.IsClockInDoubt() {
+			seenAt = time.Now()
+		}
+		if lag <= recorded && time.Since(seenAt) < clockLagHold {
+			continue
+		}
+		if err := n.writeClockLag(lag); err != nil {
+			failures.warn(n.log, "cannot record the difference between the clocks", err)
+		} else {
+			recorded = lag
+		}
+	}
+}
+
+func (n *Node) writeClockLag(lag time.Duration) error {
+	if lag == 0 {
+		return os.RemoveAll(n.data.file(clockLagFile))
+	}
+	return atomicfile.WriteFile(n.data.file(clockLagFile), []byte(lag.String()), 0o600)
 }
 
 // now returns the cluster's time.

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -62,6 +63,59 @@ func TestWrongClockDeletesNothingEarly(t *testing.T) {
 					time.Sleep(time.Until(at))
 					if got := len(device.Messages()); got != i+1 {
 						w.t.Errorf("%v after the delay, the device has %d messages, want %d", at.Sub(due), got, i+1)
+					}
+				}
+			})
+		})
+	}
+}
+
+// With two nodes, the clock that is behind decides, so its correction moves the cluster's time forward.
+func TestCorrectedClockOfTwoNodesIsNoDowntime(t *testing.T) {
+	for _, stopped := range []string{"the wrong node", "both nodes"} {
+		t.Run(stopped, func(t *testing.T) {
+			runNodes(t, 1, 2, map[string]string{"cluster.start_wait": "5s", "cluster.handover_timeout": "0"}, func(w *world) {
+				wrong, right := w.members[0], w.members[1]
+				wrong.Stop()
+				wrong.ClockOffset = -2 * time.Hour
+				wrong.start()
+				w.awaitReady(wrong)
+				w.awaitSettled()
+				hello := func(m *machine, expiry uint32) packet.Connect {
+					return packet.Connect{Version: packet.V5, ClientID: fmt.Sprint(m.Name, expiry), SessionExpiry: expiry}
+				}
+				for _, m := range w.members {
+					for _, expiry := range []uint32{60, 600} {
+						device := w.connectWith(m, hello(m, expiry))
+						device.subscribe("t", 1)
+						device.Close()
+					}
+				}
+				time.Sleep(2 * time.Second)
+				w.publishAndVanish(right, &packet.Publish{Topic: []byte("t"), Payload: []byte("x"), QoS: 1, PacketID: 1, HasExpiry: true, Expiry: 600})
+				time.Sleep(2 * time.Second)
+
+				down := w.members
+				if stopped == "the wrong node" {
+					down = down[:1]
+				}
+				for range 2 { // the second start relies on the deadlines that the first has stored
+					w.noteFault("nodes crash")
+					w.kill(down...)
+					wrong.ClockOffset = 0
+					for _, m := range down {
+						m.start()
+						time.Sleep(10 * time.Second)
+					}
+					time.Sleep(70 * time.Second)
+				}
+				for _, m := range w.members {
+					for expiry, want := range map[uint32]int{60: 0, 600: 1} {
+						device := w.connectWith(m, hello(m, expiry))
+						time.Sleep(time.Second)
+						if got := len(device.Messages()); got != want {
+							w.t.Errorf("the session of %d s on %s has %d messages, want %d", expiry, m.Name, got, want)
+						}
 					}
 				}
 			})

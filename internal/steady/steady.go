@@ -103,9 +103,10 @@ func (c *Clock) Doubt() { c.doubted.Store(true) }
 // IsDoubted reports whether Doubt is in effect.
 func (c *Clock) IsDoubted() bool { return c.doubted.Load() }
 
-// Confirm ends the doubt, and derives the time of the start from the current wall time.
-func (c *Clock) Confirm() {
-	c.startSkew.Store(c.Skew())
+// Confirm ends the doubt, and derives the time of the start from the current wall time. advance is how far the wall clock has been
+// set forward since the earlier process.
+func (c *Clock) Confirm(advance time.Duration) {
+	c.startSkew.Store(c.Skew() - int64(advance))
 	c.doubted.Store(false)
 }
 

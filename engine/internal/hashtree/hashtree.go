@@ -117,6 +117,7 @@ type Index[R Row] interface {
 	Has(r R) bool
 	HasTombstone(c *Tombstone) bool
 	Forgets(s hlc.Timestamp, now int64) (over, full bool)
+	Tombstones() (n, bytes int64)
 	BucketSums() [Buckets]uint64
 	LeafSums(bucket int) (sums [BucketLeaves]uint64)
 	Entries(leaf int, now int64) []Entry
@@ -125,6 +126,20 @@ type Index[R Row] interface {
 // New returns an empty tree.
 func New[R Row]() *Tree[R] {
 	return &Tree[R]{tombstones: map[string]*Tombstone{}, limit: tombstoneBytes}
+}
+
+// Limit lowers the memory for the tombstones of a new tree, unless bytes is 0.
+func (l *Tree[R]) Limit(bytes int64) {
+	if bytes > 0 {
+		l.limit = int(min(bytes, tombstoneBytes))
+	}
+}
+
+// Tombstones returns the number of tombstones and their approximate memory use.
+func (l *Tree[R]) Tombstones() (n, bytes int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return int64(len(l.oldest)), int64(l.bytes)
 }
 
 // LeafOf returns the leaf of a hash.

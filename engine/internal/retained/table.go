@@ -16,6 +16,9 @@ import (
 
 // Table is safe for concurrent use. One lock serializes all changes, so the store sees those of a topic in order.
 type Table struct {
+	// TombstoneMemory is the limit for [hashtree.Tree.Limit]. It must not change once the table is in use.
+	TombstoneMemory int64
+
 	names any // an *index; naming that type here would make every importer of the engine compile its methods
 	tree  atomic.Pointer[Tree]
 }
@@ -92,7 +95,9 @@ func (t *Table) KeepTree() {
 	if t.Tree() != nil { // a tree is large, and every new link asks for one
 		return
 	}
-	l, created := &Tree{hashtree.New[*Entry]()}, false
+	tree := hashtree.New[*Entry]()
+	tree.Limit(t.TombstoneMemory)
+	l, created := &Tree{tree}, false
 	t.Locked("$", func(*Entry) { created = t.tree.CompareAndSwap(nil, l) })
 	if !created {
 		return

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -115,6 +116,15 @@ func (c *Cluster) confirmDisk(ctx context.Context) error {
 
 // CopyDirs returns the directories in which the data directory of a stopped node has the copies of other nodes' stores.
 func CopyDirs(dir string) ([]string, error) { return replica.CopyDirs(filepath.Join(dir, copiesDir)) }
+
+// MemberMark returns the path of a file which shows that a stopped node has had peers, or "" if it has always been alone.
+func MemberMark(dir string) string {
+	path := filepath.Join(dir, probeFile)
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return ""
+	}
+	return path
+}
 
 // checkCopies returns an error if a copy of another node's journal has no space. Such a copy is current, but its journal
 // rejects messages as soon as the quorum depends on it.

@@ -46,6 +46,7 @@ func (r *Replicator) updateAlarms() {
 	r.setAlarm(alarm.ReplicationRacks, r.DescribeRackRisk())
 	r.setAlarm(alarm.AdoptionStalled, r.describeStalledAdoption())
 	r.setAlarm(alarm.AdoptionUnfinished, r.describeUnfinishedAdoptions())
+	r.setAlarm(alarm.CopyUnreadable, r.describeUnopenedCopies())
 	advice := ""
 	if settings.Recommend && len(members) >= 3 && r.s.HasLeader() && r.s.FeatureLevel() >= raftstore.HomesLevel {
 		advice = "Each session is stored on one node, and is lost with that node's disk. To replicate sessions, run " +
@@ -53,6 +54,18 @@ func (r *Replicator) updateAlarms() {
 	}
 	r.setAlarm(alarm.ReplicationRecommended, advice)
 	r.setAlarmAfter(pairGrace, alarm.ClusterTwoNodes, describePair(members))
+}
+
+func (r *Replicator) describeUnopenedCopies() string {
+	var sentences []string
+	for home, err := range r.copies.OpenErrors() {
+		sentences = append(sentences, fmt.Sprintf("The copy of the sessions of %s on %s cannot be opened: %v.", r.ownerOf(home), r.c.o.Node, err))
+	}
+	if len(sentences) == 0 {
+		return ""
+	}
+	slices.Sort(sentences)
+	return strings.Join(sentences, " ") + " Check the disk and the owner of the files. The node keeps trying."
 }
 
 func describePair(members []raftstore.Member) string {

@@ -62,12 +62,12 @@ func (c *Cluster) OnStale(notify func(stale bool)) {
 	notify(c.staleness.stale)
 }
 
-// restoreStaleness makes the node stale if it was so when it stopped.
-func (c *Cluster) restoreStaleness() {
+// restoreStaleness makes the node stale if it was so when it stopped, or has lost a part of its log since.
+func (c *Cluster) restoreStaleness(hasLostEntries bool) {
 	content, _ := os.ReadFile(filepath.Join(c.o.Dir, probeFile)) // a node that has always been alone has no such file
 	c.staleness.mu.Lock()
 	defer c.staleness.mu.Unlock()
-	c.staleness.stale = string(content) == probeStale
+	c.staleness.stale = string(content) == probeStale || hasLostEntries
 }
 
 func (c *Cluster) isStale() bool {

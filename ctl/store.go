@@ -1,6 +1,8 @@
 package ctl
 
 import (
+	"bufio"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,20 +19,30 @@ import (
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/backup"
+	"github.com/lacewing-mqtt/lacewing/internal/badblock"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 func (s *session) storeCommand() *cobra.Command {
-	check := leaf("check", "Check the store, the metadata and the copies of a stopped node for damage", func(cmd *cobra.Command, _ []string) error {
+	check := leaf("check", "Check the data directory of a stopped node for damage", func(cmd *cobra.Command, _ []string) error {
 		return s.offlineStore(cmd, checkDataDir)
 	})
-	repair := leaf("repair", "Repair the damaged store of a stopped node", func(cmd *cobra.Command, _ []string) error {
-		return s.offlineStore(cmd, func(dir string) (r dataReport, err error) {
-			r.Report, err = store.Repair(filepath.Join(dir, node.StoreDir))
-			return r, err
-		})
+	var backupFile string
+	var acceptLoss bool
+	repair := leaf("repair", "Repair the damaged data directory of a stopped node", func(cmd *cobra.Command, _ []string) (err error) {
+		o := raftstore.RepairOptions{AcceptLoss: acceptLoss}
+		if backupFile != "" {
+			if o.Backup, err = readMetadataBackup(cmd, backupFile); err != nil {
+				return err
+			}
+		}
+		return s.offlineStore(cmd, func(dir string) (dataReport, error) { return repairDataDir(dir, o) })
 	})
+	repair.Flags().StringVar(&backupFile, "metadata-from", "", "replace lost metadata with that in a backup (`FILE`) of this node")
+	repair.Flags().BoolVar(&acceptLoss, "accept-metadata-loss", false, "keep the readable part of the metadata; the node then starts closed")
+	repair.MarkFlagsMutuallyExclusive("metadata-from", "accept-metadata-loss")
 	for _, c := range []*cobra.Command{check, repair} {
 		c.Annotations = map[string]string{offline: "yes"}
 	}
@@ -82,14 +94,14 @@ func formatSize(n int64) string {
 	return fmt.Sprintf("%d B", n)
 }
 
-// errDamaged makes a check that found damage exit with an error.
-var errDamaged = errors.New("the store is damaged; to repair it, run: lacewing ctl store repair")
-
-// dataReport is the result of a check or a repair. A repair concerns only the node's own store.
+// dataReport is the result of a check or a repair.
 type dataReport struct {
 	*store.Report
 	Metadata *raftstore.CheckReport `json:",omitempty"`
 	Copies   []copyReport           `json:",omitempty"`
+	Others   []fileDamage           `json:",omitempty"`
+
+	dir string
 }
 
 // copyReport describes the copy of another node's store.
@@ -101,10 +113,14 @@ type copyReport struct {
 }
 
 func checkDataDir(dir string) (r dataReport, err error) {
+	r.dir = dir
 	if r.Report, err = store.Check(filepath.Join(dir, node.StoreDir)); err != nil {
 		return r, err
 	}
 	if r.Metadata, err = raftstore.Check(dir); err != nil {
+		return r, err
+	}
+	if r.Others, err = checkOtherFiles(dir); err != nil {
 		return r, err
 	}
 	copies, err := cluster.CopyDirs(dir)
@@ -129,6 +145,55 @@ func checkDataDir(dir string) (r dataReport, err error) {
 	return r, nil
 }
 
+// repairDataDir repairs what no other node can replace. It changes nothing unless everything can be checked.
+func repairDataDir(dir string, o raftstore.RepairOptions) (dataReport, error) {
+	r, err := checkDataDir(dir)
+	if err != nil {
+		return r, err
+	}
+	if !r.Metadata.Incomplete && (o.Backup != nil || o.AcceptLoss) {
+		return r, errors.New("no metadata is lost, so nothing was changed; omit --metadata-from and --accept-metadata-loss")
+	}
+	if r.hasMetadataDamage() && cluster.MemberMark(dir) == "" {
+		r.Metadata, err = raftstore.Repair(dir, o)
+	}
+	if errors.Is(err, raftstore.ErrOtherNode) {
+		err = fmt.Errorf(`%w; repair with --accept-metadata-loss, start the node, and run "lacewing ctl restore --metadata-only FILE"`, err)
+	}
+	if err == nil && r.hasStoreDamage() && !r.Replicated {
+		r.Report, err = store.Repair(filepath.Join(dir, node.StoreDir))
+	}
+	if err != nil {
+		return r, err
+	}
+	return r, setAsideFiles(dir, r.Others)
+}
+
+func (r dataReport) hasStoreDamage() bool { return len(r.Damage) > 0 && r.Saved == "" }
+func (r dataReport) hasMetadataDamage() bool {
+	return len(r.Metadata.Damage) > 0 && r.Metadata.Saved == ""
+}
+
+// readMetadataBackup returns the metadata in a backup of either kind.
+func readMetadataBackup(cmd *cobra.Command, name string) (io.Reader, error) {
+	name, f, err := openBackup(cmd, name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() // read-only
+	var metadata bytes.Buffer
+	file := bufio.NewReader(f)
+	if magic, _ := file.Peek(len(backup.Magic)); string(magic) == backup.Magic { // the next read repeats an error
+		_, err = backup.Verify(file, &metadata)
+	} else {
+		_, err = metadata.ReadFrom(file)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return &metadata, nil
+}
+
 // offlineStore runs a check or a repair and prints its report.
 func (s *session) offlineStore(cmd *cobra.Command, run func(dir string) (dataReport, error)) error {
 	if s.where.URL != "" {
@@ -141,6 +206,9 @@ func (s *session) offlineStore(cmd *cobra.Command, run func(dir string) (dataRep
 	r, err := run(dir)
 	if errors.Is(err, store.ErrInUse) || errors.Is(err, raftstore.ErrInUse) {
 		return fmt.Errorf("a node is running in the data directory %s; stop it first", dir)
+	}
+	if errors.Is(err, badblock.ErrUnavailable) {
+		return fmt.Errorf("%w; if the disk works and only this file stays unreadable, move the file out of the data directory and try again", err)
 	}
 	if err != nil {
 		return err
@@ -162,15 +230,36 @@ func (s *session) offlineStore(cmd *cobra.Command, run func(dir string) (dataRep
 // damageError says what to do about the damage that is left, or returns nil.
 func damageError(r dataReport) error {
 	var errs []error
-	switch {
-	case len(r.Damage) == 0 || r.Saved != "":
-	case r.Replicated:
+	repair, needsRepair := "lacewing ctl store repair --data-dir "+r.dir, r.hasStoreDamage() && !r.Replicated
+	if r.hasStoreDamage() && r.Replicated {
 		errs = append(errs, errors.New("the store is damaged; it is replicated, so start the node, and its sessions are restored from the other copies"))
-	default:
-		errs = append(errs, errDamaged)
 	}
-	if r.Metadata != nil && len(r.Metadata.Damage) > 0 {
-		errs = append(errs, errors.New("the metadata is damaged; if the node does not start, use an empty data directory, and let it rejoin its cluster or restore a backup"))
+	mark := cluster.MemberMark(r.dir)
+	if needsRepair && mark != "" { // a lost journal does not show whether it was replicated
+		errs = append(errs, errors.New("the node is a cluster member, so try to start it first: if its store has copies, it needs no repair"))
+	}
+	switch {
+	case !r.hasMetadataDamage():
+	case mark != "":
+		errs = append(errs, fmt.Errorf("the metadata of a cluster member is damaged; if the node does not start, let it rejoin with an empty data directory, "+
+			"which loses the sessions that are not replicated; if its cluster has no other node anymore, delete %s and run: %s", mark, repair))
+	case r.Metadata.Incomplete:
+		errs = append(errs, fmt.Errorf(`a part of the metadata is lost; to keep the sessions and messages, run "%s --metadata-from FILE" with a backup, `+
+			`or "%[1]s --accept-metadata-loss" without one`, repair))
+	default:
+		needsRepair = true
+	}
+	if m := r.Metadata; len(m.LostSecrets) > 0 && len(m.Damage) == 0 {
+		errs = append(errs, errors.New("seal.key does not match the stored secrets; put the original file back, or start the node and create them again"))
+	}
+	for _, f := range r.Others {
+		needsRepair = needsRepair || (f.Expendable && !f.SetAside)
+		if !f.Expendable {
+			errs = append(errs, fmt.Errorf("the node cannot recreate %s; replace it with a copy", filepath.Join(r.dir, f.Name)))
+		}
+	}
+	if needsRepair {
+		errs = append(errs, errors.New("the data directory is damaged; to repair it, run: "+repair))
 	}
 	if slices.ContainsFunc(r.Copies, func(c copyReport) bool { return len(c.Damage) > 0 }) {
 		errs = append(errs, errors.New("a copy of another node's store is damaged; start the node, and the copy is replaced from the others"))
@@ -192,7 +281,7 @@ func printReport(w io.Writer, r dataReport) error {
 		fmt.Fprintf(w, "%d more deliveries are in %d page files of %s\n", r.Paged, r.PageFiles, formatSize(r.PageBytes))
 	}
 	if errors.Is(r.Flaw, store.ErrBitFlipped) {
-		fmt.Fprintln(w, "one of the last writes has a flipped bit, which the next start corrects; check the disk")
+		fmt.Fprintln(w, "the journal has a flipped bit, which the next start corrects; check the disk")
 	}
 	if errors.Is(r.Flaw, store.ErrEndDamaged) {
 		fmt.Fprintf(w, "the last %d bytes are damaged and may have been acknowledged; the next start discards them; check the disk\n", r.Torn)
@@ -202,10 +291,20 @@ func printReport(w io.Writer, r dataReport) error {
 	for _, d := range r.Damage {
 		fmt.Fprintf(w, "damaged: %s\n", d)
 	}
-	if m := r.Metadata; m != nil {
-		fmt.Fprintf(w, "metadata: snapshots %d, log entries %d\n", m.Snapshots, m.Entries)
-		for _, d := range m.Damage {
-			fmt.Fprintf(w, "damaged: %s\n", d)
+	for _, q := range r.Queues {
+		fmt.Fprintf(w, "affected: %s\n", q)
+	}
+	for _, sentence := range r.Recovery.Consequences {
+		fmt.Fprintln(w, sentence)
+	}
+	if r.Saved != "" {
+		fmt.Fprintf(w, "repaired; the original files are in %s\n", r.Saved)
+	}
+	printMetadataReport(w, r.Metadata)
+	for _, f := range r.Others {
+		fmt.Fprintf(w, "damaged: %s: %s\n", f.Name, f.Problem)
+		if f.SetAside {
+			fmt.Fprintf(w, "renamed to %s.damaged; the node creates a new file if it needs one\n", f.Name)
 		}
 	}
 	for _, c := range r.Copies {
@@ -218,12 +317,31 @@ func printReport(w io.Writer, r dataReport) error {
 			fmt.Fprintf(w, "damaged: %s: %s\n", name, d)
 		}
 	}
-	var err error
-	switch {
-	case r.Saved != "":
-		_, err = fmt.Fprintf(w, "repaired; the original files are in %s\n", r.Saved)
-	case damageError(r) == nil:
-		_, err = fmt.Fprintln(w, "no damage")
+	hasFlaw := r.Flaw != nil || r.Metadata.WrongKey
+	if found := len(r.Damage) + len(r.Metadata.Damage) + len(r.Others); found > 0 || hasFlaw || damageError(r) != nil {
+		return nil
 	}
+	_, err := fmt.Fprintln(w, "no damage")
 	return err
+}
+
+func printMetadataReport(w io.Writer, m *raftstore.CheckReport) {
+	fmt.Fprintf(w, "metadata: snapshots %d, log entries %d\n", m.Snapshots, m.Entries)
+	for _, d := range m.Damage {
+		fmt.Fprintf(w, "damaged: %s\n", d)
+	}
+	if m.WrongKey {
+		fmt.Fprintln(w, "seal.key differs from the key in the log; the next start replaces it, unless cluster.listen is off")
+	}
+	for _, name := range m.LostSecrets {
+		fmt.Fprintf(w, "cannot be decrypted, and must be created again: %s\n", name)
+	}
+	if m.Saved != "" {
+		fmt.Fprintf(w, "repaired the metadata; the original files are in %s\n", m.Saved)
+	}
+	if m.Salvaged {
+		fmt.Fprintln(w, `The node will reject clients and API calls. Start it, check its users, passwords, bans and settings, and then run "lacewing ctl restore --accept".`)
+	} else if m.Saved != "" && m.Incomplete {
+		fmt.Fprintln(w, "All changes to users, passwords, bans and settings since the backup are lost.")
+	}
 }

@@ -1,8 +1,7 @@
 package node
 
 import (
-	"context"
-	"time"
+	"errors"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl"
@@ -23,29 +22,11 @@ func (n *Node) rejectDuringRestore(on bool) {
 		_ = n.mgmt.services.Streams.Refresh(n.backgroundCtx) // the service repeats it, and raises an alarm
 		_ = n.mgmt.services.Tenants.Refresh()                // the service repeats it, and logs the error
 	}
+	n.gate.Set(gate.Salvaged, reasonIf(on && n.meta.IsSalvaged(), errSalvaged))
 	n.gate.Set(gate.Restoring, reasonIf(on, errRestoring))
 }
 
-const (
-	firstPageCheck    = 30 * time.Second // after the start
-	pageCheckInterval = time.Hour        // between the end of one check and the next
-	pageCheckRate     = 8 << 20          // bytes per second
-)
-
-// checkPages looks for damaged page files until ctx ends. Such a file would otherwise fail every full backup until a client reads it.
-func (n *Node) checkPages(ctx context.Context) {
-	wait := func(d time.Duration) error {
-		select {
-		case <-ctx.Done():
-		case <-time.After(d):
-		}
-		return ctx.Err()
-	}
-	pace := func(bytes int) error { return wait(time.Duration(bytes) * time.Second / pageCheckRate) }
-	for pause := firstPageCheck; wait(pause) == nil; pause = pageCheckInterval {
-		_ = n.engine.Backlog().CheckPages(ctx, pace) // it fails only when the node stops
-	}
-}
+var errSalvaged = errors.New("a repair has kept only a part of the metadata; check the users, bans and settings, and then run: lacewing ctl restore --accept")
 
 func (n *Node) backupMetrics() []impl.Metric {
 	s := n.mgmt.services.Backups.Stats()

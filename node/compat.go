@@ -27,7 +27,7 @@ func (n *Node) loadCompatMode(existed bool) error {
 	mode := strings.TrimSpace(string(text))
 	if errors.Is(err, fs.ErrNotExist) {
 		mode = compatDetect
-		if existed {
+		if existed && !n.data.has(createdFile) { // a directory with that file has lost compatFile
 			mode = compatDocumented
 		}
 		err = atomicfile.WriteFile(n.data.file(compatFile), []byte(mode+"\n"), 0o600)

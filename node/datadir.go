@@ -7,10 +7,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/fileowner"
-	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
+	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // dataDir is the directory that holds everything a node persists. The metadata store locks it.
@@ -19,17 +21,17 @@ type dataDir struct{ path string }
 func (d dataDir) file(name string) string { return filepath.Join(d.path, name) }
 
 // hasMetadata reports whether a node has used the directory before.
-func (d dataDir) hasMetadata() bool {
-	_, err := os.Stat(d.file("format"))
+func (d dataDir) hasMetadata() bool { return d.has("format") || d.has("node_id") }
+
+func (d dataDir) has(name string) bool {
+	_, err := os.Stat(d.file(name))
 	return err == nil
 }
 
 // hasOpenedMetadata reports whether an earlier start got as far as opening the metadata. A first start that was interrupted
 // before that has written neither of these entries.
 func (d dataDir) hasOpenedMetadata() bool {
-	_, compatErr := os.Stat(d.file(compatFile))
-	_, storeErr := os.Stat(d.file(StoreDir))
-	return d.hasMetadata() && (compatErr == nil || storeErr == nil)
+	return d.has(compatFile) || (d.hasMetadata() && d.has(StoreDir))
 }
 
 // unusable returns the error for a directory that cannot be used. A permission error names the user ID, because in a
@@ -44,7 +46,16 @@ func (d dataDir) unusable(err error) error {
 			err = fmt.Errorf("%s is a symbolic link to %s, which does not exist; check that its disk is mounted", failed.Path, target)
 		}
 	}
-	return &StartError{What: what, Err: startup.Cause(err), Code: ExitData}
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		err = failed.Err
+		if filepath.Clean(failed.Path) != filepath.Clean(d.path) {
+			what += ": " + failed.Path
+		}
+	}
+	if errors.Is(err, syscall.EIO) || errors.Is(err, raftstore.ErrDamaged) {
+		err = fmt.Errorf(`%w; check the disk, and run "lacewing ctl store repair --data-dir %s", which repairs it or says how to proceed`, err, d.path)
+	}
+	return &StartError{What: what, Err: err, Code: ExitData}
 }
 
 // warnOtherOwner warns when root runs a node in the directory of another user, such as that of the service.
@@ -88,3 +99,6 @@ func (n *Node) recordOrigin(ctx context.Context) error {
 	}
 	return nil
 }
+
+// SelfSignedName is the issuer of the certificates that a node creates in its data directory.
+const SelfSignedName = certs.SelfSignedName

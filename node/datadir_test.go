@@ -86,7 +86,7 @@ func TestMissingMetadataIsRefused(t *testing.T) {
 	for _, name := range []string{"raft/raft.db", "raft"} {
 		testkit.Must(t, os.RemoveAll(filepath.Join(dir, name)))
 		_, err := tryStart(t, settings)
-		if node.ExitCode(err) != node.ExitData || !strings.Contains(err.Error(), "raft.db is missing") || !strings.Contains(err.Error(), "new data directory") {
+		if node.ExitCode(err) != node.ExitData || !strings.Contains(err.Error(), "raft.db: the file is missing") || !strings.Contains(err.Error(), "store repair") {
 			t.Errorf("without %s: got %v, want exit code 5 and advice", name, err)
 		}
 	}

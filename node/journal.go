@@ -17,6 +17,14 @@ const StoreDir = "store"
 type journal interface {
 	engine.Store
 	io.Closer
+
+	// These are methods of store.Disk.
+	SetHome(id string)
+	Recovery() store.Recovery
+	ConfirmRecovery(context.Context) error
+	HasCorrections() bool
+	VerifyJournal(pace func(bytes int) error) error
+	RewriteJournal(context.Context) error
 }
 
 // openJournal opens the message store. The engine loads its content later.
@@ -43,6 +51,7 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 		n.journal = nil // not a nil pointer in an interface
 		return &StartError{What: "cannot open the message store", Err: err, Code: ExitData}
 	}
+	n.journal.SetHome(n.homeID())
 	switch o.Durability {
 	case store.Interval:
 		n.log.Warn("store.durability = interval: a power failure can lose the messages acknowledged within the last sync interval", "sync_interval", o.SyncInterval)

@@ -174,7 +174,7 @@ func TestStartErrors(t *testing.T) {
 		{"bad value", map[string]string{"mqtt.max_packet_size": "big"}, "is not a size", node.ExitConfig},
 		{"no certificate", map[string]string{"listener.ssl.external": "127.0.0.1:0", "listener.ssl.external.certfile": filepath.Join(dir, "nosuch"), "listener.ssl.external.keyfile": filepath.Join(dir, "nosuch")}, "nosuch cannot be read: no such file", node.ExitConfig},
 		{"certificate without key", map[string]string{"listener.ssl.external": "127.0.0.1:0", "listener.ssl.external.certfile": filepath.Join(dir, "file")}, "certfile and keyfile must be set together", node.ExitConfig},
-		{"data directory is a file", map[string]string{"node.data_dir": filepath.Join(dir, "file", "data")}, "cannot be used: not a directory", node.ExitData},
+		{"data directory is a file", map[string]string{"node.data_dir": filepath.Join(dir, "file", "data")}, "file: not a directory", node.ExitData},
 		{"second node", map[string]string{"node.data_dir": filepath.Join(dir, "busy")}, "is in use by another node", node.ExitData},
 		{"newer data", map[string]string{"node.data_dir": newer}, "was written by a newer version", node.ExitData},
 		{"bad access rule", map[string]string{"mqtt.acl_file": filepath.Join(dir, "acl.conf")}, "acl.conf:2: ", node.ExitConfig},

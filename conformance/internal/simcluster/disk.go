@@ -34,6 +34,9 @@ type Disk struct {
 
 	Syncs atomic.Int64
 
+	// ReadFault, if set, returns the error for a read of the n bytes at an offset of a segment or a page file, or nil.
+	ReadFault atomic.Pointer[func(path string, off int64, n int) error]
+
 	mu       sync.Mutex
 	writes   int
 	unsynced []*write // in order
@@ -59,7 +62,24 @@ func (d *Disk) OpenParts(path string) (store.FileParts, int64, error) {
 	if wait := d.LoadTime.Load(); wait > 0 && bytes.Contains(debug.Stack(), []byte(").LoadParts(")) {
 		time.Sleep(time.Duration(wait))
 	}
-	return system.OpenParts(path)
+	f, size, err := system.OpenParts(path)
+	if fault := d.ReadFault.Load(); err == nil && fault != nil {
+		f = faultyParts{f, path, *fault}
+	}
+	return f, size, err
+}
+
+type faultyParts struct {
+	store.FileParts
+	path  string
+	fault func(path string, off int64, n int) error
+}
+
+func (f faultyParts) ReadAt(b []byte, off int64) (int, error) {
+	if err := f.fault(f.path, off, len(b)); err != nil {
+		return 0, err
+	}
+	return f.FileParts.ReadAt(b, off)
 }
 
 func (d *Disk) Create(path string) (store.File, error) {

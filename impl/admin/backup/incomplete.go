@@ -22,6 +22,9 @@ const interruptedAdvice = "The restore was interrupted. Repeat it with lacewing 
 
 const awaitingAdvice = "node.await_restore is on, and no full backup has been restored. Run lacewing ctl restore FILE, or continue without a backup with lacewing ctl restore --accept."
 
+const salvagedAdvice = "A repair has kept only a part of the metadata, so users, passwords, bans and settings may be missing or out of date. " +
+	"Set them with lacewing ctl on the node, and then run lacewing ctl restore --accept."
+
 // awaitsRestore reports whether the node was started for a restore that has not begun.
 func (s *Service) awaitsRestore() bool {
 	return s.o.Cluster.Config().Bool("node.await_restore") && !s.o.Cluster.Store.View().HasBegunRestore()
@@ -50,6 +53,8 @@ func (s *Service) updateAdmission() {
 	}
 	if s.awaitsRestore() && !restoring {
 		why = awaitingAdvice
+	} else if s.o.Cluster.Store.IsSalvaged() && !restoring {
+		why = salvagedAdvice
 	} else if s.o.Cluster.Store.View().RestoreIncomplete() && !restoring {
 		why = interruptedAdvice
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 func TestOnlyTheNodesOwnExpiredCertificateIsReplaced(t *testing.T) {
-	for name, replaced := range map[string]bool{selfSignedName: true, "the operator's": false} {
+	for name, replaced := range map[string]bool{SelfSignedName: true, "the operator's": false} {
 		log := slog.New(slog.DiscardHandler)
 		s := Source{Dir: t.TempDir(), Log: log, Always: log}
 		template := testkit.LeafTemplate(name)
@@ -105,7 +105,7 @@ func TestDamagedRSAFilesLeaveECDSA(t *testing.T) {
 		file := filepath.Join(s.Dir, name)
 		whole, err := os.ReadFile(file)
 		testkit.Must(t, err)
-		for _, size := range []int{0, len(whole) / 2} {
+		for _, size := range []int{1, len(whole) / 2} { // an empty file is replaced
 			testkit.WriteFile(t, file, whole[:size])
 			_, handshake := serveSelfSigned(t, s, config.TLS{})
 			_, err := handshake(&tls.Config{})
@@ -152,7 +152,7 @@ func TestReloadRejectsADamagedRSACertificate(t *testing.T) {
 }
 
 func TestOnlyTheNodesOwnCertificateIsReplacedWithoutItsKey(t *testing.T) {
-	for name, want := range map[string]bool{selfSignedName: true, "the operator's": false} {
+	for name, want := range map[string]bool{SelfSignedName: true, "the operator's": false} {
 		var output testkit.Log
 		log := slog.New(slog.NewTextHandler(&output, nil))
 		s := Source{Dir: t.TempDir(), Log: log, Always: log}

@@ -34,6 +34,10 @@ func (s Source) useSelfSigned(t *transport.TLS) error {
 	if err := s.ensureSelfSigned(t.CertFile, t.KeyFile, newECDSA); err != nil {
 		return fmt.Errorf("create a self-signed certificate: %w", err)
 	}
+	if _, err := certfile.LoadPairs(t.CertFile, t.KeyFile, ""); err != nil && !errors.Is(err, fs.ErrPermission) {
+		return configError("the default TLS certificate cannot be used",
+			fmt.Errorf(`%w; to get a new self-signed one, run "lacewing ctl store repair --data-dir %s"`, err, filepath.Dir(s.Dir)))
+	}
 	files := transport.KeyPair{CertFile: filepath.Join(s.Dir, "cert-rsa.pem"), KeyFile: filepath.Join(s.Dir, "key-rsa.pem")}
 	create := func() bool {
 		err := s.ensureSelfSigned(files.CertFile, files.KeyFile, newRSA)
@@ -45,7 +49,7 @@ func (s Source) useSelfSigned(t *transport.TLS) error {
 		}
 		return err == nil
 	}
-	if isMissing(files.CertFile) || create() { // an existing certificate may have to be renewed
+	if _, err := os.Lstat(files.CertFile); errors.Is(err, fs.ErrNotExist) || create() { // an existing certificate may have to be renewed
 		t.OnDemand = &transport.OnDemand{KeyPair: files, Create: create}
 	}
 	return nil
@@ -54,28 +58,30 @@ func (s Source) useSelfSigned(t *transport.TLS) error {
 func newECDSA() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
 func newRSA() (crypto.Signer, error)   { return rsa.GenerateKey(rand.Reader, 2048) }
 
-const selfSignedName = "Lacewing self-signed"
+// SelfSignedName is the subject and the issuer of those certificates.
+const SelfSignedName = "Lacewing self-signed"
 
 // releaseYear is the earliest plausible year. A board without a clock battery starts in 1970,
 // and its certificate must still be valid after the clock has been set.
 const releaseYear = 2026
 
-// isMissing reports whether a name is free. A dangling symbolic link is not, because its volume may not be mounted yet.
-func isMissing(name string) bool {
-	_, err := os.Lstat(name)
-	return errors.Is(err, fs.ErrNotExist)
+// isBlank reports whether a file is missing or empty, so that writing it destroys nothing. A dangling symbolic link is neither,
+// because its volume may not be mounted yet.
+func isBlank(name string) bool {
+	info, err := os.Lstat(name)
+	return errors.Is(err, fs.ErrNotExist) || (err == nil && info.Mode().IsRegular() && info.Size() == 0)
 }
 
 // reasonToReplace says why an earlier certificate must be replaced, or returns "". Only a certificate that the node made
 // is ever replaced. The listener reports files that are unreadable or damaged.
 func reasonToReplace(certFile, keyFile string) string {
 	switch chain, err := certfile.LoadAuthorities(certFile); {
-	case isMissing(certFile) && !isMissing(keyFile):
-		return "its file is missing"
-	case err != nil || chain[0].Issuer.CommonName != selfSignedName:
+	case isBlank(certFile) && !isBlank(keyFile):
+		return "its file is missing or empty"
+	case err != nil || chain[0].Issuer.CommonName != SelfSignedName:
 		return ""
-	case isMissing(keyFile):
-		return "its key file is missing"
+	case isBlank(keyFile):
+		return "its key file is missing or empty"
 	case time.Now().After(chain[0].NotAfter):
 		return "it has expired"
 	}
@@ -90,7 +96,7 @@ func (s Source) ensureSelfSigned(certFile, keyFile string, newKey func() (crypto
 	creating.Lock()
 	defer creating.Unlock()
 	reason := reasonToReplace(certFile, keyFile)
-	if reason == "" && !isMissing(certFile) {
+	if reason == "" && !isBlank(certFile) {
 		return nil
 	}
 	key, err := ensureKey(keyFile, newKey)
@@ -111,7 +117,7 @@ func (s Source) ensureSelfSigned(certFile, keyFile string, newKey func() (crypto
 // ensureKey loads a private key, or creates it if there is none. A key is never overwritten, because it may be the
 // operator's only copy.
 func ensureKey(keyFile string, newKey func() (crypto.Signer, error)) (crypto.Signer, error) {
-	if !isMissing(keyFile) {
+	if !isBlank(keyFile) {
 		keys, err := certfile.LoadKeys(keyFile)
 		if err != nil {
 			return nil, err
@@ -142,7 +148,7 @@ func writeSelfSigned(certFile, host string, key crypto.Signer) error {
 	name, _ := os.Hostname() // on error, the loopback names suffice
 	t := &x509.Certificate{
 		SerialNumber: serial,
-		Subject:      pkix.Name{CommonName: selfSignedName, Organization: []string{"Lacewing"}},
+		Subject:      pkix.Name{CommonName: SelfSignedName, Organization: []string{"Lacewing"}},
 		NotBefore:    time.Now().Add(-time.Hour),
 		NotAfter:     time.Date(max(time.Now().Year(), releaseYear)+10, time.December, 31, 0, 0, 0, 0, time.UTC),
 		KeyUsage:     x509.KeyUsageDigitalSignature | x509.KeyUsageKeyEncipherment, // the latter is for RSA key exchange

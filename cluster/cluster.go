@@ -321,7 +321,7 @@ func (c *Cluster) SetAlarms(a *engine.Alarms) { c.alarms.Store(a) }
 
 // Start begins discovery, heartbeats and membership maintenance in the background.
 func (c *Cluster) Start(s *raftstore.Store) {
-	c.restoreStaleness()
+	c.restoreStaleness(s.HasLostEntries())
 	c.unreviewed.Store(true) // first, because other nodes get answers as soon as there is a store
 	c.store.Store(s)
 	c.unreviewed.Store(c.isLone())

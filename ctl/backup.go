@@ -336,7 +336,11 @@ func (s *session) checkMetadataBackup(cmd *cobra.Command, name string, file io.R
 }
 
 func (s *session) checkBackup(cmd *cobra.Command, name string, file io.Reader) error {
-	sum, err := backup.Verify(file, io.Discard)
+	var metadata strings.Builder
+	sum, err := backup.Verify(file, &metadata)
+	if err == nil {
+		_, err = raftstore.VerifyBackup(strings.NewReader(metadata.String()))
+	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}

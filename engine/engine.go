@@ -67,6 +67,12 @@ type Options struct {
 	ClockInDoubt func() bool
 	// ClockIsSet says that the clock is known to be right at the start. Otherwise, a step forward in the first hour counts as downtime.
 	ClockIsSet bool
+	// ClockAdvance, if set, returns how far the cluster's time may have been set forward since Store was last written. That much of the
+	// apparent downtime does not count. It is called once, when the clock is not in doubt, and must not block.
+	ClockAdvance func() time.Duration
+	// TombstoneMemory limits the memory, in bytes, for the deletions of retained messages that a cluster remembers. The default and the
+	// maximum are 64 MiB.
+	TombstoneMemory int64
 }
 
 // Engine is an MQTT broker. Its methods are safe for concurrent use.
@@ -77,6 +83,7 @@ type Engine struct {
 	now                              func() time.Time
 	clockCorrection                  func(time.Time) time.Duration
 	clockInDoubt                     func() bool
+	clockAdvance                     func() time.Duration
 	clockWasSet                      bool
 	customNow                        bool         // Options.Now was set
 	timeline                         steady.Clock // see engine_time.go
@@ -186,11 +193,17 @@ func newEngine(o Options, g *guest) (*Engine, error) {
 		e.clockCorrection = func(time.Time) time.Duration { return 0 }
 	}
 	e.clockInDoubt, e.clockWasSet = o.ClockInDoubt, o.ClockIsSet
+	if e.clockAdvance = o.ClockAdvance; e.clockAdvance == nil {
+		e.clockAdvance = func() time.Duration { return 0 }
+	}
+	var advance time.Duration // the store is restored on its own clock, and the first tick sees the difference as a step
 	if e.clockInDoubt != nil && e.clockInDoubt() {
 		e.timeline.Doubt()
+	} else {
+		advance = e.clockAdvance()
 	}
 	start := e.now()
-	e.timeline.Start(start, e.clockCorrection(start))
+	e.timeline.Start(start, e.clockCorrection(start)-advance)
 	e.started, e.persistedSkew = e.timeline.At(start), e.timeline.Skew()
 	e.clock.Store(e.started)
 	e.wheel.Begin(e.started)
@@ -199,6 +212,7 @@ func newEngine(o Options, g *guest) (*Engine, error) {
 	e.router.trie, e.router.rows = newRouteTrie(), new(ordered.Tree[string, struct{}])
 	e.sessions.tree = new(ordered.Tree[string, *Session])
 	e.retainer.e, e.retainer.table = e, retained.NewTable()
+	e.retainer.table.TombstoneMemory = o.TombstoneMemory
 	e.id, e.retainer.clock.Node = o.ID, hlc.NodeOf(o.ID)|rand.Uint64()&hlc.ProcessBits
 	e.alarms.e, e.lostConns.e, e.admission.e = e, e, e
 	e.durable.progress = make(chan struct{}, 1)

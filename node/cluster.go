@@ -63,7 +63,7 @@ func (n *Node) openCluster(cfg *config.Config) error {
 		return &StartError{Code: ExitConfig,
 			What: "cluster port " + listen + " is reachable from other machines and node.cookie is not set: set it to the same secret on all nodes, or set cluster.listen = off"}
 	case err != nil:
-		return &StartError{What: "cannot read or create the cluster cookie", Err: startup.Cause(err), Code: ExitData}
+		return n.data.unusable(err)
 	}
 	if configured != "" && len(configured) < minCookieBytes {
 		n.log.Warn("node.cookie is short: anyone who can capture cluster traffic may be able to guess it", "bytes", len(configured), "recommended", minCookieBytes)

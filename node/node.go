@@ -212,7 +212,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	}
 	n.startMemory = memoryLimit
 	n.queueMemory = n.queueMemoryBytes(cfg, memoryLimit)
-	if err := n.startEngine(ctx); err != nil {
+	if err := n.startEngine(ctx, memoryLimit); err != nil {
 		return err
 	}
 	n.reportRejected(rejected)
@@ -222,7 +222,8 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	n.memory = host.NewMemoryGuard(n.engine, n.memoryLimit.Apply)
 	n.background.Go(func() { n.followPagingLevel(background, cfg) })
 	n.background.Go(func() { n.memory.Run(background) })
-	n.background.Go(func() { n.checkPages(background) })
+	n.reportRecovery(background)
+	n.background.Go(func() { n.checkStore(background) })
 	if err := n.startManagement(); err != nil {
 		return err
 	}
@@ -256,6 +257,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		n.background.Go(func() { n.home.Links.Run(background) })
 		n.background.Go(func() { n.followRegistry(background) })
 		n.background.Go(func() { n.drain.PassOnStranded(background) })
+		n.background.Go(func() { n.recordClockLag(background) })
 		n.background.Go(func() { n.logReadiness(background) })
 		n.awaitSafeStart(ctx, isNew)
 		_ = n.awaitInherited(ctx) // the node's state has the error
@@ -305,13 +307,16 @@ func (n *Node) openMetadata(ctx context.Context) error {
 	case errors.Is(err, raftstore.ErrInUse):
 		return &StartError{What: "data directory " + n.data.path + " is in use by another node", Code: ExitData}
 	case errors.Is(err, raftstore.ErrNewer):
-		return &StartError{What: "data directory " + n.data.path + " was written by a newer version: run that version, or restore a backup into an empty directory", Code: ExitData}
+		return &StartError{What: "data directory " + n.data.path + " was written by a newer version: run that version, or restore a backup into an empty directory", Err: err, Code: ExitData}
 	}
 	return n.data.unusable(err)
 }
 
+// tombstoneShare is the denominator of the part of the memory limit that tombstones may take.
+const tombstoneShare = 16
+
 // startEngine creates the engine, which loads the persisted sessions, and the components that are built on it.
-func (n *Node) startEngine(ctx context.Context) error {
+func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 	cfg := n.Config()
 	s := engineSettings(cfg)
 	if err := n.loadACLFile(); err != nil {
@@ -325,7 +330,8 @@ func (n *Node) startEngine(ctx context.Context) error {
 		ID: n.homeID(), Node: n.name, Version: reportedRelease(cfg), SysDescr: "Lacewing " + n.release,
 		Logger: n.log, Settings: &s, Zones: zones(cfg), Store: n.journal, HoldWills: n.cluster != nil,
 		Replicated: n.replicator != nil && n.replicator.Replicated(), QueueMemory: paging, LoadWatcher: load,
-		ClockCorrection: clock.ClockCorrection, ClockInDoubt: clock.ClockInDoubt, ClockIsSet: clock.ClockIsSet,
+		ClockCorrection: clock.ClockCorrection, ClockInDoubt: clock.ClockInDoubt, ClockIsSet: clock.ClockIsSet, ClockAdvance: clock.ClockAdvance,
+		TombstoneMemory: int64(memoryLimit / tombstoneShare),
 	})
 	load.end()
 	switch {

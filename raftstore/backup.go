@@ -14,7 +14,13 @@ import (
 
 // Backup writes all metadata in the format that [Store.Restore] reads. The output includes the key to the API key
 // secrets, so protect it like the data directory.
-func (s *Store) Backup(w io.Writer) error { return s.backup(w, *s.fsm.view()) }
+func (s *Store) Backup(w io.Writer) error {
+	v := s.View()
+	if err := v.s.checkSecrets(v.seal.key); err != nil {
+		return fmt.Errorf("the backup could not be restored: %w; put the original file back, or delete what is named and create it again", err)
+	}
+	return s.backup(w, *v.s)
+}
 
 func (s *Store) backup(w io.Writer, st state) error {
 	out := newStreamWriter(w)
@@ -49,7 +55,10 @@ func (s *Store) BeginRestore(r io.Reader) error { return s.restore(r, true) }
 
 // EndRestore records that a full restore is complete, or that an admin has accepted its result. Error: [ErrNoLeader].
 func (s *Store) EndRestore(ctx context.Context) error {
-	return s.do(ctx, cmdPluginState, pluginState{Cluster, restoringName, false, s.limits.Plugins + 1})
+	if err := s.do(ctx, cmdPluginState, pluginState{Cluster, restoringName, false, s.limits.Plugins + 1}); err != nil {
+		return err
+	}
+	return s.endSalvage()
 }
 
 // RestoreIncomplete reports whether a full restore has begun and not ended.
@@ -93,6 +102,9 @@ func readBackup(r io.Reader) (*state, *backupRecord, error) {
 	}
 	if from == nil {
 		return nil, nil, invalid("the file is not a metadata backup")
+	}
+	if err := st.checkSecrets(from.SealKey); err != nil {
+		return nil, nil, invalid("the backup cannot be restored: %v", err)
 	}
 	return st, from, nil
 }

@@ -44,7 +44,22 @@ var (
 		Cause:  "The message store or its disk is nearly full.",
 		Advice: "[Troubleshooting](../guides/troubleshooting.md#the-disk-is-full)",
 	})
-	StorePages = declare("store_pages", Definition{
+	StoreDamaged = declare("store_damaged", Definition{
+		Severity: Warning, Title: "The journal on disk was found damaged",
+		Lifetime: 24 * time.Hour,
+		Cause:    "The running node has found damage in its journal within the last day. The alarm is critical until the journal has been rewritten.",
+		Advice:   "[Damaged files](../guides/data-directory.md#repairing-a-damaged-store)",
+	})
+	// StoreUnreadable lasts until the journal has been rewritten, or can be read again.
+	StoreUnreadable = StoreDamaged.escalate(Critical, "The journal on disk cannot be read")
+	StoreRepaired   = declare("store_repaired", Definition{
+		Severity: Warning, Title: "A flipped bit in the message store was corrected",
+		Lifetime: 24 * time.Hour,
+		Cause:    "The node has started within the last day on a store that was corrected or repaired. The alarm is an error if data was lost.",
+		Advice:   "[After a repair](../guides/data-directory.md#after-a-repair)",
+	})
+	StoreLostData = StoreRepaired.escalate(Error, "The message store has lost data")
+	StorePages    = declare("store_pages", Definition{
 		Severity: Critical, Title: "Queued messages are lost",
 		Logged: true,
 		Cause:  "Messages that were queued on disk cannot be read, and are counted as dropped.",
@@ -260,6 +275,11 @@ var (
 		Lifetime: time.Hour,
 		Cause:    "A copy of a home on this node was found damaged.",
 		Advice:   "[Replication alarms](#replication-alarms)",
+	})
+	CopyUnreadable = declare("copy_unreadable", Definition{
+		Severity: Error, Title: "A copy of sessions cannot be opened",
+		Cause:  "A copy of a home on this node cannot be opened, for example because a file has the wrong owner.",
+		Advice: "[Damaged files](../guides/data-directory.md#repairing-a-damaged-store)",
 	})
 	CopyLostWrite = CopyDamaged.escalate(Error, CopyDamaged.Title)
 	HomeLost      = declare("home_lost", Definition{

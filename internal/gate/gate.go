@@ -32,6 +32,7 @@ const (
 	Expected                    // a cluster has a member with this node's name and address, but with another ID
 	Joining                     // a join command is in progress
 	Stale                       // the node cannot follow the changes of the metadata
+	Salvaged                    // a repair has kept incomplete metadata
 	Inheriting                  // a new member lacks the plugins and settings of the others
 	Lone                        // its own data keeps the node out of the cluster that it has discovered
 	Restoring
@@ -48,7 +49,7 @@ const (
 
 var states = [conditions]State{
 	Outside:  Retired,
-	Starting: Waiting, Expected: Waiting, Joining: Waiting, Stale: Waiting,
+	Starting: Waiting, Expected: Waiting, Joining: Waiting, Stale: Waiting, Salvaged: Waiting,
 	Inheriting: Closed, Lone: Closed, Restoring: Closed, ACLMissing: Closed, Applying: Closed, PluginMissing: Closed, PluginFailed: Closed, CatchingUp: Closed,
 	Drain:         Draining,
 	NoQuorum:      Isolated,

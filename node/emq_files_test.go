@@ -117,8 +117,8 @@ func TestWaysOfARelease(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 	stop(t, n)
-	if err := os.Remove(filepath.Join(data, "ways")); err != nil { // as the release before left it
-		t.Fatal(err)
+	for _, name := range []string{"ways", "created"} { // as the release before left it
+		testkit.Must(t, os.Remove(filepath.Join(data, name)))
 	}
 	for range 2 {
 		n = begin()

@@ -202,6 +202,7 @@ func TestRetainedMessagesConverge(t *testing.T) {
 	all("it has resumed", cl.Nodes...)
 	cl.Kill(away)
 	testkit.Must(t, os.RemoveAll(away.Dir+"/store"))
+	away.MustCtl("store", "repair")
 	set(p[0], "r/1/1", "")
 	cl.Start(away)
 	all("it has lost its messages", cl.Nodes...)

@@ -34,9 +34,11 @@ func (s Source) useSelfSigned(t *transport.TLS) error {
 	if err := s.ensureSelfSigned(t.CertFile, t.KeyFile, newECDSA); err != nil {
 		return fmt.Errorf("create a self-signed certificate: %w", err)
 	}
-	if _, err := certfile.LoadPairs(t.CertFile, t.KeyFile, ""); err != nil && !errors.Is(err, fs.ErrPermission) {
-		return configError("the default TLS certificate cannot be used",
-			fmt.Errorf(`%w; to get a new self-signed one, run "lacewing ctl store repair --data-dir %s"`, err, filepath.Dir(s.Dir)))
+	if _, err := certfile.LoadPairs(t.CertFile, t.KeyFile, ""); err != nil {
+		if !errors.Is(err, fs.ErrPermission) {
+			err = fmt.Errorf(`%w; to get a new self-signed one, run "lacewing ctl store repair --data-dir %s"`, err, filepath.Dir(s.Dir))
+		}
+		return configError("the default TLS certificate cannot be used", err)
 	}
 	files := transport.KeyPair{CertFile: filepath.Join(s.Dir, "cert-rsa.pem"), KeyFile: filepath.Join(s.Dir, "key-rsa.pem")}
 	create := func() bool {

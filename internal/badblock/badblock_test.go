@@ -6,8 +6,9 @@ import (
 	"slices"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 type readerFunc func(b []byte, off int64) (int, error)
@@ -32,7 +33,7 @@ func TestFill(t *testing.T) {
 		"all but unwritten space": {0, written, forever, syscall.EIO, nil, ErrUnavailable},
 		"no permission":           {Size, 2 * Size, forever, syscall.EACCES, nil, syscall.EACCES},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			began := time.Now()
 			f := File{Path: name, Size: int64(len(content)), ReaderAt: readerFunc(func(b []byte, off int64) (int, error) {
 				if off < c.to && off+int64(len(b)) > c.from && time.Since(began) < c.lasts {

@@ -23,7 +23,7 @@ const interruptedAdvice = "The restore was interrupted. Repeat it with lacewing 
 const awaitingAdvice = "node.await_restore is on, and no full backup has been restored. Run lacewing ctl restore FILE, or continue without a backup with lacewing ctl restore --accept."
 
 const salvagedAdvice = "A repair has kept only a part of the metadata, so users, passwords, bans and settings may be missing or out of date. " +
-	"Set them with lacewing ctl on the node, and then run lacewing ctl restore --accept."
+	"Set them through the control socket, and then run lacewing ctl restore --accept."
 
 // awaitsRestore reports whether the node was started for a restore that has not begun.
 func (s *Service) awaitsRestore() bool {

@@ -992,6 +992,10 @@ list_api_keys:
   response:
     items: [{name: '', id: example-key, description: Sends commands to the pumps, enabled: true, role: publisher}]
     roles_supported: true
+update_api_key:
+  before: [create_api_key]
+  parameters: {id: example-key}
+  request: {enabled: false}
 set_api_key_role:
   before: [create_api_key]
   parameters: {id: example-key}

@@ -615,7 +615,7 @@ paths:
       summary: Create a tenant or change its quotas
       description: A field that is omitted keeps its value. Lowering a quota disconnects no client.
       parameters:
-        - {$ref: '#/components/parameters/tenant_name'}
+        - {name: tenant, in: path, required: true, description: Name of the tenant., schema: {type: string, pattern: '^[a-z][a-z0-9-]{2,31}$', x-go-type: TenantName}, example: acme}
         - {$ref: '#/components/parameters/if_match'}
         - {$ref: '#/components/parameters/if_none_match'}
       requestBody:
@@ -724,7 +724,7 @@ paths:
         Recorded messages are kept, unless they exceed the new limits. A limit that is omitted keeps its value. A stream
         from a configuration file cannot be changed (409).
       parameters:
-        - {$ref: '#/components/parameters/stream_name'}
+        - {name: name, in: path, required: true, description: Name of the stream., schema: {type: string, pattern: '^[A-Za-z0-9_-]{1,64}$', x-go-type: StreamName}, example: plant}
         - {$ref: '#/components/parameters/if_match'}
         - {$ref: '#/components/parameters/if_none_match'}
       requestBody:
@@ -738,6 +738,7 @@ paths:
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
         '412': {$ref: '#/components/responses/Stale'}
     delete:
@@ -1029,7 +1030,7 @@ paths:
       description: >-
         Rows that the rule has already queued are kept. A rule from a configuration file cannot be changed (409).
       parameters:
-        - {name: name, in: path, required: true, description: Name of the rule., schema: {type: string}}
+        - {name: name, in: path, required: true, description: Name of the rule., schema: {type: string, pattern: '^[A-Za-z0-9_][A-Za-z0-9_.:-]{0,127}$'}}
         - {$ref: '#/components/parameters/if_match'}
         - {$ref: '#/components/parameters/if_none_match'}
       requestBody:
@@ -1045,6 +1046,7 @@ paths:
           content: {application/json: {schema: {$ref: '#/components/schemas/RuleFailure'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
         '412': {$ref: '#/components/responses/Stale'}
     delete:
@@ -1207,7 +1209,7 @@ paths:
         Queued rows are kept, and are sent with the new settings. A secret that is sent back masked keeps its value,
         unless the URL changes. A sink from a configuration file cannot be changed (409).
       parameters:
-        - {name: name, in: path, required: true, description: Name of the sink., schema: {type: string}}
+        - {name: name, in: path, required: true, description: Name of the sink., schema: {type: string, pattern: '^[A-Za-z0-9_][A-Za-z0-9_.:-]{0,127}$'}}
         - {$ref: '#/components/parameters/if_match'}
         - {$ref: '#/components/parameters/if_none_match'}
       requestBody:
@@ -1221,6 +1223,7 @@ paths:
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
         '412': {$ref: '#/components/responses/Stale'}
     delete:
@@ -1299,7 +1302,7 @@ paths:
         The schema takes effect on all nodes. The response is 409 if it lacks a message type that a validation uses, if a
         configuration file defines the name, or if a node runs a release without stored schemas.
       parameters:
-        - {name: name, in: path, required: true, description: Name of the schema., schema: {type: string}}
+        - {name: name, in: path, required: true, description: Name of the schema., schema: {type: string, pattern: '^[A-Za-z0-9_][A-Za-z0-9_.:-]{0,127}$'}}
         - {$ref: '#/components/parameters/if_match'}
         - {$ref: '#/components/parameters/if_none_match'}
       requestBody:
@@ -1313,6 +1316,7 @@ paths:
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
         '412': {$ref: '#/components/responses/Stale'}
     delete:
@@ -1375,7 +1379,7 @@ paths:
         The validation takes effect on all nodes. Its schema must have been created through the API. The response is 409
         if a configuration file defines the name, or if a node runs a release without stored validations.
       parameters:
-        - {name: name, in: path, required: true, description: Name of the validation., schema: {type: string}}
+        - {name: name, in: path, required: true, description: Name of the validation., schema: {type: string, pattern: '^[A-Za-z0-9_][A-Za-z0-9_.:-]{0,127}$'}}
         - {$ref: '#/components/parameters/if_match'}
         - {$ref: '#/components/parameters/if_none_match'}
       requestBody:
@@ -1389,6 +1393,7 @@ paths:
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
         '412': {$ref: '#/components/responses/Stale'}
     delete:
@@ -2678,6 +2683,7 @@ paths:
           content: {application/json: {schema: {$ref: '#/components/schemas/Login'}}}
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
         '429': {$ref: '#/components/responses/TooMany'}
     get:
       operationId: get_login
@@ -2875,6 +2881,25 @@ paths:
         '409': {$ref: '#/components/responses/Refused'}
 
   /api_keys/{id}:
+    patch:
+      operationId: update_api_key
+      x-required-role: admin
+      tags: [Accounts]
+      security: [{adminUser: []}, {login: []}]
+      summary: Change an API key
+      description: An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+      parameters:
+        - {name: id, in: path, required: true, description: ID of the API key., schema: {type: string}}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/ApiKeyChange'}}}
+      responses:
+        '204': {description: The key was changed.}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
     delete:
       operationId: delete_api_key
       x-required-role: admin
@@ -3618,7 +3643,7 @@ components:
       x-strict: true
       x-read-as: Tenant
       properties:
-        name: {type: string, description: '3 to 32 lowercase letters, digits and `-`, beginning with a letter. It may be omitted if the path has it.'}
+        name: {type: string, pattern: '^[a-z][a-z0-9-]{2,31}$', description: '3 to 32 lowercase letters, digits and `-`, beginning with a letter. It may be omitted if the path has it.'}
         max_connections: {type: integer, minimum: 0, maximum: 2147483647, description: Connected clients.}
         max_sessions: {type: integer, minimum: 0, maximum: 2147483647, description: Sessions of connected and offline clients.}
         max_subscriptions: {type: integer, minimum: 0, maximum: 2147483647, description: 'Subscriptions, including replays.'}
@@ -3701,7 +3726,7 @@ components:
       x-strict: true
       x-read-as: Stream
       properties:
-        name: {type: string, description: 'Up to 64 letters, digits, `_` and `-`. It may be omitted if the path has it.'}
+        name: {type: string, pattern: '^[A-Za-z0-9_-]{1,64}$', description: 'Up to 64 letters, digits, `_` and `-`. It may be omitted if the path has it.'}
         filters: {type: array, minItems: 1, maxItems: 100, items: {type: string}, description: The topic filters to record. They cannot start with `$` unless they start with `$tenant/`.}
         max_age: {type: string, description: 'Older messages are removed. It is a duration such as `12h` or `30d`, or `0` for no limit. The default is `7d`.'}
         max_size: {type: string, description: 'The oldest messages are removed above this size, such as `500MB`. `0` means no limit. The default is `1GB`.'}
@@ -3798,8 +3823,8 @@ components:
       properties:
         content_type: {type: string, x-go-type-skip-optional-pointer: true}
         correlation_data: {type: string, format: byte, description: In Base64., x-go-type-skip-optional-pointer: true}
-        message_expiry_interval: {type: integer, format: int64, description: 'In seconds, counted from `at`.'}
-        payload_format_indicator: {type: integer, description: 1 means that the payload is UTF-8 text., x-go-type-skip-optional-pointer: true}
+        message_expiry_interval: {type: integer, format: int64, minimum: 0, maximum: 4294967295, description: 'In seconds, counted from `at`.'}
+        payload_format_indicator: {type: integer, minimum: 0, maximum: 1, description: 1 means that the payload is UTF-8 text., x-go-type-skip-optional-pointer: true}
         response_topic: {type: string, x-go-type-skip-optional-pointer: true}
         user_properties: {type: array, items: {$ref: '#/components/schemas/UserProperty'}, description: In their original order. A key can repeat., x-go-type-skip-optional-pointer: true}
 
@@ -3902,7 +3927,7 @@ components:
       required: [sql]
       x-read-as: Rule
       properties:
-        name: {type: string, description: 'Up to 128 letters, digits and the characters `_-.:`. It may be omitted if the path has it.'}
+        name: {type: string, pattern: '^([A-Za-z0-9_][A-Za-z0-9_.:-]{0,127})?$', description: 'Up to 128 letters, digits and the characters `_-.:`. It may be omitted if the path has it.'}
         sql: {type: string}
         dialect: {$ref: '#/components/schemas/RuleDialect'}
         enabled: {type: boolean, description: The default is true.}
@@ -4079,7 +4104,7 @@ components:
       required: [type, definition]
       x-read-as: PayloadSchema
       properties:
-        name: {type: string, description: 'If it is given, it must equal the name in the path.'}
+        name: {type: string, pattern: '^([A-Za-z0-9_][A-Za-z0-9_.:-]{0,127})?$', description: 'If it is given, it must equal the name in the path.'}
         type: {$ref: '#/components/schemas/PayloadSchemaType'}
         definition: {type: string, description: 'The text of a JSON Schema, or a Protobuf descriptor set in Base64. The limit is 1 MB before encoding.'}
         json_mapping: {type: boolean, description: 'Decodes Protobuf with its standard JSON mapping, and not with the declared fields.', x-go-type-skip-optional-pointer: true}
@@ -4118,8 +4143,8 @@ components:
       required: [topics, schema]
       x-read-as: Validation
       properties:
-        name: {type: string, description: 'If it is given, it must equal the name in the path.'}
-        topics: {type: array, items: {type: string}, description: Topic filters. They include the prefix of a tenant and any mountpoint.}
+        name: {type: string, pattern: '^([A-Za-z0-9_][A-Za-z0-9_.:-]{0,127})?$', description: 'If it is given, it must equal the name in the path.'}
+        topics: {type: array, minItems: 1, maxItems: 1000, items: {type: string}, description: Topic filters. They include the prefix of a tenant and any mountpoint.}
         schema: {type: string, description: The name of the schema that the payloads must match.}
         message_type: {type: string, description: The message type of a Protobuf schema. Its package is optional., x-go-type-skip-optional-pointer: true}
         failure_action: {$ref: '#/components/schemas/ValidationAction'}
@@ -4156,7 +4181,7 @@ components:
       required: [type, settings]
       x-read-as: Sink
       properties:
-        name: {type: string, description: As for a rule.}
+        name: {type: string, pattern: '^([A-Za-z0-9_][A-Za-z0-9_.:-]{0,127})?$', description: As for a rule.}
         type: {type: string}
         description: {type: string}
         settings: {$ref: '#/components/schemas/SinkSettings'}
@@ -5069,7 +5094,7 @@ components:
       required: [name, settings]
       x-read-as: Bridge
       properties:
-        name: {type: string, description: 'Up to 64 letters, digits, underscores and hyphens. The name `test` is reserved.', example: hub}
+        name: {type: string, pattern: '^[A-Za-z0-9_-]{1,64}$', description: 'Up to 64 letters, digits, underscores and hyphens. The name `test` is reserved.', example: hub}
         settings: {$ref: '#/components/schemas/BridgeSettings'}
 
     BridgeUpdate:
@@ -5222,6 +5247,18 @@ components:
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/ApiKey'}}
         roles_supported: {type: boolean, description: 'Whether every node enforces roles. If not, only `admin` can be assigned.'}
+
+    ApiKeyChange:
+      type: object
+      x-strict: true
+      properties:
+        id: {type: string, description: 'If it is given, it must equal the ID in the path.'}
+        name: {type: string}
+        description: {type: string}
+        enabled: {type: boolean}
+        expires: {type: string, format: date-time, nullable: true, description: 'With null, the key never expires.'}
+        role: {$ref: '#/components/schemas/Role'}
+      example: {enabled: false}
 
     NewApiKey:
       type: object

@@ -1744,6 +1744,8 @@ components:
         created: {type: string, format: date-time, description: When the backup was made.}
         sessions: {type: integer, format: int64, description: Persistent sessions.}
         queued: {type: integer, format: int64, description: Messages in the queues of those sessions.}
+        streams: {type: integer, format: int64, description: Streams. Absent if there are none., x-go-type-skip-optional-pointer: true}
+        recorded: {type: integer, format: int64, description: Messages in those streams., x-go-type-skip-optional-pointer: true}
         retained: {type: integer, format: int64, description: Retained messages.}
         delayed: {type: integer, format: int64, description: Delayed messages.}
         outbound: {type: integer, format: int64, description: 'Messages for web hooks, bridges and sinks, including dead letters.'}

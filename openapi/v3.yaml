@@ -2294,6 +2294,7 @@ paths:
       summary: Change an API key
       description: >-
         Replaces the name, description, status and expiry time. Fails with `ont_found` (sic) if the key does not exist.
+        To change only some fields, use `PATCH /api_keys/{id}` of the Lacewing API.
       security: [{adminUser: []}]
       parameters: [{$ref: '#/components/parameters/appid'}]
       requestBody:
@@ -4428,10 +4429,11 @@ components:
         desc: {type: string}
         status: {type: boolean, description: Whether the API key is enabled.}
         expired:
-          type: integer
-          format: int64
-          nullable: true
-          description: 'Expiry time in Unix seconds. If it is absent or null, the key never expires.'
+          oneOf: [{type: integer, format: int64, nullable: true}, {$ref: '#/components/schemas/Undefined'}]
+          x-null-alias: undefined
+          x-go-type: nullable.Nullable[int64]
+          x-go-type-skip-optional-pointer: true
+          description: 'Expiry time in Unix seconds. If it is absent, null or `undefined`, the key never expires.'
     AppSecret: {type: object, required: [secret], properties: {secret: {type: string}}}
     UserRow:
       type: object

@@ -1577,6 +1577,22 @@ type ApiKey struct {
 	Role Role `json:"role"`
 }
 
+// ApiKeyChange Example: {"enabled":false}
+type ApiKeyChange struct {
+	Description *string `json:"description,omitempty"`
+	Enabled     *bool   `json:"enabled,omitempty"`
+
+	// Expires With null, the key never expires.
+	Expires nullable.Nullable[time.Time] `json:"expires,omitempty"`
+
+	// Id If it is given, it must equal the ID in the path.
+	Id   *string `json:"id,omitempty"`
+	Name *string `json:"name,omitempty"`
+
+	// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. An `admin` can do everything.
+	Role *Role `json:"role,omitempty"`
+}
+
 // ApiKeySecret defines model for ApiKeySecret.
 type ApiKeySecret struct {
 	Secret string `json:"secret"`
@@ -5237,6 +5253,9 @@ type SetAdminRoleJSONRequestBody = RoleChange
 // CreateApiKeyJSONRequestBody defines body for CreateApiKey for application/json ContentType.
 type CreateApiKeyJSONRequestBody = NewApiKey
 
+// UpdateApiKeyJSONRequestBody defines body for UpdateApiKey for application/json ContentType.
+type UpdateApiKeyJSONRequestBody = ApiKeyChange
+
 // SetApiKeyRoleJSONRequestBody defines body for SetApiKeyRole for application/json ContentType.
 type SetApiKeyRoleJSONRequestBody = RoleChange
 
@@ -5633,6 +5652,24 @@ type ClientInterface interface {
 	//
 	// Corresponds with DELETE /api_keys/{id} (the `DeleteApiKey` operationId).
 	DeleteApiKey(ctx context.Context, id string, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// UpdateApiKeyWithBody Change an API key
+	//
+	// An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with PATCH /api_keys/{id} (the `UpdateApiKey` operationId).
+	UpdateApiKeyWithBody(ctx context.Context, id string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// UpdateApiKey Change an API key
+	//
+	// An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with PATCH /api_keys/{id} (the `UpdateApiKey` operationId).
+	UpdateApiKey(ctx context.Context, id string, body UpdateApiKeyJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// SetApiKeyRoleWithBody Change the role of an API key
 	//
@@ -7360,6 +7397,44 @@ func (c *APIClient) CreateApiKey(ctx context.Context, body CreateApiKeyJSONReque
 // Corresponds with DELETE /api_keys/{id} (the `DeleteApiKey` operationId).
 func (c *APIClient) DeleteApiKey(ctx context.Context, id string, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewDeleteApiKeyRequest(c.Server, id)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// UpdateApiKeyWithBody Change an API key
+//
+// An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with PATCH /api_keys/{id} (the `UpdateApiKey` operationId).
+func (c *APIClient) UpdateApiKeyWithBody(ctx context.Context, id string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewUpdateApiKeyRequestWithBody(c.Server, id, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// UpdateApiKey Change an API key
+//
+// An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with PATCH /api_keys/{id} (the `UpdateApiKey` operationId).
+func (c *APIClient) UpdateApiKey(ctx context.Context, id string, body UpdateApiKeyJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewUpdateApiKeyRequest(c.Server, id, body)
 	if err != nil {
 		return nil, err
 	}
@@ -10944,6 +11019,53 @@ func NewDeleteApiKeyRequest(server string, id string) (*http.Request, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	return req, nil
+}
+
+// NewUpdateApiKeyRequest calls the generic UpdateApiKey builder with application/json body
+func NewUpdateApiKeyRequest(server string, id string, body UpdateApiKeyJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewUpdateApiKeyRequestWithBody(server, id, "application/json", bodyReader)
+}
+
+// NewUpdateApiKeyRequestWithBody constructs an http.Request for the UpdateApiKey method, with any body, and a specified content type
+func NewUpdateApiKeyRequestWithBody(server string, id string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "id", id, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/api_keys/%s", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPatch, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
 
 	return req, nil
 }
@@ -17382,6 +17504,24 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with DELETE /api_keys/{id} (the `DeleteApiKey` operationId).
 	DeleteApiKeyWithResponse(ctx context.Context, id string, reqEditors ...RequestEditorFn) (*DeleteApiKeyResponse, error)
 
+	// UpdateApiKeyWithBodyWithResponse Change an API key
+	//
+	// An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PATCH /api_keys/{id} (the `UpdateApiKey` operationId).
+	UpdateApiKeyWithBodyWithResponse(ctx context.Context, id string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*UpdateApiKeyResponse, error)
+
+	// UpdateApiKeyWithResponse Change an API key
+	//
+	// An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PATCH /api_keys/{id} (the `UpdateApiKey` operationId).
+	UpdateApiKeyWithResponse(ctx context.Context, id string, body UpdateApiKeyJSONRequestBody, reqEditors ...RequestEditorFn) (*UpdateApiKeyResponse, error)
+
 	// SetApiKeyRoleWithBodyWithResponse Change the role of an API key
 	//
 	// The role applies at once. Fails with 409 if a node is too old to enforce roles.
@@ -19882,6 +20022,68 @@ func (r DeleteApiKeyResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r DeleteApiKeyResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type UpdateApiKeyResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r UpdateApiKeyResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r UpdateApiKeyResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r UpdateApiKeyResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r UpdateApiKeyResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r UpdateApiKeyResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r UpdateApiKeyResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r UpdateApiKeyResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r UpdateApiKeyResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -22749,6 +22951,8 @@ type LogInResponse struct {
 	JSON200 *Login
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
 }
 
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
@@ -22759,6 +22963,11 @@ func (r LogInResponse) GetJSON200() *Login {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r LogInResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r LogInResponse) GetJSON403() *Forbidden {
+	return r.JSON403
 }
 
 // GetBody returns the raw response body bytes
@@ -24361,6 +24570,8 @@ type PutRuleResponse struct {
 	JSON400 *RuleFailure
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
 }
@@ -24378,6 +24589,11 @@ func (r PutRuleResponse) GetJSON400() *RuleFailure {
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
 func (r PutRuleResponse) GetJSON403() *Forbidden {
 	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r PutRuleResponse) GetJSON404() *NotFound {
+	return r.JSON404
 }
 
 // GetJSON409 returns the response for an HTTP 409 `application/json` response
@@ -24753,6 +24969,8 @@ type PutSchemaResponse struct {
 	JSON400 *Wrong
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
 }
@@ -24770,6 +24988,11 @@ func (r PutSchemaResponse) GetJSON400() *Wrong {
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
 func (r PutSchemaResponse) GetJSON403() *Forbidden {
 	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r PutSchemaResponse) GetJSON404() *NotFound {
+	return r.JSON404
 }
 
 // GetJSON409 returns the response for an HTTP 409 `application/json` response
@@ -25186,6 +25409,8 @@ type PutSinkResponse struct {
 	JSON400 *Wrong
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
 }
@@ -25203,6 +25428,11 @@ func (r PutSinkResponse) GetJSON400() *Wrong {
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
 func (r PutSinkResponse) GetJSON403() *Forbidden {
 	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r PutSinkResponse) GetJSON404() *NotFound {
+	return r.JSON404
 }
 
 // GetJSON409 returns the response for an HTTP 409 `application/json` response
@@ -25482,6 +25712,8 @@ type PutStreamResponse struct {
 	JSON400 *Wrong
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
 }
@@ -25499,6 +25731,11 @@ func (r PutStreamResponse) GetJSON400() *Wrong {
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
 func (r PutStreamResponse) GetJSON403() *Forbidden {
 	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r PutStreamResponse) GetJSON404() *NotFound {
+	return r.JSON404
 }
 
 // GetJSON409 returns the response for an HTTP 409 `application/json` response
@@ -26673,6 +26910,8 @@ type PutValidationResponse struct {
 	JSON400 *Wrong
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
 }
@@ -26690,6 +26929,11 @@ func (r PutValidationResponse) GetJSON400() *Wrong {
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
 func (r PutValidationResponse) GetJSON403() *Forbidden {
 	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r PutValidationResponse) GetJSON404() *NotFound {
+	return r.JSON404
 }
 
 // GetJSON409 returns the response for an HTTP 409 `application/json` response
@@ -27117,6 +27361,36 @@ func (c *ClientWithResponses) DeleteApiKeyWithResponse(ctx context.Context, id s
 		return nil, err
 	}
 	return ParseDeleteApiKeyResponse(rsp)
+}
+
+// UpdateApiKeyWithBodyWithResponse Change an API key
+//
+// An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PATCH /api_keys/{id} (the `UpdateApiKey` operationId).
+func (c *ClientWithResponses) UpdateApiKeyWithBodyWithResponse(ctx context.Context, id string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*UpdateApiKeyResponse, error) {
+	rsp, err := c.UpdateApiKeyWithBody(ctx, id, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseUpdateApiKeyResponse(rsp)
+}
+
+// UpdateApiKeyWithResponse Change an API key
+//
+// An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PATCH /api_keys/{id} (the `UpdateApiKey` operationId).
+func (c *ClientWithResponses) UpdateApiKeyWithResponse(ctx context.Context, id string, body UpdateApiKeyJSONRequestBody, reqEditors ...RequestEditorFn) (*UpdateApiKeyResponse, error) {
+	rsp, err := c.UpdateApiKey(ctx, id, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseUpdateApiKeyResponse(rsp)
 }
 
 // SetApiKeyRoleWithBodyWithResponse Change the role of an API key
@@ -30299,6 +30573,56 @@ func ParseDeleteApiKeyResponse(rsp *http.Response) (*DeleteApiKeyResponse, error
 	return response, nil
 }
 
+// ParseUpdateApiKeyResponse parses an HTTP response from a UpdateApiKeyWithResponse call
+func ParseUpdateApiKeyResponse(rsp *http.Response) (*UpdateApiKeyResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &UpdateApiKeyResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParseSetApiKeyRoleResponse parses an HTTP response from a SetApiKeyRoleWithResponse call
 func ParseSetApiKeyRoleResponse(rsp *http.Response) (*SetApiKeyRoleResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -32443,6 +32767,13 @@ func ParseLogInResponse(rsp *http.Response) (*LogInResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
 	}
 
 	return response, nil
@@ -33664,6 +33995,13 @@ func ParsePutRuleResponse(rsp *http.Response) (*PutRuleResponse, error) {
 		}
 		response.JSON403 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
 		var dest Refused
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33956,6 +34294,13 @@ func ParsePutSchemaResponse(rsp *http.Response) (*PutSchemaResponse, error) {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
 
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
 		var dest Refused
@@ -34273,6 +34618,13 @@ func ParsePutSinkResponse(rsp *http.Response) (*PutSinkResponse, error) {
 		}
 		response.JSON403 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
 		var dest Refused
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -34496,6 +34848,13 @@ func ParsePutStreamResponse(rsp *http.Response) (*PutStreamResponse, error) {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
 
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
 		var dest Refused
@@ -35397,6 +35756,13 @@ func ParsePutValidationResponse(rsp *http.Response) (*PutValidationResponse, err
 		}
 		response.JSON403 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
 		var dest Refused
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35468,6 +35834,9 @@ type ServerInterface interface {
 	// DeleteApiKey Delete an API key
 	// (DELETE /api_keys/{id})
 	DeleteApiKey(ctx echo.Context, id string) error
+	// UpdateApiKey Change an API key
+	// (PATCH /api_keys/{id})
+	UpdateApiKey(ctx echo.Context, id string) error
 	// SetApiKeyRole Change the role of an API key
 	// (PUT /api_keys/{id}/role)
 	SetApiKeyRole(ctx echo.Context, id string) error
@@ -36072,6 +36441,22 @@ func (w *ServerInterfaceWrapper) DeleteApiKey(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.DeleteApiKey(ctx, id)
+	return err
+}
+
+// UpdateApiKey converts echo context to params.
+func (w *ServerInterfaceWrapper) UpdateApiKey(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "id" -------------
+	var id string
+
+	err = runtime.BindStyledParameterWithOptions("simple", "id", ctx.Param("id"), &id, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter id: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.UpdateApiKey(ctx, id)
 	return err
 }
 
@@ -38568,6 +38953,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.GET(options.BaseURL+"/api_keys", wrapper.ListApiKeys, options.OperationMiddlewares["list_api_keys"]...)
 	router.POST(options.BaseURL+"/api_keys", wrapper.CreateApiKey, options.OperationMiddlewares["create_api_key"]...)
 	router.DELETE(options.BaseURL+"/api_keys/:id", wrapper.DeleteApiKey, options.OperationMiddlewares["delete_api_key"]...)
+	router.PATCH(options.BaseURL+"/api_keys/:id", wrapper.UpdateApiKey, options.OperationMiddlewares["update_api_key"]...)
 	router.PUT(options.BaseURL+"/api_keys/:id/role", wrapper.SetApiKeyRole, options.OperationMiddlewares["set_api_key_role"]...)
 	router.GET(options.BaseURL+"/audit", wrapper.ListAudit, options.OperationMiddlewares["list_audit"]...)
 	router.GET(options.BaseURL+"/audit/export", wrapper.ExportAudit, options.OperationMiddlewares["export_audit"]...)
@@ -39970,6 +40356,90 @@ func (response DeleteApiKey404JSONResponse) VisitDeleteApiKeyResponse(w http.Res
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type UpdateApiKeyRequestObject struct {
+	Id   string `json:"id"`
+	Body *UpdateApiKeyJSONRequestBody
+}
+
+type UpdateApiKeyResponseObject interface {
+	VisitUpdateApiKeyResponse(w http.ResponseWriter) error
+}
+
+type UpdateApiKey204Response struct {
+}
+
+func (response UpdateApiKey204Response) VisitUpdateApiKeyResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type UpdateApiKey400JSONResponse struct{ WrongJSONResponse }
+
+func (response UpdateApiKey400JSONResponse) VisitUpdateApiKeyResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type UpdateApiKey401TextResponse UnauthorizedTextResponse
+
+func (response UpdateApiKey401TextResponse) VisitUpdateApiKeyResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type UpdateApiKey403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response UpdateApiKey403JSONResponse) VisitUpdateApiKeyResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type UpdateApiKey404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response UpdateApiKey404JSONResponse) VisitUpdateApiKeyResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type UpdateApiKey409JSONResponse struct{ RefusedJSONResponse }
+
+func (response UpdateApiKey409JSONResponse) VisitUpdateApiKeyResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -43409,6 +43879,20 @@ func (response LogIn401TextResponse) VisitLogInResponse(w http.ResponseWriter) e
 	return err
 }
 
+type LogIn403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response LogIn403JSONResponse) VisitLogInResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type LogIn429TextResponse TooManyTextResponse
 
 func (response LogIn429TextResponse) VisitLogInResponse(w http.ResponseWriter) error {
@@ -45346,6 +45830,20 @@ func (response PutRule403JSONResponse) VisitPutRuleResponse(w http.ResponseWrite
 	return err
 }
 
+type PutRule404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response PutRule404JSONResponse) VisitPutRuleResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type PutRule409JSONResponse struct{ RefusedJSONResponse }
 
 func (response PutRule409JSONResponse) VisitPutRuleResponse(w http.ResponseWriter) error {
@@ -45800,6 +46298,20 @@ func (response PutSchema403JSONResponse) VisitPutSchemaResponse(w http.ResponseW
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutSchema404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response PutSchema404JSONResponse) VisitPutSchemaResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -46284,6 +46796,20 @@ func (response PutSink403JSONResponse) VisitPutSinkResponse(w http.ResponseWrite
 	return err
 }
 
+type PutSink404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response PutSink404JSONResponse) VisitPutSinkResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type PutSink409JSONResponse struct{ RefusedJSONResponse }
 
 func (response PutSink409JSONResponse) VisitPutSinkResponse(w http.ResponseWriter) error {
@@ -46637,6 +47163,20 @@ func (response PutStream403JSONResponse) VisitPutStreamResponse(w http.ResponseW
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutStream404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response PutStream404JSONResponse) VisitPutStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -48090,6 +48630,20 @@ func (response PutValidation403JSONResponse) VisitPutValidationResponse(w http.R
 	return err
 }
 
+type PutValidation404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response PutValidation404JSONResponse) VisitPutValidationResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type PutValidation409JSONResponse struct{ RefusedJSONResponse }
 
 func (response PutValidation409JSONResponse) VisitPutValidationResponse(w http.ResponseWriter) error {
@@ -48163,6 +48717,9 @@ type StrictServerInterface interface {
 	// DeleteApiKey Delete an API key
 	// (DELETE /api_keys/{id})
 	DeleteApiKey(ctx context.Context, request DeleteApiKeyRequestObject) (DeleteApiKeyResponseObject, error)
+	// UpdateApiKey Change an API key
+	// (PATCH /api_keys/{id})
+	UpdateApiKey(ctx context.Context, request UpdateApiKeyRequestObject) (UpdateApiKeyResponseObject, error)
 	// SetApiKeyRole Change the role of an API key
 	// (PUT /api_keys/{id}/role)
 	SetApiKeyRole(ctx context.Context, request SetApiKeyRoleRequestObject) (SetApiKeyRoleResponseObject, error)
@@ -49166,6 +49723,54 @@ func (sh *strictHandler) DeleteApiKey(ctx echo.Context, id string) error {
 		return err
 	} else if validResponse, ok := response.(DeleteApiKeyResponseObject); ok {
 		return validResponse.VisitDeleteApiKeyResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// UpdateApiKey operation middleware
+func (sh *strictHandler) UpdateApiKey(ctx echo.Context, id string) error {
+	var request UpdateApiKeyRequestObject
+
+	request.Id = id
+
+	var body UpdateApiKeyJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.UpdateApiKey(ctx.Request().Context(), request.(UpdateApiKeyRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "UpdateApiKey")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(UpdateApiKeyResponseObject); ok {
+		return validResponse.VisitUpdateApiKeyResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -52986,753 +53591,759 @@ func (sh *strictHandler) PutValidation(ctx echo.Context, name string) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7L0Lc+PIkT/4VSpoX4z9/7PZkvqtjY079Wvd635NS+3Z8MwcUQSKJEYgio0qSE2P+7tfVGbWA0ABBCXN",
-	"rG/vvLHTIgnUMysrn7/8dZLKzVaWotRqcvrrZMsrvhFaVPCJp8W8VqIq+UaYz5lQaZVvdS7LyenkYi2Y",
-	"/XU2mU5y8+WXWlS7yXSCr0zc29NJJb7UeSWyyamuajGdqHQtNtw0u8nLt6Jc6fXk9Hg60buteVPpKi9X",
-	"k2/fphNeZ7me8xT7bQ/jrGRyKypuPrI3L5mq0zXjiiX1NuNazFNZLvNVMmWyYkkhV3mZ9I2WumiMjX91",
-	"Yzs6eTg4PFl1R/eebwSTS6Zpscwo3ry035x9fMMuxW5gPLK64XCWWkSG86EsdqwS2yJPuRYZE6WucqHY",
-	"9VoqwRIlviQsV2xVCa5FNWOflWC5ZlqyVBaFSDUrxbV7ayuqXGZ5youifw4wkHAOS1ltuJ6cTvJSP344",
-	"mZr9zzf1ZnJ65OaTl1qsRBVMqJRZDw2aX5hec80qkYr8SmSwtobehNJ944L2brS0lVB1oeNjwd/6+qQ3",
-	"w17/WInl5HTyh/v+HN7HX9X9M9PdJ3zHd6/yMhU9O2s3hmtDZ7D0TK9zxXTef0axwegOmQN0z7w76V8O",
-	"zauViC2H+KpxW8xu4FMslaXmean6xkKN3Whf6lLnxZ6FWYilrMT+NcG2brAmaZGLUs/zzLwDLW+5XvuG",
-	"/e9DHDHSrixLYdjB/DIv+xqHn4baHaK2F7aHv5pWmn3GL4CQt7lnZ8ycg2uxYGspL79TzLxreEpyLRZz",
-	"851nv83R770nIqtSVyrGdc0QklJ81Qm74kXtRrmtxFUua8W2fNW799RoDw2ePD45fhilwkykUR51lmUK",
-	"el/moshYgs9lieGqgqdrthFK8ZUgJrzlu0LyjK25YpxdlvK6ZIu85NWOIQ32jZv6D8ediSUHXrXkhRJu",
-	"0AspC8FLGnXBdyKbL/MiemOcMfzFdI4nWW7zlMmSXa9zc9P64edFwRaCbetFkau1yKbsOtdrWWuW/JG6",
-	"uX/+6sWH9y/P7yczlvwhYZkUipVSsw3X6RrbVsg1FmKVl9ACS/7Ye2XTsHs26/GjRw8eTfcKGHYN7Mgj",
-	"y/ACzm1wdbtne8koOOm3G9xVngqQw5pnv9UfHf5xh/0lNPpZCX/ai3yTR9j4O/7VXM6srDcLI74sWSWv",
-	"FctLXIWBc4QNRsnx0dHUrATe+sdHR0eBEHAcFQIKmV6OYEPmMTMe8ZVvtgXIH9ttsbszhhOXQr43E2fS",
-	"XDRws5inkA/SjA3/40UBP6jREkm3e7mcF7nSohQ9TM/+avkuV/hVBuJvrhUzjTJeZmwrKz310vLmi9an",
-	"Ot2y46dPH9whi5bLHtEt3DZYsJ4ucVUO6fJLjIttK7HMv7rryh7nqVNhQGLKskooNWX5qpSmPZZyJWYs",
-	"+V8JcigjW5U7psVXPWPnmleaOFSenSZTlpjGThNQNaitU+DzSvAqXVsS4Rrvgj5K+LKHZXSnrDTXoo8z",
-	"4I+j5QBYmnN4B5uuBN8M3A94IeDvAUEpUSpZqfv/+74Wm23SOQ9mG67XshAMe5ixM1aIK1HgAuWKyVIw",
-	"teUpiA+VWNbK0PFCpLxWwj11bf7lJatLoVK+FRlL/ndinpKb/rM2fG08PHr2eD9jpoXZz5Rofg22tC14",
-	"qe/skNFQ5HKpYqI4iMB0TSskWK5ZIbjSyLDwxb7FomZvo8PRAId0Fzc+2NhrUQnG01RsjZr6++gzNMgh",
-	"PWJokL+5bqFFyUs9guDwwdY9mEKrEXrDpw+kOC23Y2WFG8gHJwfKB9/M4NVWlkqA4eq1rBZ5lgkwFxmd",
-	"U5RwLIwwkKdgKrr/i0Jr0jiu+JrnRV0J7Kt776a8KODWrQxDc1ItLwp5DVviTFSzybfp5L3Ur2WNstzv",
-	"MbxKKFlXaTAy8TVXGsbyCRnr7zcUMMuwa254+i8iBeHECCSl1Gtz5RrFJ13zciUyGOCFlO94uWsN0FzB",
-	"97cFz1tDa5NqdxBSso25xJc8L0TGwCSo2LKSGzy7dHHPWPJJ6Gp378ywnYQpvjOXjSjNfa6rHeMrnpcz",
-	"9qHIRMUqYdipMHMydJghl4XxobRgZvK55LVeyyr/R2e9bzydF5XIRKlzXijGK8E2uVJmFWXFritZrvDe",
-	"tTqaWWdDjmvBzaiT/7p3RuzrXtBQgsKjedBoFe6qtQzioEn/YEbxe1NXbjSUK17khoS+WR4DvMFMWKmX",
-	"1e5TDf06FvkrqWwKeEyuxUZNTn/81VqFTyeqXpj+FoaPpqLSsFnIKgOzz2Rbb7bHE2c+8fwU5eBJwVNx",
-	"nZer/+v4aGb+78Sw3rpAllgKdnLKfs1EuZsa9vFtArw2T0HBv7r/h8nUG9VtX99+xhbU5PRkOlFCqVyW",
-	"ZhqGj9KoYZVwaqhlw1Vdl+lapJciAyHdzPfn6eSaV2VeruDTt+lkWxnmpXNkrW6NOheQY/r0CN2Rsi7M",
-	"IVN4Uyq4DtoM3C13TKdZ5pXSLIHrIjEtKaGmTMkKLt2dl+XhorHtDBpWYSBvpVKmaxoMryq+M59pJfvn",
-	"Bw8EEoCucpH9GztyJhJYy++MSCx6puv3qL8b+0zQE21WT5vNjR5oOHww3KWFOUAbedXXgyWc/qav88Lw",
-	"oTIDW3ypi53Rr7KGYcf1lYkyFxmsGllT8nIV77lDp50hmK+x/SyHu8QyJWCAeeWoMmSSxPQbdntLQC3O",
-	"26UTf0x+Hf3Wt1DK+tGTwdSdq/Y+ulW3Q7MEGgyguz4/u47lwtyxZiQh4/uEfBJ4cZblpitefAwOOhkM",
-	"m4v8H/mVAK1MLlliGLxRea9EZeZgtd8Edj/hRTGnKSUNQRSvusnpJOBxs5/KSYfRBC3sN11vNrLE+U2a",
-	"piwSKI+NCLlPWIX1NYNtiJ57ZM8pzSfqDUJGAeLCrCvSIyffN7nPSlR+arTaMT1caVmJjNET1C3YfZAz",
-	"ga3ZkMd3isnrkp29eAssarZffeuhJeCgp7+2N845akVpmvyxcXHSSTfkmxdFQKi0KtPJ13vmvXtXHC45",
-	"cwtNTEfnQSPm80fXkPn0AzT2LbiY2wv02lA0yxv2nw3fsUshtmAZw+spNDBYvsAysRVlppgsGS+Z+KrN",
-	"BVywBU8vRZmZJZZoDy3FV40SpSEobv67hEsdOwyIwNngWz6jDo0EYsSvkZetca3zHooUfWRJrNJwYMVy",
-	"PWOvNlu9M8tTSnzA27sytA7OeFrMSwnfJ8GrMcImkSXWe8jeWOhT6D0hVuHtEspK3jNf3lOX+fae3CIb",
-	"u7eVhnYrFLvaLJfsiaF13q/w1IcA4AxoGT1Z9TPWT7TezcNgNr/PVGsYqXWjaLsv4PbokRqGOY1pzDBn",
-	"07B3vaRyszH8ZBY1KYQrA0OlToaneQ7KZHckP6yNkIJcL5UbAffrKR24WmnQkDdC84xrPnWi0nfK8aKp",
-	"pYhFnRf6Xl5Sa+YwoaPfzos73mW5DHUxmU7ML5PpBNqYNzZtiMmYmanXldy8cA25r15ji/D5uWn2TQnc",
-	"xq/J3zxjDu66xc7c/WUJVAYbMTmdvDKMGN06bCW0Au5jODLe9DOagb+FvWwPtqHTycnRyeN7Rw/uHZ1c",
-	"HD07fXB0enT090lwOZx0b9MewlHkJUhMy8mU1WUmSIhFFZBrJq5QcCozb/+qFaz9GMvVFFahSytGDc+Q",
-	"zaK6H2UAbtkiLI5WKUKGem0thfY6rISuq5JiQ0qUFqX5kFeN21DN2BsIWSjBEFFK0mRjjHucpnDIWQYj",
-	"I/nWrEULpK2V0HO8oOam0bmVurprNpYvWmL6deQmBpJHREIIGYl9knqA/fcb6eVX3L5hVkPHKiJmOJH7",
-	"AJUvPKj7ZHNsdnh0qm1AkKUCD5wOdX40I2T5CiTuyaP0eHkkHvNniwfZkycPjfrfYxk4njT0euK6AaML",
-	"Drw3Afxob53jqZO1wRAJwvbU6FqqXkzZjz+BReH/qO//4afJz99mk29T++bJNCalg50hMopDOvmpbMn9",
-	"4ST2mR6C1e07887LaiPCQAcUGVvzK+Q1wPHaBzM41ELzVZxXvrrgKzRxGYb9pZZaqCl698oMmOib5b13",
-	"IB7d5lg6DXcUYRvFNyTIIYPGgScl1pZyV/+4NkhUGKEmEddTu1Jz56cNdZQhjhQRr7gWSlv2T2qQk/6B",
-	"dJHBiyv4KyOaYOdmM3MN+7ngyrNacpx1L6uAq4c2geaYPnmjEa8EA9skW9SabSu54ItixzIJZotMoksT",
-	"ryY0GLONIIfOTQ0NuA3TkDeb/YgaE5AAp+F528MGz7bbIkcNpXVk0Y4/rI0pSwLoTysqwbMdhnM0NvFG",
-	"55UICTuwHsR+ieMGxzQekUp7DWwHQpCrDQkfvuu7OuBGOc3LlbeNDbX3ER8Gg9l4Iebf/OnB2ZGGnFdD",
-	"Zs4DTuj+83RD0vcUb4lxkOiba7mH7l9Ai22ZP2AacAkfJPnf6jLtXJnNsbR34c2SbSuhRKmnAWUG0Ras",
-	"LguhFErSFLPR3bYh41FDgN8TynuA5Bq9S85sTIPRgs0WT/dcKgz18E0ODqOH7F3+fL+aHNePzdgN37rH",
-	"lRlJcF7NL6apVLvhBz9/kkWx4OnlXktsL4GdBMfs+P8rBDDIWAILKGp9TMsZ+8Hc3kdTbwY1LMyfQEsU",
-	"5NbdbxON8Zg4u9D5lXjOy4ilNC7IIs0ueAlO8hRyMbIZO1uYjUIujP7YuoTw4Nsr4tSH7TcqbTXeijDh",
-	"LFdkSBvSyHFevFCScRQaMLmELHDWS9OjbwuuenrHL4Zvvue8vDCPgT8pGuMTLjGOFMVD8XWbV3jJjVSW",
-	"eVGLeORMg5eYX+3Tbn7NtSb1OVjeHiqT1QUtQnNSf6EQFIxRAZrKwdO/zEV2auRcsyPZJi/Jg2N4QSXr",
-	"1ZolMs/SZMoWO/NMwrf5/FLsMJcK36O4lnLF1E5psaEkp9ImBehKFkzJ9FJo9qck1UXy5xk7a8ReQHIA",
-	"L2W528iavEVk0gP/yHRiRjGZTqh7c5Prwny274w08MEafcYm4e8P2C78fbbN/wptw6cX0AH+4Hsx62zW",
-	"6TO5bZqnuZLFXhL8JEmt4jEd4XUlBMWWvtHW/CSWS5Fqu6Smk72G8iDqC0yPw0QY5uhJMHPC6KJUZmd/",
-	"e3uMW8eYwioLoeaq3m7Byd/PT8zh3CEzF+VSVqnACCw1Y2+WRpuaYshtAuSdsJSXbCEYVypflQ0vd5gS",
-	"0bUCdYcUXR0koc7K7OOcouSLos+/Q6xnH6+6FLub8ir0OwWhqZXcmOWtVezpuDOGNm0c+beXOLMxgW3G",
-	"ZxeGGu9f83ORVhj42lx55b53S7HlSl3LKtt7LOjd/k5vfwaQXv4HHYA6y/UrTLW79eLYtqILVEYVgBeQ",
-	"ueXDcMRXjRkqVnYiJloYJcGmrtyJV3HAWOznMeAp7wqxYU5zO3fZn9VGjnPsuN4qLZm9Nvd847KestxF",
-	"73sPkZEpIAqqFXMcu31oTPMxEpuXasxrGJcZ0WI+2phNl94Bos7UyChBciI5nDmrzLFRgm0r+XVniQLs",
-	"whuervNSMLWGJCftKMfSVFOkuY39qCdDO4hiFBlmL6IzlyFDUmzD1WWgDyxhSpkohCZ1zI1gcjr5Rcly",
-	"9olfv0PH3SHj2+bx0RnqcLsOK52dsuTqBIKBHpj/Wj8GJsIY7nQrg/h/r+8Sovp7FE3ILXVx/1Z/Ht4v",
-	"vLArActXylLc3Zalso75RgJTntiiokcUpmyCdq4gRXrHVL3Z8Cr/h7lBGgSm8nJVNLLqWzrx+GGKqorx",
-	"pB/WaPRFrmi5jkSNBWMFb0NFS1ld8yoT2XzZmzL8X/de26fMX4mNk7ZGZJz8lGI2cgylvxIVqFK3GVwe",
-	"ueM/l/mXWgRsGXYoKvzfBhyh01gLAyRqlPp1j30A+t5yvYaTB4kfzLcbdBuYz8atFNlnh20MSMu5Ykqy",
-	"Ja9saByIQrIEm49NOWyJP+MHUglsdcxIUk7BMIxD0Fi9vW3XhEAxGj5iepB6qkQkh/KjVEAJ1qgqq8xx",
-	"FRvN75jG9TovRHMvaOcarNemj92Yl/ShT/xgLygOZiW8GL1kgvFsRSGv596KcPtIih5Tns1K4FVlTiDY",
-	"U9APKdNLjDz1BDkyGayjQdGTFN9moWMCWSsIbiMC6pVXP/VAnCTIhhOK6QpST0g8gvQncOPlpaqXyzyF",
-	"sEeWkKmS3iQWvxArXk7BC2odS+aobrfI9wux1A1/Ld20OTAzQ35ZK3jb2o3kpVlIuEBAqTSDhihpGMRY",
-	"c5FZiQ+mJfjrtW0OPr20bcKnz7bhb9PJc55eLvOiaHmFaDSnkNmm07X5+9EJhBfbtE3z8RisgPgzhnkd",
-	"n9w7enZx/OT0xIZ5VfJaTU6Pnzw4mlKyY/Do8cWReY4epbzgSVWXJU4UkxyDDFQyhboWTh5fHD21LXT8",
-	"CXvu7gVNnm7v6P1iV6KTPWjls0ZQJMxgA8pbBYbKUDoYw0u+TSdG35svKXMorm3BFrj0KJilwxRAf4dN",
-	"obLGdxC2RGa4YYKjSaLTdbvdO19okR6DHl9/+vCOpQVvC6r9M+zL/A1yvxRbCMxGdAm/6J1eCFEaVSgV",
-	"So1e0i23SYNdQuCMyM2TQ67YNc91M78jsB1Zko+N3zA2vxdK+7HaqYG5FFU2RHmRK9AGF0Jfm8klcEoo",
-	"MwHoPRmvAOBp64RzYGc2MedLLWrD2I34bJjXFV3/Ki8v1cgldcnR48blUv4t0/NnPJMQyUsHbRy3s2zr",
-	"k2vFfvMSW7MfiQ/+/M3zkv3J73RqDOPmmYobsK1L5gYXoEM4wAFNXQ64zbV2Kez2NAbXA2xw7Cq0M/4I",
-	"MGctfr6H8R7GVYeObyGvDfuhFH12IeG+M5pvoCKlvEyF+dueuCnbcoXeTaL+qSV9PAbYXhKlzWF/7oF0",
-	"2uNquwDRMHNwOrDGUya+mss+vxIz1uSPvBL+1vdxPAowOOSyefuYh9EanpdpUWcttnYAYTXoaI/X3938",
-	"QDtlb1DULcJ1WsPbH6xifZ4BnwhTHwLfT76dWwvbzwOScGNvn/O7iMy1/vHRdl7IuEdbrwWQ+Q1NvdOJ",
-	"lpoXQ3aVBS8xOagooLNoOFSPYR0bj+5dlWerSE7Jf3+Eap8PSAmtbbjWoCceZnZun27ElcZSSuBwwztG",
-	"ksjEMi9FNgOHdHJqtKkEIxjm+FAyY8kyL0RyaqQzbpNM0Epek1kd001EeZVXsrQC5rLgKzVjybaoV3mJ",
-	"7wN7gs+tFpAvodqy5oqsDKEewre5T0fBNsZexzCR15XcnH18M5kGnykVxX/xkdrtZDrhuXahn25z+mnt",
-	"PNi/PsNPGMPz+MHTh9MxpiDcl84eXIqdchk9BNC3zL+yBJ+fvT9792pmdpM4U9JEIUAjE/rz8BfK8TCU",
-	"/r/gfwkG9BphFLaLTLY8vYTEPxIYqY2pD3cSzqWANl3VSmJ1zojJul7M6IdZKjenx0+fPpg4c6N5wiIh",
-	"/WEC976W8ytzmMAIcfWolfE7O57ZfP9Ubja8zMyLoEd8DTfi0fFJ/zYG7XXZxxepYkkcvUl7DgHQgXnS",
-	"UXRpnZBKYwMUxEZq84i8RGy8PREwlGZnBtVPlxeUq9ycSBwI56xEcBPQP3CgFliRKKUS24KnQjFOtnlG",
-	"Vvg742cdV3LfyWsJEMjwG9P2ppgeRTxiDNZ9gckQ66j8RjY2i/GylHWZIgsbnwcvL/u8WI3GLUxS0yE3",
-	"wgMNxhycVD+FfAZHaCwC4L91B28tHfkGb5is9LxWuwt7sFuxobsooXziGuRxpkQqy5bkLOtFEYjNmDwP",
-	"7Imk9btq7xAsTi23TTzO7kFe8z7TT+Pl7xSDR23LdlZTtN4fGUZ3PHIGjp2O44BuAae0MYO7eXvCcnRx",
-	"c9p6sRbpZZHHePNhg3ENvdFiEw2IETzb7QuDMV2BIGY4vXcdGll2OyrWBXuZjpnx69y5oZoTX+ZfexQW",
-	"vM2tpZxCrQkM8mt/Kj3RxYCLYynrMoNY91flytBxr4+w51rgEGIoMsInJSwA9PsucaKML6yMhqCNZJM/",
-	"7KpQmut6PDWc4+Mxa08d5mxsnKfcrP7gvgGBRTYNJqn6DduOtkqpib5GZ/B0iCayMqtK1hFEvUSJtK5y",
-	"vUumLLEobsp8oPXHEAsXLKTiNuiYe/mNjQFWboIBemcQj8vech2CfW34zgjHHi4lapq8wTZPJzrXRR+l",
-	"b2ql2UIwyKsdJvaYewwX2HYx9UTk9n6Qbs7dlDrSpiMNMsflS8CItQdnzdWMfTBs6jrHago+ch+eRQUy",
-	"BVQkSAAUaZ4JYgdWk0SSC82W1pk1nRCDG6lZuil9tE16+rRtu28+u078StjezPLATRwLbLucx32inwAW",
-	"Cm36WjKemvYLYaR0hyTuQCD4yl3EssiE0qwugzec/T/MiaDSFUAhm7wocpQ6VDf+BsI32EZwVVfgYRp5",
-	"r4+JQ7MAyxF/OEHPoBOmyFHz8J7p42cns6PZyeyJ0fAePIzGz8Vug7POWqFPwi9qXjK7FuMmeitcmqwC",
-	"P+6A24ueoNC6XNmVAZsrGLAIHgv9xCO9KDHoH9elg6Y/XB7Ny2WRr9Z6oHXY6EWt4RTvhA6puwdRbcO/",
-	"zmGf+sFU4WdWgMmlj4hBr4v30IsPJOuhubhoocMF90pqmcqIvfQj/QKnw6aPHXxA3n1/ccEezY5iJ6Nn",
-	"Kb2htnkmerJW4aF5j3Z0nv/DHbRWa+aEwVutbaItzBUTRrAaScg4CnhjHiPqczzLDFwTkW6mDDxuiqV1",
-	"VZnBVFx78zgZuvA2UusqLy/bsTn9W4xDk+U8y9XlAcvtPTmyZOZdiMjqEjW4b5o2mc7CVKTutxDqKnmt",
-	"1439gYvAMQBPzey9WHGdX4nOLh26HJUgXjicRu2eskZl8E1oYe6psta9UJFxzGwXXETHxafQGbUHzNn+",
-	"9Iz0KLcBJCM4jL3VwJoUT4OiFKawStiwqBb6pixSV4DO1YZGxPMeMGd/78BNgFyusUNRKQ96PUvj9tK+",
-	"KP1kwcsEUxl9cp4Kpq9mLBFlNqdrLHiWV1gSJq9iHMnKfJd5ejmZThYcc2FcQ11BL7yse3Q8B8pqhC7N",
-	"DOd9s8R7F+vS5MrnAidfyEsMjvUEDiSURNhnG9zwr2/wR0Ttbqs54uvWyQyRYNU4hCz4ebGAgmFu1ISZ",
-	"iZGx9ycg916BX2JcFfrR4quG9IG8ZAn23YCz3FuTIUxWjZlGzW9BHDEFqBLCCKXg7qt8NZ2QPNeAunzc",
-	"hbp8af0tAKO24GWvMOgiACwC5oPjRw8ej0HBdOEoh9SWCI++C050NLLvqEJgSjfbjr7tDrEv8KwHudhr",
-	"ZICLCxFKhrkaeUuWK0i1y1WP2FWIpR7TE+luLdBJDBeteMlkjdEN+UbM2CcI3288Q3kpmxEO576ooPji",
-	"BrDwbRSmbO8+v6oqWb0wD0LgPSHdR8Rfb9vacy/gXRAYeqDR/km8FJpj2Akvig9LQMXaT5kAgdXi/hS3",
-	"Nif7R6T6jzxnJ17EcJjCdAc6mce2xD5+fv7p1ds43YD8SPLeCCERHydRfsTzqZnYEoo/RnhfDYvYqpET",
-	"vBIH6DMa3xzicHo0QVHkV4Ii5UeMERJYdzHWjNog/s4gJOGKFyEra8ndVn/sT4ztH8WlEFtuBt4dyF+F",
-	"2N6D32KD8FBTKFxnuYIs1h4+EZRzaoann+p0e4o4cEfWqRy7b+ehZho5YrIuNQRwRK/ArVHD9mCqhUsJ",
-	"cfz2lThKAz06PzSesd6KygIid1u9zoti3gcriyXpcNOhDJ0LDI3qyz3e3n80b45eEdXTe2P92jMPKb+1",
-	"U9MuW+myMm9ge52vXOQy3fJO9LXCov2M7NFLwc4Ut18g9iuB3X6oMut+s72G8nksnuw3GMW5dszKjoIX",
-	"RRhkA59kSfi1pPYMtHhr35m7LH6/vOT+KLQL83W7PN+dx6I1INZ/o4g09gYLd6CigaFbVs5ZyGx3m5A1",
-	"h3I2tK9vc6UJZK3tGaz7oEpd2dSI4thnKA6ZEpUL7IRGuUo9DrjSl1iNw/PwbF4IbfP2WhqA4BmjX5Ha",
-	"XJnCRpYnuCIIuTws8RK/vPbbeH2EfCGVniIOPV5zDZEXbS/gzKyLYuQV3ZOLAjkPUmkqQYHJHFbX2vBd",
-	"kPVQCSWLK5GhzTm6rvD2nOvxF5mP/Orgu0AclWoHF9hAQopWsu8f5lodtHvf3JprK44eUDl4Oimi4qUb",
-	"DZk8grxpmjmUHgELRSlB8vDZq0BDQKgY+12Ka8AZGi3P9cas9hvIwY0yYHmL+llskt94s9uwIR7mfPC2",
-	"9fkUXIpVZTPjnXpC0wAFd6z7YqSlXKqA2F3XU28vH7eFlopH6hGKhNoxj44yXlgyJ/tFxGB6QEhXI0Zz",
-	"XwgO1faliF5bKJaSXqzMFW4GzT5Ys1AaK/BFFMJAHnM8qz2pwStvv8V01Hr+TVQLoCap4to1mK0aQbLt",
-	"YqLHjbItJ/ssggPlKWysq4QYB1khsoZo2+Oikc9xi9bgEv6V+Gt3IFB5LTGCR4LFUAsMycmCq3zGjMgC",
-	"F4qTDpQFEoZrrhlFgHx2Mp3YWuyYKnVp61yMiyAwY35uWzIffhCLv2Bj5tM5Nmj+BBTpn8P5BtJ8w5bO",
-	"r/mOkoMpbpTw5CBYAqxvRoueuhRNN1+K466ErnZ5uZqB0brMFqa5xj1S1aUKbxtbpSq/EqohiHlTDtRM",
-	"nrGEqmLZvGfXNXlf0Rpo5TeBuM5KG0V0zdWQid/n7NmQWPhgVgNOuD2xNCU40DCUscEedqg+rc999SLs",
-	"0Z9p7DrYMDuGcA9pML55O6pwr+FcR0KatNwmkOcNt1uWlyvMAXfrbq4jXD5cuhlLtnW1EknDedJZV4iQ",
-	"EjphdQnSs9GABK+KHMKPgZ9NmZLeqdCUuBGP0jRjVIkEpBEVFdSIQsETTeHNlgh/wRWl2hKtw/paVgwJ",
-	"EvJCAUvJ94J17ip5bQR0j1J67TJgzEvkLLAp8kueF4pwbDmYg2s3V3K0EttAom8Qn7VhmPagMlO1QhRK",
-	"qvZ7mZuveQaIKeZ6QJNG8Mn8FvJleqDx1WhsxlyW5zQi+wnGhR8+0uisdRrHSA/iSPHDWZa9dgMkR4Eo",
-	"2l+dZdl5c+Du0cb3DYK+veHAKYu3CLr1qAuR1EKLbtcDebffpRR6eDtP7yuJ3QMr6QYQm49RTd/CCTkQ",
-	"INcK3EaPhHTY4LCNl76XldyMCDEfDi9vQyg++uv3J++e/NcPzx/8/eXDv1ycRd8ptzHB/7VFW7qcBlzh",
-	"mP01f+7GwneF5FkIbf+dYtAeyNTPuRKPHzaWwEiFNwUOAt+karOzHuggGNkgDsF3yk7AxfmBPmA+GObH",
-	"FfvP8w/vnTXIzoeu/qouU07u38cPzbKMmijJluNFRO++9dvaTZmxFYxDgjzF0s++0m/UOYxi+XwUhV87",
-	"IeIA2AJhy+DF6xbtpzxfJm5byaxOLdqKvI4H/eb/EMPhUoYhGlna73+oAB4kpRcy5QWVjSNCET5ovSSK",
-	"ogoMvSb/KBAp4eeEytOcPhE6c5iz5hbaEz8txTCve2Gh2trO1T0IbqFAEVhGjPSbi0BfyUZYfbGz4XGe",
-	"i0L0xL+8ykGUSfJMYRQ6L4pmgmYzZRJCU37s8safY6U/44RL0S3urg3DMB5ODw1H+TY481tf9sHF9jtn",
-	"to9JWc9aFmFXOOlO3AUvRSozkX3suw/O2CIvOYDC4V3muP75lleX26JeISWlclUaJmohs+Ds4VUA4aSL",
-	"etn46TuFpXUsGlm5I4nbdgREr0x/L55/+OTdtOIrTzXAwwm24VtAGzJ7hX1xZeEoPvL0svctlMTNRCAU",
-	"Pb8SJWCQQjSRtXdD8fktr5RZ+UrWZcYKXq3QmbwieLwQOcry+3QBkF5YMH3y608T/dPk9OR49ujbwThN",
-	"wWr4GJcMN+2WIIub2JWWKLutyZQlW9o5yGNZSEpi2ajVlqeX8QyWXwZiqaBEq1yyRG0X843hhCmkyOBB",
-	"nOO0bF/2Y9il/e42M1ewXyp+rTqihlItjJ7tAOkFOzM6uYhO2jl13+Y0B5TU4EU9ZvxI3njU0bOnHRSq",
-	"XKLiiptAgKwAbheN/hw/OCrUEydoJTc0ANR5bXKNuQxlvdDLurgzoGci8AGed95HCPQDMN98uRQQlO3Z",
-	"HRFuUDbKoRJD9NdkbElP87TSfLN1EEzYMQR8Itui+ufT0AezE7xiJ0dHR8D6HMAOuDN40fJZhTDQFp+L",
-	"njywSEbMPTqGxHBSe0msY5PVE9dxfBMLvhPZSxSiWphPmf325NFRh+Nm/pX+OxceGUw/aAftUasDY33n",
-	"g+huoD0jRibm5o/fuqwWY9rOi8JcLC7t5ndWy+PabYhO5rXctSyyhrXvcAXXXqqBytpQV7lGvzSqraTP",
-	"SoaJGCXjYEhmRa70jEEh2MT8Pc9wm+fUvEoI58RmDP8Wum+/7vi7qnkaA7tCPMhB2hqXaQ9T6KhvwBmy",
-	"2jnY9p+4dvVXuq9/xJMXh36jo9P48Zn/Ecl+Yi73rC4ACXegNixs7LHfLyoVhlt04lbW8Lsroe4/uZ8W",
-	"Ugko40o3wOT0x5+dstCtHnaowtPgRxGlx/UaO5MqPJSBYzqT11i/E2FcKCKFpbw0cqs5IoyOSIOxjg+d",
-	"2KsrAWhgXq4CJ3bZHqmrNHuw/uSXJU5yiLGTETZJhM1vtz1p/VuHy4yI+HhZ4ln69Or8AqD8rx5YiCNb",
-	"SCaMmsw1LfRtpLd0LfO0F3ygKOS1LXWgKPhIlPUGazUUFGI/cjvHD8qFE8YGRT/2FBDsAom1cnjfPb9J",
-	"BbVLLB7UQqne8K9zo6QIPSfG1Y0gqfJVLP7Hg6eh7ARoGEKf+ul1QNCmAIGGBb40q+oSpDtX/QJBB6YW",
-	"D01WDrbaj5rgzrqjvBJVlWeZ6FHkvFCMo3WB9DhIxBJvoLVxGKzzytFgSU7E3oTquce1FlXPQC7Fzocs",
-	"AlTUGoLh1JROxBpqn5lzAhZr5EvJpdglTHypeUG4m9QJ2MQ402KzLbhGvzMlxsFQm6tHyGd/BHHWRhDe",
-	"/Oj1wuXHVhwdo/xSKFt1jBylYISqBDgMp41g6r5YagK7i8tJSDzQm7wuPd9pLITYfPk6x5sNq4zfVDHv",
-	"QRYEANKvPNUMn/DgF5wKQZYZswmUN0aOjFbkA9FmtxU2w6zLUyoBG5O2icNIUT1MwJUc7KtTkpe0qzNm",
-	"E8JQX24hJaBgarpRMcmtR7jCwnytgoaWxzoW1WSCY+67nmjj29amsDVCrTpJNGmOvvMadFhKCcAehuNh",
-	"JCvWB4fhJLepaXGomNWSCG7uS34JpYjj5Qx5sZJVrteb/oqSIfbimhshPECQUWt+8ugx2tkWabXb6rhl",
-	"rx9MNEwI6c9MgfJVix0ApGDMB4co9d4a/ze0/JAv2y/L8IK+zgvxyhphmysL6Qm3y4ejXAf7/MihtBUW",
-	"TOWb5CWYzOd0cQt69Ec70ifBwCbtfQe3G6oUjWeAhZpTdIwB2P/GSqlBiIYCpBsqIzegfBycaCjcHGNh",
-	"feBGnx4dHeF41AEW1u6exnSb3r0boWH4Ie312bUSIa0OQZMfpoQ3sOwtKsCTOzl9eHxydISxDJPHFy9/",
-	"+M8Hf/3+5N2wBopQmiBgHHkgIvibKk+Y1m3lCSyXc+T3/Agzi32V9x9/PtSTgZTUW29iPBO2yxBjduCy",
-	"kUuWwMATZ57NK38WzPtxA0cMfSuEWMuqnblpbl7ZyQY24lr0VFhwGzVmggSRCqqYBVM1jLYHosLu+wCB",
-	"h60oG1jCd6wuqSz/bDgy22WbrUV6CYyjSVmxygfTicXFHxmF5s/IC9eN/+4vrkP/3bnr2n9HBRP8Fw5X",
-	"K2jfDeybPxljdgZjIy0SQ8yatofV0AZIbGXagF+22eg2r6LbvD+qv462sAyEWdgYdsvFLCWFBOuOpluo",
-	"YBhj+N0dePJbDPQuJC4f+W3TGoOIuQj+HfesZiEKWa7MJp4y7tBV2J9IiE14rddz+3XyZ1SVU2c7bz6H",
-	"3+dZ8ud25W0ai8/vHHeI/BTV891n307je7Tkv3kJ9O9/+RjELwZXFMqIk2292R6H8YSnk1RWlUj1vbWs",
-	"lOi6wV0k41Dg4nR/2OTw63cjqXr3HF8gDEub+1KUca4VGD5GIJruDcBswhcH+oD5wcww1e6G9L+ehxPu",
-	"7tOCp5eiRMAe96A1SNxkfwZzw3tg790rdzTnAWu/15QmqPXYXB1LskY8xkM3LyTPzEABxvLuLO9uDv+y",
-	"RTRa8x86KGRLN2SP2JjmMlZYgFgxvuJ5qeDCUnioVByIYOxV6Mpv3cB035xVjOO/KjMHv9DBDpVbUTKL",
-	"AQHioIWO6rr7fTaxNwjtw4fwxQ17F9zdDCkvbWqLEwqCSwcvkSgYSLDm9kB3sSyY+KrNXVAMibm9mAyB",
-	"XbC3mTYjQBHD6u3OlPoPFM/80kR3zSmWfSXOLAAPKh59ILlGX6Osk0qYW7z04SmlYIsdAl0Cuuzsp/Kn",
-	"8p/M9Mr+yRBxlv2TvRMciqn986fyn/fu3XP/b55NrO5Ow0nYP9nDoyP2T3ZmrX4u2sPsID0+Y/g2DWUO",
-	"coJ79cJWUIa8O0QHk5Wv32rb3Iqi8Bmj5MexTduBufp9zfbPv38blPZzye6Gt+WF8OPzYdT4/jG9H9ae",
-	"NCJxMMfrSpYr28JSVgvwOeDrD+zrUCD8OyyW77uHOWBMlkVUtg2VUs8BdAgbekgNUZCKawEhoVrL6xoL",
-	"382VP/jkDvA13ynohWsoomvb2wi9ltncDIVWGxt8RIOBgrumLSx0C8cb31G2CV4AyPkcxqnw9WfhnmPI",
-	"fa2E30gjSvonzyinzs5cbEWZeVABWbo35ZWoCr4NXrXZlfSLcgl6WLjtO0UP2BbMWOdmMmEbXe8b8iaS",
-	"arE6ECrEOEbwZqFktajzQrPc7arSvBBzMgb7TtCw676mmHIoZGtUscDsa4tAB4UiHbIpdgEBp/NNruCK",
-	"CSeyqItLV88S4kBdvmIMkaxkiYVGS9rbSXmE3V1Ck8DUl0aTFVUghvhafM22Vkij8/pGzuVGLGS2Y6JQ",
-	"IoiQMc+F78wLaVmPpSWobHvNleWImOyhGg1qKS/NvmCwGfjVMkJpcmwEkG3nhL4WLh78YNr8UkvN2TUE",
-	"si4EE19TITLfQL1dVTwTc3szhG34tFDuwgrg0BXcyBtgxhRc15XwszW3vc36CNtC6vtOMSWqK5cZYhNO",
-	"5SVwG3gdnaulujbCBxk/mC0wQhCAJVoEZ8DAUpF4dyacMn8+2gO5CLDhcPkpQQUTI5AoMJPBNrIFGB70",
-	"pMypkqlp7/jEnAQHzwKG/DfLe+9lKexXRPwb4VielnIO0czYhOW3cEpzo7FKDHZuXxNQrsu8cnISvmKY",
-	"GdlGgw42vNzZGw952Mkzy1MtArd509CT6RFsKITOjkKk7x6FCdPII3/52Ype9nK3V8D8Sy2reoNP27lt",
-	"hOYZ19xGpCyE21XInQFMzZlhXFjywYgGmN2q+aVwPrmAZ4Iw2ezEDcnNx85/GjiUjRBXQSKI5cVM1tpm",
-	"yCi+BND1CmAEPQuU2y3xDtsf5UIjGG4NlAlhOMG9fMXzgi9w0/A1Ok/mmIvK6CNhnSGkyFKITPnLkuR8",
-	"aDWwPbRkGo91P7elCtuyBTzSyLhy9z7WDsKrO2jJXbVgTG9fq+DnCS9K6NTcgxOMYyj4FjOC8HpCS5a/",
-	"SSCfO2T7QYM+5RvZLf0BPNT8HTI8M+AW/4Juf7GAuJGzC8oJHcJgrWxURvv4wCNOonYkbrPPcaTBftsF",
-	"QIXHjD3kiKPT0jPxBgf2yW2y+ZLqDbzHfQ4eOw+2Gh9sbLf56nWw5ebze6lf064HTX8INt58/Q42/73U",
-	"Z27rzddnuFuv7O7jUD4rO6wPjgjMp0+CZx+QDszHc0MLf3OkYL6CfK93nhqCPsLU/Ey8tURhP7yVbnXe",
-	"Gtr45EgDZoXk8clTB47HUYj5+DGgEl/jQWbiQsq3RCfBWlOFQXrgHS93nzyx4HOOYHChv7c0g7N3dEM7",
-	"FdCOWztLPzjNVV66Mf9s1K+reF0JrwN3Vd2YjaNdOlqmiIaeHgCLvYgWHpJMlFm0nFkTF28yneD1b06X",
-	"0NeyujRHCKhQVsNQzj11FyhFcBiPFxyewyuCPlG/JEFkD8EtXYnqkID+MWBRsLMWKKpX7e8DTz5jwWeX",
-	"AI3iTCNS5tJjdEIEh7kNryJxRK6vedrracOKA9QNaPQ3DWSuGqUUG/KZrGxBjHh17CAtf0SGA9k+CDco",
-	"RGjsT/r0OxO62wL0dY9yjrcMvxTlnFb1Mie2VSFu8BzuheAzxWkH37jykQ1sIouhCacrejxgnLf26SCH",
-	"+Ze1lvag/rt6+BAciZG8WPyMsGsw8bmQkD5pI/FvWPy634v16uu24CXvQX8CADS1z8QLqdUVWwmtmplF",
-	"EOlNtslyZ62TIDTmS1ZK/y7Es25Fmi/zZt3dncDyYIR1VYEIo+oqjgpq21OjocFR21wJ3ZMw0nBgi+14",
-	"qjzXYrvXu4hNTt1ChzOI7Za58gk/9pYRNjfF646OyoHatvOohqOke+PF6jLXTdZVlwTRO8fQRlda0RaE",
-	"nE7CwMcIccR9S9DT/lDG/7A13VrnY9VCRe5F8cPLIjrZnnpxYW4TPALHKfkjoEckFh2hLs1EMnyip+ig",
-	"GUNPERCC2o3/th/MkKCRoHNA24Ku7h7jkOChbOx6qz+q6EnRFRjL04C+G1N8Zu8oW/Rji9DRxvp1DvCL",
-	"cVq99HTriw+pcigN5tbZ/3/JlZYI4d6us2jO/PixEo+IDDaeH9iVbl2E/TgJdsOry/HDe8ery2iZS1Hl",
-	"B8zyHB+P1ssU2/7KTwuhr4Uomb6mTIIxAYSwcNTy1G2IG7Ndgui2QhbEQB3hEUibI/gWJlt8pwbYE/wy",
-	"H6Nu4JiB5q3ScRmFXEwo1SCjyjeUUoYBVw0QOLkEw5pPPWVJCYgCeQBL17C3uhyZtmZo+0TcNNMfbE0l",
-	"+MZDAsqqm5I4ZFzBKb+wfeDHT74n/OKl6w8/n9te6fWgb/zmPYzgG1mo9rnwcRPBLGlLp0DYCjds1ty9",
-	"Hokv16D5ADKstZpHMqQDJ3NYa/oA6N+2KukiohwQlfd64iZMA6xHm+tk7Zy24KQHgOR0t8CszWzfvGR5",
-	"qbTgI5JTmxCvAYH70qVWdgkqRdu96D+uPULIIWeWsp+GpGN6xCaztE9uWFfjZoc2voc+ilY7xNSwTNMh",
-	"S25X1852z5LGgVtd75YZwEoASRVFU4eAGOJS5BSEoUXJS81KcGX6oh0z9grQDjrkaJhUnNOAC1crJq9L",
-	"vxFN1gPXN3Q4aVQIuT3zgbX5sHzhuqEvLmxv9Pld2Cl951iQbSQYAn3lmNBfZPxMkxr8i6yrkhdTjx7h",
-	"C3XYWibKr2GzhiOm1bdVpe0hV7oZ3gu53cUu9bWMGebiqATgTFTEUTfml2tnbsjqCgpzl8xidN3G4JD3",
-	"gBp4rAUzAMf9MOcRxgQIEpncapExyBBUjLNSXNOv6M9E8nzzMnqdy+syFjsZX5IUCvxmfkh9FahFtJx2",
-	"dZWXKwLyhX7bazxjSSavy+TUcHbolh4AJGCYKLbQPnOaX5r9yDVYGu2zgBrcfnQjr/BR5YmR1CJyD2Fq",
-	"+ZR84x7+ANY0VyHKm4NzxblBFDyUbLZjtX+Ods8Y6j13rZlPL7FF8+eZb9V9JKu9FtUmTkWf+FIz87Ov",
-	"jhTOBp2BmK3eQgnpv5Ygm33uX9snkGzIpwuVA2xRVDzXGF6Ra6bWsi6yEYG1YEtFuqV5+2D2zsCmln3E",
-	"7xRiFd08sVhRFX/nFnIFMSlm/ItdQCOp3O4g2EWsc0LLLgTPDE0262MZTsSyPGs4Y0eWUzgAWiUAEDVD",
-	"i+en8PSyP8/lO8XMAy1ggn5kxwPqwsgieo8UglclhrohM4NFhekEwWo1mDOuA0RqWdUbKslLI0x5vVpr",
-	"1ryGcT8m08mVREMA9Tfaf7rdvbVNmA9/o2boB2zKnJHt8KmwDMkBrI+JKUfbHqwc9BCj6rd5eRkxOIKn",
-	"Wy6XSsTMRIEtrknRnnt+pxg0AhuzNpK1r2gcLDpUd6HS7mPtSXtSrSiUAYciSge/W+Tl5ey3LkYdLfne",
-	"WK+ltNdEWGmD5CDHJ3zpG1uM0ArPjSX2lT8OqIsfludoDvS5Ea19ERoH7BBcigdb/wA4ca6rPELhYb1T",
-	"55FZC17phTBKWzPfvVWC3D2H4T8jh6OiFfRw4qHV8zZTxsM87nSCwthvSrSVrvqz6AlLqK+wh2Vk3q0X",
-	"uvN4UcQ5GTHldglCiN5tNgyROGAXKXfj2+pxwZ6RAxbtrp1aUCHGh09g/+Ov1un6LZmxMxDEEvGFJRb8",
-	"zsj9vBKZhfjcr3EGU536grc46KFtioHkEZjY8dGRzR/yec4OsAgwnDORWiCUUcqLI46I8vI2qFc5strZ",
-	"hYUxNIuKIc9zWSbmGAYgRIPYAHeVTSC3ohx/hjqZA/B63z6ZVbm1cd4t780zDN9KlKSCVKXFbnI6SfMJ",
-	"1VY1A2ujkx0TANmabLyTTGwLuWO/yAU7fnh8wmTJ0vzeg0knQTyCdU+5T3y7xdA49GXHAdE6mU+xcBvA",
-	"ico2GJgOpjhDNA6sAwKJXWBytIqbnffYIm5rZ+vuAftvDvANJCMsc1tJxrwO6QjLIGAaozBLCE/GOEwj",
-	"WEqXNUKGhwMQMg6psBp3ZYIeQ5OFUCfbql+zPiILKkTH8BZEkWF0eBKUljeSuxqKKp/cGgWiIPofPGbm",
-	"mTv2Z+OSlOIanWgtLtCzTEmeJSgPJZpfijms12xExmm08HsM6KaAVhwh2mKOvsD743213bua756MSljd",
-	"SC6l+f72HJK27sbckWCp2kEHsIjzMBF4TyKvr++kg1pktgErY6BBIYgJj3s0BG3mOOZU9uSl2RHa8O01",
-	"L7PClm3AEM648k1K8NC6f5IoEHg4raGnz1ItqwvTDwhllzHMt4/EEiBZKV+Sng0PI0aMUvWto+EaOfWt",
-	"Pe6lD4wJjpCqzLN039Q/5FmKDbQzy3vyL929piAFE2K3KAPMp1+O0MsH5wWu6h6E4MOCOxvVoyhkT5NB",
-	"kFDfbFwDaAKi0vOK54qi6s3HtBBGbo4GY8Vp29t9KCiVoDcrgThCHisbj1m8JgJF9o2InyTXELwRXU4q",
-	"BtCWgPsVqZbqjiGlfjecDgFFwqg4AoAbFFQPmGuOssIW7d/AhHwDU/MFSyp+PfdfJqH/sX2vllqUem4R",
-	"6m6M7enHODdjvE1bdL3OscL/3BbXj4hbvuR/zFzpLreHJ88ePnv85OTZo32Qx4RVPMe25nmZ5SnXMeCh",
-	"Y7YRvFQ+ucXBPiv2+eL1vadOF3TDON4PuKy2slTCF7i/6RIaqphvR5BlP2rLgfB1sSoq78X1mWFrcWS5",
-	"g4uU7RGGDrm+LHRgq8ZBJQQdvzfWrmwhMCmq13RyG0NzeGV5dZaX5cETHlFnjdbk556t2eZ/FbsDIy/H",
-	"zzTQtVqnto1vQrifrDQ8nTI/1fhgrXbVtW0lN+ZOrdUNiCguThzuSBglQ4m0Ej1B5vibUQ8hBxt1xpUo",
-	"RQVc38hJsHqNZQo2/k6qXOT7SOg5L9u1EVxygMU2sTkcE6VlAVlZ1FJAsQRaamFSpr8NRYZj60gWhZLM",
-	"P4ChXtZ8ZgM2euojHYooGea13BZRthnQgbkdwcLm27m1W41zKT3nZYDKNMXPAXoTfH7z8cw2Cg5YnRcD",
-	"ZSAWgF8Eh9qZXGsFCbIUJ7SsMbn6+c4Xc9Y3ZQcOAPcQ7tkArN2j156lOr8Sz2nDW8qtORRYE7nDV+Ox",
-	"S5+3VMKQinBNWZavcm0EuTITlUrBaQq5vbvtWpRk4IUQtUQD1gc47iA6oVlrbbKuF9GoiABSd0SFcvt0",
-	"H8KS/X3PstGy4BpZ6+SgrByCU+63R7atjdY08rhbo8Vb9VqMVxSFQt+MYtdr2bJKhdDQ20quKr6Bjcm1",
-	"Ah96qzj4yaPHN5cTLLE4hPLJ//3j2b2/83v/OLr3bH7v51+Pp48ffvvj5F/LKASj7rkrgvo0Y3fdlVlx",
-	"tYkb29irJ5jZtmVpQBLMhbr/8MQVQzn2tTHSTXa/5/ZZQBGXfs09oWEmBJqycHVXb3w/9IS1A/S+he/T",
-	"kqk1FkptlsBpF8VP1lpvk7skzqD8zY2baCzxYHR9R8c+uJbNARdzQ2/en6ZVCb6JDrC3ds4BV7xVAg+6",
-	"yHqdiO9lJs4AaLDHlXhBxV5Jp5VlADfhQeM7pzDLVyIWyXhGeG31JqxQTI3nqxLutVRuNiBaAco+38k6",
-	"bpoE2IKYOUgWtSbEI+rl7MVbV4vjxty3NyE5vnQ+mKONNh6mAI40mdotOsfnjUhDGAJxVH8PYR/U5vhO",
-	"9Q7lpsDnBNWKo7JLMbX730dy5zYEsx0ClNv03RFhZlmuLuc+9jYWXeFqsthAPu0jmyjybOnq7lNUZV4y",
-	"exUZdgq91Gp05CE831M9xuJSQ9cooZlVAeDzKteiHW6Sayq/Btx8Ez0E2F8lxCGrtrUZErFCZZXGMoQ0",
-	"b5fMkJeQuQznyAntRhjC2mQQUKIOWSUrn/btntsvXC8ou1AUEmummX1DFYHW7m52Lu61DEuY0eYFxS/G",
-	"tF1hhs2g6wgeCnOzfR6Mo1rwAgh+1QOxCE30FMPsRvYFocYu/UCGp6Gnk7rii7zI9S5UNpdqV6YWMeYK",
-	"gi/kcon2flntogZ9vAxHhDdRTGS06lwhloNlsRsh/S4AjgpzbcySa2n0zo28Gk0rRV5eHhK5UV7GywJs",
-	"KBWynaZqvmdw+qiA8baS5gqYHkp42MUccoF6O0K8tANb7r0OS6mjHsiQjHMVBhlSXv+OTICAJhXNBaj1",
-	"SHpBZ1NfVTHQ1QmVDZY0LWoIydCQuQCkEdZAc1G9nYJjY0sSRTafdjTmRnjx8TOrEfAA/P9HhkKPR4da",
-	"ciVLFb99cm1D6i3gl1Gi3L78JsXUKIKlR3QqLbuKlJPkS6OpzUHP62VoCHEBIfwIgc1tqLVctkP582Xj",
-	"/t+qRtJM+CuR4dQuF9TgdCXOZNWGBrSguDayv5lxE05KFMvb++cbDSJ7G3n/78t+mbIkE4AblZm/cyUL",
-	"c9/C93S5QLnsQir8ls4xYgBWQgOQ4tCautWza3c0ezyDysKCV0XeU6/V3C5zMO91xv5JpJTz5CJ7Odz+",
-	"zLw07cT0jo2ojff2eYugQcNuxn02EYqTd/BeQBZ94vLnG9TwrV0F33io+2AF31ztDZP6JFDo/2zrefrL",
-	"7KDXeq6R+HphHVYzuohY0Vyzv1mLb8ve2ndr9ZWCa9dJzKFM4ow1irSgXWU2aHkeNUFbHI1G0ze5W0dK",
-	"eSUsJpbwX2RF0l2/EEnMkKqhIcv1AqvDLDUC674Ip4Bp7qcf/2gf+IQbf2z5PuRZ+jovc7WOQFAU8nqo",
-	"Sh4G40Fwy1zmWYpAVh0r2tHDp3tdil9qUfUEs8JPDB/FUB+f7LKt5FWeAUxrlleIDkYostdUgseLJP9n",
-	"KjPx73yR/lQfHZ08Bs7/7193/2h5QE9Onj7dZ0FaYsA9jrpvWSmyqTeYK1+yD1tRvnnJKHsXdR1EbBaR",
-	"OJS4cyRMJHPrYVNVYEfYota6jfr2V7FLC8kvx0W/9s3x3Gz+IZQjSqhvh/mvmgaeE9wv1fIOdtBVP3KR",
-	"SzijDd+xy1Je98UB11XRo8/TClmE4R70sU7kQGUUOJhWdCkIcrhTNK5cFrl38y7zQswtZ53cFzq9byuF",
-	"uT9m5qXTBxN62np9wfA/ocK3WO0W0j7mHpt/sPqYSiWMmdhU4E82Q5tEKsrZoQ8xvX3lZpWADOdW8dQ4",
-	"12ssTvzaSfySJHTz9JYidUjkflxXvMohcW/0bRVuQT8fxKK6W3CdeMmX6mFSweho83m5FlUcIOSiMpcr",
-	"YLilcrOxuMWKcNSgYyqL7xJICSPc5YxZuKhrIwTlmv0i8zJ654xXXqju8vg0EqK7vrKYrWLLCZEnwW/Z",
-	"OIKphY1BtkY6AeJ1odqaePSC67Us2jViQQS2hZhL38TsltVhR5Z6bUszsCYN6mqS/9QfvyFu87mk3NBW",
-	"zBjWMZ6XVjIaEiA+4sMoRdnJq95iz98pX+AVisFivudSWykIQ0obBwzXfXRKlZdW94Wu01inrRkPLdmt",
-	"JUXH6W8eV+/G8gIWKxJcVsntXMEtEtuJujIEvbRxvNsCZaScQiAsWnWD6D0Cj2aIJzy1TlEIBb4UO0VQ",
-	"jaDat5xDN/DOyigfxyn7cYkrw5qWBO8A1QC04Vb7SgJQXT8bAraSAmy1rkYGNHWrCcSDq2n8EsUUy0Xa",
-	"3uSAcUWNaYYRQwmM6la4p3j4b1jZ+b24JiQ0ttiZ/R9fwJ+dsQ1Xl375fa01d79v+NdwOMdQvPSmRZ/r",
-	"MpoE/1dDtLCgS+mq0URKnkAVrGFb3oZ/fYM/NkZ6mG3v2/7Dnt0pu+6kzO5jgx95ehm7Mg5JboiDP38K",
-	"EJ+tscuwf1WDr3Z2oM0czU4ROL8vtShTEVR9wbByMy1zJxkaRNkAdAYA/dEtW3G/MRDbaaKJh/gCsgfl",
-	"M57RHgrKyMMovd2PmDLd0dvUY8/M/xFZ7o8USG9+jVWePwBq2yG6qS1PxT0lthzjZzEDXE2ZruoSvYxa",
-	"suOjk4e9he6DmEunaH78/Pztm/O/jK5BVtt0GMDYQmA+eLOfoG99q9O5GEL67HOn4U4qlvKtNmp7D8uH",
-	"5HlIF0VMiSxXKa+ykR62g2FFP3KlLyow5t56caidW0g8RK3n0GA0ozAvc90bvaHFV43SzH+ef3jPsBmS",
-	"Az5WUstFvXRg91BTBRwUz9sxZkGOs47hBZm+Xl1wsjIZVvKlluBK19IcXUAv8FV+bnN3/6JkOd9wLP4Q",
-	"sRDRpAC9yvDUzI9JaV5mvMpwMaiNQfBHSFzqK/ZeG1mFb3x0iOuc3mbw9gGusKE07GpUWBUE7gJLgq0+",
-	"rO9xIUSf6kJ8qPJVXoZca5hHBERs8zWhCAiIGqpXY7QP4NxqdfOphRWlm129zS9FsWObXGl+CVUUySpi",
-	"Kyheit21rDL1G7g04yHPFC0enO0W1QdhUk069WFT4eru5Stvc6Vvfw+EjOqOGN75VqS/N9PDwnIYx6DY",
-	"MXv3nC3EUlZggJVZk2P4/R9mSy+BFSnf/TBPQvOU0TidbSYTaQEwMIB5cLv8kLg13CVOrfIrUQL8DCRS",
-	"iC81LzxwLak6UDFySIw5kCHEMyaCrd4T/9+hv24fUWIpeLmqDa9GQF7HWmwwktlXdCfAxo3Mc8FezZZO",
-	"pvTho2vBDC5URroiksxEA78VYODKZV5tbC0gMhZdrMUO7KcQkMEVU1KWZJ7YWSyshmWTzISHcc+PYHJ4",
-	"sRbpZew4ah7P0NnRWEV66UrHQV3yzJq5HMTe7DCEnVqnBM06SGZ+2B/oDSjzjfQTDyy6NotX5SI7pTqM",
-	"yZQl1geZOIn/UuyQYtDHJiv2+dPb2VhJ3Q7Bz2RqlzHKE7vziCGLU5VGRB0dKhBpbjXyGiV16VD5mm/6",
-	"crVQRHLGEqraeIrlDDBkhupH5mUqjeyu8ivbDL7mm4FsgutAsfPFKGV16cGxbUx4gBbZRCBFCmpWqAtm",
-	"YZQCW30sHNbIkxus9UfbUfBdUPMs+PZzo/vgB1cHLfjuTWNQbnvfupLlY/NXwiLvHS9UjxXR9IL8u9eK",
-	"2G9AvNWl40uyR+p534XFcHZXeakDZdbDrToDt1UWjwxR/RiPxNl5BUDL9j4l27P17h7Gn+/OEIYtjPEL",
-	"4FLY9D1vkA8IlEyPC0jNm6WFrLOZA3ADT6w6vX8faWxG781SqBzReGcpK0A/nZxOtgUv9f0/wLi7eVRY",
-	"LvkWpl30syOKpVyyxJZfLlmCDy7E3F0GVNPfyEgI07MQNkxwSpbhGTsrmYCrDp0/IO5hrkApsdhzxOZ7",
-	"ciub7//vBPmf4gT5f6WP43d3YVRCG5pGi3Be2ZVU/01+C2KM8cQkjBiP34K81uu5rKK5wx+lwnQU2gXz",
-	"rCg1BbAxeKttuQ+dCUjXFKget3aPCKkIBAcIPDKMAIl5IVJu7TM2eKJCtPNrG0gKot0dRFJ0AU4gZB6W",
-	"b7tSXw5D69xWclEQkUT0AXTQBRPHmoiyugQ93YXQlCyQQQFHaUH5zuOvcS2UBhmyPxnYPDK3gRuq3m5l",
-	"pcPh3WJh48YoGy+LdBss18/DpH97x0JwjG5hToJWLoTSn4SiVLrbjwo14cgOyst96QVeG0Y9BsJBXG3N",
-	"EQBs8tLRVHTClKgdkUsBcGQodYw3atMBHkmJ40KwEoLXB9/XiJHa/mLD/N7IGNHCni7TPHJ7uux06710",
-	"WelRaHTZRCk4mo7N6A7KdY4YhXkLqjTbd+Lwhy5l2w2IVLohz6Uf+kgvpp/h46cPHzx6+GgvKJlPBPeh",
-	"vI8fPXrwaG/ocYg21UptoF+6G0VYQ7WyN0feesKKma4I8H6rSn9W+vcWHf82Z/4cZEULMPGb1jT8hDdI",
-	"XuTuONxi4EFru1vw0EYznSGBCWjA+ueqljM0y7TKa0CUg8h6IDgbhVP3IvBzrY2udWAlhlEWu54KrvFF",
-	"uhBKHwBd/hepNKhe5jJvhppni1AvPn308MFJM+b+AUGojEZw6OI1hXNoZE9EHI3+gTAfNpqjRaI5VWMI",
-	"TByxRLihUli9tZKDXHwIqITMPYLCXTcTmxt15jZRpPuigAbUlCkE+1zssHTT6PDLv5CBuVuoE5FLB+Ji",
-	"5dIF8M7CxD+cYxJmzvv42QDgr9ZyL5f0AKq0tnYt4qQQZldFV8tcPQrMWPb+QbgiiOEQUJ6KSqd4fzgm",
-	"9CC2qiuFsOaIYZDlV7m5RvlGQgQI4hS0yIJvedqTUcQ1aM6Ndu19cwRaEGZ6oXdt6e0ALvKco+NvZMzT",
-	"ylXKbdlYebUydA5VEg6gHl9IMVrPrac84m16i3UUxy3orC44prRcgeR4k0gct5PUpVvP4eKIn2TRlxPO",
-	"yx74/g3fsUwaQkyucnEtqoRVgmcKBW8NIHziayq2mgxCSMmEQ6TgRSefJCi22M8KTHyJoVGuZZVAmlom",
-	"2ULqNRIaL5Sk/myLU3aZp5dqyha8hCgxntLpgcxYahMm4xr0Yw2dITgfc0yc2AwVJGAwUFZik5cjXR9m",
-	"af9m2zMfPgZtms8ffLvm4xm2TZvSF5I9HrKyRSC9yJC2pEysaswBwlFdiDMsjhI5BVB1i87bvlZe2GfB",
-	"isazOWHtxa08+yrPZzkvyD25r+OX9ChAu/NF0edeARFN9fm/teEe+MiUleLaMxP2NgdD8CbXjh2PXlso",
-	"lxBb2v/2CLLeECuybfQLs1joxno0r2V1yaAIL0abLVuWrbDuXCxT/h3qxywvt7W+QWn6m4Rr4TtqIKjV",
-	"Bq8COxJXiEyKct3rTx/esbTg9aGGLfWliKc4wV9qztX8lyZiaUC9dUlLax5roasHj/VHeEHyYlh8SaLD",
-	"gDhGiA7EtYB8t5SXZod3ucA6jb9L3BdaLu3592e6yTNiCzJ13C8IDbNbHTAzosQ+pnqWxkV/vF0D6ocz",
-	"CjJ3Ja9tSShRZMpWGTGElIABqcLSwUkl6IZKXO5dXlFuMkqRRncDbtSV+hYyi0h8r1GCy8tLINDdVhAY",
-	"4SlUOsbWaHf5pYDyMKnIIApeXtkohLy8/E6xxHSR9OBiVSLV8yxXW3NgIwH8EH6ZSQxZqEsH5m2n7Mvv",
-	"xYNNA8DDLuUGfiFECAdMxv88//A+OtoborLvKRxwypIXCOV/72K3FcnUfHaQ/Pdecs3Nd2QjufcKIDPv",
-	"vSEAJ/MTGazuvQa+du+Nhb6nQvifCE/z3gWQTjA1T6LOnteIezkyrR+b/5wkjLLm3FnvuNbMEn4vz73p",
-	"btsDCRia6xr9mQNsegPjnfmDq7lVc0cMgN6LI5NQOcv+LHXVVwayB9I/iMdrTaOUpSBRFtiDoy7VqPZr",
-	"RgSwCq4CXyFX4BYox0bUeM5yjq35Lz4F7fpv30IP/vN76CtedqANChksPVWPdmAbvGRISyMMin1JEw1x",
-	"r2sZhl8ySlbwSZ42CZ9CnICPXnMVQllEZdk5BTKNw+OxLzmLWoRTyWu67q5FJag06LTBqGTFCrlajcYv",
-	"80NsF88AoUaWAeaEv1/JFDgSeazPb0F9YBgGCVMROWVU+pJS+3oAYUBk7oyMaLbqK172rgEeB5tho9lC",
-	"V2qFdFJKVkm5sdAUeXXQGOT1OESnHu/N1Afcubg6aNNPL0Z70zYR9x2nl17f6V5+AMASYpC+evf9f9HB",
-	"dpG7TdLKFcA4alGyvOyw30cNH0noG3kQWzyvyNwq8c/ZyCM4Btt6lK73wS3aOLs15ICR8Rq7t531bcRr",
-	"nhd1FQNTPbQ4XiqLelP288e8NKyv4inoGSAyHs/60BEHkZT8tgf1sjdbwNZIqbeh9u+yNJ9Zw7vIpIgX",
-	"RR3vrfHE0isAIqZK++40oiVCf6BYxN5oZeX6TGyhGnXZWnYLowGKYldqa1bQNTre7BO/DlxpgXYaVzu8",
-	"Zk0Og26SMlYWz+4ZYSYUXvg2J3SIAySV15XcnH18QwKI+fQaGqCxfkIfRp/5KS69oWyFT/iQkQQ0l2yR",
-	"DJYR68G+xMYo5E6JcoSX1FcC7qs3BrDQlHIThHE6y9qPv5KIOsnCyg+ISfqrA7tfS33/j79iZm6effNP",
-	"ejHy28+uooLZOtDbyUwwOX/19tWLC2bfn1qr6cyodOzsHFQ7vON/mihRKlmp+3/4acJ++MurT6+aT/9U",
-	"Hx09EOzkKKIa3am9sG33ayVfI0K00zgG5SIFoZWmQVu0w0r/l7lRlYz4mMxYp84R1EHJlXYVmVvYAmSN",
-	"hvqH8PtKQPXxQvVBAP/WlsphZbfqgzsaqnRyfPK0XerE8ajgzknm92anCTiHNnzHFgKMnFT6yKY3ITR9",
-	"XD08wKLVNvpdCgV6nGJ5qUSlIciGQNqsnw/S9zAljJR9IAqPc3kyO4Ir7/egg6gBrsWXADgbo+Asu3aI",
-	"P3YaSOowz8Q9lsDEQKwz85naWoKG5su6KEbEGZm92JMdZu9U8+9FtJ5AAgczcaVW6d6DIGi69QPWjQau",
-	"KUu+SIUgpsiszN82KoYsG658x584zf7PlOxihFjTfkm3p79vWQLfJCxdS6nMwlqXqOcV3ymyzs7YD859",
-	"6Qamu+bcihLJ1iK9hDAMWwAyKC0IqX9mz9biK89Emm94ARO2lQvX4mvS8D3/6kVYuwiu0lZg2Zr8+tPE",
-	"cOSfJqfs5Hj2yNwK7SIplpcfuwNm74KRN0CktNeNWNQNhPI4PxhDqAFV+hDFYHlRf/vxV1i+ySks3s+d",
-	"ie6Jwmlr3g7Ka8AARnpjs0GXtldK9JvawECLhNG8yg7yGPnVvJPs7QYfOigLv+OIvO4XtS+qHGO/DhWY",
-	"fg5KKT26K3q/Y6HmRqcnQIin6MWTMPLyeF/Rp3iJqeNmG3ubsEXr26b6UnkbnLPTp7LKRADpT9myRgrJ",
-	"N+a58YjHfYJBTxk7TDjKUMLjmm1FlctsysRXyhAEGaUUIkOFIUXT8Q1K8Q8yH0PEb3TM9fnWXDw2bqGZ",
-	"IGRuFLWWlRYlAtw8ZH/Nn5uLhc4rU3wHUOnmBMHjJGVFLJ7/YtYUXDszzYPOklUPI4fJ8tM7Zoc35Gmh",
-	"eQhXzVn1XOvBGgwSzt7I+iZFfSiyw+OVmlQahZq+uZG4Czy0EDtJWsMhEWEO7inmmtBm+IbndPlNxUtm",
-	"BDjDBQzDIcCJXDNIKRHBSOxF65iGIJ5xQED+UP7AOWQCRnCJAVr5MATTPkTMD6V1y0DMgxZbkIiNuM+u",
-	"rW0PYwJLCbk0DTrphkaYNzFxBi1bnVCJwbNAx4Bm6IbdszpXonphlmWZp9EMr3gtsY9BCbHUv44GLOnz",
-	"o2y8oghQQMPntcUokAsoEIJxjAlPN2KWyQ3PS5X04PGWK1FtqzyGt3b+l7N7J48eG+UnOsqmQhAH5FWq",
-	"FnGuXOTKXBFVM2dr80XrU6UKJr5qozDFs7b4pi9Y5eX7c0JfMpfSm4+MIpvDck+NOViteikPRL8oxVc9",
-	"r0QprvlQIVoLY18C/EwFkSbNzXMYvHZF7G6j6s7qshBKtXbTwSMT4p17d7RIMlRfZw4AtOPvXvMKcqfx",
-	"7yhRLOcqX5V98WkBIoenjxfv/z2aGT4qXN+RXIi1QSRqqaoxmXAxmiNuHp2OPXmAN9w6f6PLbW7uFjgX",
-	"ut7GCuUhqPnI2HSwazRjzyEjPxo3g6L7PCzEPwDzWOeFvpc3Qngxq95aZKxt0LYXN1aJMoNYq/Gr/Ire",
-	"2Lu4HgC+M7Ww3+jqU2THAYXH/6UjJQcgLqg4QQByPVrIo2IO8bDRcfh3UMHPskobLXNAoOLI2tVmP33l",
-	"6tsh53UGdUAkow4i88KYRbIw0jUI6hcGe3idF5B1jMQLISoFTy9/f4C7MKrRLX2kCGg/ConZiNdmxlGY",
-	"OFs8czjcLXbywIX46wGU0wfv76cfvfkg3SD+m41gHOLNG75jqSyNKNgkDGep/uOvpp1vSZxb6l5cNAin",
-	"JFHQug2URR9oOmErASUqUjEW1D+6/+4xtyrBEvRt/V3428+jNRXHX6whK7gd8sxlG5UbXMSz92fvXs2S",
-	"Pvf31KauJKYHcjoEbcdjKWHUXVcv+WTBWhnyQrROvnl//urTBXvz/uIDs25b9qdMXOWpmIKR8s/sb2dv",
-	"P786Z38KHMBTRkT45wmVl5lspdKrSqjT+/d9yZWTJ1hzBdIc7+cyvJHtC1+KiJF/z2GO+wvPFKlXhsnE",
-	"fXw3vAx6GHsc4dB1sseDZanU/DsEZ9BvHENsgv3oAn1EbjEU2+quKLLDDhvy60Owb3WuizG5unS9wNNT",
-	"O7Sh+ai7YB4W0famDESLbSxb2JyqmB1J1asVIoUt869RwsWT1wRjD3KqfcxTJLhkzbdbUSoGokOuwDoD",
-	"POV6vbsxSGPL1SrKTCVsI3iYfGFzRLGaZth9B/xPobytIBdC1VZ9E9HKwFVdiH6xkSH+q3bO90ykeV82",
-	"utK0bnY0gCjlk+/mVl6pBMihE3KGhMC8FFc+nVSy1vAN5KlOHOKEa4Syq7FYWo0XZpFfiWgF5LaxH0Ya",
-	"wksORa41AQ5uFelImNv7jg3i4WaUFAD2qUpubo34MZhI4dzcFuq3Bc/PNdtIpdljdGOE5pXFTosBhJFD",
-	"UEVsVsHYcgVhwXBbzdtOZTq2fsEY+Ay/ejQUnF5AsVz3UE8l+KYlSMCoJqcPH5wcAboWlESnL58+fohf",
-	"UmgCJqeTV9N0Aa6BuVwuAfjreDpZ8a2CFS148AO0A17BOdDt5MFRNnGf586LePLoGQLqmV9wlSfH//F8",
-	"4r+wIzs+evLgycPjpycP3YFRrh+Sjay9AzMlJ6eTk6OTx/eOT+6dPL44enL66Nnpo2d/H64oJ8EDEr76",
-	"6OLo6enR0enR0d9hxTnmep94zZKiGano7gR9CNGcH5rLECHBjqtp06/nWzmkzP1gb6gtQAFd6hkwGrDM",
-	"iPe5eKiAN9qW+eRsKa5tYVwmizZuSO4A2k9tYJHgG4st4eNlTF/fKXZyxApKlMc0c8P4rbL0JyUES1ZC",
-	"z6HWbfLnJhptu9owLxkmmFA41sjluhtrTgtqg6aNgLnMw2XfxurjjmVv8Me+nserzc2j3u7wqNWZdYyM",
-	"BWjgWxUvoCeXWpRhy0aRBkiDTQ6oXPb0Y4VuARX9vb+O/HOc4Ulla56FnrrNtC8FaOTAG2zujhfFscs4",
-	"JmKTdXb7RqmtlAf5RT3j7ek0ZMJ31afj36Oyp/pNncTnO4J47BxG92KUc2Yg5w+a/k553hmVfeyl8huN",
-	"c29uPLV8k+x4e911K2NtC75rgNJB5HQDH3VUGpZpp9//AOmuqDQp4ARmRMGkbsB0Q7lubz1wvyl2mdhZ",
-	"0Oy4xAdGKZ0ttSpo5hoiiJGV2ZhoH4IgNlTqLZI+cVC+J8qDPo/Cf36NbeEXn22AHuRWKB21dCZGG9x6",
-	"UHtcKAhvJrwUS24oEM1YQsjVyWmT8pitA2sehjpSaSVA9N8JDTj4/IrnBeHgm3vYHbewE7CaQ3Fy8whl",
-	"zvJKWGEkXEAvo5n5wTw8sjborq7Lg5b2U9AufnPuWsfPH10fdq2DngY9DB8ruQAEUxtRaU2+no7CusEA",
-	"PxjgJ5hbkdhW28NA7gkjc90iFpNMPFZE8ddZcMl077HOJRPCJADlBffFdGKfaQgnzVvZcy0SM/o1ozux",
-	"UaOOdRsjk2ngXZ/p54wlDSNA4sVRnDBCe2nFOtAArWhw3qMSzU4eGdUG1XwXH+50vCdhrLjY/efR3384",
-	"vn7zi9y9O394vPz+3/89iBe3SjTBZ6JgcfwgEkh+H2Kmv8WDDXvCOKwdynBLnqZi2xbb/lXtH+MF/D7J",
-	"8gN8b4684Y2KMkXMhWjao8qRanRK9SG2GBsJ4y0yTs3DEFNwZ5YsMbudjDLONPd8/+ki0g+8Nv9jLDyO",
-	"ad2Jqae7UN0spzaXmDLxlae62LniRJD07nAHZuxC2k+kQm25gkc3oAFX/DqAfkhigJGATzKPe1/GH47U",
-	"45rMM655LKI0KJA4TIbju7WF3ARAp8xzgk6J9k7XWivFOeE6OexszvHReW7BWLq9HbflySBZ6PPF63tP",
-	"odpahDjHz7wi6Jd5DzEfUClgHz7Im5LwEyREYfAC4/SMuH0pdmB6qsRW8PFxyZ+VqOgg7G4TJTF81CJu",
-	"qrht4zXZrWBaLOEqJclZOtaOwhmWoViik2Vr7juuGxmpzipS8PTSqwmQr7bzEODdoNyB6OibrM30RpLS",
-	"AFhzGU1gNJdSWldKusrIEMZpVqYVpEnnIJ5yTcGifRds7/Yk+AaJXbQPEkI78hJiLwolW12PUnxB2+sd",
-	"j5n1Ol+thdJWzoODjl6rKeNsW1crcJJlfGOoBGxk1CzYxo5GDgUpinySrVOpCQlHda0UmTDXIWpvVmGD",
-	"ouRkmKM6LsAAOVvw9LLeztgrXhU5oAQj1Rs6hrowpWSFLFeiwqJ5+wNWLGS3H35nVfsvyo+Soq33i58U",
-	"OVfpEFTeXADjRU9+tYpHx3ei4eHaGHloN/zryFY3KPbsfTKWiYIjwjawT5zPwNoawtxbLa2l5dhaTNgY",
-	"0THW27EcrqXO2Fjn46Ojo66nxQVCt+1W2C6V+QmsLHC8OSvktaPO6PkZkjG/Da9J1s4fRWqdnD579qwz",
-	"A/djP8x22/h9E6xf203/dvq0k0ZmMZ6BOVTpeQo+PBvc+2NU1XQuNDgMJ8ezR47aj58SMZ+czB4RtZ4c",
-	"Qxom5gr2NWVup62Zx1EjwYcojPL6Gi87V15nvRszisKxAo47pYVHecDAUZUVCVExiVxW1u+HTJyqO4FW",
-	"RQBUVIFuxj4Ywk1wqROL6K0oN8rn00aQDF3odXdqdjZhZVNsa8rkTXLCQiYbCxhGh0y00G3iNjIBFVNo",
-	"vIcx3RM5MI0JkqYg0zkEMUdbKs9m7KNRU7D4agLEkJibeyW0tYLpA5JH41mrncsB1ukGV4Qj5SgUbTDJ",
-	"ZvVZ0vyt8Li0qKhjZL4ecoQ9gN8SWksiPleDlErwqbxcFd5j7bH5uyLoYCV+8zQxmVgFj/7EvQtLFpSk",
-	"B8bfgD62wb5gJp6hqE2uVG9x+TG5wCKSCjx6n8m+G3fWKGlp3Jxmt+EpQAmhddyWzr+zkppI2Hbm0wYf",
-	"dFzD02e4IQN3Rjd+tS+iJBYj0ogEaQR3dIup9nnEu6jJWjpXBBRnJrM3Hl+4/pM/JjbTCwwhjZ+0KHmp",
-	"7ycH1K6Du8x+jCXGOn9vNw+38vvPKyfYO42HZdbf5OLJj0/WgHKaPDjKsBxycpTYepbon+1Anj7J4jmJ",
-	"oVu4u66W/0YGyPhCXgmKEMz/ESKzPDo6evc8mcGoWn7jzriO/+N5fGBDCEOPH7YBhqYsmVPc9b3bYArd",
-	"1k3J9LqS9cqQETZ1P2n6TrsrAGC2IzKH7QHYF6SMbgrzpZlWqp0Sfx6MI5aFNhSw6ipBxa2qOLY4DeFv",
-	"FnwIu2HoytVhBBJAMK2hvn6jBNq2En1BtqWcFzJt1H2KVDS+bchgJwXNLtTUpy0XmJSGJly/WFHGGZLD",
-	"rZ1S4Z4OWFoiYMV3VS/rAthlxG+MgVyI+Mzd/Xy9loUvgc8Ssn141CdrDCHhmKxdshSsqsvS+jJbOiLY",
-	"KOC6tTW6IdJr8tPkUfbw+OHRCV+kDxcn/MnjxbMnx8+yZ8c/TSbTCfXlQvbmRiNxsZH4lax18J2vpWVY",
-	"/ckRlvq1uolllL6d4DvfUFA3/fTImvzNh+NHwUcbjPP40aMHj10ssqKnlJYVXwVhkw+fPnryGHJtQ/J6",
-	"ADqz4fKNkT/ywZiuWfsFNmz0KR+g2ezs5Pjhk4dPHzx++JR+bvYJ1yHIXpPTHz3KIE9BUrKB2oRRMzky",
-	"Qkcqgap8emdtnaT/o/flei3K+bIujPb6D1ma5YF/TmM4Wo7Eu8Y75e4kvKEBExhdh8qFUIATkdJ5rwR4",
-	"ki2uQySH97fJe/3WOHOD2gKwlc/WhNyh4DEhaj1RcG7DbtGGPSR9wXRNKrjLGL729XGjKdjjGYdKlb6G",
-	"XFMLdeE3RkC1DL7g6aUip44jQ0N5uAZhrYmCK+0DipdMV3y5bKmQ+7EgemvHNDlLDBoS+cwYyjuHR78F",
-	"nOgAag3O9Zj3fliL8rV5+ps9/4Nhv3aRL4XYwhfmHdo0s8gBOsWoZK322WodkxjdtRe7eSpiZ2BqGRzu",
-	"QbhGU8/b7HJ7NuGJlZhSvwxyF1E+JM3cPMonpJ5BtAXDOblCJ4hhny5QeUrOp7yBuYDx8DIiQwXhbiSP",
-	"2mt0XETb9zCQj6J6j2+7zy9sM35apO63I5dgLoYC2+wHD39zJi3RbUg2aYkiTUGiLTR0bsy9d8YLK6jb",
-	"I9Ws3mulnCf7Ak6Gb5Vz+gULZtoeOViZlkVeirvo3d9H8cgWvKttrQnCLYLoTVHwXSPa3unxJ6Sbh0WJ",
-	"H/bZEIavpYbSE2p9qCXfdOpxI8EDc04enKCLJ+VKROGIk3vJlC3EKkelwrqF4MlbWBA6l1BP1Qlfaow8",
-	"p0WB8axIC1NmrXrFzo5tUVfm+uwYW6bHR0dHo3bqJvffnd9lF/bGovK0AJqgGsBK3yl8AsCA8Be5Ioez",
-	"h+UqZSlasz559Ch26Q0ZTIjjRwwm4aUei2MhAWhKYWNYksYcNn+WfE3WBmQjaNNWL641iEWVACukjakG",
-	"aWvJEY6tZLyRBzVjpnurOk8pOTgvhH0Ok6QcWLUtror2Zux9iqZPGLdF2wx8HA3omEh22zxWLuA5TNeo",
-	"7EWBtrItTy8B29p0END3SIk3UPXG96XlDXpqXRRjcu+sgtl7xg2RBiMJKs3Qu5ABZ0RrCDkbX40nVGf7",
-	"e7/Zkjf14v6qOTdZZK9ed/31dDwITgclijW4pUCbHd2D1dm7PdCt508n0LgN4JNlKhgvzEFZrbHUK56l",
-	"NYTZp3K7O3AMfdofRt/iMUsaUnJieWJrqFA8b2yUTyCIjAoKGtRUAZDAVieT17zKWBIIHAgdvxFc1ZUR",
-	"KBoZo3wlZ6yz7MRxJIHVjBliW7Y4uM5xQ7kJFJu2UuOop70unU1tHsLWqZl6FhmyMM8ygpPQr0O4m7RX",
-	"jeDM3Mso1wFLwRIDLa8NhWmZU6Sg4oAsBSHWs8Rcs3SDOUVDIw4OSzbQ8txJAImVJOFyRpiGRq06UvHM",
-	"UOaUDGdLVI1URuykz9TfsS37xctKbj/YJu2Xn6hps2Zym6dvxZUouiqgo+0RIVSZEFtRDatuhekG+EK6",
-	"zousEj1pZ4UdTvf8ly67MFfYXtw9FwSftiwCSucbiMWruBahOMkxU2QhCnndan/E/PsZaLgC6HBFztjm",
-	"VvG18OfHjGs42qnNMQZm1MstFlFnse+lmdFo9G8Kjof20aOzJ+A/4usyxxHXpgZPpa/Gj+gmA5vd4llI",
-	"Oz5dgOgy2KAo53Cn4NaupeBAjXcsjTeTBMEgnYH+K4UwHQrg0Q9AeVHhoRt2vXZnzJfL0EjRAy28qqvh",
-	"erOjeF+HTWG+kQ07clVYFjvgYFFcs8u8zEKEHiNEzfk1BJyXcg71BHO9mxB6BSIE0gdleIP9AW2DvODV",
-	"xiLw2C/Nc/NUlqrewKFY1Go3t3tQCbrwgwKJc1Agwy8oLGo6CeCB5wRptC3qVV7O63ItjES4gwt+I6vd",
-	"3OhcMfTRn6cHoDydseCztbbzQlTaLPSrclXkan1AVMRZuWMSeDMh7TbaDJJFSwaryd68hMBymCXWyx0w",
-	"GvclyDdoE4GzmznaNCPM21VbkZpVNlzRSA+9SfTKiN6GPgISSqtc5yngU9u4KoCbytM44FRPEJ9LMKzE",
-	"Vlba5cViLF8mNM4FzDyYaz8+3mvgVnCLhDeDrLrXy94iFW7oMGCcehakBOFwAQVDoHsGAki3XGncB2W9",
-	"fuOnZKso7ZmVeWwE7KThCsHu+uMxdaFplosNcE/Vxz4HL/s0ZugdoXkceGMSg4+VRhilsfsSwIudMxp4",
-	"yW6kBDdSgYeTquXN+7m1WmZjS+wG7tGpmv3FaMSZ6sIAdty5WKx6APdkLhygJb7lKTCfJ0dPHz9+9vjo",
-	"wdPpBOGKoBELqnXy7OGzx09Onj2eTgjCiMIO8PabaGtVDH0W36augRDmyjfgXlc2iqsZFPlz8HBjMEf4",
-	"Pxqq95HAx3l7TPQZ190i5Jk9wdINXul4Zpu1s6jSdX4F2x+die3dAnQ1undzan923VPsju//Uat/vwxY",
-	"0/nRg8dPnxw9Oz6BIBe4oZu7eBTbvJOjZ0+OH50ctHPxlXfRHYcsO3lcBif+MJy14S9ZXZhldzOnOXwb",
-	"ADkzD/s4nM4DJ5NuCbOecjHnLuIbbx+S/EYxxfcyE5/7EgEPjkPglQADONg0sAa1tXFTlC9e7WClqK02",
-	"ekOgC8uf7CjjLEdUZ2kqVDtxhrDSf/RlaSccRNetqKBB+xUIvBY2IRNX9//4q714v93/g93yyp4AQG3o",
-	"1p67G2AzjDnOVyVk9AHmDfkt2EJmu9sAHjjs+CFieZsr/QkebIkfm7y0Lp7jfZKGe892OrxvZ1DbIwJe",
-	"vmdNiTiN4Bz4qTCLcmpFYLt6a64Y5UlaO4MRgs3Lt1lUArKZu1oAQ4tLiDTv4dm7KWHV7D9ocnjJX8Ai",
-	"3dZAERy9G4ZrNB2Bvr2PxK5a33QppK+Obmgqa4PwuFoyRDyK/SnZfNF6BqnzPC2SP8ctaHe3OjfKwCbd",
-	"jgAlwWW5bVr7DiZfF4TcJ7fj+vi6YbPxQiW27Wsd91GkQw7o7G5fOQGwNu23CCHOPj4c6/xvvMgzHg/G",
-	"/2+vOoIlSmNebyzg5MEIAii420Iumk7rSsx9HfchAvfr56tnWgSPeE2FV0FBLyiIfA5NDRpaIvjGSsVW",
-	"5m+/3bqgxWp+nReFihmTKKcCxSHzFFzitFN5w4MaAcSBNdjnpBBM9a/VjSqv9CQlXoSZXLcHKXNGPppm",
-	"i0Q6NNda7ACjjPbdHY3hI33mSHgA3x38A26jrPeEJVklt22fHPoLIeqIJVmuyKKRICqF/wI9gB6iiiUo",
-	"zSWYCW/R8iAgxQjKNo7JWtpM36gPU4NmC6CFkQ48vwYvsangi7BR//Ubar6xgHcRyxlw2JvHc/pGbPBj",
-	"Ky/xN2ZaFwEemi0Iw9nHSmq5qJf2WELd8i1PL81juXLBY3dReaqTNYyYYFCnfGo+bGqlmfhS8wJlBsM1",
-	"yGGw5Xrdk2g3xNM+/T/svWtzGzfSBvpXUDp1yrs5NEXbcnbX+0m+JOv39S2Wsnmrdl0akAOSWM0ADDAU",
-	"zU3lv59Cd+My5Aw5lETd4i+JRQ4Ht0aj0ZfnoWg136jb+uyjs7IW0gpycfvHQdYNl1aQ01uYqkH9dZ+L",
-	"3bTkGlSTxTlatWFWvMdb1SGWsxIWAPl9xVh+RZlAPwPsba6WrHRbHcZxBTW6qj+3mND1HfcLcp22Ayi1",
-	"uBs+BUh0I+r8AH/1tAAdI3spp0KL+2Ez8ka5VpSPR3kVLeXgl1AawjcZ9K0rDFizIf4KXz32EOjOCqer",
-	"ZHe8HBodtbGu25D7am5ktQRDyIcPS6mcYdwUZkqYAR9ZFHyAracoWC/AzXM7HWpu8lpcCdYF9h+3EKij",
-	"Dk2rChAi4WY04s0n57Fix5/esnOxfGTZ29dYYQIkVaFV9/0u7SF1SINBBV+wSp87BddxSIIbiETW2vgd",
-	"CLHHer2R15JPlLaVHOFp7LYFp1wErzzevP/psRNrXslhAcOzPjFUj8fCvKDITi9W1XIzmvaYuMAU4lJU",
-	"BsBGpK20WSKUpDaiz95Aepv3Toz0BTLZrZQWUCWCuBCG0kqRHwXNkFNkIbPuB5BQ7T2MbFQVmRMSTHg4",
-	"/vS2/2/1b3VKSwRgH+ZC5CjXlWaf35ycwlcXz8AHhZif1i+4ZX/Ciog3739iI14UWDVBomL/3LT+qAaD",
-	"tNr2ZcTsWaR3V5qNjMiFqiQvbEoK/MgCEpjRBbN6dC4qGNJ37I2z6cPiERsuEv4VlOEsce9Kg0i+mVOY",
-	"uFsfu4eyPjuGUQmT5OnyCt8wEZVlR4NnfWjMGG0okAeEnTpfsuy3fx+MdC7+ffCC9fv9Hvu3tyjok98z",
-	"v1aYQGwrdyPureJPU6AWGjoOogE98dBgVpeiAnVI3Qo4+P4M5IhMwrRhM254KSphWKH1OcJxzERRCH9u",
-	"e7xmTyFsRPA8LiIuNx6o4Ce1hErpOg53KYk6iDyV2S/ofcrYFHCB++xYeZgpGEb245vTjHJKq7lRIvdM",
-	"F+DZGPLROcJOB0RvHE2tb4HrDfW+YiKXEG8PGe2lxGXintUoydZfQUXOemEmYd7B9wnXxXPbY0Mjc6zI",
-	"gEiJu+fDEY8ag4Nzh4g3QSS4AvdAzxtfOA0scx9mlIoU0WNYJio+yfrsRACucN15AJHBKUIUGoKAQ8gV",
-	"SjBwsyPHTGkQQlFYQQlx7jc5KAh4sXvlB60EvvcF+w5fDThyQONRf5+sItQ3YIyT7E7F6DxILHXMrYqb",
-	"deDH8mdlvTYKhRl8tJQuZMku88KZ4TEOdeozPhEeTgggAZ2CykI2PGI02vCTHoNgvX8s4BNCq6fB9Wfj",
-	"SvzfY6qpevyJG6djMnJxJSGOXOZppSWutREeziam6hugn4PG3vEqcqEgMAXPc5LePnvlASucEYpy7CXb",
-	"HzZLf7K4LYmyyCvalTEy3Iupvu7IYHyI2or8gZUIwKjwircKLgAoryh0sNd7wSh3kwa6L2ecfVdhAP07",
-	"HDMdX+4LTAz4rv9vBVGzkVA25Uo8nvHRVDx+2h8kTHUH7/xxhBj47ogjQNX+AJ/UM6H4TB68OHjWH/Sf",
-	"wS2/moIZdMhH4JmcNGE2fgb1YVPK8Ue0EwNtDe7LFiB2mQa28KAESNSFYsev3gGzgMWT0N3uLV9aqgnE",
-	"t0ZH0hQJQQXkYjiDJBxFb/ODFwc/igp9wJ8D9RlKJIzx6WCQoPaC8ReP1cP/WDTD4tVnk62dNgNmTwtF",
-	"cN/N+9HgSdv7QgcPf1Z8Xk21kf8VOf7o2fYf/aDNUOa5QPgUOy9LbpY4EZiSlChNZ6zxCTgtyFH+BW8z",
-	"OR9VISa7clofvDi4kGJB5YZNCRZw67CJDECSrBILRhLo6zuDfxBxMZ0YeArZWMybiMNJPWM1MAtDI7lQ",
-	"yxSep4dOYnwJ8Q4H+ED2ljionP0FF/c6Rsdobow7EUOHlfb/Bi2X58iPYZeq4l8Z8F2io3GGkWKnJKGy",
-	"8cMLd5haokCtC+en+Zpwgs3xUufLfcglRZ1+r9+XVhCQ97kxfKRx0/6ANcRIIW2VwXap/8VovMvfyMZy",
-	"v/jb9l+gDydf2YifsdxvRXV22pb1XQi2PbzcqepDXhRnSSIYqe01bfhKl6VW9N49rnqtnZb1die/1wVU",
-	"a0qEQLeqIsFYcqZ8al9C0KQoWEzVuh7VuaYR1hbo+lXC+trcnDZYTzvYIByAyvgH0QVXkrqNmiE3yzMz",
-	"xyCrbmLneuXuFnhgr9BcYW2prxfDiAx4rBtzSuONmjBe8e68+pjH7x4JVRXLJOez0n32QeP9Woab1Pq5",
-	"+dosP8/VTR2d2BqVZ97O4YldaNopEE5bAGomIGYqebe3ytH2X3zQ1Q96rlb3yslUL9zdlkZbaOuN2ZZd",
-	"wec5wGspcUFUEFu1M4qZxqctH4sIJAo7yeiiGPLReftWItsXq2UJQVkQELw3IFfN4UbDltCQCWnSBOyh",
-	"Cl0wVtd3U6VZKPtCbPr1bfNZF8VLPjq/UZvzs5+yb1bnTW+fKx5N7oaPsDwovlc3UechqFIIJNpb0evw",
-	"eZK31TsIbirMJG0aSXzENXIWkh9//3KnzBgikfgmXcuw0msOCXSgg5jsJGC91uvOPROmTVL0MI/1Jr9U",
-	"BzHoeM1KNY9t9WZCCMsvNUREMJrQaJP7HHFwyIvc0zAHE37FZE+wzBp+seI79a5T7/Pqe9d9iAgoAY7i",
-	"XFzIkYA+o8uKV6Eoob4H3km7cROsyBrEI71jLU6JVhWXgFs1UdpAhJM4x6X72a9zYZaxYOTXgzRfJIVk",
-	"ev78WRM80da9iPGGgw5PIurUDW1XTJNe37IflcBYic/gTTkD/Kze1f1c257vMHC0vj9xR+3HgfxGIrhH",
-	"UVBwKBpnzKNesdOQPa7HVPuLcW4kwvWXR5aYeAA0uIglsBjgxVBocnm1jW7m5ZqHmY3lhYhYLxGpi1sf",
-	"Me6nAUW+FgzM/H72fQGX9Wp9RI+yFceC8A+BHMtWjQ7l2l7fh22/VsRwlx1IFu9RD9iF9ArjyABwE51J",
-	"u+3WjUY7XVLbT8/TeI4BIKuNm+DpwN9xMSw4dtueYn+4lQpuJi2nVrzB/dN34Ubui6G1FrnyI0pyVYQ0",
-	"EEqyPYZM/R6B43Z1duipB0O4xtjfqngc/kb/+n1r0Jh7Xe4dIqGaw9N4bojh0upsM2RiAmMyEcFemfFq",
-	"Gs2Vi/DKuharGTEehfNJQ/3Nl5uUyy1i+XBvCe449BKzL4F2qq9d0/0M9sViqlmhJ0yS4H6cCfX2NSMo",
-	"3eCr8546hKAPH0PSXd6i8bD5fUqTz21t1W5wUqTmamKq3pAio5RcLB2Oybj/+uLMf0pZ/dcXIM1rsFOT",
-	"jMckAcAt9oqIQCFI8xGY2KeNXt4fuCzo9UeDv/lkFriNQcoWnna+AlYXAnMDEF2VYIcjnmmlNdMFpHcL",
-	"NdZm5EFK6hKCJz2s4J5Muw9iEQSkm1l31GwOwEwsuPVsqQ/J8rqMdL4KyX5RPD2mMYhcV8FMbTNQFoex",
-	"VL7uWW1elEcWU7stcLxxAqFkK/LsMwmhmxk0RBC7/huw7uIogpjTww0hO+iYF97NR3dSTRKnq+XsTkvd",
-	"Ww/vVX/Dl53luO68fSju2MuIMnlua6J8LeJ7iM/81uwSOPUS5ovHSXaJlJpoAUjEQQdLNSFZX5PvVF/L",
-	"5LoCffKqe6N+huNkXcpPBJ7hn3FP3wUxv/5Twg1ul6v/0YbVXPAkzP8HDoxc6lDBHPCgezHYfMVdOZNn",
-	"52LZbgKfQMGRTcq9oBSvzaCdyf91b9unRUtNtJizbjCpNfv29T2yZUP1zw0bsudiuX87FtZtj4Ysvv+m",
-	"sw6gVdwkG0Tym23cZBuTuF/ZMCYddvibzH/fnm4QBHHjaf32tT+rqZctB7XM92OJeqG5+4bo1Q1LmuEr",
-	"r/3lLMoma/GytiCIVhdjcJ/i9c0C/GNZgFfZPpgy2aHoS6jKSJEiU0G4lnAaVsIgGKvVE3/ZsnD1UQnF",
-	"yEpNKeGEuZsdRWeR1mGh6g3HvEgUZZGzpahabFEY285JQO5XZ3xUdcs+CI8jAETH5ytu3IR3fh7rHrs/",
-	"DwCZnZ9GLOLOjyNcc/e5GVdil0SO7rkhe43CuL6/QdHblvBBEnov0js+e/J2WBy3R1O1ATumk844FF9n",
-	"2mxXHU5HNKiOKrCkN3AY1LfyG2jo22a+S5t5t5339bHK13dfJzybsA2XDbg9jZctErYeRA9nwrBC+uQh",
-	"AlbA3wypYNU6c0mNKHNLUfGqYtDIvdjSuEHqm9oNAvD+3rkh7bzFh3x0Pp9tKnoAdAbGGT7ZyHT/gpWi",
-	"4jmveM8thAXwkSrUFq1V69qtNJ0+Xwsfd40uxJBNtU6gIzD8KtU55W2iu8qS6RFgxaDiwq306FzpRSHy",
-	"ST1P0+dnubdNOaZiDoVQrlfyQhgyPECuaA58ziRh9IAXCoPCTAIF9NyIYhkqkelXY7h7xFyyCKDALRuK",
-	"yVz1GEdvNZQXTwCMBlJJ+dwmmCaR8QthGcAD1mefsYLEa1wkRqwD1/gqk6zNdfMSxWHLleYYIGyiTGDa",
-	"mmfKBuJ1t2SN0NaYMpsieDTgRhCQAkK15rzkE0jJgxTdxgGxx48hBZd+ijKA1WYIU2M9xERbYusM2z6o",
-	"w6Ehf4vPMFgFmHTKtD4z/9ALVmjXqmYLLillWDGea+JDicBXAXVrKKqFEzjC05QRZ6Klr+7NzR39fpBQ",
-	"zT77HriGry+9RY8qUT0maPuaig9gYEOpOHR19b7aqMJRfh6Km6x38BxbuBa79AfEXmyaumPmngefCu1A",
-	"4qGZaWsBTouyvEtdClX12NzOgWt3KECVrBKurlZw6IUqNM89Bd/QKwV/tLyKFNxbDhdPl7zJS/eSb40b",
-	"/+LT1oduL3mMad22Pwj+tN2ZsmneX3J16n7fsLtPAz89kAz5yF2Pvf3EeJ4bYSHN30B6cEvfEDN5Sz7a",
-	"Bjj4zm5FN1Xu3Cvk+O57FZMAyRgPFtUxpTXUdcZKoXbXhhPIhFoNcZgCOe26Y+ElV7sXF92pggYYwZZb",
-	"rZuVNJAGSKzO2ABZvc1M1yHO/1ULERot2+M8R7NWJRnWKCbuQhGSX8CjtTIl7GdVyHPBMgz0nA25UiIH",
-	"MK0E7g/wY0eABlWDMUbV7ME3E9KmZotsjylhL7m66TDaS662JPe7FZEPGhviJVdXBRuJag8OWrwRdXLv",
-	"+tsTAUCgkZ7c0AjXDyxtaaszElptbBY8tvRkxauWBP+X1KF9ChI10SZFAV/wFtNd1+P+fnZB74ZJCoZV",
-	"mOvLxfxRZYBag3e3AAcSfh/ee0P9YbyvpDdMSr8yotTO3DT6PL6A7q/SphkGiJANyG1zK1rVGvRvj5oN",
-	"399JuT25ZpncLJIPNUFgLepP490g3h7Gg2TgYNt1AvfLYSUIPr95D3iugCbJjQCTcAEiQnrC/U28Qehs",
-	"SZkHEHgDBN+1H6BtYO+4gxxh6sP1AANiEXYubMii0AvUR9lj96YMvEceTDfsxlzaam6GyW8fWe9RW99U",
-	"p8Lr3D1tKXz56S3A5MSWP5M7vQXrA771012Ju11Vf+nddSoaTpId9loKmdO00xrgcfy++21rLjpe6JPz",
-	"B6kNkGfE7YiMz2Tm7O0M+XmzGpcMbqEVQEfyEPOcFaJy1ya3o7lUvcREd4YIy6h2N0DXhkpEyqxBMmDq",
-	"mec0cKeVP7KCVm5OcQ8bbMf7oF+Jsza4ibYbfDwvHmaS+lqC0HYx3oYS0m73hv0S7//g5rfeue+B/sFZ",
-	"zO15kyD8KKq9ScHgRs2Q/j0DEdlR3e0IS/DZX/8RE2+9qWZN5sv3E36iPvtpVX8ZoDJBWoA++wWiMmvA",
-	"4egsIPs9MRikspXgDaL48yzn16uT9mU1YE9vx27oYot/S1Frhq28pIXR0ZofCVPJMaR2dXNcJD9AHQ5I",
-	"4afvTiIvhgezB+Me9lyjZ83dxl+lze9RDE/ctje11lpEMp0QT0d8++4K1/ta17rGgdLi6/T3h0YUmuft",
-	"F7jj4JXCJ8nblC4/hYKP48qjeobPkdCCiOcQtUK6m1n8fQN+IrS0WSZarLTashG0o3vZTVtrV9jyfpYv",
-	"tc51TyRE4Qvit2ve0nPazzOj8zk6mcKv6qmjfWSgwas6JJZRhStkQiAOLdzLfYH4vJoKVbn+A0fJKpGI",
-	"Vw81Hp0Jr8SCL50NyOMJrLS/bMNDRC2oNEOGROxIn735WgmjeJE27X6D+wZFEUxJYpMwXOW6DJFD22cf",
-	"NJOVKMH6FMCEUIT4bHAGcGUXWEC4DvodJnwb/tdUsLevA2AIJGW5GxFSyNeTbgnODLgTv84KIGEnV3RT",
-	"TNOey1ktH6GdkK3kX9/il08Gg3XSMlstQajG2pT7tZHjvG30J/TYguiOAZ2qSqHdsGKK5/cjeQwGHEbT",
-	"NAxw/sZdmSiAU+QusR00/RpM/WqRITejqbAN0NHAFDYeQ+6T/yze1XhwfrGXS08dmlDFQMgouPqDG66p",
-	"eMP14FUIv+xmOP/aJa4L/oguD4aEz9XgbLEMU1DDDQPOsYgy17wdk4riHaH6mrqxtk7rHYrpD21dkrMz",
-	"eqK1U0cdenTsaXMqDYvtlloqyPNEsnamTS4MZI5l2N8zmWdtvXKvOOiaF4IS89G9//7hGnpx35IJEGLR",
-	"DxJlHDZ+Q+DVT87uoEL0rkNMJLftNm0acAOiKnRZTvWClVzFzS4hIcWHLzgyH/k8UmRAZGMJmIQsl+Ox",
-	"ACobBYhYPR+JSAD2Q87o0eBvMWAX8lcRaKma84Lesa4uj0fVRxW15V44K+DtnjP4Zr0EaduvtWr1F+h5",
-	"NdJ3F9jz8k6Ca5/FeMlonEgvxK4bDUJc10K1/XsMGJ9cMR4i0+neadvQzW6JndgCREF+jhf/Oginimvw",
-	"14MvNT3wW/i2C1Te6tEKxxZXK0ZQ5Pbj7fE/dxGAp3f3BPoe38QB9FpUXBatDhB45j45pj0n97UeJokQ",
-	"HUIsrJN3jEqrVoNnMtQxLNE2Ip5tjKF5zkz41QapApf2VURruxFU6dl+JRDH0CJ6UJFWm7VkWh6iMQQe",
-	"Pi++j9aCrtuU6UjzwhndB5dIVmuS8wWvRtMuLsERn1XzgLBOnZ/x0TmU4XjYVs9M34v5HrjC3gbDAPGz",
-	"QQvEM/Gyov4NXhjPxjIUieqG2qDopkpRciFP5Olg4PvXZ8cVK7Wt2LOnweIjkt4F0skHpIK1vQh883db",
-	"x3/CYbbtMZoFv4QAnTnmZrUq9F74TH/Bsvg1EdzTvmlIyogpeo8350NF2dQzAXbH6atPaYYf+DcLbYH5",
-	"3Oc5JVxdFkwTW2cPb/AUrmckfRZ8NOVDWchqX3BAaRO3kZ2UtC83sMNSbpKK4al74TOEZKPUZeiVsGIG",
-	"RsLJ090WLOgeE2wXcW22xwe1EszoBZQBh58h9z3EEV7puYLcIVtxU0WigPCs28KQkYRPED0+r2itGiOI",
-	"sXt7JdsMrbSZzeGJNNn5XKq8h5lNYRpuMZi4qXz3EmkcdfE4/M2N9ndKUOvmjaFLZCwmS7LhXc+ojtky",
-	"PjLaIjSaE4xdk6eHgrlfEg9in30WM8EBwTLeZO18NBIit23eFz/Q9YO/AUfITcWli99CU/8r0WTcBG0Z",
-	"FgDnxC/xIxsS6rKFGJ65z7IW0KO7AnwZxr2LF+poo2RBzTlWunxLLQH/q9s/PWYrPWPakIcy7hdtrjG3",
-	"pE015ILnZ5RH2ulaHSEJxAXY69q4gyalKMf8cru0lShZLnOM2EKJPN0/gmZZsXXZMXreS77EywWSaPj3",
-	"K5ZBaCDzpRX+WrONXuO14Pk7GuTlM8NAkXQJdKzkkt0z/J90sraER9Is5AfsFkiH2WFPXskX0GWjHsZ0",
-	"8+bz3Ked17LEZ8KUXAEPcVO90pHbVMrZjXSavX1N6NK2Lf/7drfVnk6+OKgTcHPfQgwmdgHM9DY7t7a6",
-	"kGj1jXdzPYd+x8276UBtD4Jg9IMXhY9/dNrGRlRm2b6L3+uL1T1MJVwCMkPWLmzonmXHdawfyGb5Dzrn",
-	"wJnBhmKkS+GZmZMGdtQLmO2dlDpCBwg0iBmty8AQib8tmxINK7P8pkjujiJxphQ6v7/FdnfFoTnR5cps",
-	"joDAHSG0aFp9jUQabyLO21VWarO8HfVF+GNdKttq0A0hXpQWscVyzlB/BjV3oWI0hzhAIbhF4is9Zhki",
-	"JBKPZExcQmWGw4I0kNXE0JFWY2kwwgFdl1r16uhi0rLng2foBAJsrOjWAvWH/Jro+MAIxxTBz6BkDnOv",
-	"14HZvAOEwhcGvBrtpXOvaYZ31Xa0Mmc4P120nf+Fn+293x6gORxlY9LDm5DODCeFn1hZ2XVBuhdO4WBo",
-	"1EH70nRRSM2+Brye1TbqoBURWW4u/I36U3pF3s5icatyeQeC4jT+934NW07MxAvCTSFXo3X3gOe4s7Tu",
-	"kLBB7zz0bplODiUoOI61gZZQVuhdWS+FYvEv7rPPgucIZijKRPsHkPByo3j7TfFNzP9oYt4kTS2ifx3u",
-	"HOSuPwuU/G3WVMznWEHFquX9F3oycSelctskZL63mxiu7Z+RHWlXMQ/djreqZso4iGxoUy8waMot3xrZ",
-	"uCaYvxYeuwfmlwwAAbhUDSRY2zivW6yN1/F9aDN4CCOKAhImQOLvxzCxZZmbjzMvE2S6w2coG858h+wI",
-	"yrgjS7nkCtBsp8IIqvaKb/U4nr5+sFmnezm3+xB0KPoIFHrrtR5QeJJcHAjb3c+dYnKiNAEqbtgX7RG+",
-	"9a0nvlZx+mED+gT2HrYGMHrcthbE/Lp7Jcx9Ku5IJWJLBGMTBfC9ON7ibt0XLmQa3ofrNzhbG4iAG6L1",
-	"eX6tp9DePHW+j59IvV0PIzDP8wcKaXac51c7expBR141GzsB1mhmxIXUcxuRaWzFk4q8RmKqhsX9owhi",
-	"mKZvqB5rtb+BTSpMEoB6XFqkV639XVhi1hjcQ5+m3E7By2gZRw4D2BuZLN3Lz9IGM0qxsG08Mnu2k049",
-	"ywJC37eZHgSM3wjWfzCyFwe9A6HmJVQWwV+wg76s2iRuJdxzjy84Age4H8QR/gCtvDr550Fv7dP/Ofn4",
-	"4eDLrUP9u7m6TyQrHUwNf2PmxYIDE+6m3Na5qmQZVNra9kEJ7+ZCMnOlMIEQsKfcPZR+XvOPbrs+vKUm",
-	"b8Qy9Y21SIfv/9Bzxt1OTcC6xSnDJO123realkOdL4G2hb06+SfTBsl7QJO4xaMCkSfsR/myz46H+kKw",
-	"74/Ye/myF2FLoYIYYzVCMSdXNrC+PLLMyv8KYBGZuUtZKUptKAUG924I4gg10uBWRJDECq0KTOYEwGDo",
-	"FlQTQ5Y/LkePEopDgQDOEdrIXC2RvWaK5ErCGJ8fio/hJdHMVaiyGvLR+cS4U67PPumiYNlE1HT9Gf4y",
-	"o6odWVkqn4bbMvCtCMMyd3hINUF4SVvBtTDrs2OcM2hRq9AN4CJ0U7e+TVBW93x+IKWFZrn2pLhgR2NM",
-	"o0A8jnjPaDpaPBV+y+ECM58cL/5vAmshwPuOR80bastNxxt6UfrZCb40/eizb6CFSMMtF+PFRBtZTUuf",
-	"bRFzK+Gir7QSof4dpJGyLUa6mJeKZd50OHOvy3qUI1L/LiNySihayJ1xgXZGn2WzgkuVMcuXiYcHMP4J",
-	"t8/7fzD/k26BS1Zofc6AAoBe1bJGYXy1RfJLAq0f9A7K/Ln7fsrxv0/wf0+fHtE/nn+P/3j2V/rk+ZOn",
-	"B72D4cgsZ1XHFUSh/kQt4l/vXz8P/z75x3H67yfpH9iT+Cf0J/yJvQp/Yt/wz5fUw9+b5D9WlVheIEfX",
-	"bF55ai5tkpo8vwy9AGge5STX4DKzfNlnWS4tHxYiIy+UDa9vhQDhRXU201YS4k3DIhkxll/dV/Mx/oMa",
-	"6TjxJ7yoPvl3uD9O/HvcH6/9u1rxVwC2x4s/0duB9vM7JsDfgIhnpKtbQU9yszwzc7Ub0VXnC+AV7cZt",
-	"N7+nezNNNtmtbnIBTu7hMFUdPbkRpqp0BiutfdK668DTfazlD7IQcD7Zjb1xhwich7ZuzDgd5K2Z1fwk",
-	"FJNuLshuV2ayLRvI7FeiZSraTpjgOOJqJAp0FyUA2MECmkYHSAJPr8A6Q7c9/KJXS+Whk1Ug6Mw6bwO0",
-	"ubZtOrOf4xD2xa0/uHHF4MdzPwJouHrOIpd+3a4ePDut8yjMAZnRy6oRpSiHwkBVsbfcQcjMXLEn37OS",
-	"jvlQWdeEP/FN3u6nvHnY7pnRE+TFG19W+Nb0pp3PhAGX5Yvfmj3rxyw8w4ZLgtbkRVGDAyWQB3KN8nNh",
-	"Sfd59kT380eWKfG1IrzPzQ73k9Cve+Bxj529ist9XPDJN3f7OtJchTkigtMFJ0gjTFhH1/uORY9YoLjV",
-	"g+ix6ns1epvEG28Et1oBR/N/MI+fODiMns1qLM1KLJJixlUQFFlZD4JCtZNSkTeK/SnDj/pW/ldkf/Zl",
-	"0bZGywGPhBsffERpN+jXMhgwq3Qo/ydPCqD1Nrs/31w0w3423LzwYmWpA9Juz/mJOCvXgbxJkxaav1HY",
-	"T1/tOsa2nVJqa5cKzrspIJj/tuLytOXA0O1uDrJ91Phcrf1w08x5JR67Hx/c+xwPkts2KvyLuwzbue5V",
-	"p50kLjYjcban3oqv6DtrLSb7AXi2LONsupy5K08lR7wIlWJQlu0UVMhTBQQIzwXmdpzR88kUz/1ezW7o",
-	"IfQ4M2JhZCXVpMeMnuM/7JQDstF8GDpje1AI4wM2Ho2tBrETSkP8dRTbZbyqRDnDKx8gmOR9djITIzle",
-	"Mh773kt7rg0b6mraGBYl798+LIuf3BtvoeYLRqV4bLoBcrISM3tfYo9uiQLkDg8Cu4DCqqHw8gM1C5vS",
-	"eNt5vmgfNQDuIBR8pxhkROtcRRx05xVgA8HbQJ4xR7DPjukzOKb97RDQ8i+E4T4lWAY4n+Yj/Efs5a42",
-	"9t6TzKlfLUKIc9vDaJUHarxv6eVN6o0NlzSYAg2Na6ismEpbaawV3gr7ZAUwQ8yoiA0EDlHCqZai5OYc",
-	"xRK+R2dDj+UGM0h5IQyhz+MlBsqOPfdNL+T74ntBZokGUpYCud5BPxe8dNYxlSwX3E0XxIxyvoRJ8uHb",
-	"R+5hPTpv9Hf8g0a+xUD9ABnKZCzjaKlXHhlf4oXXf9eRyWEsJ3Mj7M5kDkdbuRzWjD2AgwlBDKDMXx1A",
-	"5mYxCxiNwSSEivDWjBujy0uZgytle7HmvLlzCvVTUxcqfQ0dQLO91gcI6uNk9JjPSs3cgCHEyYdWqGqt",
-	"o26TTPXctPXWTfLqnUGW8/LgxdMnR385+uuz74/+0jsopcIPY7GCVJWYeDT8lVp+fEVyTFBQ1W1T3LFt",
-	"3ZlpiUZhQ3jq2WDQS7o3gD+3dKwTBcM+zwW/pVsBsXE2vjlOoteQtBabBm3ojxQ/mVtvCJ7jpyO3mFao",
-	"+nL2/qfT08AQVM+oSshgZkKhi0fbtkKNd6EHexSu2EiLeMWR3BFKsfr8XoZNzB2e6bI2TD08sc9phwba",
-	"ptx9mVDXKA2sDm44d42OPukqN4JNRZHeK3CUl8l0+zhmVpbzouJK6Ln1MUY0w9yB5AbfC5VFYMcRCKLb",
-	"ZHI0BcgETwMHV1usc42lR5ZNRAVwLCFjfuQMvMwNSuRZSHOb6iIXxh2e8BWxdlLeyIJLAGJz38Ahml9I",
-	"q83yBZMVZOALIv7yYVJNaStcsYqfwwXenbnaRxL8ZUYP/4PE4XSdmaseRBnCvPcwHQnA2/HZXlrRi6PK",
-	"3o6RIzRwjRaC2/iSPvsslFi4zpaCK6IPg8QZuIRVU4m53hkZDvQeQOGTY/c7aVmhbdV35tZILKCYqioA",
-	"u3CZOTPDxsKrDD9Nnb3/mQOaJwj4Egh5Ksv0QqGRC2gYoW3MXBxzw8RXt9hY5E8UECPBhqJaCIJmhbV/",
-	"hG8Brj9PVwWZhT5PcjBg4QEEOYY4E664nyzcEDl5uY8GRzgHPkcoznEDjDE/F24b7Mlr8kEs4O2dnCZP",
-	"rlV9tcLJ8qJws6yL3EYxu/lUlmsb6BZCEr/xne5z4mt1KSBJV7hbEhzyXBGijdu/ajUxxIkI4/CenXRn",
-	"OMo6EKufajY0gp+HBcEYEkRXeRkpQty2nrljZk464u1r9HUiygA0lzXSX7qNQoK+m1/FvTMiP67Pbybz",
-	"zN9i/LW3kSIsv4lyaZi7BbdeN+R/AMl22p39Cc6+M/fv7M/hwANtiSeaPyUtm6sYzV1lCgV9eglhbymB",
-	"C92E3EU0kmxyXoDsups2O5mjC96dcgHDKOxTEH7YwWGDWOlOFImJpbBxYw4vJKLk3ijrs49uBhaS9kwd",
-	"EK7RvMB57LNjOGk5ez541iMQpDSnqmmnKVL5V9hne0oOQJFSYsGLm/bidziQbCWL4o93LIFptrYPncm3",
-	"aRdujwLUDqEJhtLaTp83Ksz5RKoU+hiE8JFllT4Xig1FodXE/dUj3CU0jy3hqRgyYZVYgKf0XCjbq4Gn",
-	"9dlJxas5QpYlW50a1/PKQyQQPrtnYAFW/ZfcytEKFS/mOIZNuC3L8Z2efJxXB92PEzchkE6qrsD4XL+c",
-	"6QnT86q2sG6BNqG0rKytWnaC1wIZSOpO6mua0n3gyrJKNzqtsX97VQ8Tqdp3ClAxvw1YXx7pE4WSCvdH",
-	"cwM0c1ACBCXV7gwoxu4IhEwVORaYZ3ANS+j9WL7RgiaoYUG3xkVoMZvv2ZFMDgcLkQsFNS7ZMfUOJvwF",
-	"eym4ESZDYgvBcm6nQ81NHnwxFNXASaOE95i4SWdzL6IgFHpinaCCjVwrLaY4SuPueruvAPSrKK43f3pt",
-	"EE+YK1DkVOB/Y67epx38sKdavwcJc/IrRnMjq+XBi399WVVIbeLr9ZGX8A4CrbQSTdFneMVhKaqp3oCl",
-	"diqKwsLZ5zQv4JoEghrN9HjsTAWpJoVgVk7UY61QrmdGX0gycAk5s+LNKAroQZxI9Z76sm/R8e20SNAC",
-	"qtMgJySKz86puW2L612B9VbalFXDUiaLp2U+as/JOUFmHc/UH3QT2tXjwifwffrfV29w0YZGLyzYfuio",
-	"cc9kBGV6ISfA1F9pls1Nka0sM9X75dKAF05CsWUWtF7fdbXvvz+LL0C5Aj/VULCxVJCXAx1zpo9QrJRq",
-	"XgkyXNSyhSEIBvtR5qO9H46uEWitSX5+AZwpfyxUcU77l4vt7KRTegfPBzdWZpRu8LkyyMtVQIVBCYmu",
-	"FODpb9wOGJX26gXE8eNMqLevGUEQb1aDqb19JTXoxPMQpW8DtdvXkLGQTMAj27i9gJuIDHh3xqO4U447",
-	"ZqdADbgppaJ7sC4AXh0BfqYaar2Vs55LDpnAmM0zEZW7Jz9b3wM/QP/rm+D6D373fmzp27l/UyHeh64G",
-	"UJ4urweuwRwKSLVtllAzKeo6OPnlKFAjmSplew2hiDDGfajRGIt5PohtYpqHey+c1musqE8Gg7/jxRwj",
-	"edwIn+EKcbpSWivyLDKmPvk+IA3uxJj6PuL9rrjbxFdezmAFZgVX1eH/05ZPhNi3G33TMcn+aPC373tb",
-	"nNXXmXqei9HeE1h+wZnuip6bELyCC5YuwlY3U70+LKQ4JIZNmcMwUoMp40GW9gXAC/qgGw61xxCAMLGP",
-	"rWKCY5/9ANZCrO2UluV6oZzNW2CEFwP47l8+ysqB0F/pSsB25hdcFk71rrCs8MJqZqd6Yd3FjbQWEdvb",
-	"0CFM5TTALABi23ZR+wAj3qP0YwMtMo/6t57Tkfo+q6m2IgGq1wt12ykfiiZs57Qb+OHhb+5/vx9C9uwm",
-	"nzEWHBOMv3u4xotB64sIbgH1mbiHT7wwxBQaj4hT6gtBMIjox5IGXH0tgFcnlZ69do1LNXHruHPQRY/P",
-	"2hIEjzbUQ68MrP9gGR31DBcXqltg7F0lK+WBaEfLooxtPbM0p5Cd4sVF5SAQWGoYVAhlYCe8JnXOVkNa",
-	"UJalyCWvRLH8O8XH4emMtFNavlx/Q0oxBWxRSWNIiByW/u/MCsGysTYjcQZTBY00xOBBTm9ISKEjlDDA",
-	"TXXTUfAbJEWDgV5WMpu13iEsZvut/J08FyxL1rrHhvMKzz0sOkgrBMyFE2mk4/mgfWWcs3ETXHwViXeC",
-	"mCdKEAUPDXofzicbXYWcswaKiB/cQL7J3Z7lLmQdbNIT1yCcheAXG8TyOOBGRgzBIS2Jh/YLWXSp0Yfq",
-	"Dk/e4ZKB9KM8crWM8oj1MWTz4u8rH7TngQAM7EetQGPn0p43ZUi4pm7ytK7BCHJvAz9QycTp9aIZfAN0",
-	"AdjI4/8YZMRffzemFNQF0yd7e1ZIQnxpl9VXhfZpp/7HMVlVzwRG9RX8E3z74KBxMuUjrt7RA3LVJGTQ",
-	"A589f3lJ63V51I9hB8GMw8YBP1xxtN7jHtfiyppwVeCcBbnJjY6olQlzvz9eZ95PHtYDRQ6JRRfTJFd5",
-	"A46Rs5Pvh6j5epYHfF+5VknzZaJbXS4CWADp8aiuquVM9EKxnjtCtZETvASPjKjQM1pye97MrQiOWXHi",
-	"e3GNB+Z1AlxhL/PQzdZKOF9zS7B22uRYPJiWaGFMywiqGejfJ2b1Khkl+gV3uZikzhh9IYyR5Oxr88Hg",
-	"WR9Aw6FgGeowse1zsYTcHV4U9a+pb1j5XPfb1FdhLAsCERTqQhqtSqEq/GBccDdGQzyOJOCzWbH0bp4f",
-	"5YVgQoJFnJ2LJQI3Y6NZynaKd22boJ2Sso496a2P0ZL7EHIHGjbPz8qK6iNNY5d6ay+I52LZCoUjlgfd",
-	"k9Z7m1rBeWgtkoVvr9IW2YHa0z3RnMFCA7m6FVXEHop0sSv15fizVrInlO4dyJ6IqcILX5KxbfHGFDI7",
-	"okwMjT6HKHYAaWthYhg1dmYF5XZfWRokaSB2bRqwUYDh5vWtPngJezYHlB6aJsx+SNTnx6AVL4FmmYJK",
-	"GL2IQCbnYkmwPLmI/JykSXHDADoLajcfNk0VEna026HuDoo4jhuQyA7ncQxwpHNx25GMcJJGpeVBbxGO",
-	"1EMtdJOOhBiMV6NpQ/6aIKfz3O1h6+YiYHCgDkILbhwwQ8DhgQBEVGSCPzoXYsbGAFFFrK4NB+vmI7CX",
-	"MjD4eh2W/cKNQghgwXNhLLN8SXE2ThIb6GNBXhuAfuFldRHcQ9aOfz82d9OpOyvN59v2AGxZdx5R3cA3",
-	"bRzO6jhFl9h0ic+INk0n0B+nn2fCeCshaqQmbfoJHjqpeLVfhVprpy09iTTDHQFj8N1JUS4ucx2h93h/",
-	"C/KXboDnrTmZfXCXbn2kbTDOW1FekEVOMItVgM1+alg5uu5QIT14aGSI+fV8kgKFjMP3/9FS2UA0Qj8e",
-	"c1nYNMuXrjrGaEMcsRjfJ3AQH6JJIo+o6eM7QxM4YY+CUZsqeMw50+OkXaWxv8htn9wP2HE0i3Eq0qS3",
-	"oOoJyAB+L9WkEcgYxfcdLt0O96GVm0odaHsrDXJjJe/1Hze1wd3wWZO2fQwy2n7ceF4jvLVi1m4k9Hpo",
-	"p85NJIQmm1nksJsrVghusRSMlPBKAR7PmTZsrtx2iXfRtFDxKidc8EonzsM2k7MKLDbpBR0hM3z0xqmg",
-	"aJqw01S96J2Nzg9rZiXwerXbodoQj3WaMJYSS4y0GgnIuLCUAdVsctL52erM7KKCYlanKH/9ejY0Mp+I",
-	"s/LXqroP+smPfRebuMWr/81w3W646nLVHRv8ap0soPatXQm7IbwZk6ihhhIqMhqtguBrqF91UwMHPA8T",
-	"eSGYJGY+4OGove3XOWJkYg1IyXPxeD6jzAOi+xNDNtX6nLkOo4mNBkPoAYe4GMvcyLKalsCjKpo/pC2V",
-	"QPIZNhSez37FvvI0+8RIA0PuAZLR3FK+DJIcwgSA56RPqVREtz/kVpwJt1aZh9pqrew+Ff4mcC2aBZj+",
-	"ZxP7a/FQFct1G0BuAT7DmdHq/iTE/frl6A+urNy0Bc0EqsEr9gmXylaJa3w3vdVQc0KI4u2a63Qqaljo",
-	"HkUNXUnsOOJVO73xkz5hT5x98DQxaRMU1xRoBaBL1zbtJ+wQlR7sD4TLN3DTG8Pjvm+pqSByRHr4QRZO",
-	"0FREyPNL45sHWHw8mY2oIMOt1a/0BkLzcBxPuY1cI/6HIautzz4LuD7D+Rju1nSayaoRG+Ozb37t0GlG",
-	"Dp7JUddaIyL0uGqx0U2UEME9Jq/tslZhfzBqvxESZFWqkvKgPdYFgbLuSC5eRGRxXxaEpp27Z3pCGA9k",
-	"3nCBfAV1fFTU5ybAXbudNbuFmfwz9HGPQugacA21R1+B3ePuILQamhEvFThDl2Ued2+jEm7iOSOHRvQX",
-	"os8ypLWtVEysFHIROhrh6wA8KL59TriJidsAqAFDpZgPkSIN27o3wAheCTfYPR347tUnMzG6adhNGNIG",
-	"4Us137U1uMU9ltS0SAWYPwHPB5yRpbsFxrNOlzNZiP79sClQkCBhoBA77aOgM7fc5NeuwW7umk1ZuP7s",
-	"V6ZdEzdtwvp2u9zsvsn3ZqX/ea4YT7ql4U9wOzCpZjVMuESGu4L9NVz4SMaN5EW7kH8mYte5svxC5HiQ",
-	"UOVRqPhwJkIkjUsg8wFtWqjcRibi2jEy0qU/czIgUstwrBY9OiWV+bvGfvj88T0bFXxuE374ABbqSQRr",
-	"R1elESgAfF9Y4hFBBf7KYOTISOtxBBBKMIPa9awXbCI8w9yFW/Dcjx4RFXy3jRhpk6dcSGAtcQArlDrH",
-	"f5ehQjwZDk5TxD2FN9JdRHAzmgIA6rQ2M0oznudpdWI8mCFHzp3Oc1UA+ypkoRjBSzZytphd7UCDvjLL",
-	"fasrELvb0Feu4c0KiybarcoixDOcGKDDFRYg1+rbkX3NR/apWdJ57fZYAbD/ho/HcsSAOWB9k23WiZtx",
-	"Mjerxe2w3J+xTjiVD0Cnp4QGokaDexAUwiE/zzE+CdE73nCFSgDHseGc/elo8Lc/NxUAuK9pm3b2aaOp",
-	"eY1e6y7xKNw83PohPdjKTxjeZWzODSTrUbV7hNMESwfyUWoMvqi8mt1Rd0pWBjd9tboXbqJLyU5jolV3",
-	"/XQuZrtpJp8b0KKZPs1vX9Ru23Ew+OY4uN+OA20AfoiPruhDoKSAIR+dj2VRbLIoYpW+fxrxFSNkU4aZ",
-	"TFkCrAZExtpKrITy5Vqy8lBp7vZdirzPoj6QVQdLZd0zB6A+L/047oXNQYDva9PK1ZKV2tybkwHnnvEw",
-	"AthuY20mAlPZAgkMQNFfv+lh2dHgyLt7k6lVotHSuHtScn3qMYytRTf6Jerfs+AUWZRhj0Bs6jLGyEb8",
-	"Z9iMYb0fWXC2nGeUYmS9c6XRncLJl+LLafxvQHOdy9nMqTnIrzJ64WSWNJtWI0H8L3xktLXOvjHcTv2Z",
-	"VbjPQkluqipr4j4zOp+PRI42Uu1+6rrgjjrX74lyCwm6eDTV2gqWATyPG6QblVSTYkkY136yZxy41nwu",
-	"pZuTR9R/N5ASsya4QtqC8dxpAGDXhjT1dF+mFUEbQjb+2VxaPixcd0lX1tYDK4TxmIAjY02V9ihZttnR",
-	"5A6njY4mEIs7oS2u32D0w/oEQtvNbHx642qqAZHpD550hZ5474ba0edEgrSNdodWqRtaJz57lbh8Y8z9",
-	"hPqwzxwnviw0z7GlTeF3+sFdCsDbMD27mf1+7B2I/ZrVs5c9g1WbMseFDGSc2ICPssdP3Ctab+9t/kNc",
-	"ml00LzZ24/Y8jfGP5EW0fm2ubMyn6iQXY6kknu7j0Eov4tIssIzYhqRuTAtyf0VxJPtobluT3+6eZO1J",
-	"r23WaffL+XgpkWtld6Q9W/FzYVfyjmrYrGsqUFas4KNzGzNCAS2JwJRXtWIPtWaDyxJkPeEw7paaRNkc",
-	"tNiN/s07Idx7KBhI5fo2nJ27b6yHlQnd5Hy8xJ4EO0RU89lWAxPhITyqMoHg9Sj2TdRaU7EEb2Ku3Z3W",
-	"75KEIrBZ/0P7+8wrhgbasRvms1syHwMDIOL5UqKGCAeqNGxmdIVog5epuHdX9DOnEtovEB54za7hjiE1",
-	"PGDPjbVhw7ksIK99rE3Zkp17ItX5KTS3z+UMjbQsKQz4tkEToBNuGt0aXOJyAL/qdOtzT17hztdLg8JE",
-	"+KAiv0KfnWoAV4ekRYLhdG1iIEcDdDkA9Qqes0JU7oiL1OKkKLSJ7KoxCs3OJSQ0SXWetQvU3oVp433T",
-	"deBO3TZ3FqdN6d61AuDRVIzORY5I5KgNoMA0LdIMaeA3m+ftlmlPSWbu1beR5w1D2iB1D9lsQQ1yOaW4",
-	"JdmamLcCoxWpvh5KNyDEjLlx/5tpa+WwCJcFoxdsBIl7Q8EWRlaVh9R3fwiKYrG3Y5Y5+c4whZJXCMLC",
-	"hAcIRuWIyG2+JBn2F/DLY79kS+73nZHzaz6uL5H7fZdkvqnWlkIvEQ56F3FuSCdE4d7uDPwJY1VGLwh/",
-	"Gikd6oetL8Sfzc1EZBR7AeYH6He4azo9Dcoak6+BAYJtdjdG96I3Arxz0b34Uq5FFPruN2TQjjftVnSj",
-	"+0M5FXfV0C0uxS5wlu4WeKeEYHDTx/x9cfvtLhSNTr9UifnMQsJdA1ThFFREiUWwUxHKzAlUgDKDh4d8",
-	"dO6P3JjuBGhIPR91du/6+fO7QDzvXuU29fUkMt66/D4si+GPahnXHXqXMpIhsaIrvyM8eyXvAWxaoGuk",
-	"l0VCvpCT4y6USicRJdh8mAGygIamuiSGjJANijOWAz2yBKhHblk2V4Ezss1nQBOwZTMeE90meDEi72aP",
-	"2floCk1Zoaw29vD/O6xEOcv67KPHQaeuw0gx7o9A59rTz2AxtLtLo3FkwJCiLLgmTAfIg3G7+QqUsfvF",
-	"ZnAj3ugpwWlv8ZXcbZMePStBbvyG85L0pROYQgIN3e5vQcHxMrPP2nqw2FGmAVmh4DObfDKOmFrQp0RS",
-	"3RH8ZDCIK9otFgYPJxub8opHoNhyJBHAvDURwVSkZXNwLU65ZUMhFOO5nlUi/zuiEi6kXYcBet7EI0+O",
-	"Imh7X1doePmtOItwWBu33gN3GPmFbdmc287DDjfrVHJXSut8vuWG0LGsNhfgBcncjX0Hu3QGx8Q6Ewa+",
-	"2kaGjvSITRQOsqOi2pFq0lupCwjgRa2UJWJ2luS1RaElpo+gFjvQZRxtVI3rV+w/eJZhvJDjBLmVS9ds",
-	"xy3RMYv/+eAZCX20dx7ZxEyrg0g3X+mvQeL3b9N0Uqr35Xq+RUl2t2AaCwXXcu3j1T3esZdMfB0JAmNw",
-	"d3eEKXCGAfwrXNx1Katq/b6eWBDXdDO/LjG8fYNi8M2guGaDIr1wYxTbn59XNjUOxdeZRgLTjRdxdwMA",
-	"vA+pJnFrgfvLjQu0/wzTnZwtXuTuRgCgIj1nO3smc1/c5Q5QJRbuoXCPwJ6woZhwFQB26UOsDEGYlJqh",
-	"jRb5ZK56jCMRdSGVABhhok+IoCRJ9MHtUWkZH8I10FkhbrunJekjbhMA8HC2EJwJclklvoMIBUo9dh2D",
-	"kweVTBlGREvqvi+0rRKmYc04y3nJnaaY8QmRNCD9Dcv+7zGu8ON32lZZAHiEMevx2CbexlJaG+Bp1n7/",
-	"I5/Z+HsEfnk6oHcA98liKgnYhQZT8iWkMIbO9pgVTg3RHXqky8bcwjfw82syKrs9jlfHHX4A8Dg7PA8h",
-	"qh2ex3ltMIszpwyLjGTVbY0MZ4rAJTPghXHi3GfZyF5kqVTrYl4qyzJ8e9ZjWSVLAf/XMzly/8CErTOZ",
-	"uz9obxLatFAj7UzsrEdrLS3LKvG1wigcoFF/f5QRzPZQKm6Wfnv32an4Wvl4tJ0ZwXM7FcJzhwECEVzi",
-	"tSnnBceqX84KQhzlM20ro2dTsYHfruRVswV/AJN20DsQal46tef/HtkLp/rq7ianCt2Djy+4AYzuqCh/",
-	"gEb+5+Tjh3cHvdpnr07+efBlV0eVHlWiekymTe2Ao9G8OMBpPFh3iTWebmNZfIONxruFXiB9RQ2lC7P9",
-	"N5qSvoqJFwu+tDuCjbovkQIqT+Pf9cMzXG+6MD05lQ7AFOQvw+sunmlPGQFmQTIe4GQBOq9hR+y9fOk+",
-	"TVSvOyjc27z3yk6dktaGiXJWLRkvqqmeT6ZYaBlmDAkz+uyVVpVUc0K2zkZzY7XJwgkJ4XZ0ukVlRoH5",
-	"TDkdgScnIgCdanpvWI0em3Fr8VFSfhl4qoOqQhy1imULLqusz94HcwK87OLrTJolk6oS5oJjSZ97JVX1",
-	"AzZc8F0H/iT0+BEc2pPvA1OAm0/y+bt2nzz9q18AMl+wFx40jUIFyi7cqMdzAxOhlTd2jgZ/2+TQfx/v",
-	"u98Ou9phx+0o8y5itAXRRvQVEWQrwvHkfpr5q5mwVdtBAazKLecEt6PklMC/3Ht3OiQ+Qh9/cF0Lh8QH",
-	"6BJ+9qULKjWYjF3mEHdiw+S9A7S/YF9jnpaZqxHYX2BbS8vUvByi03y4rITts0GY7zUTvW1GS/71jJ5p",
-	"ntfvnz9/9n3PPSdLN7VPv//r0bPnR88RvRs/G4QZdnt4gnneq2P6h14AiiHiGsrKU3qQOKQRKaWVACZt",
-	"0pF99raCfE+bcGuDgLUNyzXQPJ5BMpYOY7gTAOQ1RdPGzveQ4MevZD785ETh0rbDVaDKV4wFSHPbgE1K",
-	"FOdw0w5nPWA6uFORbphc0UWt5jkf0ZGOkBTgAUNV6g/LORZs+N82eKDMRNx5HxT08nacUND0NnILi9S9",
-	"D43ouo4nsOL5IPdnt920HU8Ack5FAQmi8B6Uezhp13aUBROvvWpIXkjvziHcWqkqzcSvc14E+5KAfVPT",
-	"BHg6e4wOgx6jEwJNwwthiOwAyk+CmRpAi4hIHtnrsFk6bqz3g7lrRUhoCb4lsohw3y4S48iCnf1frUsm",
-	"VY+ZdXBgsE05XgScpQDN/j1G3NpwfJGXnec1bQKpITz3yelipTeQx7bghjgdyeR+Hk7n9ijLCa7XN9t4",
-	"NaSbawgyzHjlBIpx9j8nHz94Yy1J9il1pU2fEn2OFePG8CUTBULUSesrAliGQvivJ1+yHoqzB/p54l4k",
-	"laeIQBbZc4Fs78zOxEjygo2m3PAR3PySt0rFcj0fFoL9OtdgYv5CiRXZWIoiJ5Bp6jeTlRXFmECcyTyl",
-	"wAnSNnJgVKy4hGQNsl8jSS48gJ/2WOb0PFwkn9AtAU5h+GTg3lr3UgUhBldU9hoMs5wKcjOClhM442AO",
-	"nMy4OZ8V8wkrRWXkCLJUKovpQYjDFB8hJHPfVWSu0gsFG7tHNd8AMWSMvBA5TC4sbM6XiRubEKDa/GBu",
-	"TttyrZ4Mnh41cuQ0nE6kvuIFIeg+kKKgwty93l3CC5E8W8qikMneburpTEtVtcTcnw5SG/vpAP70ZvaT",
-	"LleF48LqoJ958DwzG7kAQRXrcQg1SMtKrpaYNAe6WFMaUKrQiIgUy8q0FaptfPia1aXAIfx1y3D2fxcg",
-	"tdpaO+y+/XYXcMbL8WRixARDa2peCgMZlaIgWp8VwvfrvxDMh2F12s2WE3D/+fqV9CdOwimAJXJQgno8",
-	"hngXlbyneY1Ur/32NUKrwWkI2jd5I/JTIo4/5ruFYysEkybyQqgmmm3Xy5PaiLYks0JmqmdGHMPNRtrY",
-	"z9asUx/HONjMHrZVF0L79Qmt8Ri4g8pt9I1aYA+dQLcn5TxahBYkVeW6JL5WROUQgyjZd3TWum8hPMdn",
-	"M8EN42qJIAjS8zrAureM6NfdR7PF1lHg/9jJ19XNfbZXNVqT4gY9+pHc9+BNTh9+mHc83Nv1kbZQunVO",
-	"13H6rxKKOzuhS7IBPZvW/Tujk6e4E3Mk2Wtyx59SU3uUGmxiU7Y5jeEuVeZXYV7CatInXy6bLr5LqrcV",
-	"1gK089w6o37IAZTTXyxTcM4qzN8jy2ZGjOXXtezv3mAwiJPcJQGcHgYPci2BkIeEwRZed8jIwbnaU+I2",
-	"vvw2ErdpWBul+GHnWVV+YTvtiiSbigTq8Df8x8bU7dfSjnzhf028PWBRkFLQbgtZeOdUThnUSJAMW8j2",
-	"IgEnPcKXSdpjj+XiQo6gFNq41yDXcSEtkQENeVutht8RSRWGdw0h0XmVSEVzHnnYKLt5evClrVm1T5sV",
-	"kJ8+8qfhS8i1Baveo3zkpEoLQ78wr1JNMopvizqBLjlyMeeOVwjS1ZobTu1+yw1vyw33C6PijO6447YA",
-	"QoYmAvpjYjK4P1sMhh9FtR+BHdyGir4naeC7qdwtWd/HdI3fmrb9Ti+ghJFxlA2WJ0pZadIljSna1yYi",
-	"t286DL6ZDjeuBldsDWeuBr51r6guY4Do2SEdgJ2qqVNbA/OL5WQanKHuDNVKkA+8z175p8FFgY9Iy/4r",
-	"jIYDlvYZ2RFcnQOa/pJlAPaf9VgGiazasCw3ejYTOWSPjebGCIU5H+iyfTJAa95bN5D7itBux2pJ+Wi+",
-	"AUp740My6WPyXNGA23GqZzSMbQ4qDOWC97/S0BobLuGuUKPTh5tNSJ92akf6SljEB2p2tgyXNW/Lpl2F",
-	"/f1BTpC1aLuTpNKzg87emX2eU36mWxRC8FPWpQ6Svx6mLyViLepZ2HzDJaQ6OUmrIWbi3F3CsaJnhxSj",
-	"aNMBuEErCncIW8mSh6Bg4OYlEzrGnT0AAagLqp7iig36T/7fYG8Ta0jJl25X+uKDpn146uMoK9uww3aJ",
-	"mX1JTaFP70s+gty39SS/e7WJXs7tkqaq7WCFb3tsOLcyVNo88A3kxxqCcVf3R27eMrVjcyqLnBXiQhSU",
-	"PwY/XnPtwUFYGQGVRhYu23ocb+p+3WpBGLxn4y2FTsZi6YYb45fH6/neGKKJVNPACCTHmPSNOdnI2uPT",
-	"vVtSuNf26UujF1a0bdV1WaSKE68OZhyOdpiqPvtYSqBoGxM5kdOC+FXLKTlXqzm91xGWuFPhBpjadyBK",
-	"24INKHD3Ap4ExcYvsjOhjBDXsksN5Jx0NW8BHeiRBXTBC8F4IYwzOCBJyYoLYby5wY4VFUwUErKbuIo8",
-	"WeRjVprNjB4WosRUCXgbxdpszOoopZo7217lQEHlv566HVlZrEGEWKoH54TkBG8NAAxRsC6hiR4WKdsp",
-	"GNlKAO5nyDBTOq3ugmbJQJXGZ25IxTIoSBa2Tw21QBGd+vndp8j7NlrOM1yl2wyMYA9SefVd/tJVQA9n",
-	"3FadpBQbS0CogOiw51nrSD7feHhr5HCwdFV6Phj4F5DKhRpQCwdAzpc2ur/QxLRsKt0blt7dG+hOjfgP",
-	"5hLIMcv8Q0IBhxqcEXo8bhaaT7wmOBsPCRx5TEZMRw8D9xtppYxhS9KRG3VzSs7TJ0d/Ofrrs++P/nKL",
-	"uTm1Geoi9g8rtAKbym2Iq+ws8Nd22lFPB6zgZuLkemL0fIbW1FQXubOsfLIuORTYd/jFd5jxhuoxMBRC",
-	"eVoa+u7R5Z5sOG3Wgi3ebTKbDwtpp8L0knI4HiFvfRuBXxhbhDxaArrCLv7ijg47g4J/i/ZejwIYOWQ1",
-	"55jFXCwZL6GKZirYdzjy70K1u0q+XJkKNwul4HZuQu4oVAlQUi/tPXxTgeVHWvkoKegXOMK8u6bRp/4z",
-	"rN6u/tL9X6+wXy1bEkTOK1bk9XnY1yq/bSBO6AaeS3tOsudWvxSlxrLlZmKPHSy5hHCr06ZOCbqumy/w",
-	"n0lf9ihrsZlNiSLJQO9SsshFbY52Q/hMfnt58sC6EFwKtzsuwC7At7HRG8fwTsb7R0LyvkjXaa8UgbGl",
-	"yCpDNRKoACOjW9OpdncFah9aa7vGul9R50uLWSstYLJfN1ADvq2sJxCEnGu49QGUqIceraYGQBuctBx/",
-	"eruB4eC6qQETVd0Y+L5TEn/9wfM4vNsIoF9iqz18TPFL7lJ4sRjNjayWIJ3Jshy8+NeX33u/4aM/W2H8",
-	"B4WeSPz2i/u1uWj3dEPumPK1EfBsjsZnrkfzkrzpc1McvDg45DN56IazkGpyePEErjQ0lPUCp+gQAR4r",
-	"rpivHHlkGa+cmNFGos0TPQu9FnKhtgqRlEMtplKLC/dt0kAI5K6XlDXEMKyvocUrcgrV6jtM8azeVsBG",
-	"j0kVaBy5QtFYQiMzoyeGl/g5uISSVnzJznozJz+9I+pfKPWJ6JAqp8FHkDhkq6t0BEJbIr1S0hJK43o7",
-	"78nl1uyaS17wD3S3HTTX7CHGdlwfWK/a8uAlbP3Xv4ghm2p9bntsaGTux0gccTiiXBTSzQIOnK55EYaO",
-	"ILeXthJlTSa8H6Np4MeYYIpz/KfjV+/+XE9BjUmn8YX4myYZnttKl8L4zBMvCzAhIEnEwUGlgHAtwCJA",
-	"1/dU7iiPpkEiAq2ck6piPpEKp5l2ItTye+ROXrlDtJJluggfL4QxMm+Ug3d6dG59XTYcu2Rt4goEKXY2",
-	"A6P0xQqbk+Syobtu0iC8tLEx1/lKnwuFlVWg5WjeIUIxhOhM/V0TsGzW1jH+tOcMEXYulqkkOpW7soZQ",
-	"BtsiyFA3xwo98bLnYeUXUx1mdzHlVfpKqLX7HVT9SJelVo9r5++uR+Dzjk+/F9VU4wn4tMN5dqr1e67c",
-	"Dj543qVHb90NQ/ECf/CskyX7QS/cufb/BwAA//8=",
+	"7P0Lc9tIki+Kf5UKTv+jZ86haEl+tbWxcf7ya8c7fo1lT29Md1+iCBRJtEAUjSpI5nj83W9UZtYDQAEE",
+	"JXXP3r13NrYtkkA9s7Ly+cuvk1RutrIUpVaTs6+TLa/4RmhRwSeeFvNaiarkG2E+Z0KlVb7VuSwnZ5OP",
+	"a8Hsr7PJdJKbLz/XotpNphN8ZeLenk4q8bnOK5FNznRVi+lEpWux4abZTV6+FuVKrydnJ9OJ3m3Nm0pX",
+	"ebmafPs2nfA6y/Wcp9hvexjnJZNbUXHzkb16zlSdrhlXLKm3Gddinspyma+SKZMVSwq5ysukb7TURWNs",
+	"/Isb2/Hpg8Hhyao7urd8I5hcMk2LZUbx6rn95vz9K3YpdgPjkdUNh7PUIjKcd2WxY5XYFnnKtciYKHWV",
+	"C8Wu11IJlijxOWG5YqtKcC2qGfukBMs105KlsihEqlkprt1bW1HlMstTXhT9c4CBhHNYymrD9eRskpf6",
+	"0YPJ1Ox/vqk3k7NjN5+81GIlqmBCpcx6aND8wvSaa1aJVORXIoO1NfQmlO4bF7R3o6WthKoLHR8L/tbX",
+	"J70Z9vpdJZaTs8kf7vlzeA9/VffOTXcf8B3fvcrLVPTsrN0Yrg2dwdIzvc4V03n/GcUGoztkDtCReXfS",
+	"vxyaVysRWw7xReO2mN3Ap1gqS83zUvWNhRq70b7Upc6LPQuzEEtZif1rgm3dYE3SIhelnueZeQda3nK9",
+	"9g3734c4YqRdWZbCsIP5ZV72NQ4/DbU7RG3PbA9/Ma00+4xfACFvc8/OmDkH12LB1lJefq+YedfwlORa",
+	"LObmO89+m6Pfe09EVqWuVIzrmiEkpfiiE3bFi9qNcluJq1zWim35qnfvqdEeGjx9dHryIEqFmUijPOo8",
+	"yxT0vsxFkbEEn8sSw1UFT9dsI5TiK0FMeMt3heQZW3PFOLss5XXJFnnJqx1DGuwbN/UfjjsTSw68askL",
+	"JdygF1IWgpc06oLvRDZf5kX0xjhn+IvpHE+y3OYpkyW7XufmpvXDz4uCLQTb1osiV2uRTdl1rtey1iz5",
+	"jrq5d/Hi2bu3zy/uJTOW/CFhmRSKlVKzDdfpGttWyDUWYpWX0AJLvuu9smnYPZv16OHD+w+newUMuwZ2",
+	"5JFleAbnNri63bO9ZBSc9NsN7ipPBchhzbPf6o8O/7jD/hwa/aSEP+1FvskjbPwN/2IuZ1bWm4URX5as",
+	"kteK5SWuwsA5wgaj5PjweGpWAm/9k+Pj40AIOIkKAYVML0ewIfOYGY/4wjfbAuSP7bbY3RnDiUshfzUT",
+	"Z9JcNHCzmKeQD9KMDf/jRQE/qNESSbd7uZwXudKiFD1Mz/5q+S5X+FUG4m+uFTONMl5mbCsrPfXS8uaz",
+	"1mc63bKTH364f4csWi57RLdw22DBerrEVTmky88xLratxDL/4q4re5ynToUBiSnLKqHUlOWrUpr2WMqV",
+	"mLHkfyXIoYxsVe6YFl/0jF1oXmniUHl2lkxZYho7S0DVoLbOgM8rwat0bUmEa7wL+ijh8x6W0Z2y0lyL",
+	"Ps6AP46WA2BpLuAdbLoSfDNwP+CFgL8HBKVEqWSl7v3ve1pstknnPJhtuF7LQjDsYcbOWSGuRIELlCsm",
+	"S8HUlqcgPlRiWStDxwuR8loJ99S1+ZeXrC6FSvlWZCz534l5Sm76z9rwtfHg+Mmj/YyZFmY/U6L5NdjS",
+	"tuClvrNDRkORy6WKieIgAtM1rZBguWaF4Eojw8IX+xaLmr2NDkcDHNJd3PhgY69FJRhPU7E1aurvo8/Q",
+	"IIf0iKFB/ua6hRYlL/UIgsMHW/dgCq1G6A2fPpDitNyOlRVuIB+cHigffDODV1tZKgGGq5eyWuRZJsBc",
+	"ZHROUcKxMMJAnoKp6N6vCq1J47jiS54XdSWwr+69m/KigFu3MgzNSbW8KOQ1bIkzUc0m36aTt1K/lDXK",
+	"cr/H8CqhZF2lwcjEl1xpGMsHZKy/31DALMOuueHpv4oUhBMjkJRSr82VaxSfdM3LlchggB+lfMPLXWuA",
+	"5gq+ty143hpam1S7g5CSbcwlvuR5ITIGJkHFlpXc4Nmli3vGkg9CV7ujc8N2Eqb4zlw2ojT3ua52jK94",
+	"Xs7YuyITFauEYafCzMnQYYZcFsaH0oKZyaeS13otq/wfnfW+8XSeVSITpc55oRivBNvkSplVlBW7rmS5",
+	"wnvX6mhmnQ05rgU3o07+6+ic2NdR0FCCwqN50GgV7qq1DOKgSf9oRvF7U1duNJQrXuSGhL5ZHgO8wUxY",
+	"qefV7kMN/ToW+ZVUNgU8JtdioyZnP321VuGziaoXpr+F4aOpqDRsFrLKwOwz2dab7cnEmU88P0U5eFLw",
+	"VFzn5er/f3I8M/93alhvXSBLLAU7PWNfM1HupoZ9fJsAr81TUPCv7v1hMvVGddvXt1+wBTU5O51OlFAq",
+	"l6WZhuGjNGpYJZwaatlwVddluhbppchASDfz/WU6ueZVmZcr+PRtOtlWhnnpHFmrW6POBeSYPj1Cd6Ss",
+	"C3PIFN6UCq6DNgN3yx3TaZZ5pTRL4LpITEtKqClTsoJLd+dlebhobDuDhlUYyGuplOmaBsOriu/MZ1rJ",
+	"/vnBA4EEoKtcZP/Gjp2JBNbyeyMSi57p+j3q78Y+E/REm9XTZnOjBxoOHwx3aWEO0EZe9fVgCae/6eu8",
+	"MHyozMAWX+piZ/SrrGHYcX1losxFBqtG1pS8XMV77tBpZwjma2w/y+EusUwJGGBeOaoMmSQx/Ybd3hJQ",
+	"i/N26cQfk6+j3/oWSlk/eTKYunPV3ke36nZolkCDAXTX5xfXsVyYO9aMJGR8H5BPAi/Ostx0xYv3wUEn",
+	"g2Fzkf8jvxKglcklSwyDNyrvlajMHKz2m8DuJ7wo5jSlpCGI4lU3OZsEPG72cznpMJqghf2m681Glji/",
+	"SdOURQLliREh9wmrsL5msA3Rc4/sOaX5RL1ByChAXJh1RXrk5Psm90mJyk+NVjumhystK5ExeoK6BbsP",
+	"ciawNRvy+F4xeV2y82evgUXN9qtvPbQEHPTsa3vjnKNWlKbJnxoXJ510Q755UQSESqsynXw5Mu8dXXG4",
+	"5MwtNDEdXQSNmM/vXUPm04/Q2LfgYm4v0EtD0Sxv2H82fMcuhdiCZQyvp9DAYPkCy8RWlJlismS8ZOKL",
+	"NhdwwRY8vRRlZpZYoj20FF80SpSGoLj57xIudewwIAJng2/5jDo0EogRXyMvW+Na5z0UKfrIklil4cCK",
+	"5XrGXmy2emeWp5T4gLd3ZWgdnPG0mJcSvk+CV2OETSJLrPeQvbHQp9B7QqzC2yWUlTwyXx6py3x7JLfI",
+	"xo620tBuhWJXm+WSPTG0zvsVnvoQAJwBLaMnq37G+oHWu3kYzOb3mWoNI7VuFG33BdwePVLDMKcxjRnm",
+	"bBr2rpdUbjaGn8yiJoVwZWCo1MnwNC9AmeyO5Me1EVKQ66VyI+B+PaMDVysNGvJGaJ5xzadOVPpeOV40",
+	"tRSxqPNCH+UltWYOEzr67by4412Wy1AXk+nE/DKZTqCNeWPThpiMmZl6WcnNM9eQ++oltgifn5pmX5XA",
+	"bfya/M0z5uCuW+zM3V+WQGWwEZOzyQvDiNGtw1ZCK+A+hiPjTT+jGfhb2Mv2YBs6m5wenz46Or5/dHz6",
+	"8fjJ2f3js+Pjv0+Cy+G0e5v2EI4iL0FiWk6mrC4zQUIsqoBcM3GFglOZeftXrWDtx1iuprAKXVoxaniG",
+	"bBbV/SgDcMsWYXG0ShEy1GtrKbTXYSV0XZUUG1KitCjNh7xq3IZqxl5ByEIJhohSkiYbY9zjNIVDzjIY",
+	"Gcm3Zi1aIG2thJ7jBTU3jc6t1NVds7F80RLT15GbGEgeEQkhZCT2SeoB9t9vpJdfcfuGWQ0dq4iY4UTu",
+	"A1S+8KDuk82x2eHRqbYBQZYKPHA61PnRjJDlK5C4Jw/Tk+WxeMSfLO5njx8/MOp/j2XgZNLQ64nrBowu",
+	"OPDeBPCTvXVOpk7WBkMkCNtTo2upejFlP/0MFoX/X33vDz9Pfvk2m3yb2jdPpzEpHewMkVEc0snPZUvu",
+	"Dyexz/QQrG7fmXdeVhsRBjqgyNiaXyGvAY7XPpjBoRaar+K88sVHvkITl2HYn2uphZqid6/MgIm+Wh69",
+	"AfHoNsfSabijCNsoviFBDhk0DjwpsbaUu/rHtUGiwgg1ibie2pWaOz9tqKMMcaSIeMW1UNqyf1KDnPQP",
+	"pIsMXlzBXxnRBLswm5lr2M8FV57VkuOse1kFXD20CTTH9MEbjXglGNgm2aLWbFvJBV8UO5ZJMFtkEl2a",
+	"eDWhwZhtBDl0bmpowG2YhrzZ7EfUmIAEOA3P2x42eL7dFjlqKK0ji3b8YW1MWRJAf1pRCZ7tMJyjsYk3",
+	"Oq9ESNiB9SD2Sxw3OKbxiFTaa2A7EIJcbUj48F3f1QE3ymlerrxtbKi99/gwGMzGCzH/5k8Pzo405Lwa",
+	"MnMecEL3n6cbkr6neEuMg0TfXMs9dP8MWmzL/AHTgEv4IMn/Vpdp58psjqW9C6+WbFsJJUo9DSgziLZg",
+	"dVkIpVCSppiN7rYNGY8aAvyeUN4DJNfoXXJuYxqMFmy2eLrnUmGoh29ycBg9YG/yp/vV5Lh+bMZu+NYR",
+	"V2YkwXk1v5imUu2GH/z8QRbFgqeXey2xvQR2Ghyzk/+3EMAgYwksoKj1MS1n7Edzex9PvRnUsDB/Ai1R",
+	"kFt3v000xmPi7ELnV+IpLyOW0rggizS74CU4yVPIxchm7HxhNgq5MPpj6xLCg2+viFMftt+otNV4K8KE",
+	"s1yRIW1II8d58UJJxlFowOQSssBZL02Pvi246ukdvxi++Z7y8qN5DPxJ0RifcIlxpCgeii/bvMJLbqSy",
+	"zItaxCNnGrzE/GqfdvNrrjWpz8Hy9lCZrD7SIjQn9WcKQcEYFaCpHDz9y1xkZ0bONTuSbfKSPDiGF1Sy",
+	"Xq1ZIvMsTaZssTPPJHybzy/FDnOp8D2KaylXTO2UFhtKciptUoCuZMGUTC+FZn9MUl0kf5qx80bsBSQH",
+	"8FKWu42syVtEJj3wj0wnZhST6YS6Nze5Lsxn+85IAx+s0SdsEv5+h+3C3+fb/C/QNnx6Bh3gD74Xs85m",
+	"nT6R26Z5mitZ7CXBD5LUKh7TEV5WQlBs6SttzU9iuRSptktqOtlrKA+ivsD0OEyEYY6eBDMnjC5KZXb2",
+	"t7fHuHWMKayyEGqu6u0WnPz9/MQczh0yc1EuZZUKjMBSM/ZqabSpKYbcJkDeCUt5yRaCcaXyVdnwcocp",
+	"EV0rUHdI0dVBEuqszD7OKUq+KPr8O8R69vGqS7G7Ka9Cv1MQmlrJjVneWsWejjtjaNPGkX97iTMbE9hm",
+	"fHZhqPH+NY/K4W5ZQYLqSEa/za6AlFHWRmo/bFvMO6ZDazjs2aaO/Iay6yq/EuXUfNjUSjPxueYFDODV",
+	"c5+qodez325Hu+JwW+iFnboQaYUhys3dUO57tzpbrtS1rLK9DIze7SeP23MrPNn/g1hVneX6BSZF3npx",
+	"bFvRBSqjqtozyLHzAVPii8ZcIivl0nVXGHXOJhndif93wKzv5zEQ09BVN8Ls83aWueeqjWz02DG8VQI5",
+	"e2kksoZYNSXW0PTlGekP4tVa0eExOYHGNB8jW3v507yGEbQRfvXeRte6RBwQSqdGmgzSSCk0gLPKHBsl",
+	"2LaSX3aWKMCCv+HpOi8FU2tIR9OOcixNNYXP21j6enLpg3hTkWGeKbrdGTIkxTZcXQaa2xKmlIlCaFKc",
+	"3QgmZ5NflSxnH/j1G3SxHjK+bR4fnaEOt+uw0tkZS65OIWzrvvmv9ThhypLhTrdyXfxrvcyQf9FjEoAs",
+	"YJehYS0dw/uFolUlYPlKWYq727JU1jEvVmB0FVtUyYnClE2lzxUks++YqjcbXuX/MDdIg8BUXq6KBv5B",
+	"y3oxfpiiqmI86cc1mueRK1quI1G3xKjO21DRUlbXvMpENl/2Jnf/19FL+5T5K7ER7dbcj5OfUnRNjkkP",
+	"V6ICpfc2g4uJYZ/K/HMtArYMOxQXtm4BY9FprIXWEjUfft1jyYG+jWwIJw9SdJhvN+g2kOzGrRRZ0oet",
+	"QUjLuWJKsiWvbBAjiEKyBOucTQ5tiT/jB1IJbHXMSFJOYUuMQ3hfvb1t14QVMhroY3qQIUGJSLbre6mA",
+	"EqzoL6vMcRWbd+GYxvU6L0RzL2jnGqzXJvrdmJf04YT8aC8oDgZAvBi9ZIKRh0Uhr+fe3nP7mJceo6vN",
+	"H+FVZU4gWL7QYyzTS4wR9gQ5Mm2vo+tajQ8jES3ITyBrBWGIREC98uqHHjCaBNlwQtF3QZIQiUeQqAYO",
+	"17xU9XKZpxCgyhIyKtObxOIXYsXLKfirrQvQHNXtFvl+IZa64VmnmzYHZmbIL2uF2VsLn7w0CwkXCKj/",
+	"ZtAQzw6DGGvYMyvxzrQEf720zcGn57ZN+PTJNvxtOnnK08tlXhQtuwGN5gxyEHW6Nn8/PIVAcJtgaz6e",
+	"gL0Wf8aAvJPTo+MnH08en53agLxKXqvJ2cnj+8dTSksNHj35eGyeo0cpg3tS1WWJE8V01CBXmIzWroXT",
+	"Rx+Pf7AtdOwbe+7uBU2ebu/o/WJXopPnaeWzRvgqzGADylsFJuVQOhjDS75NJ0bfmy8pxyuubcEWuEQ2",
+	"mKVDf0DPlE12s24SELZEZrhhgqNJotN1u907X2iRHoMeX35494alBW8Lqv0z7MvRDrL0FFsIzBt1qdkY",
+	"R7AQojSqUCqUGr2kW27TO7uEwBmRmyeHXLFrnutmJk5gE7IkHxu/YWx+L5T2Y7VTA8M2qmyIxyNXoA0u",
+	"hL42k0vglFAOCdB7Ml4BwNPWCbzBzmwK1eda1IaxG/HZMK8ruv5VXl6qkUvq0tjHjcuBM1im5894JiHm",
+	"mg7aOG5n2dYH14r95jm2Zj8SH/zlm+cl+2EK6NQYxs0zFXc1WOfZDS5Ah0WBA5q6bH2bFe/ABuxpDK4H",
+	"2ODYVWhn/B4A6Vr8fA/jPYyrDh3fQl4b9kNgCuyjhPvOaL6BipTyMhXmb3vipmzLFfqhifqnlvTxGGB7",
+	"SZQ2hz3vB9Jpj1P0I4iGmQM+gjWeMvHFXPb5lZixJn/klfC3vo+4UoCWIpfN28c8jAbyvEyLOmuxtQMI",
+	"q0FHe+Iz3M0PtFP2hq/dIrCqNbz9YUXWOx3wiTBJJfDS5du5tbD9MiAJN/b2Kb+LGGobyTDazgvYCGjr",
+	"tVA/v6GpdzrRUvNiyK6y4CWmcRUFdBYNXOsxrGPj0b2r8mwVyf7518cS9/l2lNDaBtYNxkzAzC7s040I",
+	"4FjyDxxueMdIEplY5qXIZhA6kJwZbSrBWJM5PpTMWLLMC5GcGemM23QgtJLXZFbHxCBRXuWVLK2AuSz4",
+	"Ss1Ysi3qVV7i+8Ce4HOrBeRLqLasuSIrQ6iH8G3uE4ewjbHXMUzkZSU35+9fTabBZ0oa8l+8p3Y7OWl4",
+	"rl2Qrtucflq7CPavz/ATRls9uv/Dg+kYUxDuS2cPLsVOudwrglJc5l9Ygs/P3p6/eTEzu0mcKWniRaCR",
+	"Cf15+Atl4xhK/1/wvwRDr40wCttFJlueXkKKJgmM1MbUB6YJ51JAm65qpRs7Z8RkXS9m9MMslZuzkx9+",
+	"uD9x5kbzhMWs+sME7n0t51fmMIER4uphKzd7djKzyAyp3Gx4mZkXQY/4Em7Ew5PT/m0M2uuyj89SxdJt",
+	"etMrHVajg12lo+gScCHpyYaSiI3U5hF5iSiGe2KVKCHSDKqfLj9SVnlzInHIovMSYWhA/8CBWghMopRK",
+	"bAueCsU42eYZWeHvjJ91XMl9J68lQCDDb0zbm2J6FPGIMVj3hZBDVKryG9nYLMbLUtZliixsPGKBvOzz",
+	"YjUat4BWTYfcCA80GHNwUv0U8gkcobEIgH/pDt5aOvIN3jCt7Gmtdh/twW5F8e6ihPKBa5DHmRKpLFuS",
+	"s6wXRSA2I8wBsCeS1u+qvUNQU7XcNpFTuwd5zftMP42Xv1cMHrUt21lN0Xp/bBjdycgZOHY6jgO6BZzS",
+	"xgzu5u0Jy9HFzWnr2Vqkl0Ue482HDcY19EqLTTQgRvBsty8MxnQFgpjh9N51aGTZ7ahYF+xlOmbGL3Pn",
+	"hmpOfJl/6VFY8Da3lnIKiifYzi/9oAdEFwMujqWsywyyEl6UK0PHvT7CnmuBQzCoyAhJllAb0O+7xIky",
+	"vrAyGsJrkk3+sKtCaa7r8dRwgY/HrD11mF2zcZ5ys/qD+wYEFtk0mKTqN2w72iqlJvoanWvVIZrIyqwq",
+	"WUewDxMl0rrK9S6ZssTi7SnzgdYfQyxcsJCK26CjUX42Wlu5CQY4q0HkNHvNdQjLtuE7Ixx7YJuoafIG",
+	"2zyd6FwXfZQOIYgLwSCQcZjYY+4xXGDbxdQTkdv7Qbq5cFPqSJuONMgcly8BzdcenDVXM/bOsKnrHOte",
+	"+BwLeBYVyBTwqyBVU6R5JogdWE0SSS40W1pn1nRCDG6kZumm9N426enTtu2++eQ68SthezPLAzdxLLDt",
+	"ch73iX4AAC+06WvJeGraL4SR0h3mu4Pr4Ct3EcsiE0qzugzecPb/MHuFiowAhWzyoshR6lDd+BsI32Ab",
+	"wVVdgYdp5L0+Jg7NQmFH/OEEEoROmCJHzcN7pk+enM6OZ6ezx0bDu/8gGj8Xuw3OO2uFPgm/qHnJ7FqM",
+	"m+itEISyCvy4A24veoJC63JlVwZsrmDAIiAz9BOP9KLEQJpcl66IwOHyaF4ui3y11gOtw0Yvag2neCd0",
+	"SN092Hcb/mUO+9QPews/swJMLn1EDHpdvIdeJCdZD83FRQsdLrhXUstURuyl7+kXOB020e/gA/Lmrx8/",
+	"soez49jJ6FlKb6htnome/GJ4aN6jHV3k/3AHrdWaOWHwVmubaAtzxYQRrEYSMo4C3pjHiPoCzzID10Sk",
+	"mykDj5tiaV1VZjAV1948ToYuvI3UusrLy3ZsTv8W49BkOc9ydXnAcntPjiyZeRcisrpEDe6bpk2mszAV",
+	"qfstLMFKXut1Y3/gInAMwFMzeytWXOdXorNLhy5HJYgXDie8u6esURl8E1qYe6qsdS+oZxzd3AUX0XHx",
+	"yY5G7QFztj89Iz3KbajPCGJmb922JsXToCjZLKznNiyqhb4pi6kW4Ki1QSzxvAfM2d87cBMgl2vsUFTK",
+	"g17P07i9tC9KP1nwMsGkU59GqYLpqxlLRJnN6RoLnuUVFu/JqxhHsjLfZZ5eTqaTBcesJddQV9ALL+se",
+	"Hc/B5xqhSzPDeV8t8d7FCkK58lnbyWfyEoNjPYEDCcUr9tkGN/zLK/wR8dXbao74snUyQyRYNQ72C35e",
+	"LHVhmBs1YWZiZOz9qeK9V+DnGFeFfrT4oiF9IC9Zgn03gEf3Vs8I04pjplHzWxBHTAGqhAVDydL7apRN",
+	"JyTPNUBJH3VBSZ9bfwsA3i142SsMuggAi1V6/+Th/Udj8EpdOMohVUDCo++CEx2N7DuqEJjSzYukb7tD",
+	"7As868GY9hoZIBhDhJJhrkbekuUKsu9y1SN2FWKpx/REulsLHhTDRSteMlljdEO+ETP2AcL3G89QXspm",
+	"hMO5LyoovrgBgH8bLyvbu88vqkpWz8yDEHhPNQki4q+3be25F/AuCAw90Gj/JJ4LzTHshBfFuyXgl+2n",
+	"TAAra3F/ilubk/0jUqdJXrBTL2I49Ge6A53MY1ti7z89/fDidZxuQH4keW+EkIiPkyg/4vnUTGwJZToj",
+	"vK+GRWxVMwpeiUMpGo1vDnE4PZqgKPIrQZHyI8YIOa27GGtGbRB/ZxCScMWLkJW15G6rP/bnyvaP4lKI",
+	"LTcD7w7kL0Jsj+C32CA8KBgK11muIOW3h08Ehbea4elnOt2eIWLfsXUqx+7beaiZRo6YrEsNARzRK3Br",
+	"1LA96HfhUkIcv30ljqdBj84PjWest6Ky0NXdVq/zopj3AQBj8UDcdCgY6AJDo/pyj7f3H82bo1dE9fTe",
+	"WL/2zEPKb+3UtMtWuqzMG9he5isXuUy3vBN9rbBoPyN79FKwM8XtF4j9SmC376rMut9sr6F8Hosn+w1G",
+	"caEds7Kj4EURBtnAJ1kS0jCpPQMt3tp35i6L3y8vuT8K7aP5ul1I8c5j0Rpg+L9RRBp7hSVWUNHA0C0r",
+	"5yxktrtNyJrDoxva19e50gSH1/YM1n2gsq7AbURx7DMUh0yJCjt2QqNcTSUHMeqL4caBlHg2L4S2eXst",
+	"DUDwjNGvSG2uoGQjyxNcEYQxHxbjiV9e+228PkK+kEpPsWIAXnMNkRdtL+DMrIti5BXdk4sCOQ9SaSoW",
+	"gskcVtfa8F2Q9VAJJYsrkaHNObqu8Pac6/EXmY/86iDxQByVagcX2EBCilay7x/mWh20e9/cmmtrwx5Q",
+	"43k6KaLipRsNmTyCvGmaORSJAQtFKUHy8NmrQENAqBj7XYprQIQaLc/1xqz2G8jBjTJgeYv6WWyS33iz",
+	"27AhHuZ88Lb1+RRcilVlM+OdekLTAAV3rPtipKVcqoDYXddTby8ft4WWikfqEYqE2jGPjjJeWDIn+0XE",
+	"YHpASFcjRnNfCA5VYaaIXlvSl5JerMwVbgbNPlizUBor8EUUwkAeczyrPanBK2+/xXTUev5NVAugJqni",
+	"2jWYrRpBsu2yryeNAjun+yyCA4VEbKyrhBgHWSGyhmjb46KRz3GL1uAS/oX4a3cgUCMvMYJHgmVrCwzJ",
+	"yYKrfMaMyAIXipMOlIV8hmuuGUWAfHYyndiq+ZgqdWkrkoyLIDBjfmpbMh9+FIs/Y2Pm0wU2aP4EvO9f",
+	"wvkG0nzDls6v+Y6SgylulJD/IFgCrG9Gi566FE03X4rjroSudnm5moHRuswWprnGPVLVpQpvG1tPLL8S",
+	"qiGIeVMOVLeesYTql9m8Z9c1eV/RGmjlN4EI3EobRXTN1ZCJ3+fs2ZBY+GBWA064PbE0JTjQMJSxwR52",
+	"qD6tz331LOzRn2nsOtgwO4ZwD2kwvnk7qnCv4VxHQpq03CaQ5w23W5aXK8wBd+turiNcPly6GUu2dbUS",
+	"ScN50llXiJASOmF1CdKz0YAEr4ocwo+Bn02Zkt6p0JS4ETnUNGNUiQSkERUV1IhCwRNN4c2WCH/FFaUq",
+	"IK3D+lJWDAkS8kIRWc31ghUJK3ltBHSPJ3vtMmDMS+QssCnyS54XihCHOZiDazdXcrQS20CibxCftWGY",
+	"9qCGVrVCvFCqy3yZm695Bogp5npAk0bwyfwW8mV6oPHVaBTNXJYXNCL7CcaFH97T6Kx1GsdID+JI8cN5",
+	"lr10AyRHgSjaX51n2UVz4O7RxvcNgr694cApi7cIuvWoC5HUQotu1wN5t9+lFHp4O0/vK17eAwDqBhCb",
+	"j1FNX8MJORDK2ArcRo+EdNjgsI2XvpeV3IwIMR8OL2+DXT78y19P3zz+rx+f3v/78wd//ngefafcxgT/",
+	"lxZt6XIacIUT9pf8qRsL3xWSZ2ERgu8Vg/ZApn7KlXj0oLEERiq8KXAQ+CZVm531QAfByAZxCL5XdgIu",
+	"zg/0AfPBMD+u2H9evHvrrEF2PnT1V3WZcnL/PnpglmXUREm2HC8ievet39ZuyoytNR0S5BkW6fY1maPO",
+	"YRTL56Mo/NoJEQfAFghbsDBeYWo/5fmCfttKZnVq0VbkdTzoN/+HGA6XMgzRyNJ+/0MF8CApvZApL6jA",
+	"HxGK8EHrJVEU1croNflHIWMJPydUnub0iXC0w5w1t9Ce+GkphnndMwvV1nau7kFwCwWKwDJipN9cBPpK",
+	"NsLqi50Nj/NCFKIn/uVFDqJMkmcKo9B5UTQTNJspkxCa8lOXN/4SK9IaJ1yKbnF3bRiG8WB6aDjKt8GZ",
+	"3/qyDy623zmzfUzKetayCLsSV3fiLnguUpmJ7H3ffXDOFnnJARQO7zLH9S+2vLrcFvUKKSmVq9IwUQuZ",
+	"BWcPrwIIJ13Uy8ZP3yssgmTRyModSdy2IyB6Zfp79vTdB++mFV94qgEeTrAN3wLakNkr7IsrC0fxnqeX",
+	"vW+hJG4m4uCTAYMUoomsvXvDSwDDU2blK1mXGSt4tUJn8org8ULkKMvv0wVAemFp+8nXnyf658nZ6cns",
+	"4beDcZqC1fAxLhlu2i1BFjexKy1RdluTKUu2tHOQx7KQlMSyUastTy/jGSy/DsRSQTFduWSJ2i7mG8MJ",
+	"U0iRwYM4x2nZvuzHsEv73W1mrmC/VPxadUQNRXUYPdsB0gt2ZnRyEZ20C+q+zWkOKH7Ci3rM+JG88aij",
+	"Z087KFS5RMUVN4EAWQHcLhr9OX5wVFIpTtBKbmgAqPPa5BpzGcp6oZd1cWdAz0TgAzzvoo8Q6Adgvvly",
+	"KSAo27M7ItygwJdDJYbor8nY4qvmaaX5ZusgmLBjCPhEtkWV6qehD2YneMVOj4+PgfU5gB1wZ/Ci5bMK",
+	"YaAtPhc9eWA5k5h7dAyJ4aT2kljHJqsnruP4JhZ8J7LnKES1MJ8y++3pw+MI8r97pf/OhUcG0w/aQXvU",
+	"6sBY3/gguhtoz4iRibn547cuq8WYtvOiMBeLS7v5ndXyuHYbopN5LXcti6xh7TtcwbWXaqCyNtRVrtEv",
+	"jWor6bOSYSJGyTgYklmRKz1jULI3MX/PM9zmOTWvEsI5sRnDv4Xu2687/q5qnsbArhAPcpC2xmXawxQ6",
+	"6htwhqx2Drb9J65dp5fu65/w5MWh3+joNH584n9Esp+Yyz2rC0DCHajiCxt74veLirrhFp26lTX87kqo",
+	"e4/vpYVUAgru0g0wOfvpF6csdOu8HarwNPhRROlxvcbOpAoPZeCYzuQ1VlpFGBeKSGEpL43cao4IoyPS",
+	"YKzjQyf26koAGpiXq8CJXbZH6moCH6w/+WWJkxxi7GSETRJh89ttT1r/1uEyIyI+XpZ4lj68uPgIUP5X",
+	"9y3Eka0tE0ZN5poW+jbSW7qWedoLPlAU8tqWOlAUfCTKeoO1GgoKsR+5neMH5cIJY4OiH3tKPXaBxFo5",
+	"vG+e3qTW3SWWeWqhVG/4l7lRUoSeE+PqRpBU+SoW/+PB01B2AjQMoc/89DogaFOAQMNSbJpVdQnSnat+",
+	"gaADU4uHJisHW+1HTXBn3VFeiarKs0z0KHJeKMbRukB6HCRiiTfQ2jgM1nnlaLAkJ2JvQvXc41qLqmcg",
+	"l2LnQxYBKmoNwXBqSidiDVXqzDkBizXypeRS7BKskUS4m9QJ2MQ402KzLbhGvzMlxsFQm6tHyGffgThr",
+	"IwhvfvR64fJjK46OUX4plK0PR45SMEJVAhyG00YwdV8sNYHdxeUkJB7oTV6Xnu80FkJsPn+Z482G9eBv",
+	"qpj3IAsCAOkXnmqGT3jwC04lO8uM2QTKGyNHRmsngmiz2wqbYdblKZWAjUnbxGGkqB4m4IpD9tUpyUva",
+	"1RmzCWGoL7eQElAwNd2omOTWI1xhCcVW6UnLYx2LajLBMfddT7TxbWtT2GquVp0kmjRH33kNOiylBGAP",
+	"w/EwkhUrucNwktvUtDhUzGpJBDf3JT+HotHxwpO8WMkq1+tNf+3PEHtxzY0QHiDIqDU/ffgI7WyLtNpt",
+	"dXJYobhGQkh/ZgqUr1rsACAFYz44RKlT5f2b19mIw2n6ZRle0Jd5IV5YI2xzZSE94Xb5cJTrYJ8fOZS2",
+	"woKpfJO8BJP5nC5uQY/+ZEf6OBjYpL3v4HZDlaLxDLBQc4pOMAD731gpNQjRUCp2Q2XkBpSPgxMNhZtj",
+	"LKwP3OjT4+NjHI86wMLa3dOYbtO7dyM0DD+kvT67ViKk1SFo8sOU8AqWvUUFeHInZw9OTo+PMZZh8ujj",
+	"8x//8/5f/nr6ZlgDRShNEDCOPRAR/E2VJ0zrtvIElss59nt+jJnFvh7/T78c6slASuqtNzGeCdtliDE7",
+	"cNnIJUtg4Ikzz+aVPwvm/biBI4a+FUKsZdXO3DQ3r+xkAxtxLXoqLLiNGjNBgkgFVcyCqRpG2wNRYfd9",
+	"gMDDVpQNLOE7VpeoffZEmHeqHKRrkV4C42hSVqzywXRicfFHRqH5M/LMdeO/+7Pr0H934br231HBBP+F",
+	"w9UK2ncD++ZPxpidwdhIi8QQs6btYTW0ARJbmTbgl202us2r6Dbvj+rX0RaWgTALG8NuuZilpJBg3dF0",
+	"CxUMYwy/uwNPfouB3oXE5SO/bVpjEDEXwb/jntUsRCHLldnEM8Ydugr7IwmxCa/1em6/Tv6EqnLqbOfN",
+	"5/D7PEv+1K6RTmPx+Z3jDpGfonq6++TbaXyPlvxXz4H+/S/vg/jF4IpCGXGyrTfbkzCe8GySyqoSqT5a",
+	"y0qJrhvcRTIOBS5O94dNDr9+N5Kqd8/xBcKwtLkvRRnnWoHhYwSi6d4AzCZ8caAPRGot+18vwgl392nB",
+	"00tRImCPe9AaJG6yP4O54T2w9+6VO5rzgLXfa0oT1Hpsro4lWSMe46GbF5JnZqBUj/uuLO9uDv9ti2i0",
+	"5j90UMiWbsgesTHNZaywALFifMXzUsGFpfBQqTgQwdir0JXfuoHpvjmrGMd/UWYOfqGDHSq3omQWAwLE",
+	"QQsd1XX3+2xibxDahw/hixv2Lri7GVJe2tQWJxQElw5eIlEwkGDN7YHuYlkw8UWbu6AYEnN7MRkCu2Bv",
+	"M21GgCKG1dudKfUfKJ75pYnumlMs+0qcWQAeVDz6QHKNvkZZJ5Uwt3jpw1NKwRY7BLoEdNnZz+XP5T+Z",
+	"6ZX9kyHiLPsneyM4FFP758/lP4+Ojtz/m2cTq7vTcBL2T/bg+Jj9k51bq5+L9jA7SI/PGL5NQ5mDnOBe",
+	"/WgrKEPeHaKDycrXb7VtbkVR+IxR8uPYpu3AXP2+ZvsXf30dlPZzye6Gt+WF8OPzYdT4/gm9H9aeNCJx",
+	"MMfrSpYr28JSVgvwOeDr9+3rUCD8eyyW77uHOWBMlkVUtg2VUs8BdAgbekANUZCKawEhoVrL6xoL382V",
+	"P/jkDvA13ynohWsoomvb2wi9ltncDIVWGxt8SIOBgrumLSx0C8cb31G2CV4AyPkcxqnw9SfhnmPIfa2E",
+	"30gjSvonzymnzs5cbEWZeVABWbo35ZWoCr4NXrXZlfSLcgl6WLjte0UP2BbMWOdmMmEbXe8b8iaSarE6",
+	"ECrEOEbwZqFktajzQrPc7arSvBBzMgb7TtCw676mmHIoZGtUscDsa4tAB4UiHbIpdgEBp/NNruCKCSey",
+	"qItLV88S4kBdvmIMkaxkiYVGS9rbSXmE3V1Ck8DUl0aTFVUghvhafM22Vkij8/pGLuRGLGS2Y6JQIoiQ",
+	"Mc+F78wLaVmPpSWobHvNleWImOyhGg1qKS/NvmCwGfjVMkJpcmwEkG3nhL4WLh78YNr8XEvN2TUEsi4E",
+	"E19SITLfQL1dVTwTc3szhG34tFDuwgrg0BXcyBtgxhRc15XwszW3vc36CNtC6vteMSWqK5cZYhNO5SVw",
+	"G3gdnaulujbCBxk/mC0wQhCAJVoEZ8DAUpF4dyacMn8+2gP5GGDD4fJTggomRiBRYCaDbWQLMDzoSZlT",
+	"JVPT3smpOQkOngUM+a+WR29lKexXRPwb4VielnIO0czYhOW3cEpzo7FKDHZuXxNQrsu8cnoavmKYGdlG",
+	"gw42vNzZGw952OkTy1MtArd509CT6RFsKITOjkKk7x6FCdPIQ3/52Ype9nK3V8D8cy2reoNP27lthOYZ",
+	"19xGpCyE21XInQFMzZlhXFjywYgGmN2q+aVwPrmAZ4Iw2ezEDcnNx85/GjiUjRBXQSKI5cVM1tpmyCi+",
+	"BND1CmAEPQuU2y3xDtsf5UIjGG4NlAlhOMG9fMXzgi9w0/A1Ok/mmIvK6CNhnSGkyFKITPnLkuR8aDWw",
+	"PbRkGo91P7elCtuyBTzSyLhy9z7WDsKrO2jJXbVgTG9fq+DnCS9K6NTcgxOMYyj4FjOC8HpCS5a/SSCf",
+	"O2T7QYM+5RvZLf0BPNT8HTI8M+AW/4Juf7WAuJGzC8oJHcJgrWxURvv4wCNOonYkbrPPcaTBftsFQIXH",
+	"jD3kiKPT0jPxCgf2wW2y+ZLqDbzFfQ4euwi2Gh9sbLf56mWw5ebzW6lf0q4HTb8LNt58/QY2/63U527r",
+	"zdfnuFsv7O7jUD4pO6x3jgjMpw+CZ++QDszHC0MLf3OkYL6CfK83nhqCPsLU/Ey8tkRhP7yWbnVeG9r4",
+	"4EgDZoXk8cFTB47HUYj5+D6gEl/jQWbio5SviU6CtaYKg/TAG17uPnhiweccweBC/9XSDM7e0Q3tVEA7",
+	"bu0s/eA0V3npxvyLUb+u4nUlvA7cVXVjNo526WiZIhp6egAs9iJaeEgyUWbRcmZNXLzJdILXvzldQl/L",
+	"6tIcIaBCWQ1DOffUXaAUwWE8XnB4Dq8I+kT9kgSRPQS3dCWqQwL6x4BFwc5aoKhetb8PPPmcBZ9dAjSK",
+	"M41ImUuP0QkRHOY2vIrEEbm+5mmvpw0rDlA3oNHfNJC5apRSbMhnsrIFMeLVsYO0/BEZDmT7INygEKGx",
+	"P+nT70zobgvQ1z3KOd4y/FKUc1rVy5zYVoW4wXO4F4LPFKcdfOPKRzawiSyGJpyu6PGAcd7ap4Mc5r+t",
+	"tbQH9d/Vw4fgSIzkxeJnhF2Dic+FhPRJG4l/w+LX/V6sF1+2BS95D/oTAKCpfSZeSK2u2Epo1cwsgkhv",
+	"sk2WO2udBKExX7JS+nchnnUr0nyZN+vu7gSWByOsqwpEGFVXcVRQ254aDQ2O2uZK6J6EkYYDW2zHU+WF",
+	"Ftu93kVscuoWOpxBbLfMlU/4sbeMsLkpXnd0VA7Utp1HNRwl3RsvVpe5brKuuiSI3jmGNrrSirYg5HQS",
+	"Bj5GiCPuW4Ke9ocy/oet6dY6H6sWKnIvih9eFtHJ9tSLC3Ob4BE4Tsl3gB6RWHSEujQTyfCJnqKDZgw9",
+	"RUAIajf+234wQ4JGgs4BbQu6unuMQ4KHsrHrrf6ooidFV2AsTwP6bkzxmb2jbNGPLUJHG+vXOcAvxmn1",
+	"0tOtLz6kyqE0mFtn//85V1oihHu7zqI58+PHSjwiMth4fmBXunUR9uMk2A2vLscP7w2vLqNlLkWVHzDL",
+	"C3w8Wi9TbPsrPy2EvhaiZPqaMgnGBBDCwlHLU7chbsx2CaLbClkQA3WERyBtjuBbmGzxvRpgT/DLfIy6",
+	"gWMGmrdKx2UUcjGhVIOMKt9QShkGXDVA4OQSDGs+9ZQlJSAK5AEsXcPe6nJk2pqh7RNx00x/sDWV4BsP",
+	"CSirbkrikHEFp/zM9oEfP/ie8Ivnrj/8fGF7pdeDvvGbtzCCb2Sh2ufCx00Es6QtnQJhK9ywWXP3eiS+",
+	"XIPmA8iw1moeyZAOnMxhrekDoH/bqqSLiHJAVN7riZswDbAeba6TtXPagpMeAJLT3QKzNrN99ZzlpdKC",
+	"j0hObUK8BgTuS5da2SWoFG33ov+49gghh5xZyn4ako7pEZvM0j65YV2Nmx3a+B76KFrtEFPDMk2HLLld",
+	"XTvbPUsaB251vVtmACsBJFUUTR0CYohLkVMQhhYlLzUrwZXpi3bM2AtAO+iQo2FScU4DLlytmLwu/UY0",
+	"WQ9c39DhpFEh5PbMB9bm3fKZ64a++Gh7o89vwk7pO8eCbCPBEOgrx4T+LONnmtTgX2VdlbyYevQIX6jD",
+	"1jJRfg2bNRwxrb6tKm0PudLN8J7J7S52qa9lzDAXRyUAZ6Iijroxv1w7c0NWV1CYu2QWo+s2Boe8B9TA",
+	"Yy2YATjuhzmPMCZAkMjkVouMQYagYpyV4pp+RX8mkuer59HrXF6XsdjJ+JKkUOA380Pqq0AtouW0q6u8",
+	"XBGQL/TbXuMZSzJ5XSZnhrNDt/QAIAHDRLGF9pnT/NLsR67B0mifBdTg9qMbeYWPKk+MpBaRewhTy6fk",
+	"G/fwB7CmuQpR3hycK84NouChZLMdq/1ztHvGUO+Fa818eo4tmj/PfavuI1nttag2cSr6wJeamZ99daRw",
+	"NugMxGz1FkpI/7UE2exz/9o+gWRDPl2oHGCLouK5xvCKXDO1lnWRjQisBVsq0i3N2wezdwY2tewjfqcQ",
+	"q+jmicWKqvg7t5AriEkx41/sAhpJ5XYHwS5inRNadiF4ZmiyWR/LcCKW5VnDGTuynMIB0CoBgKgZWjw/",
+	"haeX/Xku3ytmHmgBE/QjOx5QF0YW0XukELwqMdQNmRksKkwnCFarwZxxHSBSy6reUEleGmHK69Vas+Y1",
+	"jPsxmU6uJBoCqL/R/tPt7rVtwnz4GzVDP2BT5oxsh0+FZUgOYH1MTDna9mDloIcYVb/Oy8uIwRE83XK5",
+	"VCJmJgpscU2K9tzze8WgEdiYtZGsfUXjYNGhuguVdh9rT9qTakWhDDgUUTr43SIvL2e/dTHqaMn3xnot",
+	"pb0mwkobJAc5PuFL39hihFZ4biyxr/xxQF38sDxHc6BPjWjti9A4YIfgUjzY+gfAiXNd5REKD+udOo/M",
+	"WvBKL4RR2pr57q0S5O45DP8ZORwVraCHEw+tnreZMh7mcacTFMZ+U6KtdNWfRU9YQn2FPSwj82690J3H",
+	"iyLOyYgpt0sQQvRus2GIxAG7SLkb31aPC/acHLBod+3UggoxPnwC+3dfrdP1WzJj5yCIJeIzSyz4nZH7",
+	"eSUyC/G5X+MMpjr1BW9x0EPbFAPJIzCxk+Njmz/k85wdYBFgOGcitUAoo5QXRxwR5eV1UK9yZLWzjxbG",
+	"0CwqhjzPZZmYYxiAEA1iA9xVNoHcinL8GepkDsDrfftkVuXWxnm3vDfPMHwtUZIKUpUWu8nZJM0nVFvV",
+	"DKyNTnZCAGRrsvFOMrEt5I79Khfs5MHJKZMlS/Oj+5NOgngE655yn/h2i6Fx6MuOA6J1Mp9i4TaAE5Vt",
+	"MDAdTHGGaBxYBwQSu8DkaBU3O++xRdzWztbdA/bfHOArSEZY5raSjHkd0hGWQcA0RmGWEJ6McZhGsJQu",
+	"a4QMDwcgZBxSYTXuygQ9hiYLoU62Vb9mfUQWVIiO4S2IIsPo8CQoLW8kdzUUVT65NQpEQfQ/eMzMM3fs",
+	"z8YlKcU1OtFaXKBnmZI8S1AeSjS/FHNYr9mIjNNo4fcY0E0BrThCtMUcfYH3R/tqu3c13z0ZlbC6kVxK",
+	"8/3tOSRt3Y25I8FStYMOYBHnYSLwnkReX99JB7XIbANWxkCDQhATHvdoCNrMccyp7MlLsyO04dtrXmaF",
+	"LduAIZxx5ZuU4KF1/yBRIPBwWkNPn6daVh9NPyCUXcYw394TS4BkpXxJejY8jBgxStW3joZr5NS39riX",
+	"PjAmOEKqMs/SfVN/l2cpNtDOLO/Jv3T3moIUTIjdogwwn345Qi8fnBe4qnsQgg8L7mxUj6KQPU0GQUJ9",
+	"s3ENoAmISs8rniuKqjcf00IYuTkajBWnbW/3oaBUgt6sBOIIeaxsPGbxmggU2TcifpJcQ/BGdDmpGEBb",
+	"Au5XpFqqO4aU+t1wOgQUCaPiCABuUFA9YK45ygpbtH8DE/INTM0XLKn49dx/mYT+x/a9WmpR6rlFqLsx",
+	"tqcf49yM8TZt0fU6xwr/c1tcPyJu+ZL/MXOlu9wenD558OTR49MnD/dBHhNW8Rzbmudllqdcx4CHTthG",
+	"8FL55BYH+6zYp48vj35wuqAbxsl+wGW1laUSvsD9TZfQUMV8O4Is+1FbDoSvi1VReSuuzw1biyPLHVyk",
+	"bI8wdMj1ZaEDWzUOKiHo+L2ydmULgUlRvaaT2xiawyvLq7O8LA+e8Ig6a7Qmv/RszTb/i9gdGHk5fqaB",
+	"rtU6tW18E8L9ZKXh6ZT5qcYHa7Wrrm0ruTF3aq1uQERxceJwR8IoGUqklegJMsffjHoIOdioM65EKSrg",
+	"+kZOgtVrLFOw8XdS5SLfR0JPedmujeCSAyy2ic3hmCgtC8jKopYCiiXQUguTMv1tKDIcW0eyKJRk/gEM",
+	"9bLmMxuw0VMf6VBEyTCv5baIss2ADsztCBY2386t3WqcS+kpLwNUpil+DtCb4POr9+e2UXDA6rwYKAOx",
+	"APwiONTO5ForSJClOKFljcnVT3e+mLO+KTtwALiHcM8GYO0evfY81fmVeEob3lJuzaHAmsgdvhqPXfq0",
+	"pRKGVIRryrJ8lWsjyJWZqFQKTlPI7d1t16IkAy+EqCUasD7AcQfRCc1aa5N1vZgEINeT/+un86O/86N/",
+	"HB89mR/98vVk+ujBt++icRMB6O6IGub26T4MJvv7noWlhcNVtPbLQWk6hK/cb7Fs2yOt8eRRt4qLt/u1",
+	"WLMoCoXeG8Wu17JltwrBo7eVXFV8A1uXawVe9lb58NOHj24uSVhyutH2/svMRjDqntskqGAzdtddIRZX",
+	"vbixjb2ahJltW9oGrMFcqHsPTl25lBNfPSPdZPd67qcFlHnp1+0TGmZCsCoLV5n1xjdIT+A7gPNbgD8t",
+	"mVpjKdVmkZx22fxkrfU2uUviDArk3LiJxhIPxt93tPCDq90ccHU3NOv9iVyV4JvoAHur6xwgBFg18aCr",
+	"rtfN+FZm4hygCHucjR+pHCxpvbIMACk8rHznFGb5SsRiHc8J0a3ehDWMqfF8VcLNl8rNBoQvwOHnO1nH",
+	"jZcAbBAzGMmi1oSJRL2cP3vtqnXcmPv2pizHl86He7TxyMMkwZFGVbtFF/i8EXoIZSCO++9B7oPqHd+r",
+	"3qHcFBqdwFxxVHYppnb/+0juwgZptoOEcpvgOyIQLcvV5dxH58biL1zVFhvqp33sE8WmLV1lfoq7zEtm",
+	"ryLDTqGXWo2OTYTne+rLWORq6BplOLMqAI1e5Vq0A1JyTQXagJtvoocA+6uEOGTVtjaHIlbKrNJYqJDm",
+	"7dId8hJym+EcObHeCENYvQxCTtQhq2Ql2L7dc/uF6wWFGYpCYlU1s2+oRNDa3c3Oxf2aYZEz2rygPMaY",
+	"tivMwRl0LsFDYfa2z5RxVAt+AsGvekAYoYmecpnd2L8gGNklKMjwNPR0Uld8kRe53oXq6FLtytRiylxB",
+	"eIZcLtEjIKtd1OSPl+GIACiKmozWpSvEcrBwdiPo34XIUemujVlyLY1mupFXo2mlyMvLQ2I7yst44YAN",
+	"JUu2E1nN9wxOH5U43lbSXAHTQwkPu5hDtlBvR4iodmDLvddhKXXURxmSca7CMETK/N+RkRDwpqLZArUe",
+	"SS/ojuqrOwbaPOG2wZKmRQ1BGxpyG4A0wippLu63U5JsbNGiyObTjsYcDc/ef2I1QiJAhMCxodCT0cGY",
+	"XMlSxW+fXNugewsJZpQoty+/Sbk1inHpEZ1Ky64iBSf50mhqc9DzehkagmBAkD+CZHMbjC2X7WD/fNm4",
+	"/7eqkVYT/kpkOLXLBVU6XRE0WbXBAy1sro39b+bkhJMSxfL2HvxGg8jeRt7/+/JjpizJBCBLZebvXMnC",
+	"3LfwPV0uUFC7kAq/pXOMKIGV0AC1OLSmbvXs2h3PHs2g9rDgVZH3VHQ1t8scDICdsX8QKWVFudhfDrc/",
+	"My9NO1G/Y2Nu47192iKs0LAjcp9NhCLpHQAYkEWfuPzpBlV+a1fjNx4MP1jjN1d7A6k+CBT6P9mKn/4y",
+	"O+i1nmskvl5YqdWMLiJWNNfsb9Ym3LLI9t1afcXi2pUUcyikOGONMi5oV5kN2qZHTdCWT6PR9E3u1rFU",
+	"XgmLiSX8V1mRdNcvRBIzpHppyHK9wOpQTY3Aui8GKmCa++nHP9oHT+HGH1u+d3mWvszLXK0jIBWFvB6q",
+	"o4fhehD+Mpd5liLUVceKdvzgh71Ox8+1qHrCXeEnho9iMJBPh9lW8irPAMg1yyvEDyOc2Wsq0uNFkv+T",
+	"ykz8O1+kP9fHx6ePgPP/+5fdP1o+0tPTH37YZ0FaYkg+jrpvWSn2qTfcK1+yd1tRvnrOKL8XdR3EdBaR",
+	"SJW4+yRMNXPrYZNZYEfYota6jQv3F7FLC8kvx8XH9s3xwmz+IZQjSqiAhxmymgaeEyAwVfsOdtDVR3Kx",
+	"TTijDd+xy1Je90UK11XRo8/TClkM4h58sk5sQWUUOJhWdCkIlLhTVq5cFrl3BC/zQswtZ53cEzq9Z2uJ",
+	"uT9m5qWz+xN62vqFwfA/odK4WA8XEkPmHr1/sD6ZSiWMmdhU4HE2Q5tEas7ZoQ8xvX0FaZWAHOhWedU4",
+	"12ssTvzaSfySJHTz9BYrdVjlflxXvMohtW/0bRVuQT8fxLK7W3CdeMmXKmZSSelo83m5FlUcQuRjZS5X",
+	"QHlL5WZjkY0VIa1Bx1Q436WYEoq4yyqzgFLXRgjKNftV5mX0zhmvvFBl5vGJJkR3fYUzW+WYEyJPAuiy",
+	"kQZTCyyDbI10AkT0QrU18fgG12tZtKvIgghsSzWXvonZLevHjiwG25ZmYE0a1NUk/6k/fkPc5lNJ2aOt",
+	"qDKsdDwvrWQ0JEC8x4dRirKTV73loL9XvgQslIvFjNCltlIQBp02Dhiu++ikKy+t7gtup7FOWzMeWrJb",
+	"S4qO09888t6N5RksViT8rJLbuYJbJLYTdWUIemkjfbcFykg5BUlYPOsG0XuMHs0QcXhqnaIQLHwpdorA",
+	"HEG1bzmHbuCdlVE+jlP24xJXhjUtCQAC6gVow632FQ2gyn82SGwlBdhqXRUNaOpWE4iHX9P4JYoplou0",
+	"vckB44oa0wwjhiIZ1a2QUfHw37D281txTVhpbLEz+z++xD87ZxuuLv3y+2ps7n7f8C/hcE6gvOlNy0LX",
+	"ZTRN/i+GaGFBl9LVq4kURYE6WcO2vA3/8gp/bIz0MNvet/2HPbtTdt1Jqt3HBt/z9DJ2ZRyS/hCHh/4Q",
+	"YEJbY5dh/6oGX+3sQJs5mp0igH+fa1GmIqgLg4HnZlrmTjI0iLIB6AwAC6RbtuJ+YyC208QbDxEIZA8O",
+	"aDznPRSUkYdRArwfMeXCo7epx56Z/yOy3O8p1N78GqtNfwAYt8N8U1ueiiMlthwjbDFHXE2ZruoSvYxa",
+	"spPj0we9pfCDqEynaL7/9PT1q4s/j65SVtuEGUDhQug+eLOfoG99q9O5GMIC7XOn4U4qlvKtNmp7D8uH",
+	"9HpIKEXUiSxXKa+ykR62g4FH33OlP1ZgzL314lA7t5B4iFovoMFozmFe5ro3ekOLLxqlmf+8ePeWYTMk",
+	"B7yvpJaLeung8KHqCjgonrZjzIIsaB1DFDJ9vfjIycpkWMnnWoIrXUtzdAHfwNcBus3d/auS5XzDsTxE",
+	"xEJEkwJ8K8NTMz8mpXmZ8SrDxaA2BuEhIbWprxx8bWQVvvHRIa5zepvB2we4woYStatRYVUQ2gssCbb6",
+	"sL7HhRB9qAvxrspXeRlyrWEeERCxzeiEMiEgaqhejdE+gHOr1c2nFtacbnb1Or8UxY5tcqX5JdRZJKuI",
+	"rbF4KXbXssrUb+DSjIc8Uzx5cLZbVB+ESTXp1IdNhau7l6+8zpW+/T0QMqo7YngXW5H+3kwPS89hHINi",
+	"J+zNU7YQS1mBAVZmTY7h93+YLT0HVqR898M8Cc1TRuN0tplMpAUAxQAqwu0ySOLWcJdatcqvRAkANZBq",
+	"IT7XvPDQtqTqQE3JZoLAH4MQ8l+Cv2dnR798PZ6enD7+9qf/892Q6HMgE4nnYQTksSdnoEOz3T6iBFbw",
+	"clUb/o4wv44d2QAmQwvogoDNHpk9g70aMphM6cN714IZXKjAdMUqmYkGKiyAy5XLvNrYCkNkYPq4Fjuw",
+	"uUIQB1dMSVmSSWNnEbYa1lAyLR7Gcd+DmeLZWqSXsSOseTzvZ0djFemlK0gH1c4zaxpzwH2zw3B7ap0S",
+	"4Osgmflhv6M3oHg40k88GOnaLF6Vi+yMqjsmU5ZYv2XitIRLsUOKQb+crNinD69nY6V7OwQ/k6ldxigf",
+	"7c4jhldOtR8Ry3So7KS5CcnTlNSlw/prvumL4EJpyhlLqBbkGRZJwDAbqkqZl6k08r7Kr2wz+JpvBjIQ",
+	"rgNl0Je4lNWlh9y2ceQBBmUT1xQpqFn3LpiFUSRsTbNwWCNPbrDW721HwXdBJbXg20+N7oMfXHW14LtX",
+	"jUG57X3tCqGPzXkJS8d3PFc9lkfTC/L8Xstjv9HxVheVL/QeqRJ+F1bG2V1luw4Ubw+36hxcXVk8mkT1",
+	"I0cSZ+cVwDfbO5js1dYjfBh/vjvjGbYwxpeAS2FT/rwRPyBQMlcuIJ1vlhayzmYOFg68t+rs3j2ksRm9",
+	"N0uhHkXjnaWsAFN1cjbZFrzU9/4A4+7mXmER5luYg9E3j9iYcskSW9S5ZAk+uBBzdxngPoJcheA/C2FD",
+	"C6dkTZ6x85IJuOrQYQQiIuYXlBJLSEfsxKe3shP/f46T/ymOk/9H+kV+d7dHJbShabQi55VdSfUv8nUQ",
+	"Y4wnM2GUefwW5LVez2UVzTd+LxWmsNAumGdFqSnojcFbbWt/6IBAuqbg9riFfEQYRiA4QLCSYQRIzAuR",
+	"cmvTsQEXFWKoX9vgUxDt7iD6ogubAmH2sHzblfp8GAbotpKLgogkog+gUy+YOFZalNUl6PYu7KZkgQwK",
+	"6EwLypEef41roTTIkP0JxOaRuQ32UPV2KysdDu8WCxs3YNkYW6TbYLl+GSb92zsjgmN0CxMUtPJRKP1B",
+	"KEq/u/2oUBOO7KC83JeS4LVh1GMghMRV7BwB6yYvHU1FJ0zJ3RG5FGBMhtLNeKPiHaCclDguhEAh0H7w",
+	"l40Yqe0vNsy/GhkjWi7UZadHbk+X0W49ni6TPQq4LpvIBsfTsVngQRHQEaMwb0HtZ/tOHFTRpXm7AZFK",
+	"N+Tt9EMf6fn0M3z0w4P7Dx883At15pPHffjvo4cP7z/cG64cYli10iHol+5GEYJRrezNkbeesGKmKy28",
+	"36rSn8n+V4u5f5szfwGyogWl+E0rJX7AGyQvcnccbjHwoLXdLXhoo5nOkMAENGD9c7XQGZplWkU7IDJC",
+	"ZD3Ano1yrHtx/bnWRtc6sL7DKItdT13Y+CJ9FEofAIj+Z6k0qF7mMm+Gp2eLUC8+e/jg/mkzTv8+wa6M",
+	"Rn3ookCFc2hkXESck/6BMIc2mtdFojnVeAhMHLHkuaECW70VmIP8fQjChGw/AthdN5OhG9XrNlH8/KKA",
+	"BtSUKYQQXeywINTokM0/k4G5W/4T8VAHYmnl0gX9zsJkQZxjEmbb+5jbADaw1nIvl/SwrLS2di3ipBBm",
+	"ZEVXy1w9CsxY9v5BiCOI+xBQ9IoKsngfOiYBIWKrK7Cw5oh7kOVXublG+UZC1AhiG7TIgm952pOFxDVo",
+	"zo127X1zDFoQZoehR27p7QAuWp2js3BknNTK1d9t2Vh5tTJ0DrUXDqAeX54xWiWup+jibXqLdRTHOuis",
+	"LjimtFyB5HiT6B23k9SlW8/hkosfZNGXR87LnqIAG75jmTSEmFzl4lpUCasEzxQK3hqg/cSXVGw1GYSQ",
+	"kgm7SMGLTj5JUGyxnxWY+BJDo1zLKoHUtkyyhdRrJDReKEn92Ran7DJPL9WULXgJkWU8pdMD2bTUJkzG",
+	"NejHGjpDcD7mmDixGepSwGCgWMUmL0e6PszS/s22Zz68D9o0n9/5ds3Hc2ybNqUvjHs8EGaLQHrxJm2h",
+	"mlgtmgOEo7oQ51hyJXIKoJYXnbd9rTyzz4IVjWdzQvCLW3n21bPPcl6Qe3Jfx8/pUQCM54uiz70CIprq",
+	"839rwz3wkSkrxbVnJux1DobgTa4dOx69tlCEIba0//Kos96wLLJt9AuzWD7HejSvZXXJoLQvRqgtW5at",
+	"sJpdLLv+DerHLC+3tb5BwfubhHjhO2ogENYGvAI7EleId4py3csP796wtOD1oYYt9bmIp0XBX2rO1fzX",
+	"Jg5qQL11SUtrHmthtgeP9UeFQcJjWNJJosOAOEaIKMS1gBy5lJdmh3e5wOqPv0usGFou7fn3Z7rJM2IL",
+	"MnXcLwgns1sdMDOixD6mep7GRX+8XQPqhzMKMnclr22hKVFkytYuMYSUgAGpwoLESSXohkpcvl5eUT4z",
+	"SpFGdwNu1JX6FjKLSHwvUYLLy0sg0N1WEIDhGdRPxtZod/mlgKIzqcggcl5e2SiEvLz8XrHEdJH0YGlV",
+	"ItXzLFdbc2AjQf8QsplJDFmoSwcRbqfsi/rFA1QDkMQu5QZ+IcQdBxzH/7x49zY62htive8pR3DGkmdY",
+	"IODo424rkqn57ID+j55zzc13ZCM5egEwm0evCPTJ/EQGq6OXwNeOXllAfSqv/4EwOI8+AukEU/Mk6ux5",
+	"jbiXY9P6ifnPacIo086d9Y5rzSzhX+WFN91te2AEQ3Ndoz9zgE1vYLwzf3A1t2ruiAHQe3E0EyqS2Z/Z",
+	"rvqKS/YUCgji8VrTKGUpSJQF9uCoSzVqCJsRARSDq+tXyBW4BcqxETWes1xga/6LD0G7/tvX0IP//Bb6",
+	"ihczaANJBktPNakdQAcvGdLSCINiX6JFQ9zrWobhl4wSHHxiqE3cpxAn4KPXXIXwF1FZdk6BTOMwfOxL",
+	"zqIW4VTymq67a1EJKjg6bTAqWbFCrlajMc/8ENslOUCokWWAU+HvVzIFjkQr6/NbUB8YhkHCVEROGZXy",
+	"pNS+HkAYEJk7IyOarfpKor1pAM7BZthottCVWiGdlJJVUm4snEVeHTQGeT0OBarHezP1AXcurg7a9NOL",
+	"0d60TcR9x+m513e6lx+AtoS4pS/e/PW/6GC7yN0maeUKoB+1KFledtjvw4aPJPSN3I8tnldkbpUs6Gzk",
+	"EeyDbT1K13vnFm2c3Rryxsh4jd3bzvo24iXPi7qKAbAeWnIvlUW9Kfv5Y14a1lfxFPQMEBlPZn2IioPo",
+	"S37bgyrcmy3gcaTU21D7d1nwz6zhXWRfxEutjvfWeGLpFQARh6V9dxrREuFCUCxir7Sycn0mtlDjumwt",
+	"u4XeAEWxK7U16/IaHW/2gV8HrrRAO42rHV6zJodBN7EZ65VnR0aYCYUXvs0JUeIASeVlJTfn71+RAGI+",
+	"vYQGaKwf0IfRZ36KS28oW+ETPmQkAc0lWySDxcl68DKxMQq5U6Ic4SX19YX7qpgBlDSl6QRhnM6y9tNX",
+	"ElEn2SLoDnFMvzqA/LXU9777itm8efbNP+nFyG+/uCoMZutAbyczweTixesXzz4y+/7UWk1nRqVj5xeg",
+	"2uEd//NEiVLJSt37w88T9uOfX3x40Xz65/r4+L5gp8cR1ehO7YVtu18rYRtRpZ3GMSgXKQitNA3aUiBW",
+	"+r/MjapkxMdkxjrVk6C6Sq60q/PcwiMgazRUVYTfVwJqmheqDzb4t7ZUDiu7VR9E0lD9lJPTH9oFVByP",
+	"Cu6cZH40O0vAObThO7YQYOSkgko2JQrh7PWdZUYdYAVrGwovhQLdT7G8VKLSEJhDYHDWNwhpgph6RgYC",
+	"ICSPp3k6O4Zr8vegnajRrsXLAKAbI+csi3fIQnYaeDxgnol7LIGJgSho5jO1VQ3NOSnrohgRm2T2Yk9G",
+	"mb2Hzb8fo3ULEjjMiSv6SnclBE6TpBCwezSKTVnyWSoES0UGZ/62kTRkDXFlQv7IafZ/ogQZI/ia9ku6",
+	"cf0dzRL4JmHpWkplFta6UT1/+V6RRXfGfnQuTzcw3TUBV5R8thbpJYRu2FKUQZFDSDE0e7YWX3gm0nzD",
+	"C5iwraG4Fl+Shr/6qxd77SK4ml+BNWzy9eeJ4eI/T87Y6cnsoblJ2sVYLP8/cQfM3h8jb41IkbEbsbUb",
+	"CPJxfjCGUAOq9GGNwfKizvfTV1i+yRks3i+die6J3Glr6w4ybMBoRrpms0GX6ldK9LXaYEKLuNG8/g7y",
+	"MvnVvJMs8QYfOijbv+O8vO4Xzz9WOcaLHSpk/RKUbHp4V/R+x4LQjU5PgERPEY+nYbTmyb7iUvFSVifN",
+	"NvY2Ycvnt837pfJ2O2fbT2WViaB0AGXYGskl35jnxiMr9wkGPQX1MEkpQ6mQa7YVVS6zKRNfKKsQ5JpS",
+	"iAyVjBTNzWPGcgjzMUT8Ssfcpa/NxWNjHZpJReZGUWtZaVEikM4D9pf8qblY6LwyxXcAyW5OEDxOklnE",
+	"SvrfzAKDa2emedBZsipl5DBZfnrH7PCGPC00KeGqOUugaz1Yg0HC2RuN36Sod0V2eIxTk0qjkNY3Nyx3",
+	"AY4WYidJ0zgkiszBSsXcGdoM3/CcLr+peMmMAGe4gGE4BGyRawZpKCIYib1oHdMQxDMOCOIfyjm4gOzB",
+	"CP4xQDgfhpTah7z5rrSuHIiT0GILErER99m1tQdiHGEpIf+mQSfdcArzJibboDWsE14xeBboGNAM3bB7",
+	"VudKVM/MsizzNJoVFq9Z9j4oVZb619HoJX1OlY1xFAHaaPi8trgGcgGFSDD2MeHpRswyueF5qZIe3N9y",
+	"Japtlcdw3S7+fH50+vCRUX6io2wqBHHgX6VqEefKRa7MFVE187w2n7U+U6pg4otRx3k804tv+gJcnr+9",
+	"IJQncym9es8oGjosK9WYg9Wql/JAxIxSfNHzSpTimg+VxLVw+SXA3FQQndLcPIf1a1fE7jaq7qwuC6FU",
+	"azcdDDMh67l3R4skQ3V85gB0O/7uNa8gdxr/jhLFcq7yVdkX0xageHj6ePb236PZ5KNC/B3JhfgcRKKW",
+	"qhqTCRejOeLm0enYoAd4w61zPrrc5uauhAuh622sIB+Cp4+MZwe7RjNeHbL4o7E2KLrPXQHzYTjJOi/0",
+	"Ud4I+8VMfGuRsfZE217cWCXKDOKzxq/yC3pj7+J6oPnO1MJ+o6tP0SAHlED/bx1dOQCLQUUQAjDt0UIe",
+	"FY2Ih5qOw9mDSoGWVdoImwOCG0fWyDb76Stk3w6hrzOoA6IfdRDNF8Y5koWRrkFQvzBAxOu8gMZjJF4I",
+	"ayl4evn7A+mFkZBu6SPFRvuRS8xGvDQzjsLR2SKdwyFysZMHbsevB1BOXxkBP/3ozQcpCvHfbNTjEG/e",
+	"8B1LZWlEwSZhOEv1d19NO9+SOLfUvVhqEIJJoqB1GyiLWNB03FYCSmGkYmzxgOj+u8fcqgRL0Lf1d+Gj",
+	"v4jWbhx/sYas4HZoNZdt9G9wK8/enr95MUv6XOZTm+6SmB7I6RC0HY+/hFF33cPkxwVrZcgL0Tr56u3F",
+	"iw8f2au3H98x6+plf8zEVZ6KKRgp/8T+dv7604sL9sfAaTxlRIR/mlAZm8lWKr2qhDq7d8+Xdjl9jLVd",
+	"IDXyXi7DG9m+8LmIGPn3HOa4j/FckXplmMzd+QVveIH0XAZxJEXXyR6vl6Vs8+8QbEK/QQ0xEPajGPQd",
+	"DIvV2FaRRZEddkCRxx+Cy6tzXYzJCaYrCZ6e2qENzUfdBcOxaLs3ZTpabGNZyeYkxmxPql6tEJFsmX+J",
+	"6u94WptA8UHuto+tigSxrPl2K0rFQNzIFVh0gA9dr3c3BoNsuWdFmamEbQQPkzxsLipW+gy774AMKpTR",
+	"FeRcqNqqfCJatbiqC9EvajLEptXOYZ+JNO/Lelea1s2OBpCrfJLf3Mo4lQDZdUIOlBA0mOLXp5NK1hq+",
+	"gXzYiUO2cI1QFjcWcqvxki3yKxGtztx2EMBIQxjLoQi5JpDCrSIqCQ9837FBrN6Mkg/AplXJza2RRQYT",
+	"Npxr3MIQt0oHcM02Umn2CF0foUlmsdNiAMnkEPQSm70wtpRCWMzcVhq3U5mOra0wBqbDrx4NBacXUCzX",
+	"PdRTCb5pCR8wqsnZg/unx4DiBeXa6csfHj3ALymcAZPgyRNqugB3wlwulwAwdjKdrPhWwYoWPPgB2gFP",
+	"4hzodnL/OJu4z3PneTx9+ASB+8wvuMqTk/94OvFf2JGdHD++//jByQ+nD9yBUa4fkqesjQQzMidnk9Pj",
+	"00dHJ6dHp48+Hj8+e/jk7OGTvw9Xu5PgNQlfffjx+Iez4+Oz4+O/w4pzzCk/9dooRU1SQeAJ+h2iuUU0",
+	"lyFCgh1X06Yv0LdySAn+wd5Qw4DivtQzYEFgCRTvp/GQBK+0LUHK2VJc26K9TBZtfJLcgcef2WAkwTcW",
+	"w8LH2Ji+vlfs9JgVlJCP6eyG8VsF649KCJashJ5DHd7kT03U23YlZF4yTGShEK6Ry3U3FqAWpAdNG4F5",
+	"mYflvo2lyB3L3oCRfT2PV7WbR73d4XGrM+tMGQsEwbcqXtxPLrUow5aN8g3QCZsc0L/s6cfq4WIjr0If",
+	"H/n0OMOTytY8C717m2lfqtHIgTfY3B0vimOXcezFJuvs9o1SWykP8qV6xtvTaciE76pPx79HZWn1m0eJ",
+	"z3cE8dg5jO7FKIfOQG4hNP298rwzKvvYS+U3GufeHHxq+SZZ+Pa661bt2hZ81wC/gwjtBg7rqHQv006/",
+	"zwLSalFpUsAJzIiCSd2A6YZy3d5a5X5T7DKx86DZcQkWjFJHW2pV0Mw1RB0jK7Ox1z5sQWyoDF0kTeOg",
+	"vFKUB32+hv/8EtvCLz7ZoD7I4VA6ah1NjDa49eD5uFAQEk24LJbcUCCasYQQspOzJuUxW6PWPAw1rtJK",
+	"gOi/Exrw9vkVzwvC2zf3sDtuYSdgaYfC6eYRytDllbDCSLiAXkYz84N5eARv0F1dlwct7YegXfzmwrWO",
+	"n9+7PuxaBz0NeiXeV3IBSKk2CtOaiT0dhTWNAeYwwGkwtyKxrbZXglwaRua6RfwmmXisiOKvs+CS6d5j",
+	"nUsmhGMAygvui+nEPtMQTpq3sudaJGb0a0Z3YtdGHes2RibTwJs+0885SxpGgMSLozhhhBDTinUgCFoR",
+	"5LxHJZqdPjSqDar5Lqbc6XiPw/hysfvP47//eHL96le5e3Px4GT513//9yDG3CrRBNOJgsXJ/Ujw+T2I",
+	"s/4WD1DsCf2wdijDLXmaim1bbPvvav8YL+D3SZbv4Htz5A1vVJRdYi5E0x5VtVSjU7cPscXY6BlvkXFq",
+	"Hoalggu0ZInZ7WSUcaa55/tPF5F+4On5H2PhcUzrTkw93YXqZka1ucSUiS881cXOFUGC5HqHbzBjH6X9",
+	"RCrUlit4dAMacMWvA4iJJAZMCTgo87j3ZfzhSD1+yjzjmseiUIPijcNkOL5bW2ROAETLPCeIlmjvdK21",
+	"UqkTrpPo2XTE++D0yYMnjx6fPtmLPWxThLCteW5RYbrDOWkLnEEG0qePL49+gFJxjez+k8Hexy9ZRdg0",
+	"855TcEApg30AJq9KAniQEPLBCwwKNHL6pdiBzaoSW8HHB0F/UqKiE7S7TUjG8BmN+LfiRpGXZPCCabGE",
+	"q5REbunuBJTqsE7GEr0zW3NRct1ImXXmlIKnl16/gOS4ncco70YAD4Ri32RtpjcSsQbQpMtotqS5zdK6",
+	"UtKVe4aYUbMyrYhQOh/xnHCKTO27mXu3J8E3SF6jfZAQR5KXEOhRKNnqepTGDGpi73jMrNf5ai2UtgIi",
+	"MAB0d00ZZ9u6WoF3LeMbQyVgXKNmwah2PHIoSFHkzGydSk1QPapr3siEuUdR7bOaHlRaJ4seFZoBzsnZ",
+	"gqeX9XbGXvCqyAHGGKne0DEUriklK2S5EhVW9dsfHWMxxf3wO6vaf8O+lxTavV9upTC9Soeo9+bmGC+z",
+	"8qtVPBS/E3oP983IQ7vhX0a2ukF5ae+TsbQXHBG2gX3ifAbW1hDm3nJuLfXIFovCxoiOsSCQ5XAtPcgG",
+	"Vp8cHx93XTQu6rpt8MJ2qQ5RYJ6B481ZIa8ddcbv+oFr/dvwmmTtZFWk1snZkydPOjNwP/bjgLet5jcB",
+	"I7bd9G+nz3FppDHjGZhDGaEfwPlnI4l/iuqozvcGh+H0ZPbQUfvJD0TMp6ezh0StpyeQ84mJiX1Nmdtp",
+	"a+Zx3MgmIgqjJMLGy84H2FnvxoyieLEANE856FEeMHBUZUVCVEyUl5V1GCITp/JToI4RQhaVyJuxd4Zw",
+	"E1zqxEKOK0rE8sm7EahFF+fdnZqdTVh6FduaMnmTBLSQycaik9GTE63em7iNTEA3FRrvYcwtRQ5MY4IM",
+	"LUirDlHW0QjLsxl7b/QbrA6bADEk5uZeCW3NZ/qATNV4imzncoB1usEV4Ug5ipUbTLJZHpdMBlZ4XFrY",
+	"1jEyXw85wh7AbwmtJRGfK5JKNQJVXq4K7+r2xQO6IugQrQDuJTGZWImR/izBj5YsKCMQrMYBfWyDfcG0",
+	"P0NRm1yp3or5YxKPRSTvePQ+k2E47uVR0tK4Oc1uw1PAOkKzOiP7153V/ETCtjOfNvig4xqePsMNGbgz",
+	"usGyfaEoseCSRghJIyqkW+21z5XehXXW0vkwoHo02cvx+ML1n3yX2LQysKA0ftKi5KW+lxxQXA/uMvsx",
+	"loXrHMXdpN/K7z+vnGDvNB6WWUeVC14/OV0DDGty/zjDes3JcWILbqJjt4PJ+jiLJ0CG/uTuulr+Gxkg",
+	"4wt5JSi0MP9HCAPz8Pj4zdNkBqNqOZw74zr5j6fxgQ1BID160EZAmrJkTkHeRzcDPQrimY9++XoyffTg",
+	"23dxF+vtPKBMrytZrwyhYVP3kqZbtrtGgMc7IpHZHpF98c/oATFfmmml2qn5F8E4YklxQ7GwrphV3GCL",
+	"Y4tTGf5msZCwG4ZeYh0GNwEi1JpDVdOwitu2En3xu6WcFzJtlK6KFGW+bTRiJyPOLtTUZ1EXmCOH1mG/",
+	"WFHWGpLDrf1d4Z4O2GIieMt3VfLrIzDUiEsaY8QQtJq7G/x6LQtfxZ8lZB3xIFTWXELiM9nDZClYVZel",
+	"dZO2tEiwYsCFbMuMQxDZ5OfJw+zByYPjU75IHyxO+eNHiyePT55kT05+nkymE+rLRQPOjc7iwi7xK1nr",
+	"4DtfDsxcBqfHWK3Yai+Wlfp2gu98Q0Hp97Nj600wH04eBh9tnM+jhw/vP3JhzoqeUlpWfBVEZD744eHj",
+	"R5D6G5LXfdCqzT3QGPlDH+fpmrVfYMNG4/Kxn83OTk8ePH7ww/1HD36gn5t9woUJ0tnk7CcPlMhTkKVs",
+	"DDhB5kyOjViSSqAqn21aW//r/+h9uV6Lcr6sC6Pf/kOWZnngn7MYrJcj8a55T7k7Ce9wgDVGr6Ry0Rng",
+	"n6Ts4isBTmoLMxFJKf5t0nC/Nc7coD4BbOWTNTJ3KHhM9FtPgJ3bsFu0YQ9JX5xekwruMjywfX3caAr2",
+	"eMbRXqUvg9fUU11kjxFhLYMveHqpyO3jyNBQHq5BWC6j4Er7WOUl0xVfLltK5n5oit7yN03OEkOqRD4z",
+	"hvIu4NFvASc6gFqDcz3mvR/Xonxpnv5mz/9gRLFd5EshtvCFeYc2zSxyAJYxKg+sfbZaxyRGd+3Fbp6K",
+	"2BmYWgaHexCu0dTzNrvcnk14YiWm1C+D3EUAEUkzNw8gCqlnEPzBcE6u0E1i2KeLgZ6SeypvQEBgqL2M",
+	"yFBBJB3Jo/YaHRcs91cYyHtRvcW33ednthk/LTIItIOiYC6GAtvsBw9/cyYt0W1INmmJIk1Boi00dG7M",
+	"vXfGMyuo2yPVLEBspZzH+6IAhm+VC/oFa37aHjnYoZZFXoq76N3fR/GgGbyrbbkMglGCwFBR8F0jkN9p",
+	"+qekvYd1lR/0WRmGr6WG0hNqfagl33TqcTPCfXNO7p+iEyjlSkQRlZOjZMoWYpWjUmEdR/DkzWwM/Ogf",
+	"v/yEVoajX76eTu+fxI0MnXuqp7aGL6hG7teiwGhaJJcps6bBYmeHv6grc8N2LDbTk+Pj41GbeZMr8s6v",
+	"u4/2UqMivADzoBpQUN8rfALgi/AXuSKvtQcSK2UpWrM+ffgwdi8O2VToUojYVMJ7PxYMQzLSlILWsPCO",
+	"OY/+uPnKsw2QSVC4repca5CcKgGmTBvRDQLZkiOAXMl4Iwtrxkz3VrueUmpyXgj7HKZoOXhtW0IWjdbY",
+	"+xTtpzBuiw8aOEoaYDeR3Lp5rCjCU5iu0eqLAs1pW55eAhq36SCg75FCcaANju9Lyxv01LpLxmT+WR20",
+	"94wbIg1GEtTToXch/85I3xDwNr7mUKjx9vd+syVvqs79tYFussheA+86/el4EAAQCh1r8G2Bwju6B6vW",
+	"d3ugi9GfTqBxGz4oy1QwXpiDslpjQVs8S2sI8k/ldnfgGPoURIz9xWOWNATpxPLE1lChRODYUKFAVhkV",
+	"WTSozAIcgq3BJq95lbEkkEkQ7H4juKorI3M08lX5Ss5YZ9mJ40iC1xkzxLb4cXA154b+E+g+bb3HUU97",
+	"XTqb2jyErVMz9SwyZGGeZQQnoV/NcDdpr6bBmbmXUfQDloJFEVquH4r1MqdIQY0EWQrC2GeJuWbpBnO6",
+	"iEbkHpZsoOW5kwASK2zC5YwgEY2KfKQFmqHMKRXPFuIaqa/YSZ+rv2Nb9ovnldy+s03aLz9Q02bN5DZP",
+	"X4srUXS1REfbI+KwMiG2ohrW7grTDfCFdJ0XWSV6kt4KO5zu+S9dbmOusL24jy+IYG0ZDZTONxDQV3Et",
+	"QnGSY57KQhTyutX+iPn3M9BwBdBri5yxza3ia+HPjxnXcMhUm2MMzKiXWyyiHmffSzOf0qjoFJoP7aPT",
+	"Z0+6QcQdZo4jrk0N7k5QkAMo5oHNbvEspB2frEB0GWxQlHO4U3Br71NwoMb7nsZbUoKIks5A/zvFQR0K",
+	"H9IPmfmxwkM37J3tzpgvl6EdowcMeVVXw1V1R/G+DpvCbCcbu+Tqxix2wMGiSGyXeZmF+EBGiJrza4ha",
+	"L+Ucqibmejch7AzENKQPyvAG+wOaD3nBq43F/7FfmufmqSxVvYFDsajVbm73oBJ04QdlIOegQIZfUGzV",
+	"dBIAGs8JUGlb1Ku8nNflWhiJcAcX/EZWu7nRuWJ4qb9MD8CYOmfBZ2uQ54WotFnoF+WqyNX6gNCK83LH",
+	"JPBmwgZutBmkqpYMVpO9eg7R6TBLrAo8YFfuS89v0CZCfTczxGlGmDWstiI1q2y4opEeelP4lRG9DX0E",
+	"JJRWuc5TQNS2wVkAdpWncbirnkhAl95Yia2stMvKxYDATGicC1iCMNN/fNDYwK3gFglvBll1r5e9ZTXc",
+	"0GHAOPUsyDfC4QIGh0APDkShbrnSuA/KOgbHT8nWfdozK/PYCKBMwxWC3fXHY+ri2ywXG+Ceqo99Dl72",
+	"acwWPELzOPDGJAYfK+YwSmP3hY4XO2c08JLdSAlupAIPJ1XLm/dza7XMhp/YDdyjUzX7i9GIM9WFUfC4",
+	"c7GA9wBsylw4QEt8y1NgPo+Pf3j06Mmj4/s/TCcIlgSNWEgvm0T4aDohACWKTMDbb6KtVTF0a3ybugZC",
+	"kC3fgHtd2UCvZmTlL8HDjcEc4/9oqN6NAh/n7THRZ1x3i89n9gSLTXil44lt1s6iStf5FWx/dCa2dwsP",
+	"1ujezan92XVP4T2+/4et/v0yYOXqh/cf/fD4+MnJKcTBwA3d3MXj2OadHj95fPLw9KCdi6+8CwA5ZNnJ",
+	"KTM48QfhrA1/yerCLLubOc3h2wDEmnnYh+p0HjiddIuu9RS4uXBh43j7kOQ3iim+lZn41JdNeHCoAq8E",
+	"GMDBpoGVtq2Nm0KF8WoHK0VttdEbwmxY/mRHGWc5ojpPU6Ha2TeE7v6TL7474SC6bkUFDdqvQOC1oA2Z",
+	"uLr33Vd78X679we75ZU9AYAZ0a2Wdzewahi4nK9KSAsExB3yW7CFzHa3gVtwaPdDxPI6V/oDPNgSPzZ5",
+	"aV08J/skDfee7XR4386hGkkEbn3PmhJxGsE58FNhKubUisB29dZcMUq2tHYGIwSbl2+zqASjM3fVC4YW",
+	"l/Bw3sKzd1N0q9l/0OTwkj+DRbqtgSI4ejeM6Gg6An1774ldtb7pUkhfteDQVNaGAHLVb4h4FPtjsvms",
+	"9Qzy73laJH+KW9DubnVulMZNuh3BWYLLctu09h1Mvi5OuU9ux/Xxlc5m44VKbNtXdO6jSAc/0NndvgII",
+	"YG3abxHCygD4cKzzv/Eiz3g8Xv9fXicFi6rGvN5YcsojGgRAdLcFfDSd1pWY+2r1QwTu18/X+7T4IfEq",
+	"EC+CEmRQwvkCmho0tETQlZWKrczffrt1QYvV/DovChUzJlHaBYpD5im4xGmn8oYHNQLHA2uwz0khmOpf",
+	"qxvViunJbPwYpoPdHiLNGflomi0S6dBca7EDhDTad3c0ho/0uSPhAXR58A+4jbLeE5Zkldy2fXLoL4TA",
+	"JJZkuSKLRoLQFv4L9AB6gCyWoDSXYDr9/83eu3a3cSPrwn8FS+97lmdyaEq2Zc+M55N8ScZ7+xZLmex1",
+	"Mj5qkA2SGDUBBugWzcnKfz8LVYVLk91kUxJ1i74kFtls3AqFQl2ex2P1QUKKM5R9qpP3tLm28T5ML3RL",
+	"AG/oGMCLc/AGX5V8kL40fvyOXl+bwKtI90w07MVTPuNLfH7kUnHjjpXWSYLG5ilsOPtsdKkH1chvS2Ba",
+	"n/HhmXtM2pA8dhVcWSulx4hIBszqPffHtLIlE79WvECbwWkNChjMeDm5MiqS9XrwC0W4+Vp92GefnGU2",
+	"l1aQW9w/DvvDcGkFOcqFKRtUZvf5206zrmBHWZzXZbtnyeO8UYViHS2BEJCvWIzkN5Qj9E2APuBqwaZO",
+	"PcA4tqigXV9C2xQnSxTyBpu8voV/RrrXdlinFv/F54DwbkSd7uCvnuWgY6gwpYho8WesxwOZrkAFoG1Q",
+	"RtM7ODqUhnhQBn3LOhoLzZb9a3z1yCO6O7Oe7qbdUXxodNTGqrJE+q/KyHIBlpWPR06lcpZ2U9wqIUd8",
+	"ZHFXAAo/hdV6AT2f28lAc5PXAlWwLrA5uYXIH3VoUpYAeAlXrSFvPoqPFDv6/I6dicUjy969waoW4OkK",
+	"rbrvt2kPmVAaLDT4gpX6zGnMjkMS3EBos9bG78AJPtKrjbyRfKy0LeUQj3e3LTglN3jN8vbDj4+dWPNS",
+	"DgoYnvWZpno0EuYlhYp6sZKXm+Gkx8Q55iRPRWkAAkXaUpsFImNqI/rsLeTLeXfHUJ8jmd9SOQNVP4hz",
+	"YShPFele0K45QSI2634ASdzeZcmGZZE5IcEMiqPP7/r/Uv9SJ7REAEFizkWOcl1q9uXt8Ql8df4MnFoI",
+	"YWr9glv2J6zCePvhRzbkRYGVGiQq9s9N6486MkirbV9GTMdFhnul2dCIXKhS8sKmvMiPLOCTGV0wq4dn",
+	"ooQhfcfeuktCWDwiBEbOw4JSpiXuXWkQmDhzChN362P3UNZnRzAqYZLEX17iG8aitOzw4FkfGjNGG4oM",
+	"Amepzhcs++1fe0Odi3/tvWT9fr/H/uVNFPrk98yvFWYk29JdsXvLcNoU+YWGjoJoQE88YJnVU1GCOqRu",
+	"BVh/f0ByxEth2rAZN3wqSmFYofUZgoTMRFEIf6h7+GnPomxEcGXOI8w4nrbgeLUEsuk6DpcziTqIXJ/Z",
+	"z+jOytgEYI777Eh58CsYRvbD25OMklTLyiiRe+IOcJUM+PAMUbQDQDmOpta3QHeHel8xkUsI4IcU+anE",
+	"ZeKepClJ/18Cec56YSZh3sGZCvfPM9tjAyNzrAKB0Ivt0fmPGoODt4i4R0EkuAJ/Q89bczgNLHMfZpTb",
+	"FDFtWCZKPs767FgATHLdGwGhxgkCJxoCpkMgGMpYcLMjR0xpEEJRWEEZdu43OSgIeLF75UetBL73JfsO",
+	"Xw3odsBKUn+fLCNyOUCmk+xOxPAsSCx1zK2Km3Wg+/JnZb0eC4UZnL6Uf2TJaPPCmeExDrXxMz4WHuQI",
+	"gAqdgspCej0iR9rwkx6D6L9/LKAmQqsnwZdo40r8z2Oq43r8mRunYzLymSUxk1zmaXUnrrURHmQn5v4b",
+	"YNODxt7zMlK7IBgGz3OS3j577UEynIWKcuwl2x82C3+yuC2JsshL2pUx1NyLucPuyGB8gNqKHIylCDiv",
+	"8Ip3Cm4UKK8odLDXe8Fid5MGui9nnH1XYkT+OxwzHV/uC8w0+K7/LwVhuKFQNqWLPJrx4UQ8fto/SIj3",
+	"9t774wgh/d0RR/Cv/QN8Us+E4jO593LvWf+g/wwvPhMwg/b5EFyd4yYkyS+gPmzKuv6IdmJg4cF92YIr",
+	"L9NIGR6UANQ6V+zo9XsgSrB4EhZWM8sXluoQ8a3RMzVBTlQByR3OIAlH0bt87+XeD6JEp/KXwOSGEglj",
+	"fHpwkIAQg/EXj9X9f1s0w+K9aJ2tnTYDZk8LS3LfzfvhwZO294UO7v+keFVOtJH/ETn+6NnmH32vzUDm",
+	"uUDIFltNp9wscCIwxylRms5Y42PwgpDn/SveZnI+LEOQd+m03nu5dy7FnEocmzI24NZhExmArFsl5owk",
+	"0NeUBocjonU6MfAsurGAOBGH43oKbCBXhkZyoRYpaFAPvc74EqJeDqCG7B1Rajn7CzwBdVyQYWWMOxFD",
+	"h5X2/wYtl+dI92EXquTfGNB3oudyhqFnpyShmvLjS3eYWmKBrQvn52pFOMHmeKXzxS7kksJYv9fvS0u4",
+	"zLvcGD50uW5/wBpi6JG2ysFmqf/ZaLzoX8vGcr/42+ZfoIMnX9qIX7B+cEl1dtqW9V0Itj283KnqfV4U",
+	"p0lmGantFW34Wk+nWtF7d7jqtXZa1tud/F4XUH0r8RvdqIoEY8mZ8ql9CVGYomAx9+tqVOeKRlhZoKtX",
+	"Catrc33aYDWPYY1wAFbkH0QXXErq1mqG3CxOTYVRW91ENvba3S3wwF5i7cJiVV+AhiEecGc3JqnGGzUh",
+	"z+Ldefkxjyo+FKosFkkSaan77KPG+7UMN6nVc/ONWXyp1HUdndga1XvezOGJXWjaKRCfmwOWJ+B4Knm7",
+	"t8rh5l981OX3ulLLe+V4oufubkujLbT1xmzLruBVDpBeSpwTQcVG7YxipvFpy0ciwpvCTjK6KAZ8eNa+",
+	"lcj2xfJbwnUWBE/vDchlc7jRsCWMZsK/NAHvqEQXjNX13VRqFurIEDF/ddt80UXxig/PrtXm/OKn7MHq",
+	"vO7tc8mjyd3wEQoIxffyJmoVgiqFQN7AJb0OnyeJYL294KbC1NSmkcRHXCOnIZvy96+3yowhaosH6VqE",
+	"lV5xSKADHcRkKwHrtV537pgwrZOi+3msN/mlOohBx2tWqnlsqzcTQlh+qSEigtGERpvcJ52DQ17knlU6",
+	"mPBLJnuCn9bwiyXfqXedep9X37vuQ0RACXAU5+JcDgX0GV1WvAxVDvU98F7atZtgSdYgHukda3FKtCq5",
+	"BKyssdIGIpxEoS7dz36thFnECpRf99JkkhTj6fnzZ014Rxv3IsYb9jo8iTBW17RdMe96dct+UgJjJT4l",
+	"OGUy8LN6W/dzbXu+x8DR6v7EHbUbB/JbiWghRUHBoWicMQ+jxU5COroeUTExxrmR19dfHlli4gG44TzW",
+	"1GKAF0OhyeXVNrqZFyseZjaS5yKCx0ToL259xLifBhT5SjAw8/vZ9wVc1ssFFz1KfxwJwlwEyi5bNjqU",
+	"a3t9F7b9SlXEbXYgWbxH3WMX0muMIwNiTnQmbbdb1xrtdEltPz1P4jkGILA2boKnB/6Oi2HBkdv2FPvD",
+	"rVRwM245teIN7p++C9dyXwyttciVH1GSqyKkgVCS7bl7fQLpcbM6O/TUoytcYexvWTz2f6N//b4xaMy9",
+	"LvcOkVAe4klH18RwaXU2GTIxgTGZiGCvzHg5iebKeXhlXYvVjBiP/PmkoaDn63XK5QaxvL+3BHcceonZ",
+	"lUA71deu6X4C+2I+0azQYyZJcD/NhHr3hhF8b/DVeU8dwt6HjyHpLm/ReNj8LqXJ57a2ajc4KVJzNTFV",
+	"r0mRUUou1iLHZNxfvjrzn1JWf/kKVH4NdmqS8ZgkALjFXhIRqCxpPgIT+7TRy/s9lwW9/vDgbz6ZBW5j",
+	"kLKFp50vqdWFwNwAhGslqOMIkFpqzXQB6d1CjbQZetSTuoTgSQ8ruCPT7qOYBwHpZtYdNpsDMBNzbj2H",
+	"632yvC4ina9Dsl8UTw+SDCLXVTBT2wyUxX6sva97VpsX5ZHF1G4LzHOcUC3Zkjz7TELoZgYNEWav/was",
+	"uziKIOb0cEPIDjrmhXf90Z2UmsTpajm709r51sN72d/wdWs5rjtv74s79iKiTJ7bmihfifju4zO/NbsE",
+	"TryE+Wp0kl2iyiYqAhJx0MFSjUnWV+Q71dcyua5An7zqXquf4ThZlfJjgWf4F9zTt0HMr/6UcIPb5up/",
+	"uGY15zwJ8/+BAyMXOlQwBzzoXgw2X3JXzuTpmVi0m8DHUHBkk3IvqNNrM2hn8r/d23Zp0VITLeasG0xq",
+	"zb57c4ds2VD9c82G7JlY7N6OhXXboSGL77/urANoFTfJGpF8sI2bbGMS90sbxqTD9n+T+e+b0w2CIK49",
+	"rd+98Wc19bLloJb5bixRLzS33xC9vGFJM7zt2kPtynDSXLWLWEBYgYNOallaxGHusyPIxgL9NlpRiBex",
+	"A3+a5fw2SNYOMrtgTFdg/gUt+GD9Xcb6u/h2WVGVF7uANV2uLnp1Atnqcne6W3vm4cJ0my9Ml9k+mGHc",
+	"oUZSqNJIkSLDQXYDYZ4sRQ0xtUGPvW/CgqdAJRQ/SyXYhNNXWO2TGZBWZa7qDcc0YhRlkbOFKFuubjC2",
+	"rXPm3K9O+bDslqwTHke8lI7Pl9y4Ce/8PJYJd38eAGo7P41Y4J0fR7j07nMzKsU2eU/dU6l2GrR0fX+L",
+	"orcpP4ok9E5kQ30RHFOEYHHcHk3VBuyYTjpjX3ybabNZdTgd0aA6EMGAVMcyh0h9K7+Fhh42823azNvt",
+	"vG+PVb66+zrBP4VtuGjAk2v0TZCw9SDYPhOGFdLn2hEOCf5mQPXd1plLakiJjopqvRWDRu7ElsYNUt/U",
+	"bhCAt/neDWnrLT7gw7Nqtq5GCMBMGGf4pLdla8AdL9lUlDznJe+5hbCA1VOGUryV4na7kUnXpzfi467R",
+	"uRiwidYJ0gpmK0h1RmnO6N21ZHoEWD8oUHIrPTxTel6IfFxPa/bpjO5tE46ZywMhlOuVPBeGDA+QK5oD",
+	"n2JMkFbgtMUcCiaBpb0yoliEwn36FV7XY+plxBvhlg3EuFI9xjG4A9X4Y8BugsxrXtkEAigy7iGKCTiM",
+	"++wLFlx5jYvEpHWcJ1+UlbV5Ol+hOGy40hwB4lOUCczy9GT2zAmCW7JGaHnMME8BbxpgVgh3BKGScz7l",
+	"Y8hghYz2xgGxx48hY51+ijKAxZmI6mQ9IktbHvgM296rQwsif5JPyFkGeHXKtD4z/9BzVmjXqmZzLinD",
+	"XjGea+IjijhxAaRuIMq5EzjCs5URlqWlr+7NzR19cZCwQT97QfCBV5UNpoelKB8TtURNxQfsvIFUHLq6",
+	"fF9tVOEoP/fFq9zbe44tXIld+j1inzZN3RFzz4MLknYg8UDNtLWAPkdFEVM9FarsscpWwHU9EKBKlgmP",
+	"lwue9FwVmueeAnPglYI/Wl5HlvwNh4tnNF/n1H7FN6ZZ/OyrPAZuL3mMd922Pwh+uN2Zsm7eX3F14n7f",
+	"sLsxexjA+9696YXiiB5795nxPDfCQlWMgWz6lr4hZvmG9M01dAydvfBuqty5V8jR7XfCJ/HEER4sqmMG",
+	"eCiDjoV17a4NJ5AJtSHClgVy6FXHwiuutq/Fu1X1PzCCDbdaNytp3BmQkJ2xgSGHG0wMH+D8X7Zup9Gy",
+	"PcpzNGtVUpCAYuIuFCFXDDxaS1PCflKFPBMsw7jo6YArJXLAnkvQMQG/eQjgaTUYcVTNHqs2IU1rtsh2",
+	"mEH5iqvrjjq/4mpDLYxbEXmvoVRecXVZbJ6o9uCgxRtRJ/euvz0RXgoa6ckNjWAwwdKWtjwlodXGZsFj",
+	"S0+WvGyph3lFHdqlIFETbVIU4DhvMDt8NU3Gzy7o3TBJwbAKc32xFBlUGaDW4N0tOJsEd4n33lCuG+8r",
+	"6Q2TshWNmGpnbhp9Fl9A91dp04QcRKgHoMPKila1Bv3boWbD93dSbk+uWCbXi+R9zadZSZKh8a4Rb496",
+	"QzKwt+k6gftlvxREX9G8BzxXR5PkRjxWuAAhcrOHyU68QehsSZk/EKcGBN+1H5CgYO+4gxxpIsL1AANi",
+	"EaUxbMii0HPUR9lj96YMvEceezrsxlzasjKD5LePrPeorW6qE+F17o62FL785AZQpWLLX8id3gKNA9/6",
+	"6S7F7QahuPDuOhENJ8kWey1FmGraaQ1oUn7f/baxdAMv9Mn5gzQhyPPjdkTGZzJz9naG/NhZjcsJt9AS",
+	"/il5iHnOClG6a5Pb0VyqXmKiO0OEZVTqHpCeQ+EuJaIhGTf1zPODuNPKH1lBKzdXhIQNtuV90K/EaRs6",
+	"S9sNPp4X97OmYyWfbrMYbwLVabd7w36J939w81vv3Pe8GOAs5vasSRB+EOXOpODgWs2Q/h3D3NlS3W2J",
+	"4vHFX/8RQnK1qWZN5tEuEn6wPvtxWX8ZoAVCFo0++xmiMis4++gsIPs9MRiksqXgeVve5lVK466sBuzp",
+	"zdgNXWzxhxS1ZpTXC1oYHa35oTClHEFqVzfHRfID1OEArH/y/jjSyHjuBzDuYc81etbcbfx12vwOxfDY",
+	"bXtTa61FJNMJ8XTgN++ucL2vda1rHCjFKkh/v29EoXnefoE7Cl4pfJK8TenyUyj4KK48qmf4HPlfiPgx",
+	"5s8nv2+AG4WW1stEi5VWWzZCQnUvu25r7RJb3s/yhda57omEKHxB/JLNW7qi/TwzOq/QyRR+VU8d7SNh",
+	"E17VIbGMCsIhEwJhm+Fe7vEUqnIiVOn6D5Q+y7w7Xj3UaKfGvBRzvnA2II8nsNL+sg0PEbWn0gwZSrEj",
+	"ffb2WymM4kXatPsN7hsURTAliXzFcJXraYgc2j77qJksxRSsTwHEIUWIzwZnAFd2jvW2qxj5YcI3weVN",
+	"BHv3JuDrQFKWuxGNja5mS0m3hP4H3KXfZoXORXBFN8U07Zmc1fIROpIbrnL82XIBQjXSZrpbGznO21p/",
+	"Qo/NiW4cwNzKFAkRCwx5fjeSx2DAYTRNwwDnb9yViQI4Qaof20HTr7A6LNfkcjOcCNuAtA7EeqMR5D75",
+	"z+JdjQfnF3u18NS9CbMShIyCqz+44ZqKN1wPXofwy3aG869d4rrgj+jyYEj4XA7OFoswBTWYPaDoi6CM",
+	"zdsxKcDfEtmyqRsr67TaoZj+0NYlOTulJ1o7ddihR0eeZarUsNhuqaWCPE+BhE3a5MJA5liG/T2VedbW",
+	"K/eKva55ISgxn9z77x4MqBf3DZkAIRZ9L0H5YeM3BF795GyPwUXv2sdEcttu06YBN+B1Q5flRM/ZlKu4",
+	"2SUkpPjwBUeiMJ9HioShbCQBwpPlcjQSwPykAECu5yMRCR9FyBk9PPhbDNiF/FXEJSsrXtA7VtXl0bD8",
+	"pKK23AnFC7zdc3Zfr5cgbfuNVq3+Al2VQ317cXAv7iS48lmMl4zGifRC7LrRIMR1LVTbv0cAicsV4yEy",
+	"ne6dtg3d7JbYilxDFOTnePnLXjhVXIO/7n2t6YHfwrddkCWXj1Y4trhaMoIiFSZvj/+5iwA8vb0n0Pf4",
+	"Og6gN6Lksmh1gMAzd8kx7fntr/QwSYRoH2JhnbxjVFq1HDyToY5hgbYRcdZjDM1TzMKv1kgVuLQvI1qb",
+	"jaBSz3YrgTiGFtGDirTarCXTch+NIfDwefF9tBJ03aRMh5oXzujeu0CyWpOczz0axiaX4JDPyioQElDn",
+	"Z3x4BmU4HuV4xheF5rntxXwPXGFvg2GA+NlBCyI60Rij/g1eGE9eNBCJ6obaoOimSkGlIU/k6cGB71+f",
+	"HZVsqm3Jnj0NFh9xWsMEiAhzuLIXf3YP3G4d/xmH2bbHaBb8EgLS7Iib5arQO+Ez/RnL4ldEcEf7piEp",
+	"I6boPV6fDxVlU88E2B0nrz+nGX7g3yy0FXD9oDynhNrOgmli62T7DZ7C1YykL4IPJ3wgC1nuCj0rbeIm",
+	"spOS9uUaMmXKTVIxPHUnfIaQbJS6DL0SVszASDh5utuCBd1jgu0irs3m+KBWghk9hzLg8DOQbIwjvNaV",
+	"gtwhW3JTRl6N8KzbwpCRhE+4NxJTDaxVYwQxdm+n3LShlTazOTyRJjufSZX3MLMpTMMNBhPXle9eII2j",
+	"Lh77v7nR/k4Jat28MXSJjMVkSTa86xnVMVvGh0ZbRBJ0grFt8vRAMPdLog3tsy9iJjgAvsabrK2GQyFy",
+	"2+Z98QNdPfgbcITcVFy4+C009d8STcZ1SLBhAXBO/BI/siGhLpuLwan7LGsBPbotOLFh3Nt4oQ7XShbU",
+	"nGOly0NqCfhf3f7pMVvqGdOGPJRxv2hzhbklbaohFzw/pTzSTtfqCEkgzsFe18YdNCmjP+aX24UtxZTl",
+	"MseILZTI0/0jaJYlW5cdoed9yhd4uUDOGf9+xTIIDWS+tMJfazax0bwRPH9Pg7x4Zhgoki6BjqVcsjuG",
+	"/5NO1obwSJqFfI/dAukwO+zJS/kCumzU/Zhu3nye+7TzWpb4TJgpV0Db3VSvdOg2lXJ2I51m794QGLtt",
+	"y/++2W21o5MvDuoY3Nw3EIOJXQAzvc3Ora0uJFo90NSu5tBvuXnXHajtQRCMfvCi8PGPTtvYiNIs2nfx",
+	"B32+vIephEtAZsjKhQ3ds+yojvUD2Sz/RuccODPYQAz1VHgi86SBLfUCZnsnpY7QAQINYkbraSBUxd9O",
+	"mxINS7N4UCS3R5E4Uwqd3w+x3W1xaI71dGk2h7oqcoLQomn1NRJpvIkoopdJ3M3iZtQX4Y91qWyrQTeE",
+	"eFFaxBbLOUP9GdTchYrRHOIAheAWeeL0iGWIkEi0qzFxCZUZDgvSQJYTQ4dajaTBCAd0XWrVq6OLScue",
+	"HzxDJxBgY0W3Fqg/pKNFxwdGOCYIfgYlc5h7vQrM5h0gFL4w4NVoL517QzO8rbajlTnF+emi7fwv/Gzv",
+	"/PYAzeEoG5Me3oZ0Zjgp/MTK0q4K0p1wCgdDow7al6aLQmr2FeD1LLdRB62IyHKV8Dfqz+kVeTPpy43K",
+	"5S0IitP4P/g1bDkxEy8IN4VcjtbdAVrwztK6RcIGvXPfu2U6OZSg4DjWBlpCWaF3Zb0UisW/uM++CJ4j",
+	"mKGYJto/gIRP14q33xQPYv5HE/MmaWoR/atw5+TiXA7FKTJ4r7GmYj7HEipWLe+/0OOxOymV2yYh873d",
+	"xHBt/4RkYtuKeeh2vFU1MyxCZEObeoFBU275xsjGFcH8tdA+3jO/ZAAIwKVq4IzbRBHfYm28ie9Dm8FD",
+	"GFEUkDABEn8/hokty9x8nHqZINMdPkPZcOY7ZEdQxh1ZylOuAM12Ioygaq/4Vo/j6esHm3W6l3O7C0GH",
+	"oo/AOLla6wGFJ8nFgbDd/dwpJsdKE6Dimn3RHuFb3XriWxmnHzagT2DvYWsAo8dta0HMr9tXwtyl4o5U",
+	"IjZEMNYxZt+J4y3u1l3hQqbhfbh+g7O1gTe7IVqf51d6Cu3MU+f7+JnU29UQaPM8v6eQZkd5frmzpxF0",
+	"5HWzsRNgjWZGnEtd2YhMY0ueVOQ1ElM1LO4fRRDDND2geqzU/gY2qTBJAOpxYZFetva3YYlBY6t2M6E+",
+	"TbidgJfRMo4cBrA3Mjl1Lz9NG8woxcK28cjs2E468SwLCH3fZnoQMH4jWP/e0J7v9faEqqZQWQR/wQ76",
+	"umyTuJVwzz0+5wgc4H4QR/g9tPL6+J97vZVP/+v408e9rzcO9e/m6i6RrHQwNfyNmRdzDsTR63JbK1XK",
+	"aVBpK9sHJbybC8lUSmECIWBPuXso/bzmH910fXhHTV6LZeoba5EO3/+B54y7mZqAVYtThkna7rxvNS0H",
+	"Ol8AbQt7ffxPpg2S94AmcYtHBSJP2A/yVZ8dDfS5YC8O2Qf5qhdhS6GCGGM1QjEnVzawvjyyzMr/CGAR",
+	"mblL2VRMtaEUGNy7IYgj1FCDWxFBEku0KjCZEwCDoVtQTQxZ/rgcPUooDgUCOEdoI3O1QPaaCZIrCWN8",
+	"fig+hpdEU6lQZTXgw7Oxcadcn33WRcGysajp+lP8ZUZVO7K0VD4Nt2XgWxGGZe7wkGqM8JK2hGthBoS5",
+	"bs6gRa1CN4CL0E3d6jZBWd3x+YGUFprl2nNIgx2NMY0C8TjiPaPpaIFv8XBoOlxg5pPjxf9NYC0EeN/x",
+	"qHlLbbnpeEsvSj87xpemH33xDbQQabjlYrwYayPLydRnW8TcSrjoK61EqH8HaaRsi6EuqqlimTcdTt3r",
+	"sh7liNS/y4icEooWcmdcoJ3RZ9ms4FJlzPJF4uEBjH/C7fP+H8z/pFvgghVanzGgAKBXtaxRGF9tkfyS",
+	"QOt7vb1p/tx9P+H43yf4v6dPD+kfz1/gP579lT55/uTpXm9vMDSLWdlxBVGoP1OL+NeHN8/Dv4//cZT+",
+	"+0n6B/Yk/gn9CX9ir8Kf2Df88xX18Pcm+Y9VJZYXyNE1q0pPzaVNUpPnl6EXAM2jnOQaXGaWL/osy6Xl",
+	"g0Jk5IWy4fWtECC8KE9n2kpCvGlYJCNG8pv7qhrhP6iRjhN/zIvys3+H++PYv8f98ca/qxV/BWB7vPgT",
+	"vR1oP79jAvwNiHhGuroV9CQ3i1NTqe2IrjpfAC9pN266+T3dmWmyzm51kwtwcveHqerwybUwVaUzWGrt",
+	"k9ZdB57uYi2/l4WA88mu7Y07ROA8tHVjxukgb80s5yehmHRzQXa7MpNtCYTma6NlKtpOmOA45GooCnQX",
+	"JQDYwQKaRAdIAk+vwDpDtz38oldL5aGTVSDozCpvA7S5sm06s5/jEK6Q/Pya7izrryx3Ba0CV89Z5NKv",
+	"2+WDZyd1HoUKkBm9rBoxFdOBMFBV7C13EDJTKfbkBZvSMR8q65rwJx7k7W7Km4ftnhk9Rl680UWFb0Vv",
+	"2momDLgsX/7W7Fk/YuEZNlgQtCYvihocKIE8kGuUnwlLus+zJ7qfP7JMiW8l4X2ud7gfh37dAY977Oxl",
+	"XO6jgo8f3O2rSHMl5ogIThecII0wYR1d71sWPWKB4kYPoseq79XobRJvvBHcagUczf/GPH7i4DB6Nqux",
+	"NCsxT4oZl0FQZGk9CArVTkpF3ij2pww/6lv5H5H92ZdF2xotBzwSbnzwEaXdoF/LYMCs1KH8nzwpgNbb",
+	"7P58e94M+9lw88KLlaUOSLs55yfirFwF8iZNWmj+WmE/fbXrCNt2SqmtXSo476aAYP7bisvTlgNDt7s5",
+	"yPZR43O19sNNM+eleOx+vHfnczxIbtuo8M9vM2znqleddpI4X4/E2Z56K76h76y1mOx74NmyjLPJYuau",
+	"PKUc8iJUikFZtlNQIU8VECA8F5jbcUZX4wme+72a3dBD6HFmxNzIUqpxjxld4T/shAOyUTUInbE9KITx",
+	"ARuPxlaD2AmlIf46iu0yXpZiOsMrHyCY5H12PBNDOVowHvveS3uuDRvoctIYFiXv3y4six/dG2+g5gtG",
+	"pXhsugFyshQze1dij26JAuQODwI7h8KqgfDyAzUL69J423m+aB81AO4gFHynGGRE61xGHHTnFWADwdtA",
+	"njFHsM+O6DM4pv3tENDyz4XhPiVYBjif5iP8B+zltjb2zpPMqV8tQohz28NolQdqvGvp5U3qjQ0WNJgC",
+	"DY0rqKyYSFtqrBXeCPtkBTBDzKiIDQQOUcKplmLKzRmKJXyPzoYeyw1mkPJCGEKfx0sMlB177pteyPfF",
+	"94LMEg2knArkegf9XPCps46pZLngbrogZpTzBUySD98+cg/r4Vmjv+MfNPINBupHyFAmYxlHS73yyPgS",
+	"L7z+u45MDiM5roywW5M5HG7kclgx9gAOJgQxgDJ/eQCZm8UsYDQGkxAqwlszboyeXsgcXCrbizXnzZ1T",
+	"qJ+aulDqK+gAmu21PkBQHyejx3xWauYGDCFOPrBClSsddZtkoivT1ls3yct3Bjmtpnsvnz45/MvhX5+9",
+	"OPxLb28qFX4YixWkKsXYo+Ev1fLjK5JjgoKqbpvijm3rzkxLNAobwlPPDg56SfcO4M8NHetEwbDLc8Fv",
+	"6VZAbJyNB8dJ9BqS1mKToA39keInc+MNwXP8dOQW0wpVX84+/HhyEhiC6hlVCRnMTCh08WjbVqjxPvRg",
+	"h8IVG2kRrziSW0IpVp/fi7CJucMzXdaGqYcndjnt0EDblLsvE+oapYHVwQ3nttHRJ13lRrCJKNJ7BY7y",
+	"Iplun0bMymlVlFwJXVkfY0QzzB1IbvC9UFkEdhyBILpNJocTgEzwNHBwtcU611h6ZNlYlADHEjLmh87A",
+	"y9ygRJ6FNLeJLnJh3OEJXxFrJ+WNzLkEIDb3DRyi+bm02ixeMllCBr4g4i8fJtWUtsIVK/kZXODdmat9",
+	"JMFfZvTg30gcTteZSvUgyhDmvYfpSADejs/20opeHFX2boQcoYFrtBDcxpf02RehxNx1diq4IvowSJyB",
+	"S1g5kZjrnZHhQO8BFD45cr+TlhXaln1nbg3FHIqpygKwCxeZMzNsLLzK8NPU2fvvCtA8QcAXQMhTWqbn",
+	"Co1cQMMIbWPm4ogbJr65xcYif6KAGAo2EOVcEDQrrP0jfAtw/Xm6Ksgs9HmSBwcsPIAgxxBnwhX3k4Ub",
+	"Iicv9+HBIc6BzxGKc9wAY8zPhNsGO/KafBRzeHsnp8mTK1VfrXCyvCjcLOsit1HMrj+V5coGuoGQxG98",
+	"p/uc+Fo9FZCkK9wtCQ55rgjRxu1ftZwY4kSEcXjPVrozHGUdiNVPNBsYwc/CgmAMCaKrfBopQty2nrlj",
+	"piId8e4N+joRZQCayxrpL91GIUHfzq/i3hmRH1fnN5N55m8x/trbSBGWX0e5NMzdnFuvG/I/gGQ77c7+",
+	"BGffqft39udw4IG2xBPNn5KWVSpGc5eZQkGfXkDYW0rgQjchdxGNJJucFyC77qbNjit0wbtTLmAYhX0K",
+	"wg87OGwQK92JIjGxFDZuzOGFRJTcG2V99snNwFzSnqkDwjWaFziPfXYEJy1nzw+e9QgEKc2patppilT+",
+	"JfbZjpIDUKSUmPPiur34HQ4kW8qi+OMdS2CarexDZ/Kt24WbowC1Q2iMobS20+etCnM+liqFPgYhfGRZ",
+	"qc+EYgNRaDV2f/UIdwnNY0t4KoZMWCXm4Ck9E8r2auBpfXZc8rJCyLJkq1Pjuio9RALhs3sGFmDVf8Wt",
+	"HC5R8WKOY9iEm7Ic3+vxp6rc636cuAmBdFJ1Ccbn+uVMj5muytrCugVah9KytLZq0QleC2QgqTupr2lK",
+	"94Ery0rd6LTG/u1UPYylat8pQMX8LmB9eaRPFEoq3B9WBmjmoAQISqrdGVCM3BEImSpyJDDP4AqW0Pux",
+	"fKMFTVDDgm6Mi9BiNt+zI5kcDhYiFwpqXLIj6h1M+Ev2SnAjTIbEFoLl3E4Gmps8+GIoqoGTRgnvMXGT",
+	"zuZeREEo9Ng6QQUbuVZaTHGUxt31blcB6NdRXK//9FojnjBXoMipwP8Wu3qfdvDcnmj9AWTSSbwYVkaW",
+	"i72Xv3xdVmFtAu81mN8THbaA0ko0xavhFftTUU70GvS1E1EUFk5Lp6sBCSVQ2mimRyNnXEg1LgSzcqwe",
+	"a4U7YWb0uSSTmLA2S96Mu4A+x7FUH6gvuxY2306LzM2hng2ySKLAbZ3M27a43nlYb6VNvTUsZbJ4WubD",
+	"9iyeY+Ti8dz+QZuhJT4qfMrf5/9+/RYXbWD03IK1iK4d90xG4Kfncgzc/qVmWWWKbGmZqUIwlwb8dhLK",
+	"M7OgJ/uuq33//Wl8AcoVeLYGgo2kgkwe6JgzloRiU6mqUpCpoxYtnEIw2E8yH+78OHWNQGtN8vMzIFP5",
+	"g6SMc9q/WDRoK53S23t+cG2FSekGr5RBJq8CahKmkBpLIaH+2u2AcWyvXkAcP82EeveGEWjxejWYWuiX",
+	"UoNOPPdR+taQwX0LOQ7JBDyyjdsL2IzI5HdWAYo7ZcVjPgtUjZupVHRz1gUAsiMk0ERDdbhy9vaUQ+4w",
+	"5v+MRelu1s9W98D30P/6Jrh6U8G9H1t6sBSuKyh839UAytPF9cAVmEMB27bNEmqmUV2FM78YaWqkX6X8",
+	"sAGUHcZIETUaozfPD2KbmBji3gun9QqP6pODg7/jVR5jf9wInxMLkb2ptFbkWeRYffIiYBNuxbH6ISIE",
+	"LznoxDc+ncEKzAquyv3/ry0DCdFy13qzY1r+4cHfXvQ2uLevMlk9F8Odp7z8jDPdFW83oYQFpy1dna1u",
+	"Joe9X9hySCWbco1hbAeTzIMs7QqyF/RBN+RqjzoAgWUfjcWUyD77HqyFWA0qLcv1XDmbt8CYMIb83b98",
+	"XNZtdPebUsB25udcFk71LvGy8MJqZid6bt3FjbQWUeHb0CFM/jTARQBi23ZR+wgj3qH0YwMtMo/6t54F",
+	"knpLy4m2IoG213N100kiiiZs60Qd+OH+b+5/v+9Dvu06LzOWKBPwv3u4xqRB64uYbwEnmtiKj70wxKQb",
+	"j6Ez1eeCgBPR8yUNOAdbILKOSz174xqXauzWceswjR6dtqUUHq6poF4aWP/eckDqGS4u1MPA2LtKVsoc",
+	"0Y6vRTneemZpTiGfxYuLykEgsDgxqBDK2U6YUOosr4a0oJxORS55KYrF3ymiDk9npJ3Sguf6G1JSKuCX",
+	"ShpDCuWw9H9nVgiWjbQZilOYKmikIWoPcnpNQgodoRQDbsrrjptfI40aDPSiktms9fZhMdtv5e/lmWBZ",
+	"stY9NqhKPPewTCGtKTDnTqSRwOej9rV0zsZNkPRVpOoJYp4oQRQ8NOh9AgDZ6CpkqTWQSnzvBvIgdzuW",
+	"u5CnsE5PXIFwFoKfrxHLo4A0GVEHB7QkHgww5N2lRh+qOzx5BwsG0o/yyNUiyiNW1JDNi78vfZifB8ow",
+	"sB+1Ao2dS3vWlFPhmrrO07oGPMi9DXxPJROn14tm8A3QBWAt8/9jkBF//V2bhFAXTJ8e7nkkCSOmXVZf",
+	"F9onqvofx/RWPROYB6Dgn+DbBweNkykfo/WOHpCrJiGDHvh8+4tLWq/Lo34MWwhmHDYO+P6Ko/Ue97gW",
+	"l9aEywLnLMh1bnTEuUy4/v3xOvN+8rAeKHJIRTqfJNnNa5CPnJ18N0TNV8Dc4/vKlUqaLyzd6HIRwBtI",
+	"j0d1VS5mohfK+9wRqo0c4yV4aESJntEpt2fNbIzgmBXHvhdXeGBeJSQW9jIP3WytnfNVugSEp02O5YZp",
+	"URfGtIygKoP+XeJiL5NRol9wm4tJ6ozR58IYSc6+Nh8MnvUBZhxKnKFyE9s+EwvI9uFFUf+a+oa10nW/",
+	"TX0VRrIg2EGhzqXRaipUiR+MCu7GaIj5kQR8NisW3s3zgzwXTEiwiLMzsUCoZ2w0S/lR8a5tE3xUUtax",
+	"J73VMVpyH0LuQMPm+UlZUX6iaexSoe0F8UwsWsFzxGKve5p7b10rOA+tZbXw7WXaIjtQe4IomjNYaKBj",
+	"t6KMaEWRYHapIh1/1koPhdK9BT0UcVt44UtyvC3emEJmR5SJgdFnEMUOsG4t3A3Dxs4s4eLuKkuDJA3E",
+	"rk0DNgow3LweKooXsGdzwPWhacLsh0R9fgpa8QL4lykMhdHzCH1yJhYE5JOLyOhJmhQ3DOC5oHbzYdNU",
+	"IWFHux3q7qCI47gGiexwHscARzoXNx3JCCdpVFoeJhcBTD04QzfpSKjEeDmcNOSvCXI6V24PWzcXAbUD",
+	"dRBacKOAMgIOD4QsorIU/NGZEDM2AlAr4oFtOFjXH4G9lLPBV/iw7GduFIIGC54LY5nlC4qzcZLYQDgL",
+	"8toADQwvq4vgDrJ2/PuxuetO3VlqPt+0B2DLuvOIKg0etHE4q+MUXWDTJT4j2jSdYIKcfp4J462EqJGa",
+	"tOlneOi45OVuFWqtnbb0JNIMtwS+wXcnxcW4yHWE3uP9Lch4ugbQt+Zk9sFduvWRtsE4b0l5QRZZxCzW",
+	"DTb7qWHl6LpDpffgoZEh5tfzSQoUMg7f/1tLZQM1Cf14xGVh0yxfuuoYow2xymJ8n+BEfIgmiTyipo/v",
+	"DE3ghD0KRm2q4DHnTI+SdpXG/iIbfnI/YEfRLMapSJPegqon6AP4vVTjRuhjFN/3uHRb3IeWbip1aO6N",
+	"xMmNtb9Xf9zUBnfNZ03a9hHIaPtx45mQ8NaKWbuRAuy+nTrXkRCabGaRw24uWSG4xeIxUsJLJXs8Z9qw",
+	"SrntEu+iaWnjZU644JVOnIdtJmcZeG/SCzqCbPjojVNB0TRhJ6l60VsbnR9XzEpgAmu3Q7Uh5us0YSyl",
+	"ohhqNRSQcWEpA6rZ5KTzs9WZ2UUFxaxOMf312+nAyHwsTqe/luVd0E9+7NvYxC1e/QfDdbPhqqfL7tjg",
+	"V+tkAbVv7VLYNeHNmEQNVZdQkdFoFQRfQ/2qmxo44HkYy3PBJHH5AXNH7W2/VoiqiTUgU56Lx9WMMg+I",
+	"IFAM2ETrM+Y6jCY2GgyhBxziYixzI8tqWgKPqmj+kLZUAulq2EB4Bvwl+8oT8xOHDQy5B9hHlaV8GaRF",
+	"hAkAz0mfUqmIoH/ArTgVbq0yD87VWgt+IvxN4Eo0i5P309nY/lrcV8Vy1QaQW4AvcGa0uj8Jo79+OfqD",
+	"Kys3bUEzgWrwin3MpbJl4hrfTm811JwQBnm75jqZiBp6usddQ1cSO4oI105v/KiP2RNnHzxNTNoE9zWF",
+	"ZgGw05VN+xk7RKUHu4Pt8g1c98bwSPEbaiqITpEevpeFEzQVEST9wojoAUgfT2YjSshwa/UrvYXQPBzH",
+	"E24jO4n/Ychq67MvAq7PcD6GuzWdZrJsRNP44ptfOXSasYZncti11ogoQC5bbHQdJURwj8lru6xV2O+N",
+	"2m8EEVmWqqQ8aId1QaCsO9KRFxGL3JcFoWnn7pmeQsZDnzdcIF9DHR8V9bkJcNduZ81u4DL/An3coRC6",
+	"BlxD7dFX4AO5PZiuhmbESwXO0EW5yt3bqISbmNHIoRH9heizDGltSxUTS4VchKdGiDwAKIpvrwhpMXEb",
+	"AJlgqBTzIVIkblv1BhjBS+EGu6MD3736eCaG1w3UCUNaI3yp5ruyBje4x5KaFqkAJSggAIEzcupugfGs",
+	"09OZLET/btgUKEiQMFCIrfZR0JkbbvIr12A3d82mLFx/divTronrNmF9u11udg/yvV7pf6kU40m3NPwJ",
+	"bgcm1ayGIpfIcFd4wIYLH8m4kbxoF/IvRAVbKcvPRY4HCVUehYoPZyJEmrkEZB/wqYXKbeQurh0jQz31",
+	"Z04G1GsZjtWiR2dKZf6use+/fPrAhgWvbMIoH+BFPe1g7egqNQIFgO8LSzwiqMBfGYwcOWw9jgCCD2ZQ",
+	"u571gk2EZ5i7cAue+9EjooLvthFDbfKUPQmsJQ7whlLn+O9pqBBPhoPTFJFS4Y10FxHcDCcAmTqpzYzS",
+	"jOd5Wp0YD2bIkXOnc6UK4GuFLBQj+JQNnS1mlzvQoK/MYtfqCsTuJvSVa3i9wqKJdqsyD/EMJwbocIUF",
+	"yLV6OLKv+Mg+MQs6r90eK4AowPDRSA4ZcA2sbrL1OnE9suZ6tbgZyPsL1gmn8gF49pTQQGRqcA+CQjhk",
+	"9DnCJyF6xxuuUAlEOTacsz8dHvztz00FAO5r2qadfdpoal6h17pLPAo3D7d+SPe28hOGdxGbcw0te1Tt",
+	"HhM1wdKBfJQa5y8qr2Z31K2SlYPrvlrdCTfRhWSnMdGqu346E7PtNJPPDWjRTJ+raxW1GS9LYdwP/+8v",
+	"R4//D3/8n4PHfzv9mvy7//Lx198Oek+e/uX3/3+vd13Rt+08DQcPnoabNVuuMQUBXRPaAMARH17SS0Fp",
+	"BwM+PBvJolhns0QcAP80IjhGUKgMc6WyBLoNyJW1lVhr5QvCZOnB2Nz9firyPosaR5YdbKFV3x/ABr3y",
+	"47gTVg2B0K9MK1cLNtXmzpw9OPeMhxHA/hxpMxaYLBeIaQAe/+qNG8sODw69QzmZWiUabZnbJyVXp0/D",
+	"2FqUqV+i/h0Lf5HNGvYIRL8uYu6sRZiGzRjW+5EFd85ZRklM1rtvGh02nLw1vmDH/wY015mczZyagwwu",
+	"o+dOZkmzaTUUxEnDh0Zb6ywow+3EH3KF+ywU/aaqsibuM6PzaihytMJqN2DXBXc2un6PlVtI0MXDidZW",
+	"sAwAgNwg3aikGhcLQtH2kz3jwP/mszXdnDyi/ruBTDEvgyukUhhVTgMA4zckwqf7Mq05WhMU8s/m0vJB",
+	"4bpLurK2HliDjMcEHBkrqrRH6bjNrix3OK11ZYFY3AptcfUWph/WZxDabnbm02tXUw2YT3/wtC709XtH",
+	"15ZeLRKkTVRAtErd8EDx2ctE/huj+sfUh11mUfFFoXmOLa0L8NMPblOI34bp2c7s92PvQDbYrJ697Bms",
+	"C5U5LmQgCMUGfBw/fuJe0eofaPNQ4tJso3mxsWu352mMfyQ/pfVrc2ljPlUnuRhJJfF0H4VWehH5Zo6F",
+	"yjakjWPikfsriiPZR5VtTa+7fZK1I722XqfdLffmhUSulXGS9mzJz4Rdymyqob+uqEBZsoIPz2zMOQU8",
+	"JoJrXtaKPdSaDU5RkPWEV7lb8hPli9BiN3pQr1u4b6sXtbYRbsKduv1O/KNXWDW4Ny+w68HSEWU122jC",
+	"IsSFR4YmIL8exe+JHmwiFuCvzLW7Nft9mBAjNp8w0P4uc6OhgXb8iWp2QwZq4D1ETGJKNhHhyJaGzYwu",
+	"ETHxIqgBVqqzU6dD2q8oHjzOrmCnISE+4OeNtGGDShaQmz/SZtqSYXws1dkJNLfL5QyNtCwpDPimgR+g",
+	"E24a3Rpc4PoBv+p0r3RPXuJW2UsD20RaoSJHRJ+daACIh8RLghJ1bWJsSQP8OoANC56zQrgDzkZCdVIU",
+	"2kRO2RhJZ2cSkrKkOsvaBWrnwrT2Rus6cKvus1uL07qU9VoR83AihmciRzR11AZQJJsWmoZU9uvNVXfL",
+	"tKNEOffqm8hVhyGtkbp7WYQWEsYtLugFlOKGhHFiDwusXKT6eijdgHIz4sb9b6atlYMiXEeMnrMhJB8O",
+	"BJsbWZaeFsD9IShOxt6NWObkO8M0UF4ikAwTHuQYlSOiz/myathfwKqP/ZIt+eu3Rs6v+Li+QP76bZL5",
+	"pnphCu5ESOttxLkhJRKFe7O78UeMhhk9JwxtpKWoH7YeTGBWmbHIKLoD7BXQ73CbdXoalDUmkAOLBVvv",
+	"0IwOTG8EePele/GFnJco9N3v4KAdr9tx6Ub3h3JbbquhW5yWXSA53S3wVgnBwXUf83fFsbi9UDS6FVMl",
+	"5rMjCTsOkJFTYBQl5sFORTg2J1ABjg0eHvDhmT9yY0IVIDr1fFzbveunL+8D3b57ldvUV5OMeZ3ye1vd",
+	"iDdpYtxVU/qGXYYXMsMhOaQrCyY8eyn/BKgFILWkl0XawpBX5K6sSidRMdjemMUyh4Ymeko8IiEFFmcs",
+	"BxJpCYCY3LKsUoFZs80rQROwYbsfESkp+EkiO2mP2Wo4gaasUFYbu/+/90sxnWV99smjxVPXYaSYu4Bw",
+	"8NqT9GDJuLuto/llwFSjTL4m5AvI5XHb/xLEurtFsHAjXuuLwWlv8cbc7ksD+m6C3PgN5yXpayfIiQRA",
+	"u92jg4LjZWaXCARwJ0CZBvyJgs9s8skoIo9BnxJJdYf8k4ODuKLd4nnwcLKxKTd6CIotR6oFzL0TEXJG",
+	"WlaB83LCLRsIoRjP9awU+d8Ru3Eu7SpY0vMmtn1yRUHbu7qkw8tvxB2Fw1q79e65S8ovbMvm3HQedri7",
+	"p5K7VIDoc0bXhL9lub5MMUjmdhxF2KVTOCZW+ULw1TbymKRHbKJwkEMW1Y5U495SbUOAeGoldhGz0yQ3",
+	"Lwot8aEEtdiBVORwrWpcvcT/wQ3DeOXHCXIrl67ZlluiYyXC84NnJPTR3nlkEzOtDrXd7DS4AonfvU3T",
+	"SaneFQfABiXZ3YJpLKdcqReIzoF4i18w8W0oCLJCiTmBOTjDAP4VXAN6Ksty1SOQWBBXdPdvEcM1t39a",
+	"+hT1dFZwVV6pR+Dx19+e9F4cNrgA3NqM9WP6EPv/EbbDznwDW1o2Bw+WzU15CMJBkLgKMMLvT/5LG0n7",
+	"4ttMI0HtWheCu7sAnotU46gUwDXoxgXn1gxzx9wtosjdXQZAY3rO6vdM9b60zh39SszdQ+EGhD1hAzHm",
+	"KgAo04dYl4MwOLUrAt4lxpXqMY5E44VUAmCiiR4jgs4kkRmnXaRlfAAXWGc/OUWVQg4MuU0A3sOpSHA1",
+	"yFWWeD0i1Cv12HUMzkxUj9MwIlpS932hbZkwSWvGWc6n3Om4GR8TCQfSG7Hsfx7jCj9+r22ZBQBPGLMe",
+	"jWziiZ1KawP80Mrvf+AzG3+PwD5PD+gdwG0zn0gC7qHBTPkCEkhDZ3vMCqdj6fY/1NPGzM638PMrMoe7",
+	"PY6X3i1+APBHWzwP4bstnsd5bTDoM6c9i4xk1W2NDGeKwEMz4P1x4txn2dCeZ6lU66KaKssyfHvWY1kp",
+	"pwL+r2dy6P6ByWynMnd/0N4kNHGhhtpdDrIerbW0LCvFtxIjlIA2/uIwIxj1gVTcLPz27rMT8a30sXo7",
+	"M4LndiKE54YDhClwP2gzrQqONdecFYQoy2falkbPJmINf+GUl813jz2YNHdcq2rq1J7/e2jPnepbPV3d",
+	"g4/PuQEM9qgov4dG/uv408f3e73aZ6+P/7n3dVsXmx6WonxMRlntRKTRvNzDaWwIAjQehyNZPMCC461I",
+	"z5GepIbChrUWa41gX0PGizlf2C3BZN2XSPGVp7kB9cMzXMy6MHk5lQ7AI+Tpw4s6nmlPGQGiQaIi4KAB",
+	"+rJhh+yDfOU+TVSvOyjc27zfzU6cktaGiemsXDBelBNdjSdY5hpmDAlR+uy1VqVUFSGXZ8PKWG2ycEJC",
+	"KgK6C6Myo6SFTDkdgScnIjydaHpvWI0em3Fr8VFSfhn42IOqQpy8kmVzLsuszz4EcwLiA+LbTJoFk6oU",
+	"5pxjQaV7JWEqAPZf8LoHfiz0VRLc3ZMXgQnCzSdFK1y7T57+1S8AmS/YCw+KR0EOZedu1KPKwERo5Y2d",
+	"w4O/rQtFfIg39YfDrnbYcTvMvHMbbUG0EX09CtmKcDy5n2b+Uils2XZQAGt2yznB7TA5JfAv996tDolP",
+	"0MfvXdfCIfERuoSffe2COg4mY5c5xJ3YMHnvAc0x2NeYw2YqNQT7C2xraZmqpgN09w8WpbB9dhDme8VE",
+	"b5vRKf92Ss80z+uL58+fvei55+TUTe3TF389fPb88Dmis+NnB2GG3R4eYw788pj+oeeAUom4lbL0lC0k",
+	"DmksTWklgCmddGSfvSshF9Ym3OkgYG3Dcg00j+cgGUuHMdwKgPmaomljX7xP8PKXMh9+dKJwYdvhMlD0",
+	"S8YCpACuwZ4lCnu4aYezHhA13KlIN0yu6KJW8/kP6UhHQBDw3aEq9YdlhcUs/rcNvjMzFlfmxN2V0wp6",
+	"eTNeK2h6E3mJRWrm+0ZkXkdzWPJ8kOO2227ajOYA+biigORZeA/KPZy0KzvKgonXXlElz6V35xAusVSl",
+	"ZuLXihfBviTg5tQ0AR7WHqPDoMfohEDT8FwYIrOA0pxgpgbIKKQvJHZCbJaOG+v9YO5aYesu6EfWW0S4",
+	"b+eJcWTBzv6P1lMmVY+ZVfBnsE05XgScpQDN/j3GCttwmpF3n+c1bQJJLTz3iftiqTeQ4zfnhjg7yeR+",
+	"Hk7n9vjQMa7Xg228HIzONYRHZrx0AsU4+6/jTx+9sZakKU11qU2fUpSOFOPG8AUTBSIKSuurJViGQvjL",
+	"k69ZD8XZwyw9cS+SylOAIEvwmUA2f2ZnYih5wYYTbvgQbn7JW6Viua4GhWC/VhpMzJ8pJSQbSVHkBCJO",
+	"/WaytKIYEUg3macU8kFaTg6MmSWXkGZC9mskQYYH8NMey5yeh4vkE7olwCkMnxy4t9a9VEGIwRWVvQHD",
+	"LKfq5oyA/QTOOJgDxzNuzmZFNWZTURo5hPya0mJiE6JgxUcIqd53FZnJ9FzBxu5RxT0APBkjz0UOkwsL",
+	"m/NF4sYm/K02P5ib07YssScHTw8bOZAaTidSX/GCEHQfSFFQYe5e7y7hhUiencqikMneburpTEtVtmQL",
+	"PD1IbeynB/CnN7OfdLkqHBVWB/3Mg+eZ2cj1CKpYj0KoQVo25WqB6X6gizUlMKUKjYhmseROW6Haxoev",
+	"WV4KHMJfNwxn93cBUqutddXu24e7gDNejsZjI8YYWlPVVBjIBRUF0TYtEfpf/YWgGoTVaTdbjsH952t7",
+	"0p84CacAlshBCerRCOJdBAeQZmRSLfu7NwhsB6chaN/kjcg/ijwNmKkXjq0QTBrLc6GaaNRdL49rI9oQ",
+	"d4ecWs98OYKbjbSxn635sj6OsbeeHW6jLoT26xNa46lwB5Xb6Gu1wA46gW5Pyta0COxIqsp1SXwriaoj",
+	"BlGy7+isdd9CeI7PZoIbxtUCASKk5+2AdW8Z0a/bj2aDraPA/7GVr6ub+2ynarQmxQ169BO578GbnD58",
+	"P+94uLfrI22h7OucaOT0XykUd3ZCl2QDejbFRHBGJ08xOSokUWxyx59QUzuUGmxiXZ48jeE2oRaUYV7C",
+	"atInXy+a6L5NkroV1gKwdmWdUT/gAInqL5YpNGoZ5u+RZTMjRvLbSt567+DgIE5yl9R1ehg8yLXURx5S",
+	"HVt4+yEjB+dqRynn+PKbSDmnYa2V4vudcl76he20K5JsKhKo/d/wH2uTzt9IO/SgCDXx9mBOQUpBu81l",
+	"4Z1TOeV+IwE2bCHbiwSr9AhfJAmbPZaLczmEMnHjXoNc1oW0RPY04G1VJn5HJPUj3jWERPZlIhXNGfBh",
+	"o2zn6cGXtuYDP21WQH76yJ+GLyHXFqx6jzKpk/oyDP3CvEo1zii+LeoEyeTIxZw7XiLiWWtWO7X7kNXe",
+	"ltXuF0bFGd1yx22A4wxNBOzNxGRwf7YYDD+IcjcCe3ATKvqOJLBvp3I35Ksf0TV+Y8L5ez2H4kvGUTZY",
+	"nihlpUmXNCaXt4lIe3J51JExuZwPwcfQkFtepsbF5uxy/vg/X3/B/PLHX3972nv2ZGN6OY5gt+nl21ox",
+	"Bw9WzM2ll5O61CZS+3udeRFbSM/26SzuVJKemj2Y6izHk+CXdZtIK0Hu+D577Z8Gbwk+Ii37jzAaznra",
+	"8mTScHUGtAoLlgHrQ9ZjGeTUasOy3OjZTOSQyDasjBEK00/Qe/zkAC8W3tCCNFxE4DtSC0qN8w1QBh4f",
+	"0O0i5vEVDfAqJ3pGw9ikRjCqDIGIUkNrbLCAa4u/HEXIoJDJ7TSg9OXECOPU7PcZLGqOn3W7Cvv7vRwj",
+	"39Vmf02pZ3udHUW7PDL9TLcohOAyrUsd5KHdT7dOhMTUs7D5BgvIunKSVgM2xbm7gI9Hz/YpXNKmA3CD",
+	"lhR5EbaUUx7ik4EGms7QGAL3KA6gLqgEjSt20H/yv8KBS/QxU75wu9LXQTTtwxMf0lnahh22S0wyTAoz",
+	"faZh8hGk4a3mG96pTfSqsguaqraDFb7tsUFlZSj6uecbyI81xAUv7xpdv2Vqx+ZEFjkrxLkoKJUNfrzi",
+	"ZYSDsDQCip4s3Pv1KDoN/LrV4kF45ccLE52MxcINN4ZSj1ZTzzFaFFnNgRpKjjD/HNPDkb7JZ563ZJOv",
+	"7NNXRs+taNuqq7JIxS9eHcw4HO0wVX32aSqBq29ELFVOC+JXLadkpZbTi68iQnKrIh8wte9BlDbFPVDg",
+	"7gTGC4qNX2RnQhkhrmSXGkh/6WreAsTSIwsgkOeC8UIYZ3BAvpQV58J4c4MdKardKCQkWnEVCdPI3a00",
+	"mxk9KMQUszbgbRT2szHBZCpV5Wx7lQMXmf964nZkabEcEsK6HkMV8iS8NQBYTsG6hCZ6WOltJ2BkKwHw",
+	"rCHZTem00AyaJQNVGp9EIhXLoKpb2D411ILndOLnd5ci79toOc9wlW4yRoM9SOXVd/lrVwHdn3FbdpJS",
+	"bCxB8gLGy56nLyT5fOtRyJHMw9JV6fnBgX8BqVwoR7VwAOR8YaMnDk1MyybSvWHhPc+BKNeIf2Nagxyx",
+	"zD8kFJDpwRmhR6NmofnMa4Kz9pDAkce8yHT0MHC/kZYqKjbkP7lRN2cHPX1y+JfDvz57cfiXG0wTqs1Q",
+	"F7G/X1Ee2FRuQ1xmZ4HruNOOenrACm7GTq7HRlcztKYmusidZeXzhsmhwL7DL77D5DtUj4GqEirl0ih8",
+	"jy73ZMNpsxL38W6TWTUopJ0I00sq83hEJvZtBGZqbBFSegktDLv4szs67AywByzaez2KpeSQYJ1jQnWx",
+	"YHwKBT0Twb7DkX8XCu9V8uXSVLhZmApuKxPSWKFggfKLae/hmwqshNLKB2xBv8AR5t01je79n2D1tvXu",
+	"7/56hf1q2ZIgcl6xIsHT/b5W+W0DIUs38FzaM5I9t/pTMdVYQd3Mv7KFJZcwr3Xa1ClT21UTR/4z6csO",
+	"ZS02sy5nJRnobcpbOa/N0XYwqclvL84iWReCC8GrxwXYJogUG712qPVkvH8kwPXzdJ12yhUZW4rkP1Su",
+	"gQowUvs1nWq3V6B2obU2a6y7FQC/sJi18kMm+3UNR+S70nomSUj/hlsf4LF6/NZyYgA/wknL0ed3a4go",
+	"rpojMlHVjTH4m5L42wr0HufjJiLuF9ibD5H3Fej3C+oBeLEYVkaWC5D/ZB33Xv7y9ffeb/joT1YY/0Gh",
+	"xxK//ep+bc7bfemQKKd8IQg8m6N5m+thNSV/fWWKvZd7+3wm991w5lKN98+fwKWJhrJazRVdLkBoxhXz",
+	"ZTKPLHMbTfmtStsz+i56LSxTbeUwKZlezBsX5+7bpIEQKl6tn2uIklhfMIyX8BRR13eYIma9jbiaHoAr",
+	"8HlyhaKxgEZmRo8Nn+Ln4HRKWvH1SavNHP/4nlimoa4pgniqnAYfEfGQtrDUEfVtgTxbSUsojavtfCCn",
+	"XrPzL3nBP9Cht9dcoIhQ6HF9YL1qy4PXvNVf/ywGbKL1me2xgZG5HyORBeKIclFINws4cLpIRsw9QkZf",
+	"2FJMazLhPSVNAz/CbFqc4z8dvX7/53q+bcywjS/E3zTJcGVLPRXG57Z4WYAJAUkiMhaqe4SLB1Y8ur6n",
+	"ckeZOg0SEfgFnVQV1VgqnGbaiQBc4AFWeemO6VJO00X4dC6MkXmjHLzXwzPri9DhYCd7FlcgSLGzShjl",
+	"apbYnCSnEN2mkwbhpY2Nuc6X+kwoLCMDLUfzDjGQAcR/6u8ag+20so7xpz1n6rAzsUgl0ancpTWEmt8W",
+	"QYYiQVbosZc9j/4/n+gwu/MJL9NXQmHh76Dqh3o61epx7cDe9sx83vHpD6KcaDzPnnY4z060/sCV28F7",
+	"z7v06J27wyhe4A+edTphP+q5O9f+XwAAAP//",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

@@ -6397,6 +6397,20 @@ func (response PutRule403JSONResponse) VisitPutRuleResponse(w http.ResponseWrite
 	return err
 }
 
+type PutRule404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response PutRule404JSONResponse) VisitPutRuleResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type GetRuleMetricsRequestObject struct {
 	Id RuleId `json:"id"`
 }

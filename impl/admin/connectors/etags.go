@@ -31,28 +31,34 @@ func storedBridge(v raftstore.View, name string) string {
 	return v.Config(raftstore.ConnectorScope)["bridge/definition/"+name]
 }
 
-// ifRuleMatches returns the context for writing a rule under the request's precondition.
+// currentRuleETag returns the ETag of a stored rule, or "".
+func currentRuleETag(v raftstore.View, e *rules.Engine, name string) string {
+	if _, exists := v.Rule(name); !exists {
+		return ""
+	}
+	e.Refresh()
+	r, _ := e.Rule(name)
+	return ruleETag(v, r.Rule)
+}
+
+// currentSinkETag returns the ETag of a stored sink, or "".
+func currentSinkETag(v raftstore.View, e *rules.Engine, name string) string {
+	if _, exists := v.Sink(name); !exists {
+		return ""
+	}
+	e.Refresh()
+	s, _ := e.Sink(name)
+	return sinkETag(v, s.Sink)
+}
+
+// ifRuleMatches returns the context for deleting a rule under the request's precondition.
 func ifRuleMatches(ctx context.Context, e *rules.Engine, name string) context.Context {
-	return admin.Conditional(ctx, "rule "+name, func(v raftstore.View) string {
-		if _, exists := v.Rule(name); !exists {
-			return ""
-		}
-		e.Refresh()
-		r, _ := e.Rule(name)
-		return ruleETag(v, r.Rule)
-	})
+	return admin.Conditional(ctx, "rule "+name, func(v raftstore.View) string { return currentRuleETag(v, e, name) })
 }
 
 // ifSinkMatches is ifRuleMatches for a sink.
 func ifSinkMatches(ctx context.Context, e *rules.Engine, name string) context.Context {
-	return admin.Conditional(ctx, "sink "+name, func(v raftstore.View) string {
-		if _, exists := v.Sink(name); !exists {
-			return ""
-		}
-		e.Refresh()
-		s, _ := e.Sink(name)
-		return sinkETag(v, s.Sink)
-	})
+	return admin.Conditional(ctx, "sink "+name, func(v raftstore.View) string { return currentSinkETag(v, e, name) })
 }
 
 // ifBridgeMatches is ifRuleMatches for a bridge that was read as old.

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"testing"
@@ -28,7 +29,7 @@ func TestPluginLoads(t *testing.T) {
 	load("auth_http", "auth_mysql", "auth_mysql", "auth_http", "auth_ldap")
 	want("the latest first", "auth_ldap", "auth_http", "auth_mysql")
 	own := []Pair{{"auth.mysql.pool", "9"}}
-	if err := s.SetPluginConfig(ctx, s.NodeID(), "auth_mysql", own, nil); err != nil {
+	if err := s.putLegacyPluginConfig(ctx, s.NodeID(), "auth_mysql", own, nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.SetConfig(ctx, Cluster, "auth.mysql.server", "db"); err != nil {
@@ -41,4 +42,9 @@ func TestPluginLoads(t *testing.T) {
 	}
 	load("auth_mysql")
 	want("loaded after the restart", "auth_mysql", "auth_ldap", "auth_http")
+}
+
+// putLegacyPluginConfig stores a plugin's whole configuration for a node, as earlier releases do. It removes the node's values for keys.
+func (s *Store) putLegacyPluginConfig(ctx context.Context, node, plugin string, pairs []Pair, keys []string) error {
+	return s.do(ctx, cmdPluginConfig, pluginConfig{node, plugin, pairs, keys, s.limits.Plugins})
 }

@@ -279,7 +279,7 @@ func TestConfig(t *testing.T) {
 		}
 	}
 	must(s.SetConfig(ctx, n1, "retainer.max_payload_size", "1MB"))
-	must(s.SetPluginConfig(ctx, n1, "retainer", []Pair{{"retainer.max_payload_size", "2MB"}, {"retainer.expiry_interval", "1h"}},
+	must(s.putLegacyPluginConfig(ctx, n1, "retainer", []Pair{{"retainer.max_payload_size", "2MB"}, {"retainer.expiry_interval", "1h"}},
 		[]string{"retainer.max_payload_size", "retainer.expiry_interval"}))
 	if got := s.View().Config(n1); len(got) != 0 {
 		t.Errorf("the plugin's configuration was set last, but the node's own value is still there: %v", got)

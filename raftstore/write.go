@@ -16,7 +16,6 @@ const (
 	maxName  = 1024     // names and identifiers
 	maxText  = 4096     // descriptions, tags, reasons
 	maxValue = 64 << 10 // a configuration value
-	maxPairs = 1024     // keys of a plugin's configuration
 	maxWho   = 64 << 10 // a client identifier
 )
 
@@ -172,7 +171,7 @@ func (s *Store) SweepBans(ctx context.Context, now time.Time) error {
 }
 
 // SetConfig sets a configuration value for one node, or for all nodes if scope is [Cluster]. The last write wins: a
-// cluster-wide value removes the nodes' own values for that key, including those set by SetPluginConfig. Errors:
+// cluster-wide value removes the nodes' own values for that key, including those in a whole plugin configuration. Errors:
 // [ErrLimit], [ErrInvalid].
 func (s *Store) SetConfig(ctx context.Context, scope, key, value string) error {
 	if err := firstOf(checkText("node", scope, maxName), checkName("key", key, maxName), checkText("value", value, maxValue)); err != nil {
@@ -205,23 +204,6 @@ func (s *Store) SetPluginState(ctx context.Context, node, plugin string, loaded 
 		return err
 	}
 	return s.do(ctx, cmdPluginState, pluginState{node, inheritedPrefix + plugin, false, s.limits.Plugins})
-}
-
-// SetPluginConfig replaces the whole configuration of a plugin on a node. keys lists all keys of the plugin. The node's
-// SetConfig values for them are removed, so that the new configuration takes effect. Errors: [ErrLimit], [ErrInvalid].
-func (s *Store) SetPluginConfig(ctx context.Context, node, plugin string, pairs []Pair, keys []string) error {
-	if err := firstOf(checkName("node", node, maxName), checkName("plugin", plugin, maxName)); err != nil {
-		return err
-	}
-	if len(pairs) > maxPairs || len(keys) > maxPairs {
-		return invalid("more than %d keys", maxPairs)
-	}
-	for _, p := range pairs {
-		if err := firstOf(checkName("key", p.Key, maxName), checkText("value", p.Value, maxValue)); err != nil {
-			return err
-		}
-	}
-	return s.do(ctx, cmdPluginConfig, pluginConfig{node, plugin, pairs, keys, s.limits.Plugins})
 }
 
 // PutCredential stores a credential from [NewCredential]. An existing credential keeps its superuser flag. Errors:

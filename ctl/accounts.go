@@ -203,16 +203,7 @@ func (s *session) apiKeysUpdate(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return fmt.Errorf("%q is not true or false", args[1])
 	}
-	fields, _, err := s.lookupAPIKey(cmd.Context(), args[0])
-	if err != nil {
-		return err
-	}
-	name, desc := fmt.Sprint(fields["name"]), fmt.Sprint(fields["desc"])
-	change := v3.AppChange{Name: &name, Desc: &desc, Status: &enabled}
-	if at, ok := fields["expired"].(float64); ok {
-		change.Expired = nullable.NewNullableWithValue(int64(at))
-	}
-	if err := apiclient.Do(s.V3.UpdateApp(cmd.Context(), apiclient.Segment(args[0]), change)); err != nil {
+	if err := apiclient.Do(s.Lacewing.UpdateApiKey(cmd.Context(), apiclient.Segment(args[0]), lacewing.ApiKeyChange{Enabled: &enabled})); err != nil {
 		return explain(apiKey, args[0], err)
 	}
 	if enabled {

@@ -62,7 +62,7 @@ func (s *session) setBridge(cmd *cobra.Command, args []string) error {
 		b.Settings, err = applyBridgeSettings(b.Settings, args[0], args[1:])
 	}
 	if err == nil {
-		err = apiclient.Do(s.Lacewing.UpdateBridge(cmd.Context(), args[0], lacewing.BridgeUpdate{Settings: b.Settings}))
+		err = apiclient.Do(s.Lacewing.UpdateBridge(cmd.Context(), args[0], lacewing.BridgeUpdate{Settings: b.Settings}, apiclient.IfMatch(b.Etag)))
 	}
 	if err != nil {
 		return err

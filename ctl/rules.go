@@ -223,14 +223,15 @@ func (s *session) addRuleCommand() *cobra.Command {
 
 // changeRule reads a rule, lets change edit it, and stores it.
 func (s *session) changeRule(cmd *cobra.Command, name string, change func(*api.RuleSpec) error) error {
-	a, err := apiclient.Fetch[api.RuleSpec](s.Lacewing.GetRule(cmd.Context(), name))
+	read, err := s.Lacewing.GetRule(cmd.Context(), name)
+	a, err := apiclient.Fetch[api.RuleSpec](read, err)
 	if err == nil {
 		err = change(&a.Value)
 	}
 	if err != nil {
 		return err
 	}
-	saved, err := apiclient.Fetch[api.Rule](s.Lacewing.PutRule(cmd.Context(), name, a.Value))
+	saved, err := apiclient.Fetch[api.Rule](s.Lacewing.PutRule(cmd.Context(), name, a.Value, apiclient.IfMatch(read.Header.Get("ETag"))))
 	printWarnings(cmd, saved.Value.Warnings)
 	return err
 }

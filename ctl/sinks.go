@@ -83,14 +83,15 @@ func (s *session) addSink(cmd *cobra.Command, args []string) error {
 }
 
 func (s *session) updateSink(cmd *cobra.Command, args []string) error {
-	a, err := apiclient.Fetch[api.SinkSpec](s.Lacewing.GetSink(cmd.Context(), args[0]))
+	read, err := s.Lacewing.GetSink(cmd.Context(), args[0])
+	a, err := apiclient.Fetch[api.SinkSpec](read, err)
 	if err == nil {
 		err = applySettings(cmd, &a.Value, args[1:])
 	}
 	if err != nil {
 		return err
 	}
-	saved, err := apiclient.Fetch[api.Sink](s.Lacewing.PutSink(cmd.Context(), args[0], a.Value))
+	saved, err := apiclient.Fetch[api.Sink](s.Lacewing.PutSink(cmd.Context(), args[0], a.Value, apiclient.IfMatch(read.Header.Get("ETag"))))
 	if err != nil {
 		return err
 	}
@@ -113,7 +114,7 @@ func (s *session) testSink(cmd *cobra.Command, args []string) error {
 	if kind := sink.Value.Type; kind == "http" || kind == "mqtt" {
 		return s.report(cmd, "sink %s can connect; only a real row shows whether the server accepts it", args[0])
 	}
-	return s.report(cmd, "sink %s can connect and may write", args[0])
+	return s.report(cmd, "sink %s can connect and may write; no real row was tried, so the server can still reject one", args[0])
 }
 
 // skipQueued compares the dead letters before and after, because nodes on which the connector works skip nothing. rule says

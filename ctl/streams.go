@@ -160,7 +160,7 @@ func (s *session) setStreamCommand() *cobra.Command {
 		if spec.Filters == nil {
 			spec.Filters = old.Value.Filters
 		}
-		a, err := apiclient.Fetch[api.Stream](s.Lacewing.PutStream(cmd.Context(), args[0], spec))
+		a, err := apiclient.Fetch[api.Stream](s.Lacewing.PutStream(cmd.Context(), args[0], spec, apiclient.IfMatch(old.Value.Etag)))
 		if err != nil {
 			return err
 		}

@@ -108,7 +108,9 @@ func rejectAsJSON(w http.ResponseWriter, _ *http.Request, status int, message st
 var nodeInput = &input{prepare: skipBOM, explain: rejectInvalid, options: openapi3filter.Options{ExcludeRequestBody: true}}
 
 func (s *Server) lacewingInput() *input {
-	return &input{prepare: s.prepareLacewing, explain: rejectInvalid, conditional: true}
+	// The services check names for all APIs, and explain a rule better than its regular expression does.
+	options := openapi3filter.Options{SchemaValidationOptions: []openapi3.SchemaValidationOption{openapi3.DisablePatternValidation()}}
+	return &input{prepare: s.prepareLacewing, options: options, explain: rejectInvalid, conditional: true}
 }
 
 // prepareLacewing limits the size of a body, checks the names in the request, and normalizes a JSON body.

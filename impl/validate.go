@@ -126,15 +126,35 @@ func parameters(op *operation, query url.Values, body []byte) ([]byte, error) {
 	}
 	changed := false
 	for name, schema := range op.body.Properties {
-		if _, declared := op.query[name]; declared || !query.Has(name) {
-			continue
+		if _, declared := op.query[name]; !declared && query.Has(name) {
+			members[name] = asJSON(query.Get(name), usualSchema(schema.Value))
+			changed = true
 		}
-		members[name], changed = asJSON(query.Get(name), schema.Value), true
+		if alias, ok := schema.Value.Extensions[nullAlias].(string); ok && isJSONString(members[name], alias) {
+			members[name] = json.RawMessage("null")
+			changed = true
+		}
 	}
 	if !changed {
 		return body, nil
 	}
 	return json.Marshal(members)
+}
+
+// nullAlias is the extension that names a string which stands for null.
+const nullAlias = "x-null-alias"
+
+// usualSchema returns the schema of a field without its nullAlias.
+func usualSchema(schema *openapi3.Schema) *openapi3.Schema {
+	if schema != nil && schema.Extensions[nullAlias] != nil {
+		return schema.OneOf[0].Value
+	}
+	return schema
+}
+
+func isJSONString(value json.RawMessage, want string) bool {
+	var text string
+	return json.Unmarshal(value, &text) == nil && text == want
 }
 
 // asJSON converts a query parameter to the value of a body field. Text that is not valid JSON stays a string, so that

@@ -34,6 +34,7 @@ func checkJSON(body []byte) error {
 // invalidValue returns an error that says what a parameter must be and what it was. field is the schema keyword that
 // the value violates. value is nil if it is unknown.
 func invalidValue(name string, schema *openapi3.Schema, field string, value any) *admin.Error {
+	schema = usualSchema(schema)
 	text := "value of '" + name + "' " + describeRule(schema, field)
 	if name == "" {
 		text = "the body " + describeRule(schema, field)

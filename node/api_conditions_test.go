@@ -26,7 +26,10 @@ type response struct {
 func request(t *testing.T, n *node.Node, line, body string, headers ...string) (out response) {
 	t.Helper()
 	method, path, _ := strings.Cut(line, " ")
-	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.Addr("http dashboard")+ownAPI+path, strings.NewReader(body))
+	if !strings.HasPrefix(path, "/api/") { // otherwise it names another API
+		path = ownAPI + path
+	}
+	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.Addr("http dashboard")+path, strings.NewReader(body))
 	if err != nil {
 		t.Error(err)
 		return out

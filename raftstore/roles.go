@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -101,31 +102,57 @@ func (s *Store) addApplication(ctx context.Context, a Application) error {
 // SetUserRole changes the role of an admin user, and then the tags unless they are nil. The empty role is admin.
 // Errors: [ErrNotFound], [ErrLastAdmin], [ErrOldNodes], [ErrInvalid].
 func (s *Store) SetUserRole(ctx context.Context, name, role string, tags *string) error {
-	if tags != nil {
-		if err := checkText("tags", *tags, maxText); err != nil {
-			return err
-		}
+	if tags == nil {
+		u, found := s.View().User(name)
+		return s.setRole(ctx, setRole{Name: name, Role: role}, found && u.Role == role)
 	}
-	u, found := s.View().User(name)
-	if err := s.setRole(ctx, setRole{Name: name, Role: role}, found && u.Role == role); err != nil || tags == nil {
+	if err := checkText("tags", *tags, maxText); err != nil {
 		return err
 	}
-	return s.UpdateUserTags(ctx, name, *tags)
+	return Update(ctx, s, Row(View.User, name), func(ctx context.Context, old *User) error {
+		if old == nil || old.Role != role {
+			return s.setRoleFirst(ctx, setRole{Name: name, Role: role})
+		}
+		return s.UpdateUserTags(ctx, name, *tags)
+	})
 }
 
 // SetApplicationRole changes the role of an API key, and then applies update as [Store.UpdateApplication] does, unless
 // it is nil. The empty role is admin. Errors: [ErrNotFound], [ErrOldNodes], [ErrInvalid].
 func (s *Store) SetApplicationRole(ctx context.Context, id, role string, update *Application) error {
-	if update != nil {
-		if err := checkApplication(*update); err != nil {
+	if update == nil {
+		a, found := s.View().Application(id)
+		return s.setRole(ctx, setRole{App: true, Name: id, Role: role}, found && a.Role == role)
+	}
+	return s.EditApplication(ctx, id, func(a *Application) {
+		*a = *update
+		a.Role = role
+	})
+}
+
+// EditApplication lets edit change Name, Desc, Status, Expired and Role of an API key. edit may be called several times.
+// Errors: [ErrNotFound], [ErrOldNodes], [ErrInvalid].
+func (s *Store) EditApplication(ctx context.Context, id string, edit func(*Application)) error {
+	return Update(ctx, s, Row(View.Application, id), func(ctx context.Context, old *Application) error {
+		if old == nil {
+			return ErrNotFound
+		}
+		a := *old
+		edit(&a)
+		if err := checkApplication(a); err != nil {
 			return err
 		}
-	}
-	a, found := s.View().Application(id)
-	if err := s.setRole(ctx, setRole{App: true, Name: id, Role: role}, found && a.Role == role); err != nil || update == nil {
-		return err
-	}
-	return s.UpdateApplication(ctx, *update)
+		if a.Role != old.Role {
+			return s.setRoleFirst(ctx, setRole{App: true, Name: id, Role: a.Role})
+		}
+		return s.UpdateApplication(ctx, Application{ID: id, Name: a.Name, Desc: a.Desc, Status: a.Status, Expired: a.Expired})
+	})
+}
+
+// setRoleFirst stores a role, and makes Update repeat. The other fields need a second command, which is then applied only while the
+// account has that role. The role of one request therefore never remains with the fields of another.
+func (s *Store) setRoleFirst(ctx context.Context, c setRole) error {
+	return cmp.Or(s.setRole(ctx, c, false), errReadAgain)
 }
 
 func (s *Store) setRole(ctx context.Context, c setRole, unchanged bool) error {

@@ -101,15 +101,8 @@ func (l *lock) release(ctx context.Context) error {
 // A condition makes a request fail if somebody else has changed its object since it was read.
 type condition = api.RequestEditorFn
 
-// ifMatch is the condition for an object that exists. A node of an earlier release reports no ETag.
-func ifMatch(etag string) condition {
-	return func(_ context.Context, r *http.Request) error {
-		if etag != "" {
-			r.Header.Set("If-Match", etag)
-		}
-		return nil
-	}
-}
+// ifMatch is the condition for an object that exists.
+func ifMatch(etag string) condition { return apiclient.IfMatch(etag) }
 
 // ifAbsent is the condition for a new object.
 func ifAbsent(_ context.Context, r *http.Request) error {

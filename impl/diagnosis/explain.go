@@ -145,7 +145,7 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 		w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, "", "no subscriber can currently receive %s", w.Message.Topic)
 	}
 	w.Later = w.Later || q.Receiver == nil && out.Receivers == 0 && recorded
-	out.Steps = w.Steps // never empty
+	out.Steps = append([]api.Step{}, w.Steps...) // an empty client ID can leave none
 	switch {
 	case w.Ended:
 		out.Arrives = api.ExplanationArrives("no")

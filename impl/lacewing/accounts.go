@@ -5,7 +5,9 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
 )
 
@@ -66,9 +68,24 @@ func (h *handlers) CreateApiKey(ctx context.Context, r api.CreateApiKeyRequestOb
 	return api.CreateApiKey200JSONResponse{Secret: secret}, err
 }
 
+// UpdateApiKey implements update_api_key.
+func (h *handlers) UpdateApiKey(ctx context.Context, r api.UpdateApiKeyRequestObject) (api.UpdateApiKeyResponseObject, error) {
+	in := r.Body
+	if in.Id != nil && *in.Id != r.Id {
+		return nil, admin.Fail(admin.BadParam, "the ID in the body differs from the ID in the path; IDs cannot be changed")
+	}
+	change := accounts.AppChange{ID: r.Id, Name: in.Name, Desc: in.Description, Status: in.Enabled, Role: caller.Role(conv.Deref(in.Role))}
+	if in.Expires.IsNull() {
+		change.Expired = new(int64(0))
+	} else if in.Expires.IsSpecified() {
+		change.Expired = new(max(in.Expires.MustGet().Unix(), 1)) // 0 would mean never
+	}
+	return api.UpdateApiKey204Response{}, h.admin.Accounts.UpdateApp(ctx, change)
+}
+
 // SetApiKeyRole implements set_api_key_role.
 func (h *handlers) SetApiKeyRole(ctx context.Context, r api.SetApiKeyRoleRequestObject) (api.SetApiKeyRoleResponseObject, error) {
-	return api.SetApiKeyRole204Response{}, h.admin.Accounts.SetAppRole(ctx, r.Id, caller.Role(r.Body.Role))
+	return api.SetApiKeyRole204Response{}, h.admin.Accounts.UpdateApp(ctx, accounts.AppChange{ID: r.Id, Role: caller.Role(r.Body.Role)})
 }
 
 // DeleteApiKey implements delete_api_key.

@@ -45,11 +45,11 @@ func (h *Handlers) LookupApp(ctx context.Context, r gen.LookupAppRequestObject) 
 	return gen.LookupApp200JSONResponse(row), err
 }
 
-// UpdateApp handles PUT apps/{appid}: all four properties are replaced.
+// UpdateApp handles PUT apps/{appid}: an absent name, description or expiry is removed, as in EMQ.
 func (h *Handlers) UpdateApp(ctx context.Context, r gen.UpdateAppRequestObject) (gen.UpdateAppResponseObject, error) {
 	err := h.admin.Accounts.UpdateApp(ctx, accounts.AppChange{
-		ID: r.Appid, Name: conv.Or(r.Body.Name, ""), Desc: conv.Or(r.Body.Desc, ""), Status: r.Body.Status, Expired: orNull(r.Body.Expired),
-		Role: caller.Role(conv.Or(r.Body.Role, "")),
+		ID: r.Appid, Name: new(conv.Deref(r.Body.Name)), Desc: new(conv.Deref(r.Body.Desc)), Status: r.Body.Status,
+		Expired: new(orNull(r.Body.Expired)), Role: caller.Role(conv.Or(r.Body.Role, "")),
 	})
 	return gen.UpdateApp200JSONResponse(ok), err
 }

@@ -82,12 +82,29 @@ func deleteRedundantParams(params map[string]any, settings map[string]string) {
 }
 
 // putRule applies the fields that a request has to a rule, and stores it.
-func (h *Handlers) putRule(ctx context.Context, r connectors.Rule, in *gen.NewRule, create bool) (out gen.Rule, err error) {
-	r.SQL, r.Description, r.Disabled = cmp.Or(in.Rawsql, r.SQL), conv.Or(in.Description, r.Description), !conv.Or(in.Enabled, !r.Disabled)
+func (h *Handlers) putRule(ctx context.Context, name string, in *gen.NewRule, mode connectors.PutMode) (out gen.Rule, err error) {
 	sinks, err := h.admin.Rules.SinkDefinitions(ctx)
 	if err != nil {
 		return out, err
 	}
+	err = h.admin.Rules.PutRule(ctx, name, mode, func(r *connectors.Rule) error {
+		if mode == connectors.Create {
+			r.Dialect = 4
+			r.UndefinedAsText = true
+		}
+		return editRule(r, in, sinks)
+	})
+	if err != nil {
+		return out, err
+	}
+	stored, err := h.admin.Rules.Definition(ctx, name)
+	return ruleToAPI(stored.Rule, stored.Sources, sinks), err
+}
+
+func editRule(r *connectors.Rule, in *gen.NewRule, sinks []connectors.SinkInfo) error {
+	r.SQL = cmp.Or(in.Rawsql, r.SQL)
+	r.Description = conv.Or(in.Description, r.Description)
+	r.Disabled = !conv.Or(in.Enabled, !r.Disabled)
 	var sent []connectors.Action
 	for _, action := range conv.Deref(in.Actions) {
 		params, _ := action.Params.(map[string]any)
@@ -96,7 +113,7 @@ func (h *Handlers) putRule(ctx context.Context, r connectors.Rule, in *gen.NewRu
 		}
 		a, err := connectors.ActionFromEMQ(action.Name, action.Params, 4)
 		if err != nil {
-			return out, err
+			return err
 		}
 		sent = append(sent, a)
 	}
@@ -107,11 +124,7 @@ func (h *Handlers) putRule(ctx context.Context, r connectors.Rule, in *gen.NewRu
 			return read, true
 		})
 	}
-	if err := h.admin.Rules.PutRule(ctx, r, create); err != nil {
-		return out, err
-	}
-	stored, err := h.admin.Rules.Definition(ctx, r.Name)
-	return ruleToAPI(r, stored.Sources, sinks), err
+	return nil
 }
 
 // actionToAPI adds the retain flag, which EMQ X 3.2 does not have.
@@ -163,17 +176,13 @@ func (h *Handlers) GetRule(ctx context.Context, r gen.GetRuleRequestObject) (gen
 
 // CreateRule handles POST /rules.
 func (h *Handlers) CreateRule(ctx context.Context, r gen.CreateRuleRequestObject) (gen.CreateRuleResponseObject, error) {
-	rule, err := h.putRule(ctx, connectors.Rule{Name: cmp.Or(r.Body.Id, connectors.NewID("rule:")), Dialect: 4, UndefinedAsText: true}, r.Body, true)
+	rule, err := h.putRule(ctx, cmp.Or(r.Body.Id, connectors.NewID("rule:")), r.Body, connectors.Create)
 	return gen.CreateRule200JSONResponse{Data: rule}, ofRule(err)
 }
 
 // UpdateRule handles PUT /rules/{id}.
 func (h *Handlers) UpdateRule(ctx context.Context, r gen.UpdateRuleRequestObject) (gen.UpdateRuleResponseObject, error) {
-	old, err := h.admin.Rules.Definition(ctx, r.Id)
-	if err != nil {
-		return nil, ofRule(err)
-	}
-	rule, err := h.putRule(ctx, old.Rule, r.Body, false)
+	rule, err := h.putRule(ctx, r.Id, r.Body, connectors.Update)
 	return gen.UpdateRule200JSONResponse{Data: rule}, ofRule(err)
 }
 

@@ -110,23 +110,30 @@ func (h *Handlers) rule(ctx context.Context, id string) (gen.Rule, error) {
 }
 
 // putRule applies the fields that a request has to a rule, and stores it.
-func (h *Handlers) putRule(ctx context.Context, r connectors.Rule, in *gen.RuleChange, create bool) (gen.Rule, error) {
+func (h *Handlers) putRule(ctx context.Context, name string, in *gen.RuleChange, mode connectors.PutMode) (gen.Rule, error) {
 	types, err := h.sinkTypes(ctx)
 	if err != nil {
 		return gen.Rule{}, err
 	}
+	if err := h.admin.Rules.PutRule(ctx, name, mode, func(r *connectors.Rule) error { return editRule(r, in, types) }); err != nil {
+		return gen.Rule{}, err
+	}
+	return h.rule(ctx, name)
+}
+
+func editRule(r *connectors.Rule, in *gen.RuleChange, types sinkTypes) error {
 	if in.Sql != nil && *in.Sql != r.SQL { // an unchanged statement keeps its dialect
 		r.SQL, r.Dialect, r.UndefinedAsText = *in.Sql, 5, true
 	}
 	if r.SQL == "" {
-		return gen.Rule{}, invalid(fmt.Sprintf("rule %.140q needs the field sql", r.Name))
+		return invalid(fmt.Sprintf("rule %.140q needs the field sql", r.Name))
 	}
 	r.Description, r.Disabled = conv.Or(in.Description, r.Description), !conv.Or(in.Enable, !r.Disabled)
 	var sent []connectors.Action
 	for _, action := range conv.Deref(in.Actions) {
 		a, err := types.actionFromAPI(action)
 		if err != nil {
-			return gen.Rule{}, err
+			return err
 		}
 		sent = append(sent, a)
 	}
@@ -136,10 +143,7 @@ func (h *Handlers) putRule(ctx context.Context, r connectors.Rule, in *gen.RuleC
 			return read, types.actionToAPI(a) != nil
 		})
 	}
-	if err := h.admin.Rules.PutRule(ctx, r, create); err != nil {
-		return gen.Rule{}, err
-	}
-	return h.rule(ctx, r.Name)
+	return nil
 }
 
 // ListRules handles GET /rules.
@@ -155,7 +159,7 @@ func (h *Handlers) ListRules(ctx context.Context, r gen.ListRulesRequestObject) 
 func (h *Handlers) CreateRule(ctx context.Context, r gen.CreateRuleRequestObject) (gen.CreateRuleResponseObject, error) {
 	in := r.Body
 	change := gen.RuleChange{Sql: &in.Sql, Enable: in.Enable, Description: &in.Description, Actions: &in.Actions}
-	rule, err := h.putRule(ctx, connectors.Rule{Name: cmp.Or(in.Id, connectors.NewID("rule_"))}, &change, true)
+	rule, err := h.putRule(ctx, cmp.Or(in.Id, connectors.NewID("rule_")), &change, connectors.Create)
 	return gen.CreateRule201JSONResponse(rule), err
 }
 
@@ -167,12 +171,7 @@ func (h *Handlers) GetRule(ctx context.Context, r gen.GetRuleRequestObject) (gen
 
 // PutRule handles PUT /rules/{id}.
 func (h *Handlers) PutRule(ctx context.Context, r gen.PutRuleRequestObject) (gen.PutRuleResponseObject, error) {
-	old, err := h.admin.Rules.Definition(ctx, r.Id)
-	if err != nil && admin.KindOf(emqx.Classify(err)) != admin.SessionNotFound {
-		return nil, err
-	}
-	old.Name = r.Id
-	rule, err := h.putRule(ctx, old.Rule, r.Body, false)
+	rule, err := h.putRule(ctx, r.Id, r.Body, connectors.CreateOrUpdate)
 	return gen.PutRule200JSONResponse(rule), err
 }
 

@@ -135,15 +135,16 @@ func (s *Service) putWithFlag(ctx context.Context, c raftstore.Credential, super
 // SetSuperuser changes a user's superuser flag, which takes effect at its next login. Errors: *[MissingError], ConfigRefused.
 func (s *Service) SetSuperuser(ctx context.Context, kind CredentialKind, name string, superuser bool) error {
 	audit.Target(ctx, string(kind)+" "+name)
-	for {
-		c, exists := s.cluster.Store.View().Credential(string(kind), name)
-		if !exists {
-			return deviceUserError(raftstore.ErrNotFound, kind, name)
-		}
-		if err := s.putWithFlag(ctx, c, superuser, raftstore.IfPresent, c.Hash); !errors.Is(err, raftstore.ErrNotFound) { // the password may just have changed
-			return s.finishUser(ctx, err, kind, name)
-		}
+	lookup := func(v raftstore.View, name string) (raftstore.Credential, bool) {
+		return v.Credential(string(kind), name)
 	}
+	err := raftstore.Update(ctx, s.cluster.Store, raftstore.Row(lookup, name), func(ctx context.Context, c *raftstore.Credential) error {
+		if c == nil {
+			return raftstore.ErrNotFound
+		}
+		return s.putWithFlag(ctx, *c, superuser, raftstore.IfPresent, c.Hash)
+	})
+	return s.finishUser(ctx, err, kind, name)
 }
 
 // DeleteDeviceUser deletes a user. The nodes then disconnect its clients. Error: *[MissingError].

@@ -24,13 +24,13 @@ type App struct {
 	Role    caller.Role `json:"role"`              // a new key without a role is an admin
 }
 
-// AppChange replaces the properties of an API key. A nil Status leaves the status unchanged, so that renaming a
-// disabled key does not enable it.
+// AppChange changes the properties of an API key that are not nil or empty.
 type AppChange struct {
-	ID, Name, Desc string
-	Status         *bool
-	Expired        int64
-	Role           caller.Role // empty to leave it unchanged
+	ID         string
+	Name, Desc *string
+	Status     *bool
+	Expired    *int64
+	Role       caller.Role
 }
 
 // Apps returns the API keys sorted by ID, without their secrets.
@@ -73,34 +73,26 @@ func (s *Service) CreateApp(ctx context.Context, a App) (secret string, err erro
 	return secret, admin.StoreError(err)
 }
 
-// UpdateApp replaces the properties of an API key. Errors: AppUnknown, BadParam, RoleRefused.
+// UpdateApp changes some properties of an API key. Errors: AppUnknown, BadParam, RoleRefused.
 func (s *Service) UpdateApp(ctx context.Context, c AppChange) error {
-	s.auditApp(ctx, c.ID, func(a App) *App {
-		return &App{ID: c.ID, Name: c.Name, Desc: c.Desc, Status: *cmp.Or(c.Status, &a.Status), Expired: c.Expired, Role: cmp.Or(c.Role, a.Role)}
-	})
-	row, found := s.cluster.Store.View().Application(c.ID)
-	if !found {
-		return appError(raftstore.ErrNotFound, c.ID)
-	}
-	update := raftstore.Application{ID: c.ID, Name: c.Name, Desc: c.Desc, Status: *cmp.Or(c.Status, &row.Status), Expired: c.Expired}
-	if c.Role == "" {
-		return appError(s.cluster.Store.UpdateApplication(ctx, update), c.ID)
-	}
-	return s.setAppRole(ctx, c.ID, c.Role, &update)
-}
-
-// SetAppRole changes the role of an API key. Errors: AppUnknown, BadParam, RoleRefused.
-func (s *Service) SetAppRole(ctx context.Context, id string, role caller.Role) error {
-	s.auditApp(ctx, id, func(a App) *App { a.ID, a.Role = id, role; return &a })
-	return s.setAppRole(ctx, id, role, nil)
-}
-
-func (s *Service) setAppRole(ctx context.Context, id string, role caller.Role, update *raftstore.Application) error {
-	stored, err := storedRole(role)
+	audit.Target(ctx, "API key "+c.ID)
+	role, err := storedRole(cmp.Or(c.Role, caller.Admin))
 	if err != nil {
 		return err
 	}
-	return appError(s.cluster.Store.SetApplicationRole(ctx, id, stored, update), id)
+	var before *App // a later call of the function may already see the new role
+	err = s.cluster.Store.EditApplication(ctx, c.ID, func(a *raftstore.Application) {
+		before = cmp.Or(before, new(app(*a)))
+		a.Name = conv.Or(c.Name, a.Name)
+		a.Desc = conv.Or(c.Desc, a.Desc)
+		a.Status = conv.Or(c.Status, a.Status)
+		a.Expired = conv.Or(c.Expired, a.Expired)
+		if c.Role != "" {
+			a.Role = role
+		}
+		audit.Change(ctx, before, app(*a))
+	})
+	return appError(err, c.ID)
 }
 
 func appError(err error, id string) error {

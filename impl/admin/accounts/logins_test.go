@@ -60,7 +60,7 @@ func TestKnownLogins(t *testing.T) {
 	if err := c.UpdateApp(ctx, AppChange{ID: "app", Status: &off}); err != nil || c.KnownApp("app", secret) {
 		t.Errorf("a locked application is still known: %v", err)
 	}
-	if err := c.UpdateApp(ctx, AppChange{ID: "app", Name: "renamed"}); err != nil || c.CheckApp("app", secret) {
+	if err := c.UpdateApp(ctx, AppChange{ID: "app", Name: new("renamed")}); err != nil || c.CheckApp("app", secret) {
 		t.Errorf("a change of name has let a locked application in again: %v", err)
 	}
 	// The table is bounded.

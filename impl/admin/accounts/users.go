@@ -117,18 +117,21 @@ func (s *Service) ChangePassword(ctx context.Context, name string, p PasswordPai
 	if *after == "" {
 		return admin.Fail(admin.EmptyCredential, "the new password must not be empty")
 	}
-	u, found := s.cluster.Store.View().User(name)
-	if !found {
-		return admin.FailOn(admin.UserUnknown, name, "user not found")
-	}
-	right, err := s.logins.check(ctx, u, *before)
+	store := s.cluster.Store
+	err := raftstore.Update(ctx, store, raftstore.Row(raftstore.View.User, name), func(write context.Context, u *raftstore.User) error {
+		if u == nil {
+			return raftstore.ErrNotFound
+		}
+		right, err := s.logins.check(ctx, *u, *before)
+		if err != nil {
+			return err
+		}
+		if !right {
+			return admin.FailOn(admin.OldPasswordWrong, name, "the old password is wrong")
+		}
+		return store.SetUserPassword(write, name, *after)
+	})
 	if err != nil {
-		return err
-	}
-	if !right {
-		return admin.FailOn(admin.OldPasswordWrong, name, "the old password is wrong")
-	}
-	if err := s.cluster.Store.SetUserPassword(ctx, name, *after); err != nil {
 		return userError(err, name)
 	}
 	s.cluster.ConfirmRevocation(ctx, admin.Credential{})

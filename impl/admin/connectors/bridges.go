@@ -53,38 +53,45 @@ func (s *Service) Bridge(ctx context.Context, name string) (api.Bridge, error) {
 // PutBridge creates a bridge for the whole cluster, or replaces the settings of one that was created in that way. A
 // precondition decides by itself whether the bridge may be new. Errors: BadParam, SessionNotFound, ConfigRefused, NoLeader.
 func (s *Service) PutBridge(ctx context.Context, name string, settings map[string]string, create bool) (api.Bridge, error) {
-	errExists := admin.Refuse(admin.AlreadyExists, "bridge %q already exists", name)
-	old, err := s.Bridge(ctx, name)
-	switch {
-	case err == nil && create:
-		return old, errExists
-	case err == nil && old.Source == api.BridgeFromFile:
-		return old, admin.Refuse(admin.ReadOnly, "bridge %q is defined in a configuration file; change it there", name)
-	case err == nil && old.Source == api.BridgeFromPlugin:
-		return old, admin.Refuse(admin.ReadOnly, "bridge %q is part of the configuration of plugin %s; change it there, or delete it and create it again", name, plugins.BridgePlugin)
-	case err != nil && (!create && admin.PreconditionOf(ctx).IsZero() || admin.KindOf(err) != admin.SessionNotFound):
-		return old, err
-	}
-	write := ifBridgeMatches(ctx, name, old)
-	if create {
-		write = raftstore.WithCondition(ctx, func(v raftstore.View) error {
-			if storedBridge(v, name) != "" {
-				return errExists
-			}
-			return nil
-		})
-	}
-	own, err := s.cluster.Plugins.Bridging()
-	if err == nil {
-		err = own.PutBridge(write, name, settings)
-	}
+	read := func(v raftstore.View) string { return storedBridge(v, name) }
+	err := raftstore.Update(ctx, s.cluster.Store, read, func(write context.Context, stored string) error {
+		own, err := s.cluster.Plugins.Bridging()
+		if err == nil {
+			own.SyncBridges(ctx) // masked secrets are taken from the running bridge
+		}
+		if err := cmp.Or(s.checkBridgeWrite(ctx, name, stored != "", create), err); err != nil {
+			return err
+		}
+		return own.PutBridge(write, name, settings)
+	})
 	if err != nil {
-		return old, bridgeError(err)
+		return api.Bridge{}, bridgeError(err)
 	}
 	if _, err := askSyncBridges.TellAll(ctx, s.cluster, struct{}{}); err != nil {
-		return old, err
+		return api.Bridge{}, err
 	}
 	return s.Bridge(ctx, name)
+}
+
+// checkBridgeWrite returns an error unless the request may store a definition of the bridge.
+func (s *Service) checkBridgeWrite(ctx context.Context, name string, isStored, create bool) error {
+	old, err := s.Bridge(ctx, name)
+	precondition := admin.PreconditionOf(ctx)
+	switch {
+	case err != nil && admin.KindOf(err) != admin.SessionNotFound:
+		return err
+	case create && (err == nil || isStored):
+		return admin.Refuse(admin.AlreadyExists, "bridge %q already exists", name)
+	case old.Source == api.BridgeFromFile:
+		return admin.Refuse(admin.ReadOnly, "bridge %q is defined in a configuration file; change it there", name)
+	case old.Source == api.BridgeFromPlugin:
+		return admin.Refuse(admin.ReadOnly, "bridge %q is part of the configuration of plugin %s; change it there, or delete it and create it again", name, plugins.BridgePlugin)
+	case isStored:
+		return precondition.Check("bridge "+name, bridgeETag(s.cluster.Store.View(), old))
+	case !create && precondition.IsZero():
+		return noConnector(plugins.KindBridge, name)
+	}
+	return precondition.Check("bridge "+name, "")
 }
 
 // DeleteBridge deletes a bridge that is not from a configuration file. Errors: SessionNotFound, ConfigRefused, NoLeader.

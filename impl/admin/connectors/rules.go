@@ -21,19 +21,51 @@ const defaultDialect = 5
 // nodeStats holds the counters of each node, by rule.
 type nodeStats = []admin.Of[map[string]rules.Stats]
 
-// PutRule stores a rule. If create is set, the name must not be in use.
-func (s *Rules) PutRule(ctx context.Context, r rules.Rule, create bool) error {
-	what := "rule " + r.Name
+// PutMode says whether the object of a write may or must exist.
+type PutMode int
+
+// The modes of a write.
+const (
+	CreateOrUpdate PutMode = iota
+	Create
+	Update
+)
+
+// PutRule lets edit change a rule, and stores the result. A new rule has only its name at first. edit is called again if another
+// request has changed the rule meanwhile.
+func (s *Rules) PutRule(ctx context.Context, name string, mode PutMode, edit func(*rules.Rule) error) error {
+	what := "rule " + name
 	audit.Target(ctx, what)
-	if err := rules.CheckRule(r); err != nil {
-		return invalid(err)
-	}
-	e, err := s.current(ctx)
+	e, err := s.engine()
 	if err != nil {
 		return err
 	}
 	if err := s.checkNotInFile(ctx, what); err != nil {
 		return err
+	}
+	store := s.cluster.Store
+	err = raftstore.Update(ctx, store, raftstore.Row(raftstore.View.Rule, name), func(write context.Context, old *raftstore.Rule) error {
+		if old == nil && mode == Update {
+			return raftstore.ErrNotFound
+		}
+		var r rules.Rule
+		if old != nil && mode != Create {
+			_ = json.Unmarshal([]byte(old.Definition), &r) // an unreadable rule can still be replaced
+		}
+		r.Name = name
+		if err := edit(&r); err != nil {
+			return err
+		}
+		e.Refresh()
+		return s.storeRule(write, e, r, mode == Create)
+	})
+	return s.finish(ctx, what, err)
+}
+
+// storeRule checks and writes the result of an edit.
+func (s *Rules) storeRule(ctx context.Context, e *rules.Engine, r rules.Rule, create bool) error {
+	if err := rules.CheckRule(r); err != nil {
+		return invalid(err)
 	}
 	definition, _ := json.Marshal(r) // strings and booleans always encode
 	stored := raftstore.Rule{Name: r.Name, Definition: string(definition)}
@@ -53,10 +85,14 @@ func (s *Rules) PutRule(ctx context.Context, r rules.Rule, create bool) error {
 		return err
 	}
 	audit.Change(ctx, storedRule(e, r.Name), r)
-	if err = s.cluster.Store.PutRule(ifRuleMatches(ctx, e, r.Name), stored, create); errors.Is(err, raftstore.ErrNotFound) {
+	if err := admin.PreconditionOf(ctx).Check("rule "+r.Name, currentRuleETag(s.cluster.Store.View(), e, r.Name)); err != nil {
+		return err
+	}
+	err := s.cluster.Store.PutRule(ctx, stored, create)
+	if errors.Is(err, raftstore.ErrNotFound) {
 		return refuse("a sink of the rule has just been deleted")
 	}
-	return s.finish(ctx, what, err)
+	return err
 }
 
 // storedRule returns a rule for the audit log, or nil.
@@ -101,14 +137,19 @@ func (s *Rules) SaveRule(ctx context.Context, name string, spec api.RuleSpec) (a
 	if r.Name, err = pickName(name, spec.Name); err != nil {
 		return api.Rule{}, err
 	}
-	e, err := s.current(ctx)
-	if err != nil {
-		return api.Rule{}, err
+	mode := CreateOrUpdate
+	if name == "" {
+		mode = Create
 	}
-	old, exists := e.Rule(r.Name) // a client that does not know these options must not change them
-	r.KeepStrings = !*cmp.Or(spec.StringsAsJson, new(exists && !old.KeepStrings))
-	r.DeadLetters = *cmp.Or(spec.DeadLetters, &old.DeadLetters)
-	if err := s.PutRule(ctx, r, name == ""); err != nil {
+	err = s.PutRule(ctx, r.Name, mode, func(old *rules.Rule) error {
+		// A client that does not know these options must not change them.
+		exists := old.SQL != ""
+		r.KeepStrings = !conv.Or(spec.StringsAsJson, exists && !old.KeepStrings)
+		r.DeadLetters = conv.Or(spec.DeadLetters, old.DeadLetters)
+		*old = r
+		return nil
+	})
+	if err != nil {
 		return api.Rule{}, err
 	}
 	return s.Rule(ctx, r.Name)

@@ -104,7 +104,11 @@ func (s *Rules) CreateEMQRule(ctx context.Context, body v3.NewRule) (v3.RuleRow,
 		}
 		r.Actions = append(r.Actions, action)
 	}
-	if err := s.PutRule(ctx, r, true); err != nil {
+	define := func(created *rules.Rule) error {
+		*created = r
+		return nil
+	}
+	if err := s.PutRule(ctx, r.Name, Create, define); err != nil {
 		return v3.RuleRow{}, err
 	}
 	return s.EMQRule(ctx, r.Name)

@@ -23,28 +23,52 @@ import (
 func (s *Rules) PutSink(ctx context.Context, sink rules.Sink, create bool) error {
 	what := "sink " + sink.Name
 	audit.Target(ctx, what)
-	e, err := s.current(ctx)
+	e, err := s.engine()
 	if err != nil {
 		return err
 	}
 	if err := s.checkNotInFile(ctx, what); err != nil {
 		return err
 	}
-	if sink, err = complete(e, sink); err != nil {
-		return err
-	}
-	if err := s.requireSupport(featuresOfSink(sink)); err != nil {
-		return err
-	}
-	audit.Change(ctx, storedSink(e, sink.Name), sink.Redacted())
-	definition, _ := json.Marshal(sink) // strings always encode
-	return s.finish(ctx, what, s.cluster.Store.PutSink(ifSinkMatches(ctx, e, sink.Name), sink.Name, definition, create))
+	store := s.cluster.Store
+	err = raftstore.Update(ctx, store, raftstore.Row(raftstore.View.Sink, sink.Name), func(write context.Context, old *raftstore.Sink) error {
+		sink, err := complete(sink, decodeSink(store.View(), old))
+		if err != nil {
+			return err
+		}
+		if err := s.requireSupport(featuresOfSink(sink)); err != nil {
+			return err
+		}
+		etag := currentSinkETag(store.View(), e, sink.Name)
+		audit.Change(ctx, storedSink(e, sink.Name), sink.Redacted())
+		if err := admin.PreconditionOf(ctx).Check(what, etag); err != nil {
+			return err
+		}
+		if old == nil { // an interrupted deletion or an earlier release may have left the stop behind
+			if err := e.ForgetStop(ctx, sink.Name); err != nil {
+				return err
+			}
+		}
+		definition, _ := json.Marshal(sink) // strings always encode
+		return store.PutSink(write, sink.Name, definition, create)
+	})
+	return s.finish(ctx, what, err)
 }
 
-// complete restores the masked secrets of a sink from the existing one of that name, and checks the result.
-func complete(e *rules.Engine, sink rules.Sink) (_ rules.Sink, err error) {
-	old, _ := e.Sink(sink.Name)
-	if sink, err = sink.WithSecretsOf(old.Sink); err == nil {
+// decodeSink returns a stored definition. The result is empty if stored is nil or unreadable, so that such a sink can be replaced.
+func decodeSink(v raftstore.View, stored *raftstore.Sink) (sink rules.Sink) {
+	if stored == nil {
+		return sink
+	}
+	if text, err := v.SinkDefinition(*stored); err != nil || json.Unmarshal(text, &sink) != nil {
+		return rules.Sink{}
+	}
+	return sink
+}
+
+// complete restores the masked secrets of a sink from its old definition, and checks the result.
+func complete(sink, old rules.Sink) (_ rules.Sink, err error) {
+	if sink, err = sink.WithSecretsOf(old); err == nil {
 		err = rules.CheckSink(sink)
 	}
 	return sink, invalid(err)
@@ -74,7 +98,13 @@ func (s *Rules) DeleteSink(ctx context.Context, name string) error {
 	if _, isStored := s.cluster.Store.View().Sink(name); !isStored && !admin.PreconditionOf(ctx).IsZero() {
 		return s.finishDeletion(ctx, what, raftstore.ErrNotFound)
 	}
-	return s.finishDeletion(ctx, what, s.cluster.Store.DeleteSink(ifSinkMatches(ctx, e, name), name))
+	if err := s.finishDeletion(ctx, what, s.cluster.Store.DeleteSink(ifSinkMatches(ctx, e, name), name)); err != nil {
+		return err
+	}
+	if s.checkNotInFile(ctx, what) != nil { // a file's sink of that name stays stopped
+		return nil
+	}
+	return admin.StoreError(e.ForgetStop(ctx, name))
 }
 
 // usersOfSinks returns the names of the rules that use each sink.
@@ -164,7 +194,8 @@ func (s *Rules) probe(ctx context.Context, sink rules.Sink) (out api.SinkTestRes
 		return out, err
 	}
 	sink.Name = cmp.Or(sink.Name, "_")
-	if sink, err = complete(e, sink); err != nil {
+	old, _ := e.Sink(sink.Name)
+	if sink, err = complete(sink, old.Sink); err != nil {
 		return out, err
 	}
 	audit.Change(ctx, nil, sink.Redacted())

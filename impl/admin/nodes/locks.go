@@ -11,11 +11,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // defaultLease is the length of a lock's lease in seconds.
 const defaultLease = 60
+
+var validLockName = lazyregexp.New(`^[A-Za-z0-9_-]{1,64}$`)
 
 // LockError reports that the caller does not hold a lock.
 type LockError struct{ api.LockRefused }
@@ -36,6 +39,9 @@ func (s *Service) Locks() api.Locks {
 // TakeLock takes a lock for the account named by. Errors: *[LockError], ConfigRefused, NoLeader.
 func (s *Service) TakeLock(ctx context.Context, in api.NewLock, by string) (api.Lock, error) {
 	audit.Target(ctx, "lock "+in.Name)
+	if !validLockName().MatchString(in.Name) {
+		return api.Lock{}, admin.Fail(admin.BadParam, "a lock name has 1 to 64 letters, digits, underscores and hyphens")
+	}
 	l := raftstore.Lock{Name: in.Name, ID: rand.Text(), Holder: in.Holder, By: by, Since: s.cluster.Now().UTC(), Expires: s.leaseEnd(in.Seconds)}
 	holder, err := s.cluster.Store.TakeLock(ctx, l)
 	switch {

@@ -96,6 +96,15 @@ type record struct {
 	Stopped bool `json:"stopped,omitempty"`
 }
 
+// ForgetStop undoes an operator's stop of a sink that no longer exists, so that a new sink of that name runs.
+func (s *Set) ForgetStop(ctx context.Context, name string) error {
+	key := plugins.QueueName(plugins.KindSink, name)
+	if !outbox.Read(s.env.Store).Get(key, new(record)) {
+		return nil
+	}
+	return outbox.Write(ctx, s.env.Store, key, record{})
+}
+
 // reconcile starts and stops consumers, and updates rates and alarms.
 func (s *Set) reconcile() {
 	s.changing.Lock()

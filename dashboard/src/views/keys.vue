@@ -58,7 +58,7 @@ const show = (key: Key) =>
 		shown.value = { id: key.id, secret: app.secret }
 	})
 const role = ({ id, role }: Key) => changeRole(id, role, data.value!.roles_supported, (role) => unwrap(lacewing.PUT('/api_keys/{id}/role', { params: { path: { id } }, body: { role } })).then(refresh))
-const enable = (key: Key, status: boolean) => unwrap(v3.PUT('/apps/{appid}', { ...path(key), body: { status } })).then(refresh)
+const enable = ({ id }: Key, enabled: boolean) => unwrap(lacewing.PATCH('/api_keys/{id}', { params: { path: { id } }, body: { enabled } })).then(refresh)
 const toggle = (key: Key) => (key.enabled ? ask({ title: a.off_title(plain(key.id)), text: a.off_means, action: a.turn_off, danger: true, run: () => enable(key, false) }) : attempt(() => enable(key, true)))
 const remove = (key: Key) =>
 	ask({ title: a.delete_title(plain(key.id)), text: a.app_means, action: t.common.delete, danger: true, run: () => unwrap(v3.DELETE('/apps/{appid}', path(key))).then(refresh).then(() => a.deleted(plain(key.id))) })

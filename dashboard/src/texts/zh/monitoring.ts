@@ -18,7 +18,7 @@ const zh: typeof en = {
 			memory_high: (_, critical) => (critical ? '节点内存接近上限：占用最多者无法继续增长。可在“磁盘与内存”中查看。' : '内存占用过高。'),
 			certificate_ends: (f) => (f.days ? `证书将在 ${n(f.days)} 天后到期。` : '证书已过期：会检查证书的客户端无法连接。'),
 			busy_topic: (f) => `一个客户端占了大部分流量：该主题每秒 ${n(f.messages)} 条消息，全部共 ${n(f.all_messages)} 条。`,
-			slow_consumer: (f) => (f.clients ? `${n(f.clients)} 个客户端接收消息太慢。` : `已连接，但接收太慢（每秒 ${n(f.out)} 条）：${n(f.queue)} 条消息在排队。`),
+			slow_consumer: (f) => (f.held ? `共享组的 ${n(f.held)} 条消息未被确认，最早的已等待 ${n(f.held_age)} 秒。如果客户端无法恢复，请用 lacewing ctl sessions delete 删除其会话：QoS 1 消息会转给其他成员，QoS 2 消息会被丢弃。` : f.clients ? `${n(f.clients)} 个客户端接收消息太慢。` : `已连接，但接收太慢（每秒 ${n(f.out)} 条）：${n(f.queue)} 条消息在排队。`),
 			queue_full: (f) => {
 				if (f.lost) return `${f.clients ? `${n(f.clients)} 个` : ''}客户端的队列达到上限，已丢弃 ${n(f.lost)} 条已确认的消息。`
 				return f.clients ? `${n(f.clients)} 个离线客户端的队列已满，正在丢失消息。` : `客户端离线，${n(f.queue)} 条消息的队列已满，正在丢失消息。`

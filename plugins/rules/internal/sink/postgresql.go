@@ -220,18 +220,23 @@ func isTransient(state string) bool {
 
 // Error codes of the server.
 const (
-	pgNotNullViolation      = "23502"
-	pgUniqueViolation       = "23505"
-	pgCheckViolation        = "23514"
-	pgInsufficientPrivilege = "42501"
+	pgNotNullViolation    = "23502"
+	pgUniqueViolation     = "23505"
+	pgCheckViolation      = "23514"
+	pgSyntaxOrAccessClass = "42"
 )
 
-// checkAccess runs the statement with NULL for every parameter, because the server checks privileges only then. Other
+// checkAccess runs the statement with NULL for every parameter, because the server checks privileges and ON CONFLICT only then. Other
 // objections to that row say nothing about real ones, and neither does a policy for row-level security, so the catalog decides.
 func (db *postgreSQL) checkAccess(ctx context.Context) error {
 	err := db.execute(ctx, testSeries, []*queuedRow{{}}, nil, nil)
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && is[rejection](err) && (e.Code != pgInsufficientPrivilege || e.Routine == "ExecWithCheckOptions") {
-		return db.checkTable(ctx)
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok || !is[rejection](err) {
+		return err
 	}
-	return err
+	isPolicyCheck := e.Routine == "ExecWithCheckOptions"
+	if strings.HasPrefix(e.Code, pgSyntaxOrAccessClass) && !isPolicyCheck {
+		return err
+	}
+	return db.checkTable(ctx)
 }

@@ -25,6 +25,8 @@ func TestProbeFailsOnlyIfTheTableRejectsEveryRow(t *testing.T) {
 		"no policy":          {secured, "INSERT INTO t VALUES (${n})", "no policy"},
 		"policy for reading": {secured + "CREATE POLICY p ON t FOR SELECT USING (true)", insert, "no policy"},
 		"policy":             {secured + "CREATE POLICY p ON t USING (v = 1)", insert, ""},
+		"no unique index":    {"CREATE INDEX ON t (v)", insert + " ON CONFLICT (v) DO NOTHING", "42P10"},
+		"unique index":       {"CREATE UNIQUE INDEX ON t (v)", insert + " ON CONFLICT (v) DO NOTHING", ""},
 		"owner":              {secured + "ALTER TABLE t OWNER TO device", insert, ""},
 		"omitted":            {required, insert, "default: site;"},
 		"omitted and quoted": {required, `insert into Public."t"( "v" )values(${n})`, "default: site;"},

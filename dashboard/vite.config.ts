@@ -36,6 +36,6 @@ export default defineConfig({
 		},
 	},
 	server: {
-		proxy: { '/api': node, '/mqtt': { target: node, ws: true } },
+		proxy: { '/api': { target: node }, '/mqtt': { target: node, ws: true } },
 	},
 })

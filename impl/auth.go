@@ -19,10 +19,19 @@ import (
 // that a reverse proxy has marked as forwarded has none, whatever address it names, so these
 // headers can only take rights away.
 func origin(r *http.Request) netip.Addr {
-	if forwarded.IsProxied(r) {
+	if forwarded.IsProxied(r) || showsUnmarkedProxy(r) {
 		return netip.Addr{}
 	}
 	return forwarded.Caller(r)
+}
+
+// showsUnmarkedProxy reports whether a request has the signs of a proxy that sets no X-Forwarded-For. Such a proxy often uses
+// HTTP/1.0, as nginx does by default, or sends a Host that differs from the origin of the console's page.
+func showsUnmarkedProxy(r *http.Request) bool {
+	_, pageHost, hasOrigin := strings.Cut(r.Header.Get("Origin"), "://")
+	site := r.Header.Get("Sec-Fetch-Site")
+	mayBeOwnPage := hasOrigin && (site == "" || site == "same-origin")
+	return !r.ProtoAtLeast(1, 1) || (mayBeOwnPage && pageHost != r.Host)
 }
 
 // bearer returns the login token of a request. A bearer token that is not in Lacewing's format is ignored, like any

@@ -3,6 +3,7 @@ package impl
 import (
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -54,7 +55,7 @@ func (s *Server) rejectCrossOrigin(api *restAPI, w http.ResponseWriter, r *http.
 		return false
 	}
 	// Over plain HTTP, a browser sends no Sec-Fetch-Site. The check then relies on Host, which many proxies replace.
-	if r.Header.Get("Sec-Fetch-Site") == "" && forwarded.IsProxied(r) && !isForgeable(r) {
+	if r.Header.Get("Sec-Fetch-Site") == "" && !isForgeable(r) {
 		return false
 	}
 	if suppressed, ok := s.originRefused.Allow(time.Minute); ok {
@@ -64,9 +65,14 @@ func (s *Server) rejectCrossOrigin(api *restAPI, w http.ResponseWriter, r *http.
 	return true
 }
 
-// isForgeable reports whether a request has a password that a browser may have remembered, and needs no preflight.
+// isForgeable reports whether a page on another origin could send a request without a preflight, and gain rights with it. Those
+// come from a password that the browser remembers, or from the browser's address.
 func isForgeable(r *http.Request) bool {
+	hasToken := strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ")
+	hasOwnHeader := hasToken || r.Header.Get("X-Requested-With") != "" || r.Header.Get("Content-Type") == "application/json"
+	if r.Method != http.MethodPost || hasOwnHeader {
+		return false
+	}
 	_, _, hasPassword := r.BasicAuth()
-	needsPreflight := r.Method != http.MethodPost || r.Header.Get("X-Requested-With") != "" || r.Header.Get("Content-Type") == "application/json"
-	return hasPassword && !needsPreflight
+	return hasPassword || !forwarded.IsProxied(r)
 }

@@ -60,6 +60,8 @@ func TestOtherOriginCannotWrite(t *testing.T) {
 		{"script through a proxy", other + proxied + "Sec-Fetch-Site=cross-site Content-Type=application/json", true},
 		{"console behind an HTTPS proxy", other + proxied + "Sec-Fetch-Site=same-origin", false},
 		{"console behind a proxy that replaces Host", other + proxied + "Authorization=Bearer", false},
+		{"login behind a proxy without headers", other + "Content-Type=application/json Authorization=", false},
+		{"form without a password", other + "Authorization=", true},
 		{"Swagger UI behind that proxy", other + proxied + "X-Requested-With=SwaggerUI", false},
 	} {
 		for _, api := range b.server.apis {

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestForwardedRequestIsNotLocal(t *testing.T) {
@@ -27,6 +29,33 @@ func TestForwardedRequestIsNotLocal(t *testing.T) {
 	}
 	if got := strings.Count(b.logged.String(), "default password"); got != 1 {
 		t.Errorf("got %d warnings about three refusals, want 1", got)
+	}
+}
+
+func TestLoginBehindProxyWithoutHeaders(t *testing.T) {
+	b := newBench(t)
+	testkit.Must(t, b.store.CreateUser(t.Context(), "eve", "secret", ""))
+	for _, c := range []struct {
+		name, origin, site string
+		minor, wantDefault int
+	}{
+		{"no proxy", "http://example.com", "", 1, 200},
+		{"replaced Host", "http://proxy.example", "", 1, 401},
+		{"Host without its port", "http://example.com:8000", "", 1, 401},
+		{"HTTPS", "https://proxy.example", "same-origin", 1, 401},
+		{"curl through nginx", "", "", 0, 401},
+	} {
+		for body, want := range map[string]int{`{"username":"eve","password":"secret"}`: 200, `{"username":"admin","password":"public"}`: c.wantDefault} {
+			r := httptest.NewRequest("POST", "/api/lacewing/v1/login", strings.NewReader(body))
+			r.RemoteAddr = near + ":40000"
+			r.ProtoMinor = c.minor
+			r.Header = http.Header{"Origin": {c.origin}, "Sec-Fetch-Site": {c.site}, "Content-Type": {"application/json"}}
+			w := httptest.NewRecorder()
+			b.server.Handler(Dashboard).ServeHTTP(w, r)
+			if w.Code != want {
+				t.Errorf("%s, %s: got %d %s, want %d", c.name, body, w.Code, w.Body, want)
+			}
+		}
 	}
 }
 

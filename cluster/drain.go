@@ -47,10 +47,10 @@ func (d *Drain) Status() *api.ClusterDrain {
 }
 
 // Start rejects new clients and moves all sessions in the background, until Stop is called. It returns [ErrRefused] if
-// the node is not in a cluster. Sessions stay while no other node can take them.
+// the cluster has no other node. Sessions stay while no other node can take them.
 func (d *Drain) Start() error {
 	if len(d.c.Peers()) == 0 {
-		return fmt.Errorf("%w: the node is not in a cluster", ErrRefused)
+		return fmt.Errorf("%w: a single-node cluster cannot be drained, because no other node can take its sessions; stop the node instead", ErrRefused)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

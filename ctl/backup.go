@@ -366,8 +366,12 @@ func (s *session) restoreEverything(cmd *cobra.Command, name string, file io.Rea
 }
 
 func describeCounts(n nodeapi.RestoredBackup) string {
+	holders := count(n.Sessions, "session")
+	if n.Streams > 0 {
+		holders += fmt.Sprintf(", %s with %s", count(n.Streams, "stream"), count(n.Recorded, "message"))
+	}
 	return fmt.Sprintf("%s, and %d queued, %d retained, %d delayed and %d outbound messages",
-		count(n.Sessions, "session"), n.Queued, n.Retained, n.Delayed, n.Outbound)
+		holders, n.Queued, n.Retained, n.Delayed, n.Outbound)
 }
 
 // printSummary reports a full backup or restore, and warns if the backup is partial.

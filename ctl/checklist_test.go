@@ -16,6 +16,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 const ownTopics = `{allow, all, pubsub, ["dev/%u/#"]}. {deny, all}.`
@@ -45,6 +46,17 @@ func openItems(t *testing.T, n *node.Node) (string, int) {
 	}
 	coded, _ := errors.AsType[codedError](err)
 	return strings.Join(open, " "), coded.code
+}
+
+func TestChecklistSkipsRacksWithoutCopies(t *testing.T) {
+	out, _ := ctl(t.Context(), nodetest.Run(t, node.Options{}), "checklist", "--json") // other items fail
+	var list api.Checklist
+	testkit.Must(t, json.Unmarshal([]byte(out), &list))
+	for _, item := range list.Items {
+		if (item.Status == api.ChecklistSkipped) != (item.Id == "racks") {
+			t.Errorf("got %s for %s, want only racks to be skipped", item.Status, item.Id)
+		}
+	}
 }
 
 // TestChecklistAgreesWithClients weakens a node in several ways. The checklist must fail exactly for what real clients can do.

@@ -97,6 +97,13 @@ type BackupCounts struct {
 	Outbound int64 // in outboxes
 	Expired  int64 // left out by a restore because their expiry interval had passed
 	Dropped  int64 // left out by a restore because their session or share group was gone
+	Streams  int64
+	Recorded int64 // in streams
+}
+
+// IsStream reports whether x is the session that holds the messages of a stream.
+func (x *BackupItem) IsStream() bool {
+	return x.Kind == BackupSession && kindOf(x.Session.ClientID) == kindStream
 }
 
 // Contents counts the persistent sessions and the messages that a backup would include. It omits Queued. A stream counts as a

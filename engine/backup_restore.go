@@ -259,7 +259,11 @@ func (r *Restore) addSession(b *Batch, x *StoredSession, claim Fence) error {
 		r.wills = append(r.wills, restoredDue{s, restoredWill(x.Will), min(x.WillAt, maxRemaining)})
 	}
 	r.current, r.sessions[x.ClientID] = s, s
-	r.counts.Sessions++
+	if s.kind == kindStream {
+		r.counts.Streams++
+	} else {
+		r.counts.Sessions++
+	}
 	return nil
 }
 
@@ -330,6 +334,8 @@ func (r *Restore) addDelivery(b *Batch, x *BackupItem) {
 			r.counts.Outbound++
 			s.outbox.signal()
 			renumber = true
+		case s.kind == kindStream:
+			r.counts.Recorded++
 		case t.Kind != linkproto.Recorded:
 			r.counts.Queued++
 		}

@@ -60,7 +60,7 @@ func TestLifeOfAStream(t *testing.T) {
 	run(t, b, "is a directory", "streams", "export", "s/#", t.TempDir())
 
 	backup := filepath.Join(t.TempDir(), "backup")
-	run(t, b, "backed up", "backup", "--full", backup)
+	run(t, b, "0 sessions, 1 stream with", "backup", "--full", backup)
 	run(t, b, "deleted stream plant", "streams", "delete", "plant")
 	run(t, b, "no streams", "streams", "list")
 	run(t, b, "restored", "restore", "--replace", backup)

@@ -52,6 +52,7 @@ type checklistItem struct {
 	id, group, title string
 	onNode           func(*Monitor, context.Context) []finding // runs on every node
 	once             func(*Monitor, context.Context) []finding // runs on the node that has received the request
+	needsCopies      bool                                      // it is skipped if sessions are not replicated
 	// alarms are the item's subject, so the item "alerts" ignores them. If alarmFix is set, each of them is a finding.
 	alarms   []*alarm.Definition
 	alarmFix string
@@ -87,7 +88,7 @@ func checklistItems() []checklistItem {
 		{id: "replication", group: "cluster", title: "Sessions are replicated", onNode: (*Monitor).checkReplication,
 			alarms: alarms{alarm.UnderReplicated}, alarmFix: "Find the missing copies with: lacewing ctl cluster status"},
 		{id: "racks", group: "cluster", title: "The copies of sessions are in different racks", onNode: (*Monitor).checkRack,
-			alarms: alarms{alarm.ReplicationRacks}},
+			needsCopies: true, alarms: alarms{alarm.ReplicationRacks}},
 
 		{id: "serving", group: "operations", title: "Every node serves clients", onNode: (*Monitor).checkServing,
 			alarms: alarms{alarm.NotServing, alarm.NoServingNode}},
@@ -108,7 +109,8 @@ func (m *Monitor) Checklist(ctx context.Context, skip []string) (api.Checklist, 
 	out := api.Checklist{Ready: true}
 	for _, item := range checklistItems() {
 		row := api.ChecklistItem{Id: item.id, Group: item.group, Title: item.title, Status: api.ChecklistSkipped, Findings: []finding{}}
-		if slices.Contains(ids, item.id) {
+		applies := !item.needsCopies || m.copies() > 1
+		if applies && slices.Contains(ids, item.id) {
 			row.Status = api.ChecklistPassed
 			m.checkOnce(ctx, item, &row)
 			for i, n := range nodes {

@@ -48,6 +48,7 @@ type Summary struct {
 func (s Summary) Describe() node.RestoredBackup {
 	return node.RestoredBackup{
 		Created: s.Created, Sessions: s.Sessions, Queued: s.Queued, Retained: s.Retained, Delayed: s.Delayed,
+		Streams: s.Streams, Recorded: s.Recorded,
 		Outbound: s.Outbound, Expired: s.Expired, Dropped: s.Dropped, Warnings: append([]string{}, s.Warnings...),
 		Notes: s.Notes, IncludedFiles: s.listPaths(true), OtherFiles: s.listPaths(false),
 	}
@@ -107,7 +108,8 @@ func scan(a *store.ArchiveReader, metadata io.Writer, found func(clientID string
 		return sum, fmt.Errorf("%w: the file has no manifest", store.ErrArchive)
 	}
 	metadataBytes, deliveries := 0, &sum.Queued
-	sessions, current := map[string]bool{}, "" // the client IDs of this part and of this queue
+	sessions := map[string]*int64{} // the counter for the deliveries of each client ID in this part
+	current := ""                   // the client ID of this queue
 	for x, err = a.Next(); err == nil; x, err = a.Next() {
 		switch x.Kind {
 		case engine.BackupNote:
@@ -129,14 +131,21 @@ func scan(a *store.ArchiveReader, metadata io.Writer, found func(clientID string
 				return sum, err
 			}
 		case engine.BackupSession:
-			sum.Sessions++
+			if x.IsStream() {
+				sum.Streams++
+				deliveries = &sum.Recorded
+			} else {
+				sum.Sessions++
+				deliveries = &sum.Queued
+			}
 			current = x.Session.ClientID
-			deliveries, sessions[current] = &sum.Queued, true
+			sessions[current] = deliveries
 			found(current, &x)
 		case engine.BackupPart:
 			clear(sessions)
 		case engine.BackupResume:
-			if deliveries, current = &sum.Queued, x.Name; !sessions[x.Name] {
+			current = x.Name
+			if deliveries = sessions[current]; deliveries == nil {
 				return sum, fmt.Errorf("%w: the file continues the session %.80q, which it does not have", store.ErrArchive, x.Name)
 			}
 		case engine.BackupOutbox:

@@ -187,6 +187,8 @@ func total(replies []reply) (n engine.BackupCounts) {
 		c := r.Counts
 		n.Sessions, n.Queued, n.Delayed, n.Outbound = n.Sessions+c.Sessions, n.Queued+c.Queued, n.Delayed+c.Delayed, n.Outbound+c.Outbound
 		n.Expired, n.Dropped = n.Expired+c.Expired, n.Dropped+c.Dropped
+		n.Streams += c.Streams
+		n.Recorded += c.Recorded
 		if i == 0 || c.Retained < n.Retained {
 			n.Retained = c.Retained
 		}

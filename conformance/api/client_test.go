@@ -2,9 +2,9 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -16,7 +16,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/getkin/kin-openapi/routers"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/reply"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -83,14 +83,7 @@ type request struct {
 }
 
 // answer is what came back.
-type answer struct {
-	t      testing.TB
-	what   string
-	status int
-	header http.Header
-	text   string
-	json   any
-}
+type answer struct{ reply.Reply }
 
 // call sends a request and checks the answer against the specification.
 func (c client) call(r request) answer {
@@ -121,17 +114,17 @@ func (c client) call(r request) answer {
 		body = bytes.NewReader(b)
 	}
 	a := c.send(route.Method, path, body)
-	a.what = string(c.doc) + " " + r.op
+	a.What = string(c.doc) + " " + r.op
 	in := &openapi3filter.ResponseValidationInput{
 		RequestValidationInput: &openapi3filter.RequestValidationInput{
 			Request: &http.Request{Method: route.Method, URL: &url.URL{Path: path}}, Route: route,
 		},
-		Status: a.status, Header: a.header,
+		Status: a.Status, Header: a.Header,
 		Options: &openapi3filter.Options{IncludeResponseStatus: true, MultiError: true},
 	}
-	in.SetBodyBytes([]byte(a.text))
+	in.SetBodyBytes([]byte(a.Body))
 	if err := openapi3filter.ValidateResponse(context.Background(), in); err != nil {
-		c.t.Errorf("%s: the answer does not fit the specification: %v\n%d %s", a.what, err, a.status, a.text)
+		c.t.Errorf("%s: the answer does not fit the specification: %v\n%d %s", a.What, err, a.Status, a.Body)
 	}
 	return a
 }
@@ -155,92 +148,35 @@ func (c client) send(method, path string, body io.Reader) answer {
 	if c.user != "" {
 		req.SetBasicAuth(c.user, c.secret)
 	}
-	hc := c.http
-	if hc == nil {
-		hc = http.DefaultClient
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
-	defer cancel()
-	resp, err := hc.Do(req.WithContext(ctx))
-	if err != nil {
-		c.t.Fatalf("%s %s: %v", method, path, err)
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		c.t.Fatalf("%s %s: %v", method, path, err)
-	}
-	a := answer{t: c.t, what: method + " " + path, status: resp.StatusCode, header: resp.Header, text: string(text)}
-	if method != http.MethodHead && strings.HasPrefix(resp.Header.Get("Content-Type"), "application/json") {
-		dec := json.NewDecoder(strings.NewReader(a.text))
-		if err := dec.Decode(&a.json); err != nil {
-			c.t.Errorf("%s: %v in %q", a.what, err, a.text)
-		}
-	}
-	return a
-}
-
-// is fails unless status and JSON body are these.
-func (a answer) is(status int, body string) answer {
-	a.t.Helper()
-	var want any
-	if err := json.Unmarshal([]byte(body), &want); err != nil {
-		a.t.Fatalf("bad expectation %s: %v", body, err)
-	}
-	if a.status != status || !reflect.DeepEqual(a.json, want) {
-		a.t.Errorf("%s: got %d %s, want %d %s", a.what, a.status, strings.TrimSpace(a.text), status, body)
-	}
-	return a
+	return answer{reply.Fetch(c.t, cmp.Or(c.http, http.DefaultClient), req)}
 }
 
 // isText fails unless status and text body are these.
 func (a answer) isText(status int, body string) answer {
-	a.t.Helper()
-	if a.status != status || a.text != body || !strings.HasPrefix(a.header.Get("Content-Type"), "text/plain") {
-		a.t.Errorf("%s: got %d %q (%s), want %d %q as text", a.what, a.status, a.text, a.header.Get("Content-Type"), status, body)
+	a.T.Helper()
+	if a.Status != status || a.Body != body || !strings.HasPrefix(a.Header.Get("Content-Type"), "text/plain") {
+		a.T.Errorf("%s: got %d %q (%s), want %d %q as text", a.What, a.Status, a.Body, a.Header.Get("Content-Type"), status, body)
 	}
 	return a
 }
 
 // begins fails unless the status is this one and the body begins so.
 func (a answer) begins(status int, body string) answer {
-	a.t.Helper()
-	if a.status != status || !strings.HasPrefix(a.text, body) {
-		a.t.Errorf("%s: got %d %q, want %d and a body that begins with %q", a.what, a.status, a.text, status, body)
+	a.T.Helper()
+	if a.Status != status || !strings.HasPrefix(a.Body, body) {
+		a.T.Errorf("%s: got %d %q, want %d and a body that begins with %q", a.What, a.Status, a.Body, status, body)
 	}
 	return a
 }
 
-// at returns what is under these keys and indexes; nil where nothing is.
-func (a answer) at(path ...any) any { return at(a.json, path...) }
-
-func at(v any, path ...any) any {
-	for _, p := range path {
-		switch p := p.(type) {
-		case string:
-			m, _ := v.(map[string]any)
-			v = m[p]
-		case int:
-			l, _ := v.([]any)
-			if p >= len(l) {
-				return nil
-			}
-			v = l[p]
-		default:
-			panic(fmt.Sprintf("no key: %v", p))
-		}
-	}
-	return v
-}
-
 // has fails unless what is under path is want (numbers as float64).
 func (a answer) has(want any, path ...any) answer {
-	a.t.Helper()
+	a.T.Helper()
 	if n, ok := want.(int); ok {
 		want = float64(n)
 	}
-	if got := a.at(path...); !reflect.DeepEqual(got, want) {
-		a.t.Errorf("%s: %v is %v, want %v\n%s", a.what, path, got, want, a.text)
+	if got := a.At(path...); !reflect.DeepEqual(got, want) {
+		a.T.Errorf("%s: %v is %v, want %v\n%s", a.What, path, got, want, a.Body)
 	}
 	return a
 }
@@ -248,29 +184,29 @@ func (a answer) has(want any, path ...any) answer {
 // value is the data of a successful answer, without the envelope of its
 // document.
 func (a answer) value() any {
-	a.t.Helper()
-	if a.status != http.StatusOK && a.status != http.StatusCreated {
-		a.t.Fatalf("%s: got %d %s", a.what, a.status, a.text)
+	a.T.Helper()
+	if a.Status != http.StatusOK && a.Status != http.StatusCreated {
+		a.T.Fatalf("%s: got %d %s", a.What, a.Status, a.Body)
 	}
-	m, _ := a.json.(map[string]any)
+	m, _ := a.JSON.(map[string]any)
 	switch {
-	case strings.HasPrefix(a.what, string(openapi.V2)+" "):
+	case strings.HasPrefix(a.What, string(openapi.V2)+" "):
 		if m["code"] != 0.0 {
-			a.t.Fatalf("%s: got %s", a.what, a.text)
+			a.T.Fatalf("%s: got %s", a.What, a.Body)
 		}
 		return m["result"]
-	case strings.HasPrefix(a.what, string(openapi.V3Code)+" "):
+	case strings.HasPrefix(a.What, string(openapi.V3Code)+" "):
 		if m["code"] != 0.0 {
-			a.t.Fatalf("%s: got %s", a.what, a.text)
+			a.T.Fatalf("%s: got %s", a.What, a.Body)
 		}
 		return m["data"]
 	}
-	return a.json
+	return a.JSON
 }
 
 // rows are the rows of a list, paged or not, in any of the documents.
 func (a answer) rows() []map[string]any {
-	a.t.Helper()
+	a.T.Helper()
 	v := a.value()
 	if m, ok := v.(map[string]any); ok {
 		for _, key := range []string{"objects", "items"} {
@@ -281,7 +217,7 @@ func (a answer) rows() []map[string]any {
 	}
 	list, ok := v.([]any)
 	if !ok {
-		a.t.Fatalf("%s: no list in %s", a.what, a.text)
+		a.T.Fatalf("%s: no list in %s", a.What, a.Body)
 	}
 	rows := []map[string]any{}
 	for _, e := range list {
@@ -294,12 +230,14 @@ func (a answer) rows() []map[string]any {
 
 // done fails unless the answer is success without data.
 func (a answer) done() answer {
-	a.t.Helper()
+	a.T.Helper()
 	switch {
-	case strings.HasPrefix(a.what, string(openapi.V2)+" "):
-		return a.is(http.StatusOK, `{"code":0,"result":[]}`)
-	case strings.HasPrefix(a.what, string(openapi.V3Code)+" "), strings.Contains(a.what, " mqtt_"):
-		return a.is(http.StatusOK, `{"code":0}`)
+	case strings.HasPrefix(a.What, string(openapi.V2)+" "):
+		a.Is(http.StatusOK, `{"code":0,"result":[]}`)
+	case strings.HasPrefix(a.What, string(openapi.V3Code)+" "), strings.Contains(a.What, " mqtt_"):
+		a.Is(http.StatusOK, `{"code":0}`)
+	default:
+		a.Is(http.StatusOK, `"ok"`)
 	}
-	return a.is(http.StatusOK, `"ok"`)
+	return a
 }

@@ -70,21 +70,21 @@ func c1(t *testing.T, w, _ *world) {
 			path = one
 		}
 		a, b := w.v2.call(request{op: spelling, path: path}), w.v2.call(request{op: alias, path: path})
-		if a.text != b.text || len(a.rows()) == 0 {
-			t.Errorf("%s gives %s, %s gives %s", spelling, a.text, alias, b.text)
+		if a.Body != b.Body || len(a.rows()) == 0 {
+			t.Errorf("%s gives %s, %s gives %s", spelling, a.Body, alias, b.Body)
 		}
 	}
 }
 
 func c2(t *testing.T, w, _ *world) {
 	name := map[string]string{"name": "emq_auth_username"}
-	w.v2.call(request{op: "switch_plugin", path: name, body: map[string]any{"active": true}}).is(200, `{"code":0,"result":[]}`)
+	w.v2.call(request{op: "switch_plugin", path: name, body: map[string]any{"active": true}}).Is(200, `{"code":0,"result":[]}`)
 	rows := w.v2.call(request{op: "list_node_plugins", path: map[string]string{"node": nodeName}}).rows()
 	if len(find(rows, map[string]any{"name": "emq_auth_username", "active": true})) != 1 {
 		t.Errorf("the short form did not act on the node that answers: %v", rows)
 	}
 	name["node"] = nodeName
-	w.v2.call(request{op: "switch_node_plugin", path: name, body: map[string]any{"active": false}}).is(200, `{"code":0,"result":[]}`)
+	w.v2.call(request{op: "switch_node_plugin", path: name, body: map[string]any{"active": false}}).Is(200, `{"code":0,"result":[]}`)
 }
 
 func c3(t *testing.T, w, _ *world) {
@@ -104,15 +104,15 @@ func c3(t *testing.T, w, _ *world) {
 
 func c4(t *testing.T, object, array *world) {
 	for _, op := range []string{"list_listeners", "list_metrics", "list_stats"} {
-		if object.v2.call(request{op: op}).at("result", nodeName) == nil {
+		if object.v2.call(request{op: op}).At("result", nodeName) == nil {
 			t.Errorf("%s has no object keyed by node", op)
 		}
-		if a := array.v2.call(request{op: op}); a.at("result", 0, nodeName) == nil {
-			t.Errorf("%s is no array that holds the object: %s", op, a.text)
+		if a := array.v2.call(request{op: op}); a.At("result", 0, nodeName) == nil {
+			t.Errorf("%s is no array that holds the object: %s", op, a.Body)
 		}
 	}
 	for _, w := range []*world{object, array} {
-		if w.v2.call(request{op: "get_configs"}).at("result", nodeName) == nil {
+		if w.v2.call(request{op: "get_configs"}).At("result", nodeName) == nil {
 			t.Error("configs is no object")
 		}
 	}
@@ -250,8 +250,8 @@ func c11(t *testing.T, w, _ *world) {
 	d := w.connect(unique("c11"))
 	d.subscribe("c11", 0)
 	a := w.v3.call(request{op: "list_routes", raw: "/api/v3/routes/"})
-	if len(find(a.rows(), map[string]any{"topic": "c11", "node": nodeName})) != 1 || a.at("meta", "count") == nil {
-		t.Errorf("got %s, want paged routes", a.text)
+	if len(find(a.rows(), map[string]any{"topic": "c11", "node": nodeName})) != 1 || a.At("meta", "count") == nil {
+		t.Errorf("got %s, want paged routes", a.Body)
 	}
 	if rows := w.v3.call(request{op: "list_nodes", raw: "/api/v3/nodes/"}).rows(); rows[0]["memory_total"] == nil {
 		t.Errorf("got %v, want nodes", rows)
@@ -270,7 +270,7 @@ func c12(t *testing.T, w, code *world) {
 
 func c13(t *testing.T, w, _ *world) {
 	turn(w.v3, "", "emqx_reloader", true).done()
-	w.v3.call(request{op: "unload_plugin", raw: "/api/v3/nodes/" + nodeName + "/plugins/emqx_reloader/unload"}).is(200, `"ok"`)
+	w.v3.call(request{op: "unload_plugin", raw: "/api/v3/nodes/" + nodeName + "/plugins/emqx_reloader/unload"}).Is(200, `"ok"`)
 	rows := w.v3.call(request{op: "list_node_plugins", path: map[string]string{"node": nodeName}}).rows()
 	if len(find(rows, map[string]any{"name": "emqx_reloader", "active": false})) != 1 {
 		t.Errorf("the plugin still runs: %v", rows)
@@ -282,12 +282,12 @@ func c14(t *testing.T, w, _ *world) {
 	d.subscribe("c14", 1)
 	w.v3.call(request{op: "mqtt_unsubscribe", body: map[string]any{
 		"topic": "c14", "payload": map[string]any{}, "qos": "one", "retain": 7, "client_id": d.id,
-	}}).is(200, `{"code":0}`)
+	}}).Is(200, `{"code":0}`)
 }
 
 func c15(t *testing.T, w, _ *world) {
-	w.v3.call(request{op: "list_node_alarms", raw: "/api/v3/alarms/" + nodeName}).is(200, `[]`)
-	w.v3.call(request{op: "list_all_alarms", raw: "/api/v3/alarms/"}).is(200, `[{"node":"`+nodeName+`","alarms":[]}]`)
+	w.v3.call(request{op: "list_node_alarms", raw: "/api/v3/alarms/" + nodeName}).Is(200, `[]`)
+	w.v3.call(request{op: "list_all_alarms", raw: "/api/v3/alarms/"}).Is(200, `[{"node":"`+nodeName+`","alarms":[]}]`)
 }
 
 func c16(t *testing.T, w, _ *world) {
@@ -356,8 +356,8 @@ func c18(t *testing.T, w, _ *world) {
 
 func c19(t *testing.T, items, code *world) {
 	path := map[string]string{"node": nodeName, "plugin": "emqx_recon"}
-	items.v3.call(request{op: "load_plugin", path: path}).is(500, `{"message":"already_started"}`)
-	code.v3.call(request{op: "load_plugin", path: path}).is(200, `{"code":102,"message":"already_started"}`)
+	items.v3.call(request{op: "load_plugin", path: path}).Is(500, `{"message":"already_started"}`)
+	code.v3.call(request{op: "load_plugin", path: path}).Is(200, `{"code":102,"message":"already_started"}`)
 }
 
 func c20(t *testing.T, w, _ *world) {
@@ -386,14 +386,14 @@ func c21(t *testing.T, w, _ *world) {
 
 func c22(t *testing.T, items, code *world) {
 	body := map[string]any{"who": "c22", "as": "username"}
-	items.v3.call(request{op: "create_banned", body: body}).is(201, `{"who":"c22","as":"username"}`)
-	code.v3.call(request{op: "create_banned", body: body}).is(200, `{"code":0,"data":{"who":"c22","as":"username"}}`)
+	items.v3.call(request{op: "create_banned", body: body}).Is(201, `{"who":"c22","as":"username"}`)
+	code.v3.call(request{op: "create_banned", body: body}).Is(200, `{"code":0,"data":{"who":"c22","as":"username"}}`)
 }
 
 func c23(t *testing.T, items, code *world) {
 	path := map[string]string{"clientid": "nobody"}
-	items.v3.call(request{op: "kickout_connection", path: path}).is(500, `{"message":"not_found"}`)
-	code.v3.call(request{op: "kickout_connection", path: path}).is(200, `{"code":112,"message":"not_found"}`)
+	items.v3.call(request{op: "kickout_connection", path: path}).Is(500, `{"message":"not_found"}`)
+	code.v3.call(request{op: "kickout_connection", path: path}).Is(200, `{"code":112,"message":"not_found"}`)
 }
 
 func c24(t *testing.T, slash, dot *world) {
@@ -524,8 +524,8 @@ func TestDecided(t *testing.T) {
 	})
 	t.Run("update of an unknown application is ont_found", func(t *testing.T) {
 		path, body := map[string]string{"appid": "nobody"}, map[string]any{"name": "n"}
-		items.v3d.in(t).call(request{op: "update_app", path: path, body: body}).is(500, `{"message":"ont_found"}`)
-		code.v3d.in(t).call(request{op: "update_app", path: path, body: body}).is(200, `{"code":102,"message":"ont_found"}`)
+		items.v3d.in(t).call(request{op: "update_app", path: path, body: body}).Is(500, `{"message":"ont_found"}`)
+		code.v3d.in(t).call(request{op: "update_app", path: path, body: body}).Is(200, `{"code":102,"message":"ont_found"}`)
 	})
 	t.Run("anonymous client refused with CONNACK 5", func(t *testing.T) {
 		if _, err := code.in(t).dial(unique("anonymous")); err == nil || !strings.Contains(strings.ToLower(err.Error()), "not author") {

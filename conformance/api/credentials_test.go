@@ -1,6 +1,7 @@
 package api
 
 import (
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/reply"
 	"io"
 	"net/http"
 	"strings"
@@ -113,40 +114,40 @@ func TestOpenPages(t *testing.T) {
 		open.send("GET", "/readyz", nil).isText(200, "ok")
 		open.send("POST", "/status", nil).isText(404, "Not found.")
 		for _, path := range []string{"/api-docs/", "/api/v2/openapi.json", "/api/v3/openapi.json", "/api/v3/openapi.yaml"} {
-			if a := open.send("GET", path, nil); a.status != 200 || len(a.text) < 100 {
-				t.Errorf("%s: got %d %.80s", path, a.status, a.text)
+			if a := open.send("GET", path, nil); a.Status != 200 || len(a.Body) < 100 {
+				t.Errorf("%s: got %d %.80s", path, a.Status, a.Body)
 			}
 		}
 		// This test comes from loopback, which needs no credentials.
 		a := open.send("GET", "/metrics", nil)
 		for _, name := range []string{"emqx_packets_publish_received ", "emqx_connections_count ", "emqx_bytes_received ", "emqx_message_forward ", "lacewing_raft_leader 1", `lacewing_http_requests_total{api="other",status="200"}`, "emqx_vm_cpu_use ", "go_goroutines "} {
-			if !strings.Contains(a.text, "\n"+name) {
+			if !strings.Contains(a.Body, "\n"+name) {
 				t.Errorf("/metrics has no %s", name)
 			}
 		}
 	}
 	open.base = w.v3.base
-	if a := open.send("GET", "/", nil); a.status != 200 || at(a.json, "paths", 0) == nil {
-		t.Errorf("/ of the API listener: got %d %s", a.status, a.text)
+	if a := open.send("GET", "/", nil); a.Status != 200 || reply.At(a.JSON, "paths", 0) == nil {
+		t.Errorf("/ of the API listener: got %d %s", a.Status, a.Body)
 	}
-	if a := open.send("HEAD", "/", nil); a.status != 200 || a.text != "" {
-		t.Errorf("HEAD /: got %d %q", a.status, a.text)
+	if a := open.send("HEAD", "/", nil); a.Status != 200 || a.Body != "" {
+		t.Errorf("HEAD /: got %d %q", a.Status, a.Body)
 	}
 	open.base = w.v3d.base
-	if a := open.send("GET", "/", nil); a.status != 200 || !strings.Contains(a.text, "<title>Lacewing</title>") {
-		t.Errorf("/ of the dashboard listener: got %d %s", a.status, a.text)
+	if a := open.send("GET", "/", nil); a.Status != 200 || !strings.Contains(a.Body, "<title>Lacewing</title>") {
+		t.Errorf("/ of the dashboard listener: got %d %s", a.Status, a.Body)
 	}
 	// HEAD works nowhere else, other methods are unknown paths.
 	for _, method := range []string{"HEAD", "PATCH", "OPTIONS", "TRACE", "DELETE"} {
-		if a := w.v2.send(method, "/api/v2/users", nil); a.status != 404 || a.text != "" {
-			t.Errorf("v2 %s: got %d %q", method, a.status, a.text)
+		if a := w.v2.send(method, "/api/v2/users", nil); a.Status != 404 || a.Body != "" {
+			t.Errorf("v2 %s: got %d %q", method, a.Status, a.Body)
 		}
 		want := "Not found."
 		if method == "HEAD" {
 			want = ""
 		}
-		if a := w.v3.send(method, "/api/v3/brokers/", nil); a.status != 404 || a.text != want {
-			t.Errorf("v3 %s: got %d %q", method, a.status, a.text)
+		if a := w.v3.send(method, "/api/v3/brokers/", nil); a.Status != 404 || a.Body != want {
+			t.Errorf("v3 %s: got %d %q", method, a.Status, a.Body)
 		}
 	}
 	w.v3.send("POST", "/api/v3/", nil).isText(400, "Bad Request")

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/reply"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -17,7 +18,7 @@ func TestRestart(t *testing.T) {
 	node := map[string]string{"node": nodeName}
 	w.v2.call(request{op: "create_user", body: map[string]any{"username": "kept", "password": "one", "tags": "t"}}).done()
 	w.v2.call(request{op: "change_pwd", path: map[string]string{"username": "kept"}, body: map[string]any{"old_pwd": "one", "new_pwd": "two"}}).done()
-	secret, _ := at(w.v3d.call(request{op: "add_app", body: map[string]any{"app_id": "kept", "name": "n"}}).value(), "secret").(string)
+	secret, _ := reply.At(w.v3d.call(request{op: "add_app", body: map[string]any{"app_id": "kept", "name": "n"}}).value(), "secret").(string)
 	w.v3.call(request{op: "create_banned", body: map[string]any{"who": "kept-out", "as": "client_id"}})
 	w.v3.call(request{op: "update_config", path: map[string]string{"app": "emqx"}, body: map[string]any{"key": "mqtt.acl_nomatch", "value": "deny"}}).done()
 	w.v2.call(request{op: "update_node_config", path: map[string]string{"node": nodeName, "app": "emqttd"}, body: map[string]any{"key": "mqtt.session.max_inflight", "value": "7"}}).done()
@@ -34,8 +35,8 @@ func TestRestart(t *testing.T) {
 	w = start(t, map[string]string{"node.data_dir": dir})
 
 	w.v2.as("kept", "two").call(request{op: "list_users"}).rows()
-	if a := w.v2.as("kept", "one").call(request{op: "list_users"}); a.status != 401 {
-		t.Errorf("the old password: got %d", a.status)
+	if a := w.v2.as("kept", "one").call(request{op: "list_users"}); a.Status != 401 {
+		t.Errorf("the old password: got %d", a.Status)
 	}
 	w.v3.as("kept", secret).call(request{op: "list_brokers"}).rows()
 	if _, err := w.dial("kept-out", login("device", "pw")); err == nil {
@@ -110,8 +111,8 @@ func TestHTTPS(t *testing.T) {
 			}
 		}
 		c.as("", "").send("GET", "/status", nil).isText(200, "Node "+nodeName+" is started\nemqx is running")
-		if a := c.as("", "").send("GET", c.spec().prefix+"/nodes", nil); a.status != 401 {
-			t.Errorf("%s without credentials: got %d", c.doc, a.status)
+		if a := c.as("", "").send("GET", c.spec().prefix+"/nodes", nil); a.Status != 401 {
+			t.Errorf("%s without credentials: got %d", c.doc, a.Status)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/reply"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -27,15 +28,15 @@ func ruleLife(t *testing.T, _ *world, c client, _ string) {
 	call := func(code int, r request, parts ...string) any {
 		t.Helper()
 		a := c.call(r)
-		if a.status != http.StatusOK || fmt.Sprint(at(a.json, "code")) != fmt.Sprint(code) {
-			t.Fatalf("%s: got %d %s, want code %d", a.what, a.status, a.text, code)
+		if a.Status != http.StatusOK || fmt.Sprint(reply.At(a.JSON, "code")) != fmt.Sprint(code) {
+			t.Fatalf("%s: got %d %s, want code %d", a.What, a.Status, a.Body, code)
 		}
 		for _, part := range parts {
-			if !strings.Contains(a.text, part) || strings.Contains(a.text, "hunter2") {
-				t.Errorf("%s: got %s, want %s and no secret", a.what, a.text, part)
+			if !strings.Contains(a.Body, part) || strings.Contains(a.Body, "hunter2") {
+				t.Errorf("%s: got %s, want %s and no secret", a.What, a.Body, part)
 			}
 		}
-		return a.json.(object)["data"]
+		return a.JSON.(object)["data"]
 	}
 	bodies := make(chan string, 1)
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -61,9 +62,9 @@ func ruleLife(t *testing.T, _ *world, c client, _ string) {
 	hook := object{"type": "web_hook", "config": object{"url": server.URL, "method": "put", "headers": object{"Authorization": "hunter2"}}}
 	call(0, request{op: "create_resource", query: test, body: hook})
 	call(500, request{op: "create_resource", query: test, body: object{"type": "web_hook", "config": object{"url": "http://" + testkit.Address(t)}}})
-	resource := map[string]string{"id": at(call(0, request{op: "create_resource", body: hook}, `"resource:`), "id").(string)}
+	resource := map[string]string{"id": reply.At(call(0, request{op: "create_resource", body: hook}, `"resource:`), "id").(string)}
 	actions := []any{object{"name": "data_to_webserver", "params": object{"$resource": resource["id"]}}, object{"name": "do_nothing"}}
-	rule := map[string]string{"id": at(call(0, request{op: "create_rule", body: object{"rawsql": sql, "actions": actions}}, `"for":["message.publish"]`), "id").(string)}
+	rule := map[string]string{"id": reply.At(call(0, request{op: "create_rule", body: object{"rawsql": sql, "actions": actions}}, `"for":["message.publish"]`), "id").(string)}
 	c.call(request{op: "mqtt_publish", body: object{"topic": "rules/a", "payload": `{"n":2}`, "qos": 1}})
 	select {
 	case got := <-bodies:

@@ -39,13 +39,13 @@ func paging(c client, page, size int) url.Values {
 
 // total is the number of rows of a paged answer's whole list.
 func (a answer) total() int {
-	a.t.Helper()
-	n, ok := a.at("result", "total_num").(float64)
+	a.T.Helper()
+	n, ok := a.At("result", "total_num").(float64)
 	if !ok {
-		n, ok = a.at("meta", "count").(float64)
+		n, ok = a.At("meta", "count").(float64)
 	}
 	if !ok {
-		a.t.Fatalf("%s: no total in %s", a.what, a.text)
+		a.T.Fatalf("%s: no total in %s", a.What, a.Body)
 	}
 	return int(n)
 }
@@ -256,11 +256,11 @@ func offline(c client, a answer) {
 	c.t.Helper()
 	switch c.doc {
 	case openapi.V2:
-		a.is(200, `{"code":112}`)
+		a.Is(200, `{"code":112}`)
 	case openapi.V3Items:
-		a.is(500, `{"message":"not_found"}`)
+		a.Is(500, `{"message":"not_found"}`)
 	default:
-		a.is(200, `{"code":112,"message":"not_found"}`)
+		a.Is(200, `{"code":112,"message":"not_found"}`)
 	}
 }
 
@@ -423,11 +423,11 @@ func badTopic(c client, a answer, v2 string) {
 	switch c.doc {
 	case openapi.V2:
 		text, _ := json.Marshal(v2)
-		a.is(200, fmt.Sprintf(`{"code":102,"message":%s}`, text))
+		a.Is(200, fmt.Sprintf(`{"code":102,"message":%s}`, text))
 	case openapi.V3Items:
-		a.is(200, `{"code":115}`)
+		a.Is(200, `{"code":115}`)
 	default:
-		a.is(200, `{"code":115,"message":"bad_topic"}`)
+		a.Is(200, `{"code":115,"message":"bad_topic"}`)
 	}
 }
 
@@ -443,8 +443,8 @@ func missing(c client, a answer, only ...openapi.Document) {
 		a.begins(200, `{"code":107,"message":"params error: `)
 	case openapi.V3Items:
 		a.has(107, "errorCode")
-		if a.status != 422 {
-			c.t.Errorf("%s: status %d, want 422", a.what, a.status)
+		if a.Status != 422 {
+			c.t.Errorf("%s: status %d, want 422", a.What, a.Status)
 		}
 	default:
 		a.has(107, "code")
@@ -458,8 +458,8 @@ func illTyped(c client, a answer) {
 		a.begins(200, `{"code":108,"message":"params type error: `)
 	case openapi.V3Items:
 		a.has(108, "errorCode")
-		if a.status != 422 {
-			c.t.Errorf("%s: status %d, want 422", a.what, a.status)
+		if a.Status != 422 {
+			c.t.Errorf("%s: status %d, want 422", a.What, a.Status)
 		}
 	default:
 		a.has(108, "code")
@@ -479,11 +479,11 @@ func noSession(c client, a answer, id string) {
 	c.t.Helper()
 	switch c.doc {
 	case openapi.V2:
-		a.is(200, `{"code":102,"message":"Clientid: `+id+` not found"}`)
+		a.Is(200, `{"code":102,"message":"Clientid: `+id+` not found"}`)
 	case openapi.V3Items:
-		a.is(200, `{"code":112}`)
+		a.Is(200, `{"code":112}`)
 	default:
-		a.is(200, `{"code":112,"message":"session_not_found"}`)
+		a.Is(200, `{"code":112,"message":"session_not_found"}`)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/reply"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
@@ -28,7 +29,7 @@ func pluginRows(c client, op string) []map[string]any {
 		return a.rows()
 	}
 	var rows []map[string]any
-	for _, e := range at(a.value(), 0, "plugins").([]any) {
+	for _, e := range reply.At(a.value(), 0, "plugins").([]any) {
 		rows = append(rows, e.(map[string]any))
 	}
 	return rows
@@ -75,11 +76,11 @@ func pluginSwitched(t *testing.T, w *world, c client, op string) {
 		t.Helper()
 		switch c.doc {
 		case openapi.V2:
-			a.is(200, fmt.Sprintf(`{"code":%d,"message":%q}`, v2, word))
+			a.Is(200, fmt.Sprintf(`{"code":%d,"message":%q}`, v2, word))
 		case openapi.V3Items:
-			a.is(500, fmt.Sprintf(`{"message":%q}`, word))
+			a.Is(500, fmt.Sprintf(`{"message":%q}`, word))
 		default:
-			a.is(200, fmt.Sprintf(`{"code":102,"message":%q}`, word))
+			a.Is(200, fmt.Sprintf(`{"code":102,"message":%q}`, word))
 		}
 	}
 	refused(turn(c, op, name, false), 111, "not_started")
@@ -94,7 +95,7 @@ func pluginSwitched(t *testing.T, w *world, c client, op string) {
 	}
 	unknown := turn(c, op, c.prefix()+"nosuch", true)
 	if c.v2() {
-		unknown.is(200, `{"code":102,"message":"unknown"}`)
+		unknown.Is(200, `{"code":102,"message":"unknown"}`)
 	} else {
 		unknown.isText(404, "Not found.")
 	}
@@ -130,8 +131,8 @@ func pluginConfigured(t *testing.T, w *world, c client, op string) {
 	c.call(request{op: "update_plugin_configs", path: path, body: before}).done()
 	bad := c.call(request{op: "update_plugin_configs", path: path, body: map[string]any{"retainer.max_payload_size": "many"}})
 	if c.doc == openapi.V3Items {
-		if bad.status != 500 {
-			t.Errorf("got %d %s, want a refusal", bad.status, bad.text)
+		if bad.Status != 500 {
+			t.Errorf("got %d %s, want a refusal", bad.Status, bad.Body)
 		}
 	} else {
 		bad.has(102, "code")
@@ -144,7 +145,7 @@ func pluginConfigured(t *testing.T, w *world, c client, op string) {
 	}
 	unknown := c.call(request{op: "get_plugin_configs", path: map[string]string{"node": nodeName, "plugin": c.prefix() + "nosuch"}})
 	if c.v2() {
-		unknown.is(200, `{"code":102,"message":"unknown"}`)
+		unknown.Is(200, `{"code":102,"message":"unknown"}`)
 	} else {
 		unknown.isText(404, "Not found.")
 	}
@@ -253,11 +254,11 @@ func userLife(t *testing.T, w *world, c client, op string) {
 		t.Helper()
 		switch c.doc {
 		case openapi.V2:
-			a.is(200, fmt.Sprintf(`{"code":%d,"message":%q}`, code, v2))
+			a.Is(200, fmt.Sprintf(`{"code":%d,"message":%q}`, code, v2))
 		case openapi.V3Items:
-			a.is(500, fmt.Sprintf(`{"message":%q}`, v3))
+			a.Is(500, fmt.Sprintf(`{"message":%q}`, v3))
 		default:
-			a.is(200, fmt.Sprintf(`{"code":102,"message":%q}`, v3))
+			a.Is(200, fmt.Sprintf(`{"code":102,"message":%q}`, v3))
 		}
 	}
 	body := map[string]any{"username": name, "password": "first", "tags": "user"}
@@ -270,7 +271,7 @@ func userLife(t *testing.T, w *world, c client, op string) {
 	c.call(request{op: "update_user", path: path, body: map[string]any{"tags": "other", "password": "ignored"}}).done()
 	if c.v2() {
 		c.call(request{op: "lookup_user", path: path}).has("other", "result", "tags")
-		c.call(request{op: "lookup_user", path: map[string]string{"username": "nobody"}}).is(200, `{"code":0,"result":[]}`)
+		c.call(request{op: "lookup_user", path: map[string]string{"username": "nobody"}}).Is(200, `{"code":0,"result":[]}`)
 	}
 	nobody := c.as("", "")
 	auth := func(password string) answer {
@@ -290,16 +291,16 @@ func userLife(t *testing.T, w *world, c client, op string) {
 	auth("third").done()
 	// The new password works for the next request, the old one no more.
 	c.as(name, "third").call(request{op: "list_users"}).rows()
-	if a := c.as(name, "first").call(request{op: "list_users"}); a.status != 401 {
-		t.Errorf("the old password still works: %d", a.status)
+	if a := c.as(name, "first").call(request{op: "list_users"}); a.Status != 401 {
+		t.Errorf("the old password still works: %d", a.Status)
 	}
 	refused(c.call(request{op: "change_pwd", path: map[string]string{"username": "nobody"}, body: map[string]any{"old_pwd": "a", "new_pwd": "b"}}), 105, "User not found", "Username Not Found")
 	refused(c.call(request{op: "update_user", path: map[string]string{"username": "nobody", "name": "nobody"}, body: map[string]any{"tags": "x"}}), 105, "User not found", "Username Not Found")
 	refused(c.call(request{op: "create_user", body: map[string]any{"username": "", "password": "x", "tags": ""}}), 104, "Username or password undefined", "Username or password undefined")
 	missing(c, c.call(request{op: "create_user", body: map[string]any{"username": "x"}}))
 	c.call(request{op: "delete_user", path: path}).done()
-	if a := c.as(name, "third").call(request{op: "list_users"}); a.status != 401 {
-		t.Errorf("a deleted user still works: %d", a.status)
+	if a := c.as(name, "third").call(request{op: "list_users"}); a.Status != 401 {
+		t.Errorf("a deleted user still works: %d", a.Status)
 	}
 	refused(c.call(request{op: "delete_user", path: path}), 105, "User not found", "Username Not Found")
 	refused(c.call(request{op: "delete_user", path: map[string]string{"username": "admin", "name": "admin"}}), 106, "admin cannot be deleted", "Cannot delete admin")
@@ -358,12 +359,12 @@ func configSet(t *testing.T, w *world, c client, op string) {
 		switch c.doc {
 		case openapi.V2:
 			a.has(102, "code")
-			if a.at("message") != nil {
-				t.Errorf("%s: got a message %s", name, a.text)
+			if a.At("message") != nil {
+				t.Errorf("%s: got a message %s", name, a.Body)
 			}
 		case openapi.V3Items:
-			if a.status != 500 || a.at("message") == nil {
-				t.Errorf("%s: got %d %s", name, a.status, a.text)
+			if a.Status != 500 || a.At("message") == nil {
+				t.Errorf("%s: got %d %s", name, a.Status, a.Body)
 			}
 		default:
 			a.has(102, "code")
@@ -376,8 +377,8 @@ func configSet(t *testing.T, w *world, c client, op string) {
 func alarmsListed(t *testing.T, w *world, c client, op string) {
 	v := c.call(request{op: op, path: nodePath(c, op, nil)})
 	if op == "list_all_alarms" {
-		if at(v.value(), 0, "node") != nodeName {
-			t.Errorf("got %s, want alarms by node", v.text)
+		if reply.At(v.value(), 0, "node") != nodeName {
+			t.Errorf("got %s, want alarms by node", v.Body)
 		}
 		return
 	}
@@ -407,8 +408,8 @@ func banLife(t *testing.T, w *world, c client, op string) {
 	created := map[openapi.Document]int{openapi.V3Items: 201, openapi.V3Code: 200}[c.doc]
 	body := map[string]any{"who": id, "as": "client_id", "reason": "r", "until": until, "extra": "echoed"}
 	a := c.call(request{op: "create_banned", body: body})
-	if got := a.value(); a.status != created || fmt.Sprint(at(got, "extra")) != "echoed" || at(got, "by") != nil {
-		t.Errorf("got %d %s, want the request echoed with %d", a.status, a.text, created)
+	if got := a.value(); a.Status != created || fmt.Sprint(reply.At(got, "extra")) != "echoed" || reply.At(got, "by") != nil {
+		t.Errorf("got %d %s, want the request echoed with %d", a.Status, a.Body, created)
 	}
 	if _, err := w.dial(id); err == nil {
 		t.Error("a banned client id was let in")
@@ -432,9 +433,9 @@ func banLife(t *testing.T, w *world, c client, op string) {
 	words := func(a answer, code int, message string) {
 		t.Helper()
 		if c.doc == openapi.V3Items {
-			a.is(422, fmt.Sprintf(`{"message":%q,"errorCode":%d}`, message, code))
+			a.Is(422, fmt.Sprintf(`{"message":%q,"errorCode":%d}`, message, code))
 		} else {
-			a.is(200, fmt.Sprintf(`{"code":%d,"message":%q}`, code, message))
+			a.Is(200, fmt.Sprintf(`{"code":%d,"message":%q}`, code, message))
 		}
 	}
 	words(c.call(request{op: "create_banned", body: map[string]any{"who": "x"}}), 107, "missing mandatory params: ['who', 'as']")
@@ -453,16 +454,16 @@ func appLife(t *testing.T, w *world, c client, op string) {
 	id := unique("app/ä")
 	path := map[string]string{"appid": id}
 	a := c.call(request{op: "add_app", body: map[string]any{"app_id": id, "name": "n", "desc": "d", "status": true, "expired": nil}})
-	secret, _ := at(a.value(), "secret").(string)
+	secret, _ := reply.At(a.value(), "secret").(string)
 	if len(secret) < 20 {
 		t.Errorf("got the secret %q, want a long one", secret)
 	}
 	refused := func(a answer, word string) {
 		t.Helper()
 		if c.doc == openapi.V3Items {
-			a.is(500, fmt.Sprintf(`{"message":%q}`, word))
+			a.Is(500, fmt.Sprintf(`{"message":%q}`, word))
 		} else {
-			a.is(200, fmt.Sprintf(`{"code":102,"message":%q}`, word))
+			a.Is(200, fmt.Sprintf(`{"code":102,"message":%q}`, word))
 		}
 	}
 	refused(c.call(request{op: "add_app", body: map[string]any{"app_id": id, "name": "n"}}), "alread_existed")
@@ -471,14 +472,14 @@ func appLife(t *testing.T, w *world, c client, op string) {
 	if len(listed) != 1 || listed[0]["secret"] != nil {
 		t.Errorf("got %v, want the application without its secret", rows)
 	}
-	if got := at(c.call(request{op: "lookup_app", path: path}).value(), "secret"); got != secret {
+	if got := reply.At(c.call(request{op: "lookup_app", path: path}).value(), "secret"); got != secret {
 		t.Errorf("lookup shows the secret %v, want %s", got, secret)
 	}
 	caller := w.v3.as(id, secret)
 	may := func(want int) {
 		t.Helper()
-		if a := caller.call(request{op: "list_brokers"}); a.status != want {
-			t.Errorf("the application gets %d, want %d", a.status, want)
+		if a := caller.call(request{op: "list_brokers"}); a.Status != want {
+			t.Errorf("the application gets %d, want %d", a.Status, want)
 		}
 	}
 	may(200)
@@ -502,7 +503,7 @@ func appLife(t *testing.T, w *world, c client, op string) {
 	missing(c, c.call(request{op: "add_app", body: map[string]any{"name": "x"}}))
 	illTyped(c, c.call(request{op: "add_app", body: map[string]any{"app_id": "x", "status": "yes"}}))
 	fixed := unique("fixed")
-	if got := at(c.call(request{op: "add_app", body: map[string]any{"app_id": fixed, "name": "f", "secret": "chosen"}}).value(), "secret"); got != "chosen" {
+	if got := reply.At(c.call(request{op: "add_app", body: map[string]any{"app_id": fixed, "name": "f", "secret": "chosen"}}).value(), "secret"); got != "chosen" {
 		t.Errorf("got the secret %v, want the one that was sent", got)
 	}
 }
@@ -538,7 +539,7 @@ func credentialLife(t *testing.T, w *world, c client, member, plugin string, con
 	if v, _ := c.call(request{op: list}).value().([]any); !slices.Contains(v, any(name)) {
 		t.Errorf("%s is not listed in %v", name, v)
 	}
-	hash, _ := at(c.call(request{op: lookup, path: path}).value(), "password").(string)
+	hash, _ := reply.At(c.call(request{op: lookup, path: path}).value(), "password").(string)
 	if !regexp.MustCompile(`^[0-9a-f]{64}$`).MatchString(hash) {
 		t.Errorf("got %q, want the stored hash", hash)
 	}

@@ -111,44 +111,28 @@ func newWorld(net *realcluster.Network, nodes []*node, seed uint64, pause time.D
 func (c *clientGroup) publisher(w *world, id string, v wire.Version, window int, pause time.Duration) {
 	p := &load.Publisher{ID: id, Version: v, Window: window, Pause: pause, Ledger: w.ledger, Place: c.node.place,
 		Random: rand.New(rand.NewPCG(w.seed, uint64(100+len(w.groups)*10+len(c.publishers))))}
-	add := func(topic string, qos byte, k load.Kind, weight int) {
-		topic += fmt.Sprint("/q", qos)
-		s := w.ledger.Stream(strings.ReplaceAll(topic, "/", "-"), topic, qos, k)
-		p.Sources = append(p.Sources, load.Source{Stream: s, Weight: weight})
-	}
-	for qos := byte(1); qos <= 2; qos++ {
-		add("t/"+id+"/a", qos, load.Ordinary, 30)
-		add("t/"+id+"/b", qos, load.Ordinary, 10)
-		add("s/"+id, qos, load.Ordinary, 8)
-		add("r/"+id+"/x", qos, load.Kept, 3)
-	}
+	p.AddStandardSources(1)
+	p.AddStandardSources(2)
 	c.publishers = append(c.publishers, p)
 }
 
 // subscriber adds a client that subscribes to the marker topics and to all topics under prefix. Members of share groups
 // pass an empty prefix.
 func (c *clientGroup) subscriber(w *world, id string, v wire.Version, qos byte, prefix string) *load.Subscriber {
-	s := &load.Subscriber{ID: id, Version: v, Audience: load.NewAudience(id, false), Ledger: w.ledger}
+	s := load.NewSubscriber(w.ledger, id, v, qos, prefix)
 	if c.node != nil {
 		s.Place = c.node.place
 	}
-	s.Filters = []*load.Filter{{Name: "m/#", Interest: &load.Interest{Prefix: "m/", QoS: qos}}}
 	if prefix != "" {
-		x := &load.Interest{Prefix: prefix, QoS: qos}
-		s.Audience.Filters = []*load.Interest{x}
-		s.Filters = append(s.Filters, &load.Filter{Name: prefix + "#", Interest: x})
 		w.audiences = append(w.audiences, s.Audience)
 	}
-	s.Prepare()
 	c.subscribers = append(c.subscribers, s)
 	return s
 }
 
 // member adds a member of a share group.
 func (c *clientGroup) member(w *world, id, group string, of *load.Audience) {
-	s := c.subscriber(w, id, 5, 2, "")
-	s.Audience = of
-	s.Filters = append(s.Filters, &load.Filter{Name: "$share/" + group + "/s/#", Interest: of.Filters[0]})
+	c.subscriber(w, id, 5, 2, "").JoinGroup(group, of)
 }
 
 // nodePicker returns a function that picks the address of a random running node for the roaming client s.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"sync"
 	"time"
 
@@ -58,19 +57,10 @@ func newWorkload(b *broker, seed uint64, how pace) *workload {
 	}{{4, 8}, {5, 24}, {5, 2}} {
 		p := &load.Publisher{ID: fmt.Sprintf("p%d", i+1), Version: c.v, Window: c.window, Pause: how.pause, Ledger: w.ledger, Place: w.place,
 			Random: rand.New(rand.NewPCG(seed, uint64(100+i)))}
-		add := func(topic string, qos byte, k load.Kind, weight int) *load.Source {
-			topic += fmt.Sprintf("/q%d", qos)
-			s := w.ledger.Stream(strings.ReplaceAll(topic, "/", "-"), topic, qos, k)
-			p.Sources = append(p.Sources, load.Source{Stream: s, Weight: weight})
-			return &p.Sources[len(p.Sources)-1]
-		}
 		for qos := byte(1); qos <= 2; qos++ {
-			add("t/"+p.ID+"/a", qos, load.Ordinary, 30)
-			add("t/"+p.ID+"/b", qos, load.Ordinary, 10)
-			add("s/"+p.ID, qos, load.Ordinary, 8)
-			add("r/"+p.ID+"/x", qos, load.Kept, 3)
-			add("r/"+p.ID+"/y", qos, load.Kept, 2)
-			d := add("d/"+p.ID, qos, load.Later, 1)
+			p.AddStandardSources(qos)
+			p.AddSource("r/"+p.ID+"/y", qos, load.Kept, 2)
+			d := p.AddSource("d/"+p.ID, qos, load.Later, 1)
 			d.Delay = time.Duration(1+i%2) * time.Second
 			d.Topic = fmt.Sprintf("$delayed/%d/%s", 1+i%2, d.Stream.Topic)
 		}
@@ -93,9 +83,7 @@ func newWorkload(b *broker, seed uint64, how pace) *workload {
 	group.Filters = []*load.Interest{x}
 	w.audiences = append(w.audiences, group)
 	for _, id := range []string{"member1", "member2"} {
-		s := w.subscriber(id, 5, 2, "")
-		s.Audience = group
-		s.Filters = append(s.Filters, &load.Filter{Name: "$share/g/s/#", Interest: x})
+		w.subscriber(id, 5, 2, "").JoinGroup("g", group)
 	}
 	return w
 }
@@ -103,15 +91,11 @@ func newWorkload(b *broker, seed uint64, how pace) *workload {
 // subscriber creates a subscriber to the markers and to all topics that start with prefix. Members of a shared
 // subscription pass "".
 func (w *workload) subscriber(id string, v wire.Version, qos byte, prefix string) *load.Subscriber {
-	s := &load.Subscriber{ID: id, Version: v, Audience: load.NewAudience(id, false), Ledger: w.ledger, Place: w.place}
-	s.Filters = []*load.Filter{{Name: "m/#", Interest: &load.Interest{Prefix: "m/", QoS: qos}}}
+	s := load.NewSubscriber(w.ledger, id, v, qos, prefix)
+	s.Place = w.place
 	if prefix != "" {
-		x := &load.Interest{Prefix: prefix, QoS: qos}
-		s.Audience.Filters = []*load.Interest{x}
-		s.Filters = append(s.Filters, &load.Filter{Name: prefix + "#", Interest: x})
 		w.audiences = append(w.audiences, s.Audience)
 	}
-	s.Prepare()
 	w.subscribers = append(w.subscribers, s)
 	return s
 }

@@ -147,8 +147,8 @@ func actKick(w *world) {
 			w.t.Errorf("sessions: got %v, want the persistent one", rows)
 		}
 	}
-	w.api("DELETE", "v2/clients/nobody", nil).is(http.StatusOK, `{"code":112}`)
-	w.api("DELETE", "v3/connections/nobody", nil).is(http.StatusInternalServerError, `{"message":"not_found"}`)
+	w.api("DELETE", "v2/clients/nobody", nil).Is(http.StatusOK, `{"code":112}`)
+	w.api("DELETE", "v3/connections/nobody", nil).Is(http.StatusInternalServerError, `{"message":"not_found"}`)
 }
 
 // actCleanACL: a decision that a connection remembers holds until it is cleaned, on that topic alone.
@@ -241,7 +241,7 @@ func actBan(w *world) {
 // actUsers: an admin user logs in with the password that it has, from the next request on.
 func actUsers(w *world) {
 	in := func(pass string) int {
-		return ask(w.t, "GET", "http://"+w.node.Addr("http dashboard")+"/api/v3/users/", "bob", pass, nil).status
+		return ask(w.t, "GET", "http://"+w.node.Addr("http dashboard")+"/api/v3/users/", "bob", pass, nil).Status
 	}
 	if got := in("one"); got != http.StatusUnauthorized {
 		w.t.Errorf("before: got %d", got)
@@ -266,12 +266,12 @@ func actUsers(w *world) {
 
 // actApps: an application is let in while it is active and has not expired.
 func actApps(w *world) {
-	secret, _ := w.api("POST", "d/v3/apps/", body{"app_id": "meter", "name": "meter", "desc": "", "status": true}).done().at("secret").(string)
+	secret, _ := w.api("POST", "d/v3/apps/", body{"app_id": "meter", "name": "meter", "desc": "", "status": true}).done().At("secret").(string)
 	if secret == "" {
 		w.t.Fatal("no secret")
 	}
 	in := func() int {
-		return ask(w.t, "GET", "http://"+w.node.Addr("http management")+"/api/v3/nodes/", "meter", secret, nil).status
+		return ask(w.t, "GET", "http://"+w.node.Addr("http management")+"/api/v3/nodes/", "meter", secret, nil).Status
 	}
 	set := func(status bool, expired any) {
 		b := body{"name": "meter", "desc": "", "status": status}
@@ -340,7 +340,7 @@ func actQueueAlarm(w *world) {
 // plugin loads or unloads a plugin.
 func (w *world) plugin(name, action string) {
 	w.t.Helper()
-	w.api("PUT", "v3/nodes/"+nodeName+"/plugins/emqx_"+name+"/"+action, nil).is(http.StatusOK, `"ok"`)
+	w.api("PUT", "v3/nodes/"+nodeName+"/plugins/emqx_"+name+"/"+action, nil).Is(http.StatusOK, `"ok"`)
 }
 
 // actRetainer: while the plugin is off nothing is stored and nothing is delivered; that stays so over a restart.
@@ -352,8 +352,8 @@ func actRetainer(w *world) {
 	p := w.connect(hello{})
 	p.publish(message{topic: "t/before", payload: "x", qos: 1, retain: true})
 	w.plugin("retainer", "unload")
-	w.api("PUT", "v3/nodes/"+nodeName+"/plugins/emqx_retainer/unload", nil).is(http.StatusInternalServerError, `{"message":"not_started"}`)
-	w.api("PUT", "v2/nodes/"+nodeName+"/plugins/emq_retainer", body{"active": false}).is(http.StatusOK, `{"code":111,"message":"not_started"}`)
+	w.api("PUT", "v3/nodes/"+nodeName+"/plugins/emqx_retainer/unload", nil).Is(http.StatusInternalServerError, `{"message":"not_started"}`)
+	w.api("PUT", "v2/nodes/"+nodeName+"/plugins/emq_retainer", body{"active": false}).Is(http.StatusOK, `{"code":111,"message":"not_started"}`)
 	if got := kept(); got != "0" {
 		w.t.Errorf("off: got %s retained messages, want 0", got)
 	}
@@ -376,7 +376,7 @@ func actRetainer(w *world) {
 func actPresence(w *world) {
 	switchTo := func(active bool) {
 		w.t.Helper()
-		w.api("PUT", "v2/nodes/"+nodeName+"/plugins/emq_modules", body{"active": active}).is(http.StatusOK, `{"code":0,"result":[]}`)
+		w.api("PUT", "v2/nodes/"+nodeName+"/plugins/emq_modules", body{"active": active}).Is(http.StatusOK, `{"code":0,"result":[]}`)
 	}
 	watcher := w.connect(hello{})
 	watcher.subscribe("$SYS/brokers/+/clients/#", 1)

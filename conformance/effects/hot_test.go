@@ -100,9 +100,9 @@ func (w *world) shows(version, key, want string) {
 		w.t.Errorf("%s: %s of the node shows %v, want %q", version, key, got, want)
 	}
 	all := w.api("GET", version+"/configs", nil).done()
-	list := all.at("result", nodeName)
+	list := all.At("result", nodeName)
 	if version == "v3" {
-		list = all.at(0, "config")
+		list = all.At(0, "config")
 	}
 	rows, _ := list.([]any)
 	for _, r := range rows {
@@ -149,9 +149,9 @@ func (w *world) refusesValue(version, app, key, bad, shown string) {
 	for _, scope := range scopes {
 		a := w.configure(version, scope, app, key, bad)
 		if version == "v2" {
-			a.is(http.StatusOK, `{"code":102}`)
-		} else if a.status != http.StatusInternalServerError || a.at("message") == nil {
-			w.t.Errorf("%s = %q: got %d %s, want 500 with a message", key, bad, a.status, a.text)
+			a.Is(http.StatusOK, `{"code":102}`)
+		} else if a.Status != http.StatusInternalServerError || a.At("message") == nil {
+			w.t.Errorf("%s = %q: got %d %s, want 500 with a message", key, bad, a.Status, a.Body)
 		}
 	}
 	w.shows(version, key, shown)
@@ -183,11 +183,11 @@ func (w *world) turnFirst(k hotKey) {
 	w.connect(hello{})
 	w.prepared(k)
 	w.sees(k, "at first", k.was)
-	w.configure("v3", "", k.app, k.key, k.value).is(http.StatusOK, `"ok"`)
+	w.configure("v3", "", k.app, k.key, k.value).Is(http.StatusOK, `"ok"`)
 	w.shows("v3", k.key, k.shown)
 	w.refusesValue("v3", k.app, k.key, k.bad, k.shown)
 	w.sees(k, "set for the cluster", k.now)
-	w.configure("v3", nodeName, k.app, k.key, k.value).is(http.StatusOK, `"ok"`)
+	w.configure("v3", nodeName, k.app, k.key, k.value).Is(http.StatusOK, `"ok"`)
 }
 
 // process is held while something is observed that all nodes of the process share.
@@ -207,11 +207,11 @@ func (w *world) turn(k hotKey) {
 	defer k.only()()
 	w.prepared(k)
 	w.sees(k, "at first", k.was)
-	w.configure("v3", "", k.app, k.key, k.value).is(http.StatusOK, `"ok"`)
+	w.configure("v3", "", k.app, k.key, k.value).Is(http.StatusOK, `"ok"`)
 	w.shows("v3", k.key, k.shown)
 	w.sees(k, "set for the cluster", k.now)
 	w.refusesValue("v3", k.app, k.key, k.bad, k.shown)
-	w.configure("v3", nodeName, k.app, k.key, k.reset).is(http.StatusOK, `"ok"`)
+	w.configure("v3", nodeName, k.app, k.key, k.reset).Is(http.StatusOK, `"ok"`)
 	if w.listener != "internal" { // it has been seen with external
 		w.sees(k, "set back for the node, which goes before the cluster", k.was)
 	}
@@ -223,14 +223,14 @@ func (w *world) turnV2(k hotKey, v2 v2Key) {
 	w.prepared(k)
 	w.sees(k, "at first", k.was)
 	reset := cmp.Or(v2.reset, k.reset)
-	w.configure("v2", "", k.app, v2.key, cmp.Or(v2.value, k.value)).is(http.StatusOK, `{"code":0,"result":[]}`)
+	w.configure("v2", "", k.app, v2.key, cmp.Or(v2.value, k.value)).Is(http.StatusOK, `{"code":0,"result":[]}`)
 	w.shows("v2", v2.key, cmp.Or(v2.shown, k.shown))
 	w.refusesValue("v2", k.app, v2.key, k.bad, cmp.Or(v2.shown, k.shown))
 	w.sees(k, "set for the cluster by v2", k.now)
-	w.configure("v2", "", k.app, v2.key, reset).is(http.StatusOK, `{"code":0,"result":[]}`)
-	w.configure("v2", nodeName, k.app, v2.key, cmp.Or(v2.value, k.value)).is(http.StatusOK, `{"code":0,"result":[]}`)
+	w.configure("v2", "", k.app, v2.key, reset).Is(http.StatusOK, `{"code":0,"result":[]}`)
+	w.configure("v2", nodeName, k.app, v2.key, cmp.Or(v2.value, k.value)).Is(http.StatusOK, `{"code":0,"result":[]}`)
 	w.sees(k, "set for the node by v2", k.now)
-	w.configure("v2", nodeName, k.app, v2.key, reset).is(http.StatusOK, `{"code":0,"result":[]}`)
+	w.configure("v2", nodeName, k.app, v2.key, reset).Is(http.StatusOK, `{"code":0,"result":[]}`)
 }
 
 // survive sets keys for the node and looks after a restart.

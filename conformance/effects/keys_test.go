@@ -417,10 +417,10 @@ func events(w *world) string {
 	w.t.Helper()
 	d := w.connect(hello{})
 	a := w.api("GET", "lacewing/v1/events?client_id="+d.ID, nil)
-	if a.status != http.StatusOK {
-		return a.text
+	if a.Status != http.StatusOK {
+		return a.Body
 	}
-	if list, _ := a.json.(map[string]any)["items"].([]any); len(list) == 0 {
+	if list, _ := a.JSON.(map[string]any)["items"].([]any); len(list) == 0 {
 		return "forgotten"
 	}
 	return "kept"
@@ -430,7 +430,7 @@ func events(w *world) string {
 func history(w *world) string {
 	w.t.Helper()
 	a := w.api("GET", "lacewing/v1/history?figures=sessions", nil)
-	if a.status == http.StatusConflict {
+	if a.Status == http.StatusConflict {
 		return "off"
 	}
 	return "on"

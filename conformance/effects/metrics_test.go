@@ -456,7 +456,7 @@ var (
 // read reads the metrics of a view.
 func (w *world) read(v view) map[string]int64 {
 	w.t.Helper()
-	return numbers(w.t, w.api("GET", v.one, nil).done().at(v.result...))
+	return numbers(w.t, w.api("GET", v.one, nil).done().At(v.result...))
 }
 
 // moved waits until a metric has moved since the scenario began.
@@ -539,7 +539,7 @@ func (w *world) measure(views []view, s scenario, moved map[string]bool) {
 		for _, f := range faults {
 			t.Errorf("%s: %s", v.one, f)
 		}
-		if all := numbers(t, w.api("GET", v.all, nil).done().at(v.in...)); !maps.Equal(all, after) {
+		if all := numbers(t, w.api("GET", v.all, nil).done().At(v.in...)); !maps.Equal(all, after) {
 			t.Errorf("%s says %v, %s says %v", v.all, all, v.one, after)
 		}
 		for _, name := range v.names {

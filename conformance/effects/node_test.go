@@ -1,21 +1,17 @@
 package effects
 
 import (
-	"bytes"
 	"cmp"
-	"context"
-	"encoding/json"
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
 	"net/http"
 	"net/url"
-	"reflect"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/reply"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
@@ -144,14 +140,7 @@ func (w *world) wire() (out, in int64) {
 }
 
 // answer is what an API said.
-type answer struct {
-	t      testing.TB
-	what   string
-	status int
-	header http.Header
-	text   string
-	json   any
-}
+type answer struct{ reply.Reply }
 
 // api asks: path begins with v2/ or v3/; an application asks the API listener for v3, an admin user for v2 and, with
 // path d/v3/, the dashboard's listener.
@@ -171,96 +160,37 @@ func (w *world) api(method, path string, body any) answer {
 // ask sends one request as a user.
 func ask(t testing.TB, method, target, user, pass string, body any) answer {
 	t.Helper()
-	var r io.Reader
-	if body != nil {
-		b, err := json.Marshal(body)
-		if err != nil {
-			t.Fatal(err)
-		}
-		r = bytes.NewReader(b)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), testkit.Timeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, method, target, r)
-	if err != nil {
-		t.Fatal(err)
-	}
+	req, err := testkit.NewRequest(method, target, body)
+	testkit.Must(t, err)
 	if user != "" {
 		req.SetBasicAuth(user, pass)
 	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatalf("%s %s: %v", method, target, err)
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatalf("%s %s: %v", method, target, err)
-	}
-	a := answer{t: t, what: method + " " + target, status: resp.StatusCode, header: resp.Header, text: string(b)}
-	if strings.HasPrefix(resp.Header.Get("Content-Type"), "application/json") {
-		if err := json.Unmarshal(b, &a.json); err != nil {
-			t.Fatalf("%s: %v in %s", a.what, err, b)
-		}
-	}
-	return a
+	return answer{reply.Fetch(t, http.DefaultClient, req)}
 }
 
 // body is a JSON object.
 type body map[string]any
 
-// is fails unless status and body are these.
-func (a answer) is(status int, want string) answer {
-	a.t.Helper()
-	var v any
-	if err := json.Unmarshal([]byte(want), &v); err != nil {
-		a.t.Fatalf("bad expectation %s: %v", want, err)
-	}
-	if a.status != status || !reflect.DeepEqual(a.json, v) {
-		a.t.Errorf("%s: got %d %s, want %d %s", a.what, a.status, strings.TrimSpace(a.text), status, want)
-	}
-	return a
-}
-
 // done fails unless the answer is success.
 func (a answer) done() answer {
-	a.t.Helper()
-	ok := a.status == http.StatusOK || a.status == http.StatusCreated
-	if m, is := a.json.(map[string]any); is {
+	a.T.Helper()
+	ok := a.Status == http.StatusOK || a.Status == http.StatusCreated
+	if m, is := a.JSON.(map[string]any); is {
 		if code, there := m["code"]; there && code != 0.0 {
 			ok = false
 		}
 	}
 	if !ok {
-		a.t.Fatalf("%s: got %d %s", a.what, a.status, a.text)
+		a.T.Fatalf("%s: got %d %s", a.What, a.Status, a.Body)
 	}
 	return a
 }
 
-// at returns what is under these keys and indexes; nil where nothing is.
-func (a answer) at(path ...any) any {
-	v := a.json
-	for _, p := range path {
-		switch p := p.(type) {
-		case string:
-			m, _ := v.(map[string]any)
-			v = m[p]
-		case int:
-			l, _ := v.([]any)
-			if p >= len(l) {
-				return nil
-			}
-			v = l[p]
-		}
-	}
-	return v
-}
-
 // rows are the rows of a list, in either version.
 func (a answer) rows() []map[string]any {
-	a.t.Helper()
+	a.T.Helper()
 	a.done()
-	v := a.json
+	v := a.JSON
 	for _, key := range []string{"result", "objects", "items"} {
 		if m, ok := v.(map[string]any); ok {
 			if in, ok := m[key]; ok {
@@ -270,7 +200,7 @@ func (a answer) rows() []map[string]any {
 	}
 	l, ok := v.([]any)
 	if !ok {
-		a.t.Fatalf("%s: no list in %s", a.what, a.text)
+		a.T.Fatalf("%s: no list in %s", a.What, a.Body)
 	}
 	rows := []map[string]any{}
 	for _, e := range l {

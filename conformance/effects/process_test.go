@@ -176,5 +176,5 @@ func (p *program) manage() {
 func (p *program) connections() int64 {
 	p.t.Helper()
 	api := "http://" + p.address["http management"] + "/api/v3/"
-	return numbers(p.t, ask(p.t, "GET", api+"nodes/"+nodeName+"/stats/", appID, appSecret, nil).done().json)["connections/count"]
+	return numbers(p.t, ask(p.t, "GET", api+"nodes/"+nodeName+"/stats/", appID, appSecret, nil).done().JSON)["connections/count"]
 }

@@ -138,7 +138,7 @@ func (w *world) levels(t *testing.T, setting, step string, count, highest level)
 			want[prefix+"count"], want[prefix+"max"] = count[name], highest[name]
 		}
 		var got map[string]int64
-		read := func() map[string]int64 { return numbers(t, w.api("GET", v.one, nil).done().at(v.result...)) }
+		read := func() map[string]int64 { return numbers(t, w.api("GET", v.one, nil).done().At(v.result...)) }
 		_ = testkit.Poll(context.Background(), testkit.Timeout, testkit.Check(func() bool { // the differences are reported below
 			got = read()
 			return maps.Equal(got, want)
@@ -151,7 +151,7 @@ func (w *world) levels(t *testing.T, setting, step string, count, highest level)
 		if len(got) != len(want) {
 			t.Errorf("%s: %s lists %d stats, want %d", step, v.one, len(got), len(want))
 		}
-		all, ok := w.api("GET", v.all, nil).done().at(v.in...).(map[string]any)
+		all, ok := w.api("GET", v.all, nil).done().At(v.in...).(map[string]any)
 		if !ok {
 			t.Fatalf("%s lists no stats of %s", v.all, nodeName)
 		}

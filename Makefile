@@ -185,9 +185,11 @@ lint-source:
 lint-scripts:
 	shellcheck .ci/run $$(find conformance packaging tools -name node_modules -prune -o -name '*.sh' -print)
 	actionlint .github/workflows/*.yml
+	pyflakes3 tools/sdk/python
 
 lint-console: dashboard/node_modules/.setup-stamp
 	npm --prefix dashboard run lint
+	dashboard/node_modules/.bin/eslint --max-warnings 0 --config dashboard/eslint.scripts.js .
 
 # api-compat fails when an OpenAPI document or a released Go name changes incompatibly.
 api-compat:
@@ -197,6 +199,7 @@ api-compat:
 api-baseline:
 	for name in v2 v3 v3-code v4 v5 lacewing node; do gzip -9nc openapi/$$name.yaml >tools/apicompat/released/$$name.yaml.gz || exit; done
 	go test -C tools/apicompat -vet=off -count=1 ./gonames -update
+	: >tools/apicompat/released/corrections.txt
 
 # vuln lists the modules with known vulnerabilities, if the vulnerability database is reachable.
 vuln:

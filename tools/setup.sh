@@ -12,7 +12,7 @@ debian_programs=(
 	ip:iproute2 jq:jq mkfs.ext4:e2fsprogs
 	influxd:influxdb kcat:kcat ldapadd:ldap-utils mariadbd:mariadb-server mosquitto:mosquitto mosquitto_pub:mosquitto-clients mypy:mypy
 	nft:nftables nginx:nginx-light /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream
-	openssl:openssl pgbouncer:pgbouncer pip3:python3-pip postgres:postgresql promtool:prometheus
+	openssl:openssl pgbouncer:pgbouncer pip3:python3-pip postgres:postgresql promtool:prometheus pyflakes3:pyflakes3
 	redis-server:redis-server rpm:rpm shellcheck:shellcheck slapd:slapd stomp:python3-stomp strace:strace
 	systemd-analyze:systemd
 )

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the built packages into projects under build/try, and compiles their tests there for run.mjs.
+# Installs the built packages into projects under build/try, checks them, and compiles their tests there for run.mjs.
 set -euo pipefail
 cd "$(dirname "$0")"
 sdk=$PWD try=$PWD/build/try
@@ -21,6 +21,9 @@ cd "$try/go"
 cp "$sdk"/go/{go.mod,go.sum,testdata/*_test.go} .
 go mod edit -module try -require "$module@v$version" -replace "$module=../lacewing-go"
 go test -c -o sdk.test
+staticcheck=$(go -C "$sdk/../.." tool -modfile=tools/gen/go.mod -n staticcheck)
+go vet . "$module"
+"$staticcheck" . "$module"
 example go >example/main.go
 go build -C example
 linked=$(go list -deps -test)

@@ -50,7 +50,7 @@ func (d *Drain) Status() *api.ClusterDrain {
 // the cluster has no other node. Sessions stay while no other node can take them.
 func (d *Drain) Start() error {
 	if len(d.c.Peers()) == 0 {
-		return fmt.Errorf("%w: a single-node cluster cannot be drained, because no other node can take its sessions; stop the node instead", ErrRefused)
+		return fmt.Errorf("%w: the node is not in a cluster with other nodes, so none can take its sessions; stop it instead", ErrRefused)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -123,7 +123,7 @@ func TestCommands(t *testing.T) {
 				{args: "cluster status", want: "member, leader emqx@127.0.0.1"},
 				{args: "cluster leave", fail: "not in a cluster"},
 				{args: "cluster leave --now", fail: "the only member of its cluster"},
-				{args: "cluster drain", fail: "a single-node cluster cannot be drained"},
+				{args: "cluster drain", fail: "none can take its sessions"},
 				{args: "cluster drain --stop", want: "is accepting clients"},
 				{args: "cluster join 127.0.0.1:1", fail: "connection refused"},
 				{args: "cluster force-leave nosuch", fail: "no member with that name"},

@@ -17,7 +17,7 @@ func TestRolesAndAudit(t *testing.T) {
 		{"apikeys update monitor false", "disabled API key monitor"},
 		{"apikeys list --json", `"role":"viewer"`},
 		{"audit --since 1h --target ann -n 1", `set_admin_role admin user ann ok role: "viewer" -> "operator"`},
-		{"audit --action update_app", "enabled: true -> false"},
+		{"audit --action update_api_key", "enabled: true -> false"},
 		{"audit --result nothing", "must be ok, failed, denied or unknown"},
 		{"audit export --result failed --after 0", `"error":"the last admin cannot be deleted or demoted"`},
 		{"audit --until 1h --json", "[]"},

@@ -68,6 +68,22 @@ func TestBackupNeedsItsKey(t *testing.T) {
 	}
 }
 
+// Without a copy in the log, only a repair replaces a missing key, and it names what that costs.
+func TestRepairWithoutSealKey(t *testing.T) {
+	s := open(t, Options{})
+	_, err := s.CreateApplication(t.Context(), Application{ID: "app", Name: "app"}, "secret")
+	testkit.Must(t, errors.Join(err, s.Close()))
+	testkit.WriteFile(t, filepath.Join(s.dir.path, sealKeyFile), nil)
+	if r, err := Repair(s.dir.path, RepairOptions{}); err != nil || len(r.LostSecrets) != 1 {
+		t.Fatalf("got %+v, %v, want one lost secret", r, err)
+	}
+	v := open(t, Options{Dir: s.dir.path}).View()
+	app, found := v.Application("app")
+	if _, err := v.Secret(app); !found || err == nil {
+		t.Errorf("found %t, error %v; want the API key without a usable secret", found, err)
+	}
+}
+
 func FuzzCommitHint(f *testing.F) {
 	f.Add(encodeHint(7, "node"))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -92,7 +92,7 @@ var mutations = []mutants.Mutation{
 	{
 		Name:    "page file deleted before the sync",
 		File:    "engine/store/page_files.go",
-		Old:     "return w.synced >= to, w.failing",
+		Old:     "return d.synced >= to, d.failing",
 		New:     "return true, false",
 		Package: "./engine/store",
 		Test:    "TestPowerLossAfterRemovalOfPageFile",

@@ -325,9 +325,13 @@ func (p *pager) serveRead(ctx context.Context, c *pagefile.Fields) (places []byt
 	if c.Bad {
 		return nil, fmt.Errorf("request for pages: %w", pagefile.ErrFields)
 	}
-	var file pagefile.Builder
+	w := p.newWriter() // only for its buffers
+	defer w.recycle()
+	file := &w.file
+	reader := pageReaders.Get().(*pageReader)
+	defer pageReaders.Put(reader)
 	added := map[pagefile.BodyKey]pagefile.BodyID{}
-	contents := p.read(ctx, pages)
+	contents := reader.read(ctx, p, pages)
 	for _, ok := range found {
 		offset := file.BeginPage()
 		if ok {

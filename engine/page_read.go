@@ -45,6 +45,16 @@ type pageReader struct {
 	data     arena[byte]
 	entries  arena[pagefile.Entry]
 	ranges   []pagefile.Extent // scratch space of readSharedBodies
+
+	// The shared bodies outlast a read, because the next queue of a broadcast needs the same ones.
+	shared      map[fileRange][]byte
+	sharedData  arena[byte]
+	sharedBytes int64
+}
+
+type fileRange struct {
+	file *pagefile.Source
+	pagefile.Extent
 }
 
 var pageReaders = sync.Pool{New: func() any { return new(pageReader) }}
@@ -67,6 +77,11 @@ func (r *pageReader) read(ctx context.Context, p *pager, pages []*queue.PageCopy
 	r.parts.reset()
 	r.data.buf = r.data.buf[:0] // reads overwrite it, so it need not be cleared
 	r.entries.reset()
+	if r.shared == nil || r.sharedBytes > p.fileSize()/2 {
+		r.shared = map[fileRange][]byte{}
+		r.sharedData.buf = r.sharedData.buf[:0]
+		r.sharedBytes = 0
+	}
 	out := r.contents.take(len(pages))
 	files, origins := map[uint64][]int{}, map[string][]int{}
 	for i, x := range pages {
@@ -158,15 +173,39 @@ func (r *pageReader) readSharedBodies(ctx context.Context, store PageStore, src 
 	if src.Size > 0 && disjoint[len(disjoint)-1].End() > src.Size {
 		return pagefile.ErrFormat
 	}
-	parts := r.parts.take(len(disjoint))
-	for i, x := range disjoint {
-		parts[i] = FilePart{int64(x.Offset), r.data.take(int(x.Length))}
+	parts, err := r.readRanges(ctx, store, src, disjoint)
+	if err != nil {
+		return err
 	}
 	for x := range entries {
 		i := sort.Search(len(disjoint), func(i int) bool { return disjoint[i].End() >= x.Ref.End() })
 		x.Body = parts[i].Data[x.Ref.Offset-disjoint[i].Offset:][:x.Ref.Length:x.Ref.Length]
 	}
-	return store.ReadPageFile(ctx, src.File, parts)
+	return nil
+}
+
+// readRanges returns the content of ranges with shared bodies. It reads those that r does not have yet.
+func (r *pageReader) readRanges(ctx context.Context, store PageStore, src *pagefile.Source, ranges []pagefile.Extent) ([]FilePart, error) {
+	parts := r.parts.take(len(ranges))
+	missing := r.parts.take(len(ranges))[:0]
+	for i, x := range ranges {
+		parts[i] = FilePart{int64(x.Offset), r.shared[fileRange{src, x}]}
+		if parts[i].Data == nil {
+			parts[i].Data = r.sharedData.take(int(x.Length))
+			r.sharedBytes += int64(x.Length) + entryMemory
+			missing = append(missing, parts[i])
+		}
+	}
+	if len(missing) == 0 {
+		return parts, nil
+	}
+	if err := store.ReadPageFile(ctx, src.File, missing); err != nil {
+		return nil, err
+	}
+	for i, x := range ranges {
+		r.shared[fileRange{src, x}] = parts[i].Data
+	}
+	return parts, nil
 }
 
 // maxRangeGap is the most bytes between two bodies of a range. It is less than a block of the file, so damage that affects

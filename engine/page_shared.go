@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"hash/maphash"
 	"sync/atomic"
 	"time"
 
@@ -67,6 +68,18 @@ func (l *pageLoad) mayShare(p *page, x *pagefile.Entry) bool {
 	return isRepeated && isStored && len(x.Share) == 0 && l.s.kind.has(isClient)
 }
 
+// loadedKeyOf also tells apart the copies of a message that have come from different nodes or processes, whose deadlines can differ.
+func loadedKeyOf(m *Message) sharedKey {
+	type deadline struct {
+		expiry   uint32
+		skew     int64
+		restored bool
+	}
+	key, state := sharedKeyOf(m), message.StateOf(m)
+	key.hash += maphash.Comparable(sharedSeed, deadline{m.Expiry, state.Skew, state.Restored != nil})
+	return key
+}
+
 // shareMessage returns a reference to a copy of m, and whether that copy existed already. The table stays locked until endSharing.
 func (l *pageLoad) shareMessage(m *Message) (own *refMessage, existed bool) {
 	t := &l.b.e.pager.loaded
@@ -74,7 +87,7 @@ func (l *pageLoad) shareMessage(m *Message) (own *refMessage, existed bool) {
 		t.mu.Lock()
 		l.sharing = true
 	}
-	key := sharedKeyOf(m)
+	key := loadedKeyOf(m)
 	x := t.entries[key]
 	if x != nil && *message.StateOf(m) == *message.StateOf(&x.m.Message) && isRepetition(m, &x.m.Message, 0) {
 		x.usedAt = l.b.now

@@ -90,6 +90,14 @@ var mutations = []mutants.Mutation{
 		Test:    "TestLoadedPageWaitsForItsCommit",
 	},
 	{
+		Name:    "shared message of a loaded page not rewritten",
+		File:    "engine/page_in.go",
+		Old:     "d.oldest = min(d.oldest, storedAt-1)",
+		New:     "_ = d",
+		Package: "./engine",
+		Test:    "TestRewriteKeepsSharedLoadedMessage",
+	},
+	{
 		Name:    "page file deleted before the sync",
 		File:    "engine/store/page_files.go",
 		Old:     "return d.synced >= to, d.failing",

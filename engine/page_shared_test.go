@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // offlineFleet returns clients that have subscribed to p on node 0 and disconnected.
@@ -205,4 +208,63 @@ func TestPagedBroadcastUnderFaults(t *testing.T) {
 			m.wantNoPages()
 		})
 	}
+}
+
+func TestCompactionKeepsBroadcastShared(t *testing.T) {
+	const queues, messages, size = 24, 16, 150
+	paged(t, 1, 64<<20, "from/other", func(t *testing.T, m *fabric, s, p *roamer) {
+		e := m.nodes[0].e
+		fleet := m.offlineFleet(queues)
+		other := m.roamer("other")
+		other.enter(0)
+		other.padding = 50_000
+		other.publishMany(10)
+		p.padding = size
+		p.publishMany(messages)
+		engine.PageOutAll(e)
+		e.Backlog().SetMemory(64 << 10) // smaller files tolerate less garbage
+		s.fetchAll(0, other)
+		m.until("compaction", func() bool {
+			m.pass(time.Second)
+			return e.Backlog().Stats().FileBytes <= messages*(size+50+14*queues)
+		})
+		fleet[7].fetchAll(0, p)
+	})
+}
+
+// The messages have the same time, topic and payload, and two of them are identical.
+func TestSimilarMessagesStayDistinct(t *testing.T) {
+	paged(t, 1, 64<<20, "unused", func(t *testing.T, m *fabric, _, _ *roamer) {
+		fleet := m.offlineFleet(4)
+		var want []string
+		for _, value := range []string{"a", "b", "a"} {
+			for _, expiry := range []uint32{100, 101} {
+				x := &engine.Message{
+					Topic: "from/p", Payload: make([]byte, 1000), QoS: 2, HasExpiry: true, Expiry: expiry, Properties: packet.Properties{}.AddUser("k", value),
+				}
+				_, err := m.nodes[0].e.Publish(x)
+				testkit.Must(t, err)
+				want = append(want, fmt.Sprintf("%d %q", expiry, x.Properties))
+			}
+		}
+		m.quiesce()
+		engine.PageOutAll(m.nodes[0].e)
+		for _, r := range fleet {
+			m.nodes[0].wantOnDisk(r.id, len(want))
+			var got []string
+			r.observe = func(p packet.Packet) {
+				if x, ok := p.(*packet.Publish); ok {
+					got = append(got, fmt.Sprintf("%d %q", x.Expiry, []byte(x.Properties)))
+				}
+			}
+			r.enter(0)
+			m.until("the messages", func() bool {
+				r.work()
+				return len(got) >= len(want)
+			})
+			if !slices.Equal(got, want) {
+				t.Errorf("%s got %s, want %s", r.id, got, want)
+			}
+		}
+	})
 }

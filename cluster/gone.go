@@ -39,6 +39,7 @@ func (c *Cluster) noteFailure(p *peer, asked time.Time, err error) {
 		p.failedAt = asked
 	}
 	p.lastError, p.silent = describeError(err), isSilence(err)
+	p.isApart = errors.Is(err, errOtherCluster)
 	p.ended = p.ended || !p.silent
 	if asked.Sub(p.failedAt) < c.o.Heartbeat {
 		wake(c.hurry)

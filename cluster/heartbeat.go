@@ -41,6 +41,7 @@ type peer struct {
 	clock     clockOffset
 
 	alarmName  string    // the name in the alarms about it
+	isApart    bool      // the last heartbeat that failed was answered from another cluster
 	isRival    bool      // this node has had a leader long after disownedAt, so both clusters run
 	disownedAt time.Time // since when it follows another leader and denies that this node is a member, or zero
 }
@@ -133,7 +134,15 @@ func (c *Cluster) poll(ctx context.Context, m raftstore.Member, p *peer) {
 		c.noteFailure(p, asked, err)
 		return
 	}
-	p.lastSeen, p.state, p.lastError = time.Now(), s, ""
+	p.state = s
+	c.noteMembership(p)
+	if s.Recovered || p.isRival { // it counts as down, or clients would wait for work that it refuses
+		p.state.Boot = nil
+		c.noteFailure(p, asked, errOtherCluster)
+		return
+	}
+	p.lastSeen = time.Now()
+	p.lastError = ""
 	p.refusedAt, p.gone, p.ended = time.Time{}, false, false
 	c.noteContact(p.lastSeen)
 	c.noteVerdict(p)
@@ -155,7 +164,6 @@ func (c *Cluster) poll(ctx context.Context, m raftstore.Member, p *peer) {
 			wake(c.readied)
 		}
 	}
-	c.noteMembership(p)
 }
 
 // updateAlarms logs and raises alarms for members that are down, forgets removed members, and clears alarms that no

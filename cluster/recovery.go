@@ -136,7 +136,7 @@ func (c *Cluster) describeNoLeader() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range c.peers {
-		if p.lastError == "" && hasLeader(p.state) {
+		if p.hasAnswered() && hasLeader(p.state) {
 			return alarm.LeaderElsewhere
 		}
 	}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -18,6 +19,11 @@ const (
 	splitMemory   = 3 * splitInterval
 	splitAfter    = 2 * removedAfter // a node that was merely removed has retired by then
 )
+
+var errOtherCluster = errors.New("the node runs in another cluster")
+
+// hasAnswered reports whether a member has answered the last heartbeat, from this cluster or from another.
+func (p *peer) hasAnswered() bool { return p.lastError == "" || p.isApart }
 
 // noteMembership records whether a member counts this node as a member too. The caller holds c.mu.
 func (c *Cluster) noteMembership(p *peer) {
@@ -83,7 +89,7 @@ func (c *Cluster) checkSplit(ctx context.Context) (pending bool) {
 			continue
 		}
 		pending = true
-		if s := p.state; p.lastError == "" && time.Since(p.disownedAt) > splitAfter {
+		if s := p.state; p.hasAnswered() && time.Since(p.disownedAt) > splitAfter {
 			calls.Go(func() { report(s) })
 		}
 	}

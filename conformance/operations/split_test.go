@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -131,5 +132,33 @@ func TestNodesExchangeTheirNames(t *testing.T) {
 			return want[s.Members[1].Id] == s.Members[1].Name && want[s.Members[2].Id] == s.Members[2].Name
 		})
 		cl.Nodes[0].AwaitNoAlert("node_away")
+	})
+}
+
+func TestOldClusterServesBesideTheRecoveredNode(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := clustertest.Simulated.StartReplicated(t, 3, 3)
+		recovered := cl.Nodes[2]
+		old := cl.Others(recovered)
+		for _, n := range old {
+			cl.Kill(n)
+		}
+		recoverAlone(recovered)
+		testkit.Must(t, cl.Stop(recovered))
+		cl.Start(old...)
+		old[0].AwaitLeader()
+		cl.Start(recovered)
+		time.Sleep(time.Minute) // simulated
+		for _, n := range cl.Nodes {
+			n.AwaitAlert("cluster_split")
+			for i := range 12 { // some of these IDs belong to each node's part of the registry
+				id := fmt.Sprint(n.Name, i)
+				if !n.Admits(id, clustertest.Persistent) {
+					t.Fatalf("%s does not admit the client %s", n.Name, id)
+				}
+			}
+			n.NewSubscriber("reader"+n.Name, "news")
+			n.AwaitNoAlert("subscriptions_refused")
+		}
 	})
 }

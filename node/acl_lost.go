@@ -66,7 +66,7 @@ func (n *Node) findMissingACLFile() error {
 	case current.invalid != nil:
 		return current.invalid
 	case current.file == "" && view.UsesACLFile(n.meta.NodeID(), n.name):
-		return fmt.Errorf("the ACL file is missing (looked for %s); "+
+		return fmt.Errorf("no ACL file exists at any of these paths: %s; "+
 			"put it there and run lacewing ctl acl reload, or accept the built-in rules with lacewing ctl acl rollback 0", n.defaultACLPaths())
 	}
 	return nil

@@ -46,6 +46,9 @@ func (n *Node) isJoining() bool {
 // IsJoining implements settings.Host.
 func (n controlled) IsJoining() bool { return n.isJoining() }
 
+// IsInheriting implements access.Enforcer.
+func (e enforcer) IsInheriting() bool { return e.n.gate.Has(gate.Inheriting) }
+
 // JoinNotes implements settings.Host.
 func (n controlled) JoinNotes() []byte {
 	notes, err := os.ReadFile(n.data.file(joiningFile))

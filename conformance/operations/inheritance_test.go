@@ -1,6 +1,8 @@
 package operations
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -155,7 +157,7 @@ func TestNewNodeWithoutACLFileIsClosed(t *testing.T) {
 		n.Set("mqtt.acl_file=", "node.name=new@"+n.Host)
 		cl.SetSeeds(cl.Others(n)...)
 		cl.Start(n)
-		n.AwaitProbe("/readyz", "the ACL file is missing")
+		n.AwaitProbe("/readyz", "no ACL file exists")
 		wantLogin(t, n, "nobody", packet.ServerUnavailable)
 		member.AwaitCtl("voter closed", "cluster", "status")
 		n.AwaitCtl("it is safe to stop", "cluster", "safe-to-stop")
@@ -218,4 +220,63 @@ func TestStoredLoadThatContradictsTheListIsLogged(t *testing.T) {
 		cl.Restart(n)
 		testkit.Eventually(t, "the node warns", func() bool { return n.HasLogged("lacewing ctl plugins unload auth_username") })
 	})
+}
+
+func TestNewNodeServesWithoutADisputedGrant(t *testing.T) {
+	const superuser = "auth.http.super_req"
+	for name, c := range map[string]struct{ key, first, second, want string }{
+		"superuser on one member": {superuser, "URL/a", "", ""},
+		"two superuser requests":  {superuser, "URL/a", "URL/b", ""},
+		"detail of no request":    {superuser + ".method", "get", "put", ""},
+		"disabled check":          {"zone.external.enable_acl", "off", "on", "true"},
+		"anonymous access":        {"mqtt.allow_anonymous", "true", "false", "false"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server := httptest.NewServer(http.NotFoundHandler())
+			defer server.Close()
+			simcluster.Bubble(t, func(t *testing.T) {
+				cl := clustertest.Simulated.New(t, 3, clustertest.OneCopy)
+				members := cl.Nodes[:2]
+				cl.SetSeeds(members...)
+				for i, value := range []string{c.first, c.second} {
+					members[i].Set("plugins.loaded=dashboard,auth_http", "auth.http.auth_req="+server.URL, c.key+"="+strings.ReplaceAll(value, "URL", server.URL))
+				}
+				cl.Start(members...)
+				cl.AwaitServing(members...)
+				n := cl.Nodes[2]
+				cl.Start(n)
+				n.AwaitProbe("/readyz", "ok")
+				if got := readSettings(t, n)[c.key].Value; got != c.want {
+					t.Errorf("got %s = %q, want %q", c.key, got, c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestClosedNewcomerStartsNoPluginWithDefaults(t *testing.T) {
+	for name, list := range map[string]string{"file": withJWT, "command": "plugins.loaded=dashboard"} {
+		simcluster.RunBubble(t, name, func(t *testing.T) {
+			secret := newJWTSecret(t, "old")
+			rules := testkit.WriteFile(t, filepath.Join(t.TempDir(), "acl.conf"), []byte("{deny, all}."))
+			cl, founder := startFounder(t, 2, list, secret.setting(), "mqtt.acl_file="+rules)
+			if name == "command" {
+				founder.MustCtl("plugins", "load", "auth_jwt")
+			}
+			n := cl.Nodes[1]
+			cl.Start(n)
+			n.AwaitAlert("lacks auth.jwt.secret")
+			time.Sleep(30 * time.Second) // simulated
+			if alerts, _ := n.Alerts(); n.Running().Plugins().IsActive("auth_jwt") || strings.Contains(alerts, "auth_plugins_differ") {
+				t.Errorf("the plugin runs without its settings, or an alert asks for that: %s", alerts)
+			}
+			founder.MustCtl("config", "set", secret.key, secret.value)
+			n.AwaitProbe("/readyz", "no ACL file exists")
+			founder.MustCtl("acl", "rollback", "0")
+			cl.AwaitServing(n)
+			if !secret.logsIn(n) || newJWTSecret(t, "other").logsIn(n) {
+				t.Error("the node does not check tokens")
+			}
+		})
+	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 )
 
 // askAlerts is the query for the alerts of one node.
@@ -162,6 +163,8 @@ func (m *Monitor) alarms(raised []engine.Alarm, sampled []api.Trouble) (found []
 	}
 	for _, a := range raised {
 		switch d, subject := alarm.Lookup(a.ID); {
+		case d == alarm.NotServing && m.o.Status().Cause == gate.Inheriting: // no other alarm says what a new node lacks
+			found = append(found, m.alertOf(a))
 		case slices.Contains(hidden, d):
 		case d.Sampled != nil && d.Sampled(subject):
 		case d.Scope == alarm.Machine && !m.activity.remoteSeen.Load():

@@ -27,11 +27,12 @@ const (
 
 // nodeState is what decides who gets access on one node.
 type nodeState struct {
-	Rules       api.NodeAccessRules
-	NoMatch     string            // mqtt.acl_nomatch
-	AuthPlugins []string          // the active authentication and ACL plugins, sorted
-	Admission   map[string]string // see config.Config.AdmissionDigests; nil from an earlier release
-	CRLs        []string          // checksums of the CRL files, sorted
+	Rules        api.NodeAccessRules
+	NoMatch      string            // mqtt.acl_nomatch
+	AuthPlugins  []string          // the active authentication and ACL plugins, sorted
+	Admission    map[string]string // see config.Config.AdmissionDigests; nil from an earlier release
+	CRLs         []string          // checksums of the CRL files, sorted
+	IsInheriting bool
 }
 
 // rulesText holds the access rules that a node has in effect.

@@ -87,7 +87,7 @@ func (s *Service) compareNodes(ctx context.Context) {
 		}
 		var states []admin.Of[nodeState]
 		if s.cluster.Store.Leads() && len(s.cluster.Peers()) > 0 {
-			states, _ = askAccessState.Ask(ctx, s.cluster, "", struct{}{}) // it fails only when the node stops
+			states, _ = readComparableStates(ctx, s.cluster) // it fails only when the node stops
 		}
 		for i, d := range differences {
 			found := d.find(states)
@@ -99,6 +99,12 @@ func (s *Service) compareNodes(ctx context.Context) {
 			previous[i] = found
 		}
 	}
+}
+
+// readComparableStates omits the new nodes that wait for settings. They admit no client, and their own alert says what they lack.
+func readComparableStates(ctx context.Context, c *admin.Cluster) ([]admin.Of[nodeState], error) {
+	states, err := askAccessState.Ask(ctx, c, "", struct{}{})
+	return slices.DeleteFunc(states, func(s admin.Of[nodeState]) bool { return s.Value.IsInheriting }), err
 }
 
 // describeDifference groups the nodes by their keys. It returns "" if there is only one group.
@@ -123,7 +129,7 @@ func describeDifference(states []admin.Of[nodeState], describe func(nodeState) (
 
 // ReportDifferences compares the nodes now, and calls report for each way in which they treat the same client differently.
 func ReportDifferences(ctx context.Context, c *admin.Cluster, report func(difference, advice string)) error {
-	states, err := askAccessState.Ask(ctx, c, "", struct{}{})
+	states, err := readComparableStates(ctx, c)
 	for _, d := range differences {
 		if found := d.find(states); found != "" {
 			report(admin.Sentence(d.alarm.Title, found), d.advice)

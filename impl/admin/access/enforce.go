@@ -30,6 +30,8 @@ type Enforcer interface {
 	RecheckSubscriptions(ctx context.Context) error
 	// CRLDigests returns the checksums of the certificate revocation lists.
 	CRLDigests() []string
+	// IsInheriting reports whether the node is new, and rejects clients until it has the settings of the members.
+	IsInheriting() bool
 }
 
 // RuleSet is one version of a node's ACL file or of the cluster's rules.
@@ -73,9 +75,10 @@ func (s *Service) answerRules(q admin.Queries) {
 func (s *Service) accessState() nodeState {
 	set := s.enforcer.RulesInEffect()
 	state := nodeState{
-		Rules:   api.NodeAccessRules{Node: s.cluster.NodeName(), Source: set.Source, Version: set.Version, File: set.File, Rules: set.Len(), Digest: set.Digest},
-		NoMatch: s.cluster.Config().String("mqtt.acl_nomatch"),
-		CRLs:    s.enforcer.CRLDigests(),
+		Rules:        api.NodeAccessRules{Node: s.cluster.NodeName(), Source: set.Source, Version: set.Version, File: set.File, Rules: set.Len(), Digest: set.Digest},
+		NoMatch:      s.cluster.Config().String("mqtt.acl_nomatch"),
+		CRLs:         s.enforcer.CRLDigests(),
+		IsInheriting: s.enforcer.IsInheriting(),
 	}
 	for _, p := range s.cluster.Plugins.List() {
 		if p.Active && s.cluster.Plugins.Protects(p.Name) {

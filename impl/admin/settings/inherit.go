@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,6 +87,14 @@ type inheritance struct {
 	members []memberState
 	names   []string // of the members
 	silent  []string // the IDs of the nodes that did not respond
+	// postponed has the authentication plugins that are loaded last, because they would otherwise run with their default server or secret.
+	postponed []pluginChoice
+}
+
+// A pluginChoice is the state that a new node takes for a plugin.
+type pluginChoice struct {
+	name              string
+	load, isInherited bool
 }
 
 // Inherit gives a new node the plugin states and settings that all members have in common. The error says why the node must not admit
@@ -104,8 +113,10 @@ func (s *Service) Inherit(ctx context.Context, isFounder bool) error {
 	}
 	authPlugins, disputed, err := in.copyStates(ctx)
 	switch {
-	case err != nil, isFounder:
+	case err != nil:
 		return err
+	case isFounder:
+		return in.storeStates(ctx, in.postponed...)
 	case len(in.members) == 0:
 		return in.checkOwnAccess()
 	case disputed != "":
@@ -114,7 +125,10 @@ func (s *Service) Inherit(ctx context.Context, isFounder bool) error {
 	if err := in.copyValues(ctx); err != nil {
 		return err
 	}
-	return in.matchAdmission(ctx, authPlugins)
+	if err := in.matchAdmission(ctx, authPlugins); err != nil {
+		return err
+	}
+	return in.storeStates(ctx, in.postponed...)
 }
 
 // requireACLFile records that this node needs an ACL file if a member uses one. Without it, the node is then closed.
@@ -143,7 +157,7 @@ func (in *inheritance) checkOwnAccess() error {
 	return nil
 }
 
-// copyStates records the plugin states of this node. It returns the authentication plugins that the node shares with a member, and
+// copyStates records or postpones the plugin states of this node. It returns the authentication plugins that the node shares with a member, and
 // one on which the members disagree, if the node cannot decide it.
 func (in *inheritance) copyStates(ctx context.Context) (authPlugins []string, disputed string, err error) {
 	set := in.cluster.Plugins
@@ -157,23 +171,43 @@ func (in *inheritance) copyStates(ctx context.Context) (authPlugins []string, di
 			isKnown = load // a node never inherits the absence of such a plugin
 			isInherited = with && !load && !hasOwnList
 		}
+		choice := pluginChoice{p.Name, load, isInherited}
+		// A load can wait only if a later attempt would repeat it, even after the members and their stored states have gone.
+		isLoadedByCluster := load && in.view.PluginStates(raftstore.Cluster)[p.Name]
+		isReported := slices.ContainsFunc(in.members, func(m memberState) bool { return m.runs(p.Name) })
+		canWait := set.Protects(p.Name) && isReported && (!hasOwnList || isLoadedByCluster)
 		switch {
 		case hasOwnState:
-		case isKnown:
-			err = in.cluster.Store.SetPluginState(ctx, in.self, p.Name, load)
 		case isInherited && without:
 			disputed = p.Name
-		case isInherited:
-			err = in.cluster.Store.InheritPlugin(ctx, in.self, p.Name)
-		}
-		if err != nil {
-			return nil, "", fmt.Errorf("record the state of plugin %s: %w", p.Name, err)
+		case canWait:
+			in.postponed = append(in.postponed, choice)
+			authPlugins = append(authPlugins, p.Name)
+			continue
+		case isKnown, isInherited:
+			if err := in.storeStates(ctx, choice); err != nil {
+				return nil, "", err
+			}
 		}
 		if with && set.Protects(p.Name) && set.IsActive(p.Name) {
 			authPlugins = append(authPlugins, p.Name)
 		}
 	}
 	return authPlugins, disputed, nil
+}
+
+func (in *inheritance) storeStates(ctx context.Context, choices ...pluginChoice) (err error) {
+	for _, c := range choices {
+		if c.isInherited {
+			err = in.cluster.Store.InheritPlugin(ctx, in.self, c.name)
+		} else {
+			err = in.cluster.Store.SetPluginState(ctx, in.self, c.name, c.load)
+		}
+		if err != nil {
+			return fmt.Errorf("record the state of plugin %s: %w", c.name, err)
+		}
+	}
+	return nil
 }
 
 // storedState returns the state of a plugin that commands have stored for every member, or else the one for the cluster.
@@ -273,21 +307,47 @@ func (in *inheritance) matchAdmission(ctx context.Context, authPlugins []string)
 			}
 		}
 		origin, _ := cfg.Origin(key)
-		switch theirs = slices.Compact(theirs); {
+		switch theirs = withoutDisputedGrant(own, key, slices.Compact(theirs)); {
 		case origin != config.OriginDefault, len(theirs) == 0:
 		case slices.Contains(jwtKeys, key) && hasJWTKey(own) && !canCopyJWTKey(cfg, key, theirs):
+		case !canCopy(theirs) && isUnusedDetail(cfg, values, key):
+		case len(theirs) > 1:
+			missing = append(missing, key+" (the members' values differ)")
 		case !canCopy(theirs):
-			missing = append(missing, key)
+			missing = append(missing, key+" (a secret in the members' files)")
 		case k.IsSample() && k.Type == config.Enum && theirs[0] == "": // the plugin's other keys have the same effect here
 		case theirs[0] != cfg.Text(key) || (k.IsSample() && theirs[0] != ""):
 			values[key] = config.Inherited(theirs[0])
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("this node lacks %s, and cannot copy from the members (%s), because their values differ or are secrets in their files; "+
+		return fmt.Errorf("this node lacks %s, which it cannot copy from %s; "+
 			"run lacewing ctl config set KEY VALUE, or add the key to this node's file", strings.Join(missing, ", "), strings.Join(in.names, ", "))
 	}
 	return in.storeOwn(ctx, values)
+}
+
+// withoutDisputedGrant removes the grants from the members' values of a key, if those values differ. A node without a grant is safe, so it
+// need not wait until the members agree.
+func withoutDisputedGrant(own *config.Config, key string, theirs []string) []string {
+	if len(theirs) < 2 || slices.Contains(jwtKeys, key) {
+		return theirs
+	}
+	isGrant := func(value string) bool { return inheritedItem{Key: key, Value: value}.isGrant(own) }
+	if rest := slices.Compact(slices.DeleteFunc(theirs, isGrant)); len(rest) > 0 {
+		return rest
+	}
+	return []string{""} // each member has a different superuser lookup
+}
+
+// isUnusedDetail reports whether a key, such as auth.http.super_req.method, belongs to a lookup that is off on this node. taken has the
+// values that the node is about to inherit.
+func isUnusedDetail(cfg *config.Config, taken map[string]string, key string) bool {
+	parent := key[:max(strings.LastIndexByte(key, '.'), 0)]
+	if k, _, isKnown := cfg.Table().Lookup(parent); !isKnown || !k.IsSample() {
+		return false
+	}
+	return isOff(strings.TrimSpace(cmp.Or(taken[parent], cfg.Text(parent))))
 }
 
 // canCopy reports whether the distinct values of the members are one value without a secret.

@@ -65,12 +65,15 @@ func sqlState(err error) string {
 	return ""
 }
 
+// poolerRejections are parts of the messages of PgBouncer, which has one code for all its errors.
+var poolerRejections = []string{"authentication failed", "no such database", "no such user"}
+
 func rejection(err error) string {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {
 		return ""
 	}
-	byPooler := strings.Contains(e.Message, "authentication failed") // PgBouncer has one code for all its errors
+	byPooler := slices.ContainsFunc(poolerRejections, func(text string) bool { return strings.Contains(e.Message, text) })
 	if byPooler || strings.HasPrefix(e.Code, invalidAuthorization) || e.Code == unknownDatabase || e.Code == noPrivilege {
 		return e.Message
 	}

@@ -134,6 +134,12 @@ default_pool_size = 2
 			wantAccess(t, b, "c", "ann", map[string]bool{"a/b": true})
 		}
 	}
+	for _, typo := range []string{"database=typo", "username=typo", "password=typo"} {
+		k.reconfigure(t, b, address, typo)
+		if c := b.Probe(plugins.ProbeLogin)[0]; c.Outcome != plugins.Rejected {
+			t.Errorf("%s: got %v, want a rejected login", typo, c)
+		}
+	}
 	for range 2 { // once for each server connection
 		var left int
 		testkit.Must(t, db.QueryRow("select count(*) from pg_prepared_statements").Scan(&left))

@@ -14,6 +14,8 @@ export interface Plugin {
 	/** The nodes that have loaded it, and those that have not. */
 	on: string[]
 	off: string[]
+	/** The nodes that run it only because the members did when they joined. */
+	inherited: string[]
 	order?: number
 	testable: boolean
 	/** What keeps it from working, each with the nodes that report it. */
@@ -28,7 +30,8 @@ export const pollPlugins = () =>
 			const nodes = (has: (row: (typeof rows)[number]) => boolean) => rows.filter(has).map(({ node }) => node)
 			const [title = name, about = ''] = t.plugins.known[name.replace(/^emqx_/, '')] ?? []
 			const problems = [...new Set(rows.flatMap((row) => row.problems))].map((text) => `${text} (${nodes((row) => row.problems.includes(text)).join(', ')})`)
-			return { name, title, about, problems, testable: rows.some((row) => row.testable), on: nodes((row) => row.active), off: nodes((row) => !row.active), order: rows.find((row) => row.auth_order)?.auth_order }
+			const inherited = nodes((row) => !!row.inherited)
+			return { name, title, about, problems, inherited, testable: rows.some((row) => row.testable), on: nodes((row) => row.active), off: nodes((row) => !row.active), order: rows.find((row) => row.auth_order)?.auth_order }
 		})
 	})
 

@@ -59,6 +59,7 @@ const columns: Column<Plugin>[] = [
 				<template #about="{ row }">
 					<p v-for="problem in row.problems" :key="problem" class="critical">{{ problem }}</p>
 					<span v-if="!row.problems.length" class="quiet">{{ row.about }} {{ row.order ? p.order(row.order) : '' }}</span>
+					<p v-if="row.inherited.length" class="quiet">{{ p.inherited(row.inherited.join(', ')) }}</p>
 				</template>
 				<template #state="{ row }"><PluginState :plugin="row" /></template>
 				<template v-if="can('admin')" #actions="{ row }">

@@ -62,6 +62,7 @@ export default {
 	plugins: {
 		plugin: 'Plugin',
 		order: (n: number) => `Position ${n} in the login order.`,
+		inherited: (nodes: string) => `Inherited from the cluster by ${nodes}.`,
 		what: 'Description',
 		on: 'Loaded',
 		off: 'Not loaded',

@@ -63,6 +63,7 @@ const zh: typeof en = {
 	plugins: {
 		plugin: '插件',
 		order: (n) => `登录校验顺序第 ${n} 位。`,
+		inherited: (nodes) => `${nodes} 从集群继承了此插件。`,
 		what: '说明',
 		on: '已启用',
 		off: '未启用',

@@ -90,3 +90,19 @@ func TestWrongDatabasePassword(t *testing.T) {
 	testkit.Eventually(t, "the node recovers by itself", func() bool { return redisPassword("typo").logsIn(bad) })
 	cl.AwaitServing(cl.Nodes...) // the others have worked before
 }
+
+func TestSwitchToSecondAccount(t *testing.T) {
+	t.Parallel()
+	settings, do := startRedis(t)
+	do("ACL SETUSER next on >other ~* +@read")
+	cl := clustertest.Processes.StartReplicated(t, 3, 3, append(settings, "auth.redis.password=first", "cluster.heartbeat=2s")...)
+	cl.AwaitServing(cl.Nodes...)
+	cl.Nodes[0].WantCtl("plugins config --all-nodes", "config", "set", "auth.redis.username", "next")
+	cl.Nodes[0].MustCtl("plugins", "config", "auth_redis", "auth.redis.username=next,auth.redis.password=other", "--all-nodes")
+	do("ACL DELUSER broker")
+	for _, n := range cl.Nodes {
+		if !redisPassword("other").logsIn(n) {
+			t.Errorf("%s does not use the second account", n.Name)
+		}
+	}
+}

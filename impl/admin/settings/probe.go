@@ -113,7 +113,8 @@ func refuseRejected(checks []api.PluginCheck, kind admin.Kind, plugin string) er
 		return nil
 	}
 	return &admin.Error{Kind: kind, Code: admin.LoginRejected, Message: fmt.Sprintf(
-		"nothing was changed, because the server of %s rejects the login of node %s: %s; correct the plugin's settings, or override this with --force (force: true)",
+		"nothing was changed, because the server of %s rejects the login of node %s: %s; correct the plugin's settings "+
+			"(lacewing ctl plugins config --all-nodes changes a username and its password together), or override this with --force (force: true)",
 		plugin, checks[i].Node, checks[i].Detail)}
 }
 

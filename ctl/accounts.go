@@ -153,6 +153,9 @@ func (s *session) apiKeysAdd() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if at > 0 && at <= time.Now().Unix() {
+				return fmt.Errorf("--expires %s is in the past, so the key would never work; a duration needs a unit, as in 90d", expires)
+			}
 			app.Expired = nullable.NewNullableWithValue(at)
 		}
 		if secretFromInput {

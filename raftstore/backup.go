@@ -17,7 +17,7 @@ import (
 func (s *Store) Backup(w io.Writer) error {
 	v := s.View()
 	if err := v.s.checkSecrets(v.seal.key); err != nil {
-		return fmt.Errorf("the backup could not be restored: %w; put the original file back, or delete what is named and create it again", err)
+		return fmt.Errorf("cannot make a usable backup: %w; put the original file back, or delete what is named and create it again", err)
 	}
 	return s.backup(w, *v.s)
 }

@@ -18,13 +18,16 @@ type CheckReport struct {
 	Snapshots, Entries int      // the intact ones
 	Damage             []string // one line for each damaged file
 	Incomplete         bool     // committed changes are lost, or may be
-	WrongKey           bool     // the key in the file differs from that in the log, which a start with a cluster port corrects
-	LostSecrets        []string // what cannot be decrypted, because its key is lost
+	WrongKey           bool     // the key in the file differs from that in the log, which a start with the same cookie corrects
+	LostSecrets        []string // what the key in the file cannot decrypt
 
 	// Saved is the directory in which Repair has kept the damaged files, or "" if it has changed nothing.
 	Saved    string
 	Salvaged bool // see Store.IsSalvaged
 }
+
+// LacksKey reports whether the metadata needs another key than the one in the file.
+func (r *CheckReport) LacksKey() bool { return r.WrongKey || len(r.LostSecrets) > 0 }
 
 // inspection is a CheckReport with what a repair needs.
 type inspection struct {
@@ -94,12 +97,26 @@ func inspect(dir string) (x inspection, err error) {
 		x.Damage = append(x.Damage, sealKeyFile+": it is missing, or does not contain a key")
 		x.files.seal, _ = newSealer(newSealKey()) // the size is right
 	}
-	if inLog := x.tables.key.ID; inLog != "" {
-		x.WrongKey = inLog != keyID(x.files.seal.key)
-	} else {
-		x.LostSecrets = x.tables.listUnreadableSecrets(x.files.seal)
-	}
+	x.checkKey()
 	return x, nil
+}
+
+func (x *inspection) checkKey() {
+	inLog := x.tables.key.ID
+	x.WrongKey = inLog != "" && inLog != keyID(x.files.seal.key)
+	x.LostSecrets = x.tables.listUnreadableSecrets(x.files.seal)
+}
+
+// ListLostSecrets names what neither the key in the file nor the key in the log can decrypt.
+func (s *Store) ListLostSecrets() []string {
+	v := s.View()
+	if s.wrap != nil {
+		key, _ := s.wrap.open(v.s.key.Sealed, keyOwner) // newSealer rejects a missing key
+		if inLog, err := newSealer(key); err == nil {
+			v.seal = inLog
+		}
+	}
+	return v.s.listUnreadableSecrets(v.seal)
 }
 
 // listUnreadableSecrets names the rows that a restore would fail to decrypt with a key.

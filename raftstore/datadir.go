@@ -150,7 +150,7 @@ func (s *Store) loadSealKey(inFile *sealer, x *stored) error {
 	}
 	seal, err := newSealer(key)
 	if err != nil {
-		return fmt.Errorf("%w: %s does not contain a key, and the log has no readable copy (put the original file back if you have it)", ErrDamaged, sealKeyFile)
+		return fmt.Errorf("%w: %s is missing or does not contain a key, and the metadata has no readable copy (put the original file back if you have it)", ErrDamaged, sealKeyFile)
 	}
 	s.dir.seal.Store(seal)
 	return s.writeSmallFile(sealKeyFile, key, x)
@@ -198,6 +198,13 @@ func heldBy(lock *os.File) error {
 		return fmt.Errorf("%w: %s (locked by process %s)", ErrInUse, filepath.Dir(lock.Name()), who)
 	}
 	return fmt.Errorf("%w: %s (locked by another process)", ErrInUse, filepath.Dir(lock.Name()))
+}
+
+// isStillLocked reports whether the path still leads to the directory that this process has locked.
+func (d *dataDir) isStillLocked() bool {
+	held, heldErr := d.lock.Stat()
+	current, err := os.Stat(d.lock.Name())
+	return heldErr == nil && err == nil && os.SameFile(held, current)
 }
 
 func (d *dataDir) release() error { return d.lock.Close() }

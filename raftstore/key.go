@@ -49,6 +49,11 @@ func (s *Store) awaitSealer(ctx context.Context) (*sealer, error) {
 		if s.fsm.view().key.ID == keyID(seal.key) {
 			return seal, nil
 		}
+		// Until a new secret is needed, the operator can still put the original key or cookie back.
+		if s.IsAlone() && s.Sync(ctx) && s.isKeyInLogLost() {
+			s.log.Warn("replacing the lost encryption key", "lost_secrets", s.ListLostSecrets())
+			return seal, s.storeKey(ctx, seal)
+		}
 		if !periodic.Sleep(ctx, betweenTries) {
 			return nil, fmt.Errorf("%w: this node has not received the cluster's encryption key yet", ErrNoLeader)
 		}
@@ -56,6 +61,17 @@ func (s *Store) awaitSealer(ctx context.Context) (*sealer, error) {
 			return nil, ErrClosed
 		}
 	}
+}
+
+// isKeyInLogLost reports whether the log has another key than this node, which the shared secret cannot decrypt.
+func (s *Store) isKeyInLogLost() bool {
+	row := s.fsm.view().key
+	_, err := s.wrap.open(row.Sealed, keyOwner)
+	return err != nil && row.ID != "" && row.ID != keyID(s.dir.seal.Load().key)
+}
+
+func (s *Store) storeKey(ctx context.Context, seal *sealer) error {
+	return s.do(ctx, cmdClusterKey, clusterKey{ID: keyID(seal.key), Sealed: s.wrap.seal(seal.key, keyOwner)})
 }
 
 // keyLoop adopts the cluster's key when the log delivers it. On the leader, it also makes sure that the log has the
@@ -99,6 +115,9 @@ func (s *Store) matchKey(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
+			if s.IsAlone() { // a node that joins a cluster changes its key without any damage
+				s.log.Warn("replacing a wrong key with the copy in the log: check the disk", "file", sealKeyFile)
+			}
 			return s.dir.reseal(seal)
 		case err == nil:
 			return nil
@@ -110,7 +129,7 @@ func (s *Store) matchKey(ctx context.Context) error {
 	if !s.Leads() || !s.Sync(ctx) || s.fsm.view().key.ID != row.ID {
 		return nil
 	}
-	err := s.do(ctx, cmdClusterKey, clusterKey{ID: keyID(own.key), Sealed: s.wrap.seal(own.key, keyOwner)})
+	err := s.storeKey(ctx, own)
 	if errors.Is(err, ErrNoLeader) || errors.Is(err, ErrClosed) {
 		return nil // the next leader will write it
 	}

@@ -27,7 +27,7 @@ const salvagedFile = "salvaged"
 
 // RepairOptions say what becomes of metadata that is incomplete. With neither, [Repair] leaves it unchanged.
 type RepairOptions struct {
-	Backup     io.Reader // a metadata backup of the same node, which replaces it
+	Backup     io.Reader // a metadata backup of the same node, which replaces it; complete metadata takes only the key
 	AcceptLoss bool      // keep what is readable; see Store.IsSalvaged
 }
 
@@ -49,7 +49,8 @@ func Repair(dir string, o RepairOptions) (*CheckReport, error) {
 	defer lock.Close() // nothing was written to it
 	x, err := inspect(dir)
 	needsDecision := x.Incomplete && o.Backup == nil && !o.AcceptLoss
-	if err == nil && len(x.Damage) > 0 && !needsDecision {
+	needsRepair := len(x.Damage) > 0 || (x.LacksKey() && o.Backup != nil)
+	if err == nil && needsRepair && !needsDecision {
 		err = x.repair(o)
 	}
 	if err != nil {
@@ -74,9 +75,18 @@ func (x *inspection) repair(o RepairOptions) error {
 		x.Salvaged = true
 	} else if len(x.servers) > 1 {
 		return errors.New("the node is a member of a cluster")
+	} else if o.Backup != nil {
+		if err := x.useKeyOfBackup(o.Backup); err != nil {
+			return err
+		}
 	}
 	f.nodeID = cmp.Or(f.nodeID, uuid.NewString())
 	f.format = max(f.format, dirFormat)
+	return x.rewrite()
+}
+
+// rewrite replaces the metadata on disk with x.files and x.tables.
+func (x *inspection) rewrite() error {
 	next := filepath.Join(x.dir, "raft.repair")
 	if err := x.writeRaftDir(next); err != nil {
 		return err
@@ -94,10 +104,29 @@ func (x *inspection) useBackup(backup io.Reader) error {
 		return ErrOtherNode
 	}
 	x.tables = st
-	x.LostSecrets = nil
-	x.WrongKey = false
 	x.Salvaged = false
-	x.files.seal, err = newSealer(from.SealKey)
+	return x.useKey(from.SealKey)
+}
+
+// useKeyOfBackup replaces only the key.
+func (x *inspection) useKeyOfBackup(backup io.Reader) error {
+	_, from, err := readBackup(backup)
+	if err != nil {
+		return err
+	}
+	if err := x.useKey(from.SealKey); err != nil {
+		return err
+	}
+	if x.LacksKey() {
+		return errors.New("the key in the backup does not match the stored secrets")
+	}
+	return nil
+}
+
+func (x *inspection) useKey(key []byte) (err error) {
+	if x.files.seal, err = newSealer(key); err == nil {
+		x.checkKey()
+	}
 	return err
 }
 

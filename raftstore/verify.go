@@ -83,12 +83,50 @@ func (s *Store) verifyLoop(ctx context.Context) {
 	}
 }
 
+// SaveBeforeClose writes the damaged or deleted files of a single node again, while its memory still has the only other copy. An error
+// means that the next start may fail. The caller must not write afterward.
+func (s *Store) SaveBeforeClose(ctx context.Context) error {
+	if !s.IsAlone() {
+		return nil
+	}
+	if isMissing(s.run.Load().disk.path) && s.dir.isStillLocked() {
+		return s.recreateRaftDir()
+	}
+	s.verifyAndRepair(ctx)
+	if d := s.LastDamage(); d != nil && d.RepairErr != nil {
+		return fmt.Errorf("%w: %w", ErrDamaged, d.RepairErr)
+	}
+	return nil
+}
+
+// recreateRaftDir does what Repair does, with the tables in memory. Raft cannot write to the new log.
+func (s *Store) recreateRaftDir() error {
+	s.restartMu.Lock()
+	defer s.restartMu.Unlock()
+	s.log.Error("metadata on disk was deleted: writing it again", "dir", s.dir.path)
+	if _, err := s.showLog(s.run.Load().logs, *s.fsm.current.Load(), maxIndex); err != nil { // raft may not have applied all entries
+		return err
+	}
+	x := inspection{
+		stored: &stored{dir: s.dir.path, index: s.run.Load().raft.LastIndex()},
+		files:  smallFiles{s.dir.format, s.dir.nodeID, s.dir.seal.Load()},
+		tables: s.fsm.view(),
+	}
+	x.Salvaged = s.View().RestoreIncomplete() // salvagedFile may be gone too
+	return x.rewrite()
+}
+
 // verifyAndRepair returns how long it took to read the files.
 func (s *Store) verifyAndRepair(ctx context.Context) time.Duration {
 	s.restartMu.Lock()
 	defer s.restartMu.Unlock()
 	r, began := s.run.Load(), time.Now()
-	if r.disk.checkFile() != nil { // the next write reports it, and the directory may now belong to another node
+	if err := r.disk.checkFile(); err != nil { // the directory may now belong to another node
+		if r.single { // a member reports a failed disk
+			s.log.Error("cannot repair the metadata on disk", "err", err)
+			s.damage.Store(&Damage{At: time.Now(), RepairErr: err})
+			s.fsm.wake(changed(Verified))
+		}
 		return 0
 	}
 	found, took := s.verify(r), time.Since(began)

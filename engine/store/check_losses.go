@@ -78,6 +78,10 @@ func (r *Report) addLosses(intact *engine.StoredParts, lost, paged map[uint64]in
 		r.Queues = append(r.Queues, QueueLoss{"queues whose names are lost", nameless})
 	}
 	r.Recovery.Consequences = r.describeLosses()
+	if nameless > 0 {
+		r.Recovery.Consequences = append(r.Recovery.Consequences,
+			"A queue whose name is lost has lost all of its messages. If it is a stream, it starts empty and shows no gap.")
+	}
 }
 
 func (r *Report) describeLosses() (sentences []string) {
@@ -97,7 +101,7 @@ func (r *Report) describeLosses() (sentences []string) {
 	}
 	if r.Recovery.LostRecords {
 		sentences = append(sentences,
-			"A part of the journal is lost, so any session, subscription or message may be missing, and deleted ones may be back, including retained messages.",
+			"A part of the journal is lost, so any session, stream, subscription or message may be missing, and deleted ones may be back, including retained messages.",
 			`A device does not notice a lost subscription. To make it subscribe again, let it receive its queue, and then run "lacewing ctl sessions delete CLIENTID".`)
 	}
 	return sentences

@@ -630,12 +630,6 @@ func (d *Disk) fault(err error) {
 	d.sealed.abandon()
 	d.end = d.base()
 	d.written = 0
-	now := time.Now()
-	if !d.faulty {
-		d.faulty, d.faultAt = true, now
-		d.o.Logger.Error("store write failed: rejecting messages that must be persisted", "dir", d.o.Dir, "err", err)
-	}
-	d.retryAt = now.Add(d.o.RetryInterval)
 	hint := fmt.Sprintf("check the disk (the write is retried every %v)", d.o.RetryInterval)
 	switch {
 	case isNoSpace(err):
@@ -644,6 +638,12 @@ func (d *Disk) fault(err error) {
 		hint = `do not stop the node yet: save what is in its memory with "lacewing ctl backup --full --partial NEWFILE", ` +
 			"and then restore that backup into an empty data directory"
 	}
+	now := time.Now()
+	if !d.faulty {
+		d.faulty, d.faultAt = true, now
+		d.o.Logger.Error("store write failed: rejecting messages that must be persisted", "dir", d.o.Dir, "err", err, "fix", hint)
+	}
+	d.retryAt = now.Add(d.o.RetryInterval)
 	d.setFailing(err)
 	d.refused.Store(uint64(d.Staged()))
 	d.setErr(fmt.Errorf("the store cannot write: %w; %s", err, hint))

@@ -382,6 +382,33 @@ func headerOf(t testing.TB, data []byte) segmentHeader {
 	return h
 }
 
+// The error about a newer format advises the operator to move the store away.
+func TestNewerStoreMayBeMovedAway(t *testing.T) {
+	m, _, _ := small(t)
+	name := m.names()[0]
+	h := headerOf(t, m[name])
+	h.version = logVersion + 1
+	h.put(m[name])
+	o := Options{Dir: filepath.Join(t.TempDir(), "store"), FS: systemFS{}}
+	start := func() error {
+		testkit.Must(t, ExpectJournal(o, "home"))
+		d, err := Open(o)
+		testkit.Must(t, err)
+		d.SetHome("home")
+		_, err = d.Load()
+		return errors.Join(err, d.Close())
+	}
+	if _, isDamage := errors.AsType[*DamageError](start()); !isDamage {
+		t.Fatal("a missing directory is not reported as damage")
+	}
+	testkit.WriteFile(t, filepath.Join(o.Dir, filepath.Base(name)), m[name])
+	if err := start(); !errors.Is(err, ErrNewer) {
+		t.Fatalf("got %v, want ErrNewer", err)
+	}
+	testkit.Must(t, o.FS.Rename(o.Dir, o.Dir+".away"))
+	testkit.Must(t, start())
+}
+
 func TestNewerFormat(t *testing.T) {
 	m, _, _ := small(t)
 	name := m.names()[1]

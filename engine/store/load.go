@@ -83,7 +83,7 @@ func (d *Disk) loadFiles() (*engine.StoredParts, error) {
 		err = ErrReplicated
 	}
 	if errors.Is(err, ErrNewer) && d.home != "" { // the operator is told to move the directory away in order to start without it
-		err = errors.Join(err, ignoreMissing(d.o.FS.Remove(homeName(d.o.Dir))))
+		err = errors.Join(err, writeFile(d.o.FS, homeName(d.o.Dir), whole(nil)))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("load the store: %w", err)

@@ -27,6 +27,20 @@ func homeName(dir string) string { return filepath.Clean(dir) + homeSuffix }
 // damage, and not for a new store. Call it before Load.
 func (d *Disk) SetHome(id string) { d.home = id }
 
+// ExpectJournal is for a caller that knows that home has had a journal in o.Dir, possibly under a release that did not record it. If the
+// directory is missing, every later Load reports that as damage. Call it before Open, which creates the directory.
+func ExpectJournal(o Options, home string) error {
+	if err := o.setDefaults(); err != nil {
+		return err
+	}
+	_, dirErr := o.FS.List(o.Dir)
+	_, homeErr := o.FS.ReadFile(homeName(o.Dir))
+	if !errors.Is(dirErr, fs.ErrNotExist) || !errors.Is(homeErr, fs.ErrNotExist) {
+		return nil
+	}
+	return writeFile(o.FS, homeName(o.Dir), whole([]byte(home)))
+}
+
 // hasHadJournal reports whether recordHome has run for this home.
 func (d *Disk) hasHadJournal() bool {
 	if d.home == "" {

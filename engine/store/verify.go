@@ -17,18 +17,29 @@ import (
 
 // Verify reads the log's files while the log is in use, and returns a [*DamageError] if a part that is still needed is
 // damaged. It calls pace with the size of each part that it has read, and stops if that fails.
-func (l *Log) Verify(pace func(bytes int) error) error { return l.d.verifySegments(l.Written(), pace) }
+func (l *Log) Verify(pace func(bytes int) error) error {
+	return l.d.verifySegments(l.Written(), dropCache, pace)
+}
 
 // VerifyJournal is [Log.Verify] for a started journal. It does nothing if that is replicated, because its group verifies the copies.
 func (d *Disk) VerifyJournal(pace func(bytes int) error) error {
 	d.recordHome() // the disk may have been full at the start
+	return d.verifyJournal(dropCache, pace)
+}
+
+// VerifyCachedJournal is a fast [Disk.VerifyJournal] for a shutdown. It reads through the page cache, as the next start does.
+func (d *Disk) VerifyCachedJournal(ctx context.Context) error {
+	return d.verifyJournal(func(*os.File) {}, func(int) error { return ctx.Err() })
+}
+
+func (d *Disk) verifyJournal(prepare func(*os.File), pace func(bytes int) error) error {
 	if d.feed.Load() != nil {
 		return nil
 	}
 	d.mu.Lock()
 	end := d.synced
 	d.mu.Unlock()
-	err := d.verifySegments(end, pace)
+	err := d.verifySegments(end, prepare, pace)
 	if d.feed.Load() != nil { // its log has taken over the files meanwhile
 		return nil
 	}
@@ -75,8 +86,8 @@ func (d *Disk) rollIfAsked() error {
 	return err
 }
 
-// verifySegments checks the segments up to the position end.
-func (d *Disk) verifySegments(end engine.Position, pace func(bytes int) error) error {
+// verifySegments checks the segments up to the position end. It calls prepare before it reads a file.
+func (d *Disk) verifySegments(end engine.Position, prepare func(*os.File), pace func(bytes int) error) error {
 	files := logFiles{d.o.FS, d.o.Dir, d.seed}
 	d.mu.Lock()
 	segments := slices.Clone(d.segments)
@@ -87,9 +98,9 @@ func (d *Disk) verifySegments(end engine.Position, pace func(bytes int) error) e
 		if i+1 < len(segments) {
 			limit = min(end, segments[i+1].base)
 		}
-		err := files.verify(&w, s.base, limit, pace)
+		err := files.verify(&w, s.base, limit, prepare, pace)
 		if err != nil { // the committer may have been sealing the file or updating its header
-			err = files.verify(&w, s.base, limit, pace)
+			err = files.verify(&w, s.base, limit, prepare, pace)
 		}
 		d.mu.Lock()
 		discarded := s.base < d.discarding
@@ -106,13 +117,13 @@ func (d *Disk) verifySegments(end engine.Position, pace func(bytes int) error) e
 }
 
 // verify checks the header of the segment base, and its groups up to the position end.
-func (f logFiles) verify(w *window, base, end engine.Position, pace func(bytes int) error) error {
+func (f logFiles) verify(w *window, base, end engine.Position, prepare func(*os.File), pace func(bytes int) error) error {
 	done, err := w.open(f.fsys, filepath.Join(f.dir, segmentName(base)))
 	if err != nil {
 		return err
 	}
 	if file, ok := w.file.(*os.File); ok {
-		dropCache(file)
+		prepare(file)
 	}
 	_, invalid := parseSegmentHeader(w.at(0, segmentHeaderSize))
 	if err := done(); err != nil {

@@ -29,9 +29,15 @@ func (d dataDir) has(name string) bool {
 }
 
 // hasOpenedMetadata reports whether an earlier start got as far as opening the metadata. A first start that was interrupted
-// before that has written neither of these entries.
+// before that has written none of these entries.
 func (d dataDir) hasOpenedMetadata() bool {
-	return d.has(compatFile) || (d.hasMetadata() && d.has(StoreDir))
+	return d.has(compatFile) || (d.hasMetadata() && d.has(StoreDir)) || d.hasJournal()
+}
+
+// hasJournal reports whether the store has a segment. The directory alone proves nothing, because it may be the mount point of a new disk.
+func (d dataDir) hasJournal() bool {
+	segments, _ := fs.Glob(os.DirFS(d.file(StoreDir)), "*.log") // the pattern is valid
+	return len(segments) > 0
 }
 
 // unusable returns the error for a directory that cannot be used. A permission error names the user ID, because in a

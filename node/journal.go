@@ -24,6 +24,7 @@ type journal interface {
 	ConfirmRecovery(context.Context) error
 	HasCorrections() bool
 	VerifyJournal(pace func(bytes int) error) error
+	VerifyCachedJournal(context.Context) error
 	RewriteJournal(context.Context) error
 }
 
@@ -40,6 +41,11 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 	}
 	if change != nil {
 		change(&o)
+	}
+	if n.data.has(accessStampFile) { // it is written after the store has been loaded
+		if err := store.ExpectJournal(o, n.meta.NodeID()); err != nil {
+			return n.data.unusable(err)
+		}
 	}
 	var err error
 	if n.cluster == nil {

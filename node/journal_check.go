@@ -96,3 +96,22 @@ func (n *Node) rewriteJournal(ctx context.Context) error {
 	defer cancel()
 	return n.journal.RewriteJournal(ctx)
 }
+
+// saveJournal is the last check before the engine closes, and the last chance to replace a damaged journal.
+func (n *Node) saveJournal(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, timeLeft(ctx)/3) // the later steps of the shutdown need the rest
+	defer cancel()
+	err := n.journal.VerifyCachedJournal(ctx)
+	damage, isDamage := errors.AsType[*store.DamageError](err)
+	if !isDamage {
+		if err != nil {
+			n.log.Warn("shutdown: the journal was not checked completely", "err", err)
+		}
+		return nil
+	}
+	if n.journal.RewriteJournal(ctx) != nil {
+		return fmt.Errorf("%s in %s is damaged or missing, and could not be rewritten in time", damage.File, damage.Dir)
+	}
+	n.log.Warn("rewrote a damaged journal from memory: check the disk", "dir", damage.Dir, "file", damage.File)
+	return nil
+}

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -70,6 +72,24 @@ func (n *Node) createDefaultUsers(ctx context.Context) error {
 		return fmt.Errorf("create API key %s: %w", id, err)
 	}
 	return nil
+}
+
+// reportLostSecrets raises an alarm about the secrets that a wrong seal.key cannot decrypt, until they have been replaced.
+func (n *Node) reportLostSecrets(ctx context.Context) {
+	names := n.meta.ListLostSecrets()
+	if len(names) == 0 {
+		return
+	}
+	n.log.Error("seal.key cannot decrypt the stored secrets", "lost_secrets", names)
+	for ; len(names) > 0; names = n.meta.ListLostSecrets() {
+		n.engine.Alarms().Update(alarm.MetadataUnrepairable.New(fmt.Sprintf(
+			`seal.key cannot decrypt %s, and backups fail. Stop the node, and put the original file back or run "lacewing ctl store repair --metadata-from FILE" `+
+				"with a backup. Otherwise delete what is named and create it again.", strings.Join(names, ", "))))
+		if !periodic.Sleep(ctx, time.Second) {
+			return
+		}
+	}
+	n.engine.Alarms().Clear(alarm.MetadataUnrepairable.ID())
 }
 
 // sweepInterval is how often expired bans are deleted. A ban stops applying when it expires, even if it is not deleted.

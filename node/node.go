@@ -223,6 +223,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	n.background.Go(func() { n.followPagingLevel(background, cfg) })
 	n.background.Go(func() { n.memory.Run(background) })
 	n.reportRecovery(background)
+	n.background.Go(func() { n.reportLostSecrets(background) })
 	n.background.Go(func() { n.checkStore(background) })
 	if err := n.startManagement(); err != nil {
 		return err
@@ -451,8 +452,12 @@ func (n *Node) close(ctx context.Context) error {
 		try("listeners", n.listeners.StopAccepting())
 	}
 	n.handOverSessions(ctx)
+	isGraceful := isClosed(n.serving) && !n.restarting.Load()
+	if isGraceful {
+		try("store", n.saveJournal(ctx))
+	}
 	if n.replicator != nil {
-		n.replicator.Stop(ctx, isClosed(n.serving) && !n.restarting.Load())
+		n.replicator.Stop(ctx, isGraceful)
 	}
 	if n.engine != nil {
 		// The plugins are still running, so they see the wills and the last messages. The engine gets only half of the
@@ -488,6 +493,9 @@ func (n *Node) close(ctx context.Context) error {
 		try("store", n.replicator.Close())
 	} else if n.journal != nil {
 		try("store", n.journal.Close())
+	}
+	if isGraceful {
+		try("metadata", n.meta.SaveBeforeClose(ctx))
 	}
 	if n.cluster != nil {
 		if n.meta != nil && n.meta.Leads() {

@@ -32,11 +32,14 @@ import (
 func (s Source) useSelfSigned(t *transport.TLS) error {
 	t.CertFile, t.KeyFile = filepath.Join(s.Dir, "cert.pem"), filepath.Join(s.Dir, "key.pem")
 	if err := s.ensureSelfSigned(t.CertFile, t.KeyFile, newECDSA); err != nil {
+		if _, isSystem := errors.AsType[*fs.PathError](err); !isSystem {
+			err = s.adviseRepair(err)
+		}
 		return fmt.Errorf("create a self-signed certificate: %w", err)
 	}
 	if _, err := certfile.LoadPairs(t.CertFile, t.KeyFile, ""); err != nil {
 		if !errors.Is(err, fs.ErrPermission) {
-			err = fmt.Errorf(`%w; to get a new self-signed one, run "lacewing ctl store repair --data-dir %s"`, err, filepath.Dir(s.Dir))
+			err = s.adviseRepair(err)
 		}
 		return configError("the default TLS certificate cannot be used", err)
 	}
@@ -55,6 +58,10 @@ func (s Source) useSelfSigned(t *transport.TLS) error {
 		t.OnDemand = &transport.OnDemand{KeyPair: files, Create: create}
 	}
 	return nil
+}
+
+func (s Source) adviseRepair(err error) error {
+	return fmt.Errorf(`%w; to get a new self-signed one, run "lacewing ctl store repair --data-dir %s"`, err, filepath.Dir(s.Dir))
 }
 
 func newECDSA() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }

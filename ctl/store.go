@@ -151,10 +151,11 @@ func repairDataDir(dir string, o raftstore.RepairOptions) (dataReport, error) {
 	if err != nil {
 		return r, err
 	}
-	if !r.Metadata.Incomplete && (o.Backup != nil || o.AcceptLoss) {
+	takesKey := r.Metadata.LacksKey() && o.Backup != nil && cluster.MemberMark(dir) == ""
+	if !r.Metadata.Incomplete && !takesKey && (o.Backup != nil || o.AcceptLoss) {
 		return r, errors.New("no metadata is lost, so nothing was changed; omit --metadata-from and --accept-metadata-loss")
 	}
-	if r.hasMetadataDamage() && cluster.MemberMark(dir) == "" {
+	if takesKey || (r.hasMetadataDamage() && cluster.MemberMark(dir) == "") {
 		r.Metadata, err = raftstore.Repair(dir, o)
 	}
 	if errors.Is(err, raftstore.ErrOtherNode) {
@@ -249,7 +250,7 @@ func damageError(r dataReport) error {
 	default:
 		needsRepair = true
 	}
-	if m := r.Metadata; len(m.LostSecrets) > 0 && len(m.Damage) == 0 {
+	if m := r.Metadata; len(m.LostSecrets) > 0 && !m.WrongKey && len(m.Damage) == 0 {
 		errs = append(errs, errors.New("seal.key does not match the stored secrets; put the original file back, or start the node and create them again"))
 	}
 	for _, f := range r.Others {
@@ -285,7 +286,7 @@ func printReport(w io.Writer, r dataReport) error {
 	}
 	if errors.Is(r.Flaw, store.ErrEndDamaged) {
 		fmt.Fprintf(w, "the last %d bytes are damaged and may have been acknowledged; the next start discards them; check the disk\n", r.Torn)
-	} else if r.Torn > 0 {
+	} else if r.Torn > 0 && len(r.Damage) == 0 { // a truncated file ends in the same way
 		fmt.Fprintf(w, "the last %d bytes are an incomplete write from when the node stopped; nothing in them was acknowledged\n", r.Torn)
 	}
 	for _, d := range r.Damage {
@@ -317,7 +318,7 @@ func printReport(w io.Writer, r dataReport) error {
 			fmt.Fprintf(w, "damaged: %s: %s\n", name, d)
 		}
 	}
-	hasFlaw := r.Flaw != nil || r.Metadata.WrongKey
+	hasFlaw := r.Flaw != nil || r.Metadata.WrongKey || r.Metadata.Saved != ""
 	if found := len(r.Damage) + len(r.Metadata.Damage) + len(r.Others); found > 0 || hasFlaw || damageError(r) != nil {
 		return nil
 	}
@@ -330,17 +331,23 @@ func printMetadataReport(w io.Writer, m *raftstore.CheckReport) {
 	for _, d := range m.Damage {
 		fmt.Fprintf(w, "damaged: %s\n", d)
 	}
+	verdict := "cannot be decrypted, and must be created again"
 	if m.WrongKey {
-		fmt.Fprintln(w, "seal.key differs from the key in the log; the next start replaces it, unless cluster.listen is off")
+		verdict = "must be created again in that case"
+		fmt.Fprintln(w, "seal.key differs from the key in the log; the next start replaces it, unless the cookie has changed or is lost, or cluster.listen is off")
 	}
 	for _, name := range m.LostSecrets {
-		fmt.Fprintf(w, "cannot be decrypted, and must be created again: %s\n", name)
+		fmt.Fprintf(w, "%s: %s\n", verdict, name)
+	}
+	if len(m.LostSecrets) > 0 {
+		fmt.Fprintln(w, `a single node can take the key from a backup instead, with "lacewing ctl store repair --metadata-from FILE"`)
 	}
 	if m.Saved != "" {
 		fmt.Fprintf(w, "repaired the metadata; the original files are in %s\n", m.Saved)
 	}
 	if m.Salvaged {
 		fmt.Fprintln(w, `The node will reject clients and API calls. Start it, check its users, passwords, bans and settings, and then run "lacewing ctl restore --accept".`)
+		fmt.Fprintln(w, "If the default admin user is lost, it is created again with its default password. Change that password first.")
 	} else if m.Saved != "" && m.Incomplete {
 		fmt.Fprintln(w, "All changes to users, passwords, bans and settings since the backup are lost.")
 	}

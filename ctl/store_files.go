@@ -75,10 +75,21 @@ func checkSelfSigned(path string) error {
 	switch {
 	case path == cert:
 		return err
-	case err != nil || chain[0].Issuer.CommonName != node.SelfSignedName:
+	case err != nil: // the next start uses the key for a new certificate
+		return checkKeyFile(path)
+	case chain[0].Issuer.CommonName != node.SelfSignedName:
 		return nil
 	}
 	_, err = certfile.LoadPairs(cert, path, "")
+	return err
+}
+
+// checkKeyFile loads a private key. It ignores one that needs a password, which the operator must have supplied.
+func checkKeyFile(path string) error {
+	content, err := os.ReadFile(path)
+	if err == nil && !strings.Contains(string(content), "ENCRYPTED") {
+		_, err = certfile.LoadKeys(path)
+	}
 	return err
 }
 

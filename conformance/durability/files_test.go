@@ -236,7 +236,7 @@ func TestDamagedFiles(t *testing.T) {
 		}{
 			{"flipped", flipBit, k.flipped},
 			{"zeroed", zeroSector, k.zeroed},
-			{"empty", func(path string) error { return os.Truncate(path, 0) }, k.empty},
+			{"empty", emptyFile, k.empty},
 			{"missing", os.Remove, k.missing},
 		} {
 			t.Run(filepath.Base(k.pattern)+" "+c.name, func(t *testing.T) {
@@ -262,6 +262,11 @@ func TestDamagedFiles(t *testing.T) {
 	t.Run("lost subscription", func(t *testing.T) { original.clone(t).loseSubscription(t) })
 	t.Run("gap in a stream", func(t *testing.T) { original.clone(t).losePages(t) })
 	t.Run("no backup", func(t *testing.T) { original.clone(t).loseMetadata(t) })
+	t.Run("several files", original.damageSeveralFiles)
+	t.Run("while running", original.damageWhileRunning)
+	t.Run("lost key", original.loseKey)
+	t.Run("lost name", func(t *testing.T) { original.clone(t).loseQueueName(t) })
+	t.Run("truncated journal", func(t *testing.T) { original.clone(t).truncateJournal(t) })
 }
 
 func mustMatch(t *testing.T, text, expr string) {
@@ -311,7 +316,7 @@ func (x *installation) losePages(t *testing.T) {
 
 func (x *installation) loseMetadata(t *testing.T) {
 	testkit.Must(t, os.RemoveAll(filepath.Join(x.Dir, "raft")))
-	x.run(t, "store repair --accept-metadata-loss")
+	mustMatch(t, x.run(t, "store repair --accept-metadata-loss"), "default password")
 	address, err := x.start()
 	testkit.Must(t, err)
 	if _, _, err := load.Connect(address, 5, load.Hello{ID: "intruder", Clean: true}); !load.IsUnavailable(err) {

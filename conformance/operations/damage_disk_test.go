@@ -58,6 +58,22 @@ func TestSingleNodeRewritesDamagedJournal(t *testing.T) {
 	}
 }
 
+func TestSingleNodeReportsDeletedMetadata(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := clustertest.Simulated.New(t, 1)
+		cl.Start(cl.Nodes...)
+		cl.AwaitServing(cl.Nodes...)
+		n := cl.Nodes[0]
+		n.MustCtl("banned", "add", "client_id", "intruder")
+		testkit.Must(t, os.Remove(filepath.Join(n.Dir, "raft", "raft.db")))
+		time.Sleep(10 * time.Minute) // simulated; the interval of the check
+		n.AwaitAlert("metadata_damaged.*was deleted.*make a backup")
+		testkit.Must(t, cl.Stop(n))
+		cl.Start(n)
+		n.AwaitCtl("intruder", "banned", "list")
+	})
+}
+
 func TestCorrectedBitIsReportedAndRewritten(t *testing.T) {
 	simcluster.Bubble(t, func(t *testing.T) {
 		cl := clustertest.Simulated.New(t, 1)

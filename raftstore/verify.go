@@ -83,10 +83,16 @@ func (s *Store) verifyLoop(ctx context.Context) {
 	}
 }
 
+// isOnlyMember is like IsAlone, but is also true if the node has formed its cluster, or lost its peers, since raft started.
+func (s *Store) isOnlyMember() bool {
+	servers := s.run.Load().raft.GetConfiguration().Configuration().Servers
+	return len(servers) == 1 && string(servers[0].ID) == s.NodeID()
+}
+
 // SaveBeforeClose writes the damaged or deleted files of a single node again, while its memory still has the only other copy. An error
 // means that the next start may fail. The caller must not write afterward.
 func (s *Store) SaveBeforeClose(ctx context.Context) error {
-	if !s.IsAlone() {
+	if !s.isOnlyMember() {
 		return nil
 	}
 	if isMissing(s.run.Load().disk.path) && s.dir.isStillLocked() {
@@ -122,7 +128,7 @@ func (s *Store) verifyAndRepair(ctx context.Context) time.Duration {
 	defer s.restartMu.Unlock()
 	r, began := s.run.Load(), time.Now()
 	if err := r.disk.checkFile(); err != nil { // the directory may now belong to another node
-		if r.single { // a member reports a failed disk
+		if s.isOnlyMember() { // a node with peers reports a failed disk
 			s.log.Error("cannot repair the metadata on disk", "err", err)
 			s.damage.Store(&Damage{At: time.Now(), RepairErr: err})
 			s.fsm.wake(changed(Verified))

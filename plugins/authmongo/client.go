@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -29,12 +30,17 @@ const minVersion = "4.4"
 // maxStaleness keeps a secondary that is cut off from the primary from admitting deleted users. MongoDB allows no lower value.
 const maxStaleness = 90 * time.Second
 
+// isInterrupted reports whether the driver itself has ended a heartbeat, as it does after a rejected login.
+func isInterrupted(e *event.ServerHeartbeatFailedEvent) bool {
+	return errors.Is(e.Failure, context.Canceled) || errors.Is(e.Failure, net.ErrClosed)
+}
+
 // logFailedServers returns a monitor that names the servers that the driver passes over. The health check reports only the
 // failure of all.
 func logFailedServers(log *slog.Logger) *event.ServerMonitor {
 	var limit loglimit.Limiter
 	return &event.ServerMonitor{ServerHeartbeatFailed: func(e *event.ServerHeartbeatFailedEvent) {
-		if errors.Is(e.Failure, context.Canceled) {
+		if isInterrupted(e) {
 			return
 		}
 		if suppressed, ok := limit.Allow(time.Minute); ok {

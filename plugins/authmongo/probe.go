@@ -91,6 +91,9 @@ func onAllFailed(hosts []string, fail func(error)) *event.ServerMonitor {
 	var mu sync.Mutex
 	remaining := slices.Clone(hosts)
 	return &event.ServerMonitor{ServerHeartbeatFailed: func(e *event.ServerHeartbeatFailedEvent) {
+		if isInterrupted(e) {
+			return
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		remaining = slices.DeleteFunc(remaining, func(host string) bool { return strings.HasPrefix(e.ConnectionID, host+"[") })

@@ -218,6 +218,7 @@ func loadBalancer(t *testing.T, nodes []*node.Node) string {
 	proxy := httptest.NewServer(http.StripPrefix("/plant/broker", &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(&url.URL{Scheme: "http", Host: nodes[turn.Add(1)%uint32(len(nodes))].Addr("http dashboard")})
+			r.Out.Host = r.In.Host // the default password is refused through a proxy that the node can detect
 		},
 		FlushInterval: -1,
 		ErrorLog:      log.New(io.Discard, "", 0), // the page cancels requests whenever it changes

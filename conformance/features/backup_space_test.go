@@ -113,7 +113,7 @@ func TestDamagedPage(t *testing.T) {
 	t.Run("backup and background check", func(t *testing.T) {
 		b, file := startWithDamagedStream(t), filepath.Join(t.TempDir(), "backup")
 		_, err := runCtl(dirOf(b), "backup", "--full", file)
-		if want := regexp.MustCompile(`stream log: .*\.page: .*wrong checksum.*partial backup`); err == nil || !want.MatchString(err.Error()) {
+		if want := regexp.MustCompile(`stream log: .*\.page: .*the block at byte \d+ is damaged.*partial backup`); err == nil || !want.MatchString(err.Error()) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 		if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
@@ -123,7 +123,7 @@ func TestDamagedPage(t *testing.T) {
 		testkit.Must(t, err)
 		warning := regexp.MustCompile(`(\d+) messages of stream log are missing`).FindString(out)
 		var missing int
-		if _, err := fmt.Sscan(warning, &missing); err != nil || missing > 50 || !strings.Contains(out, fmt.Sprint(2000-missing, " queued")) {
+		if _, err := fmt.Sscan(warning, &missing); err != nil || missing > 50 || !strings.Contains(out, fmt.Sprint("1 stream with ", 2000-missing)) {
 			t.Fatalf("got %q", out)
 		}
 		if !strings.Contains(getManagement(t, b, "/metrics"), `lacewing_backups_total{result="partial"} 1`) {
@@ -140,7 +140,7 @@ func TestDamagedPage(t *testing.T) {
 		if lost := b.Engine().Metrics()[engine.MessagesLost]; lost != int64(missing) {
 			t.Errorf("got %d lost messages, want %d", lost, missing)
 		}
-		succeed(t, dirOf(b), fmt.Sprint(2000-missing, " queued"), "backup", "--full", file)
+		succeed(t, dirOf(b), fmt.Sprint("1 stream with ", 2000-missing), "backup", "--full", file)
 	})
 	t.Run("export", func(t *testing.T) {
 		b, file := startWithDamagedStream(t), filepath.Join(t.TempDir(), "export")
@@ -183,7 +183,7 @@ func TestStoreCheckCoversMetadataAndCopies(t *testing.T) {
 		data, err := os.ReadFile(log)
 		testkit.Must(t, err)
 		testkit.WriteFile(t, log, []byte(strings.ReplaceAll(string(data), "intruder", "intrudes")))
-		fail(t, b.Dir, "the metadata is damaged", "store", "check")
+		fail(t, b.Dir, "the metadata of a cluster member is damaged", "store", "check")
 	})
 }
 

@@ -17,14 +17,17 @@ import (
 // homes holds the engine's state for the cluster's client registry.
 type homes struct {
 	e       *Engine
-	current atomic.Pointer[Homes] // nil without a cluster
-	wait    atomic.Int64          // see SetWaitHome; nanoseconds
+	current atomic.Pointer[homesRef] // nil without a cluster
+	wait    atomic.Int64             // see SetWaitHome; nanoseconds
 	trails  trails
 	copies  willCopies
 
 	mu        sync.Mutex       // no other lock is taken while it is held
 	downSince map[string]int64 // by node: when the first client began to wait for it in its current outage
 }
+
+// homesRef hides the methods of a registry from atomic.Pointer, for which every importer of the engine would compile them again.
+type homesRef struct{ registry Homes }
 
 // claimTimeout limits the duration of a claim, including the session move.
 const claimTimeout = 10 * time.Second
@@ -37,7 +40,7 @@ func (e *Engine) SetHomes(h Homes) {
 		return
 	}
 	e.moves.on.Store(true)
-	e.homes.current.Store(&h)
+	e.homes.current.Store(&homesRef{h})
 }
 
 // SetWaitHome sets how long clients are asked to retry while their home node is down. After that time they get an empty
@@ -47,7 +50,7 @@ func (e *Engine) SetWaitHome(d time.Duration) { e.homes.wait.Store(int64(d)) }
 // registry returns the client registry, or nil.
 func (hm *homes) registry() Homes {
 	if h := hm.current.Load(); h != nil {
-		return *h
+		return h.registry
 	}
 	return nil
 }

@@ -245,9 +245,9 @@ func (p *pager) newWriter() *pageWriter {
 
 // recycle passes the buffers of w on to a later writer.
 func (w *pageWriter) recycle() {
-	w.runs.reset()
-	w.copies.reset()
-	w.written.reset()
+	w.runs = emptied(w.runs)
+	w.copies = emptied(w.copies)
+	w.written = emptied(w.written)
 	w.file.Reset()
 	*w = pageWriter{spans: emptied(w.spans), file: w.file, runs: w.runs, copies: w.copies, written: w.written}
 	pageWriters.Put(w)
@@ -279,7 +279,7 @@ func (w *pageWriter) takeRoom(m *refMessage, first bool) bool {
 	default:
 		w.room -= size
 		if m.Uses.Load() > 1 {
-			w.known[m] = &w.written.take(1)[0]
+			w.known[m] = &carve(&w.written, 1)[0]
 		}
 	}
 	return true
@@ -300,7 +300,7 @@ func (w *pageWriter) selectRuns(s *Session) (selected int64, complete bool) {
 				break
 			}
 			if sp.Run == nil {
-				sp.Run = w.runs.take(min(to-from, int(max(w.room, 0)/size)+len(w.known)+1))[:0]
+				sp.Run = carve(&w.runs, min(to-from, int(max(w.room, 0)/size)+len(w.known)+1))[:0]
 			}
 			p.Msg.Ref()
 			sp.Run, sp.cost, bytes = append(sp.Run, *p), sp.cost+p.Cost(), bytes+size
@@ -333,7 +333,7 @@ func (w *pageWriter) mergeable(l *queue.Lane, last *page, bytes int64) (merged [
 			from = i
 		}
 	}
-	merged = w.copies.take(len(list) - from)
+	merged = carve(&w.copies, len(list)-from)
 	for i, p := range list[from:] {
 		merged[i] = queue.CopyPage(p)
 		if p.SharesMessages() {
@@ -587,8 +587,8 @@ func (s *Session) replaceSpan(sp *selectedSpan, src *pagefile.Source, scratch *a
 		return false
 	}
 	du := &s.e.durable
-	scratch.reset()
-	c := &PageChange{End: scratch.take(len(sp.Run))[:0]}
+	*scratch = emptied(*scratch)
+	c := &PageChange{End: carve(scratch, len(sp.Run))[:0]}
 	for i := range sp.Run {
 		p := &sp.Run[i]
 		if p.Seq == 0 {

@@ -17,20 +17,18 @@ import (
 
 // An arena hands out slices of one buffer, which it uses again after a reset. With many queues, a page has only a message or
 // two, and allocating for each page would cost more than reading or writing it.
-type arena[T any] struct{ buf []T }
+// It has no methods, because every importer of the engine would compile them again for each element type.
+type arena[T any] = []T
 
-// take returns n zero values.
-func (a *arena[T]) take(n int) []T {
-	if cap(a.buf)-len(a.buf) < n { // the earlier slices keep the old buffer
-		a.buf = make([]T, 0, max(n, cap(a.buf)+cap(a.buf)/2))
+// carve returns n zero values from an arena. They are valid until the arena is emptied.
+func carve[T any](a *arena[T], n int) []T {
+	if cap(*a)-len(*a) < n { // the earlier slices keep the old buffer
+		*a = make([]T, 0, max(n, cap(*a)+cap(*a)/2))
 	}
-	from := len(a.buf)
-	a.buf = a.buf[:from+n]
-	return a.buf[from : from+n : from+n]
+	from := len(*a)
+	*a = (*a)[:from+n]
+	return (*a)[from : from+n : from+n]
 }
-
-// reset invalidates the slices that take has returned.
-func (a *arena[T]) reset() { a.buf = emptied(a.buf) }
 
 // emptied returns s with the length 0, and without references that would keep garbage alive.
 func emptied[T any](s []T) []T {
@@ -73,16 +71,16 @@ func (p *pager) read(ctx context.Context, pages []*queue.PageCopy) []pageContent
 
 // read is like pager.read, but its result is valid only until the next call.
 func (r *pageReader) read(ctx context.Context, p *pager, pages []*queue.PageCopy) []pageContent {
-	r.contents.reset()
-	r.parts.reset()
-	r.data.buf = r.data.buf[:0] // reads overwrite it, so it need not be cleared
-	r.entries.reset()
+	r.contents = emptied(r.contents)
+	r.parts = emptied(r.parts)
+	r.data = r.data[:0] // reads overwrite it, so it need not be cleared
+	r.entries = emptied(r.entries)
 	if r.shared == nil || r.sharedBytes > p.fileSize()/2 {
 		r.shared = map[fileRange][]byte{}
-		r.sharedData.buf = r.sharedData.buf[:0]
+		r.sharedData = r.sharedData[:0]
 		r.sharedBytes = 0
 	}
-	out := r.contents.take(len(pages))
+	out := carve(&r.contents, len(pages))
 	files, origins := map[uint64][]int{}, map[string][]int{}
 	for i, x := range pages {
 		if x.Source.File != 0 {
@@ -131,15 +129,15 @@ func (r *pageReader) readFile(ctx context.Context, store PageStore, file uint64,
 			out[i].err = err
 		}
 	}()
-	parts := r.parts.take(len(indexes))
+	parts := carve(&r.parts, len(indexes))
 	for j, i := range indexes {
-		parts[j] = FilePart{int64(pages[i].Offset), r.data.take(int(pages[i].Length))}
+		parts[j] = FilePart{int64(pages[i].Offset), carve(&r.data, int(pages[i].Length))}
 	}
 	if err := store.ReadPageFile(ctx, file, parts); err != nil {
 		return err
 	}
 	for j, i := range indexes {
-		room := r.entries.take(int(min(uint32(pages[i].Skip+pages[i].Count), pages[i].Length)))
+		room := carve(&r.entries, int(min(uint32(pages[i].Skip+pages[i].Count), pages[i].Length)))
 		if out[i].entries, err = pagefile.AppendEntries(room[:0], parts[j].Data); err != nil {
 			return err
 		}
@@ -186,12 +184,12 @@ func (r *pageReader) readSharedBodies(ctx context.Context, store PageStore, src 
 
 // readRanges returns the content of ranges with shared bodies. It reads those that r does not have yet.
 func (r *pageReader) readRanges(ctx context.Context, store PageStore, src *pagefile.Source, ranges []pagefile.Extent) ([]FilePart, error) {
-	parts := r.parts.take(len(ranges))
-	missing := r.parts.take(len(ranges))[:0]
+	parts := carve(&r.parts, len(ranges))
+	missing := carve(&r.parts, len(ranges))[:0]
 	for i, x := range ranges {
 		parts[i] = FilePart{int64(x.Offset), r.shared[fileRange{src, x}]}
 		if parts[i].Data == nil {
-			parts[i].Data = r.sharedData.take(int(x.Length))
+			parts[i].Data = carve(&r.sharedData, int(x.Length))
 			r.sharedBytes += int64(x.Length) + entryMemory
 			missing = append(missing, parts[i])
 		}

@@ -277,7 +277,7 @@ func (w *pageWriter) selectPages(s *Session, wanted func(*page) bool, files []qu
 			}
 			if i >= 0 {
 				w.room = max(w.room-p.Size(), 0)
-				sp := queue.Span{Priority: p.Priority, Before: p, Pages: append(w.copies.take(1)[:0], queue.CopyPage(p))}
+				sp := queue.Span{Priority: p.Priority, Before: p, Pages: append(carve(&w.copies, 1)[:0], queue.CopyPage(p))}
 				w.spans = append(w.spans, selectedSpan{s: s, Span: sp, fromFile: i})
 			}
 		}

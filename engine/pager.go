@@ -275,7 +275,7 @@ func (p *pager) checkFile(src *pagefile.Source) {
 func (p *pager) stagePages(c *PageChange, put, gone []*page) Position {
 	records, ids := append(p.change.Put, c.Put...), append(p.change.Remove, c.Remove...)
 	for _, x := range put {
-		records = append(records, p.e.pageRecord(p.descriptions.take(sizePage)[:0], x))
+		records = append(records, p.e.pageRecord(carve(&p.descriptions, sizePage)[:0], x))
 	}
 	for _, x := range gone {
 		ids = append(ids, x.ID)
@@ -284,7 +284,7 @@ func (p *pager) stagePages(c *PageChange, put, gone []*page) Position {
 	p.change.Put, p.change.Remove = records, ids
 	at := p.store.ChangePages(&p.change)
 	p.change = PageChange{Put: emptied(records), Remove: ids[:0]}
-	p.descriptions.reset()
+	p.descriptions = emptied(p.descriptions)
 	for _, x := range put {
 		if x.StoredAt == 0 {
 			p.retain(x)

@@ -3,6 +3,7 @@ package engine_test
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -15,6 +16,7 @@ import (
 type farEnd struct {
 	w    *world
 	c    *engine.Conn
+	mu   sync.Mutex // guards out while a paced publisher runs on its own goroutine
 	out  []byte
 	full bool // it takes nothing
 	gone bool
@@ -24,6 +26,8 @@ func (f *farEnd) Write(bufs [][]byte) (n int, err error) {
 	if f.full {
 		return 0, nil
 	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	for _, b := range bufs {
 		f.out = append(f.out, b...)
 		n += len(b)
@@ -95,12 +99,17 @@ func (p *pair) crash(i, more int) {
 // carry takes at most n bytes from one end to the other, and reports whether there were some.
 func (p *pair) carry(from, n int) bool {
 	f, to := p.ends[from], p.ends[1-from]
-	if f == nil || to == nil || len(f.out) == 0 {
+	if f == nil || to == nil {
 		return false
 	}
-	n = min(n, len(f.out))
-	some := slices.Clone(f.out[:n])
-	f.out = f.out[n:]
+	f.mu.Lock()
+	waiting := len(f.out)
+	some := slices.Clone(f.out[:min(n, waiting)])
+	f.out = f.out[len(some):]
+	f.mu.Unlock()
+	if waiting == 0 {
+		return false
+	}
 	if to.c.Feed(to.w.b, some) == engine.Stop {
 		p.t.Fatalf("node %d ends the link", 1-from)
 	}

@@ -79,14 +79,15 @@ func (f *fleet) queueBroadcast(sizes []int) error {
 	return f.awaitIdle()
 }
 
-// awaitIdle waits until the nodes use less than a tenth of a CPU each.
+// awaitIdle waits until the nodes use less than a tenth of a CPU each, besides what the diagnosis needs to sample their sessions.
 func (f *fleet) awaitIdle() error {
+	sampling := 0.2 * float64(f.Devices) / 1e6
 	return f.await("the nodes are idle", f.nodes, func() error {
 		cpu, err := cpuDuring(f.nodes, func() error {
 			sleep(f.ctx, time.Second)
 			return nil
 		})
-		if cpu > 0.1*float64(len(f.nodes)) {
+		if cpu > 0.1*float64(len(f.nodes))+sampling {
 			return fmt.Errorf("they use %.1f CPUs", cpu)
 		}
 		return err

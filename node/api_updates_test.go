@@ -73,7 +73,7 @@ func racedResources(server string) []racedResource {
 	}
 }
 
-// outcome creates the resource anew, sends the requests through different nodes, and describes the result.
+// outcome recreates the resource, sends the requests through different nodes, and describes the result.
 func (r racedResource) outcome(t *testing.T, nodes []*node.Node, together bool, lines ...string) string {
 	t.Helper()
 	sendLine(t, nodes[0], "DELETE "+r.path)

@@ -199,11 +199,24 @@ func TestSlowLogin(t *testing.T) {
 	for c.Send(&packet.Pingreq{}) == inproc.ErrBusy {
 		<-more
 	}
-	want[*packet.Connack](c)
-	if a := want[*packet.Ack](c); a.Kind != packet.TypePuback || a.PacketID != 7 {
+	// The goroutine of the login may still be writing the responses.
+	next := func() packet.Packet {
+		for {
+			if p := c.Next(); p != nil {
+				return p
+			}
+			<-more
+		}
+	}
+	if a, ok := next().(*packet.Connack); !ok || a.Code != packet.Success {
+		t.Errorf("got %+v, want a successful CONNACK", a)
+	}
+	if a, ok := next().(*packet.Ack); !ok || a.Kind != packet.TypePuback || a.PacketID != 7 {
 		t.Errorf("got %+v, want PUBACK 7", a)
 	}
-	want[*packet.Pingresp](c)
+	if _, ok := next().(*packet.Pingresp); !ok {
+		t.Error("the third packet is not PINGRESP")
+	}
 }
 
 func TestPublish(t *testing.T) {

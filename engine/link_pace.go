@@ -252,6 +252,9 @@ func (l *links) confirmOwed() (unfinished bool) {
 			return (delivered && c.link.audiences[pagerIsBehind] == 0) || c.ended.Load()
 		})
 	}
+	if ctx.Err() == context.DeadlineExceeded {
+		l.e.log.Warn("another node is slow to deliver a broadcast: its publishers continue, and their messages queue on the link", "waited", maxPeerWait)
+	}
 	p.owed.Add(-owed)
 	p.mu.Lock()
 	defer p.mu.Unlock()

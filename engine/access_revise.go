@@ -442,6 +442,9 @@ func (c *Conn) reviseBeforeResume(b *Batch, hs *handshake, s *Session) Next {
 // not find its connection yet.
 func (c *Conn) catchUpRevocations(b *Batch, hs *handshake, resumed bool) {
 	v := &b.e.revocation
+	if how := c.l.eviction.Load(); how != nil {
+		c.end(b, *how)
+	}
 	if v.logins.Load() != hs.logins {
 		c.recheckLogin(b)
 	}

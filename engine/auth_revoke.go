@@ -73,12 +73,21 @@ func (e *Engine) RecheckLogins(ctx context.Context) error {
 // DisconnectClients tells all connected clients to use another server (0x9C), and returns their number. Their wills are published and
 // their persistent sessions remain.
 func (e *Engine) DisconnectClients(ctx context.Context, why string) int64 {
+	return e.disconnectIf(ctx, useAnotherServer(why), func(*Conn) bool { return true })
+}
+
+func useAnotherServer(why string) ending {
+	return ending{reason: ReasonKicked, code: packet.UseAnotherServer, text: why, detail: why}
+}
+
+// disconnectIf ends the connections of the clients that match, and returns their number.
+func (e *Engine) disconnectIf(ctx context.Context, how ending, matches func(*Conn) bool) int64 {
 	var count atomic.Int64
 	e.eachClientSession(ctx, func(s *Session) {
-		if c := s.conn.Load(); c != nil && !c.ended.Load() {
+		if c := s.conn.Load(); c != nil && !c.ended.Load() && matches(c) {
 			b := e.borrowBatch()
 			defer b.release()
-			c.end(b, ending{reason: ReasonKicked, code: packet.UseAnotherServer, text: why, detail: why})
+			c.end(b, how)
 			count.Add(1)
 		}
 	})

@@ -109,7 +109,7 @@ func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 	if b.e.draining.Load() {
 		return c.refuse(b, packet.UseAnotherServer)
 	}
-	if code := b.e.refusalCode(); code != packet.Success {
+	if code := c.l.refusalCode(); code != packet.Success {
 		return c.refuse(b, code)
 	}
 	if code := c.checkConnect(hs, z); code != packet.Success {
@@ -424,7 +424,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 		return c.awaitClaimTurn(hs, d)
 	}
 	if hs.waited { // the client may have been banned, or logins disabled, during the wait
-		if code := e.refusalCode(); code != packet.Success {
+		if code := c.l.refusalCode(); code != packet.Success {
 			return c.refuse(b, code)
 		}
 		if c.banned(hs) {

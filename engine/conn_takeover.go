@@ -234,5 +234,5 @@ func (c *Conn) recheckAfterTakeover(hs *handshake, finished bool) packet.ReasonC
 	if hs.why = c.explainRevocation(id); hs.why != "" {
 		return packet.NotAuthorized
 	}
-	return c.l.e.refusalCode()
+	return c.l.refusalCode()
 }

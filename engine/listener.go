@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -76,6 +77,7 @@ type Listener struct {
 	accepted atomic.Int64
 	refused  atomic.Int64
 	removed  atomic.Bool
+	eviction atomic.Pointer[ending] // set by Close
 
 	mu          sync.Mutex
 	shutdown    map[string]int64
@@ -151,6 +153,23 @@ func (l *Listener) Remove() {
 	l.e.limitsVersion.Add(1)
 }
 
+// Close is like Remove, but also disconnects the listener's clients as [Engine.DisconnectClients] does, and returns their number.
+// Connections that have not completed their login are refused.
+func (l *Listener) Close(ctx context.Context, why string) int64 {
+	how := useAnotherServer(why)
+	l.eviction.Store(&how)
+	l.Remove()
+	return l.e.disconnectIf(ctx, how, func(c *Conn) bool { return c.l == l })
+}
+
+// refusalCode returns the code with which the engine or the listener refuses all logins, or Success.
+func (l *Listener) refusalCode() packet.ReasonCode {
+	if l.eviction.Load() != nil {
+		return packet.ServerUnavailable
+	}
+	return l.e.refusalCode()
+}
+
 // Info returns the listener's options and counters.
 func (l *Listener) Info() ListenerInfo {
 	l.mu.Lock()
@@ -162,7 +181,7 @@ func (l *Listener) Info() ListenerInfo {
 	}
 }
 
-// Configure replaces the listener's options. A new zone and new rate limits apply only to new connections. The name and
+// Configure replaces the listener's options. A new zone applies only to new connections. The name and
 // protocol cannot change.
 func (l *Listener) Configure(o ListenerOptions) error {
 	now := l.options()

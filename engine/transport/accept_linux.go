@@ -20,7 +20,7 @@ type acceptor struct {
 	loop      *loop
 	fd        int
 	spare     int                                               // a reserved descriptor that shed releases when the process has none left; -1 if none
-	permitted bool                                              // Listener.pace has permitted the next connection
+	permitted bool                                              // receiver.pace has permitted the next connection
 	fails     int                                               // consecutive accept errors
 	take      func(fd int) (int, netip.AddrPort, syscall.Errno) // rawAccept, except in tests
 	backlog   backlog
@@ -83,35 +83,13 @@ func bind(family int, sa syscall.Sockaddr, o ListenOptions) (fd int, err error) 
 	if err != nil {
 		return -1, os.NewSyscallError("socket", err)
 	}
-	set := func(level, option, value int) {
-		if e := syscall.SetsockoptInt(fd, level, option, value); e != nil && err == nil {
-			err = os.NewSyscallError("setsockopt", e)
-		}
-	}
-	// Accepted sockets inherit these options, so they are set only once, here.
-	if o.ReceiveBuffer > 0 {
-		set(syscall.SOL_SOCKET, syscall.SO_RCVBUF, o.ReceiveBuffer)
-	}
-	if o.SendBuffer > 0 {
-		set(syscall.SOL_SOCKET, syscall.SO_SNDBUF, o.SendBuffer)
-	}
-	if family != syscall.AF_UNIX {
-		set(syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) // allows a restart while old connections are in TIME_WAIT
-		if !o.Delay {
-			set(syscall.IPPROTO_TCP, syscall.TCP_NODELAY, 1)
-		}
-		// Set the keep-alive timings here, so that sock.KeepAlive only has to enable the probes.
-		k := o.KeepAlive.config()
-		set(syscall.IPPROTO_TCP, syscall.TCP_KEEPIDLE, int(k.Idle/time.Second))
-		set(syscall.IPPROTO_TCP, syscall.TCP_KEEPINTVL, int(k.Interval/time.Second))
-		set(syscall.IPPROTO_TCP, syscall.TCP_KEEPCNT, k.Count)
-	}
-	if sa, ok := sa.(*syscall.SockaddrInet6); ok {
+	err = tuneListening(fd, family != syscall.AF_UNIX, o)
+	if sa, ok := sa.(*syscall.SockaddrInet6); ok && err == nil {
 		v6only := 1
 		if sa.Addr == [16]byte{} {
 			v6only = 0
 		}
-		set(syscall.IPPROTO_IPV6, syscall.IPV6_V6ONLY, v6only)
+		err = os.NewSyscallError("setsockopt", syscall.SetsockoptInt(fd, syscall.IPPROTO_IPV6, syscall.IPV6_V6ONLY, v6only))
 	}
 	if err == nil {
 		err = os.NewSyscallError("bind", syscall.Bind(fd, sa))
@@ -124,6 +102,43 @@ func bind(family int, sa syscall.Sockaddr, o ListenOptions) (fd int, err error) 
 		return -1, err
 	}
 	return fd, nil
+}
+
+// tuneListening sets the options of a listening socket.
+func tuneListening(fd int, isTCP bool, o ListenOptions) (err error) {
+	set := func(level, option, value int) {
+		if e := syscall.SetsockoptInt(fd, level, option, value); e != nil && err == nil {
+			err = os.NewSyscallError("setsockopt", e)
+		}
+	}
+	// Accepted sockets inherit these options, so they are set only once, here.
+	if o.ReceiveBuffer > 0 {
+		set(syscall.SOL_SOCKET, syscall.SO_RCVBUF, o.ReceiveBuffer)
+	}
+	if o.SendBuffer > 0 {
+		set(syscall.SOL_SOCKET, syscall.SO_SNDBUF, o.SendBuffer)
+	}
+	if isTCP {
+		set(syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) // allows a restart while old connections are in TIME_WAIT
+		noDelay := 1
+		if o.Delay {
+			noDelay = 0
+		}
+		set(syscall.IPPROTO_TCP, syscall.TCP_NODELAY, noDelay)
+		// Set the keep-alive timings here, so that sock.KeepAlive only has to enable the probes.
+		k := o.KeepAlive.config()
+		set(syscall.IPPROTO_TCP, syscall.TCP_KEEPIDLE, int(k.Idle/time.Second))
+		set(syscall.IPPROTO_TCP, syscall.TCP_KEEPINTVL, int(k.Interval/time.Second))
+		set(syscall.IPPROTO_TCP, syscall.TCP_KEEPCNT, k.Count)
+	}
+	return err
+}
+
+// retune applies changed options to the open socket.
+func (a *acceptor) retune(o ListenOptions) {
+	if err := errors.Join(tuneListening(a.fd, a.bound.IsValid(), o), syscall.Listen(a.fd, o.backlog())); err != nil {
+		a.ln.d.log.Error("cannot change the socket options", "listener", o.Name, "err", err)
+	}
 }
 
 func fromSockaddr(sa syscall.Sockaddr) netip.AddrPort {
@@ -198,8 +213,8 @@ func (l *loop) forget(a *acceptor) {
 // accept accepts up to acceptsAtOnce pending connections.
 func (a *acceptor) accept() {
 	for range acceptsAtOnce {
-		if a.ln.pace != nil && !a.permitted {
-			if a.ln.pace() > 0 { // the next sweep of the loop tries again
+		if pace := a.ln.options().pace; pace != nil && !a.permitted {
+			if pace() > 0 { // the next sweep of the loop tries again
 				a.backlog.measure(a.fd)
 				a.pause()
 				return
@@ -312,7 +327,7 @@ func (a *acceptor) admit(fd int, peer netip.AddrPort) {
 	if o.KeepAlive.Off {
 		s.flags = noKeepAlive
 	}
-	info := engine.ConnInfo{Peer: peer, Local: local, Paced: a.ln.pace != nil}
+	info := engine.ConnInfo{Peer: peer, Local: local, Paced: o.pace != nil}
 	if a.ln.tls != nil || o.ProxyProtocol || o.Upgrader != nil {
 		s.early = &early{ln: a.ln, o: o, info: info}
 		if s.loop == a.loop {
@@ -322,7 +337,7 @@ func (a *acceptor) admit(fd int, peer netip.AddrPort) {
 		}
 		return
 	}
-	conn, err := a.ln.admit(info, s)
+	conn, err := o.admit(info, s)
 	if err != nil {
 		_ = syscall.Close(fd)
 		return

@@ -61,14 +61,15 @@ func (l *Listener) acceptNet() {
 		pause, fails, permitted = 0, 0, false
 		peer := addrPort(nc.RemoteAddr())
 		err = nil
-		if !l.options().Access.Allows(peer.Addr()) {
+		o := l.options()
+		if !o.Access.Allows(peer.Addr()) {
 			err = errAccess
 		} else if !l.d.files.allow(nc) {
 			err = ErrDescriptors
 		}
 		if err == nil {
 			t := newTurn(l.d.handshakes, nc) // before its goroutine starts, so that the slots are in the order of acceptance
-			if !l.d.start(func() { l.prepare(nc, t) }) {
+			if !l.d.start(func() { l.prepare(nc, o, t) }) {
 				err = ErrClosed
 			}
 		}
@@ -82,8 +83,8 @@ func (l *Listener) acceptNet() {
 // awaitPermit waits until the connection rate limit permits another connection. It returns false if the listener is
 // closed first.
 func (l *Listener) awaitPermit() bool {
-	for l.pace != nil {
-		wait := l.pace()
+	for l.options().pace != nil {
+		wait := l.options().pace()
 		if wait == 0 {
 			return true
 		}
@@ -99,10 +100,9 @@ func (l *Listener) awaitPermit() bool {
 }
 
 // prepare does the handshakes of a connection and then starts its stream.
-func (l *Listener) prepare(nc net.Conn, t *turn) {
-	o := l.options()
+func (l *Listener) prepare(nc net.Conn, o *setup, t *turn) {
 	o.tune(nc)
-	info := engine.ConnInfo{Peer: addrPort(nc.RemoteAddr()), Local: addrPort(nc.LocalAddr()), Paced: l.pace != nil}
+	info := engine.ConnInfo{Peer: addrPort(nc.RemoteAddr()), Local: addrPort(nc.LocalAddr()), Paced: o.pace != nil}
 	c, err := l.handshake(nc, o, &info, t)
 	if errors.Is(l.d.handshakes.remove(t.entry, err), errEvicted) {
 		err = fmt.Errorf("%w: %w", errHandshake, errEvicted)
@@ -114,7 +114,7 @@ func (l *Listener) prepare(nc net.Conn, t *turn) {
 	}
 	_ = nc.SetDeadline(time.Time{}) // fails only on a closed connection, which the first read detects
 	info.WebSocket = c.codec != nil
-	if err := l.d.stream(l, c, info, o.KeepAlive); err != nil {
+	if err := l.d.stream(o, c, info); err != nil {
 		c.close()
 	}
 }
@@ -185,7 +185,7 @@ func (c *preparedConn) conn() net.Conn {
 func (c *preparedConn) close() { _ = c.conn().Close() } // the engine rejected it, so the error has no recipient
 
 // handshake reads the PROXY header, does the TLS handshake and answers the upgrade request, in that order.
-func (l *Listener) handshake(nc net.Conn, o *ListenOptions, info *engine.ConnInfo, t *turn) (_ *preparedConn, err error) {
+func (l *Listener) handshake(nc net.Conn, o *setup, info *engine.ConnInfo, t *turn) (_ *preparedConn, err error) {
 	if err := nc.SetDeadline(time.Now().Add(o.handshakeTimeout())); err != nil {
 		return nil, fmt.Errorf("%w: %w", errHandshake, err) // already closed to make room for a newer handshake
 	}

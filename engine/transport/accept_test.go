@@ -27,7 +27,7 @@ func TestAcceptErrors(t *testing.T) {
 		{syscall.ENOMEM, 0, 1},
 	} {
 		l := &Listener{d: &Driver{log: slog.New(slog.DiscardHandler)}, logLimits: map[error]*loglimit.Limiter{errOther: {}}}
-		l.set.Store(&ListenOptions{})
+		l.set.Store(&setup{})
 		fails, goes := 0, 0
 		for l.handleAcceptError(os.NewSyscallError("accept", c.errno), &fails) {
 			goes++

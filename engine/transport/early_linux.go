@@ -14,7 +14,7 @@ import (
 // through a PROXY header, a TLS handshake and an upgrade request, in that order.
 type early struct {
 	ln       *Listener
-	o        *ListenOptions
+	o        *setup
 	info     engine.ConnInfo
 	got      []byte          // input that has not been parsed yet
 	sawInput bool            // the peer sent something other than a complete PROXY header
@@ -57,7 +57,7 @@ func (s *sock) proceed() bool {
 			s.layer = &layer{}
 		}
 	default:
-		conn, err := e.ln.admit(e.info, s)
+		conn, err := e.o.admit(e.info, s)
 		s.endEarly(nil)
 		if err != nil {
 			s.end(nil)

@@ -49,6 +49,7 @@ type ListenOptions struct {
 	// Delay leaves Nagle's algorithm on (TCP_NODELAY off).
 	Delay bool
 	// ReceiveBuffer and SendBuffer are SO_RCVBUF and SO_SNDBUF in bytes. With 0 the kernel sizes them automatically.
+	// A size cannot return to 0 while the listener is open.
 	ReceiveBuffer, SendBuffer int
 }
 
@@ -97,11 +98,9 @@ func (o *ListenOptions) check() error {
 type Listener struct {
 	d    *Driver
 	addr net.Addr
-	eng  AcceptFunc
-	pace func() time.Duration // returns how long the next connection must wait; nil without a rate limit
-	tls  *certificates        // nil without TLS
+	tls  *certificates // nil without TLS
 
-	set atomic.Pointer[ListenOptions]
+	set atomic.Pointer[setup]
 
 	loop *acceptor    // set if an event loop accepts
 	net  net.Listener // set if a goroutine accepts
@@ -112,6 +111,28 @@ type Listener struct {
 
 	logLimits map[error]*loglimit.Limiter
 	refusals
+}
+
+// A setup is the options of a listener, together with the receiver of its connections. A connection keeps the setup under which
+// it was accepted, so it never reaches a receiver whose checks it has not passed.
+type setup struct {
+	ListenOptions
+	receiver
+}
+
+type receiver struct {
+	accept AcceptFunc
+	pace   func() time.Duration // returns how long the next connection must wait; nil without a rate limit
+}
+
+func receiverOf(e *engine.Listener) receiver {
+	return receiver{pace: e.Pace, accept: func(i engine.ConnInfo, t engine.Transport) (Endpoint, error) {
+		c, err := e.Accept(i, t)
+		if err != nil {
+			return nil, err
+		}
+		return c, nil
+	}}
 }
 
 // refusals counts the connections that the driver closed before they reached the engine.
@@ -142,7 +163,7 @@ func (d *Driver) Open(o ListenOptions) (*Listener, error) {
 	}
 	ln := &Listener{d: d,
 		logLimits: map[error]*loglimit.Limiter{errAccess: {}, ErrDescriptors: {}, ErrProxyHeader: {}, errHandshake: {}, errOther: {}}}
-	ln.set.Store(&o)
+	ln.set.Store(&setup{ListenOptions: o})
 	if o.TLS != nil {
 		c, err := loadCertificates(*o.TLS)
 		if err != nil {
@@ -182,24 +203,18 @@ func (d *Driver) Open(o ListenOptions) (*Listener, error) {
 func (l *Listener) Addr() net.Addr { return l.addr }
 
 // Serve starts accepting connections for the engine's listener e. It does not block, and may be called only once.
-func (l *Listener) Serve(e *engine.Listener) error {
-	return l.serve(e.Pace, func(i engine.ConnInfo, t engine.Transport) (Endpoint, error) {
-		c, err := e.Accept(i, t)
-		if err != nil {
-			return nil, err
-		}
-		return c, nil
-	})
-}
+func (l *Listener) Serve(e *engine.Listener) error { return l.serve(receiverOf(e)) }
 
 // ServeFunc is like Serve, but passes connections to a. It is for tests and for code that wraps connections.
-func (l *Listener) ServeFunc(a AcceptFunc) error { return l.serve(nil, a) }
+func (l *Listener) ServeFunc(a AcceptFunc) error { return l.serve(receiver{accept: a}) }
 
 // ServePaced is like ServeFunc, and also applies the connection rate limit of e. It is for wrapped connections that
 // become clients of e.
-func (l *Listener) ServePaced(e *engine.Listener, a AcceptFunc) error { return l.serve(e.Pace, a) }
+func (l *Listener) ServePaced(e *engine.Listener, a AcceptFunc) error {
+	return l.serve(receiver{a, e.Pace})
+}
 
-func (l *Listener) serve(pace func() time.Duration, a AcceptFunc) error {
+func (l *Listener) serve(r receiver) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -208,7 +223,7 @@ func (l *Listener) serve(pace func() time.Duration, a AcceptFunc) error {
 	case l.serving:
 		return errors.New("transport: listener is already serving")
 	}
-	l.eng, l.pace = a, pace
+	l.set.Store(&setup{l.Options(), r})
 	if l.loop != nil {
 		if err := l.loop.start(); err != nil {
 			return fmt.Errorf("listener %s: %w", l.options().Name, err)
@@ -242,10 +257,10 @@ func (l *Listener) Close() error {
 	return nil
 }
 
-func (l *Listener) options() *ListenOptions { return l.set.Load() }
+func (l *Listener) options() *setup { return l.set.Load() }
 
 // Options returns the current options.
-func (l *Listener) Options() ListenOptions { return *l.set.Load() }
+func (l *Listener) Options() ListenOptions { return l.options().ListenOptions }
 
 // TLSConfig returns the TLS configuration in use, which must not be modified; nil for a plain listener.
 func (l *Listener) TLSConfig() *tls.Config {
@@ -257,7 +272,11 @@ func (l *Listener) TLSConfig() *tls.Config {
 
 // Configure changes the options for future connections and reloads the certificates. It rejects invalid options and
 // any change of the address, the protocol, or the use of TLS. After an error nothing has changed.
-func (l *Listener) Configure(o ListenOptions) error {
+func (l *Listener) Configure(o ListenOptions) error { return l.Switch(o, nil) }
+
+// Switch is like Configure, but also passes future connections to e, unless e is nil. Connections that are still in their handshakes
+// go to the previous listener of the engine.
+func (l *Listener) Switch(o ListenOptions, e *engine.Listener) error {
 	if err := o.check(); err != nil {
 		return err
 	}
@@ -279,7 +298,14 @@ func (l *Listener) Configure(o ListenOptions) error {
 			return fmt.Errorf("listener %s: %w", o.Name, err)
 		}
 	}
-	l.set.Store(&o)
+	next := &setup{o, old.receiver}
+	if e != nil {
+		next.receiver = receiverOf(e)
+	}
+	l.set.Store(next)
+	if l.loop != nil {
+		l.loop.retune(o)
+	}
 	return nil
 }
 
@@ -334,12 +360,10 @@ func (l *Listener) refused(peer netip.AddrPort, err error) {
 }
 
 // admit offers a connection to the engine, which counts its own rejections.
-func (l *Listener) admit(info engine.ConnInfo, t engine.Transport) (Endpoint, error) {
-	conn, err := l.eng(info, t)
-	if err != nil {
-		if notify := l.options().Refused; notify != nil {
-			notify(info.Peer, err)
-		}
+func (s *setup) admit(info engine.ConnInfo, t engine.Transport) (Endpoint, error) {
+	conn, err := s.accept(info, t)
+	if err != nil && s.Refused != nil {
+		s.Refused(info.Peer, err)
 	}
 	return conn, err
 }

@@ -20,8 +20,9 @@ func (*loops) listen(*Listener, string, string, ListenOptions) (*acceptor, error
 // acceptor is a placeholder on systems without epoll.
 type acceptor struct{}
 
-func (*acceptor) start() error { return ErrClosed }
-func (*acceptor) stop()        {}
+func (*acceptor) start() error         { return ErrClosed }
+func (*acceptor) stop()                {}
+func (*acceptor) retune(ListenOptions) {}
 
 // makeDirect returns nc, because only Linux has the system calls.
 func makeDirect(nc net.Conn) net.Conn { return nc }

@@ -76,8 +76,8 @@ func putOutBuffer(buf []byte) {
 }
 
 // stream offers a connection to the engine and starts its reader.
-func (d *Driver) stream(l *Listener, c *preparedConn, info engine.ConnInfo, k KeepAlive) error {
-	return d.run(&stream{nc: c.conn(), codec: c.codec, rest: c.rest, socket: c.wire.Conn, probe: k}, info, l.admit)
+func (d *Driver) stream(o *setup, c *preparedConn, info engine.ConnInfo) error {
+	return d.run(&stream{nc: c.conn(), codec: c.codec, rest: c.rest, socket: c.wire.Conn, probe: o.KeepAlive}, info, o.admit)
 }
 
 // Carry serves a connection that the caller has established. first holds any input that the caller has already read.

@@ -306,7 +306,7 @@ func (c *Config) concrete(k *Key, cache instanceCache) []string {
 	var out []string
 	if strings.Count(k.Name, "$") > 1 {
 		for name, e := range c.set {
-			if e.key == k {
+			if e.key.Name == k.Name { // a reloaded file has its own copy of the table
 				out = append(out, name)
 			}
 		}

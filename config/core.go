@@ -149,6 +149,7 @@ func listenerKeys() []Key {
 	}
 	for i := range keys {
 		keys[i].For = "external"
+		keys[i].Hot = true
 	}
 	return keys
 }
@@ -199,7 +200,7 @@ func peerCertKeys(p string) []Key {
 
 func tlsKeys(p, what string) []Key {
 	return []Key{
-		{Name: p + ".keyfile", Type: String, Hot: false,
+		{Name: p + ".keyfile", Type: String,
 			Doc: "Private key of the " + what + ", in PEM or DER format, without a passphrase. With several certificates in certfile, it contains the key of each. If neither keyfile nor certfile is set, self-signed certificates are generated in the data directory: one with ECDSA, and one with RSA for older devices."},
 		{Name: p + ".certfile", Type: String,
 			Doc: "Certificate of the " + what + " and its chain, in PEM or DER format, in any order. With several certificates, each client gets one that matches its server name and key type. SIGHUP and lacewing ctl reload certificates reload it."},

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,7 +25,7 @@ func (s *session) configCommand() *cobra.Command {
 	return withAliases(group("config", "Show and change the configuration",
 		s.configList(),
 		leaf("get <key>", "Print the current value of a key", s.configGet),
-		s.withForce(leaf("set <key> [value]", "Change a key on all nodes, without a restart", s.configSet)),
+		s.withForce(s.configSet()),
 		s.withForce(s.configUnset()),
 		leaf("overrides", "List the keys that were changed at runtime", s.configOverrides),
 	), "configs")
@@ -105,47 +106,105 @@ func notePendingValue(cmd *cobra.Command, r nodeapi.EffectiveConfig) {
 	}
 }
 
-func (s *session) configSet(cmd *cobra.Command, args []string) error {
-	name := args[0]
-	key, _, ok := node.Table().Lookup(name)
+func (s *session) configSet() *cobra.Command {
+	var nodeName string
+	c := leaf("set <key> [value]", "Change keys on all nodes, without a restart", func(cmd *cobra.Command, args []string) error {
+		set, err := parseAssignments(cmd, args)
+		if err != nil {
+			return err
+		}
+		names := slices.Sorted(maps.Keys(set))
+		if err := s.changeSettings(cmd, lacewing.OverridesChange{Node: nodeName, Set: set}); err != nil {
+			subject := names[0]
+			if len(names) > 1 {
+				subject = "the keys"
+			}
+			return fmt.Errorf("cannot set %s: %w", subject, err)
+		}
+		var done []string
+		for _, name := range names {
+			done = append(done, fmt.Sprintf("set %s to %s", name, showSetting(name, set[name])))
+		}
+		return s.report(cmd, "%s", strings.Join(done, "; "))
+	})
+	c.Use += " | <key>=<value>..."
+	c.Args = cobra.ArbitraryArgs
+	c.Flags().StringVar(&nodeName, "node", "", "change only the node with this `NAME`")
+	return c
+}
+
+// parseAssignments reads the arguments of "config set", which are a key and its value, or several of the form key=value.
+func parseAssignments(cmd *cobra.Command, args []string) (map[string]string, error) {
+	isBare := func(arg string) bool { return !strings.Contains(arg, "=") }
+	var assignments [][]string
 	switch {
-	case !ok:
-		return unknownKey(name)
-	case !key.Hot && key.Plugin == "":
-		return fmt.Errorf("%s cannot be changed while the node runs; set it in the configuration file and restart the node", name)
+	case len(args) > 0 && len(args) <= 2 && isBare(args[0]):
+		assignments = [][]string{args}
+	case len(args) == 0 || slices.ContainsFunc(args, isBare):
+		return nil, fmt.Errorf("usage: %s", cmd.UseLine())
+	default:
+		for _, arg := range args {
+			assignments = append(assignments, strings.SplitN(arg, "=", 2))
+		}
 	}
-	value, err := configValue(cmd, args, key)
-	if err != nil {
-		return err
+	set := map[string]string{}
+	seen := map[string]bool{}
+	for _, words := range assignments {
+		name := strings.TrimSpace(words[0])
+		key, canonical, known := node.Table().Lookup(name)
+		switch {
+		case !known:
+			return nil, unknownKey(name)
+		case seen[canonical]:
+			return nil, fmt.Errorf("%s is given twice", canonical)
+		case !key.Hot && key.Plugin == "":
+			return nil, fmt.Errorf("%s cannot be changed while the node runs; set it in the configuration file and restart the node", name)
+		}
+		value, err := configValue(cmd, words, key)
+		if err != nil {
+			return nil, err
+		}
+		set[name] = value
+		seen[canonical] = true
 	}
-	if err := s.changeSettings(cmd, "", map[string]string{name: value}); err != nil {
-		return fmt.Errorf("cannot set %s: %w", name, err)
+	return set, nil
+}
+
+// showSetting returns the value of a key on one line, without secrets.
+func showSetting(name, value string) string {
+	if key, _, _ := node.Table().Lookup(name); key.Type == config.SecretT {
+		return config.Stars
 	}
-	if key.Type == config.SecretT {
-		value = config.Stars
-	} else if strings.Contains(value, "@") { // a URL may have a password
+	if strings.Contains(value, "@") { // a URL may have a password
 		value = audit.MaskText(value)
 	}
 	if strings.ContainsAny(value, "\r\n") {
-		value = strconv.Quote(value)
+		return strconv.Quote(value)
 	}
-	return s.report(cmd, "set %s to %s", name, value)
+	return value
 }
 
-// changeSettings sets keys on one node, or for the cluster if nodeName is "".
-func (s *session) changeSettings(cmd *cobra.Command, nodeName string, set map[string]string) error {
-	a, err := apiclient.Fetch[lacewing.OverridesChanged](s.Lacewing.ChangeOverrides(cmd.Context(), lacewing.OverridesChange{Node: nodeName, Set: set, Force: s.force}))
+// changeSettings sets and unsets keys in one step.
+func (s *session) changeSettings(cmd *cobra.Command, change lacewing.OverridesChange) error {
+	change.Force = s.force
+	a, err := apiclient.Fetch[lacewing.OverridesChanged](s.Lacewing.ChangeOverrides(cmd.Context(), change))
 	notePending(cmd, a.Value.PendingNodes)
 	return err
 }
 
 func (s *session) configUnset() *cobra.Command {
 	var plugin, nodeName string
-	c := leaf("unset [key]", "Undo a runtime change, so that the configuration file applies again", func(cmd *cobra.Command, args []string) error {
+	c := leaf("unset [key...]", "Undo a runtime change, so that the configuration file applies again", func(cmd *cobra.Command, args []string) error {
 		if (len(args) == 0) == (plugin == "") {
 			return errors.New("give either a key or --plugin; to see the runtime changes, run: lacewing ctl config overrides")
 		}
-		key := strings.Join(args, "")
+		key := strings.Join(args, ", ")
+		if len(args) > 1 {
+			if err := s.changeSettings(cmd, lacewing.OverridesChange{Node: nodeName, Unset: args}); err != nil {
+				return err
+			}
+			return s.report(cmd, "unset %s", key)
+		}
 		params := &lacewing.UnsetOverrideParams{Key: optional[string](key), Plugin: optional[string](plugin), Node: optional[string](nodeName)}
 		if s.force { // an older node rejects the parameter
 			params.Force = &s.force
@@ -167,6 +226,7 @@ func (s *session) configUnset() *cobra.Command {
 		}
 		return err
 	})
+	c.Args = cobra.ArbitraryArgs
 	c.Flags().StringVar(&plugin, "plugin", "", "undo all runtime changes of the plugin with this `NAME`")
 	c.Flags().StringVar(&nodeName, "node", "", "undo only what was set for the node with this `NAME`")
 	return c

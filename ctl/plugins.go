@@ -155,7 +155,7 @@ func (s *session) configurePlugin(cmd *cobra.Command, nodeName, plugin, list str
 	if err != nil {
 		return err
 	}
-	if err := s.changeSettings(cmd, nodeName, set); err != nil {
+	if err := s.changeSettings(cmd, lacewing.OverridesChange{Node: nodeName, Set: set}); err != nil {
 		return namePlugin(plugin, err)
 	}
 	return s.report(cmd, "updated the configuration of plugin %s", plugin)

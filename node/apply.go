@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -15,7 +14,7 @@ import (
 )
 
 // applyMetadata puts the stored access rules, configuration and plugin states into effect. It is the one path for
-// a restore, a join and a change on another node. Reconfigure closes the listeners whose settings change, and they are
+// a restore, a join and a change on another node. Reconfigure bars the listeners whose access settings change, and they are
 // opened again last, when the plugins that protect them are running.
 //
 // If the metadata has been replaced as a whole, which the caller may also assert with replaced, clients are rejected until
@@ -91,30 +90,4 @@ func (n *Node) awaitSync(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// openListeners opens the configured MQTT listeners that are closed. With retry, it also tries those that have failed.
-func (n *Node) openListeners(retry bool) {
-	n.closeChangedListeners(n.Config()) // one may have been opened while the configuration was changing
-	n.listeners.OpenMissing(retry)
-	n.reportClosedListeners()
-}
-
-func (n *Node) closeChangedListeners(next *config.Config) {
-	if err := n.listeners.CloseChanged(next); err != nil {
-		n.log.Error("cannot close a listener cleanly", "err", err)
-	}
-}
-
-// reportClosedListeners maintains the alarm about configured listeners that could not be opened.
-func (n *Node) reportClosedListeners() {
-	var reasons []string
-	failures := n.listeners.Failures()
-	for _, key := range sortedKeys(failures) {
-		reasons = append(reasons, key+": "+failures[key].Error())
-	}
-	if len(reasons) > 0 {
-		reasons = append(reasons, "fix the cause, and open it with lacewing ctl listeners restart")
-	}
-	admin.SetAlarm(n.engine.Alarms(), alarm.ListenerClosed.New(strings.Join(reasons, "; ")))
 }

@@ -27,9 +27,9 @@ func TestSettingsThatAwaitARestart(t *testing.T) {
 		change map[string]string
 		alarm  string // a part of its summary, or "" for none
 	}{
-		{map[string]string{"listener.tcp.external.max_connections": "7"}, ""},
-		{map[string]string{"listener.tcp.external": "off"}, "listener.tcp.external is still open"},
-		{map[string]string{"listener.tcp.external.max_connections": "7", "mqtt.allow_anonymous": "false"}, "anonymous clients"},
+		{map[string]string{"node.reserved_descriptors": "77"}, ""},
+		{map[string]string{"node.reserved_descriptors": "77", "listener.tcp.external": "off"}, "listener.tcp.external is still open"},
+		{map[string]string{"node.reserved_descriptors": "77", "mqtt.allow_anonymous": "false"}, "anonymous clients"},
 		{map[string]string{"plugins.loaded": "emqx_dashboard,emqx_auth_username"}, "auth_username"},
 		{nil, ""},
 	} {

@@ -135,7 +135,7 @@ func (n *Node) warnOverrides(err error) {
 }
 
 // Reconfigure applies the stored configuration and returns when it is in effect. If a component rejects its new
-// values, all components keep the old ones. A listener whose settings change is closed; applyMetadata opens it again.
+// values, all components keep the old ones. Listeners only lose access here; applyMetadata opens and updates them.
 func (n *Node) Reconfigure(ctx context.Context) error {
 	return n.plugins.Reconfigure(ctx, func(refresh plugins.Refresh) error {
 		next, err := n.withOverrides(n.overrides())
@@ -177,7 +177,10 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 		}
 		return errors.Join(err, refresh(ctx, old))
 	}
-	n.closeChangedListeners(next)
+	if changesListeners(changes) {
+		resume := n.listeners.Withdraw(n.backgroundCtx, next) // a caller that gives up must leave no client behind
+		defer resume()
+	}
 	if err := errors.Join(n.engine.Configure(newSettings), n.engine.SetGroupStrategies(groupStrategies(next))); err != nil {
 		return fmt.Errorf("apply configuration: %w", err)
 	}
@@ -247,7 +250,7 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 		n.conf.awaitsRestart = base
 		return fmt.Errorf("a restart is needed for %s; nothing was changed", strings.Join(needRestart, ", "))
 	}
-	if err := n.reportReload("configuration", n.apply(ctx, next, refresh)); err != nil {
+	if err := n.reportReload("configuration", n.applyReloaded(ctx, next, refresh)); err != nil {
 		return err
 	}
 	previous := n.conf.base.Swap(base).Notices()

@@ -21,22 +21,19 @@ func (n *Node) newListeners() *listen.Set {
 	})
 }
 
-// openMQTT binds the configured MQTT listeners. Those that come from a migration are bound last and may fail, because
-// the old broker or one of the node's own listeners may be using the address.
+// openMQTT binds the configured MQTT listeners. One that has stored or imported settings may fail, because only a running node can
+// undo those, and because the old broker of a migration may be using the address.
 func (n *Node) openMQTT() error {
-	var imported []config.Listener
 	own := n.ownConfig()
-	for _, l := range n.Config().Listeners() {
-		if own.IsImported(l) {
-			imported = append(imported, l)
-		} else if err := n.listeners.OpenMQTT(l); err != nil {
-			return err
-		}
+	isStored := map[string]bool{}
+	for _, o := range own.Overrides() {
+		isStored[config.ListenerOf(o.Key)] = true
 	}
-	for _, l := range imported {
-		if err := n.listeners.OpenMQTT(l); err != nil {
-			n.logging.always.Warn("cannot open an imported listener", "node", n.name, "listener", l.Key(), "err", err)
-		}
+	if err := n.listeners.OpenMQTT(func(l config.Listener) bool { return isStored[l.Key()] || own.IsImported(l) }); err != nil {
+		return err
+	}
+	for key, err := range n.listeners.Failures() {
+		n.logging.always.Warn("cannot open a stored or imported listener", "node", n.name, "listener", key, "err", err)
 	}
 	return nil
 }

@@ -275,6 +275,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	}
 	n.reportClosedListeners()
 	close(n.serving)
+	n.openListeners(false) // the metadata may have changed since they were bound
 	n.background.Go(func() { n.monitor.Run(background) })
 	n.background.Go(func() { n.liveness.run(background) })
 	n.background.Go(func() { n.mgmt.services.Audit.Run(background) })

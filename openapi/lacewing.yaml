@@ -2281,6 +2281,7 @@ paths:
       description: >-
         Sets and unsets keys of the broker and of plugins in one step. Other keys keep following the configuration file.
         If a node rejects the result, nothing is changed. `Warning` headers say where a value does not apply.
+        Keys that begin with `listener.` add, change and close MQTT listeners. Each node first checks their ports and certificates.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/OverridesChange'}}}
@@ -4936,12 +4937,14 @@ components:
         unset: {type: array, maxItems: 1000, items: {type: string}, description: Keys that follow the configuration file again., x-go-type-skip-optional-pointer: true}
         drop_samples: {type: boolean, description: 'Turn off the sample queries and requests of a plugin that is not loaded, as the same keys would in a file.', x-go-type-skip-optional-pointer: true}
         force: {type: boolean, description: 'Change a plugin even if its server then rejects the broker''s login, or a stored secret goes to another server.', x-go-type-skip-optional-pointer: true}
+        dry_run: {type: boolean, description: 'Only check the values, the listeners and the logins of plugins. Releases before 0.8.0 ignore this field, and make the change.', x-go-type-skip-optional-pointer: true}
 
     OverridesChanged:
       type: object
       required: [pending_nodes]
       properties:
         pending_nodes: {$ref: '#/components/schemas/PendingNodes'}
+        disconnected_clients: {type: integer, description: 'The number of clients that changed listeners have disconnected, or would disconnect in a dry run. Absent if there are none.', x-go-type-skip-optional-pointer: true}
 
     OverrideUnset:
       type: object

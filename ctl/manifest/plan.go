@@ -48,6 +48,7 @@ const (
 	phaseEarlySettings
 	phaseSettings
 	phaseLoad
+	phaseListeners // after the plugins that protect them
 	phaseMakeRoom
 	phasePut
 	phaseDelete

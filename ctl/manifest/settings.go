@@ -135,8 +135,8 @@ func (s *runtimeSettings) export(e *exporter) *yaml.Node {
 	return e.settings("", values)
 }
 
-// pluginEdit collects the changes to the keys of a plugin, because the plugin must accept them together.
-type pluginEdit struct {
+// jointEdit collects changes that must be accepted together, such as those to the keys of one plugin.
+type jointEdit struct {
 	Change
 	request api.OverridesChange
 }
@@ -147,15 +147,19 @@ type settingsPlan struct {
 	*runtimeSettings
 	lines map[string]int    // of the keys in the file, by canonical name
 	texts map[string]string // the valid values of those keys
-	edits map[string]*pluginEdit
-	early map[string]bool // the keys that must change before the others
-	reset map[string]bool // the plugins that lose all their runtime values
+	edits map[string]*jointEdit
+	// listeners has the keys of MQTT listeners and of their new zones, so that no listener opens with only some of them.
+	listeners *jointEdit
+	given     map[string]string // the values of the file, as they are written
+	early     map[string]bool   // the keys that must change before the others
+	reset     map[string]bool   // the plugins that lose all their runtime values
 }
 
 func (s *runtimeSettings) plan(ctx context.Context, planner *planner, want *value) {
 	p := settingsPlan{
-		planner: planner, runtimeSettings: s, lines: map[string]int{}, texts: map[string]string{}, edits: map[string]*pluginEdit{},
-		early: map[string]bool{}, reset: map[string]bool{},
+		planner: planner, runtimeSettings: s, lines: map[string]int{}, texts: map[string]string{}, edits: map[string]*jointEdit{},
+		early: map[string]bool{}, reset: map[string]bool{}, given: map[string]string{},
+		listeners: &jointEdit{Change{Action: Update, Kind: "listeners", phase: phaseListeners}, api.OverridesChange{Set: map[string]string{}}},
 	}
 	if want != nil {
 		p.planKeys(ctx, want)
@@ -165,6 +169,9 @@ func (s *runtimeSettings) plan(ctx context.Context, planner *planner, want *valu
 }
 
 func (p settingsPlan) planKeys(ctx context.Context, want *value) {
+	for _, name := range want.keys {
+		p.given[name] = want.fields[name].text()
+	}
 	for _, name := range want.keys {
 		p.planKey(name, want.fields[name])
 	}
@@ -182,6 +189,10 @@ func (p settingsPlan) planKeys(ctx context.Context, want *value) {
 		edit.run = p.send(edit.Change, edit.request)
 		p.changes = append(p.changes, edit.Change)
 	}
+	if edit := p.listeners; len(edit.request.Set)+len(edit.request.Unset) > 0 {
+		edit.run = p.send(edit.Change, edit.request)
+		p.changes = append(p.changes, edit.Change)
+	}
 }
 
 // send returns the function that carries out a change.
@@ -195,7 +206,7 @@ func (p settingsPlan) send(change Change, request api.OverridesChange) func(cont
 }
 
 // showEndingSamples adds the samples that an edit turns off to its details. The sample queries of a running plugin stay on.
-func (p settingsPlan) showEndingSamples(ctx context.Context, plugin string, edit *pluginEdit) {
+func (p settingsPlan) showEndingSamples(ctx context.Context, plugin string, edit *jointEdit) {
 	for _, key := range p.defaults.Table().Keys() {
 		_, isNamed := edit.request.Set[key.Name]
 		ends := (key.IsSample() && !p.loaded[plugin]) || p.setsAny(key.Unless)
@@ -253,9 +264,9 @@ func (p settingsPlan) arrangeWatermarks() {
 	}
 }
 
-func (p settingsPlan) edit(plugin string, line int) *pluginEdit {
+func (p settingsPlan) edit(plugin string, line int) *jointEdit {
 	if p.edits[plugin] == nil {
-		p.edits[plugin] = &pluginEdit{
+		p.edits[plugin] = &jointEdit{
 			Change{Action: Resend, Kind: "settings of plugin", Name: pluginPrefix + plugin, line: line, phase: phaseSettings},
 			api.OverridesChange{Set: map[string]string{}, DropSamples: true},
 		}
@@ -266,6 +277,8 @@ func (p settingsPlan) edit(plugin string, line int) *pluginEdit {
 func (p settingsPlan) planKey(written string, v *value) {
 	key, name, known := p.defaults.Table().Lookup(written)
 	o, isCore := p.stored[name], key.Plugin == ""
+	isNew := isCore && !p.hasInstance(key, name)
+	_, hasAddress := p.given[config.ListenerOf(name)]
 	switch {
 	case !known:
 		p.fail(v.line, "unknown key %q; to see all keys, run: lacewing ctl config list --all", written)
@@ -276,7 +289,7 @@ func (p settingsPlan) planKey(written string, v *value) {
 	case isCore && !key.Hot:
 		p.fail(v.line, "%s cannot be set at runtime; set it in the configuration file of each node", written)
 		return
-	case isCore && !p.hasInstance(key, name):
+	case isNew && !hasAddress && !config.AssignsZone(p.given, config.ZoneOf(name)):
 		p.fail(v.line, "%s belongs to a zone or listener that the node's configuration does not have", written)
 		return
 	}
@@ -307,6 +320,12 @@ func (p settingsPlan) planKey(written string, v *value) {
 		if change.Details == nil {
 			change.Details = []string{"~ " + name + ": only some nodes have this value"}
 		}
+	}
+	if isNew || config.ListenerOf(name) != "" {
+		p.listeners.line = cmp.Or(p.listeners.line, v.line)
+		p.listeners.request.Set[name] = s.text
+		p.listeners.Details = append(p.listeners.Details, change.Details...)
+		return
 	}
 	if isCore {
 		change.run = p.send(change, api.OverridesChange{Set: map[string]string{name: s.text}})
@@ -371,6 +390,9 @@ func (p settingsPlan) planUnlisted() {
 			edit := p.edit(key.Plugin, 0)
 			edit.Action, edit.Details = Update, append(edit.Details, details...)
 			edit.request.Unset = append(edit.request.Unset, name)
+		case p.Prune && config.ListenerOf(name) != "":
+			p.listeners.request.Unset = append(p.listeners.request.Unset, name)
+			p.listeners.Details = append(p.listeners.Details, details...)
 		default:
 			unset("setting", name, &api.UnsetOverrideParams{Key: &name}, details)
 		}

@@ -418,8 +418,8 @@ var (
 	})
 	ListenerClosed = declare("listener_closed", Definition{
 		Severity: Warning, Title: "A configured listener is not open",
-		Cause:  "An imported or restored listener cannot be opened.",
-		Advice: "Fix the cause, and run `lacewing ctl listeners restart`.",
+		Cause:  "A listener with stored or imported settings cannot be opened.",
+		Advice: "Fix the cause and run `lacewing ctl listeners restart`, or undo the settings with `lacewing ctl config unset`.",
 	})
 	RestartRequired = declare("restart_required", Definition{
 		Severity: Critical, Title: "The node is more permissive than its configuration file until it is restarted",

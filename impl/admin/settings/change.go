@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,8 @@ type Change struct {
 	DropSamples bool
 	// Force skips the checks of [Service.checkServers].
 	Force bool
+	// DryRun ends the change after its checks.
+	DryRun bool
 
 	baseETags   map[string]string // the ETags that keys must still have
 	reset       []string          // keys that return to their defaults, even if the file sets them
@@ -40,42 +43,57 @@ var errNothingToUnset = errors.New("there is no runtime value to unset")
 // Change is the one way to write settings. It stores the change atomically, and returns when the nodes have applied it. If one of them
 // rejects it, the change is rolled back. The result names the nodes that did not respond, which apply it when they return. Errors:
 // BadParam, UnknownNode, NodeDown, NoLeader, ConfigRefused.
-func (s *Service) Change(ctx context.Context, c Change) (pending []string, err error) {
+func (s *Service) Change(ctx context.Context, c Change) (out api.OverridesChanged, err error) {
 	p, err := s.newPlan(ctx, c)
 	if err != nil {
-		return nil, err
+		return out, err
 	}
 	if err := p.build(); err != nil {
-		return nil, err
+		return out, err
 	}
 	if caller := plugins.Caller(ctx); slices.Contains(p.nodes, s.cluster.Local) && p.closesListeners(caller) {
-		return nil, admin.Fail(admin.ConfigRefused, "nothing was changed, because this request arrived on a listener of the plugin "+caller)
+		return out, admin.Fail(admin.ConfigRefused, "nothing was changed, because this request arrived on a listener of the plugin "+caller)
 	}
 	if len(c.Set)+len(c.reset) == 0 && !c.isForm && reflect.DeepEqual(p.before, p.after) {
-		return nil, admin.FailBy(admin.ConfigRefused, errNothingToUnset.Error(), errNothingToUnset)
+		return out, admin.FailBy(admin.ConfigRefused, errNothingToUnset.Error(), errNothingToUnset)
 	}
 	if err := s.checkServers(ctx, p); err != nil {
-		return nil, err
+		return out, err
 	}
+	defer p.releaseListeners(ctx)
+	clients, err := s.prepareListeners(ctx, p)
+	if err != nil || c.DryRun {
+		return api.OverridesChanged{PendingNodes: append([]string{}, p.silent...), DisconnectedClients: clients}, err
+	}
+	return s.commit(ctx, p)
+}
+
+// commit stores and applies a change that has passed its checks.
+func (s *Service) commit(ctx context.Context, p *plan) (out api.OverridesChanged, err error) {
 	// A caller that disconnects must not leave a value behind that no node has accepted.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 6*admin.ChangeTimeout)
 	defer cancel()
-	isCurrent := func(v raftstore.View) error { return s.checkETags(v, c.baseETags) }
-	if err := s.cluster.Store.ChangeSettingsIf(ctx, p.before, p.after, isCurrent); err != nil {
-		return nil, admin.FeatureError(err)
+	isCurrent := func(v raftstore.View) error {
+		return cmp.Or(s.checkETags(v, p.baseETags), p.checkListenersUnchanged(v))
 	}
-	pending, err = s.reconfigure(ctx, p.nodes)
+	if err := s.cluster.Store.ChangeSettingsIf(ctx, p.before, p.after, isCurrent); err != nil {
+		return out, admin.FeatureError(err)
+	}
+	out.PendingNodes, err = s.reconfigure(ctx, p.nodes)
 	if err == nil {
 		err = s.checkOlderNodes(ctx, p)
 	}
-	if err != nil {
-		return nil, s.rollBack(ctx, p, err)
+	if err == nil {
+		err = p.openListeners(ctx, &out)
 	}
-	if len(pending) > 0 && (c.needsAll || c.Node != "") && len(p.written) > 0 {
-		return nil, admin.Fail(admin.NodeDown, "the change is stored, but was not confirmed by "+strings.Join(pending, ", "))
+	if err != nil {
+		return out, s.rollBack(ctx, p, err)
+	}
+	if len(out.PendingNodes) > 0 && (p.needsAll || p.Node != "") && len(p.written) > 0 {
+		return out, admin.Fail(admin.NodeDown, "the change is stored, but was not confirmed by "+strings.Join(out.PendingNodes, ", "))
 	}
 	s.warnOfEffects(ctx, p)
-	return pending, nil
+	return out, nil
 }
 
 // reconfigure applies the stored settings on the nodes, and returns those that did not respond.
@@ -83,7 +101,7 @@ func (s *Service) reconfigure(ctx context.Context, nodes []admin.Node) (pending 
 	done, err := admin.Gather(ctx, s.cluster, nodes, admin.ChangeTimeout, func(ctx context.Context, n admin.Node) (string, error) {
 		err := n.Reconfigure(ctx)
 		if admin.KindOf(err) == admin.ConfigRefused {
-			err = admin.Fail(admin.ConfigRefused, fmt.Sprintf("nothing was changed, because node %s rejects the result: %v", n.Name(), err))
+			err = refuseFor(n.Name(), err)
 		}
 		return n.Name(), err
 	})
@@ -96,12 +114,17 @@ func (s *Service) reconfigure(ctx context.Context, nodes []admin.Node) (pending 
 	return pending, err
 }
 
+func refuseFor(node string, cause error) error {
+	return admin.Fail(admin.ConfigRefused, fmt.Sprintf("nothing was changed, because node %s rejects the result: %v", node, cause))
+}
+
 // rollBack undoes a change, and returns the error for its caller.
 func (s *Service) rollBack(ctx context.Context, p *plan, cause error) error {
 	if err := s.cluster.Store.ChangeSettings(ctx, p.after, p.before); err != nil {
 		return admin.Fail(admin.ConfigRefused, fmt.Sprintf("%v; but the rejected values could not be removed: %v", cause, err))
 	}
 	_, _ = s.reconfigure(ctx, p.nodes) // the nodes also follow the metadata by themselves
+	admin.OnEach(ctx, p.listenerNodes(), askOpenListeners.With(struct{}{}))
 	return admin.Fail(admin.ConfigRefused, cause.Error())
 }
 
@@ -138,6 +161,9 @@ func (s *Service) warnOfEffects(ctx context.Context, p *plan) {
 	nodes := s.cluster.Nodes()
 	all, _ := admin.OnEach(quick, nodes, describeNode) // a node that does not respond has no rows
 	for _, key := range p.written {
+		if key == config.ListenerOf(key) { // the addresses of nodes usually differ
+			continue
+		}
 		var others []string
 		heirs := map[string][]string{} // nodes by the setting that overrides key
 		target := slices.IndexFunc(nodes, func(n admin.Node) bool { return n.Name() == p.Node })

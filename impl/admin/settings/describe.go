@@ -68,7 +68,7 @@ func (s *Service) checkETags(view raftstore.View, read map[string]string) error 
 	return nil
 }
 
-// describeSettings returns the values of cfg, followed by a template for each key of a plugin that has placeholders.
+// describeSettings returns the values of cfg, followed by a template for each key of a plugin or listener that has placeholders.
 func describeSettings(cfg *config.Config) (rows []api.DescribedSetting) {
 	base, _ := cfg.With(config.Overrides{}) // only an override can be invalid
 	conflicts := map[string]bool{}
@@ -91,7 +91,7 @@ func describeSettings(cfg *config.Config) (rows []api.DescribedSetting) {
 		rows = append(rows, row)
 	}
 	for _, k := range cfg.Table().Keys() {
-		if row := describeKey(&k); row.Pattern != "" && row.Plugin != "" {
+		if row := describeKey(&k); row.Pattern != "" && (row.Plugin != "" || config.ListenerOf(k.Name) != "") {
 			rows = append(rows, row)
 		}
 	}

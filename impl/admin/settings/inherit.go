@@ -263,9 +263,9 @@ func (in *inheritance) copyValues(ctx context.Context) error {
 			common[v.Key] = v.Row.Reset()
 		}
 	}
-	maps.DeleteFunc(common, func(key, _ string) bool {
+	maps.DeleteFunc(common, func(key, value string) bool {
 		k, _, known := cfg.Table().Lookup(key)
-		if _, has := own[key]; has || !known {
+		if _, has := own[key]; has || !known || isAddressOfOneNode(key, value) {
 			return true
 		}
 		origin, _ := cfg.Origin(key)

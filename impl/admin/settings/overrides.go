@@ -80,7 +80,8 @@ func (s *Service) UnsetConfig(ctx context.Context, key, plugin, node string, for
 	audit.Target(ctx, onNodeName(subject, node))
 	audit.Change(ctx, before, nil)
 	out.Values = []api.NodeValue{}
-	out.PendingNodes, err = s.Change(ctx, c)
+	changed, err := s.Change(ctx, c)
+	out.PendingNodes = changed.PendingNodes
 	switch {
 	case errors.Is(err, errNothingToUnset) && node != "":
 		return out, admin.NotFound("%s has no runtime value that was set for node %s alone", subject, node)

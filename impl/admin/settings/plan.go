@@ -31,6 +31,8 @@ type plan struct {
 	named         map[string]bool // the canonical keys that it stores or removes
 	written       []string        // the keys that get a value
 	samples       []string        // the sample queries that it keeps on
+
+	effects map[string]ListenerEffect // by the name of each node that has checked its listeners
 }
 
 // nodeState is what a node has in effect before a change.
@@ -100,6 +102,10 @@ func (s *Service) newPlan(ctx context.Context, c Change) (*plan, error) {
 	return p, nil
 }
 
+func (p *plan) respondingNodes() []admin.Node {
+	return slices.DeleteFunc(slices.Clone(p.nodes), func(n admin.Node) bool { return slices.Contains(p.silent, n.Name()) })
+}
+
 func (p *plan) refuseSilent() error {
 	return admin.Fail(admin.ConfigRefused, "nothing was changed, because there was no response from "+strings.Join(p.silent, ", "))
 }
@@ -122,6 +128,7 @@ func (p *plan) build() error {
 	for _, name := range p.Unset {
 		faults = append(faults, p.unset(name))
 	}
+	p.dropRemovedListeners()
 	for _, name := range p.reset {
 		p.resetKey(name)
 	}
@@ -160,7 +167,9 @@ func (p *plan) set(written, text string) error {
 	var err error
 	hasValue := true
 	if k.Plugin == "" {
-		_, text, err = p.cfg.CheckHot(written, text)
+		if _, text, err = p.configFor(name).CheckHot(written, text); err == nil {
+			err = p.checkListenerKey(name, text)
+		}
 	} else {
 		var values map[string]string
 		values, err = p.cfg.CheckPlugin(k.Plugin, map[string]string{written: text})
@@ -190,7 +199,11 @@ func (p *plan) isUnchanged(name, shown string) bool {
 }
 
 func (p *plan) store(k config.Key, name, text string) {
-	p.after.Set(p.scopeOf(k), name, text)
+	scope := p.scopeOf(k)
+	if isAddressOfOneNode(name, text) { // even if the node is alone
+		scope = p.nodes[0].ID()
+	}
+	p.after.Set(scope, name, text)
 	p.plugins[k.Plugin], p.named[name] = true, true
 }
 

@@ -89,7 +89,7 @@ func (s *Service) checkServers(ctx context.Context, p *plan) error {
 	for _, name := range slices.Concat(p.Unset, p.reset, slices.Collect(maps.Keys(p.Set))) {
 		changed[p.pluginOf(name)] = true
 	}
-	nodes := slices.DeleteFunc(slices.Clone(p.nodes), func(n admin.Node) bool { return slices.Contains(p.silent, n.Name()) })
+	nodes := p.respondingNodes()
 	for _, plugin := range slices.Sorted(maps.Keys(changed)) {
 		if p.Force || !s.cluster.Plugins.CanProbe(plugin) {
 			continue

@@ -12,16 +12,23 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
 // This file translates the requests of the APIs into a [Change].
 
 // ChangeOverrides sets and unsets any keys. Its errors are those of [Service.Change].
-func (s *Service) ChangeOverrides(ctx context.Context, in api.OverridesChange) (out api.OverridesChanged, err error) {
-	s.auditValues(ctx, in.Node, in.Set, in.Unset)
-	out.PendingNodes, err = s.Change(ctx, Change{Node: in.Node, Set: in.Set, Unset: in.Unset, DropSamples: in.DropSamples, Force: in.Force, offersForce: true})
-	return out, err
+func (s *Service) ChangeOverrides(ctx context.Context, in api.OverridesChange) (api.OverridesChanged, error) {
+	if in.DryRun {
+		names := slices.Concat(slices.Sorted(maps.Keys(in.Set)), in.Unset)
+		audit.Target(ctx, "dry run of "+onNodeName(strings.Join(names, ", "), in.Node))
+	} else {
+		s.auditValues(ctx, in.Node, in.Set, in.Unset)
+	}
+	return s.Change(ctx, Change{
+		Node: in.Node, Set: in.Set, Unset: in.Unset, DropSamples: in.DropSamples, Force: in.Force, DryRun: in.DryRun, offersForce: true,
+	})
 }
 
 // SaveForm sets the values of a form that differ from those in effect, on all nodes. Its errors are those of [Service.Change].

@@ -22,6 +22,7 @@ func New(c *admin.Cluster, h Host) *Service {
 	s.answerOverrides(c.Queries)
 	s.answerSettings(c.Queries)
 	s.answerOlderNodes(c.Queries)
+	s.answerListeners(c.Queries)
 	askProbe.Answer(c.Queries, s.probe)
 	askMemberState.Answer(c.Queries, s.reportMemberState)
 	askSources.Answer(c.Queries, s.findOwnSources)
@@ -43,6 +44,11 @@ type Host interface {
 	// JoinNotes returns what SaveJoinNotes has persisted since the node began to join.
 	JoinNotes() []byte
 	SaveJoinNotes([]byte) error
+	// PrepareListeners checks the MQTT listeners that a configuration changes, and reserves their addresses until ReleaseListeners.
+	PrepareListeners(*config.Config) (ListenerEffect, error)
+	ReleaseListeners()
+	// OpenListeners gives the MQTT listeners their stored settings.
+	OpenListeners(context.Context) (ListenerState, error)
 }
 
 // AllSettings returns the runtime-changeable settings of every node, under the key names of API version v.

@@ -69,11 +69,32 @@ func (s *CRLs) Revokes(der string) bool {
 	return slices.ContainsFunc(s.All(), func(c *CRL) bool { return c.Lists().Revokes([]byte(der)) })
 }
 
+// find returns the CRL that a listener already has from the same files, or nil.
+func (s *CRLs) find(key string, t config.TLS) *CRL {
+	if s == nil {
+		return nil
+	}
+	for _, c := range s.All() {
+		if c.Key == key && c.File == t.CRLFile && c.CAFile == t.CAFile {
+			return c
+		}
+	}
+	return nil
+}
+
+// Remove drops the file of a listener that has been turned off.
+func (s *CRLs) Remove(key string) {
+	_, _ = s.open(key, config.TLS{}) // only a file can cause an error
+}
+
 // open loads the file of a listener in place of its previous one. It returns nil if the listener has none.
 func (s *CRLs) open(key string, t config.TLS) (c *CRL, err error) {
 	if t.CRLFile != "" {
 		if !t.VerifyPeer || t.CAFile == "" {
 			return nil, configError(key+".crlfile needs verify = verify_peer and a cacertfile", nil)
+		}
+		if c = s.find(key, t); c != nil { // reading the file afresh could bring an older list back
+			return c, nil
 		}
 		c = &CRL{Key: key, File: t.CRLFile, CAFile: t.CAFile}
 		if err := c.Reload(); err != nil {

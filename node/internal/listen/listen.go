@@ -50,6 +50,9 @@ type Set struct {
 	mqtt      atomic.Pointer[[]*mqttListener] // copy on write
 	restartMu sync.Mutex                      // held while an MQTT listener is opened or closed
 	closed    map[string]closedListener       // by name; guarded by restartMu
+	retired   []*mqttListener                 // closed listeners that may still have clients; guarded by restartMu
+	reserved  []*reservation                  // guarded by restartMu
+	evicted   atomic.Int64                    // see Disconnected
 
 	gateways gatewayList
 	http     httpServers

@@ -6,16 +6,19 @@ import (
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 	"github.com/lacewing-mqtt/lacewing/node/websocket"
 )
 
-// mqttListener is an open MQTT listener.
+// mqttListener is an open MQTT listener. New settings replace it with another one, which may share its socket.
 type mqttListener struct {
 	clientListener
-	settings  config.Listener     // as configured when it was opened; guarded by Set.restartMu
-	wsOptions websocket.Options   // without the settings that all WebSocket listeners share
-	upgrader  *websocket.Upgrader // nil if the listener does not use WebSocket
+	settings   config.Listener     // in effect
+	isOutdated bool                // the configuration has other settings; guarded by Set.restartMu
+	isBarred   bool                // its engine listener is closed, so it admits nobody; guarded by Set.restartMu
+	wsOptions  websocket.Options   // without the settings that all WebSocket listeners share
+	upgrader   *websocket.Upgrader // nil if the listener does not use WebSocket
 }
 
 func (l *mqttListener) serve() error { return l.socket.Serve(l.engine) }
@@ -23,26 +26,23 @@ func (l *mqttListener) serve() error { return l.socket.Serve(l.engine) }
 // Name returns the name of an MQTT listener, such as "mqtt:tcp external".
 func Name(l config.Listener) string { return "mqtt:" + l.Type + " " + l.Name }
 
-// OpenMQTT binds an MQTT listener. It does not accept clients until [Set.Serve].
-func (s *Set) OpenMQTT(l config.Listener) error {
+// OpenMQTT binds the configured MQTT listeners. They do not accept clients until [Set.Serve]. Those for which mayFail is true are
+// bound last, and [Set.Failures] has their errors.
+func (s *Set) OpenMQTT(mayFail func(config.Listener) bool) error {
 	s.restartMu.Lock()
 	defer s.restartMu.Unlock()
-	_, err := s.openConfigured(l)
-	return err
-}
-
-// CheckMQTT reports whether the TLS settings of an MQTT listener can be used, without binding its address.
-func (s *Set) CheckMQTT(l config.Listener) error {
-	if l.TLS == nil {
-		return nil
+	var last []config.Listener
+	for _, l := range s.o.Config().Listeners() {
+		if mayFail(l) {
+			last = append(last, l)
+		} else if _, err := s.openConfigured(l); err != nil {
+			return err
+		}
 	}
-	source := s.o.Certs
-	source.CRLs = nil // the node must keep following the CRL file of the open listener
-	t, err := source.Resolve(l.Key(), *l.TLS)
-	if err == nil {
-		_, err = t.Config()
+	for _, l := range last {
+		_, _ = s.openConfigured(l) // it records the error
 	}
-	return err
+	return nil
 }
 
 // mqttListeners returns the open MQTT listeners. The caller must not modify the slice.
@@ -53,34 +53,77 @@ func (s *Set) mqttListeners() []*mqttListener {
 	return nil
 }
 
-// openMQTT binds a listener and adds it to the set. The caller holds restartMu.
-func (s *Set) openMQTT(cfg config.Listener) (*mqttListener, error) {
-	l := &mqttListener{clientListener: clientListener{name: Name(cfg)}}
+// newMQTT returns a listener that has no socket yet, and the options for that socket.
+func (s *Set) newMQTT(cfg config.Listener) (l *mqttListener, opts transport.ListenOptions, err error) {
+	l = &mqttListener{clientListener: clientListener{name: Name(cfg)}, settings: cfg}
 	if err := cfg.CheckCertLogin(); err != nil {
-		return nil, &startup.Error{What: "listener " + l.name, Err: err, Code: startup.ExitConfig}
+		return nil, opts, &startup.Error{What: "listener " + l.name, Err: err, Code: startup.ExitConfig}
 	}
-	opts, err := s.transportOptions(l.name, cfg.Key(), cfg)
-	if err != nil {
-		return nil, err
+	if opts, err = s.transportOptions(l.name, cfg.Key(), cfg); err != nil {
+		return nil, opts, err
 	}
+	l.requiresCert = opts.TLS != nil && opts.TLS.RequireCert
 	if w := cfg.WebSocket; w != nil {
 		l.wsOptions = websocket.Options{Path: w.Path, MaxRequest: w.MaxHeaderSize, Forwarding: s.forwarding(l.name, cfg.Key(), w)}
 		if l.upgrader, err = websocket.NewUpgrader(webSocketOptions(s.o.Config(), l.wsOptions)); err != nil {
-			return nil, fmt.Errorf("listener %s: %w", l.name, err)
+			return nil, opts, fmt.Errorf("listener %s: %w", l.name, err)
 		}
 		opts.Upgrader = l.upgrader
 	}
-	if l.socket, err = s.o.Driver.Open(opts); err != nil {
-		return nil, openError(l.name, cfg.Address, err)
+	return l, opts, nil
+}
+
+// openMQTT binds a listener to an address and adds it to the set. The caller holds restartMu.
+func (s *Set) openMQTT(cfg config.Listener, address string) (*mqttListener, error) {
+	l, opts, err := s.newMQTT(cfg)
+	if err != nil {
+		return nil, err
 	}
-	l.bound, l.requiresCert = l.socket.Addr(), opts.TLS != nil && opts.TLS.RequireCert
+	opts.Address = address
+	s.releaseAddress(address)
+	if l.socket, err = s.o.Driver.Open(opts); err != nil {
+		return nil, openError(l.name, address, err)
+	}
+	l.bound = l.socket.Addr()
 	if l.engine, err = s.o.Engine.AddListener(engineOptions(cfg, l.bound)); err != nil {
 		return nil, errors.Join(fmt.Errorf("listener %s: %w", l.name, err), l.socket.Close())
 	}
-	open := append(slices.Clone(s.mqttListeners()), l)
-	s.mqtt.Store(&open)
-	s.Configure(s.o.Config()) // the configuration may have changed before l was in the list
+	s.publish(append(slices.Clone(s.mqttListeners()), l))
 	return l, nil
+}
+
+// updateMQTT gives the socket of an open listener new settings. The caller holds restartMu, and closes old after an error.
+func (s *Set) updateMQTT(old *mqttListener, cfg config.Listener) error {
+	l, opts, err := s.newMQTT(cfg)
+	if err != nil {
+		return err
+	}
+	l.socket = old.socket
+	l.bound = old.bound
+	if old.isBarred {
+		l.engine, err = s.o.Engine.AddListener(engineOptions(cfg, l.bound))
+	} else {
+		l.engine = old.engine
+		err = l.engine.Configure(engineOptions(cfg, l.bound))
+	}
+	if err != nil {
+		return err
+	}
+	opts.Address = l.socket.Options().Address
+	if err := l.socket.Switch(opts, l.engine); err != nil {
+		l.engine.Remove()
+		return err
+	}
+	open := slices.Clone(s.mqttListeners())
+	open[slices.Index(open, old)] = l
+	s.publish(open)
+	return nil
+}
+
+// publish replaces the list of open listeners. The caller holds restartMu.
+func (s *Set) publish(open []*mqttListener) {
+	s.mqtt.Store(&open)
+	s.Configure(s.o.Config()) // the configuration may have changed before a listener was in the list
 }
 
 // webSocketOptions adds the settings that all WebSocket listeners share to the options of one listener.
@@ -89,7 +132,7 @@ func webSocketOptions(cfg *config.Config, o websocket.Options) websocket.Options
 	return o
 }
 
-// Configure applies the settings that can change while listeners are open. They all concern WebSocket.
+// Configure applies the settings that all WebSocket listeners share.
 func (s *Set) Configure(cfg *config.Config) {
 	for _, l := range s.mqttListeners() {
 		if l.upgrader == nil {

@@ -1,6 +1,7 @@
 package listen
 
 import (
+	"context"
 	"errors"
 	"net"
 	"reflect"
@@ -9,31 +10,92 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 )
 
+// The listeners follow a new configuration in two steps. [Set.Withdraw] ends the access that it no longer grants. [Set.OpenMissing]
+// applies the rest, once its zones and plugins are in effect.
+//
+// Invariant: all clients of an engine listener have passed the same access settings. If those change, that listener is closed for
+// good, also to the connections in their handshakes, and the socket gets a new one.
+
 // closedListener records why a configured MQTT listener is not open.
 type closedListener struct {
 	stopped bool            // by an operator
-	port    string          // the port that it had before CloseChanged closed it
+	port    string          // the port that it had before its settings changed
 	failed  config.Listener // the settings with which it could not be opened
 	err     error
 }
 
-// CloseChanged closes the MQTT listeners that next removes or configures differently. Their clients stay connected.
-func (s *Set) CloseChanged(next *config.Config) (err error) {
-	s.restartMu.Lock()
-	defer s.restartMu.Unlock()
-	wanted := next.Listeners()
-	for _, l := range s.mqttListeners() {
-		if slices.ContainsFunc(wanted, func(w config.Listener) bool { return reflect.DeepEqual(w, l.settings) }) {
-			continue
-		}
-		_, port := splitAddress(l.bound.String())
-		s.closed[l.name] = closedListener{port: port}
-		err = errors.Join(err, s.closeMQTT(l))
+// listenersByName returns the MQTT listeners of a configuration.
+func listenersByName(cfg *config.Config) map[string]config.Listener {
+	all := map[string]config.Listener{}
+	for _, l := range cfg.Listeners() {
+		all[Name(l)] = l
 	}
-	return err
+	return all
 }
 
-// OpenMissing opens the configured MQTT listeners that are closed, unless an operator has stopped them. One that has
+// Withdraw closes the sockets that next does not need, and disconnects the clients of listeners that it turns off or gives other
+// access settings. No listener opens until the caller has put next into effect and calls resume.
+func (s *Set) Withdraw(ctx context.Context, next *config.Config) (resume func()) {
+	s.restartMu.Lock()
+	wanted := listenersByName(next)
+	for _, l := range s.losingClients(wanted) {
+		why := "the access settings of the listener have changed"
+		if _, stays := wanted[l.name]; !stays {
+			why = "the listener has been turned off"
+		}
+		l.isBarred = true
+		if count := l.engine.Close(ctx, why); count > 0 {
+			s.evicted.Add(count)
+			s.o.Log.Warn("clients disconnected", "listener", l.name, "count", count, "reason", why)
+		}
+	}
+	for _, l := range s.mqttListeners() {
+		l.isOutdated = l.isBarred || !reflect.DeepEqual(wanted[l.name], l.settings)
+		if !l.keepsSocket(wanted[l.name]) {
+			s.closeChanged(l, closedListener{})
+		}
+	}
+	for name, l := range listenersByName(s.o.Config()) {
+		if _, stays := wanted[name]; !stays {
+			delete(s.closed, name)
+			s.o.Certs.CRLs.Remove(l.Key())
+		}
+	}
+	return s.restartMu.Unlock
+}
+
+// Disconnected returns how many clients [Set.Withdraw] has disconnected since the start.
+func (s *Set) Disconnected() int { return int(s.evicted.Load()) }
+
+// losingClients returns the open and closed listeners whose clients must leave. The caller holds restartMu.
+func (s *Set) losingClients(wanted map[string]config.Listener) []*mqttListener {
+	return slices.DeleteFunc(slices.Concat(s.mqttListeners(), s.retired), func(l *mqttListener) bool {
+		next, stays := wanted[l.name]
+		return l.isBarred || (stays && l.settings.KeepsClients(next))
+	})
+}
+
+// keepsSocket reports whether the socket of l can have the settings next, which are empty if l is turned off.
+func (l *mqttListener) keepsSocket(next config.Listener) bool {
+	was := l.settings
+	hasSameAddress := config.ListenAddress(next.Address) == config.ListenAddress(was.Address) || next.Address == l.bound.String()
+	// The kernel does not size a socket's buffer again once it has been given a size.
+	freesBuffer := (was.ReceiveBuffer > 0 && next.ReceiveBuffer == 0) || (was.SendBuffer > 0 && next.SendBuffer == 0)
+	return hasSameAddress && !freesBuffer
+}
+
+// closeChanged closes a listener whose socket cannot take its new settings. The caller holds restartMu.
+func (s *Set) closeChanged(l *mqttListener, why closedListener) {
+	if _, port := splitAddress(l.settings.Address); port == "0" {
+		_, why.port = splitAddress(l.bound.String())
+	}
+	s.closed[l.name] = why
+	if err := s.closeMQTT(l); err != nil {
+		s.o.Log.Error("cannot close a listener cleanly", "listener", l.name, "err", err)
+	}
+}
+
+// OpenMissing updates the open MQTT listeners, and opens those that are closed, unless an operator has stopped them. One that has
 // failed with the same settings is tried again only with retry, because its address may belong to a broker that is
 // being migrated. [Set.Failures] has the errors.
 func (s *Set) OpenMissing(retry bool) {
@@ -44,7 +106,13 @@ func (s *Set) OpenMissing(retry bool) {
 	}
 	for _, cfg := range s.o.Config().Listeners() {
 		was := s.closed[Name(cfg)]
-		if s.findMQTT(Name(cfg)) == nil && !was.stopped && (retry || !reflect.DeepEqual(was.failed, cfg)) {
+		mayOpen := !was.stopped && (retry || !reflect.DeepEqual(was.failed, cfg))
+		switch l := s.named(cfg); {
+		case l != nil && l.isOutdated:
+			if err := s.updateMQTT(l, cfg); err != nil {
+				s.closeChanged(l, closedListener{failed: cfg, err: err})
+			}
+		case l == nil && mayOpen:
 			_ = s.startMQTT(cfg) // it records the error
 		}
 	}
@@ -79,16 +147,16 @@ func (s *Set) startMQTT(cfg config.Listener) error {
 
 // openConfigured is openMQTT, and records the result. The caller holds restartMu.
 func (s *Set) openConfigured(cfg config.Listener) (*mqttListener, error) {
-	was, bind := s.closed[Name(cfg)], cfg
+	was := s.closed[Name(cfg)]
+	address := cfg.Address
 	if host, port := splitAddress(cfg.Address); port == "0" && was.port != "" { // keep the port that clients already know
-		bind.Address = net.JoinHostPort(host, was.port)
+		address = net.JoinHostPort(host, was.port)
 	}
-	l, err := s.openMQTT(bind)
+	l, err := s.openMQTT(cfg, address)
 	if err != nil {
 		s.closed[Name(cfg)] = closedListener{port: was.port, failed: cfg, err: err}
 		return nil, err
 	}
-	l.settings = cfg
 	delete(s.closed, l.name)
 	return l, nil
 }

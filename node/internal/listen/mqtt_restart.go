@@ -64,10 +64,20 @@ func (s *Set) RestartMQTT(name string) error {
 
 // MQTTAddress returns the address to display for a configured MQTT listener, and whether the listener is open.
 func (s *Set) MQTTAddress(cfg config.Listener) (address string, open bool) {
-	if l := s.findMQTT(Name(cfg)); l != nil {
+	if l := s.named(cfg); l != nil {
 		return displayAddress(cfg.Address, l.bound), true
 	}
 	return cfg.Address, false
+}
+
+// named returns the open listener that has the name of cfg, or nil. Unlike findMQTT, it never takes a name for a port.
+func (s *Set) named(cfg config.Listener) *mqttListener {
+	for _, l := range s.mqttListeners() {
+		if l.name == Name(cfg) {
+			return l
+		}
+	}
+	return nil
 }
 
 // findMQTT returns the named MQTT listener, or nil if it is not open.
@@ -95,6 +105,8 @@ func (s *Set) rejectGateway(name string) error {
 func (s *Set) closeMQTT(l *mqttListener) error {
 	open := slices.DeleteFunc(slices.Clone(s.mqttListeners()), func(o *mqttListener) bool { return o == l })
 	s.mqtt.Store(&open)
+	s.retired = slices.DeleteFunc(s.retired, func(o *mqttListener) bool { return o.isBarred || o.engine.Info().CurrentConnections == 0 })
+	s.retired = append(s.retired, l)
 	s.o.Log.Info("listener closed", "listener", l.name, "address", l.bound.String())
 	return l.stopAccepting()
 }

@@ -1,0 +1,175 @@
+package listen
+
+import (
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"net"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
+)
+
+// reservationTime is how long an address stays reserved for a command whose node has failed.
+const reservationTime = time.Minute
+
+// A reservation keeps an address from other programs, including other nodes on this machine, between the check of a change and its
+// application. It accepts no connections.
+type reservation struct {
+	address string
+	socket  *transport.Listener
+	expiry  *time.Timer
+}
+
+// Prepare checks that the MQTT listeners which next adds or changes can be opened, and reserves their addresses. It changes no
+// listener. The caller must call [Set.Release], even after an error.
+func (s *Set) Prepare(next *config.Config) (effect settings.ListenerEffect, err error) {
+	s.restartMu.Lock()
+	defer s.restartMu.Unlock()
+	current := listenersByName(s.o.Config())
+	wanted := listenersByName(next)
+	for _, cfg := range next.Listeners() {
+		if reflect.DeepEqual(cfg, current[Name(cfg)]) {
+			continue
+		}
+		if err := s.checkSettings(current[Name(cfg)], cfg); err != nil {
+			return effect, fmt.Errorf("listener %s: %w", Name(cfg), err)
+		}
+		if err := s.reserve(cfg, wanted); err != nil {
+			return effect, err
+		}
+		effect.Changed = append(effect.Changed, cfg.Key())
+		if s.closed[Name(cfg)].stopped {
+			effect.Stopped = append(effect.Stopped, Name(cfg))
+		}
+	}
+	for _, l := range s.losingClients(wanted) {
+		effect.Clients += l.engine.Info().CurrentConnections
+	}
+	effect.Disconnected = s.Disconnected()
+	return effect, nil
+}
+
+// checkSettings returns an error if a listener cannot change from the settings was to next.
+func (s *Set) checkSettings(was, next config.Listener) error {
+	if err := next.CheckCertLogin(); err != nil || next.TLS == nil {
+		return err
+	}
+	loaded, err := s.loadTLS(next)
+	if err != nil {
+		return err
+	}
+	isNewFile := next.TLS.CertFile != "" && (was.TLS == nil || was.TLS.CertFile != next.TLS.CertFile)
+	for _, c := range loaded.Certificates {
+		if isNewFile && time.Now().After(c.Leaf.NotAfter) {
+			return fmt.Errorf("the certificate in %s expired on %s", next.TLS.CertFile, c.Leaf.NotAfter.Format(time.DateOnly))
+		}
+	}
+	return nil
+}
+
+// CheckMQTT reports whether the TLS settings of an MQTT listener can be used, without binding its address.
+func (s *Set) CheckMQTT(l config.Listener) (err error) {
+	if l.TLS != nil {
+		_, err = s.loadTLS(l)
+	}
+	return err
+}
+
+// loadTLS reads the files of a TLS listener on trial.
+func (s *Set) loadTLS(cfg config.Listener) (*tls.Config, error) {
+	source := s.o.Certs
+	source.CRLs = nil                             // the node must keep following the CRL file of the open listener
+	source.Always = slog.New(slog.DiscardHandler) // the warnings follow when the listener opens
+	t, err := source.Resolve(cfg.Key(), *cfg.TLS)
+	if err != nil {
+		return nil, err
+	}
+	if l := s.named(cfg); l != nil {
+		return t.Renew(l.socket.TLSConfig())
+	}
+	return t.Config()
+}
+
+// reserve binds the address of a listener that needs a new socket. The caller holds restartMu.
+func (s *Set) reserve(cfg config.Listener, wanted map[string]config.Listener) error {
+	if l := s.named(cfg); l != nil && l.keepsSocket(cfg) {
+		return nil
+	}
+	inUseBy := func(owner string) error {
+		return fmt.Errorf("listener %s: %s is in use by the listener %s", Name(cfg), cfg.Address, owner)
+	}
+	for name, other := range wanted {
+		if name != Name(cfg) && overlap(other.Address, cfg.Address) {
+			return inUseBy(name)
+		}
+	}
+	address := cfg.Address
+	freesPort := func(l *mqttListener) bool {
+		return !l.keepsSocket(wanted[l.name]) && overlap(l.bound.String(), cfg.Address)
+	}
+	if slices.ContainsFunc(s.mqttListeners(), freesPort) { // until then, only the host can be tried
+		address = net.JoinHostPort(config.SpecificHost(cfg.Address), "0")
+	}
+	s.releaseAddress(address)
+	socket, err := s.o.Driver.Open(transport.ListenOptions{Name: Name(cfg), Address: address})
+	if err != nil {
+		for _, l := range s.Listening() {
+			if overlap(l.Address, address) {
+				return inUseBy(l.Name)
+			}
+		}
+		return openError(Name(cfg), cfg.Address, err)
+	}
+	expiry := time.AfterFunc(reservationTime, func() { _ = socket.Close() }) // it has no connections to lose
+	s.reserved = append(s.reserved, &reservation{address, socket, expiry})
+	return nil
+}
+
+// overlap reports whether two TCP addresses cannot both be bound.
+func overlap(a, b string) bool {
+	hostA, portA := splitAddress(a)
+	hostB, portB := splitAddress(b)
+	return portA == portB && portA != "0" && (includes(hostA, hostB) || includes(hostB, hostA))
+}
+
+// includes reports whether a socket that is bound to the host outer also gets the connections to inner.
+func includes(outer, inner string) bool {
+	switch outer {
+	case "", "::", inner:
+		return true
+	case "0.0.0.0":
+		return !strings.Contains(inner, ":")
+	}
+	return outer == "localhost" && inner == "127.0.0.1"
+}
+
+// Release frees the addresses that [Set.Prepare] has reserved.
+func (s *Set) Release() {
+	s.restartMu.Lock()
+	defer s.restartMu.Unlock()
+	for _, r := range s.reserved {
+		r.release()
+	}
+	s.reserved = nil
+}
+
+// releaseAddress frees the reservations that keep an address from being bound. The caller holds restartMu.
+func (s *Set) releaseAddress(address string) {
+	for _, r := range s.reserved {
+		if overlap(r.address, address) {
+			r.release()
+		}
+	}
+}
+
+// release may be called more than once.
+func (r *reservation) release() {
+	r.expiry.Stop()
+	_ = r.socket.Close() // it has no connections to lose
+}

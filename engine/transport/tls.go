@@ -19,6 +19,8 @@ import (
 
 // TLS holds the TLS settings of a listener. The files are in PEM or DER format.
 type TLS struct {
+	// Origin optionally says where these settings come from, such as "listener.ssl.external". The driver does not use it.
+	Origin   string
 	CertFile string // one or more server certificates, and any intermediate certificates
 	KeyFile  string // the private key of each server certificate
 	// Others are the files of additional certificates. A client gets the first certificate that matches the server

@@ -7,6 +7,8 @@ type Endpoint struct {
 	Listening
 	Zone         string
 	RequiresCert bool // clients must present a certificate
+	IsEncrypted  bool // it uses TLS or DTLS
+	IsProxied    bool // it requires the PROXY protocol
 	Engine       *engine.Listener
 }
 
@@ -14,7 +16,14 @@ type Endpoint struct {
 func (s *Set) Endpoints() []Endpoint {
 	var out []Endpoint
 	for _, l := range s.clientListeners() {
-		out = append(out, Endpoint{Listening{l.name, l.bound.String()}, l.engine.Info().Zone, l.requiresCert, l.engine})
+		e := Endpoint{Listening: Listening{l.name, l.bound.String()}, Zone: l.engine.Info().Zone, RequiresCert: l.requiresCert, Engine: l.engine}
+		e.IsEncrypted = l.dtls != nil
+		if l.socket != nil {
+			o := l.socket.Options()
+			e.IsEncrypted = o.TLS != nil
+			e.IsProxied = o.ProxyProtocol
+		}
+		out = append(out, e)
 	}
 	return out
 }

@@ -120,7 +120,8 @@ func (s *Service) Inherit(ctx context.Context, isFounder bool) error {
 	case len(in.members) == 0:
 		return in.checkOwnAccess()
 	case disputed != "":
-		return fmt.Errorf("only some members run the plugin %s; run lacewing ctl plugins load %[1]s --all-nodes, or unload it in the same way", disputed)
+		return fmt.Errorf("only some members run the plugin %s; first give all nodes its secrets and other keys with lacewing ctl config set, "+
+			"and then run lacewing ctl plugins load %[1]s --all-nodes; or unload it in the same way", disputed)
 	}
 	if err := in.copyValues(ctx); err != nil {
 		return err

@@ -34,7 +34,9 @@ func openssl(t *testing.T, dir, input string, args ...string) []byte {
 func TestManual(t *testing.T) {
 	testkit.Program(t, "openssl")
 	samples := plugintest.ManualPage(t, "auth-jwt.md", "Example")
-	samples.Try(t, plugintest.Start(t, Descriptor(), append(samples.Settings, "mqtt.allow_anonymous=false")...), samples.Typed[0])
+	const secret = "a8b1f3c07d5e4629a8b1f3c07d5e4629"
+	b := plugintest.Start(t, Descriptor(), append(samples.Settings, "auth.jwt.secret="+secret, "mqtt.allow_anonymous=false")...)
+	samples.Try(t, b, "secret="+secret+"\n"+samples.Typed[1])
 }
 
 // TestKeys makes the keys with openssl, and tokens of each method as libraries and as openssl make them.

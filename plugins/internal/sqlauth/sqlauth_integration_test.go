@@ -30,12 +30,20 @@ type kind struct {
 	heading    string // in the manual
 }
 
-// manual replaces the tables by those of the manual.
+// emqRules are the sample rules of EMQ.
+const emqRules = `INSERT INTO mqtt_acl (id, allow, ipaddr, username, clientid, access, topic) VALUES
+	(1, 1, NULL, '$all', NULL, 2, '#'),
+	(2, 0, NULL, '$all', NULL, 1, '$SYS/#'),
+	(3, 0, NULL, '$all', NULL, 1, 'eq #'),
+	(5, 1, '127.0.0.1', NULL, NULL, 2, '$SYS/#'),
+	(6, 1, '127.0.0.1', NULL, NULL, 2, '#'),
+	(7, 1, NULL, 'dashboard', NULL, 1, '$SYS/#')`
+
+// manual replaces the tables by those of the manual, with emqRules.
 func (k kind) manual(t testing.TB, s *servertest.Server) {
 	t.Helper()
-	typed := plugintest.Manual(t, k.heading).Typed
+	typed := []string{plugintest.Manual(t, k.heading).Typed[0], emqRules}
 	if k.name == "pgsql" {
-		typed = append(typed, plugintest.Manual(t, "MySQL").Typed[1]) // the rules, which are for both
 		s.Exec("do $$ begin create role mqtt superuser login; exception when duplicate_object then null; end $$")
 	}
 	s.Exec("drop table if exists mqtt_user, mqtt_acl, kept")
@@ -184,7 +192,6 @@ func (k kind) wantAlert(t *testing.T, b *plugintest.Broker, cause string) {
 // documented logs in, subscribes and publishes as the manuals' tables say.
 func (k kind) documented(t *testing.T, s *servertest.Server) {
 	b := plugintest.Start(t, k.descriptor, k.settings(t, s.Addr)...)
-	plugintest.Manual(t, "MySQL").Try(t, b, "")
 	for _, tt := range []struct {
 		name, password string
 		want           packet.ReasonCode
@@ -212,6 +219,10 @@ func (k kind) documented(t *testing.T, s *servertest.Server) {
 			t.Errorf("%s: got %v, want %v", name, got, want)
 		}
 	}
+	samples := plugintest.Manual(t, "MySQL") // its rules are for both databases
+	s.Exec("delete from mqtt_acl")
+	s.Exec(strings.TrimSuffix(samples.Typed[1], ";\n"))
+	samples.Try(t, b, "")
 }
 
 // names are data: none of them changes a query.

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -129,6 +130,8 @@ func TestChecklistItems(t *testing.T) {
 		{"", "admins add ops public", "known_credentials=failed", exitNotReady},
 		{"zone.lax.enable_acl=off", "tenants add acme --zone lax", "topics=failed", exitNotReady},
 		{"zone.external.enable_acl=off zone.external.mountpoint=%u/", "", "", 0},
+		{"zone.external.mountpoint=%c/ zone.external.use_username_as_clientid=off zone.external.session_user_mismatch=reject", "", "client_ids=failed", exitNotReady},
+		{"listener.tcp.external=0.0.0.0:0 listener.tcp.external.proxy_protocol=on", "", "tls=unknown", exitUndecided},
 		{"dashboard.default_user.password=public", "users add guest guest", "admin_password=failed known_credentials=failed", exitNotReady},
 		{"listener.ssl.external=127.0.0.1:0 store.durability=off log.level=info", "config set log.level error",
 			"certificates=failed durability=failed log_level=failed overrides=failed", exitNotReady},
@@ -182,5 +185,50 @@ func TestChecklistFindsTheCookieOfTheManual(t *testing.T) {
 	n := startSecured(t, ownTopics, "node.cookie="+strings.Fields(rest)[0])
 	if out, _ := ctl(t.Context(), n, "checklist"); !strings.Contains(out, "example from the manual") {
 		t.Errorf("the cookie passes:\n%s", out)
+	}
+}
+
+// superusers is an embedder's authenticator that does not state what it proves.
+type superusers struct{}
+
+func (superusers) Authenticate(_ context.Context, r *engine.ConnectRequest) engine.Decision {
+	if string(r.Password) != "secret" {
+		return engine.Decision{}
+	}
+	return engine.Decision{Result: engine.Allow, Superuser: true}
+}
+
+func TestChecklistDoesNotPassWhatItCannotTell(t *testing.T) {
+	n := startSecured(t, ownTopics)
+	n.Engine().AddAuthenticator("own", 1, superusers{})
+	want := func(verdict string) {
+		t.Helper()
+		if got, code := openItems(t, n); got != verdict || code != exitUndecided {
+			t.Errorf("got %q with exit code %d, want %q", got, code, verdict)
+		}
+	}
+	for _, user := range []string{"backend", "pump1", "pump2"} {
+		want("client_ids=unknown")
+		nodetest.Dial(t, n.Addr("mqtt:tcp external"), packet.Connect{
+			Version: packet.V5, ClientID: user, Username: user, HasUsername: true, Password: []byte("secret"), HasPassword: true,
+		})
+	}
+	want("topics=unknown client_ids=unknown")
+	_, err := ctl(t.Context(), n, "listeners", "stop", "mqtt:tcp", "external")
+	testkit.Must(t, err)
+	want("anonymous=unknown known_credentials=unknown topics=unknown client_ids=unknown tls=unknown")
+}
+
+func TestChecklistFixRestoresAHiddenValue(t *testing.T) {
+	n := startSecured(t, ownTopics, "mqtt.acl_nomatch=deny")
+	_, err := ctl(t.Context(), n, "config", "set", "mqtt.acl_nomatch", "allow")
+	testkit.Must(t, err)
+	out, _ := ctl(t.Context(), n, "checklist", "--skip", "security,resources,cluster,alerts") // overrides fails
+	_, command, _ := strings.Cut(out, "lacewing ctl ")
+	command, _, _ = strings.Cut(command, "\n")
+	_, err = ctl(t.Context(), n, strings.Fields(command)...)
+	testkit.Must(t, err)
+	if got, _ := openItems(t, n); got != "" || n.Config().String("mqtt.acl_nomatch") != "deny" {
+		t.Errorf("after %q, the checklist reports %q", command, got)
 	}
 }

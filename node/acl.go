@@ -154,6 +154,9 @@ func (a *accessRules) RuleFor(c *engine.ClientInfo, action engine.Action, topic 
 	return a.chain().RuleFor(c, action, topic)
 }
 
+// GrantsByName implements engine.NameDependent.
+func (a *accessRules) GrantsByName(chosen engine.Names) bool { return a.chain().GrantsByName(chosen) }
+
 // ForAnyLogin implements engine.LoginDependent.
 func (a *accessRules) ForAnyLogin() engine.Authorizer { return a.chain().ForAnyLogin() }
 

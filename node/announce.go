@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/internal/risk"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -123,15 +124,14 @@ func (n *Node) warnAnonymous(cfg *config.Config) {
 		if names := n.engine.AuthOrder(); len(names) > 0 {
 			attrs = append(attrs, "including_clients_unknown_to", strings.Join(names, ","))
 		}
-		n.logging.always.Warn("anonymous access is enabled: anyone who can reach these addresses can connect", attrs...)
+		risk.Anonymous.Log(n.logging.always, attrs...)
 	}
 }
 
 func (n *Node) announceDefaultPassword(cfg *config.Config) {
 	login := cfg.String("dashboard.default_user.login")
 	if user, ok := n.meta.View().User(login); ok && user.Check(raftstore.DefaultPassword) {
-		n.logging.always.Info("admin user has the default password: until it is changed, it works only from this machine",
-			"username", login, "password", raftstore.DefaultPassword)
+		risk.DefaultPassword.Log(n.logging.always, "username", login, "password", raftstore.DefaultPassword)
 	}
 }
 

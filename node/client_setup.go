@@ -24,7 +24,9 @@ func (n controlled) Endpoints() (rows []api.Endpoint) {
 // clientListeners returns the listeners that the checklist probes.
 func (n *Node) clientListeners() (all []diagnosis.ClientListener) {
 	for _, l := range n.listeners.Endpoints() {
-		all = append(all, diagnosis.ClientListener{Listener: l.Engine, Name: l.Name, Address: l.Address, RequiresCert: l.RequiresCert})
+		all = append(all, diagnosis.ClientListener{
+			Listener: l.Engine, Name: l.Name, Address: l.Address, RequiresCert: l.RequiresCert, IsEncrypted: l.IsEncrypted, IsProxied: l.IsProxied,
+		})
 	}
 	return all
 }

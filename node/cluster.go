@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/impl/peer"
+	"github.com/lacewing-mqtt/lacewing/internal/risk"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
@@ -65,9 +66,7 @@ func (n *Node) openCluster(cfg *config.Config) error {
 	case err != nil:
 		return n.data.unusable(err)
 	}
-	if configured != "" && len(configured) < minCookieBytes {
-		n.log.Warn("node.cookie is short: anyone who can capture cluster traffic may be able to guess it", "bytes", len(configured), "recommended", minCookieBytes)
-	}
+	risk.LogAll(n.log, findCookieRisks(cfg))
 	if n.clusterTLS, err = certs.LoadCluster(cfg); err != nil {
 		return err
 	}
@@ -79,9 +78,6 @@ func (n *Node) openCluster(cfg *config.Config) error {
 		}
 	}
 	alternate := cfg.Secret("node.alternate_cookie").Reveal()
-	if alternate != "" {
-		n.log.Warn("node.alternate_cookie is set, so the cluster port accepts two cookies: remove it when all nodes have the new node.cookie")
-	}
 	n.cluster, err = cluster.Listen(cluster.Options{
 		Cluster: cfg.String("cluster.name"), Node: n.name, Version: n.release, Rack: cfg.String("cluster.replication.rack"),
 		Listen: listen, Dir: n.data.path, Cookie: cookie, AlternateCookie: []byte(alternate), TLS: tlsConfig,
@@ -98,9 +94,6 @@ func (n *Node) openCluster(cfg *config.Config) error {
 	n.cluster.Handle(cluster.Link, n.cluster.AcceptLink)
 	return nil
 }
-
-// minCookieBytes is the recommended minimum length of node.cookie.
-const minCookieBytes = 16
 
 // joinCluster starts serving the other nodes and waits until the metadata here is up to date. After
 // cluster.start_wait it returns anyway, because a node can serve clients without a leader.

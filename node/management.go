@@ -3,6 +3,7 @@ package node
 import (
 	"math"
 	"net/http"
+	"net/netip"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/dashboard"
@@ -102,7 +103,8 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Checklist: diagnosis.ChecklistSources{
 			Listeners: n.clientListeners, Certificates: controlled{n}.Certificates, Overrides: controlled{n}.Overrides,
 			AccessDifferences: access.ReportDifferences, Descriptors: n.limits.Descriptors,
-			TrustsClientIDs: func() bool { return n.acl.inEffect().TrustsClientIDs() },
+			TrustedNetworks: func() []netip.Prefix { return n.acl.inEffect().TrustedNetworks() },
+			Risks:           n.findRisks,
 			RackRisk:        n.replicator.DescribeRackRisk,
 		},
 	}, c)

@@ -6,6 +6,7 @@ package accesslist
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -126,6 +127,38 @@ func (c Chain) RuleFor(client *engine.ClientInfo, action engine.Action, topic st
 	i := compiled(l).First(client, action, topic)
 	r := l.Rules[i]
 	return fmt.Sprintf("%s, rule %d: %s %s %.200s", Describe(l.Username), i+1, r.Permission, r.Action, r.Topic)
+}
+
+// GrantsByName implements engine.NameDependent.
+func (c Chain) GrantsByName(chosen engine.Names) bool {
+	found := c.Next.GrantsByName(chosen)
+	if found || c.Disabled {
+		return found
+	}
+	harmless := map[string]bool{} // topics with placeholders, which the lists of a fleet mostly share
+	grants := func(l *raftstore.AccessList) bool {
+		return l != nil && slices.ContainsFunc(l.Rules, func(r raftstore.AccessRule) bool {
+			switch {
+			case r.Permission != "allow":
+				return false
+			case l.Username != raftstore.AllClients && chosen&engine.NameUsername != 0:
+				return true
+			case harmless[r.Topic] || !strings.ContainsAny(r.Topic, "%{"):
+				return false
+			}
+			rules, _ := Compile([]raftstore.AccessRule{r}) // an invalid rule grants nothing
+			harmless[r.Topic] = !rules.GrantsByName(chosen)
+			return !harmless[r.Topic]
+		})
+	}
+	if grants(c.View.AccessList(raftstore.AllClients)) {
+		return true
+	}
+	c.View.EachAccessList(0, func(l *raftstore.AccessList) bool {
+		found = grants(l)
+		return !found
+	})
+	return found
 }
 
 // ForAnyLogin implements engine.LoginDependent.

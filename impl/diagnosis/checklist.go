@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/risk"
 )
 
 // askChecklist is the query for a node's findings. It takes the IDs of items, and omits the items that its release lacks.
@@ -38,8 +40,10 @@ type ChecklistSources struct {
 	Listeners    func() []ClientListener
 	Certificates func() []api.ServerCertificate
 	Overrides    func() []config.Override
-	// TrustsClientIDs reports whether the access rules grant a right by the client ID alone.
-	TrustsClientIDs func() bool
+	// Risks returns the insecure settings in effect, about which the node has also logged warnings.
+	Risks func() []risk.Risk
+	// TrustedNetworks returns the networks to which the access rules may allow arbitrary topics.
+	TrustedNetworks func() []netip.Prefix
 	// RackRisk names a rack that holds a quorum, without the delay of its alarm. It is called only with replication.
 	RackRisk func() string
 	// AccessDifferences compares the nodes now, and calls report for each way in which they treat a client differently.
@@ -53,23 +57,29 @@ type checklistItem struct {
 	onNode           func(*Monitor, context.Context) []finding // runs on every node
 	once             func(*Monitor, context.Context) []finding // runs on the node that has received the request
 	needsCopies      bool                                      // it is skipped if sessions are not replicated
+	// revision is appended to the ID in the query once a release has made the check stricter. Older nodes then leave the item unknown.
+	revision string
 	// alarms are the item's subject, so the item "alerts" ignores them. If alarmFix is set, each of them is a finding.
 	alarms   []*alarm.Definition
 	alarmFix string
 }
+
+func (item checklistItem) queryID() string { return item.id + item.revision }
 
 // checklistItems returns the checklist. Pipelines name its IDs and groups, so they must not change.
 func checklistItems() []checklistItem {
 	type alarms = []*alarm.Definition
 	return []checklistItem{
 		{id: "admin_password", group: "security", title: "The default admin password is changed", onNode: (*Monitor).checkAdminPassword},
-		{id: "anonymous", group: "security", title: "Clients must authenticate", onNode: (*Monitor).checkAnonymous},
-		{id: "known_credentials", group: "security", title: "No well-known credential is valid", onNode: (*Monitor).checkKnownCredentials,
-			once:   (*Monitor).checkKnownAdminPasswords,
-			alarms: alarms{alarm.PublicSecret}, alarmFix: inFile("the key to the output of openssl rand -hex 16")},
-		{id: "topics", group: "security", title: "Access rules deny arbitrary topics", onNode: (*Monitor).checkTopics},
-		{id: "client_ids", group: "security", title: "A user cannot take another user's client ID", onNode: (*Monitor).checkClientIDs},
-		{id: "certificates", group: "security", title: "No certificate is self-signed or expired", onNode: (*Monitor).checkCertificates},
+		{id: "anonymous", revision: ".2", group: "security", title: "Clients must authenticate", onNode: (*Monitor).checkAnonymous},
+		{id: "known_credentials", revision: ".2", group: "security", title: "No well-known credential is valid", onNode: (*Monitor).checkKnownCredentials,
+			once:   (*Monitor).checkKnownAccounts,
+			alarms: alarms{alarm.PublicSecret}, alarmFix: "Set the key to the output of openssl rand -hex 32. For the key of a plugin, run: lacewing ctl config set KEY"},
+		{id: "topics", revision: ".2", group: "security", title: "Access rules deny arbitrary topics", onNode: (*Monitor).checkTopics},
+		{id: "client_ids", revision: ".2", group: "security", title: "A client cannot take another client's name", onNode: (*Monitor).checkClientIDs},
+		{id: "certificates", revision: ".2", group: "security", title: "Certificates are valid and verified", onNode: (*Monitor).checkCertificates},
+		{id: "tls", group: "security", title: "Devices connect with TLS", onNode: (*Monitor).checkTLS},
+		{id: "cookie", revision: ".2", group: "security", title: "The cluster's cookie is hard to guess"},
 
 		{id: "durability", group: "resources", title: "Messages are synced to disk before they are acknowledged", onNode: (*Monitor).checkDurability},
 		{id: "disk", group: "resources", title: "The data directory is on a disk with room for the store", onNode: (*Monitor).checkDisk},
@@ -82,7 +92,6 @@ func checklistItems() []checklistItem {
 
 		{id: "cluster_size", group: "cluster", title: "The cluster has at least three nodes", once: (*Monitor).checkClusterSize,
 			alarms: alarms{alarm.ClusterTwoNodes}},
-		{id: "cookie", group: "cluster", title: "The cluster's cookie is hard to guess", onNode: (*Monitor).checkCookie},
 		{id: "same_access", group: "cluster", title: "All nodes have the same authentication and access rules", once: (*Monitor).checkSameAccess,
 			alarms: alarms{alarm.AccessRulesDiffer, alarm.AuthPluginsDiffer, alarm.AuthSettingsDiffer, alarm.CRLsDiffer}},
 		{id: "replication", group: "cluster", title: "Sessions are replicated", onNode: (*Monitor).checkReplication,
@@ -110,11 +119,11 @@ func (m *Monitor) Checklist(ctx context.Context, skip []string) (api.Checklist, 
 	for _, item := range checklistItems() {
 		row := api.ChecklistItem{Id: item.id, Group: item.group, Title: item.title, Status: api.ChecklistSkipped, Findings: []finding{}}
 		applies := !item.needsCopies || m.copies() > 1
-		if applies && slices.Contains(ids, item.id) {
+		if applies && slices.Contains(ids, item.queryID()) {
 			row.Status = api.ChecklistPassed
 			m.checkOnce(ctx, item, &row)
 			for i, n := range nodes {
-				found, answered := reports[i][item.id]
+				found, answered := reports[i][item.queryID()]
 				if !answered {
 					found = noAnswer()
 				}
@@ -127,7 +136,7 @@ func (m *Monitor) Checklist(ctx context.Context, skip []string) (api.Checklist, 
 	return out, ctx.Err()
 }
 
-// selectItems returns the IDs of the items that skip does not name.
+// selectItems returns the query IDs of the items that skip does not name.
 func selectItems(skip []string) (ids []string, err error) {
 	skip = conv.Map(skip, func(name string) string {
 		return strings.ReplaceAll(strings.ToLower(strings.TrimSpace(name)), "-", "_")
@@ -136,7 +145,7 @@ func selectItems(skip []string) (ids []string, err error) {
 	for _, item := range checklistItems() {
 		known, groups = append(known, item.id), append(groups, item.group)
 		if !slices.Contains(skip, item.id) && !slices.Contains(skip, item.group) {
-			ids = append(ids, item.id)
+			ids = append(ids, item.queryID())
 		}
 	}
 	for _, name := range skip {
@@ -186,21 +195,40 @@ func addFindings(row *api.ChecklistItem, found []finding, nodes ...string) {
 func (m *Monitor) ownChecklist(ctx context.Context, ids []string) (map[string][]finding, error) {
 	ctx, cancel := context.WithTimeout(ctx, admin.ChangeTimeout*3/4) // a slow database must not cost the whole answer
 	defer cancel()
-	report, raised := map[string][]finding{}, m.o.Engine.Alarms().List()
+	report := map[string][]finding{}
+	raised := m.o.Engine.Alarms().List()
+	risks := m.o.Checklist.Risks()
 	for _, item := range checklistItems() {
-		if !slices.Contains(ids, item.id) {
+		asked := slices.IndexFunc(ids, func(id string) bool { return id == item.queryID() || id == item.id })
+		if asked < 0 {
 			continue
 		}
 		var found []finding
 		if item.onNode != nil {
 			found = item.onNode(m, ctx)
 		}
+		for _, r := range risks {
+			if r.Kind.Item == item.id && r.Kind.Fix != "" {
+				found = append(found, describeRisk(r)...)
+			}
+		}
 		for _, a := range raised {
 			if d, _ := alarm.Lookup(a.ID); item.alarmFix != "" && slices.Contains(item.alarms, d) {
 				found = append(found, failed(item.alarmFix, "%s", m.alertOf(a).Message)...)
 			}
 		}
-		report[item.id] = found
+		report[ids[asked]] = found
 	}
 	return report, nil
+}
+
+func describeRisk(r risk.Risk) []finding {
+	fix := r.Advice()
+	if strings.Contains(r.Key, ".listener.https.") { // HTTP listeners cannot change at runtime
+		fix = inFile(r.Key)
+	}
+	if r.Kind.IsUncertain {
+		return undecided(fix, "%s: %s.", r.Key, r.Kind.Warning)
+	}
+	return failed(fix, "%s: %s.", r.Key, r.Kind.Warning)
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
-	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -23,6 +23,20 @@ type ClientListener struct {
 	Name         string
 	Address      string
 	RequiresCert bool
+	IsEncrypted  bool // it uses TLS or DTLS
+	IsProxied    bool // the addresses of its clients come from the PROXY protocol
+}
+
+func (l ClientListener) local() netip.AddrPort {
+	address, _ := netip.ParseAddrPort(l.Address) // a bound address is valid
+	return address
+}
+
+// listenerKey returns the configuration key for the name of an MQTT listener, such as "mqtt:tcp external".
+func listenerKey(name string) (key string, isMQTT bool) {
+	rest, hasPrefix := strings.CutPrefix(name, "mqtt:")
+	kind, instance, hasInstance := strings.Cut(rest, " ")
+	return "listener." + kind + "." + instance, hasPrefix && hasInstance
 }
 
 // remotePeer is the address that an imaginary client has. It is reserved for documentation (RFC 5737).
@@ -44,9 +58,8 @@ func (l ClientListener) isSN() bool { return l.Info().Protocol == "mqtt:sn" }
 
 // newProbe returns a client that can open a connection to the listener.
 func (l ClientListener) newProbe(username, password string) engine.Probe {
-	p := engine.Probe{ClientID: arbitraryName(), Username: username, Password: password, Conn: engine.ConnInfo{Peer: remotePeer}}
-	p.Conn.Local, _ = netip.ParseAddrPort(l.Address) // only authenticators' placeholders need it
-	if p.Conn.Local.Addr().IsLoopback() {
+	p := engine.Probe{ClientID: arbitraryName(), Username: username, Password: password, Conn: engine.ConnInfo{Peer: remotePeer, Local: l.local(), Proxied: l.IsProxied}}
+	if p.Conn.Local.Addr().IsLoopback() && !l.IsProxied {
 		p.Conn.Peer = p.Conn.Local
 	}
 	if l.RequiresCert {
@@ -56,11 +69,18 @@ func (l ClientListener) newProbe(username, password string) engine.Probe {
 	return p
 }
 
-// zoneFix returns the command that sets a key of a zone. The listener of the zone internal is meant to be open, so it has to be closed.
-func (l ClientListener) zoneFix(zone, key, value string) string {
-	if l.Name == "mqtt:tcp internal" && zone == "internal" {
-		return inFile("listener.tcp.internal = off")
-	}
+// isInternal reports whether this is the listener that is meant to be open, so that closeInternal is the fix for its findings.
+func (l ClientListener) isInternal() bool {
+	return l.Name == "mqtt:tcp internal" && l.Info().Zone == "internal"
+}
+
+const closeInternal = "Move local programs to another listener, and then run: lacewing ctl config set listener.tcp.internal off"
+
+// addLogins is the fix for a node without an authenticator. Turning anonymous access off alone would reject every device.
+const addLogins = "Give each device a login: lacewing ctl plugins load auth_username --all-nodes && lacewing ctl users add NAME"
+
+// zoneFix returns the command that sets a key of a zone.
+func zoneFix(zone, key, value string) string {
 	return fmt.Sprintf("lacewing ctl config set zone.%s.%s %s", zone, key, value)
 }
 
@@ -78,8 +98,14 @@ func (m *Monitor) probeListeners(check func(ClientListener) []finding) (found []
 		return found
 	}
 	var names [][]string
+	isOpen := map[string]bool{}
 	for _, l := range m.o.Checklist.Listeners() {
+		key, _ := listenerKey(l.Name)
+		isOpen[key] = true
 		for _, f := range check(l) {
+			if l.isInternal() && f.Status == api.ChecklistFailed {
+				f.Fix = closeInternal
+			}
 			i := slices.IndexFunc(found, func(o finding) bool { return o.Message == f.Message && o.Fix == f.Fix })
 			if i < 0 {
 				i, found, names = len(found), append(found, f), append(names, nil)
@@ -89,6 +115,12 @@ func (m *Monitor) probeListeners(check func(ClientListener) []finding) (found []
 	}
 	for i := range found {
 		found[i].Message += " on " + strings.Join(slices.Compact(names[i]), ", ") + "."
+	}
+	for _, l := range m.o.Config().Listeners() {
+		if !isOpen[l.Key()] {
+			found = append(found, undecided("Restart the listener, or run: lacewing ctl config set "+l.Key()+" off",
+				"The listener %s is not open, so it cannot be checked, but the next start would open it.", l.Key())...)
+		}
 	}
 	return found
 }
@@ -131,11 +163,15 @@ func (m *Monitor) anonymousFix(l ClientListener, r engine.ProbeResult) string {
 	if r.Authenticator != "" {
 		return "Correct the plugin " + r.Authenticator + " or its server. To try a login, run: lacewing ctl auth test"
 	}
+	if len(engine.ListProofs(l.Listener)) == 0 && !l.Info().PeerCertLogin {
+		return addLogins
+	}
+	const when = "When every device has a login, run: "
 	zone, cfg := l.Info().Zone, m.o.Config()
 	if origin, _ := cfg.Origin("zone." + zone + ".allow_anonymous"); origin == config.OriginDefault && zone != "internal" && cfg.Bool("mqtt.allow_anonymous") {
-		return "lacewing ctl config set mqtt.allow_anonymous false"
+		return when + "lacewing ctl config set mqtt.allow_anonymous false"
 	}
-	return l.zoneFix(zone, "allow_anonymous", "false")
+	return when + zoneFix(zone, "allow_anonymous", "false")
 }
 
 func (m *Monitor) checkKnownCredentials(ctx context.Context) []finding {
@@ -145,13 +181,37 @@ func (m *Monitor) checkKnownCredentials(ctx context.Context) []finding {
 			p.ClientID, p.MayAsk = login[0], isBuiltIn
 			r := engine.ProbeLogin(ctx, l.Listener, p)
 			fix := "Change the password in " + r.Authenticator + "."
-			if r.Authenticator == "auth_username" {
+			switch r.Authenticator {
+			case "auth_username":
 				fix = "lacewing ctl users update " + r.Client.Username
+			case "auth_clientid":
+				fix = "lacewing ctl clientid update " + r.Client.ClientID
 			}
 			found = append(found, failedIf(r.Code == packet.Success && r.Authenticator != "", fix, "The well-known login of %q is accepted", login[0])...)
 		}
 		return found
 	})
+}
+
+func (m *Monitor) checkKnownAccounts(ctx context.Context) []finding {
+	return append(m.checkKnownAPIKeys(ctx), m.checkKnownAdminPasswords(ctx)...)
+}
+
+// checkKnownAPIKeys tries the passwords of knownLogins on all API keys. A viewer can read the checklist, so it does not name the key.
+func (m *Monitor) checkKnownAPIKeys(ctx context.Context) []finding {
+	view := m.cluster.Store.View()
+	_, total := view.Applications(0, 0)
+	keys, _ := view.Applications(0, total)
+	for _, key := range keys {
+		if ctx.Err() != nil {
+			return undecided("Run the checklist again, or skip this item.", "Some API keys were not checked.")
+		}
+		if slices.ContainsFunc(knownLogins, func(login [2]string) bool { return view.CheckApplication(key.ID, login[1], m.o.Now()) }) {
+			return failed("Give its programs a new key, remove it from any management.bootstrap_file, and run: lacewing ctl apikeys delete ID",
+				"An API key has a well-known secret.")
+		}
+	}
+	return nil
 }
 
 // maxCheckedAdmins limits the work of checkKnownAdminPasswords, because each password hash is slow on purpose.
@@ -208,62 +268,5 @@ func (m *Monitor) probeUsers(ctx context.Context, check func(ClientListener, eng
 			return undecided("Check the listener's tenant and mountpoint, and tenants.required.", "Even a user with valid credentials is rejected")
 		}
 		return found
-	})
-}
-
-func (m *Monitor) checkTopics(ctx context.Context) []finding {
-	name := arbitraryName()
-	return m.probeUsers(ctx, func(l ClientListener, r engine.ProbeResult) []finding {
-		c := &r.Client
-		if strings.Contains(c.Mountpoint, tenantname.Trim(c.Tenant, c.ClientID)) || !l.isSN() && strings.Contains(c.Mountpoint, tenantname.Trim(c.Tenant, c.Username)) {
-			return nil // each client has its own topics
-		}
-		topics := []string{name, name + "/a", name + "/a/b", name + "/a/b/c"}
-		if found := m.probeTopics(ctx, l, c, engine.ActionPublish, "publish to", topics); found != nil {
-			return found
-		}
-		return m.probeTopics(ctx, l, c, engine.ActionSubscribe, "subscribe to", append(topics, "#", "+/#"))
-	})
-}
-
-// probeTopics returns a finding unless the access rules deny the client all the topics.
-func (m *Monitor) probeTopics(ctx context.Context, l ClientListener, c *engine.ClientInfo, action engine.Action, verb string, topics []string) []finding {
-	for _, name := range topics {
-		allowed, steps := m.o.Engine.ExplainAccess(ctx, c, action, c.Mountpoint+name)
-		if len(steps) == 0 {
-			return failed(l.zoneFix(c.Zone, "enable_acl", "on"), "Access rules are not checked")
-		}
-		switch last := steps[len(steps)-1]; {
-		case allowed && last.Name == "":
-			return failed("lacewing ctl config set mqtt.acl_nomatch deny", "Any user may %s the topics that no rule matches", verb)
-		case allowed && last.Rule != "":
-			return failed("Remove the rule that allows it ("+last.Rule+"), end your rules with {deny, all}, and run: lacewing ctl acl import FILE",
-				"Any user may %s an arbitrary topic", verb)
-		case allowed:
-			return failed("Restrict the rules of the plugin "+last.Name+".", "Any user may %s an arbitrary topic", verb)
-		}
-		if i := slices.IndexFunc(steps, func(s engine.AccessStep) bool { return s.Err != nil }); i >= 0 {
-			return unanswered(steps[i].Name)
-		}
-	}
-	return nil
-}
-
-func (m *Monitor) checkClientIDs(ctx context.Context) []finding {
-	return m.probeUsers(ctx, func(l ClientListener, r engine.ProbeResult) []finding {
-		if !r.Claimant.Bound && m.o.Checklist.TrustsClientIDs() {
-			return failed(l.zoneFix(r.Client.Zone, "use_username_as_clientid", "on"), "The access rules grant rights by client ID, but any user can choose any ID")
-		}
-		if !r.Claimant.Bound && !r.Claimant.SameUserOnly {
-			return failed(l.zoneFix(r.Client.Zone, "session_user_mismatch", "reject"), "Another user can take over the session of a client")
-		}
-		if !l.RequiresCert {
-			return nil // checkAnonymous finds out whether usernames are verified
-		}
-		r = engine.ProbeLogin(ctx, l.Listener, l.newProbe(arbitraryName(), arbitraryName()))
-		if isUnavailable(r) {
-			return unanswered(r.Authenticator)
-		}
-		return failedIf(r.Claimant.Anonymous, inFile("the listener's peer_cert_login = on"), "A client with any valid certificate can claim any username")
 	})
 }

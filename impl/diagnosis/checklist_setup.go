@@ -12,9 +12,6 @@ import (
 )
 
 const (
-	minCookieLength  = 16
-	sampleCookie     = "2f6c0de1a85b4f0c9bb6b7a0e5d3c1f4" // from docs/guides/cluster.md
-	renewCookie      = "Give all nodes a new cookie from: openssl rand -hex 16"
 	minDescriptors   = 10_000 // the defaults of many systems, 1024 and 4096, are too low for a broker
 	raiseDescriptors = "Raise LimitNOFILE in the service, or run ulimit -n 1048576 before you start the node."
 )
@@ -33,17 +30,43 @@ func (m *Monitor) checkAdminPassword(context.Context) []finding {
 }
 
 func (m *Monitor) checkCertificates(context.Context) (found []finding) {
-	var selfSigned []string
 	for _, c := range m.o.Checklist.Certificates() {
 		switch {
 		case c.NotAfter.Before(m.o.Now()):
 			found = append(found, failed("Renew the certificate, and run: lacewing ctl reload certificates", "The certificate of %s has expired.", c.Listener)...)
 		case c.SelfSigned && c.Listener != "cluster port": // the nodes may trust one shared certificate
-			selfSigned = append(selfSigned, c.Listener)
+			fix := inFile("acme.domains, or the listener's certfile and keyfile,")
+			if key, isMQTT := listenerKey(c.Listener); isMQTT {
+				fix = installCertificate(key)
+			}
+			found = append(found, failed(fix, "Clients get a self-signed certificate on %s.", c.Listener)...)
 		}
 	}
-	return append(found, failedIf(len(selfSigned) > 0, inFile("acme.domains, or the listener's certfile and keyfile,"),
-		"Clients get a self-signed certificate on %s.", strings.Join(selfSigned, ", "))...)
+	return found
+}
+
+// installCertificate returns the fix that gives an MQTT listener a certificate.
+func installCertificate(key string) string {
+	return fmt.Sprintf("Copy a certificate that your devices trust to every node, and run: lacewing ctl config set %s.certfile=CERTFILE %[1]s.keyfile=KEYFILE", key)
+}
+
+func (m *Monitor) checkTLS(context.Context) []finding {
+	hasTLS := slices.ContainsFunc(m.o.Checklist.Listeners(), func(l ClientListener) bool { return l.IsEncrypted && strings.HasPrefix(l.Name, "mqtt:") })
+	return m.probeListeners(func(l ClientListener) []finding {
+		key, isMQTT := listenerKey(l.Name)
+		switch {
+		case l.IsEncrypted || l.local().Addr().IsLoopback():
+			return nil
+		case l.IsProxied:
+			return undecided("If the load balancer accepts only TLS, and only it can reach this port, skip this item.",
+				"The node cannot tell whether devices reach the load balancer with TLS")
+		case !isMQTT:
+			key = l.Info().Name
+		case !hasTLS:
+			return failed(installCertificate("listener.ssl.external")+" listener.ssl.external=8883", "There is no TLS listener for the devices")
+		}
+		return failed("Move its devices to a listener with TLS, and then run: lacewing ctl config set "+key+" off", "Passwords and messages are sent in clear text")
+	})
 }
 
 func (m *Monitor) checkDurability(context.Context) []finding {
@@ -83,16 +106,6 @@ const addNodes = "Add nodes with lacewing ctl cluster join NODE. To accept a sin
 
 func (m *Monitor) checkClusterSize(context.Context) []finding {
 	return failedIf(len(m.cluster.Nodes()) < 3, addNodes, "With fewer than three nodes, the cluster tolerates the loss of none.")
-}
-
-func (m *Monitor) checkCookie(context.Context) (found []finding) {
-	for _, key := range []string{"node.cookie", "node.alternate_cookie"} {
-		cookie := m.o.Config().Secret(key).Reveal() // without one, the node generates it
-		found = append(found, failedIf(cookie != "" && len(cookie) < minCookieLength, renewCookie,
-			"The value of %s has fewer than %d characters.", key, minCookieLength)...)
-		found = append(found, failedIf(cookie == sampleCookie, renewCookie, "The value of %s is the example from the manual.", key)...)
-	}
-	return found
 }
 
 func (m *Monitor) checkSameAccess(ctx context.Context) (found []finding) {
@@ -146,8 +159,8 @@ func (m *Monitor) checkLogLevel(context.Context) []finding {
 
 func (m *Monitor) checkOverrides(context.Context) (found []finding) {
 	for _, o := range m.o.Checklist.Overrides() {
-		found = append(found, failedIf(o.Conflict, inFile(o.Key+" to its current value"),
-			"A runtime change of %s takes precedence over %s.", o.Key, o.FileSource)...)
+		fix := "If the runtime value is right, remove the other one, and reload the configuration. To use the other one instead, run: lacewing ctl config unset " + o.Key
+		found = append(found, failedIf(o.Conflict, fix, "A runtime change of %s takes precedence over %s.", o.Key, o.FileSource)...)
 	}
 	return found
 }

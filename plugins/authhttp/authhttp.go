@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/risk"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
@@ -92,9 +93,7 @@ func (a *authHTTP) logSettings(log *slog.Logger) {
 		}
 		return r.shown
 	}
-	if a.service.isUnverified() {
-		log.Error("certificate of the HTTP service is not verified, so an attacker on the network can forge its responses: set auth.http.ssl.verify = verify_peer")
-	}
+	risk.LogAll(log, a.Risks())
 	if a.acl != nil && a.acl.isExample {
 		log.Warn("auth.http.acl_req is not set: its default URL is skipped until a service answers there", "url", a.acl.shown)
 	}
@@ -104,6 +103,14 @@ func (a *authHTTP) logSettings(log *slog.Logger) {
 		}
 	}
 	log.Info("HTTP authentication enabled", "logins", where(a.auth), "superusers", where(a.super), "topics", where(a.acl))
+}
+
+// Risks implements risk.Source.
+func (a *authHTTP) Risks() []risk.Risk {
+	if !a.service.isUnverified() {
+		return nil
+	}
+	return []risk.Risk{risk.UnverifiedService.At("auth.http.ssl.verify")}
 }
 
 // Stop implements plugins.Plugin.
@@ -149,6 +156,21 @@ func (a *authHTTP) Screen(r *engine.ConnectRequest) (engine.Decision, bool) {
 // superuserGrace is how long the superuser request may go on after the login was rejected. If it
 // finishes, its connection can be reused.
 const superuserGrace = 100 * time.Millisecond
+
+// Proof implements [engine.Prover].
+func (a *authHTTP) Proof(string) (engine.Proof, bool) {
+	proof := backend.LookupProof(a.auth.key+".params", a.auth.uses)
+	if a.super != nil {
+		proof.IsSuperuser = func(ctx context.Context, r *engine.ConnectRequest) (bool, error) {
+			d, err := a.super.ask(ctx, placeholder.OfLogin(r))
+			if errors.Is(err, errMalformed) || (err != nil && a.super.isExample) { // as in a login
+				return false, nil
+			}
+			return d.Result == engine.Allow, err
+		}
+	}
+	return proof, true
+}
 
 // Authenticate implements engine.Authenticator. It sends the login and superuser requests together.
 func (a *authHTTP) Authenticate(ctx context.Context, r *engine.ConnectRequest) engine.Decision {

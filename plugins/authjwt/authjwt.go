@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/risk"
 	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
@@ -61,9 +62,7 @@ func (a *authJWT) Start(_ context.Context, env plugins.Env) error {
 	}
 	a.log = backend.LimitedLogger(env.Logger, env.Config)
 	a.isUpgraded = func() bool { return env.Store.View().Upgraded() } // it changes when the node joins a cluster
-	if !a.fromUsername && !a.bindsToClient() {
-		env.Logger.Warn("a valid token can be used with any username and client ID: set auth.jwt.verify_claims.username = %u or a similar check")
-	}
+	risk.LogAll(env.Logger, a.Risks())
 	if address := env.Config.String("auth.jwt.jwks"); address != "" {
 		var err error
 		if a.set, err = watchKeys(env.Config, address, a.now, a.fetchGap); err != nil {

@@ -97,10 +97,10 @@ func (a *authJWT) bindsToClient() bool {
 	})
 }
 
-// bindsToUsername reports whether a token is valid only for one username.
-func (a *authJWT) bindsToUsername() bool {
+// bindsTo reports whether a token is valid only for one value of a placeholder.
+func (a *authJWT) bindsTo(name string) bool {
 	return slices.ContainsFunc(a.checks, func(c check) bool {
-		return !slices.ContainsFunc(c.accepted, func(t placeholder.Text) bool { return !t.Uses("%u") })
+		return !slices.ContainsFunc(c.accepted, func(t placeholder.Text) bool { return !t.Uses(name) })
 	})
 }
 

@@ -42,7 +42,7 @@ func (a *authJWT) checkVerified(t token, r *engine.ConnectRequest) engine.Decisi
 			return refused(fmt.Errorf("claim %s of the token is not the name of a tenant", a.tenantClaim))
 		}
 	}
-	d.AnyUsername = !a.bindsToUsername()
+	d.AnyUsername = !a.bindsTo("%u")
 	if a.fromUsername && strings.HasPrefix(tenantname.Trim(r.Tenant, r.Username), t.signed) { // the token must not appear as a username in lists and logs
 		d.Username = r.ClientID
 		for _, claim := range []string{"sub", "username"} {

@@ -27,6 +27,11 @@ func (a *authLDAP) Screen(r *engine.ConnectRequest) (d engine.Decision, known bo
 	return a.server.Screen(r, a.anonymous)
 }
 
+// Proof implements [engine.Prover].
+func (a *authLDAP) Proof(string) (engine.Proof, bool) {
+	return backend.LookupProof("auth.ldap.filter", a.search.uses), true
+}
+
 // Authenticate implements [engine.Authenticator].
 func (a *authLDAP) Authenticate(ctx context.Context, r *engine.ConnectRequest) engine.Decision {
 	attributes := append([]string{a.passwordAttribute, enabledAttribute}, a.search.usernameAttributes...)

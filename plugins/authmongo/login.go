@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
@@ -16,6 +15,27 @@ import (
 // Screen implements [engine.Screener].
 func (a *authMongo) Screen(r *engine.ConnectRequest) (d engine.Decision, known bool) {
 	return a.server.Screen(r, a.anonymous)
+}
+
+// Proof implements [engine.Prover].
+func (a *authMongo) Proof(string) (engine.Proof, bool) {
+	proof := engine.Proof{ // all conditions of a selector must match
+		Verified: engine.NamesOf(a.userSelector.uses("%u"), a.userSelector.uses("%c")),
+		Advice:   "Use the username (%u) in " + prefix + "auth_query.selector.",
+	}
+	proof.IsSuperuser = func(ctx context.Context, r *engine.ConnectRequest) (bool, error) {
+		filter, ok := a.superSelector.filter(placeholder.OfLogin(r))
+		if !ok || a.supers == "" {
+			return false, nil
+		}
+		doc, err := a.findOne(ctx, a.supers, filter)
+		if doc == nil {
+			return false, err
+		}
+		isSuperuser, _ := lookup(doc, a.superField).BooleanOK() // any other type counts as false
+		return isSuperuser && cmp.Or(a.superSelector.storedUsername(doc), r.Username) == r.Username, nil
+	}
+	return proof, true
 }
 
 // Authenticate implements [engine.Authenticator]. The user and superuser queries run concurrently.
@@ -46,7 +66,7 @@ func (a *authMongo) Authenticate(ctx context.Context, r *engine.ConnectRequest) 
 	}
 	d.ExactUsername = a.userSelector.matchesExactly(user, "%u", values)
 	d.ExactClientID = a.userSelector.matchesExactly(user, "%c", values)
-	d.AnyUsername = !slices.ContainsFunc(a.userSelector, func(c condition) bool { return c.value.Uses("%u") })
+	d.AnyUsername = !a.userSelector.uses("%u")
 	if !d.ExactUsername {
 		d.Username = a.userSelector.storedUsername(user)
 	}

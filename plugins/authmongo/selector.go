@@ -44,6 +44,11 @@ func parseSelector(text string, known []string) (s selector, err error) {
 	return s, nil
 }
 
+// uses reports whether a condition has the placeholder.
+func (s selector) uses(name string) bool {
+	return slices.ContainsFunc(s, func(c condition) bool { return c.value.Uses(name) })
+}
+
 // filter returns the query for one client. ok is false if the client lacks one of the values. $eq keeps a value from
 // being read as an operator.
 func (s selector) filter(values placeholder.Values) (f bson.D, ok bool) {

@@ -3,6 +3,7 @@ package authredis
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -75,6 +76,11 @@ func splitWords(text string) (words []string, err error) {
 		words, text = append(words, text[:end]), text[end:]
 	}
 	return words, nil
+}
+
+// uses reports whether an argument has the placeholder.
+func (c *command) uses(name string) bool {
+	return slices.ContainsFunc(c.args, func(t placeholder.Text) bool { return t.Uses(name) })
 }
 
 func (c *command) isScript() bool {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
@@ -14,6 +13,19 @@ import (
 // Screen implements [engine.Screener].
 func (a *authRedis) Screen(r *engine.ConnectRequest) (d engine.Decision, known bool) {
 	return a.server.Screen(r, a.anonymous)
+}
+
+// Proof implements [engine.Prover].
+func (a *authRedis) Proof(string) (engine.Proof, bool) {
+	proof := backend.LookupProof("auth.redis.auth_cmd", a.login.uses)
+	proof.IsSuperuser = func(ctx context.Context, r *engine.ConnectRequest) (bool, error) {
+		super, ok := a.super.fill(placeholder.OfLogin(r))
+		if !ok {
+			return false, nil
+		}
+		return isSuperuser(a.query(ctx, super)[0])
+	}
+	return proof, true
 }
 
 // Authenticate implements [engine.Authenticator]. The password and superuser commands share one round trip.
@@ -71,9 +83,8 @@ func (a *authRedis) checkPassword(ctx context.Context, r reply, given []byte) (e
 	if !right {
 		return backend.Refused("the password is wrong"), nil
 	}
-	verifies := slices.ContainsFunc(a.login.args, func(t placeholder.Text) bool { return t.Uses("%u") })
 	exact := !a.login.isScript() // Redis compares keys byte for byte, but a script may change the case first
-	return engine.Decision{Result: engine.Allow, ExactUsername: exact, ExactClientID: exact, AnyUsername: !verifies}, nil
+	return engine.Decision{Result: engine.Allow, ExactUsername: exact, ExactClientID: exact, AnyUsername: !a.login.uses("%u")}, nil
 }
 
 func isSuperuser(r reply) (bool, error) {

@@ -22,6 +22,11 @@ const Method = "SCRAM-SHA-256"
 // scram is the server side of SCRAM-SHA-256 (RFC 5802, RFC 7677), without channel binding.
 type scram struct{ store *raftstore.Store }
 
+// Proof implements [engine.Prover].
+func (scram) Proof(string) (engine.Proof, bool) {
+	return engine.Proof{Verified: engine.NameUsername}, true
+}
+
 // Begin implements engine.AuthMethod.
 func (s scram) Begin(r *engine.ConnectRequest) engine.AuthExchange {
 	return &exchange{store: s.store, connect: r.Username, hasConnect: r.HasUsername, tenant: r.Tenant}

@@ -55,6 +55,13 @@ func (t *template) Authenticate(_ context.Context, r *engine.ConnectRequest) eng
 	return engine.Decision{}
 }
 
+// Proof implements engine.Prover, for the production checklist. This plugin admits no client. One that checks the password of a
+// username returns engine.Proof{Verified: engine.NameUsername} and true.
+func (t *template) Proof(string) (engine.Proof, bool) { return engine.Proof{}, false }
+
+// GrantsByName implements engine.NameDependent, for the production checklist. This plugin grants nothing.
+func (t *template) GrantsByName(engine.Names) bool { return false }
+
 // Authorize implements engine.Authorizer. The engine caches the result for each connection and topic.
 func (t *template) Authorize(c *engine.ClientInfo, action engine.Action, topic string) engine.Verdict {
 	message := "authorizing publish"

@@ -46,11 +46,11 @@ func readLogins(cfg *config.Config) *logins {
 // register adds one authenticator before the chain and one after it. Their names differ from any plugin's, so that
 // auth.order cannot move them.
 func (l *logins) register(e *engine.Engine) (remove func()) {
-	last := e.AddAuthenticator("stomp.login", math.MinInt, rule{l, l.after})
+	last := e.AddAuthenticator("stomp.login", math.MinInt, rule{logins: l, decide: l.after})
 	if l.anonymous && !l.secret {
 		return last
 	}
-	first := e.AddAuthenticator("stomp.default_user", math.MaxInt, rule{l, l.before})
+	first := e.AddAuthenticator("stomp.default_user", math.MaxInt, rule{logins: l, decide: l.before, admits: l.secret})
 	return func() {
 		first()
 		last()
@@ -85,6 +85,7 @@ func (l *logins) isDefault(r *engine.ConnectRequest) bool {
 type rule struct {
 	logins *logins
 	decide func(*engine.ConnectRequest) engine.Decision
+	admits bool // decide allows the default user
 }
 
 // Authenticate implements engine.Authenticator.
@@ -93,4 +94,10 @@ func (a rule) Authenticate(_ context.Context, r *engine.ConnectRequest) engine.D
 		return engine.Decision{}
 	}
 	return a.decide(r)
+}
+
+// Proof implements [engine.Prover].
+func (a rule) Proof(listener string) (engine.Proof, bool) {
+	_, ours := a.logins.certNames[listener]
+	return engine.Proof{Verified: engine.NameUsername}, ours && a.admits
 }

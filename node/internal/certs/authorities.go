@@ -1,32 +1,26 @@
 package certs
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/internal/certfile"
+	"github.com/lacewing-mqtt/lacewing/internal/risk"
 )
 
 // checkClientCAs checks the CAs that client certificates will be verified against. Without a CA file these are the
 // system's CAs, and a system that has none would reject every client.
-func (s Source) checkClientCAs(key string, t transport.TLS) error {
-	if !t.Verify {
+func checkClientCAs(key string, t transport.TLS) error {
+	if !t.Verify || t.CAFile != "" {
 		return nil
 	}
 	system, err := x509.SystemCertPool()
-	if t.CAFile != "" {
-		if err == nil {
-			s.warnPublicCA(key, t.CAFile, system)
-		}
-		return nil
-	}
 	if err != nil || system.Equal(x509.NewCertPool()) {
 		return configError(key+".verify = verify_peer cannot verify client certificates, because this system has no trusted CAs; set "+
 			key+".cacertfile to the file with the CAs that issue your client certificates", nil)
 	}
-	s.Always.Warn("verify_peer without a cacertfile accepts client certificates from every CA that the system trusts, and anyone can obtain one",
-		"key", key+".cacertfile")
 	return nil
 }
 
@@ -49,15 +43,31 @@ func (s Source) checkUnusedParts(key string, c config.TLS) error {
 	return nil
 }
 
-// warnPublicCA warns about a CA for client certificates that the system trusts too. The usual
+// FindRisks returns the insecure settings in a result of [Source.Resolve].
+func FindRisks(t transport.TLS) (all []risk.Risk) {
+	if t.MinVersion != 0 && t.MinVersion < tls.VersionTLS12 {
+		all = append(all, risk.OldTLS.At(t.Origin+".tls_versions", "version", tls.VersionName(t.MinVersion)))
+	}
+	if !t.Verify {
+		return all
+	}
+	if t.CAFile == "" {
+		return append(all, risk.SystemCAs.At(t.Origin+".cacertfile"))
+	}
+	if ca := findPublicCA(t.CAFile); ca != nil {
+		all = append(all, risk.PublicCA.At(t.Origin+".cacertfile", "ca", ca.Subject.String()))
+	}
+	return all
+}
+
+// findPublicCA returns a CA of the file that the system trusts too, or nil. The usual
 // cause is a cacertfile with the chain of the server's own certificate.
-func (s Source) warnPublicCA(key, file string, system *x509.CertPool) {
+func findPublicCA(file string) *x509.Certificate {
 	cas, _ := certfile.LoadAuthorities(file) // the listener reports the error
 	for _, c := range cas {
-		if _, err := c.Verify(x509.VerifyOptions{Roots: system, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err == nil {
-			s.Always.Warn("the CA for client certificates is in the system's trust store: if it is a public CA, anyone can get a certificate that is accepted",
-				"key", key+".cacertfile", "ca", c.Subject.String())
-			return
+		if _, err := c.Verify(x509.VerifyOptions{KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err == nil {
+			return c
 		}
 	}
+	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/internal/certfile"
+	"github.com/lacewing-mqtt/lacewing/internal/risk"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 )
 
@@ -31,7 +32,7 @@ type Source struct {
 // Those of s.ACME take their place once they are issued.
 func (s Source) Resolve(key string, c config.TLS) (transport.TLS, error) {
 	t := transport.TLS{
-		CertFile: c.CertFile, KeyFile: c.KeyFile, CAFile: c.CAFile,
+		Origin: key, CertFile: c.CertFile, KeyFile: c.KeyFile, CAFile: c.CAFile,
 		Verify: c.VerifyPeer, RequireCert: c.VerifyPeer && c.FailIfNoPeerCert, MaxRecordSize: c.MaxRecordSize, ACME: s.ACME,
 	}
 	var err error
@@ -39,10 +40,6 @@ func (s Source) Resolve(key string, c config.TLS) (transport.TLS, error) {
 		return t, err
 	}
 	t.MinVersion, t.MaxVersion = versionRange(c.Versions)
-	if t.MinVersion != 0 && t.MinVersion < tls.VersionTLS12 {
-		s.Always.Warn("an insecure TLS version is enabled: keep it only for devices that support nothing newer",
-			"key", key+".tls_versions", "version", tls.VersionName(t.MinVersion))
-	}
 	switch {
 	case t.CertFile == "" && t.KeyFile == "":
 		t.UseIssued = s.ACME != nil
@@ -71,7 +68,11 @@ func (s Source) Resolve(key string, c config.TLS) (transport.TLS, error) {
 		return t, err
 	}
 	s.warnExpired(t)
-	return t, s.checkClientCAs(key, t)
+	if err := checkClientCAs(key, t); err != nil {
+		return t, err
+	}
+	risk.LogAll(s.Always, FindRisks(t))
+	return t, nil
 }
 
 // supportedCiphers filters out the cipher suites that Go does not implement, which EMQ's configuration files list.

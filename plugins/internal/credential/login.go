@@ -11,6 +11,14 @@ import (
 
 var refused = engine.Decision{Result: engine.Deny, Code: packet.BadUserNameOrPassword}
 
+// Proof implements [engine.Prover].
+func (p *Plugin) Proof(string) (engine.Proof, bool) {
+	if p.other != nil {
+		return engine.Proof{Uncertain: engine.BothNames, AtLeastOne: true, Advice: "Give all devices the same kind of login, and turn " + p.Table.otherKey() + " off."}, true
+	}
+	return engine.Proof{Verified: engine.NamesOf(!p.Table.IDOnly, p.Table.IDOnly)}, true
+}
+
 // Authenticate implements engine.Authenticator. It rejects a client without a name or password, and passes a client
 // whose name is not in the table to the next plugin.
 func (p *Plugin) Authenticate(_ context.Context, r *engine.ConnectRequest) engine.Decision {

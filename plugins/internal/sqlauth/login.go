@@ -18,6 +18,24 @@ func (p *Plugin) Screen(r *engine.ConnectRequest) (d engine.Decision, known bool
 // Strict implements [plugins.Strict].
 func (p *Plugin) Strict() bool { return p.login.Uses("%P") && p.anonymous.Refuses() }
 
+// Proof implements [engine.Prover].
+func (p *Plugin) Proof(string) (engine.Proof, bool) {
+	proof := backend.LookupProof(p.login.key, p.login.Uses)
+	if !p.login.Uses("%u") && strings.Contains(strings.ToLower(p.login.Text), "username") {
+		proof.Uncertain |= engine.NameUsername // the row may supply it
+	}
+	if p.super.Text != "" {
+		proof.IsSuperuser = func(ctx context.Context, r *engine.ConnectRequest) (bool, error) {
+			is, err := p.isSuperuser(ctx, placeholder.OfLogin(r))
+			if p.Database.BadValue(err) { // no row can have such a name
+				return false, nil
+			}
+			return is, err
+		}
+	}
+	return proof, true
+}
+
 // Authenticate implements [engine.Authenticator]. The two queries run concurrently.
 func (p *Plugin) Authenticate(ctx context.Context, r *engine.ConnectRequest) engine.Decision {
 	values := placeholder.OfLogin(r)

@@ -1,0 +1,90 @@
+// Package risk lists the insecure settings that a node warns about. Each one belongs to an item of the production checklist, which
+// does not pass while the setting is in effect.
+package risk
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+)
+
+// Kind is one kind of insecure setting.
+type Kind struct {
+	Item    string // the ID of the checklist's item
+	Warning string // the log message
+	// Fix is the checklist's advice, with $key for the key. It is empty if the item finds the risk by trying logins, and has its own advice.
+	Fix         string
+	Level       slog.Level
+	IsUncertain bool // the setting may be harmless, so the item is unknown
+}
+
+// All lists the kinds. It must not be modified.
+var All []*Kind
+
+func define(k Kind) *Kind {
+	All = append(All, &k)
+	return &k
+}
+
+const (
+	renewCookie = "Give all nodes a new cookie from: openssl rand -hex 16"
+	setClientCA = "Use a CA that issues only your clients' certificates: lacewing ctl config set $key CAFILE"
+)
+
+// The kinds.
+var (
+	DefaultPassword = define(Kind{Item: "admin_password", Level: slog.LevelInfo,
+		Warning: "admin user has the default password: until it is changed, it works only from this machine"})
+	Anonymous = define(Kind{Item: "anonymous", Level: slog.LevelWarn,
+		Warning: "anonymous access is enabled: anyone who can reach these addresses can connect"})
+	UnboundToken = define(Kind{Item: "client_ids", Level: slog.LevelWarn,
+		Warning: "a valid token can be used with any username and client ID: check a claim against %u or %c"})
+	ShortSecret = define(Kind{Item: "known_credentials", Level: slog.LevelWarn,
+		Warning: "the secret of tokens has fewer than 32 bytes: anyone who has a token may be able to guess it",
+		Fix:     "Sign new tokens with a secret from openssl rand -hex 32, and enter it at: lacewing ctl config set $key"})
+	SystemCAs = define(Kind{Item: "certificates", Level: slog.LevelWarn, Fix: setClientCA,
+		Warning: "verify_peer without a cacertfile accepts client certificates from every CA that the system trusts, and anyone can obtain one"})
+	PublicCA = define(Kind{Item: "certificates", Level: slog.LevelWarn, Fix: setClientCA, IsUncertain: true,
+		Warning: "the CA for client certificates is in the system's trust store: if it is a public CA, anyone can get a certificate that is accepted"})
+	UnverifiedService = define(Kind{Item: "certificates", Level: slog.LevelError,
+		Warning: "certificate of the HTTP service is not verified, so an attacker on the network can forge its responses: set auth.http.ssl.verify = verify_peer",
+		Fix:     "Name the service's CA: lacewing ctl plugins config auth_http auth.http.ssl.cacertfile=CAFILE,$key=verify_peer --all-nodes"})
+	OldTLS = define(Kind{Item: "tls", Level: slog.LevelWarn,
+		Warning: "an insecure TLS version is enabled: keep it only for devices that support nothing newer",
+		Fix:     "If all devices support TLS 1.2, run: lacewing ctl config set $key tlsv1.3,tlsv1.2"})
+	ShortCookie = define(Kind{Item: "cookie", Level: slog.LevelWarn, Fix: renewCookie,
+		Warning: "the cookie has fewer than 16 characters: anyone who can capture cluster traffic may be able to guess it"})
+	SampleCookie = define(Kind{Item: "cookie", Level: slog.LevelWarn, Fix: renewCookie,
+		Warning: "the cookie is the example from the manual: anyone who can reach the cluster port can join"})
+	TwoCookies = define(Kind{Item: "cookie", Level: slog.LevelWarn,
+		Warning: "node.alternate_cookie is set, so the cluster port accepts two cookies: remove it when all nodes have the new node.cookie",
+		Fix:     "When all nodes have the new cookie, remove $key from the configuration file, and restart the node."})
+)
+
+// Log logs the warning with the given attributes.
+func (k *Kind) Log(log *slog.Logger, attrs ...any) {
+	log.Log(context.Background(), k.Level, k.Warning, attrs...)
+}
+
+// At returns the risk of a key, with further attributes for the log.
+func (k *Kind) At(key string, attrs ...any) Risk { return Risk{k, key, attrs} }
+
+// Risk is an insecure setting that is in effect.
+type Risk struct {
+	Kind  *Kind
+	Key   string
+	attrs []any
+}
+
+// Advice returns the fix for the risk's key.
+func (r Risk) Advice() string { return strings.ReplaceAll(r.Kind.Fix, "$key", r.Key) }
+
+// Source is implemented by a plugin that can have insecure settings.
+type Source interface{ Risks() []Risk }
+
+// LogAll logs the warning of each risk.
+func LogAll(log *slog.Logger, risks []Risk) {
+	for _, r := range risks {
+		r.Kind.Log(log, append([]any{"key", r.Key}, r.attrs...)...)
+	}
+}

@@ -1,0 +1,33 @@
+package authjwt
+
+import (
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/risk"
+)
+
+// minSecretBytes is the size of the hash of HS256, which RFC 7518 (3.2) requires of its key.
+const minSecretBytes = 32
+
+// Proof implements engine.Prover. With auth.jwt.from = username, the username is not verified: a token need not have one, and
+// the authentication method keeps the username that the client has sent.
+func (a *authJWT) Proof(string) (engine.Proof, bool) {
+	advice := "Name the claim that has the device's username: lacewing ctl config set auth.jwt.verify_claims.CLAIM %u"
+	switch {
+	case a.checksAreOff:
+		advice = "If your tokens have the configured claims, run: lacewing ctl config set auth.jwt.verify_claims on"
+	case a.fromUsername:
+		advice = "Name the claim that has the device's client ID: lacewing ctl config set auth.jwt.verify_claims.CLAIM %c"
+	}
+	return engine.Proof{Verified: engine.NamesOf(a.bindsTo("%u"), a.bindsTo("%c")), Advice: advice}, true
+}
+
+// Risks implements risk.Source.
+func (a *authJWT) Risks() (all []risk.Risk) {
+	if !a.bindsToClient() {
+		all = append(all, risk.UnboundToken.At("auth.jwt.verify_claims.CLAIM"))
+	}
+	if a.secret != nil && len(a.secret) < minSecretBytes && !a.isTrial { // the default has an alarm
+		all = append(all, risk.ShortSecret.At("auth.jwt.secret"))
+	}
+	return all
+}

@@ -40,7 +40,7 @@ func (l ClientListener) listProofs() []engine.NamedProof {
 
 // checkClientIDs compares the names that each login proves with the names that sessions, mountpoints and access rules rely on.
 func (m *Monitor) checkClientIDs(ctx context.Context) []finding {
-	sample := m.sampleClients()
+	sample := m.pickClients()
 	return m.probeUsers(ctx, func(l ClientListener, r engine.ProbeResult) []finding {
 		proofs := l.listProofs()
 		found := checkUnverifiedLogins(ctx, l, len(proofs) > 0)

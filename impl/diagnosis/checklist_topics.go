@@ -87,8 +87,8 @@ func (m *Monitor) probeNetworks(ctx context.Context, l ClientListener, c engine.
 	return nil
 }
 
-// sampleClients returns connected clients from all over the range of client IDs, without the node's own.
-func (m *Monitor) sampleClients() (sample []engine.ClientInfo) {
+// pickClients returns connected clients from all over the range of client IDs, without the node's own.
+func (m *Monitor) pickClients() (sample []engine.ClientInfo) {
 	listeners := m.o.Checklist.Listeners()
 	_, total := m.o.Engine.Clients(0, 1)
 	size := min(total, sampleSize)
@@ -112,7 +112,7 @@ func (m *Monitor) probeConnectedClients(ctx context.Context) []finding {
 	name := arbitraryName()
 	users := map[string]bool{}
 	unrestricted := map[string]bool{}
-	for _, c := range m.sampleClients() {
+	for _, c := range m.pickClients() {
 		user := cmp.Or(c.Username, c.ClientID)
 		users[user] = true
 		if findMountedNames(&c) != 0 {

@@ -3,7 +3,6 @@
 package fleet
 
 import (
-	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -51,10 +50,7 @@ func (r *run) deleteDevice(login load.Login) {
 	testkit.Must(r.t, r.nodes[0].ctl("users", "delete", login.User))
 	r.admissions.deleted.Store(login.User, login)
 	r.logf("%s is deleted", login.User)
-	ctx, cancel := context.WithTimeout(r.t.Context(), load.Timeout)
-	defer cancel()
-	_, _ = c.Await(ctx) // it has no subscription, so this is a DISCONNECT or the end of the connection
-	if ctx.Err() != nil {
+	if !r.awaitDisconnect(c) {
 		r.admissions.wrong.Add(1)
 		r.operator.Broken("%s is still connected after its deletion", login.User)
 	}

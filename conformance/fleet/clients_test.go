@@ -42,6 +42,8 @@ type tenant struct {
 	rows       *load.Audience // its part of the sink's table
 	deliverRow func(*wire.Packet)
 	statuses   statusLog // what a subscriber has received
+	broadcasts broadcasts
+	pairs      []*reconnectingPair
 
 	publishers  []*load.Publisher
 	subscribers []*load.Subscriber
@@ -71,6 +73,7 @@ func (m *tenant) startClients(ctx context.Context) {
 		prefix := fmt.Sprintf("c/actuator-%d/", i)
 		s := m.subscriber(fmt.Sprint("actuator-", i), i, prefix+"#", prefix)
 		m.addSources(controller, prefix)
+		subscribeToBroadcasts(s)
 		switch i % 10 {
 		case 0:
 			s.Work = m.slowly(5 * time.Second)
@@ -95,6 +98,8 @@ func (m *tenant) startClients(ctx context.Context) {
 		s := m.client(id, 0, "$share/workers/t/#", workers.Filters[0].Interest)
 		s.Audience = workers.Audience
 	}
+	m.addBroadcaster()
+	m.addReconnectingPairs()
 	m.recordBridge(ctx)
 	m.watchStatuses()
 
@@ -108,11 +113,10 @@ func (m *tenant) startClients(ctx context.Context) {
 		testkit.Must(m.t, s.Settled(limited))
 	}
 	for s, absence := range absences {
-		m.every(absence/4, func() {
-			s.Go()
-			wait(m.loaded, absence)
-			s.Come()
-		})
+		m.every(absence/4, func() { m.stayOffline(s, absence) })
+	}
+	for _, pair := range m.pairs {
+		m.every(reconnectInterval, func() { m.interruptPair(pair) })
 	}
 	for _, p := range m.publishers {
 		m.publishing.Go(func() {
@@ -129,10 +133,7 @@ func (r *run) burst() {
 	size := 0
 	for _, m := range r.modest {
 		for _, p := range m.publishers {
-			for range burstLength - len(p.Burst) {
-				p.Burst <- struct{}{}
-				size++
-			}
+			size += startBurst(p)
 		}
 	}
 	testkit.Must(r.t, testkit.Poll(r.t.Context(), recoveryTimeout, func() error {
@@ -143,6 +144,18 @@ func (r *run) burst() {
 	}))
 	r.logf("a burst of %d messages was acknowledged in %v", size, time.Since(began).Round(100*time.Millisecond))
 	r.bursts++
+}
+
+// startBurst makes p send up to burstLength messages without a pause, and returns their number.
+func startBurst(p *load.Publisher) (size int) {
+	for range burstLength {
+		select {
+		case p.Burst <- struct{}{}:
+			size++
+		default:
+		}
+	}
+	return size
 }
 
 // reconnect returns the address of the load balancer after a pause, as a device does that has lost its connection.

@@ -32,9 +32,14 @@ type device struct {
 	offlineSince time.Time // zero unless a node has disconnected it; guarded by log.mu
 }
 
+func (m *tenant) newDevice(id string) *device {
+	return &device{name: m.name + ":" + id, tls: m.tls.Clone(), log: &m.outages}
+}
+
 // deviceLogin returns the login of a client that connects as a device.
 func (m *tenant) deviceLogin(id string, number int, alwaysOn bool) load.Login {
-	d := &device{name: m.name + ":" + id, tls: m.tls.Clone(), log: &m.outages, alwaysOn: alwaysOn}
+	d := m.newDevice(id)
+	d.alwaysOn = alwaysOn
 	d.tls.MaxVersion = tls.VersionTLS12
 	d.tls.VerifyConnection = func(tls.ConnectionState) error {
 		time.Sleep(handshakeDelay)

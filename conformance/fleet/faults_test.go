@@ -15,8 +15,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// The load runs in steps. Each step from firstFault to firstCalm begins with a gap in the network and the next fault. Once
-// every kind of fault has occurred, a step has neither if earlier faults have used up its time, as they do in a short run.
+// The load runs in steps. Each step from firstFault to firstCalm begins with a change of a listener, a gap in the network and the next
+// fault. Once every kind of fault has occurred, a step has none of these if earlier faults have used up its time, as they do in a short run.
 const (
 	steps      = 24
 	firstFlood = 1
@@ -50,6 +50,7 @@ func (r *run) injectFaults() {
 				samples = append(samples, r.nodes[0].usage())
 				continue
 			}
+			r.changeListener(injected)
 			r.injectGap(injected, random)
 			r.injectFault(injected, random)
 			r.checkFleet()
@@ -200,6 +201,7 @@ func (r *run) checkFleet() {
 	for _, m := range r.modest {
 		m.checkStatuses(load.Online)
 	}
+	r.checkListener(r.nodes...)
 	needless := r.outages.needless()
 	if len(needless) > r.explained {
 		device := needless[r.explained].device
@@ -222,6 +224,7 @@ func (r *run) addAndRemoveNode(n *node) {
 	n.start()
 	r.awaitHealthy(r.spare)
 	r.awaitSensors()
+	r.checkListener(r.spare)
 	values, err := r.spare.metrics()
 	testkit.Must(r.t, err)
 	if values["emqx_connections_count"] == 0 {

@@ -29,8 +29,7 @@ var (
 	seed      = flag.Uint64("seed", 1, "seed of the random choices")
 )
 
-// recoveryTimeout is how long the cluster may take to recover from a fault, or to deliver its backlogs. An adoption ends only after a
-// running backup, which takes minutes on a busy machine.
+// recoveryTimeout is how long the cluster may take to recover from a fault, or to deliver its backlogs.
 const recoveryTimeout = 10 * time.Minute
 
 // run is one soak: the servers, the tenants and the operator.
@@ -42,6 +41,7 @@ type run struct {
 	quota      quotaWatch
 	admissions admissionLog
 	outages    outageLog
+	listener   listenerLog
 	operator   *load.Ledger // has only the violations that concern no tenant
 	begun      time.Time
 	random     *rand.Rand // for choices whose order depends on timing
@@ -118,6 +118,9 @@ func TestFleet(t *testing.T) {
 	if r.admissions.denied.Load() == 0 {
 		t.Error("no node has denied the login of a deleted device")
 	}
+	if r.listener.disconnected == 0 || r.listener.unaffected == 0 {
+		t.Error("the changes of the listeners were not checked with connected clients")
+	}
 
 	for _, m := range r.modest {
 		m.checkStatuses(load.Online)
@@ -129,6 +132,8 @@ func TestFleet(t *testing.T) {
 	for _, m := range r.modest {
 		m.ledger.Drain(m.publishers, &m.publishing)
 		m.checkDeliveries()
+		m.reportBroadcasts()
+		m.reportReconnects()
 		m.checkStatuses(load.Offline)
 	}
 	r.sample("drained")
@@ -275,6 +280,7 @@ func (r *run) report() {
 	r.logf("%d gaps that dropped packets, %d that held them, and %d broken links; acknowledgments in the whole run: %s",
 		r.droppingGaps, r.holdingGaps, r.brokenLinks, r.describeLatency(period{r.begun, time.Now()}))
 	r.logf("%d bursts, %d paused nodes, and %d nodes that left and rejoined; %v; %v", r.bursts, r.pauses, r.rejoins, &r.admissions, &r.quota)
+	r.logf("%v", &r.listener)
 	needless := r.outages.needless()
 	if len(needless) > 0 {
 		r.t.Errorf("clients were disconnected from a node without a fault:\n%s", describeDisconnects(needless))

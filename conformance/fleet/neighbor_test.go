@@ -46,7 +46,7 @@ func (b *neighbor) connect(id string, v wire.Version, clean bool) (*load.Conn, b
 func (b *neighbor) startListener(ctx context.Context) {
 	s := &load.Subscriber{ID: "archive", Login: b.login(noisyTenant, 0), Version: 5, Ledger: b.ledger, Roam: b.reconnect,
 		Audience: load.NewAudience("listener", false)}
-	for _, filter := range []string{"t/+/+/+", "c/#", "r/+", statusPrefix + "+"} {
+	for _, filter := range []string{"t/+/+/+", "c/#", broadcastPrefix + "#", "r/+", statusPrefix + "+"} {
 		s.Filters = append(s.Filters, &load.Filter{Name: filter, Interest: &load.Interest{QoS: 2}})
 	}
 	s.Prepare()

@@ -34,7 +34,8 @@ type quotaWatch struct {
 }
 
 func (w *quotaWatch) String() string {
-	return fmt.Sprintf("in %d checks, the noisy tenant had at most %d MiB in the cluster, where the manual allowed %d", w.checks.Load(), w.peak>>20, w.peakBound>>20)
+	return fmt.Sprintf("in %d checks, the noisy tenant had at most %d MiB in the cluster, where the manual allowed %d, including %d for faults",
+		w.checks.Load(), w.peak>>20, w.peakBound>>20, w.excess>>20)
 }
 
 // watchQuota checks the noisy tenant against the manual. Its quota has the scope "node", so it limits each node until queues move,

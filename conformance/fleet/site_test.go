@@ -31,7 +31,7 @@ const healthPort, databasePort = "8080", "5432"
 
 // deviceRules are the access rules that follow those of the back ends.
 const deviceRules = `{allow, all, publish, ["t/+/${clientid}/#", "r/${clientid}", "s/${clientid}"]}.
-{allow, all, subscribe, ["c/${clientid}/#", "own/${clientid}"]}.
+{allow, all, subscribe, ["c/${clientid}/#", "b/#", "own/${clientid}"]}.
 {deny, all}.
 `
 

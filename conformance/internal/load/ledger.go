@@ -348,6 +348,20 @@ func (l *Ledger) Duplicates(a *Audience) (count int) {
 	return count
 }
 
+// Received returns how many messages of the sources the audience has received, of those that were first sent in a period.
+func (l *Ledger) Received(a *Audience, sources []Source, from, to time.Time) (count int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range sources {
+		for n, times := range a.got[s.name] {
+			if sent := s.sent[n].time; times > 0 && sent.After(from) && sent.Before(to) {
+				count++
+			}
+		}
+	}
+	return count
+}
+
 func (a *Audience) interest(topic string) *Interest {
 	for _, x := range a.Filters {
 		if strings.HasPrefix(topic, x.Prefix) {

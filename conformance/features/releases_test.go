@@ -2,6 +2,7 @@ package features
 
 import (
 	"archive/zip"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -24,21 +25,40 @@ func TestDataOfRelease050(t *testing.T) { checkDataOfRelease(t, "testdata/level1
 // Commit 116545f2 (0.6.0) wrote testdata/level12.zip and level12.backup with the same content. They also have a schema, and plugin
 // settings from "plugins config" (auth_jwt), "apply" (auth_clientid) and the console's API (retainer). Anonymous access is off.
 func TestDataOfRelease060(t *testing.T) {
-	checkDataOfRelease(t, "testdata/level12", func(s site) {
-		s.ctl("json", "schemas", "show", "reading")
-		s.ctl("ignore", "config", "get", "auth.client.anonymous")
-		s.ctl("77", "config", "get", "retainer.max_retained_messages")
-		token := func(secret string) string {
-			text, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": "ann"}).SignedString([]byte(secret))
-			testkit.Must(s.t, err)
-			return text
+	checkDataOfRelease(t, "testdata/level12", checkSampleSettings)
+}
+
+// Commit c40c188e (0.7.0) wrote testdata/level13.zip and level13.backup with the content of level12. They also have 40 broadcasts for
+// three offline devices, which the directory has in page files.
+func TestDataOfRelease070(t *testing.T) {
+	checkDataOfRelease(t, "testdata/level13", func(s site) {
+		checkSampleSettings(s)
+		var broadcasts []string
+		for i := range 40 {
+			broadcasts = append(broadcasts, fmt.Sprintf("%0300d", i))
 		}
-		s.dial(s.near, "external", login("token", "ann", token("the-secret-of-this-sample")))
-		s.dial(s.near, "external", login("valve", "anyone", "secret"))
-		s.refused(packet.NotAuthorized, "external", login("token", "bob", token("the-secret-of-this-sample")))
-		s.refused(packet.NotAuthorized, "external", login("token", "ann", token("emqxsecret")))
-		s.refused(packet.NotAuthorized, "external", login("unknown", "unknown", "secret"))
+		for i := range 3 {
+			device := login(fmt.Sprint("device-", i), "acme:meter", "secret")
+			device.CleanStart = false
+			s.dial(s.near, "external", device).Want("all", 1, broadcasts...)
+		}
 	})
+}
+
+func checkSampleSettings(s site) {
+	s.ctl("json", "schemas", "show", "reading")
+	s.ctl("ignore", "config", "get", "auth.client.anonymous")
+	s.ctl("77", "config", "get", "retainer.max_retained_messages")
+	token := func(secret string) string {
+		text, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": "ann"}).SignedString([]byte(secret))
+		testkit.Must(s.t, err)
+		return text
+	}
+	s.dial(s.near, "external", login("token", "ann", token("the-secret-of-this-sample")))
+	s.dial(s.near, "external", login("valve", "anyone", "secret"))
+	s.refused(packet.NotAuthorized, "external", login("token", "bob", token("the-secret-of-this-sample")))
+	s.refused(packet.NotAuthorized, "external", login("token", "ann", token("emqxsecret")))
+	s.refused(packet.NotAuthorized, "external", login("unknown", "unknown", "secret"))
 }
 
 // checkDataOfRelease starts a node from each of the two samples, and checks what all releases have written before it calls checkMore.

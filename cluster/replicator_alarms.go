@@ -231,6 +231,7 @@ func (r *Replicator) describeGuest(row raftstore.Home, s engine.GuestStatus, mis
 	}{
 		{"sessions", s.Sessions}, {"unfinished moves", s.Moves}, {"messages for other nodes", s.Messages}, {"delayed messages", s.Delayed},
 		{"messages for web hooks, bridges and sinks", s.Outbound}, {"wills and disconnect events", s.Connections},
+		{"running backups", s.Backups},
 	} {
 		if x.count > 0 {
 			left = append(left, fmt.Sprintf("%s: %d", x.what, x.count))
@@ -239,6 +240,9 @@ func (r *Replicator) describeGuest(row raftstore.Home, s engine.GuestStatus, mis
 	owner := r.c.nameOf(row.Owner)
 	if len(left) > 0 {
 		advice := " Start or remove any other node that is down."
+		if s.Backups > 0 {
+			advice = " Let the backup finish, or interrupt it."
+		}
 		if missingRoom != "" {
 			advice = " It waits because " + missingRoom + "."
 		}

@@ -176,6 +176,7 @@ type GuestStatus struct {
 	Delayed     int
 	Outbound    int // queued in outboxes
 	Connections int // lost connections that have not been reported or handed to the host
+	Backups     int // running backups that read its pages
 	// Waiting lists the nodes that have not confirmed that they have the guest's retained messages and will send it
 	// nothing more.
 	Waiting []string
@@ -208,8 +209,9 @@ func (e *Engine) GuestStatus() (s GuestStatus) {
 	for _, l := range links {
 		s.Messages += l.Queue
 	}
+	s.Backups = e.pager.countBackups()
 	s.Done = e.guest != nil && len(links) > 0 && !e.halted.Load() && e.durable.store.Err() == nil &&
-		len(s.Waiting)+s.Connections+s.Sessions+s.Moves+s.Delayed+s.Outbound+s.Messages == 0
+		len(s.Waiting)+s.Connections+s.Sessions+s.Moves+s.Delayed+s.Outbound+s.Messages+s.Backups == 0
 	return s
 }
 

@@ -41,7 +41,7 @@ const (
 var (
 	errOriginDown = errors.New("the previous home node, which has the messages, is down")
 	errOriginGone = fmt.Errorf("%w: the previous home node, which had the messages, has left the cluster", ErrPageLost)
-	errPinned     = errors.New("borrowed pages are being read for a backup")
+	errPinned     = errors.New("borrowed pages are being read")
 	errNotLent    = fmt.Errorf("%w on the previous home node", ErrPageLost)
 )
 
@@ -352,15 +352,19 @@ func (p *pager) serveRead(ctx context.Context, c *pagefile.Fields) (places []byt
 	return append(places, file.Data...), nil
 }
 
-// serveHeld answers requestHeld.
+// serveHeld answers requestHeld. A loan that a backup needs stays in use with all its pages, even if no queue has them any more.
 func (p *pager) serveHeld(ctx context.Context, lender string) (answer []byte, err error) {
 	p.mu.Lock()
-	if p.pins > 0 || len(p.backups) > 0 {
+	if p.pins > 0 {
 		p.mu.Unlock()
 		return nil, errPinned
 	}
+	pinned := p.pinnedLoans(lender)
+	for loan := range pinned {
+		answer = binary.AppendUvarint(binary.AppendUvarint(answer, loan), 0)
+	}
 	for _, src := range p.borrowed {
-		if src.Lender != lender {
+		if src.Lender != lender || pinned[src.LenderLoan] {
 			continue
 		}
 		answer = binary.AppendUvarint(binary.AppendUvarint(answer, src.LenderLoan), uint64(len(src.Released)))

@@ -48,10 +48,11 @@ func (p *pager) unpinPages(pages ...*queue.PageCopy) {
 	}
 }
 
-// A backupPin keeps the files of a snapshot's pages, and all borrowed pages. A backup lasts as long as its reader takes, so the pin
+// A backupPin keeps the files and the loans that have a snapshot's pages. A backup lasts as long as its reader takes, so the pin
 // is revoked before it fills the store. It is guarded by pager.mu.
 type backupPin struct {
 	files   map[*pagefile.Source]bool
+	loans   map[pagefile.LoanRef]bool
 	revoked bool
 }
 
@@ -60,11 +61,13 @@ var errPinRevoked = errors.New("the store was about to fill up, so it has delete
 
 // pinForBackup takes over the pages of the given queues from pin, which the caller holds.
 func (p *pager) pinForBackup(queues ...*queueCopy) *backupPin {
-	x := &backupPin{files: map[*pagefile.Source]bool{}}
+	x := &backupPin{files: map[*pagefile.Source]bool{}, loans: map[pagefile.LoanRef]bool{}}
 	for _, q := range queues {
 		for i := range q.pages {
 			if src := q.pages[i].Source; src.File != 0 {
 				x.files[src] = true
+			} else {
+				x.loans[src.LoanRef] = true
 			}
 		}
 	}
@@ -77,6 +80,31 @@ func (p *pager) pinForBackup(queues ...*queueCopy) *backupPin {
 		}
 	}
 	return x
+}
+
+// pinnedLoans returns the numbers of the loans from lender that backups need. p.mu is held.
+func (p *pager) pinnedLoans(lender string) map[uint64]bool {
+	pinned := map[uint64]bool{}
+	for x := range p.backups {
+		for ref := range x.loans {
+			if ref.Lender == lender {
+				pinned[ref.LenderLoan] = true
+			}
+		}
+	}
+	return pinned
+}
+
+// countBackups returns the number of backups that need this engine to read their pages.
+func (p *pager) countBackups() (count int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for x := range p.backups {
+		if len(x.files)+len(x.loans) > 0 {
+			count++
+		}
+	}
+	return count
 }
 
 // unpinForBackup ends x, which may be nil.

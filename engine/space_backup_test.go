@@ -3,18 +3,20 @@ package engine_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // stalledBackup takes a snapshot that nobody reads yet.
-func (c *spaceScene) stalledBackup() *engine.Snapshot {
-	hold := c.holdAll(c.t)[0]
+func (w *world) stalledBackup(t *testing.T) *engine.Snapshot {
+	hold, err := w.e.HoldForBackup()
+	testkit.Must(t, err)
 	defer hold.Release()
 	snapshot, err := hold.Snapshot()
-	testkit.Must(c.t, err)
-	c.t.Cleanup(snapshot.Close)
+	testkit.Must(t, err)
+	t.Cleanup(snapshot.Close)
 	return snapshot
 }
 
@@ -48,7 +50,7 @@ func TestBackupKeepsOnlyItsOwnPageFiles(t *testing.T) {
 		c.forgotten("large", external, 0, "large")
 		c.forgotten("idle", external, 0, "idle")
 		c.flood(0, "idle", 200_000)
-		snapshot := c.stalledBackup()
+		snapshot := c.nodes[0].stalledBackup(t)
 		if n := c.floodWithinTheStore("large", 60); n != 60*32 {
 			t.Errorf("%d of %d messages were accepted", n, 60*32)
 		}
@@ -63,7 +65,7 @@ func TestLargestQueueRejectsWhileABackupKeepsItsPages(t *testing.T) {
 		c.forgotten("small", external, 0, "small")
 		c.forgotten("large", external, 0, "large")
 		c.flood(0, "large", 2_000_000)
-		want, snapshot := c.queued(0, "large"), c.stalledBackup()
+		want, snapshot := c.queued(0, "large"), c.nodes[0].stalledBackup(t)
 		c.floodWithinTheStore("large", 20)
 		if n := countDeliveries(snapshot); n != want || snapshot.Err() != nil {
 			t.Errorf("the backup has %d of %d messages: %v", n, want, snapshot.Err())
@@ -83,7 +85,7 @@ func TestBackupFailsBeforeItFillsTheStore(t *testing.T) {
 		c.forgotten("large", external, 0, "large")
 		c.flood(0, "large", 2_000_000)
 		c.readers = append(c.readers, c.subscriber("reader", external, 0, "large", clean))
-		snapshot, partial := c.stalledBackup(), c.stalledBackup()
+		snapshot, partial := c.nodes[0].stalledBackup(t), c.nodes[0].stalledBackup(t)
 		partial.Partial = true
 		if n := c.floodWithinTheStore("large", 20); n != 20*32 {
 			t.Errorf("%d of %d messages were accepted", n, 20*32)
@@ -103,4 +105,52 @@ func TestBackupFailsBeforeItFillsTheStore(t *testing.T) {
 			t.Errorf("got the alarm %q", text)
 		}
 	})
+}
+
+// A guest outlasts exactly those snapshots that have its pages.
+func TestAdoptionDuringBackup(t *testing.T) {
+	const guest, host, queued = 0, 1, 60
+	forcePaging(t, 1)
+	for name, test := range map[string]struct {
+		node      int
+		afterMove bool
+		want      int // deliveries in the snapshot
+	}{
+		"of the host":       {node: host},
+		"of the guest":      {node: guest, want: queued},
+		"of borrowed pages": {node: host, afterMove: true, want: queued},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
+				c := newScene(t, 2, replicated)
+				s := c.join("s", guest)
+				s.subscribe("from/p", 2)
+				s.giveUp()
+				p := c.join("p", host)
+				p.publishMany(queued)
+				c.wait(time.Second, p)
+				c.nodes[guest].wantOnDisk("s", queued)
+				c.lose(guest, 0, host)
+				c.adopt(guest)
+				c.wait(time.Second)
+				if test.afterMove {
+					c.handOut(guest, host)
+					c.wait(time.Second / 4)
+				}
+				snapshot := c.nodes[test.node].stalledBackup(t)
+				c.handOut(guest, host)
+				c.wait(10 * time.Second)
+				if status := c.nodes[guest].e.GuestStatus(); status.Done != (test.want == 0) {
+					t.Errorf("got %+v during a backup with %d of the guest's messages", status, test.want)
+				}
+				c.during(func() {
+					if n := countDeliveries(snapshot); n != test.want || snapshot.Err() != nil {
+						t.Errorf("the backup has %d of %d messages: %v", n, test.want, snapshot.Err())
+					}
+				})
+				snapshot.Close()
+				c.retire(guest, host)
+			})
+		})
+	}
 }

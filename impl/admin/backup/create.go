@@ -109,6 +109,11 @@ func (a *attempts) snapshot(ctx context.Context, b *Backup) error {
 		}
 		b.Warnings = append(b.Warnings, "the sessions and messages of "+strings.Join(b.Missing, ", ")+" are missing")
 	}
+	// A guest that takes part has to stay until its pages are downloaded. An adoption can stall, so it gets only half of the time.
+	isAdopting := slices.ContainsFunc(c.homes, func(h home) bool { return h.guest })
+	if isAdopting && !a.isLast && time.Until(a.deadline) > a.o.Wait/2 {
+		return unavailable("the sessions of a lost node are still moving")
+	}
 	a.progress.setStage(stageLinks)
 	// Let the links catch up first, so that the hold is short.
 	problems, err := c.await(ctx, time.Until(a.deadline), stepFlush)

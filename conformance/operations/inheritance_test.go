@@ -280,3 +280,26 @@ func TestClosedNewcomerStartsNoPluginWithDefaults(t *testing.T) {
 		})
 	}
 }
+
+func TestNewNodeInheritsClosedZone(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl, _ := startFounder(t, 3, "mqtt.allow_anonymous=true", "zone.external.allow_anonymous=false")
+		for i, test := range []struct {
+			own    string
+			admits bool
+		}{
+			{"mqtt.allow_anonymous=true", false},
+			{"zone.external.allow_anonymous=true", true},
+		} {
+			n := cl.Nodes[i+1]
+			n.Set(test.own)
+			cl.Start(n)
+			n.AwaitProbe("/readyz", "ok")
+			if test.admits {
+				n.Connect("anonymous")
+			} else {
+				wantLogin(t, n, "nobody", packet.NotAuthorized)
+			}
+		}
+	})
+}

@@ -308,8 +308,9 @@ func (in *inheritance) matchAdmission(ctx context.Context, authPlugins []string)
 			}
 		}
 		origin, _ := cfg.Origin(key)
+		isDecided := origin != config.OriginDefault && !in.isStricterThanParent(key, k.Inherit)
 		switch theirs = withoutDisputedGrant(own, key, slices.Compact(theirs)); {
-		case origin != config.OriginDefault, len(theirs) == 0:
+		case isDecided, len(theirs) == 0:
 		case slices.Contains(jwtKeys, key) && hasJWTKey(own) && !canCopyJWTKey(cfg, key, theirs):
 		case !canCopy(theirs) && isUnusedDetail(cfg, values, key):
 		case len(theirs) > 1:
@@ -326,6 +327,15 @@ func (in *inheritance) matchAdmission(ctx context.Context, authPlugins []string)
 			"run lacewing ctl config set KEY VALUE, or add the key to this node's file", strings.Join(missing, ", "), strings.Join(in.names, ", "))
 	}
 	return in.storeOwn(ctx, values)
+}
+
+// isStricterThanParent reports whether a member turns a zone's flag off although its parent, such as mqtt.allow_anonymous, is on. A node
+// that sets only the parent has not decided against that exception, even though the flag has the parent's origin there.
+func (in *inheritance) isStricterThanParent(key, parent string) bool {
+	return slices.ContainsFunc(in.members, func(m memberState) bool {
+		general, _ := m.lookup(parent)
+		return general == "true" && m.Set[key] == "false"
+	})
 }
 
 // withoutDisputedGrant removes the grants from the members' values of a key, if those values differ. A node without a grant is safe, so it

@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -21,7 +23,45 @@ const securedPort, tokenSecret = "1887", "the-token-secret-of-this-suite"
 // securedListener follows mqtt.allow_anonymous. The zone of the load is exempt, because its clients have no credentials.
 var securedListener = map[string]string{
 	"listener.tcp.secured": securedPort, "listener.tcp.secured.zone": "secured", "zone.secured.enable_acl": "on",
-	"zone.secured.enable_ban": "on", "zone.external.allow_anonymous": "true",
+	"zone.secured.enable_ban": "on", "zone.external.allow_anonymous": "true", "zone.secured.session_user_mismatch": "reject", retiredGrant: "off",
+}
+
+// inheritedKeys are a restriction, and a grant that the load needs.
+var inheritedKeys = []string{"zone.secured.session_user_mismatch", "auth.user.anonymous"}
+
+// retiredGrant is inherited too, but the members no longer set it after their upgrade.
+const retiredGrant = "zone.internal.enable_ban"
+
+// replaceWithHeir replaces a node with an empty one, which has to inherit access settings from the others.
+func (r *lossRun) replaceWithHeir(t *testing.T) (heir *node) {
+	heir = r.randomNode()
+	for _, key := range inheritedKeys {
+		delete(heir.Settings, key)
+	}
+	for _, n := range r.nodes {
+		delete(n.Settings, retiredGrant) // from the next start
+	}
+	r.must(t, r.lose(lostDisk, heir))
+	if out := testkit.Run(t, heir.ctl("config|overrides")); !strings.Contains(out, retiredGrant) {
+		t.Fatalf("%s has not inherited %s:\n%s", heir.Name, retiredGrant, out)
+	}
+	return heir
+}
+
+// checkInherited checks that heir has its inherited settings, and that the retired grant ends once all nodes are upgraded.
+func (r *lossRun) checkInherited(t *testing.T, heir *node) {
+	isMixed := slices.ContainsFunc(r.nodes, func(n *node) bool { return n.Program != command(t) })
+	var overrides string
+	r.must(t, r.poll("the retired grant has ended", restoreWithin, func() (bool, string) {
+		out, err := heir.ctl("config|overrides").CombinedOutput()
+		overrides = string(out)
+		return err == nil && (isMixed || !strings.Contains(overrides, retiredGrant)), overrides
+	}))
+	for _, key := range inheritedKeys {
+		if !strings.Contains(overrides, key) {
+			t.Errorf("%s lacks the inherited value of %s:\n%s", heir.Name, key, overrides)
+		}
+	}
 }
 
 // accessCheck has clients that each node must admit or deny, whichever release it runs.

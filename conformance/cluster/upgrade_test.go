@@ -26,12 +26,13 @@ import (
 type release struct{ commit, version string }
 
 var (
-	beforeReplication   = release{"beb7be9c2ca18b48567f685a08fee970deaa6287", "0.1.0"}
-	beforePages         = release{"84e3d5811eb10b17930e65cc58ad3837a0074517", "0.2.0"}
-	beforeTenants       = release{"173251f1735ee7d976e0da7332f522bd8714372a", "0.3.0"}
-	beforeClusterQuotas = release{"3dbb77bc251f0c081d36cef0d260307fbf15b127", "0.4.0"}
-	beforeSchemas       = release{"94145f68c3baf78ee143ce1d5aa48e1c040d16f5", "0.5.0"}
-	previous            = release{"116545f26d9dd75debdc4eb5242be7af74c4daa6", "0.6.0"}
+	beforeReplication     = release{"beb7be9c2ca18b48567f685a08fee970deaa6287", "0.1.0"}
+	beforePages           = release{"84e3d5811eb10b17930e65cc58ad3837a0074517", "0.2.0"}
+	beforeTenants         = release{"173251f1735ee7d976e0da7332f522bd8714372a", "0.3.0"}
+	beforeClusterQuotas   = release{"3dbb77bc251f0c081d36cef0d260307fbf15b127", "0.4.0"}
+	beforeSchemas         = release{"94145f68c3baf78ee143ce1d5aa48e1c040d16f5", "0.5.0"}
+	beforeClusterSettings = release{"116545f26d9dd75debdc4eb5242be7af74c4daa6", "0.6.0"}
+	previous              = release{"c40c188ec8422c1e50f3a1c68552b278f5894c7a", "0.7.0"}
 )
 
 // addedField matches the field of an audit entry that earlier releases do not have.
@@ -60,7 +61,7 @@ func fetchModules() error {
 	trees := []string{"../.."}
 	releases := []release{previous}
 	if *rounds > 0 {
-		releases = append(releases, beforeReplication, beforePages, beforeTenants, beforeClusterQuotas, beforeSchemas)
+		releases = append(releases, beforeReplication, beforePages, beforeTenants, beforeClusterQuotas, beforeSchemas, beforeClusterSettings)
 	}
 	for _, r := range releases {
 		tree := filepath.Join(dir, r.version)
@@ -118,13 +119,41 @@ func (w *world) upgrade(t *testing.T, n *node, more map[string]string) {
 }
 
 // TestUpgrade upgrades a secured cluster of the previous release, with the offline devices of two tenants, a schema in a file and a sink
-// with a backlog.
+// with a backlog. The devices have broadcasts on disk, and one node has inherited its access settings.
 func TestUpgrade(t *testing.T) {
 	testkit.SkipInMergeCheck(t)
+	r, old := buildRunOfRelease(t, previous, securedSettings(t))
+	fleet := r.enrollFleet(t, *devices)
+	pipeline := r.startPipeline(t)
+	access := r.secure(t)
+	heir := r.replaceWithHeir(t)
+	check := func() {
+		access.check()
+		r.checkInherited(t, heir)
+		pipeline.publish()
+		fleet.broadcast(t)
+	}
+	check()
+	r.upgradeAll(t, old, check, "listeners", "config|set|listener.tcp.new|1888")
+	access.check() // one node has lost its disk, and has inherited its settings
+	pipeline.check()
+	fleet.check(t)
+	r.finish(t)
+}
+
+func securedSettings(t *testing.T) map[string]string {
 	settings := pipelineSettings(writeSchema(t))
 	maps.Copy(settings, tenantListeners)
 	maps.Copy(settings, securedListener)
-	r, old := buildRunOfRelease(t, previous, settings)
+	return settings
+}
+
+// TestUpgradeToClusterSettings upgrades from the last release whose new nodes inherit no settings.
+func TestUpgradeToClusterSettings(t *testing.T) {
+	if *rounds == 0 {
+		t.Skip("part of the long set; set LACEWING_CLUSTER_ROUNDS to run it")
+	}
+	r, old := buildRunOfRelease(t, beforeClusterSettings, securedSettings(t))
 	fleet := r.enrollFleet(t, *devices)
 	pipeline := r.startPipeline(t)
 	access := r.secure(t)

@@ -144,9 +144,14 @@ max_queued_messages 0
 listener %s 127.0.0.1
 `
 
-// standalonePeers returns the brokers that -flashmq and -mosquitto name.
+// standalonePeers returns the brokers that -flashmq and -mosquitto name. FlashMQ runs twice, because one thread often needs less
+// CPU time than its default of one for each CPU.
 func (b *bench) standalonePeers() []standalonePeer {
-	all := []standalonePeer{{"FlashMQ", b.flashMQ, flashMQConfig}, {"mosquitto", b.mosquitto, mosquittoConfig}}
+	all := []standalonePeer{
+		{"FlashMQ", b.flashMQ, flashMQConfig},
+		{"FlashMQ with one thread", b.flashMQ, "thread_count 1\n" + flashMQConfig},
+		{"mosquitto", b.mosquitto, mosquittoConfig},
+	}
 	return slices.DeleteFunc(all, func(p standalonePeer) bool { return p.program == "" })
 }
 

@@ -70,7 +70,7 @@ func readInput(cmd *cobra.Command, name string, limit int) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("cannot read %s: %w", name, err)
 	case len(data) > limit:
-		return nil, fmt.Errorf("%s is larger than %d MiB", name, limit>>20)
+		return nil, fmt.Errorf("%s is larger than %d MB", name, limit>>20)
 	}
 	return data, nil
 }

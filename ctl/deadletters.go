@@ -33,7 +33,7 @@ func (s *session) deadLettersCommand(kind lacewing.ConnectorKind) *cobra.Command
 		name, _ := split(args)
 		return s.listDeadLetters(cmd, kind, name)
 	})
-	list.Long = list.Short + ".\n\nWith --json, each payload is shown in Base64, up to 64 KiB."
+	list.Long = list.Short + ".\n\nWith --json, each payload is shown in Base64, up to 64 KB."
 	list.Example = prefix + "list" + example
 	remove := func(verb, short, done string, retry bool) *cobra.Command {
 		var all bool

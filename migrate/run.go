@@ -186,7 +186,7 @@ func (m *importer) excludeSessions(state api.ImportStatus) {
 			queued.Adopt += len(s.Queue)
 			s.Queue = nil
 		} else if size > maxQueue {
-			r.addSkipped(inventory.Queued, s.ClientID, len(s.Queue), fmt.Sprintf("the queue is larger than %d MiB", maxQueue>>20), "let the client empty its queue at the old broker")
+			r.addSkipped(inventory.Queued, s.ClientID, len(s.Queue), fmt.Sprintf("the queue is larger than %d MB", maxQueue>>20), "let the client empty its queue at the old broker")
 			s.Queue = nil
 		}
 	}

@@ -87,7 +87,7 @@ func TestAccessInCluster(t *testing.T) {
 
 		wantResponse(t, a, 400, "PUT", "/acl", object{"text": "{allow, all}.\n{deny}."}, "line 2: ")
 		wantResponse(t, a, 400, "PUT", "/acl", object{"text": "% nothing"}, "contains no rules")
-		wantResponse(t, a, 400, "PUT", "/acl", object{"text": rules + strings.Repeat(" ", raftstore.MaxAccessRules)}, "larger than 4 MiB")
+		wantResponse(t, a, 400, "PUT", "/acl", object{"text": rules + strings.Repeat(" ", raftstore.MaxAccessRules)}, "larger than 4 MB")
 		wantResponse(t, a, 200, "POST", "/acl/dry_run", object{"text": rules}, "clients:2", "subscriptions:2", "client_id:online", "rule:line 3: {deny, all}")
 		wantResponse(t, c, 200, "GET", "/acl", nil, "source:built_in", "version:0", "consistent:true")
 		wantResponse(t, a, 200, "PUT", "/acl", object{"text": rules, "base_version": 0}, "version:1", "changed:true", "pending_nodes:[]")

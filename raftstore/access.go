@@ -140,7 +140,7 @@ func (v View) AccessVersions() []AccessVersion { return slices.Clone(v.s.access.
 // beyond the limits. Errors: [ErrExists] if another version was added first, [ErrInvalid], [ErrOlderNode].
 func (s *Store) PutAccessRules(ctx context.Context, v AccessVersion) error {
 	if len(v.Text) > MaxAccessRules {
-		return invalid("the rules are larger than %d MiB", MaxAccessRules>>20)
+		return invalid("the rules are larger than %d MB", MaxAccessRules>>20)
 	}
 	if err := firstOf(checkText("author", v.By, maxText), checkText("comment", v.Comment, maxText), s.RequireAccessLevel()); err != nil {
 		return err

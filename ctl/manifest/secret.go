@@ -86,7 +86,7 @@ func readSecretFile(path string) (string, error) {
 		return "", err
 	}
 	if len(data) > maxSecret {
-		return "", fmt.Errorf("the file %s is larger than %d KiB", path, maxSecret>>10)
+		return "", fmt.Errorf("the file %s is larger than %d KB", path, maxSecret>>10)
 	}
 	text, err := config.Text(data)
 	return strings.TrimRight(text, "\n"), err

@@ -154,7 +154,7 @@ func (h *handlers) ExportDeviceUsers(ctx context.Context, r api.ExportDeviceUser
 func (h *handlers) ImportDeviceUsers(ctx context.Context, r api.ImportDeviceUsersRequestObject) (api.ImportDeviceUsersResponseObject, error) {
 	file, err := io.ReadAll(r.Body)
 	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return nil, echo.NewHTTPError(http.StatusRequestEntityTooLarge, fmt.Sprintf("the file is larger than the %d MiB that this node can import; split it", large.Limit>>20))
+		return nil, echo.NewHTTPError(http.StatusRequestEntityTooLarge, fmt.Sprintf("the file is larger than the %d MB that this node can import; split it", large.Limit>>20))
 	} else if err != nil {
 		return nil, echo.NewHTTPError(http.StatusBadRequest, "the file did not arrive completely: "+err.Error())
 	}

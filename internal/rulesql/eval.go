@@ -132,7 +132,7 @@ func (e *Evaluator) spend(units int) {
 
 func (e *Evaluator) exhausted() {
 	e.mayBeSlow()
-	failf("the statement exceeds the limit of %d MiB of data processed for one input", cmp.Or(e.Budget, MaxWork)>>20)
+	failf("the statement exceeds the limit of %d MB of data processed for one input", cmp.Or(e.Budget, MaxWork)>>20)
 }
 
 // mayBeSlow ends a quick run.

@@ -143,7 +143,7 @@ func (a args) decompress(data string, newReader func(io.Reader) (io.Reader, erro
 	n, err := io.Copy(&out, io.LimitReader(r, int64(min(a.e.work, MaxDecompressed))+1))
 	a.check(err)
 	if n > MaxDecompressed {
-		a.failf("the result is larger than %d MiB", MaxDecompressed>>20)
+		a.failf("the result is larger than %d MB", MaxDecompressed>>20)
 	}
 	return out.String()
 }

@@ -244,7 +244,7 @@ func callJQ(c jqCall) (Value, time.Duration, error) {
 		return Value{}, took, errJQTime
 	case err != nil:
 		w.stop()
-		return Value{}, took, fmt.Errorf("the program exceeded its memory limit of %d MiB", MaxJQMemory>>20)
+		return Value{}, took, fmt.Errorf("the program exceeded its memory limit of %d MB", MaxJQMemory>>20)
 	}
 	w.idle = time.AfterFunc(jqIdleTime, w.stop)
 	jqIdle <- w // there is room, because a worker is started only if none is idle

@@ -298,7 +298,7 @@ func TestLimits(t *testing.T) {
 		{"SELECT " + strings.Repeat("1+", MaxLength) + "1 FROM t", "", "syntax: longer than"},
 		{"SELECT 'x' AS a, " + strings.Repeat("[a, a] AS a, ", 100) + "1 FROM t", "", "error: exceeds the limit"},
 		{"SELECT 'x' AS a, " + strings.Repeat("a + a AS a, ", 100) + "1 FROM t", "", "error: exceeds the limit"},
-		{"SELECT gunzip(payload) FROM t", bomb.String(), "error: larger than 8 MiB"},
+		{"SELECT gunzip(payload) FROM t", bomb.String(), "error: larger than 8 MB"},
 		{"SELECT payload[1] FROM t", strings.Repeat("[", 1e6), "error: nested more than"},
 		{"SELECT replace(payload, 'a', payload) FROM t", strings.Repeat("a", 1e5), "error: exceeds the limit"},
 		{"SELECT regex_replace(payload, 'a', payload) FROM t", strings.Repeat("a", 1e5), "error: exceeds the limit"},

@@ -69,7 +69,7 @@ func Parse(data []byte, kind Kind, o Options) *File {
 	f := &File{kind: kind, options: o, lines: map[string]int{}}
 	switch {
 	case len(data) > MaxSize:
-		f.Fail(1, "the file is larger than %d MiB", MaxSize>>20)
+		f.Fail(1, "the file is larger than %d MB", MaxSize>>20)
 		return f
 	case bytes.HasPrefix(data, []byte("PK\x03\x04")), bytes.HasPrefix(data, []byte("\xd0\xcf\x11\xe0")):
 		f.Fail(1, "the file is a workbook or an archive; save it as CSV UTF-8")

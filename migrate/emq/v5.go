@@ -228,7 +228,7 @@ func unpack(r io.Reader) (map[string][]byte, error) {
 		_, err = io.Copy(io.Discard, limited) // the checksum comes last
 	}
 	if limited.N <= 0 {
-		return nil, fmt.Errorf("its content is larger than %d MiB", maxExport>>20)
+		return nil, fmt.Errorf("its content is larger than %d MB", maxExport>>20)
 	}
 	return files, err
 }

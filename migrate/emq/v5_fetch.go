@@ -240,7 +240,7 @@ func (v *reader5) fetchMessage(ctx context.Context, kind inventory.Kind, source,
 	case err != nil:
 		v.count(kind, source, 1, missing("could not be read: "+err.Error(), "run the plan again"))
 	case m == nil:
-		v.count(kind, source, 1, missing("the API does not return a payload above 1 MiB", withExport))
+		v.count(kind, source, 1, missing("the API does not return a payload above 1 MB", withExport))
 	}
 	return m
 }

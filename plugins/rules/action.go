@@ -126,7 +126,7 @@ func (p *republisher) message(in *input, row rulesql.Row) (*engine.Message, erro
 	case m.Topic[0] == '$' && !strings.HasPrefix(p.topic.Parts()[0].Literal, "$") && !staysInTenant(in.m, m.Topic):
 		return nil, fmt.Errorf("the topic %.140q starts with a $ that comes from a placeholder", m.Topic)
 	case len(m.Payload) > maxRepublished:
-		return nil, fmt.Errorf("the payload is larger than %d MiB", maxRepublished>>20)
+		return nil, fmt.Errorf("the payload is larger than %d MB", maxRepublished>>20)
 	}
 	return m, p.setOptions(m, cmp.Or(in.m, &engine.Message{}), row)
 }

@@ -87,7 +87,7 @@ var errNoRules = admin.Fail(admin.BadParam, "the text contains no rules; write {
 // parseRules checks rules that are meant for the whole cluster. Error: BadParam.
 func parseRules(text []byte) (*acl.Rules, error) {
 	if len(text) > raftstore.MaxAccessRules {
-		return nil, admin.Fail(admin.BadParam, fmt.Sprintf("the rules are larger than %d MiB", raftstore.MaxAccessRules>>20))
+		return nil, admin.Fail(admin.BadParam, fmt.Sprintf("the rules are larger than %d MB", raftstore.MaxAccessRules>>20))
 	}
 	rules, err := acl.Parse("", bytes.NewReader(text))
 	switch {

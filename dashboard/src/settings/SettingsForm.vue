@@ -20,6 +20,8 @@ const props = defineProps<{
 	/** Saving is pending or impossible. */
 	busy?: boolean
 	action: string
+	/** The label of the button that adds a key from a template. */
+	addLabel?: string
 }>()
 const emit = defineEmits<{ submit: [] }>()
 const values = defineModel<Values>({ required: true })
@@ -36,8 +38,9 @@ const rows = computed(() => {
 	return [...fixed.map((entry) => ({ ...entry, added: false })), ...added]
 })
 
-function sectionOf({ key, added }: Entry & { added: boolean }): 'main' | 'tls' | 'advanced' {
+function sectionOf({ key, added, section }: Entry & { added: boolean }): 'main' | 'tls' | 'advanced' {
 	if (added || props.main?.includes(key)) return 'main'
+	if (section) return section
 	if (/(^|[._])(ssl|d?tls|alpn|ciphers|verify|server_name_indication|(ca)?certfile|keyfile)([._]|$)/.test(key)) return 'tls'
 	return props.main || (props.entries.length > 10 && /pool|timeout|cache|retry|queue\.|dead_letters|max_|encoding|acceptors|content_type|answer/.test(key)) ? 'advanced' : 'main'
 }
@@ -79,7 +82,15 @@ const valueOf = (entry: Entry) => (entry.type === 'flag' ? normalize('flag', val
 const set = (key: string, value: string) => (values.value = { ...values.value, [key]: value })
 const unset = (key: string) => (values.value = Object.fromEntries(Object.entries(values.value).filter(([other]) => other !== key)))
 
-const add = () =>
+/** Adds a key from a template. If the only template is a numbered list, the key gets the next number. */
+function add() {
+	const template = templates.value[0]!
+	if (templates.value.length > 1 || !template.key.endsWith('.$N')) return askForKey()
+	const numbers = rows.value.filter(({ key }) => matches(template, key)).map(({ key }) => Number(key.split('.').at(-1)))
+	set(fill(template, String(Math.max(0, ...numbers) + 1)), '')
+}
+
+const askForKey = () =>
 	ask({
 		title: t.settings.add,
 		action: t.common.add,
@@ -121,7 +132,7 @@ const add = () =>
 						<button type="button" class="plain small" @click="unset(row.key)">{{ row.added ? t.common.remove : t.settings.to_default }}</button>
 					</p>
 				</Field>
-				<div v-if="id === 'main' && templates.length && !disabled" class="foot"><button type="button" class="plain" @click="add"><Icon name="plus" />{{ t.settings.add }}</button></div>
+				<div v-if="id === 'main' && templates.length && !disabled" class="foot"><button type="button" class="plain" @click="add"><Icon name="plus" />{{ addLabel ?? t.settings.add }}</button></div>
 			</component>
 			<slot v-if="id === 'main'" />
 		</template>

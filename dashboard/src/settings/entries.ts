@@ -17,6 +17,8 @@ export interface Entry {
 	required?: boolean
 	/** A value to show in the empty field. */
 	example?: string
+	/** The section of a key whose name does not show that it is about TLS. */
+	section?: 'tls'
 }
 
 export const fetchSettings = async (node: string, signal?: AbortSignal) => (await unwrap(lacewing.GET('/nodes/{node}/settings', { params: { path: { node } }, signal }))).items

@@ -48,6 +48,7 @@ export const views: Record<ViewName, View> = {
 	certificates: { section: 'security', icon: 'certificate' },
 	nodes: { section: 'cluster', icon: 'server' },
 	listeners: { section: 'cluster', icon: 'radio' },
+	listener: { parent: 'listeners', role: 'admin' },
 	plugins: { section: 'cluster', icon: 'plugin' },
 	settings: { section: 'cluster', icon: 'settings' },
 	backup: { section: 'cluster', icon: 'archive', role: 'admin' },

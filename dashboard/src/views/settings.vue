@@ -11,6 +11,7 @@ import NodeSelect from '../parts/NodeSelect.vue'
 import { poll } from '../poll'
 import { parameter, refine, to } from '../route'
 import { fetchSettings, written, type Setting } from '../settings/entries'
+import { listenerOf } from '../settings/listeners'
 import { t } from '../texts'
 import Badge from '../ui/Badge.vue'
 import Card from '../ui/Card.vue'
@@ -106,8 +107,10 @@ const columns: Column<Setting>[] = [
 					<Badge v-else :class="{ info: atRuntime(row) }" :title="row.source">{{ s.origins[row.origin] ?? row.origin }}</Badge>
 				</template>
 				<template v-if="can('admin')" #actions="{ row }">
-					<button v-if="atRuntime(row)" type="button" class="plain" @click="reset(row)">{{ s.reset }}</button>
-					<button v-if="row.app" type="button" class="plain" @click="edit(row)">{{ t.common.edit }}</button>
+					<!-- A listener is changed only in its form, which asks before it disconnects clients. -->
+					<button v-if="atRuntime(row) && !listenerOf(row.key)" type="button" class="plain" @click="reset(row)">{{ s.reset }}</button>
+					<a v-if="listenerOf(row.key)" class="button plain" :href="to('listener', listenerOf(row.key), { node })">{{ t.common.edit }}</a>
+					<button v-else-if="row.app" type="button" class="plain" @click="edit(row)">{{ t.common.edit }}</button>
 					<a v-else-if="row.plugin" class="button plain" :href="to('plugins', row.plugin, { node })">{{ t.common.edit }}</a>
 					<span v-else class="quiet small cold" :title="s.cold">{{ s.file_only }}</span>
 				</template>

@@ -1,0 +1,35 @@
+<script setup lang="ts">
+// One MQTT listener as one node has it, or without an ID in the address, the form for a new one.
+import { lacewing, unwrap } from '../api'
+import { chosenNode } from '../cluster'
+import NodeSelect from '../parts/NodeSelect.vue'
+import { load } from '../poll'
+import { route } from '../route'
+import ListenerForm from '../settings/ListenerForm.vue'
+import { fetchListenerSettings, nameOf, valuesOf } from '../settings/listeners'
+import { t } from '../texts'
+import Card from '../ui/Card.vue'
+import Empty from '../ui/Empty.vue'
+import Page from '../ui/Page.vue'
+
+const id = route.value.id
+const node = chosenNode()
+const { data, error, busy } = load(
+	async (signal) => {
+		const name = node.value
+		if (!name) return undefined
+		const [byNode, overrides] = await Promise.all([fetchListenerSettings(signal, name), unwrap(lacewing.GET('/overrides', { signal }))])
+		if (id && !valuesOf(byNode.get(name)!, id).address) throw new Error(t.listener.not_found(name))
+		return { node: name, byNode, overrides: overrides.items }
+	},
+	[node],
+)
+</script>
+
+<template>
+	<Page :title="t.listener.new" :name="id ? nameOf(id) : undefined" :about="t.about.listener" parent="listeners">
+		<template v-if="id" #actions><NodeSelect v-model="node" /></template>
+		<ListenerForm v-if="data && !busy" v-bind="data" :existing="id" />
+		<Card v-else flush><Empty :text="error || t.common.loading" /></Card>
+	</Page>
+</template>

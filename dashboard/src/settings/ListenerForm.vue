@@ -44,10 +44,11 @@ const valuesOn = (other: string) => valuesOf(byNode.get(other)!, existing)
 const allowsAllNodes = !existing || nodes.every((other) => valuesOn(other).address)
 const differing = nodes.filter((other) => editedFields(entries.value, saved, valuesOn(other)).length > 0)
 const hasNodeValues = settings.some(({ key, origin }) => listenerOf(key) === existing && origin === 'node')
-const scope = ref(allowsAllNodes && !hasNodeValues ? '' : node)
+const isCluster = computed(() => cluster().nodes.data.value?.items.length !== 1)
+const chosenScope = ref(allowsAllNodes && !hasNodeValues ? '' : node)
+const scope = computed(() => (isCluster.value ? chosenScope.value : ''))
 const scopes: Values = allowsAllNodes ? { '': t.history.every_node } : {}
 for (const one of existing ? [node] : nodes) scopes[one] = t.settings.here(one)
-const isCluster = computed(() => cluster().nodes.data.value?.items.length !== 1)
 const where = computed(() => scope.value || (isCluster.value ? l.all_nodes : node))
 
 const runtime = computed(() => new RuntimeValues(overrides, id.value, scope.value))
@@ -133,7 +134,7 @@ const reset = () => run(() => confirmAndApply(unsetAll(), l.was_reset(title.valu
 				<Field v-model="type" :label="l.type" :choices="l.types" beside />
 				<Field v-model="name" :label="t.common.name" :hint="l.name_about" :error="isNameError ? error : ''" mono required beside />
 			</template>
-			<Field v-if="isCluster" v-model="scope" :label="t.settings.scope" :choices="scopes" :hint="l.scope_about" beside />
+			<Field v-if="isCluster" v-model="chosenScope" :label="t.settings.scope" :choices="scopes" :hint="l.scope_about" beside />
 		</template>
 		<template v-if="existing" #buttons>
 			<button v-if="isRemovable" type="button" class="danger" :disabled="busy" @click="remove">{{ t.common.remove }}</button>

@@ -42,7 +42,7 @@ func TestChecklistVerdicts(t *testing.T) {
 	setups := []setup{
 		{name: "token for any name", settings: jwt, device: login{password: token},
 			want: "client_ids=failed", misuse: controlsPump2(login{user: "backend", password: token})},
-		{name: "password of a client ID with rules by username", settings: byClientID + unboundIDs, device: login{user: "pump1"},
+		{name: "password of a client ID with rules by username", settings: byClientID + unboundIDs,
 			want: "client_ids=failed", misuse: controlsPump2(login{user: "backend"}),
 			byHand: func(s *site) {
 				s.ctl("acl", "import", s.write(rulesByID))
@@ -83,7 +83,7 @@ func TestChecklistVerdicts(t *testing.T) {
 		{name: "defaults",
 			settings: "mqtt.acl_file= mqtt.allow_anonymous= zone.external.use_username_as_clientid= dashboard.default_user.password= plugins.loaded= " +
 				"auth.user.1.username= auth.user.1.password= listener.tcp.external=1883 listener.ssl.external=8883 listener.tcp.internal=127.0.0.1:0",
-			want:   "admin_password=failed anonymous=failed topics=failed client_ids=failed certificates=failed tls=failed",
+			want:   "admin_password=failed anonymous=failed known_credentials=failed topics=failed client_ids=failed certificates=failed tls=failed",
 			misuse: controlsPump2(login{}, login{useTLS: true}, login{user: "backend", useTLS: true}), byHand: moveToTLS},
 
 		{name: "safe password of a client ID", rules: rulesByID, settings: byClientID, device: login{user: "fleet"},

@@ -77,7 +77,7 @@ func (l ClientListener) isInternal() bool {
 const closeInternal = "Move local programs to another listener, and then run: lacewing ctl config set listener.tcp.internal off"
 
 // addLogins is the fix for a node without an authenticator. Turning anonymous access off alone would reject every device.
-const addLogins = "Give each device a login: lacewing ctl plugins load auth_username --all-nodes && lacewing ctl users add NAME"
+const addLogins = "When every device sends a username and a password, store them: lacewing ctl plugins load auth_username --all-nodes && lacewing ctl users add NAME"
 
 // zoneFix returns the command that sets a key of a zone.
 func zoneFix(zone, key, value string) string {

@@ -158,7 +158,8 @@ func (m *Monitor) probeTopics(ctx context.Context, c *engine.ClientInfo, action 
 			return failed("Replace the rule that allows it ("+last.Rule+"): lacewing ctl acl all-clients set RULES",
 				"Any user may %s an arbitrary topic", verb)
 		case allowed && last.Rule != "":
-			return failed("Replace the rule that allows it ("+last.Rule+") with rules for each user's own topics, end them with {deny, all}, and run: lacewing ctl acl import FILE",
+			return failed("Replace the rule that allows it ("+last.Rule+") with rules for each user's own topics, end them with {deny, all}, "+
+				"and run this, first with --dry-run: lacewing ctl acl import FILE",
 				"Any user may %s an arbitrary topic", verb)
 		case allowed:
 			return failed("Restrict the rules of the plugin "+last.Name+".", "Any user may %s an arbitrary topic", verb)

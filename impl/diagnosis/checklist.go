@@ -57,7 +57,7 @@ type checklistItem struct {
 	onNode           func(*Monitor, context.Context) []finding // runs on every node
 	once             func(*Monitor, context.Context) []finding // runs on the node that has received the request
 	needsCopies      bool                                      // it is skipped if sessions are not replicated
-	// revision is appended to the ID in the query once a release has made the check stricter. Older nodes then leave the item unknown.
+	// revision is appended to the ID in the query once a release has made the check stricter. The item is then unknown in a mixed cluster.
 	revision string
 	// alarms are the item's subject, so the item "alerts" ignores them. If alarmFix is set, each of them is a finding.
 	alarms   []*alarm.Definition
@@ -199,8 +199,7 @@ func (m *Monitor) ownChecklist(ctx context.Context, ids []string) (map[string][]
 	raised := m.o.Engine.Alarms().List()
 	risks := m.o.Checklist.Risks()
 	for _, item := range checklistItems() {
-		asked := slices.IndexFunc(ids, func(id string) bool { return id == item.queryID() || id == item.id })
-		if asked < 0 {
+		if !slices.Contains(ids, item.queryID()) {
 			continue
 		}
 		var found []finding
@@ -217,7 +216,7 @@ func (m *Monitor) ownChecklist(ctx context.Context, ids []string) (map[string][]
 				found = append(found, failed(item.alarmFix, "%s", m.alertOf(a).Message)...)
 			}
 		}
-		report[ids[asked]] = found
+		report[item.queryID()] = found
 	}
 	return report, nil
 }

@@ -44,6 +44,7 @@ type setup struct {
 	command     []string // of ctl, after the start
 	device      login    // the valid device
 	want        string   // the items that do not pass
+	isDaily     bool     // the merge check skips it
 	// misuse reports whether a real client can do what it should not. It must agree with the verdict, and fail after the fixes.
 	misuse func(*site) bool
 	// byHand does what the fixes describe in words. The test then runs their commands.

@@ -70,17 +70,17 @@ func TestChecklistVerdicts(t *testing.T) {
 		{name: "no TLS", settings: "listener.tcp.external=1883", want: "tls=failed", byHand: moveToTLS,
 			misuse: func(s *site) bool { return s.publish(login{}, "dev/pump1/status") == nil }},
 
-		{name: "old TLS", settings: withTLS + "listener.ssl.external.tls_versions=tlsv1.2,tlsv1.1", device: login{useTLS: true}, want: "tls=failed", misuse: usesOldTLS},
+		{name: "old TLS", isDaily: true, settings: withTLS + "listener.ssl.external.tls_versions=tlsv1.2,tlsv1.1", device: login{useTLS: true}, want: "tls=failed", misuse: usesOldTLS},
 		{name: "own list by client ID", settings: unboundIDs, command: []string{"acl", "user", "set", "pump1", "allow all dev/${clientid}/#"},
 			want: "client_ids=failed", misuse: controlsPump2(login{id: "pump2"})},
 		{name: "list for all clients", settings: unboundIDs, command: []string{"acl", "all-clients", "set", "allow all dev/%c/#", "allow all #"},
 			want: "topics=failed client_ids=failed", misuse: controlsPump2(login{id: "pump2"})},
-		{name: "service that gets both names", settings: byService + "/id" + unboundIDs, want: "client_ids=unknown", misuse: controlsPump2(login{user: "backend"})},
-		{name: "certificate for any name", settings: certificate + "listener.ssl.external.cacertfile=CAFILE", device: login{useTLS: true},
+		{name: "service that gets both names", isDaily: true, settings: byService + "/id" + unboundIDs, want: "client_ids=unknown", misuse: controlsPump2(login{user: "backend"})},
+		{name: "certificate for any name", isDaily: true, settings: certificate + "listener.ssl.external.cacertfile=CAFILE", device: login{useTLS: true},
 			want: "client_ids=failed", misuse: controlsPump2(login{user: "backend", useTLS: true})},
-		{name: "rules that are off and incomplete", rules: `{allow, all, pubsub, ["dev/%u/#"]}.`, settings: "zone.external.enable_acl=off",
+		{name: "rules that are off and incomplete", isDaily: true, rules: `{allow, all, pubsub, ["dev/%u/#"]}.`, settings: "zone.external.enable_acl=off",
 			want: "topics=failed", misuse: controlsPump2(login{})},
-		{name: "defaults",
+		{name: "defaults", isDaily: true,
 			settings: "mqtt.acl_file= mqtt.allow_anonymous= zone.external.use_username_as_clientid= dashboard.default_user.password= plugins.loaded= " +
 				"auth.user.1.username= auth.user.1.password= listener.tcp.external=1883 listener.ssl.external=8883 listener.tcp.internal=127.0.0.1:0",
 			want:   "admin_password=failed anonymous=failed known_credentials=failed topics=failed client_ids=failed certificates=failed tls=failed",
@@ -101,6 +101,9 @@ func TestChecklistVerdicts(t *testing.T) {
 	}
 	for _, c := range setups {
 		t.Run(c.name, func(t *testing.T) {
+			if c.isDaily {
+				testkit.SkipInMergeCheck(t)
+			}
 			t.Parallel()
 			c.confirm(t)
 		})

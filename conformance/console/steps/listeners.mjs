@@ -77,6 +77,8 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 
 	await step('saving asks only if it disconnects clients', async () => {
 		await link('Edit', rowOf('mqtt:tcp plant')).click()
+		await field('Zone').waitFor()
+		await page.reload()
 		await field('Max connections').fill('50')
 		same(await field('Apply to').locator('option').allInnerTexts(), [`Only ${n2}`], 'the scopes of a listener that one node has')
 		await save()
@@ -116,7 +118,7 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await field('Apply to').selectOption('n3@127.0.0.1')
 		await field('Address').fill(tcpAddress)
 		await button('Create').click()
-		await errorAt('Address', 'in use')
+		await see(`${tcpAddress} is in use`, main.getByRole('alert'))
 		await picture('listener busy port')
 		await field('Address').fill(tlsAddress)
 		await field('Certificate file').fill(`${certificates}/missing.pem`)

@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // One MQTT listener as one node has it, or without an ID in the address, the form for a new one.
 import { lacewing, unwrap } from '../api'
-import { chosenNode } from '../cluster'
+import { chosenNode, runningNodes } from '../cluster'
 import NodeSelect from '../parts/NodeSelect.vue'
 import { load } from '../poll'
 import { route } from '../route'
@@ -14,15 +14,16 @@ import Page from '../ui/Page.vue'
 
 const id = route.value.id
 const node = chosenNode()
+const knowsNodes = () => runningNodes().length > 0 // a link can name the node before the others are known
 const { data, error, busy } = load(
 	async (signal) => {
 		const name = node.value
-		if (!name) return undefined
+		if (!knowsNodes()) return undefined
 		const [byNode, overrides] = await Promise.all([fetchListenerSettings(signal, name), unwrap(lacewing.GET('/overrides', { signal }))])
 		if (id && !valuesOf(byNode.get(name)!, id).address) throw new Error(t.listener.not_found(name))
 		return { node: name, byNode, overrides: overrides.items }
 	},
-	[node],
+	[node, knowsNodes],
 )
 </script>
 

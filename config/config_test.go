@@ -232,7 +232,7 @@ func TestDiff(t *testing.T) {
 	}
 	want := []string{
 		"node.name: emqx@127.0.0.1 -> a@b, hot false",
-		"listener.tcp.more: 1999 -> , hot false",
+		"listener.tcp.more: 1999 -> , hot true",
 		"mqtt.max_packet_size: 1048576 -> 2097152, hot true",
 		"zone.external.max_packet_size: 1048576 -> 2097152, hot true",
 		"zone.internal.max_packet_size: 1048576 -> 4194304, hot true",

@@ -170,6 +170,10 @@ func TestFromUsername(t *testing.T) {
 		if d.Result != engine.Allow || d.Username != want {
 			t.Errorf("got %v and the name %q, want %q", d.Result, d.Username, want)
 		}
+		x := a.Begin(&engine.ConnectRequest{ClientID: "c", Username: "backend", HasUsername: true})
+		if d := x.Step(t.Context(), []byte(hs(t, c))).Decision; d.Result != engine.Allow || d.Username != want {
+			t.Errorf("with the authentication method: got %v and the name %q, want %q", d.Result, d.Username, want)
+		}
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/grant"
 )
 
@@ -43,7 +42,7 @@ func (a *authJWT) checkVerified(t token, r *engine.ConnectRequest) engine.Decisi
 		}
 	}
 	d.AnyUsername = !a.bindsTo("%u")
-	if a.fromUsername && strings.HasPrefix(tenantname.Trim(r.Tenant, r.Username), t.signed) { // the token must not appear as a username in lists and logs
+	if a.fromUsername { // the client has sent the token as its username, or any name that it likes with the authentication method
 		d.Username = r.ClientID
 		for _, claim := range []string{"sub", "username"} {
 			if s, ok := t.claims[claim].(string); ok && s != "" {

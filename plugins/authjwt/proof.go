@@ -8,8 +8,7 @@ import (
 // minSecretBytes is the size of the hash of HS256, which RFC 7518 (3.2) requires of its key.
 const minSecretBytes = 32
 
-// Proof implements engine.Prover. With auth.jwt.from = username, the username is not verified: a token need not have one, and
-// the authentication method keeps the username that the client has sent.
+// Proof implements engine.Prover. With auth.jwt.from = username, the username is not verified, because a token need not have one.
 func (a *authJWT) Proof(string) (engine.Proof, bool) {
 	advice := "Name the claim that has the device's username: lacewing ctl config set auth.jwt.verify_claims.CLAIM %u"
 	switch {

@@ -251,7 +251,9 @@ var listenerTypes = []string{"tcp", "ssl", "ws", "wss"}
 // "management.listener.https".
 func (c *Config) TLS(key string) TLS {
 	t := c.certificates(key)
-	t.Versions, t.Ciphers = c.List(key+".tls_versions"), c.List(key+".ciphers")
+	if c.Has(key + ".tls_versions") { // DTLS has no such keys
+		t.Versions, t.Ciphers = c.List(key+".tls_versions"), c.List(key+".ciphers")
+	}
 	return t
 }
 

@@ -64,6 +64,7 @@ func printChecklist(out io.Writer, list api.Checklist) error {
 			status = strings.ToUpper(status)
 		}
 		fmt.Fprintln(&text, clean(fmt.Sprintf("%-8s %-18s %s", status, item.Id, item.Title)))
+		before := text.Len()
 		for _, f := range item.Findings {
 			lines := "         - " + clean(f.Message) + "\n"
 			if len(f.Nodes) > 0 {
@@ -74,6 +75,9 @@ func printChecklist(out io.Writer, list api.Checklist) error {
 				text.WriteString(lines)
 			}
 			printed[lines] = true
+		}
+		if len(item.Findings) > 0 && text.Len() == before {
+			text.WriteString("         - The reason is listed above.\n")
 		}
 	}
 	_, err := io.WriteString(out, text.String())

@@ -222,6 +222,10 @@ func (s *session) configUnset() *cobra.Command {
 		}
 		err = s.report(cmd, "unset %s", key)
 		for _, v := range a.Value.Values {
+			if key == config.ListenerOf(key) && v.Value == "" {
+				err = errors.Join(err, s.report(cmd, "%s no longer has this listener", v.Node))
+				continue
+			}
 			err = errors.Join(err, s.report(cmd, "%s now uses %q (%s)", v.Node, v.Value, cmp.Or(v.Source, "default")))
 		}
 		return err
@@ -276,5 +280,8 @@ func configValue(cmd *cobra.Command, args []string, key config.Key) (string, err
 }
 
 func unknownKey(name string) error {
+	if strings.HasPrefix(name, "listener.") {
+		return fmt.Errorf("unknown key %s; the types of listeners are tcp, ssl (TLS), ws and wss; to see their keys, run: lacewing ctl config list listener", name)
+	}
 	return fmt.Errorf("unknown key %s; to see all keys, run: lacewing ctl config list --all", name)
 }

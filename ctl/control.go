@@ -24,6 +24,9 @@ func (s *session) reload(cmd *cobra.Command, what ...nodeapi.ReloadParamsWhat) e
 	if err != nil {
 		return err
 	}
+	for _, warning := range a.Value.Warnings {
+		note(cmd, "warning: %s", warning)
+	}
 	if file := a.Value.SkippedFile; file != nil && len(what) > 1 {
 		note(cmd, "warning: skipped %s, which has been edited; run lacewing ctl reload configuration, or restart the node", *file)
 	}

@@ -235,3 +235,13 @@ func (e enforcer) CRLDigests() (all []string) {
 	}
 	return all
 }
+
+func (e enforcer) ClientCAs() map[string]string {
+	all := map[string]string{}
+	for _, c := range e.n.listeners.Certificates() {
+		if description := c.DescribeClientCAs(); description != "" {
+			all[c.Files.Origin] = description
+		}
+	}
+	return all
+}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
@@ -257,6 +258,7 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 	for _, notice := range base.Notices() {
 		if !slices.Contains(previous, notice) {
 			n.logNotice(notice)
+			admin.Warn(ctx, "%s", notice)
 		}
 	}
 	n.logOverrides()
@@ -289,6 +291,7 @@ func (n *Node) Reload(ctx context.Context, what ...string) ([]string, error) {
 			}
 		case "certificates":
 			err = n.ReloadCertificates()
+			n.warnOfExpiredCertificates(ctx)
 		case "configuration":
 			err = n.ReloadConfig(ctx)
 		default:

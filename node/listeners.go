@@ -1,10 +1,12 @@
 package node
 
 import (
+	"context"
 	"crypto/x509"
 	"errors"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 )
@@ -80,6 +82,14 @@ func (n *Node) ReloadCertificates() error {
 		errs = append(errs, n.reportReload(c.Listener, c.Reload()))
 	}
 	return errors.Join(errs...)
+}
+
+func (n *Node) warnOfExpiredCertificates(ctx context.Context) {
+	for _, c := range n.certificates() {
+		if first := c.FirstToExpire(); first != nil && n.now().After(first.NotAfter) {
+			admin.Warn(ctx, "the certificate of %s has expired, so clients that verify it cannot connect", c.Listener)
+		}
+	}
 }
 
 // reservedDescriptors returns the number of file descriptors that client connections must leave free.

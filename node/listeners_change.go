@@ -11,6 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -38,7 +39,7 @@ func (n *Node) applyReloaded(ctx context.Context, next *config.Config, refresh p
 		defer n.openListeners(false)
 		return errors.Join(err, n.apply(context.WithoutCancel(ctx), old, refresh))
 	}
-	effect.WarnOfStopped(ctx, n.name)
+	admin.WarnAll(ctx, effect.Warnings)
 	settings.WarnOfDisconnected(ctx, disconnected)
 	return nil
 }
@@ -85,11 +86,12 @@ func (n *Node) openListeners(retry bool) {
 func (n *Node) reportClosedListeners() {
 	var reasons, stored []string
 	failures := n.listeners.Failures()
-	for _, key := range sortedKeys(failures) {
-		reasons = append(reasons, key+": "+failures[key].Error())
-	}
-	if len(reasons) > 0 {
-		reasons = append(reasons, "fix the cause, and open it with lacewing ctl listeners restart")
+	if len(failures) > 0 {
+		for _, l := range n.Config().Listeners() {
+			if err := failures[l.Key()]; err != nil {
+				reasons = append(reasons, l.Key()+": "+err.Error(), "fix the cause, and open it with lacewing ctl listeners restart "+listen.Name(l))
+			}
+		}
 		for _, o := range n.ownConfig().Overrides() {
 			if failures[config.ListenerOf(o.Key)] != nil {
 				stored = append(stored, o.Key)

@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
@@ -30,10 +31,11 @@ type keyValues = map[string]string
 // plant is a node with a TLS listener that was added at runtime.
 type plant struct {
 	*node.Node
-	t      *testing.T
-	ca     *testkit.Cert
-	caFile string
-	change func(keyValues) error // a key that is empty or begins with a dot belongs to the listener
+	t        *testing.T
+	ca       *testkit.Cert
+	caFile   string
+	response string                // to the last change
+	change   func(keyValues) error // a key that is empty or begins with a dot belongs to the listener
 }
 
 // onPlant runs a test twice: with changes through the API, and with reloads of the file.
@@ -59,18 +61,15 @@ func onPlant(t *testing.T, test func(*testing.T, *plant)) {
 					set[key] = value
 				}
 				if method == "API" {
-					if status, body := call(t, p.Node, "PATCH", overridesPath, map[string]any{"set": set}); status != 200 {
-						return fmt.Errorf("%d %v", status, body)
-					}
-					return nil
+					return p.record(call(t, p.Node, "PATCH", overridesPath, map[string]any{"set": set}))
 				}
 				before := maps.Clone(file)
 				maps.Copy(file, set)
-				err := p.ReloadConfig(t.Context())
-				if err != nil {
+				status, body := call(t, p.Node, "POST", "/api/node/reload?what=configuration", nil)
+				if status != 200 {
 					file = before
 				}
-				return err
+				return p.record(status, body)
 			}
 			p.caFile, _ = p.ca.Write(t, t.TempDir())
 			cert, key := p.ca.Issue(t, testkit.LeafTemplate("first")).Write(t, t.TempDir())
@@ -80,6 +79,14 @@ func onPlant(t *testing.T, test func(*testing.T, *plant)) {
 			bystander.wantNothing(t, "the client of another listener")
 		})
 	}
+}
+
+func (p *plant) record(status int, body any) error {
+	p.response = fmt.Sprint(body)
+	if status != 200 {
+		return errors.New(p.response)
+	}
+	return nil
 }
 
 // open returns a connection that has not begun its TLS handshake.
@@ -140,6 +147,9 @@ func TestWhichListenerChangesDisconnect(t *testing.T) {
 			if got := answersPing(device); got != step.stays {
 				t.Errorf("%v: the client stays: got %v, want %v", step.values, got, step.stays)
 			}
+			if strings.Contains(p.response, "disconnected") == step.stays {
+				t.Errorf("%v: got the response %s", step.values, p.response)
+			}
 		}
 		socket := p.open(p.ca.Issue(t, testkit.LeafTemplate("pump")).TLS()...)
 		if _, err := logInOver(socket); !errors.Is(err, packet.NotAuthorized) {
@@ -160,6 +170,9 @@ func TestRefusedListenerChangeChangesNothing(t *testing.T) {
 		old.NotBefore = time.Now().Add(-2 * time.Hour)
 		old.NotAfter = time.Now().Add(-time.Hour)
 		expired, otherKey := p.ca.Issue(t, old).Write(t, t.TempDir())
+		ofClient := testkit.LeafTemplate("pump")
+		ofClient.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+		clientCert, clientKey := p.ca.Issue(t, ofClient).Write(t, t.TempDir())
 		device, before, free := p.connectDevice(), p.Config(), testkit.Address(t)
 		for reason, values := range map[string]keyValues{
 			"in use by another program":         {"": busy.Addr().String()},
@@ -168,6 +181,7 @@ func TestRefusedListenerChangeChangesNothing(t *testing.T) {
 			"by the listener mqtt:ssl plant":    {"": free},
 			"cannot be read":                    {".certfile": expired + ".missing"},
 			otherKey:                            {".keyfile": otherKey},
+			"not for servers":                   {".certfile": clientCert, ".keyfile": clientKey},
 			"expired on":                        {".certfile": expired, ".keyfile": otherKey},
 			"needs verified client":             {".peer_cert_login": "on"},
 			"belongs to a listener that":        {"listener.ssl.plnat.verify": "verify_peer"},
@@ -211,6 +225,18 @@ func TestNoConnectionOutlastsItsAccessSettings(t *testing.T) {
 		testkit.Must(t, p.change(keyValues{".access.1": "deny all"}))
 		if _, err := logInOver(accepted); err == nil {
 			t.Error("a denied address got in")
+		}
+	})
+}
+
+func TestMovedListenerKeepsCountingItsClients(t *testing.T) {
+	onPlant(t, func(t *testing.T, p *plant) {
+		testkit.Must(t, p.change(keyValues{".max_connections": "2"}))
+		p.connectDevice()
+		testkit.Must(t, p.change(keyValues{"": testkit.Address(t)}))
+		p.connectDevice()
+		if _, err := logInOver(p.open()); err == nil {
+			t.Error("a third client got in")
 		}
 	})
 }

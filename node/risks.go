@@ -15,7 +15,7 @@ const (
 func (n *Node) findRisks() []risk.Risk {
 	all := findCookieRisks(n.Config())
 	for _, c := range n.listeners.Certificates() {
-		all = append(all, certs.FindRisks(c.Files)...)
+		all = append(all, certs.FindRisks(c.Files.Origin, n.Config().TLS(c.Files.Origin))...)
 	}
 	for _, status := range n.plugins.List() {
 		p, _ := n.plugins.Running(status.Name) // nil unless it runs

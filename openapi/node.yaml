@@ -1668,6 +1668,7 @@ components:
       required: [reloaded]
       properties:
         reloaded: {type: array, items: {type: string}, description: What was reloaded.}
+        warnings: {type: array, items: {type: string}, description: 'What the operator should know about the result, such as the number of disconnected clients.', x-go-type-skip-optional-pointer: true}
         skipped_file: {type: string, description: 'The configuration file, if it was edited and has not been reloaded.'}
         acl: {$ref: '#/components/schemas/AclFile'}
 

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
@@ -125,5 +126,47 @@ func TestStoredListenerThatCannotOpenStaysClosed(t *testing.T) {
 		if n.Running().Addr(name) == "" {
 			t.Error("the listener of the file has not opened")
 		}
+	})
+}
+
+func TestMistakesWithClientCertificatesAreReported(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		const key = "listener.ssl.plant"
+		dir := testkit.Certificates(t)
+		caFile := filepath.Join(dir, "ca.pem")
+		cl := clustertest.Simulated.StartUnreplicated(t, 2)
+		n := cl.Nodes[0]
+		n.WantCtl("no effect without verify", "config", "set", key+"=8884", key+".fail_if_no_peer_cert=on", key+".cacertfile="+caFile,
+			key+".certfile="+filepath.Join(dir, "cert.pem"), key+".keyfile="+filepath.Join(dir, "key.pem"))
+		n.WantCtl("config set "+key+".verify verify_peer", "checklist")
+		n.WantCtl("until the tenant acme exists", "config", "set", key+".verify=verify_peer", key+".tenant=acme")
+
+		testkit.WriteFile(t, caFile, testkit.NewCA(t).PEM())
+		n.MustCtl("reload", "certificates")
+		n.AwaitAlert("cacertfile differ.*not been reloaded")
+		cl.Nodes[1].MustCtl("reload", "certificates")
+		n.AwaitNoAlert("cacertfile")
+	})
+}
+
+func TestWarningsBeforeDevicesAreLockedOut(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := clustertest.Simulated.New(t, 1)
+		n := cl.Nodes[0]
+		startAlone(cl, n)
+		n.Connect("sleeper", clustertest.Persistent).Leave()
+		n.AwaitCtl(`Offline sessions without a username: 1, including "sleeper"`, "checklist")
+		n.WantCtl("lose their subscriptions and queued messages", "config", "set", "listener.tcp.external.mountpoint", "plant/")
+		n.WantCtl("all MQTT listeners are off", "config", "set", "listener.tcp.external", "off")
+		n.WantCtl("no open listener for clients", "checklist")
+
+		expired := testkit.CATemplate("old")
+		expired.NotBefore = time.Now().Add(-2 * time.Hour)
+		expired.NotAfter = time.Now().Add(-time.Hour)
+		ca := testkit.SelfSigned(t, expired)
+		caFile, _ := ca.Write(t, t.TempDir())
+		cert, key := ca.Issue(t, testkit.LeafTemplate("server")).Write(t, t.TempDir())
+		n.WantCtl("a CA has expired", "config", "set", "listener.ssl.plant=8884", "listener.ssl.plant.cacertfile="+caFile,
+			"listener.ssl.plant.certfile="+cert, "listener.ssl.plant.keyfile="+key)
 	})
 }

@@ -290,7 +290,8 @@ func (p settingsPlan) planKey(written string, v *value) {
 		p.fail(v.line, "%s cannot be set at runtime; set it in the configuration file of each node", written)
 		return
 	case isNew && !hasAddress && !config.AssignsZone(p.given, config.ZoneOf(name)):
-		p.fail(v.line, "%s belongs to a zone or listener that the node's configuration does not have", written)
+		p.fail(v.line, "%s belongs to a zone or listener that the node's configuration does not have; "+
+			"remove the key, or add a listener with its address (which may be off) or with that zone", written)
 		return
 	}
 	p.lines[name] = v.line

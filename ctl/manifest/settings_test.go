@@ -57,6 +57,11 @@ func TestKeysMeanTheSameAsInConfigurationFile(t *testing.T) {
 	// A key can change the defaults of its plugin, so the files with one key of each plugin come first.
 	files, all, ambiguous := make([]map[string]string, 8), map[string]string{}, map[string]string{}
 	position := map[string]int{}
+	certs := testkit.Certificates(t)
+	usable := map[string]string{ // the MQTT listeners really open
+		".zone": "internal", ".certfile": certs + "/cert.pem", ".keyfile": certs + "/key.pem", ".cacertfile": certs + "/ca.pem", ".crlfile": "",
+		".ciphers": "ECDHE-ECDSA-AES128-SHA",
+	}
 	for _, k := range table.Keys() {
 		// The keys of a stream, a sink, a rule, a schema or a validation are only valid together.
 		family, _, _ := strings.Cut(k.Name, ".$name.")
@@ -77,6 +82,9 @@ func TestKeysMeanTheSameAsInConfigurationFile(t *testing.T) {
 		all[name] = samplesOf(k, server)[i]
 		if name == "mqtt.acl_file" {
 			all[name] = testkit.WriteFile(t, t.TempDir()+"/acl.conf", []byte("{allow, all}."))
+		}
+		if value, isChecked := usable[strings.TrimPrefix(name, config.ListenerOf(name))]; isChecked {
+			all[name] = value
 		}
 		if n := position[k.Plugin]; k.Plugin != "" && (n == 0 || k.Sole) {
 			if position[k.Plugin]++; files[n] == nil {

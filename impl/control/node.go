@@ -11,6 +11,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -50,6 +51,7 @@ func (h *handlers) Reload(ctx context.Context, request api.ReloadRequestObject) 
 			what = append(what, string(w))
 		}
 	}
+	ctx, notes := admin.WithAbsent(ctx)
 	read, err := h.o.Node.Reload(ctx, what...)
 	if err != nil {
 		if len(read) > 0 {
@@ -57,7 +59,7 @@ func (h *handlers) Reload(ctx context.Context, request api.ReloadRequestObject) 
 		}
 		return api.Reload409JSONResponse{RefusedJSONResponse: refused(err)}, nil
 	}
-	out := api.Reload200JSONResponse{Reloaded: read, SkippedFile: conv.NonZero(h.o.Node.EditedConfigFile())}
+	out := api.Reload200JSONResponse{Reloaded: read, Warnings: notes.Warnings(), SkippedFile: conv.NonZero(h.o.Node.EditedConfigFile())}
 	if slices.Contains(read, string(api.Acl)) {
 		out.Acl = new(h.o.Node.ACLFile())
 	}

@@ -118,8 +118,8 @@ func (m *Monitor) probeListeners(check func(ClientListener) []finding) (found []
 	}
 	for _, l := range m.o.Config().Listeners() {
 		if !isOpen[l.Key()] {
-			found = append(found, undecided("Restart the listener, or run: lacewing ctl config set "+l.Key()+" off",
-				"The listener %s is not open, so it cannot be checked, but the next start would open it.", l.Key())...)
+			found = append(found, undecided("To open it, run lacewing ctl listeners restart mqtt:"+l.Type+" "+l.Name+". To turn it off, run: lacewing ctl config set "+l.Key()+" off",
+				"The listener %s is configured, but has been stopped or could not be opened, so it cannot be checked.", l.Key())...)
 		}
 	}
 	return found

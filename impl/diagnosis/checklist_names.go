@@ -160,3 +160,40 @@ func (c nameCheck) offerBinding() string {
 	}
 	return " If the client ID of each device equals its username, you can instead run: " + zoneFix(c.listener.Info().Zone, "use_username_as_clientid", "on")
 }
+
+// withAnonymousSessions extends a check whose fixes bind sessions or topics to usernames. Those fixes harm the devices that have been
+// offline since they got their logins, so the findings begin with them.
+func withAnonymousSessions(check func(*Monitor, context.Context) []finding) func(*Monitor, context.Context) []finding {
+	return func(m *Monitor, ctx context.Context) []finding {
+		found := check(m, ctx)
+		if len(found) == 0 {
+			return nil
+		}
+		count, example := m.countAnonymousSessions(ctx)
+		if count == 0 {
+			return found
+		}
+		return append(undecided("If these devices will send usernames, let them connect once with their logins before you apply the fixes of "+
+			"topics and client_ids. Otherwise they are rejected, or lose their queued messages.",
+			"Offline sessions without a username: %d, including %q.", count, example), found...)
+	}
+}
+
+// countAnonymousSessions counts the offline sessions without a username, and returns the client ID of one.
+func (m *Monitor) countAnonymousSessions(ctx context.Context) (count int, example string) {
+	rows := make([]engine.Vitals, 256)
+	for from := ""; ctx.Err() == nil; {
+		n := m.o.Engine.Vitals(from, rows, false)
+		if n == 0 {
+			break
+		}
+		for _, v := range rows[:n] {
+			if !v.Connected && v.Username == "" {
+				count++
+				example = v.ClientID
+			}
+		}
+		from = rows[n-1].ClientID + "\x00"
+	}
+	return count, example
+}

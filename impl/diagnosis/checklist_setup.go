@@ -148,6 +148,9 @@ func (m *Monitor) checkServing(context.Context) []finding {
 	if s.State == gate.Draining {
 		return failed("lacewing ctl cluster drain --stop", "The node is drained.")
 	}
+	if s.State == gate.Serving && len(m.o.Checklist.Listeners()) == 0 {
+		return failed("Restart a stopped listener, or run: lacewing ctl config set listener.ssl.external 8883", "The node has no open listener for clients.")
+	}
 	return failedIf(s.State != gate.Serving, "lacewing ctl alerts", "The node is %s: %v.", s.State, s.Reason)
 }
 
@@ -177,7 +180,9 @@ func (m *Monitor) checkAlerts(ctx context.Context) (found []finding) {
 			continue
 		}
 		f := finding{Status: api.ChecklistFailed, Message: t.Message, Fix: "lacewing ctl alerts"}
-		if t.ClientId != nil {
+		if t.Kind == api.TroubleKindRefusedLogins && t.Username != nil { // they are counted by user
+			f.Message = fmt.Sprintf("User %q: %s", *t.Username, t.Message)
+		} else if t.ClientId != nil {
 			f.Message = fmt.Sprintf("Client %q: %s", *t.ClientId, t.Message)
 		}
 		if t.Node != nil {

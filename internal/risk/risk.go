@@ -46,6 +46,15 @@ var (
 		Warning: "verify_peer without a cacertfile accepts client certificates from every CA that the system trusts, and anyone can obtain one"})
 	PublicCA = define(Kind{Item: "certificates", Level: slog.LevelWarn, Fix: setClientCA, IsUncertain: true,
 		Warning: "the CA for client certificates is in the system's trust store: if it is a public CA, anyone can get a certificate that is accepted"})
+	UnrequestedCert = define(Kind{Item: "certificates", Level: slog.LevelWarn,
+		Warning: "fail_if_no_peer_cert has no effect without verify = verify_peer, so clients without a certificate can connect",
+		Fix:     "Turn fail_if_no_peer_cert off, or if every device has a certificate, run: lacewing ctl config set $key verify_peer"})
+	NotForServers = define(Kind{Item: "certificates", Level: slog.LevelWarn,
+		Warning: "the extended key usage of the certificate lacks serverAuth, so only clients that do not verify it can connect",
+		Fix:     "Replace the file of $key with a server certificate, and run: lacewing ctl reload certificates"})
+	ExpiredCA = define(Kind{Item: "certificates", Level: slog.LevelWarn, IsUncertain: true,
+		Warning: "the certificate of a CA has expired, so the certificates that depend on it cannot be verified",
+		Fix:     "Renew or remove it in the file of $key, and run: lacewing ctl reload certificates"})
 	UnverifiedService = define(Kind{Item: "certificates", Level: slog.LevelError,
 		Warning: "certificate of the HTTP service is not verified, so an attacker on the network can forge its responses: set auth.http.ssl.verify = verify_peer",
 		Fix:     "Name the service's CA: lacewing ctl plugins config auth_http auth.http.ssl.cacertfile=CAFILE,$key=verify_peer --all-nodes"})

@@ -24,6 +24,7 @@ type fileRules struct {
 func (e *fileRules) ApplyLists()                                {}
 func (e *fileRules) ApplyRules()                                {}
 func (e *fileRules) IsInheriting() bool                         { return false }
+func (e *fileRules) ClientCAs() map[string]string               { return nil }
 func (e *fileRules) CRLDigests() []string                       { return nil }
 func (e *fileRules) RecheckSubscriptions(context.Context) error { e.rechecked++; return nil }
 

@@ -32,6 +32,7 @@ type nodeState struct {
 	AuthPlugins  []string          // the active authentication and ACL plugins, sorted
 	Admission    map[string]string // see config.Config.AdmissionDigests; nil from an earlier release
 	CRLs         []string          // checksums of the CRL files, sorted
+	ClientCAs    map[string]string // see Enforcer
 	IsInheriting bool
 }
 

@@ -47,7 +47,7 @@ func compareBy(describe func(nodeState) (key, text string)) func([]admin.Of[node
 
 // compareAdmission names the settings that differ between nodes with the same plugins. It omits the values, which may be secrets.
 func compareAdmission(states []admin.Of[nodeState]) string {
-	var found []string
+	found := compareClientCAs(states)
 	for _, s := range states {
 		i := slices.IndexFunc(states, func(o admin.Of[nodeState]) bool {
 			return o.Value.Admission != nil && slices.Equal(o.Value.AuthPlugins, s.Value.AuthPlugins)
@@ -136,4 +136,21 @@ func ReportDifferences(ctx context.Context, c *admin.Cluster, report func(differ
 		}
 	}
 	return err
+}
+
+// compareClientCAs describes the listeners that trust different CAs on the nodes that have them.
+func compareClientCAs(states []admin.Of[nodeState]) (found []string) {
+	having := map[string][]admin.Of[nodeState]{}
+	for _, s := range states {
+		for listener := range s.Value.ClientCAs {
+			having[listener] = append(having[listener], s)
+		}
+	}
+	for _, listener := range slices.Sorted(maps.Keys(having)) {
+		describe := func(s nodeState) (key, text string) { return s.ClientCAs[listener], s.ClientCAs[listener] }
+		if difference := describeDifference(having[listener], describe); difference != "" {
+			found = append(found, "the CAs of "+listener+".cacertfile differ ("+difference+")")
+		}
+	}
+	return found
 }

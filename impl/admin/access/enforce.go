@@ -30,6 +30,8 @@ type Enforcer interface {
 	RecheckSubscriptions(ctx context.Context) error
 	// CRLDigests returns the checksums of the certificate revocation lists.
 	CRLDigests() []string
+	// ClientCAs describes the CAs that verify client certificates, by the key of each listener that has any.
+	ClientCAs() map[string]string
 	// IsInheriting reports whether the node is new, and rejects clients until it has the settings of the members.
 	IsInheriting() bool
 }
@@ -78,6 +80,7 @@ func (s *Service) accessState() nodeState {
 		Rules:        api.NodeAccessRules{Node: s.cluster.NodeName(), Source: set.Source, Version: set.Version, File: set.File, Rules: set.Len(), Digest: set.Digest},
 		NoMatch:      s.cluster.Config().String("mqtt.acl_nomatch"),
 		CRLs:         s.enforcer.CRLDigests(),
+		ClientCAs:    s.enforcer.ClientCAs(),
 		IsInheriting: s.enforcer.IsInheriting(),
 	}
 	for _, p := range s.cluster.Plugins.List() {

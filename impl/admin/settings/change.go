@@ -153,6 +153,7 @@ func (s *Service) warnOfEffects(ctx context.Context, p *plan) {
 	if len(p.samples) > 0 {
 		admin.Warn(ctx, "these keys still have EMQ's sample values: %s; set each to your own value, or to an empty value to turn it off", strings.Join(p.samples, ", "))
 	}
+	s.warnOfMissingTenants(ctx, p)
 	if len(p.written) == 0 {
 		return
 	}

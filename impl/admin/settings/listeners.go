@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
@@ -22,7 +24,7 @@ const (
 // ListenerEffect is what a change would do to the MQTT listeners of a node.
 type ListenerEffect struct {
 	Changed      []string // the keys of the listeners that it adds or changes
-	Stopped      []string // the names of those that an operator has stopped
+	Warnings     []string // about those listeners
 	Clients      int      // the connections that it would end
 	Disconnected int      // as in [ListenerState], before the change
 }
@@ -41,13 +43,6 @@ func (e ListenerEffect) Verify(after ListenerState) (disconnected int, err error
 		}
 	}
 	return max(after.Disconnected-e.Disconnected, 0), err
-}
-
-// WarnOfStopped tells the caller which changed listeners stay closed.
-func (e ListenerEffect) WarnOfStopped(ctx context.Context, node string) {
-	for _, name := range e.Stopped {
-		admin.Warn(ctx, "listener %s stays stopped on %s; to open it, run on that node: lacewing ctl listeners restart %[1]s", name, node)
-	}
 }
 
 // WarnOfDisconnected tells the caller how many clients a change of listeners has disconnected.
@@ -113,6 +108,7 @@ func (p *plan) releaseListeners(ctx context.Context) {
 func (p *plan) openListeners(ctx context.Context, out *api.OverridesChanged) error {
 	nodes := p.listenerNodes()
 	states, errs := admin.OnEach(ctx, nodes, askOpenListeners.With(struct{}{}))
+	warned := map[string][]string{} // nodes by warning
 	for i, n := range nodes {
 		effect, hasChecked := p.effects[n.Name()]
 		if errs[i] != nil || !hasChecked {
@@ -126,8 +122,22 @@ func (p *plan) openListeners(ctx context.Context, out *api.OverridesChanged) err
 			return fmt.Errorf("the change was undone, because it failed on node %s: %w", n.Name(), err)
 		}
 		out.DisconnectedClients += disconnected
-		effect.WarnOfStopped(ctx, n.Name())
+		for _, warning := range effect.Warnings {
+			warned[warning] = append(warned[warning], n.Name())
+		}
+	}
+	for _, warning := range slices.Sorted(maps.Keys(warned)) {
+		admin.Warn(ctx, "on %s: %s", strings.Join(warned[warning], ", "), warning)
 	}
 	WarnOfDisconnected(ctx, out.DisconnectedClients)
 	return nil
+}
+
+func (s *Service) warnOfMissingTenants(ctx context.Context, p *plan) {
+	for _, listener := range slices.Sorted(maps.Keys(p.listeners())) {
+		name := strings.TrimSpace(p.Set[listener+".tenant"])
+		if name != "" && !slices.ContainsFunc(s.cluster.Store.View().Tenants(), func(t raftstore.Tenant) bool { return t.Name == name }) {
+			admin.Warn(ctx, "%s refuses all clients until the tenant %s exists", listener, name)
+		}
+	}
 }

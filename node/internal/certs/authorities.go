@@ -1,8 +1,13 @@
 package certs
 
 import (
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
@@ -43,21 +48,66 @@ func (s Source) checkUnusedParts(key string, c config.TLS) error {
 	return nil
 }
 
-// FindRisks returns the insecure settings in a result of [Source.Resolve].
-func FindRisks(t transport.TLS) (all []risk.Risk) {
-	if t.MinVersion != 0 && t.MinVersion < tls.VersionTLS12 {
-		all = append(all, risk.OldTLS.At(t.Origin+".tls_versions", "version", tls.VersionName(t.MinVersion)))
+// FindRisks returns the insecure TLS settings of the listener with the given key.
+func FindRisks(key string, c config.TLS) (all []risk.Risk) {
+	if lowest, _ := versionRange(c.Versions); lowest != 0 && lowest < tls.VersionTLS12 {
+		all = append(all, risk.OldTLS.At(key+".tls_versions", "version", tls.VersionName(lowest)))
 	}
-	if !t.Verify {
-		return all
+	pairs, _ := certfile.LoadPairs(c.CertFile, c.KeyFile, "") // the listener reports the error
+	if slices.ContainsFunc(pairs, func(p tls.Certificate) bool { return !IsForServers(p.Leaf) }) {
+		all = append(all, risk.NotForServers.At(key+".certfile"))
 	}
-	if t.CAFile == "" {
-		return append(all, risk.SystemCAs.At(t.Origin+".cacertfile"))
+	if slices.ContainsFunc(pairs, hasExpiredIssuer) {
+		all = append(all, risk.ExpiredCA.At(key+".certfile"))
 	}
-	if ca := findPublicCA(t.CAFile); ca != nil {
-		all = append(all, risk.PublicCA.At(t.Origin+".cacertfile", "ca", ca.Subject.String()))
+	if cas, _ := certfile.LoadAuthorities(c.CAFile); slices.ContainsFunc(cas, hasExpired) {
+		all = append(all, risk.ExpiredCA.At(key+".cacertfile"))
+	}
+	switch {
+	case !c.VerifyPeer && c.FailIfNoPeerCert:
+		all = append(all, risk.UnrequestedCert.At(key+".verify"))
+	case !c.VerifyPeer:
+	case c.CAFile == "":
+		all = append(all, risk.SystemCAs.At(key+".cacertfile"))
+	default:
+		if ca := findPublicCA(c.CAFile); ca != nil {
+			all = append(all, risk.PublicCA.At(key+".cacertfile", "ca", ca.Subject.String()))
+		}
 	}
 	return all
+}
+
+func hasExpired(c *x509.Certificate) bool { return time.Now().After(c.NotAfter) }
+
+func hasExpiredIssuer(pair tls.Certificate) bool {
+	issuers, _ := x509.ParseCertificates(slices.Concat(pair.Certificate[1:]...)) // they have been parsed before
+	return slices.ContainsFunc(issuers, hasExpired)
+}
+
+// IsForServers reports whether the extended key usage of a certificate lets a server present it.
+func IsForServers(c *x509.Certificate) bool {
+	usages := c.ExtKeyUsage
+	return len(usages) == 0 || slices.Contains(usages, x509.ExtKeyUsageServerAuth) || slices.Contains(usages, x509.ExtKeyUsageAny)
+}
+
+// DescribeClientCAs returns a checksum of the CAs that verify the listener's clients, so that nodes can compare them. It returns "" if
+// the listener has none. A pool does not reveal its certificates, so they are known only while the file is unchanged.
+func (u InUse) DescribeClientCAs() string {
+	if !u.Files.Verify || u.Files.CAFile == "" {
+		return ""
+	}
+	cas, _ := certfile.LoadAuthorities(u.Files.CAFile) // an unreadable file differs from the pool
+	pool := x509.NewCertPool()
+	var encoded []string
+	for _, ca := range cas {
+		pool.AddCert(ca)
+		encoded = append(encoded, string(ca.Raw))
+	}
+	if !pool.Equal(u.Config.ClientCAs) {
+		return "a file that has not been reloaded"
+	}
+	slices.Sort(encoded)
+	return fmt.Sprintf("checksum %.4x", sha256.Sum256([]byte(strings.Join(slices.Compact(encoded), ""))))
 }
 
 // findPublicCA returns a CA of the file that the system trusts too, or nil. The usual

@@ -71,7 +71,7 @@ func (s Source) Resolve(key string, c config.TLS) (transport.TLS, error) {
 	if err := checkClientCAs(key, t); err != nil {
 		return t, err
 	}
-	risk.LogAll(s.Always, FindRisks(t))
+	risk.LogAll(s.Always, FindRisks(key, c))
 	return t, nil
 }
 

@@ -17,6 +17,7 @@ type mqttListener struct {
 	settings   config.Listener     // in effect
 	isOutdated bool                // the configuration has other settings; guarded by Set.restartMu
 	isBarred   bool                // its engine listener is closed, so it admits nobody; guarded by Set.restartMu
+	isUnbound  bool                // its socket is closed, and it awaits a new one; guarded by Set.restartMu
 	wsOptions  websocket.Options   // without the settings that all WebSocket listeners share
 	upgrader   *websocket.Upgrader // nil if the listener does not use WebSocket
 }
@@ -79,12 +80,9 @@ func (s *Set) openMQTT(cfg config.Listener, address string) (*mqttListener, erro
 	if err != nil {
 		return nil, err
 	}
-	opts.Address = address
-	s.releaseAddress(address)
-	if l.socket, err = s.o.Driver.Open(opts); err != nil {
-		return nil, openError(l.name, address, err)
+	if err := s.bind(l, opts, address); err != nil {
+		return nil, err
 	}
-	l.bound = l.socket.Addr()
 	if l.engine, err = s.o.Engine.AddListener(engineOptions(cfg, l.bound)); err != nil {
 		return nil, errors.Join(fmt.Errorf("listener %s: %w", l.name, err), l.socket.Close())
 	}
@@ -92,7 +90,19 @@ func (s *Set) openMQTT(cfg config.Listener, address string) (*mqttListener, erro
 	return l, nil
 }
 
-// updateMQTT gives the socket of an open listener new settings. The caller holds restartMu, and closes old after an error.
+// bind gives l a new socket. The caller holds restartMu.
+func (s *Set) bind(l *mqttListener, opts transport.ListenOptions, address string) (err error) {
+	opts.Address = address
+	s.releaseAddress(address)
+	if l.socket, err = s.o.Driver.Open(opts); err != nil {
+		return openError(l.name, address, err)
+	}
+	l.bound = l.socket.Addr()
+	return nil
+}
+
+// updateMQTT replaces a listener with one that has new settings. That takes over its socket unless old is unbound, and its clients
+// and counters unless old is barred. The caller holds restartMu, and closes old after an error.
 func (s *Set) updateMQTT(old *mqttListener, cfg config.Listener) error {
 	l, opts, err := s.newMQTT(cfg)
 	if err != nil {
@@ -100,23 +110,33 @@ func (s *Set) updateMQTT(old *mqttListener, cfg config.Listener) error {
 	}
 	l.socket = old.socket
 	l.bound = old.bound
+	l.engine = old.engine
+	if old.isUnbound {
+		if err := s.bind(l, opts, withKnownPort(cfg.Address, old.chosenPort())); err != nil {
+			return err
+		}
+	}
 	if old.isBarred {
 		l.engine, err = s.o.Engine.AddListener(engineOptions(cfg, l.bound))
 	} else {
-		l.engine = old.engine
 		err = l.engine.Configure(engineOptions(cfg, l.bound))
 	}
 	if err != nil {
-		return err
+		return errors.Join(err, l.socket.Close())
 	}
-	opts.Address = l.socket.Options().Address
-	if err := l.socket.Switch(opts, l.engine); err != nil {
-		l.engine.Remove()
-		return err
+	if old.isUnbound {
+		err = l.serve()
+	} else {
+		opts.Address = l.socket.Options().Address
+		err = l.socket.Switch(opts, l.engine)
+	}
+	if err != nil {
+		return errors.Join(err, l.stopAccepting())
 	}
 	open := slices.Clone(s.mqttListeners())
 	open[slices.Index(open, old)] = l
 	s.publish(open)
+	s.o.Log.Info("listening", "listener", l.name, "address", l.bound.String())
 	return nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
+	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 )
 
 // reservationTime is how long an address stays reserved for a command whose node has failed.
@@ -45,8 +46,19 @@ func (s *Set) Prepare(next *config.Config) (effect settings.ListenerEffect, err 
 		}
 		effect.Changed = append(effect.Changed, cfg.Key())
 		if s.closed[Name(cfg)].stopped {
-			effect.Stopped = append(effect.Stopped, Name(cfg))
+			effect.Warnings = append(effect.Warnings, cfg.Key()+" stays stopped; to open it, run on that node: lacewing ctl listeners restart "+Name(cfg))
 		}
+		if was, exists := current[Name(cfg)]; exists && (was.Mountpoint != cfg.Mountpoint || was.Tenant != cfg.Tenant) {
+			effect.Warnings = append(effect.Warnings, "the topics of "+cfg.Key()+" have moved, so its clients lose their subscriptions and queued messages when they return")
+		}
+		if cfg.TLS != nil {
+			for _, r := range certs.FindRisks(cfg.Key(), *cfg.TLS) {
+				effect.Warnings = append(effect.Warnings, r.Key+": "+r.Kind.Warning)
+			}
+		}
+	}
+	if len(wanted) == 0 {
+		effect.Warnings = append(effect.Warnings, "all MQTT listeners are off")
 	}
 	for _, l := range s.losingClients(wanted) {
 		effect.Clients += l.engine.Info().CurrentConnections
@@ -68,6 +80,9 @@ func (s *Set) checkSettings(was, next config.Listener) error {
 	for _, c := range loaded.Certificates {
 		if isNewFile && time.Now().After(c.Leaf.NotAfter) {
 			return fmt.Errorf("the certificate in %s expired on %s", next.TLS.CertFile, c.Leaf.NotAfter.Format(time.DateOnly))
+		}
+		if isNewFile && !certs.IsForServers(c.Leaf) {
+			return fmt.Errorf("the certificate in %s is not for servers: its extended key usage lacks serverAuth", next.TLS.CertFile)
 		}
 	}
 	return nil

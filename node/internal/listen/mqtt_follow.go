@@ -50,10 +50,16 @@ func (s *Set) Withdraw(ctx context.Context, next *config.Config) (resume func())
 		}
 	}
 	for _, l := range s.mqttListeners() {
-		l.isOutdated = l.isBarred || !reflect.DeepEqual(wanted[l.name], l.settings)
-		if !l.keepsSocket(wanted[l.name]) {
+		cfg, stays := wanted[l.name]
+		switch {
+		case l.keepsSocket(cfg):
+		case stays && s.o.Serving() == nil:
+			l.isUnbound = true
+			_ = l.socket.Close() // a listening socket has no data to lose
+		default:
 			s.closeChanged(l, closedListener{})
 		}
+		l.isOutdated = l.isBarred || l.isUnbound || !reflect.DeepEqual(cfg, l.settings)
 	}
 	for name, l := range listenersByName(s.o.Config()) {
 		if _, stays := wanted[name]; !stays {
@@ -86,9 +92,7 @@ func (l *mqttListener) keepsSocket(next config.Listener) bool {
 
 // closeChanged closes a listener whose socket cannot take its new settings. The caller holds restartMu.
 func (s *Set) closeChanged(l *mqttListener, why closedListener) {
-	if _, port := splitAddress(l.settings.Address); port == "0" {
-		_, why.port = splitAddress(l.bound.String())
-	}
+	why.port = l.chosenPort()
 	s.closed[l.name] = why
 	if err := s.closeMQTT(l); err != nil {
 		s.o.Log.Error("cannot close a listener cleanly", "listener", l.name, "err", err)
@@ -148,15 +152,27 @@ func (s *Set) startMQTT(cfg config.Listener) error {
 // openConfigured is openMQTT, and records the result. The caller holds restartMu.
 func (s *Set) openConfigured(cfg config.Listener) (*mqttListener, error) {
 	was := s.closed[Name(cfg)]
-	address := cfg.Address
-	if host, port := splitAddress(cfg.Address); port == "0" && was.port != "" { // keep the port that clients already know
-		address = net.JoinHostPort(host, was.port)
-	}
-	l, err := s.openMQTT(cfg, address)
+	l, err := s.openMQTT(cfg, withKnownPort(cfg.Address, was.port))
 	if err != nil {
 		s.closed[Name(cfg)] = closedListener{port: was.port, failed: cfg, err: err}
 		return nil, err
 	}
 	delete(s.closed, l.name)
 	return l, nil
+}
+
+// chosenPort returns the listener's port if the system has chosen it, and "" otherwise.
+func (l *mqttListener) chosenPort() (port string) {
+	if _, configured := splitAddress(l.settings.Address); configured == "0" {
+		_, port = splitAddress(l.bound.String())
+	}
+	return port
+}
+
+// withKnownPort replaces port 0 with the port that clients already know, if there is one.
+func withKnownPort(address, known string) string {
+	if host, port := splitAddress(address); port == "0" && known != "" {
+		return net.JoinHostPort(host, known)
+	}
+	return address
 }

@@ -134,7 +134,7 @@ func TestUpgrade(t *testing.T) {
 		fleet.broadcast(t)
 	}
 	check()
-	r.upgradeAll(t, old, check, "listeners", "config|set|listener.tcp.new|1888")
+	r.upgradeAll(t, old, check, "listeners|configured", "config|set|listener.tcp.new|1888")
 	access.check() // one node has lost its disk, and has inherited its settings
 	pipeline.check()
 	fleet.check(t)

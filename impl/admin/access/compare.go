@@ -32,7 +32,7 @@ var differences = []struct {
 			text = listOrNone(s.AuthPlugins)
 			return text, text
 		})},
-	{alarm.AuthSettingsDiffer, "Correct the nodes' files, or run: lacewing ctl config set KEY VALUE", compareAdmission},
+	{alarm.AuthSettingsDiffer, "Correct and reload the nodes' files, or run: lacewing ctl config set KEY VALUE", compareAdmission},
 	{alarm.CRLsDiffer, "Copy the current CRL file to every node",
 		compareBy(func(s nodeState) (key, text string) {
 			text = listOrNone(s.CRLs)

@@ -38,9 +38,9 @@ type plant struct {
 	change   func(keyValues) error // a key that is empty or begins with a dot belongs to the listener
 }
 
-// onPlant runs a test twice: with changes through the API, and with reloads of the file.
+// onPlant runs a test twice: with changes through the API, and with reloads of the file. It is not parallel, because a child process
+// of another test holds a copy of each socket until its exec, which would keep a closed port busy.
 func onPlant(t *testing.T, test func(*testing.T, *plant)) {
-	t.Parallel()
 	for _, method := range []string{"API", "reload"} {
 		t.Run(method, func(t *testing.T) {
 			file := testkit.NodeSettings(keyValues{"node.data_dir": filepath.Join(t.TempDir(), "data")})

@@ -33,7 +33,9 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 	const rowOf = (name, node = n2) => row(name).filter({ hasText: node })
 	/** Returns the runtime values of a listener on each node, such as "n2.zone=internal". */
 	async function stored(id) {
-		const { items } = await (await request('GET', 'api/lacewing/v1/overrides')).json()
+		const response = await request('GET', 'api/lacewing/v1/overrides')
+		if (response.headers()['x-cluster-partial']) return stored(id) // a busy node has not responded
+		const { items } = await response.json()
 		const prefix = `listener.${id}`
 		return items.filter(({ key }) => key.startsWith(prefix)).map(({ node, key, value }) => `${node.slice(0, 2)}${key.slice(prefix.length)}=${value}`)
 	}

@@ -214,7 +214,9 @@ func TestChecklistDoesNotPassWhatItCannotTell(t *testing.T) {
 		})
 	}
 	want("topics=unknown client_ids=unknown")
-	_, err := ctl(t.Context(), n, "listeners", "stop", "mqtt:tcp", "external")
+	_, err := ctl(t.Context(), n, "config", "set", "listener.tcp.other", "127.0.0.1:0") // a node without any listener fails the item "serving"
+	testkit.Must(t, err)
+	_, err = ctl(t.Context(), n, "listeners", "stop", "mqtt:tcp", "external")
 	testkit.Must(t, err)
 	want("anonymous=unknown known_credentials=unknown topics=unknown client_ids=unknown tls=unknown")
 }

@@ -115,7 +115,10 @@ func (l *links) tickAudiences(conns []*Conn) {
 		l.e.router.generation.Add(1) // the match results have the previous sizes
 	}
 	for _, c := range conns {
-		if !c.link.routes.HasBegun() {
+		l.sending.Lock()
+		hasBegun := c.link.routes.HasBegun()
+		l.sending.Unlock()
+		if !hasBegun {
 			continue
 		}
 		if names := l.pace.takeChanges(c.link); len(names) > 0 {

@@ -82,6 +82,8 @@ type Conn struct {
 	nc net.Conn
 	r  *bufio.Reader
 	v  wire.Version
+
+	early []*wire.Packet // messages that have preceded a SUBACK, for the next reads
 }
 
 // Connect opens a connection and sends CONNECT. session is the Session Present flag of the CONNACK.
@@ -146,6 +148,11 @@ func (l *Conn) Write(b []byte) error {
 
 // Read waits for the next packet. It sets no deadline.
 func (l *Conn) Read() (*wire.Packet, error) {
+	if len(l.early) > 0 {
+		p := l.early[0]
+		l.early = l.early[1:]
+		return p, nil
+	}
 	raw, head, err := wire.ReadRaw(l.r)
 	if err != nil {
 		return nil, err
@@ -153,15 +160,21 @@ func (l *Conn) Read() (*wire.Packet, error) {
 	return wire.Decode(l.v, raw, head)
 }
 
-// Want reads the next packet, which must have this type and arrive within Timeout.
+// Want reads the next packet, which must have this type and arrive within Timeout. MQTT lets a subscription's messages precede its
+// SUBACK, so those are left for the next reads.
 func (l *Conn) Want(typ byte) (*wire.Packet, error) {
 	if err := l.nc.SetReadDeadline(time.Now().Add(Timeout)); err != nil {
 		return nil, err
 	}
+	var early []*wire.Packet
 	p, err := l.Read()
+	for ; err == nil && typ == wire.TypeSuback && p.Type == wire.TypePublish; p, err = l.Read() {
+		early = append(early, p)
+	}
 	if err != nil {
 		return nil, err
 	}
+	l.early = append(early, l.early...)
 	if p.Type != typ && IsBusy(p) {
 		return nil, ErrBusy
 	}
@@ -174,7 +187,7 @@ func (l *Conn) Want(typ byte) (*wire.Packet, error) {
 // ErrUnconfirmed means that a node has refused a subscription because another node does not acknowledge it. The client may try again.
 var ErrUnconfirmed = errors.New("refused with reason code 0x83")
 
-// Subscribe subscribes to one filter and waits for the SUBACK. No other packet may be in flight on the connection.
+// Subscribe subscribes to one filter and waits for the SUBACK. No other request may be in flight on the connection.
 func (l *Conn) Subscribe(filter string, qos byte) error {
 	if err := l.Write(SubscribeBytes(l.v, 1, filter, qos)); err != nil {
 		return err

@@ -194,6 +194,7 @@ func (c *Client) Expect(typ byte) *Packet {
 		case p.Type == typ:
 			c.pending = kept
 			return p
+		case typ == TypeSuback && p.Type == TypePublish && !p.Retain: // a new subscription's messages may precede its SUBACK
 		case !c.Reorder:
 			c.T.Fatalf("client %s: got %s, want %s", c.ID, p, TypeNames[typ])
 		}

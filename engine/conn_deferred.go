@@ -392,6 +392,9 @@ type caller struct {
 // await blocks until the store has committed position at.
 func (e *Engine) await(ctx context.Context, at Position) error {
 	du := &e.durable
+	if e.halted.Load() { // the store may have ignored the caller's change, and at would then precede it
+		return errHalted
+	}
 	if at <= du.store.Committed() {
 		return nil
 	}

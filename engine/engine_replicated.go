@@ -73,6 +73,8 @@ func (c *cluster) tickQuorum() {
 // Halt stops the engine at once, because its journal now belongs to another engine. It closes all connections and
 // leaves the journal as a crash would: it publishes no wills, calls no hooks, and ends no sessions. Timers stop, and
 // calls that wait for the store fail. Call [Engine.Close] afterwards to wait for the background work.
+//
+// Also halt a closed engine before its store is closed, if other nodes can still call it.
 func (e *Engine) Halt() {
 	if e.halted.Swap(true) {
 		return

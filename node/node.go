@@ -490,6 +490,10 @@ func (n *Node) close(ctx context.Context) error {
 	if n.registry != nil {
 		n.registry.Close()
 	}
+	if n.engine != nil {
+		// Other nodes can still call the engine, and a closed store ignores the changes that they ask for.
+		n.engine.Halt()
+	}
 	if n.replicator != nil {
 		try("store", n.replicator.Close())
 	} else if n.journal != nil {

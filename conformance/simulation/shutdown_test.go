@@ -2,7 +2,9 @@ package simulation
 
 import (
 	"context"
+	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -33,6 +35,33 @@ func TestAllNodesStopAtOnce(t *testing.T) {
 			if strings.Contains(line, "this node is back") && strings.Contains(line, context.DeadlineExceeded.Error()) {
 				w.t.Errorf("a node has waited for the whole handover timeout: %s", line)
 			}
+		}
+	})
+}
+
+// A node still answers calls for a moment after it has closed its journal. A clean start that it confirmed then would leave the old
+// session in the journal.
+func TestCleanStartsDuringShutdown(t *testing.T) {
+	runCluster(t, 1, nil, func(w *world) {
+		const devices = 100
+		home, next, _ := w.leaderFirst()
+		for i := range devices {
+			w.connect(home, fmt.Sprint(i), false).Leave()
+		}
+		time.Sleep(answerTime)
+		home.Disk.SyncTime.Store(int64(maxLag / 2))
+		var wg sync.WaitGroup
+		for i := range devices {
+			wg.Go(func() {
+				time.Sleep(time.Duration(i) * 5 * time.Millisecond)
+				w.announceOnline(next, fmt.Sprint(i))
+			})
+		}
+		w.shutDownNode(home)()
+		wg.Wait()
+		w.awaitCalm()
+		if strings.Contains(w.log.String(), "persistent session replaced") {
+			w.t.Error("a session has outlasted the clean start of its client")
 		}
 	})
 }

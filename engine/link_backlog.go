@@ -165,6 +165,24 @@ func (s *Session) isLinkPast(clientID string, epoch, entered uint64) (past bool)
 	return past
 }
 
+// mayHaveRestoredBacklog reports whether clients can still have to wait for messages that the links had before the restart.
+func (l *links) mayHaveRestoredBacklog() bool { return l.restored && l.isWithinGrace(0) }
+
+// HasRestoredMessagesOf reports whether a will or messages of the client from before the restart are still on their way to other nodes.
+// If its session has ended, nothing else shows that the client was on this node.
+func (e *Engine) HasRestoredMessagesOf(clientID string) bool {
+	l := &e.links
+	if !l.mayHaveRestoredBacklog() || l.isBacklogDelivered(clientID, restoredEpoch) {
+		return false
+	}
+	return slices.ContainsFunc(l.sessions(), func(s *Session) (holds bool) {
+		s.view(func(v sessionView) {
+			holds = s.link.backlog.delivered < restoredEpoch && s.link.senders.holdsMessagesOf(v, clientID)
+		})
+		return holds
+	})
+}
+
 // isWithinGrace reports whether backlogGrace has not yet passed since the given instant, or since the restore.
 func (l *links) isWithinGrace(since int64) bool {
 	return l.e.time()-max(since, l.restoredAt) < backlogGrace

@@ -53,7 +53,7 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (MoveState, error
 // been at rest, that needs no commit, however busy the other sessions are.
 func (m *moves) offeredTo(jobs []*offerJob) (at Position) {
 	e := m.e
-	hasRestoredBacklog := e.links.restored && e.links.isWithinGrace(0)
+	hasRestoredBacklog := e.links.mayHaveRestoredBacklog()
 	for _, j := range jobs {
 		s := j.session
 		isSimple := s != nil && s.kind.has(isClient) && s.status().paged == 0 && e.homes.trails.get(s.clientID) == nil

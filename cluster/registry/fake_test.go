@@ -315,6 +315,9 @@ func (m *fakeNode) PublishWill(_ string, w engine.StoredWill) {
 // IsForwardingFor implements Sessions.
 func (m *fakeNode) IsForwardingFor(string) bool { return false }
 
+// HasRestoredMessagesOf implements Sessions.
+func (m *fakeNode) HasRestoredMessagesOf(string) bool { return false }
+
 // ReportDisconnected implements Sessions.
 func (m *fakeNode) ReportDisconnected(id string, _ engine.Fence, _ engine.StoredWill) {
 	m.h.wills.add("disconnected " + id)

@@ -111,6 +111,8 @@ func (r *Registry) grant(v *homeView, from string, c Claim) Grant {
 			r.o.Sessions.ReportDisconnected(c.ClientID, unreported, engine.StoredWill{})
 		}
 	}()
+	// An owner that has restarted has no entries for its own sessions that have ended; compare dropUnlisted.
+	mayOvertake := from != r.o.Self && r.o.Sessions.HasRestoredMessagesOf(c.ClientID)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	if v.owner(n) != r.o.Self || sh.epoch != v.epoch || r.view.Load() != v {
@@ -131,7 +133,9 @@ func (r *Registry) grant(v *homeView, from string, c Claim) Grant {
 	e, known := sh.entries[c.ClientID]
 	lost := known && !v.isUp(e.home)
 	w := sh.wills[c.ClientID]
-	if w != nil && w.at <= r.instant() || len(sh.awaiting) > 0 && (sh.fresh || lost && sh.awaiting[e.home.Value().node] || !known && sh.awaitsUnsure()) {
+	isWillDue := w != nil && w.at <= r.instant()
+	awaitsPull := len(sh.awaiting) > 0 && (sh.fresh || lost && sh.awaiting[e.home.Value().node] || !known && sh.awaitsUnsure())
+	if isWillDue || awaitsPull || (mayOvertake && !known) {
 		r.stats.busy.Add(1)
 		return Grant{State: Busy}
 	}

@@ -64,6 +64,8 @@ type Sessions interface {
 	PublishWill(clientID string, w engine.StoredWill)
 	// IsForwardingFor reports whether a will that PublishWill has got is still on its way to other nodes.
 	IsForwardingFor(clientID string) bool
+	// HasRestoredMessagesOf reports the same for what the client had left on this node's links before a restart.
+	HasRestoredMessagesOf(clientID string) bool
 	// ReportDisconnected reports that a client lost its connection because its node is down. w is zero if it had no will.
 	ReportDisconnected(clientID string, f engine.Fence, w engine.StoredWill)
 	// ReleaseWill publishes the held will of a session when it is due, or drops it.

@@ -2,11 +2,13 @@ package simulation
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
@@ -272,7 +274,11 @@ func TestCleanConnackWaitsForHoldingJournal(t *testing.T) {
 
 // The wills are still on a link when their node shuts down. The devices wait until that node or its adopter has sent them.
 func TestWillsKeepTheirOrderInShutdownWithBrokenLink(t *testing.T) {
-	for name, downtime := range map[string]time.Duration{"restart": 6 * time.Second, "adoption": 25 * time.Second} {
+	for name, tt := range map[string]struct{ downtime, linkDelay time.Duration }{
+		"restart":   {6 * time.Second, 0},
+		"late link": {6 * time.Second, 2 * time.Second},
+		"adoption":  {25 * time.Second, 0},
+	} {
 		t.Run(name, func(t *testing.T) {
 			runCluster(t, 1, nil, func(w *world) {
 				const n = 12
@@ -289,7 +295,9 @@ func TestWillsKeepTheirOrderInShutdownWithBrokenLink(t *testing.T) {
 				for i := range n {
 					wg.Go(func() { w.announceOnline(next, fmt.Sprint(i)) })
 				}
-				time.Sleep(downtime)
+				time.Sleep(tt.downtime)
+				links := simnet.Path{CutIf: func(port uint16) bool { return w.purposeOf(port) == cluster.Link }}
+				time.AfterFunc(tt.linkDelay, w.Impair(links, func(from, to netip.Addr) bool { return from == home.IP && to == other.IP }))
 				restart()
 				wg.Wait()
 				w.awaitCalm()

@@ -165,7 +165,7 @@ func (c *Config) textToStore(tg target, key, text string) (string, error) {
 	if strings.Contains(text, Stars) && strings.Contains(text, "://") && tg.key.Type != SecretT {
 		current := c.resolve(tg).value.raw
 		if text != maskURL(current) { // the stored password must not be sent to another server
-			return "", &Fault{Source: "update", Key: key, Reason: "the URL has changed, so enter its token or password again in place of " + Stars}
+			return "", &Fault{Key: key, Reason: "the URL has changed, so enter its token or password again in place of " + Stars}
 		}
 		text = current
 	}
@@ -176,7 +176,7 @@ func (c *Config) textToStore(tg target, key, text string) (string, error) {
 	}
 	v, err := parse(tg.key, text, unit)
 	if err != nil {
-		return "", &Fault{Source: "update", Key: key, Reason: err.Error()}
+		return "", &Fault{Key: key, Reason: err.Error()}
 	}
 	// The v2 API shows only the first number of a rate. If that number is unchanged, keep the second one too.
 	if _, notNumber := strconv.ParseInt(text, 10, 64); notNumber == nil && tg.v2 != nil && tg.key.Type == Rate {

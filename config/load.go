@@ -22,17 +22,21 @@ type LoadOptions struct {
 
 // Fault is one error in a configuration.
 type Fault struct {
-	Source string // "etc/lacewing.conf:12", "LACEWING_...", "--set", "cluster override"
+	Source string // "etc/lacewing.conf:12", "LACEWING_...", "--set", "cluster override", or empty for the value of a request
 	Key    string // as it was written
 	Reason string
 }
 
 // Error returns source, key and reason in one line.
 func (f *Fault) Error() string {
-	if f.Key == "" {
-		return f.Source + ": " + f.Reason
+	text := f.Reason
+	if f.Key != "" {
+		text = f.Key + ": " + text
 	}
-	return f.Source + ": " + f.Key + ": " + f.Reason
+	if f.Source != "" {
+		text = f.Source + ": " + text
+	}
+	return text
 }
 
 // Load applies the file, the environment and the flags to the table's defaults. It returns all errors at once, joined,

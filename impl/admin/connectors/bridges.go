@@ -148,7 +148,7 @@ func bridgeError(err error) error {
 	switch {
 	case errors.Is(err, plugins.ErrBadConfig), errors.Is(err, raftstore.ErrInvalid):
 		text := strings.TrimPrefix(e.Message, plugins.ErrBadConfig.Error()+": ")
-		e.Kind, e.Message = admin.BadParam, strings.NewReplacer("update: ", "", "\n", "; ").Replace(text)
+		e.Kind, e.Message = admin.BadParam, strings.ReplaceAll(text, "\n", "; ")
 	case errors.Is(err, raftstore.ErrNoLeader):
 		e.Kind = admin.NoLeader
 	}

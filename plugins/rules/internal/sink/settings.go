@@ -157,7 +157,7 @@ func parse(base *config.Config, raw Settings) (*settings, error) {
 
 // reword removes the names under which the keys were parsed from an error.
 func reword(err error) error {
-	return errors.New(strings.NewReplacer("update: ", "", prefix, "", "\n", "; ").Replace(err.Error()))
+	return errors.New(strings.NewReplacer(prefix, "", "\n", "; ").Replace(err.Error()))
 }
 
 func (s *settings) parseURL() error {

@@ -140,6 +140,7 @@ func TestMistakesWithClientCertificatesAreReported(t *testing.T) {
 			key+".certfile="+filepath.Join(dir, "cert.pem"), key+".keyfile="+filepath.Join(dir, "key.pem"))
 		n.WantCtl("config set "+key+".verify verify_peer", "checklist")
 		n.WantCtl("until the tenant acme exists", "config", "set", key+".verify=verify_peer", key+".tenant=acme")
+		n.WantCtl("session has no username", "config", "set", "zone.external.session_user_mismatch", "reject")
 
 		testkit.WriteFile(t, caFile, testkit.NewCA(t).PEM())
 		n.MustCtl("reload", "certificates")

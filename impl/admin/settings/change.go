@@ -154,6 +154,12 @@ func (s *Service) warnOfEffects(ctx context.Context, p *plan) {
 		admin.Warn(ctx, "these keys still have EMQ's sample values: %s; set each to your own value, or to an empty value to turn it off", strings.Join(p.samples, ", "))
 	}
 	s.warnOfMissingTenants(ctx, p)
+	for _, key := range p.written {
+		if strings.HasSuffix(key, ".session_user_mismatch") && strings.EqualFold(strings.TrimSpace(p.Set[key]), "reject") {
+			admin.Warn(ctx, "a device whose session has no username is now rejected when it sends one; if devices have not yet connected "+
+				"with their new logins, set %s to recheck until they have", key)
+		}
+	}
 	if len(p.written) == 0 {
 		return
 	}

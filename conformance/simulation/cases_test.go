@@ -202,3 +202,12 @@ func TestSessionExpiresDuringMove(t *testing.T) {
 		}
 	})
 }
+
+// A replay does not get a message that was retained before its stream existed, while all other subscriptions do.
+func TestStreamBeginsAfterRetainedMessage(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		w.devices.publishByAPI(w.members[0], message{topic: "data/early", qos: 1, retain: true})
+		time.Sleep(spreadTime)
+		w.changeStream(w.members[0])
+	})
+}

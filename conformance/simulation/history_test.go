@@ -125,7 +125,8 @@ func (s *subscription) matches(topic string) bool { return strings.HasPrefix(top
 func (s *subscription) isShared() bool            { return strings.HasPrefix(s.Filter, "$share/") }
 func (s *subscription) isReplay() bool            { return strings.HasPrefix(s.Filter, "$replay/") }
 
-func (s *subscription) declinesRetained() bool { return s.RetainHandling == 2 }
+// declinesRetained reports whether the subscription must not get retained messages. For a replay, "retained messages are not sent".
+func (s *subscription) declinesRetained() bool { return s.RetainHandling == 2 || s.isReplay() }
 
 // below returns a topic or a filter that has a subscription's prefix.
 func below(prefix, level string) string {

@@ -28,7 +28,7 @@ type loops struct {
 }
 
 // A loop is one goroutine that waits for its sockets and feeds their input to the engine. Only that goroutine uses
-// the fields that are neither atomic nor guarded by mu.
+// the fields that are neither atomic nor guarded by a mutex.
 type loop struct {
 	ls        *loops
 	epfd      int
@@ -56,6 +56,9 @@ type loop struct {
 	accepts   map[int32]*acceptor
 
 	asleep atomic.Bool // the goroutine is parked or about to park
+	// wakeMu keeps wakeFD open during a write. It is not mu, because the woken loop needs that at once.
+	wakeMu   sync.RWMutex
+	isClosed bool // under wakeMu
 
 	mu       sync.Mutex
 	posted   []*sock  // under mu: sockets with pending requests
@@ -170,6 +173,9 @@ func (l *loop) watch(on bool) {
 }
 
 func (l *loop) close() {
+	l.wakeMu.Lock()
+	defer l.wakeMu.Unlock()
+	l.isClosed = true
 	_ = l.outer.Close() // these descriptors hold no data to lose
 	_ = syscall.Close(l.epfd)
 	_ = syscall.Close(l.priority.epfd)
@@ -292,9 +298,15 @@ func (l *loop) round(n int) {
 // needsSweep reports whether the loop has deadlines or paused listeners to check.
 func (l *loop) needsSweep() bool { return len(l.timed)+len(l.paused) > 0 }
 
-// wake unparks the loop. Any goroutine may call it after posting work.
+// wake unparks the loop. Any goroutine may call it after posting work. An event can let the loop end meanwhile, and the number
+// of its descriptor may then belong to any socket or file.
 func (l *loop) wake() {
-	if l.asleep.CompareAndSwap(true, false) {
+	if !l.asleep.CompareAndSwap(true, false) {
+		return
+	}
+	l.wakeMu.RLock()
+	defer l.wakeMu.RUnlock()
+	if !l.isClosed {
 		one := [8]byte{0: 1, 7: 1} // nonzero in either byte order
 		rawWrite(l.wakeFD, one[:])
 	}

@@ -2,7 +2,9 @@ package transport
 
 import (
 	"context"
+	"io"
 	"net"
+	"os"
 	"testing"
 	"time"
 
@@ -99,5 +101,26 @@ func TestDefaultLoops(t *testing.T) {
 		if got := defaultLoops(tc.procs, tc.descriptors, tc.memory); got != tc.want {
 			t.Errorf("%+v: got %d loops", tc, got)
 		}
+	}
+}
+
+func TestLateWakeSparesReusedDescriptor(t *testing.T) {
+	e, err := engine.New(engine.Options{Node: "n@h"})
+	testkit.Must(t, err)
+	d, err := New(e, Options{Loops: 1})
+	testkit.Must(t, err)
+	testkit.Must(t, d.Close(t.Context()))
+	r, w, err := os.Pipe()
+	testkit.Must(t, err)
+	defer r.Close()
+
+	l := d.loops.all[0]
+	l.wakeFD = int(w.Fd()) // as if the kernel had reused the number
+	l.asleep.Store(true)   // as a caller saw it before the loop ended
+	l.wake()
+
+	testkit.Must(t, w.Close())
+	if got, err := io.ReadAll(r); err != nil || len(got) > 0 {
+		t.Errorf("the descriptor's next owner got % x, %v, want nothing", got, err)
 	}
 }

@@ -26,11 +26,14 @@ func (n *Node) NewSubscriber(clientID, filter string) *Subscriber {
 	s := &Subscriber{ID: clientID, unreleased: map[uint16]bool{}}
 	n.await(clientID+" is accepted", func() error { return s.Reconnect(n) })
 	testkit.Must(t, s.Send(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: filter, QoS: 2}}}))
-	p, err := s.Next(testkit.Timeout)
-	if _, ok := p.(*packet.Suback); !ok {
-		t.Fatalf("%s got %+v, %v, want SUBACK", clientID, p, err)
+	for {
+		p, err := s.Next(testkit.Timeout)
+		testkit.Must(t, err)
+		if _, ok := p.(*packet.Suback); ok {
+			return s
+		}
+		testkit.Must(t, s.answer(p)) // a message may precede the SUBACK
 	}
-	return s
 }
 
 // Reconnect makes one attempt to connect to a node. It does not close the previous connection.

@@ -93,7 +93,8 @@ func (s *scenario) hello(clientID string, u User) packet.Connect {
 func (s *scenario) login(hello packet.Connect) (*client, packet.ReasonCode) {
 	s.t.Helper()
 	c, err := testclient.Dial(s.address, hello)
-	if code, refused := errors.AsType[packet.ReasonCode](err); refused {
+	_, isUnreadable := errors.AsType[*packet.Error](err) // it wraps a reason code too
+	if code, ok := errors.AsType[packet.ReasonCode](err); ok && !isUnreadable {
 		return nil, code
 	}
 	testkit.Must(s.t, err)

@@ -93,6 +93,14 @@ export async function unwrap<T>(call: Promise<Answer<T>>): Promise<T> {
 	throw new ApiError(response.status, isStale ? t.common.changed_elsewhere : describe(response.status, message), error)
 }
 
+/** Returns the texts of the broker's Warning headers as sentences. Each is a quoted string with Go's escapes. */
+export function warningsOf(response: Response): string[] {
+	const escapes = /\\(u\w{4}|U\w{8}|["\\])/g
+	const unescape = (_: string, code: string) => (code.length > 1 ? String.fromCodePoint(parseInt(code.slice(1), 16)) : code)
+	const warnings = (response.headers.get('Warning') ?? '').matchAll(/299 lacewing "((?:[^"\\]|\\.)*)"/g)
+	return [...warnings].map(([, text]) => sentence(text!.replace(escapes, unescape)))
+}
+
 /** Returns the sentence for a failed call. */
 export function describe(status: number, message?: string): string {
 	if (status === 412) return t.common.changed_elsewhere

@@ -77,7 +77,7 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		same(client.response, accepted, 'a client')
 	})
 
-	await step('saving asks only if it disconnects clients', async () => {
+	await step('saving asks if it disconnects clients', async () => {
 		await link('Edit', rowOf('mqtt:tcp plant')).click()
 		await field('Zone').waitFor()
 		await page.reload()
@@ -98,6 +98,18 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await see('Disconnected 1 client.')
 		await client.closed
 		same(await stored('tcp.plant'), [`n2=${tcpAddress}`, 'n2.zone=internal'], 'settings')
+	})
+
+	await step('saving warns that a new mountpoint drops queued messages, even if no client is connected', async () => {
+		await edit('tcp.plant')
+		await expand('Advanced')
+		await field('Topic prefix').fill('plant/')
+		await button('Save').click()
+		await see(`On ${n2}: this change moves the topics of listener.tcp.plant`, dialog)
+		await picture('listener warning')
+		await answer('Cancel')
+		same(await stored('tcp.plant'), [`n2=${tcpAddress}`, 'n2.zone=internal'], 'settings after Cancel')
+		await field('Topic prefix').fill('')
 	})
 
 	await step('a rule for source addresses is added and removed', async () => {

@@ -72,12 +72,15 @@ async function apply(change: Change, done: string) {
 	return withPending(clients ? `${done} ${l.disconnected(clients, count(clients))}` : done, result)
 }
 
-/** Applies a change. It asks first if clients would be disconnected, or if the question has a text of its own. */
-async function confirmAndApply(change: Change, done: string, question: { title: string; action: string; text?: string }) {
-	const clients = await checkChange(inScope(change))
-	if (!clients && !question.text) return apply(change, done)
+/** Applies a change. It asks first if clients would be disconnected, if a node warns, or if the question has a text of its own. */
+async function confirmAndApply(change: Change, done: string, question: { title: string; action?: string; text?: string }) {
+	const { clients, warnings } = await checkChange(inScope(change))
+	if (!clients && !warnings.length && !question.text) return apply(change, done)
 	const effect = clients ? l.disconnects(clients, count(clients)) : l.disconnects_nobody
-	await ask({ ...question, text: `${effect} ${question.text ?? l.reconnect}`, danger: true, run: () => apply(change, done) })
+	const explanation = question.text ?? (clients ? l.reconnect : '')
+	const text = [...warnings, effect, explanation].join(' ').trim()
+	const action = question.action ?? (clients ? l.save_and_disconnect : t.common.save)
+	await ask({ title: question.title, action, text, danger: true, run: () => apply(change, done) })
 }
 
 /** Throws if saving would overwrite a listener or a value that the form has not shown. */
@@ -97,7 +100,7 @@ const save = () =>
 		if (!values.value.address?.trim()) throw new Error(`address: ${t.common.required}`)
 		await checkUnchanged()
 		const change = changeOf(id.value, entries.value, saved, values.value, runtime.value)
-		return confirmAndApply(change, l.saved(title.value), { title: l.save_title(title.value, where.value), action: l.save_and_disconnect })
+		return confirmAndApply(change, l.saved(title.value), { title: l.save_title(title.value, where.value) })
 	})
 
 const turnOff = () =>
@@ -115,7 +118,7 @@ const turnOn = () =>
 			// Unsetting lets each node return to the address in its own file.
 			const key = keyOf(existing, 'address')
 			const change = address === fileAddress.value ? { unset: [key] } : { set: { [key]: address } }
-			const clients = await checkChange(inScope(change)) // the listener may be open on another node
+			const { clients } = await checkChange(inScope(change)) // the listener may be open on another node
 			if (clients) throw new Error(l.open_elsewhere)
 			return apply(change, l.turned_on(title.value))
 		},

@@ -1,6 +1,6 @@
 // MQTT listeners as groups of settings. A listener's ID is its type and name, such as tcp.external. Its fields are its keys
 // without the prefix listener.ID, and the prefix itself is the field `address`.
-import { lacewing, unwrap, type Schemas } from '../api'
+import { lacewing, unwrap, warningsOf, type Schemas } from '../api'
 import { runningNodes } from '../cluster'
 import { t } from '../texts'
 import { normalize } from '../units'
@@ -107,8 +107,10 @@ export function editedFields(entries: Entry[], saved: Values, values: Values) {
 
 export const sendChange = (body: Change) => unwrap(lacewing.PATCH('/overrides', { body }))
 
-/** Has the nodes check a change without applying it, and returns the number of clients that it would disconnect. */
+/** Has the nodes check a change without applying it. Returns their warnings, and the number of clients that it would disconnect. */
 export async function checkChange(change: Change) {
-	const result = await unwrap(lacewing.PATCH('/overrides', { body: { ...change, dry_run: true } }))
-	return result.disconnected_clients ?? 0
+	const call = lacewing.PATCH('/overrides', { body: { ...change, dry_run: true } })
+	const result = await unwrap(call)
+	const { response } = await call
+	return { clients: result.disconnected_clients ?? 0, warnings: warningsOf(response) }
 }

@@ -62,8 +62,13 @@ func (s *Service) Change(ctx context.Context, c Change) (out api.OverridesChange
 	}
 	defer p.releaseListeners(ctx)
 	clients, err := s.prepareListeners(ctx, p)
-	if err != nil || c.DryRun {
-		return api.OverridesChanged{PendingNodes: append([]string{}, p.silent...), DisconnectedClients: clients}, err
+	if err != nil {
+		return out, err
+	}
+	if c.DryRun {
+		p.warnOfListeners(ctx)
+		s.warnOfMissingTenants(ctx, p)
+		return api.OverridesChanged{PendingNodes: append([]string{}, p.silent...), DisconnectedClients: clients}, nil
 	}
 	return s.commit(ctx, p)
 }

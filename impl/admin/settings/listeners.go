@@ -108,7 +108,6 @@ func (p *plan) releaseListeners(ctx context.Context) {
 func (p *plan) openListeners(ctx context.Context, out *api.OverridesChanged) error {
 	nodes := p.listenerNodes()
 	states, errs := admin.OnEach(ctx, nodes, askOpenListeners.With(struct{}{}))
-	warned := map[string][]string{} // nodes by warning
 	for i, n := range nodes {
 		effect, hasChecked := p.effects[n.Name()]
 		if errs[i] != nil || !hasChecked {
@@ -122,15 +121,23 @@ func (p *plan) openListeners(ctx context.Context, out *api.OverridesChanged) err
 			return fmt.Errorf("the change was undone, because it failed on node %s: %w", n.Name(), err)
 		}
 		out.DisconnectedClients += disconnected
-		for _, warning := range effect.Warnings {
-			warned[warning] = append(warned[warning], n.Name())
+	}
+	p.warnOfListeners(ctx)
+	WarnOfDisconnected(ctx, out.DisconnectedClients)
+	return nil
+}
+
+// warnOfListeners tells the caller what the nodes have found when they checked the listeners.
+func (p *plan) warnOfListeners(ctx context.Context) {
+	warned := map[string][]string{} // nodes by warning
+	for _, node := range slices.Sorted(maps.Keys(p.effects)) {
+		for _, warning := range p.effects[node].Warnings {
+			warned[warning] = append(warned[warning], node)
 		}
 	}
 	for _, warning := range slices.Sorted(maps.Keys(warned)) {
 		admin.Warn(ctx, "on %s: %s", strings.Join(warned[warning], ", "), warning)
 	}
-	WarnOfDisconnected(ctx, out.DisconnectedClients)
-	return nil
 }
 
 func (s *Service) warnOfMissingTenants(ctx context.Context, p *plan) {

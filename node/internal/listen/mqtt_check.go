@@ -49,7 +49,7 @@ func (s *Set) Prepare(next *config.Config) (effect settings.ListenerEffect, err 
 			effect.Warnings = append(effect.Warnings, cfg.Key()+" stays stopped; to open it, run on that node: lacewing ctl listeners restart "+Name(cfg))
 		}
 		if was, exists := current[Name(cfg)]; exists && (was.Mountpoint != cfg.Mountpoint || was.Tenant != cfg.Tenant) {
-			effect.Warnings = append(effect.Warnings, "the topics of "+cfg.Key()+" have moved, so its clients lose their subscriptions and queued messages when they return")
+			effect.Warnings = append(effect.Warnings, "this change moves the topics of "+cfg.Key()+", so its clients lose their subscriptions and queued messages when they return")
 		}
 		if cfg.TLS != nil {
 			for _, r := range certs.FindRisks(cfg.Key(), *cfg.TLS) {
@@ -58,7 +58,7 @@ func (s *Set) Prepare(next *config.Config) (effect settings.ListenerEffect, err 
 		}
 	}
 	if len(wanted) == 0 {
-		effect.Warnings = append(effect.Warnings, "all MQTT listeners are off")
+		effect.Warnings = append(effect.Warnings, "after this change, all MQTT listeners are off")
 	}
 	for _, l := range s.losingClients(wanted) {
 		effect.Clients += l.engine.Info().CurrentConnections

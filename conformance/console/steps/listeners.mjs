@@ -84,6 +84,9 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await field('Max connections').fill('50')
 		same(await field('Apply to').locator('option').allInnerTexts(), [`Only ${n2}`], 'the scopes of a listener that one node has')
 		await save()
+		// The reset must unset the key even if the node is too busy to report its runtime values at first.
+		const partial = [{ json: { items: [] }, headers: { 'X-Cluster-Partial': n2 } }]
+		await page.route('**/overrides', (route) => (partial.length ? route.fulfill(partial.pop()) : route.continue()))
 		await edit('tcp.plant')
 		await button('Reset to default').click()
 		await field('Zone').fill('internal')

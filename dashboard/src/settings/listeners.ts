@@ -31,6 +31,23 @@ export async function fetchListenerSettings(signal?: AbortSignal, required?: str
 	return byNode
 }
 
+/**
+ * Returns the runtime values, or throws if one of the required nodes keeps failing to respond. Without that node's values, a reset
+ * would store defaults instead of unsetting keys. The list waits only a second for each node, so a busy node gets several attempts.
+ */
+export async function fetchOverrides(required: string[], signal?: AbortSignal) {
+	const maxAttempts = 5
+	for (let attempt = 1; ; attempt++) {
+		const call = lacewing.GET('/overrides', { signal })
+		const { items } = await unwrap(call)
+		const { response } = await call
+		const omitted = response.headers.get('X-Cluster-Partial')?.split(/, */) ?? []
+		const silent = required.filter((node) => omitted.includes(node))
+		if (!silent.length) return items
+		if (attempt === maxAttempts) throw new Error(t.common.missing(silent.join(', ')))
+	}
+}
+
 /** Returns the address of a listener, and its other fields that are set. */
 export function valuesOf(settings: Setting[], id: string): Values {
 	const shown = settings.filter((s) => listenerOf(s.key) === id && (s.origin !== 'default' || fieldOf(s.key) === 'address'))

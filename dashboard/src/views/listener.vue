@@ -1,12 +1,11 @@
 <script setup lang="ts">
 // One MQTT listener as one node has it, or without an ID in the address, the form for a new one.
-import { lacewing, unwrap } from '../api'
 import { chosenNode, runningNodes } from '../cluster'
 import NodeSelect from '../parts/NodeSelect.vue'
 import { load } from '../poll'
 import { route } from '../route'
 import ListenerForm from '../settings/ListenerForm.vue'
-import { fetchListenerSettings, nameOf, valuesOf } from '../settings/listeners'
+import { fetchListenerSettings, fetchOverrides, nameOf, valuesOf } from '../settings/listeners'
 import { t } from '../texts'
 import Card from '../ui/Card.vue'
 import Empty from '../ui/Empty.vue'
@@ -19,9 +18,10 @@ const { data, error, busy } = load(
 	async (signal) => {
 		const name = node.value
 		if (!knowsNodes()) return undefined
-		const [byNode, overrides] = await Promise.all([fetchListenerSettings(signal, name), unwrap(lacewing.GET('/overrides', { signal }))])
+		const byNode = await fetchListenerSettings(signal, name)
 		if (id && !valuesOf(byNode.get(name)!, id).address) throw new Error(t.listener.not_found(name))
-		return { node: name, byNode, overrides: overrides.items }
+		const overrides = await fetchOverrides([...byNode.keys()], signal)
+		return { node: name, byNode, overrides }
 	},
 	[node, knowsNodes],
 )

@@ -84,14 +84,17 @@ RACED_REST = ./engine/inproc ./engine/topic \
 	$(addprefix ./impl/,admin diagnosis peer) ./node/websocket ./node/internal/host ./internal/logbuf ./internal/testkit \
 	$(addprefix ./plugins/,authhttp authjwt coap luahook lwm2m sn stomp internal/backend)
 UNRACED = TrieEqualsNaive|NamesEqualNaive|TrieMemory|Output|QueueEqualsList|StalledQoS0SubscriberIsBounded|SimulationCatchesPlantedErrors
-# These tests repeat the paths of smaller ones, with many messages or at every crash point. They take nearly half of the race
+# These tests repeat the paths of smaller ones, with many messages or at every crash point. They take about half of the race
 # detector's time, so the merge check runs them without it, and check-release with it.
 RACED_DAILY = SpaceSimulation RetainedAboveLimits RetainedForNewNode AdoptionInHandshakes AdoptionAtMoveCrashPoints \
 	ComparisonsCompleteACopyThatFails PublisherDoesNotOvertakeItsBridgeBacklog RestartSendsOnlyRoutesThatDiffer StreamMoveCrashPoints \
 	WillSurvivesLossOfHost MoveOwesRetained DevicesThatCatchUpShareTheirScans MoveBehindCrash WideFanOut GroupMemberCrashPoints \
 	NodeIsReadyOnlyWithAllRoutesAndRetainedMessages ConnectedClientLosesNothingInBurst PagedKeysKeepTheirOrder BusyTopics ShareWeights \
 	EmptyNodeGetsEachRetainedMessageOnce TurningReplayOffStopsReadersAtOnce BatchOfOneCrashPoints StormFinishesBegunHandshakes \
-	SessionsSurviveChangesOfOwners
+	SessionsSurviveChangesOfOwners RoundHasBudgetOfDeliveries BroadcastWaitsForThePeer WindowGrowsOnlyIfNeeded FleetReturns \
+	MovesWhileNodeIsAway WindowOutgrowsItsCeilingBeforeTheQueueOverflows AdoptAll MoveCrashPoints SmallMemberGetsMessagesBetweenLargerOnes \
+	StalledNodeHoldsAllMessagesUntilItHasTheRoutes BackupHasTemporaryMembersQueue ShutdownDoesNotRepeatTemporaryMembersQueue \
+	ReplayOfManyBatches FullDisks
 SKIP_DAILY = $(if $(MERGE_CHECK),$(shell printf '|%s' $(RACED_DAILY)))
 race race-all race-compile repeat-race: export CGO_ENABLED = 1
 # Above the threshold, the detector maps new shadow memory for each allocation, and then faults on each of its pages.

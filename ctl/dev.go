@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -26,6 +27,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 )
 
 // devHost is the address of all nodes of a development cluster. The nodes differ by port, because not every system has
@@ -370,7 +372,7 @@ func (d *devCluster) printHeldLines() {
 // devTimeout limits the wait for the cluster to form, and for the nodes to stop.
 const devTimeout = time.Minute
 
-// awaitCluster waits until all nodes are in one cluster and their links are up.
+// awaitCluster waits until all nodes are in one cluster, their links are up, and they serve clients.
 func (d *devCluster) awaitCluster(ctx context.Context) error {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -396,7 +398,7 @@ func (d *devCluster) awaitCluster(ctx context.Context) error {
 	return nil
 }
 
-// notReadyReason returns why a node is not yet connected to all other nodes, or "" if it is.
+// notReadyReason returns why the cluster has not formed as one node sees it, or "" if it has.
 func (d *devCluster) notReadyReason(ctx context.Context, s *session) (why string) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -404,7 +406,11 @@ func (d *devCluster) notReadyReason(ctx context.Context, s *session) (why string
 	if err != nil {
 		return err.Error()
 	}
-	st := a.Value
+	return d.explainStatus(a.Value)
+}
+
+// explainStatus is notReadyReason for a status. A node may be draining or degraded, because other nodes then serve its clients.
+func (d *devCluster) explainStatus(st nodeapi.ClusterStatus) (why string) {
 	switch {
 	case st.Note != nil:
 		return *st.Note
@@ -416,6 +422,12 @@ func (d *devCluster) notReadyReason(ctx context.Context, s *session) (why string
 	for _, m := range st.Members {
 		if !m.Running || m.Link != nil && *m.Link != nodeapi.Up {
 			return m.Name + " is not connected yet"
+		}
+		if m.State == nil {
+			return m.Name + " has not reported its state"
+		}
+		if !slices.Contains([]gate.State{gate.Serving, gate.Draining, gate.Degraded}, gate.State(*m.State)) {
+			return m.Name + " is " + *m.State
 		}
 	}
 	return ""

@@ -5,6 +5,8 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
 // A port that is taken is named before anything is started.
@@ -41,6 +43,26 @@ func TestDevPortsDiffer(t *testing.T) {
 				t.Fatalf("%s and %s have port %d", other, n.short, port)
 			}
 			owners[port] = n.short
+		}
+	}
+}
+
+func TestDevClusterAwaitsItsNodes(t *testing.T) {
+	d := &devCluster{nodes: make([]*devNode, 1)}
+	for _, c := range []struct {
+		state *string
+		want  string
+	}{
+		{nil, "n1 has not reported its state"},
+		{new("waiting"), "n1 is waiting"},
+		{new("isolated"), "n1 is isolated"},
+		{new("closed"), "n1 is closed"},
+		{new("serving"), ""},
+		{new("draining"), ""},
+	} {
+		status := nodeapi.ClusterStatus{Leader: new("n1"), Members: []nodeapi.ClusterMember{{Name: "n1", Running: true, State: c.state}}}
+		if got := d.explainStatus(status); got != c.want {
+			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
 }

@@ -77,7 +77,7 @@ func (h *hoard) count(address string) (messages, retained int, err error) {
 		err = s.Subscribe("h/#", 1)
 	}
 	p, _, err2 := load.Connect(address, 5, load.Hello{ID: "filler", Clean: true})
-	if err = errors.Join(err, err2, o.Write(load.SubscribeBytes(5, 1, "r/#", 0))); err != nil {
+	if err = errors.Join(err, err2, o.Subscribe("r/#", 0)); err != nil {
 		return 0, 0, err
 	}
 	defer p.Close()
@@ -109,12 +109,9 @@ func (h *hoard) count(address string) (messages, retained int, err error) {
 		return 0, 0, err
 	}
 	for {
-		k, err := o.Read()
+		k, err := o.Want(wire.TypePublish)
 		if err != nil {
 			return 0, 0, err
-		}
-		if k.Type != wire.TypePublish {
-			continue
 		}
 		name, _, ok := load.Parse(k.Payload)
 		if !ok {

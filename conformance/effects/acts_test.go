@@ -379,8 +379,8 @@ func actPresence(w *world) {
 		w.api("PUT", "v2/nodes/"+nodeName+"/plugins/emq_modules", body{"active": active}).Is(http.StatusOK, `{"code":0,"result":[]}`)
 	}
 	watcher := w.connect(hello{})
-	watcher.subscribe("$SYS/brokers/+/clients/#", 1)
 	id := unique("present")
+	watcher.subscribe("$SYS/brokers/+/clients/"+id+"/#", 1) // the clients of earlier tests may still be leaving
 	w.connect(hello{id: id}).bye()
 	for _, what := range []string{"connected", "disconnected"} {
 		m := watcher.Expect(wire.TypePublish)
@@ -392,7 +392,7 @@ func actPresence(w *world) {
 		}
 	}
 	switchTo(false)
-	w.connect(hello{}).bye()
+	w.connect(hello{id: id}).bye()
 	watcher.Ping() // nobody tells
 	switchTo(true)
 }

@@ -156,10 +156,11 @@ build:
 	CGO_ENABLED=0 bin/crosscheck darwin/arm64 windows/amd64 linux/arm linux/386
 
 # link-check fails if the binary can call methods by name, as text/template does. The linker then keeps every exported
-# method of every type, and the binary grows by a quarter.
+# method of every type, and the binary grows by a quarter. The compiler flag gives this build its own cache entry.
+# Otherwise a later build that is up to date would print the linker's output again.
 .PHONY: link-check
 link-check:
-	mkdir -p bin && go build -ldflags='-s -w -dumpdep' -o /dev/null . 2>bin/link-deps.txt || { tail bin/link-deps.txt; exit 1; }
+	mkdir -p bin && go build -gcflags=.=-e -ldflags='-s -w -dumpdep' -o /dev/null . 2>bin/link-deps.txt || { tail bin/link-deps.txt; exit 1; }
 	! grep -m 10 '<ReflectMethod>' bin/link-deps.txt
 	rm bin/link-deps.txt
 

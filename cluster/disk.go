@@ -14,6 +14,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/badblock"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 	"github.com/lacewing-mqtt/lacewing/replica"
 )
@@ -34,9 +35,9 @@ const (
 
 var errDiskHung = errors.New("the disk of the data directory hangs or rejects writes")
 
-// diskFaults are the errors of a disk that cannot be used. A full disk is not among them, because its node can free space,
+// diskFaults are the errors of a file system that cannot be used. A full disk is not among them, because its node can free space,
 // and its sessions would only fill the next disk. It counts only once it keeps the node from following the metadata.
-var diskFaults = []error{syscall.EIO, syscall.EROFS, syscall.ESTALE, syscall.ENODEV, syscall.ENOTCONN, fs.ErrPermission, fs.ErrNotExist}
+var diskFaults = []error{syscall.EROFS, syscall.ESTALE, syscall.ENOTCONN, fs.ErrPermission, fs.ErrNotExist}
 
 // diskLoop watches the disk until ctx ends. It counts intervals instead of measuring the time, because a pause of the
 // process is not the fault of the disk.
@@ -158,7 +159,7 @@ func (c *Cluster) probeDisk() error {
 		_, err = f.WriteAt([]byte(content), 0)
 		err = errors.Join(err, f.Sync(), f.Close())
 	}
-	if slices.ContainsFunc(diskFaults, func(fault error) bool { return errors.Is(err, fault) }) {
+	if badblock.IsDeviceError(err) || slices.ContainsFunc(diskFaults, func(fault error) bool { return errors.Is(err, fault) }) {
 		return err
 	}
 	if err != nil {

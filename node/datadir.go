@@ -7,9 +7,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/badblock"
 	"github.com/lacewing-mqtt/lacewing/internal/fileowner"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -58,7 +58,7 @@ func (d dataDir) unusable(err error) error {
 			what += ": " + failed.Path
 		}
 	}
-	if errors.Is(err, syscall.EIO) || errors.Is(err, raftstore.ErrDamaged) {
+	if badblock.IsDeviceError(err) || errors.Is(err, raftstore.ErrDamaged) {
 		err = fmt.Errorf(`%w; check the disk, and run "lacewing ctl store repair --data-dir %s", which repairs it or says how to proceed`, err, d.path)
 	}
 	return &StartError{What: what, Err: err, Code: ExitData}

@@ -2,10 +2,11 @@ package raftstore
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"syscall"
+
+	"github.com/lacewing-mqtt/lacewing/internal/badblock"
 )
 
 // compareWithDisk returns an error if the disk has other content for a file than the page cache, from which the running
@@ -32,7 +33,7 @@ func compareWithDisk(path string) error {
 		var parts [3][]byte
 		for i, f := range [...]*os.File{cached, direct, cached} { // the second cached read detects a concurrent write
 			n, err := syscall.Pread(int(f.Fd()), buf[i*chunk:(i+1)*chunk], at)
-			if errors.Is(err, syscall.EIO) {
+			if badblock.IsBlockError(err) {
 				return fmt.Errorf("read %s: %w", path, err)
 			} else if err != nil || n == 0 {
 				return nil

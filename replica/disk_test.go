@@ -39,6 +39,7 @@ type disk struct {
 type file struct {
 	data, synced []byte
 	pending      []fileWrite
+	readErr      error
 }
 
 // fileWrite is a write, or a change of the length to off if data is nil.
@@ -107,7 +108,7 @@ func (d *disk) image() *disk {
 	out.delay, out.size, out.taken = d.delay, d.size, d.taken
 	for name, f := range d.names {
 		if f != nil {
-			f = &file{slices.Clone(f.data), slices.Clone(f.synced), slices.Clone(f.pending)}
+			f = &file{data: slices.Clone(f.data), synced: slices.Clone(f.synced), pending: slices.Clone(f.pending)}
 		}
 		out.names[name] = f
 	}
@@ -178,6 +179,9 @@ func (d *disk) ReadFile(path string) ([]byte, error) {
 	defer d.mu.Unlock()
 	if d.names[path] == nil {
 		return nil, missing(path)
+	}
+	if err := d.names[path].readErr; err != nil {
+		return nil, err
 	}
 	return slices.Clone(d.names[path].data), nil
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
-	"github.com/lacewing-mqtt/lacewing/internal/badblock"
 )
 
 // Page files do not pass through the raft log, where they would delay commits. The leader copies them on connections of
@@ -160,12 +159,11 @@ func (j *Journal) awaitPages(ctx context.Context, heartbeats int, check func(*gr
 	}
 }
 
-// ReadPageFile implements [engine.PageStore]. A file that is missing or damaged here is fetched from another copy.
+// ReadPageFile implements [engine.PageStore]. A file that cannot be read here is fetched from another copy.
 func (j *Journal) ReadPageFile(ctx context.Context, id uint64, parts []engine.FilePart) error {
 	failure := j.PageFiles().Read(id, parts)
 	// Fetching a file discards nothing, so it needs no proof of damage.
-	mayFetch := store.IsUnreadable(failure) || errors.Is(failure, badblock.ErrUnavailable)
-	if !mayFetch || j.group.Load() == nil {
+	if failure == nil || j.group.Load() == nil {
 		return failure
 	}
 	s := &j.pages
@@ -318,17 +316,29 @@ func (g *group) verifyPages(pace func(bytes int) error) error {
 	for _, id := range ids[:min(len(ids), verifiedFiles)] {
 		g.verifiedPage = id
 		err := files.Verify(id, pace)
-		if !store.IsUnreadable(err) {
-			if err != nil {
-				return err
-			}
-			continue
-		}
-		if slices.Contains(files.IDs(), id) { // otherwise it has been deleted meanwhile
+		switch {
+		case err == nil:
+			g.notePageIntact(id)
+		case !store.IsUnreadable(err):
+			return err
+		case slices.Contains(files.IDs(), id): // otherwise it has been deleted meanwhile
 			g.discardDamagedPage(id, err)
 		}
 	}
 	return nil
+}
+
+// notePageIntact lets a leader supply a file again after a temporary read error. No other copy may have been able to replace it.
+func (g *group) notePageIntact(id uint64) {
+	var j *Journal
+	if g.do(func() { j = g.journal }) != nil || j == nil {
+		return
+	}
+	j.pages.update(func() {
+		if f := j.pages.files[id]; f != nil {
+			f.intact = true
+		}
+	})
 }
 
 // discardDamagedPage has a page file replaced. A leader keeps the file until then, because the other pages in it are intact.

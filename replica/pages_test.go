@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -233,6 +234,41 @@ func TestDamagedPageFilesAreReplaced(t *testing.T) {
 				t.Errorf("the file on node %s has not been replaced: %v", id, err)
 			}
 		}
+	})
+}
+
+func TestPageFileIsFetchedAfterAnyReadError(t *testing.T) {
+	scenario(t, 3, func(t *testing.T, c *cluster) {
+		faults := []error{syscall.EIO, syscall.EILSEQ, syscall.ETIMEDOUT, syscall.ENOLINK, syscall.EACCES}
+		q := c.replicated(3)
+		c.addPages(q, len(faults))
+		c.awaitPageFiles(len(faults), "b", "c")
+		for i, path := range c.disks["a"].pageFiles() {
+			c.disks["a"].set(func(d *disk) { d.names[path].readErr = faults[i] })
+		}
+		c.readPages(q, len(faults))
+	})
+}
+
+func TestOnlyPageFileSurvivesTemporaryReadError(t *testing.T) {
+	scenario(t, 3, func(t *testing.T, c *cluster) {
+		q := c.replicated(3)
+		c.addPages(q, 1)
+		c.awaitPageFiles(1, "b", "c")
+		path := c.disks["a"].pageFiles()[0]
+		c.disks["a"].set(func(d *disk) { d.names[path].readErr = syscall.ETIMEDOUT })
+		for _, id := range []string{"b", "c"} {
+			c.disks[id].damage(t, c.disks[id].pageFiles()[0])
+		}
+		err := q.readPage(engine.StoredPage{File: q.PageFiles().IDs()[0], Length: 1})
+		if err == nil || errors.Is(err, engine.ErrPageLost) {
+			t.Fatalf("got %v, want an error that does not give up the page", err)
+		}
+		c.awaitPageFiles(0, "b", "c")
+		c.disks["a"].set(func(d *disk) { d.names[path].readErr = nil })
+		time.Sleep((verifyAfter + 2*relistAfter) * heartbeat)
+		c.awaitPageFiles(1, "b", "c")
+		c.readPages(q, 1)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -24,19 +25,28 @@ type readFault func(inode uint64, from, to int) syscall.Errno
 // faultyNode passes everything to a real directory, except for some reads.
 type faultyNode struct {
 	*fs.LoopbackNode
-	fault readFault
+	fault  readFault
+	direct sync.Map // its keys are the handles that bypass the page cache
 }
 
 func (n *faultyNode) WrapChild(_ context.Context, child fs.InodeEmbedder) fs.InodeEmbedder {
-	return &faultyNode{child.(*fs.LoopbackNode), n.fault}
+	return &faultyNode{LoopbackNode: child.(*fs.LoopbackNode), fault: n.fault}
 }
 
 func (n *faultyNode) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32, syscall.Errno) {
-	return n.LoopbackNode.Open(ctx, flags&^syscall.O_DIRECT) // the buffers of FUSE are not aligned
+	f, fuseFlags, errno := n.LoopbackNode.Open(ctx, flags&^syscall.O_DIRECT) // the buffers of FUSE are not aligned
+	if flags&syscall.O_DIRECT != 0 {
+		n.direct.Store(f, true)
+	}
+	return f, fuseFlags, errno
 }
 
 func (n *faultyNode) Read(ctx context.Context, f fs.FileHandle, b []byte, off int64) (fuse.ReadResult, syscall.Errno) {
-	if errno := n.fault(n.StableAttr().Ino, int(off), int(off)+len(b)); errno != 0 {
+	errno := n.fault(n.StableAttr().Ino, int(off), int(off)+len(b))
+	if _, isDirect := n.direct.Load(f); !isDirect && errno == syscall.ENODATA {
+		errno = syscall.EIO // only a direct read of a real disk reports a medium error as such
+	}
+	if errno != 0 {
 		return nil, errno
 	}
 	return f.(fs.FileReader).Read(ctx, b, off)
@@ -48,7 +58,7 @@ func (x *installation) withFault(t *testing.T, fault readFault, use func()) {
 	root, err := fs.NewLoopbackRoot(healthy)
 	testkit.Must(t, err)
 	x.Dir = t.TempDir()
-	server, err := fs.Mount(x.Dir, &faultyNode{root.(*fs.LoopbackNode), fault}, &fs.Options{
+	server, err := fs.Mount(x.Dir, &faultyNode{LoopbackNode: root.(*fs.LoopbackNode), fault: fault}, &fs.Options{
 		MountOptions: fuse.MountOptions{DirectMountStrict: true, DisabledCapabilities: fuse.CAP_PASSTHROUGH},
 	})
 	testkit.Must(t, err)
@@ -97,7 +107,7 @@ func TestUnreadableFiles(t *testing.T) {
 	for _, k := range fileKinds {
 		t.Run(filepath.Base(k.pattern)+" unreadable", func(t *testing.T) {
 			x := original.clone(t)
-			x.withFault(t, failBlocks(t, x.find(k.pattern), syscall.EIO), func() { x.expect(t, k.unreadable) })
+			x.withFault(t, failBlocks(t, x.find(k.pattern), syscall.ENODATA), func() { x.expect(t, k.unreadable) })
 		})
 		t.Run(filepath.Base(k.pattern)+" forbidden", func(t *testing.T) {
 			x := original.clone(t)

@@ -1,4 +1,4 @@
-// Package badblock tells a damaged block from a disk that is unavailable. Both fail a read with EIO, but only the first is a
+// Package badblock tells a damaged block from a disk that is unavailable. Both can fail a read with EIO, but only the first is a
 // reason to give up data.
 //
 // A block is damaged if several attempts to read it fail, and a neighbor can be read before and after each of them. The neighbor has to
@@ -52,8 +52,10 @@ func (f File) Fill(b []byte, off int64) (damaged []int64, err error) {
 		return nil, nil
 	case errors.Is(err, io.EOF):
 		return nil, io.ErrUnexpectedEOF
-	case !errors.Is(err, syscall.EIO):
+	case !IsDeviceError(err):
 		return nil, err
+	case !IsBlockError(err):
+		return nil, fmt.Errorf("%w: %w", err, ErrUnavailable)
 	}
 	for at := off - off%Size; at < off+int64(len(b)); at += Size {
 		damaged = append(damaged, at)
@@ -80,15 +82,16 @@ func (f File) Fill(b []byte, off int64) (damaged []int64, err error) {
 	return damaged, nil
 }
 
-// fillBlocks copies blocks into b, which starts at the offset off, and returns those that fail with EIO.
+// fillBlocks copies blocks into b, which starts at the offset off, and returns those that may be damaged. It follows a failed read,
+// so any other error leaves open whether the data is lost.
 func (f File) fillBlocks(b []byte, off int64, blocks []int64) (failed []int64, err error) {
 	for _, at := range blocks {
 		data, err := f.readBlock(at)
-		if errors.Is(err, syscall.EIO) {
+		if IsBlockError(err) {
 			data = bytes.Repeat([]byte{filler}, Size)
 			failed = append(failed, at)
 		} else if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%w: %w", err, ErrUnavailable)
 		}
 		copy(b[max(at-off, 0):], data[max(off-at, 0):])
 	}

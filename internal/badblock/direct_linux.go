@@ -7,6 +7,15 @@ import (
 	"syscall"
 )
 
+// The page cache reports most failed reads as EIO, but a direct read and a sync get the code of the block layer. The kernel lists
+// those codes as blk_errors in block/blk-core.c.
+var (
+	// blockErrors are a general failure, a medium error and a failed integrity check.
+	blockErrors = []syscall.Errno{syscall.EIO, syscall.ENODATA, syscall.EILSEQ}
+	// outageErrors are two timeouts, a failed transport, a failed target, a reservation conflict and a device that is offline.
+	outageErrors = []syscall.Errno{syscall.ETIMEDOUT, syscall.ETIME, syscall.ENOLINK, syscall.EREMOTEIO, syscall.EBADE, syscall.ENODEV}
+)
+
 // readDirect fills b from the block at an offset, and bypasses the page cache. Not every file system supports that.
 func readDirect(path string, b []byte, at int64) (err error) {
 	defer func() {

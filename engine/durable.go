@@ -20,15 +20,17 @@ type persistedState struct {
 	moved           int64            // the most that can be left of what the session has brought from another node; see footprint.Moved
 	number          uint64           // the session's number in the store; immutable
 	seq             uint64           // sequence number of the newest QoS 1 or 2 delivery
-	begun           uint64           // deliveries up to this sequence number have been sent, or are reserved for sending
+	begun           uint64           // deliveries up to this sequence number have been sent
 	recorded        uint64           // the value of begun that recordSending has last staged
-	reserved        uint64           // QoS 2 deliveries up to this sequence number may be sent beyond the initial window
+	reserved        uint64           // QoS 2 deliveries up to this sequence number may be sent; see recordSending
 	reservedAt      Position         // what has to be committed before that
+	removed         removals         // deliveries that a crash could bring back
 	last            Position         // position of the session's newest record
 	oldest          Position         // all live records of the session are after this position
 	barriers        []barrier        // queued QoS 2 deliveries that may not be sent yet, sorted by seq
 	removedBarriers int              // number of removed entries that are still in barriers
 	subs            int64            // estimated bytes of the subscriptions
+	reach           uint16           // the length of the last reservation, until one of its deliveries is sent
 	listed          bool             // the session is in durability.blocked
 	idsMayCollide   bool             // two deliveries may be far enough apart to share a packet identifier
 	releasedIDs     *releasedIDTable // if idsMayCollide: where the release of each identifier was staged
@@ -160,7 +162,7 @@ func (s *Session) record(d *persistedState) *StoredSession {
 		return &StoredSession{ClientID: fmt.Sprintf(temporaryRecord, d.temporaryWindow), Zone: s.zone.Load().name, Seq: d.seq}
 	}
 	r, clock := new(s.identity(d)), &s.e.timeline
-	r.Connected, r.Begun, r.ExpireAt, r.WillAt = s.conn.Load() != nil, d.begun, clock.Wall(s.expireAt), clock.Wall(s.willAt)
+	r.Connected, r.Begun, r.ExpireAt, r.WillAt = s.conn.Load() != nil, d.mayHaveBegun(), clock.Wall(s.expireAt), clock.Wall(s.willAt)
 	if mv := s.moving.Load(); mv != nil {
 		r.Arrival, r.Departure = mv.records()
 	}
@@ -327,9 +329,9 @@ func recordOf(sl *slot, b *Batch) *StoredDelivery {
 	return r
 }
 
-// endDelivery removes a finished delivery from the store. m is its message, or nil after PUBREC. s.mu is held.
-func (s *Session) endDelivery(b *Batch, seq uint64, m *refMessage) {
-	d := s.persisted.Load()
+// endDelivery removes the finished delivery p from the store. s.mu is held.
+func (s *Session) endDelivery(b *Batch, p *slot) {
+	d, seq := s.persisted.Load(), p.Seq
 	if d == nil || seq == 0 || s.dead {
 		return
 	}
@@ -337,8 +339,9 @@ func (s *Session) endDelivery(b *Batch, seq uint64, m *refMessage) {
 	d.last = du.store.EndDelivery(d.number, seq)
 	s.noteIDReleased(d, seq)
 	du.live.Add(-sizeDelivery)
-	if m != nil {
-		du.dropUse(m)
+	if p.Msg != nil { // after a PUBREC, a restore no longer counts the delivery
+		du.dropUse(p.Msg)
+		d.noteRemoved(du.store.Committed(), oneDelivery(p.QoS))
 	}
 	if i, ok := d.barrierOf(seq); ok {
 		d.removeBarrier(i)
@@ -475,41 +478,6 @@ func (s *Session) mayBegin(b *Batch, seq uint64) bool {
 	}
 	d.removeBarrier(i)
 	return true
-}
-
-// exceedsInitialWindow reports whether only an adaptive window has room for the next delivery. s.mu is held.
-func (s *Session) exceedsInitialWindow(z *Zone) bool {
-	return z.adaptsInflight() && s.window.Live() >= z.MaxInflight
-}
-
-// recordSending stages that the persisted delivery sl is about to be sent beyond the initial window, and reports whether it may be
-// sent now. After a crash, only MaxInflight deliveries count as sent without such a record; see possiblySent. s.mu is held.
-func (s *Session) recordSending(b *Batch, c *Conn, sl *slot, z *Zone) bool {
-	d, store := s.persisted.Load(), b.e.durable.store
-	switch {
-	case d == nil:
-		return true
-	case sl.QoS == 1:
-		// Only the DUP flag depends on the record, so nothing waits for it. It would keep other members from a share group's message.
-		if sl.Group == nil && d.begun >= d.recorded+uint64(z.MaxInflight) {
-			d.recorded = d.begun
-			store.Begun(d.number, d.begun)
-		}
-		return true
-	}
-	// A QoS 2 delivery that was sent must never expire or pass to another member. One commit covers all that fit into the window.
-	if sl.Seq > d.reserved {
-		room := s.openMax(c, z) - s.window.Live()
-		d.reserved = max(sl.Seq, min(d.seq, sl.Seq+uint64(room)-1))
-		d.begun = max(d.begun, d.reserved)
-		d.reservedAt = store.Begun(d.number, d.begun)
-	}
-	if d.reservedAt <= store.Committed() {
-		return true
-	}
-	b.wanted = max(b.wanted, d.reservedAt)
-	b.listBlocked(s, d)
-	return false
 }
 
 // awaitsCommit reports whether a consumer must not see the QoS 2 delivery sl yet.

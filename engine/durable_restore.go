@@ -288,7 +288,7 @@ func (r *restorer) session(x *StoredSession, n int, deliveries iter.Seq[*StoredD
 	}
 	r.current = restoredQueue{s: s, pages: pages, left: n}
 	if x.Connected && !r.orderly {
-		r.current.maybe.most = cmp.Or(s.policy().MaxInflight, queue.MaxOpen)
+		r.current.maybe.window = d.initialWindow(s.policy())
 	}
 	deliveries(r.queueNext)
 	r.queuePages(s, r.current.pages, math.MaxUint64)
@@ -410,32 +410,6 @@ func (r *restorer) subscription(s *Session, d *persistedState, x *StoredSubscrip
 	e.durable.live.Add(u.stored())
 }
 
-// possiblySent identifies the deliveries that may have been sent before a crash although no record says so. They are
-// the first deliveries of each priority, up to the initial in-flight window. After a move, the deliveries numbered
-// by the old home node and by the new one are counted separately, because either range may have been sent first.
-type possiblySent struct {
-	most  int         // size of the in-flight window; 0 if nothing was sent unrecorded
-	last  uint64      // the previous sequence number
-	left  map[int]int // deliveries counted so far, by priority
-	stuck bool        // one of the deliveries waits for a packet identifier
-}
-
-// may reports whether delivery seq may have been sent. It must be called in ascending order of seq.
-func (u *possiblySent) may(seq uint64, priority int) bool {
-	if u.most == 0 {
-		return false
-	}
-	if u.left == nil || seq-u.last > moveSeqGap/2 {
-		u.left = map[int]int{}
-	}
-	u.last = seq
-	if u.left[priority] == u.most {
-		return false
-	}
-	u.left[priority]++
-	return true
-}
-
 // delivery restores a delivery. It goes into the window if it was sent, or may have been sent ahead of everything in
 // the queue. Otherwise it goes into the queue.
 func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, maybe *possiblySent, z *Zone) {
@@ -492,8 +466,11 @@ func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, ma
 	begun := x.Seq <= d.begun
 	if s.queue.Paged().Pages > 0 && s.queue.HasPages(priority) { // it must not overtake them
 		sl.Flags |= flagIf(begun, queue.Sent)
-	} else if begun || maybe.may(x.Seq, priority) {
+	} else if begun || maybe.may(x.Seq, x.QoS, priority) {
 		sl.Flags |= queue.Sent
+		if x.QoS == 2 { // the next restore must know that too
+			d.reserved = x.Seq
+		}
 		// If another delivery has its packet identifier, this one and all later ones wait, as they did before.
 		free := s.window.IsUnused(x.Seq)
 		maybe.stuck = maybe.stuck || !free

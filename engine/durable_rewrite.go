@@ -144,7 +144,7 @@ func (s *Session) rewrite(b *Batch, d *persistedState, before, routes Position) 
 		}
 		du.store.PutDelivery(d.number, recordOf(p, b))
 	})
-	d.last = b.stage(du.store.Begun(d.number, d.begun))
+	d.last = b.stage(du.store.Begun(d.number, d.mayHaveBegun()))
 	d.oldest = oldest
 	return true
 }

@@ -306,6 +306,9 @@ func (s *Session) stagePages(c *PageChange, put, gone []*page) Position {
 	p.mu.Unlock()
 	if d := s.persisted.Load(); d != nil {
 		d.last = at
+		if len(gone) > 0 {
+			d.noteRemoved(s.e.durable.store.Committed(), wholePage)
+		}
 	}
 	return at
 }

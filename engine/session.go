@@ -336,7 +336,7 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 				s.unsent--
 			}
 			m := p.Msg
-			s.endDelivery(b, p.Seq, m)
+			s.endDelivery(b, p)
 			s.window.Free(p)
 			m.Unref()
 			return true

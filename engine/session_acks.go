@@ -117,7 +117,7 @@ func (s *Session) acknowledge(b *Batch, state uint8, id uint16) bool {
 		s.flow.NoteAck(b.now, p.At)
 	}
 	if p.Seq != 0 {
-		s.endDelivery(b, p.Seq, m)
+		s.endDelivery(b, p)
 	}
 	s.window.Free(p)
 	s.noteAcked(b, m, given)
@@ -191,7 +191,7 @@ func (s *Session) takePubcomp(b *Batch, id uint16) bool {
 	if s.flow != nil {
 		s.flow.NoteAck(b.now, p.At)
 	}
-	s.endDelivery(b, p.Seq, nil)
+	s.endDelivery(b, p)
 	s.window.Free(p)
 	return true
 }

@@ -36,10 +36,10 @@ func (q sessionEdit) renumber() {
 		return
 	}
 	for p := range s.queue.All() {
-		if old := p.Seq; old != 0 && p.Flags&queue.Sent == 0 && !isImported(&p.Msg.Message) {
+		if old := *p; old.Seq != 0 && p.Flags&queue.Sent == 0 && !isImported(&p.Msg.Message) {
 			p.Seq = s.number(d)
 			s.putDelivery(b, d, p)
-			s.endDelivery(b, old, p.Msg)
+			s.endDelivery(b, &old)
 		}
 	}
 }

@@ -131,7 +131,7 @@ func (q sessionEdit) releaseRetained(in *arrival) {
 		k.ref, k.stored = sl.Msg, sl.Seq != 0 // k takes over the reference
 		d.Seq = 0
 		q.appendTransfer(in, k, &d, nil)
-		s.endDelivery(b, sl.Seq, sl.Msg)
+		s.endDelivery(b, &sl)
 		k.end()
 	}
 }
@@ -209,7 +209,7 @@ func (q sessionEdit) dropHeldBack(unwanted func(*slot) bool) {
 	s := q.session
 	if mv := s.moving.Load(); mv != nil && mv.in != nil {
 		for _, sl := range mv.in.heldBack.Remove(unwanted) {
-			s.endDelivery(q.b, sl.Seq, sl.Msg)
+			s.endDelivery(q.b, &sl)
 			sl.Msg.Unref()
 		}
 	}
@@ -221,7 +221,7 @@ func (q sessionEdit) forwardHeldBack(link sessionEdit, mv *moving) {
 	for mv.in.heldBack.Len() > 0 {
 		sl := mv.in.heldBack.Pop()
 		mv.out.forwardDelivery(link, s, &sl, linkproto.Queued)
-		s.endDelivery(q.b, sl.Seq, sl.Msg)
+		s.endDelivery(q.b, &sl)
 		sl.Msg.Unref()
 	}
 	mv.in.heldBack.Trim(0)
@@ -256,7 +256,7 @@ func (s *Session) handOver(b *Batch, fence Fence, plan func(sessionView) *moving
 
 	// The stub is stored as a new session. A restart ignores it and its transfers unless the end of the old session,
 	// which is staged last, was committed too.
-	d := &persistedState{number: e.durable.sessions.Add(1), seq: old.seq, begun: old.begun, oldest: store.Staged(), subs: old.subs}
+	d := &persistedState{number: e.durable.sessions.Add(1), seq: old.seq, begun: old.mayHaveBegun(), oldest: store.Staged(), subs: old.subs}
 	s.persisted.Store(d)
 	s.fence = fence // MovedFrom reports this fence
 	s.will, s.willAt, s.expireAt = nil, 0, 0

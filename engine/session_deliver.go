@@ -259,7 +259,7 @@ func (s *Session) begin(b *Batch, c *Conn, k *fanout, sl *slot, z *Zone) outcome
 	if sl.QoS > 0 && s.windowFull(c, z) {
 		return full
 	}
-	if sl.Seq != 0 && s.exceedsInitialWindow(z) && !s.recordSending(b, c, sl, z) {
+	if sl.Seq != 0 && !s.recordSending(b, c, sl, z) {
 		return full
 	}
 	c.mu.Lock()

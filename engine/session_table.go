@@ -428,7 +428,7 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, over bool, w *w
 		if w != nil {
 			s.will, s.willAt = nil, 0
 		}
-		d.last = b.stage(e.durable.store.Begun(d.number, d.begun))
+		d.last = b.stage(e.durable.store.Begun(d.number, d.mayHaveBegun()))
 	}
 	return s, false, w
 }

@@ -10,7 +10,7 @@ import "github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 func (s *Session) discard(b *Batch, unwanted func(*slot) bool) int {
 	gone := s.queue.Remove(unwanted)
 	for _, sl := range gone {
-		s.endDelivery(b, sl.Seq, sl.Msg)
+		s.endDelivery(b, &sl)
 		sl.Msg.Unref()
 	}
 	if len(gone) > 0 {
@@ -22,7 +22,7 @@ func (s *Session) discard(b *Batch, unwanted func(*slot) bool) int {
 // dropFront permanently removes the first delivery of the queue. s.mu is held.
 func (s *Session) dropFront(b *Batch) {
 	sl := s.queue.Pop()
-	s.endDelivery(b, sl.Seq, sl.Msg)
+	s.endDelivery(b, &sl)
 	sl.Msg.Unref()
 }
 
@@ -97,7 +97,7 @@ func (s *Session) skipToRelease(b *Batch, p *slot) {
 // endQueued ends a delivery that has been dropped from the queue, except for a PUBREL that it owes. s.mu is held.
 func (s *Session) endQueued(b *Batch, sl *slot) {
 	if !s.owesRelease(sl) || sl.Seq == 0 || !s.window.IsUnused(sl.Seq) {
-		s.endDelivery(b, sl.Seq, sl.Msg)
+		s.endDelivery(b, sl)
 		sl.Msg.Unref()
 		return
 	}
@@ -128,7 +128,7 @@ func (s *Session) endRemoved(b *Batch, removed []slot) {
 			b.e.durable.release(&sl)
 			continue
 		}
-		s.endDelivery(b, sl.Seq, sl.Msg)
+		s.endDelivery(b, &sl)
 		sl.Msg.Unref()
 	}
 }

@@ -831,7 +831,7 @@ func (b *Batch) pass(from *Session, p *slot, o offer) bool {
 	}
 	if p.Msg.IsExpired(b.now) {
 		b.dropped(from, p.Msg, DropExpired)
-		from.endDelivery(b, p.Seq, p.Msg)
+		from.endDelivery(b, p)
 		return true
 	}
 	k, z, d, before := &b.passed, to.policy(), u.delivery(), sessionView{to}.newest()
@@ -841,7 +841,7 @@ func (b *Batch) pass(from *Session, p *slot, o offer) bool {
 	taken := !to.screens(k) && to.accept(b, k, &sl, z)
 	if taken {
 		b.e.noteHandedOn(k, u.group)
-		from.endDelivery(b, p.Seq, p.Msg)
+		from.endDelivery(b, p)
 		if p.Seq != 0 && sl.QoS == 2 {
 			to.delayUntilCommitted(before, b.stage(from.storedTo()))
 		}

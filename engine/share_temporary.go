@@ -61,11 +61,15 @@ type temporaryDelivery struct {
 // temporary notes the deliveries of a temporary session for passTemporaries. Its pages become an orphan.
 func (r *restorer) temporary(x *StoredSession, deliveries iter.Seq[*StoredDelivery]) {
 	t := restoredTemporary{number: x.Number}
-	maybe, z := possiblySent{most: x.temporaryWindow()}, r.e.storedZone(x.Zone).load()
+	maybe, z := possiblySent{window: x.temporaryWindow()}, r.e.storedZone(x.Zone).load()
 	for d := range deliveries {
-		if d.Share != "" && !d.Recorded {
-			m := r.message(d.Body) // the iterator reuses d and its body
-			stays := d.QoS == 2 && (maybe.may(d.Seq, z.priority(&m.Message)) || d.Seq <= x.Begun)
+		if d.Recorded {
+			continue
+		}
+		m := r.message(d.Body) // the iterator reuses d and its body
+		mayBeSent := d.Seq <= x.Begun || maybe.may(d.Seq, d.QoS, z.priority(&m.Message))
+		if d.Share != "" {
+			stays := d.QoS == 2 && mayBeSent
 			own := StoredDelivery{Seq: d.Seq, QoS: d.QoS, Share: d.Share, Body: &StoredMessage{Number: d.Body.Number}}
 			t.deliveries = append(t.deliveries, temporaryDelivery{own, m, stays})
 		}

@@ -109,9 +109,12 @@ func (d *dialer) dial(ctx context.Context, login func(*ldap.Conn) error) (*conn,
 			break // the client has left, which says nothing about the server
 		}
 		d.markFailed(s, err)
-		if ldap.IsErrorWithCode(err, ldap.LDAPResultInvalidCredentials) && !d.hasBound.Load() {
+		if isWrongPassword(err) && !d.hasBound.Load() {
 			break // each replica would count the wrong password against the same account
 		}
+	}
+	if i := slices.IndexFunc(errs, isWrongPassword); i >= 0 {
+		return nil, backend.WrongCredentials(errors.New(errs[i].Error()))
 	}
 	if i := slices.IndexFunc(errs, isFailedBind); i >= 0 {
 		return nil, backend.LoginRejected(errors.New(errs[i].Error()))
@@ -120,6 +123,10 @@ func (d *dialer) dial(ctx context.Context, login func(*ldap.Conn) error) (*conn,
 		return nil, errors.New(errors.Join(errs...).Error())
 	}
 	return nil, errors.Join(errs...)
+}
+
+func isWrongPassword(err error) bool {
+	return ldap.IsErrorWithCode(err, ldap.LDAPResultInvalidCredentials)
 }
 
 // isRejection reports whether a connection failed for another reason than the network.

@@ -125,7 +125,7 @@ func displayName(server string) string {
 func (a *authMongo) ping(ctx context.Context) error {
 	err := explain(a.client.Ping(ctx, readpref.Nearest()))
 	if e, ok := errors.AsType[driver.Error](err); ok && e.Code == authenticationFailed {
-		return backend.LoginRejected(e)
+		return backend.WrongCredentials(e)
 	}
 	return err
 }

@@ -31,10 +31,11 @@ var database = sqlauth.Database{
 		return errors.Is(err, mysql.ErrInvalidConn) || errors.Is(err, driver.ErrBadConn) ||
 			slices.Contains([]uint16{serverShutdown, connectionKilled, idleTimeout}, errorNumber(err))
 	},
-	Rejection: rejection,
-	NoTable:   func(err error) bool { return errorNumber(err) == noSuchTable },
-	BadValue:  func(error) bool { return false }, // MySQL converts any text to the type of a column
-	Connector: connector,
+	Rejection:        rejection,
+	WrongCredentials: func(err error) bool { return slices.Contains(credentialErrors, errorNumber(err)) },
+	NoTable:          func(err error) bool { return errorNumber(err) == noSuchTable },
+	BadValue:         func(error) bool { return false }, // MySQL converts any text to the type of a column
+	Connector:        connector,
 }
 
 // Error numbers of the server.
@@ -52,6 +53,9 @@ func errorNumber(err error) uint16 {
 	}
 	return 0
 }
+
+// credentialErrors are the loginErrors that deny access to the user, and not only to a database.
+var credentialErrors = []uint16{1045, 1698}
 
 // loginErrors are the numbers of the errors that reject a login.
 var loginErrors = []uint16{

@@ -39,6 +39,9 @@ var database = sqlauth.Database{
 			slices.Contains([]string{adminShutdown, crashShutdown, cannotConnectNow, idleSessionTimeout}, sqlState(err))
 	},
 	Rejection: rejection,
+	WrongCredentials: func(err error) bool {
+		return strings.HasPrefix(sqlState(err), invalidAuthorization) || strings.Contains(rejection(err), poolerWrongPassword)
+	},
 	NoTable:   func(err error) bool { return sqlState(err) == undefinedTable },
 	BadValue:  isBadParameter,
 	Connector: connector,
@@ -65,8 +68,10 @@ func sqlState(err error) string {
 	return ""
 }
 
+const poolerWrongPassword = "authentication failed"
+
 // poolerRejections are parts of the messages of PgBouncer, which has one code for all its errors.
-var poolerRejections = []string{"authentication failed", "no such database", "no such user"}
+var poolerRejections = []string{poolerWrongPassword, "no such database", "no such user"}
 
 func rejection(err error) string {
 	e, ok := errors.AsType[*pgconn.PgError](err)

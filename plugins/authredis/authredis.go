@@ -102,7 +102,10 @@ func (a *authRedis) Stop(context.Context) error {
 // ping is the health check.
 func (a *authRedis) ping(ctx context.Context) error {
 	err := a.client.ping(ctx)
-	if hasErrorPrefix(err, "NOAUTH", "WRONGPASS", "DENIED", "AUTH ", "invalid password", "Client sent AUTH", "DB index") {
+	if hasErrorPrefix(err, "WRONGPASS", "invalid password") {
+		return backend.WrongCredentials(err)
+	}
+	if hasErrorPrefix(err, "NOAUTH", "DENIED", "AUTH ", "Client sent AUTH", "DB index") {
 		return backend.LoginRejected(err)
 	}
 	return err

@@ -5,6 +5,7 @@ package backend
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -18,7 +19,7 @@ const (
 	checkTimeout    = 5 * time.Second
 )
 
-// The pause after a rejected login doubles each time, so that a shared account does not stay locked. Its limit is lower for credentials
+// The pause after wrong credentials doubles each time, so that a shared account does not stay locked. Its limit is lower for credentials
 // that have worked, because their rejection usually affects all nodes.
 const (
 	firstLoginPause    = 4 * time.Second
@@ -48,7 +49,7 @@ type Server struct {
 // 10.0.0.1:3306". ping should send a cheap request.
 func Watch(name string, ping func(context.Context) error) *Server { return watch(name, ping, false) }
 
-// WatchAccount is [Watch] for a server that may lock the broker's account. It backs off while ping returns [LoginRejected].
+// WatchAccount is [Watch] for a server that may lock the broker's account. It backs off while ping returns [WrongCredentials].
 func WatchAccount(name string, ping func(context.Context) error) *Server {
 	return watch(name, ping, true)
 }
@@ -86,11 +87,12 @@ func (s *Server) run(ctx context.Context) {
 		close(checked)
 		wait := healthyInterval
 		recheck := s.recheck
-		switch login := s.Login(); {
+		_, mayLockAccount := errors.AsType[credentialsError](err)
+		switch {
 		case err == nil:
 			loginPause = 0
-		case login.Rejection != nil:
-			loginPause = nextLoginPause(loginPause, login)
+		case mayLockAccount:
+			loginPause = nextLoginPause(loginPause, s.Login())
 			wait = loginPause
 			recheck = nil // failing clients must not shorten the pause
 		default:

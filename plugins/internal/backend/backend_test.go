@@ -44,6 +44,28 @@ func TestServer(t *testing.T) {
 	})
 }
 
+func TestOtherRejectionIsRetriedEverySecond(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		var exists atomic.Bool
+		s := WatchAccount("the server", func(context.Context) error {
+			if exists.Load() {
+				return nil
+			}
+			return LoginRejected(errors.New("the database does not exist"))
+		})
+		defer s.Stop()
+		time.Sleep(65 * time.Second)
+		if login := s.Login(); login.Rejection == nil {
+			t.Errorf("got %+v, want a rejection", login)
+		}
+		exists.Store(true)
+		time.Sleep(2 * time.Second)
+		if err := s.Err(); err != nil {
+			t.Errorf("two seconds after the database has returned: %v", err)
+		}
+	})
+}
+
 func TestRejectedLoginBacksOff(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		var isAccepted atomic.Bool
@@ -53,7 +75,7 @@ func TestRejectedLoginBacksOff(t *testing.T) {
 				return nil
 			}
 			failed.Add(1)
-			return LoginRejected(errors.New("wrong password"))
+			return WrongCredentials(errors.New("wrong password"))
 		})
 		defer s.Stop()
 		for range 3600 {

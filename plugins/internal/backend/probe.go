@@ -27,6 +27,14 @@ func (e outcomeError) Unwrap() error { return e.error }
 // LoginRejected marks err as the server's rejection of the broker's own login.
 func LoginRejected(err error) error { return outcomeError{err, plugins.Rejected} }
 
+// credentialsError is a rejection that a server may count toward locking the account.
+type credentialsError struct{ error }
+
+func (e credentialsError) Unwrap() error { return e.error }
+
+// WrongCredentials is [LoginRejected] for a username or password that the server does not accept.
+func WrongCredentials(err error) error { return LoginRejected(credentialsError{err}) }
+
 // Inconclusive marks err as an answer that does not show whether the settings work.
 func Inconclusive(err error) error { return outcomeError{err, plugins.Inconclusive} }
 

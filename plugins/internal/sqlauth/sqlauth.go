@@ -44,6 +44,8 @@ type Database struct {
 	ConnectionLost func(error) bool
 	// Rejection returns the server's reason if an error says that the broker may not log in to the database, and "" otherwise.
 	Rejection func(error) string
+	// WrongCredentials reports whether a rejection concerns the username or password, so that repeating it may lock the account.
+	WrongCredentials func(error) bool
 	// NoTable reports whether an error says that a table does not exist.
 	NoTable func(error) bool
 	// BadValue reports whether an error says that a parameter is not a valid value of its type.
@@ -177,9 +179,12 @@ func (p *Plugin) Health() []plugins.Outage {
 func (p *Plugin) checkHealth(ctx context.Context) error {
 	return p.retry(ctx, func() error {
 		conn, err := p.probe.Conn(ctx)
-		if p.Database.Rejection(err) != "" {
+		switch {
+		case p.Database.WrongCredentials(err):
+			return backend.WrongCredentials(err)
+		case p.Database.Rejection(err) != "":
 			return backend.LoginRejected(err)
-		} else if err != nil {
+		case err != nil:
 			return err
 		}
 		defer conn.Close() // it returns to the pool

@@ -10,6 +10,8 @@ func storeKeys() []Key {
 				"whatever the operating system has not yet written."},
 		{Name: "store.sync_interval", Type: Duration, Default: "1s", Min: 0.01,
 			Doc: "Maximum time until a retained QoS 0 message or a subscriber's acknowledgment is on disk. It also applies to acknowledged messages when store.durability is interval."},
+		{Name: "store.volatile", Type: Flag, Default: "false",
+			Doc: "Starts the node with an empty store if the files of the store are gone, as on a tmpfs after a reboot. By default, the node takes that for damage and does not start."},
 		{Name: "store.max_bytes", Type: Bytesize, Default: auto, Auto: "8GB", Min: 1 << 20,
 			Doc: "Maximum disk space for sessions, queues, streams, and retained and delayed messages. auto means 8GB, but at most half of the disk divided by the number of copies, and at least 1GB. Above 50%, an alarm names the largest space holders. Above 80%, they drop their oldest messages or reject new ones. At the limit, QoS 1 and 2 messages that must be persisted are rejected with reason code 0x97 until space is freed."},
 		{Name: "store.segment_size", Type: Bytesize, Default: "32MB", Min: 64 << 10, Max: 1 << 30,

@@ -47,6 +47,8 @@ func checkOtherFiles(dir string) (found []fileDamage, err error) {
 		switch skipped := matchesAny(skippedFiles, name); {
 		case skipped && e.IsDir():
 			return fs.SkipDir
+		case name != "." && errors.Is(err, fs.ErrPermission): // a directory of another program
+			return fs.SkipDir
 		case skipped || err != nil || !e.Type().IsRegular():
 			return err
 		}

@@ -42,7 +42,8 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 	if change != nil {
 		change(&o)
 	}
-	if n.data.has(accessStampFile) { // it is written after the store has been loaded
+	isVolatile := cfg.Bool("store.volatile")
+	if !isVolatile && n.data.has(accessStampFile) { // it is written after the store has been loaded
 		if err := store.ExpectJournal(o, n.meta.NodeID()); err != nil {
 			return n.data.unusable(err)
 		}
@@ -57,7 +58,11 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 		n.journal = nil // not a nil pointer in an interface
 		return &StartError{What: "cannot open the message store", Err: err, Code: ExitData}
 	}
-	n.journal.SetHome(n.homeID())
+	if isVolatile {
+		n.log.Warn("store.volatile = true: the node starts without its sessions and messages if their files are gone")
+	} else {
+		n.journal.SetHome(n.homeID())
+	}
 	switch o.Durability {
 	case store.Interval:
 		n.log.Warn("store.durability = interval: a power failure can lose the messages acknowledged within the last sync interval", "sync_interval", o.SyncInterval)

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -72,6 +73,10 @@ func readStored(dir string, thorough bool) (*stored, error) {
 	return x, nil
 }
 
+// snapshotName matches the name that raft gives a complete snapshot: its term, its index and a time. Other directories are
+// partial snapshots, or belong to another program, such as the indexer of a NAS.
+var snapshotName = regexp.MustCompile(`^\d+-\d+-\d+$`)
+
 func (x *stored) readSnapshots(thorough bool) error {
 	entries, err := os.ReadDir(filepath.Join(x.dir, "raft", "snapshots"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -83,8 +88,7 @@ func (x *stored) readSnapshots(thorough bool) error {
 	}
 	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return cmp.Compare(indexOf(b), indexOf(a)) })
 	for _, e := range entries {
-		isPartial := strings.HasSuffix(e.Name(), ".tmp") // the next start deletes it
-		if !e.IsDir() || isPartial || (x.snapshot != "" && !thorough) {
+		if !e.IsDir() || !snapshotName.MatchString(e.Name()) || (x.snapshot != "" && !thorough) {
 			continue
 		}
 		x.expected = max(x.expected, indexOf(e))

@@ -49,6 +49,19 @@ func TestCommitHintShowsLostEntriesAndID(t *testing.T) {
 	}
 }
 
+func TestForeignDirectoryIsNoDamage(t *testing.T) {
+	s := open(t, Options{})
+	testkit.Must(t, s.PutBan(t.Context(), Ban{As: BanClientID, Who: "first"}))
+	testkit.Must(t, s.Close())
+	for _, name := range []string{"@eaDir", ".snapshot", "lost+found", "2026-12-24 copy"} {
+		testkit.Must(t, os.MkdirAll(filepath.Join(s.raftDir(), "snapshots", name), 0o700))
+	}
+	if r, err := Check(s.dir.path); err != nil || len(r.Damage) > 0 {
+		t.Errorf("got %+v, %v, want no damage", r, err)
+	}
+	open(t, Options{Dir: s.dir.path})
+}
+
 func TestBackupNeedsItsKey(t *testing.T) {
 	s := open(t, Options{})
 	_, err := s.CreateApplication(t.Context(), Application{ID: "app", Name: "app"}, "secret")

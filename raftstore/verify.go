@@ -388,7 +388,7 @@ func (s *Store) replaceRaftFiles(log, snapshot string) error {
 	dir := filepath.Join(s.raftDir(), "snapshots")
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		if e.Name() != snapshot {
+		if e.Name() != snapshot && snapshotName.MatchString(e.Name()) {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
 		}
 	}

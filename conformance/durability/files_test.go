@@ -264,6 +264,7 @@ func TestDamagedFiles(t *testing.T) {
 	t.Run("no backup", func(t *testing.T) { original.clone(t).loseMetadata(t) })
 	t.Run("several files", original.damageSeveralFiles)
 	t.Run("while running", original.damageWhileRunning)
+	t.Run("volatile store", func(t *testing.T) { original.clone(t).loseVolatileStore(t) })
 	t.Run("lost key", original.loseKey)
 	t.Run("lost name", func(t *testing.T) { original.clone(t).loseQueueName(t) })
 	t.Run("truncated journal", func(t *testing.T) { original.clone(t).truncateJournal(t) })
@@ -282,6 +283,14 @@ func (x *installation) losePagesWithJournal(t *testing.T) {
 	x.expect(t, losesAll)
 	if x.find("store.damaged-*/"+page) == "" {
 		t.Error("the page file is gone")
+	}
+}
+
+func (x *installation) loseVolatileStore(t *testing.T) {
+	x.Args = append(slices.Clone(x.Args), "--set", "store.volatile=true")
+	testkit.Must(t, os.RemoveAll(filepath.Join(x.Dir, "store")))
+	if step, _ := x.followAdvice(t); step != "start" {
+		t.Errorf("the node needs the step %q, want it to start", step)
 	}
 }
 

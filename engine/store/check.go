@@ -55,10 +55,8 @@ type FileReport struct {
 	Leftover bool // obsolete; the next start deletes it
 }
 
-const repairSuffix = ".repair" // marks the directory that a repair builds
-
-// Check reads the store in dir and reports its contents and any damage. It changes nothing. An error, such as
-// [ErrInUse] or [ErrNewer], means that the store cannot be read at all.
+// Check reads the store in dir and reports its contents and any damage. It changes nothing, except that it finishes an
+// interrupted repair. An error, such as [ErrInUse] or [ErrNewer], means that the store cannot be read at all.
 func Check(dir string) (*Report, error) {
 	lock, err := lockOffline(dir)
 	if err != nil {
@@ -89,6 +87,9 @@ func read(dir string) (*Report, *engine.StoredParts, error) {
 	hasExisted := err == nil
 	if _, err := os.Stat(dir); err != nil && !hasExisted {
 		return nil, nil, fmt.Errorf("check the store: %w", err)
+	}
+	if _, err := finishRepair(systemFS{}, filepath.Clean(dir)); err != nil {
+		return nil, nil, fmt.Errorf("finish an interrupted repair: %w", err)
 	}
 	r, err := readDir(systemFS{}, dir, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -125,8 +126,8 @@ func read(dir string) (*Report, *engine.StoredParts, error) {
 	return report, s, nil
 }
 
-// Repair rebuilds the store in dir from everything that is readable, and moves the damaged files to a directory next to
-// it. The report names that directory and what was lost. An undamaged store is not changed. If root calls Repair, the
+// Repair rebuilds the store in dir from everything that is readable, and moves the damaged files to a directory of their
+// own. The report names that directory and what was lost. An undamaged store is not changed. If root calls Repair, the
 // new store belongs to the owner of the data directory.
 func Repair(dir string) (*Report, error) {
 	dir = filepath.Clean(dir)
@@ -142,9 +143,6 @@ func Repair(dir string) (*Report, error) {
 }
 
 func repair(dir string) (*Report, error) {
-	if err := finishRepair(systemFS{}, dir); err != nil {
-		return nil, err
-	}
 	report, parts, err := read(dir)
 	if err != nil {
 		return nil, err
@@ -156,31 +154,39 @@ func repair(dir string) (*Report, error) {
 	if report.Replicated { // a repaired copy would vote with a log that lacks entries it has acknowledged
 		return nil, fmt.Errorf("%w and cannot be repaired: if its other copies are intact, move %s away and start the node again", ErrReplicated, dir)
 	}
-	// Without the directory, the next start would take a half-written replacement for a complete one.
+	if err := buildReplacement(dir, report, parts); err != nil {
+		return nil, err
+	}
+	report.Saved, err = finishRepair(systemFS{}, dir)
+	return report, err
+}
+
+// buildReplacement writes the repaired store into a subdirectory of dir, where finishRepair finds it.
+func buildReplacement(dir string, report *Report, parts *engine.StoredParts) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, err
+		return err
 	}
-	fresh := dir + repairSuffix
-	if err := os.RemoveAll(fresh); err != nil { // left by an interrupted repair
-		return nil, err
+	if info, err := os.Lstat(dir); err == nil && info.IsDir() { // the target of a link keeps its owner
+		if err := fileowner.Inherit(dir); err != nil {
+			return err
+		}
 	}
-	if err := write(fresh, report, parts); err != nil {
-		return nil, err
+	fresh, originals := filepath.Join(dir, repairBuilding), filepath.Join(dir, repairOriginals)
+	if err := errors.Join(os.RemoveAll(fresh), os.RemoveAll(filepath.Join(dir, repairInstalling))); err != nil { // left by earlier repairs
+		return err
+	}
+	if err := errors.Join(write(fresh, report, parts), os.MkdirAll(originals, 0o700)); err != nil {
+		return err
 	}
 	recovery := readRecovery(systemFS{}, dir)
 	recovery.add(report.Recovery)
 	if err := recovery.write(systemFS{}, fresh); err != nil {
-		return nil, err
+		return err
 	}
-	if err := fileowner.Inherit(fresh); err != nil {
-		return nil, err
+	if err := errors.Join(fileowner.Inherit(fresh), fileowner.Inherit(originals), syncDir(dir)); err != nil {
+		return err
 	}
-	saved := dir + ".damaged-" + time.Now().UTC().Format("20060102T150405.000")
-	if err := os.Rename(dir, saved); err != nil {
-		return nil, err
-	}
-	report.Saved = saved
-	return report, finishRepair(systemFS{}, dir)
+	return renameDurably(systemFS{}, fresh, filepath.Join(dir, repairBuilt))
 }
 
 // write creates a store in dir from parts.
@@ -270,20 +276,4 @@ func (r *Report) consume(parts *engine.StoredParts, d *Disk) {
 		j.PutDelayed(m.Number, m.Due)
 		r.Delayed++
 	}
-}
-
-// finishRepair performs the last step of a repair: if the damaged directory has been moved away, it renames the rebuilt
-// one. Open calls it too, in case a repair was interrupted at that point.
-func finishRepair(fsys FS, dir string) error {
-	dir = filepath.Clean(dir)
-	if _, err := fsys.List(dir); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if _, err := fsys.List(dir + repairSuffix); err != nil {
-		return ignoreMissing(err)
-	}
-	if err := fsys.Rename(dir+repairSuffix, dir); err != nil {
-		return err
-	}
-	return fsys.SyncDir(filepath.Dir(dir))
 }

@@ -1,11 +1,13 @@
 package store
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // onDisk writes m into a directory.
@@ -80,15 +82,61 @@ func TestRepair(t *testing.T) {
 	}
 }
 
-// A repair that ends between its last two steps is ended by the next open.
+// interruptedFS fails all renames after a number of them.
+type interruptedFS struct {
+	systemFS
+	renames *int
+}
+
+func (f interruptedFS) Rename(from, to string) error {
+	if *f.renames--; *f.renames < 0 {
+		return errors.New("interrupted")
+	}
+	return f.systemFS.Rename(from, to)
+}
+
 func TestRepairInterrupted(t *testing.T) {
 	m, _, _ := small(t)
-	dir := onDisk(t, m)
-	if err := os.Rename(dir, dir+repairSuffix); err != nil {
-		t.Fatal(err)
+	first := filepath.Base(m.names()[0])
+	copy(m[m.names()[0]][used(m[m.names()[0]])-10:], "damage")
+	for steps, isDone := 0, false; !isDone; steps++ {
+		dir := onDisk(t, m)
+		report, parts, err := read(dir)
+		testkit.Must(t, err)
+		testkit.Must(t, buildReplacement(dir, report, parts))
+		_, err = finishRepair(interruptedFS{renames: new(steps)}, dir)
+		isDone = err == nil
+
+		s, err := loadDir(t, dir)
+		if err != nil || len(s.Sessions) != 1 || len(s.Sessions[0].Deliveries) != report.Deliveries {
+			t.Fatalf("after %d steps: got %v, %v, want %d deliveries", steps, s, err, report.Deliveries)
+		}
+		kept, _ := filepath.Glob(filepath.Join(dir+".damaged-*", "*"+segmentSuffix)) // the pattern is valid
+		if len(kept) != len(m.names()) || filepath.Base(kept[0]) != first {
+			t.Fatalf("after %d steps: the original files are %v, want %v", steps, kept, m.names())
+		}
+		if left, _ := filepath.Glob(filepath.Join(dir, "repair.*")); len(left) > 0 {
+			t.Fatalf("after %d steps: %v is left", steps, left)
+		}
 	}
-	s, err := loadDir(t, dir)
-	if err != nil || len(s.Sessions) != 1 {
-		t.Fatalf("got %v, %v", s, err)
+}
+
+func TestRepairKeepsLinkAndForeignFiles(t *testing.T) {
+	m, _, _ := small(t)
+	copy(m[m.names()[0]][used(m[m.names()[0]])-10:], "damage")
+	target, link := onDisk(t, m), filepath.Join(t.TempDir(), "store")
+	foreign := filepath.Join(target, "lost+found")
+	testkit.Must(t, errors.Join(os.Symlink(target, link), os.Mkdir(foreign, 0o700)))
+	if r, err := Repair(link); err != nil || r.Saved == "" {
+		t.Fatalf("got %+v, %v, want a repair", r, err)
+	}
+	if got, err := os.Readlink(link); got != target {
+		t.Errorf("the link leads to %q (%v), want %s", got, err, target)
+	}
+	if _, err := os.Stat(foreign); err != nil {
+		t.Error(err)
+	}
+	if s, err := loadDir(t, target); err != nil || len(s.Sessions) != 1 {
+		t.Errorf("got %v, %v, want the session at the target of the link", s, err)
 	}
 }

@@ -219,7 +219,7 @@ func Open(o Options) (*Disk, error) {
 			return nil, fmt.Errorf("open the store: %w", err)
 		}
 	}
-	if err = finishRepair(o.FS, o.Dir); err == nil {
+	if _, err = finishRepair(o.FS, filepath.Clean(o.Dir)); err == nil {
 		err = o.FS.MkdirAll(o.Dir)
 	}
 	if err == nil { // otherwise a power loss could lose the whole directory
@@ -237,8 +237,8 @@ func Open(o Options) (*Disk, error) {
 	return d, nil
 }
 
-// lockName returns the path of the lock file. It lies next to the directory, because a repair replaces the directory
-// while it holds the lock.
+// lockName returns the path of the lock file. It lies next to the directory, because the directory may be missing or
+// replaced while the lock is held.
 func lockName(dir string) string { return filepath.Clean(dir) + ".lock" }
 
 // open creates a Disk from options that have their defaults.

@@ -18,6 +18,15 @@ type ending struct {
 	postponeWill bool
 }
 
+// isBreak reports whether the client may have failed. It has neither left in good order, nor been told to leave.
+func (x *ending) isBreak() bool {
+	switch x.reason {
+	case ReasonClosed, ReasonKeepAlive, ReasonTakenOver, ReasonProtocol:
+		return true
+	}
+	return x.clientCode.Failed()
+}
+
 // end closes the connection, whatever the reason. It may be called from any goroutine, and only the first call has an
 // effect. That call detaches the session, publishes the will and calls the hooks.
 func (c *Conn) end(b *Batch, x ending) {

@@ -252,27 +252,79 @@ func TestRetainedMessagesCauseNoGrowth(t *testing.T) {
 	}
 }
 
-func TestBrokenConnectionHalvesTheCeiling(t *testing.T) {
+func TestOnlyBrokenConnectionHalvesTheCeiling(t *testing.T) {
+	disconnect := func(code packet.ReasonCode) func(*wire) {
+		return func(p *wire) { p.say(&packet.Disconnect{Code: code}) }
+	}
 	for name, session := range map[string]func(*packet.Connect){"clean": clean, "persistent": func(*packet.Connect) {}} {
-		for _, takeover := range []bool{false, true} {
-			t.Run(fmt.Sprint(name, "/", takeover), func(t *testing.T) {
+		for _, c := range []struct {
+			name           string
+			receiveMaximum uint16
+			leave          func(*wire)
+			want           []int
+		}{
+			{"close", 65535, (*wire).hangUp, []int{1024, 512, 256}},
+			{"takeover", 65535, func(*wire) {}, []int{1024, 512, 256}},
+			{"DISCONNECT with an error", 65535, disconnect(packet.ReceiveMaximumExceeded), []int{1024, 512, 256}},
+			{"DISCONNECT", 65535, disconnect(packet.NormalDisconnection), []int{1024, 1024}},
+			{"kick", 65535, func(p *wire) { testkit.Must(t, p.w.e.Kick("s")) }, []int{1024, 1024}},
+			{"close with a Receive Maximum", 64, (*wire).hangUp, []int{64, 64}},
+			{"DISCONNECT with a Receive Maximum", 64, disconnect(packet.NormalDisconnection), []int{64, 64}},
+		} {
+			t.Run(name+"/"+c.name, func(t *testing.T) {
 				w := newAdaptiveWorld(t, true)
 				var s *wire
-				for _, want := range []int{64, 32, 16} {
-					if s != nil && !takeover {
-						s.hangUp()
+				for _, want := range c.want {
+					if s != nil {
+						c.leave(s)
 					}
-					s = w.connect(packet.V5, "s", session, func(c *packet.Connect) { c.ReceiveMaximum = 64 })
-					s.subscribeToBacklog("t", 1, 200, 0)
-					if got := s.largestWindow(10, true); got != want {
+					s = w.connect(packet.V5, "s", session, func(p *packet.Connect) { p.ReceiveMaximum = c.receiveMaximum })
+					s.subscribeToBacklog("t", 1, 2500, 0)
+					for range 4 { // the backlog stalls
+						w.pass(time.Second)
+						s.largestWindow(1, true)
+					}
+					if got := s.largestWindow(14, true); got != want {
 						t.Fatalf("got a window of %d, want %d", got, want)
 					}
 				}
 				w.pass(inflight.BackoffTime)
-				if got := s.largestWindow(10, true); got != 64 {
-					t.Errorf("got a window of %d after the backoff, want 64", got)
+				if got := s.largestWindow(14, true); got != c.want[0] {
+					t.Errorf("got a window of %d after the backoff, want %d", got, c.want[0])
 				}
 			})
+		}
+	}
+}
+
+func TestReceiveMaximumAppliesWithPriorities(t *testing.T) {
+	w := newAdaptiveWorld(t, true, func(z *engine.Zone) { z.QueuePriorities = map[string]int{"t": 1} })
+	s := w.connect(packet.V5, "s", func(c *packet.Connect) { c.ReceiveMaximum = 64 })
+	s.subscribeToBacklog("t", 1, 500, 0)
+	if got := s.largestWindow(8, false); got != 64 {
+		t.Errorf("got a window of %d, want 64", got)
+	}
+}
+
+// The initial window takes 400 messages per second, so it drains the burst in 20 seconds.
+func TestWindowGrowsBeforeMessagesExpire(t *testing.T) {
+	const messages = 8000
+	for expiry, wantGrowth := range map[uint32]bool{2: true, 10: true, 30: false} {
+		w := newAdaptiveWorld(t, true)
+		s := w.connect(packet.V5, "s", clean)
+		s.say(sub("t", 1))
+		for range messages {
+			_, err := w.e.Publish(&engine.Message{Topic: "t", QoS: 1, HasExpiry: true, Expiry: expiry})
+			testkit.Must(t, err)
+		}
+		got, largest := 0, 0
+		for n := -1; n != 0; {
+			n = len(s.ackWindows(1))
+			got += n
+			largest = max(largest, n)
+		}
+		if got != messages || (largest > 4) != wantGrowth {
+			t.Errorf("expiry %d s: got %d of %d messages in windows of up to %d, want growth: %v", expiry, got, messages, largest, wantGrowth)
 		}
 	}
 }

@@ -339,7 +339,7 @@ const maxBridgeQoS2 = 20
 func (s *Session) openMax(c *Conn, z *Zone) int {
 	n := min(queue.MaxOpen, int(c.receiveMax))
 	if z.MaxInflight > 0 {
-		n = min(n, s.windowSize(z))
+		n = min(n, s.windowSize(c, z))
 	}
 	if s.hasFullBridge(c) {
 		n = min(n, maxBridgeQoS2)
@@ -356,8 +356,8 @@ func (s *Session) hasFullBridge(c *Conn) bool {
 }
 
 // windowSize returns the zone's MaxInflight, or the size to which the window has grown from there. s.mu is held.
-func (s *Session) windowSize(z *Zone) int {
-	if s.flow == nil || !z.adaptsInflight() {
+func (s *Session) windowSize(c *Conn, z *Zone) int {
+	if s.flow == nil || !c.adaptsInflight(z) {
 		return z.MaxInflight
 	}
 	if s.window.Bytes() >= inflight.MaxBytes && s.unsent == 0 { // a resend takes no more memory
@@ -366,9 +366,10 @@ func (s *Session) windowSize(z *Zone) int {
 	return s.flow.Size()
 }
 
-// adaptsInflight reports whether windows may grow. With priorities they may not, because nothing overtakes a message in flight.
-func (z *Zone) adaptsInflight() bool {
-	return z.AdaptInflight && z.MaxInflight > 0 && z.QueuePriorities == nil
+// adaptsInflight reports whether the window of c may grow. Nothing overtakes a message in flight, so with priorities it grows only as
+// far as the client has asked for.
+func (c *Conn) adaptsInflight(z *Zone) bool {
+	return z.AdaptInflight && z.MaxInflight > 0 && (z.QueuePriorities == nil || c.statesReceiveMaximum())
 }
 
 // statesReceiveMaximum reports whether the client has said how many messages it accepts. A gateway's value is not its client's.
@@ -380,7 +381,7 @@ func (c *Conn) statesReceiveMaximum() bool {
 // backlog as it can. holder is s, or another member of its share group. The locks of both are held.
 func (s *Session) considerGrowth(now int64, holder *Session) {
 	c, z := s.conn.Load(), s.policy()
-	if c == nil || !z.adaptsInflight() {
+	if c == nil || !c.adaptsInflight(z) {
 		return
 	}
 	backlog := holder.backlogLen()
@@ -393,7 +394,9 @@ func (s *Session) considerGrowth(now int64, holder *Session) {
 		s.flow.RaiseCeiling(ceiling)
 	case ceiling > z.MaxInflight && s.demand() >= z.MaxInflight:
 		s.flow = inflight.New(now, z.MaxInflight, ceiling)
-		s.e.windowBackoffs.Apply(s.clientID, s.flow)
+		if !c.statesReceiveMaximum() {
+			s.e.windowBackoffs.Apply(s.clientID, s.flow)
+		}
 		s.flow.NoteSend(now, s.demand())
 	}
 }
@@ -423,7 +426,9 @@ func (s *Session) observeBacklog(now int64, backlog int) (ceiling int) {
 	nearsLen := limit.Len > 0 && s.queue.Len()-int(s.queue.Fed()) > limit.Len/2
 	nearsBytes := limit.Bytes > 0 && s.queue.Bytes() > limit.Bytes/2
 	messageSize := s.queue.Bytes() / int64(max(s.queue.Len(), 1))
-	return s.trend.Observe(now, inflight.Backlog{Len: backlog, MessageSize: messageSize, NearLimit: nearsLen || nearsBytes})
+	return s.trend.Observe(now, inflight.Backlog{
+		Len: backlog, MessageSize: messageSize, NearLimit: nearsLen || nearsBytes, ExpiresAt: s.queue.LastExpiry(),
+	})
 }
 
 // noteSend reports a sent message to the window's controller, and releases a controller that is no longer needed. s.mu is held.
@@ -434,13 +439,11 @@ func (s *Session) noteSend(now int64, z *Zone) {
 	}
 }
 
-// resetWindow returns the window to its initial size when s loses or changes its connection. s.mu is held.
-func (s *Session) resetWindow() {
+// noteBreak records that the connection of s has broken, which a grown window may have caused. s.mu is held.
+func (s *Session) noteBreak(now int64) {
 	if s.flow != nil {
-		s.e.windowBackoffs.NoteDisconnect(s.e.time(), s.clientID, s.flow, s.window.Live())
+		s.e.windowBackoffs.NoteDisconnect(now, s.clientID, s.flow, s.window.Live())
 	}
-	s.flow = nil
-	s.trend = nil
 }
 
 // demand returns the number of deliveries that are unacknowledged or queued. s.mu is held.
@@ -477,9 +480,9 @@ func (v sessionView) fixedWindow() string {
 		return fmt.Sprintf("the client's Receive Maximum of %d", c.receiveMax)
 	case s.hasFullBridge(c):
 		return fmt.Sprintf("the limit of %d QoS 2 messages for an MQTT 3 bridge", maxBridgeQoS2)
-	case z.adaptsInflight() && !c.statesReceiveMaximum() && s.window.Live() == inflight.DefaultCeiling:
+	case c.adaptsInflight(z) && !c.statesReceiveMaximum() && s.window.Live() == inflight.DefaultCeiling:
 		return fmt.Sprintf("the limit of %d for a client without a Receive Maximum", inflight.DefaultCeiling)
-	case !z.adaptsInflight() && z.MaxInflight > 0 && s.window.Live() >= z.MaxInflight:
+	case !c.adaptsInflight(z) && z.MaxInflight > 0 && s.window.Live() >= z.MaxInflight:
 		return fmt.Sprintf("zone.%s.max_inflight = %d", s.zone.Load().name, z.MaxInflight)
 	}
 	return ""

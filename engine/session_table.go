@@ -360,7 +360,7 @@ func (s *Session) setConn(c *Conn) {
 	if c == nil && s.readers != nil {
 		s.detachReaders()
 	}
-	s.resetWindow()
+	s.flow, s.trend = nil, nil       // each connection begins with the initial window
 	s.setDetour(detourBacklog, true) // the window is resent first
 	s.conn.Store(c)
 }
@@ -390,6 +390,9 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, over bool, w *w
 	defer s.mu.Unlock()
 	if x.keepSession {
 		expiry = max(expiry, uint32(takeoverTimeout/time.Second))
+	}
+	if x.isBreak() {
+		s.noteBreak(b.now)
 	}
 	s.setConn(nil)
 	s.expiry = expiry

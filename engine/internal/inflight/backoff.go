@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// BackoffTime is how long a client has a lower ceiling after its connection has ended with a grown window.
+	// BackoffTime is how long a client has a lower ceiling after its connection has broken with a grown window.
 	BackoffTime = 5 * time.Minute
 	// maxBackoffs limits the clients that Backoffs remembers.
 	maxBackoffs = 1 << 14
@@ -31,7 +31,7 @@ type Backoffs struct {
 
 var clientSeed = maphash.MakeSeed()
 
-// NoteDisconnect records that the connection that c controls has ended with that many messages unacknowledged.
+// NoteDisconnect records that the connection that c controls has broken with that many messages unacknowledged.
 func (b *Backoffs) NoteDisconnect(now int64, clientID string, c *Controller, unacknowledged int) {
 	if unacknowledged <= max(c.initial, c.size/2) {
 		return

@@ -3,8 +3,8 @@ package inflight
 import "time"
 
 const (
-	// sampleInterval is the shortest time over which the rate of a backlog is measured.
-	sampleInterval = int64(time.Second)
+	// The rate of a backlog is measured over sampleInterval, or over at least minSampleInterval if its messages expire soon.
+	sampleInterval, minSampleInterval = int64(time.Second), int64(100 * time.Millisecond)
 	// drainTime is the time within which a backlog must be expected to drain. Otherwise it is stalled.
 	drainTime = int64(time.Minute)
 	// longBacklog is the length from which mosquitto and EMQ drop messages by default.
@@ -23,6 +23,7 @@ type Backlog struct {
 	Len         int
 	MessageSize int64 // the average
 	NearLimit   bool  // their queue may soon overflow
+	ExpiresAt   int64 // when the last of them expires, or 0
 }
 
 // A Trend follows one backlog until it has drained, and decides how far a window may grow for it. It is not safe for
@@ -52,23 +53,28 @@ func (t *Trend) Observe(now int64, b Backlog) (ceiling int) {
 		// Publishers on several event loops outrun DefaultCeiling, and an overflow is worse than a large window.
 		t.ceiling = MaxSize
 	case t.ceiling > 0:
-	case b.NearLimit, t.sample(now, b.Len):
+	case b.NearLimit, t.sample(now, b):
 		t.ceiling = DefaultCeiling
 	}
 	return t.ceiling
 }
 
 // sample measures the rate of the backlog if that is due, and reports whether a stall has outlasted its grace period.
-func (t *Trend) sample(now int64, backlog int) bool {
+// Messages that expire soon shorten all of these times, so that the window has grown before they are lost.
+func (t *Trend) sample(now int64, b Backlog) bool {
+	backlog, deadline := b.Len, drainTime
+	if b.ExpiresAt > now {
+		deadline = min(deadline, b.ExpiresAt-now)
+	}
 	elapsed := now - t.sampledAt
-	if elapsed < sampleInterval {
+	if elapsed < min(sampleInterval, max(deadline/8, minSampleInterval)) {
 		return false
 	}
 	netRate := float64(t.sampled-backlog) / float64(elapsed)
 	if !t.stalled {
 		t.stalledAt = now
 	}
-	t.stalled = netRate*float64(drainTime) < float64(backlog)
+	t.stalled = netRate*float64(deadline) < float64(backlog)
 	t.sampledAt = now
 	t.sampled = backlog
 
@@ -76,5 +82,5 @@ func (t *Trend) sample(now int64, backlog int) bool {
 	if backlog >= longBacklog {
 		grace = longBacklogGrace
 	}
-	return t.stalled && now-t.stalledAt >= grace
+	return t.stalled && now-t.stalledAt >= min(grace, deadline/4)
 }

@@ -10,6 +10,7 @@ import (
 	"math"
 	"math/bits"
 	"slices"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
@@ -240,6 +241,26 @@ func (q *Queue) Front() *Slot {
 		return l.slots.At(0)
 	}
 	return nil
+}
+
+// LastExpiry returns the instant at which the last message of the first lane expires, or 0 if it does not. If that message is in a
+// page, it takes the last one ahead of the pages.
+func (q *Queue) LastExpiry() int64 {
+	if q.n == 0 {
+		return 0
+	}
+	l := q.Head()
+	if l.paged != nil && l.paged.tail != nil && l.paged.tail.slots.n > 0 {
+		l = l.paged.tail
+	}
+	if l.slots.n == 0 {
+		return 0
+	}
+	m := l.slots.At(l.slots.n - 1).Msg
+	if m == nil || !m.HasExpiry {
+		return 0
+	}
+	return m.Received() + int64(m.Expiry)*int64(time.Second)
 }
 
 // FirstSeq returns the sequence number of the first delivery, or a lower bound. The queue must not be empty.

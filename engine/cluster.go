@@ -57,6 +57,7 @@ func (c *cluster) removeGuest(g *Engine) {
 func (c *cluster) init(e *Engine) error {
 	c.e, e.links.e, e.homes.e, e.moves.e, e.losses.e = e, e, e, e, e
 	e.retainer.late.timer.Owner = &e.retainer.late
+	e.retainer.stale.timer.Owner = &e.retainer.stale
 	e.homes.copies.e, c.unclaimed.e = e, e
 	e.homes.trails.init(e)
 	if e.guest != nil {

@@ -341,7 +341,7 @@ func (s *Session) endDelivery(b *Batch, p *slot) {
 	du.live.Add(-sizeDelivery)
 	if p.Msg != nil { // after a PUBREC, a restore no longer counts the delivery
 		du.dropUse(p.Msg)
-		d.noteRemoved(du.store.Committed(), oneDelivery(p.QoS))
+		d.removed.add(oneDelivery(p.QoS), d.last, du.store.Committed())
 	}
 	if i, ok := d.barrierOf(seq); ok {
 		d.removeBarrier(i)
@@ -478,6 +478,63 @@ func (s *Session) mayBegin(b *Batch, seq uint64) bool {
 	}
 	d.removeBarrier(i)
 	return true
+}
+
+// initialWindow returns the window for implySending.
+func (d *persistedState) initialWindow(z *Zone) int {
+	return min(cmp.Or(d.temporaryWindow, z.MaxInflight, queue.MaxOpen), queue.MaxOpen)
+}
+
+// mayHaveBegun returns the sequence number up to which the store must take the deliveries for sent.
+func (d *persistedState) mayHaveBegun() uint64 { return max(d.begun, d.reserved) }
+
+// recordSending reports whether the persisted delivery sl may be sent now, and stages the record that it needs. s.mu is held.
+func (s *Session) recordSending(b *Batch, c *Conn, sl *slot, z *Zone) bool {
+	d, store := s.persisted.Load(), b.e.durable.store
+	if d == nil {
+		return true
+	}
+	window := d.initialWindow(z)
+	if sl.QoS == 1 {
+		// Only the DUP flag depends on the record, so nothing waits for it. It would keep other members from a share group's message.
+		if s.window.Live() >= window && sl.Group == nil && d.begun >= d.recorded+uint64(window) {
+			d.recorded = d.begun
+			store.Begun(d.number, d.begun)
+		}
+		return true
+	}
+	committed := store.Committed()
+	if !s.predecessorsOf(sl, d, committed, z).implySending(sl.QoS, window) {
+		if sl.Seq > d.reserved {
+			d.reserve(store, sl.Seq, s.openMax(c, z)-s.window.Live())
+		}
+		if d.reservedAt > committed {
+			b.wanted = max(b.wanted, d.reservedAt)
+			b.listBlocked(s, d)
+			return false
+		}
+	}
+	d.reach = 0
+	return true
+}
+
+// predecessorsOf returns an upper bound on what a restore would find ahead of sl, the next delivery to be sent. s.mu is held.
+func (s *Session) predecessorsOf(sl *slot, d *persistedState, committed Position, z *Zone) predecessors {
+	if s.queue.Paged().Pages > 0 { // a share group's search lifts deliveries ahead of their pages
+		if priority := z.priority(&sl.Msg.Message); s.queue.HasPages(priority) && s.queue.Lane(priority).Pages()[0].First < sl.Seq {
+			return wholePage
+		}
+	}
+	inflight := predecessors{all: uint16(s.window.Live()), qos2: uint16(s.window.QoS2())}
+	return inflight.plus(d.removed.advance(d.last, committed))
+}
+
+// reserve stages one record for the deliveries from seq that fit into the window's room. If evictions or other members have taken
+// all of the last reservation during its commit, the new one is twice as long, so that the session is not starved. Session.mu is held.
+func (d *persistedState) reserve(store Store, seq uint64, room int) {
+	d.reach = uint16(min(max(room, 2*int(d.reach)), queue.MaxOpen))
+	d.reserved = max(seq, min(d.seq, seq+uint64(d.reach)-1))
+	d.reservedAt = store.Begun(d.number, d.mayHaveBegun())
 }
 
 // awaitsCommit reports whether a consumer must not see the QoS 2 delivery sl yet.

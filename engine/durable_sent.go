@@ -1,10 +1,8 @@
 package engine
 
 import (
-	"cmp"
 	"math"
 
-	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
@@ -45,84 +43,27 @@ func (n predecessors) implySending(qos packet.QoS, window int) bool {
 	return int(n.qos2) < window && int(n.all) < window+maxDeferredEnds
 }
 
-// initialWindow returns the window for implySending.
-func (d *persistedState) initialWindow(z *Zone) int {
-	return min(cmp.Or(d.temporaryWindow, z.MaxInflight, queue.MaxOpen), queue.MaxOpen)
-}
-
-// mayHaveBegun returns the sequence number up to which the store must take the deliveries for sent.
-func (d *persistedState) mayHaveBegun() uint64 { return max(d.begun, d.reserved) }
-
 // removals is an upper bound on the deliveries whose removal is staged but not committed. It has two generations, so that it
 // shrinks with the commits even if the session always has a newer record.
 type removals struct {
 	older, newer predecessors
-	olderAt      Position // commits the older ones; persistedState.last commits all
+	olderAt      Position // commits the older ones
 }
 
-// noteRemoved counts deliveries whose removal has just been staged. Session.mu is held.
-func (d *persistedState) noteRemoved(committed Position, n predecessors) {
-	d.forgetRemoved(committed)
-	d.removed.newer = d.removed.newer.plus(n)
+// add counts deliveries whose removal has just been staged. last is the position of the session's newest record.
+func (r *removals) add(n predecessors, last, committed Position) {
+	r.advance(last, committed)
+	r.newer = r.newer.plus(n)
 }
 
-// forgetRemoved forgets the removals that are committed. Session.mu is held.
-func (d *persistedState) forgetRemoved(committed Position) {
-	if d.last <= committed {
-		d.removed = removals{}
-	} else if d.removed.olderAt <= committed {
-		d.removed = removals{older: d.removed.newer, olderAt: d.last}
+// advance forgets the removals that are committed, and returns the others.
+func (r *removals) advance(last, committed Position) predecessors {
+	if last <= committed {
+		*r = removals{}
+	} else if r.olderAt <= committed {
+		*r = removals{older: r.newer, olderAt: last}
 	}
-}
-
-// recordSending reports whether the persisted delivery sl may be sent now, and stages the record that it needs. s.mu is held.
-func (s *Session) recordSending(b *Batch, c *Conn, sl *slot, z *Zone) bool {
-	d, store := s.persisted.Load(), b.e.durable.store
-	if d == nil {
-		return true
-	}
-	window := d.initialWindow(z)
-	if sl.QoS == 1 {
-		// Only the DUP flag depends on the record, so nothing waits for it. It would keep other members from a share group's message.
-		if s.window.Live() >= window && sl.Group == nil && d.begun >= d.recorded+uint64(window) {
-			d.recorded = d.begun
-			store.Begun(d.number, d.begun)
-		}
-		return true
-	}
-	committed := store.Committed()
-	if !s.predecessorsOf(sl, d, committed, z).implySending(sl.QoS, window) {
-		if sl.Seq > d.reserved {
-			d.reserve(store, sl.Seq, s.openMax(c, z)-s.window.Live())
-		}
-		if d.reservedAt > committed {
-			b.wanted = max(b.wanted, d.reservedAt)
-			b.listBlocked(s, d)
-			return false
-		}
-	}
-	d.reach = 0
-	return true
-}
-
-// predecessorsOf returns an upper bound on what a restore would find ahead of sl, the next delivery to be sent. s.mu is held.
-func (s *Session) predecessorsOf(sl *slot, d *persistedState, committed Position, z *Zone) predecessors {
-	if s.queue.Paged().Pages > 0 { // a share group's search lifts deliveries ahead of their pages
-		if priority := z.priority(&sl.Msg.Message); s.queue.HasPages(priority) && s.queue.Lane(priority).Pages()[0].First < sl.Seq {
-			return wholePage
-		}
-	}
-	d.forgetRemoved(committed)
-	inflight := predecessors{all: uint16(s.window.Live()), qos2: uint16(s.window.QoS2())}
-	return inflight.plus(d.removed.older).plus(d.removed.newer)
-}
-
-// reserve stages one record for the deliveries from seq that fit into the window's room. If evictions or other members have taken
-// all of the last reservation during its commit, the new one is twice as long, so that the session is not starved. Session.mu is held.
-func (d *persistedState) reserve(store Store, seq uint64, room int) {
-	d.reach = uint16(min(max(room, 2*int(d.reach)), queue.MaxOpen))
-	d.reserved = max(seq, min(d.seq, seq+uint64(d.reach)-1))
-	d.reservedAt = store.Begun(d.number, d.mayHaveBegun())
+	return r.older.plus(r.newer)
 }
 
 // possiblySent identifies the deliveries that may have been sent before a crash although no record says so. Each priority is

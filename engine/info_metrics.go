@@ -101,6 +101,7 @@ const (
 	OrderAbandoned           // times that the order of messages was given up, because earlier ones were held up for too long
 	TakeoversForced          // takeovers that dropped the blocked input of the old connection
 	PublishesPostponed       // times that a publisher had to wait because its messages have many receivers
+	RetainedUntracked        // outdated retained values that were sent while too many others awaited their correction
 	NumMetrics
 )
 
@@ -132,7 +133,7 @@ var metricNames = [NumMetrics]string{
 	"messages/no_subscribers", "access/checks", "sessions/created", "sessions/discarded", "messages/delayed",
 	"limits/replays_rejected",
 	"messages/unconfirmed", "subscriptions/unconfirmed", "subscriptions/refused", "retained/incomplete", "messages/order_abandoned",
-	"sessions/takeovers_forced", "messages/postponed",
+	"sessions/takeovers_forced", "messages/postponed", "retained/untracked",
 }
 
 // Name returns the metric's name in the style of EMQ X 3.0, such as "packets/publish/received". Metrics from EMQ X 3.2

@@ -95,7 +95,7 @@ func (out *departure) forwardOn(link sessionEdit, s *Session, k *fanout, d linkp
 		return true
 	}
 	d.Token = out.token
-	return link.appendInternal(k, controlGroup(d.String()), 2, d.Retain)
+	return link.appendInternal(k, controlGroup(d.String()), 2, d.Retain || k.m.Retain) // the new home needs to know a retained publication
 }
 
 // beginControl starts the publication of a control message that carries no application message.

@@ -307,7 +307,7 @@ func (s *Session) stagePages(c *PageChange, put, gone []*page) Position {
 	if d := s.persisted.Load(); d != nil {
 		d.last = at
 		if len(gone) > 0 {
-			d.noteRemoved(s.e.durable.store.Committed(), wholePage)
+			d.removed.add(wholePage, at, s.e.durable.store.Committed())
 		}
 	}
 	return at

@@ -37,6 +37,7 @@ type retainer struct {
 	restored   atomic.Bool                     // restored messages still lack the default expiry
 	clock      hlc.Clock
 	late       lateRetained
+	stale      staleSessions
 	turns      turns.Table      // by topic; see Batch.publish
 	refusedLog loglimit.Limiter // limits the log lines about messages that were not retained
 	aheadLog   loglimit.Limiter // limits the log lines about timestamps in the future

@@ -343,21 +343,11 @@ func (s *Session) acceptRetained(b *Batch, u *sub, r *retained.Entry, f *retaine
 	b.feed, k.ref = nil, nil
 }
 
-// feedLate delivers the change x as a retained message, if it is still current and s still lacks it. As with a live copy, overlapping
-// subscriptions get one message. No lock of s is held.
+// feedLate delivers the change x as a retained message, if it is still current and s still lacks it. No lock of s is held.
 func (s *Session) feedLate(b *Batch, x *lateChange) {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
-	var to *sub
-	var options delivery
-	for _, node := range b.e.router.trie.Match([]byte(x.topic), nil) {
-		u := s.subs.get(node.filter)
-		if u == nil || !u.fedHere || topic.Hidden(node.filter, x.topic) || (u.NoLocal && x.from == s.clientID) {
-			continue
-		}
-		options.merge(u.delivery())
-		to = &sub{Subscription: Subscription{QoS: options.qos}, ids: options.ids}
-	}
+	to := s.receiverOf(x.topic, x.from, func(u *sub) bool { return u.fedHere })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := &b.e.retainer
@@ -380,6 +370,70 @@ func (s *Session) feedLate(b *Batch, x *lateChange) {
 		}
 	})
 }
+
+// receiverOf merges the ordinary subscriptions that are eligible for a retained message of the given publisher, or returns nil. As with
+// a live copy, overlapping subscriptions get one message. s.subMu is held.
+func (s *Session) receiverOf(name, from string, isEligible func(*sub) bool) (to *sub) {
+	var options delivery
+	for _, node := range s.e.router.trie.Match([]byte(name), nil) {
+		u := s.subs.get(node.filter)
+		if u == nil || !isEligible(u) || topic.Hidden(node.filter, name) {
+			continue
+		}
+		if isEcho := from == s.clientID && (u.NoLocal || s.policy().IgnoreLoopDeliver); !isEcho {
+			options.merge(u.delivery())
+			to = &sub{Subscription: Subscription{QoS: options.qos}, ids: options.ids}
+		}
+	}
+	return to
+}
+
+// tracksRetained reports whether s has to compare m with the retained message of its topic; see retain_stale.go.
+func (s *Session) tracksRetained(m *Message) bool {
+	return m.Retain && s.kind.has(isClient) && s.e.links.on.Load()
+}
+
+// noteRetainedSent records whether the delivery p, which has just been sent, leaves the client with an outdated value. s.mu is held.
+func (s *Session) noteRetainedSent(b *Batch, p *slot) {
+	if m := &p.Msg.Message; s.tracksRetained(m) && p.Group == nil {
+		s.stale = b.e.retainer.stale.note(b, s, s.stale, m)
+	}
+}
+
+// correctStale delivers the corrections that are due. No lock of s is held.
+func (s *Session) correctStale(b *Batch) {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r, stale := &b.e.retainer, s.stale
+	if stale == nil {
+		return
+	}
+	stale.listed = false
+	if s.dead || s.isStub() || s.hasBacklog() { // pumpLocked lists the session again
+		return
+	}
+	if s.moving.Load() == nil && s.feeds.Empty() {
+		for name := range stale.byName {
+			r.table.Locked(name, func(current *retained.Entry) {
+				if r.stale.takeIfDue(b, stale, name, current) {
+					if to := s.receiverOf(name, current.Msg.From, (*sub).acceptsRetained); to != nil {
+						s.acceptRetained(b, to, current, nil, false)
+					}
+				}
+			})
+		}
+	}
+	if len(stale.byName) == 0 {
+		s.stale = nil
+	} else if s.conn.Load() != nil || s.feeds.Empty() {
+		r.stale.list(b, s, stale)
+	}
+}
+
+// acceptsRetained reports whether the client wants messages that have the retain flag only because they come from the table.
+func (u *sub) acceptsRetained() bool { return u.RetainHandling != 2 }
 
 // hasRoom reports whether the output is short enough for bulk data. If not, the next flush resumes the delivery.
 func (c *Conn) hasRoom(b *Batch) bool {

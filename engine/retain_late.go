@@ -44,31 +44,60 @@ type lateChange struct {
 	size     int               // its part of lateRetained.size
 }
 
-func (x *lateChange) origin() uint64 { return x.stamp.Node &^ hlc.ProcessBits }
+func (x *lateChange) origin() uint64 { return changedBy(x.stamp) }
+
+// changedBy returns the node that has made a change, in the form of hlc.NodeOf.
+func changedBy(s Stamp) uint64 { return s.Node &^ hlc.ProcessBits }
 
 // lateRetained holds the changes that wait for a marker.
 type lateRetained struct {
 	timer   timer
 	any     atomic.Bool // merging or byTopic has a change
 	mergeMu sync.Mutex  // serializes mergeUnrouted; taken before all other locks
+	repairs heldRepairs
 
 	mu      sync.Mutex  // a leaf; guards the fields below
 	merging *lateChange // it is noted before it is in the retained table, where a feed could find it
 	byTopic map[string]*lateChange
 	size    int
 	round   uint64
+	origins map[uint64]markerRounds // the nodes whose markers expectMarker has asked for
 	// unmerged has, by the hash of the topic, the time of the newest live copy that was delivered without being retained. It is allocated
 	// on first use. Such a copy may lack its stamp, so no change up to that time is delivered.
 	unmerged *[4096]int64
 }
 
-// mergeUnrouted is retainer.merge for a change that is not routed to the ordinary subscribers of this node.
-func (b *Batch) mergeUnrouted(m *Message) retainsync.Merged {
+// markerRounds are the last round of requests that is awaited from a node, and the last one that it has answered.
+type markerRounds struct{ awaited, passed uint64 }
+
+// expectMarker has a marker requested from a node, and returns the round for hasPassed.
+func (l *lateRetained) expectMarker(b *Batch, origin uint64) (round uint64) {
+	l.mu.Lock()
+	if l.origins == nil {
+		l.origins = map[uint64]markerRounds{}
+	}
+	round = l.round + 1
+	l.origins[origin] = markerRounds{round, l.origins[origin].passed}
+	l.mu.Unlock()
+	b.e.setTimer(&l.timer, b.now)
+	return round
+}
+
+// hasPassed reports whether all that a node had published before expectMarker returned the round has been routed here.
+func (l *lateRetained) hasPassed(origin, round uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.origins[origin].passed >= round
+}
+
+// mergeUnrouted is retainer.merge for a change that is not routed to the ordinary subscribers of this node. at is when its origin
+// received it, by that node's clock.
+func (b *Batch) mergeUnrouted(m *Message, at int64) retainsync.Merged {
 	r, l := &b.e.retainer, &b.e.retainer.late
 	if len(m.Payload) == 0 && m.From == "" { // nobody may have published this deletion
 		return r.merge(b, m)
 	}
-	x := &lateChange{topic: m.Topic, stamp: message.StateOf(m).Stamp, from: m.From, at: b.ofPeer.at}
+	x := &lateChange{topic: m.Topic, stamp: message.StateOf(m).Stamp, from: m.From, at: at}
 	l.mergeMu.Lock()
 	defer l.mergeMu.Unlock()
 	l.mu.Lock()
@@ -171,7 +200,7 @@ func (b *Batch) retainForwarded(m *Message) {
 	switch {
 	case b.share != "":
 		if m.Retain && stamped {
-			b.mergeUnrouted(m)
+			b.mergeUnrouted(m, b.ofPeer.at)
 		}
 	case !m.Retain:
 		l.deliverBefore(b, m)
@@ -234,6 +263,11 @@ func (l *lateRetained) fire(b *Batch) {
 	for _, x := range l.byTopic {
 		origins[x.origin()] = true
 	}
+	for origin, rounds := range l.origins {
+		if rounds.passed < rounds.awaited {
+			origins[origin] = true
+		}
+	}
 	l.mu.Unlock()
 	if len(origins) == 0 {
 		return
@@ -250,6 +284,8 @@ func (l *lateRetained) fire(b *Batch) {
 			// With the peer itself as the old home, only this node gets the marker.
 			c.sendRequest(b, []string{linkproto.CutRequest(peer, token)}, routesync.Request{MayFail: true})
 			e.links.sending.Unlock()
+		} else if origins[hlc.NodeOf(peer)] { // a repair does not wait for a link that is down
+			l.repairs.release(b, hlc.NodeOf(peer), round)
 		}
 		delete(origins, hlc.NodeOf(peer))
 	}
@@ -275,10 +311,14 @@ func (l *lateRetained) deliverFrom(b *Batch, origin, round uint64) {
 			due = append(due, x)
 		}
 	}
+	if rounds, ok := l.origins[origin]; ok {
+		l.origins[origin] = markerRounds{rounds.awaited, max(rounds.passed, round)}
+	}
 	l.mu.Unlock()
 	for _, x := range due {
 		l.deliver(b, x)
 	}
+	l.repairs.release(b, origin, round)
 }
 
 // deliver delivers x and then forgets it. Until then, feeds can still report that they have delivered it.

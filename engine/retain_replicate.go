@@ -233,11 +233,18 @@ func (c *Conn) sendRetained(b *Batch, m *Message, asked bool) {
 
 // handleState applies the retained message or tombstone that another node has sent.
 func (c *Conn) handleState(b *Batch, m *Message, asked bool) Next {
-	before := b.e.durable.store.Err()
-	result := b.mergeUnrouted(m)
 	if !asked {
-		return ReadOn
+		b.mergeUnrouted(m, b.ofPeer.at)
+	} else if !b.e.retainer.late.repairs.hold(b, c, m) {
+		c.applyRepair(b, m, b.ofPeer.at)
 	}
+	return ReadOn
+}
+
+// applyRepair applies a change that this node has requested on the link c.
+func (c *Conn) applyRepair(b *Batch, m *Message, at int64) {
+	before := b.e.durable.store.Err()
+	result := b.mergeUnrouted(m, at)
 	failure := retainsync.NoFailure
 	switch result {
 	case retainsync.Taken:
@@ -246,7 +253,6 @@ func (c *Conn) handleState(b *Batch, m *Message, asked bool) Next {
 		failure = b.e.classifyFailure(cmp.Or(before, b.e.durable.store.Err()))
 	}
 	c.link.retained.NoteArrival(b.now, m.Topic, result, failure)
-	return ReadOn
 }
 
 // retryRetained ends the backoff of all leaves on all links.

@@ -64,6 +64,7 @@ type Session struct {
 	feeds      feedList              // subscriptions with undelivered retained messages
 	readers    *sessionReaders       // nil until the session has had a replay subscription
 	fedAhead   map[string]uint32     // topics that the feeds up to this number must skip; see feedAhead
+	stale      *staleTopics          // the topics whose last retained value was outdated when it was sent, or nil
 	feedNumber uint32                // number of the newest feed
 	carried    int32                 // length of the queue when the last connection ended
 	busyIn     *[]*sub               // the share groups that wait for the session to have room; see share_balance.go
@@ -268,6 +269,9 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 	if s.queue.Len() == 0 {
 		s.setDetour(detourBacklog, false)
 		s.queue.Trim(longQueue)
+		if s.stale != nil {
+			b.e.retainer.stale.list(b, s, s.stale)
+		}
 	}
 	if s.isAwaited() && s.hasRoom(z) {
 		c.requestPriority(b, s) // the group's backlog may be in the queue of another member
@@ -341,6 +345,7 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 			m.Unref()
 			return true
 		case sent:
+			s.noteRetainedSent(b, p)
 			if p.Flags&queue.Sent == 0 {
 				c.sent.delivered++
 			}

@@ -53,7 +53,7 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 		qos = 1 // so that it is persisted and gets an offset
 	}
 	retain := m.Retain && d.rap // [MQTT-3.3.1-9] [MQTT-3.3.1-12] [MQTT-3.3.1-13]
-	if qos == 0 && mv == nil {
+	if qos == 0 && mv == nil && !s.tracksRetained(m) {
 		if c := s.directConn(); c != nil {
 			if s.screens(k) {
 				return false
@@ -273,6 +273,7 @@ func (s *Session) begin(b *Batch, c *Conn, k *fanout, sl *slot, z *Zone) outcome
 		switch out {
 		case sent:
 			s.noteDelivered(b, c, k, grantedBy(sl))
+			s.noteRetainedSent(b, sl)
 		case full:
 			c.wantsRoom = true
 		}
@@ -301,6 +302,7 @@ func (s *Session) begin(b *Batch, c *Conn, k *fanout, sl *slot, z *Zone) outcome
 			d.begun = max(d.begun, sl.Seq)
 		}
 		s.noteDelivered(b, c, k, grantedBy(sl))
+		s.noteRetainedSent(b, sl)
 		k.hold(p.Msg)
 		s.armRetry(b, c, z)
 		if s.flow != nil {

@@ -157,6 +157,8 @@ func (s *Session) takeAll() (rest []slot) {
 	}
 	s.window, s.queue, s.rel = queue.Window{}, queue.Queue{}, nil
 	s.feeds.Clear()
+	s.e.retainer.stale.forgetAll(s.stale)
+	s.stale = nil
 	s.unsent, s.comp = 0, 0
 	return rest
 }

@@ -184,26 +184,15 @@ func returningSubscriber(x *trial) {
 		testkit.Must(x, first())
 		testkit.Must(x, second())
 		testkit.Must(x, publisher.Publish(x.id+"/end", 1, false, "end"))
-		x.expectLastValue(watcher, round, newest)
-	}
-}
-
-// expectLastValue reads until the newest value and "end" have arrived. Anti-entropy can bring the retained message ahead of the live
-// ones. Only then may an older value follow it, and the live copy of the newest must come next.
-func (x *trial) expectLastValue(watcher *testclient.Client, round int, newest string) {
-	var hasNewest, hasLiveCopy, hasEnded bool
-	for !hasNewest || !hasEnded {
-		switch m := x.next(watcher); {
-		case m.Payload == "end":
-			hasEnded = true
-		case m.Payload == newest:
-			hasNewest = true
-			hasLiveCopy = hasLiveCopy || !m.Retain
-		case hasLiveCopy || (hasNewest && m.Retain):
-			x.Fatalf("round %d: got %q after %q", round, m.Payload, newest)
-		case hasNewest:
-			x.expect(watcher, round, newest)
-			hasLiveCopy = true
+		for hasNewest, hasEnded := false, false; !hasNewest || !hasEnded; {
+			switch got := x.next(watcher).Payload; {
+			case got == "end":
+				hasEnded = true
+			case got == newest:
+				hasNewest = true
+			case hasNewest:
+				x.Fatalf("round %d: got %q after %q", round, got, newest)
+			}
 		}
 	}
 }

@@ -52,7 +52,6 @@ var insideSession = map[string]sessionAccess{
 	"durable.go":         usesState | takesLock,
 	"durable_restore.go": usesState | changesDeliveries,
 	"durable_rewrite.go": usesState | takesLock,
-	"durable_sent.go":    usesState,
 
 	// The pager.
 	"pager.go":     usesState,

@@ -109,6 +109,13 @@ func (k *Peer) CheckComplete(now int64, old bool) (complete, gaveUp bool) {
 	return true, gaveUp
 }
 
+// IsCaughtUp reports whether no catch-up waits for the changes that this node requests.
+func (k *Peer) IsCaughtUp() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.catchUp.complete
+}
+
 // Progress returns the last leaf that the catch-up has compared, and how many requested changes have arrived.
 func (k *Peer) Progress() (leaf, arrived int) {
 	k.mu.Lock()

@@ -33,6 +33,14 @@ func (t *Table) Take(key string) *Turn {
 	return turn
 }
 
+// IsTaken reports whether somebody has the turn of key, or waits for it.
+func (t *Table) IsTaken(key string) bool {
+	s := &t.shards[maphash.String(seed, key)%uint64(len(t.shards))]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.turns, func(t *Turn) bool { return t.key == key && t.users > 0 })
+}
+
 func (s *shard) join(key string) *Turn {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -59,3 +59,12 @@ func (c *Conn) Decline(packetID uint16) {
 		}
 	})
 }
+
+// DoSynchronously is like [Conn.Do], but every message is routed on the caller's goroutine, however many subscribers it has. With Do, a
+// broadcast pauses the connection and continues on another goroutine.
+func (c *Conn) DoSynchronously(f func(b *Batch)) {
+	c.Do(func(b *Batch) {
+		b.role = synchronousCaller
+		f(b)
+	})
+}

@@ -19,6 +19,10 @@ type Hooks struct {
 	ClientConnected func(c ClientInfo)
 	// ClientDisconnected is called once for each ClientConnected. reason is one of the Reason constants, or the reason
 	// that a driver passed to Conn.End. For ReasonNodeDown it may be called twice, with the same c.Connection.
+	//
+	// A client ID has one connection at a time. In a takeover, the hook is called with ReasonTakenOver before the new connection
+	// begins, so [Engine.Client] does not find that connection yet, and its ClientConnected follows. For the same reason, a hook
+	// that reconnects the client must not wait for the CONNACK, which is sent only after the hook has returned.
 	ClientDisconnected func(c ClientInfo, reason string)
 	// ClientRefused is called when a CONNECT is rejected. Fields of c that are not known yet are zero.
 	ClientRefused func(c ClientInfo, code packet.ReasonCode)

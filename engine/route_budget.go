@@ -9,7 +9,7 @@ import (
 // has any effect, and a fan-out that has begun is never interrupted.
 //
 // Invariant: a goroutine that serves several clients starts no broadcast, and no other counted fan-out once its budget is used up. The
-// exception is Engine.Publish, which is synchronous. Such a goroutine does not wait for a broadcast either: a retained message for the same
+// exceptions are Engine.Publish and Conn.DoSynchronously. Such a goroutine does not wait for a broadcast either: a retained message for the same
 // topic is itself a broadcast, and a move waits for the broadcasts before it stops the other publications.
 
 const (
@@ -33,10 +33,11 @@ const (
 type batchRole uint8
 
 const (
-	ownGoroutine    batchRole = iota // it serves one connection, so it can take its time
-	eventLoop                        // it calls FlushRound
-	sharedGoroutine                  // it may serve timers or other clients, and has no next round
-	broadcastLane                    // see lane
+	ownGoroutine      batchRole = iota // it serves one connection, so it can take its time
+	eventLoop                          // it calls FlushRound
+	sharedGoroutine                    // it may serve timers or other clients, and has no next round
+	broadcastLane                      // see lane
+	synchronousCaller                  // like ownGoroutine, but it cannot be paused for other nodes either
 )
 
 // placement says when and where a message is published.
@@ -52,7 +53,7 @@ const (
 // place decides when a message for the topic of en is published.
 func (b *Batch) place(en *topicEntry) placement {
 	where := b.placeLocally(en)
-	if en.remote > 0 && b.e.links.pace.isAhead() {
+	if en.remote > 0 && b.role != synchronousCaller && b.e.links.pace.isAhead() {
 		return afterPeers
 	}
 	return where
@@ -61,7 +62,7 @@ func (b *Batch) place(en *topicEntry) placement {
 // placeLocally is place without regard to other nodes.
 func (b *Batch) placeLocally(en *topicEntry) placement {
 	switch isBroadcast := b.isBroadcast(en); {
-	case b.role == ownGoroutine:
+	case b.role == ownGoroutine || b.role == synchronousCaller:
 		return publishNow
 	case isBroadcast && b.role != broadcastLane:
 		return inLane

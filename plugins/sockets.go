@@ -84,6 +84,7 @@ func NewClient(l *engine.Listener, info engine.ConnInfo, wake, closed func()) (*
 	if err != nil {
 		return nil, err
 	}
+	c.OffloadBroadcasts()
 	return &Client{c, closed}, nil
 }
 
@@ -135,6 +136,9 @@ func NewConn(nc net.Conn, l *engine.Listener, info engine.ConnInfo) (*Conn, erro
 			go nc.Close()
 		}
 	})
+	if err == nil {
+		c.Client.OffloadBroadcasts()
+	}
 	return c, err
 }
 

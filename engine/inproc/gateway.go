@@ -1,5 +1,20 @@
 package inproc
 
+import "github.com/lacewing-mqtt/lacewing/engine"
+
+// OffloadBroadcasts is for a caller that serves many clients on one goroutine. Send then returns before a message with very many
+// subscribers is routed, and further calls return ErrBusy until that is done. Such a client also keeps to the pace of other nodes.
+func (c *Client) OffloadBroadcasts() { c.offloads.Store(true) }
+
+// do calls f with a Batch for the client's connection.
+func (c *Client) do(f func(*engine.Batch)) {
+	if c.offloads.Load() {
+		c.conn.Do(f)
+	} else {
+		c.conn.DoSynchronously(f)
+	}
+}
+
 // ExtendSession raises the expiry interval of a persistent session; see engine.Conn.ExtendSession. The login must have
 // succeeded. The error is ErrBusy or ErrClosed.
 func (c *Client) ExtendSession(seconds uint32) error {

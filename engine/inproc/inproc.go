@@ -42,6 +42,7 @@ type Client struct {
 	wake func()
 
 	hasBacklog atomic.Bool // see SetBacklog
+	offloads   atomic.Bool // see OffloadBroadcasts
 
 	call   sync.Mutex // serializes the calls to conn, as a driver must
 	hungUp bool       // under call: conn.Closed has been called
@@ -74,7 +75,7 @@ func Dial(l *engine.Listener, info engine.ConnInfo, wake func()) (*Client, error
 }
 
 // Send passes packets to the engine. The engine has processed them when Send returns, except for packets that follow
-// a CONNECT whose login is still being checked. Send accepts either all packets, or none with ErrBusy or ErrClosed.
+// a CONNECT whose login is still being checked; see also [Client.OffloadBroadcasts]. Send accepts either all packets, or none with ErrBusy or ErrClosed.
 // The packet.Connect sets the protocol version, where 0 means 5.0. Send panics on a string longer than
 // packet.MaxString.
 func (c *Client) Send(list ...packet.Packet) error {
@@ -98,7 +99,7 @@ func (c *Client) Send(list ...packet.Packet) error {
 		}
 		buf = p.Append(buf, v)
 	}
-	c.conn.Do(func(b *engine.Batch) {
+	c.do(func(b *engine.Batch) {
 		if c.conn.Feed(b, buf) == engine.Hold {
 			c.mu.Lock()
 			c.held = !c.resumed
@@ -199,7 +200,7 @@ func (c *Client) hangUp(err error) {
 		return
 	}
 	c.hungUp = true
-	c.conn.Do(func(b *engine.Batch) { c.conn.Closed(b, err) })
+	c.do(func(b *engine.Batch) { c.conn.Closed(b, err) })
 }
 
 // transport is the Client in its role as an engine.Transport.

@@ -623,3 +623,47 @@ func BenchmarkPublish(b *testing.B) {
 		}
 	}
 }
+
+// The engine takes a message with more than 4,096 subscribers for a broadcast.
+func TestSendRoutesBroadcastsBeforeItReturns(t *testing.T) {
+	b := newBroker(t, nil)
+	var last client
+	for i := range 4200 {
+		last = b.connect(packet.Connect{ClientID: fmt.Sprint(i), CleanStart: true})
+		last.subscribe("all", 0)
+	}
+	will := &packet.Will{Topic: "all", Payload: []byte("will")}
+	orderly := b.connect(packet.Connect{ClientID: "orderly", CleanStart: true, Will: will})
+	for i := range 3 {
+		orderly.send(pub("all", fmt.Sprint(i), 0, 0))
+		last.expect("all", fmt.Sprint(i))
+	}
+	orderly.send(&packet.Disconnect{})
+	orderly.Close()
+	last.silent()
+	b.connect(packet.Connect{ClientID: "lost", CleanStart: true, Will: will}).Close()
+	last.expect("all", "will")
+
+	gateway := b.connect(packet.Connect{ClientID: "gateway", CleanStart: true})
+	gateway.OffloadBroadcasts()
+	before := b.e.Metrics()[engine.PublishesPostponed]
+	gateway.send(pub("all", "offloaded", 0, 0))
+	if after := b.e.Metrics()[engine.PublishesPostponed]; before != 0 || after != 1 {
+		t.Errorf("got %d postponed messages before the gateway's and %d after it, want 0 and 1", before, after)
+	}
+}
+
+func TestHooksOfTakeoverAreInOrder(t *testing.T) {
+	b := newBroker(t, nil)
+	b.connect(packet.Connect{ClientID: "c"})
+	var events []string
+	b.e.AddHooks("test", engine.Hooks{
+		ClientConnected:    func(engine.ClientInfo) { events = append(events, "connected") },
+		ClientDisconnected: func(_ engine.ClientInfo, reason string) { events = append(events, reason) },
+	})
+	b.Pass(b.e, 2*time.Second)
+	b.connect(packet.Connect{ClientID: "c"})
+	if got, want := strings.Join(events, " "), engine.ReasonTakenOver+" connected"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

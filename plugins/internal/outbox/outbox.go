@@ -235,6 +235,7 @@ func Attach(ctx context.Context, q *engine.Outbox, window int) (*Client, error) 
 	if err != nil {
 		return nil, fmt.Errorf("open the queue: %w", err)
 	}
+	c.OffloadBroadcasts()
 	for err = c.Send(q.Hello(engine.MaxOutboxWindow)); err == nil; {
 		if ack, ok := c.Next().(*packet.Connack); ok && ack.Code == packet.Success {
 			return &Client{c, more}, nil

@@ -63,6 +63,14 @@ type Key struct {
 	Lines   bool               // a String may contain line breaks, as a query does
 	Check   func(string) error
 
+	// Guards says what the key protects. Each key of mqtt, of a zone and of a listener must declare it.
+	Guards Guard
+	// Permissive is the value of a guard that restricts least, as the APIs display it, or WhenEmpty or WhenSet. It is empty if the values
+	// have no order. The types Address and Access have an order of their own.
+	Permissive string
+	// PerNode marks a guard whose value, such as a path or an address, may differ between nodes. It is neither compared nor inherited.
+	PerNode bool
+
 	// Hot keys take effect immediately, and other keys at the next start.
 	Hot bool
 	// App is the Erlang application name under which the v3 API lists the key ("emqx", "emqx_retainer"). It is empty

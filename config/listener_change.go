@@ -1,8 +1,9 @@
 package config
 
 import (
+	"fmt"
+	"maps"
 	"net"
-	"reflect"
 	"slices"
 	"strings"
 )
@@ -48,20 +49,28 @@ func SpecificHost(address string) string {
 func (l Listener) KeepsClients(next Listener) bool {
 	host := SpecificHost(next.Address)
 	isReachable := host == "" || host == SpecificHost(l.Address)
-	return isReachable && reflect.DeepEqual(l.accessSettings(), next.accessSettings())
+	was, is := maps.Clone(l.Guards), maps.Clone(next.Guards)
+	delete(was, "crlfile") // a new list disconnects only the clients that it revokes
+	delete(is, "crlfile")
+	return isReachable && maps.Equal(was, is)
 }
 
-// accessSettings returns the values of the access keys, which decide who gets in, under which name, and to which topics.
-func (l Listener) accessSettings() []any {
-	values := []any{l.Zone, l.Mountpoint, l.Tenant, l.Access, l.ProxyProtocol, l.PeerCertAsUsername, l.PeerCertLogin}
-	if t := l.TLS; t != nil {
-		values = append(values, t.VerifyPeer, t.FailIfNoPeerCert)
-		if t.VerifyPeer { // otherwise the file only completes the listener's own chain
-			values = append(values, t.CAFile)
+// listenerGuards returns [Listener.Guards] for a listener whose other fields are set.
+func (c *Config) listenerGuards(l Listener) map[string]string {
+	values, pattern := map[string]string{}, "listener."+l.Type+".$name."
+	for _, k := range c.table.keys {
+		name, isOwn := strings.CutPrefix(k.Name, pattern)
+		switch key := l.Key() + "." + name; {
+		case !isOwn || !k.IsGuard():
+		case k.Type == Access:
+			values["access"] = fmt.Sprint(l.Access)
+		case name == "cacertfile" && !l.TLS.VerifyPeer && !l.TLS.FailIfNoPeerCert: // it only completes the listener's own chain
+		case name == "trusted_proxies" && l.WebSocket.AddressHeader == "":
+		case k.PerNode:
+			values[name] = c.Path(key)
+		default:
+			values[name] = c.Text(key)
 		}
-	}
-	if w := l.WebSocket; w != nil {
-		values = append(values, w.AddressHeader, w.TrustedProxies)
 	}
 	return values
 }

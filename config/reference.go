@@ -48,7 +48,7 @@ func writeRows(b *bytes.Buffer, keys []*Key, described map[string]*Key) {
 		}
 		own, name := splitPrefix(k.Name)
 		original, firstName := splitPrefix(first.Name)
-		if name != firstName || k.columns() != first.columns() || len(k.otherNames()) > 0 {
+		if name != firstName || k.columns() != first.columns() || k.guardText() != first.guardText() || len(k.otherNames()) > 0 {
 			b.WriteString(k.row("See `" + first.Name + "`."))
 			continue
 		}
@@ -73,10 +73,31 @@ func splitPrefix(key string) (prefix, name string) {
 }
 
 func (k *Key) row(doc string) string {
+	doc += k.guardText()
 	if names := k.otherNames(); len(names) > 0 {
 		doc += " Aliases: `" + strings.Join(names, "`, `") + "`."
 	}
 	return fmt.Sprintf("| `%s` | %s | %s |\n", k.Name, k.columns(), strings.ReplaceAll(doc, "|", `\|`))
+}
+
+// guardText returns the sentence that says what the key guards, or "" if it guards nothing.
+func (k *Key) guardText() string {
+	permissive := ""
+	switch {
+	case !k.IsGuard():
+		return ""
+	case k.Type == Address:
+		permissive = "; permissive on all interfaces"
+	case k.Type == Access:
+		permissive = "; permissive unless it denies"
+	case k.Permissive == WhenEmpty:
+		permissive = "; permissive if empty"
+	case k.Permissive == WhenSet:
+		permissive = "; permissive if set"
+	case k.Permissive != "":
+		permissive = "; permissive if `" + k.Permissive + "`"
+	}
+	return " **Guards " + string(k.Guards) + "**" + permissive + "."
 }
 
 // columns returns the cells for the key's type, its default, and the time at which a change takes effect.

@@ -82,7 +82,7 @@ func (s Socket) Keys() []Key {
 		}
 		keys = append(keys, peerCertKeys(p)...)
 	case !s.Packets:
-		keys = append(keys, Key{Name: p + ".ssl", Type: Flag, Default: "off", Doc: "Whether the listener uses TLS."})
+		keys = append(keys, Key{Name: p + ".ssl", Type: Flag, Default: "off", Guards: Logins, Permissive: "false", Doc: "Whether the listener uses TLS."})
 		keys = append(keys, tlsKeys(p, "listener")...)
 		keys = append(keys, peerCertKeys(p)...)
 	}
@@ -109,15 +109,15 @@ func (s Socket) transportSuffix() string {
 // webSocketKeys returns the keys, with the prefix p, that control the WebSocket handshake.
 func webSocketKeys(p, pathKey, path string) []Key {
 	return []Key{
-		{Name: p + pathKey, Type: String, Default: path, Check: checkPath,
+		{Name: p + pathKey, Type: String, Default: path, Check: checkPath, Guards: Nothing,
 			Doc: "URL path on which WebSocket connections are accepted. A trailing slash and a query string are ignored."},
-		{Name: p + ".max_header_size", Type: Bytesize, Default: "8KB", Min: 1 << 10, Max: 64 << 10,
+		{Name: p + ".max_header_size", Type: Bytesize, Default: "8KB", Min: 1 << 10, Max: 64 << 10, Guards: Nothing,
 			Doc: "Maximum size of the WebSocket handshake request, including all headers. A larger request is rejected with status 431. Raise it for browsers that send large cookies."},
-		{Name: p + ".proxy_address_header", Type: String, Check: checkHeader,
+		{Name: p + ".proxy_address_header", Type: String, Check: checkHeader, Guards: Identity, Permissive: WhenSet,
 			Doc: "Header in which an HTTP proxy passes on the client's address, such as X-Forwarded-For or Forwarded (RFC 7239). That address is then used for access rules, bans and client lists. If the header has several addresses, the last one that is not in trusted_proxies is used. Without this key, all clients behind a proxy have the proxy's address; if that is 127.0.0.1, they get the permissions of local clients."},
-		{Name: p + ".proxy_port_header", Type: String, Check: checkHeader,
+		{Name: p + ".proxy_port_header", Type: String, Check: checkHeader, Guards: Nothing,
 			Doc: "Header in which the proxy passes on the client's port. Note that some proxies put their own port in X-Forwarded-Port."},
-		{Name: p + ".trusted_proxies", Type: List, Default: "127.0.0.0/8,::1", Check: checkProxies,
+		{Name: p + ".trusted_proxies", Type: List, Default: "127.0.0.0/8,::1", Check: checkProxies, Guards: Identity, Permissive: "all",
 			Doc: "Addresses and CIDR ranges of the proxies whose headers are trusted. all trusts every peer, which lets any client claim any address. The proxy must set or append to the header, not just forward the client's value."},
 	}
 }

@@ -18,7 +18,7 @@ func storeKeys() []Key {
 			Doc: "Largest size of a segment file of the store. A store that holds little uses smaller ones. Disk space is freed one segment at a time."},
 		{Name: "store.queue_memory", Type: Bytesize, Default: auto, Auto: "64MB", Min: 0,
 			Doc: "Memory for the queues of all persistent sessions and connectors together. Beyond it, their messages move to disk. auto means 64MB, but at most a sixteenth of the memory limit and a thirty-second of store.max_bytes or the disk. 0 keeps all queues in memory, where auto limits each to 64MB and an offline client to 1000 messages."},
-		{Name: "mqtt.session.max_queue_bytes", Type: Bytesize, Default: auto, Auto: "64MB", Min: 0,
+		{Name: "mqtt.session.max_queue_bytes", Type: Bytesize, Default: auto, Auto: "64MB", Min: 0, Guards: Nothing,
 			Doc: "Maximum total size of the topics, payloads and properties queued for one session, in memory and on disk. With auto, a persistent session has no limit until the store is nearly full, and other sessions have a limit of 64MB. mqueue_when_full decides what happens at the limit. 0 means no limit."},
 	}
 }

@@ -96,6 +96,8 @@ func NewTable(groups ...[]Key) (*Table, error) {
 		if k.Inherit != "" {
 			if in, ok := t.exact[k.Inherit]; !ok || in.key.Type != k.Type {
 				faults = append(faults, fmt.Errorf("key %s inherits from %s, which is not a key of the same type", k.Name, k.Inherit))
+			} else {
+				k.Guards, k.Permissive = in.key.Guards, in.key.Permissive
 			}
 		}
 		defaults := []string{k.Default}

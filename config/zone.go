@@ -137,6 +137,8 @@ type Listener struct {
 	ReceiveBuffer        int64      // bytes; 0 uses the system default
 	SendBuffer           int64      // bytes; 0 uses the system default
 	WebSocket            *WebSocket // nil for tcp and ssl
+	// Guards has the values of the guards that have an effect on this MQTT listener, by the last level of their keys. It omits the address.
+	Guards map[string]string
 }
 
 // Key returns the listener's configuration key, such as "listener.tcp.external".
@@ -215,6 +217,7 @@ func (c *Config) Listeners() []Listener {
 			if typ == "ws" || typ == "wss" {
 				l.WebSocket = c.webSocket(p, ".mqtt_path")
 			}
+			l.Guards = c.listenerGuards(l)
 			out = append(out, l)
 		}
 	}

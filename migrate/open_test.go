@@ -35,8 +35,8 @@ func TestOwnSettingsThatAreMoreOpen(t *testing.T) {
 		conf, want string
 	}{
 		"address":       {keys{"listener.tcp.external": "0.0.0.0:0"}, "listener 1883 127.0.0.1;allow_anonymous true", "but the source only on 127.0.0.1:1883"},
-		"anonymous":     {keys{"mqtt.allow_anonymous": "true"}, guarded, "accepts anonymous clients"},
-		"zone":          {keys{"zone.external.enable_acl": "off"}, guarded, "does not check access rules"},
+		"anonymous":     {keys{"mqtt.allow_anonymous": "true"}, guarded, `zone.external.allow_anonymous is "true"`},
+		"zone":          {keys{"zone.external.enable_acl": "off"}, guarded, `zone.external.enable_acl is "false"`},
 		"ACL file":      {keys{"mqtt.acl_file": ownRules}, guarded, "own ACL file"},
 		"unknown users": {keys{"auth.user.unknown": "ignore"}, guarded + ";allow_anonymous true", "auth.user.unknown"},
 		"restriction":   {nil, guarded + ";clientid_prefixes a", "any client ID is accepted"},

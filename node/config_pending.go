@@ -62,17 +62,10 @@ func (n *Node) openings(running, next *config.Config) (found []string) {
 	return found
 }
 
-// restricts reports whether a change outside the MQTT listeners may take access away from somebody.
+// restricts reports whether a change outside the MQTT listeners and their zones may take access away from somebody.
 func (n *Node) restricts(k config.Key, c config.Change) bool {
-	switch last := c.Key[strings.LastIndexByte(c.Key, '.')+1:]; {
-	case strings.HasPrefix(c.Key, "listener."):
+	if config.ListenerOf(c.Key) != "" || config.ZoneOf(c.Key) != "" {
 		return false
-	case k.Type == config.Address:
-		return c.Old != "" && c.Old != "off" && (c.New == "off" || imports.IsWider(c.Old, c.New))
-	case k.Type == config.SecretT && k.Plugin == "", n.plugins.Protects(k.Plugin), c.Key == config.ACLFileKey, k.Type == config.Access:
-		return true
-	default:
-		return last == "acl_nomatch" && c.Old == "allow" || last == "verify" && c.New == "verify_peer" ||
-			last == "fail_if_no_peer_cert" && c.New == "true" || last == "cacertfile" || last == "crlfile"
 	}
+	return n.plugins.Protects(k.Plugin) || k.Widens(c.New, c.Old)
 }

@@ -349,7 +349,7 @@ var (
 	AuthSettingsDiffer = declare("auth_settings_differ", Definition{
 		Severity: Warning, Title: "The nodes admit clients by different settings",
 		Page:   "settings",
-		Cause:  "A key of an authentication plugin, a zone or a listener that decides who gets in differs between the nodes.",
+		Cause:  "A key of an authentication plugin, a zone or a listener that guards access differs between the nodes, or a default listener is open on only some of them.",
 		Advice: "[Settings in a cluster](../guides/settings.md#in-a-cluster)",
 	})
 	InheritedSettings = declare("inherited_settings", Definition{

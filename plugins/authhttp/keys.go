@@ -50,6 +50,7 @@ func keys() []config.Key {
 		switch k := &documented[i]; k.Name {
 		case "auth.http.super_req": // EMQX 4 and 5 do not send it, so an unrelated server could answer 200 at the sample URL
 			k.Compat[config.Release4], k.Compat[config.Release5] = "", ""
+			k.Guards, k.Permissive = config.Topics, config.WhenSet
 		case "auth.http.acl_req.method":
 			k.Compat = map[config.Release]string{config.Release4: "post"}
 		case "auth.http.acl_req.params":

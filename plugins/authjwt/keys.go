@@ -39,7 +39,7 @@ func keys() []config.Key {
 				"and without either it uses the client ID.",
 		},
 		{
-			Name: "auth.jwt.verify_claims", Type: config.Flag, Default: "on", Plugin: name,
+			Name: "auth.jwt.verify_claims", Type: config.Flag, Default: "on", Plugin: name, Guards: config.Logins, Permissive: "false",
 			Doc: "Whether the configured claims are checked. Turning it off while a claim is configured raises an alert.",
 		},
 		{

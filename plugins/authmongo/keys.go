@@ -39,7 +39,7 @@ func keys() []config.Key {
 		key("auth_query.password_field", config.String, "password", "Field that holds the password, optionally followed by a comma and the field that holds the salt."),
 		key("auth_query.password_hash", config.String, "sha256", "Format of the stored passwords, as for auth.mysql.password_hash."),
 		key("auth_query.selector", config.String, "username=%u", "Selector for the client's document."+pairs),
-		sole(key("super_query", config.Flag, "on", "Whether to look up superusers, to whom no access rule applies.")),
+		backend.SuperuserKey(sole(key("super_query", config.Flag, "on", "Whether to look up superusers, to whom no access rule applies."))),
 		key("super_query.collection", config.String, "mqtt_user", "Collection that marks superusers."),
 		key("super_query.super_field", config.String, "is_superuser", "Field that is the boolean true for a superuser."),
 		key("super_query.selector", config.String, "username=%u", "Selector for the client's document."+pairs),

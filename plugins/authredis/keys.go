@@ -50,7 +50,7 @@ func keys() []config.Key {
 			Doc: "Format of the stored passwords, as for auth.mysql.password_hash.",
 		},
 		{
-			Name: "auth.redis.super_cmd", Type: config.String, Default: "HGET mqtt_user:%u is_superuser", Sole: true,
+			Name: "auth.redis.super_cmd", Type: config.String, Default: "HGET mqtt_user:%u is_superuser", Sole: true, Guards: config.Topics, Permissive: config.WhenSet,
 			Doc: "Command that returns 1 for a superuser, to whom no access rule applies. It is sent together with auth_cmd." + placeholdersDoc + omittedDoc,
 		},
 		{

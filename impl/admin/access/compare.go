@@ -24,8 +24,7 @@ var differences = []struct {
 	{alarm.AccessRulesDiffer,
 		"Resolve any metadata_stale alarm first. To give all nodes the same rules, run: lacewing ctl acl import FILE",
 		compareBy(func(s nodeState) (key, text string) {
-			return s.Rules.Digest + s.NoMatch, fmt.Sprintf("%s rules with checksum %.8s, acl_nomatch %s",
-				strings.ReplaceAll(string(s.Rules.Source), "_", "-"), s.Rules.Digest, s.NoMatch)
+			return s.Rules.Digest, fmt.Sprintf("%s rules with checksum %.8s", strings.ReplaceAll(string(s.Rules.Source), "_", "-"), s.Rules.Digest)
 		})},
 	{alarm.AuthPluginsDiffer, "To load a plugin everywhere, run: lacewing ctl plugins load NAME --all-nodes",
 		compareBy(func(s nodeState) (key, text string) {
@@ -45,22 +44,18 @@ func compareBy(describe func(nodeState) (key, text string)) func([]admin.Of[node
 	return func(states []admin.Of[nodeState]) string { return describeDifference(states, describe) }
 }
 
-// compareAdmission names the settings that differ between nodes with the same plugins. It omits the values, which may be secrets.
+// compareAdmission names the settings that differ between the nodes. It omits the values, which may be secrets. It compares all pairs,
+// because two nodes may share a listener that the first node lacks.
 func compareAdmission(states []admin.Of[nodeState]) string {
 	found := compareClientCAs(states)
-	for _, s := range states {
-		i := slices.IndexFunc(states, func(o admin.Of[nodeState]) bool {
-			return o.Value.Admission != nil && slices.Equal(o.Value.AuthPlugins, s.Value.AuthPlugins)
-		})
-		if s.Value.Admission == nil {
-			continue
-		}
-		ours, theirs := s.Value.Admission, states[i].Value.Admission
-		differing := maps.Clone(ours)
-		maps.Copy(differing, theirs)
-		maps.DeleteFunc(differing, func(key, _ string) bool { return ours[key] == theirs[key] })
-		if len(differing) > 0 {
-			found = append(found, fmt.Sprintf("%s and %s differ in %s", states[i].Node, s.Node, strings.Join(slices.Sorted(maps.Keys(differing)), ", ")))
+	for i, s := range states {
+		var named []string
+		for _, other := range states[:i] {
+			keys := slices.DeleteFunc(s.Value.differingKeys(other.Value), func(key string) bool { return slices.Contains(named, key) })
+			if len(keys) > 0 {
+				named = append(named, keys...)
+				found = append(found, fmt.Sprintf("%s and %s differ in %s", other.Node, s.Node, strings.Join(keys, ", ")))
+			}
 		}
 	}
 	return strings.Join(found, "; ")

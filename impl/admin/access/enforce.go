@@ -83,13 +83,19 @@ func (s *Service) accessState() nodeState {
 		ClientCAs:    s.enforcer.ClientCAs(),
 		IsInheriting: s.enforcer.IsInheriting(),
 	}
+	var active []string
 	for _, p := range s.cluster.Plugins.List() {
-		if p.Active && s.cluster.Plugins.Protects(p.Name) {
+		if !p.Active {
+			continue
+		}
+		active = append(active, p.Name)
+		if s.cluster.Plugins.Protects(p.Name) {
 			state.AuthPlugins = append(state.AuthPlugins, p.Name)
 		}
 	}
 	slices.Sort(state.AuthPlugins)
-	state.Admission = s.cluster.Config().AdmissionDigests(state.AuthPlugins)
+	state.Guards = readGuards(s.cluster.Config(), active, state.AuthPlugins)
+	state.Admission = state.Guards.forOlderNodes(state.AuthPlugins)
 	slices.Sort(state.CRLs)
 	state.CRLs = slices.Compact(state.CRLs)
 	return state

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
-	"net"
 	"os"
 	"slices"
 	"strings"
@@ -61,39 +60,17 @@ func digestOfFile(cfg *config.Config, key string) string {
 	return digestOf(file)
 }
 
-// reach says from where clients can connect to a listener.
-type reach int
-
-const (
-	thisMachine reach = iota
-	oneInterface
-	allInterfaces
-)
-
-func reachOf(address string) reach {
-	switch host, _ := splitListenerAddress(address); {
-	case host == "":
-		return allInterfaces
-	case host == "localhost" || net.ParseIP(host).IsLoopback():
-		return thisMachine
-	}
-	return oneInterface
-}
-
-// IsWider reports whether clients can reach a listener on address a from more places than one on address b.
-func IsWider(a, b string) bool { return reachOf(a) > reachOf(b) }
-
 // admission holds the settings that decide which clients a listener accepts, and with which rights.
 type admission struct {
 	config.Listener
-	zone  config.Zone
+	cfg   *config.Config
 	trust string // identifies the CAs and revocation lists; empty if no client certificate is required
 }
 
 // admissions returns the admission of each MQTT listener. digest identifies the file that a key names.
 func admissions(cfg *config.Config, digest func(key string) string) (all []admission) {
 	for _, l := range cfg.Listeners() {
-		a := admission{Listener: l, zone: cfg.Zone(l.Zone)}
+		a := admission{Listener: l, cfg: cfg}
 		if key := l.Key(); l.TLS != nil && l.TLS.VerifyPeer && l.TLS.FailIfNoPeerCert {
 			a.trust = digest(key+".cacertfile") + " " + digest(key+".crlfile")
 		}
@@ -102,11 +79,13 @@ func admissions(cfg *config.Config, digest func(key string) string) (all []admis
 	return all
 }
 
+func (a admission) mountpoint() string { return cmp.Or(a.Mountpoint, a.cfg.Zone(a.Zone).Mountpoint) }
+
 // exceeds says how a listener is more permissive than a listener of the source, or returns "" if it is not. hasRules
 // says whether the source restricts topics.
 func (a admission) exceeds(source admission, hasRules bool) string {
-	switch mountpoint := cmp.Or(source.Mountpoint, source.zone.Mountpoint); {
-	case IsWider(a.Address, source.Address):
+	switch mountpoint := source.mountpoint(); {
+	case config.IsWider(a.Address, source.Address):
 		return "it listens on " + a.Address + ", but the source only on " + source.Address
 	case len(source.Access) > 0 && !slices.Equal(a.Access, source.Access):
 		return "it does not have the source's rules for client addresses"
@@ -114,21 +93,31 @@ func (a admission) exceeds(source admission, hasRules bool) string {
 		return "it does not require a client certificate"
 	case source.trust != "" && a.trust != source.trust:
 		return "it checks client certificates against another CA or revocation list"
-	case source.PeerCertAsUsername != "" && a.PeerCertAsUsername != source.PeerCertAsUsername:
-		return "it does not take the username from the client certificate"
-	case a.zone.AllowAnonymous && !source.zone.AllowAnonymous:
-		return "it accepts anonymous clients (zone " + a.Zone + ")"
-	case hasRules && !a.zone.EnableACL && source.zone.EnableACL:
-		return "it does not check access rules (zone " + a.Zone + ")"
-	case !a.zone.EnableBan && source.zone.EnableBan:
-		return "it does not check bans (zone " + a.Zone + ")"
-	case !a.zone.UsernameAsClientID && source.zone.UsernameAsClientID:
-		return "it lets clients choose their client ID (zone " + a.Zone + ")"
-	case mountpoint != "" && cmp.Or(a.Mountpoint, a.zone.Mountpoint) != mountpoint:
+	case mountpoint != "" && a.mountpoint() != mountpoint:
 		return "it does not confine clients to the mountpoint " + mountpoint
+	}
+	for _, k := range a.cfg.Table().Keys() {
+		name := k.Name[strings.LastIndexByte(k.Name, '.')+1:]
+		var key, ours, theirs string
+		switch {
+		case !k.IsGuard() || k.PerNode || slices.Contains(comparedByEffect, name) || (name == "enable_acl" && !hasRules):
+			continue
+		case k.Name == "zone.$name."+name:
+			key = "zone." + a.Zone + "." + name
+			ours, theirs = a.cfg.Text(key), source.cfg.Text("zone."+source.Zone+"."+name)
+		case k.Name == "listener."+a.Type+".$name."+name:
+			key = a.Key() + "." + name
+			ours, theirs = a.Guards[name], source.Guards[name]
+		}
+		if _, applies := a.Guards[name]; ours != theirs && (applies || config.ZoneOf(key) != "") && k.Widens(theirs, ours) {
+			return fmt.Sprintf("%s is %q, but %q in the source", key, ours, theirs)
+		}
 	}
 	return ""
 }
+
+// comparedByEffect are the guards that have their effect only together with others, so their values say nothing by themselves.
+var comparedByEffect = []string{"zone", "mountpoint", "verify", "fail_if_no_peer_cert"}
 
 // findOpenings returns a note for each of the node's own settings that would let a client do what the source does not
 // allow. It compares the configuration that the import would produce with the import applied to the defaults.
@@ -155,9 +144,11 @@ func (im *Service) findOpenings(c checkRequest, own OwnConfig) (notes api.Import
 	if _, inUse := im.cluster.Store.View().AccessRules(); inUse && c.Digests[config.ACLFileKey] != "" {
 		add(config.ACLFileKey, "the cluster's access rules would replace the source's", "run: lacewing ctl acl rollback 0")
 	}
-	for key, permissive := range permissiveValues(own.Table(), c.Plugins) {
-		if next.String(key) == permissive && source.String(key) != permissive {
-			add(key, "the node's own value "+permissive+" is more permissive than the source's", "remove that key from the node's configuration")
+	for _, v := range next.Values() {
+		isOfListener := config.ListenerOf(v.Key) != "" || config.ZoneOf(v.Key) != "" || v.Key == "mqtt.allow_anonymous" // see exceeds
+		isDecisive := v.Row.DecidesAdmission(c.Plugins) && !v.Row.IsSample() && !isOfListener
+		if isDecisive && v.Row.IsPermissive(v.Text) && !v.Row.IsPermissive(source.Text(v.Key)) {
+			add(v.Key, "the node's own value "+v.Text+" is more permissive than the source's", "remove that key from the node's configuration")
 		}
 	}
 	for _, name := range c.Plugins {
@@ -182,7 +173,7 @@ func uncoveredListeners(c checkRequest, own OwnConfig, source, next *config.Conf
 		}
 		return digestOfFile(next, key)
 	}) {
-		acceptsNobody := !a.zone.AllowAnonymous && !a.PeerCertLogin && !hasLogins
+		acceptsNobody := !next.Zone(a.Zone).AllowAnonymous && !a.PeerCertLogin && !hasLogins
 		if acceptsNobody || slices.ContainsFunc(theirs, func(s admission) bool { return a.exceeds(s, hasRules) == "" }) {
 			continue
 		}
@@ -194,17 +185,6 @@ func uncoveredListeners(c checkRequest, own OwnConfig, source, next *config.Conf
 		found[key] = why
 	}
 	return found
-}
-
-// permissiveValues returns, for the enumerated keys that decide about clients, the value that rejects the fewest.
-func permissiveValues(table *config.Table, loaded []string) map[string]string {
-	values := map[string]string{"mqtt.acl_nomatch": "allow"}
-	for _, k := range table.Keys() {
-		if k.Type == config.Enum && slices.Contains(loaded, k.Plugin) && slices.Contains(k.Enum, "refuse") && slices.Contains(k.Enum, "ignore") {
-			values[k.Name] = "ignore"
-		}
-	}
-	return values
 }
 
 // ListenerOpenings lists the ways in which the listeners of a running configuration admit more than those of the

@@ -27,20 +27,32 @@ func TestRepeatedImportKeepsLocalChanges(t *testing.T) {
 }
 
 func TestListenerThatAdmitsMoreThanTheSource(t *testing.T) {
-	source := admission{Listener: config.Listener{Address: "10.0.0.1:1883"}, zone: config.Zone{EnableACL: true, Mountpoint: "a/"}, trust: "ca"}
-	for want, change := range map[string]func(*admission){
-		"listens on":       func(a *admission) { a.Address = "1883" },
-		"does not require": func(a *admission) { a.trust = "" },
-		"another CA":       func(a *admission) { a.trust = "other" },
-		"anonymous":        func(a *admission) { a.zone.AllowAnonymous = true },
-		"access rules":     func(a *admission) { a.zone.EnableACL = false },
-		"mountpoint":       func(a *admission) { a.Mountpoint = "b/" },
-		"":                 func(a *admission) { a.Address, a.zone.EnableBan = "127.0.0.1:1883", true },
+	table, err := config.NewTable(config.Core())
+	testkit.Must(t, err)
+	const l = "listener.ssl.external"
+	load := func(settings ...string) admission {
+		strict := []string{l + "=10.0.0.1:8883", l + ".verify=verify_peer", l + ".fail_if_no_peer_cert=on", l + ".cacertfile=ca", l + ".tenant=acme",
+			"mqtt.allow_anonymous=false", "zone.external.mountpoint=a/", "zone.external.session_user_mismatch=reject"}
+		cfg, err := config.Load(table, config.LoadOptions{Set: append(strict, settings...)})
+		testkit.Must(t, err)
+		return admissions(cfg, cfg.String)[2]
+	}
+	for setting, want := range map[string]string{
+		l + "=8883":                                   "listens on",
+		l + ".verify=verify_none":                     "does not require",
+		l + ".cacertfile=other":                       "another CA",
+		l + ".mountpoint=b/":                          "mountpoint",
+		l + ".tenant=":                                "tenant",
+		l + ".peer_cert_login=on":                     "peer_cert_login",
+		"mqtt.allow_anonymous=true":                   "anonymous",
+		"zone.external.enable_acl=off":                "enable_acl",
+		"zone.external.session_user_mismatch=recheck": "session_user_mismatch",
+		l + "=127.0.0.1:8883":                         "",
+		l + ".peer_cert_as_username=cn":               "",
+		l + ".max_connections=1":                      "",
 	} {
-		a := source
-		change(&a)
-		if got := a.exceeds(source, true); !strings.Contains(got, want) || want == "" && got != "" {
-			t.Errorf("got %q, want a reason with %q", got, want)
+		if got := load(setting).exceeds(load(), true); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s: got %q, want a reason with %q", setting, got, want)
 		}
 	}
 }

@@ -303,7 +303,11 @@ func (in *inheritance) matchAdmission(ctx context.Context, authPlugins []string)
 		k, _, _ := cfg.Table().Lookup(key)
 		var theirs []string
 		for _, m := range in.members {
-			if value, has := m.lookup(key); (k.Plugin == "" && has) || m.runs(k.Plugin) {
+			value, has := m.lookup(key)
+			if !has && k.Plugin == "" && k.Name == key && k.Guards == config.Topics {
+				value, has = cfg.Table().Defaults().Text(key), true // release 0.8.0 reports the defaults of fewer keys
+			}
+			if (k.Plugin == "" && has) || m.runs(k.Plugin) {
 				theirs = append(theirs, value)
 			}
 		}
@@ -313,6 +317,7 @@ func (in *inheritance) matchAdmission(ctx context.Context, authPlugins []string)
 		case isDecided, len(theirs) == 0:
 		case slices.Contains(jwtKeys, key) && hasJWTKey(own) && !canCopyJWTKey(cfg, key, theirs):
 		case !canCopy(theirs) && isUnusedDetail(cfg, values, key):
+		case len(theirs) > 1 && k.Plugin == "" && k.Guards == config.Topics: // nodes may differ on purpose, and an alert says that they do
 		case len(theirs) > 1:
 			missing = append(missing, key+" (the members' values differ)")
 		case !canCopy(theirs):

@@ -50,18 +50,8 @@ func (item inheritedItem) isGrant(own *config.Config) bool {
 	if slices.Contains(jwtKeys, item.Key) {
 		return item.Value != "" && hasJWTKey(own)
 	}
-	k, _, _ := own.Table().Lookup(item.Key) // the name of a claim must not be taken for the end of a key
-	switch k.Name[strings.LastIndexByte(k.Name, '.')+1:] {
-	case "super_req", "super_query", "super_cmd":
-		return !isOff(item.Value)
-	case "enable_acl", "enable_ban", "verify_claims":
-		return item.Value == "false"
-	case "allow_anonymous", "acl_fail_open":
-		return item.Value == "true"
-	case "anonymous":
-		return item.Value == "ignore"
-	}
-	return false
+	k, _, _ := own.Table().Lookup(item.Key)
+	return k.IsPermissive(item.Value)
 }
 
 func isOff(value string) bool { return value == "" || value == "false" }

@@ -14,6 +14,7 @@ const ignored Anonymous = "ignore"
 func AnonymousKey(plugin, name string) config.Key {
 	return config.Key{
 		Name: name, Type: config.Enum, Enum: []string{"refuse", string(ignored)}, Default: "refuse", Plugin: plugin,
+		Guards: config.Logins, Permissive: string(ignored),
 		Doc: "How the plugin treats a client without a username. refuse rejects the client. ignore passes it to the next plugin, and finally to mqtt.allow_anonymous.",
 	}
 }

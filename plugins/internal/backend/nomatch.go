@@ -17,7 +17,7 @@ var nomatches = []string{"ignore", "deny", "deny_all", "allow"}
 // is its default.
 func NomatchKey(plugin, name, value string) config.Key {
 	return config.Key{
-		Name: name, Type: config.Enum, Enum: nomatches, Default: value, Plugin: plugin,
+		Name: name, Type: config.Enum, Enum: nomatches, Default: value, Plugin: plugin, Guards: config.Topics,
 		Doc: "What happens when none of a client's rules matches a topic. ignore passes the topic to the next " +
 			"plugin and the ACL file. deny rejects the topic if the client has any rules in this backend, and " +
 			"otherwise acts like ignore. deny_all always rejects the topic, like deny in EMQ 2.0 and 2.1. allow " +

@@ -18,9 +18,15 @@ const failOpenKey = ".acl_fail_open"
 // FailOpenKey returns the key acl_fail_open of a plugin. prefix begins the plugin's keys: "auth.mysql".
 func FailOpenKey(plugin, prefix string) config.Key {
 	return config.Key{
-		Name: prefix + failOpenKey, Type: config.Flag, Default: "false", Plugin: plugin,
+		Name: prefix + failOpenKey, Type: config.Flag, Default: "false", Plugin: plugin, Guards: config.Topics, Permissive: "true",
 		Doc: "Whether the plugin's access rules are skipped while its server is unreachable, as in EMQ. The next plugin and the ACL file then decide, so the server's deny rules do not apply during the outage. An error that the server returns never grants access, whatever this key says.",
 	}
+}
+
+// SuperuserKey declares that k turns on the lookup of superusers, which exempts clients from the access rules.
+func SuperuserKey(k config.Key) config.Key {
+	k.Guards, k.Permissive = config.Topics, config.WhenSet
+	return k
 }
 
 // Policy applies the rule that all authentication plugins share: a failure never grants more than a correct answer

@@ -34,11 +34,11 @@ type Table struct {
 func (t Table) Keys() []config.Key {
 	return append([]config.Key{
 		{
-			Name: t.Prefix + ".$N." + t.Field, Type: config.String, Plugin: t.Kind,
+			Name: t.Prefix + ".$N." + t.Field, Type: config.String, Plugin: t.Kind, Guards: config.Nothing, // the cluster stores the credential
 			Doc: "The " + t.Field + " of a credential to create when the plugin starts. An existing credential is not overwritten.",
 		},
 		{
-			Name: t.Prefix + ".$N.password", Type: config.SecretT, Public: []string{"public"}, Plugin: t.Kind,
+			Name: t.Prefix + ".$N.password", Type: config.SecretT, Public: []string{"public"}, Plugin: t.Kind, Guards: config.Nothing,
 			Doc: "Password of the credential with the same number.",
 		},
 		{

@@ -20,6 +20,7 @@ func (t Table) policyKeys() []config.Key {
 	return []config.Key{
 		{
 			Name: t.Prefix + ".unknown", Type: config.Enum, Enum: []string{"ignore", "refuse"}, Default: "ignore", Plugin: t.Kind,
+			Guards: config.Logins, Permissive: "ignore",
 			Doc: "How the plugin treats a " + t.Field + " for which it has no password. ignore passes the client to the next plugin, and finally to mqtt.allow_anonymous. refuse rejects the client, as mosquitto does.",
 		},
 		{

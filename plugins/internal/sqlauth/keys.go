@@ -34,7 +34,7 @@ func (d Database) Keys() []config.Key {
 			"followed by the salt. pbkdf2,sha256,1000,20 is PBKDF2 with that digest, number of iterations and "+
 			"length in bytes. Self-describing hashes, such as $2y$ and $argon2id$, are accepted with every value "+
 			"but plain."),
-		query("super_query", "select is_superuser from mqtt_user where username = '%u' limit 1", "Query for whether a client is exempt from access rules: its only column is "+d.Superuser+" for a superuser."),
+		backend.SuperuserKey(query("super_query", "select is_superuser from mqtt_user where username = '%u' limit 1", "Query for whether a client is exempt from access rules: its only column is "+d.Superuser+" for a superuser.")),
 		query("acl_query", shippedRules,
 			"Query for a client's access rules, with the six columns of the default. allow is 0 or 1; access is 1 to subscribe, 2 to publish, 3 for both. The last matching row decides. If the query is the default and the table mqtt_acl does not exist, no client has rules. Rules are fetched again after acl_cache_ttl."),
 		backend.FailOpenKey(d.Plugin, d.Prefix),

@@ -1,0 +1,90 @@
+package access
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
+)
+
+// guards describes the settings of one node that restrict its clients.
+type guards struct {
+	Digests   map[string]config.Digest // see config.Config.GuardDigests
+	Plugins   []string                 // the active ones
+	Listeners map[string]address       // the MQTT listeners that are not off, by key
+}
+
+type address struct {
+	Text      string
+	IsDefault bool
+}
+
+func readGuards(cfg *config.Config, active, authPlugins []string) *guards {
+	g := &guards{Digests: cfg.GuardDigests(authPlugins), Plugins: active, Listeners: map[string]address{}}
+	for _, l := range cfg.Listeners() {
+		origin, _ := cfg.Origin(l.Key())
+		g.Listeners[l.Key()] = address{l.Address, origin == config.OriginDefault}
+	}
+	return g
+}
+
+// applies reports whether the node has the listener or the plugin that a key belongs to.
+func (g *guards) applies(key string, d config.Digest) bool {
+	if listener := config.ListenerOf(key); listener != "" {
+		return g.Listeners[listener].Text != ""
+	}
+	return d.Plugin == "" || slices.Contains(g.Plugins, d.Plugin)
+}
+
+// addDifferences adds the keys for which other lacks the value that g has. Addresses may differ, unless nobody has chosen the wider one.
+func (g *guards) addDifferences(other *guards, keys map[string]bool) {
+	for key, d := range g.Digests {
+		if d != other.Digests[key] && g.applies(key, d) && other.applies(key, d) {
+			keys[key] = true
+		}
+	}
+	for key, a := range g.Listeners {
+		if a.IsDefault && config.IsWider(a.Text, other.Listeners[key].Text) {
+			keys[key] = true
+		}
+	}
+}
+
+// differingKeys returns the guards in which two nodes differ, sorted.
+func (s nodeState) differingKeys(other nodeState) []string {
+	keys := map[string]bool{}
+	if s.NoMatch != other.NoMatch {
+		keys["mqtt.acl_nomatch"] = true
+	}
+	switch {
+	case s.Guards != nil && other.Guards != nil:
+		s.Guards.addDifferences(other.Guards, keys)
+		other.Guards.addDifferences(s.Guards, keys)
+	case s.Admission != nil && other.Admission != nil && slices.Equal(s.AuthPlugins, other.AuthPlugins):
+		both := maps.Clone(s.Admission)
+		maps.Copy(both, other.Admission)
+		for key := range both {
+			if s.Admission[key] != other.Admission[key] {
+				keys[key] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(keys))
+}
+
+// olderKeys matches the broker's keys that release 0.8.0 compares. It is part of the protocol, and must not follow the declarations,
+// because such a node takes any other key for a difference.
+var olderKeys = lazyregexp.New(`^(auth\.order|tenants\.required|(mqtt|zone|listener)\.(.*\.)?(allow_anonymous|enable_acl|enable_ban|` +
+	`use_username_as_clientid|session_user_mismatch|verify|fail_if_no_peer_cert|peer_cert_login|peer_cert_as_username|access\.\d+))$`)
+
+// forOlderNodes returns the checksums that release 0.8.0 would report for the same configuration.
+func (g *guards) forOlderNodes(authPlugins []string) map[string]string {
+	sums := map[string]string{}
+	for key, d := range g.Digests {
+		if slices.Contains(authPlugins, d.Plugin) || (d.Plugin == "" && olderKeys().MatchString(key)) {
+			sums[key] = d.Sum
+		}
+	}
+	return sums
+}

@@ -215,7 +215,7 @@ func (s *configFlags) options() config.LoadOptions {
 	if s.dataDir != "" {
 		set = append(set[:len(set):len(set)], "node.data_dir="+s.dataDir)
 	}
-	return config.LoadOptions{File: s.file, Brought: filepath.SplitList(os.Getenv(emqFilesVariable)), Environ: os.Environ(), Set: set}
+	return config.LoadOptions{File: s.file, Brought: filepath.SplitList(os.Getenv(emqFilesVariable)), Environ: os.Environ(), Set: set, FindEMQX5: true}
 }
 
 // starter holds the flags of the commands that run a node.

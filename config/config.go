@@ -37,17 +37,20 @@ type Config struct {
 	set          map[string]entry // explicitly set values, by canonical name with placeholders filled in
 	base         map[string]entry // like set, but without the runtime changes
 	file         string           // path of the configuration file, or ""
-	guessed      Release          // see GuessedRelease
-	earlierGuess entry            // see WithoutGuessOfEMQX5
+	hasMain      bool             // that file has a setting
+	unapplied    Unapplied
+	guessed      Release // see GuessedRelease
+	earlierGuess entry   // see WithoutGuessOfEMQX5
 	notices      []string
 }
 
 // entry is a value together with where it was set.
 type entry struct {
-	key    *Key
-	value  value
-	origin Origin
-	source string // "etc/lacewing.conf:12", "LACEWING_NODE__NAME", ...
+	key      *Key
+	value    value
+	origin   Origin
+	source   string // "etc/lacewing.conf:12", "LACEWING_NODE__NAME", ...
+	withheld string // the stored address in place of which the value is off; see StoredAddress
 }
 
 // Overrides are the runtime changes, which the cluster replicates. Each map goes from a key's name or alias to its
@@ -85,8 +88,13 @@ func (c *Config) With(o Overrides) (*Config, error) {
 	inherited, commanded := c.table.SplitInherited(o)
 	l.layer(OriginNode, commanded.Node)
 	l.inherit(inherited)
-	n := &Config{table: c.table, set: l.set, base: c.base, file: c.file, notices: c.notices}
-	return n, l.err()
+	l.withholdAddresses(c.base, o)
+	return c.derive(l.set, c.base), l.err()
+}
+
+// derive returns a snapshot with other values from the same sources.
+func (c *Config) derive(set, base map[string]entry) *Config {
+	return &Config{table: c.table, set: set, base: base, file: c.file, hasMain: c.hasMain, unapplied: c.unapplied, notices: c.notices}
 }
 
 // lookup returns the effective value of a key, and whether the key exists.

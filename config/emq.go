@@ -360,5 +360,5 @@ func (c *Config) WithoutGuess() *Config {
 	}
 	set := maps.Clone(c.base)
 	delete(set, "compat.release")
-	return &Config{table: c.table, set: set, base: set, file: c.file, notices: c.notices}
+	return c.derive(set, set)
 }

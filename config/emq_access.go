@@ -36,6 +36,8 @@ func (l *loader) putLaterVariable(variable, key string, given map[string]string)
 	switch {
 	case key == "plugins.loaded" && strings.Contains(text, "auth_mnesia"):
 		text = strings.NewReplacer("emqx_auth_mnesia", "emqx_auth_username,emqx_auth_clientid").Replace(text)
+	case key == "cluster.static.seeds" && strings.HasPrefix(text, "["): // a list of HOCON
+		text = strings.ReplaceAll(strings.TrimSuffix(text[1:], "]"), `"`, "")
 	case variable == defaultAppSecret && (text == "public" || text == ""):
 		l.notices = append(l.notices, source+" is ignored, because anyone could guess this secret")
 		return true

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 )
@@ -12,7 +11,7 @@ import (
 // nothing.
 func (l *loader) readFirstEMQFile(mains []string) string {
 	for _, main := range mains {
-		if _, err := os.Stat(main); err == nil {
+		if mayExist(main) {
 			l.readFile(main)
 			return main
 		}
@@ -31,7 +30,7 @@ func (l *loader) readEMQDirectory(main string) bool {
 	dir := filepath.Dir(main)
 	has := func(names ...string) bool {
 		for _, n := range names {
-			if _, err := os.Stat(filepath.Join(dir, n)); err != nil {
+			if !l.exists(filepath.Join(dir, n)) {
 				return false
 			}
 		}
@@ -48,7 +47,7 @@ func (l *loader) readEMQDirectory(main string) bool {
 			add(listener+".certfile", "certs/cert.pem")
 		}
 	}
-	if len(lines) == 0 && !has("plugins") && !hasPluginList(main) {
+	if len(lines) == 0 && !has("plugins") && !l.hasPluginList(main) {
 		return false
 	}
 	l.release, _ = releaseOf(main, nil)
@@ -63,7 +62,11 @@ func (l *loader) readEMQDirectory(main string) bool {
 
 // hasPluginList reports whether the installation of a main file has a list of loaded plugins from the same release.
 // For example, a list that names emqx_retainer does not belong to emq.conf.
-func hasPluginList(main string) bool {
-	text, err := readText(filepath.Join(filepath.Dir(main), "..", "data", "loaded_plugins"))
-	return err == nil && strings.HasPrefix(parseLoadedPlugins(text), strings.TrimSuffix(filepath.Base(main), ".conf")+"_")
+func (l *loader) hasPluginList(main string) bool {
+	list := filepath.Join(filepath.Dir(main), "..", "data", "loaded_plugins")
+	text, err := readText(list)
+	if err != nil && !IsAbsent(list, err) {
+		l.fault(list, "", "%v", err)
+	}
+	return strings.HasPrefix(parseLoadedPlugins(text), strings.TrimSuffix(filepath.Base(main), ".conf")+"_")
 }

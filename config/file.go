@@ -1,15 +1,12 @@
 package config
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"unicode"
 	"unicode/utf8"
 )
@@ -33,6 +30,7 @@ func (l *loader) readFile(path string) {
 	if !ok {
 		return
 	}
+	l.hasMain = len(lines) > 0
 	release, shipped := releaseOf(path, lines)
 	l.release = release
 	l.putAll(path, lines)
@@ -85,6 +83,8 @@ func (l *loader) readLines(path string) (out []line, ok bool) {
 			one = line{n: n, fault: "the line is not valid UTF-8"}
 		case !ok && slices.Contains(mosquittoOptions, strings.Fields(s)[0]):
 			one = line{n: n, fault: "expected key = value; lacewing migrate reads mosquitto's configuration files"}
+		case !ok && strings.HasSuffix(s, "{"):
+			one = line{n: n, fault: "expected key = value; lacewing migrate reads the HOCON files of EMQX 5"}
 		case !ok:
 			one = line{n: n, fault: "expected key = value"}
 		}
@@ -97,13 +97,13 @@ func (l *loader) readLines(path string) (out []line, ok bool) {
 func readText(path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return "", errors.Unwrap(err)
+		return "", FileError(err)
 	}
 	defer f.Close() // opened for reading only
 	b, err := io.ReadAll(io.LimitReader(f, maxFile+1))
 	switch {
 	case err != nil:
-		return "", errors.Unwrap(err)
+		return "", FileError(err)
 	case len(b) > maxFile:
 		return "", fmt.Errorf("the file is larger than %d bytes", maxFile)
 	}
@@ -126,8 +126,8 @@ func (l *loader) readPluginFiles(main string, lines []line) {
 	}
 	// Skipping an unreadable directory would silently drop the authentication settings in it.
 	entries, err := os.ReadDir(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
-		l.fault(dir, "", "cannot read the plugin directory: %v", errors.Unwrap(err))
+	if err != nil && !IsAbsent(dir, err) {
+		l.fault(dir, "", "cannot read the plugin directory: %v", FileError(err))
 	}
 	for _, entry := range entries {
 		if filepath.Ext(entry.Name()) != ".conf" {
@@ -215,17 +215,16 @@ func (c *Config) File() string { return c.file }
 
 // Path returns the path of the file that a String key names. A relative name is looked up beside the configuration
 // file, in the parent of its directory (EMQ's files refer to etc/acl.conf), in the working directory, and in the data
-// directory. If the file is not found, the name is returned unchanged.
+// directory. If the file is not found, the name is returned unchanged. A place that cannot be examined ends the search, so that
+// reading the result fails.
 func (c *Config) Path(key string) string {
 	e := c.must(key, String)
 	name := e.value.raw
 	if name == "" || filepath.IsAbs(name) {
 		return name
 	}
-	if e.origin != OriginFile { // a flag or variable is relative to the working directory first
-		if _, err := os.Stat(name); err == nil {
-			return name
-		}
+	if e.origin != OriginFile && mayExist(name) { // a flag or variable is relative to the working directory first
+		return name
 	}
 	if found := locate(name, c.file, c.String("node.data_dir")); found != "" {
 		return found
@@ -236,7 +235,7 @@ func (c *Config) Path(key string) string {
 // locate finds a file or directory in the places that [Config.Path] describes. It returns "" if there is none.
 func locate(name, main, data string) string {
 	if filepath.IsAbs(name) {
-		if _, err := os.Stat(name); err != nil {
+		if !mayExist(name) {
 			return ""
 		}
 		return name
@@ -257,7 +256,7 @@ func locate(name, main, data string) string {
 		places = append(places, filepath.Join(data, name))
 	}
 	for _, p := range places {
-		if _, err := os.Stat(p); err == nil {
+		if mayExist(p) {
 			return p
 		}
 	}

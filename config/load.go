@@ -18,6 +18,8 @@ type LoadOptions struct {
 	Brought []string // EMQ main files to look for if File is ""; the first that exists, or whose directory has files, is read
 	Environ []string // as os.Environ returns it
 	Set     []string // key=value pairs, as given to --set
+	// FindEMQX5 makes Load look for the settings of EMQX 5 that have no effect; see [Config.Unapplied].
+	FindEMQX5 bool
 }
 
 // Fault is one error in a configuration.
@@ -72,7 +74,10 @@ func LoadValid(table *Table, o LoadOptions) (*Config, []error) {
 		}
 		l.put(OriginFlag, "--set", strings.TrimSpace(key), val)
 	}
-	c := &Config{table: table, set: l.set, base: l.set, file: o.File}
+	c := &Config{table: table, set: l.set, base: l.set, file: o.File, hasMain: l.hasMain}
+	if o.FindEMQX5 {
+		c.unapplied = Unapplied{l.findHOCON(c.String("node.data_dir"), append([]string{o.File}, o.Brought...)), findUnformedCluster(c, o.Environ)}
+	}
 	l.validate(c)
 	l.finish(c)
 	return c, l.faults
@@ -84,6 +89,7 @@ type loader struct {
 	set     map[string]entry
 	hot     bool    // reading runtime changes, where a plain number is in the unit that the API displays
 	release Release // the EMQ release that the current source was written for
+	hasMain bool    // the configuration file has a setting
 	faults  []error
 	notices []string
 	ignored []string // EMQ keys and variables that have no effect

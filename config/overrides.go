@@ -21,12 +21,12 @@ type Override struct {
 // Overrides returns the runtime changes that are in effect, sorted by key. They include the keys of the file that a
 // plugin's runtime configuration has reset to their defaults.
 func (c *Config) Overrides() (all []Override) {
-	loaded := &Config{table: c.table, set: c.base, base: c.base, file: c.file}
+	loaded := c.derive(c.base, c.base)
 	add := func(name string, origin Origin) {
 		now, _ := c.lookup(name)
 		was, _ := loaded.lookup(name)
 		all = append(all, Override{
-			Key: name, Value: now.masked(now.value.raw), Origin: origin, FileValue: was.masked(was.value.raw), FileSource: was.source,
+			Key: name, Value: cmp.Or(now.withheld, now.masked(now.value.raw)), Origin: origin, FileValue: was.masked(was.value.raw), FileSource: was.source,
 			Conflict:  was.origin != OriginDefault && was.value.text() != now.value.text(),
 			Inherited: now.source == InheritedSource,
 		})

@@ -40,8 +40,8 @@ func (n *Node) announce() {
 	n.announceDefaultPassword(cfg)
 }
 
-// announceFiles logs the configuration file and the ACL file in use, and warns about files in
-// the working directory that an operator may wrongly believe to be in use.
+// announceFiles logs the configuration file and the ACL file in use, and warns about other files
+// that an operator may wrongly believe to be in use.
 func (n *Node) announceFiles() {
 	log, file := n.logging.always, n.conf.base.Load().File()
 	switch _, err := os.Stat(file); {
@@ -53,12 +53,17 @@ func (n *Node) announceFiles() {
 		log.Info("configuration file loaded", "file", absolute(file))
 	}
 	n.logACL()
-	for _, name := range []string{"lacewing.conf", "etc/lacewing.conf"} {
+	configs := []string{"lacewing.conf", "etc/lacewing.conf", n.data.file("lacewing.conf")}
+	acls := []string{"acl.conf", config.DefaultACLFile, n.data.file("acl.conf")}
+	if n.conf.file == "" { // otherwise this may be a second node beside the packaged one
+		configs, acls = append(configs, "/etc/lacewing/lacewing.conf"), append(acls, "/etc/lacewing/acl.conf")
+	}
+	for _, name := range configs {
 		if isUnused(name, file) {
 			log.Warn("configuration file is not in use: pass it with --config", "file", absolute(name))
 		}
 	}
-	for _, name := range []string{"acl.conf", config.DefaultACLFile} {
+	for _, name := range acls {
 		if isUnused(name, n.acl.current.Load().file) {
 			log.Warn("ACL file is not in use: name it in mqtt.acl_file", "file", absolute(name))
 		}

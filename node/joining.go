@@ -40,7 +40,7 @@ func (n *Node) setJoining(joining bool) error {
 
 func (n *Node) isJoining() bool {
 	_, err := os.Stat(n.data.file(joiningFile))
-	return err == nil
+	return !errors.Is(err, fs.ErrNotExist)
 }
 
 // IsJoining implements settings.Host.

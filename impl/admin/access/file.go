@@ -1,8 +1,6 @@
 package access
 
 import (
-	"errors"
-	"io/fs"
 	"os"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -19,7 +17,7 @@ func ReadFile(name string) (text, from string, err error) {
 	if err == nil {
 		from = name
 		text, err = config.Text(file)
-	} else if errors.Is(err, fs.ErrNotExist) && name == config.DefaultACLFile {
+	} else if config.IsAbsent(name, err) && name == config.DefaultACLFile {
 		err = nil
 	}
 	return text, from, err

@@ -1,0 +1,81 @@
+package config
+
+import (
+	"slices"
+	"strings"
+)
+
+// The stored address of an MQTT listener has a mark that says where the listener's other settings come from. Release 0.8.0 stored
+// addresses without one, and trims them like the marks in stored.go.
+const (
+	createdMark = "\t "
+	movedMark   = "\t\t"
+)
+
+// StoredAddress returns the stored form of a listener's address. With needsFile, the address applies only on a node whose own
+// configuration has a key of that listener, because that configuration may be all that protects it.
+func StoredAddress(text string, needsFile bool) string {
+	if needsFile {
+		return text + movedMark
+	}
+	return text + createdMark
+}
+
+// NeedsFile reports whether a stored value is such an address.
+func NeedsFile(stored string) bool { return strings.HasSuffix(stored, movedMark) }
+
+// hasListenerKey reports whether some of the values belong to a listener.
+func hasListenerKey(values map[string]entry, listener string) bool {
+	for name := range values {
+		if ListenerOf(name) == listener {
+			return true
+		}
+	}
+	return false
+}
+
+// withholdAddresses turns off the listeners whose stored address needs a file that this node lacks. It must follow the runtime layers.
+func (l *loader) withholdAddresses(base map[string]entry, o Overrides) {
+	for name, e := range l.set {
+		if e.origin < OriginCluster || name != ListenerOf(name) || e.value.raw == "off" {
+			continue
+		}
+		if NeedsFile(o.stored(name, e.origin)) && !hasListenerKey(base, name) {
+			e.withheld, e.value = e.value.raw, value{raw: "off", shown: "off"}
+			e.source += ", withheld because the node's own configuration lacks this listener"
+			l.set[name] = e
+		}
+	}
+}
+
+func (o Overrides) stored(name string, origin Origin) string {
+	if origin == OriginNode {
+		return o.Node[name]
+	}
+	return o.Cluster[name]
+}
+
+// WithheldListeners returns the keys of the listeners that are off because their stored address needs a file that this node lacks.
+func (c *Config) WithheldListeners() (keys []string) {
+	for name, e := range c.set {
+		if e.withheld != "" {
+			keys = append(keys, name)
+		}
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+// BareListeners returns the keys of the listeners that have no setting but an address in o that release 0.8.0 has stored. Such a
+// listener may have lost the file that protected it.
+func (c *Config) BareListeners(o Overrides) (keys []string) {
+	for _, l := range c.Listeners() {
+		e := c.set[l.Key()]
+		stored := o.stored(l.Key(), e.origin)
+		hasOtherKey := slices.ContainsFunc(sortedKeys(c.set), func(name string) bool { return strings.HasPrefix(name, l.Key()+".") })
+		if e.origin >= OriginCluster && stored != "" && stored == strings.TrimSpace(stored) && !hasOtherKey && !hasListenerKey(c.base, l.Key()) {
+			keys = append(keys, l.Key())
+		}
+	}
+	return keys
+}

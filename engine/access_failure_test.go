@@ -284,10 +284,11 @@ func TestSlowSource(t *testing.T) {
 					t.Errorf("waits: got %s", got)
 				}
 				w.elapse(19 * time.Second)
-				for _, p := range []*client{a, b, c} {
-					p.silent()
-				}
+				want[*packet.Pingresp](a)
+				b.silent()
+				c.silent()
 				w.elapse(2 * time.Second)
+				a.skipPingresps()
 				a.acked(packet.TypePuback, 1, code)
 				a.acked(packet.TypePuback, 2, code)
 				if m := w.e.Metrics(); m[AccessQueueFull] == 0 || m[AccessTimeout] != 2 || m[AuthQueueFull]+m[AuthTimeout] != 0 {

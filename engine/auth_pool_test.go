@@ -304,6 +304,7 @@ func TestSlowMethod(t *testing.T) {
 		}
 		p.say(&packet.Auth{Code: packet.ReAuthenticate, Method: "M"})
 		w.pass(11 * time.Second)
+		p.skipPingresps()
 		if d := want[*packet.Disconnect](p); d.Code != packet.ServerBusy || !p.isClosed() {
 			t.Errorf("got %v, want 0x89", d.Code)
 		}

@@ -116,7 +116,7 @@ func (c *Conn) fire(b *Batch) {
 		timeout = c.keepAliveTimeout()
 	}
 	c.mu.Unlock()
-	if lim != nil && c.continueHold(b, lim, timeout) {
+	if lim != nil && c.continueHold(b, lim) {
 		return
 	}
 	if recordDue {
@@ -244,7 +244,7 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 			return c.holdUntil(b, c.limits.bytesPaid)
 		}
 	}
-	if b.congesting > 0 && (b.congesting >= burstyRead || b.e.isBackedUp()) {
+	if b.congesting > 0 && ((b.congesting >= burstyRead && !c.hasLeft()) || b.e.isBackedUp()) {
 		return c.yieldToBacklog(b)
 	}
 	if c.holdIfOutputFull(b) {
@@ -319,6 +319,7 @@ func (c *Conn) holdIfOutputFull(b *Batch) bool {
 		c.touch(b)
 	}
 	c.held = true
+	c.watchPause(b)
 	b.counts[OutputHolds]++
 	return true
 }
@@ -448,7 +449,7 @@ func (c *Conn) handlePacket(b *Batch, h packet.Header, body []byte) Next {
 	if b.spent >= laneBudget && b.role == ownGoroutine {
 		c.renewBudget(b)
 	}
-	if b.awaitsRound && b.role == broadcastLane && next == ReadOn {
+	if b.awaitsRound && b.role == broadcastLane && next == ReadOn && !c.hasLeft() {
 		return c.yieldToPager(b)
 	}
 	return next
@@ -491,6 +492,9 @@ func (c *Conn) dispatch(b *Batch, h packet.Header, body []byte) Next {
 		b.bytes = (*packet.Pingresp)(nil).Append(b.bytes[:0], c.version) // [MQTT-3.12.4-1]
 		c.mu.Lock()
 		c.queueWait(b, wait{kind: packet.TypePingresp}, b.bytes)
+		if c.wait != nil {
+			c.watchPause(b)
+		}
 		c.mu.Unlock()
 		return ReadOn
 	case packet.TypeDisconnect:

@@ -303,7 +303,8 @@ func (c *Conn) startBlocking(b *Batch) Next {
 	if d != nil {
 		call = d.newCall(c, work, c.hs.fallback, c.hs.lookup)
 	}
-	again := e.suspended.suspend(c, call, reading)
+	again := e.suspended.suspend(c, call, reading, where)
+	c.watchPause(b)
 	c.hs.work, c.hs.pool, c.hs.fallback, c.hs.lookup = nil, nil, nil, nil
 	next := Hold
 	started := true

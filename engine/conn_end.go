@@ -46,12 +46,15 @@ func (c *Conn) end(b *Batch, x ending) {
 		c.closeTransport(b, x)
 		return
 	}
+	c.mu.Lock()
+	left, hasConnack := c.will, c.ready
+	c.mu.Unlock()
+	if x.reason == ReasonTakenOver && !hasConnack { // the client never learns that this connection was accepted
+		x.noWill = true
+	}
 	if !x.noWill {
 		c.captureWillAuthor(e)
 	}
-	c.mu.Lock()
-	left := c.will
-	c.mu.Unlock()
 	hadWill := left != nil
 	s, sessionEnded, w := e.leave(b, c, x)
 	sessionContinues := s != nil && !sessionEnded

@@ -58,3 +58,23 @@ func TestHoldingKeepsClients(t *testing.T) {
 	late.want("CONNACK 0x0 false")
 	s.want("PUBLISH t=a q1 #1")
 }
+
+func TestNoWillWithoutConnack(t *testing.T) {
+	for _, hasConnack := range []bool{false, true} {
+		w := newWorld(t)
+		watcher := w.connect(packet.V311, "watcher", clean)
+		watcher.say(sub("gone", 0))
+		w.commit()
+		watcher.all()
+		first := w.connect(packet.V311, "p", func(c *packet.Connect) { c.Will = &packet.Will{Topic: "gone"} })
+		if hasConnack {
+			w.commit()
+		}
+		w.connect(packet.V311, "p")
+		w.commit()
+		w.pass(time.Second)
+		if answers, wills := first.all(), watcher.all(); len(answers) != len(wills) || (len(wills) == 1) != hasConnack {
+			t.Errorf("the first connection got %d CONNACK, and left %d wills", len(answers), len(wills))
+		}
+	}
+}

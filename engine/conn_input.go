@@ -7,6 +7,9 @@ const (
 	inputCutOff                       // a takeover has begun, so further input ends the connection
 	inputInvalid                      // see Conn.TakeInvalid
 	connFinished                      // the connection has ended, and no goroutine acts for it any more
+	clientLeft                        // see Conn.markLeft
+	pauseWatched                      // the connection has a pauseWatch
+	holdEnded                         // a timed hold has ended since the last check of that watch
 
 	activeHandlers = inputOffloaded - 1
 )

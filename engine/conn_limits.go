@@ -23,7 +23,6 @@ type connLimits struct {
 	until                              atomic.Int64 // nothing is read before this instant; 0 if there is no hold
 	throttled                          atomic.Bool  // input waits in Conn.tail until then
 	yielding                           atomic.Bool  // the hold ends early if the store and the links have caught up
-	heldAt, answeredAt                 int64        // when the timer last found a hold, and last sent PINGRESP; see keepWaiting
 }
 
 // newLimits returns the limits of a connection, or nil if there are none.
@@ -104,6 +103,7 @@ func tokenDelay(bucket tokenbucket.Bucket, limit RateLimit, now int64) int64 {
 func (c *Conn) holdUntil(b *Batch, until int64) Next {
 	b.counts[RateHolds]++
 	c.limits.until.Store(until)
+	c.watchPause(b)
 	b.e.setTimer(&c.timer, min(until, b.now+c.limits.checkInterval()))
 	return Hold
 }
@@ -127,34 +127,28 @@ func (c *Conn) yieldToBacklog(b *Batch) Next {
 	return c.holdUntil(b, b.now+int64(time.Second))
 }
 
-// holdCheckInterval is how often a connection on hold looks for changed limits and sees to its client's keep-alive.
-const holdCheckInterval = int64(250 * time.Millisecond)
-
 func (l *connLimits) checkInterval() int64 {
 	if l.yielding.Load() {
 		return 1 // the next tick
 	}
-	return holdCheckInterval
+	return pauseCheckInterval // the limits may change
 }
 
 // mustYield reports whether the store's cleaner or a connected link is still behind. Links do not wait for each other.
 func (c *Conn) mustYield() bool {
 	e := c.l.e
-	return e.space.congested.Load() || c.link == nil && e.links.isCongested()
+	return !c.hasLeft() && (e.space.congested.Load() || c.link == nil && e.links.isCongested())
 }
 
 // continueHold is the part of Conn.fire that concerns rate limits. It reports whether a hold continues, in which case it
-// has set the timer. timeout is the keep-alive timeout, or 0.
-func (c *Conn) continueHold(b *Batch, l *connLimits, timeout int64) bool {
+// has set the timer.
+func (c *Conn) continueHold(b *Batch, l *connLimits) bool {
 	until := l.until.Load()
 	if until == 0 {
 		return false
 	}
-	if timeout > 0 {
-		c.keepWaiting(b, l, timeout/5)
-	}
 	if l.yielding.Load() && c.link == nil && b.e.isBackedUp() {
-		b.e.setTimer(&c.timer, b.now+holdCheckInterval)
+		b.e.setTimer(&c.timer, b.now+pauseCheckInterval)
 		return true
 	}
 	if b.now >= until || l.outdated(c) || (l.yielding.Load() && !c.mustYield()) {
@@ -165,28 +159,12 @@ func (c *Conn) continueHold(b *Batch, l *connLimits, timeout int64) bool {
 	return true
 }
 
-// keepWaiting sends PINGRESP at the given interval while one hold follows another. The client's PINGREQ waits behind its
-// messages, possibly in the kernel, and the client would give up before the broker has read that far.
-func (c *Conn) keepWaiting(b *Batch, l *connLimits, interval int64) {
-	if b.now-l.heldAt > 4*holdCheckInterval {
-		l.answeredAt = b.now
-	}
-	l.heldAt = b.now
-	if b.now-l.answeredAt < interval {
-		return
-	}
-	l.answeredAt = b.now
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.queuePingresp(b)
-}
-
 // throttle suspends a connection whose next packet is a PUBLISH above its rate. rest is the input that follows c.tail.
 func (c *Conn) throttle(b *Batch, rest []byte) Next {
 	l := c.limits
 	c.tail = append(c.tail, rest...)
 	c.flushAcks(b) // before the timer can continue on another goroutine
-	b.e.suspended.suspend(c, nil, false)
+	b.e.suspended.suspend(c, nil, false, publishNow)
 	if c.ended.Load() { // it may have ended before it was suspended
 		b.e.suspended.remove(c)
 		return Stop
@@ -202,6 +180,7 @@ func (c *Conn) throttle(b *Batch, rest []byte) Next {
 // endHold ends a rate limit hold. The buffered input of a throttled connection is parsed here, on the timer's
 // goroutine.
 func (c *Conn) endHold(b *Batch, l *connLimits) {
+	c.activity.Or(holdEnded)
 	l.until.Store(0)
 	l.yielding.Store(false)
 	c.lastSeen.Store(b.now) // the client was not read, so it was not silent

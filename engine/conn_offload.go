@@ -62,7 +62,7 @@ func (c *Conn) postponeRouting(b *Batch, p *packet.Publish, where placement) Nex
 		return c.route(b, p, en)
 	})
 	if pace := &b.e.links.pace; where == afterPeers {
-		return c.offloadAfter(func(ctx context.Context) { _ = pace.await(ctx) }, again) // route asks again
+		return c.offloadAfter(func(ctx context.Context) { _ = pace.await(ctx, c) }, again) // route asks again
 	}
 	next := c.offload(again)
 	c.hs.placement = where

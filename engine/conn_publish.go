@@ -136,7 +136,7 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 // route publishes b.msg, which has passed the access rules and the hooks.
 func (c *Conn) route(b *Batch, p *packet.Publish, en *topicEntry) Next {
 	if !b.isSmall(en) || b.spent >= roundBudget {
-		if where := b.place(en); where != publishNow && !b.derivation.offloaded {
+		if where := b.place(en, c); where != publishNow && !b.derivation.offloaded {
 			return c.postponeRouting(b, p, where)
 		}
 	}

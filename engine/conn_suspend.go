@@ -23,9 +23,10 @@ type suspensions struct {
 
 // suspension is the state of one suspended connection.
 type suspension struct {
-	in   []byte    // input that arrived during the suspension
-	held bool      // the driver was told to stop reading
-	call *poolCall // what it waits for in an auth pool, or nil
+	in    []byte    // input that arrived during the suspension
+	held  bool      // the driver was told to stop reading
+	call  *poolCall // what it waits for in an auth pool, or nil
+	where placement // where its message waits to be published, or publishNow if it waits for something else
 
 	changed chan struct{} // closed when in grows or the connection ends; nil if nobody waits for that
 }
@@ -43,19 +44,27 @@ const suspendedCheckInterval = 10 * time.Second
 
 // suspend marks c as suspended. call may be nil. reading means that the driver continues to read. again reports whether c was
 // already suspended, in which case its suspension is reused.
-func (p *suspensions) suspend(c *Conn, call *poolCall, reading bool) (again bool) {
+func (p *suspensions) suspend(c *Conn, call *poolCall, reading bool, where placement) (again bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if q := p.of[c]; q != nil {
-		q.call = call
+		q.call, q.where = call, where
 		return true
 	}
 	if p.of == nil {
 		p.of = map[*Conn]*suspension{}
 	}
-	p.of[c] = &suspension{held: !reading, call: call}
+	p.of[c] = &suspension{held: !reading, call: call, where: where}
 	c.suspended.Store(true)
 	return false
+}
+
+// isPostponed reports whether c only waits for its turn in an event loop or a lane.
+func (p *suspensions) isPostponed(c *Conn) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	q := p.of[c]
+	return q != nil && q.where != publishNow
 }
 
 // remove drops the suspension of a connection that has ended, and ends its wait.

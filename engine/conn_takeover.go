@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // A takeover is a handover. The old connection handles the input that had reached this node at the first attempt, ends, and reports its end.
@@ -16,10 +15,9 @@ import (
 // wait on goroutines of their own, and nothing else waits.
 
 const (
-	// burstGrace is how long a takeover also awaits later input, while that keeps arriving. A client's last burst may exceed the socket's buffer.
-	burstGrace = 250 * time.Millisecond
-	// blockedInputTimeout is how long a takeover waits for input that is held up, as by a rate limit or a back end.
-	blockedInputTimeout = 5 * time.Second
+	// A socket that has received a packet within activeWindow gets closeGrace to end by itself. The new CONNECT may have overtaken its last
+	// packets in a load balancer, and its last burst may exceed the socket's buffer. A half-open connection is silent for longer.
+	activeWindow, closeGrace = time.Second, 250 * time.Millisecond
 	// takeoverTimeout is when the new connection is refused. Only a hook or a rule that does not return takes that long.
 	takeoverTimeout = 8 * time.Second
 
@@ -108,11 +106,18 @@ func (c *Conn) beginTakeover(b *Batch, how ending) {
 		c.end(b, how)
 		return
 	}
+	c.markLeft()
 	isFed := c.markInput()
-	isSilent := isFed == nil && c.isIdle() && c.cutOffInput()
+	isSilent := isFed == nil && !c.isActiveSocket() && c.isIdle() && c.cutOffInput()
 	if isSilent || !b.e.workers.start(func() { c.endAfterInput(isFed) }) {
 		c.end(b, how)
 	}
+}
+
+// isActiveSocket reports whether c gets closeGrace. A transport inside this process has nothing in transit.
+func (c *Conn) isActiveSocket() bool {
+	_, isSocket := c.t.(closeDetector)
+	return isSocket && c.l.e.time()-c.lastSeen.Load() < int64(activeWindow)
 }
 
 func (c *Conn) markInput() (isFed func() bool) {
@@ -133,42 +138,37 @@ func (c *Conn) endAfterInput(isFed func() bool) {
 	e, t := c.l.e, c.takeover.Load()
 	ctx, cancel := context.WithTimeout(e.ctx, blockedInputTimeout)
 	defer cancel()
-	isHandled := c.awaitFed(ctx, isFed) && c.pollInput(ctx, c.cutOffInput)
+	isHandled := c.pollInput(ctx, isFed) && c.awaitOwnEnd(ctx) && c.pollInput(ctx, c.cutOffInput)
 	if c.ended.Load() {
 		return
 	}
 	b := e.borrowBatch()
 	defer b.release()
-	how := t.how
-	if !isHandled && e.ctx.Err() == nil {
-		how.detail = "its last packets were dropped, because they were still blocked after " + blockedInputTimeout.String()
-		b.counts[TakeoversForced]++
-		if suppressed, ok := mayLog(&e.sessions.forcedLog, b.now); ok {
-			e.log.Warn("client has reconnected: dropped the blocked input of its previous connection", "clientid", c.session.clientID,
-				"peer", c.info.Peer, "waited", blockedInputTimeout, loglimit.Key, suppressed)
-		}
+	if isHandled || e.ctx.Err() != nil {
+		c.end(b, t.how)
+		return
 	}
-	c.end(b, how)
+	c.dropBlockedInput(b, t.how, TakeoversForced, "client has reconnected: dropped the blocked input of its previous connection")
 }
 
-// awaitFed waits until the driver has passed on the marked input, and what follows it within burstGrace. It returns false if the
+// awaitOwnEnd gives an active socket closeGrace, and then waits until the driver has passed on what has arrived. It returns false if the
 // connection or ctx ends first.
-func (c *Conn) awaitFed(ctx context.Context, isFed func() bool) bool {
-	for began := time.Now(); isFed != nil; isFed = c.markInput() {
-		before := c.received.bytes.Load()
-		if !c.pollInput(ctx, isFed) {
-			return false
-		}
-		if c.received.bytes.Load() == before || time.Since(began) >= burstGrace {
-			break
-		}
+func (c *Conn) awaitOwnEnd(ctx context.Context) bool {
+	if !c.isActiveSocket() {
+		return true
 	}
-	return true
+	select {
+	case <-c.takeover.Load().finished:
+		return false
+	case <-time.After(closeGrace):
+	case <-ctx.Done():
+	}
+	return c.pollInput(ctx, c.markInput())
 }
 
-// pollInput waits until done returns true. It returns false if the connection or ctx ends first.
+// pollInput waits until done returns true, unless it is nil. It returns false if the connection or ctx ends first.
 func (c *Conn) pollInput(ctx context.Context, done func() bool) bool {
-	for interval := minInputPoll; !done(); interval = min(2*interval, maxInputPoll) {
+	for interval := minInputPoll; done != nil && !done(); interval = min(2*interval, maxInputPoll) {
 		if c.ended.Load() || sleep(ctx, interval) != nil {
 			return false
 		}
@@ -195,14 +195,17 @@ func (c *Conn) takeOver(b *Batch, hs *handshake, old *Conn) Next {
 		hs.replaced = old
 		how.keepSession = c.continues(old)
 	}
+	release := c.keepMemberships(old)
 	old.beginTakeover(b, how)
 	if old.hasFinished() {
+		defer release(b)
 		return c.openSession(b, hs)
 	}
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
 		finished := old.awaitFinish(ctx)
 		abandoned := finished && c.isAbandoned(ctx, hs, true)
 		return func(b *Batch) Next {
+			defer release(b)
 			code := c.recheckAfterTakeover(hs, finished)
 			if code == packet.Success && !abandoned {
 				return c.openSession(b, hs)
@@ -215,6 +218,25 @@ func (c *Conn) takeOver(b *Batch, hs *handshake, old *Conn) Next {
 		}
 	})
 }
+
+// keepMemberships makes the session of old count as connected in its share groups until release is called, so that its keys do not pass
+// to other members between the two connections.
+func (c *Conn) keepMemberships(old *Conn) (release func(*Batch)) {
+	if c.cleanStart || !c.ofClient() || old.ended.Load() {
+		return func(*Batch) {}
+	}
+	s := old.session
+	s.successors.Add(1)
+	return func(b *Batch) {
+		s.successors.Add(-1)
+		if !s.isAttended() {
+			b.e.router.updateMemberships(b, s)
+		}
+	}
+}
+
+// isAttended reports whether s has a connection, or is being handed over to one.
+func (s *Session) isAttended() bool { return s.successors.Load() > 0 || s.conn.Load() != nil }
 
 // recheckAfterTakeover repeats those checks of a login whose results can change during the wait for the previous connection.
 func (c *Conn) recheckAfterTakeover(hs *handshake, finished bool) packet.ReasonCode {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"fmt"
 	"net/netip"
 	"slices"
 	"sync"
@@ -151,4 +152,57 @@ func TestClientIDIsOccupiedUntilItsEndIsReported(t *testing.T) {
 			t.Errorf("got %q, want %q", events, want)
 		}
 	})
+}
+
+// The member has a full window and a backlog. More messages arrive while its old connection is reporting its end.
+func TestTakeoverKeepsTheKeysOfAShareGroup(t *testing.T) {
+	for _, strategy := range []SharedStrategy{SharedHashTopic, SharedSticky} {
+		for _, isRefused := range []bool{false, true} {
+			t.Run(fmt.Sprint(strategy, "/refused:", isRefused), func(t *testing.T) {
+				bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+					s := *w.e.settings.Load()
+					s.SharedStrategy = strategy
+					testkit.Must(t, w.e.Configure(s))
+					members := map[string]*client{}
+					for _, id := range []string{"a", "b"} {
+						members[id] = w.connect(packet.V311, id, persistent)
+						members[id].subscribe("$share/g/t", 1)
+					}
+					w.publishCount("t", 100, 1)
+					id, other := "a", members["b"]
+					if members["a"].next() == nil {
+						id, other = "b", members["a"]
+					}
+
+					hook, release := blockInHook()
+					w.e.AddHooks("slow", Hooks{
+						Publish: func(m *Message) (bool, packet.ReasonCode) {
+							if m.Topic == "input" {
+								hook()
+							}
+							return false, packet.Success
+						},
+						ClientDisconnected: func(ClientInfo, string) { w.publishCount("t", 10, 1) },
+					})
+					go members[id].say(pub("input", "", 0, 0))
+					synctest.Wait()
+					next := w.dial(packet.V311)
+					next.say(&packet.Connect{Version: packet.V311, ClientID: id})
+					w.e.SetBanCheck(func(string, string, netip.Addr) bool { return isRefused })
+					release()
+					time.Sleep(time.Second)
+					synctest.Wait()
+					want[*packet.Connack](next)
+
+					stayed, passed := len(next.take(-1)), len(other.take(-1))
+					if isRefused {
+						stayed, passed = passed, stayed
+					}
+					if stayed < 110-32 || passed != 0 {
+						t.Errorf("the members got %d and %d messages, want one of them to get the backlog", stayed, passed)
+					}
+				})
+			})
+		}
+	}
 }

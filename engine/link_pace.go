@@ -45,7 +45,7 @@ type peerPace struct {
 	local     audiences
 	version   uint64        // counts the changes of local
 	isStale   bool          // remote lacks a change
-	confirmed chan struct{} // closed when owed shrinks; nil if nobody waits for that
+	confirmed chan struct{} // closed by wake; nil if nobody waits for that
 }
 
 // set changes the size of a filter. 0 removes the filter.
@@ -197,8 +197,21 @@ func (p *peerPace) charge(m *Message, subscribers int) {
 
 func (p *peerPace) isAhead() bool { return p.owed.Load() >= maxOwed }
 
-// await waits until publishers may continue. The error is that of ctx.
-func (p *peerPace) await(ctx context.Context) error {
+// delays reports whether a message for an audience has to wait. publisher is nil if the message has no connection.
+func (p *peerPace) delays(publisher *Conn) bool { return p.isAhead() && !publisher.hasLeft() }
+
+// wake makes the waiting publishers ask again.
+func (p *peerPace) wake() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.confirmed != nil {
+		close(p.confirmed)
+		p.confirmed = nil
+	}
+}
+
+// await waits until publisher may continue. The error is that of ctx.
+func (p *peerPace) await(ctx context.Context, publisher *Conn) error {
 	for {
 		p.mu.Lock()
 		if p.confirmed == nil {
@@ -206,7 +219,7 @@ func (p *peerPace) await(ctx context.Context) error {
 		}
 		confirmed := p.confirmed
 		p.mu.Unlock()
-		if !p.isAhead() {
+		if !p.delays(publisher) {
 			return nil
 		}
 		select {
@@ -220,9 +233,9 @@ func (p *peerPace) await(ctx context.Context) error {
 }
 
 // awaitPeers applies the pace to a publisher that has a goroutine of its own. The error is that of ctx.
-func (b *Batch) awaitPeers(ctx context.Context, name string) error {
-	if p := &b.e.links.pace; p.isAhead() && b.placeTopic(name) == afterPeers {
-		return p.await(ctx)
+func (b *Batch) awaitPeers(ctx context.Context, name string, publisher *Conn) error {
+	if p := &b.e.links.pace; p.isAhead() && b.placeTopic(name, publisher) == afterPeers {
+		return p.await(ctx, publisher)
 	}
 	return nil
 }
@@ -259,11 +272,6 @@ func (l *links) confirmOwed() (unfinished bool) {
 		l.e.log.Warn("another node is slow to deliver a broadcast: its publishers continue, and their messages queue on the link", "waited", maxPeerWait)
 	}
 	p.owed.Add(-owed)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.confirmed != nil {
-		close(p.confirmed)
-		p.confirmed = nil
-	}
+	p.wake()
 	return false
 }

@@ -94,9 +94,6 @@ func (l *links) tickWaits(now int64) {
 	}
 	l.cutOff.Store(v.CutOff)
 	l.holdFor.Store(int64(v.HoldFor))
-	if v.HoldFor > 0 || l.e.IsHolding() {
-		l.e.cluster.reassureClients(now)
-	}
 	stall := int64(0)
 	if source != nil {
 		stall = l.stallTimeout()

@@ -205,7 +205,7 @@ func (b *Batch) publishDelayed(now int64) {
 		if !ok {
 			break
 		}
-		if where = b.placeTopic(x.m.Topic); where != publishNow {
+		if where = b.placeTopic(x.m.Topic, nil); where != publishNow {
 			d.giveBack(x)
 			break
 		}

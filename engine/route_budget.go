@@ -50,10 +50,10 @@ const (
 	afterPeers // see peerPace
 )
 
-// place decides when a message for the topic of en is published.
-func (b *Batch) place(en *topicEntry) placement {
+// place decides when a message for the topic of en is published. publisher is nil if the message has no connection.
+func (b *Batch) place(en *topicEntry, publisher *Conn) placement {
 	where := b.placeLocally(en)
-	if en.remote > 0 && b.role != synchronousCaller && b.e.links.pace.isAhead() {
+	if en.remote > 0 && b.role != synchronousCaller && b.e.links.pace.delays(publisher) {
 		return afterPeers
 	}
 	return where
@@ -80,7 +80,9 @@ func (b *Batch) isSmall(en *topicEntry) bool {
 }
 
 // placeTopic is place for a message that the hooks have not seen yet.
-func (b *Batch) placeTopic(name string) placement { return b.place(b.lookupString(name)) }
+func (b *Batch) placeTopic(name string, publisher *Conn) placement {
+	return b.place(b.lookupString(name), publisher)
+}
 
 // isBroadcast reports whether the topic of en has too many receivers for an event loop. It does not take the time to list that many.
 func (b *Batch) isBroadcast(en *topicEntry) bool {
@@ -143,7 +145,9 @@ func (c *Conn) yieldToPager(b *Batch) Next {
 	p := &b.e.pager
 	round := p.requestRound()
 	c.flushAcks(b)
-	await := func(ctx context.Context) { pollUntil(ctx, func() bool { return p.rounds.Load() >= round }) }
+	await := func(ctx context.Context) {
+		pollUntil(ctx, func() bool { return p.rounds.Load() >= round || c.hasLeft() })
+	}
 	return c.offloadAfter(await, func(*Batch) Next { return ReadOn })
 }
 

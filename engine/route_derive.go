@@ -103,7 +103,7 @@ func (d *Derivation) HasBroadcasts() bool {
 func (d *Derivation) IsBroadcast(name string) bool {
 	b := d.b.e.borrowBatch()
 	defer b.release()
-	return b.placeTopic(name) != publishNow
+	return b.placeTopic(name, nil) != publishNow
 }
 
 // Offloaded reports whether the call has a goroutine of its own because of [ErrOffload], so that it may block.
@@ -172,7 +172,7 @@ func (d *Derivation) Publish(m *Message, direct bool) error {
 	b := d.b.e.borrowBatch()
 	defer b.release()
 	if d.Offloaded() {
-		_ = b.awaitPeers(b.e.ctx, m.Topic) // an engine that is closing need not wait
+		_ = b.awaitPeers(b.e.ctx, m.Topic, d.root.publisher) // an engine that is closing need not wait
 	}
 	inside := *m
 	inside.Inside = true

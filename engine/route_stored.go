@@ -41,7 +41,7 @@ func (e *Engine) stagePublish(ctx context.Context, m *Message) (matched int, at 
 	}
 	b := e.borrowBatch()
 	defer b.release()
-	if err := b.awaitPeers(ctx, m.Topic); err != nil {
+	if err := b.awaitPeers(ctx, m.Topic, nil); err != nil {
 		return 0, 0, err
 	}
 	b.staged = 0

@@ -80,6 +80,8 @@ type Session struct {
 	sweepAt    int64         // when to remove expired messages from the queue; 0 if none can expire
 	detour     atomic.Uint32 // the detour bits; changed with mu held
 
+	successors atomic.Int32 // see Conn.keepMemberships
+
 	subMu       sync.Mutex   // guards subs and closed; taken before router.mu and sessions.mu
 	shared      atomic.Int32 // number of shared subscriptions
 	subsChanged bool         // since the session was last offered to another node; guarded by subMu

@@ -103,6 +103,7 @@ var waitingWills = map[string]func(w *world){
 	},
 	"takeover": func(w *world) {
 		w.connect(packet.V5, "c", willSays("gone", 0))
+		w.commit()
 		w.connect(packet.V5, "c").hangUp()
 	},
 	"the registry has kept it": func(w *world) {

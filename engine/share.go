@@ -197,7 +197,7 @@ const maxShareScan = 256
 const maxShareDraws = 8
 
 // available reports whether a member can deliver a message now. node.mu is held.
-func (u *sub) available() bool { return u.s.conn.Load() != nil && (u.s.kind != kindLink || !u.offline) }
+func (u *sub) available() bool { return u.s.isAttended() && (u.s.kind != kindLink || !u.offline) }
 
 // A memberRank says how suitable a member is for a message. A lower rank is preferred.
 type memberRank uint8
@@ -389,7 +389,7 @@ func (b *Batch) deliverSharedLocked(k *fanout, g *shareGroup, f memberFilter) bo
 		}
 		if b.offer(k, offer{to: u, passed: passed}) {
 			g.addHolder(u)
-			if !g.backlog && u.s.conn.Load() == nil {
+			if !g.backlog && !u.s.isAttended() {
 				b.announceBacklog(g)
 			}
 			return true

@@ -193,7 +193,7 @@ func (q sessionEdit) markSorting(g *shareGroup, on bool) {
 // because other members would otherwise get newer messages until it is reported. g.mu is held.
 func (g *shareGroup) isStale() bool {
 	n := len(g.holders)
-	return g.seen != g.changes.Load() || g.applied == "" || n > 0 && g.holderOnline && g.holders[n-1].s.conn.Load() == nil
+	return g.seen != g.changes.Load() || g.applied == "" || n > 0 && g.holderOnline && !g.holders[n-1].s.isAttended()
 }
 
 // hasRoom reports whether s could send another message now. Persisted QoS 2 deliveries wait in the queue for their
@@ -387,7 +387,7 @@ func (g *shareGroup) newestHolder(k *fanout, f *memberFilter, rank memberRank) *
 
 // noteBacklog records that a message had to be queued for u. g.mu is held.
 func (b *Batch) noteBacklog(g *shareGroup, u *sub) {
-	connected := u.s.conn.Load() != nil
+	connected := u.s.isAttended()
 	if connected && !u.busy { // another node, or a member that had room after all
 		return
 	}
@@ -549,9 +549,9 @@ func (b *Batch) balance(g *shareGroup, toNodes bool) {
 		return
 	}
 	g.holderOnline = false // keeps the deliveries below from starting another balance
-	defer func() { g.holderOnline = len(g.holders) > 0 && g.holders[len(g.holders)-1].s.conn.Load() != nil }()
+	defer func() { g.holderOnline = len(g.holders) > 0 && g.holders[len(g.holders)-1].s.isAttended() }()
 	for i := 0; i < len(g.holders); i++ {
-		if s := g.holders[i].s; s.conn.Load() == nil {
+		if s := g.holders[i].s; !s.isAttended() {
 			b.evacuate(g, s)
 		}
 	}
@@ -650,7 +650,7 @@ func (b *Batch) relieve(g *shareGroup, h *sub) (drained bool) {
 // rehouse passes the backlog of h to the queues of other local members: to connected ones if h is offline or has left, and with all,
 // also to persistent ones if h is not persistent. It reports whether nothing is left. g.mu is held.
 func (b *Batch) rehouse(g *shareGroup, h *sub, all bool) (drained bool) {
-	persistent, absent := h.s.isPersistent(), h.s.conn.Load() == nil || !g.hasMember(h)
+	persistent, absent := h.s.isPersistent(), !h.s.isAttended() || !g.hasMember(h)
 	if !absent && (persistent || !all || !g.persistentHere) {
 		return false
 	}

@@ -110,7 +110,7 @@ func (r *router) change(g *shareGroup, f func()) {
 func (r *router) countMember(u *sub, d int32) {
 	g := u.group
 	if d > 0 {
-		u.offline = u.s.conn.Load() == nil
+		u.offline = !u.s.isAttended()
 		if g.here == 1 {
 			g.announced = groupState{weight: 1} // what a new route implies
 		}
@@ -132,7 +132,7 @@ func (r *router) updateMemberships(b *Batch, s *Session) {
 	}
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
-	offline := s.conn.Load() == nil
+	offline := !s.isAttended()
 	for _, u := range s.subs.all() {
 		g := u.group
 		if g == nil {

@@ -134,7 +134,7 @@ func (b *Batch) beginSort(g *shareGroup) {
 		x.owners = b.stickyOwner(g)
 	}
 	for _, h := range g.holders {
-		connected := h.s.conn.Load() != nil
+		connected := h.s.isAttended()
 		hasRivals := slices.ContainsFunc(x.owners.list, func(o keyOwner) bool { return o.rank == rankAvailable && o.u.s != h.s })
 		if hasRivals && !(connected && (sticky && g.hasMember(h) || h.s.kind == kindLink)) {
 			x.unsorted = append(x.unsorted, h)
@@ -146,7 +146,7 @@ func (b *Batch) beginSort(g *shareGroup) {
 // stickyOwner chooses the member of a sticky group, and returns it as the only owner. A connected holder is preferred, because it has
 // the oldest messages. g.mu is held.
 func (b *Batch) stickyOwner(g *shareGroup) *keyOwners {
-	if i := slices.IndexFunc(g.holders, func(h *sub) bool { return h.s.kind != kindLink && h.s.conn.Load() != nil }); i >= 0 {
+	if i := slices.IndexFunc(g.holders, func(h *sub) bool { return h.s.kind != kindLink && h.s.isAttended() }); i >= 0 {
 		g.node.mu.Lock()
 		if h := g.holders[i]; g.lists(h) && (g.sticky == nil || !g.sticky.holds || !g.sticky.available()) {
 			g.sticky = h

@@ -4,6 +4,7 @@ package races
 
 import (
 	"fmt"
+	"net"
 	"path"
 	"strconv"
 	"testing"
@@ -85,7 +86,8 @@ func lastWords(x *trial) {
 func exactlyOnce(x *trial) {
 	const burst = 5
 	watcher := x.watch(x.id, 2)
-	c := x.login(x.dial(0), helloFor(0))
+	carrier := x.dial(0)
+	c := x.login(carrier, helloFor(0))
 	for round := range x.rounds {
 		var pending []packet.Packet
 		var want []string
@@ -97,7 +99,10 @@ func exactlyOnce(x *trial) {
 		testkit.Must(x, old.Send(pending...))
 		if round%2 == 0 {
 			_ = old.Close() // its acknowledgments are lost
+		} else if round%32 != 1 { // an open connection delays the takeover
+			_ = carrier.(*net.TCPConn).CloseWrite() // fails if login has had to dial again
 		}
+		carrier = nc
 		c = x.login(nc, helloFor(round+1))
 		for _, m := range pending {
 			m.(*packet.Publish).Dup = true
@@ -113,7 +118,8 @@ func exactlyOnce(x *trial) {
 		x.expect(watcher, round, append(want, "end")...)
 		if round%3 == 2 { // the next burst finds no cached access decision
 			_ = c.Close()
-			c = x.login(x.dial(round+1), helloFor(0))
+			carrier = x.dial(round + 1)
+			c = x.login(carrier, helloFor(0))
 		}
 	}
 	_ = c.Close() // the test is over

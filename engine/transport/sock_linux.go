@@ -55,6 +55,7 @@ const (
 	gone                             // the descriptor is closed
 	noKeepAlive                      // TCP keep-alive is disabled on this listener
 	muted                            // see postponeReset
+	wasReset                         // likewise
 )
 
 const (
@@ -304,9 +305,16 @@ func (s *sock) postponeReset() bool {
 	}
 	// epoll reports a reset whatever the mask says. This limits it to one more report.
 	if s.flags&muted == 0 && epollControl(s.loop.epfd, syscall.EPOLL_CTL_MOD, int(s.fd), syscall.EPOLLONESHOT, s.gen) == 0 {
-		s.flags |= muted
+		s.flags |= muted | wasReset
 	}
 	return s.flags&muted != 0
+}
+
+// WasReset reports whether the socket was reset during a pause. The engine calls it from any goroutine.
+func (s *sock) WasReset() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.flags&wasReset != 0
 }
 
 func (s *sock) feed(p []byte) (next engine.Next) {

@@ -425,6 +425,9 @@ func (s *stream) IsPeerClosed() bool {
 	return isPeerClosed(s.socket)
 }
 
+// WasReset reports whether the connection was reset, even behind unread input.
+func (s *stream) WasReset() bool { return isReset(s.socket) }
+
 // KeepAlive implements engine.KeepAliver. It enables TCP keep-alive probes.
 func (s *stream) KeepAlive() {
 	if tcp, ok := s.socket.(*net.TCPConn); ok && !s.probe.Off {

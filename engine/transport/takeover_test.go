@@ -1,12 +1,14 @@
 package transport_test
 
 import (
+	"bytes"
 	"crypto/tls"
 	"net"
 	"runtime"
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -40,10 +42,14 @@ func TestTakeoverFollowsInput(t *testing.T) {
 				watcher := testclient.Run(connect("watcher"), 0)
 				testkit.Must(t, watcher.Subscribe("t", 0))
 				c := connect("device")
+				now := time.Now()
 				for range 50 {
+					now = now.Add(2 * time.Second) // the connection looks silent, so only the mark makes the takeover wait
+					b.e.Advance(now)
 					for i := range 3 {
 						testkit.Must(t, c.Send(&packet.Publish{Topic: []byte("t"), Payload: []byte(strconv.Itoa(i))}))
 					}
+					_ = c.Close() // the node would wait for an open connection to end by itself
 					c = connect("device")
 					testkit.Must(t, c.Send(&packet.Publish{Topic: []byte("t"), Payload: []byte("3")}))
 					for i := range 4 {
@@ -66,5 +72,34 @@ func TestTakeoverFollowsInput(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// The device's backlog would take hours, and its keep-alive is off.
+func TestResetEndsAThrottledConnection(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux reports a reset behind unread input")
+	}
+	k, all := ways(t)
+	for _, v := range all {
+		t.Run(v.name, func(t *testing.T) {
+			b := startBroker(t, func(z *engine.Zone) { z.PublishLimit = engine.RateLimit{Rate: 1e-5, Burst: 1} }, v.o, v.lo)
+			nc := v.dial(t, b, k)
+			connectOn(t, nc, "device", 0)
+			_, err := nc.Write(bytes.Repeat(publishPacket("t", 0, nil), 600))
+			testkit.Must(t, err)
+			testkit.Eventually(t, "the pause", func() bool { return b.e.Metrics()[engine.RateHolds] > 0 })
+			if secure, ok := nc.(*tls.Conn); ok {
+				nc = secure.NetConn()
+			}
+			testkit.Must(t, nc.(*net.TCPConn).SetLinger(0))
+			testkit.Must(t, nc.Close())
+			now := time.Now()
+			testkit.Eventually(t, "the end of the connection", func() bool {
+				now = now.Add(time.Second)
+				b.e.Advance(now)
+				return b.e.Listeners()[0].CurrentConnections == 0
+			})
+		})
 	}
 }

@@ -60,13 +60,19 @@ func countUnread(fd uintptr) int {
 func (s *sock) IsPeerClosed() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.flags&gone != 0 || hasHungUp(s.fd)
+	return s.flags&gone != 0 || hasEvent(s.fd, syscall.EPOLLRDHUP)
 }
 
 // isPeerClosed is sock.IsPeerClosed for the socket of a stream.
 func isPeerClosed(nc net.Conn) (closed bool) {
-	withDescriptor(nc, func(fd uintptr) { closed = hasHungUp(int32(fd)) })
+	withDescriptor(nc, func(fd uintptr) { closed = hasEvent(int32(fd), syscall.EPOLLRDHUP) })
 	return closed
+}
+
+// isReset is sock.WasReset for the socket of a stream.
+func isReset(nc net.Conn) (reset bool) {
+	withDescriptor(nc, func(fd uintptr) { reset = hasEvent(int32(fd), syscall.EPOLLHUP) })
+	return reset
 }
 
 // withDescriptor calls f if nc is an open socket, and reports whether it has.
@@ -79,11 +85,12 @@ func withDescriptor(nc net.Conn, f func(fd uintptr)) bool {
 	return err == nil && raw.Control(f) == nil
 }
 
-func hasHungUp(fd int32) bool {
+// hasEvent reports whether the socket has that event or an error. poll and epoll use the same values.
+func hasEvent(fd int32, event int16) bool {
 	request := struct {
 		fd               int32
 		events, returned int16
-	}{fd: fd, events: syscall.EPOLLRDHUP} // POLLRDHUP has the same value
+	}{fd: fd, events: event}
 	var noWait syscall.Timespec
 	n, _, _ := syscall.RawSyscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&request)), 1, uintptr(unsafe.Pointer(&noWait)), 0, 0, 0)
 	return n == 1

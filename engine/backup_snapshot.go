@@ -58,7 +58,7 @@ func (h *BackupHold) Snapshot() (*Snapshot, error) {
 	p.addShared(h.takeHandedOn())
 	p.orphans.pages = append(p.orphans.pages, e.pager.copyOrphans().pages...)
 	e.delayed.mu.Lock()
-	for _, x := range e.delayed.waiting {
+	for _, x := range e.delayed.all() {
 		p.delayed = append(p.delayed, delayedMessage{due: x.due, m: x.m.Ref()})
 	}
 	e.delayed.mu.Unlock()

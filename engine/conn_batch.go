@@ -29,6 +29,7 @@ type Batch struct {
 	spent     int                // the used part of the round's budget; see route_budget.go
 	postponed fifo[func(*Batch)] // the publishers that wait for the next round
 	lane      *lane
+	peerLoad  *peerLoad // of the link whose broadcasts this round delivers, or nil
 
 	counts    [NumMetrics]int64   // counted in this round
 	swept     uint32              // value of Engine.sweeps at the last sweep
@@ -228,6 +229,10 @@ func (b *Batch) finish() {
 	b.now, b.described, b.permit.cache = 0, nil, nil
 	b.spent = 0
 	b.touch = touchedByRound
+	if b.peerLoad != nil {
+		b.peerLoad.isDelivering.Store(false)
+		b.peerLoad = nil
+	}
 	if used {
 		b.e.resumeTicks()
 	}

@@ -16,6 +16,8 @@ type ending struct {
 	keepSession bool
 	// postponeWill leaves the will to the timer of a session that continues, even if the will has no delay.
 	postponeWill bool
+	// skipsGrace says that the successor is inside this process, so it has not overtaken any packets; see closeGrace.
+	skipsGrace bool
 }
 
 // isBreak reports whether the client may have failed. It has neither left in good order, nor been told to leave.

@@ -32,12 +32,17 @@ func (s *socket) MarkInput() (isFed func() bool) {
 	return func() bool { return s.pending.Load() == 0 }
 }
 
-// connectSocket connects the persistent client p, which has a will.
-func (w *world) connectSocket(keepAlive uint16) *socket {
+func (w *world) dialSocket() *socket {
 	s := &socket{client: &client{t: w.t, w: w, v: packet.V311, b: w.e.NewBatch()}}
 	var err error
 	s.c, err = w.l.Accept(ConnInfo{}, s)
 	testkit.Must(w.t, err)
+	return s
+}
+
+// connectSocket connects the persistent client p, which has a will.
+func (w *world) connectSocket(keepAlive uint16) *socket {
+	s := w.dialSocket()
 	s.hello("p", persistent, keepAliveOf(keepAlive), func(c *packet.Connect) { c.Will = &packet.Will{Topic: "t", Payload: []byte("will")} })
 	return s
 }
@@ -227,7 +232,8 @@ func TestTakeoverAwaitsAnActiveSocket(t *testing.T) {
 				watcher.subscribe("t", 0)
 				old := w.connectSocket(10)
 				old.pass(c.silence)
-				next := w.reconnect()
+				next := w.dialSocket()
+				next.send(&packet.Connect{Version: packet.V311, ClientID: "p"})
 				if c.waits {
 					next.silent()
 				}

@@ -114,10 +114,14 @@ func (c *Conn) beginTakeover(b *Batch, how ending) {
 	}
 }
 
-// isActiveSocket reports whether c gets closeGrace. A transport inside this process has nothing in transit.
+// isActiveSocket reports whether c gets closeGrace. Its takeover has begun.
 func (c *Conn) isActiveSocket() bool {
-	_, isSocket := c.t.(closeDetector)
-	return isSocket && c.l.e.time()-c.lastSeen.Load() < int64(activeWindow)
+	return c.isSocket() && !c.takeover.Load().how.skipsGrace && c.l.e.time()-c.lastSeen.Load() < int64(activeWindow)
+}
+
+func (c *Conn) isSocket() bool {
+	_, ok := c.t.(closeDetector)
+	return ok
 }
 
 func (c *Conn) markInput() (isFed func() bool) {
@@ -191,6 +195,7 @@ func (c *Conn) awaitFinish(ctx context.Context) bool {
 // takeOver continues with openSession when old, the occupant of the client ID, has finished. In a cluster, c keeps its claim meanwhile.
 func (c *Conn) takeOver(b *Batch, hs *handshake, old *Conn) Next {
 	how := takenOver
+	how.skipsGrace = !c.isSocket()
 	if !old.ended.Load() {
 		hs.replaced = old
 		how.keepSession = c.continues(old)

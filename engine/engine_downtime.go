@@ -85,9 +85,8 @@ func (d *delayed) ageRestored() {
 	for i := range d.waiting {
 		d.waiting[i].due = d.waiting[i].currentDue()
 	}
-	if heap.Init(&d.waiting); len(d.waiting) > 0 {
-		d.next.Store(d.waiting[0].due)
-	}
+	heap.Init(&d.waiting)
+	d.updateNext()
 }
 
 // currentDue returns x.due, which follows the age of a restored message.

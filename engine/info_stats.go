@@ -70,7 +70,7 @@ type gauges struct {
 func (e *Engine) Stats() Stats {
 	g := &e.gauges
 	e.delayed.mu.Lock()
-	delayed := Stat{int64(len(e.delayed.waiting)), int64(e.delayed.most)}
+	delayed := Stat{int64(e.delayed.count()), int64(e.delayed.most)}
 	e.delayed.mu.Unlock()
 	return Stats{
 		Connections: g.connections.read(), Sessions: g.sessions.read(), SessionsPersistent: g.persistent.read(),

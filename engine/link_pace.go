@@ -6,16 +6,17 @@ import (
 	"math/bits"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // A link is one ordered stream, so everything on it waits while the peer delivers a broadcast. Its bytes do not show that cost. Each node
 // therefore announces its audiences, which are the sizes of its filters with many subscribers. Releases before 0.8.0 ignore that.
 //
 // Invariant: publishers to such filters wait while the peers owe more than maxOwed. Other publishers never wait for that.
+// link_pace_wait.go limits that wait.
 
 const (
 	// minAudience is the number of subscribers from which a filter is announced. It is a power of two.
@@ -24,8 +25,6 @@ const (
 	pagerIsBehind = ""
 	// maxOwed is in the unit of roundBudget. Its first half is confirmed while the second is published.
 	maxOwed = 4 * roundBudget
-	// maxPeerWait keeps a peer that is connected but acknowledges nothing from stopping these publishers.
-	maxPeerWait = 10 * time.Second
 )
 
 // audiences has the number of subscribers by filter, rounded down to a power of two.
@@ -38,14 +37,16 @@ type peerPace struct {
 	owed       atomic.Int64              // the cost of the messages that the peers have not confirmed
 	hasQoS0    atomic.Bool               // some of those have QoS 0
 	confirming task
+	slowLog    loglimit.Limiter
 
 	awaitedRound atomic.Uint64 // pagerIsBehind applies until this round of the pager has ended
 
 	mu        sync.Mutex // a leaf; it also guards linkConn.audiences
 	local     audiences
-	version   uint64        // counts the changes of local
-	isStale   bool          // remote lacks a change
-	confirmed chan struct{} // closed by wake; nil if nobody waits for that
+	loads     map[string]*peerLoad // by peer
+	version   uint64               // counts the changes of local
+	isStale   bool                 // remote lacks a change
+	confirmed chan struct{}        // closed by wake; nil if nobody waits for that
 }
 
 // set changes the size of a filter. 0 removes the filter.
@@ -88,7 +89,9 @@ func (p *peerPace) setLocal(filter string, size int) {
 // handleAudience handles an announcement of the peer. It returns false if name is none.
 func (c *Conn) handleAudience(name string) bool {
 	filter, size, ok := linkproto.ParseAudience(name)
-	if p := &c.l.e.links.pace; ok {
+	if p := &c.l.e.links.pace; filter == peerIsBusy {
+		p.loadOf(c.link.peer).noteBusyReport()
+	} else if ok {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		c.link.audiences.set(filter, size)
@@ -121,11 +124,16 @@ func (l *links) tickAudiences(conns []*Conn) {
 		if !hasBegun {
 			continue
 		}
-		if names := l.pace.takeChanges(c.link); len(names) > 0 {
+		names := l.pace.takeChanges(c.link)
+		if l.pace.hasLocal.Load() && l.pace.loadOf(c.link.peer).isBusy(l.e) {
+			names = linkproto.AppendAudience(names, peerIsBusy, 0)
+		}
+		if len(names) > 0 {
 			c.Do(func(b *Batch) {
 				l.sending.Lock()
-				defer l.sending.Unlock()
 				c.sendRequest(b, names, routesync.Request{})
+				l.sending.Unlock()
+				c.flush(b) // the output would otherwise wait for the end of the link's own round
 			})
 		}
 	}
@@ -139,6 +147,7 @@ func (p *peerPace) mergeRemote(conns []*Conn) bool {
 		return false
 	}
 	p.isStale = false
+	maps.DeleteFunc(p.loads, func(peer string, _ *peerLoad) bool { return connOfPeer(conns, peer) == nil })
 	var all audiences
 	for _, c := range conns {
 		for filter, size := range c.link.audiences {
@@ -238,40 +247,4 @@ func (b *Batch) awaitPeers(ctx context.Context, name string, publisher *Conn) er
 		return p.await(ctx, publisher)
 	}
 	return nil
-}
-
-// confirmOwed waits until the peers with audiences have handled what their links have now, and have room for more.
-func (l *links) confirmOwed() (unfinished bool) {
-	p := &l.pace
-	owed := p.owed.Load()
-	needsMarker := p.hasQoS0.Swap(false) && !l.e.storeFails() // a peer does not acknowledge QoS 0 messages
-	last := map[*Conn]uint64{}
-	for _, c := range l.connected() {
-		p.mu.Lock()
-		hasAudience := len(c.link.audiences) > 0
-		p.mu.Unlock()
-		if !hasAudience {
-			continue
-		}
-		if needsMarker {
-			c.Do(func(b *Batch) { b.sendMarker(endOfEpoch, c.session) })
-		}
-		last[c] = c.session.status().newest
-	}
-	ctx, cancel := context.WithTimeout(l.e.ctx, maxPeerWait)
-	defer cancel()
-	for c, seq := range last {
-		pollUntil(ctx, func() (delivered bool) {
-			c.session.view(func(v sessionView) { delivered = v.hasDelivered(seq) })
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			return (delivered && c.link.audiences[pagerIsBehind] == 0) || c.ended.Load()
-		})
-	}
-	if ctx.Err() == context.DeadlineExceeded {
-		l.e.log.Warn("another node is slow to deliver a broadcast: its publishers continue, and their messages queue on the link", "waited", maxPeerWait)
-	}
-	p.owed.Add(-owed)
-	p.wake()
-	return false
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"container/heap"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,9 +33,10 @@ type delayed struct {
 
 	mu         sync.Mutex
 	waiting    delayedHeap
+	paced      delayedHeap     // due messages that wait for other nodes, so that they block no others; see peerPace
 	publishing *delayedMessage // popped, but not yet removed from the store
 	refused    int64
-	most       int // the highest length of waiting
+	most       int // the highest result of count
 }
 
 // delayedMessage is a message and the instant at which it is due.
@@ -43,6 +45,7 @@ type delayedMessage struct {
 	m     *refMessage // its number orders messages that are due at the same time
 	group string      // of its publisher, if that was on this node
 
+	isPaced       bool  // it belongs in delayed.paced
 	restoredDelay int64 // from the reception of a restored message until it is due; otherwise 0
 }
 
@@ -50,18 +53,20 @@ func (x delayedMessage) owner() owner {
 	return owner{cmp.Or(x.group, tenantPrefixOf(x.m.Topic)), x.m.From}
 }
 
+func (x delayedMessage) precedes(y delayedMessage) bool {
+	if x.due == y.due {
+		return x.m.Number.Load() < y.m.Number.Load()
+	}
+	return x.due < y.due
+}
+
 // delayedHeap is a min-heap ordered by due time.
 type delayedHeap []delayedMessage
 
-func (h delayedHeap) Len() int { return len(h) }
-func (h delayedHeap) Less(i, j int) bool {
-	if h[i].due == h[j].due {
-		return h[i].m.Number.Load() < h[j].m.Number.Load()
-	}
-	return h[i].due < h[j].due
-}
-func (h delayedHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *delayedHeap) Push(x any)   { *h = append(*h, x.(delayedMessage)) }
+func (h delayedHeap) Len() int           { return len(h) }
+func (h delayedHeap) Less(i, j int) bool { return h[i].precedes(h[j]) }
+func (h delayedHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *delayedHeap) Push(x any)        { *h = append(*h, x.(delayedMessage)) }
 func (h *delayedHeap) Pop() any {
 	old := *h
 	x := old[len(old)-1]
@@ -89,7 +94,7 @@ func (e *Engine) Delayed() (waiting int, refused int64) {
 	d := &e.delayed
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return len(d.waiting), d.refused
+	return d.count(), d.refused
 }
 
 // Delay schedules a copy of m for publication on the topic name at the time due. It is meant for a Publish hook, which
@@ -169,10 +174,36 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 
 // push adds x. d.mu is held.
 func (d *delayed) push(x delayedMessage) {
-	heap.Push(&d.waiting, x)
-	d.most = max(d.most, len(d.waiting))
+	if x.isPaced {
+		heap.Push(&d.paced, x)
+	} else {
+		heap.Push(&d.waiting, x)
+	}
+	d.most = max(d.most, d.count())
 	d.ledger.add(x.owner(), x.m.Topic, amountOf(&x.m.Message))
-	d.next.Store(d.waiting[0].due)
+	d.updateNext()
+}
+
+// count returns the number of messages that have not been popped, and all returns them. d.mu is held.
+func (d *delayed) count() int { return len(d.waiting) + len(d.paced) }
+
+func (d *delayed) all() delayedHeap { return slices.Concat(d.paced, d.waiting) }
+
+// first returns the heap that has the earliest message, or an empty one. d.mu is held.
+func (d *delayed) first() *delayedHeap {
+	if len(d.paced) > 0 && (len(d.waiting) == 0 || d.paced[0].precedes(d.waiting[0])) {
+		return &d.paced
+	}
+	return &d.waiting
+}
+
+// updateNext sets d.next. d.mu is held.
+func (d *delayed) updateNext() {
+	if h := *d.first(); len(h) > 0 {
+		d.next.Store(h[0].due)
+	} else {
+		d.next.Store(0)
+	}
 }
 
 // runDelayed publishes the delayed messages that are due, unless a lane is still doing so.
@@ -201,11 +232,19 @@ func (b *Batch) publishDelayed(now int64) {
 	e, d := b.e, &b.e.delayed
 	where := publishNow
 	for n := 1; d.options.Load() != nil && !e.durable.isOverrun() && !e.closing.Load() && e.cluster.mayUseDelayed(); n++ {
-		x, ok := d.pop(now)
+		isAhead := e.links.pace.isAhead() // one value for both steps, so that no message overtakes a paced one
+		x, ok := d.popDue(now, isAhead)
 		if !ok {
 			break
 		}
-		if where = b.placeTopic(x.m.Topic, nil); where != publishNow {
+		en := b.lookupString(x.m.Topic)
+		local := b.placeLocally(en)
+		if isAhead && en.remote > 0 {
+			x.isPaced = true
+			d.giveBack(x)
+			continue
+		}
+		if where = local; where != publishNow {
 			d.giveBack(x)
 			break
 		}
@@ -243,19 +282,23 @@ func (e *Engine) endDelayed(x delayedMessage) {
 }
 
 // pop removes and returns the first message if it is due.
-func (d *delayed) pop(now int64) (delayedMessage, bool) {
+func (d *delayed) pop(now int64) (delayedMessage, bool) { return d.popDue(now, false) }
+
+// popDue is pop, and can leave out the paced messages.
+func (d *delayed) popDue(now int64, skipsPaced bool) (delayedMessage, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(d.waiting) == 0 || d.waiting[0].due > now {
+	h := d.first()
+	if skipsPaced {
+		h = &d.waiting
+	}
+	if len(*h) == 0 || (*h)[0].due > now {
 		return delayedMessage{}, false
 	}
-	x := heap.Pop(&d.waiting).(delayedMessage)
+	x := heap.Pop(h).(delayedMessage)
 	d.publishing = &x
 	d.ledger.add(x.owner(), x.m.Topic, amountOf(&x.m.Message).negated())
-	d.next.Store(0)
-	if len(d.waiting) > 0 {
-		d.next.Store(d.waiting[0].due)
-	}
+	d.updateNext()
 	return x, true
 }
 
@@ -279,7 +322,7 @@ func (d *delayed) rewrite(b *Batch, before Position) {
 			b.stage(du.store.PutDelayed(x.m.Number.Load(), due))
 		}
 	}
-	for _, x := range d.waiting {
+	for _, x := range d.all() {
 		again(x)
 	}
 	if d.publishing != nil {

@@ -40,7 +40,7 @@ func (e *Engine) DelayedMessages(q DelayedQuery, limit int) (rows []DelayedMessa
 	}
 	d := &e.delayed
 	d.mu.Lock()
-	found := slices.Clone(d.waiting)
+	found := d.all()
 	d.mu.Unlock()
 	found = slices.DeleteFunc(found, func(x delayedMessage) bool { return !q.matches(x) })
 	total = len(found)
@@ -68,8 +68,8 @@ func (e *Engine) deleteDelayed(unwanted func(delayedMessage) bool) int {
 	d, du := &e.delayed, &e.durable
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	before := len(d.waiting)
-	d.waiting = slices.DeleteFunc(d.waiting, func(x delayedMessage) bool {
+	before := d.count()
+	remove := func(x delayedMessage) bool {
 		if !unwanted(x) {
 			return false
 		}
@@ -79,10 +79,11 @@ func (e *Engine) deleteDelayed(unwanted func(delayedMessage) bool) int {
 			du.dropUse(x.m)
 		}
 		return true
-	})
-	heap.Init(&d.waiting)
-	if d.next.Store(0); len(d.waiting) > 0 {
-		d.next.Store(d.waiting[0].due)
 	}
-	return before - len(d.waiting)
+	for _, h := range []*delayedHeap{&d.waiting, &d.paced} {
+		*h = slices.DeleteFunc(*h, remove)
+		heap.Init(h)
+	}
+	d.updateNext()
+	return before - d.count()
 }

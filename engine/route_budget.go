@@ -110,6 +110,9 @@ func (b *Batch) charge(k *fanout, en *topicEntry, receivers int) {
 	if en.remote > 0 {
 		b.e.links.pace.charge(k.m, en.remote)
 	}
+	if b.peerLoad != nil && receivers >= minAudience {
+		b.peerLoad.noteDelivered(b)
+	}
 }
 
 // beginBroadcast keeps the output of other clients from waiting for the broadcasts of this round. No lock is held.

@@ -465,7 +465,6 @@ func TestTakeover(t *testing.T) {
 		t.Errorf("got %v, closed %v", d.Code, inside.Closed())
 	}
 
-	b.Pass(b.e, time.Second) // a silent socket is replaced at once
 	inside = b.dial(nil)
 	inside.send(&hello)
 	if a := want[*packet.Connack](inside); !a.SessionPresent {

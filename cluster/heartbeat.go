@@ -321,12 +321,12 @@ func (c *Cluster) silence(id string) time.Duration {
 	return 0
 }
 
-// homeBytes returns the memory that a home needs according to the last heartbeat of its owner, if that has named it.
-func (c *Cluster) homeBytes(row raftstore.Home) (bytes int64, known bool) {
+// homeBytes returns the memory that a home needs according to the last heartbeat of a node, if that has named it.
+func (c *Cluster) homeBytes(node, home string) (bytes int64, known bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p := c.peers[row.Owner]; p != nil && p.state.HomeBytes != nil {
-		bytes, known = (*p.state.HomeBytes)[row.ID]
+	if p := c.peers[node]; p != nil && p.state.HomeBytes != nil {
+		bytes, known = (*p.state.HomeBytes)[home]
 	}
 	return bytes, known
 }
@@ -374,7 +374,7 @@ func (c *Cluster) State(caller string) (api.PeerState, error) {
 		out.DiskWaitMs = new(wait.Milliseconds())
 	}
 	if r := c.replicator.Load(); r != nil && c.ready.Load() {
-		out.HomeBytes = &map[string]int64{r.own.id: r.o.HomeBytes()}
+		out.HomeBytes = new(r.measureHomes())
 	}
 	stale := c.isStale()
 	c.mu.Lock()

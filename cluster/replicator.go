@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -40,8 +42,9 @@ type ReplicatorOptions struct {
 	LeadTimeout time.Duration
 	// HasRoom reports whether the node has the given number of bytes of memory to spare.
 	HasRoom func(bytes int64) bool
-	// HomeBytes estimates the memory that another node needs to adopt this node's home. It is not called before Start.
-	HomeBytes func() int64
+	// HomeBytes estimates the memory that another node needs to adopt the home of this node's engine, or of one of its guests. It is not
+	// called before Start.
+	HomeBytes func(*engine.Engine) int64
 	// Restart is called at most once, after the node's engine has been halted and as soon as delaysRestart allows it. The node
 	// must then be closed and started again.
 	Restart func(reason error)
@@ -66,7 +69,7 @@ type Replicator struct {
 	// Used by the loop only.
 	vacancies map[string]*vacancy  // by home ID
 	unused    map[string]time.Time // by home ID: since when the local copy has had no purpose
-	sizes     map[string]int64     // by home ID: the memory that it needs, as its owner last reported
+	sizes     map[string]int64     // by home ID: the memory that it needs, as its host last reported
 	lastHomes []raftstore.Home     // see watchLostHomes
 	alarms    replicationAlarms
 
@@ -253,8 +256,10 @@ func (r *Replicator) tendCopy(ctx context.Context, st replica.Status) {
 	} else if vac := r.vacancies[st.Home]; vac != nil {
 		vac.noteLoads(r.c.loadsOf(st.Home), time.Now())
 	}
-	if bytes, known := r.c.homeBytes(row); known {
+	if bytes, known := r.c.homeBytes(row.Owner, row.ID); known && !row.Adopted {
 		r.sizes[st.Home] = bytes
+	} else if bytes, known := r.c.homeBytes(row.Host, row.ID); known { // a guest that only keeps pages needs little memory
+		r.sizes[st.Home] = min(bytes, cmp.Or(r.sizes[st.Home], st.Bytes))
 	}
 	if hosting || !r.s.HasLeader() {
 		return

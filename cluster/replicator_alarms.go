@@ -244,7 +244,7 @@ func (r *Replicator) describeGuest(row raftstore.Home, s engine.GuestStatus, mis
 			advice = " Let the backup finish, or interrupt it."
 		}
 		if missingRoom != "" {
-			advice = " It waits because " + missingRoom + "."
+			advice = " It waits because " + missingRoom + ". Until then, those messages stay replicated in the adopted home, and clients receive them from there."
 		}
 		if s.Sessions > 0 {
 			advice += ` If a node is draining, run "lacewing ctl cluster drain --stop" on it. If the nodes are short of memory or disk space, add some.`

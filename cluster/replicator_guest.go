@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -152,16 +153,34 @@ func (r *Replicator) checkAdoptable(st replica.Status) error {
 		need = st.Bytes
 	}
 	total := need
-	r.mu.Lock()
-	for home := range r.guests { // they may not have been loaded yet
-		total += r.sizes[home]
+	for _, home := range r.guestHomes() {
+		if r.c.GuestEngine(home) == nil { // it has not been loaded yet
+			total += r.sizes[home]
+		}
 	}
-	r.mu.Unlock()
 	if !r.o.HasRoom(total) {
 		return fmt.Errorf("they need about %d MB of memory, which %s does not have to spare. Start the lost node, "+
 			"let clients receive their queued messages, or restart a node with more memory (node.memory_limit)", need>>20+1, r.c.o.Node)
 	}
 	return nil
+}
+
+// guestHomes returns the homes that this node is adopting or hosting.
+func (r *Replicator) guestHomes() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Keys(r.guests))
+}
+
+// measureHomes returns the memory that another node needs to adopt each home that runs here. The node is ready.
+func (r *Replicator) measureHomes() map[string]int64 {
+	sizes := map[string]int64{r.own.id: r.o.HomeBytes(r.own.home.o.Engine)}
+	for _, home := range r.guestHomes() {
+		if e := r.c.GuestEngine(home); e != nil {
+			sizes[home] = r.o.HomeBytes(e)
+		}
+	}
+	return sizes
 }
 
 // graceFor returns how long a home that is not served waits for its owner.

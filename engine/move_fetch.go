@@ -278,6 +278,7 @@ func (m *moves) installArrival(b *Batch, a *claimRequest, in *arrival, st *MoveS
 	if st.Will != nil {
 		x.willAt = b.now + st.WillIn
 	}
+	e.space.noteAdopted(e.links.sessionOf(in.from), int64(st.size()))
 	s, err := e.install(b, x, func() error {
 		if store := e.durable.store; store == nil || store.Err() != nil || e.closing.Load() || e.memoryPressure() == MemoryCritical ||
 			kind.has(isClient) && e.atSessionLimit() {

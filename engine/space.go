@@ -26,6 +26,7 @@ type space struct {
 	congested  atomic.Bool  // see isStoreCongested
 	pressed    atomic.Bool  // the full store has had no room for a message since the last pass
 	missing    atomic.Int64 // bytes that the store lacks for copying its borrowed pages
+	adopted    atomic.Int64 // see noteAdopted
 	overdrawn  atomic.Int64 // bytes that the full store has accepted from other nodes
 
 	heldByBackup atomic.Bool // the store is short, and dropping messages frees nothing; see checkBackups
@@ -96,6 +97,14 @@ func (sp *space) noteBorrowed() {
 		missing = max(e.missingDisk(e.usedDisk()+borrowed), 0)
 	}
 	sp.missing.Store(missing)
+}
+
+// noteAdopted is called before a move adds bytes to the store. If they come from a guest, they have no other place, and raise the size
+// down to which queues drop. link may be nil.
+func (sp *space) noteAdopted(link *Session, bytes int64) {
+	if link != nil && link.link.guest.Load() {
+		sp.adopted.Add(bytes)
+	}
 }
 
 // noteStore follows the store's state. err and warning may be nil.

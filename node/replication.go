@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -62,13 +63,13 @@ func (n *Node) openReplicator(ctx context.Context, o store.Options) (err error) 
 // while they are only read.
 const memoryPerStoredByte, memoryPerReadByte = 4, 2
 
-// homeBytes estimates the memory that another node needs to adopt the persisted sessions and messages of this node. Small ones take more
+// homeBytes estimates the memory that another node needs to adopt the persisted sessions and messages of e, which runs here. Small ones take more
 // than on disk, but all of them together cannot take more than the node uses.
-func (n *Node) homeBytes() int64 {
-	restored, read := n.engine.AdoptionSize()
+func (n *Node) homeBytes(e *engine.Engine) int64 {
+	restored, read := e.AdoptionSize()
 	if n.meta.FeatureLevel() < cluster.LeanGuestLevel { // a node of an older release restores everything
-		st, _ := n.engine.StoreStats()                                           // the statistics are valid even if the store is failing
-		restored, read = max(st.Live-n.engine.Backlog().Stats().LiveBytes, 0), 0 // pages stay on disk
+		st, _ := e.StoreStats()                                           // the statistics are valid even if the store is failing
+		restored, read = max(st.Live-e.Backlog().Stats().LiveBytes, 0), 0 // pages stay on disk
 	}
 	return max(restored+read, min(int64(n.memory.Live()), memoryPerStoredByte*restored+memoryPerReadByte*read))
 }

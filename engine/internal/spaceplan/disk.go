@@ -29,7 +29,7 @@ func (p *Planner) ceiling(key string, limit int64, used ceiling, next map[string
 func (p *Planner) divideDisk(c *Census, s *State) {
 	usable, mayDrop := cmp.Or(s.Usable, UnlimitedDisk), true
 	if s.Rejecting { // everyone is being rejected, so the largest must now pay in full
-		p.ceilings = map[string]ceiling{"": {bytes: usable}}
+		p.ceilings = map[string]ceiling{"": {bytes: usable, moved: s.Adopted}}
 	} else if s.Draining { // the queues are about to leave, and their moves need some room
 		p.ceilings = nil
 		mayDrop = false
@@ -48,10 +48,8 @@ func (p *Planner) divideDisk(c *Census, s *State) {
 		groups = append(groups, fair.Group{Holders: []fair.Holder{{Size: rest, Fixed: rest}}})
 		rest = 0
 	}
-	p.copyRoom.update(s)
-	capacity := p.ceiling("", usable-p.copyRoom.size, ceiling{bytes: s.Used}, ceilings)
+	capacity := p.ceiling("", usable, ceiling{bytes: s.Used, moved: s.Adopted}, ceilings)
 	stop, keep := fair.Stop(usable-rest, groups), fair.Keep(capacity-rest, groups)
-	var dropped int64 // by clients
 	for i, g := range c.Groups {
 		if s.Displaced && g.Clients {
 			continue
@@ -59,12 +57,8 @@ func (p *Planner) divideDisk(c *Census, s *State) {
 		for k := range g.Holders {
 			h := &g.Holders[k]
 			if excess := h.Disk - max(keep[i], h.Fixed); excess > 0 && (mayDrop || !g.Clients) {
-				freed := h.Queue.GiveWay(excess)
-				h.Disk -= freed
+				h.Disk -= h.Queue.GiveWay(excess)
 				h.Limited = true
-				if g.Clients {
-					dropped += freed
-				}
 			}
 			if g.Stream {
 				held[h.Queue] = h.Disk
@@ -72,8 +66,6 @@ func (p *Planner) divideDisk(c *Census, s *State) {
 		}
 		g.stopAt(stop[i])
 	}
-	// The next pass drops down to the lower ceiling.
-	ceilings[""] = ceiling{bytes: capacity - p.copyRoom.widen(dropped, usable)}
 	p.ceilings, p.held = ceilings, held
 }
 
@@ -108,32 +100,4 @@ func (g *Group) stopAt(level int64) {
 			h.Limited, h.Stopped = true, true
 		}
 	}
-}
-
-// A copyRoom is the part of the usable size that the passes keep free for borrowed pages. Without it, queues that keep growing would
-// take all room, and the drain or adoption that has lent the pages would never finish.
-type copyRoom struct {
-	size     int64
-	borrowed int64 // the bytes of the borrowed pages at the last pass
-	needed   bool  // they did not fit then
-}
-
-// update shrinks the room by the pages that have been copied into it.
-func (c *copyRoom) update(s *State) {
-	copied := max(c.borrowed-s.Borrowed, 0)
-	c.size = max(c.size-copied, 0)
-	c.borrowed, c.needed = s.Borrowed, s.LacksCopyRoom
-	if !c.needed {
-		c.size = 0
-	}
-}
-
-// widen enlarges the room after a pass has dropped messages, and returns by how much the ceiling falls. That is half of what was
-// dropped, so the drops that it causes in turn add up to no more than those that new messages have caused.
-func (c *copyRoom) widen(dropped, usable int64) int64 {
-	if !c.needed {
-		return 0
-	}
-	c.size = min(c.size+dropped/2, usable/4) // copying begins earlier
-	return dropped / 2
 }

@@ -22,15 +22,14 @@ type State struct {
 	Usable      int64 // what the holders share of the store, or 0 if it has no limit
 	Used        int64
 	SessionSize int64 // of a session without content
-	Borrowed    int64 // pages that have yet to be copied from other nodes
+	Adopted     int64 // all that guests have ever added to the store, without their pages
 
-	LacksCopyRoom bool // the borrowed pages do not fit
-	NearlyFull    bool // the store warns, or is full
-	Displaced     bool // other files are the cause
-	Rejecting     bool // the store has had no room for a message since the last pass, because of its own limit
-	Draining      bool
-	Restoring     bool // no limits apply to the disk
-	Clustered     bool
+	NearlyFull bool // the store warns, or is full
+	Displaced  bool // other files are the cause
+	Rejecting  bool // the store has had no room for a message since the last pass, because of its own limit
+	Draining   bool
+	Restoring  bool // no limits apply to the disk
+	Clustered  bool
 
 	MemoryHigh, MemoryCritical bool // the second implies the first
 }
@@ -69,7 +68,6 @@ type Planner struct {
 	// ceilings has the capacity of the last pass under the key "", and the quotas under the keys of quotaRoom.
 	ceilings map[string]ceiling
 	held     map[Queue]int64 // the size of each stream after the last pass
-	copyRoom copyRoom
 	short    bool
 }
 

@@ -21,6 +21,7 @@ import (
 type guest struct {
 	e        *Engine // the guest itself
 	host     *Engine
+	started  time.Time               // when its journal was loaded
 	retainer *RetainerOptions        // the host's options that were last copied; used by Advance only
 	askedAt  int64                   // when the peers were last asked to confirm; used by Advance only
 	reported [len(guestLosses)]int64 // how much of each the host has counted; used by Advance only
@@ -82,6 +83,7 @@ func (e *Engine) NewGuest(o GuestOptions) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
+	g.guest.started = time.Now()
 	g.draining.Store(true)
 	e.cluster.addGuest(g)
 	g.guest.followHost()

@@ -51,6 +51,7 @@ type links struct {
 	restoredAt int64         // when the restore ended
 	restored   bool          // link sessions were restored, so any client may have messages in them
 	hasQoS0    atomic.Bool   // a trail of the current epoch has QoS 0 messages
+	takenIn    atomic.Int64  // bytes that backlogs have queued since they last waited for the pager; see link_intake.go
 	closing    sync.Mutex    // see closeEpoch; taken without another lock
 
 	source  atomic.Pointer[clusterSource] // nil unless FollowCluster has been called
@@ -98,6 +99,7 @@ type linkConn struct {
 	retained   retainsync.Peer
 	routes     *routesync.Peer
 	catchUp    catchup.Link
+	intake     intake
 	feeding    atomic.Bool // input is being processed, so the absence of reads does not mean that the peer is silent
 
 	retainedAlarm atomic.Bool // see logRepairs
@@ -216,6 +218,9 @@ func (e *Engine) OpenLink(o LinkOptions, info ConnInfo, t Transport) (*Conn, err
 		peer: o.Peer, name: o.Name, retains: o.Retained, catchesUp: o.CatchesUp, sendsParts: o.SendsParts,
 		routes:  e.links.routes.NewPeer(o.Peer, o.SendsParts, peerConn{c}),
 		catchUp: catchup.Link{Conn: peerConn{c}, Peer: o.Peer, Relays: o.CatchesUp},
+	}
+	if o.Resume {
+		c.link.intake.begin(e)
 	}
 	c.link.retained.Open(e.id < o.Peer, e.time())
 	return c, nil
@@ -396,6 +401,9 @@ func (l *links) tick(now int64) {
 	for _, c := range conns {
 		if c.link.retains && c.link.retained.OwesSecondComparison() {
 			c.Do(c.compareRetained)
+		}
+		if c.link.intake.isAwaited() {
+			c.Do(c.requestIntakeMarker)
 		}
 	}
 	e.moves.tick(now)

@@ -39,6 +39,7 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 		case linkproto.Marker:
 			e.moves.handleMarker(b, text, c.link.peer)
 			e.retainer.late.handleMarker(b, text, c.link.peer)
+			c.link.intake.handleMarker(text)
 		case linkproto.Ended:
 			e.moves.handleSessionEnded(b, text, c.link.peer)
 		default:
@@ -54,6 +55,7 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 	if !ok {
 		return c.fail(b, packet.ProtocolError)
 	}
+	e.space.noteAdopted(c.session, storedSize(m)+int64(len(p.Topic))+sizeDelivery)
 	if d.Kind == linkproto.Pages {
 		if !e.moves.handleLentPages(b, d.Token, m.Payload, publisher) {
 			return c.fail(b, packet.ProtocolError)
@@ -95,7 +97,11 @@ func (out *departure) forwardOn(link sessionEdit, s *Session, k *fanout, d linkp
 		return true
 	}
 	d.Token = out.token
-	return link.appendInternal(k, controlGroup(d.String()), 2, d.Retain || k.m.Retain) // the new home needs to know a retained publication
+	if !link.appendInternal(k, controlGroup(d.String()), 2, d.Retain || k.m.Retain) { // the new home needs to know a retained publication
+		return false
+	}
+	s.e.moves.budget().charge(out.link, link.newest(), costOfTransfer(k.refMessage()))
+	return true
 }
 
 // beginControl starts the publication of a control message that carries no application message.

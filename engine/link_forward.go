@@ -258,6 +258,9 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	if sh != nil {
 		sh.Unref()
 	}
+	if c.link.intake.state.Load() != intakeOver {
+		return c.paceIntake(b, m, en.receivers())
+	}
 	return ReadOn
 }
 

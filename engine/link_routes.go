@@ -163,6 +163,7 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 	if answer.CameUp {
 		b.e.moves.cutsPending.Store(true)
 		b.probeStubs(c.session)
+		c.requestIntakeMarker(b)
 	}
 	if answer.AskParts != nil {
 		c.sendSync(b, syncAskParts, answer.AskParts)

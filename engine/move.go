@@ -36,6 +36,7 @@ type moves struct {
 	failedLog   loglimit.Limiter
 	stalledLog  loglimit.Limiter
 	shared      sharedMessages
+	ownBudget   moveBudget // see budget
 
 	mu            sync.Mutex             // no other lock is taken while it is held
 	arriving      map[string]*Session    // sessions with an arrival, by move token
@@ -389,6 +390,7 @@ func (a *arrival) overdue(now, timeout, lastForwarded int64) bool {
 func (m *moves) tick(now int64) {
 	e := m.e
 	m.sweepShared(now)
+	m.ownBudget.tick(now)
 	list := m.arrivals()
 	if len(list) == 0 {
 		return

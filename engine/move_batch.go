@@ -65,9 +65,6 @@ func (e *Engine) BeginMoves(ctx context.Context, rs []MoveRequest) ([]MoveOffer,
 	sooner, cancelSooner := context.WithTimeout(soon, batchWait/2) // a busy connection must not use up the time of the others
 	defer cancelSooner()
 	e.moves.releaseAll(sooner, jobs)
-	if len(rs) > 0 && rs[0].Claimant == nil {
-		e.moves.awaitShortQueue(soon, rs[0].To)
-	}
 	e.moves.offerAll(soon, jobs)
 	offers := make([]MoveOffer, len(jobs))
 	for i, j := range jobs {
@@ -87,16 +84,6 @@ func (st *MoveState) size() int {
 		n += sizeSession + len(x.Filter) + len(x.Share) + len(x.Given)
 	}
 	return n
-}
-
-// awaitShortQueue slows background moves down while the link to their new home is congested, because the messages for
-// connected clients are queued behind their transfers.
-func (m *moves) awaitShortQueue(ctx context.Context, peer string) {
-	for l := m.e.links.sessionOf(peer); l != nil; {
-		if l.status().queued < linkBacklog || pause(ctx) != nil {
-			return
-		}
-	}
 }
 
 // fetchJob is one session that this node is moving here.

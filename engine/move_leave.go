@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,6 +73,10 @@ type offerJob struct {
 	occupant *Conn    // the connection that has to finish first, or nil
 	state    MoveState
 	err      error // the session cannot move at the moment
+
+	// Set by startPaging if the queue is long.
+	round   uint64
+	pagedBy time.Time
 }
 
 // releaseAll disconnects the clients of all jobs before any is offered, so that they wait for the same backlog.
@@ -98,19 +103,30 @@ func (m *moves) releaseAll(ctx context.Context, jobs []*offerJob) {
 	}
 }
 
-// offerAll completes the answers of the jobs that releaseAll has prepared.
+// offerAll completes the answers of the jobs that releaseAll has prepared. Long queues come last, because they wait for the pager.
 func (m *moves) offerAll(ctx context.Context, jobs []*offerJob) {
+	var intakeErr error
+	if slices.ContainsFunc(jobs, func(j *offerJob) bool { return j.session != nil }) {
+		intakeErr = m.e.links.awaitIntake(ctx)
+	}
+	if intakeErr == nil {
+		m.startPaging(ctx, jobs)
+	}
 	size := 0
-	for _, j := range jobs {
+	for _, j := range slices.SortedStableFunc(slices.Values(jobs), func(a, b *offerJob) int { return cmp.Compare(a.round, b.round) }) {
 		switch {
 		case j.err != nil || j.state.Rejected:
 		case j.session == nil:
 			j.err = m.e.homes.trails.await(ctx, j.request.ClientID)
+		case intakeErr != nil:
+			j.err = intakeErr
 		case size > maxOfferBytes:
 			j.err = errMove
 		default:
-			j.state, j.err = j.session.offer(ctx, j.request.To)
-			size += j.state.size()
+			if j.err = m.prepareOffer(ctx, j, size == 0); j.err == nil {
+				j.state, j.err = j.session.offer()
+				size += j.state.size()
+			}
 		}
 	}
 }
@@ -138,18 +154,33 @@ func (m *moves) findRequested(ctx context.Context, r MoveRequest) (_ *Session, s
 	return s, st, nil
 }
 
-// offer waits until the offline session s may move to the node to, and describes it.
-func (s *Session) offer(ctx context.Context, to string) (st MoveState, err error) {
-	e := s.e
+// prepareOffer waits until the offline session of j may move. Only the first offer of a batch waits for the budget, because the others
+// might wait for the batch's own reservations.
+func (m *moves) prepareOffer(ctx context.Context, j *offerJob, isFirst bool) error {
+	e, s := m.e, j.session
 	if s.kind.has(hasOffsets) && !e.links.areAllConnected() { // its new messages would be held back until that node returns
-		return st, fmt.Errorf("%w: a stream moves only while all nodes are up", errMove)
+		return fmt.Errorf("%w: a stream moves only while all nodes are up", errMove)
 	}
-	if err := s.awaitUnblocked(ctx, to); err != nil {
-		return st, err
+	if err := s.awaitUnblocked(ctx, j.request.To); err != nil {
+		return err
 	}
 	if err := e.homes.trails.await(ctx, s.clientID); err != nil {
-		return st, err
+		return err
 	}
+	if err := m.awaitPaging(ctx, j); err != nil {
+		return err
+	}
+	return m.reserve(ctx, j, isFirst)
+}
+
+// offer describes s for its new home. If s cannot move after all, its reservation ends.
+func (s *Session) offer() (st MoveState, err error) {
+	e := s.e
+	defer func() {
+		if !st.Found {
+			e.moves.budget().release(s)
+		}
+	}()
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
 	s.update(nil, func(r recordEdit) {
@@ -325,6 +356,7 @@ func (m *moves) decide(b *Batch, r MoveCommit, self string, nodes []string) (lef
 	s, link := m.e.homed(r.ClientID), m.e.links.sessionOf(r.To)
 	if s != nil && link != nil && len(nodes) <= 64 && slices.Equal(nodes, r.Nodes) && !m.e.storeFails() &&
 		!m.refused.has(r.Token) {
+		defer m.budget().release(s)
 		if res, at = s.depart(b, r, link, self); res.Done {
 			return s, res, at
 		}

@@ -31,6 +31,7 @@ func (m *moves) addRestored(s *Session) {
 
 // resume continues the moves that a restart has interrupted. It runs before any client can publish.
 func (m *moves) resume(b *Batch) {
+	m.chargeRestored()
 	stubs := m.allStubs()
 	for _, s := range stubs {
 		out := s.moving.Load().out

@@ -45,8 +45,13 @@ func StopPager(e *Engine) {
 	pagerWork.Delete(e)
 }
 
-// StopCopying keeps borrowed pages on their lender, as a nearly full store does.
-func StopCopying(e *Engine) { e.space.nearlyFull.Store(true) }
+// StopCopying keeps borrowed pages on their lender, as a nearly full store does if the lender is a guest.
+func StopCopying(e *Engine) {
+	e.space.nearlyFull.Store(true)
+	for _, s := range e.links.sessions() {
+		s.link.guest.Store(true)
+	}
+}
 
 // PageOutAll pages out whatever can be, however little memory it takes.
 func PageOutAll(e *Engine) {

@@ -461,29 +461,44 @@ const copyDelay, maxCopyDelay = int64(time.Second), int64(20 * time.Second)
 
 // copyBorrowed copies borrowed pages into one file of this node, and reports whether it has copied any. An engine that is
 // handing its sessions over leaves that to their next home, and one whose store is nearly full reads them when it needs them.
+// The exception is the loan of a small session from another node's own home, which such a store accepts in a drain.
 func (p *pager) copyBorrowed() bool {
 	e := p.e
 	origins, arriving, overdue, now := map[string]bool{}, map[string]bool{}, map[string]bool{}, e.time()
+	small := map[*pagefile.Source]bool{}
 	p.mu.Lock()
 	before := p.stats.Borrowed
 	for _, src := range p.borrowed {
+		if src.Live <= smallSession {
+			small[src] = true
+		}
 		origins[src.Origin] = origins[src.Origin] || src.Lost
 		arriving[src.Origin] = arriving[src.Origin] || now-src.Since < copyDelay
 		overdue[src.Origin] = overdue[src.Origin] || now-src.Since > maxCopyDelay
 	}
 	p.mu.Unlock()
-	if before == 0 || e.draining.Load() || e.space.nearlyFull.Load() || e.missingDisk(e.usedDisk()) > 0 || e.ctx.Err() != nil {
+	if before == 0 || e.draining.Load() || e.ctx.Err() != nil {
+		return false
+	}
+	lacksRoom := e.space.nearlyFull.Load() || e.missingDisk(e.usedDisk()) > 0
+	if lacksRoom && (len(small) == 0 || e.durable.store.Err() != nil) {
 		return false
 	}
 	for origin, lost := range origins {
 		origins[origin] = (lost || origin == e.id || e.links.isPeerUp(origin)) && (!arriving[origin] || overdue[origin])
+		if link := e.links.sessionOf(origin); lacksRoom && (link == nil || link.link.guest.Load()) {
+			origins[origin] = false
+		}
 	}
 	if !slices.Contains(slices.Collect(maps.Values(origins)), true) {
 		return false
 	}
 	w := p.newWriter()
 	defer w.recycle()
-	if err := w.rewrite(e.ctx, func(x *page) bool { return x.Source.File == 0 && origins[x.Source.Origin] }); err != nil {
+	isWanted := func(x *page) bool {
+		return x.Source.File == 0 && origins[x.Source.Origin] && (!lacksRoom || small[x.Source])
+	}
+	if err := w.rewrite(e.ctx, isWanted); err != nil {
 		p.fail("cannot copy queued messages from their previous home node", err)
 		return false
 	}

@@ -109,7 +109,7 @@ func (s *Session) eachRun(visit func(part *queue.Lane, before *page, from, to in
 }
 
 // pageOut is one round of paging out. If enough memory is in use, it pages the largest queues until little is left.
-// Otherwise it pages only long tails.
+// Otherwise it pages only long tails, and in a forced round the long queues of offline sessions.
 func (p *pager) pageOut() (unfinished bool) {
 	defer p.e.Progress() // acknowledgments may be waiting for the round
 	defer p.rounds.Add(1)
@@ -119,16 +119,18 @@ func (p *pager) pageOut() (unfinished bool) {
 		cost     int64
 		longTail bool
 	}
-	longTails := p.longTails.Swap(false)
+	wanted := p.forced.wanted.Load()
+	defer p.forced.done.Store(wanted)
+	longTails, isForced := p.longTails.Swap(false), wanted != p.forced.done.Load()
 	budget, counted, total, consumers := p.budget.Load(), p.inMemory.Load(), int64(0), 0
-	if budget == 0 || counted < budget/2 && !longTails {
+	if budget == 0 || counted < budget/2 && !longTails && !isForced {
 		return false
 	}
 	tracked := p.tracked()
 	all := make([]candidate, 0, len(tracked))
 	for _, s := range tracked {
 		s.mu.Lock()
-		c := candidate{s: s, number: s.pages.owner, longTail: s.hasLongTail()}
+		c := candidate{s: s, number: s.pages.owner, longTail: s.hasLongTail() || isForced && sessionView{s}.hasLongQueue()}
 		if s.queue.Len() == 0 {
 			s.untrack()
 		} else if s.isConsuming() {
@@ -148,7 +150,10 @@ func (p *pager) pageOut() (unfinished bool) {
 	p.share.Store(readAheadShare(budget, consumers))
 	p.inMemory.Add(total - counted)
 	floor := budget / 16
-	if total < budget/4 || counted < budget/2 {
+	if isForced {
+		floor = 0
+	}
+	if total < budget/4 || counted < budget/2 && !isForced {
 		all, floor = slices.DeleteFunc(all, func(c candidate) bool { return !c.longTail }), 0
 	}
 	// Queues of a similar size have the same order in each round, so a merge reads the earlier files sequentially.

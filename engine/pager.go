@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -57,6 +58,16 @@ func (k Backlog) Stats() BacklogStats {
 	return s
 }
 
+// Turnover returns a number that changes while the engine or one of its guests moves messages to or from disk, or lends
+// them to other nodes. All of that makes garbage.
+func (k Backlog) Turnover() (n int64) {
+	for _, e := range append(k.p.e.cluster.guestEngines(), k.p.e) {
+		s := e.Backlog().Stats()
+		n += s.PagedOut + s.PagedIn + int64(s.LentMessages)
+	}
+	return n
+}
+
 // pager is the engine's state around pages. Its goroutines run only while they have work.
 type pager struct {
 	e     *Engine
@@ -70,6 +81,10 @@ type pager struct {
 	longTails atomic.Bool   // the next round is due even if memory is not short; see Session.hasLongTail
 	live      atomic.Int64  // bytes of page files that are in use
 	elsewhere atomic.Int64  // the part of live that is borrowed
+
+	// A forced round also pages the long queues of offline sessions, however little memory is in use. done is the value that wanted had
+	// when the last finished round began.
+	forced struct{ wanted, done atomic.Uint64 }
 
 	backupGarbage atomic.Int64 // bytes of page files that only backups keep
 
@@ -198,9 +213,35 @@ const longTail, longTailDelay = 1 << 20, time.Second
 // hasLongTail reports whether many deliveries follow the pages of an offline client in a cluster. A move would forward and
 // store them before the client got its first page. s.mu is held.
 func (s *Session) hasLongTail() bool {
-	q := &s.queue
-	return q.Paged().Pages > 0 && s.e.links.on.Load() && q.Bytes()-q.Paged().Bytes+int64(q.InMemory())*queue.DeliveryOverhead > longTail &&
+	return s.queue.Paged().Pages > 0 && s.e.links.on.Load() && s.unpagedBytes() > longTail &&
 		s.kind.has(isClient) && !s.isConsuming() && !s.pages.pinned
+}
+
+// unpagedBytes returns the memory that the queue of s would take if it shared no message. s.mu is held.
+func (s *Session) unpagedBytes() int64 {
+	q := &s.queue
+	return q.Bytes() - q.Paged().Bytes + int64(q.InMemory())*queue.DeliveryOverhead
+}
+
+// hasLongQueue reports whether the queue of an offline session is paged out before it moves. Without replication, a loan is
+// lost if its lender stays down, so a move does not cause the first page of a queue.
+func (v sessionView) hasLongQueue() bool {
+	s := v.session
+	limit := maxForwarded
+	if s.queue.Paged().Pages > 0 { // it needs a loan anyway
+		limit = fewDeliveries
+	} else if !s.e.replicated.Load() {
+		return false
+	}
+	isLong := s.queue.InMemory() > limit || s.unpagedBytes() > longTail
+	return isLong && s.kind.has(hasHome) && s.conn.Load() == nil && s.mayPage()
+}
+
+// awaitForcedRound waits for a forced round that begins after the call, or until ctx ends.
+func (p *pager) awaitForcedRound(ctx context.Context) {
+	round := p.forced.wanted.Add(1)
+	p.pagingOut.start()
+	pollUntil(ctx, func() bool { return p.forced.done.Load() >= round })
 }
 
 // minStallMemory is the least memory in use at which publishers are slowed down.

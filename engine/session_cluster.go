@@ -312,6 +312,20 @@ func (s *Session) forwardAll(link sessionEdit, out *departure) {
 	}
 }
 
+// transfers returns how many deliveries forwardAll would forward now, and the memory of its transfers.
+func (v sessionView) transfers() (deliveries int, bytes int64) {
+	for _, part := range [...]iter.Seq[*slot]{v.window, v.queued} {
+		for p := range part {
+			deliveries++
+			bytes += costOfTransfer(p.Msg)
+		}
+	}
+	if pages := v.session.queue.Paged().Pages; pages > 0 {
+		bytes += transferCost + int64(pages)*sizePage
+	}
+	return deliveries, bytes
+}
+
 // appendPage adds a stored page to the end of the queue of s. s.mu is held, or s is not yet shared.
 func (s *Session) appendPage(p *page) {
 	s.queue.PushPage(p)

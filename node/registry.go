@@ -101,6 +101,7 @@ func (n *Node) registryMetrics() []impl.Metric {
 		gauge("outbox", "Registry reports queued for other nodes.", s.Outbox),
 		gauge("unready_shards", "Shards that are still loading sessions from other nodes.", s.Unready),
 		gauge("unsure_shards", "Shards owned by this node for which some member has not reported its sessions, usually because it is down.", s.Unsure),
+		gauge("transfer_bytes", "Memory for the messages that this node and its guests forward for moving sessions. Further moves wait while it is high.", n.engine.TransferStats().Bytes),
 		gauge("wills_waiting", "Pending wills of clients whose node is down.", s.Waiting),
 		counter("claims", "Claims granted for clients of this node.", s.Claims),
 		counter("claims_refused", "Claims for clients of this node that failed or timed out.", s.Refused),

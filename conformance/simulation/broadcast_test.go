@@ -1,8 +1,10 @@
 package simulation
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -95,4 +97,43 @@ func TestFleetBroadcastIsInterrupted(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The node of 300 devices is frozen during a burst, and they return to the others. Each delivery as a transfer would take ten times
+// the budget that checkTransfers enforces.
+func TestBroadcastDuringFailover(t *testing.T) {
+	const devices, messages = 300, 120
+	runCluster(t, 1, map[string]string{"store.queue_memory": "4MB"}, func(w *world) {
+		w.awaitSettled()
+		source, target, home := w.leaderFirst()
+		var clients sync.WaitGroup
+		for i := range devices {
+			clients.Go(func() {
+				c := w.connect(home, fmt.Sprint("device", i), false)
+				c.subscribe("news", 2)
+				c.Leave()
+			})
+		}
+		clients.Wait()
+		publisher := w.connect(source, "publisher", false)
+		defer w.freeze(home)()
+		for i := range messages {
+			publisher.publish("news", 2, i)
+		}
+		w.await("the home is adopted", func() error {
+			if !strings.Contains(w.log.String(), "adopting the sessions of a lost node") {
+				return errors.New("no node has logged that")
+			}
+			return nil
+		})
+		for i := 0; i < devices; i += 10 {
+			clients.Go(func() {
+				c := w.connect(target, fmt.Sprint("device", i), false)
+				for i := range messages {
+					c.want("news", i)
+				}
+			})
+		}
+		clients.Wait()
+	})
 }

@@ -40,6 +40,20 @@ func (m *machine) checkPlannedAlarms(n *node.Node) {
 	}
 }
 
+// checkNode runs the checks that cover the whole life of a node. It is called when the node stops or is killed.
+func (m *machine) checkNode(n *node.Node) {
+	m.checkPlannedAlarms(n)
+	m.checkTransfers(n)
+}
+
+// checkTransfers requires that the moves from a node have stayed within their budget. The last session that is admitted, and the
+// messages that stubs forward, come on top of it; see engine/MOVE.md.
+func (m *machine) checkTransfers(n *node.Node) {
+	if s := n.Engine().TransferStats(); s.Peak > 2*s.Budget {
+		m.w.t.Errorf("%s: the transfers of moves have taken %d bytes, with a budget of %d", m, s.Peak, s.Budget)
+	}
+}
+
 // awaitSettled waits until every adoption and deletion has finished, and all nodes agree that the cluster is complete.
 func (w *world) awaitSettled() {
 	for _, m := range w.members {

@@ -205,7 +205,7 @@ func (w *world) await(what string, check func() error) {
 // newMachine adds a machine to the load balancer. Its node is not started.
 func (w *world) newMachine() *machine {
 	m := &machine{Machine: w.NewMachine(), w: w}
-	m.BeforeClose = m.checkPlannedAlarms
+	m.BeforeClose = m.checkNode
 	m.listed.Store(true)
 	w.background.Go(func() {
 		var endAside func()

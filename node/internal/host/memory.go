@@ -82,7 +82,7 @@ type MemoryGuard struct {
 	resized   chan struct{} // capacity 1
 	read      func() (live, allocated uint64)
 	collect   func()
-	paged     func() int64 // messages that have moved to or from disk
+	paged     func() int64 // see engine.Backlog.Turnover
 
 	limitReadAt time.Time
 	pressure    engine.MemoryPressure
@@ -93,10 +93,7 @@ type MemoryGuard struct {
 
 // NewMemoryGuard returns a guard that follows a limit in bytes, which can change at any time. A limit of 0 at the start disables it.
 func NewMemoryGuard(e *engine.Engine, readLimit func() uint64) *MemoryGuard {
-	g := &MemoryGuard{engine: e, readLimit: readLimit, resized: make(chan struct{}, 1), read: readMemory, collect: runtime.GC, paged: func() int64 {
-		s := e.Backlog().Stats()
-		return s.PagedOut + s.PagedIn
-	}}
+	g := &MemoryGuard{engine: e, readLimit: readLimit, resized: make(chan struct{}, 1), read: readMemory, collect: runtime.GC, paged: e.Backlog().Turnover}
 	g.limit.Store(readLimit())
 	return g
 }

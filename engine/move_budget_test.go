@@ -1,0 +1,196 @@
+package engine_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// withQueues runs a test in a cluster whose old home has offline sessions with that many messages each. The first publisher is on the
+// third node. Its budget for moves is 2 MiB, and its queues stay in memory until they move.
+func withQueues(t *testing.T, sessions, messages int, change func(*fabric), test func(c *moveScene, fleet []*roamer, ids []string)) {
+	forcePaging(t, 4<<20)
+	testkit.Bubble(t, func(t *testing.T) {
+		c, fleet, ids := newFleet(t, sessions, change)
+		c.publishers[0].publishMany(messages)
+		c.run()
+		test(c, fleet, ids)
+	})
+}
+
+// adoptAll has the new home adopt sessions in one attempt, and returns those that are left.
+func (c *moveScene) adoptAll(ids []string) (left []string) {
+	c.during(func() { left = c.nodes[newHome].e.AdoptAll(context.Background(), ids, c.nodes[oldHome].id) })
+	return left
+}
+
+// fetchQueues connects the fleet to the new home, and checks that each client gets every message once and in order.
+func (c *moveScene) fetchQueues(fleet []*roamer) {
+	c.t.Helper()
+	total := 0
+	for _, p := range c.publishers {
+		total += p.next
+	}
+	for _, r := range fleet {
+		c.resume(r, newHome)
+		c.until("end of the queue", func() bool {
+			r.work()
+			return len(r.got) >= total
+		})
+		for _, p := range c.publishers {
+			r.all(p)
+		}
+	}
+}
+
+func (c *moveScene) wantTransfersBelow(bytes int64) {
+	c.t.Helper()
+	e := c.nodes[oldHome].e
+	if host := c.nodes[oldHome].host; host != nil {
+		e = host
+	}
+	if s := e.TransferStats(); s.Peak == 0 || s.Peak > bytes {
+		c.t.Errorf("got %+v, want a peak of up to %d bytes", s, bytes)
+	}
+}
+
+func TestLongQueuesMoveAsPages(t *testing.T) {
+	withQueues(t, 20, 200, replicated, func(c *moveScene, fleet []*roamer, ids []string) {
+		if left := c.adoptAll(ids[:10]); len(left) > 0 {
+			t.Fatalf("%v have not moved", left)
+		}
+		if s := c.nodes[oldHome].e.Backlog().Stats(); s.PagedOut < 20*200 || s.Files != 1 {
+			t.Errorf("got %+v, want all queues in one file, so that they share their messages", s)
+		}
+		c.fetchQueues(fleet)
+		c.wantTransfersBelow(256 << 10)
+	})
+}
+
+// A loan would be lost with a node that stays down, whereas a transfer waits for its return.
+func TestMoveCausesNoLoanWithoutReplication(t *testing.T) {
+	withQueues(t, 2, 200, withBatches, func(c *moveScene, fleet []*roamer, _ []string) {
+		c.fetchQueues(fleet)
+		if s := c.nodes[oldHome].e.Backlog().Stats(); s.PagedOut > 0 {
+			t.Errorf("got %+v, want no pages", s)
+		}
+	})
+}
+
+func TestBackgroundMovesLeaveTheBudgetToClients(t *testing.T) {
+	withQueues(t, 60, 50, replicated, func(c *moveScene, fleet []*roamer, ids []string) {
+		old := c.nodes[oldHome].e
+		offer := func(ids []string, who *engine.Claimant) (offered int) {
+			var rs []engine.MoveRequest
+			for _, id := range ids {
+				rs = append(rs, engine.MoveRequest{ClientID: id, Fence: engine.Fence{Epoch: 99}, To: c.nodes[newHome].id, Claimant: who})
+			}
+			c.during(func() {
+				offers, err := old.BeginMoves(context.Background(), rs)
+				testkit.Must(t, err)
+				for _, o := range offers {
+					if o.Found {
+						offered++
+					}
+				}
+			})
+			return offered
+		}
+		n := offer(ids, nil)
+		if s := old.TransferStats(); n == len(ids) || s.Bytes < s.Budget/2 || s.Bytes > s.Budget*6/10 {
+			t.Fatalf("%d sessions were offered with %+v, want half of the budget", n, s)
+		}
+		if background, clients := offer(ids[n:], nil), offer(ids[n:n+5], &engine.Claimant{}); background != 0 || clients != 5 {
+			t.Errorf("got %d further offers in the background and %d for clients, want 0 and 5", background, clients)
+		}
+		c.cut(oldHome, newHome)
+		if s := old.TransferStats(); s.Bytes != 0 {
+			t.Errorf("got %+v, although the new home is down", s)
+		}
+		c.connect(oldHome, newHome)
+		c.wait(5 * time.Second)
+		if s := old.TransferStats(); s.Bytes != 0 {
+			t.Errorf("got %+v, although the offers were abandoned", s)
+		}
+		for left, round := ids, 0; len(left) > 0; round++ {
+			if round == 10 {
+				t.Fatalf("%v do not move", left)
+			}
+			left = c.adoptAll(left)
+			c.run()
+		}
+		c.fetchQueues(fleet)
+		c.wantTransfersBelow(old.TransferStats().Budget * 7 / 10)
+	})
+}
+
+func TestQueueBeyondTheBudgetMoves(t *testing.T) {
+	withQueues(t, 1, 0, replicated, func(c *moveScene, fleet []*roamer, ids []string) {
+		c.nodes[oldHome].e.Backlog().SetMemory(0) // it cannot be paged
+		c.publishers[0].padding = 500_000
+		c.publishers[0].publishMany(36)
+		c.run()
+		if left, s := c.adoptAll(ids), c.nodes[oldHome].e.TransferStats(); len(left) > 0 || s.Peak <= s.Budget {
+			t.Errorf("%v are left with %+v, want a move that exceeds the budget", left, s)
+		}
+		c.fetchQueues(fleet)
+	})
+}
+
+// The backlog for a node that was down would be forwarded once for each stub, if sessions left before it.
+func TestSessionsLeaveAfterTheBacklog(t *testing.T) {
+	for _, isAdopted := range []bool{true, false} {
+		t.Run(fmt.Sprint("adopted=", isAdopted), func(t *testing.T) {
+			withQueues(t, 20, 0, replicated, func(c *moveScene, fleet []*roamer, ids []string) {
+				if isAdopted {
+					c.lose(oldHome, 0, newHome)
+				} else {
+					c.crash(oldHome, 0)
+				}
+				c.publishers[0].publishMany(200)
+				c.nodes[oldHome].pass(time.Second)
+				backlog := [2]int{thirdNode, oldHome}
+				if isAdopted {
+					c.adopt(oldHome)
+				} else {
+					c.back(oldHome)
+				}
+				c.mute[backlog] = true
+				c.run()
+				c.mute[backlog] = false
+				c.carry(thirdNode, oldHome, 2000) // its beginning
+				c.mute[backlog] = true
+				c.run()
+				if left := c.adoptAll(ids); len(left) != len(ids) {
+					t.Fatalf("only %v have waited for the backlog", left)
+				}
+				clear(c.mute)
+				c.run()
+				if left := c.adoptAll(ids); len(left) > 0 {
+					t.Fatalf("%v have not moved after the backlog", left)
+				}
+				c.run()
+				c.wantTransfersBelow(256 << 10)
+				c.fetchQueues(fleet)
+			})
+		})
+	}
+}
+
+// A peer whose store cannot commit the marker must not keep the clients of a lost node out.
+func TestGuestDoesNotWaitForASilentPeer(t *testing.T) {
+	withQueues(t, 2, 0, replicated, func(c *moveScene, _ []*roamer, ids []string) {
+		c.lose(oldHome, 0, newHome)
+		c.adopt(oldHome)
+		c.mute[[2]int{thirdNode, oldHome}] = true
+		c.run()
+		time.Sleep(2 * time.Second)
+		if left := c.adoptAll(ids); len(left) > 0 {
+			t.Errorf("%v have not moved", left)
+		}
+	})
+}

@@ -209,23 +209,22 @@ func TestAdoptionFinishesOnceThereIsRoom(t *testing.T) {
 	})
 }
 
-// Queues that keep growing and dropping would take any room that appears, so they have to make room for the lost node's queue.
-func TestAdoptionFinishesDuringAFlood(t *testing.T) {
+// Under a flood, no node ever has room. The lost node's queue then stays in its guest, and no other queue pays for it.
+func TestAdoptionDropsNothingDuringAFlood(t *testing.T) {
 	loseNodeWithoutRoom(t, func(w *world, c *customer) {
 		sent := 0
-		for ; w.checkSettled(w.members[0]) != nil; time.Sleep(time.Second) {
-			if sent += 2 * 50; sent > 6000 {
-				w.t.Fatalf("the adoption is unfinished after %d more messages", sent)
-			}
+		for ; sent < 1500; time.Sleep(time.Second) {
 			for device, m := range w.members {
 				c.flood(m, device, 50)
+				sent += 50
 			}
 		}
 		dropped := int(c.usage(w.members[0]).Dropped)
 		w.t.Logf("%d more messages were sent, and %d dropped", sent, dropped)
-		if dropped > 2*sent {
-			w.t.Errorf("%d new messages have caused %d drops", sent, dropped)
+		if dropped == 0 || dropped > sent {
+			w.t.Errorf("%d new messages have caused %d drops, want some, but no more than were sent", sent, dropped)
 		}
 		w.addSeeded(0)
+		c.checkCommands(w.members[0])
 	})
 }

@@ -26,7 +26,7 @@ func Cookie(configured, dir, listen string) ([]byte, error) {
 	if configured != "" {
 		return []byte(configured), nil
 	}
-	if !onLoopback(listen) {
+	if !IsLoopback(listen) {
 		return nil, ErrNoCookie
 	}
 	name := filepath.Join(dir, cookieFile)
@@ -49,8 +49,8 @@ func Cookie(configured, dir, listen string) ([]byte, error) {
 	return []byte(cookie), nil
 }
 
-// onLoopback reports whether a listen address is reachable only from this machine.
-func onLoopback(listen string) bool {
+// IsLoopback reports whether a listen address is reachable only from this machine.
+func IsLoopback(listen string) bool {
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil {
 		return false

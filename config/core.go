@@ -51,7 +51,7 @@ func clusterKeys() []Key {
 		{Name: "cluster.name", Type: String, Default: "emqxcl", Check: checkWord,
 			Doc: "Cluster name. Nodes with a different cluster name are refused."},
 		{Name: "cluster.listen", Type: Address, Guards: Administration,
-			Doc: "Address of the cluster port, on which the other nodes reach this node. The default is the host part of node.name with port 5370. off disables clustering."},
+			Doc: "Address of the cluster port, on which the other nodes reach this node. The default is the host part of node.name with port 5370, or 127.0.0.1 for a single node without node.cookie. off disables clustering."},
 		{Name: "cluster.discovery", Type: Enum, Enum: []string{"manual", "static", "dns"}, Default: "manual",
 			Doc: "How the node discovers other nodes. With manual, it runs alone until you run lacewing ctl cluster join. With static, it uses the list in cluster.static.seeds. With dns, it resolves cluster.dns.name."},
 		{Name: "cluster.static.seeds", Type: List,
@@ -287,7 +287,7 @@ func httpKeys() []Key {
 		Key{Name: "dashboard.default_user.login", Type: String, Default: "admin",
 			Doc: "Name of the admin user that is created at startup if it does not exist."},
 		Key{Name: "dashboard.default_user.password", Type: SecretT, Default: "public",
-			Doc: "Initial password of the default admin user. The built-in default password is accepted only from loopback addresses."},
+			Doc: "Initial password of the default admin user. It also replaces the built-in default password of an existing user, but no other. The built-in default password is accepted only from loopback addresses."},
 		Key{Name: "dashboard.login_timeout", Type: Duration, Default: "12h", Min: 60_000, Max: 30 * 86_400_000, Hot: true,
 			Doc: "Period of inactivity after which a console login expires."},
 	)

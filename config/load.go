@@ -64,8 +64,7 @@ func LoadValid(table *Table, o LoadOptions) (*Config, []error) {
 	} else {
 		o.File = l.readFirstEMQFile(o.Brought)
 	}
-	l.emqEnviron(o.Environ)
-	l.environ(o.Environ)
+	l.readEnviron(o.Environ)
 	for _, s := range o.Set {
 		key, val, ok := strings.Cut(s, "=")
 		if !ok {
@@ -162,7 +161,11 @@ func (l *loader) put(origin Origin, source, name, text string) {
 			l.notices = append(l.notices, source+": "+notice)
 		}
 	}
-	v, err := parse(tg.key, text, l.defaultUnit(tg, name))
+	k := tg.key
+	if !l.hot && isFileReference(k, text) { // the key's own checks apply to the content of the file
+		k = &Key{Type: SecretT}
+	}
+	v, err := parse(k, text, l.defaultUnit(tg, name))
 	if err != nil {
 		l.fault(source, name, "%v", err)
 		return

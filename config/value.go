@@ -23,6 +23,8 @@ type value struct {
 	num2  int64
 	frac  float64
 	list  []string
+
+	reference string // of a secret that has been read from a file: the text that named the file
 }
 
 func (v value) text() string { return v.shown }

@@ -78,7 +78,7 @@ variable LACEWING_PASSWORD, or from a prompt.`,
 	s.where.Flags(f)
 	f.BoolVar(&s.json, "json", false, "print JSON instead of text")
 	c.AddCommand(
-		s.statusCommand(), s.clusterCommand(), s.brokerCommand(), s.clientsCommand(), s.eventsCommand(), s.sessionsCommand(), s.subscriptionsCommand(),
+		s.statusCommand(), s.healthCommand(), s.clusterCommand(), s.brokerCommand(), s.clientsCommand(), s.eventsCommand(), s.sessionsCommand(), s.subscriptionsCommand(),
 		s.routesCommand("routes"), s.topicsCommand(), s.publishCommand(), s.delayedCommand(),
 		s.streamsCommand(), s.tenantsCommand(), s.rulesCommand(), s.sinksCommand(), s.schemasCommand(), s.validationsCommand(),
 		s.bridgesCommand(), s.webhookCommand(),

@@ -126,7 +126,7 @@ func (s *Server) identify(k Kind, required credentials, w http.ResponseWriter, r
 func (s *Server) apiKeyOf(r *http.Request) (caller.Actor, bool) {
 	id, secret, ok := r.BasicAuth()
 	keys := s.o.Admin.Accounts
-	if ok && (keys.KnownApp(id, secret) || !keys.KnownUser(r.Context(), id, secret) && s.failed.wait(forwarded.Caller(r), time.Now()) == 0 && keys.CheckApp(id, secret)) {
+	if ok && accounts.IsUsableSecret(r.Context(), secret) && (keys.KnownApp(id, secret) || !keys.KnownUser(r.Context(), id, secret) && s.failed.wait(forwarded.Caller(r), time.Now()) == 0 && keys.CheckApp(id, secret)) {
 		return from(r, keys.AppActor(id)), true
 	}
 	return anonymous, false
@@ -184,9 +184,6 @@ func (s *Server) authenticateUser(w http.ResponseWriter, r *http.Request, api *r
 		s.loginFailed(r)
 		s.rejectCredentials(w, r, api)
 	case admin.LoginLocal:
-		if suppressed, ok := s.defaultRefused.Allow(time.Minute); ok {
-			s.log.Warn("default password rejected: it is only accepted from localhost", "peer", forwarded.Caller(r), "suppressed", suppressed)
-		}
 		e, _ := errors.AsType[*admin.Error](err)
 		s.unauthorized(w, r, api, e.Message)
 	default:
@@ -204,6 +201,10 @@ func (s *Server) authenticateAPIKey(w http.ResponseWriter, r *http.Request, api 
 	switch {
 	case !ok:
 		s.unauthorized(w, r, api, "")
+	case !accounts.IsUsableSecret(r.Context(), secret):
+		const reason = "a secret that is the path of a file is only accepted from localhost; create a new API key (lacewing ctl apikeys add)"
+		s.auditFailedLogin(r, id, reason)
+		s.unauthorized(w, r, api, reason)
 	case s.o.Admin.Accounts.KnownApp(id, secret):
 		return from(r, s.o.Admin.Accounts.AppActor(id)), true
 	case s.rejectIfThrottled(w, r, api):

@@ -116,8 +116,7 @@ type Server struct {
 	denied   atomic.Int64 // requests that the caller's role did not allow
 	caughtUp atomic.Bool  // the local metadata has been up to date at least once since the start
 
-	defaultRefused loglimit.Limiter // warnings about the default password
-	originRefused  loglimit.Limiter // warnings about other origins
+	originRefused loglimit.Limiter // warnings about other origins
 }
 
 // New returns a Server. It does not open any listener.

@@ -135,9 +135,15 @@ func (n *Node) warnAnonymous(cfg *config.Config) {
 
 func (n *Node) announceDefaultPassword(cfg *config.Config) {
 	login := cfg.String("dashboard.default_user.login")
-	if user, ok := n.meta.View().User(login); ok && user.Check(raftstore.DefaultPassword) {
-		risk.DefaultPassword.Log(n.logging.always, "username", login, "password", raftstore.DefaultPassword)
+	if user, ok := n.meta.View().User(login); !ok || !user.Check(raftstore.DefaultPassword) {
+		return
 	}
+	if IsInImage() {
+		risk.DefaultPasswordInImage.Log(n.logging.always, "username", login, "set_it_with", "-e LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD=NEW",
+			"or_run", "docker exec CONTAINER lacewing ctl admins passwd "+login+" NEW")
+		return
+	}
+	risk.DefaultPassword.Log(n.logging.always, "username", login, "password", raftstore.DefaultPassword)
 }
 
 func megabytes(n uint64) string {

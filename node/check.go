@@ -32,6 +32,8 @@ import (
 // Check opens no port, and keeps its state in a temporary directory.
 func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*config.Config, error) {
 	cfg, faults := config.LoadValid(Table(), o)
+	cfg, unread := readSecretFiles(cfg, dataDir{cfg.String("node.data_dir")}.findLiteralCookie(cfg))
+	faults = append(faults, unread...)
 	dir, err := makeCheckDir(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("the check needs a temporary directory; set TMPDIR to a writable one: %w", err)
@@ -116,7 +118,6 @@ func (c *checker) run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, n.engine.Close(ctx)) }()
 
-	c.add(checkDefaultPassword(cfg))
 	c.add(streams.CheckConfig(cfg))
 	c.checkDataDir()
 	c.checkServiceFiles("")
@@ -208,9 +209,9 @@ func (c *checker) checkCluster() {
 		return
 	}
 	c.checkDiscovery()
-	address := clusterAddress(c.cfg, c.node.hostname())
+	address, _ := clusterAddress(c.cfg, c.node.hostname())
 	if _, err := cluster.Cookie(c.cfg.Secret("node.cookie").Reveal(), c.node.data.path, address); err != nil {
-		c.add(fmt.Errorf("cluster port %s is reachable from other machines and node.cookie is not set: set it to the same secret on all nodes, or set cluster.listen = off", address))
+		c.add(lacksCookie("cluster port " + address + " is reachable from other machines"))
 	}
 	bundle, err := certs.LoadCluster(c.cfg)
 	if err == nil && bundle != nil {

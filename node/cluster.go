@@ -4,8 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"net"
-	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
@@ -43,26 +41,16 @@ func (n *Node) metadataOptions() raftstore.Options {
 	return o
 }
 
-// clusterAddress returns the listen address of the cluster port.
-func clusterAddress(cfg *config.Config, hostname string) string {
-	switch at := cfg.String("cluster.listen"); {
-	case at == "":
-		return net.JoinHostPort(strings.Trim(hostname, "[]"), cluster.DefaultPort)
-	case !strings.Contains(at, ":"):
-		return ":" + at
-	default:
-		return at
-	}
-}
-
 func (n *Node) openCluster(cfg *config.Config) error {
-	listen := clusterAddress(cfg, n.hostname())
+	listen, isConfined := clusterAddress(cfg, n.hostname())
+	if n.isConfined = isConfined; isConfined {
+		n.logging.always.Info("cluster port listens only on loopback, because node.cookie is not set", "address", listen, "to_form_a_cluster", openClusterPort)
+	}
 	configured := cfg.Secret("node.cookie").Reveal()
 	cookie, err := cluster.Cookie(configured, n.data.path, listen)
 	switch {
 	case errors.Is(err, cluster.ErrNoCookie):
-		return &StartError{Code: ExitConfig,
-			What: "cluster port " + listen + " is reachable from other machines and node.cookie is not set: set it to the same secret on all nodes, or set cluster.listen = off"}
+		return lacksCookie("cluster port " + listen + " is reachable from other machines")
 	case err != nil:
 		return n.data.unusable(err)
 	}
@@ -100,6 +88,9 @@ func (n *Node) openCluster(cfg *config.Config) error {
 func (n *Node) joinCluster(ctx context.Context) error {
 	if n.cluster == nil {
 		return nil
+	}
+	if n.isConfined && !n.meta.IsAlone() { // the file that marks a member is missing
+		return lacksCookie("the node is a member of a cluster")
 	}
 	n.cluster.ServeAPI(impl.PeerHandler(n.mgmt.nodeAPI))
 	n.cluster.Start(n.meta)

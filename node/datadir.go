@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/badblock"
@@ -22,6 +23,11 @@ func (d dataDir) file(name string) string { return filepath.Join(d.path, name) }
 
 // hasMetadata reports whether a node has used the directory before.
 func (d dataDir) hasMetadata() bool { return d.has("format") || d.has("node_id") }
+
+func (d dataDir) isMissing() bool {
+	_, err := os.Stat(d.path)
+	return errors.Is(err, fs.ErrNotExist)
+}
 
 func (d dataDir) has(name string) bool {
 	_, err := os.Stat(d.file(name))
@@ -44,6 +50,7 @@ func (d dataDir) hasJournal() bool {
 // container it often differs from the owner of the directory.
 func (d dataDir) unusable(err error) error {
 	what := "data directory " + d.path + " cannot be used"
+	advice := d.adviseAccess(err)
 	if errors.Is(err, fs.ErrPermission) && os.Getuid() >= 0 {
 		what += fmt.Sprintf(" by user %d", os.Getuid())
 	}
@@ -61,7 +68,44 @@ func (d dataDir) unusable(err error) error {
 	if badblock.IsDeviceError(err) || errors.Is(err, raftstore.ErrDamaged) {
 		err = fmt.Errorf(`%w; check the disk, and run "lacewing ctl store repair --data-dir %s", which repairs it or says how to proceed`, err, d.path)
 	}
+	if advice != "" {
+		err = fmt.Errorf("%w; %s", err, advice)
+	}
 	return &StartError{What: what, Err: err, Code: ExitData}
+}
+
+// adviseAccess says how to give the node access to the file that err is about. It returns "" for other errors.
+func (d dataDir) adviseAccess(err error) string {
+	if errors.Is(err, syscall.EROFS) {
+		return "mount a writable disk or volume there"
+	}
+	if !errors.Is(err, fs.ErrPermission) || os.Getuid() < 0 {
+		return ""
+	}
+	path := d.path
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		path = failed.Path
+	}
+	owner, uid, gid := fileowner.Describe(absolute(path))
+	chown, runAs := fmt.Sprintf("chown -R %d:%d", os.Getuid(), os.Getgid()), fmt.Sprintf("as user %d", uid)
+	target := absolute(d.path)
+	if IsInImage() {
+		target, runAs = "DIR", fmt.Sprintf("with --user %d:%d", uid, gid)
+	}
+	fix := fmt.Sprintf(`run "%s %s"`, chown, target)
+	switch {
+	case uid == os.Getuid():
+		fix = fmt.Sprintf(`run "chmod -R u+rwX %s"`, target)
+	case d.isMissing():
+		fix = "create the directory and " + fix
+	}
+	if IsInImage() {
+		fix += " on the host, where DIR is the mounted directory or volume"
+	}
+	if uid != 0 && uid != os.Getuid() {
+		fix += ", or start the node " + runAs
+	}
+	return owner + ": " + fix
 }
 
 // warnOtherOwner warns when root runs a node in the directory of another user, such as that of the service.

@@ -18,7 +18,7 @@ func TestPathOfAPasswordFileIsNotAPassword(t *testing.T) {
 		Environ: []string{`EMQX_DASHBOARD__DEFAULT_PASSWORD="file://` + filepath.Join(dir, "password") + `"`},
 	})
 	testkit.Must(t, err)
-	if _, err := run(t, node.Options{Config: cfg}); node.ExitCode(err) != node.ExitConfig || !strings.Contains(err.Error(), "refers to a file") {
+	if _, err := run(t, node.Options{Config: cfg}); node.ExitCode(err) != node.ExitConfig || !strings.Contains(err.Error(), "no such file") {
 		t.Errorf("got %v, want a configuration error about the file", err)
 	}
 }

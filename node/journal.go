@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -56,6 +57,9 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 	}
 	if err != nil {
 		n.journal = nil // not a nil pointer in an interface
+		if errors.Is(err, fs.ErrPermission) {
+			return n.data.unusable(err)
+		}
 		return &StartError{What: "cannot open the message store", Err: err, Code: ExitData}
 	}
 	if isVolatile {
@@ -73,7 +77,10 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 }
 
 // loadError converts an error from loading the store to a StartError.
-func loadError(err error) error {
+func (d dataDir) loadError(err error) error {
+	if errors.Is(err, fs.ErrPermission) {
+		return d.unusable(err)
+	}
 	if damage, ok := errors.AsType[*store.DamageError](err); ok {
 		return &StartError{What: damage.Error(), Code: ExitData}
 	}

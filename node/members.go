@@ -109,6 +109,9 @@ func (m *members) Join(ctx context.Context, address string, force bool) error {
 	if m.cluster == nil {
 		return errNoCluster
 	}
+	if m.isConfined {
+		return errConfined
+	}
 	m.replacement.mu.Lock()
 	defer m.replacement.mu.Unlock()
 	if m.replacement.hasJoined && m.cluster.IsWith(ctx, address) { // a script that replaces a node expects its join to succeed

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,11 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
-	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // banned reports whether a client is banned.
@@ -26,52 +23,6 @@ func (n *Node) banned(clientID, username string, ip netip.Addr) bool {
 func (n *Node) bannedFolded(clientID, username string) bool {
 	_, banned := n.meta.View().BannedFolded(clientID, username, n.banTime())
 	return banned
-}
-
-// checkDefaultPassword rejects EMQX 5's notation for a secret in a file, whose path would become the password.
-func checkDefaultPassword(cfg *config.Config) error {
-	const key, variable = "dashboard.default_user.password", "EMQX_DASHBOARD__DEFAULT_PASSWORD"
-	if _, source := cfg.Origin(key); source == variable && strings.HasPrefix(cfg.Secret(key).Reveal(), "file://") {
-		return &StartError{What: variable + " refers to a file, which is not supported; set it to the password itself", Code: ExitConfig}
-	}
-	return nil
-}
-
-// createDefaultUsers creates the default admin user and the bootstrap API key unless they exist, and stores the keys of
-// management.bootstrap_file.
-func (n *Node) createDefaultUsers(ctx context.Context) error {
-	if err := n.recordOrigin(ctx); err != nil {
-		return err
-	}
-	cfg := n.Config()
-	if login := cfg.String("dashboard.default_user.login"); login != "" {
-		if _, exists := n.meta.View().User(login); !exists {
-			err := n.meta.CreateUser(ctx, login, cfg.Secret("dashboard.default_user.password").Reveal(), "administrator")
-			if err != nil && !errors.Is(err, raftstore.ErrExists) {
-				const key = "dashboard.default_user.password"
-				_, source := cfg.Origin(key)
-				return fmt.Errorf("create the default admin user %q with %s (%s): %w", login, key, cmp.Or(source, "default"), err)
-			}
-		}
-	}
-	if n.gate.Has(gate.Outside) { // API keys would count as data of its own, which prevents the rejoin
-		return nil
-	}
-	if err := n.storeBootstrapKeys(ctx); err != nil {
-		return err
-	}
-	id := cfg.String("management.bootstrap_app.id")
-	if id == "" {
-		return nil
-	}
-	if _, exists := n.meta.View().Application(id); exists {
-		return nil
-	}
-	app := raftstore.Application{ID: id, Name: id, Desc: "created at startup (management.bootstrap_app)", Status: true}
-	if _, err := n.meta.CreateApplication(ctx, app, cfg.Secret("management.bootstrap_app.secret").Reveal()); err != nil && !errors.Is(err, raftstore.ErrExists) {
-		return fmt.Errorf("create API key %s: %w", id, err)
-	}
-	return nil
 }
 
 // reportLostSecrets raises an alarm about the secrets that a wrong seal.key cannot decrypt, until they have been replaced.

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -115,6 +116,9 @@ type Node struct {
 	replacement replacement
 	drain       *cluster.Drain // likewise
 
+	literalCookie string // see findLiteralCookie
+	isConfined    bool   // see clusterAddress
+
 	mgmt           management
 	monitor        *host.Monitor
 	memory         *host.MemoryGuard
@@ -136,9 +140,16 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 			return nil, &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
 		}
 	}
+	data := dataDir{o.Config.String("node.data_dir")}
+	literalCookie := data.findLiteralCookie(o.Config)
+	given := o
+	o, err := o.withSecrets(literalCookie)
+	if err != nil {
+		return nil, &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
+	}
 	n := &Node{
 		name: o.Config.String("node.name"), release: cmp.Or(o.Release, "dev"), limits: host.ReadLimits(),
-		data: dataDir{o.Config.String("node.data_dir")}, conf: configState{load: o.Load, file: o.ConfigFile},
+		data: data, literalCookie: literalCookie, conf: configState{load: o.Load, file: o.ConfigFile},
 		logging: newLogging(o), extraPlugins: o.Plugins, sockets: o.Sockets, fs: o.FS, clockOffset: o.ClockOffset,
 	}
 	n.log = n.logging.log.With("node", n.name)
@@ -155,7 +166,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		if err := n.Close(context.WithoutCancel(ctx)); err != nil {
 			return nil, err
 		}
-		return Start(ctx, o)
+		return Start(ctx, given)
 	} else if err != nil {
 		if ctx.Err() != nil && errors.Is(err, context.Canceled) { // a shutdown that was asked for is not a failure
 			err = &StartError{What: "the node was stopped before it had finished starting", Code: ExitOK}
@@ -175,9 +186,7 @@ func loadSettings(settings map[string]string, extra ...plugins.Descriptor) (*con
 
 // start builds the components in dependency order. Goroutines that outlive the start use the context background.
 func (n *Node) start(ctx, background context.Context, storeOptions func(*store.Options)) error {
-	if err := checkDefaultPassword(n.Config()); err != nil {
-		return err
-	}
+	warnPlatform(n.log, runtime.GOOS, n.Config())
 	if _, err := readBootstrapFile(n.Config()); err != nil {
 		return err
 	}
@@ -216,6 +225,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		return err
 	}
 	n.reportRejected(rejected)
+	n.reportLiteralCookie(n.literalCookie)
 	if err := n.reviewDiscovery(ctx); err != nil {
 		return err
 	}
@@ -338,7 +348,7 @@ func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 	load.end()
 	switch {
 	case errors.Is(err, engine.ErrStore):
-		return loadError(err)
+		return n.data.loadError(err)
 	case err != nil:
 		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
 	}

@@ -3109,6 +3109,7 @@ components:
         | `unknown_name` | 400 | The name of a field or parameter is misspelled or not allowed. |
         | `invalid_statement` | 400 | The SQL statement does not compile. |
         | `unauthorized` | 401 | The credentials are missing or wrong. |
+        | `default_password` | 401 | A login with the default password is accepted only from the node's own machine. |
         | `forbidden` | 403 | The caller's role does not allow the operation. |
         | `not_found` | 404 | The object does not exist. |
         | `unknown_operation` | 404 | This listener has no operation with that path. |
@@ -3138,12 +3139,12 @@ components:
       enum: [invalid_request, unknown_name, invalid_statement, unauthorized, forbidden, not_found, unknown_operation,
         method_not_allowed, already_exists, in_use, overlap, read_only, stale_version, count_mismatch, already_running, locked,
         lock_lost, limit_reached, upgrade_required, rejected, precondition_failed, too_large, invalid_file, too_many_requests,
-        internal, no_quorum, stopping, unavailable, overloaded, login_rejected]
+        internal, no_quorum, stopping, unavailable, overloaded, login_rejected, default_password]
       x-enum-varnames: [CodeInvalidRequest, CodeUnknownName, CodeInvalidStatement, CodeUnauthorized, CodeForbidden, CodeNotFound,
         CodeUnknownOperation, CodeMethodNotAllowed, CodeAlreadyExists, CodeInUse, CodeOverlap, CodeReadOnly, CodeStaleVersion,
         CodeCountMismatch, CodeAlreadyRunning, CodeLocked, CodeLockLost, CodeLimitReached, CodeUpgradeRequired, CodeRejected,
         CodePreconditionFailed, CodeTooLarge, CodeInvalidFile, CodeTooManyRequests, CodeInternal, CodeNoQuorum, CodeStopping,
-        CodeUnavailable, CodeOverloaded, CodeLoginRejected]
+        CodeUnavailable, CodeOverloaded, CodeLoginRejected, CodeDefaultPassword]
 
     Troubles:
       type: object

@@ -18,7 +18,7 @@ func TestImageHasACABundle(t *testing.T) {
 	testkit.Must(t, err)
 	build, image, _ := strings.Cut(string(text), "\nFROM scratch\n")
 	const bundle = "/etc/ssl/certs/ca-certificates.crt" // the first place where crypto/x509 looks on Linux
-	if !strings.Contains(build, "\nFROM golang:") || !strings.Contains(image, "COPY --from=build "+bundle+" "+bundle+"\n") {
+	if !strings.Contains(build, " golang:") || !strings.Contains(image, "COPY --from=build "+bundle+" "+bundle+"\n") {
 		t.Errorf("the image does not get %s from the golang image", bundle)
 	}
 }

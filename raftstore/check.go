@@ -52,6 +52,23 @@ func Check(dir string) (*CheckReport, error) {
 	return &x.CheckReport, nil
 }
 
+// HasSharedSecret reports whether the metadata of a stopped node was last used with the given cookie. It is false if the metadata
+// cannot be read, which [Open] reports.
+func HasSharedSecret(dir string, secret []byte) bool {
+	lock, err := lockOffline(dir)
+	if err != nil {
+		return false
+	}
+	defer lock.Close() // nothing was written
+	x, inspectErr := inspect(dir)
+	wrap, wrapErr := newWrap(secret)
+	if inspectErr != nil || wrapErr != nil {
+		return false
+	}
+	_, err = wrap.open(x.tables.key.Sealed, keyOwner)
+	return err == nil
+}
+
 // lockOffline locks the data directory of a stopped node.
 func lockOffline(dir string) (io.Closer, error) {
 	path := filepath.Join(dir, "lock")

@@ -7,7 +7,7 @@ PATH=$PATH:$PWD/bin/.conda:/usr/sbin$(printf ':%s' /usr/lib/postgresql/*/bin) # 
 
 # Each entry is a program or a file, and the package that provides it. erl/NAME is an Erlang application.
 debian_programs=(
-	busybox:busybox-static chromium-headless-shell:chromium-headless-shell coap-client-openssl:libcoap3-bin dpkg-deb:dpkg
+	buildah:buildah busybox:busybox-static chromium-headless-shell:chromium-headless-shell coap-client-openssl:libcoap3-bin dpkg-deb:dpkg
 	erl:erlang-base erl/crypto:erlang-crypto erl/mnesia:erlang-mnesia fail2ban-regex:fail2ban flit:flit gcc:gcc git:git haproxy:haproxy
 	ip:iproute2 jq:jq mkfs.ext4:e2fsprogs
 	influxd:influxdb kcat:kcat ldapadd:ldap-utils mariadbd:mariadb-server mosquitto:mosquitto mosquitto_pub:mosquitto-clients mypy:mypy

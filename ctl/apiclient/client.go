@@ -115,14 +115,13 @@ func (n *Node) Name(ctx context.Context) (string, error) {
 // Connect locates the node and creates the API clients. It waits briefly for a local node that is starting. With a
 // URL, no connection is made until the first request.
 func (w Target) Connect() (*Node, error) {
-	transport := &http.Transport{DialContext: w.Dial}
+	base, transport, err := w.locate()
+	if err != nil {
+		return nil, err
+	}
 	httpClient := &http.Client{Transport: warningReader{retryWhileStarting{transport}, w.Warn}}
-	base, authorize := "http://node", func(*http.Request) {}
+	authorize := func(*http.Request) {}
 	if w.URL != "" {
-		base = strings.TrimRight(w.URL, "/")
-		if !strings.HasPrefix(base, "http://") && !strings.HasPrefix(base, "https://") {
-			return nil, fmt.Errorf("--url %s must begin with http:// or https://", w.URL)
-		}
 		name, password, given := strings.Cut(w.User, ":")
 		if !given {
 			password = os.Getenv(PasswordVariable)
@@ -131,12 +130,6 @@ func (w Target) Connect() (*Node, error) {
 			return nil, errors.New("--url needs --user NAME:PASSWORD, or --user NAME and the password in " + PasswordVariable)
 		}
 		authorize = func(r *http.Request) { r.SetBasicAuth(name, password) }
-	} else if w.Dial == nil {
-		path, err := w.socket()
-		if err != nil {
-			return nil, err
-		}
-		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, path) }
 	}
 	n := &Node{}
 	edit := func(_ context.Context, r *http.Request) error {
@@ -155,6 +148,26 @@ func (w Target) Connect() (*Node, error) {
 	n.V2, err3 = v2.NewClient(base+"/api/v2", v2.WithHTTPClient(httpClient), v2.WithRequestEditorFn(edit))
 	n.Lacewing, err4 = lacewing.NewClient(base+own.Path, lacewing.WithHTTPClient(httpClient), lacewing.WithRequestEditorFn(edit))
 	return n, errors.Join(err1, err2, err3, err4)
+}
+
+// locate returns the node's base URL, and a transport that reaches it.
+func (w Target) locate() (base string, transport *http.Transport, err error) {
+	transport = &http.Transport{DialContext: w.Dial}
+	if w.URL != "" {
+		base = strings.TrimRight(w.URL, "/")
+		if !strings.HasPrefix(base, "http://") && !strings.HasPrefix(base, "https://") {
+			return "", nil, fmt.Errorf("--url %s must begin with http:// or https://", w.URL)
+		}
+		return base, transport, nil
+	}
+	if w.Dial == nil {
+		path, err := w.socket()
+		if err != nil {
+			return "", nil, err
+		}
+		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, path) }
+	}
+	return "http://node", transport, nil
 }
 
 // warningReader passes the Warning headers of responses to warn, which may be nil.
@@ -190,6 +203,9 @@ func dial(ctx context.Context, path string) (net.Conn, error) {
 func (w Target) dirs() ([]string, error) {
 	if w.DataDir != "" {
 		return []string{w.DataDir}, nil
+	}
+	if dir := findNodeOfContainer(); dir != "" && w.File == "" {
+		return []string{dir}, nil
 	}
 	cfg, err := w.Config()
 	if err != nil {

@@ -70,6 +70,9 @@ func (m *Monitor) checkTLS(context.Context) []finding {
 }
 
 func (m *Monitor) checkDurability(context.Context) []finding {
+	if m.o.Config().Bool("store.volatile") {
+		return failed(inFile("store.volatile = false"), "The node starts even if it has lost its store, because store.volatile is on.")
+	}
 	mode := m.o.Config().String("store.durability")
 	return failedIf(mode != "fsync", inFile("store.durability = fsync"), "A power loss can lose acknowledged messages, because store.durability is %s.", mode)
 }
@@ -78,19 +81,27 @@ func (m *Monitor) checkDisk(context.Context) []finding {
 	if kind := volatileFileSystem(m.o.Dir); kind != "" {
 		return failed("Move the data directory to a persistent disk or volume.", "The data directory is on %s.", kind)
 	}
-	cfg := m.o.Config()
-	if cfg.IsAuto("store.max_bytes") {
-		return nil
-	}
 	room, _, ok := diskFree(m.o.Dir)
 	if !ok {
 		return undecided("Compare the disk with store.max_bytes yourself, and skip this item.", "The free space of the disk is unknown.")
+	}
+	cfg := m.o.Config()
+	if cfg.IsAuto("store.max_bytes") {
+		return nil
 	}
 	store, _ := m.o.Engine.StoreStats() // a store error has its alert
 	room += store.Bytes + store.Reserved + m.o.CopiesBytes()
 	limit, copies := int64(cfg.Bytes("store.max_bytes")), int64(m.copies())
 	return failedIf(limit > room/copies, inFile("store.max_bytes = auto"),
 		"The disk has room for %d MB for each copy, but store.max_bytes is %d MB.", room/copies>>20, limit>>20)
+}
+
+// checkMemory covers the case in which the item's alarm cannot be raised.
+func (m *Monitor) checkMemory(context.Context) []finding {
+	if m.o.MemoryLimit == 0 {
+		return undecided(inFile("node.memory_limit"), "The memory limit is unknown.")
+	}
+	return nil
 }
 
 func (m *Monitor) checkDescriptors(context.Context) []finding {

@@ -48,7 +48,7 @@ func Rejection(status int, message string) api.Failure {
 
 // statuses maps error kinds to HTTP status codes. Any other kind is 409.
 var statuses = map[admin.Kind]int{
-	admin.Internal: http.StatusInternalServerError, admin.LoginLimited: http.StatusTooManyRequests,
+	admin.Internal: http.StatusInternalServerError, admin.LoginLimited: http.StatusTooManyRequests, admin.LoginLocal: http.StatusUnauthorized,
 	admin.UnknownNode: http.StatusNotFound, admin.ClientOffline: http.StatusNotFound, admin.SessionNotFound: http.StatusNotFound,
 	admin.UserUnknown: http.StatusNotFound, admin.AppUnknown: http.StatusNotFound, admin.UnknownPlugin: http.StatusNotFound,
 	admin.BadPage: http.StatusBadRequest, admin.BadJSON: http.StatusBadRequest, admin.MissingParam: http.StatusBadRequest,
@@ -58,7 +58,7 @@ var statuses = map[admin.Kind]int{
 
 // kindCodes has the error kinds that say more than their status.
 var kindCodes = map[admin.Kind]api.ErrorCode{
-	admin.NoLeader: api.CodeNoQuorum, admin.Quota: api.CodeLimitReached, admin.UserProtected: api.CodeReadOnly,
+	admin.NoLeader: api.CodeNoQuorum, admin.Quota: api.CodeLimitReached, admin.UserProtected: api.CodeReadOnly, admin.LoginLocal: api.CodeDefaultPassword,
 	admin.UserExists: api.CodeAlreadyExists, admin.AppExists: api.CodeAlreadyExists, admin.CredentialExists: api.CodeAlreadyExists,
 }
 

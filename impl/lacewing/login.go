@@ -42,8 +42,6 @@ func (h *handlers) LogIn(ctx context.Context, r api.LogInRequestObject) (api.Log
 	switch admin.KindOf(err) {
 	case admin.LoginUnknown, admin.LoginWrong: // do not reveal which usernames exist
 		return nil, echo.NewHTTPError(http.StatusUnauthorized, "wrong username or password")
-	case admin.LoginLocal:
-		return nil, echo.NewHTTPError(http.StatusUnauthorized, err.Error())
 	}
 	if err != nil {
 		return nil, err

@@ -346,6 +346,11 @@ var (
 		Cause:  "A JWT secret, a cookie, an API secret or a configured password has the value of EMQ's sample files.",
 		Advice: "Set your own value for the key that the alert names.",
 	})
+	CookieIsPath = declare("cookie_is_path", Definition{
+		Severity: Warning, Title: "The cookie is the path of a file",
+		Cause:  "An earlier release has used the text `file://PATH` itself as the cookie of this data directory, so the node keeps doing that.",
+		Advice: "[Changing the cookie](../guides/maintenance.md#changing-the-cookie)",
+	})
 	AuthSettingsDiffer = declare("auth_settings_differ", Definition{
 		Severity: Warning, Title: "The nodes admit clients by different settings",
 		Page:   "settings",

@@ -2,6 +2,7 @@
 package fileowner
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -16,6 +17,19 @@ func Other(dir string) (uid, gid int, other bool) {
 	}
 	uid, gid = owner(info)
 	return uid, gid, uid != 0
+}
+
+// Describe names the owner and the mode of path, or of its nearest parent that can be examined.
+func Describe(path string) (text string, uid, gid int) {
+	info, err := os.Stat(path)
+	if err != nil {
+		if parent := filepath.Dir(path); parent != path {
+			return Describe(parent)
+		}
+		return "", 0, 0
+	}
+	uid, gid = owner(info)
+	return fmt.Sprintf("%s belongs to %d:%d and has the mode %04o", path, uid, gid, info.Mode().Perm()), uid, gid
 }
 
 // IsPrivateDir reports whether path is a directory, and not a link to one, that only the given user can access. On Windows, where

@@ -35,6 +35,8 @@ const (
 var (
 	DefaultPassword = define(Kind{Item: "admin_password", Level: slog.LevelInfo,
 		Warning: "admin user has the default password: until it is changed, it works only from this machine"})
+	DefaultPasswordInImage = define(Kind{Item: "admin_password", Level: slog.LevelWarn,
+		Warning: "admin user has the default password, which does not work from outside the container"})
 	Anonymous = define(Kind{Item: "anonymous", Level: slog.LevelWarn,
 		Warning: "anonymous access is enabled: anyone who can reach these addresses can connect"})
 	UnboundToken = define(Kind{Item: "client_ids", Level: slog.LevelWarn,

@@ -1,7 +1,7 @@
 # A three-node cluster on one machine. In this directory, store two secrets in .env once, and then start the cluster:
 #
 #   (umask 077; set -C; printf 'LACEWING_COOKIE=%s\nLACEWING_PASSWORD=%s\n' $(openssl rand -hex 32) $(openssl rand -hex 16) >.env)
-#   docker compose up
+#   docker compose up --wait
 #
 # Log in to the console as admin, with the password in .env.
 # The ports are published on loopback only, and match those that "make cluster" uses.
@@ -12,6 +12,10 @@ x-node: &node
   pull_policy: never # n1 builds the image for all nodes
   restart: unless-stopped
   stop_grace_period: 60s # longer than node.shutdown_timeout
+  healthcheck: # the image's check, repeated more often; "up --wait" returns when all nodes accept clients
+    test: [CMD, lacewing, ctl, health]
+    interval: 5s
+    start_period: 15m
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

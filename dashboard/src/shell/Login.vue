@@ -21,7 +21,8 @@ async function logInWith(secret: string) {
 	try {
 		enter(await unwrap(lacewing.POST('/login', { body: { username: username.value, password: secret } })))
 	} catch (fault) {
-		const { status, message } = fault as ApiError
+		const { status, message, body } = fault as ApiError
+		if ((body as Schemas['Failure'] | undefined)?.code === 'default_password') throw new Error(t.login.only_local(username.value), { cause: fault })
 		throw new Error(status === 401 ? t.login.wrong : status === 429 ? t.login.slower : message, { cause: fault })
 	}
 }

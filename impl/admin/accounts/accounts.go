@@ -8,6 +8,7 @@ import (
 	"context"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // Service manages accounts and checks their credentials. It is safe for concurrent use.
@@ -17,6 +18,8 @@ type Service struct {
 	tokens   tokens
 	oidc     *OIDC
 	defaults defaultPasswordCache
+
+	defaultRefused loglimit.Limiter // warnings about the default password
 }
 
 // New returns a Service, and registers its queries.

@@ -6,8 +6,11 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"runtime"
+	"strings"
 	"sync"
+	"time"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
@@ -42,6 +45,9 @@ func (s *Service) CheckUser(ctx context.Context, name, password string) error {
 	case !right:
 		return admin.FailOn(admin.LoginWrong, name, "wrong password")
 	case s.isDefault(name, password) && !admin.Origin(ctx).IsLoopback():
+		if suppressed, ok := s.defaultRefused.Allow(time.Minute); ok {
+			s.cluster.Log.Warn("default password rejected: it is only accepted from localhost", "peer", admin.Origin(ctx), "suppressed", suppressed)
+		}
 		return admin.Fail(admin.LoginLocal, "the default password is only accepted from localhost; change it first (lacewing ctl admins passwd "+name+" NEW)")
 	case u.Renewable() && password != defaultPassword && s.cluster.Store.HasLeader():
 		s.upgradeHash(ctx, u, password)
@@ -83,9 +89,18 @@ func (s *Service) KnownApp(id, secret string) bool {
 // request.
 const apiKeyMarker = raftstore.Hash("app")
 
+// isPath reports whether a secret is the text file://PATH, which earlier releases stored in place of the file's content. Anyone can
+// guess it, so it counts as a default password.
+func isPath(secret string) bool { return strings.HasPrefix(secret, config.FileScheme) }
+
+// IsUsableSecret reports whether the secret of an API key may be used from the [admin.Origin] of ctx, if it is correct.
+func IsUsableSecret(ctx context.Context, secret string) bool {
+	return !isPath(secret) || admin.Origin(ctx).IsLoopback()
+}
+
 // isDefault reports whether this is the well-known default password of an initial or imported admin user.
 func (s *Service) isDefault(name, password string) bool {
-	if password != defaultPassword {
+	if password != defaultPassword && !isPath(password) {
 		return false
 	}
 	u, _ := s.cluster.Store.View().User(name)

@@ -118,10 +118,13 @@ func (p *Plugin) Health() []plugins.Outage {
 }
 
 // pair is a configured credential.
-type pair struct{ key, name, password, hash string }
+type pair struct {
+	key, name, password, hash string
+	replaces                  bool // the stored password is the text file://PATH, which an earlier release took for the password
+}
 
-// missingPairs returns the configured credentials that do not exist. An existing credential is never overwritten,
-// because its password may have been changed through the API.
+// missingPairs returns the configured credentials that do not exist. A password that somebody has chosen is never
+// overwritten, because it may have been changed through the API.
 func (p *Plugin) missingPairs(cfg *config.Config) (out []pair, err error) {
 	t, view := p.Table, p.store.View()
 	for _, n := range cfg.Instances(t.Prefix + ".$N." + t.Field) {
@@ -135,7 +138,9 @@ func (p *Plugin) missingPairs(cfg *config.Config) (out []pair, err error) {
 		if c.name == "" || c.password == "" {
 			return nil, fmt.Errorf("%s needs both a %s and a password", c.key, t.Field)
 		}
-		if _, there := view.Credential(t.Kind, c.name); !there {
+		stored, exists := view.Credential(t.Kind, c.name)
+		reference := cfg.SecretReference(c.key + ".password")
+		if c.replaces = exists && reference != "" && stored.Check(reference); c.replaces || !exists {
 			out = append(out, c)
 		}
 	}
@@ -146,10 +151,14 @@ func (p *Plugin) missingPairs(cfg *config.Config) (out []pair, err error) {
 func (p *Plugin) create(ctx context.Context, pairs []pair) ([]pair, error) {
 	for i, one := range pairs {
 		c, err := raftstore.NewCredential(p.Table.Kind, one.name, one.hash, one.password)
-		if err == nil {
-			err = p.store.PutCredential(ctx, c, raftstore.IfAbsent)
+		when := raftstore.IfAbsent
+		if one.replaces {
+			when = raftstore.IfPresent
 		}
-		if err != nil && !errors.Is(err, raftstore.ErrExists) {
+		if err == nil {
+			err = p.store.PutCredential(ctx, c, when)
+		}
+		if err != nil && !errors.Is(err, raftstore.ErrExists) && !errors.Is(err, raftstore.ErrNotFound) {
 			return pairs[i:], fmt.Errorf("create the credential %s: %w", one.key, err)
 		}
 	}

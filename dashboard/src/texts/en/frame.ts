@@ -168,6 +168,8 @@ export default {
 		log_in: 'Log in',
 		log_out: 'Log out',
 		wrong: 'Incorrect username or password.',
+		only_local: (name: string) =>
+			`The default password works only from the broker's own machine. Set another one there with “lacewing ctl admins passwd ${name} NEW_PASSWORD”. For a container, put “docker exec CONTAINER” before that command.`,
 		slower: 'Too many failed logins. Try again in a minute.',
 		choose: 'Change the default password',
 		why: 'You logged in with the default password, which is publicly known.',

@@ -168,6 +168,8 @@ const zh: typeof en = {
 		log_in: '登录',
 		log_out: '退出',
 		wrong: '用户名或密码错误。',
+		only_local: (name) =>
+			`默认密码只能在服务器本机使用。请在本机运行“lacewing ctl admins passwd ${name} NEW_PASSWORD”设置新密码。如果使用容器，请在该命令前加上“docker exec CONTAINER”。`,
 		slower: '错误次数过多，请稍等一分钟。',
 		choose: '请修改默认密码',
 		why: '您使用的是公开的默认密码。',

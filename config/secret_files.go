@@ -1,0 +1,138 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+)
+
+// This file lets the node's own file, environment and flags name a file in place of a secret. A value from any other source is
+// always literal, or an admin could make the node send a local file to a server.
+
+// FileScheme begins a secret that names a file.
+const FileScheme = "file://"
+
+// fileSuffix ends a variable that has the path of a file in place of a secret.
+const fileSuffix = "_FILE"
+
+// ReadSecretFiles returns a snapshot of what [Load] read, in which each secret that names a file has the content of that file. Load
+// itself reads none, because most of its callers need no secret and may lack the permission. The keys in literal keep their text.
+// If there are faults, the snapshot lacks their values.
+func (c *Config) ReadSecretFiles(literal ...string) (*Config, []error) {
+	out := *c
+	out.base = maps.Clone(c.base)
+	out.set = out.base
+	var faults []error
+	for _, name := range sortedKeys(c.base) {
+		e := c.base[name]
+		if !e.namesFile() || slices.Contains(literal, name) {
+			continue
+		}
+		reference := e.value.raw
+		text, err := readSecretFile(strings.TrimPrefix(reference, FileScheme))
+		if err == nil {
+			e.value, err = parse(e.key, text, 0)
+		}
+		if err != nil {
+			faults = append(faults, &Fault{Source: e.source, Key: name, Reason: fmt.Sprintf("cannot use the file %s: %v", strings.TrimPrefix(reference, FileScheme), err)})
+			delete(out.base, name)
+			continue
+		}
+		e.value.reference = reference
+		out.base[name] = e
+	}
+	return &out, faults
+}
+
+// namesFile reports whether the entry is a secret whose file has not been read yet.
+func (e entry) namesFile() bool {
+	return e.value.reference == "" && isFileReference(e.key, e.value.raw)
+}
+
+func isFileReference(k *Key, text string) bool {
+	return k.Type == SecretT && strings.HasPrefix(strings.TrimSpace(text), FileScheme)
+}
+
+func readSecretFile(path string) (string, error) {
+	var content []byte
+	f, err := os.Open(path)
+	if err == nil {
+		defer f.Close()                                          // read-only
+		content, err = io.ReadAll(io.LimitReader(f, 4*maxValue)) // parse rejects that length in any encoding
+	}
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		err = failed.Err
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		err = fmt.Errorf("%w for user %d", err, os.Getuid())
+	}
+	if err != nil {
+		return "", err
+	}
+	text, err := Text(content)
+	if err == nil && strings.TrimSpace(text) == "" {
+		err = errors.New("it is empty")
+	}
+	return text, err
+}
+
+// SecretReference returns the text file://PATH if a secret has been read from a file, and "" otherwise. Earlier releases took
+// that text for the secret itself.
+func (c *Config) SecretReference(name string) string { return c.must(name, SecretT).value.reference }
+
+// UnreadReference returns the value of a secret if it is written as file://PATH and its file has not been read, and "" otherwise.
+func (c *Config) UnreadReference(name string) string {
+	if e := c.must(name, SecretT); e.namesFile() && !strings.HasSuffix(e.source, fileSuffix) {
+		return e.value.raw
+	}
+	return ""
+}
+
+// readEnviron reads all variables. It reads NAME_FILE=PATH as NAME=file://PATH if NAME sets a secret, and NAME_FILE is no key itself.
+func (l *loader) readEnviron(vars []string) {
+	vars = slices.Clone(vars)
+	renamed := map[string]bool{}
+	for i, v := range vars {
+		name, path, _ := strings.Cut(v, "=")
+		plain, hasSuffix := strings.CutSuffix(name, fileSuffix)
+		if !hasSuffix || l.table.keyOfVariable(name) != nil {
+			continue
+		}
+		if k := l.table.keyOfVariable(plain); k == nil || k.Type != SecretT {
+			continue
+		}
+		hasValue := func(other string) bool { return strings.HasPrefix(other, plain+"=") && other != plain+"=" }
+		if slices.ContainsFunc(vars, hasValue) {
+			l.fault(name, "", "%s is set too; remove one of the two", plain)
+		}
+		vars[i], renamed[plain] = plain+"="+FileScheme+unquote(path), true
+	}
+	vars = slices.DeleteFunc(vars, func(v string) bool { return renamed[strings.TrimSuffix(v, "=")] })
+	l.emqEnviron(vars)
+	l.environ(vars)
+	for name, e := range l.set {
+		if e.origin == OriginEnvironment && e.key.Type == SecretT && renamed[e.source] {
+			e.source += fileSuffix
+			l.set[name] = e
+		}
+	}
+}
+
+// keyOfVariable returns the key that a variable of Lacewing or of EMQ's images sets, or nil. It prefers a secret if there are two.
+func (t *Table) keyOfVariable(name string) (k *Key) {
+	l := loader{table: t, set: map[string]entry{}}
+	vars := []string{name + "=" + FileScheme}
+	l.emqEnviron(vars)
+	l.environ(vars)
+	for _, e := range l.set {
+		if k == nil || e.key.Type == SecretT {
+			k = e.key
+		}
+	}
+	return k
+}

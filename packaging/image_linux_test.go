@@ -1,0 +1,202 @@
+//go:build integration
+
+package packaging
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// imageEngine runs the image through testdata/docker.sh.
+type imageEngine struct {
+	env []string
+	tag string
+}
+
+func (e imageEngine) command(args ...string) *exec.Cmd {
+	cmd := exec.Command(filepath.Join("testdata", "docker.sh"), args...)
+	cmd.Env = e.env
+	return cmd
+}
+
+func buildImage(t *testing.T) imageEngine {
+	if err := exec.Command("unshare", "--net", "--pid", "--mount", "--fork", "true").Run(); err != nil {
+		testkit.Unavailable(t, "building and running the image needs root and namespaces: "+err.Error())
+	}
+	for _, name := range []string{"buildah", "busybox", "curl", "ip", "jq"} {
+		testkit.Program(t, name)
+	}
+	e := imageEngine{append(os.Environ(), "IMAGE_STATE="+t.TempDir(), "IMAGE_BINARY="+testkit.Lacewing(t)), readImage(t).tag}
+	mustMatch(t, testkit.Run(t, e.command("build", "-t", e.tag, "..")), `compiling with CGO_ENABLED=0 GOARCH=\w+`)
+	return e
+}
+
+func mustMatch(t *testing.T, text, expr string) {
+	t.Helper()
+	if !regexp.MustCompile(expr).MatchString(text) {
+		t.Errorf("got no match for %s in:\n%s", expr, text)
+	}
+}
+
+// imageRun is a running container.
+type imageRun struct {
+	*testkit.Process
+	imageEngine
+	t    *testing.T
+	name string
+}
+
+// launch starts a container. In args, IMAGE stands for the image.
+func (e imageEngine) launch(t *testing.T, name, args string) imageRun {
+	words := strings.Fields("run --name " + name + " " + strings.Replace(args, "IMAGE", e.tag, 1))
+	c := imageRun{testkit.Start(t, e.command(words...)), e, t, name}
+	t.Cleanup(func() {
+		if !c.Exited() { // signals to the script do not reach the node
+			_ = e.command("kill", name).Run() // the node may exit meanwhile
+		}
+	})
+	return c
+}
+
+// start is launch, and waits until the container is healthy.
+func (e imageEngine) start(t *testing.T, name, args string) imageRun {
+	t.Helper()
+	c := e.launch(t, name, args)
+	c.awaitLog("Lacewing started")
+	testkit.Must(t, c.Await(c.checkHealth))
+	return c
+}
+
+func (c imageRun) awaitLog(expr string) {
+	c.t.Helper()
+	_, err := c.Match(&c.Output, "("+expr+")")
+	testkit.Must(c.t, err)
+}
+
+func (c imageRun) checkHealth() error { return c.command("health", c.name).Run() }
+
+// exec runs a command in the container, and returns its output and whether it has succeeded.
+func (c imageRun) exec(line string) (string, bool) {
+	out, err := c.command(append([]string{"exec", c.name}, strings.Fields(line)...)...).CombinedOutput()
+	return string(out), err == nil
+}
+
+func (c imageRun) mustExec(line string) {
+	c.t.Helper()
+	if out, ok := c.exec(line); !ok {
+		c.t.Fatalf("%s: %s", line, out)
+	}
+}
+
+// wantLogin makes the console's login request from an address that is not loopback, and matches the response.
+func (c imageRun) wantLogin(password, expr string) {
+	c.t.Helper()
+	mustMatch(c.t, testkit.Run(c.t, c.command("outside", c.name, "curl", "--silent", "--noproxy", "*", "--header", "Content-Type: application/json",
+		"--data", `{"username": "admin", "password": "`+password+`"}`, "http://172.17.0.2:18083/api/lacewing/v1/login")), expr)
+}
+
+func (c imageRun) stop() {
+	c.t.Helper()
+	testkit.Run(c.t, c.command("stop", c.name))
+	c.wantExit(0, "")
+}
+
+func (c imageRun) wantExit(want int, expr string) {
+	c.t.Helper()
+	if code, err := c.Wait(); code != want {
+		c.t.Errorf("got the exit code %d (%v), want %d", code, err, want)
+	}
+	mustMatch(c.t, c.Output.String(), expr)
+}
+
+const (
+	loggedIn      = `"token"`
+	wrongPassword = `"code":"unauthorized"`
+	passwordVar   = "LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD"
+)
+
+// TestImage builds the Dockerfile, and takes the first steps of a new user.
+func TestImage(t *testing.T) {
+	t.Parallel()
+	e := buildImage(t)
+	t.Run("line of the README", func(t *testing.T) {
+		readme, err := os.ReadFile("../README.md")
+		testkit.Must(t, err)
+		line := regexp.MustCompile(`docker run --name lacewing ((?:.*\\\n)*.*)`).FindSubmatch(readme)
+		if line == nil {
+			t.Fatal("the README has no docker run command")
+		}
+		c := e.start(t, "lacewing", strings.ReplaceAll(string(line[1]), "\\\n", ""))
+		c.wantLogin("a-password", loggedIn)
+		c.wantLogin("public", wrongPassword)
+		c.mustExec("/opt/emqx/bin/emqx ctl status")
+		c.stop()
+	})
+	t.Run("default password", func(t *testing.T) {
+		c := e.start(t, "first", "-v first:/data IMAGE")
+		c.awaitLog("default password.*" + passwordVar + ".*docker exec CONTAINER lacewing ctl admins passwd admin")
+		c.wantLogin("public", `"code":"default_password".*lacewing ctl admins passwd admin`)
+		c.awaitLog("default password rejected")
+		c.stop()
+
+		c = e.start(t, "first", "-v first:/data -e "+passwordVar+"=configured IMAGE")
+		c.awaitLog("default admin password replaced")
+		c.wantLogin("configured", loggedIn)
+		c.mustExec("lacewing ctl admins passwd admin chosen")
+		c.stop()
+
+		c = e.start(t, "first", "-v first:/data -e "+passwordVar+"=configured IMAGE")
+		c.awaitLog("configured admin password is ignored")
+		c.wantLogin("chosen", loggedIn)
+		c.wantLogin("configured", wrongPassword)
+	})
+	t.Run("secret, user, name and data directory", func(t *testing.T) {
+		secret := testkit.WriteFile(t, filepath.Join(t.TempDir(), "password"), []byte("from-a-file\n"))
+		c := e.start(t, "other", "--user 1000680000:0 --hostname node1.invalid -e EMQX_NODE_NAME=emqx@172.17.0.2 -v "+secret+":/run/secrets/password -e "+
+			passwordVar+"_FILE=/run/secrets/password IMAGE start --data-dir /data/node1")
+		c.wantLogin("from-a-file", loggedIn)
+		c.awaitLog("cluster port listens only on loopback")
+		if out, ok := c.exec("lacewing ctl cluster join emqx@172.17.0.2:1"); ok || !strings.Contains(out, "set node.cookie") {
+			t.Errorf("the join does not say what to set: %s", out)
+		}
+	})
+	t.Run("path as a secret", func(t *testing.T) {
+		const stored, app = "file:///run/secrets/old", " -e LACEWING_MANAGEMENT__BOOTSTRAP_APP__"
+		secret := testkit.WriteFile(t, filepath.Join(t.TempDir(), "secret"), []byte(stored))
+		c := e.start(t, "path", "-v "+secret+":/run/secrets/secret -e "+passwordVar+"_FILE=/run/secrets/secret"+app+"ID=app"+app+"SECRET_FILE=/run/secrets/secret IMAGE")
+		c.wantLogin(stored, `"code":"default_password"`)
+		for host, want := range map[string]string{"127.0.0.1": "200$", "172.17.0.2": "only accepted from localhost(?s:.*)401$"} {
+			mustMatch(t, testkit.Run(t, c.command("outside", c.name, "curl", "--silent", "--noproxy", "*", "--write-out", "%{http_code}",
+				"--user", "app:"+stored, "http://"+host+":8080/api/lacewing/v1/nodes")), want)
+		}
+	})
+	t.Run("missing secret", func(t *testing.T) {
+		e.launch(t, "missing", "-e "+passwordVar+"=file:///run/secrets/password IMAGE").wantExit(3, "/run/secrets/password: no such file")
+	})
+	t.Run("node without its cluster", func(t *testing.T) {
+		const member = "-e LACEWING_NODE__NAME=n1@127.0.0.1 -e LACEWING_CLUSTER__DISCOVERY=static -e LACEWING_CLUSTER__STATIC__SEEDS=n1@127.0.0.1,n2@127.0.0.2,n3@127.0.0.3"
+		c := e.launch(t, "alone", member+" -e LACEWING_CLUSTER__START_WAIT=1s IMAGE")
+		c.awaitLog("Lacewing started")
+		c.mustExec("lacewing ctl status")
+		c.mustExec("lacewing ctl health --live")
+		if c.checkHealth() == nil {
+			t.Error("the container is healthy although it rejects clients")
+		}
+
+		c = e.launch(t, "swarm", member+" -e LACEWING_CLUSTER__START_WAIT=10m -e LACEWING_HEALTH_CHECK=live IMAGE")
+		testkit.Must(t, c.Await(c.checkHealth))
+	})
+	t.Run("directory of another user", func(t *testing.T) {
+		dir := t.TempDir()
+		testkit.Must(t, os.Chown(dir, 1000, 1000))
+		testkit.Must(t, os.Chmod(dir, 0o755))
+		e.launch(t, "foreign", "-v "+dir+":/data IMAGE").wantExit(5, `/data belongs to 1000:1000 and has the mode 0755.*chown -R 65532:1000 .*--user 1000:1000`)
+		e.start(t, "foreign", "--user 1000:1000 -v "+dir+":/data IMAGE").stop()
+	})
+}

@@ -22,8 +22,6 @@ import (
 
 // cluster has the operations that concern several parts of the clustered half.
 type cluster struct {
-	reassuredIn int64 // see reassureClients
-
 	e         *Engine
 	unclaimed unclaimed
 

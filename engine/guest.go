@@ -198,7 +198,7 @@ func (e *Engine) GuestStatus() (s GuestStatus) {
 	arrivals, stubs := e.Moves()
 	s.Moves = arrivals + stubs
 	e.delayed.mu.Lock()
-	s.Delayed = len(e.delayed.waiting)
+	s.Delayed = e.delayed.count()
 	if e.delayed.publishing != nil {
 		s.Delayed++
 	}

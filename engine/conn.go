@@ -92,6 +92,7 @@ type Conn struct {
 	connectedFired bool              // the ClientConnected hooks were called
 	recordDue      bool              // the connection is to be recorded when its timer fires
 	gone           bool              // the driver has called Closed
+	respondedAt    int64             // instant of the last packet in the output that is not a delivery
 	endReason      string
 	record         connRecord
 	marked         marked
@@ -468,7 +469,13 @@ func (c *Conn) dispatch(b *Batch, h packet.Header, body []byte) Next {
 		if c.link != nil {
 			return c.handleForward(b, h.Flags, body)
 		}
-		return c.handleClientPublish(b, h.Flags, body)
+		before := b.wanted
+		b.pressing, b.sharing.hasWaiter = false, false
+		next := c.handleClientPublish(b, h.Flags, body)
+		if b.wanted > before && !b.pressing && next == ReadOn {
+			b.shareCommit(before)
+		}
+		return next
 	case packet.TypePuback, packet.TypePubrec, packet.TypePubrel, packet.TypePubcomp:
 		return c.handleAck(b, h, body)
 	}

@@ -47,7 +47,8 @@ type Batch struct {
 	receipt   receipt             // publisher of the next injected message, if it has a receipt
 	willOf    int64               // the number of the connection whose will is being injected, or 0
 	wanted    Position            // highest store position that anything in this round waits for
-	pressing  bool                // more than an answer to a peer waits for the input of the current link; see parseLink
+	pressing  bool                // more than a patient answer waits for the current input; see durable_patient.go
+	sharing   sharedCommit
 
 	topics      *topicCache    // match results by topic; nil until first used
 	cacheMisses int            // misses of that cache during the current read
@@ -217,6 +218,9 @@ func (b *Batch) finish() {
 		}
 		if b.wanted != 0 {
 			b.want()
+		}
+		if b.sharing.at != 0 {
+			b.wantShared()
 		}
 		b.writeTouched()
 		b.fireHooks()

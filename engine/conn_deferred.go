@@ -19,7 +19,8 @@ type deferred struct {
 	head int // index in list of the first waiting packet
 	off  int // offset of that packet in buf
 
-	requests int // how many of the waiting packets are from sendToPeer
+	last     Position // the highest position that a packet has waited for
+	requests int      // how many of the waiting packets are from sendToPeer
 }
 
 // spareDeferred holds empty queues. A publisher that waits for its acknowledgments needs a new one for each commit.
@@ -68,7 +69,8 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 	if c.dead {
 		return
 	}
-	if c.wait == nil {
+	isFirst := c.wait == nil
+	if isFirst {
 		if (w.at == 0 || w.at <= b.e.durable.store.Committed()) && (w.know == 0 || w.know <= b.e.links.confirmedVersion()) {
 			c.queue(b, p)
 			c.afterSend(w.kind)
@@ -80,12 +82,18 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 		du.pending = append(du.pending, c)
 		du.mu.Unlock()
 	}
-	b.wanted = max(b.wanted, w.at)
+	q := c.wait
+	q.last = max(q.last, w.at)
+	b.wanted = max(b.wanted, q.last) // the packet also waits for the earlier ones
+	if isFirst && c.isPatient(b, w) {
+		b.sharing.hasWaiter = true
+	} else if c.link == nil {
+		b.pressing = true
+	}
 	// releaseCommitted may have run before this packet was registered.
 	if w.know != 0 && b.e.links.confirmedVersion() >= w.know {
 		b.e.Progress()
 	}
-	q := c.wait
 	q.buf = append(q.buf, p...)
 	w.end = len(q.buf)
 	if w.m != nil {

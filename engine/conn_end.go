@@ -110,6 +110,7 @@ func (c *Conn) closeTransport(b *Batch, x ending) (connectedFired bool) {
 	}
 	c.ready, c.closing, c.held, c.wantsRoom = false, true, false, false
 	if c.wait != nil { // unacknowledged packets are sent again on the next connection
+		b.wanted = max(b.wanted, c.wait.last) // the client's next connection, or a move, may wait for that
 		c.wait.drop()
 		c.wait = nil
 	}

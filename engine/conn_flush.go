@@ -39,6 +39,7 @@ func (c *Conn) queueMany(b *Batch, p []byte, n int) {
 	c.out.Write(p)
 	c.replies = int32(min(int64(c.replies)+int64(len(p)), math.MaxInt32))
 	c.sent.packets += int64(n)
+	c.respondedAt = b.now
 	if c.ofClient() {
 		b.counts[PacketsSent] += int64(n)
 	}

@@ -57,6 +57,10 @@ type Settings struct {
 	ACLCache       ACLCache
 	AuthLimits     AuthLimits // for Blocking authenticators without their own; 0 means DefaultAuthLimits
 
+	// AckDelay is how long the PUBACK of a client that is in no hurry may wait, so that its message shares a commit with others. With 0,
+	// which is the default, each one is committed at once. Only the stores of package store implement it.
+	AckDelay time.Duration
+
 	SysInterval      time.Duration // interval of the $SYS topics; 0 disables them
 	SysHeartbeat     time.Duration // interval of the $SYS uptime and datetime topics; 0 disables them
 	SysNames         SysNames      // additional names for some $SYS metrics
@@ -111,6 +115,9 @@ func (s Settings) Validate() error {
 	}
 	if err := s.AuthLimits.validate(); err != nil {
 		errs = append(errs, err)
+	}
+	if s.AckDelay < 0 {
+		bad("AckDelay", "must not be negative")
 	}
 	if s.SysInterval < 0 || s.SysHeartbeat < 0 {
 		bad("SysInterval and SysHeartbeat", "must not be negative")

@@ -30,6 +30,7 @@ func engineSettings(cfg *config.Config) engine.Settings {
 		QueueTimeout: cfg.Duration("auth.queue_timeout"), Timeout: cfg.Duration("auth.timeout"),
 	}
 	s.TenantRequired = cfg.Bool("tenants.required")
+	s.AckDelay = cfg.Duration("store.ack_delay")
 	s.SysInterval = cfg.Duration("broker.sys_interval")
 	s.SysHeartbeat = cfg.Duration("broker.sys_heartbeat")
 	s.SysMosquitto = cfg.Bool("broker.sys_mosquitto")

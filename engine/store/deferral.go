@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 // a while, in the hope that another record takes it along. Commits remain prefixes of the journal.
 //
 //	Want                                                       at once
+//	WantShared                                                 the caller's delay, if that is likely to gather others
 //	WantSoon                                                   soonDelay
 //	retained messages, and the removals of a few deliveries    SyncInterval
 //	any other record                                           lazyWriteDelay
@@ -22,6 +24,15 @@ const (
 	// WantSoon from slowing a burst down.
 	fewRecords = 64
 	fewBytes   = 64 << 10
+
+	// These limits take their place while records share a commit, whose fixed cost no longer matters at this size.
+	manyRecords = 1024
+	manyBytes   = 256 << 10
+
+	// After maxLonelyWaits, the store commits at once until it has been busy for probeAfter delays, and then tries one more wait.
+	// Publishers that wait for each other's acknowledgments thus lose at most one part in probeAfter of their rate.
+	maxLonelyWaits = 2
+	probeAfter     = 50
 )
 
 // schedule says when the staged records of a journal are due. Its times are by journal.now, and 0 means none.
@@ -33,6 +44,52 @@ type schedule struct {
 	dueAt   int64
 	timer   *time.Timer // nil before Start, and for a Log
 	armedAt int64       // when the timer fires; it is not stopped by a commit, which is cheaper
+	takenAt int64       // when records were last taken
+	sharing sharing
+}
+
+// sharing is the state of WantShared.
+type sharing struct {
+	isOpen   bool          // some of the staged records wait for others
+	since    int64         // when the first acknowledgment among them began to wait
+	delay    time.Duration // of that wait
+	gathered bool          // another acknowledgment has joined after the first quarter of the wait
+	lonely   int           // how many waits in a row have not gathered any
+	busy     time.Duration // for how long acknowledgments have been committed at once since the last such wait
+	askedAt  int64         // when the last acknowledgment was requested
+}
+
+// admit reports whether an acknowledgment may wait for others. idle is the time since the last commit began.
+//
+// A caller that awaits each acknowledgment over many connections in turn looks like a fleet, but sends nothing while it waits. Several
+// such callers all send right after a commit. Only later arrivals therefore show that waiting pays.
+func (s *sharing) admit(now int64, idle, delay time.Duration) bool {
+	pause := time.Duration(now - s.askedAt)
+	s.askedAt = now
+	switch {
+	case s.since != 0:
+		s.gathered = s.gathered || time.Duration(now-s.since) > s.delay/4
+		return true
+	case idle >= delay:
+		return false
+	case s.lonely >= maxLonelyWaits && s.busy < probeAfter*delay:
+		s.busy += min(pause, delay)
+		return false
+	}
+	s.since, s.delay, s.gathered = max(now, 1), delay, false
+	return true
+}
+
+// end evaluates the wait, because its records are being committed. A wait that something else has cut short proves nothing.
+func (s *sharing) end(now int64) {
+	switch {
+	case s.since == 0:
+	case s.gathered:
+		s.lonely = 0
+	case time.Duration(now-s.since) >= s.delay:
+		s.lonely, s.busy = min(s.lonely+1, maxLonelyWaits), 0
+	}
+	s.isOpen, s.since = false, 0
 }
 
 // Want requests a prompt commit of everything up to p.
@@ -49,9 +106,34 @@ func (d *Disk) WantSoon(p engine.Position) {
 	if !d.isUntaken(p) {
 		return
 	}
-	g := d.onlyGroup()
-	if g != nil && g.records-g.deferrable < fewRecords && len(g.buf) < fewBytes {
-		d.commitWithin(soonDelay)
+	d.commitFewWithin(soonDelay)
+}
+
+// WantShared is like Want, but lets the records wait for up to delay, so that they share a commit with those of other clients.
+// isAwaited says that a client waits for them. They then wait only if the store is busy, and if its recent waits have gathered others.
+func (d *Disk) WantShared(p engine.Position, delay time.Duration, isAwaited bool) {
+	d.journal.mu.Lock()
+	defer d.journal.mu.Unlock()
+	if !d.isUntaken(p) {
+		return
+	}
+	now, syncs := d.now(), d.o.Durability == Fsync || d.feed.Load() != nil
+	if !syncs || (isAwaited && !d.sharing.admit(now, time.Duration(now-d.takenAt), delay)) {
+		d.urge()
+		return
+	}
+	d.sharing.isOpen = true
+	d.commitFewWithin(delay)
+}
+
+// commitFewWithin is commitWithin, unless there are enough records for a commit already. The caller holds journal.mu.
+func (d *Disk) commitFewWithin(delay time.Duration) {
+	records, bytes := fewRecords, fewBytes
+	if d.sharing.isOpen {
+		records, bytes = manyRecords, manyBytes
+	}
+	if g := d.onlyGroup(); g != nil && g.records-g.deferrable < records && len(g.buf) < bytes {
+		d.commitWithin(delay)
 	} else {
 		d.urge()
 	}
@@ -104,10 +186,12 @@ func (d *Disk) checkDue() {
 func (j *journal) noteTaken(groups []*group) {
 	j.dueAt = 0
 	j.taken.Store(j.staged.Load())
-	since := j.urgedAt.Swap(0)
-	if since == 0 {
-		since = j.now()
+	now := j.now()
+	if len(groups) > 0 {
+		j.takenAt = now
+		j.sharing.end(now)
 	}
+	since := cmp.Or(j.urgedAt.Swap(0), now)
 	for _, g := range groups {
 		g.first = max(g.first, since) // a deferral is no latency of the disk
 	}
@@ -127,11 +211,11 @@ func (j *journal) onlyGroup() *group {
 	return j.cur
 }
 
-// deferredFrom reports whether all staged records are deferrable and not yet due, and where they begin.
+// deferredFrom reports whether all staged records wait on purpose and are not yet due, and where they begin.
 func (d *Disk) deferredFrom() (engine.Position, bool) {
 	d.journal.mu.Lock()
 	defer d.journal.mu.Unlock()
-	if g := d.onlyGroup(); g != nil && g.records == g.deferrable && d.urgedAt.Load() == 0 {
+	if g := d.onlyGroup(); g != nil && (g.records == g.deferrable || d.sharing.isOpen) && d.urgedAt.Load() == 0 {
 		return g.start, true
 	}
 	return d.Staged(), false

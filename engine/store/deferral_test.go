@@ -60,3 +60,108 @@ func TestUnawaitedRecordsWaitForTheNextCommit(t *testing.T) {
 		})
 	}
 }
+
+const testDelay = 20 * time.Millisecond
+
+// withSharing calls test with a store that has been idle for a second, on a simulated clock.
+func withSharing(t *testing.T, durability Durability, test func(*Disk)) {
+	testkit.Bubble(t, func(t *testing.T) {
+		d, err := Open(Options{Dir: t.TempDir() + "/store", Durability: durability})
+		testkit.Must(t, err)
+		defer func() { testkit.Must(t, d.Close()) }()
+		_, err = d.Load()
+		testkit.Must(t, err)
+		d.Start(noop{})
+		time.Sleep(time.Second)
+		test(d)
+	})
+}
+
+// share stages a record, and wants it committed without a hurry.
+func share(d *Disk, isAwaited bool) engine.Position {
+	p := d.PutSession(1, &engine.StoredSession{ClientID: "c"})
+	d.WantShared(p, testDelay, isAwaited)
+	synctest.Wait()
+	return p
+}
+
+func TestRecordsShareCommits(t *testing.T) {
+	for name, c := range map[string]struct {
+		durability  Durability
+		interval    time.Duration
+		isAwaited   bool
+		mostCommits int64
+		longestWait time.Duration
+	}{
+		"fleet":               {Fsync, time.Millisecond, true, 51, testDelay},
+		"quiet installation":  {Fsync, testDelay, true, 1000, 0},
+		"nobody waits":        {Fsync, time.Millisecond, false, 50, testDelay},
+		"commits are no cost": {Interval, time.Millisecond, true, 1000, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSharing(t, c.durability, func(d *Disk) {
+				before := d.Stats()
+				var due []engine.Position
+				for i := range 1000 {
+					due = append(due, share(d, c.isAwaited))
+					if oldest := i - int(c.longestWait/c.interval); oldest >= 0 && d.Committed() < due[oldest] {
+						t.Fatalf("record %d has waited for more than %v", oldest, c.longestWait)
+					}
+					if st := d.Stats(); st.Staged != st.Committed {
+						t.Fatalf("%d bytes count as overdue", st.Staged-st.Committed)
+					}
+					time.Sleep(c.interval)
+					synctest.Wait()
+				}
+				if st := d.Stats(); st.Commits-before.Commits > c.mostCommits || st.CommitTimes.Sum != 0 {
+					t.Errorf("got %d commits with a latency of %d µs, want at most %d and none", st.Commits-before.Commits, st.CommitTimes.Sum, c.mostCommits)
+				}
+			})
+		})
+	}
+}
+
+// Each thread awaits its acknowledgment, over so many connections that all of them seem to be in no hurry.
+func TestWaitsThatGatherNobodyEnd(t *testing.T) {
+	const rounds, roundTrip = 2000, time.Millisecond
+	for _, threads := range []int{1, 3} {
+		withSharing(t, Fsync, func(d *Disk) {
+			begin := time.Now()
+			for range rounds {
+				var last engine.Position
+				for range threads {
+					last = share(d, true)
+				}
+				for d.Committed() < last {
+					time.Sleep(testDelay)
+					synctest.Wait()
+				}
+				time.Sleep(roundTrip)
+			}
+			if took, ideal := time.Since(begin), rounds*roundTrip; took > ideal+ideal/20 {
+				t.Errorf("%d threads took %v, want at most 5%% more than %v", threads, took, ideal)
+			}
+			before := d.Stats().Commits
+			for range 600 {
+				share(d, true)
+				time.Sleep(5 * time.Millisecond)
+			}
+			if commits := d.Stats().Commits - before; commits > 310 {
+				t.Errorf("a fleet then needed %d commits in three seconds, want it to share them again after one", commits)
+			}
+		})
+	}
+}
+
+func TestWantEndsSharedWait(t *testing.T) {
+	withSharing(t, Fsync, func(d *Disk) {
+		share(d, true)
+		if p := share(d, true); d.Committed() >= p {
+			t.Fatal("the second record has not waited")
+		}
+		d.Want(d.Staged())
+		if synctest.Wait(); d.Committed() != d.Staged() {
+			t.Error("the records still wait")
+		}
+	})
+}

@@ -53,22 +53,24 @@ func (f *fleet) withAudience(start func() error, devices int, run func() error) 
 
 // withLacewing is withAudience for size nodes of Lacewing with default settings.
 func (f *fleet) withLacewing(size, devices int, run func() error) error {
-	start := func() (err error) {
-		if f.nodes, err = f.newNodes(size); err != nil {
-			return err
-		}
-		if err := f.start(f.nodes...); err != nil {
-			return err
-		}
-		if size > 1 {
-			return f.awaitCopies(f.nodes)
-		}
-		return f.awaitClients(f.nodes)
-	}
-	return f.withAudience(start, devices, func() error {
+	return f.withAudience(func() error { return f.startDefaults(size) }, devices, func() error {
 		endProfile := f.profile(f.nodes[size/2:]) // the first node of a cluster may be destroyed
 		return errors.Join(run(), endProfile())
 	})
+}
+
+// startDefaults starts size nodes of Lacewing with default settings.
+func (f *fleet) startDefaults(size int) (err error) {
+	if f.nodes, err = f.newNodes(size); err != nil {
+		return err
+	}
+	if err := f.start(f.nodes...); err != nil {
+		return err
+	}
+	if size > 1 {
+		return f.awaitCopies(f.nodes)
+	}
+	return f.awaitClients(f.nodes)
 }
 
 // queueBroadcast publishes messages of the given sizes, and waits until the nodes have finished their work on them.

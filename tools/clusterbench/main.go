@@ -39,6 +39,7 @@ type bench struct {
 	queued, burst   int
 	queueGB         float64
 	publishers      []int
+	rates           []int
 	payload         int
 	idleTime        time.Duration
 	work            string // directory for the binaries and the nodes' data
@@ -66,6 +67,22 @@ func hasDevices(part string) bool {
 	return strings.HasPrefix(part, "fleet-") || strings.HasPrefix(part, "broadcast-") || strings.HasPrefix(part, "failover-")
 }
 
+// numbersFlag defines a flag with a list of numbers.
+func numbersFlag(name, what string, numbers ...int) *[]int {
+	flag.Func(name, fmt.Sprintf("comma-separated `numbers` of %s (default %v)", what, numbers), func(list string) error {
+		numbers = nil
+		for field := range strings.SplitSeq(list, ",") {
+			n, err := strconv.Atoi(field)
+			if err != nil || n < 1 || n > 10000 {
+				return fmt.Errorf("%q is not a number from 1 to 10000", field)
+			}
+			numbers = append(numbers, n)
+		}
+		return nil
+	})
+	return &numbers
+}
+
 func main() {
 	dir := flag.String("dir", "", "parent `directory` for the nodes' data (default: a temporary directory)")
 	rounds := flag.Int("rounds", 3, "number of rounds for each measurement")
@@ -80,7 +97,7 @@ func main() {
 	baseline := flag.String("baseline", "", "`path` of another Lacewing binary, for the fleet parts and the parts compare, idle, queue-rates and stream-rates")
 	rabbitMQ := flag.String("rabbitmq", "", "`path` of rabbitmq-server, for the parts compare, queue-rates and stream-rates")
 	nats := flag.String("nats", "", "`path` of nats-server, for the parts compare, idle, queue-rates and stream-rates")
-	mosquitto := flag.String("mosquitto", "", "`path` of mosquitto, for the parts idle, fleet-storm, broadcast-connected and broadcast-return")
+	mosquitto := flag.String("mosquitto", "", "`path` of mosquitto, for the parts idle, fleet-storm, fleet-singles, broadcast-connected and broadcast-return")
 	flashMQ := flag.String("flashmq", "", "`path` of FlashMQ, for the parts broadcast-connected and broadcast-return")
 	scale := flag.Float64("scale", 1, "`factor` for the number of devices in the parts whose names begin with broadcast- or failover-")
 	idleTime := flag.Duration("idle", 30*time.Second, "length of each round in the part idle, and keep-alive interval in the part connected")
@@ -88,18 +105,8 @@ func main() {
 	devices := flag.Int("devices", 100_000, "number of devices in the fleet parts and in the part connected")
 	fleetDir := flag.String("fleet", "", "`directory` in which the fleet parts store the enrolled nodes, and find them in later runs")
 	profileDir := flag.String("profile", "", "`directory` in which the fleet parts save the nodes' logs, heap profiles, and CPU profiles of -seconds")
-	publishers := []int{1, 64, 1024}
-	flag.Func("publishers", "comma-separated `numbers` of publishers in the part durable (default 1,64,1024)", func(list string) error {
-		publishers = nil
-		for field := range strings.SplitSeq(list, ",") {
-			n, err := strconv.Atoi(field)
-			if err != nil || n < 1 || n > 10000 {
-				return fmt.Errorf("%q is not a number from 1 to 10000", field)
-			}
-			publishers = append(publishers, n)
-		}
-		return nil
-	})
+	publishers := numbersFlag("publishers", "publishers in the part durable", 1, 64, 1024)
+	rates := numbersFlag("rates", "messages per second in the part fleet-singles", 300, 1000, 3000)
 	traits, storm := traitFlags(), stormFlags()
 	flag.Parse()
 	if slices.ContainsFunc(strings.Split(*parts, ","), hasDevices) {
@@ -110,7 +117,7 @@ func main() {
 	b := &bench{ctx: ctx, rounds: *rounds, seconds: time.Duration(*seconds * float64(time.Second)), routes: *routes, sessions: *sessions}
 	b.queued, b.burst, b.queueGB = *queued, max(*burst, 1), *queueGB
 	b.program, b.baseline, b.rabbitMQ, b.nats, b.mosquitto = *program, *baseline, *rabbitMQ, *nats, *mosquitto
-	b.publishers, b.payload, b.idleTime = publishers, *payload, *idleTime
+	b.publishers, b.rates, b.payload, b.idleTime = *publishers, *rates, *payload, *idleTime
 	b.devices, b.fleetDir, b.profileDir = *devices, *fleetDir, *profileDir
 	b.traits, b.storm = traits, storm
 	b.flashMQ = *flashMQ
@@ -136,6 +143,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 		b.fleetPart("fleet-replace", (*fleet).measureReplacement), b.fleetPart("fleet-join", (*fleet).measureJoin),
 		b.fleetPart("fleet-reconnect", (*fleet).measureReconnects),
 		b.fleetPart("fleet-storm", (*fleet).measureStorm), b.fleetPart("fleet-outage", (*fleet).measureOutage),
+		b.fleetPart("fleet-singles", (*fleet).measureSingles), b.fleetPart("fleet-hurried", (*fleet).measureHurried),
 	}
 	all = slices.Concat(all, b.broadcastParts(), b.failoverParts())
 	for _, p := range parts {

@@ -144,6 +144,9 @@ type Listener struct {
 // Key returns the listener's configuration key, such as "listener.tcp.external".
 func (l Listener) Key() string { return "listener." + l.Type + "." + l.Name }
 
+// CertLoginNeeds begins the errors of [Listener.CheckCertLogin], so that a client of the API can tell them from a missing file.
+const CertLoginNeeds = "peer_cert_login needs"
+
 // CheckCertLogin returns an error if peer_cert_login is on but would accept no client, or would accept any client that
 // has a certificate from a public CA.
 func (l Listener) CheckCertLogin() error {
@@ -151,9 +154,9 @@ func (l Listener) CheckCertLogin() error {
 	switch {
 	case !l.PeerCertLogin:
 	case verifies && l.TLS.CAFile == "":
-		return errors.New("peer_cert_login needs cacertfile: without it, any certificate from a public CA would log in")
+		return errors.New(CertLoginNeeds + " cacertfile: without it, any certificate from a public CA would log in")
 	case !verifies && !l.ProxyProtocol && !l.datagrams:
-		return errors.New("peer_cert_login needs verified client certificates: set verify = verify_peer and cacertfile, or proxy_protocol")
+		return errors.New(CertLoginNeeds + " verified client certificates: set verify = verify_peer and cacertfile, or proxy_protocol")
 	}
 	return nil
 }

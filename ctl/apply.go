@@ -140,6 +140,11 @@ func (s *session) applyCommand() *cobra.Command {
 		defer stop()
 		applied := []manifest.Change{}
 		var printErr error
+		shown := 0 // of the warnings
+		o.Planned = func(plan *manifest.Plan) {
+			noteWarnings(cmd, plan.Warnings())
+			shown = len(plan.Warnings())
+		}
 		plan, err := file.Apply(ctx, s.Node, o, func(c manifest.Change) {
 			applied = append(applied, c)
 			if !s.json {
@@ -149,7 +154,7 @@ func (s *session) applyCommand() *cobra.Command {
 		if plan == nil {
 			return err
 		}
-		noteWarnings(cmd, plan.Warnings())
+		noteWarnings(cmd, plan.Warnings()[shown:])
 		switch {
 		case s.json:
 			printErr = json.NewEncoder(cmd.OutOrStdout()).Encode(applied)

@@ -108,18 +108,25 @@ func notePendingValue(cmd *cobra.Command, r nodeapi.EffectiveConfig) {
 
 func (s *session) configSet() *cobra.Command {
 	var nodeName string
+	var dryRun bool
 	c := leaf("set <key> [value]", "Change keys on all nodes, without a restart", func(cmd *cobra.Command, args []string) error {
 		set, err := parseAssignments(cmd, args)
 		if err != nil {
 			return err
 		}
 		names := slices.Sorted(maps.Keys(set))
-		if err := s.changeSettings(cmd, lacewing.OverridesChange{Node: nodeName, Set: set}); err != nil {
+		send := s.changeSettings
+		if dryRun {
+			send = s.trySettings
+		}
+		if err := send(cmd, lacewing.OverridesChange{Node: nodeName, Set: set}); err != nil {
 			subject := names[0]
 			if len(names) > 1 {
 				subject = "the keys"
 			}
 			return fmt.Errorf("cannot set %s: %w", subject, err)
+		} else if dryRun {
+			return nil
 		}
 		var done []string
 		for _, name := range names {
@@ -130,6 +137,7 @@ func (s *session) configSet() *cobra.Command {
 	c.Use += " | <key>=<value>..."
 	c.Args = cobra.ArbitraryArgs
 	c.Flags().StringVar(&nodeName, "node", "", "change only the node with this `NAME`")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the change on all nodes without making it")
 	return c
 }
 
@@ -190,6 +198,27 @@ func (s *session) changeSettings(cmd *cobra.Command, change lacewing.OverridesCh
 	a, err := apiclient.Fetch[lacewing.OverridesChanged](s.Lacewing.ChangeOverrides(cmd.Context(), change))
 	notePending(cmd, a.Value.PendingNodes)
 	return err
+}
+
+// trySettings reports what a change would do.
+func (s *session) trySettings(cmd *cobra.Command, change lacewing.OverridesChange) error {
+	change.Force = s.force
+	result, err := s.TryOverrides(cmd.Context(), change)
+	if err != nil {
+		return err
+	}
+	if len(result.PendingNodes) > 0 {
+		note(cmd, "warning: not checked on %s, which did not respond", strings.Join(result.PendingNodes, ", "))
+	}
+	for name := range change.Set {
+		if k, _, _ := node.Table().Lookup(name); strings.HasSuffix(k.Name, ".allow_anonymous") && !k.IsPermissive(change.Set[name]) {
+			note(cmd, "warning: %s also disconnects the clients that were admitted as anonymous, which are not counted here", name)
+		}
+	}
+	if s.json {
+		return json.NewEncoder(cmd.OutOrStdout()).Encode(result)
+	}
+	return s.report(cmd, "nothing was changed; the change is valid, and its listeners would disconnect %s", count(result.DisconnectedClients, "client"))
 }
 
 func (s *session) configUnset() *cobra.Command {

@@ -92,7 +92,7 @@ func TestNewNodeGetsTheAppliedListeners(t *testing.T) {
 `))
 		first.MustCtl("apply", file)
 		first.MustCtl("diff", file)
-		if log := first.MustCtl("audit"); strings.Count(log, "change_overrides") != 1 {
+		if log := first.MustCtl("audit"); strings.Count(log, "change_overrides")-strings.Count(log, "dry run of") != 1 {
 			t.Errorf("the listener and its zone were not set in one request:\n%s", log)
 		}
 		first.MustCtl("config", "set", "listener.tcp.own", first.Host+":2001")

@@ -170,6 +170,13 @@ func (w Target) locate() (base string, transport *http.Transport, err error) {
 	return "http://node", transport, nil
 }
 
+type warnKey struct{}
+
+// WithWarn returns a context whose requests pass their warnings to warn instead of [Target.Warn].
+func WithWarn(ctx context.Context, warn func(text string)) context.Context {
+	return context.WithValue(ctx, warnKey{}, warn)
+}
+
 // warningReader passes the Warning headers of responses to warn, which may be nil.
 type warningReader struct {
 	next http.RoundTripper
@@ -179,6 +186,9 @@ type warningReader struct {
 // RoundTrip implements [http.RoundTripper].
 func (w warningReader) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := w.next.RoundTrip(r)
+	if warn, isSet := r.Context().Value(warnKey{}).(func(string)); isSet {
+		w.warn = warn
+	}
 	if err != nil || w.warn == nil {
 		return resp, err
 	}

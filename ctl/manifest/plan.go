@@ -23,6 +23,8 @@ type Options struct {
 	Force       bool // skip the node's checks of a plugin's server and credentials
 	// Preview makes a plan that is only shown. It needs no secrets, and the node connects to no other server.
 	Preview bool
+	// Planned, if set, is called by [File.Apply] before the first change.
+	Planned func(*Plan)
 }
 
 // Action is what a change does.
@@ -52,6 +54,7 @@ const (
 	phaseMakeRoom
 	phasePut
 	phaseDelete
+	phaseGrants // permissive values, after everything that may make up for them
 	phaseUnload
 	phaseUnset
 )
@@ -156,6 +159,9 @@ func (f *File) Apply(ctx context.Context, n *apiclient.Node, o Options, done fun
 	}
 	if lockErr != nil {
 		p.planner.warn("%v", lockErr)
+	}
+	if o.Planned != nil {
+		o.Planned(p)
 	}
 	err = p.apply(ctx, l, done)
 	if err := l.release(ctx); err != nil {

@@ -122,6 +122,9 @@ func (s *runtimeSettings) export(e *exporter) *yaml.Node {
 			continue
 		}
 		values[name] = o.Value
+		if name == config.ListenerOf(name) && o.FileSource != "" && o.Value != "off" {
+			e.warn("%s is defined in a configuration file, whose keys are not exported; on a cluster without that file, it would open without them", name)
+		}
 		if key, _, _ := e.defaults.Table().Lookup(name); key.Plugin != "" {
 			configured[key.Plugin] = true
 		}
@@ -150,15 +153,17 @@ type settingsPlan struct {
 	edits map[string]*jointEdit
 	// listeners has the keys of MQTT listeners and of their new zones, so that no listener opens with only some of them.
 	listeners *jointEdit
-	given     map[string]string // the values of the file, as they are written
-	early     map[string]bool   // the keys that must change before the others
-	reset     map[string]bool   // the plugins that lose all their runtime values
+	// trial has the changes of the broker's other guards, in whose presence the listeners are tried.
+	trial *api.OverridesChange
+	given map[string]string // the values of the file, as they are written
+	early map[string]bool   // the keys that must change before the others
+	reset map[string]bool   // the plugins that lose all their runtime values
 }
 
 func (s *runtimeSettings) plan(ctx context.Context, planner *planner, want *value) {
 	p := settingsPlan{
 		planner: planner, runtimeSettings: s, lines: map[string]int{}, texts: map[string]string{}, edits: map[string]*jointEdit{},
-		early: map[string]bool{}, reset: map[string]bool{}, given: map[string]string{},
+		early: map[string]bool{}, reset: map[string]bool{}, given: map[string]string{}, trial: &api.OverridesChange{Set: map[string]string{}},
 		listeners: &jointEdit{Change{Action: Update, Kind: "listeners", phase: phaseListeners}, api.OverridesChange{Set: map[string]string{}}},
 	}
 	if want != nil {
@@ -190,7 +195,9 @@ func (p settingsPlan) planKeys(ctx context.Context, want *value) {
 		p.changes = append(p.changes, edit.Change)
 	}
 	if edit := p.listeners; len(edit.request.Set)+len(edit.request.Unset) > 0 {
-		edit.run = p.send(edit.Change, edit.request)
+		p.tryListeners(ctx)
+		send := p.send(edit.Change, edit.request)
+		edit.run = func(ctx context.Context) error { return send(apiclient.WithWarn(ctx, p.passOnWarning)) }
 		p.changes = append(p.changes, edit.Change)
 	}
 }
@@ -328,7 +335,15 @@ func (p settingsPlan) planKey(written string, v *value) {
 		p.listeners.Details = append(p.listeners.Details, change.Details...)
 		return
 	}
-	if isCore {
+	// A plugin that is not running grants nothing yet. A query belongs with the server that answers it.
+	isGrant := key.IsPermissive(s.text) && s.outcome == differs && (isCore || (p.running[key.Plugin] > 0 && !key.Sole && key.Permissive != "" && key.Type != config.String))
+	if isGrant {
+		change.phase = phaseGrants
+	}
+	if isCore && key.IsGuard() {
+		p.trial.Set[name] = s.text
+	}
+	if isCore || isGrant {
 		change.run = p.send(change, api.OverridesChange{Set: map[string]string{name: s.text}})
 		p.changes = append(p.changes, change)
 		return
@@ -354,6 +369,10 @@ func (p settingsPlan) planUnlisted() {
 	}
 	unset := func(kind, name string, params *api.UnsetOverrideParams, details []string) {
 		change := Change{Kind: kind, Name: name, Details: details, phase: phaseUnset}
+		// A grant ends before the listeners change, because they may have been what made it safe. A zone must outlast its listeners.
+		if key, _, _ := p.defaults.Table().Lookup(name); key.IsPermissive(p.stored[name].Value) && !p.isLastOfZone(name) {
+			change.phase = phaseSettings
+		}
 		if p.Force { // an older node rejects the parameter
 			params.Force = new(true)
 		}
@@ -384,7 +403,7 @@ func (p settingsPlan) planUnlisted() {
 		case o.inPlugin() && !o.Conflict && (o.FileSource != "" || (o.Value == o.FileValue && !isMasked(o.Value) && !key.Sole)): // a copy
 		case key.Plugin != "" && !keptPlugins[key.Plugin]:
 			wholePlugins[key.Plugin] = append(wholePlugins[key.Plugin], details...)
-		case p.Prune && key.Plugin != "":
+		case p.Prune && key.Plugin != "" && (key.Sole || !key.IsPermissive(o.FileValue)): // a returning grant is unset last
 			if key.IsSample() && o.FileSource == "" {
 				details = diffLines(name, o.Value, "")
 			}

@@ -101,5 +101,9 @@ func (n *Node) reportClosedListeners() {
 	if len(stored) > 0 {
 		reasons = append(reasons, "to return all nodes to their configuration files instead, run lacewing ctl config unset "+strings.Join(stored, " "))
 	}
+	for _, key := range n.Config().WithheldListeners() {
+		reasons = append(reasons, key+": its address was changed at runtime, but this node's configuration file does not define the listener",
+			"add it to the file and run lacewing ctl reload configuration, or remove the address from all nodes with lacewing ctl config unset "+key)
+	}
 	admin.SetAlarm(n.engine.Alarms(), alarm.ListenerClosed.New(strings.Join(reasons, "; ")))
 }

@@ -23,6 +23,7 @@ type plan struct {
 	nodes    []admin.Node   // in scope
 	states   []nodeState    // of the nodes that have responded
 	silent   []string       // the other nodes
+	outside  []nodeState    // of the nodes that are not in scope, if the change gives one node the address of a listener
 	isAlone  bool
 	imported map[string]string
 
@@ -37,7 +38,7 @@ type plan struct {
 
 // nodeState is what a node has in effect before a change.
 type nodeState struct {
-	id        string
+	id, name  string
 	settings  nodeSettings
 	plugins   []admin.Plugin
 	overrides []config.Override
@@ -57,7 +58,7 @@ func (n nodeState) hasInFile(key string) bool {
 
 // readState asks a node what it has in effect.
 func readState(ctx context.Context, n admin.Node) (state nodeState, err error) {
-	state.id = n.ID()
+	state.id, state.name = n.ID(), n.Name()
 	if state.plugins, err = n.Plugins(ctx); err != nil { // this also waits for earlier changes
 		return state, err
 	}
@@ -94,6 +95,12 @@ func (s *Service) newPlan(ctx context.Context, c Change) (*plan, error) {
 		return nil, p.refuseSilent()
 	case c.Node != "" && len(c.Set)+len(c.reset) > 0:
 		return nil, admin.NodeDownError(c.Node, errors.New("it did not report its settings"))
+	}
+	if c.Node != "" && slices.ContainsFunc(slices.Collect(maps.Keys(c.Set)), func(key string) bool { return key == config.ListenerOf(key) }) {
+		others := slices.DeleteFunc(s.cluster.Nodes(), func(n admin.Node) bool { return n.Name() == c.Node })
+		if p.outside, _, err = admin.GatherNamed(unreported, s.cluster, others, readState); err != nil {
+			return nil, err
+		}
 	}
 	setup, _ := s.cluster.Store.Setup() // only its files can be unreadable
 	view := s.cluster.Store.View()
@@ -187,10 +194,13 @@ func (p *plan) set(written, text string) error {
 		return err
 	}
 	if shown := next.Text(name); (next.IsAuto(name) && !p.cfg.IsAuto(name)) || strings.Contains(shown, config.Stars) || !p.isUnchanged(name, shown) {
+		if name == config.ListenerOf(name) {
+			text, err = p.markAddress(name, text)
+		}
 		p.store(k, name, text)
 		p.written = append(p.written, name)
 	}
-	return nil
+	return err
 }
 
 // isUnchanged reports whether a form has the value that all nodes show for a key.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
@@ -56,6 +57,62 @@ func (p *plan) checkListenerKey(name, text string) error {
 		return fmt.Errorf("%s: zone %q does not exist; to add it, set one of its keys in the same change", name, text)
 	}
 	return nil
+}
+
+// markAddress returns the stored form of a listener's address. It refuses one that would open the listener on a node that lacks the
+// file which defines it.
+func (p *plan) markAddress(listener, text string) (stored string, err error) {
+	var with, without []string // the nodes whose files do and do not define the listener
+	for _, n := range p.states {
+		if n.definesListener(p.cfg.Table(), listener) {
+			with = append(with, n.name)
+		} else {
+			without = append(without, n.name)
+		}
+	}
+	needsFile := len(with) > 0
+	for _, scope := range []string{raftstore.Cluster, p.nodes[0].ID()} {
+		needsFile = needsFile || config.NeedsFile(p.after[scope].Values[listener])
+	}
+	for _, n := range p.outside {
+		if n.definesListener(p.cfg.Table(), listener) && !p.hasOwnSettings(listener) {
+			with = append(with, n.name)
+		}
+	}
+	switch {
+	case text == "off" || len(without) == 0:
+	case len(with) > 0:
+		err = fmt.Errorf("%s is defined in the configuration file of %s, but not of %s, where it would lack its other settings; "+
+			"add it to every file, or change it only for the nodes that have it (--node)", listener, strings.Join(with, ", "), strings.Join(without, ", "))
+	case needsFile:
+		err = fmt.Errorf("%s came from a configuration file that no longer defines it; "+
+			"restore it there, or remove it with lacewing ctl config unset %[1]s and add it again with all its settings", listener)
+	}
+	return config.StoredAddress(text, needsFile), err
+}
+
+// hasOwnSettings reports whether the node in scope has a listener without any file: it is open already, or this change gives it a guard.
+func (p *plan) hasOwnSettings(listener string) bool {
+	for name := range p.Set {
+		if k, _, _ := p.cfg.Table().Lookup(name); k.IsGuard() && strings.HasPrefix(name, listener+".") {
+			return true
+		}
+	}
+	return slices.ContainsFunc(p.states, func(n nodeState) bool { return !slices.Contains([]string{"", "off"}, n.settings[listener].Value) })
+}
+
+// definesListener reports whether a listener owes its existence or one of its guards to the node's file, environment or flags.
+func (n nodeState) definesListener(table *config.Table, listener string) bool {
+	isPredefined := table.Defaults().String(listener) != ""
+	for name := range n.settings {
+		if config.ListenerOf(name) != listener || (name == listener && isPredefined) {
+			continue
+		}
+		if k, _, _ := table.Lookup(name); k.IsGuard() && n.hasInFile(name) {
+			return true
+		}
+	}
+	return false
 }
 
 // isAddressOfOneNode reports whether a setting binds an MQTT listener to a host that other machines do not have.

@@ -36,6 +36,8 @@ type configState struct {
 	awaitsRestart *config.Config
 	pending       atomic.Pointer[map[string]config.Change] // see Node.Pending
 
+	hasImported atomic.Bool // this process has applied the settings and plugins of an import
+
 	applying longlock.Mutex  // held during applyMetadata
 	replaced <-chan struct{} // closed when the metadata is replaced after the last applyMetadata; guarded by applying
 
@@ -87,8 +89,12 @@ func validateForEngine(cfg *config.Config) error {
 	return engineSettings(cfg).Validate()
 }
 
-// logOverrides reports each runtime value that overrides a different value in the file, regardless of the log level.
+// logOverrides reports each runtime value that overrides a different value in the file or may have outlived one, regardless of the log level.
 func (n *Node) logOverrides() {
+	for _, key := range n.Config().BareListeners(n.overrides()) {
+		n.logging.always.Warn("a listener has only a stored address, so it opens with the default settings: if a file protected it, close it",
+			"node", n.name, "listener", key, "close", "lacewing ctl config unset "+key, "confirm", "lacewing ctl config set "+key+" "+n.Config().String(key))
+	}
 	for _, o := range n.ownConfig().Overrides() {
 		if o.Conflict {
 			n.logging.always.Warn("a runtime value overrides the configuration file", "node", n.name, "key", o.Key, "value", o.Value,
@@ -141,6 +147,7 @@ func (n *Node) Reconfigure(ctx context.Context) error {
 	return n.plugins.Reconfigure(ctx, func(refresh plugins.Refresh) error {
 		next, err := n.withOverrides(n.overrides())
 		n.warnOverrides(err)
+		defer n.checkOwnConfig()
 		defer n.updatePending()
 		return n.apply(ctx, next, refresh)
 	})
@@ -239,6 +246,9 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 	}
 	next, err := n.layered(base, n.overrides())
 	n.warnOverrides(err)
+	if loss := n.findConfigLoss(base, next); loss.reason != nil {
+		return n.reportReload("configuration", fmt.Errorf("nothing was changed: %w", loss.reason))
+	}
 	var needRestart []string
 	for _, c := range config.Diff(n.Config(), next) {
 		if k, _, ok := n.Config().Table().Lookup(c.Key); ok && !c.Hot && k.Plugin == "" {
@@ -262,6 +272,7 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 		}
 	}
 	n.logOverrides()
+	n.checkOwnConfig()
 	if e := rules.Of(n.plugins); e != nil { // a file can change while its key does not
 		return n.reportReload("schemas", e.ReloadSchemas(ctx, next))
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 )
 
 // importHost adapts a Node to imports.Host.
@@ -14,10 +15,17 @@ type importHost struct{ n *Node }
 
 func (h importHost) OwnConfig() imports.OwnConfig          { return h.n.ownConfig() }
 func (h importHost) StartedConfig() *config.Config         { return h.n.conf.started }
-func (h importHost) CheckReady() error                     { return h.n.checkReady() }
 func (h importHost) CheckWritable() error                  { return h.n.checkWritable() }
 func (h importHost) CheckListener(l config.Listener) error { return h.n.listeners.CheckMQTT(l) }
 func (h importHost) AwaitSync(ctx context.Context) error   { return h.n.awaitSync(ctx) }
+
+// CheckReady accepts a node that is closed only because it waits for an import.
+func (h importHost) CheckReady() error {
+	if s := h.n.status(); s.Cause != gate.Unmigrated {
+		return s.Check(gate.Ready)
+	}
+	return h.n.checkWritable()
+}
 
 func (importHost) CheckConfig(cfg *config.Config, aclFile string) error {
 	all := engineSettings(cfg)
@@ -36,6 +44,8 @@ func (h importHost) ApplyMetadata(ctx context.Context) error {
 
 func (h importHost) OpenListeners() map[string]error {
 	h.n.openListeners(true)
+	h.n.conf.hasImported.Store(true)
+	_ = h.n.Reconfigure(h.n.backgroundCtx) // the import has applied the configuration, so this only reviews the node's state
 	return h.n.listeners.Failures()
 }
 

@@ -242,6 +242,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		return err
 	}
 	n.background.Go(func() { n.mgmt.services.Tenants.Run(background) })
+	n.checkOwnConfig()
 	n.inherit(ctx, func(ctx context.Context) { n.reportRejected(n.Reconfigure(ctx)) })
 	if err := n.plugins.Start(ctx); err != nil {
 		return asStartError(err)

@@ -340,6 +340,17 @@ var (
 		Advice: "[The ACL file](../guides/access.md#the-acl-file)",
 		Hides:  []*Definition{NotServing},
 	})
+	ConfigLost = declare("config_lost", Definition{
+		Severity: Critical, Title: "Clients are rejected because the configuration file is gone",
+		Cause:  "The node's configuration file restricted access, and the node has started without a file or with an empty one.",
+		Advice: "[A missing or empty file](../guides/lost-configuration.md#a-missing-or-empty-file)",
+		Hides:  []*Definition{NotServing},
+	})
+	EMQX5Ignored = declare("emqx_settings_ignored", Definition{
+		Severity: Critical, Title: "Settings of EMQX 5 are not in effect",
+		Cause:  "The node has found HOCON files of EMQX 5, or variables that ask for a cluster which it has not formed. A new node rejects clients.",
+		Advice: "[Settings of EMQX 5](../guides/lost-configuration.md#settings-of-emqx-5)",
+	})
 	PublicSecret = declare("public_secret", Definition{
 		Severity: Critical, Title: "A publicly known secret is in effect",
 		Page:   "settings",
@@ -423,7 +434,7 @@ var (
 	})
 	ListenerClosed = declare("listener_closed", Definition{
 		Severity: Warning, Title: "A configured listener is not open",
-		Cause:  "A listener with stored or imported settings cannot be opened.",
+		Cause:  "A listener with stored or imported settings cannot be opened, or its stored address needs a file that the node lacks.",
 		Advice: "Fix the cause and run `lacewing ctl listeners restart`, or undo the settings with `lacewing ctl config unset`.",
 	})
 	RestartRequired = declare("restart_required", Definition{

@@ -27,20 +27,23 @@ type Condition int
 
 // The conditions. The first one that applies decides, so they are ordered from the strictest state to the mildest.
 const (
-	Outside    Condition = iota // the node has left its cluster, or was removed
-	Starting                    // also while it stops
-	Expected                    // a cluster has a member with this node's name and address, but with another ID
-	Joining                     // a join command is in progress
-	Stale                       // the node cannot follow the changes of the metadata
-	Salvaged                    // a repair has kept incomplete metadata
-	Inheriting                  // a new member lacks the plugins and settings of the others
-	Lone                        // its own data keeps the node out of the cluster that it has discovered
+	Outside       Condition = iota // the node has left its cluster, or was removed
+	Starting                       // also while it stops
+	Expected                       // a cluster has a member with this node's name and address, but with another ID
+	Joining                        // a join command is in progress
+	Stale                          // the node cannot follow the changes of the metadata
+	Salvaged                       // a repair has kept incomplete metadata
+	APIConfigLost                  // like ConfigLost, and the file also restricted access to the APIs
+	ConfigLost                     // the configuration file, which restricted access, is missing or empty
+	Inheriting                     // a new member lacks the plugins and settings of the others
+	Lone                           // its own data keeps the node out of the cluster that it has discovered
 	Restoring
 	ACLMissing
 	Applying // the stored settings are not in effect
 	PluginMissing
 	PluginFailed
 	CatchingUp // the sessions of a new member have no copies yet
+	Unmigrated // a new node has found settings of EMQX 5 that it does not apply
 	Drain
 	NoQuorum
 	LoginRejected // a plugin's server rejects this node's login, and accepts that of another member
@@ -49,7 +52,8 @@ const (
 
 var states = [conditions]State{
 	Outside:  Retired,
-	Starting: Waiting, Expected: Waiting, Joining: Waiting, Stale: Waiting, Salvaged: Waiting,
+	Starting: Waiting, Expected: Waiting, Joining: Waiting, Stale: Waiting, Salvaged: Waiting, APIConfigLost: Waiting,
+	ConfigLost: Closed, Unmigrated: Closed,
 	Inheriting: Closed, Lone: Closed, Restoring: Closed, ACLMissing: Closed, Applying: Closed, PluginMissing: Closed, PluginFailed: Closed, CatchingUp: Closed,
 	Drain:         Draining,
 	NoQuorum:      Isolated,

@@ -14,7 +14,8 @@ func TestActivitiesOfEachState(t *testing.T) {
 	}
 	wantStates := map[Condition]State{
 		Outside:  Retired,
-		Starting: Waiting, Expected: Waiting, Joining: Waiting, Stale: Waiting, Salvaged: Waiting,
+		Starting: Waiting, Expected: Waiting, Joining: Waiting, Stale: Waiting, Salvaged: Waiting, APIConfigLost: Waiting,
+		ConfigLost: Closed, Unmigrated: Closed,
 		Inheriting: Closed, Lone: Closed, Restoring: Closed, ACLMissing: Closed, Applying: Closed,
 		PluginMissing: Closed, PluginFailed: Closed, CatchingUp: Closed,
 		Drain: Draining, NoQuorum: Isolated, LoginRejected: Degraded,

@@ -22,6 +22,7 @@ type Node struct {
 	*testkit.Node
 	Host    string              // its IP address
 	Machine *simcluster.Machine // nil unless the node is simulated
+	File    string              // the configuration file of a simulated node at its next start, or ""
 
 	c           *Cluster
 	real        *realcluster.Machine // nil if the node is simulated

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
@@ -34,7 +35,18 @@ func (c *Cluster) addSimulatedNodes(size int) {
 func (r simulatedRunner) start(n *Node) {
 	n.Machine.Disk.Flush() // the test may have replaced the files
 	n.Client.CloseIdleConnections()
-	n.Machine.Start(node.Options{Settings: n.AllSettings(), Output: &n.Log, WrapHTTP: r.WrapHTTP})
+	o := node.Options{Settings: n.AllSettings(), Output: &n.Log, WrapHTTP: r.WrapHTTP, ConfigFile: n.File}
+	if n.File != "" {
+		sources := config.LoadOptions{File: n.File}
+		for key, value := range o.Settings {
+			sources.Set = append(sources.Set, key+"="+value)
+		}
+		o.Load = func() (*config.Config, error) { return config.Load(node.Table(), sources) }
+		var err error
+		o.Config, err = o.Load()
+		testkit.Must(r.t, err)
+	}
+	n.Machine.Start(o)
 }
 
 func (simulatedRunner) terminate(n *Node) { n.Machine.Process.Terminate() }

@@ -69,6 +69,9 @@ func (s *Service) summarize(ctx context.Context, n admin.Node) (memberState, err
 }
 
 func (s *Service) reportMemberState(ctx context.Context, _ struct{}) (memberState, error) {
+	if err := s.host.CheckOwnConfig(); err != nil {
+		return memberState{}, err
+	}
 	isJoining := s.host.IsJoining() // first, so that a state from before the end of a join is never passed on
 	m, err := s.summarize(ctx, s.cluster.Local)
 	m.IsJoining = isJoining

@@ -1,0 +1,160 @@
+package node
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+)
+
+// restrictionsFile, in the data directory, holds a restrictionsRecord. The defaults admit everybody, so a node must remember that it had
+// a file which said otherwise.
+const restrictionsFile = "restrictions"
+
+// restrictionsRecord is what the configuration file restricted when it was last loaded.
+type restrictionsRecord struct {
+	config.Restrictions
+	Plugins []string // the authentication plugins that it loaded
+	// Accepted is the value that config.AcceptLossKey had then. It changes the record's code, so that a value that was left behind
+	// does not accept a later loss.
+	Accepted string
+}
+
+// A configLoss says what a vanished file restricted, and the configuration in its place does not.
+type configLoss struct {
+	reason     error // nil if nothing is lost
+	exposesAPI bool
+}
+
+// authPlugins returns the authentication plugins that run or are about to.
+func (n *Node) authPlugins() (names []string) {
+	for _, p := range n.plugins.List() {
+		if n.plugins.Protects(p.Name) && n.plugins.IsActive(p.Name) {
+			names = append(names, p.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// describeRestrictions returns the record for a configuration.
+func (n *Node) describeRestrictions(cfg *config.Config) restrictionsRecord {
+	active := n.authPlugins()
+	r := restrictionsRecord{Restrictions: cfg.Restrictions(active), Accepted: cfg.String(config.AcceptLossKey)}
+	if r.File != "" {
+		r.File = absolute(r.File)
+	}
+	if origin, _ := cfg.Origin("plugins.loaded"); origin == config.OriginFile {
+		r.Plugins = slices.DeleteFunc(active, func(name string) bool { return !n.plugins.IsListed(name) })
+	}
+	return r
+}
+
+// findConfigLoss compares the record with cfg, which is base with the replicated layers.
+func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
+	text, err := os.ReadFile(n.data.file(restrictionsFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return loss
+	}
+	var was restrictionsRecord
+	if err == nil {
+		err = json.Unmarshal(text, &was)
+	}
+	if err != nil { // it may have restricted anything
+		was = restrictionsRecord{Restrictions: config.Restrictions{HasMain: true}}
+	}
+	code := fmt.Sprintf("%.4x", sha256.Sum256(text))
+	if !was.HasVanished(n.describeRestrictions(cfg).Restrictions) || cfg.String(config.AcceptLossKey) == code {
+		return loss
+	}
+	accept := fmt.Sprintf(`to continue without it, run "lacewing ctl config set --node %s %s %s", or start the node with --set %[2]s=%[3]s`,
+		n.name, config.AcceptLossKey, code)
+	if err != nil {
+		loss.reason = fmt.Errorf("the node had a configuration file that restricted access, and its record %s cannot be read (%v); "+
+			"restore the configuration file and restart the node with it; %s", absolute(n.data.file(restrictionsFile)), config.FileError(err), accept)
+		return loss
+	}
+	var lost []string
+	for _, name := range was.Lost(cfg, imports.NewOwnConfig(base, n.overrides()).Config) {
+		k, _, _ := cfg.Table().Lookup(name)
+		if (k.Plugin == "" || n.plugins.IsActive(k.Plugin)) && (name != config.ACLFileKey || !n.hasRules(cfg)) {
+			lost = append(lost, name)
+			loss.exposesAPI = loss.exposesAPI || k.Guards == config.Administration
+		}
+	}
+	for _, name := range was.Plugins {
+		if _, isStored := (*pluginStates)(n).Active(name); !isStored && !isListed(cfg, name) {
+			lost = append(lost, "the plugin "+name)
+		}
+	}
+	if len(lost) > 0 {
+		loss.reason = fmt.Errorf("the configuration file %s is missing or empty, and it restricted access with %s; "+
+			"restore the file and restart the node with it; %s", was.File, strings.Join(lost, ", "), accept)
+	}
+	return loss
+}
+
+// isListed reports whether plugins.loaded names a plugin.
+func isListed(cfg *config.Config, plugin string) bool {
+	names, _ := cfg.LoadedPlugins()
+	return slices.ContainsFunc(names, func(name string) bool { return plugins.BareName(name) == plugin })
+}
+
+// hasRules reports whether the node would have access rules other than the built-in ones.
+func (n *Node) hasRules(cfg *config.Config) bool {
+	_, hasClusterRules := n.meta.View().AccessRules()
+	_, err := os.Stat(cfg.Path(config.ACLFileKey))
+	return hasClusterRules || err == nil
+}
+
+// checkOwnConfig closes the node while it lacks a configuration that it needs. It is called before the plugins start, and then within
+// plugins.Set.Reconfigure, whenever the configuration may have changed.
+func (n *Node) checkOwnConfig() {
+	n.checkEMQX5()
+	loss := n.findConfigLoss(n.LoadedConfig(), n.Config())
+	summary := ""
+	if loss.reason != nil {
+		summary = loss.reason.Error()
+	} else if err := n.recordRestrictions(); err != nil {
+		n.log.Error("cannot record what the configuration file restricts: the node may not notice if that file is lost", "err", err)
+	}
+	if summary != "" && !n.gate.Has(gate.ConfigLost) {
+		n.logging.always.Error("rejecting all clients", "node", n.name, "err", loss.reason)
+	}
+	n.gate.Set(gate.APIConfigLost, reasonIf(loss.exposesAPI, loss.reason))
+	n.gate.Set(gate.ConfigLost, loss.reason)
+	admin.SetAlarm(n.engine.Alarms(), alarm.ConfigLost.New(summary))
+}
+
+// recordRestrictions brings restrictionsFile up to date. A node whose file restricts nothing has none.
+func (n *Node) recordRestrictions() error {
+	r, name := n.describeRestrictions(n.Config()), n.data.file(restrictionsFile)
+	old, err := os.ReadFile(name)
+	if len(r.Values)+len(r.Plugins) == 0 {
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return os.Remove(name)
+	}
+	text, err := json.Marshal(r)
+	if err != nil || bytes.Equal(text, old) {
+		return err
+	}
+	return atomicfile.WriteFile(name, text, 0o600)
+}
+
+// CheckOwnConfig implements settings.Host.
+func (n controlled) CheckOwnConfig() error { return n.gate.Facts()[gate.ConfigLost] }

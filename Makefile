@@ -47,7 +47,7 @@ TIER = TEST_BROKER_ID=$$(go tool buildid bin/test/lacewing) tools/test.sh
 # test runs the quick tier, which needs only Go. CI replaces QUICK_FLAGS, so that test-rest can leave out these packages.
 QUICK_FLAGS = -short
 test: test-binary
-	@$(TIER) quick $(TEST) $(QUICK_FLAGS)
+	@$(TIER) quick $(TEST) -timeout 10m $(QUICK_FLAGS)
 
 # test-changed tests the packages that differ from the main branch, or from BASE.
 test-changed:
@@ -126,20 +126,19 @@ races:
 test-32bit:
 	GOARCH=386 CGO_ENABLED=0 RAPID_SEED=1 $(TEST) -short ./engine/internal/queue ./engine/store ./config
 
-# repeat looks for rare failures of the simulated tests, with new seeds. It runs each for REPEAT seconds. SIMULATED and RUN
-# select packages and tests. With RACED on the command line, it is repeat-race.
-SIMULATED = ./conformance/operations ./conformance/simulation ./cluster/registry
+# repeat searches for rare failures for REPEAT seconds, with new seeds and orders on a busy machine. PACKAGES and RUN select tests; by
+# default it takes those that use sockets, processes or a cluster. With RACED on the command line, it is repeat-race.
 ifeq ($(origin RACED),command line)
 repeat: repeat-race
 else
-repeat:
-	BUILD='$(CHEAP_HASHES)' tools/repeat.sh $(or $(REPEAT),8) $(SIMULATED)
+repeat: $(if $(PACKAGES),,setup)
+	BUILD='-tags integration $(CHEAP_HASHES)' tools/repeat.sh $(or $(REPEAT),1800) $(PACKAGES)
 endif
 
 # repeat-race repeats the tests of the packages in RACED with the race detector.
 .PHONY: repeat-race
 repeat-race:
-	BUILD='$(RACE)' tools/repeat.sh $(or $(REPEAT),3) $(RACED)
+	BUILD='$(RACE)' tools/repeat.sh $(or $(REPEAT),60) $(RACED)
 
 # check runs everything that must pass before a merge, as CI does.
 check:

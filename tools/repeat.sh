@@ -1,51 +1,75 @@
 #!/usr/bin/env bash
-# Repeats each test of the given packages for about $1 seconds, and at least once. Each run draws new seeds.
-# This finds rare failures that a few runs of the whole suite would miss. BUILD has the flags for "go test -c".
-# RUN is a pattern that selects tests. The script prints the output of each failure and continues.
+# Searches the given packages for rare failures, for $1 seconds of testing. Without packages, it takes those whose tests use sockets,
+# processes or a cluster. BUILD has the flags for "go test -c", and RUN is a pattern that selects tests.
+#
+# Each run has a few tests of one package, in a new order, with a new seed, and with 2 or 16 CPUs, while other processes keep the machine
+# busy. No test runs again before all others have run. A failure is never retried: the script prints how to repeat it, and continues.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-budget=$(($1 * 1000000)) # µs
+budget=$1
 shift
 read -ra build <<<"-vet=off ${BUILD:-}"
-export RAPID_SEED=${RAPID_SEED:-0}
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-now() { echo "${EPOCHREALTIME/[.,]/}"; }
+busy=()
+trap 'kill "${busy[@]}" 2>/dev/null || true; rm -rf "$work"' EXIT
+batch=8 # tests in a run
 
-# repeat runs one test in growing batches, alternating the number of CPUs.
-repeat() {
-	local begun took count=1 runs=0 cpus=(2 4 1) series=0
-	begun=$(now)
-	while :; do
-		if ! "$work/test" -test.v -test.short -test.run="^$1\$" -test.count=$count -test.cpu="${cpus[series++ % 3]}" -test.failfast -test.timeout=10m >"$work/out" 2>&1; then
-			cat "$work/out"
-			echo "FAIL $package $1 within $((runs + count)) runs"
-			return 1
-		fi
-		if grep -q '^--- SKIP' "$work/out"; then
-			echo "skip $package $1"
-			return
-		fi
-		runs=$((runs + count)) took=$(($(now) - begun))
-		count=$(((budget - took) * runs / took))
-		if ((count < 1)); then break; fi
-		count=$((count < 8 * runs ? count : 8 * runs))
-	done
-	echo "ok   $package $1 $runs runs"
+list() {
+	go list "${build[@]:1}" -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Dir}} {{.TestImports}} {{.XTestImports}}{{end}}' "$@"
 }
 
-failed=0 tests=0
-while read -r package dir; do
-	go test "${build[@]}" -c -o "$work/test" "$package"
-	pushd "$dir" >/dev/null
-	for name in $("$work/test" -test.list="${RUN:-.}" | grep '^Test'); do
-		tests=$((tests + 1))
-		repeat "$name" </dev/null || failed=1
-	done
-	popd >/dev/null
-done < <(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Dir}}{{end}}' "$@")
-if ((tests == 0)); then
-	echo "repeat: no test of $* matches ${RUN:-.}" >&2
+# plan prints the runs of one pass, each as the number of its package and the names of its tests.
+plan() {
+	local i
+	for i in "${!packages[@]}"; do
+		sort -R "$work/$i.names" | xargs -r -n $batch echo "$i"
+	done | sort -R
+}
+
+# run runs some tests of the package with the given number.
+run() {
+	local i=$1 seed=${RAPID_SEED:-$((RANDOM * 32768 + RANDOM + 1))} cpus=$((RANDOM % 2 ? 2 : 16)) pattern
+	shift
+	pattern="^($(tr ' ' '|' <<<"$*"))\$"
+	runs=$((runs + $#))
+	if (cd "${dirs[i]}" && RAPID_SEED=$seed GOMAXPROCS=$cpus "$work/$i.test" -test.short -test.run="$pattern" -test.shuffle="$seed" \
+		-test.timeout=10m </dev/null >"$work/out" 2>&1); then
+		return
+	fi
+	failures=$((failures + 1))
+	cat "$work/out"
+	echo "repeat: FAILED. To repeat it:"
+	echo "    RAPID_SEED=$seed GOMAXPROCS=$cpus go test ${build[*]} -short -count=20 -shuffle=$seed -run '$pattern' ${packages[i]}"
+}
+
+if (($#)); then
+	list "$@" >"$work/packages"
+else
+	list ./... | grep -E '[[ ](net|net/http|os/exec|[^ ]*/(nodetest|clustertest|simcluster|plugintest|testclient))[] ]' >"$work/packages"
+fi
+packages=() dirs=()
+while read -r package dir _; do
+	i=${#packages[@]}
+	echo "repeat: building $package"
+	go test "${build[@]}" -c -o "$work/$i.test" "$package"
+	(cd "$dir" && "$work/$i.test" -test.list="${RUN:-.}" </dev/null | { grep '^Test' || true; }) >"$work/$i.names"
+	packages+=("$package") dirs+=("$dir")
+done <"$work/packages"
+if [ -z "$(plan)" ]; then
+	echo "repeat: no test of ${*:-the default packages} matches ${RUN:-.}" >&2
 	exit 1
 fi
-exit $failed
+
+for _ in $(seq "$(getconf _NPROCESSORS_ONLN)"); do
+	while :; do :; done &
+	busy+=($!)
+done
+runs=0 failures=0 SECONDS=0
+while ((SECONDS < budget)); do
+	plan >"$work/plan"
+	while ((SECONDS < budget)) && read -ra line; do
+		run "${line[@]}"
+	done <"$work/plan"
+done
+echo "repeat: $runs runs of tests in $SECONDS s, with $failures failures"
+((failures == 0))

@@ -17,19 +17,13 @@ import (
 // loopback, free ports, nothing that the suite does not use. Messages are sent
 // again on a live connection only where a test asks for it: on a busy machine a
 // test can last longer than the interval.
-var nodeSettings = map[string]string{
-	"listener.tcp.external":    "127.0.0.1:0",
-	"listener.tcp.internal":    "off",
-	"listener.ssl.external":    "off",
-	"listener.ws.external":     "127.0.0.1:0",
-	"listener.wss.external":    "off",
-	"cluster.listen":           "127.0.0.1:0",
-	"management.listener.http": "127.0.0.1:0",
-	"dashboard.listener.http":  "off",
-	"node.cookie":              "conformance",
+var nodeSettings = testkit.NodeSettings(map[string]string{
+	"listener.ws.external":    "127.0.0.1:0",
+	"dashboard.listener.http": "off",
+	"node.cookie":             "conformance",
 
 	"zone.external.retry_interval": "0",
-}
+})
 
 // startNode starts a Lacewing node in this process. Settings of the plugin
 // auth_username load it.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"runtime"
+	"syscall"
 	"testing"
 )
 
@@ -39,6 +41,10 @@ func reserve(t testing.TB, port int) error {
 		return err
 	}
 	t.Cleanup(func() { lock.Close() })
+	if runtime.GOOS == "linux" { // elsewhere, package net takes this lock itself
+		syscall.ForkLock.RLock() // a child process that starts meanwhile would hold the socket until its exec
+		defer syscall.ForkLock.RUnlock()
+	}
 	l, err := net.Listen("tcp", loopback(port))
 	if err != nil {
 		return err

@@ -238,16 +238,18 @@ func TestDamagedPageFilesAreReplaced(t *testing.T) {
 }
 
 func TestPageFileIsFetchedAfterAnyReadError(t *testing.T) {
-	scenario(t, 3, func(t *testing.T, c *cluster) {
-		faults := []error{syscall.EIO, syscall.EILSEQ, syscall.ETIMEDOUT, syscall.ENOLINK, syscall.EACCES}
-		q := c.replicated(3)
-		c.addPages(q, len(faults))
-		c.awaitPageFiles(len(faults), "b", "c")
-		for i, path := range c.disks["a"].pageFiles() {
-			c.disks["a"].set(func(d *disk) { d.names[path].readErr = faults[i] })
-		}
-		c.readPages(q, len(faults))
-	})
+	for _, fault := range []error{syscall.EIO, syscall.EILSEQ, syscall.ETIMEDOUT, syscall.ENOLINK, syscall.EACCES} {
+		t.Run(fault.Error(), func(t *testing.T) {
+			scenario(t, 3, func(t *testing.T, c *cluster) {
+				q := c.replicated(3)
+				c.addPages(q, 1)
+				c.awaitPageFiles(1, "b", "c")
+				path := c.disks["a"].pageFiles()[0]
+				c.disks["a"].set(func(d *disk) { d.names[path].readErr = fault })
+				c.readPages(q, 1)
+			})
+		})
+	}
 }
 
 func TestOnlyPageFileSurvivesTemporaryReadError(t *testing.T) {

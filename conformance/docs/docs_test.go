@@ -333,7 +333,8 @@ func TestManualKeys(t *testing.T) {
 			return slices.ContainsFunc(table.Keys(), func(k config.Key) bool { return strings.HasPrefix(k.Name, head) })
 		}
 		_, _, ok := table.Lookup(name)
-		return ok
+		secret, _, _ := table.Lookup(strings.TrimSuffix(name, "_file")) // a variable can name the file of a secret
+		return ok || secret.Type == config.SecretT
 	}
 	seen := 0
 	check := func(p page, name string) {

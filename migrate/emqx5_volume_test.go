@@ -9,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
@@ -52,6 +53,11 @@ func TestNewNodeOnAVolumeOfEMQX5(t *testing.T) {
 	writeClusterHOCON(t, dir)
 	n, _ := restartOnVolume(t, nil, dir)
 	n, alarm := restartOnVolume(t, n, dir)
+	wantAnonymous(t, n, "unavailable")
+	_, err := tryImport(t, at(n), &inventory.Inventory{Plugins: []string{"auth_jwt"}, Settings: keys{"auth.jwt.pubkey": "/missing.pem"}})
+	if err == nil || !strings.Contains(err.Error(), "incomplete") {
+		t.Fatalf("the import of a plugin that cannot start gets %v", err)
+	}
 	wantAnonymous(t, n, "unavailable")
 	advice := regexp.MustCompile(`"lacewing migrate ([^"]+)"`).FindStringSubmatch(alarm)
 	out, err := command(append(strings.Fields(advice[1]), "-d", dir)...)

@@ -44,9 +44,12 @@ func (h importHost) ApplyMetadata(ctx context.Context) error {
 
 func (h importHost) OpenListeners() map[string]error {
 	h.n.openListeners(true)
-	h.n.conf.hasImported.Store(true)
-	_ = h.n.Reconfigure(h.n.backgroundCtx) // the import has applied the configuration, so this only reviews the node's state
 	return h.n.listeners.Failures()
+}
+
+func (h importHost) FinishSetup(ctx context.Context) {
+	h.n.conf.hasImported.Store(true)
+	_ = h.n.Reconfigure(ctx) // the import has applied the configuration, so this only reviews the node's state
 }
 
 func (h importHost) ListenerOn(port string) string {

@@ -44,6 +44,8 @@ type Host interface {
 	// CheckReady returns an error if the node does not accept clients, and CheckWritable if it cannot change the metadata.
 	CheckReady() error
 	CheckWritable() error
+	// FinishSetup is called when the settings and all plugins of an import are in effect.
+	FinishSetup(context.Context)
 	// CheckConfig returns an error if the node could not start with cfg and the given ACL file.
 	CheckConfig(cfg *config.Config, aclFile string) error
 	CheckListener(l config.Listener) error

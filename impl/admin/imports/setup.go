@@ -253,6 +253,10 @@ func (im *Service) apply(ctx context.Context, request applyRequest) (out applyRe
 		return out, nil
 	}
 	im.applyingUntil.Store(nil)
+	isRollback := len(request.Keys)+len(request.Plugins) == 0
+	if !isRollback && !slices.ContainsFunc(out.Notes, func(n api.ImportNote) bool { return n.State == api.ImportFailed }) {
+		im.host.FinishSetup(ctx)
+	}
 	failures := im.host.OpenListeners()
 	for _, l := range im.cluster.Config().Listeners() {
 		if err := failures[l.Key()]; err != nil {

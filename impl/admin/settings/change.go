@@ -173,7 +173,7 @@ func (s *Service) warnOfEffects(ctx context.Context, p *plan) {
 	nodes := s.cluster.Nodes()
 	all, _ := admin.OnEach(quick, nodes, describeNode) // a node that does not respond has no rows
 	for _, key := range p.written {
-		if key == config.ListenerOf(key) { // the addresses of nodes usually differ
+		if key == config.ListenerOf(key) || key == config.AcceptLossKey { // these usually differ between nodes
 			continue
 		}
 		var others []string

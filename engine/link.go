@@ -100,6 +100,7 @@ type linkConn struct {
 	routes     *routesync.Peer
 	catchUp    catchup.Link
 	intake     intake
+	load       peerLoad
 	feeding    atomic.Bool // input is being processed, so the absence of reads does not mean that the peer is silent
 
 	retainedAlarm atomic.Bool // see logRepairs

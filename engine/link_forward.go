@@ -247,6 +247,10 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 		c.acknowledge(b, p, packet.Success, nil)
 		return ReadOn
 	}
+	if en.receivers() >= minAudience {
+		b.peerLoad = &c.link.load
+		b.peerLoad.isDelivering.Store(true)
+	}
 	_, sh := b.publish(m, en, publisher)
 	if b.awaitsRound && en.receivers() >= minAudience { // all later answers on the link would wait behind its acknowledgment
 		b.awaitsRound = false

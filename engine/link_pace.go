@@ -43,10 +43,9 @@ type peerPace struct {
 
 	mu        sync.Mutex // a leaf; it also guards linkConn.audiences
 	local     audiences
-	loads     map[string]*peerLoad // by peer
-	version   uint64               // counts the changes of local
-	isStale   bool                 // remote lacks a change
-	confirmed chan struct{}        // closed by wake; nil if nobody waits for that
+	version   uint64        // counts the changes of local
+	isStale   bool          // remote lacks a change
+	confirmed chan struct{} // closed by wake; nil if nobody waits for that
 }
 
 // set changes the size of a filter. 0 removes the filter.
@@ -89,8 +88,8 @@ func (p *peerPace) setLocal(filter string, size int) {
 // handleAudience handles an announcement of the peer. It returns false if name is none.
 func (c *Conn) handleAudience(name string) bool {
 	filter, size, ok := linkproto.ParseAudience(name)
-	if p := &c.l.e.links.pace; filter == peerIsBusy {
-		p.loadOf(c.link.peer).noteBusyReport()
+	if p := &c.l.e.links.pace; filter == askForReports {
+		c.link.load.isReported.Store(true)
 	} else if ok {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -124,18 +123,14 @@ func (l *links) tickAudiences(conns []*Conn) {
 		if !hasBegun {
 			continue
 		}
-		names := l.pace.takeChanges(c.link)
-		if l.pace.hasLocal.Load() && l.pace.loadOf(c.link.peer).isBusy(l.e) {
-			names = linkproto.AppendAudience(names, peerIsBusy, 0)
-		}
-		if len(names) > 0 {
+		if names := l.pace.takeChanges(c.link); len(names) > 0 {
 			c.Do(func(b *Batch) {
 				l.sending.Lock()
+				defer l.sending.Unlock()
 				c.sendRequest(b, names, routesync.Request{})
-				l.sending.Unlock()
-				c.flush(b) // the output would otherwise wait for the end of the link's own round
 			})
 		}
+		c.reportBusy()
 	}
 }
 
@@ -147,7 +142,6 @@ func (p *peerPace) mergeRemote(conns []*Conn) bool {
 		return false
 	}
 	p.isStale = false
-	maps.DeleteFunc(p.loads, func(peer string, _ *peerLoad) bool { return connOfPeer(conns, peer) == nil })
 	var all audiences
 	for _, c := range conns {
 		for filter, size := range c.link.audiences {
@@ -165,8 +159,12 @@ func (p *peerPace) mergeRemote(conns []*Conn) bool {
 func (p *peerPace) takeChanges(k *linkConn) (names []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if len(k.audiences) > 0 && !k.load.hasAsked {
+		k.load.hasAsked = true
+		names = linkproto.AppendAudience(names, askForReports, 0)
+	}
 	if k.toldAudiencesAt == p.version {
-		return nil
+		return names
 	}
 	for filter, size := range p.local {
 		if k.toldAudiences[filter] != size {

@@ -19,6 +19,10 @@ import (
 func newFleetPair(t *testing.T) (p *pair, device *wire) {
 	p = newPair(t)
 	p.up(t)
+	t.Cleanup(func() { // ends the waits for confirmations
+		p.cut()
+		p.tick()
+	})
 	for i := range 1024 {
 		device = p.nodes[1].connect(packet.V5, fmt.Sprint("device", i), clean)
 		device.say(sub("fleet", 0))
@@ -123,8 +127,6 @@ func TestSlowLinkDelaysOnlyItsOwnNode(t *testing.T) {
 			if n := local.countMessages(); n != messages {
 				t.Errorf("after 1.5 seconds, a subscriber on the publisher's node has %d of %d messages", n, messages)
 			}
-			p.cut()
-			p.tick()
 		})
 	}
 }
@@ -150,8 +152,6 @@ func TestBusyPeerKeepsThePace(t *testing.T) {
 		if n := local.countMessages(); n != 88 {
 			t.Errorf("%d further messages were published, want 88", n)
 		}
-		p.cut()
-		p.tick()
 	})
 }
 

@@ -16,8 +16,11 @@ import (
 // slow, and nobody waits for it until it has caught up.
 
 const (
-	// peerIsBusy is not a valid filter. That report is an audience with this name and the size 0, which release 0.8.0 ignores.
-	peerIsBusy = "#busy"
+	// syncBusy is the kind of that report. It needs no answer, so it costs the receiver no commit.
+	syncBusy = '!'
+	// askForReports is not a valid filter. A node asks for the reports with an audience of this name and the size 0, which release
+	// 0.8.0 ignores.
+	askForReports = "#busy"
 	// maxIdleWait covers the round trips of a healthy link, and reports that are late.
 	maxIdleWait = int64(time.Second)
 	// maxPeerWait keeps a peer that is busy but acknowledges nothing from stopping the publishers.
@@ -29,34 +32,15 @@ const (
 // A peerLoad is the state of the pace between this node and one peer.
 type peerLoad struct {
 	// The work of this node on the peer's broadcasts.
+	isReported   atomic.Bool // the peer has sent askForReports
 	isDelivering atomic.Bool
 	commitAt     atomic.Uint64 // the Position of the last round that has used up its budget
 	awaitedRound atomic.Uint64 // of the pager
 
 	// The waits of this node for the peer. Only confirmOwed increases idleWait, and only it uses slowUntil.
 	idleWait  atomic.Int64 // the part that the peer's reports do not explain
+	hasAsked  bool         // askForReports was sent; guarded by peerPace.mu
 	slowUntil int64        // 0 unless the link is slow
-}
-
-// loadOf returns the state for a peer, and creates it if necessary.
-func (p *peerPace) loadOf(peer string) *peerLoad {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.loads == nil {
-		p.loads = map[string]*peerLoad{}
-	}
-	if p.loads[peer] == nil {
-		p.loads[peer] = new(peerLoad)
-	}
-	return p.loads[peer]
-}
-
-// beginPeerBroadcast records that the rest of the round works on a broadcast from b.peer.
-func (b *Batch) beginPeerBroadcast() {
-	if b.peerLoad == nil {
-		b.peerLoad = b.e.links.pace.loadOf(b.peer)
-		b.peerLoad.isDelivering.Store(true)
-	}
 }
 
 // noteDelivered records what the message that b has just delivered leaves for the store and the pager. The commit of a small round does
@@ -73,6 +57,16 @@ func (x *peerLoad) noteDelivered(b *Batch) {
 // isBusy reports whether e is working on the peer's broadcasts.
 func (x *peerLoad) isBusy(e *Engine) bool {
 	return x.isDelivering.Load() || uint64(e.durable.store.Committed()) < x.commitAt.Load() || e.pager.rounds.Load() < x.awaitedRound.Load()
+}
+
+// reportBusy sends syncBusy if that is due. No lock is held.
+func (c *Conn) reportBusy() {
+	if x := &c.link.load; x.isReported.Load() && x.isBusy(c.l.e) {
+		c.Do(func(b *Batch) {
+			c.sendSync(b, syncBusy, nil)
+			c.flush(b) // the output would otherwise wait for the end of the link's own round
+		})
+	}
 }
 
 // noteBusyReport counts a report of the peer.
@@ -143,7 +137,7 @@ func (l *links) requestConfirmations() (asked []peerWait) {
 		if !hasAudience {
 			continue
 		}
-		load := p.loadOf(c.link.peer)
+		load := &c.link.load
 		isSlow := load.isSlow(c)
 		if needsMarker {
 			c.Do(func(b *Batch) { b.sendMarker(endOfEpoch, c.session) })

@@ -23,6 +23,9 @@ func (c *Conn) handleSync(b *Batch, kind string, body []byte) Next {
 		return c.handleRelayedRoutes(b, body)
 	case string(syncAskParts):
 		return c.handleAskParts(b, body)
+	case string(syncBusy):
+		c.link.load.noteBusyReport()
+		return ReadOn
 	case string(syncParts):
 		return c.handleParts(b, body)
 	}

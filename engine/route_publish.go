@@ -33,9 +33,6 @@ func (b *Batch) publish(m *Message, en *topicEntry, publisher qos2Packet) (n int
 		lock = &b.e.moves.broadcasts
 		b.beginBroadcast()
 	}
-	if b.peer != "" && (!en.matched || en.receivers() >= minAudience) {
-		b.beginPeerBroadcast()
-	}
 	var turn *turns.Turn
 	if m.Retain && !en.crossed { // subscribers get the values of a topic in the order in which they are retained
 		turn = b.e.retainer.turns.Take(en.topic)

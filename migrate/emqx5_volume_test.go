@@ -27,7 +27,7 @@ func restartOnVolume(t *testing.T, n *node.Node, dir string, environ ...string) 
 	testkit.Must(t, err)
 	next = nodetest.Run(t, node.Options{Config: cfg, Output: t.Output()})
 	for _, a := range next.Engine().Alarms().List() {
-		if a.ID == "emqx_settings_ignored" {
+		if a.ID == "unapplied_settings" {
 			alarm = a.Summary
 		}
 	}

@@ -346,7 +346,7 @@ var (
 		Advice: "[A missing or empty file](../guides/lost-configuration.md#a-missing-or-empty-file)",
 		Hides:  []*Definition{NotServing},
 	})
-	EMQX5Ignored = declare("emqx_settings_ignored", Definition{
+	EMQX5Ignored = declare("unapplied_settings", Definition{
 		Severity: Critical, Title: "Settings of EMQX 5 are not in effect",
 		Cause:  "The node has found HOCON files of EMQX 5, or variables that ask for a cluster which it has not formed. A new node rejects clients.",
 		Advice: "[Settings of EMQX 5](../guides/lost-configuration.md#settings-of-emqx-5)",

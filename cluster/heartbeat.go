@@ -374,7 +374,7 @@ func (c *Cluster) State(caller string) (api.PeerState, error) {
 		out.DiskWaitMs = new(wait.Milliseconds())
 	}
 	if r := c.replicator.Load(); r != nil && c.ready.Load() {
-		out.HomeBytes = new(r.measureHomes())
+		out.HomeBytes, out.Capacity = new(r.measureHomes()), new(r.measureCapacity())
 	}
 	stale := c.isStale()
 	c.mu.Lock()

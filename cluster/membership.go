@@ -562,7 +562,7 @@ func (c *Cluster) Status() (api.ClusterStatus, error) {
 	}
 	out := api.ClusterStatus{
 		Cluster: c.o.Cluster, Node: c.o.Node, Discovery: api.ClusterStatusDiscovery(c.o.Discovery),
-		State: api.Member, Members: []api.ClusterMember{}, Replication: replicationOut(c.Replication()),
+		State: api.Member, Members: []api.ClusterMember{}, Replication: c.replicationOut(c.Replication()),
 	}
 	if c.WillRestart() {
 		out.Restarting = new(true)

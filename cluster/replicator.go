@@ -15,6 +15,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 	"github.com/lacewing-mqtt/lacewing/replica"
@@ -45,6 +46,8 @@ type ReplicatorOptions struct {
 	// HomeBytes estimates the memory that another node needs to adopt the home of this node's engine, or of one of its guests. It is not
 	// called before Start.
 	HomeBytes func(*engine.Engine) int64
+	// Capacity measures the node's load and its room. It is not called before Start.
+	Capacity func() api.PeerCapacity
 	// Restart is called at most once, after the node's engine has been halted and as soon as delaysRestart allows it. The node
 	// must then be closed and started again.
 	Restart func(reason error)

@@ -11,15 +11,18 @@ import (
 // ConfirmStatus updates a result of Status that says that the node is safe to stop; see [Cluster.ConfirmedReplication].
 func (c *Cluster) ConfirmStatus(ctx context.Context, s *api.ClusterStatus) {
 	if s.Replication != nil && s.Replication.SafeToStop {
-		s.Replication = replicationOut(c.ConfirmedReplication(ctx))
+		s.Replication = c.replicationOut(c.ConfirmedReplication(ctx))
 	}
 }
 
 // replicationOut converts the state of replication to its form in the node API.
-func replicationOut(r Replication) *api.Replication {
+func (c *Cluster) replicationOut(r Replication) *api.Replication {
 	out := &api.Replication{
 		Setting: r.Setting, Copies: r.Copies, SafeToStop: r.SafeToStop, Reasons: r.Reasons,
 		Adoptions: r.Adoptions, Retirements: r.Retirements, Homes: make([]api.Home, len(r.Homes)),
+	}
+	if shortages, known := c.Shortages(); known {
+		out.Shortages = new(append([]api.Shortage{}, shortages...))
 	}
 	for i, h := range r.Homes {
 		copies := make([]api.HomeCopy, len(h.Copies))

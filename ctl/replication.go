@@ -99,14 +99,20 @@ func (s *session) printReplication(cmd *cobra.Command, node string, r *nodeapi.R
 	return err
 }
 
-// stopVerdict says whether it is safe to stop a node, and why not.
+// stopVerdict says whether it is safe to stop a node, and why not. A shortage is only a warning, because raising a limit can take a
+// rolling restart.
 func stopVerdict(node string, r *nodeapi.Replication) string {
-	if r.SafeToStop {
-		return "it is safe to stop " + clean(node)
+	lines := []string{"it is safe to stop " + clean(node)}
+	if !r.SafeToStop {
+		lines[0] = "it is not safe to stop " + clean(node) + ":"
+		for _, reason := range r.Reasons {
+			lines = append(lines, "  "+clean(reason))
+		}
 	}
-	lines := []string{"it is not safe to stop " + clean(node) + ":"}
-	for _, reason := range r.Reasons {
-		lines = append(lines, "  "+clean(reason))
+	if r.Shortages != nil {
+		for _, shortage := range *r.Shortages {
+			lines = append(lines, "warning: "+clean(shortage.Message))
+		}
 	}
 	return strings.Join(lines, "\n")
 }
@@ -135,7 +141,7 @@ func (s *session) safeToStopCommand() *cobra.Command {
 			}
 		}
 	})
-	c.Long = c.Short + ".\n\nThe command succeeds if every home keeps a quorum of current copies without this node. Otherwise it prints the\nreasons and fails. Run it before each step of a rolling restart."
+	c.Long = c.Short + ".\n\nThe command succeeds if every home keeps a quorum of current copies without this node. Otherwise it prints the\nreasons and fails. Run it before each step of a rolling restart.\n\nIt also warns if the other nodes lack the memory, the disk space or the connections for the load of this node. A\nwarning does not change the exit code."
 	c.Example = "  lacewing ctl cluster safe-to-stop --wait 5m"
 	DurationVar(c.Flags(), &wait, "wait", "how long to wait for it to become safe")
 	return c

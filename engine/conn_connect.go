@@ -285,7 +285,14 @@ func (c *Conn) authenticateBlocking(hs *handshake, l *authEntry, rest []chainEnt
 func (c *Conn) runBlocking(d *authPool, work func(context.Context) func(*Batch) Next) Next {
 	if p := &c.hs.connect; p.Will != nil { // the will points into the read buffer
 		w := *p.Will
-		w.Payload, w.Properties = bytes.Clone(w.Payload), bytes.Clone(w.Properties)
+		w.Properties = bytes.Clone(w.Properties)
+		c.mu.Lock()
+		if c.will != nil { // a whole fleet can be waiting for its sessions, so the payload exists only once
+			w.Payload = c.will.m.Payload
+		} else {
+			w.Payload = bytes.Clone(w.Payload)
+		}
+		c.mu.Unlock()
 		p.Will = &w
 	}
 	c.hs.work, c.hs.pool = work, d

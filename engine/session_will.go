@@ -141,6 +141,20 @@ func (e *Engine) hasAccessRules() bool {
 	return len(e.authorizers.get()) > 0 || e.settings.Load().ACLNoMatch == Deny
 }
 
+// willSize returns the bytes of the payload and the properties of the session's will, or 0.
+func (v sessionView) willSize() int {
+	w := v.session.will
+	if c := v.session.conn.Load(); c != nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		w = c.will
+	}
+	if w == nil {
+		return 0
+	}
+	return len(w.m.Payload) + len(w.m.Properties)
+}
+
 // willOf returns the will of s or of its connection, and the client to check access rules against. It returns nil for
 // a will that must not be stored or sent to other nodes (see will.local). s.mu is held.
 func (s *Session) willOf() (*will, *ClientInfo) {

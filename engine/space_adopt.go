@@ -81,3 +81,33 @@ func (e *Engine) StrandedSessions(limit int) (clientIDs []string) {
 	}
 	return clientIDs
 }
+
+// FailoverSpace returns the bytes that other nodes would have to store if this one were lost, and how many its own store can copy from
+// them. isLimited is false if the store has no limit.
+func (k Backlog) FailoverSpace() (load, room int64, isLimited bool) {
+	e := k.p.e
+	own, _ := e.AdoptionSize()
+	pages := k.p.live.Load()
+	return own + pages, max(-e.missingDisk(e.durable.live.Load()+pages), 0), e.usableDisk() > 0
+}
+
+// RetainedMemory returns about how many bytes of memory the retained messages take. Every node of a cluster has them.
+func (e *Engine) RetainedMemory() int64 {
+	total, _, _ := e.space.retained.of(owner{})
+	return total.memory()
+}
+
+// WillMemory estimates the bytes that the wills of the connected clients take, from a sample. An adopter loads them, but
+// [Engine.AdoptionSize] does not include them.
+func (e *Engine) WillMemory() int64 {
+	const samples = 64
+	_, clients := e.page(dimConnected, 0, 0)
+	n, sum := min(clients, samples), int64(0)
+	for i := range n {
+		some, _ := e.page(dimConnected, int(int64(i)*int64(clients)/int64(n)), 1)
+		for _, s := range some {
+			s.view(func(v sessionView) { sum += int64(v.willSize()) })
+		}
+	}
+	return sum * int64(clients) / int64(max(n, 1))
+}

@@ -15,6 +15,8 @@ func replicationDesc(name, help string, labels ...string) *prometheus.Desc {
 var (
 	wantedCopiesDesc    = replicationDesc("wanted_copies", "Number of copies that each home should have.")
 	safeToStopDesc      = replicationDesc("safe_to_stop", "1 if every home keeps a quorum of current copies when this node stops.")
+	missingBytesDesc    = replicationDesc("failover_missing_bytes", "Memory or store that the other nodes would lack without this node. Absent while that is unknown.", "resource")
+	missingClientsDesc  = replicationDesc("failover_missing_connections", "Clients of this node that the other nodes would refuse. Absent while that is unknown.")
 	homesDesc           = replicationDesc("homes", "Number of homes in the cluster as this node sees them, by state.", "state")
 	underReplicatedDesc = replicationDesc("under_replicated_homes", "Number of homes in the cluster with too few current copies, as this node sees them.")
 	adoptionsDesc       = replicationDesc("adoptions_total", "Homes that this node has adopted.")
@@ -59,6 +61,15 @@ func exportReplication(ch chan<- prometheus.Metric, node string, r *nodeapi.Repl
 	gauge(underReplicatedDesc, underReplicated)
 	gauge(wantedCopiesDesc, float64(r.Copies))
 	gauge(safeToStopDesc, flag(r.SafeToStop))
+	if r.Shortages != nil {
+		missing := map[nodeapi.ShortageResource]float64{}
+		for _, s := range *r.Shortages { // the same clients can exceed several limits
+			missing[s.Resource] = max(missing[s.Resource], float64(s.Missing))
+		}
+		gauge(missingBytesDesc, missing[nodeapi.ShortageMemory], string(nodeapi.ShortageMemory))
+		gauge(missingBytesDesc, missing[nodeapi.ShortageStore], string(nodeapi.ShortageStore))
+		gauge(missingClientsDesc, missing[nodeapi.ShortageConnections])
+	}
 	ch <- prometheus.MustNewConstMetric(adoptionsDesc, prometheus.CounterValue, float64(r.Adoptions))
 	ch <- prometheus.MustNewConstMetric(retirementsDesc, prometheus.CounterValue, float64(r.Retirements))
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -44,7 +45,7 @@ func (n *Node) openReplicator(ctx context.Context, o store.Options) (err error) 
 	n.supervisor.Extend(timeout + host.ExtendBy)
 	n.replicator, err = n.cluster.OpenReplicator(ctx, cluster.ReplicatorOptions{
 		Store: o, LeadTimeout: timeout,
-		HasRoom: func(bytes int64) bool { return bytes < n.memory.Room() }, HomeBytes: n.homeBytes,
+		HasRoom: func(bytes int64) bool { return bytes < n.memory.Room() }, HomeBytes: n.homeBytes, Capacity: n.capacity,
 		Restart: func(reason error) {
 			n.restarting.Store(true)
 			if damage, ok := errors.AsType[*store.DamageError](reason); ok { // its advice is for a node that cannot start
@@ -72,6 +73,29 @@ func (n *Node) homeBytes(e *engine.Engine) int64 {
 		restored, read = max(st.Live-e.Backlog().Stats().LiveBytes, 0), 0 // pages stay on disk
 	}
 	return max(restored+read, min(int64(n.memory.Live()), memoryPerStoredByte*restored+memoryPerReadByte*read))
+}
+
+// capacity measures what this node would pass to the others if it were lost, and how much it can take from them.
+func (n *Node) capacity() api.PeerCapacity {
+	connections := func(current, limit int) api.PeerPool {
+		if limit == 0 {
+			return api.PeerPool{Load: int64(current), Room: cluster.UnlimitedRoom}
+		}
+		return api.PeerPool{Load: int64(current), Room: int64(max(limit-current, 0))}
+	}
+	live := int64(n.memory.Live())
+	k := api.PeerCapacity{
+		MemoryLimit: int64(n.memory.Limit()), MemoryUsed: live, MemoryLoad: max(live-host.IdleMemory-n.engine.RetainedMemory(), 0),
+		Descriptors: connections(n.connections(), n.maxConnections()), Listeners: map[string]api.PeerPool{},
+	}
+	var isLimited bool
+	if k.Store.Load, k.Store.Room, isLimited = n.engine.Backlog().FailoverSpace(); !isLimited {
+		k.Store.Room = cluster.UnlimitedRoom
+	}
+	for _, l := range n.engine.Listeners() {
+		k.Listeners[l.Protocol+" "+l.Name] = connections(l.CurrentConnections, l.MaxConnections)
+	}
+	return k
 }
 
 // homeID returns the ID by which other nodes know this node's engine.

@@ -1990,8 +1990,18 @@ components:
         homes: {type: array, items: {$ref: '#/components/schemas/Home'}, description: 'All homes, sorted by owner.'}
         safe_to_stop: {type: boolean, description: Whether every home keeps a quorum of current copies if this node stops now.}
         reasons: {type: array, items: {type: string}, description: Why it is not safe to stop this node., x-go-type-skip-optional-pointer: true}
+        shortages: {type: array, items: {$ref: '#/components/schemas/Shortage'}, description: 'What the other nodes would lack without this node. Absent if that is unknown, because fewer than two of them accept clients, or one runs release 0.8.0 or earlier.'}
         adoptions: {type: integer, format: int64, description: Number of homes that this node has adopted since it started.}
         retirements: {type: integer, format: int64, description: Number of adopted homes that this node has emptied since it started.}
+
+    Shortage:
+      type: object
+      description: A resource that the other nodes would lack after the loss of a node.
+      required: [resource, missing, message]
+      properties:
+        resource: {type: string, enum: [memory, store, connections], x-enum-varnames: [ShortageMemory, ShortageStore, ShortageConnections], description: The resource that is short.}
+        missing: {type: integer, format: int64, description: 'The missing bytes, or the number of clients that would be refused.'}
+        message: {type: string, description: 'The shortage and its remedy, in full sentences.'}
 
     Home:
       type: object
@@ -2113,13 +2123,34 @@ components:
         marks: {type: integer, format: int64, description: Epoch of the node's liveness table.}
         disk_wait_ms: {type: integer, format: int64, description: Milliseconds for which the node's disk has not finished a write. Absent while the disk responds.}
         gone: {type: array, items: {type: string}, description: IDs of the members that have closed their connections to the node and refuse new ones.}
-        home_bytes: {type: object, additionalProperties: {type: integer, format: int64}, description: 'Estimated memory in bytes that another node needs to adopt the node''s home, by home ID.'}
+        home_bytes: {type: object, additionalProperties: {type: integer, format: int64}, description: 'Estimated memory in bytes that another node needs to adopt each home that the node hosts, by home ID.'}
+        capacity: {$ref: '#/components/schemas/PeerCapacity'}
         loading: {type: object, additionalProperties: {$ref: '#/components/schemas/PeerLoad'}, description: 'The journals that the node is loading, by home ID.'}
         state: {type: string, description: 'What the node may do, as in its own status.', x-go-type-skip-optional-pointer: true}
         logins: {type: array, items: {type: string}, description: The plugins whose servers accept the node's own login.}
         recovered: {type: boolean, description: Whether the node has recovered its cluster without the calling node., x-go-type-skip-optional-pointer: true}
         reaches: {type: object, additionalProperties: {type: boolean}, description: 'Whether the node''s last heartbeat to each other member has succeeded, by node ID.'}
         aside: {type: array, items: {type: string}, description: IDs of the members that the leader has told to step aside because of a broken link. Absent unless the node is the leader or in contact with it.}
+
+    PeerCapacity:
+      type: object
+      description: What a node would pass to the others if it were lost, and how much it can take from them. Sizes are in bytes.
+      required: [memory_limit, memory_used, memory_load, store, descriptors]
+      properties:
+        memory_limit: {type: integer, format: int64, description: 'The memory limit, or 0 if it is unknown.'}
+        memory_used: {type: integer, format: int64, description: The live data of the process.}
+        memory_load: {type: integer, format: int64, description: The part of `memory_used` that the other nodes do not have already.}
+        store: {$ref: '#/components/schemas/PeerPool'}
+        descriptors: {$ref: '#/components/schemas/PeerPool'}
+        listeners: {type: object, additionalProperties: {$ref: '#/components/schemas/PeerPool'}, description: 'The connections of each listener, by protocol and name.', x-go-type-skip-optional-pointer: true}
+
+    PeerPool:
+      type: object
+      description: A resource whose load can spread over the other nodes.
+      required: [load, room]
+      properties:
+        load: {type: integer, format: int64, description: What the other nodes would have to take.}
+        room: {type: integer, format: int64, description: How much more the node can take.}
 
     PeerLoad:
       type: object

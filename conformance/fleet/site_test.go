@@ -108,7 +108,7 @@ func newSite(t *testing.T) *site {
 			"listener.ssl.external.certfile": certFile, "listener.ssl.external.keyfile": keyFile,
 			"mqtt.allow_anonymous": "false", "tenants.required": "on", "store.max_bytes": fmt.Sprint(storeSize),
 			"mqtt.acl_file": aclFile, "zone.external.session_user_mismatch": "reject",
-			"node.memory_limit": "1GB", "node.event_loops": "7", "cluster.replication.rack": fmt.Sprint("rack-", i),
+			"node.memory_limit": fmt.Sprint(memoryLimit), "node.event_loops": "7", "cluster.replication.rack": fmt.Sprint("rack-", i),
 			"plugins.loaded": "dashboard,management,modules,recon,retainer,delayed_publish,bridge_mqtt,auth_username",
 
 			"rule.readings.sql": "SELECT topic, qos, payload FROM " + strings.Join(sources, ", "), "rule.readings.sink": "db",
@@ -240,11 +240,20 @@ func (s *site) checkHealth(members []*node) error {
 	return nil
 }
 
-// start starts the node's process, and does not wait for it.
+// memoryLimit is that of each node's container, in bytes.
+const memoryLimit = 1 << 30
+
+// start starts the node's process, and does not wait for it. As in a container, it is killed if it exceeds its memory limit.
 func (n *node) start() {
 	n.Output = io.MultiWriter(&logReader{site: n.site}, n.openLog(n.Name))
 	testkit.Must(n.t, n.Start())
-	n.t.Cleanup(n.Kill) // before the servers that it uses
+	memory := n.Current().WatchMemory(memoryLimit)
+	n.t.Cleanup(func() { // before the servers that it uses
+		n.Kill()
+		if memory.Killed() {
+			n.t.Errorf("%s was killed, because it used %d MiB with a memory limit of %d MiB", n.Name, memory.Peak()>>20, memoryLimit>>20)
+		}
+	})
 }
 
 func (n *node) ctl(args ...string) error {

@@ -343,6 +343,27 @@ func (e ScriptAction) Valid() bool {
 	}
 }
 
+// Defines values for ShortageResource.
+const (
+	ShortageConnections ShortageResource = "connections"
+	ShortageMemory      ShortageResource = "memory"
+	ShortageStore       ShortageResource = "store"
+)
+
+// Valid indicates whether the value is a known member of the ShortageResource enum.
+func (e ShortageResource) Valid() bool {
+	switch e {
+	case ShortageConnections:
+		return true
+	case ShortageMemory:
+		return true
+	case ShortageStore:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for StoreStatusDurability.
 const (
 	Fsync    StoreStatusDurability = "fsync"
@@ -1101,6 +1122,27 @@ type PeerBatchedCommit struct {
 	Token string `json:"token"`
 }
 
+// PeerCapacity What a node would pass to the others if it were lost, and how much it can take from them. Sizes are in bytes.
+type PeerCapacity struct {
+	// Descriptors A resource whose load can spread over the other nodes.
+	Descriptors PeerPool `json:"descriptors"`
+
+	// Listeners The connections of each listener, by protocol and name.
+	Listeners map[string]PeerPool `json:"listeners,omitempty"`
+
+	// MemoryLimit The memory limit, or 0 if it is unknown.
+	MemoryLimit int64 `json:"memory_limit"`
+
+	// MemoryLoad The part of `memory_used` that the other nodes do not have already.
+	MemoryLoad int64 `json:"memory_load"`
+
+	// MemoryUsed The live data of the process.
+	MemoryUsed int64 `json:"memory_used"`
+
+	// Store A resource whose load can spread over the other nodes.
+	Store PeerPool `json:"store"`
+}
+
 // PeerClient defines model for PeerClient.
 type PeerClient struct {
 	Bridge      bool      `json:"bridge"`
@@ -1533,6 +1575,15 @@ type PeerPluginSetting struct {
 	Value    string `json:"value"`
 }
 
+// PeerPool A resource whose load can spread over the other nodes.
+type PeerPool struct {
+	// Load What the other nodes would have to take.
+	Load int64 `json:"load"`
+
+	// Room How much more the node can take.
+	Room int64 `json:"room"`
+}
+
 // PeerRoutePage defines model for PeerRoutePage.
 type PeerRoutePage struct {
 	Items []string `json:"items"`
@@ -1595,6 +1646,9 @@ type PeerState struct {
 	// Boot Identifies the current process. Absent until the node serves clients.
 	Boot *string `json:"boot,omitempty"`
 
+	// Capacity What a node would pass to the others if it were lost, and how much it can take from them. Sizes are in bytes.
+	Capacity *PeerCapacity `json:"capacity,omitempty"`
+
 	// DiskWaitMs Milliseconds for which the node's disk has not finished a write. Absent while the disk responds.
 	DiskWaitMs *int64 `json:"disk_wait_ms,omitempty"`
 
@@ -1607,7 +1661,7 @@ type PeerState struct {
 	// HeardMs Milliseconds since the calling node last responded to this node. Absent if it never has.
 	HeardMs *int64 `json:"heard_ms,omitempty"`
 
-	// HomeBytes Estimated memory in bytes that another node needs to adopt the node's home, by home ID.
+	// HomeBytes Estimated memory in bytes that another node needs to adopt each home that the node hosts, by home ID.
 	HomeBytes *map[string]int64 `json:"home_bytes,omitempty"`
 	Id        string            `json:"id"`
 
@@ -1785,6 +1839,9 @@ type Replication struct {
 	//
 	// Example: auto
 	Setting string `json:"setting"`
+
+	// Shortages What the other nodes would lack without this node. Absent if that is unknown, because fewer than two of them accept clients, or one runs release 0.8.0 or earlier.
+	Shortages *[]Shortage `json:"shortages,omitempty"`
 }
 
 // RestoredBackup Example: {"created":"2026-12-26T02:00:00Z","delayed":4,"dropped":0,"expired":12,"outbound":0,"queued":53000,"retained":800,"sessions":1200,"warnings":[]}
@@ -1886,6 +1943,21 @@ type ScriptState string
 
 // ScriptAction defines model for ScriptAction.
 type ScriptAction string
+
+// Shortage A resource that the other nodes would lack after the loss of a node.
+type Shortage struct {
+	// Message The shortage and its remedy, in full sentences.
+	Message string `json:"message"`
+
+	// Missing The missing bytes, or the number of clients that would be refused.
+	Missing int64 `json:"missing"`
+
+	// Resource The resource that is short.
+	Resource ShortageResource `json:"resource"`
+}
+
+// ShortageResource The resource that is short.
+type ShortageResource string
 
 // StoreStatus defines model for StoreStatus.
 type StoreStatus struct {
@@ -26368,246 +26440,254 @@ var swaggerSpec = []string{
 	"D+NS2sF7aQFdDQbT4wjUw1nXG1kU6KwAOe2hfHcNty5VMf3pXo7pzD1/BTGke35nyG0S0gmvjjkB10LU",
 	"V7zo4rwf7xIvIh3hrnHN3XBFJDZUU1l4/F6Z1aIn9lJrZVWmint9nL5x1euMfAg/4GD+cepmjw7yvwjK",
 	"+4HTRoiufvt2KdHVWyMO7TvSUC4p8peqpL5Ix2QRLQWh9R5sFwMPgvPvWiT09nNobbKUHiZV3RzlgPMz",
-	"8d/vWyy2u9pfZa/QOShN7iwIeig6KB8OHM3ozO1QN/iOsWJI9QAYu7evMqHtkcf2wGlz2675cole30Os",
-	"8p4evdfhc1fPVX9VQfpsJtWGCAWDDl7MEBFV4pMX7eIOf9DYXS8ksd8w1/o+euPP51H+6nagi2QhUFAy",
-	"x3XaaA9bwjiwyvJUHo379U4HNt/TpJDGjlBk8MteJe5dJxQb6XF5Yv2qWvLbr6Qj/6LpMQegxnN/6S+x",
-	"9lNWrFYboZ+o5RO7UWzRgKOyo+SPn1ibvdGUd8HUpMni+3207AXBu5ZVnuqzN9Dza7jSMiFzcCb91iV+",
-	"3KPDpv1P6OO7IpzI/o5RTgjkjPfl/u32Xps+UOwRyDhcjtlesPshL51jeo7Tz7ksEQWo29ixBw91j1uG",
-	"mgZOJ6JW2fro93YWix+ZDoCturUCnphbzbHqyjjlAwiFjlVj+da05behUw88gq7VWnCbdG0OKCvDSkpY",
-	"XhJn2/9+tBhuqdVxCDz/5tt9QRE2cSdNxP06wF/LG1E5VcLC+QWvRIvMhoCDG2iWp4wY5zvv4wJc7BCd",
-	"/qJ5Sp87Xi9diyI/7gVVJJHCWzTJCNARofgKBGmPeobcJy21SIJstlFTbkPoIKcgxt1zSn2cwOdCrhzd",
-	"IZq6aMwWMKSxV+NBDOn+opbOniZ4fxV+fxTvI4scyjikjw/N6w2AZH8EC+kwU6noxBErAWuBo/CuhtPg",
-	"4tNKYelJsqPNpB2akGCFvsydrlzYOodvqT8TPhjh1VrNK0OZG+s2eHwUH+D23aPsUdzaZGMVbcPmiFvL",
-	"ar5qO6VQiyBoWQN/uBeK4+Z47n+nNgd5Hz48uPkNpr13N7//xu+v0h8gXoduPhSALXfuSzmz5kkU6jO2",
-	"kLbktZ/Cs5PnXzN8+HD1fd+tRYMN0fMd1JQm3BAqBYP+k9Js7qQ9YPqSWP8qdDW4D2EeWnatk57reAGp",
-	"63H/hjp6IWljY56pssVCJqU37hURhQg9jrY04Ldm/9ZtwfQCsdG5FfrfZ2zuJNTeZ+mwY8Vw2zRpvlKV",
-	"ezjCQgZhLaoc6hUKsbThW06vBLhpbDCGD/i9bxOhRKGqFSnze4SE/A2cRZts3D5lNYdSIWmZUWzJ9Yyd",
-	"IdcHuOiKoF5RQjvimhmb59hTjqbilwIxuM1eZ182D40bIXc516qen1LPZMVy5btxALXb8otAoBaBLAb4",
-	"9woI7iyUR95gWB68KhClI90I21NwSMjyWW2IhZIE6+/pPNZ3+mSVcV2FbqgPh4OHd12y2iLue+IJBXsF",
-	"pIRyFvQ1QRIPlB0RoA7xTSUEBnZDcy0+eA6P1xTdbo4RGb+657yjjqcVWTxOwB9uao2YOl0AEAgrXimP",
-	"QshOop507WkMbrdHDAqTcb6vTx2W/gkFtwetj55HeD7HiaGiTItMyBuhWdkYy5bCZmuovfSZ5U7C6K/a",
-	"IicY4F7be8ydr9t1Hqey4O24E75+/vUBLcbfv37YwS3Azo+Pq8h7kzJVL9sKORKAu7IO/Q87fYHi7uBO",
-	"iJJUY0oDntV9i3z/r5U8jyQdxouFc59K0JNhcKwHBV/sG20gwSzLRMilTYH6hCSuvnB4D6QCHuargw8N",
-	"x5iEvpGpO3oO2Ezuos65WS+UU1Ig27OFF3nz1/fv0ymQ68Y63rtvMGDXAlZG5NGhgAYGiMqbKN/a9ZHQ",
-	"QjvRpTYjrN2lfap2N2KIA6hkbwCs7Pd75LK1sbD4k73zIQS2dDYzb3vPOWlTKA4tR7nvgZPoL55so/3D",
-	"1nZgFQHLVgueT33H0youOIufgTS1sSk8+Hiy8VNc1ID56N2ZpBMV++JlTq3HaBmFICpSlyDz5z7p7bse",
-	"grCi0NYa59S3ob14gmlHwBkr+EIU4ZJDzSUdox6L19eW08ZFqMNBjF4ou/HdCPCxdp44i/BpcoX00k3d",
-	"iI+VihHqw5OJiU6PDB0Io84rUe4htkqU1fWR+F4fJwfEL/AwqU3asXmc5trNozkcajlM/bUq+6gfWv0c",
-	"Tf3dBmSwzjGk+mW5TIU7ziqm3F+idnwIk7aDv+CVRsK8cOP6pOIu5UdBePlJEYjXH4fmndhhFX4/eotb",
-	"MhwiK318iJ7vsDLrYD5t/zXTEQS9mmA+nN2KU4EId2Iqlaq2pWpStV5CIo5jBSW57uRm0FuiAtU+cx9Z",
-	"QnMo4FPpz3bu8XNAR6lWZB/cS/NfqKY6CDcsDYPnfBeyG6FxPm118fIR5nYQhSsRbaWOVsHB1raGDl3V",
-	"7oeRdPRVYXiJSOpXqip68iT26PaVAdgnD6XCQrFVWFnsxiTfoRvkXovrL//9cGijI5Nhp/fWThtUkF4b",
-	"Tg2yeGPQzcr3GWb0rTXifD7INRWf90OXVPKuGJ6oaYqEHMm76XZ3cDvdZoTr8PCoCAdWk6C6bv9wJN2B",
-	"PAfDcfT5IUoHfKVdFfGBMt+xA+UDu0d8q6arlJfzbevRpdZyHV8TvGjwXAanUtSkDuvj90ofj7B5jlzF",
-	"9mEps/R32L7h0RNkH5sT4EtFenIDjsH7+Wfo3d3v0+yR6d6d2VTYyzm/l5D3Ze13OIKodd2nn8lvD7vz",
-	"Rv6rp4B/0for4k3FHtHQdhvcEqFjLYIBAo6wY38ICoB7AWrlyLYuH/Ys3A2jM4ixx0bpvKtfeLyEisJT",
-	"D0vZB60fQfEyeKPcFUltJW9EMmqFDYfaPB7MBgL/iGFGaUuAfz6jB3l1K3xkPheFvBE66okRM1ss652O",
-	"BuWS1HB91l9w8XD785CAb8d6qB4VxG3kZD4xfhvSro+j3wq7Ubqv2S7+kS2E3Qjh5GgJMIbeC+wBDL2f",
-	"C/Ip2oTKUnDTaGyXvZ8+Xajs+kotl0bYq/IARAcOCwFalV1DZspa8DywdqfFLviIaex8JHQKAMZd8ZXo",
-	"nQqghIQjqrT3qYe+y61/ejcSGWbPM6dkFSJflWT9jJgaxa7zvgpxdNb7p9riZ9qqtjnFzmYd2aciTEMn",
-	"kTB2ZlFDdoy7AkJdCneXrODaLgS3obfNWCI4sXxltayTG/TKVxn41OvOYIFNMPsh/N4AYN/IGbgPDG8B",
-	"DEFOkwcmPgw+RHgY+2GJvhdqC+vf48l4grucsnO2euVQsulMBAqwT5RC8fxZt46wd/fg2W+OeHjssyW/",
-	"vQpQ2iN2EuFNrkKgavwrkDU+7o1eFa/CdI5xhZe6dbzu+xC4ue7Zljvg1KRBVPz4CRQZt44dWnbp5GcY",
-	"b9A0sJPnHb/VgT/6uPPCCf1e769u/3BcJqx/sXfYAPa43yn8pqcKN+3Su2h7j0QBiFqLpbxNKoE3z8eY",
-	"Aj487l54cdQLPbg5uLBheryEurIE1lygViIh4t5Q371Ql+Hbw7NOV6X2wXlG+zXFYL7SYzYuPcnhmV3i",
-	"Asb2G4fa621P2yE/dIozAU78cFzYfdw/TP2dowf6lvJONVaMLcgdEXj9tHW3vb1KOOmWVxyhnxKpR/4J",
-	"dwIPPKL7AJsOl/KPQ/zoeTntNB28jIKNOzbLqG17OeJpUbWNKMc83tO/8QPcU1G7xpHqnayWhVytbX8+",
-	"2OEtc08d/k7oT5P+856Tav+xgS+MeHt8l8I48hNBC3QxBVpGC5vSYa/dOaVWGZF/h4p+sTHpWs7aOUeJ",
-	"fZp2j+vu2YyZOmLBAzLhoUAH+vpG/ymkX8+FxOs6jW3KLcdfHnFZ3e068iNBS/b+FaSjTkNpobxFz9oJ",
-	"X8QQWWDQ+TYghVqB92E7ttWkkbkYBFgr4y4VMJ7gudBYjasKyAkwVtQMPhVQ4RGUX6trUUGiTeSXKaAA",
-	"OkLnjL6qtGOfTFWWZ9YnSB+XIZUuBNutU8eq4lAH1vUatX07hb4RoQYg3UxZmusrd4iTXog3siikd3wv",
-	"ncIW4kxUC+Pep2C5ZUtZgVuScbbR0oodNwXksLvnyXUw9jKBuPxwQmXISasUy4rGWKEpGUlVMGY6u3KV",
-	"TBbtYx/whyHGqW9zGSX52rbVDzW7WjpOqsSGqUocmSe3Flznh7ek9cZ0kvPgTBGRRR5KZ7E4qxMnrcQN",
-	"HoaRW7FWpWh9Rg+WM/2jsbJ0V5wH6PXAvRTYiuuFKyFyjDHmqu50+HGTgz5dkCOHCBd7wqxHwcMDPBRq",
-	"pSPOzS6Ucg/y/gB6KKUx37XNSEib/iPVNoC8uHstT43Pnj5IIkBG7+lAS62/Qn23voE+b5CWvtttCb5z",
-	"JHYo16netx0UChqhC0Yxkn/xPI+QJZLCrCRMpkxWWdFQ8rmR1aoQT+BBeiAtX3rdVojPOMZ6j742PGVH",
-	"kq5z1Dejw8NDDlwnJE2TZUIAjPNii+vtYQUtMhWMlBHiNzxPuRooib2Zn0IwvXv4SqUasv3MTYdRqHDA",
-	"31skBT1MsFLWWM3rdqNn7EefBbaPdH4fEG2IJMkK6OIOhwFo//skZfQXZEwnW9UcaKsQ3xfStIEwX0DI",
-	"y0HevhN+cTh//k6nXWx1RZx5vxKqdNJYCDfSCBGASSijn4ak7itnBY+Syx0MsPD+caPZ0WZ7eP7qGArk",
-	"jeYLWfSh7hL0dt9fxo6y0qqpr4z8190I58T7Uatyxuoxz9daldL0iWenv1pRHfVFIyAK2uMoMJavRm+s",
-	"2VbZVVTpfMRrdwpQRCzRUmY68cGwlradjYmWHNYXM3HL/u2x22daP+3Eqvd3IjBhl8F2DmqvAIl71RxT",
-	"YnN0ssbIkqEuNBiWDw0lNwyn6oxawyeZ64P5eIayxv4Ejp73npTHYdPdkf69s2ghV3drueEPLCMUTPRz",
-	"tFbsjL0FncmRCGOV7GT2jKlS2pBAmLh5r3yAfKSYwpeMqOxRL5CvcXSQGTNbjp1ceO+I+dUcwDqPHcq/",
-	"NnqkHY7YIX5iHikydOi/M4nd5e+Svo/jfpUpmCgeMOMPnWtCl8ewCH+oQMRd8rp3+wgBNTAJfRvSTY4P",
-	"iPji1zuDnh9R+1of0fX80fMVj6uoPSaecqDcNsmq4L14LY0dfev80MjCUtpC4sKhULhIwQMGWKFxAcHQ",
-	"0WKvaajvxUUtH1GFQT9UrdWiQMHcdvl5s73862tyzrBn2CXo2emLFyffYh4+eB94J/8nSppeYxRzzOfS",
-	"7/dUiZUKvJKZqCyi81IegBGZFtawkptrzB9rh84lL5jN6u6wp9GVxTz85KHMAViXx3rCaaZY5J1wzJTs",
-	"3JgVhzssFj/JQlCuUfhOwjuwAWcJPnKci4yaxkIKUG85XgRT7J6bkrvXjSpyaUWOzcPIb08YBO1s9jeV",
-	"68qnm/T4OrDpndLMrMG5cl2pjYdbw3TBprBt0znbIhioJculCZHPOF7xuJ1wwx6lGaEuZMZtstkYokOH",
-	"B9wS2uY9JnI0GdGTLew77g02U6Q6cCSx/yRU9mDHJwoASHtk9mWmajncxhGfwKHBiQgOY9raNe/U5+/E",
-	"B1Joi76mfQrZ/1gzCYhzo7E8f1Zlsj09AquYdBM9rARzLG74UmCsT9VRNOQxGltjy7sy3fuppbDfwt49",
-	"FmVt5d332K34yqort+J+X6C4EZqiAddC1IZx9lujdFMCE1CYkZgBfKKBsa2qja/j37/gTRvx3j85EHt2",
-	"A8y9hzE6SzMcbR7goWTFxHJJPXDbq4E3Vh0U+n4ageU9i+7QZxqdx+4OpkUDgsL8wLPrpu5clr/7ZI3J",
-	"6eT5yfNvnzx7/uT5t+9Pnp+enJyenPx/E9Jw3QNfR0k9J75CMp+cPnsO7Ziotv2Ekjbyyek3L6CVl6b6",
-	"msnpd+5HL3jci+7nVlb//R972mCYXS/o3gIWBVdFyfOdTq0HEppwXXu57PiHUGswkoGjhKekUk6HBrHx",
-	"xNIyd9VEbd2lDnVzcCtxLRj4jFiloPjBsT800Robh/YbdPcJ7doR7pxDY+N8dGJVVjQ5Xf89MTql5UpW",
-	"vGA1t+sQykbMIRlv8qOIv0rZvonhFDCkqwWjRoGAYSeXS6EDGBPDtihx3B17oJqmDMH30BrwMVYBMbMh",
-	"Iido2+6+rJjb80VjKX5kPwLhW5HRy5+QwiEWbK3UtZkGKkO/A1m5X7VhzlzwnBXCWqHHHpA25bBnfCIC",
-	"PGcSTR5HF+4onR8eCD5tteDlA3sLWgF8sPRxdDmMl+F7edNCGwDts8eSiZaewt5Gmgx2dX44ah2wHTir",
-	"ubbOzqObBzqC3gPYyF9xEVUDa0Z7115Y0dFphXycFhlWkFYG8IO9uGfHJAWnMdJeBigbD5hOBaBpnLRe",
-	"R7+vN79zCCB2+9PnaM69SEOePA8RAdgl9VAA4N7u/HdN5Tb9vebZceGiI5Afkib8BbdrDyie8aKAQssS",
-	"myelsxCO9DOl9/ruNbkiuFVSdLyEpSUoyIti2AR1D0QpbvgUKKatp2KM2qZ1X+PSPpeUtAbudER+76P7",
-	"EvtfDS7CPSNyXMs0tKsGsCzwi2w9tvNqNXpBQ2zT6iOehXYSbdrpgxKQpov7E1s2lU9tDDgUuAW5WMqj",
-	"UxrTZVw/uZl2irjms6Lh8+F0Gw8FT+6b6aSpwj9zafiiwDiH3um2FLG6+8STGw6+ZmcqEZ++9p/BHz+0",
-	"38VfvGq/jr/4gcboqf/yx8Ni5SjSfErMH7FQ/8k5y7wLKl51WPPEuxoh456cukSDkSt3a6ZTOp3gisOP",
-	"6A4NP/4II4QfiRr0s7M2L51hfAm5TQNpOjv6iPxXQOYCw/orPH2gjmIe6Fi/Vpvb0ytV8JFWQ6QUhdGe",
-	"M0gzqL85ietBd7XQXPKKQcAqFK9jOxMcHcOuaItaRRja7rtTBmXhImf4F449AYE4GzWyrttP8fvvkyWr",
-	"h14cpB7OmR6MZbNv0nBsklOq9DvYBX6vgsUYXj12qKPyeNBVdDWCW2MvaZt171gYba02bdnM2HlwRtbU",
-	"++YY1u4mbXlRsDTbKoOCH3QoOF12uUw2uei5Bn9db1sQCFgIgActBKvJ8siB9AvhjEIPBLWf2b+FpzAR",
-	"uCeI0KaPHbgtoXiAzNJtlY0lESYE1d+c9B7Jak8M1EI/5NmjKXz//djC/E6WW19SvIlYzr3Bcm750cKx",
-	"kyCX4GnsHO8/ShDSS1BV8G8jx6n5qndN6DmJuD/28roXveDHhN21KnLEKUGXwdgZtKl9KYOzimBLWlOd",
-	"mUbfyBt/NQCukz9yrOxTorSAuGgvlsllzTPBeFGoDLbS0XPZQHch5PLY5WJqd4aAAvcVF4kMxjS8CT3G",
-	"Flt3DmqejW1rs5Pw2Hek6RlaVY+jwmdG9twGvCjCgaW+RSMnuK2y/nsas8LgmjY1OEKwVgiFzrQvyWMA",
-	"UcWnX/YRo/36XaDY/0RJmkckaDp5HAvGpA6V1FpSOjEk2L0XxiYj9EWhNn012rwym2Ngn8+yTBhzBm8d",
-	"9Dn5kdthkpPXPBP5BSRc3c9PdKhaPVUV+Q4ipSzrirJYxZBa7BkbgAihGpvUKfKm7gGulMakjnR7FCjt",
-	"jFE6Q6RL1lrcSNWYYHiPzqS7SuNit73xx7vKhpKX0rCNF5iGhJd1fDWP97b5Z+Pkm4sPP7w+v/z5YKQT",
-	"klviFFFqWd9uKn0hxZh/e5MAGIZKvJQqBRV6zqKVxsrMzJhTHwzof/G6d5tLF0XU/2VMraHg9chHC27s",
-	"FY2wk305eIwqcRveS9QSCV7jdnIbV76KW8tWXC+c0tAuC22gsfcz0n50rQJvjDh0keURZFhievCNsTcZ",
-	"FRanhIgBQPeOTkpPT7HlyDHNRgImUt7LaFrYRlcioLdjnhGoS1tjx4GaopKRXY/uop9OI6cZBXNPNxVo",
-	"D2tumFpQ5CdY/HecaJMkxmun9hPTgGHkd5gipFEiVzgHbCvsXfQMv/k0FzqJgYTRnk2DH93z886ZmnbO",
-	"/S4jp0SRu37zpki1qFoprRorK9EHn8atqLLteOcM0K79KgaaNxzy46xy2zvo4hgw6/xMjvbBEO17+3DZ",
-	"tRY8NyMiHBG12tc6A6Qplp79Pw6hR9F1EW9g8h0jskZLu710apZPhStl9cGk6nLf8hKd8DU3ZqM0tEJw",
-	"Bpx7JXQMAJUNLmluID5Fw66trSd//IF4NIne2r/gCVUVNHD1db1xv9S1YD+++esTsIysXBSCnV2cG5Yr",
-	"OG7Q62PG5gXPxAaaCdhijtWUBFOuKGXq7OJ89t/Vf1fO/j27OHfPoN2Ihex+MaGRbGhmBuUponLDoEHI",
-	"C6P8u95lnmkB+BC8CB/IVGW1KphRTjHygXcP2sAtZ6gYKL31xraqim2nhHtHfiGYd8Yr95dqxn7UWmk6",
-	"NJDaoPItm//+376E4L8np2w2m/0xh5X/ABeHiaAjTbD+LazSTBmvtn5YbBhD0p99/ewb6hz4n5e/vMWh",
-	"sIksQQO49QJa5bYWU/b18+89wrBSrHSfJdcS1rZP2TcnJ5ht8s3JiwiewpfDGqvqmnJTsLcoVjITxARi",
-	"Acz+G0pbZSYqdDZgiGNyVvNsLZ48n51Ead2T155JYIyzi/OoQPZ08mx2go872vJaTk4nL2YnsxcgM+0a",
-	"zslT3tj1U+sR+5RJ6Czvmgpp3GnNAj4NpXOhp9jrzD1x9vI1M6rRmTBTQg5RFXaZBH/lW+W5mFJz8eJx",
-	"BIdOJCaEofMZe8UtX3BDXjtxawVAyVI7u4Cj2tYW/9YIAJnlhjZWC160kAGBC85zp+AIY18rRKcjiMEf",
-	"VL5FvRI2nsB0fBLh038aNGPQmjtk68G330NjjK5cCwkfxLDuQ89PTh5+YJHj0PvustD1Uy0xE7fbdMeR",
-	"u93JmWOhr3GCqXHDQp7+qhXqwF+fPDv89IcKa3nkv7CR/tcnLw6/9JPSC5nnAsvFTVOW3BkUsJuM415j",
-	"xpezh8B3DFqH5SuMyPn0jX9MJ7dPeJNLd3dmihfCQA7/7RO/U0+0gkPmk9BhxKeLkJ+5EjaZrNPoyklr",
-	"yjwhV1MpLHci8jSWzFOQ29dia6ZswZ0I8TCJUwLFQMAZPACRRJ6x921WJUADycr4ogdomAoBA0jwdXej",
-	"KLb7B4AyTY/iRJVZYZ9gFlCXI9uSIFlxuLR3bcskJ/rctY/FNO6N7w+/8Y4KQLpM5igGnnxA8cENjXjr",
-	"jf9Vh7d4seFbk+QsYAVkq6jDlZtHXfgMkaRE/sWJXYJtil4EqTfnWSlmuSodT8zxRqvEhtjMo21v1qoQ",
-	"LRKJ4y+npEatCDD4Io1pnCw+BxUJxD1cewDuja0j3HVYqGo1pXsYRKkT5VRF02ZgEtwNJoVbvSVs/S5b",
-	"vsPFv4zWBReW5qWw4Gz7+/6hu1HXooNi1SWL1MYCWMaaQ8crt+fo68yBLrA+0BtgbVN3H1+LLS4CpoMF",
-	"NW4wd8lsPTLF6UTD2F5h5LhXBHew5IURCZyLf+ydua/7oOU33ZVgJijuyZ9ULN/rhNHme21DldzKrEOC",
-	"6Ly9jGuS8NANnTDk9YOSO4bo2i+7sWtRxuGVGMWpytnaY+A79TBCxwEjOlebqj0MBCW2jGt+UK7DaHEz",
-	"IkB+i+K+2A3HbNBS6R6fl7hMSpd4RDWjO1CPeA9oL58F9/1F2Fgz/8oQok7Mc8RFSW67kWJDVrNnt6e5",
-	"Dl34C5EC9vEaSZSX3umx5OawJRNMahAJyARBUksdWvJr4XtX9THGKzefS6xP+bS8gah2ENyP8AQ/C0Zx",
-	"9GOwswje5ZYylkladXLac7tfaFFzLSJQOHdrFwLvrth0VJoMHZA5zsCMJIhvlAiXCJJ3GhVFdlEfVeVh",
-	"rXQb0mEnt9+/ZP/2wYhgE2PF7r9PgTcNpBm1RYpVzvKdupzgYW2l19Q/KG+8EhOexpRq0lKUET7P5ZWn",
-	"tWNPWTWB/bEaD0xrp2kEijlqUcJB5E1m4lZa0p7nsH9ztpSiyNtUMcexzKzVJtRCrzTAYb7vKjcyF2Wt",
-	"LPR5pGZkPpEFewhFS06AZvafzU9+LoEuiOmGxYEAQYrZFJ4an8cxBXq2N/jxJzQW5P9U1GQgeWbfBzXB",
-	"PWe6p5Sg43gp8hjLE1QdE9DbvEWBx7BzD4F+uvdcUCyoB96UzZdKZ2KOzIiL6rZzg4o100LTEWp+pFpA",
-	"phacHnzDPwg6dC/n/qd6ND9KPMJH9qSMv8YitLsvUi931G+5pu8geZPXd+wYp5E/BW4bc7TWvMoNUzdC",
-	"k85t1rKOmutKksUo/OMjBJ5u8FKSKK5U0JnCRYInl8e360JkUEoNbcirnBeqEojhrOlSii5pd0JO941g",
-	"uhR2HMIgX+nmnO5fm0q3/97J+px6wOh5pTZzdPsDMCdf8CpHRbHsPamvgdiPelRxiD/osH7yswmN7cWy",
-	"o9p/kYf0tfBhkzucU/jdE+BhFKwjDy+Zyk9/d9fbH0OGzjuBOiOP7iNod4lluM763tOywukhfz7WT1Eb",
-	"PQwxRRfWYusuSVEse7n/J3c/+iMw6FN6C7jQvBTB8VNzu279PqH9UnwZxV6gUlavRbWy68nps31n6HgX",
-	"EF0vbX3553DRfH34jbfK/gT1kff1GEH7dI61xSiIfbbEgWMwgrsJe7j/cvoAZfjSsM1aRDckFuELXXK3",
-	"imLLCuUY2hpCwnCM7m+11qThJg0E3WqEQffzQc41J9MEBohUOERhp1Cnf19qpoocYrX9R81fVDQ/sKEC",
-	"lK8fF+OoPFtPETvGhy/7Dt47IuSjXjx+kD+zmgjGcFVsd5uEevp9kU5d2BY8lxw5FY/BAyuSrY7Wf2Bj",
-	"ayhoBjGwuNIEpEXet47pzviKy2raHkiK42H0DqONTDeFrzShcF6b+dHKB9j2yimmhkATfMwP8NSoHJVd",
-	"ArZV11kWq5jAS6qigq84QWPIN+zJ9HmcCqb0lHIv5k2Vq/m0eyMitk7+mXgl3juJzP2kiQQVVAftGRl3",
-	"ubogKmIOxjkQpamL63Yttm2xMgIkyRvCVpqxSwLVA5yVAKzXZbEf/UsvaRr35LBRafU7gyYy65PMB8v6",
-	"iL6srrIujYXMgCAjiOfdHQ1gO0eGuuLggyxrhU3phlgAo8GQ/4EXvTtx+CoIPnLrYlsOLwADcE6LrbcV",
-	"FgPIXqaCU8pjkbW5q0XuTec9tjmHUR8/aNUZp4ctIDD3mUWsvGMWq4BLuSJOaTkIVz6WdZ4uuM3WAylh",
-	"1G2JKZ/KClopdN7H3kgd9dJpiwtANwQYlVMGxzoCNyIPJsA2gfmYM0CPwVRZj3fktAiqDJqx8+qGFzKn",
-	"T7lHfNkHeVeBjSlTRuUQzIeSQ0yQfP7Nt+yN/KGPFX+A9T+OthqP8JFVVRz6PS8KKXoPgGpspkrRSodr",
-	"WUGERELG+ReooSJZvDLXCWh5L9zIoxRdxHSSjLCYL9bn3ezIXH8X1HWxBZ8e+EdCzxnQidTGnalai0zk",
-	"osoEOj2hVDoPvbkUdpwTXBcSVCTgY0OZPFvYS4zq4DGKjTzdwOKdxIZXITO/m96DOUAwp69Pvsf8NKqm",
-	"pGTOXiEP9HjMk4UjfJKT9RaA6saeqy/9PLXZjFSBvWcgUeuv4w+XT2H3jkc3Jd+IN33QXhbKUFDAv0yh",
-	"Awl56RWlMbt/GgA29opwC1kaKWEz9uMttunudOzDZI1aVKnENpjhaxp83wGZonT7yFP/IvTIHu9AbBdr",
-	"aGJfqiMQyOvk1pu/vn8f1h3x1luVizEh3z3m8ni3/SI8UBkxbNFS32GOKeWxD7INO7fEguBqQL+itD6R",
-	"wRvMxO4pE+zSqvpTMhl2s/xS2QxSfx6Cxxq+Vup6RDoi+WG/MgSVFSAvMRsXeITqSDFnFwDe8hl7hxNA",
-	"mTcvGn7lRpyT0N1nHLf3CLv0ccx2gngaaa3T4j8TwwzMe0f31w33Ux/FJbEtRjzy9HdE0PijXwTNC8Xz",
-	"OciXOUJ3zZkWPI8Q1ggAi1KdCc8NfPeVx6nrVMpTHRFla1Pkbcbm6JqcQ2PIKAnROy9JMJkZmxNi2Bzr",
-	"y7QAcDA2h6Ba0fC5U1TDT7PbOcrHOSKOzcML0kKVAEb2Fc8B+579CO4rJEw3H+t4xr/cSJutAwLZYFzQ",
-	"sWILaJIIDHJfGd8fGjx8KAig7Y8/pofB7aKyO8psQ+qaZrmUt3jtI+piXw678St/9Ggm7deGG9+f+3+i",
-	"mCAuFAcTDA8X45HYGCU1Is24FkI/5QXXpTnqcsFX4mYK2L+1e1SgsRJ+/GNcEWG4sbcEtgSZjd4ON0DY",
-	"kunkmzFc8qHiN1wWgIYYlx9PTv/+j+QdwNGNzj3d2oIhyJ1AoEfaOHP99HcwjIcFvltrqP48uzj3FfqY",
-	"TohUMK3vtetCMKFUsuumQ8cZLpMtVC4JgQPqY9ENjGVeLBe1QPefB992wodia/ikb/YG0MvtU6FRO87m",
-	"m5MXPUxmrvdFcULceloNSq+kvBrjfrhnvdt93A8PXmr3Zzoa75qKccqIRbZQ6UTdxBHJCsGrK+qclD4d",
-	"r7QzwlQlIiPrK8Mynq1FHqpffZUwlIqmufClG+ssKx7JX9W2dxzFLsdeqp94k90ueJqfvXzd0v3Q/koi",
-	"7ODd9S+hlbsy3S5rtTF9Gyh9S8JjzOD21fNXKTP4ka46mu3neNcpBaWxcefPMdvcr6Ncej3Eio00kNyX",
-	"ecx6d9UgtKRashPKcjIt2gQgyAwxhLkTR/yyXBrhtmfU06/dBO/PPON4BqDwe/ik5ivxJ9OIYt+XWo6W",
-	"/KosOeHeDLjiqBwTRCHkc+NrBPlbRXU50BKrylROtUNV0E4ch/lwZfjASlDyDaBNBE2JOs8hGrOVpZix",
-	"M0hW4U69mUag+9C3Xwurt204pxKb3uQ52F8cfPIZqCzHM+8Z9ejvKx8lwss73GyPxcNnEJqLuEr14wHs",
-	"cTA0CnuaFVyWB7gYs9RUhBEXUtB0e36qFTOgiMMJ8rV2mypUHUnNtFhJ41jOrLne5Ww3k4fk6ymrlTFy",
-	"Uexg6YTGfPsM/rOjyUs3kUfUstwgL5Hsn4DN3eh/0dzdO4N3ecBjgX0BtNiQ56d9euiDcjPQpL1YzRj2",
-	"rZuiGEywFBvPgzrAoHie3OFG1mBQDrl3KWzmE5VFZZ2FOkUI58WWrrFeDrpws3pcBoIhPhH7jLrgH+Oy",
-	"bj1EXgBR+GElb0RF2ziGbTAl54DYc9IMMzoByal1L/tzYJosEyIPYNaR37efN97B0I/MHe9offcx5YhG",
-	"mBTle5I9/NbiVLt9KyJEiizoyAObei2z62MSxKL2ylGQMLVl/+W+/Hh7hQozBji/QKsb8hyOsMNCsLvX",
-	"EjvH/pCoDfz8/v1FiHv2GN2vwyc/luEc4t2fs5tY1aJqSTu8a1R2NwARFdV0L5XecJ135CjpimR5jBSm",
-	"Z7kzaR/vaLrvQ+7dvU5mT0X2p7QZ8jyUPaqe0rT+TX76u8wHKyuP2+vkzr6SxpF+VFUkxoUSvniZf9yK",
-	"SLu7xUcG7B74TqVCxEM1iMmNtlpm/RIYbeGmcrvCKM3Jogd046E3qU+Qxwvf3+I3NMhj+6Nonp+D6L1c",
-	"qw0pJzTp4W1SN8I8hcKGYS02QANh2Za5jnHE3Gnk1wJxDGIAnRm7HKi5wFT4tuoCMMBijBnLt9hztWf7",
-	"1Y04g6k/pvzGVINP4krCepMDybezR5Dtqm776Poixw4HjOGqhVgN4ctcAhCxak96KGAEzR1Hn7H37rdU",
-	"OhzSXZGNvjKxCo6h3hbxjr5AkGcDLPSDeDzIXD/GOyr7/ARc5Ia/hMaKfWloXUJhdXTFZJXToKHWU/u6",
-	"fb87D856sBeMh5b0jpNG89rVgRKfn4m3sAzQmYVz94kr94kr+MK8zWSnGUyhPTkCiXqk0X+qBmCbqVA1",
-	"E+iAxOQAn8ME0rFF6e7mCHx98nULm0gOR3DWI55ExL4Y8124cQ6x8GMW+OzwsflUjPzLcjlwEQdzv7uD",
-	"SZ/jJ9Wekc3ByQ4bDh3AboQGLHAzIqKMXI/doPoZ/icnuSu1YQpLAcKxWohCQRG3ChzoJfsALFw//73E",
-	"iTwu79Egn4jz3oGS99HvYlz0HSQidQq7j0jET9xZJt6Zjz6GIHtJ3dw+KTcdrKvyosxtx59RjhF33kOQ",
-	"VdSE7SCAMXnsfQ43JfYBnD9rTG8g5S0qq4+6oTDGABzEw0sFLJJu4xiywkj4Qddozanxc1oc/IqQP7Gs",
-	"MdMunmkE0+OxTZVvCNnC+kJpPGjtbbwDgmgVpihAS+Accd1AUNiNYqJaQYMhzF/o+Hu8rhQiue5NIwqY",
-	"Hzdsju8+vTj7y/nbv8zKfM5wZQvR4zu4oBLYxxIy8P0HU/sfPHUS6fWVCRR9jJAMz1nhrDzgOrQrzLXv",
-	"owPB/BLL3C2ApgmBPeSH+BfqHa6wbnGU3GgLkA3WE21UU+SM17Xg2seJ8LNoT0bgIVBdkuYeeIHAOe6S",
-	"eIUfuHC//IjZeDjqJZLkc4wsRO6teKMAIwI3Mck/00ndJPmEAGtj1JIZO6t8fjtVAK3biBgybXBRBnkE",
-	"mJV9qs2lsDsM82hSJx7mS4wFxu0UjuOBHRliRkmPRSML+0RWvqw7LibxUIp90uHjxQpxvM86Ukj0PSJ1",
-	"kt54WiieHxW1hxSBKAEPcc2s0n3ReyTvazfOY5/cLzaGf4khnmMO6FMsHfsYe/sBR/qf3b3z7qp67OZi",
-	"N7wBp5XS7K/qkj2DvXs+bV2nYZvJGKE+Cf17S0M9oicBJ/JF7ilRDwLSSG6KAI+Szlrw/EpWubgdldoO",
-	"V7kusdavRUIPKey+BV2hVgy+SlD+ChpuIPDfRkvryHldqU0h8pW7pcVS6Y4lmeYUZ6qcw2Qf2VWAg/Rc",
-	"zLCwx3IWCKyel7TKwa3zitUA6GjIoCLQRRS8CH/G/bE8gv7tkJ/7ucFsesw+BCJ01NQDpFeNFUcVEC1l",
-	"Ac0A7lw99A6H/GKKh2A9n1ntEG5iwNRtm0MYZpoFurE0+NrHsM+VWo6ybeBpdO7f8swCq0gTOOpXWeQZ",
-	"JLR7sEJxW/Mq77ttkZF+Wd6JlX6CQR/QE7LjBPucyw9hn4Y3nhy2D1RhSjk7n0uJqZ/uZ73JJtD88DZ/",
-	"9ArTyzaU84XcErSiz+yeaHNCRntJvFezl2U++Jyqa4EuLeO7e2E1zNnFuQ+69To3cYS7MMfZxfnfqLv7",
-	"xxQYn63/O7CCbiorS/EEFW/3XnBgH2AISAXr4wbEoMIcTIJOzXhRULInGOBOVmWqyrG3x1pwbReC2xl7",
-	"i41coSRZC1YodS2rFSFS+C4B7mtMWmaV6mEnmN9jH//BfLiAlv2oMVtKhV/LGkc8vG3j6lmkZmu5Wj/Z",
-	"cAtlrPra9FP6f3KnU8GlFW+6+MjJDVHa3R6jYpCWW2mszIJs9RH2CI8ZzcW+rcLBHv1Y4DCfwV6507RP",
-	"1g4pD+yfN6wOJ0dBDTllSIHQu/zww+XLd+c//BgXRUhonLpoLNWvV8o9d/byv3q2NIz/eO7Jdowv0UGJ",
-	"JUi0jzUmKqvRqnT02t30afJNPoQP5rIzmS9HyY6W9blp2vGOHKNux+8NOWICZ3nuOcwYd3StfAqLPJr2",
-	"Z61l77EBp/M/zAVNNeJ2uaSyfyacmSW7ekGusO0AFkrtTiXNLB+iUf8H3O0e5Y6dK4Wqnw5eKiOTSjBc",
-	"4tuiEULgopFFvptagt0EtFjKW5Fj2chclL/dXs1n7EeerZlWGybjQvaQxVYrIxGWALOUeOOuKuvLeRBl",
-	"GzpsVFvWtOQhEExRZTKVNumOxQOltgxyGaZbSNObbU/E/pR9rqKclaNBsH1+Q+jzMJzm8D6GovZw0Wa3",
-	"d0Nf70sSLG0jPigyhvS2VEMH9/0LH8YfLJzGp4BVqXug0qH6Cfn2EzeapTVj78PQXOCLbEdp+tJrRgEs",
-	"H+LAd8R2bc9/6H7SQTjFNuFnL1/D36adriTmK5YJbeXSCQRsBb6fv4dQ7j9sWS6WvCkgyVxHA/tPt3Vz",
-	"0SchCfzy/C8/f7iAu9Mp4/DwzlHA3ihRhyDMBq6EyKGBIdARMkDDcNJ4tPfdzwCyQ7Vyn4G+m4r630Ff",
-	"KeoJgwdzD4IeVIm2FbQbx1i+BeCaxoi2OBBdcUjuNlUa6SLyGful6nSfxh65a+5Ee7QZc54V8zQtQp9K",
-	"PMhuXBgT7B1VStvpeNdmi6dFxyGh8StEOBUtwH1F3NYF1ICgEEiBuW/W3ClcCUVUVE3puJwDnm3MEO7H",
-	"3Q6Dh2KCj2kPvaMd67vScIfb9nFhh79MeQWY8LDm41pCdoQWenkGpFaU3R3aTCOGnwdxAyWIYDUlHnwv",
-	"HOBQ7nYAY+dRS+wpeHr6cUn+H9CvIkADPH3Q/8ENjNGWIRyTd8J7sv4USJk992xLW7pp1efTupYo3A94",
-	"Sb8ayY1PsU3SAJYgwU0uGxDjOLijm6ys0LqprcinUY88ZBmPm0FN1tuy8pJfIwuV1KApIGwENNa2uXpo",
-	"ZBr2iL30TwM6R9smUItwu62EZaKsLZSgJ6yCMxg35tSxkDdmZ86fCcvgghEiwb1WCCs8Se/DOstBEEoi",
-	"sHG84yQTXMnzi18u37OnKMzm3gve6aJA9XibtSpEK7iwBqvkW3QwODlVNRDuU0vcGycLt71NulGt8frR",
-	"jdByKUGR0cY6QxapMyRIz2KhDJoJSOscVZAYGTaXpsWIwbpPUmJiLEU8SdLZRbglvdL0J4TVHNRTXgEu",
-	"VTfoHvfOTLU/NzP2S9Cc4j+VjbFsIfAU9XWsofV39BzShCenS14YEUT2QqlC8GQvndeU64nt100Ey9NZ",
-	"Spg99mXmRbwMhn8DnN1SWd+428zYByOgcZtTF8Gu5Da8KA1bqUrENOC+Czyg8XIoAI3c50pTAje0uEWF",
-	"FIZn6PIgxIs0sUxTiita5XE0+8cXBztNfJ3/AGKgT8MkjUe2VzR6mJxFYj4Hy/hBaPUTl0Wjh0Kc4UYO",
-	"YobsuyWXhW+/HAKNzmbbrAXoeLzagnDDCmfs/zzr0TdIA8BNudutYbmsRD6EoodSzAtufL4VYXjnQ6sQ",
-	"w0pOOMUhmjX/X/PWDU1/xmcbALSd/+/L//fy6XxfzEKHkXd+egcE7Rl+NIqCpM47/vVBfUYPd/wwxaHX",
-	"smvvVerrDYHkL9Syo3tzj9kiDg+ccaCl5HTYka4qDBwiAvfOcLEvHXvhsAu+RV+Sz2Ym13me9nOP5d+3",
-	"YXe12gCgjrmWdR8fKwzTJu+rk6njYVk2JfybONiZBSt0HO8O/YbfuqcjBvMpvamhITSdHvnZiRsbvwY/",
-	"ncRzeZaYy+N6SpDyIyPGf7rzsx8rOOY05DxrdZfhMILX5p7+jkrV1QFM1VdBj45B9FpPYFCyUQXP6fKI",
-	"8BzbBtLdwKh7nLBA/BL3T9UrrerezPJElCAs6mOECsICuaGFfzltHFMCOhXQDFneI3r9GsttY44B7kH3",
-	"Mvm/p6yprQR/c55rYYwT2bmwqG8FXB+QWcheA/jcb1UOAIfNo0Ylo1EOQf18fDHjS/x8V2VPjePiksGf",
-	"enBP80bzhSyk3bJS5WKK+D8Aw4Qu1czKG/dXn+5IPjZu2VoVuQlWR9XijE7J6ARBQp3Fg+QkgcS3sYhh",
-	"byL/AZk0RjjJYkWxTbYR1x+BU+JhBlKMMXPxEzLM+PTJcexjNc/62ecS7GjU26D7plqAZ7MWmhWyEi3K",
-	"XM2za2GnkXeHEDLz6AKjEKITIpR1B4YttOaDhtALBX5+uuSAKcnUcAog1DZMGafB0EWDRo57cUhd9N2m",
-	"aVJaQIBSKWYKtSm2U/okheuuJXg3wKeFdgKTFZuX0hiRz713rhK3Fqiwz7TvNXqFDrZwbgt9ejTA+ELt",
-	"byQ6vZuFBs8c9+H30d5VVFTQq77Sn9MK7LcdBfa7b78+qMBOf++Jwe00qMI9hspylHzA5DN2hv/w0SSM",
-	"SwOkVOg94m4sOFgag1COA3jFFiK4vBY+OITDmAHrt+sXLPmtV3q+Pvn+2+mDGr+3T6r8jrl/wKv5BfD/",
-	"2Lw/Oi1TNOhIGKCTBT/bArmRD/O3RlQZ2H0FwMVhw3cY5Iu0qYGqmMRDkiVKRARBSGcvrcjxJpfW7UKx",
-	"4Vt3gEaYGV1lDzl4yLS4tKo2bQ9+Yvm90uIgotys+/Je3bfe44ifUOoBJuGDyL3/cT19JNMGQGgi/ruD",
-	"aTMdUTXfVICCTzxOgVXIG8VcG1XkwlgMhaV9S4G7Hz8b+x3OFpWIkRIZV/YpkyvHbeIRrpLGQNMZzLes",
-	"uTEbpTHfLQ0LaDBgtVR6pawVFfPv4MWkijz8xqdU+uETAk3YCz/kGMfHQ6RHPnzu91uxCau4T7JITDcj",
-	"7Bcjiu51xV+S/R6I4274ikG4hznmvUuE6KY8aMuXolR6O2UrpVVjnRUGeGnOiGqc4hvZqewnLovQvuB7",
-	"1lSFMCgS54AYNI9yjPvyi/9WPqbh/bc3fyZ7+14M4ezzvyhf5R3N/2ir/KZ8usoG0koautdWXC+c7Z+p",
-	"ohCZVbrTUKWp3CSJX0JXXtzbasXM1lhRPhSPvMQpTB5VcYIh+lUnXjrVyp1DWvNSi88mqY1W5/f02HTw",
-	"m/JprRVkZ9Kd2StILui5jmpUa5UJQ6nP86xu5oy+5x5pewYgwESrpJKNv5P8TI6Uitdmrey+IKICh30G",
-	"awsdsKMN2tovLz6E2Ujj55xiQ1rbw9zZPlM5q5vJdLIWvJ5MJ7woFBzpIH8n08miUNAstGwsIrWtteB5",
-	"pgW3IpHFvG+6vOog4kbrnd7Xz/IsdrN8e7SP5STsPObNMMyjga4TK8WsUgWr3VznU/bM7dlzfEHc2r7p",
-	"5mLRrPrjqX6uzw/EVv/xacHYaX++TO8Fv3a2UR0O074oSnoo0tKpW773O/7+g1OQTv/+D7eNRuibfm+B",
-	"jyKh2QbP5uiayFXWlKKypyznZr1QXOfs3559d/Ldi3+PylWsVgUzKrsWwJGNLiank6e8ltjHwk2Alvd7",
-	"epudXATxJq1hJc/W5PMldsZOEtP9VmmEYe+TeqWmzL0QJykUzwFtxUnj6IvdnPrUp6PsRvwyeZmijwTL",
-	"a//9d7ux7ei1ENvef+2HNv3ep1xRDEILPGjwSdR0o08G5Tch9kKe87zwCbClXGluxZzJErtQYzUnXQWY",
-	"1xh9/RyeSnz7pc/kDJgtMYmpH+b+a+eVFdAVBzF0FsJuhKjavFD8GtyTW7zlkCOpiU4nidTNbMo20IQN",
-	"G+q3re8gelFrdSNCe47rCtJRog9kSl1L8qzifCiPK+poPocdmUd9hOZspZBq0LpDlSJq04gfWyNcK5v7",
-	"vOMnP2lVPvlZlYK+F/7wXtGvocDVUt8PGNonHWDtV9QX0HzF1KbCh2bxt4Qu576C6R1fWmaFLj0b+ZZW",
-	"7rUZO0PcIfTWV0w1NgcOc29AIiqCFOHyfG4s5D63hdjK2CnkANIx/ObkRYcxsRr4D5BomSpLVT3p3Clf",
-	"P/tmlD35n5e/vAWZ+3yEzH2v1BtebbEWesTF4TlydPH0W2Xfqo2TvP9/AAAA//8=",
+	"8d/vW+xLXvOMLpqEQsJj9bHmJkDWALaNIYsKyiQLZWxrfJXOiJbQAwXbJvi7upyxS/kvgkj3hmgKD7/j",
+	"xThEzQulij1T+i6xqvhjCYmO/APKCOTpZOuQ1oM1bcR6oXPbfbJd0EK6KtL9ud7v2O338934sajwY38o",
+	"aHuhlmxOTzZG5PPWhxIDNFKeMBbVFcHWHj8L3+Mo1SDvRkD/i9AfA4EsR34fdOvxLLCHTRbtR3eyXQL6",
+	"gbqmb+8RhEO7L2h67/2DF/qd7+IeoTZ4RR+4HaNrb0fAhfANFu2pHgxx9/ZVJrQ98uY8cOE5yav5comB",
+	"l0P88J4evdf957S/q/7CnvT1mNTcIyAauvtihoioEl9+0S7u8AeN3Q0EEPsNc61vZTn+ijwqZNQOdJGs",
+	"xQt23rhmN+1hS9jnVlmeSmVzv95pgujbChXS2BG2BH7ZW6W964R6Pz0uVbNfxCW//Uo68i+aHoscyqz3",
+	"l/4Sy69lxWq1EfqJWj6xG8UWDcQKOnb2+Im1CVRNeRdYW5osvt9Hy14cymtZ5alWlwNt94aLnRMyB2fS",
+	"7+DBj3uA5rQLGO/uK4Jq7W/a5oRAznhf+u1u+8PpA4X/gYzDFdGtjrsfddY5Zsg5E5nLEoG4ur1VeyCJ",
+	"97hlqG/ndCJqla2Pfm9nsfiR6QDesVsrQPq51RxrMYzT/4FQqF4by7emrYAPzbLgEYxu1ILbZHRhwF4Y",
+	"thPC8pJQ9/73o8VwS62OT+75N9/uC4qwiTuZWu7XAYFe3ojKqRIWzi8YGy04ImJ+bqBfpTJinE7cxwW4",
+	"2CE6/UXzlD53vGm4FkV+3AuqSIL1t4CuEaYqomEW2Cchattzn8zwIolz2yYucBuidzkZJ3dP6/ahOp+O",
+	"vHJ0B2V80ZgtwLhju9SDMO79dWWdPU3w/ir8/ijeRxY5lPRLHx+a1xvAqf8ITorDTKWiE0esBKwFvvq7",
+	"+i4GF59WCktPkh1tJh1TACsVwwk7jfGwexXfUos0fDCCjLaaV4aSp9Zt/sZRfIDbd4/KY3Frk72NtA2b",
+	"I24tq/mqbVZEXbqgaxT84V5Aqpvjuf+d2hzkffjw4OY3WHnS3fz+G78fKGOAeB26+Wgcdr26L+XMmieB",
+	"4M/YQtqS134Kz06ef83w4cMAGH23Fg02RM93UNadcEOoVCeCn5RmcyftAVabxPpXJvbH3JUwDy271sng",
+	"UbyA1PW4f0MdvZC0sTHPVNnCkZPSG7driaL0HspeGggdsX/rdkF7ge0JuBX632ds7iTU3mfpsGPRftu3",
+	"bL5SlXs4giMHYS2qHEqGCrG04VtOrwTEd+zxhw/4vW9zEUWhqhUp83uEhBQqnEWb798+ZTWHaj1pmVFs",
+	"yfWMnSHXB8T2itCWUUI74poZm+fY1pGm4pcCYfDNXnNtNg+9U6F8INeqnp9S23LFcuUb4gC12wqoQKAW",
+	"BDDuseEVENxZqFC+wcwY8KpAoJx0I+wQwyEn0ieWIhxRsl9GT/O/vtMnq4zrKjQkfjgoSrzrkgVPcesh",
+	"TyjYKyAlVJQFrzlV/hGmFfFNJQTmVoT+dnzwHB6vKbrdHCMyfnXPeUcdTyuyeJyAP9zUGjF1ugCAgFa8",
+	"Uh4IlJ1EbSHb0xjcbo+Yl0HG+b4+dVj6JxTcHsBMej4O/VBRpxaZkDdCs7Ixli2FzdZQ/uyLO5yE0V+1",
+	"dYYwwL2295g7X7frPE5lwdtxJ4Pk+dcHtBh///phB7cAm68+riLvTcpUyXor5EgA7so69D/stOaKG/Q7",
+	"IUpSjSkNkHL3rbP/v1byPJJ0GC8Wzn02T0+Sz7EeFHyxb7SBHM8sEyEQnMLVCnmUfRkpPagmeJivDj40",
+	"HGMS+kam7ug5wKO5izrnZr1QTkmBGG2L8PPmr+/fp7OQ1411vHffYMCuBayMyDtB7MWWITB2ooJy10dC",
+	"C+1El9qkzHaX9qna3YghDqCq2QG8wN/vkU7axsLiT/bOJxkL9wUFvG3/6KRNoTh0/eW+DVUipSHZyf6H",
+	"re0gmwKctBY8n/qmw1Vc8xk/A0HmsVl0+Hiy91pcV4QlId2ZpHOF++JlTq3HaBmFICpSlyD57j5ZCrse",
+	"grCi0Fke59S3ob2QnmlHwBkr+EIU4ZJDzSUdox4LmdlWtMd14MNBjF40yfENQfCxdp44i/BpcoX00k3d",
+	"iI+VDRUgGpK5wU6PDE1Ao+ZHUfovdiuV1fWREHsfJw3LL/AwqU3asXmc5tpNZTscajlM/bUq+6gfum0d",
+	"Tf3dPBtY5xhS/bJcpsIdZxVT7i9RR0xEKtyBQPFKI8HOuHF9Xn+X8qNQ9PykCEfvj0PzTuywCr8fvcUt",
+	"GQ6RlT4+RM93WBx5MKW9/5rpCIJeTTAfTjDHqUCEOzGVSlXbUjWpckshEUq1gqp4d3IzaO9SgWqfuY8s",
+	"oT8b8Kn0Zzv3EFago1Qrsg/upfkvVFMdRPyWhsFzPqvyRmicT1vgv3yEuR0EwktEW6mpXHCwtd3ZQ2PD",
+	"+8GUHX1VGF5iM4MrVRU9eRJ7dPvKAPKaRzNiod4xrCx2Y5Lv0A1yr8X1V+B/OLTRkcmw0/5upxMxSK8N",
+	"px51vDHoZuX7DDP61hpxPh/kmorP+6FLKnlXDE/UNEVCjuTddLs7uJ1uM4JWeXhgkgOrSVBdt384ku5A",
+	"noPhOPr8EKUDxNmuivhAxSfYBPaB3SO+W9pVysv5tvXoUnfHjq8JXqQk+OBUivpEIkTFXvXxETbPkavY",
+	"Pixllv4O2zc8eoLsY3MCfLVWT27AMZBb/wzt8/t9mj0y3bszmwrbqef3EvIeWeIORxC1rvu0FPrtYXfe",
+	"yH/1YGgsWn9FvKnYph0634NbIjSNRjxOgPJ27A9BAXAvQLkq2dblw56Fu8HkBjH22EC5d/ULj5dQUXjq",
+	"YSn7oCVcKF4Gb5S7ghmu5I1IRq2w51ebx4PZQOAfMcwobQlz02f0IK9uhY/M56KQN0JHbWliZotlvdPR",
+	"oMipFlXeh9u+A7p47/15SMzFYz1Uj4qjOHIynxhCEWnXx9Fvhd0o3dfvGv/IFsJuhHBytAQkUe8F9hii",
+	"3s8F+RRtQmUpuGk0dqzfT58uVHZ9pZZLI+xVeQAlB4eFAK3KriEzZS14Hli70+UafMQ0dj4SvQgwG6/4",
+	"SvROBYB6whFV2vvUQ+vz1j+9G4kMs+eZU7IKka9Ksn5GTI1i13kfSAM66/1TLf4AbVXbH2Zns45sFROm",
+	"oZNgNDuzqCE7xl0BoS6Fu0tWcG0XgtvQXmosEZxYvrJa1skNeuWrDHzqdWewwCaY/RB+bwAzc+QM3AeG",
+	"twCGIKfJAxMfBh8iPIz9sETfC7WF9e/xZDzBXU7ZOVu9cijZ9ynC5dgnSqF4/qxbR9i7e/DsN0c8PPbZ",
+	"kt9eBTT78dWkIVB1fAHqfTreVZjOMa7wUreO130fAjfXPdtyB6ioNI6RHz8B5OTWsUPL3dpXnGG8QdPA",
+	"Tp53/FYH/ujjzgsn9Hu9v7r9w3GZsP7F3mED3up+s/6bnirctEvvom3/EwUgai2W8japBN48H2MK+PC4",
+	"e+HFUS/0QFfhwobp8RLqyhJwj4FaiYSIe6Pt96LNhm8PzzpdldqHqBvt1xSD+UqP2bj0JIdndokLGNvy",
+	"H2qvtz2dv/zQKc4ERP/DcWH3cf8wtViPHuhdilJFKlyuBbUKQKMKWl1kvGKm1hAquKEcgwgrYF9XTSMQ",
+	"/JrCGUBUCuwHq8ADMVa/Uql4/88etqKMm4MEBIu7pChQsB3G66PmO9VYMba8eUQY+9NWMfc2X+KkqV9x",
+	"xLJLJHL5J5w8O/CI7kOgOwyMMA7CqOfltAt68GoPHoOxOVttH98RT4uq7aw75vGehrQf4NaP+s+OPEmy",
+	"WhZytbb92XWHt8w9dfg7oeFW+s97Lr/9xwa+MOLt8W1X4zhaBNTQRWhoGS1sSoe9dueUWmVE/h0q+sXG",
+	"pGs5a+ccJfZp2j2uu2czZuqIBQ/IhIeCcOhrhP+nkH491zuv6zRYM7ccf3nE1X+3y92PNIXJ9K4gHcMb",
+	"SrLlLRzgTjAoxvwD89j3NSrUCnw5Y3GBuJG5GESMLOO2OzCe4LnQWNusCsiwMFbUDD4V2lxglxGtrkUF",
+	"aUuRl6uAcvIIbjj6qtKOfTJVWZ5Zn25+XL5Zuqxut+ofa7RDVV3XB9c2Ihb6RoSKinTDgwjn6yBGin/2",
+	"D6hWur5yhz/pC3oji0L68MPSqc0h2kcVSe59SlmwbCkrcA4zzjZaWrHjLIJKAvc8OXDGXkKQHTGc1hoy",
+	"AyvFsqIxVmhKCVMVjJnOcV0lU3b72A40UQR79v1+o1Rr2/Y8o65/S8eBldgwVYkjsxXXguv88Ja0PrFO",
+	"iiScRSKyyEMBM5bIdaLVlbjBQzRyK9aqFK3n7sEy1380VpbuavSIZx44jsKLcdV2JUSOkd5c1RYx2iA1",
+	"sYv3vlaG2hfCHxF1ZE8k9qiJKAaGwt8kKLjZRZjvaUgyAKpMqeX3QbSDVPYkoh151vc6QRuf0X6QRNAw",
+	"oqcxN3VEDDX3+gbaX0KpwG4TOvjOkZDKXKdagneQQWiELkDIeDi6xaFGHJ5cEPom0TJlssqKhgoCjKxW",
+	"hXiCxiQ+kJY2va5EhK0d41GJvjY8ZUeSrsPa9+jEo0ROdScyTZNlQgC6/WKL6+1hBS0yFUydEcI4PE/5",
+	"MyiXveslBex895CiSvWp/JmbDqNQMYe/xUgmevR0payxmtftRs/Yjz4zb78BxH16C0B0T1ZAF3c4DHQ8",
+	"uU+iTH+RzHSyVc2BbjPx7SFNG5z0RZ28HOTtO8G6h/Pnb3jaxVbjxJn3q7JKJ02OcD+NEAGYGDT6aUi0",
+	"v3K29Ci53MFlC+8fN5odbfyH56+OoUDeaL6QRR8YOXUk6PvL2FFWWjX1lZH/uhvhnHg/alXO5D3m+Vqr",
+	"Upo+8ey0WSuqo75oBESme9wNxvLV6I012yq7iqrPj3jtTkGjiCVaykwnPkDZ0razMdGSw/piJm7Zvz12",
+	"+0zrp51Y9f5OBCbsMtjOQe0VIHELr2PKno5OoBlZxtWFa8OSrqGEk+H0qVFr+CRzfTBP0VAm35/AXfTe",
+	"k/I4vMA70r93Fi0M7m59PfyBZYRMit6S1qadsbegMzkSYfyYncyeMVVKG5I6EzfvlU9aGCmm8CUjKnvU",
+	"C+SxHB34x2yjYycX3jtifjUHANVjh/KvjR5phyN2iJ+YR4oMHfrvTGJ3+buk7+O4X2UKuouHVhqHzjU1",
+	"3cDgCn+ocMZdcu1326sBNbAwYBtSgI4Pq/iC5Dv3gjiiHrlOu2aSjz96DulxVc7HRGUOlEAnWRW8F6+l",
+	"saNvnR8aWVhKJUlcOJSeIFKQjQHqaVxYMTT62eul7FsUUidcVGGMR8tfFCiY2+Znb7aXf31Nzhn2DJun",
+	"PTt98eLkW6yNAO8D7+RkRYnsa4yFjvlc+v2eyr1SgY8yE5VFxGTKzTAi08IaVnJzjTl97dC55AWzWd0d",
+	"9jS6spiHBD2UzQHr8vhbOM0Ui7wTjpmSDW2z4nDj2eInWQjK/wrfSXgHNuAswUeOc5FRL21Iy+otkYyg",
+	"o91zU9/WgxsmcmlFjm09yItPuBDtbPY3levKpwD15XFAL1ClmVmDc+W6UhsPgYcpnE1h216ctkWVUEuW",
+	"SxPip3HU43EbhIc9SjNCXciM22QPRkTsDg+4JbQ9zUzkaDKiJ4PbNyId7DFLtflIYv9JqLbCRngUDpD2",
+	"yIzYTNVyuLstPoFDtw532to172Am7EQLUgiYHmdgChUZWMcKKICj8VV/VqVIHQcEuzHp3qJYnedY3PCl",
+	"wIihqqPYyGP0+8dOoGW6JV5LYb+FvXssytrKu++xW/GVVVduxf2+QHEjNEUDroWoDePst0bppgQmoGAl",
+	"MQP4RANjW1Ubj62wf8GbNm6+f3Iggg2tZ7yHMTpLMxxtHiC7ZMXEckmtwdurgTdWpZGWlLZ8NdiRcT/n",
+	"rODZdeSnTsTO/HSo1nMaIs5LsUFonIrZjSIHauljIqGJrdJQfaSbykTG1XezEygH57qQR5yGS1rkwSpf",
+	"vw/hzPszusMg00ggdVk4LRsRqegHnl03dUdb+N3nvExOJ89Pnn/75NnzJ8+/fX/y/PTk5PTk5P+bkIrv",
+	"Hvg6yo068WW7+eT02XNo00eACyeU+5JPTr95AS0eNRV9TU6/cz96yetedD+3l9Xf/7GnDofZ9SJBLmBR",
+	"cFeWPN/p4H0gLwzXtVdggX8IBTAjT3CUN5a0SkhqIGCjWFrmeNdzJYarfTEnXMtcCwZOM1YpqMhx5x+a",
+	"K44Ny/sNuvuEdg0pJ+ig4X0+Oj8tK5qc9J+eIKXSciUrXrCa23WI7CMQlow3+VHkf6Vs38RwChjh1oJR",
+	"A1kAVpTLpdABIYxhr544DQF7Y5umDLkIoWXsY6wCROQQkRO0bXdfVszt+aKxFECzH4Hwrcjo5U/IaBEL",
+	"tlbq2kwDlaEJh6zcr9o4by54zgphrdBjD0ibudkzPhEBnjOJ5r+jq8mUzg8PBJ+2WvDygd0lrQA+WI87",
+	"ukbLy/C9ZH6hDSBJ2mPJREtPAcIjTQa7/T8ctQ4YTxw68TlDl24e6BR9D7Qtf8VFVA2sGe1de2FFR6cV",
+	"8nF2aVhBWhnAD/aC8R2TW50G7nsZ8JU8ij9VJafB+3ojHR4E4c4xkDjuQZ+jOffCX3nyPEQIZJfUQxGQ",
+	"e8cz3jWV2/T3mmfHxcuOgCNJ+jAuuF17lPuMFwVU/5bY0SudhnGkoy2913cvFBfBr5Si4yUsLUFBXhTD",
+	"Nrh7IMr4w6dAMW1dNWPUNq37Glr3+eSkNXCnYzuCProvsSnb4CLcMyLHtUzZhsxOQHADW2zrAcdXq9EL",
+	"GmKbVh/xLLSTadROH5SANF3cn9iyqXymZwBHwS3IxVIeneGZri38yc20U1k4nxUNnw/nG/n+BOS/mk6a",
+	"Kvwzl4YvCgz06J0WYBGru088ueHgbHemEvHpa/8Z/PFD+138xav26/iLH2iMnqJEfzwsljMjzafE/BEL",
+	"9Z+cs8z74OJVhzVPvK8VChfIq000GLlyt2Y6pdMJrjj8iP7g8OOPMEL4kahBPztrM1jmQ+V09oAjwiOW",
+	"ABA/RWk9G+9As7WXbgIsieaCqEjWMGfT51vob7BsiiJEFtIZ5mSe9EgOsl0gPgjeja5H1zcDQJsA0+2E",
+	"d9aPRzgGevX5X2NqSoPLjbt3YGpx1Lw3DVo9eCiIhG/8p/wvLumT/ueX8acTWGu4kJaow70W4euXkCI4",
+	"kO22o9XKfwXQQVjwVyjDwahpu3IflyLXezfhI62dQZk+ox3QkK1Tf3MSl7rv2jK55BWDuG/A5cBOTTg6",
+	"ngv0aFhF7QFKaJwNiBciZ/gXju1OgTgbNRKywk/x+++T1fiHXhykHs6ZHoxveN9/5thcwRSqRbAu/V4F",
+	"v0N49dihjkqHQ4fj1QhujYMNbQmMY2G02OPyYnYefPq+gfkxrN3NffSCYmm2VQbVd+iWchbRcpns39Oj",
+	"TP263rb4NrAQwEVbCFaT/ZoD6RfCCU2PcbdfLrOFp9B33BOLa7MwD+hcUJFDzo1tlY0lEebV1d+c9B7J",
+	"ak8M1EI/5NmjKXz//VjMkU6yaF+liYlYLrSdP1o4dvJMEzwNzeTDRwkdfwkKL/5t5Dg1X/WuKW7fH1XN",
+	"YLDEvegFP+a9r5VTLFS1IsfT2Bm0GbIpt0UVITK1Dh9mGn0jb/zVAJB1/sixsk8V1wLSC3phmi5rngnG",
+	"i0JlsJWOnssGGqchl8eOO1O7MwQUuK+4SCQCp5Gb6DG22LpzUPNsbMeunbzhviNNz9CqetxdPsG45zbg",
+	"RREOLLVkGznBbZX139OYXAnXtKnBnYYFeCh0pn25UgNgUT6LuY8Y7dfvAuHwJ8p1PiLP2cnjWDAmdaik",
+	"1pLSLyFP9b0wNpnoUhRq0weYwCuzOQbR/izLhDFn8NZBz6UfuR0mOXnNM5FfQN7i/byNh6AjUiXK7yDh",
+	"gGVdURarGFKLPZMVwG5UY5M6Rd7UPZi80pjUkW6PAmVvMsoKinTJWosbqRoT3DejE1Kv0pD/00ktesA5",
+	"ex2uQzmAaUTaC8zmw8s6vprH+2z9s3EO28WHH16fX/58MEsMcsTiTGtYc7yp9IUUY/7tTQI7HQ3HhCoF",
+	"Za/GciuNlZmZMac+GND/4nXv9s0viqi11ZgCXsHrkY8W3NgrGmEniXnwGFXiNryXKMkTvMbt5DYuJxe3",
+	"lq24XjiloV0W2kBj72ek/eiSH94YcegiyyM0xMT04BtjbzKq8k8JEQO9Kjo6KT09xW5Kx/RRCnBveS+j",
+	"aWEbXYnQmALT9UBd2ho7Dq8ZlYzseiy9e6oxaEbB3NNNBdrDmhumFhQ/DBb/HSfaJInx2qn9xDRgGPkd",
+	"pjh7lA8ZzgHbCnsXPcNvPs2FTmIgYbRn0xCN8fy8c6amnXO/y8gpUeSu37wpUt33VkqrxspK9CFDciuq",
+	"bDveOQO0a7+K6QobDmmmVrntHXRxDJh1fiZH+2CI9r0tBu1aC56bEXGyiFrta50B0hRLz/4fh4DxWpdl",
+	"2MDkO0ZkjZZ2e+nULJ9RWsrqg0mVt7/lJTqBa27MRmno8uIMOPdKaIYCKhtc0txAlJOGXVtbT/74A8Gh",
+	"1P7Xf8ETqiroTe3L4+NW0GvBfnzz1ydgGVm5KAQ7uzg3LFdw3KCN0YzNC56JDfRJscUci5KpA4OizMOz",
+	"i/PZf1f/XTn79+ziHJy+YDciOoRfTOiRHfo0QpWXqNwwaBDywij/rg+8ZFoAWAsvwgcyVVmtCmaUU4x8",
+	"+oZHQuGWM1QMlN56Y1tVxbaDhLAjv7BPQcYr95dqxn7UWmk6NJAgo/Itm//+394//N+TUzabzf6Yw8p/",
+	"gIvDRKi4Jlj/FlZppoxXWz8s9sIi6c++fvYNNUX9z8tf3uJQ2B+b8DbcegGId1uLKfv6+fc+FKEUK91n",
+	"ybWEEBFT9s3JCeYsfXPyIsJ88VXlxqq6pgwnbJuMgACE24KQGrP/hgpxmYkKnQ0YKJuc1TxbiyfPZydR",
+	"dcTktWcSGOPs4jyqMz+dPJud4OOOtryWk9PJi9nJ7AXITLuGc/KUN3b91HowUmUSOsu7pkIad7pOgU9D",
+	"6VzoKbZxdE+cvXzN0LtvpgTjoypsoAv+yrfKczFFH/DicQSHJksmJDPkM/aKW77ghrx24tYKQMmmTp0B",
+	"Irot0f+tEYCfzQ1trBa8aJE3Ahec507BEca+Vgi8SeipP6h8i3olbDwhW/lc3Kf/NGjGoDV3yNaDb7+H",
+	"nj9duRbShohh3Yeen5w8/MAix6H33WWhobFaYkJ7t5+YI3e7kzPHQl/jBFPjhoU8/VUr1IG/Pnl2+OkP",
+	"FZbEyX+JHF96cfiln5ReyDwXiLpgmrLkzqCA3WQc9xrzBp09BL5j0DosX2EIyycB/WM6uX3Cm1y6uzNT",
+	"vBAGQlK3T/xOPdEKDpmv5YARny5Clu9K2GTKV6MrJ60pf4lcTaWw3InI01gyT0FuX4utmbIFdyLEI8BO",
+	"CVsGUZzwAEQSecbet7m5gNMlK+Nrh6AXNAQMIE/e3Y2i2O4fAMpXPooTVWaFfYK5ZF2ObCvrZMXh0t61",
+	"LZOc6DMgPxbTuDe+P/zGO6qj6jKZoxh48gEaCzc04q03/lcd3uLFhm9NkrOAFZCtouZ9bh514fOMkhL5",
+	"Fyd2CUMtehGk3pxnpZjlqnQ8MccbrRIbYjPfSGCzVoVoAX0cfzklNeqygsEXaUzjZPE5qEgg7uHag74F",
+	"2BXHXYeFqlZTuodBlDpRTvHtNo+XUKOwtsLqLbUN6bLlO1z8y2hdcGFpXgoLzra/7x+6G3UtOpByXbJI",
+	"bSxgzqw5NPNze46+zhzoAusDvQHWNnX38bXY4iJgOliX5gZzl8zWA7ycTjSM7RVGjntFqCFLXhiRgIv5",
+	"x96Z+7qva8amuxLMJ8Y9+ZOK5XudMNp8r22okluZdUgQnbeXcWkfHrqhE4a8flByx7h3+9Vrdi3KOLwS",
+	"g6FVOVv79h5OPYxApsCIzqFSxh8GwudbxqVzKNdhtLjPGsAwxtkx0OjLbNBS6R6fl7hMSpd4RDWjO1CP",
+	"eA+gSZ8F9/1F2Fgz/8oQMFXMc8RFSW67kWJDVrNnt6e55h6VvRApfCyvkUTVDZ32cW4OWzLBpAaRgEwQ",
+	"JLXUIcFIC9+Wr48xXrn5XGKV06flDYSKhOB+BO75WTCKox+DnUUMPLeUsUzSqpPTntv9QouaaxFhK7pb",
+	"uxB4d8Wmo9Jk6IDMcQZmJEF8D1i4RHzhXVtb3IVgVZVHh9NtSIed3H7/kv3bByOCTYyF7/8+Bd40kGbU",
+	"1vpWOct3qruCh7WVXlP/oLzxSkx4GhPzSUtRRvg8l1ee1o49ZdUE9seiVjCtnaYRKOaoFaXikYeKiVtp",
+	"SXuew/7N2VKKIm9TxRzHMrNWmwApsNKATfu+q9zIXJS1stDClvos+kQWbI8WLTmBYNt/Nj/5uQS6IDQi",
+	"1tgCHjBmU3hqfB7HFOjZ3uDHn9BYkP9TUf+U5Jl9H9QE95zpnlJCYOSlyGOAXFB1TABB9BYFHsPOPQT6",
+	"6d5zQbGg9p5TNl8qnYk5MiMuqtupEuoeTYvwSA1BItUCMrXg9OAb/kHQoXs59z/Vo/lR4hE+sidl/DUW",
+	"gUZ+kXq5o37LNX0HyZu8vhnROI38KXDbmKO15lVusNEK6txmLeuob7gkWYzCPz5C4OkGLyWJ4koFnSlc",
+	"JHhyeXy7LkQGiATcycIq54WqBAKqa7qUokvanZDTfSOYLoUdhzDIV7o5p/vXptLtv3eyPqcevX1eqc0c",
+	"3f6Ab8sXvMpRUSx7T+prIPajHlUc4g86rJ/8bDpKQwG23TNIvqxD+lr4sMkdzin87gnwMArWkYeXTOWn",
+	"v7vr7Y8hQ+edQJ2RR/cRdPLFYm5nfe9pWeH0kD8fq/CoQyiGmKILa7F1l6Qolr3c/5O7H/0RGPQpvQWw",
+	"dV6K4PipuV23fp/QWS6+jGIvUCmr16Ja2fXk9Nm+M3S8C4iulxal4HO4aL4+/MZbZX+CKtv7eowcVzGO",
+	"FeooiH22xIFjMIK7CcK7/3L6AGAO0rDNWkQ3JEI5CF1yt4piywrlGNoaApRxjO5vtdak4SaNp95qhEH3",
+	"80HONSfTBAaIVDhsbUChTv++1EwVOcRq+4+av6hofmBDBURsPy7GUXm2niIEkw9f9h28d0TIR714/CB/",
+	"ZjURjOGq2O72P/b0+yKdurAteC45cioegwdWJFsdrf/AxtZQ0AxifH6lCY+OvG8d053xFZfVtD2QFMfD",
+	"6B1GG5luCl9pQuG8NvOjlQ+w7ZVTTA1Bb/iYH+AqUVEzuwSIuK6zLFYxgZdURQVfcYLGkG/Yk+nzOBVM",
+	"6SnlXsybKlfzafdGRISm/DPxSrx3Epn7SRMJKqgO2jMy7nJ1QVTEHIxzINhZFx7xWmzbknfEGZM3BFE2",
+	"Y5eETQloPQGfsstiP/qXXtI07slho9LqdwZNZNYnmQ+W9RF9WV1lXRoLmQFBRhDPuzsaIJuODHXFwQdZ",
+	"1go7RA6xAEaDIf8DL3p34vBVEHzk1sXuNl4ABvilFqJyKywGkL1MBaeUh/Rrc1eL3JvOe2xzDqM+ftCq",
+	"M04PW0Bg7jOLWHnHLFYBl3JFnNJyEK58LOs8XXCbrQdSwqiFGVM+lRW0UmlCw7GOeum0RSh4rwGM55TB",
+	"sY4gssiDCeBfYD7mDDCIMFXWo2Y5LYIqg2bsvLrhhczpU+4RX/ZB3lVgY8qUUTkE86HkEBMkn3/zLXsj",
+	"f+hjxR9g/Y+jrcYjfGRVFYd+z4tCit4DoBqbqVK00uFaVhAhkZBx/gVqqEgWr8x1AlreCzfyKEUXMZ0k",
+	"Iyzmi/V5Nzsy198FdV1swacH/pHQuglRMDbuTNVaZCIXVSbQ6Qml0nloeKew/SNhafqTaCiTZwt7iVEd",
+	"PEaxkQewnLxyEhtehcz8bnoP5gDBnL4++R7z06iakpI5e4U80OMxTxaO8ElO1luAOxx7rr7089RmM1IF",
+	"9p6BRB30jj9cPoXdOx7dlHxX7PRBe1koQ0EB/zKFDiTkpVeUxuz+aQAf3CvCLfJvpITN2I+30liKSYc2",
+	"mJisUYsqldgGM3xNg+87IFOUbh956l+E9v/jHYjtYg1N7Et1BAJ5ndx689f378O6I956q3IxJuS7x1we",
+	"NrpfhAcqIxQ0Wuo7zDGlPPZBtmHnllgQXA3oV5Q2YAqRwUzsnjLBLq2qPyWTYYvYL5XNIPXnIXis4Wul",
+	"rkekI5If9itDgGsBOBWzcYFHqI4Uc3YBJjCfsXc4AZR586LhV27EOQndfcZxe4/gXR/HbCegsJHWOi3+",
+	"MzHMwLx3dH/dcD/1UVwS22LEI09/RwSNP/pF0LxQPJ+DfJkjANycacHzCKePALAo1ZlQAcF3X3m0w06l",
+	"PNURUbY2Rd5mbI6uyTn0V42SEL3zkgSTmbE54c7Nsb5MC8ARY3MIqhUNnztFNfw0u52jfJwjbt08vCAt",
+	"VAlgZF/xHFpIsB/BfYWE6eZjHc/4lxtps3XAsRuMCzpWbAFNEoFB7ivj+0ODhw8Fwfz98cf0MERiVHZH",
+	"mW1IXdMsl/IWr33E7uzLYTd+5Y8ezaT92nDjm+X/TxQTxIXiYILh4WI8EhujpEakGddC6Ke84Lo0R10u",
+	"+ErckwTbIHePCvQnw49/jCsiDDf2lsDOOrPR2+EGCFsynXwzhks+VPyGywIwNePy48np3/+RvAM4utG5",
+	"p1tbMAS5EwiRSBtnrp/+DobxsMB3aw3Vn2cX575C3xC0paOCaX2vXReCCaWSXTcdOs5wmWyhckkIHFAf",
+	"i25gLPNiuagFuv88hLsTPhRbwyd9Ww8A8G6f8o35aTbfnLzoYTJzvS+KE+LW02pQeiXl1Rj3wz3r3e7j",
+	"fnjwUrs/09F411SMU0YssoVKJ+omjkhWCF5dUQOy9Ol4pZ0RpioRGVlfGZbxbC3yUP3qq4ShVDTNhS/d",
+	"WGdZ8Uj+qrZL6ih2OfZS/cSb7HbB0/zs5euW7of2VxJhB++ufwmtQh8htTF9Gyh9Z89jzOD21fNXKTP4",
+	"ka46mu3neNcpBaWxcQPdMdvcr6Ncej3Eio00kNyX+c4H7qpBaEm1ZCeU5WRatAlAkBliCHMnjvhluTTC",
+	"bc+op1+7Cd6fecbxDDRU6OGTmq/En0wjin1fajla8quy5IR7M+CKo3JMEIWQz42vEeRvFdXlQGe5KlM5",
+	"1Q5VQTtxHObDleEDK0HJN4A2ETQlauCIaMxWlmLGziBZhTv1Zhq1bmAlB/ApvW3DOZXY9CbPwf7i4JPP",
+	"QGU5nnnP8L7qLR8lwss73GyPxcNnEJqLuEr14wHscTC0m3uaFVyWB7gYs9RUhBEXUtB0e36qFTOgiMMJ",
+	"8rV2mypUHUnNtFhJ41jOrLne5Ww3k4fk6ymrlTFyUexg6YT+lvsM/rOjyUs3kUfUstwgL5Hsn4DN3eh/",
+	"0dzdO4N3ecBjgX0BtNiQ56d9euiDcjPQpL1YzRj2rZuiGEywFBvPgzrAoHie3OFG1mBQDrl3KWzmE5VF",
+	"ZZ2FOkUI58WWrrFeDrpws3pcBoIhPhH7jLrgH+Oybj1EXgBR+GElb0RF2ziGbTAl54DYc9IMMzoByal1",
+	"L/tzYJosEyIPYNaR37efN97B0I/MHe9offcx5YhGmBTlO9s9/NbiVLt9KyJEiizoyAObei2z62MSxKIu",
+	"5VGQMLVl/+W+/Hh7hQozBji/QKsb8hyOsMNCsLvXEjvHLqOoDfz8/v1FiHv2GN2vwyc/luEc4t2fs5tY",
+	"1aJqSTu8a1R2NwARFdV0L5XecJ135CjpimR5jBSmZ7kzaR/vaLrvQ+7dvU5mT0X2p7QZ8jyUPaqe0rT+",
+	"TX76u8wHKyuP2+vkzr6SxpF+VFUkxoUSvniZf9yKSLu7xUcG7B74TqVCxEM1iMmNtlpm/RIYbeGmcrvC",
+	"KM3Jogd046E3qU+Qxwvf3+I3NMhj+6Nonp+D6L1cqw0pJzTp4W1SN8I8hcKGYS02QANh2Za5jnHE3Gnk",
+	"1wJxDGIAnRm7HKi5wFT4tuoCMMBijBnLt9i5t2f71Y04g6k/pvzGVINP4krCepMDybezR5Dtqm67Mfsi",
+	"xw4HjOGqhVgN4ctcAhCxak96KGAEzR1Hn7H37rdUOhzSXZGNvjKxCo6h3hbxjr5AkGcDLPSDeDzIXD/G",
+	"Oyr7/ARc5Ia/hPacfWloXUJhdXTFZJXToKHWU/u6fb87D856sBeM+wEAk2s0r10dKPH5mXgLywCdWTh3",
+	"n7hyn7iCL8zbTHaawRSa3COQqEca/adqALaZClUzgQ5ITA7wOUwgHVuU7m6OwNcnX7ewieRwBGc94klE",
+	"7Isx34Ub5xALP2aBzw4fm0/FyL8slwMXcTD3uzuY9Dl+Uu0Z2Ryc7LDh0AHsRmjAAjcjIsrI9dgNqp/h",
+	"f3KSu1IbprAUIByrhSgUFHGrwIFesg/AwvXz30ucyOPyHg3yiTjvHSh5H/0uxkXfQSJSp7D7iET8xJ1l",
+	"4p356GMIspfUze2TctPBuiovytx2/BnlGHHnPQRZRU3YDgIYk8fe53BTYh92iG5MbyDlLSqrj7qhMMYA",
+	"HMTDSwUskm7jGLLCSPhB12jNqfFzWhz8ipA/sawx0y6eaQTT47FNlW8I2cL6Qmk8aO1tvAOCaBWmKEBL",
+	"4Bxx3UBQ2I1iolpBgyHMX+j4e7yuFCK57k0jCpgfN2yO7z69OPvL+du/zMp8znBlC9HjO7igEtjHEjLw",
+	"/QdT+x88dRLp9ZUJFH2MkAzPWeGsPOA6tCvMte+jA8H8EsvcLYCmCZFjt6wB/oV6hyusWxwlN9oCZIP1",
+	"RNisnte14NrHifCzaE9G4CFQXZLmHniBwDnukniFH7hwv/yI2Xg46iWS5HOMLETurXijACMCNzHJP9NJ",
+	"3ST5hABrY9SSGTurfH47VQCt24gYMm1wUQZ5BJiVfarNpbA7DPNoUice5kuMBcbtFI7jgR0ZYkZJj0Uj",
+	"C/tEVr6sOy4m8VCKfdLh48UKcbzPOlJI9D0idZLeeFoonh8VtYcUgSgBD3HNrNJ90Xsk72s3zmOf3C82",
+	"hn+JIZ5jDuhTLB37GHv7AUf6n9298+6qeuzmYje8AaeV0uyv6pI9g717Pm1dp2GbyRihPgn9e0tDPaIn",
+	"ASfyRe4pUQ8C0khuigCPks5a8PxKVrm4HZXaDle5LrHWr0VCDynsvgVdoVYMvkpQ/goabiDw30ZL68h5",
+	"XalNIfKVu6XFUumOJZnmFGeqnMNkH9lVgIP0XMywsMdyFgisnpe0ysGt84rVAOhoyKAi0EUUvAh/xv2x",
+	"PIL+7ZCf+7nBbHrMPgQidNTUA6RXjRVHFRAtZQHNAO5cPfQOh/xiiodgPZ9Z7RBuYsDUbZtDGGaaBbqx",
+	"NPjax7DPlVqOsm3gaXTu3/LMAqtIEzjqV1nkGSS0e7BCcVvzKu+7bZGRflneiZV+gkEf0BOy4wT7nMsP",
+	"YZ+GN54ctg9UYUo5O59Liamf7me9ySbQ/PA2f/QK08s2lPOF3BK0os/snmhzQkZ7SbxXs5dlPvicqmuB",
+	"Li3ju3thNczZxbkPuvU6N3GEuzDH2cX536i7+8cUGJ+t/zuwgm4qK0vxBBVv915wYB9gCEgF6+MGxKDC",
+	"HEyCTs14UVCyJxjgTlZlqsqxt8dacG0XgtsZe4uNXKEkWQtWKHUtqxUhUvguAe5rTFpmlephJ5jfYx//",
+	"wXy4gJb9qDFbSoVfyxpHPLxt4+pZpGZruVo/2XALZaz62vRT+n9yp1PBpRVvuvjIyQ1R2t0eo2KQlltp",
+	"rMyCbPUR9giPGc3Fvq3CwR79WOAwn8FeudO0T9YOKQ/snzesDidHQQ05ZUiB0Lv88MPly3fnP/wYF0VI",
+	"aJy6aCzVr1fKPXf28r96tjSM/3juyXaML9FBiSVItI81Jiqr0ap09Nrd9GnyTT6ED+ayM5kvR8mOlvW5",
+	"adrxjhyjbsfvDTliAmd57jnMGHd0rXwKizya9metZe+xAafzP8wFTTXidrmksn8mnJklu3pBrrDtABZK",
+	"7U4lzSwfolH/B9ztHuWOnSuFqp8OXiojk0owXOLbohFC4KKRRb6bWoLdBLRYyluRY9nIXJS/3V7NZ+xH",
+	"nq2ZVhsm40L2kMVWKyMRlgCzlHjjrirry3kQZRs6bFRb1rTkIRBMUWUylTbpjsUDpbYMchmmW0jTm21P",
+	"xP6Ufa6inJWjQbB9fkPo8zCc5vA+hqL2cNFmt3dDX+9LEixtIz4oMob0tlRDB/f9Cx/GHyycxqeAVal7",
+	"oNKh+gn59hM3mqU1Y+/D0Fzgi2xHafrSa0YBLB/iwHfEdm3Pf+h+0kE4xTbhZy9fw9+mna4k5iuWCW3l",
+	"0gkEbAW+n7+HUO4/bFkulrwpIMlcRwP7T7d1c9EnIQn88vwvP3+4gLvTKePw8M5RwN4oUYcgzAauhMih",
+	"gSHQETJAw3DSeLT33c8AskO1cp+BvpuK+t9BXynqCYMHcw+CHlSJthW0G8dYvgXgmsaItjgQXXFI7jZV",
+	"Guki8hn7pep0n8YeuWvuRHu0GXOeFfM0LUKfSjzIblwYE+wdVUrb6XjXZounRcchofErRDgVLcB9RdzW",
+	"BdSAoBBIgblv1twpXAlFVFRN6bicA55tzBDux90Og4digo9pD72jHeu70nCH2/ZxYYe/THkFmPCw5uNa",
+	"QnaEFnp5BqRWlN0d2kwjhp8HcQMliGA1JR58LxzgUO52AGPnUUvsKXh6+nFJ/h/QryJAAzx90P/BDYzR",
+	"liEck3fCe7L+FEiZPfdsS1u6adXn07qWKNwPeEm/GsmNT7FN0gCWIMFNLhsQ4zi4o5usrNC6qa3Ip1GP",
+	"PGQZj5tBTdbbsvKSXyMLldSgKSBsBDTWtrl6aGQa9oi99E8DOkfbJlCLcLuthGWirC2UoCesgjMYN+bU",
+	"sZA3ZmfOnwnL4IIRIsG9VggrPEnvwzrLQRBKIrBxvOMkE1zJ84tfLt+zpyjM5t4L3umiQPV4m7UqRCu4",
+	"sAar5Ft0MDg5VTUQ7lNL3BsnC7e9TbpRrfH60Y3QcilBkdHGOkMWqTMkSM9ioQyaCUjrHFWQGBk2l6bF",
+	"iMG6T1JiYixFPEnS2UW4Jb3S9CeE1RzUU14BLlU36B73zky1Pzcz9kvQnOI/lY2xbCHwFPV1rKH1d/Qc",
+	"0oQnp0teGBFE9kKpQvBkL53XlOuJ7ddNBMvTWUqYPfZl5kW8DIZ/A5zdUlnfuNvM2AcjoHGbUxfBruQ2",
+	"vCgNW6lKxDTgvgs8oPFyKACN3OdKUwI3tLhFhRSGZ+jyIMSLNLFMU4orWuVxNPvHFwc7TXyd/wBioE/D",
+	"JI1Htlc0epicRWI+B8v4QWj1E5dFo4dCnOFGDmKG7Lsll4VvvxwCjc5m26wF6Hi82oJwwwpn7P8869E3",
+	"SAPATbnbrWG5rEQ+hKKHUswLbny+FWF450OrEMNKTjjFIZo1/1/z1g1Nf8ZnGwC0nf/vy//38ul8X8xC",
+	"h5F3fnoHBO0ZfjSKgqTOO/71QX1GD3f8MMWh17Jr71Xq6w2B5C/UsqN7c4/ZIg4PnHGgpeR02JGuKgwc",
+	"IgL3znCxLx174bALvkVfks9mJtd5nvZzj+Xft2F3tdoAoI65lnUfHysM0ybvq5Op42FZNiX8mzjYmQUr",
+	"dBzvDv2G37qnIwbzKb2poSE0nR752YkbG78GP53Ec3mWmMvjekqQ8iMjxn+687MfKzjmNOQ8a3WX4TCC",
+	"1+ae/o5K1dUBTNVXQY+OQfRaT2BQslEFz+nyiPAc2wbS3cCoe5ywQPwS90/VK63q3szyRJQgLOpjhArC",
+	"ArmhhX85bRxTAjoV0AxZ3iN6/RrLbWOOAe5B9zL5v6esqa0Ef3Oea2GME9m5sKhvBVwfkFnIXgP43G9V",
+	"DgCHzaNGJaNRDkH9fHwx40v8fFdlT43j4pLBn3pwT/NG84UspN2yUuViivg/AMOELtXMyhv3V5/uSD42",
+	"btlaFbkJVkfV4oxOyegEQUKdxYPkJIHEt7GIYW8i/wGZNEY4yWJFsU22EdcfgVPiYQZSjDFz8RMyzPj0",
+	"yXHsYzXP+tnnEuxo1Nug+6ZagGezFpoVshItylzNs2thp5F3hxAy8+gCoxCiEyKUdQeGLbTmg4bQCwV+",
+	"frrkgCnJ1HAKINQ2TBmnwdBFg0aOe3FIXfTdpmlSWkCAUilmCrUptlP6JIXrriV4N8CnhXYCkxWbl9IY",
+	"kc+9d64StxaosM+07zV6hQ62cG4LfXo0wPhC7W8kOr2bhQbPHPfh99HeVVRU0Ku+0p/TCuy3HQX2u2+/",
+	"PqjATn/vicHtNKjCPYbKcpR8wOQzdob/8NEkjEsDpFToPeJuLDhYGoNQjgN4xRYiuLwWPjiEw5gB67fr",
+	"Fyz5rVd6vj75/tvpgxq/t0+q/I65f8Cr+QXw/9i8PzotUzToSBigkwU/2wK5kQ/zt0ZUGdh9BcDFYcN3",
+	"GOSLtKmBqpjEQ5IlSkQEQUhnL63I8SaX1u1CseFbd4BGmBldZQ85eMi0uLSqNm0PfmL5vdLiIKLcrPvy",
+	"Xt233uOIn1DqASbhg8i9/3E9fSTTBkBoIv67g2kzHVE131SAgk88ToFVyBvFXBtV5MJYDIWlfUuBux8/",
+	"G/sdzhaViJESGVf2KZMrx23iEa6SxkDTGcy3rLkxG6Ux3y0NC2gwYLVUeqWsFRXz7+DFpIo8/ManVPrh",
+	"EwJN2As/5BjHx0OkRz587vdbsQmruE+ySEw3I+wXI4rudcVfkv0eiONu+IpBuIc55r1LhOimPGjLl6JU",
+	"ejtlK6VVY50VBnhpzohqnOIb2ansJy6L0L7ge9ZUhTAoEueAGDSPcoz78ov/Vj6m4f23N38me/teDOHs",
+	"878oX+Udzf9oq/ymfLrKBtJKGrrXVlwvnO2fqaIQmVW601ClqdwkiV9CV17c22rFzNZYUT4Uj7zEKUwe",
+	"VXGCIfpVJ1461cqdQ1rzUovPJqmNVuf39Nh08Jvyaa0VZGfSndkrSC7ouY5qVGuVCUOpz/OsbuaMvuce",
+	"aXsGIMBEq6SSjb+T/EyOlIrXZq3sviCiAod9BmsLHbCjDdraLy8+hNlI4+ecYkNa28Pc2T5TOaubyXSy",
+	"FryeTCe8KBQc6SB/J9PJolDQLLRsLCK1rbXgeaYFtyKRxbxvurzqIOJG653e18/yLHazfHu0j+Uk7Dzm",
+	"zTDMo4GuEyvFrFIFq91c51P2zO3Zc3xB3Nq+6eZi0az646l+rs8PxFb/8WnB2Gl/vkzvBb92tlEdDtO+",
+	"KEp6KNLSqVu+9zv+/oNTkE7//g+3jUbom35vgY8iodkGz+bomshV1pSisqcs52a9UFzn7N+efXfy3Yt/",
+	"j8pVrFYFMyq7FsCRjS4mp5OnvJbYx8JNgJb3e3qbnVwE8SatYSXP1uTzJXbGThLT/VZphGHvk3qlpsy9",
+	"ECcpFM8BbcVJ4+iL3Zz61Kej7Eb8MnmZoo8Ey2v//Xe7se3otRDb3n/thzb93qdcUQxCCzxo8EnUdKNP",
+	"BuU3IfZCnvO88AmwpVxpbsWcyRK7UGM1J10FmNcYff0cnkp8+6XP5AyYLTGJqR/m/mvnlRXQFQcxdBbC",
+	"boSo2rxQ/Brck1u85ZAjqYlOJ4nUzWzKNtCEDRvqt63vIHpRa3UjQnuO6wrSUaIPZEpdS/Ks4nwojyvq",
+	"aD6HHZlHfYTmbKWQatC6Q5UiatOIH1sjXCub+7zjJz9pVT75WZWCvhf+8F7Rr6HA1VLfDxjaJx1g7VfU",
+	"F9B8xdSmwodm8beELue+gukdX1pmhS49G/mWVu61GTtD3CH01ldMNTYHDnNvQCIqghTh8nxuLOQ+t4XY",
+	"ytgp5ADSMfzm5EWHMbEa+A+QaJkqS1U96dwpXz/7ZpQ9+Z+Xv7wFmft8hMx9r9QbXm2xFnrExeE5cnTx",
+	"9Ftl36qNk7z/fwAAAP//",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

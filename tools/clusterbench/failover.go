@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -30,19 +31,41 @@ func (b *bench) failoverParts() []part {
 		burst("failover-burst", 4000, 400, 256),
 		burst("failover-growth", 1500, 300, 0),
 		burst("failover-flood", 4000, 4000, 256),
+		b.failoverPart("failover-memory", (*failover).measureFullMemory),
+		b.failoverPart("failover-store-60", func(f *failover) error { return f.measureFullStores(60) }),
+		b.failoverPart("failover-store-80", func(f *failover) error { return f.measureFullStores(80) }),
+		b.failoverPart("failover-roaming", (*failover).measureRoaming),
+		b.failoverPart("failover-three", func(f *failover) error { return f.measureTwoLosses(3, 100_000) }),
+		b.failoverPart("failover-five", func(f *failover) error { return f.measureTwoLosses(5, 20_000) }),
 	}
+}
+
+// failoverOptions are the flags of these parts.
+type failoverOptions struct {
+	share          float64
+	limitMB        int64
+	updateMessages int
+}
+
+func failoverFlags() *failoverOptions {
+	o := &failoverOptions{}
+	flag.Float64Var(&o.share, "share", 0, "`percent` of the memory limit to fill in the part failover-memory (default: as much as the cluster accepts)")
+	flag.Int64Var(&o.limitMB, "limit", 0, "memory limit in `MB` for the parts failover-three and failover-five (default: the lowest that the cluster accepts)")
+	flag.IntVar(&o.updateMessages, "update", len(firmwareUpdate), "messages of 32 KB in the update of the parts failover-three and failover-five")
+	return o
 }
 
 // failover is a fleet whose nodes have a memory limit.
 type failover struct {
 	*fleet
+	*failoverOptions
 	limit   int64 // in bytes, or 0
 	watches map[*node]*testkit.MemoryWatch
 }
 
 func (b *bench) failoverPart(name string, situation func(*failover) error) part {
 	return b.fleetPart(name, func(f *fleet) error {
-		return f.discard(situation(&failover{fleet: f, watches: map[*node]*testkit.MemoryWatch{}}))
+		return f.discard(situation(&failover{fleet: f, failoverOptions: b.failover, watches: map[*node]*testkit.MemoryWatch{}}))
 	})
 }
 
@@ -69,10 +92,15 @@ func (f *failover) startLimited(nodes ...*node) error {
 	if err := f.start(nodes...); err != nil {
 		return err
 	}
+	f.watch(nodes...)
+	return nil
+}
+
+// watch kills each of the nodes when it exceeds the limit.
+func (f *failover) watch(nodes ...*node) {
 	for _, n := range nodes {
 		f.watches[n] = n.Process.WatchMemory(f.limit)
 	}
-	return nil
 }
 
 // countKilled returns how many nodes have exceeded their limit.

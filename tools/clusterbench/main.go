@@ -53,6 +53,7 @@ type bench struct {
 	fleetDir, profileDir string
 	traits               *traits
 	storm                *stormOptions
+	failover             *failoverOptions
 	fleetRows            []fleetRow
 }
 
@@ -107,7 +108,7 @@ func main() {
 	profileDir := flag.String("profile", "", "`directory` in which the fleet parts save the nodes' logs, heap profiles, and CPU profiles of -seconds")
 	publishers := numbersFlag("publishers", "publishers in the part durable", 1, 64, 1024)
 	rates := numbersFlag("rates", "messages per second in the part fleet-singles", 300, 1000, 3000)
-	traits, storm := traitFlags(), stormFlags()
+	traits, storm, failover := traitFlags(), stormFlags(), failoverFlags()
 	flag.Parse()
 	if slices.ContainsFunc(strings.Split(*parts, ","), hasDevices) {
 		debug.SetGCPercent(800) // the devices should leave the CPUs to the nodes
@@ -119,7 +120,7 @@ func main() {
 	b.program, b.baseline, b.rabbitMQ, b.nats, b.mosquitto = *program, *baseline, *rabbitMQ, *nats, *mosquitto
 	b.publishers, b.rates, b.payload, b.idleTime = *publishers, *rates, *payload, *idleTime
 	b.devices, b.fleetDir, b.profileDir = *devices, *fleetDir, *profileDir
-	b.traits, b.storm = traits, storm
+	b.traits, b.storm, b.failover = traits, storm, failover
 	b.flashMQ = *flashMQ
 	b.scale = *scale
 	if err := b.run(*dir, strings.Split(*parts, ",")); err != nil {

@@ -124,15 +124,15 @@ func (g *MemoryGuard) Live() uint64 {
 	return live
 }
 
-// idleMemory is about the most live data that a node has without sessions and messages.
-const idleMemory = 16 << 20
+// IdleMemory is about the most live data that a node has without sessions and messages.
+const IdleMemory = 16 << 20
 
 // RoomWhenEmpty returns how much data the node could take without memory pressure if it had none, or 0 if it has no limit.
 func (g *MemoryGuard) RoomWhenEmpty() int64 {
 	if g.Limit() == 0 {
 		return 0
 	}
-	return max(int64(highShare*float64(g.Limit()))-int64(min(g.Live(), idleMemory)), 1)
+	return max(int64(highShare*float64(g.Limit()))-int64(min(g.Live(), IdleMemory)), 1)
 }
 
 // Room returns how many more bytes of live data would reach the critical level. It is negative above that level.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/bits"
 	"slices"
+	"strings"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
@@ -121,7 +122,8 @@ func (c *Cluster) Shortages() (shortages []api.Shortage, known bool) {
 	if len(survivors) < 2 {
 		return nil, false
 	}
-	lost := nodeLoad{PeerCapacity: r.measureCapacity(), name: c.o.Node, homeBytes: r.own.home.o.Engine.WillMemory() * copiesOfWills}
+	e := r.own.home.o.Engine
+	lost := nodeLoad{PeerCapacity: r.measureCapacity(), name: c.o.Node, homeBytes: e.WillMemory()*copiesOfWills + e.BroadcastMemory()}
 	for _, bytes := range r.measureHomes() {
 		lost.homeBytes += bytes
 	}
@@ -150,4 +152,10 @@ func (r *Replicator) measureCapacity() api.PeerCapacity {
 func roundSize(bytes int64) int64 {
 	dropped := max(bits.Len64(uint64(bytes))-7, 20)
 	return bytes >> dropped << dropped
+}
+
+// describeShortages returns the summary of the alarm, or "".
+func (c *Cluster) describeShortages() string {
+	shortages, _ := c.Shortages()
+	return strings.Join(convertAll(shortages, func(s api.Shortage) string { return s.Message }), " ")
 }

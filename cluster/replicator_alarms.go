@@ -21,6 +21,8 @@ const (
 	failureLogInterval = 10 * time.Second
 	// pairGrace is how long a cluster may have two nodes without a warning, because it has two on its way from one to three.
 	pairGrace = 5 * time.Minute
+	// shortageDelay keeps a burst from raising the alarm about the capacity for a failover.
+	shortageDelay = 20 * time.Second
 )
 
 // replicationAlarms is the state of the replication alarms. Only the loop uses it.
@@ -46,6 +48,7 @@ func (r *Replicator) updateAlarms() {
 	r.setAlarm(alarm.ReplicationRacks, r.DescribeRackRisk())
 	r.setAlarm(alarm.AdoptionStalled, r.describeStalledAdoption())
 	r.setAlarm(alarm.AdoptionUnfinished, r.describeUnfinishedAdoptions())
+	r.setAlarmAfter(shortageDelay, alarm.FailoverShortage, r.c.describeShortages())
 	r.setAlarm(alarm.CopyUnreadable, r.describeUnopenedCopies())
 	advice := ""
 	if settings.Recommend && len(members) >= 3 && r.s.HasLeader() && r.s.FeatureLevel() >= raftstore.HomesLevel {

@@ -54,8 +54,8 @@ func TestChecklistSkipsRacksWithoutCopies(t *testing.T) {
 	var list api.Checklist
 	testkit.Must(t, json.Unmarshal([]byte(out), &list))
 	for _, item := range list.Items {
-		if (item.Status == api.ChecklistSkipped) != (item.Id == "racks") {
-			t.Errorf("got %s for %s, want only racks to be skipped", item.Status, item.Id)
+		if (item.Status == api.ChecklistSkipped) != (item.Id == "racks" || item.Id == "failover") {
+			t.Errorf("got %s for %s, want only racks and failover to be skipped", item.Status, item.Id)
 		}
 	}
 }

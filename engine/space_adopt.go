@@ -111,3 +111,23 @@ func (e *Engine) WillMemory() int64 {
 	}
 	return sum * int64(clients) / int64(max(n, 1))
 }
+
+// memoryPerSubscriber is about the memory that a burst of broadcasts takes for each subscriber: the records of up to 14 small pages and a
+// few full ones, and the tail of its queue.
+const memoryPerSubscriber = 3 << 10
+
+// BroadcastMemory estimates how many more bytes the queues take during a burst to the filter that has the most subscribers.
+func (e *Engine) BroadcastMemory() int64 {
+	p, largest := &e.links.pace, 0
+	p.mu.Lock()
+	for _, size := range p.local {
+		largest = max(largest, size)
+	}
+	p.mu.Unlock()
+	if largest < minAudience {
+		return 0
+	}
+	_, sessions := e.page(dimSession, 0, 0)
+	subscribers := min(2*largest, sessions) // an audience is rounded down to a power of two
+	return max(int64(subscribers)*memoryPerSubscriber-int64(e.Backlog().Stats().Pages)*memoryPage, 0)
+}

@@ -83,7 +83,7 @@ func (n *Node) capacity() api.PeerCapacity {
 		}
 		return api.PeerPool{Load: int64(current), Room: int64(max(limit-current, 0))}
 	}
-	live := int64(n.memory.Live())
+	live := int64(n.memory.Live()) + n.engine.BroadcastMemory()
 	k := api.PeerCapacity{
 		MemoryLimit: int64(n.memory.Limit()), MemoryUsed: live, MemoryLoad: max(live-host.IdleMemory-n.engine.RetainedMemory(), 0),
 		Descriptors: connections(n.connections(), n.maxConnections()), Listeners: map[string]api.PeerPool{},

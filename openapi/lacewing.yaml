@@ -4312,6 +4312,7 @@ components:
         links: {type: array, items: {$ref: '#/components/schemas/Link'}}
         safe_to_stop: {type: boolean, description: 'Whether every home keeps a quorum of current copies if the node stops now. Absent if the node is down, is not in a cluster, or runs a release without replication.'}
         reasons: {type: array, items: {type: string}, description: Why it is not safe to stop the node., x-go-type-skip-optional-pointer: true}
+        shortages: {type: array, items: {type: string}, description: 'What the other nodes would lack without the node, in full sentences. Absent if that is unknown.'}
 
     Link:
       type: object

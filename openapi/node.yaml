@@ -2138,7 +2138,7 @@ components:
       required: [memory_limit, memory_used, memory_load, store, descriptors]
       properties:
         memory_limit: {type: integer, format: int64, description: 'The memory limit, or 0 if it is unknown.'}
-        memory_used: {type: integer, format: int64, description: The live data of the process.}
+        memory_used: {type: integer, format: int64, description: 'The live data of the process, and what a burst of broadcasts would add.'}
         memory_load: {type: integer, format: int64, description: The part of `memory_used` that the other nodes do not have already.}
         store: {$ref: '#/components/schemas/PeerPool'}
         descriptors: {$ref: '#/components/schemas/PeerPool'}

@@ -37,8 +37,11 @@ func TestClusterSaysWhatALossWouldLack(t *testing.T) {
 		if out := n.MustCtl("cluster", "safe-to-stop"); !strings.Contains(out, "it is safe to stop") || !strings.Contains(out, shortage) || n.Metric(metric) != "1" {
 			t.Errorf("got %q and the metric %s above the threshold", out, n.Metric(metric))
 		}
+		n.AwaitAlert("failover_shortage.*" + shortage)
+		n.WantCtl(shortage, "checklist")
 		extra.Leave()
 		awaitShortages(0)
+		n.AwaitNoAlert("failover_shortage")
 
 		cl.Destroy(lost)
 		for i := 2; i < 18; i += 3 {

@@ -100,6 +100,8 @@ func checklistItems() []checklistItem {
 			alarms: alarms{alarm.UnderReplicated}, alarmFix: "Find the missing copies with: lacewing ctl cluster status"},
 		{id: "racks", group: "cluster", title: "The copies of sessions are in different racks", onNode: (*Monitor).checkRack,
 			needsCopies: true, alarms: alarms{alarm.ReplicationRacks}},
+		{id: "failover", group: "cluster", title: "The other nodes have room for the loss of any node", onNode: (*Monitor).checkFailover,
+			needsCopies: true, alarms: alarms{alarm.FailoverShortage}},
 
 		{id: "serving", group: "operations", title: "Every node serves clients", onNode: (*Monitor).checkServing,
 			alarms: alarms{alarm.NotServing, alarm.NoServingNode}},

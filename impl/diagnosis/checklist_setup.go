@@ -154,6 +154,18 @@ func (m *Monitor) checkRack(context.Context) []finding {
 		inFile("cluster.replication.rack to the node's rack or availability zone"), "The node has no rack, so all copies of a session may fail together.")
 }
 
+func (m *Monitor) checkFailover(context.Context) (found []finding) {
+	r := m.replication()
+	if r == nil || r.Shortages == nil {
+		return undecided("Start or upgrade the other nodes, and end their drains. To see their states, run: lacewing ctl cluster status",
+			"Fewer than two other nodes accept clients, or one of them does not report its capacity.")
+	}
+	for _, s := range *r.Shortages {
+		found = append(found, failed("Raise the limit, or add a node with: lacewing ctl cluster join NODE", "%s", s.Message)...)
+	}
+	return found
+}
+
 func (m *Monitor) checkServing(context.Context) []finding {
 	s := m.o.Status()
 	if s.State == gate.Draining {

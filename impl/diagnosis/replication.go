@@ -18,6 +18,12 @@ func (r *nodeReport) addReplication(view *nodeapi.Replication) {
 		return
 	}
 	r.SafeToStop, r.Reasons = new(view.SafeToStop), view.Reasons
+	if view.Shortages != nil {
+		r.Shortages = &[]string{}
+		for _, s := range *view.Shortages {
+			*r.Shortages = append(*r.Shortages, s.Message)
+		}
+	}
 	for _, h := range view.Homes {
 		if h.Host == r.Node {
 			r.Hosted = append(r.Hosted, h)

@@ -265,6 +265,11 @@ var (
 		Cause:  "The replicated sessions of a lost node have not been adopted.",
 		Advice: "[Replication alarms](#replication-alarms)",
 	})
+	FailoverShortage = declare("failover_shortage", Definition{
+		Severity: Warning, Title: "The other nodes lack the capacity for the loss of this node",
+		Cause:  "Without this node, the others would lack memory, store or connections. The alarm names the resource and the amount.",
+		Advice: "[Room for a failover](../guides/sizing.md#room-for-a-failover)",
+	})
 	AdoptionUnfinished = declare("adoption_unfinished", Definition{
 		Severity: Warning, Title: "The adoption of a lost node's sessions makes no progress",
 		Cause:  "An adopted home has made no progress for 30 heartbeats. The alarm says what it is waiting for.",

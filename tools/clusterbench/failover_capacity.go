@@ -205,6 +205,11 @@ func (f *failover) fitMemoryLimit() error {
 		if err := errors.Join(f.start(f.nodes...), f.awaitCopies(f.nodes)); err != nil {
 			return err
 		}
+		for _, n := range f.nodes {
+			if err := f.await("the node is ready", f.nodes, func() error { return n.Get("/readyz", nil) }); err != nil {
+				return err
+			}
+		}
 		var missing int64
 		if f.limitMB == 0 {
 			shortages, err := f.shortages()

@@ -67,6 +67,7 @@ const homes: Column<Home>[] = [
 	{ id: 'host', head: c.host, about: c.about.host, name: (h) => h.host, from: 'l' },
 	{ id: 'copies', head: c.copies, about: c.about.copies, from: 'm', wraps: true },
 	{ id: 'safe', head: c.safe_to_stop, about: c.about.safe_to_stop, wraps: true },
+	{ id: 'room', head: c.room_for_loss, about: c.about.room_for_loss, wraps: true },
 ]
 const ownerOf = (home: Home) => nodes.value?.find((n) => n.node === home.owner)
 </script>
@@ -121,6 +122,11 @@ const ownerOf = (home: Home) => nodes.value?.find((n) => n.node === home.owner)
 					<span v-if="ownerOf(row)?.safe_to_stop === undefined" class="quiet">–</span>
 					<Badge v-else :tone="ownerOf(row)!.safe_to_stop ? 'good' : 'warning'">{{ ownerOf(row)!.safe_to_stop ? c.safe : c.unsafe }}</Badge>
 					<p v-for="reason in ownerOf(row)?.reasons" :key="reason" class="quiet small" lang="en">{{ reason }}</p>
+				</template>
+				<template #room="{ row }">
+					<span v-if="!ownerOf(row)?.shortages" class="quiet">–</span>
+					<Badge v-else :tone="ownerOf(row)!.shortages!.length ? 'warning' : 'good'">{{ ownerOf(row)!.shortages!.length ? c.lacks_room : c.has_room }}</Badge>
+					<p v-for="shortage in ownerOf(row)?.shortages" :key="shortage" class="quiet small" lang="en">{{ shortage }}</p>
 				</template>
 			</Table>
 		</Card>

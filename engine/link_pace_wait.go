@@ -104,17 +104,19 @@ func (l *links) confirmOwed() (unfinished bool) {
 		now := time.Now()
 		elapsed := now.Sub(checkedAt)
 		checkedAt = now
+		isDone := true
 		open = slices.DeleteFunc(open, func(x peerWait) bool {
 			if p.isConfirmed(x) {
-				return true
+				return false // its pager may yet report that it is behind
 			}
 			isLate := x.load.idleWait.Add(int64(elapsed)) >= maxIdleWait || now.Sub(began) >= maxPeerWait
 			if isLate {
 				l.markSlow(x)
 			}
+			isDone = isDone && isLate
 			return isLate
 		})
-		return len(open) == 0
+		return isDone
 	})
 	if !p.isAhead() { // nobody has waited
 		for _, x := range asked {

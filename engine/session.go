@@ -43,6 +43,7 @@ type Session struct {
 	closed      bool          // no further subscriptions are accepted; guarded by subMu
 	kind        sessionKind   // immutable
 	revised     atomic.Uint32 // number of the last revision of the access rules that it was checked against, or 0
+	successors  atomic.Int32  // see Conn.keepMemberships
 	lastLogin   *lastLogin    // nil until a connection to this process has ended; guarded by sessions.mu
 
 	// mu guards the fields from here to subMu. session_access.go says who may use them.
@@ -79,8 +80,6 @@ type Session struct {
 	dropped    int64         // messages dropped for lack of room, or from unreadable pages; not expired or denied ones
 	sweepAt    int64         // when to remove expired messages from the queue; 0 if none can expire
 	detour     atomic.Uint32 // the detour bits; changed with mu held
-
-	successors atomic.Int32 // see Conn.keepMemberships
 
 	subMu       sync.Mutex   // guards subs and closed; taken before router.mu and sessions.mu
 	shared      atomic.Int32 // number of shared subscriptions

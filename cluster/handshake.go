@@ -53,7 +53,7 @@ const (
 
 // Level is the feature level of this release. Nodes below MinLevel are rejected. The first release had level 5.
 const (
-	Level    = 14
+	Level    = 15
 	MinLevel = 5
 )
 

@@ -77,6 +77,8 @@ func readSecretFile(path string) (string, error) {
 	text, err := Text(content)
 	if err == nil && strings.TrimSpace(text) == "" {
 		err = errors.New("it is empty")
+	} else if err == nil && strings.Contains(strings.TrimSpace(text), "\n") {
+		err = errors.New("it has several lines, but must contain only the secret")
 	}
 	return text, err
 }

@@ -41,7 +41,7 @@ func TestSecretsFromFiles(t *testing.T) {
 	}
 	for content, wantErr := range map[string]string{
 		"a secret": "", "a secret\n": "", "\ufeffa secret\r\n\r\n": "",
-		"": "it is empty", " \n": "it is empty", "a secret\nmore": "control character",
+		"": "it is empty", " \n": "it is empty", "a secret\nmore": "several lines",
 	} {
 		testkit.WriteFile(t, path, []byte(content))
 		for name, o := range sources {

@@ -77,7 +77,11 @@ func (n *Node) openCluster(cfg *config.Config) error {
 		Autoclean: cfg.Duration("cluster.autoclean"), Heartbeat: cfg.Duration("cluster.heartbeat"), Logger: n.log,
 	})
 	if err != nil {
-		return startup.ListenError("cluster", listen, err)
+		name := "cluster"
+		if cfg.String("cluster.listen") == "" {
+			name += " (at the host of node.name, unless cluster.listen is set)"
+		}
+		return startup.ListenError(name, listen, err)
 	}
 	n.cluster.Handle(cluster.Link, n.cluster.AcceptLink)
 	return nil

@@ -119,3 +119,13 @@ func TestWaitingLoginsUseTheCache(t *testing.T) {
 		synctest.Wait()
 	})
 }
+
+func TestGuessablePasswordOfAnyUserIsOnlyLocal(t *testing.T) {
+	c := New(admintest.New(t, "a@x").Cluster)
+	for name, password := range map[string]string{"root": defaultPassword, "eve": "file:///run/secrets/admin"} {
+		testkit.Must(t, c.CreateUser(t.Context(), NewUser{Name: name, Password: password}))
+		if err := c.CheckUser(t.Context(), name, password); admin.KindOf(err) != admin.LoginLocal {
+			t.Errorf("%s from an unknown address: got %v", name, err)
+		}
+	}
+}

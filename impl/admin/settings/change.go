@@ -160,6 +160,9 @@ func (s *Service) warnOfEffects(ctx context.Context, p *plan) {
 	}
 	s.warnOfMissingTenants(ctx, p)
 	for _, key := range p.written {
+		if strings.HasPrefix(strings.TrimSpace(p.Set[key]), config.FileScheme) {
+			admin.Warn(ctx, "%s is now that text and not the content of a file; only a node's own file, variables and flags can name a file", key)
+		}
 		if strings.HasSuffix(key, ".session_user_mismatch") && strings.EqualFold(strings.TrimSpace(p.Set[key]), "reject") {
 			admin.Warn(ctx, "a device whose session has no username is now rejected when it sends one; if devices have not yet connected "+
 				"with their new logins, set %s to recheck until they have", key)

@@ -223,7 +223,7 @@ func (c *Config) Path(key string) string {
 	if name == "" || filepath.IsAbs(name) {
 		return name
 	}
-	if e.origin != OriginFile && mayExist(name) { // a flag or variable is relative to the working directory first
+	if e.origin != OriginFile && e.origin != OriginDefault && mayExist(name) { // a flag or variable is relative to the working directory first
 		return name
 	}
 	if found := locate(name, c.file, c.String("node.data_dir")); found != "" {

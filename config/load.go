@@ -181,7 +181,9 @@ func (l *loader) put(origin Origin, source, name, text string) {
 // runtime changes that override the file.
 func (l *loader) record(name string, e entry) {
 	old, isSet := l.set[name]
-	if isSet && !l.hot && l.emqRelease == Own && old.origin < e.origin && old.value.text() != e.value.text() {
+	hidesFile := l.emqRelease == Own && old.origin < e.origin
+	hidesEMQVariable := old.origin == OriginEnvironment && strings.HasPrefix(old.source, "EMQ") && strings.HasPrefix(e.source, EnvPrefix)
+	if isSet && !l.hot && (hidesFile || hidesEMQVariable) && old.value.text() != e.value.text() {
 		by := "the variable " + e.source
 		if e.origin == OriginFlag {
 			by = "a command-line flag"

@@ -17,6 +17,9 @@ func IsAbsent(path string, err error) bool {
 		_, err := os.Stat(".")
 		return err != nil
 	}
+	if info, linkErr := os.Lstat(path); linkErr == nil && info.Mode()&fs.ModeSymlink != 0 { // a link whose target is missing, as on a volume that is not mounted
+		return false
+	}
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
 

@@ -74,3 +74,29 @@ func TestUnformedClusterOfEMQX5(t *testing.T) {
 		}
 	}
 }
+
+func TestLinkWithoutTargetIsNotAbsent(t *testing.T) {
+	link := filepath.Join(t.TempDir(), "acl.conf")
+	testkit.Must(t, os.Symlink(filepath.Join(t.TempDir(), "unmounted"), link))
+	if _, err := os.Stat(link); config.IsAbsent(link, err) {
+		t.Error("the link counts as absent")
+	}
+}
+
+func TestDefaultACLFileIsFirstBesideTheConfiguration(t *testing.T) {
+	t.Chdir(t.TempDir())
+	testkit.Must(t, os.Mkdir("etc", 0o700))
+	testkit.WriteFile(t, config.DefaultACLFile, nil)
+	dir := t.TempDir()
+	beside := testkit.WriteFile(t, filepath.Join(dir, "acl.conf"), nil)
+	if got := load(t, config.LoadOptions{File: testkit.WriteFile(t, filepath.Join(dir, "lacewing.conf"), nil)}).Path(config.ACLFileKey); got != beside {
+		t.Errorf("got %s, want %s", got, beside)
+	}
+}
+
+func TestOverriddenVariableOfEMQIsNoticed(t *testing.T) {
+	notices := load(t, config.LoadOptions{Environ: []string{"EMQX_NODE__DATA_DIR=/mnt", "LACEWING_NODE__DATA_DIR=/data"}}).Notices()
+	if text := strings.Join(notices, "\n"); !strings.Contains(text, "EMQX_NODE__DATA_DIR: node.data_dir has no effect") {
+		t.Errorf("got %q", text)
+	}
+}

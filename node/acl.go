@@ -78,7 +78,7 @@ func parseACLFile(name string) (*ruleSet, error) {
 	set := &ruleSet{stamp: stampFiles(name)}
 	text, from, err := access.ReadFile(name)
 	if err != nil {
-		return nil, &StartError{What: "ACL file " + name + " cannot be read", Err: config.FileError(err), Code: ExitConfig}
+		return nil, &StartError{What: "ACL file " + absolute(name) + " cannot be read", Err: config.FileError(err), Code: ExitConfig}
 	}
 	if set.Rules, err = acl.Parse(from, strings.NewReader(text)); err != nil {
 		return nil, &StartError{What: "ACL file", Err: err, Code: ExitConfig}

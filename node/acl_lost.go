@@ -2,13 +2,19 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -65,20 +71,42 @@ func (n *Node) findMissingACLFile() error {
 		return nil
 	case current.invalid != nil:
 		return current.invalid
-	case current.file == "" && view.UsesACLFile(n.meta.NodeID(), n.name):
+	case current.file != "":
+		return n.checkACLRules(current)
+	case view.UsesACLFile(n.meta.NodeID(), n.name):
 		return fmt.Errorf("no ACL file exists at any of these paths: %s; "+
 			"put it there and run lacewing ctl acl reload, or accept the built-in rules with lacewing ctl acl rollback 0", n.defaultACLPaths())
 	}
 	return nil
 }
 
+// aclWithRulesFile, in the data directory, has the path of the last ACL file that had rules.
+const aclWithRulesFile = "acl.path"
+
+// checkACLRules returns an error if the file of set has lost all of its rules. As in a reload, that is more often a failed copy than
+// an intent to allow everything.
+func (n *Node) checkACLRules(set *ruleSet) error {
+	record := n.data.file(aclWithRulesFile)
+	path, err := os.ReadFile(record)
+	hadRules := string(path) == set.file
+	switch {
+	case set.Len() == 0 && (hadRules || (err != nil && !errors.Is(err, fs.ErrNotExist))):
+		return fmt.Errorf("the ACL file %s no longer contains any rules; restore it and run lacewing ctl acl reload (to allow everything, write {allow, all}.)", set.file)
+	case set.Len() > 0 && !hadRules:
+		if err := atomicfile.WriteFile(record, []byte(set.file), 0o600); err != nil {
+			n.log.Error("cannot record that the ACL file has rules: the node may not notice if they are lost", "err", err)
+		}
+	}
+	return nil
+}
+
 // defaultACLPaths names the places of the ACL file if mqtt.acl_file is not set.
 func (n *Node) defaultACLPaths() string {
-	places := absolute(config.DefaultACLFile) + ", " + absolute(n.data.file(config.DefaultACLFile))
+	places := []string{absolute(config.DefaultACLFile), absolute(n.data.file(config.DefaultACLFile))}
 	if main := n.Config().File(); main != "" {
-		places = absolute(filepath.Join(filepath.Dir(main), "acl.conf")) + ", " + places
+		places = slices.Insert(places, 0, absolute(filepath.Join(filepath.Dir(main), "acl.conf")))
 	}
-	return places
+	return strings.Join(slices.Compact(places), ", ")
 }
 
 // recordACLFile records that the node uses an ACL file, or that the cluster's rules have replaced it.

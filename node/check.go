@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -120,6 +121,7 @@ func (c *checker) run(ctx context.Context) (err error) {
 
 	c.add(streams.CheckConfig(cfg))
 	c.checkDataDir()
+	c.warnOfLostFile()
 	c.checkServiceFiles("")
 	c.checkCluster()
 	c.add(n.loadACME(quiet))
@@ -159,6 +161,18 @@ func (c *checker) checkDataDir() {
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.add(d.unusable(err))
+	}
+}
+
+// warnOfLostFile predicts that the node will reject clients. Only a start knows the runtime values that could prevent that.
+func (c *checker) warnOfLostFile() {
+	was, _, err := dataDir{c.cfg.String("node.data_dir")}.readRestrictions()
+	if err != nil || !was.HasVanished(c.cfg.Restrictions(nil)) {
+		return
+	}
+	if lost := slices.Concat(was.Lost(c.cfg, c.cfg), was.Plugins); len(lost) > 0 {
+		c.node.log.Warn("the data directory had a configuration file that restricted access: without it, the node may reject all clients",
+			"file", was.File, "restrictions", strings.Join(lost, ", "))
 	}
 }
 

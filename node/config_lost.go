@@ -37,6 +37,7 @@ type restrictionsRecord struct {
 type configLoss struct {
 	reason     error // nil if nothing is lost
 	exposesAPI bool
+	isMasked   bool // only runtime values make up for the file, and a command could remove those
 }
 
 // authPlugins returns the authentication plugins that run or are about to.
@@ -63,15 +64,19 @@ func (n *Node) describeRestrictions(cfg *config.Config) restrictionsRecord {
 	return r
 }
 
+// readRestrictions returns the record of a data directory and its text. Without a record, the error is [fs.ErrNotExist].
+func (d dataDir) readRestrictions() (was restrictionsRecord, text []byte, err error) {
+	if text, err = os.ReadFile(d.file(restrictionsFile)); err == nil {
+		err = json.Unmarshal(text, &was)
+	}
+	return was, text, err
+}
+
 // findConfigLoss compares the record with cfg, which is base with the replicated layers.
 func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
-	text, err := os.ReadFile(n.data.file(restrictionsFile))
+	was, text, err := n.data.readRestrictions()
 	if errors.Is(err, fs.ErrNotExist) {
 		return loss
-	}
-	var was restrictionsRecord
-	if err == nil {
-		err = json.Unmarshal(text, &was)
 	}
 	if err != nil { // it may have restricted anything
 		was = restrictionsRecord{Restrictions: config.Restrictions{HasMain: true}}
@@ -100,9 +105,14 @@ func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
 			lost = append(lost, "the plugin "+name)
 		}
 	}
+	loss.isMasked = len(was.Lost(base, base)) > 0
 	if len(lost) > 0 {
-		loss.reason = fmt.Errorf("the configuration file %s is missing or empty, and it restricted access with %s; "+
-			"restore the file and restart the node with it; %s", was.File, strings.Join(lost, ", "), accept)
+		state := "is missing or empty"
+		if info, err := os.Stat(was.File); err == nil && info.Size() > 0 && cfg.File() == "" {
+			state = "is not in use"
+		}
+		loss.reason = fmt.Errorf("the configuration file %s %s, and it restricted access with %s; "+
+			"restart the node with that file in --config, or set equally strict values in another way; %s", was.File, state, strings.Join(lost, ", "), accept)
 	}
 	return loss
 }
@@ -128,8 +138,10 @@ func (n *Node) checkOwnConfig() {
 	summary := ""
 	if loss.reason != nil {
 		summary = loss.reason.Error()
-	} else if err := n.recordRestrictions(); err != nil {
-		n.log.Error("cannot record what the configuration file restricts: the node may not notice if that file is lost", "err", err)
+	} else if !loss.isMasked {
+		if err := n.recordRestrictions(); err != nil {
+			n.log.Error("cannot record what the configuration file restricts: the node may not notice if that file is lost", "err", err)
+		}
 	}
 	if summary != "" && !n.gate.Has(gate.ConfigLost) {
 		n.logging.always.Error("rejecting all clients", "node", n.name, "err", loss.reason)
@@ -142,7 +154,10 @@ func (n *Node) checkOwnConfig() {
 // recordRestrictions brings restrictionsFile up to date. A node whose file restricts nothing has none.
 func (n *Node) recordRestrictions() error {
 	r, name := n.describeRestrictions(n.Config()), n.data.file(restrictionsFile)
-	old, err := os.ReadFile(name)
+	was, old, err := n.data.readRestrictions()
+	if ended := was.Lost(n.Config(), n.Config()); len(ended) > 0 {
+		n.logging.always.Warn("the configuration no longer restricts access as before", "keys", strings.Join(ended, ", "), "previous_file", was.File)
+	}
 	if len(r.Values)+len(r.Plugins) == 0 {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil

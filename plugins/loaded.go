@@ -116,6 +116,7 @@ func (s *Set) Protects(name string) bool {
 // Protects guesses from a plugin's name whether it authenticates or authorizes clients. It is for a plugin without a
 // descriptor, such as another broker's. A node calls [Set.Protects].
 func Protects(name string) bool {
+	name = strings.ToLower(name)
 	return strings.Contains(name, "auth") || strings.Contains(name, "acl") || name == "psk_file" || name == "sasl"
 }
 

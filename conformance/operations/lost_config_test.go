@@ -89,7 +89,7 @@ func (g guardsTest) wantClosed() (alert string) {
 		g.Fatal("an anonymous client is admitted")
 	}
 	wantLogin(g.T, g.first, "ann", packet.ServerUnavailable)
-	alert = g.first.AwaitAlert("config_lost.*lacewing.conf is missing or empty.*the plugin auth_username")
+	alert = g.first.AwaitAlert("config_lost.*lacewing.conf is (missing or empty|not in use).*the plugin auth_username")
 	g.wantNoneLost(g.first, func(r guardRow) bool { return strings.Contains(alert, r.key) })
 	return alert
 }
@@ -118,6 +118,7 @@ func TestNoGuardIsLostSilently(t *testing.T) {
 	for name, column := range map[string]func(guardsTest){
 		"missing file": loseFile, "empty file": emptyFile, "unreadable file": breakFile,
 		"new member": addMember, "deleted listener": deleteListener, "stopped apply": stopApply,
+		"masked loss": maskLoss, "emptied ACL file": emptyACLFile,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -181,6 +182,38 @@ func emptyFile(g guardsTest) {
 	g.wantNoneLost(g.first, nil)
 	g.Restart(g.first)
 	g.wantClosed()
+}
+
+// A runtime value makes up for the file until somebody removes it.
+func maskLoss(g guardsTest) {
+	const key = "mqtt.allow_anonymous"
+	testkit.WriteFile(g, g.first.File, []byte(key+" = false\n"))
+	g.first.MustCtl("acl", "import", g.first.Running().Config().Path(config.ACLFileKey))
+	g.Restart(g.first)
+	if !g.first.HasLogged("no longer restricts access") {
+		g.Error("the edit of the file was not logged")
+	}
+	g.first.MustCtl("config", "set", key, "false")
+	g.first.File = ""
+	g.Restart(g.first)
+	g.first.AwaitProbe("/readyz", "ok")
+	g.first.MustCtl("config", "unset", key)
+	if g.first.Admits("anonymous") {
+		g.Error("an anonymous client is admitted")
+	}
+}
+
+func emptyACLFile(g guardsTest) {
+	file := g.first.Running().Config().Path(config.ACLFileKey)
+	rules, err := os.ReadFile(file)
+	testkit.Must(g, err)
+	testkit.WriteFile(g, file, []byte("% nothing\n"))
+	g.Restart(g.first)
+	wantLogin(g.T, g.first, "ann", packet.ServerUnavailable)
+	g.first.AwaitAlert("acl_file_missing.*no longer contains any rules")
+	testkit.WriteFile(g, file, rules)
+	g.first.MustCtl("acl", "reload")
+	g.first.AwaitProbe("/readyz", "ok")
 }
 
 func breakFile(g guardsTest) {

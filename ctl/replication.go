@@ -95,12 +95,12 @@ func (s *session) printReplication(cmd *cobra.Command, node string, r *nodeapi.R
 			return err
 		}
 	}
+	noteShortages(cmd, r)
 	_, err := fmt.Fprintln(out, stopVerdict(node, r))
 	return err
 }
 
-// stopVerdict says whether it is safe to stop a node, and why not. A shortage is only a warning, because raising a limit can take a
-// rolling restart.
+// stopVerdict says whether it is safe to stop a node, and why not.
 func stopVerdict(node string, r *nodeapi.Replication) string {
 	lines := []string{"it is safe to stop " + clean(node)}
 	if !r.SafeToStop {
@@ -109,12 +109,14 @@ func stopVerdict(node string, r *nodeapi.Replication) string {
 			lines = append(lines, "  "+clean(reason))
 		}
 	}
-	if r.Shortages != nil {
-		for _, shortage := range *r.Shortages {
-			lines = append(lines, "warning: "+clean(shortage.Message))
-		}
-	}
 	return strings.Join(lines, "\n")
+}
+
+// noteShortages prints what the other nodes would lack. That is only a warning, because raising a limit can take a rolling restart.
+func noteShortages(cmd *cobra.Command, r *nodeapi.Replication) {
+	for _, shortage := range orZero(r.Shortages) {
+		note(cmd, "warning: %s", shortage.Message)
+	}
 }
 
 func (s *session) safeToStopCommand() *cobra.Command {
@@ -130,8 +132,10 @@ func (s *session) safeToStopCommand() *cobra.Command {
 			case r == nil:
 				return fmt.Errorf("%s runs a release without replication; to move its sessions away, run: lacewing ctl cluster drain", a.Value.Node)
 			case r.SafeToStop:
+				noteShortages(cmd, r)
 				return s.report(cmd, "%s", stopVerdict(a.Value.Node, r))
 			case !time.Now().Before(deadline):
+				noteShortages(cmd, r)
 				return errors.New(stopVerdict(a.Value.Node, r))
 			}
 			select {

@@ -110,6 +110,13 @@ func (m *moves) offerAll(ctx context.Context, jobs []*offerJob) {
 		intakeErr = m.e.links.awaitIntake(ctx)
 	}
 	if intakeErr == nil {
+		b := m.e.borrowBatch()
+		for _, j := range jobs {
+			if j.session != nil && j.err == nil {
+				j.session.queueCorrections(b)
+			}
+		}
+		b.release()
 		m.startPaging(ctx, jobs)
 	}
 	size := 0

@@ -415,20 +415,40 @@ func (s *Session) correctStale(b *Batch) {
 		return
 	}
 	if s.moving.Load() == nil && s.feeds.Empty() {
-		for name := range stale.byName {
-			r.table.Locked(name, func(current *retained.Entry) {
-				if r.stale.takeIfDue(b, stale, name, current) {
-					if to := s.receiverOf(name, current.Msg.From, (*sub).acceptsRetained); to != nil {
-						s.acceptRetained(b, to, current, nil, false)
-					}
-				}
-			})
-		}
+		s.deliverCorrections(b, func(name string, current *retained.Entry) bool { return r.stale.takeIfDue(b, stale, name, current) })
 	}
 	if len(stale.byName) == 0 {
 		s.stale = nil
 	} else if s.conn.Load() != nil || s.feeds.Empty() {
 		r.stale.list(b, s, stale)
+	}
+}
+
+// queueCorrections precedes a move of s, whose new home would not know the stale topics. It does not wait for markers, because a value
+// that comes twice does less harm than one that stays outdated. No lock of s is held.
+func (s *Session) queueCorrections(b *Batch) {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := &b.e.retainer
+	if s.stale != nil && !s.dead && s.queue.Len() == 0 && r.options.Load() != nil { // a queue probably has the newer values
+		s.deliverCorrections(b, func(_ string, current *retained.Entry) bool { return current != nil })
+		r.stale.forgetAll(s.stale)
+	}
+}
+
+// deliverCorrections delivers the retained message of each stale topic that is due. s.subMu and s.mu are held.
+func (s *Session) deliverCorrections(b *Batch, isDue func(name string, current *retained.Entry) bool) {
+	for name := range s.stale.byName {
+		b.e.retainer.table.Locked(name, func(current *retained.Entry) {
+			if !isDue(name, current) {
+				return
+			}
+			if to := s.receiverOf(name, current.Msg.From, (*sub).acceptsRetained); to != nil {
+				s.acceptRetained(b, to, current, nil, false)
+			}
+		})
 	}
 }
 

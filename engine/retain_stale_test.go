@@ -176,29 +176,37 @@ func TestRepairStaysBehindLiveCopies(t *testing.T) {
 }
 
 func TestMovedSessionEndsWithRetainedValue(t *testing.T) {
-	testkit.Bubble(t, func(t *testing.T) {
-		c := newScene(t, 3, replicated)
-		r := c.join("s", 0)
-		r.f.say(sub("t", 1))
-		c.quiesce()
-		r.giveUp()
-		c.mute[[2]int{1, 0}] = true
-		for i, value := range []string{"v1", "v2"} {
-			_, err := c.nodes[1+i].e.Publish(&engine.Message{Topic: "t", Payload: []byte(value), Retain: true, QoS: 1})
-			testkit.Must(t, err)
+	for name, readsFirst := range map[string]bool{"with its queue": false, "before the correction": true} {
+		testkit.RunBubble(t, name, func(t *testing.T) {
+			c := newScene(t, 3, replicated)
+			r := c.join("s", 0)
+			r.f.say(sub("t", 1))
 			c.quiesce()
-		}
-		clear(c.mute)
-		c.quiesce()
-		c.resume(r, 2)
-		for range 10 {
-			c.pass(time.Second)
-			r.work()
-		}
-		if want := []string{"v2", "v1", "v2"}; !slices.Equal(r.got, want) {
-			t.Errorf("got %q, want %q", r.got, want)
-		}
-	})
+			r.giveUp()
+			c.mute[[2]int{1, 0}] = true
+			for i, value := range []string{"v1", "v2"} {
+				_, err := c.nodes[1+i].e.Publish(&engine.Message{Topic: "t", Payload: []byte(value), Retain: true, QoS: 1})
+				testkit.Must(t, err)
+				c.quiesce()
+			}
+			clear(c.mute)
+			c.quiesce()
+			if readsFirst {
+				c.resume(r, 0)
+				r.work()
+				c.quiesce()
+				r.giveUp()
+			}
+			c.resume(r, 2)
+			for range 10 {
+				c.pass(time.Second)
+				r.work()
+			}
+			if want := []string{"v2", "v1", "v2"}; !slices.Equal(r.got, want) {
+				t.Errorf("got %q, want %q", r.got, want)
+			}
+		})
+	}
 }
 
 func TestStaleTopicsAreLimited(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -125,6 +126,9 @@ func (n *Node) recheckSubscriptions(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	if n.gate.Has(gate.ConfigLost) { // the lost file may allow them, and each session is still checked before it is resumed
+		return nil
+	}
 	return n.engine.RecheckSubscriptions(ctx)
 }
 
@@ -139,7 +143,7 @@ func (n *Node) applyLists() {
 func (n *Node) reviseUsers(ctx context.Context, changed func(username string) bool) {
 	select {
 	case <-n.serving:
-		if n.acl.inEffect().invalid == nil { // otherwise all sessions are checked when the rules are valid again
+		if n.acl.inEffect().invalid == nil && !n.gate.Has(gate.ConfigLost) { // otherwise the sessions are checked later
 			_ = n.engine.ReviseUsers(ctx, &n.acl, changed) // it fails only when the node stops
 		}
 	case <-ctx.Done():

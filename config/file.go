@@ -30,7 +30,7 @@ func (l *loader) readFile(path string) {
 	if !ok {
 		return
 	}
-	l.hasMain = len(lines) > 0
+	l.hasMain = slices.ContainsFunc(lines, func(ln line) bool { return ln.key != AcceptLossKey }) // a wrong code must not pass for a new file
 	release, shipped := releaseOf(path, lines)
 	l.release = release
 	l.putAll(path, lines)

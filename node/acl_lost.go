@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
@@ -80,8 +81,29 @@ func (n *Node) findMissingACLFile() error {
 	return nil
 }
 
-// aclWithRulesFile, in the data directory, has the path of the last ACL file that had rules.
+// aclWithRulesFile, in the data directory, has the path of the last ACL file that had rules, or anyACLFile.
 const aclWithRulesFile = "acl.path"
+
+// anyACLFile stands for the file of a new member, which must have rules wherever it is.
+const anyACLFile = "*"
+
+// requireACLRules records that a new member needs an ACL file with rules, if the other members use files. Theirs may all be empty,
+// which leaves every decision to the plugins.
+func (n *Node) requireACLRules(ctx context.Context) error {
+	view, members, own := n.meta.View(), n.meta.Members(), n.acl.current.Load()
+	usesFile := func(m raftstore.Member) bool { return m.ID != n.meta.NodeID() && view.UsesACLFile(m.ID, m.Name) }
+	_, hasClusterRules := view.AccessRules()
+	hasOwnRules := own.file != "" && own.Len() > 0
+	if hasClusterRules || hasOwnRules || n.meta.IsFounder() || !slices.ContainsFunc(members, usesFile) {
+		return nil
+	}
+	all, err := n.mgmt.services.Access.AccessRules(ctx)
+	hasRules := func(r lacewing.NodeAccessRules) bool { return r.Node != n.name && r.Rules > 0 }
+	if err == nil && len(all.Nodes) == len(members) && !slices.ContainsFunc(all.Nodes, hasRules) {
+		return nil
+	}
+	return atomicfile.WriteFile(n.data.file(aclWithRulesFile), []byte(anyACLFile), 0o600)
+}
 
 // checkACLRules returns an error if the file of set has lost all of its rules. As in a reload, that is more often a failed copy than
 // an intent to allow everything.
@@ -90,6 +112,8 @@ func (n *Node) checkACLRules(set *ruleSet) error {
 	path, err := os.ReadFile(record)
 	hadRules := string(path) == set.file
 	switch {
+	case set.Len() == 0 && string(path) == anyACLFile:
+		return fmt.Errorf("the ACL file %s contains no rules, but the members of the cluster use ACL files; copy a member's file there and run lacewing ctl acl reload", set.file)
 	case set.Len() == 0 && (hadRules || (err != nil && !errors.Is(err, fs.ErrNotExist))):
 		return fmt.Errorf("the ACL file %s no longer contains any rules; restore it and run lacewing ctl acl reload (to allow everything, write {allow, all}.)", set.file)
 	case set.Len() > 0 && !hadRules:

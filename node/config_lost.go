@@ -2,6 +2,8 @@ package node
 
 import (
 	"bytes"
+	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -14,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
@@ -28,9 +31,9 @@ const restrictionsFile = "restrictions"
 type restrictionsRecord struct {
 	config.Restrictions
 	Plugins []string // the authentication plugins that it loaded
-	// Accepted is the value that config.AcceptLossKey had then. It changes the record's code, so that a value that was left behind
-	// does not accept a later loss.
-	Accepted string
+	// LoadID differs for each start and reload. It changes the record's code, so that a code that was left behind does not accept a
+	// later loss.
+	LoadID string
 }
 
 // A configLoss says what a vanished file restricted, and the configuration in its place does not.
@@ -54,7 +57,7 @@ func (n *Node) authPlugins() (names []string) {
 // describeRestrictions returns the record for a configuration.
 func (n *Node) describeRestrictions(cfg *config.Config) restrictionsRecord {
 	active := n.authPlugins()
-	r := restrictionsRecord{Restrictions: cfg.Restrictions(active), Accepted: cfg.String(config.AcceptLossKey)}
+	r := restrictionsRecord{Restrictions: cfg.Restrictions(active), LoadID: n.conf.loadID}
 	if r.File != "" {
 		r.File = absolute(r.File)
 	}
@@ -72,6 +75,14 @@ func (d dataDir) readRestrictions() (was restrictionsRecord, text []byte, err er
 	return was, text, err
 }
 
+// lossCode returns the code that accepts the loss of the file that a record describes.
+func lossCode(record []byte) string { return fmt.Sprintf("%.4x", sha256.Sum256(record)) }
+
+// hasLossCode reports whether cfg has the code of a record.
+func hasLossCode(cfg *config.Config, record []byte) bool {
+	return strings.EqualFold(cfg.String(config.AcceptLossKey), lossCode(record))
+}
+
 // findConfigLoss compares the record with cfg, which is base with the replicated layers.
 func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
 	was, text, err := n.data.readRestrictions()
@@ -81,12 +92,16 @@ func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
 	if err != nil { // it may have restricted anything
 		was = restrictionsRecord{Restrictions: config.Restrictions{HasMain: true}}
 	}
-	code := fmt.Sprintf("%.4x", sha256.Sum256(text))
-	if !was.HasVanished(n.describeRestrictions(cfg).Restrictions) || cfg.String(config.AcceptLossKey) == code {
+	isAccepted := hasLossCode(cfg, text) || hasLossCode(base, text) // an old runtime value must not hide a flag or a variable
+	if !was.HasVanished(n.describeRestrictions(cfg).Restrictions) || isAccepted {
 		return loss
 	}
-	accept := fmt.Sprintf(`to continue without it, run "lacewing ctl config set --node %s %s %s", or start the node with --set %[2]s=%[3]s`,
-		n.name, config.AcceptLossKey, code)
+	restore, then := "restart the node with that file in --config", ""
+	if isReload := base != n.LoadedConfig(); isReload && cfg.File() != "" {
+		restore, then = "restore the file and reload it", " and reload again"
+	}
+	accept := fmt.Sprintf(`to continue without it, run "lacewing ctl config set --node %s %s %s"%s, or start the node with --set %[2]s=%[3]s`,
+		n.name, config.AcceptLossKey, lossCode(text), then)
 	if err != nil {
 		loss.reason = fmt.Errorf("the node had a configuration file that restricted access, and its record %s cannot be read (%v); "+
 			"restore the configuration file and restart the node with it; %s", absolute(n.data.file(restrictionsFile)), config.FileError(err), accept)
@@ -112,7 +127,7 @@ func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
 			state = "is not in use"
 		}
 		loss.reason = fmt.Errorf("the configuration file %s %s, and it restricted access with %s; "+
-			"restart the node with that file in --config, or set equally strict values in another way; %s", was.File, state, strings.Join(lost, ", "), accept)
+			"%s, or set equally strict values in another way; %s", was.File, state, strings.Join(lost, ", "), restore, accept)
 	}
 	return loss
 }
@@ -138,7 +153,7 @@ func (n *Node) checkOwnConfig() {
 	summary := ""
 	if loss.reason != nil {
 		summary = loss.reason.Error()
-	} else if !loss.isMasked {
+	} else if !loss.isMasked && n.conf.loadID != "" {
 		if err := n.recordRestrictions(); err != nil {
 			n.log.Error("cannot record what the configuration file restricts: the node may not notice if that file is lost", "err", err)
 		}
@@ -149,6 +164,21 @@ func (n *Node) checkOwnConfig() {
 	n.gate.Set(gate.APIConfigLost, reasonIf(loss.exposesAPI, loss.reason))
 	n.gate.Set(gate.ConfigLost, loss.reason)
 	admin.SetAlarm(n.engine.Alarms(), alarm.ConfigLost.New(summary))
+}
+
+// confirmLoad lets the configuration of a successful start or reload replace the record. It must be called within
+// plugins.Set.Reconfigure.
+func (n *Node) confirmLoad() {
+	n.conf.loadID = rand.Text()
+	n.checkOwnConfig()
+}
+
+// confirmStart is called when the start can no longer fail.
+func (n *Node) confirmStart(ctx context.Context) {
+	_ = n.plugins.Reconfigure(ctx, func(plugins.Refresh) error { // it fails only when the node stops
+		n.confirmLoad()
+		return nil
+	})
 }
 
 // recordRestrictions brings restrictionsFile up to date. A node whose file restricts nothing has none.
@@ -173,3 +203,15 @@ func (n *Node) recordRestrictions() error {
 
 // CheckOwnConfig implements settings.Host.
 func (n controlled) CheckOwnConfig() error { return n.gate.Facts()[gate.ConfigLost] }
+
+// Precheck implements settings.Host.
+func (n controlled) Precheck(next *config.Config) (found settings.Findings) {
+	if name := next.Path(config.ACLFileKey); name != n.Config().Path(config.ACLFileKey) {
+		if _, err := parseACLFile(name); err != nil {
+			found.ACLFileError = err.Error()
+		}
+	}
+	_, record, err := n.data.readRestrictions()
+	found.HasLossCode = !errors.Is(err, fs.ErrNotExist) && hasLossCode(next, record)
+	return found
+}

@@ -35,6 +35,8 @@ type configState struct {
 	// restart, and is guarded by the lock that plugins.Set.Reconfigure holds.
 	awaitsRestart *config.Config
 	pending       atomic.Pointer[map[string]config.Change] // see Node.Pending
+	// loadID identifies the last successful start or reload, and is "" until then. It is guarded like awaitsRestart.
+	loadID string
 
 	hasImported atomic.Bool // this process has applied the settings and plugins of an import
 
@@ -272,7 +274,7 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 		}
 	}
 	n.logOverrides()
-	n.checkOwnConfig()
+	n.confirmLoad()
 	if e := rules.Of(n.plugins); e != nil { // a file can change while its key does not
 		return n.reportReload("schemas", e.ReloadSchemas(ctx, next))
 	}

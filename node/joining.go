@@ -126,6 +126,9 @@ func (n *Node) tryInherit(ctx context.Context, apply func(context.Context)) (err
 			return err
 		}
 	}
+	if err := n.requireACLRules(ctx); err != nil {
+		return err
+	}
 	n.reviseAccess() // the members may use an ACL file
 	apply(ctx)
 	return errors.Join(n.deleteParting(), n.setJoining(false))

@@ -285,6 +285,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		f.Changed() // the first call records the version that was loaded
 	}
 	n.reportClosedListeners()
+	n.confirmStart(ctx)
 	close(n.serving)
 	n.openListeners(false) // the metadata may have changed since they were bound
 	n.background.Go(func() { n.monitor.Run(background) })

@@ -118,7 +118,8 @@ func TestNoGuardIsLostSilently(t *testing.T) {
 	for name, column := range map[string]func(guardsTest){
 		"missing file": loseFile, "empty file": emptyFile, "unreadable file": breakFile,
 		"new member": addMember, "deleted listener": deleteListener, "stopped apply": stopApply,
-		"masked loss": maskLoss, "emptied ACL file": emptyACLFile,
+		"masked loss": maskLoss, "emptied ACL file": emptyACLFile, "accepted loss": acceptLoss, "failed start": failStart,
+		"new member without rules": addMemberWithoutRules,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -138,8 +139,7 @@ func TestNoGuardIsLostSilently(t *testing.T) {
 }
 
 func loseFile(g guardsTest) {
-	// A lost ACL file closes a node by itself, which would hide a fault here.
-	g.first.MustCtl("acl", "import", g.first.Running().Config().Path(config.ACLFileKey))
+	g.importRules()
 	g.rows = slices.DeleteFunc(g.rows, func(r guardRow) bool { return r.key == config.ACLFileKey })
 	file := g.first.File
 	restart := func(file string) {
@@ -188,7 +188,7 @@ func emptyFile(g guardsTest) {
 func maskLoss(g guardsTest) {
 	const key = "mqtt.allow_anonymous"
 	testkit.WriteFile(g, g.first.File, []byte(key+" = false\n"))
-	g.first.MustCtl("acl", "import", g.first.Running().Config().Path(config.ACLFileKey))
+	g.importRules()
 	g.Restart(g.first)
 	if !g.first.HasLogged("no longer restricts access") {
 		g.Error("the edit of the file was not logged")
@@ -201,6 +201,70 @@ func maskLoss(g guardsTest) {
 	if g.first.Admits("anonymous") {
 		g.Error("an anonymous client is admitted")
 	}
+}
+
+// importRules keeps a lost ACL file from closing the node.
+func (g guardsTest) importRules() {
+	g.first.MustCtl("acl", "import", g.first.Running().Config().Path(config.ACLFileKey))
+}
+
+var lossCode = regexp.MustCompile(config.AcceptLossKey + `=([0-9a-f]{8})`)
+
+func acceptLoss(g guardsTest) {
+	g.importRules()
+	restrict := func() {
+		testkit.WriteFile(g, g.first.File, []byte("mqtt.allow_anonymous = false\n"))
+		g.Restart(g.first)
+		g.first.AwaitProbe("/readyz", "ok")
+		testkit.WriteFile(g, g.first.File, []byte(config.AcceptLossKey+" = wrong\n"))
+	}
+	restrict()
+	refusal, _ := g.first.Ctl("reload", "configuration") // the error is in the output
+	code := lossCode.FindStringSubmatch(refusal)
+	if code == nil {
+		g.Fatalf("the reload names no code: %s", refusal)
+	}
+	g.first.WantCtl("does not match", "config", "set", config.AcceptLossKey, "00000000")
+	if out := g.first.MustCtl("config", "set", "--node", g.first.Name, config.AcceptLossKey, code[1]); strings.Contains(out, "does not match") {
+		g.Errorf("the printed code causes a warning: %s", out)
+	}
+	g.first.MustCtl("reload", "configuration")
+	if !g.first.Admits("anonymous") {
+		g.Error("the accepted reload has no effect")
+	}
+
+	restrict()
+	g.Restart(g.first)
+	g.first.Set(lossCode.FindString(g.first.AwaitAlert("config_lost")))
+	g.Restart(g.first)
+	g.first.AwaitProbe("/readyz", "ok")
+}
+
+func failStart(g guardsTest) {
+	g.importRules()
+	g.Terminate(g.first)
+	g.AwaitExit(g.first)
+	testkit.WriteFile(g, g.first.File, []byte("listener.tcp.a = 127.0.0.1:2000\nlistener.tcp.b = 127.0.0.2:2000\n")) // a simulated machine has one address
+	g.Start(g.first)
+	if code := g.AwaitExit(g.first); code != node.ExitListen {
+		g.Fatalf("got the exit code %d, want that of a listener", code)
+	}
+	g.first.File = ""
+	g.Start(g.first)
+	g.first.AwaitAlert("config_lost")
+}
+
+func addMemberWithoutRules(g guardsTest) {
+	n, file := g.Nodes[1], testkit.WriteFile(g, filepath.Join(g.TempDir(), "acl.conf"), nil)
+	n.Set(config.ACLFileKey + "=" + file)
+	g.Start(n)
+	n.AwaitAlert("acl_file_missing.*contains no rules")
+	g.Restart(n)
+	n.AwaitProbe("/readyz", "contains no rules")
+	testkit.WriteFile(g, file, []byte("{deny, all}."))
+	n.MustCtl("acl", "reload")
+	n.AwaitProbe("/readyz", "ok")
+	n.WantCtl("cannot be read", "config", "set", "--dry-run", config.ACLFileKey, "/missing/acl.conf")
 }
 
 func emptyACLFile(g guardsTest) {

@@ -60,6 +60,9 @@ func (s *Service) Change(ctx context.Context, c Change) (out api.OverridesChange
 	if err := s.checkServers(ctx, p); err != nil {
 		return out, err
 	}
+	if err := p.precheck(ctx); err != nil {
+		return out, err
+	}
 	defer p.releaseListeners(ctx)
 	clients, err := s.prepareListeners(ctx, p)
 	if err != nil {

@@ -23,6 +23,7 @@ func New(c *admin.Cluster, h Host) *Service {
 	s.answerSettings(c.Queries)
 	s.answerOlderNodes(c.Queries)
 	s.answerListeners(c.Queries)
+	s.answerPrecheck(c.Queries)
 	askProbe.Answer(c.Queries, s.probe)
 	askMemberState.Answer(c.Queries, s.reportMemberState)
 	askSources.Answer(c.Queries, s.findOwnSources)
@@ -46,6 +47,8 @@ type Host interface {
 	// JoinNotes returns what SaveJoinNotes has persisted since the node began to join.
 	JoinNotes() []byte
 	SaveJoinNotes([]byte) error
+	// Precheck compares a configuration with the node's files, and changes nothing.
+	Precheck(*config.Config) Findings
 	// PrepareListeners checks the MQTT listeners that a configuration changes, and reserves their addresses until ReleaseListeners.
 	PrepareListeners(*config.Config) (ListenerEffect, error)
 	ReleaseListeners()

@@ -3,12 +3,14 @@ package manifest
 import (
 	"context"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/getkin/kin-openapi/openapi3"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
@@ -18,6 +20,7 @@ type accessRules struct {
 	text    string // "" if the nodes use their ACL files
 	version int
 	etag    string
+	common  []api.AccessRule // the rules in effect, if all nodes have the same
 }
 
 func (*accessRules) name() string { return "access_rules" }
@@ -30,6 +33,9 @@ func (s *accessRules) read(ctx context.Context, c *cluster) error {
 	a, err := apiclient.Fetch[api.AccessRules](c.Lacewing.GetAccessRules(ctx))
 	s.nodes = a.Value.Nodes
 	s.version, s.etag = a.Value.Version, a.Value.Etag
+	if a.Value.Consistent {
+		s.common = a.Value.Rules
+	}
 	if a.Value.Source == api.RulesFromCluster {
 		s.text = a.Value.Text
 	}
@@ -71,12 +77,44 @@ func (s *accessRules) plan(ctx context.Context, p *planner, want *value) {
 	if a.Value.Clients > 0 {
 		p.warn("access rules: clients that lose access: %d; subscriptions that are removed: %d", a.Value.Clients, a.Value.Subscriptions)
 	}
+	var stored api.AccessRulesApplied
 	change.run = func(ctx context.Context) error {
 		a, err := apiclient.Fetch[api.AccessRulesApplied](p.Lacewing.PutAccessRules(ctx, api.AccessRulesChange{Text: text, Comment: comment, BaseVersion: &s.version}, ifMatch(s.etag)))
+		stored = a.Value
 		p.warnIfPending(change, a.Value.PendingNodes)
 		return err
 	}
+	change.mayGrant = !s.isTightenedBy(text)
+	if !slices.ContainsFunc(s.nodes, lacksACLFile) {
+		change.undo = func(ctx context.Context) error {
+			back := api.AccessRulesRollback{Version: s.version, Comment: "Restored after a failed apply of " + filepath.Base(p.file), BaseVersion: &stored.Version}
+			a, err := apiclient.Fetch[api.AccessRulesApplied](p.Lacewing.RollBackAccessRules(ctx, back, ifMatch(stored.Etag)))
+			p.warnIfPending(change, a.Value.PendingNodes)
+			return err
+		}
+	}
 	p.changes = append(p.changes, change)
+}
+
+// lacksACLFile reports whether a node denies everything in place of its ACL file.
+func lacksACLFile(n api.NodeAccessRules) bool {
+	return n.Source == api.RulesBuiltIn && n.Digest != acl.Default().Digest()
+}
+
+// isTightenedBy reports whether the rules in text are known to allow nothing new.
+func (s *accessRules) isTightenedBy(text string) bool {
+	rules, err := acl.Parse("", strings.NewReader(text))
+	if err != nil || len(s.common) == 0 {
+		return false
+	}
+	var before, after []string
+	for _, r := range s.common {
+		before = append(before, strings.TrimSuffix(r.Text, "."))
+	}
+	for _, r := range rules.Sources() {
+		after = append(after, r.Text)
+	}
+	return onlyTightens(before, after, func(rule string) bool { return strings.HasPrefix(rule, "{deny") })
 }
 
 func (c *cluster) warnIfPending(change Change, nodes []string) {

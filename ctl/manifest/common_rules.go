@@ -70,15 +70,23 @@ func (s *commonRules) plan(_ context.Context, p *planner, want *value) {
 		p.fail(want.line, "%s has too many rules; the limit is %d", s.name(), raftstore.MaxListRules)
 	}
 	change := Change{Action: Update, Kind: "rules for all clients", Details: diffLines("rule", showRules(s.stored), showRules(rules)), line: want.line, phase: phaseAccess}
-	change.run = func(ctx context.Context) error {
-		a, err := apiclient.Fetch[api.UserAccessApplied](p.Lacewing.PutCommonAccess(ctx, api.CommonAccess{Rules: rules}, ifMatch(s.etag)))
+	etag := s.etag
+	put := func(ctx context.Context, rules api.ListRules) error {
+		a, err := apiclient.Fetch[api.UserAccessApplied](p.Lacewing.PutCommonAccess(ctx, api.CommonAccess{Rules: rules}, ifMatch(etag)))
 		for _, w := range a.Value.Warnings {
 			p.warn("%s", w)
 		}
 		p.warnIfPending(change, a.Value.PendingNodes)
+		if err == nil {
+			etag = a.Value.Etag
+		}
 		return err
 	}
+	change.run = func(ctx context.Context) error { return put(ctx, rules) }
 	if len(rules) > 0 {
+		lines := func(rules api.ListRules) []string { return slices.Collect(strings.Lines(showRules(rules))) }
+		change.mayGrant = !onlyTightens(lines(s.stored), lines(rules), func(rule string) bool { return strings.HasPrefix(rule, "deny ") })
+		change.undo = func(ctx context.Context) error { return put(ctx, append(api.ListRules{}, s.stored...)) }
 		p.changes = append(p.changes, change)
 		return
 	}

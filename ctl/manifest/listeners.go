@@ -21,7 +21,7 @@ func (p settingsPlan) tryListeners(ctx context.Context) {
 	p.trial.Unset = p.listeners.request.Unset
 	result, err := p.TryOverrides(apiclient.WithWarn(ctx, p.passOnWarning), *p.trial)
 	if err != nil {
-		reason := strings.Replace(err.Error(), "nothing was changed, because ", "", 1)
+		reason := trialReason(err)
 		refusal := apiclient.Refused(err)
 		isInvalid := refusal != nil && (refusal.Status == http.StatusBadRequest || strings.Contains(reason, config.CertLoginNeeds))
 		if p.Preview && !isInvalid {
@@ -36,6 +36,11 @@ func (p settingsPlan) tryListeners(ctx context.Context) {
 	if result.DisconnectedClients > 0 {
 		p.warn("listeners: clients that are disconnected: %d", result.DisconnectedClients)
 	}
+}
+
+// trialReason returns why a trial has failed.
+func trialReason(err error) string {
+	return strings.Replace(err.Error(), "nothing was changed, because ", "", 1)
 }
 
 // passOnWarning records a node's warning about the listeners, unless it is about a tenant that the file creates after them.

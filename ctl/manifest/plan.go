@@ -69,6 +69,9 @@ type Change struct {
 	line  int // 0 if the file does not have the object
 	phase phase
 	run   func(context.Context) error
+	// mayGrant marks a change of access rules that may allow more than before. undo reverses it after run, and is nil if that is unsafe.
+	mayGrant bool
+	undo     func(context.Context) error
 }
 
 // Subject names what is changed, such as "sink db".
@@ -173,7 +176,7 @@ func (f *File) Apply(ctx context.Context, n *apiclient.Node, o Options, done fun
 func (p *Plan) apply(ctx context.Context, l *lock, done func(Change)) error {
 	for i, c := range p.Changes {
 		if err := l.check(ctx); err != nil {
-			return p.failure(i, err, false)
+			return p.failure(ctx, i, err, false)
 		}
 		if err := c.run(ctx); err != nil {
 			r := apiclient.Refused(err)
@@ -182,7 +185,7 @@ func (p *Plan) apply(ctx context.Context, l *lock, done func(Change)) error {
 			} else if r == nil && ctx.Err() != nil {
 				err = errors.New("the run was interrupted")
 			}
-			return p.failure(i, err, r == nil || r.Status >= 500)
+			return p.failure(ctx, i, err, r == nil || r.Status >= 500)
 		}
 		done(c)
 	}
@@ -199,8 +202,8 @@ func (p *Plan) apply(ctx context.Context, l *lock, done func(Change)) error {
 	return nil
 }
 
-// failure describes the error at change i. uncertain means that the change may have been made.
-func (p *Plan) failure(i int, err error, uncertain bool) error {
+// failure restores the access rules and describes the error at change i. uncertain means that the change may have been made.
+func (p *Plan) failure(ctx context.Context, i int, err error, uncertain bool) error {
 	c := p.Changes[i]
 	var b strings.Builder
 	if c.line > 0 {
@@ -213,7 +216,8 @@ func (p *Plan) failure(i int, err error, uncertain bool) error {
 	for _, c := range p.Changes[i+1:] {
 		fmt.Fprintf(&b, "not applied: %s %s\n", c.Action, c.Subject())
 	}
-	return fmt.Errorf("%s%d of %d changes were applied and stay in effect; fix the cause and apply the file again", b.String(), i, len(p.Changes))
+	undone := p.undoGrants(ctx, p.Changes[:i], &b)
+	return fmt.Errorf("%s%d of %d changes were applied and stay in effect; fix the cause and apply the file again", b.String(), i-undone, len(p.Changes))
 }
 
 // diffLines describes the change of a field as removed and added lines. Of a text with several lines, it omits the

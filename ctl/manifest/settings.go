@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -180,6 +181,7 @@ func (p settingsPlan) planKeys(ctx context.Context, want *value) {
 	for _, name := range want.keys {
 		p.planKey(name, want.fields[name])
 	}
+	p.tryACLFile(ctx)
 	p.arrangeWatermarks()
 	p.planRespelledHeaders()
 	p.planUnlisted()
@@ -199,6 +201,24 @@ func (p settingsPlan) planKeys(ctx context.Context, want *value) {
 		send := p.send(edit.Change, edit.request)
 		edit.run = func(ctx context.Context) error { return send(apiclient.WithWarn(ctx, p.passOnWarning)) }
 		p.changes = append(p.changes, edit.Change)
+	}
+}
+
+// tryACLFile has the nodes read a new ACL file. As for listeners, a preview only warns.
+func (p settingsPlan) tryACLFile(ctx context.Context) {
+	path, changes := p.trial.Set[config.ACLFileKey]
+	if !changes {
+		return
+	}
+	_, err := p.TryOverrides(ctx, api.OverridesChange{Set: map[string]string{config.ACLFileKey: path}})
+	if refusal := apiclient.Refused(err); refusal == nil || refusal.Status != http.StatusConflict {
+		return // a node that cannot try the change still checks it when it is made
+	}
+	delete(p.trial.Set, config.ACLFileKey) // the trial of the listeners would repeat the error
+	if p.Preview {
+		p.warn("%s: apply would fail now: %s", config.ACLFileKey, trialReason(err))
+	} else {
+		p.fail(p.lines[config.ACLFileKey], "%s: %s", config.ACLFileKey, trialReason(err))
 	}
 }
 

@@ -11,7 +11,7 @@ func storeKeys() []Key {
 		{Name: "store.sync_interval", Type: Duration, Default: "1s", Min: 0.01,
 			Doc: "Maximum time until a retained QoS 0 message or a subscriber's acknowledgment is on disk. It also applies to acknowledged messages when store.durability is interval."},
 		{Name: "store.ack_delay", Type: Duration, Default: "20ms", Min: 0, Max: 1000, Hot: true,
-			Doc: "Maximum time that a PUBACK waits so that its message shares a disk sync with others. It applies only on a busy node, and only to a connection that has had no response for half a second. 0 syncs each message at once."},
+			Doc: "Maximum time, up to 1s, that a PUBACK waits so that its message shares a disk sync with others. It applies only on a busy node, and only to a connection that has had no response for half a second. 0 syncs each message at once."},
 		{Name: "store.volatile", Type: Flag, Default: "false",
 			Doc: "Starts the node with an empty store if the files of the store are gone, as on a tmpfs after a reboot. By default, the node takes that for damage and does not start."},
 		{Name: "store.max_bytes", Type: Bytesize, Default: auto, Auto: "8GB", Min: 1 << 20,

@@ -15,7 +15,7 @@ import (
 //	WantShared                                                 the caller's delay, if that is likely to gather others
 //	WantSoon                                                   soonDelay
 //	retained messages, and the removals of a few deliveries    SyncInterval
-//	any other record                                           lazyWriteDelay
+//	any other record                                           lazyWriteDelay, or the delay of WantShared while that is longer and in use
 const (
 	soonDelay      = 20 * time.Millisecond
 	lazyWriteDelay = 50 * time.Millisecond
@@ -57,6 +57,7 @@ type sharing struct {
 	lonely   int           // how many waits in a row have not gathered any
 	busy     time.Duration // for how long acknowledgments have been committed at once since the last such wait
 	askedAt  int64         // when the last acknowledgment was requested
+	patience time.Duration // the last delay that was granted; 0 after a commit that was not shared
 }
 
 // admit reports whether an acknowledgment may wait for others. idle is the time since the last commit began.
@@ -88,6 +89,9 @@ func (s *sharing) end(now int64) {
 		s.lonely = 0
 	case time.Duration(now-s.since) >= s.delay:
 		s.lonely, s.busy = min(s.lonely+1, maxLonelyWaits), 0
+	}
+	if !s.isOpen {
+		s.patience = 0
 	}
 	s.isOpen, s.since = false, 0
 }
@@ -122,7 +126,7 @@ func (d *Disk) WantShared(p engine.Position, delay time.Duration, isAwaited bool
 		d.urge()
 		return
 	}
-	d.sharing.isOpen = true
+	d.sharing.isOpen, d.sharing.patience = true, delay
 	d.commitFewWithin(delay)
 }
 
@@ -154,7 +158,7 @@ func (d *Disk) scheduleCommit(deferrable bool) {
 	if deferrable && d.o.Durability == Fsync {
 		d.commitWithin(d.o.SyncInterval)
 	} else {
-		d.commitWithin(lazyWriteDelay)
+		d.commitWithin(max(lazyWriteDelay, d.sharing.patience)) // a record is staged before WantShared, which cannot postpone it
 	}
 }
 

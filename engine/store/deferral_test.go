@@ -153,6 +153,28 @@ func TestWaitsThatGatherNobodyEnd(t *testing.T) {
 	}
 }
 
+// An edge node asks for a long delay to spare its flash storage.
+func TestLongDelayOutlastsTheLazyWrite(t *testing.T) {
+	withSharing(t, Fsync, func(d *Disk) {
+		before := d.Stats().Commits
+		for range 1000 {
+			d.WantShared(d.PutSession(1, &engine.StoredSession{ClientID: "c"}), 200*time.Millisecond, true)
+			time.Sleep(10 * time.Millisecond)
+			synctest.Wait()
+		}
+		if commits := d.Stats().Commits - before; commits > 52 {
+			t.Errorf("got %d commits in ten seconds, want five per second", commits)
+		}
+		for _, within := range []time.Duration{200 * time.Millisecond, 200 * time.Millisecond, lazyWriteDelay} {
+			d.PutSession(1, &engine.StoredSession{ClientID: "c"})
+			time.Sleep(within)
+			if synctest.Wait(); d.Committed() != d.Staged() {
+				t.Errorf("after the fleet has stopped, a record waits for more than %v", within)
+			}
+		}
+	})
+}
+
 func TestWantEndsSharedWait(t *testing.T) {
 	withSharing(t, Fsync, func(d *Disk) {
 		share(d, true)

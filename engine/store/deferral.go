@@ -31,7 +31,8 @@ const (
 
 	// After maxLonelyWaits, the store commits at once until it has been busy for probeAfter delays, and then tries one more wait.
 	// Publishers that wait for each other's acknowledgments thus lose at most one part in probeAfter of their rate.
-	maxLonelyWaits = 2
+	// With fewer waits, chance would end the sharing of a fleet that sends 100 messages per second.
+	maxLonelyWaits = 4
 	probeAfter     = 50
 )
 

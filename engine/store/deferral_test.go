@@ -1,6 +1,7 @@
 package store
 
 import (
+	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -123,7 +124,7 @@ func TestRecordsShareCommits(t *testing.T) {
 
 // Each thread awaits its acknowledgment, over so many connections that all of them seem to be in no hurry.
 func TestWaitsThatGatherNobodyEnd(t *testing.T) {
-	const rounds, roundTrip = 2000, time.Millisecond
+	const rounds, roundTrip = 3500, time.Millisecond
 	for _, threads := range []int{1, 3} {
 		withSharing(t, Fsync, func(d *Disk) {
 			begin := time.Now()
@@ -151,6 +152,22 @@ func TestWaitsThatGatherNobodyEnd(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Real devices send at random times, so some waits gather nobody by chance.
+func TestRandomArrivalsKeepSharing(t *testing.T) {
+	const messages, meanPause = 2000, 10 * time.Millisecond
+	withSharing(t, Fsync, func(d *Disk) {
+		random, before := rand.New(rand.NewPCG(1, 1)), d.Stats().Commits
+		for range messages {
+			share(d, true)
+			time.Sleep(time.Duration(random.ExpFloat64() * float64(meanPause)))
+			synctest.Wait()
+		}
+		if commits := d.Stats().Commits - before; commits > messages/2 {
+			t.Errorf("got %d commits for %d messages, want at most half as many", commits, messages)
+		}
+	})
 }
 
 // An edge node asks for a long delay to spare its flash storage.

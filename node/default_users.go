@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -45,7 +46,7 @@ func (n *Node) createDefaultUsers(ctx context.Context) error {
 func (n *Node) storeDefaultUser(ctx context.Context, cfg *config.Config, login string) error {
 	password := cfg.Secret(defaultPasswordKey).Reveal()
 	if _, exists := n.meta.View().User(login); !exists {
-		if err := n.meta.CreateUser(ctx, login, password, "administrator"); !errors.Is(err, raftstore.ErrExists) {
+		if err := n.meta.CreateUser(ctx, login, password, accounts.InitialUserTags); !errors.Is(err, raftstore.ErrExists) {
 			return err
 		}
 	}

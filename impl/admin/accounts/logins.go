@@ -44,7 +44,7 @@ func (s *Service) CheckUser(ctx context.Context, name, password string) error {
 		return err
 	case !right:
 		return admin.FailOn(admin.LoginWrong, name, "wrong password")
-	case isDefault(password) && !admin.Origin(ctx).IsLoopback():
+	case s.isDefault(name, password) && !admin.Origin(ctx).IsLoopback():
 		if suppressed, ok := s.defaultRefused.Allow(time.Minute); ok {
 			s.cluster.Log.Warn("default password rejected: it is only accepted from localhost", "peer", admin.Origin(ctx), "suppressed", suppressed)
 		}
@@ -67,7 +67,7 @@ func (s *Service) upgradeHash(ctx context.Context, u raftstore.User, password st
 // password hash.
 func (s *Service) KnownUser(ctx context.Context, name, password string) bool {
 	u, found := s.cluster.Store.View().User(name)
-	return found && s.logins.known(u, password) && (!isDefault(password) || admin.Origin(ctx).IsLoopback())
+	return found && s.logins.known(u, password) && (!s.isDefault(name, password) || admin.Origin(ctx).IsLoopback())
 }
 
 // CheckApp reports whether the API key is currently valid with this secret.
@@ -98,8 +98,18 @@ func IsUsableSecret(ctx context.Context, secret string) bool {
 	return !isPath(secret) || admin.Origin(ctx).IsLoopback()
 }
 
-// isDefault reports whether anyone can guess a password. Its user does not matter, because the name of the initial one can change.
-func isDefault(password string) bool { return password == defaultPassword || isPath(password) }
+// InitialUserTags are the tags of a user that a node has created. They identify it after its name has left the configuration.
+const InitialUserTags = "administrator"
+
+// isDefault reports whether this is a well-known password that nobody has chosen: a path, or that of an initial or imported admin user.
+func (s *Service) isDefault(name, password string) bool {
+	if password != defaultPassword {
+		return isPath(password)
+	}
+	u, _ := s.cluster.Store.View().User(name)
+	isInitial := name == adminUser || name == s.cluster.Config().String("dashboard.default_user.login") || u.Tags == InitialUserTags
+	return isInitial || u.Hash.IsForeign()
+}
 
 // maxCachedLogins limits the number of verified credentials in the cache.
 const maxCachedLogins = 4096

@@ -120,10 +120,10 @@ func TestWaitingLoginsUseTheCache(t *testing.T) {
 	})
 }
 
-func TestGuessablePasswordOfAnyUserIsOnlyLocal(t *testing.T) {
+func TestUnchosenPasswordIsOnlyLocalAfterARename(t *testing.T) {
 	c := New(admintest.New(t, "a@x").Cluster)
 	for name, password := range map[string]string{"root": defaultPassword, "eve": "file:///run/secrets/admin"} {
-		testkit.Must(t, c.CreateUser(t.Context(), NewUser{Name: name, Password: password}))
+		testkit.Must(t, c.CreateUser(t.Context(), NewUser{Name: name, Password: password, Tags: InitialUserTags}))
 		if err := c.CheckUser(t.Context(), name, password); admin.KindOf(err) != admin.LoginLocal {
 			t.Errorf("%s from an unknown address: got %v", name, err)
 		}

@@ -80,7 +80,7 @@ func (s *Service) NewToken(ctx context.Context, name, password string) (string, 
 	if err := s.Login(ctx, name, password); err != nil {
 		return "", Token{}, err
 	}
-	return s.issue(name, isDefault(password))
+	return s.issue(name, s.isDefault(name, password))
 }
 
 // lifetime returns how long a new token of the same kind as t is valid.

@@ -54,7 +54,7 @@ func (s *socket) send(list ...packet.Packet) {
 	for !s.isClosed() {
 		var next Next
 		switch {
-		case s.isHeld && s.resumed >= s.holds:
+		case s.isHeld && s.isResumed():
 			next = s.raw(nil)
 		case !s.isHeld && len(s.unread) > 0:
 			next = s.say(s.unread[0])
@@ -68,6 +68,13 @@ func (s *socket) send(list ...packet.Packet) {
 		}
 		synctest.Wait()
 	}
+}
+
+// isResumed reports whether the engine has ended every pause so far.
+func (s *socket) isResumed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.resumed >= s.holds
 }
 
 // pass advances both the bubble and the engine, and serves s meanwhile.

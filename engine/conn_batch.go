@@ -47,7 +47,7 @@ type Batch struct {
 	receipt   receipt             // publisher of the next injected message, if it has a receipt
 	willOf    int64               // the number of the connection whose will is being injected, or 0
 	wanted    Position            // highest store position that anything in this round waits for
-	pressing  bool                // more than a patient answer waits for the current input; see durable_patient.go
+	pressing  bool                // more than an unhurried PUBACK waits for the current input; see durable_sharing.go
 	sharing   sharedCommit
 
 	topics      *topicCache    // match results by topic; nil until first used

@@ -85,7 +85,7 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 	q := c.wait
 	q.last = max(q.last, w.at)
 	b.wanted = max(b.wanted, q.last) // the packet also waits for the earlier ones
-	if isFirst && c.isPatient(b, w) {
+	if isFirst && c.mayShareCommit(b, w) {
 		b.sharing.hasWaiter = true
 	} else if c.link == nil {
 		b.pressing = true

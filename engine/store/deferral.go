@@ -58,7 +58,7 @@ type sharing struct {
 	lonely   int           // how many waits in a row have not gathered any
 	busy     time.Duration // for how long acknowledgments have been committed at once since the last such wait
 	askedAt  int64         // when the last acknowledgment was requested
-	patience time.Duration // the last delay that was granted; 0 after a commit that was not shared
+	granted  time.Duration // the last delay that was granted; 0 after a commit that was not shared
 }
 
 // admit reports whether an acknowledgment may wait for others. idle is the time since the last commit began.
@@ -92,7 +92,7 @@ func (s *sharing) end(now int64) {
 		s.lonely, s.busy = min(s.lonely+1, maxLonelyWaits), 0
 	}
 	if !s.isOpen {
-		s.patience = 0
+		s.granted = 0
 	}
 	s.isOpen, s.since = false, 0
 }
@@ -127,7 +127,7 @@ func (d *Disk) WantShared(p engine.Position, delay time.Duration, isAwaited bool
 		d.urge()
 		return
 	}
-	d.sharing.isOpen, d.sharing.patience = true, delay
+	d.sharing.isOpen, d.sharing.granted = true, delay
 	d.commitFewWithin(delay)
 }
 
@@ -159,7 +159,7 @@ func (d *Disk) scheduleCommit(deferrable bool) {
 	if deferrable && d.o.Durability == Fsync {
 		d.commitWithin(d.o.SyncInterval)
 	} else {
-		d.commitWithin(max(lazyWriteDelay, d.sharing.patience)) // a record is staged before WantShared, which cannot postpone it
+		d.commitWithin(max(lazyWriteDelay, d.sharing.granted)) // a record is staged before WantShared, which cannot postpone it
 	}
 }
 

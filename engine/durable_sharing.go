@@ -10,9 +10,9 @@ import (
 // wait for Settings.AckDelay if nothing depends on them but the PUBACK of a client that is in no hurry. QoS 1 deliveries do not wait for
 // a commit. Whatever else does sets Batch.pressing, or wants a later position, and either makes all staged records due.
 
-// patientAfter is how long a connection must have had no response to be in no hurry. A client that awaits each acknowledgment gets
+// shareAfter is how long a connection must have had no response to be in no hurry. A client that awaits each acknowledgment gets
 // them more often than that.
-const patientAfter = int64(500 * time.Millisecond)
+const shareAfter = int64(500 * time.Millisecond)
 
 // A sharingStore can let the records of several clients share a commit.
 type sharingStore interface {
@@ -26,9 +26,9 @@ type sharedCommit struct {
 	hasWaiter bool     // that of the current message does
 }
 
-// isPatient reports whether w, the only deferred packet of c, may wait for a shared commit. c.mu is held.
-func (c *Conn) isPatient(b *Batch, w wait) bool {
-	return w.kind == packet.TypePuback && w.round == 0 && b.now-c.respondedAt >= patientAfter
+// mayShareCommit reports whether w, the only deferred packet of c, may wait for a shared commit. c.mu is held.
+func (c *Conn) mayShareCommit(b *Batch, w wait) bool {
+	return w.kind == packet.TypePuback && w.round == 0 && b.now-c.respondedAt >= shareAfter
 }
 
 // shareCommit lets the records of the current PUBLISH wait. before is what the round had wanted without them.

@@ -329,7 +329,7 @@ func (c *Conn) startLookup(b *Batch, then func(*Batch) Next) Next {
 				b.unknown = q
 				return c.startLookup(b, then)
 			}
-			b.staged = 0
+			b.reply = replyWait{}
 			next := then(b)
 			c.flushAcks(b)
 			if next != Hold { // Hold means that the packet needs another lookup
@@ -388,9 +388,9 @@ type subscribeProgress struct {
 // postponeSubscribe is like postponePublish, but for a SUBSCRIBE whose progress is x. Decoding has already copied
 // its filters out of the read buffer.
 func (c *Conn) postponeSubscribe(b *Batch, p packet.Subscribe, x subscribing) Next {
-	staged := b.staged
+	staged := b.reply.staged
 	return c.startLookup(b, func(b *Batch) Next {
-		b.staged = staged
+		b.reply.staged = staged
 		return c.subscribeRest(b, &p, x)
 	})
 }

@@ -442,7 +442,7 @@ func (c *Conn) handlePacket(b *Batch, h packet.Header, body []byte) Next {
 		return Stop
 	}
 	b.counts[PacketsReceived]++
-	b.staged, b.awaitsRound = 0, false
+	b.reply = replyWait{}
 	next := c.dispatch(b, h, body)
 	if len(b.events)+len(b.lines) > 0 {
 		b.fireHooks()
@@ -450,7 +450,7 @@ func (c *Conn) handlePacket(b *Batch, h packet.Header, body []byte) Next {
 	if b.spent >= laneBudget && b.role == ownGoroutine {
 		c.renewBudget(b)
 	}
-	if b.awaitsRound && b.role == broadcastLane && next == ReadOn && !c.hasLeft() {
+	if b.reply.awaitsRound && b.role == broadcastLane && next == ReadOn && !c.hasLeft() {
 		return c.yieldToPager(b)
 	}
 	return next

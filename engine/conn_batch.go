@@ -18,11 +18,10 @@ import (
 type Batch struct {
 	e     *Engine
 	shard *counterShard // where Flush adds counts
-	// awaitsRound says that the current packet has added to queues that the pager cannot write fast enough.
-	awaitsRound bool
-	hasRoutes   bool   // Batch.mayPublish has been true since the current input was read
-	required    uint64 // the route version that the SUBACK for the last new subscription needs
-	congesting  int    // bytes that the current read has added to a congested store or link; see Conn.yieldToBacklog
+
+	reply      replyWait // what the response to the current packet waits for
+	hasRoutes  bool      // Batch.mayPublish has been true since the current input was read
+	congesting int       // bytes that the current read has added to a congested store or link; see Conn.yieldToBacklog
 
 	role      batchRole
 	touch     uint8              // the bit of Conn.touched that this round sets
@@ -43,7 +42,6 @@ type Batch struct {
 	members   []*sub              // members of share groups that have joined, left, connected or disconnected
 	oversized []oversizedDelivery // deliveries of share groups that their members cannot take
 	vec       [][]byte            // scratch: argument of Transport.Write
-	staged    Position            // store position that the response to the current packet waits for
 	receipt   receipt             // publisher of the next injected message, if it has a receipt
 	willOf    int64               // the number of the connection whose will is being injected, or 0
 	wanted    Position            // highest store position that anything in this round waits for
@@ -102,6 +100,14 @@ type Batch struct {
 	delivery StoredDelivery // scratch
 	lines    []traceLine    // pending trace output
 	rand     *rand.Rand
+}
+
+// replyWait is what the response to one packet waits for. It is reset as a whole before each packet, and before each message that the node
+// publishes itself.
+type replyWait struct {
+	staged       Position // the highest store position that the packet has staged
+	routeVersion uint64   // the version of the routes that the other nodes need for the last new subscription
+	awaitsRound  bool     // the packet has added to queues that the pager cannot write fast enough
 }
 
 // NewBatch returns a Batch for use by one driver goroutine.

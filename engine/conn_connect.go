@@ -637,7 +637,7 @@ func (e *Engine) fireSessionHooks(s *Session, resumed bool) {
 // follow. The CONNACK waits until the session's changes are committed. It does not wait while the store is failing, so
 // that a client can still resume an existing session and drain its queue. c.mu is held.
 func (c *Conn) sendConnack(b *Batch, hs *handshake, z *Zone, present bool) {
-	w := wait{at: b.staged, kind: packet.TypeConnack}
+	w := wait{at: b.reply.staged, kind: packet.TypeConnack}
 	if du := &b.e.durable; du.cannotCommit() && !c.awaitsQuorum(hs) {
 		w.at = 0
 	}

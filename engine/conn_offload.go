@@ -75,7 +75,7 @@ func (c *Conn) setAside(b *Batch, p *packet.Publish, step publishStep) func(*Bat
 		c.forgetQoS2(p.PacketID)
 	}
 	c.activity.Or(inputOffloaded)
-	in, m, staged := *p, b.msg.Clone(), b.staged
+	in, m, staged := *p, b.msg.Clone(), b.reply.staged
 	in.Topic, in.Payload, in.Properties = nil, nil, nil // these point into the read buffer
 	c.flushAcks(b)
 	return func(b *Batch) Next {
@@ -85,7 +85,7 @@ func (c *Conn) setAside(b *Batch, p *packet.Publish, step publishStep) func(*Bat
 		}
 		defer finishPacket(&c.acl)
 		defer c.flushAcks(b)
-		b.in, b.msg, b.staged = in, *m, staged
+		b.in, b.msg, b.reply.staged = in, *m, staged
 		if in.QoS == 2 {
 			if _, code := c.recordQoS2(b, in.PacketID, c.zone.load()); code != packet.Success {
 				return c.fail(b, code)

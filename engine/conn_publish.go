@@ -127,7 +127,7 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 			return next
 		}
 	}
-	if h.screens {
+	if h.validates {
 		return c.screenAndRoute(b, p, en)
 	}
 	return c.route(b, p, en)
@@ -324,11 +324,11 @@ func (c *Conn) resolveAlias(b *Batch, p *packet.Publish, z *Zone) packet.ReasonC
 	return packet.Success
 }
 
-// acknowledge sends the PUBACK or PUBREC for p [MQTT-3.3.4-1] once the store has committed b.staged. m, if not nil, is
+// acknowledge sends the PUBACK or PUBREC for p [MQTT-3.3.4-1] once the store has committed b.reply.staged. m, if not nil, is
 // a QoS 2 message whose publication can be revoked (undone) if the commit fails.
 func (c *Conn) acknowledge(b *Batch, p *packet.Publish, code packet.ReasonCode, m *refMessage) {
-	w := wait{at: b.staged, id: p.PacketID, m: m}
-	if b.awaitsRound {
+	w := wait{at: b.reply.staged, id: p.PacketID, m: m}
+	if b.reply.awaitsRound {
 		w.round = b.e.pager.requestRound()
 	}
 	switch p.QoS {

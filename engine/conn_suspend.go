@@ -171,7 +171,7 @@ func (c *Conn) resume(then func(*Batch) Next) {
 func (c *Conn) resumeOn(b *Batch, then func(*Batch) Next) {
 	c.beginHandling()
 	defer c.endHandling()
-	b.staged, b.hasRoutes, b.awaitsRound = 0, false, false // the response must not depend on the Batch's last user
+	b.reply, b.hasRoutes = replyWait{}, false // the response must not depend on the Batch's last user
 	next := then(b)
 	if next == Hold {
 		next = c.startBlocking(b)

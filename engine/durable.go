@@ -106,7 +106,7 @@ func (du *durability) lacksQuorum() bool {
 
 // stage records that the response to the current packet must wait until p is committed. It returns p.
 func (b *Batch) stage(p Position) Position {
-	b.staged = max(b.staged, p)
+	b.reply.staged = max(b.reply.staged, p)
 	b.wanted = max(b.wanted, p)
 	return p
 }
@@ -632,7 +632,7 @@ func (k *fanout) closePublication(b *Batch, publisher qos2Packet) {
 		defer s.mu.Unlock()
 		if d := s.persisted.Load(); d != nil && !s.dead {
 			number = d.number
-			defer func() { d.last = b.staged }()
+			defer func() { d.last = b.reply.staged }()
 		}
 	}
 	switch joined := len(b.derivation.open) > 0; {

@@ -160,7 +160,7 @@ type hookSet struct {
 	happened           []func(ClientEvent)
 	lost               []func(clientID, topic, reason string)
 	dollarOnly         bool // all of publish are DollarOnly
-	screens            bool // accepted or validator is set
+	validates          bool // accepted or validator is set
 	validator          Validator
 	early              EarlyValidator
 	deriver            Deriver
@@ -258,7 +258,7 @@ func (t *hookTable) rebuild() {
 	}
 	s.validator, _ = t.deriver.(Validator)
 	s.early, _ = t.deriver.(EarlyValidator)
-	s.screens = s.validator != nil || len(s.accepted) > 0
+	s.validates = s.validator != nil || len(s.accepted) > 0
 	t.Store(s)
 }
 

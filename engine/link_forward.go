@@ -252,8 +252,8 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 		b.peerLoad.isDelivering.Store(true)
 	}
 	_, sh := b.publish(m, en, publisher)
-	if b.awaitsRound && en.receivers() >= minAudience { // all later answers on the link would wait behind its acknowledgment
-		b.awaitsRound = false
+	if b.reply.awaitsRound && en.receivers() >= minAudience { // all later answers on the link would wait behind its acknowledgment
+		b.reply.awaitsRound = false
 		b.e.links.pace.awaitedRound.Store(b.e.pager.requestRound())
 	}
 	// The publication is never revoked: after a store failure, the peer repeats it with a packet identifier that the

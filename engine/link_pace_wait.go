@@ -49,7 +49,7 @@ func (x *peerLoad) noteDelivered(b *Batch) {
 	if b.spent >= roundBudget {
 		x.commitAt.Store(uint64(b.e.durable.store.Staged()))
 	}
-	if b.awaitsRound {
+	if b.reply.awaitsRound {
 		x.awaitedRound.Store(b.e.pager.rounds.Load() + 1)
 	}
 }

@@ -82,7 +82,7 @@ func (s *Session) awaitCuts(ctx context.Context, c *Conn) bool {
 
 // changeAfterCuts suspends c until its subscriptions may change, and then calls change.
 func (c *Conn) changeAfterCuts(b *Batch, change func(*Batch) Next) Next {
-	staged, allowed := b.staged, false
+	staged, allowed := b.reply.staged, false
 	c.flushAcks(b)
 	return c.offloadAfter(func(ctx context.Context) { allowed = c.session.awaitCuts(ctx, c) }, func(b *Batch) Next {
 		if c.ended.Load() {
@@ -91,7 +91,7 @@ func (c *Conn) changeAfterCuts(b *Batch, change func(*Batch) Next) Next {
 		if !allowed {
 			return c.endUnconfirmed(b)
 		}
-		b.staged = staged
+		b.reply.staged = staged
 		next := change(b)
 		if next != Hold {
 			finishPacket(&c.acl)

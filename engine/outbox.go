@@ -233,7 +233,7 @@ func (o *Outbox) put(m, cause *Message, transfer bool) error {
 	}
 	b := e.borrowBatch()
 	defer b.release()
-	b.staged = 0
+	b.reply = replyWait{}
 	b.msg = *m
 	if transfer {
 		b.adoptReceived(&b.msg)
@@ -248,7 +248,7 @@ func (o *Outbox) put(m, cause *Message, transfer bool) error {
 	}
 	if cause != nil {
 		state := message.StateOf(cause)
-		state.Staged = max(state.Staged, b.staged)
+		state.Staged = max(state.Staged, b.reply.staged)
 	}
 	return nil
 }

@@ -245,7 +245,7 @@ func (s *Session) lendOn(b *Batch, out *departure, pages []*page) {
 			l.add(b, x)
 		}
 		l.finish(b, pages)
-		link.delayUntilCommitted(sent, b.staged)
+		link.delayUntilCommitted(sent, b.reply.staged)
 	})
 }
 
@@ -258,7 +258,7 @@ func (from qos2Packet) stageWith(b *Batch, stage func(*PageChange) Position) {
 		defer l.mu.Unlock()
 		if d := l.persisted.Load(); d != nil && !l.dead {
 			c.Publisher = d.number
-			defer func() { d.last = b.staged }()
+			defer func() { d.last = b.reply.staged }()
 		}
 	}
 	b.stage(stage(c))

@@ -200,7 +200,7 @@ func (s *Session) noteQueued(b *Batch, sl *slot) {
 	p, x := &s.e.pager, s.track()
 	x.pinned = x.pinned && s.queue.Len() > 1 || mustStay(sl)
 	if p.grow(sl.Cost()) {
-		b.awaitsRound = true
+		b.reply.awaitsRound = true
 	}
 	if sl.QoS > 0 && s.hasLongTail() && !p.longTails.Swap(true) {
 		s.e.setTimer(&p.timer, b.now+int64(longTailDelay))

@@ -176,10 +176,10 @@ func (d *Derivation) Publish(m *Message, direct bool) error {
 	}
 	inside := *m
 	inside.Inside = true
-	b.staged, b.cause, b.direct = 0, d, direct
+	b.reply, b.cause, b.direct = replyWait{}, d, direct
 	_, err := b.inject(&inside, false)
 	b.cause, b.direct = nil, false
-	d.b.stage(b.staged)
+	d.b.stage(b.reply.staged)
 	if b.spent > 0 {
 		d.b.spent += b.spent + len(b.touched)*costFlush
 	}

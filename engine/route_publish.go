@@ -170,7 +170,7 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 	if !unattended || own.At.IsZero() { // wills and delayed messages are on the timeline already
 		b.adoptReceived(&own)
 	}
-	if h := b.e.hooks.Load(); (len(h.publish) > 0 || h.screens) && !m.Sys {
+	if h := b.e.hooks.Load(); (len(h.publish) > 0 || h.validates) && !m.Sys {
 		if !unattended && h.screensDelayed(own.Topic) {
 			if invalid, _ := h.early.ValidateDelayed(&own, false); invalid != nil {
 				return 0, invalid

@@ -44,9 +44,9 @@ func (e *Engine) stagePublish(ctx context.Context, m *Message) (matched int, at 
 	if err := b.awaitPeers(ctx, m.Topic, nil); err != nil {
 		return 0, 0, err
 	}
-	b.staged = 0
+	b.reply = replyWait{}
 	inside := *m
 	inside.Inside = true
 	matched, err = b.inject(&inside, false)
-	return matched, b.staged, err
+	return matched, b.reply.staged, err
 }

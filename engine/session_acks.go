@@ -206,7 +206,7 @@ func (c *Conn) recordQoS2(b *Batch, id uint16, z *Zone) (known bool, code packet
 		return false, packet.SessionTakenOver
 	}
 	if s.rel.Has(id) {
-		b.staged = max(b.staged, s.storedTo())
+		b.reply.staged = max(b.reply.staged, s.storedTo())
 		return true, packet.Success
 	}
 	// Packet IDs left over from earlier connections do not count against the Receive Maximum [MQTT-3.3.4-7]. MQTT 3.x

@@ -55,7 +55,7 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 	retain := m.Retain && d.rap // [MQTT-3.3.1-9] [MQTT-3.3.1-12] [MQTT-3.3.1-13]
 	if qos == 0 && mv == nil && !s.tracksRetained(m) {
 		if c := s.directConn(); c != nil {
-			if s.screens(k) {
+			if s.blocksRevoked(k) {
 				return false
 			}
 			c.mu.Lock()
@@ -74,7 +74,7 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 	sl.Msg, sl.IDs, sl.Group, sl.At, sl.QoS = k.refMessage(), d.ids, group.handle(), k.now, qos
 	sl.Flags = queue.RetainFlag(retain)
 	s.mu.Lock()
-	taken = !s.screens(k) && s.accept(b, k, &sl, z)
+	taken = !s.blocksRevoked(k) && s.accept(b, k, &sl, z)
 	s.mu.Unlock()
 	return taken
 }

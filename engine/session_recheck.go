@@ -199,8 +199,8 @@ type screen struct {
 	filters    []string // filters of the remaining subscriptions
 }
 
-// screens reports whether the screen of s blocks the message in k.
-func (s *Session) screens(k *fanout) bool {
+// blocksRevoked reports whether the message in k matched only a subscription that s has lost in a recheck.
+func (s *Session) blocksRevoked(k *fanout) bool {
 	x := s.screen.Load()
 	return x != nil && k.generation < x.generation && !x.covers(k.m.Topic)
 }

@@ -156,9 +156,9 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 		if c.link != nil {
 			code = c.subscribeLink(b, p, f)
 		} else {
-			b.required = 0
+			b.reply.routeVersion = 0
 			code = c.subscribe(b, f, p.SubscriptionID, &x.at)
-			if x.know = max(x.know, b.required); code == packet.ServerBusy {
+			if x.know = max(x.know, b.reply.routeVersion); code == packet.ServerBusy {
 				if c.version != packet.V5 { // a 3.x client would read its only failure code as a denial, and not retry
 					b.e.indexSubs(s)
 					return c.endUnconfirmed(b)
@@ -218,7 +218,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 	if c.tooLarge(answer) {
 		return c.fail(b, packet.PacketTooLarge)
 	}
-	w := wait{at: b.staged, know: x.know, kind: packet.TypeSuback}
+	w := wait{at: b.reply.staged, know: x.know, kind: packet.TypeSuback}
 	if b.e.links.isUnconfirmed(x.know) {
 		b.counts[SubscriptionsUnconfirmed]++
 	}
@@ -351,7 +351,7 @@ func unsubackCode(code packet.ReasonCode) packet.ReasonCode {
 }
 
 // addSub adds the subscription x to s, replacing one with the same name [MQTT-3.8.4-3], and prepares the delivery of
-// retained messages. It sets b.required. The caller must call indexSubs and feed afterwards. ServerBusy means that the other nodes do
+// retained messages. It sets b.reply.routeVersion. The caller must call indexSubs and feed afterwards. ServerBusy means that the other nodes do
 // not acknowledge new routes.
 func (e *Engine) addSub(b *Batch, s *Session, x Subscription) (existed bool, code packet.ReasonCode) {
 	return e.addSubOf(b, s, nil, x, nil)
@@ -405,7 +405,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay 
 	e.router.insert(u, old) // [MQTT-3.8.4-4]
 	s.subs.put(u)
 	s.subsChanged = true
-	b.required = e.links.require(u, existed)
+	b.reply.routeVersion = e.links.require(u, existed)
 	b.noteMember(u)
 	feeds = feeds && e.retainer.mayHave(x.Filter)
 	// Messages that are retained from now on reach u through routing.
@@ -577,7 +577,7 @@ func (c *Conn) unsubscribeAll(b *Batch, p *packet.Unsubscribe) Next {
 	if c.tooLarge(answer) {
 		return c.fail(b, packet.PacketTooLarge)
 	}
-	c.sendAt(b, b.staged, answer) // [MQTT-3.10.4-4]
+	c.sendAt(b, b.reply.staged, answer) // [MQTT-3.10.4-4]
 	b.counts[PacketsUnsuback]++
 	c.traceOut(b, packet.TypeUnsuback, p.PacketID, ack.Codes[0])
 	return ReadOn

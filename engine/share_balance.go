@@ -35,7 +35,7 @@ type groupBacklog struct {
 	ration       int            // how many messages the next pass may give to a node without a persistent member
 	rationedAt   int64          // when such a node last got some
 	applied      SharedStrategy // the strategy at the last balance
-	generation   uint64         // the router's generation before the members were last read; see Session.screens
+	generation   uint64         // the router's generation before the members were last read; see Session.blocksRevoked
 	seen         uint32         // shareGroup.changes at the last balance
 	holderOnline bool           // the newest holder was connected when it was last checked
 	allBusy      bool           // a search found no ready member, and nothing has changed since
@@ -838,7 +838,7 @@ func (b *Batch) pass(from *Session, p *slot, o offer) bool {
 	k.begin(b, &p.Msg.Message, !isUncounted(&p.Msg.Message))
 	k.ref, k.stored, k.offer, k.generation = p.Msg, p.Seq != 0, o, u.group.generation
 	sl := slot{Msg: p.Msg, IDs: d.ids, Group: u.group.handle(), At: b.now, QoS: d.effectiveQoS(z, k.m), Flags: queue.RetainFlag(k.m.Retain && d.rap)}
-	taken := !to.screens(k) && to.accept(b, k, &sl, z)
+	taken := !to.blocksRevoked(k) && to.accept(b, k, &sl, z)
 	if taken {
 		b.e.noteHandedOn(k, u.group)
 		from.endDelivery(b, p)

@@ -202,13 +202,13 @@ func (r *replayRequest) fetch(ctx context.Context, e *Engine) {
 
 // postponeReplay suspends the connection until the pending replay request of x has its result, and then continues the SUBSCRIBE.
 func (c *Conn) postponeReplay(b *Batch, p packet.Subscribe, x subscribing) Next {
-	e, staged := b.e, b.staged
+	e, staged := b.e, b.reply.staged
 	c.flushAcks(b)
 	return c.offloadAfter(func(ctx context.Context) { x.at.replay.fetch(ctx, e) }, func(b *Batch) Next {
 		if c.ended.Load() {
 			return Stop
 		}
-		b.staged = staged
+		b.reply.staged = staged
 		next := c.subscribeRest(b, &p, x)
 		if next != Hold {
 			finishPacket(&c.acl)

@@ -43,6 +43,7 @@ var insideSession = map[string]sessionAccess{
 	"session_limits.go":    usesState | changesDeliveries,
 	"session_space.go":     usesState | takesLock,
 	"session_subscribe.go": usesState | takesLock,
+	"session_open.go":      usesState | takesLock,
 	"session_table.go":     usesState | takesLock,
 	"session_take.go":      usesState | takesLock | changesDeliveries,
 	"session_will.go":      usesState | takesLock,

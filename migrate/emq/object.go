@@ -29,7 +29,7 @@ func objects(v any) []object {
 // text returns the first of the named fields that is a string, a number or a boolean.
 func (o object) text(names ...string) string {
 	for _, name := range names {
-		switch v := o[name].(type) {
+		switch v := use(o[name]).(type) {
 		case string:
 			return v
 		case bool:
@@ -89,7 +89,7 @@ func (o object) at(path string) object {
 // list returns the elements of a field in a configuration of EMQX 5. A list may also be written as an object with the
 // keys 1, 2 and so on, and a list of one element as that element.
 func (o object) list(name string) []any {
-	switch v := o[name].(type) {
+	switch v := use(o[name]).(type) {
 	case nil:
 		return nil
 	case []any:
@@ -97,13 +97,13 @@ func (o object) list(name string) []any {
 	case map[string]any:
 		var all []any
 		for i := 1; v[strconv.Itoa(i)] != nil; i++ {
-			all = append(all, v[strconv.Itoa(i)])
+			all = append(all, use(v[strconv.Itoa(i)]))
 		}
 		if len(all) == len(v) {
 			return all
 		}
 	}
-	return []any{o[name]}
+	return []any{use(o[name])}
 }
 
 // isEnabled reports whether a part of an EMQX 5 configuration is enabled, which is the default.

@@ -380,6 +380,7 @@ func (v *reader5) finish(ctx context.Context) (*inventory.Inventory, error) {
 		v.fetchQueues(ctx)
 		v.fetchDelayed(ctx)
 	}
+	track(map[string]any(v.config))
 	v.translateBans(ctx)
 	v.translateRetained(ctx)
 	v.translateAuthentication()

@@ -90,7 +90,7 @@ func (v *reader5) ruleFile(ctx context.Context, source object) (string, error) {
 		}
 	}
 	for _, s := range append(objects(v.files.at("authorization").list("sources")), source) {
-		if text, found := s["rules"].(string); found && s.text("type") == "file" {
+		if text, found := use(s["rules"]).(string); found && s.text("type") == "file" {
 			return text, nil
 		}
 	}

@@ -30,7 +30,7 @@ func (v *reader5) translateRuleEngine() {
 
 func builtInAction(o object) (a sqlAction) {
 	a.name = o.text("function")
-	a.Action, a.err = rules.ActionFromEMQX5(a.name, o.at("args"))
+	a.Action, a.err = rules.ActionFromEMQX5(a.name, asObject(plain(o["args"])))
 	return a
 }
 

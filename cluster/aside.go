@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -15,9 +16,6 @@ import (
 // and has its home adopted, but it keeps its votes and its copies.
 //
 // Invariant: the leader never steps aside, only one end of a link does so because of that link, and a majority of the members keeps serving.
-
-// asideLevel is the feature level from which nodes report whom they reach, and step aside.
-const asideLevel = 12
 
 // Timeouts, in heartbeat intervals.
 const (
@@ -191,7 +189,7 @@ func (c *Cluster) runningNodes(members []raftstore.Member, v raftstore.View) map
 // updateAside makes the leader's decision or lets an outdated one expire.
 func (c *Cluster) updateAside(members []raftstore.Member) {
 	s, now := c.store.Load(), time.Now()
-	v, decides := s.View(), s.Leads() && s.FeatureLevel() >= asideLevel
+	v, decides := s.View(), s.Leads() && s.FeatureLevel() >= featurelevel.Aside
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	running := c.runningNodes(members, v)

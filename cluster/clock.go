@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/steady"
 )
 
@@ -18,8 +19,6 @@ import (
 // system clock at once.
 
 const (
-	// clockLevel is the feature level from which all members report their clocks.
-	clockLevel = 12
 	// maxClockOffset is the difference from which a clock counts as wrong. A correction ends below half of it.
 	maxClockOffset = 2 * time.Second
 )
@@ -163,7 +162,7 @@ func (c *Cluster) collectClocks() {
 	}
 	slices.SortFunc(r.peers, func(a, b clockOffset) int { return b.readAt.Compare(a.readAt) })
 	r.complete = len(r.peers) == len(members)
-	if len(r.peers) == 0 || level < clockLevel {
+	if len(r.peers) == 0 || level < featurelevel.Clocks {
 		r = nil
 	}
 	c.clocks.readings.Store(r)
@@ -174,7 +173,7 @@ const awaitedClockRounds = 2
 
 // IsClockInDoubt reports whether this node has yet to read the clock of another member.
 func (c *Cluster) IsClockInDoubt() bool {
-	return c.clocks.readings.Load() == nil && len(c.otherMembers()) > 0 && c.store.Load().FeatureLevel() >= clockLevel
+	return c.clocks.readings.Load() == nil && len(c.otherMembers()) > 0 && c.store.Load().FeatureLevel() >= featurelevel.Clocks
 }
 
 // AwaitClock briefly waits for the end of IsClockInDoubt, which saves a starting engine from correcting its deadlines later.

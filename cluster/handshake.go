@@ -14,6 +14,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 )
 
 // Every connection to the cluster port starts with this handshake, inside TLS if TLS is enabled:
@@ -51,10 +53,10 @@ const (
 	RegistryCalls Purpose = "registry"  // see registryStream
 )
 
-// Level is the feature level of this release. Nodes below MinLevel are rejected. The first release had level 5.
+// Level is the feature level of this release. Nodes below MinLevel are rejected.
 const (
-	Level    = 15
-	MinLevel = 5
+	Level    = featurelevel.Current
+	MinLevel = featurelevel.Min
 )
 
 // Hello identifies a node in the handshake.

@@ -14,11 +14,9 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
-
-// streamLevel is the feature level from which a node accepts a heartbeatStream. Older nodes are polled through the node API.
-const streamLevel = 9
 
 // streamIdleTimeout ends a stream whose dialer has disappeared.
 const streamIdleTimeout = 2 * time.Minute
@@ -53,7 +51,7 @@ type heartbeatReply struct {
 // sendHeartbeat returns the state of a member. The caller has set p.polling.
 func (c *Cluster) sendHeartbeat(ctx context.Context, m raftstore.Member, p *peer) (api.PeerState, error) {
 	if p.stream == nil {
-		if m.Level < streamLevel {
+		if m.Level < featurelevel.HeartbeatStreams {
 			return c.fetchState(ctx, m.ID)
 		}
 		conn, err := c.dialNode(ctx, m.ID, Heartbeat)
@@ -81,7 +79,7 @@ func (c *Cluster) confirmMember(ctx context.Context, m raftstore.Member) error {
 	if m.ID == c.self {
 		return c.confirmDisk(ctx)
 	}
-	if m.Level < streamLevel {
+	if m.Level < featurelevel.HeartbeatStreams {
 		_, err := c.fetchState(ctx, m.ID)
 		return err
 	}

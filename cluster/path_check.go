@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -45,7 +46,7 @@ func (c *Cluster) requestPathCheck(id string) {
 
 // checkPath checks the path to a member that answers heartbeats, if its link gives cause for doubt.
 func (c *Cluster) checkPath(ctx context.Context, m raftstore.Member, p *peer) {
-	if m.Level < streamLevel || !c.beginPathCheck(p) {
+	if m.Level < featurelevel.HeartbeatStreams || !c.beginPathCheck(p) {
 		return
 	}
 	err := c.sendPadding(ctx, m.ID)

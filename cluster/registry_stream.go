@@ -15,13 +15,11 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster/registry"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 )
 
 // Every connect makes claims and reports, so they have connections of their own, which cost a fraction of an HTTP request. The caller
 // writes a registryCall and reads a registryAnswer, each preceded by its length in four bytes.
-
-// registryStreamLevel is the feature level from which a node accepts a registryStream. Older nodes are called through the node API.
-const registryStreamLevel = 11
 
 const (
 	maxRegistryFrame = 128 << 20 // more than any valid call
@@ -169,7 +167,7 @@ func (p *idleStreams) call(ctx context.Context, node string, x *registryCall, di
 func (h homeCalls) callRegistry(ctx context.Context, to string, x registryCall) ([]registry.Grant, error) {
 	c, s := h.c, h.c.store.Load()
 	node := s.View().HostOf(to)
-	if m, _ := s.MemberRecord(node); m.Level < registryStreamLevel {
+	if m, _ := s.MemberRecord(node); m.Level < featurelevel.RegistryStreams {
 		return nil, errNoStream
 	}
 	x.address = homeAddress{h.from.o.ID, to, strconv.FormatUint(h.from.o.Term(), 10)}

@@ -16,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 	"github.com/lacewing-mqtt/lacewing/replica"
 )
@@ -24,7 +25,7 @@ import (
 
 // LeanGuestLevel is the feature level from which a guest restores neither the retained messages that its host has, nor the routes of
 // other nodes.
-const LeanGuestLevel = 11
+const LeanGuestLevel = featurelevel.LeanGuests
 
 const (
 	adoptionTimeout   = 5 * time.Second // of one election

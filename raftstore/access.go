@@ -12,10 +12,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-// AccessLevel is the feature level of the cluster's access rules, bulk writes of credentials, bans that disconnect,
-// and the removal of a plugin's stored values.
-const AccessLevel = 8
-
 // ErrOlderNode means that a write needs a feature that the release of a member lacks. Nothing has changed.
 var ErrOlderNode = errors.New("runs an older release")
 

@@ -10,9 +10,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-// ListsLevel is the feature level of the users' access rules and of the superuser flag.
-const ListsLevel = 9
-
 // MaxListRules is the number of rules in an [AccessList].
 const MaxListRules = 100
 

@@ -7,10 +7,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-// BanRangeLevel is the feature level of bans on a range of addresses. An older node stores such a ban, but does not
-// enforce it.
-const BanRangeLevel = 9
-
 // lengthKey returns the key of b in state.banLengths, which is the size of the address and the prefix length, both in
 // bits. ok is false if b is not a ban on a range.
 func (b Ban) lengthKey() (key string, ok bool) {

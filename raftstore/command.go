@@ -64,17 +64,10 @@ const (
 
 const (
 	undated       = 1 // version without the request count
-	dated         = 2 // version with the request count; requires feature level datedLevel
+	dated         = 2 // version with the request count; requires featurelevel.DatedCommands
 	requestIDSize = 16
 	headerSize    = 2 + requestIDSize
 	sinceSize     = 8
-)
-
-// The feature levels that log entries can require; see [Store.LogLevel].
-const (
-	LivenessLevel = 2
-	datedLevel    = 5
-	importLevel   = 6
 )
 
 // The command bodies.
@@ -90,7 +83,7 @@ type (
 	userPassword struct {
 		Name string `json:"name"`
 		Hash Hash   `json:"hash"`
-		Was  Hash   `json:"was,omitempty"` // apply only if this is the current hash; requires feature level importLevel
+		Was  Hash   `json:"was,omitempty"` // apply only if this is the current hash; requires featurelevel.Imports
 	}
 	byName struct {
 		Name string `json:"name"`
@@ -140,7 +133,7 @@ type (
 		Cred Credential `json:"cred"`
 		When When       `json:"when"`
 		Max  int        `json:"max"`
-		Was  Hash       `json:"was,omitempty"` // apply only if this is the current hash; requires feature level importLevel
+		Was  Hash       `json:"was,omitempty"` // apply only if this is the current hash; requires featurelevel.Imports
 		// SetSuperuser replaces the flag of an existing credential, which is otherwise unchanged.
 		SetSuperuser bool `json:"set_superuser,omitempty"`
 	}

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"sync"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 )
 
 // A conditional write checks a view on its own node, and then sends an ordinary command that is pinned to that view: its
@@ -36,7 +38,7 @@ func conditionOf(ctx context.Context) *condition {
 
 // pin checks the current view, and returns the request count that ties a command to it.
 func (s *Store) pin(ctx context.Context, c *condition) (since uint64, err error) {
-	if err := s.RequireLevel(datedLevel); err != nil {
+	if err := s.RequireLevel(featurelevel.DatedCommands); err != nil {
 		return 0, err
 	}
 	v := s.View()

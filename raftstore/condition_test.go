@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -33,10 +34,10 @@ func threeWithConditions(t *testing.T) (*wires, []*Store) {
 		t.Fatalf("with older members: got %v, want ErrOlderNode", err)
 	}
 	for i, s := range stores {
-		testkit.Must(t, s.PutMember(t.Context(), Member{ID: s.NodeID(), Name: fmt.Sprint("n", i), Address: "a:1", Level: datedLevel}, false))
+		testkit.Must(t, s.PutMember(t.Context(), Member{ID: s.NodeID(), Name: fmt.Sprint("n", i), Address: "a:1", Level: featurelevel.DatedCommands}, false))
 	}
 	for _, s := range stores {
-		testkit.Eventually(t, "it has all rows", func() bool { return s.FeatureLevel() == datedLevel })
+		testkit.Eventually(t, "it has all rows", func() bool { return s.FeatureLevel() == featurelevel.DatedCommands })
 	}
 	return w, stores
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
@@ -123,7 +124,7 @@ func (s *Store) requestCount(ctx context.Context, c *condition) (uint64, error) 
 	switch {
 	case c != nil:
 		return s.pin(ctx, c)
-	case s.LogLevel() >= datedLevel:
+	case s.LogLevel() >= featurelevel.DatedCommands:
 		return s.fsm.view().clock, nil
 	}
 	return 0, nil

@@ -10,15 +10,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-// HomesLevel is the feature level that the table of homes requires.
-const HomesLevel = 7
-
-// OwnerNameLevel is the feature level that [Home.OwnerName] requires.
-const OwnerNameLevel = 9
-
-// InheritedLevel is the feature level that [Home.Inherited] requires.
-const InheritedLevel = 12
-
 // maxHomes limits the table: one home for each member, and as many that are being handed out.
 const maxHomes = 2 * maxMembers
 

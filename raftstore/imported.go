@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
@@ -32,7 +33,7 @@ type Setup struct {
 // MayImport returns an error if a member runs a release that cannot read imported hashes or a Setup.
 func (s *Store) MayImport() error {
 	for _, m := range s.Members() {
-		if m.ID != s.NodeID() && m.Level < importLevel {
+		if m.ID != s.NodeID() && m.Level < featurelevel.Imports {
 			return fmt.Errorf("node %s runs an older release that does not support imports: upgrade it first", m.Name)
 		}
 	}

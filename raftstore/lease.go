@@ -25,8 +25,6 @@ import (
 //     earlier leader; see confirmLeadership.
 
 const (
-	// LeaseLevel is the feature level from which every possible leader waits for leases.
-	LeaseLevel = 12
 	// leaseTime is part of the protocol between nodes, so it does not depend on their settings.
 	leaseTime = time.Second
 	// leaseWait is leaseTime on the leader's clock, which may run faster than the holder's.

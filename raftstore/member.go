@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
@@ -104,13 +105,13 @@ func (s *Store) LogLevel() int {
 	case s.View().UsesHomes():
 		return HomesLevel
 	case s.fsm.view().hasImports():
-		return importLevel
+		return featurelevel.Imports
 	case s.fsm.view().marks.Epoch == 0:
 		return 0
-	case s.FeatureLevel() < datedLevel:
+	case s.FeatureLevel() < featurelevel.DatedCommands:
 		return LivenessLevel
 	}
-	return datedLevel
+	return featurelevel.DatedCommands
 }
 
 // IsMember reports whether this node belongs to a cluster, which may be a cluster of one.

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -275,7 +276,7 @@ func TestLateTry(t *testing.T) {
 	up := map[string]string{}
 	for i, s := range stores {
 		up[s.NodeID()] = "boot"
-		if err := s.PutMember(ctx, Member{ID: s.NodeID(), Name: fmt.Sprint("n", i), Address: "a:1", Level: datedLevel}, false); err != nil {
+		if err := s.PutMember(ctx, Member{ID: s.NodeID(), Name: fmt.Sprint("n", i), Address: "a:1", Level: featurelevel.DatedCommands}, false); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -10,9 +10,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-// RolesLevel is the feature level that restricted roles and the audit log require.
-const RolesLevel = 8
-
 // Errors of role changes. Nothing has changed after them, and both also match [ErrInvalid].
 var (
 	ErrLastAdmin = fmt.Errorf("%w: the last admin cannot be deleted or demoted", ErrInvalid)

@@ -9,9 +9,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-// RulesLevel is the feature level that the commands for rules and sinks require.
-const RulesLevel = 8
-
 // The limits of rules and sinks.
 const (
 	MaxRules      = 10000

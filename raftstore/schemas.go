@@ -6,9 +6,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-// SchemasLevel is the feature level that stored schemas and validations require.
-const SchemasLevel = 12
-
 // The limits of schemas and validations.
 const (
 	MaxSchemaEntries = 2000    // of both kinds together

@@ -20,12 +20,6 @@ import (
 // written only while its intent is stored, and the next change completes an intent whose writer has failed.
 const intentScope, intentKey = "$settings", "intent"
 
-// SettingsLevel is the feature level from which a setting may contain line breaks.
-const SettingsLevel = 13
-
-// ListenersLevel is the feature level from which nodes check and apply the settings of MQTT listeners at runtime.
-const ListenersLevel = 14
-
 // Settings are the runtime settings of some scopes. A scope is [Cluster] or the ID of a node.
 type Settings map[string]ScopeSettings
 

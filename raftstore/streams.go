@@ -7,12 +7,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-// StreamsLevel is the feature level that streams require.
-const StreamsLevel = 9
-
-// NoReplayLevel is the feature level that [Stream.NoReplay] requires, because an older node would not enforce it.
-const NoReplayLevel = 10
-
 // ErrStreamsChanged means that another change of the streams came first. Nothing has changed.
 var ErrStreamsChanged = errors.New("the streams were changed at the same time")
 

@@ -9,12 +9,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-// TenantsLevel is the feature level that tenants require.
-const TenantsLevel = 10
-
-// TenantScopeLevel is the feature level that quotas for the whole cluster, a tenant's own WhenFull and the totals of its traffic require.
-const TenantScopeLevel = 11
-
 // MaxTenants is the maximum number of tenants.
 const MaxTenants = 10_000
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"reflect"
+
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 )
 
 // errReadAgain makes Update repeat, because its record has changed.
@@ -20,7 +22,7 @@ func Update[T any](ctx context.Context, s *Store, read func(View) T, write func(
 	s.Sync(ctx) // without a leader, the write fails and names the cause
 	for {
 		old, conditional := read(s.View()), ctx
-		if s.RequireLevel(datedLevel) == nil {
+		if s.RequireLevel(featurelevel.DatedCommands) == nil {
 			conditional = WithCondition(ctx, func(v View) error {
 				if !reflect.DeepEqual(read(v), old) {
 					return errReadAgain

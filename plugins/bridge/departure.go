@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 )
 
@@ -17,8 +18,6 @@ const (
 	successorWait = 5 * time.Second
 	// flushTimeout limits one flush, and is also the pause before the next.
 	flushTimeout = 10 * time.Second
-	// flushLevel is the feature level from which all members confirm a flush.
-	flushLevel = 13
 )
 
 // confirmation is the record in which a node says that it holds its messages, and that none is on its way to the lease holder.
@@ -67,7 +66,7 @@ func (b *bridge) mayFlush() bool {
 	isRecent := oldest.IsZero() || b.env.Engine.ClusterTime(time.Now()).Sub(oldest) < idleWait
 	store := b.env.Store
 	members := store.Members()
-	return clients == 0 && isRecent && store.FeatureLevel() >= flushLevel && len(upNodes(store, members)) == len(members)
+	return clients == 0 && isRecent && store.FeatureLevel() >= featurelevel.BridgeFlush && len(upNodes(store, members)) == len(members)
 }
 
 // hasHandshakes reports whether there are messages that a successor would repeat.
@@ -104,7 +103,7 @@ func (b *bridge) isConfirmed(l lease, records outbox.Records) bool {
 
 // mustHold reports whether another node flushes the bridge. A holder that was rolled back would never end its flush.
 func (b *bridge) mustHold(l lease) bool {
-	return l.Flush != 0 && l.Node != b.env.Store.NodeID() && b.env.Store.FeatureLevel() >= flushLevel
+	return l.Flush != 0 && l.Node != b.env.Store.NodeID() && b.env.Store.FeatureLevel() >= featurelevel.BridgeFlush
 }
 
 // confirmFlush writes this node's confirmation when it is due, and deletes it after the flush.

@@ -11,11 +11,12 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 )
 
 // Level is the feature level that all members need.
-const Level = 8
+const Level = featurelevel.FullBackups
 
 // Options are the components of the local node. All are required.
 type Options struct {

@@ -6,15 +6,9 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
-)
-
-// The feature levels that have added to rules and sinks.
-const (
-	deadLettersLevel = 9
-	payloadsLevel    = 11
-	samplesLevel     = 12
 )
 
 // feature is a part of a rule or sink that a node below level would ignore, or would not run at all.
@@ -25,15 +19,25 @@ type feature struct {
 
 // addedFunctions has the level that has added each function, or its forms with more than oldArgs arguments.
 var addedFunctions = map[string]struct{ level, oldArgs int }{
-	"try_bool": {level: deadLettersLevel}, "try_float": {level: deadLettersLevel}, "try_int": {level: deadLettersLevel},
+	"try_bool":  {level: featurelevel.RuleDeadLetters},
+	"try_float": {level: featurelevel.RuleDeadLetters},
+	"try_int":   {level: featurelevel.RuleDeadLetters},
 
-	"cbor_decode": {level: payloadsLevel}, "msgpack_decode": {level: payloadsLevel},
-	"spb_decode": {level: payloadsLevel}, "spb_metrics": {level: payloadsLevel},
-	"schema_decode": {level: payloadsLevel}, "schema_check": {level: payloadsLevel},
-	"str_utf8": {level: payloadsLevel}, "str_utf16_le": {level: payloadsLevel}, "sqlserver_bin2hexstr": {level: payloadsLevel},
-	"base64_encode": {payloadsLevel, 1}, "base64_decode": {payloadsLevel, 1}, "bin2hexstr": {payloadsLevel, 1}, "hexstr2bin": {payloadsLevel, 1},
+	"cbor_decode":          {level: featurelevel.RulePayloads},
+	"msgpack_decode":       {level: featurelevel.RulePayloads},
+	"spb_decode":           {level: featurelevel.RulePayloads},
+	"spb_metrics":          {level: featurelevel.RulePayloads},
+	"schema_decode":        {level: featurelevel.RulePayloads},
+	"schema_check":         {level: featurelevel.RulePayloads},
+	"str_utf8":             {level: featurelevel.RulePayloads},
+	"str_utf16_le":         {level: featurelevel.RulePayloads},
+	"sqlserver_bin2hexstr": {level: featurelevel.RulePayloads},
+	"base64_encode":        {level: featurelevel.RulePayloads, oldArgs: 1},
+	"base64_decode":        {level: featurelevel.RulePayloads, oldArgs: 1},
+	"bin2hexstr":           {level: featurelevel.RulePayloads, oldArgs: 1},
+	"hexstr2bin":           {level: featurelevel.RulePayloads, oldArgs: 1},
 
-	"spb_samples": {level: samplesLevel},
+	"spb_samples": {level: featurelevel.SparkplugSamples},
 }
 
 // requireSupport returns an error if a member is too old for one of the features.
@@ -49,10 +53,10 @@ func (s *Rules) requireSupport(features []feature) error {
 // featuresOfRule returns the parts of r that some releases lack.
 func featuresOfRule(r rules.Rule) (all []feature) {
 	if r.DeadLetters {
-		all = append(all, feature{"dead letters of a rule", deadLettersLevel})
+		all = append(all, feature{"dead letters of a rule", featurelevel.RuleDeadLetters})
 	}
 	if slices.ContainsFunc(r.Actions, func(a rules.Action) bool { return a.Body != "" }) {
-		all = append(all, feature{"the body of an action", deadLettersLevel})
+		all = append(all, feature{"the body of an action", featurelevel.RuleDeadLetters})
 	}
 	statement, err := rulesql.Compile(r.SQL, rulesql.Dialect(r.Dialect))
 	if err != nil {
@@ -68,13 +72,13 @@ func featuresOfRule(r rules.Rule) (all []feature) {
 		}
 	}
 	if slices.Contains(statement.Reads, "connection") {
-		all = append(all, feature{"the field connection", payloadsLevel})
+		all = append(all, feature{"the field connection", featurelevel.RulePayloads})
 	}
 	if slices.Contains(statement.Reads, rules.SequenceField) {
-		all = append(all, feature{"the field sequence", samplesLevel})
+		all = append(all, feature{"the field sequence", featurelevel.SparkplugSamples})
 	}
 	if slices.Contains(statement.Events, rulesql.ValidationFailed) {
-		all = append(all, feature{"the event " + rulesql.ValidationFailed.Name(statement.Dialect), payloadsLevel})
+		all = append(all, feature{"the event " + rulesql.ValidationFailed.Name(statement.Dialect), featurelevel.RulePayloads})
 	}
 	return all
 }
@@ -84,7 +88,7 @@ func featuresOfSink(sink rules.Sink) (all []feature) {
 	for key, value := range sink.Settings {
 		value = strings.ToLower(strings.TrimSpace(value))
 		if key == "compression" || key == "max_record_size" || key == "queue.max_len" && value == "0" || key == "queue.max_total_size" && value == "auto" {
-			all = append(all, feature{key + " = " + value, deadLettersLevel})
+			all = append(all, feature{key + " = " + value, featurelevel.RuleDeadLetters})
 		}
 	}
 	return all

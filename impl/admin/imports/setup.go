@@ -17,6 +17,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/certfile"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -26,9 +27,6 @@ type applyRequest struct {
 	Keys, Plugins []string
 	Open          bool // open the listeners, after loading the plugins that protect them
 }
-
-// listenerLevel is the feature level from which nodes apply imported listener addresses.
-const listenerLevel = 8
 
 // applyResult is a node's response to a check or an applyRequest. Refusal is its reason for rejecting the import.
 type applyResult struct {
@@ -83,7 +81,7 @@ func (im *Service) Setup(ctx context.Context, in *api.ImportSetup) (api.ImportNo
 // checkMembers returns an error if a member would apply the imported zones without the listeners that they belong to.
 func (im *Service) checkMembers() error {
 	for _, m := range im.cluster.Store.Members() {
-		if m.ID != im.cluster.Store.NodeID() && m.Level < listenerLevel {
+		if m.ID != im.cluster.Store.NodeID() && m.Level < featurelevel.ImportedListeners {
 			return fmt.Errorf("node %s runs an older release: upgrade it before the import", m.Name)
 		}
 	}

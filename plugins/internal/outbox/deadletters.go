@@ -12,11 +12,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
 // Level is the feature level from which all members know dead letters, stored bridges and leases that name a home.
-const Level = 8
+const Level = featurelevel.DeadLetters
 
 // DeadLetterKeys returns the keys that limit the dead letters of a connector. prefix begins their names, such as
 // "web.hook".

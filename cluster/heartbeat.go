@@ -370,6 +370,9 @@ func (c *Cluster) State(caller string) (api.PeerState, error) {
 	if len(service.Logins) > 0 {
 		out.Logins = &service.Logins
 	}
+	if service.Listeners != nil {
+		out.Listeners = &service.Listeners
+	}
 	if wait := c.diskWaitOf(c.self); wait > 0 {
 		out.DiskWaitMs = new(wait.Milliseconds())
 	}

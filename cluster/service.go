@@ -14,6 +14,8 @@ import (
 type Service struct {
 	State  gate.State
 	Logins []string // the plugins whose servers accept the node's own login, sorted
+	// Listeners says, by key, whether each MQTT listener that should be open is open. It is nil until the node has started.
+	Listeners map[string]bool
 }
 
 // stateOf returns the state of a member, or "" if it is down or its release does not report one.
@@ -39,6 +41,53 @@ func (c *Cluster) LogsInElsewhere(plugin string) bool {
 		}
 	}
 	return false
+}
+
+// FindListenersOpenElsewhere returns those of this node's closed listeners that are open on most other members that are up.
+func (c *Cluster) FindListenersOpenElsewhere(closed []string) []string {
+	var others []Service
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range c.peers {
+		if c.isDown(p, time.Now()) {
+			continue
+		}
+		service := Service{State: gate.State(p.state.State)}
+		if p.state.Listeners != nil {
+			service.Listeners = *p.state.Listeners
+		}
+		others = append(others, service)
+	}
+	return findOpenOnMost(closed, others)
+}
+
+// findOpenOnMost returns the closed listeners that most of the other members have open. A member that does not report its listeners
+// counts as having all of them, so that a rolling upgrade stops too.
+//
+// It returns nothing unless a serving member has fewer closed listeners. That order keeps members that lack different listeners from
+// all giving way to each other.
+func findOpenOnMost(closed []string, others []Service) []string {
+	isBetter := func(s Service) bool {
+		lacking := 0
+		for _, isOpen := range s.Listeners {
+			if !isOpen {
+				lacking++
+			}
+		}
+		return (s.State == "" || s.State == gate.Serving) && lacking < len(closed)
+	}
+	if !slices.ContainsFunc(others, isBetter) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(closed), func(key string) bool {
+		open := 0
+		for _, s := range others {
+			if s.Listeners == nil || s.Listeners[key] {
+				open++
+			}
+		}
+		return 2*open <= len(others)
+	})
 }
 
 // mayPromote reports whether a member may become a further voter. A node that cannot serve is likely to exit or to be stopped, so it

@@ -205,7 +205,7 @@ func tlsKeys(p, what string) []Key {
 		{Name: p + ".keyfile", Type: String, Guards: Nothing,
 			Doc: "Private key of the " + what + ", in PEM or DER format, without a passphrase. With several certificates in certfile, it contains the key of each. If neither keyfile nor certfile is set, self-signed certificates are generated in the data directory: one with ECDSA, and one with RSA for older devices."},
 		{Name: p + ".certfile", Type: String, Guards: Nothing,
-			Doc: "Certificate of the " + what + " and its chain, in PEM or DER format, in any order. With several certificates, each client gets one that matches its server name and key type. SIGHUP and lacewing ctl reload certificates reload it."},
+			Doc: "Certificate of the " + what + " and its chain, in PEM or DER format, in any order. With several certificates, each client gets one that matches its server name and key type. The node loads a changed certificate and key within a minute."},
 		{Name: p + ".cacertfile", Type: String, Guards: Logins, Permissive: WhenEmpty, PerNode: true,
 			Doc: "Certificate authority (CA) certificates, in PEM or DER format. With verify_peer, client certificates are verified against them. Intermediate certificates that are missing from certfile are also taken from this file."},
 		{Name: p + ".crlfile", Type: String, Guards: Logins, Permissive: WhenEmpty, PerNode: true,

@@ -59,7 +59,11 @@ func (s *session) aclCommand() *cobra.Command {
 }
 
 func (s *session) reloadCommand() *cobra.Command {
-	return leaf("reload [acl|certificates|configuration]", "Reload the ACL file, the certificates or the configuration file", func(cmd *cobra.Command, args []string) error {
+	var onAllNodes bool
+	c := leaf("reload [acl|certificates|configuration]", "Reload the ACL file, the certificates or the configuration file", func(cmd *cobra.Command, args []string) error {
+		if onAllNodes {
+			return s.reloadAllCertificates(cmd, args)
+		}
 		if len(args) == 0 {
 			return s.reload(cmd, nodeapi.Acl, nodeapi.Certificates)
 		}
@@ -69,6 +73,18 @@ func (s *session) reloadCommand() *cobra.Command {
 		}
 		return s.reload(cmd, what)
 	})
+	c.Flags().BoolVar(&onAllNodes, "all-nodes", false, "reload the certificates on all nodes of the cluster")
+	return c
+}
+
+func (s *session) reloadAllCertificates(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 || args[0] != string(nodeapi.Certificates) {
+		return errors.New("--all-nodes applies only to certificates; reload other files on each node")
+	}
+	if err := apiclient.Do(s.Lacewing.ReloadCertificates(cmd.Context())); err != nil {
+		return err
+	}
+	return s.report(cmd, "reloaded certificates on all nodes that are up")
 }
 
 func (s *session) logCommand() *cobra.Command {

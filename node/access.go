@@ -259,6 +259,7 @@ func (n *Node) followAccess(ctx context.Context) {
 	})
 	n.background.Go(func() { n.followACLFile(ctx) })
 	n.background.Go(func() { n.followCRLs(ctx) })
+	n.background.Go(func() { n.followCertificates(ctx) })
 }
 
 // accessMetrics returns the metrics of the access rules and of revocation.

@@ -5,13 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
-	"github.com/lacewing-mqtt/lacewing/internal/alarm"
-	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -37,7 +34,7 @@ func (n *Node) applyReloaded(ctx context.Context, next *config.Config, refresh p
 	disconnected, err := effect.Verify(n.listenerState())
 	if err != nil {
 		defer n.openListeners(false)
-		return errors.Join(err, n.apply(context.WithoutCancel(ctx), old, refresh))
+		return errors.Join(settings.WithDisconnected(err, disconnected), n.apply(context.WithoutCancel(ctx), old, refresh))
 	}
 	admin.WarnAll(ctx, effect.Warnings)
 	settings.WarnOfDisconnected(ctx, disconnected)
@@ -82,28 +79,11 @@ func (n *Node) openListeners(retry bool) {
 	n.reportClosedListeners()
 }
 
-// reportClosedListeners maintains the alarm about configured listeners that could not be opened.
-func (n *Node) reportClosedListeners() {
-	var reasons, stored []string
-	failures := n.listeners.Failures()
-	if len(failures) > 0 {
-		for _, l := range n.Config().Listeners() {
-			if err := failures[l.Key()]; err != nil {
-				reasons = append(reasons, l.Key()+": "+err.Error(), "fix the cause, and open it with lacewing ctl listeners restart "+listen.Name(l))
-			}
-		}
-		for _, o := range n.ownConfig().Overrides() {
-			if failures[config.ListenerOf(o.Key)] != nil {
-				stored = append(stored, o.Key)
-			}
-		}
+// retryListeners opens the MQTT listeners whose files have returned.
+func (n *Node) retryListeners() error {
+	if len(n.closedListeners.keys()) == 0 || n.isImporting() {
+		return nil
 	}
-	if len(stored) > 0 {
-		reasons = append(reasons, "to return all nodes to their configuration files instead, run lacewing ctl config unset "+strings.Join(stored, " "))
-	}
-	for _, key := range n.Config().WithheldListeners() {
-		reasons = append(reasons, key+": its address was changed at runtime, but this node's configuration file does not define the listener",
-			"add it to the file and run lacewing ctl reload configuration, or remove the address from all nodes with lacewing ctl config unset "+key)
-	}
-	admin.SetAlarm(n.engine.Alarms(), alarm.ListenerClosed.New(strings.Join(reasons, "; ")))
+	defer n.reportClosedListeners()
+	return n.listeners.RetryFiles()
 }

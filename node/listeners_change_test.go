@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -16,8 +17,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 )
 
 const (
@@ -272,4 +275,31 @@ func TestStoppedListenerStaysStopped(t *testing.T) {
 		testkit.Must(t, p.change(keyValues{"": address}))
 		p.connectDevice()
 	})
+}
+
+func TestOnlyAFileIsRetried(t *testing.T) {
+	address := testkit.Address(t)
+	server := testkit.NewCA(t).Issue(t, testkit.LeafTemplate("server"))
+	cert, key := server.Write(t, t.TempDir())
+	b := nodetest.Start(t)
+	_, err := b.Services().Settings.Change(t.Context(), settings.Change{Set: keyValues{plantKey: address, plantKey + ".certfile": cert, plantKey + ".keyfile": key}})
+	testkit.Must(t, err)
+	b.Stop()
+	testkit.Must(t, os.Remove(key))
+	testkit.Must(t, os.Mkdir(key, 0o700)) // Docker mounts a directory in the place of a missing file
+	other, err := net.Listen("tcp", address)
+	testkit.Must(t, err)
+	testkit.Must(t, b.Start())
+
+	testkit.Must(t, os.Remove(key))
+	testkit.WriteFile(t, key, server.KeyPEM())
+	_ = b.ReloadCertificates() // the node may have retried by itself
+	if alarms := fmt.Sprint(b.Engine().Alarms().List()); !strings.Contains(alarms, "in use by another program") {
+		t.Errorf("got the alarms %s, want one about the port", alarms)
+	}
+	testkit.Must(t, other.Close())
+	testkit.Must(t, b.ReloadCertificates())
+	if got := b.Addr(plantName); got != "" {
+		t.Errorf("the listener has taken %s from the other program", got)
+	}
 }

@@ -126,6 +126,8 @@ type Node struct {
 	startMemory    uint64       // the memory limit at the start; 0 if unknown
 	queueMemory    int64        // the value of store.queue_memory
 	liveness       liveness
+
+	closedListeners closedListeners
 }
 
 // Start starts a node and returns when all of its listeners accept connections. The caller must end it with

@@ -51,6 +51,9 @@ func (n *Node) status() gate.Status {
 		facts[gate.NoQuorum] = cmp.Or(outage, n.replicator.CheckReady(), n.checkMinority())
 		facts[gate.LoginRejected] = n.checkOwnLogins()
 	}
+	if facts[gate.Starting] == nil {
+		facts[gate.ListenerClosed] = n.checkListeners()
+	}
 	return gate.Derive(facts)
 }
 
@@ -71,6 +74,9 @@ func (n *Node) checkOwnLogins() error {
 // describeService implements cluster.Options.Service.
 func (n *Node) describeService() cluster.Service {
 	service := cluster.Service{State: n.status().State}
+	if isClosed(n.serving) {
+		service.Listeners = n.describeListeners()
+	}
 	if service.State != gate.Serving && service.State != gate.Degraded {
 		return service
 	}

@@ -74,6 +74,14 @@ func TestEveryListenerServesAndKeepsTheWholeChain(t *testing.T) {
 	testkit.WriteFile(t, certFile, append(issuer.PEM(), leaf.PEM()...))
 	testkit.Must(t, n.ReloadCertificates())
 	verify("with the chain before the leaf")
+
+	renewed := issuer.Issue(t, testkit.LeafTemplate("renewed"))
+	testkit.WriteFile(t, certFile, append(renewed.PEM(), issuer.PEM()...))
+	testkit.WriteFile(t, keyFile, renewed.KeyPEM())
+	if got := n.RenewCertificates(); len(got) != 7 {
+		t.Errorf("got a renewal on %q, want 7 listeners", got)
+	}
+	verify("after a renewal")
 }
 
 // withNegativeSerial signs a certificate again with the serial number -1, which crypto/x509 refuses to issue.

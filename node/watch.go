@@ -28,6 +28,11 @@ func (n *Node) watchedFiles() []reloader.File {
 	if c := &n.conf; c.file != "" && c.load != nil {
 		files = append(files, c.stamps.watch("configuration file "+c.file, n.ReloadConfig, c.file))
 	}
+	return append(files, n.watchedCertificates()...)
+}
+
+// watchedCertificates is the part of watchedFiles for the listeners. Unlike followCertificates, the plugin also reloads their CA files.
+func (n *Node) watchedCertificates() (files []reloader.File) {
 	for _, c := range n.certificates() {
 		reload := func(context.Context) error { return n.reportReload(c.Listener, c.Reload()) }
 		files = append(files, n.conf.stamps.watch("certificate of "+c.Listener, reload, c.Files.CertFile, c.Files.KeyFile, c.Files.CAFile))

@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"crypto/tls"
 	"errors"
 	"os"
 	"path/filepath"
@@ -169,5 +170,107 @@ func TestWarningsBeforeDevicesAreLockedOut(t *testing.T) {
 		cert, key := ca.Issue(t, testkit.LeafTemplate("server")).Write(t, t.TempDir())
 		n.WantCtl("a CA has expired", "config", "set", "listener.ssl.plant=8884", "listener.ssl.plant.cacertfile="+caFile,
 			"listener.ssl.plant.certfile="+cert, "listener.ssl.plant.keyfile="+key)
+	})
+}
+
+// servedName returns the common name of the certificate that a listener presents.
+func servedName(t *testing.T, n *clustertest.Node, listener string, own ...tls.Certificate) (string, error) {
+	t.Helper()
+	socket, err := n.DialListener(listener)
+	testkit.Must(t, err)
+	defer socket.Close()
+	c := tls.Client(socket, &tls.Config{InsecureSkipVerify: true, Certificates: own})
+	if _, err := testclient.Over(c, packet.Connect{CleanStart: true}); err != nil {
+		return "", err
+	}
+	return c.ConnectionState().PeerCertificates[0].Subject.CommonName, nil
+}
+
+func TestRolloutStopsAtAListenerThatCannotOpen(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		const key, name = "listener.ssl.plant", "mqtt:ssl plant"
+		server := testkit.NewCA(t).Issue(t, testkit.LeafTemplate("server"))
+		certFile, keyFile := server.Write(t, t.TempDir())
+		cl := clustertest.Simulated.StartReplicated(t, 3, 3)
+		first, second := cl.Nodes[0], cl.Nodes[1]
+		first.MustCtl("config", "set", key+"=8884", key+".certfile="+certFile, key+".keyfile="+keyFile)
+		testkit.Must(t, os.Remove(keyFile))
+
+		cl.Restart(first)
+		if first.IsReady() {
+			t.Error("the node is ready without its listener")
+		}
+		first.AwaitProbe("/readyz", "cannot open "+key+", which most other members have open")
+		first.Connect("device") // its other listener keeps working
+		second.AwaitCtl(first.Name+" is degraded", "cluster", "safe-to-stop")
+		first.WantCtl("cannot be read", "reload", "certificates", "--all-nodes")
+
+		first.AwaitAlert("listener_closed.*config set --node " + first.Name + " " + key + "=off")
+		first.MustCtl("config", "set", "--node", first.Name, key+"=off")
+		first.AwaitProbe("/readyz", "ok")
+
+		cl.Restart(second) // only half of the others have the listener now
+		second.AwaitProbe("/readyz", "ok")
+		first.MustCtl("config", "set", "listener.tcp.external", "off")
+		second.AwaitProbe("/readyz", "no MQTT listener for devices")
+
+		testkit.WriteFile(t, keyFile, server.KeyPEM())
+		second.AwaitProbe("/readyz", "ok")
+		_, err := servedName(t, second, name)
+		testkit.Must(t, err)
+		second.AwaitNoAlert("listener_closed")
+	})
+}
+
+func TestRenewedCertificateIsLoaded(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		const key, name = "listener.ssl.plant", "mqtt:ssl plant"
+		ca, dir := testkit.NewCA(t), t.TempDir()
+		device := ca.Issue(t, testkit.LeafTemplate("device")).TLS()
+		live := filepath.Join(dir, "..data")
+		// publish replaces all files at once, as Kubernetes does.
+		publish := func(cert, key, trusted []byte) {
+			version := t.TempDir()
+			for file, data := range map[string][]byte{"cert.pem": cert, "key.pem": key, "ca.pem": trusted} {
+				testkit.WriteFile(t, filepath.Join(version, file), data)
+			}
+			testkit.Must(t, os.Symlink(version, live+".new"))
+			testkit.Must(t, os.Rename(live+".new", live))
+		}
+		old, renewed := ca.Issue(t, testkit.LeafTemplate("old")), ca.Issue(t, testkit.LeafTemplate("renewed"))
+		publish(old.PEM(), old.KeyPEM(), ca.PEM())
+		cl := clustertest.Simulated.New(t, 1)
+		n := cl.Nodes[0]
+		startAlone(cl, n)
+		n.MustCtl("config", "set", key+"=8884", key+".certfile="+live+"/cert.pem", key+".keyfile="+live+"/key.pem",
+			key+".cacertfile="+live+"/ca.pem", key+".verify=verify_peer", key+".fail_if_no_peer_cert=on")
+
+		early := testkit.LeafTemplate("early")
+		early.NotBefore, early.NotAfter = time.Now().Add(time.Hour), time.Now().Add(2*time.Hour)
+		postdated := ca.Issue(t, early)
+		for _, step := range []struct {
+			cert, key, trusted []byte
+			want, alert        string
+		}{
+			{renewed.PEM()[:200], renewed.KeyPEM(), ca.PEM(), "old", "truncated"},
+			{renewed.PEM(), old.KeyPEM(), ca.PEM(), "old", "key"},
+			{postdated.PEM(), postdated.KeyPEM(), ca.PEM(), "old", "valid only from"},
+			{renewed.PEM(), renewed.KeyPEM(), testkit.NewCA(t).PEM(), "renewed", ""}, // the device's CA stays trusted
+		} {
+			publish(step.cert, step.key, step.trusted)
+			time.Sleep(time.Minute) // on the simulated clock
+			if got, err := servedName(t, n, name, device...); got != step.want {
+				t.Errorf("got the certificate %q and the error %v, want %q", got, err, step.want)
+			}
+			alerts, err := n.Alerts()
+			testkit.Must(t, err)
+			if strings.Contains(alerts, "reload_failed") != (step.alert != "") || !strings.Contains(alerts, step.alert) {
+				t.Errorf("got the alerts %q, want one with %q", alerts, step.alert)
+			}
+		}
+		n.MustCtl("reload", "certificates")
+		if _, err := servedName(t, n, name, device...); err == nil {
+			t.Error("the reload has not replaced the CA")
+		}
 	})
 }

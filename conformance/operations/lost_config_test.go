@@ -314,7 +314,7 @@ func deleteListener(g guardsTest) {
 	n := g.Nodes[1]
 	n.Set(config.ACLFileKey + "=" + g.first.Running().Config().Path(config.ACLFileKey))
 	g.Start(n)
-	n.AwaitProbe("/readyz", "ok")
+	n.AwaitProbe("/readyz", "cannot open "+guardedListener)
 	wantClosed(g.T, name, n)
 	n.AwaitAlert("listener_closed.*does not define the listener")
 	n.WantCtl("but not of "+n.Name, "config", "set", guardedListener, "2001")

@@ -323,6 +323,22 @@ func (l *Listener) Reload() error {
 	return nil
 }
 
+// ReloadKeyPair is like Reload, with the rules of [TLS.RenewKeyPair]. It reports whether the certificates have changed.
+func (l *Listener) ReloadKeyPair() (isNew bool, err error) {
+	if l.tls == nil {
+		return false, nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	current := l.tls.config()
+	next, err := l.options().TLS.RenewKeyPair(current)
+	if err != nil {
+		return false, fmt.Errorf("listener %s: %w", l.options().Name, err)
+	}
+	l.tls.now.Store(next)
+	return next != current, nil
+}
+
 var (
 	errHandshake = errors.New("handshake failed")
 	errOther     = errors.New("not accepted")

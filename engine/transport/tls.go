@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/certfile"
@@ -102,6 +104,28 @@ func (o TLS) Renew(current *tls.Config) (*tls.Config, error) {
 			}
 		}
 	}
+	return cfg, nil
+}
+
+// RenewKeyPair is like Renew, but keeps the CAs that current trusts, and returns current itself if it already has the certificates of
+// the files. It is for unattended reloads, so it also refuses to replace valid certificates with one that is outside its dates.
+func (o TLS) RenewKeyPair(current *tls.Config) (*tls.Config, error) {
+	cfg, err := o.Renew(current)
+	if err != nil {
+		return nil, err
+	}
+	isSameChain := func(a, b tls.Certificate) bool { return slices.EqualFunc(a.Certificate, b.Certificate, bytes.Equal) }
+	if slices.EqualFunc(current.Certificates, cfg.Certificates, isSameChain) {
+		return current, nil
+	}
+	now := time.Now()
+	isInvalid := func(c tls.Certificate) bool { return now.Before(c.Leaf.NotBefore) || now.After(c.Leaf.NotAfter) }
+	if i := slices.IndexFunc(cfg.Certificates, isInvalid); i >= 0 && !slices.ContainsFunc(current.Certificates, isInvalid) {
+		leaf := cfg.Certificates[i].Leaf
+		return nil, fmt.Errorf("certificate file %s: the new certificate is valid only from %s to %s", o.CertFile,
+			leaf.NotBefore.UTC().Format(time.RFC3339), leaf.NotAfter.UTC().Format(time.RFC3339))
+	}
+	cfg.ClientCAs = current.ClientCAs
 	return cfg, nil
 }
 

@@ -395,7 +395,7 @@ var (
 	ReloadFailed = declare("reload_failed", Definition{
 		Severity: Warning, Title: "A reload failed ({subject}), so the previous version stays in use",
 		QuotesRemoteError: true,
-		Cause:             "The ACL file, the configuration file or a certificate was rejected at a reload. The next start may fail for the same reason.",
+		Cause:             "The ACL file, the configuration file or a certificate was rejected at a reload, or a certificate's files have become unusable. The next start may fail for the same reason.",
 		Advice:            "Fix the file, and [reload](../guides/settings.md#reloading-files) it.",
 	})
 
@@ -438,9 +438,9 @@ var (
 		Advice: "[Backup](../guides/backup.md#when-a-node-is-down)",
 	})
 	ListenerClosed = declare("listener_closed", Definition{
-		Severity: Warning, Title: "A configured listener is not open",
+		Severity: Critical, Title: "A configured listener is not open",
 		Cause:  "A listener with stored or imported settings cannot be opened, or its stored address needs a file that the node lacks.",
-		Advice: "Fix the cause and run `lacewing ctl listeners restart`, or undo the settings with `lacewing ctl config unset`.",
+		Advice: "Restore its files or free its port, or turn it off on that node. See [A listener that cannot open](../guides/listeners.md#a-listener-that-cannot-open).",
 	})
 	RestartRequired = declare("restart_required", Definition{
 		Severity: Critical, Title: "The node is more permissive than its configuration file until it is restarted",

@@ -46,7 +46,8 @@ const (
 	Unmigrated // a new node has found settings of EMQX 5 that it does not apply
 	Drain
 	NoQuorum
-	LoginRejected // a plugin's server rejects this node's login, and accepts that of another member
+	ListenerClosed // an MQTT listener that most other members have cannot be opened, or none can
+	LoginRejected  // a plugin's server rejects this node's login, and accepts that of another member
 	conditions
 )
 
@@ -55,9 +56,9 @@ var states = [conditions]State{
 	Starting: Waiting, Expected: Waiting, Joining: Waiting, Stale: Waiting, Salvaged: Waiting, APIConfigLost: Waiting,
 	ConfigLost: Closed, Unmigrated: Closed,
 	Inheriting: Closed, Lone: Closed, Restoring: Closed, ACLMissing: Closed, Applying: Closed, PluginMissing: Closed, PluginFailed: Closed, CatchingUp: Closed,
-	Drain:         Draining,
-	NoQuorum:      Isolated,
-	LoginRejected: Degraded,
+	Drain:          Draining,
+	NoQuorum:       Isolated,
+	ListenerClosed: Degraded, LoginRejected: Degraded,
 }
 
 // Facts has the reason for each condition that applies, and nil for the others.

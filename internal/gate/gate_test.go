@@ -18,7 +18,7 @@ func TestActivitiesOfEachState(t *testing.T) {
 		ConfigLost: Closed, Unmigrated: Closed,
 		Inheriting: Closed, Lone: Closed, Restoring: Closed, ACLMissing: Closed, Applying: Closed,
 		PluginMissing: Closed, PluginFailed: Closed, CatchingUp: Closed,
-		Drain: Draining, NoQuorum: Isolated, LoginRejected: Degraded,
+		Drain: Draining, NoQuorum: Isolated, ListenerClosed: Degraded, LoginRejected: Degraded,
 	}
 	for c := range conditions {
 		var facts Facts

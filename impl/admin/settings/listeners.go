@@ -54,6 +54,14 @@ func WarnOfDisconnected(ctx context.Context, clients int) {
 	}
 }
 
+// WithDisconnected adds to the error of a change that is undone how many clients it has already disconnected.
+func WithDisconnected(err error, clients int) error {
+	if clients == 0 {
+		return err
+	}
+	return fmt.Errorf("%w; clients that it had already disconnected: %d", err, clients)
+}
+
 func (s *Service) answerListeners(q admin.Queries) {
 	askPrepareListeners.Answer(q, func(_ context.Context, o config.Overrides) (ListenerEffect, error) {
 		effect, err := s.host.PrepareListeners(s.host.ConfigWith(o))
@@ -108,8 +116,12 @@ func (p *plan) releaseListeners(ctx context.Context) {
 func (p *plan) openListeners(ctx context.Context, out *api.OverridesChanged) error {
 	nodes := p.listenerNodes()
 	states, errs := admin.OnEach(ctx, nodes, askOpenListeners.With(struct{}{}))
+	var failure error
 	for i, n := range nodes {
 		effect, hasChecked := p.effects[n.Name()]
+		if errs[i] != nil {
+			admin.Warn(ctx, "node %s has not confirmed that its listeners are open: %v", n.Name(), errs[i])
+		}
 		if errs[i] != nil || !hasChecked {
 			if !slices.Contains(out.PendingNodes, n.Name()) {
 				out.PendingNodes = append(out.PendingNodes, n.Name())
@@ -117,10 +129,13 @@ func (p *plan) openListeners(ctx context.Context, out *api.OverridesChanged) err
 			continue
 		}
 		disconnected, err := effect.Verify(states[i])
-		if err != nil {
-			return fmt.Errorf("the change was undone, because it failed on node %s: %w", n.Name(), err)
+		if err != nil && failure == nil {
+			failure = fmt.Errorf("the change was undone, because it failed on node %s: %w", n.Name(), err)
 		}
 		out.DisconnectedClients += disconnected
+	}
+	if failure != nil {
+		return WithDisconnected(failure, out.DisconnectedClients)
 	}
 	p.warnOfListeners(ctx)
 	WarnOfDisconnected(ctx, out.DisconnectedClients)

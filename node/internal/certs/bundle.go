@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
@@ -14,9 +15,11 @@ import (
 // A Bundle is the TLS configuration of an HTTPS listener, a DTLS listener or the cluster port. A reload replaces it
 // atomically and affects only new handshakes. TLS listeners of package transport do this themselves.
 type Bundle struct {
-	files   transport.TLS
-	mutual  bool     // also used to dial, as on the cluster port
-	names   []string // if mutual; see clusterNames
+	files  transport.TLS
+	mutual bool     // also used to dial, as on the cluster port
+	names  []string // if mutual; see clusterNames
+
+	mu      sync.Mutex // serializes reloads
 	current atomic.Pointer[tls.Config]
 }
 
@@ -48,33 +51,51 @@ func (l bundleListener) Accept() (net.Conn, error) {
 
 // Reload reloads the files. After an error the previous configuration stays in use.
 func (b *Bundle) Reload() error {
-	cfg, err := b.files.Renew(b.Config())
+	_, err := b.replace(b.files.Renew)
+	return err
+}
+
+// replace installs the configuration that renew derives from the current one, and reports whether it is another one.
+func (b *Bundle) replace(renew func(current *tls.Config) (*tls.Config, error)) (isNew bool, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	cfg, err := renew(b.Config())
 	switch {
 	case err != nil && b.mutual:
-		return configError("cluster.tls files cannot be used", err)
+		return false, configError("cluster.tls files cannot be used", err)
 	case err != nil:
-		return configError("TLS files cannot be used", err)
+		return false, configError("TLS files cannot be used", err)
+	case cfg == b.Config():
+		return false, nil
 	case b.mutual:
 		cfg.RootCAs = cfg.ClientCAs
 		// Open connections survive a reload, so the fault would show only when another node restarts.
 		if err := b.verify(cfg); err != nil && b.Config() != nil {
-			return err
+			return false, err
 		}
 	default:
 		cfg.NextProtos = []string{"http/1.1"}
 	}
 	b.current.Store(cfg)
-	return nil
+	return true, nil
 }
 
 // InUse describes the bundle as the certificate of the named listener.
 func (b *Bundle) InUse(listener string) InUse {
-	return InUse{Listener: listener, Files: b.files, Config: b.Config(), Reload: func() error {
-		if err := b.Reload(); err != nil {
-			return fmt.Errorf("listener %s: %w", listener, err)
+	replace := func(renew func(*tls.Config) (*tls.Config, error)) (isNew bool, err error) {
+		if isNew, err = b.replace(renew); err != nil {
+			err = fmt.Errorf("listener %s: %w", listener, err)
 		}
-		return nil
-	}}
+		return isNew, err
+	}
+	return InUse{
+		Listener: listener, Files: b.files, Config: b.Config(),
+		Reload: func() error {
+			_, err := replace(b.files.Renew)
+			return err
+		},
+		ReloadKeyPair: func() (bool, error) { return replace(b.files.RenewKeyPair) },
+	}
 }
 
 // InUse describes the certificate that a listener currently serves.
@@ -83,6 +104,8 @@ type InUse struct {
 	Files    transport.TLS
 	Config   *tls.Config
 	Reload   func() error // its error names the listener
+	// ReloadKeyPair is like Reload, with the rules of [transport.TLS.RenewKeyPair].
+	ReloadKeyPair func() (isNew bool, err error)
 }
 
 // FirstToExpire returns the certificate that expires first. It examines the loaded certificates and not the file,

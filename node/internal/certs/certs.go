@@ -123,12 +123,10 @@ func (s Source) warnExpired(t transport.TLS) {
 	}
 }
 
+// checkReadable also rejects a directory, which Docker mounts in the place of a missing file.
 func checkReadable(name string) error {
-	f, err := os.Open(name)
-	if err != nil {
-		return err
-	}
-	return f.Close()
+	_, err := os.ReadFile(name)
+	return err
 }
 
 func configError(what string, cause error) error {

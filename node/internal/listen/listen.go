@@ -13,12 +13,12 @@ import (
 	"log/slog"
 	"net"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 )
 
@@ -48,7 +48,7 @@ type Set struct {
 	o Options
 
 	mqtt      atomic.Pointer[[]*mqttListener] // copy on write
-	restartMu sync.Mutex                      // held while an MQTT listener is opened or closed
+	restartMu longlock.Mutex                  // held while an MQTT listener is opened or closed
 	closed    map[string]closedListener       // by name; guarded by restartMu
 	retired   []*mqttListener                 // closed listeners that may still have clients; guarded by restartMu
 	reserved  []*reservation                  // guarded by restartMu
@@ -179,7 +179,10 @@ func (s *Set) Certificates() []certs.InUse {
 		if l.dtls != nil {
 			out = append(out, l.dtls.InUse(l.name))
 		} else if l.socket != nil && l.socket.Options().TLS != nil {
-			out = append(out, certs.InUse{Listener: l.name, Files: *l.socket.Options().TLS, Config: l.socket.TLSConfig(), Reload: l.socket.Reload})
+			out = append(out, certs.InUse{
+				Listener: l.name, Files: *l.socket.Options().TLS, Config: l.socket.TLSConfig(),
+				Reload: l.socket.Reload, ReloadKeyPair: l.socket.ReloadKeyPair,
+			})
 		}
 	}
 	for _, l := range s.http.list("") {

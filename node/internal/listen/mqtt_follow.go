@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 )
 
 // The listeners follow a new configuration in two steps. [Set.Withdraw] ends the access that it no longer grants. [Set.OpenMissing]
@@ -120,6 +121,44 @@ func (s *Set) OpenMissing(retry bool) {
 			_ = s.startMQTT(cfg) // it records the error
 		}
 	}
+}
+
+// RetryFiles opens the MQTT listeners that have failed for a file, if their settings are unchanged and their files can be used now.
+// It returns the errors of those that stay closed. An address that could not be bound is never tried again, as in [Set.OpenMissing].
+func (s *Set) RetryFiles() (err error) {
+	s.restartMu.Lock()
+	defer s.restartMu.Unlock()
+	if s.o.Serving() != nil {
+		return nil
+	}
+	for _, cfg := range s.o.Config().Listeners() {
+		was := s.closed[Name(cfg)]
+		if !was.awaitsFile() || !reflect.DeepEqual(was.failed, cfg) {
+			continue
+		}
+		if unusable := s.CheckMQTT(cfg); unusable != nil { // unlike a real attempt, this does not repeat the listener's warnings
+			was.err = &startup.Error{What: "listener " + Name(cfg) + " cannot be opened", Err: unusable, Code: startup.ExitConfig}
+			s.closed[Name(cfg)] = was
+			err = errors.Join(err, was.err)
+			continue
+		}
+		err = errors.Join(err, s.startMQTT(cfg))
+	}
+	return err
+}
+
+// awaitsFile reports whether a TLS listener has failed before it has tried its address.
+func (c closedListener) awaitsFile() bool {
+	e, ok := errors.AsType[*startup.Error](c.err)
+	return c.err != nil && c.failed.TLS != nil && (!ok || e.Code != startup.ExitListen)
+}
+
+// OpenKeys returns the keys of the open MQTT listeners. It never blocks.
+func (s *Set) OpenKeys() (keys []string) {
+	for _, l := range s.mqttListeners() {
+		keys = append(keys, l.settings.Key())
+	}
+	return keys
 }
 
 // Failures returns, by key, the error of each configured MQTT listener that could not be opened.

@@ -1,0 +1,34 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
+	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
+)
+
+// certificateInterval is the time between two checks of the listeners' files. A renewal takes two checks.
+const certificateInterval = 10 * time.Second
+
+// followCertificates loads renewed certificates, and opens the listeners whose files have returned.
+func (n *Node) followCertificates(ctx context.Context) {
+	watcher := certs.Watcher{
+		Renewed: func(c certs.InUse) {
+			n.logging.always.Info("renewed certificate loaded", "node", n.name, "listener", c.Listener, "file", c.Files.CertFile)
+		},
+		Report: func(listener string, err error) { _ = n.reportReload(listener, err) }, // it returns the same error
+	}
+	for {
+		_ = n.retryListeners() // an alarm has the errors
+		watcher.Check(n.certificates())
+		for _, f := range n.watchedCertificates() {
+			f.Changed() // the first call for a new listener records the version that it has loaded
+		}
+		select {
+		case <-periodic.Next(certificateInterval):
+		case <-ctx.Done():
+			return
+		}
+	}
+}

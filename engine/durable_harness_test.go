@@ -40,6 +40,9 @@ type world struct {
 }
 
 func newWorld(t rapid.TB) *world {
+	if t, ok := t.(testkit.Watchable); ok {
+		testkit.Watch(t)
+	}
 	w := &world{t: t, m: store.NewMemory(false), clock: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
 	w.boot()
 	if t, ok := t.(interface{ Cleanup(func()) }); ok && forcedQueueMemory > 0 {

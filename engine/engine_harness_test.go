@@ -9,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/pipe"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // world is an engine with one listener and a clock that the test moves.
@@ -21,6 +22,7 @@ type world struct {
 
 func newWorld(t testing.TB, change ...func(*Options)) *world {
 	t.Helper()
+	testkit.Watch(t)
 	w := &world{t: t, Clock: NewClock(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))}
 	s := DefaultSettings()
 	s.SysInterval, s.SysHeartbeat = 0, 0

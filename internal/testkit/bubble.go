@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 )
 
-// Bubble is [synctest.Test], limited to one CPU when the race detector is on. A test that calls it must not be parallel.
+// Bubble is [synctest.Test], limited to one CPU when the race detector is on. A test that calls it must not be parallel. [Watch] applies to it.
 //
 // The runtime has one race context for all timers of a bubble, and fires a timer that is already due in the goroutine
 // that asks for it. Two CPUs that do so at once corrupt the context, and the process ends with "ThreadSanitizer: CHECK
@@ -14,6 +14,7 @@ import (
 // accesses, not at whether they overlap.
 func Bubble(t *testing.T, test func(*testing.T)) {
 	t.Helper()
+	defer dog.start(t.Name(), false, testTimeout())()
 	if Race {
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	}

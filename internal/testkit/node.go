@@ -35,6 +35,7 @@ type Node struct {
 // More than one are the seeds of a cluster. They are not started.
 func NewNodes(t testing.TB, prefix string, size int, settings ...map[string]string) (nodes []*Node) {
 	t.Helper()
+	watchChildren(t)
 	for i := range size {
 		n := &Node{
 			Name: fmt.Sprintf("%s%d@127.0.0.1", prefix, i+1), Dir: filepath.Join(t.TempDir(), "data"), Program: Lacewing(t),

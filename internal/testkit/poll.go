@@ -22,6 +22,7 @@ type finalError struct{ error }
 // Poll calls check until it returns nil. When the timeout passes or ctx ends, Poll returns the last error of check.
 // The last call begins after the deadline, so a stalled test process cannot miss a condition that came true in time.
 func Poll(ctx context.Context, timeout time.Duration, check func() error) error {
+	defer dog.hasProgressed.Store(true)
 	deadline := time.Now().Add(timeout)
 	for interval := firstInterval; ; interval = min(2*interval, lastInterval) {
 		expired := time.Now().After(deadline)

@@ -28,6 +28,7 @@ type Process struct {
 
 // Launch starts cmd. Writers that cmd already has get the output too. The caller must end the process.
 func Launch(cmd *exec.Cmd) (*Process, error) {
+	defer dog.hasProgressed.Store(true)
 	p := &Process{Cmd: cmd, done: make(chan struct{})}
 	cmd.Stdout, cmd.Stderr = tee(io.MultiWriter(&p.Stdout, &p.Output), cmd.Stdout), tee(io.MultiWriter(&p.Stderr, &p.Output), cmd.Stderr)
 	cmd.WaitDelay = 10 * time.Second // a grandchild may keep the pipes open
@@ -52,6 +53,7 @@ func tee(w, also io.Writer) io.Writer {
 // Start starts cmd, and kills it when the test ends.
 func Start(t testing.TB, cmd *exec.Cmd) *Process {
 	t.Helper()
+	watchChildren(t)
 	p, err := Launch(cmd)
 	Must(t, err)
 	t.Cleanup(p.Kill)
@@ -81,6 +83,7 @@ func Listening(network, address string) func() error {
 func Run(t testing.TB, cmd *exec.Cmd) string {
 	t.Helper()
 	out, err := cmd.CombinedOutput()
+	dog.hasProgressed.Store(true)
 	if err != nil {
 		t.Fatalf("%s: %v\n%s", cmd, err, out)
 	}

@@ -82,9 +82,14 @@ shift || true
 case $tier in
 quick)
 	packages=$(tested $quick | without $source)
-	status=0
-	"$@" $packages || status=$?
-	"$@" -run "^(${samples// /|})\$" $sampled || status=$?
+	status=0 failed=0
+	go build -o bin/test/progress ./tools/progress
+	echo "Compiling and testing $(($(wc -w <<<"$packages $sampled"))) packages."
+	{
+		"$@" -json $packages || status=$?
+		"$@" -json -run "^(${samples// /|})\$" $sampled || status=$?
+		exit $status
+	} | bin/test/progress || failed=$?
 	cat <<-END
 
 		Ran the quick tier: the documented API examples, MQTT conformance, the engine, the replication of metadata,
@@ -92,7 +97,7 @@ quick)
 		"make test-changed" tests the packages that you changed, and "make test-full" tests every package.
 		"make test-all" adds the tests that need other programs.
 	END
-	exit $status
+	exit $failed
 	;;
 rest)
 	packages=$(tested $all | without $quick $source)

@@ -40,12 +40,15 @@ func replayed(t *testing.T, doc openapi.Document) *outcome {
 	return o
 }
 
-// TestReplay replays every example of every document.
+// TestReplay replays every example of every document. tools/progress counts its subtests for the summary of "make test".
 func TestReplay(t *testing.T) {
 	for _, doc := range openapi.Public {
 		t.Run(string(doc), func(t *testing.T) {
 			for _, res := range replayed(t, doc).results {
 				t.Run(res.ID, func(t *testing.T) {
+					if res.Skipped != "" && res.Err == nil {
+						t.Skip(res.Skipped)
+					}
 					if res.Err != nil {
 						t.Error(res.Err)
 					}

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 //go:embed statements.tsv
@@ -253,7 +254,7 @@ func TestMain(m *testing.M) {
 	if selective() {
 		os.Exit(code)
 	}
-	if testing.Verbose() {
+	if testkit.IsVerbose() {
 		writeMap(os.Stdout, table)
 	}
 	missing := report(os.Stdout, table, coverage.passed, coverage.failed, coverage.skipped)

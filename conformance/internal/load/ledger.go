@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"fmt"
 	"hash/crc32"
 	"math"
@@ -75,10 +76,17 @@ type Audience struct {
 	Name    string
 	Shared  bool // a shared subscription, for which order is not checked
 	Filters []*Interest
-	got     map[string][]int32 // by stream: how often each message has reached the application
-	top     map[string]int     // by stream: highest number so far, plus 1
+	got     map[string][]int32   // by stream: how often each message has reached the application
+	top     map[string]int       // by stream: highest number so far, plus 1
+	firstTo map[messageID]string // the member of a shared subscription that got a QoS 2 message first
 
 	orderedFrom int64 // order is checked for the messages that were sent from this value of Ledger.clock on
+}
+
+// messageID names message n of a stream.
+type messageID struct {
+	stream *Stream
+	n      int
 }
 
 // Interest is one subscription of an audience. since and until are values of Ledger.clock, and are 0 until the
@@ -96,7 +104,7 @@ const clockTime = "15:04:05.000Z"
 
 // NewAudience returns an audience that has received no messages.
 func NewAudience(name string, shared bool) *Audience {
-	return &Audience{Name: name, Shared: shared, got: map[string][]int32{}, top: map[string]int{}}
+	return &Audience{Name: name, Shared: shared, got: map[string][]int32{}, top: map[string]int{}, firstTo: map[messageID]string{}}
 }
 
 // breach records a violated guarantee with the current time. l.mu is held.
@@ -256,8 +264,8 @@ func (l *Ledger) unsubscribed(x *Interest) {
 	x.until = l.clock
 }
 
-// arrive records that a message has reached the application of an audience.
-func (l *Ledger) arrive(a *Audience, p *wire.Packet) {
+// arrive records that a message has reached the application of a member of an audience.
+func (l *Ledger) arrive(a *Audience, member string, p *wire.Packet) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	name, n, ok := Parse(p.Payload)
@@ -297,9 +305,13 @@ func (l *Ledger) arrive(a *Audience, p *wire.Packet) {
 	got[n]++
 	if got[n] > 1 {
 		if qos == 2 {
-			l.breach("%s: message %s %d of QoS 2 came %d times", a.Name, name, n, got[n])
+			first := cmp.Or(a.firstTo[messageID{s, n}], member)
+			l.breach("%s: message %s %d of QoS 2 came %d times: first to %s, now to %s", a.Name, name, n, got[n], first, member)
 		}
 		return
+	}
+	if qos == 2 && a.Shared {
+		a.firstTo[messageID{s, n}] = member
 	}
 	l.arrived++
 	if n+1 < a.top[name] && !a.Shared && s.sent[n].at >= a.orderedFrom && (s.kind == Ordinary || s.kind == Kept) {
@@ -314,7 +326,7 @@ func (l *Ledger) Receiver(name, prefix string) (a *Audience, deliver func(topic,
 	a = NewAudience(name, true)
 	a.Filters = []*Interest{{Prefix: prefix}}
 	l.subscribed(a.Filters[0])
-	return a, func(topic, payload string) { l.arrive(a, &wire.Packet{Topic: topic, Payload: payload}) }
+	return a, func(topic, payload string) { l.arrive(a, name, &wire.Packet{Topic: topic, Payload: payload}) }
 }
 
 // Recorder returns the audience of a client that does not belong to the load, and the function that records a delivery to
@@ -323,7 +335,7 @@ func (l *Ledger) Recorder(name, prefix string) (a *Audience, deliver func(*wire.
 	a = NewAudience(name, false)
 	a.Filters = []*Interest{{Prefix: prefix, QoS: 2}}
 	l.subscribed(a.Filters[0])
-	return a, func(p *wire.Packet) { l.arrive(a, p) }
+	return a, func(p *wire.Packet) { l.arrive(a, name, p) }
 }
 
 // RequireOrder says whether the messages that are sent from now on must reach the audience in order. Earlier ones no longer have to.

@@ -392,7 +392,7 @@ func (s *Subscriber) hand(p *wire.Packet) {
 		s.Record(p)
 		return
 	}
-	s.Ledger.arrive(s.Audience, p)
+	s.Ledger.arrive(s.Audience, s.ID, p)
 	if s.Work != nil {
 		s.Work()
 	}

@@ -68,8 +68,9 @@ test-rest: test-binary
 # test-binary builds the broker that tests share (see testkit.Build). Left to the tests, it would compile each package
 # a second time beside go test.
 test-binary:
+	@echo "Building the broker. The first build takes a few minutes."
 	go build -ldflags='-s -w' -o bin/test/lacewing .
-	TZ=UTC touch -t 200001010000 bin/test/lacewing
+	@TZ=UTC touch -t 200001010000 bin/test/lacewing
 
 # setup installs what test-all and check need besides Go. SETUP_FLAGS=--dry-run only lists it.
 setup:
@@ -84,24 +85,12 @@ RACED_REST = ./engine/inproc ./engine/topic \
 	$(addprefix ./impl/,admin diagnosis peer) ./node/websocket ./node/internal/host ./internal/logbuf ./internal/testkit \
 	$(addprefix ./plugins/,authhttp authjwt coap luahook lwm2m sn stomp internal/backend)
 UNRACED = TrieEqualsNaive|NamesEqualNaive|TrieMemory|Output|QueueEqualsList|StalledQoS0SubscriberIsBounded|SimulationCatchesPlantedErrors
-# These tests repeat the paths of smaller ones, with many messages or at every crash point. They take about half of the race
-# detector's time, so the merge check runs them without it, and check-release with it.
-RACED_DAILY = SpaceSimulation RetainedAboveLimits RetainedForNewNode AdoptionInHandshakes AdoptionAtMoveCrashPoints \
-	ComparisonsCompleteACopyThatFails PublisherDoesNotOvertakeItsBridgeBacklog RestartSendsOnlyRoutesThatDiffer StreamMoveCrashPoints \
-	WillSurvivesLossOfHost MoveOwesRetained DevicesThatCatchUpShareTheirScans MoveBehindCrash WideFanOut GroupMemberCrashPoints \
-	NodeIsReadyOnlyWithAllRoutesAndRetainedMessages ConnectedClientLosesNothingInBurst PagedKeysKeepTheirOrder BusyTopics ShareWeights \
-	EmptyNodeGetsEachRetainedMessageOnce TurningReplayOffStopsReadersAtOnce BatchOfOneCrashPoints StormFinishesBegunHandshakes \
-	SessionsSurviveChangesOfOwners RoundHasBudgetOfDeliveries BroadcastWaitsForThePeer WindowGrowsOnlyIfNeeded FleetReturns \
-	MovesWhileNodeIsAway WindowOutgrowsItsCeilingBeforeTheQueueOverflows AdoptAll MoveCrashPoints SmallMemberGetsMessagesBetweenLargerOnes \
-	StalledNodeHoldsAllMessagesUntilItHasTheRoutes BackupHasTemporaryMembersQueue ShutdownDoesNotRepeatTemporaryMembersQueue \
-	ReplayOfManyBatches FullDisks
-SKIP_DAILY = $(if $(MERGE_CHECK),$(shell printf '|%s' $(RACED_DAILY)))
 race race-all race-compile repeat-race: export CGO_ENABLED = 1
 # Above the threshold, the detector maps new shadow memory for each allocation, and then faults on each of its pages.
 race race-all repeat-race: export GORACE = atexit_sleep_ms=0 clear_shadow_mmap_threshold=67108864
 # The skipped tests are one group, because go test would compile each alternative outside parentheses again for every subtest.
 race:
-	$(TEST) $(RACE) -short -skip '^Test($(UNRACED)$(SKIP_DAILY))$$' $(RACED)
+	$(TEST) $(RACE) -short -skip '^Test($(UNRACED))$$' $(RACED)
 
 # race-core runs the part of race that precedes each merge.
 race-core:
@@ -140,7 +129,7 @@ endif
 repeat-race:
 	BUILD='$(RACE)' tools/repeat.sh $(or $(REPEAT),60) $(RACED)
 
-# check runs everything that must pass before a merge, as CI does.
+# check runs everything that must pass before a merge, as CI does. ".ci/run TARGET" repeats one of its steps.
 check:
 	.ci/run
 

@@ -177,6 +177,7 @@ func TestStreamSettingTurnsReplayOff(t *testing.T) {
 }
 
 func TestTurningReplayOffStopsReadersAtOnce(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	testkit.Bubble(t, func(t *testing.T) {
 		c := newStreamScene(t, 2)
 		live, slow := c.replay("live", 1, "$replay/all/from/#", 1), c.replayer("slow", 1)

@@ -332,6 +332,7 @@ func (c *crowd) Authenticate(ctx context.Context, r *ConnectRequest) Decision {
 
 // TestFleetReturns: a fleet that comes back at once is let in, all of it, with few goroutines.
 func TestFleetReturns(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	const fleet = 20_000
 	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
 		d := &crowd{}

@@ -28,11 +28,13 @@ func (c *moveScene) survive(node, records int) {
 
 // Any node may be lost at any point of a move, whose client is in the middle of QoS 2 handshakes.
 func TestAdoptionAtMoveCrashPoints(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	crashAtEveryPoint(t, (*moveScene).survive, replicated)
 }
 
 // A node is lost at each record of incoming and outgoing QoS 2 handshakes, with its clients and on its links.
 func TestAdoptionInHandshakes(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	for node := range 3 {
 		for steps := range 6 {
 			t.Run(fmt.Sprintf("node %d after %d steps", node, steps), func(t *testing.T) {

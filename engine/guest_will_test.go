@@ -50,6 +50,7 @@ func (c *moveScene) stepWillHandover(steps int) {
 
 // The will of a clean session is published once, at whichever record the node that hosts its guest fails.
 func TestWillSurvivesLossOfHost(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	recoveries := map[string]func(c *moveScene, guestRecords, hostRecords int){
 		"both journals are adopted": func(c *moveScene, guestRecords, hostRecords int) {
 			c.lose(lostNode, guestRecords, secondHost)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestTopicLevels compares the pages of branches with what the names say, for names with characters on both sides of the slash.
@@ -118,6 +119,7 @@ func TestTopicLevelsEnd(t *testing.T) {
 
 // TestBusyTopics: the busiest topics are found among many, with about their rates and with who publishes most of them.
 func TestBusyTopics(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	w := newWorld(t)
 	w.e.BusyTopics()
 	b := w.e.NewBatch()

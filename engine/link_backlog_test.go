@@ -202,6 +202,7 @@ func (c *moveScene) expectBridged(want ...string) {
 }
 
 func TestPublisherDoesNotOvertakeItsBridgeBacklog(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	// tryToOvertake publishes through node 2, if that node accepts the publisher.
 	tryToOvertake := func(c *moveScene, p *roamer) {
 		c.at[p] = 2

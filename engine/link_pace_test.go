@@ -38,6 +38,7 @@ func newFleetPair(t *testing.T) (p *pair, device *wire) {
 
 // All subscribers are on the other node, so the messages cost the publisher's node almost nothing.
 func TestBroadcastWaitsForThePeer(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	for qos, allowed := range map[packet.QoS]int{0: 512, 1: 128} {
 		testkit.RunBubble(t, fmt.Sprint("QoS ", qos), func(t *testing.T) {
 			p, device := newFleetPair(t)

@@ -35,6 +35,7 @@ func unsub(filter string) *packet.Unsubscribe {
 }
 
 func TestRestartSendsOnlyRoutesThatDiffer(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	const devices = 40000 // more than one chunk examines
 	m := newMesh(t, 2)
 	m.heal()
@@ -187,6 +188,7 @@ func newMeshWithEmptyNode(t *testing.T, empty int) (m *mesh, want map[string]str
 
 // Only the node with the lower ID starts comparisons, so the empty node is the first and then the last.
 func TestEmptyNodeGetsEachRetainedMessageOnce(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	for _, empty := range []int{0, 2} {
 		m, want := newMeshWithEmptyNode(t, empty)
 		once := m.told[[2]int{1, 0}]
@@ -204,6 +206,7 @@ func TestEmptyNodeGetsEachRetainedMessageOnce(t *testing.T) {
 }
 
 func TestComparisonsCompleteACopyThatFails(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	for _, empty := range []int{0, 2} {
 		for _, closes := range []bool{true, false} {
 			m, want := newMeshWithEmptyNode(t, empty)

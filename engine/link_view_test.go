@@ -189,6 +189,7 @@ func (c *slowCluster) hasAlarm(node int, id string) bool {
 
 // Only the node with the lower ID starts comparisons of retained messages, so the late node is the first and then the last.
 func TestNodeIsReadyOnlyWithAllRoutesAndRetainedMessages(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	for _, x := range []struct {
 		late, a, b int
 		restarts   bool
@@ -366,6 +367,7 @@ func TestBrokenLinkRefusesOnlyNewSubscriptions(t *testing.T) {
 }
 
 func TestStalledNodeHoldsAllMessagesUntilItHasTheRoutes(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	testkit.Bubble(t, func(t *testing.T) {
 		c := newSlowCluster(t, 3, 0, 1, 2)
 		w := c.nodes[2]

@@ -15,6 +15,7 @@ import (
 
 // A connecting client of a replicated engine moves in a batch, which survives the same crashes as a single move.
 func TestBatchOfOneCrashPoints(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	crashAtEveryPoint(t, func(c *moveScene, node, records int) {
 		c.restart(node, records)
 		c.verify()
@@ -113,6 +114,7 @@ func TestBatchCrashPoints(t *testing.T) {
 }
 
 func TestAdoptAll(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	const n = engine.MaxMoveBatch + 10
 	for _, x := range []struct {
 		name   string

@@ -247,6 +247,11 @@ func (c *moveScene) verify() {
 // TestMoveCrashPoints covers the table of crash points in MOVE.md. Where the node has staged records, it crashes with each
 // prefix of them: once before the node knows that the prefix is on disk, and once after it has acted on that.
 func TestMoveCrashPoints(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
+	restartAtEveryPoint(t)
+}
+
+func restartAtEveryPoint(t *testing.T) {
 	crashAtEveryPoint(t, func(c *moveScene, node, records int) {
 		c.restart(node, records)
 		c.verify()

@@ -230,6 +230,7 @@ func TestQueueOfRemovedNodeFindsNewGroup(t *testing.T) {
 
 // TestGroupMemberCrashPoints is TestMoveCrashPoints for a client with shared subscriptions.
 func TestGroupMemberCrashPoints(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	crashAtEveryPoint(t, func(c *moveScene, node, records int) {
 		c.restart(node, records)
 		c.verify()

@@ -1462,6 +1462,7 @@ func TestMoveForClientThatGivesUp(t *testing.T) {
 
 // A node dies while its client has much in flight, and the client goes elsewhere at once.
 func TestMoveBehindCrash(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	rapid.Check(t, func(t *rapid.T) {
 		m := newFabric(t, 3)
 		r := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 3))
@@ -1508,6 +1509,7 @@ func TestMoveBehindCrash(t *testing.T) {
 // A session goes on from its new home to another while a node has not heard of the first move yet: what is published
 // there comes once and in order, whichever link comes back first.
 func TestMovesWhileNodeIsAway(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	rapid.Check(t, func(t *rapid.T) {
 		const away = 3
 		m := newFabric(t, 4)
@@ -1576,6 +1578,7 @@ func TestMovesWhileNodeIsAway(t *testing.T) {
 // A client that has not been given all retained messages of its subscription yet gets the rest wherever it goes, and
 // each of them once.
 func TestMoveOwesRetained(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	rapid.Check(t, func(t *rapid.T) {
 		const many = 300
 		m := newFabric(t, 3)

@@ -20,7 +20,7 @@ import (
 func TestSuitesWithPaging(t *testing.T) {
 	forcePaging(t, 1)
 	for name, test := range map[string]func(*testing.T){
-		"crashes": TestCrashModel, "move": TestSessionMoves, "order": TestMoveKeepsOrder, "move crashes": TestMoveCrashPoints,
+		"crashes": TestCrashModel, "move": TestSessionMoves, "order": TestMoveKeepsOrder, "move crashes": restartAtEveryPoint,
 		"guest": TestGuestHandsEverythingOver, "other user": TestMovedSessionDoesNotLeak,
 		"restored for another user": TestRestoredSessionDoesNotLeak, "revocation": TestMovedSessionIsRevised,
 		"backup": TestRestoreContinuesQoS2Deliveries, "backup of a group": TestBackupHasMessagesThatChangeTheirMember,

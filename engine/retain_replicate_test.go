@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // mesh is some nodes and the links between them.
@@ -333,6 +334,7 @@ func TestRetainedHeals(t *testing.T) {
 
 // A node that comes without anything gets everything, some at a time.
 func TestRetainedForNewNode(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	m := newMesh(t, 2)
 	const n = 20000
 	want := map[string]string{}
@@ -548,6 +550,7 @@ func TestRetainedWithoutStamp(t *testing.T) {
 
 // Limits are each node's own: what one cannot keep it is told of less and less often, and its operator too.
 func TestRetainedAboveLimits(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	limits := map[string]engine.RetainerOptions{
 		"count":   {MaxMessages: 10},
 		"payload": {MaxPayload: 5},

@@ -43,6 +43,7 @@ func (l testLoop) feed(p *client, list ...packet.Packet) {
 }
 
 func TestRoundHasBudgetOfDeliveries(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	const devices, messages = 2048, 300
 	w := newWorld(t)
 	device, l := w.addFleet(devices), w.newLoop()

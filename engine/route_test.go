@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // A message to more subscribers than may have output at once reaches all of them, and output memory goes back on the
 // way.
 func TestWideFanOut(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	w := newWorld(t)
 	b := w.e.NewBatch()
 	const n = manyTouched + 1000

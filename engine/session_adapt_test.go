@@ -187,6 +187,7 @@ func (p *wire) largestWindow(rounds int, refill bool) (largest int) {
 const roundsToGrow = 315
 
 func TestWindowGrowsOnlyIfNeeded(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	defaults := func(*engine.Zone) {}
 	for _, c := range []struct {
 		name           string
@@ -226,6 +227,7 @@ func TestWindowGrowsOnlyIfNeeded(t *testing.T) {
 }
 
 func TestWindowOutgrowsItsCeilingBeforeTheQueueOverflows(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	w := newAdaptiveWorld(t, true, func(z *engine.Zone) { z.MaxQueueLen = 20_000 })
 	s := w.connect(packet.V311, "s", clean)
 	s.say(sub("t", 1))

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestFullQueueDropsQoS0First(t *testing.T) {
@@ -41,6 +42,7 @@ func TestQoS0NeverDisplacesAcknowledgedMessage(t *testing.T) {
 }
 
 func TestConnectedClientLosesNothingInBurst(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	for qos := range packet.QoS(3) {
 		w := newWorld(t)
 		s := w.connect(packet.V311, "s")

@@ -287,6 +287,7 @@ func TestOrderedBacklogIsPagedOut(t *testing.T) {
 
 // Members come and go while their backlogs are in pages. The messages of each topic must still be sent in order, and once.
 func TestPagedKeysKeepTheirOrder(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	topics := strings.Fields("t/a t/b t/c t/d t/e t/f t/g")
 	for seed := range uint64(12) {
 		strategy, memory := []engine.SharedStrategy{engine.SharedHashTopic, engine.SharedHashTopic, engine.SharedSticky}[seed%3], []int64{8 << 10, 256 << 10}[seed%2]
@@ -478,6 +479,7 @@ func TestTemporaryMembersQueueSurvivesCrash(t *testing.T) {
 }
 
 func TestBackupHasTemporaryMembersQueue(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	withSlowTemporaryMember(t, func(c *groupScene, _, v *roamer) {
 		restored, counts := restoreOn(c.t, 0, snapshots(c.t, c.holdAll(c.t)...))
 		if counts.Sessions != 1 {
@@ -490,6 +492,7 @@ func TestBackupHasTemporaryMembersQueue(t *testing.T) {
 
 // The messages that a temporary member leaves behind must not be unacknowledged on a link when its node stops.
 func TestShutdownDoesNotRepeatTemporaryMembersQueue(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	withSlowTemporaryMember(t, func(c *groupScene, p, v *roamer) {
 		node, done := v.node(), make(chan error, 1)
 		e, other := c.nodes[node].e, c.nodes[1-node].e
@@ -568,6 +571,7 @@ func TestCrashDoesNotRepeatTemporaryMembersQoS2Messages(t *testing.T) {
 }
 
 func TestSmallMemberGetsMessagesBetweenLargerOnes(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	for _, memory := range []int64{0, 64 << 10} {
 		withGroups(t, 1, memory, engine.SharedRandom, func(c *groupScene) {
 			send := func(pairs int) {

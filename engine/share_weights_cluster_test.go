@@ -7,6 +7,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // spread publishes n messages through a client of a node and gives how many of them each member got.
@@ -66,6 +67,7 @@ func member(w *world, ids ...string) (all []*wire) {
 
 // Every member of a share group gets the same part, wherever it is, and whoever comes, goes or restarts.
 func TestShareWeights(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	for _, strategy := range []engine.SharedStrategy{engine.SharedRandom, engine.SharedRoundRobin} {
 		t.Run(string(strategy), func(t *testing.T) {
 			p := newPair(t)

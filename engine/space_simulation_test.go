@@ -11,6 +11,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // simulatedMemory is the memory limit of each node in the simulation.
@@ -40,6 +41,7 @@ type modestClient struct {
 
 // TestSpaceSimulation checks the invariants of SPACE.md after every step. LACEWING_TEST_SEEDS sets the number of runs.
 func TestSpaceSimulation(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	seeds, err := strconv.Atoi(os.Getenv("LACEWING_TEST_SEEDS"))
 	if err != nil {
 		seeds = 4

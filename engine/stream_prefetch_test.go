@@ -11,6 +11,7 @@ import (
 
 // A replay of many batches has each message once and in order, although the next batch is read into the memory of an earlier one.
 func TestReplayOfManyBatches(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	forcePaging(t, 4<<20)
 	testkit.Bubble(t, func(t *testing.T) {
 		c := newStreamScene(t, 1)

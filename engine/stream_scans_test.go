@@ -33,6 +33,7 @@ func (s *meteredPages) ReadPageFile(ctx context.Context, file uint64, parts []en
 }
 
 func TestDevicesThatCatchUpShareTheirScans(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	const devices, messages, memory = 60, 30_000, 2 << 20 // the stream is several times as large as the cache
 	testkit.Bubble(t, func(t *testing.T) {
 		disk := &meteredPages{Memory: store.NewMemory(true)}

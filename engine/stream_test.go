@@ -251,6 +251,7 @@ func TestUncommittedMessagesAreNotRead(t *testing.T) {
 // The stream moves while publishers on three nodes and two readers are busy. A node then crashes, or is lost, with each prefix of
 // its staged records.
 func TestStreamMoveCrashPoints(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	forcePaging(t, 1)
 	for _, lost := range []bool{false, true} {
 		for node := range 3 {

@@ -549,6 +549,7 @@ func TestSizeLimit(t *testing.T) {
 }
 
 func TestFullDisks(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	fill := func(c *cluster, ids ...string) {
 		for _, id := range ids {
 			c.disks[id].set(func(d *disk) { d.taken = d.size })

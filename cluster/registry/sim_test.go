@@ -29,6 +29,7 @@ var simSeeds = flag.Int("seeds", 20, "number of runs of TestSessionsSurviveChang
 // TestSessionsSurviveChangesOfOwners joins real engines and registries on a simulated clock. Sessions move while the shards
 // change their owners, a home is emptied and retired, and calls are late or fail. No client may get an empty session.
 func TestSessionsSurviveChangesOfOwners(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	first := testkit.RandomSeed(t)
 	for i := range uint64(*simSeeds) {
 		testkit.RunBubble(t, fmt.Sprint(i), func(t *testing.T) { newSimulation(t, first+i).run() })

@@ -240,7 +240,7 @@ func TestDamagedFiles(t *testing.T) {
 			{"missing", os.Remove, k.missing},
 		} {
 			t.Run(filepath.Base(k.pattern)+" "+c.name, func(t *testing.T) {
-				if c.name != "flipped" || !slices.Contains([]string{"store/*.log", "raft/raft.db", "node_id"}, k.pattern) {
+				if c.name != "flipped" { // each merge tries one damage on each kind of file
 					testkit.SkipInMergeCheck(t)
 				}
 				x := original.clone(t)

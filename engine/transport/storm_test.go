@@ -28,6 +28,7 @@ func (d *slowDevice) Read(p []byte) (int, error) {
 
 // Handshakes that have begun finish although ten times the limit arrive meanwhile, and the other devices get in by retrying.
 func TestStormFinishesBegunHandshakes(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	const limit = 10
 	k := newKeys(t)
 	for name, goroutines := range map[string]bool{"loops": false, "goroutines": true} {

@@ -51,6 +51,15 @@ func SkipInMergeCheck(t testing.TB) {
 	}
 }
 
+// SkipRaceInMergeCheck is [SkipInMergeCheck] only for the race detector, so each merge still runs the test without it. It is for a test that
+// repeats the paths of smaller ones, with many messages or at every crash point.
+func SkipRaceInMergeCheck(t testing.TB) {
+	t.Helper()
+	if Race {
+		SkipInMergeCheck(t)
+	}
+}
+
 // isIntegration reports whether the tests were built with the integration tag. A constant in a tagged file would make
 // the linters and the integration tier compile every test that imports this package a second time.
 func isIntegration() bool {

@@ -916,6 +916,8 @@ list_overrides:
     items:
       - {key: retainer.max_retained_messages, conflict: false, file_source: '', file_value: '0', node: emqx@127.0.0.1,
         scope: cluster, value: '500000'}
+    cluster:
+      - {key: retainer.max_retained_messages, value: '500000'}
 unset_override:
   before: [change_plugin_settings]
   parameters: {plugin: emqx_retainer}

@@ -4922,6 +4922,15 @@ components:
       required: [items]
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/Override'}}
+        cluster: {type: array, items: {$ref: '#/components/schemas/ClusterValue'}, description: 'The values that are stored for all nodes, sorted by key, even if every node has its own. Releases before 0.9.0 omit this field.'}
+
+    ClusterValue:
+      type: object
+      required: [key, value]
+      properties:
+        key: {type: string}
+        value: {type: string}
+        moved: {type: boolean, description: 'True for an address that only moves a listener of the nodes'' files, and opens nothing without them.', x-go-type-skip-optional-pointer: true}
 
     NodeValue:
       type: object
@@ -4937,6 +4946,9 @@ components:
         node: {type: string, description: 'Change only this node. The default is all nodes, including those that join later.', x-go-type-skip-optional-pointer: true}
         set: {type: object, maxProperties: 1000, additionalProperties: {type: string}, description: 'New values by key, in the syntax of the configuration file. A masked secret keeps its value.', x-go-type-skip-optional-pointer: true}
         unset: {type: array, maxItems: 1000, items: {type: string}, description: Keys that follow the configuration file again., x-go-type-skip-optional-pointer: true}
+        moved: {type: array, maxItems: 1000, items: {type: string}, description: 'The listeners in `set` whose addresses only move them. The change fails if the nodes'' files do not define them.', x-go-type-skip-optional-pointer: true}
+        declared: {type: array, maxItems: 1000, items: {type: string}, description: 'Zones and listeners, such as `zone.plant`, that `set` may name although they do not exist.', x-go-type-skip-optional-pointer: true}
+        keep_exceptions: {type: boolean, description: 'Skip the values that the cluster already has, so that single nodes keep their own values of those keys.', x-go-type-skip-optional-pointer: true}
         drop_samples: {type: boolean, description: 'Turn off the sample queries and requests of a plugin that is not loaded, as the same keys would in a file.', x-go-type-skip-optional-pointer: true}
         force: {type: boolean, description: 'Change a plugin even if its server then rejects the broker''s login, or a stored secret goes to another server.', x-go-type-skip-optional-pointer: true}
         dry_run: {type: boolean, description: 'Only check the values, the listeners and the logins of plugins. Releases before 0.8.0 ignore this field, and make the change.', x-go-type-skip-optional-pointer: true}

@@ -57,7 +57,7 @@ func TestInheritedSettingsOutliveTheirSource(t *testing.T) {
 		wantLogin(t, n, "nobody", packet.NotAuthorized)
 		n.WantCtl("false inherited", "config", "overrides")
 		n.WantCtl("(inherited)", "plugins", "list")
-		if out := n.MustCtl("export"); strings.Contains(out, "allow_anonymous") {
+		if out := n.MustCtl("export"); strings.Contains(out, "allow_anonymous:") {
 			t.Errorf("an inherited value is exported:\n%s", out)
 		}
 

@@ -21,6 +21,8 @@ type exporter struct {
 	*cluster
 	schemas   openapi3.Schemas
 	variables map[string]bool // the environment variables that secrets already refer to
+
+	moved, declared []string // the items of those sections, which follow from the settings
 }
 
 // settings returns a map of settings in which references replace the secrets. owner is empty, or names their object.

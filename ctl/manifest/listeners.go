@@ -18,7 +18,7 @@ func (p settingsPlan) tryListeners(ctx context.Context) {
 		return
 	}
 	maps.Copy(p.trial.Set, p.listeners.request.Set)
-	p.trial.Unset = p.listeners.request.Unset
+	p.trial.Unset, p.trial.Moved, p.trial.Declared = p.listeners.request.Unset, p.moved, p.declared
 	result, err := p.TryOverrides(apiclient.WithWarn(ctx, p.passOnWarning), *p.trial)
 	if err != nil {
 		reason := trialReason(err)

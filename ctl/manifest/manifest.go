@@ -33,7 +33,7 @@ type section interface {
 	// schema describes the section in terms of the schemas of the OpenAPI document.
 	schema(schemas openapi3.Schemas) *openapi3.Schema
 	read(ctx context.Context, c *cluster) error
-	export(e *exporter) *yaml.Node
+	export(e *exporter) *yaml.Node // nil omits the section
 	// plan adds the changes that make the cluster match want, which conforms to the schema. It is nil if the file
 	// does not have the section, which is then left as it is.
 	plan(ctx context.Context, p *planner, want *value)
@@ -42,7 +42,7 @@ type section interface {
 // sections returns the sections in the order of the file. A section comes after those that it refers to.
 func sections() []section {
 	return []section{
-		new(pluginStates), new(runtimeSettings), new(accessRules), new(commonRules), tenants(), streams(),
+		new(pluginStates), new(runtimeSettings), movedListeners(), declarations(), new(accessRules), new(commonRules), tenants(), streams(),
 		payloadSchemas(), validations(), sinks(), bridges(), rules(),
 	}
 }
@@ -140,7 +140,14 @@ func Export(ctx context.Context, n *apiclient.Node) (file []byte, warnings []str
 		if err := s.read(ctx, c); err != nil {
 			return nil, nil, fmt.Errorf("cannot read %s: %w", s.name(), err)
 		}
-		add(root, s.name(), s.export(e))
+		for _, node := range c.nodes { // the export compares the settings with those of each node
+			if _, err := c.describe(ctx, node); err != nil {
+				return nil, nil, err
+			}
+		}
+		if section := s.export(e); section != nil {
+			add(root, s.name(), section)
+		}
 	}
 	if err := c.warnOfUserData(ctx); err != nil {
 		return nil, nil, err

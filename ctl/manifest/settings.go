@@ -26,6 +26,8 @@ type runtimeSettings struct {
 	effective map[string]string // the values on the responding node
 	// inFile has, by plugin, the nodes whose own configuration is known to set one of its keys.
 	inFile map[string]map[string]bool
+	// knowsScopes is false if the node's release neither reports the cluster's own values nor accepts the fields that go with them.
+	knowsScopes bool
 }
 
 // override is the runtime value of a key.
@@ -35,6 +37,9 @@ type override struct {
 	nodes        int    // that have this value
 	hasValue     bool   // on some node, it is neither empty nor the value that applies without it
 	isRedundant  bool   // only some nodes have it, and it changes nothing there
+	isMoved      bool   // it is an address that needs the file which defines its listener
+	// exceptions names the nodes whose own value takes the place of the cluster's. They count among nodes.
+	exceptions []string
 }
 
 func (o override) inPlugin() bool { return o.Scope == config.OriginPlugin.String() }
@@ -46,10 +51,15 @@ func (*runtimeSettings) schema(openapi3.Schemas) *openapi3.Schema {
 }
 
 func (s *runtimeSettings) read(ctx context.Context, c *cluster) error {
-	rows, err := list[api.Override](ctx, c, c.Lacewing.ListOverrides)
+	resp, err := c.Lacewing.ListOverrides(ctx)
+	if err == nil {
+		c.warnIfIncomplete(resp)
+	}
+	all, err := apiclient.Fetch[api.Overrides](resp, err)
 	if err != nil {
 		return err
 	}
+	rows := all.Value.Items
 	s.stored, s.effective, s.inFile = map[string]override{}, map[string]string{}, map[string]map[string]bool{}
 	for _, r := range rows {
 		if r.Inherited { // it comes from a file, and apply would turn it into a command
@@ -71,6 +81,9 @@ func (s *runtimeSettings) read(ctx context.Context, c *cluster) error {
 			}
 			s.inFile[key.Plugin][r.Node] = true
 		}
+	}
+	if s.knowsScopes = all.Value.Cluster != nil; s.knowsScopes {
+		s.separateScopes(c, rows, *all.Value.Cluster)
 	}
 	if err := s.markRedundant(ctx, c); err != nil {
 		return err
@@ -119,12 +132,12 @@ func (s *runtimeSettings) export(e *exporter) *yaml.Node {
 			continue
 		}
 		if o.nodes < len(e.nodes) {
-			e.warn("setting %s is not exported, because it differs between the nodes", name)
+			e.warn("setting %s is not exported, because it differs between the nodes, or was set for single nodes", name)
 			continue
 		}
 		values[name] = o.Value
-		if name == config.ListenerOf(name) && o.FileSource != "" && o.Value != "off" {
-			e.warn("%s is defined in a configuration file, whose keys are not exported; on a cluster without that file, it would open without them", name)
+		if len(o.exceptions) > 0 {
+			e.warn("setting %s is exported with the cluster's value, and not with that of %s", name, strings.Join(o.exceptions, ", "))
 		}
 		if key, _, _ := e.defaults.Table().Lookup(name); key.Plugin != "" {
 			configured[key.Plugin] = true
@@ -136,6 +149,8 @@ func (s *runtimeSettings) export(e *exporter) *yaml.Node {
 			values[key.Name] = ""
 		}
 	}
+	s.warnOfOmittedGuards(e, values)
+	e.moved, e.declared = s.findMoved(e.cluster, values), s.findUndefined(e.cluster, values)
 	return e.settings("", values)
 }
 
@@ -159,6 +174,8 @@ type settingsPlan struct {
 	given map[string]string // the values of the file, as they are written
 	early map[string]bool   // the keys that must change before the others
 	reset map[string]bool   // the plugins that lose all their runtime values
+
+	moved, declared []string // the items of those sections
 }
 
 func (s *runtimeSettings) plan(ctx context.Context, planner *planner, want *value) {
@@ -167,6 +184,7 @@ func (s *runtimeSettings) plan(ctx context.Context, planner *planner, want *valu
 		early: map[string]bool{}, reset: map[string]bool{}, given: map[string]string{}, trial: &api.OverridesChange{Set: map[string]string{}},
 		listeners: &jointEdit{Change{Action: Update, Kind: "listeners", phase: phaseListeners}, api.OverridesChange{Set: map[string]string{}}},
 	}
+	p.moved, p.declared = p.listed(movedField), p.listed(declaredField)
 	if want != nil {
 		p.planKeys(ctx, want)
 	}
@@ -197,6 +215,7 @@ func (p settingsPlan) planKeys(ctx context.Context, want *value) {
 		p.changes = append(p.changes, edit.Change)
 	}
 	if edit := p.listeners; len(edit.request.Set)+len(edit.request.Unset) > 0 {
+		edit.request.Moved, edit.request.Declared = p.moved, p.declared
 		p.tryListeners(ctx)
 		send := p.send(edit.Change, edit.request)
 		edit.run = func(ctx context.Context) error { return send(apiclient.WithWarn(ctx, p.passOnWarning)) }
@@ -224,7 +243,7 @@ func (p settingsPlan) tryACLFile(ctx context.Context) {
 
 // send returns the function that carries out a change.
 func (p settingsPlan) send(change Change, request api.OverridesChange) func(context.Context) error {
-	request.Force = p.Force
+	request.Force, request.KeepExceptions = p.Force, p.knowsScopes
 	return func(ctx context.Context) error {
 		a, err := apiclient.Fetch[api.OverridesChanged](p.Lacewing.ChangeOverrides(ctx, request))
 		p.warnIfPending(change, a.Value.PendingNodes)
@@ -316,9 +335,12 @@ func (p settingsPlan) planKey(written string, v *value) {
 	case isCore && !key.Hot:
 		p.fail(v.line, "%s cannot be set at runtime; set it in the configuration file of each node", written)
 		return
-	case isNew && !hasAddress && !config.AssignsZone(p.given, config.ZoneOf(name)):
+	case isNew && !hasAddress && !config.AssignsZone(p.given, config.ZoneOf(name)) && !slices.Contains(p.declared, instanceOf(name)):
 		p.fail(v.line, "%s belongs to a zone or listener that the node's configuration does not have; "+
-			"remove the key, or add a listener with its address (which may be off) or with that zone", written)
+			"remove the key, add a listener with its address or with that zone, or list %s under %s", written, instanceOf(name), declaredField)
+		return
+	case slices.Contains(p.moved, name) && !p.knowsScopes && o.FileSource == "":
+		p.fail(v.line, "%s is listed under %s, which the node's release does not support; upgrade it first", written, movedField)
 		return
 	}
 	p.lines[name] = v.line
@@ -330,11 +352,17 @@ func (p settingsPlan) planKey(written string, v *value) {
 	})
 	p.texts[name] = s.text
 	// Some node lacks the value. That does not matter for an empty value that would have no effect.
-	if o.nodes < len(p.nodes) && (s.text != "" || o.nodes > 0 || p.effective[name] != "" && (isCore || (key.IsSample() && p.effective[name] != "false") || p.storesEmpty(key.Plugin, name))) {
+	if o.nodes < len(p.nodes) && (s.text != "" || o.nodes > 0 || isNew || p.effective[name] != "" && (isCore || (key.IsSample() && p.effective[name] != "false") || p.storesEmpty(key.Plugin, name))) {
 		s.outcome = differs
+	}
+	if len(o.exceptions) > 0 && s.outcome != differs {
+		p.warn("setting %s keeps its own value on %s; to remove that, run: lacewing ctl config unset --node %s %[1]s", name, strings.Join(o.exceptions, ", "), o.exceptions[0])
 	}
 	if s.outcome == same {
 		return
+	}
+	if isNew && !hasAddress && !config.AssignsZone(p.given, config.ZoneOf(name)) {
+		p.warn("%s is declared, but its settings have no effect until a listener has that name and an address, or uses that zone", instanceOf(name))
 	}
 	if isMasked(s.text) && !s.unresolved && o.nodes < len(p.nodes) && !p.Preview {
 		p.fail(v.line, "%s: some nodes lack this secret; give its value, and omit --keep-secrets", written)
@@ -348,6 +376,7 @@ func (p settingsPlan) planKey(written string, v *value) {
 		if change.Details == nil {
 			change.Details = []string{"~ " + name + ": only some nodes have this value"}
 		}
+		change.Details = append(change.Details, o.describeLostExceptions()...)
 	}
 	if isNew || config.ListenerOf(name) != "" {
 		p.listeners.line = cmp.Or(p.listeners.line, v.line)
@@ -411,6 +440,7 @@ func (p settingsPlan) planUnlisted() {
 		if details == nil && isMasked(o.Value) {
 			details = diffLines(name, o.Value, "")
 		}
+		details = append(details, o.describeLostExceptions()...)
 		switch {
 		case p.lines[name] > 0, o.nodes < len(p.nodes): // export omits what differs between nodes
 		case p.respelling(name) != "": // see planRespelledHeaders

@@ -187,7 +187,7 @@ func (h *handlers) CancelDeviceUserImport(ctx context.Context, r api.CancelDevic
 // ListOverrides implements list_overrides.
 func (h *handlers) ListOverrides(ctx context.Context, _ api.ListOverridesRequestObject) (api.ListOverridesResponseObject, error) {
 	all, err := h.admin.Settings.Overrides(ctx)
-	return api.ListOverrides200JSONResponse{Items: all}, err
+	return api.ListOverrides200JSONResponse{Items: all, Cluster: new(h.admin.Settings.ClusterValues())}, err
 }
 
 // ChangeOverrides implements change_overrides.

@@ -35,6 +35,10 @@ type Change struct {
 	isForm      bool              // values that are already in effect were only sent back
 	offersForce bool              // the API has a way to set Force
 	needsAll    bool              // every node in scope must respond
+
+	moved           []string // the listeners in Set whose addresses must be tied to the nodes' files
+	declared        []string // zones and listeners, such as "zone.plant", that Set may name although they do not exist
+	keepsExceptions bool     // a value that the cluster already has does not replace the values of single nodes
 }
 
 // errNothingToUnset is the result of a change that only unsets keys without a runtime value.

@@ -56,6 +56,17 @@ func (s *Service) Overrides(ctx context.Context) ([]api.Override, error) {
 	return all, err
 }
 
+// ClusterValues returns the values that are stored for all nodes, sorted by key, with secrets masked.
+func (s *Service) ClusterValues() []api.ClusterValue {
+	stored := s.cluster.Store.View().Settings()[raftstore.Cluster].Values
+	cfg, _ := s.cluster.Config().Table().Defaults().With(config.Overrides{Cluster: stored}) // a value that is invalid has no effect
+	all := []api.ClusterValue{}
+	for _, o := range cfg.Overrides() {
+		all = append(all, api.ClusterValue{Key: o.Key, Value: o.Value, Moved: config.NeedsFile(stored[o.Key])})
+	}
+	return all
+}
+
 // UnsetConfig removes the runtime values of a key, or of all keys of a plugin. If node is not "", only the values for that node are
 // removed. Errors: *[MissingError], and those of [Service.Change].
 func (s *Service) UnsetConfig(ctx context.Context, key, plugin, node string, force bool) (out api.OverrideUnset, err error) {

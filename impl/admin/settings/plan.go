@@ -197,6 +197,9 @@ func (p *plan) set(written, text string) error {
 		if name == config.ListenerOf(name) {
 			text, err = p.markAddress(name, text)
 		}
+		if stored, exists := p.before[raftstore.Cluster].Values[name]; p.keepsExceptions && p.Node == "" && exists && stored == text {
+			return err
+		}
 		p.store(k, name, text)
 		p.written = append(p.written, name)
 	}

@@ -27,7 +27,7 @@ func (p *plan) configFor(name string) *config.Config {
 	var placeholder map[string]string
 	if listener := config.ListenerOf(name); listener != "" {
 		placeholder = map[string]string{listener: "off"}
-	} else if zone := config.ZoneOf(name); config.AssignsZone(p.Set, zone) {
+	} else if zone := config.ZoneOf(name); config.AssignsZone(p.Set, zone) || slices.Contains(p.declared, "zone."+zone) {
 		placeholder = map[string]string{keyOfAnyZone(zone): "on"}
 	} else {
 		return p.cfg
@@ -45,15 +45,16 @@ func (p *plan) checkListenerKey(name, text string) error {
 	hasAddress := func(n nodeState) bool { return n.settings[listener].Value != "" }
 	lacksZone := func(n nodeState) bool { return n.settings[keyOfAnyZone(text)].Key == "" }
 	definesZone := func(key string) bool { return text != "" && config.ZoneOf(key) == text }
+	addsZone := slices.ContainsFunc(slices.Collect(maps.Keys(p.Set)), definesZone) || slices.Contains(p.declared, "zone."+text)
 	switch {
 	case listener == "":
 	case name == listener && text == "":
 		return fmt.Errorf("%s needs an address; to close the listener, set it to off", name)
 	case isAddressOfOneNode(name, text) && p.Node == "" && !p.isAlone:
 		return fmt.Errorf("%s: the address %s belongs to one node; name that node (--node), or give only a port", name, text)
-	case p.Set[listener] == "" && !slices.ContainsFunc(p.states, hasAddress):
+	case p.Set[listener] == "" && !slices.ContainsFunc(p.states, hasAddress) && !slices.Contains(p.declared, listener):
 		return fmt.Errorf("%s belongs to a listener that does not exist; to add it, set its address %s in the same change", name, listener)
-	case name == listener+".zone" && slices.ContainsFunc(p.states, lacksZone) && !slices.ContainsFunc(slices.Collect(maps.Keys(p.Set)), definesZone):
+	case name == listener+".zone" && slices.ContainsFunc(p.states, lacksZone) && !addsZone:
 		return fmt.Errorf("%s: zone %q does not exist; to add it, set one of its keys in the same change", name, text)
 	}
 	return nil
@@ -70,7 +71,8 @@ func (p *plan) markAddress(listener, text string) (stored string, err error) {
 			without = append(without, n.name)
 		}
 	}
-	needsFile := len(with) > 0
+	isMove := slices.Contains(p.moved, listener)
+	needsFile := len(with) > 0 || isMove
 	for _, scope := range []string{raftstore.Cluster, p.nodes[0].ID()} {
 		needsFile = needsFile || config.NeedsFile(p.after[scope].Values[listener])
 	}
@@ -84,6 +86,9 @@ func (p *plan) markAddress(listener, text string) (stored string, err error) {
 	case len(with) > 0:
 		err = fmt.Errorf("%s is defined in the configuration file of %s, but not of %s, where it would lack its other settings; "+
 			"add it to every file, or change it only for the nodes that have it (--node)", listener, strings.Join(with, ", "), strings.Join(without, ", "))
+	case isMove:
+		err = fmt.Errorf("%s only moves a listener of the configuration file, but the file of %s does not define it, so it would lack its other settings; "+
+			"add it to every file first", listener, strings.Join(without, ", "))
 	case needsFile:
 		err = fmt.Errorf("%s came from a configuration file that no longer defines it; "+
 			"restore it there, or remove it with lacewing ctl config unset %[1]s and add it again with all its settings", listener)

@@ -28,6 +28,7 @@ func (s *Service) ChangeOverrides(ctx context.Context, in api.OverridesChange) (
 	}
 	return s.Change(ctx, Change{
 		Node: in.Node, Set: in.Set, Unset: in.Unset, DropSamples: in.DropSamples, Force: in.Force, DryRun: in.DryRun, offersForce: true,
+		moved: in.Moved, declared: in.Declared, keepsExceptions: in.KeepExceptions,
 	})
 }
 

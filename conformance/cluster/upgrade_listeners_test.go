@@ -25,7 +25,7 @@ func TestRollbackWithStoredListeners(t *testing.T) {
 		"listener.tcp.plant="+plant, "listener.tcp.plant.zone=plant", "zone.plant.allow_anonymous=false"))
 	testkit.Must(t, n.Process.Stop())
 
-	n.Program = previous.build(t)
+	n.Program = beforeListeners.build(t)
 	start()
 	if _, err := testclient.Open(plant, packet.Connect{CleanStart: true}); !errors.Is(err, packet.NotAuthorized) {
 		t.Errorf("an anonymous client of the stored listener: got %v, want a refusal", err)

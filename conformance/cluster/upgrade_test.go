@@ -32,7 +32,8 @@ var (
 	beforeClusterQuotas   = release{"3dbb77bc251f0c081d36cef0d260307fbf15b127", "0.4.0"}
 	beforeSchemas         = release{"94145f68c3baf78ee143ce1d5aa48e1c040d16f5", "0.5.0"}
 	beforeClusterSettings = release{"116545f26d9dd75debdc4eb5242be7af74c4daa6", "0.6.0"}
-	previous              = release{"c40c188ec8422c1e50f3a1c68552b278f5894c7a", "0.7.0"}
+	beforeListeners       = release{"c40c188ec8422c1e50f3a1c68552b278f5894c7a", "0.7.0"}
+	previous              = release{"c4a6622228fa451236899e8104132b8a55b80f3a", "0.8.0"}
 )
 
 // addedField matches the field of an audit entry that earlier releases do not have.
@@ -59,7 +60,7 @@ func fetchModules() error {
 	}
 	defer os.RemoveAll(dir)
 	trees := []string{"../.."}
-	releases := []release{previous}
+	releases := []release{previous, beforeListeners}
 	if *rounds > 0 {
 		releases = append(releases, beforeReplication, beforePages, beforeTenants, beforeClusterQuotas, beforeSchemas, beforeClusterSettings)
 	}
@@ -118,11 +119,21 @@ func (w *world) upgrade(t *testing.T, n *node, more map[string]string) {
 	}}, beat()))
 }
 
-// TestUpgrade upgrades a secured cluster of the previous release, with the offline devices of two tenants, a schema in a file and a sink
-// with a backlog. The devices have broadcasts on disk, and one node has inherited its access settings.
+// TestUpgrade upgrades from the last release. It is the one upgrade that precedes each merge.
 func TestUpgrade(t *testing.T) {
+	upgradeSecured(t, previous, shown{"config|get|store.ack_delay", "7ms"}, "config|set|store.ack_delay|7ms")
+}
+
+// TestUpgradeToListeners upgrades from the last release whose listeners cannot change at runtime.
+func TestUpgradeToListeners(t *testing.T) {
 	testkit.SkipInMergeCheck(t)
-	r, old := buildRunOfRelease(t, previous, securedSettings(t))
+	upgradeSecured(t, beforeListeners, shown{"listeners|configured", "new"}, "config|set|listener.tcp.new|1888")
+}
+
+// upgradeSecured upgrades a secured cluster, with the offline devices of two tenants, a schema in a file and a sink
+// with a backlog. The devices have broadcasts on disk, and one node has inherited its access settings.
+func upgradeSecured(t *testing.T, from release, show shown, newFeature string) {
+	r, old := buildRunOfRelease(t, from, securedSettings(t))
 	fleet := r.enrollFleet(t, *devices)
 	pipeline := r.startPipeline(t)
 	access := r.secure(t)
@@ -134,7 +145,7 @@ func TestUpgrade(t *testing.T) {
 		fleet.broadcast(t)
 	}
 	check()
-	r.upgradeAll(t, old, check, "listeners|configured", "config|set|listener.tcp.new|1888")
+	r.upgradeAll(t, old, check, show, newFeature)
 	access.check() // one node has lost its disk, and has inherited its settings
 	pipeline.check()
 	fleet.check(t)
@@ -160,7 +171,7 @@ func TestUpgradeToClusterSettings(t *testing.T) {
 	r.upgradeAll(t, old, func() {
 		access.check()
 		pipeline.publish()
-	}, "config|get|auth.pgsql.auth_query", "config|set|auth.pgsql.auth_query|select password\nfrom new")
+	}, shown{"config|get|auth.pgsql.auth_query", "new"}, "config|set|auth.pgsql.auth_query|select password\nfrom new")
 	access.check() // one node has lost its disk, and has inherited its settings
 	pipeline.check()
 	fleet.check(t)
@@ -178,7 +189,7 @@ func TestUpgradeToSchemas(t *testing.T) {
 	r, old := buildRunOfRelease(t, beforeSchemas, settings)
 	fleet := r.enrollFleet(t, *devices)
 	pipeline := r.startPipeline(t)
-	r.upgradeAll(t, old, pipeline.publish, "schemas|show|new", "schemas|add|new|json|"+schema)
+	r.upgradeAll(t, old, pipeline.publish, shown{"schemas|show|new", "new"}, "schemas|add|new|json|"+schema)
 	pipeline.check()
 	fleet.check(t)
 	r.finish(t)
@@ -191,7 +202,7 @@ func TestUpgradeToClusterQuotas(t *testing.T) {
 	}
 	r, old := buildRunOfRelease(t, beforeClusterQuotas, tenantListeners)
 	fleet := r.enrollFleet(t, *devices)
-	r.upgradeAll(t, old, func() {}, "tenants|show|new", "tenants|add|new|--scope|cluster", "tenants|set|acme|--when-full|refuse",
+	r.upgradeAll(t, old, func() {}, shown{"tenants|show|new", "new"}, "tenants|add|new|--scope|cluster", "tenants|set|acme|--when-full|refuse",
 		`rules|add|early|SELECT cbor_decode(payload) AS p FROM "early"|--republish|late`)
 	fleet.check(t)
 	r.finish(t)
@@ -203,7 +214,7 @@ func TestUpgradeToTenants(t *testing.T) {
 		t.Skip("part of the long set; set LACEWING_CLUSTER_ROUNDS to run it")
 	}
 	r, old := buildRunOfRelease(t, beforeTenants, nil)
-	r.upgradeAll(t, old, func() {}, "tenants|show|new", "tenants|add|new", "streams|add|closed|closed/#|--replay=off")
+	r.upgradeAll(t, old, func() {}, shown{"tenants|show|new", "new"}, "tenants|add|new", "streams|add|closed|closed/#|--replay=off")
 	r.must(t, r.refuseDowngrade(r.randomNode(), old))
 	r.must(t, r.awaitRestored())
 	r.finish(t)
@@ -220,10 +231,13 @@ func buildRunOfRelease(t *testing.T, from release, more map[string]string) (r *l
 	return r, program
 }
 
+// shown is a command, and a text that it must print.
+type shown struct{ command, text string }
+
 // upgradeAll performs a rolling upgrade, in which each node stops while it borrows or lends a queue. One node is then rolled back and
 // upgraded again, and a node is lost. It calls afterRestart for each mix of releases. newFeatures are commands that the old program
-// lacks; after the first one, the command show prints "new".
-func (r *lossRun) upgradeAll(t *testing.T, old string, afterRestart func(), show string, newFeatures ...string) {
+// lacks; show confirms the effect of the first one.
+func (r *lossRun) upgradeAll(t *testing.T, old string, afterRestart func(), show shown, newFeatures ...string) {
 	r.ledger.RequireOrder(r.outbound.bridged, false) // the earlier releases hand the bridge over with queued messages
 	var backlogs []*backlog
 	for _, n := range r.nodes {
@@ -266,8 +280,8 @@ func (r *lossRun) upgradeAll(t *testing.T, old string, afterRestart func(), show
 	}))
 	for _, n := range r.nodes {
 		r.must(t, r.poll(n.Name+" has the new object", agreeWithin, func() (bool, string) {
-			out, err := n.ctl(show).CombinedOutput()
-			return err == nil && strings.Contains(string(out), "new"), string(out)
+			out, err := n.ctl(show.command).CombinedOutput()
+			return err == nil && strings.Contains(string(out), show.text), string(out)
 		}))
 	}
 

@@ -106,8 +106,8 @@ func (x *BackupItem) IsStream() bool {
 	return x.Kind == BackupSession && kindOf(x.Session.ClientID) == kindStream
 }
 
-// Contents counts the persistent sessions and the messages that a backup would include. It omits Queued. A stream counts as a
-// session unless it is empty.
+// Contents counts the persistent sessions and the messages that a backup would include. It omits Queued. A stream that has
+// messages counts in both Streams and Sessions.
 func (e *Engine) Contents() (n BackupCounts) {
 	e.eachSession(func(s *Session) {
 		if s.outbox != nil {
@@ -117,8 +117,9 @@ func (e *Engine) Contents() (n BackupCounts) {
 		}
 	})
 	for _, x := range e.Streams().Local() {
-		n.Sessions += min(x.Messages, 1)
+		n.Streams += min(x.Messages, 1)
 	}
+	n.Sessions += n.Streams
 	e.retainer.eachBackedUp(func(*retained.Entry) { n.Retained++ })
 	waiting, _ := e.Delayed()
 	n.Delayed = int64(waiting)

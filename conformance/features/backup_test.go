@@ -123,7 +123,9 @@ func TestSingleNode(t *testing.T) {
 	}
 	bystander.Retain("own", "value")
 	subscribeOffline(t, to.Address(), "intruder", "#")
-	fail(t, dirOf(to), "not empty (persistent sessions: 1, retained messages: 1,", "restore", file)
+	succeed(t, dirOf(to), "", "streams", "add", "log", "log/#")
+	bystander.Say("log/own", 1, "recorded")
+	fail(t, dirOf(to), "(persistent sessions: 1, retained messages: 1, delayed: 0, outbound: 0, streams with messages: 1)", "restore", file)
 	bystander.Say("still/connected", 1, "yes")
 
 	for range 2 { // nothing is there twice afterwards

@@ -177,8 +177,8 @@ func (r *restore) checkEmpty(ctx context.Context) error {
 	if n == (engine.BackupCounts{}) {
 		return nil
 	}
-	return fmt.Errorf("the cluster is not empty (persistent sessions: %d, retained messages: %d, delayed: %d, outbound: %d); "+
-		"use --replace to delete them", n.Sessions, n.Retained, n.Delayed, n.Outbound)
+	return fmt.Errorf("the cluster is not empty (persistent sessions: %d, retained messages: %d, delayed: %d, outbound: %d, streams with messages: %d); "+
+		"use --replace to delete them", n.Sessions-n.Streams, n.Retained, n.Delayed, n.Outbound, n.Streams)
 }
 
 // total adds up the counts of all nodes. Each node has all retained messages, so it takes their lowest number.

@@ -7,7 +7,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 )
 
-// This file is the boundary of a session. Only the files that session_boundary_test.go lists use Session.mu and what it guards.
+// This file is the boundary of a session. Only the files that internal/boundary/session_test.go lists use Session.mu and what it guards.
 // All others, such as moves, backups, imports, streams and outboxes, get one of three handles for the duration of a call:
 //
 //	Session.view    sessionView  reads

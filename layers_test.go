@@ -44,7 +44,7 @@ var exceptions = map[string][]string{
 	"ctl/legacy":                  {"ctl", "ctl/apiclient"},
 	"migrate":                     {"migrate/...", "ctl", "ctl/apiclient"},
 	"migrate/...":                 {"migrate/..."},
-	"impl":                        {"impl/v2", "impl/v3", "impl/v4", "impl/v5", "impl/lacewing", "impl/internal/emqx"},
+	"impl":                        {"impl/v2", "impl/v3", "impl/v4", "impl/v5", "impl/lacewing", "impl/control", "impl/internal/emqx"},
 	"impl/v4":                     {"impl/internal/emqx"},
 	"impl/v5":                     {"impl/internal/emqx"},
 	"impl/diagnosis":              {"impl/admin", "impl/diagnosis/history"},

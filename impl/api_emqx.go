@@ -110,11 +110,7 @@ func (s *Server) emqxInput() *input {
 }
 
 func (s *Server) prepareEMQX(op *operation, w http.ResponseWriter, r *http.Request) error {
-	limit := int64(maxBody)
-	if strings.HasPrefix(op.id, "publish") { // leave room for the encoding of the largest message
-		limit += 2 * s.o.Config().Bytes("mqtt.max_packet_size")
-	}
-	body, err := readBody(w, r, op, limit)
+	body, err := readBody(w, r, s.bodyLimit(op))
 	if err != nil {
 		return err
 	}

@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"time"
 
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/getkin/kin-openapi/openapi3filter"
 
+	"github.com/lacewing-mqtt/lacewing/cluster"
 	gen "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
+	"github.com/lacewing-mqtt/lacewing/impl/control"
 	"github.com/lacewing-mqtt/lacewing/impl/lacewing"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/internal/textfile"
@@ -24,7 +27,7 @@ import (
 // accept admin users.
 func (s *Server) lacewingCredentials(k Kind, op *operation) credentials {
 	users := k == Dashboard || k == API && s.o.OneListener()
-	login := op != nil && op.segments[0].text == "login"
+	login := op != nil && op.login
 	switch {
 	case login && !users && k != Control:
 		return notServed
@@ -105,7 +108,7 @@ func rejectAsJSON(w http.ResponseWriter, _ *http.Request, status int, message st
 
 // Both APIs fill in the defaults of their documents, and report the first violation. The bodies of the node API can be
 // large, so its handlers check them.
-var nodeInput = &input{prepare: skipBOM, explain: rejectInvalid, options: openapi3filter.Options{ExcludeRequestBody: true}}
+var nodeInput = &input{prepare: prepareNode, explain: rejectInvalid, options: openapi3filter.Options{ExcludeRequestBody: true}}
 
 func (s *Server) lacewingInput() *input {
 	// The services check names for all APIs, and explain a rule better than its regular expression does.
@@ -115,10 +118,7 @@ func (s *Server) lacewingInput() *input {
 
 // prepareLacewing limits the size of a body, checks the names in the request, and normalizes a JSON body.
 func (s *Server) prepareLacewing(op *operation, w http.ResponseWriter, r *http.Request) error {
-	limit := lacewing.MaxBody(r, maxBody, s.o.SpareMemory)
-	if op.open {
-		limit = maxOpenBody
-	}
+	limit := s.bodyLimit(op)
 	r.Body = http.MaxBytesReader(w, r.Body, limit)
 	if op.body == nil && (op.safe || op.route.Operation.RequestBody != nil) { // the handler reads a file itself
 		if !op.safe {
@@ -139,11 +139,33 @@ func (s *Server) prepareLacewing(op *operation, w http.ResponseWriter, r *http.R
 	return checkNames(op, w, r.URL.RawQuery, body)
 }
 
-// skipBOM removes the byte order mark from a JSON body without reading the rest.
-func skipBOM(op *operation, _ http.ResponseWriter, r *http.Request) error {
-	if op.body == nil || r.ContentLength == 0 {
-		return nil
+// prepareNode applies the limits of a call of the node API.
+func prepareNode(op *operation, w http.ResponseWriter, r *http.Request) error {
+	if _, isMember := cluster.PeerOf(r.Context()); isMember != op.peer { // only members make these calls, and they make no others
+		return &rejection{http.StatusNotFound, "no such API operation"}
 	}
+	if op.maxBody > 0 {
+		r.Body = http.MaxBytesReader(w, r.Body, op.maxBody)
+	}
+	if op.body != nil && r.ContentLength != 0 {
+		if err := skipBOM(r); err != nil {
+			return err
+		}
+	}
+	// A request is canceled when its read deadline passes, so the shorter deadline for bodies would interrupt a profile or a trace.
+	deadlines := http.NewResponseController(w)
+	err := deadlines.SetReadDeadline(time.Now().Add(control.Timeout))
+	if op.untimed {
+		err = errors.Join(deadlines.SetReadDeadline(noDeadline), deadlines.SetWriteDeadline(noDeadline))
+	}
+	if err != nil && !errors.Is(err, http.ErrNotSupported) {
+		return &rejection{http.StatusBadRequest, "the connection is closed"}
+	}
+	return nil
+}
+
+// skipBOM removes the byte order mark from a JSON body without reading the rest.
+func skipBOM(r *http.Request) error {
 	text, err := textfile.SkipBOM(r.Body)
 	if err != nil {
 		return &rejection{http.StatusBadRequest, "invalid request body: " + err.Error()}

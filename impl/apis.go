@@ -3,7 +3,6 @@ package impl
 import (
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/getkin/kin-openapi/openapi3"
@@ -63,22 +62,19 @@ var (
 	operationsV4       = indexed(parsed(openapi.V4), prefixV4, exactPaths, nil)
 	operationsV5       = indexed(parsed(openapi.V5), prefixV5, exactPaths, nil)
 	operationsLacewing = indexed(parsed(openapi.Lacewing), lacewing.Path, exactPaths, nil)
-	operationsNode     = indexed(specNode, prefixNode, exactPaths, isPeerCall)
-	operationsPeer     = indexed(specNode, prefixNode, exactPaths, func(op *operation) bool { return !isPeerCall(op) })
+	operationsNode     = indexed(specNode, prefixNode, exactPaths, func(op *operation) bool { return op.peer })
+	operationsPeer     = indexed(specNode, prefixNode, exactPaths, func(op *operation) bool { return !op.peer })
 )
-
-// isPeerCall reports whether an operation of the node API is a call between members, which only the cluster port serves.
-func isPeerCall(op *operation) bool { return strings.HasPrefix(op.route.Path, "/peer/") }
 
 // newAPIs returns the table of APIs, in the order in which Swagger UI lists them.
 func (s *Server) newAPIs() []*restAPI {
 	return []*restAPI{{
 		name: "v2", prefix: prefixV2, compatible: true, documents: []document{{openapi.V2, "REST API v2"}}, operations: operationsV2,
-		credentials: emqCredentials(adminUser), input: emqInput, format: s.formatV2(), handler: onFirstRequest(s.handlerV2),
+		credentials: emqCredentials(adminUser), input: s.emqInput(false), format: s.formatV2(), handler: onFirstRequest(s.handlerV2),
 	}, {
 		name: "v3", prefix: prefixV3, compatible: true, documentOf: s.documentV3, operations: operationsV3,
 		documents:   []document{{openapi.V3Items, "REST API v3, items dialect"}, {openapi.V3Code, "REST API v3, code dialect"}},
-		credentials: emqCredentials(apiKey), input: mergedInput, format: s.formatV3(), handler: onFirstRequest(s.handlerV3),
+		credentials: emqCredentials(apiKey), input: s.emqInput(true), format: s.formatV3(), handler: onFirstRequest(s.handlerV3),
 	}, {
 		name: "v4", prefix: prefixV4, compatible: true, documents: []document{{openapi.V4, "REST API v4"}}, operations: operationsV4,
 		credentials: credentialsV4, input: s.emqxInput(), format: formatV4, handler: onFirstRequest(s.handlerV4),

@@ -219,7 +219,7 @@ type bodyRecorder struct {
 // Read implements [io.Reader].
 func (b *bodyRecorder) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	b.text.Write(p[:min(n, maxBody-b.text.Len())])
+	b.text.Write(p[:min(n, maxAuditedBody-b.text.Len())])
 	return n, err
 }
 
@@ -256,3 +256,6 @@ func (s *Server) auditFailedLogin(r *http.Request, name, reason string) {
 	e.Result, e.Error = auditlog.Denied, reason
 	s.o.Admin.Audit.Observe(e)
 }
+
+// maxAuditedBody is how many bytes of a request are kept for its entry.
+const maxAuditedBody = 1 << 20

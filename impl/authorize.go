@@ -5,11 +5,8 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
-
-	"github.com/getkin/kin-openapi/openapi3"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin/auditlog"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
@@ -21,34 +18,6 @@ const (
 	anyRole caller.Role = "any"  // every authenticated caller
 	noRole  caller.Role = "none" // no credentials are needed
 )
-
-// policy is what an operation's OpenAPI document declares about access and auditing. See openapi/README.md.
-type policy struct {
-	role       caller.Role // x-required-role
-	self       string      // x-allow-self
-	redact     bool        // x-redact
-	audit      auditMode   // x-audit
-	auditFirst bool        // x-audit-first
-	untimed    bool        // x-untimed
-	usersOnly  bool        // the operation's own security requirements do not list API keys
-}
-
-func policyOf(method string, o *openapi3.Operation) (p policy) {
-	text := func(name string) string { s, _ := o.Extensions[name].(string); return s }
-	p.role, p.self, p.audit = caller.Role(text("x-required-role")), text("x-allow-self"), auditMode(text("x-audit"))
-	p.redact, p.auditFirst = o.Extensions["x-redact"] != false, o.Extensions["x-audit-first"] == true
-	p.untimed = o.Extensions["x-untimed"] == true
-	switch {
-	case p.audit != "":
-	case method == http.MethodGet:
-		p.audit = auditNever
-	default:
-		p.audit = auditAlways
-	}
-	p.usersOnly = o.Security != nil && len(*o.Security) > 0 &&
-		!slices.ContainsFunc(*o.Security, func(r openapi3.SecurityRequirement) bool { _, ok := r["application"]; return ok })
-	return p
-}
 
 // denial returns why the caller may not use the operation, or "" if it may.
 func (c call) denial() string {

@@ -3,7 +3,6 @@ package impl
 import (
 	"iter"
 	"maps"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -23,11 +22,6 @@ type operation struct {
 	body     *openapi3.Schema // schema of the JSON body, or nil
 	query    map[string]bool  // names of the declared query parameters
 	shape    openapi.Shape    // how the response is wrapped in the "code" dialect of v3
-	// A dashboard operation belongs to the dashboard listener, and is available only to admin users. An open operation
-	// needs no credentials.
-	dashboard, open bool
-	metrics         bool // x-public-metrics
-	safe            bool // it changes nothing: GET, or x-safe
 	policy
 }
 
@@ -55,11 +49,6 @@ const (
 	collapsedPaths                  // likewise, and repeated slashes between literals count as one
 )
 
-// checksPassword reports whether the operation reveals if a password is correct, and so must be rate limited.
-func (op *operation) checksPassword() bool {
-	return op.open && op.route.Method != http.MethodGet || op.id == "change_pwd"
-}
-
 // match is an operation with the values of its path parameters, percent-decoded
 // exactly once.
 type match struct {
@@ -76,19 +65,13 @@ func newOperations(doc *openapi3.T, prefix string, style pathStyle) *operations 
 			op := &operation{
 				id:       o.OperationID,
 				segments: template(path, style),
-				policy:   policyOf(method, o),
+				policy:   policyOf(doc, method, o),
 				route: &routers.Route{
 					Spec: doc, Path: path, PathItem: item, Method: method, Operation: o,
 				},
 			}
 			shape, _ := o.Extensions["x-lacewing-shape"].(string)
 			op.shape = openapi.Shape(shape)
-			if on, ok := o.Extensions["x-lacewing-listeners"].([]any); ok {
-				op.dashboard = !slices.Contains(on, "api")
-			}
-			op.open = o.Security != nil && len(*o.Security) == 0
-			op.metrics = o.Extensions["x-public-metrics"] == true
-			op.safe = method == http.MethodGet || o.Extensions["x-safe"] == true
 			op.query = make(map[string]bool)
 			for _, p := range o.Parameters {
 				if p.Value.In == openapi3.ParameterInQuery {

@@ -50,13 +50,6 @@ func (s *Server) apiOf(k Kind, r *http.Request) *restAPI {
 // notOnThisListener is the reason for a request whose credentials are notServed.
 const notOnThisListener = "admin users log in on the dashboard listener"
 
-// leasedOperations read no metadata but accounts and bans, so Options.SyncLeased is enough for them. A message meets the rules and
-// streams that are in effect on the node, like one from an MQTT client.
-var leasedOperations = []string{
-	"mqtt_publish", "publish", "publish_batch", "publish_bulk", "publish_message",
-	"create_ban", "create_banned", "delete_ban", "delete_banned",
-}
-
 // serveAPI is the request pipeline of all APIs. The caller is authenticated even if the path matches no operation, so
 // that the response does not reveal which operations exist.
 func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Request) {
@@ -73,7 +66,7 @@ func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Req
 	}
 	// Catch up before authenticating, because credentials and roles are part of the metadata.
 	syncStore := s.o.Sync
-	if found && slices.Contains(leasedOperations, m.op.id) {
+	if found && m.op.leased {
 		syncStore = s.o.SyncLeased
 	}
 	if k != Control {
@@ -122,7 +115,7 @@ func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Req
 		w.Header().Set("Cache-Control", "no-store") // the response to a login has a token
 	}
 	s.guard(*c, w, r, func(w http.ResponseWriter, r *http.Request) {
-		if c.op.checksPassword() {
+		if c.op.checksPassword {
 			s.runThrottled(c, w, r)
 		} else {
 			a.run(c, w, r)

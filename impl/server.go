@@ -42,10 +42,8 @@ func (k Kind) plugin() string {
 	return [...]string{"management", "dashboard", ""}[k]
 }
 
-// Request limits for all listeners. Connection limits (header size, idle time, count) are set by the listener's owner.
+// The timeouts of a request on any listener. The OpenAPI documents limit its body, and the listener's owner limits its connection.
 const (
-	maxBody        = 1 << 20
-	maxOpenBody    = 16 << 10         // for operations that need no credentials
 	bodyTimeout    = 30 * time.Second // from the start of handling to the end of the body
 	requestTimeout = 15 * time.Second // for handling one management request
 )

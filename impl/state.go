@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
@@ -12,18 +11,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// healthOperations report a node's own health and counters. They work in every state, so that monitoring works in an outage.
-var healthOperations = []string{
-	"node_status", "cluster_status", "get_status", "list_troubles", "list_alarms", "list_all_alarms", "list_node_alarms",
-	"get_metrics", "list_metrics", "list_all_metrics", "list_node_metrics", "get_stats", "list_stats", "list_node_stats", "lookup_node_stats",
-}
-
 // checkState returns an error if the node may not serve an operation over HTTP now. op is nil for an unknown path.
 //
 // A node that cannot confirm its metadata may accept a revoked credential. It therefore serves only logins and what a viewer may read,
 // and marks the response as stale.
 func (s *Server) checkState(w http.ResponseWriter, r *http.Request, op *operation, syncStore func(context.Context) bool) error {
-	isHealth := op != nil && (op.metrics || slices.Contains(healthOperations, op.id))
+	isHealth := op != nil && op.health
 	if err := s.o.Gate.Check(gate.API); err != nil && !isHealth {
 		return &admin.Error{Kind: admin.NoLeader, Code: admin.Unavailable, Message: err.Error()}
 	} else if err != nil {

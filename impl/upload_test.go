@@ -18,7 +18,9 @@ func TestImportMustFitTheMemory(t *testing.T) {
 		for _, size := range []int64{limit, limit + 1} {
 			r := httptest.NewRequest("POST", lacewing.Path+"/device_users/imports", strings.NewReader("x"))
 			r.ContentLength = size
-			allowed := lacewing.MaxBody(r, maxBody, func() int64 { return memory })
+			s := &Server{o: Options{SpareMemory: func() int64 { return memory }}}
+			m, _ := operationsLacewing().find(r.Method, r.URL.Path)
+			allowed := s.bodyLimit(m.op)
 			_, err := io.ReadAll(lacewing.Upload(httptest.NewRecorder(), r, allowed))
 			if _, refused := errors.AsType[*http.MaxBytesError](err); refused != (size > limit) {
 				t.Errorf("%d bytes with %d MiB of spare memory: got %v", size, memory/mib, err)

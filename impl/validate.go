@@ -62,13 +62,13 @@ func (in *input) validate(m match, w http.ResponseWriter, r *http.Request) error
 	return nil
 }
 
-// emqInput reads requests as leniently as EMQ does. mergedInput also accepts the fields of a body in the query.
-var emqInput, mergedInput = newEMQInput(false), newEMQInput(true)
-
-func newEMQInput(merge bool) *input {
+// emqInput reads requests as leniently as EMQ does. With merge, it also accepts the fields of a body in the query.
+func (s *Server) emqInput(merge bool) *input {
 	return &input{
 		merge: merge, explain: violation,
-		prepare: func(op *operation, w http.ResponseWriter, r *http.Request) error { return prepareEMQ(op, w, r, merge) },
+		prepare: func(op *operation, w http.ResponseWriter, r *http.Request) error {
+			return s.prepareEMQ(op, w, r, merge)
+		},
 		options: openapi3filter.Options{
 			MultiError:          true, // a missing field takes precedence over an invalid one
 			SkipSettingDefaults: true,
@@ -77,8 +77,8 @@ func newEMQInput(merge bool) *input {
 	}
 }
 
-func prepareEMQ(op *operation, w http.ResponseWriter, r *http.Request, merge bool) error {
-	body, err := readBody(w, r, op, maxBody)
+func (s *Server) prepareEMQ(op *operation, w http.ResponseWriter, r *http.Request, merge bool) error {
+	body, err := readBody(w, r, s.bodyLimit(op))
 	if err != nil {
 		return err
 	}
@@ -167,14 +167,10 @@ func asJSON(text string, schema *openapi3.Schema) json.RawMessage {
 	return quoted
 }
 
-// readBody reads a request body of at most limit bytes. The limit is lower for operations that need no credentials. Its
-// errors are of type *rejection.
-func readBody(w http.ResponseWriter, r *http.Request, op *operation, limit int64) ([]byte, error) {
+// readBody reads a request body of at most limit bytes. Its errors are of type *rejection.
+func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
 	if r.Body == nil || r.ContentLength == 0 {
 		return nil, nil
-	}
-	if op.open {
-		limit = maxOpenBody
 	}
 	var body []byte
 	var err error = &http.MaxBytesError{Limit: limit}

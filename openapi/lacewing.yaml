@@ -13,6 +13,7 @@ info:
     * Errors have the body `{"code": ..., "message": ...}`. The code is stable, and the message is not.
     * A request that changes something gets 400 if the name of a field or parameter looks misspelled. Other unknown names are ignored where the schema allows them, and each is named in a `Warning` header. An object that `GET` has returned can be sent back: its read-only fields are ignored, except that an edit of one that mirrors a setting, such as `max_age_seconds`, gets 400.
     * Rules, sinks, bridges, streams, tenants and access rules have an ETag, in the header `ETag` and in the field `etag`. Send it as `If-Match` to change or delete the object only if nobody else has changed it. Send `If-None-Match: *` to create an object only if it does not exist. The check and the change are one step for the whole cluster.
+    * A request body may have 1 MiB, or 16 KiB if the operation needs no credentials. An operation with another limit gives it in `x-max-body`, in bytes. A larger body gets 400.
     * A list that has the parameter `cursor` is paged. Pass the `next` of each page as `cursor`, until `next` is absent.
     * The response header `X-Cluster-Partial` lists nodes that did not respond and are missing from the result.
     * Later releases may add fields. Clients must ignore fields that they do not know.
@@ -41,6 +42,10 @@ tags:
 
 security: [{application: []}, {adminUser: []}, {login: []}]
 
+# The limits of a request body in bytes, unless its operation declares one. The second applies where no credentials are needed.
+x-max-body: 1048576
+x-max-open-body: 16384
+
 # Every operation can give these responses, and the served document lists them in each operation.
 x-common-responses:
   '400': {$ref: '#/components/responses/Wrong'}
@@ -54,6 +59,7 @@ paths:
     get:
       operationId: list_troubles
       x-required-role: viewer
+      x-health: true
       tags: [Troubles]
       summary: List alerts
       description: >-
@@ -258,10 +264,15 @@ paths:
     post:
       operationId: publish_message
       x-required-role: publisher
+      x-leased: true
+      x-max-body: 8388608
+      x-max-body-follows: max_packet_size
       x-audit: never
       tags: [Topics]
       summary: Publish a message
-      description: The access rules do not apply. A message with QoS 1 or 2 is stored before the response is sent.
+      description: >-
+        The access rules do not apply. A message with QoS 1 or 2 is stored before the response is sent. The body may have
+        8 MiB, or 1 MiB plus twice `mqtt.max_packet_size` if that is more.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/NewMessage'}}}
@@ -1296,6 +1307,7 @@ paths:
     put:
       operationId: put_schema
       x-required-role: admin
+      x-max-body: 4194304 # a schema of 1 MiB in Base64, or with its quotes escaped
       tags: [Rules]
       summary: Create or replace a schema
       description: >-
@@ -1767,6 +1779,7 @@ paths:
     put:
       operationId: put_access_rules
       x-required-role: admin
+      x-max-body: 9437184 # 4 MiB of rules, with every character escaped
       tags: [Access]
       summary: Replace the cluster's access rules
       description: >-
@@ -1794,6 +1807,7 @@ paths:
     post:
       operationId: dry_run_access_rules
       x-required-role: operator
+      x-max-body: 9437184
       x-redact: false
       x-audit: never
       x-safe: true
@@ -1898,6 +1912,7 @@ paths:
     put:
       operationId: put_user_access
       x-required-role: admin
+      x-max-body: 8388608
       tags: [Access]
       summary: Create or replace the access rules of users
       description: >-
@@ -2014,6 +2029,7 @@ paths:
     post:
       operationId: create_ban
       x-required-role: operator
+      x-leased: true
       x-redact: false
       tags: [Access]
       summary: Ban clients
@@ -2034,6 +2050,7 @@ paths:
     delete:
       operationId: delete_ban
       x-required-role: operator
+      x-leased: true
       tags: [Access]
       summary: Lift a ban
       parameters:
@@ -2179,6 +2196,8 @@ paths:
     post:
       operationId: import_device_users
       x-required-role: admin
+      x-max-body: 67108864
+      x-max-body-follows: memory
       tags: [Access]
       summary: Import device users
       description: >-
@@ -2666,6 +2685,7 @@ paths:
     post:
       operationId: log_in
       x-required-role: none
+      x-login: true
       x-redact: false
       x-audit: login
       x-safe: true
@@ -2689,6 +2709,7 @@ paths:
     get:
       operationId: get_login
       x-required-role: any
+      x-login: true
       x-redact: false
       tags: [Login]
       summary: Get the current login
@@ -2701,6 +2722,7 @@ paths:
     delete:
       operationId: log_out
       x-required-role: any
+      x-login: true
       x-audit: coalesce
       tags: [Login]
       summary: Log out
@@ -2715,6 +2737,7 @@ paths:
     get:
       operationId: list_login_methods
       x-required-role: none
+      x-login: true
       tags: [Login]
       security: []
       summary: List the ways to log in
@@ -2729,6 +2752,7 @@ paths:
     post:
       operationId: start_oidc_login
       x-required-role: none
+      x-login: true
       x-redact: false
       x-audit: never
       x-safe: true
@@ -2752,6 +2776,7 @@ paths:
     post:
       operationId: finish_oidc_login
       x-required-role: none
+      x-login: true
       x-redact: false
       x-audit: login
       x-safe: true

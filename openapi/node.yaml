@@ -32,6 +32,9 @@ tags:
 
 security: [{adminUser: []}]
 
+# The limit of a request body in bytes, for the calls between members. Other calls have only the limit that they declare.
+x-max-open-body: 134217728
+
 # Every operation can give these responses, so the operations do not repeat them.
 x-common-responses:
   '415': {$ref: '#/components/responses/NotJSON'}
@@ -44,6 +47,7 @@ paths:
     get:
       operationId: node_status
       x-required-role: viewer
+      x-health: true
       tags: [Node]
       summary: Get the node's status
       description: "Returns the node's name, version, uptime, addresses, detected resource limits and listeners."
@@ -577,6 +581,7 @@ paths:
     post:
       operationId: import_setup
       x-required-role: admin
+      x-max-body: 268435456
       tags: [Import]
       summary: 'Import settings, files, access rules and plugins'
       description: >-
@@ -598,6 +603,7 @@ paths:
     post:
       operationId: import_batch
       x-required-role: admin
+      x-max-body: 268435456
       tags: [Import]
       summary: 'Import users, sessions and messages'
       description: >-
@@ -619,6 +625,7 @@ paths:
     get:
       operationId: cluster_status
       x-required-role: viewer
+      x-health: true
       tags: [Cluster]
       summary: Get the cluster's status
       description: >-
@@ -636,6 +643,7 @@ paths:
     post:
       operationId: cluster_join
       x-required-role: admin
+      x-untimed: true
       x-audit: request
       tags: [Cluster]
       summary: Join a cluster
@@ -659,6 +667,7 @@ paths:
     post:
       operationId: cluster_drain
       x-required-role: operator
+      x-untimed: true
       tags: [Cluster]
       summary: Drain this node
       description: >-
@@ -677,6 +686,7 @@ paths:
     delete:
       operationId: cluster_drain_stop
       x-required-role: operator
+      x-untimed: true
       tags: [Cluster]
       summary: Stop draining a node
       description: Sessions that have already moved stay on their new nodes until their clients reconnect.
@@ -692,6 +702,7 @@ paths:
     post:
       operationId: cluster_leave
       x-required-role: admin
+      x-untimed: true
       x-audit: request
       x-audit-first: true
       tags: [Cluster]
@@ -716,6 +727,7 @@ paths:
     delete:
       operationId: cluster_force_leave
       x-required-role: admin
+      x-untimed: true
       tags: [Cluster]
       summary: Remove a dead node from the cluster
       description: >-
@@ -734,6 +746,7 @@ paths:
     post:
       operationId: cluster_standalone
       x-required-role: admin
+      x-untimed: true
       tags: [Cluster]
       summary: Turn a retired node into a standalone broker
       description: >-
@@ -751,6 +764,7 @@ paths:
     post:
       operationId: cluster_recover
       x-required-role: admin
+      x-untimed: true
       x-audit: request
       tags: [Cluster]
       summary: Recover from a lost quorum
@@ -773,6 +787,7 @@ paths:
   /peer/state:
     get:
       operationId: peer_state
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Get this node's membership state
       description: >-
@@ -787,6 +802,7 @@ paths:
   /peer/members:
     post:
       operationId: peer_admit
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Add a node to the cluster
       description: Other nodes forward the request to the leader. It is idempotent.
@@ -802,6 +818,7 @@ paths:
   /peer/members/{id}:
     delete:
       operationId: peer_dismiss
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Remove a node from the cluster
       description: Other nodes forward the request to the leader.
@@ -816,6 +833,7 @@ paths:
   /peer/commands:
     post:
       operationId: peer_command
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Apply a command to the metadata
       description: >-
@@ -835,6 +853,7 @@ paths:
   /peer/read_index:
     post:
       operationId: peer_read_index
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Get the read index
       description: >-
@@ -850,6 +869,7 @@ paths:
   /peer/node:
     get:
       operationId: peer_node
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Get this node's information
       description: Returns the node's version and resource usage.
@@ -863,6 +883,7 @@ paths:
   /peer/ask/{question}:
     post:
       operationId: peer_ask
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Run a named query on this node
       description: >-
@@ -884,6 +905,7 @@ paths:
   /peer/clients:
     get:
       operationId: peer_clients
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: List the connections of this node
       description: Sorted bytewise by client ID. A limit of 0 returns only the total.
@@ -901,6 +923,7 @@ paths:
   /peer/client:
     get:
       operationId: peer_client
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Look up a connection
       description: Returns zero or one rows.
@@ -916,6 +939,7 @@ paths:
   /peer/kick:
     post:
       operationId: peer_kick
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Close a connection
       description: Responds once the connection is closed.
@@ -931,6 +955,7 @@ paths:
   /peer/clean_acl:
     post:
       operationId: peer_clean_acl
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Drop cached ACL decisions
       description: Drops one connection's cached decisions for a topic.
@@ -946,6 +971,7 @@ paths:
   /peer/sessions:
     get:
       operationId: peer_sessions
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: List the sessions of this node
       description: Sorted bytewise by client ID. A limit of 0 returns only the total.
@@ -963,6 +989,7 @@ paths:
   /peer/session:
     get:
       operationId: peer_session
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Look up a session
       description: Returns zero or one rows.
@@ -978,6 +1005,7 @@ paths:
   /peer/subscriptions:
     get:
       operationId: peer_subscriptions
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: List the subscriptions of this node
       description: 'Sorted bytewise by client ID, then by filter. A limit of 0 returns only the total.'
@@ -995,6 +1023,7 @@ paths:
   /peer/subscriptions_of:
     get:
       operationId: peer_subscriptions_of
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: List the subscriptions of a client
       description: Sorted by filter.
@@ -1010,6 +1039,7 @@ paths:
   /peer/subscribe:
     post:
       operationId: peer_subscribe
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Add a subscription to a session
       description: 'Has the same effect as a SUBSCRIBE from the client, but sends no SUBACK.'
@@ -1025,6 +1055,7 @@ paths:
   /peer/unsubscribe:
     post:
       operationId: peer_unsubscribe
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Remove a subscription from a session
       description: Succeeds even if the session does not have the subscription.
@@ -1040,6 +1071,7 @@ paths:
   /peer/routes:
     get:
       operationId: peer_routes
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: List the filters that this node has subscribers for
       description: Sorted bytewise by filter. A limit of 0 returns only the total.
@@ -1057,6 +1089,7 @@ paths:
   /peer/routes_of:
     get:
       operationId: peer_routes_of
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Look up a route
       description: Returns the route for exactly this filter. Wildcards are not expanded.
@@ -1072,6 +1105,7 @@ paths:
   /peer/publish:
     post:
       operationId: peer_publish
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Publish a message from this node
       description: 'For QoS 1 and 2, responds once the message is stored.'
@@ -1087,6 +1121,7 @@ paths:
   /peer/plugins:
     get:
       operationId: peer_plugins
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: List the plugins of this node
       description: 'Returns the built-in plugins, sorted by name.'
@@ -1101,6 +1136,7 @@ paths:
   /peer/plugins/load:
     post:
       operationId: peer_plugin_load
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Start a plugin
       description: Responds once the change is applied and stored.
@@ -1116,6 +1152,7 @@ paths:
   /peer/plugins/unload:
     post:
       operationId: peer_plugin_unload
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Stop a plugin
       description: Responds once the change is applied and stored.
@@ -1131,6 +1168,7 @@ paths:
   /peer/plugin_config:
     get:
       operationId: peer_plugin_config
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Show the configuration of a plugin
       description: Returns the settings as they would appear in the plugin's configuration file.
@@ -1144,6 +1182,7 @@ paths:
         '503': {$ref: '#/components/responses/Unavailable'}
     put:
       operationId: peer_set_plugin_config
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Replace the configuration of a plugin
       description: Replaces all settings. An active plugin has applied them when the response is sent.
@@ -1159,6 +1198,7 @@ paths:
   /peer/listeners:
     get:
       operationId: peer_listeners
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: List the open listeners
       description: Includes the HTTP listeners.
@@ -1173,6 +1213,7 @@ paths:
   /peer/metrics:
     get:
       operationId: peer_metrics
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Show the counters
       description: The counters start at zero when the node starts.
@@ -1187,6 +1228,7 @@ paths:
   /peer/stats:
     get:
       operationId: peer_stats
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Show the gauges
       description: Includes their high-water marks.
@@ -1201,6 +1243,7 @@ paths:
   /peer/settings:
     get:
       operationId: peer_settings
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: List the runtime-changeable settings
       description: Uses the key names of the given API version.
@@ -1216,6 +1259,7 @@ paths:
   /peer/reconfigure:
     post:
       operationId: peer_reconfigure
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Apply the stored configuration
       description: Includes every change that was stored before the request.
@@ -1228,6 +1272,7 @@ paths:
   /peer/storage:
     get:
       operationId: peer_storage
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Get statistics of the message store
       description: Returns the statistics of the session and message store.
@@ -1242,6 +1287,7 @@ paths:
   /peer/alarms:
     get:
       operationId: peer_alarms
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: List the active alarms
       description: "Returns this node's alarms, sorted by ID."
@@ -1256,6 +1302,7 @@ paths:
   /peer/homes/claims:
     post:
       operationId: peer_homes_claim
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Claim client IDs
       description: >-
@@ -1274,6 +1321,7 @@ paths:
   /peer/homes/reports:
     post:
       operationId: peer_homes_report
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Report changes in the state of clients
       description: The sender retries until the request succeeds. It is idempotent.
@@ -1288,6 +1336,7 @@ paths:
   /peer/homes/pull:
     post:
       operationId: peer_homes_pull
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: List this node's clients in the given shards
       description: 'A new owner or backup owner of registry shards uses this to fetch their entries, page by page.'
@@ -1304,6 +1353,7 @@ paths:
   /peer/moves/begin:
     post:
       operationId: peer_move_begin
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Begin a session move
       description: >-
@@ -1321,6 +1371,7 @@ paths:
   /peer/moves/adopt:
     post:
       operationId: peer_move_adopt
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Adopt sessions from a draining node
       description: >-
@@ -1339,6 +1390,7 @@ paths:
   /peer/moves/commit:
     post:
       operationId: peer_move_commit
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Commit a session move
       description: 'From now on, the session belongs to the calling node. The request is idempotent.'
@@ -1355,6 +1407,7 @@ paths:
   /peer/moves/begin_batch:
     post:
       operationId: peer_move_begin_batch
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Begin the moves of several sessions
       description: >-
@@ -1374,6 +1427,7 @@ paths:
   /peer/moves/commit_batch:
     post:
       operationId: peer_move_commit_batch
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Commit the moves of several sessions
       description: >-
@@ -1393,6 +1447,7 @@ paths:
   /peer/pages:
     post:
       operationId: peer_pages
+      x-lacewing-listeners: [cluster]
       tags: [Members]
       summary: Read lent pages, or ask which of them are still needed
       description: >-

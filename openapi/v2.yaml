@@ -35,6 +35,10 @@ tags:
 
 security: [{adminUser: []}]
 
+# The limits of a request body in bytes, unless its operation declares one. The second applies where no credentials are needed.
+x-max-body: 1048576
+x-max-open-body: 16384
+
 # Every operation can give these responses, so the operations do not repeat them.
 x-common-responses:
   '401': {$ref: '#/components/responses/Rejected'}
@@ -685,6 +689,7 @@ paths:
     post:
       operationId: mqtt_publish
       x-required-role: publisher
+      x-leased: true
       x-audit: never
       tags: [Messages]
       summary: Publish a message
@@ -1072,6 +1077,7 @@ paths:
     get:
       operationId: list_metrics
       x-required-role: viewer
+      x-health: true
       tags: [Metrics]
       summary: Show the metrics of every node
       description: >-
@@ -1103,6 +1109,7 @@ paths:
     get:
       operationId: list_node_metrics
       x-required-role: viewer
+      x-health: true
       tags: [Metrics]
       summary: Show the metrics of a node
       description: >-
@@ -1135,6 +1142,7 @@ paths:
     get:
       operationId: list_stats
       x-required-role: viewer
+      x-health: true
       tags: [Statistics]
       summary: Show the statistics of every node
       description: >-
@@ -1174,6 +1182,7 @@ paths:
     get:
       operationId: list_node_stats
       x-required-role: viewer
+      x-health: true
       tags: [Statistics]
       summary: Show the statistics of a node
       description: >-
@@ -1464,6 +1473,7 @@ paths:
     put:
       operationId: change_pwd
       x-required-role: admin
+      x-checks-password: true
       x-allow-self: username
       tags: [Users]
       summary: Change the password of an admin user
@@ -1760,6 +1770,7 @@ paths:
     get:
       operationId: list_node_alarms
       x-required-role: viewer
+      x-health: true
       tags: [Alarms]
       summary: List the alarms of a node
       description: Returns the active alarms. An unknown node returns 404 with an empty body.

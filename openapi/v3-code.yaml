@@ -40,6 +40,9 @@ tags:
   - name: Credentials
     description: MQTT client credentials stored by the plugins `auth_clientid` and `auth_username`.
 security: [{application: []}, {adminUser: []}]
+# The limits of a request body in bytes, unless its operation declares one. The second applies where no credentials are needed.
+x-max-body: 1048576
+x-max-open-body: 16384
 x-lacewing-dialect: code
 # Every operation can give these responses, so the operations do not repeat them.
 x-common-responses:
@@ -780,6 +783,7 @@ paths:
     post:
       operationId: mqtt_publish
       x-required-role: publisher
+      x-leased: true
       x-audit: never
       tags: [Messages]
       summary: Publish a message
@@ -1149,6 +1153,7 @@ paths:
     get:
       operationId: list_all_metrics
       x-required-role: viewer
+      x-health: true
       tags: [Metrics]
       summary: Show the metrics of every node
       description: Returns each node's counters since its start. Every name is always present.
@@ -1178,6 +1183,7 @@ paths:
     get:
       operationId: list_node_metrics
       x-required-role: viewer
+      x-health: true
       tags: [Metrics]
       summary: Show the metrics of a node
       description: >-
@@ -1209,6 +1215,7 @@ paths:
     get:
       operationId: list_stats
       x-required-role: viewer
+      x-health: true
       tags: [Statistics]
       summary: Show the statistics of every node
       description: "Returns each node's gauges and their high-water marks, in the same object as `node`."
@@ -1238,6 +1245,7 @@ paths:
     get:
       operationId: lookup_node_stats
       x-required-role: viewer
+      x-health: true
       tags: [Statistics]
       summary: Show the statistics of a node
       description: >-
@@ -1805,6 +1813,7 @@ paths:
     get:
       operationId: list_all_alarms
       x-required-role: viewer
+      x-health: true
       tags: [Alarms]
       summary: List the alarms of every node
       description: 'Returns the active alarms, by node.'
@@ -1834,6 +1843,7 @@ paths:
     get:
       operationId: list_node_alarms
       x-required-role: viewer
+      x-health: true
       tags: [Alarms]
       summary: List the alarms of a node
       description: >-
@@ -1897,6 +1907,7 @@ paths:
     post:
       operationId: create_banned
       x-required-role: operator
+      x-leased: true
       x-redact: false
       tags: [Banned]
       summary: 'Ban a client ID, username or address'
@@ -1959,6 +1970,7 @@ paths:
     delete:
       operationId: delete_banned
       x-required-role: operator
+      x-leased: true
       tags: [Banned]
       summary: Lift a ban
       description: >-
@@ -2399,6 +2411,7 @@ paths:
     put:
       operationId: change_pwd
       x-required-role: admin
+      x-checks-password: true
       x-allow-self: username
       tags: [Users]
       summary: Change the password of an admin user

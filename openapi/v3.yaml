@@ -45,6 +45,10 @@ tags:
 
 security: [{application: []}, {adminUser: []}]
 
+# The limits of a request body in bytes, unless its operation declares one. The second applies where no credentials are needed.
+x-max-body: 1048576
+x-max-open-body: 16384
+
 x-lacewing-dialect: items
 
 # Every operation can give these responses, so the operations do not repeat them.
@@ -855,6 +859,7 @@ paths:
     post:
       operationId: mqtt_publish
       x-required-role: publisher
+      x-leased: true
       x-audit: never
       tags: [Messages]
       summary: Publish a message
@@ -1254,6 +1259,7 @@ paths:
     get:
       operationId: list_all_metrics
       x-required-role: viewer
+      x-health: true
       tags: [Metrics]
       summary: Show the metrics of every node
       description: Returns each node's counters since its start. Every name is always present.
@@ -1285,6 +1291,7 @@ paths:
     get:
       operationId: list_node_metrics
       x-required-role: viewer
+      x-health: true
       tags: [Metrics]
       summary: Show the metrics of a node
       description: >-
@@ -1319,6 +1326,7 @@ paths:
     get:
       operationId: list_stats
       x-required-role: viewer
+      x-health: true
       tags: [Statistics]
       summary: Show the statistics of every node
       description: "Returns each node's gauges and their high-water marks, in the same object as `node`."
@@ -1350,6 +1358,7 @@ paths:
     get:
       operationId: lookup_node_stats
       x-required-role: viewer
+      x-health: true
       tags: [Statistics]
       summary: Show the statistics of a node
       description: >-
@@ -1969,6 +1978,7 @@ paths:
     get:
       operationId: list_all_alarms
       x-required-role: viewer
+      x-health: true
       tags: [Alarms]
       summary: List the alarms of every node
       description: 'Returns the active alarms, by node.'
@@ -2000,6 +2010,7 @@ paths:
     get:
       operationId: list_node_alarms
       x-required-role: viewer
+      x-health: true
       tags: [Alarms]
       summary: List the alarms of a node
       description: >-
@@ -2067,6 +2078,7 @@ paths:
     post:
       operationId: create_banned
       x-required-role: operator
+      x-leased: true
       x-redact: false
       tags: [Banned]
       summary: 'Ban a client ID, username or address'
@@ -2134,6 +2146,7 @@ paths:
     delete:
       operationId: delete_banned
       x-required-role: operator
+      x-leased: true
       tags: [Banned]
       summary: Lift a ban
       description: >-
@@ -2600,6 +2613,7 @@ paths:
     put:
       operationId: change_pwd
       x-required-role: admin
+      x-checks-password: true
       x-allow-self: username
       tags: [Users]
       summary: Change the password of an admin user

@@ -27,6 +27,10 @@ tags:
 
 security: [{application: []}, {adminUser: []}]
 
+# The limits of a request body in bytes, unless its operation declares one. The second applies where no credentials are needed.
+x-max-body: 1048576
+x-max-open-body: 16384
+
 # Every operation can give these responses, so the operations do not repeat them.
 x-common-responses:
   '408': {$ref: '#/components/responses/BadBody'}
@@ -47,6 +51,8 @@ paths:
     post:
       operationId: publish
       x-required-role: publisher
+      x-leased: true
+      x-max-body-follows: max_packet_size
       x-audit: never
       tags: [Messages]
       summary: Publish a message
@@ -91,6 +97,8 @@ paths:
     post:
       operationId: publish_batch
       x-required-role: publisher
+      x-leased: true
+      x-max-body-follows: max_packet_size
       x-redact: false
       x-audit: never
       tags: [Messages]
@@ -1018,7 +1026,7 @@ components:
       description: The plugin `auth_username` is not loaded.
       content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
     BadBody:
-      description: The body took too long or is larger than 1 MiB.
+      description: The body took too long or is too large. The limit is 1 MiB, plus twice `mqtt.max_packet_size` for a publish.
       content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
     TooMany:
       description: Too many failed logins from this address.

@@ -31,6 +31,10 @@ tags:
 
 security: [{application: []}, {adminUser: []}, {login: []}]
 
+# The limits of a request body in bytes, unless its operation declares one. The second applies where no credentials are needed.
+x-max-body: 1048576
+x-max-open-body: 16384
+
 # Every operation can give these responses, so the operations do not repeat them.
 x-common-responses:
   '408': {$ref: '#/components/responses/BadBody'}
@@ -51,6 +55,7 @@ paths:
     get:
       operationId: get_status
       x-required-role: none
+      x-health: true
       security: []
       tags: [Nodes]
       summary: Check that the node is running
@@ -123,6 +128,7 @@ paths:
     post:
       operationId: change_pwd
       x-required-role: admin
+      x-checks-password: true
       x-allow-self: username
       security: [{adminUser: []}, {login: []}]
       tags: [Login]
@@ -182,6 +188,7 @@ paths:
     get:
       operationId: get_stats
       x-required-role: viewer
+      x-health: true
       tags: [Metrics]
       summary: Get the gauges
       description: >-
@@ -211,6 +218,7 @@ paths:
     get:
       operationId: get_metrics
       x-required-role: viewer
+      x-health: true
       tags: [Metrics]
       summary: Get the counters
       description: The example shows some of the counters. A counter of EMQX that Lacewing does not have is omitted.
@@ -262,6 +270,7 @@ paths:
     get:
       operationId: list_alarms
       x-required-role: viewer
+      x-health: true
       tags: [Nodes]
       summary: List the active or the cleared alarms
       parameters:
@@ -321,6 +330,8 @@ paths:
     post:
       operationId: publish
       x-required-role: publisher
+      x-leased: true
+      x-max-body-follows: max_packet_size
       x-audit: never
       tags: [Messages]
       summary: Publish a message
@@ -389,6 +400,8 @@ paths:
     post:
       operationId: publish_bulk
       x-required-role: publisher
+      x-leased: true
+      x-max-body-follows: max_packet_size
       x-audit: never
       tags: [Messages]
       summary: Publish several messages
@@ -837,6 +850,7 @@ paths:
     post:
       operationId: create_ban
       x-required-role: operator
+      x-leased: true
       x-redact: false
       tags: [Bans]
       summary: Ban a client ID, a username or an address
@@ -872,6 +886,7 @@ paths:
     delete:
       operationId: delete_ban
       x-required-role: operator
+      x-leased: true
       tags: [Bans]
       summary: Lift a ban
       parameters:
@@ -1997,7 +2012,7 @@ components:
       description: 'The object exists (`ALREADY_EXISTS`), and nothing has changed.'
       content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
     BadBody:
-      description: The body took too long or is larger than 1 MiB (`BAD_REQUEST`).
+      description: The body took too long or is too large. The limit is 1 MiB, plus twice `mqtt.max_packet_size` for a publish (`BAD_REQUEST`).
       content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
     TooMany:
       description: Too many failed logins from this address (`TOO_MANY_REQUESTS`).

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
@@ -103,32 +102,10 @@ type handlers struct {
 
 var _ api.StrictServerInterface = (*handlers)(nil)
 
-// New returns the handler of the API under [Path]. The caller must authenticate and validate requests first.
+// New returns the handler of the API under [Path]. The caller must authenticate, limit and validate requests first.
 func New(o Options) http.Handler {
 	h := &handlers{o: o, Handlers: &peer.Handlers{Node: o.Asked, Queried: o.Queried, Sync: func(ctx context.Context) bool { return o.Store().Sync(ctx) }}}
-	operations := peer.NewRouter(h, Path, writeFailure, h.Failures)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// A request is canceled when its read deadline passes, so the shorter deadline for bodies would interrupt a
-		// profile or a trace.
-		deadlines := http.NewResponseController(w)
-		err := deadlines.SetReadDeadline(time.Now().Add(Timeout))
-		if r.Method != http.MethodGet && strings.HasPrefix(r.URL.Path, Path+"/cluster/") { // it gives up by itself without progress
-			err = errors.Join(deadlines.SetReadDeadline(time.Time{}), deadlines.SetWriteDeadline(time.Time{}))
-		}
-		if err != nil && !errors.Is(err, http.ErrNotSupported) {
-			return // the connection is gone
-		}
-		// Only members may call the /peer/ operations, and members may call nothing else.
-		if _, member := cluster.PeerOf(r.Context()); member != strings.HasPrefix(r.URL.Path, Path+"/peer/") {
-			writeFailure(w, http.StatusNotFound, "no such API operation")
-			return
-		} else if member {
-			r.Body = http.MaxBytesReader(w, r.Body, maxCommand)
-		} else if strings.HasPrefix(r.URL.Path, Path+"/import/") {
-			r.Body = http.MaxBytesReader(w, r.Body, MaxImport)
-		}
-		operations.ServeHTTP(w, r)
-	})
+	return peer.NewRouter(h, Path, writeFailure, h.Failures)
 }
 
 // writeFailure writes an error response in the API's format.

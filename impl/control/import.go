@@ -6,7 +6,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
-// MaxImport limits the body of an import request, in bytes.
+// MaxImport is the limit that the OpenAPI document declares for the body of an import request, in bytes.
 const MaxImport = 256 << 20
 
 // ImportStatus implements import_status.

@@ -48,13 +48,10 @@ func (h *handlers) PeerDismiss(ctx context.Context, request api.PeerDismissReque
 	return api.PeerDismiss503JSONResponse{UnavailableJSONResponse: api.UnavailableJSONResponse(refusedBy(err))}, nil
 }
 
-// maxCommand limits the size of a forwarded metadata command. It is larger than any valid command.
-const maxCommand = 128 << 20
-
 // PeerCommand implements peer_command.
 func (h *handlers) PeerCommand(ctx context.Context, request api.PeerCommandRequestObject) (api.PeerCommandResponseObject, error) {
 	var command bytes.Buffer
-	_, err := io.Copy(&command, io.LimitReader(request.Body, maxCommand))
+	_, err := io.Copy(&command, request.Body)
 	if err != nil {
 		return nil, fmt.Errorf("read the command: %w", err)
 	}

@@ -74,6 +74,8 @@ type ConnectRequest struct {
 	Tenant string
 	// Proxied is ConnInfo.Proxied.
 	Proxied bool
+	// Attributes are those that Zone.ClientAttributes gives the client, or nil.
+	Attributes *Attributes
 }
 
 // Decision is the result of an Authenticator. Apart from Code and Why, the fields after Result apply only to Allow.

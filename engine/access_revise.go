@@ -255,9 +255,9 @@ func (x *subject) suspects(s *Session, rules Authorizer) []*sub {
 
 // may evaluates the whole chain. known is false if an ACL source has failed, or would have to be queried and
 // wait is false.
-func (x *subject) may(ctx context.Context, k accessCheck, wait bool) (allow, known bool) {
+func (x *subject) may(ctx context.Context, k accessCheck, options accessOptions, wait bool) (allow, known bool) {
 	for {
-		allow, q := x.e.permitted(&x.info, &x.acl, k.action, k.name, x.e.time())
+		allow, q := x.e.permittedWith(&x.info, &x.acl, k.action, k.name, options, x.e.time())
 		if q == nil {
 			forgetVerdicts(&x.acl)
 			return allow, true
@@ -283,7 +283,7 @@ func (x *subject) revise(ctx context.Context, s *Session, r *revision, wait bool
 	var denied []*sub
 	for _, u := range x.suspects(s, r.rules) {
 		for k := range u.checks {
-			allow, known := x.may(ctx, k, wait)
+			allow, known := x.may(ctx, k, optionsOf(u.QoS, false), wait)
 			if !known {
 				return false
 			}
@@ -298,7 +298,7 @@ func (x *subject) revise(ctx context.Context, s *Session, r *revision, wait bool
 			return false
 		}
 		x.revoke(s, denied, func(name string) bool {
-			allow, _ := x.may(ctx, accessCheck{ActionSubscribe, name}, wait)
+			allow, _ := x.may(ctx, accessCheck{ActionSubscribe, name}, 0, wait)
 			return allow
 		})
 	}

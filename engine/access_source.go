@@ -132,7 +132,7 @@ func (a *aclCache) granted(c *ClientInfo, key aclKey) Verdict {
 	if rules == nil {
 		return Ignore
 	}
-	return verdictOf(rules, c, key.action, key.topic)
+	return verdictFor(rules, c, key)
 }
 
 // concerns reports whether s has to be queried for an action of client c.
@@ -157,7 +157,7 @@ func (s *source) cachedResult(p *atomic.Pointer[aclCache], c *ClientInfo, key ac
 		}
 		a.mu.Unlock()
 		if r.rules != nil {
-			v = verdictOf(r.rules, c, key.action, key.topic)
+			v = verdictFor(r.rules, c, key)
 		}
 		return v, r.until, nil
 	}
@@ -239,6 +239,7 @@ func (q *aclLookup) record(b *Batch, p *atomic.Pointer[aclCache], r lookupResult
 		h.answered = append(h.answered, s)
 	}
 	if s.rules != nil {
+		a.noteRules(r.rules)
 		h.storeRules(fetchedRules{source: s, rules: r.rules, known: true, version: q.version, until: until, current: true})
 		return false
 	}

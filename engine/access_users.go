@@ -32,7 +32,7 @@ func (e *Engine) CleanACLOfUser(username string) {
 func (a *aclCache) catchUp(e *Engine, c *Conn, changes uint64) {
 	a.changes = changes
 	if epoch := uint32(e.aclEpoch.Load()) + e.userEpochs.of(c.username).Load(); a.epoch != epoch {
-		a.epoch, a.byOptions = epoch, e.dependsOnOptions()
+		a.epoch, a.byOptions = epoch, a.ownOptions || e.dependsOnOptions()
 		a.empty()
 	}
 }

@@ -76,6 +76,7 @@ func (c *Conn) applyLogin(d Decision) {
 	a.mu.Lock()
 	old := h.lease
 	h.loginRules, h.attributes, h.lease = d.Rules, d.Attributes, next
+	a.noteRules(d.Rules)
 	a.empty()
 	a.mu.Unlock()
 	if old != nil {

@@ -55,7 +55,9 @@ func (c *Conn) loginDenies(w *will, describe func() ClientInfo) bool {
 	}
 	info := describe()
 	client, name, ok := c.l.e.forRules(&info, w.m.Topic)
-	return !ok || a.granted(client, newACLKey(name, ActionPublish)) == Deny
+	key := newACLKey(name, ActionPublish)
+	key.options = optionsOf(w.m.QoS, w.m.Retain)
+	return !ok || a.granted(client, key) == Deny
 }
 
 // newWill copies the will of a CONNECT.

@@ -13,6 +13,9 @@ import (
 // orderKey is the configuration key that sets the order of the authentication chain.
 const orderKey = "auth.order"
 
+// aclFile is the name in auth.order of the node's own access rules, which are otherwise checked last.
+const aclFile = "internal"
+
 // orderState holds the configuration from which the order of the authentication chain is computed. Its lock is held
 // while the order is passed to the engine, so that an older order cannot overwrite a newer one.
 type orderState struct {
@@ -84,7 +87,7 @@ func (s *Set) warnUnknownNames(from, to *config.Config) {
 		return
 	}
 	for _, name := range names {
-		if plugin := s.resolveName(name); s.entries[plugin] == nil && !slices.Contains(s.opt.Engine.AuthOrder(), plugin) {
+		if plugin := s.resolveName(name); s.entries[plugin] == nil && plugin != aclFile && !slices.Contains(s.opt.Engine.AuthOrder(), plugin) {
 			s.opt.Logger.Warn("auth.order names an unknown plugin", "plugin", name)
 		}
 	}

@@ -83,6 +83,8 @@ type Rules struct {
 	name     string   // of the file
 	sources  []Source // one for each rule, if parsed from a file
 	warnings []string
+
+	hasExceptions bool // some rule depends on the QoS or the retain flag
 }
 
 // Source is a rule as it appears in a file.
@@ -112,6 +114,7 @@ func (r *Rules) Warnings() []string { return slices.Concat(r.warnings, r.shadowW
 
 func (r *Rules) add(u rule) {
 	r.rules = append(r.rules, u)
+	r.hasExceptions = r.hasExceptions || u.except != exceptions{}
 	if len(r.rules) <= fewRules {
 		return
 	}
@@ -131,9 +134,16 @@ type rule struct {
 	subscr   bool
 	topics   []pattern // nil matches every topic, but no replay
 	replays  bool      // it matches every replay
+	except   exceptions
 }
 
+// matches is for a check whose QoS and retain flag are unknown.
 func (u *rule) matches(c *engine.ClientInfo, action engine.Action, name string) bool {
+	return u.covers(c, action, name) && (u.verdict == engine.Deny || !u.except.restricts(action))
+}
+
+// covers reports whether the rule matches, apart from its exceptions.
+func (u *rule) covers(c *engine.ClientInfo, action engine.Action, name string) bool {
 	if action == engine.ActionPublish && !u.publish || action != engine.ActionPublish && !u.subscr || !u.selector.is(c) {
 		return false
 	}

@@ -34,6 +34,10 @@ type Rule struct {
 	// Anywhere implies NoDollar, and also lets a value with slashes span several levels. Client "a/b" then gets
 	// access to some topics of client "a", so prefer NoDollar.
 	Anywhere bool
+	// The rule does not apply to the QoS levels in ExceptQoS, and to messages with or without the retain flag. If a check
+	// has no such options, an allow rule with an exception does not match, and a deny rule does.
+	ExceptQoS                        [3]bool
+	ExceptRetained, ExceptUnretained bool
 }
 
 // Add appends a rule. If the rule is invalid, the error says why and nothing changes. Add must not
@@ -43,6 +47,7 @@ func (r *Rules) Add(u Rule) error {
 	if u.Deny {
 		n.verdict = engine.Deny
 	}
+	n.except = exceptions{u.ExceptQoS, u.ExceptRetained, u.ExceptUnretained}
 	spelling := spellingOf(u.Deny, u.Fold)
 	var all allOf
 	if u.Username != "" {

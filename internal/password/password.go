@@ -59,7 +59,7 @@ const (
 const maxRounds = 10_000_000
 
 // ParseForm parses a value of password_hash. It is plain, bcrypt, pbkdf2,DIGEST,ITERATIONS,BYTES, or one of the digests
-// md5, sha, sha256 and sha512. A digest may be preceded or followed by "salt".
+// md5, sha, sha256 and sha512. A digest or plain may be preceded or followed by "salt".
 func ParseForm(text string) (Form, error) {
 	words := strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return r == ',' || r == ' ' || r == '\t' })
 	f := Form{}
@@ -82,9 +82,7 @@ func ParseForm(text string) (Form, error) {
 	if len(words) == 1 {
 		switch word := words[0]; word {
 		case "plain":
-			if f.salt == saltNone {
-				return Form{}, nil
-			}
+			return f, nil
 		case "bcrypt":
 			f.name = "bcrypt"
 			return f, nil
@@ -105,7 +103,7 @@ func (f Form) Salted() bool { return f.salt != saltNone && f.name != "bcrypt" }
 // ctx ends.
 func (f Form) Check(ctx context.Context, stored string, salt *string, given []byte) (bool, error) {
 	if f.name == "" {
-		return same(stored, string(given)), nil
+		return f.checkPlain(stored, salt, given)
 	}
 	stored = strings.Trim(stored, " \t\r\n\x00") // fixed-width columns pad, and no hash has such characters
 	if isLocked(stored) {
@@ -142,6 +140,18 @@ func (f Form) Check(ctx context.Context, stored string, salt *string, given []by
 		h.Algo += "-suffix"
 	}
 	return h.matches(given)
+}
+
+func (f Form) checkPlain(stored string, salt *string, given []byte) (bool, error) {
+	switch {
+	case f.salt == saltNone:
+		return same(stored, string(given)), nil
+	case salt == nil:
+		return false, ErrNoSalt
+	case f.salt == saltBefore:
+		return same(stored, *salt+string(given)), nil
+	}
+	return same(stored, string(given)+*salt), nil
 }
 
 // isLocked reports whether stored is one of the conventional marks of an account without a usable password.

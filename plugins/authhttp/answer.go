@@ -29,7 +29,7 @@ func (r *request) interpret(a response) (engine.Decision, error) {
 		b = b.asForm()
 	}
 	d, err := r.decide(a, b)
-	if err != nil || d.Result != engine.Allow || r.kind != loginRequest {
+	if err != nil || d.Result != engine.Allow || r.kind != loginRequest || r.format5 {
 		return d, err
 	}
 	if d.Mountpoint, err = b.mountpoint(); err != nil {
@@ -45,6 +45,9 @@ func (r *request) decide(a response, b body) (engine.Decision, error) {
 	// EMQX 5 has no superuser request, so an empty response to it grants nothing.
 	if a.status == http.StatusNoContent && r.emqx5 && r.kind != superuserRequest {
 		return engine.Decision{Result: engine.Allow}, nil
+	}
+	if r.format5 && r.kind == loginRequest && a.status >= http.StatusBadRequest {
+		return engine.Decision{Why: fmt.Sprintf("the HTTP service answered %d", a.status)}, nil
 	}
 	if a.status != http.StatusOK {
 		if r.isUnexpected(a.status) {
@@ -102,7 +105,10 @@ func (r *request) readGrants(text string) (engine.Decision, error) {
 		return engine.Decision{}, fmt.Errorf("%w: %w", errMalformed, err)
 	}
 	superuser, isBool := fields.IsSuperuser.(bool)
+	parseRules := grant.Rules
 	switch number, _ := fields.IsSuperuser.(float64); {
+	case r.format5:
+		superuser, parseRules = grant.IsSuperuser5(fields.IsSuperuser), grant.Rules5
 	case !r.jsonAnswer: // the superuser request decides that
 		superuser = false
 	case r.emqx5:
@@ -111,7 +117,7 @@ func (r *request) readGrants(text string) (engine.Decision, error) {
 	case !isBool && fields.IsSuperuser != nil:
 		return engine.Decision{}, fmt.Errorf(`%w: the field "is_superuser" is not a Boolean`, errMalformed)
 	}
-	rules, err := grant.Rules(fields.ACL)
+	rules, err := parseRules(fields.ACL)
 	if err != nil {
 		return engine.Decision{}, fmt.Errorf(`%w: field "acl": %w`, errMalformed, err)
 	}

@@ -26,7 +26,7 @@ func Descriptor() plugins.Descriptor {
 		Keys:        keys(),
 		New:         func() plugins.Plugin { return &authHTTP{network: systemNetwork()} },
 		ServerKeys:  requestKeys[:],
-		SentSecrets: []string{"auth.http.header.$name"},
+		SentSecrets: []string{"auth.http.header.$name", "auth.http.auth_req.header.$name", "auth.http.super_req.header.$name", "auth.http.acl_req.header.$name"},
 	}
 }
 
@@ -81,7 +81,7 @@ func (a *authHTTP) prepare(env plugins.Env) (err error) {
 			return err
 		}
 	}
-	a.anonymous = backend.Anonymous(cfg.String("auth.http.anonymous"))
+	a.anonymous = backend.AnonymousPolicy(cfg, "auth.http")
 	return nil
 }
 
@@ -148,8 +148,11 @@ func (a *authHTTP) Blocking() bool { return true }
 // AuthLimits implements engine.Limited.
 func (a *authHTTP) AuthLimits() engine.AuthLimits { return a.limits }
 
-// Screen implements engine.Screener: a client without a username or password needs no request.
+// Screen implements engine.Screener: a client without a username or password needs no request, except for EMQX 5.
 func (a *authHTTP) Screen(r *engine.ConnectRequest) (engine.Decision, bool) {
+	if a.auth.format5 {
+		return engine.Decision{}, false
+	}
 	return a.anonymous.Screen(r)
 }
 
@@ -199,7 +202,7 @@ func (a *authHTTP) Authenticate(ctx context.Context, r *engine.ConnectRequest) e
 		return a.policy.LoginFailed(ctx, r, err)
 	case d.Result == engine.Ignore && a.auth.emqx5 && a.isLast():
 		// Services for EMQX 5 answer ignore for an unknown user, and rely on the broker to reject it.
-		return denied("the HTTP service answered ignore, and no other authenticator follows")
+		return denied(d.Why + ", and no other authenticator follows")
 	case d.Result != engine.Allow:
 		return d
 	case !d.Until.IsZero() && !d.Until.After(time.Now()):

@@ -29,13 +29,13 @@ func keys() []config.Key {
 		documented = append(documented, config.Key{
 			Name: key, Type: config.String, Plugin: name, Sole: true, Check: checkURL,
 			Default: "http://127.0.0.1:8080/mqtt/" + q.path, Compat: map[config.Release]string{config.Release3: "http://127.0.0.1:8991/mqtt/" + q.path},
-			Doc: "URL of the request that asks " + q.question + ". Empty turns the request off.",
+			Doc: "URL of the request that asks " + q.question + ". Its path and query may have long placeholders, such as ${clientid}. Empty turns the request off.",
 		}, config.Key{
 			Name: key + ".method", Type: config.Enum, Enum: []string{"post", "get", "put"}, Default: q.method, Sole: true, Plugin: name,
 			Doc: "HTTP method of the request. It is post if other auth.http keys are set and this one is not. get sends the parameters in the URL.",
 		}, config.Key{
 			Name: key + ".params", Type: config.String, Default: q.params, Plugin: name,
-			Doc: "Parameters of the request, as name=value pairs separated by commas. Placeholders in values: " + q.placeholders + ". Long forms such as ${username} work too.",
+			Doc: "Parameters of the request, as name=value pairs separated by commas. Placeholders in values: " + q.placeholders + ". Long forms such as ${username} work too, and ${,} is a comma.",
 		})
 		more = append(more, config.Key{
 			Name: key + ".content_type", Type: config.Enum, Enum: []string{"x-www-form-urlencoded", "json"}, Default: "x-www-form-urlencoded", Plugin: name,
@@ -44,6 +44,9 @@ func keys() []config.Key {
 			Name: key + ".answer", Type: config.Enum, Enum: []string{"status", "json", "emqx5"}, Default: q.answer, Plugin: name,
 			Compat: map[config.Release]string{config.Release5: strings.Replace(q.answer, "status", "emqx5", 1)},
 			Doc:    "How the response is read. With status, a 200 grants access unless its body says deny, false or ignore. With json, only a 200 whose field result is allow grants access. emqx5 is like json, but also accepts status 204 and a form, as EMQX 5 does." + q.answerDoc,
+		}, config.Key{
+			Name: key + ".header.$name", Type: config.SecretT, Plugin: name,
+			Doc: "A header to send with this request only. It takes precedence over auth.http.header.$name.",
 		})
 	}
 	for i := range documented {
@@ -58,6 +61,8 @@ func keys() []config.Key {
 		}
 	}
 	more = append(more,
+		backend.FormatKey(name, "auth.http", "every client is checked, even one without a username or password, and all responses are read as with answer = emqx5. "+
+			"A status 4xx passes a login to the next plugin, if there is one. The fields mountpoint and tenant of a response have no effect."),
 		backend.AnonymousKey(name, "auth.http.anonymous"),
 		backend.FailOpenKey(name, "auth.http"),
 		config.Key{

@@ -44,7 +44,9 @@ type request struct {
 	shown      string   // url without the parts that may be secret
 	jsonBody   bool
 	jsonAnswer bool
-	emqx5      bool // implies jsonAnswer
+	emqx5      bool    // implies jsonAnswer
+	format5    bool    // see backend.FormatKey; implies emqx5
+	target     *target // nil unless the URL has placeholders
 	params     []field
 	headers    []field
 	breaker    breaker
@@ -71,10 +73,14 @@ func newRequest(s *service, cfg *config.Config, kind requestKind) (*request, err
 	}
 	method := strings.ToUpper(cmp.Or(cfg.String(key+".method"), "post"))
 	answer := cmp.Or(cfg.String(key+".answer"), cfg.String("auth.http.auth_req.answer"))
+	format5 := backend.IsEMQX5(cfg, "auth.http")
+	if format5 {
+		answer = "emqx5"
+	}
 	r := &request{
 		service: s, kind: kind, key: key, method: method, url: u, shown: backend.PublicURL(u),
 		jsonBody:   method != http.MethodGet && cfg.String(key+".content_type") == "json",
-		jsonAnswer: answer != "status", emqx5: answer == "emqx5",
+		jsonAnswer: answer != "status", emqx5: answer == "emqx5", format5: format5,
 		breaker: breaker{limit: s.maxFailures}, isExample: isExample(cfg, key, u),
 	}
 	if r.proxy, err = s.network.proxy(&http.Request{URL: u}); err != nil {
@@ -87,8 +93,15 @@ func newRequest(s *service, cfg *config.Config, kind requestKind) (*request, err
 	if r.params, err = parseParams(cfg.String(key+".params"), known); err != nil {
 		return nil, fmt.Errorf("%s.params: %w", key, err)
 	}
-	if r.headers, err = readHeaders(cfg); err != nil {
-		return nil, err
+	if r.target, err = parseTarget(cfg.String(key), known); err != nil {
+		return nil, fmt.Errorf("%s: %w", key, err)
+	}
+	for _, prefix := range []string{"auth.http", key} { // a later header replaces an earlier one
+		headers, err := readHeaders(cfg, prefix+".header.")
+		if err != nil {
+			return nil, err
+		}
+		r.headers = append(r.headers, headers...)
 	}
 	s.requests = append(s.requests, r)
 	return r, nil
@@ -110,8 +123,9 @@ func isExample(cfg *config.Config, key string, u *url.URL) bool {
 }
 
 func parseParams(text string, known []string) (params []field, err error) {
-	for pair := range strings.SplitSeq(text, ",") {
-		name, value, _ := strings.Cut(pair, "=")
+	const comma = "\xff" // it is not valid UTF-8, so no setting has it
+	for pair := range strings.SplitSeq(strings.ReplaceAll(text, "${,}", comma), ",") {
+		name, value, _ := strings.Cut(strings.ReplaceAll(pair, comma, ","), "=")
 		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
 		if name == "" && value == "" {
 			continue
@@ -128,11 +142,10 @@ func parseParams(text string, known []string) (params []field, err error) {
 	return params, nil
 }
 
-// readHeaders reads the headers, which all requests share. They may use the placeholders of any
-// request.
-func readHeaders(cfg *config.Config) (headers []field, err error) {
-	for _, name := range cfg.Instances("auth.http.header.$name") {
-		key := "auth.http.header." + name
+// readHeaders reads the headers whose keys begin with prefix. They may use the placeholders of any request.
+func readHeaders(cfg *config.Config, prefix string) (headers []field, err error) {
+	for _, name := range cfg.Instances(prefix + "$name") {
+		key := prefix + name
 		text := cfg.Secret(key).Reveal()
 		// The transport decompresses a response only if it has set Accept-Encoding itself.
 		if text == "" || strings.EqualFold(name, "Accept-Encoding") {
@@ -152,8 +165,9 @@ var placeholderStart = regexp.MustCompile(`[$%]\{|%[g-zG-Z]|%[a-fA-F]([^0-9a-fA-
 
 // parseURL returns errors that do not quote the URL, because it may hold a password.
 func parseURL(text string) (*url.URL, error) {
-	if placeholderStart.MatchString(text) {
-		return nil, errors.New("has a placeholder, which a URL cannot have: move it to the params key, or percent-encode a literal $ or %")
+	server, rest := splitURL(text)
+	if placeholderStart.MatchString(server) || placeholderStart.MatchString(strings.ReplaceAll(rest, "${", "")) {
+		return nil, errors.New("has a placeholder that a URL cannot have: use a long form such as ${username} in the path or the query, or percent-encode a literal $ or %")
 	}
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
@@ -166,7 +180,7 @@ func parseURL(text string) (*url.URL, error) {
 // uses reports whether the request sends the value of a placeholder.
 func (r *request) uses(name string) bool {
 	has := func(f field) bool { return f.value.Uses(name) }
-	return slices.ContainsFunc(r.params, has) || slices.ContainsFunc(r.headers, has)
+	return r.target.uses(name) || slices.ContainsFunc(r.params, has) || slices.ContainsFunc(r.headers, has)
 }
 
 // ask returns the service's decision about one client. An error means that there is none.
@@ -225,6 +239,12 @@ func (r *request) build(values placeholder.Values) (*http.Request, []byte, error
 		return nil, nil, err
 	}
 	u := *r.url
+	if err := r.target.fill(&u, values); err != nil {
+		return nil, nil, err
+	}
+	if r.format5 {
+		values = values.AsInEMQX5()
+	}
 	q := &http.Request{
 		Method: r.method, URL: &u, Host: u.Host,
 		// This header is not sent. It lets the transport repeat the request if an idle connection turns out to be closed.

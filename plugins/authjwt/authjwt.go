@@ -5,10 +5,12 @@ package authjwt
 import (
 	"context"
 	"crypto"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -39,14 +41,16 @@ type authJWT struct {
 	isUpgraded func() bool   // see raftstore.View.Upgraded
 	log        *slog.Logger
 
-	secret       []byte           // nil: none
-	isTrial      bool             // the secret is the publicly known default
-	local        crypto.PublicKey // from auth.jwt.pubkey; nil: none
-	set          *keySet          // nil: none
-	fromUsername bool
-	aclClaim     string
-	tenantClaim  string
-	anonymous    backend.Anonymous
+	secret        []byte           // nil: none
+	isTrial       bool             // the secret is the publicly known default
+	local         crypto.PublicKey // from auth.jwt.pubkey; nil: none
+	set           *keySet          // nil: none
+	fromUsername  bool
+	aclClaim      string
+	tenantClaim   string
+	anonymous     backend.Anonymous
+	emqx5         bool // see backend.FormatKey
+	outlivesToken bool // auth.jwt.disconnect_after_expire is off
 
 	checks        []check
 	checksAreOff  bool // claims are configured, and auth.jwt.verify_claims is off
@@ -69,7 +73,10 @@ func (a *authJWT) Start(_ context.Context, env plugins.Env) error {
 			return err
 		}
 	}
-	a.remove = []func(){env.Engine.AddAuthenticator(name, 0, a), env.Engine.AddAuthMethod(method, a)}
+	a.remove = []func(){env.Engine.AddAuthenticator(name, 0, a)}
+	if !a.emqx5 { // with the method, a client could choose a username although the token should be its username
+		a.remove = append(a.remove, env.Engine.AddAuthMethod(method, a))
+	}
 	return nil
 }
 
@@ -77,6 +84,12 @@ func (a *authJWT) configure(cfg *config.Config) error {
 	if s := cfg.Secret("auth.jwt.secret").Reveal(); s != "" {
 		origin, _ := cfg.Origin("auth.jwt.secret")
 		a.secret, a.isTrial = []byte(s), origin == config.OriginDefault
+		if cfg.Bool("auth.jwt.secret_base64_encoded") {
+			var err error
+			if a.secret, err = base64.StdEncoding.DecodeString(strings.Join(strings.Fields(s), "")); err != nil || len(a.secret) == 0 {
+				return errors.New("auth.jwt.secret is not valid Base64: correct it, or turn auth.jwt.secret_base64_encoded off")
+			}
+		}
 	}
 	if file := cfg.Path("auth.jwt.pubkey"); file != "" {
 		text, err := os.ReadFile(file)
@@ -92,7 +105,8 @@ func (a *authJWT) configure(cfg *config.Config) error {
 	}
 	a.fromUsername = cfg.String("auth.jwt.from") == "username"
 	a.aclClaim, a.tenantClaim = cfg.String("auth.jwt.acl_claim_name"), cfg.String("auth.jwt.tenant_claim")
-	a.anonymous = backend.Anonymous(cfg.String("auth.jwt.anonymous"))
+	a.emqx5, a.anonymous = backend.IsEMQX5(cfg, "auth.jwt"), backend.AnonymousPolicy(cfg, "auth.jwt")
+	a.outlivesToken = !cfg.Bool("auth.jwt.disconnect_after_expire")
 	return a.readChecks(cfg)
 }
 
@@ -130,6 +144,9 @@ func (a *authJWT) Blocking() bool { return a.set != nil }
 func (a *authJWT) Screen(r *engine.ConnectRequest) (engine.Decision, bool) {
 	text, ok := a.tokenOf(r)
 	if !ok {
+		if a.emqx5 {
+			return engine.Decision{Why: "the client has no token"}, true
+		}
 		if a.anonymous.Ignores(r) {
 			return engine.Decision{Why: "the client has neither a username nor a token"}, true
 		}
@@ -168,7 +185,7 @@ func (a *authJWT) checkToken(text string, r *engine.ConnectRequest) (d engine.De
 	case errors.Is(err, errUnknownKey):
 		return engine.Decision{}, false
 	case err != nil:
-		return refused(err), true
+		return a.unverified(err), true
 	}
 	return a.checkVerified(t, r), true
 }
@@ -180,9 +197,17 @@ func (a *authJWT) fetchAndCheck(ctx context.Context, text string, r *engine.Conn
 	}
 	d, known := a.checkToken(text, r)
 	if !known {
-		return refused(errors.New("no key of the key set verifies the token"))
+		return a.unverified(errors.New("no key of the key set verifies the token"))
 	}
 	return d
+}
+
+// unverified returns the decision about a token that none of the keys has signed. In EMQX 5, it may be meant for another authenticator.
+func (a *authJWT) unverified(err error) engine.Decision {
+	if a.emqx5 {
+		return engine.Decision{Result: engine.Ignore, Why: err.Error()}
+	}
+	return refused(err)
 }
 
 func refused(err error) engine.Decision {

@@ -110,6 +110,9 @@ func (a *authJWT) checkClaims(claims map[string]any, r *engine.ConnectRequest) e
 		if !ok {
 			return fmt.Errorf("the token has no claim %s", c.claim)
 		}
+		if _, isText := claim.(string); a.emqx5 && !isText && c.claim != "aud" {
+			return fmt.Errorf("claim %s of the token is not a string", c.claim)
+		}
 		if !slices.ContainsFunc(c.accepted, func(t placeholder.Text) bool {
 			want, ok := t.Fill(placeholder.OfLogin(r), nil)
 			return ok && hasValue(claim, want)

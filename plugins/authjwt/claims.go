@@ -1,6 +1,7 @@
 package authjwt
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -27,12 +28,19 @@ func (a *authJWT) checkVerified(t token, r *engine.ConnectRequest) engine.Decisi
 	}
 	// Claims are compared byte for byte, so a token is not valid for another spelling of the name.
 	d := engine.Decision{Result: engine.Allow, Until: until, Superuser: t.claims["is_superuser"] == true, ExactUsername: true, ExactClientID: true}
+	parseRules := grant.Rules
+	if a.emqx5 {
+		parseRules, d.Superuser = grant.Rules5, grant.IsSuperuser5(t.claims["is_superuser"])
+	}
 	if a.aclClaim != "" {
 		rules, _ := findClaim(t.claims, a.aclClaim)
-		if d.Rules, err = grant.Rules(rules); err != nil {
+		if d.Rules, err = parseRules(rules); err != nil {
 			a.log.Error("token rejected: its access rules are invalid", "clientid", r.ClientID, "err", err)
 			return refused(fmt.Errorf("access rules of the token: %w", err))
 		}
+	}
+	if a.outlivesToken && d.Rules == nil {
+		d.Until = time.Time{}
 	}
 	d.Attributes = grant.Attributes(t.claims["client_attrs"])
 	if a.tenantClaim != "" {
@@ -42,7 +50,7 @@ func (a *authJWT) checkVerified(t token, r *engine.ConnectRequest) engine.Decisi
 		}
 	}
 	d.AnyUsername = !a.bindsTo("%u")
-	if a.fromUsername { // the client has sent the token as its username, or any name that it likes with the authentication method
+	if a.fromUsername && !a.emqx5 { // the client has sent the token as its username, or any name that it likes with the authentication method
 		d.Username = r.ClientID
 		for _, claim := range []string{"sub", "username"} {
 			if s, ok := t.claims[claim].(string); ok && s != "" {
@@ -58,8 +66,11 @@ func (a *authJWT) checkPeriod(claims map[string]any) (end time.Time, err error) 
 	now := a.now()
 	for _, claim := range []string{"exp", "nbf", "iat"} {
 		v, there := claims[claim]
-		if !there {
+		if !there || a.emqx5 && claim == "iat" {
 			continue
+		}
+		if text, isText := v.(string); isText && a.emqx5 {
+			_ = json.Unmarshal([]byte(text), &v) // anything but a number is rejected below
 		}
 		seconds, ok := v.(float64)
 		if !ok {

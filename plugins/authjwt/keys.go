@@ -69,6 +69,16 @@ func keys() []config.Key {
 			Name: "auth.jwt.tenant_claim", Type: config.String, Plugin: name,
 			Doc: "Name of the claim that holds the client's tenant. A token without the claim names no tenant; see tenants.required.",
 		},
+		{
+			Name: "auth.jwt.secret_base64_encoded", Type: config.Flag, Default: "off", Plugin: name,
+			Doc: "Whether auth.jwt.secret is decoded from Base64 before it is used.",
+		},
+		{
+			Name: "auth.jwt.disconnect_after_expire", Type: config.Flag, Default: "on", Plugin: name, Guards: config.Logins, Permissive: "false",
+			Doc: "Whether a client is disconnected when its token expires. A token with access rules always disconnects its client, because the rules expire with it.",
+		},
+		backend.FormatKey(name, "auth.jwt", "a client whose token is missing or has an invalid signature is passed to the next plugin, and claims are read as in EMQX 5. "+
+			"A token in the username field stays the client's username."),
 		backend.AnonymousKey(name, "auth.jwt.anonymous"),
 	}, tlsKeys...)
 }

@@ -42,6 +42,7 @@ type authRedis struct {
 
 	login, super, topics *command
 	form                 password.Form
+	emqx5                bool // see backend.FormatKey
 	nomatch              backend.Nomatch
 	anonymous            backend.Anonymous
 }
@@ -67,7 +68,11 @@ func (a *authRedis) Start(_ context.Context, env plugins.Env) error {
 // prepare reads the settings, and creates the connection pools.
 func (a *authRedis) prepare(env plugins.Env) (err error) {
 	cfg := env.Config
-	if a.login, err = parseLoginCommand(cfg.String("auth.redis.auth_cmd")); err != nil {
+	parseLogin := parseLoginCommand
+	if a.emqx5 = backend.IsEMQX5(cfg, "auth.redis"); a.emqx5 {
+		parseLogin = parseLoginCommand5
+	}
+	if a.login, err = parseLogin(cfg.String("auth.redis.auth_cmd")); err != nil {
 		return fmt.Errorf("auth.redis.auth_cmd: %w", err)
 	}
 	if a.super, err = parseCommand(cfg.String("auth.redis.super_cmd"), placeholder.Lookup); err != nil {
@@ -77,7 +82,7 @@ func (a *authRedis) prepare(env plugins.Env) (err error) {
 		return fmt.Errorf("auth.redis.acl_cmd: %w", err)
 	}
 	a.nomatch = backend.Nomatch(cfg.String("auth.redis.acl_nomatch"))
-	a.anonymous = backend.Anonymous(cfg.String("auth.redis.anonymous"))
+	a.anonymous = backend.AnonymousPolicy(cfg, "auth.redis")
 	a.timeout = cfg.Duration("auth.redis.query_timeout")
 	if a.form, err = password.ParseForm(cfg.String("auth.redis.password_hash")); err != nil {
 		return fmt.Errorf("auth.redis.password_hash: %w", err)
@@ -125,7 +130,7 @@ func (a *authRedis) Health() []plugins.Outage {
 
 // Strict implements [plugins.Strict]: a missing key rejects the client if auth_cmd returns a single value.
 func (a *authRedis) Strict() bool {
-	return a.login != nil && (a.login.verb == "HGET" || a.login.verb == "GET") && a.anonymous.Refuses()
+	return a.login != nil && !a.emqx5 && (a.login.verb == "HGET" || a.login.verb == "GET") && a.anonymous.Refuses()
 }
 
 // Blocking implements [engine.Blocking].

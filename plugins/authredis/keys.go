@@ -57,6 +57,8 @@ func keys() []config.Key {
 			Name: "auth.redis.acl_cmd", Type: config.String, Default: "HGETALL mqtt_acl:%u", Sole: true,
 			Doc: "Command that returns the topic filters of a client, each followed by 1 (subscribe), 2 (publish) or 3 (both). They are fetched again after acl_cache_ttl." + placeholdersDoc + omittedDoc,
 		},
+		backend.FormatKey(name, "auth.redis", "auth_cmd is HGET or HMGET with the fields password_hash or password, salt and is_superuser in any order. "+
+			"The values of acl_cmd are publish, subscribe, all, or a JSON object with action, qos and retain."),
 		backend.NomatchKey(name, "auth.redis.acl_nomatch", "deny"),
 		backend.FailOpenKey(name, "auth.redis"),
 		backend.AnonymousKey(name, "auth.redis.anonymous"),

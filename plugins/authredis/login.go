@@ -30,10 +30,10 @@ func (a *authRedis) Proof(string) (engine.Proof, bool) {
 
 // Authenticate implements [engine.Authenticator]. The password and superuser commands share one round trip.
 func (a *authRedis) Authenticate(ctx context.Context, r *engine.ConnectRequest) engine.Decision {
-	values := placeholder.OfLogin(r)
+	values := a.inFormat(placeholder.OfLogin(r))
 	login, ok := a.login.fill(values)
 	if !ok {
-		return backend.Refused("auth.redis.auth_cmd uses a client certificate, and the client has none")
+		return backend.Refused("auth.redis.auth_cmd uses a client certificate or an attribute, and the client has none")
 	}
 	requests := []request{login}
 	if super, ok := a.super.fill(values); ok {
@@ -44,7 +44,7 @@ func (a *authRedis) Authenticate(ctx context.Context, r *engine.ConnectRequest) 
 	if err != nil {
 		return a.policy.LoginFailed(ctx, r, fmt.Errorf("auth.redis.auth_cmd: %w", err))
 	}
-	if d.Result == engine.Allow && len(replies) > 1 {
+	if d.Result == engine.Allow && !d.Superuser && len(replies) > 1 {
 		if d.Superuser, err = isSuperuser(replies[1]); err != nil {
 			a.policy.SuperuserFailed(ctx, fmt.Errorf("auth.redis.super_cmd: %w", err))
 		}
@@ -60,6 +60,9 @@ func (a *authRedis) checkPassword(ctx context.Context, r reply, given []byte) (e
 	fields, isList := r.value.([]any)
 	if !isList {
 		fields = []any{r.value}
+	}
+	if a.emqx5 {
+		return a.checkRecord(ctx, fields, given)
 	}
 	var salt *string
 	if len(fields) > 1 && fields[1] != nil {

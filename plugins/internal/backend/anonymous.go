@@ -8,7 +8,11 @@ import (
 // Anonymous is a plugin's policy for clients without a username.
 type Anonymous string
 
-const ignored Anonymous = "ignore"
+const (
+	ignored Anonymous = "ignore"
+	// lookedUp is the policy of EMQX 5, which asks the server about such a client like about any other.
+	lookedUp Anonymous = "look up"
+)
 
 // AnonymousKey returns the key that sets the policy. name is the whole key, such as "auth.mysql.anonymous".
 func AnonymousKey(plugin, name string) config.Key {
@@ -31,6 +35,7 @@ func (a Anonymous) Screen(r *engine.ConnectRequest) (d engine.Decision, known bo
 	switch {
 	case a.Ignores(r):
 		return engine.Decision{Why: "the client has no username"}, true
+	case a == lookedUp && len(r.Password) > 0:
 	case r.Username == "" || len(r.Password) == 0:
 		return Refused("the client has no username or no password"), true
 	}

@@ -1,10 +1,12 @@
 package backend
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/grant"
 )
 
 // MaxRules is the maximum number of access rules that a server may return for one client.
@@ -37,6 +39,26 @@ func (l *RuleList) Add(rule acl.Rule) {
 		l.Unreadable(err)
 	default:
 		l.SkipAllow(err)
+	}
+}
+
+// AddEMQX5 appends a rule in the format of EMQX 5; see [grant.Rule5]. check, unless nil, can reject it.
+func (l *RuleList) AddEMQX5(fields map[string]any, check func(acl.Rule) error) {
+	rules, err := grant.Rule5(fields)
+	if err == nil && check != nil {
+		for _, rule := range rules {
+			err = errors.Join(err, check(rule))
+		}
+	}
+	switch {
+	case err == nil:
+		for _, rule := range rules {
+			l.Add(rule)
+		}
+	case fields["permission"] == "allow":
+		l.SkipAllow(err)
+	default:
+		l.Unreadable(err)
 	}
 }
 

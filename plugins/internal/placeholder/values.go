@@ -19,14 +19,14 @@ const Undefined = "undefined"
 // attribute begins the canonical name of a client attribute, "%{site}". In a list of names it stands for all of them.
 const attribute = "%{"
 
-var client = []string{"%u", "%c", "%a", "%C", "%d", "%r", "%p", "${peerport}", "${zone}", "${listener}", "${proto_name}", "${proto_ver}"}
+var client = []string{"%u", "%c", "%a", "%C", "%d", "%r", "%p", "${peerport}", "${zone}", "${listener}", "${proto_name}", "${proto_ver}", attribute}
 
 // The canonical names of the placeholders that are available for each kind of request.
 var (
-	// Login is for a client that is connecting. It has a password and no attributes yet.
+	// Login is for a client that is connecting. It has a password, and only the attributes that its zone gives it.
 	Login = slices.Concat(client, []string{"%P"})
 	// Access is for a client that is connected.
-	Access = slices.Concat(client, []string{attribute})
+	Access = client
 	// Topic is for a request about one topic.
 	Topic = slices.Concat(Access, []string{"%A", "%t", "%m", "${action}", "${qos}", "${retain}"})
 )
@@ -48,7 +48,7 @@ var shortNames = map[string]string{
 func OfLogin(r *engine.ConnectRequest) Values {
 	c := &engine.ClientInfo{
 		ClientID: r.ClientID, Username: r.Username, HasUsername: r.HasUsername, Peer: r.Peer, Local: r.Local,
-		ProtoName: r.ProtoName, ProtoVer: r.ProtoVer, PeerCert: r.PeerCert, Listener: r.Listener, Zone: r.Zone,
+		ProtoName: r.ProtoName, ProtoVer: r.ProtoVer, PeerCert: r.PeerCert, Listener: r.Listener, Zone: r.Zone, Attributes: r.Attributes,
 	}
 	return func(name string) (string, bool) {
 		if name == "%P" {
@@ -80,6 +80,15 @@ func OfTopic(c *engine.ClientInfo, action engine.Action, topic string) Values {
 			return c.Mountpoint, true
 		}
 		return clientValue(c, name)
+	}
+}
+
+// AsInEMQX5 returns values in which a missing username, password or certificate is empty text. A missing attribute stays
+// missing, so that the clients that lack it do not share the records of an empty one.
+func (v Values) AsInEMQX5() Values {
+	return func(name string) (string, bool) {
+		value, ok := v(name)
+		return value, ok || !strings.HasPrefix(name, attribute)
 	}
 }
 

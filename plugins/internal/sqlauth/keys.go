@@ -37,6 +37,8 @@ func (d Database) Keys() []config.Key {
 		backend.SuperuserKey(query("super_query", "select is_superuser from mqtt_user where username = '%u' limit 1", "Query for whether a client is exempt from access rules: its only column is "+d.Superuser+" for a superuser.")),
 		query("acl_query", shippedRules,
 			"Query for a client's access rules, with the six columns of the default. allow is 0 or 1; access is 1 to subscribe, 2 to publish, 3 for both. The last matching row decides. If the query is the default and the table mqtt_acl does not exist, no client has rules. Rules are fetched again after acl_cache_ttl."),
+		backend.FormatKey(d.Plugin, d.Prefix, "columns are read by name. auth_query returns password_hash or password, and optionally salt and is_superuser. "+
+			"acl_query returns permission, action and topic, and optionally qos and retain. The first row, or the first matching row, decides."),
 		backend.FailOpenKey(d.Plugin, d.Prefix),
 		backend.NomatchKey(d.Plugin, d.Prefix+".acl_nomatch", "ignore"),
 		backend.AnonymousKey(d.Plugin, d.Prefix+".anonymous"),

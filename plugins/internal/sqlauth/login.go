@@ -21,7 +21,7 @@ func (p *Plugin) Strict() bool { return p.login.Uses("%P") && p.anonymous.Refuse
 // Proof implements [engine.Prover].
 func (p *Plugin) Proof(string) (engine.Proof, bool) {
 	proof := backend.LookupProof(p.login.key, p.login.Uses)
-	if !p.login.Uses("%u") && strings.Contains(strings.ToLower(p.login.Text), "username") {
+	if !p.emqx5 && !p.login.Uses("%u") && strings.Contains(strings.ToLower(p.login.Text), "username") {
 		proof.Uncertain |= engine.NameUsername // the row may supply it
 	}
 	if p.super.Text != "" {
@@ -57,7 +57,7 @@ func (p *Plugin) Authenticate(ctx context.Context, r *engine.ConnectRequest) eng
 		return p.policy.LoginFailed(ctx, r, err)
 	case d.Result != engine.Allow:
 	case superErr == nil:
-		d.Superuser = superuser
+		d.Superuser = d.Superuser || superuser
 	case backend.IsUnreachable(superErr) || p.Database.ConnectionLost(superErr): // the next attempt may get the answer
 		return p.policy.LoginFailed(ctx, r, superErr)
 	default:
@@ -78,6 +78,12 @@ func (p *Plugin) checkLogin(ctx context.Context, values placeholder.Values, give
 		return backend.Refused("the database has no row for the client and its password"), nil
 	case len(r.rows) == 0:
 		return engine.Decision{Result: engine.Ignore, Why: "the database has no row for the client"}, nil
+	case p.emqx5:
+		if d, err = r.record(0).Check(ctx, p.form, given); err != nil {
+			return d, fmt.Errorf("%s: %w", p.login.key, err)
+		}
+		d.ExactClientID, d.ExactUsername, d.AnyUsername = !p.login.Uses("%c"), !p.login.Uses("%u"), !p.login.Uses("%u")
+		return d, nil
 	case len(r.rows) > 1:
 		return d, fmt.Errorf("%s returns more than one row", p.login.key)
 	}

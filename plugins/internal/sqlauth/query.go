@@ -37,6 +37,18 @@ type result struct {
 	rows    [][]any // see normalize
 }
 
+// record returns a row by the names of its columns.
+func (r result) record(row int) backend.Record {
+	fields := backend.Record{}
+	for i, name := range r.columns {
+		fields[name] = nil
+		if value, ok := text(r.rows[row][i]); ok {
+			fields[name] = value
+		}
+	}
+	return fields
+}
+
 // run returns at most limit rows.
 func (p *Plugin) run(ctx context.Context, q *query, values placeholder.Values, limit int) (r result, err error) {
 	if login := p.Login(); login.Rejection != nil && p.db.Stats().OpenConnections == 0 { // each client would cost a failed login
@@ -44,6 +56,9 @@ func (p *Plugin) run(ctx context.Context, q *query, values placeholder.Values, l
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
+	if p.emqx5 {
+		values = values.AsInEMQX5()
+	}
 	args := q.Args(values)
 	err = p.retry(ctx, func() (err error) {
 		r, err = p.runOnce(ctx, q, args, limit)

@@ -27,6 +27,12 @@ func (p *Plugin) FetchRules(ctx context.Context, c *engine.ClientInfo) (engine.A
 	}
 	unsafe := unsafeInTopics(p.acl.ResultNames(), values)
 	list := p.policy.NewRules(c)
+	if p.emqx5 {
+		for i := range r.rows {
+			list.AddEMQX5(r.record(i), func(rule acl.Rule) error { return checkBuiltTopic(rule, unsafe) })
+		}
+		return list.Finish(p.nomatch, len(r.rows) > 0)
+	}
 	for _, row := range slices.Backward(r.rows) { // the last row that matches decides, as in EMQ
 		rule, err := parseRule(row)
 		if err == nil {
@@ -132,8 +138,10 @@ func unsafeInTopics(names []string, values placeholder.Values) (unsafe []string)
 // checkBuiltTopic rejects a rule whose topic may have been built from an unsafe value. A wildcard only widens a deny,
 // but a value that reads as a placeholder would redirect it.
 func checkBuiltTopic(rule acl.Rule, unsafe []string) error {
+	text := strings.ToLower(rule.Topic)
+	unescaped := strings.ReplaceAll(text, "${%}", "%")
 	for _, value := range unsafe {
-		if strings.Contains(strings.ToLower(rule.Topic), value) && (!rule.Deny || strings.Contains(value, "%") || strings.Contains(value, "${")) {
+		if (strings.Contains(text, value) || strings.Contains(unescaped, value)) && (!rule.Deny || strings.Contains(value, "%") || strings.Contains(value, "${")) {
 			return fmt.Errorf("the topic %.100q may be built from a value that is missing or contains one of + # / %% $", rule.Topic)
 		}
 	}

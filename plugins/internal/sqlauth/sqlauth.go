@@ -75,6 +75,7 @@ type Plugin struct {
 	timeout   time.Duration
 	pool      int
 	form      password.Form
+	emqx5     bool // see backend.FormatKey
 	login     *query
 	super     *query
 	acl       *query
@@ -142,7 +143,7 @@ func (p *Plugin) configure(cfg *config.Config) (err error) {
 	p.shipped = strings.Join(strings.Fields(strings.TrimRight(cfg.String(p.acl.key), "; \t")), " ") == shippedRules
 	p.pool = cfg.Int(d.Prefix + ".pool")
 	p.nomatch = backend.Nomatch(cfg.String(d.Prefix + ".acl_nomatch"))
-	p.anonymous = backend.Anonymous(cfg.String(d.Prefix + ".anonymous"))
+	p.emqx5, p.anonymous = backend.IsEMQX5(cfg, d.Prefix), backend.AnonymousPolicy(cfg, d.Prefix)
 	return nil
 }
 

@@ -16,6 +16,8 @@ type Zone struct {
 	PublishRate          float64 // messages per second; 0 is no limit
 	PublishBurst         int64
 	AllowAnonymous       bool
+	EnableAuthn          bool
+	ClientAttributes     string
 	EnableACL            bool
 	EnableBan            bool
 	EnableStats          bool
@@ -65,6 +67,8 @@ func (c *Config) Zone(name string) Zone {
 		Release:              c.release(),
 		IdleTimeout:          c.Duration(p + "idle_timeout"),
 		AllowAnonymous:       c.Bool(p + "allow_anonymous"),
+		EnableAuthn:          c.Bool(p + "enable_authn"),
+		ClientAttributes:     c.String(p + "client_attrs"),
 		EnableACL:            c.Bool(p + "enable_acl"),
 		EnableBan:            c.Bool(p + "enable_ban"),
 		EnableStats:          c.Bool(p + "enable_stats"),

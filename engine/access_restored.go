@@ -26,10 +26,10 @@ func isPasswordOnly(a any) bool {
 }
 
 // forAnyLogin returns the form of rules that decides for a client whose login is unknown. It returns nil if a login or
-// another entry of the chain could overrule rules.
+// another entry of the chain could overrule rules, or if only a login reveals the mountpoint.
 func (e *Engine) forAnyLogin(rules Authorizer) Authorizer {
 	dependent, ok := rules.(LoginDependent)
-	ok = ok && len(e.authorizers.get()) == 1 &&
+	ok = ok && len(e.authorizers.get()) == 1 && !e.mountsByAttribute() &&
 		!slices.ContainsFunc(e.authenticators.get(), func(l chainEntry[authEntry]) bool { return !isPasswordOnly(l.value.a) })
 	e.methods.mu.RLock()
 	methods := slices.Collect(maps.Values(e.methods.m))

@@ -16,16 +16,22 @@ type LoginStep struct {
 // authenticator up to the one that decides. It may block until ctx is done. Its calls do not count against
 // AuthLimits.Concurrent.
 func (e *Engine) ExplainLogin(ctx context.Context, r *ConnectRequest) (d Decision, steps []LoginStep) {
-	for _, l := range e.authenticators.get() {
+	z, _ := e.Zone(r.Zone) // a zone that does not exist overrides nothing
+	if r.Attributes == nil && z.attributes != nil {
+		hs := &handshake{req: *r}
+		hs.req.Attributes = z.initialAttributes(hs)
+		r = &hs.req
+	}
+	for _, l := range e.authenticatorsOf(&z) {
 		began := e.now()
 		d := l.value.evaluate(ctx, r)
 		steps = append(steps, LoginStep{l.name, d, e.now().Sub(began)})
 		if d.Result != Ignore {
+			d.Attributes = r.Attributes.With(d.Attributes)
 			return d, steps
 		}
 	}
-	z, _ := e.Zone(r.Zone) // a zone that does not exist overrides nothing
-	d = Decision{Result: Deny, Why: "no authenticator recognized the client"}
+	d = Decision{Result: Deny, Why: "no authenticator recognized the client", Attributes: r.Attributes}
 	if e.allowsAnonymous(&z) {
 		d.Result, d.ExactUsername, d.ExactClientID, d.AnyUsername = Allow, true, true, true
 	}

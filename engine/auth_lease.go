@@ -7,16 +7,19 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Attributes are facts about a client that its authenticator provides, such as the claims of a token. They are
+// Attributes are facts about a client that its zone or its authenticator provides, such as the claims of a token. They are
 // immutable. A nil *Attributes is valid and empty.
-type Attributes struct{ m map[string]string }
+type Attributes struct {
+	m       map[string]string
+	initial *Attributes // the part that the zone has provided, or nil
+}
 
 // NewAttributes returns Attributes with a copy of m, or nil if m is empty.
 func NewAttributes(m map[string]string) *Attributes {
 	if len(m) == 0 {
 		return nil
 	}
-	return &Attributes{maps.Clone(m)}
+	return &Attributes{m: maps.Clone(m)}
 }
 
 // Get returns the value of an attribute and whether it exists.

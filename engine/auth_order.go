@@ -79,6 +79,14 @@ type authEntry struct {
 	screener Screener  // nil unless a is a Screener
 }
 
+// authenticatorsOf returns the authenticator chain for the listeners of a zone.
+func (e *Engine) authenticatorsOf(z *Zone) []chainEntry[authEntry] {
+	if z.SkipAuthenticators {
+		return nil
+	}
+	return e.authenticators.get()
+}
+
 // AddAuthenticator adds a to the authenticator chain. Authenticators with higher sequence numbers are called first, and
 // among equal numbers the one added last. SetAuthOrder takes precedence over this order.
 //

@@ -58,9 +58,11 @@ func ProbeLogin(ctx context.Context, l *Listener, p Probe) (out ProbeResult) {
 		return out
 	}
 	c.username, c.hasUsername, c.superuser = r.Username, r.HasUsername, d.Superuser
-	c.mountpoint, out.Code, _ = fillMountpoint(cmp.Or(d.Mountpoint, l.mountpoint(c.zone.load())), c.tenant, r.ClientID, r.Username)
+	attributes := r.Attributes.With(d.Attributes)
+	c.mountpoint, out.Code, _ = fillMountpoint(cmp.Or(d.Mountpoint, l.mountpoint(c.zone.load())), c.tenant, r.ClientID, r.Username, attributes)
 	if out.Code == packet.Success {
 		out.Client, out.Claimant = c.describeAdmitted(hs), *c.claimant()
+		out.Client.Attributes = attributes
 	}
 	return out
 }
@@ -73,7 +75,7 @@ func (p *Probe) authenticate(ctx context.Context, l *Listener, hs *handshake) (D
 	case hs.certName && l.options().PeerCertLogin:
 		return Decision{Result: Allow}, ""
 	}
-	for _, a := range l.e.authenticators.get() {
+	for _, a := range l.e.authenticatorsOf(l.opts.Load().zone.load()) {
 		if a.value.pool != nil && p.MayAsk != nil && !p.MayAsk(a.name) {
 			continue
 		}

@@ -130,7 +130,7 @@ func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 	if hs.certName && c.l.options().PeerCertLogin {
 		return c.admit(b, hs, Decision{Result: Allow, ExactUsername: true, ExactClientID: true})
 	}
-	return c.authenticate(b, hs, b.e.authenticators.get())
+	return c.authenticate(b, hs, b.e.authenticatorsOf(z))
 }
 
 // banned reports whether the client's ID, username or address is banned.
@@ -200,7 +200,7 @@ func (hs *handshake) fillRequest(c *Conn) {
 	}
 }
 
-// checkConnect gives a client the ID that bans and authenticators see. It also checks the limits of the listener's zone z ahead of
+// checkConnect gives a client the ID and the attributes that bans and authenticators see. It also checks the limits of the listener's zone z ahead of
 // applyZones, so that no authenticator is called for a client that exceeds them.
 func (c *Conn) checkConnect(hs *handshake, z *Zone) packet.ReasonCode {
 	p, r := &hs.connect, &hs.req
@@ -215,6 +215,7 @@ func (c *Conn) checkConnect(hs *handshake, z *Zone) packet.ReasonCode {
 		}
 		r.ClientID, hs.assigned = newClientID(), true // [MQTT-3.1.3-6] [MQTT-3.2.2-16]
 	}
+	r.Attributes = z.initialAttributes(hs)
 	return z.checkConnectLimits(p, r.ClientID)
 }
 
@@ -466,6 +467,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 			return c.refuse(b, packet.NotAuthorized)
 		}
 	}
+	d.Attributes = r.Attributes.With(d.Attributes)
 	c.applyLogin(d)
 	c.keepAlive = p.KeepAlive
 	if z.ServerKeepAlive > 0 && p.Version == packet.V5 { // [MQTT-3.2.2-21]; an MQTT 3.x CONNACK cannot carry it
@@ -473,7 +475,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	}
 	c.receiveMax, c.maxPacket = p.ReceiveMaximum, p.MaximumPacketSize
 	c.problemInfo = p.Version == packet.V5 && !p.NoProblemInfo
-	if code := c.mount(b, hs, z, d.Mountpoint); code != packet.Success {
+	if code := c.mount(b, hs, z, &d); code != packet.Success {
 		return c.refuse(b, code)
 	}
 	if code := c.precheckConnections(b, hs); code != packet.Success {
@@ -489,7 +491,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	var w *will
 	if p.Will != nil {
 		w = c.newWill(p.Will, r)
-		w.local = c.loginDenies(w, func() ClientInfo { return c.describeAdmitted(hs) })
+		w.local = c.loginDenies(w, func() ClientInfo { return c.describeAdmitted(hs) }) || c.attributesDeny(b, hs, w)
 	}
 	c.mu.Lock()
 	c.connectedAt, c.will = b.now, w

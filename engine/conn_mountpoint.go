@@ -16,13 +16,13 @@ import (
 
 // mount sets the client's mountpoint from the template of its login, or else the configured one. It returns a failure
 // code if the result could expose the topics of other clients.
-func (c *Conn) mount(b *Batch, hs *handshake, z *Zone, ofLogin string) packet.ReasonCode {
-	r, template := &hs.req, cmp.Or(ofLogin, c.l.mountpoint(z))
+func (c *Conn) mount(b *Batch, hs *handshake, z *Zone, d *Decision) packet.ReasonCode {
+	r, template := &hs.req, cmp.Or(d.Mountpoint, c.l.mountpoint(z))
 	if template == "" && c.tenant == nil {
 		return packet.Success
 	}
 	var code packet.ReasonCode
-	if c.mountpoint, code, hs.why = fillMountpoint(template, c.tenant, r.ClientID, r.Username); code == packet.Success {
+	if c.mountpoint, code, hs.why = fillMountpoint(template, c.tenant, r.ClientID, r.Username, d.Attributes); code == packet.Success {
 		c.mounted = levels(c.mountpoint) - 1
 	} else if suppressed, ok := mayLog(&b.e.misnamed, b.now); ok {
 		b.e.log.Warn("client refused: its mountpoint cannot be filled in", "clientid", clipName(r.ClientID), "username", clipName(r.Username),
@@ -32,19 +32,22 @@ func (c *Conn) mount(b *Batch, hs *handshake, z *Zone, ofLogin string) packet.Re
 }
 
 // fillMountpoint returns the mountpoint of a client of t, which may be nil, or the code and the reason for refusing it.
-func fillMountpoint(template string, t *tenant, clientID, username string) (mountpoint string, code packet.ReasonCode, why string) {
+func fillMountpoint(template string, t *tenant, clientID, username string, attributes *Attributes) (mountpoint string, code packet.ReasonCode, why string) {
 	if p := topic.UnknownPlaceholder(template); p != "" {
 		return "", packet.ServerUnavailable, "the mountpoint has the unknown placeholder " + p
 	}
 	o := topic.Owner{ClientID: t.own(clientID), Username: t.own(username)}
-	if filled, ok := topic.FillMountpoint(template, o); ok {
+	if filled, ok := topic.FillMountpointWith(template, o, attributes.Get); ok {
 		if t != nil {
 			filled = t.topics + filled
 		}
 		return filled, packet.Success, ""
 	}
 	const rule = " in a mountpoint must not be empty, contain /, + or #, or begin with $"
-	if _, ok := topic.FillMountpoint(template, topic.Owner{ClientID: "id", Username: o.Username}); !ok {
+	if _, ok := topic.FillMountpointWith(template, topic.Owner{ClientID: "id", Username: "name"}, attributes.Get); !ok {
+		return "", packet.NotAuthorized, "a client attribute" + rule
+	}
+	if _, ok := topic.FillMountpointWith(template, topic.Owner{ClientID: "id", Username: o.Username}, attributes.Get); !ok {
 		return "", packet.BadUserNameOrPassword, "a username" + rule
 	}
 	return "", packet.ClientIdentifierNotValid, "a client ID" + rule
@@ -121,7 +124,7 @@ func (s *Session) knownMountpoint() (mountpoint string, known bool) {
 
 // mountpoint returns the mountpoint that s belongs to, or "". For a session that was restored or has moved here, it is the
 // longest mountpoint that a listener would give the client and that contains the session's first filter. Without such a
-// listener it is that of the zone and the tenant. A mountpoint from a login is unknown until the client returns. The caller
+// listener it is that of the zone and the tenant. A mountpoint from a login or an attribute is unknown until the client returns. The caller
 // holds either Session.mu or sessions.mu.
 func (s *Session) mountpoint() string {
 	if m := s.mounting.Load(); m != nil {
@@ -131,7 +134,7 @@ func (s *Session) mountpoint() string {
 		return ""
 	}
 	t := s.e.tenants.of(s.clientID)
-	best, code, _ := fillMountpoint(s.policy().Mountpoint, t, s.clientID, s.username)
+	best, code, _ := fillMountpoint(s.policy().Mountpoint, t, s.clientID, s.username, nil)
 	if code != packet.Success && t != nil {
 		best = t.topics
 	}
@@ -146,7 +149,7 @@ func (s *Session) mountpoint() string {
 	}
 	found := ""
 	for _, template := range *templates {
-		if m, _, _ := fillMountpoint(template, t, s.clientID, s.username); len(m) > len(found) && strings.HasPrefix(first[0].bare(), m) {
+		if m, _, _ := fillMountpoint(template, t, s.clientID, s.username, nil); len(m) > len(found) && strings.HasPrefix(first[0].bare(), m) {
 			found = m
 		}
 	}
@@ -181,6 +184,21 @@ type mountpoints struct {
 	ofListeners atomic.Pointer[[]string] // nil if no listener has one
 	reviewed    uint32                   // the value of Engine.limitsVersion at the last review; only Advance uses it
 	warned      map[string]string        // the mountpoints at that review, by zone or listener; likewise
+}
+
+// mountsByAttribute reports whether the mountpoint of a listener or a zone has a client attribute.
+func (e *Engine) mountsByAttribute() bool {
+	if slices.ContainsFunc(e.Listeners(), func(l ListenerInfo) bool { return topic.HasAttribute(l.Mountpoint) }) {
+		return true
+	}
+	e.zones.mu.Lock()
+	defer e.zones.mu.Unlock()
+	for _, z := range e.zones.m {
+		if topic.HasAttribute(z.load().Mountpoint) {
+			return true
+		}
+	}
+	return false
 }
 
 // reviewMountpoints reports the mountpoints that do not separate clients, after a zone or a listener has changed.
@@ -220,7 +238,7 @@ func (e *Engine) reviewMountpoints() {
 		m.ofListeners.Store(nil)
 	}
 	if len(invalid) > 0 {
-		e.alarms.Update(alarm.MountpointInvalid.New(strings.Join(invalid, "; ") + "; use ${username} or ${clientid}"))
+		e.alarms.Update(alarm.MountpointInvalid.New(strings.Join(invalid, "; ") + "; use ${username}, ${clientid} or ${client_attrs.NAME}"))
 	} else {
 		e.alarms.Clear(alarm.MountpointInvalid.ID())
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/tokenbucket"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/clientattr"
 )
 
 // ErrBadSetting is wrapped by every error about an invalid value in [Settings], [Zone] or [ListenerOptions].
@@ -147,10 +148,17 @@ type Zone struct {
 	KeepAliveBackoff float64       // a client times out after 2 * backoff * keep-alive; 0.75 gives the standard's 1.5
 	ServerKeepAlive  uint16        // overrides the keep-alive of MQTT 5.0 clients unless 0 [MQTT-3.2.2-21]
 
-	AllowAnonymous       *bool // nil means Settings.AllowAnonymous
-	EnableACL            bool
-	EnableBan            bool
-	ACLDenyAction        DenyAction        // empty means Settings.ACLDenyAction
+	AllowAnonymous *bool // nil means Settings.AllowAnonymous
+	EnableACL      bool
+	EnableBan      bool
+	ACLDenyAction  DenyAction // empty means Settings.ACLDenyAction
+	// SkipAuthenticators makes every client of the zone's listeners anonymous, unless it uses an AuthMethod or a certificate login.
+	SkipAuthenticators bool
+	// ClientAttributes defines attributes for the clients of the zone's listeners, as in "site = nth(1, tokens(clientid, '-'))".
+	// Semicolons separate definitions. Decision.Attributes takes precedence.
+	ClientAttributes string
+	attributes       clientattr.Definitions // parsed by SetZone
+
 	UseUsernameAsID      bool              // use the username as the client ID
 	RejectOtherUser      bool              // reject a client whose client ID has another user's session, even with clean start
 	Mountpoint           string            // prefix of all topics and filters; %c is the client ID and %u the username
@@ -252,6 +260,9 @@ func (z Zone) Validate() error {
 	}
 	if z.ACLDenyAction != "" && z.ACLDenyAction != DenyIgnore && z.ACLDenyAction != DenyDisconnect {
 		bad("ACLDenyAction", "must be ignore or disconnect")
+	}
+	if _, err := clientattr.Parse(z.ClientAttributes); err != nil {
+		bad("ClientAttributes", "is invalid: "+err.Error())
 	}
 	if strings.ContainsAny(z.Mountpoint, "+#\x00") {
 		bad("Mountpoint", "has a wildcard or a zero byte")

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
+
+	"github.com/lacewing-mqtt/lacewing/internal/clientattr"
 )
 
 // zoneRef is the handle through which listeners and sessions refer to a zone. Its value may be replaced at any time.
@@ -34,6 +36,7 @@ func (e *Engine) SetZone(name string, z Zone) error {
 	if err := z.Validate(); err != nil {
 		return fmt.Errorf("zone %s: %w", name, err)
 	}
+	z.attributes, _ = clientattr.Parse(z.ClientAttributes) // it has been validated
 	z.QueuePriorities = maps.Clone(z.QueuePriorities)
 	e.zones.mu.Lock()
 	defer e.zones.mu.Unlock()

@@ -18,10 +18,11 @@ type will struct {
 	delay uint32                   // in seconds
 	info  *ClientInfo              // the client, for the access rules; nil if there are no rules
 	acl   atomic.Pointer[aclCache] // the client's cached access rules
-	// local means that the rules from the client's login deny the will. Those rules are not persisted, so the will is
+	// local means that the rules or attributes from the client's login deny the will. They are not persisted, so the will is
 	// neither persisted nor sent to other nodes.
-	local   bool
-	tooLate *atomic.Bool // see unclaimedConn.concluded; nil unless its connection was accepted without a claim
+	local    bool
+	restored bool         // info lacks the client's attributes
+	tooLate  *atomic.Bool // see unclaimedConn.concluded; nil unless its connection was accepted without a claim
 
 	connection int64  // see Derivation.Connection; 0 if unknown
 	copiedIn   uint64 // the epoch in which the registry got a copy that it may publish, or 0; see home_will.go
@@ -38,7 +39,7 @@ type will struct {
 // restoredWill converts a will from the store or from another node. Neither records how the client logged in, so deny
 // rules apply to all spellings of its names.
 func restoredWill(w *StoredWill) *will {
-	out := &will{m: w.Message, delay: w.Delay}
+	out := &will{m: w.Message, delay: w.Delay, restored: true}
 	if w.Author != nil {
 		author := *w.Author
 		author.FoldUsername, author.FoldClientID = true, true

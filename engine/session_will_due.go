@@ -105,7 +105,12 @@ func (b *Batch) tryWill(w *will, isPostponed bool) (q *aclLookup, done bool) {
 		return nil, true
 	}
 	if w.info != nil {
-		allow, q := e.permittedWith(w.info, &w.acl, ActionPublish, m.Topic, optionsOf(m.QoS, m.Retain), b.now)
+		info := w.info
+		if w.restored && info.Attributes == nil {
+			info = new(*info)
+			info.Attributes = e.AttributesByName(info)
+		}
+		allow, q := e.permittedWith(info, &w.acl, ActionPublish, m.Topic, optionsOf(m.QoS, m.Retain), b.now)
 		if q != nil {
 			return q, false
 		}

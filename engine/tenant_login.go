@@ -168,7 +168,7 @@ func (e *Engine) ExplainAdmission(c *ClientInfo, d Decision) (step string, err e
 	if (binds || zone.load().UseUsernameAsID) && r.Username != "" && d.ClientID == "" {
 		r.ClientID = r.Username
 	}
-	if c.Mountpoint, _, why = fillMountpoint(cmp.Or(d.Mountpoint, zone.load().Mountpoint), t, r.ClientID, r.Username); why != "" {
+	if c.Mountpoint, _, why = fillMountpoint(cmp.Or(d.Mountpoint, zone.load().Mountpoint), t, r.ClientID, r.Username, d.Attributes); why != "" {
 		return "mountpoint", errors.New(why)
 	}
 	c.ClientID, c.Username, c.HasUsername = r.ClientID, r.Username, c.HasUsername || d.Username != ""

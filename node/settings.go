@@ -81,6 +81,7 @@ func zone(c config.Zone) engine.Zone {
 	z.KeepAliveBackoff = c.KeepAliveBackoff
 	z.ServerKeepAlive = uint16(min(c.ServerKeepAlive, math.MaxUint16))
 	z.AllowAnonymous = &c.AllowAnonymous
+	z.SkipAuthenticators, z.ClientAttributes = !c.EnableAuthn, c.ClientAttributes
 	z.EnableACL = c.EnableACL
 	z.EnableBan = c.EnableBan
 	z.HideFigures = !c.EnableStats

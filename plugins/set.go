@@ -269,6 +269,10 @@ func (s *Set) Running(name string) (Plugin, bool) {
 
 // Strict reports whether any running plugin rejects every client that it does not know.
 func (s *Set) Strict() bool {
+	cfg := s.opt.States.Config()
+	if slices.ContainsFunc(cfg.Zones(), func(zone string) bool { return !cfg.Zone(zone).EnableAuthn }) { // no plugin sees its clients
+		return false
+	}
 	for _, e := range s.entries {
 		if p, ok := e.running().(Strict); ok && p.Strict() {
 			return true

@@ -7,7 +7,7 @@
 //	{allow, all}.
 //
 // The first matching rule decides. A rule selects clients: all, a username, a client ID, a regular expression for
-// either name, an address or network, or a combination of these with 'and' and 'or'. It then names an action (subscribe, publish or pubsub) and a list of
+// either name, an address or network, a client attribute, or a combination of these with 'and' and 'or'. It then names an action (subscribe, publish or pubsub) and a list of
 // topics. Each topic is a filter, or {eq, Topic} for a literal comparison. A deny rule may also use {overlap,
 // Filter}, which matches every subscription that could receive a topic matching Filter.
 //

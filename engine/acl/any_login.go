@@ -12,7 +12,7 @@ func (r *Rules) ForAnyLogin() engine.Authorizer {
 	out := &Rules{}
 	for _, u := range r.rules {
 		allow := u.verdict == engine.Allow
-		u.selector = withoutNetworks(u.selector, allow)
+		u.selector = withoutLogin(u.selector, allow)
 		switch {
 		case !slices.ContainsFunc(u.topics, dependsOnLogin):
 		case allow:
@@ -30,16 +30,16 @@ func dependsOnLogin(p pattern) bool {
 	return slices.ContainsFunc(p.parts, func(x part) bool { return x.kind == attribute || x.kind == certCommonName })
 }
 
-// withoutNetworks replaces each condition on the address with one that always or never matches.
-func withoutNetworks(w selector, matches bool) selector {
+// withoutLogin replaces each condition on the address or an attribute with one that always or never matches.
+func withoutLogin(w selector, matches bool) selector {
 	each := func(members []selector) (out []selector) {
 		for _, m := range members {
-			out = append(out, withoutNetworks(m, matches))
+			out = append(out, withoutLogin(m, matches))
 		}
 		return out
 	}
 	switch w := w.(type) {
-	case network:
+	case network, having:
 		if matches {
 			return anyClient{}
 		}

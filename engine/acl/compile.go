@@ -2,6 +2,7 @@ package acl
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -125,6 +126,9 @@ func compileSelector(t *term, s spelling) (selector, *fault) {
 	if t.isAtom("all") {
 		return anyClient{}, nil
 	}
+	if t.kind == tuple && len(t.elems) > 0 && t.elems[0].isAtom("client_attr") {
+		return compileAttribute(t)
+	}
 	if t.kind != tuple || len(t.elems) != 2 || t.elems[0].kind != atom {
 		return nil, t.fault("expected all, {user, Name}, {client, ID}, {ipaddr, Network}, {'and', List} or {'or', List}, found %s", clip(t))
 	}
@@ -175,12 +179,29 @@ func compileSelector(t *term, s spelling) (selector, *fault) {
 			return allOf(all), nil
 		}
 		return anyOf(all), nil
-	case "username", "clientid", "ipaddrs", "client_attr":
+	case "username", "clientid", "ipaddrs":
 		return nil, t.fault("%s is a client selector of EMQX 5; convert the file with lacewing migrate, or use user, client or ipaddr", clip(t.elems[0]))
 	default:
 		return nil, t.fault("unknown client selector %s; use user, client, ipaddr, 'and' or 'or'", clip(t.elems[0]))
 	}
 	return nil, arg.fault("%s is not a valid argument for %s", clip(arg), t.elems[0].word)
+}
+
+// compileAttribute compiles {client_attr, Name, Value}, whose value may be {re, Expression}.
+func compileAttribute(t *term) (selector, *fault) {
+	if len(t.elems) == 3 && t.elems[1].kind == text {
+		switch name, value := t.elems[1].word, t.elems[2]; {
+		case value.kind == text:
+			return having{name: name, value: value.word}, nil
+		case value.kind == tuple && len(value.elems) == 2 && value.elems[0].isAtom("re") && value.elems[1].kind == text:
+			pattern, err := regexp.Compile(value.elems[1].word)
+			if err != nil {
+				return nil, value.fault("%s is not a valid regular expression: %v", clip(value.elems[1]), err)
+			}
+			return having{name: name, pattern: pattern}, nil
+		}
+	}
+	return nil, t.fault(`expected {client_attr, "NAME", "VALUE"} or {client_attr, "NAME", {re, "EXPRESSION"}}, found %s`, clip(t))
 }
 
 // clip formats t for an error message, truncated to 80 bytes.

@@ -87,6 +87,20 @@ func (m matching) is(c *engine.ClientInfo) bool {
 	return m.exact.MatchString(name) || m.spelling.folds(login) && m.anyCase.MatchString(strings.TrimSpace(name))
 }
 
+// having selects the clients that have an attribute with a certain value, or with a match of pattern if that is not nil.
+type having struct {
+	name, value string
+	pattern     *regexp.Regexp
+}
+
+func (h having) is(c *engine.ClientInfo) bool {
+	value, ok := c.Attributes.Get(h.name)
+	if h.pattern != nil {
+		return ok && h.pattern.MatchString(value)
+	}
+	return ok && value == h.value
+}
+
 func (anyClient) is(*engine.ClientInfo) bool { return true }
 
 func (n network) is(c *engine.ClientInfo) bool {

@@ -67,22 +67,45 @@ var longPlaceholders = strings.NewReplacer("${username}", "%u", "${clientid}", "
 // FillMountpoint returns the mountpoint that template gives a client. ${username} and ${clientid} are like %u and %c. ok is
 // false if a name is not acceptable for [Mounting].
 func FillMountpoint(template string, o Owner) (mountpoint string, ok bool) {
+	return FillMountpointWith(template, o, func(string) (string, bool) { return "", false })
+}
+
+// attributePrefix begins the placeholder for a client attribute.
+const attributePrefix = "${client_attrs."
+
+// HasAttribute reports whether a mountpoint has the placeholder ${client_attrs.NAME}.
+func HasAttribute(template string) bool { return strings.Contains(template, attributePrefix) }
+
+// FillMountpointWith is FillMountpoint for a client that has attributes. The rules for names also apply to their values.
+func FillMountpointWith(template string, o Owner, attribute func(name string) (string, bool)) (mountpoint string, ok bool) {
 	if o.Username == "" && !strings.Contains(template, "${username}") {
 		o.Username = "%u" // clients without a username share one mountpoint, as in EMQ
 	}
 	if strings.Contains(template, "${") {
 		template = longPlaceholders.Replace(template)
 	}
-	filled, ok := Fill(nil, template, o, Mounting)
-	return string(filled), ok
+	var filled []byte
+	for {
+		before, rest, found := strings.Cut(template, attributePrefix)
+		if filled, ok = Fill(filled, before, o, Mounting); !ok || !found {
+			return string(filled), ok
+		}
+		name, after, _ := strings.Cut(rest, "}")
+		value, _ := attribute(name)
+		if filled, ok = Fill(filled, "%c", Owner{ClientID: value}, Mounting); !ok {
+			return "", false
+		}
+		template = after
+	}
 }
 
-// UnknownPlaceholder returns the first placeholder in a mountpoint that FillMountpoint does not replace, or "". Besides
+// UnknownPlaceholder returns the first placeholder in a mountpoint that FillMountpointWith does not replace, or "". Besides
 // ${...}, it recognizes the short placeholders that other settings accept, such as %a, unless they begin a word.
 func UnknownPlaceholder(template string) string {
 	for i := 0; i+1 < len(template); i++ {
 		switch rest := template[i:]; {
 		case strings.HasPrefix(rest, "${username}"), strings.HasPrefix(rest, "${clientid}"):
+		case strings.HasPrefix(rest, attributePrefix) && strings.Index(rest, "}") > len(attributePrefix):
 		case strings.HasPrefix(rest, "${"):
 			return strings.SplitAfter(rest, "}")[0]
 		case rest[0] == '%' && strings.Contains("aACdelmpPrt", rest[1:2]) && (len(rest) == 2 || strings.Contains("/-_.:%", rest[2:3])):

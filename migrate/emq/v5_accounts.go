@@ -40,24 +40,10 @@ func (v *reader5) translateAuthentication() {
 	} else {
 		v.forceSetting("mqtt.allow_anonymous", "false", changed("set to false, because the sources lack a part of the configuration, which may have authenticators", withAPI))
 	}
-	builtIn := -1
-	for i, a := range chain {
-		if a.text("mechanism") == "password_based" && a.text("backend") == "built_in_database" {
-			builtIn = i
-		}
-	}
-	for i, a := range chain {
-		f := missing("the settings of this authenticator are not migrated, so its clients are rejected", "set up the equivalent plugin (see docs/guides/databases.md)")
-		if f.open = i < builtIn; f.open {
-			f.why += "; it comes before the built-in database, and may reject some of that database's users"
-		}
-		if i != builtIn {
-			v.list(inventory.Plugins, strings.TrimSuffix(a.text("mechanism")+":"+a.text("backend"), ":"), f)
-		}
-	}
+	builtIn := v.translateChain()
 	switch n := len(v.tables[userTable5]); {
-	case builtIn >= 0:
-		v.translateUsers(chain[builtIn], whole)
+	case builtIn != nil:
+		v.translateUsers(builtIn, whole)
 	case n > 0 && !v.known && len(chain) == 0:
 		v.translateUsers(nil, changed("no source has their authenticator, so EMQX's defaults are assumed: usernames, and SHA-256 with the salt first", withEtc))
 	case n > 0:

@@ -15,8 +15,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// EMQX 5 checks a list of sources in order, and the first matching rule decides. This file concatenates the sources into
-// one ACL file in the same order.
+// EMQX 5 checks a list of sources in order, and the first matching rule decides. This file concatenates the file and the
+// built-in database into one ACL file in the same order. External sources become plugins; see v5_backends.go.
 //
 // The invariant is that the result never allows what EMQX denies. Where a rule cannot be translated exactly, an allow rule
 // matches less and a deny rule matches more. A source that cannot be read becomes {deny, all}, because it might have denied
@@ -25,7 +25,7 @@ import (
 // emqx5Rules matches what only an ACL file of EMQX 5 contains, outside of comment lines.
 var emqx5Rules = lazyregexp.New(`(?m)^[^%\n]*(\{\s*(username|clientid|client_attr|re|qos|retain)\s*,|\}\s*,\s*all\s*,\s*\[|\ball\s*,\s*all\s*,)`)
 
-// translateAuthorization writes one ACL file for all sources of rules, in EMQX's order. Only the rules that become access lists are
+// translateAuthorization writes one ACL file for the local sources of rules, in EMQX's order. Only the rules that become access lists are
 // not in it.
 func (v *reader5) translateAuthorization(ctx context.Context) {
 	settings := v.config.at("authorization")
@@ -51,17 +51,28 @@ func (v *reader5) translateAuthorization(ctx context.Context) {
 		}
 	}
 	for i, source := range sources {
-		switch kind := source.text("type"); kind {
-		case "file":
+		var err error
+		kind := source.text("type")
+		name := "authorization.sources." + kind // a type appears only once
+		switch {
+		case kind != "file" && kind != "built_in_database":
+			err = v.addBackend(name, kind, false, source)
+		case !v.backends.placeLocalRules():
+			err = errors.New("an external source comes between the file and the built-in database, which a node checks together")
+		case kind == "file":
 			v.writeFileRules(ctx, &out, source)
-		case "built_in_database":
-			v.writeDatabaseRules(ctx, &out, i == 0)
 		default:
+			v.writeDatabaseRules(ctx, &out, i == 0)
+		}
+		if err != nil {
+			source.skip()
+			v.backends.placeLocalRules()
 			out.WriteString(denyAll)
-			v.list(inventory.Rules, kind, changed("the settings of this source of rules are not migrated, so {deny, all} takes its place",
-				"set up the equivalent plugin (see docs/guides/databases.md), and remove that rule").asMissing())
+			v.list(inventory.Rules, name, changed("this source of rules is not migrated, so {deny, all} takes its place: "+err.Error(),
+				setUpPlugin+", and remove that rule").asMissing())
 		}
 	}
+	v.finishBackends()
 	if n := len(v.tables["emqx_acl"]); n > 0 {
 		v.count(inventory.Rules, "emqx_acl", n, left("authorization.sources does not use the built-in database", ""))
 	}
@@ -253,6 +264,9 @@ func (v *reader5) writeRule(out *strings.Builder, source, name string, r rule5) 
 	if allow {
 		verdict, f = "allow", missing("a node cannot express a condition of these allow rules, such as a QoS or a retain flag, so they allow less or nothing", "add suitable rules to acl.conf")
 	}
+	if attribute := v.undefinedAttribute(who + strings.Join(topics, " ")); attribute != "" {
+		exact, f = false, missing("nothing gives clients the attribute "+attribute+", which these rules use", "define it in mqtt.client_attrs_init, or remove the rules")
+	}
 	if who != "" && len(topics) > 0 && (unconditional || !allow) {
 		fmt.Fprintf(out, "{%s, %s, %s, [%s]}.\n", verdict, who, action, strings.Join(topics, ", "))
 	}
@@ -274,7 +288,14 @@ func condition5(t any, allow bool) (who string, exact bool) {
 	switch kind := field(t, 0); {
 	case t == atomAll:
 		return "all", true
-	case term.At(t, 2) != nil: // a client attribute
+	case kind == "client_attr":
+		value := term.At(t, 2)
+		if text, isText := value.(string); isText {
+			who = fmt.Sprintf(`{client_attr, "%s", "%s"}`, escape(term.Text(argument)), escape(text))
+		} else if pattern, isText := term.At(value, 1).(string); isText && term.At(value, 0) == term.Atom("re") {
+			who = fmt.Sprintf(`{client_attr, "%s", {re, "%s"}}`, escape(term.Text(argument)), escape(pattern))
+		}
+	case term.At(t, 2) != nil:
 	case kind == "user", kind == "username", kind == "client", kind == "clientid":
 		kind = strings.TrimSuffix(strings.TrimSuffix(kind, "name"), "id")
 		pattern, isPattern := term.At(argument, 1).(string)

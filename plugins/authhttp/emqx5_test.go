@@ -1,10 +1,13 @@
 package authhttp
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"sync/atomic"
 	"testing"
 
@@ -124,5 +127,54 @@ func TestDefaultRequestsOfEMQX(t *testing.T) {
 		if got := cfg.String("auth.http." + c.key); got != c.want {
 			t.Errorf("%s with %s: got %q, want %q", c.key, c.release, got, c.want)
 		}
+	}
+}
+
+// The decisions follow emqx_authn_http.erl of EMQX 5.8.9, except that a failure is not passed on.
+func TestFormatOfEMQX5(t *testing.T) {
+	var request atomic.Pointer[string]
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		request.Store(new(fmt.Sprint(r.RequestURI, " ", r.Header["X-Key"], " ", string(body))))
+		status, _ := strconv.Atoi(r.URL.Query().Get("id"))
+		w.WriteHeader(cmp.Or(status, http.StatusOK))
+		_, _ = io.WriteString(w, r.Header.Get("X-Answer"))
+	}))
+	defer server.Close()
+	const key = "auth.http.auth_req"
+	b := plugintest.Start(t, Descriptor(), "auth.http.format=emqx5", key+"="+server.URL+"/a%20b/${clientid}?id=${clientid}&site=${client_attrs.site}",
+		key+".content_type=json", key+".params=user=${username},scope=a${,}b", key+".header.x-answer=${password}", key+".header.x-key=login",
+		"auth.http.header.x-key=shared", "auth.http.acl_req.header.x-key=topics")
+	b.Engine.AddAuthenticator("next", 0, allowAll{})
+	b.Engine.SetAuthOrder(name, "next")
+	ask := func(r *engine.ConnectRequest) engine.Decision {
+		_, steps := b.Engine.ExplainLogin(t.Context(), r)
+		return steps[0].Decision
+	}
+	for _, c := range []struct {
+		id, answer string
+		want       engine.Verdict
+	}{
+		{"204", "", engine.Allow}, // without a username or password
+		{"200", `{"result":"allow","tenant":7,"mountpoint":"x/"}`, engine.Allow},
+		{"200", `{"result":"allow","acl":[{"permission":"allow","action":"sub","topics":["a"],"qos":"0,1"}]}`, engine.Allow},
+		{"200", `{"result":"allow","acl":[{"permission":"allow","action":"sub","topic":"a","qos":3}]}`, engine.Deny},
+		{"200", `{"result":"deny"}`, engine.Deny},
+		{"200", `{"result":"ignore"}`, engine.Ignore},
+		{"401", `{"result":"allow"}`, engine.Ignore},
+		{"404", "", engine.Ignore},
+		{"500", "", engine.Deny},
+		{"200", "ok", engine.Deny},
+		{"..", `{"result":"allow"}`, engine.Deny},
+		{"../x", `{"result":"allow"}`, engine.Deny},
+	} {
+		if d := ask(&engine.ConnectRequest{ClientID: c.id, Password: []byte(c.answer)}); d.Result != c.want || d.Mountpoint != "" {
+			t.Errorf("%+v: got %+v", c, d)
+		}
+	}
+	ask(&engine.ConnectRequest{ClientID: "a ?#&%", Attributes: engine.NewAttributes(map[string]string{"site": "x&id=204"})})
+	const want = `/a%20b/a%20%3F%23%26%25?id=a+%3F%23%26%25&site=x%26id%3D204 [login] {"user":"","scope":"a,b"}`
+	if got := *request.Load(); got != want {
+		t.Errorf("got the request %s, want %s", got, want)
 	}
 }

@@ -94,6 +94,7 @@ func TestDatabases(t *testing.T) {
 		{"Documented", "", kind.documented},
 		{"NamesAreData", "", kind.names},
 		{"Rules", "", kind.rules},
+		{"EMQX5", "", kind.emqx5},
 		{"Nomatch", "", kind.nomatch},
 		{"Outage", "", kind.away},
 		{"NoSuperuserColumn", "", kind.superless},

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/clientattr"
 	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 )
 
@@ -110,7 +111,7 @@ const (
 	addressDoc        = "Listen address for %s. A port alone listens on all IPv4 and IPv6 addresses. With port 0, the system chooses a port, which is logged. off disables the listener."
 	acceptorsDoc      = "Number of connections that the listener can accept concurrently."
 	maxHTTPClientsDoc = "Maximum number of clients that are served at a time. Further requests wait for up to 10 seconds, and then get status 503. Up to 16 times as many connections can be open."
-	mountpointDoc     = "End it with a slash. ${clientid} or %c stands for the client ID, and ${username} or %u for the username. A client is refused if the substituted value begins with $, or contains /, + or #. Any other placeholder refuses all clients."
+	mountpointDoc     = "End it with a slash. ${clientid} or %c stands for the client ID, ${username} or %u for the username, and ${client_attrs.NAME} for a client attribute. A client is refused if the substituted value begins with $, or contains /, + or #, or if it lacks the attribute. Any other placeholder refuses all clients."
 	accessDoc         = "Rule that allows or denies connections by source address, for example allow 10.0.0.0/8. Rules are checked in numerical order, and the first match decides. If no rule matches, the connection is allowed. Behind a proxy, the rules see the proxy's address, and bans see the client's."
 )
 
@@ -386,6 +387,10 @@ func zoneKeys() []Key {
 		z(Key{Name: "publish_limit", Type: Rate, Default: "0", V2: v2("mqtt.client.max_publish_rate", "integer"), Guards: Nothing,
 			Doc: "Maximum publish rate of a client: messages per second with an optional burst size (100,500), or messages per period (10,1m). Reading from the client pauses at the limit. A change also applies to connected clients. 0 means no limit."}),
 		inherit("allow_anonymous", "mqtt.allow_anonymous", Flag, Key{Named: map[string]string{"internal": "true"}}),
+		z(Key{Name: "enable_authn", Type: Flag, Default: "on", Unlisted: true, Guards: Logins, Permissive: "false",
+			Doc: "Whether the authentication plugins check the clients of this zone's listeners. With off, passwords are ignored, a client may use any username, and allow_anonymous decides whether it may connect."}),
+		z(Key{Name: "client_attrs", Type: String, Unlisted: true, Check: checkClientAttributes, Guards: Topics,
+			Doc: "Attributes that the clients of this zone's listeners get when they connect, as NAME = EXPRESSION pairs separated by semicolons, such as site = nth(1, tokens(clientid, '-')). docs/reference/access-rules.md lists the variables and functions."}),
 		z(Key{Name: "enable_acl", Type: Flag, Default: "on", Named: map[string]string{"internal": "off"}, Guards: Topics, Permissive: "false",
 			Doc: "Whether access rules (ACL) are checked for this zone's clients."}),
 		z(Key{Name: "enable_ban", Type: Flag, Default: "on", Guards: Logins, Permissive: "false",
@@ -512,6 +517,11 @@ func checkMountpoint(s string) error {
 	return nil
 }
 
+func checkClientAttributes(s string) error {
+	_, err := clientattr.Parse(s)
+	return err
+}
+
 func checkTenant(s string) error {
 	if s == "" {
 		return nil
@@ -525,8 +535,8 @@ func checkKeepAlive(s string) error {
 }
 
 func checkPath(s string) error {
-	if !strings.HasPrefix(s, "/") || strings.ContainsAny(s, "?# ") {
-		return errors.New("is not a path that begins with /")
+	if s != "*" && (!strings.HasPrefix(s, "/") || strings.ContainsAny(s, "?# ")) {
+		return errors.New("is not a path that begins with /, or * for any path")
 	}
 	return nil
 }

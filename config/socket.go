@@ -110,7 +110,7 @@ func (s Socket) transportSuffix() string {
 func webSocketKeys(p, pathKey, path string) []Key {
 	return []Key{
 		{Name: p + pathKey, Type: String, Default: path, Check: checkPath, Guards: Nothing,
-			Doc: "URL path on which WebSocket connections are accepted. A trailing slash and a query string are ignored."},
+			Doc: "URL path on which WebSocket connections are accepted, or * for any path. A trailing slash and a query string are ignored."},
 		{Name: p + ".max_header_size", Type: Bytesize, Default: "8KB", Min: 1 << 10, Max: 64 << 10, Guards: Nothing,
 			Doc: "Maximum size of the WebSocket handshake request, including all headers. A larger request is rejected with status 431. Raise it for browsers that send large cookies."},
 		{Name: p + ".proxy_address_header", Type: String, Check: checkHeader, Guards: Identity, Permissive: WhenSet,

@@ -423,7 +423,7 @@ func TestMountpointNames(t *testing.T) {
 		{"m/%u/", "p", "ann/dev", "", packet.BadUserNameOrPassword, 4},
 		{"m/${username}/${clientid}/", "p", "joe", "m/joe/p/", 0, 0},
 		{"m/${username}/", "p", "", "", packet.BadUserNameOrPassword, 4},
-		{"${client_attrs.tns}/", "p", "joe", "", packet.ServerUnavailable, 3},
+		{"${cert_subject}/", "p", "joe", "", packet.ServerUnavailable, 3},
 		{"m/%a/", "p", "joe", "", packet.ServerUnavailable, 3},
 		{"100%able/", "p", "joe", "100%able/", 0, 0},
 		{"m/%c/", "+", "", "", packet.ClientIdentifierNotValid, 2},

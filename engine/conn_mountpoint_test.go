@@ -147,9 +147,9 @@ func TestMountpointsAreReviewed(t *testing.T) {
 	var log strings.Builder
 	w := newWorld(t, zone(func(z *Zone) { z.Mountpoint = "t1" }), func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	w.pass(time.Second)
-	bad := w.via(ListenerOptions{Mountpoint: "${client_attrs.tns}/"})
+	bad := w.via(ListenerOptions{Mountpoint: "${cert_subject}/"})
 	w.pass(time.Second)
-	if got := w.alarmSummary("mountpoint_invalid"); !strings.Contains(got, "placeholder ${client_attrs.tns}") {
+	if got := w.alarmSummary("mountpoint_invalid"); !strings.Contains(got, "placeholder ${cert_subject}") {
 		t.Errorf("got the alarm %q, want one that names the placeholder", got)
 	}
 	bad.l.Remove()

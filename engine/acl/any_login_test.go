@@ -19,6 +19,8 @@ func TestForAnyLogin(t *testing.T) {
 		{`{deny, {ipaddr, "0.0.0.0/0"}, pubsub, ["#"]}.`, engine.Ignore},
 		{`{deny, {'or', [{ipaddr, "10.0.0.1"}, {user, "ann"}]}, pubsub, ["#"]}.`, engine.Deny},
 		{`{allow, all, pubsub, ["a/${cert_common_name}"]}. {deny, all}.`, engine.Allow},
+		{`{deny, {client_attr, "site", {re, ""}}, pubsub, ["a/b"]}.`, engine.Ignore},
+		{`{allow, {client_attr, "site", "north"}, pubsub, ["a/b"]}.`, engine.Allow},
 		{`{deny, all, pubsub, ["a/${client_attrs.site}"]}.`, engine.Ignore},
 		{`{deny, all, pubsub, ["a/${client_attrs.site}", "a/b"]}.`, engine.Deny},
 	} {

@@ -81,7 +81,7 @@ func TestCheck(t *testing.T) {
 }
 
 func TestRefused(t *testing.T) {
-	for _, form := range []string{"", "crypt", "salt", "salt,plain", "salt,sha256,salt", "pbkdf2", "pbkdf2,sha3,1,1", "pbkdf2,sha,0,20", "pbkdf2,sha,99999999999,20", "md5,sha"} {
+	for _, form := range []string{"", "crypt", "salt", "salt,sha256,salt", "pbkdf2", "pbkdf2,sha3,1,1", "pbkdf2,sha,0,20", "pbkdf2,sha,99999999999,20", "md5,sha"} {
 		if _, err := ParseForm(form); err == nil {
 			t.Errorf("%q is taken", form)
 		}

@@ -65,6 +65,9 @@ func (r *reader) dynsec(file, text string) error {
 		return err
 	}
 	roles := r.roles(file, &f)
+	r.policy.hasControl = true
+	r.left(inventory.Rules, "$CONTROL/#", 1, "the commands of dynamic security are not served, so acl.conf denies these topics",
+		"if a program manages clients through $CONTROL, have it use /api/lacewing/v1/device_users and /api/lacewing/v1/acl/user of the REST API")
 	ofGroup, groupsOf := map[string][]dynsecLink{}, map[string][]dynsecLink{}
 	for _, g := range f.Groups {
 		if _, seen := ofGroup[g.Groupname]; seen || g.Groupname == "" {

@@ -168,12 +168,11 @@ func (r *reader) listener(l *listener, key string) {
 	} else if !l.anonymous && !l.hasLogins() && l.identity() == "" && slices.Contains(r.inv.Plugins, authPlugin) {
 		r.inv.Settings[key] = "off"
 		r.left(inventory.Settings, l.label(), 1, "the listener stays off: it rejects every client, but here it would accept the users of the other listeners", "")
-	} else if strings.HasPrefix(l.kind(), "ws") {
-		r.changed(inventory.Settings, l.label(), 1, "becomes "+key+"; it serves only the path /mqtt, whereas mosquitto accepts any path", "set "+key+".mqtt_path if clients use another path")
 	} else {
 		r.whole(inventory.Settings, l.label(), 1, "becomes "+key)
 	}
 	if strings.HasPrefix(l.kind(), "ws") {
+		r.inv.Settings[key+".mqtt_path"] = "*" // mosquitto ignores the path
 		r.headerSize(key)
 	}
 	r.set("mount_point", key+".mountpoint", l.value("mount_point"))

@@ -35,11 +35,12 @@ type source struct {
 
 // policy holds all of mosquitto's access rules.
 type policy struct {
-	users     map[string]*rights
-	anonymous rights
-	patterns  rights // apply to all clients, after their own rules
-	sources   []source
-	partial   bool // some rules are unknown, so nothing can safely be allowed
+	hasControl bool // mosquitto serves commands below $CONTROL
+	users      map[string]*rights
+	anonymous  rights
+	patterns   rights // apply to all clients, after their own rules
+	sources    []source
+	partial    bool // some rules are unknown, so nothing can safely be allowed
 }
 
 func newPolicy() *policy { return &policy{users: map[string]*rights{}} }

@@ -55,6 +55,9 @@ func (r *reader) aclConf(anonymous bool) string {
 	}
 	w := ruleWriter{translator: translator{reader: r, roots: roots(lists...)}}
 	w.text.WriteString("%% Access rules migrated from mosquitto. The first matching rule applies.\n")
+	if p.hasControl { // a command would be acknowledged, and have no effect
+		w.text.WriteString("{deny, all, pubsub, [\"$CONTROL/#\"]}.\n")
+	}
 
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		if validName(name) {

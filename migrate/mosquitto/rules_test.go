@@ -52,6 +52,18 @@ func TestLossIsARow(t *testing.T) {
 	equal(t, "a/open/x", rulesOf(t, inv).Authorize(info("u", "c"), engine.ActionSubscribe, "a/open/x"), engine.Allow)
 }
 
+func TestControlTopicsAreDeniedAndReported(t *testing.T) {
+	inv := read(t, tree(t, files{"dynamic-security.json": `{"clients": [{"username": "admin", "roles": [{"rolename": "admin"}]}],
+		"roles": [{"rolename": "admin", "acls": [{"acltype": "publishClientSend", "topic": "$CONTROL/dynamic-security/#", "allow": true}]}]}`}), "dynamic-security.json")
+	equal(t, "rows", counted(inv, inventory.Rules, inventory.Left, "are not served"), 1)
+	equal(t, "a command", rulesOf(t, inv).Authorize(info("admin", "c"), engine.ActionPublish, "$CONTROL/dynamic-security/v1"), engine.Deny)
+}
+
+func TestWebSocketListenerServesAnyPath(t *testing.T) {
+	inv := read(t, tree(t, files{"mosquitto.conf": "listener 9001\nprotocol websockets\nallow_anonymous true\n"}))
+	equal(t, "path", inv.Settings["listener.ws.external.mqtt_path"], "*")
+}
+
 func TestDynsecUsers(t *testing.T) {
 	inv := read(t, "testdata", "dynamic-security.json")
 	equal(t, "users", len(inv.Users), 2)

@@ -28,7 +28,7 @@ import (
 
 // Options configure an Upgrader. The zero value is valid.
 type Options struct {
-	// Path is the URL path to serve. The default is "/mqtt". Queries and trailing slashes are ignored.
+	// Path is the URL path to serve, or "*" for any path. The default is "/mqtt". Queries and trailing slashes are ignored.
 	Path string
 	// Forwarding determines the address of a client behind a proxy.
 	Forwarding forwarded.Policy
@@ -47,6 +47,7 @@ type Options struct {
 }
 
 const (
+	anyPath        = "*"
 	defaultPath    = "/mqtt"
 	defaultFrame   = 5 + 268_435_455
 	defaultRequest = 8 << 10
@@ -79,7 +80,7 @@ func (u *Upgrader) Configure(o Options) error {
 	if o.Path == "" {
 		o.Path = defaultPath
 	}
-	if !strings.HasPrefix(o.Path, "/") {
+	if o.Path != anyPath && !strings.HasPrefix(o.Path, "/") {
 		return fmt.Errorf("websocket path %q: must begin with /", o.Path)
 	}
 	o.Path = trimSlashes(o.Path)
@@ -127,7 +128,7 @@ func (u *Upgrader) UpgradeConn(info *engine.ConnInfo, p []byte) (c transport.Cod
 		ReadBufferSize: defaultRequest,
 		OnRequest: func(uri []byte) error {
 			// A proxy may send an absolute URL [RFC 9112, 3.2.2].
-			if u, err := url.ParseRequestURI(string(uri)); err != nil || trimSlashes(u.Path) != o.Path {
+			if u, err := url.ParseRequestURI(string(uri)); err != nil || o.Path != anyPath && trimSlashes(u.Path) != o.Path {
 				return errPath
 			}
 			return nil

@@ -31,7 +31,7 @@ func TestMountpointOfALogin(t *testing.T) {
 		all.Want("tenants/north/state", "on")
 		south.WantNothing("it belongs to another tenant")
 		for _, response := range []string{
-			`{"result":"allow","mountpoint":"a/#"}`, `{"result":"allow","mountpoint":7}`, `{"result":"allow","mountpoint":"${client_attrs.tenant}/"}`,
+			`{"result":"allow","mountpoint":"a/#"}`, `{"result":"allow","mountpoint":7}`, `{"result":"allow","mountpoint":"${attrs.tenant}/"}`,
 			`{"result":"allow","mountpoint":"$SYS/"}`, `{"result":"allow","mountpoint":"a/","Mountpoint":""}`, `result=allow&mountpoint=a/`, `{"mountpoint":"a/"`,
 		} {
 			if _, code := b.Login(plugintest.User("c", "ann", response)); code != packet.ServerUnavailable {

@@ -86,7 +86,7 @@ func newRequest(s *service, cfg *config.Config, kind requestKind) (*request, err
 	if r.proxy, err = s.network.proxy(&http.Request{URL: u}); err != nil {
 		return nil, fmt.Errorf("proxy for %s: %w", key, err)
 	}
-	known := placeholder.Login
+	known := placeholder.WithAttributes(placeholder.Login)
 	if kind == topicRequest {
 		known = placeholder.Topic
 	}

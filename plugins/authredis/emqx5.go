@@ -22,7 +22,7 @@ func (a *authRedis) inFormat(values placeholder.Values) placeholder.Values {
 
 // parseLoginCommand5 accepts the login commands of EMQX 5.
 func parseLoginCommand5(text string) (*command, error) {
-	c, err := parseCommand(text, placeholder.Lookup)
+	c, err := parseCommand(text, placeholder.WithAttributes(placeholder.Lookup))
 	if c == nil {
 		return nil, err
 	}

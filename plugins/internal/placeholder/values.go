@@ -19,17 +19,21 @@ const Undefined = "undefined"
 // attribute begins the canonical name of a client attribute, "%{site}". In a list of names it stands for all of them.
 const attribute = "%{"
 
-var client = []string{"%u", "%c", "%a", "%C", "%d", "%r", "%p", "${peerport}", "${zone}", "${listener}", "${proto_name}", "${proto_ver}", attribute}
+var client = []string{"%u", "%c", "%a", "%C", "%d", "%r", "%p", "${peerport}", "${zone}", "${listener}", "${proto_name}", "${proto_ver}"}
 
 // The canonical names of the placeholders that are available for each kind of request.
 var (
-	// Login is for a client that is connecting. It has a password, and only the attributes that its zone gives it.
+	// Login is for a client that is connecting. It has a password; see also [WithAttributes].
 	Login = slices.Concat(client, []string{"%P"})
 	// Access is for a client that is connected.
-	Access = client
+	Access = slices.Concat(client, []string{attribute})
 	// Topic is for a request about one topic.
 	Topic = slices.Concat(Access, []string{"%A", "%t", "%m", "${action}", "${qos}", "${retain}"})
 )
+
+// WithAttributes adds the client's attributes to a list of available placeholders. At a login, those are the attributes that its zone
+// gives it. It is for plugins that are prepared for a client that lacks one.
+func WithAttributes(known []string) []string { return slices.Concat(known, []string{attribute}) }
 
 // longNames maps the names that appear in ${...} to canonical names.
 var longNames = map[string]string{

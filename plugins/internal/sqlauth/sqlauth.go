@@ -131,7 +131,12 @@ func (p *Plugin) configure(cfg *config.Config) (err error) {
 	if p.form, err = password.ParseForm(cfg.String(d.Prefix + ".password_hash")); err != nil {
 		return fmt.Errorf("%s.password_hash: %w", d.Prefix, err)
 	}
-	if p.login, err = d.newQuery(cfg, "auth_query", placeholder.Login); err != nil {
+	p.emqx5, p.anonymous = backend.IsEMQX5(cfg, d.Prefix), backend.AnonymousPolicy(cfg, d.Prefix)
+	known := placeholder.Login
+	if p.emqx5 {
+		known = placeholder.WithAttributes(known)
+	}
+	if p.login, err = d.newQuery(cfg, "auth_query", known); err != nil {
 		return err
 	}
 	if p.super, err = d.newQuery(cfg, "super_query", placeholder.Login); err != nil {
@@ -143,7 +148,6 @@ func (p *Plugin) configure(cfg *config.Config) (err error) {
 	p.shipped = strings.Join(strings.Fields(strings.TrimRight(cfg.String(p.acl.key), "; \t")), " ") == shippedRules
 	p.pool = cfg.Int(d.Prefix + ".pool")
 	p.nomatch = backend.Nomatch(cfg.String(d.Prefix + ".acl_nomatch"))
-	p.emqx5, p.anonymous = backend.IsEMQX5(cfg, d.Prefix), backend.AnonymousPolicy(cfg, d.Prefix)
 	return nil
 }
 

@@ -1,0 +1,98 @@
+package engine
+
+import (
+	"context"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// attributeLogin accepts every client, and gives it the attribute site if its password is not empty.
+type attributeLogin struct{ seen *Attributes }
+
+func (l *attributeLogin) Authenticate(_ context.Context, r *ConnectRequest) Decision {
+	d := Decision{Result: Allow}
+	if l.seen = r.Attributes; len(r.Password) > 0 {
+		d.Attributes = NewAttributes(map[string]string{"site": string(r.Password)})
+	}
+	return d
+}
+
+// ownSite allows only the topic that is named like the client's attribute site.
+type ownSite struct{}
+
+func (ownSite) Authorize(c *ClientInfo, _ Action, name string) Verdict {
+	if site, _ := c.Attributes.Get("site"); site == name {
+		return Allow
+	}
+	return Deny
+}
+
+func (ownSite) ForAnyLogin() Authorizer { return ownSite{} }
+
+func withPassword(password string) func(*packet.Connect) {
+	return func(c *packet.Connect) { c.Password, c.HasPassword = []byte(password), true }
+}
+
+func TestMountpointWithAttribute(t *testing.T) {
+	w := newWorld(t, zone(func(z *Zone) {
+		z.ClientAttributes, z.Mountpoint = "site = user_property.site; id = clientid", "${client_attrs.site}/%c/"
+	}))
+	for _, site := range []string{"", "a/b", "+", "#", "$SYS"} {
+		p := w.dial(packet.V5)
+		p.say(&packet.Connect{Version: packet.V5, ClientID: "c", User: []packet.UserProperty{{Name: "site", Value: site}}})
+		if code := want[*packet.Connack](p).Code; code != packet.NotAuthorized {
+			t.Errorf("site %q: got %v, want NotAuthorized", site, code)
+		}
+	}
+	w.e.AddAuthorizer("rules", 0, ownSite{})
+	if w.e.forAnyLogin(ownSite{}) != nil {
+		t.Error("the subscriptions of a restored session would be judged without its mountpoint")
+	}
+	login := &attributeLogin{}
+	w.e.AddAuthenticator("login", 0, login)
+	for password, want := range map[string]string{"": "%c/c/", "south": "south/c/"} {
+		w.connect(packet.V5, "c", withPassword(password), func(c *packet.Connect) {
+			c.User = []packet.UserProperty{{Name: "site", Value: "first"}, {Name: "site", Value: "%c"}}
+		})
+		c := w.e.connOf("c")
+		if site, _ := login.seen.Get("site"); site != "%c" || c.mountpoint != want {
+			t.Errorf("password %q: the login saw the site %q, and the mountpoint is %q, want %q", password, site, c.mountpoint, want)
+		}
+		if got := c.attributes().renewed(nil).Map(); got["site"] != "%c" || got["id"] != "c" {
+			t.Errorf("after a re-authentication without attributes: got %v", got)
+		}
+	}
+}
+
+func TestRestoredWillGetsAttributesOfNames(t *testing.T) {
+	w := newWorld(t, zone(func(z *Zone) { z.ClientAttributes = "site = nth(1, tokens(clientid, '-'))" }))
+	w.e.AddAuthenticator("login", 0, &attributeLogin{})
+	w.e.AddAuthorizer("rules", 0, ownSite{})
+	watcher := w.connect(packet.V5, "north-0")
+	watcher.subscribe("north", 0)
+	for password, isLocal := range map[string]bool{"": false, "south": true} {
+		w.connect(packet.V5, "north-1"+password, withPassword(password), func(c *packet.Connect) { c.Will = &packet.Will{Topic: "north"} })
+		if got := w.e.connOf("north-1" + password).will.local; got != isLocal {
+			t.Errorf("site %q from the login: the will is kept out of the store: %t, want %t", password, got, isLocal)
+		}
+	}
+	for _, id := range []string{"south-2", "north-2"} {
+		b := w.e.borrowBatch()
+		w.e.publishWill(b, id, nil, restoredWill(&StoredWill{
+			Message: Message{Topic: "north", Payload: []byte(id)}, Author: &ClientInfo{ClientID: id, Zone: DefaultZoneName},
+		}))
+		b.release()
+	}
+	watcher.expect("north", "north-2", 0)
+	watcher.silent()
+}
+
+func TestZoneWithoutAuthenticators(t *testing.T) {
+	w := newWorld(t, zone(func(z *Zone) { z.SkipAuthenticators = true }))
+	w.e.AddAuthenticator("login", 0, &attributeLogin{})
+	w.connect(packet.V5, "c", withPassword("south"))
+	if c := w.e.connOf("c"); !c.anonymous || c.attributes() != nil {
+		t.Error("the authenticator was called")
+	}
+}

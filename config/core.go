@@ -358,7 +358,7 @@ func mqttKeys() []Key {
 func authKeys() []Key {
 	return []Key{
 		{Name: "auth.order", Type: List, Hot: true, App: "emqx", Check: pluginNames, Guards: Logins,
-			Doc: "Comma-separated authentication plugins, in the order in which they are consulted for logins and access rules. The first plugin that knows the client decides. The names emqx_auth_mysql, auth_mysql and mysql are equivalent. Plugins that are not listed come last. By default, the most recently loaded plugin comes first."},
+			Doc: "Comma-separated authentication plugins, in the order in which they are consulted for logins and access rules. The first plugin that knows the client decides. The names emqx_auth_mysql, auth_mysql and mysql are equivalent. Plugins that are not listed come last. The name internal places the access lists and the ACL file, which otherwise follow all plugins. By default, the most recently loaded plugin comes first."},
 		{Name: "auth.max_concurrent", Type: Integer, Default: "64", Min: 1, Max: 100000, Hot: true,
 			Doc: "Maximum number of concurrent logins for each authentication backend (a database or service), unless the plugin has its own limit, such as a pool size. This limit, auth.max_queue_len, auth.queue_timeout and auth.timeout also apply, separately, to ACL lookups. When an ACL lookup cannot complete in time, the previous result applies, or else the plugin's setting for a failed lookup."},
 		{Name: "auth.max_queue_len", Type: Integer, Default: "100000", Min: 1, Max: 10000000, Hot: true,

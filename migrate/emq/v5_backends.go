@@ -160,7 +160,7 @@ func (b *backend5) validate() {
 	for _, values := range []map[string]string{b.values, b.tuning} {
 		for _, key := range sorted(values) {
 			if _, _, err := b.v.table.Translate(config.Own, b.prefix+key, values[key], false); err != nil && values[key] != "" {
-				b.fail("the value for %s is invalid: %w", b.prefix+key, err)
+				b.fail("the result for %s %w", b.prefix+key, err)
 			}
 		}
 	}

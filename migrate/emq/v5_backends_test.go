@@ -44,14 +44,14 @@ func TestEMQX5Backends(t *testing.T) {
 		"opposite orders": {conf: `authentication = [` + login + `, ` + pgLogin + `], authorization.sources = [{type = postgresql, ` + database + `}, {type = http, ` + web + `}]`,
 			row: "one order for both MISSING", settings: []string{"auth.http.acl_req="}},
 		"two servers": {conf: `authentication = [` + pgLogin + `], authorization.sources = [{type = postgresql, ` + database + `, server = other}]`,
-			row: "auth.pgsql.server MISSING", settings: []string{"auth.pgsql.server=db:5432", "auth.pgsql.acl_query="}},
+			row: "auth.pgsql.server than the authenticator, with which it shares a plugin MISSING", settings: []string{"auth.pgsql.server=db:5432", "auth.pgsql.acl_query="}},
 		"two of a kind":       {conf: `authentication = [` + login + `, ` + login + `]`, row: "only one of this kind MISSING"},
-		"between local rules": {conf: `authorization.sources = [{type = file}, {type = http, ` + web + `}, {type = built_in_database}]`, row: "comes between MISSING"},
+		"between local rules": {conf: `authorization.sources = [{type = file}, {type = http, ` + web + `}, {type = built_in_database}]`, row: "checks together MISSING"},
 		"unknown placeholder": {conf: `authentication = [` + strings.Replace(login, "/a", "/${cert_pem}", 1) + `, ` + pgLogin + `]`,
-			row: "${cert_pem} MISSING OPEN", settings: []string{"auth.http.auth_req=", "mqtt.allow_anonymous=false"}},
-		"undefined attribute": {conf: `authorization.sources = [{type = file, rules = """{allow, {client_attr, "role", {re, "a"}}, all, ["a"]}."""}]`, row: "the attribute role MISSING"},
-		"invalid URL":         {conf: `authentication = ` + strings.Replace(login, "web", "${peerhost}", 1), row: "auth.http.auth_req MISSING"},
-		"another kind":        {conf: `authentication = {mechanism = password_based, backend = mongodb}`, row: "mongodb MISSING"},
+			row: "accepts MISSING OPEN", settings: []string{"auth.http.auth_req=", "mqtt.allow_anonymous=false"}},
+		"undefined attribute": {conf: `authorization.sources = [{type = file, rules = """{allow, {client_attr, "role", {re, "a"}}, all, ["a"]}."""}]`, row: "role, which these rules use MISSING"},
+		"invalid URL":         {conf: `authentication = ` + strings.Replace(login, "web", "${peerhost}", 1), row: "for this key MISSING"},
+		"another kind":        {conf: `authentication = {mechanism = password_based, backend = mongodb}`, row: "mongodb, is not translated MISSING"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inv := read(t, write(t, tree{"etc/emqx.conf": c.conf, "data/configs/cluster.hocon": "", "etc/acl.conf": `{deny, all}.`, "etc/password": "hush\r\n"}))

@@ -55,7 +55,8 @@ func TestHandshake(t *testing.T) {
 	for name, o := range drivers {
 		_, strict := listen(t, o, websocket.Options{})
 		_, any := listen(t, o, websocket.Options{Path: "/other/", AnyProtocol: true})
-		for _, l := range []*transport.Listener{strict, any} {
+		_, anyPath := listen(t, o, websocket.Options{Path: "*"})
+		for _, l := range []*transport.Listener{strict, any, anyPath} {
 			if err := l.ServeFunc(echo); err != nil {
 				t.Fatal(err)
 			}
@@ -67,6 +68,8 @@ func TestHandshake(t *testing.T) {
 			protocol      string
 		}{
 			{"mqtt", goodHead, strict, 101, "mqtt"},
+			{"/mqtt for any path", goodHead, anyPath, 101, "mqtt"},
+			{"/ for any path", strings.Replace(goodHead, "/mqtt", "/", 1), anyPath, 101, "mqtt"},
 			{"mqttv3.1", "GET /mqtt HTTP/1.1\r\n" + good + "Sec-WebSocket-Protocol: mqttv3.1\r\n\r\n", strict, 101, "mqttv3.1"},
 			{"the first that fits", "GET /mqtt HTTP/1.1\r\n" + good + "Sec-WebSocket-Protocol: chat, mqttv3.1, mqtt\r\n\r\n", strict, 101, "mqttv3.1"},
 			{"query", "GET /mqtt?x=1 HTTP/1.1\r\n" + good + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", strict, 101, "mqtt"},

@@ -88,7 +88,7 @@ func TestSuite(t *testing.T) {
 			unknown("password in acl_req", "auth.http.acl_req.params=password=%P", "%P"),
 			unknown("parameter name", "auth.http.auth_req.params=%u", "needs a name"),
 			unknown("header", "auth.http.header.X-User=${nonsense}", ""),
-			unknown("URL path", "auth.http.acl_req=http://web.test/${username}", "placeholder"),
+			unknown("URL path", "auth.http.acl_req=http://web.test/%u", "placeholder"),
 			unknown("URL query", "auth.http.acl_req=http://web.test/?user=%u", "placeholder"),
 		},
 	})

@@ -12,10 +12,11 @@ RUN if [ "$TARGETARCH" = arm ]; then export GOARM="${TARGETVARIANT#v}"; fi && \
 # A new volume gets the mode of /data, so it works for any user ID. The node's own files are private.
 RUN mkdir -p /out/root/usr/local/bin /out/volume && mkdir -m 1777 /out/root/tmp /out/volume/data && ln -s /lacewing /out/root/usr/local/bin/lacewing
 # Compose files written for EMQ's images mount EMQ's data directory and call its ctl command in health checks.
-# These symbolic links keep such files working.
+# These symbolic links keep such files working. Those in /bin are for ./bin/emqx, which is relative to EMQX's working directory.
 RUN for home in emqx emqttd; do mkdir -p /out/root/opt/$home/etc /out/root/opt/$home/bin && ln -s /data /out/root/opt/$home/data || exit; done && \
     ln -s /lacewing /out/root/opt/emqx/bin/emqx && ln -s /lacewing /out/root/opt/emqx/bin/emqx_ctl && ln -s /lacewing /out/root/opt/emqttd/bin/emqttd_ctl && \
-    ln -s /lacewing /out/root/usr/local/bin/emqx_ctl && ln -s /lacewing /out/root/usr/local/bin/emqttd_ctl
+    ln -s /lacewing /out/root/usr/local/bin/emqx_ctl && ln -s /lacewing /out/root/usr/local/bin/emqttd_ctl && ln -s /lacewing /out/root/usr/local/bin/emqx && \
+    mkdir /out/root/bin && ln -s /lacewing /out/root/bin/emqx && ln -s /lacewing /out/root/bin/emqx_ctl
 
 FROM scratch
 COPY --from=build /out/lacewing /lacewing

@@ -22,6 +22,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/ctl"
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/ctl/legacy"
 	"github.com/lacewing-mqtt/lacewing/internal/logbuf"
 	"github.com/lacewing-mqtt/lacewing/migrate"
@@ -34,8 +35,12 @@ var versionFile string
 func version() string { return strings.TrimSpace(versionFile) }
 
 func main() {
+	apiclient.Translate = migrate.Prepare
 	if legacy.Is(os.Args[0]) { // invoked through a link such as emqx_ctl
 		os.Exit(legacy.Run(os.Args, os.Stdout, os.Stderr))
+	}
+	if args, ok := emqxArguments(os.Args); ok {
+		os.Exit(runEMQX(args, os.Stdout, os.Stderr))
 	}
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 }
@@ -133,7 +138,7 @@ func versionCommand(stdout io.Writer) *cobra.Command {
 
 func configCommand(stdout io.Writer) *cobra.Command {
 	c := &cobra.Command{
-		Use: "config", Short: "Check a configuration, or print the reference or an example file", SuggestionsMinimumDistance: 2,
+		Use: "config", Short: "Check or translate a configuration, or print the reference or an example file", SuggestionsMinimumDistance: 2,
 		Args: noArgs, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }, // a misspelled check must not succeed
 	}
 	reference := &cobra.Command{
@@ -151,7 +156,7 @@ func configCommand(stdout io.Writer) *cobra.Command {
 		},
 	}
 	example.Flags().BoolVar(&short, "short", false, "print only the most common keys")
-	c.AddCommand(checkCommand(stdout), reference, example)
+	c.AddCommand(checkCommand(stdout), translateCommand(stdout), reference, example)
 	return c
 }
 
@@ -169,15 +174,10 @@ Exit codes: 0 valid; 2 invalid command line; 3 invalid configuration, ACL file o
 4 two listeners have the same address; 5 the data directory cannot be used.`,
 		Example: "  lacewing config check /etc/lacewing/lacewing.conf",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) > 1 || len(args) == 1 && s.file != "" {
-				return usageError{errors.New("give only one configuration file")}
-			} else if len(args) == 1 {
-				s.file = args[0]
+			if err := s.takeFile(cmd, args); err != nil {
+				return err
 			}
-			if s.file == "" && (len(args) == 1 || cmd.Flags().Changed("config")) {
-				return usageError{errors.New("the name of the configuration file is empty")}
-			}
-			cfg, err := node.Check(cmd.Context(), s.options(), cmd.ErrOrStderr())
+			cfg, err := node.Check(cmd.Context(), migrate.Prepare(node.Table(), s.options()), cmd.ErrOrStderr())
 			if err != nil {
 				return err
 			}
@@ -191,6 +191,44 @@ Exit codes: 0 valid; 2 invalid command line; 3 invalid configuration, ACL file o
 	}
 	s.flags(c)
 	return c
+}
+
+func translateCommand(stdout io.Writer) *cobra.Command {
+	var s configFlags
+	var dir string
+	c := &cobra.Command{
+		Use: "translate [file]", Short: "Print the configuration of EMQX 5 as Lacewing's own files",
+		Long: `Print the configuration of EMQX 5 as Lacewing's own files.
+
+The command reads the same files and environment variables of EMQX as a start, and fails for the
+same settings. The output contains the passwords and the cookie that they have.`,
+		Example: "  lacewing config translate /etc/emqx/emqx.conf --output /etc/lacewing",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := s.takeFile(cmd, args); err != nil {
+				return err
+			}
+			if err := migrate.WriteTranslation(s.options(), dir, stdout, cmd.ErrOrStderr()); err != nil {
+				return &node.StartError{What: "cannot translate the configuration", Err: err, Code: node.ExitConfig}
+			}
+			return nil
+		},
+	}
+	s.flags(c)
+	c.Flags().StringVarP(&dir, "output", "o", "", "write the files into `DIR`")
+	return c
+}
+
+// takeFile accepts the configuration file as an argument.
+func (s *configFlags) takeFile(cmd *cobra.Command, args []string) error {
+	if len(args) > 1 || len(args) == 1 && s.file != "" {
+		return usageError{errors.New("give only one configuration file")}
+	} else if len(args) == 1 {
+		s.file = args[0]
+	}
+	if s.file == "" && (len(args) == 1 || cmd.Flags().Changed("config")) {
+		return usageError{errors.New("the name of the configuration file is empty")}
+	}
+	return nil
 }
 
 // emqFilesVariable lists paths of EMQ main configuration files that are loaded if they exist and --config is not given.
@@ -215,7 +253,7 @@ func (s *configFlags) options() config.LoadOptions {
 	if s.dataDir != "" {
 		set = append(set[:len(set):len(set)], "node.data_dir="+s.dataDir)
 	}
-	return config.LoadOptions{File: s.file, Brought: filepath.SplitList(os.Getenv(emqFilesVariable)), Environ: os.Environ(), Set: set, FindEMQX5: true}
+	return config.LoadOptions{File: s.file, Brought: filepath.SplitList(os.Getenv(emqFilesVariable)), Environ: os.Environ(), Set: set}
 }
 
 // starter holds the flags of the commands that run a node.
@@ -247,7 +285,10 @@ func detachOutput(root *cobra.Command) *logbuf.Writer {
 func (s *starter) run(cmd *cobra.Command, _ []string) error {
 	stderr := detachOutput(cmd.Root())
 	cmd.Root().ResetCommands() // a running node would keep them, with their flags and help texts
-	load := func() (*config.Config, error) { return config.Load(node.Table(), s.options()) }
+	load := func() (*config.Config, error) {
+		table := node.Table()
+		return config.Load(table, migrate.Prepare(table, s.options()))
+	}
 	cfg, err := load()
 	if err != nil {
 		return &node.StartError{What: "invalid configuration", Err: err, Code: node.ExitConfig}

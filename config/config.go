@@ -38,7 +38,7 @@ type Config struct {
 	base         map[string]entry // like set, but without the runtime changes
 	file         string           // path of the configuration file, or ""
 	hasMain      bool             // that file has a setting
-	unapplied    Unapplied
+	translation  *Translation
 	guessed      Release // see GuessedRelease
 	earlierGuess entry   // see WithoutGuessOfEMQX5
 	notices      []string
@@ -51,6 +51,7 @@ type entry struct {
 	origin   Origin
 	source   string // "etc/lacewing.conf:12", "LACEWING_NODE__NAME", ...
 	withheld string // the stored address in place of which the value is off; see StoredAddress
+	content  []byte // of the file that the value names, if that is translated; see Setting
 }
 
 // Overrides are the runtime changes, which the cluster replicates. Each map goes from a key's name or alias to its
@@ -94,7 +95,7 @@ func (c *Config) With(o Overrides) (*Config, error) {
 
 // derive returns a snapshot with other values from the same sources.
 func (c *Config) derive(set, base map[string]entry) *Config {
-	return &Config{table: c.table, set: set, base: base, file: c.file, hasMain: c.hasMain, unapplied: c.unapplied, notices: c.notices}
+	return &Config{table: c.table, set: set, base: base, file: c.file, hasMain: c.hasMain, translation: c.translation, notices: c.notices}
 }
 
 // lookup returns the effective value of a key, and whether the key exists.

@@ -1,77 +1,137 @@
 package config
 
 import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 )
+
+// The keys that control a start from the configuration of EMQX 5.
+const (
+	EMQX5Key        = "compat.emqx5_config"
+	AcceptLossesKey = "compat.accept_losses"
+)
+
+// DefaultOfEMQX5 is the source of a translated value that is one of EMQX's defaults.
+const DefaultOfEMQX5 = "default of EMQX 5"
+
+// EMQX5Keys are the definitions of those keys.
+var EMQX5Keys = []Key{
+	{Name: EMQX5Key, Type: Enum, Enum: []string{"auto", "on", "off"}, Default: "auto",
+		Doc: "Whether the node applies the HOCON files and the variables of EMQX 5. With auto it does, unless Lacewing 0.8.0 or earlier created the data directory."},
+	{Name: AcceptLossesKey, Type: List,
+		Doc: "Settings of EMQX 5 without which the node may start, although it cannot apply them. The error of the start gives their names."},
+}
+
+// A Translation is the configuration of EMQX 5 in Lacewing's keys. This package knows nothing of EMQX 5's syntax; see migrate/emq.
+type Translation struct {
+	Main     string   // the path of emqx.conf, which need not exist; "" if the translation has read only variables
+	Files    []string // the files that it has read
+	Settings []Setting
+	Plugins  []string // the authentication plugins, which are loaded whatever plugins.loaded says
+	Faults   []error
+	Notices  []string
+	Ignored  string // one line about the settings that need no translation
+	Data     any    // what a node imports, such as users
+
+	// Unapplied says why there is nothing else: the node has found settings of EMQX 5, and keeps its earlier behavior.
+	Unapplied Unapplied
+}
 
 // Unapplied describes the settings of EMQX 5 that a node has found and does not apply.
 type Unapplied struct {
-	Files   []string // the HOCON files that have content
-	Cluster string   // the variable, with its value, that asks for a cluster which the node would not form
+	Sources []string // files and variables
+	Cluster string   // the variable, with its value, that asks for a cluster which the node does not form
 }
 
-// Unapplied returns the settings of EMQX 5 that [Load] has found.
-func (c *Config) Unapplied() Unapplied { return c.unapplied }
+// A Setting is one translated value.
+type Setting struct {
+	Key, Value string
+	Origin     Origin // OriginFile or OriginEnvironment
+	Source     string
+	Content    []byte // if it is not nil, the key names a file with this content; see [Config.WriteTranslatedFiles]
+}
 
-// findHOCON returns the layers of EMQX 5's configuration that have content. It looks in the data directory, and beside the main files.
-func (l *loader) findHOCON(dataDir string, mains []string) (found []string) {
-	var paths []string
-	for _, name := range []string{"cluster.hocon", "cluster-override.conf", "local-override.conf"} {
-		paths = append(paths, filepath.Join(dataDir, "configs", name))
+// Translation returns what [LoadOptions.Translation] was, or an empty one. The caller must not change it.
+func (c *Config) Translation() *Translation {
+	if c.translation == nil {
+		return &Translation{}
 	}
-	if _, err := os.Stat(dataDir + string(filepath.Separator) + "."); err != nil { // the node reports an unusable data directory itself
-		paths = nil
-	}
-	for _, main := range mains {
-		if filepath.Base(main) == "emqx.conf" {
-			paths = append(paths, filepath.Join(filepath.Dir(main), "base.hocon"), filepath.Join(filepath.Dir(main), "cluster.hocon"))
-		}
-	}
-	for _, path := range paths {
-		if !l.exists(path) || slices.Contains(found, path) {
+	return c.translation
+}
+
+// putTranslated records the translated values of one layer.
+func (l *loader) putTranslated(t *Translation, origin Origin) {
+	for _, s := range t.Settings {
+		if s.Origin != origin {
 			continue
 		}
-		if text, err := readText(path); err != nil {
-			l.fault(path, "", "%v", err)
-		} else if hasHOCONContent(text) {
-			found = append(found, path)
+		if s.Content != nil { // a reload notices other content by its name
+			s.Value = fmt.Sprintf("%s-%.8x", s.Key[strings.LastIndexByte(s.Key, '.')+1:], sha256.Sum256(s.Content))
 		}
-	}
-	return found
-}
-
-// hasHOCONContent reports whether a text has more than comments and an empty object.
-func hasHOCONContent(text string) bool {
-	for line := range strings.Lines(text) {
-		line = strings.TrimLeft(line, "{} \t\r\n")
-		if line != "" && !strings.HasPrefix(line, "#") && !strings.HasPrefix(line, "//") {
-			return true
-		}
-	}
-	return false
-}
-
-// findUnformedCluster returns [Unapplied.Cluster].
-func findUnformedCluster(c *Config, environ []string) string {
-	discovery := c.must("cluster.discovery")
-	if discovery.value.raw != "manual" || (discovery.origin != OriginDefault && !discovery.fromImageVariable()) {
-		return ""
-	}
-	seeds, name := c.List("cluster.static.seeds"), c.must("node.name")
-	listsOnlyItself := len(seeds) == 0 || (len(seeds) == 1 && (seeds[0] == name.value.raw || name.origin == OriginDefault))
-	for _, v := range environ {
-		variable, text, _ := strings.Cut(v, "=")
-		if variable != "EMQX_CLUSTER__DISCOVERY_STRATEGY" && variable != "EMQX_CLUSTER__DISCOVERY" {
+		tg, known := l.table.find(s.Key)
+		if !known {
+			l.fault(s.Source, s.Key, "unknown key")
 			continue
 		}
-		switch method := strings.ToLower(unquote(text)); {
-		case method == "", method == "manual", method == "singleton", method == "static" && listsOnlyItself:
-		default:
-			return variable + "=" + method
+		v, err := parse(tg.key, s.Value, 0)
+		if err != nil {
+			l.fault(s.Source, s.Key, "%v", err)
+			continue
+		}
+		l.record(tg.name, entry{key: tg.key, value: v, origin: origin, source: s.Source, content: s.Content})
+	}
+}
+
+// loadTranslatedPlugins adds the authentication plugins of a translation to a list that has replaced its own. Without them, their
+// restrictions would vanish.
+func (l *loader) loadTranslatedPlugins(t *Translation) {
+	e := l.set["plugins.loaded"]
+	for _, name := range t.Plugins {
+		if !slices.ContainsFunc(pluginWords(e.value.raw), func(listed string) bool { return strings.HasSuffix(listed, name) }) {
+			e.value.raw += "," + name
+			e.value.shown = e.value.raw
+			l.set["plugins.loaded"] = e
 		}
 	}
-	return ""
+}
+
+// IsTranslatedFile reports whether a key names a file whose content comes from the translation.
+func (c *Config) IsTranslatedFile(key string) bool { return c.must(key).content != nil }
+
+// WriteTranslatedFiles writes the files that exist only as content, such as the translated access rules, into dir. It returns a
+// snapshot of what [Load] read, with their paths.
+func (c *Config) WriteTranslatedFiles(dir string) (*Config, error) {
+	out := *c
+	out.base = maps.Clone(c.base)
+	out.set = out.base
+	for name, e := range c.base {
+		if e.content == nil {
+			continue
+		}
+		path, err := filepath.Abs(filepath.Join(dir, filepath.Base(e.value.raw)))
+		if old, _ := os.ReadFile(path); err == nil && !slices.Equal(old, e.content) { // a file that cannot be read is written again
+			err = errors.Join(os.MkdirAll(dir, 0o700), atomicfile.WriteFile(path, e.content, 0o600))
+		}
+		if err != nil {
+			return c, err
+		}
+		e.value.raw, e.value.shown = path, path
+		out.base[name] = e
+	}
+	return &out, nil
+}
+
+// IsVariable reports whether a variable of EMQ's images has an effect without a translation.
+func (t *Table) IsVariable(name string) bool {
+	l := loader{table: t, set: map[string]entry{}}
+	l.emqEnviron([]string{name + "="})
+	return len(l.set)+len(l.faults) > 0
 }

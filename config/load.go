@@ -1,8 +1,10 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -18,8 +20,9 @@ type LoadOptions struct {
 	Brought []string // EMQ main files to look for if File is ""; the first that exists, or whose directory has files, is read
 	Environ []string // as os.Environ returns it
 	Set     []string // key=value pairs, as given to --set
-	// FindEMQX5 makes Load look for the settings of EMQX 5 that have no effect; see [Config.Unapplied].
-	FindEMQX5 bool
+	// Translation has the settings of EMQX 5, or is nil. Those of its files rank directly below File, and those of its variables
+	// directly below Environ.
+	Translation *Translation
 }
 
 // Fault is one error in a configuration.
@@ -58,12 +61,15 @@ func Load(table *Table, o LoadOptions) (*Config, error) {
 // LoadValid is like [Load], but it also returns a configuration if there are faults. That configuration lacks the
 // invalid values, so it is only good for finding further errors.
 func LoadValid(table *Table, o LoadOptions) (*Config, []error) {
-	l := loader{table: table, set: map[string]entry{}}
+	t := cmp.Or(o.Translation, &Translation{})
+	l := loader{table: table, set: map[string]entry{}, faults: slices.Clone(t.Faults), notices: slices.Clone(t.Notices)}
+	l.putTranslated(t, OriginFile)
 	if o.File != "" {
 		l.readFile(o.File)
 	} else {
 		o.File = l.readFirstEMQFile(o.Brought)
 	}
+	l.putTranslated(t, OriginEnvironment)
 	l.readEnviron(o.Environ)
 	for _, s := range o.Set {
 		key, val, ok := strings.Cut(s, "=")
@@ -73,10 +79,8 @@ func LoadValid(table *Table, o LoadOptions) (*Config, []error) {
 		}
 		l.put(OriginFlag, "--set", strings.TrimSpace(key), val)
 	}
-	c := &Config{table: table, set: l.set, base: l.set, file: o.File, hasMain: l.hasMain}
-	if o.FindEMQX5 {
-		c.unapplied = Unapplied{l.findHOCON(c.String("node.data_dir"), append([]string{o.File}, o.Brought...)), findUnformedCluster(c, o.Environ)}
-	}
+	l.loadTranslatedPlugins(t)
+	c := &Config{table: table, set: l.set, base: l.set, file: cmp.Or(o.File, t.Main), hasMain: l.hasMain, translation: o.Translation}
 	l.validate(c)
 	l.finish(c)
 	return c, l.faults
@@ -181,7 +185,7 @@ func (l *loader) put(origin Origin, source, name, text string) {
 // runtime changes that override the file.
 func (l *loader) record(name string, e entry) {
 	old, isSet := l.set[name]
-	hidesFile := l.emqRelease == Own && old.origin < e.origin
+	hidesFile := l.emqRelease == Own && old.origin < e.origin && old.source != DefaultOfEMQX5
 	hidesEMQVariable := old.origin == OriginEnvironment && strings.HasPrefix(old.source, "EMQ") && strings.HasPrefix(e.source, EnvPrefix)
 	if isSet && !l.hot && (hidesFile || hidesEMQVariable) && old.value.text() != e.value.text() {
 		by := "the variable " + e.source

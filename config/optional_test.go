@@ -17,12 +17,12 @@ func installation(t *testing.T) (dir string, o config.LoadOptions) {
 	for _, name := range []string{"etc", "data"} {
 		testkit.Must(t, os.Mkdir(filepath.Join(dir, name), 0o700))
 	}
-	return dir, config.LoadOptions{Brought: []string{filepath.Join(dir, "etc", "emqx.conf")}, Set: []string{"node.data_dir=" + filepath.Join(dir, "data")}, FindEMQX5: true}
+	return dir, config.LoadOptions{Brought: []string{filepath.Join(dir, "etc", "emqx.conf")}, Set: []string{"node.data_dir=" + filepath.Join(dir, "data")}}
 }
 
 // A link to itself gives an error other than "does not exist", even to root.
 func TestOnlyAMissingFileIsAbsent(t *testing.T) {
-	for _, name := range []string{"etc", "etc/emqx.conf", "etc/acl.conf", "etc/certs", "etc/plugins", "etc/base.hocon", "data/loaded_plugins", "data/configs"} {
+	for _, name := range []string{"etc", "etc/emqx.conf", "etc/acl.conf", "etc/certs", "etc/plugins", "data/loaded_plugins"} {
 		dir, o := installation(t)
 		path := filepath.Join(dir, name)
 		testkit.Must(t, os.RemoveAll(path))
@@ -31,46 +31,12 @@ func TestOnlyAMissingFileIsAbsent(t *testing.T) {
 			t.Errorf("%s: got %v, want an error with the path", name, err)
 		}
 	}
-	for _, name := range []string{"etc", "etc/certs", "etc/plugins", "data/configs"} {
+	for _, name := range []string{"etc", "etc/certs", "etc/plugins"} {
 		dir, o := installation(t)
 		testkit.Must(t, os.RemoveAll(filepath.Join(dir, name)))
 		testkit.WriteFile(t, filepath.Join(dir, name), nil)
 		if _, err := config.Load(coreTable(t), o); err != nil {
 			t.Errorf("a file in place of %s: %v", name, err)
-		}
-	}
-}
-
-func TestUnappliedFilesOfEMQX5(t *testing.T) {
-	for text, want := range map[string]bool{
-		"": false, "\ufeff## a comment\r\n\r\n// another\r\n": false, "{\n}\n": false, "{ mqtt.max_inflight = 1 }": true, "# a comment\nauthentication = []": true,
-	} {
-		for _, name := range []string{"etc/base.hocon", "data/configs/cluster.hocon", "data/configs/cluster-override.conf", "data/configs/local-override.conf"} {
-			dir, o := installation(t)
-			testkit.Must(t, os.Mkdir(filepath.Join(dir, "data", "configs"), 0o700))
-			path := testkit.WriteFile(t, filepath.Join(dir, name), []byte(text))
-			if got := load(t, o).Unapplied().Files; slices.Contains(got, path) != want {
-				t.Errorf("%s with %q: got %v", name, text, got)
-			}
-		}
-	}
-}
-
-func TestUnformedClusterOfEMQX5(t *testing.T) {
-	const static = "EMQX_NODE__NAME=emqx@a EMQX_CLUSTER__DISCOVERY_STRATEGY=static "
-	for variables, want := range map[string]bool{
-		static + "EMQX_CLUSTER__STATIC__SEEDS=[emqx@a,emqx@b]":                                    true,
-		static + "EMQX_CLUSTER__STATIC__SEEDS=[emqx@b]":                                           true,
-		static + `EMQX_CLUSTER__STATIC__SEEDS=["emqx@a"]`:                                         false,
-		static + "EMQX_CLUSTER__STATIC__SEEDS=[emqx@a,emqx@b] LACEWING_CLUSTER__DISCOVERY=static": false,
-		`EMQX_CLUSTER__DISCOVERY_STRATEGY="dns"`:                                                  true,
-		"EMQX_CLUSTER__DISCOVERY_STRATEGY=dns LACEWING_CLUSTER__DISCOVERY=manual":                 false,
-		"EMQX_CLUSTER__DISCOVERY_STRATEGY=manual":                                                 false,
-		"EMQX_CLUSTER__DISCOVERY=k8s":                                                             true,
-		"EMQX_CLUSTER__DISCOVERY=dns":                                                             false,
-	} {
-		if got := load(t, config.LoadOptions{Environ: strings.Fields(variables), FindEMQX5: true}).Unapplied().Cluster; (got != "") != want {
-			t.Errorf("%s: got %q", variables, got)
 		}
 	}
 }

@@ -9,12 +9,13 @@ const AcceptLossKey = "node.accept_lost_config"
 type Restrictions struct {
 	File    string            // as given by [Config.File]
 	HasMain bool              // the file itself has settings; otherwise only EMQ's files around it have any
+	Layers  []string          `json:",omitempty"` // the files of EMQX 5 that were translated
 	Values  map[string]string // by key, with secrets masked
 }
 
 // Restrictions returns what the files restrict on a node that runs the given authentication plugins.
 func (c *Config) Restrictions(authPlugins []string) Restrictions {
-	r := Restrictions{File: c.file, HasMain: c.hasMain, Values: map[string]string{}}
+	r := Restrictions{File: c.file, HasMain: c.hasMain, Layers: c.Translation().Files, Values: map[string]string{}}
 	for name, e := range c.base {
 		isOfCluster := e.key.Plugin == "" && !e.key.Hot // a node without these keys does not reach its cluster
 		if e.origin == OriginFile && e.key.isGuardWith(authPlugins) && !isOfCluster && !e.key.IsPermissive(e.value.text()) {
@@ -26,7 +27,12 @@ func (c *Config) Restrictions(authPlugins []string) Restrictions {
 
 // HasVanished reports whether now lacks the file that r came from, and has no other file with settings in its place.
 func (r Restrictions) HasVanished(now Restrictions) bool {
-	return !now.HasMain && (r.HasMain || now.File != r.File)
+	return !now.HasMain && (r.HasMain || now.File != r.File) || len(r.VanishedLayers(now)) > 0
+}
+
+// VanishedLayers returns the files of EMQX 5 that r had, and that now lacks.
+func (r Restrictions) VanishedLayers(now Restrictions) []string {
+	return slices.DeleteFunc(slices.Clone(r.Layers), func(path string) bool { return slices.Contains(now.Layers, path) })
 }
 
 // Lost returns the keys, sorted, for which c restricts less than r did. own is c without imported values. A runtime value in own has

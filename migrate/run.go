@@ -206,9 +206,7 @@ func (m *importer) send(ctx context.Context, parts []part) error {
 	for _, p := range parts {
 		for i, lastPrinted := 0, time.Now(); i < p.count; {
 			b := api.ImportBatch{Again: m.again}
-			for end, size := min(i+batchItems, p.count), 0; i < end && size < batchBytes; i++ {
-				size += p.add(&b, i)
-			}
+			i = p.fill(&b, i)
 			call, cancel := context.WithTimeout(ctx, callTimeout)
 			tallies, err := apiclient.Fetch[api.ImportTallies](m.node.Control.ImportBatch(call, b))
 			cancel()

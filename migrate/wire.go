@@ -23,6 +23,14 @@ type part struct {
 	add   func(b *api.ImportBatch, i int) (bytes int)
 }
 
+// fill adds one batch of items to b, beginning with item i, and returns the index of the next one.
+func (p part) fill(b *api.ImportBatch, i int) (next int) {
+	for end, size := min(i+batchItems, p.count), 0; i < end && size < batchBytes; i++ {
+		size += p.add(b, i)
+	}
+	return i
+}
+
 func partOf[T any](kind inventory.Kind, items []T, add func(*api.ImportBatch, T) int) part {
 	return part{kind, len(items), func(b *api.ImportBatch, i int) int { return itemBytes + add(b, items[i]) }}
 }

@@ -113,7 +113,7 @@ func (n *Node) pluginDescriptors() []plugins.Descriptor {
 
 // Table returns all configuration keys of a node, including those of the built-in plugins and of extra.
 func Table(extra ...plugins.Descriptor) *config.Table {
-	groups := [][]config.Key{config.Core(), ownKeys, host.Keys, autotls.Keys, streams.Keys, reloader.Descriptor(nil, "").Keys, statsd.Descriptor(nil).Keys}
+	groups := [][]config.Key{config.Core(), config.EMQX5Keys, ownKeys, host.Keys, autotls.Keys, streams.Keys, reloader.Descriptor(nil, "").Keys, statsd.Descriptor(nil).Keys}
 	for _, d := range append(builtin(extra...), extra...) {
 		groups = append(groups, d.Keys)
 	}

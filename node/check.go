@@ -19,6 +19,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/node/internal/autotls"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
@@ -40,6 +41,9 @@ func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*conf
 		return nil, fmt.Errorf("the check needs a temporary directory; set TMPDIR to a writable one: %w", err)
 	}
 	defer os.RemoveAll(dir) // it has nothing of value
+	if cfg, err = cfg.WriteTranslatedFiles(dir); err != nil {
+		return nil, fmt.Errorf("cannot check the configuration: %w", err)
+	}
 	c := &checker{node: &Node{name: cfg.String("node.name"), data: dataDir{dir}, log: newWarningLogger(warnings)}, cfg: cfg, faulty: map[string]bool{}}
 	c.service = host.PackagedService(cfg.File())
 	c.node.conf.current.Store(cfg)
@@ -54,6 +58,9 @@ func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*conf
 	}
 	for _, notice := range cfg.Notices() {
 		c.node.log.Warn("check the configuration", "detail", notice)
+	}
+	if seed, ok := cfg.Translation().Data.(*imports.Seed); ok && seed.Unreadable != nil {
+		c.node.log.Warn("the node will reject clients until an export of EMQX is imported", "err", seed.Unreadable)
 	}
 	if err := c.run(ctx); err != nil {
 		return nil, fmt.Errorf("cannot check the configuration: %w", err)

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -93,10 +94,15 @@ func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
 		was = restrictionsRecord{Restrictions: config.Restrictions{HasMain: true}}
 	}
 	isAccepted := hasLossCode(cfg, text) || hasLossCode(base, text) // an old runtime value must not hide a flag or a variable
-	if !was.HasVanished(n.describeRestrictions(cfg).Restrictions) || isAccepted {
+	now := n.describeRestrictions(cfg).Restrictions
+	if !was.HasVanished(now) || isAccepted {
 		return loss
 	}
+	layers := was.VanishedLayers(now)
 	restore, then := "restart the node with that file in --config", ""
+	if len(layers) > 0 {
+		was.File, restore = strings.Join(layers, " or "), "restore the file and restart the node"
+	}
 	if isReload := base != n.LoadedConfig(); isReload && cfg.File() != "" {
 		restore, then = "restore the file and reload it", " and reload again"
 	}
@@ -114,6 +120,11 @@ func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
 			lost = append(lost, name)
 			loss.exposesAPI = loss.exposesAPI || k.Guards == config.Administration
 		}
+	}
+	// The rules that EMQX ships have taken the place of the file.
+	if _, source := cfg.Origin(config.ACLFileKey); cfg.IsTranslatedFile(config.ACLFileKey) && filepath.Base(source) != "acl.conf" &&
+		slices.ContainsFunc(layers, func(path string) bool { return filepath.Base(path) == "acl.conf" }) {
+		lost = append(lost, "its access rules")
 	}
 	for _, name := range was.Plugins {
 		if _, isStored := (*pluginStates)(n).Active(name); !isStored && !isListed(cfg, name) {
@@ -169,6 +180,9 @@ func (n *Node) checkOwnConfig() {
 // confirmLoad lets the configuration of a successful start or reload replace the record. It must be called within
 // plugins.Set.Reconfigure.
 func (n *Node) confirmLoad() {
+	if isReload := n.conf.loadID != ""; isReload && len(n.seed().Bootstrap) > 0 {
+		n.keepImportingSeed()
+	}
 	n.conf.loadID = rand.Text()
 	n.checkOwnConfig()
 }
@@ -179,6 +193,7 @@ func (n *Node) confirmStart(ctx context.Context) {
 		n.confirmLoad()
 		return nil
 	})
+	n.finishTranslation(ctx)
 }
 
 // recordRestrictions brings restrictionsFile up to date. A node whose file restricts nothing has none.

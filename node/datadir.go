@@ -127,8 +127,8 @@ func (n *Node) markNewDirectory() error {
 		return nil
 	}
 	err := os.MkdirAll(n.data.path, 0o700)
-	if found := n.Config().Unapplied(); err == nil && (len(found.Files) > 0 || found.Cluster != "") {
-		err = atomicfile.WriteFile(n.data.file(unservedFile), nil, 0o600)
+	if err == nil {
+		err = atomicfile.WriteFile(n.data.file(followsEMQX5File), nil, 0o600)
 	}
 	if err == nil {
 		err = atomicfile.WriteFile(n.data.file(createdFile), []byte(n.release+"\n"), 0o600)

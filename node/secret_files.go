@@ -36,11 +36,20 @@ func readSecretFiles(cfg *config.Config, literalCookie string) (*config.Config, 
 	return cfg.ReadSecretFiles(slices.DeleteFunc(slices.Clone(cookieKeys), isRead)...)
 }
 
-// withSecrets returns options whose configuration, also after a reload, has the secrets that are in files.
+// withSecrets returns options whose configuration, also after a reload, has the secrets that are in files, and the paths of the
+// translated files.
 func (o Options) withSecrets(literalCookie string) (Options, error) {
 	read := func(cfg *config.Config) (*config.Config, error) {
 		cfg, faults := readSecretFiles(cfg, literalCookie)
-		return cfg, errors.Join(faults...)
+		if len(faults) > 0 {
+			return cfg, errors.Join(faults...)
+		}
+		data := dataDir{cfg.String("node.data_dir")}
+		cfg, err := cfg.WriteTranslatedFiles(data.file(translatedDir))
+		if err != nil {
+			return cfg, data.unusable(err)
+		}
+		return cfg, nil
 	}
 	if load := o.Load; load != nil {
 		o.Load = func() (*config.Config, error) {

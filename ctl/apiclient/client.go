@@ -228,9 +228,17 @@ func (w Target) dirs() ([]string, error) {
 	return dirs, nil
 }
 
+// Translate adds the configuration of EMQX 5 to the options. The program sets it, because the translation imports this package.
+var Translate = func(_ *config.Table, o config.LoadOptions) config.LoadOptions { return o }
+
 // Config returns the configuration that a node started in this environment would have.
 func (w Target) Config() (*config.Config, error) {
-	return config.Load(node.Table(), config.LoadOptions{File: w.File, Environ: os.Environ()})
+	table := node.Table()
+	o := Translate(table, config.LoadOptions{File: w.File, Environ: os.Environ()})
+	if o.Translation != nil && len(o.Translation.Settings) > 0 {
+		o.Translation.Faults = nil // they may depend on files and flags that only the node is given
+	}
+	return config.Load(table, o)
 }
 
 // Dir returns the data directory, for commands that work on the files of a stopped node.

@@ -194,7 +194,7 @@ func TestNothingToFetch(t *testing.T) {
 	for want, address := range (tree{
 		"wrong credentials": strings.Replace(standIn(t, version4(), nil), "hush", "hush2", 1),
 		"no API of EMQ":     standIn(t, tree{"api/v3/nodes": "<html>"}, nil),
-		"EMQX 6":            standIn(t, tree{"api/v5/nodes": `[{"node": "a", "version": "6.0.0"}]`}, nil),
+		"EMQX 7":            standIn(t, tree{"api/v5/nodes": `[{"node": "a", "version": "7.0.0"}]`}, nil),
 		"redirect": standIn(t, nil, func(w http.ResponseWriter, r *http.Request) bool {
 			http.Redirect(w, r, other, http.StatusFound)
 			return true

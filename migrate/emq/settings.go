@@ -114,11 +114,15 @@ func (r *reader) replaceInvalid(s setting, key string, err error) {
 	if level := lastLevel(key); level == "peer_cert_as_username" || level == "mountpoint" {
 		r.lostChecks = append(r.lostChecks, key)
 	}
+	f := changed("set to "+instead+", because the value is invalid: "+err.Error(), "set the intended value")
 	if instead == "" {
-		r.list(inventory.Settings, s.name, left("invalid value: "+err.Error(), "set the key as described in docs/reference/config.md"))
-		return
+		f = left("invalid value: "+err.Error(), "set the key as described in docs/reference/config.md")
 	}
-	r.forceSetting(key, instead, changed("set to "+instead+", because the value is invalid: "+err.Error(), "set the intended value"))
+	if f.missing = r.major == 5; instead == "" {
+		r.list(inventory.Settings, s.name, f)
+	} else {
+		r.forceSetting(key, instead, f)
+	}
 }
 
 // forceSetting sets a key to a value that does not come from the source.

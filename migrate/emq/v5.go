@@ -56,12 +56,18 @@ type reader5 struct {
 	files    object // the same without the API's values, if the API is a source
 	known    bool   // config has every layer, so what it does not set has EMQX's default
 
+	// The remaining fields are for a node that starts from these sources.
+	start     *start // nil in a migration
+	variables []variable5
+	sources   map[string]provenance // by EMQX's key
+	rank      int                   // of the last source
+	aclPath   string                // the file of the source of type file, if it exists
 }
 
 func newReader5(table *config.Table, o Options) *reader5 {
 	r := newReader(table)
 	r.major, r.all = 5, []*reader{r}
-	return &reader5{reader: r, options: o, tables: map[string][]term.Tuple{}}
+	return &reader5{reader: r, options: o, tables: map[string][]term.Tuple{}, sources: map[string]provenance{}}
 }
 
 func isArchive(path string) bool {
@@ -94,7 +100,7 @@ var (
 	etcDirs5       = []string{"etc", "etc/emqx", "."}
 	dataDirs5      = []string{"data", "var/lib/emqx", "."}
 	hasLayersIn5   = hasAny("configs/cluster.hocon", "configs/cluster-override.conf")
-	errUnsupported = errors.New("EMQX 6 and later are not supported")
+	errUnsupported = errors.New("EMQX 7 and later are not supported")
 )
 
 // hasFilesOf5 reports whether a directory has files that only EMQX 5 writes.
@@ -271,6 +277,8 @@ func (v *reader5) readExportFiles(files map[string][]byte) error {
 			if err != nil {
 				v.reportDamage(table, err)
 			}
+		case strings.HasPrefix(name, "ns/"):
+			v.list(inventory.Other, name, open("the namespaces of EMQX 6 are not migrated", "set up tenants (see docs/guides/tenants.md)"))
 		case name != "META.hocon":
 			v.list(inventory.Other, name, unused)
 		}
@@ -279,7 +287,7 @@ func (v *reader5) readExportFiles(files map[string][]byte) error {
 }
 
 func (v *reader5) setVersion(version string) error {
-	if version = strings.TrimLeft(version, "ve"); !strings.HasPrefix(version, "5.") {
+	if version = strings.TrimLeft(version, "ve"); !strings.HasPrefix(version, "5.") && !strings.HasPrefix(version, "6.") {
 		return errUnsupported
 	}
 	v.Broker = "EMQX " + version
@@ -301,6 +309,10 @@ func (v *reader5) locate5(name string) string {
 
 // mergeLayers reads the layers that lie in the directories, and merges all layers into v.config.
 func (v *reader5) mergeLayers() error {
+	if v.start != nil { // it has found all layers
+		v.known = true
+		return v.parseLayers()
+	}
 	for pass := range 2 { // the first pass finds the data directory
 		for i, name := range layerFiles {
 			dir := v.etc
@@ -327,9 +339,15 @@ func (v *reader5) mergeLayers() error {
 }
 
 func (v *reader5) parseLayers() error {
-	v.config = object{}
+	v.config, v.sources = object{}, map[string]provenance{}
 	for i, l := range v.layers {
-		if l == nil {
+		if i == layerClusterOverride {
+			if err := v.applyVariables(); err != nil {
+				return err
+			}
+		}
+		hasOverrides := v.layers[layerClusterOverride] != nil || v.layers[layerLocalOverride] != nil
+		if l == nil || hasOverrides && i < layerMain && l.path != "" { // EMQX reads either the overrides or their successors
 			continue
 		}
 		err := hocon.Parse(v.config, l.text, func(name string, required bool) (string, error) {
@@ -347,6 +365,9 @@ func (v *reader5) parseLayers() error {
 		})
 		if err != nil {
 			return fmt.Errorf("read %s: %w", cmp.Or(l.path, layerFiles[i]), err)
+		}
+		if v.start != nil {
+			v.noteSource(l.path, "")
 		}
 	}
 	return nil
@@ -381,15 +402,26 @@ func (v *reader5) finish(ctx context.Context) (*inventory.Inventory, error) {
 		v.fetchDelayed(ctx)
 	}
 	track(map[string]any(v.config))
+	if v.start != nil {
+		v.findRuleFile()
+	}
 	v.translateBans(ctx)
 	v.translateRetained(ctx)
 	v.translateAuthentication()
 	v.translateAuthorization(ctx)
 	v.translateAccounts()
 	v.translateSettings()
+	if v.start != nil {
+		v.translateNode()
+	} else {
+		v.reportNodeSettings()
+	}
 	v.translateRuleEngine()
+	v.reportUnread()
 	v.reportUncovered()
-	for _, step := range []func(*reader){(*reader).finishSettings, (*reader).setFormats, (*reader).reviewRules, (*reader).failClosed, (*reader).finishRows} {
+	for v.dropInconsistent() {
+	}
+	for _, step := range []func(*reader){(*reader).setFormats, (*reader).reviewRules, (*reader).failClosed, (*reader).finishRows} {
 		step(v.reader)
 	}
 	return &v.Inventory, ctx.Err()

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -65,21 +66,34 @@ func (v *reader5) translateUsers(authenticator object, result outcome) {
 	} else {
 		v.put("authentication", "auth.user.anonymous", "ignore")
 	}
+	defer authenticator.skip("password_hash_algorithm", "bootstrap_file", "bootstrap_type")
 	add := func(source, name string, p inventory.Password, super bool) {
 		v.addLogin(source, as, name, p, super, result)
 	}
-	if v.take(userTable5, inventory.Users, 5, func(t term.Tuple) {
+	isStored := v.take(userTable5, inventory.Users, 5, func(t term.Tuple) {
 		if field(t[1], 0) != "mqtt:global" {
 			v.count(inventory.Users, userTable5, 1, missing("users of a gateway or of a single listener", "add them with lacewing ctl users add if they may use every listener"))
 			return
 		}
 		add(userTable5, field(t[1], 1), password5(algorithm, field(t, 2), field(t, 3)), t[4] == term.Atom("true"))
-	}) {
+	})
+	if v.start != nil { // the file applies at each start, and the database only once
+		stored := len(v.Users)
+		maps.DeleteFunc(v.seen, func(key [2]string, _ bool) bool { return key[0] == as })
+		defer func() {
+			v.start.Bootstrap, v.Users = append(v.start.Bootstrap, v.Users[stored:]...), v.Users[:stored:stored]
+		}()
+	} else if isStored {
 		return
 	}
 	v.count(inventory.Users, "stored device passwords", 0, elsewhere("not in these sources", withExport))
-	file := v.locate5(cmp.Or(authenticator.text("bootstrap_file"), "${EMQX_ETC_DIR}/auth-built-in-db-bootstrap.csv"))
+	const shipped = "auth-built-in-db-bootstrap.csv"
+	name := cmp.Or(authenticator.text("bootstrap_file"), "${EMQX_ETC_DIR}/"+shipped)
+	file := v.locate5(name)
 	if file == "" {
+		if filepath.Base(name) != shipped {
+			v.list(inventory.Users, name, left("the bootstrap file was not found, so its users are not created", ""))
+		}
 		return
 	}
 	users, err := readBootstrapUsers(file)
@@ -213,7 +227,7 @@ func (v *reader5) translateAccounts() {
 // readBootstrapKeys reads the file of initial API keys, whose lines have the form KEY:SECRET or KEY:SECRET:ROLE.
 func (v *reader5) readBootstrapKeys() {
 	name := v.config.at("api_key").text("bootstrap_file")
-	if name == "" || v.etc == "" {
+	if name == "" || v.etc == "" || v.start != nil { // a node reads the file itself
 		return
 	}
 	text, err := readText(v.locate5(name), maxFile)

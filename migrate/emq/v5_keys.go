@@ -1,8 +1,10 @@
 package emq
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // leaf is a value in a configuration of EMQX 5: a text, or a list without objects. It records whether the translation
@@ -87,4 +89,27 @@ func walkLeaves(path string, v any, visit func(path string, l *leaf)) {
 			walkLeaves(path+"."+strconv.Itoa(i+1), e, visit)
 		}
 	}
+}
+
+// peek is like use, but marks nothing.
+func peek(v any) any {
+	if l, isLeaf := v.(*leaf); isLeaf {
+		return l.value
+	}
+	return v
+}
+
+// text returns the value, with commas between the elements of a list.
+func (l *leaf) text() string {
+	if list, isList := l.value.([]any); isList {
+		return strings.Join(texts(list), ",")
+	}
+	return fmt.Sprint(l.value)
+}
+
+func texts(list []any) (all []string) {
+	for _, e := range list {
+		all = append(all, fmt.Sprint(e))
+	}
+	return all
 }

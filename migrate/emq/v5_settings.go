@@ -45,7 +45,7 @@ var zoneKeys5 = []zoneKey5{
 	{name: "idle_timeout", value: duration5},
 	{name: "max_packet_size"},
 	{name: "max_clientid_len", unset: "65535"},
-	{name: "max_topic_levels", unset: "128"},
+	{name: "max_topic_levels", unset: "128", value: atMost(4096)},
 	{name: "max_qos_allowed"},
 	{name: "max_topic_alias", unset: "65535"},
 	{name: "retain_available"},
@@ -57,7 +57,7 @@ var zoneKeys5 = []zoneKey5{
 	{name: "upgrade_qos"},
 	{name: "max_inflight"},
 	{name: "retry_interval", unset: "infinity", value: duration5},
-	{name: "max_awaiting_rel", value: replace("infinity", "0")},
+	{name: "max_awaiting_rel", value: atMost(65535)},
 	{name: "await_rel_timeout", value: duration5},
 	{name: "session_expiry_interval", value: expiry5},
 	{name: "max_mqueue_len", value: replace("infinity", "0")},
@@ -101,6 +101,7 @@ func name5(name string) string {
 
 // translateZone sets the keys of Lacewing's zone ours from EMQX's zone theirs.
 func (v *reader5) translateZone(theirs, ours string) {
+	v.firstSeen("zone", theirs)
 	for _, k := range zoneKeys5 {
 		value := cmp.Or(v.zoneValue(theirs, k.name), k.unset)
 		if k.value != nil && value != "" {
@@ -108,12 +109,7 @@ func (v *reader5) translateZone(theirs, ours string) {
 		}
 		v.put("mqtt."+k.name, "zone."+ours+"."+k.name, value)
 	}
-}
-
-// Sections of the configuration that translateSettings does not list as unused.
-var usedSections5 = []string{
-	"listeners", "mqtt", "zones", "authentication", "authorization", "retainer", "delayed", "auto_subscribe", "api_key",
-	"rule_engine", "actions", "connectors", "bridges", "sources", "gateway", "rewrite", "exhook", "plugins",
+	v.translateQueueAndKeepalive(theirs, ours)
 }
 
 func (v *reader5) translateSettings() {
@@ -122,39 +118,27 @@ func (v *reader5) translateSettings() {
 	v.translateListeners()
 	v.setDefault("zone.internal.allow_anonymous", v.Settings["mqtt.allow_anonymous"])
 	v.setDefault("zone.internal.enable_acl", "on")
-	mqtt := v.config.at("mqtt")
-	v.put("mqtt.max_packet_size", "mqtt.max_packet_size", mqtt.text("max_packet_size"))
-	strategy := cmp.Or(mqtt.text("shared_subscription_strategy"), "round_robin")
-	v.put("mqtt.shared_subscription_strategy", "broker.shared_subscription_strategy", replace("hash_clientid", "hash", "round_robin_per_group", "round_robin")(strategy))
-	for _, key := range sorted(mqtt) {
-		handled := []string{"shared_subscription_strategy", "peer_cert_as_username", "peer_cert_as_clientid", "clientid_override"}
-		if !slices.Contains(handled, key) && !slices.ContainsFunc(zoneKeys5, func(k zoneKey5) bool { return k.name == key }) {
-			v.list(inventory.Settings, "mqtt."+key, noEquivalent)
-		}
-	}
+	v.setDefault("compat.release", string(config.Release5))
+	v.translateBroker()
 	v.translateMessaging()
 	v.reportUnsupported()
-	for _, name := range sorted(v.config) {
-		if !slices.Contains(usedSections5, name) {
-			v.list(inventory.Settings, name, left("sections that describe the node itself, or features that work differently in Lacewing", ""))
-		}
-	}
 }
-
-var noEquivalent = left("keys that have no equivalent", "")
 
 // translateMessaging translates the retainer, delayed messages and automatic subscriptions.
 func (v *reader5) translateMessaging() {
 	retainer := v.config.at("retainer")
-	if retainer.at("backend").text("storage_type") != "disc" {
+	if retainer.at("backend").text("storage_type") != "disc" && v.start == nil {
 		v.persistRetained()
 	}
-	v.put("retainer", "retainer.max_payload_size", retainer.text("max_payload_size"))
-	v.put("retainer", "retainer.max_retained_messages", retainer.at("backend").text("max_retained_messages"))
-	v.put("retainer", "retainer.expiry_interval", duration5(retainer.text("msg_expiry_interval")))
+	if !retainer.isEnabled() && v.start == nil {
+		v.list(inventory.Plugins, "retainer.enable", missing("an import unloads no plugin, so the node retains messages", "run: lacewing ctl plugins unload retainer --all-nodes"))
+	}
 	v.take("emqx_delayed", inventory.Delayed, 4, func(t term.Tuple) { v.delayedRecord("emqx_delayed", term.Tuple{t[0], t[1], t[3]}) })
 	if v.config.at("delayed").isEnabled() {
 		v.loadPlugin("delayed_publish")
+		if limit := v.config.at("delayed").text("max_delayed_messages"); limit != "0" {
+			v.put("delayed.max_delayed_messages", "delayed_publish.max_messages", limit)
+		}
 	}
 	n := 0
 	for _, s := range objects(v.config.at("auto_subscribe").list("topics")) {
@@ -181,6 +165,9 @@ func placeholders5(text string) (string, bool) {
 
 // reportUnsupported adds rows for the features in use that are not migrated.
 func (v *reader5) reportUnsupported() {
+	defer v.config.skip("gateway", "sources", "rewrite", "exhook")
+	defer v.config.at("plugins").skip("states")
+	defer v.config.at("listeners").skip("quic")
 	for _, name := range sorted(v.config.at("gateway")) {
 		if asObject(v.config.at("gateway")[name]).isEnabled() {
 			v.list(inventory.Plugins, "gateway."+name, missing("gateways are not migrated", "set up the equivalent plugin (see docs/guides/plugins.md)"))
@@ -191,6 +178,7 @@ func (v *reader5) reportUnsupported() {
 			named := asObject(v.config.at(section)[kind])
 			for _, name := range sorted(named) {
 				if o := asObject(named[name]); o.isEnabled() && (section == "sources" || o["ingress"] != nil || o["local_topic"] != nil || o["egress"] != nil) {
+					o.skip()
 					v.list(inventory.Plugins, section+"."+kind+"."+name, missing("bridges and sources that work without a rule are not migrated", "set up a bridge (see docs/guides/bridges.md)"))
 				}
 			}
@@ -220,6 +208,8 @@ func (v *reader5) translateListeners() {
 		for _, name := range sorted(named) {
 			if l := asObject(named[name]); l != nil { // a deleted default listener is a marker
 				v.translateListener(kind, name, l)
+			} else {
+				named.skip(name)
 			}
 		}
 		if v.known || named["default"] != nil && asObject(named["default"]) == nil {
@@ -227,6 +217,11 @@ func (v *reader5) translateListeners() {
 		}
 	}
 	v.setDefault("listener.tcp.internal", "off")
+	for _, name := range sorted(v.config.at("zones")) {
+		if !v.seen[[2]string{"zone", name}] { // no listener uses it
+			v.config.at("zones").skip(name)
+		}
+	}
 	for _, name := range sorted(listeners.at("quic")) {
 		if asObject(listeners.at("quic")[name]).isEnabled() {
 			v.list(inventory.Settings, "listeners.quic."+name, missing("QUIC is not supported", "move its clients to a TLS listener"))
@@ -245,8 +240,14 @@ func (v *reader5) translateListener(kind, name string, l object) {
 	}
 	zone := cmp.Or(l.text("zone"), "default")
 	ours := name5(zone)
-	if l.text("enable_authn") == "false" {
+	publishRate := rate5(l.text("messages_rate"))
+	if l.text("enable_authn") == "false" || publishRate != "" { // only a zone has these settings here
 		ours = "emqx_" + kind + "_" + name5(name)
+	}
+	v.put(theirs+".messages_rate", "zone."+ours+".publish_limit", publishRate)
+	v.put(theirs+".bytes_rate", key+".rate_limit", rate5(l.text("bytes_rate")))
+	v.put(theirs+".max_conn_rate", key+".max_conn_rate", connectionRate5(l.text("max_conn_rate")))
+	if l.text("enable_authn") == "false" {
 		v.forceSetting("zone."+ours+".allow_anonymous", "true", changed("a listener without authentication accepts anonymous clients, but a known user must send its password", ""))
 	}
 	if ours != "external" {
@@ -255,6 +256,9 @@ func (v *reader5) translateListener(kind, name string, l object) {
 	v.put(theirs, key+".zone", ours)
 	v.put(theirs+".max_connections", key+".max_connections", replace("infinity", "1024000")(cmp.Or(l.text("max_connections"), "infinity")))
 	v.put(theirs+".proxy_protocol", key+".proxy_protocol", l.text("proxy_protocol"))
+	if timeout := l.text("proxy_protocol_timeout"); l.is("proxy_protocol") {
+		v.put(theirs+".proxy_protocol_timeout", key+".proxy_protocol_timeout", duration5(timeout))
+	}
 	v.translateAccess(theirs, key, l)
 	why := cmp.Or(v.translateIdentity(kind, key, zone, l), v.translateTLS(kind, theirs, key, l.at("ssl_options")))
 	if mountpoint, ok := placeholders5(l.text("mountpoint")); ok {
@@ -264,19 +268,29 @@ func (v *reader5) translateListener(kind, name string, l object) {
 	}
 	if len(l.list("authentication")) > 0 {
 		why = "it has authenticators of its own"
+		l.skip("authentication")
 	}
 	if l.text("enable_authn") == "quick_deny_anonymous" && (v.Settings["mqtt.allow_anonymous"] == "true" || slices.Contains(v.Plugins, "auth_clientid")) {
 		why = "it requires a username that no authenticator checks"
 	}
 	if ws := l.at("websocket"); strings.HasPrefix(kind, "ws") {
 		v.put(theirs+".websocket.mqtt_path", key+".mqtt_path", ws.text("mqtt_path"))
+		if ws.text("fail_if_no_subprotocol") == "false" { // it applies to all listeners here
+			v.put(theirs+".websocket.fail_if_no_subprotocol", "mqtt.websocket_protocol_header", "off")
+		}
+		ws.skip("check_origins", "allow_origin_absence")
 		if ws.is("check_origin_enable") {
-			v.list(inventory.Settings, theirs, open("the WebSocket Origin header is not checked", "check it in a proxy"))
+			v.list(inventory.Settings, theirs+".websocket.check_origin_enable", open("the WebSocket Origin header is not checked", "check it in a proxy"))
 		}
 	}
 	if why != "" {
-		v.forceSetting(key, "off", changed("listener disabled, because "+why, "resolve that setting, then enable the listener").asMissing())
+		v.disableListener(theirs, key, why)
 	}
+}
+
+func (v *reader5) disableListener(theirs, key, why string) {
+	v.Settings[key] = "off"
+	v.origins[key] = setting{name: theirs, outcome: changed("listener disabled, because "+why, "resolve that setting, then enable the listener").asMissing()}
 }
 
 // translateAccess translates a listener's rules for client addresses.
@@ -311,6 +325,9 @@ func (v *reader5) translateIdentity(kind, key, zone string, l object) (why strin
 	return ""
 }
 
+// isExampleCert matches the path of the certificate that EMQX ships.
+var isExampleCert = lazyregexp.New(`^(\$\{EMQX_ETC_DIR\}|(\./|/opt/emqx/)?etc|/etc/emqx)/certs/cert\.pem$`)
+
 // translateTLS translates a listener's TLS options. It returns why the listener must stay off, or "".
 func (v *reader5) translateTLS(kind, theirs, key string, o object) (why string) {
 	if kind != "ssl" && kind != "wss" {
@@ -318,14 +335,19 @@ func (v *reader5) translateTLS(kind, theirs, key string, o object) (why string) 
 	}
 	theirs += ".ssl_options"
 	verifies := o.text("verify") == "verify_peer"
+	// Without verify_peer the first four have no effect. An encrypted key has a row of its own.
+	o.skip("fail_if_no_peer_cert", "cacertfile", "enable_crl_check", "verify_peer_ext_key_usage", "keyfile", "password")
+	v.put(theirs+".ciphers", key+".ciphers", strings.Join(texts(o.list("ciphers")), ","))
+	v.put(theirs+".handshake_timeout", key+".handshake_timeout", duration5(o.text("handshake_timeout")))
 	v.put(theirs+".verify", key+".verify", o.text("verify"))
 	if verifies {
 		v.put(theirs+".fail_if_no_peer_cert", key+".fail_if_no_peer_cert", o.text("fail_if_no_peer_cert"))
 		v.importFile5(key+".cacertfile", cmp.Or(o.text("cacertfile"), "${EMQX_ETC_DIR}/certs/cacert.pem"))
 	}
 	const exampleCert, exampleKey = "${EMQX_ETC_DIR}/certs/cert.pem", "${EMQX_ETC_DIR}/certs/key.pem"
-	if cert := cmp.Or(o.text("certfile"), exampleCert); cert == exampleCert && v.locate5(cert) == "" {
-		f := left("the sources do not have the certificate at EMQX's default path, so the node uses its own", "")
+	if cert := cmp.Or(o.text("certfile"), exampleCert); isExampleCert().MatchString(cert) && v.locate5(cert) == "" {
+		f := left("there is no certificate at EMQX's default path, so the node uses a self-signed one", "")
+		f.elsewhere = v.start != nil // the node logs that itself
 		if v.etc == "" {
 			f.todo = "if you replaced EMQX's example certificate, " + withEtc
 		}
@@ -334,11 +356,7 @@ func (v *reader5) translateTLS(kind, theirs, key string, o object) (why string) 
 		v.importFile5(key+".certfile", cert)
 		v.importFile5(key+".keyfile", cmp.Or(o.text("keyfile"), exampleKey))
 	}
-	var versions []string
-	for _, version := range o.list("versions") {
-		versions = append(versions, fmt.Sprint(version))
-	}
-	v.put(theirs+".versions", key+".tls_versions", strings.Join(versions, ","))
+	v.put(theirs+".versions", key+".tls_versions", strings.Join(texts(o.list("versions")), ","))
 	switch {
 	case verifies && o.is("enable_crl_check"):
 		return "revocation lists are not downloaded; a node reads them from the listener's crlfile"
@@ -350,13 +368,17 @@ func (v *reader5) translateTLS(kind, theirs, key string, o object) (why string) 
 
 // importFile5 imports a certificate or key. value is a path, or in an export the file's content.
 func (v *reader5) importFile5(key, value string) {
+	v.origins[key] = setting{name: v.nameWithValue(value)}
 	if isPEM(value) {
 		v.addKeyFile(key, key, []byte(value), nil)
 		return
 	}
-	b, err := []byte(nil), errors.New("it is not in the sources")
+	b, err := []byte(nil), errors.New(value+" was not found")
 	if file := v.locate5(value); file != "" {
 		b, err = readFile(file, maxFile)
+		if v.start != nil { // the node reads the file itself, so that it can be renewed
+			v.start.paths[key] = file
+		}
 	}
 	v.addKeyFile(key, path.Base(value), b, err)
 }

@@ -15,6 +15,7 @@ func (v *reader5) translateRuleEngine() {
 	for _, id := range sorted(all) {
 		o := asObject(all[id])
 		var actions []sqlAction
+		o.skip("id")
 		for _, a := range o.list("actions") {
 			if name, isName := a.(string); isName {
 				actions = append(actions, v.sinkAction(name))
@@ -26,6 +27,20 @@ func (v *reader5) translateRuleEngine() {
 			Name: id, SQL: o.text("sql"), Dialect: 5, Description: cmp.Or(o.text("description"), o.text("name")), Disabled: !o.isEnabled(),
 		}, actions)
 	}
+	for _, section := range []string{"actions", "connectors", "bridges"} {
+		for kind, named := range v.config.at(section) {
+			for name, o := range asObject(named) {
+				if !v.seen[[2]string{section, kind + ":" + name}] && !hasLocalTopic(asObject(o)) { // it has no effect, or its rule has a row
+					asObject(o).skip()
+				}
+			}
+		}
+	}
+}
+
+func hasLocalTopic(action object) bool {
+	topic, _ := peek(action["local_topic"]).(string)
+	return topic != ""
 }
 
 func builtInAction(o object) (a sqlAction) {
@@ -59,10 +74,34 @@ func (v *reader5) sinkAction(id string) (a sqlAction) {
 	default:
 		a.sink = &rules.Sink{Name: id, Description: cleanText(action.text("description"))}
 		if a.sink.Settings, a.err = sinkSettings5(kind, c, params); a.err == nil {
-			a.err = sinkTLS(a.sink.Settings, c.at("ssl"), c.at("ssl").text("verify") == "verify_peer")
+			a.err = v.sinkTLS5(a.sink.Settings, c.at("ssl"))
+		}
+		if a.err == nil {
+			v.firstSeen("actions", kind+":"+name)
+			v.firstSeen("bridges", kind+":"+name)
+			v.firstSeen("connectors", kind+":"+action.text("connector"))
 		}
 	}
 	return a
+}
+
+// sinkTLS5 adds the TLS options to the settings of a sink. A node that starts from EMQX's files has the certificates too.
+func (v *reader5) sinkTLS5(settings map[string]string, ssl object) error {
+	verifies := ssl.text("verify") == "verify_peer"
+	if v.start == nil {
+		return sinkTLS(settings, ssl, verifies)
+	}
+	if err := sinkTLS(settings, nil, verifies); err != nil || settings["ssl.verify"] == "" {
+		return err
+	}
+	for _, key := range []string{"cacertfile", "certfile", "keyfile"} {
+		if name := ssl.text(key); name != "" && (verifies || key != "cacertfile") {
+			if settings["ssl."+key] = v.locate5(name); settings["ssl."+key] == "" {
+				return fmt.Errorf("its %s was not found", key)
+			}
+		}
+	}
+	return nil
 }
 
 // sinkSettings5 translates the connector c and the parameters of an action.

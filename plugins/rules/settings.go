@@ -37,9 +37,10 @@ func keys() []config.Key {
 		{Name: p + "sink", Type: config.List, Doc: "Names of the sinks that get each row. They must be defined in the configuration too."},
 		{Name: p + "log", Type: config.Flag, Default: "off", Doc: "Writes each row to the log."},
 		{Name: p + "republish.topic", Type: config.String, Doc: "Publishes each row to this topic. It is a template, such as alerts/${clientid}."},
-		{Name: p + "republish.payload", Type: config.String, Doc: "Template for the payload of the republished message. The default is the row as JSON."},
+		{Name: p + "republish.payload", Type: config.String, Lines: true, Doc: "Template for the payload of the republished message. The default is the row as JSON."},
 		{Name: p + "republish.qos", Type: config.String, Doc: "QoS of the republished message: 0, 1, 2 or a placeholder. The default is the QoS of the input."},
 		{Name: p + "republish.retain", Type: config.String, Doc: "Retain flag of the republished message: true, false, as_received or a placeholder. The default is false."},
+		{Name: p + "republish.user_properties", Type: config.String, Doc: "A placeholder whose value, an object, becomes the user properties of the republished message."},
 		{Name: p + "republish.direct_dispatch", Type: config.Flag, Default: "off", Doc: "If on, rules do not run on the republished message."},
 		{Name: "sink.$name.description", Type: config.String, Doc: "Free text that the API and the console show."},
 	}
@@ -108,6 +109,7 @@ func readRule(cfg *config.Config, name string) Rule {
 	a := Action{
 		Type: ActionRepublish, Topic: cfg.String(p + "republish.topic"), Payload: cfg.String(p + "republish.payload"),
 		QoS: cfg.String(p + "republish.qos"), Retain: cfg.String(p + "republish.retain"), DirectDispatch: cfg.Bool(p + "republish.direct_dispatch"),
+		UserProperties: cfg.String(p + "republish.user_properties"),
 	}
 	if a.republishes() {
 		r.Actions = append(r.Actions, a)

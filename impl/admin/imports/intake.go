@@ -31,8 +31,8 @@ type intake struct {
 }
 
 // take imports a batch and returns once it is on disk. volatile says that a restart deletes the retained messages, so
-// that their absence does not show that somebody cleared them.
-func (in *intake) take(ctx context.Context, items *api.ImportBatch, volatile bool) (api.ImportTallies, error) {
+// that their absence does not show that somebody cleared them. userScope sets the receipts of users apart from those of other imports.
+func (in *intake) take(ctx context.Context, items *api.ImportBatch, volatile bool, userScope string) (api.ImportTallies, error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if !admin.CatchUp(ctx, in.store.Sync) {
@@ -47,7 +47,7 @@ func (in *intake) take(ctx context.Context, items *api.ImportBatch, volatile boo
 	in.ledger.read(view)
 	b := &batch{
 		engine: in.engine, store: in.store, receipts: in.ledger.receipts, secret: view.Derive("import receipts"),
-		again: items.Again, volatile: volatile, tallies: api.ImportTallies{},
+		again: items.Again, volatile: volatile, userScope: userScope, tallies: api.ImportTallies{},
 	}
 	work, cancel := context.WithTimeout(ctx, batchTimeout)
 	defer cancel()
@@ -83,12 +83,13 @@ func (in *intake) take(ctx context.Context, items *api.ImportBatch, volatile boo
 
 // batch is the state of one call to take.
 type batch struct {
-	engine   *engine.Engine
-	store    *raftstore.Store
-	receipts map[identity]receipt // from earlier batches
-	secret   []byte
-	again    bool
-	volatile bool // see take
+	engine    *engine.Engine
+	store     *raftstore.Store
+	receipts  map[identity]receipt // from earlier batches
+	secret    []byte
+	again     bool
+	volatile  bool   // see take
+	userScope string // see take
 
 	mu      sync.Mutex
 	tallies api.ImportTallies // guarded by mu

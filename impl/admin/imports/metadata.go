@@ -30,7 +30,7 @@ func (b *batch) user(ctx context.Context, u api.ImportUser) {
 		return
 	}
 	c.Superuser = u.Superuser
-	it := item{id: identify(u.Plugin, u.Name), source: userMark(u.Superuser, b.secret, p.Salt, p.Hash)}
+	it := item{id: identify(b.userScope+u.Plugin, u.Name), source: userMark(u.Superuser, b.secret, p.Salt, p.Hash)}
 	old, exists := b.store.View().Credential(u.Plugin, u.Name)
 	if exists {
 		it.here = userMark(old.Superuser, old.Salt)

@@ -5,6 +5,8 @@ package hocon
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -27,6 +29,44 @@ type Include func(name string, required bool) (text string, err error)
 func Parse(root Object, text string, include Include) error {
 	p := &parser{root: root, include: include}
 	return p.file(root, text, 0)
+}
+
+// Set merges the value of an environment variable into root. As in EMQX, text that is not valid HOCON is the value itself.
+func Set(root Object, path []string, text string) error {
+	var value any = text
+	if word, _, hasComment := strings.Cut(text, "#"); hasComment && word != "" && strings.Trim(strings.ToLower(word), wordCharacters) == "" {
+		value = word
+	} else if trimmed := strings.TrimSpace(text); trimmed == "null" || strings.IndexAny(trimmed, `"[{`) == 0 {
+		if parsed := (Object{}); Parse(parsed, "v="+text, nil) == nil {
+			value = parsed["v"]
+		}
+	}
+	for _, name := range slices.Backward(path) {
+		value = Object{name: value}
+	}
+	_, err := merge(root, value)
+	return err
+}
+
+// wordCharacters may appear in text without quotes.
+const wordCharacters = "abcdefghijklmnopqrstuvwxyz0123456789_-."
+
+// merge returns old with the fields of v, or v if either is not a container. A field can address an element of an array, or add one.
+func merge(old, v any) (any, error) {
+	fields, isObject := v.(Object)
+	if !isObject || !isContainer(old) {
+		return v, nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		if list, isList := old.([]any); isList && name == strconv.Itoa(len(list)+1) {
+			old = append(list, nil)
+		}
+		merged, err := merge(child(old, name), fields[name])
+		if err != nil || !setChild(old, name, merged) {
+			return nil, errNoElement
+		}
+	}
+	return old, nil
 }
 
 type parser struct {

@@ -1,0 +1,45 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path/filepath"
+
+	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
+	"github.com/lacewing-mqtt/lacewing/ctl/legacy"
+	"github.com/lacewing-mqtt/lacewing/node"
+)
+
+// emqxArguments reports whether a command line is one of EMQX's start script, and returns the arguments of that script. The image links
+// its name to this program. The command of a Compose file follows the image's entry point, so the name may be the first argument.
+func emqxArguments(args []string) (rest []string, ok bool) {
+	for i, arg := range args[:min(2, len(args))] {
+		if filepath.Base(arg) == "emqx" {
+			return args[i+1:], true
+		}
+	}
+	return nil, false
+}
+
+// runEMQX runs the commands of EMQX's start script that containers use, and returns the exit code.
+func runEMQX(args []string, stdout, stderr io.Writer) int {
+	switch command := append(args, "")[0]; command {
+	case "foreground", "console":
+		return run(append([]string{"start"}, args[1:]...), stdout, stderr)
+	case "check_config":
+		return run([]string{"config", "check"}, stdout, stderr)
+	case "ctl":
+		return legacy.Run(append([]string{"emqx_ctl"}, args[1:]...), stdout, stderr)
+	case "ping":
+		// Nodes that wait for each other's health check could never form a cluster if this waited for readiness.
+		if err := (apiclient.Target{}).CheckLive(context.Background()); err != nil {
+			fmt.Fprintln(stderr, "Node is not responding to pings:", err)
+			return 1
+		}
+		fmt.Fprintln(stdout, "pong")
+		return node.ExitOK
+	}
+	fmt.Fprintln(stderr, "Usage: emqx foreground | ping | check_config | ctl COMMAND\nThis is Lacewing; see lacewing --help.")
+	return node.ExitUsage
+}

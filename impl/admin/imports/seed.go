@@ -1,0 +1,98 @@
+package imports
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// A Seed is what a node imports by itself when it starts from the files of EMQX 5.
+type Seed struct {
+	// Database has the records that all nodes of EMQX share. A cluster imports them once: the copy of a node that starts later may be
+	// older, and have users that were deleted.
+	Database   []*api.ImportBatch
+	Rules      string             // replace the ACL file in the whole cluster, because some of them are in that database
+	Own        []*api.ImportBatch // the records of that database that only this node has
+	Unreadable error              // why the database cannot be imported
+
+	Bootstrap []*api.ImportBatch // the users of the bootstrap file
+}
+
+// HasDatabase reports whether the node has found a database, readable or not.
+func (s *Seed) HasDatabase() bool { return s.Database != nil || s.Unreadable != nil }
+
+// databaseTaken identifies the receipt for a whole [Seed.Database].
+var databaseTaken = identify("database", "EMQX 5")
+
+// TakeDatabase imports the database of a seed, unless the cluster has imported one. isReplaced says that an operator has imported an
+// export in place of an unreadable database.
+func (im *Service) TakeDatabase(ctx context.Context, s *Seed, isReplaced bool) (api.ImportTallies, error) {
+	in, sum := im.intake, api.ImportTallies{}
+	if !admin.CatchUp(ctx, in.store.Sync) {
+		return nil, raftstore.ErrNoLeader
+	}
+	if err := im.takeAll(ctx, s.Own, "", sum); err != nil || in.hasReceipt(databaseTaken) {
+		return sum, err
+	}
+	if s.Unreadable != nil && !isReplaced {
+		return nil, s.Unreadable
+	}
+	if _, hasRules := in.store.View().AccessRules(); s.Rules != "" && !hasRules {
+		rules, err := acl.Parse("acl.conf", strings.NewReader(s.Rules))
+		if err == nil {
+			err = in.store.PutAccessRules(ctx, raftstore.AccessVersion{Number: 1, Time: time.Now().UnixNano(), By: "import from EMQX 5", Rules: rules.Len(), Text: []byte(s.Rules)})
+		}
+		if err != nil && !errors.Is(err, raftstore.ErrExists) { // another node may be importing too
+			return nil, fmt.Errorf("store the access rules: %w", err)
+		}
+	}
+	if err := cmp.Or(in.store.MayImport(), im.takeAll(ctx, s.Database, "", sum)); err != nil {
+		return nil, err
+	}
+	return sum, in.store.AddReceipts(ctx, slices.Concat(databaseTaken[:], present[:], present[:]))
+}
+
+// TakeBootstrap imports the users of the bootstrap file. They follow the file until somebody changes or deletes them. Their receipts
+// differ from those of other imports, so a password from EMQX's database takes precedence, as it does in EMQX.
+func (im *Service) TakeBootstrap(ctx context.Context, s *Seed) (api.ImportTally, error) {
+	sum := api.ImportTallies{}
+	err := im.takeAll(ctx, s.Bootstrap, "bootstrap ", sum)
+	return sum["users"], err
+}
+
+// takeAll imports batches and adds their outcome to sum. It fails if an item could not be stored.
+func (im *Service) takeAll(ctx context.Context, batches []*api.ImportBatch, userScope string, sum api.ImportTallies) error {
+	for _, b := range batches {
+		tallies, err := im.intake.take(ctx, b, im.retainsInMemory(), userScope)
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		for _, kind := range slices.Sorted(maps.Keys(tallies)) {
+			t, was := tallies[kind], sum[kind]
+			if len(t.Faults) > 0 && kind != "retained" && kind != "delayed" { // a limit may refuse a message, which decides no access
+				return fmt.Errorf("import %s: %s", kind, t.Faults[0])
+			}
+			names := append(was.KeptNames, t.KeptNames...)
+			sum[kind] = api.ImportTally{Here: was.Here + t.Here, Kept: was.Kept + t.Kept, KeptNames: names[:min(len(names), maxNamed)], Faults: append(was.Faults, t.Faults...)}
+		}
+	}
+	return nil
+}
+
+func (in *intake) hasReceipt(id identity) bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.ledger.read(in.store.View())
+	_, has := in.ledger.receipts[id]
+	return has
+}

@@ -1,0 +1,99 @@
+package emq
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
+	"github.com/lacewing-mqtt/lacewing/migrate/emq/internal/hocon"
+)
+
+const variablePrefix = "EMQX_"
+
+// roots5 are the sections of EMQX 5 and 6. EMQX ignores a variable that names none of them.
+var roots5 = strings.Fields(`actions ai alarm api_key authentication authorization auto_subscribe banned bridges broker cluster
+	conn_congestion connectors crl_cache dashboard delayed durable_sessions durable_storage exhook file_transfer flapping_detect force_gc
+	force_shutdown gateway license limiter listeners log message_transformation mq mqtt multi_tenancy node opentelemetry
+	overload_protection plugins prometheus psk_authentication retainer rewrite rpc rule_engine schema_registry schema_validation
+	session_persistence slow_subs sources stats statsd streams sys_topics sysmon telemetry topic_metrics trace zones`)
+
+// onlyIn5 matches the variables, without their prefix, that no earlier release has.
+var onlyIn5 = lazyregexp.New(`^((AUTHENTICATION|AUTHORIZATION|LISTENERS|ZONES|ACTIONS|CONNECTORS|BRIDGES|SOURCES|GATEWAY|PSK_AUTHENTICATION|AUTO_SUBSCRIBE)(__|$)|` +
+	`(API_KEY|DURABLE_SESSIONS|SYS_TOPICS|FLAPPING_DETECT|LIMITER|RULE_ENGINE__RULES|RETAINER__BACKEND|DASHBOARD__LISTENERS)__|` +
+	`DASHBOARD__DEFAULT_(USERNAME|PASSWORD)|CLUSTER__DISCOVERY_STRATEGY|NODE__(DB_)?ROLE|LOG__(CONSOLE|CONSOLE_HANDLER|FILE_HANDLERS)__|LOG__FILE__(LEVEL|ENABLE)|` +
+	`MQTT__(CLIENT_ATTRS_INIT|PEER_CERT_AS_|USE_USERNAME_AS_CLIENTID|EXCLUSIVE_SUBSCRIPTION))`)
+
+// variable5 is an environment variable that sets a key of EMQX 5.
+type variable5 struct {
+	name string // as it was given
+	path []string
+	text string
+}
+
+// variables5 returns the variables that EMQX 5 would apply, in its order. The start script of EMQX gives two of them precedence under
+// their older names.
+func variables5(environ map[string]string) (all []variable5) {
+	for _, name := range sorted(environ) {
+		path := slices.DeleteFunc(strings.Split(strings.ToLower(strings.TrimPrefix(name, variablePrefix)), "__"), func(level string) bool { return level == "" })
+		isOfOtherProgram := len(path) == 1 && !strings.ContainsAny(environ[name], "[{") // such as EMQX_API_KEY
+		if strings.HasPrefix(name, variablePrefix) && len(path) > 0 && slices.Contains(roots5, path[0]) && !isOfOtherProgram {
+			all = append(all, variable5{name, path, environ[name]})
+		}
+	}
+	for _, key := range []string{"name", "cookie"} {
+		if name := "EMQX_NODE_" + strings.ToUpper(key); environ[name] != "" {
+			all = append(all, variable5{name, []string{"node", key}, environ[name]})
+		}
+	}
+	return all
+}
+
+// applyVariables merges the variables into the configuration.
+func (v *reader5) applyVariables() error {
+	for _, e := range v.variables {
+		if err := hocon.Set(v.config, e.path, e.text); err != nil {
+			return fmt.Errorf("%s: %w", e.name, err)
+		}
+		v.noteSource(e.name, strings.Join(e.path, "."))
+	}
+	return nil
+}
+
+// provenance says which file or variable has set a key of EMQX 5.
+type provenance struct {
+	source string
+	rank   int    // a later source has a higher one
+	text   string // the value
+}
+
+// noteSource credits a source with the values that it has changed, and with the one at the path own.
+func (v *reader5) noteSource(source, own string) {
+	v.rank++
+	walkLeaves("", track(plain(map[string]any(v.config))), func(path string, l *leaf) {
+		if old, isSet := v.sources[path]; !isSet || old.text != l.text() || path == own {
+			v.sources[path] = provenance{source, v.rank, l.text()}
+		}
+	})
+}
+
+// sourceOf returns the last source that has set a key or anything below it, or "" if EMQX's default applies.
+func (v *reader5) sourceOf(name string) string {
+	var last provenance
+	for path, p := range v.sources {
+		if (path == name || strings.HasPrefix(path, name+".")) && p.rank > last.rank {
+			last = p
+		}
+	}
+	return last.source
+}
+
+// nameWithValue returns a key that has the given value, or "".
+func (v *reader5) nameWithValue(text string) string {
+	for _, path := range sorted(v.sources) {
+		if v.sources[path].text == text {
+			return path
+		}
+	}
+	return ""
+}

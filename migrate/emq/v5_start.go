@@ -1,0 +1,421 @@
+package emq
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
+	"github.com/lacewing-mqtt/lacewing/migrate/emq/internal/mnesia"
+	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
+	"github.com/lacewing-mqtt/lacewing/node"
+)
+
+// This file finds the configuration of EMQX 5 when a node starts, and decides whether it applies. The translation is the one that a
+// migration uses. It reads EMQX's files and never writes them.
+
+// Stored is what a node imports when it starts from the configuration of EMQX 5.
+type Stored struct {
+	Database   *inventory.Inventory // the records of EMQX's database; nil if there is none, or if the node has dealt with it
+	Rules      string               // all access rules in text form, if some of them come from that database
+	Unreadable error                // why the database cannot be imported
+	Bootstrap  []inventory.User     // the users of the authenticator's bootstrap file
+}
+
+// start is the state of one call of [Prepare].
+type start struct {
+	config.Translation
+	Stored
+	table   *config.Table
+	environ map[string]string
+	own     *config.Config // what the node would load without the translation
+	etc     string
+	main    string // emqx.conf, if it is in HOCON
+	data    string // EMQX's data directory
+
+	paths map[string]string // of the certificates and keys that are files, by Lacewing's key
+}
+
+func (s *start) fault(source, key, reason string) {
+	s.Faults = append(s.Faults, &config.Fault{Source: source, Key: key, Reason: reason})
+}
+
+// Prepare returns the options with which [config.Load] applies the files and variables of EMQX 5, if o has any. Errors become
+// faults of that load.
+func Prepare(table *config.Table, o config.LoadOptions) (config.LoadOptions, Stored) {
+	s := &start{table: table, environ: map[string]string{}, paths: map[string]string{}}
+	for _, v := range o.Environ {
+		name, text, _ := strings.Cut(v, "=")
+		s.environ[name] = text
+	}
+	isEarlier := s.findMain(&o)
+	var faults []error
+	s.own, faults = config.LoadValid(table, o)
+	mode := s.own.String(config.EMQX5Key)
+	if isEarlier && len(faults) > 0 && isOfEMQX4(table, s.own.File()) {
+		s.fault(s.own.File(), "", "this is the configuration of EMQX 4, from which a node cannot start; start the node without this file, "+
+			`and import it with "lacewing migrate run `+filepath.Dir(s.own.File())+`" (see docs/guides/migrate-emq.md)`)
+		return config.LoadOptions{Translation: &s.Translation}, Stored{}
+	}
+	o.Translation = &s.Translation
+	v := newReader5(table, Options{})
+	v.start, v.etc, v.variables = s, s.etc, variables5(s.environ)
+	var files, variables []string
+	if mode != "off" {
+		files, variables = s.findFiles(v), s.findVariables()
+	}
+	keepsBehavior := mode == "auto" && node.PredatesEMQX5Start(s.own.String("node.data_dir"))
+	switch {
+	case s.main != "" && mode == "off":
+		s.fault(s.main, "", "this file is in the HOCON format of EMQX 5, but "+config.EMQX5Key+" is off")
+	case s.main != "" && keepsBehavior:
+		s.fault(s.main, "", "an earlier release of Lacewing created the data directory, so the settings of EMQX 5 apply only with LACEWING_COMPAT__EMQX5_CONFIG=on")
+	case mode == "off":
+	case keepsBehavior:
+		s.Unapplied = config.Unapplied{Sources: append(files, s.ignoredVariables(variables)...), Cluster: s.unformedCluster()}
+	case len(files)+len(variables) == 0, isEarlier && len(files) == 0:
+		if variable := s.unformedCluster(); variable != "" {
+			s.fault(variable, "", "the node would run alone; "+discoveryAdvice)
+		}
+	case isEarlier:
+		s.fault(files[0], "", "this file belongs to EMQX 5, but "+s.own.File()+" to an earlier release; remove one of the two")
+	case len(s.Faults) == 0:
+		o.Brought, o.Environ = nil, s.translate(v, o.Environ, len(files) > 0)
+	}
+	return o, s.Stored
+}
+
+// findMain finds EMQX's configuration directory, and takes a main file in HOCON out of o. It reports whether the main file belongs to
+// an earlier release.
+func (s *start) findMain(o *config.LoadOptions) (isEarlier bool) {
+	main, isEMQX := o.File, func(path string) bool { return filepath.Base(path) == "emqx.conf" }
+	if i := slices.IndexFunc(o.Brought, isEMQX); i >= 0 {
+		main, s.etc = cmp.Or(main, o.Brought[i]), filepath.Dir(o.Brought[i])
+	}
+	text, err := readText(main, maxFile) // config.Load reports the error
+	isHOCON := err == nil && (emqx5Syntax().MatchString(text) || filepath.Ext(main) == ".hocon")
+	if isHOCON || isEMQX(main) {
+		s.etc = filepath.Dir(main)
+	}
+	s.etc, _ = filepath.Abs(cmp.Or(s.etc, s.environ["EMQX_ETC_DIR"], "etc")) // without a working directory, it has no files
+	if isHOCON {
+		s.main, o.File, o.Brought = main, "", nil
+	}
+	return !isHOCON && strings.HasPrefix(filepath.Base(main), "emq") && hasContent(text)
+}
+
+func isOfEMQX4(table *config.Table, main string) bool {
+	lines, _ := newReader(table).readLines(main) // config.Load reports the error
+	return slices.ContainsFunc(lines, func(l line) bool { return emqx4Keys().MatchString(l.name) })
+}
+
+// hasContent reports whether a text has more than comments and an empty object.
+func hasContent(text string) bool { return firstWord().MatchString(text) }
+
+var firstWord = lazyregexp.New(`(?m)^[{}\s]*[^{}\s#/]`)
+
+// findFiles gives v the layers that have content, and returns the files that only EMQX 5 has.
+func (s *start) findFiles(v *reader5) (found []string) {
+	add := func(i int, path string) {
+		if _, err := os.Stat(path); config.IsAbsent(path, err) {
+			return
+		}
+		if text, err := readText(path, maxFile); err != nil {
+			s.fault(path, "", config.FileError(err).Error())
+		} else if hasContent(text) {
+			v.setLayer(i, text, path)
+			found = append(found, path)
+		}
+	}
+	if s.main != "" {
+		add(layerMain, s.main)
+	}
+	add(layerBase, filepath.Join(s.etc, layerFiles[layerBase]))
+	_ = v.parseLayers() // the translation reports the error
+	s.data, _ = filepath.Abs(s.own.String("node.data_dir"))
+	if dir := v.config.at("node").text("data_dir"); dir != "" {
+		if !filepath.IsAbs(dir) {
+			dir = filepath.Join(s.etc, "..", dir)
+		}
+		if !isOwn(s.own, "node.data_dir") || isDir(dir) {
+			s.data = dir
+		}
+	}
+	if isDir(s.data) { // the node reports an unusable data directory itself
+		for _, i := range []int{layerCluster, layerClusterOverride, layerLocalOverride} {
+			add(i, filepath.Join(s.data, "configs", layerFiles[i]))
+		}
+	}
+	s.Files = slices.Clone(found)
+	if path := filepath.Join(s.etc, "acl.conf"); filepath.Base(s.own.File()) == "emqx.conf" && !exists(s.own.File()) { // mounted alone
+		if rules, _ := readText(path, maxFile); emqx5Rules().MatchString(rules) {
+			found = append(found, path)
+		}
+	}
+	if dir := s.database(); dir != "" {
+		found = append(found, dir)
+	}
+	return found
+}
+
+// database returns the directory of EMQX 5's latest database, or "".
+func (s *start) database() string {
+	all := slices.DeleteFunc(databases(s.data), func(dir string) bool { return !hasAny(userTable5+".DCD", userTable5+".DCL")(dir) })
+	if len(all) == 0 {
+		return ""
+	}
+	return slices.MaxFunc(all, func(a, b string) int { return written(a).Compare(written(b)) })
+}
+
+// findVariables returns the names of the variables that only EMQX 5 has.
+func (s *start) findVariables() []string {
+	return slices.DeleteFunc(sorted(s.environ), func(name string) bool {
+		rest, hasPrefix := strings.CutPrefix(name, variablePrefix)
+		return !hasPrefix || !onlyIn5().MatchString(rest)
+	})
+}
+
+var harmlessVariable = lazyregexp.New(`^EMQX_(LOG|NODE|CLUSTER)__`)
+
+// ignoredVariables returns the names that have no effect without the translation, and that concern clients.
+func (s *start) ignoredVariables(names []string) []string {
+	for _, value := range s.own.Values() {
+		names = slices.DeleteFunc(names, func(name string) bool { return name == value.Source })
+	}
+	return slices.DeleteFunc(names, harmlessVariable().MatchString)
+}
+
+// unformedCluster returns the variable, with its value, that asks for a cluster which the node does not form without the translation.
+func (s *start) unformedCluster() string {
+	if s.own.String("cluster.discovery") != "manual" || isOwn(s.own, "cluster.discovery") {
+		return ""
+	}
+	seeds := s.own.List("cluster.static.seeds")
+	origin, _ := s.own.Origin("node.name")
+	listsOnlyItself := len(seeds) == 0 || len(seeds) == 1 && (seeds[0] == s.own.String("node.name") || origin == config.OriginDefault)
+	for _, name := range []string{"EMQX_CLUSTER__DISCOVERY_STRATEGY", "EMQX_CLUSTER__DISCOVERY"} {
+		switch method := strings.ToLower(strings.Trim(s.environ[name], `" `)); {
+		case method == "", method == "manual", method == "singleton", method == "static" && listsOnlyItself:
+		default:
+			return name + "=" + method
+		}
+	}
+	return ""
+}
+
+// translate fills in the translation, and returns the variables that remain for [config.Load]. EMQX 5 ignores the variables of earlier
+// releases. They apply all the same unless a file shows the release, because they may restrict clients.
+func (s *start) translate(v *reader5, environ []string, hasFiles bool) (rest []string) {
+	if len(s.Files) > 0 || s.own.File() != "" {
+		s.Main = cmp.Or(s.main, filepath.Join(s.etc, "emqx.conf"))
+	}
+	v.data, v.stored = s.data, true
+	v.variables = slices.DeleteFunc(v.variables, isEarlierVariable)
+	if dir := s.database(); dir != "" && !node.HasImportedEMQX5(s.own.String("node.data_dir")) {
+		s.readDatabase(v, dir)
+	}
+	if _, err := v.finish(context.Background()); err != nil {
+		s.Faults = append(s.Faults, err)
+	} else {
+		s.collectSettings(v)
+		s.collectRows(v)
+	}
+	if s.Database != nil && slices.ContainsFunc(v.order, isDatabaseRule) {
+		s.Rules = v.Rules
+	}
+	var ignored []string
+	rest = slices.DeleteFunc(slices.Clone(environ), func(pair string) bool {
+		name, _, _ := strings.Cut(pair, "=")
+		isSecretFile := strings.HasSuffix(name, "COOKIE_FILE") || strings.HasSuffix(name, "PASSWORD_FILE")
+		if name == "EMQX_NAME" || name == "EMQX_HOST" || slices.ContainsFunc(v.variables, func(e variable5) bool { return e.name == name }) {
+			return true
+		}
+		isIgnored := hasFiles && strings.HasPrefix(name, variablePrefix) && !isSecretFile
+		if isIgnored && (strings.Contains(name, "__") || s.table.IsVariable(name)) {
+			ignored = append(ignored, name)
+		}
+		return isIgnored
+	})
+	if len(ignored) > 0 {
+		s.Notices = append(s.Notices, "ignoring variables that EMQX 5 ignores too: "+enumerate(ignored))
+	}
+	if variable := s.unformedCluster(); !hasFiles && strings.HasPrefix(variable, "EMQX_CLUSTER__DISCOVERY=") && v.sourceOf("cluster.discovery_strategy") == "" {
+		s.fault(variable, "", "the node would run alone; "+discoveryAdvice)
+	}
+	return rest
+}
+
+// isDatabaseRule reports whether a row counts rules of EMQX's database that have become part of the ACL file.
+func isDatabaseRule(row inventory.Row) bool {
+	return row.Kind == inventory.Rules && (row.Name == "built_in_database" || row.Missing)
+}
+
+// isEarlierVariable reports whether a variable names a section of EMQX 5, but a key that only an earlier release or Lacewing has.
+func isEarlierVariable(e variable5) bool {
+	key := strings.Join(e.path, ".")
+	isFlatLogKey := len(e.path) == 2 && e.path[0] == "log" && !strings.HasPrefix(e.text, "{")
+	return isEarlierKey5().MatchString(key) || isFlatLogKey || key == "node.cookie_file" || key == "dashboard.default_password_file"
+}
+
+// readDatabase gives v the tables of EMQX's database. A damaged one gives it none, because a part of the bans or rules would admit
+// clients that EMQX rejects.
+func (s *start) readDatabase(v *reader5, dir string) {
+	db, err := mnesia.Read(os.DirFS(dir))
+	if err == nil {
+		for _, name := range sorted(db.Damaged) {
+			if importedTable().MatchString(name) {
+				err = fmt.Errorf("%s: %w", name, db.Damaged[name])
+			}
+		}
+	}
+	if err != nil {
+		s.Unreadable = fmt.Errorf("the database of EMQX in %s cannot be read: %w", dir, err)
+		if slices.Contains(s.own.List(config.AcceptLossesKey), "database") {
+			s.Notices, s.Unreadable = append(s.Notices, "accepted loss of database: "+s.Unreadable.Error()), nil
+		}
+		return
+	}
+	for name, t := range db.Tables {
+		if !t.InMemory {
+			v.addTable(name, t)
+		}
+	}
+	s.Database = &v.Inventory
+}
+
+var importedTable = lazyregexp.New(`^emqx_(authn|acl|banned|app|admin|psk|retainer|delayed)`)
+
+// collectSettings turns the inventory into settings.
+func (s *start) collectSettings(v *reader5) {
+	names := map[string]string{} // EMQX's name for each key
+	for key, origin := range v.origins {
+		names[key] = origin.name
+	}
+	values := maps.Clone(v.Settings)
+	set := func(name, key, value string) { values[key], names[key] = value, name }
+	s.collectPlugins(v, set)
+	v.collectRuleEngine(set)
+	for key, path := range s.paths {
+		if v.Files[key] != nil {
+			set(v.origins[key].name, key, path)
+			delete(v.Files, key)
+		}
+	}
+	if theirs, err := os.Stat(s.data); !isOwn(s.own, "node.data_dir") || err == nil && !isSameFile(theirs, s.own.String("node.data_dir")) {
+		set("node.data_dir", "node.data_dir", s.data)
+	}
+	useGlobalKeys(s.table, values, names)
+	add := func(key, name string, setting config.Setting) {
+		setting.Key, setting.Origin, setting.Source = key, config.OriginFile, cmp.Or(v.sourceOf(name), config.DefaultOfEMQX5)
+		if strings.HasPrefix(setting.Source, variablePrefix) {
+			setting.Origin = config.OriginEnvironment
+		} else if setting.Source != config.DefaultOfEMQX5 {
+			setting.Source += " (" + name + ")"
+		}
+		s.Settings = append(s.Settings, setting)
+	}
+	defaults, _ := config.LoadValid(s.table, config.LoadOptions{Set: []string{"compat.release=" + string(config.Release5)}})
+	for _, key := range sorted(values) {
+		// A key that keeps its default stays unset, so that a later import can set it.
+		k, _, _ := s.table.Lookup(key)
+		isDefault := v.sourceOf(names[key]) == "" && key != "compat.release" && k.Inherit == "" && !k.Sole && defaults.Has(key) && defaults.Raw(key) == values[key]
+		if !isDefault {
+			add(key, names[key], config.Setting{Value: values[key]})
+		}
+	}
+	for _, key := range sorted(v.Files) {
+		add(key, v.origins[key].name, config.Setting{Content: v.Files[key]})
+	}
+	if v.Rules != "" && !v.usesShippedRules() {
+		add(config.ACLFileKey, "authorization", config.Setting{Content: []byte(v.Rules)})
+		if last := &s.Settings[len(s.Settings)-1]; v.aclPath != "" {
+			last.Origin, last.Source = config.OriginFile, v.aclPath
+			s.Files = append(s.Files, v.aclPath)
+		}
+	}
+}
+
+func isSameFile(info os.FileInfo, path string) bool {
+	other, err := os.Stat(path)
+	return err == nil && os.SameFile(info, other)
+}
+
+// useGlobalKeys moves the values of the default zone to the keys from which it inherits, if there is no other zone. Otherwise they
+// would hide a later change of those keys.
+func useGlobalKeys(table *config.Table, values, names map[string]string) {
+	keys := sorted(values)
+	if slices.ContainsFunc(keys, func(key string) bool { return strings.HasSuffix(key, ".zone") && values[key] != "external" }) {
+		return
+	}
+	for _, key := range keys {
+		if k, _, _ := table.Lookup(key); strings.HasPrefix(key, "zone.external.") && k.Inherit != "" {
+			values[k.Inherit], names[k.Inherit] = values[key], names[key]
+			delete(values, key)
+		}
+	}
+}
+
+func (s *start) collectPlugins(v *reader5, set func(name, key, value string)) {
+	loaded, name := []string{"dashboard", "recon"}, ""
+	if v.config.at("retainer").isEnabled() {
+		loaded = append(loaded, "retainer")
+	}
+	for _, plugin := range slices.Backward(v.Plugins) {
+		if strings.HasPrefix(plugin, "auth_") && !slices.Contains(s.Plugins, plugin) {
+			s.Plugins, name = append(s.Plugins, plugin), "authentication"
+		} else if !slices.Contains(s.Plugins, plugin) {
+			loaded = append(loaded, plugin)
+		}
+	}
+	if isDefault := slices.Contains(loaded, "retainer") && slices.Contains(loaded, "delayed_publish"); !isDefault || len(s.Plugins) > 0 {
+		set(name, "plugins.loaded", strings.Join(append(loaded, s.Plugins...), ","))
+	}
+	if len(s.Plugins) > 1 && v.Settings["auth.order"] == "" {
+		set(name, "auth.order", strings.Join(s.Plugins, ","))
+	}
+}
+
+var notInLossName = lazyregexp.New(`[^\w.:@/-]+`)
+
+// collectRows turns the rows that say that something is missing or open into faults, unless the operator has accepted them, and the
+// other differences into notices.
+func (s *start) collectRows(v *reader5) {
+	accepted, lost := s.own.List(config.AcceptLossesKey), []string{}
+	for _, row := range v.order {
+		names := slices.Compact(slices.Sorted(slices.Values(v.rows[row].names)))
+		if row.Name != "" {
+			names = []string{row.Name}
+		}
+		advice := row.Why
+		if todo := strings.NewReplacer("run the plan again", "start again").Replace(row.Todo); todo != "" {
+			advice += "; " + todo
+		}
+		switch {
+		case row.Missing || row.Open:
+			for _, name := range names {
+				id := strings.Trim(notInLossName().ReplaceAllString(name, "_"), "_")
+				if slices.Contains(accepted, id) {
+					s.Notices = append(s.Notices, printable("accepted loss of "+id+": "+row.Why))
+				} else {
+					s.fault(v.sourceOf(name), id, printable(advice))
+					lost = append(lost, id)
+				}
+			}
+		case row.Why == erlangTuning.why:
+			s.Ignored = printable(enumerate(names))
+		case row.Elsewhere, row.Why == "", row.Why == likeOldBroker.why, row.Kind == inventory.Other:
+		default:
+			s.Notices = append(s.Notices, printable(enumerate(names)+": "+advice))
+		}
+	}
+	if len(lost) > 0 {
+		s.fault("", "", "the node cannot apply these settings of EMQX 5; to start without them, set LACEWING_COMPAT__ACCEPT_LOSSES="+
+			strings.Join(slices.Compact(slices.Sorted(slices.Values(append(lost, accepted...)))), ","))
+	}
+}

@@ -1,0 +1,115 @@
+package emq
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
+	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
+	"github.com/lacewing-mqtt/lacewing/plugins/rules"
+)
+
+// shippedRules5 decide as the acl.conf in EMQX's image does. Lacewing's image does not have that file.
+const shippedRules5 = `{allow, {username, "dashboard"}, subscribe, ["$SYS/#"]}.
+{allow, {ipaddr, "127.0.0.1"}, all, ["#", "$SYS/#"]}.
+{deny, all, subscribe, [{eq, "#"}, {eq, "+/#"}, "$SYS/#"]}.
+{allow, all}.`
+
+// findRuleFile notes the path of the source of type file. If that is EMQX's default and does not exist, the shipped rules apply.
+func (v *reader5) findRuleFile() {
+	path := "etc/acl.conf"
+	for _, source := range enabled(v.config.at("authorization").list("sources")) {
+		if given, _ := peek(source["path"]).(string); source.text("type") == "file" && given != "" {
+			path = given
+		}
+	}
+	isDefault := path == "etc/acl.conf" || strings.HasSuffix(path, "ETC_DIR}/acl.conf") || path == "/opt/emqx/etc/acl.conf" || path == "/etc/emqx/acl.conf"
+	if v.aclPath = v.locate5(path); v.aclPath == "" && isDefault {
+		v.aclText = new(shippedRules5)
+		for _, source := range objects(v.config.at("authorization").list("sources")) {
+			source.skip("path")
+		}
+	}
+}
+
+// usesShippedRules reports whether the node's built-in rules can stand for the translated ones. A node that has had a file of rules
+// then notices its loss.
+func (v *reader5) usesShippedRules() bool {
+	return v.aclText != nil && v.config.at("authorization")["sources"] == nil
+}
+
+var notInInstance = lazyregexp.New(`[^\w-]`)
+
+// instanceNames gives rules or sinks distinct names that can be part of a key.
+type instanceNames map[string]bool
+
+func (used instanceNames) add(name string) string {
+	name = notInInstance().ReplaceAllString(name, "_")
+	unique := name
+	for n := 2; used[unique]; n++ {
+		unique = fmt.Sprint(name, "_", n)
+	}
+	used[unique] = true
+	return unique
+}
+
+// collectRuleEngine sets the keys of the rules and sinks. The keys of a rule allow one republish action, so each further one gets a
+// copy of the rule.
+func (v *reader5) collectRuleEngine(set func(name, key, value string)) {
+	setAll := func(name, prefix string, values map[string]string) {
+		for key, value := range values {
+			if key == "description" {
+				value = strings.Join(strings.Fields(value), " ")
+			}
+			if value != "" {
+				set(name, prefix+"."+key, value)
+			}
+		}
+	}
+	sinks, sinkNames, ruleNames := map[string]string{}, instanceNames{}, instanceNames{}
+	for _, s := range v.Sinks {
+		kind, name, _ := strings.Cut(s.Name, ":")
+		sinks[s.Name] = sinkNames.add(name)
+		theirs := "actions." + kind + "." + name
+		if v.sourceOf(theirs) == "" {
+			theirs = "bridges." + kind + "." + name
+		}
+		setAll(theirs, "sink."+sinks[s.Name], s.Settings)
+		setAll(theirs, "sink."+sinks[s.Name], map[string]string{"description": s.Description})
+	}
+	for _, r := range v.SQLRules {
+		theirs := "rule_engine.rules." + r.Name
+		newRule := func() (prefix string) {
+			prefix = "rule." + ruleNames.add(r.Name)
+			setAll(theirs, prefix, map[string]string{
+				"sql": r.SQL, "description": r.Description, "enabled": strconv.FormatBool(!r.Disabled), "undefined_as_text": "on", "strings_as_json": "on",
+			})
+			return prefix
+		}
+		first, republishes := newRule(), false
+		var used []string
+		for _, a := range r.Actions {
+			switch a.Type {
+			case rules.ActionSink:
+				used = append(used, sinks[a.Sink])
+			case rules.ActionLog:
+				set(theirs, first+".log", "on")
+			case rules.ActionRepublish:
+				prefix := first
+				if republishes {
+					prefix = newRule()
+				}
+				republishes = true
+				setAll(theirs, prefix+".republish", map[string]string{
+					"topic": a.Topic, "payload": a.Payload, "qos": a.QoS, "retain": a.Retain, "user_properties": a.UserProperties,
+					"direct_dispatch": strconv.FormatBool(a.DirectDispatch),
+				})
+				if len(a.Properties) > 0 {
+					v.list(inventory.SQLRules, theirs+".mqtt_properties", missing("a rule in the configuration cannot set MQTT properties", "create this rule through the API"))
+				}
+			}
+		}
+		setAll(theirs, first, map[string]string{"sink": strings.Join(used, ",")})
+	}
+}

@@ -1,0 +1,34 @@
+package migrate
+
+import (
+	"slices"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
+	"github.com/lacewing-mqtt/lacewing/migrate/emq"
+	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
+)
+
+// Prepare returns the options with which a node starts from the files and variables of EMQX 5, if o has any.
+func Prepare(keys *config.Table, o config.LoadOptions) config.LoadOptions {
+	o, stored := emq.Prepare(keys, o)
+	seed := &imports.Seed{Rules: stored.Rules, Unreadable: stored.Unreadable, Bootstrap: batches(loginParts(&inventory.Inventory{Users: stored.Bootstrap}))}
+	if db := stored.Database; db != nil {
+		seed.Own, db.Delayed = batches(dataParts(&inventory.Inventory{Delayed: db.Delayed})), nil
+		seed.Database = append([]*api.ImportBatch{}, batches(slices.Concat(loginParts(db), dataParts(db)))...)
+	}
+	o.Translation.Data = seed
+	return o
+}
+
+func batches(parts []part) (all []*api.ImportBatch) {
+	for _, p := range parts {
+		for i := 0; i < p.count; {
+			var b api.ImportBatch
+			i = p.fill(&b, i)
+			all = append(all, &b)
+		}
+	}
+	return all
+}

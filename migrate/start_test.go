@@ -1,0 +1,386 @@
+package migrate
+
+import (
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+const (
+	mainFile    = "etc/emqx.conf"
+	clusterFile = "data/configs/cluster.hocon"
+	usersFile   = "etc/auth-built-in-db-bootstrap.csv"
+	builtIn     = "authentication = [{mechanism = password_based, backend = built_in_database}]\n"
+	nodeSection = `node {name = "emqx@127.0.0.1", cookie = "emqxsecretcookie", data_dir = "data"}` + "\n"
+)
+
+// container is an installation of EMQX 5 whose image has been replaced.
+type container struct {
+	*testing.T
+	dir     string
+	environ []string
+	node    *node.Node
+	log     testkit.Log
+}
+
+func newContainer(t *testing.T, files keys, environ ...string) *container {
+	c := &container{T: t, dir: t.TempDir(), environ: environ}
+	for name, text := range files {
+		c.write(name, text)
+	}
+	return c
+}
+
+func (c *container) path(name string) string { return filepath.Join(c.dir, name) }
+
+func (c *container) write(name, text string) {
+	testkit.Must(c, os.MkdirAll(filepath.Dir(c.path(name)), 0o700))
+	testkit.WriteFile(c, c.path(name), []byte(text))
+}
+
+func (c *container) options(set ...string) config.LoadOptions {
+	return config.LoadOptions{Brought: []string{c.path(mainFile)}, Environ: append([]string{"LACEWING_NODE__DATA_DIR=" + c.path("data")}, c.environ...), Set: set}
+}
+
+func (c *container) load(set ...string) (*config.Config, error) {
+	return config.Load(table(), Prepare(table(), c.options(set...)))
+}
+
+func (c *container) restart(set ...string) {
+	c.Helper()
+	if c.node != nil {
+		nodetest.Close(c, c.node)
+	}
+	load := func() (*config.Config, error) {
+		return c.load(append(testkit.Pairs(testkit.NodeSettings()), set...)...)
+	}
+	cfg, err := load()
+	testkit.Must(c, err)
+	c.node = nodetest.Run(c, node.Options{Config: cfg, Load: load, Output: &c.log})
+}
+
+// wantLogin checks why a client is rejected, or for "", that it is accepted.
+func (c *container) wantLogin(user, password, want string) {
+	c.Helper()
+	_, err := device(c.T, c.node, "device", user, password)
+	if (err == nil) != (want == "") || (err != nil && !strings.Contains(strings.ToLower(err.Error()), want)) {
+		c.Errorf("the login %q gets %v, want %q", user, err, want)
+	}
+}
+
+func (c *container) maySubscribe(user, password, filter string) bool {
+	c.Helper()
+	client, err := device(c.T, c.node, "valve", user, password)
+	testkit.Must(c, err)
+	return client.Subscribe(filter, 0) == nil
+}
+
+func (c *container) alarm(id string) string {
+	for _, a := range c.node.Engine().Alarms().List() {
+		if a.ID == id {
+			return a.Summary
+		}
+	}
+	return ""
+}
+
+func TestTranslationAtStart(t *testing.T) {
+	t.Parallel()
+	const static = "EMQX_NODE_NAME=emqx@a EMQX_CLUSTER__DISCOVERY_STRATEGY=static "
+	for name, tc := range map[string]struct {
+		files     keys
+		variables string
+		want      keys     // values as they were written
+		faults    []string // parts of the error
+	}{
+		"nothing of EMQX 5": {files: keys{"etc/base.hocon": "\ufeff## a comment\r\n// another\r\n{\n}\n"}, want: keys{"compat.release": "documented"}},
+		"EMQ 3": {
+			files: keys{mainFile: "allow_anonymous = false"}, variables: "EMQX_DASHBOARD__DEFAULT_USERNAME=chief",
+			want: keys{"mqtt.allow_anonymous": "false", "dashboard.default_user.login": "chief", "mqtt.max_topic_levels": "0"},
+		},
+		"EMQX 4": {files: keys{mainFile: "node.backtrace_depth = 16\nalarm.actions = log"}, faults: []string{"configuration of EMQX 4", "lacewing migrate run"}},
+		"order of the layers": {
+			files: keys{
+				"etc/base.hocon": "mqtt {max_inflight = 1, max_mqueue_len = 1, max_subscriptions = 1, max_awaiting_rel = 1, max_qos_allowed = 1}",
+				clusterFile:      "mqtt {max_mqueue_len = 2, max_subscriptions = 2, max_awaiting_rel = 2}", mainFile: nodeSection + "mqtt {max_subscriptions = 3, max_awaiting_rel = 3}",
+			},
+			variables: "EMQX_MQTT__MAX_AWAITING_REL=4 LACEWING_MQTT__MAX_QOS_ALLOWED=0",
+			want: keys{
+				"zone.external.max_inflight": "1", "zone.external.max_mqueue_len": "2", "zone.external.max_subscriptions": "3", "zone.external.max_awaiting_rel": "4",
+				"zone.external.max_qos_allowed": "0", "compat.release": "5.8", "node.cookie": "", "listener.tcp.internal": "off",
+			},
+		},
+		"overrides of 5.0": {
+			files: keys{"data/configs/cluster-override.conf": "mqtt.max_inflight = 1", clusterFile: "mqtt.max_subscriptions = 2"}, variables: "EMQX_MQTT__MAX_INFLIGHT=4",
+			want: keys{"zone.external.max_inflight": "1", "zone.external.max_subscriptions": "0"},
+		},
+		"forms of variables": {
+			variables: `EMQX_AUTHENTICATION__1__MECHANISM=password_based EMQX_AUTHENTICATION__1__BACKEND="built_in_database" EMQX_API_KEY=of-another-program ` +
+				`EMQX_LISTENERS__TCP__DEFAULT={bind="127.0.0.1:1884",max_connections=5} EMQX_LISTENERS__WS__DEFAULT__BIND=127.0.0.1:8080 ` +
+				`EMQX_LISTENERS__SSL__DEFAULT__ENABLE=false EMQX_LOG__CONSOLE__LEVEL=debug EMQX_DASHBOARD__DEFAULT_USERNAME=a@b#c EMQX_NODE__PROCESS_LIMIT=9 LACEWING_PLUGINS__LOADED=dashboard`,
+			want: keys{
+				"mqtt.allow_anonymous": "false", "listener.tcp.external": "127.0.0.1:1884", "listener.tcp.external.max_connections": "5", "listener.ssl.external": "off",
+				"management.listener.http": "off", "log.level": "debug", "dashboard.default_user.login": "a@b#c", "plugins.loaded": "dashboard,auth_username",
+			},
+		},
+		"older variables without a file": {variables: "EMQX_LOG__CONSOLE__LEVEL=info EMQX_ALLOW_ANONYMOUS=false", want: keys{"mqtt.allow_anonymous": "false"}},
+		"older variables beside a file":  {files: keys{mainFile: nodeSection}, variables: "EMQX_ALLOW_ANONYMOUS=false EMQX_AUTH__X=1", want: keys{"mqtt.allow_anonymous": "true"}},
+		"limits": {
+			files: keys{clusterFile: `listeners.tcp.default {messages_rate = "10/s", bytes_rate = "1MB/10s", max_conn_rate = "600/m"}
+				listeners.ws.default.websocket.fail_if_no_subprotocol = false, retainer.enable = false, authorization.cache.enable = false
+				dashboard.listeners.http.bind = "127.0.0.1:18083", mqtt {session_expiry_interval = 1h, keepalive_multiplier = 2}`},
+			want: keys{
+				"listener.tcp.external.zone": "emqx_tcp_external", "zone.emqx_tcp_external.publish_limit": "10", "listener.tcp.external.rate_limit": "1MB,10s",
+				"listener.tcp.external.max_conn_rate": "10", "mqtt.websocket_protocol_header": "off", "plugins.loaded": "dashboard,recon,delayed_publish", "mqtt.cache_acl": "false",
+				"dashboard.listener.http": "127.0.0.1:18083", "management.listener.http": "off", "zone.external.max_session_expiry_interval": "0s", "zone.external.keepalive_backoff": "1",
+			},
+		},
+		"defaults as the dashboard writes them": {
+			files: keys{clusterFile: `listeners.ws.default {acceptors = 16, max_conn_rate = infinity, proxy_protocol_timeout = 3s, tcp_options {nodelay = true, keepalive = none}
+				websocket {allow_origin_absence = true, check_origins = "http://localhost:18083", mqtt_piggyback = multiple, proxy_address_header = "x-forwarded-for"
+				supported_subprotocols = "mqtt, mqtt-v3, mqtt-v3.1.1, mqtt-v5"}}, flapping_detect {ban_time = 5m}, cluster.k8s.namespace = x
+				mqtt {exclusive_subscription = false, response_information = "", mqueue_priorities = disabled, message_expiry_interval = infinity, client_attrs_init = []}`},
+			want: keys{"listener.ws.external": "8083"},
+		},
+		"losses": {
+			files:     keys{mainFile: nodeSection + "flapping_detect.enable = true, later_feature.x = 1, listeners.quic.default.bind = 14567, mqtt.max_inflight = many"},
+			variables: "EMQX_MQTT__EXCLUSIVE_SUBSCRIPTION=true LACEWING_COMPAT__ACCEPT_LOSSES=later_feature.x",
+			faults: []string{
+				"emqx.conf: flapping_detect.enable: Lacewing has no equivalent", "EMQX_MQTT__EXCLUSIVE_SUBSCRIPTION: mqtt.exclusive_subscription",
+				"ACCEPT_LOSSES=flapping_detect.enable,later_feature.x,listeners.quic.default,mqtt.exclusive_subscription,mqtt.max_inflight",
+			},
+		},
+		"accepted loss of a restriction": {
+			files: keys{mainFile: "listeners.tcp.default.mountpoint = \"${endpoint_name}\""}, variables: "LACEWING_COMPAT__ACCEPT_LOSSES=listeners.tcp.default",
+			want: keys{"listener.tcp.external": "off"},
+		},
+		"missing certificate": {variables: "EMQX_LISTENERS__SSL__DEFAULT__SSL_OPTIONS__CERTFILE=/absent/cert.pem", faults: []string{"/absent/cert.pem was not found"}},
+		"missing rules":       {files: keys{mainFile: `authorization.sources = [{type = file, path = "/absent/acl.conf"}]`}, faults: []string{"acl.conf"}},
+		"unreadable layer":    {files: keys{clusterFile + "/x": ""}, faults: []string{"cluster.hocon: not a regular file"}},
+		"invalid HOCON":       {files: keys{clusterFile: "a {\nb = "}, faults: []string{"cluster.hocon: line 2"}},
+		"turned off":          {files: keys{clusterFile: builtIn}, variables: "LACEWING_COMPAT__EMQX5_CONFIG=off", want: keys{"mqtt.allow_anonymous": "true"}},
+		"static cluster": {
+			variables: static + `EMQX_CLUSTER__STATIC__SEEDS=[emqx@a,"emqx@b"] EMQX_NODE__COOKIE=hush`,
+			want:      keys{"cluster.discovery": "static", "cluster.static.seeds": "emqx@a,emqx@b", "node.name": "emqx@a", "node.cookie": config.Stars},
+		},
+		"no default cookie":  {variables: static + "EMQX_CLUSTER__STATIC__SEEDS=[emqx@a,emqx@b]", faults: []string{"set EMQX_NODE__COOKIE"}},
+		"only its own seed":  {variables: static + "EMQX_CLUSTER__STATIC__SEEDS=[emqx@a]", want: keys{"cluster.discovery": "manual"}},
+		"Kubernetes":         {variables: "EMQX_CLUSTER__DISCOVERY_STRATEGY=k8s", faults: []string{"LACEWING_CLUSTER__DISCOVERY"}},
+		"Kubernetes in 4":    {variables: "EMQX_CLUSTER__DISCOVERY=k8s", faults: []string{"LACEWING_CLUSTER__DISCOVERY"}},
+		"Kubernetes, no use": {variables: "EMQX_CLUSTER__DISCOVERY_STRATEGY=k8s LACEWING_CLUSTER__DISCOVERY=manual", want: keys{"cluster.discovery": "manual"}},
+		"DNS cluster": {
+			variables: "EMQX_NAME=n EMQX_HOST=a EMQX_CLUSTER__DISCOVERY_STRATEGY=dns EMQX_CLUSTER__DNS__NAME=all EMQX_CLUSTER__DNS__RECORD_TYPE=srv EMQX_NODE_COOKIE=hush",
+			want:      keys{"cluster.discovery": "dns", "cluster.dns.name": "all", "cluster.dns.type": "a", "node.name": "n@a"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cfg, err := newContainer(t, tc.files, strings.Fields(tc.variables)...).load()
+			if (err != nil) != (tc.faults != nil) {
+				t.Fatalf("got the error %v, want %q", err, tc.faults)
+			} else if err != nil {
+				says(t, err.Error(), tc.faults...)
+			}
+			for key, want := range tc.want {
+				if got := cfg.Raw(key); got != want {
+					t.Errorf("%s is %q, want %q", key, got, want)
+				}
+			}
+		})
+	}
+}
+
+func TestTranslatedValuesNameTheirSource(t *testing.T) {
+	c := newContainer(t, keys{clusterFile: "mqtt.max_inflight = 1", "etc/acl.conf": "{deny, all}."}, "EMQX_AUTHORIZATION__NO_MATCH=deny")
+	cfg, err := c.load()
+	testkit.Must(t, err)
+	for key, want := range (keys{
+		"zone.external.max_inflight": "file " + c.path(clusterFile) + " (mqtt.max_inflight)", "mqtt.acl_nomatch": "environment EMQX_AUTHORIZATION__NO_MATCH",
+		"mqtt.max_topic_levels": "file " + config.DefaultOfEMQX5, config.ACLFileKey: "file " + c.path("etc/acl.conf"), "mqtt.allow_anonymous": "default ",
+	}) {
+		if origin, source := cfg.Origin(key); origin.String()+" "+source != want {
+			t.Errorf("%s comes from %s %s, want %s", key, origin, source, want)
+		}
+	}
+}
+
+const ruleSection = `rule_engine.rules.copy {
+	sql = """SELECT * -- all fields
+	FROM "in/#" """
+	actions = [
+		{function = republish, args {topic = "out/1", payload = "a\n${payload}"}}, {function = republish, args {topic = "out/2"}}, "http:hook"
+	]
+}
+actions.http.hook {connector = web, parameters {path = "/in"}, resource_opts.worker_pool_size = 4}
+connectors.http.web {url = "http://127.0.0.1:1", pool_size = 8, ssl {enable = false, verify = verify_peer}}
+`
+
+func TestNodeFollowsTheFilesOfEMQX5(t *testing.T) {
+	t.Parallel()
+	const header, rules = "user_id,password,is_superuser\n", `{allow, {username, "pump"}, all, ["in/#", "out/#"]}. {deny, all}.`
+	files := keys{mainFile: nodeSection + ruleSection, clusterFile: builtIn, "etc/acl.conf": rules, usersFile: header + "pump,1,false\nboss,1,true\nfan,1,false\nold,1,false"}
+	c := newContainer(t, files)
+	_, err := node.Check(t.Context(), Prepare(table(), c.options()), io.Discard)
+	testkit.Must(t, err)
+	c.restart()
+	c.wantLogin("", "", "not authorized")
+	c.wantLogin("pump", "2", "bad user")
+	pump, err := device(t, c.node, "pump", "pump", "1")
+	testkit.Must(t, err)
+	client := nodetest.NewClient(t, pump)
+	testkit.Must(t, pump.Subscribe("out/#", 0))
+	client.Say("in/x", 0, "b")
+	var got []string
+	for range 2 {
+		m, err := pump.Message()
+		testkit.Must(t, err)
+		got = append(got, m.Topic+" "+string(m.Payload))
+	}
+	if slices.Sort(got); !slices.Equal(got, []string{"out/1 a\nb", "out/2 b"}) || c.node.Config().String("sink.hook.path") != "/in" {
+		t.Errorf("the rule has published %q", got)
+	}
+	if c.maySubscribe("fan", "1", "out/#") || !c.maySubscribe("boss", "1", "out/#") {
+		t.Error("the rules or the superuser are not in effect")
+	}
+
+	c.write("etc/acl.conf", `{allow, {username, "fan"}, all, ["out/#"]}.`+rules)
+	if _, err := c.node.Reload(t.Context()); err != nil || !c.maySubscribe("fan", "1", "out/#") {
+		t.Errorf("a reload has not applied the new rule: %v", err)
+	}
+
+	changed, err := raftstore.NewCredential("auth_username", "fan", "sha256", "mine")
+	testkit.Must(t, err)
+	testkit.Must(t, c.node.Store().PutCredential(t.Context(), changed, raftstore.IfPresent))
+	testkit.Must(t, c.node.Store().DeleteCredential(t.Context(), "auth_username", "old"))
+	c.write(usersFile, header+"pump,2,false\nfan,2,false\nold,2,false")
+	c.restart()
+	c.wantLogin("pump", "2", "")
+	c.wantLogin("fan", "mine", "")
+	c.wantLogin("old", "2", "not authorized")
+	for _, name := range []string{mainFile, clusterFile} {
+		if text, _ := os.ReadFile(c.path(name)); string(text) != files[name] {
+			t.Errorf("%s has changed", name)
+		}
+	}
+
+	testkit.Must(t, os.Remove(c.path(clusterFile)))
+	c.restart()
+	c.wantLogin("", "", "unavailable")
+	says(t, c.alarm("config_lost"), "cluster.hocon is missing")
+	says(t, c.log.String(), "the bootstrap file does not apply")
+}
+
+func TestVanishedRulesOfEMQX5(t *testing.T) {
+	t.Parallel()
+	for _, sources := range []string{"", "authorization.sources = [{type = built_in_database}, {type = file}]"} {
+		c := newContainer(t, keys{mainFile: nodeSection + sources, "etc/acl.conf": "{deny, all}."})
+		c.restart()
+		c.wantLogin("", "", "")
+		testkit.Must(t, os.Remove(c.path("etc/acl.conf")))
+		c.restart()
+		c.wantLogin("", "", "unavailable")
+	}
+}
+
+func withDatabase(t *testing.T) *container {
+	c := newContainer(t, keys{usersFile: "user_id,password\npump,from-the-file\nnew,1"},
+		"LACEWING_COMPAT__ACCEPT_LOSSES=")
+	testkit.Must(t, os.CopyFS(c.path("data"), os.DirFS("emq/testdata/emqx5/data")))
+	if _, err := c.load(); err != nil { // the test data has records that no node can import
+		c.environ[0] += err.Error()[strings.LastIndexByte(err.Error(), '=')+1:]
+	}
+	return c
+}
+
+func TestDatabaseOfEMQX5IsImportedOnce(t *testing.T) {
+	t.Parallel()
+	c := withDatabase(t)
+	c.restart()
+	check := func() {
+		t.Helper()
+		c.wantLogin("pump", "from-the-file", "bad user")
+		c.wantLogin("new", "1", "")
+		if c.maySubscribe("new", "1", "public/#") || !c.maySubscribe("new", "1", "public/a") {
+			t.Error("the database's rule for a client ID is not in effect")
+		}
+	}
+	c.wantLogin("pump", "hush-pump", "")
+	check()
+	c.restart()
+	check()
+
+	// A replaced node has the old database again.
+	testkit.Must(t, c.node.Store().DeleteCredential(t.Context(), "auth_username", "pump"))
+	testkit.Must(t, os.Remove(c.path("data/database.imported")))
+	c.restart()
+	c.wantLogin("pump", "hush-pump", "not authorized")
+	c.wantLogin("pump", "from-the-file", "not authorized")
+}
+
+func TestUnreadableDatabaseOfEMQX5(t *testing.T) {
+	t.Parallel()
+	c := withDatabase(t)
+	c.write("data/mnesia/emqx/emqx_banned.DCD", "damaged")
+	c.restart()
+	c.restart()
+	c.wantLogin("new", "1", "unavailable")
+	out, _ := command("run", "emq/testdata/emqx5/export", "--allow-open", "-d", c.path("data")) // some of its records cannot be imported
+	c.wantLogin("pump", "hush-pump", "")
+	c.restart()
+	c.wantLogin("pump", "hush-pump", "")
+	if says(t, c.log.String(), "emqx ctl data export"); t.Failed() {
+		t.Log(out)
+	}
+}
+
+func TestEarlierDirectoryKeepsItsBehavior(t *testing.T) {
+	t.Parallel()
+	c := newContainer(t, nil, "EMQX_DASHBOARD__DEFAULT_PASSWORD=a-long-password")
+	c.restart()
+	testkit.Must(t, os.Remove(c.path("data/translates")))
+	if c.restart(); c.alarm("unapplied_settings") != "" {
+		t.Error("a variable that has its effect raises the alarm")
+	}
+	c.write(clusterFile, builtIn)
+	c.environ = append(c.environ, "EMQX_CLUSTER__DISCOVERY_STRATEGY=dns")
+	c.restart()
+	c.wantLogin("", "", "")
+	says(t, c.alarm("unapplied_settings"), "cluster.hocon", "EMQX_CLUSTER__DISCOVERY_STRATEGY=dns", "LACEWING_COMPAT__EMQX5_CONFIG=on")
+	c.restart("compat.emqx5_config=on", "cluster.discovery=manual")
+	c.wantLogin("", "", "not authorized")
+	if alarm := c.alarm("unapplied_settings"); alarm != "" {
+		t.Error(alarm)
+	}
+}
+
+func TestPrintedTranslationIsEquivalent(t *testing.T) {
+	t.Parallel()
+	c := newContainer(t, keys{mainFile: nodeSection + strings.Replace(ruleSection, `a\n`, "", 1), clusterFile: builtIn, "etc/acl.conf": "{deny, all}."}, "EMQX_MQTT__MAX_INFLIGHT=3")
+	testkit.Must(t, WriteTranslation(c.options(), c.path("own"), io.Discard, io.Discard))
+	if err := WriteTranslation(c.options(), c.path("own"), io.Discard, io.Discard); err == nil {
+		t.Error("the command has replaced files")
+	}
+	translated, err := c.load()
+	testkit.Must(t, err)
+	own, err := config.Load(table(), Prepare(table(), config.LoadOptions{File: c.path("own/lacewing.conf"), Environ: c.options().Environ[:1]}))
+	testkit.Must(t, err)
+	got := keys{}
+	for _, change := range config.Diff(translated, own) {
+		got[change.Key] = change.New
+	}
+	if want := (keys{config.EMQX5Key: "off", config.ACLFileKey: "acl.conf", "rule.copy.sql": `SELECT * FROM "in/#"`, "rule.copy_2.sql": `SELECT * FROM "in/#"`}); !maps.Equal(got, want) {
+		t.Errorf("the files differ in %q, want %q", got, want)
+	}
+	if text, err := os.ReadFile(own.Path(config.ACLFileKey)); err != nil || !strings.Contains(string(text), "{deny, all") {
+		t.Errorf("the rules are %q, %v", text, err)
+	}
+}

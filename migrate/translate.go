@@ -1,0 +1,96 @@
+package migrate
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
+)
+
+const ownFile = "lacewing.conf"
+
+// WriteTranslation writes the configuration of EMQX 5 in o as Lacewing's own files: into dir, or to stdout if dir is "". It replaces no
+// file. The notices go to stderr.
+func WriteTranslation(o config.LoadOptions, dir string, stdout, stderr io.Writer) error {
+	o.Set = append(slices.Clip(o.Set), config.EMQX5Key+"=on")
+	o = Prepare(table(), o)
+	cfg, err := config.Load(table(), o)
+	if err != nil {
+		return err
+	}
+	if len(o.Translation.Settings) == 0 {
+		return errors.New("found no file or variable of EMQX 5; give the path of its emqx.conf")
+	}
+	files, notices := ownFiles(o.Translation)
+	for _, notice := range append(cfg.Notices(), notices...) {
+		fmt.Fprintln(stderr, "lacewing:", notice)
+	}
+	names := slices.Sorted(maps.Keys(files))
+	if dir == "" {
+		for _, name := range names {
+			if _, err := fmt.Fprintf(stdout, "==> %s <==\n%s\n", name, files[name]); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	for _, name := range names {
+		if _, err := os.Lstat(filepath.Join(dir, name)); err == nil {
+			return fmt.Errorf("%s exists; choose an empty directory", filepath.Join(dir, name))
+		}
+	}
+	err = os.MkdirAll(dir, 0o755)
+	for _, name := range names {
+		if err == nil {
+			err = os.WriteFile(filepath.Join(dir, name), files[name], 0o600) // they may have secrets
+			fmt.Fprintln(stdout, filepath.Join(dir, name))
+		}
+	}
+	return err
+}
+
+// sqlComment matches a string or a comment in a statement.
+var sqlComment = lazyregexp.New(`'[^']*'|"[^"]*"|--.*`)
+
+// ownFiles returns the files by name, and what they cannot express.
+func ownFiles(t *config.Translation) (files map[string][]byte, notices []string) {
+	files = map[string][]byte{}
+	text := "# Translated from the configuration of EMQX 5. With this line, the node ignores EMQX's files.\n" + config.EMQX5Key + " = off\n"
+	section := ""
+	for _, s := range slices.SortedFunc(slices.Values(t.Settings), func(a, b config.Setting) int { return strings.Compare(a.Key, b.Key) }) {
+		switch {
+		case s.Content != nil && s.Key == config.ACLFileKey:
+			s.Value, files["acl.conf"] = "acl.conf", s.Content
+		case s.Content != nil:
+			s.Value, files[s.Key+".pem"] = s.Key+".pem", s.Content
+		case strings.Contains(s.Value, "\n") && strings.HasSuffix(s.Key, ".sql"):
+			s.Value = sqlComment().ReplaceAllStringFunc(s.Value, func(token string) string {
+				if token[0] == '-' {
+					return ""
+				}
+				return token
+			})
+		case strings.Contains(strings.TrimSpace(s.Value), "\n"):
+			notices = append(notices, s.Key+": its line breaks have become spaces, because a value in "+ownFile+" has one line")
+		}
+		if first, _, _ := strings.Cut(s.Key, "."); first != section {
+			text, section = text+"\n", first
+		}
+		text += s.Key + " = " + lineBreak().ReplaceAllString(strings.TrimSpace(s.Value), " ") + "\n"
+	}
+	if seed, _ := t.Data.(*imports.Seed); seed.HasDatabase() || len(seed.Bootstrap) > 0 {
+		notices = append(notices, "the files have no users; a node that has started from EMQX's files keeps them, and lacewing ctl users import reads a bootstrap file")
+	}
+	files[ownFile] = []byte(text)
+	return files, notices
+}
+
+var lineBreak = lazyregexp.New(`\s*\n\s*`)

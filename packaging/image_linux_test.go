@@ -138,6 +138,17 @@ func TestImage(t *testing.T) {
 		c.mustExec("/opt/emqx/bin/emqx ctl status")
 		c.stop()
 	})
+	t.Run("configuration of EMQX 5", func(t *testing.T) {
+		main := testkit.WriteFile(t, filepath.Join(t.TempDir(), "emqx.conf"), []byte(`node {name = "emqx@elsewhere.invalid", cookie = hush, data_dir = data}`))
+		testkit.Must(t, os.Chmod(main, 0o644))
+		c := e.start(t, "emqx", "-v "+main+":/opt/emqx/etc/emqx.conf -v emqx:/data -e EMQX_NODE_NAME=emqx@node1.invalid -e EMQX_DASHBOARD__DEFAULT_PASSWORD=a-password "+
+			"-e EMQX_AUTHENTICATION__1__MECHANISM=password_based -e EMQX_AUTHENTICATION__1__BACKEND=built_in_database IMAGE /opt/emqx/bin/emqx foreground")
+		c.wantLogin("a-password", loggedIn)
+		c.awaitLog("using the configuration of EMQX 5")
+		for _, command := range []string{"emqx ping", "./bin/emqx ctl status", "emqx check_config"} {
+			c.mustExec(command)
+		}
+	})
 	t.Run("default password", func(t *testing.T) {
 		c := e.start(t, "first", "-v first:/data IMAGE")
 		c.awaitLog("default password.*" + passwordVar + ".*docker exec CONTAINER lacewing ctl admins passwd admin")

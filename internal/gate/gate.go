@@ -43,7 +43,7 @@ const (
 	PluginMissing
 	PluginFailed
 	CatchingUp // the sessions of a new member have no copies yet
-	Unmigrated // a new node has found settings of EMQX 5 that it does not apply
+	Unmigrated // the node has not imported the users and rules of EMQX 5 yet
 	Drain
 	NoQuorum
 	ListenerClosed // an MQTT listener that most other members have cannot be opened, or none can

@@ -76,8 +76,8 @@ func (v *reader5) translateCluster() {
 	switch {
 	case isOwn(own, "cluster.discovery"):
 	case isAlone, strategy == "static" && !slices.ContainsFunc(seeds, func(seed string) bool { return seed != name }):
-		// EMQX listens on all interfaces, so the name of a single node need not resolve.
-		if _, host, _ := strings.Cut(name, "@"); node.IsInImage() && cookie != "" && host != "localhost" && net.ParseIP(host) == nil {
+		// EMQX listens on all interfaces, so the name of a single node need not be its own address.
+		if _, host, _ := strings.Cut(name, "@"); node.IsInImage() && cookie != "" && host != "localhost" && !net.ParseIP(host).IsLoopback() {
 			v.put("node.name", "cluster.listen", "5370")
 		}
 	case strategy == "static", strategy == "dns":

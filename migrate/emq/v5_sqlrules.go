@@ -116,6 +116,12 @@ func sinkSettings5(kind string, c, params object) (settings map[string]string, e
 	switch kind {
 	case "http", "webhook":
 		settings = httpSink(c, params)
+		if address := settings["url"]; strings.Contains(address, "${") { // a bridge has its path in the URL
+			scheme, rest, _ := strings.Cut(address, "://")
+			if host, path, found := strings.Cut(rest, "/"); found {
+				add("url", scheme+"://"+host, "path", "/"+path+settings["path"])
+			}
+		}
 	case "mqtt":
 		if params["egress"] != nil {
 			params = params.at("egress.remote")
@@ -142,8 +148,11 @@ func sinkSettings5(kind string, c, params object) (settings map[string]string, e
 		add("type", "kafka", "url", urlOf("kafka", secure, strings.ReplaceAll(c.text("bootstrap_hosts"), " ", "")), "topic", params.text("topic"),
 			"key", cmp.Or(message.text("key"), "${.clientid}"), "value", cmp.Or(message.text("value"), "${.}"),
 			"sasl", strings.ReplaceAll(login.text("mechanism"), "_", "-"), "username", login.text("username"), "password", login.text("password"))
+		add("compression", replace("no_compression", "")(params.text("compression")))
 	case "influxdb":
-		settings = influxSink(c, params, secure)
+		settings = influxSink(c, c.at("parameters"), params, c.at("parameters").text("influxdb_type"))
+	case "influxdb_api_v1", "influxdb_api_v2":
+		settings = influxSink(c, c, params, kind)
 	default:
 		return nil, fmt.Errorf("actions of the type %.40q are not migrated", kind)
 	}
@@ -153,11 +162,11 @@ func sinkSettings5(kind string, c, params object) (settings map[string]string, e
 	return settings, nil
 }
 
-func influxSink(c, params object, secure bool) map[string]string {
-	account, line := c.at("parameters"), strings.TrimSpace(params.text("write_syntax"))
+func influxSink(c, account, params object, kind string) map[string]string {
+	secure, line := c.at("ssl").is("enable"), strings.TrimSpace(params.text("write_syntax"))
 	precision := cmp.Or(params.text("precision"), "ms")
 	path := "/write?" + url.Values{"db": {account.text("database")}, "precision": {precision}}.Encode()
-	if account.text("influxdb_type") == "influxdb_api_v2" {
+	if kind == "influxdb_api_v2" {
 		path = "/api/v2/write?" + url.Values{"org": {account.text("org")}, "bucket": {account.text("bucket")}, "precision": {precision}}.Encode()
 	}
 	return map[string]string{

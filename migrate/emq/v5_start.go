@@ -409,6 +409,7 @@ func (s *start) collectRows(v *reader5) {
 			}
 		case row.Why == erlangTuning.why:
 			s.Ignored = printable(enumerate(names))
+		case row.Kind == inventory.Rules && row.Todo == "" && v.aclText != nil && s.Database == nil: // a remark on the shipped rules
 		case row.Elsewhere, row.Why == "", row.Why == likeOldBroker.why, row.Kind == inventory.Other:
 		default:
 			s.Notices = append(s.Notices, printable(enumerate(names)+": "+advice))

@@ -28,6 +28,7 @@ const defaults5 = `
 	retainer.delivery_rate=1000/s retainer.deliver_rate=1000/s retainer.max_publish_rate=1000/s
 	cluster.autoclean=24h cluster.proto_dist=inet_tcp node.role=core node.db_role=core
 	broker.enable_session_registry=true broker.shared_subscription_group.*.initial_sticky_pick=random
+	**.partition_strategy=random **.required_acks=all_isr **.message.timestamp=${.timestamp} **.kafka_header_value_encode_mode=none
 	dashboard.token_expired_time=60m dashboard.swagger_support=true rule_engine.jq_function_default_timeout=10s`
 
 // isOff has the values with which a key without a translation asks for nothing.
@@ -46,6 +47,7 @@ const tuning5 = `
 	**.pool_size **.pool_type **.connect_timeout **.request_timeout **.query_timeout **.enable_pipelining **.max_retries **.retry_interval
 	**.max_inactive **.auto_reconnect **.disable_prepared_statements **.resource_opts **.socket_opts **.created_at **.last_modified_at
 	**.metadata **.tags connectors.*.*.description
+	**.buffer **.max_batch_bytes **.max_inflight **.max_linger_* **.query_mode **.sync_query_timeout **_refresh_interval **.metadata_request_timeout
 	retainer.flow_control retainer.msg_clear_* retainer.backend.index_specs retainer.backend.storage_type
 	rule_engine.jq_implementation_module plugins.install_dir plugins.check_interval authorization.node_cache
 	dashboard.listeners.*.num_acceptors dashboard.listeners.*.backlog dashboard.listeners.*.send_timeout dashboard.listeners.*.max_connections

@@ -3,6 +3,7 @@ package hocon
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -77,4 +78,19 @@ func FuzzParse(f *testing.F) {
 			t.Errorf("got %s, %v, want %s", got, err, want)
 		}
 	})
+}
+
+func TestSet(t *testing.T) {
+	for variable, want := range map[string]string{
+		"a.b=p@ss#1 x": "map[a:map[b:p@ss#1 x c:1] l:[map[x:1]]]", "a.b=word#comment": "map[a:map[b:word c:1] l:[map[x:1]]]",
+		`a={b="2"}`: "map[a:map[b:2 c:1] l:[map[x:1]]]", "a=[x, y]": "map[a:[x y] l:[map[x:1]]]", `a="open`: `map[a:"open l:[map[x:1]]]`,
+		"l.1.y=2": "map[a:map[c:1] l:[map[x:1 y:2]]]", "l.2.y=2": "map[a:map[c:1] l:[map[x:1] map[y:2]]]", "l.3.y=2": errNoElement.Error(),
+	} {
+		root := Object{"a": Object{"c": "1"}, "l": []any{Object{"x": "1"}}}
+		path, text, _ := strings.Cut(variable, "=")
+		err := Set(root, strings.Split(path, "."), text)
+		if got := fmt.Sprint(root); err == nil && got != want || err != nil && err.Error() != want {
+			t.Errorf("%s: got %s, %v, want %s", variable, got, err, want)
+		}
+	}
 }

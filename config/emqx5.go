@@ -82,6 +82,9 @@ func (l *loader) putTranslated(t *Translation, origin Origin) {
 			continue
 		}
 		v, err := parse(tg.key, s.Value, 0)
+		if s.Value == "" && tg.key.Type.mayBeEmpty() { // it turns a default off
+			v, err = value{shown: emptyShown(tg.key.Type)}, nil
+		}
 		if err != nil {
 			l.fault(s.Source, s.Key, "%v", err)
 			continue

@@ -135,6 +135,11 @@ func TestTranslationAtStart(t *testing.T) {
 		},
 		"older variables without a file": {variables: "EMQX_LOG__CONSOLE__LEVEL=info EMQX_ALLOW_ANONYMOUS=false", want: keys{"mqtt.allow_anonymous": "false"}},
 		"older variables beside a file":  {files: keys{mainFile: nodeSection}, variables: "EMQX_ALLOW_ANONYMOUS=false EMQX_AUTH__X=1", want: keys{"mqtt.allow_anonymous": "true"}},
+		"external backends": {
+			files: keys{mainFile: `authentication {mechanism = password_based, backend = http, method = post, url = "http://127.0.0.1:1/a", body.user = "${username}", pool_size = 8}
+				mqtt.client_attrs_init = [{expression = "nth(1, tokens(username, '@'))", set_as_attr = site}], listeners.tcp.default.mountpoint = "${client_attrs.site}/"`},
+			want: keys{"plugins.loaded": "dashboard,recon,retainer,delayed_publish,auth_http", "auth.http.acl_req": "", "listener.tcp.external.mountpoint": "${client_attrs.site}/"},
+		},
 		"limits": {
 			files: keys{clusterFile: `listeners.tcp.default {messages_rate = "10/s", bytes_rate = "1MB/10s", max_conn_rate = "600/m"}
 				listeners.ws.default.websocket.fail_if_no_subprotocol = false, retainer.enable = false, authorization.cache.enable = false
@@ -292,12 +297,8 @@ func TestVanishedRulesOfEMQX5(t *testing.T) {
 }
 
 func withDatabase(t *testing.T) *container {
-	c := newContainer(t, keys{usersFile: "user_id,password\npump,from-the-file\nnew,1"},
-		"LACEWING_COMPAT__ACCEPT_LOSSES=")
+	c := newContainer(t, keys{usersFile: "user_id,password\npump,from-the-file\nnew,1"})
 	testkit.Must(t, os.CopyFS(c.path("data"), os.DirFS("emq/testdata/emqx5/data")))
-	if _, err := c.load(); err != nil { // the test data has records that no node can import
-		c.environ[0] += err.Error()[strings.LastIndexByte(err.Error(), '=')+1:]
-	}
 	return c
 }
 

@@ -47,7 +47,6 @@ type reader struct {
 	noRuleFile    bool            // EMQ does not use acl.conf
 	lostAuth      []string        // authentication settings and plugins that cannot be migrated
 	lostACL       []string        // access rules and plugins that cannot be migrated
-	backends      backends5       // the external backends of EMQX 5
 	lostChecks    []string        // keys that cannot be migrated, and without which a listener must stay off
 }
 

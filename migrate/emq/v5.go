@@ -55,6 +55,7 @@ type reader5 struct {
 	config   object // all layers merged
 	files    object // the same without the API's values, if the API is a source
 	known    bool   // config has every layer, so what it does not set has EMQX's default
+	backends backends5
 
 	// The remaining fields are for a node that starts from these sources.
 	start     *start // nil in a migration

@@ -85,6 +85,10 @@ func (v *reader5) sourceOf(name string) string {
 			last = p
 		}
 	}
+	// A single authenticator has no number, and a row names a source of rules by its type.
+	if section, rest, _ := strings.Cut(name, "."); last.source == "" && rest != "" && (section == "authentication" || strings.HasPrefix(rest, "sources.")) {
+		return v.sourceOf(strings.TrimSuffix(name, "."+lastLevel(name)))
+	}
 	return last.source
 }
 

@@ -110,6 +110,7 @@ func (v *reader5) translateZone(theirs, ours string) {
 		v.put("mqtt."+k.name, "zone."+ours+"."+k.name, value)
 	}
 	v.translateQueueAndKeepalive(theirs, ours)
+	v.translateAttributes(theirs, ours)
 }
 
 func (v *reader5) translateSettings() {
@@ -248,7 +249,8 @@ func (v *reader5) translateListener(kind, name string, l object) {
 	v.put(theirs+".bytes_rate", key+".rate_limit", rate5(l.text("bytes_rate")))
 	v.put(theirs+".max_conn_rate", key+".max_conn_rate", connectionRate5(l.text("max_conn_rate")))
 	if l.text("enable_authn") == "false" {
-		v.forceSetting("zone."+ours+".allow_anonymous", "true", changed("a listener without authentication accepts anonymous clients, but a known user must send its password", ""))
+		v.put(theirs+".enable_authn", "zone."+ours+".enable_authn", "off")
+		v.put(theirs+".enable_authn", "zone."+ours+".allow_anonymous", "true")
 	}
 	if ours != "external" {
 		v.translateZone(zone, ours)
@@ -261,7 +263,7 @@ func (v *reader5) translateListener(kind, name string, l object) {
 	}
 	v.translateAccess(theirs, key, l)
 	why := cmp.Or(v.translateIdentity(kind, key, zone, l), v.translateTLS(kind, theirs, key, l.at("ssl_options")))
-	if mountpoint, ok := placeholders5(l.text("mountpoint")); ok {
+	if mountpoint, ok := v.mountpoint5(l.text("mountpoint")); ok {
 		v.put(theirs+".mountpoint", key+".mountpoint", mountpoint)
 	} else {
 		why = "its mountpoint has a placeholder that a node cannot fill in"

@@ -324,8 +324,8 @@ func (s *start) collectSettings(v *reader5) {
 	for _, key := range sorted(values) {
 		// A key that keeps its default stays unset, so that a later import can set it.
 		k, _, _ := s.table.Lookup(key)
-		isDefault := v.sourceOf(names[key]) == "" && key != "compat.release" && k.Inherit == "" && !k.Sole && defaults.Has(key) && defaults.Raw(key) == values[key]
-		if !isDefault {
+		mayStayUnset := v.sourceOf(names[key]) == "" && key != "compat.release" && k.Inherit == "" && !strings.HasPrefix(key, "auth.")
+		if !mayStayUnset || !defaults.Has(key) || defaults.Raw(key) != values[key] {
 			add(key, names[key], config.Setting{Value: values[key]})
 		}
 	}

@@ -153,6 +153,11 @@ func TestEMQX5Configuration(t *testing.T) {
 		"automatic subscription": {`auto_subscribe.topics = [{topic = "c/${clientid}", qos = 1}]`, "", []string{"module.subscription.1.topic=c/%c"}},
 		"external code":          {`exhook.servers = [{name = x}]`, "or messages OPEN", nil},
 		"rule engine":            {`rule_engine.rules.r.sql = "SELECT"`, "sql_rules left 1 r", nil},
+		"rates":                  {`listeners.tcp.default {messages_rate = "10/s", max_conn_rate = 5}`, "", []string{"zone.emqx_tcp_external.publish_limit=10", "listener.tcp.external.max_conn_rate=5"}},
+		"cache":                  {"authorization.cache.enable = false", "", []string{"mqtt.cache_acl=false", "compat.release=5.8"}},
+		"private API":            {`dashboard.listeners.http.bind = "127.0.0.1:18083"`, "API listeners OPEN", nil},
+		"no retainer":            {"retainer.enable = false", "retains messages MISSING", nil},
+		"unread key":             {"listeners.tcp.default.later_key = 1", "or the cluster MISSING", nil},
 		"lost include":           {`include "auth.conf"`, "restrict clients OPEN", nil},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -16,7 +16,7 @@ func TestRepeatedImportKeepsLocalChanges(t *testing.T) {
 	in := &intake{engine: c.Engine, store: c.Store}
 	importBan := func(want bool) {
 		t.Helper()
-		_, err := in.take(t.Context(), &api.ImportBatch{Bans: []api.ImportBan{{As: "client_id", Who: "pump"}}}, false)
+		_, err := in.take(t.Context(), &api.ImportBatch{Bans: []api.ImportBan{{As: "client_id", Who: "pump"}}}, false, "")
 		if _, banned := c.Store.View().Ban("client_id", "pump"); err != nil || banned != want {
 			t.Errorf("got banned = %v, %v, want %v", banned, err, want)
 		}

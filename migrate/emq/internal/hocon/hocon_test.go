@@ -69,6 +69,9 @@ func FuzzParse(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		first, second := Object{}, Object{}
+		if err := Set(Object{}, []string{"a", "1"}, text); err != nil {
+			t.Errorf("a variable with this value fails: %v", err)
+		}
 		if Parse(first, strings.ToValidUTF8(text, ""), include) != nil {
 			return
 		}

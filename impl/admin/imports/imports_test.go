@@ -65,7 +65,7 @@ func TestImportFollowsListsAndSuperuserFlags(t *testing.T) {
 		_, err := in.take(t.Context(), &api.ImportBatch{
 			Users:       []api.ImportUser{{Plugin: "auth_username", Name: "u", Password: api.ImportPassword{Algo: "plain", Hash: []byte("pw")}, Superuser: superuser}},
 			AccessLists: []api.ImportAccessList{{Username: "u", Rules: []api.ImportAccessRule{{Permission: permission, Action: "all", Topic: "a"}}}},
-		}, false)
+		}, false, "")
 		testkit.Must(t, err)
 		user, _ := c.Store.View().Credential("auth_username", "u")
 		if got := c.Store.View().AccessList("u").Rules[0].Permission; got != want || user.Superuser != superuser {

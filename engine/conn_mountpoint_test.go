@@ -206,3 +206,18 @@ func TestKeptBucketsAreBounded(t *testing.T) {
 		t.Error("the oldest generation must be the one that is discarded")
 	}
 }
+
+func TestRulesWithoutTheMountpoint(t *testing.T) {
+	for _, unmounted := range []bool{false, true} {
+		w := newWorld(t, zone(func(z *Zone) { z.Mountpoint, z.ClientAttributes = "acme/", "site = clientid" }), func(o *Options) { o.Settings.ACLUnmounted = unmounted })
+		w.e.AddAuthorizer("rules", 0, ownSite{})
+		for id, allowed := range map[string]bool{"north": unmounted, "acme/north": !unmounted} {
+			p := w.connect(packet.V5, id)
+			p.say(pub("north", "x", 1, 1))
+			if published, subscribed := want[*packet.Ack](p).Code, p.subscribeCode("$share/g/north"); published.Failed() == allowed || subscribed.Failed() == allowed {
+				t.Errorf("unmounted %t, a rule for %s: got %v and %v", unmounted, id, published, subscribed)
+			}
+			p.hangUp()
+		}
+	}
+}

@@ -257,7 +257,7 @@ func (e *Engine) Configure(s Settings) error {
 		return err
 	}
 	old := e.settings.Swap(&s)
-	if old != nil && (old.ACLNoMatch != s.ACLNoMatch || old.ACLCache != s.ACLCache) {
+	if old != nil && (old.ACLNoMatch != s.ACLNoMatch || old.ACLUnmounted != s.ACLUnmounted || old.ACLCache != s.ACLCache) {
 		e.CleanACLAll()
 	}
 	if old != nil && old.SharedStrategy != s.SharedStrategy {

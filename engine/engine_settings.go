@@ -54,6 +54,7 @@ const (
 type Settings struct {
 	AllowAnonymous bool       // accept a client if no authenticator decides its login
 	ACLNoMatch     Verdict    // Allow or Deny; applies if no authorizer decides
+	ACLUnmounted   bool       // authorizers see a topic without the client's mountpoint
 	ACLDenyAction  DenyAction // what happens after a denied PUBLISH
 	ACLCache       ACLCache
 	AuthLimits     AuthLimits // for Blocking authenticators without their own; 0 means DefaultAuthLimits

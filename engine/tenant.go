@@ -310,8 +310,21 @@ func (c *ClientInfo) OwnNames() topic.Owner {
 }
 
 // forRules returns a client and a topic or filter as the access rules see them: the client with its tenant, and the topic without
-// that tenant's prefix. ok is false if the topic is beyond the client's reach, whatever the rules say.
-func (e *Engine) forRules(c *ClientInfo, name string) (_ *ClientInfo, _ string, ok bool) {
+// that tenant's prefix, or with Settings.ACLUnmounted without the whole mountpoint. ok is false if the topic is beyond the client's
+// reach, whatever the rules say.
+func (e *Engine) forRules(c *ClientInfo, name string) (_ *ClientInfo, own string, ok bool) {
+	if c, own, ok = e.withinTenant(c, name); !ok || c.Mountpoint == "" || !e.settings.Load().ACLUnmounted {
+		return c, own, ok
+	}
+	at := mountOffset(e, c.Mountpoint, name)
+	if rest, isMounted := strings.CutPrefix(name[at:], c.Mountpoint); isMounted && rest != "" {
+		own = name[:at] + rest
+	}
+	return c, own, true
+}
+
+// withinTenant is forRules for tenants alone.
+func (e *Engine) withinTenant(c *ClientInfo, name string) (_ *ClientInfo, _ string, ok bool) {
 	if c.Tenant == "" {
 		// The author of a restored will has only its mountpoint, and its will can be due before SetTenants is called.
 		owner, _ := topic.TenantOf(c.Mountpoint)

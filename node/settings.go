@@ -15,6 +15,7 @@ import (
 func engineSettings(cfg *config.Config) engine.Settings {
 	s := engine.DefaultSettings()
 	s.AllowAnonymous = cfg.Bool("mqtt.allow_anonymous")
+	s.ACLUnmounted = !cfg.Bool("mqtt.acl_include_mountpoint")
 	s.ACLNoMatch = engine.Allow
 	if cfg.String("mqtt.acl_nomatch") == "deny" {
 		s.ACLNoMatch = engine.Deny

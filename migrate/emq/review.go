@@ -90,13 +90,17 @@ func (r *reader) reviewRules() {
 }
 
 // reviewMountpoints reports that a node checks rules against the topic with the mountpoint, whereas EMQ checks them
-// against the topic that the client sent.
+// against the topic that the client sent. For EMQX 5, it makes the node do the same.
 func (r *reader) reviewMountpoints(rules []ruleSummary) {
 	if !r.anySource(func(o *reader) bool {
 		return slices.ContainsFunc(sorted(o.Settings), func(key string) bool {
 			return lastLevel(key) == "mountpoint" && instance().MatchString(key) && o.Settings[key] != ""
 		})
 	}) {
+		return
+	}
+	if r.major == 5 {
+		r.setDefault("mqtt.acl_include_mountpoint", "off")
 		return
 	}
 	for _, rule := range rules {

@@ -3,6 +3,7 @@ package rules
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -103,7 +104,7 @@ func (in *input) Field(name string, d rulesql.Dialect) rulesql.Value {
 		}
 		return number(in.number)
 	case "client_attrs":
-		return object()
+		return in.attributes()
 	case "auth_result":
 		return str("success")
 	case "conn_props", "disconn_props", "puback_props", "sub_props", "unsub_props": // the engine does not keep them
@@ -218,6 +219,16 @@ func (in *input) connection() *engine.ClientInfo {
 		}
 	}
 	return in.conn
+}
+
+// attributes returns the attributes of the client, which are known only while it is connected.
+func (in *input) attributes() rulesql.Value {
+	var members []rulesql.Member
+	attributes := in.connection().Attributes.Map()
+	for _, name := range slices.Sorted(maps.Keys(attributes)) {
+		members = append(members, field(name, str(attributes[name])))
+	}
+	return object(members...)
 }
 
 func (in *input) connectionField(name string) (v rulesql.Value) {

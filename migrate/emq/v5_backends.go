@@ -51,13 +51,15 @@ var backendKinds5 = map[string]struct {
 }
 
 // failsClosed describes how a translated backend differs from EMQX's.
-func failsClosed(kind string, isLogin bool) outcome {
+func (b *backend5) failsClosed() outcome {
 	switch {
-	case kind == "jwt":
+	case b.plugin == "auth_jwt" && b.values["jwks"] == "":
+		return whole
+	case b.plugin == "auth_jwt":
 		return changed("if a key set cannot be fetched, the login is rejected as server unavailable; EMQX tries the next authenticator", "")
-	case isLogin:
+	case b.isLogin:
 		return changed("after an error or an invalid response, the login is rejected as server unavailable; EMQX tries the next authenticator", "")
-	case kind == "http":
+	case b.plugin == "auth_http":
 		return changed("an error, an invalid response or a status such as 403 or 404 denies access; EMQX tries the next source", "have the service answer ignore where the next source should decide")
 	}
 	return changed("an error or an unreadable deny rule denies access; EMQX tries the next rule or source", "")
@@ -146,7 +148,7 @@ func (v *reader5) addBackend(name, kind string, isLogin bool, o object) error {
 		all.byPlugin = map[string]*backend5{}
 	}
 	all.byPlugin[b.plugin], *chain = b, append(*chain, b.plugin)
-	v.list(category, name, failsClosed(kind, isLogin))
+	v.list(category, name, b.failsClosed())
 	return nil
 }
 

@@ -61,7 +61,7 @@ func Rules5(v any) (engine.Authorizer, error) {
 // Rule5 parses the fields permission, action, topic or topics, qos and retain, and returns one rule for each topic.
 // Other fields have no meaning in EMQX 5.
 func Rule5(fields map[string]any) (rules []acl.Rule, err error) {
-	rule := acl.Rule{Deny: fields["permission"] == "deny"}
+	rule := acl.Rule{Deny: fields["permission"] == "deny", NoDollar: true}
 	if !rule.Deny && fields["permission"] != "allow" {
 		return nil, fmt.Errorf("the permission is %.20q instead of allow or deny", fmt.Sprint(fields["permission"]))
 	}

@@ -23,7 +23,8 @@ func (k kind) emqx5(t *testing.T, s *servertest.Server) {
 	s.Exec(`insert into mqtt_acl values (1, 'ann', 'site/a/secret', 'all', 'deny', null, null), (2, 'ann', 'site/a/#', 'pub', 'allow', null, null),
 		(3, 'ann', 'dev/${clientid}/%u', 'publish', 'allow', null, null), (4, 'ann', 'eq lit/#', 'subscribe', 'allow', null, 1),
 		(5, 'ann', 'q', 'all', 'allow', 1, null), (6, 'ann', 'r', 'publish', 'deny', null, 1), (7, 'ann', 'r', 'publish', 'allow', null, null),
-		(8, 'ann', 'bad', 'write', 'allow', null, null), (9, 'bob', 'a', 'write', 'deny', null, null), (10, 'bob', '#', 'all', 'allow', null, null)`)
+		(8, 'ann', 'bad', 'write', 'allow', null, null), (11, 'ann', '+/wide', 'all', 'allow', null, null),
+		 (9, 'bob', 'a', 'write', 'deny', null, null), (10, 'bob', '#', 'all', 'allow', null, null)`)
 	const login, rules = "auth_query=SELECT * FROM mqtt_user WHERE username = ${username} ORDER BY id",
 		"acl_query=SELECT action, permission, topic, qos, retain FROM mqtt_acl WHERE username = ${username} ORDER BY id"
 	start := func(more ...string) *plugintest.Broker {
@@ -59,6 +60,7 @@ func (k kind) emqx5(t *testing.T, s *servertest.Server) {
 	}{
 		{"site/a/secret", 1, false, false}, {"site/a/x", 1, false, true}, {"dev/c1/%u", 1, false, true}, {"dev/c1/ann", 1, false, false},
 		{"r", 1, false, true}, {"r", 1, true, false}, {"r", 1, false, true}, {"q", 1, true, true}, {"bad", 1, false, false},
+		{"a/wide", 1, false, true}, {"$a/wide", 1, false, false},
 	} {
 		if got := ann.PublishWithQoS(c.topic, "x", c.qos, c.retain); got.Failed() == c.allowed {
 			t.Errorf("publishing %+v: got %v", c, got)

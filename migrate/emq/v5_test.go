@@ -149,7 +149,7 @@ func TestEMQX5Configuration(t *testing.T) {
 		"certificate as ID":      {"mqtt.peer_cert_as_clientid = cn", "peer_cert_as_clientid", []string{"listener.ssl.external=off", "listener.tcp.external=1883"}},
 		"bad address rule":       {`listeners.tcp.default.access_rules = ["deny 10.0"]`, "", []string{"listener.tcp.external.access.1=deny all"}},
 		"zone":                   {"mqtt.max_inflight = 7, zones.z.mqtt.upgrade_qos = true, listeners.tcp.default.zone = z", "", []string{"zone.z.max_inflight=7", "zone.z.upgrade_qos=true"}},
-		"mountpoint":             {`listeners.tcp.default.mountpoint = "u/${username}/"`, "have one OPEN", []string{"listener.tcp.external.mountpoint=u/%u/"}},
+		"mountpoint":             {`listeners.tcp.default.mountpoint = "u/${username}/"`, "", []string{"listener.tcp.external.mountpoint=u/%u/", "mqtt.acl_include_mountpoint=off"}},
 		"automatic subscription": {`auto_subscribe.topics = [{topic = "c/${clientid}", qos = 1}]`, "", []string{"module.subscription.1.topic=c/%c"}},
 		"external code":          {`exhook.servers = [{name = x}]`, "or messages OPEN", nil},
 		"rule engine":            {`rule_engine.rules.r.sql = "SELECT"`, "sql_rules left 1 r", nil},

@@ -308,7 +308,7 @@ func mqttKeys() []Key {
 		{Name: "mqtt.acl_nomatch", Aliases: []string{"acl_nomatch"}, Type: Enum, Enum: []string{"allow", "deny"}, Default: "allow", Hot: true, App: "emqx", Guards: Topics, Permissive: "allow",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.acl_nomatch", Datatype: enumWord}},
 			Doc: "Whether a publish or subscribe is allowed when no access rule (ACL) matches it."},
-		{Name: "mqtt.acl_include_mountpoint", Type: Flag, Default: "on", Hot: true, Guards: Topics,
+		{Name: "mqtt.acl_include_mountpoint", Type: Flag, Default: "on", Hot: true, Guards: Topics, Permissive: "false",
 			Doc: "Whether access rules are checked against a topic with the client's mountpoint. With off, they see the topic as the client has sent it, as in EMQX 5."},
 		{Name: ACLFileKey, Aliases: []string{"acl_file"}, Type: String, Default: DefaultACLFile, Hot: true, App: "emqx", Guards: Topics, PerNode: true,
 			V2:  []V2{{App: "emqttd", Key: "mqtt.acl_file", Datatype: "string"}},

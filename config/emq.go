@@ -326,7 +326,7 @@ func (l *loader) emqEnviron(vars []string) {
 				l.put(OriginEnvironment, p.prefix+rest, key, given[rest])
 			} else if p.release == Release3 && restrictsAccess(rest, given[rest]) {
 				l.fault(p.prefix+rest, "", "this variable restricts access in EMQX, but has no effect in Lacewing; "+
-					"set the corresponding key instead (see lacewing config reference, or run lacewing migrate), and remove the variable")
+					"set the corresponding key instead (see lacewing config reference, or run lacewing migrate), and remove the variable; for EMQX 5, see "+EMQX5Key)
 			} else if near := l.table.nearMiss(rest, sortedKeys(imageNames)...); near != "" && near != key {
 				l.noteNearMiss(p.prefix+rest, variableName(p.prefix, near))
 			} else if strings.Contains(rest, "__") {

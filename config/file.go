@@ -84,7 +84,7 @@ func (l *loader) readLines(path string) (out []line, ok bool) {
 		case !ok && slices.Contains(mosquittoOptions, strings.Fields(s)[0]):
 			one = line{n: n, fault: "expected key = value; lacewing migrate reads mosquitto's configuration files"}
 		case !ok && strings.HasSuffix(s, "{"):
-			one = line{n: n, fault: "expected key = value; lacewing migrate reads the HOCON files of EMQX 5"}
+			one = line{n: n, fault: "expected key = value; a HOCON file of EMQX 5 must be named emqx.conf"}
 		case !ok:
 			one = line{n: n, fault: "expected key = value"}
 		}

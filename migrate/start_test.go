@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"fmt"
 	"io"
 	"maps"
 	"os"
@@ -169,11 +170,12 @@ func TestTranslationAtStart(t *testing.T) {
 			files: keys{mainFile: "listeners.tcp.default.mountpoint = \"${endpoint_name}\""}, variables: "LACEWING_COMPAT__ACCEPT_LOSSES=listeners.tcp.default",
 			want: keys{"listener.tcp.external": "off"},
 		},
-		"missing certificate": {variables: "EMQX_LISTENERS__SSL__DEFAULT__SSL_OPTIONS__CERTFILE=/absent/cert.pem", faults: []string{"/absent/cert.pem was not found"}},
-		"missing rules":       {files: keys{mainFile: `authorization.sources = [{type = file, path = "/absent/acl.conf"}]`}, faults: []string{"acl.conf"}},
-		"unreadable layer":    {files: keys{clusterFile + "/x": ""}, faults: []string{"cluster.hocon: not a regular file"}},
-		"invalid HOCON":       {files: keys{clusterFile: "a {\nb = "}, faults: []string{"cluster.hocon: line 2"}},
-		"turned off":          {files: keys{clusterFile: builtIn}, variables: "LACEWING_COMPAT__EMQX5_CONFIG=off", want: keys{"mqtt.allow_anonymous": "true"}},
+		"a default that is turned off": {files: keys{clusterFile: "retainer.allow_never_expire = false"}, faults: []string{"retainer.allow_never_expire"}},
+		"missing certificate":          {variables: "EMQX_LISTENERS__SSL__DEFAULT__SSL_OPTIONS__CERTFILE=/absent/cert.pem", faults: []string{"/absent/cert.pem was not found"}},
+		"missing rules":                {files: keys{mainFile: `authorization.sources = [{type = file, path = "/absent/acl.conf"}]`}, faults: []string{"acl.conf"}},
+		"unreadable layer":             {files: keys{clusterFile + "/x": ""}, faults: []string{"cluster.hocon: not a regular file"}},
+		"invalid HOCON":                {files: keys{clusterFile: "a {\nb = "}, faults: []string{"cluster.hocon: line 2"}},
+		"turned off":                   {files: keys{clusterFile: builtIn}, variables: "LACEWING_COMPAT__EMQX5_CONFIG=off", want: keys{"mqtt.allow_anonymous": "true"}},
 		"static cluster": {
 			variables: static + `EMQX_CLUSTER__STATIC__SEEDS=[emqx@a,"emqx@b"] EMQX_NODE__COOKIE=hush`,
 			want:      keys{"cluster.discovery": "static", "cluster.static.seeds": "emqx@a,emqx@b", "node.name": "emqx@a", "node.cookie": config.Stars},
@@ -201,6 +203,21 @@ func TestTranslationAtStart(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestOwnFilesAreNeverTranslated(t *testing.T) {
+	c := newContainer(t, keys{"etc/lacewing.conf": "mqtt.allow_anonymous = false", "etc/acl.conf": `{deny, all, pubsub, ["%u"]}.`}, "EMQX_DASHBOARD__DEFAULT_USERNAME=chief")
+	o := c.options()
+	o.File = c.path("etc/lacewing.conf")
+	cfg, err := config.Load(table(), Prepare(table(), o))
+	testkit.Must(t, err)
+	if cfg.Bool("mqtt.allow_anonymous") || cfg.Path(config.ACLFileKey) != c.path("etc/acl.conf") || cfg.String("dashboard.default_user.login") != "chief" {
+		t.Errorf("the file, its rules or the variable are not in effect: %v", config.Diff(table().Defaults(), cfg))
+	}
+	c.write("etc/lacewing.conf", "mqtt.allow_anonymous = false\nlisteners.tcp.default.bind = 1883")
+	if _, err := config.Load(table(), Prepare(table(), o)); err == nil {
+		t.Error("a line of EMQX 5 in Lacewing's own file is accepted")
 	}
 }
 
@@ -334,11 +351,12 @@ func TestUnreadableDatabaseOfEMQX5(t *testing.T) {
 	c.restart()
 	c.restart()
 	c.wantLogin("new", "1", "unavailable")
+	says(t, fmt.Sprint(at(c.node).where.CheckReady(t.Context())), "emqx_banned", "emqx ctl data export")
 	out, _ := command("run", "emq/testdata/emqx5/export", "--allow-open", "-d", c.path("data")) // some of its records cannot be imported
 	c.wantLogin("pump", "hush-pump", "")
 	c.restart()
 	c.wantLogin("pump", "hush-pump", "")
-	if says(t, c.log.String(), "emqx ctl data export"); t.Failed() {
+	if t.Failed() {
 		t.Log(out)
 	}
 }

@@ -59,6 +59,9 @@ func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*conf
 	for _, notice := range cfg.Notices() {
 		c.node.log.Warn("check the configuration", "detail", notice)
 	}
+	if detail := describeUnapplied(cfg.Translation().Unapplied); detail != "" {
+		c.node.log.Warn("settings of EMQX 5 are not in effect", "detail", detail)
+	}
 	if seed, ok := cfg.Translation().Data.(*imports.Seed); ok && seed.Unreadable != nil {
 		c.node.log.Warn("the node will reject clients until an export of EMQX is imported", "err", seed.Unreadable)
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
@@ -54,22 +55,33 @@ func (n *Node) checkEMQX5() {
 		n.gate.Set(gate.Unmigrated, errImporting)
 	}
 	found := n.LoadedConfig().Translation().Unapplied
-	var reasons []string
-	if imported, _ := n.meta.View().Receipts(); len(found.Sources) > 0 && len(imported) == 0 {
-		reasons = append(reasons, "the settings of EMQX 5 in "+strings.Join(found.Sources, ", ")+" have no effect")
+	if imported, _ := n.meta.View().Receipts(); len(imported) > 0 {
+		found.Sources = nil
 	}
-	if found.Cluster != "" && len(n.meta.Members()) == 1 {
-		reasons = append(reasons, found.Cluster+" asks for a cluster, but this node runs alone")
+	if len(n.meta.Members()) > 1 {
+		found.Cluster = ""
 	}
-	summary := ""
-	if len(reasons) > 0 {
-		summary = strings.Join(reasons, ", and ") + ", because an earlier release created the data directory; " +
-			"restart the node with LACEWING_COMPAT__EMQX5_CONFIG=on to apply them, or with off to end this alert"
-	}
+	summary := describeUnapplied(found)
 	if summary != "" && !isClosed(n.configured) {
 		n.logging.always.Error("settings of EMQX 5 are not in effect", "node", n.name, "detail", summary)
 	}
 	admin.SetAlarm(n.engine.Alarms(), alarm.EMQX5Ignored.New(summary))
+}
+
+// describeUnapplied returns "" if nothing was found.
+func describeUnapplied(found config.Unapplied) string {
+	var reasons []string
+	if len(found.Sources) > 0 {
+		reasons = append(reasons, "the settings of EMQX 5 in "+strings.Join(found.Sources, ", ")+" have no effect")
+	}
+	if found.Cluster != "" {
+		reasons = append(reasons, found.Cluster+" forms no cluster")
+	}
+	if len(reasons) == 0 {
+		return ""
+	}
+	return strings.Join(reasons, ", and ") + ", because an earlier release created the data directory; " +
+		"restart the node with LACEWING_COMPAT__EMQX5_CONFIG=on to apply them, or with off to end this alert"
 }
 
 // finishTranslation is called when a start can no longer fail.
@@ -103,7 +115,15 @@ const seedInterval = 500 * time.Millisecond
 // keepImportingSeed repeats importSeed in the background until it succeeds.
 func (n *Node) keepImportingSeed() {
 	n.background.Go(func() {
-		for periodic.Sleep(n.backgroundCtx, seedInterval) && n.importSeed(n.backgroundCtx) != nil {
+		for logged := ""; periodic.Sleep(n.backgroundCtx, seedInterval); {
+			err := n.importSeed(n.backgroundCtx)
+			if err == nil {
+				return
+			}
+			if !errors.Is(err, errImporting) && err.Error() != logged && !n.isStopping() {
+				logged = err.Error()
+				n.logging.always.Error("cannot import from EMQX", "node", n.name, "err", err)
+			}
 		}
 	})
 }
@@ -122,11 +142,7 @@ func (n *Node) importSeed(ctx context.Context) error {
 	if err == nil {
 		err = n.importBootstrapUsers(ctx)
 	}
-	was := n.gate.Facts()[gate.Unmigrated]
-	if err != nil && ctx.Err() == nil && (was == nil || was.Error() != err.Error()) {
-		n.logging.always.Error("cannot import from EMQX", "node", n.name, "err", err)
-	}
-	if was != nil {
+	if n.gate.Has(gate.Unmigrated) {
 		n.gate.Set(gate.Unmigrated, err)
 	}
 	return err

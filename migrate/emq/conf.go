@@ -27,7 +27,7 @@ var (
 	keyName = lazyregexp.New(`^[a-z][a-z0-9]*[._][^\s=]{1,200}$`)
 	// emqx5Syntax matches sections and keys that occur only in EMQX 5 files.
 	emqx5Syntax = lazyregexp.New(`(?m)^\s*("?(node|cluster|dashboard|authorization|mqtt|listeners|retainer|log|rule_engine|api_key)"?\s*[=:]?\s*\{|listeners\.(tcp|ssl|ws|wss)\b|` +
-		`authentication\b|authorization\.|api_key\.|cluster\.discovery_strategy|dashboard\.(listeners\.|default_(username|password))|include\s+(required\()?")`)
+		`authentication\b|authorization\.|api_key\.|node\.data_dir\s*[=:]\s*"|cluster\.discovery_strategy|dashboard\.(listeners\.|default_(username|password))|include\s+(required\()?")`)
 	emqx4Keys = lazyregexp.New(`^(modules\.loaded_file|node\.backtrace_depth|alarm\.|auth\.mnesia\.|management\.default_application\.)|\.strict_mode$`)
 	emq2Keys  = lazyregexp.New(`^mqtt\.(plugins|listener|client|broker)\.`)
 )

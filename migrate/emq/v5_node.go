@@ -58,7 +58,7 @@ func (v *reader5) translateNode() {
 func (v *reader5) translateCluster() {
 	c, own := v.config.at("cluster"), v.start.own
 	strategy := cmp.Or(c.text("discovery_strategy"), "manual")
-	isAlone := strategy == "manual" || strategy == "singleton"
+	isAlone := (strategy == "manual" || strategy == "singleton") && own.String("cluster.discovery") == "manual"
 	var seeds []string
 	for _, seed := range texts(c.at("static").list("seeds")) {
 		seeds = append(seeds, strings.Fields(strings.ReplaceAll(seed, ",", " "))...) // releases before 5.1 have one text
@@ -74,7 +74,7 @@ func (v *reader5) translateCluster() {
 	v.put("cluster.dns.name", "cluster.dns.name", c.at("dns").text("name"))
 	name = cmp.Or(name, own.String("node.name"))
 	switch {
-	case isOwn(own, "cluster.discovery"):
+	case isOwn(own, "cluster.discovery"), own.String("cluster.discovery") != "manual":
 	case isAlone, strategy == "static" && !slices.ContainsFunc(seeds, func(seed string) bool { return seed != name }):
 		// EMQX listens on all interfaces, so the name of a single node need not be its own address.
 		if _, host, _ := strings.Cut(name, "@"); node.IsInImage() && cookie != "" && host != "localhost" && !net.ParseIP(host).IsLoopback() {

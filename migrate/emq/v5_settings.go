@@ -280,6 +280,9 @@ func (v *reader5) translateListener(kind, name string, l object) {
 		if ws.text("fail_if_no_subprotocol") == "false" { // it applies to all listeners here
 			v.put(theirs+".websocket.fail_if_no_subprotocol", "mqtt.websocket_protocol_header", "off")
 		}
+		// Without them, the clients behind a proxy on this machine would get the rules for 127.0.0.1.
+		v.put(theirs+".websocket", key+".proxy_address_header", cmp.Or(ws.text("proxy_address_header"), "x-forwarded-for"))
+		v.put(theirs+".websocket", key+".proxy_port_header", cmp.Or(ws.text("proxy_port_header"), "x-forwarded-port"))
 		ws.skip("check_origins", "allow_origin_absence")
 		if ws.is("check_origin_enable") {
 			v.list(inventory.Settings, theirs+".websocket.check_origin_enable", open("the WebSocket Origin header is not checked", "check it in a proxy"))

@@ -76,6 +76,9 @@ func (v *reader5) sinkAction(id string) (a sqlAction) {
 		if a.sink.Settings, a.err = sinkSettings5(kind, c, params); a.err == nil {
 			a.err = v.sinkTLS5(a.sink.Settings, c.at("ssl"))
 		}
+		if v.start == nil && strings.HasPrefix(a.sink.Settings["password"], "file://") {
+			a.err = errors.New("its password is in a file of the old broker")
+		}
 		if a.err == nil {
 			v.firstSeen("actions", kind+":"+name)
 			v.firstSeen("bridges", kind+":"+name)
@@ -155,9 +158,6 @@ func sinkSettings5(kind string, c, params object) (settings map[string]string, e
 		settings = influxSink(c, c, params, kind)
 	default:
 		return nil, fmt.Errorf("actions of the type %.40q are not migrated", kind)
-	}
-	if strings.HasPrefix(settings["password"], "file://") {
-		return nil, errors.New("its password is in a file of the old broker")
 	}
 	return settings, nil
 }

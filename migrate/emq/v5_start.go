@@ -99,7 +99,8 @@ func (s *start) findMain(o *config.LoadOptions) (isEarlier bool) {
 		main, s.etc = cmp.Or(main, o.Brought[i]), filepath.Dir(o.Brought[i])
 	}
 	text, err := readText(main, maxFile) // config.Load reports the error
-	isHOCON := err == nil && (emqx5Syntax().MatchString(text) || filepath.Ext(main) == ".hocon")
+	// The name counts too. Otherwise one mistaken line in Lacewing's own file would make the node ignore all others.
+	isHOCON := err == nil && (strings.HasPrefix(filepath.Base(main), "emqx") && emqx5Syntax().MatchString(text) || filepath.Ext(main) == ".hocon")
 	if isHOCON || isEMQX(main) {
 		s.etc = filepath.Dir(main)
 	}
@@ -140,9 +141,10 @@ func (s *start) findFiles(v *reader5) (found []string) {
 	_ = v.parseLayers() // the translation reports the error
 	s.data, _ = filepath.Abs(s.own.String("node.data_dir"))
 	if dir := v.config.at("node").text("data_dir"); dir != "" {
-		if !filepath.IsAbs(dir) {
+		if !filepath.IsAbs(dir) && filepath.Base(s.etc) == "etc" { // EMQX runs in the directory of its installation
 			dir = filepath.Join(s.etc, "..", dir)
 		}
+		dir, _ = filepath.Abs(dir)
 		if !isOwn(s.own, "node.data_dir") || isDir(dir) {
 			s.data = dir
 		}

@@ -18,15 +18,15 @@ import (
 // defaults5 are EMQX's defaults for keys that have no translation. "", [] and the words in isOff need no entry.
 const defaults5 = `
 	mqtt.shared_subscription_initial_sticky_pick=random mqtt.message_expiry_interval=infinity mqtt.mqueue_default_priority=lowest
-	mqtt.keepalive_check_interval=30s mqtt.subscription_max_qos_rules=
+	mqtt.keepalive_check_interval=30s
 	listeners.*.*.websocket.mqtt_piggyback=multiple listeners.*.*.websocket.allow_origin_absence=true
-	listeners.*.*.websocket.proxy_address_header=x-forwarded-for listeners.*.*.websocket.proxy_port_header=x-forwarded-port
+	auto_subscribe.topics.*.rh=0 auto_subscribe.topics.*.rap=0 auto_subscribe.topics.*.nl=0
 	listeners.*.*.websocket.validate_utf8=true listeners.*.*.websocket.idle_timeout=7200s
 	listeners.*.*.websocket.supported_subprotocols=mqtt,mqtt-v3,mqtt-v3.1.1,mqtt-v5 **.ssl_options.depth=10
 	listeners.**rate=infinity limiter.**rate=infinity listeners.**burst=0 limiter.**burst=0 mqtt.limiter.*rate=infinity
 	retainer.backend.type=built_in_database retainer.backend.enable=true retainer.allow_never_expire=true
 	retainer.delivery_rate=1000/s retainer.deliver_rate=1000/s retainer.max_publish_rate=1000/s
-	cluster.autoclean=24h cluster.proto_dist=inet_tcp node.role=core node.db_role=core
+	cluster.proto_dist=inet_tcp
 	broker.enable_session_registry=true broker.shared_subscription_group.*.initial_sticky_pick=random
 	**.partition_strategy=random **.required_acks=all_isr **.message.timestamp=${.timestamp} **.kafka_header_value_encode_mode=none
 	dashboard.token_expired_time=60m dashboard.swagger_support=true rule_engine.jq_function_default_timeout=10s`
@@ -61,7 +61,7 @@ const minor5 = `
 	mqtt.shared_subscription_initial_sticky_pick mqtt.mqueue_default_priority broker rule_engine.jq_function_default_timeout
 	retainer.delivery_rate retainer.deliver_rate retainer.max_publish_rate **.ssl_options.depth **.ssl_options.ocsp
 	listeners.*.*.websocket.mqtt_piggyback listeners.*.*.websocket.idle_timeout listeners.*.*.websocket.max_frame_size
-	listeners.*.*.websocket.validate_utf8 listeners.*.*.websocket.proxy_port_header actions connectors bridges`
+	listeners.*.*.websocket.validate_utf8 actions connectors bridges`
 
 // major5 are the exceptions to minor5.
 const major5 = `actions.*.*.local_topic actions.*.*.fallback_actions actions.*.*.parameters.kafka_*headers connectors.*.*.static_clientids`
@@ -105,7 +105,7 @@ func (v *reader5) reportUnread() {
 		case l.read:
 		case isEarlierKey5().MatchString(key):
 			v.list(inventory.Settings, path, ignoredByEMQX)
-		case slices.Contains(isOff, text), isDefault5().MatchString(key + "=" + text):
+		case slices.Contains(isOff, text) && !isDefault5().MatchString(key+"=true"), isDefault5().MatchString(key + "=" + text):
 		case isTuning5().MatchString(key):
 			v.list(inventory.Settings, isTuning5().FindStringSubmatch(key)[1], erlangTuning)
 		case isMinor5().MatchString(key) && !isMajor5().MatchString(key):

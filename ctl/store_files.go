@@ -17,7 +17,10 @@ import (
 
 var (
 	// skippedFiles have a check of their own, are rewritten by every start that cannot read them, or are left over from earlier damage.
-	skippedFiles = []string{"store", "replicas", "raft", "raft.*", "format", "node_id", "seal.key", "access-stamp", "lost+found", "store.originals", "*.damaged*", "*/*.damaged"}
+	skippedFiles = []string{
+		"store", "replicas", "raft", "raft.*", "format", "node_id", "seal.key", "access-stamp", "translated", "lost+found", "store.originals",
+		"*.damaged*", "*/*.damaged",
+	}
 	// expendableFiles are those without which a node starts, and admits nobody whom it would reject otherwise.
 	expendableFiles = []string{
 		"lock", "store.lock", "store.home", "cookie", "created", "ways", "loading", "ctl.json", "sources", "clock-lag", "incidents.json", "history*", "audit.pending",

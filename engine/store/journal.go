@@ -15,8 +15,8 @@ const (
 	// groupTarget is the size at which a group takes no more records.
 	groupTarget = 1 << 20
 	// A journal keeps up to pooledGroups buffers of at most pooledSize bytes. Further ones go to bufpool, which the garbage
-	// collector empties.
-	pooledSize, pooledGroups = 2 << 20, 4
+	// collector empties. A node has a journal for each copy, and would otherwise keep many megabytes after a burst.
+	pooledSize, pooledGroups = 256 << 10, 4
 
 	// recordSlack is room for the fixed fields of a message's record, and for the small records that follow it.
 	recordSlack = 512
@@ -68,7 +68,7 @@ type journal struct {
 	completed []*group // completed groups
 	size      int64    // bytes of the completed groups
 	pool      []*group
-	small     int               // how many of the latest groups were small; see journal_pool.go
+	lastSize  int               // of the payload of the group that was recycled last
 	open      []openPublication // sorted by message: a few for each publishing goroutine, and many during a restore
 	quiet     chan struct{}     // signaled when a publication ends; nil if nobody waits
 	closed    bool
@@ -144,13 +144,13 @@ func (j *journal) endRecord() engine.Position {
 
 func (j *journal) fresh() *group {
 	var g *group
-	j.dropLargeBuffers()
 	if n := len(j.pool); n > 0 {
 		g, j.pool = j.pool[n-1], j.pool[:n-1]
 	} else {
 		g = &group{buf: make([]byte, groupHeaderSize, 16<<10)}
 	}
 	*g = group{buf: g.buf, start: j.Staged(), first: j.now()}
+	g.grow(j.lastSize)
 	if j.awake != nil && !j.closed {
 		j.awake(true)
 	}
@@ -169,7 +169,6 @@ func (j *journal) take(list []*group) []*group {
 		list = append(list, j.cur)
 		j.cur = nil
 	}
-	j.countSmall(list[before:])
 	j.noteTaken(list[before:])
 	return list
 }
@@ -189,6 +188,7 @@ func (j *journal) recycle(list []*group) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, g := range list {
+		j.lastSize = min(len(g.payload()), groupTarget)
 		if cap(g.buf) <= pooledSize && len(j.pool) < pooledGroups {
 			g.buf = g.buf[:groupHeaderSize]
 			j.pool = append(j.pool, g)

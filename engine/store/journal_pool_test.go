@@ -6,28 +6,22 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-func TestJournalDropsLargeBuffersAfterABurst(t *testing.T) {
+func TestJournalKeepsNoLargeBufferAfterABurst(t *testing.T) {
 	j := &journal{now: func() int64 { return 0 }}
-	commit := func(messages, size int) (pooled int) {
-		for range messages {
+	for _, size := range []int{groupTarget, groupTarget / 2, 100, 100} {
+		for range pooledGroups {
 			j.PutMessage(1, &engine.Message{Topic: "t", Payload: make([]byte, size)}, false)
 		}
 		j.recycle(j.take(nil))
-		for _, g := range j.pool[:cap(j.pool)] {
-			if g != nil {
-				pooled += cap(g.buf)
-			}
+		pooled := 0
+		for _, g := range j.pool {
+			pooled += cap(g.buf)
 		}
-		return pooled
+		if pooled > groupTarget/4 {
+			t.Errorf("the pool has %d bytes after messages of %d bytes, want at most %d", pooled, size, groupTarget/4)
+		}
 	}
-	commit(pooledGroups, groupTarget)
-	if got := commit(1, 100); got < groupTarget {
-		t.Errorf("the pool has %d bytes right after a burst, want at least %d for the next one", got, groupTarget)
-	}
-	for range smallRun {
-		commit(1, 100)
-	}
-	if got := commit(1, 100); got > smallGroup {
-		t.Errorf("the pool has %d bytes long after a burst, want at most %d", got, smallGroup)
+	if len(j.pool) == 0 {
+		t.Error("the pool has no buffer for the next small group")
 	}
 }

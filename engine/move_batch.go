@@ -41,9 +41,6 @@ const (
 	batchWait = 200 * time.Millisecond
 	// maxOfferBytes is the size above which an answer to BeginMoves gets no further sessions.
 	maxOfferBytes = 4 << 20
-	// batchesPerNode is how many batches of connecting clients may be in progress with one node. Clients that connect
-	// meanwhile form the next batch.
-	batchesPerNode = 4
 	// singleWidth is how many single moves AdoptAll makes at a time if it cannot use a batch.
 	singleWidth = 16
 )
@@ -97,6 +94,7 @@ type fetchJob struct {
 	// The outcome; see tryFetch.
 	code   packet.ReasonCode
 	again  bool
+	busy   bool // the old home cannot offer the session at the moment
 	single bool // a batch cannot handle the case, and has changed nothing here
 
 	// For a job in a fetchQueue.
@@ -130,7 +128,7 @@ func (m *moves) fetchBatch(ctx context.Context, h Homes, node string, jobs []*fe
 	for i, j := range jobs {
 		switch o, a := &offers[i], j.request; {
 		case o.Busy:
-			j.code, j.again = packet.ServerUnavailable, true
+			j.code, j.again, j.busy = packet.ServerUnavailable, true, true
 		case !a.adopt && !o.Rejected && (o.Moved != "" || (!o.Found && a.mustSearch(j.claim))): // the session has to be searched for
 			j.single = true
 		default:
@@ -170,70 +168,6 @@ func (m *moves) whileHeard(ctx context.Context, node string) (context.Context, c
 }
 
 var errAnswerCount = errors.New("the node did not give one answer for each session")
-
-// fetchQueue holds the connecting clients that wait for a batch from one node. It is guarded by moves.mu.
-type fetchQueue struct {
-	waiting []*fetchJob
-	running int // goroutines in runFetchQueue
-}
-
-// fetchWithOthers is tryFetch as part of a batch of connecting clients. Background moves do not use this queue, so they
-// cannot delay a client. ctx has a deadline.
-func (m *moves) fetchWithOthers(ctx context.Context, h Homes, a *claimRequest, cl Claim) *fetchJob {
-	j := &fetchJob{request: a, claim: cl, done: make(chan struct{})}
-	j.deadline, _ = ctx.Deadline()
-	m.mu.Lock()
-	q := m.fetching[cl.Holder]
-	if q == nil {
-		if m.fetching == nil {
-			m.fetching = map[string]*fetchQueue{}
-		}
-		q = &fetchQueue{}
-		m.fetching[cl.Holder] = q
-	}
-	q.waiting = append(q.waiting, j)
-	start := q.running < batchesPerNode
-	if start {
-		q.running++
-	}
-	m.mu.Unlock()
-	if run := func() { m.runFetchQueue(h, cl.Holder, q) }; start && !m.e.workers.start(run) {
-		run() // the engine is closing, so the jobs fail at once
-	}
-	<-j.done // the claim must not be settled while the move can still happen
-	return j
-}
-
-// runFetchQueue moves batches from q until it is empty.
-func (m *moves) runFetchQueue(h Homes, node string, q *fetchQueue) {
-	for {
-		m.mu.Lock()
-		n := min(len(q.waiting), MaxMoveBatch)
-		jobs := slices.Clone(q.waiting[:n])
-		clear(q.waiting[:n])
-		q.waiting = q.waiting[n:]
-		if n == 0 {
-			if q.running--; q.running == 0 {
-				delete(m.fetching, node)
-			}
-		}
-		m.mu.Unlock()
-		if n == 0 {
-			return
-		}
-		first := slices.MinFunc(jobs, func(a, b *fetchJob) int { return a.deadline.Compare(b.deadline) })
-		ctx, cancel := context.WithDeadline(m.e.ctx, first.deadline)
-		if err := ctx.Err(); err != nil {
-			m.fail(jobs, node, err)
-		} else {
-			m.fetchBatch(ctx, h, node, jobs)
-		}
-		cancel()
-		for _, j := range jobs {
-			close(j.done)
-		}
-	}
-}
 
 // AdoptAll is [Engine.Adopt] for many clients. It uses batches if the registry is a [BatchHomes]. It returns the clients
 // for which the caller should retry.

@@ -3,10 +3,12 @@ package engine_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -192,5 +194,20 @@ func TestGuestDoesNotWaitForASilentPeer(t *testing.T) {
 		if left := c.adoptAll(ids); len(left) > 0 {
 			t.Errorf("%v have not moved", left)
 		}
+	})
+}
+
+// The client returns between the choice of its offline session and the request for it.
+func TestBackgroundMoveLeavesAConnectedClient(t *testing.T) {
+	withQueues(t, 2, 3, replicated, func(c *moveScene, fleet []*roamer, ids []string) {
+		c.resume(fleet[0], oldHome)
+		if left := c.adoptAll(ids); !slices.Equal(left, ids[:1]) {
+			t.Errorf("%v have stayed, want %v", left, ids[:1])
+		}
+		c.run()
+		if fleet[0].work(); fleet[0].told != packet.Success {
+			t.Errorf("the client was disconnected with %v", fleet[0].told)
+		}
+		c.fetchQueues(fleet)
 	})
 }

@@ -21,7 +21,10 @@ const moveWait = 2 * time.Second
 
 var errMove = errors.New("session cannot be moved at the moment")
 
-var errInputPending = fmt.Errorf("%w: the messages of its previous connection are still being processed", errMove)
+var (
+	errInputPending = fmt.Errorf("%w: the messages of its previous connection are still being processed", errMove)
+	errReconnected  = fmt.Errorf("%w: its client has reconnected to its home node", errMove)
+)
 
 // willLendTime is how long the old home postpones a will after BeginMove has copied it to the new home, so that only
 // one of them publishes it. It is longer than any move.
@@ -151,6 +154,10 @@ func (m *moves) findRequested(ctx context.Context, r MoveRequest) (_ *Session, s
 	if !s.status().fence.Before(r.Fence) {
 		return nil, st, fmt.Errorf("%w: a newer claim owns it", errMove)
 	}
+	// Without replication, a member may run a release that names no claimant for a connecting client.
+	if isBackground := r.Claimant == nil && !r.End && m.e.replicated.Load(); isBackground && s.conn.Load() != nil {
+		return nil, st, errReconnected
+	}
 	if m.e.rejects(r.ClientID, r.Claimant) {
 		return nil, MoveState{Rejected: true}, nil
 	}
@@ -195,7 +202,7 @@ func (s *Session) offer() (st MoveState, err error) {
 		switch x := r.snapshot(now); {
 		case r.hasEnded():
 		case x == nil || s.conn.Load() != nil:
-			err = fmt.Errorf("%w: its client has reconnected to its home node", errMove)
+			err = errReconnected
 		case r.status().willWaits:
 			err = errWillWaits
 		default:

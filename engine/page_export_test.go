@@ -74,7 +74,7 @@ func DenyQueuedMessages(e *Engine, id string) {
 
 // PageableBytes runs a round of paging out, and returns the memory that further rounds could free.
 func PageableBytes(e *Engine) int64 {
-	e.pager.longTails.Store(true)
+	e.pager.isDue.Store(true)
 	e.pager.pageOut()
 	return e.pager.inMemory.Load()
 }

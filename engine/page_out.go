@@ -33,6 +33,16 @@ func (p *pager) pageSize() int64 {
 	return min(max(cmp.Or(p.budget.Load()/256, minPageSize), minPageSize), maxPageSize)
 }
 
+// A page of shared messages may exceed the size of a page by sharedPageFactor, as long as it has at most sharedPageEntries. Its entries take
+// a few bytes of the file, so a large broadcast would otherwise cost mostly the records of its pages, which stay in memory. One load
+// takes that many shared messages, even with minReadAhead, so the page is read once.
+const sharedPageFactor, sharedPageEntries = 8, minReadAhead / queue.SlotSize
+
+// fitsPage reports whether a page may have that many entries with that size. shared says that other pages have the same messages.
+func (w *pageWriter) fitsPage(entries int, bytes int64, shared bool) bool {
+	return bytes <= w.size || shared && entries <= sharedPageEntries && bytes <= sharedPageFactor*w.size
+}
+
 // minPagedCost returns the bytes of memory below which the queue of s gets no new page, whose record would take about as much. A
 // first page has to save more, up to 1 KiB, because the session then needs a loan to move. s.mu is held.
 func (s *Session) minPagedCost() int64 {
@@ -121,9 +131,10 @@ func (p *pager) pageOut() (unfinished bool) {
 	}
 	wanted := p.forced.wanted.Load()
 	defer p.forced.done.Store(wanted)
-	longTails, isForced := p.longTails.Swap(false), wanted != p.forced.done.Load()
+	isDue, isForced := p.isDue.Swap(false), wanted != p.forced.done.Load()
 	budget, counted, total, consumers := p.budget.Load(), p.inMemory.Load(), int64(0), 0
-	if budget == 0 || counted < budget/2 && !longTails && !isForced {
+	isQuiet := counted < budget/2 && !isForced
+	if budget == 0 || isQuiet && !isDue {
 		return false
 	}
 	tracked := p.tracked()
@@ -141,7 +152,7 @@ func (p *pager) pageOut() (unfinished bool) {
 			return true
 		})
 		short := c.cost < s.minPagedCost()
-		s.queue.TrimTails()
+		s.queue.TrimTails(isQuiet)
 		s.mu.Unlock()
 		if !short {
 			all, total = append(all, c), total+c.cost
@@ -153,15 +164,17 @@ func (p *pager) pageOut() (unfinished bool) {
 	if isForced {
 		floor = 0
 	}
-	if total < budget/4 || counted < budget/2 && !isForced {
+	if total < budget/4 || isQuiet {
 		all, floor = slices.DeleteFunc(all, func(c candidate) bool { return !c.longTail }), 0
 	}
 	// Queues of a similar size have the same order in each round, so a merge reads the earlier files sequentially.
 	slices.SortFunc(all, func(a, b candidate) int {
 		return cmp.Or(bits.Len64(uint64(b.cost))-bits.Len64(uint64(a.cost)), cmp.Compare(a.number, b.number))
 	})
-	// The queues of a broadcast fill up again at once, and new buffers for each round would be most of its garbage.
-	keepSlots := int(min(4*budget/queue.SlotSize/int64(max(len(all), 1)), maxKeptSlots))
+	keepSlots := p.slotsToKeep(len(all))
+	if keepSlots > 0 {
+		p.scheduleRound(p.e.time()) // it releases the buffers if the burst has ended
+	}
 	for len(all) > 0 && total > floor {
 		w, selected := p.newWriter(), int64(0)
 		w.keepSlots = keepSlots
@@ -184,6 +197,19 @@ func (p *pager) pageOut() (unfinished bool) {
 		w.recycle()
 	}
 	return false
+}
+
+// slotsToKeep returns the size of the buffer that each queue of a round keeps. The queues of a broadcast fill up again at once, and new
+// buffers for each round would be most of its garbage. Buffers double, so a full budget needs up to twice its size.
+func (p *pager) slotsToKeep(queues int) int {
+	e := p.e
+	if e.guest != nil {
+		e = e.guest.host
+	}
+	if queues == 0 || e.memoryPressure() != MemoryNormal {
+		return 0
+	}
+	return int(min(2*p.budget.Load()/queue.SlotSize/int64(queues), maxKeptSlots))
 }
 
 // pageWriter writes one page file.
@@ -314,7 +340,7 @@ func (w *pageWriter) selectRuns(s *Session) (selected int64, complete bool) {
 			return false
 		}
 		if from == 0 && before != nil {
-			sp.Pages = w.mergeable(s.queue.Lane(int(part.Priority())), before, bytes)
+			sp.Pages = w.mergeable(s.queue.Lane(int(part.Priority())), before, len(sp.Run), bytes)
 		}
 		w.spans, selected = append(w.spans, sp), selected+sp.cost
 		return complete
@@ -325,13 +351,14 @@ func (w *pageWriter) selectRuns(s *Session) (selected int64, complete bool) {
 // mergeable returns the pages up to last that a following run of the given size should be merged with. With many queues,
 // a round gives each only a few messages. No merged page is more than a quarter of the result, so a message is copied
 // only when its page grows fourfold.
-func (w *pageWriter) mergeable(l *queue.Lane, last *page, bytes int64) (merged []queue.PageCopy) {
+func (w *pageWriter) mergeable(l *queue.Lane, last *page, entries int, bytes int64) (merged []queue.PageCopy) {
 	list := l.Pages()[:l.IndexOf(last)+1]
-	from, largest := len(list), int64(0)
+	from, largest, shared := len(list), int64(0), true
 	for i := len(list) - 1; i >= 0; i-- {
 		p := list[i]
 		bytes, largest = bytes+p.Size(), max(largest, p.Size())
-		if bytes > w.size || p.Source.File == 0 || p.Fixed || p.Restored || p.Flags&queue.PageScreened != 0 || p != last && p.Following() > 0 {
+		entries, shared = entries+int(p.Count), shared && p.SharesMessages()
+		if !w.fitsPage(entries, bytes, shared) || p.Source.File == 0 || p.Fixed || p.Restored || p.Flags&queue.PageScreened != 0 || p != last && p.Following() > 0 {
 			break
 		}
 		if 4*largest <= bytes {
@@ -551,7 +578,7 @@ func (w *pageWriter) add(sp *selectedSpan, x *pagefile.Entry, m *writtenMessage,
 	if n := len(sp.fresh); n > 0 {
 		p = sp.fresh[n-1]
 	}
-	full := p != nil && p.Size()+pagefile.EntryOverhead+int64(m.size) > w.size
+	full := p != nil && !w.fitsPage(int(p.Count)+1, p.Size()+pagefile.EntryOverhead+int64(m.size), m.body != 0)
 	restored, restoredSkew := m.restored, m.restoredSkew
 	fixed := restored && sp.s.kind.has(hasOffsets)
 	if len(sp.Run) == 0 {

@@ -101,6 +101,29 @@ func TestBroadcastOfAnySizeStaysShared(t *testing.T) {
 	}
 }
 
+// The record of each page stays in memory, so an update for a fleet must not need a page for every message or two.
+func TestLargeBroadcastNeedsFewPages(t *testing.T) {
+	const queues, messages = 24, 32
+	for _, perRound := range []int{messages, 2} {
+		t.Run(fmt.Sprint(perRound, " in each round"), func(t *testing.T) {
+			paged(t, 2, 16<<20, "unused", func(t *testing.T, m *fabric, _, p *roamer) {
+				fleet := m.offlineFleet(queues)
+				p.padding = 15_000 // an ordinary page has at most four, so a queue would need 8 to 16 pages
+				for range messages / perRound {
+					p.publishMany(perRound)
+					engine.PageOutAll(m.nodes[0].e)
+				}
+				m.nodes[0].wantOnDisk("r7", messages)
+				if got, most := m.nodes[0].e.Backlog().Stats().Pages, 7*queues; got > most {
+					t.Errorf("got %d pages, want at most %d", got, most)
+				}
+				fleet[7].fetchAll(0, p)
+				fleet[8].fetchAll(1, p)
+			})
+		})
+	}
+}
+
 // The clients return one at a time, so no session has the message when the next one loads it.
 func TestReturningClientsStageBroadcastOnce(t *testing.T) {
 	const messages = 20

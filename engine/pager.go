@@ -78,7 +78,7 @@ type pager struct {
 	share     atomic.Int64  // bytes that each consumer may read ahead
 	rounds    atomic.Uint64 // finished rounds of paging out
 	stuck     atomic.Bool   // the last round could not write
-	longTails atomic.Bool   // the next round is due even if memory is not short; see Session.hasLongTail
+	isDue     atomic.Bool   // the next round runs even if memory is not short; see scheduleRound
 	live      atomic.Int64  // bytes of page files that are in use
 	elsewhere atomic.Int64  // the part of live that is borrowed
 
@@ -145,11 +145,11 @@ func (p *pager) init(e *Engine, store Store, budget int64) {
 
 func (p *pager) retryLater() { p.e.setTimer(&p.timer, p.e.time()+int64(retryInterval)) }
 
-// fire repeats the loads that have failed, and has long tails paged out.
+// fire repeats the loads that have failed, and starts the round that scheduleRound has asked for.
 func (p *pager) fire(*Batch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.longTails.Load() {
+	if p.isDue.Load() {
 		p.pagingOut.start()
 	}
 	for _, s := range p.retries {
@@ -202,13 +202,23 @@ func (s *Session) noteQueued(b *Batch, sl *slot) {
 	if p.grow(sl.Cost()) {
 		b.reply.awaitsRound = true
 	}
-	if sl.QoS > 0 && s.hasLongTail() && !p.longTails.Swap(true) {
-		s.e.setTimer(&p.timer, b.now+int64(longTailDelay))
+	if sl.QoS > 0 && s.hasLongTail() {
+		p.scheduleRound(b.now)
 	}
 }
 
-// A tail of more than longTail bytes of memory is paged out after longTailDelay. The delay limits the rounds, which visit all queues.
-const longTail, longTailDelay = 1 << 20, time.Second
+// roundDelay limits the scheduled rounds, which visit all queues.
+const roundDelay = time.Second
+
+// scheduleRound has a round run soon, even if memory is not short. It pages the long tails, and trims the buffers of the other queues.
+func (p *pager) scheduleRound(now int64) {
+	if !p.isDue.Swap(true) {
+		p.e.setTimer(&p.timer, now+int64(roundDelay))
+	}
+}
+
+// longTail is the bytes of memory above which a tail is paged out.
+const longTail = 1 << 20
 
 // hasLongTail reports whether many deliveries follow the pages of an offline client in a cluster. A move would forward and
 // store them before the client got its first page. s.mu is held.

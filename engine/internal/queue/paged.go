@@ -387,12 +387,17 @@ func (q *Queue) cutRun(l *Lane, run []Slot, keep int) (rest *Lane) {
 	return rest
 }
 
-// TrimTails releases the buffers of the empty tails.
-func (q *Queue) TrimTails() {
+// TrimTails releases the buffers of the empty tails. With shrink, the other tails get the smallest buffer that holds them.
+func (q *Queue) TrimTails(shrink bool) {
 	for l := range q.Lanes {
-		if list := l.Pages(); len(list) > 0 && list[len(list)-1].Following() == 0 {
-			list[len(list)-1].next = nil
-			l.paged.tail = nil
+		list := l.Pages()
+		if len(list) == 0 {
+			continue
+		}
+		if last := list[len(list)-1]; last.Following() == 0 {
+			last.next, l.paged.tail = nil, nil
+		} else if r := &last.next.slots; shrink && 2*r.n <= len(r.buf) {
+			r.resize(1 << bits.Len(uint(r.n-1)))
 		}
 	}
 }

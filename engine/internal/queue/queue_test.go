@@ -130,3 +130,25 @@ func TestWindow(t *testing.T) {
 		}
 	}
 }
+
+func TestTrimTailsShrinksTheBuffer(t *testing.T) {
+	var q Queue
+	last := &Page{Count: 1}
+	q.PushPage(last)
+	tail := q.Lane(0).tail()
+	for i := range 40 {
+		tail.slots.push(&Slot{ID: uint16(i)})
+	}
+	for range 37 {
+		tail.slots.pop()
+	}
+	for _, step := range []struct {
+		shrink bool
+		size   int
+	}{{false, 64}, {true, 4}} {
+		q.TrimTails(step.shrink)
+		if r := &last.next.slots; len(r.buf) != step.size || r.n != 3 || r.At(0).ID != 37 || r.At(2).ID != 39 {
+			t.Errorf("with shrink = %v, got %d slots from %d in a buffer of %d, want 3 from 37 in %d", step.shrink, r.n, r.At(0).ID, len(r.buf), step.size)
+		}
+	}
+}

@@ -71,16 +71,21 @@ func (r *Ring) push(s *Slot) *Slot {
 		if r.n == 0 { // most sessions never have a second delivery
 			size = 1
 		}
-		buf := make([]Slot, size)
-		for i := range r.n {
-			buf[i] = *r.At(i)
-		}
-		r.buf, r.head = buf, 0
+		r.resize(size)
 	}
 	p := r.At(r.n)
 	*p = *s
 	r.n++
 	return p
+}
+
+// resize moves the slots into a buffer of the given size, which is a power of two.
+func (r *Ring) resize(size int) {
+	buf := make([]Slot, size)
+	for i := range r.n {
+		buf[i] = *r.At(i)
+	}
+	r.buf, r.head = buf, 0
 }
 
 func (r *Ring) pop() Slot {

@@ -54,8 +54,9 @@ func findShortages(lost nodeLoad, survivors []nodeLoad) (out []api.Shortage) {
 			worst, missing = s, n
 		}
 	}
-	add(api.ShortageMemory, missing, "%s would lack %d MB of memory, so clients could be locked out. Raise its memory limit to %d MB, or add a node.",
-		worst.name, megabytes(missing), megabytes(worst.MemoryLimit+missing))
+	add(api.ShortageMemory, missing, "%s would lack %d MB of memory, so clients could be locked out. "+
+		"Raise the memory limit of %s to %d MB (node.memory_limit, or the limit of its container), or add a node.",
+		worst.name, megabytes(missing), worst.name, megabytes(worst.MemoryLimit+missing))
 
 	isAdopted := slices.ContainsFunc(survivors, func(s nodeLoad) bool { return s.mayAdopt })
 	if isAdopted && lost.Store.Load >= negligibleBytes {
@@ -67,9 +68,10 @@ func findShortages(lost nodeLoad, survivors []nodeLoad) (out []api.Shortage) {
 	add(api.ShortageConnections, missing, "the other nodes would lack file descriptors for %d of its clients. Raise their limit on open files, or add a node.", missing)
 	for _, name := range slices.Sorted(maps.Keys(lost.Listeners)) {
 		missing = missingInPool(lost, survivors, func(n nodeLoad) api.PeerPool { return n.Listeners[name] })
-		// The clients of a listener that no other node has must use another one, which is unknown.
 		if slices.ContainsFunc(survivors, func(s nodeLoad) bool { _, found := s.Listeners[name]; return found }) {
 			add(api.ShortageConnections, missing, "the listener %s of the other nodes would refuse %d of its clients. Raise its max_connections, or add a node.", name, missing)
+		} else {
+			add(api.ShortageConnections, missing, "no node would have the listener %s, which %d of its clients use. Open that listener on another node.", name, missing)
 		}
 	}
 	return out

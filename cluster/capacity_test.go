@@ -41,7 +41,8 @@ func TestFindShortages(t *testing.T) {
 		{"79% of the descriptors", 3, func(n *nodeLoad) { n.Descriptors = api.PeerPool{Load: 790, Room: 210} }, nil, []string{"connections 370"}},
 		{"two thirds of a listener", 3, listener("a", 200, 100), nil, nil},
 		{"one client more", 3, listener("a", 201, 100), nil, []string{"connections 1"}},
-		{"a listener that only the lost node has", 3, listener("a", 201, 100), listener("b", 0, 100), nil},
+		{"a listener that only the lost node has", 3, listener("a", 201, 100), listener("b", 0, 100), []string{"connections 201"}},
+		{"the same without clients", 3, listener("a", 0, 100), listener("b", 0, 100), nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			lost := nodeLoad{mayAdopt: true}

@@ -110,8 +110,11 @@ func (c *Cluster) DescribeProgress() (lines []string) {
 		}
 		text := fmt.Sprintf("Node %s is moving the adopted sessions of %s to other homes", c.nameOf(row.Host), owner)
 		if e := c.GuestEngine(home); e != nil {
-			_, left := e.Sessions(0, 0)
-			text += fmt.Sprintf(" (%d remain)", left)
+			if _, left := e.Sessions(0, 0); left > 0 {
+				text += fmt.Sprintf(" (%d remain)", left)
+			} else if queued := e.Backlog().Stats().LentMessages; queued > 0 {
+				text += fmt.Sprintf(" (%d of their queued messages have yet to be copied or consumed)", queued)
+			}
 		}
 		lines = append(lines, text+".")
 	}

@@ -113,8 +113,8 @@ func (e *Engine) WillMemory() int64 {
 }
 
 // memoryPerSubscriber is about the memory that a burst of broadcasts takes for each subscriber: the records of up to 14 small pages and a
-// few full ones, and the tail of its queue.
-const memoryPerSubscriber = 3 << 10
+// few full ones, the tail of its queue, and the writer's copy of that tail. The part failover-three of clusterbench checks it.
+const memoryPerSubscriber = 4608
 
 // BroadcastMemory estimates how many more bytes the queues take during a burst to the filter that has the most subscribers.
 func (e *Engine) BroadcastMemory() int64 {

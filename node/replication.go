@@ -11,6 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
+	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -93,7 +94,10 @@ func (n *Node) capacity() api.PeerCapacity {
 		k.Store.Room = cluster.UnlimitedRoom
 	}
 	for _, l := range n.engine.Listeners() {
-		k.Listeners[l.Protocol+" "+l.Name] = connections(l.CurrentConnections, l.MaxConnections)
+		// The clients of the console and of an embedding program end with their node.
+		if isLocal := l.Address == "" || l.Name == listen.ConsoleListener; !isLocal {
+			k.Listeners[l.Protocol+" "+l.Name] = connections(l.CurrentConnections, l.MaxConnections)
+		}
 	}
 	return k
 }

@@ -28,6 +28,9 @@ type consoleMQTT struct {
 	listener func() (*engine.Listener, error)
 }
 
+// ConsoleListener is the name of the listener that the console's clients belong to.
+const ConsoleListener = "console"
+
 // ConsoleMQTT returns the value of impl.Options.MQTT. Its caller must have checked the console login.
 func (s *Set) ConsoleMQTT() func(w http.ResponseWriter, r *http.Request, ended func()) {
 	c := &consoleMQTT{set: s, listener: sync.OnceValues(func() (*engine.Listener, error) {
@@ -38,7 +41,7 @@ func (s *Set) ConsoleMQTT() func(w http.ResponseWriter, r *http.Request, ended f
 			}
 		}
 		return s.o.Engine.AddListener(engine.ListenerOptions{
-			Name: "console", Protocol: "mqtt:ws", Address: address, Acceptors: 1, MaxConnections: maxConsoleClients,
+			Name: ConsoleListener, Protocol: "mqtt:ws", Address: address, Acceptors: 1, MaxConnections: maxConsoleClients,
 		})
 	})}
 	return func(w http.ResponseWriter, r *http.Request, ended func()) {

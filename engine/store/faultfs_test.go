@@ -21,6 +21,7 @@ type faultFS struct {
 	locks   map[string]bool
 	fail    func(op, path string) error // nil: nothing fails
 	syncs   int
+	isTorn  bool // a crash has left this or an earlier state with writes that were not synced
 }
 
 // faultFile is a file, as it is seen and as it is on the medium. Its fields are guarded by faultFS.mu.
@@ -60,11 +61,21 @@ func resize(b []byte, n int) []byte {
 	return out
 }
 
+// afterCrash returns an empty successor of f. f.mu is held.
+func (f *faultFS) afterCrash() *faultFS {
+	out := newFaultFS()
+	out.isTorn = f.isTorn
+	for _, x := range f.names {
+		out.isTorn = out.isTorn || len(x.pending) > 0
+	}
+	return out
+}
+
 // image gives a file system as it is found after the process was killed.
 func (f *faultFS) image() *faultFS {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	out := newFaultFS()
+	out := f.afterCrash()
 	for name, x := range f.names {
 		y := &faultFile{data: slices.Clone(x.data), synced: slices.Clone(x.synced), pending: slices.Clone(x.pending)}
 		out.names[name] = y
@@ -92,7 +103,7 @@ func (f *faultFS) powerLoss(random func(n int) int) *faultFS {
 	for _, change := range f.journal[:random(len(f.journal)+1)] {
 		change(names)
 	}
-	out := newFaultFS()
+	out := f.afterCrash()
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		x := names[name]
 		data := slices.Clone(x.synced)

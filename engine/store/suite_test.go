@@ -62,6 +62,7 @@ func diskMedium(o Options) func(t testing.TB) *storetest.Medium {
 				}
 				_ = s.Close()
 			},
+			HasTornWrite: func() bool { return fsys.isTorn },
 			Fail: func(s engine.Store, err error) {
 				s.(*Disk).o.FS.(*faultFS).setFail(func(op, _ string) error {
 					if op == "remove" {

@@ -16,6 +16,9 @@ type Medium struct {
 	// Crash ends s as a crash or a power loss would. random(n) returns a number in [0, n), and decides which
 	// uncommitted changes the next Open finds. s may still be closed afterwards.
 	Crash func(s engine.Store, random func(n int) int)
+	// HasTornWrite, if set, reports whether a crash has interrupted a write. That can look like damage, so only then may a load
+	// report lost records.
+	HasTornWrite func() bool
 	// Fail makes all writes of s fail with err, until Fail(s, nil).
 	Fail func(s engine.Store, err error)
 	// Clean makes s drop obsolete records. It is nil for a store that does so by itself.

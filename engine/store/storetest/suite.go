@@ -82,7 +82,12 @@ func (w *fixture) compare(got *engine.Stored) {
 		}
 	}
 	want.LastSession, want.LastMessage, want.Orderly, want.Bytes = got.LastSession, got.LastMessage, got.Orderly, got.Bytes
-	want.LostRecords = got.LostRecords // a write that is torn within a sector looks like damage
+	if w.medium.HasTornWrite != nil && w.medium.HasTornWrite() {
+		want.LostRecords = got.LostRecords
+	}
+	if got.LostRecords != want.LostRecords {
+		w.t.Fatalf("load: records are reported as lost, although no write was torn")
+	}
 	if len(got.Sessions) == 0 {
 		got.Sessions = nil
 	}

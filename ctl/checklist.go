@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,6 +19,12 @@ const (
 	exitNotReady  = 1 // an item has failed
 	exitUndecided = 2 // none has failed, but an item is unknown or the checklist could not run
 )
+
+// checklistLimits follows the items, so that nobody takes a pass for a proof.
+const checklistLimits = `
+The checklist tries a sample of users and topics. It cannot prove that your rules keep all devices apart, that
+passwords and keys are secret, or that the network protects the console and the ports of load balancers.
+`
 
 func (s *session) checklistCommand() *cobra.Command {
 	var skip []string
@@ -79,6 +86,9 @@ func printChecklist(out io.Writer, list api.Checklist) error {
 		if len(item.Findings) > 0 && text.Len() == before {
 			text.WriteString("         - The reason is listed above.\n")
 		}
+	}
+	if slices.ContainsFunc(list.Items, func(i api.ChecklistItem) bool { return i.Group == "security" && i.Status == api.ChecklistPassed }) {
+		text.WriteString(checklistLimits)
 	}
 	_, err := io.WriteString(out, text.String())
 	return err

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"context"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -147,6 +148,73 @@ func TestChecklistItems(t *testing.T) {
 				t.Errorf("got %q with exit code %d, want %q with %d", got, code, c.want, c.code)
 			}
 		})
+	}
+}
+
+func TestChecklistTriesUsersOnEachOther(t *testing.T) {
+	const wide = "topics=unknown"
+	for name, c := range map[string]struct{ rules, settings, commands, want string }{
+		"pattern of users with all topics": {rules: `{allow, {user, {re, "^(ann|bob)"}}, pubsub, ["#"]}.`, want: wide},
+		"only superusers":                  {commands: "users superuser ann on;users superuser bob on", want: wide},
+		"every list allows all":            {commands: "acl user set ann allow~all~#;acl user set bob allow~all~#", want: wide},
+		"commands of all devices":          {rules: `{allow, all, subscribe, ["dev/+/cmd"]}.`, want: wide},
+		"two wildcards":                    {rules: `{allow, all, publish, ["+/+/cmd"]}.`, want: wide},
+		"pattern of users":                 {rules: `{allow, {user, {re, "^(ann|bob)"}}, pubsub, ["dev/#"]}.`, want: wide},
+		"network":                          {rules: `{allow, {ipaddr, "10.0.0.0/8"}, pubsub, ["dev/#"]}.`, want: wide},
+		"wide rule within a mountpoint":    {rules: `{allow, all, subscribe, ["dev/+/cmd"]}.`, settings: "zone.external.mountpoint=dev/", want: wide},
+
+		"shared topics":        {rules: `{allow, all, subscribe, ["firmware/#", "dev/all"]}.`},
+		"one superuser":        {commands: "users superuser ann on"},
+		"one application":      {rules: `{allow, {user, "ann"}, pubsub, ["dev/#"]}. {allow, {ipaddr, "10.0.0.5"}, pubsub, ["dev/#"]}.`},
+		"wide rule after deny": {rules: ownTopics + `{allow, all, subscribe, ["dev/+/cmd"]}.`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := startSecured(t, c.rules+ownTopics, strings.Fields(c.settings)...)
+			for command := range strings.FieldsFuncSeq(c.commands, func(r rune) bool { return r == ';' }) {
+				args := strings.Fields(command)
+				args[len(args)-1] = strings.ReplaceAll(args[len(args)-1], "~", " ")
+				_, err := ctl(t.Context(), n, args...)
+				testkit.Must(t, err)
+			}
+			if got, _ := openItems(t, n); got != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestChecklistRisks(t *testing.T) {
+	ca := testkit.NewCA(t)
+	caFile, _ := ca.Write(t, t.TempDir())
+	listenWith := func(template x509.Certificate) string {
+		cert, key := ca.Issue(t, template).Write(t, t.TempDir())
+		return "listener.ssl.external=127.0.0.1:0 listener.ssl.external.certfile=" + cert + " listener.ssl.external.keyfile=" + key + " "
+	}
+	nameless := testkit.LeafTemplate("server")
+	nameless.DNSNames, nameless.IPAddresses = nil, nil
+	withTLS := listenWith(testkit.LeafTemplate("server"))
+	const (
+		reserved  = "zone.external.use_username_as_clientid=off zone.external.session_user_mismatch=reject "
+		subscribe = "plugins.loaded=auth_username,modules module.subscription=on module.subscription.1.topic="
+	)
+	for _, c := range []struct{ settings, want string }{
+		{"zone.external.mountpoint=dev/%u", "topics=failed"},
+		{"listener.tcp.external.mountpoint=${username}-", "topics=failed"},
+		{"zone.external.mountpoint=plant", "topics=unknown"},
+		{"zone.external.enable_ban=off", "anonymous=failed"},
+		{reserved + subscribe + "dev/%c/cmd", "client_ids=unknown"},
+		{reserved + subscribe + "dev/%u/%c", ""},
+		{subscribe + "dev/%c/cmd", ""},
+		{listenWith(nameless), "certificates=unknown"},
+		{withTLS + "listener.ssl.external.ciphers=RC4-SHA,DES-CBC3-SHA", "tls=failed"},
+		{withTLS + "listener.ssl.external.ciphers=DES-CBC3-SHA,ECDHE-ECDSA-AES128-GCM-SHA256", ""},
+		{withTLS + "listener.ssl.external=0.0.0.0:0 listener.ssl.external.proxy_protocol=on", ""},
+		{withTLS + "listener.ssl.external=0.0.0.0:0 listener.ssl.external.proxy_protocol=on listener.ssl.external.peer_cert_login=on " +
+			"listener.ssl.external.verify=verify_peer listener.ssl.external.fail_if_no_peer_cert=on listener.ssl.external.cacertfile=" + caFile, "tls=unknown"},
+	} {
+		if got, _ := openItems(t, startSecured(t, ownTopics, strings.Fields(c.settings)...)); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.settings, got, c.want)
+		}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/risk"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 )
@@ -26,6 +27,7 @@ func (n *Node) newListeners() *listen.Set {
 // openMQTT binds the configured MQTT listeners. One that has stored or imported settings may fail, because only a running node can
 // undo those, and because the old broker of a migration may be using the address.
 func (n *Node) openMQTT() error {
+	risk.LogAll(n.logging.always.With("node", n.name), findIgnoredBans(n.Config()))
 	own := n.ownConfig()
 	isStored := map[string]bool{}
 	for _, o := range own.Overrides() {

@@ -105,6 +105,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 			AccessDifferences: access.ReportDifferences, Descriptors: n.limits.Descriptors,
 			TrustedNetworks: func() []netip.Prefix { return n.acl.inEffect().TrustedNetworks() },
 			Risks:           n.findRisks,
+			Rules:           n.acl.chain,
 			RackRisk:        n.replicator.DescribeRackRisk,
 		},
 	}, c)

@@ -1,6 +1,9 @@
 package node
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/risk"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
@@ -13,7 +16,7 @@ const (
 
 // findRisks returns the insecure settings in effect. Each component logs its own when it starts, with the same function.
 func (n *Node) findRisks() []risk.Risk {
-	all := findCookieRisks(n.Config())
+	all := slices.Concat(findCookieRisks(n.Config()), findIgnoredBans(n.Config()), findMountpointRisks(n.Config()))
 	for _, c := range n.listeners.Certificates() {
 		all = append(all, certs.FindRisks(c.Files.Origin, n.Config().TLS(c.Files.Origin))...)
 	}
@@ -21,6 +24,30 @@ func (n *Node) findRisks() []risk.Risk {
 		p, _ := n.plugins.Running(status.Name) // nil unless it runs
 		if source, ok := p.(risk.Source); ok {
 			all = append(all, source.Risks()...)
+		}
+	}
+	return all
+}
+
+func findIgnoredBans(cfg *config.Config) (all []risk.Risk) {
+	for _, zone := range cfg.Zones() {
+		if key := "zone." + zone + ".enable_ban"; !cfg.Bool(key) {
+			all = append(all, risk.BansIgnored.At(key))
+		}
+	}
+	return all
+}
+
+// findMountpointRisks covers zones, listeners and gateways. The engine logs the warning.
+func findMountpointRisks(cfg *config.Config) (all []risk.Risk) {
+	for _, v := range cfg.Values() {
+		isOfClients := v.Row.Guards == config.Topics && strings.HasSuffix(v.Key, ".mountpoint")
+		switch {
+		case !isOfClients || v.Text == "" || strings.HasSuffix(v.Text, "/"):
+		case strings.ContainsAny(v.Text[strings.LastIndex(v.Text, "/")+1:], "%{"):
+			all = append(all, risk.OpenMountpoint.At(v.Key))
+		default:
+			all = append(all, risk.ShortMountpoint.At(v.Key))
 		}
 	}
 	return all

@@ -161,6 +161,18 @@ func (c Chain) GrantsByName(chosen engine.Names) bool {
 	return found
 }
 
+// AllowedFilters is [acl.AllowedFilters] for all rules of the chain.
+func (c Chain) AllowedFilters(client *engine.ClientInfo) (own, shared []string) {
+	own, shared = acl.AllowedFilters(c.Next, client)
+	for _, name := range []string{client.Username, raftstore.AllClients} {
+		if l := c.list(name); l != nil && !c.Disabled {
+			moreOwn, moreShared := acl.AllowedFilters(compiled(l), client)
+			own, shared = append(own, moreOwn...), append(shared, moreShared...)
+		}
+	}
+	return own, shared
+}
+
 // ForAnyLogin implements engine.LoginDependent.
 func (c Chain) ForAnyLogin() engine.Authorizer { return anyLogin{c, c.Next.ForAnyLogin()} }
 

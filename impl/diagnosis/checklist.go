@@ -9,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
@@ -44,6 +45,8 @@ type ChecklistSources struct {
 	Risks func() []risk.Risk
 	// TrustedNetworks returns the networks to which the access rules may allow arbitrary topics.
 	TrustedNetworks func() []netip.Prefix
+	// Rules returns the access rules in effect, apart from those of plugins.
+	Rules func() accesslist.Chain
 	// RackRisk names a rack that holds a quorum, without the delay of its alarm. It is called only with replication.
 	RackRisk func() string
 	// AccessDifferences compares the nodes now, and calls report for each way in which they treat a client differently.
@@ -71,15 +74,15 @@ func checklistItems() []checklistItem {
 	type alarms = []*alarm.Definition
 	return []checklistItem{
 		{id: "admin_password", group: "security", title: "The default admin password is changed", onNode: (*Monitor).checkAdminPassword},
-		{id: "anonymous", revision: ".2", group: "security", title: "Clients must authenticate", onNode: (*Monitor).checkAnonymous},
+		{id: "anonymous", revision: ".3", group: "security", title: "Clients must authenticate", onNode: (*Monitor).checkAnonymous},
 		{id: "known_credentials", revision: ".2", group: "security", title: "No well-known credential is valid", onNode: (*Monitor).checkKnownCredentials,
 			once:   (*Monitor).checkKnownAccounts,
 			alarms: alarms{alarm.PublicSecret}, alarmFix: "Set the key to the output of openssl rand -hex 32. For the key of a plugin, run: lacewing ctl config set KEY"},
-		{id: "topics", revision: ".2", group: "security", title: "Access rules deny arbitrary topics", onNode: withAnonymousSessions((*Monitor).checkTopics)},
-		{id: "client_ids", revision: ".2", group: "security", title: "A client cannot take another client's name",
+		{id: "topics", revision: ".3", group: "security", title: "Access rules deny arbitrary topics", onNode: withAnonymousSessions((*Monitor).checkTopics)},
+		{id: "client_ids", revision: ".3", group: "security", title: "A client cannot take another client's name",
 			onNode: withAnonymousSessions((*Monitor).checkClientIDs)},
-		{id: "certificates", revision: ".2", group: "security", title: "Certificates are valid and verified", onNode: (*Monitor).checkCertificates},
-		{id: "tls", group: "security", title: "Devices connect with TLS", onNode: (*Monitor).checkTLS},
+		{id: "certificates", revision: ".3", group: "security", title: "Certificates are valid and verified", onNode: (*Monitor).checkCertificates},
+		{id: "tls", revision: ".2", group: "security", title: "Devices connect with TLS", onNode: (*Monitor).checkTLS},
 		{id: "cookie", revision: ".2", group: "security", title: "The cluster's cookie is hard to guess",
 			alarms: alarms{alarm.CookieIsPath}, alarmFix: "Give all nodes a new cookie from: openssl rand -hex 16"},
 
@@ -227,9 +230,6 @@ func (m *Monitor) ownChecklist(ctx context.Context, ids []string) (map[string][]
 
 func describeRisk(r risk.Risk) []finding {
 	fix := r.Advice()
-	if strings.Contains(r.Key, ".listener.https.") { // HTTP listeners cannot change at runtime
-		fix = inFile(r.Key)
-	}
 	if r.Kind.IsUncertain {
 		return undecided(fix, "%s: %s.", r.Key, r.Kind.Warning)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -47,7 +48,7 @@ func (m *Monitor) checkClientIDs(ctx context.Context) []finding {
 		if found != nil {
 			return found
 		}
-		check := nameCheck{engine: m.o.Engine, listener: l, user: r}
+		check := nameCheck{engine: m.o.Engine, listener: l, user: r, subscribed: m.findSubscribedNames()}
 		check.clients = slices.DeleteFunc(slices.Clone(sample), func(c engine.ClientInfo) bool { return !l.hasClient(c) })
 		check.hasLoginsByID = slices.ContainsFunc(proofs, func(p engine.NamedProof) bool { return p.Verified&engine.NameClientID != 0 })
 		for _, p := range proofs {
@@ -86,6 +87,8 @@ type nameCheck struct {
 	listener ClientListener
 	user     engine.ProbeResult  // an arbitrary user with valid credentials
 	clients  []engine.ClientInfo // a sample of the listener's clients
+	// subscribed has the names on which an automatic subscription depends alone.
+	subscribed engine.Names
 	// hasLoginsByID means that an authenticator looks up client IDs, so replacing them with usernames would lock devices out.
 	hasLoginsByID bool
 }
@@ -143,14 +146,36 @@ func (c nameCheck) findMisuse(p engine.NamedProof, chosen engine.Names) []findin
 		}
 	}
 	if chosen == engine.NameClientID && !c.user.Claimant.SameUserOnly {
-		return failed("When every device connects with its own username, run: "+zoneFix(client.Zone, "session_user_mismatch", "reject"),
-			"Another user can take over the session of a client")
+		fix := "When every device connects with its own username, run: " + zoneFix(client.Zone, "session_user_mismatch", "reject")
+		if !c.hasLoginsByID {
+			fix = "If the client ID of each device equals its username, turn on zone." + c.listener.Info().Zone + ".use_username_as_clientid. " +
+				"Otherwise, only the IDs that have a session can be protected. " + fix
+		}
+		return failed(fix, "Another user can take over the session of a client")
+	}
+	if c.subscribed&chosen != 0 && mounted == 0 {
+		return undecided("Change module.subscription"+useVerified, "An automatic subscription has the %s, which a login by %s does not verify", noun, p.Name)
 	}
 	if opaque != "" {
 		return undecided("Check those rules yourself, and skip this item."+c.offerBinding(),
 			"The rules of %s may grant rights by %s, which a login by %s does not verify", opaque, noun, p.Name)
 	}
 	return nil
+}
+
+// findSubscribedNames returns the names that are the only placeholder of an automatic subscription. Access rules do not apply to those.
+func (m *Monitor) findSubscribedNames() (names engine.Names) {
+	cfg := m.o.Config()
+	if !m.cluster.Plugins.IsActive("modules") || !cfg.Bool("module.subscription") {
+		return 0
+	}
+	for _, n := range cfg.Instances("module.subscription.$N.topic") {
+		levels := strings.Split(cfg.String("module.subscription."+n+".topic"), "/")
+		if used := engine.NamesOf(slices.Contains(levels, "%u"), slices.Contains(levels, "%c")); used != engine.BothNames {
+			names |= used
+		}
+	}
+	return names
 }
 
 // offerBinding returns a further sentence for a fix, unless its advice would lock devices out.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 )
@@ -33,11 +34,13 @@ func (m *Monitor) checkCertificates(context.Context) (found []finding) {
 	for _, c := range m.o.Checklist.Certificates() {
 		switch {
 		case c.NotAfter.Before(m.o.Now()):
-			found = append(found, failed("Renew the certificate, and run: lacewing ctl reload certificates", "The certificate of %s has expired.", c.Listener)...)
+			found = append(found, failed("Replace its files, which the node loads within a minute. To load them now, run: lacewing ctl reload certificates", "The certificate of %s has expired.", c.Listener)...)
 		case c.SelfSigned && c.Listener != "cluster port": // the nodes may trust one shared certificate
 			fix := inFile("acme.domains, or the listener's certfile and keyfile,")
 			if key, isMQTT := listenerKey(c.Listener); isMQTT {
 				fix = installCertificate(key)
+			} else if plugin, isHTTPS := strings.CutPrefix(c.Listener, "https "); isHTTPS {
+				fix = installCertificate(plugin + ".listener.https")
 			}
 			found = append(found, failed(fix, "Clients get a self-signed certificate on %s.", c.Listener)...)
 		}
@@ -45,7 +48,7 @@ func (m *Monitor) checkCertificates(context.Context) (found []finding) {
 	return found
 }
 
-// installCertificate returns the fix that gives an MQTT listener a certificate.
+// installCertificate returns the fix that gives a listener a certificate.
 func installCertificate(key string) string {
 	return fmt.Sprintf("Copy a certificate that your devices trust to every node, and run: lacewing ctl config set %s.certfile=CERTFILE %[1]s.keyfile=KEYFILE", key)
 }
@@ -55,7 +58,12 @@ func (m *Monitor) checkTLS(context.Context) []finding {
 	return m.probeListeners(func(l ClientListener) []finding {
 		key, isMQTT := listenerKey(l.Name)
 		switch {
-		case l.IsEncrypted || l.local().Addr().IsLoopback():
+		case l.local().Addr().IsLoopback():
+			return nil
+		case l.IsEncrypted && l.IsProxied && (l.Info().PeerCertLogin || l.Info().PeerCertAsUsername != engine.PeerCertNone):
+			return undecided("If only the load balancer can reach this port, skip this item.",
+				"The node cannot tell who may send a PROXY header, which can name the user in the place of a certificate,")
+		case l.IsEncrypted:
 			return nil
 		case l.IsProxied:
 			return undecided("If the load balancer accepts only TLS, and only it can reach this port, skip this item.",

@@ -1,8 +1,8 @@
 package diagnosis
 
 import (
-	"cmp"
 	"context"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -15,12 +15,11 @@ import (
 
 const (
 	maxProbedNetworks = 32 // each one may cost requests to an external server
-	sampleSize        = 20 // connected clients of a node
-	// minUnrestrictedUsers is the number of users with access to all topics from which they may be devices instead of applications.
-	minUnrestrictedUsers = 3
+	sampleSize        = 20 // connected clients of a node, or stored users
 )
 
 func (m *Monitor) checkTopics(ctx context.Context) []finding {
+	probed := map[string][]finding{}
 	found := m.probeUsers(ctx, func(l ClientListener, r engine.ProbeResult) []finding {
 		c := &r.Client
 		if names := findMountedNames(c); names&engine.NameClientID != 0 || (names != 0 && !l.isSN()) {
@@ -29,7 +28,15 @@ func (m *Monitor) checkTopics(ctx context.Context) []finding {
 		if found := m.probeArbitraryTopics(ctx, c); found != nil {
 			return found
 		}
-		return append(probeSuperusers(ctx, l, c), m.probeNetworks(ctx, l, *c)...)
+		if found := append(probeSuperusers(ctx, l, c), m.probeNetworks(ctx, l, *c)...); found != nil {
+			return found
+		}
+		// Listeners that treat users alike share the result, because each probe may cost a request to an external server.
+		key := fmt.Sprint(c.Zone, c.Tenant, c.Mountpoint, c.Peer.Addr(), l.RequiresCert, l.Info().PeerCertLogin)
+		if _, isProbed := probed[key]; !isProbed {
+			probed[key] = m.probeNeighbors(ctx, l, *c)
+		}
+		return slices.Clone(probed[key])
 	})
 	if found != nil {
 		return found
@@ -104,35 +111,6 @@ func (m *Monitor) pickClients() (sample []engine.ClientInfo) {
 func (l ClientListener) hasClient(c engine.ClientInfo) bool {
 	info := l.Info()
 	return c.Protocol == info.Protocol && c.Listener == info.Name
-}
-
-// probeConnectedClients finds the rights that only real users have: those from tokens, lists, records and superuser flags.
-// Applications often need all topics, so it objects only if most users have them.
-func (m *Monitor) probeConnectedClients(ctx context.Context) []finding {
-	name := arbitraryName()
-	users := map[string]bool{}
-	unrestricted := map[string]bool{}
-	for _, c := range m.pickClients() {
-		user := cmp.Or(c.Username, c.ClientID)
-		users[user] = true
-		if findMountedNames(&c) != 0 {
-			continue
-		}
-		for _, action := range []engine.Action{engine.ActionPublish, engine.ActionSubscribe} {
-			allowed, steps := m.o.Engine.ExplainAccess(ctx, &c, action, c.Mountpoint+name)
-			if slices.ContainsFunc(steps, func(s engine.AccessStep) bool { return s.Err != nil }) {
-				return undecided("lacewing ctl plugins list", "The access rules of a connected client cannot be fetched.")
-			}
-			if allowed {
-				unrestricted[user] = true
-			}
-		}
-	}
-	if len(unrestricted) < minUnrestrictedUsers || 2*len(unrestricted) <= len(users) {
-		return nil
-	}
-	return undecided("If they are devices, restrict their own rules and superuser flags, and reconnect them. Otherwise, skip this item.",
-		"Most users in a sample of the connected clients may use an arbitrary topic.")
 }
 
 func (m *Monitor) probeArbitraryTopics(ctx context.Context, c *engine.ClientInfo) []finding {

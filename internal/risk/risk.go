@@ -5,6 +5,8 @@ package risk
 import (
 	"context"
 	"log/slog"
+	"net"
+	"net/url"
 	"strings"
 )
 
@@ -27,8 +29,13 @@ func define(k Kind) *Kind {
 }
 
 const (
-	renewCookie = "Give all nodes a new cookie from: openssl rand -hex 16"
-	setClientCA = "Use a CA that issues only your clients' certificates: lacewing ctl config set $key CAFILE"
+	renewCookie        = "Give all nodes a new cookie from: openssl rand -hex 16"
+	setClientCA        = "Use a CA that issues only your clients' certificates: lacewing ctl config set $key CAFILE"
+	replaceCertificate = "Replace the file of $key, and its key, with a new certificate."
+	useHTTPS           = "Give the server a certificate, and run: lacewing ctl config set $key HTTPS_URL"
+
+	mountpointWithoutSlash = "mountpoint does not end in a slash, so its clients can reach longer mountpoints that begin with it"
+	addSlash               = "Let the queues of its clients empty, because their topics change. Then add the slash: lacewing ctl config set $key MOUNTPOINT/"
 )
 
 // The kinds.
@@ -59,8 +66,31 @@ var (
 		Fix:     "Renew or remove it in the file of $key, and run: lacewing ctl reload certificates"})
 	UnverifiedService = define(Kind{Item: "certificates", Level: slog.LevelError,
 		Warning: "certificate of the HTTP service is not verified, so an attacker on the network can forge its responses: set auth.http.ssl.verify = verify_peer",
-		Fix:     "Name the service's CA: lacewing ctl plugins config auth_http auth.http.ssl.cacertfile=CAFILE,$key=verify_peer --all-nodes"})
-	OldTLS = define(Kind{Item: "tls", Level: slog.LevelWarn,
+		Fix:     "Name the service's CA: lacewing ctl config set auth.http.ssl.cacertfile=CAFILE $key=verify_peer"})
+	UnverifiedKeySet = define(Kind{Item: "certificates", Level: slog.LevelError,
+		Warning: "the certificate of the key set's server is not verified, so an attacker on the network can supply keys and sign tokens",
+		Fix:     "If the system does not trust the server's CA, set auth.jwt.jwks.ssl.cacertfile. Then run: lacewing ctl config set $key verify_peer"})
+	WeakKey = define(Kind{Item: "certificates", Level: slog.LevelWarn, Fix: replaceCertificate,
+		Warning: "the certificate has an RSA key of fewer than 2048 bits, which current clients reject"})
+	NoHostName = define(Kind{Item: "certificates", Level: slog.LevelWarn, Fix: replaceCertificate, IsUncertain: true,
+		Warning: "the certificate has no subjectAltName, so many clients cannot verify the host name"})
+	WeakCiphers = define(Kind{Item: "tls", Level: slog.LevelWarn,
+		Warning: "all supported cipher suites use RC4 or 3DES, which are broken and which current clients reject",
+		Fix:     "Add a modern suite, or remove the list from the configuration file and from the runtime values of $key."})
+	KeySetInClear = define(Kind{Item: "tls", Level: slog.LevelWarn, Fix: useHTTPS,
+		Warning: "the key set is fetched from another host without TLS, so an attacker on the network can supply keys and sign tokens"})
+	LoginsInClear = define(Kind{Item: "tls", Level: slog.LevelWarn, Fix: useHTTPS,
+		Warning: "logins are sent to another host without TLS, so an attacker on the network can read passwords and forge responses"})
+	PasswordNotSent = define(Kind{Item: "anonymous", Level: slog.LevelWarn,
+		Warning: "the login request has neither the password nor a certificate's name, so any password is accepted for a known name",
+		Fix:     "Have the service check the password, and add password=%P to $key."})
+	BansIgnored = define(Kind{Item: "anonymous", Level: slog.LevelWarn,
+		Warning: "bans are not checked in this zone, so a banned client can log in",
+		Fix:     "lacewing ctl config set $key on"})
+	OpenMountpoint = define(Kind{Item: "topics", Level: slog.LevelWarn, Warning: mountpointWithoutSlash, Fix: addSlash})
+	// ShortMountpoint has no placeholder, so it is harmless unless another topic begins with the same text.
+	ShortMountpoint = define(Kind{Item: "topics", Level: slog.LevelWarn, Warning: mountpointWithoutSlash, Fix: addSlash, IsUncertain: true})
+	OldTLS          = define(Kind{Item: "tls", Level: slog.LevelWarn,
 		Warning: "an insecure TLS version is enabled: keep it only for devices that support nothing newer",
 		Fix:     "If all devices support TLS 1.2, run: lacewing ctl config set $key tlsv1.3,tlsv1.2"})
 	ShortCookie = define(Kind{Item: "cookie", Level: slog.LevelWarn, Fix: renewCookie,
@@ -89,6 +119,12 @@ type Risk struct {
 
 // Advice returns the fix for the risk's key.
 func (r Risk) Advice() string { return strings.ReplaceAll(r.Kind.Fix, "$key", r.Key) }
+
+// IsInClear reports whether requests to a URL leave the machine without TLS.
+func IsInClear(u *url.URL) bool {
+	host := u.Hostname()
+	return u.Scheme == "http" && !strings.EqualFold(host, "localhost") && !net.ParseIP(host).IsLoopback()
+}
 
 // Source is implemented by a plugin that can have insecure settings.
 type Source interface{ Risks() []Risk }

@@ -106,11 +106,20 @@ func (a *authHTTP) logSettings(log *slog.Logger) {
 }
 
 // Risks implements risk.Source.
-func (a *authHTTP) Risks() []risk.Risk {
-	if !a.service.isUnverified() {
-		return nil
+func (a *authHTTP) Risks() (all []risk.Risk) {
+	if a.service.isUnverified() {
+		all = append(all, risk.UnverifiedService.At("auth.http.ssl.verify"))
 	}
-	return []risk.Risk{risk.UnverifiedService.At("auth.http.ssl.verify")}
+	if a.auth == nil {
+		return all
+	}
+	if risk.IsInClear(a.auth.url) {
+		all = append(all, risk.LoginsInClear.At(a.auth.key))
+	}
+	if !a.auth.uses("%P") && !a.auth.uses("%C") && !a.auth.uses("%d") {
+		all = append(all, risk.PasswordNotSent.At(a.auth.key+".params"))
+	}
+	return all
 }
 
 // Stop implements plugins.Plugin.

@@ -45,6 +45,7 @@ type authJWT struct {
 	isTrial       bool             // the secret is the publicly known default
 	local         crypto.PublicKey // from auth.jwt.pubkey; nil: none
 	set           *keySet          // nil: none
+	keySetRisks   []risk.Risk
 	fromUsername  bool
 	aclClaim      string
 	tenantClaim   string
@@ -103,6 +104,7 @@ func (a *authJWT) configure(cfg *config.Config) error {
 	if a.secret == nil && a.local == nil && cfg.String("auth.jwt.jwks") == "" {
 		return errors.New("auth_jwt has no key to verify tokens with: set auth.jwt.secret, auth.jwt.pubkey or auth.jwt.jwks")
 	}
+	a.keySetRisks = findKeySetRisks(cfg)
 	a.fromUsername = cfg.String("auth.jwt.from") == "username"
 	a.aclClaim, a.tenantClaim = cfg.String("auth.jwt.acl_claim_name"), cfg.String("auth.jwt.tenant_claim")
 	a.emqx5, a.anonymous = backend.IsEMQX5(cfg, "auth.jwt"), backend.AnonymousPolicy(cfg, "auth.jwt")

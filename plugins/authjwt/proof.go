@@ -1,6 +1,9 @@
 package authjwt
 
 import (
+	"net/url"
+
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/risk"
 )
@@ -28,5 +31,18 @@ func (a *authJWT) Risks() (all []risk.Risk) {
 	if a.secret != nil && len(a.secret) < minSecretBytes && !a.isTrial { // the default has an alarm
 		all = append(all, risk.ShortSecret.At("auth.jwt.secret"))
 	}
-	return all
+	return append(all, a.keySetRisks...)
+}
+
+// findKeySetRisks returns the ways in which another server could pose as that of the key set.
+func findKeySetRisks(cfg *config.Config) []risk.Risk {
+	const key = "auth.jwt.jwks"
+	switch u, err := url.Parse(cfg.String(key)); {
+	case err != nil: // the plugin does not start
+	case risk.IsInClear(u):
+		return []risk.Risk{risk.KeySetInClear.At(key)}
+	case u.Scheme == "https" && cfg.String(key+".ssl.verify") != "verify_peer":
+		return []risk.Risk{risk.UnverifiedKeySet.At(key + ".ssl.verify")}
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
@@ -57,6 +58,15 @@ func FindRisks(key string, c config.TLS) (all []risk.Risk) {
 	if slices.ContainsFunc(pairs, func(p tls.Certificate) bool { return !IsForServers(p.Leaf) }) {
 		all = append(all, risk.NotForServers.At(key+".certfile"))
 	}
+	if slices.ContainsFunc(pairs, hasWeakKey) {
+		all = append(all, risk.WeakKey.At(key+".certfile"))
+	}
+	if slices.ContainsFunc(pairs, func(p tls.Certificate) bool { return len(p.Leaf.DNSNames)+len(p.Leaf.IPAddresses) == 0 }) {
+		all = append(all, risk.NoHostName.At(key+".certfile"))
+	}
+	if hasOnlyBrokenCiphers(c.Ciphers) {
+		all = append(all, risk.WeakCiphers.At(key+".ciphers"))
+	}
 	if slices.ContainsFunc(pairs, hasExpiredIssuer) {
 		all = append(all, risk.ExpiredCA.At(key+".certfile"))
 	}
@@ -75,6 +85,23 @@ func FindRisks(key string, c config.TLS) (all []risk.Risk) {
 		}
 	}
 	return all
+}
+
+func hasWeakKey(pair tls.Certificate) bool {
+	key, isRSA := pair.Leaf.PublicKey.(*rsa.PublicKey)
+	return isRSA && key.N.BitLen() < 2048
+}
+
+func hasOnlyBrokenCiphers(names []string) (found bool) {
+	for _, name := range names {
+		if id, isSupported := transport.CipherSuite(name); isSupported {
+			standard := tls.CipherSuiteName(id)
+			if found = strings.Contains(standard, "_RC4_") || strings.Contains(standard, "_3DES_"); !found {
+				break
+			}
+		}
+	}
+	return found
 }
 
 func hasExpired(c *x509.Certificate) bool { return time.Now().After(c.NotAfter) }

@@ -71,7 +71,7 @@ type Key struct {
 	// PerNode marks a guard whose value, such as a path or an address, may differ between nodes. It is neither compared nor inherited.
 	PerNode bool
 
-	// Hot keys take effect immediately, and other keys at the next start.
+	// Hot keys take effect immediately. So do the other keys of a plugin, which may restart for that. All others need a restart of the node.
 	Hot bool
 	// App is the Erlang application name under which the v3 API lists the key ("emqx", "emqx_retainer"). It is empty
 	// for keys that the API does not list.

@@ -103,8 +103,13 @@ func (k *Key) guardText() string {
 // columns returns the cells for the key's type, its default, and the time at which a change takes effect.
 func (k *Key) columns() string {
 	effect := "at restart"
-	if k.Hot {
+	switch {
+	case k.Hot:
 		effect = "immediately"
+	case k.Plugin != "" && k.Type == SecretT && strings.HasSuffix(k.Name, ".$N.password"):
+		effect = "for a new user"
+	case k.Plugin != "":
+		effect = "with its plugin"
 	}
 	return k.typeText() + " | " + k.defaultText() + " | " + effect
 }

@@ -53,7 +53,8 @@ func (s *session) configList() *cobra.Command {
 				source = r.Source
 			}
 			defer notePendingValue(cmd, r)
-			if err := p.row(r, r.Key, text(addUnit(keys, r.Key, r.Value)), source, r.Hot); err != nil {
+			key, _, _ := keys.Lookup(r.Key)
+			if err := p.row(r, r.Key, text(addUnit(keys, r.Key, r.Value)), source, r.Hot || key.Plugin != ""); err != nil {
 				return err
 			}
 		}
@@ -142,13 +143,14 @@ func (s *session) configSet() *cobra.Command {
 }
 
 // parseAssignments reads the arguments of "config set", which are a key and its value, or several of the form key=value.
+// A secret may lack its value in both forms.
 func parseAssignments(cmd *cobra.Command, args []string) (map[string]string, error) {
 	isBare := func(arg string) bool { return !strings.Contains(arg, "=") }
 	var assignments [][]string
 	switch {
 	case len(args) > 0 && len(args) <= 2 && isBare(args[0]):
 		assignments = [][]string{args}
-	case len(args) == 0 || slices.ContainsFunc(args, isBare):
+	case len(args) == 0 || slices.ContainsFunc(args, func(arg string) bool { return isBare(arg) && !isSecretKey(arg) }):
 		return nil, fmt.Errorf("usage: %s", cmd.UseLine())
 	default:
 		for _, arg := range args {
@@ -176,6 +178,11 @@ func parseAssignments(cmd *cobra.Command, args []string) (map[string]string, err
 		seen[canonical] = true
 	}
 	return set, nil
+}
+
+func isSecretKey(name string) bool {
+	key, _, _ := node.Table().Lookup(name)
+	return key.Type == config.SecretT
 }
 
 // showSetting returns the value of a key on one line, without secrets.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
@@ -60,7 +61,7 @@ func (n *Node) storeDefaultUser(ctx context.Context, cfg *config.Config, login s
 			return nil
 		}
 		if isUnchosen := u.Check(raftstore.DefaultPassword) || reference != "" && u.Check(reference); !isUnchosen {
-			n.logging.always.Info("configured admin password is ignored, because the user already has another one",
+			n.logging.always.Warn("configured admin password is ignored, because the user already has another one",
 				"username", login, "from", source, "fix", "lacewing ctl admins passwd "+login)
 			return nil
 		}
@@ -84,7 +85,14 @@ func (n *Node) storeBootstrapApp(ctx context.Context, id, secret string) error {
 		return nil
 	}
 	stored, _ := view.Secret(app) // a secret that cannot be read is not replaced
-	if !strings.HasPrefix(stored, config.FileScheme) || stored == secret || secret == "" {
+	if stored == secret || secret == "" {
+		return nil
+	}
+	if !strings.HasPrefix(stored, config.FileScheme) {
+		if !view.CheckApplication(id, secret, time.Now()) && app.Status {
+			n.logging.always.Warn("configured secret of an API key is ignored, because the key has another one or has expired",
+				"key", id, "fix", "lacewing ctl apikeys delete "+id+", and restart the node")
+		}
 		return nil
 	}
 	n.logging.always.Warn("API key had the path of a file as its secret: replacing it with the configured secret", "key", id)

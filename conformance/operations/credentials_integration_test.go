@@ -97,7 +97,7 @@ func TestSwitchToSecondAccount(t *testing.T) {
 	do("ACL SETUSER next on >other ~* +@read")
 	cl := clustertest.Processes.StartReplicated(t, 3, 3, append(settings, "auth.redis.password=first", "cluster.heartbeat=2s")...)
 	cl.AwaitServing(cl.Nodes...)
-	cl.Nodes[0].WantCtl("plugins config --all-nodes", "config", "set", "auth.redis.username", "next")
+	cl.Nodes[0].WantCtl("config set KEY=NAME PASSWORD_KEY", "config", "set", "auth.redis.username", "next")
 	cl.Nodes[0].MustCtl("plugins", "config", "auth_redis", "auth.redis.username=next,auth.redis.password=other", "--all-nodes")
 	do("ACL DELUSER broker")
 	for _, n := range cl.Nodes {

@@ -371,12 +371,12 @@ var (
 		Severity: Warning, Title: "The nodes admit clients by different settings",
 		Page:   "settings",
 		Cause:  "A key of an authentication plugin, a zone or a listener that guards access differs between the nodes, or a default listener is open on only some of them.",
-		Advice: "[Settings in a cluster](../guides/settings.md#in-a-cluster)",
+		Advice: "[Settings in a cluster](../reference/inheritance.md)",
 	})
 	InheritedSettings = declare("inherited_settings", Definition{
 		Severity: Warning, Title: "The node uses inherited settings that no member's configuration has",
 		Cause:  "The node took a value or a plugin from the members when it joined, and no member sets it any more.",
-		Advice: "[Inherited settings](../guides/credentials.md#inherited-settings)",
+		Advice: "[Inherited settings](../reference/inheritance.md#when-an-inherited-setting-ends)",
 	})
 	AuthPluginsDiffer = declare("auth_plugins_differ", Definition{
 		Severity: Critical, Title: "The nodes have different authentication plugins",

@@ -114,7 +114,7 @@ func refuseRejected(checks []api.PluginCheck, kind admin.Kind, plugin string) er
 	}
 	return &admin.Error{Kind: kind, Code: admin.LoginRejected, Message: fmt.Sprintf(
 		"nothing was changed, because the server of %s rejects the login of node %s: %s; correct the plugin's settings "+
-			"(lacewing ctl plugins config --all-nodes changes a username and its password together), or override this with --force (force: true)",
+			"(lacewing ctl config set KEY=NAME PASSWORD_KEY changes a username and its password together), or override this with --force (force: true)",
 		plugin, checks[i].Node, checks[i].Detail)}
 }
 

@@ -75,7 +75,7 @@ type Plugin struct {
 func (p *Plugin) Start(ctx context.Context, env plugins.Env) error {
 	p.store, p.log = env.Store, env.Logger
 	p.anonymous = backend.Anonymous(env.Config.String(p.Table.Prefix + ".anonymous"))
-	pairs, err := p.missingPairs(env.Config)
+	pairs, existing, err := p.readPairs(env.Config)
 	if err != nil {
 		return err
 	}
@@ -92,6 +92,7 @@ func (p *Plugin) Start(ctx context.Context, env plugins.Env) error {
 	go func() {
 		defer close(p.done)
 		p.createWhenLeader(life, pairs)
+		p.warnOfIgnoredPasswords(life, existing)
 		p.rehashLoop(life)
 	}()
 	p.remove = env.Engine.AddAuthenticator(p.Table.Kind, 0, p)
@@ -123,9 +124,9 @@ type pair struct {
 	replaces                  bool // the stored password is the text file://PATH, which an earlier release took for the password
 }
 
-// missingPairs returns the configured credentials that do not exist. A password that somebody has chosen is never
+// readPairs returns the configured credentials that are missing, and those that exist. A password that somebody has chosen is never
 // overwritten, because it may have been changed through the API.
-func (p *Plugin) missingPairs(cfg *config.Config) (out []pair, err error) {
+func (p *Plugin) readPairs(cfg *config.Config) (missing, existing []pair, err error) {
 	t, view := p.Table, p.store.View()
 	for _, n := range cfg.Instances(t.Prefix + ".$N." + t.Field) {
 		c := pair{
@@ -136,15 +137,34 @@ func (p *Plugin) missingPairs(cfg *config.Config) (out []pair, err error) {
 			continue
 		}
 		if c.name == "" || c.password == "" {
-			return nil, fmt.Errorf("%s needs both a %s and a password", c.key, t.Field)
+			return nil, nil, fmt.Errorf("%s needs both a %s and a password", c.key, t.Field)
 		}
 		stored, exists := view.Credential(t.Kind, c.name)
 		reference := cfg.SecretReference(c.key + ".password")
 		if c.replaces = exists && reference != "" && stored.Check(reference); c.replaces || !exists {
-			out = append(out, c)
+			missing = append(missing, c)
+		} else {
+			existing = append(existing, c)
 		}
 	}
-	return out, nil
+	return missing, existing, nil
+}
+
+// warnOfIgnoredPasswords reports the configured passwords that differ from the stored ones. Their hashes may be slow on purpose.
+func (p *Plugin) warnOfIgnoredPasswords(ctx context.Context, existing []pair) {
+	command := "users"
+	if p.Table.IDOnly {
+		command = "clientid"
+	}
+	for _, c := range existing {
+		if ctx.Err() != nil {
+			return
+		}
+		if stored, exists := p.store.View().Credential(p.Table.Kind, c.name); exists && !stored.Check(c.password) {
+			p.log.Warn("configured password is ignored, because another one is stored: update the stored one, or remove the configured one",
+				"key", c.key+".password", p.Table.Field, c.name, "fix", "lacewing ctl "+command+" update "+c.name)
+		}
+	}
 }
 
 // create writes credentials to the store. After an error, it returns those that were not written.

@@ -6,6 +6,7 @@ import { ref } from 'vue'
 import type { components, paths as Lacewing } from './gen/lacewing'
 import type { paths as Node } from './gen/node'
 import type { paths as V3 } from './gen/v3'
+import { showWarnings } from './feedback'
 import { sentence } from './format'
 import { expire, token } from './login'
 import { t } from './texts'
@@ -43,6 +44,12 @@ const whole: Middleware = {
 	},
 }
 
+const warning: Middleware = {
+	onResponse({ request, response }) {
+		if (request.method !== 'GET' && response.ok) showWarnings(warningsOf(response))
+	},
+}
+
 // API v3 has two response formats. This converts the one with `code` and `data` to the one with `items`.
 const dialect: Middleware = {
 	async onResponse({ response }) {
@@ -59,9 +66,12 @@ const dialect: Middleware = {
 export const lacewing = createClient<Lacewing>({ baseUrl: 'api/lacewing/v1', querySerializer: { array: { style: 'form', explode: false } } })
 export const node = createClient<Node>({ baseUrl: 'api/node' })
 export const v3 = createClient<V3>({ baseUrl: 'api/v3' })
-lacewing.use(session, whole)
-node.use(session)
-v3.use(session, whole, dialect)
+/** Like `lacewing`, for a dry run whose caller shows the warnings itself. */
+export const trial = createClient<Lacewing>({ baseUrl: 'api/lacewing/v1' })
+lacewing.use(session, whole, warning)
+trial.use(session, whole)
+node.use(session, warning)
+v3.use(session, whole, dialect, warning) // responses pass these from right to left
 
 /** A failed API call. Status 0 means that there was no response. */
 export class ApiError extends Error {

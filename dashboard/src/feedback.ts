@@ -39,6 +39,17 @@ export function showToast(text: string, bad = false) {
 	if (!bad) timer = setTimeout(() => (toast.value = { text: '', bad: false }), 6000)
 }
 
+/** What the nodes have warned of when they made a change. It stays until it is dismissed, or until the next change. */
+export const warnings = ref<string[]>([])
+let warnedAt = 0
+
+/** Shows the warnings of a change. One form can send several requests, so those of the last seconds stay. */
+export function showWarnings(texts: string[]) {
+	const recent = Date.now() - warnedAt < 3000 ? warnings.value : []
+	warnings.value = [...new Set([...recent, ...texts])]
+	if (texts.length) warnedAt = Date.now()
+}
+
 /** Runs an action that needs no confirmation, and shows the text that it returns, or its error. */
 export async function attempt(work: () => Promise<string | void>) {
 	try {

@@ -154,7 +154,7 @@ func (c nameCheck) findMisuse(p engine.NamedProof, chosen engine.Names) []findin
 		return failed(fix, "Another user can take over the session of a client")
 	}
 	if c.subscribed&chosen != 0 && mounted == 0 {
-		return undecided("Change module.subscription"+useVerified, "An automatic subscription has the %s, which a login by %s does not verify", noun, p.Name)
+		return undecided("Change module.subscription"+useVerified, "A login by %s does not verify the %s, which an automatic subscription uses", p.Name, noun)
 	}
 	if opaque != "" {
 		return undecided("Check those rules yourself, and skip this item."+c.offerBinding(),

@@ -16,13 +16,14 @@ import type { Setting, Values } from './entries'
 import { changeOf, checkChange, editedFields, entriesOf, fetchListenerSettings, keyOf, listenerOf, nameOf, RuntimeValues, sendChange, valuesOf, type Change } from './listeners'
 import SettingsForm from './SettingsForm.vue'
 
-const { existing, node, byNode, overrides } = defineProps<{
+const { existing, node, byNode, overrides, zones } = defineProps<{
 	/** The ID of the listener, or empty for a new one. */
 	existing: string
 	/** The node whose values the form shows. */
 	node: string
 	byNode: Map<string, Setting[]>
 	overrides: Schemas['Override'][]
+	zones: string[]
 }>()
 const l = t.listener
 const main = ['address', 'certfile', 'keyfile', 'mqtt_path', 'zone', 'max_connections']
@@ -33,7 +34,7 @@ const type = ref('tcp')
 const name = ref('')
 const id = computed(() => existing || `${type.value}.${name.value}`)
 const title = computed(() => nameOf(id.value))
-const entries = computed(() => entriesOf(settings, existing || `${type.value}.$name`))
+const entries = computed(() => entriesOf(settings, existing || `${type.value}.$name`, zones))
 const saved = valuesOf(settings, existing)
 const values = ref<Values>({ ...saved })
 const edited = computed(() => editedFields(entries.value, saved, values.value))
@@ -109,20 +110,24 @@ const turnOff = () =>
 		return confirmAndApply(change, l.turned_off(title.value), { title: l.off_title(title.value, where.value), action: l.turn_off, text: l.off_means(saved.address!) })
 	})
 
-const turnOn = () =>
-	ask({
-		title: l.on_title(title.value, where.value),
-		action: l.turn_on,
+async function turnOn() {
+	const question = { title: l.on_title(title.value, where.value), action: l.turn_on }
+	let warned: Change | undefined // a change that needs a second question
+	await ask({
+		...question,
 		fields: { address: { label: t.fields.address!, value: fileAddress.value, hint: l.address_about, required: true, mono: true, check: (text) => text.trim() === 'off' && l.address_about } },
 		async run({ address }) {
 			// Unsetting lets each node return to the address in its own file.
 			const key = keyOf(existing, 'address')
 			const change = address === fileAddress.value ? { unset: [key] } : { set: { [key]: address } }
-			const { clients } = await checkChange(inScope(change)) // the listener may be open on another node
+			const { clients, warnings } = await checkChange(inScope(change)) // the listener may be open on another node
 			if (clients) throw new Error(l.open_elsewhere)
-			return apply(change, l.turned_on(title.value))
+			if (!warnings.length) return apply(change, l.turned_on(title.value))
+			warned = change
 		},
 	})
+	await run(async () => warned && confirmAndApply(warned, l.turned_on(title.value), question))
+}
 
 const unsetAll = (): Change => ({ unset: [...new Set(runtime.value.removable().map(({ key }) => key))] })
 const remove = () => run(() => confirmAndApply(unsetAll(), l.removed(title.value), { title: l.remove_title(title.value, where.value), action: t.common.remove, text: l.remove_means }))

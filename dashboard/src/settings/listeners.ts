@@ -1,6 +1,6 @@
 // MQTT listeners as groups of settings. A listener's ID is its type and name, such as tcp.external. Its fields are its keys
 // without the prefix listener.ID, and the prefix itself is the field `address`.
-import { lacewing, unwrap, warningsOf, type Schemas } from '../api'
+import { lacewing, trial, unwrap, warningsOf, type Schemas } from '../api'
 import { runningNodes } from '../cluster'
 import { t } from '../texts'
 import { normalize } from '../units'
@@ -12,6 +12,8 @@ export type Change = Pick<Schemas['OverridesChange'], 'node' | 'set' | 'unset'>
 export const listenerOf = (key: string) => /^listener\.((?:tcp|ssl|ws|wss)\.[^.]+)/.exec(key)?.[1]
 /** Returns the name that the node uses for a listener, such as "mqtt:tcp external". */
 export const nameOf = (id: string) => `mqtt:${id.replace('.', ' ')}`
+/** Returns the ID of the listener with such a name, or nothing if it is not an MQTT listener. */
+export const idOf = (name: string) => /^mqtt:((?:tcp|ssl|ws|wss) .+)/.exec(name)?.[1]?.replace(' ', '.')
 export const keyOf = (id: string, field: string) => (field === 'address' ? `listener.${id}` : `listener.${id}.${field}`)
 export const fieldOf = (key: string) => key.split('.').slice(3).join('.') || 'address'
 
@@ -29,6 +31,11 @@ export async function fetchListenerSettings(signal?: AbortSignal, required?: str
 	const nodes = new Set(runningNodes().concat(required ?? []))
 	await Promise.all([...nodes].map(fetchFrom))
 	return byNode
+}
+
+/** Returns the names of a node's zones. */
+export async function fetchZones(node: string, signal?: AbortSignal) {
+	return (await fetchSettings(node, signal)).flatMap(({ key }) => /^zone\.([^.$]+)\.enable_acl$/.exec(key)?.[1] ?? [])
 }
 
 /**
@@ -55,14 +62,14 @@ export function valuesOf(settings: Setting[], id: string): Values {
 }
 
 /** Returns the entries of a listener's form. They come from the templates, but a built-in listener has its own defaults. */
-export function entriesOf(settings: Setting[], id: string): Entry[] {
+export function entriesOf(settings: Setting[], id: string, zones: string[]): Entry[] {
 	const templates = settings.filter(({ key }) => listenerOf(key) === id.replace(/\..*/, '.$$name'))
 	const hasTLS = /^(ssl|wss)\./.test(id)
 	return templates.map((template) => {
 		const field = fieldOf(template.key)
 		const entry = entryOf(settings.find(({ key }) => key === keyOf(id, field)) ?? template)
 		const isAboutTLS = hasTLS && /peer_cert|crlfile|handshake_timeout|max_record_size/.test(field)
-		return { ...entry, key: field, required: field === 'address', section: isAboutTLS ? 'tls' : undefined }
+		return { ...entry, key: field, choices: field === 'zone' ? zones : entry.choices, required: field === 'address', section: isAboutTLS ? 'tls' : undefined }
 	})
 }
 
@@ -126,7 +133,7 @@ export const sendChange = (body: Change) => unwrap(lacewing.PATCH('/overrides', 
 
 /** Has the nodes check a change without applying it. Returns their warnings, and the number of clients that it would disconnect. */
 export async function checkChange(change: Change) {
-	const call = lacewing.PATCH('/overrides', { body: { ...change, dry_run: true } })
+	const call = trial.PATCH('/overrides', { body: { ...change, dry_run: true } })
 	const result = await unwrap(call)
 	const { response } = await call
 	return { clients: result.disconnected_clients ?? 0, warnings: warningsOf(response) }

@@ -4,7 +4,7 @@ import { computed, onUnmounted, ref, useTemplateRef, watch } from 'vue'
 import { missing } from '../api'
 import { watchCluster } from '../cluster'
 import { answerDiscard } from '../drafts'
-import { question, toast } from '../feedback'
+import { question, toast, warnings } from '../feedback'
 import { can } from '../login'
 import { route, to, type ViewName } from '../route'
 import { t } from '../texts'
@@ -35,6 +35,7 @@ const current = computed(() => name.value && (views[name.value].parent ?? name.v
 onUnmounted(() => {
 	// The next user must not see this one's messages.
 	toast.value = { text: '', bad: false }
+	warnings.value = []
 	question.value = undefined
 })
 
@@ -95,6 +96,11 @@ watch(
 					<Icon :name="toast.bad ? 'critical' : 'good'" :class="toast.bad ? 'critical' : 'good'" /><span>{{ toast.text }}</span>
 					<button type="button" class="tool" :aria-label="t.common.close" @click="toast = { text: '', bad: false }"><Icon name="close" /></button>
 				</p>
+				<div v-if="warnings.length" class="toast warnings">
+					<Icon name="warning" class="warning" />
+					<div><p v-for="text in warnings" :key="text">{{ text }}</p></div>
+					<button type="button" class="tool" :aria-label="t.common.close" @click="warnings = []"><Icon name="close" /></button>
+				</div>
 			</div>
 			<Question v-if="question" />
 			<Dialog v-if="answerDiscard" :title="t.common.discard_title" @close="answerDiscard?.(false)" @submit="answerDiscard(true)">
@@ -130,6 +136,8 @@ watch(
 html { scroll-padding-block: 64px; }
 .burger, .scrim { display: none; }
 .toasts { position: fixed; z-index: 6; inset: 4px 16px auto 16px; display: grid; justify-items: center; pointer-events: none; }
+.toast + .toast { margin-top: 6px; }
+.toast.warnings > div { display: grid; gap: 6px; max-height: 40vh; overflow-y: auto; }
 .toast { display: flex; gap: 10px; align-items: center; max-width: min(560px, 100%); padding: 6px 6px 6px 14px; overflow-wrap: anywhere; pointer-events: auto; background: var(--surface); border: 1px solid var(--edge); border-radius: 10px; box-shadow: var(--float); }
 @media (max-width: 899px) {
 	.frame { padding: 0; }

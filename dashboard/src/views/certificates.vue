@@ -6,6 +6,8 @@ import { attempt } from '../feedback'
 import { moment, span } from '../format'
 import { can } from '../login'
 import { poll } from '../poll'
+import { to } from '../route'
+import { idOf } from '../settings/listeners'
 import { t } from '../texts'
 import Badge from '../ui/Badge.vue'
 import Card from '../ui/Card.vue'
@@ -41,6 +43,9 @@ const cards = computed(() => {
 		})
 		.sort((a, b) => a.left - b.left)
 })
+const selfSigned = computed(() => data.value?.items.filter((one) => one.self_signed && !one.next_renewal && one.listener !== 'cluster port') ?? [])
+/** The form of each of those listeners. One that belongs to a plugin has none here. */
+const forms = computed(() => new Map(selfSigned.value.filter(({ listener }) => idOf(listener)).map(({ listener, node }) => [listener, to('listener', idOf(listener), { node })])))
 const reload = () => attempt(() => unwrap(lacewing.POST('/certificates/reload')).finally(refresh).then(() => c.reloaded))
 </script>
 
@@ -48,9 +53,11 @@ const reload = () => attempt(() => unwrap(lacewing.POST('/certificates/reload'))
 	<Page :title="t.menu.certificates" :about="t.about.certificates" :error="error">
 		<template v-if="can('operator') && cards.length" #actions><button type="button" @click="reload"><Icon name="refresh" />{{ c.reload }}</button></template>
 		<Card v-if="!cards.length" flush><Empty icon="certificate" :text="data ? c.none : t.common.loading" /></Card>
-		<Card v-if="cards.some((one) => one.self_signed && !one.next_renewal && one.listener !== 'cluster port')" :title="c.replace">
+		<Card v-if="selfSigned.length" :title="c.replace">
 			<p class="quiet">{{ c.replace_about }}</p>
-			<Copy :text="'listener.ssl.external.certfile = /etc/lacewing/fullchain.pem\nlistener.ssl.external.keyfile = /etc/lacewing/key.pem\nlistener.wss.external.certfile = /etc/lacewing/fullchain.pem\nlistener.wss.external.keyfile = /etc/lacewing/key.pem'" />
+			<div v-if="can('admin') && forms.size" class="bar">
+				<a v-for="[listener, form] in forms" :key="listener" class="button" :href="form">{{ t.start.edit_listener(listener) }}</a>
+			</div>
 			<p class="quiet">{{ c.automatic }}</p>
 			<Copy text="acme.domains = mqtt.example.com" />
 		</Card>

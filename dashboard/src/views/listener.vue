@@ -5,7 +5,7 @@ import NodeSelect from '../parts/NodeSelect.vue'
 import { load } from '../poll'
 import { route } from '../route'
 import ListenerForm from '../settings/ListenerForm.vue'
-import { fetchListenerSettings, fetchOverrides, nameOf, valuesOf } from '../settings/listeners'
+import { fetchListenerSettings, fetchOverrides, fetchZones, nameOf, valuesOf } from '../settings/listeners'
 import { t } from '../texts'
 import Card from '../ui/Card.vue'
 import Empty from '../ui/Empty.vue'
@@ -20,8 +20,8 @@ const { data, error, busy } = load(
 		if (!knowsNodes()) return undefined
 		const byNode = await fetchListenerSettings(signal, name)
 		if (id && !valuesOf(byNode.get(name)!, id).address) throw new Error(t.listener.not_found(name))
-		const overrides = await fetchOverrides([...byNode.keys()], signal)
-		return { node: name, byNode, overrides }
+		const [overrides, zones] = await Promise.all([fetchOverrides([...byNode.keys()], signal), fetchZones(name, signal)])
+		return { node: name, byNode, overrides, zones }
 	},
 	[node, knowsNodes],
 )

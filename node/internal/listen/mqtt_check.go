@@ -51,6 +51,9 @@ func (s *Set) Prepare(next *config.Config) (effect settings.ListenerEffect, err 
 		if was, exists := current[Name(cfg)]; exists && (was.Mountpoint != cfg.Mountpoint || was.Tenant != cfg.Tenant) {
 			effect.Warnings = append(effect.Warnings, "this change moves the topics of "+cfg.Key()+", so its clients lose their subscriptions and queued messages when they return")
 		}
+		if _, exists := current[Name(cfg)]; !exists && cfg.TLS != nil && cfg.TLS.CertFile == "" && s.o.Certs.ACME == nil {
+			effect.Warnings = append(effect.Warnings, cfg.Key()+" has no certfile, so it presents a self-signed certificate that clients cannot verify")
+		}
 		if cfg.TLS != nil {
 			for _, r := range certs.FindRisks(cfg.Key(), *cfg.TLS) {
 				effect.Warnings = append(effect.Warnings, r.Key+": "+r.Kind.Warning)

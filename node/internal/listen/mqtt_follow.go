@@ -3,6 +3,7 @@ package listen
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"reflect"
 	"slices"
@@ -137,9 +138,9 @@ func (s *Set) RetryFiles() (err error) {
 			continue
 		}
 		if unusable := s.CheckMQTT(cfg); unusable != nil { // unlike a real attempt, this does not repeat the listener's warnings
-			was.err = &startup.Error{What: "listener " + Name(cfg) + " cannot be opened", Err: unusable, Code: startup.ExitConfig}
+			was.err = unusable
 			s.closed[Name(cfg)] = was
-			err = errors.Join(err, was.err)
+			err = errors.Join(err, fmt.Errorf("listener %s stays closed: %w", Name(cfg), unusable))
 			continue
 		}
 		err = errors.Join(err, s.startMQTT(cfg))

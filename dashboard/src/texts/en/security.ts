@@ -206,7 +206,7 @@ export default {
 		reloaded: 'The certificates were reloaded.',
 		none: 'No listener uses TLS. Add one under Listeners.',
 		replace: 'Replace a self-signed certificate',
-		replace_about: 'Get a certificate from a certificate authority that your clients trust. Copy it to each node, and enter its files under Listeners, or add these lines to each configuration file and reload it. After a later renewal, a reload is enough.',
+		replace_about: 'Get a certificate from a certificate authority that your clients trust. Copy it to each node, and enter its files in the form of each listener. The nodes load a later renewal of those files within a minute.',
 	},
 	team: {
 		add_user: 'Add user',

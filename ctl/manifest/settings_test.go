@@ -360,3 +360,14 @@ func TestOldValueOfReferenceIsHidden(t *testing.T) {
 		}
 	}
 }
+
+func TestServerChangesWithTheSamePassword(t *testing.T) {
+	f := newFixture(t, nil)
+	for range 2 {
+		server := testkit.Address(t)
+		f.apply("settings: {auth.redis.password: unchanged, auth.redis.server: '"+server+"'}", Options{})
+		if got := f.node.Config().String("auth.redis.server"); got != server {
+			t.Errorf("got the server %q, want %q", got, server)
+		}
+	}
+}

@@ -197,9 +197,6 @@ func (p *plan) set(written, text string) error {
 		if name == config.ListenerOf(name) {
 			text, err = p.markAddress(name, text)
 		}
-		if stored, exists := p.before[raftstore.Cluster].Values[name]; p.keepsExceptions && p.Node == "" && exists && stored == text {
-			return err
-		}
 		p.store(k, name, text)
 		p.written = append(p.written, name)
 	}
@@ -216,7 +213,10 @@ func (p *plan) store(k config.Key, name, text string) {
 	if isAddressOfOneNode(name, text) { // even if the node is alone
 		scope = p.nodes[0].ID()
 	}
-	p.after.Set(scope, name, text)
+	stored, exists := p.before[scope].Values[name]
+	if isRepeated := exists && stored == text; !isRepeated || !p.keepsExceptions {
+		p.after.Set(scope, name, text)
+	}
 	p.plugins[k.Plugin], p.named[name] = true, true
 }
 

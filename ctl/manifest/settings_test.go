@@ -366,7 +366,7 @@ func TestServerChangesWithTheSamePassword(t *testing.T) {
 	for range 2 {
 		server := testkit.Address(t)
 		f.apply("settings: {auth.redis.password: unchanged, auth.redis.server: '"+server+"'}", Options{})
-		if got := f.node.Config().String("auth.redis.server"); got != server {
+		if got := f.node.Config().Raw("auth.redis.server"); got != server {
 			t.Errorf("got the server %q, want %q", got, server)
 		}
 	}

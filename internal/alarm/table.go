@@ -353,8 +353,8 @@ var (
 	})
 	EMQX5Ignored = declare("unapplied_settings", Definition{
 		Severity: Critical, Title: "Settings of EMQX 5 are not in effect",
-		Cause:  "The node has found HOCON files of EMQX 5, or variables that ask for a cluster which it has not formed. A new node rejects clients.",
-		Advice: "[Settings of EMQX 5](../guides/lost-configuration.md#settings-of-emqx-5)",
+		Cause:  "The node has found files or variables of EMQX 5, and ignores them because an earlier release created its data directory.",
+		Advice: "[Data directories of Lacewing 0.8.0](../guides/emqx.md#data-directories-of-lacewing-080)",
 	})
 	PublicSecret = declare("public_secret", Definition{
 		Severity: Critical, Title: "A publicly known secret is in effect",

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/impl/control"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
 )
 
 // Each of these policies exempts an operation from a protection or adds one, so a change must be deliberate.
@@ -92,18 +93,22 @@ func TestPublishFollowsThePacketSize(t *testing.T) {
 	for _, tt := range []struct {
 		packetSize string
 		payload    int
-		password   string
+		user       string
 		want       int
 	}{
-		{"1MB", 8 * mib, "public", http.StatusBadRequest},
-		{"16MB", 9 * mib, "public", http.StatusOK},
-		{"16MB", 9 * mib, "wrong", http.StatusUnauthorized},
+		{"1MB", 8 * mib, "admin", http.StatusBadRequest},
+		{"16MB", 9 * mib, "admin", http.StatusOK},
+		{"16MB", 9 * mib, "unknown", http.StatusUnauthorized},
+		{"16MB", 9 * mib, "viewer", http.StatusForbidden},
 	} {
 		b := newBench(t, "mqtt.max_packet_size="+tt.packetSize)
+		if err := b.store.CreateUserWithRole(t.Context(), "viewer", "public", "", string(caller.Viewer)); err != nil {
+			t.Fatal(err)
+		}
 		body := &countingReader{Reader: strings.NewReader(fmt.Sprintf(`{"topic": "t", "payload": "%s"}`, strings.Repeat("x", tt.payload)))}
 		r := httptest.NewRequest(http.MethodPost, "/api/lacewing/v1/publish", body)
 		r.RemoteAddr = near + ":40000"
-		r.SetBasicAuth("admin", tt.password)
+		r.SetBasicAuth(tt.user, "public")
 		w := httptest.NewRecorder()
 		b.server.Handler(Dashboard).ServeHTTP(w, r)
 		switch {
@@ -111,7 +116,7 @@ func TestPublishFollowsThePacketSize(t *testing.T) {
 			t.Errorf("%+v: got %d %.200s", tt, w.Code, w.Body)
 		case w.Code == http.StatusBadRequest && !strings.Contains(w.Body.String(), "the limit is 8388608 bytes"):
 			t.Errorf("%+v: got %.200s, want the limit of 8 MiB", tt, w.Body)
-		case w.Code == http.StatusUnauthorized && body.n > 0:
+		case tt.user != "admin" && body.n > 0:
 			t.Errorf("%d bytes were read from a caller that is not authorized", body.n)
 		}
 	}

@@ -496,6 +496,7 @@ paths:
     post:
       operationId: restore
       x-required-role: admin
+      x-max-body: 1073741824
       tags: [Metadata]
       summary: Restore the metadata
       description: >-

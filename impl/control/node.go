@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -95,9 +94,6 @@ func allowedValues(k *config.Key) []string {
 	return nil
 }
 
-// maxRestore limits the body of a restore request, in bytes.
-const maxRestore = 1 << 30
-
 // Backup implements backup.
 func (h *handlers) Backup(ctx context.Context, _ api.BackupRequestObject) (api.BackupResponseObject, error) {
 	h.Latest(ctx)
@@ -110,7 +106,7 @@ func (h *handlers) Backup(ctx context.Context, _ api.BackupRequestObject) (api.B
 
 // Restore implements restore.
 func (h *handlers) Restore(ctx context.Context, request api.RestoreRequestObject) (api.RestoreResponseObject, error) {
-	err := h.o.Store().Restore(io.LimitReader(request.Body, maxRestore))
+	err := h.o.Store().Restore(request.Body)
 	if err == nil {
 		err = h.o.Services().Backups.ApplyRestored(ctx)
 	} else if errors.Is(err, raftstore.ErrNotLeader) {

@@ -12,7 +12,6 @@ read -ra build <<<"-vet=off ${BUILD:-}"
 work=$(mktemp -d)
 busy=()
 trap 'kill "${busy[@]}" 2>/dev/null || true; rm -rf "$work"' EXIT
-batch=8 # tests in a run
 
 list() {
 	go list "${build[@]:1}" -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Dir}} {{.TestImports}} {{.XTestImports}}{{end}}' "$@"
@@ -20,8 +19,12 @@ list() {
 
 # plan prints the runs of one pass, each as the number of its package and the names of its tests.
 plan() {
-	local i
+	local i batch
 	for i in "${!packages[@]}"; do
+		case ${packages[i]} in
+		*/conformance/cluster) batch=1 ;; # each of its tests can take minutes, and a run is never interrupted
+		*) batch=8 ;;
+		esac
 		sort -R "$work/$i.names" | xargs -r -n $batch echo "$i"
 	done | sort -R
 }
@@ -33,7 +36,7 @@ run() {
 	pattern="^($(tr ' ' '|' <<<"$*"))\$"
 	runs=$((runs + $#))
 	if (cd "${dirs[i]}" && RAPID_SEED=$seed GOMAXPROCS=$cpus "$work/$i.test" -test.short -test.run="$pattern" -test.shuffle="$seed" \
-		-test.timeout=10m </dev/null >"$work/out" 2>&1); then
+		-test.timeout=20m </dev/null >"$work/out" 2>&1); then
 		return
 	fi
 	failures=$((failures + 1))

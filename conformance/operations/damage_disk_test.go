@@ -3,12 +3,15 @@ package operations
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
+	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -86,10 +89,42 @@ func TestCorrectedBitIsReportedAndRewritten(t *testing.T) {
 		damageJournal(t, filepath.Join(n.Dir, "store"), "news")
 		cl.Start(n)
 		n.AwaitAlert("store_repaired.*store.originals")
+		wantRepairSeverity(t, n, lacewing.Warning)
 		time.Sleep(time.Minute)
 		n.AwaitNoAlert("store_damaged")
 		sessions.Resume(n)
 	})
+}
+
+func TestRepairThatLosesDataIsAnError(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := clustertest.Simulated.New(t, 1)
+		cl.Start(cl.Nodes...)
+		cl.AwaitServing(cl.Nodes...)
+		n := cl.Nodes[0]
+		cl.NewOfflineSessions(n, "news", 3).Publish(n, 5)
+		testkit.Must(t, cl.Stop(n))
+		dir := filepath.Join(n.Dir, "store")
+		for _, text := range []string{"news", "ews"} { // one flipped bit would be corrected
+			damageJournal(t, dir, text)
+		}
+		_, err := store.Repair(dir)
+		testkit.Must(t, err)
+		cl.Start(n)
+		n.AwaitAlert("store_repaired.*A part of the journal is lost")
+		wantRepairSeverity(t, n, lacewing.Critical)
+	})
+}
+
+func wantRepairSeverity(t *testing.T, n *clustertest.Node, want lacewing.TroubleSeverity) {
+	t.Helper()
+	var alerts lacewing.Troubles
+	testkit.Must(t, n.Get("/api/lacewing/v1/troubles", &alerts))
+	if !slices.ContainsFunc(alerts.Items, func(a lacewing.Trouble) bool {
+		return a.Name != nil && *a.Name == "store_repaired" && a.Severity == want
+	}) {
+		t.Errorf("got %+v, want store_repaired with the severity %s", alerts.Items, want)
+	}
 }
 
 func TestUnreadableFilesOfMember(t *testing.T) {

@@ -56,7 +56,7 @@ func (s *session) bannedCommand() *cobra.Command {
 	return group("banned", "Manage bans on client IDs, usernames and IP addresses",
 		limitFlag(leaf("list", "List bans", func(cmd *cobra.Command, _ []string) error {
 			p := s.table(cmd, "no bans", "TYPE", "VALUE", "EXPIRES", "BY", "REASON", "DESCRIPTION")
-			return printPages(s, p, limit, func(page, size int) ([]v3.BannedRow, int, error) {
+			return printPages(p, limit, func(page, size int) ([]v3.BannedRow, int, error) {
 				a, err := apiclient.Fetch[v3.BannedPage](s.V3.ListBanned(cmd.Context(), &v3.ListBannedParams{Page: &page, Limit: &size}))
 				return a.Value.Items, a.Value.Meta.Count, err
 			}, func(r v3.BannedRow) error {

@@ -125,7 +125,7 @@ var errSkipRow = errors.New("row skipped")
 
 // printPages prints up to limit rows of a list that is paged by number. A limit of 0 prints all rows. get fetches one
 // page, and show prints one row.
-func printPages[Row any](s *session, p *printer, limit int, get func(page, size int) (rows []Row, total int, err error), show func(Row) error) error {
+func printPages[Row any](p *printer, limit int, get func(page, size int) (rows []Row, total int, err error), show func(Row) error) error {
 	for page, seen, shown := 1, 0, 0; ; page++ {
 		rows, total, err := get(page, pageSize)
 		if err != nil {

@@ -28,7 +28,7 @@ func (s *session) clientsCommand() *cobra.Command {
 	return group("clients", "Inspect, disconnect and ban clients",
 		limitFlag(leaf("list", "List connected clients", func(cmd *cobra.Command, _ []string) error {
 			p := s.table(cmd, "no clients are connected", head...)
-			return printPages(s, p, limit, func(page, size int) ([]v3.ConnectionRow, int, error) {
+			return printPages(p, limit, func(page, size int) ([]v3.ConnectionRow, int, error) {
 				a, err := apiclient.Fetch[v3.ConnectionPage](s.V3.ListConnections(cmd.Context(), &v3.ListConnectionsParams{Page: &page, Limit: &size}))
 				return a.Value.Items, a.Value.Meta.Count, err
 			}, show(p))
@@ -66,7 +66,7 @@ func (s *session) sessionsCommand() *cobra.Command {
 				return fmt.Errorf("unknown argument %q; use persistent or transient", args[0])
 			}
 			p := s.table(cmd, "no sessions", "CLIENT", "CLEAN", "CREATED", "EXPIRY", "SUBSCRIPTIONS", "INFLIGHT", "QUEUE", "DROPPED", "DELIVERED", "NODE")
-			return printPages(s, p, limit, func(page, size int) ([]v3.SessionRow, int, error) {
+			return printPages(p, limit, func(page, size int) ([]v3.SessionRow, int, error) {
 				a, err := apiclient.Fetch[v3.SessionPage](s.V3.ListSessions(cmd.Context(), &v3.ListSessionsParams{Page: &page, Limit: &size}))
 				return a.Value.Items, a.Value.Meta.Count, err
 			}, func(r v3.SessionRow) error {
@@ -125,7 +125,7 @@ func (s *session) subscriptionsCommand() *cobra.Command {
 	return group("subscriptions", "Inspect and change the subscriptions of clients",
 		limitFlag(leaf("list", "List subscriptions", func(cmd *cobra.Command, _ []string) error {
 			p := s.table(cmd, "no subscriptions", head...)
-			return printPages(s, p, limit, func(page, size int) ([]v3.SubscriptionRow, int, error) {
+			return printPages(p, limit, func(page, size int) ([]v3.SubscriptionRow, int, error) {
 				a, err := apiclient.Fetch[v3.SubscriptionPage](s.V3.ListSubscriptions(cmd.Context(), &v3.ListSubscriptionsParams{Page: &page, Limit: &size}))
 				return a.Value.Items, a.Value.Meta.Count, err
 			}, row(p))
@@ -163,7 +163,7 @@ func (s *session) routesCommand(name string) *cobra.Command {
 	return group(name, "Show which nodes have subscribers for each topic filter",
 		limitFlag(leaf("list", "List the topic filters that have subscribers", func(cmd *cobra.Command, _ []string) error {
 			p := s.table(cmd, "no routes", "TOPIC", "NODE")
-			return printPages(s, p, limit, func(page, size int) ([]v3.RouteRow, int, error) {
+			return printPages(p, limit, func(page, size int) ([]v3.RouteRow, int, error) {
 				a, err := apiclient.Fetch[v3.RoutePage](s.V3.ListRoutes(cmd.Context(), &v3.ListRoutesParams{Page: &page, Limit: &size}))
 				return a.Value.Items, a.Value.Meta.Count, err
 			}, row(p))

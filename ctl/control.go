@@ -297,7 +297,7 @@ func (s *session) retainerCommand() *cobra.Command {
 		}),
 		limitFlag(leaf("topics", "List the topics that have a retained message", func(cmd *cobra.Command, _ []string) error {
 			p := s.table(cmd, "no retained messages", "TOPIC", "QOS", "BYTES", "PUBLISHER", "PUBLISHED")
-			return printPages(s, p, limit, func(page, size int) ([]nodeapi.RetainedMessage, int, error) {
+			return printPages(p, limit, func(page, size int) ([]nodeapi.RetainedMessage, int, error) {
 				a, err := get(cmd.Context(), (page-1)*size, size)
 				return a.Items, a.Total, err
 			}, func(r nodeapi.RetainedMessage) error {

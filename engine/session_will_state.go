@@ -224,16 +224,12 @@ func (t *waitingWills) pending(clientID string) <-chan struct{} {
 	return nil
 }
 
-// await waits until no will of the client ID is due any more, and returns false if ctx ends first.
-func (t *waitingWills) await(ctx context.Context, clientID string) bool {
-	empty := t.pending(clientID)
-	if empty == nil {
-		return true
-	}
-	select {
-	case <-empty:
-		return true
-	case <-ctx.Done():
-		return false
+// await waits until no will of the client ID is due any more, or until ctx ends.
+func (t *waitingWills) await(ctx context.Context, clientID string) {
+	if empty := t.pending(clientID); empty != nil {
+		select {
+		case <-empty:
+		case <-ctx.Done():
+		}
 	}
 }

@@ -119,7 +119,7 @@ func TestOpenPublicationWithoutItsMessage(t *testing.T) {
 	if lost := l.missing(); lost != (missing{}) {
 		t.Fatalf("lost %v", lost)
 	}
-	s := l.finish()
+	s := l.parts().Whole()
 	if len(s.Sessions[0].Deliveries)+len(s.Delayed) != 0 || len(s.Retained) != 1 || s.Retained[0].Number != 1 {
 		t.Fatalf("got %+v", s)
 	}

@@ -196,7 +196,7 @@ func FuzzGroup(f *testing.F) {
 			}
 			l := newReplay(engine.LoadOptions{})
 			if l.group(payload, h.start, h.records) == nil {
-				l.finish()
+				l.parts().Whole()
 			}
 		}
 	})

@@ -9,9 +9,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// finish is like parts, but returns the whole state at once.
-func (l *replay) finish() *engine.Stored { return l.parts().Whole() }
-
 // parts is like handOver, but decodes all sessions at once.
 func (l *replay) parts() *engine.StoredParts {
 	out := l.handOver()

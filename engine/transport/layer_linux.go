@@ -108,7 +108,6 @@ func (s *sock) decode(p []byte) engine.Next {
 			}
 		}
 		if err == io.EOF {
-			err = nil
 			s.closeGracefully(nil)
 			return engine.Stop
 		}

@@ -363,7 +363,7 @@ func (x *subject) revoke(s *Session, denied []*sub, allowed func(topic string) b
 	c := x.conn
 	switch {
 	case c == nil:
-	case cmp.Or(c.zone.load().ACLDenyAction, e.settings.Load().ACLDenyAction) == DenyDisconnect:
+	case c.disconnectsOnDenial(e):
 		c.end(b, ending{reason: ReasonNotAllowed, code: packet.NotAuthorized, text: revokedText})
 	default:
 		s.pump(b, c) // a removed message may have blocked the queue

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
@@ -347,6 +348,11 @@ func (c *Conn) acknowledge(b *Batch, p *packet.Publish, code packet.ReasonCode, 
 	c.answer(b, w, code)
 }
 
+// disconnectsOnDenial reports whether the deny action of the client's zone is DenyDisconnect.
+func (c *Conn) disconnectsOnDenial(e *Engine) bool {
+	return cmp.Or(c.zone.load().ACLDenyAction, e.settings.Load().ACLDenyAction) == DenyDisconnect
+}
+
 // reject drops a message that the broker does not accept. An MQTT 5 client gets the code, and an MQTT 3.x client gets a
 // normal acknowledgement, because it has no negative one [MQTT-3.3.5-2]. If the message is not authorized and the deny
 // action is DenyDisconnect, the client is disconnected instead.
@@ -357,15 +363,9 @@ func (c *Conn) reject(b *Batch, p *packet.Publish, code packet.ReasonCode) Next 
 // rejectBecause is reject with an explanation for the event log.
 func (c *Conn) rejectBecause(b *Batch, p *packet.Publish, code packet.ReasonCode, why string) Next {
 	c.reportRejection(b, code, why)
-	if code == packet.NotAuthorized {
-		action := c.zone.load().ACLDenyAction
-		if action == "" {
-			action = b.e.settings.Load().ACLDenyAction
-		}
-		if action == DenyDisconnect {
-			c.end(b, ending{reason: ReasonNotAllowed, code: code})
-			return Stop
-		}
+	if code == packet.NotAuthorized && c.disconnectsOnDenial(b.e) {
+		c.end(b, ending{reason: ReasonNotAllowed, code: code})
+		return Stop
 	}
 	switch code {
 	case packet.NotAuthorized, packet.TopicNameInvalid, packet.QuotaExceeded, packet.PayloadFormatInvalid,

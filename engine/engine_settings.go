@@ -153,6 +153,8 @@ type Zone struct {
 	EnableACL      bool
 	EnableBan      bool
 	ACLDenyAction  DenyAction // empty means Settings.ACLDenyAction
+	// DenyActionCoversSubscribe applies the deny action to a denied SUBSCRIBE too, as EMQX 4 and 5 do.
+	DenyActionCoversSubscribe bool
 	// SkipAuthenticators makes every client of the zone's listeners anonymous, unless it uses an AuthMethod or a certificate login.
 	SkipAuthenticators bool
 	// ClientAttributes defines attributes for the clients of the zone's listeners, as in "site = nth(1, tokens(clientid, '-'))".

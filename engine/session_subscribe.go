@@ -210,6 +210,10 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 		b.counts[SubscribeAuthError]++
 	}
 	b.e.indexSubs(s)
+	if x.denied && c.link == nil && c.zone.load().DenyActionCoversSubscribe && c.disconnectsOnDenial(b.e) {
+		c.end(b, ending{reason: ReasonNotAllowed, code: packet.NotAuthorized})
+		return Stop
+	}
 	answer := ack.Append(nil, c.version)
 	if c.tooLarge(answer) { // [MQTT-3.9.2-1]
 		ack.Reason = ""

@@ -98,7 +98,7 @@ func zone(c config.Zone) engine.Zone {
 	case config.Release3:
 		z.Lenient, z.RefusedLogin = true, packet.NotAuthorized
 	case config.Release4, config.Release5:
-		z.RejectExclusive = true
+		z.RejectExclusive, z.DenyActionCoversSubscribe = true, true
 	}
 	z.Mountpoint = c.Mountpoint
 	z.IgnoreLoopDeliver = c.IgnoreLoopDeliver

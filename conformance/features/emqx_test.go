@@ -177,6 +177,25 @@ func TestCredentials(t *testing.T) {
 	}
 }
 
+func TestDenyActionForSubscriptions(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		release, action string
+		closes          bool
+	}{{"5.8", "disconnect", true}, {"4.4", "disconnect", true}, {"5.8", "ignore", false}, {"documented", "disconnect", false}} {
+		rules := testkit.WriteFile(t, filepath.Join(t.TempDir(), "acl.conf"), []byte(`{deny, all, subscribe, ["secret"]}. {allow, all}.`))
+		b := nodetest.Start(t, "compat.release="+tc.release, "acl_deny_action="+tc.action, "mqtt.acl_file="+rules)
+		c := nodetest.Dial(t, b.Address(), helloAs("c", "u"))
+		testkit.Must(t, c.Subscribe("a", 0))
+		if c.Subscribe("secret", 0) == nil {
+			t.Errorf("%+v: the subscription is granted", tc)
+		}
+		if err := c.Subscribe("b", 0); (err != nil) != tc.closes {
+			t.Errorf("%+v: the next subscription gets %v", tc, err)
+		}
+	}
+}
+
 // TestLenientRequests sends what typed clients send for values that they do not set.
 func TestLenientRequests(t *testing.T) {
 	t.Parallel()

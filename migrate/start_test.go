@@ -103,6 +103,7 @@ func TestTranslationAtStart(t *testing.T) {
 		variables string
 		want      keys     // values as they were written
 		faults    []string // parts of the error
+		notices   []string // parts of the warnings
 	}{
 		"nothing of EMQX 5": {files: keys{"etc/base.hocon": "\ufeff## a comment\r\n// another\r\n{\n}\n"}, want: keys{"compat.release": "documented"}},
 		"EMQ 3": {
@@ -134,8 +135,20 @@ func TestTranslationAtStart(t *testing.T) {
 				"management.listener.http": "off", "log.level": "debug", "dashboard.default_user.login": "a@b#c", "plugins.loaded": "dashboard,auth_username",
 			},
 		},
-		"older variables without a file": {variables: "EMQX_LOG__CONSOLE__LEVEL=info EMQX_ALLOW_ANONYMOUS=false", want: keys{"mqtt.allow_anonymous": "false"}},
-		"older variables beside a file":  {files: keys{mainFile: nodeSection}, variables: "EMQX_ALLOW_ANONYMOUS=false EMQX_AUTH__X=1", want: keys{"mqtt.allow_anonymous": "true"}},
+		"older variables without a file": {
+			variables: "EMQX_LOG__CONSOLE__LEVEL=info EMQX_ALLOW_ANONYMOUS=false", want: keys{"mqtt.allow_anonymous": "false"},
+			notices: []string{"may reject its clients: EMQX_ALLOW_ANONYMOUS; remove them"},
+		},
+		"sections that EMQX does not have": {files: keys{mainFile: nodeSection + "scheduler.max = 1"}, notices: []string{"scheduler: EMQX 5 and 6 have no such section"}},
+		"API keys of 5.0": {
+			files: keys{clusterFile: "dashboard.bootstrap_users_file = keys"}, want: keys{"management.bootstrap_file": ""},
+			notices: []string{"set EMQX_API_KEY__BOOTSTRAP_FILE=keys"},
+		},
+		"placeholders that EMQX sends as text": {
+			files: keys{clusterFile: `authorization.sources = [{type = http, method = post, url = "http://web", body.p = "${password}", headers.x-key = "${KEY}"}]`},
+			want:  keys{"auth.http.acl_req.params": "p=${$}{password}"}, notices: []string{"${KEY}", "${password}", "as it is written"},
+		},
+		"older variables beside a file": {files: keys{mainFile: nodeSection}, variables: "EMQX_ALLOW_ANONYMOUS=false EMQX_AUTH__X=1", want: keys{"mqtt.allow_anonymous": "true"}},
 		"external backends": {
 			files: keys{mainFile: `authentication {mechanism = password_based, backend = http, method = post, url = "http://127.0.0.1:1/a", body.user = "${username}", pool_size = 8}
 				mqtt.client_attrs_init = [{expression = "nth(1, tokens(username, '@'))", set_as_attr = site}], listeners.tcp.default.mountpoint = "${client_attrs.site}/"`},
@@ -159,11 +172,11 @@ func TestTranslationAtStart(t *testing.T) {
 			want: keys{"listener.ws.external": "8083"},
 		},
 		"losses": {
-			files:     keys{mainFile: nodeSection + "flapping_detect.enable = true, later_feature.x = 1, listeners.quic.default.bind = 14567, mqtt.max_inflight = many"},
-			variables: "EMQX_MQTT__EXCLUSIVE_SUBSCRIPTION=true LACEWING_COMPAT__ACCEPT_LOSSES=later_feature.x",
+			files:     keys{mainFile: nodeSection + "flapping_detect.enable = true, mqtt.a_later_key = 1, listeners.quic.default.bind = 14567, mqtt.max_inflight = many"},
+			variables: "EMQX_MQTT__EXCLUSIVE_SUBSCRIPTION=true LACEWING_COMPAT__ACCEPT_LOSSES=mqtt.a_later_key",
 			faults: []string{
 				"emqx.conf: flapping_detect.enable: Lacewing has no equivalent", "EMQX_MQTT__EXCLUSIVE_SUBSCRIPTION: mqtt.exclusive_subscription",
-				"ACCEPT_LOSSES=flapping_detect.enable,later_feature.x,listeners.quic.default,mqtt.exclusive_subscription,mqtt.max_inflight",
+				"ACCEPT_LOSSES=flapping_detect.enable,listeners.quic.default,mqtt.a_later_key,mqtt.exclusive_subscription,mqtt.max_inflight",
 			},
 		},
 		"accepted loss of a restriction": {
@@ -196,6 +209,8 @@ func TestTranslationAtStart(t *testing.T) {
 				t.Fatalf("got the error %v, want %q", err, tc.faults)
 			} else if err != nil {
 				says(t, err.Error(), tc.faults...)
+			} else {
+				says(t, strings.Join(cfg.Notices(), "\n"), tc.notices...)
 			}
 			for key, want := range tc.want {
 				if got := cfg.Raw(key); got != want {

@@ -18,15 +18,16 @@ import (
 
 // backend5 is the translation of one authenticator, of one source of rules, or of both if they share a plugin.
 type backend5 struct {
-	v       *reader5
-	isLogin bool // it is an authenticator
-	plugin  string
-	prefix  string            // of the plugin's keys, with the final dot
-	values  map[string]string // keys on which an authenticator and a source of one plugin must agree
-	files   map[string]string // likewise, for certificates and keys
-	tuning  map[string]string // keys that get the first nonempty value
-	off     []string          // requests that are off, unless values has them
-	err     error             // the first reason why there is no translation
+	v        *reader5
+	isLogin  bool // it is an authenticator
+	plugin   string
+	prefix   string            // of the plugin's keys, with the final dot
+	values   map[string]string // keys on which an authenticator and a source of one plugin must agree
+	files    map[string]string // likewise, for certificates and keys
+	tuning   map[string]string // keys that get the first nonempty value
+	off      []string          // requests that are off, unless values has them
+	literals []string          // placeholders that EMQX does not know in this place, and sends as they are written
+	err      error             // the first reason why there is no translation
 }
 
 // backends5 is what has been translated so far.
@@ -149,6 +150,9 @@ func (v *reader5) addBackend(name, kind string, isLogin bool, o object) error {
 	}
 	all.byPlugin[b.plugin], *chain = b, append(*chain, b.plugin)
 	v.list(category, name, b.failsClosed())
+	for _, written := range b.literals {
+		v.list(inventory.Settings, name+" "+written, left("EMQX does not fill in this placeholder here, so the request contains it as it is written", ""))
+	}
 	return nil
 }
 
@@ -232,6 +236,9 @@ func mergeOrders(logins, sources []string) (order []string, ok bool) {
 
 var placeholder5 = lazyregexp.New(`\$\{[^}]*\}`)
 
+// unfilled5 are the placeholders that some release of EMQX fills in for every request, and that a node may be unable to.
+var unfilled5 = []string{"cert_pem", "listener", "zone"}
+
 // template translates text with placeholders. more names those that are available besides the facts of a client.
 func (b *backend5) template(text string, more ...string) string {
 	return b.placeholders(strings.ReplaceAll(text, "%", "${%}"), more...)
@@ -248,6 +255,9 @@ func (b *backend5) placeholders(text string, more ...string) string {
 			return "mqtt"
 		case name == "zone" && !slices.ContainsFunc(sorted(b.v.config.at("zones")), func(zone string) bool { return zone != "default" }):
 			return "default"
+		case b.plugin == "auth_http" && !slices.Contains(unfilled5, name):
+			b.literals = append(b.literals, written)
+			return "${$}" + written[1:]
 		}
 		b.fail("the placeholder %.40s cannot be filled in", written)
 		return ""

@@ -11,8 +11,8 @@ import (
 
 const variablePrefix = "EMQX_"
 
-// roots5 are the sections of EMQX 5 and 6. EMQX ignores a variable that names none of them.
-var roots5 = strings.Fields(`actions ai alarm api_key authentication authorization auto_subscribe banned bridges broker cluster
+// roots5 are the sections of EMQX 5 and 6. EMQX ignores any other section, in a file and in a variable.
+var roots5 = strings.Fields(`a2a_registry actions ai alarm api_key authentication authorization auto_subscribe banned bridges broker cluster
 	conn_congestion connectors crl_cache dashboard delayed durable_sessions durable_storage exhook file_transfer flapping_detect force_gc
 	force_shutdown gateway license limiter listeners log message_transformation mq mqtt multi_tenancy node opentelemetry
 	overload_protection plugins prometheus psk_authentication retainer rewrite rpc rule_engine schema_registry schema_validation

@@ -165,7 +165,10 @@ func (v *reader5) translateDashboard() {
 	if config.IsWider("18083", v.Settings["dashboard.listener.http"]) || slices.ContainsFunc(sorted(v.Settings), usesPort) {
 		v.put("dashboard.listeners", "management.listener.http", "off")
 	}
-	if name := v.config.at("api_key").text("bootstrap_file"); name != "" {
+	if name, earlier := v.config.at("api_key").text("bootstrap_file"), d.text("bootstrap_users_file"); name != "" {
 		v.put("api_key.bootstrap_file", "management.bootstrap_file", cmp.Or(v.locate5(name), name))
+	} else if earlier != "" {
+		v.list(inventory.Settings, "dashboard.bootstrap_users_file", left("its API keys are not created, because EMQX ignores this key since 5.1",
+			"to create them, set EMQX_API_KEY__BOOTSTRAP_FILE="+earlier))
 	}
 }

@@ -231,21 +231,26 @@ func (s *start) translate(v *reader5, environ []string, hasFiles bool) (rest []s
 	if s.Database != nil && slices.ContainsFunc(v.order, isDatabaseRule) {
 		s.Rules = v.Rules
 	}
-	var ignored []string
+	var earlier []string
 	rest = slices.DeleteFunc(slices.Clone(environ), func(pair string) bool {
 		name, _, _ := strings.Cut(pair, "=")
 		isSecretFile := strings.HasSuffix(name, "COOKIE_FILE") || strings.HasSuffix(name, "PASSWORD_FILE")
 		if name == "EMQX_NAME" || name == "EMQX_HOST" || slices.ContainsFunc(v.variables, func(e variable5) bool { return e.name == name }) {
 			return true
 		}
-		isIgnored := hasFiles && strings.HasPrefix(name, variablePrefix) && !isSecretFile
-		if isIgnored && (strings.Contains(name, "__") || s.table.IsVariable(name)) {
-			ignored = append(ignored, name)
+		isEarlier := strings.HasPrefix(name, variablePrefix) && !isSecretFile
+		if isEarlier && (hasFiles && strings.Contains(name, "__") || s.table.IsVariable(name)) {
+			earlier = append(earlier, name)
 		}
-		return isIgnored
+		return isEarlier && hasFiles
 	})
-	if len(ignored) > 0 {
-		s.Notices = append(s.Notices, "ignoring variables that EMQX 5 ignores too: "+enumerate(ignored))
+	switch {
+	case len(earlier) == 0:
+	case hasFiles:
+		s.Notices = append(s.Notices, "ignoring variables that EMQX 5 ignores too: "+enumerate(earlier))
+	default:
+		s.Notices = append(s.Notices, "EMQX 5 ignores these variables of earlier releases, but they apply here and may reject its clients: "+
+			enumerate(earlier)+"; remove them to get the behavior of EMQX 5")
 	}
 	if variable := s.unformedCluster(); !hasFiles && strings.HasPrefix(variable, "EMQX_CLUSTER__DISCOVERY=") && v.sourceOf("cluster.discovery_strategy") == "" {
 		s.fault(variable, "", "the node would run alone; "+discoveryAdvice)

@@ -56,7 +56,7 @@ const tuning5 = `
 
 // minor5 are the keys whose loss decides neither who gets in nor which messages arrive.
 const minor5 = `
-	dashboard.token_expired_time dashboard.swagger_support dashboard.cors dashboard.bootstrap_users_file dashboard.password_expired_time
+	dashboard.token_expired_time dashboard.swagger_support dashboard.cors dashboard.password_expired_time
 	prometheus statsd opentelemetry slow_subs topic_metrics mqtt.strict_mode mqtt.keepalive_check_interval
 	mqtt.shared_subscription_initial_sticky_pick mqtt.mqueue_default_priority broker rule_engine.jq_function_default_timeout
 	retainer.delivery_rate retainer.deliver_rate retainer.max_publish_rate **.ssl_options.depth **.ssl_options.ocsp
@@ -87,10 +87,11 @@ var (
 	isMinor5, isMajor5    = keyPatterns(minor5, orBelow), keyPatterns(major5, orBelow)
 	isEarlierKey5         = keyPatterns(earlierKeys5, orBelow)
 
-	erlangTuning  = left("they tune Erlang, or parts of EMQX that Lacewing does not have", "")
-	ignoredByEMQX = left("keys of earlier releases, which EMQX 5 ignores too", "")
-	noEquivalent  = left("keys that have no equivalent", "")
-	lostSetting   = missing("Lacewing has no equivalent, and the setting affects access, messages or the cluster", "remove the setting")
+	erlangTuning   = left("they tune Erlang, or parts of EMQX that Lacewing does not have", "")
+	ignoredByEMQX  = left("keys of earlier releases, which EMQX 5 ignores too", "")
+	unknownSection = left("EMQX 5 and 6 have no such section, so they ignore it too", "check its spelling")
+	noEquivalent   = left("keys that have no equivalent", "")
+	lostSetting    = missing("Lacewing has no equivalent, and the setting affects access, messages or the cluster", "remove the setting")
 )
 
 // reportUnread adds a row for each key that nothing has read, unless it has EMQX's default.
@@ -98,13 +99,16 @@ func (v *reader5) reportUnread() {
 	skipDisabled("", map[string]any(v.config))
 	walkLeaves("", map[string]any(v.config), func(path string, l *leaf) {
 		key, text := path, strings.ReplaceAll(l.text(), " ", "")
-		if levels := strings.SplitN(path, ".", 3); len(levels) == 3 && levels[0] == "zones" {
+		levels := strings.SplitN(path, ".", 3)
+		if len(levels) == 3 && levels[0] == "zones" {
 			key = levels[2]
 		}
 		switch {
 		case l.read:
 		case isEarlierKey5().MatchString(key):
 			v.list(inventory.Settings, path, ignoredByEMQX)
+		case !slices.Contains(roots5, levels[0]):
+			v.list(inventory.Settings, levels[0], unknownSection)
 		case slices.Contains(isOff, text) && !isDefault5().MatchString(key+"=true"), isDefault5().MatchString(key + "=" + text):
 		case isTuning5().MatchString(key):
 			v.list(inventory.Settings, isTuning5().FindStringSubmatch(key)[1], erlangTuning)

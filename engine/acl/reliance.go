@@ -50,6 +50,23 @@ func variesOnlyByName(p pattern, chosen engine.Names) (varies bool) {
 	return varies
 }
 
+// SelectsByAttribute reports whether a rule has the selector client_attr.
+func (r *Rules) SelectsByAttribute() bool {
+	return slices.ContainsFunc(r.rules, func(u rule) bool { return hasAttribute(u.selector) })
+}
+
+func hasAttribute(s selector) bool {
+	switch s := s.(type) {
+	case having:
+		return true
+	case anyOf:
+		return slices.ContainsFunc(s, hasAttribute)
+	case allOf:
+		return slices.ContainsFunc(s, hasAttribute)
+	}
+	return false
+}
+
 // TrustedNetworks returns the networks in the allow rules whose topics have no fixed beginning.
 func (r *Rules) TrustedNetworks() (all []netip.Prefix) {
 	for _, u := range r.rules {

@@ -72,4 +72,6 @@ const (
 	Settings    = Release070 // line breaks in settings, and the queries about a member's settings and revocations
 
 	Listeners = Release080 // nodes check and apply the settings of MQTT listeners at runtime
+
+	AttributeRules = 15 // an older node cannot parse the selector client_attr, and would deny every topic
 )

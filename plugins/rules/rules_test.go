@@ -159,6 +159,18 @@ func TestRepublishOptions(t *testing.T) {
 	}
 }
 
+func TestClientAttributes(t *testing.T) {
+	b := start(t)
+	z, _ := b.Engine.Zone(engine.DefaultZoneName)
+	z.ClientAttributes = "site = nth(1, tokens(clientid, '-'))"
+	if err := b.Engine.SetZone(engine.DefaultZoneName, z); err != nil {
+		t.Fatal(err)
+	}
+	b.republish("r", 5, `SELECT client_attrs.site AS site FROM "t"`, "out/e")
+	b.Connect(plugintest.User("north-1", "bob", "")).Publish("t", "x", false)
+	b.sub.Want("out/e", `{"site":"north"}`)
+}
+
 func TestEvents(t *testing.T) {
 	for _, c := range []struct {
 		dialect   int

@@ -13,6 +13,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -133,6 +134,11 @@ func (s *Service) storeRules(ctx context.Context, v raftstore.AccessVersion, bas
 		rules, err := parseRules(v.Text)
 		if err != nil {
 			return out, err
+		}
+		if rules.SelectsByAttribute() {
+			if err := s.cluster.Store.RequireLevel(featurelevel.AttributeRules); err != nil {
+				return out, admin.FeatureError(err)
+			}
 		}
 		v.Rules, out.Rules, out.Warnings = rules.Len(), rules.Len(), append(out.Warnings, rules.Warnings()...)
 	}

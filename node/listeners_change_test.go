@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net"
 	"os"
@@ -301,5 +302,31 @@ func TestOnlyAFileIsRetried(t *testing.T) {
 	testkit.Must(t, b.ReloadCertificates())
 	if got := b.Addr(plantName); got != "" {
 		t.Errorf("the listener has taken %s from the other program", got)
+	}
+}
+
+// fileRemover is a log that deletes a file when a change has disconnected clients, and so between the change's check and its end.
+type fileRemover struct{ file string }
+
+func (r fileRemover) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), "clients disconnected") {
+		return len(line), os.Remove(r.file)
+	}
+	return len(line), nil
+}
+
+func TestUndoneChangeCountsItsDisconnectedClients(t *testing.T) {
+	p := &plant{t: t, ca: testkit.NewCA(t)}
+	cert, key := p.ca.Issue(t, testkit.LeafTemplate("server")).Write(t, t.TempDir())
+	p.Node = nodetest.Run(t, node.Options{Logger: slog.New(slog.NewTextHandler(fileRemover{key}, nil))})
+	change := func(set keyValues) error {
+		_, err := p.Services().Settings.Change(t.Context(), settings.Change{Set: set})
+		return err
+	}
+	testkit.Must(t, change(keyValues{plantKey: "127.0.0.1:0", plantKey + ".certfile": cert, plantKey + ".keyfile": key}))
+	p.connectDevice()
+	err := change(keyValues{plantKey + ".mountpoint": "plant/"})
+	if err == nil || !strings.Contains(err.Error(), "was undone") || !strings.Contains(err.Error(), "already disconnected: 1") {
+		t.Errorf("got %v, want an undone change with one disconnected client", err)
 	}
 }

@@ -29,8 +29,16 @@ func (r *request) interpret(a response) (engine.Decision, error) {
 		b = b.asForm()
 	}
 	d, err := r.decide(a, b)
-	if err != nil || d.Result != engine.Allow || r.kind != loginRequest || r.format5 {
+	switch {
+	case err != nil || d.Result != engine.Allow:
 		return d, err
+	case r.format5:
+		if d, err = r.confirmAsEMQX5(a); err != nil {
+			return engine.Decision{}, fmt.Errorf("%w: %w", errMalformed, err)
+		}
+		return d, nil
+	case r.kind != loginRequest:
+		return d, nil
 	}
 	if d.Mountpoint, err = b.mountpoint(); err != nil {
 		return engine.Decision{}, fmt.Errorf(`%w: the field "mountpoint" %w`, errMalformed, err)
@@ -78,7 +86,7 @@ func (r *request) decide(a response, b body) (engine.Decision, error) {
 		return engine.Decision{}, fmt.Errorf("%w: the body is not a JSON object, which answer = json requires", errMalformed)
 	case len(results) == 0 || slices.ContainsFunc(results, func(s string) bool { return s != "allow" }):
 		return engine.Decision{}, fmt.Errorf(`%w: the field "result" is not allow, deny or ignore`, errMalformed)
-	case r.kind == loginRequest:
+	case r.kind == loginRequest && !r.format5:
 		return r.readGrants(b.text)
 	}
 	return engine.Decision{Result: engine.Allow}, nil
@@ -105,10 +113,7 @@ func (r *request) readGrants(text string) (engine.Decision, error) {
 		return engine.Decision{}, fmt.Errorf("%w: %w", errMalformed, err)
 	}
 	superuser, isBool := fields.IsSuperuser.(bool)
-	parseRules := grant.Rules
 	switch number, _ := fields.IsSuperuser.(float64); {
-	case r.format5:
-		superuser, parseRules = grant.IsSuperuser5(fields.IsSuperuser), grant.Rules5
 	case !r.jsonAnswer: // the superuser request decides that
 		superuser = false
 	case r.emqx5:
@@ -117,7 +122,7 @@ func (r *request) readGrants(text string) (engine.Decision, error) {
 	case !isBool && fields.IsSuperuser != nil:
 		return engine.Decision{}, fmt.Errorf(`%w: the field "is_superuser" is not a Boolean`, errMalformed)
 	}
-	rules, err := parseRules(fields.ACL)
+	rules, err := grant.Rules(fields.ACL)
 	if err != nil {
 		return engine.Decision{}, fmt.Errorf(`%w: field "acl": %w`, errMalformed, err)
 	}

@@ -137,6 +137,7 @@ func TestFormatOfEMQX5(t *testing.T) {
 		body, _ := io.ReadAll(r.Body)
 		request.Store(new(fmt.Sprint(r.RequestURI, " ", r.Header["X-Key"], " ", string(body))))
 		status, _ := strconv.Atoi(r.URL.Query().Get("id"))
+		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(cmp.Or(status, http.StatusOK))
 		_, _ = io.WriteString(w, r.Header.Get("X-Answer"))
 	}))
@@ -176,5 +177,41 @@ func TestFormatOfEMQX5(t *testing.T) {
 	const want = `/a%20b/a%20%3F%23%26%25?id=a+%3F%23%26%25&site=x%26id%3D204 [login] {"user":"","scope":"a,b"}`
 	if got := *request.Load(); got != want {
 		t.Errorf("got the request %s, want %s", got, want)
+	}
+}
+
+func TestFormatOfEMQX5AllowsOnlyWhatEMQXAccepts(t *testing.T) {
+	const asJSON, asForm, allow = "application/json", "application/x-www-form-urlencoded", `{"result":"allow"`
+	for _, c := range []struct {
+		contentType, body       string
+		redirected              bool
+		login, topic, superuser bool
+	}{
+		{contentType: asJSON + "; charset=utf-8", body: allow + `,"is_superuser":true}`, login: true, topic: true, superuser: true},
+		{contentType: asForm, body: "result=allow&is_superuser=1", login: true, topic: true, superuser: true},
+		{contentType: asJSON, body: allow + `,"Is_Superuser":true}`, login: true, topic: true},
+		{contentType: asJSON, body: allow + `,"expire_at":9999999999}`, login: true, topic: true},
+		{body: allow + "}", topic: true},
+		{contentType: "text/plain", body: allow + "}"},
+		{contentType: asForm, body: allow + "}"},
+		{contentType: asJSON, body: "result=allow"},
+		{contentType: asJSON, body: `{"result":"ALLOW"}`},
+		{contentType: asJSON, body: `{"Result":"allow"}`},
+		{contentType: asJSON, body: `{"result":" allow"}`},
+		{contentType: asJSON, body: "\ufeff" + allow + "}"},
+		{contentType: asJSON, body: allow + "}", redirected: true},
+		{contentType: asJSON, body: allow + `,"expire_at":9999999999000}`, topic: true},
+		{contentType: asJSON, body: allow + `,"expire_at":9999999999.5}`, topic: true},
+		{contentType: asJSON, body: allow + `,"expire_at":null}`, topic: true},
+		{contentType: asJSON, body: allow + `,"acl":null}`, topic: true},
+		{contentType: asJSON, body: allow + `,"acl":{"all":["#"]}}`, topic: true},
+		{contentType: asJSON, body: allow + `,"acl":[{"permission":"allow","action":"all","topic":"a","listener":"tcp:b"}]}`, topic: true},
+	} {
+		a := response{status: http.StatusOK, contentType: c.contentType, body: []byte(c.body), redirected: c.redirected}
+		login, _ := (&request{kind: loginRequest, jsonAnswer: true, emqx5: true, format5: true}).interpret(a)
+		topic, _ := (&request{kind: topicRequest, jsonAnswer: true, emqx5: true, format5: true}).interpret(a)
+		if (login.Result == engine.Allow) != c.login || (topic.Result == engine.Allow) != c.topic || login.Superuser != c.superuser {
+			t.Errorf("%+v: got %+v for the login, and %v for a topic", c, login, topic.Result)
+		}
 	}
 }

@@ -61,7 +61,7 @@ func keys() []config.Key {
 		}
 	}
 	more = append(more,
-		backend.FormatKey(name, "auth.http", "every client is checked, even one without a username or password, and all responses are read as with answer = emqx5. "+
+		backend.FormatKey(name, "auth.http", "every client is checked, even one without a username or password, and only a response that EMQX 5 accepts grants access. "+
 			"A status 4xx passes a login to the next plugin, if there is one. The fields mountpoint and tenant of a response have no effect."),
 		backend.AnonymousKey(name, "auth.http.anonymous"),
 		backend.FailOpenKey(name, "auth.http"),

@@ -78,9 +78,10 @@ func (s *service) isUnverified() bool {
 
 // response is what the service sent.
 type response struct {
-	status     int    // 0: no response
-	body       []byte // only with status 200
-	redirected bool
+	status      int    // 0: no response
+	body        []byte // only with status 200
+	contentType string
+	redirected  bool
 }
 
 // maxBody is the largest response body in bytes.
@@ -101,7 +102,7 @@ func (s *service) send(ctx context.Context, q *http.Request) (response, error) {
 		return response{}, err
 	}
 	defer got.Body.Close()
-	a := response{status: got.StatusCode, redirected: got.Request.Response != nil}
+	a := response{status: got.StatusCode, contentType: got.Header.Get("Content-Type"), redirected: got.Request.Response != nil}
 	if err != nil { // a redirect that must not be followed
 		return a, err
 	}

@@ -106,7 +106,7 @@ func (a *authJWT) bindsTo(name string) bool {
 
 func (a *authJWT) checkClaims(claims map[string]any, r *engine.ConnectRequest) error {
 	for _, c := range a.checks {
-		claim, ok := findClaim(claims, c.claim)
+		claim, ok := a.findClaim(claims, c.claim)
 		if !ok {
 			return fmt.Errorf("the token has no claim %s", c.claim)
 		}

@@ -32,8 +32,7 @@ func (a *authJWT) checkVerified(t token, r *engine.ConnectRequest) engine.Decisi
 	if a.emqx5 {
 		parseRules, d.Superuser = grant.Rules5, grant.IsSuperuser5(t.claims["is_superuser"])
 	}
-	if a.aclClaim != "" {
-		rules, _ := findClaim(t.claims, a.aclClaim)
+	if rules, found := a.findClaim(t.claims, a.aclClaim); found && a.aclClaim != "" {
 		if d.Rules, err = parseRules(rules); err != nil {
 			a.log.Error("token rejected: its access rules are invalid", "clientid", r.ClientID, "err", err)
 			return refused(fmt.Errorf("access rules of the token: %w", err))
@@ -82,11 +81,19 @@ func (a *authJWT) checkPeriod(claims map[string]any) (end time.Time, err error) 
 			return end, errors.New("the token has expired")
 		case claim == "exp":
 			end = at
-		case at.After(now.Add(leeway)):
+		case at.After(now.Add(leeway)), a.emqx5 && at.After(now):
 			return end, fmt.Errorf("the token is not valid before %s: check its claim %s and the clocks", at.UTC().Format(time.RFC3339), claim)
 		}
 	}
 	return end, nil
+}
+
+// findClaim looks for a claim that grants access. In EMQX 5, a name never refers to a nested object.
+func (a *authJWT) findClaim(claims map[string]any, name string) (any, bool) {
+	if v, found := claims[name]; a.emqx5 {
+		return v, found
+	}
+	return findClaim(claims, name)
 }
 
 // findClaim returns the claim with that name. If there is none, dots in the name separate the

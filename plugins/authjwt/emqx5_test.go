@@ -17,18 +17,22 @@ func TestFormatOfEMQX5(t *testing.T) {
 		want              engine.Verdict
 		superuser, expire bool
 	}{
-		"no token":           {want: engine.Ignore},
-		"another secret":     {token: sign(t, "HS256", []byte("c2VjcmV0"), claims{}), want: engine.Ignore},
-		"no algorithm":       {token: part(`{"alg":"none"}`) + "." + part(`{}`) + ".", want: engine.Ignore},
-		"expired":            {token: hs(t, claims{"exp": in(0)}), want: engine.Deny},
-		"expired, as text":   {token: hs(t, claims{"exp": "1"}), want: engine.Deny},
-		"exp is no number":   {token: hs(t, claims{"exp": "null"}), want: engine.Deny},
-		"valid, as text":     {token: hs(t, claims{"exp": "9999999999"}), want: engine.Allow},
-		"iat is not checked": {token: hs(t, claims{"iat": in(time.Hour)}), want: engine.Allow},
-		"superuser as text":  {token: hs(t, claims{"is_superuser": "1"}), want: engine.Allow, superuser: true},
-		"no superuser":       {token: hs(t, claims{"is_superuser": "yes"}), want: engine.Allow},
-		"rules expire":       {token: hs(t, claims{"exp": in(time.Hour), "acl": rules}), want: engine.Allow, expire: true},
-		"invalid rules":      {token: hs(t, claims{"acl": []any{map[string]any{"permission": "allow", "topic": "a"}}}), want: engine.Deny},
+		"no token":            {want: engine.Ignore},
+		"another secret":      {token: sign(t, "HS256", []byte("c2VjcmV0"), claims{}), want: engine.Ignore},
+		"no algorithm":        {token: part(`{"alg":"none"}`) + "." + part(`{}`) + ".", want: engine.Ignore},
+		"expired":             {token: hs(t, claims{"exp": in(0)}), want: engine.Deny},
+		"expired, as text":    {token: hs(t, claims{"exp": "1"}), want: engine.Deny},
+		"exp is no number":    {token: hs(t, claims{"exp": "null"}), want: engine.Deny},
+		"valid, as text":      {token: hs(t, claims{"exp": "9999999999"}), want: engine.Allow},
+		"iat is not checked":  {token: hs(t, claims{"iat": in(time.Hour)}), want: engine.Allow},
+		"superuser as text":   {token: hs(t, claims{"is_superuser": "1"}), want: engine.Allow, superuser: true},
+		"no superuser":        {token: hs(t, claims{"is_superuser": "yes"}), want: engine.Allow},
+		"rules expire":        {token: hs(t, claims{"exp": in(time.Hour), "acl": rules}), want: engine.Allow, expire: true},
+		"not yet valid":       {token: hs(t, claims{"nbf": in(5 * time.Second)}), want: engine.Deny},
+		"valid from now":      {token: hs(t, claims{"nbf": in(0)}), want: engine.Allow},
+		"null for rules":      {token: hs(t, claims{"acl": nil}), want: engine.Deny},
+		"condition of EMQX 6": {token: hs(t, claims{"acl": []any{map[string]any{"permission": "allow", "action": "all", "topic": "a", "ipaddr": "10.0.0.0/8"}}}), want: engine.Deny},
+		"invalid rules":       {token: hs(t, claims{"acl": []any{map[string]any{"permission": "allow", "topic": "a"}}}), want: engine.Deny},
 	} {
 		d, _ := a.Screen(ann(c.token))
 		if d.Result != c.want || d.Superuser != c.superuser || d.Until.IsZero() == c.expire {

@@ -26,8 +26,6 @@ func IsSuperuser5(v any) bool {
 func Rules5(v any) (engine.Authorizer, error) {
 	var list []any
 	switch v := v.(type) {
-	case nil:
-		return nil, nil
 	case []any:
 		list = v
 	case map[string]any:
@@ -58,9 +56,17 @@ func Rules5(v any) (engine.Authorizer, error) {
 	return out, nil
 }
 
+// laterConditions are the fields with which releases after EMQX 5.8 restrict a rule to some clients.
+var laterConditions = []string{"clientid_re", "username_re", "ipaddr", "listener", "listener_re", "zone", "zone_re"}
+
 // Rule5 parses the fields permission, action, topic or topics, qos and retain, and returns one rule for each topic.
-// Other fields have no meaning in EMQX 5.
+// A condition on the client is an error, because the rule would otherwise apply to all clients. Other fields have no meaning in EMQX.
 func Rule5(fields map[string]any) (rules []acl.Rule, err error) {
+	for _, name := range laterConditions {
+		if fields[name] != nil && fields[name] != "" {
+			return nil, fmt.Errorf("a rule has the condition %s, which is not supported", name)
+		}
+	}
 	rule := acl.Rule{Deny: fields["permission"] == "deny", NoDollar: true}
 	if !rule.Deny && fields["permission"] != "allow" {
 		return nil, fmt.Errorf("the permission is %.20q instead of allow or deny", fmt.Sprint(fields["permission"]))

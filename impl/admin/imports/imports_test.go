@@ -1,7 +1,9 @@
 package imports
 
 import (
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -77,4 +79,23 @@ func TestImportFollowsListsAndSuperuserFlags(t *testing.T) {
 	local := &raftstore.AccessList{Username: "u", Rules: []raftstore.AccessRule{{Permission: "deny", Action: "all", Topic: "#"}}}
 	testkit.Must(t, c.Store.EditAccessLists(t.Context(), raftstore.ReplaceLists, local))
 	importWith("allow", false, "deny")
+}
+
+func TestNodesImportTheSameBootstrapUsersAtOnce(t *testing.T) {
+	c := admintest.New(t, "a@x")
+	seed := &Seed{Bootstrap: []*api.ImportBatch{{}}}
+	for i := range 50 {
+		user := api.ImportUser{Plugin: "auth_username", Name: strconv.Itoa(i), Password: api.ImportPassword{Algo: "plain", Hash: []byte("pw")}}
+		seed.Bootstrap[0].Users = append(seed.Bootstrap[0].Users, user)
+	}
+	var wg sync.WaitGroup
+	for range 3 {
+		wg.Go(func() {
+			im := &Service{cluster: c.Cluster, intake: &intake{engine: c.Engine, store: c.Store}}
+			if got, err := im.TakeBootstrap(t.Context(), seed); err != nil || got.Kept > 0 {
+				t.Errorf("got %v, and these users count as changed: %v", err, got.KeptNames)
+			}
+		})
+	}
+	wg.Wait()
 }

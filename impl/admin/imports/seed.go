@@ -67,6 +67,10 @@ func (im *Service) TakeDatabase(ctx context.Context, s *Seed, isReplaced bool) (
 func (im *Service) TakeBootstrap(ctx context.Context, s *Seed) (api.ImportTally, error) {
 	sum := api.ImportTallies{}
 	err := im.takeAll(ctx, s.Bootstrap, "bootstrap ", sum)
+	if err == nil && sum["users"].Kept > 0 { // another node may have stored the same users at the same time
+		clear(sum)
+		err = im.takeAll(ctx, s.Bootstrap, "bootstrap ", sum)
+	}
 	return sum["users"], err
 }
 

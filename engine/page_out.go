@@ -123,6 +123,7 @@ func (s *Session) eachRun(visit func(part *queue.Lane, before *page, from, to in
 func (p *pager) pageOut() (unfinished bool) {
 	defer p.e.Progress() // acknowledgments may be waiting for the round
 	defer p.rounds.Add(1)
+	defer func() { p.stuck.Store(unfinished) }()
 	type candidate struct {
 		s        *Session
 		number   uint64
@@ -186,9 +187,7 @@ func (p *pager) pageOut() (unfinished bool) {
 			}
 		}
 		all = slices.DeleteFunc(all, func(c candidate) bool { return c.s == nil })
-		err := w.write(p.e.ctx)
-		p.stuck.Store(err != nil)
-		if err != nil {
+		if err := w.write(p.e.ctx); err != nil {
 			p.fail("cannot move queued messages to disk", err)
 			return true
 		}

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -492,6 +493,74 @@ func TestSlowPageFilesDelayOnlyTheirPublishers(t *testing.T) {
 			}
 			w.commit()
 		}
+	})
+}
+
+// failingPages is a store whose page files cannot be written while fails is set.
+type failingPages struct {
+	*store.Memory
+	fails *atomic.Bool
+}
+
+func (s failingPages) WritePageFile(ctx context.Context, data []byte) (uint64, error) {
+	if s.fails.Load() {
+		return 0, engine.ErrNoQuorum
+	}
+	return s.Memory.WritePageFile(ctx, data)
+}
+
+// In a failover, memory is short just when the copies are too slow to store a page file. Dropping the oldest messages would free no
+// memory, because they are on disk.
+func TestQueueRefusesWhileItCannotBePaged(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		w := &world{t: t, m: store.NewMemory(false), clock: time.Now()}
+		disk := failingPages{w.m, new(atomic.Bool)}
+		w.wrapped = disk
+		w.boot()
+		w.e.Backlog().SetMemory(1 << 20)
+		defer func() { testkit.Must(t, w.e.Close(t.Context())) }()
+		z, _ := w.e.Zone(engine.DefaultZoneName)
+		z.MaxQueueLen = engine.DefaultQueueLen
+		testkit.Must(t, w.e.SetZone(engine.DefaultZoneName, z))
+		s, p, live := w.connect(packet.V5, "s"), w.connect(packet.V5, "p", clean), w.connect(packet.V5, "live", clean)
+		s.say(sub("t", 1))
+		live.say(sub("t", 0))
+		w.commit()
+		s.hangUp()
+		p.all()
+		acknowledged := 0
+		publish := func(count int) (refused int) {
+			for range count {
+				p.say(pub("t", strings.Repeat("x", 32_000), 1, 1))
+				w.commit()
+				synctest.Wait()
+				w.commit()
+				live.all()
+				if p.all()[0].(*packet.Ack).Code == packet.QuotaExceeded {
+					refused++
+				} else {
+					acknowledged++
+				}
+			}
+			return refused
+		}
+		publish(20)
+		disk.fails.Store(true)
+		publish(20)
+		w.e.SetMemoryPressure(engine.MemoryHigh)
+		if publish(60) == 0 {
+			t.Error("the queue grows in memory without a limit")
+		}
+		disk.fails.Store(false)
+		w.pass(time.Second) // for the next round
+		synctest.Wait()
+		if refused := publish(5); refused > 0 {
+			t.Errorf("%d messages were refused after the pager had recovered", refused)
+		}
+		if info, _ := w.e.Session("s"); info.QueueLen != acknowledged {
+			t.Errorf("%d of %d acknowledged messages are queued", info.QueueLen, acknowledged)
+		}
+		w.expectWarning("cannot move queued messages to disk", true)
 	})
 }
 

@@ -163,6 +163,11 @@ func (s *Session) mayPage() bool {
 	return s.e.pager.budget.Load() > 0 && s.persisted.Load() != nil && s.kind.has(canPage) && (s.outbox == nil || s.outbox.pageable)
 }
 
+// growsOnDisk reports whether the pager can take the new deliveries of s out of memory. s.mu is held.
+func (s *Session) growsOnDisk() bool {
+	return s.mayPage() && !s.isImportedOnly() && (s.pages == nil || !s.pages.pinned)
+}
+
 // track lists s with the pager, and returns its state. s.mu is held.
 func (s *Session) track() *sessionPages {
 	if s.pages == nil {

@@ -76,7 +76,7 @@ func (s *Session) zoneLimit(z *Zone) queue.Limit {
 	case !autoBytes:
 	case s.outbox != nil:
 		limit.Bytes = s.outbox.DefaultMaxBytes64()
-	case paged && !s.isImportedOnly() && (s.pages == nil || !s.pages.pinned):
+	case s.growsOnDisk():
 		limit.Bytes = math.MaxInt64 / 2 // only the store limits it
 	case paged || connected || z.maxQueueBytes() == DefaultQueueBytes:
 		limit.Bytes = fallbackQueueBytes + q.Paged().Bytes

@@ -232,13 +232,14 @@ func (v sessionView) bind(stopped, closed bool, g *spaceplan.GroupLimits) {
 }
 
 // boundMemory makes new messages replace the oldest ones in the closed queue of s. It leaves room for those that other nodes have
-// sent before they learn of the refusal. s.mu is held.
+// sent before they learn of the refusal. A queue that only waits for the pager refuses messages instead, because its oldest ones take no
+// memory. s.mu is held.
 func (s *Session) boundMemory() {
 	var x bound
 	if old := s.bound.Load(); old != nil {
 		x = *old
 	}
-	if q := &s.queue; x.limit == (queue.Limit{}) && s.kind != kindLink {
+	if q := &s.queue; x.limit == (queue.Limit{}) && s.kind != kindLink && !s.growsOnDisk() {
 		x.limit = queue.Limit{Len: q.Len() + max(q.Len()/8, 1024), Bytes: q.Bytes() + max(q.Bytes()/8, 1<<20)}
 		s.bound.Store(&x)
 	}
@@ -250,7 +251,7 @@ func (s *Session) queueClosed(persisted bool) bool {
 	if s.e.memoryPressure() == MemoryNormal {
 		return false
 	}
-	if persisted && s.mayPage() && !s.isImportedOnly() && (s.pages == nil || !s.pages.pinned) && !s.e.pager.stuck.Load() {
+	if persisted && s.growsOnDisk() && !s.e.pager.stuck.Load() {
 		return false // Options.QueueMemory bounds these queues
 	}
 	q := &s.queue
@@ -279,7 +280,7 @@ func (s *Session) refusal(size int) (refusal, limit) {
 	case x != nil && x.refusal == refusing:
 		return refusing, limitShare
 	case s.queueClosed(true):
-		if s.kind == kindLink || s.kind == kindStream || s.keepsAll(z) {
+		if s.kind == kindLink || s.kind == kindStream || s.keepsAll(z) || s.growsOnDisk() {
 			return refusing, limitMemory
 		}
 		return reluctant, limitMemory

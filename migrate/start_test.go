@@ -137,9 +137,12 @@ func TestTranslationAtStart(t *testing.T) {
 		},
 		"older variables without a file": {
 			variables: "EMQX_LOG__CONSOLE__LEVEL=info EMQX_ALLOW_ANONYMOUS=false", want: keys{"mqtt.allow_anonymous": "false"},
-			notices: []string{"may reject its clients: EMQX_ALLOW_ANONYMOUS; remove them"},
+			notices: []string{"lack features: EMQX_ALLOW_ANONYMOUS; remove them"},
 		},
 		"sections that EMQX does not have": {files: keys{mainFile: nodeSection + "scheduler.max = 1"}, notices: []string{"scheduler: EMQX 5 and 6 have no such section"}},
+		"limit that EMQX 5.8 ignores": {
+			variables: "EMQX_AUTHORIZATION__NO_MATCH=deny EMQX_LIMITER__CLIENT__BYTES_IN__RATE=1MB/s", notices: []string{"EMQX_LIMITER__CLIENT__BYTES_IN__RATE"},
+		},
 		"API keys of 5.0": {
 			files: keys{clusterFile: "dashboard.bootstrap_users_file = keys"}, want: keys{"management.bootstrap_file": ""},
 			notices: []string{"set EMQX_API_KEY__BOOTSTRAP_FILE=keys"},

@@ -249,6 +249,11 @@ func (v *reader5) writeRule(out *strings.Builder, source, name string, r rule5) 
 	exact = exact && unconditional && isList && (allow || r.permission == term.Atom("deny"))
 	var topics []string
 	for _, t := range list {
+		if escaped, hasText := escapeUnknown5(t); hasText {
+			t = escaped
+			v.list(inventory.Rules, name, changed("a topic has a placeholder that EMQX does not know, so it matches only that very text",
+				"use ${username}, ${clientid} or ${cert_common_name}"))
+		}
 		filter, ok := topic5(t)
 		exact = exact && ok
 		if ok {
@@ -378,6 +383,24 @@ func action5(t any) (action string, unconditional bool) {
 		return slices.ContainsFunc(levels, func(l any) bool { n, is := l.(int64); return is && n == qos })
 	}
 	return cmp.Or(action, "pubsub"), action != "" && (!hasLevels || has(0) && has(1) && has(2))
+}
+
+var namedPlaceholder = lazyregexp.New(`\$\{\w+\}`)
+
+// escapeUnknown5 escapes the placeholders in a topic that are ordinary text in EMQX, and reports whether it has any. Beside such a
+// placeholder EMQX does not fill in attributes either, so that topic stays untranslatable.
+func escapeUnknown5(t any) (escaped string, hasText bool) {
+	filter, _ := t.(string)
+	if strings.HasPrefix(filter, "eq ") || strings.Contains(filter, "client_attrs") || strings.Contains(filter, "${$}") {
+		return "", false
+	}
+	escaped = namedPlaceholder().ReplaceAllStringFunc(filter, func(written string) string {
+		if slices.Contains([]string{"${username}", "${clientid}", "${cert_common_name}", "${zone}"}, written) {
+			return written
+		}
+		return "${$}" + written[1:]
+	})
+	return escaped, escaped != filter
 }
 
 // topic5 translates a topic of a rule, and reports whether a node can express it.

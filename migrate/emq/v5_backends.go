@@ -2,6 +2,7 @@ package emq
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -120,7 +121,9 @@ func (all *backends5) placeLocalRules() bool {
 // addBackend translates an authenticator or a source of rules. name is its key in EMQX's configuration.
 func (v *reader5) addBackend(name, kind string, isLogin bool, o object) error {
 	k, isKnown := backendKinds5[kind]
-	if !isKnown || kind == "jwt" && !isLogin {
+	if kind == "" {
+		return errors.New("it has no mechanism, backend or type")
+	} else if !isKnown || kind == "jwt" && !isLogin {
 		return fmt.Errorf("its kind, %.40s, is not translated", kind)
 	}
 	b := &backend5{

@@ -249,7 +249,7 @@ func (s *start) translate(v *reader5, environ []string, hasFiles bool) (rest []s
 	case hasFiles:
 		s.Notices = append(s.Notices, "ignoring variables that EMQX 5 ignores too: "+enumerate(earlier))
 	default:
-		s.Notices = append(s.Notices, "EMQX 5 ignores these variables of earlier releases, but they apply here and may reject its clients: "+
+		s.Notices = append(s.Notices, "EMQX 5 ignores these variables of earlier releases, but they apply here, so the node may reject clients or lack features: "+
 			enumerate(earlier)+"; remove them to get the behavior of EMQX 5")
 	}
 	if variable := s.unformedCluster(); !hasFiles && strings.HasPrefix(variable, "EMQX_CLUSTER__DISCOVERY=") && v.sourceOf("cluster.discovery_strategy") == "" {

@@ -194,17 +194,17 @@ func TestEMQX5Passwords(t *testing.T) {
 func TestEMQX5RulesNeverAllowMore(t *testing.T) {
 	for rule, want := range (tree{
 		`{allow, all}.`: `{allow, all, pubsub, ["#"]}.`,
-		`{allow, {ipaddrs, ["10.0.0.1", "::1"]}, all, ["eq a/#"]}.`:              `{allow, {'or', [{ipaddr, "10.0.0.1"}, {ipaddr, "::1"}]}, pubsub, [{eq, "a/#"}]}.`,
-		`{allow, all, {publish, [{qos, 1}]}, ["a"]}.`:                            "",
-		`{allow, all, {publish, [{retain, false}]}, ["a"]}.`:                     "",
-		`{deny, all, {publish, [{retain, true}]}, ["a"]}.`:                       `{deny, all, publish, ["a"]}.`,
-		`{allow, {'and', [all, {zone, "a"}]}, all, ["a"]}.`:                      "",
-		`{allow, {'or', [{user, "u"}, {zone, "a"}]}, all, ["a"]}.`:               `{allow, {'or', [{user, "u"}]}, pubsub, ["a"]}.`,
-		`{deny, {'and', [{user, "u"}, {clientid, {re, "(?=x)"}}]}, all, ["a"]}.`: `{deny, {'and', [{user, "u"}, all]}, pubsub, ["a"]}.`,
-		`{allow, all, all, [{eq, "a/%c"}, "${zone}/b", "${other}", "c"]}.`:       `{allow, all, pubsub, ["c"]}.`,
-		`{deny, all, all, ["${other}"]}.`:                                        `{deny, all, pubsub, ["#"]}.`,
-		`{maybe, all, all, all}.`:                                                `{deny, all, pubsub, ["#"]}.`,
-		`{allow, all`:                                                            "{deny, all}.",
+		`{allow, {ipaddrs, ["10.0.0.1", "::1"]}, all, ["eq a/#"]}.`:                          `{allow, {'or', [{ipaddr, "10.0.0.1"}, {ipaddr, "::1"}]}, pubsub, [{eq, "a/#"}]}.`,
+		`{allow, all, {publish, [{qos, 1}]}, ["a"]}.`:                                        "",
+		`{allow, all, {publish, [{retain, false}]}, ["a"]}.`:                                 "",
+		`{deny, all, {publish, [{retain, true}]}, ["a"]}.`:                                   `{deny, all, publish, ["a"]}.`,
+		`{allow, {'and', [all, {zone, "a"}]}, all, ["a"]}.`:                                  "",
+		`{allow, {'or', [{user, "u"}, {zone, "a"}]}, all, ["a"]}.`:                           `{allow, {'or', [{user, "u"}]}, pubsub, ["a"]}.`,
+		`{deny, {'and', [{user, "u"}, {clientid, {re, "(?=x)"}}]}, all, ["a"]}.`:             `{deny, {'and', [{user, "u"}, all]}, pubsub, ["a"]}.`,
+		`{allow, all, all, [{eq, "a/%c"}, "${zone}/b", "${other}/${client_attrs.a}", "c"]}.`: `{allow, all, pubsub, ["c"]}.`,
+		`{deny, all, all, ["${other.x}"]}.`:                                                  `{deny, all, pubsub, ["#"]}.`,
+		`{maybe, all, all, all}.`:                                                            `{deny, all, pubsub, ["#"]}.`,
+		`{allow, all`:                                                                        "{deny, all}.",
 	}) {
 		inv := read(t, write(t, tree{"acl.conf": "{deny, {username, \"x\"}, all, []}.\n" + rule}), "acl.conf")
 		_, got, _ := strings.Cut(inv.Rules, "\n")
@@ -215,6 +215,14 @@ func TestEMQX5RulesNeverAllowMore(t *testing.T) {
 			hasRows(t, inv, "MISSING")
 		}
 	}
+}
+
+func TestEMQX5UnknownPlaceholderIsText(t *testing.T) {
+	inv := read(t, write(t, tree{"acl.conf": `{allow, all, all, ["${site}/${clientid}"]}.`}), "acl.conf")
+	_, got, _ := strings.Cut(inv.Rules, "\n")
+	equal(t, "the rules", strings.TrimSpace(got), `{allow, all, pubsub, ["${$}{site}/${clientid}"]}.`)
+	isClean(t, inv)
+	hasRows(t, inv, "matches only that very text")
 }
 
 func TestEMQX5DamagedExport(t *testing.T) {

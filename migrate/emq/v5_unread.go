@@ -70,7 +70,7 @@ const major5 = `actions.*.*.local_topic actions.*.*.fallback_actions actions.*.*
 const earlierKeys5 = `
 	allow_anonymous acl_* enable_acl_cache listener zone auth acl management module modules web bridge os_mon vm_mon flapping_detect_policy
 	mqtt.allow_anonymous mqtt.acl_* cluster.discovery dashboard.default_user dashboard.listener retainer.storage_type
-	retainer.max_retained_messages retainer.expiry_interval broker.sys_* plugins.loaded* plugins.etc_dir`
+	retainer.max_retained_messages retainer.expiry_interval limiter.client broker.sys_* plugins.loaded* plugins.etc_dir`
 
 // keyPatterns compiles a list of patterns. suffix is an expression for what may follow one.
 func keyPatterns(list, suffix string) func() *regexp.Regexp {

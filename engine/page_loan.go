@@ -36,6 +36,9 @@ func (l *loan) record() StoredPage { return StoredPage{Data: []byte(l.borrower)}
 const (
 	// maxBorrowedRead is the size of the pages from which a request asks for no more.
 	maxBorrowedRead = 2 << 20
+	// maxServedReads is how many such requests a lender answers at a time. Each takes several times that size in memory, and all other
+	// nodes ask a guest at once.
+	maxServedReads = 2
 )
 
 var (
@@ -308,6 +311,12 @@ func (p *pager) isLost(src *pagefile.Source) bool {
 
 // serveRead answers requestRead. A page that is lost has the length 0.
 func (p *pager) serveRead(ctx context.Context, c *pagefile.Fields) (places []byte, err error) {
+	select {
+	case p.serving <- struct{}{}: // the holders read only this node's own files, so they wait for no other lender
+		defer func() { <-p.serving }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	var pages []*queue.PageCopy
 	var found []bool
 	p.mu.Lock()

@@ -88,7 +88,8 @@ type pager struct {
 
 	backupGarbage atomic.Int64 // bytes of page files that only backups keep
 
-	loaded loadedMessages
+	loaded  loadedMessages
+	serving chan struct{} // has an element for each request of a borrower that is being answered
 
 	pagingOut, tidying, lending task
 	timer                       timer // see fire
@@ -134,6 +135,7 @@ func (p *pager) init(e *Engine, store Store, budget int64) {
 	p.store, _ = store.(PageStore)
 	p.sessions, p.files, p.borrowed, p.loans = map[*Session]struct{}{}, map[uint64]*pagefile.Source{}, map[pagefile.LoanRef]*pagefile.Source{}, map[uint64]*loan{}
 	p.backups = map[*backupPin]struct{}{}
+	p.serving = make(chan struct{}, maxServedReads)
 	p.pagingOut.init(e, p.pageOut)
 	p.tidying.init(e, p.tidy)
 	p.lending.init(e, p.serveLoans)

@@ -116,6 +116,10 @@ func (e *Engine) WillMemory() int64 {
 // few full ones, the tail of its queue, and the writer's copy of that tail. The part failover-three of clusterbench checks it.
 const memoryPerSubscriber = 4608
 
+// memoryPerBurst is what it takes besides, whatever the size of the fleet: the buffers for page files and for the journal's copies. The part
+// failover-five checks it.
+const memoryPerBurst = 16 << 20
+
 // BroadcastMemory estimates how many more bytes the queues take during a burst to the filter that has the most subscribers.
 func (e *Engine) BroadcastMemory() int64 {
 	p, largest := &e.links.pace, 0
@@ -129,5 +133,5 @@ func (e *Engine) BroadcastMemory() int64 {
 	}
 	_, sessions := e.page(dimSession, 0, 0)
 	subscribers := min(2*largest, sessions) // an audience is rounded down to a power of two
-	return max(int64(subscribers)*memoryPerSubscriber-int64(e.Backlog().Stats().Pages)*memoryPage, 0)
+	return memoryPerBurst + max(int64(subscribers)*memoryPerSubscriber-int64(e.Backlog().Stats().Pages)*memoryPage, 0)
 }

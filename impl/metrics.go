@@ -196,7 +196,7 @@ func (c *brokerCollector) store(ch chan<- prometheus.Metric, st admin.Storage) {
 	send(prometheus.GaugeValue, "uncommitted_bytes", "Bytes of changes that are not committed yet.", float64(st.Staged-st.Committed))
 	send(prometheus.CounterValue, "committed_bytes_total", "Bytes of changes committed to the store.", float64(st.CommittedBytes))
 	send(prometheus.CounterValue, "rewritten_bytes_total", "Bytes rewritten by compaction.", float64(st.RewrittenBytes))
-	send(prometheus.CounterValue, "syncs_total", "Number of disk syncs.", float64(st.Syncs))
+	send(prometheus.CounterValue, "syncs_total", "Number of disk syncs of the store, without those of the copies that the node holds for other nodes.", float64(st.Syncs))
 	send(prometheus.CounterValue, "sync_seconds_total", "Total time spent in disk syncs.", st.SyncTime.Seconds())
 	send(prometheus.CounterValue, "faults_total", "Number of failed writes and syncs.", float64(st.Faults))
 	histogram := func(name, text string, d admin.Distribution, unit float64) {

@@ -212,8 +212,8 @@ func clientCommands() *cobra.Command {
 	return root
 }
 
-// parseMainCommand checks a command of package main by asking the binary for its help. These commands have no
-// positional arguments, so the words before the first flag must be the name of the command that the help describes.
+// parseMainCommand checks a command of package main by asking the binary for its help. The words before the first flag
+// must be the name of the command that the help describes, and a file if the command takes one.
 func parseMainCommand(t *testing.T, args []string) error {
 	if args[0] == "help" {
 		args = args[1:]
@@ -224,6 +224,9 @@ func parseMainCommand(t *testing.T, args []string) error {
 	}
 	if i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }); i >= 0 {
 		args = args[:i]
+	}
+	if n := len(args) - 1; n > 0 && strings.Contains(string(help), "Usage:\n  lacewing "+strings.Join(args[:n], " ")+" [file]") {
+		return nil
 	}
 	if usage := strings.TrimSpace("lacewing " + strings.Join(args, " ")); !strings.Contains(string(help), "Usage:\n  "+usage) {
 		return fmt.Errorf("unknown command %q", usage)

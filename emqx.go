@@ -4,8 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/ctl/legacy"
 	"github.com/lacewing-mqtt/lacewing/node"
@@ -22,6 +26,24 @@ func emqxArguments(args []string) (rest []string, ok bool) {
 	return nil, false
 }
 
+// findEMQXFile returns the path of the emqx.conf that EMQX's start script would read in the place of program, or "" if there is none.
+func findEMQXFile(program string) string {
+	if dir := os.Getenv("EMQX_ETC_DIR"); dir != "" {
+		return filepath.Join(dir, "emqx.conf")
+	}
+	dirs := []string{"etc", "/etc/emqx"}
+	if link, err := exec.LookPath(program); err == nil {
+		dirs = slices.Insert(dirs, 0, filepath.Join(filepath.Dir(link), "..", "etc"))
+	}
+	for _, dir := range dirs {
+		path := filepath.Join(dir, "emqx.conf")
+		if _, err := os.Stat(path); !config.IsAbsent(path, err) {
+			return path
+		}
+	}
+	return ""
+}
+
 // runEMQX runs the commands of EMQX's start script that containers use, and returns the exit code.
 func runEMQX(args []string, stdout, stderr io.Writer) int {
 	switch command := append(args, "")[0]; command {
@@ -30,7 +52,7 @@ func runEMQX(args []string, stdout, stderr io.Writer) int {
 	case "check_config":
 		return run([]string{"config", "check"}, stdout, stderr)
 	case "ctl":
-		return legacy.Run(append([]string{"emqx_ctl"}, args[1:]...), stdout, stderr)
+		return legacy.Run(append([]string{legacy.EMQX5}, args[1:]...), stdout, stderr)
 	case "ping":
 		// Nodes that wait for each other's health check could never form a cluster if this waited for readiness.
 		if err := (apiclient.Target{}).CheckLive(context.Background()); err != nil {

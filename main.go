@@ -40,6 +40,9 @@ func main() {
 		os.Exit(legacy.Run(os.Args, os.Stdout, os.Stderr))
 	}
 	if args, ok := emqxArguments(os.Args); ok {
+		if os.Getenv(emqFilesVariable) == "" { // only the image sets it
+			_ = os.Setenv(emqFilesVariable, findEMQXFile(os.Args[0])) // the name is valid
+		}
 		os.Exit(runEMQX(args, os.Stdout, os.Stderr))
 	}
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))

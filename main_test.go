@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -74,4 +75,21 @@ func TestCommandLine(t *testing.T) {
 			t.Errorf("docs/reference/config.md is not what lacewing config reference prints (exit code %d)", code)
 		}
 	})
+}
+
+func TestLinkNamedEMQXFindsItsFile(t *testing.T) {
+	root := t.TempDir()
+	t.Chdir(t.TempDir())
+	program, want := filepath.Join(root, "bin", "emqx"), filepath.Join(root, "etc", "emqx.conf")
+	for _, name := range []string{program, want} {
+		if err := errors.Join(os.Mkdir(filepath.Dir(name), 0o700), os.WriteFile(name, nil, 0o700)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for dir, want := range map[string]string{"": want, "other": filepath.Join("other", "emqx.conf")} {
+		t.Setenv("EMQX_ETC_DIR", dir)
+		if got := findEMQXFile(program); got != want {
+			t.Errorf("with EMQX_ETC_DIR=%s: got %q, want %q", dir, got, want)
+		}
+	}
 }

@@ -26,7 +26,10 @@ const (
 	emq3 release = 3 // 3.0.1
 )
 
-var names = map[string]release{"emqx_ctl": emq3, "emqttd_ctl": emq2, "emq_ctl": emq2}
+var names = map[string]release{"emqx_ctl": emq3, "emqttd_ctl": emq2, "emq_ctl": emq2, EMQX5: emq3}
+
+// EMQX5 is the name of the tool in EMQX 5. It has the commands of EMQ X 3 here, but prints the status as EMQX 5 does.
+const EMQX5 = "emqx ctl"
 
 // Is reports whether path, the name by which the program was run, is one of EMQ's tools.
 func Is(path string) bool { return names[filepath.Base(path)] != 0 }
@@ -36,6 +39,7 @@ type call struct {
 	context.Context
 	*apiclient.Node
 	release release
+	name    string   // by which the program was run
 	words   []string // the arguments, without the program name
 	self    string   // name of the node
 	out     bytes.Buffer
@@ -61,7 +65,7 @@ var plugins = map[string]string{
 // Run runs a command and returns its exit code. args[0] is the name by which the program was run.
 func Run(args []string, stdout, stderr io.Writer) int {
 	name, args := filepath.Base(args[0]), args[1:]
-	c := &call{Context: context.Background(), release: names[name], words: args}
+	c := &call{Context: context.Background(), release: names[name], name: name, words: args}
 	n, err := apiclient.Target{}.Connect()
 	if err == nil {
 		c.Node = n
@@ -78,14 +82,14 @@ func Run(args []string, stdout, stderr io.Writer) int {
 	for i, arg := range args {
 		n.CheckText(fmt.Sprintf("argument %d", i+1), arg)
 	}
-	code := c.dispatch(name, args)
+	code := c.dispatch(args)
 	if _, err := stdout.Write(c.out.Bytes()); err != nil {
 		return 1
 	}
 	return code
 }
 
-func (c *call) dispatch(name string, args []string) (exit int) {
+func (c *call) dispatch(args []string) (exit int) {
 	loaded, err := apiclient.Fetch[nodeapi.PluginList](c.Control.ListPlugins(c))
 	if err != nil {
 		return c.printRPCError(err)
@@ -108,7 +112,7 @@ func (c *call) dispatch(name string, args []string) (exit int) {
 		}
 	}
 	if len(candidates) == 0 {
-		c.printf("Usage: %s\n", name)
+		c.printf("Usage: %s\n", c.name)
 		last := ""
 		for _, one := range known {
 			if first, _, _ := strings.Cut(one.use, " "); first != last {

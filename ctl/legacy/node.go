@@ -25,6 +25,10 @@ func (c *call) product() (app, version, description string) {
 }
 
 func (c *call) status([]string) error {
+	if c.name == EMQX5 {
+		c.printf("Node %s 5.8.9 is started\n", atom(c.self))
+		return nil
+	}
 	app, version, _ := c.product()
 	c.printf("Node %s is started\n%s %s is running\n", atom(c.self), app, version)
 	return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/spelling"
 )
 
 // This file decides what the Lacewing API does with the names of fields and parameters that its document does not have.
@@ -215,7 +216,7 @@ func meantName(name string, known []string) (meant string) {
 		case len(to) < 3, len(to) == 3 && len(folded) == 3 && !isAnagram(folded, to): // one other letter makes another word
 			allowed = 0
 		}
-		if d := editDistance(folded, to); d <= allowed && d < best {
+		if d := spelling.Distance(folded, to); d <= allowed && d < best {
 			meant, best = k, d
 		}
 	}
@@ -237,25 +238,4 @@ func foldName(name string) string {
 
 func isAnagram(a, b string) bool {
 	return slices.Equal(slices.Sorted(slices.Values([]byte(a))), slices.Sorted(slices.Values([]byte(b))))
-}
-
-// editDistance counts the insertions, deletions, substitutions and exchanges of adjacent bytes that turn a into b.
-func editDistance(a, b string) int {
-	d := make([][]int, len(a)+1)
-	for i := range d {
-		d[i] = make([]int, len(b)+1)
-		for j := range d[i] {
-			switch {
-			case i == 0 || j == 0:
-				d[i][j] = i + j
-			case a[i-1] == b[j-1]:
-				d[i][j] = d[i-1][j-1]
-			case i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1]:
-				d[i][j] = 1 + min(d[i-2][j-2], d[i-1][j], d[i][j-1])
-			default:
-				d[i][j] = 1 + min(d[i-1][j-1], d[i-1][j], d[i][j-1])
-			}
-		}
-	}
-	return d[len(a)][len(b)]
 }

@@ -192,6 +192,8 @@ func (n *Node) logACL() {
 		log.Error("rejecting all clients", "err", set.invalid)
 	case set.file == "":
 		log.Info("no ACL file: using the built-in access rules", "key", config.ACLFileKey, "looked_for", n.defaultACLPaths())
+	case set.Len() == 0 && n.Config().IsTranslatedFile(config.ACLFileKey):
+		log.Info("the configuration of EMQX 5 has no local access rules", "acl_nomatch", n.Config().String("mqtt.acl_nomatch"))
 	case set.Len() == 0:
 		log.Warn("ACL file contains no rules: acl_nomatch applies unless a plugin decides", "file", set.file, "acl_nomatch", n.Config().String("mqtt.acl_nomatch"))
 	default:

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -64,7 +65,8 @@ func (n *Node) announceFiles() {
 		}
 	}
 	for _, name := range acls {
-		if isUnused(name, n.acl.current.Load().file) {
+		isTranslated := slices.ContainsFunc(n.LoadedConfig().Translation().Files, func(read string) bool { return !isUnused(name, read) })
+		if !isTranslated && isUnused(name, n.acl.current.Load().file) {
 			log.Warn("ACL file is not in use: name it in mqtt.acl_file", "file", absolute(name))
 		}
 	}

@@ -29,6 +29,9 @@ func objects(v any) []object {
 // text returns the first of the named fields that is a string, a number or a boolean.
 func (o object) text(names ...string) string {
 	for _, name := range names {
+		if _, isList := peek(o[name]).([]any); isList { // it stays unread
+			continue
+		}
 		switch v := use(o[name]).(type) {
 		case string:
 			return v
@@ -39,6 +42,14 @@ func (o object) text(names ...string) string {
 		}
 	}
 	return ""
+}
+
+// textOr is like text for a field that has a default. An empty text does not select the default.
+func (o object) textOr(name, unset string) string {
+	if o[name] == nil {
+		return unset
+	}
+	return o.text(name)
 }
 
 // optional is like text, but returns "" for "undefined".

@@ -360,7 +360,7 @@ func (v *reader5) parseLayers() error {
 				return readText(file, maxFile)
 			}
 			if v.firstSeen("include", name) { // EMQX ignores a missing file, but this may be an incomplete copy
-				v.list(inventory.Settings, name, open("an included file was not found, and it may restrict clients", "add the file, or remove the include"))
+				v.list(inventory.Settings, name, open("an included file was not found (wildcards are not expanded), and it may restrict clients", "add the file, or remove the include"))
 			}
 			return "", nil
 		})
@@ -418,6 +418,9 @@ func (v *reader5) finish(ctx context.Context) (*inventory.Inventory, error) {
 		v.reportNodeSettings()
 	}
 	v.translateRuleEngine()
+	if v.start != nil {
+		v.rejectInvalidValues()
+	}
 	v.reportUnread()
 	v.reportUncovered()
 	for v.dropInconsistent() {

@@ -66,7 +66,8 @@ func (v *reader5) translateUsers(authenticator object, result outcome) {
 	} else {
 		v.put("authentication", "auth.user.anonymous", "ignore")
 	}
-	defer authenticator.skip("password_hash_algorithm", "bootstrap_file", "bootstrap_type")
+	authenticator.skip("bootstrap_file", "bootstrap_type")
+	algorithm.skip(hashKeys5...)
 	add := func(source, name string, p inventory.Password, super bool) {
 		v.addLogin(source, as, name, p, super, result)
 	}
@@ -88,10 +89,10 @@ func (v *reader5) translateUsers(authenticator object, result outcome) {
 	}
 	v.count(inventory.Users, "stored device passwords", 0, elsewhere("not in these sources", withExport))
 	const shipped = "auth-built-in-db-bootstrap.csv"
-	name := cmp.Or(authenticator.text("bootstrap_file"), "${EMQX_ETC_DIR}/"+shipped)
+	name := authenticator.textOr("bootstrap_file", "${EMQX_ETC_DIR}/"+shipped)
 	file := v.locate5(name)
 	if file == "" {
-		if filepath.Base(name) != shipped {
+		if name != "" && filepath.Base(name) != shipped {
 			v.list(inventory.Users, name, left("the bootstrap file was not found, so its users are not created", ""))
 		}
 		return
@@ -105,7 +106,11 @@ func (v *reader5) translateUsers(authenticator object, result outcome) {
 		if authenticator.text("bootstrap_type") == "hash" {
 			p = password5(algorithm, u.text("password_hash"), u.text("salt"))
 		}
-		add(filepath.Base(file), u.text("user_id"), p, u.is("is_superuser"))
+		source := filepath.Base(file)
+		if len(p.Hash) == 0 { // the report names the user
+			source += fmt.Sprintf(" user %.100s", u.text("user_id"))
+		}
+		add(source, u.text("user_id"), p, u.is("is_superuser"))
 	}
 }
 
@@ -136,6 +141,9 @@ func readBootstrapUsers(file string) ([]object, error) {
 	}
 	return users, err
 }
+
+// hashKeys5 are the keys of a password_hash_algorithm.
+var hashKeys5 = []string{"name", "salt_position", "salt_rounds", "mac_fun", "iterations", "dk_length"}
 
 // password5 parses a stored password. Hash is empty if the password does not fit the algorithm.
 func password5(algorithm object, stored, salt string) inventory.Password {

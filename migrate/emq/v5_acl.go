@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -111,25 +112,34 @@ func (v *reader5) ruleFile(ctx context.Context, source object) (string, error) {
 	if file := v.locate5(cmp.Or(source.text("path"), "etc/acl.conf")); file != "" {
 		return readText(file, acl.MaxSize)
 	}
+	if v.start != nil {
+		return "", errors.New(source.text("path") + " was not found")
+	}
 	return "", errNoRuleFile
 }
 
 func (v *reader5) writeFileRules(ctx context.Context, out *strings.Builder, source object) {
 	text, err := v.ruleFile(ctx, source)
+	file := path.Base(cmp.Or(source.text("path"), "acl.conf"))
+	source.skip("rules")
 	var rules []any
 	if err == nil {
 		rules, err = term.Parse(text)
 	}
 	if err != nil {
 		out.WriteString(denyAll)
-		v.count(inventory.Rules, "acl.conf", 1, changed("{deny, all} takes the place of the file, which cannot be read: "+err.Error(), "provide the file and run the plan again").asMissing())
+		why := "{deny, all} takes the place of the file, which cannot be read: "
+		if v.start != nil {
+			why = "the access rules cannot be read: "
+		}
+		v.count(inventory.Rules, file, 1, changed(why+err.Error(), "correct or provide the file, and run the plan again").asMissing())
 	}
 	for i, t := range rules {
 		rule := rule5{term.At(t, 0), term.At(t, 1), term.At(t, 2), term.At(t, 3)}
 		if parts, _ := t.(term.Tuple); len(parts) == 2 {
-			rule.action, rule.topics = atomAll, term.List{"#"}
+			rule.action, rule.topics = atomAll, atomAll
 		}
-		v.writeRule(out, "acl.conf", fmt.Sprint("rule ", i+1, " of acl.conf"), rule)
+		v.writeRule(out, file, fmt.Sprint("rule ", i+1, " of ", file), rule)
 	}
 }
 
@@ -246,7 +256,18 @@ func (v *reader5) writeRule(out *strings.Builder, source, name string, r rule5) 
 	who, exact := condition5(r.who, allow)
 	action, unconditional := action5(r.action)
 	list, isList := r.topics.(term.List)
-	exact = exact && unconditional && isList && (allow || r.permission == term.Atom("deny"))
+	if r.topics == atomAll {
+		list, isList = term.List{"#", "$SYS/#"}, true
+	}
+	var obstacle string // the first part that has no exact translation
+	switch {
+	case !isList, !allow && r.permission != term.Atom("deny"):
+		obstacle = "the malformed permission or list of topics"
+	case !exact:
+		obstacle = "the condition " + inexactCondition5(r.who)
+	case !unconditional:
+		obstacle = "the action, or its condition on the QoS or the retain flag,"
+	}
 	var topics []string
 	for _, t := range list {
 		if escaped, hasText := escapeUnknown5(t); hasText {
@@ -254,25 +275,33 @@ func (v *reader5) writeRule(out *strings.Builder, source, name string, r rule5) 
 			v.list(inventory.Rules, name, changed("a topic has a placeholder that EMQX does not know, so it matches only that very text",
 				"use ${username}, ${clientid} or ${cert_common_name}"))
 		}
+		if text, isText := t.(string); isText && v.known && v.hasOneZone() && !strings.HasPrefix(text, "eq ") {
+			t = strings.ReplaceAll(text, "${zone}", "default")
+		}
 		filter, ok := topic5(t)
-		exact = exact && ok
 		if ok {
 			topics = append(topics, filter)
-		} else if !allow {
+			continue
+		}
+		obstacle = cmp.Or(obstacle, fmt.Sprintf("the topic %.100q", cmp.Or(field(t, 1), term.Text(t))))
+		if !allow {
 			topics = append(topics, `"#"`)
 		}
 	}
 	if !allow && !isList {
 		topics = []string{`"#"`}
 	}
-	verdict, f := "deny", changed("a node cannot express a condition of these deny rules, such as a QoS or a retain flag, so they deny more", "check the rules in acl.conf").asMissing()
+	verdict, f := "deny", changed("a node cannot express "+obstacle+" in these deny rules, so they deny more", "check the rules in acl.conf").asMissing()
 	if allow {
-		verdict, f = "allow", missing("a node cannot express a condition of these allow rules, such as a QoS or a retain flag, so they allow less or nothing", "add suitable rules to acl.conf")
+		verdict, f = "allow", missing("a node cannot express "+obstacle+" in these allow rules, so they allow less or nothing", "add suitable rules to acl.conf")
 	}
+	exact = obstacle == ""
 	if attribute := v.undefinedAttribute(who + strings.Join(topics, " ")); attribute != "" {
 		exact, f = false, missing("nothing gives clients the attribute "+attribute+", which these rules use", "define it in mqtt.client_attrs_init, or remove the rules")
 	}
-	if who != "" && len(topics) > 0 && (unconditional || !allow) {
+	if exact && who == "all" && action == "pubsub" && r.topics == atomAll {
+		fmt.Fprintf(out, "{%s, all}.\n", verdict)
+	} else if who != "" && len(topics) > 0 && (unconditional || !allow) {
 		fmt.Fprintf(out, "{%s, %s, %s, [%s]}.\n", verdict, who, action, strings.Join(topics, ", "))
 	}
 	if exact {
@@ -280,6 +309,26 @@ func (v *reader5) writeRule(out *strings.Builder, source, name string, r rule5) 
 	} else {
 		v.list(inventory.Rules, name, f)
 	}
+}
+
+// inexactCondition5 names the first part of a condition that has no exact translation.
+func inexactCondition5(t any) string {
+	kind := cmp.Or(field(t, 0), term.Text(t))
+	if parts, _ := term.At(t, 1).(term.List); kind == "and" || kind == "or" {
+		for _, part := range parts {
+			if _, exact := condition5(part, true); !exact {
+				return inexactCondition5(part)
+			}
+		}
+	}
+	return fmt.Sprintf("{%.40s, ...}", kind)
+}
+
+// mayDenyDelayed reports whether the translated rules may deny a topic that begins with $delayed/, although none of them names it.
+func (v *reader5) mayDenyDelayed() bool {
+	return !strings.Contains(v.Rules, `"$delayed/`) && (v.Settings["mqtt.acl_nomatch"] == "deny" && !strings.Contains(v.Rules, "{allow, all}.") ||
+		strings.Contains(v.Rules, denyAll) || slices.ContainsFunc(v.backends.sources, func(source string) bool { return source != localRules }) ||
+		slices.ContainsFunc(summarize(v.Rules), func(r ruleSummary) bool { return !r.allow && slices.ContainsFunc(r.filters, startsWithWildcard) }))
 }
 
 // condition5 translates the clients of a rule. If exact is false, the result covers fewer clients for an allow rule and

@@ -23,6 +23,7 @@ type backend5 struct {
 	isLogin  bool // it is an authenticator
 	plugin   string
 	prefix   string            // of the plugin's keys, with the final dot
+	origins  map[string]string // EMQX's name for each key
 	values   map[string]string // keys on which an authenticator and a source of one plugin must agree
 	files    map[string]string // likewise, for certificates and keys
 	tuning   map[string]string // keys that get the first nonempty value
@@ -94,10 +95,17 @@ func (v *reader5) translateChain() (builtIn object) {
 		} else if backend != "" && kind != "jwt" {
 			kind += ":" + backend
 		}
-		if kind == "built_in_database" {
+		var err error
+		switch {
+		case a.text("precondition") != "":
+			err = errors.New("it has a precondition, without which it would apply to all clients")
+		case kind == "built_in_database":
 			builtIn = a
 			v.backends.logins = append(v.backends.logins, "auth_"+cmp.Or(a.text("user_id_type"), "username"))
-		} else if err := v.addBackend(name, kind, true, a); err != nil {
+		default:
+			err = v.addBackend(name, kind, true, a)
+		}
+		if err != nil {
 			a.skip()
 			failures = append(failures, failure{name, err})
 			continue
@@ -135,6 +143,7 @@ func (v *reader5) addBackend(name, kind string, isLogin bool, o object) error {
 		chain, category = &all.logins, inventory.Plugins
 	}
 	k.translate(b, o)
+	b.noteOrigins(name)
 	b.validate()
 	switch earlier := all.byPlugin[b.plugin]; {
 	case slices.Contains(*chain, b.plugin):
@@ -165,6 +174,17 @@ func (b *backend5) fail(format string, args ...any) {
 	}
 }
 
+// noteOrigins credits each key to the field of the same name, or else to the whole backend.
+func (b *backend5) noteOrigins(name string) {
+	b.origins = map[string]string{}
+	for _, key := range slices.Concat(sorted(b.values), sorted(b.tuning), b.off) {
+		b.origins[key] = name
+		if _, hasField := b.v.sources[name+"."+key]; hasField {
+			b.origins[key] += "." + key
+		}
+	}
+}
+
 func (b *backend5) validate() {
 	for _, values := range []map[string]string{b.values, b.tuning} {
 		for _, key := range sorted(values) {
@@ -185,6 +205,11 @@ func (b *backend5) merge(earlier *backend5) {
 		}
 		maps.Copy(pair[0], pair[1])
 	}
+	for key, name := range earlier.origins {
+		if b.origins[key] == "" || earlier.values[key]+earlier.tuning[key] != "" {
+			b.origins[key] = name
+		}
+	}
 	for key, value := range earlier.tuning {
 		b.tuning[key] = cmp.Or(value, b.tuning[key])
 	}
@@ -201,12 +226,12 @@ func (v *reader5) finishBackends() {
 		for key, value := range b.values {
 			// An empty value must replace a default, such as a sample query or URL.
 			if k, _, _ := v.table.Lookup(b.prefix + key); value == "" && k.Default != "" {
-				v.Settings[b.prefix+key], v.origins[b.prefix+key] = "", setting{source: "configuration", name: b.prefix + key, outcome: whole}
+				v.Settings[b.prefix+key], v.origins[b.prefix+key] = "", setting{source: "configuration", name: b.origins[key], outcome: whole}
 			}
-			v.put(b.prefix+key, b.prefix+key, value)
+			v.put(b.origins[key], b.prefix+key, value)
 		}
 		for key, value := range b.tuning {
-			v.put(b.prefix+key, b.prefix+key, value)
+			v.put(b.origins[key], b.prefix+key, value)
 		}
 		for _, key := range sorted(b.files) {
 			if b.files[key] != "" {
@@ -256,7 +281,7 @@ func (b *backend5) placeholders(text string, more ...string) string {
 			return "${" + name + "}"
 		case name == "proto_name":
 			return "mqtt"
-		case name == "zone" && !slices.ContainsFunc(sorted(b.v.config.at("zones")), func(zone string) bool { return zone != "default" }):
+		case name == "zone" && b.v.hasOneZone():
 			return "default"
 		case b.plugin == "auth_http" && !slices.Contains(unfilled5, name):
 			b.literals = append(b.literals, written)
@@ -265,6 +290,11 @@ func (b *backend5) placeholders(text string, more ...string) string {
 		b.fail("the placeholder %.40s cannot be filled in", written)
 		return ""
 	})
+}
+
+// hasOneZone reports whether EMQX fills in ${zone} with "default" for every client.
+func (v *reader5) hasOneZone() bool {
+	return !slices.ContainsFunc(sorted(v.config.at("zones")), func(zone string) bool { return zone != "default" })
 }
 
 // required returns a field that EMQX does not start without.

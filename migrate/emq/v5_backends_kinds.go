@@ -50,7 +50,8 @@ func (b *backend5) translateHTTP(o object) {
 		}
 	}
 	b.tuning["request.timeout"] = duration5(cmp.Or(o.text("request_timeout"), timeout))
-	o.skip("ssl", "pool_size", "pool_type", "connect_timeout", "enable_pipelining", "max_retries", "retry_interval", "max_inactive")
+	o.at("ssl").skipUnused() // the URL decides
+	o.skip("pool_size", "pool_type", "connect_timeout", "enable_pipelining", "max_retries", "retry_interval", "max_inactive")
 }
 
 // texts returns a field whose value is an object of texts.
@@ -92,7 +93,8 @@ func (b *backend5) translateJWT(o object) {
 	b.values["from"] = cmp.Or(o.text("from"), "password")
 	b.values["acl_claim_name"] = cmp.Or(o.text("acl_claim_name"), "acl")
 	b.values["disconnect_after_expire"] = cmp.Or(o.text("disconnect_after_expire"), "true")
-	o.skip("algorithm", "pool_size", "ssl")
+	o.skip("algorithm", "pool_size", "refresh_interval", "secret_base64_encoded")
+	o.at("ssl").skipUnused()
 
 	claims := map[string]string{}
 	if list, isList := plain(o["verify_claims"]).([]any); isList {
@@ -160,8 +162,6 @@ func (b *backend5) translateConnection(o object, tlsPrefix string) {
 	b.values["password"], b.values["ssl"] = b.secret(o.text("password")), strconv.FormatBool(usesTLS)
 	if usesTLS {
 		b.translateTLS(tlsPrefix, o.at("ssl"))
-	} else {
-		o.skip("ssl")
 	}
 	b.tuning["pool"] = o.text("pool_size")
 	o.skip("auto_reconnect", "disable_prepared_statements")
@@ -186,6 +186,6 @@ func (b *backend5) translateHash(algorithm object) {
 	if _, err := password.ParseForm(name); err != nil {
 		b.fail("its password_hash_algorithm is not supported: %w", err)
 	}
-	algorithm.skip("salt_rounds")
+	algorithm.skip(hashKeys5...)
 	b.values["password_hash"] = name
 }

@@ -37,7 +37,7 @@ func variables5(environ map[string]string) (all []variable5) {
 	for _, name := range sorted(environ) {
 		path := slices.DeleteFunc(strings.Split(strings.ToLower(strings.TrimPrefix(name, variablePrefix)), "__"), func(level string) bool { return level == "" })
 		isOfOtherProgram := len(path) == 1 && !strings.ContainsAny(environ[name], "[{") // such as EMQX_API_KEY
-		if strings.HasPrefix(name, variablePrefix) && len(path) > 0 && slices.Contains(roots5, path[0]) && !isOfOtherProgram {
+		if strings.HasPrefix(name, variablePrefix) && len(path) > 0 && (slices.Contains(roots5, path[0]) || isStraySection(path[0], 0)) && !isOfOtherProgram {
 			all = append(all, variable5{name, path, environ[name]})
 		}
 	}

@@ -27,7 +27,9 @@ func track(v any) any {
 	case []any:
 		if slices.ContainsFunc(v, func(e any) bool { return asObject(e) != nil }) {
 			for _, e := range v {
-				track(asObject(e))
+				if fields, isObject := e.(map[string]any); isObject {
+					track(fields)
+				}
 			}
 			return v
 		}

@@ -77,6 +77,7 @@ var plainKeys5 = []struct {
 	value        func(string) string
 }{
 	{"mqtt.max_packet_size", "mqtt.max_packet_size", nil},
+	{"authorization.include_mountpoint", "mqtt.acl_include_mountpoint", nil},
 	{"authorization.cache.enable", "mqtt.cache_acl", nil},
 	{"authorization.cache.max_size", "acl_cache_max_size", nil},
 	{"authorization.cache.ttl", "acl_cache_ttl", duration5},

@@ -137,6 +137,10 @@ func (v *reader5) translateMessaging() {
 	v.take("emqx_delayed", inventory.Delayed, 4, func(t term.Tuple) { v.delayedRecord("emqx_delayed", term.Tuple{t[0], t[1], t[3]}) })
 	if v.config.at("delayed").isEnabled() {
 		v.loadPlugin("delayed_publish")
+		if v.mayDenyDelayed() {
+			v.list(inventory.Rules, "delayed", changed("a publish to $delayed/SECONDS/TOPIC needs permission for that whole topic too; EMQX checks only TOPIC",
+				`if clients delay messages, allow them to publish to "$delayed/#"`))
+		}
 		if limit := v.config.at("delayed").text("max_delayed_messages"); limit != "0" {
 			v.put("delayed.max_delayed_messages", "delayed_publish.max_messages", limit)
 		}
@@ -207,9 +211,9 @@ func (v *reader5) translateListeners() {
 			v.translateListener(kind, "default", nil)
 		}
 		for _, name := range sorted(named) {
-			if l := asObject(named[name]); l != nil { // a deleted default listener is a marker
+			if l := asObject(named[name]); l != nil {
 				v.translateListener(kind, name, l)
-			} else {
+			} else if peek(named[name]) == "marked_for_deletion" {
 				named.skip(name)
 			}
 		}
@@ -265,6 +269,10 @@ func (v *reader5) translateListener(kind, name string, l object) {
 	why := cmp.Or(v.translateIdentity(kind, key, zone, l), v.translateTLS(kind, theirs, key, l.at("ssl_options")))
 	if mountpoint, ok := v.mountpoint5(l.text("mountpoint")); ok {
 		v.put(theirs+".mountpoint", key+".mountpoint", mountpoint)
+		if attributeUse().MatchString(mountpoint) {
+			v.list(inventory.Settings, theirs+".mountpoint", changed("a client is rejected if an attribute in its mountpoint is missing or empty, or contains /, + or #",
+				"use one attribute for each topic level, and a listener without a mountpoint for clients that need none"))
+		}
 	} else {
 		why = "its mountpoint has a placeholder that a node cannot fill in"
 	}
@@ -281,8 +289,8 @@ func (v *reader5) translateListener(kind, name string, l object) {
 			v.put(theirs+".websocket.fail_if_no_subprotocol", "mqtt.websocket_protocol_header", "off")
 		}
 		// Without them, the clients behind a proxy on this machine would get the rules for 127.0.0.1.
-		v.put(theirs+".websocket", key+".proxy_address_header", cmp.Or(ws.text("proxy_address_header"), "x-forwarded-for"))
-		v.put(theirs+".websocket", key+".proxy_port_header", cmp.Or(ws.text("proxy_port_header"), "x-forwarded-port"))
+		v.put(theirs+".websocket", key+".proxy_address_header", ws.textOr("proxy_address_header", "x-forwarded-for"))
+		v.put(theirs+".websocket", key+".proxy_port_header", ws.textOr("proxy_port_header", "x-forwarded-port"))
 		ws.skip("check_origins", "allow_origin_absence")
 		if ws.is("check_origin_enable") {
 			v.list(inventory.Settings, theirs+".websocket.check_origin_enable", open("the WebSocket Origin header is not checked", "check it in a proxy"))
@@ -295,7 +303,11 @@ func (v *reader5) translateListener(kind, name string, l object) {
 
 func (v *reader5) disableListener(theirs, key, why string) {
 	v.Settings[key] = "off"
-	v.origins[key] = setting{name: theirs, outcome: changed("listener disabled, because "+why, "resolve that setting, then enable the listener").asMissing()}
+	f := changed("listener disabled, because "+why, "resolve that setting, then enable the listener")
+	if v.start != nil {
+		f = changed("the listener cannot be opened, because "+why, "correct or remove that setting")
+	}
+	v.origins[key] = setting{name: theirs, outcome: f.asMissing()}
 }
 
 // translateAccess translates a listener's rules for client addresses.
@@ -303,10 +315,12 @@ func (v *reader5) translateAccess(theirs, key string, l object) {
 	var rules []string
 	for _, rule := range l.list("access_rules") {
 		text, _ := rule.(string)
-		if text = strings.Join(strings.Fields(text), " "); text == "allow all" { // the default, and no later rule can match
-			break
+		for text := range strings.SplitSeq(text, ",") {
+			rules = append(rules, cmp.Or(strings.Join(strings.Fields(text), " "), "deny all"))
 		}
-		rules = append(rules, cmp.Or(text, "deny all"))
+	}
+	if i := slices.Index(rules, "allow all"); i >= 0 { // the default, and no later rule can match
+		rules = rules[:i]
 	}
 	for i, rule := range rules {
 		v.put(theirs+".access_rules", key+".access."+strconv.Itoa(i+1), rule)
@@ -347,7 +361,7 @@ func (v *reader5) translateTLS(kind, theirs, key string, o object) (why string) 
 	v.put(theirs+".verify", key+".verify", o.text("verify"))
 	if verifies {
 		v.put(theirs+".fail_if_no_peer_cert", key+".fail_if_no_peer_cert", o.text("fail_if_no_peer_cert"))
-		v.importFile5(key+".cacertfile", cmp.Or(o.text("cacertfile"), "${EMQX_ETC_DIR}/certs/cacert.pem"))
+		v.importFile5(key+".cacertfile", o.textOr("cacertfile", "${EMQX_ETC_DIR}/certs/cacert.pem"))
 	}
 	const exampleCert, exampleKey = "${EMQX_ETC_DIR}/certs/cert.pem", "${EMQX_ETC_DIR}/certs/key.pem"
 	if cert := cmp.Or(o.text("certfile"), exampleCert); isExampleCert().MatchString(cert) && v.locate5(cert) == "" {
@@ -363,6 +377,8 @@ func (v *reader5) translateTLS(kind, theirs, key string, o object) (why string) 
 	}
 	v.put(theirs+".versions", key+".tls_versions", strings.Join(texts(o.list("versions")), ","))
 	switch {
+	case !verifies && o.is("fail_if_no_peer_cert") && v.start != nil && strings.HasPrefix(theirs, "listeners."): // EMQX does not start either
+		return "fail_if_no_peer_cert needs verify = verify_peer"
 	case verifies && o.is("enable_crl_check"):
 		return "revocation lists are not downloaded; a node reads them from the listener's crlfile"
 	case verifies && o.text("verify_peer_ext_key_usage") != "":
@@ -378,7 +394,7 @@ func (v *reader5) importFile5(key, value string) {
 		v.addKeyFile(key, key, []byte(value), nil)
 		return
 	}
-	b, err := []byte(nil), errors.New(value+" was not found")
+	b, err := []byte(nil), errors.New(cmp.Or(value, "a file with an empty path")+" was not found")
 	if file := v.locate5(value); file != "" {
 		b, err = readFile(file, maxFile)
 		if v.start != nil { // the node reads the file itself, so that it can be renewed

@@ -39,7 +39,8 @@ type start struct {
 	main    string // emqx.conf, if it is in HOCON
 	data    string // EMQX's data directory
 
-	paths map[string]string // of the certificates and keys that are files, by Lacewing's key
+	hasRules bool              // acl.conf has the syntax of EMQX 5
+	paths    map[string]string // of the certificates and keys that are files, by Lacewing's key
 }
 
 func (s *start) fault(source, key, reason string) {
@@ -106,7 +107,7 @@ func (s *start) findMain(o *config.LoadOptions) (isEarlier bool) {
 	}
 	s.etc, _ = filepath.Abs(cmp.Or(s.etc, s.environ["EMQX_ETC_DIR"], "etc")) // without a working directory, it has no files
 	if isHOCON {
-		s.main, o.File, o.Brought = main, "", nil
+		s.main, o.File, o.Brought = filepath.Join(s.etc, filepath.Base(main)), "", nil
 	}
 	return !isHOCON && strings.HasPrefix(filepath.Base(main), "emq") && hasContent(text)
 }
@@ -155,9 +156,10 @@ func (s *start) findFiles(v *reader5) (found []string) {
 		}
 	}
 	s.Files = slices.Clone(found)
-	if path := filepath.Join(s.etc, "acl.conf"); filepath.Base(s.own.File()) == "emqx.conf" && !exists(s.own.File()) { // mounted alone
+	main, _ := readText(s.own.File(), maxFile)                                                                     // config.Load reports the error
+	if path := filepath.Join(s.etc, "acl.conf"); filepath.Base(s.own.File()) == "emqx.conf" && !hasContent(main) { // only the rules show the release
 		if rules, _ := readText(path, maxFile); emqx5Rules().MatchString(rules) {
-			found = append(found, path)
+			found, s.hasRules = append(found, path), true
 		}
 	}
 	if dir := s.database(); dir != "" {
@@ -400,7 +402,7 @@ func (s *start) collectRows(v *reader5) {
 			names = []string{row.Name}
 		}
 		advice := row.Why
-		if todo := strings.NewReplacer("run the plan again", "start again").Replace(row.Todo); todo != "" {
+		if todo := strings.NewReplacer("run the plan again", "try again").Replace(row.Todo); todo != "" {
 			advice += "; " + todo
 		}
 		switch {
@@ -410,7 +412,7 @@ func (s *start) collectRows(v *reader5) {
 				if slices.Contains(accepted, id) {
 					s.Notices = append(s.Notices, printable("accepted loss of "+id+": "+row.Why))
 				} else {
-					s.fault(v.sourceOf(name), id, printable(advice))
+					s.fault(v.sourceOf(name), printable(name), printable(advice))
 					lost = append(lost, id)
 				}
 			}

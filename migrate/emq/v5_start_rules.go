@@ -26,15 +26,12 @@ func (v *reader5) findRuleFile() {
 	}
 	isDefault := path == "etc/acl.conf" || strings.HasSuffix(path, "ETC_DIR}/acl.conf") || path == "/opt/emqx/etc/acl.conf" || path == "/etc/emqx/acl.conf"
 	// Beside Lacewing's own file, acl.conf is Lacewing's too, unless something of EMQX refers to it.
-	isOwnFile := exists(v.start.own.File()) && len(v.start.Files) == 0 && v.config.at("authorization")["sources"] == nil
+	isOwnFile := exists(v.start.own.File()) && len(v.start.Files) == 0 && !v.start.hasRules && v.config.at("authorization")["sources"] == nil
 	if !isOwnFile {
 		v.aclPath = v.locate5(path)
 	}
 	if v.aclPath == "" && isDefault {
 		v.aclText = new(shippedRules5)
-		for _, source := range objects(v.config.at("authorization").list("sources")) {
-			source.skip("path")
-		}
 	}
 }
 

@@ -157,7 +157,7 @@ func TestEMQX5Configuration(t *testing.T) {
 		"cache":                  {"authorization.cache.enable = false", "", []string{"mqtt.cache_acl=false", "compat.release=5.8"}},
 		"private API":            {`dashboard.listeners.http.bind = "127.0.0.1:18083"`, "API listeners OPEN", nil},
 		"no retainer":            {"retainer.enable = false", "retains messages MISSING", nil},
-		"unread key":             {"listeners.tcp.default.later_key = 1", "or the cluster MISSING", nil},
+		"unread key":             {"listeners.tcp.default.later_key = 1", "may restrict clients MISSING", nil},
 		"lost include":           {`include "auth.conf"`, "restrict clients OPEN", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -193,7 +193,7 @@ func TestEMQX5Passwords(t *testing.T) {
 
 func TestEMQX5RulesNeverAllowMore(t *testing.T) {
 	for rule, want := range (tree{
-		`{allow, all}.`: `{allow, all, pubsub, ["#"]}.`,
+		`{allow, all}.`: `{allow, all}.`,
 		`{allow, {ipaddrs, ["10.0.0.1", "::1"]}, all, ["eq a/#"]}.`:                          `{allow, {'or', [{ipaddr, "10.0.0.1"}, {ipaddr, "::1"}]}, pubsub, [{eq, "a/#"}]}.`,
 		`{allow, all, {publish, [{qos, 1}]}, ["a"]}.`:                                        "",
 		`{allow, all, {publish, [{retain, false}]}, ["a"]}.`:                                 "",
@@ -203,7 +203,7 @@ func TestEMQX5RulesNeverAllowMore(t *testing.T) {
 		`{deny, {'and', [{user, "u"}, {clientid, {re, "(?=x)"}}]}, all, ["a"]}.`:             `{deny, {'and', [{user, "u"}, all]}, pubsub, ["a"]}.`,
 		`{allow, all, all, [{eq, "a/%c"}, "${zone}/b", "${other}/${client_attrs.a}", "c"]}.`: `{allow, all, pubsub, ["c"]}.`,
 		`{deny, all, all, ["${other.x}"]}.`:                                                  `{deny, all, pubsub, ["#"]}.`,
-		`{maybe, all, all, all}.`:                                                            `{deny, all, pubsub, ["#"]}.`,
+		`{maybe, all, all, all}.`:                                                            `{deny, all, pubsub, ["#", "$SYS/#"]}.`,
 		`{allow, all`:                                                                        "{deny, all}.",
 	}) {
 		inv := read(t, write(t, tree{"acl.conf": "{deny, {username, \"x\"}, all, []}.\n" + rule}), "acl.conf")
@@ -318,7 +318,7 @@ func TestEMQX5API(t *testing.T) {
 	equal(t, "retained", retained(inv), "map[changed:new/false same:stored/false]")
 	equal(t, "bans and delayed messages", []int{len(inv.Bans), len(inv.Delayed)}, "[1 1]")
 	_, rules, _ := strings.Cut(inv.Rules, "\n")
-	equal(t, "rules", rules, `{allow, all, pubsub, ["#"]}.`+"\n")
+	equal(t, "rules", rules, "{allow, all}.\n")
 	equal(t, "lists", []any{len(inv.AccessLists), inv.AccessLists[0].Username, inv.AccessLists[0].Rules}, "[1 pump [{deny all eq #}]]")
 	hasSettings(t, inv, "listener.tcp.external=0.0.0.0:2883", "listener.ssl.external=off", "mqtt.allow_anonymous=false")
 	hasRows(t, inv, "users left 0 stored device passwords")

@@ -3,6 +3,7 @@ package emq
 import (
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -23,6 +24,7 @@ const defaults5 = `
 	auto_subscribe.topics.*.rh=0 auto_subscribe.topics.*.rap=0 auto_subscribe.topics.*.nl=0
 	listeners.*.*.websocket.validate_utf8=true listeners.*.*.websocket.idle_timeout=7200s
 	listeners.*.*.websocket.supported_subprotocols=mqtt,mqtt-v3,mqtt-v3.1.1,mqtt-v5 **.ssl_options.depth=10
+	**.ssl_options.enable=true **.partial_chain=true **.partial_chain=false **.verify=verify_none
 	listeners.**rate=infinity limiter.**rate=infinity listeners.**burst=0 limiter.**burst=0 mqtt.limiter.*rate=infinity
 	retainer.backend.type=built_in_database retainer.backend.enable=true retainer.allow_never_expire=true
 	retainer.delivery_rate=1000/s retainer.deliver_rate=1000/s retainer.max_publish_rate=1000/s
@@ -50,6 +52,7 @@ const tuning5 = `
 	**.buffer **.max_batch_bytes **.max_inflight **.max_linger_* **.query_mode **.sync_query_timeout **_refresh_interval **.metadata_request_timeout
 	retainer.flow_control retainer.msg_clear_* retainer.backend.index_specs retainer.backend.storage_type
 	rule_engine.jq_implementation_module plugins.install_dir plugins.check_interval authorization.node_cache
+	authorization.sources.*.max_rules authorization.sources.*.request authentication.request authentication.*.request authentication.*.id
 	dashboard.listeners.*.num_acceptors dashboard.listeners.*.backlog dashboard.listeners.*.send_timeout dashboard.listeners.*.max_connections
 	dashboard.listeners.*.inet6 dashboard.listeners.*.ipv6_v6only dashboard.sample_interval dashboard.i18n_lang
 	prometheus.collectors prometheus.*_collector prometheus.latency_buckets`
@@ -87,25 +90,36 @@ var (
 	isMinor5, isMajor5    = keyPatterns(minor5, orBelow), keyPatterns(major5, orBelow)
 	isEarlierKey5         = keyPatterns(earlierKeys5, orBelow)
 
-	erlangTuning   = left("they tune Erlang, or parts of EMQX that Lacewing does not have", "")
-	ignoredByEMQX  = left("keys of earlier releases, which EMQX 5 ignores too", "")
-	unknownSection = left("EMQX 5 and 6 have no such section, so they ignore it too", "check its spelling")
-	noEquivalent   = left("keys that have no equivalent", "")
-	lostSetting    = missing("Lacewing has no equivalent, and the setting affects access, messages or the cluster", "remove the setting")
+	erlangTuning    = left("they tune Erlang, or parts of EMQX that Lacewing does not have", "")
+	ignoredByEMQX   = left("keys of earlier releases, which EMQX 5 ignores too", "")
+	unknownSection  = left("EMQX 5 and 6 have no such section, so they ignore it too", "check its spelling")
+	unknownVariable = left("EMQX 5.8 has no such key, so it ignores the variable too", "check its spelling")
+	unknownKey      = missing("Lacewing does not know this key in this place, and it may restrict clients", "correct the key, or remove it")
+	misplacedGuard  = missing("this looks like a misspelled or misplaced restriction, which would have no effect", "correct its name or the braces around it")
+	noEquivalent    = left("keys that have no equivalent", "")
+	lostSetting     = missing("Lacewing has no equivalent, and the setting affects access, messages or the cluster", "remove the setting")
 )
 
 // reportUnread adds a row for each key that nothing has read, unless it has EMQX's default.
 func (v *reader5) reportUnread() {
-	skipDisabled("", map[string]any(v.config))
+	for name, section := range v.config {
+		skipDisabled(name, section)
+	}
 	walkLeaves("", map[string]any(v.config), func(path string, l *leaf) {
 		key, text := path, strings.ReplaceAll(l.text(), " ", "")
 		levels := strings.SplitN(path, ".", 3)
 		if len(levels) == 3 && levels[0] == "zones" {
 			key = levels[2]
 		}
-		switch {
-		case l.read:
-		case isEarlierKey5().MatchString(key):
+		if l.read {
+			return
+		}
+		switch stray := findStraySection(key); {
+		case stray != "":
+			v.list(inventory.Settings, strings.TrimSuffix(path, key)+stray, misplacedGuard)
+		case inListenerOrBackend().MatchString(key) && isMisspelledGuard(lastLevel(key)):
+			v.list(inventory.Settings, path, misplacedGuard)
+		case isEarlierKey5().MatchString(key), lastLevel(key) == "allow_anonymous":
 			v.list(inventory.Settings, path, ignoredByEMQX)
 		case !slices.Contains(roots5, levels[0]):
 			v.list(inventory.Settings, levels[0], unknownSection)
@@ -114,29 +128,46 @@ func (v *reader5) reportUnread() {
 			v.list(inventory.Settings, isTuning5().FindStringSubmatch(key)[1], erlangTuning)
 		case isMinor5().MatchString(key) && !isMajor5().MatchString(key):
 			v.list(inventory.Settings, path, noEquivalent)
+		case v.isHarmlessVariable(path):
+			v.list(inventory.Settings, v.sourceOf(path), unknownVariable)
+		case inListenerOrBackend().MatchString(key) && !untranslated5().MatchString(key):
+			v.list(inventory.Settings, path, unknownKey)
 		default:
 			v.list(inventory.Settings, path, lostSetting)
 		}
 	})
 }
 
-// offByDefault are the objects that have no effect unless their key enable is true.
-var offByDefault = []string{"ssl", "flapping_detect", "psk_authentication", "file_transfer", "slow_subs", "push_gateway", "statsd"}
+// offByDefault matches the objects that have no effect unless their key enable is true.
+var offByDefault = keyPatterns(`authentication**.ssl authorization.**.ssl connectors.**.ssl bridges.**.ssl flapping_detect zones.*.flapping_detect
+	psk_authentication file_transfer slow_subs prometheus.push_gateway statsd`, `$`)
 
-// skipDisabled marks everything in a disabled object as read.
-func skipDisabled(name string, v any) {
+// skipDisabled marks everything in the disabled objects at and below path as read.
+func skipDisabled(path string, v any) {
 	if list, isList := v.([]any); isList {
-		for _, e := range list {
-			skipDisabled("", e)
+		for i, e := range list {
+			skipDisabled(path+"."+strconv.Itoa(i+1), e)
 		}
 	}
 	o := asObject(v)
 	flags := object{"enable": peek(o["enable"]), "enabled": peek(o["enabled"])}
-	if !flags.isEnabled() || slices.Contains(offByDefault, name) && !flags.is("enable") {
+	switch {
+	case !flags.isEnabled():
 		o.skip()
-		return
+	case offByDefault().MatchString(path) && !flags.is("enable"):
+		o.skipUnused()
+	default:
+		for name, e := range o {
+			skipDisabled(path+"."+name, e)
+		}
 	}
-	for name, e := range o {
-		skipDisabled(name, e)
+}
+
+// skipUnused marks the fields of an object that has no effect as read, except those that may have been meant to give it one.
+func (o object) skipUnused() {
+	for name := range o {
+		if !isMisspelledGuard(name) {
+			o.skip(name)
+		}
 	}
 }

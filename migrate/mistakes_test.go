@@ -50,6 +50,8 @@ func TestNoRestrictionOfEMQX5IsDropped(t *testing.T) {
 		{conf: "node.authorization.no_match = deny", fault: "node.authorization: this looks like"},
 		{conf: "authorisation.no_match = deny", fault: "authorisation: this looks like"},
 		{variable: "EMQX_AUTHORISATION__NO_MATCH=deny", fault: "EMQX_AUTHORISATION__NO_MATCH"},
+		{conf: "log.listeners.tcp.default.bind = 1", fault: "log.listeners: this looks like"},
+		{conf: "api.listeners.http.bind = 1", notice: "no such section"},
 		{conf: "listener.tcp.external = 1883", notice: "keys of earlier releases"},
 
 		// Values that would count as the default.
@@ -57,7 +59,7 @@ func TestNoRestrictionOfEMQX5IsDropped(t *testing.T) {
 		{variable: tlsVariable + "SSL_OPTIONS__VERIFY=", fault: "not one of verify_peer"},
 		{variable: tlsVariable + "SSL_OPTIONS__FAIL_IF_NO_PEER_CERT=", fault: "the value is empty"},
 		{variable: tlsVariable + "BIND=", fault: "the value is empty"},
-		{variable: "EMQX_DASHBOARD__DEFAULT_PASSWORD=", fault: "the value is empty"},
+		{variable: "EMQX_DASHBOARD__DEFAULT_PASSWORD=", notice: "no default admin user"},
 		{variable: tlsVariable + "MOUNTPOINT="},
 		{conf: tlsListener + `.ssl_options {verify = verify_peer, cacertfile = ""}`, fault: "empty path"},
 		{conf: tlsListener + `.ssl_options.fail_if_no_peer_cert = true`, fault: "needs verify = verify_peer"},
@@ -141,4 +143,13 @@ func TestFilesOfEMQX5AreRecognizedAgain(t *testing.T) {
 	c.restart()
 	c.wantLogin("", "", "unavailable")
 	says(t, c.alarm("config_lost"), "emqx.conf is missing or empty")
+}
+
+func TestEmptyDashboardPasswordCreatesNoUser(t *testing.T) {
+	t.Parallel()
+	c := newContainer(t, keys{mainFile: nodeSection + "dashboard.default_password = a-long-password"}, "EMQX_DASHBOARD__DEFAULT_PASSWORD=")
+	c.restart()
+	if _, exists := c.node.Store().View().User("admin"); exists {
+		t.Error("the user admin exists")
+	}
 }

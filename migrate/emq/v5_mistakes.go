@@ -32,14 +32,15 @@ func isStraySection(name string, depth int) bool {
 	return name != "listener" && resembles(name, guardSections5...) && (depth > 0 || !slices.Contains(guardSections5, name))
 }
 
-// mayHaveSuchSections matches the keys below which such a name is in its place.
-var mayHaveSuchSections = keyPatterns(`actions connectors bridges dashboard.listeners`, orBelow)
+// hasOwnLogins matches the sections in which the name authentication is in its place.
+var hasOwnLogins = keyPatterns(`actions connectors bridges`, orBelow)
 
 // findStraySection returns the beginning of a key up to such a section, or "".
 func findStraySection(key string) string {
 	levels := strings.Split(key, ".")
 	for depth, name := range levels[:len(levels)-1] {
-		if isStraySection(name, depth) && !mayHaveSuchSections().MatchString(key) {
+		isOfAPI := resembles(name, "listeners") && defaultPorts5[levels[depth+1]] == "" // such as dashboard.listeners.http
+		if isStraySection(name, depth) && !isOfAPI && !hasOwnLogins().MatchString(key) {
 			return strings.Join(levels[:depth+1], ".")
 		}
 	}
@@ -65,7 +66,7 @@ var (
 	// hasAnyValue matches the keys whose names are the user's own, and those whose values decide nothing about clients.
 	hasAnyValue = keyPatterns(`**.body **.headers **.args **.verify_claims.* **.mqueue_priorities node log gateway sources rewrite exhook
 		plugins listeners.quic`, orBelow)
-	mayBeEmpty = keyPatterns(`actions connectors bridges rule_engine api_key cluster.name cluster.dns dashboard.bootstrap_users_file
+	mayBeEmpty = keyPatterns(`actions connectors bridges rule_engine api_key cluster.name cluster.dns dashboard.bootstrap_users_file dashboard.default_*
 		**.mountpoint **.username **.password **.sentinel **.precondition **.bootstrap_file **.rules **.response_information **.cacertfile
 		**.certfile **.keyfile **.ciphers **.server_name_indication **.verify_peer_ext_key_usage **.ocsp **.check_origins **.proxy_*_header`, orBelow)
 

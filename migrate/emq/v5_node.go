@@ -143,6 +143,13 @@ func (v *reader5) translateDashboard() {
 	if password := d.text("default_password"); password != "public" {
 		v.put("dashboard.default_password", "dashboard.default_user.password", password)
 	}
+	for _, name := range []string{"default_username", "default_password"} {
+		if peek(d[name]) == "" {
+			const key = "dashboard.default_user.login"
+			v.Settings[key], v.origins[key] = "", setting{name: "dashboard." + name,
+				outcome: changed("the value is empty, so no default admin user is created, as in EMQX", "check that its variable is defined")}
+		}
+	}
 	for _, scheme := range []string{"http", "https"} {
 		theirs, key, address := "dashboard.listeners."+scheme, "dashboard.listener."+scheme, v.dashboardAddress(scheme)
 		v.put(theirs+".bind", key, address)

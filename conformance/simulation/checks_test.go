@@ -25,19 +25,41 @@ func (w *world) checkAlarmsClear() {
 	}
 }
 
-// checkPlannedAlarms requires that a node has raised no critical alarm, unless there was a fault. Metadata can really fall behind
+// The critical alarms that a fault can cause. Any other one, such as of a split cluster or of different access rules, is always wrong here.
+var (
+	outageAlarms = []*alarm.Definition{
+		alarm.AdoptionStalled, alarm.ClusterNoLeader, alarm.DiskHung, alarm.MetadataStale, alarm.NoServingNode, alarm.NotServing, alarm.StoreFailed,
+	}
+	lossAlarms = []*alarm.Definition{alarm.HomeLost, alarm.ReplicationForced, alarm.ReplicationContradicted, alarm.SessionsLost}
+)
+
+// checkPlannedAlarms requires that a node has raised no critical alarm, unless a fault explains it. Metadata can really fall behind
 // on a slow link, and its alarm then names the true cause.
 func (m *machine) checkPlannedAlarms(n *node.Node) {
+	var allowed []*alarm.Definition
+	if m.wasSlow.Load() {
+		allowed = append(allowed, alarm.MetadataStale)
+	}
 	if m.w.faulted.Load() {
-		return
+		allowed = append(allowed, outageAlarms...)
+		if m.w.mayHaveLostData() {
+			allowed = append(allowed, lossAlarms...)
+		}
 	}
 	alarms := n.Engine().Alarms()
 	for _, a := range append(alarms.History(), alarms.List()...) {
-		if a.Severity == alarm.Critical && !(a.ID == alarm.MetadataStale.ID() && m.wasSlow.Load()) {
-			m.w.t.Errorf("%s: planned work raised the critical alarm %s at %s: %s", m, a.ID, formatMoment(a.RaisedAt.Sub(bubbleStart)), a.Summary)
+		id, _, _ := strings.Cut(a.ID, ".") // a subject can follow
+		if a.Severity == alarm.Critical && !slices.ContainsFunc(allowed, func(d *alarm.Definition) bool { return d.ID() == id }) {
+			m.w.t.Errorf("%s: no fault explains the critical alarm %s at %s: %s", m, a.ID, formatMoment(a.RaisedAt.Sub(bubbleStart)), a.Summary)
 			return
 		}
 	}
+}
+
+// mayHaveLostData reports whether the faults have exceeded what the copies tolerate.
+func (w *world) mayHaveLostData() (may bool) {
+	w.history.update(func() { may = w.history.unreplicated || newTimeline(w.history).has(outage, 0, now()) })
+	return may || w.damaged.Load()
 }
 
 // checkNode runs the checks that cover the whole life of a node. It is called when the node stops or is killed.

@@ -53,8 +53,13 @@ func (c *connector) Start(_ context.Context, env plugins.Env) error {
 			if reason != engine.DropExpired {
 				c.named.Add(1)
 			}
-			if reason == engine.DropQueueFull || reason == engine.DropOutputFull {
+			if isLimit(reason) {
 				c.record(func() { c.h.counted[client]++ })
+			}
+		},
+		DroppedFor: func(client engine.ClientName, m *engine.Message, reason string) {
+			if isLimit(reason) {
+				c.record(func() { c.h.identifyDrop(client.ClientID, m.Topic, m.Payload) })
 			}
 		},
 	})
@@ -70,6 +75,10 @@ func (c *connector) Start(_ context.Context, env plugins.Env) error {
 		}
 	})
 	return nil
+}
+
+func isLimit(reason string) bool {
+	return reason == engine.DropQueueFull || reason == engine.DropOutputFull
 }
 
 // isClaimed reports whether the node has a session for a client that the registry has granted.

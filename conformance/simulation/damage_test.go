@@ -36,6 +36,7 @@ func (m *machine) filesWith(pattern, text string) map[string][]byte {
 func (w *world) loseEndOfCopy(n int, damage func(file, before []byte)) {
 	a, b, c := w.members[0], w.members[1], w.members[2]
 	w.faulted.Store(true)
+	w.damaged.Store(true)
 	s, p := w.connect(a, "offline-device", false), w.connect(a, "p", true)
 	s.subscribe("t", 1)
 	s.Leave()

@@ -58,7 +58,22 @@ type history struct {
 	unready      map[string][]moment // the failed health checks of each member
 	unclaimed    map[string][]moment // when a node has accepted each client ID without the registry
 	exported     map[*message]bool   // what has left the outbox
-	counted      map[string]int      // the messages that nodes have reported as dropped at a limit, by client ID
+	dropped      map[drop]bool       // the messages that nodes have reported as dropped at a limit
+	counted      map[string]int      // by client ID: such drops whose message is not known, because it was on disk
+}
+
+// drop is a message that was dropped for a client.
+type drop struct {
+	client  string
+	message *message
+}
+
+// identifyDrop names the message of a drop that has just been counted. From then on, that drop excuses no other loss.
+func (h *history) identifyDrop(client, topic string, payload []byte) {
+	if m := h.findMessage(topic, payload); m != nil && h.counted[client] > 0 {
+		h.counted[client]--
+		h.dropped[drop{client, m}] = true
+	}
 }
 
 // anyClient is the key in history.counted of the drops for which no client is known.

@@ -209,7 +209,7 @@ func (j *model) owedBy(x *subscription, m *message) moment {
 	return due
 }
 
-// checkOwedMessages excuses as many losses of a client as the nodes have counted for it.
+// checkOwedMessages excuses the messages that a node has reported as dropped, and one loss for each drop whose message is not known.
 func (j *model) checkOwedMessages() {
 	missed := map[string]int{}
 	for _, s := range j.sessions {
@@ -228,7 +228,7 @@ func (j *model) checkOwedMessages() {
 		for _, number := range slices.Sorted(maps.Keys(dues)) {
 			m, due := j.messages[number], dues[number]
 			j.owed++
-			if at, ok := arrived[m]; ok && at <= due {
+			if at, ok := arrived[m]; ok && at <= due || j.dropped[drop{s.client, m}] {
 				continue
 			}
 			missed[s.client]++
@@ -248,6 +248,11 @@ func (j *model) checkShareGroup() {
 			j.failDelivery(d, "for the second time in the group")
 		}
 		done[d.message] = true
+	}
+	for d := range j.dropped {
+		if d.client == "member0" || d.client == "member1" {
+			done[d.message] = true
+		}
 	}
 	j.requireJobs("member0", done, j.countedFor("member0")+j.counted["member1"])
 }

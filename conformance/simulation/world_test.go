@@ -59,6 +59,7 @@ type world struct {
 	devices    *devices
 
 	faulted atomic.Bool // something unplanned has happened, so critical alarms are allowed
+	damaged atomic.Bool // a test has changed the files of a node
 
 	hasTenant      bool
 	tenantSessions map[string]bool // the client IDs that the tenant has used
@@ -110,7 +111,7 @@ func runNodes(t *testing.T, seed uint64, nodes int, settings map[string]string, 
 		w.history = &history{
 			unreplicated: settings["cluster.replication.copies"] == "1" || nodes < 3,
 			connections:  map[string][]*connection{}, unready: map[string][]moment{}, unclaimed: map[string][]moment{},
-			exported: map[*message]bool{}, counted: map[string]int{},
+			exported: map[*message]bool{}, dropped: map[drop]bool{}, counted: map[string]int{},
 		}
 		w.linking = make(chan struct{})
 		w.OnDial = w.recordDial

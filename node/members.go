@@ -217,6 +217,7 @@ func (m *members) Leave(ctx context.Context, now bool) error {
 		if err := m.awaitSafeLeave(ctx); err != nil {
 			return err
 		}
+		m.commitDeliveries(ctx)
 	}
 	err := n.cluster.Leave(ctx, n.saveParting)
 	if err != nil && !errors.Is(err, cluster.ErrUnfinished) || m.awaitsRestart() {
@@ -250,6 +251,16 @@ func (m *members) awaitSafeLeave(ctx context.Context) error {
 			return err
 		case <-time.After(safeLeaveInterval):
 		}
+	}
+}
+
+// commitDeliveries commits the ends of this node's last deliveries, which the adopter of its journal would otherwise send again. A store
+// that fails does not keep the node in the cluster.
+func (m *members) commitDeliveries(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, safeLeaveTimeout)
+	defer cancel()
+	if err := m.engine.Sync(ctx); err != nil {
+		m.log.Warn("cannot commit the store before leaving: other nodes may repeat its last messages", "err", err)
 	}
 }
 

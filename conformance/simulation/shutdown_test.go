@@ -65,3 +65,18 @@ func TestCleanStartsDuringShutdown(t *testing.T) {
 		}
 	})
 }
+
+// Another node adopts the journal of a node that has left, and sends again whatever that journal still has for other nodes.
+func TestLeaveRepeatsNoMessage(t *testing.T) {
+	runNodes(t, 1, 4, nil, func(w *world) {
+		leaving := w.members[3]
+		s, p := w.connect(w.members[0], "s", true), w.connect(leaving, "p", true)
+		s.subscribe("t", 1)
+		p.publish("t", 1, "once")
+		s.want("t", "once")
+		p.Leave()
+		w.remove(leaving)
+		time.Sleep(time.Minute)
+		w.collect(0, s)
+	})
+}

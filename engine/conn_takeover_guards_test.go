@@ -46,6 +46,9 @@ func TestTakeoverGrace(t *testing.T) {
 				}
 				time.Sleep(closeGrace)
 				next.answered(packet.Success)
+				if n := w.e.Metrics()[TakeoversForced]; n != 0 {
+					t.Errorf("got %d forced takeovers, although no input was blocked", n)
+				}
 			})
 		})
 	}

@@ -266,7 +266,7 @@ func httpKeys() []Key {
 			Doc: "Whether /api/v5/prometheus/stats and /api/v4/emqx_prometheus are served without credentials, as in EMQX. It does not affect /metrics."},
 		Key{Name: "management.allowed_origins", Type: List, Hot: true, Check: checkWebOrigins,
 			Doc: "Comma-separated origins whose web pages may call the REST APIs on the API and dashboard listeners (CORS), for example https://app.example.com. By default, none may. Wildcards are not accepted."},
-		Key{Name: "management.bootstrap_file", Type: String,
+		Key{Name: "management.bootstrap_file", Type: String, AtStart: true,
 			Doc: "File with one API key on each line, as KEY:SECRET or KEY:SECRET:ROLE. Each start creates the keys, or updates their secrets and roles. The roles are administrator (the default), operator, viewer and publisher."},
 		Key{Name: "management.max_row_limit", Type: Integer, Default: "10000", Min: 1, Max: 1000000,
 			Doc: "Default and maximum number of rows in one page of a v3 or v4 API response."},
@@ -276,18 +276,18 @@ func httpKeys() []Key {
 			Doc: "Format of the v2 API responses that list the listeners, metrics and stats of all nodes: an object keyed by node name, or an array that contains that object."},
 		Key{Name: "management.metric_names", Type: Enum, Enum: []string{"slash", "dot"}, Default: "slash",
 			Doc: "Style of metric and stat names in the v3 API: slash gives packets/received, and dot gives packets.received, as in EMQ X 3.2 and later."},
-		Key{Name: "management.bootstrap_app.id", Type: String,
+		Key{Name: "management.bootstrap_app.id", Type: String, AtStart: true,
 			Doc: "ID of an API key (EMQ calls it an application) that is created at startup if it does not exist."},
-		Key{Name: "management.bootstrap_app.secret", Type: SecretT, Public: []string{"public"},
+		Key{Name: "management.bootstrap_app.secret", Type: SecretT, AtStart: true, Public: []string{"public"},
 			Doc: "Secret of the API key named by management.bootstrap_app.id. If it is not set, a random secret is generated."},
 	)
 	for i := range keys {
 		keys[i].Plugin = "management"
 	}
 	dashboard := append(listener("dashboard", "the console and the REST APIs (used by admin users)", "18083", "4", "2"),
-		Key{Name: "dashboard.default_user.login", Type: String, Default: "admin",
+		Key{Name: "dashboard.default_user.login", Type: String, AtStart: true, Default: "admin",
 			Doc: "Name of the admin user that is created at startup if it does not exist."},
-		Key{Name: "dashboard.default_user.password", Type: SecretT, Default: "public",
+		Key{Name: "dashboard.default_user.password", Type: SecretT, AtStart: true, Default: "public",
 			Doc: "Initial password of the default admin user. It also replaces the built-in default password of an existing user, but no other. The built-in default password is accepted only from loopback addresses."},
 		Key{Name: "dashboard.login_timeout", Type: Duration, Default: "12h", Min: 60_000, Max: 30 * 86_400_000, Hot: true,
 			Doc: "Period of inactivity after which a console login expires."},
@@ -302,7 +302,7 @@ func mqttKeys() []Key {
 	return []Key{
 		{Name: "mqtt.allow_anonymous", Aliases: []string{"allow_anonymous"}, Type: Flag, Default: "true", Hot: true, App: "emqx", Datatype: enumWord, Guards: Logins, Permissive: "true",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.allow_anonymous", Datatype: enumWord}},
-			Doc: "Whether a client is accepted when no authentication plugin decides its login. Changing this key does not disconnect clients."},
+			Doc: "Whether a client is accepted when no authentication plugin decides its login. Turning it off disconnects the clients that it has admitted, unless compat.release names EMQ 2.x or 3.x."},
 		{Name: "tenants.required", Type: Flag, Default: "off", Hot: true, App: "emqx", Unlisted: true, Guards: Logins, Permissive: "false",
 			Doc: "Whether a client that belongs to no tenant is refused. It does not apply in a zone with enable_acl = off. Changing this key does not disconnect clients."},
 		{Name: "mqtt.acl_nomatch", Aliases: []string{"acl_nomatch"}, Type: Enum, Enum: []string{"allow", "deny"}, Default: "allow", Hot: true, App: "emqx", Guards: Topics, Permissive: "allow",

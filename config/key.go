@@ -73,6 +73,8 @@ type Key struct {
 
 	// Hot keys take effect immediately. So do the other keys of a plugin, which may restart for that. All others need a restart of the node.
 	Hot bool
+	// AtStart marks a key of a plugin that the node itself reads when it starts. It can be set at runtime, but has no effect until then.
+	AtStart bool
 	// App is the Erlang application name under which the v3 API lists the key ("emqx", "emqx_retainer"). It is empty
 	// for keys that the API does not list.
 	App string

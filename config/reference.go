@@ -106,6 +106,8 @@ func (k *Key) columns() string {
 	switch {
 	case k.Hot:
 		effect = "immediately"
+	case k.AtStart:
+		effect = "at the next start"
 	case k.Plugin != "" && k.Type == SecretT && strings.HasSuffix(k.Name, ".$N.password"):
 		effect = "for a new user"
 	case k.Plugin != "":

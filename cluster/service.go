@@ -14,7 +14,7 @@ import (
 type Service struct {
 	State  gate.State
 	Logins []string // the plugins whose servers accept the node's own login, sorted
-	// Listeners says, by key, whether each MQTT listener that should be open is open. It is nil until the node has started.
+	// Listeners says, by key, whether each MQTT and HTTP listener that should be open is open. It is nil until the node has started.
 	Listeners map[string]bool
 }
 

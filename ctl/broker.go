@@ -155,25 +155,7 @@ func limitFlag(c *cobra.Command, limit *int) *cobra.Command {
 }
 
 func (s *session) listenersCommand() *cobra.Command {
-	c := leaf("listeners", "List open listeners, or stop and restart them", func(cmd *cobra.Command, _ []string) error {
-		all, err := apiclient.Fetch[[]v3.NodeListeners](s.V3.ListListeners(cmd.Context()))
-		if err != nil {
-			return err
-		}
-		p := s.table(cmd, "no listeners are open", "NODE", "PROTOCOL", "ADDRESS", "CONNECTIONS", "LIMIT", "ACCEPTORS", "DISCONNECTS")
-		for _, n := range all.Value {
-			for _, l := range n.Listeners {
-				ended := text(l.ShutdownCount)
-				if ended == "[]" {
-					ended = "-"
-				}
-				if err := p.row(l, n.Node, l.Protocol, l.ListenOn, l.CurrentConns, l.MaxConns, l.Acceptors, ended); err != nil {
-					return err
-				}
-			}
-		}
-		return p.end()
-	})
+	c := leaf("listeners", "List open listeners, or stop and restart them", s.openListeners)
 	var node string
 	stop := leaf("stop <protocol> <address>", "Stop accepting connections on an MQTT listener", func(cmd *cobra.Command, args []string) (err error) {
 		name, flag := args[0]+" "+args[1], ""
@@ -204,6 +186,45 @@ func (s *session) listenersCommand() *cobra.Command {
 	}
 	c.AddCommand(stop, restart, leaf("configured", "List configured MQTT listeners, including stopped ones", s.configuredListeners))
 	return c
+}
+
+func (s *session) openListeners(cmd *cobra.Command, _ []string) error {
+	all, err := apiclient.Fetch[[]v3.NodeListeners](s.V3.ListListeners(cmd.Context()))
+	if err != nil {
+		return err
+	}
+	configured, err := apiclient.Fetch[lacewing.Listeners](s.Lacewing.ListListeners(cmd.Context()))
+	if err != nil {
+		return err
+	}
+	names := map[[3]string]string{} // by node, protocol and address
+	for _, l := range configured.Value.Items {
+		if protocol, name, _ := strings.Cut(l.Name, " "); l.Open {
+			names[[3]string{l.Node, protocol, l.Address}] = name
+		} else {
+			note(cmd, "warning: %s is not open on %s: %s", l.Name, l.Node, cmp.Or(l.Error, "it has been stopped"))
+		}
+	}
+	p := s.table(cmd, "no listeners are open", "NODE", "PROTOCOL", "ADDRESS", "CONNECTIONS", "LIMIT", "ACCEPTORS", "DISCONNECTS", "NAME")
+	for _, n := range all.Value {
+		for _, l := range n.Listeners {
+			name := text(names[[3]string{n.Node, l.Protocol, l.ListenOn}])
+			if err := p.row(l, n.Node, l.Protocol, l.ListenOn, l.CurrentConns, l.MaxConns, l.Acceptors, formatDisconnects(l.ShutdownCount), name); err != nil {
+				return err
+			}
+		}
+	}
+	return p.end()
+}
+
+// formatDisconnects returns the counts as one word, such as "closed=1,normal=2".
+func formatDisconnects(count v3.ShutdownCount) string {
+	byReason, _ := count.AsShutdownReasons() // it is an empty list until a connection has been closed
+	var parts []string
+	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
+		parts = append(parts, fmt.Sprintf("%s=%d", reason, byReason[reason]))
+	}
+	return text(strings.Join(parts, ","))
 }
 
 func (s *session) configuredListeners(cmd *cobra.Command, _ []string) error {

@@ -64,28 +64,28 @@ func (s *session) checklistCommand() *cobra.Command {
 // is printed once.
 func printChecklist(out io.Writer, list api.Checklist) error {
 	var text strings.Builder
-	printed := map[string]bool{}
+	printedUnder := map[string]string{} // the ID of the first item that has a finding
 	for _, item := range list.Items {
 		status := string(item.Status)
 		if item.Status == api.ChecklistFailed || item.Status == api.ChecklistUnknown {
 			status = strings.ToUpper(status)
 		}
 		fmt.Fprintln(&text, clean(fmt.Sprintf("%-8s %-18s %s", status, item.Id, item.Title)))
-		before := text.Len()
+		var earlier []string
 		for _, f := range item.Findings {
 			lines := "         - " + clean(f.Message) + "\n"
 			if len(f.Nodes) > 0 {
 				lines += "           on:  " + clean(strings.Join(f.Nodes, ", ")) + "\n"
 			}
 			lines += "           fix: " + clean(f.Fix) + "\n"
-			if !printed[lines] {
+			if id, isPrinted := printedUnder[lines]; isPrinted {
+				earlier = append(earlier, "         - "+clean(f.Message)+" For the fix, see "+id+".\n")
+			} else {
+				printedUnder[lines] = item.Id
 				text.WriteString(lines)
 			}
-			printed[lines] = true
 		}
-		if len(item.Findings) > 0 && text.Len() == before {
-			text.WriteString("         - The reason is listed above.\n")
-		}
+		text.WriteString(strings.Join(slices.Compact(earlier), ""))
 	}
 	if slices.ContainsFunc(list.Items, func(i api.ChecklistItem) bool { return i.Group == "security" && i.Status == api.ChecklistPassed }) {
 		text.WriteString(checklistLimits)

@@ -13,6 +13,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
+	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 )
 
 // addLags completes the copies of the homes that other nodes host, whose lag the asked node does not know. If the
@@ -119,6 +121,16 @@ func noteShortages(cmd *cobra.Command, r *nodeapi.Replication) {
 	}
 }
 
+// noteFailedReloads warns of the files that a node has rejected, because it needs them when it starts.
+func (s *session) noteFailedReloads(cmd *cobra.Command, node string) {
+	alarms, _ := apiclient.Fetch[[]v3.AlarmRow](s.V3.ListNodeAlarms(cmd.Context(), node)) // the verdict does not depend on them
+	for _, a := range alarms.Value {
+		if d, _ := alarm.Lookup(a.Id); d == alarm.ReloadFailed {
+			note(cmd, "warning: the node may not be ready after a restart: %s", a.Summary)
+		}
+	}
+}
+
 func (s *session) safeToStopCommand() *cobra.Command {
 	var wait time.Duration
 	c := leaf("safe-to-stop", "Check that this node can stop without making sessions unavailable", func(cmd *cobra.Command, _ []string) error {
@@ -133,6 +145,7 @@ func (s *session) safeToStopCommand() *cobra.Command {
 				return fmt.Errorf("%s runs a release without replication; to move its sessions away, run: lacewing ctl cluster drain", a.Value.Node)
 			case r.SafeToStop:
 				noteShortages(cmd, r)
+				s.noteFailedReloads(cmd, a.Value.Node)
 				return s.report(cmd, "%s", stopVerdict(a.Value.Node, r))
 			case !time.Now().Before(deadline):
 				noteShortages(cmd, r)
@@ -145,7 +158,7 @@ func (s *session) safeToStopCommand() *cobra.Command {
 			}
 		}
 	})
-	c.Long = c.Short + ".\n\nThe command succeeds if every home keeps a quorum of current copies without this node. Otherwise it prints the\nreasons and fails. Run it before each step of a rolling restart.\n\nIt also warns if the other nodes lack the memory, the disk space or the connections for the load of this node. A\nwarning does not change the exit code."
+	c.Long = c.Short + ".\n\nThe command succeeds if every home keeps a quorum of current copies without this node. Otherwise it prints the\nreasons and fails. Run it before each step of a rolling restart.\n\nIt also warns if the other nodes lack the memory, the disk space or the connections for the load of this node, and\nif this node has rejected a file that it needs to start. A warning does not change the exit code."
 	c.Example = "  lacewing ctl cluster safe-to-stop --wait 5m"
 	DurationVar(c.Flags(), &wait, "wait", "how long to wait for it to become safe")
 	return c

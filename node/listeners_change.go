@@ -79,7 +79,7 @@ func (n *Node) openListeners(retry bool) {
 	n.reportClosedListeners()
 }
 
-// retryListeners opens the MQTT listeners whose files have returned.
+// retryListeners opens the listeners whose files have returned.
 func (n *Node) retryListeners() error {
 	if len(n.closedListeners.keys()) == 0 || n.isImporting() {
 		return nil

@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 )
@@ -22,6 +24,11 @@ func (n *Node) followCertificates(ctx context.Context) {
 	for {
 		_ = n.retryListeners() // an alarm has the errors
 		watcher.Check(n.certificates())
+		changes := watcher.DescribeChanges()
+		if changes != "" {
+			changes += "; correct the files, or if that is intended, run lacewing ctl reload certificates --all-nodes"
+		}
+		admin.SetAlarm(n.engine.Alarms(), alarm.CertificateChanged.New(changes))
 		for _, f := range n.watchedCertificates() {
 			f.Changed() // the first call for a new listener records the version that it has loaded
 		}

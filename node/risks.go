@@ -2,7 +2,6 @@ package node
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/risk"
@@ -41,13 +40,8 @@ func findIgnoredBans(cfg *config.Config) (all []risk.Risk) {
 // findMountpointRisks covers zones, listeners and gateways. The engine logs the warning.
 func findMountpointRisks(cfg *config.Config) (all []risk.Risk) {
 	for _, v := range cfg.Values() {
-		isOfClients := v.Row.Guards == config.Topics && strings.HasSuffix(v.Key, ".mountpoint")
-		switch {
-		case !isOfClients || v.Text == "" || strings.HasSuffix(v.Text, "/"):
-		case strings.ContainsAny(v.Text[strings.LastIndex(v.Text, "/")+1:], "%{"):
-			all = append(all, risk.OpenMountpoint.At(v.Key))
-		default:
-			all = append(all, risk.ShortMountpoint.At(v.Key))
+		if v.Row.Guards == config.Topics {
+			all = append(all, risk.OfMountpoint(v.Key, v.Text)...)
 		}
 	}
 	return all

@@ -46,7 +46,7 @@ func (n *Node) reportReload(subject string, err error) error {
 	if err == nil || errors.Is(err, errNoACLFile) {
 		n.engine.Alarms().Clear(alarm.ReloadFailed.IDFor(subject))
 	} else {
-		n.engine.Alarms().Update(alarm.ReloadFailed.NewFor(subject, n.Config().Hide(err.Error())))
+		n.engine.Alarms().Update(alarm.ReloadFailed.NewFor(subject, n.Config().Hide(err.Error())+"; fix that before you restart the node"))
 	}
 	return err
 }

@@ -4410,6 +4410,7 @@ components:
         name: {type: string, example: 'mqtt:tcp external'}
         address: {type: string, description: The same as `listen_on` in REST API v3.}
         open: {type: boolean}
+        error: {type: string, description: Why the listener could not be opened. A listener that an operator has stopped has none., x-go-type-skip-optional-pointer: true}
 
     Setup:
       type: object

@@ -64,6 +64,12 @@ func (s *Set) IsActive(name string) bool {
 	return e != nil && s.shouldRun(e, parseLoadedList(s.opt.States.Config().LoadedPlugins()))
 }
 
+// HasFailed reports whether an active plugin has failed to start. It never blocks.
+func (s *Set) HasFailed(name string) bool {
+	e := s.entries[name]
+	return e != nil && e.failed.Load() != nil
+}
+
 // IsListed reports whether the node's configuration makes a plugin active, whatever its recorded state is.
 func (s *Set) IsListed(name string) bool {
 	e := s.entries[name]

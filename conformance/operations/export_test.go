@@ -116,6 +116,12 @@ func TestExportRestoresItsCluster(t *testing.T) {
 					t.Errorf("%s is %q, want %q", name, got[name], want[name])
 				}
 			}
+			for name, value := range got {
+				if _, isWanted := want[name]; !isWanted {
+					t.Errorf("the copy has %s = %q, which its source lacks", name, value)
+				}
+			}
+			n.MustCtl("diff", "--prune", file)
 		})
 	}
 }

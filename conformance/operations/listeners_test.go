@@ -2,6 +2,7 @@ package operations
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"os"
 	"path/filepath"
@@ -119,7 +120,9 @@ func TestStoredListenerThatCannotOpenStaysClosed(t *testing.T) {
 		n.MustCtl("config", "set", key+".verify=verify_peer", key+".cacertfile="+filepath.Join(dir, "ca.pem"))
 		testkit.Must(t, os.Remove(filepath.Join(dir, "ca.pem")))
 		cl.Restart(n)
-		n.AwaitAlert("listener_closed.*ca.pem.*config unset " + key + ".cacertfile " + key + ".verify")
+		n.AwaitAlert("listener_closed.*ca.pem.*opens by itself.*; to do without it on this node")
+		n.WantCtl(name+" is not open on "+n.Name+": TLS CA file", "listeners")
+		n.WantCtl("config set --node "+n.Name+" "+key+" off", "checklist")
 		wantClosed(t, name, n)
 		n.MustCtl("config", "set", "listener.tcp.plant", "2000") // the failure does not block other listeners
 		n.MustCtl("config", "unset", key+".cacertfile", key+".verify")
@@ -248,6 +251,9 @@ func TestRenewedCertificateIsLoaded(t *testing.T) {
 		early := testkit.LeafTemplate("early")
 		early.NotBefore, early.NotAfter = time.Now().Add(time.Hour), time.Now().Add(2*time.Hour)
 		postdated := ca.Issue(t, early)
+		ofClient := testkit.LeafTemplate("pump")
+		ofClient.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+		clientOnly := ca.Issue(t, ofClient)
 		for _, step := range []struct {
 			cert, key, trusted []byte
 			want, alert        string
@@ -255,6 +261,7 @@ func TestRenewedCertificateIsLoaded(t *testing.T) {
 			{renewed.PEM()[:200], renewed.KeyPEM(), ca.PEM(), "old", "truncated"},
 			{renewed.PEM(), old.KeyPEM(), ca.PEM(), "old", "key"},
 			{postdated.PEM(), postdated.KeyPEM(), ca.PEM(), "old", "valid only from"},
+			{clientOnly.PEM(), clientOnly.KeyPEM(), ca.PEM(), "old", "not for servers"},
 			{renewed.PEM(), renewed.KeyPEM(), testkit.NewCA(t).PEM(), "renewed", ""}, // the device's CA stays trusted
 		} {
 			publish(step.cert, step.key, step.trusted)
@@ -267,10 +274,125 @@ func TestRenewedCertificateIsLoaded(t *testing.T) {
 			if strings.Contains(alerts, "reload_failed") != (step.alert != "") || !strings.Contains(alerts, step.alert) {
 				t.Errorf("got the alerts %q, want one with %q", alerts, step.alert)
 			}
+			if step.alert != "" {
+				n.WantCtl("may not be ready after a restart: listener "+name, "cluster", "safe-to-stop")
+			}
 		}
 		n.MustCtl("reload", "certificates")
 		if _, err := servedName(t, n, name, device...); err == nil {
 			t.Error("the reload has not replaced the CA")
 		}
+	})
+}
+
+func TestRenewalThatClientsMayRejectRaisesAnAlert(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		const key, name = "listener.ssl.plant", "mqtt:ssl plant"
+		root := testkit.NewCA(t)
+		first, second := root.Issue(t, testkit.CATemplate("first")), root.Issue(t, testkit.CATemplate("second"))
+		dir := t.TempDir()
+		certFile, keyFile := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
+		install := func(commonName, host string, issuer *testkit.Cert, chain []byte) {
+			template := testkit.LeafTemplate(commonName)
+			template.DNSNames = []string{host}
+			leaf := issuer.Issue(t, template)
+			testkit.WriteFile(t, certFile, append(leaf.PEM(), chain...))
+			testkit.WriteFile(t, keyFile, leaf.KeyPEM())
+		}
+		install("original", "mqtt.example.com", first, first.PEM())
+		cl := clustertest.Simulated.New(t, 1)
+		n := cl.Nodes[0]
+		startAlone(cl, n)
+		n.MustCtl("config", "set", key+"=8884", key+".certfile="+certFile, key+".keyfile="+keyFile)
+		for _, step := range []struct {
+			name, host string
+			issuer     *testkit.Cert
+			chain      []byte
+			alert      string
+		}{
+			{"no intermediate", "mqtt.example.com", second, nil, `no longer leads to the CA "CN=test CA"`},
+			{"another intermediate", "*.example.com", second, second.PEM(), ""},
+			{"another name", "other.example.org", second, second.PEM(), "no longer valid for *.example.com"},
+			{"that name again", "other.example.org", second, second.PEM(), "no longer valid for *.example.com"},
+		} {
+			install(step.name, step.host, step.issuer, step.chain)
+			time.Sleep(time.Minute) // on the simulated clock
+			if got, err := servedName(t, n, name); got != step.name {
+				t.Errorf("got the certificate %q and the error %v, want %q", got, err, step.name)
+			}
+			alerts, err := n.Alerts()
+			testkit.Must(t, err)
+			if strings.Contains(alerts, "certificate_changed") != (step.alert != "") || !strings.Contains(alerts, step.alert) {
+				t.Errorf("%s: got the alerts %q, want one with %q", step.name, alerts, step.alert)
+			}
+		}
+		n.MustCtl("reload", "certificates")
+		n.AwaitNoAlert("certificate_changed")
+	})
+}
+
+func TestRolloutStopsAtAnHTTPSListenerThatCannotOpen(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		const key, name = "management.listener.https", "https management"
+		server := testkit.NewCA(t).Issue(t, testkit.LeafTemplate("server"))
+		certFile, keyFile := server.Write(t, t.TempDir())
+		cl := clustertest.Simulated.StartUnreplicated(t, 2)
+		n := cl.Nodes[0]
+		n.MustCtl("config", "set", "management.listener.http=8081", key+"=8443", key+".certfile="+certFile, key+".keyfile="+keyFile)
+		restartWithoutKey := func() {
+			testkit.Must(t, os.Remove(keyFile))
+			cl.Restart(n)
+			n.AwaitProbe("/readyz", "cannot open "+key+", which most other members have open")
+			if n.Running().Addr("http management") == "" {
+				t.Fatal("the HTTP listener is closed too")
+			}
+			n.AwaitAlert("listener_closed.*" + key + ": TLS key .* opens by itself")
+		}
+
+		restartWithoutKey()
+		n.MustCtl("config", "set", "mqtt.max_packet_size", "2MB") // the failure does not block other changes
+		testkit.WriteFile(t, keyFile, server.KeyPEM())
+		n.AwaitProbe("/readyz", "ok")
+		if n.Running().Addr(name) == "" {
+			t.Error("the listener has not opened")
+		}
+
+		restartWithoutKey()
+		n.MustCtl("config", "set", "--node", n.Name, key+"=off")
+		n.AwaitProbe("/readyz", "ok")
+		n.AwaitNoAlert("listener_closed")
+	})
+}
+
+func TestLikelyMistakesInSettingsAreReported(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		dir := testkit.Certificates(t)
+		cl := clustertest.Simulated.New(t, 1, "mqtt.allow_anonymous=false")
+		n := cl.Nodes[0]
+		startAlone(cl, n)
+		n.MustCtl("config", "set", "listener.ssl.plant=8884", "listener.ssl.plant.certfile="+filepath.Join(dir, "cert.pem"), "listener.ssl.plant.keyfile="+filepath.Join(dir, "key.pem"))
+		for _, c := range []struct{ args, want string }{
+			{"set zone.external.session_expiry_interval=7200", "means 7200 milliseconds; for seconds, write 7200s"},
+			{"set --dry-run retainer.expiry_interval=60", "means 60 milliseconds"},
+			{"set zone.external.session_expiry_interval=7200s zone.external.max_inflight=10 retainer.expiry_interval=0", ""},
+			{"set --dry-run zone.external.mountpoint=dev/%u", "does not end in a slash"},
+			{"set listener.ssl.plant.mountpoint=dev/%u", "does not end in a slash"},
+			{"set dashboard.default_user.login=root", "no effect until a node starts"},
+			{"set zone.spare.max_inflight=10", "a zone that does not exist"},
+			{"set zone.external.max_inflihgt=10", "unknown key"},
+			{"set listener.tcp.a=127.0.0.1:2000 listener.tcp.a.zone=internal listener.tcp.b=2001", ""},
+			{"set listener.tcp.a=2000", "its zone internal admits clients without a valid login and checks no access rules"},
+			{"set listener.tcp.b.zone=internal", "listener.tcp.b can be reached from other hosts"},
+		} {
+			args := append([]string{"config"}, strings.Fields(c.args)...)
+			if c.want != "" {
+				n.WantCtl(c.want, args...)
+			} else if out := n.MustCtl(args...); strings.Contains(out, "warning") {
+				t.Errorf("%s: got %q, want no warning", c.args, out)
+			}
+		}
+		n.WantCtl("config set listener.ssl.plant.mountpoint 'dev/%u/'", "checklist")
+		n.WantCtl("102400 4 - plant", "listeners")
+		n.WantCtl("self-signed certificate", "config", "unset", "listener.ssl.plant.certfile", "listener.ssl.plant.keyfile")
 	})
 }

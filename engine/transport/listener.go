@@ -323,20 +323,19 @@ func (l *Listener) Reload() error {
 	return nil
 }
 
-// ReloadKeyPair is like Reload, with the rules of [TLS.RenewKeyPair]. It reports whether the certificates have changed.
-func (l *Listener) ReloadKeyPair() (isNew bool, err error) {
+// ReloadKeyPair is like Reload, with the rules of [TLS.RenewKeyPair]. It returns the configuration that is then in use.
+func (l *Listener) ReloadKeyPair() (*tls.Config, error) {
 	if l.tls == nil {
-		return false, nil
+		return nil, nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	current := l.tls.config()
-	next, err := l.options().TLS.RenewKeyPair(current)
+	next, err := l.options().TLS.RenewKeyPair(l.tls.config())
 	if err != nil {
-		return false, fmt.Errorf("listener %s: %w", l.options().Name, err)
+		return nil, fmt.Errorf("listener %s: %w", l.options().Name, err)
 	}
 	l.tls.now.Store(next)
-	return next != current, nil
+	return next, nil
 }
 
 var (

@@ -108,7 +108,8 @@ func (o TLS) Renew(current *tls.Config) (*tls.Config, error) {
 }
 
 // RenewKeyPair is like Renew, but keeps the CAs that current trusts, and returns current itself if it already has the certificates of
-// the files. It is for unattended reloads, so it also refuses to replace valid certificates with one that is outside its dates.
+// the files. It is for unattended reloads, so it also refuses to replace valid certificates with one that is outside its dates or
+// is not for servers.
 func (o TLS) RenewKeyPair(current *tls.Config) (*tls.Config, error) {
 	cfg, err := o.Renew(current)
 	if err != nil {
@@ -118,15 +119,25 @@ func (o TLS) RenewKeyPair(current *tls.Config) (*tls.Config, error) {
 	if slices.EqualFunc(current.Certificates, cfg.Certificates, isSameChain) {
 		return current, nil
 	}
-	now := time.Now()
-	isInvalid := func(c tls.Certificate) bool { return now.Before(c.Leaf.NotBefore) || now.After(c.Leaf.NotAfter) }
-	if i := slices.IndexFunc(cfg.Certificates, isInvalid); i >= 0 && !slices.ContainsFunc(current.Certificates, isInvalid) {
-		leaf := cfg.Certificates[i].Leaf
-		return nil, fmt.Errorf("certificate file %s: the new certificate is valid only from %s to %s", o.CertFile,
-			leaf.NotBefore.UTC().Format(time.RFC3339), leaf.NotAfter.UTC().Format(time.RFC3339))
+	if err := checkServable(cfg.Certificates); err != nil && checkServable(current.Certificates) == nil {
+		return nil, fmt.Errorf("certificate file %s: %w", o.CertFile, err)
 	}
 	cfg.ClientCAs = current.ClientCAs
 	return cfg, nil
+}
+
+// checkServable returns an error if every client that verifies one of the certificates rejects it.
+func checkServable(certs []tls.Certificate) error {
+	now := time.Now()
+	for _, c := range certs {
+		if now.Before(c.Leaf.NotBefore) || now.After(c.Leaf.NotAfter) {
+			return fmt.Errorf("the new certificate is valid only from %s to %s", c.Leaf.NotBefore.UTC().Format(time.RFC3339), c.Leaf.NotAfter.UTC().Format(time.RFC3339))
+		}
+		if !certfile.IsForServers(c.Leaf) {
+			return errors.New("the new certificate is not for servers: its extended key usage lacks serverAuth")
+		}
+	}
+	return nil
 }
 
 // Config loads the files and returns a server configuration.

@@ -174,7 +174,10 @@ func listenerFailure(name string, err error) (missing *api.NotFoundJSONResponse,
 	if errors.Is(err, ErrNoListener) {
 		return &api.NotFoundJSONResponse{Message: err.Error()}, nil
 	}
-	r := refused(fmt.Errorf("listener %s: %w", name, err))
+	if !strings.HasPrefix(err.Error(), "listener ") { // an error of the socket names its listener
+		err = fmt.Errorf("listener %s: %w", name, err)
+	}
+	r := refused(err)
 	return nil, &r
 }
 

@@ -231,7 +231,7 @@ func (m *Monitor) ownChecklist(ctx context.Context, ids []string) (map[string][]
 func describeRisk(r risk.Risk) []finding {
 	fix := r.Advice()
 	if r.Kind.IsUncertain {
-		return undecided(fix, "%s: %s.", r.Key, r.Kind.Warning)
+		return undecided(fix, "%s.", r)
 	}
-	return failed(fix, "%s: %s.", r.Key, r.Kind.Warning)
+	return failed(fix, "%s.", r)
 }

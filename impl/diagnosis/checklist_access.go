@@ -118,7 +118,9 @@ func (m *Monitor) probeListeners(check func(ClientListener) []finding) (found []
 	}
 	for _, l := range m.o.Config().Listeners() {
 		if !isOpen[l.Key()] {
-			found = append(found, undecided("To open it, run lacewing ctl listeners restart mqtt:"+l.Type+" "+l.Name+". To turn it off, run: lacewing ctl config set "+l.Key()+" off",
+			fix := fmt.Sprintf("If it has failed, see its alert. If it was stopped, run lacewing ctl listeners restart mqtt:%s %s --node %s. "+
+				"To turn it off on this node, run: lacewing ctl config set --node %[3]s %s off", l.Type, l.Name, m.cluster.NodeName(), l.Key())
+			found = append(found, undecided(fix,
 				"The listener %s is configured, but has been stopped or could not be opened, so it cannot be checked.", l.Key())...)
 		}
 	}

@@ -21,7 +21,7 @@ const (
 	minWideUsers = 3
 )
 
-const narrowRules = "If they are devices, narrow the rule or their superuser flags, and reconnect them. Otherwise, skip this item."
+const narrowRules = "If these users are devices, narrow their rules or remove their superuser flags, and reconnect them. Otherwise, skip this item."
 
 // probeNeighbors tries the arbitrary user c and a sample of the stored users on the topics of other users.
 func (m *Monitor) probeNeighbors(ctx context.Context, l ClientListener, c engine.ClientInfo) []finding {
@@ -37,7 +37,8 @@ func (m *Monitor) probeNeighbors(ctx context.Context, l ClientListener, c engine
 		if r := m.findReach(ctx, &c, &other); r.failed != "" {
 			return unanswered(r.failed)
 		} else if r.by != "" {
-			return undecided(narrowRules, "Any user%s may use another user's topics, because of %s,", where, r.by)
+			return undecided("Narrow that rule to each user's own topics. If users are meant to reach each other, skip this item.",
+				"Any user%s may use another user's topics, because of %s,", where, r.by)
 		}
 	}
 	for _, table := range []string{"auth_username", "auth_clientid"} {
@@ -169,7 +170,7 @@ func (m *Monitor) tryTopic(ctx context.Context, c *engine.ClientInfo, name strin
 		case len(steps) == 0:
 			return reach{by: "superuser flags"}
 		case steps[len(steps)-1].Rule != "":
-			return reach{by: "a rule (" + steps[len(steps)-1].Rule + ")"}
+			return reach{by: "the rule at " + steps[len(steps)-1].Rule}
 		default:
 			return reach{by: "the rules of " + cmp.Or(steps[len(steps)-1].Name, "their logins")}
 		}

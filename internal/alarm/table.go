@@ -392,11 +392,16 @@ var (
 	})
 	ACMEExpiring = ACMEFailed.escalate(Critical, "The certificate is about to expire and cannot be renewed")
 
+	CertificateChanged = declare("certificate_changed", Definition{
+		Severity: Warning, Title: "Clients may reject a renewed certificate",
+		Cause:  "The node has loaded a renewed certificate that lacks a host name of the previous one, or whose chain leads to another CA.",
+		Advice: "Correct the files, or confirm the change with `lacewing ctl reload certificates --all-nodes`. See [Renewal](../guides/tls.md#renewal).",
+	})
 	ReloadFailed = declare("reload_failed", Definition{
 		Severity: Warning, Title: "A reload failed ({subject}), so the previous version stays in use",
 		QuotesRemoteError: true,
 		Cause:             "The ACL file, the configuration file or a certificate was rejected at a reload, or a certificate's files have become unusable. The next start may fail for the same reason.",
-		Advice:            "Fix the file, and [reload](../guides/settings.md#reloading-files) it.",
+		Advice:            "Fix the file before you restart the node. A certificate is then loaded by itself, and other files need a [reload](../guides/settings.md#reloading-files).",
 	})
 
 	CRLExpired = declare("crl_expired", Definition{

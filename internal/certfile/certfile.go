@@ -110,7 +110,7 @@ func parseKeys(data []byte) (keys []crypto.Signer, err error) {
 		case strings.Contains(b.Type+b.Headers["Proc-Type"], "ENCRYPTED"):
 			return nil, errEncrypted
 		case b.Type == "OPENSSH PRIVATE KEY":
-			return nil, errors.New("contains an OpenSSH key; convert it with: ssh-keygen -p -m PKCS8 -f FILE")
+			return nil, errors.New("it contains an OpenSSH key; convert it with: ssh-keygen -p -m PKCS8 -f FILE")
 		}
 		key, err := parseDERKey(b.Bytes)
 		if err != nil {

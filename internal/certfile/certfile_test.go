@@ -187,10 +187,10 @@ func TestErrorsNameFileAndCause(t *testing.T) {
 		return string(pem.EncodeToMemory(&pem.Block{Type: kind, Headers: headers, Bytes: der}))
 	}
 	for name, c := range map[string]struct{ cert, key, ca, want string }{
-		"empty":              {"\n", key, "", "cert.pem: is empty"},
-		"text":               {"hello", key, "", "cert.pem: contains no certificate in PEM or DER format"},
-		"swapped":            {key, cert, "", "cert.pem: contains no certificate, only: PRIVATE KEY"},
-		"no key":             {cert, cert, "", "key.pem: contains no private key, only: CERTIFICATE"},
+		"empty":              {"\n", key, "", "cert.pem: it is empty"},
+		"text":               {"hello", key, "", "cert.pem: it contains no certificate in PEM or DER format"},
+		"swapped":            {key, cert, "", "cert.pem: it contains no certificate, only: PRIVATE KEY"},
+		"no key":             {cert, cert, "", "key.pem: it contains no private key, only: CERTIFICATE"},
 		"wrong key":          {cert, string(h.root.KeyPEM()), "", "key.pem: the private key does not match"},
 		"truncated CA file":  {cert, key, issuer[:200], "ca.pem: line 1: the CERTIFICATE block has no END line"},
 		"lines missing":      {cert + block("CERTIFICATE", nil, h.lower.Raw[:96]), key, "", "PEM block 2 is damaged"},
@@ -205,8 +205,8 @@ func TestErrorsNameFileAndCause(t *testing.T) {
 		"truncated DER last": {cert, key, issuer + string(h.root.Raw[:100]), "ca.pem: the part at byte"},
 		"binary data last":   {cert, key, issuer + string(h.root.Raw[len(h.root.Raw)-60:]) + "\x01", "ca.pem: "},
 		"typographic dashes": {cert, key, issuer + strings.ReplaceAll(concat(h.root), "-----", "\u2014\u2013"), "base64 data without valid BEGIN"},
-		"PKCS#7 beside PEM":  {cert, key, issuer + block("PKCS7", nil, []byte{1}), "PEM block 2 is a PKCS#7 bundle"},
-		"trust settings":     {cert, key, issuer + block("TRUSTED CERTIFICATE", nil, h.root.Raw), "PEM block 2 is a certificate with OpenSSL's trust"},
+		"PKCS#7 beside PEM":  {cert, key, issuer + block("PKCS7", nil, []byte{1}), "PEM block 2: it is a PKCS#7 bundle"},
+		"trust settings":     {cert, key, issuer + block("TRUSTED CERTIFICATE", nil, h.root.Raw), "PEM block 2: it is a certificate with OpenSSL's trust"},
 		"unknown type":       {cert, key, issuer + block("CERT", nil, h.root.Raw), `unknown type "CERT"`},
 		"second key alone":   {cert, key + string(h.root.KeyPEM()), "", "private key 2 of 2 matches no certificate"},
 		"second leaf alone":  {cert + concat(h.lower.Issue(t, testkit.LeafTemplate("second"))), key, "", `"CN=second" has no private key`},

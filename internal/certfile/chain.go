@@ -102,6 +102,63 @@ func CheckReplacement(current, next tls.Certificate) error {
 	return nil
 }
 
+// IsForServers reports whether the extended key usage of a certificate lets a server present it.
+func IsForServers(c *x509.Certificate) bool {
+	usages := c.ExtKeyUsage
+	return len(usages) == 0 || slices.Contains(usages, x509.ExtKeyUsageServerAuth) || slices.Contains(usages, x509.ExtKeyUsageAny)
+}
+
+// DescribeChanges returns the ways in which a client that verifies the certificates before may fail to verify those after.
+func DescribeChanges(before, after []tls.Certificate) (changes []string) {
+	var presented []*x509.Certificate
+	for _, pair := range after {
+		presented = append(presented, parseChain(pair)...)
+	}
+	for _, pair := range before {
+		for _, name := range hostNames(pair.Leaf) {
+			covers := func(c tls.Certificate) bool {
+				return slices.Contains(hostNames(c.Leaf), name) || c.Leaf.VerifyHostname(name) == nil
+			}
+			if !slices.ContainsFunc(after, covers) {
+				changes = append(changes, "it is no longer valid for "+name)
+			}
+		}
+		// CAs change their intermediate certificates routinely, so only the end of the chain counts.
+		chain := parseChain(pair)
+		last := chain[len(chain)-1]
+		if !slices.ContainsFunc(presented, func(c *x509.Certificate) bool { return hasSameIssuer(c, last) }) {
+			changes = append(changes, fmt.Sprintf("its chain no longer leads to the CA %q, so it has another CA or lacks an intermediate certificate", last.Issuer))
+		}
+	}
+	slices.Sort(changes)
+	return slices.Compact(changes)
+}
+
+// parseChain returns the leaf, followed by the other certificates that are supported.
+func parseChain(pair tls.Certificate) []*x509.Certificate {
+	chain := []*x509.Certificate{pair.Leaf}
+	for _, der := range pair.Certificate[1:] {
+		if c, err := x509.ParseCertificate(der); err == nil {
+			chain = append(chain, c)
+		}
+	}
+	return chain
+}
+
+func hostNames(c *x509.Certificate) []string {
+	names := slices.Clone(c.DNSNames)
+	for _, ip := range c.IPAddresses {
+		names = append(names, ip.String())
+	}
+	return names
+}
+
+// hasSameIssuer compares the issuers' names, and also their keys if both certificates identify them.
+func hasSameIssuer(a, b *x509.Certificate) bool {
+	isKeyUnknown := len(a.AuthorityKeyId) == 0 || len(b.AuthorityKeyId) == 0
+	return bytes.Equal(a.RawIssuer, b.RawIssuer) && (isKeyUnknown || bytes.Equal(a.AuthorityKeyId, b.AuthorityKeyId))
+}
+
 func isRoot(c *x509.Certificate) bool { return bytes.Equal(c.RawIssuer, c.RawSubject) }
 
 // issued reports whether issuer signed c. Whether the signature is acceptable is for the peer to decide.

@@ -12,9 +12,9 @@ import (
 
 var (
 	errEncrypted = errors.New("the private key is encrypted; remove the passphrase with: openssl pkey -in FILE -out key.pem")
-	errPKCS12    = errors.New("is a PKCS#12 archive; convert it to PEM with: openssl pkcs12 -in FILE -nodes -out server.pem")
-	errPKCS7     = errors.New("is a PKCS#7 bundle; convert it to PEM with: openssl pkcs7 -print_certs -in FILE -out chain.pem (add -inform DER for a binary file)")
-	errKeystore  = errors.New("is a Java keystore; export it to PKCS#12 with keytool -importkeystore, then convert it to PEM with openssl pkcs12")
+	errPKCS12    = errors.New("it is a PKCS#12 archive; convert it to PEM with: openssl pkcs12 -in FILE -nodes -out server.pem")
+	errPKCS7     = errors.New("it is a PKCS#7 bundle; convert it to PEM with: openssl pkcs7 -print_certs -in FILE -out chain.pem (add -inform DER for a binary file)")
+	errKeystore  = errors.New("it is a Java keystore; export it to PKCS#12 with keytool -importkeystore, then convert it to PEM with openssl pkcs12")
 )
 
 // The DER encodings of the object identifiers 1.2.840.113549.1.N, without tag and length.
@@ -37,9 +37,9 @@ func explainBinary(data []byte, wanted string) error {
 	head := string(data[:min(len(data), 24)])
 	switch {
 	case len(bytes.TrimSpace(data)) == 0:
-		return errors.New("is empty")
+		return errors.New("it is empty")
 	case head[0] != 0x30:
-		return fmt.Errorf("contains no %s in PEM or DER format", wanted)
+		return fmt.Errorf("it contains no %s in PEM or DER format", wanted)
 	case strings.Contains(head, "\x02\x01\x03\x30") && strings.Contains(head, oidPKCS7):
 		return errPKCS12
 	case strings.Contains(head, oidPKCS7):
@@ -47,7 +47,7 @@ func explainBinary(data []byte, wanted string) error {
 	case strings.Contains(head, oidPKCS5), strings.Contains(head, oidPKCS12):
 		return errEncrypted
 	}
-	return fmt.Errorf("looks like DER but contains no %s, or is truncated", wanted)
+	return fmt.Errorf("it looks like DER but contains no %s, or is truncated", wanted)
 }
 
 // explainBlocks says what a file contains instead of what is wanted.
@@ -57,5 +57,5 @@ func explainBlocks(blocks []*pem.Block, wanted string) error {
 		kinds = append(kinds, b.Type)
 	}
 	slices.Sort(kinds)
-	return fmt.Errorf("contains no %s, only: %s", wanted, strings.Join(slices.Compact(kinds), ", "))
+	return fmt.Errorf("it contains no %s, only: %s", wanted, strings.Join(slices.Compact(kinds), ", "))
 }

@@ -59,7 +59,7 @@ func parts(data []byte, wanted string) (all []*pem.Block, err error) {
 			b.Type = typeCertificate
 		}
 		if err := checkType(b.Type); err != nil {
-			return nil, fmt.Errorf("PEM block %d %w", i+1, err)
+			return nil, fmt.Errorf("PEM block %d: %w", i+1, err)
 		}
 	}
 	return all, nil
@@ -78,9 +78,9 @@ func checkType(kind string) error {
 	case "PKCS7":
 		return errPKCS7
 	case "TRUSTED CERTIFICATE":
-		return errors.New("is a certificate with OpenSSL's trust settings; convert it with: openssl x509 -in FILE -out cert.pem")
+		return errors.New("it is a certificate with OpenSSL's trust settings; convert it with: openssl x509 -in FILE -out cert.pem")
 	}
-	return fmt.Errorf("has the unknown type %q; remove or convert it", kind)
+	return fmt.Errorf("it has the unknown type %q; remove or convert it", kind)
 }
 
 // indexDER returns the offset of the first DER structure in data, or len(data). The structure begins with the tag of a

@@ -46,7 +46,7 @@ const (
 	Unmigrated // the node has not imported the users and rules of EMQX 5 yet
 	Drain
 	NoQuorum
-	ListenerClosed // an MQTT listener that most other members have cannot be opened, or none can
+	ListenerClosed // a listener that most other members have cannot be opened, or no MQTT listener can
 	LoginRejected  // a plugin's server rejects this node's login, and accepts that of another member
 	conditions
 )

@@ -14,7 +14,8 @@ import (
 type Kind struct {
 	Item    string // the ID of the checklist's item
 	Warning string // the log message
-	// Fix is the checklist's advice, with $key for the key. It is empty if the item finds the risk by trying logins, and has its own advice.
+	// Fix is the checklist's advice, with $key for the key and $value for a mountpoint. It is empty if the item finds the risk by
+	// trying logins, and has its own advice.
 	Fix         string
 	Level       slog.Level
 	IsUncertain bool // the setting may be harmless, so the item is unknown
@@ -31,11 +32,11 @@ func define(k Kind) *Kind {
 const (
 	renewCookie        = "Give all nodes a new cookie from: openssl rand -hex 16"
 	setClientCA        = "Use a CA that issues only your clients' certificates: lacewing ctl config set $key CAFILE"
-	replaceCertificate = "Replace the file of $key, and its key, with a new certificate."
+	replaceCertificate = "Replace the file of $key, and its key, with a new server certificate. The node loads it within a minute."
 	useHTTPS           = "Give the server a certificate, and run: lacewing ctl config set $key HTTPS_URL"
 
 	mountpointWithoutSlash = "mountpoint does not end in a slash, so its clients can reach longer mountpoints that begin with it"
-	addSlash               = "Let the queues of its clients empty, because their topics change. Then add the slash: lacewing ctl config set $key MOUNTPOINT/"
+	addSlash               = "Let the queues of its clients empty, because their topics change. Then add the slash: lacewing ctl config set $key '$value/'"
 )
 
 // The kinds.
@@ -60,7 +61,7 @@ var (
 		Fix:     "Turn fail_if_no_peer_cert off, or if every device has a certificate, run: lacewing ctl config set $key verify_peer"})
 	NotForServers = define(Kind{Item: "certificates", Level: slog.LevelWarn,
 		Warning: "the extended key usage of the certificate lacks serverAuth, so only clients that do not verify it can connect",
-		Fix:     "Replace the file of $key with a server certificate, and run: lacewing ctl reload certificates"})
+		Fix:     replaceCertificate})
 	ExpiredCA = define(Kind{Item: "certificates", Level: slog.LevelWarn, IsUncertain: true,
 		Warning: "the certificate of a CA has expired, so the certificates that depend on it cannot be verified",
 		Fix:     "Renew or remove it in the file of $key, and run: lacewing ctl reload certificates"})
@@ -108,17 +109,35 @@ func (k *Kind) Log(log *slog.Logger, attrs ...any) {
 }
 
 // At returns the risk of a key, with further attributes for the log.
-func (k *Kind) At(key string, attrs ...any) Risk { return Risk{k, key, attrs} }
+func (k *Kind) At(key string, attrs ...any) Risk { return Risk{Kind: k, Key: key, attrs: attrs} }
 
 // Risk is an insecure setting that is in effect.
 type Risk struct {
 	Kind  *Kind
 	Key   string
+	value string // only of a mountpoint
 	attrs []any
 }
 
+// String returns the warning with its key.
+func (r Risk) String() string { return r.Key + ": " + r.Kind.Warning }
+
 // Advice returns the fix for the risk's key.
-func (r Risk) Advice() string { return strings.ReplaceAll(r.Kind.Fix, "$key", r.Key) }
+func (r Risk) Advice() string {
+	return strings.NewReplacer("$key", r.Key, "$value", strings.ReplaceAll(r.value, "'", `'\''`)).Replace(r.Kind.Fix)
+}
+
+// OfMountpoint returns the risks of a key that guards topics. There are none unless it is a mountpoint.
+func OfMountpoint(key, value string) []Risk {
+	if !strings.HasSuffix(key, ".mountpoint") || value == "" || strings.HasSuffix(value, "/") {
+		return nil
+	}
+	kind := ShortMountpoint
+	if strings.ContainsAny(value[strings.LastIndex(value, "/")+1:], "%{") {
+		kind = OpenMountpoint
+	}
+	return []Risk{{Kind: kind, Key: key, value: value}}
+}
 
 // IsInClear reports whether requests to a URL leave the machine without TLS.
 func IsInClear(u *url.URL) bool {

@@ -74,7 +74,7 @@ func (s *Service) Change(ctx context.Context, c Change) (out api.OverridesChange
 	}
 	if c.DryRun {
 		p.warnOfListeners(ctx)
-		s.warnOfMissingTenants(ctx, p)
+		s.warnOfValues(ctx, p)
 		return api.OverridesChanged{PendingNodes: append([]string{}, p.silent...), DisconnectedClients: clients}, nil
 	}
 	return s.commit(ctx, p)
@@ -165,7 +165,7 @@ func (s *Service) warnOfEffects(ctx context.Context, p *plan) {
 	if len(p.samples) > 0 {
 		admin.Warn(ctx, "these keys still have EMQ's sample values: %s; set each to your own value, or to an empty value to turn it off", strings.Join(p.samples, ", "))
 	}
-	s.warnOfMissingTenants(ctx, p)
+	s.warnOfValues(ctx, p)
 	for _, key := range p.written {
 		if strings.HasPrefix(strings.TrimSpace(p.Set[key]), config.FileScheme) {
 			admin.Warn(ctx, "%s is now that text and not the content of a file; only a node's own file, variables and flags can name a file", key)

@@ -8,11 +8,13 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/internal/risk"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -32,6 +34,7 @@ type plan struct {
 	named         map[string]bool // the canonical keys that it stores or removes
 	written       []string        // the keys that get a value
 	samples       []string        // the sample queries that it keeps on
+	warnings      []string        // about values that are valid, but probably not meant
 
 	effects map[string]ListenerEffect // by the name of each node that has checked its listeners
 }
@@ -176,6 +179,8 @@ func (p *plan) set(written, text string) error {
 	if k.Plugin == "" {
 		if _, text, err = p.configFor(name).CheckHot(written, text); err == nil {
 			err = p.checkListenerKey(name, text)
+		} else if zone := config.ZoneOf(name); zone != "" && errors.Is(err, config.ErrUnknownKey) {
+			err = fmt.Errorf("%s belongs to a zone that does not exist; to add it, put a listener into it in the same change, as in listener.tcp.NAME.zone=%s", name, zone)
 		}
 	} else {
 		var values map[string]string
@@ -199,8 +204,25 @@ func (p *plan) set(written, text string) error {
 		}
 		p.store(k, name, text)
 		p.written = append(p.written, name)
+		p.reviewValue(k, name, strings.TrimSpace(p.Set[written]), next)
 	}
 	return err
+}
+
+// reviewValue records a warning if the text that was given for a key is probably a mistake. next has that value.
+func (p *plan) reviewValue(k config.Key, name, given string, next *config.Config) {
+	// The APIs of EMQ show durations as numbers of milliseconds, so those must stay valid.
+	if ms, err := strconv.ParseInt(given, 10, 64); err == nil && ms != 0 && k.Type == config.Duration && next.Duration(name).Milliseconds() == ms {
+		p.warnings = append(p.warnings, fmt.Sprintf("%s: %s has no unit, so it means %[2]s milliseconds; for seconds, write %[2]ss", name, given))
+	}
+	if k.AtStart {
+		p.warnings = append(p.warnings, name+" has no effect until a node starts; to change an account now, use the commands for admin users and API keys")
+	}
+	if k.Guards == config.Topics {
+		for _, r := range risk.OfMountpoint(name, given) {
+			p.warnings = append(p.warnings, r.String())
+		}
+	}
 }
 
 // isUnchanged reports whether a form has the value that all nodes show for a key.

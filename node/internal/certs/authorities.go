@@ -55,7 +55,7 @@ func FindRisks(key string, c config.TLS) (all []risk.Risk) {
 		all = append(all, risk.OldTLS.At(key+".tls_versions", "version", tls.VersionName(lowest)))
 	}
 	pairs, _ := certfile.LoadPairs(c.CertFile, c.KeyFile, "") // the listener reports the error
-	if slices.ContainsFunc(pairs, func(p tls.Certificate) bool { return !IsForServers(p.Leaf) }) {
+	if slices.ContainsFunc(pairs, func(p tls.Certificate) bool { return !certfile.IsForServers(p.Leaf) }) {
 		all = append(all, risk.NotForServers.At(key+".certfile"))
 	}
 	if slices.ContainsFunc(pairs, hasWeakKey) {
@@ -109,12 +109,6 @@ func hasExpired(c *x509.Certificate) bool { return time.Now().After(c.NotAfter) 
 func hasExpiredIssuer(pair tls.Certificate) bool {
 	issuers, _ := x509.ParseCertificates(slices.Concat(pair.Certificate[1:]...)) // they have been parsed before
 	return slices.ContainsFunc(issuers, hasExpired)
-}
-
-// IsForServers reports whether the extended key usage of a certificate lets a server present it.
-func IsForServers(c *x509.Certificate) bool {
-	usages := c.ExtKeyUsage
-	return len(usages) == 0 || slices.Contains(usages, x509.ExtKeyUsageServerAuth) || slices.Contains(usages, x509.ExtKeyUsageAny)
 }
 
 // DescribeClientCAs returns a checksum of the CAs that verify the listener's clients, so that nodes can compare them. It returns "" if

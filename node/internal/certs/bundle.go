@@ -55,38 +55,38 @@ func (b *Bundle) Reload() error {
 	return err
 }
 
-// replace installs the configuration that renew derives from the current one, and reports whether it is another one.
-func (b *Bundle) replace(renew func(current *tls.Config) (*tls.Config, error)) (isNew bool, err error) {
+// replace installs the configuration that renew derives from the current one, and returns it.
+func (b *Bundle) replace(renew func(current *tls.Config) (*tls.Config, error)) (*tls.Config, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	cfg, err := renew(b.Config())
 	switch {
 	case err != nil && b.mutual:
-		return false, configError("cluster.tls files cannot be used", err)
+		return nil, configError("cluster.tls files cannot be used", err)
 	case err != nil:
-		return false, configError("TLS files cannot be used", err)
+		return nil, configError("TLS files cannot be used", err)
 	case cfg == b.Config():
-		return false, nil
+		return cfg, nil
 	case b.mutual:
 		cfg.RootCAs = cfg.ClientCAs
 		// Open connections survive a reload, so the fault would show only when another node restarts.
 		if err := b.verify(cfg); err != nil && b.Config() != nil {
-			return false, err
+			return nil, err
 		}
 	default:
 		cfg.NextProtos = []string{"http/1.1"}
 	}
 	b.current.Store(cfg)
-	return true, nil
+	return cfg, nil
 }
 
 // InUse describes the bundle as the certificate of the named listener.
 func (b *Bundle) InUse(listener string) InUse {
-	replace := func(renew func(*tls.Config) (*tls.Config, error)) (isNew bool, err error) {
-		if isNew, err = b.replace(renew); err != nil {
+	replace := func(renew func(*tls.Config) (*tls.Config, error)) (cfg *tls.Config, err error) {
+		if cfg, err = b.replace(renew); err != nil {
 			err = fmt.Errorf("listener %s: %w", listener, err)
 		}
-		return isNew, err
+		return cfg, err
 	}
 	return InUse{
 		Listener: listener, Files: b.files, Config: b.Config(),
@@ -94,7 +94,7 @@ func (b *Bundle) InUse(listener string) InUse {
 			_, err := replace(b.files.Renew)
 			return err
 		},
-		ReloadKeyPair: func() (bool, error) { return replace(b.files.RenewKeyPair) },
+		ReloadKeyPair: func() (*tls.Config, error) { return replace(b.files.RenewKeyPair) },
 	}
 }
 
@@ -104,8 +104,8 @@ type InUse struct {
 	Files    transport.TLS
 	Config   *tls.Config
 	Reload   func() error // its error names the listener
-	// ReloadKeyPair is like Reload, with the rules of [transport.TLS.RenewKeyPair].
-	ReloadKeyPair func() (isNew bool, err error)
+	// ReloadKeyPair is like Reload, with the rules of [transport.TLS.RenewKeyPair]. It returns the configuration that is then in use.
+	ReloadKeyPair func() (*tls.Config, error)
 }
 
 // FirstToExpire returns the certificate that expires first. It examines the loaded certificates and not the file,

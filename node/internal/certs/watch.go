@@ -4,7 +4,12 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 )
 
 // checksBeforeReport is how many checks in a row must fail before a [Watcher] reports it. A renewal may write its files one by one.
@@ -27,6 +32,11 @@ type watched struct {
 	seen     digest      // of the files at the last check
 	loaded   *tls.Config // a configuration that matches those files, or nil
 	failures int         // in a row
+
+	// While the listener uses renewed, changes says how that differs from the certificates before, which nobody had doubted.
+	renewed *tls.Config
+	before  []tls.Certificate
+	changes []string
 }
 
 // Check examines the files of all listeners once. It loads only files that are unchanged since the previous check, because a file
@@ -43,6 +53,9 @@ func (w *Watcher) Check(all []InUse) {
 			state = &watched{}
 		}
 		w.listeners[c.Listener] = state
+		if c.Config != state.renewed { // an operator has loaded the files
+			state.changes = nil
+		}
 		if files := digestFiles(c.Files.CertFile, c.Files.KeyFile, c.Files.CAFile); files != state.seen {
 			state.seen, state.loaded = files, nil
 		} else if state.loaded != c.Config {
@@ -57,20 +70,41 @@ func (w *Watcher) Check(all []InUse) {
 }
 
 func (w *Watcher) renew(c InUse, state *watched) {
-	isNew, err := c.ReloadKeyPair()
+	cfg, err := c.ReloadKeyPair()
 	if err != nil {
 		if state.failures++; state.failures >= checksBeforeReport {
 			w.Report(c.Listener, err)
 		}
 		return
 	}
+	isNew := cfg != c.Config
 	if isNew {
+		if len(state.changes) == 0 {
+			state.before = c.Config.Certificates
+		}
+		state.renewed, state.changes = cfg, certfile.DescribeChanges(state.before, cfg.Certificates)
 		w.Renewed(c)
 	}
 	if isNew || state.failures > 0 {
 		w.Report(c.Listener, nil)
 	}
-	state.loaded, state.failures = c.Config, 0 // after a renewal, the next check confirms the new configuration
+	state.loaded, state.failures = cfg, 0
+}
+
+// DescribeChanges says which renewed certificates have lost a name or their CA, or returns "". Such a change may be intended, so it is
+// reported until the certificates are reloaded or the change is undone.
+func (w *Watcher) DescribeChanges() string {
+	listeners := map[string][]string{} // by their changes
+	for _, name := range slices.Sorted(maps.Keys(w.listeners)) {
+		if changes := strings.Join(w.listeners[name].changes, ", and "); changes != "" {
+			listeners[changes] = append(listeners[changes], name)
+		}
+	}
+	var all []string
+	for _, changes := range slices.Sorted(maps.Keys(listeners)) {
+		all = append(all, "the certificate of "+strings.Join(listeners[changes], ", ")+" was replaced, and "+changes)
+	}
+	return strings.Join(all, "; ")
 }
 
 // digestFiles identifies the names and contents of some files. The CA file is among them because it can supply an intermediate certificate.

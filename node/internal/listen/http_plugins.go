@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -16,13 +17,25 @@ type httpPlugin struct {
 	set     *Set
 	name    string
 	handler http.Handler
-	open    []*httpListener
+
+	mu   longlock.Mutex // guards open, and keeps a retry apart from the calls of the plugin set
+	open []*httpListener
+}
+
+// pendingHTTPS is an HTTPS listener of a running plugin that stays closed until its files can be used.
+type pendingHTTPS struct {
+	plugin *httpPlugin
+	cfg    *config.Config
+	err    error
 }
 
 // HTTPPlugin returns a plugin that serves handler on the addresses of the keys <name>.listener.http and .https.
 func (s *Set) HTTPPlugin(name string, handler http.Handler) plugins.Plugin {
 	return &httpPlugin{set: s, name: name, handler: handler}
 }
+
+// httpsKey returns the key of the plugin's HTTPS listener.
+func (p *httpPlugin) httpsKey() string { return p.name + ".listener.https" }
 
 var schemes = []string{"http", "https"}
 
@@ -47,25 +60,79 @@ func (p *httpPlugin) spec(cfg *config.Config, scheme string) (s httpSpec, ok boo
 	return s, true, nil
 }
 
-// Start opens the configured addresses.
+// Start opens the configured addresses. Runtime values cannot be corrected in a file, so on a starting node that has any, an HTTPS
+// listener waits for its files while the HTTP listener serves.
 func (p *httpPlugin) Start(ctx context.Context, env plugins.Env) error {
-	for _, scheme := range schemes {
-		s, on, err := p.spec(env.Config, scheme)
-		if err == nil && on {
-			var l *httpListener
-			if l, err = p.set.http.listen(s); err == nil {
-				p.open = append(p.open, l)
-			}
+	isRuntimeValue := func(v config.Value) bool { return v.Row.Plugin == p.name && v.Origin >= config.OriginCluster }
+	mayWait := p.set.o.Serving() != nil && slices.ContainsFunc(env.Config.Values(), isRuntimeValue)
+	p.mu.Lock()
+	err := p.openScheme(env.Config, "http")
+	if err == nil {
+		if err = p.openScheme(env.Config, "https"); mayWait && isFileError(err) {
+			p.set.pendingHTTPS.Store(p.httpsKey(), pendingHTTPS{p, env.Config, err})
+			err = nil
 		}
-		if err != nil {
-			return errors.Join(err, p.Stop(ctx))
-		}
+	}
+	p.mu.Unlock()
+	if err != nil {
+		return errors.Join(err, p.Stop(ctx))
 	}
 	return nil
 }
 
+// openScheme opens a listener unless it is off. The caller holds p.mu.
+func (p *httpPlugin) openScheme(cfg *config.Config, scheme string) error {
+	s, on, err := p.spec(cfg, scheme)
+	if err != nil || !on {
+		return err
+	}
+	l, err := p.set.http.listen(s)
+	if err == nil {
+		p.open = append(p.open, l)
+	}
+	return err
+}
+
+// retryHTTPS opens the HTTPS listener if it is pending and its files can be used now.
+func (p *httpPlugin) retryHTTPS() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	key := p.httpsKey()
+	stored, _ := p.set.pendingHTTPS.Load(key)
+	pending, _ := stored.(pendingHTTPS)
+	if pending.plugin != p {
+		return nil
+	}
+	files, err := p.set.resolveOnTrial(key, pending.cfg.TLS(key))
+	if err == nil {
+		_, err = files.Config()
+	}
+	if err == nil {
+		err = p.openScheme(pending.cfg, "https")
+	}
+	if err != nil {
+		p.set.pendingHTTPS.Store(key, pendingHTTPS{p, pending.cfg, err})
+		return fmt.Errorf("listener https %s stays closed: %w", p.name, err)
+	}
+	p.set.pendingHTTPS.Delete(key)
+	p.set.o.Log.Info("listening", "listener", "https "+p.name, "address", p.open[len(p.open)-1].bound.String())
+	return nil
+}
+
+// PendingHTTPS returns, by key, the error of each HTTPS listener that [Set.RetryFiles] will try again.
+func (s *Set) PendingHTTPS() map[string]error {
+	all := map[string]error{}
+	for key, pending := range s.pendingHTTPS.Range {
+		all[key.(string)] = pending.(pendingHTTPS).err
+	}
+	return all
+}
+
 // Stop closes the listeners.
 func (p *httpPlugin) Stop(context.Context) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.set.pendingHTTPS.Delete(p.httpsKey())
 	var errs []error
 	for _, l := range p.open {
 		errs = append(errs, p.set.http.stop(l))
@@ -77,6 +144,8 @@ func (p *httpPlugin) Stop(context.Context) error {
 // Configure opens, closes or replaces the listeners whose settings have changed. If a new address cannot be opened,
 // that listener keeps its previous settings.
 func (p *httpPlugin) Configure(ctx context.Context, cfg *config.Config) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	want := make(map[string]httpSpec)
 	for _, scheme := range schemes {
 		s, on, err := p.spec(cfg, scheme)
@@ -88,7 +157,7 @@ func (p *httpPlugin) Configure(ctx context.Context, cfg *config.Config) error {
 		}
 	}
 	if len(want) == 0 && len(p.open) > 0 {
-		if err := p.MayStop(ctx); err != nil {
+		if err := p.checkStop(ctx); err != nil {
 			return err
 		}
 	}
@@ -120,11 +189,19 @@ func (p *httpPlugin) Configure(ctx context.Context, cfg *config.Config) error {
 			}
 		}
 	}
+	p.set.pendingHTTPS.Delete(p.httpsKey())
 	return nil
 }
 
 // MayStop refuses to close the listener that the request arrived on, or the last listener that serves the API.
 func (p *httpPlugin) MayStop(ctx context.Context) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.checkStop(ctx)
+}
+
+// checkStop is MayStop for a caller that holds p.mu.
+func (p *httpPlugin) checkStop(ctx context.Context) error {
 	if plugins.Caller(ctx) == p.name {
 		return fmt.Errorf("%w: this request arrived on its listener", plugins.ErrInUse)
 	}

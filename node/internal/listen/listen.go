@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -54,8 +55,9 @@ type Set struct {
 	reserved  []*reservation                  // guarded by restartMu
 	evicted   atomic.Int64                    // see Disconnected
 
-	gateways gatewayList
-	http     httpServers
+	gateways     gatewayList
+	http         httpServers
+	pendingHTTPS sync.Map // a pendingHTTPS by the key of its listener
 }
 
 // New returns a Set without listeners.

@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
+	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 )
 
@@ -48,17 +49,7 @@ func (s *Set) Prepare(next *config.Config) (effect settings.ListenerEffect, err 
 		if s.closed[Name(cfg)].stopped {
 			effect.Warnings = append(effect.Warnings, cfg.Key()+" stays stopped; to open it, run on that node: lacewing ctl listeners restart "+Name(cfg))
 		}
-		if was, exists := current[Name(cfg)]; exists && (was.Mountpoint != cfg.Mountpoint || was.Tenant != cfg.Tenant) {
-			effect.Warnings = append(effect.Warnings, "this change moves the topics of "+cfg.Key()+", so its clients lose their subscriptions and queued messages when they return")
-		}
-		if _, exists := current[Name(cfg)]; !exists && cfg.TLS != nil && cfg.TLS.CertFile == "" && s.o.Certs.ACME == nil {
-			effect.Warnings = append(effect.Warnings, cfg.Key()+" has no certfile, so it presents a self-signed certificate that clients cannot verify")
-		}
-		if cfg.TLS != nil {
-			for _, r := range certs.FindRisks(cfg.Key(), *cfg.TLS) {
-				effect.Warnings = append(effect.Warnings, r.Key+": "+r.Kind.Warning)
-			}
-		}
+		effect.Warnings = append(effect.Warnings, s.reviewSettings(current[Name(cfg)], cfg, next)...)
 	}
 	if len(wanted) == 0 {
 		effect.Warnings = append(effect.Warnings, "after this change, all MQTT listeners are off")
@@ -68,6 +59,48 @@ func (s *Set) Prepare(next *config.Config) (effect settings.ListenerEffect, err 
 	}
 	effect.Disconnected = s.Disconnected()
 	return effect, nil
+}
+
+// reviewSettings returns the warnings about a listener that changes from was, which is empty for a new one, to l in next.
+func (s *Set) reviewSettings(was, l config.Listener, next *config.Config) (warnings []string) {
+	isNew := was.Name == ""
+	if !isNew && (was.Mountpoint != l.Mountpoint || was.Tenant != l.Tenant) {
+		warnings = append(warnings, "this change moves the topics of "+l.Key()+", so its clients lose their subscriptions and queued messages when they return")
+	}
+	if gaps := describeOpenZone(l, next); gaps != "" && (isNew || was.Zone != l.Zone || isLoopback(was.Address)) && !isLoopback(l.Address) {
+		warnings = append(warnings, l.Key()+" can be reached from other hosts, and its zone "+l.Zone+" "+gaps)
+	}
+	if l.TLS == nil {
+		return warnings
+	}
+	if l.TLS.CertFile == "" && (isNew || was.TLS.CertFile != "") && s.o.Certs.ACME == nil {
+		warnings = append(warnings, l.Key()+" has no certfile, so it presents a self-signed certificate that clients cannot verify")
+	}
+	for _, r := range certs.FindRisks(l.Key(), *l.TLS) {
+		warnings = append(warnings, r.String())
+	}
+	return warnings
+}
+
+// describeOpenZone says which checks the zone of a listener omits, or returns "". Anonymous access counts only if the node restricts it
+// elsewhere.
+func describeOpenZone(l config.Listener, cfg *config.Config) string {
+	var gaps []string
+	zone := cfg.Zone(l.Zone)
+	isRestricted := !cfg.Bool("mqtt.allow_anonymous") || !cfg.Zone("external").AllowAnonymous
+	requiresCert := l.TLS != nil && l.TLS.VerifyPeer && l.TLS.FailIfNoPeerCert
+	if zone.AllowAnonymous && isRestricted && !requiresCert {
+		gaps = append(gaps, "admits clients without a valid login")
+	}
+	if !zone.EnableACL {
+		gaps = append(gaps, "checks no access rules")
+	}
+	return strings.Join(gaps, " and ")
+}
+
+func isLoopback(address string) bool {
+	host := config.SpecificHost(address)
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
 // checkSettings returns an error if a listener cannot change from the settings was to next.
@@ -84,7 +117,7 @@ func (s *Set) checkSettings(was, next config.Listener) error {
 		if isNewFile && time.Now().After(c.Leaf.NotAfter) {
 			return fmt.Errorf("the certificate in %s expired on %s", next.TLS.CertFile, c.Leaf.NotAfter.Format(time.DateOnly))
 		}
-		if isNewFile && !certs.IsForServers(c.Leaf) {
+		if isNewFile && !certfile.IsForServers(c.Leaf) {
 			return fmt.Errorf("the certificate in %s is not for servers: its extended key usage lacks serverAuth", next.TLS.CertFile)
 		}
 	}
@@ -101,10 +134,7 @@ func (s *Set) CheckMQTT(l config.Listener) (err error) {
 
 // loadTLS reads the files of a TLS listener on trial.
 func (s *Set) loadTLS(cfg config.Listener) (*tls.Config, error) {
-	source := s.o.Certs
-	source.CRLs = nil                             // the node must keep following the CRL file of the open listener
-	source.Always = slog.New(slog.DiscardHandler) // the warnings follow when the listener opens
-	t, err := source.Resolve(cfg.Key(), *cfg.TLS)
+	t, err := s.resolveOnTrial(cfg.Key(), *cfg.TLS)
 	if err != nil {
 		return nil, err
 	}
@@ -112,6 +142,14 @@ func (s *Set) loadTLS(cfg config.Listener) (*tls.Config, error) {
 		return t.Renew(l.socket.TLSConfig())
 	}
 	return t.Config()
+}
+
+// resolveOnTrial is [certs.Source.Resolve] without its effects on the node.
+func (s *Set) resolveOnTrial(key string, c config.TLS) (transport.TLS, error) {
+	source := s.o.Certs
+	source.CRLs = nil                             // the node must keep following the CRL file of the open listener
+	source.Always = slog.New(slog.DiscardHandler) // the warnings follow when the listener opens
+	return source.Resolve(key, c)
 }
 
 // reserve binds the address of a listener that needs a new socket. The caller holds restartMu.

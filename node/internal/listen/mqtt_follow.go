@@ -124,7 +124,7 @@ func (s *Set) OpenMissing(retry bool) {
 	}
 }
 
-// RetryFiles opens the MQTT listeners that have failed for a file, if their settings are unchanged and their files can be used now.
+// RetryFiles opens the listeners that have failed for a file, if their settings are unchanged and their files can be used now.
 // It returns the errors of those that stay closed. An address that could not be bound is never tried again, as in [Set.OpenMissing].
 func (s *Set) RetryFiles() (err error) {
 	s.restartMu.Lock()
@@ -134,7 +134,7 @@ func (s *Set) RetryFiles() (err error) {
 	}
 	for _, cfg := range s.o.Config().Listeners() {
 		was := s.closed[Name(cfg)]
-		if !was.awaitsFile() || !reflect.DeepEqual(was.failed, cfg) {
+		if !AwaitsFile(cfg, was.err) || !reflect.DeepEqual(was.failed, cfg) {
 			continue
 		}
 		if unusable := s.CheckMQTT(cfg); unusable != nil { // unlike a real attempt, this does not repeat the listener's warnings
@@ -145,13 +145,19 @@ func (s *Set) RetryFiles() (err error) {
 		}
 		err = errors.Join(err, s.startMQTT(cfg))
 	}
+	for _, pending := range s.pendingHTTPS.Range {
+		err = errors.Join(err, pending.(pendingHTTPS).plugin.retryHTTPS())
+	}
 	return err
 }
 
-// awaitsFile reports whether a TLS listener has failed before it has tried its address.
-func (c closedListener) awaitsFile() bool {
-	e, ok := errors.AsType[*startup.Error](c.err)
-	return c.err != nil && c.failed.TLS != nil && (!ok || e.Code != startup.ExitListen)
+// AwaitsFile reports whether [Set.RetryFiles] tries a listener that has failed with err.
+func AwaitsFile(l config.Listener, err error) bool { return l.TLS != nil && isFileError(err) }
+
+// isFileError reports whether a TLS listener has failed for another reason than its address.
+func isFileError(err error) bool {
+	e, ok := errors.AsType[*startup.Error](err)
+	return err != nil && (!ok || e.Code != startup.ExitListen)
 }
 
 // OpenKeys returns the keys of the open MQTT listeners. It never blocks.

@@ -99,7 +99,7 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		same(await stored('tcp.plant'), [`n2=${tcpAddress}`, 'n2.max_connections=50'], 'settings after Cancel')
 		await button('Save').click()
 		await answer('Save and disconnect')
-		await see('Disconnected 1 client.')
+		await see('disconnected 1 client.')
 		await client.closed
 		same(await stored('tcp.plant'), [`n2=${tcpAddress}`, 'n2.zone=internal'], 'settings')
 	})
@@ -224,7 +224,7 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await page.reload()
 		await button('Include', item).click()
 		await link('Edit mqtt:ssl external', item).click()
-		await field('Certificate file').waitFor()
+		await field('Certificate file').and(page.locator(':focus')).waitFor()
 	})
 
 	await step('a form shows the warnings of its change', async () => {
@@ -233,6 +233,11 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await dialog.locator('select').first().selectOption('reject')
 		await answer('Save')
 		await see('whose session has no username', page.locator('.toast.warnings'))
+		await page.setViewportSize({ width: 390, height: 760 })
+		await go('certificates')
+		const [warning, title] = await Promise.all([page.locator('.toast.warnings').boundingBox(), main.locator('h1').boundingBox()])
+		same(warning.y >= 48 && warning.y + warning.height <= title.y, true, 'whether the warning is between the header and the title')
+		await page.setViewportSize({ width: 1440, height: 900 })
 		await button('Close', page.locator('.toast.warnings')).click()
 	})
 

@@ -58,5 +58,6 @@ const linksOf = (check: Check) => new Map(check.findings.flatMap((finding) => li
 .checklist b { font-weight: 500; }
 .checklist details { overflow-wrap: anywhere; }
 .checklist .fixes { gap: 6px; margin-top: 6px; }
+.checklist .fixes .button { white-space: normal; overflow-wrap: anywhere; }
 .checklist summary { padding-block: 4px; font-weight: 400; }
 </style>

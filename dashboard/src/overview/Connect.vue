@@ -19,13 +19,15 @@ const addresses = computed(() =>
 	(cluster().setup.data.value?.endpoints ?? []).flatMap(({ node, name, address, zone, anonymous }) => {
 		const scheme = schemes[name.split(' ')[0]!]
 		if (!scheme || node !== runningNodes()[0] || zone === 'internal') return []
-		const { host: bound, port, wildcard } = parseAddress(address)
+		const { host: bound, port, wildcard, local } = parseAddress(address)
 		const host = wildcard ? location.hostname : bound
-		return { scheme, host, port, anonymous, url: `${scheme}://${host}:${port}${scheme.startsWith('ws') ? '/mqtt' : ''}` }
+		return { scheme, host, port, local, anonymous, url: `${scheme}://${host}:${port}${scheme.startsWith('ws') ? '/mqtt' : ''}` }
 	}),
 )
 const options = computed(() => {
-	const to = addresses.value.find((a) => a.scheme === 'mqtt') ?? addresses.value.find((a) => a.scheme === 'mqtts')
+	// A loopback listener is the last choice, because the browser may be on another machine.
+	const candidates = ['mqtt', 'mqtts'].flatMap((scheme) => addresses.value.filter((a) => a.scheme === scheme))
+	const to = candidates.find((a) => !a.local) ?? candidates[0]
 	return to && `-h ${to.host.replace(/^\[|\]$/g, '')} -p ${to.port}${to.scheme === 'mqtts' ? ' --cafile ca.pem' : ''}${to.anonymous ? '' : ' -u USER -P PASSWORD'}`
 })
 

@@ -6,7 +6,7 @@ import { ask } from '../feedback'
 import { can } from '../login'
 import { poll } from '../poll'
 import { to, type ViewName } from '../route'
-import { listenerOf, nameOf } from '../settings/listeners'
+import { fieldOf, listenerOf, nameOf } from '../settings/listeners'
 import { allowed } from '../shell/views'
 import { t } from '../texts'
 
@@ -69,8 +69,8 @@ export function linkOf({ id }: Check, { fix, nodes }: Check['findings'][number])
 	const ofCommand = [...fix.matchAll(/lacewing ctl (\w+)/g)].flatMap(([, name]) => commands[name!] ?? []).at(-1)
 	const key = ofCommand ? undefined : /\b(?:listener|zone|mqtt|auth|module|management|dashboard|log|cluster|store|node)\.[\w.-]*\w/.exec(fix)?.[0]
 	const listener = key && listenerOf(key)
-	if (listener && allowed('listener')) return { href: to('listener', listener, { node: nodes[0] }), text: t.start.edit_listener(nameOf(listener)) }
-	if (key && !listener) return { href: to('settings', '', { q: key, node: nodes[0] }), text: fix.includes('restart the node') ? t.common.view : named(t.start.edit_setting) }
+	if (listener && allowed('listener')) return { href: to('listener', listener, { node: nodes[0], field: fieldOf(key) }), text: t.start.edit_listener(nameOf(listener)) }
+	if (key && !listener) return { href: to('settings', '', { q: key, node: nodes[0] }), text: fix.includes('restart the node') ? t.common.view : named(t.start.edit_setting(key)) }
 	const page = listener ? 'listeners' : (ofCommand ?? pages[id] ?? 'nodes')
 	const action = page === pages[id] ? t.start.actions[id as keyof typeof t.start.actions] : undefined
 	return allowed(page) ? { href: to(page), text: action ? named(action) : t.menu[page] } : undefined

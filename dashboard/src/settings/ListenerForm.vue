@@ -69,8 +69,7 @@ async function apply(change: Change, done: string) {
 	cluster().setup.refresh()
 	const isStillShown = route.value.view === 'listener' && route.value.id === existing
 	if (isStillShown) proceed(to('listeners'))
-	const clients = result.disconnected_clients
-	return withPending(clients ? `${done} ${l.disconnected(clients, count(clients))}` : done, result)
+	return withPending(done, result) // a warning counts the disconnected clients
 }
 
 /** Applies a change. It asks first if clients would be disconnected, if a node warns, or if the question has a text of its own. */
@@ -136,7 +135,7 @@ const reset = () => run(() => confirmAndApply(unsetAll(), l.was_reset(title.valu
 
 <template>
 	<Notice v-if="!scope && differing.length" tone="warning">{{ l.differs(differing.join(', ')) }}</Notice>
-	<SettingsForm v-model="values" :entries="entries" :main="main" :error="formError" :busy="busy || (!!existing && !edited.length)" :action="existing ? t.common.save : t.common.create" :add-label="l.add_rule" @submit="save">
+	<SettingsForm v-model="values" :entries="entries" :main="main" :focus="route.query.field" :error="formError" :busy="busy || (!!existing && !edited.length)" :action="existing ? t.common.save : t.common.create" :add-label="l.add_rule" @submit="save">
 		<template #first>
 			<template v-if="!existing">
 				<Field v-model="type" :label="l.type" :choices="l.types" beside />

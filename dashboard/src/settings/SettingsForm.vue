@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // A form for a set of keys. The model holds only the keys that are set; the others show their defaults. Each line of an
 // error that names a key is shown beside that key's field.
-import { computed, nextTick, useTemplateRef, watch } from 'vue'
+import { computed, nextTick, onMounted, useTemplateRef, watch } from 'vue'
 import { ask } from '../feedback'
 import { sentence } from '../format'
 import { t } from '../texts'
@@ -15,6 +15,8 @@ const props = defineProps<{
 	entries: Entry[]
 	/** The keys of the first section, in order. By default these are all keys that are not about TLS or tuning. */
 	main?: string[]
+	/** The key whose field is shown first. */
+	focus?: string
 	error?: string
 	disabled?: boolean
 	/** Saving is pending or impossible. */
@@ -62,16 +64,20 @@ const faults = computed(() => {
 	}
 	return { byKey, general: general.join('\n') }
 })
+
+/** Opens the section of a field's part, scrolls to that part, and focuses the field. */
+async function reveal(find: () => Element | null | undefined) {
+	await nextTick()
+	const part = find()
+	part?.closest('details')?.setAttribute('open', '')
+	part?.closest('.field')?.querySelector<HTMLElement>('input, select, textarea')?.focus({ preventScroll: true })
+	part?.scrollIntoView({ block: 'center' })
+}
 watch(
 	() => props.error,
-	async () => {
-		await nextTick()
-		const alert = form.value?.querySelector('.field [role=alert]')
-		alert?.closest('details')?.setAttribute('open', '')
-		alert?.closest('.field')?.querySelector<HTMLElement>('input, select, textarea')?.focus({ preventScroll: true })
-		alert?.scrollIntoView({ block: 'center' })
-	},
+	() => reveal(() => form.value?.querySelector('.field [role=alert]')),
 )
+onMounted(() => reveal(() => [...(form.value?.querySelectorAll('.label code') ?? [])].find((key) => key.textContent === props.focus)))
 
 function typeOf({ key, type }: Entry) {
 	if (/^(forwards|subscriptions)$/.test(key)) return 'filters'

@@ -83,6 +83,13 @@ watch(
 				<Account :manual="manual" />
 			</div>
 		</header>
+		<div class="change-warnings" role="status">
+			<div v-if="warnings.length" class="toast warnings">
+				<Icon name="warning" class="warning" />
+				<div><p v-for="text in warnings" :key="text">{{ text }}</p></div>
+				<button type="button" class="tool" :aria-label="t.common.close" @click="warnings = []"><Icon name="close" /></button>
+			</div>
+		</div>
 		<main id="main" ref="main" class="stack" tabindex="-1">
 			<Notice v-if="missing" tone="warning">{{ t.common.missing(missing) }}</Notice>
 			<component :is="component(name)" v-if="name && allowed(name)" :key="name + (views[name].persists ? '' : '/' + route.id)" />
@@ -96,11 +103,6 @@ watch(
 					<Icon :name="toast.bad ? 'critical' : 'good'" :class="toast.bad ? 'critical' : 'good'" /><span>{{ toast.text }}</span>
 					<button type="button" class="tool" :aria-label="t.common.close" @click="toast = { text: '', bad: false }"><Icon name="close" /></button>
 				</p>
-				<div v-if="warnings.length" class="toast warnings">
-					<Icon name="warning" class="warning" />
-					<div><p v-for="text in warnings" :key="text">{{ text }}</p></div>
-					<button type="button" class="tool" :aria-label="t.common.close" @click="warnings = []"><Icon name="close" /></button>
-				</div>
 			</div>
 			<Question v-if="question" />
 			<Dialog v-if="answerDiscard" :title="t.common.discard_title" @close="answerDiscard?.(false)" @submit="answerDiscard(true)">
@@ -136,7 +138,9 @@ watch(
 html { scroll-padding-block: 64px; }
 .burger, .scrim { display: none; }
 .toasts { position: fixed; z-index: 6; inset: 4px 16px auto 16px; display: grid; justify-items: center; pointer-events: none; }
-.toast + .toast { margin-top: 6px; }
+/* Warnings stay until they are closed, so they take their own space below the header. */
+.change-warnings { position: sticky; z-index: 3; top: 48px; display: grid; justify-items: center; padding-inline: var(--side); pointer-events: none; }
+.toast.warnings { margin-top: 8px; }
 .toast.warnings > div { display: grid; gap: 6px; max-height: 40vh; overflow-y: auto; }
 .toast { display: flex; gap: 10px; align-items: center; max-width: min(560px, 100%); padding: 6px 6px 6px 14px; overflow-wrap: anywhere; pointer-events: auto; background: var(--surface); border: 1px solid var(--edge); border-radius: 10px; box-shadow: var(--float); }
 @media (max-width: 899px) {

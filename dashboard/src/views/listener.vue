@@ -1,14 +1,18 @@
 <script setup lang="ts">
 // One MQTT listener as one node has it, or without an ID in the address, the form for a new one.
+import { computed } from 'vue'
+import { lacewing, unwrap } from '../api'
 import { chosenNode, runningNodes } from '../cluster'
+import { sentence } from '../format'
 import NodeSelect from '../parts/NodeSelect.vue'
-import { load } from '../poll'
+import { load, poll } from '../poll'
 import { route } from '../route'
 import ListenerForm from '../settings/ListenerForm.vue'
 import { fetchListenerSettings, fetchOverrides, fetchZones, nameOf, valuesOf } from '../settings/listeners'
 import { t } from '../texts'
 import Card from '../ui/Card.vue'
 import Empty from '../ui/Empty.vue'
+import Notice from '../ui/Notice.vue'
 import Page from '../ui/Page.vue'
 
 const id = route.value.id
@@ -25,11 +29,14 @@ const { data, error, busy } = load(
 	},
 	[node, knowsNodes],
 )
+const listeners = poll((signal) => unwrap(lacewing.GET('/listeners', { signal })), 5)
+const cause = computed(() => listeners.data.value?.items.find((item) => item.node === node.value && item.name === nameOf(id))?.error)
 </script>
 
 <template>
 	<Page :title="t.listener.new" :name="id ? nameOf(id) : undefined" :about="t.about.listener" parent="listeners">
 		<template v-if="id" #actions><NodeSelect v-model="node" /></template>
+		<Notice v-if="cause" tone="warning">{{ t.listeners.shut }}: {{ sentence(cause) }}</Notice>
 		<ListenerForm v-if="data && !busy" v-bind="data" :existing="id" />
 		<Card v-else flush><Empty :text="error || t.common.loading" /></Card>
 	</Page>

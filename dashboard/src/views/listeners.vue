@@ -3,7 +3,7 @@
 import { computed } from 'vue'
 import { unwrap, lacewing, v3 } from '../api'
 import { runningNodes } from '../cluster'
-import { count, plain } from '../format'
+import { count, plain, sentence } from '../format'
 import { can } from '../login'
 import NodeSelect from '../parts/NodeSelect.vue'
 import Table, { type Column } from '../ui/Table.vue'
@@ -33,6 +33,8 @@ interface Use {
 	/** The name used to stop and start the listener. */
 	name?: string
 	state: keyof typeof states
+	/** Why it could not be opened. */
+	error?: string
 	clients?: number
 	limit?: number
 	ended?: Record<string, number>
@@ -80,6 +82,7 @@ const distinct = <T,>(values: T[]) => [...new Set(values)]
 const nodesIn = ({ uses }: Row, state: Use['state']) => distinct(uses.filter((use) => use.state === state).map(({ node }) => node))
 const statesOf = (row: Row) => distinct(row.uses.map(({ state }) => state)).map((state) => ({ ...states[state], nodes: nodesIn(row, state).join(', ') }))
 const addressesOf = ({ uses }: Row) => distinct(uses.map(({ address }) => address).filter(Boolean))
+const causesOf = ({ uses }: Row) => distinct(uses.flatMap((use) => use.error ?? []))
 const formOf = ({ name, uses }: Row) => idOf(name) && uses[0]!.name && to('listener', idOf(name), { node: uses[0]!.node })
 const isFull = ({ uses }: Row) => uses.some(({ clients, limit }) => !!limit && clients! >= 0.9 * limit)
 function total({ uses }: Row, field: 'clients' | 'limit') {
@@ -133,8 +136,9 @@ const columns: Column<Row>[] = [
 					{{ row.name }}
 					<div class="quiet small listener-details">
 						<p>{{ addressesOf(row).join(', ') }}</p>
-						<p v-for="{ text, nodes } in statesOf(row)" :key="text">{{ text }}: {{ nodes }}</p>
+						<p v-for="{ text, tone, nodes } in statesOf(row)" :key="text"><Badge :tone="tone">{{ text }}</Badge> {{ nodes }}</p>
 					</div>
+					<p v-for="cause in causesOf(row)" :key="cause" class="small critical listener-cause">{{ sentence(cause) }}</p>
 				</template>
 				<template #address="{ row }"><p v-for="address in addressesOf(row)" :key="address"><Name :text="address" /></p></template>
 				<template #nodes="{ row }">
@@ -155,7 +159,8 @@ const columns: Column<Row>[] = [
 </template>
 
 <style>
-.listener-state + .listener-state { margin-top: 4px; }
+.listener-cause { max-width: 60ch; overflow-wrap: anywhere; }
+.listener-details p + p, .listener-state + .listener-state { margin-top: 4px; }
 @media (max-width: 639px) { .listener-actions { display: grid; justify-items: end; } }
 @media (min-width: 640px) { .listener-details { display: none; } }
 </style>

@@ -49,7 +49,7 @@ export default {
 		again: 'Check again',
 		fix: 'Fix:',
 		edit_listener: (name: string) => `Edit ${name}`,
-		edit_setting: 'Change setting',
+		edit_setting: (key: string) => `Change ${key}`,
 		skip: 'Skip',
 		skip_means: 'Hides this item’s findings in this browser.',
 		include: 'Include',

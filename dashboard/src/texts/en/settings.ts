@@ -84,7 +84,6 @@ export default {
 		cannot_remove: (key: string) => `The rule ${key} is set in a configuration file or for all nodes. Remove it there, or change its value.`,
 		disconnects: (n: number, text: string) => `This disconnects ${n === 1 ? '1 client' : `${text} clients`}.`,
 		disconnects_nobody: 'No connected client is affected.',
-		disconnected: (n: number, text: string) => `Disconnected ${n === 1 ? '1 client' : `${text} clients`}.`,
 		reconnect: 'Clients can reconnect if the new settings allow it.',
 		save_title: (name: string, where: string) => `Change ${name} on ${where}?`,
 		save_and_disconnect: 'Save and disconnect',

@@ -90,7 +90,7 @@ const zh: typeof en = {
 		again: '重新检查',
 		fix: '修复：',
 		edit_listener: (name) => `编辑 ${name}`,
-		edit_setting: '修改设置',
+		edit_setting: (key) => `修改 ${key}`,
 		skip: '跳过',
 		skip_means: '在此浏览器中隐藏该项的检查结果。',
 		include: '恢复检查',

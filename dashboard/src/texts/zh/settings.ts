@@ -85,7 +85,6 @@ const zh: typeof en = {
 		cannot_remove: (key) => `规则 ${key} 来自配置文件或所有节点的共同配置。请在其来源处删除，或修改它的值。`,
 		disconnects: (_, text) => `此操作将断开 ${text} 个客户端。`,
 		disconnects_nobody: '不会影响已连接的客户端。',
-		disconnected: (_, text) => `已断开 ${text} 个客户端。`,
 		reconnect: '如果新配置允许，客户端可以重新连接。',
 		save_title: (name, where) => `修改 ${name}（${where}）？`,
 		save_and_disconnect: '保存并断开',

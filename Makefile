@@ -116,12 +116,13 @@ test-32bit:
 	GOARCH=386 CGO_ENABLED=0 RAPID_SEED=1 $(TEST) -short ./engine/internal/queue ./engine/store ./config
 
 # repeat searches for rare failures for REPEAT seconds, with new seeds and orders on a busy machine. PACKAGES and RUN select tests; by
-# default it takes those that use sockets, processes or a cluster. With RACED on the command line, it is repeat-race.
+# default it takes those that use sockets, processes or a cluster. Daily tests run only if RUN selects them, because one can use up the
+# time. With RACED on the command line, it is repeat-race.
 ifeq ($(origin RACED),command line)
 repeat: repeat-race
 else
 repeat: $(if $(PACKAGES),,setup)
-	BUILD='-tags integration $(CHEAP_HASHES)' tools/repeat.sh $(or $(REPEAT),1800) $(PACKAGES)
+	MERGE_CHECK=$(if $(RUN),,1) BUILD='-tags integration $(CHEAP_HASHES)' tools/repeat.sh $(or $(REPEAT),1800) $(PACKAGES)
 endif
 
 # repeat-race repeats the tests of the packages in RACED with the race detector.

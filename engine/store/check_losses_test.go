@@ -46,7 +46,7 @@ func TestLossesAreDescribed(t *testing.T) {
 	}
 }
 
-// A delivery is lost with the record of its session, or with that of its message.
+// A delivery is lost with the record of its session, or with that of its message. After PUBREC, it has no message to lose.
 func TestCheckCountsLostDeliveries(t *testing.T) {
 	f := newFaultFS()
 	_, d, err := load(t, f)
@@ -58,6 +58,7 @@ func TestCheckCountsLostDeliveries(t *testing.T) {
 	d.PutMessage(1, &engine.Message{Topic: "t", Payload: []byte("the message"), QoS: 1}, false)
 	c.Commit(t, d)
 	d.PutDelivery(1, &engine.StoredDelivery{Seq: 1, Message: 1, QoS: 1})
+	d.PutDelivery(1, &engine.StoredDelivery{Seq: 2, QoS: 2, Recorded: true})
 	c.Commit(t, d)
 	testkit.Must(t, d.Close())
 	for text, want := range map[string]QueueLoss{
@@ -69,6 +70,31 @@ func TestCheckCountsLostDeliveries(t *testing.T) {
 		copy(segment[strings.Index(string(segment), text):], "garbage")
 		if r, _, err := read(onDisk(t, m)); err != nil || !slices.Equal(r.Queues, []QueueLoss{want}) {
 			t.Errorf("without %s: got %+v and %v, want %v", text, r, err, want)
+		}
+	}
+}
+
+func TestOnlyAValidGroupHeaderOfAJournalNamesSuspects(t *testing.T) {
+	const seed = 7
+	m, _, _ := small(t)
+	segment := m[m.names()[0]]
+	var payload []byte // records that change session 1
+	for _, group := range groupsOf(t, segment) {
+		payload = append(payload, segment[group[0]+groupHeaderSize:group[1]]...)
+	}
+	for name, tt := range map[string]struct {
+		header           groupHeader
+		replicated, want bool
+	}{
+		"journal":              {want: true},
+		"log":                  {replicated: true},
+		"impossible positions": {header: groupHeader{start: 1, durable: 2}},
+	} {
+		b := append(make([]byte, groupHeaderSize), payload...)
+		tt.header.put(b, seed, payload)
+		r := &scan{window: *whole(b), seed: seed, replicated: tt.replicated, state: &replay{suspects: map[uint64]bool{}}}
+		if r.suspectSessions(0); r.state.suspects[1] != tt.want {
+			t.Errorf("%s: the session is a suspect: %t, want %t", name, !tt.want, tt.want)
 		}
 	}
 }

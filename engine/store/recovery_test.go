@@ -288,6 +288,14 @@ func TestOnlyOneFlippedBitOfTheNextGroupIsCorrected(t *testing.T) {
 	}
 }
 
+// After a read error, the window returns no bytes, although the file is long enough for a group.
+func TestNothingIsCorrectedAfterAReadError(t *testing.T) {
+	r := &scan{window: window{size: sectorSize, err: syscall.EIO}}
+	if r.correct(&scannedFile{}, 0, false) {
+		t.Error("a group was corrected without being read")
+	}
+}
+
 func TestUnreadableBlockIsNoTornWrite(t *testing.T) {
 	b := make([]byte, groupHeaderSize+3*sectorSize)
 	(&groupHeader{}).put(b, 0, b[groupHeaderSize:])

@@ -1,8 +1,11 @@
 package store
 
 import (
+	"log/slog"
 	"slices"
 	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestGuessSeed(t *testing.T) {
@@ -32,5 +35,17 @@ func TestGuessSeed(t *testing.T) {
 		if r.guessSeed(); !r.known || r.seed != own || r.replicated != tt.replicated {
 			t.Errorf("%s: got known %t, seed %d and replicated %t", name, r.known, r.seed, r.replicated)
 		}
+	}
+}
+
+// A guess must not replace the seed of an intact header, or a segment of another store would make all the others look damaged.
+func TestSegmentOfAnotherStoreDoesNotChangeTheSeed(t *testing.T) {
+	m, _, _ := small(t)
+	other, _, _ := small(t)
+	m[m.names()[len(m)-1]] = other[other.names()[len(other)-1]]
+	r, err := readDir(m.fs(), testDir, slog.New(slog.DiscardHandler))
+	testkit.Must(t, err)
+	if want := headerOf(t, m[m.names()[0]]).seed(); r.seed != want || r.files[0].groups == 0 {
+		t.Errorf("got the seed %d and %d groups of the first segment, want the seed %d and its groups", r.seed, r.files[0].groups, want)
 	}
 }

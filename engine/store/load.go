@@ -507,7 +507,8 @@ func (r *scan) replayFile(f *scannedFile, limit engine.Position, last bool) erro
 			off += groupHeaderSize + h.length
 			continue
 		}
-		mayBeTorn := last && r.durable <= r.end // no header marks the rest as committed
+		// No header marks the rest as committed. That is possible only in the last file, because r.durable is at least its base.
+		mayBeTorn := r.durable <= r.end
 		// The other copies of a log are more reliable than a correction, but they may lack its last writes.
 		if (mayBeTorn || !r.replicated) && r.correct(f, off, mayBeTorn) {
 			continue

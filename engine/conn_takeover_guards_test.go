@@ -124,6 +124,20 @@ func TestTakeoverByAnAbandonedConnect(t *testing.T) {
 	}
 }
 
+// A shutdown ends the search of an abandoned CONNECT's input before the driver has reported the close.
+func TestAbandonedTakeoverIsNotRefusedByAShutdown(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		old, next := w.takeOverUnread()
+		next.isHungUp.Store(true)
+		old.pending.Store(0)
+		time.Sleep(time.Second)
+		testkit.Must(t, w.e.Close(t.Context()))
+		if n := w.e.Metrics()[ConnackError]; n != 0 || !next.isClosed() {
+			t.Errorf("got %d refusals, want a plain end", n)
+		}
+	})
+}
+
 // Input that arrives during the grace can be blocked too.
 func TestTakeoverCountsInputThatIsBlockedAfterTheGrace(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
@@ -216,6 +230,16 @@ func TestTakeoverByABridgeIsNotRechecked(t *testing.T) {
 	w.e.SetLoginCheck(func(Login) string { return "unknown" })
 	if got := bridge.c.recheckAfterTakeover(&handshake{req: ConnectRequest{ClientID: id}}, true); got != packet.Success {
 		t.Errorf("got %v, want success", got)
+	}
+}
+
+// Otherwise a read could begin between the check for a handler and the end, and the end would interrupt it.
+func TestTakeoverCutsOffASilentConnection(t *testing.T) {
+	w := newWorld(t)
+	old := w.connect(packet.V311, "p")
+	old.c.beginTakeover(old.b, takenOver)
+	if isCutOff := old.c.activity.Load()&inputCutOff != 0; !isCutOff || !old.c.hasFinished() {
+		t.Errorf("got cut off: %t, and finished: %t, want both", isCutOff, old.c.hasFinished())
 	}
 }
 

@@ -162,3 +162,25 @@ func TestUnlistedBroadcastNeedsTheBudgetOfTheLane(t *testing.T) {
 		t.Errorf("got the placement %d, want the lane's next round", got)
 	}
 }
+
+// An unlisted broadcast has a current entry without receivers, which must not let the next message skip its placement.
+func TestUnlistedBroadcastIsNotSmall(t *testing.T) {
+	w := newWorld(t)
+	w.addFleet(maxLoopFanOut + 1)
+	b := w.e.NewBatch()
+	en := b.lookupString("fleet")
+	if !b.isBroadcast(en) || b.isSmall(en) {
+		t.Errorf("got a broadcast: %t, and a small topic: %t, want only a broadcast", b.isBroadcast(en), b.isSmall(en))
+	}
+}
+
+// The broadcast of a local client has no peer to report to.
+func TestChargeWithoutAPeer(t *testing.T) {
+	w := newWorld(t)
+	b := w.e.NewBatch()
+	b.reply.awaitsRound = true
+	b.charge(&fanout{}, w.entryOf(0), minAudience)
+	if want := minAudience * costWritten; b.spent != want {
+		t.Errorf("got the cost %d, want %d", b.spent, want)
+	}
+}

@@ -13,7 +13,11 @@ func keys() []config.Key {
 		client = "%u username, %c client ID, %a IP address, %p listener port, %r protocol, %C and %d common name and subject of the client certificate"
 		same   = " Empty uses auth.http.auth_req.answer."
 	)
-	var documented, more []config.Key
+	var documented []config.Key
+	more := []config.Key{{ // the console offers the first template by default
+		Name: "auth.http.header.$name", Type: config.SecretT, Plugin: name,
+		Doc: "A header to send with every request, such as Authorization. It may contain the placeholders of the parameters. The header is left out of a request that has no value for one of them.",
+	}}
 	for _, q := range []struct{ key, path, method, params, question, placeholders, answer, answerDoc string }{
 		{
 			"auth_req", "auth", "post", "clientid=%c,username=%u,password=%P", "whether a client may connect", client + ", %P password", "status",
@@ -65,10 +69,6 @@ func keys() []config.Key {
 			"A status 4xx passes a login to the next plugin, if there is one. The fields mountpoint and tenant of a response have no effect."),
 		backend.AnonymousKey(name, "auth.http.anonymous"),
 		backend.FailOpenKey(name, "auth.http"),
-		config.Key{
-			Name: "auth.http.header.$name", Type: config.SecretT, Plugin: name,
-			Doc: "A header to send with every request, such as Authorization. It may contain the placeholders of the parameters. The header is left out of a request that has no value for one of them.",
-		},
 		config.Key{
 			Name: "auth.http.request.timeout", Type: config.Duration, Default: "5s", Plugin: name,
 			Doc: "Timeout of a request. 0 uses auth.timeout.",

@@ -53,6 +53,7 @@ var fileKinds = []fileKind{
 	{"certs/key.pem", repaired, repaired, starts, starts, repaired},
 	{"ways", starts, starts, starts, starts, repaired},
 	{"created", starts, starts, starts, starts, starts},
+	{"translates", starts, starts, starts, starts, starts},
 	{"access-stamp", starts, starts, starts, starts, starts},
 	{"history*", starts, starts, starts, starts, starts},
 	{"*lock", starts, starts, starts, starts, starts},

@@ -33,16 +33,35 @@ func TestDataOfRelease060(t *testing.T) {
 func TestDataOfRelease070(t *testing.T) {
 	checkDataOfRelease(t, "testdata/level13", func(s site) {
 		checkSampleSettings(s)
-		var broadcasts []string
-		for i := range 40 {
-			broadcasts = append(broadcasts, fmt.Sprintf("%0300d", i))
-		}
-		for i := range 3 {
-			device := login(fmt.Sprint("device-", i), "acme:meter", "secret")
-			device.CleanStart = false
-			s.dial(s.near, "external", device).Want("all", 1, broadcasts...)
-		}
+		checkSampleBroadcasts(s)
 	})
+}
+
+// Commit c4a66222 (0.8.0) wrote testdata/level14.zip and level14.backup with the content of level13. They also have two listeners that
+// were added at runtime: "plant" has a zone and a mountpoint, and "bare" has only an address.
+func TestDataOfRelease080(t *testing.T) {
+	checkDataOfRelease(t, "testdata/level14", func(s site) {
+		checkSampleSettings(s)
+		checkSampleBroadcasts(s)
+		for _, listener := range []string{"plant", "bare"} {
+			s.refused(packet.BadUserNameOrPassword, listener, hello("anonymous"))
+		}
+		observer := s.dial(s.near, "bare", login("observer", "acme:meter", "secret"), "plant/state")
+		s.dial(s.near, "plant", login("press", "acme:meter", "secret")).Say("state", 1, "on")
+		observer.Want("plant/state", 1, "on")
+	})
+}
+
+func checkSampleBroadcasts(s site) {
+	var broadcasts []string
+	for i := range 40 {
+		broadcasts = append(broadcasts, fmt.Sprintf("%0300d", i))
+	}
+	for i := range 3 {
+		device := login(fmt.Sprint("device-", i), "acme:meter", "secret")
+		device.CleanStart = false
+		s.dial(s.near, "external", device).Want("all", 1, broadcasts...)
+	}
 }
 
 func checkSampleSettings(s site) {

@@ -644,8 +644,8 @@ func (d *Disk) fault(err error) {
 		d.o.Logger.Error("store write failed: rejecting messages that must be persisted", "dir", d.o.Dir, "err", err, "fix", hint)
 	}
 	d.retryAt = now.Add(d.o.RetryInterval)
+	d.refused.Store(uint64(d.Staged())) // before the fault is counted, so that whoever sees the count also sees its effect
 	d.setFailing(err)
-	d.refused.Store(uint64(d.Staged()))
 	d.setErr(fmt.Errorf("the store cannot write: %w; %s", err, hint))
 	if n := groupBytes(d.unsynced) + d.waiting(); n > backlogWarning {
 		if _, ok := d.backlogLog.AllowAt(now, time.Minute); ok {

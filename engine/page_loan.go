@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
@@ -268,7 +269,7 @@ func (from qos2Packet) stageWith(b *Batch, stage func(*PageChange) Position) {
 }
 
 // readBorrowed reads the pages with the given indexes from their origin into out.
-func (p *pager) readBorrowed(ctx context.Context, origin string, pages []*queue.PageCopy, indexes []int, out []pageContent) {
+func (r *pageReader) readBorrowed(ctx context.Context, p *pager, origin string, pages []*queue.PageCopy, indexes []int, out []pageContent) {
 	for len(indexes) > 0 {
 		request, n := []byte{requestRead}, 0
 		var previous *queue.PageCopy
@@ -296,7 +297,7 @@ func (p *pager) readBorrowed(ctx context.Context, origin string, pages []*queue.
 			case place.Length == 0:
 				content.err = errNotLent
 			default:
-				content.entries, content.err = pagefile.ReadPage(c.Rest, place)
+				content.entries, content.err = pagefile.ReadPage(r.roomFor(pages[indexes[i]], len(c.Rest)), c.Rest, place)
 			}
 		}
 		indexes = indexes[n:]
@@ -307,6 +308,22 @@ func (p *pager) isLost(src *pagefile.Source) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return src.Lost
+}
+
+// An answerBuffer has the memory that serveRead needs. It has a pool of its own, because a pool's buffers all grow to the size that its
+// largest user needs.
+type answerBuffer struct {
+	reader pageReader
+	file   pagefile.Builder
+	added  map[pagefile.BodyKey]pagefile.BodyID // the shared bodies that the file has
+}
+
+var answerBuffers = sync.Pool{New: func() any { return &answerBuffer{added: map[pagefile.BodyKey]pagefile.BodyID{}} }}
+
+func (a *answerBuffer) recycle() {
+	a.file.Reset()
+	clear(a.added)
+	answerBuffers.Put(a)
 }
 
 // serveRead answers requestRead. A page that is lost has the length 0.
@@ -334,13 +351,10 @@ func (p *pager) serveRead(ctx context.Context, c *pagefile.Fields) (places []byt
 	if c.Bad {
 		return nil, fmt.Errorf("request for pages: %w", pagefile.ErrFields)
 	}
-	w := p.newWriter() // only for its buffers
-	defer w.recycle()
-	file := &w.file
-	reader := pageReaders.Get().(*pageReader)
-	defer pageReaders.Put(reader)
-	added := map[pagefile.BodyKey]pagefile.BodyID{}
-	contents := reader.read(ctx, p, pages)
+	buffers := answerBuffers.Get().(*answerBuffer)
+	defer buffers.recycle()
+	file, added := &buffers.file, buffers.added
+	contents := buffers.reader.read(ctx, p, pages)
 	for _, ok := range found {
 		offset := file.BeginPage()
 		if ok {

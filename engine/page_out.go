@@ -223,6 +223,7 @@ type pageWriter struct {
 	freed      int64 // bytes of memory
 
 	file    pagefile.Builder
+	reader  pageReader                           // of the old pages
 	known   map[*refMessage]*writtenMessage      // the messages with several deliveries
 	copied  map[pagefile.BodyKey]*writtenMessage // the shared messages of the old pages that are in memory
 	indexer pagefile.Indexer
@@ -279,7 +280,7 @@ func (w *pageWriter) recycle() {
 	w.copies = emptied(w.copies)
 	w.written = emptied(w.written)
 	w.file.Reset()
-	*w = pageWriter{spans: emptied(w.spans), file: w.file, runs: w.runs, copies: w.copies, written: w.written}
+	*w = pageWriter{spans: emptied(w.spans), file: w.file, reader: w.reader, runs: w.runs, copies: w.copies, written: w.written}
 	pageWriters.Put(w)
 }
 
@@ -383,8 +384,6 @@ const readStep = 2 << 20
 // is large. The error is that of a span with nothing else to write.
 func (w *pageWriter) encodeSpans(ctx context.Context) error {
 	w.file.Data = slices.Grow(w.file.Data, int(max(w.fileSize()-min(w.room, w.sharedRoom), 0)+w.size))
-	reader := pageReaders.Get().(*pageReader)
-	defer pageReaders.Put(reader)
 	var old []*queue.PageCopy
 	for rest := w.spans; len(rest) > 0; {
 		old = old[:0]
@@ -402,7 +401,7 @@ func (w *pageWriter) encodeSpans(ctx context.Context) error {
 			}
 		}
 		clear(w.copied) // the reader reuses its memory
-		contents := reader.read(ctx, w.pager, old)
+		contents := w.reader.read(ctx, w.pager, old)
 		for i := range rest[:n] {
 			sp := &rest[i]
 			mine := contents[:len(sp.Pages)]

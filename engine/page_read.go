@@ -98,7 +98,7 @@ func (r *pageReader) read(ctx context.Context, p *pager, pages []*queue.PageCopy
 		}
 	}
 	for origin, indexes := range origins {
-		p.readBorrowed(ctx, origin, pages, indexes, out)
+		r.readBorrowed(ctx, p, origin, pages, indexes, out)
 	}
 	var checker pagefile.Checker
 	shifter := pagefile.Shifter{}
@@ -122,6 +122,11 @@ func (r *pageReader) read(ctx context.Context, p *pager, pages []*queue.PageCopy
 	return out
 }
 
+// roomFor returns an empty slice for the entries of x, which are encoded in at most length bytes.
+func (r *pageReader) roomFor(x *queue.PageCopy, length int) []pagefile.Entry {
+	return carve(&r.entries, min(max(int(x.Skip+x.Count), 0), length))[:0]
+}
+
 // readFile reads the pages with the given indexes, which are in one file, into out.
 func (r *pageReader) readFile(ctx context.Context, store PageStore, file uint64, pages []*queue.PageCopy, indexes []int, out []pageContent) (err error) {
 	defer func() {
@@ -137,8 +142,7 @@ func (r *pageReader) readFile(ctx context.Context, store PageStore, file uint64,
 		return err
 	}
 	for j, i := range indexes {
-		room := carve(&r.entries, int(min(uint32(pages[i].Skip+pages[i].Count), pages[i].Length)))
-		if out[i].entries, err = pagefile.AppendEntries(room[:0], parts[j].Data); err != nil {
+		if out[i].entries, err = pagefile.AppendEntries(r.roomFor(pages[i], len(parts[j].Data)), parts[j].Data); err != nil {
 			return err
 		}
 	}
@@ -224,11 +228,12 @@ func appendRange(ranges []pagefile.Extent, x pagefile.Extent) []pagefile.Extent 
 // maxReadSharing is the most pages that readSize expects to have the same messages.
 const maxReadSharing = 64
 
-// readSize estimates the bytes that x adds to a read whose last page is previous, which may be nil. The pages of one file need
+// readSize estimates the memory that x adds to a read whose last page is previous, which may be nil. The pages of one file need
 // their shared messages only once. If that estimate is too low, the size of the file still bounds the read.
 func readSize(x, previous *queue.PageCopy) int64 {
-	if previous == nil || previous.FileKey() != x.FileKey() {
-		return x.Size()
+	bodies := x.Size()
+	if previous != nil && previous.FileKey() == x.FileKey() {
+		bodies = min(bodies, max(int64(x.Weight), bodies/maxReadSharing))
 	}
-	return min(x.Size(), max(int64(x.Weight), x.Size()/maxReadSharing)+int64(x.Count)*entryMemory)
+	return bodies + int64(x.Skip+x.Count)*entryMemory // a decoded entry can be far larger than its message
 }

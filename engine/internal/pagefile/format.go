@@ -234,8 +234,8 @@ func (x *Entry) SubscriptionIDs() *[]uint32 {
 	return &ids
 }
 
-// ReadPage decodes the page at the given place of a file that is in memory.
-func ReadPage(file []byte, at Extent) ([]Entry, error) {
+// ReadPage decodes the page at the given place of a file that is in memory. The result uses the capacity of room.
+func ReadPage(room []Entry, file []byte, at Extent) ([]Entry, error) {
 	slice := func(at Extent) ([]byte, error) {
 		if uint64(at.Offset)+uint64(at.Length) > uint64(len(file)) {
 			return nil, ErrFormat
@@ -246,7 +246,7 @@ func ReadPage(file []byte, at Extent) ([]Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	entries, err := AppendEntries(nil, data)
+	entries, err := AppendEntries(room[:0], data)
 	for i := range entries {
 		if x := &entries[i]; x.Flags&EntryRef != 0 && err == nil {
 			x.Body, err = slice(x.Ref)

@@ -26,7 +26,7 @@ func samplePage() (f Builder, entries []Entry) {
 
 func TestPageRoundTrip(t *testing.T) {
 	f, want := samplePage()
-	got, err := ReadPage(f.Data, Extent{0, uint32(len(f.Data))})
+	got, err := ReadPage(nil, f.Data, Extent{0, uint32(len(f.Data))})
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v\nwant %+v", got, err, want)
 	}
@@ -76,7 +76,7 @@ func FuzzPage(f *testing.F) {
 	file, _ := samplePage()
 	f.Add(file.Data)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		entries, err := ReadPage(data, Extent{0, uint32(len(data))})
+		entries, err := ReadPage(nil, data, Extent{0, uint32(len(data))})
 		if err != nil {
 			return
 		}
@@ -90,7 +90,7 @@ func FuzzPage(f *testing.F) {
 			entries[i].SubscriptionIDs()
 			again.Add(&entries[i], 0)
 		}
-		if got, err := ReadPage(again.Data, Extent{0, uint32(len(again.Data))}); err != nil || len(got) != len(entries) {
+		if got, err := ReadPage(nil, again.Data, Extent{0, uint32(len(again.Data))}); err != nil || len(got) != len(entries) {
 			t.Errorf("got %d of %d entries back: %v", len(got), len(entries), err)
 		}
 	})

@@ -21,9 +21,12 @@ import (
 const (
 	// transferCost is about the memory that a transfer takes besides its message, in bytes.
 	transferCost = 640
+	// sizeLentPage is about the size of a page's record in a transfer, which also names the lender and the origin.
+	sizeLentPage = 2 * sizePage
 	// A queue with more than maxForwarded deliveries in memory, or with more than longTail bytes, is paged out before it moves.
 	maxForwarded = 64
-	// A connecting client with up to fewDeliveries does not wait for the budget. Their transfers take about as much as its connection.
+	// A connecting client with up to fewDeliveries, and up to as many pages, does not wait for the budget. Their transfers take about as
+	// much as its connection.
 	fewDeliveries = 8
 
 	// The budget is half of the memory for queues, within these limits.
@@ -237,14 +240,14 @@ func (m *moves) reserve(ctx context.Context, j *offerJob, mayWait bool) error {
 	if link == nil { // CommitMove refuses the move
 		return nil
 	}
-	var deliveries int
+	var deliveries, pages int
 	var bytes int64
-	s.view(func(v sessionView) { deliveries, bytes = v.transfers() })
+	s.view(func(v sessionView) { deliveries, pages, bytes = v.transfers() })
 	k, limit := m.budget(), m.budgetSize()
 	switch {
 	case j.request.Claimant == nil:
 		limit /= 2
-	case deliveries <= fewDeliveries:
+	case max(deliveries, pages) <= fewDeliveries:
 		limit = math.MaxInt64
 	}
 	if k.tryReserve(s, link, bytes, limit) {

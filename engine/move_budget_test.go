@@ -130,6 +130,27 @@ func TestBackgroundMovesLeaveTheBudgetToClients(t *testing.T) {
 	})
 }
 
+// The records of pages take memory too, and a whole fleet with long queues can connect at once.
+func TestOnlySmallSessionsPassAFullBudget(t *testing.T) {
+	for messages, wantOffer := range map[int]bool{100: true, 5000: false} {
+		t.Run(fmt.Sprint(messages), func(t *testing.T) {
+			withQueues(t, 1, messages, replicated, func(c *moveScene, _ []*roamer, ids []string) {
+				old, to := c.nodes[oldHome].e, c.nodes[newHome].id
+				engine.PageOutAll(old)
+				engine.FillMoveBudget(old, to)
+				c.during(func() {
+					request := engine.MoveRequest{ClientID: ids[0], Fence: engine.Fence{Epoch: 99}, To: to, Claimant: &engine.Claimant{}}
+					offers, err := old.BeginMoves(context.Background(), []engine.MoveRequest{request})
+					testkit.Must(t, err)
+					if offers[0].Found != wantOffer {
+						t.Errorf("got the offer %+v for %d pages", offers[0], old.Backlog().Stats().Pages)
+					}
+				})
+			})
+		})
+	}
+}
+
 func TestQueueBeyondTheBudgetMoves(t *testing.T) {
 	withQueues(t, 1, 0, replicated, func(c *moveScene, fleet []*roamer, ids []string) {
 		c.nodes[oldHome].e.Backlog().SetMemory(0) // it cannot be paged

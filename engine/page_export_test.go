@@ -65,6 +65,14 @@ func PageOutAll(e *Engine) {
 	}
 }
 
+// FillMoveBudget uses up the budget for moves with a reservation on the link to peer.
+func FillMoveBudget(e *Engine, peer string) {
+	k := e.moves.budget()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.accountOf(e.links.sessionOf(peer)).reserved += e.moves.budgetSize()
+}
+
 // DenyQueuedMessages does to the queue of a client what a revocation of all its access does.
 func DenyQueuedMessages(e *Engine, id string) {
 	b := e.borrowBatch()

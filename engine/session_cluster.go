@@ -312,18 +312,18 @@ func (s *Session) forwardAll(link sessionEdit, out *departure) {
 	}
 }
 
-// transfers returns how many deliveries forwardAll would forward now, and the memory of its transfers.
-func (v sessionView) transfers() (deliveries int, bytes int64) {
+// transfers returns how many deliveries and pages forwardAll would forward now, and the memory of its transfers.
+func (v sessionView) transfers() (deliveries, pages int, bytes int64) {
 	for _, part := range [...]iter.Seq[*slot]{v.window, v.queued} {
 		for p := range part {
 			deliveries++
 			bytes += costOfTransfer(p.Msg)
 		}
 	}
-	if pages := v.session.queue.Paged().Pages; pages > 0 {
-		bytes += transferCost + int64(pages)*sizePage
+	if pages = int(v.session.queue.Paged().Pages); pages > 0 {
+		bytes += transferCost + int64(pages)*sizeLentPage
 	}
-	return deliveries, bytes
+	return deliveries, pages, bytes
 }
 
 // appendPage adds a stored page to the end of the queue of s. s.mu is held, or s is not yet shared.

@@ -564,6 +564,64 @@ func TestQueueRefusesWhileItCannotBePaged(t *testing.T) {
 	})
 }
 
+// A connector drops its oldest messages at its own limits. Those messages are on disk, so it cannot make room in memory that way.
+func TestConnectorRefusesWhileItCannotBePaged(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		w := &world{t: t, m: store.NewMemory(false), clock: time.Now()}
+		disk := failingPages{w.m, new(atomic.Bool)}
+		w.wrapped = disk
+		w.boot()
+		w.e.Backlog().SetMemory(1 << 20)
+		defer func() { testkit.Must(t, w.e.Close(t.Context())) }()
+		bridge := w.e.Outbox("bridge")
+		bridge.AllowPaging()
+		bridge.Limit(0, engine.DefaultQueueBytes)
+		testkit.Must(t, bridge.Collect([]string{"t"}, false))
+		p, live := w.connect(packet.V5, "p", clean), w.connect(packet.V5, "live", clean)
+		live.say(sub("#", 0))
+		w.commit()
+		p.all()
+		acknowledged := 0
+		publish := func(name string, count int) (refused int) {
+			for range count {
+				p.say(pub(name, strings.Repeat("x", 32_000), 1, 1))
+				w.commit()
+				synctest.Wait()
+				w.commit()
+				live.all()
+				if p.all()[0].(*packet.Ack).Code == packet.QuotaExceeded {
+					refused++
+				} else if name == "t" {
+					acknowledged++
+				}
+			}
+			return refused
+		}
+		publish("t", 20)
+		disk.fails.Store(true)
+		if refused := publish("t", 20); refused > 0 {
+			t.Errorf("%d messages were refused although memory was not short", refused)
+		}
+		w.e.SetMemoryPressure(engine.MemoryHigh)
+		if publish("t", 60) == 0 {
+			t.Error("the queue grows in memory without a limit")
+		}
+		if refused := publish("local", 5); refused > 0 {
+			t.Errorf("%d messages were refused that the connector does not collect", refused)
+		}
+		disk.fails.Store(false)
+		w.pass(time.Second) // for the next round
+		synctest.Wait()
+		if refused := publish("t", 5); refused > 0 {
+			t.Errorf("%d messages were refused after the pager had recovered", refused)
+		}
+		if info := bridge.Info(); info.Len != acknowledged {
+			t.Errorf("%d of %d acknowledged messages are queued, and %d were dropped", info.Len, acknowledged, info.Dropped)
+		}
+		w.expectWarning("cannot move queued messages to disk", true)
+	})
+}
+
 // Until a load is committed, a crash returns its messages to their page. They must not have been sent, and the file must exist.
 func TestLoadedPageWaitsForItsCommit(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {

@@ -11,9 +11,10 @@ import (
 // of the stream meanwhile, because they are behind the client's other input. Every pause therefore calls Conn.watchPause, which applies
 // one rule:
 //
-//   - The client gets PINGRESP without asking.
+//   - The client gets PINGRESP without asking, unless it has closed its socket.
 //   - A reset is noticed, and counts like a takeover: the connection no longer waits for other nodes, the pager or the store's cleaner.
-//   - Input that is still blocked blockedInputTimeout after either of those is dropped and counted.
+//   - Input that is still blocked blockedInputTimeout after either of those is dropped and counted. After a reset, that applies only
+//     if the end of the connection matters to other clients; see isEndUrgent.
 
 const (
 	// blockedInputTimeout is how long the input of a client that has left may be held up, as by a rate limit or a back end.
@@ -92,12 +93,11 @@ func (w *pauseWatch) answerKeepAlive(b *Batch) {
 		keepAlive = int64(c.keepAlive) * int64(time.Second)
 	}
 	c.mu.Unlock()
-	silence := b.now - w.answeredAt
-	if keepAlive == 0 || silence < min(keepAlive/5, maxPingrespInterval) {
+	if keepAlive == 0 || b.now-w.answeredAt < min(keepAlive/5, maxPingrespInterval) {
 		return
 	}
-	// A socket that is closed answers with a reset. That reveals a dead device, but also cuts off a job that has sent everything.
-	if t, ok := c.t.(closeDetector); ok && silence < keepAlive/3 && t.IsPeerClosed() {
+	// A socket that is closed answers with a reset. That would cut off a job that has sent everything, and publish its will.
+	if t, ok := c.t.(closeDetector); ok && t.IsPeerClosed() {
 		return
 	}
 	w.answeredAt = b.now
@@ -109,7 +109,7 @@ func (w *pauseWatch) answerKeepAlive(b *Batch) {
 	}
 }
 
-// followReset ends a connection that has been blocked for too long since its reset. Nobody waits for that end, so the time in which
+// followReset ends a connection that has been blocked for too long since its reset. No CONNECT waits for that end, so the time in which
 // its messages are being delivered does not count.
 func (w *pauseWatch) followReset(b *Batch) {
 	c := w.c
@@ -123,9 +123,17 @@ func (w *pauseWatch) followReset(b *Batch) {
 	if !b.e.suspended.isPostponed(c) {
 		w.blockedFor += b.now - w.pausedAt
 	}
-	if w.blockedFor >= int64(blockedInputTimeout) && c.takeover.Load() == nil {
+	if w.blockedFor >= int64(blockedInputTimeout) && c.takeover.Load() == nil && c.isEndUrgent() {
 		c.dropBlockedInput(b, ending{reason: ReasonClosed}, ResetsForced, "connection was reset: dropped its blocked input")
 	}
+}
+
+// isEndUrgent reports whether c delays a will, or takes messages that could be queued or go to another member of a share group. Otherwise
+// nothing is gained by dropping its input, and a job that exits without reading its acknowledgments resets its connection too.
+func (c *Conn) isEndUrgent() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.will != nil || c.session.subs.len.Load() > 0
 }
 
 // markLeft records a takeover or a reset. The remaining input is finite, so it ends the pauses that only slow down a publisher.

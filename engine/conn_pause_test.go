@@ -208,18 +208,49 @@ func TestEveryPauseFollowsOneRule(t *testing.T) {
 	}
 }
 
-// A PINGRESP would reset the socket of a job that has sent everything, and so cut off its messages.
-func TestClosedSocketGetsPingrespLate(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
-		s := w.connectSocket(60)
-		pauses["publish limit"].begin(t, w, s)
-		s.send(slices.Repeat([]packet.Packet{pub("t", "", 0, 0)}, pausedMessages)...)
-		s.isHungUp.Store(true)
-		s.pass(19 * time.Second)
-		s.silent()
-		s.pass(2 * time.Second)
-		want[*packet.Pingresp](s.client)
-	})
+// A job sends its messages and a DISCONNECT, and exits. Its socket is reset if it has unread output, or as soon as it gets some.
+func TestJobThatHasExitedKeepsItsMessages(t *testing.T) {
+	for name, c := range map[string]struct{ hasWill, subscribes, isReset, isDropped bool }{
+		"closed with a will":        {hasWill: true},
+		"reset":                     {isReset: true},
+		"reset with a will":         {isReset: true, hasWill: true, isDropped: true},
+		"reset with a subscription": {isReset: true, subscribes: true, isDropped: true},
+	} {
+		for _, pause := range []string{"publish limit", "byte limit", "rule"} {
+			t.Run(name+"/"+pause, func(t *testing.T) {
+				bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+					watcher := w.connect(packet.V311, "watcher")
+					watcher.subscribe("t", 0)
+					s := w.dialSocket()
+					s.hello("p", keepAliveOf(10), func(p *packet.Connect) {
+						if c.hasWill {
+							p.Will = &packet.Will{Topic: "t", Payload: []byte("will")}
+						}
+					})
+					if c.subscribes {
+						s.subscribe("other", 0)
+					}
+					pauses[pause].begin(t, w, s)
+					const count = 20
+					s.send(slices.Repeat([]packet.Packet{pub("t", string(make([]byte, burstyRead)), 0, 0)}, count)...)
+					s.send(&packet.Disconnect{})
+					s.isHungUp.Store(true)
+					s.isReset.Store(c.isReset)
+					got := 0
+					for i := 0; i < 2*count && !s.isClosed(); i++ {
+						s.pass(time.Second)
+						if s.skipPingresps() > 0 {
+							s.isReset.Store(true)
+						}
+						got += len(watcher.take(-1))
+					}
+					if !s.isClosed() || (got != count) != c.isDropped {
+						t.Errorf("got %d of %d messages, closed: %v", got, count, s.isClosed())
+					}
+				})
+			})
+		}
+	}
 }
 
 // The last packets of the old connection are still in a load balancer when the new CONNECT arrives.

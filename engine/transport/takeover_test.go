@@ -85,8 +85,12 @@ func TestResetEndsAThrottledConnection(t *testing.T) {
 		t.Run(v.name, func(t *testing.T) {
 			b := startBroker(t, func(z *engine.Zone) { z.PublishLimit = engine.RateLimit{Rate: 1e-5, Burst: 1} }, v.o, v.lo)
 			nc := v.dial(t, b, k)
-			connectOn(t, nc, "device", 0)
-			_, err := nc.Write(bytes.Repeat(publishPacket("t", 0, nil), 600))
+			defer nc.Close()
+			connect := hello("device", 0)
+			connect.Will = &packet.Will{Topic: "status"}
+			_, err := testclient.Over(nc, connect)
+			testkit.Must(t, err)
+			_, err = nc.Write(bytes.Repeat(publishPacket("t", 0, nil), 600))
 			testkit.Must(t, err)
 			testkit.Eventually(t, "the pause", func() bool { return b.e.Metrics()[engine.RateHolds] > 0 })
 			if secure, ok := nc.(*tls.Conn); ok {

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"unicode"
 	"unicode/utf8"
 )
@@ -63,7 +64,7 @@ func (l *loader) putAll(path string, lines []line) {
 // readLines parses a file of "key = value" lines. A line that begins with # is a comment. Elsewhere # is part of the
 // value, because topic filters contain it.
 func (l *loader) readLines(path string) (out []line, ok bool) {
-	text, err := readText(path)
+	text, err := l.texts.read(path)
 	if err != nil {
 		l.fault(path, "", "%v", err)
 		return nil, false
@@ -91,6 +92,19 @@ func (l *loader) readLines(path string) (out []line, ok bool) {
 		out = append(out, one)
 	}
 	return out, true
+}
+
+// A textCache has the results of readText by path. A nil cache reads a file each time.
+type textCache map[string]func() (string, error)
+
+func (c textCache) read(path string) (string, error) {
+	if c == nil {
+		return readText(path)
+	}
+	if c[path] == nil {
+		c[path] = sync.OnceValues(func() (string, error) { return readText(path) })
+	}
+	return c[path]()
 }
 
 // readText reads a file of at most maxFile bytes.

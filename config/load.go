@@ -23,6 +23,15 @@ type LoadOptions struct {
 	// Translation has the settings of EMQX 5, or is nil. Those of its files rank directly below File, and those of its variables
 	// directly below Environ.
 	Translation *Translation
+
+	texts textCache // see ReadingOnce
+}
+
+// ReadingOnce returns options whose loads share one read of each configuration file. File may be a pipe, which a second load would
+// find empty. Those loads must not run concurrently.
+func (o LoadOptions) ReadingOnce() LoadOptions {
+	o.texts = textCache{}
+	return o
 }
 
 // Fault is one error in a configuration.
@@ -62,7 +71,7 @@ func Load(table *Table, o LoadOptions) (*Config, error) {
 // invalid values, so it is only good for finding further errors.
 func LoadValid(table *Table, o LoadOptions) (*Config, []error) {
 	t := cmp.Or(o.Translation, &Translation{})
-	l := loader{table: table, set: map[string]entry{}, faults: slices.Clone(t.Faults), notices: slices.Clone(t.Notices)}
+	l := loader{table: table, set: map[string]entry{}, texts: o.texts, faults: slices.Clone(t.Faults), notices: slices.Clone(t.Notices)}
 	l.putTranslated(t, OriginFile)
 	if o.File != "" {
 		l.readFile(o.File)
@@ -93,6 +102,7 @@ type loader struct {
 	hot     bool    // reading runtime changes, where a plain number is in the unit that the API displays
 	release Release // the EMQ release that the current source was written for
 	hasMain bool    // the configuration file has a setting
+	texts   textCache
 	faults  []error
 	notices []string
 	ignored []string // EMQ keys and variables that have no effect

@@ -110,6 +110,13 @@ func TestTranslationAtStart(t *testing.T) {
 			files: keys{mainFile: "allow_anonymous = false"}, variables: "EMQX_DASHBOARD__DEFAULT_USERNAME=chief",
 			want: keys{"mqtt.allow_anonymous": "false", "dashboard.default_user.login": "chief", "mqtt.max_topic_levels": "0"},
 		},
+		"plugin files of EMQ 3": {
+			files: keys{"etc/plugins/emqx_auth_username.conf": "auth.user.1.username = pump\nauth.user.1.password = 1"}, variables: "EMQX_DASHBOARD__DEFAULT_USERNAME=chief",
+			want: keys{"auth.user.1.username": "pump", "dashboard.default_user.login": "chief"},
+		},
+		"plugin list of EMQ 3": {
+			files: keys{"data/loaded_plugins": "emqx_auth_username."}, variables: "EMQX_DASHBOARD__DEFAULT_USERNAME=chief", want: keys{"plugins.loaded": "emqx_auth_username"},
+		},
 		"EMQX 4": {files: keys{mainFile: "node.backtrace_depth = 16\nalarm.actions = log"}, faults: []string{"configuration of EMQX 4", "lacewing migrate run"}},
 		"order of the layers": {
 			files: keys{
@@ -236,6 +243,25 @@ func TestOwnFilesAreNeverTranslated(t *testing.T) {
 	c.write("etc/lacewing.conf", "mqtt.allow_anonymous = false\nlisteners.tcp.default.bind = 1883")
 	if _, err := config.Load(table(), Prepare(table(), o)); err == nil {
 		t.Error("a line of EMQX 5 in Lacewing's own file is accepted")
+	}
+}
+
+// A variable alone does not show that acl.conf was written for EMQX 5, which has no pubsub and takes %c literally.
+func TestRulesOfEMQ3AreNotTranslated(t *testing.T) {
+	for rules, isTranslated := range map[string]bool{
+		`{allow, all, pubsub, ["a"]}.`:                       false,
+		`{deny, all, subscribe, ["a/%c"]}.`:                  false,
+		`{deny, all, subscribe, ["a"]}. %% pubsub, ["%c"]`:   true,
+		`{deny, all, all, ["a/%c"]}.`:                        true,
+		`{deny, all, subscribe, ["a/%c", "b/${clientid}"]}.`: true,
+	} {
+		c := newContainer(t, keys{"etc/acl.conf": rules}, "EMQX_DASHBOARD__DEFAULT_USERNAME=chief")
+		cfg, err := c.load()
+		if err != nil {
+			t.Errorf("%s: %v", rules, err)
+		} else if path := cfg.Path(config.ACLFileKey); cfg.IsTranslatedFile(config.ACLFileKey) != isTranslated || (path == c.path("etc/acl.conf")) == isTranslated {
+			t.Errorf("%s: the node reads %s, want a translation: %t", rules, path, isTranslated)
+		}
 	}
 }
 
@@ -392,6 +418,10 @@ func TestEarlierDirectoryKeepsItsBehavior(t *testing.T) {
 	c.restart()
 	c.wantLogin("", "", "")
 	says(t, c.alarm("unapplied_settings"), "cluster.hocon", "EMQX_CLUSTER__DISCOVERY_STRATEGY=dns", "LACEWING_COMPAT__EMQX5_CONFIG=on")
+	c.write("etc/base.hocon/unreadable", "")
+	c.restart()
+	says(t, c.alarm("unapplied_settings"), "base.hocon")
+	testkit.Must(t, os.RemoveAll(c.path("etc/base.hocon")))
 	c.restart("compat.emqx5_config=on", "cluster.discovery=manual")
 	c.wantLogin("", "", "not authorized")
 	if alarm := c.alarm("unapplied_settings"); alarm != "" {

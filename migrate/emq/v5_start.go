@@ -55,6 +55,7 @@ func Prepare(table *config.Table, o config.LoadOptions) (config.LoadOptions, Sto
 		name, text, _ := strings.Cut(v, "=")
 		s.environ[name] = text
 	}
+	o = o.ReadingOnce()
 	isEarlier := s.findMain(&o)
 	var faults []error
 	s.own, faults = config.LoadValid(table, o)
@@ -79,8 +80,9 @@ func Prepare(table *config.Table, o config.LoadOptions) (config.LoadOptions, Sto
 		s.fault(s.main, "", "an earlier release of Lacewing created the data directory, so the settings of EMQX 5 apply only with LACEWING_COMPAT__EMQX5_CONFIG=on")
 	case mode == "off":
 	case keepsBehavior:
+		s.Files, s.Faults = nil, nil // the node does not depend on these files, so it need not be able to read them
 		s.Unapplied = config.Unapplied{Sources: append(files, s.ignoredVariables(variables)...), Cluster: s.unformedCluster()}
-	case len(files)+len(variables) == 0, isEarlier && len(files) == 0:
+	case len(files) == 0 && (len(variables) == 0 || isEarlier || o.File == "" && s.hasEarlierFiles()):
 		if variable := s.unformedCluster(); variable != "" {
 			s.fault(variable, "", "the node would run alone; "+discoveryAdvice)
 		}
@@ -105,11 +107,32 @@ func (s *start) findMain(o *config.LoadOptions) (isEarlier bool) {
 	if isHOCON || isEMQX(main) {
 		s.etc = filepath.Dir(main)
 	}
-	s.etc, _ = filepath.Abs(cmp.Or(s.etc, s.environ["EMQX_ETC_DIR"], "etc")) // without a working directory, it has no files
+	s.etc = absolute(cmp.Or(s.etc, s.environ["EMQX_ETC_DIR"], "etc"))
 	if isHOCON {
 		s.main, o.File, o.Brought = filepath.Join(s.etc, filepath.Base(main)), "", nil
 	}
 	return !isHOCON && strings.HasPrefix(filepath.Base(main), "emq") && hasContent(text)
+}
+
+// absolute returns the absolute form of a path, unless the node's user cannot reach the working directory in that way. That is common
+// after sudo -u in a home directory.
+func absolute(path string) string {
+	dir, err := os.Getwd()
+	if err == nil {
+		_, err = os.Stat(dir + string(filepath.Separator) + ".")
+	}
+	if abs, absErr := filepath.Abs(path); err == nil && absErr == nil {
+		return abs
+	}
+	return filepath.Clean(path)
+}
+
+// hasEarlierFiles reports whether a node that was given no main file has found EMQ 2's files, or the plugins of any release before
+// EMQX 5. A translation would drop them, and with them the authentication.
+func (s *start) hasEarlierFiles() bool {
+	main := s.own.File()
+	origin, _ := s.own.Origin("plugins.loaded")
+	return main != "" && (filepath.Base(main) != "emqx.conf" || origin == config.OriginFile || exists(filepath.Join(filepath.Dir(main), "plugins")))
 }
 
 func isOfEMQX4(table *config.Table, main string) bool {
@@ -130,6 +153,7 @@ func (s *start) findFiles(v *reader5) (found []string) {
 		}
 		if text, err := readText(path, maxFile); err != nil {
 			s.fault(path, "", config.FileError(err).Error())
+			found = append(found, path)
 		} else if hasContent(text) {
 			v.setLayer(i, text, path)
 			found = append(found, path)
@@ -140,12 +164,12 @@ func (s *start) findFiles(v *reader5) (found []string) {
 	}
 	add(layerBase, filepath.Join(s.etc, layerFiles[layerBase]))
 	_ = v.parseLayers() // the translation reports the error
-	s.data, _ = filepath.Abs(s.own.String("node.data_dir"))
+	s.data = absolute(s.own.String("node.data_dir"))
 	if dir := v.config.at("node").text("data_dir"); dir != "" {
 		if !filepath.IsAbs(dir) && filepath.Base(s.etc) == "etc" { // EMQX runs in the directory of its installation
 			dir = filepath.Join(s.etc, "..", dir)
 		}
-		dir, _ = filepath.Abs(dir)
+		dir = absolute(dir)
 		if !isOwn(s.own, "node.data_dir") || isDir(dir) {
 			s.data = dir
 		}

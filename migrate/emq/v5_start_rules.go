@@ -25,14 +25,23 @@ func (v *reader5) findRuleFile() {
 		}
 	}
 	isDefault := path == "etc/acl.conf" || strings.HasSuffix(path, "ETC_DIR}/acl.conf") || path == "/opt/emqx/etc/acl.conf" || path == "/etc/emqx/acl.conf"
-	// Beside Lacewing's own file, acl.conf is Lacewing's too, unless something of EMQX refers to it.
-	isOwnFile := exists(v.start.own.File()) && len(v.start.Files) == 0 && !v.start.hasRules && v.config.at("authorization")["sources"] == nil
-	if !isOwnFile {
-		v.aclPath = v.locate5(path)
+	// Unless something of EMQX refers to it, acl.conf is Lacewing's if it lies beside Lacewing's own file or has its syntax.
+	mayBeOwn := len(v.start.Files) == 0 && !v.start.hasRules && v.config.at("authorization")["sources"] == nil
+	if found := v.locate5(path); !mayBeOwn || !exists(v.start.own.File()) && !hasEarlierRules(found) {
+		v.aclPath = found
 	}
 	if v.aclPath == "" && isDefault {
 		v.aclText = new(shippedRules5)
 	}
+}
+
+// earlierRules matches what works only in an ACL file of Lacewing or of a release before EMQX 5, outside of comments.
+var earlierRules = lazyregexp.New(`(?m)^[^%\n]*(,\s*pubsub\s*,|["/]%[cu]["/])`)
+
+// hasEarlierRules reports whether an ACL file was not written for EMQX 5.
+func hasEarlierRules(path string) bool {
+	text, _ := readText(path, maxFile) // the translation reports the error
+	return earlierRules().MatchString(text) && !emqx5Rules().MatchString(text) && !strings.Contains(text, "${")
 }
 
 // usesShippedRules reports whether the node's built-in rules can stand for the translated ones. A node that has had a file of rules

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/lacewing-mqtt/lacewing/internal/spelling"
 )
 
 // Table is the set of all keys of a node. It is immutable.
@@ -244,7 +246,10 @@ func instanceName(pattern, instance string) string {
 func (t *Table) nearest(name string) string {
 	best, bestDist := "", len(name)/3+2
 	try := func(candidate string) {
-		if d := distance(name, candidate, bestDist); d < bestDist {
+		if max(len(name)-len(candidate), len(candidate)-len(name)) >= bestDist { // it cannot be closer, and name may be very long
+			return
+		}
+		if d := spelling.Distance(name, candidate); d < bestDist {
 			best, bestDist = candidate, d
 		}
 	}
@@ -277,28 +282,4 @@ func (t *Table) nearest(name string) string {
 		}
 	}
 	return best
-}
-
-// distance returns the edit distance between a and b, capped at limit.
-func distance(a, b string, limit int) int {
-	if len(a)-len(b) >= limit || len(b)-len(a) >= limit {
-		return limit
-	}
-	prev := make([]int, len(b)+1)
-	cur := make([]int, len(b)+1)
-	for j := range prev {
-		prev[j] = j
-	}
-	for i := 1; i <= len(a); i++ {
-		cur[0] = i
-		for j := 1; j <= len(b); j++ {
-			cost := 1
-			if a[i-1] == b[j-1] {
-				cost = 0
-			}
-			cur[j] = min(prev[j]+1, cur[j-1]+1, prev[j-1]+cost)
-		}
-		prev, cur = cur, prev
-	}
-	return min(prev[len(b)], limit)
 }

@@ -41,14 +41,14 @@ func (l ClientListener) listProofs() []engine.NamedProof {
 
 // checkClientIDs compares the names that each login proves with the names that sessions, mountpoints and access rules rely on.
 func (m *Monitor) checkClientIDs(ctx context.Context) []finding {
-	sample := m.pickClients()
+	sample, subscribed := m.pickClients(), m.findSubscribedNames()
 	return m.probeUsers(ctx, func(l ClientListener, r engine.ProbeResult) []finding {
 		proofs := l.listProofs()
 		found := checkUnverifiedLogins(ctx, l, len(proofs) > 0)
 		if found != nil {
 			return found
 		}
-		check := nameCheck{engine: m.o.Engine, listener: l, user: r, subscribed: m.findSubscribedNames()}
+		check := nameCheck{engine: m.o.Engine, listener: l, user: r, subscribed: subscribed}
 		check.clients = slices.DeleteFunc(slices.Clone(sample), func(c engine.ClientInfo) bool { return !l.hasClient(c) })
 		check.hasLoginsByID = slices.ContainsFunc(proofs, func(p engine.NamedProof) bool { return p.Verified&engine.NameClientID != 0 })
 		for _, p := range proofs {

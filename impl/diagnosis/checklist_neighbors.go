@@ -26,6 +26,7 @@ const narrowRules = "If these users are devices, narrow their rules or remove th
 // probeNeighbors tries the arbitrary user c and a sample of the stored users on the topics of other users.
 func (m *Monitor) probeNeighbors(ctx context.Context, l ClientListener, c engine.ClientInfo) []finding {
 	networks := slices.DeleteFunc(acl.AllowedNetworks(m.o.Checklist.Rules().Next), netip.Prefix.IsSingleIP) // one host is an application
+	slices.SortFunc(networks, netip.Prefix.Compare)
 	networks = slices.Compact(networks)
 	other := withNames(c, arbitraryName())
 	for i, network := range append([]netip.Prefix{{}}, networks[:min(len(networks), maxProbedNetworks)]...) {

@@ -81,16 +81,8 @@ func (b *bench) compare() error {
 		}
 		kill(b.helpers...)
 	}()
-	for _, broker := range []struct {
-		name, program string
-		start         func(c *contender, program string, size int) error
-	}{
-		{"Lacewing", b.program, b.startLacewing}, {"Baseline", b.baseline, b.startLacewing},
-		{"RabbitMQ", b.rabbitMQ, b.startRabbitMQ}, {"nats-server", b.nats, b.startNATS},
-	} {
-		if broker.program == "" {
-			continue
-		}
+	own := installed(replicatedBroker{"Lacewing", b.program, b.startLacewing}, replicatedBroker{"Baseline", b.baseline, b.startLacewing})
+	for _, broker := range append(own, b.replicatedPeers()...) {
 		c := &contender{name: broker.name}
 		all = append(all, c)
 		if err := broker.start(c, broker.program, 3); err != nil {

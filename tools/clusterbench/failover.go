@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -25,7 +26,7 @@ import (
 
 func (b *bench) failoverParts() []part {
 	burst := func(name string, devices, messages int, limitMB int64) part {
-		return b.failoverPart(name, func(f *failover) error { return f.measureBurst(devices, messages, limitMB) })
+		return b.failoverPart(name, func(f *failover) error { return f.measureBurst(devices, messages, cmp.Or(f.limitMB, limitMB)) })
 	}
 	return []part{
 		burst("failover-burst", 4000, 400, 256),
@@ -50,7 +51,7 @@ type failoverOptions struct {
 func failoverFlags() *failoverOptions {
 	o := &failoverOptions{}
 	flag.Float64Var(&o.share, "share", 0, "`percent` of the memory limit to fill in the part failover-memory (default: as much as the cluster accepts)")
-	flag.Int64Var(&o.limitMB, "limit", 0, "memory limit in `MB` for the parts failover-three and failover-five (default: the lowest that the cluster accepts)")
+	flag.Int64Var(&o.limitMB, "limit", 0, "memory limit in `MB` for the bursts, and for the parts failover-three and failover-five (default: the lowest that the cluster accepts)")
 	flag.IntVar(&o.updateMessages, "update", len(firmwareUpdate), "messages of 32 KB in the update of the parts failover-three and failover-five")
 	return o
 }

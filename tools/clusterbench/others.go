@@ -115,6 +115,22 @@ func (b *bench) startRabbitMQ(c *contender, program string, size int) (err error
 	return b.awaitClients(c.nodes)
 }
 
+// replicatedBroker is a broker that syncs its queues to disk, and can replicate them.
+type replicatedBroker struct {
+	name, program string
+	start         func(c *contender, program string, size int) error
+}
+
+// installed returns the brokers that have a program.
+func installed(all ...replicatedBroker) []replicatedBroker {
+	return slices.DeleteFunc(all, func(r replicatedBroker) bool { return r.program == "" })
+}
+
+// replicatedPeers returns the brokers that -rabbitmq and -nats name.
+func (b *bench) replicatedPeers() []replicatedBroker {
+	return installed(replicatedBroker{"RabbitMQ", b.rabbitMQ, b.startRabbitMQ}, replicatedBroker{"nats-server", b.nats, b.startNATS})
+}
+
 // standalonePeer is a broker that runs as one process, and keeps its queues in memory.
 type standalonePeer struct {
 	name, program string

@@ -46,27 +46,42 @@ func (f *fleet) measureSingles() error {
 			if err := f.withNodes(size, func() (err error) { own, err = f.recordSingles(situation, rate); return err }); err != nil {
 				return err
 			}
-			if size == 1 {
-				if err := f.compareSingles(situation, rate, own); err != nil {
-					return err
-				}
+			if err := f.compareSingles(situation, size, rate, own); err != nil {
+				return err
 			}
 		}
 	}
 	return nil
 }
 
-// compareSingles measures a rate on the other brokers. own is Lacewing's CPU time per message.
-func (f *fleet) compareSingles(situation string, rate int, own float64) error {
-	for _, peer := range f.standalonePeers() {
-		if err := f.startPeer(peer); err != nil {
-			return f.discard(err)
+// compareSingles measures a rate on the other brokers that can have size nodes. own is Lacewing's CPU time per message.
+func (f *fleet) compareSingles(situation string, size, rate int, own float64) error {
+	measure := func(name string, startErr error) error {
+		other, err := 0.0, startErr
+		if err == nil {
+			other, err = f.recordSingles(situation+" on "+name, rate)
 		}
-		other, err := f.recordSingles(situation+" on "+peer.name, rate)
+		kill(f.helpers...)
 		if err := f.discard(err); err != nil {
-			return fmt.Errorf("%s: %w", peer.name, err)
+			return fmt.Errorf("%s: %w", name, err)
 		}
-		f.record(situation+": CPU time relative to "+peer.name, own/other)
+		f.record(situation+": CPU time relative to "+name, own/other)
+		return nil
+	}
+	if size == 1 {
+		for _, peer := range f.standalonePeers() {
+			if err := measure(peer.name, f.startPeer(peer)); err != nil {
+				return err
+			}
+		}
+	}
+	for _, peer := range f.replicatedPeers() {
+		c := &contender{name: peer.name}
+		startErr := peer.start(c, peer.program, size)
+		f.nodes = c.nodes
+		if err := measure(c.name, startErr); err != nil {
+			return err
+		}
 	}
 	return nil
 }

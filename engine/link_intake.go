@@ -18,8 +18,8 @@ import (
 // any more, and each of them may go to a whole fleet. The engine therefore reads the backlog at the pace of its pager.
 //
 // A forwarding stub would turn each of those deliveries into a transfer. A guest thus offers no session until the backlog has ended, and
-// neither does another engine once it has found a broadcast in it. The end is the marker of a cut that belongs to no move, which every
-// release sends on request.
+// another engine offers only those of a few connecting clients once it has found a broadcast in it. The end is the marker of a cut that
+// belongs to no move, which every release sends on request.
 
 // The states of an intake.
 const (
@@ -41,6 +41,7 @@ type intake struct {
 	state    atomic.Int32
 	activeAt atomic.Int64 // the time from opened to the last message
 	paused   atomic.Bool  // it waits for the pager
+	leavers  atomic.Int32 // connecting clients that have asked to leave while moves wait
 	asked    bool         // the marker has been requested; guarded by links.sending
 }
 
@@ -123,11 +124,17 @@ func (c *Conn) paceIntake(b *Batch, m *Message, receivers int) Next {
 
 var errIntake = fmt.Errorf("%w: its home node is still receiving the messages that other nodes have queued for it", errMove)
 
-// awaitIntake waits until sessions may be offered. With replication, the new home repeats a move for a while, so the wait is short and
-// does not tie up a call for each client of a lost node.
-func (l *links) awaitIntake(ctx context.Context) error {
+// awaitIntake waits until the sessions of the jobs may be offered, and fails the jobs that have to wait longer. With replication, the new
+// home repeats a move for a while, so the wait is short and does not tie up a call for each client of a lost node.
+func (l *links) awaitIntake(ctx context.Context, jobs []*offerJob) {
 	if !l.isTakingIn() {
-		return nil
+		return
+	}
+	waiting := slices.DeleteFunc(slices.Clone(jobs), func(j *offerJob) bool {
+		return !j.isPending() || j.request.Claimant != nil && l.letsClientLeave()
+	})
+	if len(waiting) == 0 {
+		return
 	}
 	wait := moveWait
 	if l.e.replicated.Load() {
@@ -136,9 +143,22 @@ func (l *links) awaitIntake(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	if !pollUntil(ctx, func() bool { return !l.isTakingIn() }) {
-		return errIntake
+		for _, j := range waiting {
+			j.err = errIntake
+		}
 	}
-	return nil
+}
+
+// letsClientLeave counts a connecting client, and reports whether it may leave before the backlogs have ended, which can take long on a
+// slow link. So few stubs forward no more than the subscribers of a message that does not count as a broadcast.
+func (l *links) letsClientLeave() bool {
+	mayLeave := l.e.guest == nil
+	for _, c := range l.connected() {
+		if k := &c.link.intake; k.isAwaited() && k.leavers.Add(1) >= countedFanOut {
+			mayLeave = false
+		}
+	}
+	return mayLeave
 }
 
 func (l *links) isTakingIn() bool {

@@ -269,7 +269,7 @@ func (m *moves) startPaging(ctx context.Context, jobs []*offerJob) {
 	var long []*offerJob
 	var at Position
 	for _, j := range jobs {
-		if j.session == nil {
+		if !j.isPending() {
 			continue
 		}
 		j.session.view(func(v sessionView) {

@@ -30,6 +30,26 @@ func (c *moveScene) adoptAll(ids []string) (left []string) {
 	return left
 }
 
+// offer asks the old home for sessions without moving them, and returns how many it offers. who is nil for a background move.
+func (c *moveScene) offer(ids []string, who *engine.Claimant) (offered int) {
+	var rs []engine.MoveRequest
+	for _, id := range ids {
+		rs = append(rs, engine.MoveRequest{ClientID: id, Fence: engine.Fence{Epoch: 99}, To: c.nodes[newHome].id, Claimant: who})
+	}
+	c.during(func() {
+		offers, err := c.nodes[oldHome].e.BeginMoves(context.Background(), rs)
+		if err != nil {
+			c.t.Errorf("offer sessions: %v", err)
+		}
+		for _, o := range offers {
+			if o.Found {
+				offered++
+			}
+		}
+	})
+	return offered
+}
+
 // fetchQueues connects the fleet to the new home, and checks that each client gets every message once and in order.
 func (c *moveScene) fetchQueues(fleet []*roamer) {
 	c.t.Helper()
@@ -86,27 +106,11 @@ func TestMoveCausesNoLoanWithoutReplication(t *testing.T) {
 func TestBackgroundMovesLeaveTheBudgetToClients(t *testing.T) {
 	withQueues(t, 60, 50, replicated, func(c *moveScene, fleet []*roamer, ids []string) {
 		old := c.nodes[oldHome].e
-		offer := func(ids []string, who *engine.Claimant) (offered int) {
-			var rs []engine.MoveRequest
-			for _, id := range ids {
-				rs = append(rs, engine.MoveRequest{ClientID: id, Fence: engine.Fence{Epoch: 99}, To: c.nodes[newHome].id, Claimant: who})
-			}
-			c.during(func() {
-				offers, err := old.BeginMoves(context.Background(), rs)
-				testkit.Must(t, err)
-				for _, o := range offers {
-					if o.Found {
-						offered++
-					}
-				}
-			})
-			return offered
-		}
-		n := offer(ids, nil)
+		n := c.offer(ids, nil)
 		if s := old.TransferStats(); n == len(ids) || s.Bytes < s.Budget/2 || s.Bytes > s.Budget*6/10 {
 			t.Fatalf("%d sessions were offered with %+v, want half of the budget", n, s)
 		}
-		if background, clients := offer(ids[n:], nil), offer(ids[n:n+5], &engine.Claimant{}); background != 0 || clients != 5 {
+		if background, clients := c.offer(ids[n:], nil), c.offer(ids[n:n+5], &engine.Claimant{}); background != 0 || clients != 5 {
 			t.Errorf("got %d further offers in the background and %d for clients, want 0 and 5", background, clients)
 		}
 		c.cut(oldHome, newHome)
@@ -132,20 +136,15 @@ func TestBackgroundMovesLeaveTheBudgetToClients(t *testing.T) {
 
 // The records of pages take memory too, and a whole fleet with long queues can connect at once.
 func TestOnlySmallSessionsPassAFullBudget(t *testing.T) {
-	for messages, wantOffer := range map[int]bool{100: true, 5000: false} {
+	for messages, want := range map[int]int{100: 1, 5000: 0} {
 		t.Run(fmt.Sprint(messages), func(t *testing.T) {
 			withQueues(t, 1, messages, replicated, func(c *moveScene, _ []*roamer, ids []string) {
-				old, to := c.nodes[oldHome].e, c.nodes[newHome].id
+				old := c.nodes[oldHome].e
 				engine.PageOutAll(old)
-				engine.FillMoveBudget(old, to)
-				c.during(func() {
-					request := engine.MoveRequest{ClientID: ids[0], Fence: engine.Fence{Epoch: 99}, To: to, Claimant: &engine.Claimant{}}
-					offers, err := old.BeginMoves(context.Background(), []engine.MoveRequest{request})
-					testkit.Must(t, err)
-					if offers[0].Found != wantOffer {
-						t.Errorf("got the offer %+v for %d pages", offers[0], old.Backlog().Stats().Pages)
-					}
-				})
+				engine.FillMoveBudget(old, c.nodes[newHome].id)
+				if n := c.offer(ids, &engine.Claimant{}); n != want {
+					t.Errorf("got %d offers of a session with %d pages, want %d", n, old.Backlog().Stats().Pages, want)
+				}
 			})
 		})
 	}
@@ -165,29 +164,48 @@ func TestQueueBeyondTheBudgetMoves(t *testing.T) {
 }
 
 // The backlog for a node that was down would be forwarded once for each stub, if sessions left before it.
+// beginBacklog has the old home, or a guest in its place, receive the beginning of a backlog with broadcasts.
+func (c *moveScene) beginBacklog(isAdopted bool) {
+	if isAdopted {
+		c.lose(oldHome, 0, newHome)
+	} else {
+		c.crash(oldHome, 0)
+	}
+	c.publishers[0].publishMany(200)
+	c.nodes[oldHome].pass(time.Second)
+	backlog := [2]int{thirdNode, oldHome}
+	if isAdopted {
+		c.adopt(oldHome)
+	} else {
+		c.back(oldHome)
+	}
+	c.mute[backlog] = true
+	c.run()
+	c.mute[backlog] = false
+	c.carry(thirdNode, oldHome, 2000) // its beginning
+	c.mute[backlog] = true
+	c.run()
+}
+
+// On a slow link, the backlog can take long.
+func TestFewClientsLeaveBeforeTheBacklog(t *testing.T) {
+	for isAdopted, want := range map[bool]int{true: 0, false: 15} {
+		t.Run(fmt.Sprint("adopted=", isAdopted), func(t *testing.T) {
+			withQueues(t, 20, 0, replicated, func(c *moveScene, _ []*roamer, ids []string) {
+				c.beginBacklog(isAdopted)
+				if n := c.offer(ids, &engine.Claimant{}); n != want {
+					t.Errorf("%d connecting clients may leave, want %d", n, want)
+				}
+			})
+		})
+	}
+}
+
 func TestSessionsLeaveAfterTheBacklog(t *testing.T) {
 	for _, isAdopted := range []bool{true, false} {
 		t.Run(fmt.Sprint("adopted=", isAdopted), func(t *testing.T) {
 			withQueues(t, 20, 0, replicated, func(c *moveScene, fleet []*roamer, ids []string) {
-				if isAdopted {
-					c.lose(oldHome, 0, newHome)
-				} else {
-					c.crash(oldHome, 0)
-				}
-				c.publishers[0].publishMany(200)
-				c.nodes[oldHome].pass(time.Second)
-				backlog := [2]int{thirdNode, oldHome}
-				if isAdopted {
-					c.adopt(oldHome)
-				} else {
-					c.back(oldHome)
-				}
-				c.mute[backlog] = true
-				c.run()
-				c.mute[backlog] = false
-				c.carry(thirdNode, oldHome, 2000) // its beginning
-				c.mute[backlog] = true
-				c.run()
+				c.beginBacklog(isAdopted)
 				if left := c.adoptAll(ids); len(left) != len(ids) {
 					t.Fatalf("only %v have waited for the backlog", left)
 				}

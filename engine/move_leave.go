@@ -82,6 +82,9 @@ type offerJob struct {
 	pagedBy time.Time
 }
 
+// isPending reports whether j has a session that may still be offered.
+func (j *offerJob) isPending() bool { return j.session != nil && j.err == nil }
+
 // releaseAll disconnects the clients of all jobs before any is offered, so that they wait for the same backlog.
 func (m *moves) releaseAll(ctx context.Context, jobs []*offerJob) {
 	for _, j := range jobs {
@@ -108,28 +111,21 @@ func (m *moves) releaseAll(ctx context.Context, jobs []*offerJob) {
 
 // offerAll completes the answers of the jobs that releaseAll has prepared. Long queues come last, because they wait for the pager.
 func (m *moves) offerAll(ctx context.Context, jobs []*offerJob) {
-	var intakeErr error
-	if slices.ContainsFunc(jobs, func(j *offerJob) bool { return j.session != nil }) {
-		intakeErr = m.e.links.awaitIntake(ctx)
-	}
-	if intakeErr == nil {
-		b := m.e.borrowBatch()
-		for _, j := range jobs {
-			if j.session != nil && j.err == nil {
-				j.session.queueCorrections(b)
-			}
+	m.e.links.awaitIntake(ctx, jobs)
+	b := m.e.borrowBatch()
+	for _, j := range jobs {
+		if j.isPending() {
+			j.session.queueCorrections(b)
 		}
-		b.release()
-		m.startPaging(ctx, jobs)
 	}
+	b.release()
+	m.startPaging(ctx, jobs)
 	size := 0
 	for _, j := range slices.SortedStableFunc(slices.Values(jobs), func(a, b *offerJob) int { return cmp.Compare(a.round, b.round) }) {
 		switch {
 		case j.err != nil || j.state.Rejected:
 		case j.session == nil:
 			j.err = m.e.homes.trails.await(ctx, j.request.ClientID)
-		case intakeErr != nil:
-			j.err = intakeErr
 		case size > maxOfferBytes:
 			j.err = errMove
 		default:

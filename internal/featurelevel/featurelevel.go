@@ -22,9 +22,10 @@ const (
 	Release060 = 12
 	Release070 = 13
 	Release080 = 14
+	Release090 = 15
 
-	// Current is the level of this source tree. It adds configuration keys such as store.ack_delay.
-	Current = 15
+	// Current is the level of this source tree.
+	Current = Release090
 	// Min is the lowest level with which a node may connect to this one.
 	Min = Release010
 )
@@ -73,5 +74,5 @@ const (
 
 	Listeners = Release080 // nodes check and apply the settings of MQTT listeners at runtime
 
-	AttributeRules = 15 // an older node cannot parse the selector client_attr, and would deny every topic
+	AttributeRules = Release090 // an older node cannot parse the selector client_attr, and would deny every topic
 )

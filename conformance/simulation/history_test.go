@@ -81,6 +81,11 @@ const anyClient = ""
 
 func (h *history) countedFor(client string) int { return h.counted[client] + h.counted[anyClient] }
 
+// mayHaveDropped reports whether a node has reported m as dropped for a client, or a drop whose message is not known.
+func (h *history) mayHaveDropped(client string, m *message) bool {
+	return h.dropped[drop{client, m}] || h.countedFor(client) > 0
+}
+
 // An ending is the way in which a client stops using a connection.
 type ending string
 

@@ -36,7 +36,8 @@ func (j *model) checkRetainedArrive() {
 					settles := func(o *message) bool {
 						mayBeCurrent := j.fate(o).from < due && !j.replaces(m, o)
 						mayBeUnseen := o.deletes || j.mayExpire(o, due) || (o != m && j.spreadBy(o) > x.made.from) || (o.qos == 0 && due > x.conn.left)
-						return mayBeCurrent && (arrived[o] > x.made.from || mayBeUnseen || (x.NoLocal && o.conn.ClientID == s.client))
+						isAccountedFor := arrived[o] > x.made.from || j.dropped[drop{s.client, o}]
+						return mayBeCurrent && (isAccountedFor || mayBeUnseen || (x.NoLocal && o.conn.ClientID == s.client))
 					}
 					if !slices.ContainsFunc(messages, settles) {
 						j.fail(s.client, x.made.from, m, "%v was due at %s for the %v", m, formatMoment(due), x)
@@ -75,7 +76,7 @@ func (j *model) checkRetainedFirst() {
 			if !seen {
 				first[m.topic] = m
 			}
-			if !seen || earlier == m || !d.Retain || len(j.retained[m.topic]) != 1 || j.countedFor(s.client) > 0 {
+			if !seen || earlier == m || !d.Retain || len(j.retained[m.topic]) != 1 || j.mayHaveDropped(s.client, m) {
 				continue
 			}
 			isEarly := func(x *subscription) bool { return x.matches(m.topic) && x.made.from < j.spreadBy(m) }

@@ -247,7 +247,7 @@ func (r *lossRun) awaitRestored() error {
 			return ok, missing
 		}
 		for _, n := range r.nodes {
-			if err := n.CheckCopies(len(r.nodes), r.copies); err != nil {
+			if err := n.CheckCopies(len(r.nodes), 0, r.copies); err != nil {
 				return false, err.Error()
 			}
 		}

@@ -143,6 +143,10 @@ func TestFleet(t *testing.T) {
 		m.removeFleet()
 	}
 	testkit.Must(t, r.nodes[0].ctl("tenants", "delete", noisyTenant))
+	testkit.Must(t, testkit.Poll(t.Context(), recoveryTimeout, func() error { // no adopted home is left
+		time.Sleep(time.Second)
+		return r.nodes[0].CheckCopies(len(r.nodes), 0, len(r.nodes))
+	}))
 	r.checkReleased(idle)
 	r.checkStores()
 }

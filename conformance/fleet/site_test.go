@@ -228,12 +228,26 @@ func (s *site) awaitHealthy(added ...*node) {
 // members returns the three permanent nodes and the added ones.
 func (s *site) members(added ...*node) []*node { return slices.Concat(s.nodes, added) }
 
+// countGuestsWithoutRoom returns how many adopted homes say that the stores lack room for their queues. Such a home stays until the noisy
+// tenant's messages are gone, and must not block anything meanwhile.
+func countGuestsWithoutRoom(members []*node) (int, error) {
+	alerts, err := members[0].Ctl("alerts", "--json").Output()
+	if err != nil {
+		return 0, fmt.Errorf("list the alerts: %w", err)
+	}
+	return strings.Count(string(alerts), "It waits because the store of"), nil
+}
+
 func (s *site) checkHealth(members []*node) error {
+	adopted, err := countGuestsWithoutRoom(members)
+	if err != nil {
+		return err
+	}
 	for _, n := range members {
 		if err := n.Get("/readyz", nil); err != nil {
 			return err
 		}
-		if err := n.CheckCopies(len(members), len(s.nodes)); err != nil {
+		if err := n.CheckCopies(len(members), adopted, len(s.nodes)); err != nil {
 			return err
 		}
 	}

@@ -12,7 +12,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -126,18 +125,25 @@ func (m *Machine) Resume() error { return m.setHalted(false).Resume() }
 // Wipe deletes the data directory of a node that is down.
 func (m *Machine) Wipe() error { return os.RemoveAll(m.Dir) }
 
-// CheckCopies returns an error unless the node reports what an operator waits for before the next node may stop: that many homes,
-// each with all of its copies.
-func (m *Machine) CheckCopies(homes, copies int) error {
+// CheckCopies returns an error unless the node reports what an operator waits for before the next node may stop: that many serving homes
+// and at most that many adopted ones, each with all of its copies.
+func (m *Machine) CheckCopies(serving, adopted, copies int) error {
 	var status api.ClusterStatus
 	if err := m.Get("/api/node/cluster", &status); err != nil {
 		return err
 	}
-	isIncomplete := func(h api.Home) bool {
-		return h.State != api.HomeServing || h.UnderReplicated || len(h.Copies) != copies
-	}
 	r := status.Replication
-	if r == nil || !r.SafeToStop || r.Copies != copies || len(r.Homes) != homes || slices.ContainsFunc(r.Homes, isIncomplete) {
+	if r == nil {
+		return fmt.Errorf("%s reports no replication", m.Name)
+	}
+	complete := map[api.HomeState]int{}
+	for _, h := range r.Homes {
+		if !h.UnderReplicated && len(h.Copies) == copies {
+			complete[h.State]++
+		}
+	}
+	hasHomes := complete[api.HomeServing] == serving && len(r.Homes) == serving+min(complete[api.HomeAdopted], adopted)
+	if !r.SafeToStop || r.Copies != copies || !hasHomes {
 		text, _ := json.Marshal(r) // it has just been decoded
 		return fmt.Errorf("%s reports %s", m.Name, text)
 	}

@@ -327,7 +327,7 @@ func (r *run) awaitDrained(n *node) {
 			r.operator.Broken("the drain of %s does not end: %d sessions and %d messages remain: %s", n.Name, d.Sessions, d.Messages, note)
 			break
 		}
-		lacksRoom := strings.Contains(note, "raise its store.max_bytes") || strings.Contains(note, "nearly full")
+		lacksRoom := strings.Contains(note, "store.max_bytes") || strings.Contains(note, "nearly full")
 		if !madeRoom && lacksRoom && time.Since(began) > roomWait() {
 			madeRoom = r.makeRoom(note)
 		}

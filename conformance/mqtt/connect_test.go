@@ -345,8 +345,11 @@ func TestTakeoverRace(t *testing.T) {
 		for i := range conns {
 			conns[i] = shared(t).open(t, s)
 		}
+		unavailable := map[wire.Version]byte{wire.V311: 0x03, wire.V5: 0x88}[v]
 		for i, c := range conns { // each is accepted, or loses its place before it is told
-			if p, err := c.TryRead(testkit.Timeout); err == nil && (p.Type != wire.TypeConnack || p.Code != 0) {
+			p, err := c.TryRead(testkit.Timeout)
+			isOvertaken := err == nil && p.Code == unavailable && i < len(conns)-1 // by a later CONNECT, while it was waiting
+			if err == nil && (p.Type != wire.TypeConnack || p.Code != 0 && !isOvertaken) {
 				t.Errorf("connection %d: got %s, want CONNACK with code 0", i, p)
 			}
 		}

@@ -30,11 +30,11 @@ func (c *moveScene) adoptAll(ids []string) (left []string) {
 	return left
 }
 
-// offer asks the old home for sessions without moving them, and returns how many it offers. who is nil for a background move.
-func (c *moveScene) offer(ids []string, who *engine.Claimant) (offered int) {
+// offer asks the old home for sessions without moving them, and returns how many it offers. A background move has no claimant.
+func (c *moveScene) offer(ids []string, claimant *engine.Claimant) (offered int) {
 	var rs []engine.MoveRequest
 	for _, id := range ids {
-		rs = append(rs, engine.MoveRequest{ClientID: id, Fence: engine.Fence{Epoch: 99}, To: c.nodes[newHome].id, Claimant: who})
+		rs = append(rs, engine.MoveRequest{ClientID: id, Fence: engine.Fence{Epoch: 99}, To: c.nodes[newHome].id, Claimant: claimant})
 	}
 	c.during(func() {
 		offers, err := c.nodes[oldHome].e.BeginMoves(context.Background(), rs)

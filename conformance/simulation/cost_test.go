@@ -111,6 +111,8 @@ func TestCostOfOperations(t *testing.T) {
 	})
 }
 
+// The visitors make the other nodes open their connections to the registry, as any node with clients has done. Opening one takes as long
+// as a batch waits for a claim, so each of them could add a round of moves, whatever the size of the fleet.
 func TestCostOfDrain(t *testing.T) {
 	runCluster(t, 1, map[string]string{"store.segment_size": "4MB"}, func(w *world) {
 		const n = 6000
@@ -121,6 +123,9 @@ func TestCostOfDrain(t *testing.T) {
 			wg.Go(func() {
 				for i := first; i < n; i += 200 {
 					w.visitOnce(m, i)
+					if i < 1000 {
+						w.connect(w.members[1+i%2], fmt.Sprint("visitor", i), true).Leave()
+					}
 				}
 			})
 		}

@@ -16,6 +16,7 @@ func TestClusterSaysWhatALossWouldLack(t *testing.T) {
 	simcluster.Bubble(t, func(t *testing.T) {
 		const metric = "lacewing_replication_failover_missing_connections"
 		cl := clustertest.Simulated.StartReplicated(t, 3, 3, "listener.tcp.external.max_connections=9")
+		cl.AwaitHealthy(cl.Nodes...) // a node learns from the next heartbeat that the others serve
 		n, lost := cl.Nodes[0], cl.Nodes[2]
 		awaitShortages := func(count int) {
 			t.Helper()

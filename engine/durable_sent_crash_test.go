@@ -80,6 +80,7 @@ func (p *wire) drainPayloads() (payloads []string) {
 
 // [MQTT-4.8.2-5] [MQTT-4.3.3-7]
 func TestSentQoS2DeliveryStaysWithItsSession(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	failures := map[string]func(*world, int){
 		"crash": (*world).crash,
 		"two crashes": func(w *world, records int) {

@@ -104,6 +104,7 @@ func (p *pair) burstWithLocalSubscriber(messages int) *wire {
 }
 
 func TestSlowLinkDelaysOnlyItsOwnNode(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	const messages = 3000
 	// Each link is called once per tick.
 	for name, link := range map[string]func(p *pair, tick int){
@@ -134,6 +135,7 @@ func TestSlowLinkDelaysOnlyItsOwnNode(t *testing.T) {
 
 // The peer has read the first messages, and takes two seconds to write them.
 func TestBusyPeerKeepsThePace(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	testkit.Bubble(t, func(t *testing.T) {
 		p, _ := newFleetPair(t)
 		local := p.burstWithLocalSubscriber(600)
@@ -157,6 +159,7 @@ func TestBusyPeerKeepsThePace(t *testing.T) {
 }
 
 func TestPacedDelayedMessageBlocksNoOther(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	testkit.Bubble(t, func(t *testing.T) {
 		p, _ := newFleetPair(t)
 		a := p.nodes[0]

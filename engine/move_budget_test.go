@@ -81,6 +81,7 @@ func (c *moveScene) wantTransfersBelow(bytes int64) {
 }
 
 func TestLongQueuesMoveAsPages(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	withQueues(t, 20, 200, replicated, func(c *moveScene, fleet []*roamer, ids []string) {
 		if left := c.adoptAll(ids[:10]); len(left) > 0 {
 			t.Fatalf("%v have not moved", left)
@@ -104,6 +105,7 @@ func TestMoveCausesNoLoanWithoutReplication(t *testing.T) {
 }
 
 func TestBackgroundMovesLeaveTheBudgetToClients(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	withQueues(t, 60, 50, replicated, func(c *moveScene, fleet []*roamer, ids []string) {
 		old := c.nodes[oldHome].e
 		n := c.offer(ids, nil)
@@ -136,6 +138,7 @@ func TestBackgroundMovesLeaveTheBudgetToClients(t *testing.T) {
 
 // The records of pages take memory too, and a whole fleet with long queues can connect at once.
 func TestOnlySmallSessionsPassAFullBudget(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	for messages, want := range map[int]int{100: 1, 5000: 0} {
 		t.Run(fmt.Sprint(messages), func(t *testing.T) {
 			withQueues(t, 1, messages, replicated, func(c *moveScene, _ []*roamer, ids []string) {
@@ -202,6 +205,7 @@ func TestFewClientsLeaveBeforeTheBacklog(t *testing.T) {
 }
 
 func TestSessionsLeaveAfterTheBacklog(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	for _, isAdopted := range []bool{true, false} {
 		t.Run(fmt.Sprint("adopted=", isAdopted), func(t *testing.T) {
 			withQueues(t, 20, 0, replicated, func(c *moveScene, fleet []*roamer, ids []string) {

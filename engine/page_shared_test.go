@@ -42,6 +42,7 @@ func (r *roamer) fetchAll(node int, p *roamer) {
 }
 
 func TestBroadcastOfAnySizeStaysShared(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	const queues, messages = 24, 16
 	moveAll := func(m *fabric, fleet []*roamer) {
 		for _, r := range fleet {

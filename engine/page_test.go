@@ -19,6 +19,7 @@ import (
 
 // The suites for moves, adoptions and backups check the guarantees that paging has to preserve.
 func TestSuitesWithPaging(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	forcePaging(t, 1)
 	for name, test := range map[string]func(*testing.T){
 		"crashes": TestCrashModel, "move": TestSessionMoves, "order": TestMoveKeepsOrder, "move crashes": restartAtEveryPoint,

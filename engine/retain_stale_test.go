@@ -210,6 +210,7 @@ func TestMovedSessionEndsWithRetainedValue(t *testing.T) {
 }
 
 func TestStaleTopicsAreLimited(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	m := newMesh(t, 2)
 	m.heal()
 	s := m.nodes[0].connect(packet.V5, "s")

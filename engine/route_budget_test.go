@@ -94,6 +94,7 @@ func (fleetRule) Derive(d *Derivation, m *Message, _ any) error {
 
 // The test stops a broadcast at its last receiver. It would deadlock if the loop or the timers ran that broadcast, or waited for it.
 func TestBroadcastStallsNobody(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	message := func() *Message { return &Message{Topic: "fleet", Payload: []byte("1"), QoS: 1, Retain: true} }
 	retained := func(name, payload string) *packet.Publish {
 		m := pub(name, payload, 1, 1)

@@ -68,6 +68,7 @@ func (p *wire) ackWindows(rounds int) (all []*packet.Publish) {
 }
 
 func TestAdaptiveWindowGrows(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	persistent := func(*packet.Connect) {}
 	for _, c := range []struct {
 		name, filter  string
@@ -255,6 +256,7 @@ func TestRetainedMessagesCauseNoGrowth(t *testing.T) {
 }
 
 func TestOnlyBrokenConnectionHalvesTheCeiling(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	disconnect := func(code packet.ReasonCode) func(*wire) {
 		return func(p *wire) { p.say(&packet.Disconnect{Code: code}) }
 	}
@@ -310,6 +312,7 @@ func TestReceiveMaximumAppliesWithPriorities(t *testing.T) {
 
 // The initial window takes 400 messages per second, so it drains the burst in 20 seconds.
 func TestWindowGrowsBeforeMessagesExpire(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	const messages = 8000
 	for expiry, wantGrowth := range map[uint32]bool{2: true, 10: true, 30: false} {
 		w := newAdaptiveWorld(t, true)

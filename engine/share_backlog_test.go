@@ -153,6 +153,7 @@ func TestTemporaryMemberTakesBacklogFromDisk(t *testing.T) {
 }
 
 func TestGroupTakesBacklogFromBehindOtherMessages(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	for _, strategy := range []engine.SharedStrategy{engine.SharedRandom, engine.SharedHashTopic} {
 		for _, restart := range []bool{false, true} {
 			t.Run(fmt.Sprint(strategy, ", restart ", restart), func(t *testing.T) {
@@ -462,6 +463,7 @@ func (r *roamer) node() int {
 }
 
 func TestTemporaryMembersQueueSurvivesCrash(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	withSlowTemporaryMember(t, func(c *groupScene, p, v *roamer) {
 		node := v.node()
 		p.giveUp()

@@ -15,6 +15,7 @@ import (
 )
 
 func TestForms(t *testing.T) {
+	testkit.SkipInMergeCheck(t)
 	t.Parallel()
 	browser, script := programs(t)
 	db := servertest.PostgreSQL(t)

@@ -11,6 +11,7 @@ import (
 )
 
 func TestListeners(t *testing.T) {
+	testkit.SkipInMergeCheck(t)
 	t.Parallel()
 	browser, script := programs(t)
 	nodes := cluster(t)

@@ -88,12 +88,14 @@ func TestRotation(t *testing.T) {
 		for _, through := range []string{"files", "commands"} {
 			for _, by := range []string{"restarts", "replacements"} {
 				t.Run(name+"/"+through+"/"+by, func(t *testing.T) {
+					if name != "secret to key" {
+						testkit.SkipInMergeCheck(t)
+					}
 					run := func(t *testing.T) { row.prepare(t).run(t, row.kind, through == "commands", by == "replacements") }
 					if row.kind == clustertest.Simulated {
 						simcluster.Bubble(t, run)
 						return
 					}
-					testkit.SkipInMergeCheck(t)
 					run(t)
 				})
 			}

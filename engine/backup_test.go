@@ -91,6 +91,11 @@ func restoreOn(t *testing.T, later time.Duration, items []engine.BackupItem) (*f
 func (m *fabric) resume(id string) *roamer {
 	r := m.roamer(id)
 	r.enter(0)
+	m.until("empty queue of "+id, func() bool {
+		r.work()
+		s, _ := r.of.Session(id)
+		return s.QueueLen+s.Inflight == 0
+	})
 	for r.work(); m.work() || len(r.f.in) > 0; r.work() {
 	}
 	return r

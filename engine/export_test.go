@@ -7,3 +7,6 @@ func (e *Engine) InstallArrival(clientID string) byte {
 	_, code := e.moves.installArrival(b, &claimRequest{clientID: clientID}, &arrival{}, &MoveState{})
 	return byte(code)
 }
+
+// HasHandler reports whether a goroutine is handling the login or the input of c.
+func (c *Conn) HasHandler() bool { return c.hasHandler() }

@@ -468,7 +468,11 @@ func (r *roamer) giveUp() {
 
 func (r *roamer) await() {
 	r.m.t.Helper()
-	r.m.until("CONNACK for "+r.id, func() bool { r.work(); return r.connacked || r.f.closed() })
+	r.m.until("CONNACK for "+r.id, func() bool {
+		r.work()
+		// A commit can release the CONNACK while the login's goroutine still sends deliveries, or has yet to read the answers to them.
+		return r.connacked && !r.f.c.HasHandler() || r.f.closed()
+	})
 }
 
 // subscribe returns when the SUBACK has arrived.

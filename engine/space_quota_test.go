@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -39,7 +38,6 @@ func (c *spaceScene) login(r *roamer, node int, change ...func(*packet.Connect))
 	w.l, c.at[r] = c.listeners[node][ofAcme], node
 	defer func() { w.l = usual }()
 	r.enter(node, change...)
-	synctest.Wait() // the login's goroutine handles what r has sent since the CONNACK, before r can close its connection
 	return r.code
 }
 

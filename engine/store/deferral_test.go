@@ -45,6 +45,7 @@ func TestUnawaitedRecordsWaitForTheNextCommit(t *testing.T) {
 					d.EndDelivery(1, n+1)
 					time.Sleep(200 * time.Millisecond)
 				}
+				synctest.Wait() // the store's periodic work is due now too, and could commit in the middle of act
 				if st := d.Stats(); st.Commits != before.Commits || st.Staged != st.Committed {
 					t.Errorf("got %d commits and %d overdue bytes, want none", st.Commits-before.Commits, st.Staged-st.Committed)
 				}

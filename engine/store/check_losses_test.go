@@ -76,7 +76,7 @@ func TestCheckCountsLostDeliveries(t *testing.T) {
 
 func TestOnlyAValidGroupHeaderOfAJournalNamesSuspects(t *testing.T) {
 	const seed = 7
-	m, _, _ := small(t)
+	m, _ := small(t)
 	segment := m[m.names()[0]]
 	var payload []byte // records that change session 1
 	for _, group := range groupsOf(t, segment) {

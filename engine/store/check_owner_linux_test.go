@@ -18,7 +18,7 @@ func TestRootLeavesNoFilesOfItsOwn(t *testing.T) {
 	}
 	const user = 65532
 	for name, run := range map[string]func(string) (*Report, error){"check": Check, "repair": Repair} {
-		m, _, _ := small(t)
+		m, _ := small(t)
 		dir := onDisk(t, m)
 		first := filepath.Join(dir, filepath.Base(m.names()[0]))
 		data, err := os.ReadFile(first)

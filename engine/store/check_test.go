@@ -38,7 +38,7 @@ func loadDir(t *testing.T, dir string) (*engine.Stored, error) {
 
 // Each byte is damaged in turn: what can be read is kept and can be loaded, and what is lost is reported.
 func TestRepair(t *testing.T) {
-	m, _, _ := small(t)
+	m, _ := small(t)
 	dir := onDisk(t, m)
 	r, err := Repair(dir)
 	if err != nil || len(r.Damage) != 0 || r.Saved != "" || r.Deliveries != 12 || r.Messages != 12 || r.Sessions != 1 {
@@ -96,7 +96,7 @@ func (f interruptedFS) Rename(from, to string) error {
 }
 
 func TestRepairInterrupted(t *testing.T) {
-	m, _, _ := small(t)
+	m, _ := small(t)
 	first := filepath.Base(m.names()[0])
 	copy(m[m.names()[0]][used(m[m.names()[0]])-10:], "damage")
 	for steps, isDone := 0, false; !isDone; steps++ {
@@ -122,7 +122,7 @@ func TestRepairInterrupted(t *testing.T) {
 }
 
 func TestRepairKeepsLinkAndForeignFiles(t *testing.T) {
-	m, _, _ := small(t)
+	m, _ := small(t)
 	copy(m[m.names()[0]][used(m[m.names()[0]])-10:], "damage")
 	target, link := onDisk(t, m), filepath.Join(t.TempDir(), "store")
 	foreign := filepath.Join(target, "lost+found")

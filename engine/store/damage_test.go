@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -67,33 +68,34 @@ func load(t testing.TB, f *faultFS) (*engine.Stored, *Disk, error) {
 	return s, d, err
 }
 
-// small makes a journal of several segments and groups, and stops it as kill -9 would, after the last change was
-// committed and before anything says so. It gives the files and what they hold.
-func small(t testing.TB) (image, *engine.Stored, *Disk) {
+// small returns the files of a journal with several segments and groups, and their content. The journal ends as after kill -9: the last
+// change is committed, and no header says so. Tests damage it at fixed offsets, so the layout must not depend on the scheduler. The clock
+// is therefore simulated, and the committer is idle while the records of a group are staged.
+func small(t *testing.T) (m image, content *engine.Stored) {
 	t.Helper()
-	f := newFaultFS()
-	d := disk(t, Options{FS: f, Dir: testDir, SegmentSize: minSegmentSize})
-	if _, err := d.Load(); err != nil {
-		t.Fatal(err)
+	testkit.Bubble(t, func(t *testing.T) {
+		f := newFaultFS()
+		_, d, err := load(t, f)
+		testkit.Must(t, err)
+		c := storetest.NewClient()
+		d.Start(c)
+		synctest.Wait()
+		d.PutSession(1, &engine.StoredSession{ClientID: "a", Connected: true})
+		for i := range uint64(12) {
+			d.PutMessage(i+1, &engine.Message{Topic: "t", Payload: make([]byte, 400), QoS: 1}, true)
+			d.PutDelivery(1, &engine.StoredDelivery{Seq: i + 1, Message: i + 1, QoS: 1})
+			d.EndPublication(i+1, 0, 0, 0)
+			c.Commit(t, d)
+			synctest.Wait()
+		}
+		m = f.contents()
+	})
+	if len(m) < 2 {
+		t.Fatalf("the journal has %d files, want several", len(m))
 	}
-	c := storetest.NewClient()
-	d.Start(c)
-	d.PutSession(1, &engine.StoredSession{ClientID: "a", Connected: true})
-	for i := range uint64(12) {
-		d.PutMessage(i+1, &engine.Message{Topic: "t", Payload: make([]byte, 400), QoS: 1}, true)
-		d.PutDelivery(1, &engine.StoredDelivery{Seq: i + 1, Message: i + 1, QoS: 1})
-		d.EndPublication(i+1, 0, 0, 0)
-		c.Commit(t, d)
-	}
-	m := f.contents()
-	s, _, err := load(t, m.fs())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n := len(m); n < 2 {
-		t.Fatalf("%d files", n)
-	}
-	return m, s, d
+	content, _, err := load(t, m.fs())
+	testkit.Must(t, err)
+	return m, content
 }
 
 // same compares what was loaded, but for how many bytes were read.
@@ -126,7 +128,7 @@ func isPrefix(got, whole *engine.Stored, least int) error {
 // Zeros where something was not known to be acknowledged are the end, and zeros before that are refused. A file that is
 // shorter than it was made has lost its end, wherever that is.
 func TestTornTails(t *testing.T) {
-	m, whole, _ := small(t)
+	m, whole := small(t)
 	names := m.names()
 	last := names[len(names)-1]
 	n := used(m[last])
@@ -176,7 +178,7 @@ func TestTornTails(t *testing.T) {
 
 // One wrong bit in any byte loses nothing, and two never change the content silently.
 func TestFlippedBytes(t *testing.T) {
-	m, whole, _ := small(t)
+	m, whole := small(t)
 	for _, name := range m.names() {
 		for at := range min(used(m[name])+40, len(m[name])) {
 			bad := m.clone()
@@ -331,7 +333,7 @@ func TestLengthsWhateverStops(t *testing.T) {
 
 // Files of the first version do not tell their length. They are read, and not continued.
 func TestFirstVersion(t *testing.T) {
-	m, whole, _ := small(t)
+	m, whole := small(t)
 	for name, data := range m {
 		h := headerOf(t, data)
 		h.version, h.length = 1, 0
@@ -362,7 +364,7 @@ func TestFirstVersion(t *testing.T) {
 }
 
 func TestMissingFiles(t *testing.T) {
-	m, _, _ := small(t)
+	m, _ := small(t)
 	for i, name := range m.names() { // the last too: the one before it is shorter than it was made
 		less := m.clone()
 		delete(less, name)
@@ -384,7 +386,7 @@ func headerOf(t testing.TB, data []byte) segmentHeader {
 
 // The error about a newer format advises the operator to move the store away.
 func TestNewerStoreMayBeMovedAway(t *testing.T) {
-	m, _, _ := small(t)
+	m, _ := small(t)
 	name := m.names()[0]
 	h := headerOf(t, m[name])
 	h.version = logVersion + 1
@@ -410,7 +412,7 @@ func TestNewerStoreMayBeMovedAway(t *testing.T) {
 }
 
 func TestNewerFormat(t *testing.T) {
-	m, _, _ := small(t)
+	m, _ := small(t)
 	name := m.names()[1]
 	h := headerOf(t, m[name])
 	h.version = logVersion + 1

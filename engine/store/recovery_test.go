@@ -64,7 +64,7 @@ func TestLossIsReportedUntilItIsConfirmed(t *testing.T) {
 		"both":        {[]func(*testing.T, image){flipFirstGroup, damageLastWrite}, []string{corrected, discarded}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m, _, _ := small(t)
+			m, _ := small(t)
 			for _, damage := range tt.damage {
 				damage(t, m)
 			}
@@ -106,7 +106,7 @@ func TestLossIsReportedUntilItIsConfirmed(t *testing.T) {
 }
 
 func TestRecoveryIsConfirmedOnce(t *testing.T) {
-	m, _, _ := small(t)
+	m, _ := small(t)
 	f, first := m.fs(), time.Unix(1700000000, 0)
 	testkit.Must(t, Recovery{Consequences: []string{"lost"}, Started: first}.write(f, testDir))
 	_, d, err := load(t, f)
@@ -161,7 +161,7 @@ func TestTracesOfALostJournal(t *testing.T) {
 }
 
 func TestHomeIsRecordedOnlyForItsJournal(t *testing.T) {
-	m, _, _ := small(t)
+	m, _ := small(t)
 	for name, tt := range map[string]struct {
 		files      image
 		home, want string
@@ -215,7 +215,7 @@ func TestOnlyAMissingDirectoryIsExpectedToHaveAJournal(t *testing.T) {
 
 // A tool that opens a store without knowing its home must not make the node forget its journal.
 func TestNewerStoreKeepsAnUnknownHome(t *testing.T) {
-	m, _, _ := small(t)
+	m, _ := small(t)
 	first := m[m.names()[0]]
 	h := headerOf(t, first)
 	h.version = logVersion + 1
@@ -350,7 +350,7 @@ func TestFlawedSegmentIsNotContinued(t *testing.T) {
 
 // Only the last segment can end with a torn write.
 func TestDamagedEndOfAnEarlierSegment(t *testing.T) {
-	m, _, _ := small(t)
+	m, _ := small(t)
 	first := m[m.names()[0]]
 	groups := groupsOf(t, first)
 	copy(first[groups[len(groups)-1][0]+groupHeaderSize:], "garbage")

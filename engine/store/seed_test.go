@@ -40,8 +40,8 @@ func TestGuessSeed(t *testing.T) {
 
 // A guess must not replace the seed of an intact header, or a segment of another store would make all the others look damaged.
 func TestSegmentOfAnotherStoreDoesNotChangeTheSeed(t *testing.T) {
-	m, _, _ := small(t)
-	other, _, _ := small(t)
+	m, _ := small(t)
+	other, _ := small(t)
 	m[m.names()[len(m)-1]] = other[other.names()[len(other)-1]]
 	r, err := readDir(m.fs(), testDir, slog.New(slog.DiscardHandler))
 	testkit.Must(t, err)

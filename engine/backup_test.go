@@ -93,11 +93,10 @@ func (m *fabric) resume(id string) *roamer {
 	r.enter(0)
 	m.until("empty queue of "+id, func() bool {
 		r.work()
-		s, _ := r.of.Session(id)
-		return s.QueueLen+s.Inflight == 0
+		return r.isDrained()
 	})
-	for r.work(); m.work() || len(r.f.in) > 0; r.work() {
-	}
+	m.quiesce()
+	r.work() // messages with QoS 0 leave the queue before they arrive
 	return r
 }
 

@@ -200,6 +200,10 @@ func (f *far) say(p packet.Packet) {
 	b.Flush()
 }
 
+// isHandled reports whether the engine has finished with the input of f. A commit can release the CONNACK while the login's goroutine still
+// sends deliveries, or has yet to read the answers to them. A real driver would report the end of the stream only after that.
+func (f *far) isHandled() bool { return !f.c.HasHandler() }
+
 func (f *far) closed() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -234,6 +238,7 @@ func (w *world) claimant(t *testing.T, change ...func(*packet.Connect)) (*far, p
 		f.in = f.in[n+h.Remaining:]
 		return true
 	})
+	testkit.Eventually(t, "the end of the login", f.isHandled)
 	return f, ack
 }
 

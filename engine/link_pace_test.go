@@ -17,6 +17,7 @@ import (
 
 // newFleetPair returns two nodes, of which the second has 1,024 subscribers of "fleet". The last of those also subscribes to "own".
 func newFleetPair(t *testing.T) (p *pair, device *wire) {
+	testkit.SkipRaceInMergeCheck(t)
 	p = newPair(t)
 	p.up(t)
 	t.Cleanup(func() { // ends the waits for confirmations
@@ -38,7 +39,6 @@ func newFleetPair(t *testing.T) (p *pair, device *wire) {
 
 // All subscribers are on the other node, so the messages cost the publisher's node almost nothing.
 func TestBroadcastWaitsForThePeer(t *testing.T) {
-	testkit.SkipRaceInMergeCheck(t)
 	for qos, allowed := range map[packet.QoS]int{0: 512, 1: 128} {
 		testkit.RunBubble(t, fmt.Sprint("QoS ", qos), func(t *testing.T) {
 			p, device := newFleetPair(t)
@@ -104,7 +104,6 @@ func (p *pair) burstWithLocalSubscriber(messages int) *wire {
 }
 
 func TestSlowLinkDelaysOnlyItsOwnNode(t *testing.T) {
-	testkit.SkipRaceInMergeCheck(t)
 	const messages = 3000
 	// Each link is called once per tick.
 	for name, link := range map[string]func(p *pair, tick int){
@@ -135,7 +134,6 @@ func TestSlowLinkDelaysOnlyItsOwnNode(t *testing.T) {
 
 // The peer has read the first messages, and takes two seconds to write them.
 func TestBusyPeerKeepsThePace(t *testing.T) {
-	testkit.SkipRaceInMergeCheck(t)
 	testkit.Bubble(t, func(t *testing.T) {
 		p, _ := newFleetPair(t)
 		local := p.burstWithLocalSubscriber(600)
@@ -159,7 +157,6 @@ func TestBusyPeerKeepsThePace(t *testing.T) {
 }
 
 func TestPacedDelayedMessageBlocksNoOther(t *testing.T) {
-	testkit.SkipRaceInMergeCheck(t)
 	testkit.Bubble(t, func(t *testing.T) {
 		p, _ := newFleetPair(t)
 		a := p.nodes[0]

@@ -470,9 +470,15 @@ func (r *roamer) await() {
 	r.m.t.Helper()
 	r.m.until("CONNACK for "+r.id, func() bool {
 		r.work()
-		// A commit can release the CONNACK while the login's goroutine still sends deliveries, or has yet to read the answers to them.
-		return r.connacked && !r.f.c.HasHandler() || r.f.closed()
+		isLoggedIn := r.connacked && r.f.isHandled()
+		return isLoggedIn || r.f.closed()
 	})
+}
+
+// isDrained reports whether r has received and acknowledged everything that its session had.
+func (r *roamer) isDrained() bool {
+	info, _ := r.of.Session(r.id)
+	return len(r.held)+info.QueueLen+info.Inflight == 0
 }
 
 // subscribe returns when the SUBACK has arrived.

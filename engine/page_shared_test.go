@@ -34,8 +34,7 @@ func (r *roamer) fetchAll(node int, p *roamer) {
 	r.m.until("end of the queue", func() bool {
 		r.work()
 		r.m.pass(10 * time.Millisecond)
-		info, _ := r.of.Session(r.id)
-		return len(r.got) >= p.next && len(r.held)+info.QueueLen+info.Inflight == 0
+		return len(r.got) >= p.next && r.isDrained()
 	})
 	r.all(p)
 	r.giveUp()

@@ -75,10 +75,13 @@ func rotateJWT(old, next func(*testing.T, string) credential) rotationRow {
 	}}
 }
 
+// mergeRotation is the row that precedes each merge. The others run daily.
+const mergeRotation = "secret to key"
+
 // rotations gets a row for a database in the integration tests.
 var rotations = map[string]rotationRow{
 	"secret to secret": rotateJWT(newJWTSecret, newJWTSecret),
-	"secret to key":    rotateJWT(newJWTSecret, newJWTKey),
+	mergeRotation:      rotateJWT(newJWTSecret, newJWTKey),
 	"key to secret":    rotateJWT(newJWTKey, newJWTSecret),
 	"key to key":       rotateJWT(newJWTKey, newJWTKey),
 }
@@ -88,7 +91,7 @@ func TestRotation(t *testing.T) {
 		for _, through := range []string{"files", "commands"} {
 			for _, by := range []string{"restarts", "replacements"} {
 				t.Run(name+"/"+through+"/"+by, func(t *testing.T) {
-					if name != "secret to key" {
+					if name != mergeRotation {
 						testkit.SkipInMergeCheck(t)
 					}
 					run := func(t *testing.T) { row.prepare(t).run(t, row.kind, through == "commands", by == "replacements") }

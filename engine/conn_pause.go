@@ -11,7 +11,7 @@ import (
 // of the stream meanwhile, because they are behind the client's other input. Every pause therefore calls Conn.watchPause, which applies
 // one rule:
 //
-//   - The client gets PINGRESP without asking, unless it has closed its socket.
+//   - The client gets PINGRESP without asking, unless it seems to have closed its socket; see mayHaveExited.
 //   - A reset is noticed, and counts like a takeover: the connection no longer waits for other nodes, the pager or the store's cleaner.
 //   - Input that is still blocked blockedInputTimeout after either of those is dropped and counted. After a reset, that applies only
 //     if the end of the connection matters to other clients; see isEndUrgent.
@@ -25,7 +25,12 @@ const (
 	maxPauseGap = int64(time.Second)
 	// maxPingrespInterval is below the time for which common clients wait for a PINGRESP.
 	maxPingrespInterval = int64(4 * time.Second)
+	// minBacklog is the amount of unread input from which the client's kernel may hold more, including the end of the stream.
+	minBacklog = 4 << 10
 )
+
+// unreadCounter is a Transport that can count the bytes that have arrived, and that it has not read yet.
+type unreadCounter interface{ Unread() int }
 
 // resetDetector is a Transport that keeps the unread input of a connection that was reset, and can tell that without reading.
 type resetDetector interface{ WasReset() bool }
@@ -93,11 +98,11 @@ func (w *pauseWatch) answerKeepAlive(b *Batch) {
 		keepAlive = int64(c.keepAlive) * int64(time.Second)
 	}
 	c.mu.Unlock()
-	if keepAlive == 0 || b.now-w.answeredAt < min(keepAlive/5, maxPingrespInterval) {
+	interval := min(keepAlive/5, maxPingrespInterval)
+	if keepAlive == 0 || b.now-w.answeredAt < interval {
 		return
 	}
-	// A socket that is closed answers with a reset. That would cut off a job that has sent everything, and publish its will.
-	if t, ok := c.t.(closeDetector); ok && t.IsPeerClosed() {
+	if c.mayHaveExited(b.now-c.requestedAt < keepAlive-interval) {
 		return
 	}
 	w.answeredAt = b.now
@@ -107,6 +112,17 @@ func (w *pauseWatch) answerKeepAlive(b *Batch) {
 		b.counts[PacketsPingresp]++
 		c.queue(b, (*packet.Pingresp)(nil).Append(nil, c.version))
 	}
+}
+
+// mayHaveExited reports whether c may be a job that has written everything and closed its socket. Such a socket answers a PINGRESP with a
+// reset, which discards what it has not sent yet, and publishes the will. A backlog hides the end of the stream, so it counts too while
+// isEarly says that a live client still waits: common clients do not give up within their first keep-alive period.
+func (c *Conn) mayHaveExited(isEarly bool) bool {
+	if t, ok := c.t.(closeDetector); ok && t.IsPeerClosed() {
+		return true
+	}
+	t, ok := c.t.(unreadCounter)
+	return ok && isEarly && t.Unread() >= minBacklog
 }
 
 // followReset ends a connection that has been blocked for too long since its reset. No CONNECT waits for that end, so the time in which

@@ -20,6 +20,14 @@ type socket struct {
 	holds             int
 	isHeld            bool
 	isReset, isHungUp atomic.Bool
+	isBackedUp        atomic.Bool // the receive window is full
+}
+
+func (s *socket) Unread() int {
+	if s.isBackedUp.Load() {
+		return 64 << 10
+	}
+	return 2 // a PINGREQ
 }
 
 func (s *socket) WasReset() bool     { return s.isReset.Load() }
@@ -194,6 +202,15 @@ func TestEveryPauseFollowsOneRule(t *testing.T) {
 				if n := s.skipPingresps(); n == 0 || n > 2 || s.isClosed() {
 					t.Fatalf("period %d: got %d PINGRESP, closed: %v", i, n, s.isClosed())
 				}
+			}
+		})
+		run("keep-alive with a backlog", func(t *testing.T, _ *world, s *socket, _ *client) {
+			s.isBackedUp.Store(true)
+			if s.pass(7500 * time.Millisecond); s.skipPingresps() > 0 {
+				t.Error("got an early PINGRESP, which would reset the socket of a job that has exited")
+			}
+			if s.pass(time.Second); s.skipPingresps() == 0 {
+				t.Error("got no PINGRESP before the end of the keep-alive period")
 			}
 		})
 		run("reset", func(t *testing.T, w *world, s *socket, watcher *client) {

@@ -60,7 +60,7 @@ func TestPrioritizedSocketIsReadBetweenOthers(t *testing.T) {
 		input[0] = "pppps"[i]
 		_, err := c.Write(input)
 		testkit.Must(t, err)
-		testkit.Eventually(t, "the input to arrive", func() bool { return socks[i].unread() == len(input) })
+		testkit.Eventually(t, "the input to arrive", func() bool { return socks[i].Unread() == len(input) })
 	}
 	for _, age := range []time.Duration{0, 2 * overdueTurn, stuckTurn} {
 		if got, want := loop.requestTurn(time.Second+age), age == 2*overdueTurn; got != want {

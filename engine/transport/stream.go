@@ -425,6 +425,12 @@ func (s *stream) IsPeerClosed() bool {
 	return isPeerClosed(s.socket)
 }
 
+// Unread returns the number of bytes that wait in the kernel, or 0 if that is unknown.
+func (s *stream) Unread() int {
+	n, _ := unreadOf(s.socket)
+	return n
+}
+
 // WasReset reports whether the connection was reset, even behind unread input.
 func (s *stream) WasReset() bool { return isReset(s.socket) }
 

@@ -18,7 +18,7 @@ func (s *sock) endRead() { s.reads.Add(1) }
 // engine calls both for a takeover, from any goroutine.
 func (s *sock) MarkInput() (isFed func() bool) {
 	// Input moves from the kernel into a read, so they are examined in that order.
-	unread := s.unread()
+	unread := s.Unread()
 	first := s.reads.Load()
 	if unread == 0 && first%2 == 0 {
 		return nil
@@ -26,14 +26,14 @@ func (s *sock) MarkInput() (isFed func() bool) {
 	size := len(s.loop.buf)
 	needed := first%2 + 2*uint32((unread+size-1)/size)
 	return func() bool {
-		isEmpty := s.unread() == 0
+		isEmpty := s.Unread() == 0
 		reads := s.reads.Load()
 		return reads-first >= needed || (isEmpty && reads%2 == 0)
 	}
 }
 
-// unread returns the number of bytes that wait in the kernel.
-func (s *sock) unread() int {
+// Unread returns the number of bytes that wait in the kernel. The engine calls it from any goroutine.
+func (s *sock) Unread() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.flags&gone != 0 {
@@ -42,7 +42,7 @@ func (s *sock) unread() int {
 	return countUnread(uintptr(s.fd))
 }
 
-// unreadOf is sock.unread for the socket of a stream. known is false for any other connection.
+// unreadOf is sock.Unread for the socket of a stream. known is false for any other connection.
 func unreadOf(nc net.Conn) (n int, known bool) {
 	known = withDescriptor(nc, func(fd uintptr) { n = countUnread(fd) })
 	return n, known
@@ -95,3 +95,6 @@ func hasEvent(fd int32, event int16) bool {
 	n, _, _ := syscall.RawSyscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&request)), 1, uintptr(unsafe.Pointer(&noWait)), 0, 0, 0)
 	return n == 1
 }
+
+// The engine finds this method by an assertion, so nothing else would notice its loss.
+var _ = []interface{ Unread() int }{(*sock)(nil), (*stream)(nil)}

@@ -56,3 +56,18 @@ func (r Restrictions) Lost(c, own *Config) (keys []string) {
 	slices.Sort(keys)
 	return keys
 }
+
+// WidenedIn returns the keys, sorted, that c sets and for which other may grant access that c denies.
+func (c *Config) WidenedIn(other *Config) (keys []string) {
+	for _, name := range sortedKeys(c.base) {
+		now, isKnown := other.lookup(name)
+		listener := ListenerOf(name)
+		if !isKnown || listener != "" && other.String(listener) == "off" {
+			continue
+		}
+		if from, to := c.base[name].value.text(), now.value.text(); from != to && now.key.Widens(from, to) {
+			keys = append(keys, name)
+		}
+	}
+	return keys
+}

@@ -158,7 +158,28 @@ func TestTranslationAtStart(t *testing.T) {
 			files: keys{clusterFile: `authorization.sources = [{type = http, method = post, url = "http://web", body.p = "${password}", headers.x-key = "${KEY}"}]`},
 			want:  keys{"auth.http.acl_req.params": "p=${$}{password}"}, notices: []string{"${KEY}", "${password}", "as it is written"},
 		},
-		"older variables beside a file": {files: keys{mainFile: nodeSection}, variables: "EMQX_ALLOW_ANONYMOUS=false EMQX_AUTH__X=1", want: keys{"mqtt.allow_anonymous": "true"}},
+		"older variables beside a file": {
+			files: keys{mainFile: nodeSection}, variables: "EMQX_ALLOW_ANONYMOUS=true EMQX_AUTH__X=1 EMQX_LISTENER__TCP__EXTERNAL=1884 EMQX_LOADED_PLUGINS=emqx_recon",
+			want: keys{"listener.tcp.external": "1883"}, notices: []string{"ignores too: EMQX_ALLOW_ANONYMOUS, EMQX_AUTH__X"},
+		},
+		"older restrictions that the file lacks": {
+			files: keys{clusterFile: "mqtt.max_inflight = 10"},
+			variables: "EMQX_ALLOW_ANONYMOUS=false EMQX_ACL_NOMATCH=deny EMQX_ACL_FILE=mine.conf EMQX_LISTENER__TCP__EXTERNAL=127.0.0.1:1883 " +
+				"EMQX_ZONE__EXTERNAL__MOUNTPOINT=%u/ EMQX_LOADED_PLUGINS=emqx_auth_username",
+			faults: []string{
+				"EMQX_ALLOW_ANONYMOUS: this variable restricts access", "EMQX_ACL_NOMATCH: ", "EMQX_ACL_FILE: ", "EMQX_LISTENER__TCP__EXTERNAL: ",
+				"EMQX_ZONE__EXTERNAL__MOUNTPOINT: ", "EMQX_LOADED_PLUGINS: ", "cluster.hocon",
+			},
+		},
+		"older restrictions that the file has too": {
+			files:     keys{clusterFile: builtIn + "authorization.no_match = deny, listeners.ws.default.enable = false"},
+			variables: "EMQX_ALLOW_ANONYMOUS=false EMQX_ACL_NOMATCH=deny EMQX_LOADED_PLUGINS=emqx_auth_http EMQX_LISTENER__WS__EXTERNAL__MOUNTPOINT=a/",
+			want:      keys{"mqtt.allow_anonymous": "false", "mqtt.acl_nomatch": "deny"},
+		},
+		"older placeholders beside a file": {
+			files:  keys{clusterFile: "mqtt.max_inflight = 10", "etc/acl.conf": `{deny, all, subscribe, ["a/%c/#"]}. {deny, all, all, ["50%used"]}. {allow, all, all, ["%u"]}.`},
+			faults: []string{"rule 1 of acl.conf: EMQX 5 takes %c and %u literally", "ACCEPT_LOSSES=rule_1_of_acl.conf,rule_3_of_acl.conf"},
+		},
 		"external backends": {
 			files: keys{mainFile: `authentication {mechanism = password_based, backend = http, method = post, url = "http://127.0.0.1:1/a", body.user = "${username}", pool_size = 8}
 				mqtt.client_attrs_init = [{expression = "nth(1, tokens(username, '@'))", set_as_attr = site}], listeners.tcp.default.mountpoint = "${client_attrs.site}/"`},
@@ -255,7 +276,7 @@ func TestRulesOfEMQ3AreNotTranslated(t *testing.T) {
 		`{deny, all, all, ["a/%c"]}.`:                        true,
 		`{deny, all, subscribe, ["a/%c", "b/${clientid}"]}.`: true,
 	} {
-		c := newContainer(t, keys{"etc/acl.conf": rules}, "EMQX_DASHBOARD__DEFAULT_USERNAME=chief")
+		c := newContainer(t, keys{"etc/acl.conf": rules}, "EMQX_DASHBOARD__DEFAULT_USERNAME=chief", "LACEWING_COMPAT__ACCEPT_LOSSES=rule_1_of_acl.conf")
 		cfg, err := c.load()
 		if err != nil {
 			t.Errorf("%s: %v", rules, err)

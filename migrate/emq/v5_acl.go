@@ -139,7 +139,12 @@ func (v *reader5) writeFileRules(ctx context.Context, out *strings.Builder, sour
 		if parts, _ := t.(term.Tuple); len(parts) == 2 {
 			rule.action, rule.topics = atomAll, atomAll
 		}
-		v.writeRule(out, file, fmt.Sprint("rule ", i+1, " of ", file), rule)
+		name := fmt.Sprint("rule ", i+1, " of ", file)
+		v.writeRule(out, file, name, rule)
+		if v.start != nil && rule.hasEarlierPlaceholder() { // the same file may have protected a node of an earlier release
+			v.list(inventory.Rules, name, missing("EMQX 5 takes %c and %u literally, so these rules would not match a client's own topics",
+				"write ${clientid} and ${username} instead"))
+		}
 	}
 }
 
@@ -248,6 +253,20 @@ const atomAll = term.Atom("all")
 
 // rule5 is an access rule of EMQX 5, with its parts as terms.
 type rule5 struct{ permission, who, action, topics any }
+
+// hasEarlierPlaceholder reports whether a topic has a level that stands for the client in the releases before EMQX 5.
+func (r rule5) hasEarlierPlaceholder() bool {
+	list, _ := r.topics.(term.List)
+	return slices.ContainsFunc(list, func(t any) bool {
+		filter, _ := t.(string)
+		return hasEarlierLevel(filter)
+	})
+}
+
+func hasEarlierLevel(filter string) bool {
+	levels := strings.Split(filter, "/")
+	return slices.Contains(levels, "%u") || slices.Contains(levels, "%c")
+}
 
 // writeRule translates a rule. Where a node cannot express a condition, an allow rule is narrowed or dropped, and a deny
 // rule is widened.
@@ -462,8 +481,7 @@ func topic5(t any) (string, bool) {
 	// %u and %c are ordinary text in EMQX 5.
 	out := `"` + escape(strings.ReplaceAll(filter, "%", "${%}")) + `"`
 	if exact, isExact := strings.CutPrefix(filter, "eq "); isExact {
-		levels := strings.Split(exact, "/")
-		out, isText = `{eq, "`+escape(exact)+`"}`, isText && !slices.Contains(levels, "%u") && !slices.Contains(levels, "%c")
+		out, isText = `{eq, "`+escape(exact)+`"}`, isText && !hasEarlierLevel(exact)
 	} else if !topic.ValidFilter(filter) || strings.Contains(filter, "${zone}") { // the zones have other names here
 		return "", false
 	}

@@ -41,6 +41,7 @@ type start struct {
 
 	hasRules bool              // acl.conf has the syntax of EMQX 5
 	paths    map[string]string // of the certificates and keys that are files, by Lacewing's key
+	dropped  []string          // the variables of earlier releases that the translation ignores
 }
 
 func (s *start) fault(source, key, reason string) {
@@ -90,6 +91,9 @@ func Prepare(table *config.Table, o config.LoadOptions) (config.LoadOptions, Sto
 		s.fault(files[0], "", "this file belongs to EMQX 5, but "+s.own.File()+" to an earlier release; remove one of the two")
 	case len(s.Faults) == 0:
 		o.Brought, o.Environ = nil, s.translate(v, o.Environ, len(files) > 0)
+		if len(s.dropped) > 0 {
+			s.checkDroppedVariables(o, files[0])
+		}
 	}
 	return o, s.Stored
 }
@@ -273,6 +277,7 @@ func (s *start) translate(v *reader5, environ []string, hasFiles bool) (rest []s
 	switch {
 	case len(earlier) == 0:
 	case hasFiles:
+		s.dropped = earlier
 		s.Notices = append(s.Notices, "ignoring variables that EMQX 5 ignores too: "+enumerate(earlier))
 	default:
 		s.Notices = append(s.Notices, "EMQX 5 ignores these variables of earlier releases, but they apply here, so the node may reject clients or lack features: "+
@@ -282,6 +287,22 @@ func (s *start) translate(v *reader5, environ []string, hasFiles bool) (rest []s
 		s.fault(variable, "", "the node would run alone; "+discoveryAdvice)
 	}
 	return rest
+}
+
+// checkDroppedVariables prevents the start if an ignored variable restricts access, and the translated options o do not. file is
+// the reason for ignoring it.
+func (s *start) checkDroppedVariables(o config.LoadOptions, file string) {
+	translated, _ := config.LoadValid(s.table, o) // config.Load reports the errors
+	keys := s.own.WidenedIn(translated)
+	if strings.Contains(s.own.Raw("plugins.loaded"), "auth_") && translated.Bool("mqtt.allow_anonymous") {
+		keys = append(keys, "plugins.loaded")
+	}
+	for _, key := range keys {
+		if _, variable := s.own.Origin(key); slices.Contains(s.dropped, variable) {
+			s.fault(variable, "", "this variable restricts access, but has no effect beside "+file+", which belongs to EMQX 5; "+
+				"set "+key+" with a LACEWING_ variable instead, or remove the variable")
+		}
+	}
 }
 
 // isDatabaseRule reports whether a row counts rules of EMQX's database that have become part of the ACL file.

@@ -128,10 +128,15 @@ func (w *world) commit() {
 }
 
 func (w *world) pass(d time.Duration) {
-	w.mu.Lock()
-	w.clock = w.clock.Add(d)
-	w.mu.Unlock()
+	w.skip(d)
 	w.e.Advance(w.now())
+}
+
+// skip moves the clock without a tick of the engine.
+func (w *world) skip(d time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.clock = w.clock.Add(d)
 }
 
 // wire is the other end of a connection.

@@ -38,7 +38,7 @@ func TestDowntimeCountsOnceTheClockIsSet(t *testing.T) {
 			t.Run(fmt.Sprint(offset, ", restart ", restart), func(t *testing.T) {
 				w := newSteppableWorld(t)
 				w.deadlines()
-				w.clock = testkit.StepWall(w.clock, offset)
+				w.stepUnnoticed(offset)
 				w.crash(0)
 				w.pass(5 * time.Second)
 				w.stepAndPersist(t, 30*time.Second-offset)
@@ -81,7 +81,7 @@ func TestDowntimeCountsInPages(t *testing.T) {
 				}
 				w.publish()
 				reach("before the boot")
-				w.clock = testkit.StepWall(w.clock, offset)
+				w.stepUnnoticed(offset)
 				w.restart()
 				reach("before the step")
 				w.pass(time.Minute)

@@ -27,10 +27,15 @@ func newSteppableWorld(t *testing.T) *world {
 
 // step sets the wall clock, as NTP does.
 func (w *world) step(d time.Duration) {
-	w.mu.Lock()
-	w.clock = testkit.StepWall(w.clock, d)
-	w.mu.Unlock()
+	w.stepUnnoticed(d)
 	w.pass(0)
+}
+
+// stepUnnoticed is step without a tick of the engine, as before a boot.
+func (w *world) stepUnnoticed(d time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.clock = testkit.StepWall(w.clock, d)
 }
 
 // deadlines starts one of each kind of persisted period. They all end after a minute.
@@ -129,7 +134,7 @@ func TestBootWithUnsetClock(t *testing.T) {
 	t.Run("now", func(t *testing.T) {
 		w := newSteppableWorld(t)
 		w.deadlines()
-		w.clock = testkit.StepWall(w.clock, -fiftyYears)
+		w.stepUnnoticed(-fiftyYears)
 		w.crash(0)
 		w.pass(20 * time.Second)
 		if alarms := fmt.Sprint(w.e.Alarms().List()); !strings.Contains(alarms, "clock_unset") {
@@ -145,7 +150,7 @@ func TestBootWithUnsetClock(t *testing.T) {
 		w := &world{t: t, m: store.NewMemory(false), clock: testkit.StepWall(time.Now(), -fiftyYears)}
 		w.boot()
 		w.deadlines()
-		w.clock = testkit.StepWall(w.clock, fiftyYears)
+		w.stepUnnoticed(fiftyYears)
 		w.crash(0)
 		w.wantDeadlines(time.Minute)
 	})

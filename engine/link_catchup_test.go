@@ -60,9 +60,7 @@ func TestNodeCatchesUpOnRoutesBeforeItAcknowledges(t *testing.T) {
 				if x.stalled {
 					c.tick(x.ticks, 1, 2)
 					w := c.nodes[0] // its input comes before its next tick
-					w.mu.Lock()
-					w.clock = w.clock.Add(time.Duration(x.ticks) * 100 * time.Millisecond)
-					w.mu.Unlock()
+					w.skip(time.Duration(x.ticks) * 100 * time.Millisecond)
 				} else {
 					c.tick(x.ticks, 0, 1, 2)
 				}

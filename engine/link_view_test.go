@@ -385,9 +385,7 @@ func TestStalledNodeHoldsAllMessagesUntilItHasTheRoutes(t *testing.T) {
 		fleet := c.enroll(0, "a", 1000)
 
 		c.stalled[2], c.bandwidth = false, 400
-		w.mu.Lock()
-		w.clock = w.clock.Add(2200 * time.Millisecond)
-		w.mu.Unlock()
+		w.skip(2200 * time.Millisecond)
 		p.say(pub("dev/a999/cmd", "client", 1, 1))
 		dying.hangUp()
 		go w.e.PublishStored(context.Background(), &engine.Message{Topic: "dev/a996/cmd", Payload: []byte("api"), QoS: 1})
@@ -528,9 +526,7 @@ func TestThawedNodeIsNotReady(t *testing.T) {
 		c := newSlowCluster(t, 3, 0, 1, 2)
 		w := c.nodes[2]
 		c.setCutOff(2, true)
-		w.mu.Lock()
-		w.clock = w.clock.Add(2200 * time.Millisecond)
-		w.mu.Unlock()
+		w.skip(2200 * time.Millisecond)
 		if w.e.CheckCaughtUp() == nil {
 			t.Error("the node is ready")
 		}

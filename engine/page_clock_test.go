@@ -134,7 +134,7 @@ func TestHistoryKeepsItsTimesWhenClockIsSetAfterBoot(t *testing.T) {
 	w := newPagedClock(t)
 	w.publish()
 	engine.PageOutAll(w.e)
-	w.clock = testkit.StepWall(w.clock, -fiftyYears)
+	w.stepUnnoticed(-fiftyYears)
 	w.restart()
 	w.pass(time.Minute)
 	w.step(fiftyYears)

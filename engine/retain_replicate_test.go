@@ -523,9 +523,7 @@ func TestRetainedAfterClockWentBack(t *testing.T) {
 			}
 			m.quiesce()
 			m.cut(0, 1)
-			m.nodes[0].mu.Lock()
-			m.nodes[0].clock = m.nodes[0].clock.Add(-2 * time.Hour)
-			m.nodes[0].mu.Unlock()
+			m.nodes[0].skip(-2 * time.Hour)
 			m.crash(0, 0)
 			m.set(0, "t", "after")
 			m.heal()

@@ -248,8 +248,9 @@ func TestBusyConnectionStaysTheOccupant(t *testing.T) {
 		old := w.connect(packet.V311, "p")
 		old.c.beginHandling()
 		old.c.beginTakeover(old.b, takenOver)
-		if old.c.activity.Load()&inputCutOff != 0 {
-			t.Error("the input was cut off while it was being handled")
+		synctest.Wait()
+		if old.c.ended.Load() {
+			t.Error("the connection was ended while its input was being handled")
 		}
 		old.c.End(ReasonKicked, "")
 		old.c.finish() // as the handler before this one may

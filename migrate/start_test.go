@@ -167,9 +167,25 @@ func TestTranslationAtStart(t *testing.T) {
 			variables: "EMQX_ALLOW_ANONYMOUS=false EMQX_ACL_NOMATCH=deny EMQX_ACL_FILE=mine.conf EMQX_LISTENER__TCP__EXTERNAL=127.0.0.1:1883 " +
 				"EMQX_ZONE__EXTERNAL__MOUNTPOINT=%u/ EMQX_LOADED_PLUGINS=emqx_auth_username",
 			faults: []string{
-				"EMQX_ALLOW_ANONYMOUS: this variable restricts access", "EMQX_ACL_NOMATCH: ", "EMQX_ACL_FILE: ", "EMQX_LISTENER__TCP__EXTERNAL: ",
-				"EMQX_ZONE__EXTERNAL__MOUNTPOINT: ", "EMQX_LOADED_PLUGINS: ", "cluster.hocon",
+				"cluster.hocon: beside this file", "EMQX_ALLOW_ANONYMOUS", "EMQX_ACL_NOMATCH", "EMQX_ACL_FILE", "EMQX_LISTENER__TCP__EXTERNAL",
+				"EMQX_ZONE__EXTERNAL__MOUNTPOINT", "EMQX_LOADED_PLUGINS", "EMQX5_CONFIG=off",
 			},
+		},
+		"older variables of a loaded plugin": {
+			files: keys{clusterFile: builtIn},
+			variables: "LACEWING_PLUGINS__LOADED=auth_http,auth_username EMQX_AUTH__HTTP__ACL_REQ=http://127.0.0.1:1/acl " +
+				"EMQX_AUTH__USER__1__USERNAME=pump EMQX_AUTH__USER__1__PASSWORD=1",
+			faults: []string{"access: EMQX_AUTH__HTTP__ACL_REQ, EMQX_AUTH__USER__1__PASSWORD, EMQX_AUTH__USER__1__USERNAME;"},
+		},
+		"older plugin files beside a file": {
+			files: keys{
+				clusterFile: "mqtt.max_inflight = 10", "data/loaded_plugins": "emqx_auth_username.",
+				"etc/plugins/emqx_auth_username.conf": "auth.user.1.username = pump\nauth.user.1.password = 1",
+			},
+			faults: []string{"emqx_auth_username.conf:2", "loaded_plugins", "EMQX5_CONFIG=off"},
+		},
+		"older variables of another plugin": {
+			files: keys{clusterFile: builtIn}, variables: "EMQX_AUTH__HTTP__ACL_REQ=http://127.0.0.1:1/acl", notices: []string{"ignores too: EMQX_AUTH__HTTP__ACL_REQ"},
 		},
 		"older restrictions that the file has too": {
 			files:     keys{clusterFile: builtIn + "authorization.no_match = deny, listeners.ws.default.enable = false"},

@@ -97,6 +97,7 @@ func (c *container) alarm(id string) string {
 
 func TestTranslationAtStart(t *testing.T) {
 	t.Parallel()
+	const applied = " LACEWING_COMPAT__EMQX5_CONFIG=on"
 	const static = "EMQX_NODE_NAME=emqx@a EMQX_CLUSTER__DISCOVERY_STRATEGY=static "
 	for name, tc := range map[string]struct {
 		files     keys
@@ -165,7 +166,7 @@ func TestTranslationAtStart(t *testing.T) {
 		"older restrictions that the file lacks": {
 			files: keys{clusterFile: "mqtt.max_inflight = 10"},
 			variables: "EMQX_ALLOW_ANONYMOUS=false EMQX_ACL_NOMATCH=deny EMQX_ACL_FILE=mine.conf EMQX_LISTENER__TCP__EXTERNAL=127.0.0.1:1883 " +
-				"EMQX_ZONE__EXTERNAL__MOUNTPOINT=%u/ EMQX_LOADED_PLUGINS=emqx_auth_username",
+				"EMQX_ZONE__EXTERNAL__MOUNTPOINT=%u/ EMQX_LOADED_PLUGINS=emqx_auth_username" + applied,
 			faults: []string{
 				"cluster.hocon: beside this file", "EMQX_ALLOW_ANONYMOUS", "EMQX_ACL_NOMATCH", "EMQX_ACL_FILE", "EMQX_LISTENER__TCP__EXTERNAL",
 				"EMQX_ZONE__EXTERNAL__MOUNTPOINT", "EMQX_LOADED_PLUGINS", "EMQX5_CONFIG=off",
@@ -174,7 +175,7 @@ func TestTranslationAtStart(t *testing.T) {
 		"older variables of a loaded plugin": {
 			files: keys{clusterFile: builtIn},
 			variables: "LACEWING_PLUGINS__LOADED=auth_http,auth_username EMQX_AUTH__HTTP__ACL_REQ=http://127.0.0.1:1/acl " +
-				"EMQX_AUTH__USER__1__USERNAME=pump EMQX_AUTH__USER__1__PASSWORD=1",
+				"EMQX_AUTH__USER__1__USERNAME=pump EMQX_AUTH__USER__1__PASSWORD=1" + applied,
 			faults: []string{"access: EMQX_AUTH__HTTP__ACL_REQ, EMQX_AUTH__USER__1__PASSWORD, EMQX_AUTH__USER__1__USERNAME;"},
 		},
 		"older plugin files beside a file": {
@@ -182,19 +183,23 @@ func TestTranslationAtStart(t *testing.T) {
 				clusterFile: "mqtt.max_inflight = 10", "data/loaded_plugins": "emqx_auth_username.",
 				"etc/plugins/emqx_auth_username.conf": "auth.user.1.username = pump\nauth.user.1.password = 1",
 			},
-			faults: []string{"emqx_auth_username.conf:2", "loaded_plugins", "EMQX5_CONFIG=off"},
+			variables: applied, faults: []string{"emqx_auth_username.conf:2", "loaded_plugins", "EMQX5_CONFIG=off"},
 		},
 		"older variables of another plugin": {
 			files: keys{clusterFile: builtIn}, variables: "EMQX_AUTH__HTTP__ACL_REQ=http://127.0.0.1:1/acl", notices: []string{"ignores too: EMQX_AUTH__HTTP__ACL_REQ"},
 		},
 		"older restrictions that the file has too": {
 			files:     keys{clusterFile: builtIn + "authorization.no_match = deny, listeners.ws.default.enable = false"},
-			variables: "EMQX_ALLOW_ANONYMOUS=false EMQX_ACL_NOMATCH=deny EMQX_LOADED_PLUGINS=emqx_auth_http EMQX_LISTENER__WS__EXTERNAL__MOUNTPOINT=a/",
+			variables: "EMQX_ALLOW_ANONYMOUS=false EMQX_ACL_NOMATCH=deny EMQX_LOADED_PLUGINS=emqx_auth_http EMQX_LISTENER__WS__EXTERNAL__MOUNTPOINT=a/" + applied,
 			want:      keys{"mqtt.allow_anonymous": "false", "mqtt.acl_nomatch": "deny"},
 		},
 		"older placeholders beside a file": {
-			files:  keys{clusterFile: "mqtt.max_inflight = 10", "etc/acl.conf": `{deny, all, subscribe, ["a/%c/#"]}. {deny, all, all, ["50%used"]}. {allow, all, all, ["%u"]}.`},
-			faults: []string{"rule 1 of acl.conf: EMQX 5 takes %c and %u literally", "ACCEPT_LOSSES=rule_1_of_acl.conf,rule_3_of_acl.conf"},
+			files:     keys{clusterFile: "mqtt.max_inflight = 10", "etc/acl.conf": `{deny, all, subscribe, ["a/%c/#"]}. {deny, all, all, ["50%used"]}. {allow, all, all, ["%u"]}.`},
+			variables: applied, faults: []string{"rule 1 of acl.conf: EMQX 5 takes %c and %u literally", "ACCEPT_LOSSES=rule_1_of_acl.conf,rule_3_of_acl.conf"},
+		},
+		"rules that no source names": {
+			files:   keys{mainFile: "authorization.sources = []", "etc/acl.conf": "{deny, all}."},
+			notices: []string{"acl.conf: the rules of this file do not apply"},
 		},
 		"external backends": {
 			files: keys{mainFile: `authentication {mechanism = password_based, backend = http, method = post, url = "http://127.0.0.1:1/a", body.user = "${username}", pool_size = 8}
@@ -265,6 +270,69 @@ func TestTranslationAtStart(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A file of EMQX 5 that nobody has named applies only if nothing else restricts clients, or if the operator has chosen it.
+func TestLeftoverOfEMQX5WeakensNothing(t *testing.T) {
+	t.Parallel()
+	const rules, ownFile, aclFile = `{deny, all, subscribe, ["secret/#"]}.`, "etc/lacewing.conf", "etc/acl.conf"
+	cert := testkit.SelfSigned(t, testkit.LeafTemplate("broker"))
+	leftovers := map[string]keys{
+		"listener without logins": {clusterFile: "listeners.tcp.second {bind = 1884, enable_authn = false}"},
+		"no source of rules":      {clusterFile: "authorization.sources = []"},
+		"other rules":             {clusterFile: `authorization.sources = [{type = file, path = "data/authz/acl.conf"}]`, "data/authz/acl.conf": "{allow, all}."},
+		"users":                   {"etc/base.hocon": builtIn, usersFile: "user_id,password\nold,1"},
+	}
+	for name, setup := range map[string]struct {
+		files     keys
+		variables string
+		set       []string
+		conflict  string // the source that the error names
+		except    string // the leftovers that do not conflict
+	}{
+		"own file":          {files: keys{ownFile: "mqtt.allow_anonymous = false"}, conflict: "lacewing.conf:1"},
+		"own variable":      {variables: "LACEWING_MQTT__ACL_NOMATCH=deny", conflict: "LACEWING_MQTT__ACL_NOMATCH"},
+		"own plugin":        {variables: "LACEWING_PLUGINS__LOADED=auth_username", conflict: "LACEWING_PLUGINS__LOADED"},
+		"private address":   {set: []string{"listener.tcp.external=127.0.0.1:1883"}, conflict: "--set"},
+		"variable of EMQ 2": {variables: "EMQ_MQTT__ALLOW_ANONYMOUS=false", conflict: "EMQ_MQTT__ALLOW_ANONYMOUS"},
+		"variable of EMQ 3": {variables: "EMQX_ALLOW_ANONYMOUS=false", conflict: "EMQX_ALLOW_ANONYMOUS"},
+		"rules of EMQ 3":    {files: keys{aclFile: `{deny, all, pubsub, ["dev/%u/a"]}.`}, conflict: aclFile},
+		"rules of both":     {files: keys{aclFile: rules}, conflict: aclFile, except: "listener without logins, users"},
+		"own tuning":        {files: keys{ownFile: "log.level = info"}, variables: "LACEWING_NODE__COOKIE=hush LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD=a-password"},
+		"only EMQX 5": {
+			files: keys{"etc/certs/key.pem": string(cert.KeyPEM()), "etc/certs/cert.pem": string(cert.PEM())},
+			variables: "EMQX_NAME=a EMQX_NODE__COOKIE=hush EMQX_DASHBOARD__DEFAULT_PASSWORD=a-password EMQX_AUTHORIZATION__NO_MATCH=deny " +
+				"EMQX_LISTENERS__TCP__DEFAULT__BIND=127.0.0.1:1883 EMQX_LISTENERS__WS__DEFAULT__ENABLE=false",
+		},
+	} {
+		for kind, leftover := range leftovers {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				files := maps.Clone(leftover)
+				maps.Copy(files, setup.files)
+				c := newContainer(t, files, strings.Fields(setup.variables)...)
+				load := func(set ...string) (*config.Config, error) {
+					o := c.options(append(set, setup.set...)...)
+					if files[ownFile] != "" {
+						o.File = c.path(ownFile)
+					}
+					return config.Load(table(), Prepare(table(), o))
+				}
+				_, err := load()
+				if conflicts := setup.conflict != "" && !strings.Contains(setup.except, kind); conflicts != (err != nil) {
+					t.Fatalf("got the error %v, want one: %t", err, conflicts)
+				} else if !conflicts {
+					return
+				}
+				says(t, err.Error(), setup.conflict, "EMQX5_CONFIG=off", "EMQX5_CONFIG=on")
+				if strings.Contains(err.Error(), "ACCEPT_LOSSES") {
+					t.Errorf("the error advises to accept a loss: %v", err)
+				}
+				if cfg, err := load(config.EMQX5Key + "=off"); err != nil || len(cfg.Translation().Settings) > 0 {
+					t.Errorf("with off, the load fails or translates: %v", err)
+				}
+			})
+		}
 	}
 }
 
@@ -395,7 +463,8 @@ func TestVanishedRulesOfEMQX5(t *testing.T) {
 }
 
 func withDatabase(t *testing.T) *container {
-	c := newContainer(t, keys{usersFile: "user_id,password\npump,from-the-file\nnew,1"})
+	// There is no emqx.conf, and the test's listeners are private, so the node needs the operator's choice.
+	c := newContainer(t, keys{usersFile: "user_id,password\npump,from-the-file\nnew,1"}, "LACEWING_COMPAT__EMQX5_CONFIG=on")
 	testkit.Must(t, os.CopyFS(c.path("data"), os.DirFS("emq/testdata/emqx5/data")))
 	return c
 }

@@ -63,6 +63,8 @@ type reader5 struct {
 	sources   map[string]provenance // by EMQX's key
 	rank      int                   // of the last source
 	aclPath   string                // the file of the source of type file, if it exists
+
+	hasFileSource bool // the translation has found an enabled source of type file
 }
 
 func newReader5(table *config.Table, o Options) *reader5 {

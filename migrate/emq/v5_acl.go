@@ -119,6 +119,7 @@ func (v *reader5) ruleFile(ctx context.Context, source object) (string, error) {
 }
 
 func (v *reader5) writeFileRules(ctx context.Context, out *strings.Builder, source object) {
+	v.hasFileSource = true
 	text, err := v.ruleFile(ctx, source)
 	file := path.Base(cmp.Or(source.text("path"), "acl.conf"))
 	source.skip("rules")

@@ -91,9 +91,7 @@ func Prepare(table *config.Table, o config.LoadOptions) (config.LoadOptions, Sto
 		s.fault(files[0], "", "this file belongs to EMQX 5, but "+s.own.File()+" to an earlier release; remove one of the two")
 	case len(s.Faults) == 0:
 		o.Brought, o.Environ = nil, s.translate(v, o.Environ, len(files) > 0)
-		if len(files) > 0 {
-			s.checkEarlierSettings(o, files[0])
-		}
+		s.checkConflicts(v, o, files)
 	}
 	return o, s.Stored
 }
@@ -289,34 +287,6 @@ func (s *start) translate(v *reader5, environ []string, hasFiles bool) (rest []s
 	return rest
 }
 
-// checkEarlierSettings prevents the start if an ignored variable or plugin file restricts access, and the translated options o do not.
-// file is the reason for ignoring them.
-func (s *start) checkEarlierSettings(o config.LoadOptions, file string) {
-	translated, _ := config.LoadValid(s.table, o) // config.Load reports the errors
-	keys := s.own.WidenedIn(translated)
-	if strings.Contains(s.own.Raw("plugins.loaded"), "auth_") && translated.Bool("mqtt.allow_anonymous") {
-		keys = append(keys, "plugins.loaded")
-	}
-	var lost []string
-	for _, key := range keys {
-		origin, source := s.own.Origin(key)
-		isOfIgnoredFile := origin == config.OriginFile && o.File == "" && key != config.ACLFileKey // acl.conf is translated
-		if isOfIgnoredFile || slices.Contains(s.dropped, source) {
-			lost = append(lost, source)
-		}
-	}
-	if len(lost) == 0 {
-		return
-	}
-	// Those settings work together, so moving only some of them could leave the node open.
-	advice := "remove them if the settings of EMQX 5 are what you want"
-	if s.main == "" {
-		advice = "set LACEWING_COMPAT__EMQX5_CONFIG=off to use them instead of this file, or " + advice
-	}
-	s.fault(file, "", "beside this file of EMQX 5, the settings of earlier releases have no effect, but these restrict access: "+
-		strings.Join(lost, ", ")+"; "+advice)
-}
-
 // isDatabaseRule reports whether a row counts rules of EMQX's database that have become part of the ACL file.
 func isDatabaseRule(row inventory.Row) bool {
 	return row.Kind == inventory.Rules && (row.Name == "built_in_database" || row.Missing)
@@ -404,6 +374,9 @@ func (s *start) collectSettings(v *reader5) {
 			last.Origin, last.Source = config.OriginFile, v.aclPath
 			s.Files = append(s.Files, v.aclPath)
 		}
+	}
+	if v.aclPath != "" && !v.hasFileSource {
+		s.Notices = append(s.Notices, v.aclPath+": the rules of this file do not apply, because authorization.sources has no enabled source of type file")
 	}
 }
 

@@ -94,8 +94,12 @@ func validateForEngine(cfg *config.Config) error {
 // logOverrides reports each runtime value that overrides a different value in the file or may have outlived one, regardless of the log level.
 func (n *Node) logOverrides() {
 	for _, key := range n.Config().BareListeners(n.overrides()) {
+		scope := ""
+		if origin, _ := n.Config().Origin(key); origin == config.OriginNode {
+			scope = "--node " + n.name + " "
+		}
 		n.logging.always.Warn("a listener has only a stored address, so it opens with the default settings: if a file protected it, close it",
-			"node", n.name, "listener", key, "close", "lacewing ctl config unset "+key, "confirm", "lacewing ctl config set "+key+" "+n.Config().String(key))
+			"node", n.name, "listener", key, "close", "lacewing ctl config unset "+key, "confirm", "lacewing ctl config set "+scope+key+" "+n.Config().String(key))
 	}
 	for _, o := range n.ownConfig().Overrides() {
 		if o.Conflict {

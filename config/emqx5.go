@@ -25,7 +25,7 @@ const DefaultOfEMQX5 = "default of EMQX 5"
 // EMQX5Keys are the definitions of those keys.
 var EMQX5Keys = []Key{
 	{Name: EMQX5Key, Type: Enum, Enum: []string{"auto", "on", "off"}, Default: "auto",
-		Doc: "Whether the node applies the HOCON files and the variables of EMQX 5. With auto it does, unless Lacewing 0.8.0 or earlier created the data directory. If files without an emqx.conf could weaken other access settings, auto prevents the start."},
+		Doc: "Whether the node applies the HOCON files and the variables of EMQX 5. With auto it does, unless Lacewing 0.8.0 or earlier created the data directory. Without an emqx.conf, auto prevents the start if they could weaken other access settings."},
 	{Name: AcceptLossesKey, Type: List,
 		Doc: "Settings of EMQX 5 without which the node may start, although it cannot apply them. The error of the start gives their names."},
 }

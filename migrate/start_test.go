@@ -273,16 +273,21 @@ func TestTranslationAtStart(t *testing.T) {
 	}
 }
 
-// A file of EMQX 5 that nobody has named applies only if nothing else restricts clients, or if the operator has chosen it.
+// Without an emqx.conf, the settings of EMQX 5 apply only if nothing else restricts clients, or if the operator has chosen them.
 func TestLeftoverOfEMQX5WeakensNothing(t *testing.T) {
 	t.Parallel()
 	const rules, ownFile, aclFile = `{deny, all, subscribe, ["secret/#"]}.`, "etc/lacewing.conf", "etc/acl.conf"
 	cert := testkit.SelfSigned(t, testkit.LeafTemplate("broker"))
-	leftovers := map[string]keys{
-		"listener without logins": {clusterFile: "listeners.tcp.second {bind = 1884, enable_authn = false}"},
-		"no source of rules":      {clusterFile: "authorization.sources = []"},
-		"other rules":             {clusterFile: `authorization.sources = [{type = file, path = "data/authz/acl.conf"}]`, "data/authz/acl.conf": "{allow, all}."},
-		"users":                   {"etc/base.hocon": builtIn, usersFile: "user_id,password\nold,1"},
+	leftovers := map[string]struct {
+		files    keys
+		variable string
+	}{
+		"open listener":  {files: keys{clusterFile: "listeners.tcp.second {bind = 1884, enable_authn = false}"}},
+		"no rules":       {files: keys{clusterFile: "authorization.sources = []"}},
+		"other rules":    {files: keys{clusterFile: `authorization.sources = [{type = file, path = "data/authz/acl.conf"}]`, "data/authz/acl.conf": "{allow, all}."}},
+		"users":          {files: keys{"etc/base.hocon": builtIn, usersFile: "user_id,password\nold,1"}},
+		"port variable":  {variable: "EMQX_LISTENERS__TCP__PLANT__BIND=1884"},
+		"rules variable": {variable: "EMQX_AUTHORIZATION__SOURCES=[]"},
 	}
 	for name, setup := range map[string]struct {
 		files     keys
@@ -295,10 +300,11 @@ func TestLeftoverOfEMQX5WeakensNothing(t *testing.T) {
 		"own variable":      {variables: "LACEWING_MQTT__ACL_NOMATCH=deny", conflict: "LACEWING_MQTT__ACL_NOMATCH"},
 		"own plugin":        {variables: "LACEWING_PLUGINS__LOADED=auth_username", conflict: "LACEWING_PLUGINS__LOADED"},
 		"private address":   {set: []string{"listener.tcp.external=127.0.0.1:1883"}, conflict: "--set"},
+		"private console":   {variables: "LACEWING_DASHBOARD__LISTENER__HTTP=127.0.0.1:18083", conflict: "LACEWING_DASHBOARD__LISTENER__HTTP"},
 		"variable of EMQ 2": {variables: "EMQ_MQTT__ALLOW_ANONYMOUS=false", conflict: "EMQ_MQTT__ALLOW_ANONYMOUS"},
-		"variable of EMQ 3": {variables: "EMQX_ALLOW_ANONYMOUS=false", conflict: "EMQX_ALLOW_ANONYMOUS"},
-		"rules of EMQ 3":    {files: keys{aclFile: `{deny, all, pubsub, ["dev/%u/a"]}.`}, conflict: aclFile},
-		"rules of both":     {files: keys{aclFile: rules}, conflict: aclFile, except: "listener without logins, users"},
+		"variable of EMQ 3": {variables: "EMQX_ALLOW_ANONYMOUS=false", conflict: "EMQX_ALLOW_ANONYMOUS", except: "port variable, rules variable"},
+		"rules of EMQ 3":    {files: keys{aclFile: `{deny, all, pubsub, ["dev/%u/a"]}.`}, conflict: aclFile, except: "port variable"},
+		"rules of both":     {files: keys{aclFile: rules}, conflict: aclFile, except: "open listener, users, port variable"},
 		"own tuning":        {files: keys{ownFile: "log.level = info"}, variables: "LACEWING_NODE__COOKIE=hush LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD=a-password"},
 		"only EMQX 5": {
 			files: keys{"etc/certs/key.pem": string(cert.KeyPEM()), "etc/certs/cert.pem": string(cert.PEM())},
@@ -308,9 +314,10 @@ func TestLeftoverOfEMQX5WeakensNothing(t *testing.T) {
 	} {
 		for kind, leftover := range leftovers {
 			t.Run(name+"/"+kind, func(t *testing.T) {
-				files := maps.Clone(leftover)
+				files := keys{}
+				maps.Copy(files, leftover.files)
 				maps.Copy(files, setup.files)
-				c := newContainer(t, files, strings.Fields(setup.variables)...)
+				c := newContainer(t, files, strings.Fields(setup.variables+" "+leftover.variable)...)
 				load := func(set ...string) (*config.Config, error) {
 					o := c.options(append(set, setup.set...)...)
 					if files[ownFile] != "" {
@@ -328,7 +335,10 @@ func TestLeftoverOfEMQX5WeakensNothing(t *testing.T) {
 				if strings.Contains(err.Error(), "ACCEPT_LOSSES") {
 					t.Errorf("the error advises to accept a loss: %v", err)
 				}
-				if cfg, err := load(config.EMQX5Key + "=off"); err != nil || len(cfg.Translation().Settings) > 0 {
+				cfg, err := load(config.EMQX5Key + "=off")
+				if kind == "rules variable" { // a variable that may restrict access is never ignored
+					says(t, fmt.Sprint(err), "remove the variable")
+				} else if err != nil || len(cfg.Translation().Settings) > 0 {
 					t.Errorf("with off, the load fails or translates: %v", err)
 				}
 			})
@@ -519,6 +529,9 @@ func TestEarlierDirectoryKeepsItsBehavior(t *testing.T) {
 	if c.restart(); c.alarm("unapplied_settings") != "" {
 		t.Error("a variable that has its effect raises the alarm")
 	}
+	c.environ = append(c.environ, "EMQX_LISTENERS__TCP__DEFAULT__MAX_CONNECTIONS=9")
+	c.restart()
+	says(t, c.alarm("unapplied_settings"), "EMQX_LISTENERS__TCP__DEFAULT__MAX_CONNECTIONS")
 	c.write(clusterFile, builtIn)
 	c.environ = append(c.environ, "EMQX_CLUSTER__DISCOVERY_STRATEGY=dns")
 	c.restart()

@@ -91,7 +91,7 @@ func Prepare(table *config.Table, o config.LoadOptions) (config.LoadOptions, Sto
 		s.fault(files[0], "", "this file belongs to EMQX 5, but "+s.own.File()+" to an earlier release; remove one of the two")
 	case len(s.Faults) == 0:
 		o.Brought, o.Environ = nil, s.translate(v, o.Environ, len(files) > 0)
-		s.checkConflicts(v, o, files)
+		s.checkConflicts(v, o, files, variables)
 	}
 	return o, s.Stored
 }
@@ -216,7 +216,9 @@ var harmlessVariable = lazyregexp.New(`^EMQX_(LOG|NODE|CLUSTER)__`)
 // ignoredVariables returns the names that have no effect without the translation, and that concern clients.
 func (s *start) ignoredVariables(names []string) []string {
 	for _, value := range s.own.Values() {
-		names = slices.DeleteFunc(names, func(name string) bool { return name == value.Source })
+		if value.Key != "compat.release" { // any variable of EMQX 5 selects the release
+			names = slices.DeleteFunc(names, func(name string) bool { return name == value.Source })
+		}
 	}
 	return slices.DeleteFunc(names, harmlessVariable().MatchString)
 }

@@ -9,24 +9,28 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 )
 
-// A node that starts from the files of EMQX 5 may have other access settings too. This file prevents a start that could weaken them.
+// A node that starts from the configuration of EMQX 5 may have other access settings too. This file prevents a start that could weaken them.
 
-// checkConflicts adds a fault if the files of EMQX 5 conflict with other access settings. o has the translation.
-func (s *start) checkConflicts(v *reader5, o config.LoadOptions, files []string) {
-	if len(files) == 0 {
-		return
+// checkConflicts adds a fault if the files or variables of EMQX 5 conflict with other access settings. o has the translation.
+func (s *start) checkConflicts(v *reader5, o config.LoadOptions, files, variables []string) {
+	// acl.conf is not among the candidates, because it applies with and without a translation.
+	candidates := slices.DeleteFunc(slices.Clone(files), func(path string) bool { return filepath.Base(path) == "acl.conf" })
+	others := s.findOtherRestrictions(v)
+	if len(candidates) == 0 { // variables of several releases come from one deployment, and all of them apply
+		others = slices.DeleteFunc(others, func(source string) bool { return strings.HasPrefix(source, variablePrefix) })
 	}
-	// Files that nobody has named may be left over. The exception is acl.conf, which applies with and without a translation.
-	i := slices.IndexFunc(files, func(path string) bool { return filepath.Base(path) != "acl.conf" })
-	mayBeLeftOver := i >= 0 && s.main == "" && s.own.String(config.EMQX5Key) == "auto"
-	if others := s.findOtherRestrictions(v); mayBeLeftOver && len(others) > 0 {
-		// Precedence cannot protect them, because EMQX's files can add listeners, zones and users, and can replace the access rules.
+	candidates = append(candidates, s.ignoredVariables(variables)...)
+	isChosen := s.main != "" || s.own.String(config.EMQX5Key) == "on"
+	switch {
+	case !isChosen && len(candidates) > 0 && len(others) > 0:
+		// Precedence cannot protect the others, because EMQX's settings can add listeners, zones and users, and can replace the access rules.
 		s.Faults = nil // their advice is right only if the operator wants the translation
-		s.fault(files[i], "", "this belongs to EMQX 5, and could weaken the access restrictions in "+enumerate(others)+
-			"; set LACEWING_COMPAT__EMQX5_CONFIG=off to ignore the files of EMQX 5, or LACEWING_COMPAT__EMQX5_CONFIG=on to apply them")
-		return
+		s.fault("", "", "the settings of EMQX 5 in "+enumerate(candidates)+" could weaken the access restrictions in "+enumerate(others)+
+			"; if those settings are meant for this node, set LACEWING_COMPAT__EMQX5_CONFIG=on; "+
+			"if they are left over, remove them or set LACEWING_COMPAT__EMQX5_CONFIG=off")
+	case len(files) > 0:
+		s.checkEarlierSettings(o, files[0])
 	}
-	s.checkEarlierSettings(o, files[0])
 }
 
 // findOtherRestrictions returns the files, variables and flags that restrict clients, and that are not part of EMQX 5's configuration.
@@ -35,14 +39,15 @@ func (s *start) findOtherRestrictions(v *reader5) (sources []string) {
 		k, _, _ := s.table.Lookup(key)
 		_, source := s.own.Origin(key)
 		isOfEMQX5 := slices.ContainsFunc(v.variables, func(e variable5) bool { return e.name == source })
-		if !isOfEMQX5 && k.Guards != config.Administration && key != config.ACLFileKey {
+		isAdminLogin := k.Guards == config.Administration && k.Type != config.Address // every deployment has a password or a cookie
+		if !isOfEMQX5 && !isAdminLogin && key != config.ACLFileKey {
 			sources = append(sources, source)
 		}
 	}
 	rules := s.own.Path(config.ACLFileKey)
 	if info, err := os.Stat(rules); err == nil {
 		isTranslated := v.hasFileSource && isSameFile(info, v.aclPath) && !hasEarlierRules(rules)
-		if !isTranslated {
+		if staysInUse := v.usesShippedRules(); !isTranslated && !staysInUse {
 			sources = append(sources, rules)
 		}
 	}

@@ -364,6 +364,12 @@ func (r *Registry) ServePull(from string, epoch uint64, want ShardSet, begin str
 	if l := v.up[r.o.Self]; l.Boot != r.o.Boot {
 		return Page{}, fmt.Errorf("%w: %w", ErrUnavailable, errNotUp)
 	}
+	// An owner that has restarted does not know the wills that this node has scheduled as its backup owner. It grants claims after
+	// this pull, so those wills must get their timestamps first. Otherwise they would replace the clients' next retained messages.
+	if _, hasFailed := v.downAt[from]; hasFailed {
+		r.appliedView()
+		r.publishDueWills(func(n int) bool { return want.has(n) && v.owner(n) == from })
+	}
 	var p Page
 	end := "" // set if the page is cut short by the number of moves
 	r.o.Sessions.MovedFrom(begin, func(id string, f engine.Fence, to string) bool {

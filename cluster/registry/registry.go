@@ -192,7 +192,8 @@ type Registry struct {
 	rounds atomic.Uint64 // orders the requests for pulls and the starts of pulls
 	stats  homeCounters
 
-	scheduled chan struct{} // tells the will loop about a new will
+	scheduled chan struct{}  // tells the will loop about a new will
+	publishMu longlock.Mutex // held while the due wills of a shard are published
 
 	viewMu   longlock.Mutex // held while a new view is applied to the shards
 	mu       sync.Mutex

@@ -59,7 +59,7 @@ func (r *Registry) willLoop() {
 	replicated := map[string]bool{}
 	for {
 		v := r.view.Load()
-		busy := r.publishDueWills()
+		busy := r.publishDueWills(func(int) bool { return true })
 		// Clients wait for a replicated home without a limit, so the end of one must be noticed at once.
 		before := len(replicated)
 		maps.DeleteFunc(replicated, func(id string, _ bool) bool { return !r.o.Home(id).Replicated() })
@@ -92,38 +92,43 @@ func (r *Registry) willLoop() {
 	}
 }
 
-// publishDueWills reports whether any will was scheduled.
-func (r *Registry) publishDueWills() (scheduled bool) {
+// publishDueWills publishes the due wills of the selected shards, and reports whether any will was scheduled in them. When it returns,
+// a concurrent call has also published the wills that it had taken from those shards.
+func (r *Registry) publishDueWills(isSelected func(shard int) bool) (scheduled bool) {
 	count := 0
 	for n := range r.shards {
-		sh := &r.shards[n]
-		due := sh.due.Load()
-		if due == 0 {
-			continue
+		if sh := &r.shards[n]; sh.due.Load() != 0 && isSelected(n) {
+			scheduled = true
+			count += r.publishWillsOf(sh)
 		}
-		scheduled = true
-		now := r.instant()
-		if due > now {
-			continue
-		}
-		disconnected, ready, published := sh.takeDueWills(now)
-		for id, w := range disconnected {
-			r.o.Sessions.ReportDisconnected(id, w.fence, w.w)
-		}
-		for id, w := range ready {
-			r.o.Sessions.PublishWill(id, w.w)
-			r.stats.published.Add(1)
-			count++
-		}
-		maps.DeleteFunc(published, func(id string, _ *homeWill) bool { return r.o.Sessions.IsForwardingFor(id) })
-		sh.mu.Lock()
-		maps.DeleteFunc(sh.wills, func(id string, w *homeWill) bool { return published[id] == w })
-		sh.mu.Unlock()
 	}
 	if count > 0 {
 		r.log.Info("published wills for clients of failed nodes", "wills", count)
 	}
 	return scheduled
+}
+
+// publishWillsOf publishes the due wills of one shard, and returns their number.
+func (r *Registry) publishWillsOf(sh *homeShard) int {
+	r.publishMu.Lock()
+	defer r.publishMu.Unlock()
+	now := r.instant()
+	if sh.due.Load() > now {
+		return 0
+	}
+	disconnected, ready, published := sh.takeDueWills(now)
+	for id, w := range disconnected {
+		r.o.Sessions.ReportDisconnected(id, w.fence, w.w)
+	}
+	for id, w := range ready {
+		r.o.Sessions.PublishWill(id, w.w)
+		r.stats.published.Add(1)
+	}
+	maps.DeleteFunc(published, func(id string, _ *homeWill) bool { return r.o.Sessions.IsForwardingFor(id) })
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	maps.DeleteFunc(sh.wills, func(id string, w *homeWill) bool { return published[id] == w })
+	return len(ready)
 }
 
 // takeDueWills returns the wills whose connection is to be reported as ended, those to publish, and all that count as published then.

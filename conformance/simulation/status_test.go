@@ -330,3 +330,27 @@ func (w *world) announceOnline(m *machine, id string) {
 		return testclient.Run(conn, 0).Publish("status/"+id, 1, true, "online")
 	})
 }
+
+// A node that restarts before it is marked down still owns its shards, but the backup owners publish the wills of its clients.
+func TestStatusAfterQuickRestartWithoutReplication(t *testing.T) {
+	runUnreplicated(t, func(w *world) {
+		const n = 40
+		next, home, _ := w.leaderFirst()
+		for i := range n {
+			w.goOnline(home, fmt.Sprint(i), 1)
+		}
+		time.Sleep(spreadTime)
+		restart := w.crash(home)
+		var wg sync.WaitGroup
+		for i := range n {
+			time.Sleep(7 * time.Millisecond) // it spreads the retries of their claims
+			wg.Go(func() { w.announceOnline(next, fmt.Sprint(i)) })
+		}
+		restart()
+		wg.Wait()
+		w.awaitCalm()
+		for i := range n {
+			w.wantStatus(fmt.Sprint(i), "online")
+		}
+	})
+}

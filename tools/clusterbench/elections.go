@@ -54,7 +54,7 @@ func (b *bench) electionPart(name string, measure func(*trio) (string, error)) p
 		for i, t := range trios {
 			runs.Go(func() {
 				var result string
-				if errs[i] = errors.Join(t.launch(0, t.nodes...), t.awaitHealthy()); errs[i] == nil {
+				if errs[i] = errors.Join(t.startWithSlowSyncs(0, t.nodes...), t.awaitHealthy()); errs[i] == nil {
 					result, errs[i] = measure(t)
 					fmt.Printf("%s, %s: %s\n", name, filepath.Base(t.nodes[0].Program), result)
 				}
@@ -74,15 +74,15 @@ func (b *bench) electionParts() []part {
 	}
 }
 
-// launch starts nodes. With a delay, strace makes each of their syncs that much slower.
-func (t *trio) launch(delay time.Duration, nodes ...*node) error {
+// startWithSlowSyncs starts nodes. With a delay, strace makes each of their syncs that much slower.
+func (b *bench) startWithSlowSyncs(delay time.Duration, nodes ...*node) error {
 	for _, n := range nodes {
 		args := append([]string{n.Program}, n.Command().Args[1:]...)
 		if delay > 0 {
 			inject := fmt.Sprint("inject=fsync,fdatasync:delay_enter=", delay.Microseconds())
 			args = append([]string{"strace", "-D", "-f", "--seccomp-bpf", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-e", inject}, args...)
 		}
-		if err := n.launch(exec.CommandContext(t.ctx, args[0], args[1:]...)); err != nil {
+		if err := n.launch(exec.CommandContext(b.ctx, args[0], args[1:]...)); err != nil {
 			return err
 		}
 	}
@@ -155,7 +155,7 @@ func describeRecovery(elected, served time.Duration, err error) string {
 func (t *trio) measureSlowStart() (string, error) {
 	kill(t.nodes...)
 	elections, begin := t.countElections(), time.Now()
-	if err := t.launch(250*time.Millisecond, t.nodes...); err != nil {
+	if err := t.startWithSlowSyncs(250*time.Millisecond, t.nodes...); err != nil {
 		return "", err
 	}
 	return describeRecovery(t.awaitRecovery(t.nodes[0], elections, begin)), t.ctx.Err()
@@ -172,7 +172,7 @@ func (t *trio) measureSlowLoss() (string, error) {
 			return "", err
 		}
 		<-n.Process.Done()
-		if err := errors.Join(t.launch(400*time.Millisecond, n), t.awaitHealthy()); err != nil {
+		if err := errors.Join(t.startWithSlowSyncs(400*time.Millisecond, n), t.awaitHealthy()); err != nil {
 			return "", err
 		}
 	}
@@ -209,7 +209,7 @@ func (t *trio) measureFailover(signal syscall.Signal) (string, error) {
 		}
 		elected, served = append(elected, first.Seconds()), append(served, second.Seconds())
 		kill(leader)
-		if err := errors.Join(t.launch(0, leader), t.awaitHealthy()); err != nil {
+		if err := errors.Join(t.startWithSlowSyncs(0, leader), t.awaitHealthy()); err != nil {
 			return "", err
 		}
 	}

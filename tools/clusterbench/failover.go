@@ -46,12 +46,17 @@ type failoverOptions struct {
 	share          float64
 	limitMB        int64
 	updateMessages int
+	thirdRoles     []string
 }
 
 func failoverFlags() *failoverOptions {
-	o := &failoverOptions{}
+	o := &failoverOptions{thirdRoles: []string{"server", "tiebreaker"}}
+	flag.Func("third", "comma-separated `roles` of the third node in the parts whose names begin with pair- (default server,tiebreaker)", func(list string) error {
+		o.thirdRoles = strings.Split(list, ",")
+		return nil
+	})
 	flag.Float64Var(&o.share, "share", 0, "`percent` of the memory limit to fill in the part failover-memory (default: as much as the cluster accepts)")
-	flag.Int64Var(&o.limitMB, "limit", 0, "memory limit in `MB` for the bursts, and for the parts failover-three and failover-five (default: the lowest that the cluster accepts)")
+	flag.Int64Var(&o.limitMB, "limit", 0, "memory limit in `MB` for the bursts, for the third node of a pair, and for the parts failover-three and failover-five (default: the lowest that the cluster accepts)")
 	flag.IntVar(&o.updateMessages, "update", len(firmwareUpdate), "messages of 32 KB in the update of the parts failover-three and failover-five")
 	return o
 }

@@ -76,7 +76,7 @@ func (f *fleet) discard(err error) error {
 		if failed {
 			err = fmt.Errorf("%w\n--- %s\n%s", err, n.Name, n.Log.Tail(3000))
 		}
-		if f.profileDir != "" {
+		if f.profileDir != "" && !n.isPeer {
 			err = errors.Join(err, os.WriteFile(f.profilePath(n, "log"), []byte(n.Log.String()), 0o600))
 		}
 		err = errors.Join(err, os.RemoveAll(n.Dir))
@@ -276,9 +276,9 @@ func (b *bench) stop(nodes ...*node) error {
 	return nil
 }
 
-// profile starts a CPU profile of -seconds on each node, if -profile is set. end waits for them, and adds heap profiles.
+// profile starts a CPU profile of -seconds on each node of Lacewing, if -profile is set. end waits for them, and adds heap profiles.
 func (f *fleet) profile(nodes []*node) (end func() error) {
-	if f.profileDir == "" {
+	if f.profileDir == "" || nodes[0].isPeer {
 		return func() error { return nil }
 	}
 	save := func(n *node, kind string, args ...string) error {

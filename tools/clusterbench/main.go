@@ -61,7 +61,8 @@ type part struct {
 
 // hasDevices reports whether the named part connects a fleet of devices from this process.
 func hasDevices(part string) bool {
-	return strings.HasPrefix(part, "fleet-") || strings.HasPrefix(part, "broadcast-") || strings.HasPrefix(part, "failover-")
+	family, _, _ := strings.Cut(part, "-")
+	return slices.Contains([]string{"fleet", "broadcast", "failover", "pair"}, family)
 }
 
 // numbersFlag defines a flag with a list of numbers.
@@ -92,7 +93,7 @@ func main() {
 	nats := flag.String("nats", "", "`path` of nats-server, for the parts compare, idle, queue-rates and stream-rates")
 	mosquitto := flag.String("mosquitto", "", "`path` of mosquitto, for the parts idle, fleet-storm, fleet-singles, broadcast-connected and broadcast-return")
 	flashMQ := flag.String("flashmq", "", "`path` of FlashMQ, for the parts broadcast-connected and broadcast-return")
-	scale := flag.Float64("scale", 1, "`factor` for the number of devices in the parts whose names begin with broadcast- or failover-")
+	scale := flag.Float64("scale", 1, "`factor` for the number of devices in the parts whose names begin with broadcast-, failover- or pair-")
 	idleTime := flag.Duration("idle", 30*time.Second, "length of each round in the parts idle and elect-idle, and keep-alive interval in the part connected")
 	payload := flag.Int("payload", 64, "payload size in the part durable, in bytes")
 	devices := flag.Int("devices", 100_000, "number of devices in the fleet parts and in the part connected")
@@ -133,7 +134,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 		b.fleetPart("fleet-storm", (*fleet).measureStorm), b.fleetPart("fleet-outage", (*fleet).measureOutage),
 		b.fleetPart("fleet-singles", (*fleet).measureSingles), b.fleetPart("fleet-hurried", (*fleet).measureHurried),
 	}
-	all = slices.Concat(all, b.broadcastParts(), b.failoverParts(), b.electionParts())
+	all = slices.Concat(all, b.broadcastParts(), b.failoverParts(), b.pairParts(), b.electionParts())
 	for _, p := range parts {
 		if !slices.ContainsFunc(all, func(a part) bool { return a.name == p }) {
 			return fmt.Errorf("-parts: unknown part %q", p)

@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -31,6 +32,7 @@ type node struct {
 	devices  string // the address for the devices of the fleet parts
 	niceness int    // of its process
 	copies   int    // cluster.replication.copies
+	isPeer   bool   // its process is another broker
 }
 
 // nextPort is where freeAddress continues, so that it does not return a port twice before a node listens on it.
@@ -95,6 +97,7 @@ func (b *bench) start(nodes ...*node) error {
 
 // launch runs a command as the node's process, which ends with this one.
 func (n *node) launch(cmd *exec.Cmd) error {
+	n.isPeer = !slices.Contains(cmd.Args, n.Program)
 	if n.niceness != 0 {
 		nice, err := exec.LookPath("nice")
 		if err != nil {

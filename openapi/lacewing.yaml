@@ -4357,6 +4357,7 @@ components:
         self: {type: boolean, description: Whether this node handled the request.}
         running: {type: boolean}
         leader: {type: boolean}
+        tiebreaker: {type: boolean, description: 'True if the node has `cluster.role = tiebreaker`, so that it votes and stores copies, but serves no clients. Absent for a server.', x-go-type-skip-optional-pointer: true}
         note: {type: string, description: 'What the node is waiting for, or why it is down.'}
         release: {type: string}
         uptime: {type: integer, format: int64, description: Uptime in seconds.}
@@ -4375,7 +4376,7 @@ components:
         disk_copies: {type: integer, format: int64, description: 'Bytes of the copies that the node stores for other nodes, in addition to disk_used.'}
         disk_free: {type: integer, format: int64}
         sync_time: {type: number, format: double, description: 'Recent duration of a disk sync, in milliseconds.'}
-        state: {type: string, description: '`serving`, `degraded`, `isolated`, `draining`, `closed`, `waiting` or `retired`. Absent if the node is down or runs release 0.6.0 or earlier.'}
+        state: {type: string, description: '`serving`, `tiebreaker`, `degraded`, `isolated`, `draining`, `closed`, `waiting` or `retired`. Absent if the node is down or runs release 0.6.0 or earlier.'}
         draining: {type: boolean, description: Whether the node is moving its clients to other nodes.}
         drained: {type: boolean, description: 'Whether the drain is complete, so that the node can leave.'}
         left: {type: integer, format: int64, description: Number of sessions and messages that remain to be moved.}

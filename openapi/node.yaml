@@ -1637,7 +1637,7 @@ components:
         cores: {type: number, format: double, description: 'Number of CPUs, or the CPU quota if there is one.'}
         memory: {type: integer, format: int64, description: 'Memory in bytes, or the memory limit if there is one. 0 if it is unknown.'}
         listeners: {type: array, items: {$ref: '#/components/schemas/OpenListener'}}
-        state: {type: string, description: 'What the node may do: serving, degraded, isolated, draining, closed, waiting or retired.'}
+        state: {type: string, description: 'What the node may do: serving, tiebreaker, degraded, isolated, draining, closed, waiting or retired.'}
         not_ready: {type: string, description: 'Why the node is not ready for clients, and how far it is. Absent if it is ready.'}
         in_progress: {type: array, items: {type: string}, description: 'How far the long tasks are that the node knows of, such as an adoption, as one sentence each. Absent if there are none.'}
 
@@ -2118,6 +2118,7 @@ components:
         version: {type: string, description: Lacewing version.}
         level: {type: integer, description: The feature level that the node supports.}
         role: {type: string, enum: [leader, voter, follower], description: A follower replicates the metadata but does not vote.}
+        tiebreaker: {type: boolean, description: 'True if the member has `cluster.role = tiebreaker`, so that it serves no clients. Absent for a server.', x-go-type-skip-optional-pointer: true}
         running: {type: boolean}
         link:
           type: string

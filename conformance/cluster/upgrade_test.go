@@ -33,7 +33,8 @@ var (
 	beforeSchemas         = release{"94145f68c3baf78ee143ce1d5aa48e1c040d16f5", "0.5.0"}
 	beforeClusterSettings = release{"116545f26d9dd75debdc4eb5242be7af74c4daa6", "0.6.0"}
 	beforeListeners       = release{"c40c188ec8422c1e50f3a1c68552b278f5894c7a", "0.7.0"}
-	previous              = release{"c4a6622228fa451236899e8104132b8a55b80f3a", "0.8.0"}
+	beforeSharedSyncs     = release{"c4a6622228fa451236899e8104132b8a55b80f3a", "0.8.0"}
+	previous              = release{"21be33184f2779b23f5aeec587e4fca4f3655f4a", "0.9.0"}
 )
 
 // addedField matches the field of an audit entry that earlier releases do not have.
@@ -60,7 +61,7 @@ func fetchModules() error {
 	}
 	defer os.RemoveAll(dir)
 	trees := []string{"../.."}
-	releases := []release{previous, beforeListeners}
+	releases := []release{previous, beforeSharedSyncs, beforeListeners}
 	if *rounds > 0 {
 		releases = append(releases, beforeReplication, beforePages, beforeTenants, beforeClusterQuotas, beforeSchemas, beforeClusterSettings)
 	}
@@ -121,12 +122,20 @@ func (w *world) upgrade(t *testing.T, n *node, more map[string]string) {
 
 // TestUpgrade upgrades from the last release. It is the one upgrade that precedes each merge.
 func TestUpgrade(t *testing.T) {
-	upgradeSecured(t, previous, shown{"config|get|store.ack_delay", "7ms"}, "config|set|store.ack_delay|7ms")
+	upgradeSecured(t, previous, shown{"admins|list", "provisioner"}, "admins|add|factory|a password of this suite|--role|provisioner")
+}
+
+// TestUpgradeToSharedSyncs upgrades from the last release in which each single message has its own sync.
+func TestUpgradeToSharedSyncs(t *testing.T) {
+	testkit.SkipInMergeCheck(t)
+	upgradeSecured(t, beforeSharedSyncs, shown{"config|get|store.ack_delay", "7ms"}, "config|set|store.ack_delay|7ms")
 }
 
 // TestUpgradeToListeners upgrades from the last release whose listeners cannot change at runtime.
 func TestUpgradeToListeners(t *testing.T) {
-	testkit.SkipInMergeCheck(t)
+	if *rounds == 0 {
+		t.Skip("part of the long set; set LACEWING_CLUSTER_ROUNDS to run it")
+	}
 	upgradeSecured(t, beforeListeners, shown{"listeners|configured", "new"}, "config|set|listener.tcp.new|1888")
 }
 

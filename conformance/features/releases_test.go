@@ -43,13 +43,32 @@ func TestDataOfRelease080(t *testing.T) {
 	checkDataOfRelease(t, "testdata/level14", func(s site) {
 		checkSampleSettings(s)
 		checkSampleBroadcasts(s)
-		for _, listener := range []string{"plant", "bare"} {
-			s.refused(packet.BadUserNameOrPassword, listener, hello("anonymous"))
-		}
-		observer := s.dial(s.near, "bare", login("observer", "acme:meter", "secret"), "plant/state")
-		s.dial(s.near, "plant", login("press", "acme:meter", "secret")).Say("state", 1, "on")
-		observer.Want("plant/state", 1, "on")
+		checkSampleListeners(s)
 	})
+}
+
+// Commit 21be3318 (0.9.0) wrote testdata/level15.zip and level15.backup with the content of level14. They also have the listener
+// "added", whose address has a mark, a value of store.ack_delay, and bans on a client ID and on a range of addresses.
+func TestDataOfRelease090(t *testing.T) {
+	checkDataOfRelease(t, "testdata/level15", func(s site) {
+		checkSampleSettings(s)
+		checkSampleBroadcasts(s)
+		checkSampleListeners(s)
+		s.refused(packet.BadUserNameOrPassword, "added", hello("anonymous"))
+		s.dial(s.near, "added", login("guest", "acme:meter", "secret"))
+		s.ctl("7ms", "config", "get", "store.ack_delay")
+		s.refused(packet.Banned, "external", login("stolen", "ann", sampleToken(s, sampleSecret)))
+		s.ctl("192.0.2.0/24", "banned", "list")
+	})
+}
+
+func checkSampleListeners(s site) {
+	for _, listener := range []string{"plant", "bare"} {
+		s.refused(packet.BadUserNameOrPassword, listener, hello("anonymous"))
+	}
+	observer := s.dial(s.near, "bare", login("observer", "acme:meter", "secret"), "plant/state")
+	s.dial(s.near, "plant", login("press", "acme:meter", "secret")).Say("state", 1, "on")
+	observer.Want("plant/state", 1, "on")
 }
 
 func checkSampleBroadcasts(s site) {
@@ -64,19 +83,24 @@ func checkSampleBroadcasts(s site) {
 	}
 }
 
+// sampleSecret is the value of auth.jwt.secret in the samples.
+const sampleSecret = "the-secret-of-this-sample"
+
+// sampleToken returns a token for the user "ann".
+func sampleToken(s site, secret string) string {
+	text, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": "ann"}).SignedString([]byte(secret))
+	testkit.Must(s.t, err)
+	return text
+}
+
 func checkSampleSettings(s site) {
 	s.ctl("json", "schemas", "show", "reading")
 	s.ctl("ignore", "config", "get", "auth.client.anonymous")
 	s.ctl("77", "config", "get", "retainer.max_retained_messages")
-	token := func(secret string) string {
-		text, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": "ann"}).SignedString([]byte(secret))
-		testkit.Must(s.t, err)
-		return text
-	}
-	s.dial(s.near, "external", login("token", "ann", token("the-secret-of-this-sample")))
+	s.dial(s.near, "external", login("token", "ann", sampleToken(s, sampleSecret)))
 	s.dial(s.near, "external", login("valve", "anyone", "secret"))
-	s.refused(packet.NotAuthorized, "external", login("token", "bob", token("the-secret-of-this-sample")))
-	s.refused(packet.NotAuthorized, "external", login("token", "ann", token("emqxsecret")))
+	s.refused(packet.NotAuthorized, "external", login("token", "bob", sampleToken(s, sampleSecret)))
+	s.refused(packet.NotAuthorized, "external", login("token", "ann", sampleToken(s, "emqxsecret")))
 	s.refused(packet.NotAuthorized, "external", login("unknown", "unknown", "secret"))
 }
 

@@ -50,6 +50,8 @@ type Options struct {
 	Node    string // name of the node, name@host
 	Version string // Lacewing version
 	Rack    string // the node's failure domain, or ""
+	// Tiebreaker means that the node votes and stores copies, but serves no clients; see tiebreaker.go.
+	Tiebreaker bool
 	// Listen is the host:port of the cluster port. It is also the advertised address, except that a wildcard host is
 	// replaced by the host part of Node.
 	Listen string
@@ -281,7 +283,7 @@ func (c *Cluster) Network(self string) (raftstore.Network, error) {
 		}
 		l.push(conn)
 	})
-	c.mux.start(Hello{Cluster: c.o.Cluster, ID: self, Node: c.o.Node, Address: c.address, Version: c.o.Version, Level: Level, Boot: c.boot})
+	c.mux.start(Hello{Cluster: c.o.Cluster, ID: self, Node: c.o.Node, Address: c.address, Version: c.o.Version, Level: Level, Boot: c.boot, Tiebreaker: c.o.Tiebreaker})
 	return network{c}, nil
 }
 
@@ -408,5 +410,5 @@ type peerConn struct {
 
 // ownRecord returns the member record that this node should have in the metadata.
 func (c *Cluster) ownRecord() raftstore.Member {
-	return raftstore.Member{ID: c.self, Name: c.o.Node, Address: c.address, Version: c.o.Version, Level: Level, Rack: c.o.Rack}
+	return raftstore.Member{ID: c.self, Name: c.o.Node, Address: c.address, Version: c.o.Version, Level: Level, Rack: c.o.Rack, Tiebreaker: c.o.Tiebreaker}
 }

@@ -70,6 +70,8 @@ type Hello struct {
 	Purpose Purpose `json:"purpose,omitempty"` // set by the dialer only
 	Boot    string  `json:"boot,omitempty"`    // identifies the process; earlier releases send none
 	Holder  string  `json:"holder,omitempty"`  // set by the listener only; see RefusedError
+
+	Tiebreaker bool `json:"tiebreaker,omitempty"`
 }
 
 // Verdict is the listener's decision about a connection.

@@ -310,6 +310,7 @@ func (c *Cluster) AddMember(ctx context.Context, m raftstore.Member, check bool)
 	if peer.ID != m.ID {
 		return fmt.Errorf("%w: address %s belongs to node %s, not to %s", ErrRefused, m.Address, peer.Node, m.Name)
 	}
+	m.Tiebreaker = peer.Tiebreaker
 	replaces := ""
 	for _, o := range s.MemberRecords() {
 		if o.Name != m.Name || o.ID == m.ID {

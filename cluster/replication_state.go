@@ -175,7 +175,7 @@ func (c *Cluster) replication(silent map[string]bool) Replication {
 	if reason := c.describeUncertainty(members, silent); reason != "" {
 		out.addReason(reason, c.canWrite(c.self) && !silent[c.self])
 	}
-	if reason := c.describeServiceHazard(members); reason != "" {
+	if reason := c.describeServiceHazard(c.Servers()); reason != "" {
 		out.addReason(reason, false)
 	}
 	out.SafeToStop = len(out.Reasons) == 0

@@ -130,6 +130,7 @@ func (c *checker) run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, n.engine.Close(ctx)) }()
 
 	c.add(streams.CheckConfig(cfg))
+	c.add(checkRole(cfg))
 	c.checkDataDir()
 	c.warnOfLostFile()
 	c.checkServiceFiles("")
@@ -247,6 +248,9 @@ func (c *checker) checkCluster() {
 
 // checkListener checks a listener whose address is the value of key, and whose other keys begin with prefix.
 func (c *checker) checkListener(key, prefix, network string, l config.Listener) {
+	if hasTiebreakerRole(c.cfg) { // it opens none, and need not have their files
+		return
+	}
 	c.claimAddress(key, network, l.Address)
 	err := l.CheckCertLogin()
 	if err == nil && l.TLS != nil {

@@ -67,7 +67,7 @@ func (n *Node) openCluster(cfg *config.Config) error {
 	}
 	alternate := cfg.Secret("node.alternate_cookie").Reveal()
 	n.cluster, err = cluster.Listen(cluster.Options{
-		Cluster: cfg.String("cluster.name"), Node: n.name, Version: n.release, Rack: cfg.String("cluster.replication.rack"),
+		Cluster: cfg.String("cluster.name"), Node: n.name, Version: n.release, Rack: cfg.String("cluster.replication.rack"), Tiebreaker: n.IsTiebreaker(),
 		Listen: listen, Dir: n.data.path, Cookie: cookie, AlternateCookie: []byte(alternate), CookieAdvice: adviseOnCookie(cfg), TLS: tlsConfig,
 		Sockets: n.sockets, FS: n.fs, ClockOffset: n.clockOffset,
 		Discovery: cfg.String("cluster.discovery"), Seeds: cfg.List("cluster.static.seeds"),

@@ -21,7 +21,7 @@ func (n *Node) newListeners() *listen.Set {
 	return listen.New(listen.Options{
 		Engine: n.engine, Driver: n.driver, Config: n.Config, Log: n.log, Certs: source, Network: n.sockets,
 		MemoryLimit: func() uint64 { return n.memory.Limit() }, // n.memory is set later, before any listener opens
-		EnsureZone:  n.ensureZone, Serving: n.checkServing, Closing: n.closing,
+		EnsureZone:  n.ensureZone, Serving: n.checkServing, Closing: n.closing, NoClients: n.IsTiebreaker(),
 	})
 }
 

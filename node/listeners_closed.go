@@ -71,6 +71,9 @@ func (n *Node) findClosedListeners() map[string]string {
 		}
 	}
 	for _, key := range cfg.WithheldListeners() {
+		if n.IsTiebreaker() {
+			break
+		}
 		causes[key] = "its address was changed at runtime, but this node's configuration file does not define the listener; " +
 			"add it to the file and run lacewing ctl reload configuration, or if no node needs it, run lacewing ctl config unset " + key
 	}

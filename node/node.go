@@ -196,6 +196,9 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := streams.CheckConfig(n.Config()); err != nil {
 		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
 	}
+	if err := n.takeRole(); err != nil {
+		return err
+	}
 	n.memoryLimit.Configured = n.Config().Bytes("node.memory_limit")
 	memoryLimit := n.memoryLimit.Apply()
 	n.mgmt.nodeAPI = n.newNodeAPI()

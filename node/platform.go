@@ -19,6 +19,9 @@ func warnPlatform(log *slog.Logger, goos string, cfg *config.Config) {
 	if goos == "windows" {
 		log.Warn("Windows is not supported, and a full disk or a power loss can lose data: use WSL 2 or a container")
 	}
+	if hasTiebreakerRole(cfg) {
+		return
+	}
 	// Unlike Linux, these systems let a node listen on all addresses while another program has the same port on one of them.
 	for _, l := range cfg.Listeners() {
 		host, port, err := net.SplitHostPort(l.Address)

@@ -145,7 +145,7 @@ func (n *Node) watchRefusal(ctx context.Context) {
 	defer n.engine.Alarms().Clear(alarm.NotServing.ID())
 	for began := time.Now(); ; {
 		s := gate.Derive(n.gate.Facts())
-		if s.Check(gate.Devices) == nil {
+		if s.Check(gate.Devices) == nil || s.Cause == gate.Tiebreaker {
 			return
 		}
 		if s.State == gate.Retired || s.Cause == gate.Expected {

@@ -27,6 +27,8 @@ type Member struct {
 	Level   int    `json:"level"`          // feature level
 	Joined  int64  `json:"joined"`         // Unix seconds
 	Rack    string `json:"rack,omitempty"` // its failure domain
+	// Tiebreaker means that the node serves no clients. A node below featurelevel.Tiebreaker does not store this field.
+	Tiebreaker bool `json:"tiebreaker,omitempty"`
 
 	Voter  bool `json:"-"`
 	Leader bool `json:"-"`

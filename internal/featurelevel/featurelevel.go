@@ -79,4 +79,5 @@ const (
 	Confirmations = 16 // nodes confirm a change of access by its log index, and bans have the fields Stored and DropsWill
 	Provisioning  = 16 // the role provisioner, the protection of superusers from it, and bulk deletion of device users
 	AllTopics     = 16 // an older node cannot parse all in place of a rule's topics, and would deny every topic
+	Tiebreaker    = 16 // the role of a member, and the liveness table in which a tiebreaker owns no shards
 )

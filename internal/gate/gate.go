@@ -14,12 +14,13 @@ type State string
 // The states.
 const (
 	Serving  State = "serving"
-	Degraded State = "degraded" // it admits clients, but another node serves them better
-	Isolated State = "isolated" // a member that lacks its quorum or its store; the engine decides about each client
-	Draining State = "draining" // the engine sends clients to other nodes
-	Closed   State = "closed"   // the metadata is valid, but the node cannot enforce it or lacks its sessions
-	Waiting  State = "waiting"  // the node does not have the current metadata of its cluster
-	Retired  State = "retired"  // the node has left its cluster, or was removed
+	Degraded State = "degraded"   // it admits clients, but another node serves them better
+	Isolated State = "isolated"   // a member that lacks its quorum or its store; the engine decides about each client
+	Draining State = "draining"   // the engine sends clients to other nodes
+	Voting   State = "tiebreaker" // the node has that role: it votes and stores copies, and never admits clients
+	Closed   State = "closed"     // the metadata is valid, but the node cannot enforce it or lacks its sessions
+	Waiting  State = "waiting"    // the node does not have the current metadata of its cluster
+	Retired  State = "retired"    // the node has left its cluster, or was removed
 )
 
 // Condition is a fact that limits what a node may do.
@@ -45,6 +46,7 @@ const (
 	PluginFailed
 	CatchingUp // the sessions of a new member have no copies yet
 	Unmigrated // the node has not imported the users and rules of EMQX 5 yet
+	Tiebreaker // cluster.role
 	Drain
 	NoQuorum
 	ListenerClosed // a listener that most other members have cannot be opened, or no MQTT listener can
@@ -57,6 +59,7 @@ var states = [conditions]State{
 	Starting: Waiting, Expected: Waiting, Joining: Waiting, Refused: Waiting, Stale: Waiting, Salvaged: Waiting, APIConfigLost: Waiting,
 	ConfigLost: Closed, Unmigrated: Closed,
 	Inheriting: Closed, Lone: Closed, Restoring: Closed, ACLMissing: Closed, Applying: Closed, PluginMissing: Closed, PluginFailed: Closed, CatchingUp: Closed,
+	Tiebreaker:     Voting,
 	Drain:          Draining,
 	NoQuorum:       Isolated,
 	ListenerClosed: Degraded, LoginRejected: Degraded,
@@ -98,8 +101,8 @@ var allowed = map[Activity][]State{
 	Ready:       {Serving},
 	Devices:     {Serving, Degraded, Isolated, Draining},
 	ClusterWork: {Serving, Degraded, Isolated, Draining},
-	API:         {Serving, Degraded, Isolated, Draining, Closed},
-	OwnQueues:   {Serving, Degraded, Isolated, Draining, Closed, Waiting},
+	API:         {Serving, Degraded, Isolated, Draining, Voting, Closed},
+	OwnQueues:   {Serving, Degraded, Isolated, Draining, Voting, Closed, Waiting},
 }
 
 // Check returns nil if the state allows an activity, and otherwise its reason.

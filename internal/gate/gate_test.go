@@ -8,7 +8,7 @@ import (
 
 func TestActivitiesOfEachState(t *testing.T) {
 	want := map[State][]Activity{
-		Retired: nil, Waiting: {OwnQueues}, Closed: {API, OwnQueues},
+		Retired: nil, Waiting: {OwnQueues}, Closed: {API, OwnQueues}, Voting: {API, OwnQueues},
 		Draining: {Devices, ClusterWork, API, OwnQueues}, Isolated: {Devices, ClusterWork, API, OwnQueues},
 		Degraded: {Devices, ClusterWork, API, OwnQueues},
 	}
@@ -18,7 +18,7 @@ func TestActivitiesOfEachState(t *testing.T) {
 		ConfigLost: Closed, Unmigrated: Closed,
 		Inheriting: Closed, Lone: Closed, Restoring: Closed, ACLMissing: Closed, Applying: Closed,
 		PluginMissing: Closed, PluginFailed: Closed, CatchingUp: Closed,
-		Drain: Draining, NoQuorum: Isolated, ListenerClosed: Degraded, LoginRejected: Degraded,
+		Tiebreaker: Voting, Drain: Draining, NoQuorum: Isolated, ListenerClosed: Degraded, LoginRejected: Degraded,
 	}
 	for c := range conditions {
 		var facts Facts

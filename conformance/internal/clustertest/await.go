@@ -89,7 +89,7 @@ func (c *Cluster) AwaitHealthy(nodes ...*Node) {
 		if len(nodes) > 2 {
 			n.AwaitReplication("it is safe to stop", func(r api.Replication) bool { return r.SafeToStop })
 		}
-		n.AwaitProbe("/readyz", "ok")
+		n.AwaitStarted()
 	}
 }
 
@@ -97,7 +97,7 @@ func (c *Cluster) AwaitHealthy(nodes ...*Node) {
 func (c *Cluster) AwaitServing(nodes ...*Node) {
 	c.t.Helper()
 	for _, n := range nodes {
-		n.AwaitProbe("/readyz", "ok")
+		n.AwaitStarted()
 	}
 	if len(nodes) == 1 {
 		return
@@ -107,6 +107,16 @@ func (c *Cluster) AwaitServing(nodes ...*Node) {
 		n.await("all nodes are marked up", testkit.Check(func() bool {
 			return n.Metric("lacewing_registry_epoch") != "0" && n.Metric(`lacewing_replication_homes{state="serving"}`) == fmt.Sprint(len(nodes))
 		}))
+	}
+}
+
+// AwaitStarted waits until a server is ready, or until its role is all that keeps a tiebreaker from being ready.
+func (n *Node) AwaitStarted() {
+	n.c.t.Helper()
+	if n.IsTiebreaker() {
+		n.AwaitProbe("/readyz", "tiebreaker")
+	} else {
+		n.AwaitProbe("/readyz", "ok")
 	}
 }
 

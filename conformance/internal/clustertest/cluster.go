@@ -39,6 +39,9 @@ const (
 // OneCopy is the setting that turns replication off.
 const OneCopy = "cluster.replication.copies=1"
 
+// Tiebreaker is the setting that gives a node that role.
+const Tiebreaker = "cluster.role=tiebreaker"
+
 // A Cluster is a set of nodes that ends with its test.
 type Cluster struct {
 	Nodes      []*Node
@@ -106,6 +109,17 @@ func (k Kind) StartReplicated(t *testing.T, size, copies int, settings ...string
 	c := k.New(t, size, append([]string{"cluster.start_wait=10s", "zone.external.max_mqueue_len=0"}, settings...)...)
 	c.Start(c.Nodes...)
 	c.AwaitCopies(copies, c.Nodes...)
+	return c
+}
+
+// StartWithTiebreaker is like StartReplicated for two servers and a tiebreaker, which is the last of the nodes.
+func (k Kind) StartWithTiebreaker(t *testing.T, settings ...string) *Cluster {
+	t.Helper()
+	c := k.New(t, 3, append([]string{"cluster.start_wait=10s", "zone.external.max_mqueue_len=0"}, settings...)...)
+	c.Nodes[2].Set(Tiebreaker)
+	c.Start(c.Nodes...)
+	c.AwaitCopies(3, c.Nodes...)
+	c.AwaitHealthy(c.Nodes...)
 	return c
 }
 
@@ -192,7 +206,11 @@ func (c *Cluster) Restart(n *Node) {
 	c.t.Helper()
 	testkit.Must(c.t, c.Stop(n))
 	c.Start(n)
-	n.Addr("mqtt:tcp external")
+	if n.IsTiebreaker() {
+		n.AwaitStarted()
+	} else {
+		n.Addr("mqtt:tcp external")
+	}
 }
 
 // Kill crashes nodes at the same moment. It skips nodes that are down.

@@ -120,6 +120,11 @@ func (n *Node) Status() (s api.ClusterStatus, err error) {
 	return s, err
 }
 
+// IsTiebreaker reports whether the node's settings give it that role.
+func (n *Node) IsTiebreaker() bool {
+	return strings.EqualFold(n.Settings["cluster.role"], "tiebreaker")
+}
+
 // IsReady reports whether /readyz succeeds.
 func (n *Node) IsReady() bool { return n.Get("/readyz", nil) == nil }
 

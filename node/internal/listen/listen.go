@@ -42,6 +42,8 @@ type Options struct {
 	Serving func() error
 	// Closing is closed when the node begins to shut down.
 	Closing <-chan struct{}
+	// NoClients turns all MQTT and gateway listeners off, whatever the configuration says.
+	NoClients bool
 }
 
 // A Set holds all listeners of a node. Its methods are safe for concurrent use.
@@ -69,6 +71,14 @@ func New(o Options) *Set {
 	s := &Set{o: o, closed: map[string]closedListener{}, http: httpServers{bind: bind, log: o.Log}}
 	s.http.room = s.roomForHTTP
 	return s
+}
+
+// configured returns the MQTT listeners that this node should have open with a configuration.
+func (s *Set) configured(cfg *config.Config) []config.Listener {
+	if s.o.NoClients {
+		return nil
+	}
+	return cfg.Listeners()
 }
 
 // Serve starts accepting clients on the MQTT and gateway listeners. Gateway listeners that are opened later accept

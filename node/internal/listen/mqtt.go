@@ -33,7 +33,7 @@ func (s *Set) OpenMQTT(mayFail func(config.Listener) bool) error {
 	s.restartMu.Lock()
 	defer s.restartMu.Unlock()
 	var last []config.Listener
-	for _, l := range s.o.Config().Listeners() {
+	for _, l := range s.configured(s.o.Config()) {
 		if mayFail(l) {
 			last = append(last, l)
 		} else if _, err := s.openConfigured(l); err != nil {

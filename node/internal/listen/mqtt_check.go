@@ -33,9 +33,9 @@ type reservation struct {
 func (s *Set) Prepare(next *config.Config) (effect settings.ListenerEffect, err error) {
 	s.restartMu.Lock()
 	defer s.restartMu.Unlock()
-	current := listenersByName(s.o.Config())
-	wanted := listenersByName(next)
-	for _, cfg := range next.Listeners() {
+	current := s.listenersByName(s.o.Config())
+	wanted := s.listenersByName(next)
+	for _, cfg := range s.configured(next) {
 		if reflect.DeepEqual(cfg, current[Name(cfg)]) {
 			continue
 		}
@@ -51,7 +51,7 @@ func (s *Set) Prepare(next *config.Config) (effect settings.ListenerEffect, err 
 		}
 		effect.Warnings = append(effect.Warnings, s.reviewSettings(current[Name(cfg)], cfg, next)...)
 	}
-	if len(wanted) == 0 {
+	if len(next.Listeners()) == 0 {
 		effect.Warnings = append(effect.Warnings, "after this change, all MQTT listeners are off")
 	}
 	for _, l := range s.losingClients(wanted) {

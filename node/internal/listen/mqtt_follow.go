@@ -27,9 +27,9 @@ type closedListener struct {
 }
 
 // listenersByName returns the MQTT listeners of a configuration.
-func listenersByName(cfg *config.Config) map[string]config.Listener {
+func (s *Set) listenersByName(cfg *config.Config) map[string]config.Listener {
 	all := map[string]config.Listener{}
-	for _, l := range cfg.Listeners() {
+	for _, l := range s.configured(cfg) {
 		all[Name(l)] = l
 	}
 	return all
@@ -39,7 +39,7 @@ func listenersByName(cfg *config.Config) map[string]config.Listener {
 // access settings. No listener opens until the caller has put next into effect and calls resume.
 func (s *Set) Withdraw(ctx context.Context, next *config.Config) (resume func()) {
 	s.restartMu.Lock()
-	wanted := listenersByName(next)
+	wanted := s.listenersByName(next)
 	for _, l := range s.losingClients(wanted) {
 		why := "the access settings of the listener have changed"
 		if _, stays := wanted[l.name]; !stays {
@@ -63,7 +63,7 @@ func (s *Set) Withdraw(ctx context.Context, next *config.Config) (resume func())
 		}
 		l.isOutdated = l.isBarred || l.isUnbound || !reflect.DeepEqual(cfg, l.settings)
 	}
-	for name, l := range listenersByName(s.o.Config()) {
+	for name, l := range s.listenersByName(s.o.Config()) {
 		if _, stays := wanted[name]; !stays {
 			delete(s.closed, name)
 			s.o.Certs.CRLs.Remove(l.Key())
@@ -110,7 +110,7 @@ func (s *Set) OpenMissing(retry bool) {
 	if s.o.Serving() != nil {
 		return
 	}
-	for _, cfg := range s.o.Config().Listeners() {
+	for _, cfg := range s.configured(s.o.Config()) {
 		was := s.closed[Name(cfg)]
 		mayOpen := !was.stopped && (retry || !reflect.DeepEqual(was.failed, cfg))
 		switch l := s.named(cfg); {
@@ -132,7 +132,7 @@ func (s *Set) RetryFiles() (err error) {
 	if s.o.Serving() != nil {
 		return nil
 	}
-	for _, cfg := range s.o.Config().Listeners() {
+	for _, cfg := range s.configured(s.o.Config()) {
 		was := s.closed[Name(cfg)]
 		if !AwaitsFile(cfg, was.err) || !reflect.DeepEqual(was.failed, cfg) {
 			continue
@@ -173,7 +173,7 @@ func (s *Set) Failures() map[string]error {
 	s.restartMu.Lock()
 	defer s.restartMu.Unlock()
 	failures := map[string]error{}
-	for _, cfg := range s.o.Config().Listeners() {
+	for _, cfg := range s.configured(s.o.Config()) {
 		if was := s.closed[Name(cfg)]; was.err != nil {
 			failures[cfg.Key()] = was.err
 		}

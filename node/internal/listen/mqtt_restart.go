@@ -49,7 +49,7 @@ func (s *Set) RestartMQTT(name string) error {
 	if old != nil {
 		name = old.name
 	}
-	all := s.o.Config().Listeners()
+	all := s.configured(s.o.Config())
 	i := slices.IndexFunc(all, func(l config.Listener) bool { return matchesName("mqtt:"+l.Type, l.Name, l.Address, name) })
 	if i < 0 {
 		return cmp.Or(s.rejectGateway(name), errNotConfigured)

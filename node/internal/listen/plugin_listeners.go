@@ -88,7 +88,7 @@ func (p *pluginSockets) Listen(cfg *config.Config, s config.Socket, handle func(
 	settings, on := cfg.Socket(s)
 	l := p.newListener(s, settings)
 	l.handle = handle
-	if !on {
+	if !on || p.set.o.NoClients {
 		return l, nil
 	}
 	o, err := p.set.transportOptions(s.Protocol, s.Prefix(), settings)
@@ -121,7 +121,7 @@ func (p *pluginSockets) ListenPacket(cfg *config.Config, s config.Socket) (plugi
 	l.udp = &udpSocket{
 		UDPConn: new(net.UDPConn), listener: l, access: allowByDefault(settings.Access), ready: make(chan struct{}), drops: map[string]int64{},
 	}
-	if !on {
+	if !on || p.set.o.NoClients {
 		l.udp.unblockReaders()
 		return l.udp, nil
 	}

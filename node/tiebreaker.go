@@ -1,0 +1,33 @@
+package node
+
+import (
+	"errors"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
+)
+
+var errTiebreaker = errors.New("the node is a tiebreaker, which serves no clients (cluster.role)")
+
+// hasTiebreakerRole reports whether a configuration makes its node a tiebreaker.
+func hasTiebreakerRole(cfg *config.Config) bool { return cfg.String("cluster.role") == "tiebreaker" }
+
+// checkRole returns an error if a node cannot have the role that is configured.
+func checkRole(cfg *config.Config) error {
+	if hasTiebreakerRole(cfg) && cfg.String("cluster.listen") == "off" {
+		return errors.New("cluster.role = tiebreaker needs the cluster port, but cluster.listen is off; remove one of the two settings")
+	}
+	return nil
+}
+
+// takeRole fixes the node's role until it stops.
+func (n *Node) takeRole() error {
+	if err := checkRole(n.Config()); err != nil {
+		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
+	}
+	n.gate.Set(gate.Tiebreaker, reasonIf(hasTiebreakerRole(n.Config()), errTiebreaker))
+	return nil
+}
+
+// IsTiebreaker reports whether the node was started with cluster.role = tiebreaker.
+func (n *Node) IsTiebreaker() bool { return n.gate.Has(gate.Tiebreaker) }

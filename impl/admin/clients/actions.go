@@ -147,17 +147,9 @@ func (s *Service) ban(ctx context.Context, clients []string, a api.ClientAction,
 		seconds = *a.Seconds
 	}
 	until := s.cluster.Now().Add(time.Duration(seconds) * time.Second).Unix()
-	errs := make([]error, len(clients))
-	var writing sync.WaitGroup
-	places := make(chan struct{}, banConcurrency)
-	for i, id := range clients {
-		places <- struct{}{}
-		writing.Go(func() {
-			errs[i] = s.access.Ban(ctx, access.Ban{As: "client_id", Who: id, Reason: conv.Deref(a.Reason), By: by, Until: until})
-			<-places
-		})
-	}
-	writing.Wait()
+	errs := forEachClient(clients, banConcurrency, func(id string) error {
+		return s.access.Ban(ctx, access.Ban{As: "client_id", Who: id, Reason: conv.Deref(a.Reason), By: by, Until: until})
+	})
 	for i, err := range errs {
 		if err != nil {
 			s.cluster.Log.Warn("failed to ban client", "clientid", clients[i], "err", err)
@@ -166,6 +158,22 @@ func (s *Service) ban(ctx context.Context, clients []string, a api.ClientAction,
 		banned = append(banned, clients[i])
 	}
 	return banned
+}
+
+// forEachClient calls act for each client ID, with at most limit calls at a time, and returns their results in the order of ids.
+func forEachClient(ids []string, limit int, act func(id string) error) []error {
+	errs := make([]error, len(ids))
+	var calls sync.WaitGroup
+	places := make(chan struct{}, limit)
+	for i, id := range ids {
+		places <- struct{}{}
+		calls.Go(func() {
+			errs[i] = act(id)
+			<-places
+		})
+	}
+	calls.Wait()
+	return errs
 }
 
 // matching handles askMatching on this node.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -54,20 +53,12 @@ const kickConcurrency = 32
 
 // EndSessions is EndSession for many clients. It skips those that do not exist. If it fails for one, it still ends the other sessions.
 func (s *Service) EndSessions(ctx context.Context, ids []string) error {
-	errs := make([]error, len(ids))
-	var ending sync.WaitGroup
-	places := make(chan struct{}, kickConcurrency)
-	for i, id := range ids {
-		places <- struct{}{}
-		ending.Go(func() {
-			if err := s.EndSession(ctx, id); admin.KindOf(err) != admin.ClientOffline {
-				errs[i] = err
-			}
-			<-places
-		})
-	}
-	ending.Wait()
-	return cmp.Or(errs...)
+	return cmp.Or(forEachClient(ids, kickConcurrency, func(id string) error {
+		if err := s.EndSession(ctx, id); admin.KindOf(err) != admin.ClientOffline {
+			return err
+		}
+		return nil
+	})...)
 }
 
 // ChangeSubscriptions adds or removes subscriptions of a session, and returns them with their node. Nothing changes if any of

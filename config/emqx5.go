@@ -55,7 +55,7 @@ type DatabasePlace uint8
 // The values of [Translation.Lists].
 const (
 	DatabaseFirst     DatabasePlace = iota // as on a node without a translation
-	DatabaseAfterFile                      // the rules of the file take precedence
+	DatabaseAfterFile                      // a denial of the file takes precedence
 	DatabaseOmitted                        // authorization.sources is set, and does not have it
 )
 
@@ -89,6 +89,12 @@ func (c *Config) Translation() *Translation {
 		return &Translation{}
 	}
 	return c.translation
+}
+
+// StatesEMQXRelease reports whether the operator or the image has said that the node replaces EMQX 5 or EMQX 6.
+func (c *Config) StatesEMQXRelease() bool {
+	mode := c.String(EMQX5Key)
+	return mode == "5" || mode == "6"
 }
 
 // putTranslated records the translated values of one layer.

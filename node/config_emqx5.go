@@ -66,8 +66,8 @@ func HasAlwaysStatedRelease(dir string) bool {
 // recordStatedRelease keeps statedReleaseFile current. It must run while a new directory still counts as new.
 func (n *Node) recordStatedRelease() {
 	var err error
-	switch mode, path := n.LoadedConfig().String(config.EMQX5Key), n.data.file(statedReleaseFile); {
-	case mode != "5" && mode != "6":
+	switch path := n.data.file(statedReleaseFile); {
+	case !n.LoadedConfig().StatesEMQXRelease():
 		if n.data.has(statedReleaseFile) {
 			err = os.Remove(path)
 		}

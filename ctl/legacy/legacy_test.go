@@ -161,6 +161,18 @@ func TestBridges(t *testing.T) {
 	}
 }
 
+// Health checks that were written for EMQ X 3 look for "is running".
+func TestStatusFollowsTheStatedRelease(t *testing.T) {
+	start(t)
+	for mode, want := range map[string]string{"auto": "emqx 3.0.1 is running", "on": "emqx 3.0.1 is running", "5": "5.8.9 is started", "6": "6.2.2 is started"} {
+		t.Setenv("LACEWING_COMPAT__EMQX5_CONFIG", mode)
+		var out bytes.Buffer
+		if code := Run([]string{"emqx_ctl", "status"}, &out, &out); code != 0 || !strings.Contains(out.String(), want) {
+			t.Errorf("with %s: got %q and the exit code %d, want %q", mode, &out, code, want)
+		}
+	}
+}
+
 func TestNoNode(t *testing.T) {
 	t.Setenv("LACEWING_NODE__DATA_DIR", t.TempDir())
 	var out, complaints bytes.Buffer

@@ -26,14 +26,14 @@ func (c *call) product() (app, version, description string) {
 }
 
 // laterVersion returns the version of EMQX 5 or 6 that the command stands for, or "" for an earlier release. These releases have
-// emqx_ctl too.
+// emqx_ctl too, but health checks that were written for EMQ X 3 expect its output unless the release is stated.
 func (c *call) laterVersion() string {
 	cfg, err := apiclient.Target{}.Config()
-	isTranslated := err == nil && cfg.Translation().Applies()
+	isStated := err == nil && cfg.StatesEMQXRelease()
 	switch {
-	case c.release == emq2, c.name != EMQX5 && !isTranslated:
+	case c.release == emq2, c.name != EMQX5 && !isStated:
 		return ""
-	case isTranslated && cfg.String(config.EMQX5Key) == "6":
+	case isStated && cfg.String(config.EMQX5Key) == "6":
 		return "6.2.2"
 	}
 	return "5.8.9"

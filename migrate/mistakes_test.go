@@ -80,7 +80,7 @@ func TestNoRestrictionOfEMQX5IsDropped(t *testing.T) {
 		// Differences and their messages.
 		{conf: `listeners.tcp.default.mountpoint = "${client_attrs.a}/", ` + jwtLogin + `}]`, notice: "contains /, + or #"},
 		{conf: "authorization.sources = []", notice: "EMQX 6 denies it"},
-		{conf: "authorization.sources = [{type = file}, {type = built_in_database}]", notice: "the rules of built_in_database never apply"},
+		{conf: "authorization.sources = [{type = file}, {type = built_in_database}]", notice: "a deny rule of built_in_database also applies"},
 		{conf: `authorization.sources = [{type = file, path = "/absent/gone.conf"}]`, fault: "gone.conf: the access rules cannot be read: /absent/gone.conf was not found"},
 		{conf: `include "conf.d/*.conf"`, fault: "conf.d/*.conf: an included file was not found"},
 	} {

@@ -80,13 +80,21 @@ func TestOrderOfFileAndDatabase(t *testing.T) {
 	c.restart()
 	c.wantAccess("!site/secret", "site/a", "!other")
 
+	// EMQX's own file ends by allowing everything.
+	c.mustCall("PUT", userRules, strings.Replace(allowRule("private"), "allow", "deny", 1))
+	c.write("etc/acl.conf", rules+" {allow, all}.")
+	c.restart()
+	c.wantAccess("!site/secret", "!private", "other")
+
+	c.write("etc/acl.conf", rules)
 	c.write(mainFile, sources("{type = file}"))
 	c.restart()
-	if status := c.call("PUT", userRules, allowRule("other")); status != http.StatusBadRequest {
-		t.Errorf("without the source, a new rule gets the status %d", status)
-	}
+	c.mustCall("PUT", userRules, allowRule("site/a")) // the cluster has rules already
 	c.wantAccess("site/a", "!other")
 	c.mustCall("DELETE", userRules, "")
+	if status := c.call("PUT", userRules, allowRule("other")); status != http.StatusBadRequest {
+		t.Errorf("without the source, a first rule gets the status %d", status)
+	}
 	c.mustCall("POST", "authorization/sources", `{"type": "built_in_database"}`)
 	c.mustCall("PUT", userRules, allowRule("other"))
 	c.wantAccess("other")
@@ -110,11 +118,11 @@ func TestWildcardsAndDollarTopics(t *testing.T) {
 func TestShippedRulesDenyAllTopicsAtOnce(t *testing.T) {
 	t.Parallel()
 	c := newContainer(t, nil)
-	for _, mode := range []string{"5", "off"} {
+	for _, mode := range []string{"5", "on", "off"} {
 		c.restart("compat.emqx5_config=" + mode)
 		c.wantLogin("", "", "")
 		remote := &engine.ClientInfo{ClientID: "remote", Zone: "external"} // the rules allow everything to this machine
-		if isAllowed, _ := c.node.Engine().ExplainAccess(t.Context(), remote, engine.ActionSubscribe, "+/#"); isAllowed != (mode == "off") {
+		if isAllowed, _ := c.node.Engine().ExplainAccess(t.Context(), remote, engine.ActionSubscribe, "+/#"); isAllowed != (mode != "5") {
 			t.Errorf("with %s, a subscription to +/# is allowed: %t", mode, isAllowed)
 		}
 	}

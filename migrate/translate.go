@@ -94,8 +94,7 @@ func ownFiles(t *config.Translation) (files map[string][]byte, notices []string)
 	if startup, _ := t.Data.(*imports.StartupData); startup.HasDatabase() || len(startup.Bootstrap) > 0 {
 		notices = append(notices, "the files have no users; a node that has started from EMQX's files keeps them, and lacewing ctl users import reads a bootstrap file")
 	}
-	notices = append(notices, "with these files, # and + in allow rules also match topics that begin with $, the rules of users come before the ACL file, "+
-		"and the built-in rules allow a subscription to +/#")
+	notices = append(notices, "with these files, # and + in allow rules also match topics that begin with $, and the rules of users come before the ACL file")
 	files[ownFile] = []byte(text)
 	return files, notices
 }

@@ -79,7 +79,7 @@ func (n *Node) accessChecksum() string {
 		text += "/no-lists"
 	}
 	if style := n.acl.style; style != (accesslist.Style{}) {
-		text += fmt.Sprintf("/emqx5-%t", style.ListsLast)
+		text += fmt.Sprintf("/emqx5-%t", style.NextCanDeny)
 	}
 	if former := n.meta.View().Demotions(); former > 0 { // the sessions of former superusers have not been checked
 		text += fmt.Sprint("/demotions-", former)

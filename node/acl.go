@@ -81,7 +81,7 @@ func parseACLFile(name string) (*ruleSet, error) { return parseACLFileFor(access
 // parseACLFileFor is parseACLFile with the built-in rules of a node that has the given style.
 func parseACLFileFor(style accesslist.Style, name string) (*ruleSet, error) {
 	set := &ruleSet{stamp: stampFiles(name)}
-	text, from, err := access.ReadFile(name, style.NoDollar)
+	text, from, err := access.ReadFile(name, style.ShippedRules)
 	if err != nil {
 		return nil, &StartError{What: "ACL file " + absolute(name) + " cannot be read", Err: config.FileError(err), Code: ExitConfig}
 	}

@@ -72,14 +72,15 @@ type Chain struct {
 
 // Style says how a [Chain] differs on a node that runs with the configuration of EMQX 5.
 type Style struct {
-	NoDollar  bool // see acl.Rule
-	ListsLast bool // Next is checked before the lists
+	NoDollar     bool // see acl.Rule
+	NextCanDeny  bool // a denial of Next takes precedence over the lists
+	ShippedRules bool // the built-in rules are those that EMQX ships
 }
 
 // StyleOf returns the style of a node. It does not change while the node runs.
 func StyleOf(cfg *config.Config) Style {
 	t := cfg.Translation()
-	return Style{NoDollar: t.Applies(), ListsLast: t.Lists == config.DatabaseAfterFile}
+	return Style{NoDollar: t.Applies(), NextCanDeny: t.Lists == config.DatabaseAfterFile, ShippedRules: cfg.StatesEMQXRelease()}
 }
 
 // excludesWildcards reports whether the leading wildcards of allow rules do not match a topic. They match a delayed message, because
@@ -138,18 +139,14 @@ func (c Chain) check(client *engine.ClientInfo, action engine.Action, topic stri
 	return c.decideWithNext(client, verdictOf, func() engine.Verdict { return verdictOf(c.Next) })
 }
 
-// decideWithNext is decide, preceded or followed by next.
+// decideWithNext is decide, followed by next. Next never allows what a list denies, although EMQX lets a file that comes first do that: a
+// file that ends with {allow, all} would end the restrictions of all users.
 func (c Chain) decideWithNext(client *engine.ClientInfo, check func(*acl.Rules) engine.Verdict, next func() engine.Verdict) (engine.Verdict, *raftstore.AccessList) {
-	if c.Style.ListsLast {
-		if v := next(); v != engine.Ignore {
-			return v, nil
-		}
+	if c.Style.NextCanDeny && next() == engine.Deny {
+		return engine.Deny, nil
 	}
 	if v, l := c.decide(client, check); v != engine.Ignore {
 		return v, l
-	}
-	if c.Style.ListsLast {
-		return engine.Ignore, nil
 	}
 	return next(), nil
 }

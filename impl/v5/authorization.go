@@ -121,7 +121,7 @@ func (h *Handlers) sources(ctx context.Context) (all []source, err error) {
 		}
 	}
 	var local []source
-	if !h.admin.Lists.AreOmitted() || h.admin.Cluster.Store.View().HasAccessLists() {
+	if !h.admin.Lists.AreOmitted() {
 		local = append(local, source{gen.Source{Type: builtIn, Enable: h.admin.Cluster.Config().Bool(access.ListsKey)}, true})
 	}
 	if h.admin.Access.HasRules() {

@@ -124,10 +124,8 @@ func (v *reader5) reviewSources(settings object, sources []object) {
 		v.start.Lists = config.DatabaseOmitted
 	case file >= 0 && file < database:
 		v.start.Lists = config.DatabaseAfterFile
-		if decidesAll {
-			v.list(inventory.Settings, "authorization.sources", changed("the rules of built_in_database never apply, as in EMQX, because the file before it decides every request",
-				"remove the file's last rule, or put built_in_database first"))
-		}
+		v.list(inventory.Settings, "authorization.sources", changed("a deny rule of built_in_database also applies to a request that the file before it allows, unlike in EMQX",
+			"put an allow rule for that request before the stored deny rule"))
 	}
 }
 

@@ -50,15 +50,15 @@ func (s *Service) HasRules() bool {
 	return string(latest.Text) != noRulesText
 }
 
-// AreOmitted reports whether the configuration of EMQX 5 does not use the built-in database, and nobody has added it since. New lists
-// would then override the file, whereas EMQX refuses them. The stored ones stay in force, because they may deny.
+// AreOmitted reports whether the configuration of EMQX 5 does not use the built-in database, and nobody has added it or stored a
+// list since. New lists would then override the file, whereas EMQX refuses them. A cluster that has lists needs them for its next users too.
 func (s Lists) AreOmitted() bool {
 	cfg := s.cluster.Config()
 	origin, _ := cfg.Origin(ListsKey)
-	return cfg.Translation().Lists == config.DatabaseOmitted && origin == config.OriginDefault
+	return cfg.Translation().Lists == config.DatabaseOmitted && origin == config.OriginDefault && !s.cluster.Store.View().HasAccessLists()
 }
 
-// AreCheckedLast reports whether the other rules take precedence over the users' lists.
+// AreCheckedLast reports whether the denials of the other rules take precedence over the users' lists.
 func (s Lists) AreCheckedLast() bool {
 	return s.cluster.Config().Translation().Lists == config.DatabaseAfterFile
 }

@@ -11,11 +11,11 @@ import (
 const BuiltInRules = "built-in rules"
 
 // ReadFile returns the text of an ACL file and its name for messages.
-// isTranslated selects those of a node that runs with the configuration of EMQX 5.
-func ReadFile(name string, isTranslated bool) (text, from string, err error) {
+// If the default file is missing, it returns the built-in rules, or with replacesEMQX those that EMQX ships.
+func ReadFile(name string, replacesEMQX bool) (text, from string, err error) {
 	file, err := os.ReadFile(name)
 	text, from = acl.DefaultText, BuiltInRules
-	if isTranslated {
+	if replacesEMQX {
 		text = acl.DefaultTextOfEMQX5
 	}
 	if err == nil {

@@ -134,7 +134,7 @@ func (c OwnConfig) rules(s raftstore.Setup) ([]byte, error) {
 	}
 	var err error
 	if s.Rules == "" {
-		s.Rules, _, err = access.ReadFile(c.Path(config.ACLFileKey), c.Translation().Applies())
+		s.Rules, _, err = access.ReadFile(c.Path(config.ACLFileKey), c.StatesEMQXRelease())
 	}
 	return []byte(s.FirstRules + "\n" + s.Rules), err
 }

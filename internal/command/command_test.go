@@ -97,3 +97,14 @@ func TestLinkNamedEMQXFindsItsFile(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheNameOfTheScriptSelectsIt(t *testing.T) {
+	for line, want := range map[string]bool{
+		"/opt/emqx/bin/emqx foreground": true, "/lacewing /opt/emqx/bin/emqx foreground": true, "/lacewing emqx ping": true,
+		"lacewing --data-dir=/var/lib/emqx": false, "lacewing --data-dir /var/lib/emqx": false, "lacewing -c/etc/emqx": false,
+	} {
+		if _, got := emqxArguments(strings.Fields(line)); got != want {
+			t.Errorf("%s: got %t, want %t", line, got, want)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
@@ -19,7 +20,7 @@ import (
 // its name to this program. The command of a Compose file follows the image's entry point, so the name may be the first argument.
 func emqxArguments(args []string) (rest []string, ok bool) {
 	for i, arg := range args[:min(2, len(args))] {
-		if filepath.Base(arg) == "emqx" {
+		if filepath.Base(arg) == "emqx" && !strings.HasPrefix(arg, "-") { // not --data-dir=/var/lib/emqx
 			return args[i+1:], true
 		}
 	}

@@ -108,13 +108,17 @@ func (l *loader) readEnviron(vars []string) {
 		if k := l.table.keyOfVariable(plain); k == nil || k.Type != SecretT {
 			continue
 		}
+		if unquote(path) == "" { // Compose passes an undefined variable as an empty one
+			vars[i] = ""
+			continue
+		}
 		hasValue := func(other string) bool { return strings.HasPrefix(other, plain+"=") && other != plain+"=" }
 		if slices.ContainsFunc(vars, hasValue) {
 			l.fault(name, "", "%s is set too; remove one of the two", plain)
 		}
 		vars[i], renamed[plain] = plain+"="+FileScheme+unquote(path), true
 	}
-	vars = slices.DeleteFunc(vars, func(v string) bool { return renamed[strings.TrimSuffix(v, "=")] })
+	vars = slices.DeleteFunc(vars, func(v string) bool { return v == "" || renamed[strings.TrimSuffix(v, "=")] })
 	l.emqEnviron(vars)
 	l.environ(vars)
 	for name, e := range l.set {

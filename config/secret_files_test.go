@@ -74,10 +74,21 @@ func TestOnlyOwnSecretsComeFromFiles(t *testing.T) {
 	for _, vars := range [][]string{
 		{"LACEWING_NODE__COOKIE_FILE=" + path, "LACEWING_NODE__COOKIE=both"},
 		{"LACEWING_NODE__NAME_FILE=" + path},
-		{"LACEWING_NODE__COOKIE_FILE="},
 	} {
 		if _, err := loadWithSecrets(t, LoadOptions{Environ: vars}); err == nil || !strings.Contains(err.Error(), "_FILE") {
 			t.Errorf("%v: got %v, want an error that names the variable", vars, err)
+		}
+	}
+}
+
+func TestEmptyFileVariableIsUnset(t *testing.T) {
+	for variables, want := range map[string]Secret{
+		"LACEWING_NODE__COOKIE_FILE=":                              "",
+		`LACEWING_NODE__COOKIE_FILE="" LACEWING_NODE__COOKIE=mine`: "mine",
+		"EMQX_NODE__COOKIE=mine EMQX_NODE__COOKIE_FILE=":           "mine",
+	} {
+		if c, err := loadWithSecrets(t, LoadOptions{Environ: strings.Fields(variables)}); err != nil || c.Secret("node.cookie") != want {
+			t.Errorf("%s: the cookie is not %q, or: %v", variables, want.Reveal(), err)
 		}
 	}
 }

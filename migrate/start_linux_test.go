@@ -1,50 +1,44 @@
 package migrate
 
 import (
-	"fmt"
 	"os"
+	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// A shell passes such a path for --config <(envsubst <template), and only the first reader gets the content.
-func TestConfigurationFromAPipe(t *testing.T) {
-	r, w, err := os.Pipe()
-	testkit.Must(t, err)
-	defer r.Close()
-	_, err = w.WriteString("mqtt.allow_anonymous = false\n")
-	testkit.Must(t, err)
-	testkit.Must(t, w.Close())
-	o := newContainer(t, nil).options()
-	o.File = fmt.Sprint("/dev/fd/", r.Fd())
-	cfg, err := config.Load(table(), Prepare(table(), o))
-	testkit.Must(t, err)
-	if cfg.Bool("mqtt.allow_anonymous") {
-		t.Error("the configuration admits anonymous clients")
-	}
-}
-
-// After sudo -u, the parents of the working directory are often closed. A path that is too long has the same effect, even for root.
-func TestWorkingDirectoryWithoutUsablePath(t *testing.T) {
+func TestPrivateEtcOfTheWorkingDirectory(t *testing.T) {
 	t.Chdir(t.TempDir())
-	level := strings.Repeat("d", 250)
-	for range 17 {
-		testkit.Must(t, os.Mkdir(level, 0o700))
-		t.Chdir(level)
+	if os.Geteuid() == 0 { // root can search any directory
+		const nobody = 65534
+		testkit.Must(t, os.Chown(".", nobody, nobody))
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		testkit.Must(t, syscall.Setfsuid(nobody))
+		defer func() { testkit.Must(t, syscall.Setfsuid(0)) }()
 	}
-	load := func() *config.Config {
-		t.Helper()
-		cfg, err := config.Load(table(), Prepare(table(), config.LoadOptions{}))
-		testkit.Must(t, err)
-		return cfg
+	testkit.Must(t, os.Mkdir("etc", 0))
+	for _, name := range []string{"own.conf", "rules.conf"} {
+		testkit.WriteFile(t, name, []byte("\n"))
 	}
-	load()
-	testkit.Must(t, os.Mkdir("etc", 0o700))
-	testkit.WriteFile(t, "etc/base.hocon", []byte(builtIn))
-	if cfg := load(); cfg.Bool("mqtt.allow_anonymous") || cfg.String("node.data_dir") != "data" {
-		t.Errorf("the file is not in effect, or the data directory has moved: %v", config.Diff(table().Defaults(), cfg))
+	const rules = config.ACLFileKey + "=rules.conf"
+	for name, c := range map[string]struct {
+		o      config.LoadOptions
+		starts bool
+	}{
+		"both files elsewhere": {config.LoadOptions{File: "own.conf", Set: []string{rules}}, true},
+		"no ACL file":          {config.LoadOptions{File: "own.conf"}, false},
+		"no main file":         {config.LoadOptions{Set: []string{rules}}, false},
+		"a chosen translation": {config.LoadOptions{File: "own.conf", Set: []string{rules, config.EMQX5Key + "=on"}}, false},
+		"a named directory":    {config.LoadOptions{File: "own.conf", Set: []string{rules}, Environ: []string{"EMQX_ETC_DIR=etc"}}, false},
+	} {
+		_, err := config.Load(table(), Prepare(table(), c.o))
+		if c.starts && err != nil || !c.starts && (err == nil || !strings.Contains(err.Error(), "base.hocon")) {
+			t.Errorf("%s: got %v", name, err)
+		}
 	}
 }

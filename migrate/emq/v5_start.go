@@ -270,7 +270,9 @@ func (s *start) findFiles(v *reader5) (found []string) {
 	if s.main != "" {
 		add(layerMain, s.main)
 	}
-	add(layerBase, filepath.Join(s.etc, layerFiles[layerBase]))
+	if path := filepath.Join(s.etc, layerFiles[layerBase]); !s.isUnrelated(path) {
+		add(layerBase, path)
+	}
 	_ = v.parseLayers() // the translation reports the error
 	s.data = absolute(s.own.String("node.data_dir"))
 	dir := v.config.at("node").text("data_dir")
@@ -302,6 +304,15 @@ func (s *start) findFiles(v *reader5) (found []string) {
 		found = append(found, dir)
 	}
 	return found
+}
+
+// isUnrelated reports whether a file would be in a private etc of the working directory, to which nothing refers: the node has
+// found its main file and its ACL file elsewhere.
+func (s *start) isUnrelated(path string) bool {
+	_, err := os.Lstat(path)
+	_, rulesErr := os.Stat(s.own.Path(config.ACLFileKey))
+	isGuess := s.mode == "auto" && s.etc == absolute("etc") && s.environ["EMQX_ETC_DIR"] == ""
+	return isGuess && errors.Is(err, os.ErrPermission) && s.own.File() != "" && rulesErr == nil
 }
 
 // database returns the directory of EMQX 5's latest database, or "".

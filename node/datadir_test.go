@@ -98,3 +98,21 @@ func TestInterruptedFirstStart(t *testing.T) {
 	testkit.Must(t, os.RemoveAll(filepath.Join(dir, "raft"))) // the log is created after the other files
 	start(t, map[string]string{"node.data_dir": dir})
 }
+
+func TestVolatileStoreBehindALink(t *testing.T) {
+	t.Parallel()
+	dir, tmpfs := t.TempDir(), t.TempDir()
+	target := filepath.Join(tmpfs, "lacewing", "store")
+	testkit.Must(t, os.Symlink(target, filepath.Join(dir, node.StoreDir)))
+	settings := testkit.NodeSettings(map[string]string{"node.data_dir": dir})
+	if _, err := run(t, node.Options{Settings: settings}); err == nil || !strings.Contains(err.Error(), target) {
+		t.Fatalf("got %v, want an error that names the target of a store that must last", err)
+	}
+	settings["store.volatile"] = "true"
+	for range 2 {
+		n, err := run(t, node.Options{Settings: settings})
+		testkit.Must(t, err)
+		testkit.Must(t, n.Close(t.Context()))
+		testkit.Must(t, os.RemoveAll(filepath.Dir(target)))
+	}
+}

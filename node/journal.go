@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"os"
+	"path/filepath"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -49,6 +51,12 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 			return n.data.unusable(err)
 		}
 	}
+	if target, err := os.Readlink(o.Dir); err == nil && isVolatile { // a reboot removes the directories of a tmpfs
+		if !filepath.IsAbs(target) {
+			target = n.data.path + string(filepath.Separator) + target // Join would resolve .. without regard to links
+		}
+		_ = os.MkdirAll(target, 0o700) // opening the store reports a target that is still missing
+	}
 	var err error
 	if n.cluster == nil {
 		n.journal, err = store.Open(o)
@@ -57,7 +65,7 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 	}
 	if err != nil {
 		n.journal = nil // not a nil pointer in an interface
-		if errors.Is(err, fs.ErrPermission) {
+		if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrExist) {
 			return n.data.unusable(err)
 		}
 		return &StartError{What: "cannot open the message store", Err: err, Code: ExitData}

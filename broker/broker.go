@@ -58,6 +58,7 @@ type Broker struct {
 }
 
 // Start starts a broker, and returns when it accepts clients. ctx limits only the start. The caller must call [Broker.Close].
+// If the broker would reject all clients until an operator acts, for example because its ACL file is gone, Start returns the reason.
 func Start(ctx context.Context, o Options) (*Broker, error) {
 	settings := map[string]string{
 		"node.data_dir":            cmp.Or(o.DataDir, "data"),
@@ -74,6 +75,9 @@ func Start(ctx context.Context, o Options) (*Broker, error) {
 	n, err := node.Start(ctx, node.Options{Settings: settings, Logger: o.Logger, Output: os.Stderr})
 	if err != nil {
 		return nil, err
+	}
+	if err := n.CheckLastingRefusal(); err != nil {
+		return nil, errors.Join(fmt.Errorf("the broker would reject all clients: %w", err), n.Close(context.WithoutCancel(ctx)))
 	}
 	b := &Broker{node: n, stopped: make(chan struct{})}
 	b.running, b.stop = context.WithCancel(context.Background())

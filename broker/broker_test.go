@@ -164,3 +164,29 @@ func TestGuidesShowTheTestedCode(t *testing.T) {
 		}
 	}
 }
+
+func TestStartReturnsWhyClientsAreRejected(t *testing.T) {
+	for name, c := range map[string]struct {
+		first, second map[string]string
+		want          string
+	}{
+		"a lost ACL file":   {first: map[string]string{"mqtt.acl_file": testkit.WriteFile(t, filepath.Join(t.TempDir(), "acl.conf"), []byte("{deny, all}."))}, want: "no ACL file"},
+		"an unknown plugin": {second: map[string]string{"plugins.loaded": "auth_nosuch"}, want: "auth_nosuch"},
+	} {
+		o := broker.Options{Address: "127.0.0.1:0", DataDir: t.TempDir(), Settings: c.first}
+		b, err := broker.Start(t.Context(), o)
+		testkit.Must(t, err)
+		if c.first != nil {
+			testkit.Must(t, b.Node().ReloadACL(t.Context())) // it returns when the use of the file is recorded
+		}
+		testkit.Must(t, b.Close())
+		o.Settings = c.second
+		if _, err := broker.Start(t.Context(), o); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Fatalf("%s: got %v, want an error with %q", name, err, c.want)
+		}
+		o.Settings = c.first
+		b, err = broker.Start(t.Context(), o) // the failed start has released the directory
+		testkit.Must(t, err)
+		testkit.Must(t, b.Close())
+	}
+}

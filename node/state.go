@@ -97,6 +97,16 @@ func (n *Node) checkMinority() error {
 // checkReady returns an error if a load balancer should not send clients to this node.
 func (n *Node) checkReady() error { return n.status().Check(gate.Ready) }
 
+// CheckLastingRefusal returns the reason if the node rejects all clients, and will do so until an operator acts.
+func (n *Node) CheckLastingRefusal() error {
+	f := n.gate.Facts()
+	err := cmp.Or(f[gate.Outside], f[gate.Salvaged], f[gate.ConfigLost], f[gate.Lone], f[gate.ACLMissing], f[gate.PluginMissing])
+	if n.cluster == nil { // on a member, these may belong to a change that is in progress
+		return cmp.Or(err, f[gate.Restoring], f[gate.Applying])
+	}
+	return err
+}
+
 // checkWritable returns an error if metadata cannot be changed through this node.
 func (n *Node) checkWritable() error {
 	err := cmp.Or(n.checkServing(), n.gate.Check(gate.API))

@@ -38,6 +38,7 @@ type Config struct {
 	base         map[string]entry // like set, but without the runtime changes
 	file         string           // path of the configuration file, or ""
 	hasMain      bool             // that file has a setting
+	hasComments  bool             // that file has Lacewing's format, and a comment
 	translation  *Translation
 	guessed      Release // see GuessedRelease
 	earlierGuess entry   // see WithoutGuessOfEMQX5
@@ -95,7 +96,8 @@ func (c *Config) With(o Overrides) (*Config, error) {
 
 // derive returns a snapshot with other values from the same sources.
 func (c *Config) derive(set, base map[string]entry) *Config {
-	return &Config{table: c.table, set: set, base: base, file: c.file, hasMain: c.hasMain, translation: c.translation, notices: c.notices}
+	return &Config{table: c.table, set: set, base: base, file: c.file, hasMain: c.hasMain, hasComments: c.hasComments,
+		translation: c.translation, notices: c.notices}
 }
 
 // lookup returns the effective value of a key, and whether the key exists.

@@ -72,7 +72,9 @@ func (l *loader) readLines(path string) (out []line, ok bool) {
 	n := 0
 	for s := range strings.SplitSeq(text, "\n") {
 		n++
-		if s = strings.TrimSpace(s); s == "" || s[0] == '#' || strings.HasPrefix(s, "{{") { // {{ marks a placeholder of EMQ's build
+		s = strings.TrimSpace(s)
+		l.hasComments = l.hasComments || strings.HasPrefix(s, "#")
+		if s == "" || s[0] == '#' || strings.HasPrefix(s, "{{") { // {{ marks a placeholder of EMQ's build
 			continue
 		}
 		key, val, ok := strings.Cut(s, "=")

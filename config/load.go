@@ -90,6 +90,8 @@ func LoadValid(table *Table, o LoadOptions) (*Config, []error) {
 	}
 	l.loadTranslatedPlugins(t)
 	c := &Config{table: table, set: l.set, base: l.set, file: cmp.Or(o.File, t.Main), hasMain: l.hasMain, translation: o.Translation}
+	release, _ := releaseOf(o.File, nil)
+	c.hasComments = l.hasComments && release == Own // EMQX's images ship a main file that has only comments
 	l.validate(c)
 	l.finish(c)
 	return c, l.faults
@@ -106,6 +108,8 @@ type loader struct {
 	faults  []error
 	notices []string
 	ignored []string // EMQ keys and variables that have no effect
+
+	hasComments bool // in any file that was read
 
 	emqRelease Release // the EMQ release whose files or variables were read, if any
 	emqSource  string  // the file or variables that determined emqRelease

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -14,11 +15,16 @@ type Restrictions struct {
 	HasMain bool              // the file itself has settings; otherwise only EMQ's files around it have any
 	Layers  []string          `json:",omitempty"` // the files of EMQX 5 that were translated
 	Values  map[string]string // by key, with secrets masked
+
+	hasComments bool
 }
 
 // Restrictions returns what the files restrict on a node that runs the given authentication plugins.
 func (c *Config) Restrictions(authPlugins []string) Restrictions {
-	r := Restrictions{File: c.file, HasMain: c.hasMain, Layers: c.Translation().Files, Values: map[string]string{}}
+	r := Restrictions{File: c.file, HasMain: c.hasMain, Layers: c.Translation().Files, Values: map[string]string{}, hasComments: c.hasComments}
+	if path, err := filepath.Abs(c.file); err == nil && c.file != "" {
+		r.File = path
+	}
 	for name, e := range c.base {
 		isOfCluster := e.key.Plugin == "" && !e.key.Hot // a node without these keys does not reach its cluster
 		if e.origin == OriginFile && e.key.isGuardWith(authPlugins) && !isOfCluster && !e.key.IsPermissive(e.value.text()) {
@@ -28,9 +34,10 @@ func (c *Config) Restrictions(authPlugins []string) Restrictions {
 	return r
 }
 
-// HasVanished reports whether now lacks the file that r came from, and has no other file with settings in its place.
+// HasVanished reports whether now lacks the file that r came from, and has no other file with settings in its place. A file that still has comments has been edited.
 func (r Restrictions) HasVanished(now Restrictions) bool {
-	return !now.HasMain && (r.HasMain || now.File != r.File) || len(r.VanishedLayers(now)) > 0
+	isEdited := now.hasComments && now.File == r.File
+	return !now.HasMain && !isEdited && (r.HasMain || now.File != r.File) || len(r.VanishedLayers(now)) > 0
 }
 
 // VanishedLayers returns the files of EMQX 5 that r had, and that now lacks.

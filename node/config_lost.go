@@ -61,9 +61,6 @@ func (n *Node) authPlugins() (names []string) {
 func (n *Node) describeRestrictions(cfg *config.Config) restrictionsRecord {
 	active := n.authPlugins()
 	r := restrictionsRecord{Restrictions: cfg.Restrictions(active), LoadID: n.conf.loadID}
-	if r.File != "" {
-		r.File = absolute(r.File)
-	}
 	if origin, _ := cfg.Origin("plugins.loaded"); origin == config.OriginFile {
 		r.Plugins = slices.DeleteFunc(active, func(name string) bool { return !n.plugins.IsListed(name) })
 	}

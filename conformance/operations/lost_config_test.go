@@ -119,7 +119,7 @@ func TestNoGuardIsLostSilently(t *testing.T) {
 		"missing file": loseFile, "empty file": emptyFile, "unreadable file": breakFile,
 		"new member": addMember, "deleted listener": deleteListener, "stopped apply": stopApply,
 		"masked loss": maskLoss, "emptied ACL file": emptyACLFile, "accepted loss": acceptLoss, "failed start": failStart,
-		"new member without rules": addMemberWithoutRules,
+		"new member without rules": addMemberWithoutRules, "only comments": commentOut,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -177,11 +177,34 @@ func loseFile(g guardsTest) {
 }
 
 func emptyFile(g guardsTest) {
-	testkit.WriteFile(g, g.first.File, []byte("\ufeff# mqtt.allow_anonymous = false\r\n\r\n"))
+	testkit.WriteFile(g, g.first.File, []byte("\ufeff \r\n\r\n"))
 	g.first.WantCtl("is missing or empty", "reload", "configuration")
 	g.wantNoneLost(g.first, nil)
 	g.Restart(g.first)
 	g.wantClosed()
+}
+
+// A file that still has comments has been edited, unless it is another file.
+func commentOut(g guardsTest) {
+	g.importRules()
+	g.rows = slices.DeleteFunc(g.rows, func(r guardRow) bool { return r.key == config.ACLFileKey })
+	file, text := g.first.File, []byte("\ufeff# mqtt.allow_anonymous = false\r\n\r\n")
+	g.first.File = testkit.WriteFile(g, filepath.Join(g.TempDir(), "lacewing.conf"), text)
+	g.Restart(g.first)
+	g.wantClosed()
+	g.first.File = testkit.WriteFile(g, file, text)
+	g.Restart(g.first)
+	g.first.AwaitProbe("/readyz", "ok")
+	g.wantWarning("mqtt.allow_anonymous")
+}
+
+// wantWarning expects that the first node reports the end of each restriction.
+func (g guardsTest) wantWarning(names ...string) {
+	g.Helper()
+	for _, name := range names {
+		warning := regexp.MustCompile("no longer restricts access.*" + name)
+		testkit.Eventually(g, "a warning names "+name, func() bool { return warning.MatchString(g.first.Log.String()) })
+	}
 }
 
 // A runtime value makes up for the file until somebody removes it.

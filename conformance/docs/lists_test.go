@@ -1,6 +1,7 @@
 package docs
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -98,6 +100,25 @@ func TestAlarmPageList(t *testing.T) {
 		}
 	}
 	checkGenerated(t, "dashboard/src/alarms.gen.ts", want.String()+"])\n")
+}
+
+// TestConditionList expects one row for each condition, in the order in which they decide, with its state and a remedy.
+func TestConditionList(t *testing.T) {
+	const page = "docs/guides/not-serving.md"
+	_, declarations, _ := strings.Cut(readText(t, "internal/gate/gate.go"), "// The conditions.")
+	declarations, _, _ = strings.Cut(declarations, "\tconditions\n")
+	var want, got []string
+	for i, m := range regexp.MustCompile(`(?m)^\t([A-Z]\w*)`).FindAllStringSubmatch(declarations, -1) {
+		var facts gate.Facts
+		facts[i] = errors.New("a reason")
+		want = append(want, fmt.Sprintf("%s (%s)", m[1], gate.Derive(facts).State))
+	}
+	for _, m := range regexp.MustCompile(`(?m)^\| (\w+) \| \S.* <!-- (\w+) --> \| \S.* \|$`).FindAllStringSubmatch(readText(t, page), -1) {
+		got = append(got, fmt.Sprintf("%s (%s)", m[2], strings.ToLower(m[1])))
+	}
+	if len(want) != len(gate.Facts{}) || !slices.Equal(got, want) {
+		t.Errorf("%s needs a row \"| State | Condition <!-- Name --> | Remedy |\" for each condition of internal/gate:\ngot  %v\nwant %v", page, got, want)
+	}
 }
 
 // TestMetricList takes the type, the labels and the description of each metric from a running node.

@@ -188,7 +188,7 @@ var (
 		Severity: Critical, Title: "This node rejects all clients",
 		Logged: true,
 		Cause:  "The node is retired, waiting or closed. The alert has the reason.",
-		Advice: "[What a node does in each state](../guides/maintenance.md#what-a-node-does-in-each-state)",
+		Advice: "[Why a node does not serve](../guides/not-serving.md)",
 	})
 	NoServingNode = declare("no_serving_node", Definition{
 		Severity: Critical, Title: "No node serves clients",
@@ -353,7 +353,7 @@ var (
 	ConfigLost = declare("config_lost", Definition{
 		Severity: Critical, Title: "Clients are rejected because the configuration file is gone",
 		Cause:  "The node's configuration file restricted access, and the node has started without a file or with an empty one.",
-		Advice: "[A missing or empty file](../guides/lost-configuration.md#a-missing-or-empty-file)",
+		Advice: "[Lost configuration](../guides/not-serving.md#lost-configuration)",
 		Hides:  []*Definition{NotServing},
 	})
 	EMQX5Ignored = declare("unapplied_settings", Definition{
@@ -381,12 +381,12 @@ var (
 		Severity: Warning, Title: "The nodes admit clients by different settings",
 		Page:   "settings",
 		Cause:  "A key of an authentication plugin, a zone or a listener that guards access differs between the nodes, or a default listener is open on only some of them.",
-		Advice: "[Settings in a cluster](../guides/lost-configuration.md#a-new-member)",
+		Advice: "[Settings in a cluster](../guides/not-serving.md#a-new-member)",
 	})
 	InheritedSettings = declare("inherited_settings", Definition{
 		Severity: Warning, Title: "The node uses inherited settings that no member's configuration has",
 		Cause:  "The node took a value or a plugin from the members when it joined, and no member sets it any more.",
-		Advice: "[Inherited settings](../guides/lost-configuration.md#when-an-inherited-setting-ends)",
+		Advice: "[Inherited settings](../guides/not-serving.md#when-an-inherited-setting-ends)",
 	})
 	AuthPluginsDiffer = declare("auth_plugins_differ", Definition{
 		Severity: Critical, Title: "The nodes have different authentication plugins",

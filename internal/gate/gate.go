@@ -26,7 +26,8 @@ const (
 // Condition is a fact that limits what a node may do.
 type Condition int
 
-// The conditions. The first one that applies decides, so they are ordered from the strictest state to the mildest.
+// The conditions. The first one that applies decides, so they are ordered from the strictest state to the mildest. Each has a row in
+// docs/guides/not-serving.md.
 const (
 	Outside       Condition = iota // the node has left its cluster, or was removed
 	Starting                       // also while it stops

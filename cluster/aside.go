@@ -16,6 +16,7 @@ import (
 // and has its home adopted, but it keeps its votes and its copies.
 //
 // Invariant: the leader never steps aside, only one end of a link does so because of that link, and a majority of the members keeps serving.
+// A tiebreaker needs no link while the servers have theirs, so it neither steps aside nor makes a server do so.
 
 // Timeouts, in heartbeat intervals.
 const (
@@ -51,6 +52,7 @@ type absence struct {
 type arbiter struct {
 	brokenSince map[nodePair]time.Time
 	absences    map[string]absence
+	tiebreaker  string // see raftstore.Liveness
 }
 
 // observe notes which links between running nodes are broken.
@@ -79,6 +81,24 @@ func (a *arbiter) unreachableFrom(id string, aside []string, before time.Time) (
 	return ends
 }
 
+// serversUnreachableFrom is unreachableFrom for the links between two servers.
+func (a *arbiter) serversUnreachableFrom(id string, aside []string, before time.Time) []string {
+	if id == a.tiebreaker {
+		return nil
+	}
+	return a.unreachableFrom(id, append([]string{a.tiebreaker}, aside...), before)
+}
+
+// separatesServers reports whether a link between two servers is broken.
+func (a *arbiter) separatesServers() bool {
+	for pair := range a.brokenSince {
+		if !slices.Contains(pair[:], a.tiebreaker) {
+			return true
+		}
+	}
+	return false
+}
+
 // decide returns the nodes that stand aside from now on. was is the last decision, which may be that of an earlier leader.
 func (a *arbiter) decide(was []string, running map[string]runningNode, leader string, members int, now time.Time, heartbeat time.Duration) []string {
 	if a.absences == nil {
@@ -88,11 +108,11 @@ func (a *arbiter) decide(was []string, running map[string]runningNode, leader st
 	aside, spare := []string{}, len(running)-quorumOf(members)
 	for _, id := range was {
 		_, runs := running[id]
-		if id == leader || (runs && spare <= 0) {
+		if id == leader || id == a.tiebreaker || (runs && spare <= 0) {
 			continue
 		}
 		x, known := a.absences[id]
-		if ends := a.unreachableFrom(id, was, now); ends != nil {
+		if ends := a.serversUnreachableFrom(id, was, now); ends != nil {
 			x.brokenAt, x.cause = now, ends[0]
 		} else if !known {
 			x.brokenAt, x.cause = now, leader
@@ -129,13 +149,14 @@ func (a *arbiter) decide(was []string, running map[string]runningNode, leader st
 func (a *arbiter) choose(aside []string, running map[string]runningNode, leader string, before time.Time) (chosen, cause string) {
 	most, newest := 0, uint64(0)
 	for _, id := range slices.Sorted(maps.Keys(running)) {
-		ends := a.unreachableFrom(id, aside, before)
+		ends := a.serversUnreachableFrom(id, aside, before)
 		if ends == nil || id == leader || slices.Contains(aside, id) {
 			continue
 		}
 		since := running[id].upSince - 1 // wraps around for a node that is not marked up
-		if cmp.Or(cmp.Compare(len(ends), most), cmp.Compare(since, newest)) > 0 {
-			chosen, cause, most, newest = id, ends[0], len(ends), since
+		broken := len(a.unreachableFrom(id, aside, before))
+		if cmp.Or(cmp.Compare(broken, most), cmp.Compare(since, newest)) > 0 {
+			chosen, cause, most, newest = id, ends[0], broken, since
 		}
 	}
 	if !running[chosen].adoptable {
@@ -193,6 +214,7 @@ func (c *Cluster) updateAside(members []raftstore.Member) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	running := c.runningNodes(members, v)
+	c.arbiter.tiebreaker = v.Liveness().Tiebreaker
 	c.arbiter.observe(running, now)
 	switch {
 	case decides && c.isBadlyConnected(running, len(members)):

@@ -299,7 +299,12 @@ func (c *Cluster) bootstrap(found []api.PeerState, failed []unreachable) (string
 		names[s.Name] = true
 		lowest = min(lowest, s.Name)
 		if first == nil || slices.Contains(first, s.Name) {
-			members = append(members, raftstore.Member{ID: s.Id, Name: s.Name})
+			members = append(members, raftstore.Member{ID: s.Id, Name: s.Name, Tiebreaker: c.helloOf(s.Id).Tiebreaker})
+		}
+	}
+	for _, m := range members {
+		if err := checkOnlyTiebreaker(m, members); err != nil {
+			return "", err
 		}
 	}
 	if len(failed) > 0 {

@@ -135,6 +135,7 @@ type Cluster struct {
 	campaigning            atomic.Bool       // see replaceLeader
 	readied                chan struct{}     // tells the liveness loop that a node has become ready
 	isolated               atomic.Bool       // a quorum may have replaced this node, which has had no lease since
+	vacated                atomic.Bool       // see hasVacated
 	created                time.Time
 
 	unique    context.Context // see Unique
@@ -166,6 +167,8 @@ type Cluster struct {
 	loads          map[string]api.PeerLoad // guarded by mu: the journals that this node is loading, by home ID
 	orphans        map[string]time.Time    // reconcile loop only: member records without a Raft member, and since when
 	leaderSince    time.Time               // reconcile loop only: zero unless this node is the leader
+	recordedLevel  int                     // reconcile loop only: see updateOwnRecord
+	passedAt       time.Time               // heartbeat loop only: see passLeadership
 
 	membershipMu longlock.Mutex // serializes membership changes; held across network calls
 	background   sync.WaitGroup

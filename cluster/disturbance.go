@@ -59,7 +59,7 @@ func (c *Cluster) noteContact(now time.Time) {
 }
 
 // updateDisturbance decides whether the node's clients should wait when it cannot serve them.
-func (c *Cluster) updateDisturbance(members []raftstore.Member, up map[string]raftstore.Incarnation) {
+func (c *Cluster) updateDisturbance(members []raftstore.Member, table raftstore.Liveness) {
 	now, disturbed := time.Now(), c.diskWaitOf(c.self) >= stalledAfter
 	awaitsLease := c.awaitsLease()
 	c.mu.Lock()
@@ -75,9 +75,11 @@ func (c *Cluster) updateDisturbance(members []raftstore.Member, up map[string]ra
 		if p == nil {
 			continue
 		}
-		_, marked := up[m.ID]
+		_, marked := table.Up[m.ID]
 		failing := p.lastError != ""
-		disturbed = disturbed || (failing && marked) || c.peerDiskWait(p) >= stalledAfter
+		if m.ID != table.Tiebreaker || len(table.Up) < len(members) { // with all servers up, no client waits for the tiebreaker
+			disturbed = disturbed || (failing && marked) || c.peerDiskWait(p) >= stalledAfter
+		}
 		if !failing && p.state.Leader != nil && c.isLongUnreachable(c.peers[*p.state.Leader], now) {
 			excluded = true
 		}
@@ -86,7 +88,7 @@ func (c *Cluster) updateDisturbance(members []raftstore.Member, up map[string]ra
 			vanished = vanished || !p.ended
 		}
 	}
-	if disturbed || len(c.arbiter.brokenSince) > 0 {
+	if disturbed || c.arbiter.separatesServers() {
 		if now.Sub(c.disturbedAt) > downAfter*c.o.Heartbeat {
 			c.disturbedSince = now
 		}

@@ -277,7 +277,7 @@ func (d *Drain) targets() (ids []string) {
 	}
 	v := d.c.store.Load().View()
 	var replicated []string
-	for _, node := range nodes {
+	for _, node := range slices.DeleteFunc(nodes, d.c.IsTiebreaker) {
 		if id := v.HomeOf(node); id != "" && id != d.home.o.ID {
 			ids = append(ids, id)
 			if row, _ := v.Home(id); row.Replicated() {

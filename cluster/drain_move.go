@@ -19,7 +19,7 @@ const (
 	drainWidth = 8
 )
 
-var errNoTargets = errors.New("all other nodes are down")
+var errNoTargets = errors.New("all other nodes that serve clients are down")
 
 // A disconnectFunc disconnects a page of clients and returns the sessions to move; see [engine.Engine.RedirectClients].
 type disconnectFunc func(ctx context.Context, from string) (clientIDs []string, next string, err error)

@@ -81,6 +81,7 @@ func (c *Cluster) actOnGone() {
 	}
 	leader := s.Leader()
 	voters := slices.DeleteFunc(members, func(m raftstore.Member) bool { return !m.Voter || c.isGone(m.ID) || !c.canWrite(m.ID) })
+	slices.SortStableFunc(voters, func(a, b raftstore.Member) int { return compareRoles(a.Tiebreaker, b.Tiebreaker) })
 	turn := slices.IndexFunc(voters, func(m raftstore.Member) bool { return m.ID == c.self })
 	if turn < 0 || !c.isGone(leader) || !c.campaigning.CompareAndSwap(false, true) {
 		return

@@ -72,7 +72,8 @@ func (c *Cluster) heartbeatLoop(ctx context.Context) {
 		}
 		members, v := s.Members(), s.View()
 		c.updateAside(members)
-		c.updateDisturbance(members, v.Liveness().Up)
+		c.passLeadership(members, v)
+		c.updateDisturbance(members, v.Liveness())
 		c.reviewClocks()
 		pending := c.updateAlarms()
 		earliest := time.Now().Add(c.o.Heartbeat / hurriedPolls)
@@ -416,6 +417,7 @@ func (c *Cluster) State(caller string) (api.PeerState, error) {
 		out.HomeBytes, out.Capacity = new(r.measureHomes()), new(r.measureCapacity())
 	}
 	stale := c.isStale()
+	out.Vacated = c.hasVacated()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out.Roll, out.Reaches = c.roster, new(c.reaches())

@@ -181,7 +181,7 @@ func (c *Cluster) writeLiveness(ctx context.Context, s *raftstore.Store, mayMark
 		return nil // the first table needs support on all members; older nodes cannot join afterwards
 	}
 	up, names := map[string]string{}, map[string]string{}
-	now := time.Now()
+	now, hasVacated := time.Now(), c.hasVacated()
 	c.mu.Lock()
 	for _, m := range members {
 		names[m.ID] = m.Name
@@ -195,8 +195,9 @@ func (c *Cluster) writeLiveness(ctx context.Context, s *raftstore.Store, mayMark
 			up[m.ID] = before.Boot
 		}
 	}
+	tiebreaker := c.findTiebreaker(members, was, up, hasVacated)
 	c.mu.Unlock()
-	same := len(up) == len(was.Up)
+	same := len(up) == len(was.Up) && tiebreaker == was.Tiebreaker
 	for id, boot := range up {
 		same = same && was.Up[id].Boot == boot
 	}
@@ -205,7 +206,7 @@ func (c *Cluster) writeLiveness(ctx context.Context, s *raftstore.Store, mayMark
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	err := s.PutLiveness(ctx, was.Epoch, up)
+	err := s.PutLiveness(ctx, was.Epoch, up, tiebreaker)
 	if errors.Is(err, raftstore.ErrExists) {
 		return nil // this node has not applied the latest table yet
 	}

@@ -176,10 +176,15 @@ func (c *Cluster) updateOwnRecord(ctx context.Context) error {
 	row, exists := s.MemberRecord(c.self)
 	want := c.ownRecord()
 	want.Joined = row.Joined
-	if exists && row == want {
+	// A member of an older release drops the role from its snapshots, so a tiebreaker repeats it after an upgrade.
+	level := s.FeatureLevel()
+	if exists && row == want && (!want.Tiebreaker || level == c.recordedLevel) {
 		return nil
 	}
 	err := s.PutMember(ctx, c.ownRecord(), true)
+	if err == nil {
+		c.recordedLevel = level
+	}
 	if errors.Is(err, raftstore.ErrExists) && c.isNameVacated() {
 		// Nodes that have exchanged their names would wait for each other, so this one releases its old name first.
 		want.Name = c.self + "@" + hostOf(c.o.Node)
@@ -322,6 +327,9 @@ func (c *Cluster) AddMember(ctx context.Context, m raftstore.Member, check bool)
 		// A node with a new ID and the name of a member that is down has lost its data directory. It replaces that
 		// member.
 		replaces = o.ID
+	}
+	if err := checkOnlyTiebreaker(m, s.Members()); err != nil {
+		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
 	if m.Level < s.LogLevel() {
 		return fmt.Errorf("%w: node %s is too old for the features that this cluster uses; upgrade it first", ErrRefused, m.Name)

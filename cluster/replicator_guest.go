@@ -41,7 +41,9 @@ type vacancy struct {
 	due    time.Time   // when the home became adoptable, or zero
 	tried  time.Time   // when this node last began an attempt
 	listed atomic.Bool // this node has listed the home's clients, or is doing so
-	why    error       // why this node has not adopted the home, if that is known
+	// serverless is when this node, a tiebreaker, has last seen no server up.
+	serverless time.Time
+	why        error // why this node has not adopted the home, if that is known
 
 	// See noteLoads.
 	loader   string // a node that is loading the home, or ""
@@ -76,8 +78,12 @@ func (r *Replicator) considerAdoption(ctx context.Context, st replica.Status) {
 	if vac.due.IsZero() {
 		vac.due = now
 	}
-	if min(now.Sub(vac.due), now.Sub(vac.advanced)) > alarmHeartbeats*r.c.o.Heartbeat {
+	stalledFor := min(now.Sub(vac.due), now.Sub(vac.advanced))
+	if stalledFor > alarmHeartbeats*r.c.o.Heartbeat {
 		r.listClients(ctx, row, st, vac)
+	}
+	if r.c.o.Tiebreaker && r.leavesToServers(vac, stalledFor, now) {
+		return
 	}
 	// The voters take turns, so that they do not disturb each other's elections.
 	turn := 2 * r.c.o.Heartbeat
@@ -201,7 +207,9 @@ func (r *Replicator) graceFor(row raftstore.Home) time.Duration {
 func (r *Replicator) rankFor(row raftstore.Home) int {
 	up := r.s.View().Liveness().Up
 	voters := slices.DeleteFunc(row.Voters(), func(node string) bool { return up[node].Boot == "" || r.c.isGone(node) })
-	slices.SortFunc(voters, func(a, b string) int { return cmp.Compare(registry.Affinity(row.ID, b), registry.Affinity(row.ID, a)) })
+	slices.SortFunc(voters, func(a, b string) int {
+		return cmp.Or(compareRoles(r.c.IsTiebreaker(a), r.c.IsTiebreaker(b)), cmp.Compare(registry.Affinity(row.ID, b), registry.Affinity(row.ID, a)))
+	})
 	if i := slices.Index(voters, r.c.self); i >= 0 {
 		return i
 	}

@@ -62,11 +62,19 @@ func (h *Home) View() engine.ClusterView {
 	if life := table.Up[h.o.ID]; life.Boot == c.boot {
 		own = life
 	}
+	since := own.Since
+	switch {
+	case table.Tiebreaker == "":
+	case table.Tiebreaker != h.o.ID:
+		c.applyTiebreaker(&v, meta, table)
+	case since != 0: // the servers may not have waited for it in the last epoch
+		since = table.Epoch
+	}
 	h.view.mu.Lock()
 	defer h.view.mu.Unlock()
 	isMember := s.IsMember()
 	v.UpSince = own.Since
-	v.Incarnation = h.view.incarnation(isMember, len(v.Peers) == 0, s.Leads(), own.Since)
+	v.Incarnation = h.view.incarnation(isMember, len(v.Peers) == 0, s.Leads(), since)
 	if s.HasLeader() || h.view.leaderSeen.IsZero() && c.hadLeader.Load() {
 		h.view.leaderSeen = time.Now()
 	}

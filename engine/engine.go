@@ -52,6 +52,8 @@ type Options struct {
 	// HoldWills suspends the wills of restored sessions until ReleaseWill or ReleaseWills is called. A cluster sets it
 	// because another node may have published them already.
 	HoldWills bool
+	// Tiebreaker makes an engine that always drains, and whose [Engine.PublishStored] returns [ErrTiebreaker].
+	Tiebreaker bool
 	// Replicated says that other nodes kept copies of Store when the previous process ended; see SetReplicated. No other
 	// node has published its wills then, so the engine releases them itself.
 	Replicated bool
@@ -161,6 +163,7 @@ type Engine struct {
 	quorumLost                       bool          // only Advance uses it
 	guest                            *guest        // nil unless the engine is a guest
 	draining                         atomic.Bool   // see Drain
+	isTiebreaker                     bool          // see Options.Tiebreaker
 	refusal                          atomic.Uint32 // see RefuseClients
 	overflows                        overflowTable
 	windowBackoffs                   inflight.Backoffs
@@ -218,6 +221,8 @@ func newEngine(o Options, g *guest) (*Engine, error) {
 	e.retainer.e, e.retainer.table = e, retained.NewTable()
 	e.retainer.table.TombstoneMemory = o.TombstoneMemory
 	e.id, e.retainer.clock.Node = o.ID, hlc.NodeOf(o.ID)|rand.Uint64()&hlc.ProcessBits
+	e.isTiebreaker = o.Tiebreaker
+	e.draining.Store(o.Tiebreaker)
 	e.alarms.e, e.lostConns.e, e.admission.e = e, e, e
 	e.durable.progress = make(chan struct{}, 1)
 	e.pumps.wake, e.dueTimers.wake = make(chan struct{}, 1), make(chan struct{}, 1)

@@ -105,7 +105,9 @@ func (c *Conn) handleConfirmation(b *Batch, name string) (code packet.ReasonCode
 	var yes bool
 	if name == linkproto.GuestIdle {
 		s.link.guest.Store(true)
-		if yes = s.routeCount() == 0; yes {
+		// A tiebreaker may lack routes that only the guest's node had acknowledged, and must relay them to that node's next home.
+		canRelay := !e.isTiebreaker || e.CheckCaughtUp() == nil
+		if yes = canRelay && s.routeCount() == 0; yes {
 			e.moves.lockPublications() // a message that has matched the last route may not be queued yet
 			st := s.status()
 			yes = st.queued+st.inflight == 0

@@ -14,8 +14,8 @@ import (
 // disconnects the existing ones. The other nodes then adopt the remaining sessions with an ordinary move; see MOVE.md.
 
 // Drain starts or stops refusing all new clients. MQTT 5.0 clients get reason 0x9C (use another server), and older
-// clients get "server unavailable".
-func (e *Engine) Drain(on bool) { e.draining.Store(on) }
+// clients get "server unavailable". The engine of a tiebreaker never stops.
+func (e *Engine) Drain(on bool) { e.draining.Store(on || e.isTiebreaker) }
 
 // Draining reports whether the engine refuses clients because of Drain.
 func (e *Engine) Draining() bool { return e.draining.Load() }

@@ -141,7 +141,11 @@ const slowBacklog = int64(250 * time.Millisecond)
 // have all reached the links.
 func (s *Session) isLinkPast(clientID string, epoch, entered uint64) (past bool) {
 	e := s.e
-	awaited := e.links.routes.IsAwaited(strings.TrimPrefix(s.clientID, LinkPrefix))
+	peer := strings.TrimPrefix(s.clientID, LinkPrefix)
+	if e.links.routes.IsSpare(peer) { // it has no subscriber that could see the order
+		return true
+	}
+	awaited := e.links.routes.IsAwaited(peer)
 	// A QoS 0 message leaves no trace once it has been sent, and neither does a will that a guest hands over.
 	x := e.homes.trails.get(clientID)
 	traceable := e.guest == nil && x != nil && !x.hasQoS0
@@ -158,7 +162,7 @@ func (s *Session) isLinkPast(clientID string, epoch, entered uint64) (past bool)
 		case !e.replicated.Load():
 			past = true
 		case !e.links.isWithinGrace(k.outage.closedAt):
-			e.links.logOvertaking("id", strings.TrimPrefix(s.clientID, LinkPrefix))
+			e.links.logOvertaking("id", peer)
 			past = true
 		}
 	})

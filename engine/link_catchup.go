@@ -194,6 +194,9 @@ func (r *catchUp) tick(v *ClusterView, asOf, stall int64) {
 	}
 	r.peers = r.peers[:0]
 	for _, p := range v.Peers {
+		if p.ID == v.Spare {
+			continue
+		}
 		unknown := !p.Up && l.sessionOf(p.ID) == nil
 		r.peers = append(r.peers, catchup.Peer{ID: p.ID, Name: p.Name, Up: p.Up, Guest: p.Guest, Starting: p.Starting, Unknown: unknown})
 	}

@@ -62,7 +62,7 @@ func (l *links) refusesRoute(u *sub) bool {
 func (l *links) tickSubacks(v *ClusterView, now, stall int64) {
 	e := l.e
 	view := routesync.View{
-		Awaited: map[string]string{}, Unleased: l.catchUp.LacksLeader(), Overdue: l.catchUp.IsLeaderOverdue(),
+		Awaited: map[string]string{}, Spare: v.Spare, Unleased: l.catchUp.LacksLeader(), Overdue: l.catchUp.IsLeaderOverdue(),
 		Now: now, Gap: min(now-l.followedAt, int64(stallLimit)), Stall: stall,
 	}
 	l.followedAt = now

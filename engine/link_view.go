@@ -22,6 +22,8 @@ type ClusterView struct {
 	// HoldFor, unless it is 0, says that a disturbance explains why other nodes make no progress. Requests then wait that long
 	// for them, and the engine keeps their clients alive.
 	HoldFor time.Duration
+	// Spare is the ID of a peer that has no clients, while the other peers that are up make a quorum with this node. Nothing waits for it.
+	Spare string
 	// Peers are all other nodes, whether they are up or down.
 	Peers []ClusterPeer
 }

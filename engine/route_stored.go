@@ -1,6 +1,12 @@
 package engine
 
-import "context"
+import (
+	"context"
+	"errors"
+)
+
+// ErrTiebreaker is the result of publishing on a tiebreaker, which may not know the latest subscriptions.
+var ErrTiebreaker = errors.New("this node is a tiebreaker, which publishes no messages; send the request to a server")
 
 // PublishStored is like Publish, but waits until the store has committed the message. It must not be called from a
 // hook. In addition to the errors of Publish, it returns packet.QuotaExceeded if the store cannot persist the message,
@@ -35,6 +41,9 @@ func (e *Engine) PublishAll(ctx context.Context, messages []*Message) []Publishe
 func (e *Engine) stagePublish(ctx context.Context, m *Message) (matched int, at Position, err error) {
 	if err := ctx.Err(); err != nil {
 		return 0, 0, err
+	}
+	if e.isTiebreaker {
+		return 0, 0, ErrTiebreaker
 	}
 	if err := e.links.catchUp.awaitPublish(ctx, m); err != nil {
 		return 0, 0, err

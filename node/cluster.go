@@ -111,6 +111,9 @@ func (n *Node) joinCluster(ctx context.Context) error {
 		n.log.Warn("starting with local metadata, which is read-only and may be stale", "err", err)
 		return nil
 	}
+	if err := n.cluster.CheckRole(ctx); err != nil {
+		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
+	}
 	return ctx.Err()
 }
 

@@ -279,6 +279,9 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		n.background.Go(func() { n.home.Links.Run(background) })
 		n.background.Go(func() { n.followRegistry(background) })
 		n.background.Go(func() { n.drain.PassOnStranded(background) })
+		if n.IsTiebreaker() {
+			n.background.Go(func() { n.drain.Vacate(background) })
+		}
 		n.background.Go(func() { n.recordClockLag(background) })
 		n.background.Go(func() { n.logReadiness(background) })
 		n.awaitSafeStart(ctx, isNew)
@@ -352,7 +355,7 @@ func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 	load := n.beginLoad(ctx)
 	n.engine, err = engine.New(engine.Options{
 		ID: n.homeID(), Node: n.name, Version: reportedRelease(cfg), SysDescr: "Lacewing " + n.release,
-		Logger: n.log, Settings: &s, Zones: zones(cfg), Store: n.journal, HoldWills: n.cluster != nil,
+		Logger: n.log, Settings: &s, Zones: zones(cfg), Store: n.journal, HoldWills: n.cluster != nil, Tiebreaker: n.IsTiebreaker(),
 		Replicated: n.replicator != nil && n.replicator.Replicated(), QueueMemory: paging, LoadWatcher: load,
 		ClockCorrection: clock.ClockCorrection, ClockInDoubt: clock.ClockInDoubt, ClockIsSet: clock.ClockIsSet, ClockAdvance: clock.ClockAdvance,
 		TombstoneMemory: int64(memoryLimit / tombstoneShare), ReadAheadMemory: int64(memoryLimit / readAheadShare),

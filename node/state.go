@@ -128,7 +128,7 @@ func (n *Node) enforceState() {
 	n.engine.SetLoginDoubt(func() bool { return !n.meta.HasLeader() && len(n.meta.Members()) > 1 })
 	n.gate.Follow(func(s gate.Status) {
 		code := packet.Success
-		if s.Check(gate.Devices) != nil {
+		if s.Check(gate.Handover) != nil { // the engine of a tiebreaker refuses clients by itself, but takes over from its guests
 			code = packet.ServerUnavailable
 		}
 		n.engine.RefuseClients(code)

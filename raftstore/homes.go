@@ -138,6 +138,9 @@ func (s *state) homeLiveness() Liveness {
 		return s.marks
 	}
 	m := Liveness{Epoch: s.marks.Epoch, Up: make(map[string]Incarnation, len(s.marks.Up))}
+	if node := s.marks.Tiebreaker; node != "" {
+		m.Tiebreaker = s.homes.of(node)
+	}
 	for node, life := range s.marks.Up {
 		if id := s.homes.of(node); id != "" {
 			m.Up[id] = life

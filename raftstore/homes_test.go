@@ -19,7 +19,7 @@ func openWithMembers(t *testing.T) *Store {
 			t.Fatal(err)
 		}
 	}
-	if err := s.PutLiveness(t.Context(), 0, map[string]string{"a": "1", "b": "1", "c": "1"}); err != nil {
+	if err := s.PutLiveness(t.Context(), 0, map[string]string{"a": "1", "b": "1", "c": "1"}, ""); err != nil {
 		t.Fatal(err)
 	}
 	return s

@@ -10,6 +10,9 @@ import (
 type Liveness struct {
 	Epoch uint64                 `json:"epoch"` // number of writes; 0 before the first
 	Up    map[string]Incarnation `json:"up"`    // by node ID; never modified in place
+	// Tiebreaker is the ID of the node, up or down, that has that role and no sessions, or "". An older node would assign the shards
+	// differently, so it is set only while all members have featurelevel.Tiebreaker.
+	Tiebreaker string `json:"tiebreaker,omitempty"`
 }
 
 // Incarnation is one incarnation of a node: a period in which the same process was continuously up.
@@ -22,6 +25,8 @@ type Incarnation struct {
 type putLiveness struct {
 	From uint64            `json:"from"` // the epoch that the writer has seen; the command fails if it has changed
 	Up   map[string]string `json:"up"`   // boot ID by node ID
+
+	Tiebreaker string `json:"tiebreaker,omitempty"`
 }
 
 // Liveness returns the liveness record. The caller must not modify its map.
@@ -29,7 +34,7 @@ func (v View) Liveness() Liveness { return v.s.marks }
 
 // PutLiveness marks the given nodes as up and all others as down. up maps node IDs to boot IDs, and from is the epoch that
 // the caller has seen. Error: [ErrExists] if the epoch has changed.
-func (s *Store) PutLiveness(ctx context.Context, from uint64, up map[string]string) error {
+func (s *Store) PutLiveness(ctx context.Context, from uint64, up map[string]string, tiebreaker string) error {
 	if len(up) > maxMembers {
 		return invalid("more than %d nodes", maxMembers)
 	}
@@ -38,7 +43,7 @@ func (s *Store) PutLiveness(ctx context.Context, from uint64, up map[string]stri
 			return err
 		}
 	}
-	return s.do(ctx, cmdPutLiveness, putLiveness{from, maps.Clone(up)})
+	return s.do(ctx, cmdPutLiveness, putLiveness{from, maps.Clone(up), tiebreaker})
 }
 
 // putLiveness starts the next epoch. A process that stays up keeps its incarnation.
@@ -46,7 +51,7 @@ func (s *state) putLiveness(c *putLiveness) (outcome, changes) {
 	if c.From != s.marks.Epoch {
 		return exists, 0
 	}
-	next := Liveness{Epoch: c.From + 1, Up: make(map[string]Incarnation, len(c.Up))}
+	next := Liveness{Epoch: c.From + 1, Up: make(map[string]Incarnation, len(c.Up)), Tiebreaker: c.Tiebreaker}
 	for id, boot := range c.Up {
 		life, was := s.marks.Up[id]
 		if !was || life.Boot != boot {

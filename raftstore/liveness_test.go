@@ -24,7 +24,7 @@ func TestMarks(t *testing.T) {
 		{4, map[string]string{"": "2"}, ErrInvalid, map[string]Incarnation{"a": {Since: 4, Boot: "2"}, "b": {Since: 3, Boot: "1"}}},
 	} {
 		watch := s.Watch(LivenessTable)
-		if err := s.PutLiveness(ctx, step.from, step.up); !errors.Is(err, step.err) {
+		if err := s.PutLiveness(ctx, step.from, step.up, ""); !errors.Is(err, step.err) {
 			t.Fatalf("step %d: got %v, want %v", i, err, step.err)
 		}
 		if got := s.View().Liveness().Up; !maps.Equal(got, step.want) {

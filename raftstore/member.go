@@ -304,6 +304,13 @@ func (s *Store) HandOver() error {
 	return s.change(func(r *raft.Raft) raft.Future { return r.LeadershipTransfer() })
 }
 
+// HandOverTo transfers the leadership to the given voter. This node must be the leader.
+func (s *Store) HandOverTo(id string) error {
+	return s.change(func(r *raft.Raft) raft.Future {
+		return r.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id))
+	})
+}
+
 // Forget deletes all metadata and the cluster membership. If alone is set, the node then forms a cluster of one.
 // Otherwise it waits to be added to a cluster.
 func (s *Store) Forget(alone bool) error {

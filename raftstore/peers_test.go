@@ -285,7 +285,7 @@ func TestLateTry(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := stores[0].PutLiveness(ctx, 0, up); err != nil {
+	if err := stores[0].PutLiveness(ctx, 0, up, ""); err != nil {
 		t.Fatal(err)
 	}
 	if err := stores[0].SetConfig(ctx, Cluster, "k", "new"); err != nil {

@@ -376,8 +376,8 @@ func TestBackup(t *testing.T) {
 		a.CreateUser(ctx, "u", "pw", "t"),
 		a.SetConfig(ctx, a.NodeID(), "log.level", "debug"),
 		a.SetPluginState(ctx, a.NodeID(), "recon", true),
-		a.PutLiveness(ctx, 0, map[string]string{"a": "x"}),
-		b.PutLiveness(ctx, 0, map[string]string{"b": "y"}),
+		a.PutLiveness(ctx, 0, map[string]string{"a": "x"}, ""),
+		b.PutLiveness(ctx, 0, map[string]string{"b": "y"}, ""),
 		b.CreateUser(ctx, "gone", "pw", ""),
 	} {
 		if err != nil {

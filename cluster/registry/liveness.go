@@ -40,7 +40,7 @@ func (r *Registry) applyLiveness(m raftstore.Liveness) {
 	for node, l := range old.up {
 		_, up := v.up[node]
 		removed[node] = !up && !slices.Contains(members, node)
-		if v.up[node] != l && !removed[node] && r.mayHaveCrashed(node) {
+		if v.up[node] != l && !removed[node] && node != old.tiebreaker && r.mayHaveCrashed(node) {
 			crashed = append(crashed, node)
 		}
 	}

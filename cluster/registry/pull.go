@@ -56,7 +56,7 @@ func (r *Registry) startPull(node string) {
 }
 
 func (r *Registry) startPulls(v *homeView) {
-	for node := range v.up {
+	for node := range v.sources {
 		r.startPull(node)
 	}
 }
@@ -79,7 +79,7 @@ func (r *Registry) search(v *homeView, n int) {
 	if sh.unsure == nil {
 		sh.unsure = map[string]bool{}
 	}
-	for node := range v.up {
+	for node := range v.sources {
 		sh.unsure[node] = true
 		r.await(sh, node)
 	}

@@ -36,6 +36,7 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 	handOff = c.relocateEntries(handOff)
 	handOff = c.relocateWills(handOff)
 	c.choosePulls(members)
+	delete(sh.unsure, v.tiebreaker)
 	if lostTrack {
 		r.search(v, n)
 	}
@@ -176,7 +177,7 @@ func (c *shardChange) pullFromAll(members []string) {
 		known = previous
 	}
 	sh.fresh, sh.awaiting = true, map[string]bool{}
-	for node := range c.v.up {
+	for node := range c.v.sources {
 		sh.awaiting[node] = true
 	}
 	sh.unsure, sh.doubted = make(map[string]bool, len(members)), nil
@@ -195,11 +196,11 @@ func (c *shardChange) pullFromChanged() {
 		sh.unsure = nil
 	}
 	maps.DeleteFunc(sh.awaiting, func(node string, _ bool) bool {
-		_, isUp := c.v.up[node]
-		return !isUp || c.backsUp && node != c.owner
+		_, isPulled := c.v.sources[node]
+		return !isPulled || c.backsUp && node != c.owner
 	})
 	resync := c.backsUp && (!c.backedUp() || c.old.owner(c.n) != c.owner)
-	for node, l := range c.v.up {
+	for node, l := range c.v.sources {
 		isSource := c.owns || node == c.owner
 		if isSource && (resync || c.old.up[node] != l) {
 			if sh.awaiting == nil {

@@ -3,6 +3,8 @@ package registry
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 	"unique"
 
@@ -51,6 +53,8 @@ type incarnation struct {
 type homeView struct {
 	epoch        uint64
 	up           map[string]raftstore.Incarnation
+	tiebreaker   string                           // a home that has no sessions, or ""
+	sources      map[string]raftstore.Incarnation // the homes in up that owners pull from
 	incarnations map[string]unique.Handle[incarnation]
 	top          [shardCount][2]string // each shard's owner and the next node in line, or ""
 	claimsSince  [shardCount]uint64    // the epoch since which each shard's owner has known this node's claims
@@ -59,7 +63,7 @@ type homeView struct {
 }
 
 func newHomeView(m raftstore.Liveness) *homeView {
-	v := &homeView{epoch: m.Epoch, up: m.Up, incarnations: make(map[string]unique.Handle[incarnation], len(m.Up)), superseded: make(chan struct{})}
+	v := &homeView{epoch: m.Epoch, up: m.Up, sources: m.Up, tiebreaker: m.Tiebreaker, incarnations: make(map[string]unique.Handle[incarnation], len(m.Up)), superseded: make(chan struct{})}
 	for id, l := range m.Up {
 		v.incarnations[id] = unique.Make(incarnation{id, l.Since, l.Boot})
 	}
@@ -71,13 +75,21 @@ func newHomeView(m raftstore.Liveness) *homeView {
 				continue
 			}
 			// With rendezvous hashing, losing a node moves only that node's shards, each to the next in line.
-			switch w := mix(fnv(fnvStart, id) + uint64(n)*0x9e3779b97f4a7c15); {
+			w := mix(fnv(fnvStart, id) + uint64(n)*0x9e3779b97f4a7c15)
+			if id == m.Tiebreaker { // it is the last in line for every shard
+				w = 0
+			}
+			switch {
 			case top[0] == "" || w > best[0] || w == best[0] && id > top[0]:
 				best, *top = [2]uint64{w, best[0]}, [2]string{id, top[0]}
 			case top[1] == "" || w > best[1] || w == best[1] && id > top[1]:
 				best[1], top[1] = w, id
 			}
 		}
+	}
+	if m.Tiebreaker != "" && !slices.Contains(v.top[0][:], m.Tiebreaker) { // as a backup owner, it may have wills to publish
+		v.sources = maps.Clone(m.Up)
+		delete(v.sources, m.Tiebreaker)
 	}
 	return v
 }

@@ -148,6 +148,9 @@ func PublishError(err error, name string) error {
 	if invalid, ok := errors.AsType[*engine.InvalidPayload](err); ok {
 		return FailBy(PublishRefused, invalid.Reason, err)
 	}
+	if errors.Is(err, engine.ErrTiebreaker) {
+		return &Error{Kind: NoLeader, Code: Unavailable, Message: err.Error(), cause: err}
+	}
 	if code, refused := errors.AsType[packet.ReasonCode](err); refused {
 		if code == packet.TopicNameInvalid {
 			return FailOn(BadTopic, name, "bad topic")

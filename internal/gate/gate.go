@@ -94,6 +94,7 @@ const (
 	Ready       Activity = iota // asking a load balancer for clients
 	Devices                     // admitting clients, on any listener or gateway
 	ClusterWork                 // acting for the whole cluster, as bridges and ACME do
+	Handover                    // finishing such work that the node already has, in order to pass it on
 	API                         // serving management calls over HTTP
 	OwnQueues                   // delivering the node's own queues to web hooks and sinks, which may free its disk
 )
@@ -102,6 +103,7 @@ var allowed = map[Activity][]State{
 	Ready:       {Serving},
 	Devices:     {Serving, Degraded, Isolated, Draining},
 	ClusterWork: {Serving, Degraded, Isolated, Draining},
+	Handover:    {Serving, Degraded, Isolated, Draining, Voting},
 	API:         {Serving, Degraded, Isolated, Draining, Voting, Closed},
 	OwnQueues:   {Serving, Degraded, Isolated, Draining, Voting, Closed, Waiting},
 }

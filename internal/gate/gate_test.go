@@ -8,9 +8,9 @@ import (
 
 func TestActivitiesOfEachState(t *testing.T) {
 	want := map[State][]Activity{
-		Retired: nil, Waiting: {OwnQueues}, Closed: {API, OwnQueues}, Voting: {API, OwnQueues},
-		Draining: {Devices, ClusterWork, API, OwnQueues}, Isolated: {Devices, ClusterWork, API, OwnQueues},
-		Degraded: {Devices, ClusterWork, API, OwnQueues},
+		Retired: nil, Waiting: {OwnQueues}, Closed: {API, OwnQueues}, Voting: {Handover, API, OwnQueues},
+		Draining: {Devices, ClusterWork, Handover, API, OwnQueues}, Isolated: {Devices, ClusterWork, Handover, API, OwnQueues},
+		Degraded: {Devices, ClusterWork, Handover, API, OwnQueues},
 	}
 	wantStates := map[Condition]State{
 		Outside:  Retired,

@@ -149,7 +149,7 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 	defer b.queue.Look(time.Now())
 	b.adoptedOutbox() // releases a guest that has ended
 	// This is read before the records, because a restore may stop the bridge just before it ends.
-	held := b.env.Gate.Check(gate.ClusterWork) != nil
+	held, mayFinish := b.env.Gate.Check(gate.ClusterWork) != nil, b.env.Gate.Check(gate.Handover) == nil
 	records := outbox.Read(b.env.Store)
 	var o overrides
 	records.Get(overridePrefix+b.name, &o)
@@ -166,7 +166,8 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 		l = b.updateLease(ctx, records, p)
 		defer b.confirmFlush(ctx, l, records) // after the outbox has been told to hold
 	}
-	if held {
+	hasLease := l.Node == b.env.Store.NodeID() && !l.Since.IsZero()
+	if held && !(mayFinish && hasLease) {
 		p.stopped = true // it would take the remote session, and the messages in it, from the node that has the lease
 	}
 	here := l.Node == b.env.Store.NodeID() && b.outboxFor(l) != nil

@@ -14,6 +14,7 @@ import (
 
 // subacks is the state of the SUBACKs that wait for other nodes. It is guarded by Table.mu.
 type subacks struct {
+	spare    string                  // see View.Spare
 	awaited  map[string]*awaitedPeer // by ID: the nodes that are marked up and have publishers
 	departed map[string]bool         // the nodes whose last link has ended with their shutdown
 	unleased bool                    // the node lacks the leader's lease, so it does not know whom to wait for
@@ -102,6 +103,9 @@ func (t *Table) updateConfirmed(responsive uint64) {
 	}
 	least := responsive
 	for id := range t.awaited {
+		if t.isSpare(id) {
+			continue
+		}
 		if p := t.findPeer(id); p != nil {
 			least = min(least, p.known)
 		} else if !t.departed[id] {
@@ -125,6 +129,26 @@ func (t *Table) updateConfirmed(responsive uint64) {
 	}
 }
 
+// isSpare reports whether SUBACKs can do without a peer. That ends as soon as another one announces its shutdown. t.mu is held.
+func (t *Table) isSpare(peer string) bool {
+	if t.spare == "" || peer != t.spare {
+		return false
+	}
+	for id := range t.departed {
+		if id != peer && t.awaited[id] != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// IsSpare reports whether nothing has to wait for a peer; see View.Spare.
+func (t *Table) IsSpare(peer string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.isSpare(peer)
+}
+
 // NoteDeparture records that a peer has ended its link because it shuts down, after which it acknowledges no message.
 func (t *Table) NoteDeparture(peer string) {
 	t.mu.Lock()
@@ -143,6 +167,9 @@ func (t *Table) IsAwaited(peer string) bool {
 func (t *Table) MayBePublishing(peer string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if peer == t.spare {
+		return false
+	}
 	p := t.findPeer(peer)
 	responsive := p != nil && p.isResponsive() && !p.Conn.IsGuest()
 	return responsive || t.unleased || (t.awaited[peer] != nil && !t.departed[peer])
@@ -151,6 +178,7 @@ func (t *Table) MayBePublishing(peer string) bool {
 // View says whom SUBACKs wait for. Its times are in nanoseconds.
 type View struct {
 	Awaited  map[string]string // by ID: the names of the nodes that are marked up and have publishers
+	Spare    string            // the ID of one of them that has no clients, and is needed only to make up a quorum, or ""
 	Unleased bool              // this node lacks the leader's lease
 	Overdue  bool              // it has lacked the lease for the stall timeout
 	Now      int64
@@ -162,7 +190,7 @@ type View struct {
 func (t *Table) Follow(v View) (stalled, recovered []string, advanced bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.unleased = v.Unleased
+	t.unleased, t.spare = v.Unleased, v.Spare
 	for id, name := range v.Awaited {
 		if t.awaited[id] == nil {
 			t.awaited[id] = &awaitedPeer{name: name}
@@ -175,7 +203,7 @@ func (t *Table) Follow(v View) (stalled, recovered []string, advanced bool) {
 			delete(t.awaited, id)
 			delete(t.departed, id)
 			a.silent = 0
-		} else if a.checkProgress(t.findPeer(id), t.version, v.Now, v.Gap) || t.departed[id] {
+		} else if a.checkProgress(t.findPeer(id), t.version, v.Now, v.Gap) || t.departed[id] || t.isSpare(id) {
 			a.silent = 0
 		}
 		isStalled := a.silent >= v.Stall

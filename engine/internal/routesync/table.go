@@ -130,7 +130,7 @@ func (t *Table) Version() uint64 {
 func (t *Table) updateKnown() {
 	least := uint64(everything)
 	for _, p := range t.peers {
-		if p.isResponsive() {
+		if p.isResponsive() && !t.isSpare(p.id) {
 			least = min(least, p.known)
 		}
 	}

@@ -44,7 +44,8 @@ type home struct {
 	guest bool
 	term  uint64 // of a guest
 
-	knowsFiles bool // see reply.KnowsFiles
+	isTiebreaker bool // it gets only the retained messages of a restore
+	knowsFiles   bool // see reply.KnowsFiles
 }
 
 // missingHome is a home that does not take part.
@@ -58,7 +59,8 @@ func (s *Service) servedHomes() (homes []home) {
 	members, view := s.o.Cluster.Members(), s.o.Cluster.Store.View()
 	for id, name := range members {
 		if own := view.HomeOf(id); own != "" {
-			homes = append(homes, home{id: own, node: name, name: name})
+			record, _ := s.o.Cluster.Store.MemberRecord(id)
+			homes = append(homes, home{id: own, node: name, name: name, isTiebreaker: record.Tiebreaker})
 		}
 	}
 	for _, row := range view.Homes() {
@@ -115,6 +117,16 @@ func (c *coordinator) findMissing() (missing []missingHome) {
 	}
 	slices.SortFunc(missing, func(a, b missingHome) int { return strings.Compare(a.node, b.node) })
 	return missing
+}
+
+// findServers returns the indexes of the homes that can have sessions.
+func (c *coordinator) findServers() (indexes []int) {
+	for i, h := range c.homes {
+		if !h.isTiebreaker {
+			indexes = append(indexes, i)
+		}
+	}
+	return indexes
 }
 
 // names returns the sorted names of the nodes whose data takes part.

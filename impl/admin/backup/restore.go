@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -105,6 +106,9 @@ func (r *restore) prepare(ctx context.Context, file io.Reader, stored *spool) (l
 	c := r.c
 	if len(c.missing) > 0 {
 		return leader, fmt.Errorf("a restore needs all nodes, but %s is down", strings.Join(c.missingNames(), ", "))
+	}
+	if len(c.findServers()) == 0 {
+		return leader, errors.New("a restore needs a node that serves clients, but this one is a tiebreaker; join it to its servers first")
 	}
 	if i := slices.IndexFunc(c.homes, func(h home) bool { return h.guest }); i >= 0 {
 		return leader, fmt.Errorf("the adoption of the sessions of %s is not complete yet", c.homes[i].name)
@@ -296,12 +300,13 @@ const itemLoad = 128
 const nowhere = -1
 
 // distribute calls give for each item and the index of each home that gets it, and decides the same way every time. If the cluster has
-// the backup's nodes, each gets its own part. Otherwise each session goes to the node that has received the least. It returns the number
+// the backup's nodes, each gets its own part. Otherwise each session goes to the server that has received the least. It returns the number
 // of messages in superseded sessions.
 func (r *restore) distribute(a *store.ArchiveReader, give func(home int, x *engine.BackupItem) error) (superseded int64, err error) {
 	names := r.c.names()
 	loads := make([]int, len(names)) // the approximate bytes of the sessions of each home
-	placed := map[string]int{}       // the homes of the sessions of the current part
+	servers := r.c.findServers()
+	placed := map[string]int{} // the homes of the sessions of the current part
 	wanted := maps.Clone(r.newest)
 	sameNodes, parts := slices.Equal(r.sum.Nodes, names), 0
 	var heir, current int // they receive the current part and the current queue
@@ -314,8 +319,8 @@ func (r *restore) distribute(a *store.ArchiveReader, give func(home int, x *engi
 				continue
 			}
 		case engine.BackupPart:
-			if heir = slices.Index(names, x.Name); heir < 0 {
-				heir = parts % len(names)
+			if heir = slices.Index(names, x.Name); !slices.Contains(servers, heir) {
+				heir = servers[parts%len(servers)]
 			}
 			parts, everyone = parts+1, true
 			clear(placed)
@@ -329,7 +334,7 @@ func (r *restore) distribute(a *store.ArchiveReader, give func(home int, x *engi
 				to = nowhere
 			} else {
 				if to = heir; !sameNodes {
-					to = slices.Index(loads, slices.Min(loads))
+					to = slices.MinFunc(servers, func(a, b int) int { return cmp.Compare(loads[a], loads[b]) })
 				}
 				loads[to] += r.sizes[id]
 				delete(wanted, id)

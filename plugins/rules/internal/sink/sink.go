@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
@@ -121,9 +122,18 @@ func (s *Set) reconcile() {
 	for _, k := range s.list() {
 		var r record
 		records.Get(k.queue.Name(), &r)
-		k.run(!r.Stopped)
+		k.run(!r.Stopped && k.isNeeded())
 		k.queue.Look(time.Now())
 	}
+}
+
+// isNeeded reports whether the sink should connect. A tiebreaker only delivers rows that it had as a server, or has taken from a lost one.
+func (k *Sink) isNeeded() bool {
+	if !k.env.Gate.Has(gate.Tiebreaker) {
+		return true
+	}
+	i := k.queue.Info()
+	return i.Len+i.Open+i.Releases > 0
 }
 
 // Close stops all sinks. Their queues remain.

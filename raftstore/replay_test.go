@@ -73,7 +73,7 @@ func randomCommand(rng *rand.Rand) (kind, any) {
 		for range rng.IntN(4) {
 			up[pick("node", 4)] = pick("boot", 2)
 		}
-		return k, putLiveness{uint64(rng.IntN(4)), up}
+		return k, putLiveness{From: uint64(rng.IntN(4)), Up: up}
 	default:
 		return k, clusterKey{pick("key", 3), []byte(pick("s", 9))}
 	}

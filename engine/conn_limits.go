@@ -3,7 +3,6 @@ package engine
 import (
 	"cmp"
 	"hash/maphash"
-	"math"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/tokenbucket"
@@ -70,12 +69,12 @@ func (l *connLimits) chargeBytes(now int64, n int) {
 }
 
 // chunkSize returns how much of a backlog is handled before the next check of the byte limit. That is about a second's worth, because the
-// last debt of a connection is never paid. l may be nil.
-func (l *connLimits) chunkSize() int {
-	if l == nil || !l.bytes.Limited() {
-		return math.MaxInt
+// last debt of a connection is never paid. A takeover soon drops the backlog, so it allows as much as the first read of a new connection.
+func (c *Conn) chunkSize() int {
+	if c.limits == nil || !c.limits.bytes.Limited() || c.isReplaced() {
+		return maxChunk
 	}
-	return int(min(max(l.bytes.Rate, minBacklog), maxChunk))
+	return int(min(max(c.limits.bytes.Rate, minBacklog), maxChunk))
 }
 
 func (l *connLimits) chargeMessage(now int64) {

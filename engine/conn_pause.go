@@ -302,7 +302,7 @@ func (p *connPause) handleChunk(b *Batch) Next {
 		p.finish(b)
 		return Stop
 	}
-	chunk := p.backlog.take(p.c.limits.chunkSize())
+	chunk := p.backlog.take(p.c.chunkSize())
 	p.mu.Unlock()
 	defer bufpool.Put(chunk)
 	if !p.c.ofClient() {

@@ -379,6 +379,27 @@ func TestClosingDoesNotEvadeTheByteLimit(t *testing.T) {
 	})
 }
 
+func TestReconnectKeepsABurstBehindTheByteLimit(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		const seconds = 12
+		j := pausedJob{socket: w.connectSocket(0), watcher: w.connect(packet.V311, "watcher")}
+		j.watcher.subscribe("t/#", 0)
+		pauses["byte limit"].begin(t, w, j.socket)
+		for i := range seconds {
+			j.send(pub(fmt.Sprint("t/", i), string(make([]byte, burstyRead)), 0, 0))
+		}
+		j.send(&packet.Disconnect{})
+		j.close()
+		next := w.dialSocket()
+		next.send(&packet.Connect{Version: packet.V311, ClientID: "p"})
+		next.pass(blockedInputTimeout)
+		next.answered(packet.Success)
+		if got := j.topics(); !slices.Equal(got, jobTopics(seconds)) {
+			t.Errorf("got %q, want all %d messages", got, seconds)
+		}
+	})
+}
+
 func TestEndInTheMiddleOfAReadCountsTheRest(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
 		s := w.connectSocket(0)

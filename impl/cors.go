@@ -15,11 +15,15 @@ import (
 const allowedOriginsKey = "management.allowed_origins"
 
 // allowsOrigin reports whether a request comes from a page of a configured origin, or of the node's other listener. Swagger UI calls the
-// listener that accepts the user's credentials.
+// listener that accepts the user's credentials. A container may not publish that port, so its pages are not trusted with a password that
+// the browser remembers.
 func (s *Server) allowsOrigin(k Kind, r *http.Request) bool {
 	page := r.Header.Get("Origin")
 	isListed := func(entry string) bool { return config.WebOrigin(entry) == page }
-	return page != "" && (slices.ContainsFunc(s.o.Config().List(allowedOriginsKey), isListed) || page == s.otherOrigin(k, r))
+	if page == "" {
+		return false
+	}
+	return slices.ContainsFunc(s.o.Config().List(allowedOriginsKey), isListed) || page == s.otherOrigin(k, r) && !isForgeable(r)
 }
 
 // applyCORS lets a browser show the response to a page of an allowed origin. It reports whether the request was that

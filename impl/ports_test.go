@@ -36,6 +36,22 @@ func TestWrongPortIsToldTheRightOne(t *testing.T) {
 	}
 }
 
+// If only one port of a container is published, the other port of the host can belong to any program.
+func TestFormOnTheOtherPortCannotWrite(t *testing.T) {
+	b := newBenchWithPorts(t, "http://[::]:8002")
+	for header, wantRejected := range map[string]bool{"Accept": true, "X-Requested-With": false} {
+		r, w := httptest.NewRequest("POST", "http://broker:8001/api/v3/mqtt/publish", strings.NewReader("{}")), httptest.NewRecorder()
+		r.SetBasicAuth("admin", "remembered")
+		r.Header.Set("Origin", "http://broker:8002")
+		r.Header.Set("Sec-Fetch-Site", "same-site")
+		r.Header.Set(header, "*/*")
+		b.server.Handler(API).ServeHTTP(w, r)
+		if isRejected := strings.Contains(w.Body.String(), allowedOriginsKey); isRejected != wantRejected {
+			t.Errorf("with %s: got %d %s", header, w.Code, w.Body)
+		}
+	}
+}
+
 func TestOnlyTheOtherListenerIsAnAllowedOrigin(t *testing.T) {
 	for name, c := range map[string]struct {
 		dashboard, host, origin, forwardedFor string

@@ -107,18 +107,25 @@ func missingInPool(lost nodeLoad, survivors []nodeLoad, poolOf func(nodeLoad) ap
 
 func megabytes(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 
-// Shortages returns what the other nodes would lack without this one. known is false unless at least two of them accept clients, and all of
-// those report their capacity, which releases up to 0.8.0 do not.
+// Shortages returns what the other nodes would lack without this one. known is false unless at least two of them accept clients, or one
+// and a tiebreaker runs. All that accept clients must report their capacity, which releases up to 0.8.0 do not.
 func (c *Cluster) Shortages() (shortages []api.Shortage, known bool) {
 	r := c.replicator.Load()
 	if r == nil || !c.ready.Load() {
 		return nil, false
 	}
+	if c.o.Tiebreaker {
+		return nil, true // it has no load
+	}
 	row, _ := r.s.View().Home(r.own.id)
 	var survivors []nodeLoad
+	needed := 2
 	for _, m := range c.otherMembers() {
 		state := c.lastStateOf(m.ID)
-		if !c.isAlive(m.ID) || state.State == string(gate.Draining) {
+		if c.isAlive(m.ID) && m.Tiebreaker {
+			needed = 1
+		}
+		if !c.isAlive(m.ID) || m.Tiebreaker || state.State == string(gate.Draining) {
 			continue
 		}
 		if state.Capacity == nil {
@@ -126,7 +133,7 @@ func (c *Cluster) Shortages() (shortages []api.Shortage, known bool) {
 		}
 		survivors = append(survivors, nodeLoad{PeerCapacity: *state.Capacity, name: m.Name, mayAdopt: slices.Contains(row.Voters(), m.ID)})
 	}
-	if len(survivors) < 2 {
+	if len(survivors) < needed {
 		return nil, false
 	}
 	e := r.own.home.o.Engine

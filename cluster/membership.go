@@ -595,6 +595,7 @@ func (c *Cluster) Status() (api.ClusterStatus, error) {
 			m = me
 		}
 		row := api.ClusterMember{Id: m.ID, Name: m.Name, Address: m.Address, Version: m.Version, Level: m.Level, Role: api.Follower, Running: true}
+		row.Tiebreaker = c.IsTiebreaker(m.ID)
 		if m.Joined > 0 {
 			at := time.Unix(m.Joined, 0)
 			row.Joined = &at

@@ -7,12 +7,15 @@ import (
 	"io"
 	"net"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 )
 
 // notes are what two nodes tell each other on a connection with the purpose Notes: one JSON object in each direction.
 type notes struct {
 	Stop          stopState         `json:"stop"`
 	Sources       map[string]string `json:"sources,omitempty"`        // see mux.sources; only in the response
+	State         gate.State        `json:"state,omitempty"`          // only in the response
 	Left          bool              `json:"left,omitempty"`           // only in the request: the sender has left the cluster, and asks for Votes
 	Expected      bool              `json:"expected,omitempty"`       // only in the request; see Cluster.noteExpected
 	Farewell      bool              `json:"farewell,omitempty"`       // only in the request; see Cluster.sayFarewell
@@ -60,7 +63,7 @@ func (c *Cluster) answerNotes(conn net.Conn, from Hello) {
 		if theirs.Farewell {
 			c.noteFarewell(from.ID)
 		}
-		own := notes{Stop: c.stopping.own(), Sources: c.mux.copySources()}
+		own := notes{Stop: c.stopping.own(), State: c.stateOf(c.self), Sources: c.mux.copySources()}
 		own.RequiresLogin = c.o.RequiresLogin != nil && c.o.RequiresLogin()
 		// A node that is leaving too, or is behind, does not know the homes.
 		if s := c.store.Load(); theirs.Left && s != nil && !c.left.Load() && s.Sync(c.ctx) && !c.isMember(from.ID) {

@@ -70,6 +70,10 @@ func (c *Cluster) Recover(ctx context.Context) error {
 			"If the node at %s belongs to another cluster, stop it or block that address with a firewall, and repeat the recovery",
 			ErrRefused, c.nameOf(id), describePeerError(c.nameOf(id), describeError(refusals[id])), c.adviseRefusal(refusals[id]), s.AddressOf(id))
 	}
+	if c.o.Tiebreaker {
+		return fmt.Errorf("%w: a tiebreaker cannot serve the sessions that it would take over; if a server has survived, run this command there; "+
+			"otherwise stop this node, start its data directory without cluster.role on a machine as large as a server, and run the command again", ErrRefused)
+	}
 	// The list is first, because a crash must not leave a recovered node without it. It has no effect on nodes that are still members.
 	if err := errors.Join(ctx.Err(), c.setLeftBehind(slices.Concat(c.listLeftBehind(), c.otherMembers()))); err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -75,7 +76,7 @@ const (
 )
 
 // Replication returns the state of all homes. It reads only what this node knows, and does not block.
-func (c *Cluster) Replication() Replication { return c.replication(nil) }
+func (c *Cluster) Replication() Replication { return c.replication(nil, nil) }
 
 // ConfirmedReplication is like Replication, but has each member write to its disk before it says that the node is safe to
 // stop, because heartbeats show a failure only after some time. That takes at most two heartbeat intervals.
@@ -86,13 +87,14 @@ func (c *Cluster) ConfirmedReplication(ctx context.Context) Replication {
 	return c.replication(c.findSilent(ctx))
 }
 
-// findSilent returns the members that are up but cannot be counted on, because they fail to write or are about to stop.
-func (c *Cluster) findSilent(ctx context.Context) map[string]bool {
+// findSilent returns the members that are up but cannot be counted on, because they fail to write or are about to stop. It also
+// returns the states of those that have told them, because a drain can be newer than the last heartbeat.
+func (c *Cluster) findSilent(ctx context.Context) (silent map[string]bool, states map[string]gate.State) {
 	ctx, cancel := context.WithTimeout(ctx, (downAfter-1)*c.o.Heartbeat)
 	defer cancel()
 	var calls sync.WaitGroup
 	var mu sync.Mutex
-	silent := map[string]bool{}
+	silent, states = map[string]bool{}, map[string]gate.State{}
 	for _, m := range c.store.Load().Members() {
 		if m.ID != c.self && !c.isAlive(m.ID) {
 			continue
@@ -109,14 +111,15 @@ func (c *Cluster) findSilent(ctx context.Context) map[string]bool {
 			mu.Lock()
 			defer mu.Unlock()
 			silent[m.ID] = err != nil || theirs.Stop == leaving
+			states[m.ID] = theirs.State
 		})
 	}
 	calls.Wait()
-	return silent
+	return silent, states
 }
 
-// replication does not count on the silent members.
-func (c *Cluster) replication(silent map[string]bool) Replication {
+// replication does not count on the silent members. The states take precedence over those of the heartbeats.
+func (c *Cluster) replication(silent map[string]bool, states map[string]gate.State) Replication {
 	s := c.store.Load()
 	out := Replication{Setting: c.o.Replication().Copies, Adoptions: c.adoptions.Load(), Retirements: c.retirements.Load()}
 	if s == nil {
@@ -175,7 +178,7 @@ func (c *Cluster) replication(silent map[string]bool) Replication {
 	if reason := c.describeUncertainty(members, silent); reason != "" {
 		out.addReason(reason, c.canWrite(c.self) && !silent[c.self])
 	}
-	if reason := c.describeServiceHazard(c.Servers()); reason != "" {
+	if reason := c.describeServiceHazard(c.Servers(), states); reason != "" {
 		out.addReason(reason, false)
 	}
 	out.SafeToStop = len(out.Reasons) == 0

@@ -78,8 +78,12 @@ func describePair(members []raftstore.Member) string {
 	if len(members) != 2 {
 		return ""
 	}
+	advice := "Add a third node, or run a single node. With cluster.role = tiebreaker, the third node serves no clients, and a small machine is enough."
+	if members[0].Tiebreaker || members[1].Tiebreaker {
+		advice = "Add a second server, or remove the tiebreaker."
+	}
 	return "While either node is down, even for a planned restart, the other has no quorum: it rejects persistent clients that connect, " +
-		"and settings cannot be changed. Add a third node, or run a single node."
+		"and settings cannot be changed. " + advice
 }
 
 // setAlarm is setAlarmAfter with a delay of alarmHeartbeats.
@@ -129,8 +133,11 @@ func (r *Replicator) describeMissingCopies(members []raftstore.Member) string {
 	if len(owners) == 0 {
 		return ""
 	}
-	disks, remedy := "", ""
+	disks, remedy, lag := "", "", ""
 	for _, m := range members {
+		if m.Tiebreaker && len(members) == 3 && r.hasFallenBehind(m.ID) {
+			lag = fmt.Sprintf("The tiebreaker %s has fallen behind, so the cluster cannot lose a server now. Check its disk, CPU and network. ", m.Name)
+		}
 		if m.ID != r.c.self && !r.c.isAlive(m.ID) && !r.c.isBehindBrokenLink(m.ID) {
 			remedy = "start or replace the nodes that are down, and "
 		}
@@ -141,9 +148,18 @@ func (r *Replicator) describeMissingCopies(members []raftstore.Member) string {
 	if remedy == "" && disks == "" {
 		remedy = "check the links between the nodes, and "
 	}
-	return fmt.Sprintf("The sessions of %s have fewer than %d current copies.%s "+
+	return lag + fmt.Sprintf("The sessions of %s have fewer than %d current copies.%s "+
 		"Before you stop another node, %swait until all copies have caught up.",
 		strings.Join(slices.Compact(owners), ", "), wanted, disks, remedy)
+}
+
+// hasFallenBehind reports whether a member runs, but one of its copies is not current.
+func (r *Replicator) hasFallenBehind(id string) bool {
+	if id != r.c.self && !r.c.isAlive(id) {
+		return false
+	}
+	isBehind := func(k raftstore.Copy) bool { return k.Node == id && (k.Behind || !k.Voter) }
+	return !r.c.canWrite(id) || slices.ContainsFunc(r.s.View().Homes(), func(h raftstore.Home) bool { return slices.ContainsFunc(h.Copies, isBehind) })
 }
 
 // DescribeRackRisk names a rack whose loss would cost a quorum, or returns "".

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -43,13 +44,15 @@ func (c *Cluster) LogsInElsewhere(plugin string) bool {
 	return false
 }
 
-// FindListenersOpenElsewhere returns those of this node's closed listeners that are open on most other members that are up.
+// FindListenersOpenElsewhere returns those of this node's closed listeners that are open on most other servers that are up.
 func (c *Cluster) FindListenersOpenElsewhere(closed []string) []string {
 	var others []Service
+	servers := c.Servers()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, p := range c.peers {
-		if c.isDown(p, time.Now()) {
+	for _, m := range servers {
+		p := c.peers[m.ID]
+		if p == nil || c.isDown(p, time.Now()) {
 			continue
 		}
 		service := Service{State: gate.State(p.state.State)}
@@ -100,14 +103,14 @@ func (c *Cluster) mayPromote(id string, voters int) bool {
 
 // describeServiceHazard says why too few nodes would serve clients without this one, or returns "". A node that does not serve may
 // always stop, because a restart may be what repairs it.
-func (c *Cluster) describeServiceHazard(members []raftstore.Member) string {
+func (c *Cluster) describeServiceHazard(members []raftstore.Member, states map[string]gate.State) string {
 	var idle []string
 	serving := 0
 	for _, m := range members {
 		if m.ID == c.self || !c.isAlive(m.ID) {
 			continue
 		}
-		if state := c.stateOf(m.ID); state == "" || state == gate.Serving {
+		if state := cmp.Or(states[m.ID], c.stateOf(m.ID)); state == "" || state == gate.Serving {
 			serving++
 		} else {
 			idle = append(idle, fmt.Sprintf("%s is %s", c.nameOf(m.ID), state))

@@ -117,9 +117,9 @@ func (c *Cluster) reasonsToStay(ctx context.Context) []string {
 	if len(others) < 2 || c.isDiskHung() {
 		return nil
 	}
-	silent := c.findSilent(ctx)
+	silent, states := c.findSilent(ctx)
 	if c.stopping.allTold(others) {
 		return nil
 	}
-	return c.replication(silent).passing
+	return c.replication(silent, states).passing
 }

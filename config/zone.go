@@ -200,6 +200,9 @@ func ListenAddress(address string) string {
 	return address
 }
 
+// IsTiebreaker reports whether the node has cluster.role = tiebreaker, and so opens none of its [Config.Listeners].
+func (c *Config) IsTiebreaker() bool { return c.String("cluster.role") == "tiebreaker" }
+
 // Listeners returns the MQTT listeners that are not off, ordered by type (tcp,
 // ssl, ws, wss) and name.
 func (c *Config) Listeners() []Listener {

@@ -70,6 +70,9 @@ func (s *session) clusterCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if isTiebreaker(a.Value) {
+				return s.report(cmd, "%s is no longer drained; as a tiebreaker, it accepts no clients", a.Value.Node)
+			}
 			return s.report(cmd, "%s is accepting clients", a.Value.Node)
 		}
 		if forceDrain {
@@ -78,7 +81,7 @@ func (s *session) clusterCommand() *cobra.Command {
 		if err := s.drain(cmd); err != nil {
 			return err
 		}
-		return s.report(cmd, "the node is drained and refuses clients; to accept them again, run: lacewing ctl cluster drain --stop")
+		return s.report(cmd, "the node is drained and refuses clients; to end the drain, run: lacewing ctl cluster drain --stop")
 	})
 	drain.Flags().BoolVar(&stop, "stop", false, "end the drain and accept clients again")
 	drain.Flags().BoolVar(&forceDrain, "force", false, "drain even if no other node serves clients, and do not wait")
@@ -97,6 +100,11 @@ func (s *session) clusterCommand() *cobra.Command {
 		recoverAlone,
 		leaf("standalone", "Turn a node that has left its cluster into a standalone broker", s.clusterStandalone),
 	)
+}
+
+// isTiebreaker reports whether the node that has returned a status has that role.
+func isTiebreaker(st nodeapi.ClusterStatus) bool {
+	return slices.ContainsFunc(st.Members, func(m nodeapi.ClusterMember) bool { return m.Name == st.Node && m.Tiebreaker })
 }
 
 func (s *session) undoRecovery(cmd *cobra.Command) error {
@@ -282,7 +290,7 @@ func (s *session) clusterStatus(cmd *cobra.Command, _ []string) error {
 			state = "down"
 		} else if m.Aside != nil {
 			state = "aside"
-		} else if m.State != nil && *m.State != string(gate.Serving) {
+		} else if m.State != nil && *m.State != string(gate.Serving) && *m.State != string(gate.Voting) {
 			state = *m.State
 		}
 		if m.Link != nil {
@@ -291,7 +299,11 @@ func (s *session) clusterStatus(cmd *cobra.Command, _ []string) error {
 		if m.DownSince != nil {
 			since = m.DownSince.Local().Format("2006-01-02 15:04:05")
 		}
-		if err := p.row(m, m.Name, m.Role, state, m.Address, m.Version, m.Level, link, since); err != nil {
+		role := string(m.Role)
+		if m.Tiebreaker {
+			role += ",tiebreaker"
+		}
+		if err := p.row(m, m.Name, role, state, m.Address, m.Version, m.Level, link, since); err != nil {
 			return err
 		}
 	}

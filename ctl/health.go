@@ -13,7 +13,7 @@ const healthVariable = "LACEWING_HEALTH_CHECK"
 
 func (s *session) healthCommand() *cobra.Command {
 	var live bool
-	c := leaf("health", "Succeed only if the node is ready for clients", func(cmd *cobra.Command, _ []string) error {
+	c := leaf("health", "Succeed only if the node is ready", func(cmd *cobra.Command, _ []string) error {
 		switch value := strings.ToLower(strings.TrimSpace(os.Getenv(healthVariable))); value {
 		case "", "ready":
 		case "live":

@@ -54,7 +54,7 @@ func (s *Server) serveInTurn(k Kind, api *restAPI, w http.ResponseWriter, r *htt
 
 func isHealthCheck(r *http.Request) bool {
 	switch r.URL.Path {
-	case "/livez", "/readyz", "/readyz/changes", "/status":
+	case "/livez", "/readyz", "/readyz/role", "/readyz/changes", "/status":
 		return true
 	}
 	return false

@@ -33,6 +33,9 @@ func (s *Server) page(k Kind, w http.ResponseWriter, r *http.Request) {
 		case "/readyz": // ready for MQTT clients
 			writeReady(w, s.o.Ready())
 			return
+		case "/readyz/role": // ready as a server or as a tiebreaker
+			writeReady(w, s.o.ReadyForRole())
+			return
 		case "/readyz/changes": // ready for metadata changes
 			writeReady(w, s.o.Changes())
 			return

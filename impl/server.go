@@ -55,6 +55,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Ready returns nil if the node accepts MQTT clients, and otherwise the reason why it does not.
 	Ready func() error
+	// ReadyForRole is Ready, except that a tiebreaker needs no clients. Nil means Ready.
+	ReadyForRole func() error
 	// Gate says whether the node may serve management calls. It may be nil.
 	Gate *gate.Gate
 	// Stopping reports whether the node has begun to shut down. The APIs then respond with 503. It may be nil.
@@ -120,6 +122,9 @@ func New(o Options) (*Server, error) {
 	}
 	if o.Live == nil {
 		o.Live = func() error { return nil }
+	}
+	if o.ReadyForRole == nil {
+		o.ReadyForRole = o.Ready
 	}
 	if o.Changes == nil {
 		o.Changes = o.Ready

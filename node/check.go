@@ -248,7 +248,7 @@ func (c *checker) checkCluster() {
 
 // checkListener checks a listener whose address is the value of key, and whose other keys begin with prefix.
 func (c *checker) checkListener(key, prefix, network string, l config.Listener) {
-	if hasTiebreakerRole(c.cfg) { // it opens none, and need not have their files
+	if c.cfg.IsTiebreaker() { // it opens none, and need not have their files
 		return
 	}
 	c.claimAddress(key, network, l.Address)

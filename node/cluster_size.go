@@ -29,7 +29,7 @@ func (n *Node) warnOfTwoNodes() {
 	}
 	if size == 2 {
 		n.logging.always.Warn("the cluster has two nodes: while either is down, the other rejects clients with persistent sessions",
-			"node", n.name, "fix", "add a third node, or run a single node")
+			"node", n.name, "fix", "add a third node, which can be a small one with cluster.role = tiebreaker, or run a single node")
 	}
 }
 

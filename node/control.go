@@ -83,6 +83,9 @@ func (n controlled) Overrides() []config.Override { return n.ownConfig().Overrid
 
 // ConfiguredListeners implements nodes.Listeners.
 func (n controlled) ConfiguredListeners() (all []lacewing.Listener) {
+	if n.IsTiebreaker() {
+		return nil
+	}
 	for _, l := range n.Config().Listeners() {
 		row := lacewing.Listener{Node: n.name, Name: listen.Name(l), Error: n.closedListeners.causes()[l.Key()]}
 		row.Address, row.Open = n.listeners.MQTTAddress(l)

@@ -60,7 +60,7 @@ func (n *Node) startManagement() error {
 	cpu() // starts the first measurement period
 	m.server, err = impl.New(impl.Options{
 		Admin: m.services, Config: n.Config, Logger: n.log, Stopping: n.isStopping, Live: n.liveness.err, Ready: n.checkReady, Changes: n.checkWritable,
-		Gate:        &n.gate,
+		Gate: &n.gate, ReadyForRole: n.checkReadyForRole,
 		OneListener: func() bool { return n.listeners.URL("dashboard") == "" },
 		ListenerURL: n.listeners.URL,
 		NodeAPI:     m.nodeAPI, Console: dashboard.Files(), MQTT: n.listeners.ConsoleMQTT(),
@@ -101,7 +101,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Node: n.name, Dir: n.data.path, Engine: n.engine, Config: n.Config, Logger: n.log, Machine: n.machineSampler(), Plugins: n.plugins,
 		Certificates: n.certificatesToExpire, RenewsItself: n.renewsItself,
 		Endpoints: controlled{n}.Endpoints, ClusterStatus: (*members)(n).Status, DefaultPassword: s.Accounts.DefaultPassword,
-		CopiesBytes: n.copiesBytes, MemoryLimit: int64(n.memory.Limit()), Status: n.status,
+		CopiesBytes: n.copiesBytes, MemoryLimit: int64(n.memory.Limit()), Status: n.status, IsTiebreaker: n.IsTiebreaker(),
 		Checklist: diagnosis.ChecklistSources{
 			Listeners: n.clientListeners, Certificates: controlled{n}.Certificates, Overrides: controlled{n}.Overrides,
 			AccessDifferences: access.ReportDifferences, Descriptors: n.limits.Descriptors,

@@ -19,7 +19,7 @@ func warnPlatform(log *slog.Logger, goos string, cfg *config.Config) {
 	if goos == "windows" {
 		log.Warn("Windows is not supported, and a full disk or a power loss can lose data: use WSL 2 or a container")
 	}
-	if hasTiebreakerRole(cfg) {
+	if cfg.IsTiebreaker() {
 		return
 	}
 	// Unlike Linux, these systems let a node listen on all addresses while another program has the same port on one of them.

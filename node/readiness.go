@@ -95,7 +95,7 @@ func (n *Node) logReadiness(ctx context.Context) {
 			return
 		case <-periodic.Next(readinessInterval):
 		}
-		switch err := n.checkReady(); {
+		switch err := n.checkReadyForRole(); {
 		case errors.Is(err, errStopping), errors.Is(err, errDraining):
 		case err == nil && logged != "":
 			logged = ""

@@ -50,6 +50,9 @@ func (n *Node) status() gate.Status {
 		facts[gate.Drain] = reasonIf(n.drain.Status() != nil, errDraining)
 		facts[gate.NoQuorum] = cmp.Or(outage, n.replicator.CheckReady(), n.checkMinority())
 		facts[gate.LoginRejected] = n.checkOwnLogins()
+		if cmp.Or(facts[gate.Drain], facts[gate.NoQuorum]) != nil { // the role must not hide them; the gate still enforces it
+			facts[gate.Tiebreaker] = nil
+		}
 	}
 	if facts[gate.Starting] == nil {
 		facts[gate.ListenerClosed] = n.checkListeners()
@@ -96,6 +99,14 @@ func (n *Node) checkMinority() error {
 
 // checkReady returns an error if a load balancer should not send clients to this node.
 func (n *Node) checkReady() error { return n.status().Check(gate.Ready) }
+
+// checkReadyForRole is checkReady, but accepts a tiebreaker that votes and has current copies.
+func (n *Node) checkReadyForRole() error {
+	if s := n.status(); s.State != gate.Voting {
+		return s.Check(gate.Ready)
+	}
+	return reasonIf(len(n.cluster.Servers()) == 0, errors.New("the node is a tiebreaker, but its cluster has no server; run lacewing ctl cluster join NODE"))
+}
 
 // CheckLastingRefusal returns the reason if the node rejects all clients, and will do so until an operator acts.
 func (n *Node) CheckLastingRefusal() error {

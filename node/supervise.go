@@ -18,7 +18,11 @@ func (n *Node) Supervise(ctx context.Context, reload <-chan struct{}) error {
 	supervisor := host.NewNotifier()
 	defer supervisor.Close()
 	n.announce()
-	supervisor.Ready("serving as " + n.name)
+	activity := "serving as "
+	if n.IsTiebreaker() {
+		activity = "running as the tiebreaker "
+	}
+	supervisor.Ready(activity + n.name)
 
 	done := make(chan struct{})
 	var helpers sync.WaitGroup

@@ -9,12 +9,9 @@ import (
 
 var errTiebreaker = errors.New("the node is a tiebreaker, which serves no clients (cluster.role)")
 
-// hasTiebreakerRole reports whether a configuration makes its node a tiebreaker.
-func hasTiebreakerRole(cfg *config.Config) bool { return cfg.String("cluster.role") == "tiebreaker" }
-
 // checkRole returns an error if a node cannot have the role that is configured.
 func checkRole(cfg *config.Config) error {
-	if hasTiebreakerRole(cfg) && cfg.String("cluster.listen") == "off" {
+	if cfg.IsTiebreaker() && cfg.String("cluster.listen") == "off" {
 		return errors.New("cluster.role = tiebreaker needs the cluster port, but cluster.listen is off; remove one of the two settings")
 	}
 	return nil
@@ -25,7 +22,7 @@ func (n *Node) takeRole() error {
 	if err := checkRole(n.Config()); err != nil {
 		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
 	}
-	n.gate.Set(gate.Tiebreaker, reasonIf(hasTiebreakerRole(n.Config()), errTiebreaker))
+	n.gate.Set(gate.Tiebreaker, reasonIf(n.Config().IsTiebreaker(), errTiebreaker))
 	return nil
 }
 

@@ -17,9 +17,15 @@ import (
 // probeTimeout ends the check of a node that accepts connections, but does not answer.
 const probeTimeout = 8 * time.Second
 
-// CheckReady returns nil if the node accepts clients, as /readyz reports it. It does not wait for a node that is starting.
+var errNoProbe = errors.New("the address does not have this health check")
+
+// CheckReady returns nil if the node accepts clients or is a working tiebreaker, as /readyz/role reports it. It does not wait for a node
+// that is starting.
 func (w Target) CheckReady(ctx context.Context) error {
-	err := w.probe(ctx, "/readyz")
+	err := w.probe(ctx, "/readyz/role")
+	if errors.Is(err, errNoProbe) { // release 0.9.0 or earlier
+		err = w.probe(ctx, "/readyz")
+	}
 	if w.isStarting(err) {
 		return errors.New("it is starting or stopping")
 	}
@@ -61,8 +67,11 @@ func (w Target) probe(ctx context.Context, path string) error {
 		return err
 	}
 	defer response.Body.Close() // opened for reading only
-	if response.StatusCode == http.StatusOK {
+	switch response.StatusCode {
+	case http.StatusOK:
 		return nil
+	case http.StatusNotFound:
+		return errNoProbe
 	}
 	reason, _ := io.ReadAll(io.LimitReader(response.Body, maxStartingRefusal)) // the status decides
 	return errors.New(strings.TrimPrefix(strings.TrimSpace(string(reason)), "not ready: "))

@@ -221,9 +221,14 @@ func (m *Monitor) describeNodeDown(node, summary string, isReplicated bool) stri
 		return summary
 	}
 	message := cmp.Or(summary, "The node is down.")
-	if isReplicated {
+	switch isTiebreaker, members := m.isTiebreaker(node); {
+	case isTiebreaker && members == 3:
+		message += " It is the tiebreaker and has no clients, but the cluster cannot lose a server now."
+	case isTiebreaker:
+		message += " It is the tiebreaker and has no clients, but the quorum lacks its vote."
+	case isReplicated:
 		message += " The other nodes take over its persistent sessions and queued messages if they have a quorum of the copies."
-	} else {
+	default:
 		message += " Its persistent sessions and queued messages are unavailable until it returns."
 	}
 	message += " Start the node, or check its network."
@@ -244,9 +249,13 @@ func (m *Monitor) describeNoQuorum(summary string) string {
 	case strings.HasPrefix(summary, alarm.HandshakeFails):
 		return "This node has no quorum. " + summary
 	}
+	where := "on one surviving node"
+	if m.o.IsTiebreaker {
+		where = "on a server that is started with this tiebreaker's data directory"
+	}
 	return "The cluster has no quorum, so settings cannot be changed." + strings.TrimPrefix(summary, alarm.NoLeader) +
 		" Start the nodes that are down, or repair the network. " +
-		`Only if they are lost for good, run "lacewing ctl cluster recover --force" on one surviving node, which can lose recent changes.`
+		`Only if they are lost for good, run "lacewing ctl cluster recover --force" ` + where + ", which can lose recent changes."
 }
 
 // hasLeader reports whether the node knows a leader of its cluster.
@@ -316,9 +325,13 @@ func (m *Monitor) disk(now, last *round) (found []api.Trouble) {
 			now.syncTime = last.syncTime
 		}
 		if now.slowSyncs >= 2 {
+			severity, when := api.Warning, ""
+			if m.o.IsTiebreaker {
+				severity, when = api.Notice, " while a server is down"
+			}
 			found = append(found, api.Trouble{
-				Kind: api.TroubleKindDiskSlow, Severity: api.Warning, Figures: numbers{"sync_time": milliseconds(now.syncTime)},
-				Message: fmt.Sprintf("Disk syncs take %.0f ms, which delays the acknowledgment of QoS 1 and 2 messages.", milliseconds(now.syncTime)),
+				Kind: api.TroubleKindDiskSlow, Severity: severity, Figures: numbers{"sync_time": milliseconds(now.syncTime)},
+				Message: fmt.Sprintf("Disk syncs take %.0f ms, which delays the acknowledgment of QoS 1 and 2 messages%s.", milliseconds(now.syncTime), when),
 			})
 		}
 	}

@@ -106,7 +106,7 @@ func checklistItems() []checklistItem {
 		{id: "failover", group: "cluster", title: "The other nodes have room for the loss of any node", onNode: (*Monitor).checkFailover,
 			needsCopies: true, alarms: alarms{alarm.FailoverShortage}},
 
-		{id: "serving", group: "operations", title: "Every node serves clients", onNode: (*Monitor).checkServing,
+		{id: "serving", group: "operations", title: "Every server serves clients", onNode: (*Monitor).checkServing,
 			alarms: alarms{alarm.NotServing, alarm.NoServingNode}},
 		{id: "log_level", group: "operations", title: "Warnings are logged", onNode: (*Monitor).checkLogLevel},
 		{id: "overrides", group: "operations", title: "No runtime change contradicts a configuration file", onNode: (*Monitor).checkOverrides},

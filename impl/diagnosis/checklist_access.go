@@ -86,7 +86,7 @@ func zoneFix(zone, key, value string) string {
 
 // checkAccessInEffect returns a finding if the node's state keeps it from telling whom it would admit.
 func (m *Monitor) checkAccessInEffect() []finding {
-	if s := m.o.Status(); s.Check(gate.Devices) != nil {
+	if s := m.o.Status(); s.Check(gate.Devices) != nil && s.State != gate.Voting {
 		return undecided("lacewing ctl alerts", "The node is %s, so its users, plugins and access rules may not be in effect.", s.State)
 	}
 	return nil
@@ -94,7 +94,7 @@ func (m *Monitor) checkAccessInEffect() []finding {
 
 // probeListeners calls check for each listener. The messages of check lack their period, and get the names of the listeners.
 func (m *Monitor) probeListeners(check func(ClientListener) []finding) (found []finding) {
-	if found := m.checkAccessInEffect(); found != nil {
+	if found := m.checkAccessInEffect(); found != nil || m.o.IsTiebreaker {
 		return found
 	}
 	var names [][]string

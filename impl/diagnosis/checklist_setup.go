@@ -9,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 )
 
@@ -85,13 +86,16 @@ func (m *Monitor) checkDurability(context.Context) []finding {
 	return failedIf(mode != "fsync", inFile("store.durability = fsync"), "A power loss can lose acknowledged messages, because store.durability is %s.", mode)
 }
 
-func (m *Monitor) checkDisk(context.Context) []finding {
+func (m *Monitor) checkDisk(ctx context.Context) []finding {
 	if kind := volatileFileSystem(m.o.Dir); kind != "" {
 		return failed("Move the data directory to a persistent disk or volume.", "The data directory is on %s.", kind)
 	}
 	room, _, ok := diskFree(m.o.Dir)
 	if !ok {
 		return undecided("Compare the disk with store.max_bytes yourself, and skip this item.", "The free space of the disk is unknown.")
+	}
+	if m.o.IsTiebreaker {
+		return m.checkRoomForCopies(ctx, room+m.o.CopiesBytes())
 	}
 	cfg := m.o.Config()
 	if cfg.IsAuto("store.max_bytes") {
@@ -104,6 +108,18 @@ func (m *Monitor) checkDisk(context.Context) []finding {
 		"The disk has room for %d MB for each copy, but store.max_bytes is %d MB.", room/copies>>20, limit>>20)
 }
 
+// checkRoomForCopies checks the disk of a tiebreaker, whose copies grow to the limits of the servers instead of its own.
+func (m *Monitor) checkRoomForCopies(ctx context.Context, room int64) []finding {
+	reports, _ := admin.OnEach(ctx, m.cluster.Peers(), askState.With(struct{}{})) // a server that fails has its own finding
+	var limit int64
+	for _, r := range reports {
+		limit = max(limit, r.StoreLimit)
+	}
+	roomForEach := room / int64(max(m.copies()-1, 1))
+	return failedIf(limit > roomForEach, "Enlarge the tiebreaker's disk, or lower store.max_bytes on the servers.",
+		"The tiebreaker's disk has room for %d MB for each copy, but a server's store can grow to %d MB.", roomForEach>>20, limit>>20)
+}
+
 // checkMemory covers the case in which the item's alarm cannot be raised.
 func (m *Monitor) checkMemory(context.Context) []finding {
 	if m.o.MemoryLimit == 0 {
@@ -113,6 +129,9 @@ func (m *Monitor) checkMemory(context.Context) []finding {
 }
 
 func (m *Monitor) checkDescriptors(context.Context) []finding {
+	if m.o.IsTiebreaker {
+		return nil
+	}
 	limit := m.o.Checklist.Descriptors
 	if limit == 0 {
 		return undecided("Check the limit yourself, and skip this item.", "The file descriptor limit is unknown.")
@@ -121,7 +140,8 @@ func (m *Monitor) checkDescriptors(context.Context) []finding {
 }
 
 // addNodes is the fix for a cluster that is too small.
-const addNodes = "Add nodes with lacewing ctl cluster join NODE. To accept a single node, run: lacewing ctl checklist --skip cluster"
+const addNodes = "Add nodes with lacewing ctl cluster join NODE. The third can be a small machine with cluster.role = tiebreaker. " +
+	"To accept a single node, run: lacewing ctl checklist --skip cluster"
 
 func (m *Monitor) checkClusterSize(context.Context) []finding {
 	return failedIf(len(m.cluster.Nodes()) < 3, addNodes, "With fewer than three nodes, the cluster tolerates the loss of none.")
@@ -166,7 +186,7 @@ func (m *Monitor) checkFailover(context.Context) (found []finding) {
 	r := m.replication()
 	if r == nil || r.Shortages == nil {
 		return undecided("Start or upgrade the other nodes, and end their drains. To see their states, run: lacewing ctl cluster status",
-			"Fewer than two other nodes accept clients, or one of them does not report its capacity.")
+			"Too few other nodes are running and accept clients, or one of them does not report its capacity.")
 	}
 	for _, s := range *r.Shortages {
 		found = append(found, failed("Raise the limit, or add a node with: lacewing ctl cluster join NODE", "%s", s.Message)...)
@@ -182,7 +202,7 @@ func (m *Monitor) checkServing(context.Context) []finding {
 	if s.State == gate.Serving && len(m.o.Checklist.Listeners()) == 0 {
 		return failed("Restart a stopped listener, or run: lacewing ctl config set listener.ssl.external 8883", "The node has no open listener for clients.")
 	}
-	return failedIf(s.State != gate.Serving, "lacewing ctl alerts", "The node is %s: %v.", s.State, s.Reason)
+	return failedIf(s.State != gate.Serving && s.State != gate.Voting, "lacewing ctl alerts", "The node is %s: %v.", s.State, s.Reason)
 }
 
 func (m *Monitor) checkLogLevel(context.Context) []finding {

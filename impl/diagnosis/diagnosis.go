@@ -54,6 +54,8 @@ type Options struct {
 	Plugins *plugins.Set
 	// Status returns the node's state. If it is nil, the node counts as serving.
 	Status func() gate.Status
+	// IsTiebreaker says that the node never serves clients.
+	IsTiebreaker bool
 	// Checklist is required for [Monitor.Checklist], together with CopiesBytes.
 	Checklist ChecklistSources
 }

@@ -31,7 +31,7 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (nodeReport, error) {
 		DiskPages: new(store.PageBytes), DiskReserved: new(store.Reserved), MemoryLimit: conv.NonZero(m.o.MemoryLimit),
 	}}
 	s.AboutToDrain = m.drainRequests.Load() > 0 // read first, because the drain starts before its request ends
-	s.State = new(string(m.o.Status().State))
+	s.State, s.Tiebreaker, s.StoreLimit = new(string(m.o.Status().State)), m.o.IsTiebreaker, store.MaxBytes
 	if m.o.CopiesBytes != nil {
 		s.DiskCopies = new(m.o.CopiesBytes())
 	}
@@ -97,6 +97,15 @@ func describeLink(node string, l engine.LinkInfo, members []nodeapi.ClusterMembe
 	return out
 }
 
+// isTiebreaker reports whether a member, which may be down, has that role. members is the size of the cluster.
+func (m *Monitor) isTiebreaker(node string) (is bool, members int) {
+	if m.o.ClusterStatus == nil {
+		return false, 1
+	}
+	c, _ := m.o.ClusterStatus() // without a cluster, it has no members
+	return slices.ContainsFunc(c.Members, func(p nodeapi.ClusterMember) bool { return p.Name == node && p.Tiebreaker }), len(c.Members)
+}
+
 // Nodes lists all nodes by name, including those that are down.
 func (m *Monitor) Nodes(ctx context.Context) (api.Nodes, error) {
 	reply, err := askState.Ask(ctx, m.cluster, "", struct{}{})
@@ -118,7 +127,7 @@ func (m *Monitor) Nodes(ctx context.Context) (api.Nodes, error) {
 	for _, peer := range c.Members {
 		i := slices.IndexFunc(out.Items, func(s api.NodeState) bool { return s.Node == peer.Name })
 		if i < 0 {
-			away := api.NodeState{Node: peer.Name, Release: conv.NonZero(peer.Version), Note: new("not responding")}
+			away := api.NodeState{Node: peer.Name, Tiebreaker: peer.Tiebreaker, Release: conv.NonZero(peer.Version), Note: new("not responding")}
 			if peer.DownSince != nil {
 				away.Note = new("no contact since " + peer.DownSince.UTC().Format(time.DateTime) + " UTC")
 			}

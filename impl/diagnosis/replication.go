@@ -10,6 +10,7 @@ type nodeReport struct {
 	api.NodeState
 	Hosted       []nodeapi.Home `json:"hosted,omitempty"` // the homes that the node serves
 	AboutToDrain bool           `json:"about_to_drain,omitempty"`
+	StoreLimit   int64          `json:"store_limit,omitempty"` // the store.max_bytes in effect
 }
 
 // addReplication adds a node's own view of replication to its report.

@@ -25,6 +25,9 @@ func (m *Monitor) describeIdlePeers(ctx context.Context) string {
 	defer cancel()
 	states, errs := admin.OnEach(ctx, peers, func(ctx context.Context, n admin.Node) (gate.State, error) {
 		r, err := askState.With(struct{}{})(ctx, n)
+		if err == nil && r.Tiebreaker {
+			return gate.Voting, nil
+		}
 		if err != nil || r.AboutToDrain || conv.Deref(r.Draining) {
 			return gate.Draining, err
 		}
@@ -41,6 +44,8 @@ func (m *Monitor) describeIdlePeers(ctx context.Context) string {
 			parts = append(parts, n.Name()+" is not responding")
 		case states[i] == gate.Serving:
 			return ""
+		case states[i] == gate.Voting:
+			parts = append(parts, n.Name()+" is a tiebreaker")
 		default:
 			parts = append(parts, n.Name()+" is "+string(states[i]))
 		}
@@ -52,7 +57,7 @@ func (m *Monitor) describeIdlePeers(ctx context.Context) string {
 func (m *Monitor) GuardDrain(ctx context.Context, start func() error) error {
 	m.drainRequests.Add(1)
 	defer m.drainRequests.Add(-1)
-	if m.o.Status().State != gate.Draining {
+	if m.o.Status().State != gate.Draining && !m.o.IsTiebreaker {
 		if idle := m.describeIdlePeers(ctx); idle != "" {
 			return fmt.Errorf("no other node serves clients (%s), so a drain would lock out every client; "+
 				"resume or start another node first, or run on this node: lacewing ctl cluster drain --force", idle)

@@ -212,7 +212,7 @@ var (
 		Severity: Warning, Title: "The cluster has only two nodes",
 		Scope:  Cluster,
 		Cause:  "The cluster has had two nodes for five minutes, so it loses its quorum when either one stops.",
-		Advice: "[Cluster size](../guides/cluster.md#cluster-size)",
+		Advice: "Add a third node, which can be a small [tiebreaker](../guides/two-servers.md).",
 	})
 	DiskHung = declare("disk_hung", Definition{
 		Severity: Critical, Title: "The disk of {subject} hangs or fails",

@@ -30,11 +30,7 @@ var differences = []struct {
 			return text, text
 		})},
 	{alarm.AuthSettingsDiffer, "Correct and reload the nodes' files, or run: lacewing ctl config set KEY VALUE", compareAccessSettings},
-	{alarm.CRLsDiffer, "Copy the current CRL file to every node",
-		compareBy(func(s nodeState) (key, text string) {
-			text = listOrNone(s.CRLs)
-			return text, "checksum " + text
-		})},
+	{alarm.CRLsDiffer, "Copy the current CRL file to every node", compareCRLs},
 }
 
 // compareBy compares the nodes by the key that describe returns. Its text says what a node has.
@@ -50,6 +46,21 @@ func compareRules(states []admin.Of[nodeState]) string {
 		found += "; " + cause
 	}
 	return found
+}
+
+// compareCRLs accepts a tiebreaker that has only some of another node's lists, because it loads none for the listeners of clients.
+func compareCRLs(states []admin.Of[nodeState]) string {
+	hasSubset := func(s admin.Of[nodeState]) bool {
+		hasAll := func(other admin.Of[nodeState]) bool {
+			isMissing := func(crl string) bool { return !slices.Contains(other.Value.CRLs, crl) }
+			return other.Node != s.Node && !slices.ContainsFunc(s.Value.CRLs, isMissing)
+		}
+		return s.Value.Guards != nil && s.Value.Guards.IsTiebreaker && slices.ContainsFunc(states, hasAll)
+	}
+	return describeDifference(slices.DeleteFunc(slices.Clone(states), hasSubset), func(s nodeState) (key, text string) {
+		text = listOrNone(s.CRLs)
+		return text, "checksum " + text
+	})
 }
 
 // compareAccessSettings names the settings that differ between the nodes. It omits the values, which may be secrets. It compares all pairs,

@@ -17,6 +17,7 @@ type guards struct {
 	Listeners map[string]address       // the MQTT listeners that are not off, by key
 	// IsTranslated says whether the node runs with the configuration of EMQX 5. It is nil for release 0.9.0.
 	IsTranslated *bool
+	IsTiebreaker bool // it opens none of its Listeners, so their addresses do not matter
 }
 
 type address struct {
@@ -26,6 +27,7 @@ type address struct {
 
 func readGuards(cfg *config.Config, active, authPlugins []string) *guards {
 	g := &guards{Digests: cfg.GuardDigests(authPlugins), Plugins: active, Listeners: map[string]address{}, IsTranslated: new(cfg.Translation().Applies())}
+	g.IsTiebreaker = cfg.IsTiebreaker()
 	for _, l := range cfg.Listeners() {
 		origin, _ := cfg.Origin(l.Key())
 		g.Listeners[l.Key()] = address{l.Address, origin == config.OriginDefault}
@@ -47,6 +49,9 @@ func (g *guards) addDifferences(other *guards, keys map[string]bool) {
 		if d != other.Digests[key] && g.applies(key, d) && other.applies(key, d) {
 			keys[key] = true
 		}
+	}
+	if g.IsTiebreaker || other.IsTiebreaker {
+		return
 	}
 	for key, a := range g.Listeners {
 		if a.IsDefault && config.IsWider(a.Text, other.Listeners[key].Text) {

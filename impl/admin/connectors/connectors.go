@@ -84,6 +84,9 @@ func (s *Service) answerConnectors(q admin.Queries) {
 }
 
 func (s *Service) connector(c plugins.Connector) api.Connector {
+	if c.State == plugins.StateStopped && s.cluster.Config().IsTiebreaker() {
+		c.State = plugins.StateStandby // the servers run it, and say whether it has been stopped
+	}
 	row := api.Connector{
 		Node: s.cluster.NodeName(), Kind: api.ConnectorKind(c.Kind), Name: c.Name, State: api.ConnectorState(c.State), Address: conv.NonZero(c.Address),
 		Queue: c.Queue, QueueBytes: c.QueueBytes, Oldest: conv.NonZero(c.Oldest.UTC()),

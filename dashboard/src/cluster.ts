@@ -16,8 +16,11 @@ let shared: ReturnType<typeof start>
 export const watchCluster = () => (shared = start())
 export const cluster = () => shared
 
-/** The names of the running nodes, sorted. */
-export const runningNodes = () => shared.nodes.data.value?.items.filter((n) => n.running).map((n) => n.node) ?? []
+/** The names of the running nodes, sorted. A tiebreaker is last, so that no page shows it by default. */
+export function runningNodes(): string[] {
+	const running = shared.nodes.data.value?.items.filter((n) => n.running) ?? []
+	return running.toSorted((a, b) => Number(!!a.tiebreaker) - Number(!!b.tiebreaker)).map((n) => n.node)
+}
 
 /** The node that a per-node page shows. The default does not depend on which node answers behind a load balancer. */
 export function chosenNode() {

@@ -15,6 +15,13 @@ const c = t.cluster
 const { data } = cluster().nodes
 const alone = computed(() => data.value?.items.length === 1)
 
+function role(n: Node): string {
+	if (n.tiebreaker) return n.running && n.leader ? c.leading_tiebreaker : c.tiebreaker
+	if (!n.running) return '–'
+	if (alone.value) return c.single
+	return n.leader ? c.leader : c.follower
+}
+
 function replication({ node, running }: Node): { tone?: Tone; text: string } {
 	const homes = data.value?.replication?.homes.filter((home) => home.owner === node) ?? []
 	const home = homes.find((h) => h.state !== 'serving') ?? homes[0]
@@ -26,9 +33,9 @@ function replication({ node, running }: Node): { tone?: Tone; text: string } {
 const columns: Column<Node>[] = [
 	{ id: 'node', head: t.clients.node, name: (n) => n.node },
 	{ id: 'state', head: t.clients.state, wraps: true },
-	{ id: 'role', head: c.role, text: (n) => (!n.running ? '–' : alone.value ? c.single : n.leader ? c.leader : c.follower), from: 'm' },
+	{ id: 'role', head: c.role, text: role, from: 'm' },
 	{ id: 'replication', head: c.replication, from: 'm' },
-	{ id: 'clients', head: t.menu.clients, text: (n) => count(n.clients), numeric: true, from: 'm' },
+	{ id: 'clients', head: t.menu.clients, text: (n) => count(n.tiebreaker ? undefined : n.clients), numeric: true, from: 'm' },
 	{ id: 'in', head: t.clients.in, text: (n) => rate(n.in), numeric: true, from: 'l' },
 	{ id: 'out', head: t.clients.out, text: (n) => rate(n.out), numeric: true, from: 'l' },
 	{ id: 'processor', head: c.processor, numeric: true, from: 'm' },

@@ -33,10 +33,14 @@ const path = (n: Node) => ({ params: { path: { node: n.node } } })
 const act = (title: string, text: string, action: string, work: () => Promise<unknown>, done: string) => ask({ title, text, action, danger: action !== c.back, run: () => work().then(refresh).then(() => done) })
 const serves = (n: Node) => n.running && !n.draining && (n.state ?? 'serving') === 'serving'
 const drain = (n: Node) =>
-	nodes.value?.some((other) => other.node !== n.node && serves(other))
-		? act(c.drain_title(plain(n.node)), c.drain_means(count(n.clients)), c.drain, () => unwrap(lacewing.POST('/nodes/{node}/drain', path(n))), c.draining_begun)
+	n.tiebreaker || nodes.value?.some((other) => other.node !== n.node && serves(other))
+		? act(c.drain_title(plain(n.node)), n.tiebreaker ? c.drain_tiebreaker : c.drain_means(count(n.clients)), c.drain, () => unwrap(lacewing.POST('/nodes/{node}/drain', path(n))), c.draining_begun)
 		: act(c.drain_title(plain(n.node)), c.drain_last, c.drain_anyway, () => unwrap(lacewing.POST('/nodes/{node}/drain/force', path(n))), c.drained_last)
-const back = (n: Node) => act(c.back_title(plain(n.node)), c.back_means, c.back, () => unwrap(lacewing.DELETE('/nodes/{node}/drain', path(n))), c.taken_back)
+const endDrain = (n: Node) => unwrap(lacewing.DELETE('/nodes/{node}/drain', path(n)))
+const back = (n: Node) =>
+	n.tiebreaker
+		? act(c.back_tiebreaker_title(plain(n.node)), c.back_tiebreaker, c.back, () => endDrain(n), c.back_tiebreaker)
+		: act(c.back_title(plain(n.node)), c.back_means, c.back, () => endDrain(n), c.taken_back)
 const remove = (n: Node) =>
 	n.running
 		? act(c.leave_title(plain(n.node)), c.leave_means, c.leave, () => unwrap(lacewing.POST('/nodes/{node}/leave', path(n))), c.left)

@@ -30,7 +30,7 @@ func (c *container) in(name string, args ...string) *exec.Cmd {
 	return exec.Command("nsenter", append([]string{"-t", fmt.Sprint(c.Cmd.Process.Pid), "-n", name}, args...)...)
 }
 
-// TestManifestsRun starts the nodes of both with their variables, on hosts that find each other by the names which Kubernetes and Docker give
+// TestManifestsRun starts the nodes of each manifest with their variables, on hosts that find each other by the names which Kubernetes and Docker give
 // them: they form a cluster, and a message crosses it.
 func TestManifestsRun(t *testing.T) {
 	for _, program := range []string{"ip", "nsenter", "mosquitto_sub", "mosquitto_pub"} {
@@ -56,6 +56,20 @@ func TestManifestsRun(t *testing.T) {
 	}
 	t.Run("kubernetes", func(t *testing.T) { runNodes(t, bin, pods, set.Spec.ServiceName) })
 	t.Run("compose", func(t *testing.T) { runNodes(t, bin, services, "") })
+	t.Run("two servers", func(t *testing.T) {
+		nodes := map[string]map[string]string{}
+		t.Setenv("SEEDS", "lacewing@n1,lacewing@n2,lacewing@n3")
+		for host, service := range map[string]string{"n1": "server", "n2": "tiebreaker", "n3": "server"} {
+			t.Setenv("THIS_HOST", host)
+			var p project
+			testkit.Must(t, strict(t, "compose", "compose/two-servers.yaml", &p))
+			if image := p.Services[service].Image; image != readImage(t).tag {
+				t.Errorf("%s has the image %s", service, image)
+			}
+			nodes[host] = p.Services[service].Environment
+		}
+		runNodes(t, bin, nodes, "")
+	})
 }
 
 // runNodes runs nodes with variables, by host name. all is a name that leads to every one of them.
@@ -112,6 +126,9 @@ func runNodes(t *testing.T, bin string, nodes map[string]map[string]string, all 
 			out, err := exec.Command(bin, "ctl", "--data-dir", filepath.Join(c.root, "data"), "cluster", "status").CombinedOutput()
 			if err != nil || strings.Count(string(out), " up") != len(list)-1 {
 				return fmt.Errorf("%s does not see all members up: %s", c.name, out)
+			}
+			if out, err := exec.Command(bin, "ctl", "--data-dir", filepath.Join(c.root, "data"), "health").CombinedOutput(); err != nil {
+				return fmt.Errorf("%s fails its health check: %s", c.name, out)
 			}
 		}
 		return nil

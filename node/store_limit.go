@@ -66,17 +66,16 @@ func firstStoreLimit(last, share int64, c storeContent) int64 {
 	return nextStoreLimit(last, share, c)
 }
 
-// diskSpace returns the free space and the size of the store's file system. Both are 0 if they are unknown.
+// diskSpace returns the free space and the size of the data directory's file system, which has the copies of other nodes' stores. Both are
+// 0 if they are unknown. A store on a smaller disk of its own keeps its limit, and rejects messages when that disk is full.
 func (n *Node) diskSpace() (free, size int64) {
 	files := n.fs
 	if files == nil {
 		files = store.SystemFS()
 	}
 	if files, ok := files.(store.SpaceFS); ok {
-		for _, dir := range []string{n.data.file(StoreDir), n.data.path} { // the first can be a disk of its own, or not exist yet
-			if free, size, err := files.Space(dir); err == nil {
-				return free, size
-			}
+		if free, size, err := files.Space(n.data.path); err == nil {
+			return free, size
 		}
 	}
 	return 0, 0

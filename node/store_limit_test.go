@@ -5,6 +5,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -27,6 +28,25 @@ func TestStoreLimitAtStart(t *testing.T) {
 		if got := firstStoreLimit(c.last<<20, c.share<<20, content); got != c.want<<20 {
 			t.Errorf("%s: got %d MB, want %d MB", c.name, got>>20, c.want)
 		}
+	}
+}
+
+// disks is a file system on which each directory is on a disk of the given size.
+type disks struct {
+	store.FS
+	sizes map[string]int64
+}
+
+func (d disks) Space(dir string) (free, size int64, err error) {
+	return d.sizes[dir], d.sizes[dir], nil
+}
+
+// A lower limit than that of earlier releases would drop queued messages at the upgrade.
+func TestStoreOnASmallDiskOfItsOwnKeepsItsLimit(t *testing.T) {
+	n := &Node{data: dataDir{t.TempDir()}}
+	n.fs = disks{sizes: map[string]int64{n.data.path: 250 << 30, n.data.file(StoreDir): 2 << 30}}
+	if _, size := n.diskSpace(); size != 250<<30 {
+		t.Errorf("the limit follows a disk of %d GB, want that of the data directory", size>>30)
 	}
 }
 

@@ -54,6 +54,7 @@ func TestRulesOfEMQX6(t *testing.T) {
 		{mode: "6", rules: own, want: "dev/u/1 !dev/#"},
 		{mode: "5", rules: own, want: "dev/u/1 dev/#"},
 		{mode: "6", rules: `{deny, {security_profile, hardened}}. ` + shipped, want: "dev/# $thing/a !#"},
+		{mode: "6", rules: own + shipped, variables: "LACEWING_COMPAT__ACCEPT_LOSSES=rule_3_of_acl.conf", want: "dev/u/1 !dev/#"},
 		{mode: "6", rules: shipped, variables: "EMQX_SECURITY_PROFILE=hardened LACEWING_COMPAT__ACCEPT_LOSSES=EMQX_SECURITY_PROFILE", want: "!dev/#"},
 	} {
 		c := newContainer(t, keys{"etc/acl.conf": tc.rules}, strings.Fields(tc.variables)...)

@@ -187,13 +187,15 @@ func (v *reader5) writeFileRules(ctx context.Context, out *strings.Builder, sour
 		if parts, _ := t.(term.Tuple); len(parts) == 2 {
 			rule.action, rule.topics = atomAll, atomAll
 		}
+		name := fmt.Sprint("rule ", i+1, " of ", file)
 		if profile := field(rule.who, 1); field(rule.who, 0) == "security_profile" && (profile == legacyProfile || profile == "hardened") {
 			if profile != v.profile() {
 				continue // it matches no client
 			}
-			rule.who = atomAll
+			if v.start == nil || !v.start.acceptsLoss(name) { // release 0.9.0 has started only without the rule
+				rule.who = atomAll
+			}
 		}
-		name := fmt.Sprint("rule ", i+1, " of ", file)
 		v.writeRule(out, file, name, rule)
 		if v.start != nil && rule.hasEarlierPlaceholder() { // the same file may have protected a node of an earlier release
 			v.list(inventory.Rules, name, missing("EMQX 5 takes %c and %u literally, so these rules would not match a client's own topics",

@@ -420,7 +420,7 @@ func (s *start) readDatabase(v *reader5, dir string) {
 	}
 	if err != nil {
 		s.Unreadable = fmt.Errorf("the database of EMQX in %s cannot be read: %w", dir, err)
-		if slices.Contains(s.own.List(config.AcceptLossesKey), "database") {
+		if s.acceptsLoss("database") {
 			s.Notices, s.Unreadable = append(s.Notices, "accepted loss of database: "+s.Unreadable.Error()), nil
 		}
 		return
@@ -538,6 +538,16 @@ func (s *start) hasEmptyValue(key string) bool {
 
 var notInLossName = lazyregexp.New(`[^\w.:@/-]+`)
 
+// lossID returns how compat.accept_losses names a setting.
+func lossID(name string) string {
+	return strings.Trim(notInLossName().ReplaceAllString(name, "_"), "_")
+}
+
+// acceptsLoss reports whether the operator lets the node start without a setting.
+func (s *start) acceptsLoss(name string) bool {
+	return slices.Contains(s.own.List(config.AcceptLossesKey), lossID(name))
+}
+
 // collectRows turns the rows that say that something is missing or open into faults, unless the operator has accepted them, and the
 // other differences into notices.
 func (s *start) collectRows(v *reader5) {
@@ -554,11 +564,11 @@ func (s *start) collectRows(v *reader5) {
 		switch {
 		case row.Missing || row.Open:
 			for _, name := range names {
-				id := strings.Trim(notInLossName().ReplaceAllString(name, "_"), "_")
+				id := lossID(name)
 				if s.hasEmptyValue(name) { // accepting the loss would not help
 					continue
 				}
-				if slices.Contains(accepted, id) {
+				if s.acceptsLoss(name) {
 					s.Notices = append(s.Notices, printable("accepted loss of "+id+": "+row.Why))
 				} else {
 					s.fault(v.sourceOf(name), printable(name), printable(advice))

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -66,6 +67,9 @@ func (w *world) mayHaveLostData() (may bool) {
 func (m *machine) checkNode(n *node.Node) {
 	m.checkPlannedAlarms(n)
 	m.checkTransfers(n)
+	if _, clients := n.Engine().Clients(0, 0); n.IsTiebreaker() && clients > 0 {
+		m.w.t.Errorf("the tiebreaker %s has %d clients", m, clients)
+	}
 }
 
 // checkTransfers requires that the moves from a node have stayed within their budget. The last session that is admitted, and the
@@ -98,6 +102,11 @@ func (w *world) checkSettled(m *machine) error {
 	for command, want := range map[[2]string]bool{{"tenants", tenant}: w.hasTenant, {"streams", stream}: w.recordedSince < never} {
 		if out, err := m.ctl(command[0], "list"); err != nil || strings.Contains(out, command[1]) != want {
 			return fmt.Errorf("the %s are %q (%v)", command[0], out, err)
+		}
+	}
+	if n := m.Process.Node.Load(); m.isTiebreaker.Load() {
+		if id := n.Store().NodeID(); n.Store().View().Liveness().Tiebreaker != id || n.Store().Leads() || n.Engine().GuestStatus().Sessions > 0 {
+			return errors.New("the tiebreaker still does the work of a server")
 		}
 	}
 	return m.CheckReady()

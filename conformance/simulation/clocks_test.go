@@ -74,7 +74,7 @@ func TestWrongClockDeletesNothingEarly(t *testing.T) {
 func TestCorrectedClockOfTwoNodesIsNoDowntime(t *testing.T) {
 	for _, stopped := range []string{"the wrong node", "both nodes"} {
 		t.Run(stopped, func(t *testing.T) {
-			runNodes(t, 1, 2, map[string]string{"cluster.start_wait": "5s", "cluster.handover_timeout": "0"}, func(w *world) {
+			runNodes(t, 1, mix{nodes: 2, settings: map[string]string{"cluster.start_wait": "5s", "cluster.handover_timeout": "0"}}, func(w *world) {
 				wrong, right := w.members[0], w.members[1]
 				wrong.Stop()
 				wrong.ClockOffset = -2 * time.Hour

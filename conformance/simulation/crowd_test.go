@@ -36,7 +36,7 @@ func (ds *devices) addCrowd() {
 		}
 		ds.crowd = append(ds.crowd, d)
 	}
-	for i, m := range ds.w.members {
+	for i, m := range ds.w.servers() {
 		d := ds.newDevice(fmt.Sprint("witness", i), 0)
 		d.pinnedTo = m
 		ds.witnesses = append(ds.witnesses, d)
@@ -48,9 +48,9 @@ func (ds *devices) addCrowd() {
 // without a quorum keeps them.
 func (ds *devices) addBystanders() {
 	w := ds.w
-	for _, m := range w.members {
+	for _, m := range w.servers() {
 		d := ds.newDevice(fmt.Sprint("bystander", ds.count), 0)
-		d.nextNode = pick(w.random, without(w.members, m))
+		d.nextNode = pick(w.random, without(w.servers(), m))
 		if w.random.IntN(2) == 0 {
 			w.history.update(func() { ds.bystanders = append(ds.bystanders, d) })
 		}

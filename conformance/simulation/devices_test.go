@@ -63,7 +63,7 @@ func (w *world) startDevices(x mix) {
 			d.subscribe("", commandPrefix(i), 1, nil)
 		}
 	})
-	ds.visit(w.members[0], 0, func(d *device) {
+	ds.visit(w.servers()[0], 0, func(d *device) {
 		for i := range ds.fleet {
 			d.publish(message{topic: "settings/" + commandPrefix(i), qos: 1, retain: true})
 		}
@@ -148,7 +148,7 @@ func (ds *devices) addConsumer(id string, actions []action, subscribe action) {
 	d := ds.newDevice(id, longExpiry)
 	d.actions = actions
 	ds.w.await(id+" subscribes", func() error {
-		d.connect(pick(d.random, ds.w.members))
+		d.connect(pick(d.random, ds.w.servers()))
 		return d.complete(subscribe)
 	})
 	ds.run(d, 6*ds.pace)
@@ -319,6 +319,9 @@ func (ds *devices) checkServes(m *machine) error {
 
 // probe uses a node that reports that it is ready: it sends commands to the fleet, and reads the retained messages.
 func (ds *devices) probe(m *machine) {
+	if m.isTiebreaker.Load() {
+		return
+	}
 	ds.visit(m, 0, func(d *device) {
 		d.session.isProbe = true
 		for i := 0; i < ds.fleet; i += 10 {

@@ -298,7 +298,7 @@ func (w *world) crashAfterLeave(m *machine) {
 // crashUntilServed crashes a node without asking, and starts it again only when all others serve persistent clients.
 func (w *world) crashUntilServed(m *machine) {
 	restart := w.crash(m)
-	for _, other := range without(w.members, m) {
+	for _, other := range without(w.servers(), m) {
 		w.await(other.String()+" serves without "+m.String(), func() error { return w.devices.checkServes(other) })
 	}
 	restart()

@@ -3,6 +3,7 @@ package simulation
 import (
 	"encoding/json"
 	"io"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -21,12 +22,13 @@ const (
 // A machine adds what the operator and the load balancer know about a host.
 type machine struct {
 	*simcluster.Machine
-	w       *world
-	manual  bool        // the node has no seeds, and joins on the operator's command
-	wasSlow atomic.Bool // its bandwidth has been limited
-	frozen  atomic.Bool // see world.freeze
-	healthy atomic.Bool // the last health check has succeeded
-	listed  atomic.Bool // the load balancer knows the machine
+	w            *world
+	manual       bool        // the node has no seeds, and joins on the operator's command
+	isTiebreaker atomic.Bool // from its next start on
+	wasSlow      atomic.Bool // its bandwidth has been limited
+	frozen       atomic.Bool // see world.freeze
+	healthy      atomic.Bool // the last health check has succeeded
+	listed       atomic.Bool // the load balancer knows the machine
 }
 
 // start launches the node, and does not wait for it.
@@ -42,10 +44,37 @@ func (m *machine) start() {
 	if m.manual {
 		settings["cluster.discovery"], settings["cluster.static.seeds"] = "manual", ""
 	}
+	if m.isTiebreaker.Load() {
+		settings["cluster.role"] = "tiebreaker"
+	}
 	if *logLevel != "" {
 		settings["log.level"] = *logLevel
 	}
 	m.Start(node.Options{Settings: settings, Output: &m.w.log, Plugins: []plugins.Descriptor{describeConnector(m)}})
+}
+
+// setRole takes effect at the next start. The load balancer lists only servers.
+func (m *machine) setRole(isTiebreaker bool) {
+	m.isTiebreaker.Store(isTiebreaker)
+	m.listed.Store(!isTiebreaker)
+}
+
+// CheckReady is the health check of a server, or that of a tiebreaker.
+func (m *machine) CheckReady() error {
+	if !m.isTiebreaker.Load() {
+		return m.Machine.CheckReady()
+	}
+	if err := m.Machine.CheckReady(); err == nil {
+		m.w.t.Errorf("the tiebreaker %s asks for clients", m)
+	} else if !strings.Contains(err.Error(), "tiebreaker") {
+		return err
+	}
+	return nil
+}
+
+// servers returns the members that serve clients.
+func (w *world) servers() []*machine {
+	return slices.DeleteFunc(slices.Clone(w.members), func(m *machine) bool { return m.isTiebreaker.Load() })
 }
 
 func (m *machine) kill() { m.w.kill(m) }

@@ -11,8 +11,9 @@ const queueLimit = "zone.external.max_mqueue_len"
 
 // A mix is what can happen in a scenario.
 type mix struct {
-	settings map[string]string // of all nodes
-	nodes    int               // at the start; 0 means three
+	settings      map[string]string // of all nodes
+	nodes         int               // at the start; 0 means three
+	hasTiebreaker bool              // one of them is
 
 	devices                         int
 	fleet                           int           // subscriptions and retained messages with long topics
@@ -106,6 +107,10 @@ func drawMix(seed uint64) mix {
 	}
 	if x.padding > 0 || oneIn(3) {
 		x.broadcasts = 3
+	}
+	x.hasTiebreaker = (seed/8%3 == 2 || *alwaysTiebreaker) && x.nodes != 2
+	if x.hasTiebreaker && seed%8 == 7 {
+		x.steps = append(x.steps, (*world).changeRole, (*world).changeRole)
 	}
 	return x
 }

@@ -3,6 +3,7 @@ package simulation
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -117,6 +118,20 @@ func (w *world) restart(m *machine) {
 	w.bringUp(m)
 }
 
+// changeRole makes the tiebreaker a server, or m the tiebreaker if there is none. The operator does not drain m first.
+func (w *world) changeRole(m *machine) {
+	if i := slices.IndexFunc(w.members, func(m *machine) bool { return m.isTiebreaker.Load() }); i >= 0 {
+		m = w.members[i]
+	}
+	w.awaitSafeToStop(m)
+	defer w.disturb(planned, m)()
+	w.note("stop %s, to change its role", m)
+	w.devices.stirCrowd()
+	m.Stop()
+	m.setRole(!m.isTiebreaker.Load())
+	w.bringUp(m)
+}
+
 // resize adds a node, or removes m.
 func (w *world) resize(m *machine) {
 	if len(w.members) > minNodes && (len(w.members) == maxNodes || w.random.IntN(3) > 0) {
@@ -195,7 +210,7 @@ func (w *world) changeTenant(m *machine) {
 	case !w.hasTenant:
 		w.command(m, "tenants", "add", tenant)
 		w.hasTenant = true
-		for i, m := range w.members {
+		for i, m := range w.servers() {
 			w.await(m.String()+" accepts the tenant's device", func() error { return w.visitAsTenant(m, fmt.Sprint("pump", i)) })
 		}
 	case w.random.IntN(3) == 0:

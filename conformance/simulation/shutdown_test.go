@@ -68,7 +68,7 @@ func TestCleanStartsDuringShutdown(t *testing.T) {
 
 // Another node adopts the journal of a node that has left, and sends again whatever that journal still has for other nodes.
 func TestLeaveRepeatsNoMessage(t *testing.T) {
-	runNodes(t, 1, 4, nil, func(w *world) {
+	runNodes(t, 1, mix{nodes: 4}, func(w *world) {
 		leaving := w.members[3]
 		s, p := w.connect(w.members[0], "s", true), w.connect(leaving, "p", true)
 		s.subscribe("t", 1)

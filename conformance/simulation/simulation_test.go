@@ -14,6 +14,8 @@ import (
 var (
 	firstSeed = flag.Uint64("seed", 1, "seed of the first random scenario")
 	scenarios = flag.Uint64("scenarios", 0, "number of random scenarios")
+
+	alwaysTiebreaker = flag.Bool("tiebreaker", false, "give every random scenario of three nodes a tiebreaker")
 )
 
 func TestMain(m *testing.M) {

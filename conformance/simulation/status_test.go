@@ -69,7 +69,7 @@ func (w *world) sendAndClose(m *machine, packets ...packet.Packet) {
 
 // The old wills are published when the crashed node returns, so the devices have to announce themselves after that.
 func TestStatusAfterOneOfTwoNodesCrashed(t *testing.T) {
-	runNodes(t, 1, 2, nil, func(w *world) {
+	runNodes(t, 1, mix{nodes: 2}, func(w *world) {
 		const n = 20
 		w.awaitSettled()
 		time.Sleep(spreadTime)

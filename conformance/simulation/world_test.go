@@ -77,7 +77,7 @@ func simulate(t *testing.T, seed uint64, script func(*world)) {
 
 // simulateWith is simulate with another mix.
 func simulateWith(t *testing.T, seed uint64, x mix, script func(*world)) {
-	runNodes(t, seed, cmp.Or(x.nodes, 3), x.settings, func(w *world) {
+	runNodes(t, seed, x, func(w *world) {
 		w.awaitSettled()
 		w.history.update(func() { clear(w.history.unready) })
 		w.startDevices(x)
@@ -99,11 +99,12 @@ func simulateWith(t *testing.T, seed uint64, x mix, script func(*world)) {
 
 // runCluster forms a cluster of three nodes that have the given settings and no clients, and runs a script.
 func runCluster(t *testing.T, seed uint64, settings map[string]string, script func(*world)) {
-	runNodes(t, seed, 3, settings, script)
+	runNodes(t, seed, mix{settings: settings}, script)
 }
 
-// runNodes is runCluster with another number of nodes.
-func runNodes(t *testing.T, seed uint64, nodes int, settings map[string]string, script func(*world)) {
+// runNodes is runCluster with the nodes and settings of a mix.
+func runNodes(t *testing.T, seed uint64, x mix, script func(*world)) {
+	nodes, settings := cmp.Or(x.nodes, 3), x.settings
 	simcluster.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		w := &world{Site: simcluster.NewSite(t, seed), t: t, ctx: ctx, random: rand.New(rand.NewPCG(seed, 0)), tenantSessions: map[string]bool{}}
@@ -119,6 +120,9 @@ func runNodes(t *testing.T, seed uint64, nodes int, settings map[string]string, 
 		defer w.shutDown(cancel)
 		for range nodes {
 			w.members = append(w.members, w.newMachine())
+		}
+		if x.hasTiebreaker {
+			pick(w.random, w.members).setRole(true)
 		}
 		for _, m := range w.members {
 			m.start()
@@ -211,7 +215,7 @@ func (w *world) newMachine() *machine {
 	w.background.Go(func() {
 		var endAside func()
 		for periodic.Sleep(w.ctx, time.Second) {
-			err := m.CheckReady()
+			err := m.Machine.CheckReady()
 			m.healthy.Store(m.listed.Load() && err == nil)
 			if endAside == nil && err != nil && strings.Contains(err.Error(), "stepped aside") {
 				w.record("%s has stepped aside", m)

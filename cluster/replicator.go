@@ -41,6 +41,8 @@ type ReplicatorOptions struct {
 	Store store.Options // of the node's own journal
 	// LeadTimeout is how long the start waits for a quorum of the own journal's copies.
 	LeadTimeout time.Duration
+	// MaxUnwritten is passed to package replica, and may be 0.
+	MaxUnwritten int64
 	// HasRoom reports whether the node has the given number of bytes of memory to spare.
 	HasRoom func(bytes int64) bool
 	// HomeBytes estimates the memory that another node needs to adopt the home of this node's engine, or of one of its guests. It is not
@@ -99,6 +101,7 @@ func (c *Cluster) OpenReplicator(ctx context.Context, o ReplicatorOptions) (*Rep
 	r.copies, err = replica.Open(replica.Options{
 		Node: c.self, Dir: filepath.Join(c.o.Dir, copiesDir), Store: o.Store, Dial: r.dial, Heartbeat: c.o.Heartbeat / 2, Logger: c.log,
 		Changed: func() { wake(r.wake) }, Unusable: r.noteUnusable, Flawed: r.noteFlaw, HoldLimit: c.holdLimit, RoundTrip: c.leastRoundTrip,
+		HandsOver: c.o.Tiebreaker, MaxUnwritten: o.MaxUnwritten,
 	})
 	if err != nil {
 		return nil, err

@@ -201,6 +201,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	}
 	n.memoryLimit.Configured = n.Config().Bytes("node.memory_limit")
 	memoryLimit := n.memoryLimit.Apply()
+	n.startMemory = memoryLimit
 	n.mgmt.nodeAPI = n.newNodeAPI()
 	existed := n.data.hasMetadata()
 	n.replacement.isNew = !existed
@@ -228,7 +229,6 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := n.openJournal(ctx, cfg, storeOptions); err != nil {
 		return err
 	}
-	n.startMemory = memoryLimit
 	n.queueMemory = n.queueMemoryBytes(cfg, memoryLimit)
 	if err := n.startEngine(ctx, memoryLimit); err != nil {
 		return err

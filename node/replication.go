@@ -45,7 +45,7 @@ func (n *Node) openReplicator(ctx context.Context, o store.Options) (err error) 
 	timeout := n.Config().Duration("cluster.start_wait")
 	n.supervisor.Extend(timeout + host.ExtendBy)
 	n.replicator, err = n.cluster.OpenReplicator(ctx, cluster.ReplicatorOptions{
-		Store: o, LeadTimeout: timeout,
+		Store: o, LeadTimeout: timeout, MaxUnwritten: n.maxUnwritten(),
 		HasRoom: func(bytes int64) bool { return bytes < n.memory.Room() }, HomeBytes: n.homeBytes, Capacity: n.capacity,
 		Restart: func(reason error) {
 			n.restarting.Store(true)

@@ -140,7 +140,8 @@ func (g *group) receiveClaim(from uint64, c claim) {
 	if j := g.journal; j != nil && j.cause == nil {
 		return
 	}
-	if g.leaderAlive() && (g.leader != from || c.Term < g.state.Term) {
+	isVacant := g.n.o.HandsOver && g.leaderAlive() && g.peerOf(g.leader).flags&flagHosted == 0 && c.Term >= g.state.Term
+	if g.leaderAlive() && !isVacant && (g.leader != from || c.Term < g.state.Term) {
 		return // the claim is out of date
 	}
 	g.claimant, g.claimedAt = from, g.now

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -493,7 +494,7 @@ func (g *group) applyControl(e store.Entry, c control) {
 
 // writable reports whether the log can take more entries.
 func (g *group) writable() bool {
-	return !g.failing() && g.log.Staged()-g.log.Written() < maxUnwritten
+	return !g.failing() && int64(g.log.Staged()-g.log.Written()) < min(cmp.Or(g.n.o.MaxUnwritten, maxUnwritten), maxUnwritten)
 }
 
 // failing reports whether the log's writes fail.

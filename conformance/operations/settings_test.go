@@ -26,7 +26,7 @@ func startAlone(cl *clustertest.Cluster, nodes ...*clustertest.Node) {
 	for _, n := range nodes {
 		n.Set("cluster.discovery=manual", "cluster.static.seeds=", "cluster.start_wait=10s")
 		cl.Start(n)
-		n.AwaitProbe("/readyz", "ok")
+		n.AwaitStarted()
 	}
 }
 

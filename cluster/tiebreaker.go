@@ -79,7 +79,10 @@ func (c *Cluster) hasVacated() bool {
 	if own == nil {
 		return false
 	}
-	if s := own.o.Engine.GuestStatus(); s.Sessions+s.Moves+s.Connections+s.Delayed == 0 {
+	s := own.o.Engine.GuestStatus()
+	// After an ordinary restart, its links may hold markers for a server that is down.
+	isFlushed := s.Messages == 0 || c.store.Load().View().Liveness().Tiebreaker == c.self
+	if isFlushed && s.Sessions+s.Moves+s.Connections+s.Delayed == 0 {
 		c.vacated.Store(true)
 	}
 	return c.vacated.Load()

@@ -141,10 +141,10 @@ const slowBacklog = int64(250 * time.Millisecond)
 // have all reached the links.
 func (s *Session) isLinkPast(clientID string, epoch, entered uint64) (past bool) {
 	e := s.e
-	peer := strings.TrimPrefix(s.clientID, LinkPrefix)
-	if e.links.routes.IsSpare(peer) { // it has no subscriber that could see the order
+	if s.isSpareLink() { // that node has no subscriber to see the order
 		return true
 	}
+	peer := strings.TrimPrefix(s.clientID, LinkPrefix)
 	awaited := e.links.routes.IsAwaited(peer)
 	// A QoS 0 message leaves no trace once it has been sent, and neither does a will that a guest hands over.
 	x := e.homes.trails.get(clientID)

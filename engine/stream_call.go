@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 	"time"
 
@@ -203,7 +204,7 @@ func (t *streamTable) askPeers(ctx context.Context, r *streamRequest) iter.Seq2[
 			answer streamAnswer
 			err    error
 		}
-		links := t.e.links.sessions()
+		links := slices.DeleteFunc(t.e.links.sessions(), (*Session).isSpareLink) // such a node has no streams
 		results := make(chan result, len(links))
 		for _, l := range links {
 			started := t.e.workers.start(func() {

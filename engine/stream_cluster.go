@@ -96,7 +96,8 @@ func (t *streamTable) createClaimed(ctx context.Context, h Homes, name string) e
 
 // noteLinkLoss handles the end of a link's connection, or with anyQoS, of its session l.
 func (t *streamTable) noteLinkLoss(l *Session, lost lossKind) {
-	if !l.link.idle.Load() && !l.link.guest.Load() && !t.e.closing.Load() { // after a shutdown, the restore marks the gap
+	hasPublishers := !l.link.idle.Load() && !l.link.guest.Load() && !l.isSpareLink()
+	if hasPublishers && !t.e.closing.Load() { // after a shutdown, the restore marks the gap
 		t.markGaps(lost, "the link to another node was lost")
 	}
 }

@@ -131,6 +131,7 @@ func (r *Registry) grant(v *homeView, from string, c Claim) Grant {
 		delete(sh.claims, c.ClientID)
 	}
 	e, known := sh.entries[c.ClientID]
+	known = known && e.home.Value().node != v.tiebreaker // a report can be older than the change of its role
 	lost := known && !v.isUp(e.home)
 	w := sh.wills[c.ClientID]
 	isWillDue := w != nil && w.at <= r.instant()

@@ -35,11 +35,14 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 	c.scheduleDueWills()
 	handOff = c.relocateEntries(handOff)
 	handOff = c.relocateWills(handOff)
+	if v.tiebreaker != "" { // it has no sessions, and no pull would say so; the wills of its entries are scheduled by now
+		lostTrack = sh.forget(func(node string) bool { return node == v.tiebreaker }) || lostTrack
+	}
 	c.choosePulls(members)
-	delete(sh.unsure, v.tiebreaker)
 	if lostTrack {
 		r.search(v, n)
 	}
+	delete(sh.unsure, v.tiebreaker)
 	return handOff
 }
 

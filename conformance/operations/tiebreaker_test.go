@@ -441,3 +441,20 @@ func TestTiebreakerConnectsToNoSink(t *testing.T) {
 		}
 	})
 }
+
+func TestStreamsDoWithoutTheTiebreaker(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl, first, second, tiebreaker := startPairAndTiebreaker(t)
+		first.MustCtl("streams", "add", "before", "before/#", "--max-size", "1MB")
+		cl.Site.SetPaths(tiebreaker.Machine, simnet.Path{Cut: true})
+		first.MustCtl("streams", "add", "after", "after/#", "--max-size", "1MB")
+		first.AwaitHomeCount(2)
+		for _, n := range []*clustertest.Node{first, second} {
+			for _, s := range n.Running().Engine().Streams().Local() {
+				if len(s.Gaps) > 0 {
+					t.Errorf("the stream %s has the gaps %v", s.Name, s.Gaps)
+				}
+			}
+		}
+	})
+}

@@ -101,6 +101,17 @@ func TestOrderOfFileAndDatabase(t *testing.T) {
 	c.wantAccess("other")
 }
 
+func TestFileThatDeniesAllBeforeTheDatabaseIsReported(t *testing.T) {
+	const conf = nodeSection + "authorization {no_match = deny, sources = [{type = file}, {type = built_in_database}]}"
+	for rules, want := range map[string]bool{`{deny, all}.`: true, `{deny, all, all, ["a"]}.`: false} {
+		cfg, err := newContainer(t, keys{mainFile: conf, "etc/acl.conf": rules}).load()
+		testkit.Must(t, err)
+		if notices := strings.Join(cfg.Notices(), "\n"); strings.Contains(notices, "built_in_database allow nothing") != want {
+			t.Errorf("%s: got the notices %q", rules, notices)
+		}
+	}
+}
+
 func TestWildcardsAndDollarTopics(t *testing.T) {
 	t.Parallel()
 	const rules = `{deny, all, subscribe, ["+/secret"]}. {allow, all, subscribe, ["+/status/#", "$thing/${username}/#"]}. {deny, all}.`

@@ -124,6 +124,11 @@ func (v *reader5) reviewSources(settings object, sources []object) {
 		v.start.Lists = config.DatabaseOmitted
 	case file >= 0 && file < database:
 		v.start.Lists = config.DatabaseAfterFile
+		if strings.Contains(v.Rules, denyAll) {
+			v.list(inventory.Settings, "authorization.sources", changed("the rules of built_in_database allow nothing, as in EMQX, because the file before it ends by denying everything",
+				"remove the file's last rule and set authorization.no_match to deny, or put built_in_database first"))
+			return
+		}
 		v.list(inventory.Settings, "authorization.sources", changed("a deny rule of built_in_database also applies to a request that the file before it allows, unlike in EMQX",
 			"put an allow rule for that request before the stored deny rule"))
 	}

@@ -350,7 +350,7 @@ func (r *Replicator) serveGuest(ctx context.Context, h *hosted, row raftstore.Ho
 			steps.note(adoptionMoves, "remaining", status.Sessions)
 		}
 		var err error
-		if row.Retired = row.Retired || status.Done; row.Retired {
+		if row.Retired = row.Retired || status.Done && r.mayRetire(); row.Retired {
 			stored.Retired = true
 			if err = r.s.PutHome(ctx, stored); err == nil {
 				return nil

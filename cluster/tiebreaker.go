@@ -79,14 +79,23 @@ func (c *Cluster) hasVacated() bool {
 	if own == nil {
 		return false
 	}
-	s := own.o.Engine.GuestStatus()
 	// After an ordinary restart, its links may hold markers for a server that is down.
-	isFlushed := s.Messages == 0 || c.store.Load().View().Liveness().Tiebreaker == c.self
-	if isFlushed && s.Sessions+s.Moves+s.Connections+s.Delayed == 0 {
+	withLinks := c.store.Load().View().Liveness().Tiebreaker != c.self
+	if isEmpty(own.o.Engine, withLinks) {
 		c.vacated.Store(true)
 	}
 	return c.vacated.Load()
 }
+
+// isEmpty reports whether an engine has no sessions and nothing to publish, and optionally no messages on its links.
+func isEmpty(e *engine.Engine, withLinks bool) bool {
+	s := e.GuestStatus()
+	return s.Sessions+s.Moves+s.Connections+s.Delayed == 0 && (!withLinks || s.Messages == 0)
+}
+
+// mayRetire reports whether this node may retire a guest that is done. A tiebreaker is spare afterward, so it must have passed on what
+// the guest has left.
+func (r *Replicator) mayRetire() bool { return !r.c.o.Tiebreaker || isEmpty(r.own.home.o.Engine, true) }
 
 // Vacate passes a tiebreaker's sessions and delayed messages to the servers, until ctx ends. It has sessions only if it was a server
 // before, and gets delayed messages from its guests.

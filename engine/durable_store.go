@@ -190,7 +190,7 @@ type StoredArrival struct {
 	Base         uint64   // upper bound on the sequence numbers of deliveries begun at the old home
 	Sure         bool     // the old home has committed the move
 	Marked, Done uint64   // nodes that now send directly; nodes with nothing left to forward by the old home
-	Later        uint64   // nodes whose cut for the previous move must arrive first; those in Marked hold nothing back
+	Later        uint64   // nodes whose cut for the previous move must arrive first
 	Open         uint64   // direct deliveries up to this sequence number are no longer held back
 	Free         bool     // nothing is held back, because the old home is down or silent
 }

@@ -110,7 +110,7 @@ func (l *links) tickWaits(now int64) {
 
 // isSpareLink reports whether the link session s leads to the node in ClusterView.Spare.
 func (s *Session) isSpareLink() bool {
-	return s.e.links.routes.IsSpare(strings.TrimPrefix(s.clientID, LinkPrefix))
+	return s.e.links.routes.Spare() == strings.TrimPrefix(s.clientID, LinkPrefix)
 }
 
 // connOfPeer returns the newest of conns that leads to a peer, or nil. An older one is about to be closed.

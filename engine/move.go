@@ -156,20 +156,18 @@ func (o *nodeSet) all() uint64 { return 1<<len(o.nodes) - 1 }
 type arrival struct {
 	size int64 // see MoveState.Size; immutable
 	nodeSet
-	from      string        // node ID of the old home
-	token     string        // identifies the move
-	fence     Fence         // of the claim that started the move
-	base      uint64        // direct deliveries have greater sequence numbers, forwarded ones do not
-	version   uint64        // the route version that includes the session's subscriptions
-	restored  bool          // the arrival was loaded from the store
-	ofStream  bool          // the session is a stream
-	committed atomic.Bool   // the old home has confirmed the move
-	changed   atomic.Bool   // the subscriptions may differ from the stub's; see move_subscribe.go
-	direct    atomic.Uint64 // nodes whose marker has arrived; changed with Session.mu held
-	drained   atomic.Uint64 // nodes for which NodeDone has arrived; changed with Session.mu held
-	// deferredCuts has the nodes that still owe their cut of the previous move. A node that is in direct too was spare at its cut, and
-	// holds nothing back; see noteDirect. It is changed with Session.mu held.
-	deferredCuts atomic.Uint64
+	from         string        // node ID of the old home
+	token        string        // identifies the move
+	fence        Fence         // of the claim that started the move
+	base         uint64        // direct deliveries have greater sequence numbers, forwarded ones do not
+	version      uint64        // the route version that includes the session's subscriptions
+	restored     bool          // the arrival was loaded from the store
+	ofStream     bool          // the session is a stream
+	committed    atomic.Bool   // the old home has confirmed the move
+	changed      atomic.Bool   // the subscriptions may differ from the stub's; see move_subscribe.go
+	direct       atomic.Uint64 // nodes whose marker has arrived; changed with Session.mu held
+	drained      atomic.Uint64 // nodes for which NodeDone has arrived; changed with Session.mu held
+	deferredCuts atomic.Uint64 // nodes that still owe their cut of the previous move; changed with Session.mu held
 
 	// Guarded by Session.mu.
 	ready            uint64      // nodes for which NodeReady or NodeDone has arrived
@@ -193,7 +191,7 @@ func (a *arrival) blocked() bool {
 	if a.ofStream {
 		return a.drained.Load() != a.all()
 	}
-	return !a.orderAbandoned && a.direct.Load()&^a.drained.Load()&^a.deferredCuts.Load() != 0
+	return !a.orderAbandoned && a.direct.Load()&^a.drained.Load() != 0
 }
 
 // lastOldSeq returns the last sequence number that the old home reported in BeginMove.
@@ -394,6 +392,9 @@ func (m *moves) tick(now int64) {
 	m.sweepShared(now)
 	m.ownBudget.tick(now)
 	list := m.arrivals()
+	if spare := e.links.routes.Spare(); spare != "" {
+		m.skipCuts(spare, list)
+	}
 	if len(list) == 0 {
 		return
 	}
@@ -453,6 +454,23 @@ func (m *moves) tick(now int64) {
 		m.resolvedAt = now
 		if !e.workers.start(func() { defer m.resolving.Store(false); m.resolveAll(list) }) {
 			m.resolving.Store(false)
+		}
+	}
+}
+
+// skipCuts completes the moves without the cut of a spare node, which has no messages. Its links may be slow or broken for any time.
+// An arrival waits until its stub has skipped the cut, because nothing else would end that stub.
+func (m *moves) skipCuts(spare string, arrivals []*Session) {
+	b := m.e.borrowBatch()
+	defer b.release()
+	for _, s := range m.allStubs() {
+		if mv := s.moving.Load(); mv != nil && mv.out != nil && mv.out.bitOf(spare)&^mv.out.passed.Load() != 0 {
+			m.noteCutPassed(b, s, mv.out, mv.out.bitOf(spare))
+		}
+	}
+	for _, s := range arrivals {
+		if mv := s.moving.Load(); mv != nil && mv.in != nil && mv.in.bitOf(spare)&mv.in.drained.Load()&^mv.in.direct.Load() != 0 {
+			m.noteDirect(b, s, mv.in.token, spare)
 		}
 	}
 }

@@ -174,9 +174,7 @@ func (a *arrival) noteNodeProgress(r recordEdit, d *linkproto.Transfer) {
 		a.drained.Store(a.drained.Load() | bit)
 	}
 	a.ready |= bit
-	if d.Kind == linkproto.NodeDone || a.direct.Load()&bit == 0 { // NodeReady can be repeated after the cut
-		a.deferredCuts.Store(a.deferredCuts.Load() &^ bit)
-	}
+	a.deferredCuts.Store(a.deferredCuts.Load() &^ bit)
 	r.save()
 	r.b.e.moves.cutsPending.Store(true)
 }
@@ -228,7 +226,6 @@ func (m *moves) handleMarker(b *Batch, tokens, peer string) {
 
 // noteDirect records that peer has switched to the direct path for the arrival of s.
 func (m *moves) noteDirect(b *Batch, s *Session, token, peer string) {
-	isSpare := m.e.links.routes.IsSpare(peer)
 	s.update(b, func(r recordEdit) {
 		if mv := s.moving.Load(); mv != nil && mv.in != nil && mv.in.token == token {
 			// This marker may begin a wait. The deliveries so far were not held back, and the client may have them, so a restore
@@ -236,12 +233,7 @@ func (m *moves) noteDirect(b *Batch, s *Session, token, peer string) {
 			if !mv.in.blocked() {
 				mv.in.open = r.newest()
 			}
-			bit := mv.in.bitOf(peer)
-			// A spare node has no publisher whose order needs protection, and its link to the old home may be slow or broken.
-			if isSpare && (mv.in.direct.Load()|mv.in.drained.Load())&bit == 0 {
-				mv.in.deferredCuts.Store(mv.in.deferredCuts.Load() | bit)
-			}
-			mv.in.direct.Store(mv.in.direct.Load() | bit)
+			mv.in.direct.Store(mv.in.direct.Load() | mv.in.bitOf(peer))
 			r.save()
 		}
 	})

@@ -18,6 +18,8 @@ import (
 
 // fakeCluster is several registries over a network in memory, and the liveness table that all of them see.
 type fakeCluster struct {
+	tiebreaker string // for the next call of mark
+
 	t      testing.TB
 	wills  willCounts
 	rows   sync.Map               // by ID: the raftstore.Home of a replicated home
@@ -162,7 +164,7 @@ func (h *fakeCluster) open(id string, before *fakeNode) *fakeNode {
 func (h *fakeCluster) mark(up ...*fakeNode) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	next := raftstore.Liveness{Epoch: h.liveness.Epoch + 1, Up: map[string]raftstore.Incarnation{}}
+	next := raftstore.Liveness{Epoch: h.liveness.Epoch + 1, Up: map[string]raftstore.Incarnation{}, Tiebreaker: h.tiebreaker}
 	for _, m := range up {
 		l, was := h.liveness.Up[m.id]
 		if !was || l.Boot != m.reg.o.Boot {

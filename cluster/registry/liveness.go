@@ -52,6 +52,7 @@ func (r *Registry) applyLiveness(m raftstore.Liveness) {
 		if v.owner(n) == r.o.Self {
 			sh.doubt(crashed, r.now())
 		}
+		delete(sh.unsure, v.tiebreaker) // it has no sessions
 		sh.epoch = v.epoch
 		sh.mu.Unlock()
 	}

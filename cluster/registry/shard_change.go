@@ -42,7 +42,6 @@ func (r *Registry) updateShard(old, v *homeView, n int, sh *homeShard, removed m
 	if lostTrack {
 		r.search(v, n)
 	}
-	delete(sh.unsure, v.tiebreaker)
 	return handOff
 }
 

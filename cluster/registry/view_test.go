@@ -3,6 +3,7 @@ package registry
 import (
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -25,4 +26,25 @@ func TestTiebreakerIsLastInLine(t *testing.T) {
 			t.Errorf("with the servers %q, owners pull from %v", tc.servers, v.sources)
 		}
 	}
+}
+
+// Nobody pulls from a tiebreaker, so nothing else would end the doubts about a server that has crashed and returned as one.
+func TestNoClaimAwaitsATiebreaker(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		h, n := startThreeNodes(t)
+		ctx := testContext(t)
+		h.rows.Store("a", raftstore.Home{ID: "a", Owner: "a", Copies: []raftstore.Copy{{Node: "a", Voter: true}, {Node: "b", Voter: true}}})
+		known := ownedBy(n[0].reg, "b", "")
+		_, err := n[0].connect(ctx, known, true, nil)
+		testkit.Must(t, err)
+		h.awaitSettled(n...)
+		h.kill(n[0])
+		h.tiebreaker = "a"
+		h.mark(h.open("a", nil), n[1], n[2])
+		for _, id := range []string{known, "new"} {
+			if c, err := n[2].reg.Claim(ctx, id, true); err != nil || c.Holder != "" {
+				t.Errorf("%s: got %+v, %v, want a claim without a holder", id, c, err)
+			}
+		}
+	})
 }

@@ -40,6 +40,7 @@ func TestRollbackWithTiebreaker(t *testing.T) {
 	replace(first, old)
 	awaitShards(true) // all members assign them as the previous release does
 	replace(second, old)
+	first.WantCtl("would serve clients", "cluster", "safe-to-stop")
 
 	// The tiebreaker takes no sessions from a server that does not know its role.
 	first.MustCtl("cluster", "drain")

@@ -268,6 +268,10 @@ func TestServersDoNotWaitForTheTiebreaker(t *testing.T) {
 				}
 				time.Sleep(time.Second) // simulated
 			}
+			for _, n := range []*clustertest.Node{first, second} {
+				wantMetric(t, n, "lacewing_registry_sessions_leaving", "0")
+				wantMetric(t, n, "lacewing_registry_sessions_arriving", "0")
+			}
 			for _, n := range cl.Nodes {
 				if n.HasLogged("stepped aside") {
 					t.Errorf("%s says that a node has stepped aside", n.Name)

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -209,5 +210,23 @@ func TestStreamBeginsAfterRetainedMessage(t *testing.T) {
 		w.devices.publishByAPI(w.members[0], message{topic: "data/early", qos: 1, retain: true})
 		time.Sleep(spreadTime)
 		w.changeStream(w.members[0])
+	})
+}
+
+// The model is told of no fault, so the servers owe full service while a link to the tiebreaker is broken or slow.
+func TestServersDoWithoutTheirTiebreaker(t *testing.T) {
+	x := smallMix()
+	x.hasTiebreaker = true
+	simulateWith(t, testkit.RandomSeed(t), x, func(w *world) {
+		tiebreaker := w.members[slices.IndexFunc(w.members, func(m *machine) bool { return m.isTiebreaker.Load() })]
+		w.faulted.Store(true) // a tiebreaker that is cut off from the leader raises an alarm
+		for i, path := range []simnet.Path{cut, cut, {Latency: 300 * time.Millisecond}} {
+			server := w.servers()[i%2]
+			w.note("the path between %s and %s is %+v", server, tiebreaker, path)
+			restore := w.Impair(path, func(from, to netip.Addr) bool { return server.isEndOf(from, to) && tiebreaker.isEndOf(from, to) })
+			w.stirInStages(3)
+			restore()
+			w.awaitSettled()
+		}
 	})
 }

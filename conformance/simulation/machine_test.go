@@ -64,12 +64,11 @@ func (m *machine) CheckReady() error {
 	if !m.isTiebreaker.Load() {
 		return m.Machine.CheckReady()
 	}
-	if err := m.Machine.CheckReady(); err == nil {
+	if m.Machine.CheckReady() == nil {
 		m.w.t.Errorf("the tiebreaker %s asks for clients", m)
-	} else if !strings.Contains(err.Error(), "tiebreaker") {
-		return err
 	}
-	return nil
+	_, err := m.ctl("health")
+	return err
 }
 
 // servers returns the members that serve clients.

@@ -142,11 +142,14 @@ func (t *Table) isSpare(peer string) bool {
 	return true
 }
 
-// IsSpare reports whether nothing has to wait for a peer; see View.Spare.
-func (t *Table) IsSpare(peer string) bool {
+// Spare returns the peer that nothing has to wait for, or ""; see View.Spare.
+func (t *Table) Spare() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.isSpare(peer)
+	if !t.isSpare(t.spare) {
+		return ""
+	}
+	return t.spare
 }
 
 // NoteDeparture records that a peer has ended its link because it shuts down, after which it acknowledges no message.

@@ -172,6 +172,10 @@ func (p *pair) measureDistance() (err error) {
 	if err != nil {
 		return err
 	}
+	for _, args := range [][]string{{"alerts"}, {"alerts", "--past"}} {
+		alerts, _ := p.servers[0].Ctl(args...).CombinedOutput() // the exit status only repeats the output
+		fmt.Printf("%s", alerts)
+	}
 	kill(p.third)
 	far.close()
 	sleep(p.ctx, 10*time.Second) // until it is marked down, and its home is adopted

@@ -30,7 +30,7 @@ func TestAlertsOfTwoNodes(t *testing.T) {
 		left := cl.Nodes[0]
 		time.Sleep(4 * time.Minute)
 		wantNoAlert(t, left, "cluster_two_nodes")
-		left.AwaitAlert("cluster_two_nodes.*Add a third node")
+		left.AwaitAlert("cluster_two_nodes.*Add a third node.*cluster.role = tiebreaker")
 
 		cl.Destroy(cl.Nodes[1])
 		left.AwaitAlert("node_away")

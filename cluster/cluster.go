@@ -52,6 +52,8 @@ type Options struct {
 	Rack    string // the node's failure domain, or ""
 	// Tiebreaker means that the node votes and stores copies, but serves no clients; see tiebreaker.go.
 	Tiebreaker bool
+	// RunsBridge, which a tiebreaker must set, reports whether the node may still publish the messages of a bridge.
+	RunsBridge func() bool
 	// Listen is the host:port of the cluster port. It is also the advertised address, except that a wildcard host is
 	// replaced by the host part of Node.
 	Listen string

@@ -81,21 +81,26 @@ func (c *Cluster) hasVacated() bool {
 	}
 	// After an ordinary restart, its links may hold markers for a server that is down.
 	withLinks := c.store.Load().View().Liveness().Tiebreaker != c.self
-	if isEmpty(own.o.Engine, withLinks) {
+	if c.isEmpty(own.o.Engine, withLinks) {
 		c.vacated.Store(true)
 	}
 	return c.vacated.Load()
 }
 
-// isEmpty reports whether an engine has no sessions and nothing to publish, and optionally no messages on its links.
-func isEmpty(e *engine.Engine, withLinks bool) bool {
+// isEmpty reports whether a tiebreaker's engine has no sessions and nothing to publish, and optionally no messages on its links.
+func (c *Cluster) isEmpty(e *engine.Engine, withLinks bool) bool {
+	if c.o.RunsBridge() {
+		return false
+	}
 	s := e.GuestStatus()
 	return s.Sessions+s.Moves+s.Connections+s.Delayed == 0 && (!withLinks || s.Messages == 0)
 }
 
 // mayRetire reports whether this node may retire a guest that is done. A tiebreaker is spare afterward, so it must have passed on what
 // the guest has left.
-func (r *Replicator) mayRetire() bool { return !r.c.o.Tiebreaker || isEmpty(r.own.home.o.Engine, true) }
+func (r *Replicator) mayRetire() bool {
+	return !r.c.o.Tiebreaker || r.c.isEmpty(r.own.home.o.Engine, true)
+}
 
 // Vacate passes a tiebreaker's sessions and delayed messages to the servers, until ctx ends. It has sessions only if it was a server
 // before, and gets delayed messages from its guests.

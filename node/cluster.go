@@ -16,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
+	"github.com/lacewing-mqtt/lacewing/plugins/bridge"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -72,8 +73,8 @@ func (n *Node) openCluster(cfg *config.Config) error {
 		Sockets: n.sockets, FS: n.fs, ClockOffset: n.clockOffset,
 		Discovery: cfg.String("cluster.discovery"), Seeds: cfg.List("cluster.static.seeds"),
 		DNSName: cfg.String("cluster.dns.name"), DNSType: cfg.String("cluster.dns.type"), Expect: cfg.Int("cluster.dns.expect"),
-		Replication: n.replicationSettings,
-		Gate:        &n.gate, RequiresLogin: n.requiresLogin, OnExpected: n.replaceMember, Service: n.describeService,
+		Replication: n.replicationSettings, RunsBridge: func() bool { return bridge.HoldsLease(n.meta) },
+		Gate: &n.gate, RequiresLogin: n.requiresLogin, OnExpected: n.replaceMember, Service: n.describeService,
 		Autoclean: cfg.Duration("cluster.autoclean"), Heartbeat: cfg.Duration("cluster.heartbeat"), Logger: n.log,
 		Always: n.logging.always.With("node", n.name), ServesWithoutQuorum: cfg.String("cluster.minority.connect") == "allow",
 	})

@@ -379,10 +379,12 @@ func TestServerBecomesTiebreakerAndServerAgain(t *testing.T) {
 
 		changing.Set(clustertest.Tiebreaker)
 		cl.Restart(changing)
-		awaitRoleTaken(t, changing)
 		servers[0].MustCtl("bridges", "start", "hub")
 		wantPayload(t, recorder, "queued")
-		testkit.Eventually(t, "a server runs the bridge", func() bool { return slices.ContainsFunc(servers, hasRunBridge) })
+		awaitRoleTaken(t, changing)
+		if !slices.ContainsFunc(servers, hasRunBridge) {
+			t.Error("the tiebreaker counts as spare while it runs the bridge")
+		}
 		cl.AwaitHealthy(members...)
 		cl.Destroy(changing)
 		sessions.Resume(servers[0])

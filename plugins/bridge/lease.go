@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
@@ -96,6 +97,18 @@ func (b *bridge) updateLease(ctx context.Context, records outbox.Records, p plan
 		b.log.Info("this node now runs the bridge")
 	}
 	return next
+}
+
+// HoldsLease reports whether the metadata names this node as the one that runs any bridge.
+func HoldsLease(store *raftstore.Store) bool {
+	records := outbox.Read(store)
+	for key := range records {
+		var l lease
+		if strings.HasPrefix(key, leasePrefix) && records.Get(key, &l) && l.Node == store.NodeID() {
+			return true
+		}
+	}
+	return false
 }
 
 // upNodes returns the IDs of the members that are up.

@@ -361,14 +361,17 @@ func Diff(from, to *Config) []Change {
 		for _, name := range names {
 			a, _ := from.lookup(name)
 			b, _ := to.lookup(name)
-			// A default secret is valid for fewer clients than the same value if an operator has chosen it.
-			isChosen := k.Type == SecretT && k.Sole && a.value.raw != "" && (a.origin == OriginDefault) != (b.origin == OriginDefault)
-			if a.value.text() != b.value.text() || isChosen {
+			if a.value.text() != b.value.text() || a.isSampleSecret() != b.isSampleSecret() {
 				out = append(out, Change{Key: name, Old: a.shown(), New: b.shown(), Hot: k.Hot})
 			}
 		}
 	}
 	return out
+}
+
+// isSampleSecret reports whether e is a default secret, which is valid for fewer clients than the same value if an operator has chosen it.
+func (e entry) isSampleSecret() bool {
+	return e.key.Type == SecretT && e.key.Sole && e.value.raw != "" && e.origin == OriginDefault
 }
 
 func (e entry) equal(x entry) bool {

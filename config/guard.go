@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Guard says what a key protects. This file is the only place that decides whether a key or a value restricts access.
+// Guard says what a key protects. This file decides whether one key or value restricts access, and policy.go compares configurations.
 type Guard string
 
 // The values of [Key.Guards]. The empty value means that the key declares nothing.
@@ -115,25 +115,20 @@ type Digest struct {
 // GuardDigests returns a digest for each guard that nodes should have in common and that differs from its default. A public key counts
 // by the content of its file.
 func (c *Config) GuardDigests(authPlugins []string) map[string]Digest {
-	defaults, digests, instances := c.table.Defaults(), map[string]Digest{}, instanceCache{}
-	for _, k := range c.table.keys {
-		if !k.isShared(authPlugins) {
+	defaults, digests := c.table.Defaults(), map[string]Digest{}
+	for name, e := range c.Policy(authPlugins).guards {
+		k, text, usual := e.key, e.value.text(), defaults.must(name)
+		if tg, _ := c.table.find(name); k.Inherit != "" && k.Named[tg.instance] == "" {
+			usual = c.must(k.Inherit)
+		}
+		if !k.isShared(authPlugins) || text == usual.value.text() {
 			continue
 		}
-		for _, name := range c.concrete(k, instances) {
-			text, usual := c.must(name).value.text(), defaults.must(name)
-			if tg, _ := c.table.find(name); k.Inherit != "" && k.Named[tg.instance] == "" {
-				usual = c.must(k.Inherit)
-			}
-			if text == usual.value.text() {
-				continue
-			}
-			if strings.HasSuffix(name, ".pubkey") {
-				content, _ := os.ReadFile(c.Path(name)) // a file that has vanished is a difference too
-				text = strings.Join(strings.Fields(string(content)), "")
-			}
-			digests[name] = Digest{fmt.Sprintf("%.3x", sha256.Sum256([]byte(text))), k.Plugin}
+		if strings.HasSuffix(name, ".pubkey") {
+			content, _ := os.ReadFile(c.Path(name)) // a file that has vanished is a difference too
+			text = strings.Join(strings.Fields(string(content)), "")
 		}
+		digests[name] = Digest{fmt.Sprintf("%.3x", sha256.Sum256([]byte(text))), k.Plugin}
 	}
 	return digests
 }

@@ -46,10 +46,10 @@ type configLoss struct {
 	isMasked   bool // only runtime values make up for the file, and a command could remove those
 }
 
-// authPlugins returns the authentication plugins that run or are about to.
-func (n *Node) authPlugins() (names []string) {
+// selectAuthPlugins returns the authentication plugins of this build for which isWanted is true, sorted.
+func (n *Node) selectAuthPlugins(isWanted func(name string) bool) (names []string) {
 	for _, p := range n.plugins.List() {
-		if n.plugins.Protects(p.Name) && n.plugins.IsActive(p.Name) {
+		if n.plugins.Protects(p.Name) && isWanted(p.Name) {
 			names = append(names, p.Name)
 		}
 	}
@@ -59,7 +59,7 @@ func (n *Node) authPlugins() (names []string) {
 
 // describeRestrictions returns the record for a configuration.
 func (n *Node) describeRestrictions(cfg *config.Config) restrictionsRecord {
-	active := n.authPlugins()
+	active := n.selectAuthPlugins(n.plugins.IsActive)
 	r := restrictionsRecord{Restrictions: cfg.Restrictions(active), LoadID: n.conf.loadID}
 	if origin, _ := cfg.Origin("plugins.loaded"); origin == config.OriginFile {
 		r.Plugins = slices.DeleteFunc(active, func(name string) bool { return !n.plugins.IsListed(name) })

@@ -6,7 +6,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 )
 
@@ -46,26 +45,23 @@ func (n *Node) updatePending() {
 
 // openings lists the ways in which the configuration running admits more than next does.
 func (n *Node) openings(running, next *config.Config) (found []string) {
-	found = imports.ListenerOpenings(running, next)
-	loaded, _ := running.LoadedPlugins()
-	toLoad, _ := next.LoadedPlugins()
-	for _, name := range toLoad {
-		if n.plugins.Protects(name) && !slices.Contains(loaded, name) {
-			found = append(found, "plugins.loaded does not include "+name+" yet")
+	policyOf := func(cfg *config.Config) config.Policy {
+		return cfg.Policy(n.selectAuthPlugins(func(name string) bool { return n.plugins.IsActive(name) || isListed(cfg, name) }))
+	}
+	for _, w := range policyOf(running).Weaker(policyOf(next)) {
+		if w.IsPlugin {
+			found = append(found, w.Key+" is not loaded yet")
+		} else if config.ListenerOf(w.Key) == "" && config.ZoneOf(w.Key) == "" { // those count by their effect
+			found = append(found, w.Key+" still has its old value")
 		}
 	}
-	for _, c := range config.Diff(running, next) {
-		if k, _, _ := next.Table().Lookup(c.Key); n.restricts(k, c) {
-			found = append(found, c.Key+" still has its old value")
+	wanted := next.Listeners()
+	for _, l := range running.Listeners() {
+		if i := slices.IndexFunc(wanted, func(w config.Listener) bool { return w.Key() == l.Key() }); i < 0 {
+			found = append(found, l.Key()+" is still open")
+		} else if weaker := running.ListenerPolicy(l, running.Path).Weaker(next.ListenerPolicy(wanted[i], next.Path)); len(weaker) > 0 {
+			found = append(found, l.Key()+": "+weaker[0].Key+" still has its old value")
 		}
 	}
 	return found
-}
-
-// restricts reports whether a change outside the MQTT listeners and their zones may take access away from somebody.
-func (n *Node) restricts(k config.Key, c config.Change) bool {
-	if config.ListenerOf(c.Key) != "" || config.ZoneOf(c.Key) != "" {
-		return false
-	}
-	return n.plugins.Protects(k.Plugin) || k.Widens(c.New, c.Old)
 }

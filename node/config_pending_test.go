@@ -29,7 +29,7 @@ func TestSettingsThatAwaitARestart(t *testing.T) {
 	}{
 		{map[string]string{"node.reserved_descriptors": "77"}, ""},
 		{map[string]string{"node.reserved_descriptors": "77", "listener.tcp.external": "off"}, "listener.tcp.external is still open"},
-		{map[string]string{"node.reserved_descriptors": "77", "mqtt.allow_anonymous": "false"}, "zone.external.allow_anonymous"},
+		{map[string]string{"node.reserved_descriptors": "77", "mqtt.allow_anonymous": "false"}, "listener.tcp.external: allow_anonymous"},
 		{map[string]string{"plugins.loaded": "emqx_dashboard,emqx_auth_username"}, "auth_username"},
 		{nil, ""},
 	} {

@@ -188,21 +188,3 @@ func uncoveredListeners(c checkRequest, own OwnConfig, source, next *config.Conf
 	}
 	return found
 }
-
-// ListenerOpenings lists the ways in which the listeners of a running configuration admit more than those of the
-// configuration file next.
-func ListenerOpenings(running, next *config.Config) (found []string) {
-	policiesOf := func(cfg *config.Config) []listenerPolicy {
-		return listenerPolicies(cfg, func(key string) string { return digestOfFile(cfg, key) })
-	}
-	wanted := policiesOf(next)
-	for _, a := range policiesOf(running) {
-		key := a.Key()
-		if i := slices.IndexFunc(wanted, func(w listenerPolicy) bool { return w.Key() == key }); i < 0 {
-			found = append(found, key+" is still open")
-		} else if why := a.exceeds(wanted[i], true); why != "" {
-			found = append(found, key+": "+strings.ReplaceAll(why, "the source", "the file"))
-		}
-	}
-	return found
-}

@@ -2,7 +2,6 @@ package imports
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"os"
@@ -60,66 +59,28 @@ func digestOfFile(cfg *config.Config, key string) string {
 	return digestOf(file)
 }
 
-// listenerPolicy holds the settings that decide which clients a listener accepts, and with which rights.
-type listenerPolicy struct {
-	config.Listener
-	cfg   *config.Config
-	trust string // identifies the CAs and revocation lists; empty if no client certificate is required
-}
-
-// listenerPolicies returns the policy of each MQTT listener. digest identifies the file that a key names.
-func listenerPolicies(cfg *config.Config, digest func(key string) string) (all []listenerPolicy) {
-	for _, l := range cfg.Listeners() {
-		a := listenerPolicy{Listener: l, cfg: cfg}
-		if key := l.Key(); l.TLS != nil && l.TLS.VerifyPeer && l.TLS.FailIfNoPeerCert {
-			a.trust = digest(key+".cacertfile") + " " + digest(key+".crlfile")
-		}
-		all = append(all, a)
-	}
-	return all
-}
-
-func (a listenerPolicy) mountpoint() string {
-	return cmp.Or(a.Mountpoint, a.cfg.Zone(a.Zone).Mountpoint)
-}
-
-// exceeds says how a listener is more permissive than a listener of the source, or returns "" if it is not. hasRules
-// says whether the source restricts topics.
-func (a listenerPolicy) exceeds(source listenerPolicy, hasRules bool) string {
-	switch mountpoint := source.mountpoint(); {
-	case config.IsWider(a.Address, source.Address):
-		return "it listens on " + a.Address + ", but the source only on " + source.Address
-	case len(source.Access) > 0 && !slices.Equal(a.Access, source.Access):
-		return "it does not have the source's rules for client addresses"
-	case source.trust != "" && a.trust == "":
-		return "it does not require a client certificate"
-	case source.trust != "" && a.trust != source.trust:
-		return "it checks client certificates against another CA or revocation list"
-	case mountpoint != "" && a.mountpoint() != mountpoint:
-		return "it does not confine clients to the mountpoint " + mountpoint
-	}
-	for _, k := range a.cfg.Table().Keys() {
-		name := k.Name[strings.LastIndexByte(k.Name, '.')+1:]
-		var key, ours, theirs string
+// describeExcess says how the listener l is more permissive than one of the source, or returns "" if none of the weakenings
+// matters. hasRules says whether the source restricts topics.
+func describeExcess(l config.Listener, found []config.Weakening, hasRules bool) string {
+	for _, w := range found {
 		switch {
-		case !k.IsGuard() || k.PerNode || slices.Contains(comparedByEffect, name) || (name == "enable_acl" && !hasRules):
-			continue
-		case k.Name == "zone.$name."+name:
-			key = "zone." + a.Zone + "." + name
-			ours, theirs = a.cfg.Text(key), source.cfg.Text("zone."+source.Zone+"."+name)
-		case k.Name == "listener."+a.Type+".$name."+name:
-			key = a.Key() + "." + name
-			ours, theirs = a.Guards[name], source.Guards[name]
-		}
-		if _, applies := a.Guards[name]; ours != theirs && (applies || config.ZoneOf(key) != "") && k.Widens(theirs, ours) {
-			return fmt.Sprintf("%s is %q, but %q in the source", key, ours, theirs)
+		case w.Key == "address":
+			return "it listens on " + w.Value + ", but the source only on " + w.Required
+		case w.Key == "mountpoint":
+			return "it does not confine clients to the mountpoint " + w.Required
+		case w.Key == "access":
+			return "it does not have the source's rules for client addresses"
+		case w.Key == "cacertfile" && w.HasEnded:
+			return "it does not require a client certificate"
+		case w.Key == "cacertfile":
+			return "it checks client certificates against another CA or revocation list"
+		case w.Key != "enable_acl" || hasRules:
+			key := strings.NewReplacer("listener.wss.$name", l.Key(), "$name", l.Zone).Replace(w.Row.Name)
+			return fmt.Sprintf("%s is %q, but %q in the source", key, w.Value, w.Required)
 		}
 	}
 	return ""
 }
-
-// comparedByEffect are the guards that have their effect only together with others, so their values say nothing by themselves.
-var comparedByEffect = []string{"zone", "mountpoint", "verify", "fail_if_no_peer_cert"}
 
 // findOpenings returns a note for each of the node's own settings that would let a client do what the source does not
 // allow. It compares the configuration that the import would produce with the import applied to the defaults.
@@ -146,11 +107,11 @@ func (im *Service) findOpenings(c checkRequest, own OwnConfig) (notes api.Import
 	if _, inUse := im.cluster.Store.View().AccessRules(); inUse && c.Digests[config.ACLFileKey] != "" {
 		add(config.ACLFileKey, "the cluster's access rules would replace the source's", "run: lacewing ctl acl rollback 0")
 	}
-	for _, v := range next.Values() {
-		isOfListener := config.ListenerOf(v.Key) != "" || config.ZoneOf(v.Key) != "" || v.Key == "mqtt.allow_anonymous" // see exceeds
-		isDecisive := v.Row.DecidesAccess(c.Plugins) && !v.Row.IsSample() && !isOfListener
-		if isDecisive && v.Row.IsPermissive(v.Text) && !v.Row.IsPermissive(source.Text(v.Key)) {
-			add(v.Key, "the node's own value "+v.Text+" is more permissive than the source's", "remove that key from the node's configuration")
+	for _, w := range next.Policy(nil).Weaker(source.Policy(nil)) {
+		isOfListener := config.ListenerOf(w.Key) != "" || config.ZoneOf(w.Key) != "" || w.Key == "mqtt.allow_anonymous" // see uncoveredListeners
+		isDecisive := w.Row.DecidesAccess(c.Plugins) && !w.Row.IsSample() && !isOfListener
+		if isDecisive && w.Row.IsPermissive(w.Value) && !w.Row.IsPermissive(w.Required) {
+			add(w.Key, "the node's own value "+w.Value+" is more permissive than the source's", "remove that key from the node's configuration")
 		}
 	}
 	for _, name := range c.Plugins {
@@ -163,28 +124,30 @@ func (im *Service) findOpenings(c checkRequest, own OwnConfig) (notes api.Import
 
 // uncoveredListeners returns, by key, the reason for each listener in next that no listener of the source covers.
 func uncoveredListeners(c checkRequest, own OwnConfig, source, next *config.Config) map[string]string {
-	found := map[string]string{}
-	theirs := listenerPolicies(source, func(key string) string { return c.Digests[key] })
+	found, theirs := map[string]string{}, source.Listeners()
 	hasLogins := slices.ContainsFunc(c.Plugins, plugins.Protects)
 	hasRules := c.Digests[config.ACLFileKey] != "" || slices.ContainsFunc(c.Plugins, func(name string) bool {
 		return plugins.Protects(name) && name != "auth_username" && name != "auth_clientid" // the others have rules too
 	})
-	for _, a := range listenerPolicies(next, func(key string) string {
+	digest := func(key string) string {
 		if c.Digests[key] != "" && own.whyIgnored(key) == "" {
 			return c.Digests[key]
 		}
 		return digestOfFile(next, key)
-	}) {
-		acceptsNobody := !next.Zone(a.Zone).AllowAnonymous && !a.PeerCertLogin && !hasLogins
-		if acceptsNobody || slices.ContainsFunc(theirs, func(s listenerPolicy) bool { return a.exceeds(s, hasRules) == "" }) {
-			continue
+	}
+	for _, l := range next.Listeners() {
+		ours, why := next.ListenerPolicy(l, digest), "none of the source's listeners is migrated"
+		isCovered := !next.Zone(l.Zone).AllowAnonymous && !l.PeerCertLogin && !hasLogins // it accepts nobody
+		for i, s := range theirs {
+			excess := describeExcess(l, ours.Weaker(source.ListenerPolicy(s, func(key string) string { return c.Digests[key] })), hasRules)
+			isCovered = isCovered || excess == ""
+			if i == 0 || s.Key() == l.Key() {
+				why = excess
+			}
 		}
-		key, why := a.Key(), "none of the source's listeners is migrated"
-		if len(theirs) > 0 {
-			sameName := slices.IndexFunc(theirs, func(s listenerPolicy) bool { return s.Key() == key })
-			why = a.exceeds(theirs[max(sameName, 0)], hasRules)
+		if !isCovered {
+			found[l.Key()] = why
 		}
-		found[key] = why
 	}
 	return found
 }

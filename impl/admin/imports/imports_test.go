@@ -32,19 +32,19 @@ func TestListenerThatAdmitsMoreThanTheSource(t *testing.T) {
 	table, err := config.NewTable(config.Core())
 	testkit.Must(t, err)
 	const l = "listener.ssl.external"
-	load := func(settings ...string) listenerPolicy {
+	load := func(settings ...string) config.Policy {
 		strict := []string{l + "=10.0.0.1:8883", l + ".verify=verify_peer", l + ".fail_if_no_peer_cert=on", l + ".cacertfile=ca", l + ".tenant=acme",
 			"mqtt.allow_anonymous=false", "zone.external.mountpoint=a/", "zone.external.session_user_mismatch=reject"}
 		cfg, err := config.Load(table, config.LoadOptions{Set: append(strict, settings...)})
 		testkit.Must(t, err)
-		return listenerPolicies(cfg, cfg.String)[2]
+		return cfg.ListenerPolicy(cfg.Listeners()[2], cfg.String)
 	}
 	for setting, want := range map[string]string{
 		l + "=8883":                                   "listens on",
 		l + ".verify=verify_none":                     "does not require",
 		l + ".cacertfile=other":                       "another CA",
 		l + ".mountpoint=b/":                          "mountpoint",
-		l + ".tenant=":                                "tenant",
+		l + ".tenant=":                                l + ".tenant",
 		l + ".peer_cert_login=on":                     "peer_cert_login",
 		"mqtt.allow_anonymous=true":                   "anonymous",
 		"zone.external.enable_acl=off":                "enable_acl",
@@ -53,7 +53,7 @@ func TestListenerThatAdmitsMoreThanTheSource(t *testing.T) {
 		l + ".peer_cert_as_username=cn":               "",
 		l + ".max_connections=1":                      "",
 	} {
-		if got := load(setting).exceeds(load(), true); !strings.Contains(got, want) || want == "" && got != "" {
+		if got := describeExcess(config.Listener{Type: "ssl", Name: "external", Zone: "external"}, load(setting).Weaker(load()), true); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: got %q, want a reason with %q", setting, got, want)
 		}
 	}

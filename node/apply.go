@@ -63,9 +63,10 @@ func (n *Node) reportRejected(err error) {
 
 // closeIfOutdated closes a node that has rejected stored settings, if they change who gets in.
 func (n *Node) closeIfOutdated(rejected error) {
-	for _, c := range config.Diff(n.Config(), controlled{n}.StoredConfig()) {
-		k, _, _ := n.Config().Table().Lookup(c.Key)
-		if k.DecidesAccess(nil) || c.Key == config.ACLFileKey || n.plugins.Protects(k.Plugin) {
+	all := n.selectAuthPlugins(func(string) bool { return true })
+	running, stored := n.Config().Policy(all), controlled{n}.StoredConfig().Policy(all)
+	for _, w := range append(running.Weaker(stored), stored.Weaker(running)...) {
+		if w.Row.DecidesAccess(nil) || w.Key == config.ACLFileKey || n.plugins.Protects(w.Row.Plugin) {
 			n.reportRejected(rejected)
 			return
 		}

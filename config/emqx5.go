@@ -186,10 +186,3 @@ func (t *Table) CheckVariable(variable string) (hasKey, isRefused bool) {
 	hasKey = len(l.set) > 0 || slices.ContainsFunc(l.faults, isOfKey)
 	return hasKey, !hasKey && len(l.faults) > 0
 }
-
-// RuntimeRestrictions returns the keys, sorted, whose runtime values restrict more than their defaults.
-func (c *Config) RuntimeRestrictions() []string {
-	runtime := maps.Clone(c.set)
-	maps.DeleteFunc(runtime, func(_ string, e entry) bool { return e.origin < OriginCluster || e.key.IsAdminLogin() })
-	return c.derive(runtime, runtime).WidenedIn(c.table.Defaults())
-}

@@ -3,7 +3,6 @@ package config
 import (
 	"path/filepath"
 	"slices"
-	"strings"
 )
 
 // AcceptLossKey is the key with which an operator accepts that a node's configuration file is gone.
@@ -64,23 +63,5 @@ func (r Restrictions) Lost(c, own *Config) (keys []string) {
 		}
 	}
 	slices.Sort(keys)
-	return keys
-}
-
-// WidenedIn returns the keys, sorted, that c sets and for which other may grant access that c denies. Any change counts for the
-// authentication plugins that c lists, because they decide together.
-func (c *Config) WidenedIn(other *Config) (keys []string) {
-	listed := pluginWords(c.Raw("plugins.loaded"))
-	for _, name := range sortedKeys(c.base) {
-		now, isKnown := other.lookup(name)
-		listener := ListenerOf(name)
-		if !isKnown || listener != "" && other.String(listener) == "off" {
-			continue
-		}
-		isOfPlugin := strings.HasPrefix(now.key.Plugin, "auth_") && listsPlugin(listed, now.key.Plugin)
-		if from, to := c.base[name].value.text(), now.value.text(); from != to && (isOfPlugin || now.key.Widens(from, to)) {
-			keys = append(keys, name)
-		}
-	}
 	return keys
 }

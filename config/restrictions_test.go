@@ -92,24 +92,3 @@ func TestLostRestrictions(t *testing.T) {
 		}
 	}
 }
-
-func TestWidenedIn(t *testing.T) {
-	const listener = "listener.tcp.external"
-	for name, c := range map[string]struct {
-		own, other string
-		want       []string
-	}{
-		"a permissive default":    {"mqtt.allow_anonymous=off", "", []string{"mqtt.allow_anonymous"}},
-		"a stricter value":        {"mqtt.allow_anonymous=on", "mqtt.allow_anonymous=off", nil},
-		"the same value":          {"mqtt.allow_anonymous=off", "mqtt.allow_anonymous=false", nil},
-		"a limit":                 {"mqtt.max_packet_size=2KB", "", nil},
-		"an open listener":        {listener + ".mountpoint=a/", "", []string{listener + ".mountpoint"}},
-		"a closed listener":       {listener + ".mountpoint=a/", listener + "=off", nil},
-		"a listed plugin":         {"plugins.loaded=auth_x\nauth.x.pool=2", "plugins.loaded=auth_x", []string{"auth.x.pool"}},
-		"a plugin that is absent": {"auth.x.pool=2", "", nil},
-	} {
-		if got := loadWithPlugin(t, c.own).WidenedIn(loadWithPlugin(t, c.other)); !slices.Equal(got, c.want) {
-			t.Errorf("%s: got %q, want %q", name, got, c.want)
-		}
-	}
-}

@@ -103,8 +103,10 @@ func (n *Node) checkRuntimeRestrictions(cfg *config.Config) error {
 		return nil
 	}
 	var found []string
-	for _, key := range cfg.RuntimeRestrictions() {
-		found = append(found, "the runtime value of "+key)
+	for _, w := range cfg.Table().Defaults().Policy(nil).Weaker(cfg.StatedPolicy(nil, config.OriginCluster)) {
+		if !w.IsUnused && !w.Row.IsAdminLogin() {
+			found = append(found, "the runtime value of "+w.Key)
+		}
 	}
 	plugins := view.PluginStates(n.meta.NodeID())
 	for _, name := range sortedKeys(plugins) {

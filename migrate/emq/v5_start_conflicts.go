@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -168,10 +169,16 @@ func cannotExamine(path string) bool {
 }
 
 // restrictionsMissingIn returns the keys with which the node would restrict access without a translation, and other does not.
-func (s *start) restrictionsMissingIn(other *config.Config) []string {
-	keys := s.own.WidenedIn(other)
-	if strings.Contains(s.own.Raw("plugins.loaded"), "auth_") && other.Bool("mqtt.allow_anonymous") {
-		keys = append(keys, "plugins.loaded")
+func (s *start) restrictionsMissingIn(other *config.Config) (keys []string) {
+	authPlugins := authPluginName().FindAllString(s.own.Raw("plugins.loaded"), -1)
+	for _, w := range other.Policy(nil).Weaker(s.own.StatedPolicy(authPlugins, config.OriginFile)) {
+		if w.IsPlugin && other.Bool("mqtt.allow_anonymous") {
+			keys = append(keys, "plugins.loaded")
+		} else if !w.IsPlugin && !w.IsUnused {
+			keys = append(keys, w.Key)
+		}
 	}
 	return keys
 }
+
+var authPluginName = lazyregexp.New(`auth_\w*`)

@@ -128,17 +128,12 @@ func (l *loader) putTranslated(t *Translation, origin Origin) {
 func (l *loader) loadTranslatedPlugins(t *Translation) {
 	e := l.set["plugins.loaded"]
 	for _, name := range t.Plugins {
-		if !listsPlugin(pluginWords(e.value.raw), name) {
+		if !e.listsPlugin(name) {
 			e.value.raw += "," + name
 			e.value.shown = e.value.raw
 			l.set["plugins.loaded"] = e
 		}
 	}
-}
-
-// listsPlugin reports whether a list has the plugin, with or without a prefix such as emqx_.
-func listsPlugin(list []string, name string) bool {
-	return slices.ContainsFunc(list, func(listed string) bool { return strings.HasSuffix(listed, name) })
 }
 
 // IsTranslatedFile reports whether a key names a file whose content comes from the translation.

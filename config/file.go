@@ -225,6 +225,13 @@ func (c *Config) LoadedPlugins() (names []string, given bool) {
 	return pluginWords(e.value.raw), ok
 }
 
+// ListsPlugin reports whether plugins.loaded names a plugin, with or without EMQ's prefix.
+func (c *Config) ListsPlugin(name string) bool { return c.set["plugins.loaded"].listsPlugin(name) }
+
+func (e entry) listsPlugin(name string) bool {
+	return slices.ContainsFunc(pluginWords(e.value.raw), func(word string) bool { return plainApp(word) == name })
+}
+
 // File returns the path of the loaded configuration file, or "". With [LoadOptions.Brought], this may be a main file
 // that does not exist but whose directory was read.
 func (c *Config) File() string { return c.file }

@@ -8,60 +8,65 @@ import (
 // AcceptLossKey is the key with which an operator accepts that a node's configuration file is gone.
 const AcceptLossKey = "node.accept_lost_config"
 
-// Restrictions are the values with which a configuration file restricts access. A node persists them, so that it notices their loss.
+// Restrictions are the stored form of a [Policy]: the part of it that some layers restrict. A node persists them, so that it notices their loss.
 type Restrictions struct {
-	File    string            // as given by [Config.File]
+	File    string            // the absolute form of [Config.File]
 	HasMain bool              // the file itself has settings; otherwise only EMQ's files around it have any
 	Layers  []string          `json:",omitempty"` // the files of EMQX 5 that were translated
 	Values  map[string]string // by key, with secrets masked
-
-	hasComments bool
+	Plugins []string          // the authentication plugins that those layers load
 }
 
-// Restrictions returns what the files restrict on a node that runs the given authentication plugins.
-func (c *Config) Restrictions(authPlugins []string) Restrictions {
-	r := Restrictions{File: c.file, HasMain: c.hasMain, Layers: c.Translation().Files, Values: map[string]string{}, hasComments: c.hasComments}
+// Restrictions returns what the given layers restrict on a node that runs the given authentication plugins.
+func (c *Config) Restrictions(authPlugins []string, layers ...Origin) Restrictions {
+	r := Restrictions{File: c.file, HasMain: c.hasMain, Layers: c.Translation().Files, Values: map[string]string{}}
 	if path, err := filepath.Abs(c.file); err == nil && c.file != "" {
 		r.File = path
 	}
 	for name, e := range c.base {
 		isOfCluster := e.key.Plugin == "" && !e.key.Hot // a node without these keys does not reach its cluster
-		if e.origin == OriginFile && e.key.isGuardWith(authPlugins) && !isOfCluster && !e.key.IsPermissive(e.value.text()) {
+		if slices.Contains(layers, e.origin) && e.key.isGuardWith(authPlugins) && !isOfCluster && !e.key.IsPermissive(e.value.text()) {
 			r.Values[name] = e.shown()
 		}
+	}
+	if slices.Contains(layers, c.base["plugins.loaded"].origin) {
+		r.Plugins = slices.DeleteFunc(slices.Clone(authPlugins), func(name string) bool { return !c.ListsPlugin(name) })
 	}
 	return r
 }
 
-// HasVanished reports whether now lacks the file that r came from, and has no other file with settings in its place. A file that still has comments has been edited.
-func (r Restrictions) HasVanished(now Restrictions) bool {
-	isEdited := now.hasComments && now.File == r.File
-	return !now.HasMain && !isEdited && (r.HasMain || now.File != r.File) || len(r.VanishedLayers(now)) > 0
+// IsEmpty reports whether r restricts nothing.
+func (r Restrictions) IsEmpty() bool { return len(r.Values)+len(r.Plugins) == 0 }
+
+// HasVanished reports whether c lacks a file of r, and has no other file with settings in its place. A file that still has comments has
+// been edited.
+func (r Restrictions) HasVanished(c *Config) bool {
+	isEdited := c.Restrictions(nil).File == r.File && (c.hasComments || !r.HasMain)
+	return !c.hasMain && !isEdited || len(r.VanishedLayers(c)) > 0
 }
 
-// VanishedLayers returns the files of EMQX 5 that r had, and that now lacks.
-func (r Restrictions) VanishedLayers(now Restrictions) []string {
-	return slices.DeleteFunc(slices.Clone(r.Layers), func(path string) bool { return slices.Contains(now.Layers, path) })
+// VanishedLayers returns the files of EMQX 5 that r had, and that c lacks.
+func (r Restrictions) VanishedLayers(c *Config) []string {
+	return slices.DeleteFunc(slices.Clone(r.Layers), func(path string) bool { return slices.Contains(c.Translation().Files, path) })
 }
 
-// Lost returns the keys, sorted, for which c restricts less than r did. own is c without imported values. A runtime value in own has
-// taken precedence over the file all along, or has been chosen since, so its key loses nothing.
-func (r Restrictions) Lost(c, own *Config) (keys []string) {
-	for name, was := range r.Values {
-		now, isKnown := c.lookup(name)
-		commanded := own.set[name]
-		listener := ListenerOf(name)
-		switch {
-		case !isKnown, commanded.origin >= OriginCluster && commanded.source != InheritedSource:
-		case listener != "" && c.String(listener) == "off":
-		case now.key.Type == Address:
-			if now.key.Widens(was, now.value.text()) {
-				keys = append(keys, name)
-			}
-		case now.origin == OriginDefault && (now.shown() != was || now.key.Type == SecretT), now.key.IsPermissive(now.value.text()):
-			keys = append(keys, name)
+// EndedIn names the restrictions that c does not have on a node that runs the given authentication plugins.
+func (r Restrictions) EndedIn(c *Config, authPlugins []string) (names []string) {
+	required := Policy{plugins: r.Plugins, guards: map[string]entry{}}
+	for name, text := range r.Values {
+		if tg, isKnown := c.table.find(name); isKnown {
+			required.guards[name] = statedEntry(tg.key, text)
 		}
 	}
-	slices.Sort(keys)
-	return keys
+	for _, w := range (Policy{plugins: authPlugins, whole: c}).Weaker(required) {
+		if w.HasEnded && !w.IsUnused {
+			names = append(names, w.Key)
+		}
+	}
+	return names
+}
+
+// IsCommanded reports whether a command has set a key itself at runtime.
+func (c *Config) IsCommanded(name string) bool {
+	return c.set[name].origin >= OriginCluster && c.set[name].source != InheritedSource
 }

@@ -11,7 +11,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -178,10 +177,10 @@ func (c *checker) checkDataDir() {
 // warnOfLostFile predicts that the node will reject clients. Only a start knows the runtime values that could prevent that.
 func (c *checker) warnOfLostFile() {
 	was, _, err := dataDir{c.cfg.String("node.data_dir")}.readRestrictions()
-	if err != nil || !was.HasVanished(c.cfg.Restrictions(nil)) {
+	if err != nil || !was.HasVanished(c.cfg) {
 		return
 	}
-	if lost := slices.Concat(was.Lost(c.cfg, c.cfg), was.Plugins); len(lost) > 0 {
+	if lost := was.EndedIn(c.cfg, nil); len(lost) > 0 {
 		c.node.log.Warn("the data directory had a configuration file that restricted access: without it, the node may reject all clients",
 			"file", was.File, "restrictions", strings.Join(lost, ", "))
 	}

@@ -33,7 +33,6 @@ const restrictionsFile = "restrictions"
 // restrictionsRecord is what the configuration file restricted when it was last loaded.
 type restrictionsRecord struct {
 	config.Restrictions
-	Plugins []string // the authentication plugins that it loaded
 	// LoadID differs for each start and reload. It changes the record's code, so that a code that was left behind does not accept a
 	// later loss.
 	LoadID string
@@ -57,16 +56,6 @@ func (n *Node) selectAuthPlugins(isWanted func(name string) bool) (names []strin
 	return names
 }
 
-// describeRestrictions returns the record for a configuration.
-func (n *Node) describeRestrictions(cfg *config.Config) restrictionsRecord {
-	active := n.selectAuthPlugins(n.plugins.IsActive)
-	r := restrictionsRecord{Restrictions: cfg.Restrictions(active), LoadID: n.conf.loadID}
-	if origin, _ := cfg.Origin("plugins.loaded"); origin == config.OriginFile {
-		r.Plugins = slices.DeleteFunc(active, func(name string) bool { return !n.plugins.IsListed(name) })
-	}
-	return r
-}
-
 // readRestrictions returns the record of a data directory and its text. Without a record, the error is [fs.ErrNotExist].
 func (d dataDir) readRestrictions() (was restrictionsRecord, text []byte, err error) {
 	if text, err = os.ReadFile(d.file(restrictionsFile)); err == nil {
@@ -83,6 +72,16 @@ func hasLossCode(cfg *config.Config, record []byte) bool {
 	return strings.EqualFold(cfg.String(config.AcceptLossKey), lossCode(record))
 }
 
+// findEnded names the restrictions of was that have ended in cfg, which is base with the replicated layers. What a command has set has
+// taken precedence all along, or has been chosen since, so it loses nothing.
+func (n *Node) findEnded(was config.Restrictions, base, cfg *config.Config) []string {
+	remaining := slices.DeleteFunc(slices.Clone(was.Plugins), func(name string) bool {
+		_, isStored := (*pluginStates)(n).Active(name)
+		return !isStored && !cfg.ListsPlugin(name)
+	})
+	return slices.DeleteFunc(was.EndedIn(cfg, remaining), imports.NewOwnConfig(base, n.overrides()).IsCommanded)
+}
+
 // findConfigLoss compares the record with cfg, which is base with the replicated layers.
 func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
 	was, text, err := n.data.readRestrictions()
@@ -93,11 +92,10 @@ func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
 		was = restrictionsRecord{Restrictions: config.Restrictions{HasMain: true}}
 	}
 	isAccepted := hasLossCode(cfg, text) || hasLossCode(base, text) // an old runtime value must not hide a flag or a variable
-	now := n.describeRestrictions(cfg).Restrictions
-	if !was.HasVanished(now) || isAccepted {
+	if !was.HasVanished(cfg) || isAccepted {
 		return loss
 	}
-	layers := was.VanishedLayers(now)
+	layers := was.VanishedLayers(cfg)
 	restore, then := "restart the node with that file in --config", ""
 	if len(layers) > 0 {
 		was.File, restore = strings.Join(layers, " or "), "restore the file and restart the node"
@@ -113,7 +111,7 @@ func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
 		return loss
 	}
 	var lost []string
-	for _, name := range was.Lost(cfg, imports.NewOwnConfig(base, n.overrides()).Config) {
+	for _, name := range n.findEnded(was.Restrictions, base, cfg) {
 		k, _, _ := cfg.Table().Lookup(name)
 		if (k.Plugin == "" || n.plugins.IsActive(k.Plugin)) && (name != config.ACLFileKey || !n.hasRules(cfg)) {
 			lost = append(lost, name)
@@ -125,12 +123,7 @@ func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
 		slices.ContainsFunc(layers, func(path string) bool { return filepath.Base(path) == "acl.conf" }) {
 		lost = append(lost, "its access rules")
 	}
-	for _, name := range was.Plugins {
-		if _, isStored := (*pluginStates)(n).Active(name); !isStored && !isListed(cfg, name) {
-			lost = append(lost, "the plugin "+name)
-		}
-	}
-	loss.isMasked = len(was.Lost(base, base)) > 0
+	loss.isMasked = len(was.EndedIn(base, was.Plugins)) > 0
 	if len(lost) > 0 {
 		cause, remedy := describeVanishedFile(was.File, cfg)
 		loss.reason = fmt.Errorf("%s, and it restricted access with %s; %s, or set equally strict values in another way; %s",
@@ -159,12 +152,6 @@ func describeVanishedFile(path string, cfg *config.Config) (cause, remedy string
 		return cause + " is not in use", ""
 	}
 	return cause + " is missing or empty", ""
-}
-
-// isListed reports whether plugins.loaded names a plugin.
-func isListed(cfg *config.Config, plugin string) bool {
-	names, _ := cfg.LoadedPlugins()
-	return slices.ContainsFunc(names, func(name string) bool { return plugins.BareName(name) == plugin })
 }
 
 // hasRules reports whether the node would have access rules other than the built-in ones.
@@ -216,18 +203,13 @@ func (n *Node) confirmStart(ctx context.Context) {
 
 // recordRestrictions brings restrictionsFile up to date. A node whose file restricts nothing has none.
 func (n *Node) recordRestrictions() error {
-	r, name := n.describeRestrictions(n.Config()), n.data.file(restrictionsFile)
+	base, active, name := n.LoadedConfig(), n.selectAuthPlugins(n.plugins.IsActive), n.data.file(restrictionsFile)
+	r := restrictionsRecord{Restrictions: base.Restrictions(active, config.OriginFile), LoadID: n.conf.loadID}
 	was, old, err := n.data.readRestrictions()
-	if ended := was.Lost(n.Config(), n.Config()); len(ended) > 0 {
-		for i, name := range ended {
-			// Without a file, the zone's key is only the translation's copy of the key that decides for clients.
-			if k, _, _ := n.Config().Table().Lookup(name); was.File == "" && k.Inherit != "" && strings.HasPrefix(name, "zone.internal.") {
-				ended[i] = k.Inherit
-			}
-		}
+	if ended := n.findEnded(was.Restrictions, base, n.Config()); len(ended) > 0 {
 		n.logging.always.Warn("the configuration no longer restricts access as before", "keys", strings.Join(ended, ", "), "previous_file", was.File)
 	}
-	if len(r.Values)+len(r.Plugins) == 0 {
+	if r.IsEmpty() {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}

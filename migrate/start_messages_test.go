@@ -133,7 +133,7 @@ func TestLostConfigurationNamesTheCause(t *testing.T) {
 		c.restart(release5)
 		c.environ = nil
 		c.restart(release5)
-		c.wantLog("keys=mqtt.allow_anonymous")
+		c.wantLog(`keys="mqtt.allow_anonymous, the plugin auth_username"`)
 	})
 }
 

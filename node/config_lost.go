@@ -26,16 +26,17 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// restrictionsFile, in the data directory, holds a restrictionsRecord. The defaults admit everybody, so a node must remember that it had
-// a file which said otherwise.
+// restrictionsFile, in the data directory, holds a restrictionsRecord. The defaults admit everybody, so a node must remember that its
+// configuration said otherwise.
 const restrictionsFile = "restrictions"
 
-// restrictionsRecord is what the configuration file restricted when it was last loaded.
+// restrictionsRecord is what the configuration restricted when it was last loaded. Release 0.9.0 reads all fields but Others.
 type restrictionsRecord struct {
-	config.Restrictions
+	config.Restrictions // of the files
 	// LoadID differs for each start and reload. It changes the record's code, so that a code that was left behind does not accept a
 	// later loss.
 	LoadID string
+	Others config.Restrictions // of the variables and flags, whose end closes no node
 }
 
 // A configLoss says what a vanished file restricted, and the configuration in its place does not.
@@ -106,7 +107,7 @@ func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
 	accept := fmt.Sprintf(`to continue without it, run "lacewing ctl config set --node %s %s %s"%s, or start the node with --set %[2]s=%[3]s`,
 		n.name, config.AcceptLossKey, lossCode(text), then)
 	if err != nil {
-		loss.reason = fmt.Errorf("the node had a configuration file that restricted access, and its record %s cannot be read (%v); "+
+		loss.reason = fmt.Errorf("the node may have had a configuration file that restricted access, and its record %s cannot be read (%v); "+
 			"restore the configuration file and restart the node with it; %s", absolute(n.data.file(restrictionsFile)), config.FileError(err), accept)
 		return loss
 	}
@@ -169,12 +170,10 @@ func (n *Node) checkOwnConfig() {
 	summary := ""
 	if loss.reason != nil {
 		summary = loss.reason.Error()
-	} else if !loss.isMasked && n.conf.loadID != "" {
-		if err := n.recordRestrictions(); err != nil {
-			n.log.Error("cannot record what the configuration file restricts: the node may not notice if that file is lost", "err", err)
+	} else if n.conf.loadID != "" {
+		if err := n.recordRestrictions(loss.isMasked); err != nil {
+			n.log.Error("cannot record what the configuration restricts: the node may not notice if that is lost", "err", err)
 		}
-	}
-	if loss.reason == nil && n.conf.loadID != "" {
 		n.recordTranslation()
 	}
 	if summary != "" && !n.gate.Has(gate.ConfigLost) {
@@ -201,15 +200,24 @@ func (n *Node) confirmStart(ctx context.Context) {
 	n.finishTranslation(ctx)
 }
 
-// recordRestrictions brings restrictionsFile up to date. A node whose file restricts nothing has none.
-func (n *Node) recordRestrictions() error {
+// recordRestrictions reports the restrictions that have ended, and brings restrictionsFile up to date. With keepsFiles, the record of the
+// files stays as it is. A node that restricts nothing has no record.
+func (n *Node) recordRestrictions(keepsFiles bool) error {
 	base, active, name := n.LoadedConfig(), n.selectAuthPlugins(n.plugins.IsActive), n.data.file(restrictionsFile)
-	r := restrictionsRecord{Restrictions: base.Restrictions(active, config.OriginFile), LoadID: n.conf.loadID}
 	was, old, err := n.data.readRestrictions()
-	if ended := n.findEnded(was.Restrictions, base, n.Config()); len(ended) > 0 {
+	r, ended := was, n.findEnded(was.Others, base, n.Config())
+	if !keepsFiles {
+		ended = append(ended, n.findEnded(was.Restrictions, base, n.Config())...)
+		r = restrictionsRecord{Restrictions: base.Restrictions(active, config.OriginFile)}
+		if !r.IsEmpty() { // otherwise no code is needed, and a start need not write
+			r.LoadID = n.conf.loadID
+		}
+	}
+	r.Others = base.Restrictions(active, config.OriginEnvironment, config.OriginFlag)
+	if len(ended) > 0 {
 		n.logging.always.Warn("the configuration no longer restricts access as before", "keys", strings.Join(ended, ", "), "previous_file", was.File)
 	}
-	if r.IsEmpty() {
+	if r.IsEmpty() && r.Others.IsEmpty() {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}

@@ -119,7 +119,7 @@ func TestNoGuardIsLostSilently(t *testing.T) {
 		"missing file": loseFile, "empty file": emptyFile, "unreadable file": breakFile,
 		"new member": addMember, "deleted listener": deleteListener, "stopped apply": stopApply,
 		"masked loss": maskLoss, "emptied ACL file": emptyACLFile, "accepted loss": acceptLoss, "failed start": failStart,
-		"new member without rules": addMemberWithoutRules, "only comments": commentOut,
+		"new member without rules": addMemberWithoutRules, "only comments": commentOut, "lost flags": loseFlags,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -196,6 +196,32 @@ func commentOut(g guardsTest) {
 	g.Restart(g.first)
 	g.first.AwaitProbe("/readyz", "ok")
 	g.wantWarning("mqtt.allow_anonymous")
+}
+
+// Flags that are gone close no node, but are reported like an edit.
+func loseFlags(g guardsTest) {
+	g.importRules()
+	g.first.File = ""
+	names, set := []string{"the plugin auth_username"}, g.first.Set
+	for _, r := range g.rows {
+		set(r.key + "=" + r.strict)
+		if r.strict != g.first.Running().Config().Table().Defaults().Text(r.key) {
+			names = append(names, r.key)
+		}
+	}
+	set("plugins.loaded=dashboard,auth_username")
+	g.Restart(g.first)
+	g.first.AwaitProbe("/readyz", "ok")
+	if g.first.HasLogged("no longer restricts access") {
+		g.Error("moving the settings into flags causes a warning")
+	}
+	for _, r := range g.rows {
+		set(r.key + "=")
+	}
+	set("plugins.loaded=")
+	g.Restart(g.first)
+	g.first.AwaitProbe("/readyz", "ok")
+	g.wantWarning(names...)
 }
 
 // wantWarning expects that the first node reports the end of each restriction.

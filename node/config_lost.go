@@ -43,6 +43,7 @@ type restrictionsRecord struct {
 type configLoss struct {
 	reason     error // nil if nothing is lost
 	exposesAPI bool
+	acceptsACL bool // the operator has accepted the loss of the file together with that of the ACL file
 	isMasked   bool // only runtime values make up for the file, and a command could remove those
 }
 
@@ -65,12 +66,19 @@ func (d dataDir) readRestrictions() (was restrictionsRecord, text []byte, err er
 	return was, text, err
 }
 
-// lossCode returns the code that accepts the loss of the file that a record describes.
-func lossCode(record []byte) string { return fmt.Sprintf("%.4x", sha256.Sum256(record)) }
+// lossCode returns the code that accepts the loss of the file that a record describes, alone or with the ACL file.
+func lossCode(record []byte, withACL bool) string {
+	if withACL {
+		record = slices.Concat(record, []byte("acl"))
+	}
+	return fmt.Sprintf("%.4x", sha256.Sum256(record))
+}
 
-// hasLossCode reports whether cfg has the code of a record.
-func hasLossCode(cfg *config.Config, record []byte) bool {
-	return strings.EqualFold(cfg.String(config.AcceptLossKey), lossCode(record))
+// hasLossCode reports whether one of the configurations has that code.
+func hasLossCode(record []byte, withACL bool, all ...*config.Config) bool {
+	return slices.ContainsFunc(all, func(cfg *config.Config) bool {
+		return strings.EqualFold(cfg.String(config.AcceptLossKey), lossCode(record, withACL))
+	})
 }
 
 // findEnded names the restrictions of was that have ended in cfg, which is base with the replicated layers. What a command has set has
@@ -92,8 +100,11 @@ func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
 	if err != nil { // it may have restricted anything
 		was = restrictionsRecord{Restrictions: config.Restrictions{HasMain: true}}
 	}
-	isAccepted := hasLossCode(cfg, text) || hasLossCode(base, text) // an old runtime value must not hide a flag or a variable
-	if !was.HasVanished(cfg) || isAccepted {
+	if !was.HasVanished(cfg) {
+		return loss
+	}
+	loss.acceptsACL = hasLossCode(text, true, cfg, base) // an old runtime value must not hide a flag or a variable
+	if loss.acceptsACL || hasLossCode(text, false, cfg, base) {
 		return loss
 	}
 	layers := was.VanishedLayers(cfg)
@@ -104,8 +115,15 @@ func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
 	if isReload := base != n.LoadedConfig(); isReload && cfg.File() != "" {
 		restore, then = "restore the file and reload it", " and reload again"
 	}
-	accept := fmt.Sprintf(`to continue without it, run "lacewing ctl config set --node %s %s %s"%s, or start the node with --set %[2]s=%[3]s`,
-		n.name, config.AcceptLossKey, lossCode(text), then)
+	missing, lacksACL := "it", n.lacksACLFile(cfg)
+	if lacksACL {
+		missing = "it and without the ACL file, which is missing or empty too"
+	}
+	accept := fmt.Sprintf(`to continue without %s, run "lacewing ctl config set --node %s %s %s"%s, or start the node with --set %[3]s=%[4]s`,
+		missing, n.name, config.AcceptLossKey, lossCode(text, lacksACL), then)
+	if standIn := n.acl.lost.Load(); standIn != nil && !lacksACL {
+		accept += "; in addition, " + standIn.invalid.Error()
+	}
 	if err != nil {
 		loss.reason = fmt.Errorf("the node may have had a configuration file that restricted access, and its record %s cannot be read (%v); "+
 			"restore the configuration file and restart the node with it; %s", absolute(n.data.file(restrictionsFile)), config.FileError(err), accept)
@@ -167,6 +185,9 @@ func (n *Node) hasRules(cfg *config.Config) bool {
 func (n *Node) checkOwnConfig() {
 	n.checkEMQX5()
 	loss := n.findConfigLoss(n.LoadedConfig(), n.Config())
+	if loss.acceptsACL {
+		n.acceptACLLoss()
+	}
 	summary := ""
 	if loss.reason != nil {
 		summary = loss.reason.Error()
@@ -241,6 +262,6 @@ func (n controlled) Precheck(next *config.Config) (found settings.Findings) {
 		}
 	}
 	_, record, err := n.data.readRestrictions()
-	found.HasLossCode = !errors.Is(err, fs.ErrNotExist) && hasLossCode(next, record)
+	found.HasLossCode = !errors.Is(err, fs.ErrNotExist) && (hasLossCode(record, false, next) || hasLossCode(record, true, next))
 	return found
 }

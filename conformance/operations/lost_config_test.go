@@ -120,6 +120,7 @@ func TestNoGuardIsLostSilently(t *testing.T) {
 		"new member": addMember, "deleted listener": deleteListener, "stopped apply": stopApply,
 		"masked loss": maskLoss, "emptied ACL file": emptyACLFile, "accepted loss": acceptLoss, "failed start": failStart,
 		"new member without rules": addMemberWithoutRules, "only comments": commentOut, "lost flags": loseFlags,
+		"both files": loseBothFiles,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -287,6 +288,46 @@ func acceptLoss(g guardsTest) {
 	g.first.Set(lossCode.FindString(g.first.AwaitAlert("config_lost")))
 	g.Restart(g.first)
 	g.first.AwaitProbe("/readyz", "ok")
+}
+
+// One message names the configuration file and the ACL file, and its code accepts both. A code that was shown for less does not.
+func loseBothFiles(g guardsTest) {
+	n, file := g.first, g.first.File
+	rules := filepath.Join(filepath.Dir(file), "acl.conf")
+	restrict := func() {
+		testkit.WriteFile(g, rules, []byte("{deny, all}."))
+		n.File = testkit.WriteFile(g, file, []byte("mqtt.allow_anonymous = false\n"))
+		g.Restart(n)
+		n.AwaitProbe("/readyz", "ok")
+		n.MustCtl("acl", "reload") // it returns when the use of the file is recorded
+	}
+	accept := func(alert string) {
+		n.MustCtl("config", "set", config.AcceptLossKey, lossCode.FindStringSubmatch(alert)[1])
+	}
+	for _, lose := range []func(){
+		func() { n.File = "" },
+		func() { testkit.WriteFile(g, file, nil); testkit.WriteFile(g, rules, nil) },
+	} {
+		restrict()
+		lose()
+		g.Restart(n)
+		alert := n.AwaitAlert("config_lost.*mqtt.allow_anonymous.*without the ACL file")
+		n.AwaitNoAlert("acl_file_missing")
+		accept(alert)
+		n.AwaitProbe("/readyz", "ok")
+		time.Sleep(time.Second) // simulated
+		g.Restart(n)
+		n.AwaitProbe("/readyz", "ok")
+	}
+
+	restrict()
+	testkit.WriteFile(g, file, nil)
+	g.Restart(n)
+	alert := n.AwaitAlert("config_lost")
+	testkit.Must(g, os.Remove(rules))
+	g.Restart(n)
+	accept(alert)
+	n.AwaitProbe("/readyz", "no ACL file")
 }
 
 func failStart(g guardsTest) {

@@ -354,7 +354,7 @@ var (
 		Severity: Critical, Title: "Clients are rejected because the configuration file is gone",
 		Cause:  "The node's configuration file restricted access, and the node has started without a file or with an empty one.",
 		Advice: "[Lost configuration](../guides/not-serving.md#lost-configuration)",
-		Hides:  []*Definition{NotServing},
+		Hides:  []*Definition{NotServing, ACLFileMissing},
 	})
 	EMQX5Ignored = declare("unapplied_settings", Definition{
 		Severity: Critical, Title: "Settings of EMQX are not in effect",

@@ -365,6 +365,12 @@ func emptyACLFile(g guardsTest) {
 	g.Restart(g.first)
 	wantLogin(g.T, g.first, "ann", packet.ServerUnavailable)
 	g.first.AwaitAlert("acl_file_missing.*no longer contains any rules")
+	const reason = "still rejects clients: the ACL file"
+	if _, err := g.first.Ctl("acl", "rollback", "0"); err == nil || !strings.Contains(err.Error(), reason) {
+		g.Errorf("got %v, want the reason why a rollback does not help", err)
+	}
+	g.first.MustCtl("acl", "import", testkit.WriteFile(g, file+".saved", rules))
+	g.first.WantCtl(reason, "acl", "rollback", "0")
 	testkit.WriteFile(g, file, rules)
 	g.first.MustCtl("acl", "reload")
 	g.first.AwaitProbe("/readyz", "ok")

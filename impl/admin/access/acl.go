@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
@@ -36,6 +37,7 @@ type nodeState struct {
 	CRLs         []string          // checksums of the CRL files, sorted
 	ClientCAs    map[string]string // see Enforcer
 	IsInheriting bool
+	Unusable     string // why the node denies everything in place of its rules, or ""
 }
 
 // rulesText holds the access rules that a node has in effect.
@@ -175,6 +177,17 @@ func (s *Service) storeRules(ctx context.Context, v raftstore.AccessVersion, bas
 	out.Nodes = []api.NodeAccessRules{}
 	for _, state := range states {
 		out.Nodes = append(out.Nodes, state.Rules)
+	}
+	if len(v.Text) > 0 {
+		return out, nil
+	}
+	for _, name := range out.PendingNodes {
+		if state, err := askAccessState.AskOne(ctx, s.cluster, name, struct{}{}); err == nil && state.Unusable != "" {
+			out.Warnings = append(out.Warnings, "the node "+name+" still rejects clients: "+state.Unusable)
+		}
+	}
+	if len(out.Warnings) > 0 && !out.Changed {
+		return out, admin.Fail(admin.ConfigRefused, strings.Join(out.Warnings, "; "))
 	}
 	return out, nil
 }

@@ -120,6 +120,9 @@ func (s *Service) accessState() nodeState {
 		ClientCAs:    s.enforcer.ClientCAs(),
 		IsInheriting: s.enforcer.IsInheriting(),
 	}
+	if set.Invalid != nil {
+		state.Unusable = set.Invalid.Error()
+	}
 	var active []string
 	for _, p := range s.cluster.Plugins.List() {
 		if !p.Active {

@@ -5,25 +5,25 @@ import (
 	"strings"
 )
 
-// The stored address of an MQTT listener has a mark that says where the listener's other settings come from. Release 0.8.0 stored
-// addresses without one. The marks are trailing white space so that 0.8.0 can still read the address, which it trims. They are a
+// The stored address of an MQTT listener ends with a suffix that says on which nodes the listener opens. Release 0.8.0 stored
+// addresses without one. The suffixes are white space so that 0.8.0 can still read the address, which it trims. They are a
 // stored format and decide whether a port opens, so never trim a stored value before NeedsFile has seen it.
 const (
-	createdMark = "\t "  // the listener was created at runtime, and opens on every node
-	movedMark   = "\t\t" // a file defines the listener, so it opens only on a node that has that file
+	opensOnEveryNodeSuffix  = "\t "  // tab and space: the listener was created at runtime
+	opensOnlyWithFileSuffix = "\t\t" // two tabs: a file defines the listener, and a command has only changed its address
 )
 
 // StoredAddress returns the stored form of a listener's address. With needsFile, the address applies only on a node whose own
 // configuration has a key of that listener, because that configuration may be all that protects it.
 func StoredAddress(text string, needsFile bool) string {
 	if needsFile {
-		return text + movedMark
+		return text + opensOnlyWithFileSuffix
 	}
-	return text + createdMark
+	return text + opensOnEveryNodeSuffix
 }
 
 // NeedsFile reports whether a stored value is such an address.
-func NeedsFile(stored string) bool { return strings.HasSuffix(stored, movedMark) }
+func NeedsFile(stored string) bool { return strings.HasSuffix(stored, opensOnlyWithFileSuffix) }
 
 // hasListenerKey reports whether some of the values belong to a listener.
 func hasListenerKey(values map[string]entry, listener string) bool {

@@ -62,6 +62,27 @@ func TestIsPermissive(t *testing.T) {
 	}
 }
 
+func TestOrderOfOtherKeys(t *testing.T) {
+	address, flag := config.Key{Type: config.Address}, config.Key{Type: config.Flag, Guards: config.Topics, Permissive: config.WhenSet}
+	if address.IsPermissive("1883") || address.Widens("off", "1883") {
+		t.Error("an address that guards nothing has an order")
+	}
+	if flag.IsPermissive("off") || !flag.IsPermissive("on") {
+		t.Error("a flag that is permissive when it is set has the wrong order")
+	}
+	if !config.IsWider("localhost:1", "") {
+		t.Error("a listener without an address can be reached")
+	}
+}
+
+func TestIsAdminLogin(t *testing.T) {
+	for name, want := range map[string]bool{"node.cookie": true, "cluster.listen": false, "mqtt.allow_anonymous": false} {
+		if k, _, _ := coreTable(t).Lookup(name); k.IsAdminLogin() != want {
+			t.Errorf("%s: want %t", name, want)
+		}
+	}
+}
+
 // loadWithPlugin loads a configuration whose table also has the keys of the authentication plugin auth_x.
 func loadWithPlugin(t *testing.T, fileText string, set ...string) *config.Config {
 	t.Helper()

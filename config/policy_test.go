@@ -113,6 +113,8 @@ func TestListenersAreComparedByEffect(t *testing.T) {
 		{tls + "listener.ssl.l.crlfile=list", tls, "cacertfile:replaced"},
 		{tls + "listener.ssl.l.verify=verify_none", tcp, ""},
 		{tcp, tls, ""},
+		{tls + "listener.ssl.l.fail_if_no_peer_cert=off listener.ssl.l.cacertfile=ca", tcp, ""},
+		{tcp, tcp + "zone.external.max_inflight=1 mqtt.user_acl=off", ""},
 		{tcp, proxied, "proxy_address_header:ended"},
 		{proxied, tcp, ""},
 		{proxied, proxied + "listener.ws.l.trusted_proxies=all", "trusted_proxies:ended"},

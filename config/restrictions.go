@@ -35,9 +35,6 @@ func (c *Config) Restrictions(authPlugins []string, layers ...Origin) Restrictio
 	return r
 }
 
-// IsEmpty reports whether r restricts nothing.
-func (r Restrictions) IsEmpty() bool { return len(r.Values)+len(r.Plugins) == 0 }
-
 // HasVanished reports whether c lacks a file of r, and has no other file with settings in its place. A file that still has comments has
 // been edited.
 func (r Restrictions) HasVanished(c *Config) bool {

@@ -31,11 +31,8 @@ plugins.loaded = auth_x
 	if r := c.Restrictions([]string{"auth_y"}, config.OriginFile); len(r.Values) != 2 || len(r.Plugins) > 0 {
 		t.Errorf("got %+v, want no undeclared key of a plugin that does not run, and no plugin that is not listed", r)
 	}
-	if r := c.Restrictions(authX, config.OriginFlag); r.Values["tenants.required"] != "true" || len(r.Values) != 1 || len(r.Plugins) > 0 || r.IsEmpty() {
+	if r := c.Restrictions(authX, config.OriginFlag); r.Values["tenants.required"] != "true" || len(r.Values) != 1 || len(r.Plugins) > 0 {
 		t.Errorf("got %+v, want only the flag", r)
-	}
-	if !c.Restrictions(authX, config.OriginEnvironment).IsEmpty() || (config.Restrictions{Plugins: authX}).IsEmpty() {
-		t.Error("IsEmpty is wrong")
 	}
 }
 

@@ -176,7 +176,7 @@ func (c *checker) checkDataDir() {
 
 // warnOfLostFile predicts that the node will reject clients. Only a start knows the runtime values that could prevent that.
 func (c *checker) warnOfLostFile() {
-	was, _, err := dataDir{c.cfg.String("node.data_dir")}.readRestrictions()
+	was, _, err := dataDir{c.cfg.String("node.data_dir")}.readRestrictions(restrictionsFile)
 	if err != nil || !was.HasVanished(c.cfg) {
 		return
 	}

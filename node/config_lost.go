@@ -26,17 +26,19 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// restrictionsFile, in the data directory, holds a restrictionsRecord. The defaults admit everybody, so a node must remember that its
+// These files of the data directory each hold a restrictionsRecord. The defaults admit everybody, so a node must remember that its
 // configuration said otherwise.
-const restrictionsFile = "restrictions"
+const (
+	restrictionsFile = "restrictions"           // for the configuration files; its damage closes a node that has none
+	variablesFile    = "restrictions.variables" // for the variables and flags; it only causes warnings
+)
 
-// restrictionsRecord is what the configuration restricted when it was last loaded. Release 0.9.0 reads all fields but Others.
+// restrictionsRecord is what the configuration restricted when it was last loaded.
 type restrictionsRecord struct {
-	config.Restrictions // of the files
+	config.Restrictions
 	// LoadID differs for each start and reload. It changes the record's code, so that a code that was left behind does not accept a
 	// later loss.
 	LoadID string
-	Others config.Restrictions // of the variables and flags, whose end closes no node
 }
 
 // A configLoss says what a vanished file restricted, and the configuration in its place does not.
@@ -58,9 +60,9 @@ func (n *Node) selectAuthPlugins(isWanted func(name string) bool) (names []strin
 	return names
 }
 
-// readRestrictions returns the record of a data directory and its text. Without a record, the error is [fs.ErrNotExist].
-func (d dataDir) readRestrictions() (was restrictionsRecord, text []byte, err error) {
-	if text, err = os.ReadFile(d.file(restrictionsFile)); err == nil {
+// readRestrictions returns a record of a data directory and its text. Without a record, the error is [fs.ErrNotExist].
+func (d dataDir) readRestrictions(name string) (was restrictionsRecord, text []byte, err error) {
+	if text, err = os.ReadFile(d.file(name)); err == nil {
 		err = json.Unmarshal(text, &was)
 	}
 	return was, text, err
@@ -93,7 +95,7 @@ func (n *Node) findEnded(was config.Restrictions, base, cfg *config.Config) []st
 
 // findConfigLoss compares the record with cfg, which is base with the replicated layers.
 func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
-	was, text, err := n.data.readRestrictions()
+	was, text, err := n.data.readRestrictions(restrictionsFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return loss
 	}
@@ -125,7 +127,7 @@ func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
 		accept += "; in addition, " + standIn.invalid.Error()
 	}
 	if err != nil {
-		loss.reason = fmt.Errorf("the node may have had a configuration file that restricted access, and its record %s cannot be read (%v); "+
+		loss.reason = fmt.Errorf("the node had a configuration file that restricted access, and its record %s cannot be read (%v); "+
 			"restore the configuration file and restart the node with it; %s", absolute(n.data.file(restrictionsFile)), config.FileError(err), accept)
 		return loss
 	}
@@ -192,7 +194,11 @@ func (n *Node) checkOwnConfig() {
 	if loss.reason != nil {
 		summary = loss.reason.Error()
 	} else if n.conf.loadID != "" {
-		if err := n.recordRestrictions(loss.isMasked); err != nil {
+		err := n.recordRestrictions(variablesFile, "", config.OriginEnvironment, config.OriginFlag)
+		if !loss.isMasked {
+			err = errors.Join(err, n.recordRestrictions(restrictionsFile, n.conf.loadID, config.OriginFile))
+		}
+		if err != nil {
 			n.log.Error("cannot record what the configuration restricts: the node may not notice if that is lost", "err", err)
 		}
 		n.recordTranslation()
@@ -221,34 +227,25 @@ func (n *Node) confirmStart(ctx context.Context) {
 	n.finishTranslation(ctx)
 }
 
-// recordRestrictions reports the restrictions that have ended, and brings restrictionsFile up to date. With keepsFiles, the record of the
-// files stays as it is. A node that restricts nothing has no record.
-func (n *Node) recordRestrictions(keepsFiles bool) error {
-	base, active, name := n.LoadedConfig(), n.selectAuthPlugins(n.plugins.IsActive), n.data.file(restrictionsFile)
-	was, old, err := n.data.readRestrictions()
-	r, ended := was, n.findEnded(was.Others, base, n.Config())
-	if !keepsFiles {
-		ended = append(ended, n.findEnded(was.Restrictions, base, n.Config())...)
-		r = restrictionsRecord{Restrictions: base.Restrictions(active, config.OriginFile)}
-		if !r.IsEmpty() { // otherwise no code is needed, and a start need not write
-			r.LoadID = n.conf.loadID
-		}
-	}
-	r.Others = base.Restrictions(active, config.OriginEnvironment, config.OriginFlag)
-	if len(ended) > 0 {
+// recordRestrictions reports the restrictions of some layers that have ended, and brings their record up to date. Layers that restrict
+// nothing have none.
+func (n *Node) recordRestrictions(name, loadID string, layers ...config.Origin) error {
+	r := restrictionsRecord{n.LoadedConfig().Restrictions(n.selectAuthPlugins(n.plugins.IsActive), layers...), loadID}
+	was, old, err := n.data.readRestrictions(name)
+	if ended := n.findEnded(was.Restrictions, n.LoadedConfig(), n.Config()); len(ended) > 0 {
 		n.logging.always.Warn("the configuration no longer restricts access as before", "keys", strings.Join(ended, ", "), "previous_file", was.File)
 	}
-	if r.IsEmpty() && r.Others.IsEmpty() {
+	if len(r.Values)+len(r.Plugins) == 0 {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
-		return os.Remove(name)
+		return os.Remove(n.data.file(name))
 	}
 	text, err := json.Marshal(r)
 	if err != nil || bytes.Equal(text, old) {
 		return err
 	}
-	return atomicfile.WriteFile(name, text, 0o600)
+	return atomicfile.WriteFile(n.data.file(name), text, 0o600)
 }
 
 // CheckOwnConfig implements settings.Host.
@@ -261,7 +258,7 @@ func (n controlled) Precheck(next *config.Config) (found settings.Findings) {
 			found.ACLFileError = err.Error()
 		}
 	}
-	_, record, err := n.data.readRestrictions()
+	_, record, err := n.data.readRestrictions(restrictionsFile)
 	found.HasLossCode = !errors.Is(err, fs.ErrNotExist) && (hasLossCode(record, false, next) || hasLossCode(record, true, next))
 	return found
 }

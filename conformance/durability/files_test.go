@@ -56,6 +56,7 @@ var fileKinds = []fileKind{
 	{"created", starts, starts, starts, starts, starts},
 	{"translates", starts, starts, starts, starts, starts},
 	{"access-stamp", starts, starts, starts, starts, starts},
+	{"restrictions.variables", starts, starts, starts, starts, starts},
 	{"history*", starts, starts, starts, starts, starts},
 	{"*lock", starts, starts, starts, starts, starts},
 }

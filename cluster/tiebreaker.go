@@ -109,10 +109,12 @@ func (d *Drain) Vacate(ctx context.Context) {
 	if hadSessions {
 		d.c.o.Always.Info("moving sessions to the servers, because this node has become a tiebreaker", "sessions", d.Remaining().Sessions)
 	}
-	for ctx.Err() == nil && !d.c.hasVacated() {
+	for warnAt := time.Now().Add(d.c.StallTimeout()); ctx.Err() == nil && !d.c.hasVacated(); {
 		d.engine.GiveDelayed(d.delayedTarget())
-		if _, err := d.moveSessions(ctx, d.engine.RedirectClients); err != nil {
-			d.c.log.Debug("some sessions have not moved yet", "err", err)
+		_, err := d.moveSessions(ctx, d.engine.RedirectClients)
+		if err != nil && ctx.Err() == nil && time.Now().After(warnAt) {
+			warnAt = time.Now().Add(time.Minute)
+			d.c.log.Warn("the tiebreaker still has sessions", "sessions", d.Remaining().Sessions, "err", err)
 		}
 		periodic.Sleep(ctx, drainInterval)
 	}

@@ -64,8 +64,12 @@ func (t *Translation) Applies() bool { return len(t.Settings) > 0 }
 
 // DescribeConflict says that the settings in t.Unchosen could weaken the given restrictions, and how to decide between them.
 func (t *Translation) DescribeConflict(restrictions []string) string {
+	price := ""
+	if len(t.Plugins) > 0 {
+		price = ", which also ends the authentication that they configure"
+	}
 	return "the settings of EMQX 5 in " + strings.Join(t.Unchosen, ", ") + " could weaken the access restrictions in " + strings.Join(restrictions, ", ") +
-		"; if those settings are meant for this node, set LACEWING_COMPAT__EMQX5_CONFIG=on; if they are left over, set LACEWING_COMPAT__EMQX5_CONFIG=off"
+		"; if those settings are meant for this node, set LACEWING_COMPAT__EMQX5_CONFIG=on; if they are left over, set LACEWING_COMPAT__EMQX5_CONFIG=off" + price
 }
 
 // Unapplied describes the settings of EMQX that a node has found and does not apply.

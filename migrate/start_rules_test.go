@@ -112,6 +112,16 @@ func TestFileThatDeniesAllBeforeTheDatabaseIsReported(t *testing.T) {
 	}
 }
 
+// A node that has stored rules gets this advice at each start, although EMQX's settings are its only authentication.
+func TestAdviceToIgnoreEMQX5NamesTheAuthentication(t *testing.T) {
+	t.Parallel()
+	c := newContainer(t, nil, "EMQX_AUTHENTICATION__1__MECHANISM=password_based", "EMQX_AUTHENTICATION__1__BACKEND=built_in_database")
+	c.restart("compat.emqx5_config=on")
+	c.mustCall("PUT", userRules, allowRule("a"))
+	c.restart()
+	testkit.Eventually(t, "the node warns", func() bool { return strings.Contains(c.log.String(), "=off, which also ends the authentication") })
+}
+
 func TestWildcardsAndDollarTopics(t *testing.T) {
 	t.Parallel()
 	const rules = `{deny, all, subscribe, ["+/secret"]}. {allow, all, subscribe, ["+/status/#", "$thing/${username}/#"]}. {deny, all}.`

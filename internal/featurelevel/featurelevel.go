@@ -14,18 +14,19 @@ package featurelevel
 
 // The level of each release. Levels below 5, and the levels 7 and 8, were never released.
 const (
-	Release010 = 5
-	Release020 = 6
-	Release030 = 9
-	Release040 = 10
-	Release050 = 11
-	Release060 = 12
-	Release070 = 13
-	Release080 = 14
-	Release090 = 15
+	Release010  = 5
+	Release020  = 6
+	Release030  = 9
+	Release040  = 10
+	Release050  = 11
+	Release060  = 12
+	Release070  = 13
+	Release080  = 14
+	Release090  = 15
+	Release0100 = 16
 
 	// Current is the level of this source tree.
-	Current = 16
+	Current = Release0100
 	// Min is the lowest level with which a node may connect to this one.
 	Min = Release010
 )
@@ -76,8 +77,8 @@ const (
 
 	AttributeRules = Release090 // an older node cannot parse the selector client_attr, and would deny every topic
 
-	Confirmations = 16 // nodes confirm a change of access by its log index, and bans have the fields Stored and DropsWill
-	Provisioning  = 16 // the role provisioner, the protection of superusers from it, and bulk deletion of device users
-	AllTopics     = 16 // an older node cannot parse all in place of a rule's topics, and would deny every topic
-	Tiebreaker    = 16 // the role of a member, and the liveness table in which a tiebreaker owns no shards
+	Confirmations = Release0100 // nodes confirm a change of access by its log index, and bans have the fields Stored and DropsWill
+	Provisioning  = Release0100 // the role provisioner, the protection of superusers from it, and bulk deletion of device users
+	AllTopics     = Release0100 // an older node cannot parse all in place of a rule's topics, and would deny every topic
+	Tiebreaker    = Release0100 // the role of a member, and the liveness table in which a tiebreaker owns no shards
 )

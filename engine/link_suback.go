@@ -78,6 +78,9 @@ func (l *links) tickSubacks(v *ClusterView, now, stall int64) {
 	if advanced {
 		e.Progress()
 	}
+	if e.isTiebreaker { // it has no subscribers to refuse
+		stalled = nil
+	}
 	for _, name := range stalled {
 		e.alarms.Raise(alarm.SubscriptionsRefused.NewFor(name, "The node is marked up, but does not acknowledge this node's subscriptions, "+
 			"so its publishers would miss new subscribers. Check the network between the two nodes and the disk of that node, or stop it."))

@@ -392,7 +392,7 @@ func (m *moves) tick(now int64) {
 	m.sweepShared(now)
 	m.ownBudget.tick(now)
 	list := m.arrivals()
-	if spare := e.links.routes.Spare(); spare != "" {
+	if spare := m.findSpare(); spare != "" {
 		m.skipCuts(spare, list)
 	}
 	if len(list) == 0 {
@@ -456,6 +456,14 @@ func (m *moves) tick(now int64) {
 			m.resolving.Store(false)
 		}
 	}
+}
+
+// findSpare returns the node whose cut no move needs, or "". A guest has no view of the cluster, and goes by that of its host.
+func (m *moves) findSpare() string {
+	if g := m.e.guest; g != nil {
+		return g.host.links.routes.Spare()
+	}
+	return m.e.links.routes.Spare()
 }
 
 // skipCuts completes the moves without the cut of a spare node, which has no messages. Its links may be slow or broken for any time.

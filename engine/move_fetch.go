@@ -236,7 +236,7 @@ func (a *claimRequest) mustSearch(cl Claim) bool {
 // crashed. If no node has the session, silent is a node that did not answer, or "".
 func (m *moves) searchHome(ctx context.Context, h Homes, r MoveRequest, asked []string) (node, silent string, st MoveState) {
 	for _, node := range m.nodes(h.Self()) {
-		if slices.Contains(asked, node) {
+		if slices.Contains(asked, node) || node == m.findSpare() {
 			continue
 		}
 		st, err := h.BeginMove(ctx, node, r)

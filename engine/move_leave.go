@@ -364,7 +364,7 @@ func (m *moves) decide(b *Batch, r MoveCommit, self string, nodes []string) (lef
 		return nil, res, 0
 	}
 	s, link := m.e.homed(r.ClientID), m.e.links.sessionOf(r.To)
-	if s != nil && link != nil && len(nodes) <= 64 && slices.Equal(nodes, r.Nodes) && !m.e.storeFails() &&
+	if s != nil && link != nil && len(r.Nodes) <= 64 && m.areSameNodes(nodes, r.Nodes) && !m.e.storeFails() &&
 		!m.refused.has(r.Token) {
 		defer m.budget().release(s)
 		if res, at = s.depart(b, r, link, self); res.Done {
@@ -373,6 +373,17 @@ func (m *moves) decide(b *Batch, r MoveCommit, self string, nodes []string) (lef
 	}
 	m.refused.add(r.Token, b.now)
 	return nil, res, 0
+}
+
+// areSameNodes reports whether two homes agree on the members. They may differ in a spare node, because a home that was created while
+// its link to that node was broken has no link session for it.
+func (m *moves) areSameNodes(own, theirs []string) bool {
+	if slices.Equal(own, theirs) {
+		return true
+	}
+	spare := m.findSpare()
+	isSpare := func(node string) bool { return node == spare }
+	return slices.Equal(slices.DeleteFunc(slices.Clone(own), isSpare), slices.DeleteFunc(slices.Clone(theirs), isSpare))
 }
 
 // refusedMoves remembers the tokens of refused moves for at least willLendTime, which is longer than a call can be in

@@ -32,6 +32,7 @@ type coordinator struct {
 	id      string
 	homes   []home // sorted by name
 	missing []missingHome
+	spare   string // the home that is left out, or ""; see findSpare
 	version int    // the newest archive format that all of them know
 	stop    func() // ends the renewals
 }
@@ -72,12 +73,24 @@ func (s *Service) servedHomes() (homes []home) {
 	return homes
 }
 
-// begin starts a job on every home that responds. The caller must end them.
-func (s *Service) begin(ctx context.Context, id string) (*coordinator, error) {
+// findSpare returns the home of a tiebreaker that has neither sessions nor a guest, or "". The servers have all of its data, so a backup
+// does not depend on the links to it.
+func (s *Service) findSpare() string {
+	view, homes := s.o.Cluster.Store.View(), s.servedHomes()
+	isItsGuest := func(h home) bool { return h.guest && view.HostOf(h.id) == view.Liveness().Tiebreaker }
+	if len(homes) < 2 || slices.ContainsFunc(homes, isItsGuest) {
+		return ""
+	}
+	return view.HomeLiveness().Tiebreaker
+}
+
+// begin starts a job on every home that responds, except for spare. The caller must end them.
+func (s *Service) begin(ctx context.Context, id, spare string) (*coordinator, error) {
 	if len(s.o.Cluster.Members()) > 1 && s.o.Cluster.Store.FeatureLevel() < Level {
 		return nil, admin.Refuse(admin.UpgradeRequired, "full backups need feature level %d on all nodes; finish the rolling upgrade first", Level)
 	}
-	c, homes := &coordinator{s: s, id: id, version: store.ArchiveVersion, stop: func() {}}, s.servedHomes()
+	c := &coordinator{s: s, id: id, spare: spare, version: store.ArchiveVersion, stop: func() {}}
+	homes := slices.DeleteFunc(s.servedHomes(), func(h home) bool { return h.id == spare })
 	replies, errs := c.callEach(ctx, homes, request{Step: stepBegin}, shortTimeout)
 	busy := false
 	for i, err := range errs {
@@ -109,6 +122,9 @@ func (s *Service) begin(ctx context.Context, id string) (*coordinator, error) {
 func (c *coordinator) findMissing() (missing []missingHome) {
 	members, view := c.s.o.Cluster.Members(), c.s.o.Cluster.Store.View()
 	for _, id := range c.s.o.Cluster.Store.HomeIDs() {
+		if id == c.spare && id == c.s.findSpare() {
+			continue
+		}
 		row, _ := view.Home(id)
 		current := func(h home) bool { return h.id == id && h.guest == row.Adopted && (!h.guest || h.term == row.Term) }
 		if owner := cmp.Or(row.Owner, id); !slices.ContainsFunc(c.homes, current) {

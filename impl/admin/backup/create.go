@@ -80,7 +80,7 @@ func (a *attempts) try(ctx context.Context) (*Backup, error) {
 		b.Warnings = append(b.Warnings, "the cluster had no leader, so the metadata may be out of date")
 	}
 	var err error
-	if b.c, err = s.begin(ctx, a.id); err != nil {
+	if b.c, err = s.begin(ctx, a.id, s.findSpare()); err != nil {
 		return nil, err
 	}
 	if err := a.snapshot(ctx, b); err != nil {

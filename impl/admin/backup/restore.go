@@ -33,7 +33,7 @@ func (s *Service) Restore(ctx context.Context, file io.Reader, o RestoreOptions)
 	if !admin.CatchUp(ctx, s.o.Cluster.Store.Sync) {
 		return Summary{}, unavailable("the cluster has no leader; nothing has changed")
 	}
-	c, err := s.begin(ctx, rand.Text())
+	c, err := s.begin(ctx, rand.Text(), "")
 	if err != nil {
 		return Summary{}, refused("%v; nothing has changed", err)
 	}

@@ -72,14 +72,15 @@ func (c *Cluster) noteLost(owner string) {
 // watchLostHomes reports the replicated homes that the metadata has given up since the last call, because their last
 // voter has been removed.
 func (r *Replicator) watchLostHomes(ctx context.Context) {
-	// Without a leader, the tables may be in the middle of a replay. Cluster.Recover reports its own losses.
-	if !r.s.HasLeader() || r.abandoned.Load() {
-		r.lastHomes = nil
-		return
-	}
 	hasRecord := func(node string) bool {
 		_, found := r.s.MemberRecord(node)
 		return found
+	}
+	// The tables may be in the middle of a replay while there is no leader, and until they have this node. Cluster.Recover reports its
+	// own losses.
+	if !r.s.HasLeader() || !hasRecord(r.c.self) || r.abandoned.Load() {
+		r.lastHomes = nil
+		return
 	}
 	isLost := func(old raftstore.Home) bool {
 		row, found := r.s.View().Home(old.ID)

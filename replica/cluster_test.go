@@ -37,6 +37,7 @@ type cluster struct {
 	rand      *rand.Rand
 	ids       []string
 	options   store.Options
+	unwritten int64        // see Options.MaxUnwritten
 	hold      atomic.Int64 // see Options.HoldLimit
 	roundTrip atomic.Int64 // see Options.RoundTrip
 	disks     map[string]*disk
@@ -97,7 +98,7 @@ func (c *cluster) startAll() {
 }
 
 func (c *cluster) start(id string) *Node {
-	o := Options{Node: id, Dir: copiesDir, Store: c.options, Heartbeat: heartbeat, Logger: c.logger.With("node", id)}
+	o := Options{Node: id, Dir: copiesDir, Store: c.options, Heartbeat: heartbeat, MaxUnwritten: c.unwritten, Logger: c.logger.With("node", id)}
 	o.Store.FS, o.Store.Logger = c.disks[id], o.Logger
 	o.RoundTrip = func(string) time.Duration { return time.Duration(c.roundTrip.Load()) }
 	o.HoldLimit = func() time.Duration { return time.Duration(c.hold.Load()) }

@@ -198,6 +198,32 @@ func TestHungDisksAreReported(t *testing.T) {
 	})
 }
 
+func TestSlowCopyBuffersUpToItsLimit(t *testing.T) {
+	const limit = 8 << 10
+	for _, unwritten := range []int64{0, limit} {
+		scenario(t, 3, func(t *testing.T, c *cluster) {
+			q := c.replicated(3)
+			c.stop("c")
+			c.unwritten = unwritten
+			slow := c.start("c")
+			c.commit(q, 1, 1)
+			time.Sleep(5 * heartbeat)
+			c.disks["c"].set(func(d *disk) { d.delay = 30 * heartbeat })
+			c.commit(q, 300, 1) // about 50 KB
+			time.Sleep(5 * heartbeat)
+			g := slow.group(testHome)
+			var buffered uint64
+			wantErr(t, "read", g.do(func() { buffered = uint64(g.log.Staged() - g.log.Written()) }), nil)
+			if isLimited := buffered <= 2*limit; isLimited != (unwritten > 0) {
+				t.Errorf("with the limit %d, the copy buffers %d bytes", unwritten, buffered)
+			}
+			c.disks["c"].set(func(d *disk) { d.delay = 0 })
+			c.stop("b")
+			c.commit(q, 1, 1) // the slow copy has caught up
+		})
+	}
+}
+
 func TestReturningCopyIsNotBlamed(t *testing.T) {
 	scenario(t, 3, func(t *testing.T, c *cluster) {
 		q := c.replicated(3)

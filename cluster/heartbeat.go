@@ -26,6 +26,7 @@ type peer struct {
 	polling   bool
 	logged    outageStep
 	boot      string           // the boot ID that the node last reported
+	bootSeen  time.Time        // when it first reported that ID
 	lastReady time.Time        // when it last reported a boot ID, which only a ready node does; starts like lastSeen
 	lastError string           // why the last heartbeat failed, or ""
 	advice    string           // what to do about that failure, if the member has refused this node
@@ -163,6 +164,7 @@ func (c *Cluster) poll(ctx context.Context, m raftstore.Member, p *peer) {
 	if s.Boot != nil {
 		if p.boot != *s.Boot {
 			p.logRestart(c.log, s.Version)
+			p.bootSeen = p.lastSeen
 		}
 		p.boot, p.lastReady = *s.Boot, p.lastSeen
 		if c.store.Load().View().Liveness().Up[m.ID].Boot != p.boot {

@@ -516,9 +516,9 @@ func (c *Cluster) CheckMembership() error {
 	case s == nil:
 		return errors.New("the node is starting")
 	case c.left.Load():
-		return errLeft
+		return c.adviseRetired(errLeft)
 	case c.isRemoved():
-		return errRemoved
+		return c.adviseRetired(errRemoved)
 	case !s.IsMember():
 		return errors.New("the node has not joined a cluster yet")
 	case !c.hadLeader.Load() && !s.HasLeader():

@@ -30,7 +30,7 @@ const (
 
 const undoAdvice = "if that recovery was a mistake, stop its cluster and run lacewing ctl cluster recover --undo"
 
-var errSuperseded = errors.New("the node was removed from its cluster by the recovery of another member; " + retiredAdvice + "; " + undoAdvice)
+var errSuperseded = errors.New("the node was removed from its cluster by the recovery of another member")
 
 type recoveryState struct {
 	checked    chan struct{} // closed when checkSuperseded has decided
@@ -59,7 +59,7 @@ func (c *Cluster) Recover(ctx context.Context) error {
 		return fmt.Errorf("%w: the cluster of node %s is working, so a recovery would split it; run lacewing ctl status for this node's state", ErrRefused, states[i].Name)
 	}
 	if c.IsSuperseded() {
-		return fmt.Errorf("%w: %w", ErrRefused, errSuperseded)
+		return fmt.Errorf("%w: %w", ErrRefused, c.adviseRetired(errSuperseded))
 	}
 	if c.isQuorum(states, nil) {
 		return fmt.Errorf("%w: a quorum of the nodes is running, so they will elect a leader; if they do not, check their alerts, or stop them first", ErrRefused)
@@ -242,7 +242,7 @@ func (c *Cluster) admitRaft(ctx context.Context, id string) error {
 		return ctx.Err()
 	}
 	if c.IsSuperseded() {
-		return errSuperseded
+		return c.adviseRetired(errSuperseded)
 	}
 	if !c.hasLeftBehind(id) {
 		return nil

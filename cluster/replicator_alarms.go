@@ -135,8 +135,8 @@ func (r *Replicator) describeMissingCopies(members []raftstore.Member) string {
 	}
 	disks, remedy, lag := "", "", ""
 	for _, m := range members {
-		if m.Tiebreaker && len(members) == 3 && r.hasFallenBehind(m.ID) {
-			lag = fmt.Sprintf("The tiebreaker %s has fallen behind, so the cluster cannot lose a server now. Check its disk, CPU and network. ", m.Name)
+		if m.Tiebreaker && len(members) == 3 {
+			lag = r.describeLag(m)
 		}
 		if m.ID != r.c.self && !r.c.isAlive(m.ID) && !r.c.isBehindBrokenLink(m.ID) {
 			remedy = "start or replace the nodes that are down, and "
@@ -151,6 +151,18 @@ func (r *Replicator) describeMissingCopies(members []raftstore.Member) string {
 	return lag + fmt.Sprintf("The sessions of %s have fewer than %d current copies.%s "+
 		"Before you stop another node, %swait until all copies have caught up.",
 		strings.Join(slices.Compact(owners), ", "), wanted, disks, remedy)
+}
+
+// describeLag says why a tiebreaker that runs cannot make up a quorum with each server, or returns "".
+func (r *Replicator) describeLag(tiebreaker raftstore.Member) string {
+	const effect = "so the cluster cannot lose a server now"
+	if ends := r.c.findBrokenLinks(tiebreaker.ID); ends != nil {
+		return fmt.Sprintf("The tiebreaker %s has no link to %s, %s. ", tiebreaker.Name, r.c.nameOf(ends[0]), effect)
+	}
+	if r.hasFallenBehind(tiebreaker.ID) {
+		return fmt.Sprintf("The tiebreaker %s has fallen behind, %s. Check its disk, CPU and network. ", tiebreaker.Name, effect)
+	}
+	return ""
 }
 
 // hasFallenBehind reports whether a member runs, but one of its copies is not current.
@@ -173,7 +185,8 @@ func (r *Replicator) DescribeRackRisk() string {
 	for _, m := range members {
 		racks[m.ID] = m.Rack
 	}
-	if rack := rackWithQuorum(row.Voters(), racks); rack != "" {
+	// A new home has two copies while a node is down, which no choice of racks would change.
+	if rack := rackWithQuorum(row.Voters(), racks); rack != "" && len(row.Voters()) != 2 {
 		return fmt.Sprintf("The loss of rack %s would leave this node's sessions without a quorum. "+
 			"Spread the nodes over at least three racks, and restart each node that has moved with its new cluster.replication.rack.", rack)
 	}
@@ -193,7 +206,7 @@ func (r *Replicator) DescribeRackRisk() string {
 func (r *Replicator) describeStalledAdoption() string {
 	for _, row := range r.s.View().Homes() {
 		vac := r.vacancies[row.ID]
-		if vac == nil || vac.due.IsZero() || vac.isAdvancing(time.Now(), r.c.o.Heartbeat) {
+		if vac == nil || vac.due.IsZero() || vac.isAdvancing(time.Now(), r.c.o.Heartbeat) || r.isTiebreakerHome(row.ID) {
 			continue
 		}
 		const newClients = " Until the adoption, new persistent clients may be rejected too."
@@ -224,6 +237,8 @@ func (r *Replicator) describeMissingVoters(row raftstore.Home) (text string) {
 		case !r.isOtherMember(node):
 		case hasLostCopy(st, node):
 			text += fmt.Sprintf(" The copy on %s is damaged or missing.", name)
+		case r.c.IsTiebreaker(node) && r.c.isBehindBrokenLink(node): // nobody steps aside for that link
+			advice += fmt.Sprintf(" Repair the link to %s.", name)
 		case !r.c.isAlive(node) && !r.s.HasLeader(): // a removal needs a quorum
 			advice += fmt.Sprintf(" Start %s.", name)
 		case !r.c.isAlive(node):

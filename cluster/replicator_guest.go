@@ -75,6 +75,10 @@ func (r *Replicator) considerAdoption(ctx context.Context, st replica.Status) {
 	if now.Sub(vac.since) < r.graceFor(row) {
 		return
 	}
+	if r.isInServersGrace(row, vac, now) {
+		vac.due = time.Time{}
+		return
+	}
 	if vac.due.IsZero() {
 		vac.due = now
 	}
@@ -107,7 +111,8 @@ func (r *Replicator) considerAdoption(ctx context.Context, st replica.Status) {
 	r.guests[st.Home] = true
 	r.mu.Unlock()
 	r.background.Go(func() {
-		if err := r.host(ctx, row); errors.Is(err, replica.ErrHosted) || errors.Is(err, replica.ErrNotVoter) {
+		err := r.host(ctx, row)
+		if errors.Is(err, replica.ErrHosted) || errors.Is(err, replica.ErrNotVoter) || err != nil && r.isTiebreakerHome(row.ID) {
 			r.c.log.Debug("home not adopted", "home", row.ID, "err", err)
 		} else if err != nil && ctx.Err() == nil {
 			r.logFailure("cannot complete the adoption of a home", row.ID, err)

@@ -341,6 +341,10 @@ func (r *Replicator) CheckReady() error {
 	switch err := r.own.journal.Err(); {
 	case r.c.isDiskHung() && !(holds && slices.ContainsFunc(row.Voters(), r.c.hasJustStalled)):
 		return errDiskHung
+	case r.c.o.Tiebreaker && leaderless: // it has no clients to hold
+		return errors.New("the tiebreaker has no contact with a leader; check the servers and the links to them")
+	case r.c.o.Tiebreaker && r.hasFullCopy(): // nor any that could empty its disk
+		return errors.New("the tiebreaker has no room for its copies, so the cluster cannot lose a server; free disk space")
 	case !r.own.home.open.Load() || errors.Is(err, replica.ErrNoQuorum) || (leaderless && !holds):
 		return errors.New("the node rejects persistent clients, because it has no quorum for its replicated sessions")
 	case err != nil && row.Replicated() && !errors.Is(err, engine.ErrStoreFull): // a full store needs its clients to empty it

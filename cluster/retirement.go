@@ -21,12 +21,22 @@ import (
 // A node that has left its cluster or was removed is retired. Marker files carry that across a restart. Only a join or
 // [Cluster.Standalone] ends it.
 
-const retiredAdvice = "to add it again, run lacewing ctl cluster join NODE; to use it by itself, run lacewing ctl cluster standalone"
-
 var (
-	errLeft    = errors.New("the node has left its cluster; " + retiredAdvice)
-	errRemoved = errors.New("the node was removed from its cluster; " + retiredAdvice)
+	errLeft    = errors.New("the node has left its cluster")
+	errRemoved = errors.New("the node was removed from its cluster")
 )
+
+// adviseRetired adds what the operator can do to the cause of this node's retirement.
+func (c *Cluster) adviseRetired(cause error) error {
+	advice := "to add it again, run lacewing ctl cluster join NODE; to use it by itself, run lacewing ctl cluster standalone"
+	if c.o.Tiebreaker {
+		advice += ", remove cluster.role, and restart it"
+	}
+	if errors.Is(cause, errSuperseded) {
+		advice += "; " + undoAdvice
+	}
+	return fmt.Errorf("%w; %s", cause, advice)
+}
 
 // Leave removes this node from its cluster, and retires it. It calls save before it deletes the metadata. Leave returns when no home counts
 // the node as a voter. After [ErrUnfinished], the node has left, but some still do.
@@ -61,7 +71,7 @@ func (c *Cluster) Leave(request context.Context, save func()) error {
 	}
 	c.membershipMu.Lock()
 	defer c.membershipMu.Unlock()
-	c.o.Gate.Set(gate.Outside, errLeft)
+	c.o.Gate.Set(gate.Outside, c.adviseRetired(errLeft))
 	if err := c.abandonHome(); err != nil {
 		return err
 	}
@@ -107,7 +117,7 @@ func (c *Cluster) restoreRetirement(s *raftstore.Store) {
 		c.log.Error("cannot prepare to rejoin the cluster", "err", err)
 	}
 	c.left.Store(true)
-	c.o.Gate.Set(gate.Outside, errLeft)
+	c.o.Gate.Set(gate.Outside, c.adviseRetired(errLeft))
 }
 
 // retireAtOnce treats a starting node as removed by the member at an address.
@@ -120,7 +130,7 @@ func (c *Cluster) retireAtOnce(by string) {
 	if c.IsSuperseded() {
 		reason = errSuperseded
 	}
-	c.o.Gate.Set(gate.Outside, reason)
+	c.o.Gate.Set(gate.Outside, c.adviseRetired(reason))
 }
 
 func (c *Cluster) isRemoved() bool {
@@ -143,7 +153,7 @@ func (c *Cluster) recordRemoval() error {
 	case c.left.Load(), removed == c.o.Gate.Has(gate.Outside):
 		return nil
 	case removed:
-		c.o.Gate.Set(gate.Outside, errRemoved)
+		c.o.Gate.Set(gate.Outside, c.adviseRetired(errRemoved))
 		return c.writeMarker(removedFile, by)
 	}
 	c.o.Gate.Set(gate.Outside, nil)

@@ -2,14 +2,17 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
+	"github.com/lacewing-mqtt/lacewing/replica"
 )
 
 // A member is a server or a tiebreaker. All members vote, store copies and relay routes and retained messages. For all other work the
@@ -175,6 +178,45 @@ func (c *Cluster) applyTiebreaker(v *engine.ClusterView, meta raftstore.View, ta
 			v.Peers[i].Starting = p.Starting || !p.Up && row.Replicated() && row.Owner != meta.Liveness().Tiebreaker
 		}
 	}
+}
+
+// isInServersGrace reports whether this node is a tiebreaker, and a server may still be waiting for the owner of a home. A server does
+// that if it has not heard from the owner since its own start; see graceFor.
+func (r *Replicator) isInServersGrace(row raftstore.Home, vac *vacancy, now time.Time) bool {
+	if !r.c.o.Tiebreaker || row.Adopted || !r.c.isMember(row.Owner) {
+		return false
+	}
+	grace := r.c.o.Replication().RestartGrace
+	r.c.mu.Lock()
+	defer r.c.mu.Unlock()
+	owner := r.c.peers[row.Owner]
+	for _, p := range r.c.peers {
+		hasMissedOwner := owner != nil && p.bootSeen.After(owner.lastSeen)
+		if hasMissedOwner && min(now.Sub(p.bootSeen), now.Sub(vac.since)) < grace {
+			return true
+		}
+	}
+	return false
+}
+
+// isTiebreakerHome reports whether a home belongs to a tiebreaker that has no sessions, so that no client waits for its adoption. That
+// adoption fails while the tiebreaker runs and lacks only its link to the leader.
+func (r *Replicator) isTiebreakerHome(home string) bool {
+	return home == r.s.View().HomeLiveness().Tiebreaker
+}
+
+// hasFullCopy reports whether a copy on this node lacks disk space.
+func (r *Replicator) hasFullCopy() bool {
+	return slices.ContainsFunc(r.copies.Status(), func(st replica.Status) bool {
+		return errors.Is(st.Err, engine.ErrStoreFull) || errors.Is(st.Err, syscall.ENOSPC)
+	})
+}
+
+// findBrokenLinks returns the running members whose link to a running member has been broken for some time.
+func (c *Cluster) findBrokenLinks(id string) []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.arbiter.unreachableFrom(id, nil, time.Now().Add(-downAfter*c.o.Heartbeat))
 }
 
 // leavesToServers reports whether a tiebreaker must not adopt a home yet. It does so only when a server has been up, and the adoption has

@@ -60,8 +60,12 @@ func (s *session) clusterCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		alone := "run: lacewing ctl cluster standalone"
+		if isTiebreaker(a.Value) {
+			alone = "run lacewing ctl cluster standalone, remove cluster.role, and restart it"
+		}
 		return s.report(cmd, "%s left the cluster and serves no clients; to add it again, run: lacewing ctl cluster join NODE; "+
-			"to use it by itself, run: lacewing ctl cluster standalone", a.Value.Node)
+			"to use it by itself, %s", a.Value.Node, alone)
 	})
 	leave.Flags().BoolVar(&now, "now", false, "leave without draining; without replication, the sessions and messages on this node are lost to the cluster")
 	drain := leaf("drain", "Move this node's sessions to other nodes and stop accepting clients", func(cmd *cobra.Command, _ []string) error {
@@ -123,7 +127,11 @@ func (s *session) clusterStandalone(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	return s.report(cmd, "%s is now a standalone broker; the plugin bridge_mqtt is unloaded, so that it takes no remote session from the cluster", a.Value.Node)
+	rest := ""
+	if isTiebreaker(a.Value) {
+		rest = "; it serves clients once you remove cluster.role and restart it"
+	}
+	return s.report(cmd, "%s is now a standalone broker; the plugin bridge_mqtt is unloaded, so that it takes no remote session from the cluster%s", a.Value.Node, rest)
 }
 
 // restartTimeout is how long a node may take to restart after it has joined or left a cluster.

@@ -105,7 +105,7 @@ func (n *Node) checkReadyForRole() error {
 	if s := n.status(); s.State != gate.Voting {
 		return s.Check(gate.Ready)
 	}
-	return reasonIf(len(n.cluster.Servers()) == 0, errors.New("the node is a tiebreaker, but its cluster has no server; run lacewing ctl cluster join NODE"))
+	return reasonIf(len(n.cluster.Servers()) == 0, errNoServer)
 }
 
 // CheckLastingRefusal returns the reason if the node rejects all clients, and will do so until an operator acts.

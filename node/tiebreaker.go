@@ -7,7 +7,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 )
 
-var errTiebreaker = errors.New("the node is a tiebreaker, which serves no clients (cluster.role)")
+var (
+	errTiebreaker = errors.New("the node is a tiebreaker, which serves no clients (cluster.role)")
+	errNoServer   = errors.New("the node is a tiebreaker, but its cluster has no server; run lacewing ctl cluster join NODE, or remove cluster.role and restart it")
+)
 
 // checkRole returns an error if a node cannot have the role that is configured.
 func checkRole(cfg *config.Config) error {

@@ -288,6 +288,62 @@ func TestServersDoNotWaitForTheTiebreaker(t *testing.T) {
 	}
 }
 
+// A home that is created while the link is broken never has a link session with its other end, unlike the third home.
+func TestSessionsMoveAfterARestartBehindABrokenLink(t *testing.T) {
+	for _, name := range []string{"the server", "the tiebreaker"} {
+		simcluster.RunBubble(t, name, func(t *testing.T) {
+			cl, first, second, tiebreaker := startPairAndTiebreaker(t)
+			sessions := cl.NewOfflineSessions(second, "news", 2)
+			cutBetween(cl, second, tiebreaker, simnet.Path{Cut: true})
+			sessions.Publish(first, 2)
+			restarted := map[string]*clustertest.Node{"the server": second, "the tiebreaker": tiebreaker}[name]
+			cl.Kill(restarted)
+			first.AwaitHomeCount(2)
+			cl.Start(restarted)
+			first.AwaitHomeCount(3)
+			for _, n := range []*clustertest.Node{second, first, second} {
+				sessions.Publish(n, 2)
+				sessions.Resume(n)
+			}
+			exercise(t, "device", first, second)
+			time.Sleep(time.Second) // simulated
+			for _, n := range []*clustertest.Node{first, second} {
+				wantMetric(t, n, "lacewing_registry_sessions_leaving", "0")
+				wantMetric(t, n, "lacewing_registry_sessions_arriving", "0")
+			}
+			cl.Site.Heal()
+			cl.AwaitCopies(3, cl.Nodes...)
+			cl.AwaitHealthy(cl.Nodes...)
+			sessions.Publish(first, 2)
+			cl.Destroy(second)
+			sessions.Resume(first)
+		})
+	}
+}
+
+// The server that starts gives the other one time to start too, and the tiebreaker must not take that for a stalled adoption.
+func TestTiebreakerLeavesTheAdoptionToAStartingServer(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl, first, second, tiebreaker := startPairAndTiebreaker(t)
+		sessions := cl.NewOfflineSessions(first, "news", 2)
+		first.Set("cluster.replication.rack=a")
+		testkit.Must(t, cl.Stop(first))
+		second.AwaitHomeCount(2)
+		sessions.Publish(second, 3)
+		cl.Kill(second)
+		cl.Start(first)
+		sessions.Resume(first)
+		wantMetric(t, tiebreaker, "lacewing_replication_adoptions_total", "0")
+		if tiebreaker.HasLogged("adoption_stalled") {
+			t.Error("the tiebreaker has reported a stalled adoption")
+		}
+		time.Sleep(10 * time.Second) // simulated
+		if first.HasLogged("replication_racks") {
+			t.Error("a home that has only two copies yet is said to depend on one rack")
+		}
+	})
+}
+
 func TestOneServerStepsAsideWhenTheirLinkBreaks(t *testing.T) {
 	simcluster.Bubble(t, func(t *testing.T) {
 		cl, first, second, tiebreaker := startPairAndTiebreaker(t)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -136,7 +137,8 @@ func TestOperatorSeesTheTiebreaker(t *testing.T) {
 		cl.AwaitHealthy(cl.Nodes...)
 
 		cl.Kill(first, second)
-		tiebreaker.AwaitCtl("the node is not ready", "health")
+		time.Sleep(10 * time.Second) // simulated; a server would hold out for a minute
+		tiebreaker.WantCtl("the tiebreaker has no contact with a leader", "health")
 		if _, err := tiebreaker.Dial("device"); err == nil {
 			t.Error("the tiebreaker has admitted a client")
 		}
@@ -181,6 +183,91 @@ func TestAlertAboutATiebreakerThatIsBehind(t *testing.T) {
 		tiebreaker.Machine.Disk.Stalled.Store(false)
 		server.AwaitNoAlert("under_replicated")
 		server.AwaitCtl("it is safe to stop", "cluster", "safe-to-stop")
+	})
+}
+
+func TestAlertsAboutABrokenLinkToTheTiebreaker(t *testing.T) {
+	for i, name := range []string{"from the leader", "from the follower"} {
+		simcluster.RunBubble(t, name, func(t *testing.T) {
+			cl, first, second, tiebreaker := startPairAndTiebreaker(t)
+			server := []*clustertest.Node{first, second}[i]
+			sessions := cl.NewOfflineSessions(server, "news", 1)
+			cutBetween(cl, server, tiebreaker, simnet.Path{Cut: true})
+			sessions.Publish(server, 5)
+			time.Sleep(45 * time.Second) // simulated
+			for _, n := range cl.Nodes {
+				n.AwaitAlert("under_replicated.*The tiebreaker " + tiebreaker.Name + " has no link to " + server.Name)
+				if alerts, _ := n.Alerts(); strings.Contains(alerts, "force-leave") || strings.Contains(alerts, "fallen behind") {
+					t.Errorf("%s has the alerts %s", n.Name, alerts)
+				}
+				expected := []string{"link_broken", "under_replicated"}
+				if n == tiebreaker && server == first {
+					expected = append(expected, "cluster_no_leader")
+				}
+				for _, a := range n.Running().Engine().Alarms().List() {
+					if kind, _, _ := strings.Cut(a.ID, "."); !slices.Contains(expected, kind) {
+						t.Errorf("%s has the alarm %s: %s", n.Name, a.ID, a.Summary)
+					}
+				}
+				if n.HasLogged("cannot complete the adoption") {
+					t.Errorf("%s has logged a failed adoption", n.Name)
+				}
+			}
+		})
+	}
+}
+
+func TestBackupNeedsNoLinkToTheTiebreaker(t *testing.T) {
+	for i, name := range []string{"from the leader", "from the follower"} {
+		simcluster.RunBubble(t, name, func(t *testing.T) {
+			cl, first, second, tiebreaker := startPairAndTiebreaker(t)
+			servers := []*clustertest.Node{first, second}
+			sessions := cl.NewOfflineSessions(first, "news", 2)
+			cutBetween(cl, servers[i], tiebreaker, simnet.Path{Cut: true})
+			sessions.Resume(second)
+			sessions.Publish(first, 3)
+			file := ""
+			for _, n := range servers {
+				file = filepath.Join(t.TempDir(), "backup")
+				n.MustCtl("backup", "--full", file)
+			}
+			cl.Site.Heal()
+			cl.AwaitHealthy(cl.Nodes...)
+			tiebreaker.MustCtl("backup", "--full", file+"2")
+			first.MustCtl("restore", "--replace", file)
+			sessions.Resume(first)
+			cl.AwaitHealthy(cl.Nodes...)
+		})
+	}
+}
+
+func TestTiebreakerWithAFullDiskIsUnhealthy(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl, first, _, tiebreaker := startPairAndTiebreaker(t)
+		cl.NewOfflineSessions(first, "news", 1)
+		tiebreaker.Machine.Disk.Full.Store(true)
+		publisher := first.Connect("sensor")
+		for range 100 {
+			testkit.Must(t, publisher.Publish("news", 1, false, strings.Repeat("x", 200<<10)))
+		}
+		tiebreaker.AwaitCtl("the tiebreaker has no room for its copies", "health")
+		first.AwaitCtl("it is not safe to stop", "cluster", "safe-to-stop")
+		tiebreaker.Machine.Disk.Full.Store(false)
+		tiebreaker.AwaitProbe("/readyz/role", "ok")
+	})
+}
+
+func TestAdviceForATiebreakerThatHasLeft(t *testing.T) {
+	const advice = "to use it by itself, run lacewing ctl cluster standalone, remove cluster.role, and restart it"
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl, _, _, tiebreaker := startPairAndTiebreaker(t)
+		tiebreaker.WantCtl("remove cluster.role, and restart it", "cluster", "leave")
+		tiebreaker.WantCtl(advice, "health")
+		tiebreaker.WantCtl("it serves clients once you remove cluster.role and restart it", "cluster", "standalone")
+		tiebreaker.AwaitCtl("or remove cluster.role and restart it", "health")
+		tiebreaker.Set("cluster.role=")
+		cl.Restart(tiebreaker)
+		tiebreaker.Connect("device")
 	})
 }
 

@@ -13,7 +13,7 @@ import (
 // completes the second step if it finds the first.
 //
 // A copy on a link refers to the same stored message as its source, which is all the evidence needed. A publication does
-// not, so a replicated engine writes a receipt. That is a short-lived stored session which names the source and acts as
+// not, so the engine writes a receipt. That is a short-lived stored session which names the source and acts as
 // the QoS 2 publisher: EndPublication gives it a packet identifier in the same record that completes the publication.
 
 // The client IDs of receipts. A restore discards every session whose client ID begins with receiptPrefix.
@@ -36,10 +36,11 @@ func (r receipt) packet() qos2Packet {
 	return qos2Packet{receipt: r, id: 1}
 }
 
-// beginReceipt stages a receipt for the next message that b injects. It returns 0 if the engine writes no receipts, or
-// if source is 0. The caller calls endReceipt after it has staged the end of the source.
+// beginReceipt stages a receipt for the next message that b injects. It returns 0 if source is 0, if nothing can be stored,
+// and for a will of an engine that is not replicated. The caller calls endReceipt after it has staged the end of the source.
 func (b *Batch) beginReceipt(prefix string, source uint64, f Fence) receipt {
-	if e := b.e; source == 0 || !e.replicated.Load() || e.durable.store.Err() != nil {
+	store, isNeeded := b.e.durable.store, prefix == delayedReceipt || b.e.replicated.Load()
+	if source == 0 || !isNeeded || store == nil || store.Err() != nil {
 		return 0
 	}
 	b.receipt = b.stageReceipt(prefix+strconv.FormatUint(source, 10), f)

@@ -70,6 +70,27 @@ func TestPublishedOnce(t *testing.T) {
 	}
 }
 
+func TestDelayedMessageIsPublishedOnceWithoutReplication(t *testing.T) {
+	eachPrefix(t, func(t *testing.T, records int) bool {
+		c := newScene(t, 2)
+		heir, home := c.join("heir", 1), c.nodes[0]
+		heir.subscribe("t", 2)
+		if err := home.e.Delay(&engine.Message{Payload: []byte("x"), QoS: 2}, "t", home.now().Add(time.Second)); err != nil {
+			t.Fatal(err)
+		}
+		c.run()
+		c.stalled[0].Store(true)
+		home.pass(1200 * time.Millisecond)
+		c.run()
+		last := home.isLastPrefix(records)
+		home.prepare = func(*engine.Engine) { c.begin(0) }
+		c.restart(0, records)
+		c.wait(3*time.Second, heir)
+		heir.expect("x")
+		return last
+	})
+}
+
 // Delayed messages and the messages of an outbox reach another node once, at whichever record their node crashes.
 func TestHandedOverOnce(t *testing.T) {
 	const n = 3

@@ -36,7 +36,7 @@ func buildImage(t *testing.T) imageEngine {
 	if err := exec.Command("unshare", "--net", "--pid", "--mount", "--fork", "true").Run(); err != nil {
 		testkit.Unavailable(t, "building and running the image needs root and namespaces: "+err.Error())
 	}
-	for _, name := range []string{"buildah", "busybox", "curl", "ip", "jq"} {
+	for _, name := range []string{"buildah", "busybox", "curl", "ip", "jq", "mosquitto_pub", "mosquitto_sub"} {
 		testkit.Program(t, name)
 	}
 	e := imageEngine{append(os.Environ(), "IMAGE_STATE="+t.TempDir(), "IMAGE_BINARY="+testkit.Lacewing(t)), readImage(t).tag}
@@ -108,6 +108,13 @@ func (c imageRun) wantLogin(password, expr string) {
 		"--data", `{"username": "admin", "password": "`+password+`"}`, "http://172.17.0.2:18083/api/lacewing/v1/login")), expr)
 }
 
+// carryMessage publishes a message and receives it, from an address that is not loopback.
+func (c imageRun) carryMessage() {
+	c.t.Helper()
+	testkit.Run(c.t, c.command("outside", c.name, "mosquitto_pub", "-h", "172.17.0.2", "-t", "hello", "-m", "world", "-q", "1", "-r"))
+	mustMatch(c.t, testkit.Run(c.t, c.command("outside", c.name, "mosquitto_sub", "-h", "172.17.0.2", "-t", "hello", "-C", "1", "-W", "60")), "world")
+}
+
 func (c imageRun) stop() {
 	c.t.Helper()
 	testkit.Run(c.t, c.command("stop", c.name))
@@ -143,6 +150,7 @@ func TestImage(t *testing.T) {
 		c.wantLogin("a-password", loggedIn)
 		c.wantLogin("public", wrongPassword)
 		c.mustExec("/opt/emqx/bin/emqx ctl status")
+		c.carryMessage()
 		c.stop()
 	})
 	t.Run("configuration of EMQX 5", func(t *testing.T) {
@@ -238,6 +246,8 @@ func checkReplacement(t *testing.T, e imageEngine, name, want string) {
 	c.awaitLog("using the configuration of EMQX 5")
 	c.awaitLog("Lacewing started")
 	mustMatch(t, shell(c, `[ "$(id -u):$PWD" = 1000:/opt/emqx ]; curl -sf http://localhost:18083/status; emqx ping; ./bin/emqx_ctl status; `+settings), want)
+	testkit.Must(t, c.Await(func() error { return c.command("exec", c.name, "lacewing", "ctl", "health").Run() }))
+	c.carryMessage()
 	c.stop()
 
 	script := testkit.WriteFile(t, filepath.Join(t.TempDir(), "entry.sh"), []byte(`#!/bin/bash -e

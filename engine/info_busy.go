@@ -115,8 +115,6 @@ const (
 	busyManySamples   = 200
 	busyFewSamples    = 50
 	maxSampleInterval = 1 << 20
-	// A sample that replaces a topic searches the whole list, so it counts as this many. In a fleet, nearly every sample does.
-	busyReplacementCost = 20
 )
 
 func (t *busyTopics) add(now int64, m *Message, weight int64) {
@@ -148,7 +146,6 @@ func (t *busyTopics) add(now int64, m *Message, weight int64) {
 				i = j
 			}
 		}
-		t.seen += busyReplacementCost - 1
 		old := &t.list[i]
 		delete(t.places, old.Topic)
 		t.names -= len(old.Topic)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"math"
 	"runtime"
 	"sync"
 )
@@ -79,6 +80,9 @@ func DenyQueuedMessages(e *Engine, id string) {
 	defer b.release()
 	e.sessionOf(id).removeMessages(b, false, func(string) bool { return true })
 }
+
+// DropQueue does to the queue of a client what a full store can do.
+func DropQueue(e *Engine, id string) { e.sessionOf(id).dropOldest(math.MaxInt64, true) }
 
 // PageableBytes runs a round of paging out, and returns the memory that further rounds could free.
 func PageableBytes(e *Engine) int64 {

@@ -73,6 +73,12 @@ func mustStay(p *slot) bool {
 	return p.Flags&(queue.Copied|queue.Lifted) != 0 || isImported(&p.Msg.Message)
 }
 
+// mayPageOut reports whether the queued delivery p can be paged out now. A page can be dropped unread, so it must not have a delivery
+// whose PUBREL is owed. Those were in flight before a crash or a move, so they are few. s.mu is held.
+func (s *Session) mayPageOut(p *slot, committed Position) bool {
+	return !mustStay(p) && !s.owesRelease(p) && p.IsSettled(committed)
+}
+
 // isConsuming reports whether the front of the queue of s may be needed soon: by its client, by the consumer of its outbox, or by
 // other members of its share groups.
 func (s *Session) isConsuming() bool {
@@ -101,7 +107,7 @@ func (s *Session) eachRun(visit func(part *queue.Lane, before *page, from, to in
 				needed := before == nil && (keep > 0 || p.Seq != 0 && p.Seq <= read)
 				if needed {
 					keep -= p.Cost()
-				} else if !mustStay(p) && p.IsSettled(committed) {
+				} else if s.mayPageOut(p, committed) {
 					cost, stored = cost+p.Cost(), stored || p.Seq != 0
 					continue
 				}

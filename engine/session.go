@@ -218,12 +218,15 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		return
 	}
 	z := s.policy()
-	if s.unsent > 0 && !s.resendWindow(b, c, z) {
-		s.considerGrowth(b.now, s)
-		return
-	}
 	k := &b.fed
-	for s.queue.Len() > 0 {
+	for {
+		if s.unsent > 0 && !s.resendWindow(b, c, z) { // a dropped delivery can add a PUBREL
+			s.considerGrowth(b.now, s)
+			return
+		}
+		if s.queue.Len() == 0 {
+			break
+		}
 		f := s.queue.Front()
 		if f == nil || f.Flags&queue.Loaded != 0 && s.awaitsLoad(b) {
 			break
@@ -314,7 +317,7 @@ func (s *Session) resendWindow(b *Batch, c *Conn, z *Zone) bool {
 }
 
 // resend sends the PUBLISH or PUBREL of the slot p. It returns false if the output is full or closed. A PUBLISH that is
-// too large for the client is dropped. s.mu is held.
+// too large for the client is dropped, and leaves p unsent if its PUBREL is owed. s.mu is held.
 func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -337,6 +340,10 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 		k.ref = nil
 		switch out {
 		case dropped:
+			if s.owesRelease(p) {
+				s.skipToRelease(b, p)
+				return true
+			}
 			if p.Flags&queue.Open == 0 {
 				s.unsent--
 			}

@@ -158,6 +158,10 @@ func (q sessionEdit) stageTransfer(d *persistedState, sl *slot, begun bool) {
 		return
 	}
 	s.putDelivery(b, d, sl)
+	if s.owesRelease(sl) && sl.Seq > d.reserved { // a restore must know that it was sent
+		d.reserved = sl.Seq
+		d.reservedAt = b.e.durable.store.Begun(d.number, d.mayHaveBegun())
+	}
 	if begun { // the client may already have it, so it need not wait for the commit
 		if i, ok := d.barrierOf(sl.Seq); ok {
 			d.removeBarrier(i)

@@ -10,8 +10,7 @@ import "github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 func (s *Session) discard(b *Batch, unwanted func(*slot) bool) int {
 	gone := s.queue.Remove(unwanted)
 	for _, sl := range gone {
-		s.endDelivery(b, &sl)
-		sl.Msg.Unref()
+		s.endQueued(b, &sl)
 	}
 	if len(gone) > 0 {
 		s.clearQueueAlarm(b, s.policy())
@@ -22,8 +21,7 @@ func (s *Session) discard(b *Batch, unwanted func(*slot) bool) int {
 // dropFront permanently removes the first delivery of the queue. s.mu is held.
 func (s *Session) dropFront(b *Batch) {
 	sl := s.queue.Pop()
-	s.endDelivery(b, &sl)
-	sl.Msg.Unref()
+	s.endQueued(b, &sl)
 }
 
 // removeFirst permanently removes up to most of the oldest deliveries of a session that has no connection, for as long as gone

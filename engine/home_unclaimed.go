@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
@@ -17,6 +18,8 @@ import (
 const (
 	maxUnclaimed  = 1 << 16 // beyond this number, the connections that have ended are forgotten
 	maxConcluding = 256     // claims in progress at a time
+
+	linkPollInterval = 50 * time.Millisecond // each of those may wait for a link
 )
 
 // reconnectToClaim ends an unclaimed connection. Its will is dropped, because the client may have a newer connection.
@@ -162,7 +165,7 @@ func (u *unclaimed) conclude(h Homes, x *unclaimedConn) {
 	hm, id := &u.e.homes, x.c.session.clientID
 	ctx, cancel := context.WithTimeout(u.e.ctx, claimTimeout)
 	defer cancel()
-	cl, err := h.Claim(ctx, id, false)
+	cl, err := hm.claimWithLink(ctx, h, id)
 	defer hm.settle(id, cl.Fence, nil, false)
 	if err == nil && cl.Fence != (Fence{}) && hm.endEarlierSession(ctx, h, x.c, cl) {
 		u.forget(x)
@@ -170,6 +173,23 @@ func (u *unclaimed) conclude(h Homes, x *unclaimedConn) {
 		_ = hm.trails.await(ctx, id) // a published will that is slower than this keeps its timestamp
 	}
 	x.concluded.Store(true)
+}
+
+// claimWithLink claims a client ID for a clean start, at a time when the holder of its session can be asked. The quorum usually returns
+// before all links do. The claim is released during the wait, so that the client can connect meanwhile.
+func (hm *homes) claimWithLink(ctx context.Context, h Homes, id string) (Claim, error) {
+	for {
+		cl, err := h.Claim(ctx, id, false)
+		if err != nil || cl.Holder == "" || cl.Lost || hm.e.links.isPeerUp(cl.Holder) {
+			return cl, err
+		}
+		hm.settle(id, cl.Fence, nil, false)
+		for !hm.e.links.isPeerUp(cl.Holder) {
+			if err := sleep(ctx, linkPollInterval); err != nil {
+				return Claim{}, err
+			}
+		}
+	}
 }
 
 // endEarlierSession ends the session that the claim cl names, if c has made a clean start since that session's last CONNECT. It returns false

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -183,6 +184,35 @@ func TestUnclaimedConnections(t *testing.T) {
 		moved.publish("t", 1, "queued")
 		w.connect(a, "persistent", false).want("t", "queued")
 	})
+}
+
+// The quorum returns before the link to the node that has the sessions which the clean starts have replaced.
+func TestUnclaimedCleanStartWaitsForLink(t *testing.T) {
+	for _, copies := range []string{"1", "3"} {
+		t.Run("copies="+copies, func(t *testing.T) {
+			runCluster(t, 1, map[string]string{"cluster.replication.copies": copies}, func(w *world) {
+				a, b, c := w.leaderFirst()
+				ids := strings.Fields("d1 d2 d3 d4 d5 d6")
+				for _, id := range ids {
+					w.connect(b, id, false).Leave()
+				}
+				heal, repairLink := w.separateAll(a), w.cutBetween(b, c)
+				time.Sleep(15 * time.Second)
+				for _, id := range ids {
+					w.connect(c, id, true).Leave()
+				}
+				heal()
+				time.Sleep(5 * time.Second)
+				repairLink()
+				time.Sleep(15 * time.Second)
+				for _, m := range w.members {
+					if _, n := m.Engine.Load().Sessions(0, 1); n > 0 {
+						w.t.Errorf("%s still has %d sessions", m, n)
+					}
+				}
+			})
+		})
+	}
 }
 
 // The quorum returns before the routes that the wills need, and the devices are online on another node by then.

@@ -195,7 +195,8 @@ func (l *Log) unreplicated() []Entry {
 }
 
 // Run replicates the entries that could not be replicated at once, writes the counts of repeated requests, and on the
-// leader deletes expired entries. It returns when ctx ends.
+// leader deletes expired entries. It returns when ctx ends. The file is not written after that, because a request can outlast
+// the node's lock on its data directory. Such a request is replicated without a result after the restart.
 func (l *Log) Run(ctx context.Context) {
 	window := time.NewTicker(repeatWindow)
 	defer window.Stop()
@@ -206,6 +207,7 @@ func (l *Log) Run(ctx context.Context) {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			l.file.sync(l.unreplicated) // the next start replicates them
+			l.file = auditFile{}
 			return
 		case <-window.C:
 			l.summarize()

@@ -1,6 +1,8 @@
 package auditlog
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -46,6 +48,25 @@ func TestAuditEntriesSurviveWithoutRaft(t *testing.T) {
 	}
 	if _, err := os.Stat(file); !os.IsNotExist(err) {
 		t.Errorf("the file of pending entries still exists: %v", err)
+	}
+}
+
+// A request can outlast the shutdown of its node, and the data directory may have a new owner by then.
+func TestStoppedLogWritesNoFile(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "pending")
+	c := admintest.New(t, "n").Cluster
+	l := New(c, file)
+	e := l.Begin(t.Context(), Entry{Action: "slow"}, false)
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	l.Run(stopped)
+	if kept := New(c, file).pending; len(kept) != 1 {
+		t.Errorf("the next start finds %v, want the action without its result", kept)
+	}
+	testkit.Must(t, errors.Join(c.Store.Close(), os.Remove(file)))
+	l.Finish(t.Context(), e)
+	if _, err := os.Stat(file); !os.IsNotExist(err) {
+		t.Errorf("the file was written again: %v", err)
 	}
 }
 

@@ -324,6 +324,7 @@ func (e *Engine) Close(ctx context.Context) error {
 	}
 	e.cancel()
 	err := e.workers.wait(ctx)
+	e.links.awaitAcknowledgments(ctx)
 	for from := ""; !e.halted.Load(); {
 		some := e.sessionsFrom(from)
 		if len(some) == 0 {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"strconv"
 	"time"
@@ -204,6 +205,9 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 		}
 		return c.fail(b, packet.ProtocolError)
 	}
+	if b.e.closing.Load() { // as if the link had closed already; see awaitAcknowledgments
+		return ReadOn
+	}
 	message.StateOf(m).Skew = b.e.timeline.Skew()
 	o, ok := b.ofPeer.cutOrigin(m, b.now+message.StateOf(m).Skew)
 	if !ok || !c.link.retains && message.StateOf(m).Stamp != (Stamp{}) {
@@ -266,6 +270,22 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 		return c.paceIntake(b, m, en.receivers())
 	}
 	return ReadOn
+}
+
+// lastAckTimeout bounds how long a shutdown waits for the commit of forwarded messages.
+const lastAckTimeout = time.Second
+
+// awaitAcknowledgments waits until a closing engine has acknowledged the QoS 1 messages that it has taken from its peers. The store
+// commits them anyway, so a peer that sent them again would repeat them.
+func (l *links) awaitAcknowledgments(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, lastAckTimeout)
+	defer cancel()
+	isPuback := func(w wait) bool { return w.kind == packet.TypePuback }
+	for _, s := range l.sessions() {
+		if c := s.conn.Load(); c != nil {
+			pollUntil(ctx, func() bool { return l.e.halted.Load() || !c.hasHandler() && !c.hasDeferred(isPuback) })
+		}
+	}
 }
 
 // admitForwarded reports whether a node that is short of space takes a QoS 1 or 2 message from a peer. It does unless its store is

@@ -36,7 +36,7 @@ func TestDroppedDeliveryIsReleased(t *testing.T) {
 		offline func(*testing.T, *world)
 		connect func(*packet.Connect)
 	}{
-		"denied": {offline: func(_ *testing.T, w *world) { w.tighten(onlyNews, w.now().Add(time.Second)) }},
+		"denied":     {offline: func(_ *testing.T, w *world) { w.tighten(onlyNews, w.now().Add(time.Second)) }},
 		"full queue": {offline: func(t *testing.T, w *world) { limitQueue(t, w, 1); w.send("from/p") }},
 		"full store": {offline: func(t *testing.T, w *world) { limitQueue(t, w, 100); engine.DropQueue(w.e, "s") }},
 		"too large":  {connect: func(c *packet.Connect) { c.MaximumPacketSize = 200 }},

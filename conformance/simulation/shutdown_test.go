@@ -80,3 +80,26 @@ func TestLeaveRepeatsNoMessage(t *testing.T) {
 		w.collect(0, s)
 	})
 }
+
+// The other node sends again whatever the stopping node has stored but not acknowledged.
+func TestRestartRepeatsNoMessage(t *testing.T) {
+	runCluster(t, 1, nil, func(w *world) {
+		const messages = 200
+		other, home, _ := w.leaderFirst()
+		s, p := w.connect(home, "s", false), w.connect(other, "p", true)
+		s.subscribe("t", 1)
+		s.Leave()
+		var publishing sync.WaitGroup
+		for i := range messages {
+			publishing.Go(func() {
+				time.Sleep(time.Duration(i) * time.Millisecond)
+				p.publish("t", 1, i)
+			})
+		}
+		time.Sleep(50 * time.Millisecond)
+		w.shutDownNode(home)()
+		publishing.Wait()
+		w.awaitCalm()
+		w.collect(messages, w.connect(home, "s", false))
+	})
+}

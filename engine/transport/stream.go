@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -385,7 +386,8 @@ func (s *stream) write() {
 		s.mu.Unlock()
 		_, err := s.nc.Write(out)
 		putOutBuffer(out)
-		hasLeft := err != nil && s.IsPeerClosed()
+		isReset := errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
+		hasLeft := isReset || err != nil && s.IsPeerClosed()
 		s.mu.Lock()
 		if hasLeft {
 			s.refused, err = err, nil

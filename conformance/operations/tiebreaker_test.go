@@ -469,6 +469,9 @@ func TestTiebreakerGetsNoSessionsFromDrainsOrRestores(t *testing.T) {
 		first.MustCtl("cluster", "drain", "--stop")
 		file := filepath.Join(t.TempDir(), "backup")
 		first.MustCtl("backup", "--full", file)
+		if tiebreaker.Metric("lacewing_backup_last_success_timestamp_seconds") == "0" {
+			t.Error("the tiebreaker has not learned of the backup, which would end its alarm about a failed one")
+		}
 
 		// The backup's sessions are from a node that is now the tiebreaker.
 		tiebreaker.Set("cluster.role=")

@@ -59,7 +59,7 @@ type Service struct {
 type Stats struct {
 	Complete, Partial, Failed int64 // backups that this node has coordinated
 	InProgress                bool  // this node takes part in a backup or restore
-	LastComplete              int64 // when the last complete backup that includes this node ended, in Unix seconds, or 0
+	LastComplete              int64 // when the last complete backup ended, in Unix seconds, or 0
 }
 
 // New returns a Service, and registers the queries with which other nodes call it. If a restore is incomplete, the node

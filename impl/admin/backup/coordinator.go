@@ -177,6 +177,15 @@ func (c *coordinator) end(complete bool) error {
 	return cmp.Or(append(errs, nil)...)
 }
 
+// tellSpare reports a complete backup to the tiebreaker that it has left out, because that node may have an alarm about a failed one.
+func (c *coordinator) tellSpare(ctx context.Context) {
+	for _, h := range c.s.servedHomes() {
+		if h.id == c.spare {
+			_, _ = c.call(ctx, h, request{Step: stepSucceeded}, time.Second) // the next backup tries again
+		}
+	}
+}
+
 func (c *coordinator) call(ctx context.Context, to home, r request, timeout time.Duration) (reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

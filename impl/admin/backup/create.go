@@ -159,6 +159,9 @@ func (b *Backup) Write(ctx context.Context, w io.Writer) error {
 		s.noteFailure(err)
 		return err
 	}
+	if complete {
+		b.c.tellSpare(ctx)
+	}
 	s.mu.Lock()
 	if complete {
 		s.stats.Complete++
@@ -183,6 +186,13 @@ func (c clientWriter) Write(p []byte) (int, error) {
 		err = fmt.Errorf("the client stopped reading, for example because it was interrupted or its disk is full: %w", err)
 	}
 	return n, err
+}
+
+func (s *Service) noteSuccess() {
+	s.mu.Lock()
+	s.stats.LastComplete = time.Now().Unix()
+	s.mu.Unlock()
+	s.o.Cluster.Engine.Alarms().Clear(alarm.BackupFailed.ID())
 }
 
 func (s *Service) noteFailure(err error) {

@@ -13,7 +13,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
@@ -36,6 +35,7 @@ const (
 	stepSnapshot   step = "snapshot"
 	stepFiles      step = "files"
 	stepRead       step = "read"
+	stepSucceeded  step = "succeeded" // for a tiebreaker, which has no job
 
 	stepContents step = "contents"
 	stepRoom     step = "room"
@@ -122,8 +122,12 @@ type job struct {
 var errNoJob = unavailable("it has restarted, or has lost contact with the coordinating node")
 
 func (s *Service) handleStep(ctx context.Context, r request) (reply, error) {
-	if r.Step == stepBegin {
+	switch r.Step {
+	case stepBegin:
 		return reply{Version: store.ArchiveVersion, KnowsFiles: true}, s.beginJob(r.Job, r.Home)
+	case stepSucceeded:
+		s.noteSuccess()
+		return reply{}, nil
 	}
 	s.mu.Lock()
 	j := s.jobs[r.Home]
@@ -230,8 +234,6 @@ func (j *job) end(complete bool) {
 		s.incomplete = ""
 	case j.changed: // this node has missed the end, or a node of an earlier release has set no mark
 		s.incomplete = interruptedAdvice
-	case complete:
-		s.stats.LastComplete = time.Now().Unix()
 	}
 	s.mu.Unlock()
 	if j.restore != nil {
@@ -241,7 +243,7 @@ func (j *job) end(complete bool) {
 		j.hold.Release()
 	}
 	if complete && !j.changed {
-		s.o.Cluster.Engine.Alarms().Clear(alarm.BackupFailed.ID())
+		s.noteSuccess()
 	}
 	s.mu.Lock()
 	delete(s.jobs, j.home)

@@ -39,6 +39,7 @@ type Config struct {
 	file         string           // path of the configuration file, or ""
 	hasMain      bool             // that file has a setting
 	hasComments  bool             // that file has Lacewing's format, and a comment
+	modifiedAt   time.Time        // of that file
 	translation  *Translation
 	guessed      Release // see GuessedRelease
 	earlierGuess entry   // see WithoutGuessOfEMQX5
@@ -97,7 +98,7 @@ func (c *Config) With(o Overrides) (*Config, error) {
 // derive returns a snapshot with other values from the same sources.
 func (c *Config) derive(set, base map[string]entry) *Config {
 	return &Config{table: c.table, set: set, base: base, file: c.file, hasMain: c.hasMain, hasComments: c.hasComments,
-		translation: c.translation, notices: c.notices}
+		modifiedAt: c.modifiedAt, translation: c.translation, notices: c.notices}
 }
 
 // lookup returns the effective value of a key, and whether the key exists.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -92,6 +93,9 @@ func LoadValid(table *Table, o LoadOptions) (*Config, []error) {
 	c := &Config{table: table, set: l.set, base: l.set, file: cmp.Or(o.File, t.Main), hasMain: l.hasMain, translation: o.Translation}
 	release, _ := releaseOf(o.File, nil)
 	c.hasComments = l.hasComments && release == Own // EMQX's images ship a main file that has only comments
+	if info, err := os.Stat(o.File); err == nil {
+		c.modifiedAt = info.ModTime()
+	}
 	l.validate(c)
 	l.finish(c)
 	return c, l.faults

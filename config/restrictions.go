@@ -3,6 +3,7 @@ package config
 import (
 	"path/filepath"
 	"slices"
+	"time"
 )
 
 // AcceptLossKey is the key with which an operator accepts that a node's configuration file is gone.
@@ -15,6 +16,8 @@ type Restrictions struct {
 	Layers  []string          `json:",omitempty"` // the files of EMQX 5 that were translated
 	Values  map[string]string // by key, with secrets masked
 	Plugins []string          // the authentication plugins that those layers load
+
+	RecordedAt time.Time `json:"-"` // when the stored form was last written, according to the file system
 }
 
 // Restrictions returns what the given layers restrict on a node that runs the given authentication plugins.
@@ -36,9 +39,10 @@ func (c *Config) Restrictions(authPlugins []string, layers ...Origin) Restrictio
 }
 
 // HasVanished reports whether c lacks a file of r, and has no other file with settings in its place. A file that still has comments has
-// been edited.
+// been edited, unless it is older than r. That happens when a missing mount uncovers the packaged file.
 func (r Restrictions) HasVanished(c *Config) bool {
-	isEdited := c.Restrictions(nil).File == r.File && (c.hasComments || !r.HasMain)
+	isCommentedOut := c.hasComments && !c.modifiedAt.Before(r.RecordedAt)
+	isEdited := c.Restrictions(nil).File == r.File && (isCommentedOut || !r.HasMain)
 	return !c.hasMain && !isEdited || len(r.VanishedLayers(c)) > 0
 }
 

@@ -62,6 +62,11 @@ func (n *Node) selectAuthPlugins(isWanted func(name string) bool) (names []strin
 
 // readRestrictions returns a record of a data directory and its text. Without a record, the error is [fs.ErrNotExist].
 func (d dataDir) readRestrictions(name string) (was restrictionsRecord, text []byte, err error) {
+	info, err := os.Stat(d.file(name))
+	if err != nil {
+		return was, nil, err
+	}
+	was.RecordedAt = info.ModTime()
 	if text, err = os.ReadFile(d.file(name)); err == nil {
 		err = json.Unmarshal(text, &was)
 	}

@@ -194,6 +194,11 @@ func commentOut(g guardsTest) {
 	g.Restart(g.first)
 	g.wantClosed()
 	g.first.File = testkit.WriteFile(g, file, text)
+	installed := time.Unix(1, 0) // as if a missing mount had uncovered the packaged file
+	testkit.Must(g, os.Chtimes(file, installed, installed))
+	g.Restart(g.first)
+	g.wantClosed()
+	testkit.WriteFile(g, file, text)
 	g.Restart(g.first)
 	g.first.AwaitProbe("/readyz", "ok")
 	g.wantWarning("mqtt.allow_anonymous")

@@ -101,7 +101,7 @@ func (c *Cluster) OpenReplicator(ctx context.Context, o ReplicatorOptions) (*Rep
 	r.copies, err = replica.Open(replica.Options{
 		Node: c.self, Dir: filepath.Join(c.o.Dir, copiesDir), Store: o.Store, Dial: r.dial, Heartbeat: c.o.Heartbeat / 2, Logger: c.log,
 		Changed: func() { wake(r.wake) }, Unusable: r.noteUnusable, Flawed: r.noteFlaw, HoldLimit: c.holdLimit, RoundTrip: c.leastRoundTrip,
-		HandsOver: c.o.Tiebreaker, MaxUnwritten: o.MaxUnwritten,
+		MaxUnwritten: o.MaxUnwritten,
 	})
 	if err != nil {
 		return nil, err

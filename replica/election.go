@@ -13,8 +13,8 @@ import (
 // election is what a group knows about who leads and who wants to. Raft holds the elections; this file decides when.
 //
 // A copy campaigns only for a Journal that is waiting on its node, or at the request of another copy. That request, a
-// claim, is for a copy whose log is too short to win. The copy that receives it campaigns, brings the claimant up to
-// date, and hands the leadership over.
+// claim, is for a copy whose log is too short to win. The copy that receives it becomes the leader, brings the claimant
+// up to date, and hands the leadership over. A leader that runs an engine ignores claims.
 type election struct {
 	leaderAt      time.Time // of the last message from the leader
 	votedAt       time.Time
@@ -78,13 +78,13 @@ func (g *group) campaign(j *Journal) {
 	wait := g.heartbeats(1) / ticksPerHeartbeat
 	switch c := g.config(); {
 	case g.leaderAlive():
-		g.sendClaim(g.leader, j)
+		g.sendClaim(g.leader, !j.guest)
 	case g.isElecting(1 + min(j.attempts, 2*stallAfter)/2): // the disks of other copies may be slow
 	case !c.isVoter(g.Copy) && len(c.Nodes) > 0: // it may have been promoted without knowing
 		members := slices.Collect(maps.Keys(c.Nodes))
-		g.sendClaim(members[rand.N(len(members))], j)
+		g.sendClaim(members[rand.N(len(members))], !j.guest)
 	case len(j.refusers) > 0:
-		g.sendClaim(j.refusers[rand.N(len(j.refusers))], j)
+		g.sendClaim(j.refusers[rand.N(len(j.refusers))], !j.guest)
 		j.refusers, wait = nil, g.heartbeats(1)/2
 	default:
 		if g.role == raft.StateCandidate {
@@ -140,12 +140,15 @@ func (g *group) receiveClaim(from uint64, c claim) {
 	if j := g.journal; j != nil && j.cause == nil {
 		return
 	}
-	isVacant := g.n.o.HandsOver && g.leaderAlive() && g.peerOf(g.leader).flags&flagHosted == 0 && c.Term >= g.state.Term
-	if g.leaderAlive() && !isVacant && (g.leader != from || c.Term < g.state.Term) {
+	if g.leaderAlive() && c.Term < g.state.Term {
 		return // the claim is out of date
 	}
 	g.claimant, g.claimedAt = from, g.now
-	if g.role != raft.StateLeader && !g.isElecting(2) {
+	switch {
+	case g.leaderAlive() && g.leader != from:
+		// The claimant may be unable to reach the leader. A campaign would end with the leader's next heartbeat.
+		g.sendClaim(g.leader, false)
+	case g.role != raft.StateLeader && !g.isElecting(2):
 		_ = g.raft.Campaign() // it never fails
 	}
 }

@@ -43,3 +43,43 @@ func TestElectionWithSlowDisks(t *testing.T) {
 		})
 	}
 }
+
+// The adopter b lacks the end of the log, and cannot reach the leader a. Its only way to the leadership is through c, which the heartbeats
+// of a would interrupt in an election of its own.
+func TestAdoptionBehindABrokenLink(t *testing.T) {
+	for _, latency := range []time.Duration{0, heartbeat / 5, heartbeat} {
+		for _, hangs := range []bool{false, true} {
+			t.Run(fmt.Sprintf("latency %v, hung disk %v", latency, hangs), func(t *testing.T) {
+				scenario(t, 3, func(t *testing.T, cl *cluster) {
+					q := cl.replicated(3)
+					cl.block("a", "b", true)
+					cl.block("b", "a", true)
+					cl.mu.Lock()
+					cl.delay["c"] = latency
+					cl.mu.Unlock()
+					cl.commit(q, 2, 100)
+					if hangs {
+						cl.disks["a"].set(func(d *disk) { d.delay = 500 * heartbeat })
+						defer cl.disks["a"].set(func(d *disk) { d.delay = 0 })
+					}
+					adopt := func() (*Journal, error) {
+						ctx, cancel := context.WithTimeout(t.Context(), 5*heartbeat+20*latency)
+						defer cancel()
+						return cl.node("b").Adopt(ctx, testHome)
+					}
+
+					_, err := adopt()
+					wantErr(t, "adoption of a running home", err, context.DeadlineExceeded)
+					wantErr(t, "its engine", q.Cause(), nil)
+
+					cl.node("a").Resign()
+					j, err := adopt()
+					if err != nil {
+						t.Fatalf("%v%s", err, cl.describe())
+					}
+					cl.expect(cl.run(j, nil), 1, 2)
+				})
+			})
+		}
+	}
+}

@@ -70,9 +70,6 @@ type Options struct {
 	HoldLimit func() time.Duration
 	// RoundTrip, if set, returns the round-trip time of the network to a node, without queuing. It must not block.
 	RoundTrip func(node string) time.Duration
-	// HandsOver says that the caller leaves adoptions to other nodes. A copy here then also serves a claim while a leader without an
-	// engine is alive, because the claimant may be unable to reach that leader.
-	HandsOver bool
 	// MaxUnwritten, if set, lowers how many bytes a copy's disk may fall behind before the copy takes no more entries.
 	MaxUnwritten int64
 

@@ -173,9 +173,9 @@ func (g *group) send(m *pb.Message) {
 	}
 }
 
-func (g *group) sendClaim(to uint64, j *Journal) {
+func (g *group) sendClaim(to uint64, isOwner bool) {
 	if l, _ := g.route(to); l != nil && l.queue.size() <= maxQueued {
-		l.push(frameClaim, g.flags(), claim{Term: g.state.Term, Owner: !j.guest})
+		l.push(frameClaim, g.flags(), claim{Term: g.state.Term, Owner: isOwner})
 	}
 }
 

@@ -344,18 +344,24 @@ func TestTiebreakerLeavesTheAdoptionToAStartingServer(t *testing.T) {
 	})
 }
 
+// The server that is left lacks the end of the other's journal, and gets the leadership through the tiebreaker.
 func TestOneServerStepsAsideWhenTheirLinkBreaks(t *testing.T) {
-	simcluster.Bubble(t, func(t *testing.T) {
-		cl, first, second, tiebreaker := startPairAndTiebreaker(t)
-		sessions := cl.NewOfflineSessions(second, "news", 3)
-		sessions.Publish(second, 3)
-		repair := cutBetween(cl, first, second, simnet.Path{Cut: true})
-		second.AwaitProbe("/readyz", "stepped aside")
-		sessions.Resume(first)
-		wantMetric(t, tiebreaker, "lacewing_replication_adoptions_total", "0")
-		repair()
-		cl.AwaitHealthy(cl.Nodes...)
-	})
+	for name, latency := range map[string]time.Duration{"near tiebreaker": time.Millisecond, "distant tiebreaker": 50 * time.Millisecond} {
+		simcluster.RunBubble(t, name, func(t *testing.T) {
+			cl, first, second, tiebreaker := startPairAndTiebreaker(t)
+			cl.Site.SetPaths(tiebreaker.Machine, simnet.Path{Latency: latency})
+			sessions := cl.NewOfflineSessions(second, "news", 3)
+			sessions.Publish(second, 3)
+			late := second.Connect("late", clustertest.Persistent)
+			repair := cutBetween(cl, first, second, simnet.Path{Cut: true})
+			late.Leave()
+			second.AwaitProbe("/readyz", "stepped aside")
+			sessions.Resume(first)
+			wantMetric(t, tiebreaker, "lacewing_replication_adoptions_total", "0")
+			repair()
+			cl.AwaitHealthy(cl.Nodes...)
+		})
+	}
 }
 
 func TestSecondTiebreakerIsRefused(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // A node without a quorum accepts clients without a claim, so nothing orders such a connection with the client's other ones. It never gets a
@@ -34,6 +35,8 @@ type unclaimed struct {
 	n          atomic.Int32 // the length of of
 	concluding atomic.Int32
 	outvoted   atomic.Bool // the other nodes are enough for a quorum of their own
+
+	remainingLog loglimit.Limiter
 
 	mu sync.Mutex                // a leaf lock
 	of map[string]*unclaimedConn // by client ID
@@ -167,12 +170,27 @@ func (u *unclaimed) conclude(h Homes, x *unclaimedConn) {
 	defer cancel()
 	cl, err := hm.claimWithLink(ctx, h, id)
 	defer hm.settle(id, cl.Fence, nil, false)
-	if err == nil && cl.Fence != (Fence{}) && hm.endEarlierSession(ctx, h, x.c, cl) {
+	isOffline := false
+	if err == nil && cl.Fence != (Fence{}) {
+		isOffline, err = hm.endEarlierSession(ctx, h, x.c, cl)
+	}
+	if err != nil && x.c.cleanStart && !u.e.closing.Load() {
+		u.logRemaining(id, err)
+	}
+	if isOffline {
 		u.forget(x)
 		u.e.waitingWills.await(ctx, id)
 		_ = hm.trails.await(ctx, id) // a published will that is slower than this keeps its timestamp
 	}
 	x.concluded.Store(true)
+}
+
+// logRemaining reports that the earlier session of a client could not be ended.
+func (u *unclaimed) logRemaining(clientID string, err error) {
+	if suppressed, ok := mayLog(&u.remainingLog, u.e.time()); ok {
+		u.e.log.Warn("an earlier session may remain: its client made a clean start without a quorum, and the session's node cannot be asked",
+			"clientid", clientID, "err", err, loglimit.Key, suppressed)
+	}
 }
 
 // claimWithLink claims a client ID for a clean start, at a time when the holder of its session can be asked. The quorum usually returns
@@ -194,15 +212,15 @@ func (hm *homes) claimWithLink(ctx context.Context, h Homes, id string) (Claim, 
 
 // endEarlierSession ends the session that the claim cl names, if c has made a clean start since that session's last CONNECT. It returns false
 // if the client may have a connection on another node. The time that the answer takes counts against c, so a later session never ends.
-func (hm *homes) endEarlierSession(ctx context.Context, h Homes, c *Conn, cl Claim) (isOffline bool) {
+func (hm *homes) endEarlierSession(ctx context.Context, h Homes, c *Conn, cl Claim) (isOffline bool, err error) {
 	if cl.Holder == "" || cl.Lost {
-		return true
+		return true, nil
 	}
 	id := c.session.clientID
 	rival, err := hm.askRival(ctx, cl.Holder, rivalRequest{ClientID: id, Claimant: c.claimant()})
 	if err != nil || !c.cleanStart || hm.e.homed(id) != nil || max(rival.Age, rival.EndedAge) <= c.age() {
-		return err == nil && rival.Age == 0
+		return err == nil && rival.Age == 0, err
 	}
 	_, err = h.BeginMove(ctx, cl.Holder, MoveRequest{ClientID: id, Fence: cl.Fence, To: h.Self(), End: true, Claimant: c.claimant()})
-	return err == nil
+	return err == nil, err
 }

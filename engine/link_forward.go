@@ -282,8 +282,10 @@ func (l *links) awaitAcknowledgments(ctx context.Context) {
 	defer cancel()
 	isPuback := func(w wait) bool { return w.kind == packet.TypePuback }
 	for _, s := range l.sessions() {
-		if c := s.conn.Load(); c != nil {
-			pollUntil(ctx, func() bool { return l.e.halted.Load() || !c.hasHandler() && !c.hasDeferred(isPuback) })
+		c := s.conn.Load()
+		isAcknowledged := func() bool { return !c.hasHandler() && !c.hasDeferred(isPuback) }
+		if c != nil && !pollUntil(ctx, func() bool { return l.e.halted.Load() || isAcknowledged() }) {
+			l.e.log.Info("closing a link before its last messages are acknowledged: QoS 1 messages may be repeated", "id", c.link.peer)
 		}
 	}
 }

@@ -103,3 +103,28 @@ func TestRestartRepeatsNoMessage(t *testing.T) {
 		w.collect(messages, w.connect(home, "s", false))
 	})
 }
+
+func TestRestartWithSlowDiskLogsPossibleRepeats(t *testing.T) {
+	runCluster(t, 1, map[string]string{"cluster.replication.copies": "1", "log.level": "info"}, func(w *world) {
+		other, home, _ := w.leaderFirst()
+		s, p := w.connect(home, "s", false), w.connect(other, "p", true)
+		s.subscribe("t", 1)
+		s.Leave()
+		time.Sleep(time.Second)
+		home.Disk.SyncTime.Store(int64(1500 * time.Millisecond))
+		var publishing sync.WaitGroup
+		for i := range 100 { // throughout the shutdown
+			publishing.Go(func() {
+				time.Sleep(time.Duration(i) * 100 * time.Millisecond)
+				p.publish("t", 1, i)
+			})
+		}
+		restart := w.shutDownNode(home)
+		w.Heal()
+		restart()
+		publishing.Wait()
+		if !strings.Contains(w.log.String(), "QoS 1 messages may be repeated") {
+			w.t.Error("the node has not logged its missing acknowledgments")
+		}
+	})
+}

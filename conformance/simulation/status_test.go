@@ -215,6 +215,22 @@ func TestUnclaimedCleanStartWaitsForLink(t *testing.T) {
 	}
 }
 
+func TestUnclaimedCleanStartWithoutLinkIsLogged(t *testing.T) {
+	runUnreplicated(t, func(w *world) {
+		a, b, c := w.leaderFirst()
+		w.connect(b, "device", false).Leave()
+		heal, repairLink := w.separateAll(a), w.cutBetween(b, c)
+		time.Sleep(15 * time.Second)
+		w.connect(c, "device", true).Leave()
+		heal()
+		time.Sleep(20 * time.Second)
+		repairLink()
+		if !strings.Contains(w.log.String(), "an earlier session may remain") {
+			w.t.Error("no node has logged that the replaced session remains")
+		}
+	})
+}
+
 // The quorum returns before the routes that the wills need, and the devices are online on another node by then.
 func TestUnclaimedWillDoesNotOutlastItsClaim(t *testing.T) {
 	runUnreplicated(t, func(w *world) {

@@ -117,7 +117,10 @@ func (n *Node) findConfigLoss(base, cfg *config.Config) (loss configLoss) {
 	layers := was.VanishedLayers(cfg)
 	restore, then := "restart the node with that file in --config", ""
 	if len(layers) > 0 {
-		was.File, restore = strings.Join(layers, " or "), "restore the file and restart the node"
+		was.File = strings.Join(layers, " or ")
+	}
+	if len(layers) > 0 || was.File == cfg.File() {
+		restore = "restore the file and restart the node"
 	}
 	if isReload := base != n.LoadedConfig(); isReload && cfg.File() != "" {
 		restore, then = "restore the file and reload it", " and reload again"

@@ -197,7 +197,9 @@ func commentOut(g guardsTest) {
 	installed := time.Unix(1, 0) // as if a missing mount had uncovered the packaged file
 	testkit.Must(g, os.Chtimes(file, installed, installed))
 	g.Restart(g.first)
-	g.wantClosed()
+	if alert := g.wantClosed(); !strings.Contains(alert, "restore the file and restart the node") {
+		g.Errorf("the alert does not say to restore the file: %s", alert)
+	}
 	testkit.WriteFile(g, file, text)
 	g.Restart(g.first)
 	g.first.AwaitProbe("/readyz", "ok")

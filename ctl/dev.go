@@ -28,6 +28,7 @@ import (
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/internal/shell"
 )
 
 // devHost is the address of all nodes of a development cluster. The nodes differ by port, because not every system has
@@ -459,7 +460,7 @@ Try these in other terminals:
   kill -9 %d    # kill one node; the others keep running
 
 Press Ctrl-C to stop all nodes. Their logs follow.
-`, devHost, second.ports[devMQTT], devHost, last.ports[devMQTT], first.address(devDashboard), executable, first.dir, last.cmd.Process.Pid)
+`, devHost, second.ports[devMQTT], devHost, last.ports[devMQTT], first.address(devDashboard), shell.Quote(executable), shell.Quote(first.dir), last.cmd.Process.Pid)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.begun = true

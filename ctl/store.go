@@ -21,6 +21,7 @@ import (
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/backup"
 	"github.com/lacewing-mqtt/lacewing/internal/badblock"
+	"github.com/lacewing-mqtt/lacewing/internal/shell"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -231,7 +232,7 @@ func (s *session) offlineStore(cmd *cobra.Command, run func(dir string) (dataRep
 // damageError says what to do about the damage that is left, or returns nil.
 func damageError(r dataReport) error {
 	var errs []error
-	repair, needsRepair := "lacewing ctl store repair --data-dir "+r.dir, r.hasStoreDamage() && !r.Replicated
+	repair, needsRepair := "lacewing ctl store repair --data-dir "+shell.Quote(r.dir), r.hasStoreDamage() && !r.Replicated
 	if r.hasStoreDamage() && r.Replicated {
 		errs = append(errs, errors.New("the store is damaged; it is replicated, so start the node, and its sessions are restored from the other copies"))
 	}

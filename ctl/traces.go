@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/shell"
 )
 
 const (
@@ -51,20 +51,10 @@ func (s *session) traceStart() *cobra.Command {
 			if err := s.startBackgroundTrace(kind, args[0], file, seconds); err != nil {
 				return err
 			}
-			return s.report(cmd, "tracing %s to %s; to stop, run: lacewing ctl trace stop %s %s", args[0], file, kind, shellQuote(args[0]))
+			return s.report(cmd, "tracing %s to %s; to stop, run: lacewing ctl trace stop %s %s", args[0], file, kind, shell.Quote(args[0]))
 		})
 	}
 	return group("start", "Trace packets to a file in the background", start("client", "clientid"), start("topic", "filter"))
-}
-
-var plainArgument = regexp.MustCompile(`^[\w./:@+-]+$`)
-
-// shellQuote quotes arg for a shell, if necessary.
-func shellQuote(arg string) string {
-	if plainArgument.MatchString(arg) {
-		return arg
-	}
-	return "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
 }
 
 // startBackgroundTrace starts the background process and waits until the node is tracing.

@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/risk"
+	"github.com/lacewing-mqtt/lacewing/internal/shell"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -104,7 +105,7 @@ func (n *Node) announceAPI() {
 	if _, keys := n.meta.View().Applications(0, 0); keys == 0 {
 		command := "lacewing ctl"
 		if n.data.path != "data" {
-			command += " --data-dir " + n.data.path
+			command += " --data-dir " + shell.Quote(n.data.path)
 		}
 		log.Info("no API keys yet: create one with this command", "command", command+" apikeys add myapp")
 	}
@@ -142,7 +143,7 @@ func (n *Node) announceDefaultPassword(cfg *config.Config) {
 	}
 	if IsInImage() {
 		risk.DefaultPasswordInImage.Log(n.logging.always, "username", login, "set_it_with", "-e LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD=NEW",
-			"or_run", "docker exec CONTAINER lacewing ctl admins passwd "+login+" NEW")
+			"or_run", "docker exec CONTAINER lacewing ctl admins passwd "+shell.Quote(login)+" NEW")
 		return
 	}
 	risk.DefaultPassword.Log(n.logging.always, "username", login, "password", raftstore.DefaultPassword)

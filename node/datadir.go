@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/badblock"
 	"github.com/lacewing-mqtt/lacewing/internal/fileowner"
+	"github.com/lacewing-mqtt/lacewing/internal/shell"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -66,7 +67,7 @@ func (d dataDir) unusable(err error) error {
 		}
 	}
 	if badblock.IsDeviceError(err) || errors.Is(err, raftstore.ErrDamaged) {
-		err = fmt.Errorf(`%w; check the disk, and run "lacewing ctl store repair --data-dir %s", which repairs it or says how to proceed`, err, d.path)
+		err = fmt.Errorf(`%w; check the disk, and run "lacewing ctl store repair --data-dir %s", which repairs it or says how to proceed`, err, shell.Quote(d.path))
 	}
 	if advice != "" {
 		err = fmt.Errorf("%w; %s", err, advice)

@@ -11,6 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/internal/shell"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -68,7 +69,7 @@ func (n *Node) storeDefaultUser(ctx context.Context, cfg *config.Config, login s
 			message = "admin password had been cut at a #: replaced with the whole configured text"
 		default:
 			n.logging.always.Warn("configured admin password is ignored, because the user already has another one",
-				"username", login, "from", source, "fix", "lacewing ctl admins passwd "+login)
+				"username", login, "from", source, "fix", "lacewing ctl admins passwd "+shell.Quote(login))
 			return nil
 		}
 		err := n.meta.SetUserPassword(ctx, login, password)

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+
+	"github.com/lacewing-mqtt/lacewing/internal/shell"
 )
 
 var (
@@ -50,7 +52,7 @@ func (e *DamageError) Error() string {
 			"away and start the node again", e.Damage, more, e.Dir)
 	}
 	return fmt.Sprintf("the store is damaged: %s%s; run \"lacewing ctl store check --data-dir %[3]s\" for details, then either restore "+
-		"a backup or run \"lacewing ctl store repair --data-dir %[3]s\" to continue without the lost data", e.Damage, more, filepath.Dir(e.Dir))
+		"a backup or run \"lacewing ctl store repair --data-dir %[3]s\" to continue without the lost data", e.Damage, more, shell.Quote(filepath.Dir(e.Dir)))
 }
 
 // count formats a number with a noun: "1 group", "2 groups".

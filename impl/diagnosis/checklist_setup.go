@@ -11,6 +11,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/internal/shell"
 )
 
 const (
@@ -27,7 +28,7 @@ func (m *Monitor) checkAdminPassword(context.Context) []finding {
 	if !m.o.DefaultPassword() {
 		return m.checkAccessInEffect()
 	}
-	return failed("lacewing ctl admins passwd "+cmp.Or(m.o.Config().String("dashboard.default_user.login"), "admin"),
+	return failed("lacewing ctl admins passwd "+shell.Quote(cmp.Or(m.o.Config().String("dashboard.default_user.login"), "admin")),
 		"An admin user still has the default password.")
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
+	"github.com/lacewing-mqtt/lacewing/internal/shell"
 	"github.com/lacewing-mqtt/lacewing/migrate/emq/internal/mnesia"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/node"
@@ -77,7 +78,7 @@ func Prepare(table *config.Table, o config.LoadOptions) (config.LoadOptions, Sto
 	}
 	if isEarlier && len(faults) > 0 && isOfEMQX4(table, s.own.File()) {
 		s.fault(s.own.File(), "", "this is the configuration of EMQX 4, from which a node cannot start; start the node without this file, "+
-			`and import it with "lacewing migrate run `+filepath.Dir(s.own.File())+`" (see docs/guides/migration.md)`)
+			`and import it with "lacewing migrate run `+shell.Quote(filepath.Dir(s.own.File()))+`" (see docs/guides/migration.md)`)
 		return config.LoadOptions{Translation: &s.Translation}, Stored{}
 	}
 	o.Translation = &s.Translation

@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
+	"github.com/lacewing-mqtt/lacewing/internal/shell"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -48,7 +49,7 @@ func (s *Service) CheckUser(ctx context.Context, name, password string) error {
 		if suppressed, ok := s.defaultRefused.Allow(time.Minute); ok {
 			s.cluster.Log.Warn("default password rejected: it is only accepted from localhost", "peer", admin.Origin(ctx), "suppressed", suppressed)
 		}
-		return admin.Fail(admin.LoginLocal, "the default password is only accepted from localhost; change it first (lacewing ctl admins passwd "+name+" NEW)")
+		return admin.Fail(admin.LoginLocal, "the default password is only accepted from localhost; change it first (lacewing ctl admins passwd "+shell.Quote(name)+" NEW)")
 	case u.Renewable() && password != defaultPassword && s.cluster.Store.HasLeader():
 		s.upgradeHash(ctx, u, password)
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/certfile"
+	"github.com/lacewing-mqtt/lacewing/internal/shell"
 )
 
 // useSelfSigned points t at the node's self-signed certificates: one with an ECDSA key, which is small and fast,
@@ -61,7 +62,7 @@ func (s Source) useSelfSigned(t *transport.TLS) error {
 }
 
 func (s Source) adviseRepair(err error) error {
-	return fmt.Errorf(`%w; to get a new self-signed one, run "lacewing ctl store repair --data-dir %s"`, err, filepath.Dir(s.Dir))
+	return fmt.Errorf(`%w; to get a new self-signed one, run "lacewing ctl store repair --data-dir %s"`, err, shell.Quote(filepath.Dir(s.Dir)))
 }
 
 func newECDSA() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }

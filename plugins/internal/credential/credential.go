@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/shell"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -162,7 +163,7 @@ func (p *Plugin) warnOfIgnoredPasswords(ctx context.Context, existing []pair) {
 		}
 		if stored, exists := p.store.View().Credential(p.Table.Kind, c.name); exists && !stored.Check(c.password) {
 			p.log.Warn("configured password is ignored, because another one is stored: update the stored one, or remove the configured one",
-				"key", c.key+".password", p.Table.Field, c.name, "fix", "lacewing ctl "+command+" update "+c.name)
+				"key", c.key+".password", p.Table.Field, c.name, "fix", "lacewing ctl "+command+" update "+shell.Quote(c.name))
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/internal/filelock"
 	"github.com/lacewing-mqtt/lacewing/internal/fileowner"
 )
 
@@ -72,17 +73,18 @@ func HasSharedSecret(dir string, secret []byte) bool {
 // lockOffline locks the data directory of a stopped node.
 func lockOffline(dir string) (io.Closer, error) {
 	path := filepath.Join(dir, "lock")
-	lock, err := os.OpenFile(path, os.O_RDWR, 0)
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
-		if lock, err = os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600); err == nil {
+		if f, err = os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600); err == nil {
 			err = fileowner.Inherit(path)
 		}
 	}
+	lock := filelock.File{File: f}
 	if err == nil {
 		err = lockFile(lock)
 	}
 	if err != nil {
-		lock.Close() // nothing was written, and it may be nil
+		lock.Close() // nothing was written, and the file may be nil
 		return nil, err
 	}
 	return lock, nil

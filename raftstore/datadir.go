@@ -15,6 +15,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/badblock"
+	"github.com/lacewing-mqtt/lacewing/internal/filelock"
 )
 
 // dirFormat is the version of the data directory's layout:
@@ -78,7 +79,7 @@ func encodeFormat(format int) []byte { return []byte(strconv.Itoa(format) + "\n"
 // dataDir is a data directory that this process has locked.
 type dataDir struct {
 	path   string
-	lock   *os.File
+	lock   filelock.File
 	nodeID string
 	format int // guarded by Store.restartMu
 	seal   atomic.Pointer[sealer]
@@ -93,7 +94,7 @@ func openDataDir(path string) (*dataDir, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot write to the data directory: %w", err)
 	}
-	d := &dataDir{path: path, lock: lock}
+	d := &dataDir{path: path, lock: filelock.File{File: lock}}
 	if err := d.takeLock(); err != nil {
 		return nil, errors.Join(err, d.release())
 	}
@@ -190,8 +191,14 @@ func (d *dataDir) raiseFormat(format int) error {
 	return nil
 }
 
-// heldBy returns the error for a lock that another process holds.
-func heldBy(lock *os.File) error {
+// lockFile locks the data directory. If another process has the lock, the error names it.
+func lockFile(lock filelock.File) error {
+	switch err := lock.TryLock(); {
+	case err == nil:
+		return nil
+	case !errors.Is(err, filelock.ErrHeld):
+		return fmt.Errorf("cannot lock %s: %w; use a file system that supports locks", lock.Name(), err)
+	}
 	pid := make([]byte, 20)
 	n, _ := lock.ReadAt(pid, 0) // the process ID is optional
 	if who := strings.TrimSpace(string(pid[:n])); who != "" {

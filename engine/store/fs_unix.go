@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 	"syscall"
+
+	"github.com/lacewing-mqtt/lacewing/internal/filelock"
 )
 
 func syncDir(path string) error {
@@ -36,14 +38,15 @@ func lockPath(path string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		f.Close() // nothing was written, so the error does not matter
-		if errors.Is(err, syscall.EWOULDBLOCK) {
+	lock := filelock.File{File: f}
+	if err := lock.TryLock(); err != nil {
+		lock.Close() // nothing was written, so the error does not matter
+		if errors.Is(err, filelock.ErrHeld) {
 			err = ErrInUse
 		}
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
-	return f, nil
+	return lock, nil
 }
 
 // control makes a system call on f, and repeats it after an interruption.

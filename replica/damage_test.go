@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -47,6 +48,24 @@ func TestDamagedCopiesAreReplacedInTurn(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A disk that damages files tends to fail too, so the first attempt to set the copy aside may not succeed.
+func TestDamagedCopyIsReplacedAfterItsDiskRecovers(t *testing.T) {
+	scenario(t, 3, func(t *testing.T, c *cluster) {
+		c.commit(c.replicated(3), 100, 100)
+		damaged := c.copyID("b")
+		c.disks["b"].flip(copyOfHome, 200)
+		c.disks["b"].set(func(d *disk) { d.fail = syscall.EIO })
+		c.await("release", func() bool { return c.copyID("b") == 0 })
+		time.Sleep(5 * heartbeat)
+		c.disks["b"].set(func(d *disk) { d.fail = nil })
+		c.await("replacement", func() bool {
+			return !slices.Contains([]uint64{0, damaged}, c.copyID("b")) && c.status("a").Settled && c.status("b").Role == Follower
+		})
+		c.destroy("a")
+		c.expect(c.run(c.adopt("b")), 1, 100)
+	})
 }
 
 // The damaged copy is also the only one that has the last entries, in the same file as the damage.

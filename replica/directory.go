@@ -185,6 +185,9 @@ func (n *Node) createCopy(id identity) (*group, error) {
 		return nil, err
 	}
 	log, _, err := store.OpenLog(n.storeOptions(false, id.Home))
+	if isDamage(err) { // an earlier copy could not be moved or deleted; once it is recorded, the next request sets it aside
+		return n.openCopy(id.Home)
+	}
 	if err != nil {
 		return nil, err
 	}

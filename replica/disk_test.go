@@ -88,7 +88,7 @@ func (d *disk) powerLoss(r *rand.Rand) *disk {
 		data := slices.Clone(f.synced)
 		for _, w := range f.pending {
 			switch n := r.IntN(4); {
-			case n == 1 && w.off > 0 && w.data != nil:
+			case n == 1 && w.off > 0 && len(w.data) > 0:
 				data = fileWrite{w.off, w.data[:r.IntN(len(w.data))]}.apply(data)
 			case n > 1:
 				data = w.apply(data)

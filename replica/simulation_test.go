@@ -193,7 +193,7 @@ func (s *simulation) step(calm bool) {
 	time.Sleep(time.Duration(s.rand.ExpFloat64() * float64(heartbeat) / 8))
 	s.observe()
 	// Adoption is mostly attempted when there is no host, but a failure detector can be wrong.
-	if id := s.pick(); len(s.opening) == 0 && !slices.ContainsFunc(s.engines, func(e *simEngine) bool { return e.Err() == nil }) {
+	if id := s.pick(); !s.isOpening() && !slices.ContainsFunc(s.engines, func(e *simEngine) bool { return e.Err() == nil }) {
 		if !s.disowned && s.rand.IntN(3) > 0 {
 			s.open("a", true)
 		} else if calm || s.rand.IntN(10) == 0 {
@@ -202,6 +202,11 @@ func (s *simulation) step(calm bool) {
 	} else if !calm && s.rand.IntN(100) == 0 {
 		s.open(id, id == "a" && !s.disowned)
 	}
+}
+
+// isOpening reports whether a running node is opening a journal. One that was killed may wait for its former disk, which is never repaired.
+func (s *simulation) isOpening() bool {
+	return slices.ContainsFunc(s.ids, func(id string) bool { return s.opening[s.node(id)] })
 }
 
 func (s *simulation) pick() string { return s.ids[s.rand.IntN(len(s.ids))] }
@@ -484,11 +489,10 @@ func (s *simulation) placement(host string) []string {
 // settledHost returns the newest engine if it has all of its copies.
 func (s *simulation) settledHost() *simEngine {
 	for _, e := range s.engines {
-		newest := true
-		for _, id := range s.ids {
-			newest = newest && s.status(id).Term <= e.Term()
-		}
-		if newest && e.Cause() == nil && s.status(e.node.o.Node).Settled && len(s.config.Voters) == s.copies && len(s.config.Outgoing) == 0 {
+		// A copy that has been removed may keep a higher term from elections of which no member has heard.
+		st := s.status(e.node.o.Node)
+		newest := !slices.ContainsFunc(st.Copies, func(k Copy) bool { return s.status(k.Node).Term > e.Term() })
+		if newest && e.Cause() == nil && st.Settled && len(s.config.Voters) == s.copies && len(s.config.Outgoing) == 0 {
 			return e
 		}
 	}
@@ -607,7 +611,7 @@ func (s *simulation) rollBack(id string) bool {
 	s.heal()
 	calmUntil := func(what string, done func(host *simEngine) bool) {
 		for start := time.Now(); s.violated == nil; s.step(true) {
-			if e := s.settledHost(); e != nil && len(s.engines) == 1 && len(s.opening) == 0 && done(e) {
+			if e := s.settledHost(); e != nil && len(s.engines) == 1 && !s.isOpening() && done(e) {
 				return
 			}
 			if time.Since(start) > 300*heartbeat {

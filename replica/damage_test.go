@@ -68,6 +68,23 @@ func TestDamagedCopyIsReplacedAfterItsDiskRecovers(t *testing.T) {
 	})
 }
 
+// Node b has lost its disk, so the quorum of the wanted nodes depends on d, which has only a damaged copy from an earlier placement.
+func TestChangeOfVotersDoesNotCountOnADamagedCopy(t *testing.T) {
+	scenario(t, 4, func(t *testing.T, c *cluster) {
+		q := c.replicated(3)
+		c.place(q, "a", "b", "d")
+		c.commit(q, 100, 100)
+		c.place(q, "a", "b", "c")
+		damaged := c.copyID("d")
+		c.disks["d"].flip(copyOfHome, 200)
+		c.await("detection", func() bool { return isDamage(c.status("d").Err) })
+		c.destroy("b")
+		wantErr(t, "placement", q.SetCopies(testHome, []string{"a", "b", "d"}), nil)
+		c.await("replacement", func() bool { return c.copyID("d") != damaged && c.status("d").Role == Follower })
+		c.commit(q, 1, 101)
+	})
+}
+
 // The damaged copy is also the only one that has the last entries, in the same file as the damage.
 func TestDamagedCopyVotesWhileItIsNeeded(t *testing.T) {
 	scenario(t, 3, func(t *testing.T, c *cluster) {

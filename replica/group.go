@@ -231,11 +231,13 @@ func (g *group) tick() {
 		return
 	}
 	if j := g.host(); j != nil {
-		g.reconcile(j)
 		g.checkQuorum(j)
 		g.measureQuorum()
 		g.relieveFollowers(j)
 		g.planRepair()
+	}
+	if j := g.host(); j != nil { // the repair comes first, and may have ended the journal
+		g.reconcile(j)
 	}
 	g.quietTicks++
 	if !g.isQuiet() {

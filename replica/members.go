@@ -80,7 +80,7 @@ func (g *group) reconcile(j *Journal) {
 		}
 	}
 	progress := g.progress()
-	ready := slices.DeleteFunc(slices.Clone(c.Learners), func(id uint64) bool { return !g.current(id, progress[id]) })
+	ready := slices.DeleteFunc(slices.Clone(c.Learners), func(id uint64) bool { return id == g.replacing || !g.current(id, progress[id]) })
 	obsolete := slices.DeleteFunc(slices.Clone(c.Voters), stays)
 	slices.SortStableFunc(obsolete, func(a, b uint64) int { return cmp.Compare(progress[a].Match, progress[b].Match) })
 	if g.changeVoters(len(j.wanted), ready, obsolete) {
@@ -106,7 +106,8 @@ func (g *group) changeVoters(wanted int, ready, obsolete []uint64) bool {
 		ready, obsolete = ready[:swaps+(len(ready)-swaps)&^1], obsolete[:swaps]
 	}
 	voters := append(slices.DeleteFunc(slices.Clone(c.Voters), func(id uint64) bool { return slices.Contains(obsolete, id) }), ready...)
-	if len(ready)+len(obsolete) == 0 || !isMajority(voters, g.active) || !g.keepsPages(voters) {
+	keepsVote := func(id uint64) bool { return g.active(id) && id != g.replacing } // a released copy stops at any moment
+	if len(ready)+len(obsolete) == 0 || !isMajority(voters, keepsVote) || !g.keepsPages(voters) {
 		return false
 	}
 	var changes []*pb.ConfChangeSingle

@@ -201,6 +201,8 @@ func (s *simulation) step(calm bool) {
 		}
 	} else if !calm && s.rand.IntN(100) == 0 {
 		s.open(id, id == "a" && !s.disowned)
+	} else if st := s.status("a"); calm && st.Own && isDamage(st.Err) { // a node restarts when its own journal has failed
+		s.open("a", true)
 	}
 }
 
@@ -619,7 +621,8 @@ func (s *simulation) rollBack(id string) bool {
 			}
 		}
 	}
-	calmUntil("no recovery before a rollback", func(*simEngine) bool { return true })
+	// A host with an error would make the next step start an adoption.
+	calmUntil("no recovery before a rollback", func(e *simEngine) bool { return e.Err() == nil })
 	if s.violated != nil || s.engines[0].node.o.Node == id || s.status(id).Own || !slices.Contains(s.placement(s.engines[0].node.o.Node), id) || !s.mayLose(id) {
 		return false
 	}

@@ -491,10 +491,11 @@ func (s *simulation) placement(host string) []string {
 // settledHost returns the newest engine if it has all of its copies.
 func (s *simulation) settledHost() *simEngine {
 	for _, e := range s.engines {
-		// A copy that has been removed may keep a higher term from elections of which no member has heard.
-		st := s.status(e.node.o.Node)
-		newest := !slices.ContainsFunc(st.Copies, func(k Copy) bool { return s.status(k.Node).Term > e.Term() })
-		if newest && e.Cause() == nil && st.Settled && len(s.config.Voters) == s.copies && len(s.config.Outgoing) == 0 {
+		newest := true
+		for _, id := range s.ids {
+			newest = newest && s.status(id).Term <= e.Term()
+		}
+		if newest && e.Cause() == nil && s.status(e.node.o.Node).Settled && len(s.config.Voters) == s.copies && len(s.config.Outgoing) == 0 {
 			return e
 		}
 	}

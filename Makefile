@@ -98,7 +98,7 @@ setup:
 # instrumented and share nothing, and the same goes for the tests in UNRACED.
 RACE = -race -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=github.com/oasdiff/yaml3=-race=false
 RACED = $(RACED_CORE) $(RACED_REST)
-RACED_CORE = ./engine ./engine/transport ./engine/store ./raftstore ./replica ./cluster/...
+RACED_CORE = ./engine ./engine/transport ./engine/store ./raftstore ./cluster/...
 RACED_REST = ./engine/inproc ./engine/topic \
 	$(addprefix ./impl/,admin diagnosis peer) ./node/websocket ./node/internal/host ./internal/logbuf ./internal/testkit \
 	$(addprefix ./plugins/,authhttp authjwt coap luahook lwm2m sn stomp internal/backend)
@@ -118,7 +118,7 @@ race-rest:
 
 # race-all adds whole nodes and the integration tier to race, which takes several times as long.
 race-all: setup
-	$(TEST) $(RACE) -short -tags integration ./cluster/... ./conformance/operations ./conformance/processes ./node/... ./conformance/features ./conformance/mqtt ./raftstore ./config ./ctl ./engine/... ./impl/... ./plugins/...
+	$(TEST) $(RACE) -short -tags integration ./cluster/... ./conformance/operations ./conformance/processes ./node/... ./conformance/features ./conformance/mqtt ./raftstore ./config ./cli/ctl ./engine/... ./impl/... ./plugins/...
 race-compile:
 	go list $(RACE) -export -test $(RACED_CORE) >/dev/null
 

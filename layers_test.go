@@ -22,15 +22,15 @@ var layers = []struct {
 	layer int
 }{
 	{"", 6}, // main, and any package that is not listed
-	{"internal/command", 6},
-	{"ctl", 5}, {"migrate", 5}, {"broker", 5}, {"broker/brokertest", 6},
+	{"cli", 6},
+	{"cli/ctl", 5}, {"cli/migrate", 5}, {"broker", 5}, {"broker/brokertest", 6},
 	{"node", 4}, {"node/nodetest", 6},
 	{"impl", 3}, {"dashboard", 3},
 	{"impl/admin", 2},
 	{"impl/accesslist", 1},
 	{"impl/diagnosis", 2},
 	{"impl/services", 2},
-	{"plugins", 1}, {"cluster", 1}, {"replica", 1},
+	{"plugins", 1}, {"cluster", 1},
 	{"engine", 0}, {"raftstore", 0}, {"config", 0}, {"gen", 0}, {"openapi", 0},
 	{"internal", -1}, {"impl/internal", -1},
 	{"impl/internal/emqx", 3},
@@ -40,13 +40,13 @@ var layers = []struct {
 // exceptions lists the allowed imports that do not go to a lower layer. "x/..." matches
 // the packages below x.
 var exceptions = map[string][]string{
-	"ctl":                         {"ctl/apiclient", "ctl/manifest"},
-	"":                            {"internal/command"},
-	"ctl/apiclient":               {"migrate/emq"}, // it finds a node that has started from the files of EMQX 5
-	"ctl/manifest":                {"ctl/apiclient"},
-	"ctl/legacy":                  {"ctl", "ctl/apiclient"},
-	"migrate":                     {"migrate/...", "ctl", "ctl/apiclient"},
-	"migrate/...":                 {"migrate/..."},
+	"cli/ctl":                     {"cli/ctl/apiclient", "cli/ctl/manifest"},
+	"":                            {"cli"},
+	"cli/ctl/apiclient":           {"cli/migrate/emq"}, // it finds a node that has started from the files of EMQX 5
+	"cli/ctl/manifest":            {"cli/ctl/apiclient"},
+	"cli/ctl/legacy":              {"cli/ctl", "cli/ctl/apiclient"},
+	"cli/migrate":                 {"cli/migrate/...", "cli/ctl", "cli/ctl/apiclient"},
+	"cli/migrate/...":             {"cli/migrate/..."},
 	"impl":                        {"impl/v2", "impl/v3", "impl/v4", "impl/v5", "impl/lacewing", "impl/control", "impl/internal/emqx"},
 	"impl/v4":                     {"impl/internal/emqx"},
 	"impl/v5":                     {"impl/internal/emqx"},
@@ -63,13 +63,11 @@ var exceptions = map[string][]string{
 	"plugins/luahook":             {"plugins/luahook/internal/..."},
 	"plugins/lwm2m":               {"plugins/lwm2m/internal/..."},
 	"raftstore":                   {"raftstore/internal/..."},
-	"cluster":                     {"replica", "cluster/registry"},
+	"cluster":                     {"cluster/registry", "cluster/replica"},
 	"engine":                      {"engine/packet", "engine/topic", "engine/internal/..."},
 	"engine/...":                  {"engine", "engine/packet", "engine/topic", "engine/internal/..."},
 	"engine/transport/...":        {"engine/transport"},
 	"engine/store/...":            {"engine/store"},
-	"internal/mqttclient":         {"engine/packet"},
-	"internal/mqttclient/...":     {"engine/packet", "internal/mqttclient"},
 	"node":                        {"node/..."},
 	"node/internal/...":           {"node/..."},
 	"internal/audit":              {"internal/caller", "internal/lazyregexp"},
@@ -92,10 +90,15 @@ func isIn(path, pattern string) bool {
 	return path == pattern
 }
 
+// isWithin reports whether path is dir or a package below it.
+func isWithin(path, dir string) bool {
+	return path == dir || strings.HasPrefix(path, dir+"/")
+}
+
 func layerOf(path string) int {
 	best, layer := -1, 0
 	for _, f := range layers {
-		if (f.path == "" || path == f.path || strings.HasPrefix(path, f.path+"/")) && len(f.path) > best {
+		if (f.path == "" || isWithin(path, f.path)) && len(f.path) > best {
 			best, layer = len(f.path), f.layer
 		}
 	}
@@ -121,8 +124,8 @@ var forbidden = []struct{ from, to, why string }{
 	{"raftstore", module + "/config", "the store takes plain options"},
 	{"raftstore", module + "/engine", "the packages of the lowest layer are independent"},
 	{"config", module + "/engine", "the packages of the lowest layer are independent"},
-	{"replica", module + "/config", "replication takes plain options"},
-	{"replica", module + "/raftstore", "journals are replicated independently of the metadata"},
+	{"cluster/replica", module + "/config", "replication takes plain options"},
+	{"cluster/replica", module + "/raftstore", "journals are replicated independently of the metadata"},
 	{"gen", module + "/impl", "generated code does not import hand-written packages"},
 	{"impl/admin", "net/http", "the services do not depend on HTTP"},
 	{"impl/diagnosis", "net/http", "the services do not depend on HTTP"},
@@ -141,7 +144,7 @@ var confined = []struct {
 	by     []string
 }{
 	{"github.com/labstack/echo", []string{"impl", "gen"}},
-	{"go.etcd.io/raft", []string{"replica"}},
+	{"go.etcd.io/raft", []string{"cluster/replica"}},
 }
 
 // sources calls visit for each Go file of the module.
@@ -231,17 +234,17 @@ func TestImportsGoDown(t *testing.T) {
 				t.Errorf("%s imports %s: adapters only translate between an API and the service layer", path, to)
 			}
 			for _, k := range confined {
-				if strings.HasPrefix(name, k.module+"/") && !slices.Contains(k.by, strings.SplitN(from, "/", 2)[0]) {
+				if strings.HasPrefix(name, k.module+"/") && !slices.ContainsFunc(k.by, func(dir string) bool { return isWithin(from, dir) }) {
 					t.Errorf("%s imports %s, which only %s may import", path, name, strings.Join(k.by, " and "))
 				}
 			}
 			for _, rule := range forbidden {
-				in := from == rule.from || strings.HasPrefix(from, rule.from+"/")
+				in := isWithin(from, rule.from)
 				if rule.to == "github.com/" {
 					if in && !ours && strings.Contains(strings.SplitN(name, "/", 2)[0], ".") {
 						t.Errorf("%s imports %s: %s", path, name, rule.why)
 					}
-				} else if in && (name == rule.to || strings.HasPrefix(name, rule.to+"/")) {
+				} else if in && isWithin(name, rule.to) {
 					t.Errorf("%s imports %s: %s", path, name, rule.why)
 				}
 			}
@@ -264,8 +267,8 @@ func TestLayerRules(t *testing.T) {
 		{"", "node", true}, {"node", "impl", true}, {"impl", "impl/admin", true}, {"impl/v3", "impl/admin", true}, {"impl/admin", "plugins", true},
 		{"plugins/retainer", "plugins", true}, {"plugins/retainer", "engine", true}, {"engine/transport", "engine", true}, {"engine/acl", "engine/topic", true},
 		{"engine", "plugins", false}, {"plugins", "impl/admin", false}, {"impl/admin", "impl", false}, {"impl", "node", false},
-		{"internal/mqttclient", "engine/packet", true}, {"internal/mqttclient", "engine", false},
-		{"plugins/retainer", "plugins/modules", false}, {"raftstore", "config", false}, {"node", "ctl", false}, {"impl/v2", "impl/v3", false},
+		{"cli", "cli/ctl", true}, {"cli/ctl", "cli", false}, {"cluster/replica", "cluster", false}, {"internal/alarm", "engine/packet", false},
+		{"plugins/retainer", "plugins/modules", false}, {"raftstore", "config", false}, {"node", "cli/ctl", false}, {"impl/v2", "impl/v3", false},
 	} {
 		if got := allowed(c.from, c.to); got != c.want {
 			t.Errorf("%s imports %s: got %v, want %v", c.from, c.to, got, c.want)

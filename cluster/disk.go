@@ -12,11 +12,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster/replica"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/badblock"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
-	"github.com/lacewing-mqtt/lacewing/replica"
 )
 
 // This file detects a disk that hangs or rejects all writes. Neither heartbeats nor commits need the disk, so its node would

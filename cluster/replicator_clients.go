@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster/registry"
+	"github.com/lacewing-mqtt/lacewing/cluster/replica"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
-	"github.com/lacewing-mqtt/lacewing/replica"
 )
 
 // This file tells the registry which clients a home has while it cannot be adopted. See "A stalled adoption" in DESIGN.md.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster/replica"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
-	"github.com/lacewing-mqtt/lacewing/replica"
 )
 
 const (

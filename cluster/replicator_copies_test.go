@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster/replica"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
-	"github.com/lacewing-mqtt/lacewing/replica"
 )
 
 // It is not safe to stop a node while another node's copy cannot vote, however quickly that copy is replaced.

@@ -12,11 +12,11 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/lacewing-mqtt/lacewing/cluster/replica"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
-	"github.com/lacewing-mqtt/lacewing/replica"
 )
 
 // This file decides which home a node runs as its own, and when it has to give that home up.

@@ -8,11 +8,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster/replica"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
-	"github.com/lacewing-mqtt/lacewing/replica"
 )
 
 // A member is a server or a tiebreaker. All members vote, store copies and relay routes and retained messages. For all other work the

@@ -30,7 +30,7 @@ var EMQX5Keys = []Key{
 		Doc: "Settings of EMQX 5 without which the node may start, although it cannot apply them. The error of the start gives their names."},
 }
 
-// A Translation is the configuration of EMQX 5 in Lacewing's keys. This package knows nothing of EMQX 5's syntax; see migrate/emq.
+// A Translation is the configuration of EMQX 5 in Lacewing's keys. This package knows nothing of EMQX 5's syntax; see cli/migrate/emq.
 type Translation struct {
 	Main     string   // the path of emqx.conf, which need not exist; "" if the translation has read only variables
 	Files    []string // the files that it has read

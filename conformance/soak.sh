@@ -36,7 +36,7 @@ cluster() {
 simulation() {
 	go test -count=1 -timeout=0 -run '^TestRandom' ./conformance/simulation -seed "${LACEWING_SIMULATION_SEED:-1}" -scenarios "${LACEWING_SIMULATION_RUNS:-2000}"
 	go run ./conformance/simulation/mutants
-	LACEWING_REPLICA_RUNS=${LACEWING_REPLICA_RUNS:-1000} go test -v -count=1 -timeout=3h -run '^TestSimulation' ./replica | quiet
+	LACEWING_REPLICA_RUNS=${LACEWING_REPLICA_RUNS:-1000} go test -v -count=1 -timeout=3h -run '^TestSimulation' ./cluster/replica | quiet
 	go test -count=1 -timeout=3h -run '^TestAdoptionUnderFaults$' ./engine -fault-seeds "${LACEWING_ADOPTION_RUNS:-1000}"
 	go test -count=1 -timeout=3h -run '^TestSessionsSurviveChangesOfOwners$' ./cluster/registry -seeds "${LACEWING_REGISTRY_RUNS:-1000}"
 }
@@ -62,7 +62,7 @@ backup() {
 
 # Many generated configurations of mosquitto, none of which may be more open after its migration.
 migration() {
-	LACEWING_CONFIGURATIONS=${LACEWING_CONFIGURATIONS:-500} go test -tags integration -v -count=1 -timeout=1h -run TestNeverMoreOpen ./migrate | quiet
+	LACEWING_CONFIGURATIONS=${LACEWING_CONFIGURATIONS:-500} go test -tags integration -v -count=1 -timeout=1h -run TestNeverMoreOpen ./cli/migrate | quiet
 }
 
 # 100,000 messages in each direction through a bridge with 24 injected faults, and a migration of 10,000 sessions.

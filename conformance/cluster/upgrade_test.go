@@ -101,7 +101,7 @@ func (r release) build(t *testing.T) string {
 // does not share with it, except those that carry messages.
 func unoptimized() (flags []string) {
 	flags = []string{"-gcflags=github.com/redis/...=-N -l -dwarf=false"}
-	for _, dir := range []string{"plugins", "impl", "gen", "ctl", "migrate", "node"} {
+	for _, dir := range []string{"plugins", "impl", "gen", "cli", "node"} {
 		flags = append(flags, "-gcflags=./"+dir+"/...=-N -l -dwarf=false")
 	}
 	return flags

@@ -16,10 +16,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lacewing-mqtt/lacewing/cli/ctl"
+	"github.com/lacewing-mqtt/lacewing/cli/migrate"
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/ctl"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
-	"github.com/lacewing-mqtt/lacewing/migrate"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -222,7 +222,7 @@ func clientCommands() *cobra.Command {
 	return root
 }
 
-// parseMainCommand checks a command of internal/command by asking the binary for its help. The words before the first flag
+// parseMainCommand checks a command of package cli by asking the binary for its help. The words before the first flag
 // must be the name of the command that the help describes, and a file if the command takes one.
 func parseMainCommand(t *testing.T, args []string) error {
 	if args[0] == "help" {

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
-	"github.com/lacewing-mqtt/lacewing/ctl/apiclient"
 )
 
 // The operator acts as a script does: it goes on as soon as the product reports that a node is ready, that it is safe to

@@ -11,7 +11,7 @@ import (
 func TestNoLevelIsDeclaredElsewhere(t *testing.T) {
 	declaration := regexp.MustCompile(`(?m)^(const |\t)\w*Level +=  *\d+\b.*`)
 	root := os.DirFS("../..")
-	for _, dir := range []string{"cluster", "ctl", "impl", "node", "plugins", "raftstore", "replica"} {
+	for _, dir := range []string{"cli", "cluster", "impl", "node", "plugins", "raftstore"} {
 		err := fs.WalkDir(root, dir, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err

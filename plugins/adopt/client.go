@@ -9,8 +9,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/mqttclient"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/mqttclient"
 )
 
 var (

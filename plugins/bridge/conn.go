@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/mqttclient"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/mqttclient"
 )
 
 // chunkSize is the maximum number of bytes in one read or write.

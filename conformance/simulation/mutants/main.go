@@ -39,7 +39,7 @@ var mutations = []mutants.Mutation{
 	},
 	{
 		Name: "a journal commits without a quorum",
-		File: "replica/journal.go",
+		File: "cluster/replica/journal.go",
 		Old:  "j.batches[n].index <= g.commit {",
 		New:  "(mutated || j.batches[n].index <= g.commit) {",
 		Test: "TestIsolatedNodes",

@@ -1,0 +1,135 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lacewing-mqtt/lacewing/cli/migrate"
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/node"
+)
+
+func configCommand(stdout io.Writer) *cobra.Command {
+	c := &cobra.Command{
+		Use: "config", Short: "Check or translate a configuration, or print the reference or an example file", SuggestionsMinimumDistance: 2,
+		Args: noArgs, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }, // a misspelled check must not succeed
+	}
+	reference := &cobra.Command{
+		Use: "reference", Short: "Print the reference of all configuration keys", Args: noArgs,
+		RunE: func(*cobra.Command, []string) error { return node.Table().Reference(stdout) },
+	}
+	var short bool
+	example := &cobra.Command{
+		Use: "example", Short: "Print an example configuration file", Args: noArgs,
+		RunE: func(*cobra.Command, []string) error {
+			if short {
+				return node.Table().ShortExample(stdout)
+			}
+			return node.Table().Example(stdout)
+		},
+	}
+	example.Flags().BoolVar(&short, "short", false, "print only the most common keys")
+	c.AddCommand(checkCommand(stdout), translateCommand(stdout), reference, example)
+	return c
+}
+
+func checkCommand(stdout io.Writer) *cobra.Command {
+	var s configFlags
+	c := &cobra.Command{
+		Use: "check [file]", Short: "Check a configuration, its access rules and its certificates",
+		Long: `Check a configuration, its access rules and its certificates, and report all errors.
+
+The check reads the same file, environment variables and flags as a start. It opens no port and
+does not change the data directory, so it can run beside a running node. It does not know the
+settings that were changed at runtime, or whether another program uses a port.
+
+Exit codes: 0 valid; 2 invalid command line; 3 invalid configuration, ACL file or certificate;
+4 two listeners have the same address; 5 the data directory cannot be used.`,
+		Example: "  lacewing config check /etc/lacewing/lacewing.conf",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := s.takeFile(cmd, args); err != nil {
+				return err
+			}
+			cfg, err := node.Check(cmd.Context(), migrate.Prepare(node.Table(), s.options()), cmd.ErrOrStderr())
+			if err != nil {
+				return err
+			}
+			subject := "the configuration in " + cfg.File()
+			if cfg.File() == "" {
+				subject = "no configuration file was given; the configuration from the environment and the flags"
+			}
+			_, err = fmt.Fprintln(stdout, subject, "is valid")
+			return err
+		},
+	}
+	s.flags(c)
+	return c
+}
+
+func translateCommand(stdout io.Writer) *cobra.Command {
+	var s configFlags
+	var dir string
+	c := &cobra.Command{
+		Use: "translate [file]", Short: "Print the configuration of EMQX 5 as Lacewing's own files",
+		Long: `Print the configuration of EMQX 5 as Lacewing's own files.
+
+The command reads the same files and environment variables of EMQX as a start, and fails for the
+same settings. The output contains the passwords and the cookie that they have.`,
+		Example: "  lacewing config translate /etc/emqx/emqx.conf --output /etc/lacewing",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := s.takeFile(cmd, args); err != nil {
+				return err
+			}
+			if err := migrate.WriteTranslation(s.options(), dir, stdout, cmd.ErrOrStderr()); err != nil {
+				return &node.StartError{What: "cannot translate the configuration", Err: err, Code: node.ExitConfig}
+			}
+			return nil
+		},
+	}
+	s.flags(c)
+	c.Flags().StringVarP(&dir, "output", "o", "", "write the files into `DIR`")
+	return c
+}
+
+// takeFile accepts the configuration file as an argument.
+func (s *configFlags) takeFile(cmd *cobra.Command, args []string) error {
+	if len(args) > 1 || len(args) == 1 && s.file != "" {
+		return usageError{errors.New("give only one configuration file")}
+	} else if len(args) == 1 {
+		s.file = args[0]
+	}
+	if s.file == "" && (len(args) == 1 || cmd.Flags().Changed("config")) {
+		return usageError{errors.New("the name of the configuration file is empty")}
+	}
+	return nil
+}
+
+// emqFilesVariable lists paths of EMQ main configuration files that are loaded if they exist and --config is not given.
+// The container image sets it, so that files mounted for an EMQ image keep working.
+const emqFilesVariable = "LACEWING_EMQ_FILES"
+
+// configFlags holds the flags that select a configuration.
+type configFlags struct {
+	file    string
+	dataDir string
+	set     []string
+}
+
+func (s *configFlags) flags(c *cobra.Command) {
+	c.Flags().StringVarP(&s.file, "config", "c", "", "load the configuration from `FILE`")
+	c.Flags().StringVarP(&s.dataDir, "data-dir", "d", "", "store data in `DIR` (same as --set node.data_dir=DIR)")
+	c.Flags().StringArrayVarP(&s.set, "set", "s", nil, "set `key=value`, overriding the file and the environment")
+}
+
+func (s *configFlags) options() config.LoadOptions {
+	set := s.set
+	if s.dataDir != "" {
+		set = append(set[:len(set):len(set)], "node.data_dir="+s.dataDir)
+	}
+	return config.LoadOptions{File: s.file, Brought: filepath.SplitList(os.Getenv(emqFilesVariable)), Environ: os.Environ(), Set: set}
+}

@@ -1,0 +1,80 @@
+package ctl
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
+)
+
+func (s *session) authCommand() *cobra.Command {
+	var clientID, user, topic, address string
+	test := leaf("test", "Test a client's login and its access to a topic", func(cmd *cobra.Command, _ []string) error {
+		in := nodeapi.TestLoginJSONRequestBody{ClientId: clientID}
+		for flag, to := range map[string]struct {
+			value *string
+			field **string
+		}{"user": {&user, &in.Username}, "topic": {&topic, &in.Topic}, "address": {&address, &in.Address}} {
+			if cmd.Flags().Changed(flag) {
+				*to.field = to.value
+			}
+		}
+		if in.Username != nil {
+			password, err := readSecret(cmd, fmt.Sprintf("password for user %q", user))
+			if err != nil {
+				return err
+			}
+			in.Password = &password
+		}
+		a, err := apiclient.Fetch[nodeapi.LoginTested](s.Control.TestLogin(cmd.Context(), in))
+		return s.show(cmd, a.Raw, err, func() error { return s.printLoginTest(cmd, a.Value) })
+	})
+	f := test.Flags()
+	f.StringVar(&user, "user", "", "`USERNAME` of the client; omit it to test an anonymous client")
+	f.StringVar(&clientID, "client", "", "client `ID`")
+	f.StringVar(&topic, "topic", "", "`TOPIC` name or filter to test for publishing and subscribing")
+	f.StringVar(&address, "address", "", "`IP` address of the client")
+	f.StringVar(&s.where.User, "admin", "", "admin user for --url, as `NAME[:PASSWORD]` (in this command, --user is the MQTT username)")
+	return group("auth", "Test the authentication of MQTT clients", test)
+}
+
+func (s *session) printLoginTest(cmd *cobra.Command, t nodeapi.LoginTested) error {
+	p := s.table(cmd, "", "CHECK", "RESULT", "DECIDED BY", "TIME", "REASON")
+	rows := func(check string, answers []nodeapi.AccessAnswer) error {
+		for _, a := range answers {
+			why := ""
+			if a.Why != nil {
+				why = *a.Why
+			}
+			if err := p.row(nil, check, a.Answer, a.By, fmt.Sprintf("%.1f ms", a.Milliseconds), why); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	err := rows("login", t.Login)
+	result := "the login is refused"
+	switch {
+	case t.Allowed && t.Superuser:
+		result = "the login is accepted as a superuser, to whom access rules do not apply"
+	case t.Allowed:
+		result = "the login is accepted"
+	}
+	for _, topic := range []struct {
+		action string
+		tested *nodeapi.TopicTested
+	}{{"publish", t.Publish}, {"subscribe", t.Subscribe}} {
+		if topic.tested == nil || err != nil {
+			continue
+		}
+		err = rows(topic.action, topic.tested.Answers)
+		result += "; " + topic.action + map[bool]string{true: " is allowed", false: " is denied"}[topic.tested.Allowed]
+	}
+	if err := errors.Join(err, p.end()); err != nil {
+		return err
+	}
+	return s.report(cmd, "%s", result)
+}

@@ -1,0 +1,178 @@
+package mosquitto
+
+import (
+	"cmp"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
+)
+
+var (
+	notInKey  = lazyregexp.New(`[^a-z0-9_]`)
+	topicWord = lazyregexp.New(`"[^"]*"|\S+`)
+	protocols = map[string]string{"mqttv31": "mqttv3", "mqttv311": "mqttv4", "mqttv50": "mqttv5"}
+)
+
+func (r *reader) bridges() {
+	for _, b := range r.conf.bridges {
+		if id := b.value("local_clientid"); id != "" {
+			r.bridgeIDs[id] = true
+			r.left(inventory.Settings, "local_clientid", 1, "a bridge does not log in to its own broker", "")
+		} else if id := b.value("remote_clientid"); id != "" {
+			r.bridgeIDs["local."+id] = true
+		}
+		r.bridge(b)
+	}
+}
+
+// isBridge reports whether a session is the local end of one of mosquitto's bridges. Its default client ID is
+// local.HOST.NAME.
+func (r *reader) isBridge(c *dbClient) bool {
+	if !strings.HasPrefix(c.id, "local.") || r.bridgeIDs[c.id] {
+		return r.bridgeIDs[c.id]
+	}
+	if r.conf.listeners == nil { // the database was given without a configuration
+		return c.port == 0
+	}
+	return slices.ContainsFunc(r.conf.bridges, func(b section) bool { return strings.HasSuffix(c.id, "."+b.word("connection")) })
+}
+
+func (r *reader) bridge(b section) {
+	label := "connection " + b.word("connection")
+	name := notInKey().ReplaceAllString(strings.ToLower(b.word("connection")), "_")
+	for name == "mqtt" || r.inv.Settings["bridge."+name+".address"] != "" { // bridge.mqtt. is the prefix of the key aliases
+		name += "_"
+	}
+	key := "bridge." + name
+	address, more := cutWord(b.value("address"))
+	if address == "" || !r.put(label, key+".address", bridgeAddress(address)) {
+		r.missing(inventory.Settings, label, 1, "it has no usable address", "configure the bridge by hand")
+		return
+	}
+	if more != "" && more[0] != '#' {
+		r.left(inventory.Settings, label, 1, "only the first of its addresses is migrated", "put the addresses behind one DNS name or load balancer")
+	}
+	if !slices.Contains(r.inv.Plugins, "bridge_mqtt") {
+		r.inv.Plugins = append(r.inv.Plugins, "bridge_mqtt")
+	}
+	b.value("start_type")
+	r.inv.Settings[key+".start_type"] = "manual"
+	r.changed(inventory.Settings, label, 1, "becomes "+key+", with start_type manual because mosquitto still runs the bridge; it does not publish its state",
+		"after shutting down mosquitto, run lacewing ctl bridges start "+name)
+	if b.value("remote_clientid") == "" {
+		r.left(inventory.Settings, label, 1, "its client ID was derived from mosquitto's host name", "set "+key+".client_id to HOST."+b.word("connection")+" to keep its session at the remote broker")
+	}
+	r.set("remote_clientid", key+".client_id", b.value("remote_clientid"))
+	r.set("remote_username", key+".username", b.value("remote_username"))
+	r.set("remote_password", key+".password", b.value("remote_password"))
+	r.set("cleansession", key+".clean_start", onOff(b, "cleansession"))
+	r.set("try_private", key+".bridge_mode", cmp.Or(onOff(b, "try_private"), "true"))
+	r.set("keepalive_interval", key+".keepalive", seconds(cmp.Or(b.word("keepalive_interval"), "60")))
+	r.set("bridge_outgoing_retain", key+".retain_available", onOff(b, "bridge_outgoing_retain"))
+	r.set("bridge_max_packet_size", key+".max_packet_size", b.word("bridge_max_packet_size"))
+	version := b.word("bridge_protocol_version")
+	r.set("bridge_protocol_version", key+".proto_ver", cmp.Or(protocols[version], version))
+	if pauses := strings.Fields(b.value("restart_timeout")); len(pauses) > 0 {
+		r.setApproximate("restart_timeout", key+".reconnect_interval", seconds(pauses[min(1, len(pauses)-1)]), "this is the maximum delay between attempts")
+	}
+	psk := slices.ContainsFunc(b, func(o *option) bool { return o.name == "bridge_psk" })
+	if b.flag("bridge_tls_use_os_certs", false) || psk || b.value("bridge_cafile")+b.value("bridge_capath") != "" {
+		r.set("TLS of "+label, key+".ssl", "on")
+		r.tls(b, "bridge_", key)
+		r.set("bridge_alpn", key+".alpn", b.value("bridge_alpn"))
+		r.bridgeVerification(b, label, key)
+	}
+	r.bridgeTopics(b, key)
+}
+
+// bridgeVerification sets how a bridge checks the certificate of its remote broker.
+func (r *reader) bridgeVerification(b section, label, key string) {
+	if b.flag("bridge_insecure", false) && r.inv.Files[key+".cacertfile"] != nil {
+		r.set("bridge_insecure", key+".verify", "verify_ca")
+		return
+	}
+	r.inv.Settings[key+".verify"] = "verify_peer"
+	r.changed(inventory.Settings, "TLS of "+label, 1, "the remote broker's certificate must have the host name among its alternative names; mosquitto also accepted it in the subject",
+		"if it does not, set "+key+".verify = verify_ca, which checks only that the CA in "+key+".cacertfile issued the certificate")
+}
+
+// bridgeAddress parses HOST or HOST:PORT. mosquitto writes an IPv6 host without brackets.
+func bridgeAddress(s string) string {
+	if i := strings.LastIndexByte(s, ':'); i >= 0 {
+		return net.JoinHostPort(strings.Trim(s[:i], "[]"), s[i+1:])
+	}
+	return s + ":1883"
+}
+
+// bridgeDirection holds the filters for one direction of a bridge. A Lacewing bridge can remove one prefix from all
+// topics in a direction, and add another.
+type bridgeDirection struct {
+	filters      []string
+	strip, mount string
+	maxQoS       string // the highest QoS of the topic lines
+}
+
+// add adds a mapping of from+pattern to to+pattern, and reports whether the bridge can express it.
+func (l *bridgeDirection) add(pattern, from, to, qos string) bool {
+	filter := from + pattern
+	if len(l.filters) == 0 {
+		l.strip, l.mount = from, to
+		if mount, ok := strings.CutSuffix(to, from); ok {
+			l.strip, l.mount = "", mount
+		}
+	}
+	rest, ok := strings.CutPrefix(from, l.strip)
+	if !ok || l.mount+rest != to || !topic.ValidFilter(filter) || strings.ContainsAny(l.strip+l.mount, "+#{") {
+		if len(l.filters) == 0 {
+			l.strip, l.mount = "", ""
+		}
+		return false
+	}
+	l.filters, l.maxQoS = append(l.filters, filter), max(l.maxQoS, qos)
+	return true
+}
+
+func (r *reader) bridgeTopics(b section, key string) {
+	var in, out bridgeDirection
+	for _, o := range b.all("topic") {
+		words := [5]string{1: "out", 2: "0"}
+		for i, word := range topicWord().FindAllString(o.value, len(words)) {
+			if i > 0 && word[0] == '#' {
+				break
+			}
+			words[i] = strings.Trim(word, `"`)
+		}
+		pattern, direction, qos, local, remote := words[0], strings.ToLower(words[1]), words[2], words[3], words[4]
+		directions := []string{direction}
+		if direction == "both" {
+			directions = []string{"in", "out"}
+		}
+		for _, dir := range directions {
+			switch {
+			case dir == "out" && !strings.Contains(local+pattern, ",") && out.add(pattern, local, remote, qos):
+			case dir == "in" && in.add(pattern, remote, local, qos):
+				sub := key + ".subscription." + strconv.Itoa(len(in.filters))
+				r.set("topic", sub+".topic", remote+pattern)
+				r.put("topic", sub+".qos", qos)
+			default:
+				r.missing(inventory.Settings, "topic at "+o.place+", "+dir, 1, "a bridge supports only plain filters, and one change of prefix per direction",
+					"add a second bridge for this line")
+			}
+		}
+	}
+	r.set("topic", key+".forwards", strings.Join(out.filters, ","))
+	r.set("topic", key+".strip_prefix", out.strip)
+	r.set("topic", key+".mountpoint", out.mount)
+	r.set("topic", key+".receive_strip_prefix", in.strip)
+	r.set("topic", key+".receive_mountpoint", in.mount)
+	if len(out.filters) > 0 {
+		r.set("retained messages at each connection", key+".resend_retained", "on")
+		// max_qos also limits the subscriptions, which must not lose their acknowledgements.
+		r.setApproximate("QoS of the topic lines", key+".max_qos", max(out.maxQoS, min(in.maxQoS, "1")), "one limit applies to all topics in both directions")
+	}
+}

@@ -1,0 +1,214 @@
+package mosquitto
+
+import (
+	"cmp"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
+)
+
+// listener is a mosquitto listener.
+type listener struct {
+	section
+	port, host string
+	authConfig
+	anonymous   bool
+	conflicting bool // it has other users or rules than the ones that are migrated
+}
+
+func (l *listener) label() string { return trim("listener " + l.port + " " + l.host) }
+
+func (l *listener) tls() bool { return l.value("certfile") != "" || l.value("psk_hint") != "" }
+
+// identity returns the certificate field that supplies the username, or "" if clients send their own.
+func (l *listener) identity() string {
+	cn, dn := l.flag("use_identity_as_username", false), l.flag("use_subject_as_username", false)
+	switch {
+	case cn:
+		return "cn"
+	case dn:
+		return "dn"
+	}
+	return ""
+}
+
+// isLocal reports whether only clients on the same machine can connect.
+func (l *listener) isLocal() bool { return l.host == "localhost" || net.ParseIP(l.host).IsLoopback() }
+
+// isPublic reports whether the listener accepts anybody who can reach the machine.
+func (l *listener) isPublic() bool {
+	why, _ := l.reasonToDisable()
+	return why == "" && l.anonymous && l.kind() != "" && !l.flag("require_certificate", false) &&
+		(l.host == "" || net.ParseIP(l.host).IsUnspecified())
+}
+
+// kind returns the matching Lacewing listener type, or "" if there is none.
+func (l *listener) kind() string {
+	switch protocol := l.word("protocol"); {
+	case l.port == "0":
+		return ""
+	case protocol == "websockets" && l.tls():
+		return "wss"
+	case protocol == "websockets":
+		return "ws"
+	case protocol != "" && protocol != "mqtt":
+		return ""
+	case l.tls():
+		return "ssl"
+	}
+	return "tcp"
+}
+
+func (l *listener) address() string {
+	switch domain := l.word("socket_domain"); {
+	case l.host != "":
+		return net.JoinHostPort(l.host, l.port)
+	case domain == "ipv4":
+		return "0.0.0.0:" + l.port
+	case domain == "ipv6":
+		return "[::]:" + l.port
+	}
+	return l.port
+}
+
+// reasonToDisable explains why the listener must stay off: in Lacewing it would accept more clients than before, or
+// none. It returns empty strings if the listener can be opened.
+func (l *listener) reasonToDisable() (why, todo string) {
+	switch {
+	case l.conflicting:
+		return "it has users or rules of its own, but a node has only one set of them", "merge the files and run the plan again, or move the listener to a separate node"
+	case l.value("psk_hint") != "":
+		return "MQTT listeners do not support pre-shared keys", "give its devices passwords or certificates"
+	case l.value("bind_interface") != "":
+		return "it uses bind_interface, but Lacewing listeners bind to addresses", "look up the address of the interface"
+	case l.flag("proxy_protocol_v2_require_tls", false), !l.tls() && l.flag("require_certificate", false):
+		return "it requires TLS or a client certificate, but does not terminate TLS itself", "enforce that requirement in the proxy"
+	case l.identity() != "" && !l.flag("require_certificate", false):
+		return "it takes usernames from certificates, but require_certificate is not set", "decide whether it should require client certificates"
+	case strings.Contains(l.value("mount_point"), "%"), strings.ContainsAny(l.value("mount_point"), "+#"):
+		return "%, + and # have a special meaning in a mountpoint", "choose another mountpoint"
+	}
+	return "", ""
+}
+
+// listeners translates the listeners, turns off Lacewing's unused default listeners, and returns the zones in use.
+func (r *reader) listeners() (zones []string) {
+	// The global key also applies to listeners and gateways that the node has of its own.
+	anonymous := !slices.ContainsFunc(r.conf.listeners, func(l *listener) bool { return !l.anonymous }) &&
+		slices.ContainsFunc(r.conf.listeners, (*listener).isPublic)
+	r.restrictInternalZone()
+	r.set("allow_anonymous", "mqtt.allow_anonymous", strconv.FormatBool(anonymous))
+	if r.conf.localOnly {
+		r.changed(inventory.Settings, "listener", 1, "no listener is configured, so only local clients can connect, as in mosquitto 2.0 and later",
+			"for mosquitto 1.x, add the lines listener 1883 and allow_anonymous true to a copy of the configuration")
+	}
+	zones = []string{"external"}
+	for i, l := range r.conf.listeners {
+		kind := l.kind()
+		if kind == "" {
+			r.left(inventory.Settings, l.label(), 1, "only MQTT over TCP, TLS and WebSocket is migrated", "move its clients to another listener")
+			continue
+		}
+		name := "mosquitto" + strconv.Itoa(i+1)
+		key := "listener." + kind + ".external"
+		if l != r.mainListener(kind) {
+			key = "listener." + kind + "." + name
+		}
+		if !r.put(l.label(), key, l.address()) {
+			continue
+		}
+		r.listener(l, key)
+		if r.zone(l, name, anonymous) {
+			r.inv.Settings[key+".zone"] = name
+			zones = append(zones, name)
+		}
+	}
+	for _, name := range []string{"tcp.external", "tcp.internal", "ssl.external", "ws.external", "wss.external"} {
+		if key := "listener." + name; r.inv.Settings[key] == "" {
+			r.inv.Settings[key] = "off"
+			r.whole(inventory.Settings, "default listeners that mosquitto does not use", 1, "disabled")
+		}
+	}
+	return zones
+}
+
+// mainListener returns the listener of a type that gets the name external. If the node has its own address for that
+// name, the address gets this listener's rights, so a listener for remote clients is preferred.
+func (r *reader) mainListener(kind string) *listener {
+	var first *listener
+	for _, l := range r.conf.listeners {
+		if l.kind() != kind {
+			continue
+		}
+		if why, _ := l.reasonToDisable(); why == "" && !l.isLocal() {
+			return l
+		}
+		first = cmp.Or(first, l)
+	}
+	return first
+}
+
+// restrictInternalZone removes the exemptions of Lacewing's local listener, which mosquitto does not have.
+func (r *reader) restrictInternalZone() {
+	r.inv.Settings["zone.internal.allow_anonymous"], r.inv.Settings["zone.internal.enable_acl"] = "false", "on"
+	r.whole(inventory.Settings, "zone internal", 2, "its clients need a login and are subject to the access rules")
+}
+
+func (r *reader) listener(l *listener, key string) {
+	why, todo := l.reasonToDisable()
+	if l.tls() && !r.listenerTLS(l, key) && why == "" {
+		why, todo = "a certificate, key or revocation list is missing", "provide the missing file"
+	}
+	if why != "" {
+		r.inv.Settings[key] = "off"
+		r.missing(inventory.Settings, l.label(), 1, "the listener stays off: "+why, todo+"; then set an address in "+key+" to enable it")
+	} else if !l.anonymous && !l.hasLogins() && l.identity() == "" && slices.Contains(r.inv.Plugins, authPlugin) {
+		r.inv.Settings[key] = "off"
+		r.left(inventory.Settings, l.label(), 1, "the listener stays off: it rejects every client, but here it would accept the users of the other listeners", "")
+	} else {
+		r.whole(inventory.Settings, l.label(), 1, "becomes "+key)
+	}
+	if strings.HasPrefix(l.kind(), "ws") {
+		r.inv.Settings[key+".mqtt_path"] = "*" // mosquitto ignores the path
+		r.headerSize(key)
+	}
+	r.set("mount_point", key+".mountpoint", l.value("mount_point"))
+	if n := l.word("max_connections"); strings.HasPrefix(n, "-") {
+		r.setApproximate("max_connections", key+".max_connections", "1024000", "Lacewing always has a connection limit")
+	} else {
+		r.set("max_connections", key+".max_connections", n)
+	}
+	if l.word("enable_proxy_protocol") != "" {
+		r.set("enable_proxy_protocol", key+".proxy_protocol", "on")
+	}
+}
+
+// headerSize translates the size limit for the WebSocket upgrade request. It never lowers the default, because Lacewing
+// counts the whole request.
+func (r *reader) headerSize(key string) {
+	const option, defaultSize, largest = "websockets_headers_size", 8 << 10, 64 << 10
+	if size := r.limit(option, 0); size > 0 {
+		r.set(option, key+".max_header_size", strconv.Itoa(min(max(size, defaultSize), largest)))
+	}
+}
+
+// zone creates a zone for the settings that apply only to this listener, and reports whether there are any.
+func (r *reader) zone(l *listener, name string, anonymous bool) (made bool) {
+	set := func(option, key, value string) {
+		r.set(option, "zone."+name+"."+key, value)
+		made = made || value != ""
+	}
+	set("max_qos", "max_qos_allowed", l.word("max_qos"))
+	set("max_topic_alias", "max_topic_alias", l.word("max_topic_alias"))
+	set("use_username_as_clientid", "use_username_as_clientid", onOff(l.section, "use_username_as_clientid"))
+	if !anonymous && l.anonymous && l.identity() == "" {
+		set("logins at "+l.label(), "allow_anonymous", "true")
+	}
+	if r.policy != nil && !l.hasRules() {
+		set("no rules at "+l.label(), "enable_acl", "off")
+	}
+	return made
+}

@@ -1,0 +1,154 @@
+package mosquitto
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
+)
+
+// anyUser selects every client that has a username.
+const anyUser = `{user, {re, "(?s)."}}`
+
+const (
+	denyAll  = "{deny, all}.\n"
+	allowAll = "{allow, all, publish, [\"" + bridgeState + "\"]}.\n{deny, all, publish, [\"$SYS/#\"]}.\n{allow, all}.\n"
+)
+
+// rules generates the acl.conf. anonymous says whether a listener with rules accepts anonymous clients.
+func (r *reader) rules(anonymous bool) {
+	if r.policy == nil {
+		r.inv.Rules, r.inv.RulesAllowAll = allowAll, true
+		r.whole(inventory.Rules, "no acl_file", 1, "all clients may use all topics, as in mosquitto")
+		return
+	}
+	r.inv.Rules = denyAll
+	if r.policy.partial {
+		r.missing(inventory.Rules, "all rules", 1, "some of mosquitto's access control cannot be read, so acl.conf denies everything",
+			"resolve the files and plugins that were not migrated, or write acl.conf by hand")
+		return
+	}
+	text := r.aclConf(anonymous)
+	if _, err := acl.Parse("acl.conf", strings.NewReader(text)); err != nil {
+		r.missing(inventory.Rules, "all rules", 1, "acl.conf denies everything, because a node would refuse the translated rules: "+err.Error(), "use patterns, or keep the rules in a database")
+		return
+	}
+	r.inv.Rules = text
+	for _, s := range r.policy.sources {
+		r.changed(inventory.Rules, s.name, s.rules, "becomes acl.conf, which is checked at SUBSCRIBE: a filter wider than the client's read access is refused, whereas mosquitto delivered the permitted part",
+			"make sure that clients subscribe only to topics that they may read")
+	}
+}
+
+// aclConf returns an acl.conf with three parts: rules for users, pattern rules, and rules for anonymous clients.
+// acl.conf cannot select anonymous clients, so their rules come last, after every client with a username has been
+// decided.
+func (r *reader) aclConf(anonymous bool) string {
+	p := r.policy
+	lists := [][]entry{p.anonymous.read, p.anonymous.write, p.patterns.read, p.patterns.write, {{filter: "$delayed"}, {filter: "$CONTROL"}}}
+	names := maps.Clone(r.names)
+	for name, u := range p.users {
+		lists, names[name] = append(lists, u.read, u.write), true
+	}
+	w := ruleWriter{translator: translator{reader: r, roots: roots(lists...)}}
+	w.text.WriteString("%% Access rules migrated from mosquitto. The first matching rule applies.\n")
+	if p.hasControl { // a command would be acknowledged, and have no effect
+		w.text.WriteString("{deny, all, pubsub, [\"$CONTROL/#\"]}.\n")
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		if validName(name) {
+			w.writeUser(name)
+		} else {
+			r.left(inventory.Rules, "users whose name is not UTF-8", 1, "no client can have such a name", "")
+		}
+	}
+	w.user = ""
+	hasOwn := len(p.anonymous.read)+len(p.anonymous.write) > 0
+	if anonymous && hasOwn {
+		w.write(anyUser, p.patterns)
+		w.denyRest(anyUser)
+		w.write("all", p.of(""))
+		return w.text.String() + denyAll
+	}
+	if hasOwn && !p.anonymous.dynamic {
+		r.left(inventory.Rules, "anonymous clients", 1, "no listener is known to accept anonymous clients", "if you have anonymous clients, use mosquitto.conf as the source")
+	}
+	w.write("all", p.patterns)
+	return w.text.String() + denyAll
+}
+
+type ruleWriter struct {
+	translator
+	text strings.Builder
+}
+
+// writeUser writes a user's rules. It includes the pattern rules if their shared form would be wrong for this user.
+func (w *ruleWriter) writeUser(name string) {
+	w.user = name
+	who := "{user, " + quote(name) + "}"
+	var own rights
+	if u := w.policy.users[name]; u != nil {
+		own = *u
+	}
+	denies := func(e entry) bool { return !e.allow || startsWithWildcard(e.filter) }
+	inLevel := func(e entry) bool { return strings.Count("/"+e.filter+"/", "/%u/") != strings.Count(e.filter, "%u") }
+	if !own.dynamic && !own.has(denies) && !w.policy.patterns.has(inLevel) && !strings.ContainsAny(name, "/+#") {
+		w.write(who, own)
+		return
+	}
+	if own.clientID != "" {
+		w.write("{'and', ["+who+", {client, "+quote(own.clientID)+"}]}", own)
+	} else {
+		w.write(who, w.policy.of(name))
+	}
+	w.denyRest(who)
+}
+
+func (u *rights) has(test func(entry) bool) bool {
+	return slices.ContainsFunc(u.read, test) || slices.ContainsFunc(u.write, test)
+}
+
+func (w *ruleWriter) write(who string, u rights) {
+	publish, subscribe := w.publish(u), w.subscribe(u)
+	if slices.Equal(publish, subscribe) {
+		w.list(who, "pubsub", publish)
+		return
+	}
+	w.list(who, "publish", publish)
+	w.list(who, "subscribe", subscribe)
+}
+
+// denyRest denies everything that the preceding rules have not allowed.
+func (w *ruleWriter) denyRest(who string) { w.list(who, "pubsub", []entry{{filter: "#"}}) }
+
+// list writes one rule for each run of entries with the same verdict.
+func (w *ruleWriter) list(who, action string, list []entry) {
+	var topics []string
+	for i, e := range list {
+		filter := quote(strings.ReplaceAll(e.filter, "${", "${$}{")) // literal text in mosquitto, a placeholder in acl.conf
+		if e.literal {
+			topics = append(topics, "{eq, "+quote(e.filter)+"}")
+		} else if e.overlap {
+			topics = append(topics, "{overlap, "+filter+"}")
+		} else {
+			topics = append(topics, filter)
+		}
+		if i+1 < len(list) && list[i+1].allow == e.allow {
+			continue
+		}
+		verdict := "deny"
+		if e.allow {
+			verdict = "allow"
+		}
+		fmt.Fprintf(&w.text, "{%s, %s, %s, [%s]}.\n", verdict, who, action, strings.Join(topics, ", "))
+		topics = nil
+	}
+}
+
+var escapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
+
+func quote(s string) string { return `"` + escapes.Replace(s) + `"` }

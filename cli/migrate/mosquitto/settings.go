@@ -1,0 +1,132 @@
+package mosquitto
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// put sets key from the mosquitto option name, and reports whether it did. It ignores an empty value, and adds a row
+// for a value that a node would refuse.
+func (r *reader) put(name, key, value string) bool {
+	if value == "" {
+		return false
+	}
+	set := []string{key + "=" + value}
+	if levels := strings.Split(key, "."); levels[0] == "listener" && len(levels) > 3 {
+		set = append(set, strings.Join(levels[:3], ".")+"=off")
+	}
+	if _, err := config.Load(r.table, config.LoadOptions{Set: set}); err != nil {
+		// The error is not shown, because it may quote a secret.
+		r.left(inventory.Settings, name, 1, "the value is not valid for "+key, "set that key by hand")
+		return false
+	}
+	r.inv.Settings[key] = value
+	return true
+}
+
+// set is like put, and adds a row saying that the key is an exact equivalent.
+func (r *reader) set(name, key, value string) {
+	if r.put(name, key, value) {
+		r.whole(inventory.Settings, name, 1, "becomes "+key)
+	}
+}
+
+// setApproximate is like put, and adds a row that explains how the key differs from the option.
+func (r *reader) setApproximate(name, key, value, difference string) {
+	if r.put(name, key, value) {
+		r.changed(inventory.Settings, name, 1, "becomes "+key+"; "+difference, "")
+	}
+}
+
+// limit reads a numeric global option, for which 0 means no limit.
+func (r *reader) limit(name string, unset int) int {
+	word := r.conf.global.word(name)
+	n, err := strconv.Atoi(word)
+	if err == nil {
+		return max(n, 0)
+	}
+	if word != "" {
+		r.left(inventory.Settings, name, 1, "the value is not a number, so the default is used", "check this line")
+	}
+	return unset
+}
+
+// limits translates the global options. It also sets mosquitto's defaults where Lacewing's differ.
+func (r *reader) limits(zones []string) {
+	g := r.conf.global
+	r.packetSize()
+	r.set("max_queued_bytes", "mqtt.session.max_queue_bytes", strconv.Itoa(r.limit("max_queued_bytes", 0)))
+	r.set("retain_available", "mqtt.retain_available", onOff(g, "retain_available"))
+	r.set("retained messages of any size", "retainer.max_payload_size", "0")
+	r.set("client IDs of any length", "mqtt.max_clientid_len", "65535")
+	r.set("round-robin shared subscriptions", "broker.shared_subscription_strategy", "round_robin")
+	r.set("sys_interval", "broker.sys_interval", cmp.Or(seconds(g.word("sys_interval")), "10s"))
+	r.setApproximate("$SYS topics", "broker.sys_mosquitto", "true", "the topics about the heap, the message store and sockets are not published")
+
+	inflight, queue := r.limit("max_inflight_messages", 20), r.limit("max_queued_messages", 1000)
+	r.inv.Queues = map[string]inventory.Queue{}
+	for _, s := range r.inv.Sessions {
+		r.inv.Queues[s.ClientID] = inventory.Queue{Length: int64(len(s.Queue)), Limit: int64(queue)}
+	}
+	if queue > 0 {
+		queue += inflight
+		for _, s := range r.inv.Sessions {
+			queue = max(queue, len(s.Queue))
+		}
+	}
+	for _, zone := range zones {
+		key := "zone." + zone + "."
+		r.set("max_inflight_messages", key+"max_inflight", strconv.Itoa(inflight))
+		r.setApproximate("max_queued_messages", key+"max_mqueue_len", strconv.Itoa(queue),
+			"increased to include inflight messages; a full queue drops its oldest message instead of the newest")
+		r.set("persistent_client_expiration", key+"session_expiry_interval", expiration(g.word("persistent_client_expiration")))
+		r.set("queue_qos0_messages", key+"mqueue_store_qos0", cmp.Or(onOff(g, "queue_qos0_messages"), "false"))
+		r.set("upgrade_outgoing_qos", key+"upgrade_qos", onOff(g, "upgrade_outgoing_qos"))
+		r.set("retry_interval", key+"retry_interval", cmp.Or(seconds(g.word("retry_interval")), "0s"))
+	}
+}
+
+func (r *reader) packetSize() {
+	const key = "mqtt.max_packet_size"
+	size, payload := min(r.limit("max_packet_size", 0), packet.MaxPacket), min(r.limit("message_size_limit", 0), packet.MaxPacket)
+	switch {
+	case payload > 0:
+		r.setApproximate("message_size_limit, max_packet_size", key, strconv.Itoa(min(payload+packet.MaxString, cmp.Or(size, packet.MaxPacket))),
+			"increased to leave room for the topic, because the limit applies to the whole packet")
+	case size > 0:
+		r.set("max_packet_size", key, strconv.Itoa(size))
+	default:
+		r.setApproximate("max_packet_size", key, "256MB", "effectively unlimited, as in mosquitto 2.0 and earlier (2.1 defaults to 2 MB)")
+	}
+}
+
+// onOff returns a boolean option as "true" or "false", or "" if it is not set.
+func onOff(s section, name string) string {
+	if s.word(name) == "" {
+		return ""
+	}
+	return strconv.FormatBool(s.flag(name, false))
+}
+
+func seconds(number string) string {
+	if number == "" {
+		return ""
+	}
+	return number + "s"
+}
+
+// expiration converts a period in weeks, months or years to days.
+func expiration(s string) string {
+	for unit, days := range map[string]int{"w": 7, "m": 30, "y": 365} {
+		number, ok := strings.CutSuffix(s, unit)
+		if n, err := strconv.Atoi(number); ok && err == nil {
+			return strconv.Itoa(n*days) + "d"
+		}
+	}
+	return cmp.Or(s, "0s")
+}

@@ -1,0 +1,128 @@
+package mosquitto
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
+	"github.com/lacewing-mqtt/lacewing/internal/certfile"
+	"github.com/lacewing-mqtt/lacewing/internal/textfile"
+)
+
+// listenerTLS translates a listener's TLS options, and reports whether all required files were found.
+func (r *reader) listenerTLS(l *listener, key string) bool {
+	r.tls(l.section, "", key)
+	has := func(name string) bool { return r.inv.Files[key+name] != nil }
+	required := l.flag("require_certificate", false)
+	if required {
+		r.set("require_certificate", key+".verify", "verify_peer")
+		r.inv.Settings[key+".fail_if_no_peer_cert"] = "on"
+	}
+	switch l.identity() {
+	case "cn":
+		r.set("use_identity_as_username", key+".peer_cert_as_username", "cn")
+	case "dn":
+		r.setApproximate("use_subject_as_username", key+".peer_cert_as_username", "dn", "the components of the subject may be in a different order")
+	}
+	if l.identity() != "" && required && has(".cacertfile") {
+		r.inv.Settings[key+".peer_cert_login"] = "on"
+	}
+	crl := l.value("crlfile")
+	if crl != "" && !required {
+		r.left(inventory.Certificates, crl, 1, "the revocation list has no effect without require_certificate", "")
+	} else if crl != "" {
+		r.importPEM(crl, key+".crlfile", readCRL)
+	}
+	return has(".certfile") && has(".keyfile") && (!required || has(".cacertfile") && (crl == "" || has(".crlfile")))
+}
+
+// tls translates the TLS options that listeners and bridges share. prefix is the prefix of the option names.
+func (r *reader) tls(s section, prefix, key string) {
+	for _, f := range [][2]string{{"certfile", "certfile"}, {"keyfile", "keyfile"}, {"cafile", "cacertfile"}, {"capath", "cacertfile"}} {
+		name, key := s.value(prefix+f[0]), key+"."+f[1]
+		if name == "" {
+			continue
+		}
+		read := readPEM
+		if f[0] == "capath" {
+			read = readCAPath
+		}
+		r.importPEM(name, key, read)
+	}
+	version := s.word(prefix + "tls_version")
+	if version != "" && version != "tlsv1.3" {
+		version = "tlsv1.3," + version
+	}
+	r.set(prefix+"tls_version", key+".tls_versions", version)
+	if ciphers := s.value(prefix + "ciphers"); ciphers != "" {
+		if strings.ContainsAny(ciphers, "!+@") || !strings.Contains(ciphers, "-") || strings.Contains(ciphers, ":-") {
+			r.left(inventory.Settings, prefix+"ciphers", 1, "OpenSSL cipher expressions are not supported, so secure defaults apply", "list the cipher suites in "+key+".ciphers if you need specific ones")
+		} else {
+			r.setApproximate(prefix+"ciphers", key+".ciphers", strings.ReplaceAll(ciphers, ":", ","), "unsupported cipher suites are ignored")
+		}
+	}
+}
+
+// importPEM appends the named file or directory to the imported file of a key.
+func (r *reader) importPEM(name, key string, read func(path string) ([]byte, error)) {
+	data, err := read(r.locate(name))
+	if err != nil {
+		r.unreadable(inventory.Certificates, name, err)
+		return
+	}
+	r.inv.Files[key] = append(r.inv.Files[key], data...)
+	if strings.HasSuffix(key, ".crlfile") {
+		r.changed(inventory.Certificates, name, 1, "becomes "+key+", which is a copy that later revocations do not reach", "set "+key+" to a file that your CA updates")
+	} else {
+		r.whole(inventory.Certificates, name, 1, "becomes "+key)
+	}
+}
+
+// readCRL reads a file with at least one revocation list. Like mosquitto, it accepts only PEM.
+func readCRL(path string) ([]byte, error) {
+	data, err := readPEM(path)
+	if err == nil && !strings.Contains(string(data), "-----BEGIN X509 CRL-----") {
+		return nil, errors.New("the file contains no revocation list")
+	}
+	return data, err
+}
+
+func readPEM(path string) ([]byte, error) {
+	data, err := readFile(path, maxPEM)
+	if err != nil {
+		return nil, err
+	}
+	switch blocks, err := certfile.Blocks(data); {
+	case err != nil:
+		return nil, err
+	case len(blocks) == 0:
+		return nil, errors.New("not in PEM format")
+	case strings.Contains(blocks[0].Type+blocks[0].Headers["Proc-Type"], "ENCRYPTED"):
+		return nil, errors.New("the key is encrypted with a passphrase")
+	}
+	return []byte(strings.TrimSpace(textfile.Decode(data)) + "\n"), nil
+}
+
+// readCAPath concatenates the CA certificates that OpenSSL would trust in a directory, which are the files named by
+// their hash.
+func readCAPath(dir string) (all []byte, err error) {
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range files {
+		if hashed, _ := filepath.Match("????????.[0-9]", f.Name()); hashed { // the pattern is valid
+			data, err := readPEM(filepath.Join(dir, f.Name()))
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, data...)
+		}
+	}
+	if all == nil {
+		return nil, errors.New("the directory contains no certificates with hash names; run openssl rehash on it")
+	}
+	return all, nil
+}

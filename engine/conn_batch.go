@@ -349,11 +349,11 @@ func (b *Batch) fireHooks() {
 		switch ev.kind {
 		case evDelivered:
 			for _, h := range b.e.hooks.Load().delivered {
-				h(ev.s.names(), &ev.m.Message, ev.granted)
+				ev.granted.as(h, ev.s.names(), &ev.m.Message)
 			}
 		case evAcked:
 			for _, h := range b.e.hooks.Load().acked {
-				h(ev.s.names(), &ev.m.Message, ev.granted)
+				ev.granted.as(h, ev.s.names(), &ev.m.Message)
 			}
 		case evDropped:
 			for _, h := range b.e.hooks.Load().dropped {

@@ -107,11 +107,6 @@ func (u *unclaimed) holdsWill(w *will) bool {
 	return x != nil && x.concluded == w.tooLate && w.m.Retain && u.outvoted.Load() && u.e.connOf(w.clientID) == nil
 }
 
-// PostponeDiscard returns false.
-//
-// Deprecated: A connection that was accepted without a claim is closed when the quorum returns, so [Engine.Discard] need not wait.
-func (e *Engine) PostponeDiscard(clientID string, f Fence) bool { return false }
-
 // follow closes and concludes the connections if the view allows claims. e.stepping is held.
 func (u *unclaimed) follow(v *ClusterView) {
 	u.outvoted.Store(len(v.Peers) >= 2)

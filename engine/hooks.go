@@ -30,10 +30,6 @@ type Hooks struct {
 	// Subscribe is called for each filter of a SUBSCRIBE packet, and may veto it or change the fields of s. It is not
 	// called for Engine.Subscribe.
 	Subscribe func(c *ClientInfo, s *Subscription) packet.ReasonCode
-	// Unsubscribe may rewrite a filter of an UNSUBSCRIBE packet.
-	//
-	// Deprecated: Use Unsubscribing, which also sees the share group and can veto.
-	Unsubscribe func(c *ClientInfo, filter *string)
 	// Unsubscribing is called for each filter of an UNSUBSCRIBE packet, whether or not the subscription exists. It may
 	// veto the operation or change s.Filter and s.Share, which are the only fields set. After a veto the client keeps
 	// the subscription; MQTT 3.x has no way to report that.
@@ -49,19 +45,6 @@ type Hooks struct {
 	Unsubscribed func(c ClientName, s Subscription)
 	// Terminated is called when a session has ended.
 	Terminated func(c ClientName, reason string)
-
-	// SessionSubscribed is like Subscribed.
-	//
-	// Deprecated: Use Subscribed, which also provides the username.
-	SessionSubscribed func(clientID string, s Subscription)
-	// SessionUnsubscribed is like Unsubscribed.
-	//
-	// Deprecated: Use Unsubscribed, which also provides the username and the subscription's options.
-	SessionUnsubscribed func(clientID, filter string)
-	// SessionTerminated is like Terminated.
-	//
-	// Deprecated: Use Terminated, which also provides the username.
-	SessionTerminated func(clientID, reason string)
 
 	// Publish is called before each message is routed, whether it comes from a client or from Engine.Publish. It may
 	// veto or change m, which is valid only during the call. If it returns handled, the hook has consumed the message:
@@ -84,19 +67,6 @@ type Hooks struct {
 	// DroppedFor is called when a message is dropped for a client, with one of the Drop constants. c is zero if the
 	// message had no subscribers. Only Lost learns of messages that are dropped from disk without being read.
 	DroppedFor func(c ClientName, m *Message, reason string)
-
-	// Delivered is like DeliveredTo, but m has the QoS and the Retain flag with which it was published.
-	//
-	// Deprecated: Use DeliveredTo.
-	Delivered func(clientID string, m *Message)
-	// Acked is like AckedBy, but m has the QoS and the Retain flag with which it was published.
-	//
-	// Deprecated: Use AckedBy.
-	Acked func(clientID string, m *Message)
-	// Dropped is like DroppedFor.
-	//
-	// Deprecated: Use DroppedFor, which also provides the username.
-	Dropped func(clientID string, m *Message, reason string)
 
 	// Happened is called for the events of a client log: connects, disconnects, rejections and ended sessions.
 	Happened func(ev ClientEvent)
@@ -154,8 +124,8 @@ type hookSet struct {
 	terminated         []func(ClientName, string)
 	publish            []func(*Message) (bool, packet.ReasonCode)
 	accepted           []func(*Message)
-	delivered          []func(ClientName, *Message, granted)
-	acked              []func(ClientName, *Message, granted)
+	delivered          []func(ClientName, *Message)
+	acked              []func(ClientName, *Message)
 	dropped            []func(ClientName, *Message, string)
 	happened           []func(ClientEvent)
 	lost               []func(clientID, topic, reason string)
@@ -226,32 +196,16 @@ func (t *hookTable) rebuild() {
 		collect(&s.clientDisconnected, h.ClientDisconnected, h.ClientDisconnected != nil)
 		collect(&s.clientRefused, h.ClientRefused, h.ClientRefused != nil)
 		collect(&s.subscribe, h.Subscribe, h.Subscribe != nil)
-		collect(&s.unsubscribe, func(c *ClientInfo, s *Subscription) packet.ReasonCode {
-			h.Unsubscribe(c, &s.Filter)
-			return packet.Success
-		}, h.Unsubscribe != nil)
 		collect(&s.unsubscribe, h.Unsubscribing, h.Unsubscribing != nil)
 		collect(&s.sessionCreated, h.SessionCreated, h.SessionCreated != nil)
 		collect(&s.sessionResumed, h.SessionResumed, h.SessionResumed != nil)
-		collect(&s.subscribed, func(c ClientName, s Subscription, _ bool) { h.SessionSubscribed(c.ClientID, s) },
-			h.SessionSubscribed != nil)
 		collect(&s.subscribed, h.Subscribed, h.Subscribed != nil)
-		collect(&s.unsubscribed, func(c ClientName, s Subscription) { h.SessionUnsubscribed(c.ClientID, s.Name()) },
-			h.SessionUnsubscribed != nil)
 		collect(&s.unsubscribed, h.Unsubscribed, h.Unsubscribed != nil)
-		collect(&s.terminated, func(c ClientName, reason string) { h.SessionTerminated(c.ClientID, reason) },
-			h.SessionTerminated != nil)
 		collect(&s.terminated, h.Terminated, h.Terminated != nil)
 		collect(&s.publish, h.Publish, h.Publish != nil)
 		collect(&s.accepted, h.Accepted, h.Accepted != nil)
-		collect(&s.delivered, func(c ClientName, m *Message, _ granted) { h.Delivered(c.ClientID, m) },
-			h.Delivered != nil)
-		collect(&s.delivered, func(c ClientName, m *Message, g granted) { g.as(h.DeliveredTo, c, m) },
-			h.DeliveredTo != nil)
-		collect(&s.acked, func(c ClientName, m *Message, _ granted) { h.Acked(c.ClientID, m) }, h.Acked != nil)
-		collect(&s.acked, func(c ClientName, m *Message, g granted) { g.as(h.AckedBy, c, m) }, h.AckedBy != nil)
-		collect(&s.dropped, func(c ClientName, m *Message, reason string) { h.Dropped(c.ClientID, m, reason) },
-			h.Dropped != nil)
+		collect(&s.delivered, h.DeliveredTo, h.DeliveredTo != nil)
+		collect(&s.acked, h.AckedBy, h.AckedBy != nil)
 		collect(&s.dropped, h.DroppedFor, h.DroppedFor != nil)
 		collect(&s.happened, h.Happened, h.Happened != nil)
 		collect(&s.lost, h.Lost, h.Lost != nil)

@@ -15,14 +15,14 @@ func TestHooks(t *testing.T) {
 	var log []string
 	note := func(format string, args ...any) { log = append(log, fmt.Sprintf(format, args...)) }
 	remove := w.e.AddHooks("x", Hooks{
-		ClientConnected:     func(c ClientInfo) { note("connected %s", c.ClientID) },
-		ClientDisconnected:  func(c ClientInfo, r string) { note("disconnected %s %s", c.ClientID, r) },
-		ClientRefused:       func(c ClientInfo, code packet.ReasonCode) { note("refused %q %v", c.ClientID, code) },
-		SessionCreated:      func(s SessionInfo) { note("created %s", s.ClientID) },
-		SessionResumed:      func(s SessionInfo) { note("resumed %s", s.ClientID) },
-		SessionSubscribed:   func(id string, s Subscription) { note("subscribed %s %s", id, s.Name()) },
-		SessionUnsubscribed: func(id, f string) { note("unsubscribed %s %s", id, f) },
-		SessionTerminated:   func(id, r string) { note("terminated %s %s", id, r) },
+		ClientConnected:    func(c ClientInfo) { note("connected %s", c.ClientID) },
+		ClientDisconnected: func(c ClientInfo, r string) { note("disconnected %s %s", c.ClientID, r) },
+		ClientRefused:      func(c ClientInfo, code packet.ReasonCode) { note("refused %q %v", c.ClientID, code) },
+		SessionCreated:     func(s SessionInfo) { note("created %s", s.ClientID) },
+		SessionResumed:     func(s SessionInfo) { note("resumed %s", s.ClientID) },
+		Subscribed:         func(c ClientName, s Subscription, _ bool) { note("subscribed %s %s", c.ClientID, s.Name()) },
+		Unsubscribed:       func(c ClientName, s Subscription) { note("unsubscribed %s %s", c.ClientID, s.Name()) },
+		Terminated:         func(c ClientName, r string) { note("terminated %s %s", c.ClientID, r) },
 		Subscribe: func(c *ClientInfo, s *Subscription) packet.ReasonCode {
 			if s.Filter == "no" {
 				return packet.NotAuthorized
@@ -30,7 +30,10 @@ func TestHooks(t *testing.T) {
 			s.Filter = strings.Replace(s.Filter, "old/", "new/", 1)
 			return packet.Success
 		},
-		Unsubscribe: func(c *ClientInfo, f *string) { *f = strings.Replace(*f, "old/", "new/", 1) },
+		Unsubscribing: func(c *ClientInfo, s *Subscription) packet.ReasonCode {
+			s.Filter = strings.Replace(s.Filter, "old/", "new/", 1)
+			return packet.Success
+		},
 		Publish: func(m *Message) (bool, packet.ReasonCode) {
 			switch m.Topic {
 			case "taken":
@@ -41,9 +44,9 @@ func TestHooks(t *testing.T) {
 			m.Topic = strings.Replace(m.Topic, "old/", "new/", 1)
 			return false, packet.Success
 		},
-		Delivered: func(id string, m *Message) { note("delivered %s %s", id, m.Topic) },
-		Acked:     func(id string, m *Message) { note("acked %s %s", id, m.Topic) },
-		Dropped:   func(id string, m *Message, r string) { note("dropped %q %s %s", id, m.Topic, r) },
+		DeliveredTo: func(c ClientName, m *Message) { note("delivered %s %s", c.ClientID, m.Topic) },
+		AckedBy:     func(c ClientName, m *Message) { note("acked %s %s", c.ClientID, m.Topic) },
+		DroppedFor:  func(c ClientName, m *Message, r string) { note("dropped %q %s %s", c.ClientID, m.Topic, r) },
 	})
 	p := w.connect(packet.V5, "p", persistent)
 	p.subscribe("old/t", 1)

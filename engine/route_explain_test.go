@@ -23,9 +23,9 @@ func TestForeseeAgrees(t *testing.T) {
 			}
 		}))
 		payload := ""
-		w.e.AddHooks("test", Hooks{Dropped: func(id string, m *Message, reason string) {
+		w.e.AddHooks("test", Hooks{DroppedFor: func(c ClientName, m *Message, reason string) {
 			if string(m.Payload) == payload {
-				lost = append(lost, id)
+				lost = append(lost, c.ClientID)
 			}
 		}})
 		var clients []*client

@@ -80,9 +80,9 @@ func TestWanted(t *testing.T) {
 	if !w.e.HasReceivers("$SYS/a/b") || w.e.HasReceivers("$SYS/b") {
 		t.Errorf("with $SYS/a/+: got %v for $SYS/a/b and %v for $SYS/b, want true and false", w.e.HasReceivers("$SYS/a/b"), w.e.HasReceivers("$SYS/b"))
 	}
-	defer w.e.AddHooks("x", Hooks{Dropped: func(string, *Message, string) {}})()
+	defer w.e.AddHooks("x", Hooks{DroppedFor: func(ClientName, *Message, string) {}})()
 	if !w.e.HasReceivers("$SYS/b") {
-		t.Error("with a Dropped hook: got false")
+		t.Error("with a DroppedFor hook: got false")
 	}
 }
 

@@ -22,11 +22,6 @@ import (
 // long.
 const Timeout = 2 * time.Minute
 
-// Patience was the timeout for a response from the broker.
-//
-// Deprecated: Use [Timeout].
-const Patience = 30 * time.Second
-
 // Conn is a packet-level MQTT connection. One goroutine may read while others send.
 type Conn struct {
 	net.Conn

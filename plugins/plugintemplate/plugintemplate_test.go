@@ -36,8 +36,8 @@ func (l *lines) take() string {
 
 // TestEveryHook finds a hook that the engine has and the template does not show.
 func TestEveryHook(t *testing.T) {
-	left := []string{ // the same events with less, or in a form that is for others
-		"Unsubscribe", "SessionSubscribed", "SessionUnsubscribed", "SessionTerminated", "Delivered", "Acked", "Dropped", "Foresee", "Happened", "Lost",
+	left := []string{
+		"Foresee", "Happened", "Lost", // for the broker's own diagnosis
 		"DollarOnly", // not a hook
 	}
 	hooks := reflect.ValueOf((&template{}).hooks())

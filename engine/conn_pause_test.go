@@ -311,7 +311,7 @@ func TestEndOfAConnectionIsItsLastPacket(t *testing.T) {
 				if got = append(got, j.finish()...); !slices.Equal(got, want) || !j.isClosed() {
 					t.Errorf("got %q, closed: %v, want %q", got, j.isClosed(), want)
 				}
-				if m := w.e.Metrics(); m[MessagesDropped]+m[ResetsForced] != 0 || w.e.Backlogs() != (Backlogs{}) {
+				if m := w.e.Metrics(); m[MessagesDropped] != 0 || w.e.Backlogs() != (Backlogs{}) {
 					t.Errorf("got %d dropped messages and %+v, want none", m[MessagesDropped], w.e.Backlogs())
 				}
 			})

@@ -102,7 +102,6 @@ const (
 	TakeoversForced          // takeovers that dropped the blocked input of the old connection
 	PublishesPostponed       // times that a publisher had to wait because its messages have many receivers
 	RetainedUntracked        // outdated retained values that were sent while too many others awaited their correction
-	ResetsForced             // always 0: a reset drops no input
 	InputDropped             // messages that were read, and dropped because the engine ended their publisher's connection
 	NumMetrics
 )
@@ -135,7 +134,7 @@ var metricNames = [NumMetrics]string{
 	"messages/no_subscribers", "access/checks", "sessions/created", "sessions/discarded", "messages/delayed",
 	"limits/replays_rejected",
 	"messages/unconfirmed", "subscriptions/unconfirmed", "subscriptions/refused", "retained/incomplete", "messages/order_abandoned",
-	"sessions/takeovers_forced", "messages/postponed", "retained/untracked", "sessions/resets_forced", "input/dropped",
+	"sessions/takeovers_forced", "messages/postponed", "retained/untracked", "input/dropped",
 }
 
 // Name returns the metric's name in the style of EMQ X 3.0, such as "packets/publish/received". Metrics from EMQ X 3.2

@@ -53,7 +53,6 @@ var engineCounters = []struct {
 	{engine.SubscriptionsRefused, "subscriptions_refused", "Subscriptions refused because a node that is marked up did not acknowledge them."},
 	{engine.RetainedIncomplete, "retained_incomplete", "Times this node became ready without all retained messages of another node, as with a full store."},
 	{engine.TakeoversForced, "takeovers_forced", "Reconnects that dropped unacknowledged input of the previous connection, because it was still blocked after five seconds."},
-	{engine.ResetsForced, "resets_forced", "Always 0, because a reset drops no input."},
 	{engine.InputDropped, "input_dropped", "Unacknowledged messages that were read and then dropped, because the node ended their publisher's connection."},
 	{engine.PublishesPostponed, "publishes_postponed", "Times a publisher was paused so that other clients could be served, because its messages have many receivers."},
 	{engine.RetainedUntracked, "retained_untracked", "Outdated retained values that get no correction, because too many others await theirs."},

@@ -96,7 +96,6 @@ type Conn struct {
 	ready          bool              // a successful CONNACK is in the output, so deliveries may follow
 	connectedFired bool              // the ClientConnected hooks were called
 	recordDue      bool              // the connection is to be recorded when its timer fires
-	left           bool              // see markLeft
 	respondedAt    int64             // instant of the last packet in the output that is not a delivery
 	endReason      string
 	record         connRecord

@@ -108,7 +108,7 @@ func (c *Conn) closeTransport(b *Batch, x ending) (connectedFired bool) {
 			c.traceOut(b, packet.TypeDisconnect, 0, x.code)
 		}
 	}
-	if c.left {
+	if c.hasLeft() {
 		b.e.readAhead.left.Add(-1)
 	}
 	c.ready, c.closing, c.awaitsReader, c.wantsRoom = false, true, false, false

@@ -5,7 +5,7 @@ const (
 	inputCutOff  = 1 << (16 + iota) // a takeover has begun, so further input ends the connection
 	inputInvalid                    // see Conn.TakeInvalid
 	connFinished                    // the connection has ended, and no goroutine acts for it any more
-	clientLeft                      // Conn.left, for those who do not hold Conn.mu
+	clientLeft                      // see Conn.markLeft
 
 	activeHandlers = inputCutOff - 1
 )
@@ -29,9 +29,8 @@ func (c *Conn) isIdle() bool { return !c.hasHandler() && !c.hasPausedInput() }
 // nothing else changes. No lock is held.
 func (c *Conn) markLeft(b *Batch) {
 	c.mu.Lock()
-	isNews := !c.left && !c.closing && c.ofClient()
+	isNews := !c.hasLeft() && !c.closing && c.ofClient()
 	if isNews {
-		c.left = true
 		c.activity.Or(clientLeft)
 		b.e.readAhead.left.Add(1)
 	}
@@ -42,5 +41,7 @@ func (c *Conn) markLeft(b *Batch) {
 	}
 }
 
+func (c *Conn) hasLeft() bool { return c.activity.Load()&clientLeft != 0 }
+
 // takesDeliveries reports whether messages may be written to the output. c.mu is held.
-func (c *Conn) takesDeliveries() bool { return c.ready && !c.dead && !c.left }
+func (c *Conn) takesDeliveries() bool { return c.ready && !c.dead && !c.hasLeft() }

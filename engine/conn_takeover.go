@@ -260,7 +260,7 @@ func (c *Conn) keepMemberships(old *Conn) (release func(*Batch)) {
 // isAttended reports whether s has a connection whose client has not left, or is being handed over to a new one.
 func (s *Session) isAttended() bool {
 	c := s.conn.Load()
-	return s.successors.Load() > 0 || (c != nil && c.activity.Load()&clientLeft == 0)
+	return s.successors.Load() > 0 || (c != nil && !c.hasLeft())
 }
 
 // recheckAfterTakeover repeats those checks of a login whose results can change during the wait for the previous connection.

@@ -65,9 +65,12 @@ func (b *Batch) continueWill(w *will) {
 	b.receipt = 0 // it must not mark another message if the will has not been published
 	switch {
 	case done:
-	case q != nil && q.failed && e.closing.Load() && inLine && b.keepWill(w): // lookups fail now, so leave the will to the next start
-		return
 	case q != nil && q.failed:
+		if inLine && e.closing.Load() { // all lookups fail during a shutdown, so leave the will to the next start
+			if isStored := b.keepWill(w); isStored {
+				return
+			}
+		}
 		b.countUnknown(q, "will dropped")
 		b.dropUnknown(&w.m)
 	case !inLine:

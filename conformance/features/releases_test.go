@@ -50,16 +50,29 @@ func TestDataOfRelease080(t *testing.T) {
 // Commit 21be3318 (0.9.0) wrote testdata/level15.zip and level15.backup with the content of level14. They also have the listener
 // "added", whose address has a mark, a value of store.ack_delay, and bans on a client ID and on a range of addresses.
 func TestDataOfRelease090(t *testing.T) {
-	checkDataOfRelease(t, "testdata/level15", func(s site) {
-		checkSampleSettings(s)
-		checkSampleBroadcasts(s)
-		checkSampleListeners(s)
-		s.refused(packet.BadUserNameOrPassword, "added", hello("anonymous"))
-		s.dial(s.near, "added", login("guest", "acme:meter", "secret"))
-		s.ctl("7ms", "config", "get", "store.ack_delay")
-		s.refused(packet.Banned, "external", login("stolen", "ann", sampleToken(s, sampleSecret)))
-		s.ctl("192.0.2.0/24", "banned", "list")
+	checkDataOfRelease(t, "testdata/level15", checkSampleOfLevel15)
+}
+
+// Commit acb09e2c (0.10.0) wrote testdata/level16.zip and level16.backup with the content of level15. They also have a provisioner, a
+// ban that disconnects, and access rules that forbid the user "ann" to publish to any topic.
+func TestDataOfRelease0100(t *testing.T) {
+	checkDataOfRelease(t, "testdata/level16", func(s site) {
+		checkSampleOfLevel15(s)
+		s.ctl("factory provisioner", "admins", "list")
+		s.refused(packet.Banned, "external", login("valve", "thief", "secret"))
+		s.ctl(`{deny, {user, "ann"}, publish, all}.`, "acl", "export")
 	})
+}
+
+func checkSampleOfLevel15(s site) {
+	checkSampleSettings(s)
+	checkSampleBroadcasts(s)
+	checkSampleListeners(s)
+	s.refused(packet.BadUserNameOrPassword, "added", hello("anonymous"))
+	s.dial(s.near, "added", login("guest", "acme:meter", "secret"))
+	s.ctl("7ms", "config", "get", "store.ack_delay")
+	s.refused(packet.Banned, "external", login("stolen", "ann", sampleToken(s, sampleSecret)))
+	s.ctl("192.0.2.0/24", "banned", "list")
 }
 
 func checkSampleListeners(s site) {

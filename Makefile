@@ -202,13 +202,13 @@ lint-console: dashboard/node_modules/.setup-stamp
 	npm --prefix dashboard run lint
 	dashboard/node_modules/.bin/eslint --max-warnings 0 --config dashboard/eslint.scripts.js .
 
-# api-compat fails when an OpenAPI document or a released Go name changes incompatibly.
+# api-compat fails when a REST API for users or a frozen Go name changes incompatibly.
 api-compat:
 	go test -C tools/apicompat -vet=off -count=1 ./...
 
-# api-baseline records the current OpenAPI documents and Go names as the released ones.
+# api-baseline records the current OpenAPI documents and frozen Go names as the released ones.
 api-baseline:
-	for name in v2 v3 v3-code v4 v5 lacewing node; do gzip -9nc openapi/$$name.yaml >tools/apicompat/released/$$name.yaml.gz || exit; done
+	for name in v2 v3 v3-code v4 v5 lacewing; do gzip -9nc openapi/$$name.yaml >tools/apicompat/released/$$name.yaml.gz || exit; done
 	go test -C tools/apicompat -vet=off -count=1 ./gonames -update
 	: >tools/apicompat/released/corrections.txt
 

@@ -1,5 +1,5 @@
-// Package gonames lists the exported names of Go packages with their types, one per line. Its test fails if a line of
-// the last release is missing, so names can be added but not removed or changed.
+// Package gonames lists the exported names of Go packages with their types, one per line. frozen.txt selects those that
+// users may rely on. The test fails if such a line of the last release is missing, so they cannot be removed or changed.
 package gonames
 
 import (

@@ -2,6 +2,7 @@ package gonames
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"flag"
 	"go/ast"
@@ -12,6 +13,8 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -31,21 +34,31 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// loadFrozen reads the compiler's export data, which is in the build cache once the broker has been built.
-func loadFrozen(t *testing.T) (packages []*types.Package) {
-	cmd := exec.Command("go", "list", "-export", "-f", "{{.ImportPath}} {{.Export}}", "./broker/...", "./engine/...", "./gen/...")
+func readPatterns(t *testing.T) []string {
+	text, err := os.ReadFile("frozen.txt")
+	must(t, err)
+	return strings.Fields(regexp.MustCompile(`#.*`).ReplaceAllString(string(text), ""))
+}
+
+// loadPackages reads the compiler's export data for the packages that the patterns name. It is in the build cache once the broker
+// has been built.
+func loadPackages(t *testing.T, patterns []string) (packages []*types.Package) {
+	cmd := exec.Command("go", "list", "-export", "-f", "{{.ImportPath}} {{.Export}}")
+	for _, pattern := range patterns {
+		dir, _, _ := strings.Cut(pattern, ".")
+		cmd.Args = append(cmd.Args, "./"+dir)
+	}
 	cmd.Dir, cmd.Stderr = "../../..", t.Output()
 	out, err := cmd.Output()
 	must(t, err)
 	files := map[string]string{}
 	from := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
 	for line := range strings.Lines(string(out)) {
-		if path, file, _ := strings.Cut(strings.TrimSpace(line), " "); !strings.Contains(path+"/", "/internal/") {
-			files[path] = file
-			p, err := from.Import(path)
-			must(t, err)
-			packages = append(packages, p)
-		}
+		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
+		files[path] = file
+		p, err := from.Import(path)
+		must(t, err)
+		packages = append(packages, p)
 	}
 	return packages
 }
@@ -59,11 +72,15 @@ func missing(released, current []string) []string {
 }
 
 func TestReleasedNamesStay(t *testing.T) {
-	current := List(module, loadFrozen(t))
+	patterns := readPatterns(t)
+	current := List(module, loadPackages(t, patterns))
+	frozen, err := Select(current, patterns)
+	must(t, err)
+	checkShownNames(t, frozen)
 	if *update {
 		var compressed bytes.Buffer
 		w := gzip.NewWriter(&compressed)
-		_, err := io.WriteString(w, strings.Join(current, "\n")+"\n")
+		_, err := io.WriteString(w, strings.Join(frozen, "\n")+"\n")
 		must(t, err)
 		must(t, w.Close())
 		must(t, os.WriteFile(releasedFile, compressed.Bytes(), 0o644))
@@ -76,6 +93,50 @@ func TestReleasedNamesStay(t *testing.T) {
 	must(t, err)
 	for _, line := range missing(strings.Split(strings.TrimSpace(string(text)), "\n"), current) {
 		t.Errorf("removed or changed: %s", line)
+	}
+}
+
+// checkShownNames reports the names that the manual, the examples or the plugin template use, and that are not frozen.
+func checkShownNames(t *testing.T, frozen []string) {
+	dirs := map[string]string{"brokertest": "broker/brokertest", "packet": "engine/packet", "topic": "engine/topic", "v3": "gen/v3"}
+	qualified := regexp.MustCompile(`\b(broker|brokertest|config|engine|node|packet|plugins|topic|v3)\.([A-Z]\w*)`)
+	for _, pattern := range []string{"docs/guides/*.md", "examples/*/main.go", "plugins/plugintemplate/plugintemplate.go"} {
+		files, _ := filepath.Glob("../../../" + pattern) // the pattern is valid
+		if len(files) == 0 {
+			t.Errorf("no file matches %s", pattern)
+		}
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			must(t, err)
+			for _, m := range qualified.FindAllStringSubmatch(string(text), -1) {
+				if name := cmp.Or(dirs[m[1]], m[1]) + "." + m[2]; withPrefix(frozen, name+" ") == nil {
+					t.Errorf("%s uses %s, which frozen.txt lacks", file, name)
+				}
+			}
+		}
+	}
+}
+
+func TestSelect(t *testing.T) {
+	lines := listSource(t, `
+		type Engine struct{}
+		func (*Engine) Publish(Message) {}
+		func (*Engine) OpenLink(Link) {}
+		type Link struct{ Peer string }
+		type Message struct{ Topic string }
+		func (Message) Size() int { return 0 }
+	`, "")
+	got, err := Select(lines, []string{"engine.Engine.Pub*"})
+	must(t, err)
+	want := []string{
+		"engine.Engine is comparable", "engine.Engine type struct", "engine.Engine.Publish pointer method (engine.Message) ()",
+		"engine.Message is comparable", "engine.Message type struct", "engine.Message.Topic field string",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if _, err := Select(lines, []string{"engine.Engine.Pub"}); err == nil {
+		t.Error("got no error for a name that does not exist")
 	}
 }
 

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +22,7 @@ func (s *session) adminsCommand() *cobra.Command {
 	var tags string
 	var role roleValue
 	add := leaf("add <username> [password] [tags]", "Add an admin user", func(cmd *cobra.Command, args []string) error {
-		u := v3.NewUser{Username: args[0], Tags: optional[string](tags)}
+		u := v3.NewUser{Username: args[0], Tags: optional[string](tags), Role: optional[v3.Role](string(role))}
 		if len(args) > 2 {
 			if tags != "" {
 				return errors.New("give the tags either as an argument or with --tags, not both")
@@ -34,13 +33,7 @@ func (s *session) adminsCommand() *cobra.Command {
 		if u.Password, err = passwordArg(cmd, args, kind); err != nil {
 			return err
 		}
-		if role == "" {
-			err = apiclient.Do(s.V3.CreateUser(cmd.Context(), u))
-		} else { // an earlier release would ignore the role in v3, and create an admin
-			user := lacewing.NewAdminUser{Username: u.Username, Password: u.Password, Tags: *cmp.Or(u.Tags, new("")), Role: lacewing.Role(role)}
-			err = needsRoles(apiclient.Do(s.Lacewing.CreateAdmin(cmd.Context(), user)))
-		}
-		if err != nil {
+		if err := apiclient.Do(s.V3.CreateUser(cmd.Context(), u)); err != nil {
 			return explain(kind, args[0], err)
 		}
 		return s.report(cmd, "added admin user %s", args[0])
@@ -147,7 +140,7 @@ func (s *session) apiKeysAdd() *cobra.Command {
 	var role roleValue
 	c := leaf("add <id> [name]", "Create an API key and print its secret", func(cmd *cobra.Command, args []string) (err error) {
 		name, enabled := args[len(args)-1], true
-		app := v3.NewApp{AppId: args[0], Name: &name, Desc: &desc, Status: &enabled, Secret: optional[string](secret)}
+		app := v3.NewApp{AppId: args[0], Name: &name, Desc: &desc, Status: &enabled, Secret: optional[string](secret), Role: optional[v3.Role](string(role))}
 		if expires != "" {
 			at, err := parseExpiry(expires)
 			if err != nil {
@@ -164,7 +157,7 @@ func (s *session) apiKeysAdd() *cobra.Command {
 			}
 			app.Secret = &secret
 		}
-		a, err := s.createAPIKey(cmd.Context(), app, role)
+		a, err := apiclient.Fetch[v3.AppSecret](s.V3.AddApp(cmd.Context(), app))
 		switch {
 		case err != nil:
 			return explain(apiKey, args[0], err)
@@ -186,19 +179,6 @@ func (s *session) apiKeysAdd() *cobra.Command {
 	f.Lookup("expired").Hidden = true // the earlier spelling
 	c.MarkFlagsMutuallyExclusive("secret", "secret-stdin")
 	return withAliases(c, "insert", "create")
-}
-
-// createAPIKey uses the Lacewing API for a key with a role, because an earlier release would ignore the role in v3.
-func (s *session) createAPIKey(ctx context.Context, app v3.NewApp, role roleValue) (apiclient.Response[v3.AppSecret], error) {
-	if role == "" {
-		return apiclient.Fetch[v3.AppSecret](s.V3.AddApp(ctx, app))
-	}
-	key := lacewing.NewApiKey{Id: app.AppId, Name: *app.Name, Description: *app.Desc, Secret: *cmp.Or(app.Secret, new("")), Role: lacewing.Role(role)}
-	if at, err := app.Expired.Get(); err == nil && at != 0 {
-		key.Expires = new(time.Unix(at, 0).UTC())
-	}
-	a, err := apiclient.Fetch[v3.AppSecret](s.Lacewing.CreateApiKey(ctx, key))
-	return a, needsRoles(err)
 }
 
 func (s *session) apiKeysUpdate(cmd *cobra.Command, args []string) error {

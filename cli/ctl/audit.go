@@ -74,7 +74,7 @@ func (s *session) auditCommand() *cobra.Command {
 			Actor: p.Actor, Action: p.Action, Target: p.Target, Result: p.Result, Node: p.Node, Since: p.Since, Until: p.Until, After: p.After, Limit: &limit,
 		}))
 		if err != nil {
-			return needsRoles(err)
+			return err
 		}
 		return s.printAudit(cmd, a.Value)
 	})
@@ -96,7 +96,7 @@ func (s *session) auditCommand() *cobra.Command {
 		}
 		lines, err := apiclient.Stream(s.Lacewing.ExportAudit(cmd.Context(), &p))
 		if err != nil {
-			return needsRoles(err)
+			return err
 		}
 		defer lines.Close() // opened for reading only
 		if _, err := io.Copy(cmd.OutOrStdout(), lines); err != nil {

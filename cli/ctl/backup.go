@@ -240,11 +240,7 @@ func (s *session) restoreCommand() *cobra.Command {
 		}
 		switch {
 		case full && !metadataOnly:
-			params := &nodeapi.RestoreFullParams{Replace: &replace}
-			if resumeBridges { // an older node does not know the parameter
-				params.ResumeBridges = &resumeBridges
-			}
-			return s.restoreEverything(cmd, name, file, params)
+			return s.restoreEverything(cmd, name, file, &nodeapi.RestoreFullParams{Replace: &replace, ResumeBridges: &resumeBridges})
 		case full:
 			var metadata strings.Builder
 			if _, err := backup.Verify(file, &metadata); err != nil {

@@ -284,14 +284,8 @@ func (s *session) publishCommand() *cobra.Command {
 			}
 			properties.UserProperties[name] = value
 		}
-		var err error
-		if slices.ContainsFunc([]string{"content-type", "response-topic", "correlation-data", "expiry", "property"}, cmd.Flags().Changed) {
-			m := lacewing.NewMessage{Topic: args[0], Payload: payload, Qos: qos, Retain: retain, From: from, Properties: &properties}
-			err = apiclient.Do(s.Lacewing.PublishMessage(cmd.Context(), m))
-		} else { // older nodes have only this operation
-			err = apiclient.Do(s.V3.MqttPublish(cmd.Context(), v3.PublishBody{Topic: &args[0], Payload: &payload, Qos: &qos, Retain: &retain, ClientId: &from}))
-		}
-		if err != nil {
+		m := lacewing.NewMessage{Topic: args[0], Payload: payload, Qos: qos, Retain: retain, From: from, Properties: &properties}
+		if err := apiclient.Do(s.Lacewing.PublishMessage(cmd.Context(), m)); err != nil {
 			return err
 		}
 		return s.report(cmd, "published to %s", args[0])

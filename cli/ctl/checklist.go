@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -34,9 +33,6 @@ func (s *session) checklistCommand() *cobra.Command {
 			params.Skip = &skip
 		}
 		a, err := apiclient.Fetch[api.Checklist](s.Lacewing.GetChecklist(cmd.Context(), &params))
-		if r := apiclient.Refused(err); r != nil && r.Status == http.StatusNotFound {
-			err = errors.New("the node's release has no checklist; upgrade it, or ask an upgraded node")
-		}
 		if err := s.show(cmd, a.Raw, err, func() error { return printChecklist(cmd.OutOrStdout(), a.Value) }); err != nil {
 			return codedError{err, exitUndecided}
 		}

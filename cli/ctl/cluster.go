@@ -232,10 +232,7 @@ func (s *session) drain(cmd *cobra.Command) (err error) {
 		case d == nil:
 			return errors.New("the drain was stopped by another command")
 		case d.Done:
-			if d.Delayed > 0 {
-				_, err = fmt.Fprintf(cmd.ErrOrStderr(), "%d delayed messages remain on this node until all nodes are upgraded to this release\n", d.Delayed)
-			}
-			if d.Note != nil && err == nil {
+			if d.Note != nil {
 				_, err = fmt.Fprintln(cmd.ErrOrStderr(), clean(*d.Note))
 			}
 			return err

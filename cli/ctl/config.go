@@ -241,10 +241,7 @@ func (s *session) configUnset() *cobra.Command {
 			}
 			return s.report(cmd, "unset %s", key)
 		}
-		params := &lacewing.UnsetOverrideParams{Key: optional[string](key), Plugin: optional[string](plugin), Node: optional[string](nodeName)}
-		if s.force { // an older node rejects the parameter
-			params.Force = &s.force
-		}
+		params := &lacewing.UnsetOverrideParams{Key: optional[string](key), Plugin: optional[string](plugin), Node: optional[string](nodeName), Force: &s.force}
 		a, err := apiclient.Fetch[lacewing.OverrideUnset](s.Lacewing.UnsetOverride(cmd.Context(), params))
 		if err != nil {
 			return err
@@ -292,7 +289,7 @@ func (s *session) configOverrides(cmd *cobra.Command, _ []string) error {
 
 // noteConflicts names the keys with the given prefix whose value in this node's file is overridden by a runtime value.
 func (s *session) noteConflicts(cmd *cobra.Command, prefix string) {
-	a, _ := apiclient.Fetch[lacewing.Overrides](s.Lacewing.ListOverrides(cmd.Context())) // an older node has no such list
+	a, _ := apiclient.Fetch[lacewing.Overrides](s.Lacewing.ListOverrides(cmd.Context())) // the warning is optional
 	for _, o := range a.Value.Items {
 		if !o.Conflict || !strings.HasPrefix(o.Key, prefix) {
 			continue

@@ -42,11 +42,7 @@ func (s *session) pluginsCommand() *cobra.Command {
 				}
 				if r.Away != nil {
 					for _, a := range *r.Away {
-						what := a.What
-						if a.Title != nil { // earlier releases send no title
-							what = *a.Title
-						}
-						problems += fmt.Sprintf("; %s (since %s): %s", what, a.Since.Local().Format(time.DateTime), a.Why)
+						problems += fmt.Sprintf("; %s (since %s): %s", orZero(a.Title), a.Since.Local().Format(time.DateTime), a.Why)
 					}
 				}
 				description := r.Description

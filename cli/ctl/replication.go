@@ -149,7 +149,7 @@ func (s *session) safeToStopCommand() *cobra.Command {
 			case err != nil:
 				return err
 			case r == nil:
-				return fmt.Errorf("%s runs a release without replication; to move its sessions away, run: lacewing ctl cluster drain", a.Value.Node)
+				return fmt.Errorf("%s has not reported the state of its replication", a.Value.Node)
 			case r.SafeToStop:
 				noteShortages(cmd, r)
 				s.noteFailedReloads(cmd, a.Value.Node)

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,21 +37,10 @@ func (s *session) roleCommand(kind, arg string, set func(context.Context, string
 			return fmt.Errorf("invalid role %q: %w", args[1], err)
 		}
 		if err := apiclient.Do(set(cmd.Context(), args[0], lacewing.RoleChange{Role: lacewing.Role(role)})); err != nil {
-			return needsRoles(err)
+			return err
 		}
 		return s.report(cmd, "changed the role of %s %s to %s", kind, args[0], role)
 	})
-}
-
-var errNoRoles = errors.New("the node's release has no roles and no audit log; upgrade all nodes first")
-
-// needsRoles explains the response of a node that does not have an operation.
-func needsRoles(err error) error {
-	// The text differs between releases.
-	if r := apiclient.Refused(err); r != nil && r.Status == http.StatusNotFound && (r.Message == "no such API operation" || r.Message == "no such call") {
-		return errNoRoles
-	}
-	return err
 }
 
 // userRoles returns a function that gives the role of an admin user.
@@ -67,9 +55,9 @@ func (s *session) keyRoles(ctx context.Context) (func(string) lacewing.Role, err
 	return rolesByName(a.Value.Items, err, func(k lacewing.ApiKey) (string, lacewing.Role) { return k.Id, k.Role })
 }
 
-// rolesByName indexes a list of accounts. On a node of an earlier release, every account is an admin.
+// rolesByName indexes a list of accounts.
 func rolesByName[T any](rows []T, err error, split func(T) (string, lacewing.Role)) (func(string) lacewing.Role, error) {
-	if err != nil && !errors.Is(needsRoles(err), errNoRoles) {
+	if err != nil {
 		return nil, err
 	}
 	roles := map[string]lacewing.Role{}
@@ -77,5 +65,5 @@ func rolesByName[T any](rows []T, err error, split func(T) (string, lacewing.Rol
 		name, role := split(row)
 		roles[name] = role
 	}
-	return func(name string) lacewing.Role { return cmp.Or(roles[name], lacewing.RoleAdmin) }, nil
+	return func(name string) lacewing.Role { return roles[name] }, nil
 }

@@ -85,9 +85,7 @@ func (s *session) showRule(cmd *cobra.Command, args []string) error {
 			{"sql", strings.Join(strings.Split(strings.TrimSpace(r.Sql), "\n"), " ")}, {"dialect", r.Dialect}, {"actions", describeActions(r.Actions)},
 			{"matched", c.Matched}, {"passed", c.Passed}, {"failed", c.Failed}, {"rows", c.Rows}, {"refused", c.Refused},
 			{"actions succeeded", c.ActionsSucceeded}, {"actions failed", c.ActionsFailed},
-		}
-		if r.DeadLetters != nil && r.StringsAsJson != nil { // an older node has neither
-			lines = append(lines, [2]any{"dead letters", *r.DeadLetters}, [2]any{"strings as JSON", *r.StringsAsJson})
+			{"dead letters", orZero(r.DeadLetters)}, {"strings as JSON", orZero(r.StringsAsJson)},
 		}
 		for _, w := range r.Warnings {
 			lines = append(lines, [2]any{"warning", w})

@@ -65,10 +65,8 @@ func (s *session) storeStatus(cmd *cobra.Command, _ []string) error {
 		}
 		fmt.Fprintf(w, "on disk         %s (limit %s), of which at most %s is in use\n", formatSize(v.Bytes), limit, formatSize(min(v.LiveBytes, v.Bytes)))
 		fmt.Fprintf(w, "journal         %s in %s\n", formatSize(v.Bytes-orZero(v.PageBytes)), count(v.Segments, "file"))
-		if v.PageBytes != nil { // older releases do not report these
-			fmt.Fprintf(w, "long queues     %s in page files\n", formatSize(*v.PageBytes))
-			fmt.Fprintf(w, "also on disk    %s reserved for future writes, %s in copies of other nodes' stores\n", formatSize(orZero(v.ReservedBytes)), formatSize(orZero(v.CopiesBytes)))
-		}
+		fmt.Fprintf(w, "long queues     %s in page files\n", formatSize(orZero(v.PageBytes)))
+		fmt.Fprintf(w, "also on disk    %s reserved for future writes, %s in copies of other nodes' stores\n", formatSize(orZero(v.ReservedBytes)), formatSize(orZero(v.CopiesBytes)))
 		fmt.Fprintf(w, "committed       %d changes in %d batches, %s; %s rewritten\n", v.Changes, v.Commits, formatSize(v.CommittedBytes), formatSize(v.RewrittenBytes))
 		fmt.Fprintf(w, "batch size      p50 %.0f, p99 %.0f changes\n", v.GroupP50, v.GroupP99)
 		seconds := func(x float64) time.Duration { return time.Duration(x * float64(time.Second)).Round(time.Microsecond) }

@@ -74,7 +74,7 @@ func (s *session) showStream(cmd *cobra.Command, args []string) error {
 }
 
 func replayText(st api.Stream) string {
-	if st.Source == api.StreamUndefined || st.Replay != nil && !*st.Replay { // an earlier release omits the field
+	if st.Source == api.StreamUndefined || !orZero(st.Replay) {
 		return "off"
 	}
 	return "on"

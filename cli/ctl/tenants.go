@@ -80,9 +80,7 @@ func (s *session) showTenant(cmd *cobra.Command, args []string) error {
 			{"subscriptions", against(u.Subscriptions, h.Subscriptions, fmt.Sprint(t.MaxSubscriptions))},
 			{"storage", against(formatSize(u.StorageBytes), formatSize(h.StorageBytes), t.MaxStorage)},
 			{"publish limit", describeRate(t.PublishLimit)}, {"retained", u.Retained}, {"messages in", u.MessagesIn}, {"messages out", u.MessagesOut}, {"rejected", u.Rejected},
-		}
-		if t.Scope != "" { // an older node has neither the scope nor these counters
-			pairs = append(pairs, [][2]any{{"dropped", u.Dropped}, {"bytes in", u.BytesIn}, {"bytes out", u.BytesOut}}...)
+			{"dropped", u.Dropped}, {"bytes in", u.BytesIn}, {"bytes out", u.BytesOut},
 		}
 		return s.printPairs(cmd, pairs)
 	})
@@ -179,14 +177,6 @@ func warnOfZoneDifferences(cmd *cobra.Command, settings []nodeapi.EffectiveConfi
 	}
 }
 
-// explainOlderNode replaces the error with which an older node rejects the fields of --scope and --when-full.
-func explainOlderNode(err error) error {
-	if r := apiclient.Refused(err); r != nil && (strings.HasPrefix(r.Message, "unknown field 'scope'") || strings.HasPrefix(r.Message, "unknown field 'when_full'")) {
-		return errors.New("the node runs an older release that does not support --scope and --when-full: upgrade all nodes first")
-	}
-	return err
-}
-
 // addQuotaFlags adds the flags for a tenant's quotas, and returns a function that collects those that were given.
 func addQuotaFlags(c *cobra.Command) func() api.TenantSpec {
 	f := c.Flags()
@@ -247,7 +237,7 @@ func (s *session) addTenantCommand() *cobra.Command {
 		spec := quotas()
 		spec.Name = &args[0]
 		if err := apiclient.Do(s.Lacewing.CreateTenant(cmd.Context(), spec)); err != nil {
-			return explainOlderNode(err)
+			return err
 		}
 		defer s.warnOfOpenTenant(cmd, args[0], spec.Zone)
 		defer explainPublishLimit(cmd, spec.PublishLimit)
@@ -269,7 +259,7 @@ func (s *session) setTenantCommand() *cobra.Command {
 			err = apiclient.Do(s.Lacewing.PutTenant(cmd.Context(), args[0], spec))
 		}
 		if err != nil {
-			return explainOlderNode(err)
+			return err
 		}
 		defer s.warnOfOpenTenant(cmd, args[0], spec.Zone)
 		defer explainPublishLimit(cmd, spec.PublishLimit)

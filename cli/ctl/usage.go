@@ -3,7 +3,6 @@ package ctl
 import (
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -59,9 +58,7 @@ func (s *session) showUsage(cmd *cobra.Command, resource, node string, limit int
 // showLargeHolders prints the holders that are limited or large, if there are any.
 func (s *session) showLargeHolders(cmd *cobra.Command, node string) error {
 	a, err := s.fetchUsage(cmd, node)
-	if r := apiclient.Refused(err); r != nil && r.Status == http.StatusNotFound { // the node runs an older release
-		return nil
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	warnOfMissing(cmd, a.Value.Missing, "largest space holders")
@@ -100,7 +97,7 @@ func endSection(p *printer) error {
 // warnOfMissing names the nodes whose rows are missing from a list.
 func warnOfMissing(cmd *cobra.Command, nodes []string, rows string) {
 	for _, n := range nodes {
-		printWarnings(cmd, []string{fmt.Sprintf("node %s is down or runs an older release, so its %s are not listed", n, rows)})
+		printWarnings(cmd, []string{fmt.Sprintf("node %s is down, so its %s are not listed", n, rows)})
 	}
 }
 

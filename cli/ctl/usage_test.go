@@ -61,24 +61,19 @@ func TestTopAddsLargeHolders(t *testing.T) {
 		{"kind": "client", "name": "large", "group_kind": "tenant", "group": "acme", "bytes": 100},
 		{"kind": "client", "name": "limited\u001b", "group_kind": "clients", "bytes": 5, "limited": true},
 		{"kind": "client", "name": "small", "group_kind": "clients", "bytes": 99}]}}]}`
-	for _, isOlder := range []bool{false, true} {
-		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("Content-Type", "application/json")
-			switch {
-			case !strings.HasSuffix(r.URL.Path, "/usage"):
-				io.WriteString(w, `{"items": []}`)
-			case isOlder:
-				http.NotFound(w, r)
-			default:
-				io.WriteString(w, usage)
-			}
-		}))
-		defer server.Close()
-		var out strings.Builder
-		testkit.Must(t, run(t.Context(), &out, []string{"--url", server.URL, "--user", "admin:public", "top"}))
-		got := single(out.String())
-		if shown := strings.Contains(got, "large client tenant acme disk") && strings.Contains(got, "limited\uFFFD client"); shown == isOlder || strings.Contains(got, "small") {
-			t.Errorf("older release %t: got\n%s", isOlder, &out)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if strings.HasSuffix(r.URL.Path, "/usage") {
+			io.WriteString(w, usage)
+		} else {
+			io.WriteString(w, `{"items": []}`)
 		}
+	}))
+	defer server.Close()
+	var out strings.Builder
+	testkit.Must(t, run(t.Context(), &out, []string{"--url", server.URL, "--user", "admin:public", "top"}))
+	got := single(out.String())
+	if !strings.Contains(got, "large client tenant acme disk") || !strings.Contains(got, "limited\uFFFD client") || strings.Contains(got, "small") {
+		t.Errorf("got\n%s", &out)
 	}
 }

@@ -66,5 +66,5 @@ func TestAPIsSayWhyATenantIsRefused(t *testing.T) {
 	a.want(200, "POST /api/v3/mqtt/publish"+message)
 	a.want(503, "POST /api/v3/mqtt/publish"+message, "quota_exceeded")
 	a.want(503, "POST /api/v5/publish"+message, `"reason_code":151`, "quota_exceeded")
-	s.ctl("reached a limit", "publish", "$tenant/acme/t", "x", "--qos", "1")
+	s.ctl("quota exceeded", "publish", "$tenant/acme/t", "x", "--qos", "1")
 }

@@ -17,15 +17,10 @@ import (
 // probeTimeout ends the check of a node that accepts connections, but does not answer.
 const probeTimeout = 8 * time.Second
 
-var errNoProbe = errors.New("the address does not have this health check")
-
 // CheckReady returns nil if the node accepts clients or is a working tiebreaker, as /readyz/role reports it. It does not wait for a node
 // that is starting.
 func (w Target) CheckReady(ctx context.Context) error {
 	err := w.probe(ctx, "/readyz/role")
-	if errors.Is(err, errNoProbe) { // release 0.9.0 or earlier
-		err = w.probe(ctx, "/readyz")
-	}
 	if w.isStarting(err) {
 		return errors.New("it is starting or stopping")
 	}
@@ -71,7 +66,7 @@ func (w Target) probe(ctx context.Context, path string) error {
 	case http.StatusOK:
 		return nil
 	case http.StatusNotFound:
-		return errNoProbe
+		return errors.New("the address does not have this health check")
 	}
 	reason, _ := io.ReadAll(io.LimitReader(response.Body, maxStartingRefusal)) // the status decides
 	return errors.New(strings.TrimPrefix(strings.TrimSpace(string(reason)), "not ready: "))

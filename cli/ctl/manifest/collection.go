@@ -31,10 +31,8 @@ type collection struct {
 	// defaults has the values of omitted fields. Any other omitted field keeps its stored value, so that a file cannot
 	// change how a stored statement is interpreted by not knowing an option.
 	defaults object
-	// recent has the fields with a default that older nodes reject. A request omits that default unless the node has reported the field.
-	recent []string
-	plugin string   // the plugin that must be loaded, if any
-	usedBy []string // the sections that the fields of the same names in a stored object refer to
+	plugin   string   // the plugin that must be loaded, if any
+	usedBy   []string // the sections that the fields of the same names in a stored object refer to
 	// exclusive means that a new object may conflict with one that is deleted, so deletions come first.
 	exclusive bool
 
@@ -253,11 +251,6 @@ func (c *collection) compareObject(p *planner, name string, v *value) *draft {
 	maps.Copy(d.fields, v.plain().(object))
 	if text, ok := d.fields["type"].(string); ok { // a choice, as in a configuration file
 		d.fields["type"] = strings.ToLower(text)
-	}
-	for _, field := range c.recent {
-		if _, reported := before[field]; !reported && showField(d.fields[field]) == showField(c.defaults[field]) {
-			delete(d.fields, field)
-		}
 	}
 	for _, field := range fieldOrder(d.fields) {
 		if field == settingsField {

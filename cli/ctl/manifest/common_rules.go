@@ -29,7 +29,7 @@ func (*commonRules) schema(schemas openapi3.Schemas) *openapi3.Schema {
 }
 
 func (s *commonRules) read(ctx context.Context, c *cluster) error {
-	a, err := apiclient.Fetch[api.CommonAccess](emptyIfUnknown(c.Lacewing.GetCommonAccess(ctx)))
+	a, err := apiclient.Fetch[api.CommonAccess](c.Lacewing.GetCommonAccess(ctx))
 	s.stored, s.etag = a.Value.Rules, a.Value.Etag
 	return err
 }

@@ -2,7 +2,6 @@ package manifest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -21,9 +20,6 @@ const (
 	releaseTimeout = 10 * time.Second
 )
 
-// errNoLocks means that some node's release cannot store a lock.
-var errNoLocks = errors.New("the cluster has a node of an earlier release, so a simultaneous apply is not detected")
-
 // A lock keeps other runs of apply out while it is renewed.
 type lock struct {
 	client   *api.APIClient
@@ -41,8 +37,6 @@ func takeLock(ctx context.Context, n *apiclient.Node, file string) (*lock, error
 		Name: lockName, Holder: fmt.Sprintf("lacewing ctl apply %.100s on %.100s", file, host), Seconds: new(int(lease.Seconds())),
 	}))
 	switch r := apiclient.Refused(err); {
-	case r != nil && (r.Status == http.StatusNotFound || r.Reason == api.CodeUpgradeRequired):
-		return nil, errNoLocks
 	case r != nil && r.Reason == api.CodeLocked:
 		return nil, fmt.Errorf("another apply is running: %w; try again when it has finished", err)
 	case err != nil:
@@ -75,9 +69,9 @@ func (l *lock) renew(ctx context.Context) error {
 	return err
 }
 
-// check returns an error unless the lock is held for long enough to make a change. A nil lock has nothing to lose.
+// check returns an error unless the lock is held for long enough to make a change.
 func (l *lock) check(ctx context.Context) error {
-	if l == nil || time.Since(*l.renewed.Load()) < lease/2 {
+	if time.Since(*l.renewed.Load()) < lease/2 {
 		return nil
 	}
 	if err := l.renew(ctx); err != nil {
@@ -88,9 +82,6 @@ func (l *lock) check(ctx context.Context) error {
 
 // release gives the lock up, even if ctx has ended.
 func (l *lock) release(ctx context.Context) error {
-	if l == nil {
-		return nil
-	}
 	l.stop()
 	l.renewals.Wait()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)

@@ -64,7 +64,7 @@ func TestApplyDoesNotOverwriteOtherChanges(t *testing.T) {
 			stale, err := f.plan(file, Options{Prune: true})
 			testkit.Must(t, err)
 			f.apply(version(run), Options{})
-			wantText(t, fmt.Sprint(name, stale.apply(t.Context(), nil, func(Change) {})), "somebody else has changed it")
+			wantText(t, fmt.Sprint(name, stale.apply(t.Context(), freshLock(), func(Change) {})), "somebody else has changed it")
 			if out := f.apply(version(run), Options{}); out != "" {
 				t.Errorf("%s was overwritten:\n%s", name, out)
 			}
@@ -86,4 +86,11 @@ func TestApplyStopsWithoutItsLock(t *testing.T) {
 	testkit.Must(t, err)
 	err = errors.Join(plan.apply(t.Context(), l, func(Change) {}), l.release(t.Context()))
 	wantText(t, fmt.Sprint(err), "cannot keep its lock", "0 of 1 changes")
+}
+
+// freshLock returns a lock that needs no renewal, and that keeps nobody out.
+func freshLock() *lock {
+	l := &lock{}
+	l.renewed.Store(new(time.Now()))
+	return l
 }

@@ -93,18 +93,9 @@ func list[T any](ctx context.Context, c *cluster, call func(context.Context, ...
 	return a.Value.Items, err
 }
 
-// emptyIfUnknown turns the response of a node whose release lacks an operation into one without a body.
-func emptyIfUnknown(resp *http.Response, err error) (*http.Response, error) {
-	if err == nil && resp.StatusCode == http.StatusNotFound {
-		resp.Body.Close()
-		resp.StatusCode, resp.Body = http.StatusOK, http.NoBody
-	}
-	return resp, err
-}
-
 // warnOfUserData names what a file cannot hold.
 func (c *cluster) warnOfUserData(ctx context.Context) error {
-	a, err := apiclient.Fetch[api.UserAccessPage](emptyIfUnknown(c.Lacewing.ListUserAccess(ctx, &api.ListUserAccessParams{Limit: new(1)})))
+	a, err := apiclient.Fetch[api.UserAccessPage](c.Lacewing.ListUserAccess(ctx, &api.ListUserAccessParams{Limit: new(1)}))
 	if err != nil {
 		return fmt.Errorf("cannot read the access rules of users: %w", err)
 	}

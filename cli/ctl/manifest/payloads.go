@@ -24,9 +24,7 @@ func payloadSchemas() schemaSection {
 	return schemaSection{&collection{
 		section: "schemas", kind: "schema", spec: "PayloadSchemaSpec", defaults: object{"json_mapping": false}, usedBy: []string{"validations", "rules"},
 		remove: (*api.APIClient).DeleteSchema, check: checkSchema,
-		list: func(c *api.APIClient, ctx context.Context, _ ...api.RequestEditorFn) (*http.Response, error) {
-			return emptyIfUnknown(c.ListSchemas(ctx))
-		},
+		list: (*api.APIClient).ListSchemas,
 		put: func(ctx context.Context, c *cluster, d *draft) (*http.Response, error) {
 			return c.Lacewing.PutSchemaWithBody(ctx, d.name, jsonType, d.body(), d.condition)
 		},
@@ -108,9 +106,7 @@ func validations() *collection {
 	return &collection{
 		section: "validations", kind: "validation", spec: "ValidationSpec", defaults: object{"message_type": "", "failure_action": "drop", "refuse_wills": false},
 		remove: (*api.APIClient).DeleteValidation, check: checkValidation,
-		list: func(c *api.APIClient, ctx context.Context, _ ...api.RequestEditorFn) (*http.Response, error) {
-			return emptyIfUnknown(c.ListValidations(ctx))
-		},
+		list: (*api.APIClient).ListValidations,
 		put: func(ctx context.Context, c *cluster, d *draft) (*http.Response, error) {
 			return c.Lacewing.PutValidationWithBody(ctx, d.name, jsonType, d.body(), d.condition)
 		},

@@ -152,16 +152,13 @@ func (p *Plan) Differences() []Change {
 // It stops at the first failure, and its error then lists the changes that were not made. It succeeds only if the cluster
 // matches the file afterwards. The plan is nil if there is an error before the first change.
 func (f *File) Apply(ctx context.Context, n *apiclient.Node, o Options, done func(Change)) (*Plan, error) {
-	l, lockErr := takeLock(ctx, n, f.name)
-	if lockErr != nil && lockErr != errNoLocks {
-		return nil, fmt.Errorf("%w\nnothing was changed", lockErr)
+	l, err := takeLock(ctx, n, f.name)
+	if err != nil {
+		return nil, fmt.Errorf("%w\nnothing was changed", err)
 	}
 	p, err := f.Plan(ctx, n, o)
 	if err != nil {
 		return nil, fmt.Errorf("%w\nnothing was changed", errors.Join(err, l.release(ctx)))
-	}
-	if lockErr != nil {
-		p.planner.warn("%v", lockErr)
 	}
 	if o.Planned != nil {
 		o.Planned(p)
@@ -197,7 +194,7 @@ func (p *Plan) apply(ctx context.Context, l *lock, done func(Change)) error {
 		return fmt.Errorf("all changes were made, but the result cannot be checked: %w", err)
 	}
 	if left := after.Differences(); len(left) > 0 {
-		return fmt.Errorf("all changes were made, but %s still differs from the file; somebody else may have changed it, or a node runs an earlier release; run: lacewing ctl diff", left[0].Subject())
+		return fmt.Errorf("all changes were made, but %s still differs from the file; somebody else may have changed it; run: lacewing ctl diff", left[0].Subject())
 	}
 	return nil
 }

@@ -76,7 +76,7 @@ func (s *runtimeSettings) warnOfOmittedGuards(e *exporter, exported map[string]s
 	}
 }
 
-// findMoved returns the listeners whose exported address only moves them. Release 0.8.0 has not recorded that.
+// findMoved returns the listeners whose exported address only moves them. A stored address may lack that mark.
 func (s *runtimeSettings) findMoved(c *cluster, exported map[string]string) (listeners []string) {
 	for _, name := range slices.Sorted(maps.Keys(exported)) {
 		isOwn := name == config.ListenerOf(name) && !c.isPredefined(name)

@@ -103,8 +103,7 @@ func isMasked(text string) bool {
 
 var maskedOption = regexp.MustCompile(`=\s*` + regexp.QuoteMeta(config.Stars))
 
-// maskTokens masks the secrets inside the value of a key. The node does not mask parameters, and an earlier release does not
-// mask the tokens in URLs.
+// maskTokens masks the secrets inside the value of a key. The node does not mask parameters.
 func maskTokens(key, text string) string {
 	switch {
 	case strings.HasSuffix(key, ".params"):
@@ -180,7 +179,7 @@ func (p *planner) compare(what, name string, v *value, stored string, normalize 
 	}
 	s := setting{text: text, shown: shown}
 	switch {
-	case shown != stored && text != stored: // a node of an earlier release masks less
+	case shown != stored && text != stored:
 		s.outcome = differs
 	case isMasked(stored) && p.KeepSecrets:
 		s.text = stored

@@ -26,8 +26,6 @@ type runtimeSettings struct {
 	effective map[string]string // the values on the responding node
 	// inFile has, by plugin, the nodes whose own configuration is known to set one of its keys.
 	inFile map[string]map[string]bool
-	// knowsScopes is false if the node's release neither reports the cluster's own values nor accepts the fields that go with them.
-	knowsScopes bool
 }
 
 // override is the runtime value of a key.
@@ -82,7 +80,7 @@ func (s *runtimeSettings) read(ctx context.Context, c *cluster) error {
 			s.inFile[key.Plugin][r.Node] = true
 		}
 	}
-	if s.knowsScopes = all.Value.Cluster != nil; s.knowsScopes {
+	if all.Value.Cluster != nil {
 		s.separateScopes(c, rows, *all.Value.Cluster)
 	}
 	if err := s.markRedundant(ctx, c); err != nil {
@@ -243,7 +241,7 @@ func (p settingsPlan) tryACLFile(ctx context.Context) {
 
 // send returns the function that carries out a change.
 func (p settingsPlan) send(change Change, request api.OverridesChange) func(context.Context) error {
-	request.Force, request.KeepExceptions = p.Force, p.knowsScopes
+	request.Force, request.KeepExceptions = p.Force, true
 	return func(ctx context.Context) error {
 		a, err := apiclient.Fetch[api.OverridesChanged](p.Lacewing.ChangeOverrides(ctx, request))
 		p.warnIfPending(change, a.Value.PendingNodes)
@@ -339,9 +337,6 @@ func (p settingsPlan) planKey(written string, v *value) {
 		p.fail(v.line, "%s belongs to a zone or listener that the node's configuration does not have; "+
 			"remove the key, add a listener with its address or with that zone, or list %s under %s", written, instanceOf(name), declaredField)
 		return
-	case slices.Contains(p.moved, name) && !p.knowsScopes && o.FileSource == "":
-		p.fail(v.line, "%s is listed under %s, which the node's release does not support; upgrade it first", written, movedField)
-		return
 	}
 	p.lines[name] = v.line
 	s := p.compare(written, written, v, o.Value, func(text string) (string, string, error) {
@@ -422,9 +417,7 @@ func (p settingsPlan) planUnlisted() {
 		if key, _, _ := p.defaults.Table().Lookup(name); key.IsPermissive(p.stored[name].Value) && !p.isLastOfZone(name) {
 			change.phase = phaseSettings
 		}
-		if p.Force { // an older node rejects the parameter
-			params.Force = new(true)
-		}
+		params.Force = &p.Force
 		change.run = func(ctx context.Context) error {
 			a, err := apiclient.Fetch[api.OverrideUnset](p.Lacewing.UnsetOverride(ctx, params))
 			p.warnIfPending(change, a.Value.PendingNodes)

@@ -19,7 +19,7 @@ func streams() *collection {
 	return &collection{
 		section: "streams", kind: "stream", spec: "StreamSpec", exclusive: true, check: checkStream, arrange: arrangeStreams,
 		list: func(c *api.APIClient, ctx context.Context, _ ...api.RequestEditorFn) (*http.Response, error) {
-			return emptyIfUnknown(c.ListStreams(ctx, nil))
+			return c.ListStreams(ctx, nil)
 		},
 		// As with a configuration file, leaving a stream out does not delete its messages.
 		remove: func(c *api.APIClient, ctx context.Context, name string, conditions ...api.RequestEditorFn) (*http.Response, error) {

@@ -18,10 +18,7 @@ func tenants() *collection {
 		section: "tenants", kind: "tenant", spec: "TenantSpec", check: checkTenant,
 		defaults: object{"max_connections": 0, "max_sessions": 0, "max_subscriptions": 0, "publish_limit": "0", "max_storage": "0", "zone": "",
 			"scope": "node", "when_full": "zone"},
-		recent: []string{"scope", "when_full"},
-		list: func(c *api.APIClient, ctx context.Context, _ ...api.RequestEditorFn) (*http.Response, error) {
-			return emptyIfUnknown(c.ListTenants(ctx))
-		},
+		list: (*api.APIClient).ListTenants,
 		put: func(ctx context.Context, c *cluster, d *draft) (*http.Response, error) {
 			return c.Lacewing.PutTenantWithBody(ctx, d.name, jsonType, d.body(), d.condition)
 		},

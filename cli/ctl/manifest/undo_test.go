@@ -39,7 +39,7 @@ func TestFailedApplyOpensNothing(t *testing.T) {
 	plan, err := f.plan(relaxed+"settings: {listener.tcp.external.mountpoint: u/}\nstreams: {a: {filters: [a]}}", Options{})
 	testkit.Must(t, err)
 	f.apply("streams: {a: {filters: [b]}}", Options{})
-	wantText(t, fmt.Sprint(plan.apply(t.Context(), nil, func(Change) {})), "stay in effect because later changes may rely on them")
+	wantText(t, fmt.Sprint(plan.apply(t.Context(), freshLock(), func(Change) {})), "stay in effect because later changes may rely on them")
 	wantRules(relaxed)
 }
 

@@ -175,8 +175,6 @@ func (s *session) apiKeysAdd() *cobra.Command {
 	f.Var(&role, "role", roleUsage)
 	f.StringVar(&desc, "desc", "", "description of the key (`TEXT`)")
 	f.StringVar(&expires, "expires", "", "`TIME` at which the key expires: a duration such as 30d, a date, or Unix seconds")
-	f.StringVar(&expires, "expired", "", "")
-	f.Lookup("expired").Hidden = true // the earlier spelling
 	c.MarkFlagsMutuallyExclusive("secret", "secret-stdin")
 	return withAliases(c, "insert", "create")
 }

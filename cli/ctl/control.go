@@ -278,10 +278,6 @@ func (s *session) retainerCommand() *cobra.Command {
 		a, err := apiclient.Fetch[nodeapi.RetainedPage](s.Control.ListRetained(ctx, &nodeapi.ListRetainedParams{Offset: &offset, Limit: &size}))
 		return a.Value, err
 	}
-	// "clean" is the earlier name of "delete". It is not a plain alias, because it deletes all retained messages when
-	// the filter is omitted.
-	clean := leaf("clean [filter]", "Delete all retained messages, or those that match a topic filter", s.deleteRetained)
-	clean.Hidden = true
 	return group("retainer", "Inspect and delete retained messages",
 		leaf("info", "Count the retained messages", func(cmd *cobra.Command, _ []string) error {
 			page, err := get(cmd.Context(), 0, 1)
@@ -305,16 +301,11 @@ func (s *session) retainerCommand() *cobra.Command {
 			})
 		}), &limit),
 		leaf("delete <filter>", "Delete the retained messages that match a topic filter", s.deleteRetained),
-		clean,
 	)
 }
 
 func (s *session) deleteRetained(cmd *cobra.Command, args []string) error {
-	filter := "#"
-	if len(args) > 0 {
-		filter = args[0]
-	}
-	a, err := apiclient.Fetch[nodeapi.Counted](s.Control.CleanRetained(cmd.Context(), &nodeapi.CleanRetainedParams{Filter: filter}))
+	a, err := apiclient.Fetch[nodeapi.Counted](s.Control.CleanRetained(cmd.Context(), &nodeapi.CleanRetainedParams{Filter: args[0]}))
 	if err != nil {
 		return err
 	}

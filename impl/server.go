@@ -29,11 +29,11 @@ type Kind uint8
 
 // The kinds of listeners.
 const (
-	// API serves v3 to API keys and v2 to admin users.
+	// API is the listener for programs, which mostly send an API key. The table in apis.go says whom each API admits.
 	API Kind = iota
-	// Dashboard serves both versions to admin users.
+	// Dashboard is the listener of the console, which admin users log in to.
 	Dashboard
-	// Control serves both versions without credentials. It is a unix socket that only the node's OS user can open.
+	// Control serves the APIs without credentials. It is a unix socket that only the node's OS user can open.
 	Control
 )
 

@@ -41,6 +41,8 @@ type Cluster struct {
 	Config  func() *config.Config // the configuration in effect
 	Log     *slog.Logger
 	Now     func() time.Time
+	// AwaitApplied waits until the local node has applied the stored changes, or marks the response as stale.
+	AwaitApplied func(context.Context)
 }
 
 // NewCluster returns a Cluster of the local node and its peers. peers and log may be nil.
@@ -54,7 +56,7 @@ func NewCluster(local *Local, peers func() []Node, store *raftstore.Store, log *
 	}
 	return &Cluster{
 		Local: local, Peers: peers, Store: store, Queries: local.queries, Engine: local.o.Engine, Plugins: local.o.Plugins,
-		Config: local.o.Config, Log: cmp.Or(log, slog.New(slog.DiscardHandler)), Now: now,
+		Config: local.o.Config, Log: cmp.Or(log, slog.New(slog.DiscardHandler)), Now: now, AwaitApplied: local.awaitApplied,
 	}
 }
 

@@ -214,8 +214,8 @@ func formatDuration(d time.Duration) string {
 
 // GetSettings handles GET /authorization/settings.
 func (h *Handlers) GetSettings(ctx context.Context, _ gen.GetSettingsRequestObject) (gen.GetSettingsResponseObject, error) {
-	_, err := h.admin.Cluster.Local.Plugins(ctx) // it waits for changes through other nodes
-	return gen.GetSettings200JSONResponse(h.settings()), err
+	h.admin.Cluster.AwaitApplied(ctx)
+	return gen.GetSettings200JSONResponse(h.settings()), nil
 }
 
 // UpdateSettings handles PUT /authorization/settings.

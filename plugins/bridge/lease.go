@@ -55,7 +55,10 @@ func (b *bridge) updateLease(ctx context.Context, records outbox.Records, p plan
 	source := b.outboxFor(l)
 	mine, adopted := l.Node == self && source != nil, source != nil && source != b.queue.Outbox
 	served := slices.Contains(up, l.Node) && (l.Home == "" || view.HomeOf(l.Node) == l.Home)
-	if mine || served && !l.Leaving || !served && awaitsAdoption(view, l.Home) || !exists && !p.started || len(up) == 0 {
+	isHeld := mine || served && !l.Leaving
+	isReserved := !served && awaitsAdoption(view, l.Home) // for the node that adopts the bridge's queue
+	isUnneeded := !exists && !p.started
+	if isHeld || isReserved || isUnneeded || len(up) == 0 {
 		b.vacantSince = time.Time{}
 	} else if b.vacantSince.IsZero() {
 		b.vacantSince = time.Now()

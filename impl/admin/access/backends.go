@@ -21,9 +21,7 @@ type Backend struct {
 
 // Backends returns the local node's backends, in the order in which logins are checked.
 func (s *Service) Backends(ctx context.Context) ([]Backend, error) {
-	if _, err := s.cluster.Local.Plugins(ctx); err != nil { // it waits for stored changes
-		return nil, err
-	}
+	s.cluster.AwaitApplied(ctx)
 	all, sources := s.cluster.Plugins.List(), s.cluster.Engine.AccessWaits()
 	slices.SortStableFunc(all, func(a, b plugins.Status) int { return cmp.Compare(a.AuthOrder, b.AuthOrder) })
 	var out []Backend

@@ -161,7 +161,7 @@ func (c *Cluster) applyTiebreaker(v *engine.ClusterView, meta raftstore.View, ta
 		if !life.Guest && home != table.Tiebreaker {
 			servers++
 		}
-		hostsGuest = hostsGuest || life.Guest && meta.HostOf(home) == meta.Liveness().Tiebreaker
+		hostsGuest = hostsGuest || life.Guest && meta.TiebreakerHosts(home)
 	}
 	if servers >= quorumOf(len(c.store.Load().Members())) {
 		if !hostsGuest { // otherwise it publishes the guest's wills

@@ -54,7 +54,7 @@ func clusterKeys() []Key {
 		{Name: "cluster.listen", Type: Address, Guards: Administration,
 			Doc: "Address of the cluster port, on which the other nodes reach this node. The default is the host part of node.name with port 5370, or 127.0.0.1 for a single node without node.cookie. off disables clustering."},
 		{Name: "cluster.role", Type: Enum, Enum: []string{"server", "tiebreaker"}, Default: "server",
-			Doc: "What the node does in its cluster. A server serves clients. A tiebreaker opens no listener for clients and keeps no sessions. It votes and stores copies, so that a cluster of two servers tolerates the loss of any one machine. A cluster has at most one tiebreaker."},
+			Doc: "What the node does in its cluster. A server serves clients. A tiebreaker opens no listener for clients, and adopts sessions only if no server can. It votes and stores copies, so that a cluster of two servers tolerates the loss of any one machine. A cluster has at most one tiebreaker."},
 		{Name: "cluster.discovery", Type: Enum, Enum: []string{"manual", "static", "dns"}, Default: "manual",
 			Doc: "How the node discovers other nodes. With manual, it runs alone until you run lacewing ctl cluster join. With static, it uses the list in cluster.static.seeds. With dns, it resolves cluster.dns.name."},
 		{Name: "cluster.static.seeds", Type: List,

@@ -96,10 +96,10 @@ func (c *Config) Translation() *Translation {
 }
 
 // StatesEMQXRelease reports whether the operator or the image has said that the node replaces EMQX 5 or EMQX 6.
-func (c *Config) StatesEMQXRelease() bool {
-	mode := c.String(EMQX5Key)
-	return mode == "5" || mode == "6"
-}
+func (c *Config) StatesEMQXRelease() bool { return IsEMQXRelease(c.String(EMQX5Key)) }
+
+// IsEMQXRelease reports whether a value of [EMQX5Key] names a release.
+func IsEMQXRelease(mode string) bool { return mode == "5" || mode == "6" }
 
 // putTranslated records the translated values of one layer.
 func (l *loader) putTranslated(t *Translation, origin Origin) {

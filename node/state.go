@@ -143,10 +143,7 @@ func (n *Node) enforceState() {
 			code = packet.ServerUnavailable
 		}
 		n.engine.RefuseClients(code)
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
+		signal(changed)
 	})
 	n.background.Go(func() {
 		for {

@@ -99,6 +99,9 @@ func (v View) Home(id string) (Home, bool) {
 // HomeOf returns the ID of a node's own home, or "" if that has been adopted and the node has no new one yet.
 func (v View) HomeOf(node string) string { return v.s.homes.of(node) }
 
+// TiebreakerHosts reports whether the node that serves a home is the tiebreaker.
+func (v View) TiebreakerHosts(home string) bool { return v.HostOf(home) == v.Liveness().Tiebreaker }
+
 // HostOf returns the ID of the node that serves a home, or "" if none does. It treats an ID without a row as the ID of a
 // node with its first home.
 func (v View) HostOf(home string) string {

@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -46,12 +47,7 @@ func TestBridgeKeepsOrderWhenItsNodeLeaves(t *testing.T) {
 	} {
 		simcluster.RunBubble(t, name, func(t *testing.T) {
 			cl := clustertest.Simulated.New(t, 4, "cluster.heartbeat=", "cluster.start_wait=10s")
-			members, remote := cl.Nodes[:3], cl.Nodes[3]
-			cl.SetSeeds(members...)
-			startAlone(cl, remote)
-			recorder := remote.Connect("recorder")
-			testkit.Must(t, recorder.Subscribe("up/#", 2))
-			cl.Start(members...)
+			members, remote, recorder := startWithRemoteBroker(t, cl)
 			cl.AwaitCopies(3, members...)
 			members[0].MustCtl("bridges", "add", "hub", "address="+remote.MQTT, "forwards=up/#", "max_qos=1")
 			members[0].AwaitCtl("running", "bridges", "list")
@@ -99,4 +95,15 @@ func TestBridgeKeepsOrderWhenItsNodeLeaves(t *testing.T) {
 			}
 		})
 	}
+}
+
+// startWithRemoteBroker starts three nodes of cl as a cluster, and the fourth as a remote broker, at which recorder subscribes to up/#.
+func startWithRemoteBroker(t *testing.T, cl *clustertest.Cluster) (members []*clustertest.Node, remote *clustertest.Node, recorder *testclient.Client) {
+	members, remote = cl.Nodes[:3], cl.Nodes[3]
+	cl.SetSeeds(members...)
+	startAlone(cl, remote)
+	recorder = remote.Connect("recorder")
+	testkit.Must(t, recorder.Subscribe("up/#", 2))
+	cl.Start(members...)
+	return members, remote, recorder
 }

@@ -420,12 +420,7 @@ func TestJoiningTiebreakerTurnsReplicationOn(t *testing.T) {
 func TestServerBecomesTiebreakerAndServerAgain(t *testing.T) {
 	simcluster.Bubble(t, func(t *testing.T) {
 		cl := clustertest.Simulated.New(t, 4, "cluster.start_wait=10s", "cluster.handover_timeout=0", "plugins.loaded=dashboard,retainer,delayed_publish")
-		members, remote := cl.Nodes[:3], cl.Nodes[3]
-		cl.SetSeeds(members...)
-		startAlone(cl, remote)
-		recorder := remote.Connect("recorder")
-		testkit.Must(t, recorder.Subscribe("up/#", 2))
-		cl.Start(members...)
+		members, remote, recorder := startWithRemoteBroker(t, cl)
 		cl.AwaitHealthy(members...)
 		members[0].MustCtl("bridges", "add", "hub", "address="+remote.MQTT, "forwards=up/#")
 		members[0].AwaitCtl("running", "bridges", "list")

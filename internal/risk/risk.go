@@ -8,14 +8,16 @@ import (
 	"net"
 	"net/url"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/shell"
 )
 
 // Kind is one kind of insecure setting.
 type Kind struct {
 	Item    string // the ID of the checklist's item
 	Warning string // the log message
-	// Fix is the checklist's advice, with $key for the key and $value for a mountpoint. It is empty if the item finds the risk by
-	// trying logins, and has its own advice.
+	// Fix is the checklist's advice, with $key for the key and $mountpoint for its value with a slash. It is empty if the item finds
+	// the risk by trying logins, and has its own advice.
 	Fix         string
 	Level       slog.Level
 	IsUncertain bool // the setting may be harmless, so the item is unknown
@@ -36,7 +38,7 @@ const (
 	useHTTPS           = "Give the server a certificate, and run: lacewing ctl config set $key HTTPS_URL"
 
 	mountpointWithoutSlash = "mountpoint does not end in a slash, so its clients can reach longer mountpoints that begin with it"
-	addSlash               = "Let the queues of its clients empty, because their topics change. Then add the slash: lacewing ctl config set $key '$value/'"
+	addSlash               = "Let the queues of its clients empty, because their topics change. Then add the slash: lacewing ctl config set $key $mountpoint"
 )
 
 // The kinds.
@@ -124,7 +126,7 @@ func (r Risk) String() string { return r.Key + ": " + r.Kind.Warning }
 
 // Advice returns the fix for the risk's key.
 func (r Risk) Advice() string {
-	return strings.NewReplacer("$key", r.Key, "$value", strings.ReplaceAll(r.value, "'", `'\''`)).Replace(r.Kind.Fix)
+	return strings.NewReplacer("$key", r.Key, "$mountpoint", shell.Quote(r.value+"/")).Replace(r.Kind.Fix)
 }
 
 // OfMountpoint returns the risks of a key that guards topics. There are none unless it is a mountpoint.

@@ -53,7 +53,7 @@ type start struct {
 }
 
 // statesRelease reports whether the operator or the image says which release of EMQX the node replaces.
-func (s *start) statesRelease() bool { return s.mode == "5" || s.mode == "6" }
+func (s *start) statesRelease() bool { return config.IsEMQXRelease(s.mode) }
 
 func (s *start) fault(source, key, reason string) {
 	s.Faults = append(s.Faults, &config.Fault{Source: source, Key: key, Reason: reason})

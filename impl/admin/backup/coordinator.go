@@ -77,7 +77,7 @@ func (s *Service) servedHomes() (homes []home) {
 // does not depend on the links to it.
 func (s *Service) findSpare() string {
 	view, homes := s.o.Cluster.Store.View(), s.servedHomes()
-	isItsGuest := func(h home) bool { return h.guest && view.HostOf(h.id) == view.Liveness().Tiebreaker }
+	isItsGuest := func(h home) bool { return h.guest && view.TiebreakerHosts(h.id) }
 	if len(homes) < 2 || slices.ContainsFunc(homes, isItsGuest) {
 		return ""
 	}

@@ -20,7 +20,7 @@ const (
 
 // errOverloaded has the kind that every API reports with 503 and Retry-After.
 var errOverloaded = &admin.Error{
-	Kind: admin.NoLeader, Code: admin.Overloaded, Message: "the node has too many requests, so this one was not carried out: send it again later",
+	Kind: admin.Retryable, Code: admin.Overloaded, Message: "the node has too many requests, so this one was not carried out: send it again later",
 }
 
 // serveInTurn serves a request when the [Limiter] of its listener permits that, or responds with 503.

@@ -226,7 +226,7 @@ func (s *Server) rejectCredentials(w http.ResponseWriter, r *http.Request, api *
 		s.unauthorized(w, r, api, "")
 		return
 	}
-	s.refuse(w, api, &admin.Error{Kind: admin.NoLeader, Message: admin.NoLeaderMessage})
+	s.refuse(w, api, &admin.Error{Kind: admin.Retryable, Message: admin.NoLeaderMessage})
 }
 
 // rejectIfThrottled rejects a request from an address with too many failed logins, and reports whether it did.

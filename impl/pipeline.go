@@ -208,7 +208,7 @@ func (s *Server) newRouter() *echo.Echo {
 func (s *Server) refuse(w http.ResponseWriter, a *restAPI, err error) {
 	kind := admin.KindOf(err)
 	switch kind {
-	case admin.NoLeader:
+	case admin.Retryable:
 		w.Header().Set("Retry-After", retryLeader)
 	case admin.Internal:
 		if errors.Is(err, context.Canceled) { // the client has disconnected

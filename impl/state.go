@@ -18,7 +18,7 @@ import (
 func (s *Server) checkState(w http.ResponseWriter, r *http.Request, op *operation, syncStore func(context.Context) bool) error {
 	isHealth := op != nil && op.health
 	if err := s.o.Gate.Check(gate.API); err != nil && !isHealth {
-		return &admin.Error{Kind: admin.NoLeader, Code: admin.Unavailable, Message: err.Error()}
+		return &admin.Error{Kind: admin.Retryable, Code: admin.Unavailable, Message: err.Error()}
 	} else if err != nil {
 		w.Header().Set(staleHeader, "true")
 		return nil

@@ -7,7 +7,7 @@ import (
 )
 
 // errStopping has the kind that every API reports with 503 and Retry-After.
-var errStopping = &admin.Error{Kind: admin.NoLeader, Code: admin.Stopping, Message: "the node is stopping"}
+var errStopping = &admin.Error{Kind: admin.Retryable, Code: admin.Stopping, Message: "the node is stopping"}
 
 // stoppingWriter replaces the response to a read with 503 if the node has begun to stop in the meantime, because the
 // result may then lack what has already stopped.

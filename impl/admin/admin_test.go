@@ -78,8 +78,8 @@ func TestKinds(t *testing.T) {
 		t.Errorf("invalid: %v", got)
 	}
 	for _, err := range []error{raftstore.ErrNoLeader, raftstore.ErrClosed} {
-		if KindOf(StoreError(err)) != NoLeader {
-			t.Errorf("%v is no NoLeader", err)
+		if KindOf(StoreError(err)) != Retryable {
+			t.Errorf("%v is not Retryable", err)
 		}
 	}
 }

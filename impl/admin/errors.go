@@ -18,7 +18,7 @@ const (
 	Internal          Kind = iota // a server fault, not caused by the request
 	UnknownNode                   // the cluster has no node with that name
 	NodeDown                      // the node is a member but does not respond
-	NoLeader                      // a metadata write found no leader; the caller may retry
+	Retryable                     // the request may succeed later, as when the cluster has a leader again or a session has moved
 	BadPage                       // the page or page size is not a number, or the size is below 1
 	BadJSON                       // the body is not valid JSON
 	MissingParam                  // a required field is missing
@@ -33,7 +33,7 @@ const (
 	PluginStarted                 // the plugin is already active
 	PluginStopped                 // the plugin is not active
 	PluginRefused                 // the plugin could not be started, stopped or configured
-	ConfigRefused                 // unknown key, key of another application, or invalid value
+	Conflict                      // the current state or configuration rules the request out, or a setting is invalid
 	EmptyCredential               // the username or password is empty
 	UserUnknown                   // the user does not exist
 	UserExists                    // the user already exists
@@ -74,7 +74,7 @@ const (
 	UpgradeRequired    Code = "upgrade_required"
 )
 
-// NoLeaderMessage is the Message of a NoLeader error that has no more specific cause.
+// NoLeaderMessage is the Message of a Retryable error for a metadata write that found no leader.
 const NoLeaderMessage = "no leader"
 
 // Error is the error of a management operation. Message is meant for the API caller. It may be empty if the API version
@@ -139,9 +139,9 @@ func CodeOf(err error) Code {
 	return ""
 }
 
-// Refuse returns a ConfigRefused error with a code.
+// Refuse returns a Conflict error with a code.
 func Refuse(code Code, format string, args ...any) error {
-	return &Error{Kind: ConfigRefused, Code: code, Message: fmt.Sprintf(format, args...)}
+	return &Error{Kind: Conflict, Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
 // NodeDownError returns the NodeDown error for a call that another node did not answer.
@@ -181,9 +181,9 @@ func StoreError(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, raftstore.ErrDisk): // also matches ErrNoLeader, which would hide the cause
-		return &Error{Kind: NoLeader, Message: err.Error()}
+		return &Error{Kind: Retryable, Message: err.Error()}
 	case errors.Is(err, raftstore.ErrNoLeader), errors.Is(err, raftstore.ErrNotLeader), errors.Is(err, raftstore.ErrClosed), errors.Is(err, context.DeadlineExceeded):
-		return FailBy(NoLeader, NoLeaderMessage, err)
+		return FailBy(Retryable, NoLeaderMessage, err)
 	case errors.Is(err, raftstore.ErrLastAdmin):
 		return &Error{Kind: RoleRefused, Code: InUse, Message: describeInvalid(err)}
 	case errors.Is(err, raftstore.ErrOldNodes):

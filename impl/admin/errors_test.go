@@ -11,7 +11,7 @@ import (
 
 func TestFullDiskIsNotBlamedOnTheLeader(t *testing.T) {
 	err := StoreError(fmt.Errorf("%w: %w: no space left on device", raftstore.ErrNoLeader, raftstore.ErrDisk))
-	if e, ok := errors.AsType[*Error](err); !ok || e.Kind != NoLeader || !strings.Contains(e.Message, "no space left") {
+	if e, ok := errors.AsType[*Error](err); !ok || e.Kind != Retryable || !strings.Contains(e.Message, "no space left") {
 		t.Errorf("got %#v, want a retryable error that names the disk", err)
 	}
 }

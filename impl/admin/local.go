@@ -149,7 +149,7 @@ func PublishError(err error, name string) error {
 		return FailBy(PublishRefused, invalid.Reason, err)
 	}
 	if errors.Is(err, engine.ErrTiebreaker) {
-		return &Error{Kind: NoLeader, Code: Unavailable, Message: err.Error(), cause: err}
+		return &Error{Kind: Retryable, Code: Unavailable, Message: err.Error(), cause: err}
 	}
 	if code, refused := errors.AsType[packet.ReasonCode](err); refused {
 		if code == packet.TopicNameInvalid {
@@ -159,8 +159,7 @@ func PublishError(err error, name string) error {
 			return FailBy(Quota, "the message cannot be stored", err)
 		}
 		if code == packet.ServerUnavailable || code == packet.ServerBusy || code == packet.ServerShuttingDown {
-			// NoLeader is the one kind that has status 503 in all APIs.
-			return &Error{Kind: NoLeader, Code: Unavailable, Message: code.Error() + "; try again later or on another node", cause: err}
+			return &Error{Kind: Retryable, Code: Unavailable, Message: code.Error() + "; try again later or on another node", cause: err}
 		}
 		return FailBy(PublishRefused, code.Error(), err)
 	}
@@ -287,7 +286,7 @@ func (l *Local) Reconfigure(ctx context.Context) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	return Fail(ConfigRefused, err.Error())
+	return Fail(Conflict, err.Error())
 }
 
 // Alarms implements [Node].
@@ -374,7 +373,7 @@ func pluginError(err error, name string) error {
 	case errors.Is(err, plugins.ErrNotStarted):
 		return FailOn(PluginStopped, name, "plugin is not started")
 	}
-	if e := StoreError(err); KindOf(e) == NoLeader {
+	if e := StoreError(err); KindOf(e) == Retryable {
 		return e
 	}
 	return FailBy(PluginRefused, err.Error(), err)

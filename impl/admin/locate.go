@@ -73,13 +73,12 @@ func locate[T any](ctx context.Context, c *Cluster, wait time.Duration, isAction
 	return results, nil
 }
 
-// silenceError has the kind NoLeader, because no other kind has status 503 in all APIs.
 func (c *Cluster) silenceError(nodes ...string) error {
 	text := fmt.Sprintf("no response from %s, which may have the client", strings.Join(nodes, " and "))
 	if !c.Store.HasLeader() {
 		text += ", and this node has no quorum"
 	}
-	return &Error{Kind: NoLeader, Code: Unavailable, Message: text + "; try again"}
+	return &Error{Kind: Retryable, Code: Unavailable, Message: text + "; try again"}
 }
 
 // FindRows returns the rows that the named node has about one client, or those of all nodes if node is "". It is [Locate] for a lookup.

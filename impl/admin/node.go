@@ -66,7 +66,7 @@ type Node interface {
 	Stats(ctx context.Context) (Stats, error)
 	// Settings lists the runtime-changeable settings under the key names of API version v.
 	Settings(ctx context.Context, v Version) ([]Setting, error)
-	// Reconfigure applies the stored configuration. Errors: ConfigRefused if a component rejects it.
+	// Reconfigure applies the stored configuration. Errors: Conflict if a component rejects it.
 	Reconfigure(ctx context.Context) error
 
 	// Storage returns the statistics of the session and message store.

@@ -19,7 +19,7 @@ func (h *handlers) DropSession(ctx context.Context, request api.DropSessionReque
 	case errors.Is(err, engine.ErrNotFound):
 		return api.DropSession404JSONResponse{NotFoundJSONResponse: api.NotFoundJSONResponse{Message: "this node has no session for that client ID"}}, nil
 	case errors.Is(err, engine.ErrNoQuorum):
-		return nil, admin.Fail(admin.NoLeader, "the client is disconnected, but another node may have an earlier session; try again when this node has a quorum")
+		return nil, admin.Fail(admin.Retryable, "the client is disconnected, but another node may have an earlier session; try again when this node has a quorum")
 	case err != nil:
 		return nil, err
 	case session.Persistent:

@@ -157,10 +157,10 @@ func (m *Monitor) ownPastAlerts(_ context.Context, from time.Time) ([]api.Troubl
 	return slices.DeleteFunc(slices.Clone(m.past.list()), func(t api.Trouble) bool { return t.Until == nil || t.Until.Before(from) }), nil
 }
 
-// PastTroubles returns the cluster's alerts that have ended within a period, latest first. A period of 0 means all. Errors: ConfigRefused.
+// PastTroubles returns the cluster's alerts that have ended within a period, latest first. A period of 0 means all. Errors: Conflict.
 func (m *Monitor) PastTroubles(ctx context.Context, last time.Duration) (api.PastTroubles, error) {
 	if !m.o.Config().Bool(historyKey) {
-		return api.PastTroubles{}, admin.Fail(admin.ConfigRefused, "past alerts are not stored: "+historyKey+" is off")
+		return api.PastTroubles{}, admin.Fail(admin.Conflict, "past alerts are not stored: "+historyKey+" is off")
 	}
 	all, err := admin.AskAll(ctx, m.cluster, "", askPastAlerts.With(m.o.Now().Add(-cmp.Or(last, history.Keep))))
 	slices.SortStableFunc(all, func(a, b api.Trouble) int { return b.Until.Compare(*a.Until) })

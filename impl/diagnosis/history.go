@@ -302,7 +302,7 @@ func (m *Monitor) History(ctx context.Context, r HistoryRange) (api.History, err
 		out.Marks = append(out.Marks, a.Value.Marks...)
 	}
 	if off > 0 && off == len(answers) {
-		return api.History{}, &admin.Error{Kind: admin.ConfigRefused, Message: "the metrics history is disabled: " + historyKey + " is off"}
+		return api.History{}, &admin.Error{Kind: admin.Conflict, Message: "the metrics history is disabled: " + historyKey + " is off"}
 	}
 	slices.SortStableFunc(out.Series, func(a, b api.Series) int {
 		return slices.Index(q.Figures, a.Figure) - slices.Index(q.Figures, b.Figure)

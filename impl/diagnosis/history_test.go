@@ -73,7 +73,7 @@ func TestHistoryOfTwoNodes(t *testing.T) {
 		w.m.o.Config = func() *config.Config { return off }
 		writers[i].step(t.Context())
 	}
-	if _, err := nodes[0].m.History(context.Background(), HistoryRange{}); admin.KindOf(err) != admin.ConfigRefused {
+	if _, err := nodes[0].m.History(context.Background(), HistoryRange{}); admin.KindOf(err) != admin.Conflict {
 		t.Errorf("with %s=off: got %v", historyKey, err)
 	}
 }

@@ -75,7 +75,7 @@ func (m *Monitor) answerMessages(q admin.Queries) {
 }
 
 // Messages starts or renews a watch on a topic filter and returns the messages captured since the cursor, oldest first.
-// Errors: BadTopic, BadParam, ConfigRefused.
+// Errors: BadTopic, BadParam, Conflict.
 func (m *Monitor) Messages(ctx context.Context, filter, cursor string) (api.WatchedMessages, error) {
 	if !topic.ValidFilter(filter) {
 		return api.WatchedMessages{}, &admin.Error{Kind: admin.BadTopic, Message: "invalid topic filter: + and # must fill a whole level, and # must be last"}
@@ -123,7 +123,7 @@ func (t *messageWatches) renew(e *engine.Engine, filter string) (*messageWatch, 
 		return w, nil
 	}
 	if len(t.of) >= maxMessageWatches {
-		return nil, &admin.Error{Kind: admin.ConfigRefused, Message: fmt.Sprintf("%d topic filters are already being watched, which is the limit: try again in 30 seconds", maxMessageWatches)}
+		return nil, &admin.Error{Kind: admin.Conflict, Message: fmt.Sprintf("%d topic filters are already being watched, which is the limit: try again in 30 seconds", maxMessageWatches)}
 	}
 	w := &messageWatch{filter: filter, id: time.Now().UnixNano()}
 	remove := e.AddHooks("message watch", engine.Hooks{Accepted: w.capture})

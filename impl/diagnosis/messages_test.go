@@ -54,7 +54,7 @@ func TestMessageWatch(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := all.renew(e, "one more"); admin.KindOf(err) != admin.ConfigRefused {
+		if _, err := all.renew(e, "one more"); admin.KindOf(err) != admin.Conflict {
 			t.Errorf("beyond the limit: %v", err)
 		}
 

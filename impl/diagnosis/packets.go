@@ -40,7 +40,7 @@ type packetWatch struct {
 }
 
 // Packets starts or renews a watch on a client and returns the packets captured so far, oldest first. All nodes watch,
-// so the client is followed when it reconnects elsewhere. Errors: ConfigRefused.
+// so the client is followed when it reconnects elsewhere. Errors: Conflict.
 func (m *Monitor) Packets(ctx context.Context, client string) (api.Packets, error) {
 	all, err := askPackets.Ask(ctx, m.cluster, "", client)
 	out := api.Packets{Items: []api.Packet{}}
@@ -85,7 +85,7 @@ func (t *watches) renew(e *engine.Engine, client string) (*packetWatch, error) {
 		return w, nil
 	}
 	if len(t.of) >= maxWatches {
-		return nil, &admin.Error{Kind: admin.ConfigRefused, Message: fmt.Sprintf("%d clients are already being watched, which is the limit", maxWatches)}
+		return nil, &admin.Error{Kind: admin.Conflict, Message: fmt.Sprintf("%d clients are already being watched, which is the limit", maxWatches)}
 	}
 	w := &packetWatch{}
 	stop := e.Trace(engine.TraceFilter{ClientID: client}, w.note)

@@ -24,7 +24,7 @@ func TestWatchesEnd(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := all.renew(e, "one more"); admin.KindOf(err) != admin.ConfigRefused {
+		if _, err := all.renew(e, "one more"); admin.KindOf(err) != admin.Conflict {
 			t.Errorf("beyond the limit: %v", err)
 		}
 		time.Sleep(watchTime - time.Second)

@@ -53,12 +53,12 @@ var statuses = map[admin.Kind]int{
 	admin.UserUnknown: http.StatusNotFound, admin.AppUnknown: http.StatusNotFound, admin.UnknownPlugin: http.StatusNotFound,
 	admin.BadPage: http.StatusBadRequest, admin.BadJSON: http.StatusBadRequest, admin.MissingParam: http.StatusBadRequest,
 	admin.BadParam: http.StatusBadRequest, admin.BadTopic: http.StatusBadRequest, admin.Forbidden: http.StatusForbidden,
-	admin.NodeDown: http.StatusServiceUnavailable, admin.NoLeader: http.StatusServiceUnavailable,
+	admin.NodeDown: http.StatusServiceUnavailable, admin.Retryable: http.StatusServiceUnavailable,
 }
 
 // kindCodes has the error kinds that say more than their status.
 var kindCodes = map[admin.Kind]api.ErrorCode{
-	admin.NoLeader: api.CodeNoQuorum, admin.Quota: api.CodeLimitReached, admin.UserProtected: api.CodeReadOnly, admin.LoginLocal: api.CodeDefaultPassword,
+	admin.Retryable: api.CodeNoQuorum, admin.Quota: api.CodeLimitReached, admin.UserProtected: api.CodeReadOnly, admin.LoginLocal: api.CodeDefaultPassword,
 	admin.UserExists: api.CodeAlreadyExists, admin.AppExists: api.CodeAlreadyExists, admin.CredentialExists: api.CodeAlreadyExists,
 }
 

@@ -398,7 +398,7 @@ func suite(t *testing.T, p *parts, n admin.Node) {
 	must("reconfigure", n.Reconfigure(ctx))
 	p.refuse = errors.New("the port is taken")
 	err = n.Reconfigure(ctx)
-	kind("reconfigure", err, admin.ConfigRefused)
+	kind("reconfigure", err, admin.Conflict)
 	if err == nil || !strings.Contains(err.Error(), "the port is taken") {
 		t.Errorf("reconfigure without a reason: %v", err)
 	}

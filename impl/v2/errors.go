@@ -21,7 +21,7 @@ var refusals = map[admin.Kind]refusal{
 	admin.UnknownNode:       {status: http.StatusNotFound},
 	admin.BadPage:           {status: http.StatusNotFound},
 	admin.NodeDown:          {http.StatusOK, gen.RemoteCallFailed, "nodedown"},
-	admin.NoLeader:          {http.StatusServiceUnavailable, gen.RemoteCallFailed, "no leader"},
+	admin.Retryable:         {http.StatusServiceUnavailable, gen.RemoteCallFailed, "no leader"},
 	admin.BadJSON:           {http.StatusOK, gen.NotJSON, "Body not json"},
 	admin.MissingParam:      {http.StatusOK, gen.ParameterMissing, "params error"},
 	admin.BadParam:          {http.StatusOK, gen.ParameterType, "params type error"},
@@ -35,7 +35,7 @@ var refusals = map[admin.Kind]refusal{
 	admin.PluginStarted:     {http.StatusOK, gen.PluginLoaded, "already_started"},
 	admin.PluginStopped:     {http.StatusOK, gen.PluginUnloaded, "not_started"},
 	admin.PluginRefused:     {http.StatusOK, gen.UnknownError, ""},
-	admin.ConfigRefused:     {http.StatusOK, gen.UnknownError, ""},
+	admin.Conflict:          {http.StatusOK, gen.UnknownError, ""},
 	admin.EmptyCredential:   {http.StatusOK, gen.EmptyCredentials, "Username or password undefined"},
 	admin.UserUnknown:       {http.StatusOK, gen.NoSuchUser, "User not found"},
 	admin.UserExists:        {http.StatusOK, gen.UserExists, "User already exist"},
@@ -71,7 +71,7 @@ func Refusal(err error) (status int, body *gen.Failure) {
 		if e.Message != "" {
 			words += ": " + e.Message
 		}
-	case admin.NoLeader:
+	case admin.Retryable:
 		if e.Message != "" {
 			words = e.Message
 		}

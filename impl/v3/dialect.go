@@ -59,7 +59,7 @@ var refusals = map[admin.Kind]refusal{
 	admin.LoginLimited:      {text, http.StatusTooManyRequests, 0, "Too Many Requests"},
 	admin.Forbidden:         {text, http.StatusForbidden, 0, ""},
 	admin.NodeDown:          {message, http.StatusInternalServerError, 102, "nodedown"},
-	admin.NoLeader:          {message, http.StatusServiceUnavailable, 101, "no_leader"},
+	admin.Retryable:         {message, http.StatusServiceUnavailable, 101, "no_leader"},
 	admin.MissingParam:      {param, http.StatusUnprocessableEntity, 107, ""},
 	admin.BadParam:          {param, http.StatusUnprocessableEntity, 108, ""},
 	admin.BadTopic:          {result, http.StatusOK, 115, "bad_topic"},
@@ -71,7 +71,7 @@ var refusals = map[admin.Kind]refusal{
 	admin.PluginStarted:     {message, http.StatusInternalServerError, 102, "already_started"},
 	admin.PluginStopped:     {message, http.StatusInternalServerError, 102, "not_started"},
 	admin.PluginRefused:     {message, http.StatusInternalServerError, 102, ""},
-	admin.ConfigRefused:     {message, http.StatusInternalServerError, 102, ""},
+	admin.Conflict:          {message, http.StatusInternalServerError, 102, ""},
 	admin.EmptyCredential:   {message, http.StatusInternalServerError, 102, "Username or password undefined"},
 	admin.UserUnknown:       {message, http.StatusInternalServerError, 102, "Username Not Found"},
 	admin.UserExists:        {message, http.StatusInternalServerError, 102, "username already exist"},
@@ -99,7 +99,7 @@ func Refusal(d Dialect, err error) (status int, body any) {
 		case e.Message == "":
 		case e.Kind == admin.BadJSON:
 			words += ": " + e.Message
-		case e.Kind == admin.NoLeader && e.Message != admin.NoLeaderMessage:
+		case e.Kind == admin.Retryable && e.Message != admin.NoLeaderMessage:
 			words = e.Message
 		}
 		if (e.UnknownKey || admin.IsInvalidPayload(err)) && d == Items {

@@ -42,7 +42,7 @@ func TestRefusalsHaveEveryKind(t *testing.T) {
 
 func TestNoLeaderShowsASpecificCause(t *testing.T) {
 	for message, want := range map[string]string{admin.NoLeaderMessage: "no_leader", "disk full": "disk full"} {
-		status, body := Refusal(Coded, &admin.Error{Kind: admin.NoLeader, Message: message})
+		status, body := Refusal(Coded, &admin.Error{Kind: admin.Retryable, Message: message})
 		if status != 503 || body != (envelope{Code: 101, Message: want}) {
 			t.Errorf("%s: got %d %+v, want 503 with %q", message, status, body, want)
 		}

@@ -29,7 +29,7 @@ func ruleAnswer(ctx context.Context, data any, err error) (gen.RuleEngineAnswer,
 		return gen.RuleEngineAnswer{Data: data}, nil
 	case kind == admin.ObjectNotFound:
 		return ruleRefusal(ctx, http.StatusNotFound, "Not Found"), nil
-	case syntax, kind == admin.BadParam, kind == admin.ConfigRefused:
+	case syntax, kind == admin.BadParam, kind == admin.Conflict:
 		return ruleRefusal(ctx, http.StatusBadRequest, err.Error()), nil
 	}
 	return gen.RuleEngineAnswer{}, err

@@ -19,14 +19,14 @@ func TestNoRefusalLooksLikeSuccess(t *testing.T) {
 			}
 		}
 	}
-	if status, _ := Refusal(ruleError{admin.Fail(admin.NoLeader, ""), codeRule}); status != http.StatusServiceUnavailable {
+	if status, _ := Refusal(ruleError{admin.Fail(admin.Retryable, ""), codeRule}); status != http.StatusServiceUnavailable {
 		t.Errorf("a rule without a leader: got status %d, want 503", status)
 	}
 }
 
 func TestBatchStopsOnlyAtAFailureOfTheCluster(t *testing.T) {
 	errs := map[string]error{
-		"duplicate": admin.Fail(admin.CredentialExists, ""), "invalid": invalid("no password"), "outage": admin.Fail(admin.NoLeader, ""),
+		"duplicate": admin.Fail(admin.CredentialExists, ""), "invalid": invalid("no password"), "outage": admin.Fail(admin.Retryable, ""),
 	}
 	got, err := each(t.Context(), []string{"duplicate", "invalid", "valid", "outage", "valid"},
 		func(name string) string { return name }, func(name string) error { return errs[name] })

@@ -61,7 +61,7 @@ func Refusal(err error) (int, gen.Failure) {
 	switch admin.KindOf(err) {
 	case admin.Internal:
 		status = http.StatusInternalServerError
-	case admin.NodeDown, admin.NoLeader:
+	case admin.NodeDown, admin.Retryable:
 		status = http.StatusServiceUnavailable
 	case admin.LoginLimited:
 		status = http.StatusTooManyRequests

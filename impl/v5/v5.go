@@ -55,7 +55,7 @@ var refusals = map[admin.Kind]struct {
 }{
 	admin.Internal:         {http.StatusInternalServerError, "INTERNAL_ERROR"},
 	admin.NodeDown:         {http.StatusServiceUnavailable, unavailable},
-	admin.NoLeader:         {http.StatusServiceUnavailable, unavailable},
+	admin.Retryable:        {http.StatusServiceUnavailable, unavailable},
 	admin.LoginLimited:     {http.StatusTooManyRequests, "TOO_MANY_REQUESTS"},
 	admin.Forbidden:        {http.StatusForbidden, "UNAUTHORIZED_ROLE"},
 	admin.ClientOffline:    {http.StatusNotFound, "CLIENTID_NOT_FOUND"},

@@ -56,8 +56,8 @@ func TestRulesReachEveryNode(t *testing.T) {
 		t.Fatalf("got %+v, %v after %d and %d rechecks, want version 1 enforced on both nodes", got, err, a.rechecked, b.rechecked)
 	}
 	wantConsistent(true)
-	if _, err := s.PutAccessRules(t.Context(), change, "bob"); admin.KindOf(err) != admin.ConfigRefused {
-		t.Errorf("a change that is based on an old version: got %v, want ConfigRefused", err)
+	if _, err := s.PutAccessRules(t.Context(), change, "bob"); admin.KindOf(err) != admin.Conflict {
+		t.Errorf("a change that is based on an old version: got %v, want Conflict", err)
 	}
 	if _, err := s.PutAccessRules(t.Context(), api.AccessRulesChange{Text: "% no rules"}, "bob"); admin.KindOf(err) != admin.BadParam {
 		t.Errorf("a text without rules: got %v, want BadParam", err)
@@ -85,7 +85,7 @@ func TestNewSyntaxNeedsEveryMember(t *testing.T) {
 	testkit.Must(t, put(featurelevel.AttributeRules, byAttribute))
 
 	const allTopics = `{deny, all, pubsub, all}.`
-	if err := put(featurelevel.AllTopics-1, allTopics); admin.KindOf(err) != admin.ConfigRefused {
+	if err := put(featurelevel.AllTopics-1, allTopics); admin.KindOf(err) != admin.Conflict {
 		t.Errorf("all as the topics beside an older member: got %v, want a refusal", err)
 	}
 	testkit.Must(t, put(featurelevel.AllTopics-1, `{deny, all}.`))

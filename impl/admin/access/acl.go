@@ -105,7 +105,7 @@ func parseRules(text []byte) (*acl.Rules, error) {
 }
 
 // PutAccessRules stores a new version of the cluster's rules and waits until the nodes enforce it. by is recorded as
-// its author. Errors: BadParam, ConfigRefused.
+// its author. Errors: BadParam, Conflict.
 func (s *Service) PutAccessRules(ctx context.Context, c api.AccessRulesChange, by string) (api.AccessRulesApplied, error) {
 	if c.Text == "" { // a version without text would return the nodes to their files
 		return api.AccessRulesApplied{}, errNoRules
@@ -114,7 +114,7 @@ func (s *Service) PutAccessRules(ctx context.Context, c api.AccessRulesChange, b
 }
 
 // RollBackAccessRules is like PutAccessRules for the text of an earlier version. Version 0 returns the nodes to their
-// ACL files. Errors: *[MissingError], ConfigRefused.
+// ACL files. Errors: *[MissingError], Conflict.
 func (s *Service) RollBackAccessRules(ctx context.Context, r api.AccessRulesRollback, by string) (api.AccessRulesApplied, error) {
 	old, err := s.storedVersion(r.Version)
 	if err != nil {
@@ -144,7 +144,7 @@ func (s *Service) storeRules(ctx context.Context, v raftstore.AccessVersion, bas
 	}
 	for err = raftstore.ErrExists; errors.Is(err, raftstore.ErrExists); { // another change may be stored first
 		if !admin.CatchUp(ctx, s.cluster.Store.Sync) {
-			return out, admin.Fail(admin.NoLeader, "the cluster has no leader, so the rules cannot be changed")
+			return out, admin.Fail(admin.Retryable, "the cluster has no leader, so the rules cannot be changed")
 		}
 		latest, _ := s.cluster.Store.View().AccessRules()
 		if base != nil && *base != latest.Number {
@@ -187,7 +187,7 @@ func (s *Service) storeRules(ctx context.Context, v raftstore.AccessVersion, bas
 		}
 	}
 	if len(out.Warnings) > 0 && !out.Changed {
-		return out, admin.Fail(admin.ConfigRefused, strings.Join(out.Warnings, "; "))
+		return out, admin.Fail(admin.Conflict, strings.Join(out.Warnings, "; "))
 	}
 	return out, nil
 }

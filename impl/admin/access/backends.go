@@ -61,7 +61,7 @@ func (s Lists) AreCheckedLast() bool {
 	return s.cluster.Config().Translation().Lists == config.DatabaseAfterFile
 }
 
-// DeleteRules stores a version of the cluster's rules that has no rules. Errors: *[admin.MissingError], ConfigRefused.
+// DeleteRules stores a version of the cluster's rules that has no rules. Errors: *[admin.MissingError], Conflict.
 func (s *Service) DeleteRules(ctx context.Context, by string) error {
 	applied, err := s.storeRules(ctx, raftstore.AccessVersion{Text: []byte(noRulesText), By: by, Comment: "delete all rules"}, nil)
 	if err == nil && !applied.Changed {

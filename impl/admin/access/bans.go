@@ -98,7 +98,7 @@ func (s *Service) ActiveBan(as, who string) (Ban, bool) {
 }
 
 // Ban adds a ban, or replaces the ban with the same As and Who. A ban that has already expired is accepted, as EMQ X
-// accepts it, but it is logged and recorded in ctx for the response. Errors: BadParam, ConfigRefused.
+// accepts it, but it is logged and recorded in ctx for the response. Errors: BadParam, Conflict.
 func (s *Service) Ban(ctx context.Context, b Ban) error {
 	s.auditBan(ctx, b.As, b.Who, &b)
 	b.At = cmp.Or(b.At, s.cluster.Now().Unix())
@@ -124,7 +124,7 @@ func (s *Service) Ban(ctx context.Context, b Ban) error {
 	return nil
 }
 
-// BanNow is like Ban, but rejects a ban that has expired. Errors: BadParam, ConfigRefused.
+// BanNow is like Ban, but rejects a ban that has expired. Errors: BadParam, Conflict.
 func (s *Service) BanNow(ctx context.Context, b Ban) error {
 	if b.Until != 0 && b.Until <= s.cluster.Now().Unix() {
 		return admin.Fail(admin.BadParam, "the expiry time is in the past, so the ban would have no effect")

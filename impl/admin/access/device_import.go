@@ -88,7 +88,7 @@ type ImportOptions struct {
 }
 
 // Start checks a CSV or JSON file and, unless this is a dry run, starts to import it.
-// Errors: *[FileErrors], Forbidden, Quota, ConfigRefused, NoLeader.
+// Errors: *[FileErrors], Forbidden, Quota, Conflict, Retryable.
 func (u UserImports) Start(ctx context.Context, kind CredentialKind, file []byte, o ImportOptions) (api.DeviceUserImport, error) {
 	_, status, err := u.start(ctx, kind, file, o)
 	return status, err
@@ -102,7 +102,7 @@ func (u UserImports) start(ctx context.Context, kind CredentialKind, file []byte
 		return nil, api.DeviceUserImport{}, err
 	}
 	if !o.DryRun && !admin.CatchUp(ctx, s.cluster.Store.Sync) {
-		return nil, api.DeviceUserImport{}, admin.Fail(admin.NoLeader, "the cluster has no leader, so users cannot be imported")
+		return nil, api.DeviceUserImport{}, admin.Fail(admin.Retryable, "the cluster has no leader, so users cannot be imported")
 	}
 	all := &s.imports
 	if !all.busy.CompareAndSwap(false, true) {
@@ -172,7 +172,7 @@ func (u UserImports) Import(ctx context.Context, kind CredentialKind, file []byt
 	admin.WarnPending(ctx, status.PendingNodes)
 	if status.State != api.UserImportDone {
 		reason := cmp.Or(status.Error, "it was canceled")
-		return status, &admin.Error{Kind: admin.NoLeader, Code: admin.Unavailable, Message: "the import has failed: " + reason}
+		return status, &admin.Error{Kind: admin.Retryable, Code: admin.Unavailable, Message: "the import has failed: " + reason}
 	}
 	return status, nil
 }

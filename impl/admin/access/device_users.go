@@ -103,7 +103,7 @@ func (s *Service) DeviceUserPage(kind CredentialKind, like string, superuser *bo
 }
 
 // PutDeviceUser adds a user, or changes the password of an existing one if update is set.
-// Errors: BadParam, Forbidden, CredentialExists, *[MissingError], ConfigRefused.
+// Errors: BadParam, Forbidden, CredentialExists, *[MissingError], Conflict.
 func (s *Service) PutDeviceUser(ctx context.Context, kind CredentialKind, u api.DeviceUserPassword, update bool) error {
 	audit.Target(ctx, string(kind)+" "+u.Name)
 	if err := checkTenantPrefix(s.cluster.Store.View(), u.Name); err != nil {
@@ -133,7 +133,7 @@ func (s *Service) putWithFlag(ctx context.Context, c raftstore.Credential, super
 	return s.cluster.Store.PutDeviceUser(ctx, c, when, was)
 }
 
-// SetSuperuser changes a user's superuser flag, which takes effect at its next login. Errors: *[MissingError], ConfigRefused.
+// SetSuperuser changes a user's superuser flag, which takes effect at its next login. Errors: *[MissingError], Conflict.
 func (s *Service) SetSuperuser(ctx context.Context, kind CredentialKind, name string, superuser bool) error {
 	audit.Target(ctx, string(kind)+" "+name)
 	lookup := func(v raftstore.View, name string) (raftstore.Credential, bool) {
@@ -159,7 +159,7 @@ func (s *Service) DeleteDeviceUser(ctx context.Context, kind CredentialKind, nam
 }
 
 // DeleteDeviceUsers deletes the named users that exist, and returns their number. A username loses its access rules too. Errors:
-// BadParam, Forbidden, ConfigRefused.
+// BadParam, Forbidden, Conflict.
 func (s *Service) DeleteDeviceUsers(ctx context.Context, kind CredentialKind, names []string) (deleted int, err error) {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	view := s.cluster.Store.View()

@@ -166,7 +166,7 @@ func (s Lists) Search(search, cursor string, limit int) (api.UserAccessPage, err
 const ListsKey = "mqtt.user_acl"
 
 // Edit changes the given lists, either all or none. The result has no PendingNodes yet. Errors: BadParam, Forbidden,
-// CredentialExists, *[admin.MissingError], Quota, ConfigRefused.
+// CredentialExists, *[admin.MissingError], Quota, Conflict.
 func (s Lists) Edit(ctx context.Context, edit raftstore.ListEdit, lists ...api.UserAccess) (api.UserAccessApplied, error) {
 	out, before := api.UserAccessApplied{PendingNodes: []string{}, Warnings: []string{}}, s.cluster.Store.View()
 	stored, seen := conv.Map(lists, listFromAPI), map[string]bool{}

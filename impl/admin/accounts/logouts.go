@@ -65,7 +65,7 @@ func (s *Service) isLoggedOut(t Token) bool {
 }
 
 // EndToken ends the login that a token belongs to, on all nodes. After an error, the login has ended only on the nodes
-// that are running, which pass it on when the cluster has a quorum. Errors: NoLeader, Quota.
+// that are running, which pass it on when the cluster has a quorum. Errors: Retryable, Quota.
 func (s *Service) EndToken(ctx context.Context, t Token) error {
 	ctx = context.WithoutCancel(ctx) // a browser may close the page at once
 	t.Ends = s.cluster.Now().Add(max(cmp.Or(t.Lifetime, s.lifetime(t)), t.Ends.Sub(s.cluster.Now())) + logoutMargin)
@@ -76,9 +76,9 @@ func (s *Service) EndToken(ctx context.Context, t Token) error {
 		return admin.Fail(admin.Quota, "the login has ended only until a node restarts, because this user has logged out too often; change the password to end all of its logins")
 	case err != nil:
 		if err := s.tokens.writeUnsaved(); err != nil {
-			return admin.Fail(admin.NoLeader, "the login has ended only until the running nodes restart, because the cluster has no leader and this node cannot store the logout: "+err.Error())
+			return admin.Fail(admin.Retryable, "the login has ended only until the running nodes restart, because the cluster has no leader and this node cannot store the logout: "+err.Error())
 		}
-		return admin.Fail(admin.NoLeader, "the login has ended on the running nodes; the other nodes learn of the logout when the cluster has a leader again")
+		return admin.Fail(admin.Retryable, "the login has ended on the running nodes; the other nodes learn of the logout when the cluster has a leader again")
 	}
 	return nil
 }

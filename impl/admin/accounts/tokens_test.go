@@ -92,8 +92,8 @@ func TestLogoutThatTheMetadataLacksSurvivesARestart(t *testing.T) {
 	closed, err := raftstore.Open(raftstore.Options{Dir: t.TempDir()})
 	testkit.Must(t, err)
 	testkit.Must(t, closed.Close())
-	if err := startNode(closed).EndToken(t.Context(), token); admin.KindOf(err) != admin.NoLeader {
-		t.Fatalf("got %v, want an error of the kind NoLeader", err)
+	if err := startNode(closed).EndToken(t.Context(), token); admin.KindOf(err) != admin.Retryable {
+		t.Fatalf("got %v, want an error of the kind Retryable", err)
 	}
 
 	s := startNode(store)

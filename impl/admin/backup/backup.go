@@ -85,7 +85,7 @@ func (s *Service) Stats() Stats {
 
 // refused returns an error that a retry does not fix.
 func refused(format string, args ...any) error {
-	return &admin.Error{Kind: admin.ConfigRefused, Message: fmt.Sprintf(format, args...)}
+	return &admin.Error{Kind: admin.Conflict, Message: fmt.Sprintf(format, args...)}
 }
 
 // unavailable returns an error that goes away when the cluster recovers.

@@ -94,7 +94,7 @@ func (s *Service) begin(ctx context.Context, id, spare string) (*coordinator, er
 	replies, errs := c.callEach(ctx, homes, request{Step: stepBegin}, shortTimeout)
 	busy := false
 	for i, err := range errs {
-		busy = busy || admin.KindOf(err) == admin.ConfigRefused
+		busy = busy || admin.KindOf(err) == admin.Conflict
 		if err == nil {
 			homes[i].knowsFiles = replies[i].KnowsFiles
 			c.homes, c.version = append(c.homes, homes[i]), min(c.version, max(replies[i].Version, 1))
@@ -194,7 +194,7 @@ func (c *coordinator) call(ctx context.Context, to home, r request, timeout time
 		r.Homes = append(r.Homes, h.id)
 	}
 	out, err := askStep.Call(ctx, c.s.o.Cluster, to.node, r)
-	if err != nil && admin.KindOf(err) != admin.ConfigRefused {
+	if err != nil && admin.KindOf(err) != admin.Conflict {
 		err = unavailable("node %s: %v", to.node, err)
 	}
 	return out, err

@@ -37,7 +37,7 @@ type Backup struct {
 }
 
 // Create takes a snapshot of the cluster, which includes everything that was acknowledged before the call. The caller
-// must call [Backup.Write]. Errors: ConfigRefused, NodeDown.
+// must call [Backup.Write]. Errors: Conflict, NodeDown.
 func (s *Service) Create(ctx context.Context, o CreateOptions) (*Backup, error) {
 	a := attempts{s: s, o: o, id: rand.Text(), deadline: time.Now().Add(o.Wait), holdLimit: firstHoldLimit, progress: s.beginProgress()}
 	for {
@@ -45,7 +45,7 @@ func (s *Service) Create(ctx context.Context, o CreateOptions) (*Backup, error) 
 		switch {
 		case err == nil:
 			return b, nil
-		case admin.KindOf(err) == admin.ConfigRefused:
+		case admin.KindOf(err) == admin.Conflict:
 			a.progress.end()
 			return nil, err
 		case a.isLast || !periodic.Sleep(ctx, retryInterval):

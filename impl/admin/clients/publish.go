@@ -128,7 +128,7 @@ func setProperties(m *engine.Message, in api.MessageProperties, user []api.UserP
 // Sent is the result of [Publisher.Send] for one message.
 type Sent struct {
 	Matched bool  // a subscription on some node matches it
-	Err     error // Quota, NoLeader, PublishRefused or BadTopic
+	Err     error // Quota, Retryable, PublishRefused or BadTopic
 }
 
 // Send publishes messages in order, and waits until they are stored. They share their commits.

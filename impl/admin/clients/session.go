@@ -123,7 +123,7 @@ func (s *Service) change(ctx context.Context, q subscriptionChange) (node string
 
 // retryLater returns the error for a request that the state of the cluster prevents for now. With NodeDown, OnOwner would skip the node,
 // and report that the session does not exist.
-func retryLater(why string) error { return admin.Fail(admin.NoLeader, why+"; try again") }
+func retryLater(why string) error { return admin.Fail(admin.Retryable, why+"; try again") }
 
 // ValidFilter reports whether a client could subscribe to filter, which may have the prefix of a shared subscription.
 func ValidFilter(filter string) bool {

@@ -51,7 +51,7 @@ func (s *Service) Bridge(ctx context.Context, name string) (api.Bridge, error) {
 }
 
 // PutBridge creates a bridge for the whole cluster, or replaces the settings of one that was created in that way. A
-// precondition decides by itself whether the bridge may be new. Errors: BadParam, ObjectNotFound, ConfigRefused, NoLeader.
+// precondition decides by itself whether the bridge may be new. Errors: BadParam, ObjectNotFound, Conflict, Retryable.
 func (s *Service) PutBridge(ctx context.Context, name string, settings map[string]string, create bool) (api.Bridge, error) {
 	read := func(v raftstore.View) string { return storedBridge(v, name) }
 	err := raftstore.Update(ctx, s.cluster.Store, read, func(write context.Context, stored string) error {
@@ -94,7 +94,7 @@ func (s *Service) checkBridgeWrite(ctx context.Context, name string, isStored, c
 	return precondition.Check("bridge "+name, "")
 }
 
-// DeleteBridge deletes a bridge that is not from a configuration file. Errors: ObjectNotFound, ConfigRefused, NoLeader.
+// DeleteBridge deletes a bridge that is not from a configuration file. Errors: ObjectNotFound, Conflict, Retryable.
 func (s *Service) DeleteBridge(ctx context.Context, name string) error {
 	old, err := s.Bridge(ctx, name)
 	if err != nil {
@@ -124,7 +124,7 @@ func (s *Service) DeleteBridge(ctx context.Context, name string) error {
 	return err
 }
 
-// TestBridge connects to a remote broker from this node. Errors: BadParam, ConfigRefused.
+// TestBridge connects to a remote broker from this node. Errors: BadParam, Conflict.
 func (s *Service) TestBridge(ctx context.Context, name string, settings map[string]string) (api.BridgeTestResult, error) {
 	own, err := s.cluster.Plugins.Bridging()
 	if err != nil {
@@ -144,13 +144,13 @@ func bridgeError(err error) error {
 	if e, ok := errors.AsType[*admin.Error](err); ok { // from a condition
 		return e
 	}
-	e := &admin.Error{Kind: admin.ConfigRefused, Message: err.Error()}
+	e := &admin.Error{Kind: admin.Conflict, Message: err.Error()}
 	switch {
 	case errors.Is(err, plugins.ErrBadConfig), errors.Is(err, raftstore.ErrInvalid):
 		text := strings.TrimPrefix(e.Message, plugins.ErrBadConfig.Error()+": ")
 		e.Kind, e.Message = admin.BadParam, strings.ReplaceAll(text, "\n", "; ")
 	case errors.Is(err, raftstore.ErrNoLeader):
-		e.Kind = admin.NoLeader
+		e.Kind = admin.Retryable
 	}
 	return e
 }

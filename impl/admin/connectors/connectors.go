@@ -56,7 +56,7 @@ func (s *Service) Connectors(ctx context.Context) (api.Connectors, error) {
 	return out, err
 }
 
-// ControlConnector applies an action to a connector on all nodes. Errors: ObjectNotFound if no node has it, ConfigRefused.
+// ControlConnector applies an action to a connector on all nodes. Errors: ObjectNotFound if no node has it, Conflict.
 func (s *Service) ControlConnector(ctx context.Context, kind, name string, a api.ConnectorAction) error {
 	action := plugins.Action{Verb: string(a.Action), Topic: conv.Deref(a.Topic), QoS: *cmp.Or(a.Qos, new(1))}
 	all, err := askControl.TellAll(ctx, s.cluster, connectorCommand{kind, name, action})
@@ -77,7 +77,7 @@ func (s *Service) answerConnectors(q admin.Queries) {
 	askControl.Answer(q, func(ctx context.Context, c connectorCommand) (bool, error) {
 		err := own.Steer(ctx, c.Kind, c.Name, c.Action)
 		if err != nil && !errors.Is(err, plugins.ErrNoConnector) {
-			return false, &admin.Error{Kind: admin.ConfigRefused, Message: err.Error()}
+			return false, &admin.Error{Kind: admin.Conflict, Message: err.Error()}
 		}
 		return err == nil, nil
 	})

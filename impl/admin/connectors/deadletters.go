@@ -86,7 +86,7 @@ func (s *Service) DeadLetters(ctx context.Context, kind, name, cursor string, li
 }
 
 // RemoveDeadLetters retries or deletes a connector's dead letters on all nodes. Errors: BadParam, ObjectNotFound,
-// ConfigRefused.
+// Conflict.
 func (s *Service) RemoveDeadLetters(ctx context.Context, kind, name string, which api.DeadLetterSelection, retry bool) (out api.DeadLetterCount, err error) {
 	command := deadLetterCommand{Kind: kind, Name: name, Retry: retry}
 	if ids := conv.Deref(which.Ids); len(ids) > 0 {
@@ -106,7 +106,7 @@ func (s *Service) RemoveDeadLetters(ctx context.Context, kind, name string, whic
 	case !found:
 		return out, noConnector(kind, name)
 	case failure != "":
-		return out, &admin.Error{Kind: admin.ConfigRefused, Message: fmt.Sprintf("stopped after %d dead letters: %s", out.Count, failure)}
+		return out, &admin.Error{Kind: admin.Conflict, Message: fmt.Sprintf("stopped after %d dead letters: %s", out.Count, failure)}
 	case out.Count == 0 && command.IDs != nil:
 		return out, &admin.Error{Kind: admin.ObjectNotFound, Subject: command.IDs[0], Message: "no such dead letter"}
 	}

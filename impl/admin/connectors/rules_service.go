@@ -19,8 +19,8 @@ import (
 // errors and trials are local to each node, and are merged here.
 //
 // Its errors are of type *admin.Error, except that a statement that does not compile gives a *rulesql.SyntaxError. The
-// kinds are BadParam for an invalid definition, ObjectNotFound for an unknown name, ConfigRefused for a conflict, and
-// NoLeader.
+// kinds are BadParam for an invalid definition, ObjectNotFound for an unknown name, Conflict, and
+// Retryable.
 type Rules struct {
 	cluster    *admin.Cluster
 	connectors *Service
@@ -105,7 +105,7 @@ func (s *Rules) finish(ctx context.Context, what string, err error) error {
 }
 
 func refuse(format string, args ...any) error {
-	return &admin.Error{Kind: admin.ConfigRefused, Message: fmt.Sprintf(format, args...)}
+	return &admin.Error{Kind: admin.Conflict, Message: fmt.Sprintf(format, args...)}
 }
 
 func notFound(what string) error {

@@ -39,7 +39,7 @@ func (s *Service) ConfiguredListeners(ctx context.Context) (api.Listeners, error
 }
 
 // SwitchListener restarts a node's listener if open is true, and otherwise stops it. Errors: UnknownNode, NodeDown,
-// ConfigRefused.
+// Conflict.
 func (s *Service) SwitchListener(ctx context.Context, node, name string, open bool) error {
 	_, err := askSwitchListener.Ask(ctx, s.cluster, node, listenerSwitch{name, open})
 	return err
@@ -56,14 +56,14 @@ func (s *Service) answerListeners(q admin.Queries) {
 			do = own.RestartListener
 		}
 		if err := do(sw.Name); err != nil {
-			return false, &admin.Error{Kind: admin.ConfigRefused, Message: err.Error()}
+			return false, &admin.Error{Kind: admin.Conflict, Message: err.Error()}
 		}
 		return true, nil
 	})
 	askCertificates.Answer(q, func(context.Context, struct{}) ([]api.ServerCertificate, error) { return own.Certificates(), nil })
 	askReloadCertificates.Answer(q, func(context.Context, struct{}) (bool, error) {
 		if err := own.ReloadCertificates(); err != nil {
-			return false, &admin.Error{Kind: admin.ConfigRefused, Message: s.cluster.NodeName() + ": " + err.Error()}
+			return false, &admin.Error{Kind: admin.Conflict, Message: s.cluster.NodeName() + ": " + err.Error()}
 		}
 		return true, nil
 	})
@@ -75,7 +75,7 @@ func (s *Service) Certificates(ctx context.Context) (api.ServerCertificates, err
 	return api.ServerCertificates{Items: items}, err
 }
 
-// ReloadCertificates makes all nodes read their certificate files again. Errors: ConfigRefused.
+// ReloadCertificates makes all nodes read their certificate files again. Errors: Conflict.
 func (s *Service) ReloadCertificates(ctx context.Context) error {
 	_, err := askReloadCertificates.TellAll(ctx, s.cluster, struct{}{})
 	return err

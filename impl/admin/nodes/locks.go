@@ -36,7 +36,7 @@ func (s *Service) Locks() api.Locks {
 	return out
 }
 
-// TakeLock takes a lock for the account named by. Errors: *[LockError], ConfigRefused, NoLeader.
+// TakeLock takes a lock for the account named by. Errors: *[LockError], Conflict, Retryable.
 func (s *Service) TakeLock(ctx context.Context, in api.NewLock, by string) (api.Lock, error) {
 	audit.Target(ctx, "lock "+in.Name)
 	if !validLockName().MatchString(in.Name) {
@@ -53,7 +53,7 @@ func (s *Service) TakeLock(ctx context.Context, in api.NewLock, by string) (api.
 	return lockToAPI(l), admin.FeatureError(err)
 }
 
-// RenewLock extends the lease of a lock. Errors: *[LockError], NoLeader.
+// RenewLock extends the lease of a lock. Errors: *[LockError], Retryable.
 func (s *Service) RenewLock(ctx context.Context, name string, in api.LockRenewal) (api.Lock, error) {
 	if !admin.CatchUp(ctx, s.cluster.Store.Sync) {
 		return api.Lock{}, admin.StoreError(raftstore.ErrNoLeader)
@@ -66,7 +66,7 @@ func (s *Service) RenewLock(ctx context.Context, name string, in api.LockRenewal
 	return lockToAPI(l), s.lockError(name, s.cluster.Store.RenewLock(ctx, l))
 }
 
-// ReleaseLock releases a lock. Errors: *[LockError], NoLeader.
+// ReleaseLock releases a lock. Errors: *[LockError], Retryable.
 func (s *Service) ReleaseLock(ctx context.Context, name, id string) error {
 	audit.Target(ctx, "lock "+name)
 	return s.lockError(name, s.cluster.Store.ReleaseLock(ctx, name, id))

@@ -41,12 +41,12 @@ func (s *Service) drain(ctx context.Context, what string) (bool, error) {
 		err = errors.New("this node's release does not support the action")
 	}
 	if err != nil {
-		return false, &admin.Error{Kind: admin.ConfigRefused, Message: err.Error()}
+		return false, &admin.Error{Kind: admin.Conflict, Message: err.Error()}
 	}
 	return true, nil
 }
 
-// Drain makes a node move its clients to the other nodes. Errors: UnknownNode, NodeDown, ConfigRefused.
+// Drain makes a node move its clients to the other nodes. Errors: UnknownNode, NodeDown, Conflict.
 func (s *Service) Drain(ctx context.Context, node string) error {
 	return s.tell(ctx, node, drainBegin)
 }
@@ -67,7 +67,7 @@ func (s *Service) tell(ctx context.Context, node, what string) error {
 }
 
 // Remove removes a node from the cluster. A running node is asked to leave, and a node that is down is removed by
-// force. Errors: UnknownNode, NodeDown, ConfigRefused.
+// force. Errors: UnknownNode, NodeDown, Conflict.
 func (s *Service) Remove(ctx context.Context, node string) error {
 	_, err := askDrain.Await(ctx, s.cluster, node, drainLeave)
 	if admin.KindOf(err) != admin.NodeDown {
@@ -75,10 +75,10 @@ func (s *Service) Remove(ctx context.Context, node string) error {
 	}
 	switch err := s.members.ForceLeave(ctx, node); {
 	case errors.Is(err, raftstore.ErrNotFound): // it has left, and was still waiting for the other nodes when it fell silent
-		return &admin.Error{Kind: admin.ConfigRefused,
+		return &admin.Error{Kind: admin.Conflict,
 			Message: "the node is no longer a member, but sessions may still count it toward their quorum; before you stop another node, run lacewing ctl cluster safe-to-stop on it"}
 	case err != nil:
-		return &admin.Error{Kind: admin.ConfigRefused, Message: err.Error()}
+		return &admin.Error{Kind: admin.Conflict, Message: err.Error()}
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ var errNothingToUnset = errors.New("there is no runtime value to unset")
 
 // Change is the one way to write settings. It stores the change atomically, and returns when the nodes have applied it. If one of them
 // rejects it, the change is rolled back. The result names the nodes that did not respond, which apply it when they return. Errors:
-// BadParam, UnknownNode, NodeDown, NoLeader, ConfigRefused.
+// BadParam, UnknownNode, NodeDown, Retryable, Conflict.
 func (s *Service) Change(ctx context.Context, c Change) (out api.OverridesChanged, err error) {
 	p, err := s.newPlan(ctx, c)
 	if err != nil {
@@ -56,10 +56,10 @@ func (s *Service) Change(ctx context.Context, c Change) (out api.OverridesChange
 		return out, err
 	}
 	if caller := plugins.Caller(ctx); slices.Contains(p.nodes, s.cluster.Local) && p.closesListeners(caller) {
-		return out, admin.Fail(admin.ConfigRefused, "nothing was changed, because this request arrived on a listener of the plugin "+caller)
+		return out, admin.Fail(admin.Conflict, "nothing was changed, because this request arrived on a listener of the plugin "+caller)
 	}
 	if len(c.Set)+len(c.reset) == 0 && !c.isForm && reflect.DeepEqual(p.before, p.after) {
-		return out, admin.FailBy(admin.ConfigRefused, errNothingToUnset.Error(), errNothingToUnset)
+		return out, admin.FailBy(admin.Conflict, errNothingToUnset.Error(), errNothingToUnset)
 	}
 	if err := s.checkServers(ctx, p); err != nil {
 		return out, err
@@ -112,7 +112,7 @@ func (s *Service) commit(ctx context.Context, p *plan) (out api.OverridesChanged
 func (s *Service) reconfigure(ctx context.Context, nodes []admin.Node) (pending []string, err error) {
 	done, err := admin.Gather(ctx, s.cluster, nodes, admin.ChangeTimeout, func(ctx context.Context, n admin.Node) (string, error) {
 		err := n.Reconfigure(ctx)
-		if admin.KindOf(err) == admin.ConfigRefused {
+		if admin.KindOf(err) == admin.Conflict {
 			err = refuseFor(n.Name(), err)
 		}
 		return n.Name(), err
@@ -127,17 +127,17 @@ func (s *Service) reconfigure(ctx context.Context, nodes []admin.Node) (pending 
 }
 
 func refuseFor(node string, cause error) error {
-	return admin.Fail(admin.ConfigRefused, fmt.Sprintf("nothing was changed, because node %s rejects the result: %v", node, cause))
+	return admin.Fail(admin.Conflict, fmt.Sprintf("nothing was changed, because node %s rejects the result: %v", node, cause))
 }
 
 // rollBack undoes a change, and returns the error for its caller.
 func (s *Service) rollBack(ctx context.Context, p *plan, cause error) error {
 	if err := s.cluster.Store.ChangeSettings(ctx, p.after, p.before); err != nil {
-		return admin.Fail(admin.ConfigRefused, fmt.Sprintf("%v; but the rejected values could not be removed: %v", cause, err))
+		return admin.Fail(admin.Conflict, fmt.Sprintf("%v; but the rejected values could not be removed: %v", cause, err))
 	}
 	_, _ = s.reconfigure(ctx, p.nodes) // the nodes also follow the metadata by themselves
 	admin.OnEach(ctx, p.listenerNodes(), askOpenListeners.With(struct{}{}))
-	return admin.Fail(admin.ConfigRefused, cause.Error())
+	return admin.Fail(admin.Conflict, cause.Error())
 }
 
 // checkOlderNodes returns an error if a node runs an older release, and has ignored a stored value because it does not know the key or

@@ -117,7 +117,7 @@ func (p *plan) respondingNodes() []admin.Node {
 }
 
 func (p *plan) refuseSilent() error {
-	return admin.Fail(admin.ConfigRefused, "nothing was changed, because there was no response from "+strings.Join(p.silent, ", "))
+	return admin.Fail(admin.Conflict, "nothing was changed, because there was no response from "+strings.Join(p.silent, ", "))
 }
 
 // scopeOf returns the scope in which a key is stored. The plugins of a standalone node belong to the cluster that may grow from it,
@@ -151,7 +151,7 @@ func (p *plan) build() error {
 	for _, k := range p.cfg.Table().Keys() {
 		unsetsSecret := k.Plugin == p.unsetPlugin || slices.ContainsFunc(p.Unset, func(name string) bool { return name == k.Name || slices.Contains(k.Unless, name) })
 		if k.Sole && k.Public != nil && unsetsSecret && len(p.silent) > 0 { // only a running node can refuse that
-			return admin.Fail(admin.ConfigRefused, fmt.Sprintf("%v, which might start with the publicly known default of %s", p.refuseSilent(), k.Name))
+			return admin.Fail(admin.Conflict, fmt.Sprintf("%v, which might start with the publicly known default of %s", p.refuseSilent(), k.Name))
 		}
 		if !k.IsSample() || !p.plugins[k.Plugin] || p.named[k.Name] {
 			continue

@@ -97,7 +97,7 @@ func (s *Service) SetPluginLoaded(ctx context.Context, name string, in api.Plugi
 		return out, admin.NotFound("plugin %s is not built into this node", name)
 	}
 	if !admin.CatchUp(ctx, s.cluster.Store.Sync) {
-		return out, admin.Fail(admin.NoLeader, "the cluster has no leader, so plugins cannot be loaded or unloaded")
+		return out, admin.Fail(admin.Retryable, "the cluster has no leader, so plugins cannot be loaded or unloaded")
 	}
 	if err := s.checkLoad(ctx, s.cluster.Nodes(), name, in); err != nil {
 		return out, err

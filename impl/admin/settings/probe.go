@@ -42,7 +42,7 @@ const (
 )
 
 // TestPlugin tries the settings that a change would give a plugin, and stores nothing. Errors: UnknownPlugin, UnknownNode, BadParam,
-// ConfigRefused, NoLeader.
+// Conflict, Retryable.
 func (s *Service) TestPlugin(ctx context.Context, plugin string, in api.PluginSettingsChange) (out api.PluginTestResult, err error) {
 	plugin = plugins.BareName(plugin)
 	audit.Target(ctx, onNodeName("plugin "+plugin, in.Node))
@@ -98,7 +98,7 @@ func (s *Service) checkServers(ctx context.Context, p *plan) error {
 		if err != nil {
 			return err
 		}
-		if err := refuseRejected(checks, admin.ConfigRefused, plugin); err != nil {
+		if err := refuseRejected(checks, admin.Conflict, plugin); err != nil {
 			return err
 		}
 	}

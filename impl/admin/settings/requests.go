@@ -40,7 +40,7 @@ func (s *Service) SaveForm(ctx context.Context, values map[string]string) error 
 }
 
 // SetConfig sets a row of the hot configuration of API version v on one node, or on all nodes if node is "". Errors: UnknownNode,
-// NodeDown, ConfigRefused.
+// NodeDown, Conflict.
 func (s *Service) SetConfig(ctx context.Context, v admin.Version, node, app, key, value string) error {
 	s.auditValues(ctx, node, map[string]string{key: value}, nil)
 	if _, err := s.cluster.Node(node); err != nil {
@@ -53,7 +53,7 @@ func (s *Service) SetConfig(ctx context.Context, v admin.Version, node, app, key
 	}
 	_, stored, err := cfg.Update(app, key, value)
 	if err != nil {
-		return admin.FailBy(admin.ConfigRefused, err.Error(), err)
+		return admin.FailBy(admin.Conflict, err.Error(), err)
 	}
 	if err := s.requireActive(ctx, node, app); err != nil {
 		return err
@@ -83,7 +83,7 @@ func (s *Service) requireActive(ctx context.Context, node, app string) error {
 			return err
 		}
 	}
-	return admin.FailOn(admin.ConfigRefused, app, "the plugin is not active")
+	return admin.FailOn(admin.Conflict, app, "the plugin is not active")
 }
 
 // ChangePluginSettings sets keys of a plugin, and returns others to their defaults. Errors: UnknownPlugin, and those of [Service.Change].
@@ -134,7 +134,7 @@ func (s *Service) SetPluginConfig(ctx context.Context, node, plugin string, form
 		c.Node = cmp.Or(node, s.cluster.NodeName())
 		_, err = s.Change(ctx, c)
 	}
-	if kind := admin.KindOf(err); kind != admin.BadParam && kind != admin.ConfigRefused {
+	if kind := admin.KindOf(err); kind != admin.BadParam && kind != admin.Conflict {
 		return err
 	}
 	refusal := admin.FailBy(admin.PluginRefused, err.Error(), err)

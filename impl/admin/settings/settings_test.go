@@ -37,7 +37,7 @@ func TestConfigOfNodes(t *testing.T) {
 	b.Node = refuses{b.Node}
 	before := fmt.Sprint(stored(c, b.ID()), stored(c, raftstore.Cluster))
 	for _, node := range []string{"b@x", ""} {
-		if err := s.SetConfig(t.Context(), admin.V3, node, app, key, "9"); admin.KindOf(err) != admin.ConfigRefused {
+		if err := s.SetConfig(t.Context(), admin.V3, node, app, key, "9"); admin.KindOf(err) != admin.Conflict {
 			t.Errorf("a node that refuses, asked as %q: %v", node, err)
 		}
 	}
@@ -70,7 +70,7 @@ func (n slowToList) Plugins(context.Context) ([]admin.Plugin, error) {
 type refuses struct{ admin.Node }
 
 func (refuses) Reconfigure(context.Context) error {
-	return admin.Fail(admin.ConfigRefused, "the port is taken")
+	return admin.Fail(admin.Conflict, "the port is taken")
 }
 
 // newService starts the service on every node, and returns the local one.

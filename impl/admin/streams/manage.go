@@ -287,7 +287,7 @@ func (s *Service) DeleteStream(ctx context.Context, name string, keepMessages bo
 		old, isStored := view.Stream(name)
 		_, err := s.otherFileStreams(ctx, name)
 		switch {
-		case err != nil && (!isStored || admin.KindOf(err) != admin.ConfigRefused):
+		case err != nil && (!isStored || admin.KindOf(err) != admin.Conflict):
 			return err
 		case err != nil:
 			keepMessages = true

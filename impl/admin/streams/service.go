@@ -19,7 +19,7 @@ import (
 // Service manages the streams of a cluster. It is safe for concurrent use.
 //
 // Its errors are of type *admin.Error. The kinds are BadParam for invalid input, ObjectNotFound for an unknown name,
-// ConfigRefused for a conflict, Quota for too many queries, NodeDown and NoLeader.
+// Conflict, Quota for too many queries, NodeDown and Retryable.
 type Service struct {
 	cluster *admin.Cluster
 	engine  engine.Streams
@@ -102,7 +102,7 @@ func invalid(format string, args ...any) error {
 }
 
 func refuse(format string, args ...any) error {
-	return admin.Fail(admin.ConfigRefused, fmt.Sprintf(format, args...))
+	return admin.Fail(admin.Conflict, fmt.Sprintf(format, args...))
 }
 
 func unavailable(format string, args ...any) error {

@@ -97,7 +97,7 @@ func Text(err error) string {
 		return "internal error; the node's log has the cause"
 	case kind == admin.LoginLimited:
 		return "too many failed logins from this address; try again later"
-	case kind == admin.NoLeader && e.Code != admin.Unavailable:
+	case kind == admin.Retryable && e.Code != admin.Unavailable:
 		return "the cluster has no leader, because it has no quorum or is electing one; a change may or may not have been stored, so repeat the request when most nodes are up"
 	case kind == admin.BadPage:
 		return "the page number or the page size is invalid"

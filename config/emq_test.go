@@ -45,8 +45,8 @@ func TestSaved(t *testing.T) {
 	for name, saved := range map[string]string{
 		"LF": text, "CR LF": strings.ReplaceAll(text, "\n", "\r\n"), "CR": strings.ReplaceAll(text, "\n", "\r"), "no line end": strings.TrimSpace(text),
 		"mark": "\ufeff" + text, "UTF-16LE": wide("\ufeff"+text, false), "UTF-16BE": wide("\ufeff"+text, true),
-		"UTF-16LE without mark": wide(text, false), "UTF-16BE without mark": wide(text, true), "Latin-1 in a comment": strings.Replace(text, "öß", "\xf6\xdf", 1),
-		"quotes": strings.NewReplacer("false", `"false"`, "2MB", "'2MB'").Replace(text),
+		"Latin-1 in a comment": strings.Replace(text, "öß", "\xf6\xdf", 1),
+		"quotes":               strings.NewReplacer("false", `"false"`, "2MB", "'2MB'").Replace(text),
 	} {
 		c := load(t, config.LoadOptions{File: file(t, saved)})
 		if c.String("node.name") != "plant@127.0.0.1" || c.Bool("mqtt.allow_anonymous") || c.Bytes("mqtt.max_packet_size") != 2<<20 {
@@ -56,6 +56,8 @@ func TestSaved(t *testing.T) {
 	for saved, want := range map[string]string{
 		`node.name = "plant@127.0.0.1"`:      "is enclosed in quotes",
 		"node.name = a@h\nx\x00\x00y = 1":    "contains zero bytes",
+		wide(text, false):                    "save it as UTF-8",
+		wide(text, true):                     "save it as UTF-8",
 		strings.Repeat("# comment\n", 500e3): "is larger than",
 	} {
 		if _, err := config.Load(coreTable(t), config.LoadOptions{File: file(t, saved)}); err == nil || !strings.Contains(err.Error(), want) {

@@ -148,9 +148,7 @@ func prepareNode(op *operation, w http.ResponseWriter, r *http.Request) error {
 		r.Body = http.MaxBytesReader(w, r.Body, op.maxBody)
 	}
 	if op.body != nil && r.ContentLength != 0 {
-		if err := skipBOM(r); err != nil {
-			return err
-		}
+		r.Body = io.NopCloser(textfile.SkipBOM(r.Body)) // the server closes the original
 	}
 	// A request is canceled when its read deadline passes, so the shorter deadline for bodies would interrupt a profile or a trace.
 	deadlines := http.NewResponseController(w)
@@ -161,16 +159,6 @@ func prepareNode(op *operation, w http.ResponseWriter, r *http.Request) error {
 	if err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return &rejection{http.StatusBadRequest, "the connection is closed"}
 	}
-	return nil
-}
-
-// skipBOM removes the byte order mark from a JSON body without reading the rest.
-func skipBOM(r *http.Request) error {
-	text, err := textfile.SkipBOM(r.Body)
-	if err != nil {
-		return &rejection{http.StatusBadRequest, "invalid request body: " + err.Error()}
-	}
-	r.Body = io.NopCloser(text) // the server closes the original
 	return nil
 }
 

@@ -76,7 +76,6 @@ func TestUntidyPEMLoadsLikeCleanPEM(t *testing.T) {
 		"byte order mark":       func(s string) string { return "\ufeff" + s },
 		"a mark in each file":   replace("-----BEGIN", "\ufeff-----BEGIN"),
 		"UTF-16 little-endian":  func(s string) string { return encodeUTF16(binary.LittleEndian, "\ufeff"+s) },
-		"UTF-16 without a mark": func(s string) string { return encodeUTF16(binary.BigEndian, s) },
 		"CR LF":                 replace("\n", "\r\n"),
 		"CR":                    replace("\n", "\r"),
 		"indented":              replace("\n", "\n \t"),

@@ -64,7 +64,7 @@ type File struct {
 	warnedOfDigest bool
 }
 
-// Parse reads a CSV or JSON file in UTF-8 or UTF-16.
+// Parse reads a CSV or JSON file in UTF-8, or in UTF-16 with a byte order mark.
 func Parse(data []byte, kind Kind, o Options) *File {
 	f := &File{kind: kind, options: o, lines: map[string]int{}}
 	switch {
@@ -80,6 +80,10 @@ func Parse(data []byte, kind Kind, o Options) *File {
 	}
 	text := strings.TrimRight(strings.TrimLeft(textfile.Decode(data), "\ufeff"), "\x1a")
 	text = strings.ReplaceAll(text, "\n\ufeff", "\n") // of a file that was appended
+	if heading, _, _ := strings.Cut(text, "\n"); strings.Contains(heading, "\x00") {
+		f.Fail(1, "the file contains zero bytes, as UTF-16 without a byte order mark does; save it as UTF-8")
+		return f
+	}
 	read := (*File).readCSV
 	if isJSON(text, kind) {
 		read = (*File).readJSON

@@ -143,7 +143,7 @@ type body struct {
 }
 
 func parseBody(raw []byte) body {
-	// Zero bytes are the terminators of C strings, or what remains of UTF-32.
+	// Zero bytes are the terminators of C strings, or what remains of UTF-32, and of UTF-16 without a byte order mark.
 	b := body{text: trimBlanks(strings.ReplaceAll(textfile.Decode(raw), "\x00", ""))}
 	if !strings.HasPrefix(b.text, "{") || !json.Valid([]byte(b.text)) {
 		return b

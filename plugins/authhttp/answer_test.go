@@ -129,6 +129,7 @@ func TestResponsesMeanTheSameForAllRequests(t *testing.T) {
 	for _, body := range []string{
 		"deny", "false", " Deny\r\n", "FALSE", `"deny"`, "\ufeffdeny", "\ufeff\ufeff\u00a0deny\x00", utf16LE("deny\r\n"), "\xff\xfe\x00\x00d\x00\x00\x00e\x00\x00\x00n\x00\x00\x00y\x00\x00\x00",
 		`{"result":"deny"}`, `{"result":false}`, `{"result":"false"}`, "\ufeff\n{\"RESULT\": \" DENY \"}", `{"\u0072esult":"d\u0065ny"}`, utf16LE(`{"result":"deny"}`),
+		utf16LE("deny")[2:], "\x00d\x00e\x00n\x00y", utf16LE("deny") + "\n", utf16LE(`{"why":"Ģ拒绝","result":"deny"}`)[2:],
 		`{"result":"deny","result":"allow"}`, `{"result":"allow","Result":"deny"}`, `{"result":"deny"`, `{'result': False}`, "result=deny&is_superuser=false",
 		`Warning: deprecated {"result":"deny"}`, `{"pad":"` + strings.Repeat("x", 70<<10) + `","result":"deny"}`,
 	} {

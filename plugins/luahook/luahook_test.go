@@ -196,6 +196,7 @@ func TestBrokenFiles(t *testing.T) {
 		{"x =\u00a01", "a.lua:1: non-ASCII"},
 		{"\x1bLuaR", "is compiled"},
 		{"\xff\xfe\x00\x00x\x00\x00\x00", "save it as UTF-8"},
+		{"x\x00=\x001\x00", "save it as UTF-8"},
 		{strings.Repeat(" ", maxSource+1), "larger than 1 MB"},
 		{"require '../out'", "invalid module name"},
 		{"require 'cjson'", "a.lua:1: module 'cjson': cannot find cjson.lua"},
@@ -222,7 +223,7 @@ func TestFilesAsEditorsSaveThem(t *testing.T) {
 	for _, mark := range []string{"", "\ufeff"} {
 		for _, end := range []string{"\n", "\r\n", "\r"} {
 			text := mark + strings.ReplaceAll(source, "\n", end)
-			for _, saved := range []string{text, wide(binary.LittleEndian, text), wide(binary.BigEndian, text)} {
+			for _, saved := range []string{text, wide(binary.LittleEndian, "\ufeff"+text), wide(binary.BigEndian, "\ufeff"+text)} {
 				r.save("a.lua", saved)
 				r.must(r.Load("a"))
 				r.wantPayload("°\nC")

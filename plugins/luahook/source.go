@@ -1,13 +1,12 @@
 package luahook
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
-	"unicode/utf16"
 
+	"github.com/lacewing-mqtt/lacewing/internal/textfile"
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook/internal/sandbox"
 )
 
@@ -38,25 +37,12 @@ func compile(name, path string) (*sandbox.Chunk, error) {
 // decode converts UTF-16 to UTF-8 and removes a byte order mark. Any other encoding is left unchanged, because Lua
 // strings are bytes.
 func decode(raw []byte) (string, error) {
-	text := string(raw)
-	var order binary.ByteOrder
+	text := textfile.Decode(raw)
 	switch {
-	case len(raw) < 2:
-	case text[:2] == "\xff\xfe" || raw[1] == 0:
-		order = binary.LittleEndian
-	case text[:2] == "\xfe\xff" || raw[0] == 0:
-		order = binary.BigEndian
 	case strings.HasPrefix(text, "\x1bL"):
 		return "", errors.New("is compiled Lua bytecode: use the source file instead")
-	}
-	if order != nil {
-		units := make([]uint16, len(raw)/2)
-		for i := range units {
-			units[i] = order.Uint16(raw[2*i:])
-		}
-		if text = string(utf16.Decode(units)); len(raw)%2 != 0 || strings.Contains(text, "\x00") {
-			return "", errors.New("is neither UTF-8 nor UTF-16: save it as UTF-8")
-		}
+	case strings.Contains(text[:min(len(text), 2)], "\x00"): // a string may contain zero bytes
+		return "", errors.New("is neither UTF-8 nor UTF-16 with a byte order mark: save it as UTF-8")
 	}
 	if text = strings.TrimLeft(text, "\ufeff"); strings.HasPrefix(text, "#") {
 		text = "--" + text // comment out a shebang line

@@ -4,13 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/lacewing-mqtt/lacewing/internal/filelock"
 	"github.com/lacewing-mqtt/lacewing/internal/fileowner"
 )
 
@@ -73,19 +70,15 @@ func HasSharedSecret(dir string, secret []byte) bool {
 // lockOffline locks the data directory of a stopped node.
 func lockOffline(dir string) (io.Closer, error) {
 	path := filepath.Join(dir, "lock")
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		if f, err = os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600); err == nil {
-			err = fileowner.Inherit(path)
-		}
-	}
-	lock := filelock.File{File: f}
-	if err == nil {
-		err = lockFile(lock)
-	}
+	isNew := isMissing(path)
+	lock, err := lockFile(path)
 	if err != nil {
-		lock.Close() // nothing was written, and the file may be nil
 		return nil, err
+	}
+	if isNew {
+		if err := fileowner.Inherit(path); err != nil {
+			return nil, errors.Join(err, lock.Close())
+		}
 	}
 	return lock, nil
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gofrs/flock"
 	"github.com/google/uuid"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
@@ -79,7 +80,7 @@ func encodeFormat(format int) []byte { return []byte(strconv.Itoa(format) + "\n"
 // dataDir is a data directory that this process has locked.
 type dataDir struct {
 	path   string
-	lock   filelock.File
+	lock   *flock.Flock
 	nodeID string
 	format int // guarded by Store.restartMu
 	seal   atomic.Pointer[sealer]
@@ -90,26 +91,14 @@ func openDataDir(path string) (*dataDir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
-	lock, err := os.OpenFile(filepath.Join(path, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	lock, err := lockFile(filepath.Join(path, "lock"))
 	if err != nil {
-		return nil, fmt.Errorf("cannot write to the data directory: %w", err)
+		return nil, err
 	}
-	d := &dataDir{path: path, lock: filelock.File{File: lock}}
-	if err := d.takeLock(); err != nil {
-		return nil, errors.Join(err, d.release())
-	}
-	return d, nil
-}
-
-func (d *dataDir) takeLock() error {
-	if err := lockFile(d.lock); err != nil {
-		return err
-	}
-	// The file tells an operator who holds the lock.
-	if _, err := d.lock.WriteAt([]byte(fmt.Sprintf("%-20d\n", os.Getpid())), 0); err != nil {
-		return fmt.Errorf("cannot write to the data directory: %w", err)
-	}
-	return nil
+	// The file tells an operator and ctl who holds the lock. Where locks are mandatory, as on Windows and SMB, the write
+	// fails, and nobody else could read the file either.
+	_ = os.WriteFile(lock.Path(), fmt.Appendf(nil, "%d\n", os.Getpid()), 0o600)
+	return &dataDir{path: path, lock: lock}, nil
 }
 
 // loadIdentity sets the format and the node's ID. It creates their files in a new directory, and recreates them if they are damaged.
@@ -192,26 +181,33 @@ func (d *dataDir) raiseFormat(format int) error {
 }
 
 // lockFile locks the data directory. If another process has the lock, the error names it.
-func lockFile(lock filelock.File) error {
-	switch err := lock.TryLock(); {
-	case err == nil:
-		return nil
-	case !errors.Is(err, filelock.ErrHeld):
-		return fmt.Errorf("cannot lock %s: %w; use a file system that supports locks", lock.Name(), err)
+func lockFile(path string) (*flock.Flock, error) {
+	lock, err := filelock.TryLock(path)
+	if err != nil {
+		return nil, explainLockFailure(path, err)
 	}
-	pid := make([]byte, 20)
-	n, _ := lock.ReadAt(pid, 0) // the process ID is optional
-	if who := strings.TrimSpace(string(pid[:n])); who != "" {
-		return fmt.Errorf("%w: %s (locked by process %s)", ErrInUse, filepath.Dir(lock.Name()), who)
+	return lock, nil
+}
+
+func explainLockFailure(path string, err error) error {
+	if _, cannotOpen := errors.AsType[*os.PathError](err); cannotOpen {
+		return fmt.Errorf("cannot write to the data directory: %w", err)
 	}
-	return fmt.Errorf("%w: %s (locked by another process)", ErrInUse, filepath.Dir(lock.Name()))
+	if !errors.Is(err, filelock.ErrHeld) {
+		return fmt.Errorf("cannot lock %s: %w; use a file system that supports locks", path, err)
+	}
+	pid, _ := os.ReadFile(path) // the process ID is optional
+	if who := strings.TrimSpace(string(pid)); who != "" {
+		return fmt.Errorf("%w: %s (locked by process %s)", ErrInUse, filepath.Dir(path), who)
+	}
+	return fmt.Errorf("%w: %s (locked by another process)", ErrInUse, filepath.Dir(path))
 }
 
 // isStillLocked reports whether the path still leads to the directory that this process has locked.
 func (d *dataDir) isStillLocked() bool {
 	held, heldErr := d.lock.Stat()
-	current, err := os.Stat(d.lock.Name())
-	return heldErr == nil && err == nil && os.SameFile(held, current)
+	current, err := os.Stat(d.lock.Path())
+	return d.lock.Locked() && heldErr == nil && err == nil && os.SameFile(held, current)
 }
 
 func (d *dataDir) release() error { return d.lock.Close() }

@@ -2,9 +2,12 @@ package store
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"syscall"
+
+	"github.com/lacewing-mqtt/lacewing/internal/filelock"
 )
 
 // FS is the file system interface of a store. The default is [SystemFS]; tests substitute their own.
@@ -69,7 +72,6 @@ func (systemFS) ReadFile(path string) ([]byte, error) { return os.ReadFile(path)
 func (systemFS) Rename(from, to string) error         { return os.Rename(from, to) }
 func (systemFS) Remove(path string) error             { return os.Remove(path) }
 func (systemFS) SyncDir(dir string) error             { return syncDir(dir) }
-func (systemFS) Lock(path string) (io.Closer, error)  { return lockPath(path) }
 
 func (systemFS) List(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
@@ -124,4 +126,15 @@ func lengthen(f *os.File, size int64) error {
 		return err
 	}
 	return f.Truncate(size)
+}
+
+func (systemFS) Lock(path string) (io.Closer, error) {
+	lock, err := filelock.TryLock(path)
+	if errors.Is(err, filelock.ErrHeld) {
+		err = ErrInUse
+	}
+	if err != nil {
+		return nil, fmt.Errorf("lock %s: %w", path, err)
+	}
+	return lock, nil
 }

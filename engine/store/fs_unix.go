@@ -4,12 +4,8 @@ package store
 
 import (
 	"errors"
-	"fmt"
-	"io"
 	"os"
 	"syscall"
-
-	"github.com/lacewing-mqtt/lacewing/internal/filelock"
 )
 
 func syncDir(path string) error {
@@ -31,22 +27,6 @@ func (systemFS) watch(path string) (*watched, error) {
 		return nil, errors.Join(err, f.Close())
 	}
 	return &watched{f, info}, nil
-}
-
-func lockPath(path string) (io.Closer, error) {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	lock := filelock.File{File: f}
-	if err := lock.TryLock(); err != nil {
-		lock.Close() // nothing was written, so the error does not matter
-		if errors.Is(err, filelock.ErrHeld) {
-			err = ErrInUse
-		}
-		return nil, fmt.Errorf("lock %s: %w", path, err)
-	}
-	return lock, nil
 }
 
 // control makes a system call on f, and repeats it after an interruption.

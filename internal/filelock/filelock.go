@@ -4,18 +4,22 @@ package filelock
 import (
 	"errors"
 	"os"
+
+	"github.com/gofrs/flock"
 )
 
 // ErrHeld means that another process, or another open file of this one, has the lock.
 var ErrHeld = errors.New("the file is locked")
 
-// A File is an open file that can be locked.
-type File struct{ *os.File }
-
-// Close releases the lock, if the file has it, and closes the file.
-//
-// Closing alone would not do. A child process shares all open files between its fork and its exec, so it would keep the lock for that moment.
-func (f File) Close() error {
-	_ = f.unlock() // it fails for a file that was never locked, and otherwise the close releases the lock a moment later
-	return f.File.Close()
+// TryLock locks the file at path without waiting, and creates it if necessary. It returns [ErrHeld] if the lock is taken,
+// and an [*os.PathError] if the file cannot be opened for writing.
+func TryLock(path string) (*flock.Flock, error) {
+	lock := flock.New(path, flock.SetFlag(os.O_CREATE|os.O_RDWR))
+	switch locked, err := lock.TryLock(); {
+	case err != nil:
+		return nil, err
+	case !locked:
+		return nil, ErrHeld
+	}
+	return lock, nil
 }

@@ -1,11 +1,10 @@
 package admin
 
 import (
-	"os"
 	"runtime"
 	"runtime/metrics"
-	"strconv"
-	"strings"
+
+	"github.com/prometheus/procfs"
 )
 
 // processStats is a snapshot of the resource usage of the process and its machine.
@@ -37,13 +36,10 @@ func readProcessStats() processStats {
 
 // readLoad returns the load averages, or zeros on systems without /proc/loadavg.
 func readLoad() (load [3]float64) {
-	text, err := os.ReadFile("/proc/loadavg")
-	if err != nil {
-		return load
-	}
-	fields := strings.Fields(string(text))
-	for i := range min(len(fields), len(load)) {
-		load[i], _ = strconv.ParseFloat(fields[i], 64) // the kernel always writes valid numbers
+	if fs, err := procfs.NewDefaultFS(); err == nil {
+		if l, err := fs.LoadAvg(); err == nil {
+			load = [3]float64{l.Load1, l.Load5, l.Load15}
+		}
 	}
 	return load
 }

@@ -4,10 +4,8 @@ package host
 
 import (
 	"os"
-	"path"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -46,39 +44,6 @@ func addressSpace(bits int, limit uint64) uint64 {
 		return lowest(limit, 2<<30)
 	}
 	return limit
-}
-
-// cgroupRoots returns the directories that may hold limits for this process.
-func cgroupRoots(controller string) []string {
-	text, _ := os.ReadFile("/proc/self/cgroup") // missing on systems without cgroups
-	return parseCgroups(string(text), "/sys/fs/cgroup", controller)
-}
-
-// parseCgroups returns the directories of the cgroups in text, for version 2 and for one controller of version 1. Each is
-// followed by its parents, whose limits apply too. The last parent is a container's own cgroup if the others are hidden.
-func parseCgroups(text, mount, controller string) (roots []string) {
-	for line := range strings.Lines(text) {
-		part := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(part) != 3 {
-			continue
-		}
-		base := mount
-		if slices.Contains(strings.Split(part[1], ","), controller) {
-			base = filepath.Join(mount, controller)
-		} else if part[1] != "" {
-			continue
-		}
-		for dir := path.Clean("/" + part[2]); ; dir = path.Dir(dir) {
-			roots = append(roots, filepath.Join(base, dir))
-			if dir == "/" {
-				break
-			}
-		}
-	}
-	if !slices.Contains(roots, mount) {
-		roots = append(roots, mount)
-	}
-	return roots
 }
 
 func firstLine(name string) string {

@@ -1,12 +1,13 @@
 package host
 
 import (
-	"os"
-	"strconv"
-	"strings"
+	"path"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/prometheus/procfs"
 )
 
 // raiseDescriptors raises the soft limit on open files to the hard limit and returns the resulting limit.
@@ -42,71 +43,91 @@ func usableUnder(resource int, unusable func() uint64) uint64 {
 // The mappings that the program and the Go runtime have made without using them for data. RLIMIT_AS counts all mappings,
 // and RLIMIT_DATA only the private, writable ones.
 var (
-	unusableAddresses = sync.OnceValue(func() uint64 { return unusedMappings("VmSize") })
-	unusableData      = sync.OnceValue(func() uint64 { return unusedMappings("VmData") })
+	unusableAddresses = sync.OnceValue(func() uint64 { return unusedMappings(readStatus().VmSize) })
+	unusableData      = sync.OnceValue(func() uint64 { return unusedMappings(readStatus().VmData) })
 )
 
-func unusedMappings(field string) uint64 {
+func unusedMappings(mapped uint64) uint64 {
 	_, allocated := readMemory()
-	return max(readSize("/proc/self/status", field), allocated) - allocated
+	return max(mapped, allocated) - allocated
 }
 
-// meminfo returns a field of /proc/meminfo in bytes, or 0 if it is missing.
-func meminfo(field string) uint64 { return readSize("/proc/meminfo", field) }
+// readProc returns what read finds in /proc, or the zero value if that is not mounted or not readable.
+func readProc[T any](read func(procfs.FS) (T, error)) (value T) {
+	if fs, err := procfs.NewDefaultFS(); err == nil {
+		value, _ = read(fs) // zero means unknown
+	}
+	return value
+}
 
-// readSize is like meminfo for any file with that format.
-func readSize(file, field string) uint64 {
-	text, _ := os.ReadFile(file) // an unreadable file yields 0
-	for line := range strings.Lines(string(text)) {
-		if rest, ok := strings.CutPrefix(line, field+":"); ok {
-			n, _ := strconv.ParseUint(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(rest), "kB")), 10, 64)
-			return n << 10
-		}
+// readSelf is readProc for the files of this process.
+func readSelf[T any](read func(procfs.Proc) (T, error)) (value T) {
+	if self, err := procfs.Self(); err == nil {
+		value, _ = read(self) // zero means unknown
+	}
+	return value
+}
+
+func readStatus() procfs.ProcStatus { return readSelf(procfs.Proc.NewStatus) }
+
+func machineMemory() uint64 {
+	if total := readProc(procfs.FS.Meminfo).MemTotalBytes; total != nil {
+		return *total
 	}
 	return 0
 }
 
-func machineMemory() uint64 { return meminfo("MemTotal") }
-
 // availableMemory returns the memory that other programs leave to this process, or 0 if that is unknown.
 func availableMemory() uint64 {
-	if available := meminfo("MemAvailable"); available > 0 {
-		return available + readSize("/proc/self/status", "RssAnon")
+	if available := readProc(procfs.FS.Meminfo).MemAvailableBytes; available != nil && *available > 0 {
+		return *available + readStatus().RssAnon
 	}
 	return 0
 }
 
 func machineMemoryUsed() uint64 {
-	if available := meminfo("MemAvailable"); available > 0 {
-		return meminfo("MemTotal") - available
+	if m := readProc(procfs.FS.Meminfo); m.MemTotalBytes != nil && m.MemAvailableBytes != nil && *m.MemAvailableBytes > 0 {
+		return *m.MemTotalBytes - *m.MemAvailableBytes
 	}
 	return 0
 }
 
 // ProcessMemory returns the resident size of this process in bytes, or 0 if it is unknown.
-func ProcessMemory() uint64 {
-	f := strings.Fields(firstLine("/proc/self/statm"))
-	if len(f) < 2 {
-		return 0
-	}
-	pages, _ := strconv.ParseUint(f[1], 10, 64)
-	return pages * uint64(os.Getpagesize())
+func ProcessMemory() uint64 { return readSelf(procfs.Proc.Statm).ResidentBytes() }
+
+// cpuTimes returns the busy time and the total time of all CPUs since boot, in seconds.
+func cpuTimes() (busy, total float64) {
+	t := readProc(procfs.FS.Stat).CPUTotal
+	busy = t.User + t.Nice + t.System + t.IRQ + t.SoftIRQ + t.Steal
+	return busy, busy + t.Idle + t.Iowait
 }
 
-// cpuTimes returns the busy time and the total time of all CPUs since boot, in ticks.
-func cpuTimes() (busy, total uint64) {
-	f := strings.Fields(firstLine("/proc/stat"))
-	if len(f) < 6 || f[0] != "cpu" {
-		return 0, 0
-	}
-	for i, text := range f[1:min(len(f), 9)] {
-		n, _ := strconv.ParseUint(text, 10, 64)
-		total += n
-		if i != 3 && i != 4 { // idle and iowait
-			busy += n
+// cgroupRoots returns the directories that may hold limits for this process.
+func cgroupRoots(controller string) []string {
+	return listCgroupDirs(readSelf(procfs.Proc.Cgroups), "/sys/fs/cgroup", controller)
+}
+
+// listCgroupDirs returns the directories of the cgroups, for version 2 and for one controller of version 1. Each is
+// followed by its parents, whose limits apply too. The last parent is a container's own cgroup if the others are hidden.
+func listCgroupDirs(groups []procfs.Cgroup, mount, controller string) (roots []string) {
+	for _, group := range groups {
+		base := mount
+		if slices.Contains(group.Controllers, controller) {
+			base = path.Join(mount, controller)
+		} else if len(group.Controllers) > 0 {
+			continue
+		}
+		for dir := path.Clean("/" + group.Path); ; dir = path.Dir(dir) {
+			roots = append(roots, path.Join(base, dir))
+			if dir == "/" {
+				break
+			}
 		}
 	}
-	return busy, total
+	if !slices.Contains(roots, mount) {
+		roots = append(roots, mount)
+	}
+	return roots
 }
 
 // ProcessCPUTime returns the CPU time that this process has used.
@@ -119,7 +140,4 @@ func ProcessCPUTime() time.Duration {
 }
 
 // CountDescriptors returns the number of open file descriptors, or 0 if that is unknown.
-func CountDescriptors() int {
-	open, _ := os.ReadDir("/proc/self/fd") // /proc may not be mounted
-	return max(len(open)-1, 0)             // the list includes the directory itself
-}
+func CountDescriptors() int { return readSelf(procfs.Proc.FileDescriptorsLen) }

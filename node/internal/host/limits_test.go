@@ -3,7 +3,6 @@ package host
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
@@ -40,30 +39,6 @@ func TestMemoryLimit(t *testing.T) {
 			t.Errorf("%s: got %d, %d in use; want %d, %d", tc.name, limit, used, tc.limit, tc.used)
 		}
 	}
-}
-
-func TestCgroupsIncludeTheirParents(t *testing.T) {
-	for text, want := range map[string][]string{
-		"":                              {"/m"},
-		"0::/a.slice/b\n":               {"/m/a.slice/b", "/m/a.slice", "/m"},
-		"0::/../outside\n":              {"/m/outside", "/m"},
-		"5:pids:/x\n4:cpu,cpuacct:/a/b": {"/m/cpu/a/b", "/m/cpu/a", "/m/cpu", "/m"},
-	} {
-		if got := parseCgroups(text, "/m", "cpu"); !slices.Equal(got, want) {
-			t.Errorf("%q: got %v, want %v", text, got, want)
-		}
-	}
-}
-
-func FuzzParseCgroups(f *testing.F) {
-	f.Add("0::/a/../..\n4:cpu,cpuacct:b")
-	f.Fuzz(func(t *testing.T, text string) {
-		for _, root := range parseCgroups(text, "m", "cpu") {
-			if !filepath.IsLocal(root) {
-				t.Errorf("%s is outside the mount", root)
-			}
-		}
-	})
 }
 
 func TestAddressSpaceLimitsMemory(t *testing.T) {

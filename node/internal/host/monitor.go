@@ -176,7 +176,7 @@ func MachineGauges(connections, maxConnections func() int) Gauges {
 func CPUGauge() Gauge {
 	var lastUsed time.Duration
 	var lastAt time.Time
-	var lastBusy, lastTotal uint64
+	var lastBusy, lastTotal float64
 	return func() (share float64, ok bool) {
 		now, used := time.Now(), ProcessCPUTime()
 		busy, total := cpuTimes()
@@ -186,7 +186,7 @@ func CPUGauge() Gauge {
 				share = min((used-lastUsed).Seconds()/(now.Sub(lastAt).Seconds()*quota), 1)
 			}
 		} else if ok = lastTotal > 0 && total > lastTotal; ok {
-			share = float64(busy-lastBusy) / float64(total-lastTotal)
+			share = (busy - lastBusy) / (total - lastTotal)
 		}
 		lastUsed, lastAt, lastBusy, lastTotal = used, now, busy, total
 		return share, ok

@@ -1,10 +1,11 @@
 package impl
 
 import (
-	"container/list"
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
 // Limits on failed logins. A source may fail failBurst times in a burst, then once per failEvery. At most failSources
@@ -17,23 +18,22 @@ const (
 
 // loginThrottle limits failed logins with one token bucket per source address.
 type loginThrottle struct {
-	burst   float64
-	every   time.Duration
-	sources int
+	burst float64
+	every time.Duration
 
-	mu    sync.Mutex
-	bySrc map[netip.Prefix]*list.Element // of *bucket
-	order list.List                      // least recently used at the back
+	mu      sync.Mutex
+	buckets *simplelru.LRU[netip.Prefix, *bucket] // guarded by mu
 }
 
+// bucket is not a rate.Limiter, which cannot take a token without also crediting the time since its last use; see failed.
 type bucket struct {
-	src    netip.Prefix
 	tokens float64
 	at     time.Time
 }
 
 func newLoginThrottle(burst int, every time.Duration, sources int) *loginThrottle {
-	return &loginThrottle{burst: float64(burst), every: every, sources: sources, bySrc: make(map[netip.Prefix]*list.Element)}
+	buckets, _ := simplelru.NewLRU[netip.Prefix, *bucket](sources, nil) // it fails only for a size below 1
+	return &loginThrottle{burst: float64(burst), every: every, buckets: buckets}
 }
 
 // source returns the address range that one attacker is assumed to control: an IPv4 address or an IPv6 /64.
@@ -51,11 +51,10 @@ func source(a netip.Addr) netip.Prefix {
 func (f *loginThrottle) wait(src netip.Addr, now time.Time) time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	el := f.bySrc[source(src)]
-	if el == nil {
+	b, ok := f.buckets.Peek(source(src))
+	if !ok {
 		return 0
 	}
-	b := el.Value.(*bucket)
 	f.refill(b, now)
 	if b.tokens >= 1 {
 		return 0
@@ -69,18 +68,11 @@ func (f *loginThrottle) failed(src netip.Addr, now time.Time) {
 	p := source(src)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	el := f.bySrc[p]
-	if el == nil {
-		if f.order.Len() >= f.sources {
-			oldest := f.order.Back()
-			delete(f.bySrc, oldest.Value.(*bucket).src)
-			f.order.Remove(oldest)
-		}
-		el = f.order.PushFront(&bucket{src: p, tokens: f.burst, at: now})
-		f.bySrc[p] = el
+	b, ok := f.buckets.Get(p)
+	if !ok {
+		b = &bucket{tokens: f.burst}
+		f.buckets.Add(p, b)
 	}
-	f.order.MoveToFront(el)
-	b := el.Value.(*bucket)
 	b.tokens, b.at = max(b.tokens-1, 0), now
 }
 
@@ -88,15 +80,14 @@ func (f *loginThrottle) failed(src netip.Addr, now time.Time) {
 func (f *loginThrottle) forget() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	clear(f.bySrc)
-	f.order.Init()
+	f.buckets.Purge()
 }
 
 // size returns the number of tracked sources.
 func (f *loginThrottle) size() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.order.Len()
+	return f.buckets.Len()
 }
 
 // refill adds the tokens earned since the last update. The caller holds mu.

@@ -21,6 +21,9 @@ const (
 )
 
 // cluster is a Redis Cluster. Each health check reads its slots. Between checks, requests follow redirections.
+//
+// The cluster clients of go-redis and rueidis take the slots from the first node that answers, so an outdated master could
+// admit a deleted user; see loadSlots. On Redis 8, rueidis also needs CLUSTER SHARDS, which the manual does not ask to permit.
 type cluster struct {
 	pools *pools
 	seeds []string

@@ -40,7 +40,7 @@ func (d dialer) dial(ctx context.Context, address string) (redis.Conn, error) {
 		redis.DialUsername(d.username), redis.DialPassword(d.password), redis.DialDatabase(d.database))
 }
 
-// pools has a connection pool for each server that is in use.
+// pools has a connection pool for each server that is in use. The sentinels and the cluster choose the server.
 type pools struct {
 	dialer dialer
 	size   int

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/spaceplan"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/bytesize"
 )
 
 // This file tells operators who holds the space.
@@ -82,7 +83,7 @@ func (h Holder) String() string {
 	if h.Kind == HolderRetained && h.Name == TombstonesHolder {
 		name = "tombstones of deleted retained messages"
 	}
-	return fmt.Sprintf("%s (%s)", name, formatBytes(h.Bytes))
+	return fmt.Sprintf("%s (%s)", name, bytesize.Format(h.Bytes))
 }
 
 // Summary names the largest groups and holders in one sentence without a full stop, or returns "" if there are none.
@@ -94,7 +95,7 @@ func (u ResourceUsage) Summary() string {
 		if g.Name != "" {
 			name = fmt.Sprintf("%.80q", g.Name)
 		}
-		groups = append(groups, fmt.Sprintf("%s (%s)", name, formatBytes(g.Bytes)))
+		groups = append(groups, fmt.Sprintf("%s (%s)", name, bytesize.Format(g.Bytes)))
 	}
 	for _, h := range u.Holders[:min(len(u.Holders), named)] {
 		holders = append(holders, h.String())
@@ -108,13 +109,6 @@ func (u ResourceUsage) Summary() string {
 		return "the largest space holders are " + strings.Join(holders, ", ")
 	}
 	return "the largest groups are " + strings.Join(groups, ", ") + ", and the largest space holders are " + strings.Join(holders, ", ")
-}
-
-func formatBytes(n int64) string {
-	if n < 1<<20 {
-		return fmt.Sprintf("%d KB", (n+1023)>>10)
-	}
-	return fmt.Sprintf("%.1f MB", float64(n)/(1<<20))
 }
 
 // Usage returns the largest holders of disk and memory. Measuring visits all sessions, so the result may be a second old, and older on
@@ -211,7 +205,7 @@ func (sp *space) report(c *spaceplan.Census) {
 	}
 	e.alarms.Update(alarm.StoreLargeQueues.New(fmt.Sprintf("the store holds %s of the %s that it can share; %s; %s; "+
 		"reconnect or delete their consumers, lower the limits of streams, or raise store.max_bytes",
-		formatBytes(u.Disk.Used), formatBytes(u.Disk.Capacity), u.Disk.Summary(), effect)))
+		bytesize.Format(u.Disk.Used), bytesize.Format(u.Disk.Capacity), u.Disk.Summary(), effect)))
 }
 
 // notePoolLimit raises the alarm for a pool that has refused who. The tick clears it.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/bytesize"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/risk"
 	"github.com/lacewing-mqtt/lacewing/internal/shell"
@@ -36,7 +37,7 @@ func (n *Node) announce() {
 	}
 	n.ownDescriptors.Store(int64(max(host.CountDescriptors()-n.connections(), 0)))
 	log.Info("resource limits", "descriptors", n.limits.Descriptors, "max_connections", n.maxConnections(),
-		"cores", fmt.Sprintf("%.3g", n.limits.Cores), "GOMAXPROCS", runtime.GOMAXPROCS(0), "event_loops", n.driver.Loops(), "memory", megabytes(n.limits.Memory))
+		"cores", fmt.Sprintf("%.3g", n.limits.Cores), "GOMAXPROCS", runtime.GOMAXPROCS(0), "event_loops", n.driver.Loops(), "memory", describeMemory(n.limits.Memory))
 	n.announceAPI()
 	n.warnAnonymous(cfg)
 	n.announceDefaultPassword(cfg)
@@ -149,9 +150,9 @@ func (n *Node) announceDefaultPassword(cfg *config.Config) {
 	risk.DefaultPassword.Log(n.logging.always, "username", login, "password", raftstore.DefaultPassword)
 }
 
-func megabytes(n uint64) string {
+func describeMemory(n uint64) string {
 	if n == 0 {
 		return "unknown"
 	}
-	return fmt.Sprintf("%d MB", n>>20)
+	return bytesize.Format(int64(n))
 }

@@ -56,7 +56,7 @@ func (n *Node) followPagingLevel(ctx context.Context, cfg *config.Config) {
 		select {
 		case <-changed:
 		case <-n.memory.Resized():
-			n.log.Info("memory limit has changed", "memory", megabytes(n.memory.Limit()))
+			n.log.Info("memory limit has changed", "memory", describeMemory(n.memory.Limit()))
 		case <-ctx.Done():
 			return
 		}

@@ -24,6 +24,7 @@ import (
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/backup"
+	"github.com/lacewing-mqtt/lacewing/internal/bytesize"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -152,7 +153,7 @@ func showDownload(cmd *cobra.Command, received *byteCounter) (end func()) {
 		defer p.end()
 		for p.terminal && periodic.Sleep(ctx, pollInterval) {
 			if n := received.Load(); n > 0 {
-				p.show("received %s", formatSize(n))
+				p.show("received %s", bytesize.Format(n))
 			} else {
 				p.show("waiting for the nodes to prepare the backup")
 			}

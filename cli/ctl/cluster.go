@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/bytesize"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
@@ -342,7 +343,7 @@ func (s *session) printNetwork(cmd *cobra.Command, members []nodeapi.ClusterMemb
 		}
 		return d.Round(100 * time.Microsecond).String()
 	}
-	rate := func(bytes float64) string { return formatSize(int64(bytes)) + "/s" }
+	rate := func(bytes float64) string { return bytesize.Format(int64(bytes)) + "/s" }
 	p := s.table(cmd, "", "PEER", "ROUND TRIP", "SENT", "RECEIVED", "QUEUE AGE", "CLOCK OFFSET")
 	for _, m := range members {
 		k := m.Network

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/bytesize"
 )
 
 func (s *session) bridgesCommand() *cobra.Command {
@@ -88,7 +89,7 @@ func (s *session) connectorsList(kind lacewing.ConnectorKind, short, empty strin
 				age = new(max(time.Since(*c.Oldest), 0).Seconds())
 			}
 			err := p.row(c, c.Name, c.Node, connectorState(c.State), orDash(c.Address), c.Queue, decimal(&c.Out), decimal(&c.In), c.Dropped, *cmp.Or(c.DeadLetters, new(0)), c.Late,
-				formatSize(c.QueueBytes), seconds(age), orDash(c.Error))
+				bytesize.Format(c.QueueBytes), seconds(age), orDash(c.Error))
 			if err != nil {
 				return err
 			}

@@ -21,6 +21,7 @@ import (
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/backup"
 	"github.com/lacewing-mqtt/lacewing/internal/badblock"
+	"github.com/lacewing-mqtt/lacewing/internal/bytesize"
 	"github.com/lacewing-mqtt/lacewing/internal/shell"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -61,13 +62,13 @@ func (s *session) storeStatus(cmd *cobra.Command, _ []string) error {
 		}
 		limit := "no limit"
 		if v.MaxBytes > 0 {
-			limit = formatSize(v.MaxBytes)
+			limit = bytesize.Format(v.MaxBytes)
 		}
-		fmt.Fprintf(w, "on disk         %s (limit %s), of which at most %s is in use\n", formatSize(v.Bytes), limit, formatSize(min(v.LiveBytes, v.Bytes)))
-		fmt.Fprintf(w, "journal         %s in %s\n", formatSize(v.Bytes-orZero(v.PageBytes)), count(v.Segments, "file"))
-		fmt.Fprintf(w, "long queues     %s in page files\n", formatSize(orZero(v.PageBytes)))
-		fmt.Fprintf(w, "also on disk    %s reserved for future writes, %s in copies of other nodes' stores\n", formatSize(orZero(v.ReservedBytes)), formatSize(orZero(v.CopiesBytes)))
-		fmt.Fprintf(w, "committed       %d changes in %d batches, %s; %s rewritten\n", v.Changes, v.Commits, formatSize(v.CommittedBytes), formatSize(v.RewrittenBytes))
+		fmt.Fprintf(w, "on disk         %s (limit %s), of which at most %s is in use\n", bytesize.Format(v.Bytes), limit, bytesize.Format(min(v.LiveBytes, v.Bytes)))
+		fmt.Fprintf(w, "journal         %s in %s\n", bytesize.Format(v.Bytes-orZero(v.PageBytes)), count(v.Segments, "file"))
+		fmt.Fprintf(w, "long queues     %s in page files\n", bytesize.Format(orZero(v.PageBytes)))
+		fmt.Fprintf(w, "also on disk    %s reserved for future writes, %s in copies of other nodes' stores\n", bytesize.Format(orZero(v.ReservedBytes)), bytesize.Format(orZero(v.CopiesBytes)))
+		fmt.Fprintf(w, "committed       %d changes in %d batches, %s; %s rewritten\n", v.Changes, v.Commits, bytesize.Format(v.CommittedBytes), bytesize.Format(v.RewrittenBytes))
 		fmt.Fprintf(w, "batch size      p50 %.0f, p99 %.0f changes\n", v.GroupP50, v.GroupP99)
 		seconds := func(x float64) time.Duration { return time.Duration(x * float64(time.Second)).Round(time.Microsecond) }
 		fmt.Fprintf(w, "commit latency  p50 %s, p99 %s\n", seconds(v.CommitP50Seconds), seconds(v.CommitP99Seconds))
@@ -78,19 +79,6 @@ func (s *session) storeStatus(cmd *cobra.Command, _ []string) error {
 		_, err = fmt.Fprintf(w, "syncs           %d, %s on average; %d I/O errors\n", v.Syncs, mean, v.Faults)
 		return err
 	})
-}
-
-// formatSize formats a number of bytes with a suitable unit.
-func formatSize(n int64) string {
-	switch {
-	case n >= 10<<30:
-		return fmt.Sprintf("%d GB", n>>30)
-	case n >= 10<<20:
-		return fmt.Sprintf("%d MB", n>>20)
-	case n >= 10<<10:
-		return fmt.Sprintf("%d KB", n>>10)
-	}
-	return fmt.Sprintf("%d B", n)
 }
 
 // dataReport is the result of a check or a repair.
@@ -273,12 +261,12 @@ func printReport(w io.Writer, r dataReport) error {
 		if f.Leftover {
 			note = ", no longer needed"
 		}
-		fmt.Fprintf(w, "%s  %s, %d batches, %d changes%s\n", f.Name, formatSize(f.Used), f.Groups, f.Records, note)
+		fmt.Fprintf(w, "%s  %s, %d batches, %d changes%s\n", f.Name, bytesize.Format(f.Used), f.Groups, f.Records, note)
 	}
 	fmt.Fprintf(w, "sessions %d, subscriptions %d, deliveries %d, QoS 2 identifiers %d, messages %d, retained %d, delayed %d\n",
 		r.Sessions, r.Subscriptions, r.Deliveries, r.Releases, r.Messages, r.Retained, r.Delayed)
 	if r.PageFiles > 0 {
-		fmt.Fprintf(w, "%d more deliveries are in %d page files of %s\n", r.Paged, r.PageFiles, formatSize(r.PageBytes))
+		fmt.Fprintf(w, "%d more deliveries are in %d page files of %s\n", r.Paged, r.PageFiles, bytesize.Format(r.PageBytes))
 	}
 	if errors.Is(r.Flaw, store.ErrBitFlipped) {
 		fmt.Fprintln(w, "the journal has a flipped bit, which the next start corrects; check the disk")
@@ -309,7 +297,7 @@ func printReport(w io.Writer, r dataReport) error {
 	}
 	for _, c := range r.Copies {
 		name := filepath.Base(c.Dir)
-		fmt.Fprintf(w, "copy %s: %s\n", name, formatSize(c.Bytes))
+		fmt.Fprintf(w, "copy %s: %s\n", name, bytesize.Format(c.Bytes))
 		if c.MissingPages > 0 {
 			fmt.Fprintf(w, "it lacks %s, which it gets from the other copies\n", count(c.MissingPages, "page file"))
 		}

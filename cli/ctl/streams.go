@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
+	"github.com/lacewing-mqtt/lacewing/internal/bytesize"
 )
 
 func (s *session) streamsCommand() *cobra.Command {
@@ -34,7 +35,7 @@ func (s *session) listStreams(cmd *cobra.Command, _ []string) error {
 	}
 	p := s.table(cmd, "no streams", "NAME", "STATE", "SOURCE", "FILTERS", "MESSAGES", "SIZE", "OLDEST", "READERS", "NODE", "ON DISK")
 	for _, st := range a.Value.Items {
-		messages, size := fmt.Sprint(st.Messages), formatSize(st.Bytes)
+		messages, size := fmt.Sprint(st.Messages), bytesize.Format(st.Bytes)
 		if st.State == api.StreamUnavailable {
 			messages, size = "-", "-"
 		}
@@ -66,7 +67,7 @@ func (s *session) showStream(cmd *cobra.Command, args []string) error {
 		return s.printPairs(cmd, [][2]any{
 			{"name", st.Name}, {"state", st.State}, {"problem", orDash(st.Problem)}, {"source", st.Source}, {"filters", joinFilters(st)},
 			{"max age", limitText(st.MaxAge, st.MaxAgeSeconds)}, {"max size", limitText(st.MaxSize, st.MaxSizeBytes)}, {"replay", replayText(st)}, {"node", orDash(st.Node)},
-			{"messages", st.Messages}, {"size", formatSize(st.Bytes)}, {"first offset", st.FirstOffset}, {"last offset", st.LastOffset},
+			{"messages", st.Messages}, {"size", bytesize.Format(st.Bytes)}, {"first offset", st.FirstOffset}, {"last offset", st.LastOffset},
 			{"oldest", localTime(st.Oldest)}, {"newest", localTime(st.Newest)}, {"readers", st.Readers}, {"gaps", st.Gaps},
 			{"size on disk", sizeOrDash(st.DiskBytes)},
 		})

@@ -22,6 +22,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
+	"github.com/lacewing-mqtt/lacewing/internal/bytesize"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
@@ -387,7 +388,7 @@ func (x *exportProgress) String() string {
 	if x.csv {
 		messages = max(messages-1, 0)
 	}
-	return fmt.Sprintf("%s (%s)", count(messages, "message"), formatSize(int64(x.bytes)))
+	return fmt.Sprintf("%s (%s)", count(messages, "message"), bytesize.Format(int64(x.bytes)))
 }
 
 // progress reports on a long operation on standard error. On a terminal, it overwrites one line.

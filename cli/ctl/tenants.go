@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/bytesize"
 )
 
 func (s *session) tenantsCommand() *cobra.Command {
@@ -42,7 +43,7 @@ func (s *session) listTenants(cmd *cobra.Command, _ []string) error {
 	p := s.table(cmd, "no tenants", "NAME", "STATE", "CONNECTIONS", "SESSIONS", "SUBSCRIPTIONS", "STORAGE", "REJECTED")
 	for _, t := range a.Value.Items {
 		u := t.Usage
-		if err := p.row(t, t.Name, tenantState(t), u.Connections, u.Sessions, u.Subscriptions, formatSize(u.StorageBytes), u.Rejected); err != nil {
+		if err := p.row(t, t.Name, tenantState(t), u.Connections, u.Sessions, u.Subscriptions, bytesize.Format(u.StorageBytes), u.Rejected); err != nil {
 			return err
 		}
 	}
@@ -78,7 +79,7 @@ func (s *session) showTenant(cmd *cobra.Command, args []string) error {
 			{"connections", against(u.Connections, h.Connections, fmt.Sprint(t.MaxConnections))},
 			{"sessions", against(u.Sessions, h.Sessions, fmt.Sprint(t.MaxSessions))},
 			{"subscriptions", against(u.Subscriptions, h.Subscriptions, fmt.Sprint(t.MaxSubscriptions))},
-			{"storage", against(formatSize(u.StorageBytes), formatSize(h.StorageBytes), t.MaxStorage)},
+			{"storage", against(bytesize.Format(u.StorageBytes), bytesize.Format(h.StorageBytes), t.MaxStorage)},
 			{"publish limit", describeRate(t.PublishLimit)}, {"retained", u.Retained}, {"messages in", u.MessagesIn}, {"messages out", u.MessagesOut}, {"rejected", u.Rejected},
 			{"dropped", u.Dropped}, {"bytes in", u.BytesIn}, {"bytes out", u.BytesOut},
 		}

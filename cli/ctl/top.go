@@ -11,6 +11,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/bytesize"
 )
 
 func (s *session) alertsCommand() *cobra.Command {
@@ -111,7 +112,7 @@ func (s *session) topCommand() *cobra.Command {
 		}
 		p := s.table(cmd, "no clients to show for the metric "+by, "CLIENT", "USER", "ONLINE", "QUEUE", "SIZE", "AGE", "INFLIGHT", "DROPPED", "ACK MS", "IN/S", "OUT/S", "RECONNECTS", "NODE")
 		for _, c := range a.Value.Items {
-			if err := p.row(c, c.ClientId, orDash(c.Username), c.Connected, formatQueue(c.Queue, c.QueueRate), formatSize(orZero(c.QueueBytes)), seconds(c.Age), c.Inflight, c.Dropped,
+			if err := p.row(c, c.ClientId, orDash(c.Username), c.Connected, formatQueue(c.Queue, c.QueueRate), bytesize.Format(orZero(c.QueueBytes)), seconds(c.Age), c.Inflight, c.Dropped,
 				decimal(c.AckTime), decimal(&c.In), decimal(&c.Out), c.Reconnects, c.Node); err != nil {
 				return err
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/bytesize"
 )
 
 // A holder is large if it has largeBytes, or the capacity divided by largeFraction.
@@ -41,11 +42,11 @@ func (s *session) showUsage(cmd *cobra.Command, resource, node string, limit int
 		for _, n := range a.Value.Items {
 			u, capacity := resourceOf(n, resource), "-"
 			if u.Capacity > 0 {
-				capacity = formatSize(u.Capacity)
+				capacity = bytesize.Format(u.Capacity)
 			}
-			err = errors.Join(err, totals.row(nil, n.Node, formatSize(u.Used), capacity))
+			err = errors.Join(err, totals.row(nil, n.Node, bytesize.Format(u.Used), capacity))
 			for _, g := range u.Groups[:min(len(u.Groups), limit)] {
-				err = errors.Join(err, groups.row(nil, groupText(g.Kind, g.Name), formatSize(g.Bytes), g.Holders, n.Node))
+				err = errors.Join(err, groups.row(nil, groupText(g.Kind, g.Name), bytesize.Format(g.Bytes), g.Holders, n.Node))
 			}
 			for _, h := range u.Holders[:min(len(u.Holders), limit)] {
 				err = errors.Join(err, addHolder(holders, h, resource, n.Node))
@@ -77,7 +78,7 @@ func (s *session) showLargeHolders(cmd *cobra.Command, node string) error {
 }
 
 func addHolder(p *printer, h lacewing.Holder, resource, node string) error {
-	return p.row(nil, orDash(&h.Name), h.Kind, groupText(h.GroupKind, h.Group), resource, formatSize(h.Bytes), h.Messages, h.Limited, node)
+	return p.row(nil, orDash(&h.Name), h.Kind, groupText(h.GroupKind, h.Group), resource, bytesize.Format(h.Bytes), h.Messages, h.Limited, node)
 }
 
 func groupText(kind lacewing.HolderGroupKind, name string) string {
@@ -106,5 +107,5 @@ func sizeOrDash(n *int64) string {
 	if n == nil {
 		return "-"
 	}
-	return formatSize(*n)
+	return bytesize.Format(*n)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/internal/bytesize"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
@@ -99,7 +100,7 @@ func shortages(node string, need engine.Footprint, copies int64, has room) (prob
 	check := func(what string, need, has int64, advice string) {
 		if has > 0 && need > has {
 			problems = append(problems, fmt.Sprintf("node %s needs about %s %s and has room for %d MB, so %s is missing (%s)",
-				node, megabytes(need), what, has>>20, megabytes(need-has), advice))
+				node, bytesize.Format(need), what, has>>20, bytesize.Format(need-has), advice))
 		}
 	}
 	check("in its store", need.Store, has.Store, "raise store.max_bytes, or free disk space")
@@ -109,9 +110,6 @@ func shortages(node string, need engine.Footprint, copies int64, has room) (prob
 	check("of memory", need.Memory, has.Memory, "raise node.memory_limit, or the limit of its container")
 	return problems
 }
-
-// megabytes rounds up.
-func megabytes(bytes int64) string { return fmt.Sprintf("%d MB", (bytes+1<<20-1)>>20) }
 
 // spool stores the uploaded file. After a failed write it only counts, so that the error can say how much space is missing.
 type spool struct {
@@ -136,7 +134,7 @@ func (s *spool) err() error {
 	if s.failure == nil {
 		return nil
 	}
-	return fmt.Errorf("cannot store the last %s of the uploaded file in the data directory: %w", megabytes(s.size-s.stored), s.failure)
+	return fmt.Errorf("cannot store the last %s of the uploaded file in the data directory: %w", bytesize.Format(s.size-s.stored), s.failure)
 }
 
 func (s *spool) reader() *store.ArchiveReader {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // A client that gives up waiting for its first access check leaves a will, which needs a check too. In a storm, those
@@ -59,7 +61,7 @@ func (c *Conn) awaitAccessTurn(hs *handshake, d Decision, s *source) Next {
 	return c.runBlocking(s.pool, func(ctx context.Context) func(*Batch) Next {
 		t := &s.turns
 		if t.owed.Add(t.callTime.Load()/turnsPerCall) >= int64(minTurnPause) {
-			_ = sleep(ctx, time.Duration(t.owed.Swap(0))) // the pool handles a canceled turn
+			periodic.Sleep(ctx, time.Duration(t.owed.Swap(0))) // the pool handles a canceled turn
 		}
 		return proceed
 	})

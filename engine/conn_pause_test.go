@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -203,7 +204,8 @@ func (slowSource) AskTopic(ctx context.Context, _ *ClientInfo, _ Action, topic s
 	if topic == "t" { // the will
 		return Allow, nil
 	}
-	return Allow, sleep(ctx, time.Second)
+	periodic.Sleep(ctx, time.Second)
+	return Allow, ctx.Err()
 }
 
 type deriverFunc func(*Derivation) error

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // A takeover is a handover. The old connection handles the input that had reached this node at the first attempt, ends, and reports its end.
@@ -190,7 +191,7 @@ func (c *Conn) awaitOwnEnd(ctx context.Context) bool {
 // pollInput waits until done returns true, unless it is nil. It returns false if the connection or ctx ends first.
 func (c *Conn) pollInput(ctx context.Context, done func() bool) bool {
 	for interval := minInputPoll; done != nil && !done(); interval = min(2*interval, maxInputPoll) {
-		if c.ended.Load() || sleep(ctx, interval) != nil {
+		if c.ended.Load() || !periodic.Sleep(ctx, interval) {
 			return false
 		}
 	}

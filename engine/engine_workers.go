@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // workers tracks the goroutines that run blocking or long tasks.
@@ -47,15 +49,9 @@ func (w *workers) wait(ctx context.Context) error {
 }
 
 // pause sleeps for one polling interval, or until ctx is done.
-func pause(ctx context.Context) error { return sleep(ctx, time.Millisecond) }
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+func pause(ctx context.Context) error {
+	periodic.Sleep(ctx, time.Millisecond)
+	return ctx.Err()
 }
 
 // pollUntil waits until done returns true, and returns false if ctx ends first.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/overload"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // homes holds the engine's state for the cluster's client registry.
@@ -65,7 +66,7 @@ func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
 		defer e.admission.claims.release(a.slot)
 		if hs.reclaims {
-			_ = sleep(ctx, reclaimPause) // the claim fails if ctx has ended
+			periodic.Sleep(ctx, reclaimPause) // the claim fails if ctx has ended
 		}
 		claim, code := e.homes.claimAwaitingAdoption(ctx, c, &a)
 		if c.isAbandoned(ctx, hs, a.hadSession) {
@@ -175,7 +176,7 @@ func (hm *homes) claim(ctx context.Context, a *claimRequest) (Fence, packet.Reas
 			a.mayRetry = true
 			return Fence{}, code
 		}
-		if sleep(ctx, reclaimPause) != nil {
+		if !periodic.Sleep(ctx, reclaimPause) {
 			return Fence{}, packet.ServerUnavailable
 		}
 	}

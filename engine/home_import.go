@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // A session that an import, a handover or the restore of a backup creates needs a claim, like the session of a connecting client.
@@ -25,7 +26,7 @@ func (hm *homes) claimImported(ctx context.Context, h Homes, x *ImportedSession)
 		if cl.Fence == (Fence{}) || cl.Holder == "" && hm.e.moves.movedTo(x.ClientID) == "" {
 			s, err := hm.e.ensureSession(x, cl.Fence)
 			if errors.Is(err, errClaimLost) {
-				if err = errNoRegistry; sleep(ctx, reclaimPause) == nil {
+				if err = errNoRegistry; periodic.Sleep(ctx, reclaimPause) {
 					continue
 				}
 			}
@@ -54,8 +55,8 @@ func (h *Handover) claimSession(ctx context.Context) (*Session, error) {
 		if !errors.Is(err, errClaimLost) {
 			return s, err
 		}
-		if err := sleep(ctx, reclaimPause); err != nil {
-			return nil, err
+		if !periodic.Sleep(ctx, reclaimPause) {
+			return nil, ctx.Err()
 		}
 	}
 }
@@ -105,7 +106,8 @@ func (r *Restore) addClaimed(ctx context.Context, items []BackupItem) error {
 	for len(items) > 0 {
 		added, err := r.claimAndAdd(ctx, items)
 		if errors.Is(err, errClaimLost) {
-			err = sleep(ctx, reclaimPause)
+			periodic.Sleep(ctx, reclaimPause)
+			err = ctx.Err()
 		}
 		if err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/ordered"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // A connection that has ended leaves a trail on its node: messages on their way to other nodes, a will that is not published yet, or
@@ -335,7 +336,7 @@ func (t *trails) awaitAll(ctx context.Context) {
 		if n < least {
 			least, since = n, time.Now()
 		}
-		if time.Since(since) >= moveWait || sleep(ctx, 5*time.Millisecond) != nil {
+		if time.Since(since) >= moveWait || !periodic.Sleep(ctx, 5*time.Millisecond) {
 			t.e.log.Warn("the last messages and wills of some clients have not reached all nodes: they are sent after the restart", "clients", n)
 			return
 		}

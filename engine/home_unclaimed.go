@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // A node without a quorum accepts clients without a claim, so nothing orders such a connection with the client's other ones. It never gets a
@@ -198,8 +199,8 @@ func (hm *homes) claimWithLink(ctx context.Context, h Homes, id string) (Claim, 
 		}
 		hm.settle(id, cl.Fence, nil, false)
 		for !hm.e.links.isPeerUp(cl.Holder) {
-			if err := sleep(ctx, linkPollInterval); err != nil {
-				return Claim{}, err
+			if !periodic.Sleep(ctx, linkPollInterval) {
+				return Claim{}, ctx.Err()
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // A batch moves many sessions between the same two nodes with the calls, commits and cuts of one move. Each session
@@ -157,7 +158,7 @@ func (m *moves) whileHeard(ctx context.Context, node string) (context.Context, c
 			if n := received(); n != bytes {
 				bytes, since = n, time.Now()
 			}
-			_ = sleep(ctx, step) // the loop sees the end of ctx
+			periodic.Sleep(ctx, step) // the loop sees the end of ctx
 		}
 		cancel()
 	})

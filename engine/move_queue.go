@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // This file forms batches of connecting clients. When a node is lost, more of them can arrive than the old home is able to serve.
@@ -104,7 +106,7 @@ func (m *moves) runFetchQueue(h Homes, node string, q *fetchQueue) {
 		allBusy := !slices.ContainsFunc(jobs, func(j *fetchJob) bool { return !j.busy })
 		finishJobs(jobs)
 		if allBusy {
-			_ = sleep(m.e.ctx, time.Duration(len(jobs))*busyPause) // the next batch fails if the engine has closed
+			periodic.Sleep(m.e.ctx, time.Duration(len(jobs))*busyPause) // the next batch fails if the engine has closed
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // Until a node has made its cut, the stub decides which of its messages the session gets, and the stub has the subscriptions from before
@@ -73,7 +74,7 @@ func (s *Session) awaitCuts(ctx context.Context, c *Conn) bool {
 			return true
 		}
 		stalled := deferred != 0 && s.e.time()-began > l.stallTimeout()
-		if stalled || l.routes.IsRefusing() || s.status().dead || sleep(ctx, delay) != nil {
+		if stalled || l.routes.IsRefusing() || s.status().dead || !periodic.Sleep(ctx, delay) {
 			break
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // A stream is a hidden persistent session that never consumes its queue. STREAMS.md explains the design; read it before you
@@ -241,7 +242,7 @@ func (k Streams) Ensure(ctx context.Context, name string) (StreamInfo, error) {
 		if err == nil {
 			err = fmt.Errorf("%w: its home node has a different definition", ErrStreamUnavailable)
 		}
-		if sleep(ctx, streamRetry) != nil {
+		if !periodic.Sleep(ctx, streamRetry) {
 			return StreamInfo{}, err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/pagefile"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/streamscan"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // This file takes a request to the home of its stream. The registry names a home only in a claim, so a node finds it by asking
@@ -92,7 +93,7 @@ func (t *streamTable) call(ctx context.Context, r *streamRequest, timeout time.D
 		if errors.Is(err, ErrNoStream) && t.definition(r.Name) != nil {
 			err = errStreamNotCreated
 		}
-		if !errors.Is(err, ErrStreamUnavailable) || time.Since(began) >= timeout || sleep(ctx, streamRetry) != nil {
+		if !errors.Is(err, ErrStreamUnavailable) || time.Since(began) >= timeout || !periodic.Sleep(ctx, streamRetry) {
 			return answer, err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // A reader copies the messages of a stream into the queue of its session, a few at a time, where they become ordinary deliveries.
@@ -271,7 +272,7 @@ func (r *reader) run() {
 		if !errors.Is(err, ErrStreamUnavailable) && !errors.Is(err, ErrNoStream) && !errors.Is(err, ErrStore) { // reported elsewhere
 			t.logFailure("cannot read a stream for a subscriber", name, err)
 		}
-		_ = sleep(e.ctx, retry) // the loop checks the context
+		periodic.Sleep(e.ctx, retry) // the loop checks the context
 		retry, end = min(2*retry, maxReaderRetry), 0
 	}
 }

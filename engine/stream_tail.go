@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // A tail reads the new messages of a stream once for all live readers of this node. It exists while it has readers.
@@ -94,7 +95,7 @@ func (l *tail) run() {
 		if err == nil {
 			retry = streamRetry
 		} else {
-			_ = sleep(e.ctx, retry) // the loop checks the context
+			periodic.Sleep(e.ctx, retry) // the loop checks the context
 			retry = min(2*retry, maxReaderRetry/4)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 const broadcastPrefix = "b/"
@@ -38,7 +39,7 @@ func subscribeToBroadcasts(s *load.Subscriber) {
 func (m *tenant) stayOffline(s *load.Subscriber, d time.Duration) {
 	s.Go()
 	began := time.Now()
-	wait(m.loaded, d)
+	periodic.Sleep(m.loaded, d)
 	m.broadcasts.absences.Store(absence{s.Audience, period{began, time.Now()}}, true)
 	s.Come()
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -120,7 +121,7 @@ func (m *tenant) startClients(ctx context.Context) {
 	}
 	for _, p := range m.publishers {
 		m.publishing.Go(func() {
-			wait(ctx, m.upTo(p.Pause))
+			periodic.Sleep(ctx, m.upTo(p.Pause))
 			p.Run(ctx)
 		})
 	}
@@ -165,7 +166,7 @@ func (r *run) reconnect() string {
 }
 
 // slowly returns the work of a subscriber that needs d for each message while the load runs.
-func (m *tenant) slowly(d time.Duration) func() { return func() { wait(m.loaded, d) } }
+func (m *tenant) slowly(d time.Duration) func() { return func() { periodic.Sleep(m.loaded, d) } }
 
 // publisher adds a publisher without sources. Clients alternate between MQTT 3.1.1 and 5.0.
 func (m *tenant) publisher(id string, device int, pause time.Duration) *load.Publisher {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -173,20 +174,10 @@ func (r *run) upTo(d time.Duration) time.Duration { return time.Duration(r.rando
 // every calls f at an interval until the load ends.
 func (r *run) every(interval time.Duration, f func()) {
 	r.chores.Go(func() {
-		for wait(r.loaded, interval) {
+		for periodic.Sleep(r.loaded, interval) {
 			f()
 		}
 	})
-}
-
-// wait waits for d, and reports false if ctx ends first.
-func wait(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // attempt runs an operator's task on a random node. The task may fail only if a node fails meanwhile.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -63,7 +64,7 @@ func (b *neighbor) startFlood() {
 	ctx, b.endFlood = context.WithCancel(b.loaded)
 	keepConnected := func(id string, clean bool, use func(*load.Conn)) {
 		b.chores.Go(func() {
-			for wait(ctx, time.Second) {
+			for periodic.Sleep(ctx, time.Second) {
 				if c, _, err := b.connect(id, 5, clean); err == nil {
 					use(c)
 					_ = c.Close() // it may be broken already

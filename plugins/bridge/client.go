@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/mqttclient"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 )
@@ -152,7 +153,7 @@ func (c *client) run(ctx context.Context) {
 		}
 		c.queue.Failed(err)
 		if _, ok := errors.AsType[triageError](err); ok { // the triage has its own backoff
-			outbox.Pause(ctx, triagePause)
+			periodic.Sleep(ctx, triagePause)
 			continue
 		}
 		c.triage.interrupt()
@@ -164,7 +165,7 @@ func (c *client) run(ctx context.Context) {
 		if c.delivered && c.interrupted { // the remote broker works, and may have objected to the rate or to one message
 			backoff = min(backoff, resumePause)
 		}
-		outbox.Pause(ctx, backoff)
+		periodic.Sleep(ctx, backoff)
 	}
 }
 

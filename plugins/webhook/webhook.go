@@ -69,7 +69,7 @@ func (w *webHook) Start(ctx context.Context, env plugins.Env) error {
 		return err
 	}
 	w.unwatch = outbox.Go(func(ctx context.Context) {
-		for outbox.Pause(ctx, periodic.Until(time.Second)) {
+		for periodic.Sleep(ctx, periodic.Until(time.Second)) {
 			w.queue.Look(time.Now())
 			w.syncSender()
 		}

@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // This file measures messages to a whole fleet. The devices have persistent sessions, and all messages have QoS 1.
@@ -86,7 +88,7 @@ func (f *fleet) awaitIdle() error {
 	sampling := 0.2 * float64(f.Devices) / 1e6
 	return f.await("the nodes are idle", f.nodes, func() error {
 		cpu, err := cpuDuring(f.nodes, func() error {
-			sleep(f.ctx, time.Second)
+			periodic.Sleep(f.ctx, time.Second)
 			return nil
 		})
 		if cpu > 0.1*float64(len(f.nodes))+sampling {
@@ -130,7 +132,7 @@ func (f *fleet) measureStall(situation string, size, devices int, sizes []int) e
 		f.recordSpace(situation, f.nodes)
 		alerts, _ := f.nodes[0].Ctl("alerts").CombinedOutput() // the exit status only repeats the output
 		fmt.Printf("%s", alerts)
-		sleep(f.ctx, settleTime)
+		periodic.Sleep(f.ctx, settleTime)
 		f.record(situation+": disk space at rest (MB)", diskBytes(f.nodes[0].Dir)/1e6)
 		return f.returnDevices(f.nodes, minDevices, sizes, 0)
 	})

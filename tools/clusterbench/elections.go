@@ -15,6 +15,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // This file measures the elections of three nodes with default settings. The program and the baseline run side by side.
@@ -247,9 +248,9 @@ func (t *trio) measurePauses() (string, error) {
 		var err error
 		for range pauses {
 			err = errors.Join(err, signalAll(syscall.SIGSTOP))
-			sleep(t.ctx, pause)
+			periodic.Sleep(t.ctx, pause)
 			err = errors.Join(err, signalAll(syscall.SIGCONT))
-			sleep(t.ctx, period-pause)
+			periodic.Sleep(t.ctx, period-pause)
 		}
 		paused <- err
 	})
@@ -266,9 +267,9 @@ func (t *trio) measurePauses() (string, error) {
 
 // measureIdle returns the CPU time of a node without clients. It begins when the leases of the benchmark's own API calls have expired.
 func (t *trio) measureIdle() (string, error) {
-	sleep(t.ctx, time.Minute+5*time.Second)
+	periodic.Sleep(t.ctx, time.Minute+5*time.Second)
 	seconds, err := cpuDuring(t.nodes, func() error {
-		sleep(t.ctx, t.idleTime)
+		periodic.Sleep(t.ctx, t.idleTime)
 		return t.ctx.Err()
 	})
 	return fmt.Sprintf("%.3f%% of a core for each node", 100*seconds/3/t.idleTime.Seconds()), err

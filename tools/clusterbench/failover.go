@@ -18,6 +18,7 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -171,7 +172,7 @@ func (f *failover) serveDevices(nodes []*node, count int, timeout time.Duration,
 					failure.Store(&err)
 					return
 				}
-				sleep(ctx, time.Second)
+				periodic.Sleep(ctx, time.Second)
 			}
 		})
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // This file measures failovers near the limits of memory and store, and tests the cluster's own answer to whether it can lose a node.
@@ -24,7 +25,7 @@ func (f *failover) shortages() (all []api.Shortage, err error) {
 			return nil, err
 		}
 	}
-	sleep(f.ctx, 2*time.Second) // for the heartbeats
+	periodic.Sleep(f.ctx, 2*time.Second) // for the heartbeats
 	for _, n := range f.nodes {
 		s, err := n.status()
 		if err != nil {
@@ -101,7 +102,7 @@ func (f *failover) measureFullMemory() error {
 			_ = c.disconnect() // a connection that has ended frees its memory too
 		}
 	}
-	sleep(f.ctx, time.Second)
+	periodic.Sleep(f.ctx, time.Second)
 	share, err := f.memoryShare(f.nodes[0])
 	if err != nil {
 		return err
@@ -113,7 +114,7 @@ func (f *failover) measureFullMemory() error {
 	served, err := f.serveDevices(left, f.Devices/3, time.Minute, func(address string, k int) error { return connect(address, 3*k+2) })
 	f.record(f.part+": devices that are locked out", float64(f.Devices/3-served))
 	f.record(f.part+": served or given up after (s)", time.Since(begin).Seconds())
-	sleep(f.ctx, 10*time.Second)
+	periodic.Sleep(f.ctx, 10*time.Second)
 	f.recordSurvivors(left)
 	return err
 }
@@ -134,7 +135,7 @@ func (f *failover) measureFullStores(percent int) error {
 			if _, err := fillQueues(n.MQTT, messageBytes, func(k int) (string, bool) { return deviceTopic(3*k + i), k < queues }); err != nil {
 				return err
 			}
-			sleep(f.ctx, 200*time.Millisecond) // a burst would fill so small a store with garbage
+			periodic.Sleep(f.ctx, 200*time.Millisecond) // a burst would fill so small a store with garbage
 		}
 	}
 	left := f.nodes[:2]
@@ -143,7 +144,7 @@ func (f *failover) measureFullStores(percent int) error {
 		second, err2 := left[1].metric("emqx_messages_dropped")
 		return first + second, errors.Join(err1, err2)
 	}
-	sleep(f.ctx, 3*time.Second)
+	periodic.Sleep(f.ctx, 3*time.Second)
 	before, err := countDropped()
 	if err != nil {
 		return err
@@ -152,7 +153,7 @@ func (f *failover) measureFullStores(percent int) error {
 	if err := f.awaitAdoption(left); err != nil {
 		return err
 	}
-	sleep(f.ctx, 15*time.Second)
+	periodic.Sleep(f.ctx, 15*time.Second)
 	after, err := countDropped()
 	f.record(fmt.Sprintf("%s: messages dropped by a loss at %d%%", f.part, percent), after-before)
 	return err

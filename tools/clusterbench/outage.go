@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // This file measures the messages of a fleet behind HAProxy, and takes it through the loss of a node and a restart of all nodes.
@@ -84,7 +85,7 @@ func (f *fleet) measureOutage() (err error) {
 	}
 	for i := range f.Devices {
 		running.Go(func() {
-			sleep(devices, time.Duration(i)*time.Second/stormRate)
+			periodic.Sleep(devices, time.Duration(i)*time.Second/stormRate)
 			o.stayConnected(devices, i, commandTopic(i), func(c *mqtt) { o.publish(c, i) })
 		})
 	}
@@ -183,7 +184,7 @@ func (o *outage) measureMessages() error {
 	}
 	takeTimes()
 	cpu, err := cpuDuring(o.nodes, func() error {
-		sleep(o.ctx, steadyTime)
+		periodic.Sleep(o.ctx, steadyTime)
 		return o.ctx.Err()
 	})
 	if err != nil {
@@ -215,7 +216,7 @@ func (o *outage) awaitOnline(after string, ended int64) error {
 	o.record("Outage: all are online after "+after+" (s)", took.Seconds())
 	o.record("Outage: failed attempts after "+after, float64(o.failed.Load()))
 	o.record("Outage: handshakes answered after "+after, float64(o.traits.handshakes.Load()))
-	sleep(o.ctx, 3*time.Second)
+	periodic.Sleep(o.ctx, 3*time.Second)
 	return nil
 }
 
@@ -250,7 +251,7 @@ func (o *outage) stayConnected(ctx context.Context, i int, filter string, work f
 		} else {
 			o.failed.Add(1)
 		}
-		sleep(ctx, o.traits.pause(failures))
+		periodic.Sleep(ctx, o.traits.pause(failures))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // This file measures two servers and a third node that has no clients.
@@ -178,7 +179,7 @@ func (p *pair) measureDistance() (err error) {
 	}
 	kill(p.third)
 	far.close()
-	sleep(p.ctx, 10*time.Second) // until it is marked down, and its home is adopted
+	periodic.Sleep(p.ctx, 10*time.Second) // until it is marked down, and its home is adopted
 	down, err := p.measureAcks()
 	if err != nil {
 		return err
@@ -197,7 +198,7 @@ func (p *pair) measureAcks() (milliseconds [2]float64, err error) {
 	servers.nodes = p.servers
 	if err := servers.withSingles(pairRate, func(s *singles) error {
 		s.takeLatencies()
-		sleep(p.ctx, singlesTime)
+		periodic.Sleep(p.ctx, singlesTime)
 		acks, _ := s.takeLatencies()
 		milliseconds[0] = p99(acks)
 		return nil

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // This file measures the ordinary day of a fleet: connected devices take turns sending one QoS 1 message to persistent back ends.
@@ -106,7 +107,7 @@ func (f *fleet) recordSingles(situation string, rate int) (cpuPerMessage float64
 		begin, messages := time.Now(), s.received.Load()
 		syncs, sectors := deviceCounter(f.work, cacheFlushes), deviceCounter(f.work, sectorsWritten)
 		cpu, err := cpuDuring(f.nodes, func() error {
-			sleep(f.ctx, singlesTime)
+			periodic.Sleep(f.ctx, singlesTime)
 			return nil
 		})
 		seconds := time.Since(begin).Seconds()
@@ -194,11 +195,11 @@ func (f *fleet) withSingles(rate int, run func(*singles) error) error {
 			}
 		})
 	}
-	sleep(f.ctx, time.Second) // a device that has just connected counts as being in a hurry
+	periodic.Sleep(f.ctx, time.Second) // a device that has just connected counts as being in a hurry
 	ctx, stop := context.WithCancel(f.ctx)
 	total := make(chan int64, 1)
 	go func() { total <- s.send(ctx, rate, clients[:singlesDevices], sentAt) }()
-	sleep(ctx, singlesWarmUp)
+	periodic.Sleep(ctx, singlesWarmUp)
 	err = run(s)
 	stop()
 	sent := <-total

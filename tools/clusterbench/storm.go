@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -149,7 +150,7 @@ func (f *fleet) runStorm(name string, n *node, requests *atomic.Int64) error {
 	begin := time.Now()
 	for i := range f.Devices {
 		devices.Go(func() {
-			sleep(ctx, time.Duration(i)*time.Second/stormRate)
+			periodic.Sleep(ctx, time.Duration(i)*time.Second/stormRate)
 			for failures := 1; ctx.Err() == nil; failures++ {
 				if c, err := f.traits.join(n.devices, i); err == nil {
 					admitted.Add(1)
@@ -158,13 +159,13 @@ func (f *fleet) runStorm(name string, n *node, requests *atomic.Int64) error {
 					return
 				}
 				failed.Add(1)
-				sleep(ctx, f.traits.pause(failures))
+				periodic.Sleep(ctx, f.traits.pause(failures))
 			}
 		})
 	}
 	cpu, err := cpuDuring(f.nodes, func() error {
 		for ctx.Err() == nil && admitted.Load() < int64(f.Devices) {
-			sleep(ctx, 10*time.Millisecond)
+			periodic.Sleep(ctx, 10*time.Millisecond)
 		}
 		return f.ctx.Err()
 	})
@@ -216,11 +217,4 @@ func (t *traits) exchange(c *mqtt, p packet.Packet, want packet.Type) ([]byte, e
 		return nil, err
 	}
 	return c.read(want)
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

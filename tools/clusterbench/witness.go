@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // The witness is the client that is already connected during a storm. It has a process of its own, because beside the
@@ -61,7 +62,7 @@ func (b *bench) runWitness(dir string) error {
 			return err
 		}
 		roundTrips = append(roundTrips, time.Since(sent))
-		sleep(ctx, 10*time.Millisecond)
+		periodic.Sleep(ctx, 10*time.Millisecond)
 	}
 	slices.Sort(roundTrips)
 	fmt.Println(int64(roundTrips[len(roundTrips)*99/100]))

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 )
 
@@ -85,7 +86,7 @@ func (s *Sender) isThrottled(err error, began time.Time) bool {
 // false if ctx ends.
 func (s *Sender) yield(ctx context.Context, err error) bool {
 	if wait := RetryAfter(err); wait > 0 {
-		return outbox.Pause(ctx, wait)
+		return periodic.Sleep(ctx, wait)
 	}
 	select {
 	case s.limit.turn <- struct{}{}:
@@ -93,7 +94,7 @@ func (s *Sender) yield(ctx context.Context, err error) bool {
 	case <-ctx.Done():
 		return false
 	}
-	return outbox.Pause(ctx, min(s.limit.pause(time.Now()), s.o.MaxPause))
+	return periodic.Sleep(ctx, min(s.limit.pause(time.Now()), s.o.MaxPause))
 }
 
 // isBacklogged reports whether many events of the same client wait behind e.
@@ -114,7 +115,7 @@ func (s *Sender) isolate(ctx context.Context, batch []*Event, why error) (decide
 		return true, why
 	}
 	for range maxStrikes - 2 {
-		if !outbox.Pause(ctx, min(quickPause, s.o.MaxPause)) {
+		if !periodic.Sleep(ctx, min(quickPause, s.o.MaxPause)) {
 			return true, ctx.Err()
 		}
 		if err := s.post(ctx, batch); err == nil || CauseOf(err) != Ambiguous || isTimeout(err) {

@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 )
 
@@ -116,7 +117,7 @@ func (s *Sender) deliver(ctx context.Context, batch []*Event, retrying func()) b
 		s.queue.Failed(err)
 		s.setOutage(err)
 		retrying()
-		if !outbox.Pause(ctx, s.o.MaxPause) {
+		if !periodic.Sleep(ctx, s.o.MaxPause) {
 			return false
 		}
 	}
@@ -200,7 +201,7 @@ func (s *Sender) postWithRetry(ctx context.Context, batch []*Event, retrying fun
 		} else {
 			wait = min(wait, maxRetryAfter)
 		}
-		if !outbox.Pause(ctx, wait) {
+		if !periodic.Sleep(ctx, wait) {
 			return false, ctx.Err()
 		}
 		pause = min(2*pause, s.o.MaxPause)

@@ -17,6 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
@@ -101,7 +102,7 @@ func Open(env plugins.Env, name string) *Queue {
 
 // AwaitDelivery waits until the node's state allows it to deliver its queues. It returns false if ctx ends first.
 func (q *Queue) AwaitDelivery(ctx context.Context) bool {
-	for q.env.Gate.Check(gate.OwnQueues) != nil && Pause(ctx, time.Second) {
+	for q.env.Gate.Check(gate.OwnQueues) != nil && periodic.Sleep(ctx, time.Second) {
 	}
 	return ctx.Err() == nil
 }
@@ -278,14 +279,4 @@ func Go(f func(context.Context)) (stop func()) {
 // It grows slowly, because a receiver that allows no bursts is idle for the rest of each pause.
 func ThrottlePause(rejecting time.Duration) time.Duration {
 	return max(rejecting/4, 2*time.Millisecond)
-}
-
-// Pause waits for d. It returns false if ctx ends first.
-func Pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

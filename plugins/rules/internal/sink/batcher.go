@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/httpsender"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
@@ -134,7 +135,7 @@ func (b *batcher) nextPause() time.Duration {
 func (b *batcher) backOff(ctx context.Context, err error) {
 	if ctx.Err() == nil {
 		b.setOutage(err)
-		outbox.Pause(ctx, max(b.nextPause(), httpsender.RetryAfter(err)))
+		periodic.Sleep(ctx, max(b.nextPause(), httpsender.RetryAfter(err)))
 	}
 }
 
@@ -289,7 +290,7 @@ func (b *batcher) attempt(ctx context.Context, entries []engine.OutboxEntry, reh
 // the timeout if giving up would repeat rows.
 func (b *batcher) reportDelay(w writer) (stop func()) {
 	return outbox.Go(func(ctx context.Context) {
-		for outbox.Pause(ctx, b.settings.timeout) {
+		for periodic.Sleep(ctx, b.settings.timeout) {
 			cause := fmt.Errorf("no answer from the server within %v", b.settings.timeout)
 			if e, ok := w.(explainer); ok {
 				cause = e.explainDelay()

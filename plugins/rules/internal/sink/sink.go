@@ -48,7 +48,7 @@ func Open(env plugins.Env) *Set {
 	s := &Set{env: env, sinks: map[string]*Sink{}}
 	s.reconcile()
 	s.unwatch = outbox.Go(func(ctx context.Context) {
-		for outbox.Pause(ctx, periodic.Until(time.Second)) {
+		for periodic.Sleep(ctx, periodic.Until(time.Second)) {
 			s.reconcile()
 		}
 	})

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // A server that fails a row may be objecting to that row, or may be failing all rows. The triage tells the two apart by
@@ -68,14 +68,14 @@ func (b *batcher) examine(ctx context.Context, first *engine.OutboxEntry, why er
 		b.setProblem(fmt.Errorf("the server rejects the first row, which becomes a dead letter as soon as a later row is accepted; %s", advice), false)
 	}
 	if t.tried > before && t.tried+1 < min(queued, reach) { // the search goes on
-		outbox.Pause(ctx, firstPause)
+		periodic.Sleep(ctx, firstPause)
 		return nil
 	}
 	if _, isDatabase := b.writer.(rehearser); isDatabase {
 		b.disconnect() // a new connection checks the statement, which reveals a table that has gone
 	}
 	// A good row that arrives behind a few bad ones does not wait for the end of the backoff.
-	for left := b.nextPause(); left > 0 && outbox.Pause(ctx, firstPause); left -= firstPause {
+	for left := b.nextPause(); left > 0 && periodic.Sleep(ctx, firstPause); left -= firstPause {
 		if queued < roundAgain && q.Info().Len != queued {
 			break
 		}
@@ -126,7 +126,7 @@ func (b *batcher) convict(ctx context.Context, entries []engine.OutboxEntry, wit
 		switch {
 		case why == nil: // the failure was temporary, unless a rehearsal differs from a write
 			b.triage.tried = 0
-			outbox.Pause(ctx, b.nextPause())
+			periodic.Sleep(ctx, b.nextPause())
 			return nil
 		case is[outage](why) || ctx.Err() != nil:
 			return why

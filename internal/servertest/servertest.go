@@ -51,6 +51,20 @@ func folder(t testing.TB) string {
 	return dir
 }
 
+// Certificates is [testkit.Certificates] with files that belong to the user who runs the databases.
+func Certificates(t testing.TB) string {
+	t.Helper()
+	dir, ca := folder(t), testkit.NewCA(t)
+	testkit.WriteFile(t, filepath.Join(dir, "ca.pem"), ca.PEM())
+	cert, key := ca.Issue(t, testkit.LeafTemplate("127.0.0.1")).Write(t, dir)
+	testkit.Must(t, os.Chmod(key, 0o600)) // PostgreSQL requires it
+	if os.Getuid() == 0 {
+		testkit.Must(t, os.Chown(cert, 65534, 65534))
+		testkit.Must(t, os.Chown(key, 65534, 65534))
+	}
+	return dir
+}
+
 // command returns a command that runs in dir and keeps its temporary files there. A starting MariaDB deletes any
 // temporary files of other instances that it finds.
 func command(dir, name string, args ...string) *exec.Cmd {

@@ -207,7 +207,6 @@ func TestConnections(t *testing.T) {
 	}
 }
 
-// TestTLS: with the authority's certificate that of the service is checked.
 func TestTLS(t *testing.T) {
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	server.Config.ErrorLog = log.New(io.Discard, "", 0) // of handshakes that it does not like
@@ -217,14 +216,12 @@ func TestTLS(t *testing.T) {
 	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for setting, want := range map[string]packet.ReasonCode{
-		"auth.http.ssl.cacertfile=" + ca: packet.Success, "auth.http.ssl.verify=verify_peer": packet.ServerUnavailable, "auth.http.pool_size=1": packet.Success,
-	} {
-		b := plugintest.Start(t, Descriptor(), "auth.http.auth_req="+server.URL, setting)
-		if _, code := b.Login(plugintest.User("c", "ann", "secret")); code != want {
-			t.Errorf("%s: got %v, want %v", setting, code, want)
-		}
-	}
+	plugintest.TLSServer{
+		Prefix: "auth.http.ssl", CAFile: ca, Login: plugintest.User("c", "ann", "secret"),
+		Start: func(t *testing.T, settings ...string) *plugintest.Broker {
+			return plugintest.Start(t, Descriptor(), append(settings, "auth.http.auth_req="+server.URL)...)
+		},
+	}.CheckVerification(t)
 }
 
 // TestAway: the plugin starts without the service, refuses as long as it is away, and lets nobody

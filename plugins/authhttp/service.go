@@ -42,7 +42,7 @@ type service struct {
 }
 
 func newService(cfg *config.Config, log *slog.Logger, n network) (*service, error) {
-	tls, err := backend.TLS(cfg, "auth.http.ssl")
+	tls, err := backend.AuthTLS(cfg, "auth.http.ssl")
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (s *service) send(ctx context.Context, q *http.Request) (response, error) {
 		err = u.Err
 	}
 	if got == nil {
-		return response{}, err
+		return response{}, backend.AdviceFor("auth.http.ssl").AddTo(err)
 	}
 	defer got.Body.Close()
 	a := response{status: got.StatusCode, contentType: got.Header.Get("Content-Type"), redirected: got.Request.Response != nil}

@@ -76,7 +76,7 @@ func newKeySet(cfg *config.Config, address string, now func() time.Time, gap tim
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, errors.New("auth.jwt.jwks is not an HTTP URL such as https://login.example.com/certs")
 	}
-	t, err := backend.TLS(cfg, "auth.jwt.jwks.ssl")
+	t, err := backend.AuthTLS(cfg, "auth.jwt.jwks.ssl")
 	if err != nil {
 		return nil, err
 	}
@@ -182,7 +182,7 @@ func (k *keySet) fetch(ctx context.Context) ([]publicKey, error) {
 	r.Header.Set("Accept", "application/jwk-set+json, application/json")
 	a, err := k.client.Do(r)
 	if err != nil {
-		return nil, err
+		return nil, backend.AdviceFor("auth.jwt.jwks.ssl").AddTo(err)
 	}
 	defer a.Body.Close()
 	if a.StatusCode != http.StatusOK {

@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"math/big"
@@ -18,6 +19,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -181,6 +183,9 @@ func TestKeySetTLS(t *testing.T) {
 		if _, code := b.Login(plugintest.User("c", "ann", by(t, "1", key))); code != want {
 			t.Errorf("%s: got %v, want %v", setting, code, want)
 		}
+		testkit.Eventually(t, "an alert names the remedies", func() bool {
+			return want == packet.Success || strings.Contains(fmt.Sprint(b.Plugins.List()[0].Outages), "auth.jwt.jwks.ssl.verify = verify_none")
+		})
 	}
 }
 

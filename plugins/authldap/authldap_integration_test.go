@@ -246,20 +246,18 @@ password: 2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b
 
 func TestTLS(t *testing.T) {
 	d := start(t)
-	ca := "auth.ldap.ssl.cacertfile=" + filepath.Join(d.certificates, "ca.pem")
-	for what, settings := range map[string][]string{
-		"TLS":      {"auth.ldap.servers=" + d.secure, ca, "auth.ldap.ssl.verify=verify_peer"},
-		"StartTLS": {"auth.ldap.ssl.starttls=on", ca},
-		"any":      {"auth.ldap.servers=" + d.secure},
+	for name, settings := range map[string][]string{
+		"LDAPS":    {"auth.ldap.servers=" + d.secure, "auth.ldap.ssl=true"},
+		"StartTLS": {"auth.ldap.ssl.starttls=on"},
 	} {
-		if err := logsIn(broker(t, d, append(settings, "auth.ldap.ssl=true")...), "ann", "public")(); err != nil {
-			t.Errorf("%s: %v", what, err)
-		}
-	}
-	wantLogin(t, broker(t, d, "auth.ldap.ssl.starttls=on", ca), "ann", "public", packet.Success)
-	wantLogin(t, broker(t, d, "auth.ldap.ssl.starttls=on", "auth.ldap.ssl.verify=verify_peer"), "ann", "public", packet.ServerUnavailable)
-	if got := login(broker(t, d, "auth.ldap.servers="+d.secure, "auth.ldap.ssl=true", "auth.ldap.ssl.verify=verify_peer"), "ann", "public"); got != packet.ServerUnavailable {
-		t.Errorf("a certificate that nobody knows: got %v", got)
+		t.Run(name, func(t *testing.T) {
+			plugintest.TLSServer{
+				Prefix: "auth.ldap.ssl", CAFile: filepath.Join(d.certificates, "ca.pem"), Login: plugintest.User("c", "ann", "public"),
+				Start: func(t *testing.T, keys ...string) *plugintest.Broker {
+					return broker(t, d, append(keys, settings...)...)
+				},
+			}.CheckVerification(t)
+		})
 	}
 }
 

@@ -60,7 +60,7 @@ func newDialer(cfg *config.Config, log *slog.Logger) (d *dialer, err error) {
 		return nil, errors.New("auth.ldap.servers is empty")
 	}
 	if cfg.Bool("auth.ldap.ssl") || d.starttls {
-		if d.tls, err = backend.TLS(cfg, "auth.ldap.ssl"); err != nil {
+		if d.tls, err = backend.AuthTLS(cfg, "auth.ldap.ssl"); err != nil {
 			return nil, err
 		}
 	}
@@ -104,6 +104,7 @@ func (d *dialer) dial(ctx context.Context, login func(*ldap.Conn) error) (*conn,
 			d.hasBound.Store(true)
 			return &conn{Conn: c, server: s, opened: time.Now()}, nil
 		}
+		err = backend.AdviceFor("auth.ldap.ssl").AddTo(err)
 		errs = append(errs, fmt.Errorf("directory server %s: %w", s.address, err))
 		if errors.Is(ctx.Err(), context.Canceled) {
 			break // the client has left, which says nothing about the server

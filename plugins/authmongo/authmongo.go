@@ -39,6 +39,7 @@ type authMongo struct {
 	server  *backend.Server
 	timeout time.Duration
 	pool    int
+	advice  backend.CertificateAdvice
 	removes []func()
 
 	users, supers, rules        string // collections; "" turns the query off

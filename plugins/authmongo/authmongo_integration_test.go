@@ -74,6 +74,7 @@ func TestMongoDB(t *testing.T) {
 		"FailsClosed":        testFailsClosed,
 		"PasswordFields":     testPasswordFields,
 		"CollationOfUsers":   testCollationOfUsers,
+		"TLS":                func(t *testing.T, addr string, db *mongo.Database) { testTLS(t, addr, db, caFile) },
 		"KeysNeverWeakenURI": func(t *testing.T, addr string, db *mongo.Database) { testKeysNeverWeakenURI(t, addr, db, caFile) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -222,6 +223,17 @@ func testCollationOfUsers(t *testing.T, addr string, db *mongo.Database) {
 	}
 }
 
+func testTLS(t *testing.T, addr string, db *mongo.Database, caFile string) {
+	insert(t, db, "mqtt_user", bson.M{"username": "ann", "password": "p"})
+	plugintest.TLSServer{
+		Prefix: "auth.mongo.ssl_opts", CAFile: caFile, Login: plugintest.User("c", "ann", "p"),
+		Start: func(t *testing.T, settings ...string) *plugintest.Broker {
+			return plugintest.Start(t, Descriptor(), append(settings,
+				"auth.mongo.server="+addr, "auth.mongo.ssl=true", "auth.mongo.auth_query.password_hash=plain", "auth.mongo.query_timeout=500ms")...)
+		},
+	}.CheckVerification(t)
+}
+
 func testKeysNeverWeakenURI(t *testing.T, addr string, db *mongo.Database, caFile string) {
 	insert(t, db, "mqtt_user", bson.M{"username": "ann", "password": "p"})
 	start := func(uriOptions string, more ...string) *plugintest.Broker {
@@ -235,7 +247,7 @@ func testKeysNeverWeakenURI(t *testing.T, addr string, db *mongo.Database, caFil
 	wantLogin(t, b, "ann", "p", packet.ServerUnavailable)
 	running, _ := b.Plugins.Running(plugin)
 	testkit.Retry(t, func() error {
-		if err := running.(*authMongo).server.Err(); err == nil || !strings.Contains(err.Error(), "certificate") || backend.IsUnreachable(err) {
+		if err := running.(*authMongo).server.Err(); err == nil || !strings.Contains(err.Error(), "tlsCAFile") || backend.IsUnreachable(err) {
 			return fmt.Errorf("got %v, want a certificate error that does not count as an outage", err)
 		}
 		return nil

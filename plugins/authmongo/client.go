@@ -79,8 +79,14 @@ func (a *authMongo) clientOptions(cfg *config.Config) (*options.ClientOptions, e
 	if login := get("login"); login != "" {
 		o.SetAuth(options.Credential{Username: login, Password: cfg.Secret(prefix + "password").Reveal(), AuthSource: get("auth_source")})
 	}
+	a.advice = backend.AdviceFor(prefix + "ssl_opts")
+	readKeys := backend.AuthTLS
+	if o.TLSConfig != nil { // the connection string has the certificate verified, unless it states otherwise
+		a.advice = "in " + prefix + "server, set tlsCAFile to its CA, or tlsInsecure=true to skip the check"
+		readKeys = backend.TLS
+	}
 	if cfg.Bool(prefix + "ssl") {
-		t, err := backend.TLS(cfg, prefix+"ssl_opts")
+		t, err := readKeys(cfg, prefix+"ssl_opts")
 		if err == nil && o.TLSConfig != nil {
 			err = applyURITLS(t, o.TLSConfig)
 		}
@@ -123,7 +129,7 @@ func displayName(server string) string {
 
 // ping is the health check.
 func (a *authMongo) ping(ctx context.Context) error {
-	err := explain(a.client.Ping(ctx, readpref.Nearest()))
+	err := a.advice.AddTo(explain(a.client.Ping(ctx, readpref.Nearest())))
 	if e, ok := errors.AsType[driver.Error](err); ok && e.Code == authenticationFailed {
 		return backend.WrongCredentials(e)
 	}
@@ -147,7 +153,7 @@ func (a *authMongo) find(ctx context.Context, collection string, filter bson.D, 
 		_ = cursor.Close(ctx) // the server expires a cursor that was not closed
 	}
 	a.server.RecordResult(err)
-	return explain(err)
+	return a.advice.AddTo(explain(err))
 }
 
 // findOne returns the first matching document, or nil if there is none or the query fails.

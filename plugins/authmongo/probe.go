@@ -61,7 +61,7 @@ func (a *authMongo) Probe(ctx context.Context, env plugins.Env, depth plugins.Pr
 func (a *authMongo) tryLogin(ctx context.Context) error {
 	err := a.ping(ctx)
 	if err != nil {
-		return cmp.Or(context.Cause(ctx), err)
+		return cmp.Or(a.advice.AddTo(context.Cause(ctx)), err)
 	}
 	if collection := cmp.Or(a.users, a.rules); collection != "" {
 		_, err = a.findOne(ctx, collection, bson.D{{Key: "_id", Value: nil}})

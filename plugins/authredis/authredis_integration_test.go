@@ -253,6 +253,19 @@ func TestDeadConnections(t *testing.T) {
 	}
 }
 
+func TestTLS(t *testing.T) {
+	dir := testkit.Certificates(t)
+	s := start(t, dialer{tls: clientTLS(t, dir)}, testkit.Port(t),
+		"--tls-cert-file", filepath.Join(dir, "cert.pem"), "--tls-key-file", filepath.Join(dir, "key.pem"), "--tls-auth-clients", "no")
+	s.hash(t, "mqtt_user:ann", "password", "p")
+	plugintest.TLSServer{
+		Prefix: "auth.redis.ssl", CAFile: filepath.Join(dir, "ca.pem"), Login: plugintest.User("c", "ann", "p"),
+		Start: func(t *testing.T, settings ...string) *plugintest.Broker {
+			return broker(t, s.address, append(settings, shippedLogin, "auth.redis.ssl=on")...)
+		},
+	}.CheckVerification(t)
+}
+
 func clientTLS(t *testing.T, dir string) *tls.Config {
 	t.Helper()
 	ca, err := os.ReadFile(filepath.Join(dir, "ca.pem"))

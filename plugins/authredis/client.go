@@ -70,7 +70,7 @@ func newClient(cfg *config.Config, log *slog.Logger) (*client, error) {
 		username: cfg.String("auth.redis.username"), password: cfg.Secret("auth.redis.password").Reveal(),
 	}
 	if cfg.Bool("auth.redis.ssl") {
-		if d.tls, err = backend.TLS(cfg, "auth.redis.ssl"); err != nil {
+		if d.tls, err = backend.AuthTLS(cfg, "auth.redis.ssl"); err != nil {
 			return nil, err
 		}
 	}

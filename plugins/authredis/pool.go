@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/gomodule/redigo/redis"
+
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
 
 // idleTimeout is how long an unused connection stays open.
@@ -35,9 +37,10 @@ func (d dialer) dial(ctx context.Context, address string) (redis.Conn, error) {
 	if d.tls != nil { // the library's own handshake ignores ctx
 		connect = (&tls.Dialer{NetDialer: plain, Config: d.tls}).DialContext
 	}
-	return redis.DialContext(ctx, network, address, redis.DialContextFunc(connect),
+	conn, err := redis.DialContext(ctx, network, address, redis.DialContextFunc(connect),
 		redis.DialReadTimeout(d.timeout), redis.DialWriteTimeout(d.timeout),
 		redis.DialUsername(d.username), redis.DialPassword(d.password), redis.DialDatabase(d.database))
+	return conn, backend.AdviceFor("auth.redis.ssl").AddTo(err)
 }
 
 // pools has a connection pool for each server that is in use. The sentinels and the cluster choose the server.

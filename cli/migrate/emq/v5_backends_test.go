@@ -36,6 +36,10 @@ func TestEMQX5Backends(t *testing.T) {
 				"auth.mysql.auth_query=select password from u where n = ${username} and t like 'a${%}c'", "auth.mysql.username=root", "auth.mysql.password=hush",
 				"auth.mysql.password_hash=pbkdf2,sha512,9,64",
 			}},
+		"TLS without verification, which is EMQX's default": {conf: `authorization.sources = [
+				{type = redis, redis_type = single, server = a, cmd = "HGETALL acl:${username}", ssl.enable = true}
+				{type = postgresql, server = db, database = d, query = "select 1", ssl.enable = true}]`,
+			settings: []string{"auth.redis.ssl.verify=verify_none", "auth.pgsql.ssl_opts.verify=verify_none"}},
 		"Redis": {conf: `authorization.sources = [{type = file}, {type = redis, redis_type = sentinel, servers = "a:1,b:2", sentinel = m, cmd = "HGETALL acl:${username}"}]`,
 			settings: []string{"auth.redis.server=a:1,b:2", "auth.redis.acl_nomatch=ignore", "auth.order=internal,auth_redis", "mqtt.allow_anonymous=true"}},
 		"two orders": {conf: `authentication = [` + builtIn + `, ` + pgLogin + `]

@@ -33,13 +33,16 @@ func Address(text string, port int) (string, error) {
 	return net.JoinHostPort(host, number), nil
 }
 
+const verifyDoc = "verify_peer checks the server's certificate and host name. verify_none accepts any certificate, " +
+	"so an attacker on the network can read and change the traffic. "
+
 // TLSKeys returns the keys for a plugin's TLS connections to its server. prefix begins their names, such as
 // "auth.redis.ssl".
 func TLSKeys(plugin, prefix string) []config.Key {
 	return []config.Key{
 		{
 			Name: prefix + ".cacertfile", Type: config.String, Plugin: plugin,
-			Doc: "CA certificates that the server's certificate must chain to, in PEM format. If unset, verify_peer uses the system's. Intermediate certificates in this file also complete the chain of certfile.",
+			Doc: "CA certificates that the server's certificate must chain to, in PEM format. If unset, the system's CAs are used. Intermediate certificates in this file also complete the chain of certfile.",
 		},
 		{
 			Name: prefix + ".certfile", Type: config.String, Plugin: plugin,
@@ -51,10 +54,8 @@ func TLSKeys(plugin, prefix string) []config.Key {
 		},
 		{
 			Name: prefix + ".verify", Type: config.Enum, Enum: []string{"verify_peer", "verify_none"}, Plugin: plugin,
-			Doc: "verify_peer checks the server's certificate and host name. verify_none accepts any certificate, " +
-				"so an attacker on the network can read and change the traffic. If this key is empty, as in EMQ's " +
-				"files, the check depends on cacertfile. With cacertfile, the certificate must chain to a CA in " +
-				"that file. Without it, the certificate is not checked.",
+			Doc: verifyDoc + "If this key is empty, the certificate must chain to a CA in cacertfile. Without that file, " +
+				"the system's CAs are used, and the host name is checked too.",
 		},
 		{
 			Name: prefix + ".server_name_indication", Type: config.String, Plugin: plugin,
@@ -70,6 +71,8 @@ func VerifiedTLSKeys(plugin, prefix string) []config.Key {
 	for i := range keys {
 		if k := &keys[i]; k.Name == prefix+".verify" {
 			k.Default, k.Compat = "verify_peer", map[config.Release]string{config.Release2: "", config.Release3: ""}
+			k.Doc = verifyDoc + "If this key is empty, as in EMQ's files, the check depends on cacertfile. With cacertfile, " +
+				"the certificate must chain to a CA in that file. Without it, the certificate is not checked."
 		}
 	}
 	return keys
@@ -115,6 +118,15 @@ func TLS(cfg *config.Config, prefix string) (*tls.Config, error) {
 	return c, nil
 }
 
+// AuthTLS is [TLS] for an authentication plugin. Its server decides who gets in, so only a stated verify_none skips the check.
+func AuthTLS(cfg *config.Config, prefix string) (*tls.Config, error) {
+	c, err := TLS(cfg, prefix)
+	if err == nil && c.RootCAs == nil && cfg.String(prefix+".verify") == "" {
+		c.InsecureSkipVerify = false
+	}
+	return c, err
+}
+
 // verifyChain verifies a certificate chain without checking the host name. Existing EMQ configurations often address a
 // server by a name that its certificate lacks.
 func verifyChain(roots *x509.CertPool, chain []*x509.Certificate) error {
@@ -123,7 +135,7 @@ func verifyChain(roots *x509.CertPool, chain []*x509.Certificate) error {
 		o.Intermediates.AddCert(c)
 	}
 	if _, err := chain[0].Verify(o); err != nil {
-		return fmt.Errorf("verify the server's certificate: %w", err)
+		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
 	}
 	return nil
 }

@@ -156,3 +156,26 @@ func (k kind) expiredPassword(t *testing.T, s *servertest.Server) {
 		t.Errorf("got %v, want a failed login", checks)
 	}
 }
+
+func TestTLS(t *testing.T) {
+	for _, k := range kinds {
+		t.Run(k.name, func(t *testing.T) {
+			t.Parallel()
+			dir := servertest.Certificates(t)
+			cert, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
+			var s *servertest.Server
+			if k.name == "mysql" {
+				s = servertest.MariaDB(t, "--ssl-cert="+cert, "--ssl-key="+key)
+			} else {
+				s = servertest.PostgreSQL(t, "ssl=on", "ssl_cert_file="+cert, "ssl_key_file="+key)
+			}
+			k.manual(t, s)
+			plugintest.TLSServer{
+				Prefix: "auth." + k.name + ".ssl_opts", CAFile: filepath.Join(dir, "ca.pem"), Login: plugintest.User("c", "ann", "secret"),
+				Start: func(t *testing.T, settings ...string) *plugintest.Broker {
+					return plugintest.Start(t, k.descriptor, append(k.settings(t, s.Addr, "ssl=true"), settings...)...)
+				},
+			}.CheckVerification(t)
+		})
+	}
+}

@@ -118,11 +118,23 @@ func (p *Plugin) prepare(env plugins.Env) error {
 		return fmt.Errorf("%s: %w", d.Prefix, err)
 	}
 	p.timeout, p.policy = c.Timeout, backend.NewPolicy(env, d.Plugin, d.Prefix)
+	connector = advisingConnector{connector, backend.AdviceFor(d.Prefix + ".ssl_opts")}
 	p.db, p.probe = sql.OpenDB(connector), sql.OpenDB(connector)
 	p.db.SetMaxOpenConns(p.pool)
 	p.db.SetMaxIdleConns(p.pool)
 	p.probe.SetMaxOpenConns(1)
 	return nil
+}
+
+// advisingConnector adds the remedies to an error about the server's certificate.
+type advisingConnector struct {
+	driver.Connector
+	advice backend.CertificateAdvice
+}
+
+func (c advisingConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	conn, err := c.Connector.Connect(ctx)
+	return conn, c.advice.AddTo(err)
 }
 
 // configure reads the keys that are not about the connection.
@@ -248,7 +260,7 @@ func (d Database) connection(cfg *config.Config) (c Connection, err error) {
 	if !cfg.Bool(d.Prefix + ".ssl") {
 		return c, nil
 	}
-	if c.TLS, err = backend.TLS(cfg, d.Prefix+".ssl_opts"); err != nil {
+	if c.TLS, err = backend.AuthTLS(cfg, d.Prefix+".ssl_opts"); err != nil {
 		return c, fmt.Errorf("TLS to the %s server: %w", d.Name, err)
 	}
 	if host, _, err := net.SplitHostPort(c.Addr); err == nil && c.TLS.ServerName == "" {

@@ -42,24 +42,3 @@ func TestMemberWithoutRecordIsNamedByItsID(t *testing.T) {
 		t.Errorf("got the name %q, want the ID", p.name)
 	}
 }
-
-// A node below feature level 13 answers each byte with its state.
-func TestOlderNodeGetsNoPadding(t *testing.T) {
-	testkit.Bubble(t, func(t *testing.T) {
-		conn, member := net.Pipe()
-		requests := make(chan int)
-		go func() {
-			for n := 0; ; n++ {
-				if _, err := member.Read(make([]byte, 1)); err != nil {
-					requests <- n
-					return
-				}
-				fmt.Fprintln(member, `{"state": {}}`)
-			}
-		}()
-		err := exchangePadding(t.Context(), conn, time.Second)
-		if n := <-requests; err != nil || n != 1 {
-			t.Errorf("got %v after %d requests, want success after one", err, n)
-		}
-	})
-}

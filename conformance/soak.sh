@@ -25,7 +25,7 @@ durability() {
 	env -u LACEWING_DURABILITY_CYCLES -u LACEWING_DURABILITY_ROUNDS -u LACEWING_DURABILITY_SESSIONS go run ./conformance/durability/mutants
 }
 
-# Several rounds of every fault, five nodes, every start order, clock steps, snapshots, and the upgrades from older releases.
+# Several rounds of every fault, five nodes, every start order, clock steps and snapshots.
 cluster() {
 	LACEWING_CLUSTER_LOSSES=0 LACEWING_CLUSTER_ROUNDS=${LACEWING_CLUSTER_ROUNDS:-3} LACEWING_CLUSTER_DEVICES=${LACEWING_CLUSTER_DEVICES:-100000} \
 		go test -tags integration -v -count=1 -timeout=3h ./conformance/cluster/... | quiet

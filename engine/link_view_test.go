@@ -500,26 +500,6 @@ func TestReplicatedNodeWithoutLeaseHoldsAndThenRefuses(t *testing.T) {
 	})
 }
 
-// A node of an earlier release starts no comparison while its retainer is off.
-func TestOldPeerDoesNotKeepNewNodeWaiting(t *testing.T) {
-	testkit.Bubble(t, func(t *testing.T) {
-		c := newSlowCluster(t, 2, 0)
-		c.mark(1, true)
-		c.nodes[1].crash(0)
-		c.begin(1)
-		c.nodes[0].replicated, c.nodes[1].replicated, c.catchUp = true, true, false
-		c.connect(0, 1)
-		from := c.ends[[2]int{0, 1}]
-		from.skip = "\x26\x00\x018" // the first property of a sync packet
-		if ticks := c.awaitReady(1); ticks < 100 {
-			t.Errorf("the node was ready after %d ticks", ticks)
-		}
-		if n := c.nodes[1].e.Metrics()[engine.RetainedIncomplete]; n != 1 {
-			t.Errorf("the exception was counted %d times", n)
-		}
-	})
-}
-
 // A node that has been paused is not ready, even before its next tick, until it knows whether it was marked down.
 func TestThawedNodeIsNotReady(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {

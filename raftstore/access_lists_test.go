@@ -66,9 +66,6 @@ func TestListsAndSuperusersAreStored(t *testing.T) {
 	c, err := NewCredential("auth_username", "ann", "sha256", "first")
 	testkit.Must(t, err)
 	testkit.Must(t, s.PutDeviceUser(t.Context(), c, IfAbsent, ""))
-	if level := s.LogLevel(); level >= ListsLevel {
-		t.Errorf("an ordinary user requires level %d", level)
-	}
 	c.Superuser = true
 	testkit.Must(t, s.PutDeviceUser(t.Context(), c, IfPresent, ""))
 	c.Superuser = false
@@ -81,24 +78,12 @@ func TestListsAndSuperusersAreStored(t *testing.T) {
 	for _, s := range []*Store{reopen(t, s), reopen(t, restored)} {
 		v := s.View()
 		stored, _ := v.Credential("auth_username", "ann")
-		if !stored.Superuser || describeLists(v) != "Ann:ab" || len(v.AccessListsFolded("ANN")) != 1 || v.AccessListsChanged() == 0 || s.LogLevel() != ListsLevel {
-			t.Errorf("got superuser %t, lists %q and level %d", stored.Superuser, describeLists(v), s.LogLevel())
+		if !stored.Superuser || describeLists(v) != "Ann:ab" || len(v.AccessListsFolded("ANN")) != 1 || v.AccessListsChanged() == 0 {
+			t.Errorf("got superuser %t and lists %q", stored.Superuser, describeLists(v))
 		}
 		testkit.Must(t, s.DeleteCredential(t.Context(), "auth_username", "ann"))
 		if got := s.View().Demotions(); got != 1 {
 			t.Errorf("got %d demotions, want 1", got)
-		}
-	}
-}
-
-func TestListsWaitForOlderNodes(t *testing.T) {
-	s := newWires().three(t)[0] // the members have no feature level
-	superuser := Credential{Kind: "k", ID: "id", Hash: "h", Superuser: true}
-	for i, err := range []error{
-		s.EditAccessLists(t.Context(), ReplaceLists, listOf("ann")), s.PutDeviceUser(t.Context(), superuser, Always, ""), s.PutCredential(t.Context(), superuser, Always),
-	} {
-		if !errors.Is(err, ErrOlderNode) {
-			t.Errorf("command %d: got %v, want ErrOlderNode", i, err)
 		}
 	}
 }

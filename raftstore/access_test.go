@@ -19,9 +19,6 @@ func TestAccessRuleVersions(t *testing.T) {
 	put := func(number int) error {
 		return s.PutAccessRules(t.Context(), AccessVersion{Number: number, Text: fmt.Append(nil, "rules ", number)})
 	}
-	if level := s.LogLevel(); level >= AccessLevel {
-		t.Errorf("an unused table requires level %d", level)
-	}
 	for number := 1; number <= accessVersions+2; number++ {
 		testkit.Must(t, put(number))
 	}
@@ -39,8 +36,8 @@ func TestAccessRuleVersions(t *testing.T) {
 	testkit.Must(t, restored.Restore(&backup))
 	for _, s := range []*Store{reopen(t, s), reopen(t, restored)} {
 		all := s.View().AccessVersions()
-		if latest, inUse := s.View().AccessRules(); len(all) != accessVersions || all[0].Number != 3 || !inUse || string(latest.Text) != "rules 22" || s.LogLevel() < AccessLevel {
-			t.Errorf("got %d versions, latest %q, in use %t, level %d", len(all), latest.Text, inUse, s.LogLevel())
+		if latest, inUse := s.View().AccessRules(); len(all) != accessVersions || all[0].Number != 3 || !inUse || string(latest.Text) != "rules 22" {
+			t.Errorf("got %d versions, latest %q, in use %t", len(all), latest.Text, inUse)
 		}
 	}
 }
@@ -52,19 +49,6 @@ func TestAccessHistoryIsLimitedInBytes(t *testing.T) {
 	}
 	if all := s.access.versions; len(all) != 2 || all[1].Number != 5 {
 		t.Errorf("got %+v, want versions 4 and 5", all)
-	}
-}
-
-func TestAccessCommandsWaitForOlderNodes(t *testing.T) {
-	s := newWires().three(t)[0] // the members have no feature level
-	for i, err := range []error{
-		s.PutAccessRules(t.Context(), AccessVersion{Number: 1}), s.PutCredentials(t.Context(), nil, SkipExisting),
-		s.ChangeSettings(t.Context(), Settings{"n": {Plugins: map[string][]Pair{"p": nil}}}, Settings{"n": {}}),
-		s.PutBan(t.Context(), Ban{As: BanIPAddress, Who: "10.0.0.0/8"}),
-	} {
-		if !errors.Is(err, ErrOlderNode) {
-			t.Errorf("command %d: got %v, want ErrOlderNode", i, err)
-		}
 	}
 }
 

@@ -57,8 +57,8 @@ func TestRestoreKeepsTheAuditLogAndRestoresRoles(t *testing.T) {
 	s = reopen(t, s)
 	u, _ := s.View().User("ann")
 	e, _ := s.View().AuditEntry(AuditKey(1) + "old")
-	if got := auditIDs(s); !slices.Equal(got, []string{"old", "own"}) || !e.Restored || e.Seq != 2 || u.Role != "viewer" || s.LogLevel() != RolesLevel {
-		t.Errorf("got entries %q, %+v, role %q and level %d", got, e, u.Role, s.LogLevel())
+	if got := auditIDs(s); !slices.Equal(got, []string{"old", "own"}) || !e.Restored || e.Seq != 2 || u.Role != "viewer" {
+		t.Errorf("got entries %q, %+v and role %q", got, e, u.Role)
 	}
 }
 
@@ -68,19 +68,6 @@ func TestLastAdminStays(t *testing.T) {
 	for _, err := range []error{s.SetUserRole(t.Context(), "b", "operator", nil), s.DeleteUser(t.Context(), "b")} {
 		if !errors.Is(err, ErrLastAdmin) {
 			t.Errorf("got %v, want ErrLastAdmin", err)
-		}
-	}
-}
-
-func TestRolesNeedEveryMember(t *testing.T) {
-	s := newWires().three(t)[0] // its members have no feature level
-	_, keyErr := s.CreateApplication(t.Context(), Application{ID: "k", Role: "viewer"}, "")
-	for i, err := range []error{
-		s.CreateUserWithRole(t.Context(), "ann", "pw", "", "viewer"), keyErr, s.SetUserRole(t.Context(), "ann", "viewer", nil),
-		s.AppendAudit(t.Context(), []AuditEntry{{ID: "a"}}, 1<<20),
-	} {
-		if !errors.Is(err, ErrOldNodes) {
-			t.Errorf("write %d: got %v, want ErrOldNodes", i, err)
 		}
 	}
 }

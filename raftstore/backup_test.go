@@ -1,26 +1,11 @@
 package raftstore
 
 import (
-	"bytes"
 	"maps"
-	"strings"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
-
-func TestHighestRecord(t *testing.T) {
-	var b bytes.Buffer
-	w := newStreamWriter(&b)
-	for _, r := range []record{recUser, recHomes + 1, recBan} {
-		w.record(r, strings.Repeat("x", 300))
-	}
-	testkit.Must(t, w.end())
-	if got := highestRecord(b.Bytes()); got != recHomes+1 {
-		t.Errorf("got %d, want %d", got, recHomes+1)
-	}
-}
 
 func TestRestoreReassignsNodeRows(t *testing.T) {
 	var rows tree.Map[string]

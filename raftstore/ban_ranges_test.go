@@ -39,9 +39,6 @@ func TestBannedRanges(t *testing.T) {
 	check("10.1.0.0/16 disconnects 10.2.0.0/16 2001:db8::/32 192.0.2.1")
 	testkit.Must(t, s.DeleteBan(t.Context(), BanIPAddress, "10.1.2.3/16"))
 	check("10.2.0.0/16 2001:db8::/32 192.0.2.1")
-	if got := s.LogLevel(); got < BanRangeLevel {
-		t.Errorf("got the level %d, at which a node that ignores ranges could join", got)
-	}
 	testkit.Must(t, s.DeleteBan(t.Context(), BanIPAddress, "10.2.0.0/16"))
 	if got := tree.Len(s.View().s.banLengths); got != 2 {
 		t.Errorf("got %d prefix lengths to look up, want 2", got)

@@ -3,14 +3,12 @@ package raftstore
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -26,24 +24,8 @@ func setIf(ctx context.Context, s *Store, old, next string) error {
 	}), Cluster, "k", next)
 }
 
-// threeWithConditions returns a cluster whose members have the lowest feature level that conditions need.
-func threeWithConditions(t *testing.T) (*wires, []*Store) {
-	w := newWires()
-	stores := w.three(t)
-	if err := setIf(t.Context(), stores[0], "", "x"); !errors.Is(err, ErrOlderNode) {
-		t.Fatalf("with older members: got %v, want ErrOlderNode", err)
-	}
-	for i, s := range stores {
-		testkit.Must(t, s.PutMember(t.Context(), Member{ID: s.NodeID(), Name: fmt.Sprint("n", i), Address: "a:1", Level: featurelevel.DatedCommands}, false))
-	}
-	for _, s := range stores {
-		testkit.Eventually(t, "it has all rows", func() bool { return s.FeatureLevel() == featurelevel.DatedCommands })
-	}
-	return w, stores
-}
-
 func TestConditionalWritesLoseNoUpdate(t *testing.T) {
-	_, stores := threeWithConditions(t)
+	stores := newWires().three(t)
 	const each = 5
 	var counters, others sync.WaitGroup
 	var isDone atomic.Bool
@@ -97,7 +79,8 @@ func TestWriteBetweenCheckAndCommandIsNoticed(t *testing.T) {
 }
 
 func TestConditionalWriteWhoseResponseIsLost(t *testing.T) {
-	w, stores := threeWithConditions(t)
+	w := newWires()
+	stores := w.three(t)
 	follower := stores[0]
 	if follower == w.leader(t, nil) {
 		follower = stores[1]

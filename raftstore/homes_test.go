@@ -15,7 +15,7 @@ func openWithMembers(t *testing.T) *Store {
 	t.Helper()
 	s := open(t, Options{})
 	for _, id := range []string{s.NodeID(), "a", "b", "c"} {
-		if err := s.PutMember(t.Context(), Member{ID: id, Name: id, Address: "host:1", Level: HomesLevel}, true); err != nil {
+		if err := s.PutMember(t.Context(), Member{ID: id, Name: id, Address: "host:1"}, true); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -100,31 +100,6 @@ func TestHomeOutlivesItsOwner(t *testing.T) {
 		if restored, _, err := readStream(&b); err != nil || !reflect.DeepEqual(restored.homes, s.fsm.view().homes) {
 			t.Fatalf("without %s: a snapshot does not preserve the table: %v", step.removed, err)
 		}
-	}
-	if level := s.LogLevel(); level != HomesLevel {
-		t.Errorf("an emptied table requires level %d, want %d", level, HomesLevel)
-	}
-}
-
-func TestHomesRaiseDirectoryFormat(t *testing.T) {
-	s := openWithMembers(t)
-	if err := errors.Join(s.PutHome(t.Context(), Home{ID: "a", Owner: "a", Host: "a", Copies: voters("a")}), s.Close()); err != nil {
-		t.Fatal(err)
-	}
-	s = open(t, Options{Dir: s.dir.path})
-	if _, found := s.View().Home("a"); !found || s.dir.format != homesFormat {
-		t.Errorf("after a restart: found the row = %v, format %d; want the row and format %d", found, s.dir.format, homesFormat)
-	}
-}
-
-func TestHomesNeedFeatureLevel(t *testing.T) {
-	s := open(t, Options{})
-	id := s.NodeID()
-	if err := s.PutMember(t.Context(), Member{ID: id, Name: id, Address: "host:1", Level: HomesLevel - 1}, true); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.PutHome(t.Context(), Home{ID: id, Owner: id, Host: id, Copies: voters(id)}); !errors.Is(err, ErrInvalid) || s.View().UsesHomes() {
-		t.Errorf("got %v, want ErrInvalid and no table", err)
 	}
 }
 

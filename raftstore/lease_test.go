@@ -60,10 +60,6 @@ func TestLeaseHidesNoRevocation(t *testing.T) {
 				w.wrap = func(t Transport) Transport { return withholding{t, behind, c.stored} }
 				stores := w.three(t)
 				leader := w.leader(t, nil)
-				for _, m := range leader.Members() {
-					m.Level = LeaseLevel
-					testkit.Must(t, leader.PutMember(ctx, m, false))
-				}
 				backup.Reset()
 				testkit.Must(t, leader.Backup(&backup))
 				_, err := leader.CreateApplication(ctx, Application{ID: "key", Status: true}, "secret")

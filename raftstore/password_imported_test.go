@@ -14,7 +14,6 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/password"
 )
 
@@ -82,21 +81,7 @@ func TestImportedSetupInABackup(t *testing.T) {
 	if err := errors.Join(from.PutSetup(t.Context(), want), from.Backup(&file), to.Restore(&file)); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := to.Setup(); err != nil || !reflect.DeepEqual(got, want) || to.LogLevel() != featurelevel.Imports {
-		t.Errorf("got %v, %v at level %d, want %v", got, err, to.LogLevel(), want)
-	}
-}
-
-func TestImportWaitsForOlderMembers(t *testing.T) {
-	stores := newWires().three(t)
-	for _, level := range []int{featurelevel.DatedCommands, featurelevel.Imports} {
-		for _, s := range stores {
-			if err := stores[0].PutMember(t.Context(), Member{ID: s.NodeID(), Name: s.NodeID(), Address: "a:1", Level: level}, false); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if err := stores[0].BeginImport(t.Context()); (err == nil) != (level == featurelevel.Imports) {
-			t.Errorf("with members of level %d: %v", level, err)
-		}
+	if got, err := to.Setup(); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 }

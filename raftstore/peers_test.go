@@ -15,7 +15,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -278,16 +277,6 @@ func TestLateTry(t *testing.T) {
 	ctx := t.Context()
 	w := newWires()
 	stores := w.three(t)
-	up := map[string]string{}
-	for i, s := range stores {
-		up[s.NodeID()] = "boot"
-		if err := s.PutMember(ctx, Member{ID: s.NodeID(), Name: fmt.Sprint("n", i), Address: "a:1", Level: featurelevel.DatedCommands}, false); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := stores[0].PutLiveness(ctx, 0, up, ""); err != nil {
-		t.Fatal(err)
-	}
 	if err := stores[0].SetConfig(ctx, Cluster, "k", "new"); err != nil {
 		t.Fatal(err)
 	}

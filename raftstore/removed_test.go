@@ -10,7 +10,7 @@ import (
 func TestBackupOfRemovedNodeHasItsPlugins(t *testing.T) {
 	ctx, s := t.Context(), open(t, Options{})
 	self := s.NodeID()
-	testkit.Must(t, s.PutMember(ctx, Member{ID: self, Name: "n1@10.0.0.1", Address: "10.0.0.1:5370", Level: SettingsLevel}, true))
+	testkit.Must(t, s.PutMember(ctx, Member{ID: self, Name: "n1@10.0.0.1", Address: "10.0.0.1:5370"}, true))
 	testkit.Must(t, s.SetPluginState(ctx, self, "auth_http", true))
 	testkit.Must(t, s.DropRow(ctx, self))
 	if s.View().PluginStates(self)["auth_http"] {

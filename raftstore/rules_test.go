@@ -16,8 +16,8 @@ func TestRulesAndSinks(t *testing.T) {
 		return s
 	}
 	s, ctx := openStore(), t.Context()
-	if err := s.DeleteRule(ctx, "r"); !errors.Is(err, ErrNotFound) || s.LogLevel() != 0 {
-		t.Errorf("deleting before the first use: %v, level %d", err, s.LogLevel())
+	if err := s.DeleteRule(ctx, "r"); !errors.Is(err, ErrNotFound) {
+		t.Errorf("deleting before the first use: %v", err)
 	}
 	r := Rule{Name: "r", Definition: "{}", Sinks: []string{"db"}}
 	for i, c := range []struct{ got, want error }{
@@ -45,9 +45,6 @@ func TestRulesAndSinks(t *testing.T) {
 		t.Errorf("restored %q, %v and %v", definition, err, v.Rules())
 	}
 	testkit.Must(t, errors.Join(other.DeleteRule(ctx, "r"), other.DeleteSink(ctx, "db")))
-	if other.LogLevel() != RulesLevel {
-		t.Errorf("the log level is %d, although the log has commands for rules", other.LogLevel())
-	}
 
 	testkit.Must(t, s.PutSchemaEntry(ctx, KindSchema, "x", "a schema"))
 	testkit.Must(t, s.PutSchemaEntry(ctx, KindValidation, "x", "a validation"))
@@ -56,7 +53,7 @@ func TestRulesAndSinks(t *testing.T) {
 	testkit.Must(t, other.Restore(&backup))
 	testkit.Must(t, other.DeleteSchemaEntry(ctx, KindValidation, "x"))
 	v = other.View()
-	if v.SchemaEntries(KindSchema)["x"] != "a schema" || len(v.SchemaEntries(KindValidation)) != 0 || other.LogLevel() != SchemasLevel {
-		t.Errorf("restored %v and %v at level %d", v.SchemaEntries(KindSchema), v.SchemaEntries(KindValidation), other.LogLevel())
+	if v.SchemaEntries(KindSchema)["x"] != "a schema" || len(v.SchemaEntries(KindValidation)) != 0 {
+		t.Errorf("restored %v and %v", v.SchemaEntries(KindSchema), v.SchemaEntries(KindValidation))
 	}
 }

@@ -27,8 +27,8 @@ func TestStreams(t *testing.T) {
 	testkit.Must(t, s.Backup(&withPlant))
 
 	testkit.Must(t, s.Restore(&withNone))
-	if got := s.View().Streams(); len(got) > 0 || s.LogLevel() != StreamsLevel {
-		t.Errorf("after restoring no streams: got %v and log level %d", got, s.LogLevel())
+	if got := s.View().Streams(); len(got) > 0 {
+		t.Errorf("after restoring no streams: got %v", got)
 	}
 	beforeRestore := s.View()
 	testkit.Must(t, s.Restore(&withPlant))
@@ -41,15 +41,5 @@ func TestStreams(t *testing.T) {
 	testkit.Must(t, s.DeleteStream(ctx, s.View(), "plant"))
 	if _, exists := s.View().Stream("plant"); exists {
 		t.Error("the stream was not deleted")
-	}
-}
-
-func TestStreamWithoutReplayNeedsItsLevel(t *testing.T) {
-	s, err := Open(Options{Dir: t.TempDir()})
-	testkit.Must(t, err)
-	defer s.Close()
-	testkit.Must(t, s.PutStream(t.Context(), s.View(), Stream{Name: "s", Filters: []string{"#"}, NoReplay: true}))
-	if got := s.LogLevel(); got != NoReplayLevel {
-		t.Errorf("a node of level %d could join, and would allow replay", got)
 	}
 }

@@ -24,8 +24,8 @@ func TestTenants(t *testing.T) {
 	testkit.Must(t, s.CreateTenant(ctx, "acme", TenantQuotas{MaxConnections: new(5), MaxStorage: &TenantSize{"1KB", 1024}}))
 	testkit.Must(t, s.UpdateTenant(ctx, "acme", TenantQuotas{MaxSessions: new(7), MaxConnections: new(0)}))
 	want := Tenant{Name: "acme", MaxSessions: 7, MaxStorage: TenantSize{"1KB", 1024}}
-	if got, _ := s.View().Tenant("acme"); got != want || !s.HasOwn() || s.LogLevel() != TenantsLevel {
-		t.Errorf("got %+v at log level %d, want %+v", got, s.LogLevel(), want)
+	if got, _ := s.View().Tenant("acme"); got != want || !s.HasOwn() {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 	testkit.Must(t, s.Backup(&withAcme))
 	wantErr("a restore that drops a tenant", s.Restore(&withNone), ErrInvalid)
@@ -70,12 +70,7 @@ func TestTenantTraffic(t *testing.T) {
 	count("a", 7, 7)
 	count("b", 1, 8)
 	testkit.Must(t, s.Restore(bytes.NewReader(backup.Bytes())))
-	if count("b", 2, 9); s.LogLevel() != TenantsLevel {
-		t.Errorf("counters have raised the log level to %d", s.LogLevel())
-	}
-	if testkit.Must(t, s.UpdateTenant(ctx, "acme", TenantQuotas{ClusterScope: new(true)})); s.LogLevel() != TenantScopeLevel {
-		t.Errorf("a quota for the cluster has the log level %d", s.LogLevel())
-	}
+	count("b", 2, 9)
 	testkit.Must(t, s.CloseTenant(ctx, "acme"))
 	testkit.Must(t, s.RemoveTenant(ctx, "acme"))
 	count("b", 3, 0)

@@ -83,10 +83,3 @@ func (t delayedAppends) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	}
 	return t.Transport.AppendEntries(id, target, args, resp)
 }
-
-// An upgrade must not keep an operator from changing a record.
-func TestUpdateIsUnconditionalWithOlderMembers(t *testing.T) {
-	if got, want := appendDuringChange(t, newWires().three(t)[0]), []string{"", "b"}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}

@@ -41,7 +41,6 @@ type lossRun struct {
 	outbound *outbound     // nil if the nodes have no web hook and no bridge
 	timeout  time.Duration // how long an acknowledged message may take to arrive
 
-	pinned    atomic.Bool // clients wait for their own node
 	scattered atomic.Bool // clients have no preferred node
 
 	lost       int             // nodes that were lost so far
@@ -122,7 +121,7 @@ func (r *lossRun) failover(preferred *node) func() string {
 		switch {
 		case slices.Contains(nodes, preferred) && !r.scattered.Load():
 			return preferred.MQTT
-		case len(nodes) == 0 || r.pinned.Load():
+		case len(nodes) == 0:
 			return ""
 		}
 		return nodes[random.IntN(len(nodes))].MQTT

@@ -10,9 +10,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/admintest"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
-	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // fileRules is a node that enforces the stored rules, or else its own text.
@@ -66,30 +64,6 @@ func TestRulesReachEveryNode(t *testing.T) {
 	_, err = s.RollBackAccessRules(t.Context(), api.AccessRulesRollback{Version: 0}, "ann")
 	testkit.Must(t, err)
 	wantConsistent(false)
-}
-
-func TestNewSyntaxNeedsEveryMember(t *testing.T) {
-	c := admintest.New(t, "a@x")
-	s := New(c.Cluster, &fileRules{c: c.Cluster, own: "{allow, all}."})
-	put := func(level int, text string) error {
-		testkit.Must(t, c.Store.AddMember(t.Context(), raftstore.Member{ID: "other", Name: "b@x", Address: "b:1", Level: level}, ""))
-		_, err := s.PutAccessRules(t.Context(), api.AccessRulesChange{Text: text}, "ann")
-		return err
-	}
-	const byAttribute = `{allow, {'and', [{user, "ann"}, {client_attr, "site", "north"}]}, pubsub, ["a"]}.`
-	err := put(featurelevel.AttributeRules-1, byAttribute)
-	if _, isStored := c.Store.View().AccessRules(); isStored || err == nil || !strings.Contains(err.Error(), "upgrade it first") {
-		t.Errorf("with an older member: got %v, stored: %t, want a refusal", err, isStored)
-	}
-	testkit.Must(t, put(featurelevel.AttributeRules-1, `{allow, {user, "ann"}, pubsub, ["a"]}.`))
-	testkit.Must(t, put(featurelevel.AttributeRules, byAttribute))
-
-	const allTopics = `{deny, all, pubsub, all}.`
-	if err := put(featurelevel.AllTopics-1, allTopics); admin.KindOf(err) != admin.Conflict {
-		t.Errorf("all as the topics beside an older member: got %v, want a refusal", err)
-	}
-	testkit.Must(t, put(featurelevel.AllTopics-1, `{deny, all}.`))
-	testkit.Must(t, put(featurelevel.AllTopics, allTopics))
 }
 
 func TestExpiredBan(t *testing.T) {

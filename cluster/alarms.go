@@ -68,7 +68,7 @@ func (c *Cluster) adviseVerdict(v Verdict) string {
 var refusalAdvice = map[Verdict]string{
 	wrongCookie:  " If both nodes belong to this cluster, find the one that differs, and restart it with the node.cookie of the other nodes.",
 	wrongCluster: " If both nodes belong to this cluster, find the one that differs, and restart it with the cluster.name of the other nodes.",
-	wrongVersion: " Upgrade the node that runs the older release.",
+	wrongVersion: " Upgrade the older nodes one at a time, or stop the whole cluster and upgrade all nodes together.",
 }
 
 // expireRefusalAlarm clears the alarm once there has been no rejection for its lifetime. It reports whether the alarm

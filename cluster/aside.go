@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -210,7 +209,7 @@ func (c *Cluster) runningNodes(members []raftstore.Member, v raftstore.View) map
 // updateAside makes the leader's decision or lets an outdated one expire.
 func (c *Cluster) updateAside(members []raftstore.Member) {
 	s, now := c.store.Load(), time.Now()
-	v, decides := s.View(), s.Leads() && s.FeatureLevel() >= featurelevel.Aside
+	v, decides := s.View(), s.Leads()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	running := c.runningNodes(members, v)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/steady"
 )
 
@@ -151,7 +150,7 @@ func (c *Cluster) describeClock() heartbeatReply {
 
 // collectClocks makes the latest heartbeats count for the cluster's time.
 func (c *Cluster) collectClocks() {
-	members, level := c.otherMembers(), c.store.Load().FeatureLevel()
+	members := c.otherMembers()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	r := new(clockReadings)
@@ -162,7 +161,7 @@ func (c *Cluster) collectClocks() {
 	}
 	slices.SortFunc(r.peers, func(a, b clockOffset) int { return b.readAt.Compare(a.readAt) })
 	r.complete = len(r.peers) == len(members)
-	if len(r.peers) == 0 || level < featurelevel.Clocks {
+	if len(r.peers) == 0 {
 		r = nil
 	}
 	c.clocks.readings.Store(r)
@@ -173,7 +172,7 @@ const awaitedClockRounds = 2
 
 // IsClockInDoubt reports whether this node has yet to read the clock of another member.
 func (c *Cluster) IsClockInDoubt() bool {
-	return c.clocks.readings.Load() == nil && len(c.otherMembers()) > 0 && c.store.Load().FeatureLevel() >= featurelevel.Clocks
+	return c.clocks.readings.Load() == nil && len(c.otherMembers()) > 0
 }
 
 // AwaitClock briefly waits for the end of IsClockInDoubt, which saves a starting engine from correcting its deadlines later.

@@ -169,7 +169,6 @@ type Cluster struct {
 	loads          map[string]api.PeerLoad // guarded by mu: the journals that this node is loading, by home ID
 	orphans        map[string]time.Time    // reconcile loop only: member records without a Raft member, and since when
 	leaderSince    time.Time               // reconcile loop only: zero unless this node is the leader
-	recordedLevel  int                     // reconcile loop only: see updateOwnRecord
 	passedAt       time.Time               // heartbeat loop only: see passLeadership
 
 	membershipMu longlock.Mutex // serializes membership changes; held across network calls

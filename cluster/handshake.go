@@ -96,7 +96,7 @@ func (v Verdict) String() string {
 	case wrongCluster:
 		return "the cluster names differ"
 	case wrongVersion:
-		return "the Lacewing versions are incompatible"
+		return "the Lacewing versions are incompatible (a release before " + featurelevel.MinRelease + " must be upgraded to " + featurelevel.MinRelease + " first)"
 	case noService:
 		return "the node is not ready for this kind of connection"
 	case tooBusy:

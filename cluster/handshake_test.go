@@ -365,3 +365,14 @@ func FuzzReceive(f *testing.F) {
 		}
 	})
 }
+
+func TestRefusalNamesTheReleaseToPassThrough(t *testing.T) {
+	own := Hello{Level: Level}
+	if v := checkCompatible(own, Hello{Level: MinLevel}); v != accepted {
+		t.Errorf("the oldest supported release: %v", v)
+	}
+	err := RefusedError{Verdict: checkCompatible(own, Hello{Level: MinLevel - 1}), Here: true}
+	if !strings.Contains(err.Error(), "upgraded to 0.10.0 first") {
+		t.Errorf("got %q, want the release to pass through", err.Error())
+	}
+}

@@ -177,8 +177,8 @@ func (c *Cluster) hasLateNode(table raftstore.Liveness) bool {
 func (c *Cluster) writeLiveness(ctx context.Context, s *raftstore.Store, mayMarkDown func(id string) bool) error {
 	members := s.Members()
 	was := s.View().Liveness()
-	if was.Epoch == 0 && (len(members) < 2 || s.FeatureLevel() < raftstore.LivenessLevel) {
-		return nil // the first table needs support on all members; older nodes cannot join afterwards
+	if was.Epoch == 0 && (len(members) < 2 || !s.HasAllRows()) {
+		return nil // the first table waits until the members are known
 	}
 	up, names := map[string]string{}, map[string]string{}
 	now, hasVacated := time.Now(), c.hasVacated()

@@ -176,15 +176,10 @@ func (c *Cluster) updateOwnRecord(ctx context.Context) error {
 	row, exists := s.MemberRecord(c.self)
 	want := c.ownRecord()
 	want.Joined = row.Joined
-	// A member of an older release drops the role from its snapshots, so a tiebreaker repeats it after an upgrade.
-	level := s.FeatureLevel()
-	if exists && row == want && (!want.Tiebreaker || level == c.recordedLevel) {
+	if exists && row == want {
 		return nil
 	}
 	err := s.PutMember(ctx, c.ownRecord(), true)
-	if err == nil {
-		c.recordedLevel = level
-	}
 	if errors.Is(err, raftstore.ErrExists) && c.isNameVacated() {
 		// Nodes that have exchanged their names would wait for each other, so this one releases its old name first.
 		want.Name = c.self + "@" + hostOf(c.o.Node)
@@ -331,8 +326,8 @@ func (c *Cluster) AddMember(ctx context.Context, m raftstore.Member, check bool)
 	if err := checkOnlyTiebreaker(m, s.Members()); err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	if m.Level < s.LogLevel() {
-		return fmt.Errorf("%w: node %s is too old for the features that this cluster uses; upgrade it first", ErrRefused, m.Name)
+	if m.Level < s.JoinLevel() {
+		return fmt.Errorf("%w: node %s runs an older release than all members of this cluster; upgrade it first", ErrRefused, m.Name)
 	}
 	if check {
 		return nil

@@ -6,11 +6,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 )
-
-// PagesLevel is the feature level from which nodes copy page files, and sessions move with their pages.
-const PagesLevel = featurelevel.Pages
 
 // CallPages implements [registry.PageCalls].
 func (h homeCalls) CallPages(ctx context.Context, home string, request []byte) ([]byte, error) {

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -46,7 +45,7 @@ func (c *Cluster) requestPathCheck(id string) {
 
 // checkPath checks the path to a member that answers heartbeats, if its link gives cause for doubt.
 func (c *Cluster) checkPath(ctx context.Context, m raftstore.Member, p *peer) {
-	if m.Level < featurelevel.HeartbeatStreams || !c.beginPathCheck(p) {
+	if !c.beginPathCheck(p) {
 		return
 	}
 	err := c.sendPadding(ctx, m.ID)

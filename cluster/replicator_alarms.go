@@ -54,7 +54,7 @@ func (r *Replicator) updateAlarms() {
 	r.setAlarmAfter(shortageDelay, alarm.FailoverShortage, r.c.describeShortages())
 	r.setAlarm(alarm.CopyUnreadable, r.describeUnopenedCopies())
 	advice := ""
-	if settings.Recommend && len(members) >= 3 && r.s.HasLeader() && r.s.FeatureLevel() >= raftstore.HomesLevel {
+	if settings.Recommend && len(members) >= 3 && r.s.HasLeader() {
 		advice = "Each session is stored on one node, and is lost with that node's disk. To replicate sessions, run " +
 			"\"lacewing ctl config set cluster.replication.copies auto\". To keep one copy and clear this alarm, set the key to 1."
 	}
@@ -121,8 +121,6 @@ func (r *Replicator) describeMissingCopies(members []raftstore.Member) string {
 		return ""
 	case possible < wanted:
 		return fmt.Sprintf("cluster.replication.copies is %d, but the cluster has only %d nodes. Add nodes, or lower the setting.", wanted, len(members))
-	case !r.s.View().UsesHomes() && r.s.FeatureLevel() < raftstore.HomesLevel:
-		return "Sessions are not replicated until all nodes run a release that supports replication. Finish the rolling upgrade."
 	}
 	var owners []string
 	for _, h := range r.c.Replication().Homes {

@@ -96,7 +96,7 @@ func (r *Replicator) placeCopies(ctx context.Context, h *hosted, st replica.Stat
 	candidates := make([]candidate, 0, len(members))
 	for _, m := range members {
 		k := candidate{id: m.ID, rack: m.Rack, holds: slices.Contains(holders, m.ID)}
-		k.up = m.ID == r.c.self || m.Level >= raftstore.HomesLevel && r.c.isAlive(m.ID)
+		k.up = m.ID == r.c.self || m.HasRow() && r.c.isAlive(m.ID) // without its row, its rack is unknown
 		k.overdue = !k.up && r.c.silence(m.ID) > max(settings.ReplaceAfter, downAfter*r.c.o.Heartbeat)
 		candidates = append(candidates, k)
 	}

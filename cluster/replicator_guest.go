@@ -18,15 +18,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // This file adopts lost homes. See "Adoption" in DESIGN.md.
-
-// LeanGuestLevel is the feature level from which a guest restores neither the retained messages that its host has, nor the routes of
-// other nodes.
-const LeanGuestLevel = featurelevel.LeanGuests
 
 const (
 	adoptionTimeout   = 5 * time.Second // of one election
@@ -265,7 +260,7 @@ func (r *Replicator) host(ctx context.Context, row raftstore.Home) error {
 	}()
 	// From this write on, the other nodes refuse the previous engine.
 	row.Adopted, row.Host, row.Term, row.Boot, row.GraceMillis = true, r.c.self, j.Term(), "", 0
-	if row.Inherited == 0 && r.s.FeatureLevel() >= raftstore.InheritedLevel {
+	if row.Inherited == 0 {
 		row.Inherited = r.copies.LastBatch(row.ID)
 	}
 	if err := r.s.PutHome(ctx, row); err != nil {

@@ -288,15 +288,12 @@ func (r *Replicator) maintainOwn(ctx context.Context) error {
 	}
 	if !found {
 		_, possible := copiesFor(r.c.o.Replication().Copies, len(r.s.Members()))
-		if possible == 1 && h.id == r.c.self && h.journal.Home() == "" || r.s.FeatureLevel() < raftstore.HomesLevel {
+		needsNoRow := possible == 1 && h.id == r.c.self && h.journal.Home() == ""
+		if needsNoRow || !r.s.HasAllRows() {
 			return nil
 		}
 	}
-	name := row.OwnerName
-	if r.s.FeatureLevel() >= raftstore.OwnerNameLevel {
-		name = r.c.o.Node
-	}
-	return r.maintain(ctx, h, raftstore.Home{ID: h.id, Owner: r.c.self, OwnerName: name})
+	return r.maintain(ctx, h, raftstore.Home{ID: h.id, Owner: r.c.self, OwnerName: r.c.o.Node})
 }
 
 // CheckSafeStart returns an error until a starting node can accept clients without risking their sessions and messages:
@@ -327,9 +324,7 @@ func (r *Replicator) awaitsCopies() bool {
 		return false
 	}
 	_, possible := copiesFor(r.c.o.Replication().Copies, len(members))
-	// The level of a member is 0 until its record has been written.
-	tooOld := slices.ContainsFunc(members, func(m raftstore.Member) bool { return m.Level > 0 && m.Level < raftstore.HomesLevel })
-	return possible > 1 && !tooOld
+	return possible > 1
 }
 
 // CheckReady returns an error if a load balancer should not send clients to this node, which must have been started.

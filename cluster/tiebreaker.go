@@ -10,7 +10,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cluster/replica"
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -138,7 +137,7 @@ func (c *Cluster) findTiebreaker(members []raftstore.Member, was raftstore.Liven
 		p, isVacated := c.peers[m.ID], false
 		hasAnswered := p != nil && p.state.Boot != nil && *p.state.Boot == up[m.ID]
 		switch {
-		case m.Level < featurelevel.Tiebreaker, p != nil && p.state.Id != "" && p.state.Level < featurelevel.Tiebreaker:
+		case !m.HasRow():
 			return ""
 		case m.ID == c.self && up[m.ID] != "":
 			isVacated = hasVacated

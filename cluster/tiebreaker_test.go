@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -38,27 +37,25 @@ func TestOnlyLinksBetweenServersMakeANodeStepAside(t *testing.T) {
 }
 
 func TestLivenessTableNamesOnlyAVacatedTiebreaker(t *testing.T) {
-	const current, old = featurelevel.Tiebreaker, featurelevel.Release090
 	answer := func(boot string, vacated bool) api.PeerState {
-		return api.PeerState{Id: "t", Level: current, Boot: &boot, Vacated: vacated}
+		return api.PeerState{Id: "t", Boot: &boot, Vacated: vacated}
 	}
 	for name, tc := range map[string]struct {
-		was                   string // the last table has the process "1"
-		up                    string
-		state                 api.PeerState
-		recorded, serverLevel int // of the other server
-		want                  string
+		was        string // the last table has the process "1"
+		up         string
+		state      api.PeerState
+		serverName string // empty while the other server has no row
+		want       string
 	}{
-		"it has no sessions":                    {"", "1", answer("1", true), current, current, "t"},
-		"it has sessions again":                 {"t", "2", answer("2", false), current, current, ""},
-		"it is down":                            {"t", "", api.PeerState{}, current, current, "t"},
-		"a new leader has not heard it":         {"t", "1", api.PeerState{}, current, current, "t"},
-		"its new process has stopped answering": {"t", "2", api.PeerState{Id: "t", Level: current}, current, current, ""},
-		"a server has an older record":          {"t", "1", answer("1", true), old, current, ""},
-		"a server was just rolled back":         {"t", "1", answer("1", true), current, old, ""},
+		"it has no sessions":                    {"", "1", answer("1", true), "b", "t"},
+		"it has sessions again":                 {"t", "2", answer("2", false), "b", ""},
+		"it is down":                            {"t", "", api.PeerState{}, "b", "t"},
+		"a new leader has not heard it":         {"t", "1", api.PeerState{}, "b", "t"},
+		"its new process has stopped answering": {"t", "2", api.PeerState{Id: "t"}, "b", ""},
+		"a server has no row yet":               {"t", "1", answer("1", true), "", ""},
 	} {
-		c := &Cluster{self: "a", peers: map[string]*peer{"t": {state: tc.state}, "b": {state: api.PeerState{Id: "b", Level: tc.serverLevel}}}}
-		members := []raftstore.Member{{ID: "a", Level: current}, {ID: "t", Level: current, Tiebreaker: true}, {ID: "b", Level: tc.recorded}}
+		c := &Cluster{self: "a", peers: map[string]*peer{"t": {state: tc.state}, "b": {state: api.PeerState{Id: "b"}}}}
+		members := []raftstore.Member{{ID: "a", Name: "a"}, {ID: "t", Name: "t", Tiebreaker: true}, {ID: "b", Name: tc.serverName}}
 		was := raftstore.Liveness{Tiebreaker: tc.was, Up: map[string]raftstore.Incarnation{"t": {Boot: "1"}}}
 		if got := c.findTiebreaker(members, was, map[string]string{"a": "1", "t": tc.up}, false); got != tc.want {
 			t.Errorf("%s: got %q, want %q", name, got, tc.want)

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 
-	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -30,29 +29,11 @@ func (n *Node) queueMemoryBytes(cfg *config.Config, memoryLimit uint64) int64 {
 	return bytes
 }
 
-// pagingMemory returns the engine's budget for queues, which is 0 while a member runs a release that cannot store or
-// receive pages. known is false while a member's release is unknown.
-func (n *Node) pagingMemory() (bytes int64, known bool) {
-	if n.cluster == nil || len(n.meta.Members()) < 2 {
-		return n.queueMemory, true
-	}
-	if level := n.meta.FeatureLevel(); level < cluster.PagesLevel {
-		return 0, level != 0
-	}
-	return n.queueMemory, true
-}
-
-// followPagingLevel turns paging on when the last node of a cluster has been upgraded, and resizes its budget with the memory limit
-// and the cluster.
-func (n *Node) followPagingLevel(ctx context.Context, cfg *config.Config) {
+// followQueueMemory resizes the engine's budget for queues with the memory limit and the cluster.
+func (n *Node) followQueueMemory(ctx context.Context, cfg *config.Config) {
 	for {
 		changed := n.meta.Watch(raftstore.Members)
-		if bytes, known := n.pagingMemory(); known {
-			if bytes == 0 && n.engine.Backlog().Stats().Memory > 0 {
-				n.log.Warn("a node runs an older release: until it is upgraded, queues stay in memory, and offline clients keep 1000 messages by default")
-			}
-			n.engine.Backlog().SetMemory(bytes)
-		}
+		n.engine.Backlog().SetMemory(n.queueMemory)
 		select {
 		case <-changed:
 		case <-n.memory.Resized():

@@ -240,7 +240,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		return err
 	}
 	n.memory = host.NewMemoryGuard(n.engine, n.memoryLimit.Apply)
-	n.background.Go(func() { n.followPagingLevel(background, cfg) })
+	n.background.Go(func() { n.followQueueMemory(background, cfg) })
 	n.background.Go(func() { n.memory.Run(background) })
 	n.reportRecovery(background)
 	n.background.Go(func() { n.reportLostSecrets(background) })
@@ -350,13 +350,12 @@ func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 		return err
 	}
 	var err error
-	paging, _ := n.pagingMemory()
 	clock := n.clockOptions(ctx)
 	load := n.beginLoad(ctx)
 	n.engine, err = engine.New(engine.Options{
 		ID: n.homeID(), Node: n.name, Version: reportedRelease(cfg), SysDescr: "Lacewing " + n.release,
 		Logger: n.log, Settings: &s, Zones: zones(cfg), Store: n.journal, HoldWills: n.cluster != nil, Tiebreaker: n.IsTiebreaker(),
-		Replicated: n.replicator != nil && n.replicator.Replicated(), QueueMemory: paging, LoadWatcher: load,
+		Replicated: n.replicator != nil && n.replicator.Replicated(), QueueMemory: n.queueMemory, LoadWatcher: load,
 		ClockCorrection: clock.ClockCorrection, ClockInDoubt: clock.ClockInDoubt, ClockIsSet: clock.ClockIsSet, ClockAdvance: clock.ClockAdvance,
 		TombstoneMemory: int64(memoryLimit / tombstoneShare), ReadAheadMemory: int64(memoryLimit / readAheadShare),
 	})

@@ -69,10 +69,6 @@ const memoryPerStoredByte, memoryPerReadByte = 4, 2
 // than on disk, but all of them together cannot take more than the node uses.
 func (n *Node) homeBytes(e *engine.Engine) int64 {
 	restored, read := e.AdoptionSize()
-	if n.meta.FeatureLevel() < cluster.LeanGuestLevel { // a node of an older release restores everything
-		st, _ := e.StoreStats()                                           // the statistics are valid even if the store is failing
-		restored, read = max(st.Live-e.Backlog().Stats().LiveBytes, 0), 0 // pages stay on disk
-	}
 	return max(restored+read, min(int64(n.memory.Live()), memoryPerStoredByte*restored+memoryPerReadByte*read))
 }
 

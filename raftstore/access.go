@@ -2,8 +2,6 @@ package raftstore
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -11,9 +9,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/fold"
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
-
-// ErrOlderNode means that a write needs a feature that the release of a member lacks. Nothing has changed.
-var ErrOlderNode = errors.New("runs an older release")
 
 // Limits of the access rules.
 const (
@@ -40,7 +35,7 @@ type AccessVersion struct {
 
 // accessTable holds the versions of the access rules.
 type accessTable struct {
-	used     bool            // the log may contain a command of AccessLevel
+	used     bool            // the log may contain a command of this file
 	versions []AccessVersion // oldest first; never modified in place
 }
 
@@ -90,35 +85,12 @@ const (
 	ReplaceExisting Existing = 2
 )
 
-// RequireAccessLevel returns an error that wraps [ErrOlderNode] unless all other members have AccessLevel.
-func (s *Store) RequireAccessLevel() error { return s.RequireLevel(AccessLevel) }
-
-// RequireLevel is RequireAccessLevel for any feature level.
-func (s *Store) RequireLevel(level int) error {
-	for _, m := range s.Members() {
-		if m.ID != s.NodeID() && m.Level < level {
-			return fmt.Errorf("node %s %w that does not support this operation: upgrade it first", m.Name, ErrOlderNode)
-		}
-	}
-	return nil
-}
-
-// mayRestoreAccess returns an error if a member could not read the restored state.
-func (s *Store) mayRestoreAccess(st *state) error {
-	if tree.Len(st.banLengths) > 0 {
-		if err := s.RequireLevel(BanRangeLevel); err != nil {
-			return err
-		}
-	}
-	if st.lists.used = st.lists.used || s.fsm.view().lists.used; st.lists.used {
-		if err := s.RequireLevel(ListsLevel); err != nil {
-			return err
-		}
-	}
-	if st.access.used = len(st.access.versions) > 0 || s.fsm.view().access.used; !st.access.used {
-		return nil
-	}
-	return s.RequireAccessLevel()
+// localizeAccess keeps the marks of the tables that the log has used, which a backup may lack.
+func (s *Store) localizeAccess(st *state) {
+	now := s.fsm.view()
+	st.lists.used = st.lists.used || now.lists.used
+	st.access.used = len(st.access.versions) > 0 || now.access.used
+	st.provisioning = st.provisioning || now.provisioning
 }
 
 // AccessRules returns the latest version of the access rules, or the zero value if there is none. inUse is false if the
@@ -134,12 +106,12 @@ func (v View) AccessRules() (latest AccessVersion, inUse bool) {
 func (v View) AccessVersions() []AccessVersion { return slices.Clone(v.s.access.versions) }
 
 // PutAccessRules adds a version, whose Number must follow that of the latest one, and discards the oldest versions
-// beyond the limits. Errors: [ErrExists] if another version was added first, [ErrInvalid], [ErrOlderNode].
+// beyond the limits. Errors: [ErrExists] if another version was added first, [ErrInvalid].
 func (s *Store) PutAccessRules(ctx context.Context, v AccessVersion) error {
 	if len(v.Text) > MaxAccessRules {
 		return invalid("the rules are larger than %d MB", MaxAccessRules>>20)
 	}
-	if err := firstOf(checkText("author", v.By, maxText), checkText("comment", v.Comment, maxText), s.RequireAccessLevel()); err != nil {
+	if err := firstOf(checkText("author", v.By, maxText), checkText("comment", v.Comment, maxText)); err != nil {
 		return err
 	}
 	return s.do(ctx, cmdPutAccessRules, putAccessRules{v, accessVersions, accessHistoryMax})
@@ -168,15 +140,12 @@ func (s *Store) CredentialLimit() int { return s.limits.Credentials }
 // CredentialRoom returns how many more credentials the store accepts.
 func (s *Store) CredentialRoom() int { return s.limits.Credentials - tree.Len(s.fsm.view().creds) }
 
-// PutCredentials stores all of the credentials or none. Errors: [ErrExists], [ErrLimit], [ErrInvalid], [ErrOlderNode].
+// PutCredentials stores all of the credentials or none. Errors: [ErrExists], [ErrLimit], [ErrInvalid].
 func (s *Store) PutCredentials(ctx context.Context, creds []Credential, existing Existing) error {
 	for _, c := range creds {
-		if err := s.checkCredential(c); err != nil {
+		if err := checkCredential(c); err != nil {
 			return err
 		}
-	}
-	if err := s.RequireAccessLevel(); err != nil {
-		return err
 	}
 	return s.do(ctx, cmdPutCredentials, putCredentials{creds, existing, s.limits.Credentials, ExcludesSuperusers(ctx)})
 }

@@ -48,7 +48,7 @@ const (
 // listTable holds the access lists, and what the nodes must know about superusers.
 type listTable struct {
 	listMarks
-	used      bool                  // the log may contain a command of ListsLevel
+	used      bool                  // the log may contain lists or superusers
 	byName    tree.Map[*AccessList] // by username
 	spellings tree.Map[string]      // by folded name and name, where the two differ: the name
 }
@@ -81,15 +81,12 @@ func CheckAccessList(l *AccessList) error {
 }
 
 // EditAccessLists applies an edit to all of the lists or to none. Errors: [ErrExists], [ErrNotFound], [ErrLimit],
-// [ErrInvalid], [ErrOlderNode].
+// [ErrInvalid].
 func (s *Store) EditAccessLists(ctx context.Context, edit ListEdit, lists ...*AccessList) error {
 	for _, l := range lists {
 		if err := CheckAccessList(l); err != nil {
 			return err
 		}
-	}
-	if err := s.RequireLevel(ListsLevel); err != nil {
-		return err
 	}
 	return s.do(ctx, cmdEditLists, editLists{edit, lists, time.Now().UnixNano(), s.limits.Credentials, MaxListRules})
 }
@@ -220,19 +217,15 @@ func (v View) AccessListsChanged() int64 { return v.s.lists.Changed }
 func (v View) Demotions() uint64 { return v.s.lists.Demotions }
 
 // PutDeviceUser is like [Store.PutCredential], but also replaces the superuser flag of an existing credential. If was is
-// not empty, it must be the current hash. Further error: [ErrOlderNode].
+// not empty, it must be the current hash.
 func (s *Store) PutDeviceUser(ctx context.Context, c Credential, when When, was Hash) error {
-	if err := s.checkCredential(c); err != nil {
+	if err := checkCredential(c); err != nil {
 		return err
 	}
 	return s.do(ctx, cmdPutCredential, putCredential{Cred: c, When: when, Max: s.limits.Credentials, Was: was, SetSuperuser: true, NoSuperusers: ExcludesSuperusers(ctx)})
 }
 
 // checkCredential returns an error if c cannot be stored.
-func (s *Store) checkCredential(c Credential) error {
-	err := firstOf(checkName("kind", c.Kind, maxName), CheckCredentialID(c.ID), checkName("hash", string(c.Hash), maxName))
-	if err == nil && c.Superuser {
-		return s.RequireLevel(ListsLevel)
-	}
-	return err
+func checkCredential(c Credential) error {
+	return firstOf(checkName("kind", c.Kind, maxName), CheckCredentialID(c.ID), checkName("hash", string(c.Hash), maxName))
 }

@@ -79,8 +79,7 @@ type (
 	expireAudit struct {
 		Before int64 `json:"before"` // Unix microseconds
 	}
-	// rolesRecord is in the snapshots of clusters that use roles or the audit log. It makes earlier releases reject
-	// them, instead of ignoring the roles.
+	// rolesRecord is in the snapshots of clusters that use roles or the audit log.
 	rolesRecord struct {
 		Roles        bool  `json:"roles"`
 		AuditSeq     int64 `json:"audit_seq"`
@@ -88,11 +87,10 @@ type (
 	}
 )
 
-// AppendAudit adds entries to the audit log, and deletes the oldest ones while it is larger than maxSize bytes. Error:
-// [ErrOldNodes].
+// AppendAudit adds entries to the audit log, and deletes the oldest ones while it is larger than maxSize bytes.
 func (s *Store) AppendAudit(ctx context.Context, entries []AuditEntry, maxSize int64) error {
-	if !s.SupportsRoles() {
-		return ErrOldNodes
+	if !s.IsMember() { // the caller should not wait for a leader
+		return errUnsent
 	}
 	return s.do(ctx, cmdAppendAudit, appendAudit{entries, maxSize})
 }
@@ -194,15 +192,8 @@ func (s *state) readRoles(r rolesRecord) {
 }
 
 // keepAuditLog prepares the state of a backup for a restore. The cluster's own audit log stays, because a restore
-// would otherwise erase entries. The backup's newest entries are added as far as there is room. Error: [ErrOldNodes].
-func (s *Store) keepAuditLog(backup, now *state) error {
-	if !s.SupportsRoles() {
-		if backup.roles {
-			return ErrOldNodes
-		}
-		backup.audit = now.audit
-		return nil
-	}
+// would otherwise erase entries. The backup's newest entries are added as far as there is room.
+func keepAuditLog(backup, now *state) {
 	log, theirs := now.audit, all(backup.audit.entries)
 	if log.maxSize == 0 {
 		log.maxSize = backup.audit.maxSize
@@ -224,5 +215,4 @@ func (s *Store) keepAuditLog(backup, now *state) error {
 		}
 	}
 	backup.audit, backup.roles = log, backup.roles || now.roles
-	return nil
 }

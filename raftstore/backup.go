@@ -126,9 +126,6 @@ func (s *Store) restore(r io.Reader, full bool) error {
 	if err := out.end(); err != nil {
 		return fmt.Errorf("restore backup: %w", err)
 	}
-	if len(s.Members()) > 1 && s.FeatureLevel() <= HomesLevel && highestRecord(b.Bytes()) > recHomes {
-		return invalid("the backup has data that a node with an older release cannot read; finish the rolling upgrade first")
-	}
 	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: int64(b.Len())}
 	run := s.run.Load()
 	if err := run.raft.Restore(meta, &b, restoreWait); err != nil {
@@ -156,9 +153,7 @@ func (s *Store) localize(st *state, from *backupRecord) error {
 	// instead of being applied again.
 	st.clock = now.clock + requestsAhead
 	st.remember("restore", done)
-	if err := s.keepAuditLog(st, now); err != nil {
-		return err
-	}
+	keepAuditLog(st, now)
 	theirs, err := newSealer(from.SealKey)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
@@ -180,9 +175,9 @@ func (s *Store) localize(st *state, from *backupRecord) error {
 		a.Sealed = s.dir.seal.Load().seal(secret, a.ID)
 		st.apps = tree.Put(st.apps, a.ID, a)
 	}
-	if err := firstOf(s.mayRestoreAccess(st), s.localizeStreams(st), s.localizeSchemas(st), s.localizeProvisioning(st)); err != nil {
-		return err
-	}
+	s.localizeAccess(st)
+	s.localizeStreams(st)
+	s.localizeSchemas(st)
 	st.config = reassigned(st.config, from, s.NodeID(), s.Members())
 	st.states = reassigned(st.states, from, s.NodeID(), s.Members())
 	st.plugins = reassigned(st.plugins, from, s.NodeID(), s.Members())

@@ -40,33 +40,32 @@ const (
 	cmdPutMember         kind = 17
 	cmdDropMember        kind = 18
 	cmdClusterKey        kind = 19
-	cmdChangeRules       kind = 38 // requires feature level RulesLevel
-	cmdPutLiveness       kind = 20 // requires feature level LivenessLevel
-	cmdPutHome           kind = 21 // requires feature level HomesLevel
-	cmdCreateRestricted  kind = 22 // this and the next three require feature level RolesLevel
+	cmdChangeRules       kind = 38
+	cmdPutLiveness       kind = 20
+	cmdPutHome           kind = 21
+	cmdCreateRestricted  kind = 22
 	cmdSetRole           kind = 23
 	cmdAppendAudit       kind = 24
 	cmdExpireAudit       kind = 25
 
-	// These require feature level AccessLevel.
 	cmdPutAccessRules   kind = 30
 	cmdPutCredentials   kind = 31
 	cmdDropPluginConfig kind = 32
 
-	cmdEditLists kind = 41 // requires feature level ListsLevel
+	cmdEditLists kind = 41
 
-	cmdChangeStream kind = 48 // requires feature level StreamsLevel
+	cmdChangeStream kind = 48
 
-	cmdChangeTenant kind = 56 // requires feature level TenantsLevel
+	cmdChangeTenant kind = 56
 
-	cmdDeleteDeviceUsers kind = 64 // requires feature level ProvisionLevel
+	cmdDeleteDeviceUsers kind = 64
 
 	skippable kind = 0x80
 )
 
 const (
-	undated       = 1 // version without the request count
-	dated         = 2 // version with the request count; requires featurelevel.DatedCommands
+	undated       = 1 // version without the request count, which logs of 0.10.0 and earlier contain
+	dated         = 2 // version with the request count
 	requestIDSize = 16
 	headerSize    = 2 + requestIDSize
 	sinceSize     = 8
@@ -85,7 +84,7 @@ type (
 	userPassword struct {
 		Name string `json:"name"`
 		Hash Hash   `json:"hash"`
-		Was  Hash   `json:"was,omitempty"` // apply only if this is the current hash; requires featurelevel.Imports
+		Was  Hash   `json:"was,omitempty"` // apply only if this is the current hash
 	}
 	byName struct {
 		Name string `json:"name"`
@@ -135,7 +134,7 @@ type (
 		Cred Credential `json:"cred"`
 		When When       `json:"when"`
 		Max  int        `json:"max"`
-		Was  Hash       `json:"was,omitempty"` // apply only if this is the current hash; requires featurelevel.Imports
+		Was  Hash       `json:"was,omitempty"` // apply only if this is the current hash
 		// SetSuperuser replaces the flag of an existing credential, which is otherwise unchanged.
 		SetSuperuser bool `json:"set_superuser,omitempty"`
 		NoSuperusers bool `json:"no_superusers,omitempty"` // see WithoutSuperusers
@@ -168,11 +167,7 @@ const (
 
 // encode builds a log entry. since is the number of requests applied when this one began, or 0 if that is unknown.
 func encode(k kind, id [requestIDSize]byte, since uint64, body any) ([]byte, error) {
-	b := append([]byte{byte(k), undated}, id[:]...)
-	if since > 0 {
-		b[1] = dated
-		b = binary.BigEndian.AppendUint64(b, since)
-	}
+	b := binary.BigEndian.AppendUint64(append([]byte{byte(k), dated}, id[:]...), since)
 	j, err := json.Marshal(body)
 	if err != nil {
 		return nil, fmt.Errorf("encode command %d: %w", k, err)

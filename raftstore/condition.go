@@ -5,13 +5,11 @@ import (
 	"encoding/binary"
 	"sync"
 	"time"
-
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 )
 
 // A conditional write checks a view on its own node, and then sends an ordinary command that is pinned to that view: its
 // request count is backdated so far that every node rejects the command as too late if any other request is applied first.
-// The write then checks again. This needs no command of its own, so nodes of earlier releases reach the same result.
+// The write then checks again. This needs no command of its own.
 
 type conditionKey struct{}
 
@@ -22,7 +20,7 @@ type condition struct {
 }
 
 // WithCondition returns a context for a write that is applied only if check accepts the metadata that directly precede it
-// in the log. Otherwise the write returns the error of check, or [ErrOlderNode], and changes nothing. check may be called
+// in the log. Otherwise the write returns the error of check and changes nothing. check may be called
 // several times, and must not write. The condition applies only to the first write that uses the context.
 func WithCondition(ctx context.Context, check func(View) error) context.Context {
 	return context.WithValue(ctx, conditionKey{}, &condition{check: check})
@@ -38,9 +36,6 @@ func conditionOf(ctx context.Context) *condition {
 
 // pin checks the current view, and returns the request count that ties a command to it.
 func (s *Store) pin(ctx context.Context, c *condition) (since uint64, err error) {
-	if err := s.RequireLevel(featurelevel.DatedCommands); err != nil {
-		return 0, err
-	}
 	v := s.View()
 	if c.check(v) != nil { // only current metadata can justify a refusal
 		if !s.Sync(ctx) {

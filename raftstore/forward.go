@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
@@ -121,16 +120,13 @@ func (s *Store) retry(ctx context.Context, k kind, body any, c *condition) error
 	}
 }
 
-// requestCount returns the count for a new command. If all members support it, that is the number of requests that this
+// requestCount returns the count for a new command. That is the number of requests that this
 // node has seen applied, none of which can be this one.
 func (s *Store) requestCount(ctx context.Context, c *condition) (uint64, error) {
-	switch {
-	case c != nil:
+	if c != nil {
 		return s.pin(ctx, c)
-	case s.LogLevel() >= featurelevel.DatedCommands:
-		return s.fsm.view().clock, nil
 	}
-	return 0, nil
+	return s.fsm.view().clock, nil
 }
 
 // encodeRequest encodes a command with a new request ID.

@@ -173,11 +173,8 @@ func (s *Store) PutHome(ctx context.Context, h Home) error {
 		checkText("boot", h.Boot, maxName)); err != nil {
 		return err
 	}
-	switch {
-	case len(h.Voters()) == 0 || len(h.Copies) > maxMembers:
+	if len(h.Voters()) == 0 || len(h.Copies) > maxMembers {
 		return invalid("a home needs at least one voting copy, and at most %d copies", maxMembers)
-	case !s.View().UsesHomes() && s.FeatureLevel() < HomesLevel:
-		return invalid("replication requires feature level %d on all members; finish the rolling upgrade first", HomesLevel)
 	}
 	return s.do(ctx, cmdPutHome, putHome{h, maxHomes, new(s.View().HomeOf(h.Owner))})
 }

@@ -40,10 +40,10 @@ func (s *Store) MayImport() error {
 	return nil
 }
 
-// BeginImport must precede an import. From then on, nodes of releases without import support cannot join.
+// BeginImport must precede an import. It stores the first receipt, by which a restore recognizes imported data.
 func (s *Store) BeginImport(ctx context.Context) error {
-	if err := s.MayImport(); err != nil || s.fsm.view().hasImports() {
-		return err
+	if s.fsm.view().hasImports() {
+		return nil
 	}
 	return s.AddReceipts(ctx, nil)
 }
@@ -152,5 +152,5 @@ func (r restoration) resealSetup(k recordKind) error {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	st.plugins = tree.Put(st.plugins, at, u.pairs(r.current.seal))
-	return r.store.MayImport()
+	return nil
 }

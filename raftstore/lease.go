@@ -72,7 +72,7 @@ func (l *lease) hasExpired() bool {
 // call, it usually needs no other node.
 func (s *Store) SyncLeased(ctx context.Context) bool {
 	r := s.run.Load()
-	if r.single || s.FeatureLevel() < LeaseLevel {
+	if r.single {
 		return s.Sync(ctx)
 	}
 	select {

@@ -10,8 +10,7 @@ import (
 type Liveness struct {
 	Epoch uint64                 `json:"epoch"` // number of writes; 0 before the first
 	Up    map[string]Incarnation `json:"up"`    // by node ID; never modified in place
-	// Tiebreaker is the ID of the node, up or down, that has that role and no sessions, or "". An older node would assign the shards
-	// differently, so it is set only while all members have featurelevel.Tiebreaker.
+	// Tiebreaker is the ID of the node, up or down, that has that role and no sessions, or "".
 	Tiebreaker string `json:"tiebreaker,omitempty"`
 }
 

@@ -43,7 +43,7 @@ func (v View) Locks() (all []Lock) {
 }
 
 // TakeLock stores l, unless a lock of that name is valid at l.Since. Errors: [ErrExists] with that lock, [ErrLimit],
-// [ErrInvalid], [ErrOlderNode].
+// [ErrInvalid].
 func (s *Store) TakeLock(ctx context.Context, l Lock) (holder Lock, err error) {
 	if err := checkName("name", l.Name, maxName); err != nil {
 		return holder, err
@@ -83,12 +83,12 @@ func (s *Store) makeRoomForLock(ctx context.Context, now time.Time) error {
 	return nil
 }
 
-// RenewLock replaces the lock that has the name and ID of l. Errors: [ErrNotFound], [ErrOlderNode].
+// RenewLock replaces the lock that has the name and ID of l. Errors: [ErrNotFound].
 func (s *Store) RenewLock(ctx context.Context, l Lock) error {
 	return s.putLock(ctx, l, holds(l.Name, l.ID))
 }
 
-// ReleaseLock deletes the lock that has a name and an ID. Errors: [ErrNotFound], [ErrOlderNode].
+// ReleaseLock deletes the lock that has a name and an ID. Errors: [ErrNotFound].
 func (s *Store) ReleaseLock(ctx context.Context, name, id string) error {
 	return s.DeleteCredential(WithCondition(ctx, holds(name, id)), lockKind, name)
 }

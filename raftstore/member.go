@@ -13,7 +13,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
@@ -27,12 +26,15 @@ type Member struct {
 	Level   int    `json:"level"`          // feature level
 	Joined  int64  `json:"joined"`         // Unix seconds
 	Rack    string `json:"rack,omitempty"` // its failure domain
-	// Tiebreaker means that the node serves no clients. A node below featurelevel.Tiebreaker does not store this field.
+	// Tiebreaker means that the node serves no clients.
 	Tiebreaker bool `json:"tiebreaker,omitempty"`
 
 	Voter  bool `json:"-"`
 	Leader bool `json:"-"`
 }
+
+// HasRow reports whether the member table has the row of m. A joining node is in raft's configuration before that.
+func (m Member) HasRow() bool { return m.Name != "" }
 
 // MaxVoters is the maximum number of voting nodes. Any others replicate without voting.
 const MaxVoters = 5
@@ -72,50 +74,9 @@ func (s *Store) Members() []Member {
 	return out
 }
 
-// FeatureLevel returns the lowest feature level of all members, or 0 while a member's row is missing. A feature is used
-// only when all members have its level.
-func (s *Store) FeatureLevel() int {
-	level := 0
-	for i, m := range s.Members() {
-		if i == 0 || m.Level < level {
-			level = m.Level
-		}
-	}
-	return level
-}
-
-// LogLevel returns the feature level that a node needs to read everything that the log may contain. It is 0 for a node
-// that has never had peers or imported data, so a node of any release can join it.
-func (s *Store) LogLevel() int {
-	switch {
-	case s.fsm.view().provisioning:
-		return ProvisionLevel
-	case s.fsm.view().rules.schemasUsed:
-		return SchemasLevel
-	case s.fsm.view().tenants.version > 0:
-		return s.fsm.view().tenants.level()
-	case s.fsm.view().streams.version > 0:
-		return s.fsm.view().streams.level()
-	case s.fsm.view().lists.used:
-		return ListsLevel
-	case tree.Len(s.fsm.view().banLengths) > 0:
-		return BanRangeLevel
-	case s.fsm.view().access.used:
-		return AccessLevel
-	case s.fsm.view().usesRoles():
-		return RolesLevel
-	case s.fsm.view().rules.used:
-		return RulesLevel
-	case s.View().UsesHomes():
-		return HomesLevel
-	case s.fsm.view().hasImports():
-		return featurelevel.Imports
-	case s.fsm.view().marks.Epoch == 0:
-		return 0
-	case s.FeatureLevel() < featurelevel.DatedCommands:
-		return LivenessLevel
-	}
-	return featurelevel.DatedCommands
+// HasAllRows reports whether each member has its row.
+func (s *Store) HasAllRows() bool {
+	return !slices.ContainsFunc(s.Members(), func(m Member) bool { return !m.HasRow() })
 }
 
 // IsMember reports whether this node belongs to a cluster, which may be a cluster of one.

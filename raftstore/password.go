@@ -65,7 +65,7 @@ type Credential struct {
 	// Scram verifies the same password for SCRAM-SHA-256, with the same salt. It is nil in credentials that were
 	// created without it.
 	Scram *Scram `json:"scram,omitempty"`
-	// Superuser exempts the clients that log in with the credential from all access rules. It requires ListsLevel.
+	// Superuser exempts the clients that log in with the credential from all access rules.
 	Superuser bool `json:"superuser,omitempty"`
 }
 

@@ -11,7 +11,7 @@ import (
 // ErrSuperuser means that a write under [WithoutSuperusers] concerns a superuser. Nothing has changed.
 var ErrSuperuser = errors.New("the device user is a superuser")
 
-// provisionerRole is the role that requires ProvisionLevel.
+// provisionerRole is the role that manages only device users.
 const provisionerRole = "provisioner"
 
 // deleteDeviceUsers is the body of cmdDeleteDeviceUsers.
@@ -26,7 +26,7 @@ type deleteDeviceUsers struct {
 type noSuperusersKey struct{}
 
 // WithoutSuperusers returns a context whose writes cannot create, change or delete a superuser. They fail with [ErrSuperuser]. The
-// check is part of the command, so a simultaneous promotion cannot defeat it. All members must have ProvisionLevel.
+// check is part of the command, so a simultaneous promotion cannot defeat it.
 func WithoutSuperusers(ctx context.Context) context.Context {
 	return context.WithValue(ctx, noSuperusersKey{}, true)
 }
@@ -35,15 +35,12 @@ func WithoutSuperusers(ctx context.Context) context.Context {
 func ExcludesSuperusers(ctx context.Context) bool { return ctx.Value(noSuperusersKey{}) != nil }
 
 // DeleteDeviceUsers deletes the credentials of one kind that exist, in one step. With lists, it also deletes their access lists.
-// Errors: [ErrInvalid], [ErrSuperuser], [ErrOlderNode].
+// Errors: [ErrInvalid], [ErrSuperuser].
 func (s *Store) DeleteDeviceUsers(ctx context.Context, kind string, ids []string, lists bool) error {
 	for _, id := range ids {
 		if err := CheckCredentialID(id); err != nil {
 			return err
 		}
-	}
-	if err := s.RequireLevel(ProvisionLevel); err != nil {
-		return err
 	}
 	return s.do(ctx, cmdDeleteDeviceUsers, deleteDeviceUsers{kind, ids, lists, time.Now().UnixNano(), ExcludesSuperusers(ctx)})
 }
@@ -73,11 +70,3 @@ func (s *state) deleteDeviceUsers(c *deleteDeviceUsers) (outcome, changes) {
 
 // noteRole records that an account gets a role.
 func (s *state) noteRole(role string) { s.provisioning = s.provisioning || role == provisionerRole }
-
-// localizeProvisioning returns an error if a member could not read the state of a backup.
-func (s *Store) localizeProvisioning(st *state) error {
-	if st.provisioning = st.provisioning || s.fsm.view().provisioning; !st.provisioning {
-		return nil
-	}
-	return s.RequireLevel(ProvisionLevel)
-}

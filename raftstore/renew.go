@@ -70,16 +70,10 @@ func (s *Store) RenewCredential(ctx context.Context, old Credential, password st
 
 // ReplaceCredential stores c if the current credential's hash is was. Error: [ErrNotFound].
 func (s *Store) ReplaceCredential(ctx context.Context, c Credential, was Hash) error {
-	if err := s.MayImport(); err != nil {
-		return err
-	}
 	return s.do(ctx, cmdPutCredential, putCredential{Cred: c, When: IfPresent, Was: was})
 }
 
 // ReplaceUserHash replaces an admin user's hash. Error: [ErrNotFound] if the current hash differs from the hash in old.
 func (s *Store) ReplaceUserHash(ctx context.Context, old User, h Hash) error {
-	if err := s.MayImport(); err != nil {
-		return err
-	}
 	return s.do(ctx, cmdUserPassword, userPassword{Name: old.Name, Hash: h, Was: old.Hash})
 }

@@ -4,20 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-// Errors of role changes. Nothing has changed after them, and both also match [ErrInvalid].
-var (
-	ErrLastAdmin = fmt.Errorf("%w: the last admin cannot be deleted or demoted", ErrInvalid)
-	ErrOldNodes  = fmt.Errorf("%w: a node of the cluster is too old for roles and the audit log; upgrade all nodes first", ErrInvalid)
-)
+// ErrLastAdmin means that nothing has changed. It also matches [ErrInvalid].
+var ErrLastAdmin = fmt.Errorf("%w: the last admin cannot be deleted or demoted", ErrInvalid)
 
-// Accounts with a role have their own commands. An earlier release would ignore the role in the usual ones, and give
-// the account full rights.
+// Accounts with a role have their own commands.
 type (
 	createRestricted struct {
 		User *createUser        `json:"user,omitempty"`
@@ -30,23 +25,7 @@ type (
 	}
 )
 
-// SupportsRoles reports whether every member enforces roles and stores the audit log.
-func (s *Store) SupportsRoles() bool {
-	members := s.Members()
-	return len(members) > 0 && !slices.ContainsFunc(members, func(m Member) bool { return m.ID != s.NodeID() && m.Level < RolesLevel })
-}
-
-func (s *Store) checkRole(role string) error {
-	switch {
-	case role != "" && !s.SupportsRoles():
-		return ErrOldNodes
-	case role == provisionerRole:
-		return s.RequireLevel(ProvisionLevel)
-	}
-	return nil
-}
-
-// CreateUserWithRole creates an admin user. The empty role is admin. Errors: [ErrExists], [ErrLimit], [ErrOldNodes],
+// CreateUserWithRole creates an admin user. The empty role is admin. Errors: [ErrExists], [ErrLimit],
 // [ErrInvalid] (an empty name or password).
 func (s *Store) CreateUserWithRole(ctx context.Context, name, password, tags, role string) error {
 	if err := firstOf(checkName("username", name, maxName), checkName("password", password, maxText)); err != nil {
@@ -62,7 +41,7 @@ func (s *Store) CreateUserWithRole(ctx context.Context, name, password, tags, ro
 // ImportUserWithRole creates an admin user from an existing hash. It returns the same errors as
 // [Store.CreateUserWithRole].
 func (s *Store) ImportUserWithRole(ctx context.Context, u User) error {
-	if err := firstOf(checkName("username", u.Name, maxName), checkText("tags", u.Tags, maxText), s.checkRole(u.Role)); err != nil {
+	if err := firstOf(checkName("username", u.Name, maxName), checkText("tags", u.Tags, maxText)); err != nil {
 		return err
 	}
 	u.Created = time.Now().Unix()
@@ -74,7 +53,7 @@ func (s *Store) ImportUserWithRole(ctx context.Context, u User) error {
 }
 
 // ImportApplication creates an API key of which only the hash of the secret is known. [View.Secret] returns "" for it.
-// Errors: [ErrExists], [ErrLimit], [ErrOldNodes], [ErrInvalid].
+// Errors: [ErrExists], [ErrLimit], [ErrInvalid].
 func (s *Store) ImportApplication(ctx context.Context, a Application, hash Hash) error {
 	if err := firstOf(checkName("API key ID", a.ID, maxName), checkApplication(a), checkName("hash", string(hash), maxText)); err != nil {
 		return err
@@ -89,25 +68,18 @@ func (s *Store) ImportApplication(ctx context.Context, a Application, hash Hash)
 
 // addApplication proposes a new API key with the command that its role and hash need.
 func (s *Store) addApplication(ctx context.Context, a Application) error {
-	if err := s.checkRole(a.Role); err != nil {
-		return err
-	}
 	c := createApplication{a, s.limits.Applications}
-	switch {
-	case a.Role == "" && a.Hash == "":
+	if a.Role == "" && a.Hash == "" {
 		return s.do(ctx, cmdCreateApplication, c)
-	case !s.SupportsRoles():
-		return ErrOldNodes
 	}
 	return s.do(ctx, cmdCreateRestricted, createRestricted{App: &c})
 }
 
 // SetUserRole changes the role of an admin user, and then the tags unless they are nil. The empty role is admin.
-// Errors: [ErrNotFound], [ErrLastAdmin], [ErrOldNodes], [ErrInvalid].
+// Errors: [ErrNotFound], [ErrLastAdmin], [ErrInvalid].
 func (s *Store) SetUserRole(ctx context.Context, name, role string, tags *string) error {
 	if tags == nil {
-		u, found := s.View().User(name)
-		return s.setRole(ctx, setRole{Name: name, Role: role}, found && u.Role == role)
+		return s.setRole(ctx, setRole{Name: name, Role: role})
 	}
 	if err := checkText("tags", *tags, maxText); err != nil {
 		return err
@@ -121,11 +93,10 @@ func (s *Store) SetUserRole(ctx context.Context, name, role string, tags *string
 }
 
 // SetApplicationRole changes the role of an API key, and then applies update as [Store.UpdateApplication] does, unless
-// it is nil. The empty role is admin. Errors: [ErrNotFound], [ErrOldNodes], [ErrInvalid].
+// it is nil. The empty role is admin. Errors: [ErrNotFound], [ErrInvalid].
 func (s *Store) SetApplicationRole(ctx context.Context, id, role string, update *Application) error {
 	if update == nil {
-		a, found := s.View().Application(id)
-		return s.setRole(ctx, setRole{App: true, Name: id, Role: role}, found && a.Role == role)
+		return s.setRole(ctx, setRole{App: true, Name: id, Role: role})
 	}
 	return s.EditApplication(ctx, id, func(a *Application) {
 		*a = *update
@@ -134,7 +105,7 @@ func (s *Store) SetApplicationRole(ctx context.Context, id, role string, update 
 }
 
 // EditApplication lets edit change Name, Desc, Status, Expired and Role of an API key. edit may be called several times.
-// Errors: [ErrNotFound], [ErrOldNodes], [ErrInvalid].
+// Errors: [ErrNotFound], [ErrInvalid].
 func (s *Store) EditApplication(ctx context.Context, id string, edit func(*Application)) error {
 	return Update(ctx, s, Row(View.Application, id), func(ctx context.Context, old *Application) error {
 		if old == nil {
@@ -155,20 +126,10 @@ func (s *Store) EditApplication(ctx context.Context, id string, edit func(*Appli
 // setRoleFirst stores a role, and makes Update repeat. The other fields need a second command, which is then applied only while the
 // account has that role. The role of one request therefore never remains with the fields of another.
 func (s *Store) setRoleFirst(ctx context.Context, c setRole) error {
-	return cmp.Or(s.setRole(ctx, c, false), errReadAgain)
+	return cmp.Or(s.setRole(ctx, c), errReadAgain)
 }
 
-func (s *Store) setRole(ctx context.Context, c setRole, unchanged bool) error {
-	switch {
-	case s.SupportsRoles():
-	case unchanged:
-		return nil
-	default:
-		return ErrOldNodes
-	}
-	if err := s.checkRole(c.Role); err != nil {
-		return err
-	}
+func (s *Store) setRole(ctx context.Context, c setRole) error {
 	return s.doTo(ctx, c.Name, cmdSetRole, c)
 }
 
@@ -185,7 +146,7 @@ func (s *state) isLastAdmin(name string) bool {
 	return last
 }
 
-// usesRoles reports whether only a release with [RolesLevel] can read the state.
+// usesRoles reports whether the log has had a command for roles or the audit log.
 func (s *state) usesRoles() bool { return s.roles || s.audit.seq > 0 }
 
 func (s *state) createRestricted(c *createRestricted) (out outcome, ch changes) {
@@ -219,7 +180,7 @@ func (s *state) setRole(c *setRole) (outcome, changes) {
 	return s.changeUser(c.Name, func(u *User) { u.Role = c.Role })
 }
 
-// deleteUser protects the last admin only once all members are known to do so, because they must reach the same state.
+// deleteUser protects the last admin only once roles are in use, because an old log must replay to the same state.
 func (s *state) deleteUser(name string) (outcome, changes) {
 	if s.usesRoles() && s.isLastAdmin(name) {
 		return lastAdmin, 0

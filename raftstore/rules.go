@@ -16,11 +16,8 @@ const (
 	maxDefinition = 256 << 10 // bytes
 )
 
-// Errors of the commands for rules and sinks. Nothing has changed.
-var (
-	ErrRulesUnsupported = errors.New("runs an older release that does not support rules: upgrade it first")
-	ErrSinkInUse        = errors.New("a rule uses the sink")
-)
+// ErrSinkInUse means that a sink was not deleted.
+var ErrSinkInUse = errors.New("a rule uses the sink")
 
 // Rule is a stored rule. The store does not interpret its definition.
 type Rule struct {
@@ -36,11 +33,11 @@ type Sink struct {
 }
 
 type ruleTables struct {
-	used  bool // the log has had a command of RulesLevel
+	used  bool // the log has had a command for rules
 	rules tree.Map[Rule]
 	sinks tree.Map[Sink]
 
-	schemasUsed bool             // the log has had a command of SchemasLevel
+	schemasUsed bool             // the log has had a command for schemas
 	schemas     tree.Map[string] // by schemaEntry.key
 }
 
@@ -50,7 +47,7 @@ type changeRules struct {
 	Sink       *Sink        `json:"sink,omitempty"`
 	DeleteRule string       `json:"delete_rule,omitempty"`
 	DeleteSink string       `json:"delete_sink,omitempty"`
-	Schema     *schemaEntry `json:"schema,omitempty"` // requires SchemasLevel
+	Schema     *schemaEntry `json:"schema,omitempty"`
 	Create     bool         `json:"create,omitempty"` // the name must not exist
 	Max        int          `json:"max,omitempty"`
 }
@@ -73,17 +70,17 @@ func (v View) SinkDefinition(s Sink) ([]byte, error) { return v.seal.open(s.Seal
 func sinkOwner(name string) string { return pairKey("sink", name) }
 
 // PutRule stores a rule. Errors: [ErrExists] if create is set, [ErrNotFound] if one of its sinks does not exist,
-// [ErrLimit], [ErrInvalid], [ErrRulesUnsupported].
+// [ErrLimit], [ErrInvalid].
 func (s *Store) PutRule(ctx context.Context, r Rule, create bool) error {
-	if err := firstOf(checkName("name", r.Name, maxName), checkName("the rule", r.Definition, maxDefinition), s.checkRulesLevel()); err != nil {
+	if err := firstOf(checkName("name", r.Name, maxName), checkName("the rule", r.Definition, maxDefinition)); err != nil {
 		return err
 	}
 	return s.do(ctx, cmdChangeRules, changeRules{Rule: &r, Create: create, Max: MaxRules})
 }
 
-// PutSink stores a sink. Errors: [ErrExists] if create is set, [ErrLimit], [ErrInvalid], [ErrRulesUnsupported].
+// PutSink stores a sink. Errors: [ErrExists] if create is set, [ErrLimit], [ErrInvalid].
 func (s *Store) PutSink(ctx context.Context, name string, definition []byte, create bool) error {
-	if err := firstOf(checkName("name", name, maxName), checkName("the sink", string(definition), maxDefinition), s.checkRulesLevel()); err != nil {
+	if err := firstOf(checkName("name", name, maxName), checkName("the sink", string(definition), maxDefinition)); err != nil {
 		return err
 	}
 	seal, err := s.awaitSealer(ctx)
@@ -95,36 +92,16 @@ func (s *Store) PutSink(ctx context.Context, name string, definition []byte, cre
 
 // DeleteRule deletes a rule. Error: [ErrNotFound].
 func (s *Store) DeleteRule(ctx context.Context, name string) error {
-	return s.deleteFromRules(ctx, name, changeRules{DeleteRule: name})
+	return s.doTo(ctx, name, cmdChangeRules, changeRules{DeleteRule: name})
 }
 
 // DeleteSink deletes a sink. Errors: [ErrNotFound], [ErrSinkInUse].
 func (s *Store) DeleteSink(ctx context.Context, name string) error {
-	err := s.deleteFromRules(ctx, name, changeRules{DeleteSink: name})
+	err := s.doTo(ctx, name, cmdChangeRules, changeRules{DeleteSink: name})
 	if errors.Is(err, ErrExists) {
 		return ErrSinkInUse
 	}
 	return err
-}
-
-// deleteFromRules writes nothing to the log of a cluster that has never had rules, because older members may read it.
-func (s *Store) deleteFromRules(ctx context.Context, name string, c changeRules) error {
-	if synced := s.Sync(ctx); !s.fsm.view().rules.used {
-		if !synced {
-			return ErrNoLeader
-		}
-		return ErrNotFound
-	}
-	return s.doTo(ctx, name, cmdChangeRules, c)
-}
-
-func (s *Store) checkRulesLevel() error {
-	for _, m := range s.Members() {
-		if m.ID != s.NodeID() && m.Level < RulesLevel {
-			return fmt.Errorf("node %s %w", m.Name, ErrRulesUnsupported)
-		}
-	}
-	return nil
 }
 
 func (t *ruleTables) apply(c *changeRules) (outcome, changes) {
@@ -189,9 +166,6 @@ func (s *Store) localizeRules(st *state, theirs *sealer) error {
 	t := &st.rules
 	if t.used = tree.Len(t.rules)+tree.Len(t.sinks) > 0 || s.fsm.view().rules.used; !t.used {
 		return nil
-	}
-	if err := s.checkRulesLevel(); err != nil {
-		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	for _, sink := range all(t.sinks) {
 		definition, err := theirs.open(sink.Sealed, sinkOwner(sink.Name))

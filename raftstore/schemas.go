@@ -36,7 +36,7 @@ func (v View) SchemaEntries(kind SchemaKind) map[string]string {
 }
 
 // PutSchemaEntry stores a schema or a validation. The store does not interpret the definition, so the caller checks references
-// with [WithCondition]. Errors: [ErrLimit], [ErrInvalid], [ErrOlderNode].
+// with [WithCondition]. Errors: [ErrLimit], [ErrInvalid].
 func (s *Store) PutSchemaEntry(ctx context.Context, kind SchemaKind, name, definition string) error {
 	if err := checkName("the "+string(kind), definition, maxSchemaEntry); err != nil {
 		return err
@@ -44,13 +44,13 @@ func (s *Store) PutSchemaEntry(ctx context.Context, kind SchemaKind, name, defin
 	return s.changeSchemaEntry(ctx, schemaEntry{kind, name, definition})
 }
 
-// DeleteSchemaEntry deletes a schema or a validation. Errors: [ErrNotFound], [ErrInvalid], [ErrOlderNode].
+// DeleteSchemaEntry deletes a schema or a validation. Errors: [ErrNotFound], [ErrInvalid].
 func (s *Store) DeleteSchemaEntry(ctx context.Context, kind SchemaKind, name string) error {
 	return s.changeSchemaEntry(ctx, schemaEntry{Kind: kind, Name: name})
 }
 
 func (s *Store) changeSchemaEntry(ctx context.Context, e schemaEntry) error {
-	if err := firstOf(checkName("name", e.Name, maxName), s.RequireLevel(SchemasLevel)); err != nil {
+	if err := checkName("name", e.Name, maxName); err != nil {
 		return err
 	}
 	return s.do(ctx, cmdChangeRules, changeRules{Schema: &e, Max: MaxSchemaEntries})
@@ -74,11 +74,7 @@ func (t *ruleTables) writeSchemas(w *streamWriter) {
 	})
 }
 
-// localizeSchemas returns an error if a member could not read the schemas of a backup.
-func (s *Store) localizeSchemas(st *state) error {
+// localizeSchemas keeps the mark that the log has had schemas, which a backup may lack.
+func (s *Store) localizeSchemas(st *state) {
 	st.rules.schemasUsed = tree.Len(st.rules.schemas) > 0 || s.fsm.view().rules.schemasUsed
-	if !st.rules.schemasUsed {
-		return nil
-	}
-	return s.RequireLevel(SchemasLevel)
 }

@@ -26,7 +26,7 @@ func (v View) ClusterSecret(name string) ([]byte, error) {
 }
 
 // PutClusterSecret stores a secret if it still has the value old. A nil value matches a secret that does not exist, and one
-// that the cluster's key cannot decrypt. Errors: [ErrSecretChanged], [ErrNoLeader], [ErrOlderNode].
+// that the cluster's key cannot decrypt. Errors: [ErrSecretChanged], [ErrNoLeader].
 func (s *Store) PutClusterSecret(ctx context.Context, name string, old, value []byte) error {
 	seal, err := s.awaitSealer(ctx)
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
@@ -143,14 +142,8 @@ func (s *Store) checkSteps(steps []settingStep) error {
 	before := tree.Len(st.config)
 	var err error
 	for _, step := range steps {
-		switch {
-		case step.Set != nil:
+		if step.Set != nil {
 			err = firstOf(err, checkName("key", step.Set.Key, maxName), checkText("value", step.Set.Value, maxValue))
-			if strings.ContainsAny(step.Set.Value, "\r\n") {
-				err = firstOf(err, s.RequireLevel(SettingsLevel))
-			}
-		case step.DropPlugin != nil, step.Plugin != nil && slices.ContainsFunc(step.Plugin.Pairs, func(p Pair) bool { return p.Key == FromFile }):
-			err = firstOf(err, s.RequireAccessLevel())
 		}
 		step.applyTo(&st)
 	}
@@ -164,7 +157,7 @@ func (s *Store) checkSteps(steps []settingStep) error {
 var errOtherIntent = fmt.Errorf("another change of settings is in progress: %w", ErrExists)
 
 // ChangeSettings writes the differences between from and to atomically. Both must have the same scopes. Errors: [ErrLimit],
-// [ErrInvalid], [ErrOlderNode].
+// [ErrInvalid].
 func (s *Store) ChangeSettings(ctx context.Context, from, to Settings) error {
 	return s.ChangeSettingsIf(ctx, from, to, acceptAny)
 }

@@ -28,7 +28,7 @@ const (
 
 type record uint8
 
-// These records are written only by clusters that have used a command of feature level AccessLevel.
+// These records are written only by clusters that have used the commands of access.go.
 const (
 	recAccessUsed  record = 18
 	recAccessRules record = 19
@@ -48,43 +48,43 @@ const (
 	recMember       record = 10
 	recClusterKey   record = 11
 	recMarks        record = 12
-	recHomes        record = 13 // written only by clusters that use the table, so that earlier releases can read the others
+	recHomes        record = 13 // written only by clusters that use the table
 	recRoles        record = 14 // likewise
 	recAudit        record = 15
 )
 
-// These records are written only by clusters that have used a command of feature level RulesLevel.
+// These records are written only by clusters that have used rules or sinks.
 const (
 	recRulesUsed record = 22
 	recRule      record = 23
 	recSink      record = 24
 )
 
-// These records are written only by clusters that have used a command of feature level ListsLevel.
+// These records are written only by clusters that have used access lists or superusers.
 const (
 	recListMarks  record = 27
 	recAccessList record = 28
 )
 
-// These records are written only by clusters that have used a command of feature level StreamsLevel.
+// These records are written only by clusters that have used streams.
 const (
 	recStreamsVersion record = 32
 	recStream         record = 33
 )
 
-// These records are written only by clusters that have used a command of feature level TenantsLevel.
+// These records are written only by clusters that have used tenants.
 const (
 	recTenantsVersion record = 40
 	recTenant         record = 41
 )
 
-// These records are written only by clusters that have used a command of feature level SchemasLevel.
+// These records are written only by clusters that have used schemas.
 const (
 	recSchemasUsed record = 44
 	recSchemaEntry record = 45
 )
 
-// recProvisioning is written only by clusters that have used the role or the command of feature level ProvisionLevel.
+// recProvisioning is written only by clusters that have used the role provisioner or cmdDeleteDeviceUsers.
 const recProvisioning record = 48
 
 // maxRecord is the maximum size of a record that is read.

@@ -20,14 +20,6 @@ type Stream struct {
 	NoReplay bool `json:"no_replay,omitempty"`
 }
 
-// level returns the feature level that d requires.
-func (d Stream) level() int {
-	if d.NoReplay {
-		return NoReplayLevel
-	}
-	return StreamsLevel
-}
-
 // maxStreamText is the largest total size of a stream's fields, in bytes.
 const maxStreamText = 256 << 10
 
@@ -51,7 +43,7 @@ func (v View) Streams() []Stream { return all(v.s.streams.byName) }
 func (v View) Stream(name string) (Stream, bool) { return tree.Get(v.s.streams.byName, name) }
 
 // PutStream stores a definition, unless the streams have changed since the view checked. Errors: [ErrStreamsChanged],
-// [ErrInvalid], [ErrOlderNode].
+// [ErrInvalid].
 func (s *Store) PutStream(ctx context.Context, checked View, def Stream) error {
 	size := len(def.MaxAge) + len(def.MaxSize)
 	for _, f := range def.Filters {
@@ -69,7 +61,7 @@ func (s *Store) DeleteStream(ctx context.Context, checked View, name string) err
 }
 
 func (s *Store) changeStream(ctx context.Context, c changeStream) error {
-	if err := firstOf(checkName("name", c.Stream.Name, maxName), s.RequireLevel(c.Stream.level())); err != nil {
+	if err := checkName("name", c.Stream.Name, maxName); err != nil {
 		return err
 	}
 	err := s.do(ctx, cmdChangeStream, c)
@@ -92,15 +84,6 @@ func (t *streamTable) apply(c *changeStream) (outcome, changes) {
 	return done, changed(Streams)
 }
 
-// level returns the feature level that a table which has been used requires.
-func (t *streamTable) level() int {
-	level := StreamsLevel
-	for _, def := range all(t.byName) {
-		level = max(level, def.level())
-	}
-	return level
-}
-
 func (t *streamTable) write(w *streamWriter) {
 	if t.version > 0 {
 		w.record(recStreamsVersion, t.version)
@@ -116,12 +99,11 @@ func (t *streamTable) read(r record, j []byte) error {
 }
 
 // localizeStreams gives the streams of a backup a version that no concurrent change has checked.
-func (s *Store) localizeStreams(st *state) error {
+func (s *Store) localizeStreams(st *state) {
 	now := s.fsm.view().streams.version
 	if now == 0 && tree.Len(st.streams.byName) == 0 {
 		st.streams.version = 0
-		return nil
+		return
 	}
 	st.streams.version = now + requestsAhead
-	return s.RequireLevel(st.streams.level())
 }

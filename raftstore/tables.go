@@ -94,12 +94,12 @@ type Ban struct {
 	By     string `json:"by"`
 	Desc   string `json:"desc"`
 	Until  int64  `json:"until"` // expiry time in Unix seconds; 0 means never
-	// Disconnect applies the ban to connected clients too. It requires feature level AccessLevel.
+	// Disconnect applies the ban to connected clients too.
 	Disconnect bool `json:"disconnect,omitempty"`
-	// At is when the ban began, in Unix seconds, or 0 if that is unknown. It requires feature level ListsLevel.
+	// At is when the ban began, in Unix seconds, or 0 if that is unknown.
 	At int64 `json:"at,omitempty"`
 	// Stored is when the ban was proposed, in Unix nanoseconds, or 0. A client that connected later was admitted by a node that lacked the
-	// ban. It requires feature level ConfirmLevel, like DropsWill.
+	// ban.
 	Stored int64 `json:"stored,omitempty"`
 	// DropsWill keeps the wills of the matching clients from being published.
 	DropsWill bool `json:"drops_will,omitempty"`
@@ -122,8 +122,8 @@ type Pair struct {
 type state struct {
 	users         tree.Map[User]
 	apps          tree.Map[Application]
-	roles         bool // a command that needs RolesLevel has changed the users or API keys
-	provisioning  bool // the role provisioner or a command of ProvisionLevel has been used
+	roles         bool // a command for roles has changed the users or API keys
+	provisioning  bool // the role provisioner or cmdDeleteDeviceUsers has been used
 	audit         auditTable
 	bans          tree.Map[Ban]      // by as, 0, who
 	banEnds       tree.Map[struct{}] // by expiry time and key, for the bans that expire

@@ -29,14 +29,6 @@ type Tenant struct {
 	WhenFull         string     `json:"when_full,omitempty"` // "" leaves it to the zone
 }
 
-// level returns the feature level that a node needs to apply t.
-func (t Tenant) level() int {
-	if t.ClusterScope || t.WhenFull != "" {
-		return TenantScopeLevel
-	}
-	return TenantsLevel
-}
-
 // TenantRate is a rate limit as it was written, and its value.
 type TenantRate struct {
 	Text      string  `json:"text"`
@@ -87,16 +79,6 @@ type tenantTable struct {
 	traffic tree.Map[trafficRow] // by name
 }
 
-// level returns the feature level that a node needs to apply all tenants.
-func (t *tenantTable) level() int {
-	level := TenantsLevel
-	tree.Walk(t.byName, 0, func(_ string, def Tenant) bool {
-		level = def.level()
-		return level == TenantsLevel
-	})
-	return level
-}
-
 // tenantRecord is the record of a tenant in a snapshot.
 type tenantRecord struct {
 	Tenant
@@ -132,7 +114,7 @@ func (v View) Tenant(name string) (Tenant, bool) { return tree.Get(v.s.tenants.b
 // TenantsVersion returns a number that differs after each change of the tenants.
 func (v View) TenantsVersion() uint64 { return v.s.tenants.version }
 
-// CreateTenant adds a tenant. Errors: [ErrExists], [ErrPrefixInUse], [ErrLimit], [ErrInvalid], [ErrOlderNode].
+// CreateTenant adds a tenant. Errors: [ErrExists], [ErrPrefixInUse], [ErrLimit], [ErrInvalid].
 func (s *Store) CreateTenant(ctx context.Context, name string, q TenantQuotas) error {
 	return s.changeTenant(ctx, changeTenant{Step: createTenant, Name: name, Quotas: q, Max: MaxTenants})
 }
@@ -156,9 +138,6 @@ func (s *Store) RemoveTenant(ctx context.Context, name string) error {
 func (s *Store) changeTenant(ctx context.Context, c changeTenant) error {
 	if err := tenantname.Check(c.Name); err != nil {
 		return invalid("the name of a tenant %v", err)
-	}
-	if err := s.RequireLevel(Tenant{}.With(c.Quotas).level()); err != nil {
-		return err
 	}
 	return s.do(ctx, cmdChangeTenant, c)
 }
@@ -278,5 +257,5 @@ func (s *Store) localizeTenants(st *state, replacesData bool) error {
 		}
 		return true
 	})
-	return s.RequireLevel(st.tenants.level())
+	return nil
 }

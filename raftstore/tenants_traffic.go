@@ -68,11 +68,8 @@ func (v View) TenantTraffic(name string) TenantTraffic {
 }
 
 // CountTenantTraffic adds this node's counters to the totals of their tenants. The counters began at 0 in the run of the node that
-// has the given unique name, so a call can be repeated. It writes nothing if they are unchanged. Error: [ErrOlderNode].
+// has the given unique name, so a call can be repeated. It writes nothing if they are unchanged.
 func (s *Store) CountTenantTraffic(ctx context.Context, run string, counts map[string]TenantTraffic) error {
-	if err := s.RequireLevel(TenantScopeLevel); err != nil {
-		return err
-	}
 	var names []string
 	for name, now := range counts {
 		if row, _ := tree.Get(s.fsm.view().tenants.traffic, name); row.included(s.NodeID(), run) != now {

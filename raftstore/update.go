@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"reflect"
-
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 )
 
 // errReadAgain makes Update repeat, because its record has changed.
@@ -16,20 +14,16 @@ var errReadAgain = errors.New("the record has changed since it was read")
 // read extracts the record from a view. write gets that record, edits it, and makes one write with the context that it is given. That
 // write is applied only if read still returns an equal record, so every check that write has made, such as of an ETag, still applies.
 // Otherwise Update calls both again. write must return the store's error unchanged or wrapped.
-//
-// While a member is too old for conditions, the write is unconditional: an upgrade must not keep an operator from disabling a key.
 func Update[T any](ctx context.Context, s *Store, read func(View) T, write func(ctx context.Context, old T) error) error {
 	s.Sync(ctx) // without a leader, the write fails and names the cause
 	for {
-		old, conditional := read(s.View()), ctx
-		if s.RequireLevel(featurelevel.DatedCommands) == nil {
-			conditional = WithCondition(ctx, func(v View) error {
-				if !reflect.DeepEqual(read(v), old) {
-					return errReadAgain
-				}
-				return nil
-			})
-		}
+		old := read(s.View())
+		conditional := WithCondition(ctx, func(v View) error {
+			if !reflect.DeepEqual(read(v), old) {
+				return errReadAgain
+			}
+			return nil
+		})
 		if err := write(conditional, old); !errors.Is(err, errReadAgain) {
 			return err
 		}

@@ -82,7 +82,7 @@ func (s *Store) SetUserPassword(ctx context.Context, name, password string) erro
 	return s.doTo(ctx, name, cmdUserPassword, userPassword{Name: name, Hash: h})
 }
 
-// DeleteUser deletes an admin user. Errors: [ErrNotFound], and [ErrLastAdmin] once the cluster uses [RolesLevel].
+// DeleteUser deletes an admin user. Errors: [ErrNotFound], and [ErrLastAdmin] once the cluster uses roles or the audit log.
 func (s *Store) DeleteUser(ctx context.Context, name string) error {
 	return s.doTo(ctx, name, cmdDeleteUser, byName{name})
 }
@@ -135,14 +135,8 @@ func (s *Store) PutBan(ctx context.Context, b Ban) error {
 	switch b.As {
 	case BanClientID, BanUsername:
 	case BanIPAddress:
-		p, ok := ipaddr.ParseRange(b.Who)
-		if !ok {
+		if _, ok := ipaddr.ParseRange(b.Who); !ok {
 			return invalid("%q is not an IP address or a CIDR range such as 10.0.0.0/8", b.Who)
-		}
-		if !p.IsSingleIP() {
-			if err := s.RequireLevel(BanRangeLevel); err != nil {
-				return err
-			}
 		}
 		b.Who = ipaddr.Canonical(b.Who)
 	default:
@@ -153,9 +147,6 @@ func (s *Store) PutBan(ctx context.Context, b Ban) error {
 	}
 	if err := firstOf(checkName("who", b.Who, maxWho), checkText("reason", b.Reason, maxText), checkText("by", b.By, maxText), checkText("desc", b.Desc, maxText)); err != nil {
 		return err
-	}
-	if s.RequireLevel(ConfirmLevel) != nil {
-		b.Stored, b.DropsWill = 0, false // an older node would drop the fields
 	}
 	return s.do(ctx, cmdPutBan, putBan{b, s.limits.Bans})
 }
@@ -212,7 +203,7 @@ func (s *Store) SetPluginState(ctx context.Context, node, plugin string, loaded 
 // PutCredential stores a credential from [NewCredential]. An existing credential keeps its superuser flag. Errors:
 // [ErrExists] or [ErrNotFound], depending on when; [ErrLimit]; [ErrInvalid].
 func (s *Store) PutCredential(ctx context.Context, c Credential, when When) error {
-	if err := s.checkCredential(c); err != nil {
+	if err := checkCredential(c); err != nil {
 		return err
 	}
 	return s.do(ctx, cmdPutCredential, putCredential{Cred: c, When: when, Max: s.limits.Credentials, NoSuperusers: ExcludesSuperusers(ctx)})

@@ -186,8 +186,8 @@ func StoreError(err error) error {
 		return FailBy(Retryable, NoLeaderMessage, err)
 	case errors.Is(err, raftstore.ErrLastAdmin):
 		return &Error{Kind: RoleRefused, Code: InUse, Message: describeInvalid(err)}
-	case errors.Is(err, raftstore.ErrOldNodes):
-		return &Error{Kind: RoleRefused, Code: UpgradeRequired, Message: describeInvalid(err)}
+	case errors.Is(err, raftstore.ErrUnknownLevel):
+		return FailBy(Retryable, err.Error(), err)
 	case errors.Is(err, raftstore.ErrOlderNode):
 		return &Error{Kind: RoleRefused, Code: UpgradeRequired, Message: err.Error()}
 	case errors.Is(err, raftstore.ErrSuperuser):

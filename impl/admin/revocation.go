@@ -45,17 +45,7 @@ func (c *Cluster) ConfirmAccess(ctx context.Context) (pending []string) {
 	if change.Index == 0 {
 		return []string{}
 	}
-	_, pending = ConfirmAccessBy(ctx, c, func(ctx context.Context, n Node) (none struct{}, err error) {
-		if c.hasLevel(n, raftstore.ConfirmLevel) {
-			return AskConfirm.With(change)(ctx, n)
-		}
-		if change.Disconnects {
-			if _, err := AskEnforceRevocations.With(none)(ctx, n); err != nil {
-				return none, err
-			}
-		}
-		return AskCatchUp.With(none)(ctx, n)
-	})
+	_, pending = ConfirmAccessBy(ctx, c, AskConfirm.With(change))
 	return pending
 }
 
@@ -69,11 +59,6 @@ func ConfirmAccessBy[T any](ctx context.Context, c *Cluster, ask func(context.Co
 	return results, pending
 }
 
-func (c *Cluster) hasLevel(n Node, level int) bool {
-	m, _ := c.Store.MemberRecord(n.ID())
-	return n == c.Local || m.Level >= level
-}
-
 // WarnPending warns of the nodes that have not confirmed a change of access, if there are any.
 func WarnPending(ctx context.Context, pending []string) {
 	if len(pending) > 0 {
@@ -84,11 +69,8 @@ func WarnPending(ctx context.Context, pending []string) {
 // ConfirmRevocation confirms the deletion of a credential, and warns of the files that will undo it.
 func (c *Cluster) ConfirmRevocation(ctx context.Context, deleted Credential) {
 	sources, pending := ConfirmAccessBy(ctx, c, func(ctx context.Context, n Node) (source Of[string], err error) {
-		if source.Node = n.Name(); c.hasLevel(n, raftstore.SettingsLevel) {
-			source.Value, err = AskRevoked.With(deleted)(ctx, n)
-		} else {
-			_, err = AskCatchUp.With(struct{}{})(ctx, n)
-		}
+		source.Node = n.Name()
+		source.Value, err = AskRevoked.With(deleted)(ctx, n)
 		return source, err
 	})
 	for _, source := range sources {

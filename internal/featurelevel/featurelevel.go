@@ -26,9 +26,11 @@ const (
 	Release0100 = 16
 
 	// Current is the level of this source tree.
-	Current = Release0100
+	Current = 17
 	// Min is the lowest level with which a node may connect to this one.
-	Min = Release010
+	Min = Release0100
+	// MinRelease is the release with that level.
+	MinRelease = "0.10.0"
 )
 
 // The level from which nodes support each feature.

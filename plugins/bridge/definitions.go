@@ -153,8 +153,6 @@ func (p *plugin) PutBridge(ctx context.Context, bridge string, values map[string
 		return err
 	case bridge == "test":
 		return fmt.Errorf("%w: the name test is reserved", plugins.ErrBadConfig)
-	case len(p.env.Store.Members()) > 1 && p.env.Store.FeatureLevel() < outbox.Level:
-		return errors.New("some nodes run an older release; finish the rolling upgrade first")
 	}
 	return outbox.Write(ctx, p.env.Store, definitionPrefix+bridge, stored)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 )
 
@@ -66,7 +65,7 @@ func (b *bridge) mayFlush() bool {
 	isRecent := oldest.IsZero() || b.env.Engine.ClusterTime(time.Now()).Sub(oldest) < idleWait
 	store := b.env.Store
 	members := store.Members()
-	return clients == 0 && isRecent && store.FeatureLevel() >= featurelevel.BridgeFlush && len(upNodes(store, members)) == len(members)
+	return clients == 0 && isRecent && len(upNodes(store, members)) == len(members)
 }
 
 // hasHandshakes reports whether there are messages that a successor would repeat.
@@ -101,9 +100,9 @@ func (b *bridge) isConfirmed(l lease, records outbox.Records) bool {
 	return true
 }
 
-// mustHold reports whether another node flushes the bridge. A holder that was rolled back would never end its flush.
+// mustHold reports whether another node flushes the bridge.
 func (b *bridge) mustHold(l lease) bool {
-	return l.Flush != 0 && l.Node != b.env.Store.NodeID() && b.env.Store.FeatureLevel() >= featurelevel.BridgeFlush
+	return l.Flush != 0 && l.Node != b.env.Store.NodeID()
 }
 
 // confirmFlush writes this node's confirmation when it is due, and deletes it after the flush.

@@ -48,10 +48,7 @@ func (b *bridge) updateLease(ctx context.Context, records outbox.Records, p plan
 		return lease{Node: self}
 	}
 	up, draining, running := upNodes(store, members), b.env.Engine.Draining(), b.client.Load() != nil
-	view, home := store.View(), ""
-	if store.FeatureLevel() >= outbox.Level {
-		home = b.queue.Home()
-	}
+	view, home := store.View(), b.queue.Home()
 	source := b.outboxFor(l)
 	mine, adopted := l.Node == self && source != nil, source != nil && source != b.queue.Outbox
 	served := slices.Contains(up, l.Node) && (l.Home == "" || view.HomeOf(l.Node) == l.Home)

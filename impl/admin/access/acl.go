@@ -137,9 +137,6 @@ func (s *Service) storeRules(ctx context.Context, v raftstore.AccessVersion, bas
 		if err != nil {
 			return out, err
 		}
-		if err := s.checkReadable(rules); err != nil {
-			return out, admin.FeatureError(err)
-		}
 		v.Rules, out.Rules, out.Warnings = rules.Len(), rules.Len(), append(out.Warnings, rules.Warnings()...)
 	}
 	for err = raftstore.ErrExists; errors.Is(err, raftstore.ErrExists); { // another change may be stored first

@@ -102,9 +102,6 @@ func (s *Service) ActiveBan(as, who string) (Ban, bool) {
 func (s *Service) Ban(ctx context.Context, b Ban) error {
 	s.auditBan(ctx, b.As, b.Who, &b)
 	b.At = cmp.Or(b.At, s.cluster.Now().Unix())
-	if s.cluster.Store.RequireLevel(raftstore.ListsLevel) != nil {
-		b.At = 0 // an older node would drop the field
-	}
 	row := raftstore.Ban{
 		As: b.As, Who: b.Who, Reason: b.Reason, By: b.By, Desc: b.Desc, Until: b.Until, Disconnect: b.Disconnect, At: b.At,
 		DropsWill: b.DropsWill, Stored: s.cluster.Now().UnixNano(),
@@ -128,9 +125,6 @@ func (s *Service) Ban(ctx context.Context, b Ban) error {
 func (s *Service) BanNow(ctx context.Context, b Ban) error {
 	if b.Until != 0 && b.Until <= s.cluster.Now().Unix() {
 		return admin.Fail(admin.BadParam, "the expiry time is in the past, so the ban would have no effect")
-	}
-	if err := s.cluster.Store.RequireAccessLevel(); err != nil && b.Disconnect {
-		return admin.FeatureError(err)
 	}
 	return s.Ban(ctx, b)
 }

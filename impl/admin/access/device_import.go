@@ -98,9 +98,6 @@ func (u UserImports) Start(ctx context.Context, kind CredentialKind, file []byte
 func (u UserImports) start(ctx context.Context, kind CredentialKind, file []byte, o ImportOptions) (*userImport, api.DeviceUserImport, error) {
 	s := u.access
 	audit.Target(ctx, string(kind))
-	if err := admin.FeatureError(s.cluster.Store.RequireAccessLevel()); err != nil {
-		return nil, api.DeviceUserImport{}, err
-	}
 	if !o.DryRun && !admin.CatchUp(ctx, s.cluster.Store.Sync) {
 		return nil, api.DeviceUserImport{}, admin.Fail(admin.Retryable, "the cluster has no leader, so users cannot be imported")
 	}
@@ -185,9 +182,6 @@ func (s *Service) checkUsers(kind CredentialKind, f *userfile.File, mode raftsto
 	for _, u := range f.Users {
 		c, err := importedCredential(string(kind), u)
 		c.Superuser = u.Superuser
-		if err == nil && u.Superuser {
-			err = s.cluster.Store.RequireLevel(raftstore.ListsLevel)
-		}
 		err = cmp.Or(err, checkTenantPrefix(view, u.Name))
 		old, exists := view.Credential(string(kind), u.Name)
 		switch {

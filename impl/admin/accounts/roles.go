@@ -22,8 +22,8 @@ func storedRole(r caller.Role) (string, error) {
 	return string(r), nil
 }
 
-// SupportsRoles reports whether every node enforces roles, so that restricted ones can be assigned.
-func (s *Service) SupportsRoles() bool { return s.cluster.Store.SupportsRoles() }
+// SupportsRoles reports whether restricted roles can be assigned, which needs a cluster to store them.
+func (s *Service) SupportsRoles() bool { return s.cluster.Store.IsMember() }
 
 // UserActor returns an admin user with the current role. The role is empty if the user does not exist.
 func (s *Service) UserActor(name string) caller.Actor {

@@ -6,7 +6,6 @@ package auditlog
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -243,8 +242,6 @@ func (l *Log) updateAlarm(cause error) {
 	case l.file.err != nil:
 		summary = fmt.Sprintf("Audit entries are only in memory, because they can be neither replicated nor written to disk: %v", l.file.err)
 	case now.Sub(l.behindSince) < auditLate:
-	case errors.Is(cause, raftstore.ErrOldNodes):
-		summary = "Audit entries are stored only on this node until all nodes are upgraded."
 	default:
 		summary = "Audit entries are stored only on this node until the cluster has a quorum."
 	}

@@ -11,12 +11,8 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 )
-
-// Level is the feature level that all members need.
-const Level = featurelevel.FullBackups
 
 // Options are the components of the local node. All are required.
 type Options struct {

@@ -86,9 +86,6 @@ func (s *Service) findSpare() string {
 
 // begin starts a job on every home that responds, except for spare. The caller must end them.
 func (s *Service) begin(ctx context.Context, id, spare string) (*coordinator, error) {
-	if len(s.o.Cluster.Members()) > 1 && s.o.Cluster.Store.FeatureLevel() < Level {
-		return nil, admin.Refuse(admin.UpgradeRequired, "full backups need feature level %d on all nodes; finish the rolling upgrade first", Level)
-	}
 	c := &coordinator{s: s, id: id, spare: spare, version: store.ArchiveVersion, stop: func() {}}
 	homes := slices.DeleteFunc(s.servedHomes(), func(h home) bool { return h.id == spare })
 	replies, errs := c.callEach(ctx, homes, request{Step: stepBegin}, shortTimeout)

@@ -81,9 +81,6 @@ func (s *Rules) storeRule(ctx context.Context, e *rules.Engine, r rules.Rule, cr
 			return invalid(fmt.Errorf("only an action with an HTTP sink can have a body, and sink %s is not one", a.Sink))
 		}
 	}
-	if err := s.requireSupport(featuresOfRule(r)); err != nil {
-		return err
-	}
 	audit.Change(ctx, storedRule(e, r.Name), r)
 	if err := admin.PreconditionOf(ctx).Check("rule "+r.Name, currentRuleETag(s.cluster.Store.View(), e, r.Name)); err != nil {
 		return err

@@ -96,7 +96,7 @@ func (s *Rules) finish(ctx context.Context, what string, err error) error {
 		return notFound(what)
 	case errors.Is(err, raftstore.ErrLimit):
 		return admin.Refuse(admin.LimitReached, "a cluster may have at most %d rules and %d sinks", raftstore.MaxRules, raftstore.MaxSinks)
-	case errors.Is(err, raftstore.ErrRulesUnsupported), errors.Is(err, raftstore.ErrOlderNode):
+	case errors.Is(err, raftstore.ErrOlderNode):
 		return admin.Refuse(admin.UpgradeRequired, "%v", err)
 	case errors.Is(err, raftstore.ErrSinkInUse):
 		return admin.Refuse(admin.InUse, "%v", err)

@@ -36,9 +36,6 @@ func (s *Rules) PutSink(ctx context.Context, sink rules.Sink, create bool) error
 		if err != nil {
 			return err
 		}
-		if err := s.requireSupport(featuresOfSink(sink)); err != nil {
-			return err
-		}
 		etag := currentSinkETag(store.View(), e, sink.Name)
 		audit.Change(ctx, storedSink(e, sink.Name), sink.Redacted())
 		if err := admin.PreconditionOf(ctx).Check(what, etag); err != nil {

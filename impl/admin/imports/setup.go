@@ -17,7 +17,6 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/certfile"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -43,7 +42,7 @@ func (im *Service) Setup(ctx context.Context, in *api.ImportSetup) (api.ImportNo
 	defer cancel()
 	im.cluster.Store.Sync(ctx) // if there is no leader, checkWritable reports it
 	before, err := im.cluster.Store.Setup()
-	if err := errors.Join(err, im.host.CheckWritable(), im.checkMembers()); err != nil {
+	if err := errors.Join(err, im.host.CheckWritable()); err != nil {
 		return nil, err
 	}
 	next, request, notes, err := im.add(before, in)
@@ -76,16 +75,6 @@ func (im *Service) Setup(ctx context.Context, in *api.ImportSetup) (api.ImportNo
 	request.Open = true
 	all, err := callAll(ctx, im, askImportSettle, request)
 	return append(notes, all...), err
-}
-
-// checkMembers returns an error if a member would apply the imported zones without the listeners that they belong to.
-func (im *Service) checkMembers() error {
-	for _, m := range im.cluster.Store.Members() {
-		if m.ID != im.cluster.Store.NodeID() && m.Level < featurelevel.ImportedListeners {
-			return fmt.Errorf("node %s runs an older release: upgrade it before the import", m.Name)
-		}
-	}
-	return nil
 }
 
 // callAll makes a call on every node and collects the notes. It fails if a node rejects the import.

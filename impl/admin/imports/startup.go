@@ -56,7 +56,7 @@ func (im *Service) TakeDatabase(ctx context.Context, s *StartupData, isReplaced 
 			return nil, fmt.Errorf("store the access rules: %w", err)
 		}
 	}
-	if err := cmp.Or(in.store.MayImport(), im.takeAll(ctx, s.Database, "", sum)); err != nil {
+	if err := im.takeAll(ctx, s.Database, "", sum); err != nil {
 		return nil, err
 	}
 	return sum, in.store.AddReceipts(ctx, slices.Concat(databaseTaken[:], present[:], present[:]))

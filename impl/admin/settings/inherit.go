@@ -45,12 +45,9 @@ func (m memberState) lookup(key string) (value string, has bool) {
 	return value, has
 }
 
-// summarize reads the whole state of a node, and keeps what a new node needs.
-func (s *Service) summarize(ctx context.Context, n admin.Node) (memberState, error) {
-	state, err := readState(ctx, n)
-	if r, _ := s.cluster.Store.MemberRecord(n.ID()); state.plugins != nil && n != s.cluster.Local && r.Level < raftstore.AccessLevel {
-		err = nil // its release lists only the plugins
-	}
+// summarize reads the whole state of this node, and keeps what a new node needs.
+func (s *Service) summarize(ctx context.Context) (memberState, error) {
+	state, err := readState(ctx, s.cluster.Local)
 	m := memberState{Set: map[string]string{}, Defaults: map[string]string{}}
 	for _, p := range state.plugins {
 		if p.Active {
@@ -73,7 +70,7 @@ func (s *Service) reportMemberState(ctx context.Context, _ struct{}) (memberStat
 		return memberState{}, err
 	}
 	isJoining := s.host.IsJoining() // first, so that a state from before the end of a join is never passed on
-	m, err := s.summarize(ctx, s.cluster.Local)
+	m, err := s.summarize(ctx)
 	m.IsJoining = isJoining
 	m.Notes = s.host.JoinNotes()
 	return m, err

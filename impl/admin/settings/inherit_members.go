@@ -76,12 +76,7 @@ func (in *inheritance) askMembers(ctx context.Context, isFounder bool) (current,
 	ctx, cancel := context.WithTimeout(ctx, admin.NodeTimeout)
 	defer cancel()
 	peers := in.cluster.Peers()
-	states, errs := admin.OnEach(ctx, peers, func(ctx context.Context, n admin.Node) (memberState, error) {
-		if m, _ := in.cluster.Store.MemberRecord(n.ID()); m.Level < raftstore.SettingsLevel {
-			return in.summarize(ctx, n)
-		}
-		return askMemberState.With(struct{}{})(ctx, n)
-	})
+	states, errs := admin.OnEach(ctx, peers, askMemberState.With(struct{}{}))
 	current, passedOn = joinNotes{}, joinNotes{}
 	for _, m := range in.cluster.Store.Members() {
 		switch i := slices.IndexFunc(peers, func(n admin.Node) bool { return n.ID() == m.ID }); {

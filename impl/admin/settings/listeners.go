@@ -88,12 +88,6 @@ func (p *plan) listenerNodes() []admin.Node {
 // prepareListeners has the nodes check the planned listeners, and returns how many clients they would disconnect. The caller must
 // call releaseListeners, even after an error.
 func (s *Service) prepareListeners(ctx context.Context, p *plan) (clients int, err error) {
-	// Values can be unset in any cluster, because they may be what keeps a node from being upgraded or rolled back.
-	if slices.ContainsFunc(p.written, func(key string) bool { return config.ListenerOf(key) != "" }) {
-		if err := s.cluster.Store.RequireLevel(raftstore.ListenersLevel); err != nil {
-			return 0, admin.FeatureError(err)
-		}
-	}
 	type nodeEffect = admin.Of[ListenerEffect]
 	all, err := admin.Gather(ctx, s.cluster, p.listenerNodes(), admin.ChangeTimeout, func(ctx context.Context, n admin.Node) (nodeEffect, error) {
 		effect, err := askPrepareListeners.With(overridesOf(p.after, n.ID()))(ctx, n)

@@ -4,11 +4,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/admintest"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -47,6 +50,23 @@ func TestConfigOfNodes(t *testing.T) {
 	if err := s.SetConfig(t.Context(), admin.V3, "d@x", app, key, "7"); admin.KindOf(err) != admin.UnknownNode {
 		t.Errorf("an unknown node: %v", err)
 	}
+}
+
+// The nodes of admintest apply no value, like a release that does not know the key.
+func TestValueThatAnOlderMemberIgnoresIsRefused(t *testing.T) {
+	c := admintest.New(t, "b@x", "c@x")
+	s, b := newService(c), c.Fail("b@x", &admintest.Faulty{})
+	self := raftstore.Member{ID: c.Store.NodeID(), Name: "c@x", Address: "c:1", Level: featurelevel.Current}
+	testkit.Must(t, c.Store.PutMember(t.Context(), self, true))
+	set := func(level int) error {
+		testkit.Must(t, c.Store.AddMember(t.Context(), raftstore.Member{ID: b.ID(), Name: "b@x", Address: "b:1", Level: level}, ""))
+		return s.SetConfig(t.Context(), admin.V3, "", "emqx", "mqtt.max_topic_levels", "7")
+	}
+	err := set(featurelevel.Min)
+	if stored := c.Store.View().Config(raftstore.Cluster); err == nil || !strings.Contains(err.Error(), "upgrade it first") || len(stored) > 0 {
+		t.Errorf("got %v and the stored values %v, want a refusal", err, stored)
+	}
+	testkit.Must(t, set(featurelevel.Current))
 }
 
 // A node that applies a change is not reported as left out, even if it was too slow to list its plugins.

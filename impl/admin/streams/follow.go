@@ -42,9 +42,6 @@ func (s *Service) Refresh(ctx context.Context) error {
 
 func (s *Service) checkCurrent(ctx context.Context) error {
 	store := s.cluster.Store
-	if err := store.RequireLevel(raftstore.StreamsLevel); err != nil { // first, because it lasts long and needs no call
-		return err
-	}
 	// A node that starts without a leader must not wait for an election here.
 	if current := store.Sync(ctx) || store.HasLeader() && admin.CatchUp(ctx, store.Sync); !current {
 		return errors.New("the cluster has no leader")

@@ -223,9 +223,6 @@ func orNil(d Definition, exists bool) any {
 
 // checkPossible returns an error if a valid definition conflicts with another one, or cannot take effect now.
 func (s *Service) checkPossible(ctx context.Context, view raftstore.View, d Definition) error {
-	if err := s.cluster.Store.RequireLevel(raftstore.StreamsLevel); err != nil {
-		return err
-	}
 	inFiles, err := s.otherFileStreams(ctx, d.Name)
 	if err != nil {
 		return err

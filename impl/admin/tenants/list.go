@@ -38,7 +38,7 @@ func (s *Service) describe(ctx context.Context, view raftstore.View, only string
 	}
 	nodes, missing, err := admin.GatherNamed(ctx, s.cluster, s.cluster.Nodes(), askUsage.With(only))
 	store := s.cluster.Store
-	current := store.RequireLevel(raftstore.TenantScopeLevel) == nil && store.Sync(ctx) // the nodes have just recorded their traffic
+	current := store.Sync(ctx) // the nodes have just recorded their traffic
 	totals := store.View()
 	for _, t := range stored {
 		out := api.Tenant{

@@ -128,9 +128,6 @@ func conditional(ctx context.Context, name string) context.Context {
 
 // create adds a tenant unless any node has data with its prefixes, which would change its meaning.
 func (s *Service) create(ctx context.Context, name string, q raftstore.TenantQuotas) error {
-	if err := s.cluster.Store.RequireLevel(raftstore.TenantsLevel); err != nil {
-		return err
-	}
 	nodes, err := askData.Ask(ctx, s.cluster, "", name)
 	if err != nil {
 		return err

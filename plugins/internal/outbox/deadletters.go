@@ -12,12 +12,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
-
-// Level is the feature level from which all members know dead letters, stored bridges and leases that name a home.
-const Level = featurelevel.DeadLetters
 
 // DeadLetterKeys returns the keys that limit the dead letters of a connector. prefix begins their names, such as
 // "web.hook".
@@ -169,7 +165,7 @@ func (q *Queue) lookAtDeadLetters() {
 	case !exist && q.deadAlarm:
 		q.alarms.Clear(alarm.DeadLetters.IDFor(q.Name()))
 	}
-	if q.deadAlarm = i.Len > 0; q.deadAlarm && q.env.Engine.Draining() && q.env.Store.FeatureLevel() >= Level {
+	if q.deadAlarm = i.Len > 0; q.deadAlarm && q.env.Engine.Draining() {
 		// A random node, because some of the others may be draining too.
 		if up := slices.DeleteFunc(q.env.Engine.Links(), func(l engine.LinkInfo) bool { return !l.Up }); len(up) > 0 {
 			q.dead.PassOn(up[rand.IntN(len(up))].Peer)

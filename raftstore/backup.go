@@ -3,7 +3,6 @@ package raftstore
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"time"
@@ -132,15 +131,6 @@ func (s *Store) restore(r io.Reader, full bool) error {
 		return translate(err)
 	}
 	return s.awaitLeases(context.Background(), run, run.raft.CommitIndex())
-}
-
-// highestRecord returns the highest record type in a valid stream. The types after recHomes came with feature level 8.
-func highestRecord(stream []byte) (highest record) {
-	for rest := stream[len(streamMagic)+1:]; record(rest[0]) != recEnd; {
-		size, n := binary.Uvarint(rest[1:])
-		highest, rest = max(highest, record(rest[0])), rest[1+n+int(size):]
-	}
-	return highest
 }
 
 // localize adapts a backup's state to this node: it encrypts the secrets with this node's key, and gives the rows of

@@ -171,11 +171,8 @@ func (s *Store) commitHintLoop(ctx context.Context) {
 	}
 }
 
-// persistProgress updates the files that describe the applied entries. The caller holds restartMu.
+// persistProgress updates the file that describes the applied entries. The caller holds restartMu.
 func (s *Store) persistProgress() {
-	if s.View().UsesHomes() {
-		_ = s.dir.raiseFormat(homesFormat) // the next call tries again, and only an error message depends on it
-	}
 	if err := s.PersistView(); err != nil && !s.IsAlone() { // a single node starts without a hint
 		s.log.Error("cannot record the committed metadata: a restart without a quorum may forget recent bans and users", "err", err)
 	}

@@ -28,8 +28,7 @@ import (
 //	raft/       log, votes and snapshots
 const dirFormat = 1
 
-// homesFormat replaces dirFormat once the metadata has a table of homes. Earlier releases then refuse the directory with
-// a clear message, instead of failing on a log entry that they cannot read.
+// homesFormat has the same layout. Releases up to 0.10.0 wrote it once the metadata had a table of homes.
 const homesFormat = 2
 
 const (
@@ -109,7 +108,7 @@ func (s *Store) loadIdentity(files smallFiles, x *stored) error {
 		if path := filepath.Join(d.path, formatFile); !isMissing(path) && x.logErr != nil {
 			return fmt.Errorf("%s does not contain a format version: check that %s is a Lacewing data directory", path, d.path)
 		}
-		d.format = dirFormat // persistProgress raises it
+		d.format = dirFormat
 		if err := s.writeSmallFile(formatFile, encodeFormat(d.format), x); err != nil {
 			return err
 		}
@@ -165,18 +164,6 @@ func (d *dataDir) reseal(to *sealer) error {
 		return fmt.Errorf("write the data directory: %w", err)
 	}
 	d.seal.Store(to)
-	return nil
-}
-
-// raiseFormat records that the directory needs a release that supports the given format.
-func (d *dataDir) raiseFormat(format int) error {
-	if format <= d.format {
-		return nil
-	}
-	if err := atomicfile.WriteFile(filepath.Join(d.path, formatFile), encodeFormat(format), 0o600); err != nil {
-		return err
-	}
-	d.format = format
 	return nil
 }
 

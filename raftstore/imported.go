@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
@@ -28,16 +27,6 @@ type Setup struct {
 	// MovesListeners lets the addresses in Settings replace the default addresses of MQTT listeners. Earlier releases
 	// stored such addresses without applying them, and an upgrade must not move a listener.
 	MovesListeners bool `json:",omitempty"`
-}
-
-// MayImport returns an error if a member runs a release that cannot read imported hashes or a Setup.
-func (s *Store) MayImport() error {
-	for _, m := range s.Members() {
-		if m.ID != s.NodeID() && m.Level < featurelevel.Imports {
-			return fmt.Errorf("node %s runs an older release that does not support imports: upgrade it first", m.Name)
-		}
-	}
-	return nil
 }
 
 // BeginImport must precede an import. It stores the first receipt, by which a restore recognizes imported data.

@@ -3,7 +3,6 @@ package acl
 import (
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
@@ -49,33 +48,6 @@ func variesOnlyByName(p pattern, chosen engine.Names) (varies bool) {
 		}
 	}
 	return varies
-}
-
-// SelectsByAttribute reports whether a rule has the selector client_attr.
-func (r *Rules) SelectsByAttribute() bool {
-	return slices.ContainsFunc(r.rules, func(u rule) bool { return hasAttribute(u.selector) })
-}
-
-// NamesAllTopics reports whether a rule of a file has all in place of its list of topics.
-func (r *Rules) NamesAllTopics() bool {
-	for i, source := range r.sources {
-		if hasFourElements := strings.Count(source.Text, ",") > 1; hasFourElements && r.rules[i].topics == nil {
-			return true
-		}
-	}
-	return false
-}
-
-func hasAttribute(s selector) bool {
-	switch s := s.(type) {
-	case having:
-		return true
-	case anyOf:
-		return slices.ContainsFunc(s, hasAttribute)
-	case allOf:
-		return slices.ContainsFunc(s, hasAttribute)
-	}
-	return false
 }
 
 // TrustedNetworks returns the networks in the allow rules whose topics have no fixed beginning.

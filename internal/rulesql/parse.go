@@ -243,7 +243,6 @@ func (p *parser) call(name token) expr {
 	if n := len(c.args); n < f.least || n > f.most {
 		p.failAt(name.start, "%s takes %s, not %d", name.text, f.describeArity(), n)
 	}
-	p.s.Calls = append(p.s.Calls, Call{name.text, len(c.args)})
 	p.s.UsesJQ = p.s.UsesJQ || name.text == "jq"
 	if name.text == "schema_decode" || name.text == "schema_check" {
 		p.s.addSchemaUse(c.args)

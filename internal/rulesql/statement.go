@@ -31,8 +31,6 @@ type Statement struct {
 	Foreach bool
 	// UsesJQ is set if the statement calls jq, and so waits for another process.
 	UsesJQ bool
-	// Calls has each call of a function.
-	Calls []Call
 	// Schemas has the schemas that the statement names with constants.
 	Schemas []SchemaUse
 	// Reads has the first name of each path that the statement reads.
@@ -44,12 +42,6 @@ type Statement struct {
 	// columns do not hide the payload from the other clauses.
 	partialPayload bool
 	cost           int // the work of evaluating each expression once, without the work that depends on the values
-}
-
-// Call is a call of a function.
-type Call struct {
-	Name string
-	Args int // the number of arguments
 }
 
 // SchemaUse is a schema with the message type that a statement asks of it.

@@ -14,7 +14,6 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -187,17 +186,6 @@ func (s *Service) storeRules(ctx context.Context, v raftstore.AccessVersion, bas
 		return out, admin.Fail(admin.Conflict, strings.Join(out.Warnings, "; "))
 	}
 	return out, nil
-}
-
-// checkReadable returns an error if a member runs a release that cannot parse the rules.
-func (s *Service) checkReadable(rules *acl.Rules) error {
-	switch {
-	case rules.NamesAllTopics():
-		return s.cluster.Store.RequireLevel(featurelevel.AllTopics)
-	case rules.SelectsByAttribute():
-		return s.cluster.Store.RequireLevel(featurelevel.AttributeRules)
-	}
-	return nil
 }
 
 // acceptBuiltInRules lets the running nodes that have lost their ACL files use the built-in rules.

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster/registry"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 )
 
 // Every connect makes claims and reports, so they have connections of their own, which cost a fraction of an HTTP request. The caller
@@ -25,9 +24,6 @@ const (
 	maxRegistryFrame = 128 << 20 // more than any valid call
 	maxKeptFrame     = 128 << 10 // a larger buffer is released after its call
 )
-
-// errNoStream means that a call has to use the node API.
-var errNoStream = errors.New("the node has no registry streams")
 
 // A registryStream is a connection with the purpose RegistryCalls. It has one user at a time.
 type registryStream struct {
@@ -163,20 +159,14 @@ func (p *idleStreams) call(ctx context.Context, node string, x *registryCall, di
 	}
 }
 
-// callRegistry is homeCalls.call for claims and reports. It returns errNoStream if the home's host runs an earlier release.
+// callRegistry is homeCalls.call for claims and reports.
 func (h homeCalls) callRegistry(ctx context.Context, to string, x registryCall) ([]registry.Grant, error) {
 	c, s := h.c, h.c.store.Load()
 	node := s.View().HostOf(to)
-	if m, _ := s.MemberRecord(node); m.Level < featurelevel.RegistryStreams {
-		return nil, errNoStream
-	}
 	x.address = homeAddress{h.from.o.ID, to, strconv.FormatUint(h.from.o.Term(), 10)}
 	ctx, release := c.whileHosted(ctx, to, node)
 	defer release()
 	a, err := c.registryStreams.call(ctx, node, &x, func() (net.Conn, error) { return c.dialNode(ctx, node, RegistryCalls) })
-	if refused, ok := errors.AsType[*RefusedError](err); ok && refused.Verdict == noService { // its record may be outdated
-		return nil, errNoStream
-	}
 	if err == nil && a.failure != "" {
 		err = errors.New(a.failure)
 	}

@@ -20,89 +20,13 @@ type homeCalls struct {
 
 // Claim implements registry.Calls.
 func (h homeCalls) Claim(ctx context.Context, node string, epoch uint64, claims []registry.Claim) ([]registry.Grant, error) {
-	if grants, err := h.callRegistry(ctx, node, registryCall{epoch: epoch, claims: claims}); err != errNoStream {
-		return grants, err
-	}
-	body := api.PeerHomeClaims{Epoch: int64(epoch), Claims: make([]api.PeerHomeClaim, len(claims))}
-	for i, c := range claims {
-		body.Claims[i] = api.PeerHomeClaim{ClientId: c.ClientID, Token: c.Token}
-	}
-	var answer api.PeerHomeGrants
-	err := h.call(node, &answer, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerHomesClaim(ctx, body) })
-	if err != nil {
-		return nil, err
-	}
-	out := make([]registry.Grant, len(answer.Grants))
-	for i, g := range answer.Grants {
-		out[i] = grantIn(g)
-	}
-	return out, nil
-}
-
-func grantIn(g api.PeerHomeGrant) registry.Grant {
-	return registry.Grant{State: registry.GrantState(g.State), Fence: fenceOr(g.Fence), Holder: g.Holder, Held: fenceOr(g.Held), Lost: g.Lost}
-}
-
-func grantOut(g registry.Grant) api.PeerHomeGrant {
-	row := api.PeerHomeGrant{State: api.PeerHomeGrantState(g.State), Holder: g.Holder, Lost: g.Lost}
-	if g.State == registry.Granted {
-		f := fenceOut(g.Fence)
-		row.Fence = &f
-	}
-	if g.Holder != "" || g.Held != (engine.Fence{}) {
-		f := fenceOut(g.Held)
-		row.Held = &f
-	}
-	return row
-}
-
-// HandleClaims is ServeClaims for the types of the node API.
-func HandleClaims(r *registry.Registry, from string, b api.PeerHomeClaims) (api.PeerHomeGrants, error) {
-	claims := make([]registry.Claim, len(b.Claims))
-	for i, c := range b.Claims {
-		claims[i] = registry.Claim{ClientID: c.ClientId, Token: c.Token}
-	}
-	grants, err := r.ServeClaims(from, uint64(b.Epoch), claims)
-	out := api.PeerHomeGrants{Grants: make([]api.PeerHomeGrant, len(grants))}
-	for i, g := range grants {
-		out.Grants[i] = grantOut(g)
-	}
-	return out, err
+	return h.callRegistry(ctx, node, registryCall{epoch: epoch, claims: claims})
 }
 
 // Report implements registry.Calls.
 func (h homeCalls) Report(ctx context.Context, node string, epoch uint64, resync bool, reports []registry.Report) error {
-	if _, err := h.callRegistry(ctx, node, registryCall{epoch: epoch, resync: resync, reports: reports}); err != errNoStream {
-		return err
-	}
-	body := api.PeerHomeReports{Epoch: int64(epoch), Again: resync, Reports: make([]api.PeerHomeReport, len(reports))}
-	for i, p := range reports {
-		body.Reports[i] = reportOut(p)
-	}
-	return h.call(node, nil, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerHomesReport(ctx, body) })
-}
-
-func reportOut(p registry.Report) api.PeerHomeReport {
-	return api.PeerHomeReport{
-		Kind: api.PeerHomeReportKind(p.Kind), ClientId: p.ClientID, Fence: fenceOut(p.Fence), Will: willOut(p.Presence.Will), WillAt: p.Presence.WillAt,
-		Transient: p.Presence.Transient, Home: p.Home, Since: int64(p.Since), Boot: p.Boot,
-	}
-}
-
-func reportIn(p api.PeerHomeReport) registry.Report {
-	return registry.Report{
-		Kind: registry.ReportKind(p.Kind), ClientID: p.ClientId, Fence: fenceIn(p.Fence), Home: p.Home, Since: uint64(p.Since), Boot: p.Boot,
-		Presence: engine.Presence{Will: willIn(p.Will), WillAt: p.WillAt, Transient: p.Transient},
-	}
-}
-
-// HandleReports is ServeReports for the types of the node API.
-func HandleReports(r *registry.Registry, from string, b api.PeerHomeReports) error {
-	reports := make([]registry.Report, len(b.Reports))
-	for i, p := range b.Reports {
-		reports[i] = reportIn(p)
-	}
-	return r.ServeReports(from, uint64(b.Epoch), b.Again, reports)
+	_, err := h.callRegistry(ctx, node, registryCall{epoch: epoch, resync: resync, reports: reports})
+	return err
 }
 
 // Pull implements registry.Calls.
@@ -243,13 +167,6 @@ func fenceOut(f engine.Fence) api.PeerFence {
 
 func fenceIn(f api.PeerFence) engine.Fence {
 	return engine.Fence{Epoch: uint64(f.Epoch), Count: uint64(f.Count)}
-}
-
-func fenceOr(f *api.PeerFence) engine.Fence {
-	if f == nil {
-		return engine.Fence{}
-	}
-	return fenceIn(*f)
 }
 
 func textOut(s string, has bool) *string {

@@ -65,17 +65,9 @@ func TestHomesOnTheWire(t *testing.T) {
 	if got := moveResultIn(carried(t, MoveResultOut(r))); !reflect.DeepEqual(got, r) {
 		t.Errorf("result: got %+v, want %+v", got, r)
 	}
-	p := registry.Report{Kind: registry.ReportRelocated, ClientID: "c", Fence: f, Presence: engine.Presence{Will: w, WillAt: 4}, Home: "n", Since: 6, Boot: "b"}
-	if got := reportIn(carried(t, reportOut(p))); !reflect.DeepEqual(got, p) {
-		t.Errorf("report: got %+v, want %+v", got, p)
-	}
 	row := registry.Row{ClientID: "c", Fence: f, Presence: engine.Presence{Will: w, WillAt: 4}, Held: true}
 	if got := rowIn(carried(t, rowOut(row))); !reflect.DeepEqual(got, row) {
 		t.Errorf("row: got %+v, want %+v", got, row)
-	}
-	g := registry.Grant{State: registry.Granted, Fence: f, Holder: "n", Held: f, Lost: true}
-	if got := grantIn(carried(t, grantOut(g))); got != g {
-		t.Errorf("grant: got %+v, want %+v", got, g)
 	}
 }
 

@@ -132,7 +132,7 @@ func (w *itemEmitter) emitQueues() {
 	var paged []*queuePosition
 	for i := range w.positions {
 		q := &w.positions[i]
-		if q.ownerCopy = &w.queues[i]; len(q.pages) > 0 && !w.Sequential {
+		if q.ownerCopy = &w.queues[i]; len(q.pages) > 0 {
 			w.emitSlots(q, q.pages[0].index)
 			paged = append(paged, q)
 		}

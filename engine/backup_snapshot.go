@@ -16,9 +16,6 @@ import (
 type Snapshot struct {
 	// Partial makes [Snapshot.Items] leave out the pages that it cannot read, instead of failing.
 	Partial bool
-	// Sequential makes it yield each queue in one piece, without [BackupResume] and [BackupRoundEnd]. A message on disk is then
-	// repeated for each of its queues.
-	Sequential bool
 
 	e        *Engine
 	retained []retainedCopy

@@ -223,7 +223,7 @@ func (e *Engine) OpenLink(o LinkOptions, info ConnInfo, t Transport) (*Conn, err
 	if o.Resume {
 		c.link.intake.begin(e)
 	}
-	c.link.retained.Open(e.id < o.Peer, e.time())
+	c.link.retained.Open(e.id < o.Peer)
 	return c, nil
 }
 

@@ -166,7 +166,7 @@ func (l *links) resumeComparisons() {
 	}
 }
 
-// tickCopy ends a copy whose source does not answer. Otherwise it keeps those who wait for a comparison, on this node and on its peers,
+// tickCopy ends a copy whose source does not answer. Otherwise it keeps the peers that wait for a comparison
 // from taking the copy for a lack of progress. It is called once in each ping interval.
 func (l *links) tickCopy(now int64) {
 	l.mu.Lock()
@@ -180,7 +180,6 @@ func (l *links) tickCopy(now int64) {
 		return
 	}
 	for _, c := range conns {
-		c.link.retained.NoteHeld(now)
 		if advanced && c.link.sendsParts && c.link.isUp() {
 			c.Do(func(b *Batch) { c.sendSync(b, syncCopying, nil) })
 		}

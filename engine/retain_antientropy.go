@@ -112,7 +112,7 @@ func (c *Conn) hasRetained() bool {
 		return true
 	}
 	e := c.l.e
-	complete, gaveUp := c.link.retained.CheckComplete(e.time(), !c.link.catchesUp)
+	complete, gaveUp := c.link.retained.CheckComplete()
 	if gaveUp {
 		e.count(RetainedIncomplete)
 		e.log.Warn("serving without some retained messages of another node: a store is full, or that node has its retainer off", "peer_node", c.link.name)

@@ -1182,20 +1182,6 @@ paths:
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/PeerPluginSetting'}}}}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
-    put:
-      operationId: peer_set_plugin_config
-      x-lacewing-listeners: [cluster]
-      tags: [Members]
-      summary: Replace the configuration of a plugin
-      description: Replaces all settings. An active plugin has applied them when the response is sent.
-      security: []
-      requestBody:
-        required: true
-        content: {application/json: {schema: {$ref: '#/components/schemas/PeerPluginConfig'}}}
-      responses:
-        '204': {description: The action was applied.}
-        '409': {$ref: '#/components/responses/PeerRefused'}
-        '503': {$ref: '#/components/responses/Unavailable'}
 
   /peer/listeners:
     get:
@@ -1299,40 +1285,6 @@ paths:
           description: The result.
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/PeerAlarm'}}}}
         '409': {$ref: '#/components/responses/PeerRefused'}
-        '503': {$ref: '#/components/responses/Unavailable'}
-
-  /peer/homes/claims:
-    post:
-      operationId: peer_homes_claim
-      x-lacewing-listeners: [cluster]
-      tags: [Members]
-      summary: Claim client IDs
-      description: >-
-        The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim
-        gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
-      security: []
-      requestBody:
-        required: true
-        content: {application/json: {schema: {$ref: '#/components/schemas/PeerHomeClaims'}}}
-      responses:
-        '200':
-          description: 'The result of each claim, in request order.'
-          content: {application/json: {schema: {$ref: '#/components/schemas/PeerHomeGrants'}}}
-        '503': {$ref: '#/components/responses/Unavailable'}
-
-  /peer/homes/reports:
-    post:
-      operationId: peer_homes_report
-      x-lacewing-listeners: [cluster]
-      tags: [Members]
-      summary: Report changes in the state of clients
-      description: The sender retries until the request succeeds. It is idempotent.
-      security: []
-      requestBody:
-        required: true
-        content: {application/json: {schema: {$ref: '#/components/schemas/PeerHomeReports'}}}
-      responses:
-        '204': {description: The reports were recorded.}
         '503': {$ref: '#/components/responses/Unavailable'}
 
   /peer/homes/pull:
@@ -2244,44 +2196,6 @@ components:
         epoch: {type: integer, format: int64, minimum: 0}
         count: {type: integer, format: int64, minimum: 0}
 
-    PeerHomeClaims:
-      type: object
-      required: [epoch, claims]
-      properties:
-        epoch: {type: integer, format: int64, description: Epoch of the liveness table from which the owner was chosen.}
-        claims: {type: array, maxItems: 256, items: {$ref: '#/components/schemas/PeerHomeClaim'}}
-
-    PeerHomeClaim:
-      type: object
-      required: [client_id, token]
-      properties:
-        client_id: {type: string}
-        token: {type: string, description: 'Identifies the claim, and stays the same when the claim is repeated.'}
-
-    PeerHomeGrants:
-      type: object
-      required: [grants]
-      properties:
-        grants: {type: array, items: {$ref: '#/components/schemas/PeerHomeGrant'}}
-
-    PeerHomeGrant:
-      type: object
-      required: [state]
-      properties:
-        state: {type: string, enum: [granted, busy, refused]}
-        fence: {$ref: '#/components/schemas/PeerFence'}
-        holder: {type: string, description: ID of the node that currently has the session., x-go-type-skip-optional-pointer: true}
-        held: {$ref: '#/components/schemas/PeerFence'}
-        lost: {type: boolean, description: Whether that node is down., x-go-type-skip-optional-pointer: true}
-
-    PeerHomeReports:
-      type: object
-      required: [epoch, reports]
-      properties:
-        epoch: {type: integer, format: int64}
-        again: {type: boolean, description: "Reports were lost, so the receiver must fetch all of the sender's clients again.", x-go-type-skip-optional-pointer: true}
-        reports: {type: array, maxItems: 1024, items: {$ref: '#/components/schemas/PeerHomeReport'}}
-
     PeerAdoption:
       type: object
       required: [clients]
@@ -2294,28 +2208,6 @@ components:
       properties:
         left: {type: array, items: {type: string}, description: The clients whose sessions could not be moved now.}
         missing_bytes: {type: integer, format: int64, description: What the store lacks for the largest of those sessions. Absent if room is not the cause., x-go-type-skip-optional-pointer: true}
-
-    PeerHomeReport:
-      type: object
-      required: [kind, client_id, fence]
-      properties:
-        kind:
-          type: string
-          enum: [coming, have, gone, left, lost, discard, publish, drop]
-          description: >-
-            `coming`: the client is about to be admitted with this will (feature level 3 and later). `have`: the client
-            is on the reporting node. `gone`: its session has ended. `left`: the claim was abandoned. `lost`: the client
-            belongs to a node that is down, as reported by the node that tracked it so far. A shard owner sends the
-            other kinds. `discard`: the session is now on another node. `publish` and `drop`: what to do with a will
-            that the session had before a restart.
-        client_id: {type: string}
-        fence: {$ref: '#/components/schemas/PeerFence'}
-        will: {$ref: '#/components/schemas/PeerWill'}
-        will_at: {type: integer, format: int64, description: 'When the will is due, in Unix nanoseconds. 0 while the client is connected.', x-go-type-skip-optional-pointer: true}
-        transient: {type: boolean, description: 'True if the session ends with its connection, so that its client need not wait for a node that is down.', x-go-type-skip-optional-pointer: true}
-        home: {type: string, description: 'For `lost`: ID of the node that is down.', x-go-type-skip-optional-pointer: true}
-        since: {type: integer, format: int64, description: "For `lost`: that node's incarnation.", x-go-type-skip-optional-pointer: true}
-        boot: {type: string, description: "For `lost`: that node's process.", x-go-type-skip-optional-pointer: true}
 
     PeerHomePull:
       type: object
@@ -2711,13 +2603,6 @@ components:
         value: {type: string}
         desc: {type: string}
         required: {type: boolean}
-
-    PeerPluginConfig:
-      type: object
-      required: [plugin, settings]
-      properties:
-        plugin: {type: string}
-        settings: {type: object, additionalProperties: {type: string}}
 
     PeerListener:
       type: object

@@ -9,10 +9,9 @@ import (
 // AccessChange summarizes writes that decide who may connect or call the APIs, and what they may do: bans, device users, access
 // rules, API keys and admin users. It travels between nodes as JSON.
 type AccessChange struct {
-	Index       uint64 // of the last write in the log; 0 if there was none
-	Rules       bool   // the access rules of connected clients may have changed
-	Disconnects bool   // the change is complete only when its clients are disconnected
-	Scan        bool   // only a scan of all connections finds those clients
+	Index uint64 // of the last write in the log; 0 if there was none
+	Rules bool   // the access rules of connected clients may have changed
+	Scan  bool   // only a scan of all connections finds the clients to disconnect
 }
 
 // receipt collects the changes of access that are made with one context. It is safe for concurrent use.
@@ -55,11 +54,11 @@ func noteChange(ctx context.Context, body any, index uint64) {
 	if !ok {
 		return
 	}
-	var rules, disconnects, scan bool
+	var rules, scan bool
 	switch b := body.(type) {
 	case createUser, userTags, userPassword, byName, createApplication, updateApplication, createRestricted, setRole, deleteBan:
 	case putBan:
-		disconnects, scan = b.Ban.Disconnect, b.Ban.Disconnect && b.Ban.As != BanClientID
+		scan = b.Ban.Disconnect && b.Ban.As != BanClientID
 	case putCredential:
 		if rules = isDeviceKind(b.Cred.Kind); !rules {
 			return
@@ -75,14 +74,14 @@ func noteChange(ctx context.Context, body any, index uint64) {
 	case putAccessRules, editLists:
 		rules = true
 	case deleteDeviceUsers:
-		rules, disconnects, scan = true, true, true
+		rules, scan = true, true
 	default:
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c := &r.change
-	c.Index, c.Rules, c.Disconnects, c.Scan = max(c.Index, index), c.Rules || rules, c.Disconnects || disconnects, c.Scan || scan
+	c.Index, c.Rules, c.Scan = max(c.Index, index), c.Rules || rules, c.Scan || scan
 }
 
 // isDeviceKind reports whether the credentials of a kind are device users, and not internal records.

@@ -35,19 +35,15 @@ var archiveCRC = crc32.MakeTable(crc32.Castagnoli)
 
 // ArchiveWriter writes an archive.
 type ArchiveWriter struct {
-	w       io.Writer
-	frame   []byte // starts with room for the header
-	crc     uint32 // of all payloads so far
-	begun   bool
-	version int
+	w     io.Writer
+	frame []byte // starts with room for the header
+	crc   uint32 // of all payloads so far
+	begun bool
 }
 
 // NewArchiveWriter returns a writer for an archive of the newest version, which is complete only after [ArchiveWriter.Close].
-func NewArchiveWriter(w io.Writer) *ArchiveWriter { return NewArchiveWriterVersion(w, ArchiveVersion) }
-
-// NewArchiveWriterVersion is [NewArchiveWriter] for a reader that may not know the newest version.
-func NewArchiveWriterVersion(w io.Writer, version int) *ArchiveWriter {
-	return &ArchiveWriter{w: w, frame: make([]byte, frameHeader), version: version}
+func NewArchiveWriter(w io.Writer) *ArchiveWriter {
+	return &ArchiveWriter{w: w, frame: make([]byte, frameHeader)}
 }
 
 // versionOf returns the first version that has the given kind of item.
@@ -60,9 +56,6 @@ func versionOf(kind engine.BackupKind) int {
 
 // Write adds an item.
 func (a *ArchiveWriter) Write(x *engine.BackupItem) error {
-	if versionOf(x.Kind) > a.version {
-		return fmt.Errorf("a backup of format version %d cannot hold an item of kind %d", a.version, x.Kind)
-	}
 	if a.frame = appendItem(a.frame, x); len(a.frame) < frameTarget {
 		return nil
 	}
@@ -87,7 +80,7 @@ func (a *ArchiveWriter) flush() error {
 	}
 	if !a.begun {
 		a.begun = true
-		if _, err := a.w.Write(append([]byte(ArchiveMagic), byte(a.version))); err != nil {
+		if _, err := a.w.Write(append([]byte(ArchiveMagic), ArchiveVersion)); err != nil {
 			return err
 		}
 	}
@@ -162,9 +155,6 @@ func NewArchiveReader(r io.Reader) *ArchiveReader { return &ArchiveReader{r: r} 
 
 // Offset returns the number of bytes that have been read.
 func (a *ArchiveReader) Offset() int64 { return a.offset }
-
-// Version returns the format version of the archive, once an item has been read.
-func (a *ArchiveReader) Version() int { return a.version }
 
 // Next returns the next item, which is valid and belongs to the caller. It returns [io.EOF] only at the end of a complete
 // archive. Other errors wrap [ErrArchive] or come from the underlying reader.

@@ -56,9 +56,6 @@ func writeArchive(t testing.TB, items []engine.BackupItem) []byte {
 }
 
 func TestArchiveOfVersion1HasNoRounds(t *testing.T) {
-	if NewArchiveWriterVersion(io.Discard, 1).Write(&engine.BackupItem{Kind: engine.BackupRoundEnd}) == nil {
-		t.Error("the writer has accepted the end of a round")
-	}
 	data := writeArchive(t, archiveItems())
 	data[len(ArchiveMagic)] = 1
 	if _, err := readArchive(data); !errors.Is(err, ErrArchive) {

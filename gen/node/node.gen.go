@@ -259,63 +259,6 @@ func (e ImportState) Valid() bool {
 	}
 }
 
-// Defines values for PeerHomeGrantState.
-const (
-	PeerHomeGrantStateBusy    PeerHomeGrantState = "busy"
-	PeerHomeGrantStateGranted PeerHomeGrantState = "granted"
-	PeerHomeGrantStateRefused PeerHomeGrantState = "refused"
-)
-
-// Valid indicates whether the value is a known member of the PeerHomeGrantState enum.
-func (e PeerHomeGrantState) Valid() bool {
-	switch e {
-	case PeerHomeGrantStateBusy:
-		return true
-	case PeerHomeGrantStateGranted:
-		return true
-	case PeerHomeGrantStateRefused:
-		return true
-	default:
-		return false
-	}
-}
-
-// Defines values for PeerHomeReportKind.
-const (
-	Coming  PeerHomeReportKind = "coming"
-	Discard PeerHomeReportKind = "discard"
-	Drop    PeerHomeReportKind = "drop"
-	Gone    PeerHomeReportKind = "gone"
-	Have    PeerHomeReportKind = "have"
-	Left    PeerHomeReportKind = "left"
-	Lost    PeerHomeReportKind = "lost"
-	Publish PeerHomeReportKind = "publish"
-)
-
-// Valid indicates whether the value is a known member of the PeerHomeReportKind enum.
-func (e PeerHomeReportKind) Valid() bool {
-	switch e {
-	case Coming:
-		return true
-	case Discard:
-		return true
-	case Drop:
-		return true
-	case Gone:
-		return true
-	case Have:
-		return true
-	case Left:
-		return true
-	case Lost:
-		return true
-	case Publish:
-		return true
-	default:
-		return false
-	}
-}
-
 // Defines values for ScriptState.
 const (
 	ScriptBroken   ScriptState = "broken"
@@ -1250,46 +1193,6 @@ type PeerFence struct {
 	Epoch int64 `json:"epoch"`
 }
 
-// PeerHomeClaim defines model for PeerHomeClaim.
-type PeerHomeClaim struct {
-	ClientId string `json:"client_id"`
-
-	// Token Identifies the claim, and stays the same when the claim is repeated.
-	Token string `json:"token"`
-}
-
-// PeerHomeClaims defines model for PeerHomeClaims.
-type PeerHomeClaims struct {
-	Claims []PeerHomeClaim `json:"claims"`
-
-	// Epoch Epoch of the liveness table from which the owner was chosen.
-	Epoch int64 `json:"epoch"`
-}
-
-// PeerHomeGrant defines model for PeerHomeGrant.
-type PeerHomeGrant struct {
-	// Fence Orders the claims to a client ID.
-	Fence *PeerFence `json:"fence,omitempty"`
-
-	// Held Orders the claims to a client ID.
-	Held *PeerFence `json:"held,omitempty"`
-
-	// Holder ID of the node that currently has the session.
-	Holder string `json:"holder,omitempty"`
-
-	// Lost Whether that node is down.
-	Lost  bool               `json:"lost,omitempty"`
-	State PeerHomeGrantState `json:"state"`
-}
-
-// PeerHomeGrantState defines model for PeerHomeGrant.State.
-type PeerHomeGrantState string
-
-// PeerHomeGrants defines model for PeerHomeGrants.
-type PeerHomeGrants struct {
-	Grants []PeerHomeGrant `json:"grants"`
-}
-
 // PeerHomeMoved defines model for PeerHomeMoved.
 type PeerHomeMoved struct {
 	ClientId string `json:"client_id"`
@@ -1320,43 +1223,6 @@ type PeerHomePull struct {
 
 	// Shards A bitmap of the 1024 shards.
 	Shards []byte `json:"shards"`
-}
-
-// PeerHomeReport defines model for PeerHomeReport.
-type PeerHomeReport struct {
-	// Boot For `lost`: that node's process.
-	Boot     string `json:"boot,omitempty"`
-	ClientId string `json:"client_id"`
-
-	// Fence Orders the claims to a client ID.
-	Fence PeerFence `json:"fence"`
-
-	// Home For `lost`: ID of the node that is down.
-	Home string `json:"home,omitempty"`
-
-	// Kind `coming`: the client is about to be admitted with this will (feature level 3 and later). `have`: the client is on the reporting node. `gone`: its session has ended. `left`: the claim was abandoned. `lost`: the client belongs to a node that is down, as reported by the node that tracked it so far. A shard owner sends the other kinds. `discard`: the session is now on another node. `publish` and `drop`: what to do with a will that the session had before a restart.
-	Kind PeerHomeReportKind `json:"kind"`
-
-	// Since For `lost`: that node's incarnation.
-	Since int64 `json:"since,omitempty"`
-
-	// Transient True if the session ends with its connection, so that its client need not wait for a node that is down.
-	Transient bool      `json:"transient,omitempty"`
-	Will      *PeerWill `json:"will,omitempty"`
-
-	// WillAt When the will is due, in Unix nanoseconds. 0 while the client is connected.
-	WillAt int64 `json:"will_at,omitempty"`
-}
-
-// PeerHomeReportKind `coming`: the client is about to be admitted with this will (feature level 3 and later). `have`: the client is on the reporting node. `gone`: its session has ended. `left`: the claim was abandoned. `lost`: the client belongs to a node that is down, as reported by the node that tracked it so far. A shard owner sends the other kinds. `discard`: the session is now on another node. `publish` and `drop`: what to do with a will that the session had before a restart.
-type PeerHomeReportKind string
-
-// PeerHomeReports defines model for PeerHomeReports.
-type PeerHomeReports struct {
-	// Again Reports were lost, so the receiver must fetch all of the sender's clients again.
-	Again   bool             `json:"again,omitempty"`
-	Epoch   int64            `json:"epoch"`
-	Reports []PeerHomeReport `json:"reports"`
 }
 
 // PeerHomeRow defines model for PeerHomeRow.
@@ -1595,12 +1461,6 @@ type PeerPlugin struct {
 	Name string       `json:"name"`
 	V2   *PeerListing `json:"v2,omitempty"`
 	V3   *PeerListing `json:"v3,omitempty"`
-}
-
-// PeerPluginConfig defines model for PeerPluginConfig.
-type PeerPluginConfig struct {
-	Plugin   string            `json:"plugin"`
-	Settings map[string]string `json:"settings"`
 }
 
 // PeerPluginName defines model for PeerPluginName.
@@ -2360,14 +2220,8 @@ type ImportSetupJSONRequestBody = ImportSetup
 // PeerCleanAclJSONRequestBody defines body for PeerCleanAcl for application/json ContentType.
 type PeerCleanAclJSONRequestBody = PeerTopic
 
-// PeerHomesClaimJSONRequestBody defines body for PeerHomesClaim for application/json ContentType.
-type PeerHomesClaimJSONRequestBody = PeerHomeClaims
-
 // PeerHomesPullJSONRequestBody defines body for PeerHomesPull for application/json ContentType.
 type PeerHomesPullJSONRequestBody = PeerHomePull
-
-// PeerHomesReportJSONRequestBody defines body for PeerHomesReport for application/json ContentType.
-type PeerHomesReportJSONRequestBody = PeerHomeReports
 
 // PeerKickJSONRequestBody defines body for PeerKick for application/json ContentType.
 type PeerKickJSONRequestBody = PeerClientName
@@ -2392,9 +2246,6 @@ type PeerMoveCommitBatchJSONRequestBody = PeerMoveCommits
 
 // PeerPagesJSONRequestBody defines body for PeerPages for application/json ContentType.
 type PeerPagesJSONRequestBody = PeerPagesRequest
-
-// PeerSetPluginConfigJSONRequestBody defines body for PeerSetPluginConfig for application/json ContentType.
-type PeerSetPluginConfigJSONRequestBody = PeerPluginConfig
 
 // PeerPluginLoadJSONRequestBody defines body for PeerPluginLoad for application/json ContentType.
 type PeerPluginLoadJSONRequestBody = PeerPluginName
@@ -2744,24 +2595,6 @@ type ClientInterface interface {
 	// Corresponds with POST /peer/commands (the `PeerCommand` operationId).
 	PeerCommandWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerHomesClaimWithBody Claim client IDs
-	//
-	// The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
-	//
-	// Takes any type of body and a specified content type.
-	//
-	// Corresponds with POST /peer/homes/claims (the `PeerHomesClaim` operationId).
-	PeerHomesClaimWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
-
-	// PeerHomesClaim Claim client IDs
-	//
-	// The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
-	//
-	// Takes a body of the `application/json` content type.
-	//
-	// Corresponds with POST /peer/homes/claims (the `PeerHomesClaim` operationId).
-	PeerHomesClaim(ctx context.Context, body PeerHomesClaimJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
-
 	// PeerHomesPullWithBody List this node's clients in the given shards
 	//
 	// A new owner or backup owner of registry shards uses this to fetch their entries, page by page.
@@ -2779,24 +2612,6 @@ type ClientInterface interface {
 	//
 	// Corresponds with POST /peer/homes/pull (the `PeerHomesPull` operationId).
 	PeerHomesPull(ctx context.Context, body PeerHomesPullJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
-
-	// PeerHomesReportWithBody Report changes in the state of clients
-	//
-	// The sender retries until the request succeeds. It is idempotent.
-	//
-	// Takes any type of body and a specified content type.
-	//
-	// Corresponds with POST /peer/homes/reports (the `PeerHomesReport` operationId).
-	PeerHomesReportWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
-
-	// PeerHomesReport Report changes in the state of clients
-	//
-	// The sender retries until the request succeeds. It is idempotent.
-	//
-	// Takes a body of the `application/json` content type.
-	//
-	// Corresponds with POST /peer/homes/reports (the `PeerHomesReport` operationId).
-	PeerHomesReport(ctx context.Context, body PeerHomesReportJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PeerKickWithBody Close a connection
 	//
@@ -2976,24 +2791,6 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /peer/plugin_config (the `PeerPluginConfig` operationId).
 	PeerPluginConfig(ctx context.Context, params *PeerPluginConfigParams, reqEditors ...RequestEditorFn) (*http.Response, error)
-
-	// PeerSetPluginConfigWithBody Replace the configuration of a plugin
-	//
-	// Replaces all settings. An active plugin has applied them when the response is sent.
-	//
-	// Takes any type of body and a specified content type.
-	//
-	// Corresponds with PUT /peer/plugin_config (the `PeerSetPluginConfig` operationId).
-	PeerSetPluginConfigWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
-
-	// PeerSetPluginConfig Replace the configuration of a plugin
-	//
-	// Replaces all settings. An active plugin has applied them when the response is sent.
-	//
-	// Takes a body of the `application/json` content type.
-	//
-	// Corresponds with PUT /peer/plugin_config (the `PeerSetPluginConfig` operationId).
-	PeerSetPluginConfig(ctx context.Context, body PeerSetPluginConfigJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PeerPlugins List the plugins of this node
 	//
@@ -3894,44 +3691,6 @@ func (c *APIClient) PeerCommandWithBody(ctx context.Context, contentType string,
 	return c.Client.Do(req)
 }
 
-// PeerHomesClaimWithBody Claim client IDs
-//
-// The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
-//
-// Takes any type of body and a specified content type.
-//
-// Corresponds with POST /peer/homes/claims (the `PeerHomesClaim` operationId).
-func (c *APIClient) PeerHomesClaimWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
-	req, err := NewPeerHomesClaimRequestWithBody(c.Server, contentType, body)
-	if err != nil {
-		return nil, err
-	}
-	req = req.WithContext(ctx)
-	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
-		return nil, err
-	}
-	return c.Client.Do(req)
-}
-
-// PeerHomesClaim Claim client IDs
-//
-// The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
-//
-// Takes a body of the `application/json` content type.
-//
-// Corresponds with POST /peer/homes/claims (the `PeerHomesClaim` operationId).
-func (c *APIClient) PeerHomesClaim(ctx context.Context, body PeerHomesClaimJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
-	req, err := NewPeerHomesClaimRequest(c.Server, body)
-	if err != nil {
-		return nil, err
-	}
-	req = req.WithContext(ctx)
-	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
-		return nil, err
-	}
-	return c.Client.Do(req)
-}
-
 // PeerHomesPullWithBody List this node's clients in the given shards
 //
 // A new owner or backup owner of registry shards uses this to fetch their entries, page by page.
@@ -3960,44 +3719,6 @@ func (c *APIClient) PeerHomesPullWithBody(ctx context.Context, contentType strin
 // Corresponds with POST /peer/homes/pull (the `PeerHomesPull` operationId).
 func (c *APIClient) PeerHomesPull(ctx context.Context, body PeerHomesPullJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewPeerHomesPullRequest(c.Server, body)
-	if err != nil {
-		return nil, err
-	}
-	req = req.WithContext(ctx)
-	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
-		return nil, err
-	}
-	return c.Client.Do(req)
-}
-
-// PeerHomesReportWithBody Report changes in the state of clients
-//
-// The sender retries until the request succeeds. It is idempotent.
-//
-// Takes any type of body and a specified content type.
-//
-// Corresponds with POST /peer/homes/reports (the `PeerHomesReport` operationId).
-func (c *APIClient) PeerHomesReportWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
-	req, err := NewPeerHomesReportRequestWithBody(c.Server, contentType, body)
-	if err != nil {
-		return nil, err
-	}
-	req = req.WithContext(ctx)
-	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
-		return nil, err
-	}
-	return c.Client.Do(req)
-}
-
-// PeerHomesReport Report changes in the state of clients
-//
-// The sender retries until the request succeeds. It is idempotent.
-//
-// Takes a body of the `application/json` content type.
-//
-// Corresponds with POST /peer/homes/reports (the `PeerHomesReport` operationId).
-func (c *APIClient) PeerHomesReport(ctx context.Context, body PeerHomesReportJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
-	req, err := NewPeerHomesReportRequest(c.Server, body)
 	if err != nil {
 		return nil, err
 	}
@@ -4387,44 +4108,6 @@ func (c *APIClient) PeerPages(ctx context.Context, body PeerPagesJSONRequestBody
 // Corresponds with GET /peer/plugin_config (the `PeerPluginConfig` operationId).
 func (c *APIClient) PeerPluginConfig(ctx context.Context, params *PeerPluginConfigParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewPeerPluginConfigRequest(c.Server, params)
-	if err != nil {
-		return nil, err
-	}
-	req = req.WithContext(ctx)
-	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
-		return nil, err
-	}
-	return c.Client.Do(req)
-}
-
-// PeerSetPluginConfigWithBody Replace the configuration of a plugin
-//
-// Replaces all settings. An active plugin has applied them when the response is sent.
-//
-// Takes any type of body and a specified content type.
-//
-// Corresponds with PUT /peer/plugin_config (the `PeerSetPluginConfig` operationId).
-func (c *APIClient) PeerSetPluginConfigWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
-	req, err := NewPeerSetPluginConfigRequestWithBody(c.Server, contentType, body)
-	if err != nil {
-		return nil, err
-	}
-	req = req.WithContext(ctx)
-	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
-		return nil, err
-	}
-	return c.Client.Do(req)
-}
-
-// PeerSetPluginConfig Replace the configuration of a plugin
-//
-// Replaces all settings. An active plugin has applied them when the response is sent.
-//
-// Takes a body of the `application/json` content type.
-//
-// Corresponds with PUT /peer/plugin_config (the `PeerSetPluginConfig` operationId).
-func (c *APIClient) PeerSetPluginConfig(ctx context.Context, body PeerSetPluginConfigJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
-	req, err := NewPeerSetPluginConfigRequest(c.Server, body)
 	if err != nil {
 		return nil, err
 	}
@@ -6086,46 +5769,6 @@ func NewPeerCommandRequestWithBody(server string, contentType string, body io.Re
 	return req, nil
 }
 
-// NewPeerHomesClaimRequest calls the generic PeerHomesClaim builder with application/json body
-func NewPeerHomesClaimRequest(server string, body PeerHomesClaimJSONRequestBody) (*http.Request, error) {
-	var bodyReader io.Reader
-	buf, err := json.Marshal(body)
-	if err != nil {
-		return nil, err
-	}
-	bodyReader = bytes.NewReader(buf)
-	return NewPeerHomesClaimRequestWithBody(server, "application/json", bodyReader)
-}
-
-// NewPeerHomesClaimRequestWithBody constructs an http.Request for the PeerHomesClaim method, with any body, and a specified content type
-func NewPeerHomesClaimRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
-	var err error
-
-	serverURL, err := url.Parse(server)
-	if err != nil {
-		return nil, err
-	}
-
-	operationPath := fmt.Sprintf("/peer/homes/claims")
-	if operationPath[0] == '/' {
-		operationPath = "." + operationPath
-	}
-
-	queryURL, err := serverURL.Parse(operationPath)
-	if err != nil {
-		return nil, err
-	}
-
-	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
-	if err != nil {
-		return nil, err
-	}
-
-	req.Header.Add("Content-Type", contentType)
-
-	return req, nil
-}
-
 // NewPeerHomesPullRequest calls the generic PeerHomesPull builder with application/json body
 func NewPeerHomesPullRequest(server string, body PeerHomesPullJSONRequestBody) (*http.Request, error) {
 	var bodyReader io.Reader
@@ -6147,46 +5790,6 @@ func NewPeerHomesPullRequestWithBody(server string, contentType string, body io.
 	}
 
 	operationPath := fmt.Sprintf("/peer/homes/pull")
-	if operationPath[0] == '/' {
-		operationPath = "." + operationPath
-	}
-
-	queryURL, err := serverURL.Parse(operationPath)
-	if err != nil {
-		return nil, err
-	}
-
-	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
-	if err != nil {
-		return nil, err
-	}
-
-	req.Header.Add("Content-Type", contentType)
-
-	return req, nil
-}
-
-// NewPeerHomesReportRequest calls the generic PeerHomesReport builder with application/json body
-func NewPeerHomesReportRequest(server string, body PeerHomesReportJSONRequestBody) (*http.Request, error) {
-	var bodyReader io.Reader
-	buf, err := json.Marshal(body)
-	if err != nil {
-		return nil, err
-	}
-	bodyReader = bytes.NewReader(buf)
-	return NewPeerHomesReportRequestWithBody(server, "application/json", bodyReader)
-}
-
-// NewPeerHomesReportRequestWithBody constructs an http.Request for the PeerHomesReport method, with any body, and a specified content type
-func NewPeerHomesReportRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
-	var err error
-
-	serverURL, err := url.Parse(server)
-	if err != nil {
-		return nil, err
-	}
-
-	operationPath := fmt.Sprintf("/peer/homes/reports")
 	if operationPath[0] == '/' {
 		operationPath = "." + operationPath
 	}
@@ -6687,46 +6290,6 @@ func NewPeerPluginConfigRequest(server string, params *PeerPluginConfigParams) (
 	if err != nil {
 		return nil, err
 	}
-
-	return req, nil
-}
-
-// NewPeerSetPluginConfigRequest calls the generic PeerSetPluginConfig builder with application/json body
-func NewPeerSetPluginConfigRequest(server string, body PeerSetPluginConfigJSONRequestBody) (*http.Request, error) {
-	var bodyReader io.Reader
-	buf, err := json.Marshal(body)
-	if err != nil {
-		return nil, err
-	}
-	bodyReader = bytes.NewReader(buf)
-	return NewPeerSetPluginConfigRequestWithBody(server, "application/json", bodyReader)
-}
-
-// NewPeerSetPluginConfigRequestWithBody constructs an http.Request for the PeerSetPluginConfig method, with any body, and a specified content type
-func NewPeerSetPluginConfigRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
-	var err error
-
-	serverURL, err := url.Parse(server)
-	if err != nil {
-		return nil, err
-	}
-
-	operationPath := fmt.Sprintf("/peer/plugin_config")
-	if operationPath[0] == '/' {
-		operationPath = "." + operationPath
-	}
-
-	queryURL, err := serverURL.Parse(operationPath)
-	if err != nil {
-		return nil, err
-	}
-
-	req, err := http.NewRequest(http.MethodPut, queryURL.String(), body)
-	if err != nil {
-		return nil, err
-	}
-
-	req.Header.Add("Content-Type", contentType)
 
 	return req, nil
 }
@@ -8599,24 +8162,6 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with POST /peer/commands (the `PeerCommand` operationId).
 	PeerCommandWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerCommandResponse, error)
 
-	// PeerHomesClaimWithBodyWithResponse Claim client IDs
-	//
-	// The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
-	//
-	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
-	//
-	// Corresponds with POST /peer/homes/claims (the `PeerHomesClaim` operationId).
-	PeerHomesClaimWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerHomesClaimResponse, error)
-
-	// PeerHomesClaimWithResponse Claim client IDs
-	//
-	// The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
-	//
-	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
-	//
-	// Corresponds with POST /peer/homes/claims (the `PeerHomesClaim` operationId).
-	PeerHomesClaimWithResponse(ctx context.Context, body PeerHomesClaimJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerHomesClaimResponse, error)
-
 	// PeerHomesPullWithBodyWithResponse List this node's clients in the given shards
 	//
 	// A new owner or backup owner of registry shards uses this to fetch their entries, page by page.
@@ -8634,24 +8179,6 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with POST /peer/homes/pull (the `PeerHomesPull` operationId).
 	PeerHomesPullWithResponse(ctx context.Context, body PeerHomesPullJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerHomesPullResponse, error)
-
-	// PeerHomesReportWithBodyWithResponse Report changes in the state of clients
-	//
-	// The sender retries until the request succeeds. It is idempotent.
-	//
-	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
-	//
-	// Corresponds with POST /peer/homes/reports (the `PeerHomesReport` operationId).
-	PeerHomesReportWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerHomesReportResponse, error)
-
-	// PeerHomesReportWithResponse Report changes in the state of clients
-	//
-	// The sender retries until the request succeeds. It is idempotent.
-	//
-	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
-	//
-	// Corresponds with POST /peer/homes/reports (the `PeerHomesReport` operationId).
-	PeerHomesReportWithResponse(ctx context.Context, body PeerHomesReportJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerHomesReportResponse, error)
 
 	// PeerKickWithBodyWithResponse Close a connection
 	//
@@ -8841,24 +8368,6 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with GET /peer/plugin_config (the `PeerPluginConfig` operationId).
 	PeerPluginConfigWithResponse(ctx context.Context, params *PeerPluginConfigParams, reqEditors ...RequestEditorFn) (*PeerPluginConfigResponse, error)
-
-	// PeerSetPluginConfigWithBodyWithResponse Replace the configuration of a plugin
-	//
-	// Replaces all settings. An active plugin has applied them when the response is sent.
-	//
-	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
-	//
-	// Corresponds with PUT /peer/plugin_config (the `PeerSetPluginConfig` operationId).
-	PeerSetPluginConfigWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerSetPluginConfigResponse, error)
-
-	// PeerSetPluginConfigWithResponse Replace the configuration of a plugin
-	//
-	// Replaces all settings. An active plugin has applied them when the response is sent.
-	//
-	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
-	//
-	// Corresponds with PUT /peer/plugin_config (the `PeerSetPluginConfig` operationId).
-	PeerSetPluginConfigWithResponse(ctx context.Context, body PeerSetPluginConfigJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerSetPluginConfigResponse, error)
 
 	// PeerPluginsWithResponse List the plugins of this node
 	//
@@ -10635,54 +10144,6 @@ func (r PeerCommandResponse) ContentType() string {
 	return ""
 }
 
-type PeerHomesClaimResponse struct {
-	Body         []byte
-	HTTPResponse *http.Response
-	// JSON200 the response for an HTTP 200 `application/json` response
-	JSON200 *PeerHomeGrants
-	// JSON503 the response for an HTTP 503 `application/json` response
-	JSON503 *Unavailable
-}
-
-// GetJSON200 returns the response for an HTTP 200 `application/json` response
-func (r PeerHomesClaimResponse) GetJSON200() *PeerHomeGrants {
-	return r.JSON200
-}
-
-// GetJSON503 returns the response for an HTTP 503 `application/json` response
-func (r PeerHomesClaimResponse) GetJSON503() *Unavailable {
-	return r.JSON503
-}
-
-// GetBody returns the raw response body bytes
-func (r PeerHomesClaimResponse) GetBody() []byte {
-	return r.Body
-}
-
-// Status returns HTTPResponse.Status
-func (r PeerHomesClaimResponse) Status() string {
-	if r.HTTPResponse != nil {
-		return r.HTTPResponse.Status
-	}
-	return http.StatusText(0)
-}
-
-// StatusCode returns HTTPResponse.StatusCode
-func (r PeerHomesClaimResponse) StatusCode() int {
-	if r.HTTPResponse != nil {
-		return r.HTTPResponse.StatusCode
-	}
-	return 0
-}
-
-// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
-func (r PeerHomesClaimResponse) ContentType() string {
-	if r.HTTPResponse != nil {
-		return r.HTTPResponse.Header.Get("Content-Type")
-	}
-	return ""
-}
-
 type PeerHomesPullResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -10725,47 +10186,6 @@ func (r PeerHomesPullResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r PeerHomesPullResponse) ContentType() string {
-	if r.HTTPResponse != nil {
-		return r.HTTPResponse.Header.Get("Content-Type")
-	}
-	return ""
-}
-
-type PeerHomesReportResponse struct {
-	Body         []byte
-	HTTPResponse *http.Response
-	// JSON503 the response for an HTTP 503 `application/json` response
-	JSON503 *Unavailable
-}
-
-// GetJSON503 returns the response for an HTTP 503 `application/json` response
-func (r PeerHomesReportResponse) GetJSON503() *Unavailable {
-	return r.JSON503
-}
-
-// GetBody returns the raw response body bytes
-func (r PeerHomesReportResponse) GetBody() []byte {
-	return r.Body
-}
-
-// Status returns HTTPResponse.Status
-func (r PeerHomesReportResponse) Status() string {
-	if r.HTTPResponse != nil {
-		return r.HTTPResponse.Status
-	}
-	return http.StatusText(0)
-}
-
-// StatusCode returns HTTPResponse.StatusCode
-func (r PeerHomesReportResponse) StatusCode() int {
-	if r.HTTPResponse != nil {
-		return r.HTTPResponse.StatusCode
-	}
-	return 0
-}
-
-// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
-func (r PeerHomesReportResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -11418,54 +10838,6 @@ func (r PeerPluginConfigResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r PeerPluginConfigResponse) ContentType() string {
-	if r.HTTPResponse != nil {
-		return r.HTTPResponse.Header.Get("Content-Type")
-	}
-	return ""
-}
-
-type PeerSetPluginConfigResponse struct {
-	Body         []byte
-	HTTPResponse *http.Response
-	// JSON409 the response for an HTTP 409 `application/json` response
-	JSON409 *PeerRefused
-	// JSON503 the response for an HTTP 503 `application/json` response
-	JSON503 *Unavailable
-}
-
-// GetJSON409 returns the response for an HTTP 409 `application/json` response
-func (r PeerSetPluginConfigResponse) GetJSON409() *PeerRefused {
-	return r.JSON409
-}
-
-// GetJSON503 returns the response for an HTTP 503 `application/json` response
-func (r PeerSetPluginConfigResponse) GetJSON503() *Unavailable {
-	return r.JSON503
-}
-
-// GetBody returns the raw response body bytes
-func (r PeerSetPluginConfigResponse) GetBody() []byte {
-	return r.Body
-}
-
-// Status returns HTTPResponse.Status
-func (r PeerSetPluginConfigResponse) Status() string {
-	if r.HTTPResponse != nil {
-		return r.HTTPResponse.Status
-	}
-	return http.StatusText(0)
-}
-
-// StatusCode returns HTTPResponse.StatusCode
-func (r PeerSetPluginConfigResponse) StatusCode() int {
-	if r.HTTPResponse != nil {
-		return r.HTTPResponse.StatusCode
-	}
-	return 0
-}
-
-// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
-func (r PeerSetPluginConfigResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -13869,36 +13241,6 @@ func (c *ClientWithResponses) PeerCommandWithBodyWithResponse(ctx context.Contex
 	return ParsePeerCommandResponse(rsp)
 }
 
-// PeerHomesClaimWithBodyWithResponse Claim client IDs
-//
-// The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
-//
-// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
-//
-// Corresponds with POST /peer/homes/claims (the `PeerHomesClaim` operationId).
-func (c *ClientWithResponses) PeerHomesClaimWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerHomesClaimResponse, error) {
-	rsp, err := c.PeerHomesClaimWithBody(ctx, contentType, body, reqEditors...)
-	if err != nil {
-		return nil, err
-	}
-	return ParsePeerHomesClaimResponse(rsp)
-}
-
-// PeerHomesClaimWithResponse Claim client IDs
-//
-// The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
-//
-// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
-//
-// Corresponds with POST /peer/homes/claims (the `PeerHomesClaim` operationId).
-func (c *ClientWithResponses) PeerHomesClaimWithResponse(ctx context.Context, body PeerHomesClaimJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerHomesClaimResponse, error) {
-	rsp, err := c.PeerHomesClaim(ctx, body, reqEditors...)
-	if err != nil {
-		return nil, err
-	}
-	return ParsePeerHomesClaimResponse(rsp)
-}
-
 // PeerHomesPullWithBodyWithResponse List this node's clients in the given shards
 //
 // A new owner or backup owner of registry shards uses this to fetch their entries, page by page.
@@ -13927,36 +13269,6 @@ func (c *ClientWithResponses) PeerHomesPullWithResponse(ctx context.Context, bod
 		return nil, err
 	}
 	return ParsePeerHomesPullResponse(rsp)
-}
-
-// PeerHomesReportWithBodyWithResponse Report changes in the state of clients
-//
-// The sender retries until the request succeeds. It is idempotent.
-//
-// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
-//
-// Corresponds with POST /peer/homes/reports (the `PeerHomesReport` operationId).
-func (c *ClientWithResponses) PeerHomesReportWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerHomesReportResponse, error) {
-	rsp, err := c.PeerHomesReportWithBody(ctx, contentType, body, reqEditors...)
-	if err != nil {
-		return nil, err
-	}
-	return ParsePeerHomesReportResponse(rsp)
-}
-
-// PeerHomesReportWithResponse Report changes in the state of clients
-//
-// The sender retries until the request succeeds. It is idempotent.
-//
-// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
-//
-// Corresponds with POST /peer/homes/reports (the `PeerHomesReport` operationId).
-func (c *ClientWithResponses) PeerHomesReportWithResponse(ctx context.Context, body PeerHomesReportJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerHomesReportResponse, error) {
-	rsp, err := c.PeerHomesReport(ctx, body, reqEditors...)
-	if err != nil {
-		return nil, err
-	}
-	return ParsePeerHomesReportResponse(rsp)
 }
 
 // PeerKickWithBodyWithResponse Close a connection
@@ -14272,36 +13584,6 @@ func (c *ClientWithResponses) PeerPluginConfigWithResponse(ctx context.Context, 
 		return nil, err
 	}
 	return ParsePeerPluginConfigResponse(rsp)
-}
-
-// PeerSetPluginConfigWithBodyWithResponse Replace the configuration of a plugin
-//
-// Replaces all settings. An active plugin has applied them when the response is sent.
-//
-// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
-//
-// Corresponds with PUT /peer/plugin_config (the `PeerSetPluginConfig` operationId).
-func (c *ClientWithResponses) PeerSetPluginConfigWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerSetPluginConfigResponse, error) {
-	rsp, err := c.PeerSetPluginConfigWithBody(ctx, contentType, body, reqEditors...)
-	if err != nil {
-		return nil, err
-	}
-	return ParsePeerSetPluginConfigResponse(rsp)
-}
-
-// PeerSetPluginConfigWithResponse Replace the configuration of a plugin
-//
-// Replaces all settings. An active plugin has applied them when the response is sent.
-//
-// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
-//
-// Corresponds with PUT /peer/plugin_config (the `PeerSetPluginConfig` operationId).
-func (c *ClientWithResponses) PeerSetPluginConfigWithResponse(ctx context.Context, body PeerSetPluginConfigJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerSetPluginConfigResponse, error) {
-	rsp, err := c.PeerSetPluginConfig(ctx, body, reqEditors...)
-	if err != nil {
-		return nil, err
-	}
-	return ParsePeerSetPluginConfigResponse(rsp)
 }
 
 // PeerPluginsWithResponse List the plugins of this node
@@ -15973,39 +15255,6 @@ func ParsePeerCommandResponse(rsp *http.Response) (*PeerCommandResponse, error) 
 	return response, nil
 }
 
-// ParsePeerHomesClaimResponse parses an HTTP response from a PeerHomesClaimWithResponse call
-func ParsePeerHomesClaimResponse(rsp *http.Response) (*PeerHomesClaimResponse, error) {
-	bodyBytes, err := io.ReadAll(rsp.Body)
-	defer func() { _ = rsp.Body.Close() }()
-	if err != nil {
-		return nil, err
-	}
-
-	response := &PeerHomesClaimResponse{
-		Body:         bodyBytes,
-		HTTPResponse: rsp,
-	}
-
-	switch {
-	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
-		var dest PeerHomeGrants
-		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
-			return nil, err
-		}
-		response.JSON200 = &dest
-
-	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 503:
-		var dest Unavailable
-		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
-			return nil, err
-		}
-		response.JSON503 = &dest
-
-	}
-
-	return response, nil
-}
-
 // ParsePeerHomesPullResponse parses an HTTP response from a PeerHomesPullWithResponse call
 func ParsePeerHomesPullResponse(rsp *http.Response) (*PeerHomesPullResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -16026,35 +15275,6 @@ func ParsePeerHomesPullResponse(rsp *http.Response) (*PeerHomesPullResponse, err
 			return nil, err
 		}
 		response.JSON200 = &dest
-
-	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 503:
-		var dest Unavailable
-		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
-			return nil, err
-		}
-		response.JSON503 = &dest
-
-	}
-
-	return response, nil
-}
-
-// ParsePeerHomesReportResponse parses an HTTP response from a PeerHomesReportWithResponse call
-func ParsePeerHomesReportResponse(rsp *http.Response) (*PeerHomesReportResponse, error) {
-	bodyBytes, err := io.ReadAll(rsp.Body)
-	defer func() { _ = rsp.Body.Close() }()
-	if err != nil {
-		return nil, err
-	}
-
-	response := &PeerHomesReportResponse{
-		Body:         bodyBytes,
-		HTTPResponse: rsp,
-	}
-
-	switch {
-	case rsp.StatusCode == 204:
-		break // No content-type
 
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 503:
 		var dest Unavailable
@@ -16514,42 +15734,6 @@ func ParsePeerPluginConfigResponse(rsp *http.Response) (*PeerPluginConfigRespons
 			return nil, err
 		}
 		response.JSON200 = &dest
-
-	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
-		var dest PeerRefused
-		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
-			return nil, err
-		}
-		response.JSON409 = &dest
-
-	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 503:
-		var dest Unavailable
-		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
-			return nil, err
-		}
-		response.JSON503 = &dest
-
-	}
-
-	return response, nil
-}
-
-// ParsePeerSetPluginConfigResponse parses an HTTP response from a PeerSetPluginConfigWithResponse call
-func ParsePeerSetPluginConfigResponse(rsp *http.Response) (*PeerSetPluginConfigResponse, error) {
-	bodyBytes, err := io.ReadAll(rsp.Body)
-	defer func() { _ = rsp.Body.Close() }()
-	if err != nil {
-		return nil, err
-	}
-
-	response := &PeerSetPluginConfigResponse{
-		Body:         bodyBytes,
-		HTTPResponse: rsp,
-	}
-
-	switch {
-	case rsp.StatusCode == 204:
-		break // No content-type
 
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
 		var dest PeerRefused
@@ -18057,15 +17241,9 @@ type ServerInterface interface {
 	// PeerCommand Apply a command to the metadata
 	// (POST /peer/commands)
 	PeerCommand(ctx echo.Context) error
-	// PeerHomesClaim Claim client IDs
-	// (POST /peer/homes/claims)
-	PeerHomesClaim(ctx echo.Context) error
 	// PeerHomesPull List this node's clients in the given shards
 	// (POST /peer/homes/pull)
 	PeerHomesPull(ctx echo.Context) error
-	// PeerHomesReport Report changes in the state of clients
-	// (POST /peer/homes/reports)
-	PeerHomesReport(ctx echo.Context) error
 	// PeerKick Close a connection
 	// (POST /peer/kick)
 	PeerKick(ctx echo.Context) error
@@ -18105,9 +17283,6 @@ type ServerInterface interface {
 	// PeerPluginConfig Show the configuration of a plugin
 	// (GET /peer/plugin_config)
 	PeerPluginConfig(ctx echo.Context, params PeerPluginConfigParams) error
-	// PeerSetPluginConfig Replace the configuration of a plugin
-	// (PUT /peer/plugin_config)
-	PeerSetPluginConfig(ctx echo.Context) error
 	// PeerPlugins List the plugins of this node
 	// (GET /peer/plugins)
 	PeerPlugins(ctx echo.Context) error
@@ -18526,30 +17701,12 @@ func (w *ServerInterfaceWrapper) PeerCommand(ctx echo.Context) error {
 	return err
 }
 
-// PeerHomesClaim converts echo context to params.
-func (w *ServerInterfaceWrapper) PeerHomesClaim(ctx echo.Context) error {
-	var err error
-
-	// Invoke the callback with all the unmarshaled arguments
-	err = w.Handler.PeerHomesClaim(ctx)
-	return err
-}
-
 // PeerHomesPull converts echo context to params.
 func (w *ServerInterfaceWrapper) PeerHomesPull(ctx echo.Context) error {
 	var err error
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.PeerHomesPull(ctx)
-	return err
-}
-
-// PeerHomesReport converts echo context to params.
-func (w *ServerInterfaceWrapper) PeerHomesReport(ctx echo.Context) error {
-	var err error
-
-	// Invoke the callback with all the unmarshaled arguments
-	err = w.Handler.PeerHomesReport(ctx)
 	return err
 }
 
@@ -18683,15 +17840,6 @@ func (w *ServerInterfaceWrapper) PeerPluginConfig(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.PeerPluginConfig(ctx, params)
-	return err
-}
-
-// PeerSetPluginConfig converts echo context to params.
-func (w *ServerInterfaceWrapper) PeerSetPluginConfig(ctx echo.Context) error {
-	var err error
-
-	// Invoke the callback with all the unmarshaled arguments
-	err = w.Handler.PeerSetPluginConfig(ctx)
 	return err
 }
 
@@ -19351,7 +18499,6 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.POST(options.BaseURL+"/peer/plugins/load", wrapper.PeerPluginLoad, options.OperationMiddlewares["peer_plugin_load"]...)
 	router.POST(options.BaseURL+"/peer/plugins/unload", wrapper.PeerPluginUnload, options.OperationMiddlewares["peer_plugin_unload"]...)
 	router.GET(options.BaseURL+"/peer/plugin_config", wrapper.PeerPluginConfig, options.OperationMiddlewares["peer_plugin_config"]...)
-	router.PUT(options.BaseURL+"/peer/plugin_config", wrapper.PeerSetPluginConfig, options.OperationMiddlewares["peer_set_plugin_config"]...)
 	router.GET(options.BaseURL+"/peer/listeners", wrapper.PeerListeners, options.OperationMiddlewares["peer_listeners"]...)
 	router.GET(options.BaseURL+"/peer/metrics", wrapper.PeerMetrics, options.OperationMiddlewares["peer_metrics"]...)
 	router.GET(options.BaseURL+"/peer/stats", wrapper.PeerStats, options.OperationMiddlewares["peer_stats"]...)
@@ -19359,8 +18506,6 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.POST(options.BaseURL+"/peer/reconfigure", wrapper.PeerReconfigure, options.OperationMiddlewares["peer_reconfigure"]...)
 	router.GET(options.BaseURL+"/peer/storage", wrapper.PeerStorage, options.OperationMiddlewares["peer_storage"]...)
 	router.GET(options.BaseURL+"/peer/alarms", wrapper.PeerAlarms, options.OperationMiddlewares["peer_alarms"]...)
-	router.POST(options.BaseURL+"/peer/homes/claims", wrapper.PeerHomesClaim, options.OperationMiddlewares["peer_homes_claim"]...)
-	router.POST(options.BaseURL+"/peer/homes/reports", wrapper.PeerHomesReport, options.OperationMiddlewares["peer_homes_report"]...)
 	router.POST(options.BaseURL+"/peer/homes/pull", wrapper.PeerHomesPull, options.OperationMiddlewares["peer_homes_pull"]...)
 	router.POST(options.BaseURL+"/peer/moves/begin", wrapper.PeerMoveBegin, options.OperationMiddlewares["peer_move_begin"]...)
 	router.POST(options.BaseURL+"/peer/moves/adopt", wrapper.PeerMoveAdopt, options.OperationMiddlewares["peer_move_adopt"]...)
@@ -20967,42 +20112,6 @@ func (response PeerCommand503JSONResponse) VisitPeerCommandResponse(w http.Respo
 	return err
 }
 
-type PeerHomesClaimRequestObject struct {
-	Body *PeerHomesClaimJSONRequestBody
-}
-
-type PeerHomesClaimResponseObject interface {
-	VisitPeerHomesClaimResponse(w http.ResponseWriter) error
-}
-
-type PeerHomesClaim200JSONResponse PeerHomeGrants
-
-func (response PeerHomesClaim200JSONResponse) VisitPeerHomesClaimResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := json.NewEncoder(&buf).Encode(response); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type PeerHomesClaim503JSONResponse struct{ UnavailableJSONResponse }
-
-func (response PeerHomesClaim503JSONResponse) VisitPeerHomesClaimResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := json.NewEncoder(&buf).Encode(response); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(503)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
 type PeerHomesPullRequestObject struct {
 	Body *PeerHomesPullJSONRequestBody
 }
@@ -21028,36 +20137,6 @@ func (response PeerHomesPull200JSONResponse) VisitPeerHomesPullResponse(w http.R
 type PeerHomesPull503JSONResponse struct{ UnavailableJSONResponse }
 
 func (response PeerHomesPull503JSONResponse) VisitPeerHomesPullResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := json.NewEncoder(&buf).Encode(response); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(503)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type PeerHomesReportRequestObject struct {
-	Body *PeerHomesReportJSONRequestBody
-}
-
-type PeerHomesReportResponseObject interface {
-	VisitPeerHomesReportResponse(w http.ResponseWriter) error
-}
-
-type PeerHomesReport204Response struct {
-}
-
-func (response PeerHomesReport204Response) VisitPeerHomesReportResponse(w http.ResponseWriter) error {
-	w.WriteHeader(204)
-	return nil
-}
-
-type PeerHomesReport503JSONResponse struct{ UnavailableJSONResponse }
-
-func (response PeerHomesReport503JSONResponse) VisitPeerHomesReportResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
@@ -21623,50 +20702,6 @@ func (response PeerPluginConfig409JSONResponse) VisitPeerPluginConfigResponse(w 
 type PeerPluginConfig503JSONResponse struct{ UnavailableJSONResponse }
 
 func (response PeerPluginConfig503JSONResponse) VisitPeerPluginConfigResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := json.NewEncoder(&buf).Encode(response); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(503)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type PeerSetPluginConfigRequestObject struct {
-	Body *PeerSetPluginConfigJSONRequestBody
-}
-
-type PeerSetPluginConfigResponseObject interface {
-	VisitPeerSetPluginConfigResponse(w http.ResponseWriter) error
-}
-
-type PeerSetPluginConfig204Response struct {
-}
-
-func (response PeerSetPluginConfig204Response) VisitPeerSetPluginConfigResponse(w http.ResponseWriter) error {
-	w.WriteHeader(204)
-	return nil
-}
-
-type PeerSetPluginConfig409JSONResponse struct{ PeerRefusedJSONResponse }
-
-func (response PeerSetPluginConfig409JSONResponse) VisitPeerSetPluginConfigResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := json.NewEncoder(&buf).Encode(response); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(409)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type PeerSetPluginConfig503JSONResponse struct{ UnavailableJSONResponse }
-
-func (response PeerSetPluginConfig503JSONResponse) VisitPeerSetPluginConfigResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
@@ -23768,15 +22803,9 @@ type StrictServerInterface interface {
 	// PeerCommand Apply a command to the metadata
 	// (POST /peer/commands)
 	PeerCommand(ctx context.Context, request PeerCommandRequestObject) (PeerCommandResponseObject, error)
-	// PeerHomesClaim Claim client IDs
-	// (POST /peer/homes/claims)
-	PeerHomesClaim(ctx context.Context, request PeerHomesClaimRequestObject) (PeerHomesClaimResponseObject, error)
 	// PeerHomesPull List this node's clients in the given shards
 	// (POST /peer/homes/pull)
 	PeerHomesPull(ctx context.Context, request PeerHomesPullRequestObject) (PeerHomesPullResponseObject, error)
-	// PeerHomesReport Report changes in the state of clients
-	// (POST /peer/homes/reports)
-	PeerHomesReport(ctx context.Context, request PeerHomesReportRequestObject) (PeerHomesReportResponseObject, error)
 	// PeerKick Close a connection
 	// (POST /peer/kick)
 	PeerKick(ctx context.Context, request PeerKickRequestObject) (PeerKickResponseObject, error)
@@ -23816,9 +22845,6 @@ type StrictServerInterface interface {
 	// PeerPluginConfig Show the configuration of a plugin
 	// (GET /peer/plugin_config)
 	PeerPluginConfig(ctx context.Context, request PeerPluginConfigRequestObject) (PeerPluginConfigResponseObject, error)
-	// PeerSetPluginConfig Replace the configuration of a plugin
-	// (PUT /peer/plugin_config)
-	PeerSetPluginConfig(ctx context.Context, request PeerSetPluginConfigRequestObject) (PeerSetPluginConfigResponseObject, error)
 	// PeerPlugins List the plugins of this node
 	// (GET /peer/plugins)
 	PeerPlugins(ctx context.Context, request PeerPluginsRequestObject) (PeerPluginsResponseObject, error)
@@ -24701,52 +23727,6 @@ func (sh *strictHandler) PeerCommand(ctx echo.Context) error {
 	return nil
 }
 
-// PeerHomesClaim operation middleware
-func (sh *strictHandler) PeerHomesClaim(ctx echo.Context) error {
-	var request PeerHomesClaimRequestObject
-
-	var body PeerHomesClaimJSONRequestBody
-	var err error
-	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
-		// A request validator built on kin-openapi's openapi3filter with
-		// KeepValidatedValue leaves the value it validated on the body. Bind
-		// that value, matching member names exactly, so the handler receives
-		// what was validated instead of a second, case-insensitive decode.
-		// Otherwise bind only the request body, so that path and query
-		// parameters are not also bound into the body struct.
-		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
-			err = binder.BindBody(ctx, &body)
-		}
-	} else {
-		// A custom binder is installed on the Echo instance; defer to it
-		// entirely, since echo.Binder does not expose body-only binding and
-		// the binder may do more than decode (for example call ctx.Validate).
-		err = ctx.Bind(&body)
-	}
-	if err != nil {
-		return err
-	}
-	request.Body = &body
-
-	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
-		return sh.ssi.PeerHomesClaim(ctx.Request().Context(), request.(PeerHomesClaimRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "PeerHomesClaim")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(PeerHomesClaimResponseObject); ok {
-		return validResponse.VisitPeerHomesClaimResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
 // PeerHomesPull operation middleware
 func (sh *strictHandler) PeerHomesPull(ctx echo.Context) error {
 	var request PeerHomesPullRequestObject
@@ -24787,52 +23767,6 @@ func (sh *strictHandler) PeerHomesPull(ctx echo.Context) error {
 		return err
 	} else if validResponse, ok := response.(PeerHomesPullResponseObject); ok {
 		return validResponse.VisitPeerHomesPullResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// PeerHomesReport operation middleware
-func (sh *strictHandler) PeerHomesReport(ctx echo.Context) error {
-	var request PeerHomesReportRequestObject
-
-	var body PeerHomesReportJSONRequestBody
-	var err error
-	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
-		// A request validator built on kin-openapi's openapi3filter with
-		// KeepValidatedValue leaves the value it validated on the body. Bind
-		// that value, matching member names exactly, so the handler receives
-		// what was validated instead of a second, case-insensitive decode.
-		// Otherwise bind only the request body, so that path and query
-		// parameters are not also bound into the body struct.
-		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
-			err = binder.BindBody(ctx, &body)
-		}
-	} else {
-		// A custom binder is installed on the Echo instance; defer to it
-		// entirely, since echo.Binder does not expose body-only binding and
-		// the binder may do more than decode (for example call ctx.Validate).
-		err = ctx.Bind(&body)
-	}
-	if err != nil {
-		return err
-	}
-	request.Body = &body
-
-	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
-		return sh.ssi.PeerHomesReport(ctx.Request().Context(), request.(PeerHomesReportRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "PeerHomesReport")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(PeerHomesReportResponseObject); ok {
-		return validResponse.VisitPeerHomesReportResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -25320,52 +24254,6 @@ func (sh *strictHandler) PeerPluginConfig(ctx echo.Context, params PeerPluginCon
 		return err
 	} else if validResponse, ok := response.(PeerPluginConfigResponseObject); ok {
 		return validResponse.VisitPeerPluginConfigResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// PeerSetPluginConfig operation middleware
-func (sh *strictHandler) PeerSetPluginConfig(ctx echo.Context) error {
-	var request PeerSetPluginConfigRequestObject
-
-	var body PeerSetPluginConfigJSONRequestBody
-	var err error
-	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
-		// A request validator built on kin-openapi's openapi3filter with
-		// KeepValidatedValue leaves the value it validated on the body. Bind
-		// that value, matching member names exactly, so the handler receives
-		// what was validated instead of a second, case-insensitive decode.
-		// Otherwise bind only the request body, so that path and query
-		// parameters are not also bound into the body struct.
-		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
-			err = binder.BindBody(ctx, &body)
-		}
-	} else {
-		// A custom binder is installed on the Echo instance; defer to it
-		// entirely, since echo.Binder does not expose body-only binding and
-		// the binder may do more than decode (for example call ctx.Validate).
-		err = ctx.Bind(&body)
-	}
-	if err != nil {
-		return err
-	}
-	request.Body = &body
-
-	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
-		return sh.ssi.PeerSetPluginConfig(ctx.Request().Context(), request.(PeerSetPluginConfigRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "PeerSetPluginConfig")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(PeerSetPluginConfigResponseObject); ok {
-		return validResponse.VisitPeerSetPluginConfigResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -26382,368 +25270,355 @@ func (sh *strictHandler) VmProfile(ctx echo.Context, name VmProfileParamsName, p
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7L2Nc9s4ti/4r6D0XlXfW6UozldPt7e26jlOZ9r3JmlPnEzX7kyXBZGQhDEJsAHQsqYr//sWzgFAUAIp",
-	"ypKTTva+V3WnY5HE18H5Pr/zxyiTZSUFE0aPTv8YVVTRkhmm4F9vuDZMMPWOlsz+O2c6U7wyXIrR6ejD",
-	"kpHCPfGdJmZdMUJFTgQtGaGa6KVcCcIFMUtGtKGm1mOi62xpf5yWvxtzarKKsDvDlKDFdEykItxEX6J5",
-	"rpjW9u+VVCb19pMffng2nYzGI26nVFGzHI1HAuaL/zMeKfZ7zRXLR6dG1Ww80tmSldSup+TiDRMLsxyd",
-	"PhmP7LCj05E2iovF6NOn8eiSMXV2efF3pjQsObUDt/gjkXNY59nlxZg8tTN+Fmb1e83UupkWrXj/rOgd",
-	"L+tydPpsbGeI//00zI8LwxZMhQmeF5wJc/EqPb0MfiUXr7pmgw9c87x3Tum9ec0Lw9T2wGfEyIpnZA6/",
-	"d42Mv95j2De85GZ71Le4b0TU5YwpeyBKrnTX6AV8ZNA5PDmB/xedxknnafwyn2uWmNy71qSIkUTf8Kpr",
-	"chK/soN2d83lsqgXXFzaK709IfwRLuuYrLhZWpq1/ytrQyrF5vyua3YVvLrXwX2yD+tKCs2As7yWasbz",
-	"nMGlyqQwTMCm0aoqeEbtHB//S+Oda776vxWbj05H/+txw7Qe46/68WvKi1oxHCtxD2hRAJtSsmAkl0wT",
-	"IQ2hRSFXcHFlxRSMOxl9Go/eSfNa1iL/XNNTTMtaZdHM2B3XBuZij/I9m9eaHW86cHt3Ten3mmlDVlQT",
-	"xf7FMsPyCbG/zGS+JkuqCSUlzZZcsEeK0ZzOCkaYUlKRGy5ymPux532vOb+TZsnFAqacLalYsJywu4xV",
-	"hqyW1MDxl0xrumBE07WGmX8UtDZLqfi/t6Zv2J15XBWUb0w8QfTtKZ4rljNhOC00oYqRkmttJ2ZvnpJi",
-	"4Qe+pbywu/m5ty2jwpLejBHN1C3LiZCrCXnPjFqTghrLvxSRglAhzZIpImTOYM6/2tl/7tlyTbi4pQW3",
-	"pPbJcx9gL2dZxrQ+E3qF4qlS9nobjsyHhr8zYTnoP0bABkZ2MGH5HF8Iqdjoty2dYDyardNy1l1fpwXk",
-	"LONWKzgllCC3HKN2cP7GCkWG/1J1wewaCCVG3jABCpD9YU6LYkazG6KZMdzSRWImJS8KrlkmRa4j6kPp",
-	"Zx9YLddpGdqw7X/Y9Yz9hmx8s1m+nNmrZL95lhWvedGhDPrVEWNvFd7BQtKc5XYB7TOYJ79yNtOyqA0j",
-	"VpGzlGZ3A6kssQOwf72i1m8wbCov4s/EwjLeEJiY/3ZqC17WvDAoPROklRl+y6Jtn0lZMCrsi5afXEuV",
-	"pzSmS6m5/U8/Wfus5RR4fwi8NbZKtLL0QKghTybkbKatbjeXKpAZbn0QIobe2L1UBqis9c3JKNJnnmxv",
-	"y3hEVzRB7BF7IjmrmMiZyDjTnvQ9uXtV3Sr0OTV0RjULU+bwrGLABYUUcDDcsFLvFFzw+XeM5XaKbtJU",
-	"KboebTKLP7YphoslU9wgR98gYFUzNy+/l1wTJF8iRbEmM5bRWjMnLiyNaaKoINyKEdbQKvmX5AJpfpsI",
-	"hDOl+m+ls1ziGY49baVo8ryotWHqlXIyaYO4lFygHTUPk/xOk9w+HY5ktcSb69bAkYDgGceB2pSes4Ku",
-	"UxvZXL+pe+a6qmcF18upl7IarzaMkTt2gZRgSF4zsmYGNI01KeUts8pyLHHGdq7ZkrivMm1nXU7Ixdwq",
-	"JHAw3wHrYVRHCpWuK2tEwmjAf9f2Pq0J0qG1NhUL33RH3pomnVsJyA3oEQWbmxQ3GY9yKRKc7dclgwWA",
-	"dLCbanfY0nfBDEuTit+svi0OG/p7zWqW42IsQ2i2S48tPWvYypxopq1g0mS1lJo179vFa8OLgihZG5YT",
-	"s1SyXiyb9adXK6RJrpaCfJ4VMruxDCssO8nI/aT6VhomjrOMTyY9M81FBlObS1VSMzod5dSwR4bD1eq/",
-	"f/iuO8toftGhjMMN6LmQ/yVTQmIuVeY2bU7rwoxO57TQbFPXecV1RlXerPM7TUpmqOWmHcxF5imh6i6F",
-	"v/4Zzm0MjhTLaf7PUmozDdpH8LrMgXm7x50Hxr5jHz+1/wTHC7ujlopHpyNW/n73f56cTOz/f4Lipde9",
-	"0uJ4duo9O/mGUZSr7a0UcrV7I+FdwsuS5ZwaVqzxus+oyJ2KEYjL/pBkUqkN/9Q93bew4wn9APc2cUjN",
-	"pkcsOt779l77bT598ewvJ6k7RTVPEQOIuQ1eD8q+XabzFukg6qRgngwKLm403GllddU0AeZyJa7DxdsY",
-	"mZdBPy6otTakMDQz6HyIFb0hF3Y84inZY5dz8WpMFkxYc57lxNl3bkPnXGmDelSSE6HoHso1xqOC3bIi",
-	"rQ3PGTW1YgQeQRnX7DjKIp3mXHart795ZagJG+jNVfsomTGzYswRq7vrlpANOhYqKXLLg2F7Y6Ux8bs9",
-	"albMJ2Rq7T0rsKnQzeT9x7MbIVcFy+0tMVISXchVsXaa6NXHl2fn/22l9opyHIkj9Tprq65G45H9/ggp",
-	"JmloeUWpm71sv8LMSqqbIb6Pd+5Ry4Vk0hIhc2mNQqaIYmjIoqIRWDCZ1ZGmfStRjPs1FozmYFLZHxQQ",
-	"NX4uuVhVC6tlpe0GbQ++Q8YGiirpmuQS+LPVLYwmciWc1z1WuznIZbvrlt2rWjSa0snkL5MT+1dGVcHR",
-	"b7s1U8PZTDF6kzJiYhXaUYpVlaaOi03A9fZ/k+YT0zHREqmLm202tGHhwO8qwXjGo7tHC/nI/vWRvuHV",
-	"IwkzosWjStprpdA/+Wk8uu3y5L+hGVvZS+CemOxUEcBh7vR0z9WbATxncOTVnHCPiHvPMnmbEhqRvtDy",
-	"d9cafDXgeyW1KKz8mNYil1N7xpqZNJO2T2x/7UJow2gOZjNOhIvFmChmaiUIjTX1SBcHRRueRo+gYsZu",
-	"kL38lgYtE2XKi7EOGdqyvmGpPZt0BRS9vUduiIRIoI3YiebRZitZkaL1nGtcWuwqKqmoqX3c3i2eWRYm",
-	"dPJS594a62NGLcsNBArNdy0Dn9m23JQz20TaXeJsVvvtQaZ2W5VJWNtpdbOxdLzhtKQiL5iXR+C8S06w",
-	"x5aI7VIrVexVnUs1tuyGijX4d9M+Iha8kLvW+z56FOMVzt3Sz+n8tOhM1sYSvnsR9BrHiyslM3s7QdWh",
-	"RLAVWcqSIbt2UmTLvAQGzVAjIbQRQ3nffeoRF40BGqbs2PR4Y1tj69GuyF5jQhvDgWvwcYDrWjAwHNDb",
-	"hzbmXMmSOCoM1wapaDxyw4xQ18L/ci8mbtEGe/C33NFefEX9whs6T3IRWRQQFUhwWcVYfj1bm8B0Uf/j",
-	"wnz/fIDfMHo9PXItkuNm9odI8ncNgM+lPv3TfM7AN3QuxZwvElaHJc1tknjV/Muzlhu23r5Gw+Urraq0",
-	"MhwFAzA/oBY5U86R8/6nqw/k7PKC3D5z8RkdJtP2GNo/kYwK75CzQg4d6Bve3b1nvpSm+85QNy3wp2rC",
-	"YL9DsJT6G5++jzdsnfRFSsWdC9nfEW/Fjr0TmolbrqQomYA/FtSuqLkDIQ67YTw3Y1QMVPv0meR8PmfK",
-	"bu4tLWon3Fsr9IyX3Rm/xnHju+WadIkajIakh2V31ujDJxo3MZ4gmC0FF2xCfior4y0KtzE4z+SA8Ety",
-	"m1dS5bqDKEEjz/GzYHpT4g4O1GBRl/5CBIG5rRDHQnEovW1cbUsifg2BMMIuInGmLr4PlG1deGce7nY0",
-	"+wdTX/9ZlknDyOl9/5K1ErQYN/Z7ZZVfbSxFtRwqzjcZ/CogFLc9ypms3H8NUk/s9M5ltU5pJkupTb8O",
-	"1aizzuywf7QyGWOejuvktYJwiyDMio2kYTCcx6Q8FpYOL175WdkJTAhusfPQwpysdKW5rKzwh2uoIy3C",
-	"aRVOK8dMn21usxK71MpmSzLFqHEKG0wpecfTesbU7icXi+kpplXYcTf3eEKm1gKdnlpjL3ZBcTMhU1go",
-	"fiE2NSy/MRS8ydwQK/T9syxPPFrKW3xUN8RopIu7gi3mveOoeKEoClRgjWRWMINxHM+h3dq838JafjhX",
-	"/58pJcYSiP3Ao1uqrOzT9kuWeq/C1+y/XuEX7X+eNV8N/7RftpTOVJmmovd0boj9GfSxEy8x/WqENJEK",
-	"2XKzdWk4YCoydd281q9WwlBWe52zlbX6agXSBe+1pSyIlemlrIuO6JhVDofc+1/tc0mLHOnc7VOjE24t",
-	"ZOzZTRfnA9ayxVitCO4JUhRyQZgwyq53to5oKpPVGpynbMmdZ85bcZeKAa8BlQYOzdtN3N8YtJcGnFfa",
-	"Iuvge0Yqdyft7NLWE81u0tTmjX+a3Wy4lywBpG3Q4ZyyyydXMKosP+Ge/8G+tmPeoCcTI1dU5bi832up",
-	"6pLUwvDCzzCj9WJpSF31Ou3ceAPvtCWZN/4T9h9/d59xP+Cn7LWqhtlnitFsSWcFG+A5cQaRczfVVSdh",
-	"/0p5UtVdWzGH/EwKUoIeKKQ1XSF4PCG/WAL1BOnpyUsluPuKgVc7Kd0jlaTDvodPYHQPQgPcqQ+YoyVJ",
-	"LjssfKpTLr0pEPi1rmjGUNLAH9BNJWXpHNMudKonZDqj2U1dWVlC8D/dGeQoSCZkmkkhWGak0tNTT0lB",
-	"rbHfW7EZWUp5o8dkpjj4x6UimosbOwAInOlpy7ymioE7Frh2LjErMYPktJbsiiNTLZHUrHI0HuG8gbv5",
-	"mTr7QA8kYkse+rVUV/a7V+6z/o8v/ef9H87jYfwf3+FwmxTqDmrcq3RelJaEMH/rDUctrk1IIetnkJYY",
-	"f+99XbCUtlhrpkQyxb0xQoxLdncuUGvOom+EWnJ1/uqdTuMwUl+C0daUk1lGHRkuFVOQVdjxM+Rl7zYL",
-	"oq+M/Wj+5Z4p52Uq3N2R8jIeVVRra54NO8NL/3SnfLjlVu8YhyQONXZZvRISF6mdHmaweoPSyhH46wGy",
-	"ytBFwjK8pyXoiCPsTM9mVy3H5mZyjs7uP6fxiN1VOKPt7C9+R1yC4BCdZA8HDNXL/QkBTarO4OFx9Y8v",
-	"Q1+aZSpVUYC8yWn5Lv3U6XSgSlIrnZadplutU9HGlErtJhBe66bJlzSVEpnwvoSikzHxLBGKf6prF0pL",
-	"Tnu2PuRMD70TjZ5x3y+AAvo579RqKXfzempFt32y71xNtkyJISuirq1YvJ9ABgF/Xx+atbhLLvYeGYTU",
-	"AYMukjmWZ4WWhMMIBGbjkqDBUQp/ZjmZsbl0yYZLessIZMqQGWPCOxsgge+gEHfkad97a6pWAOyeGzSj",
-	"ew/8kh4yYJSJuseYr9xb9x9XMWuj7D3wW6f93n/gOF1yj4Gv8LVDBgYpc21Zts9m4/joZYsxDPSWJ6s7",
-	"wBABX3xRgHCI0o+clFtSa16tXZo2SlxDi2JNpi6SiFOcoi9AE6rJjTWo7DfCZYy+7XOPaSkxV7XEj96w",
-	"NZna565BW5+CBYA+BS+23BfgOiM/xKqDcbAaEjNzn4vuueO4e8gSvU8oHwngo07E8fdQVDukw6vm/m1o",
-	"oTUbnkkX+Qf2u0OrFDt+xbXhYlFjfngw0ZuzAnKyakdeM2LnNHY1q5Y5V3RdSJpP7i97N2RsXrNBdu8b",
-	"l/m3mdviS3T7S3ybi4K+B0ukmlB0JFj6MwyzN9OpXbmSVdWf0d/eyGikJdXEve+kWpPraKga7nHuNBYx",
-	"iDR8cvZOu8BTk+uY3oKuiLszxuIKaTeLZrO6z/JtQ9AbapMZfivAEEtU4biPE/ydAOnd0oJw4TXJMTI/",
-	"n44xpZitHYatuTDPnibPwL5wiJ7rrk9rlbO1YQcYQdvmbbQXf/vwgbyYnJDmIVdGxRVZccUIE5nMXYbQ",
-	"sWb0u2ynidj9/MFecl81/vQAxR1Vi4SBtodbosPT03Z39ZsGuxw+71y4YTPHXVbmmla828mNcbsJrXhP",
-	"quI+hoAdcY7R8GHZOyFedx2X2ezx2l41KyF2ewhrhI/oniwV2FO47X3pn3RF0xVwzbyDjrRRLeTLA0CC",
-	"YqwF3L8sh5Kt5KydG3yH6AoSpSl18f5zrENw17nFwvUemRkurV73RrPkSvhhBxckRoL7/oq1875vB7w0",
-	"ZKm6YAtX0Ybtt3YfGExET255N7iJ/9VHe5yBG7AS9EZdA7ezLTF3+x1mD9rfZckN5jn6MDQW4iEsDCNT",
-	"WTExPZ665WJh7sI0NNgQv9/yxH1OcIYtDtPHEg3rdoFvHm8GCXs1biaYG3Etr31rQi7AjQiINxOaFddz",
-	"XrBp0GnaNodVXlmUOCXsZcHEVHbLVE+ebCeBhDSPAQYmPAqyJ5eHKBDJyvXDaMHpcria/uPb16yCI0/c",
-	"uQ1v9bacLBaJPHzAlRgTqhZSPOX5mMwyta7MmLy6+OtPVx/8/z7S9XzO7wAaaXaTz58+8r+vIDkP/wWJ",
-	"MPmLMdFLCv/n6dPn+L8vvof/ffbDcwhQLumLJ0+ThOH98v160ydgRqpxO91b9dG0MMfTHDd9nXbL3Zq6",
-	"icA7SvoNsW1d3QExDNPswZL4/K6jehaIbW//UfTuAVPoVj/veajNqfQdqcGki40DXbJUgsvfacHt4cUV",
-	"C026b1UVa5cRcIjS6ou/O/BEEPlDk5zNuYBc1QC2hskA/5bCs3zFqoKCYmm1NDn3FVx+7vqgiVqB0+vu",
-	"28ka2st7zQtGHFAMOvIwB2lTFILqoNgc3HSSMJotN9O893abQf3ndQdwyHuACwneAyCOxms/Racd5Gm4",
-	"P5m26ggPHBLqQ7mvu8C6wKy1ljXigTxAXnInpspZwCogNCsm9rAOyu+yo1xD/rX9v72QOphPtqHoaJnc",
-	"/AjBqLQH5PMYbg+LqfjL2HcJug5gTxLtdrNepfNt7U7J2mSyZKcuLyUf+/9wua20yd6Xt0wpQF7zFy/a",
-	"Q8hABwK3m+itwInTzzeLgTdfhFA3AAaglbjptkdArlby0lIWuXZFQfZ/b1gFlQ6UF6Ck23EH5i3hJv3s",
-	"Poj/+tV9Fv/13/hx/MdrPwT+8xcYqLXXqSpDTKTaVz3Mk+qh5oVDytp07SG0DGY18tyZTFCmvY/Rl9CD",
-	"7V64YXtEZSzmt6ukAuRjR0H+TgfjHlaxvC5kRouD/GCfwU93TfV1AI45aLLue1Aw6ep2HmbieknV8TQw",
-	"RxTdNPWBFgXvVyJ2XyT7kUTQ8L/Z2grpdZOi14QQyYyabOkAcKYt5XcKmtMUHfqJUFxr7olMcEjwSUjK",
-	"n5SSSvuS9dh9E+cFIId7EAluzb9e514zi+C3EXJl5WzagwdMeecH7aQq0JYCStYaHYUumczDy7iSYJfB",
-	"jZiCcM0Ttfcbs7ge5icLc4GZfYf08PBVXLDxbru6rwIEYT9HjmQVIOramwUwdHHWFfwBhTbP0/lidcVU",
-	"rVt8f1/mtplhGmoXB2Q8vpELLj6wVDZwC1DHgQCNnjz9S0AJ6XI6f6fJxaXHOsJovWr0f0S2I1K0rbxm",
-	"S/pdAfGptSfwi3OFGkmMtSqpd+m60DTm3LvXW4GB8M1xT1pvGodZKgfFbIcFs4ZAGpM2Wz7E5GK7E6QH",
-	"Lce/vjs/ut+UD2TAkt40KObsL6xwkyvp2ocu0jGSQrqrM0jPa6GNJjQ9pxvs+swHe1ZueY2rZsb2fi+6",
-	"rDu3Yra2dOXqgDoIoSs71G95PKbfu9T5vWOrbm9ofGVSNL8PmFgvM7H6eCeKiCwravisC+H0p7d/83A5",
-	"PiZ2dnmhkwGQFsjI08mzyZMnY/KsC7sok6of6e/88qMOEG3nlx/J77U0NFWN3fgfZT0rIodMAw2bU0Ov",
-	"c57W4/0MpEpMCLDXLV+0phm4Y9AbpWV2w4xuag8RaKgWN0KuxMAIZ8of/lfp9QKfbc3Fgui1Nqx0sI3Z",
-	"khuWmRozJ5tNX8gnk6ffT34gBRf13WNa5vG4MSrota9y2h7/Z7kic+oKQCA9jOobLNtp61B2oVbrjGra",
-	"m3oqQPqQghHNhGEiY+DOGoiHOiCy6RyDg1mWtXd9d4fUF0tWynTeif074YIA0kUgSHyeAKj+Fk3enyB8",
-	"VGoTBCyS7ykUmWvFaL5OF7ltIpzCoyD+nd8CXapLd+ww620ALXhrn7LoFFrXKXH1xOMIE2tMcrZQNGf5",
-	"mHAtC2rsf3kc1jHJCqntXzxcC4DEAOhSWnRXhpfsOsKJHrDte8FkNWdzMnk6ORkNQnqMkbIipgssYGvS",
-	"Eb9qcyfPNgO9xlchxftbZN+nS8aLgv9/+uSHH56NBuHUbXU22b0lbRix1MyhFUkelXZ1Tr1XUI7jkEcf",
-	"ZiYUe6KquNqsTF3JurCGHjr8TBfUMerGO6YTABS7UwF3fCEi1mMgtnVvPhbhb5eEs7npy27xikLIpclg",
-	"+4Kb2uPs78XxXeeABq6og9tgyWtBsxvdlDFStWC+gjeeWczmoELWsUhQF61Rf8zqlI3DgV3s3fueiGxi",
-	"By5e6Qb1LXkMIMFlcwaQOGVcq5CAl9l7KiW9u8Afn0B/mF4HrJ9q5yILitAO988W7bBGNbtlips0DJGu",
-	"y5Kq9G+Gm4INvFhhEP9a8+mxXUTnsjFSsb1wLnJ2lxBBckHgp3C8siypGJpE50Il2989aYInTwgtUC2A",
-	"Jix6TJ7CPZjLWuRj8sypOVCdz/IBicS4lGbwzr2AjiO9qXIOssZa2iteFOi4AD7tYbY3jbj2rmIq1EFO",
-	"6sw+fw3xpAO/0+dCCamF1/vcgBvGqmtatHsw7O8eLyId4b4xzs3QRcQ2ZC0MPH5QljXriMNUShqZyeKg",
-	"j7tvXHc6Jo/hE+zNRU5J9ugi/9vB7B85hcTtqz++zZ1o660RhXZdaSidZPm5LF3Psn0yiubMIWnvbOUE",
-	"D4Ij8IYl9PYLaDs05x7CWN7u5YzzM/Hf71rsOa1o5gRNQiGhsfpYUR0AmQAPQzvrCkomC6lNY4iV1qDm",
-	"0J8IW5p4WV1OyBX/t0PR8EZpqldFy6OxazcvpSy2zOr7xK3ijyU4OtIPKCOQs5MtQ4oP1rc50gtdFQ/J",
-	"fEEL6bpI9877sGHDH+bH8WO5IpDtoaAljZyTqXuy1iyfNv6UGB/F5QxjgV0R7O7hs/D9x1LNK28Z9KYJ",
-	"vWsQpnXcwM5QMqsV6sozJWmeUW01SaBgmg9VOkALH04sWxh90cm1l9Xeaj9Q20juvKxwvbdZUqeGsFP0",
-	"31tqd7C/XmG+Q45GAnKDFYagD5b6yY5OAPbt64wps6eM3SEaLY9WdD7HcM0uevjgHj1IUlo98bq7HCgt",
-	"SJM6fgRf46RkTBDRrsRiMjrFDfpwY7fDB478+qnWN6QdLkz3CjQ1A10mK/iCRTisZVVz2RKWvJGGphLg",
-	"7J83Wpn65mAF12aA1YFf9vZr5zqhSlANS/DsZnHJb7/idvtndYftDsXZ20s/x6JtLkglV0w9kvNHZiXJ",
-	"rIYIQ8siHz6xJu2qLu8D7+wmi+937WUnHusNF3mqYW1P88z+EukEz8GZdLuC8OMeqDztLEYpf+0gi7tb",
-	"L1omkBPalbS72cR0fKSkAdjG/jrqRhvejlWrHPPqrDFNeYnwXe0OyR3Q3FvU0td9dzxilcyWe7+3sVj8",
-	"yLgH99uuFaAq7Wr2tS2GWQqwUagPaUPXuqmbDy3v4BGMiVSMmmQcosey6LcowvKSLR/83wez4Wa3Wt67",
-	"py++32YU4RA38rvsn0MnBn7LhFUlDNxfMEsa0E/Evl1B11mp2TDtuYsKcLF9+/RXRVP63P5G5JIV+X4v",
-	"yCLZtKIBNo6whREVtsB+IVHzrUPyyYsk3nOT7kBNiPnlzoy5fzK4D/D5JOaF3XdQxme1XkM7A2x6vLOd",
-	"QXc1WutME7S/CH/fi/aRRHalCruP983rLfRr+AzujN1EJaMb50gJcTntFO/r5ehdfFopLP2WbGgz6egD",
-	"2LMYeNhob4lIn3TtoFDxwQg63SgqtEu5WjZZH3vRAR7fAfXK7M4kO5SpAAwLTQMqumhajrlee9D7DX44",
-	"CCB4tT/1v5ernbQPH+49/BrrVdqH3y3xu+E1ejavtW8+boe96w7dOb2kyYYIZ2TGTUkrP4UnJ0+fE3x4",
-	"N2xGl9Ryg/Xt53soBk+4IWSqI8drqcjUcnuAl3ds/bvQYOeQjTk271omw0zxAlLicVtC7b2QtLExzWTZ",
-	"wPI7pTduWxTF831LB64hyET+o93L8Bm26aCGqf+ckKnlUFufdZcdS/2b7oPThRQMsJN1i1kzkUOhUcHm",
-	"JnzL6pXQ+QA7deID/uybDEZWSLFwyvzWRkLiFc6iqRJonjKKQo0fN0RLMqdqQs6Q6kPnAuFQxJFD283V",
-	"EzLNsTmrm4pfCgTMV1st8sk0dECGooNcyWp6GgFb+8ZQsNtN3VTYoAY6MO414xUQPFmoa77FHBrwqkBI",
-	"3elG2CmJQialT0dFEKNk35iOFp5dt4+LjCoR2oofD8ASZV2yTCpuweU3Cs4KthLq0IJ/PW4z6OvTiGAM",
-	"szBCl0raew/31xTtaQ5hGb/a57yjjqYVWbxOQB92ajUbW10AoEMFFdLDh5KTqLlrcxuD2+0BMziccb6t",
-	"T+3m/gkFtwNm0z0fB4lcKahiGeO3TJGy1obMmcmWUDTtS0Ish1HfNdWJMMBBx7uPzFfNOvdTWVA6buSa",
-	"PH2+Q4vx8tcP23sE2EL5YRV5b1KmCt0bJucY4CavQ//DRos66CjOMoSnMdKDMgOKvpLVodX5/7/lPA/E",
-	"HYazhQuf99ORDrSvBwVf7BqtJxsUmjC4kHEKjStkXHblrnRgoeBlvt75UH+MialbnpLRUwBVs4I6p3o5",
-	"k1ZJgWhugwv09m8fPqRzl5e1sbR3aDBg0wKWmuWtcPdsTRBOO1F3uekjcQttRZea9M3mlLZ3tX0QfRTg",
-	"am17UAb/OCDxtImFxZ/snE8yau7LEGjTBtVym0JidxLq27Elkh9cfK/9vZdr08JDBRBqxWg+9q3DRVwp",
-	"Gj8DQeahoW98PNmDMK5GwkKS9kzSWcVd8TKr1mO0zIUghFOXIE3vkHyGrTYmfkVj3Fs/p64D7QQCTTsC",
-	"zkhBZ6wIQg41l3SMeijQZlMHH1eP9wcxOjEoh7cRwceaeeIswqedK6Rz3+Qt+1x5UwHYIZlFbPXI0Aw3",
-	"auoVJQpj117o87NXIvfnSdjabgHUtdU67djcT3NtJ73tDrXs3v2lLLt2P3Sd23v3N/NsYJ1DtuqX+TwV",
-	"7jgTRNpfos6wiG+4AZzilUYHVmPH9RUA7Z0fhL3nJ+XQ9z7tmnfihGX4++AjbrZh17a6j/ft53ssqdyZ",
-	"/N4tZlqMoFMTzPtT0XEqEOFOTEVIsS5lnSrSZBwBWAXU0tubm0FTGAGqfWY/Moe+g0Cn3N/t3ANfgY4i",
-	"Fs4+OEjzn8la7MQJ55rAcz7/8pYpnE8DCzB/gLnthM9LRFtds8TgYBPaMJoD3Ldv8HkYuNneokLTElsg",
-	"XEtRdORJbO3bdxrw2jwGEglVkmFlsRvT+Q7tIActrrtu/+Oug45Mho22jhsduYF7rajrvUhrjW5Wuk0w",
-	"g6XWgPt5FDEV3/ddQiopK/onqusiwUfydrrdPdxOd5kDZDk+nMmO1SR2XTU/7LnvsD07w3Hu8307HYDR",
-	"NlXEI5WpYDPkI7tHfI+165SX813j0XVdS1u+JnjRpcsHp1LU/xSBLbZqlvewefZcxfq4OzP3Mmzb8OgI",
-	"sg/NCfB1XR25AfsAdf0L/On9Ps0Onu7dmbXIllQskvWz+0wF8SjucQVR6zqkEdHvxz15zf/dgbwxa/wV",
-	"8aEaaFPLBajaUjXN0xHFEwDALflDUADcC6H1K5SPHPUu3A9cN7Cxh4bXva9feDiHisJTx93ZoxZ7IXvp",
-	"lSj3hUBc8FuWjFphp7AmjwezgcA/oomWyjikTp/Rg7S6Zj4yn7OC3zIVNbOJiS3m9VZHg3Koiom8C+19",
-	"A6rx4PM5JlLjvh6qB0VfHDiZLwy8iHvXRdHvmFlJ1dXHHX8kM2ZWjFk+WgL+qPcCe+RR7+eCfIomobJk",
-	"VNegjCRafmeFzG6u5Xyumbkud2Dr4LAQoJXZDWSmLBnNA2m3ureDj9iNnQ/EPAKkx2u6YJ1TAXifcEWl",
-	"8j710NK/8U9vRiLD7GlmlayC5YvSWT8DpuZi13kXnAM66/1TDVKBO6qmq8zGYe3ZYCZMQyUhbDZmUUF2",
-	"jBUBoS6FWiHLqDIzRk1oSjV0EyxbvjaKV8kDeuWrDHzqdWuwQCaY/RD+rgFpc+AM7Af6jwCGcE6TI28+",
-	"DN638TD2cTd9K9QW1r9Fk/EENyll42518qFkt6gIwWN7UwpJ8yftOsLO04NnX+zx8NBnS3p3HTDwh9ed",
-	"hkDV/qWqh/TJE5jOMazwUjWO120fAtU3HcdyD1CpNOKRHz8B+WTXsbGXm7WvOMP4gMaBnDzt+KMO9NFF",
-	"nZeW6Xd6f1Xzw36ZsP7FzmEDSut2i//bjirctEvvsmkaFAUgKsXm/C6pBN4+HWIK+PC4feHZXi90gFzh",
-	"wvr34xzqyhIgkWG3EgkRB2P0d2LUhm/3zzpdldqFwxud1xiD+VINObj0JPtndoULSOc4dNRerzv6hfmh",
-	"U5QJfQB2x4Xtx/3DrjF79EDnUqQsUuFyxVyDATSqoEFGRgXRlYJQwa3LMYhQBbZ11TRWwa8pRAKs/scu",
-	"shI8EEP1K5mK9//sAS7KuKVIwLq4T4qCC7bDeF27+V7Whg0tbx4Qxv6yVcydLZuo09SvKaLeJRK5/BOW",
-	"n+14RHVh1e0GRhgGdtTxctoF3Svag8dgaM5W0/13wNNMNP14hzze0cb2I0j9qGvtwJvExbzgi6Xpzq7b",
-	"fWT2qd3fCW260j9vufy2H+v5woC3hzdrjeNoEVBDG6GhIbRwKC3y2pxTapXR9m/sol9svHUNZW3co8Q5",
-	"jdvXdfNuxkQdkeAOnnAsCIeu9vl/Cu7XId5pVaUhnqmh+Mc9RP/9hLsfaQyT6VxBOobXl2RLG+DAjWBQ",
-	"jA4I5rHvhlTIBfhyhiIIUc1z1ostWcbNemA8RnOmsLZZFpBhoQ2rCHwqNMfA3iRK3jABaUuRl6uAcvII",
-	"pDj6qlSWfDIpDM2MTzffL98sXVa3WfWPNdqhqq7tg2vaFzN1y0JFRbpNQoQIthMjxT/7CaqVbq7t5U/6",
-	"gt7youA+/DC3anOI9rmKJPu+S1kwZM4FOIcJJSvFDdtwFkElgX3eOXCGCiHIjuhPaw2ZgUKSrKi1Ycql",
-	"hEkBY6ZzXBfJlN0usgNNFGGhfZfgKNXaNJ3SXK/AuaVAwVZECrZntuKSUZXvPpLGJ9ZKkYS76DaZ5aGA",
-	"GUvkWtFqwW7xEg08iqUsWeO5O1rm+k/a8NKKRo+N5iHmXHgxrtoWjOUY6c1lZRDNDVIT2yjxS6ld00P4",
-	"EVFHtlhih5qIbKAv/O0YBdWbuPQdbUx64JcHod9t0276MsB2QKN+S4M/f/hwGaDuHKTp0oNKQ2MBruF/",
-	"YaNu2LqLA9mrFblZt/bRpccfgt8H6fhJ/D4XHdjqga19Vv7OY4ZWGR0tyV0vyIAboG6h8SeUO2y234Pv",
-	"7AkgTVWqGXoL3cSN0AY5GQ6+N9vVgsRvF4TvHXscEy6yonZFDZqLRcEeoUGMD6Q5Zqc7FEF6j0LD8Za0",
-	"ne6+OymyAxcYANqss4wxwPKfrXG9HaSgWCaDuTZAoITnXQ4QyhbvPkrBWN8/LCpTHTp/prpFKK4gxUti",
-	"x9c9VryURhtFq+agJ+Qnn1243frikK4KEKHkAvbFXg4NvV4OSfa5pRk1g06Ga0KjXg5NFyRospP7gtSo",
-	"+l0TeVipX3cV0ni0lvWOJkCxeIbJO+L1VbO07L1490LYD8zBq1COxBqVHmfebStIlbTpggIwgD9h5tXg",
-	"p6GS4drwcpjQaAHfhff3G80M9q6E56/32YG8VnTGiy5ceNccouuXoaMslKyra83/fb+Ns7Jnr1WV9G6v",
-	"5yslS667ZIc1FwwTe31RMwj9d/hztKGLwQer1yK7jsr793jtXlG5iCSanRmPfAS42dvWwURLDuuLibgh",
-	"/+babROtn3Zi1dsnEYiwTWAbF7WTgcSd1fapK9s7Q2lgnVwbDw9r5voyevrz0wat4YvM9WiuuL5UyT+B",
-	"P+6D38r9ABnvuf+ds2hwhjcBDOAHkjnoV3RHNU6DCXkHCp3dIgzQk5PJEyJLbkLWbELyXvuskIFsCl/S",
-	"TJi9XnAu4cGZFZjOte/kwnt7zK+igFC771D+tcEjbVDExuYn5pHahtb+b0xic/mbW99Fcb/yFDYaDV1N",
-	"dt1r1/8Eo1f0WPGi+xQzbHa9g93Ayot1yLHaP27lK77v3ZZjj4LvKu37Sj7+4Em6+5WR7xP22lFjniRV",
-	"cK284doMljova14Yl6uTEDgu/4OlMDEDltawuG3oubTV4tp3jnQNilGF0b5xwaxAxtz0oXu7vvrbG+c5",
-	"Ik+wj92T02fPTr7H4hNwjdBW0ltUKbDEYPOQz6Xf7yiNLCU4gTMmDEJSu+QXzTLFjCYl1TfozWuGzjkt",
-	"iMmq9rCnkcgiHnN1V7oMrMsDnOE0UyTynlliSvYZzord/YCL17xgLsEufCfhuliBJwcf2c9/51qcQ95b",
-	"Zw1qhM1tnxv7DitUE5Zzw3LssOLCJA54o5nN9qFSJXyOVVeiDLRolco7dG+EXHmMQcyRrQvTtEg1DWyH",
-	"nJOc6xCgjsNKD9u3PZxRmhCqgmfUJNthIiR6eMAuoWkvpyMvmGYdKfK+P2xv618HfoBb7D8J5WzYk9DF",
-	"W7jZM+U4kxXvbzqMT+DQTUTDHe2StkApNsIxKYhRD+QwhpIXLBQGmMXBALY/y5KlrgOiCel0y1csf7Qk",
-	"rumcYUhWVlHw6fgkBvKHK1amuxM2O+yPsPOMWVkZfv8ztiu+NvLarrjbF8humXKhihvGKk0o+b2Wqi6B",
-	"CFw02BEDOGwDYRtZaQ9esS3gdZOYsH1zIEUAugB5D2N0lyY42jRgonFB2HzuOrY3ooHWRqahrKQydNHb",
-	"HHM7qa+g2U3kRE8EJ/10XDHtOIT052yFDl9BzEo6B2rpAzaht7BUUN6laqEj4+qHyQnU21NV8D1uw5Vb",
-	"5M4yan8O4c77O7pBIOOIIbVJOM0bEQrqJc1u6qqlLfzhk4pGp6OnJ0+/f/Tk6aOn3384eXp6cnJ6cvL/",
-	"jpyKbx94HiWfnfi66Hx0+uQpdEx0iBYnLrkoH52+eAbdNpWrqhud/mD/6TmvfdH+uxFW//htSx0Os+uE",
-	"2pzBokBWljTfaKy+I/EO17VVwYI/hAqjgTc4SsxLWiWOayAiJpsbYmnXUyXmA/hqWRDLVDECTjMiJJQ8",
-	"2fsPfS6H5j34A7r/hDYNqSZEMjgBMCvq3Ok/HRFUqfiCC1qQipplSJ1ApDEeH/KD8H8hTdfEcAqYQqAY",
-	"cb18AbmSz+dMBQg2gs2Q4jwPbFmu6zIke4TuvQ+xCmCRfZuc2Nvm9Lkg9sxntXHRPfMZNr5hGZ30CSlD",
-	"bEaWUt7ocdhl6HLChf1TE4TOGc1JwYxhaugFaVJjO8Z3mwDP6UQf5sHlelLluweCTxvFaHlkd0nDgHcW",
-	"PA8ugvM8fKtagikNCSNm321yS08h7uOetAFtNiLRx9utHcYThaaI1tB1kgeadh8AZ+ZFXLSrgTSjs2sE",
-	"VnR1GiYfp++GFaSVAfxgJ9rhPsnraWTE8wBg5dskuLLvNDpiZ6TDo0zcOwYSxz3c59ycO/HF/PYcIwSy",
-	"udV9EZCD4xnva2EP/YOi2X7xsj3wXpI+jEtqlr6NQEaLAsqrS2yZls4R2dPRlj7r+1fis+BXSu3jFSwt",
-	"sYO0KPptcPtAlFKJT4Fi2rhqhqhtSnX1Fu/yyXGjQaZjv4eufZ9j17veRdhnWI5rGZOVMzsBIg9ssbVH",
-	"dF8sBi+oj2wafcST0EYaVDN9UALS+2J/IvNa+FTagD6DR5CzOd87hTZdvPnazrRVujmdFDWd9idD+QYQ",
-	"zn81HtUi/GfONZ0VGOhRGz3WIlK3n3h0S8HZbk0lR6dv/Gfwnx+b7+IfXjVfxz+8dGN0VH3662GwXhz3",
-	"fOyIPyKh7ptzlnkfXLzqsOaR97VCZYjzars9GLhyu2Z3S8cjXHH4J/qDwz9/ghHCP91uuH9bazNY5n31",
-	"imaHI8JDwkCnAxel9WS8gX3XCN0EGpWbC8JOGU2sTZ+voYHEvC6KEFlIp/A786SDczjbBeKD4N1oe3R9",
-	"twW0CXyKr3PWD4eQhv3q8r/Gu8k1Ljduj4K521F35DQqeO+lcFv41n/K/+HKfdL/+zz+dALMDhfSbGp/",
-	"M0v4+hXkL/Zku21otfzfAdURFvwd8nAwapoG6fulyHXKJnyksTNcps9gBzRk61QvTmIsgU1bJudUEIj7",
-	"BuATbIWFo+O9QI+Gka7/Qgk9zAFShOUEf6HYTxY2ZyUHYoL4Kf74YxLuYNeLvbuHc3YPxhLeN/jZN1cw",
-	"BRsSrEt/VsHvEF7dd6i90uHQ4Xg9gFrjYENTY2RJGC32uH6bXASfvu8lvw9pt3MfPaOY67XIoLwR3VLW",
-	"IprPkw2SOpSpX5frBkAIFgLAczNGKme/5rD1M2aZpgcR3K5HWsNT6DvuiMU1WZg7dC4oeXLOjbXIhm4R",
-	"5tVVL046r6TYYgMVU8e8e24KP/44FNSllSzaVcqjI5Kzb5CcGro3c2zlmSZoGrr1h4+69gNzUHjxt4Hj",
-	"VHTRuSb0v0XUHwdL7Iue8WNS/lJaxUKKhXM8DZ1BkyGbcluICPKqcfgQXatbfutFA2AC+itHyi5VXDFI",
-	"L+jEwbqqaMYILQoJCfmwn/MaOtMhlceOO13ZOwQ7cCi7SCQCp6Gx3GNktrb3oKLZ0JZoG3nDXVfaPeNW",
-	"1eHu8gnGHdKAFkW4sK7n3cAJrkXWLacxuRLEtK7AnYYVjsh0xl25Uj1oXD6LuWszmq/fByPjT5TrvEee",
-	"s+XHMWNM6lBJrSWlX0Ke6gemTTLRpSjkqguRggq92qdlwFmWMa3P4K2dnks/cjNMcvKKZiy/hLzFw7yN",
-	"u7A5UjXg7yHhgGRtVharGFyxLZMV0IRkbZI6RV5XHaDHXOvUlW6ugsveJC4rKNIlK8Vuuax1cN8MTki9",
-	"TvdUGI8q1oF+2ulw7csBTEP+XmI2HwrrWDQP99n6Z+MctsuPL99cXP28M0sMcsTiTGtYc3yo7gspwvz7",
-	"2wQ4PRqOCVUK6oq1oYZrwzM9IVZ90KD/xevecBrKooh6hw2pkGa0GvhoQbW5diNsJDH3XiPB7sJ7iXpB",
-	"Ris8Tmrien12Z8iCqplVGpploQ00VD7j3g8u+aG1ZrsEWR7BTSamB98YKskcjEKKiWhoBtLSSd3TY2xX",
-	"tU+jqoCnl3cSmmKmVoKFzh+Yrgfq0lqbYYDYqGRkN0P3u6Maw80omHuqFqA9LKkmcubih8Hiv+dE6+Rm",
-	"vLFqvyMaMIz8CYd6zZAPGe4BWTNzHz3DH76bi7uJYQujMxuHaIyn5407NW7d+01CTrEiK37zuki1N1xI",
-	"JWvDBeuC3qSGiWw93DkDe9d8FdMVVhTSTI20x9vr4ugx6/xM9vbBuL3v7OFolorRXA+Ik0W71bzWGiC9",
-	"Y+nZ/7YLebBxWYYDTL6jWVYrbtZXVs3yGaUlFx91qvb+HS3RCVxRrVdSQRsda8DZV0K3GVDZQEhTDVFO",
-	"N+zSmGr06ROib8ntr/+CNxRLmkPtftxre8nIT2//9ggsI8NnBSNnlxea5BKuG/SJmpBpQTO2gkY0pphi",
-	"UbJrcSFd5uHZ5cXkn+Kfwtq/Z5cX4PQFuxHhN/xiQhPy0AgzYE54g5AWWvp3feAlUwzQcGgRPpBJYZQs",
-	"iJZWMfLpGx5qhhpKUDGQau2NbSmKdQumYYN/YSOIjArAuZiQn5SSyl0aSJCR+ZpM//in9w//c3RKJpPJ",
-	"pyms/CUIDh3BDutg/RtYpR4TKtZ+WGw25rg/ef7khes6+19Xv7zDobABuQM0sesFpON1xcbk+dMffShC",
-	"SlLazzrXEuJXjMmLkxPMWXpx8iwC1fFV5drIqnIZTtiXGtEKHDAOYpZM/gkV4jxjAp0NGCgbnVU0W7JH",
-	"TycnUXXE6I0nEhjj7PIiqjM/HT2ZnODjdm9pxUeno2eTk8kz4JlmCffkMa3N8rHxaK9SJ3SW97XAPW61",
-	"9QKfhlQ5U2Psk2mfODt/Q9C7r8cOpUQK7FAM/sp30lOxiz6g4LEbDl2sdEhmyCfkFTV0RrXz2rE7wwCG",
-	"3LVCDRjcTYn+7zUDgHKq3cEqRosGFiRQwUVuFRymzRuJyKYOnvalzNeoV8LBO+gwn4v7+F8azRi05nbZ",
-	"evDtD9BUqc3XQtqQI1j7oacnJ8cfmOU49La7LHSMlnNMaG83bLPb3ZzkxJLQc5xgatywkMe/Kok68POT",
-	"J7uf/iiwJI7/m+X40rPdL72WasbznCHqgq7LklqDAk6TUDxrzBu09hD4jkHrMHSBISyfBPTbeHT3iNY5",
-	"t7Izk7RgGkJSd4/8ST1SEi6Zr+WAER/PQpbvgplkylethOXWLn/JuZpKZqhlkacxZx4D375haz0mM2pZ",
-	"iIfYHTvgG4TJwgsQceQJ+dDk5gIQGhfa1w5Bs20IGECevJWNrFhvXwCXr7wXJcrMMPMIc8naFNlU1nFB",
-	"QWhv2pZJSvQZkJ+LaOwbP+5+472ro2oTmd0x8OQD9hgeaERbb/2fWrRFixVd6yRlASkgWUXdEe08qsLn",
-	"GSU58i+W7TqQuuhF4HpTmpVsksvS0sQUJZpgK0dmvlPDaikL1qANWfqySmrUxgaDL1zr2vLiC1CRgN2D",
-	"2IPGENh2yIrDQorF2MlhYKWWlbv4dpPH62C5sLbCqLXry9Imy/e4+PNoXSCwFC2ZAWfbP7Yv3a28YS3M",
-	"vva2cKUNAOIsKXRLtGeOvs4c9gXWB3oDrG1s5fENW+MiYDpYl2YHs0Jm7QFeTkcKxvYKI8Wzcqghc1po",
-	"loCL+W3rzj3vakuyaq8E84nxTP6kbPmgG+YO32sbsqSGZ60tiO7beVzah5eu74Yhre/k3DGw4Hb1mlmy",
-	"Mg6vxGhzIidL3z/FqocRAhYY0TlUyvjL4AAQ53HpHPJ1GC1uZAc4l3F2DHRS0yu0VNrX5xyX6dIlHlDN",
-	"aA/Uwd4DaNJXQX1/ZSbWzL/TDjUrpjlHRUBtS0YLs0SNLkV9t5ytnBXtye9xrqiHwS9YCszLayhRtUOr",
-	"X5+d09qZZFwBi0CiCJybq5BwpJjvg9hFKK/sfK6w6unL0gpic0KwP0JT/SoIx+4fgZNFwD67lC6i6VQv",
-	"7Y/o/GuMhLT4v1SsoopF6JZWrBcMhVtsW0rlLCFgStYCjViM78ILUsZX5jXFx20QXCk8tp1qYj7k5O7H",
-	"c/IfHzULRjNWxv/nGIhVtzHeLOvLN8q/ggu2YW9j/yC/9VpOeBoz950aIzXziTCv/OZbeuWiDvcBq17B",
-	"9raqSNgxu1tRrp5zYRF2x41Tr6dwoFMy56zIm1wyS8JEL+UqYA4sFKADf2hrPzxnZSUNNBF2nS59pgs2",
-	"qIuWnMAQ7r6sX/yiwr7EoKOAyIzpFn43vo57C/vZiPgjXNmY1f9LupY2yUv8ISgW9jndvrYOUJKWLI8x",
-	"i0E50gHT0dsgeC9bkgs02q3ngiriOq6OyXQuVcamSJ24ynbzUKiU1A1gpevREikjkNsF1wnf8A+C1t1J",
-	"yv8lH8zzEo/wmX0vwwVdBDP5TWrydvcbqum6Wd5I9v2hunX4/qsG5Dfkri2pyDU2w0G1XS95FfV2545b",
-	"o3iI7xQ4y8HR6Zi1kEHNCqIGrzKN5e+MZQBqQC23FDktpGAIeq+c2IrEuL0yp9t2tBMbGz5l4MBOto63",
-	"BatUzX9vJI6OPcL+VMjVFCMHgN9LZ1TkqFuWnVf3DWz2g95dHOKTu71f/LLanYYabrNl03xbt/YN85GX",
-	"e1xc+NsjoOFum2jIbXbm9+M/rAD81GcsvWeoZtJIYkH7ZSwQtxb9lmIWrpOLEWBln2vrimGrSKTN1laM",
-	"smLeeR1eWwnq70Svn+odIOTTkgVnUkXNsvElhXaAsbiKPUslF2+YWFib88m2g3W4W8kJoAb54GsQRc93",
-	"v/FOmtdQuXuoF8pSFaFY9Y6c2Wdg7LgX9yF3B2LeLb4+AmIE12S1ZJFQRbwIpkpql1WsSSEthRvtUGss",
-	"5Xu515hFVKcR5RslMqiLPpK6pM68gQEirQ8bVLh4qn+fKyKLHALC3XfPizI3P7DDAuy2HxeDtTRbjhHn",
-	"ycdI47D1xhcDYo8dDG+2v9QOLEO324a4RiBhJt9pkkl5w5mdUeR47Lz+793pPag89IP8mdVZsOJFsd5s",
-	"ne0O7dt0V8OxIHegeD2Q/h5a4W10yW62EZtxQYOJ+yRI5aD3nGOx5YQgdEG5GDdswYUsMVCJgVWi6sIX",
-	"1bjIZZPk0nApoANhr612KCM+vAkQUq5+m1wBGl7bDxirwkBcUrjatjgXpc8N7rfp67gmRKqxSzOZ1iKX",
-	"03FbUCMYVf6V+Fc+WLlA/aTdFggohNoyho4iUSEipHfGeBDorQ0NecPWTbk/YqzxWwfPNiFXDpcTkIoC",
-	"Nmeb5n7yL527aRxIcoNKCjYGTVQVJKkRlvUZ3XRtK4NrA1kRgWm4S2BVB4Cr2jPMFwdaeFlJbD/aRwIY",
-	"CYfcF9Q/7BXEV4ETOo81th3yHDFATzXwnGtmMHjumSy41zycYZO3W+Te5t8imwsY9eEDdq1xOsgCgpJf",
-	"WbTO+5yxArrkC0cpDQXhyoeSzuMZNdmyJx3O9ccj0qfxgrLMdehm19J6rRILxf4VABGdErjWETyY88UC",
-	"8BmYuTkB/CVME/aIYVbPcFVRE3IhbmnBc/cp+4gveXF+YiBjlyUkc0hkgHJLTA59+uJ78pa/7CLFl7D+",
-	"h9Fn4xE+szKLQ3+gRcFZ5wWQtclkyRrucMNFjs2KWPlN6rC4LV67a8XqvPuw4yqV9O7RDIjj6fc/PH/2",
-	"4vmL73fkYLgLppnBFLoub22LFXsRUVXFGnyU4N4JrbYQGGRlr1qlWMZyJjKGTlyoHs9Dk0WJLUcdvKi/",
-	"oNolN63hiDGOhbcrNkkBqZQKy8jhVShWaGc8YVoUzOn5yY+YsucKTF1+ayfvh/14yAuHI3yRC/cOECCH",
-	"Xrdv/Zo1CZ6uKH3LkHIdD49250IDS+dOtTP1DdrT9++8kNrFPkJ3SoyQhH6UEAex/6kBSd2rzQ1GcqSy",
-	"TchPd1wbF5wPHVkxjaViIpUCCDN84wbfdqumDqB55LF/8R0t2Wi4W7RZrHYT+1bdm7C9lp1BL9Ki2WdP",
-	"cu9kznbEvtPE5QG2uzl72GUEzUZDf4M4xi7jv5dsyIVxJAieCnSOchPQl5y97cg9ZbBdGVl9SSLDbsXf",
-	"KplBUtQxaKymSylvBiRuNi5c/D1AzGLeMtCIq7jF7GYAVMwn5D1OAHnetKjptR1x6njxNuHYs0eYs89j",
-	"5DtItYG2vVv8V2LGgTPA7vubmvqpD6KS2HJzNPL4D8Qa+dTNgqaFpPkU+MsUofKmRDGaR4iGDirMJYU7",
-	"/EQIQAiPC9nCFHAVVy6v3UUdJmSKns0ptMmN0jO979MxJj0hU4fQN/UhDUBcI1MIFRY1nVr9NfxrcjdF",
-	"/jhFhL9peIEbqKfABAZJc2i2QX4CZxduTDsxbX/Cv1pxky0D4l9vtNOSYgP9kgh3Uo8h0B3w3H0pHCDi",
-	"p0/j3WCSUYGiS/HD3dX1fM7vUOwjymlXtr/2K3/wGK07rxVFy4f/uRP+P59UeSMpWGZ4uQiN2MYgrhFp",
-	"xhVj6jEtqCr1XsIFX4m7t2A36/ZVgU5u+PHPISLCcEOlBPYgmgw+DjtAOJLx6MUQKvko6C3lBaCPxoXa",
-	"o9N//JaUARSd7tTvW1NaBSFbPFJfGv0o6s3/j5EPzP8Wna2+efwHmNT9MsFuRyilPbu88HAH2uGE2o3S",
-	"jTO37XzQoe607fdDTxzuBJnJnDs4Eyg2Rr8y1syRnFUM/YkeD9/yJxe9wyd9jxRAQ2+ecgPkbjYvTp51",
-	"0KG+2ebWCY7s96qXwSVZ2hDHxYHFg4c4Lo5et/hnuj3va0GoSxZGspDppOb73aKsYFRcu4Zv6Qv0SllT",
-	"TgoWmWrfaZLRbMnyUG3sq7KhNDdNqOd2rLOseCBnWNOVdhBF7SuavzAd2FPwe352/qbZ9yOQAHd73ysk",
-	"/82UDK2d5Ep3nTH3zVb3sbebVy9epeztB5KpbrZfo1CVEqqV457GR6KEbn3pyutEhq24hvTJzPersDIN",
-	"AUHlnJy4tDHdYIQA7k8fzeh7Ec0v87lm9gQHPf3GTvBw+hpGVtAGo4OUKrpgfzLtLPbDyfkxRYwsS+oA",
-	"jXo8h67OFnguZNnjaw7LWUT1VNAyUGQydzVfImhKlgh9LDZ8YMFcqhHAiAStzXXmRJhtw0s2IWeQmkOt",
-	"qjWOenKQkgKqmFo3QSnBViH3LUnTOPjoK1Cf9qfvMxSMnXXBbuP5PUToQ5H5GQQYI6qS3UAP9yFyaDX4",
-	"OCsoL3cQOqbtyQgfMOTkqeYWigXRYDfAPfRllCsR6se4IootuLZUqZdUbRK/nckxSX9MKqk1nxUbOEqh",
-	"t+n2HfjZ7sm5ncgDanx2kHPc9i9wE+zof1XUSq9epSFg8cC5AFJwSHxUPoH2qAQPe9KIZ30kCq/qouhN",
-	"SmUrT6YqoOR4st0gWFJjJBIJfM5M5lPMmTDW5h4jwvds7eRlJ5Fd2lk9LI3BEF+IwgZpEg+hFURp845H",
-	"uZjLgt8y4Y7xSJSFiU07mKfliZgoC1hgjdvd3yZdZxljeYBDj/zh3eTzHoZ+YAJ679Z3iHHq9ghTy3xv",
-	"xOOfPk613fkkwjTJgr5+2Lnf8Oxmn0y8qBV+FF9Nnep/2y8/3HGifo+x4W/Q1QApIse1LKPfO2zLC1/A",
-	"Y0/65w8fLkNUucPT8CZ88nN5C0I2wdfshJcVE83WHnywrtyqB80sAhOYS7WiKm8xbKfatou/dnHts9za",
-	"8Q93we33IVXyoPvdAQXwJa2gPA/VtLKj4vEgOnj8B897a3r3I4fk4b/i2p7OoHpcjN0lgiE8/7y1uGaT",
-	"CvYMqh5ZvrsS2F3Vr/elBaN41s3q0UdQC3twxGWrGfQvrzzWrGuM5QHyt6ngrRvkoV15bp5fA4+/WsqV",
-	"U5TcpA8+SXnL9GMoeOnXywM8Ftb36ZsYW8/eaXrDEJgjxoyakKueWhwskWiqcQAXL4ZVMnSN3aw7KETe",
-	"sjOY+kMKCkwq+SJeOKxD2pF9PXkAISKrpkO5L49tUcCRCG/GFn0gS1eA3y0bfhGKYcFcwQlOyAf7V1cM",
-	"H3KfkdKgHjwYFRjUb4Ai3RccUmAPlb1kD4c07cd472qKvwCh2eGvoKttV05ie6Ow3l8QLnI3aKgbVh6a",
-	"wp/O0akTzoJQPwAg1R2THK93FJD97MgPi0ytuTy1n7i2n7iGL0ybggg3yTGZ1cZB9HoM33/JGgDRXV10",
-	"xtC9i5kiPucNeGyDf99OGHl+8rwBJHXuXIiWIKpKROEY3Z/ZcXZR+UOWj22Quv5StP7LfN4j8YMbpH2C",
-	"SY/uF1X28SZAlAMOHHrr3TIFKPv6OLkDeDGwFVv3nXhtRYSQKyKxuiRczhkrJMAKyECkXoT0QC52k+g5",
-	"TuRhydMN8oWI8z0onJ9d6OOiH4avuk5+hzBW/MS9Oeu9Se1zsMNz123xixLcziI/zxDtcfwZuaEj4Idl",
-	"h8L1UdyJQe6iKr64wKWTYpP3WncGu96hbv2gZw5j9MCcHJ+3YK1/E2viAnMejuF4rqhr755mKr8i5lbM",
-	"1PS4DUoc4WR5gGLp2742YN0AAgFGRhOTgliowHwVaPydI/QisBuzkoSJBbQRw2SWlh/M620hZm/f1KyA",
-	"+VFNpvju48uzv168++ukzKcEVzZjHQ6TS1fs/VCsCr5/NCvl6Dm9uF/f6bCjDxE2ozkprFEKVIdmkL7x",
-	"3bIgbaNEQAcDMIaM5dgT7zASh3KeayzLHcR9mrJ7jeVyK1kXOaFVxajy4T78LFrIEZIOFE+lCQxecEg1",
-	"98nlww9c2j9+xhxQHPUKt+RrDO1Ebr/4oAAwBQ/xviQ2HlV1kpQcVHWM8jMhZ8JXeLgauGUT2ETSD97d",
-	"wNUAnLZLzbpiZoOmHox3xcN8iyHduPXK0clkgxPpQTxoVvPCPOLCQyLEFVceRbWLx3y+kC+O91UHfN3+",
-	"Hjen1330cSFpvlcKB6SURJmhCC9opOpK5cATeGPHeej7/80mdFxhjO3I1/wxVml+juP/iCP9DwHcmwBk",
-	"dcTzxy6ePf4+qcjf5BV5Asf7dNw4pgMlOPPKtW/pPn431AN6WHAi3+Sxu92D1APcbhfrP5YYUIzm11zk",
-	"7G5QcQdoHqrEytumQ0Mo4vDdNQu5IPBV13NEQqsgxPVcKW7sjt8IuSpYvrAaA5tL1TKf08Rk7bMLmOwD",
-	"u1BwkA4lARb2UE4UhnAX3K3y0NP1qmIPDnHI23Owq8jhEQCR+su9xxE1Q37ttw9LTjBzFjahpXgffjqy",
-	"NmyvWr05L6DVyb0L9d7jkN9MnR6s5ysr08NDDEjcTesbTXQ9Qw+ggmDHkSjsWs4HGXTwNAZg7mhmgJq4",
-	"DkT3Ky/yDKo+POgpu6uoyLskP9LaL/N7UdtrGPSITqQNF+PXXC8M53QwbTiP+ZGqxl0a2NdSNu6n+1XT",
-	"gQ57fhRK+OxV41dN0O4bEUduRV+ZQGpyiI7pYPJu5U6q+ugz+W4YOgy1b6yItWlnlxc+vNrpXcYR7kM/",
-	"Z5cXf8ePf1a289XGKAK1KOzr8AjtBPteiCAcTjOQo9hFMIiUh/nDDvc5o0XhEpXBMWGZYiZFjm2Ulowq",
-	"M2PUTMg7bMwNSASKkULKGy4WDvHGt0KxXyPcECNlB8XB/B6aifQmaoYOAA8awHfFIEte4YhHOdlhpWNc",
-	"kSVfLB+tqIHqdXWjuw/jf6oHUmHEBa3bsPD3PTOprCQbFJA21HBteBaYuM/IiJDq0YzuOk0c7MEvFw7z",
-	"FRynvZPb29raysOP2Bucu7P2AIDCpe4Bd736+PLq/P3Fy5/i+iMODbVntXHgF0La587O/7vj1MP4D+cf",
-	"bsb4Fj3EWBDozrHCVH15TOMg+vL9LATnHD6G++qqNZlvx2yIlvW12Q7xiRzZgIg/3efDCsTnCWw37dzT",
-	"K/UlPBXRtL9qu2GLUqhjEQcTSi0GiLErBytCmLUteVtHySV2gcGyxc3ZpunpYzTq/8BhHlDC3JJdrhbx",
-	"GNJrYCoTRr18w0uHzDqreZFvJjRh/xfF5vyO5VihNWXl73fX0wn5iWZLouSqaWPbysCspOYIe4Lpc7S2",
-	"MtH44jpsgAA9kcSa1M0OOvBhJjKeygq2l+tICVW9hIgZPFx3Vq24zf6SDQujTKm9+xP4fJjQgqc/LeZD",
-	"3CXAI/nrzbY6Xb2VHe9pWqwCtgDkXaZ67djvX/q0j168BHwKSNX1hZUqFBoi3X7hzuZuzdjVNvR9+SY7",
-	"D+uujK1B2Pe7KPC9IzsoUgBkaehX1UKWPoVfz87fwG/jVsMo/V3cPFv7pjyJRHHyck1yNqd1ATUUKhrY",
-	"f7opUY0+CTUOVxd//fnjJYhXq/XDwxtXAdtWRT3dMJNdMJZDa1rYR0hNDsNt9RYPnwHMF7Gwn4GOytI1",
-	"MoUGga6LF17Mre4goJCEL8I42tA1YGfVmjV1uOh/xO1uKgFwX1g+Ib+IANACZevQg31JLWuPDmNKs2Ka",
-	"3ovQgRgvsh0XxgTDSpbctFqXNsUQadaxi2n8ClFo6RZgv8LuqgKqoJAJpPpsrJbUqm0JdZaJurRUTgEk",
-	"PCYI+8/NVrG7grIPaXi9dyfWJdLwhJs+oOGEv01+Be06YM379fZtMS10SvVwrajswAO3OjBSDzUJSpCD",
-	"EOZ48T1zgEu52bORXIjGgz8Gr1M3HNH/BfpVhECCtw9a89iBMQrVB1/0nnnH258CFbhDzjZ76ySt/Hqa",
-	"krsd7gb3dX/a6Lf45OQvz/7y/MkPT58Po9LH2NmuBwnV4enOa2DvOCm7n1wYplRdGZaPo26nSEoeAMdK",
-	"mRayQ0lvkLRK11MvQOUERGo4MdPqVB3Ojpz7pwFmp+kDq1iQegtmCCsrAygQCWvhDMaNKXgoApbemPNX",
-	"Qkq4YAQysa8VzDC/pZ0kNYB05r0Qum6DtaUdy7FAVE8vf7n6QB4jk5t6Z36rq40rQ10tZcEahoalhyVd",
-	"o2/C8i9RQ+xTzvFsLI9cO9gmWLBuZWkSL8ysbnHLFJ9zUHCUNtbAxd3pY7BnMbMGjQW4eI6qSQx9nXPd",
-	"gD1hRbRTbmKYV7xJ3NpLeCSdXPY1ggL36i+vAKaunccQN0cOwDUhyrukekJ+CRpV/FNZa0NmDG9RV5Mx",
-	"t/6W/uM05NHpnBaaBVY+k7JgNNn+7I3L9p0pnsM0A75Waylh9th4nxbxMgj+BkDipTTM9bDXE/JRM+i1",
-	"adVIsDepCS9yTRZSsHgPqJsGwo1TqHuO/PdSuSx/6GGOiioMT9AV4kBn0pul65Jdu1Xut2e/fXPQ+46u",
-	"85fABro0T6cJ8UZ0o+fJWir6a7CYj7JXrykvatUXqQ0SObAZZ/fNKS98f/0QL7W23GrJQPejYg3MDQv7",
-	"scH/pEMPcRoAHsr9pIahXLC8D1QTuZhn3Ph8w8JQ5kNfJk1K6lDWQzht+r+mjQfb/YzP1oC1Pf3fV//P",
-	"1ePpNpuFdk7v/fR2MNoz/GgUY0ndd/z1qL6k410/TObotPgauQrmLKEQ7P5GLT4nN7eILaLwQBk7ugCP",
-	"+x3sUmDkEvsHbAwX+9ix8Ri5pGv0Mfk0c+dSz9P+76H0+y6crpIrAKzSN7zqomOJceKkvDoZWxrmZV3C",
-	"fzsKtmbBAh3Km0O/pXf26YjAfCJ1amiIjadHfnJix8avwb9O4rk8SczlYT0ouPMDQ9Z/uvuzHUPY5zbk",
-	"NGt0l/7wgtfmHv+BStX1DojlV0GPjqEuGw9hULJRBc+d8IiAWZue/+2wq33cQeD4JW7fqldKVp35/Ino",
-	"QVjU5wghhAVS7Rb+7XTeTTHoVCw0JM4PaM+uDTW13gfSCt3Ozi8+JnVlOPih81wxrS3LzplBfSsgXgHP",
-	"QvLqAf1/J3OAIa0fNFoZjbILBOvzsxlf5Okb4fvd2I4OLRkt7GXBe7SDwXi/684zzmtFZ7zgZk1KmbMx",
-	"wmABYBm6XjPDb+2vPovT+eKoIUtZ5DpYIaIBEB47IxQYix57FF7kpI5B0XXMcsjbyJ/gTBzNLKcxrFgn",
-	"+prbRx6ecuJhevKvMSHzCxLQ8KzQYeFvo2jWTT5XYFejHgfdkeUMPJ0VU6TggjWQjRXNbpgZR94eB1qb",
-	"RwLNhRotU3FpgGDoQl9U6Ok/kxAPcEIPiNKZHlYhhNqQMaFuMHTZoNFjX+xTH+3Ho0kpBoFMKYku5KpY",
-	"j90nXVjvhoO3A3xcaDcQLsi05FqzfOq9dYLdGdiFbaL9oNBLtLMLf1NL1aERxgK2u9Hz+H4WGzyz34c/",
-	"RGcnXMVFpzrrfk4rtN+3FNofvn++U6Ed/9ERq9voyIdnDFgDyPmAyCfkDP/DR50wfg2waaFNkpVgcLEU",
-	"BqssBVBBZiy4wGY+iITD6B5ruO0nLOmdV4Ken/z4/fioxvDdI5HfM9MQaDW/BPofmmXobssYDTzHDNDp",
-	"gp9t8AydT/P3mokM7MACUBOp3VwCg3yTNjbsKib7OM4SpT0CI3R3L63Y0Trnxp5CsaJre4EGmB1t5Q8p",
-	"uM/UuDKy8r0kC+ZJfqsGPLAoO+uuLFv7rQ844hfkegDNeRS+9z+uqM9k6gC4UUR/9zB1xgPgDWoB7S0c",
-	"jbtAK6SgYk6OLHKmDYbG0r6mQN0Pn/v9HmeLSsRAjowr+5JJmMMOcQ/XSa2hJxXmZVZU65VUmBeXxrXU",
-	"GMCaS7WQxjBB/DsomGSRh7/41Es/fIKhMXPphxziCDlGGuXx08jfsVVYxSFJJfG+aWa+GVZ0kIi/cvZ8",
-	"2Bwr4QWB8A+xxHufiNFtudOWL1kp1XpMFlLJ2lgrDHD4rBFVW8U3slPJa8qL0FHkR1KLgmlkiVMAiJpG",
-	"uchdech/Lx/S8P772z+TvX0QQVj7/K/SV8lH89/bKr8tHy+ynjST2sm1BVUza/tnsihYZqRqtUGqhZ2k",
-	"o5fQhhzPViyIXmvDymPRyDlOYfSgihMM0a060dKqVvYeujXPFftqkt/c6vyZ7ps2fls+rpSELE4nMzsZ",
-	"yaV7rqUaVUpmTLsU6WlW1VPivmcfaRpwIEBHo6Q6G38jSdo5UgSt9FKabUbkCiG2CawpiMA+VGhrn19+",
-	"DLPh2s85RYZubceR2T6jOavq0Xi0ZLQajUe0KCRc6cB/R+PRrJDQtLisDWL3LRWjeaYYNSyR7bxturxq",
-	"QTpH6x0f6md5ErtZvt/bx3ISTh7zaAjm1UALl4UkRsqCVHau0zF5Ys/sKb7A7kzXdHM2qxfd8VU/16c7",
-	"Yq2/fdmeBO58vk3vBb2xtlEVLtM2K0p6KNLcqV0J+Af+/aNVkE7/8Zs9Rs3Ubbe3wEeV0GyDZ3N0TeQy",
-	"q0smzCnJqV7OJFU5+Y8nP5z88Ow/o7IWo2RBtMxuGFBkrYrR6egxrTh2fLETcMv7I33Mli8Ce+NGk5Jm",
-	"S+fzdeSMPVfG2w0OXZ8Gn+TLlcvkC3GSQtIcoGgsN46+2M69T306ynbELzsvU/SRYHltv/9+M9YdvRZi",
-	"3duvvWzS9H0KlotBKIYXDT6Jmm70yaD8JtheyHue+sJOUvKFooZNCS+xYT4WhjpRgHmO0dcv4KnEt899",
-	"ZmcAtIm32BWMbr92IQyDFlMIMDRjZsWYaPJE8WsgJ9co5ZAiXUeqVlKpndmYrKB1IoRJooaVEL2olLxl",
-	"oUvNjYD0lOgDmZQ33HlWcT4urwvLn5eyZHoKJzKNmnJNyULirkEHG1myqP8qfmyJAL5k6vOQH71Wsnz0",
-	"syyZ+1744YN0f4ZCWOPa38DQPgkBa8Sibp76OyJXAh+axN9iqpz6Sqf3dG6IYar0ZORbyNnXJuQMQZnQ",
-	"Wy+IrE0OFGbfgMRURHDC5flcWciFbmq6pTZjyAl01/DFybMWYWJh8SfgaJksSyketWTK8ycvBtmT/3X1",
-	"yzvguU8H8NwPUr6lYo1l1QMEh6fIwXXY76R5J1fA07FOQlZM+GKJZ8+fPvnLX57+8On/CwAA//8=",
+	"7L2Nc9w2si/6r6Dm3qrcWzWW5Y9ks3r1qq5iJxud4zhay97Ue3tSGgyJmcGKJBgA1Gg2lf/9FrobIDgD",
+	"cjjSyI5d55yqjSWRxFejv/vXv08yVdaqEpU1k7PfJzXXvBRWaPjpjTRWVEK/5aVwP+fCZFrWVqpqcjZ5",
+	"vxKsoCe+MsxuasF4lbOKl4Jxw8xKrSsmK2ZXghnLbWOmzDTZyv1xVv5m7ZnNaiburNAVL2ZTpjSTNvoS",
+	"z3MtjHG/r5W2qbefffvti9nJZDqRbko1t6vJdFLBfPE/04kWvzVSi3xyZnUjphOTrUTJ3XpKWb0R1dKu",
+	"JmfPphM37ORsYqyW1XLyxx/TyaUQ+vzy4h9CG1hyagdu8Y9MLWCd55cXU/bczfhFmNVvjdCbdlq8lsOz",
+	"4neybMrJ2YupmyH++3mYn6ysWAodJviqkKKyF6/T08vgr+zidd9s8IFrmQ/OKb03P8jCCr078DmzqpYZ",
+	"W8Df+0bGv95j2DeylHZ31J9w31jVlHOh3YFotTZ9oxfwkVHn8OwU/i86jdPe0/h5sTAiMbm3nUkxq5i5",
+	"kXXf5BR+ZQ/t7pvLZdEsZXXprvTuhPCPcFmnbC3tytGs+69qLKu1WMi7vtnV8OpBB/eHe9jUqjICOMsP",
+	"Ss9lngu4VJmqrKhg03hdFzLjbo5P/2XwzrVf/Z9aLCZnk//xtGVaT/Gv5ukPXBaNFjhW4h7wogA2pVUh",
+	"WK6EYZWyjBeFWsPFVbXQMO7J5I/p5K2yP6imyj/W9LQwqtFZNDNxJ42FubijfCcWjRHHmw7c3n1T+q0R",
+	"xrI1N0yLf4nMivyEub/MVb5hK24YZyXPVrIST7TgOZ8XggmtlWY3ssph7see973m/FbZlayWMOVsxaul",
+	"yJm4y0Rt2XrFLRx/KYzhS8EM3xiY+YeKN3altPz3zvStuLNP64LLrYkniL47xVda5KKykheGcS1YKY1x",
+	"E3M3T6tq6Qe+5bJwu/mxty3jlSO9uWBG6FuRs0qtT9g7YfWGFdw6/qWZqhivlF0JzSqVC5jzL272H3u2",
+	"0jBZ3fJCOlL7w3MfYC/nWSaMOa/MGsVTrd31thKZDw+/F5XjoP+cABuYuMEqx+fkslJaTH7d0Qmmk/km",
+	"LWfp+pIWkItMOq3gjHGG3HKK2sGrN04oCvxJN4Vwa2CcWXUjKlCA3B8WvCjmPLthRlgrHV0kZlLKopBG",
+	"ZKrKTUR9KP3cA+vVJi1DW7b9T7eeqd+QrW+2y1dzd5XcN8+z4gdZ9CiDfnXMuluFd7BQPBe5W0D3DBbJ",
+	"r5zPjSoaK5hT5Bylud1AKkvsAOzfoKj1GwybKov4M7GwjDcEJua/ndqC7xpZWJSeCdLKrLwV0bbPlSoE",
+	"r9yLjp9cK52nNKZLZaT7p5+se9ZxCrw/DN6aOiVaO3pg3LJnJ+x8bpxut1A6kBlufRAilt+4vdQWqKzz",
+	"zZNJpM88292W6YSveYLYI/bEclGLKhdVJoXxpO/J3avqTqHPueVzbkSYsoRntQAuWKkKDkZaUZq9ggs+",
+	"/1aI3E2RJs215pvJNrP4fZdiZLUSWlrk6FsErBtB8/J7KQ1D8mWqKjZsLjLeGEHiwtGYYZpXTDoxIlpa",
+	"Zf9SskKa3yWCikyp4VtJlks8w6mnrRRNvioaY4V+rUkmbRGXVku0oxZhkl8Zlrunw5GsV3hzaQ0SCQie",
+	"IQ7UpfRcFHyT2sj2+s3omeu6mRfSrGZeyhq82jBGTuwCKcGyvBFsIyxoGhtWqlvhlOVY4kzdXLMVo68K",
+	"42ZdnrCLhVNI4GC+AtYjuIkUKtPUzoiE0YD/btx92jCkQ2dtahG+SUfemSZfOAkoLegRhVjYFDeZTnJV",
+	"JTjbLysBCwDp4DbV7bCj70JYkSYVv1lDWxw29LdGNCLHxTiG0G6XmTp6NrCVOTPCOMFk2HqljGjfd4s3",
+	"VhYF06qxImd2pVWzXLXrT6+2Uja5Wg7yeV6o7MYxrLDsJCP3kxpaaZg4zjI+mfTMjKwymNpC6ZLbydkk",
+	"51Y8sRKu1vD9w3fpLKP5RYcyDTdg4EL+h0oJiYXSGW3agjeFnZwteGHEtq7zWpqM67xd51eGlcJyx017",
+	"mIvKU0KVLoW//hnObQqOFMdp/s9KGTsL2kfwuiyAedPj5IFx77jHz9yP4HgRd9xR8eRsIsrf7v7Ps9MT",
+	"9//PULwMulc6HM9NfWAn3wiOcrW7lZVa799IeJfJshS55FYUG7zuc17lpGIE4nJ/SDKp1Ib/0T/dn2DH",
+	"E/oB7m3ikNpNj1h0vPfdvfbbfPb1i7+cpu4UNzJFDCDmtng9KPtumeQtMkHUqUp4MihkdWPgTmunq6YJ",
+	"MFfr6jpcvK2RZRn044I7a0NVlmcWnQ+xojfmwk4nMiV73HIuXk/ZUlTOnBc5I/uONnQhtbGoRyU5EYru",
+	"sVxjOinErSjS2vBCcNtoweARlHHtjqMsMmnO5bZ695tXltuwgd5cdY+yubBrIYhY6a47QrboWKhVlTse",
+	"DNsbK42Jv7ujFsXihM2cvecENq9MO3n/8eymUutC5O6WWKWYKdS62JAmevXhu/NX/+mk9ppLHEki9ZK1",
+	"1dST6cR9f4IUkzS0vKLUz152XxF2rfTNGN/HW3rUcSGVtETYQjmjUGimBRqyqGgEFszmTaRp3yoU436N",
+	"heA5mFTuDxqIGj+XXKxuKqdlpe0G4w6+R8YGiir5huUK+LPTLaxhal2R1z1WuyXIZbfrjt3rpmo1pdOT",
+	"v5ycut8KrguJftudmVop5lrwm5QRE6vQRClOVZoRFzsB19v/y9pPzKbMKKQuaXfZ0JaFA3/XCcYzndw9",
+	"Waon7rdPzI2snyiYES+e1MpdK43+yT+mk9s+T/4bnom1uwT0xMleFQEc5qSne67eDuA5A5FXe8IDIu6d",
+	"yNRtSmhE+kLH390Y8NWA75U1VeHkx6ypcjVzZ2yETTNp98Tu1y4qYwXPwWzGichqOWVa2EZXjMeaeqSL",
+	"g6INT6NHUAvrNshdfkeDjokK7cVYjwztWN+w1IFNugKK3t0jGiIhEngrdqJ5dNlKVqRoPZcGlxa7ikpe",
+	"Ndw97u6WzBwLq0zyUufeGhtiRh3LDQQKz/ctA5/Ztdw0mW1V2l1CNqv79ihTu6vKJKzttLrZWjrecFrx",
+	"Ki+El0fgvEtOcMCWiO1SJ1XcVV0oPXXshlcb8O+mfUQieCH3rfdd9CjGK8jdMszp/LT4XDXWET69CHoN",
+	"8eJaq8zdTlB1OKvEmq1UKZBdkxTZMS+BQQvUSBhvxVA+dJ8GxEVrgIYpE5uebm1rbD26FblrzHhrOEgD",
+	"Pg5wXVcCDAf09qGNudCqZESF4dogFU0nNMwEdS38F72YuEVb7MHfcqK9+Ir6hbd0nuQiqiggKpDgslqI",
+	"/Hq+sYHpov4nK/vNyxF+w+j19MhNlRw3c3+IJH/fAPhc6tPfLxYCfEOvVLWQy4TV4UhzlyRetz951nIj",
+	"NrvXaLx85XWdVoajYADmBzRVLjQ5ct59f/WenV9esNsXFJ8xYTJdj6H7Fct45R1yTsihA33Lu3vwzFfK",
+	"9t8ZTtMCf6phAvY7BEu5v/Hp+3gjNklfpNKSXMj+jngrduqd0KK6lVpVpajglwV3K2rvQIjDbhnP7Ri1",
+	"ANU+fSa5XCyEdpt7y4uGhHtnhZ7xijvr1zhtfbfSsD5Rg9GQ9LDizhl9+ETrJsYTBLOlkJU4Yd+XtfUW",
+	"BW0MzjM5IPwluc1rpXPTQ5Sgkef4WTC9OaODAzW4akp/IYLA3FWIY6E4lt62rrYjEb+GQBhhF5E4Uxff",
+	"B8p2LjyZh/sdzf7B1Nd/VGXSMCK971+q0RUvpq39Xjvl11hHUR2HCvkmg18FhOKuRzlTNf1rlHripvdK",
+	"1ZuUZrJSxg7rUK06S2aH+6WTyRjzJK6TNxrCLRUTTmwkDYPxPCblsXB0ePHaz8pN4IThFpOHFubkpCvP",
+	"Ve2EP1xDE2kRpFWQVo6ZPrvcZl3tUyvbLcm04JYUNphS8o6n9YyZ209ZLWdnmFbhxt3e4xM2cxbo7MwZ",
+	"e7ELStoTNoOF4hdiU8PxG8vBmywtc0LfPyvyxKOlusVHTUuMVlHcFWwx7x1HxQtFUaACZySLQliM43gO",
+	"TWvzfgtn+eFc/T9TSowjEPeBJ7dcO9ln3Jcc9V6Fr7mfXuMX3T/P26+GH92XHaULXaap6B1fWOb+DPrY",
+	"qZeYfjWVspEK2XGz9Wk4YCoKfd2+NqxWwlBOe12ItbP6Gg3SBe+1oyyIlZmVaoqe6JhTDsfc+1/cc0mL",
+	"HOmc9qnVCXcWMvXspo/zAWvZYaxOBA8EKQq1ZKKy2q13voloKlP1BpynYiXJM+etuEstgNeASgOH5u0m",
+	"6W8M2ksjzittkfXwPas03Uk3u7T1xLObNLV5459nN1vuJUcAaRt0PKfs88kVgmvHT6Tnf7Cv3Zg36MnM",
+	"qjXXOS7vt0bppmRNZWXhZ5jxZrmyrKkHnXY03sg77Ujmjf+E++Ef9Bn6A37KXat6nH2mBc9WfF6IEZ4T",
+	"MojI3dTUvYT9C5dJVXfjxBzyM1WxEvTASjnTFYLHJ+xnR6CeID09eakEd18L8GonpXukkvTY9/AJjO5B",
+	"aECS+oA5WorlqsfC5ybl0psBgV+bmmcCJQ38At1USpXkmKbQqTlhsznPbprayRKG/6QzyFGQnLBZpqpK",
+	"ZFZpMzvzlBTUGve9tZizlVI3ZsrmWoJ/XGlmZHXjBgCBMzvrmNdcC3DHAtfOFWYlZpCc1pFdcWSqI5La",
+	"VU6mE5w3cDc/U7IPzEgiduRhflD6yn33ij7rf/md/7z/xat4GP/LtzjcNoXSQU0Hlc6L0pEQ5m+9kajF",
+	"dQkpZP2M0hLj771rCpHSFhsjdJVMcW+NEEvJ7uQCdeYs+ka4I1fyV+91GoeRhhKMdqaczDLqyXCphYas",
+	"wp4/Q172frMg+srUj+ZfHphyXqbC3T0pL9NJzY1x5tm4M7z0T/fKh1vp9I5pSOLQU8rqVZC4yN30MIPV",
+	"G5ROjsBvHyCrLF8mLMN7WoJEHGFnBja77jg2t5NzTHb/OU0n4q7GGe1mf8k7RgmCY3SSAxww3KwOJwQ0",
+	"qXqDh8fVPz4NfRmR6VRFAfIm0vIp/ZR0OlAluZNOq17TrTGpaGNKpaYJhNf6afI7nkqJTHhfQtHJlHmW",
+	"CMU/9TWF0pLTnm8ecqYPvROtnnHfL4AC+jHv1Hql9vN67kS3e3LoXG22SokhJ6KunVi8n0AGAX9fH5qz",
+	"uEtZHTwyCKkHDLpM5lieF0YxCSMwmA0lQYOjFH4tcjYXC0XJhit+KxhkyrC5EJV3NkAC34NC3JGn/eCt",
+	"qTsBsHtu0JwfPPB3/CEDRpmoB4z5mt66/7haOBvl4IF/Iu33/gPH6ZIHDHyFrz1kYJAy145l+2w2iY9e",
+	"dhjDSG95sroDDBHwxRcFCIco/Yik3Io782pDadoocS0vig2bUSQRpzhDX4Bh3LAbZ1C5b4TLGH3b5x7z",
+	"UmGuaokfvREbNnPPXYO2PgMLAH0KXmzRF+A6Iz/EqoNpsBoSM6PPRfecOO4BssQcEspHAvhgEnH8AxTV",
+	"Hunwur1/W1poI8Zn0kX+gcPu0DrFjl9LY2W1bDA/PJjo7VkBOTm1I28Ec3OaUs2qY8413xSK5yf3l71b",
+	"MjZvxCi79w1l/m3ntvgS3eES3/aioO/BEalhHB0Jjv6swOzNdGpXrlVdD2f0dzcyGmnFDaP3Saq1uY6W",
+	"6/Ee515jEYNI4yfn7jQFntpcx/QW9EXcyRiLK6RpFu1m9Z/lTy1Bb6lNdvytAEMsUYVDH2f4dwakd8sL",
+	"JiuvSU6R+fl0jBnHbO0wbCMr++J58gzcCw/Rc+n6dFY531jxACNo17yN9uLv79+zr09OWfsQlVFJzdZS",
+	"CyaqTOWUIXSsGf2mumkibj+/dZfcV40/f4DijqpFwkA7wC3R4+npuruGTYN9Dp+3FG7YznFXtb3mtex3",
+	"cmPc7oTXciBV8RBDwI24wGj4uOydEK+7jstsDnjtoJqVELt9CGuEj5iBLBXYU7jtQ+mffM3TFXDtvIOO",
+	"tFUt5MsDQIJirAXcvyKHkq3krMkNvkd0BYnSlrp4/znWIdB17rBwc0BmBqXVm8FollpXftjRBYmR4L6/",
+	"Yk3e992Al4EsVQq2SB1t2GFr94HBRPTkVvaDm/i/+mgPGbgBK8Fs1TVIN9sSc7ffYvag+7sqpcU8Rx+G",
+	"xkI8hIURbKZqUc2Op25RLIwuTEuDLfH7LU/c5wRn2OEwQyzRin4X+PbxZpCw1+BmgrkR1/K6t07YBbgR",
+	"AfHmhGfF9UIWYhZ0mq7N4ZRXESVOVe6yYGKquBV6IE+2l0BCmscIAxMeBdmTq4coEMnK9YfRAulyuJrh",
+	"4zvUrIIjT9y5LW/1rpwslok8fMCVmDKul6p6LvMpm2d6U9spe33xt++v3vv/PjHNYiHvABppfpMvnj/x",
+	"f19Dch7+BIkw+ddTZlYc/uf585f436+/gf+++PYlBChX/Otnz5OE4f3yw3rTH8CMdOt2urfqY3hhj6c5",
+	"bvs63ZbTmvqJwDtKhg2xXV2dgBjGafZgSXx811EzD8R2sP8oevcBU+hXP+95qO2pDB2pxaSLrQNdiVSC",
+	"yz94Id3hxRULbbpvXRcbygh4iNLqi7978EQQ+cOwXCxkBbmqAWwNkwH+rSrP8rWoCw6KpdPS1MJXcPm5",
+	"mwdN1AmcQXffXtbQXd4PshCMgGLQkYc5SNuiEFQHLRbgplNM8Gy1neZ9sNsM6j+ve4BD3gFcSPAeAHG0",
+	"XvsZOu0gT4N+ZbuqIzzwkFAfyn3TB9YFZq2zrBEP5BHyknsxVc4DVgHjWXHiDutB+V1ulGvIv3b/Owip",
+	"g/lkW4qOUcnNjxCMSndAPo/h9mExFX8Zhy5B3wEcSKL9btardL6t2ynV2EyV4ozyUvKp/wfltvI2e1/d",
+	"Cq0Bec1fvGgPIQMdCNxtorcCT0g/3y4G3n4RQt0AGIBW4rbbHgG5OslLK1XkhoqC3H9vRA2VDlwWoKS7",
+	"cUfmLeEm/UgfxJ9+oc/iT/+JH8cffvBD4I8/w0CdvU5VGWIi1aHqYZ5UD40sCClr27WH0DKY1ShzMpmg",
+	"TPsQoy+hB7u9oGEHRGUs5nerpALkY09B/l4H4wFWsbouVMaLB/nBPoKf7pqb6wAc86DJ0vegYJLqdh5n",
+	"4mbF9fE0MCKKfpp6z4tCDisR+y+S+0giaPifYuOE9KZN0WtDiGzObbYiAJxZR/mdgeY0Q4d+IhTXmXsi",
+	"ExwSfBKS8nutlTa+ZD1238R5AcjhHkWCO/Nv0LnXziL4bSq1dnI27cEDprz3g25SNWhLASVrg45CSibz",
+	"8DJUEkwZ3IgpCNc8UXu/NYvrcX6yMBeY2VdID49fxQUbT9vVfxUgCPsxciTrAFHX3SyAoYuzruAXKLRl",
+	"ns4Xa2qhG9Ph+4cyt+0M01C7OCLj8Y1ayuq9SGUDdwB1CARo8uz5XwJKSJ/T+SvDLi491hFG63Wr/yOy",
+	"HVNV18prt2TYFRCfWncCP5Mr1CpmnVXJvUuXQtOYc0+vdwID4ZvTgbTeNA6z0gTF7IYFs4ZBGpOxOz7E",
+	"5GL7E6RHLce/vj8/etiUD2Qgkt40KOYcLqygyZV840MX6RhJoejqjNLzOmijCU2PdIN9n3nvzoqW17pq",
+	"5uLg96LLuncr5htHV1QH1EMIfdmhfsvjMf3epc7vrVj3e0PjK5Oi+UPAxAaZidPHe1FEVFlzK+d9CKff",
+	"//R3D5fjY2LnlxcmGQDpgIw8P3lx8uzZlL3owy7KlB5G+nt1+cEEiLZXlx/Yb42yPFWN3fofVTMvIodM",
+	"Cw2bc8uvc5nW4/0MlE5MCLDXHV90phm4Y9AbZVR2I6xpaw8RaKipbiq1rkZGOFP+8L8prxf4bGtZLZnZ",
+	"GCtKgm3MVtKKzDaYOdlu+lI9O3n+zcm3rJBVc/eUl3k8bowKeu2rnHbH/1Gt2YJTAQikh3Fzg2U7XR3K",
+	"LdRpnVFNe1tPBUgfqhLMiMqKKhPgzhqJhzoiskmOwdEsy9m7vrtD6oulKFU678T9nsmKAdJFIEh8ngGo",
+	"/g5N3p8gfFRqGwQsku8pFJlrLXi+SRe5bSOcwqMg/slvgS7VFR07zHoXQAveOqQsOoXWdcaonngaYWJN",
+	"WS6WmucinzJpVMGt+5fHYZ2yrFDG/cbDtQBIDIAupUV3bWUpriOc6BHbfhBMVns2pyfPT04no5AeY6Ss",
+	"iOkCC9iZdMSvutzJs81Ar/FVSPH+DtkP6ZLxouD/z559++2LySicup3OJvu3pAsjlpo5tCLJo9Ku3qkP",
+	"CsppHPIYwsyEYk9UFdfblalr1RTO0EOHn+2DOkbdeM90AoBifyrgni9ExHoMxLb+zcci/N2ScLGwQ9kt",
+	"XlEIuTQZbF9wU3uc/YM4PnUOaOGKergNlrwWPLsxbRkj10vhK3jjmcVsDipkiUWCuuiM+mNWp2wdDuzi",
+	"4N4PRGQTO3Dx2rSob8ljAAmu2jOAxClLrUICXubgqZT87gL/+Az6www6YP1UexdZcIR2uH+2aI81asSt",
+	"0NKmYYhMU5Zcp/9mpS3EyIsVBvGvtZ+eukX0LhsjFbsLl1Uu7hIiSC0Z/CkcrypLXo1NoqNQye53T9vg",
+	"yTPGC1QLoAmLmbLncA8WqqnyKXtBag5U54t8RCIxLqUdvHcvoOPIYKocQdY4S3stiwIdF8CnPcz2thHX",
+	"3VVMhXqQkzpzz19DPOmB3xlyoYTUwutDbsCNEPU1L7o9GA53jxeRjnDfGOd26CJiG6qpLDz+oCxr0ROH",
+	"qbWyKlPFgz5O37judUwewyc4mIuckuzRRf43wewfOYWE9tUf3/ZOdPXWiEL7rjSUTor8lSqpZ9khGUUL",
+	"QUjae1s5wYPgCLwRCb39AtoOLaSHMFa3Bznj/Ez89/sW+4rXPCNBk1BIeKw+1twEQCbAwzBkXUHJZKGM",
+	"bQ2x0hnUEvoTYUsTL6vLE3Yl/00oGt4oTfWq6Hg09u3mpVLFjll9n7hV/LEER0f6AWUEcnayVUjxwfo2",
+	"Ir3QVfEhmS9oIV0X6d5577ds+If5cfxYVASyOxS0pFELNqMnGyPyWetPifFRKGcYC+yKYHePn4XvP5Zq",
+	"XnkroDdN6F2DMK3TFnaGs3mjUVeea8XzjBunSQIF83ys0gFa+Hhi2cHoi06uu6zuVvuBukZy72WF673L",
+	"kno1hL2i/95Su4f9DQrzPXI0EpBbrDAEfbDUT/V0AnBvX2dC2wNl7B7R6Hi05osFhmv20cN7evRBktLp",
+	"idf95UBpQZrU8SP4GpKSMUFEuxKLyegUt+iDxu6GD4j8hqnWN6QdL0wPCjS1A10mK/iCRTiuZVV72RKW",
+	"vFWWpxLg3K+3Wpn65mCFNHaE1YFf9vZr7zqhSlCPS/DsZ3HJb7+WbvvnTY/tDsXZu0t/hUXbsmK1Wgv9",
+	"RC2e2LVi8wYiDB2LfPzE2rSrprwPvDNNFt/v28tePNYbWeWphrUDzTOHS6QTPAdn0u8Kwo97oPK0sxil",
+	"/DVBFve3XnRMIGe8L2l3u4np9EhJA7CNw3XUrTa8G6vWOebVOWOayxLhu7odknuguXeoZaj77nQiapWt",
+	"Dn5va7H4kekA7rdb64+qFD8BePpHsC1SbrYusKSKMC/J04YgeW6K9zU5Bhef5tCl35It1pJ2BYJyiV7A",
+	"rV5zCLvHN4RLiA9GOMZW88pQ/sOqDcGOlgvt8T2geFDc2WS7IB1QGgHBu+bLtv8PNb6CRkzwhwehda4P",
+	"k4Zu1e/Uem/OKnx48PAbTB7vHn7/9euvdR/YvM6+eSc6NpJ66M6ZFU+ik5+zubQlr/0Unp0+f8nw4f01",
+	"7H2MhAYb2s932E7tcfnIShR5X9GL5xg5+TcDZFKbwe5u5Fa7irjlrruKlHADiJpa1Q+t1MFLnkzWjhuB",
+	"+NmLKqdOH5ANH6z8uNmRz5JnlRAYCwq9suJWO9Sq6UGzd9s45nx+cc95c4HbMffnCN42JJ8+mrzwMYCe",
+	"0MChWhy+2DfaQGQYAFnJfZSqzA/R1z4/dk9dJAaRrvc+NGxvCn0rUxrPDAAWlGaznJvVXHGdY/1SWyP8",
+	"09/fv0/nMawa62jvoYbBtgBWRuQd19d8wxBaL5GDvd2WkxbasTTbUG57Sru72j2IIQqgvPsBxJHfHxCE",
+	"bu3i+JO980l60HxKEm9bIjluUyhEKua+NUPCEZrsTfvdxnawkQCQzhklU99GsIqzxuNnwOE01g2Gjyf7",
+	"kcSZiZhU1p1JOsOgz3Z2Gg9azmSOVAKlCYTsHuLb3IE09isKvWJxTn0H2gsKlNZDzlnB56IIQs6IKu9B",
+	"bxoNutPWxMSVJMMGTS8ezXhIYXysnSfOInyaNLHefVO34mPFUEKRVzKjgBdF2xgrAviPkgawgxdgfh+U",
+	"1PFxgje7cOB9W23SdtVhun43ANZJmnj+9TdppJLh3V+psm/3QweKg3d/2+cO6xyzVT8vFik383nFlPtL",
+	"1CUKsU62iii90kiFq9DvnLKBujs/CofDT4qQOP7YN+/ECavw+9FH3G7Dvm2ljw/t5ztMr96bCNMvZjqM",
+	"oFcTzIfTUnAq4O1KTKVS1aZUTSphW0gEY6qgrsbd3AwAoitQ7TP3kQX0IAE6lf5u574IHnSUakn2wYM0",
+	"/7lqqr2YgdIweM7HYm+Fxvm0JUKLR5jbXiiNRGUdNU7xV0a2HUtDs5+HAR0cLCoMLxEO9VpVRY/PdGff",
+	"vjKA3eDroVnImA4rm4tCVUsTO6PcIA9aXH8Nz4d9Bx2ZDFstXra68wH3WnPqw8Ibg4WZfJdgRkutEffz",
+	"KGIqvu/7hFRSVgxP1DRFgo/k3dDb4Ycq7jIqzjx+aeOe1SR2Xbd/OHDfYXv2egPp80M7HUAStlXEI6Ws",
+	"YWO0I7tHfL+F61S55lteKUqEpw5GHV8TvEipM8GpFPVCwiK3nfqFA2yeA1exOe7OLLwM2zU8enz8Y0MS",
+	"PsezJzRxSNH+v0JL2X6fZg9P9+7MpsIWo/mDmLyvTbvHFUSt6yGg5L8d9+SN/HdPFd689VfEh4qtS6Eb",
+	"LLglQiNFRPQBMEBH/mVjyIkR2kBBKtlR78L9gLYCG3tsqK37+oXHcyjwt0jD8kYcd2ePmviJ7GVQotwX",
+	"DmUpb1PW/DvqGtCGETEYCf4Rw4zSllB7fEARaXUjLJUr5KKQt0JHwNYxscW83ulokBpJfYBP+pOvjnc+",
+	"x0RtOdRD9ahILCMn84lBWHDv+ij6rbBrpft6OuIf2VzYtRBVaA/vvcAehcj7uaCoFZgrFjUKbhot0u3/",
+	"skJlN9dqsTDCXpd76mxx2K+cPqOyG8hZWQmeB9LudHIEHzGNnY+sfwbUl2u+FL1TgVLfcEWV9j710N6z",
+	"9U9vRyLD7HnmlKxC5MuSrJ8RU9MiE/I27kSfctb7p9qqJTqqFmF667AOBJsO09DJctatWdTQ49eJgJCj",
+	"xp2QFVzbueA2ANSP3QTHlq+tlnXygF77jCNS9LqDBTJZr2Qh2t8bQN0ZOQP3geEjgCHIaXLkzYfBhzYe",
+	"xj7upu+E2sL6d2gynuA2pWzdrV4+lESOj6r5djelUDx/1s0p7j09ePbrAx4e+2zJ764DHub4HPQQqDo8",
+	"bf0hPTMqTOcYl4StW8frrg+Bm5ueY7lHgXm6+tmPnyj/duvY2svtPHicYXxA00BOnnb8UQf66KPOS8f0",
+	"e72/uv3DYYk4/sXeYQNi0267z9uejPy0S++yBRCPAhC1Fgt5l1QCb5+PMQV8eNy98OKgF3oK3nFhw/uR",
+	"zvXuQ7eKVj7FsLjSY7YgDU81PLMrhAUd234TKho2PSj8fujUGQO65v4Iq/u4f5jaHUYP9C5FqSIVeNaC",
+	"YDvRPAHY2YxXzNQanO63FK2PanV2tb50BdAvqTofrKnB3kwKbPmxmopKRc5/9GVjZQzUGyrI7hPsp7A1",
+	"jNe3m+9UY8XYooERAeFPWxvQC4TOSee9pv7wiZQo/4TjDHse0X0IEPvLjcaVEPe8nHbmDgrJYHuPzX5q",
+	"e2qNeFpUbZerMY/3NIf6APIz6gU18ibJalHI5cr256ntPzL31P7vBPD79J93nGe7jw18YcTb41sgxRGp",
+	"qPypW/fUElo4lA55bc8ptcpo+7d20S823rqWsrbuUeKcpt3run03Y6KOSHAPTzhWYVRfU8o/BffrEe+8",
+	"rtPAadxy/OUBov9+wt2PBP1e+1eQjoYNpavyFo5jK6wSY26Aoekxxgu1BK/I2LpcbmQuBhFbyhgCG8YT",
+	"PBca3D1WFZCrYKyoGXwqQM4i4q9WN6KCBKDIX1QIYzrQX9FXlXbkk6nK8sz6xO3DMrfmStm9iVtZozXY",
+	"7VhlvOXNapuCCX0rAop6Gnw0qrPfW3non3UEKs3Ntbv8Sa/KT7IopHfkL5zaHOJmBPXu3qfgv2ULWYGb",
+	"lXG21tKKLbcL5OS758kVMlYIQZ7BcIJoyLGrFMuKxlihKblKVTBmOlt0mUx+7SM70EQRbM333oqSlm3b",
+	"f4A6cCwcBVZizVQlDsz7Wwmu8/1H0nqXOsmGcBdpk0UeKpEAvagb963ELV6ikUexUqVofWBHywH/3lhZ",
+	"OtHoEQc8cAMF6uLyq0qIHGOmuaotYiRAkl8Xe3GlDLUSgT9iLd8OS+xRE5ENDAWSiVFws4322AMOPABq",
+	"NgpTYpd205cBtgPaXzoa/PH9+8sAIEFAQSsP1QZwndLAf2GjbsSmjwO5qxU5LHf2kRLNH4KKAYntSVQM",
+	"8rPvdJYzPr997zEDAG1Poz/qsBIKAPUttNOBwoHtphbwnQNh2bhOtRj8vlbZKs5K+MoA+EQFUonPCzEe",
+	"0mK+D9jXbxcEwok9TpmssqKh8gAjq2UhnqBBjA+kOWavYxGhr45Cw/GWdN3XvucPsgNysQNtNlkmBCBk",
+	"zje43h5S0CJTwVwbIVDC85RNg7LFu49S4HD3DzCqVN+bH7npEAqVdnhJTHzdIzAqZY3VvG4P+oR97/P0",
+	"dgFlH4JVCrE+WcG+uMthAEH5IWkztzzjdtTJSMN4hJDaYosDdHUOSeEKE6BCSa96WNFcfz3PdLJRzR5o",
+	"7Vg8w+SJeH17Al4OXrx74VYG5uBVKCKxVqXHmffbCkonbbqgAIzgT5jDNPppqAm4trIcJzQ6cBLh/cNG",
+	"s6O9K+H560N2IG80n8uiD22RIFf7/jJ2lKVWTX1t5L/vt3FO9hy0qpLfHfR8rVUpTZ/scOaCFdVBXzQC",
+	"gug9/hxj+XL0wZpNlV1XbdLSAa/dK74VkUS7M9OJj6W2e9s5mGjJYX0xEbfk3167XaL1006sevckAhF2",
+	"CWzrovYykLhfwSEVWgfn+oysOItdd776bCg3ZjjTa9QaPslcj+aKG0o6/BP44977rTzkYO69/72zaNG7",
+	"tqEA4A8sI0AldEe1TgPfEdttEYa62enJM+yN7fNPE5L32udXjGRT+JIRlT3oBXIJj85RwMSoQycX3jtg",
+	"fjUH3KdDh/KvjR5piyK2Nj8xj9Q2dPZ/axLby9/e+j6K+0WmQE54wAred68JVRijV/xY8aL7lAVs95KA",
+	"3cAahk3IVjo8buVrp+8NdntA6XR9QOfbR093Pawg+5Cw155q7SSpgmvljTR2tNT5rpGFpayXhMCh/A+R",
+	"ArcCZ+j4uG1AMt9pHOf7sVDbL1RhjIcDnRfImNvuDj9trv7+hjxH7Bl2h3h29uLF6TdYxgGuEd5JH4ty",
+	"7lcYbB7zufT7PUWGpQIncCYqi0BvlPxiRKaFNazk5ga9ee3QueQFs1ndHfYsElnk1s73psvAuqZ0KDjN",
+	"FIm8E46Ykt27smJ/l63iB1kISlUL30m4LtbgycFHDvPfUeNAyCDrreaMEO/cc1OPW8wNE7m0IkfcYgqT",
+	"EIRFO5vdQ+W68t2F+xJloPERNOoHz89NpdaI4+ezTZvCto2HbAuAoRYslyYEqOOw0uN2QwxnlCaEupAZ",
+	"t8kmMwg0GB5wS2ibNpjIC2ZET7K577o02FCLYARwi/0noTAMO31QvEXaA5N3M1XL4VZe+AQO3UY06GhX",
+	"vAPvsBWOSWGFeUiEKRSPYMmtWldbDcKHrtaPqky2KEZcHpNupISFhI7EDV8IDMmqOgo+PUp7cmh1VKZ7",
+	"frQ77I+w94xFWVt5/zN2K7626tqtuN8XKG6FplDFjRC1YZz91ijdlEAEFA0mYgCHbSBsq2rjYSB2Bbxp",
+	"ExN2bw624lYLNvMexuguneBos4AuJismFgvqg9iKBt5YlQaFUtry5WDLmd2kvoJnN5ETPRGc9NOhstRp",
+	"COkvoEOsXfGK2bUiB2rpAzahY5fSUCilm8pExtW3J6dQuc51IQ+4DVe0yL0Fyf4cwp33d3SLQKYRQ+qS",
+	"cJo3IqjSdzy7aeqOtvC7TyqanE2enz7/5smz50+ef/P+9PnZ6enZ6en/PyEV3z3wMko+O/UVxvnk7Nlz",
+	"6ENC2BCnlFyUT86+fgE9bDTVp03OvnU/es7rXnQ/t8Lqn7/uqMNhdokbgQ6BOSwKZGXJ8612hXsS73Bd",
+	"O7Ug+IdQqzPyBkeJeUmrhLgGNiMQC8sc7Ua9jaUOdacglrkWDJxmrFJQPOTuP3SPGZv34A/o/hPaNqTa",
+	"EMnoBMCsaHLSf3oiqErLpax4wWpuVyF1AjG7ZHzIj8L/K2X7JoZTwBQCLRh1yAIMSLlYCB3AzBhCjMd5",
+	"HtRivylDskfoifUYqwAWObTJib1tT19WzJ35vLEU3bMfYeNbltFLn5AyJOZspdSNmYZdhu6gsnK/aoPQ",
+	"ueA5K4S1Qo+9IG1qbM/4tAnwnEl0Nxtd+KZ0vn8g+LTVgpdHdpe0DHhv6fDocjLPw3eqJYQ2kDBiD90m",
+	"WnoKOhf3ZLC16fF2a4/xxKHViDN0SfJAK7wHAIN5ERftaiDN6OxagRVdnZbJx+m7YQVpZQA/2IsbeEjy",
+	"ehpj8FWAgvJ4x1RAncYZ7I10eLyGe8dA4rgHfY7m3IvU5bfnGCGQ7a0eioA8OJ7xrqncob/XPDssXnYA",
+	"ckrSh3HJ7cqDf2e8KKBQucRGBOkckQMdbemzvn9Nuwh+pdQ+XsHSEjvIi2LYBncPRCmV+BQopq2rZoza",
+	"pnVfx74+n5y0BmQ6SMaib98X2EticBHuGZHjWqahTyuAzYEttvHNtJbL0QsaIptWH/EktJUG1U4flID0",
+	"vrg/sUVT+VTagOOCR5CLhTw4hTZdBvmDm2mnCHJ2UjR8NpwMJaqm9PVewKGbKvwzl4bPCwz06K1eaBGp",
+	"u088ueXgbHemEtHpG/8Z/PFD+138xev26/iL72iMnvpJfz0sVl7jnk+J+CMS6r8555n3wcWrDmueeF8r",
+	"VIaQV5v2YOTK3Zrplk4nuOLwI/qDw4/fwwjhR9oN+tlZm8EyH6pXtHscER5cBZrMUZTWk/EWilwrdBO4",
+	"TjQXBHCyhjmbPt84JZctmqIIkYV0Cj+ZJz2cg2yXbo/11qPrO9qiTeBTfMlZPx6MGfarz/8a76Y0uFxw",
+	"EhGdhI7bvudYGl978FLQFv7kP+V/cUWf9D+/ij+dgIXDhbSbOtwiBr5+BfmLA9luW1qt/HfAR4QFf4U8",
+	"HIyatu3gYSlyvbIJH2ntDMr0Ge2Ahmyd+uvTuCp/25bJJa8YxH0DhAj2tMDR8V6gR8Mq6mRQQmdAAOcQ",
+	"OcO/cOzSBJuzViPRNfwU//rXJHDAvhcHdw/nTA/GEt5ybQ/awqQrCwE4gnXpzyr4HcKrhw51UDocOhyv",
+	"R1BrHGxoa4wcCaPFHtdvs4vg0/cdGg8h7W7uo2cUC7OpMihvRLeUs4gWi10W0a9M/bLatFA8sBCAcJsL",
+	"VpP9msPWz4Vjmh6Ob7ceaQNPoe+4JxbXZmHu0bmg5ImcG5sqG7tFmFdXf33aeyWrHTZQC33Mu0dT+Otf",
+	"x8KjdJJF+0p5TERyoa/mwcyxk2eaoGlsvO0/SkD+C1B48W8jx6n5sndNcX/SqCwJgyXuRc/4MSl/pZxi",
+	"oaolOZ7GzqDNkE25LaoIPKp1+DDT6Ft560UDoOv5K8fKPlVcC0gv6EWUuqp5JhgvCgUJ+bCfi8Y2WhCV",
+	"x447U7s7BDvwUHaRSAROg0zRY2y+cfeg5phON9b3tdwbLaRnaFU97i6fYNwjDXhRhAtrFFtwPXaCmyrr",
+	"l9OYXAli2tTgTsMKR2Q6075cqQFcK5/F3LcZ7dfvg5HxJ8p1PiDP2fHjmDEmdaik1pLSLyFP9b0wNpno",
+	"UhRq3YdIwSuzPgR8/xxa/Z/DW3s9l37kdpjk5DXPRH4JeYsP8zbuw+ZI1YC/g4QDlnVZWaxiSC12TFZo",
+	"H6Iam9Qp8qbugQ+WJtkZur0KlL3JKCso0iVrLW6lakxw34xOSL1OdycYaOff63AdygFMg+deYjYfCutY",
+	"NI/32fpn4xy2yw/fvbm4+nFvlhjkiCVa7beHSl9IEeY/fkrAvKPhmFCloK7YWG6lsTIz49rEZ6oooi5c",
+	"YyqkBa9HPlpwY69phK0k5sFrVIm78F6iXlDwGo+T27heX9xZtuR67pSGdlloA42Vz7j3o0t+eGPEPkGW",
+	"R8CNienBN8ZKMoJRSDERA201OjppaO0OjZ8Oa2dPGSV5L6FpYRtdidBDA9P1QF3aGDsOWhqVjOxmdF/j",
+	"dDUGzSiYe7qpQHtYccPUnOKHweK/50TTLfXfOLWfiAYMI3/CoV4z5EOGe8A2wt5Hz/CHT3Ohmxi2MDqz",
+	"aYjGeHreulPTzr3fJuQUK3LiN2+KVKPApdKqsbISfSCW3Ioq24x3zsDetV/FdIU1hzRTq9zxDro4Bsw6",
+	"P5ODfTC0973dEO1KC56bEXGyaLfa1zoDpHcsPftf97UPbF2W4QCT7xiRNVrazZVTs3xGaSmrDyZVe/+W",
+	"l+gErrkxa6WhIY0z4NwroW8LqGwgpLmBKCcNu7K2nvzxB6JvJRos/4w3FEuaQ+1+hGvvzv37n/7+BCwj",
+	"K+eFYOeXF4blCq4bdFw6YbOCZ2INLV1sMcOiZGoWoSjz8Pzy4uS/qv+qnP17fnkBTl+wGxF+wy/G+NBP",
+	"aCkZMCe8QcgLo/y7PvCSaQFoOLwIH8hUZbUqmFFOMfLpGx5qhlvOUDFQeuONbVUVmw5Mwxb/wpYKGa8A",
+	"5+KEfa+10nRpIEFG5Rs2+/2/vH/4vyZn7OTk5I8ZrPw7EBwmAvA1wfq3sEozZbza+GGxbRdxf/by2dfU",
+	"v/U/rn5+i0NBvM8Dmrj1AmbwphZT9vL5X30oQilWus+SawnxK6bs69NTzFn6+vRFBKrjq8qNVXVNGU7Y",
+	"0xzRCggYBzFLTv4LKsRlJip0NmCgbHJe82wlnjw/OY2qIyZvPJHAGOeXF1Gd+dnk2ckpPu72ltdycjZ5",
+	"cXJ68gJ4pl3BPXnKG7t6aj1uqjIJneVdU+EedxpkgU9D6VzoKXacdE+cv3rD0LtvpoRSoirs9Qv+yrfK",
+	"UzFFH1DwuA2HflAmJDPkJ+w1t3zODXntxJ0VAOhNTUUDmnVbov9bIwDqmxs6WC140cKCBCq4yJ2CI4x9",
+	"4/5EoJvC2O9UvkG9Eg6eoMN8Lu7Tfxk0Y9Ca22frwbffQ3uiLl8LaUNEsO5Dz09Pjz+wyHHoXXdZ6L2s",
+	"FpjQ3m195ra7PckTR0IvcYKpccNCnv6iFerAL0+f7X/6Q4UlcfLf2E395emL/S/9oPRc5rlA1AXTlCV3",
+	"BgWcJuN41pg36Owh8B2D1mH5EkNYPgno1+nk7glvculkZ6Z4IQyEpO6e+JN6ohVcMl/LASM+nYcs36Ww",
+	"yZSvRleOW1P+ErmaSmG5Y5FnMWeeAt++ERszZXPuWAhlKJspAd8gTBZegIgjn7D3bW4uAKHJyvjaIWhb",
+	"DQEDyJN3slEUm90LQPnKB1GiyqywTzCXrEuRbWWdrDgI7W3bMkmJPgPyYxGNe+Ov+994R3VUXSJzOwae",
+	"fMAewwONaOsn/6sObfFizTcmSVlACkhWUZ9BN4+68HlGSY78s2O7BFIXvQhcb8azUpzkqnQ0MUOJVok1",
+	"kZnvebBeqUK0aEOOvpySGjWEweCLNKZxvPgCVCRg9yD2oMUCNvBx4rBQ1XJKchhYqWPlFN9u83gJlgtr",
+	"K6zeUIeTLlm+w8W/itYFAkvzUlhwtv1z99LdqhvRwezrbovUxgIgzopD30F35ujrzGFfYH2gN8Dapk4e",
+	"34gNLgKmg3VpbjAnZDYe4OVsomFsrzByPCtCDVnwwogEXMyvO3fuZV+Dj3V3JZhPjGfyJ2XLD7phdPhe",
+	"21AltzLrbEF0317FpX146YZuGNL6Xs4dAwvuVq/ZlSjj8EqMNlflbOU7kTj1MELAAiM6h0oZfxkIAHER",
+	"l84hX4fR4pZwgHMZZ8dATzKzRkule31e4TIpXeIR1YzuQD3sPYAmfRbU9zdhY838K0OoWTHNERUBta0E",
+	"L+wKNboU9d1KsSYr2pPf01xzD4NfiBSYl9dQomqHTuc7N6cNmWRSA4tAogicW+qQcKSF7yjYRyiv3Xyu",
+	"sOrp09IKYnNCsD9CU/0sCMftH4OTRcA+t5Q+oulVL90f0fnXGglp8X+pRc21iNAtnVgvBAq32LZUmiwh",
+	"YErOAo1YjO9nC1LGV+a1xcddEFxVeWw73cZ82OndX1+x//XBiGA0Y2X8/54CsZouxptjfflW+Vdwwbbs",
+	"beoflLdeywlPY+Y+qTHKCJ8I89pvvqNXWTXhPmDVK9jeThUJO+Z2K8rVIxcWE3fSkno9gwOdsYUURd7m",
+	"kjkSZmal1gFzYKkBHfh9V/uRuShrZaEdL/WM9Jku2OotWnICQ7j/sn7yiwr7EoOOAiIzplv43fg87i3s",
+	"Zyvij3BlY1b/L0XNYZKX+H1QLNxzpnttCVCSlyKPMYtBOTIB09HbIHgvO5ILNNqd54IqQr1Lp2y2UDoT",
+	"M6ROXGW3DSdUSpoWsJJ6tETKCOR2wXXCN/yDoHX3kvJ/qEfzvMQjfGTfy3hBF8FMfpGavNv9lmr6bpY3",
+	"kn2npX4dfviqAfmNuWsrXuUGm+Gg2m5Wso66pEvi1ige4jsFznJwdBKzrlRQs4KowavMY/k7FxmAGnDH",
+	"LaucF6oSCHqvSWxFYtxdmbNdO5rExpZPGTgwydbprmBVuv33VuLo1CPszyq1nmHkAPB7+ZxXOeqWZe/V",
+	"fQOb/ah3F4f4g27vJ7+sbqehhtvu2DRf1q19I3zk5R4XF373BGi43yYac5vJ/H76uxOAfwwZS+8Eqpk8",
+	"kljQyBgLxJ1Fv6OYhetEMQKs7KMGqRi2ikTafOPEqCgWvdfhBydB/Z0Y9FO9BYR8XorgTKq5XbW+pNBY",
+	"LxZXsWeplNUbUS2dzfls18E63q1EAqhFPvgcRNHL/W+8VfYHqNx9qBfKURXjWPWOnNlnYOy5F/chdwIx",
+	"7xdfHwAxQhq2XolIqCJehNAld8sqNqxQjsKtIdQaR/le7rVmETdpRPlWiQzqoo+krjiZNzBApPVhgwqK",
+	"p/r3pWaqyCEg3H/3vCij+YEdFmC3/bgYrOXZaoo4Tz5GGoett74YEHvcYHiz/aUmsAzTbRtCjUDCTL4y",
+	"LFPqRgo3o8jx2Hv939HpPao89IP8mdVZsOKrYrPdhJoO7ct0V8OxIHfgeD2Q/h5b4W11yX62EZtxQYOJ",
+	"+yQoTdB75FjsOCEYX3JZTVu2QCFLDFRiYJXppvBFNRS5bJNcWi4FdFC5a2sIZcSHNwFCiuq32RWg4XX9",
+	"gLEqDMSlKqpti3NRhtzgfps+j2vClJ5SmsmsqXI1m3YFNYJR5Z+Jf+W9kwvcT5q2oIJCqB1j6CgSFSJC",
+	"Zm+MB4HeutCQN2LTlvsjxpq8JXi2E3ZFuJyAVBSwObs0971/6RVN44EkN6qkYGvQRFVBkhphWR/RTde1",
+	"MqSxkBURmAZdAqc6AFzVgWG+ONAiy1ph+9EhEsBIOOS+oP7hriC+CpyQPNbYdshzxAA91cJzboTF4Lln",
+	"suBe83CGbd5ukXubf4dsLmDUxw/YdcbpIQsISn5m0Trvc8YK6FIuiVJaCsKVjyWdp3Nus9VAOhz1x2PK",
+	"p/GCsixN6GbX0XqdEgvF/jUAEZ0xuNYRPBj5YgH4DMzcnAH+EqYJe8Qwp2dQVdQJu6hueSFz+pR7xJe8",
+	"kJ8YyJiyhFQOiQxQbonJoc+//ob9JL/rI8XvYP2Po8/GI3xkZRaHfs+LQoreC6Aam6lStNzhRlY5NisS",
+	"5Repw+K2eO2uE6vz7sOeq1TyuydzII7n33z78sXXL7/+Zk8OBl0wIyym0PV5azus2IuIui424KME905o",
+	"tYXAIGt31WotMpGLKhPoxIXq8Tw0WVTYcpTgRf0FNZTctIEjxjgW3q7YJAWkUl45Rg6vQrFCN+MJ06Jg",
+	"Ti9P/4ope1RgSvmtvbwf9uMxLxyO8Eku3FtAgBx73b70a9YmeFJR+o4hRR0Pj3bnQgNLcqe6mfoG7en7",
+	"96pQhmIfoTslRkhCP0qIg7h/GkBS92pzi5EcqWwn7Ps7aSwF50NHVkxjqUWVSgGEGb6hwXfdqqkDaB95",
+	"6l98y0sxGe8WbRdraGJfqnsTttexM+hFWrT77EnurcrFnth3mrg8wHY/Zw+7jKDZaOhvEceUMv4HyYZd",
+	"WCJB8FSgc1TagL5E9jaRe8pgu7Kq/pREht2Kv1Qyg6SoY9BYw1dK3YxI3GxduPj3ADGLectAI1Rxi9nN",
+	"AKiYn7B3OAHkebOi4dduxBnx4l3CcWePMGcfx8gnSLWRtj0t/jMx48AZ4Pb9TcP91EdRSWy5EY08/R2x",
+	"Rv7oZ0GzQvF8BvxlhlB5M6YFzyNEQ4IKo6Rwwk+EAETlcSE7mAJUcUV57RR1OGEz9GzOoE1ulJ7pfZ/E",
+	"mMwJmxFC38yHNABxjc0gVFg0fOb01/DTyd0M+eMMEf5m4QVpoZ4CExgUz6HZBvsenF24Md3EtMMJ/2ot",
+	"bbYKiH+D0U5Hii30SyLcyT2GQH/Ac/+lIEDEP/6Y7geTjAoUKcUPd9c0i4W8Q7GPKKd92f7Gr/zRY7R0",
+	"XmuOlo/8cyf8fzyp8kZxsMzwcjEesY1RXCPSjGsh9FNecF2ag4QLvhJ3b8Fu1t2rAp3c8OMfQ0SE4cZK",
+	"CexBdDL6ONwA4Uimk6/HUMmHit9yWQD6aFyoPTn7569JGcDR6c79vrWlVRCyxSP1pdFPot78/5z4wPyv",
+	"0dmam6e/g0k9LBPcdoRS2vPLCw93YAgn1G2UaZ25XeeDCXWnXb8feuJwJ9hc5ZLgTKDYGP3KWDPHclEL",
+	"9Cd6PHzHnyh6h0/6HimAht4+RQPkNJuvT1/00KG52eXWCY7s92qQwSVZ2hjHxQOLBx/iuDh63eKf6fa8",
+	"ayrGKVkYyUKlk5rvd4uyQvDqmhq+pS/Qa+1MOVWJyFT7yrCMZyuRh2pjX5UNpblpQn3lxjrPikdyhrVd",
+	"aUdR1KGi+RPTgTsFv+fnr960+34EEpC094NC8t9Cq9DaSa1N3xlL32z1EHu7ffXidcrefiSZSrP9HIWq",
+	"UlCtHPc0PhIl9OtLV14nsmItDaRPZr5fhZNpCAiqFuyU0sZMixECuD9DNGPuRTQ/LxZGuBMc9fQbN8GH",
+	"09c4soI2GD2kVPOl+JNpZ7EfTi2OKWJUWXICNBrwHFKdLfBcyLLH1wjLuYrqqaBlYJWpnGq+qqApOSL0",
+	"sdjwgaWgVCOAEQlaG3XmRJhtK0txws4hNYc7VWsa9eRgJQdUMb1pg1KVWIfctyRN4+CTz0B9Opy+z1Ew",
+	"9tYF08bLe4jQxyLzcwgwRlSl+oEe7kPk0Grwad0UxWDKnlhjM1CoHSEMEfx5wbRYSuOIzKy4zg1rME4j",
+	"oYpyIWzmE3BFZZ1FMkX84/mGuEmKDH9007p0s3o8ncuNAUN8AkqEscfw2cfgmVFSMeUQkUd6KW9FRcf4",
+	"YMq6kdnNIfkqUcPoKAqRIo7/dF9+PLpAKYgRlC9QIYdA6nH1r+jvPRrYhU9zdyf94/v3lyH20qOPvwmf",
+	"/Fg6dYi5fc6uKlWLqt3aBx8sFSUMYP5EJbcLpddc5530ExJX3RKJyNefdgzlTtt9vAvuvg8JRQ+63z0F",
+	"s59SV8jzUHOmeuqCHkQHT3+X+WDl22HkkDz819K40xlVtYYe7oTLUOYft2LNblPBgaGH43refKHYvhqx",
+	"+9KC1TLrZ/WoSTeVOzhGOR0WvTBrj8hI7WM8jPQuFfxEgzy2wUvz/Bx4/NVKrUlRokk/+CTVrTBPIS18",
+	"2MYNIDJYBWNuYgQqd6f5jcDy9RhZ5YRdDWSsYyJxm7MO6FEx+IjlG+z52kMh6lacw9QfU1Bg6PWT2KqY",
+	"rb8nR/HkEYSIqts+vr6IrEMBRyK8uVgOQZFcAcqtavlFKBkDnwhO8IS9d7+lktGQIYiUBlWTwajA0FcL",
+	"p0ZfIDytASr7TjweHqsf4x1V3n0CQnPDX0Hvx77Mne5GYVVsxWSV06Chuk77Am5/OkenTjgLxkPXfEdJ",
+	"xyTH6z1lFj8S+WEpFlMLNnOfuHafuIYvzNq0YZrkFJqsI5ClR7r8l2oANpiqBzOBHkCMp/rMEOCxLUp0",
+	"N6z68vRlC9tH/j7wKSL2QEThGAObu3H2UfljFllskbr5VLT+82IxIPEDAGL3BCEzigo+df5nUPbxJoAv",
+	"EA4cOlDdCg1Y1OY4ETa8GNiwqP9O/OBERKXWTGEOdricc1EoKL5VgUi9CBkAJusn0Vc4kcclTxrkExHn",
+	"O1A4P7rQx0U/Dl+lflcPYaz4iXtz1nuT2sdgh6+oJ9knJbi9pTCeIbrj+DNyQyLgx2WHFXUb24vUS951",
+	"n4JLSVfYCrkxvUGPt6hbP+qZwxgDYADH5y1YEdvGHGSFkcFjOJ5rTk2Q00zlF0SmiZmamXahOyM0GQ/j",
+	"qXxzxBbSFkqlwchoE6YhJlZhVBfa4+YIUAbsxq4VE9USmu1gyLfjB/N6WwjqujeNKGB+3LAZvvv08vxv",
+	"F2//dlLmM4Yrm4seh8kllUQ+FquC7x/NSjl65hvu11cm7OjJI7jVeM4KZ5QC1aEZZG58TxnIyi+x7NkC",
+	"2JcQ2JX/gSQOSe/XWLw2ivu0xakGi0qwtzuva8G1D/XhZ9FCjvAmoMQgTWDwAuE53CfjBT9w6X75ETOl",
+	"cNQr3JLPMbQTuf3igwJYATzEI5GYGUVc80YW9omsfEVonHDuQeT6iOfjxfJwvM86kkf7e9yUJvro00Lx",
+	"/KDYPHbzbxNjEF3JKt0Xo8cTeOPGeUShBIN8sZH6KwyeHPmaP8UilY9x/B9wpP8mgHsTgKqPeP7YxGzA",
+	"kaM0+7u6Ys/geJ9PW49joATfQh7R6/uPn4Z6RNMZJ/JFHjvtHsSUcbspiHssMaAFz69llYu7UbmtoHno",
+	"EguPWoDqkMPqm4sVasngqwS5rqBTAsKarbW0bsdvKrUuRL50GoNYKN2xi9LE5BTvC5jsI9vGOEiPkgAL",
+	"eyzrWGC1r6RVPvR0vao4AMMYErIIdQ45POI/cX+5DziidsjP/fZhxi221YBN6CjeDz8d1VhxUKnCQhaA",
+	"9H7vOoV3OOQXU6YA6/nMqhTwEAMQaYv8b5hp5uja0eDFPhKFXavFKIMOnkbP+h3PLFCTNIHofpFFnkFa",
+	"t8d8E3c1r/I+yY+09vPiXtT2Awx6RO/ATh/8z7dcCs7pwbRBrtAjFc1Rfs/nUjXnp/tZ04EJe34USvjo",
+	"RXNXbTTmCxFHtKLPTCC1ySHHdDB533MvVX3wKVo3Ah2GxveVwuKT88sLHzfrox8a4T70c3558Q/qRP4x",
+	"2c5n63wO1KIR1voJ2gnuvRBmeDjNQPJZH8EgUBAmhhLsZcaLgjJQwTHhmGKmqhy7SKwE13YuuD1hb7Ev",
+	"KRRiasEKpW5ktaSCf48E777GpGVWqR6Kg/k9NhMZzMALAMiPGpmlLP+VrHHEo5zsuJogqdlKLldP1txC",
+	"3aq+Mf2H8d9p4an40JI3XVTc+56Z0k6SjYo0Wm6lsTILTNyH2iOgXjSj+04TB3v0y4XDfAbH6e7k7rZ2",
+	"tvLhR+wNzv3pWFB6TjlZwF2vPnx39erdxXffx4UlEvqJzhvLDGAGVco9d/7qP3tOPYz/eP7hdowv0UOM",
+	"lV50jjXmYKtjGgfRl+9nIZBz+Bjuq6vOZL4csyFa1udmO8QncmQDIv70kA8rEJ8nsP20c0+v1KfwVETT",
+	"/qzthh1K4cQiHkwoTTVCjF01WSZEDlGOismujpIrBMHHerTt2abp6UM06n+jgT2gNrUju6jI7BjSa2Qq",
+	"E0a9fL8vAqabN7LItxOaEP5ei4W8EzmW3sxE+dvd9eyEfc+zFdNq3Xbx66TW1cpIxLPAnDveOJlofdUU",
+	"4j9DS4hqw5p2Bwl7UVSZTKV7ust1pISqQULEDB5pessRaLM/Zb+mKFPqYHhmnw8TOhAMp8W8j0GSPZCx",
+	"2e4q0NdaknhP22EOisYBWDTVasB9/9KnfQwWwuNTQKrUFk/pUEGGdPuJG7vSmrGpX4C9/yIbL5q+jK1R",
+	"0L/7KPAdkV3bhR/adXSANbFP9/mrN/C3aadfhvkq7h1qfE+CRAYw+27DcrHgTQHJ8Toa2H+6rT2MPgnJ",
+	"61cXf/vxwyWIV6f1w8NbVwG7dkQtbTBFuRIih858sI8n7Lxqh9tprRo+A2Ae1dJ9BhpKKurjBv2RqIkJ",
+	"XswdcHRQSNrWy24cY/kGAJEaI9oCS/Q/4na3Kd64LyI/YT9XnW7P2IJ2xR1rjw5jxrNilt6L0IARL7Ib",
+	"F8YEw0qV0nY6t7VZ7mnWsY9p/AJRaEULcF8Rd3UB5S3IBFIw4+sVd2pbQp0VVVM6KueAkRoThPtxu1Pe",
+	"vqDsYxpe7+jE+kQannDbBi2c8JfJrwCtHNZ8WGvDDtNCp9QA16qd5mbgToYuziCpuMeSAyWIEBQlXnzP",
+	"HOBSbresYhdRx+kpeJ36cWb+H9CvImgJvH3QmcANjFGoIVyad8I73v4UoIg9crbdW5K06vPpyUo73I9t",
+	"SL/aajf17PQvL/7y8tm3z1+Oo9Kn2NhnAOqQkDQXDbB3nJTbT1lZoXVTW5FPo2ZvSEoe2YR6m7cl+yW/",
+	"QdIqqaVQwEAJgJxtT/PQqDOcHXvlnwb8lLYNnhZB6i2FZaKsLZT3J6yFcxg3puCx0EZma86fCSnhghGh",
+	"wr1WCCv8lvaS1AjSWQxiZNIGG0c7jmOBqJ5d/nz1nj1FJjfzzvwOqD/VF65XqhAtQ8OaspJv0Dfh+FfV",
+	"QOxTLfBsHI/c9HalRnXH6023QsuFBAVHG+sMXNydIQZ7HjNr0FiAi+eomoRu3FqwXJoWxQdLXUm5aWsl",
+	"/U2Szl7CI+nlsj8g6ueg/vIa8Me6eQxxb8hUv29zwn4OGlX8p7Ixls0F3qK+Hiu0/o7+Qxry5GzBCyMC",
+	"K58rVQie7P7yhrJ9sd+4iYCTOksJs8e+w7yIl8Hwb1JDi3TrO1WbE/bBCGg15tRIsDe5DS9Kw5aqEvEe",
+	"cN/2HICGORS0Rv57pSnLH1q4oqIKwzN0hRCaSHqzTFOKa1rlYXv26xeHPEx0nX8HbKBP8yRNSLaiGz1P",
+	"zlIxn4PFfJS9+oHLotFDkdogkQObIbtvwWXh2wuHeKmz5dYrAbofrzbA3LBiG/sbn/ToIaQB4KHcT2pY",
+	"LiuRD6ElIhfzjBufb1kYynxoS2FYyQlGOYTTZv9j1nqw6c/4bFPlQrPZ/7z6/66eznbZLHSzeOent4fR",
+	"nuNHoxhL6r7jX4/qSzre9cNkjl6Lr5Wr1Lcagt1fqMVHcnOH2CIKD5SxpwnidNjBriqMXCJA+NZwsY8d",
+	"+66wS75BH5NPMyeXep72f4+l37fhdLVaAxKRuZF1Hx0rjBMn5dXp1NGwLJsS/k0U7MyCJTqUt4f+id+5",
+	"pyMC84nUqaEhNp4e+dmpGxu/Bj+dxnN5lpjL43pQcOdHhqz/dPdnN4ZwyG3IedbqLsPhBa/NPf0dlarr",
+	"Pdi5r4MeHWMYth7CoGSjCp6T8IgQN9uWx92wq3ucsE38Endv1Wut6t58/kT0ICzqY4QQwgK5oYV/OY0H",
+	"Uww6FQsNifMjutMay21jDsEqQrcz+cWnrKmtBD90nmthjGPZubCobwUoI+BZSF4DaO5vVQ74ks2jRiuj",
+	"UfahG318NuOLPH0fYL8bu9GhleCFuyx4j/YwGO933XvGeaP5XBbSblipcjFFfCNAokLXa2blrfurz+Ik",
+	"Xxy3bKWK3AQrpGqRYadkhAJjod7YgZMSg+KbmOWwnyJ/Apk4RjhOY0WxSTbC1h+BcuJhBvKvMSHzExLQ",
+	"+KzQceFvq3nWTz5XYFejHgfNIdUcPJ210KyQlWix+Gqe3Qg7jbw9hEaaRwKNQo2OqVAaIBi60BYOWhrP",
+	"FcQDSOgBUZLp4RRCqA2ZMk6DocsGjR734pD66Psl06S0gECmUswUal1spvRJCuvdSPB2gI8L7QYmKzYr",
+	"pTEin3lvXSXuLOzCLtG+1+gl2tuEuK2l6tEIYwHb3+dyej+LDZ457MPvo7OrqOKiV52lP6cV2m86Cu23",
+	"37zcq9BOf++J1TmNPrRP92cMWAPI+YDIT9g5/sNHnTB+DXhYofeNk2BwsTQGqxwF8IrNRXCBzX0QCYcx",
+	"A9Zw109Y8juvBL08/es306Maw3dPqvyemYZAq/kl0P/YLEO6LVM08IgZoNMFP9sC1ZFP87dGVBnYgQXA",
+	"4WHLchjki7SxYVcx2Yc4S5T2CIyQ7l5aseNNLq07hWLNN+4CjTA7usofUvCQqXFlVW3aLvJE8js14IFF",
+	"uVn3Zdm6b73HET8h1wPMxaPwvf92RX0kUwfAjSL6u4epMx0Bb9BU0LeAaJwCrZCCijk5qsiFsRgaS/ua",
+	"AnU/fu73O5wtKhEjOTKu7FMmYY47xANcJ42BZkOYl1lzY9ZKY15ckw69YgBrofRSWSsq5t9BwaSKPPzG",
+	"p1764RMMTdhLP+QYR8gx0iiPn0b+VqzDKh6SVBLvmxH2i2FFDxLxV2TPh81xEr5iEP5hjnjvEzG6Lffa",
+	"8qUold5M2VJp1VhnhQEOnzOiGqf4RnYq+4HLIrSK+CtrqkIYZIkzAIiaRbnIfXnI/ygf0/D+x09/Jnv7",
+	"QQTh7PO/KV8lH83/YKv8tny6zAbSTBqSa0uu5872z1RRiMwq3elv01RukkQvPhuOzrZaMrMxVpTHopFX",
+	"OIXJoypOMES/6sRLp1q5e0hrXmjx2SS/0er8mR6aNn5bPq21gixOkpm9jOSSnuuoRrVWmTCUIj3L6mbG",
+	"6HvukbazAgJ0tEoq2fhbSdLkSKl4bVbK7jIiKoTYJbC2IAIbDKGt/eryQ5iNNH7OKTKktR1HZvuM5qxu",
+	"JtPJSvB6Mp3wolBwpQP/nUwn80JBN9qysYjdt9KC55kW3IpEtvOu6fK6A+kcrXf6UD/Ls9jN8s3BPpbT",
+	"cPKYR8MwrwZ6cywVs0oVrHZznU3ZM3dmz/EFcWf7ppuLebPsj6/6uT7fE2v99dOCzdP5fJneC37jbKM6",
+	"XKZdVpT0UKS5U7cS8Hf8/QenIJ3981d3jEbo235vgY8qodkGz+bomshV1pSismcs52Y1V1zn7H89+/b0",
+	"2xf/OyprsVoVzKjsRgBFNrqYnE2e8lpiKw83AVre7+ljdnwR2Ju0hpU8W5HPl8gZm2lMdzvXEQC/T/KV",
+	"mjL5QpykUDwHKBrHjaMvdnPvU5+Osh3xy+Rlij4SLK/d999tx7qj10Kse/e179o0fZ+CRTEILfCiwSdR",
+	"040+GZTfBNsLec8zX9jJSrnU3IoZk2WttPXdB0kUYJ5j9PULeCrx7Vc+szMA2sRbTAWju69dVFZA7yAE",
+	"GJoLuxaiavNE8WsgJzco5ZAiqdVQJ6nUzWzK1tATD8IkUSdCiF7UWt2K0H7kpoL0lOgDmVI3kjyrOB/K",
+	"64r69s/gRGZRt6UZWyrcNWhNokoRNdbEj60QwJfNfB7ykx+0Kp/8qEpB3wt/eK/o11AIa6mvCQztkxCw",
+	"Rixq02i+Ympd4UMn8beELme+0ukdX1hmhS49GfneYO61E3aOoEzora+YamwOFObegMRURHDC5flcWciF",
+	"bmu6lbFTyAmka/j16YsOYWJh8R/A0TJVlqp60pEpL599Pcqe/I+rn98Cz30+gue+V+onXm2wrHqE4PAU",
+	"OboO+62yb9UaeDrWSahaVL5Y4sXL58/+8pfn3/7xfwMAAP//",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

@@ -280,12 +280,3 @@ type Alarm struct {
 	Summary  string
 	At       time.Time
 }
-
-// AskSetPluginConfig replaces the configuration of a plugin on a node. It serves the call that earlier releases make for that.
-const AskSetPluginConfig Query[PluginForm, struct{}] = "plugins.form"
-
-// PluginForm is the whole configuration of a plugin.
-type PluginForm struct {
-	Plugin   string
-	Settings map[string]string
-}

@@ -24,14 +24,8 @@ type Credential struct {
 // credential again, or "".
 const AskRevoked Query[Credential, string] = "credential.revoked"
 
-// AskCatchUp makes a node catch up with the metadata.
-const AskCatchUp Query[struct{}, struct{}] = "access.catch_up"
-
 // AskConfirm makes a node wait until it has received a change of access, and put it into effect.
 const AskConfirm Query[raftstore.AccessChange, struct{}] = "access.confirm"
-
-// AskEnforceRevocations makes a node catch up with the metadata and disconnect the clients whose login is revoked.
-const AskEnforceRevocations Query[struct{}, struct{}] = "enforce_revocations"
 
 // ConfirmTimeout is how long a change of access waits for the nodes.
 const ConfirmTimeout = 5 * time.Second

@@ -80,31 +80,6 @@ func unavailable(err error) api.UnavailableJSONResponse {
 	return api.UnavailableJSONResponse{Message: err.Error()}
 }
 
-// PeerHomesClaim implements peer_homes_claim.
-func (h *handlers) PeerHomesClaim(ctx context.Context, request api.PeerHomesClaimRequestObject) (api.PeerHomesClaimResponseObject, error) {
-	call, err := h.o.Cluster().Callee(ctx)
-	if err != nil {
-		return api.PeerHomesClaim503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
-	}
-	out, err := cluster.HandleClaims(call.Registry, call.From, *request.Body)
-	if err != nil {
-		return api.PeerHomesClaim503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
-	}
-	return api.PeerHomesClaim200JSONResponse(out), nil
-}
-
-// PeerHomesReport implements peer_homes_report.
-func (h *handlers) PeerHomesReport(ctx context.Context, request api.PeerHomesReportRequestObject) (api.PeerHomesReportResponseObject, error) {
-	call, err := h.o.Cluster().Callee(ctx)
-	if err == nil {
-		err = cluster.HandleReports(call.Registry, call.From, *request.Body)
-	}
-	if err != nil {
-		return api.PeerHomesReport503JSONResponse{UnavailableJSONResponse: unavailable(err)}, nil
-	}
-	return api.PeerHomesReport204Response{}, nil
-}
-
 // PeerHomesPull implements peer_homes_pull.
 func (h *handlers) PeerHomesPull(ctx context.Context, request api.PeerHomesPullRequestObject) (api.PeerHomesPullResponseObject, error) {
 	call, err := h.o.Cluster().Callee(ctx)

@@ -226,14 +226,6 @@ func (h *Handlers) PeerPluginConfig(ctx context.Context, r api.PeerPluginConfigR
 	return api.PeerPluginConfig200JSONResponse(rows), err
 }
 
-// PeerSetPluginConfig implements peer_set_plugin_config.
-func (h *Handlers) PeerSetPluginConfig(ctx context.Context, r api.PeerSetPluginConfigRequestObject) (api.PeerSetPluginConfigResponseObject, error) {
-	return api.PeerSetPluginConfig204Response{}, h.do(func(n admin.Node) error {
-		_, err := admin.AskSetPluginConfig.With(admin.PluginForm{Plugin: r.Body.Plugin, Settings: r.Body.Settings})(ctx, n)
-		return err
-	})
-}
-
 // PeerListeners implements peer_listeners.
 func (h *Handlers) PeerListeners(ctx context.Context, _ api.PeerListenersRequestObject) (api.PeerListenersResponseObject, error) {
 	rows, err := queryList(h, listenerOut, func(n admin.Node) ([]admin.Listener, error) { return n.Listeners(ctx) })

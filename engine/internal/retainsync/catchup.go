@@ -1,17 +1,11 @@
 package retainsync
 
-import "time"
-
 // A node has the retained messages of a peer once a whole comparison has ended and everything that it requested in that comparison
 // has arrived. Later changes are sent as they happen, so the checksums need never be equal. Only the initiator sees the end of a
 // comparison, so both nodes take the start of the next one for it, and the second one follows the first at once.
 
 // firstComparisons is the number of comparisons on a new link that take place in any case.
 const firstComparisons = 2
-
-// oldPeerSilence is how long a node of a release before 0.5.0 may start no comparison. It starts none while its retainer is off or its
-// store is full, and would otherwise keep this node waiting forever.
-const oldPeerSilence = int64(15 * time.Second)
 
 // catchUp tracks whether this node has the retained messages that a peer had when their link opened. It is guarded by
 // Peer.mu.
@@ -25,21 +19,20 @@ type catchUp struct {
 	unstored    bool                // the store had no room for some
 	leaf        int                 // the last leaf that was compared
 	arrived     int
-	activeAt    int64 // when the link opened, or a comparison last advanced
 }
 
 // begin notes the start of a comparison, and so the end of the previous one.
-func (k *catchUp) begin(now int64) {
+func (k *catchUp) begin() {
 	if k.comparisons > 0 && !k.partial {
 		k.awaited, k.ended = k.wanted, true
 	}
 	k.comparisons++
-	k.wanted, k.partial, k.activeAt = nil, false, now
+	k.wanted, k.partial = nil, false
 	k.update()
 }
 
 // want notes the entries that this node requests from a leaf.
-func (k *catchUp) want(now int64, leaf int, hashes []uint64) {
+func (k *catchUp) want(leaf int, hashes []uint64) {
 	if k.complete {
 		return
 	}
@@ -50,15 +43,13 @@ func (k *catchUp) want(now int64, leaf int, hashes []uint64) {
 		k.wanted[hash] = struct{}{}
 	}
 	k.leaf = max(k.leaf, leaf)
-	k.activeAt = now
 }
 
 // receive notes the arrival of a requested entry.
-func (k *catchUp) receive(now int64, hash uint64) {
+func (k *catchUp) receive(hash uint64) {
 	delete(k.wanted, hash)
 	delete(k.awaited, hash)
 	k.arrived++
-	k.activeAt = now
 	k.update()
 }
 
@@ -93,18 +84,16 @@ func (k *Peer) OwesSecondComparison() bool {
 	return k.initiates && k.catchUp.comparisons == 1 && len(k.catchUp.wanted)+len(k.order) == 0
 }
 
-// CheckComplete reports whether this node need not wait for the retained messages of the other node any more. old says that the other
-// node runs a release before 0.5.0. gaveUp is set once if some messages are missing nevertheless.
-func (k *Peer) CheckComplete(now int64, old bool) (complete, gaveUp bool) {
+// CheckComplete reports whether this node need not wait for the retained messages of the other node any more.
+// gaveUp is set once if some messages are missing nevertheless.
+func (k *Peer) CheckComplete() (complete, gaveUp bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	x := &k.catchUp
-	silent := old && !k.initiates && now-x.activeAt >= oldPeerSilence
-	if !x.complete && !silent {
+	if !x.complete {
 		return false, false
 	}
-	gaveUp = !x.complete || x.unstored
-	x.complete = true
+	gaveUp = x.unstored
 	x.unstored = false
 	return true, gaveUp
 }
@@ -121,13 +110,6 @@ func (k *Peer) Progress() (leaf, arrived int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.catchUp.leaf, k.catchUp.arrived
-}
-
-// NoteHeld keeps the time for which this node holds the comparisons back from counting as silence of the other node.
-func (k *Peer) NoteHeld(now int64) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.catchUp.activeAt = now
 }
 
 // MayLackDeletions reports whether the first comparisons have not all ended yet.

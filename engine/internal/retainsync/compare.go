@@ -43,7 +43,7 @@ func (k *Peer) Compare(node Node) {
 	k.mu.Lock()
 	busy := k.waiting || k.listed+k.working+len(k.leaves)+len(k.parts) > 0
 	if !busy {
-		k.catchUp.begin(s.Now)
+		k.catchUp.begin()
 		k.waiting, k.differ, k.seen = true, 0, [hashtree.Buckets]bool{}
 	}
 	k.mu.Unlock()
@@ -98,7 +98,7 @@ func (k *Peer) HandleSums(node Node, body []byte) error {
 	first := k.startsCatchUp() // the peer may be waiting for this node's messages
 	failure := node.StoreFailure()
 	k.mu.Lock()
-	k.catchUp.begin(s.Now)
+	k.catchUp.begin()
 	if !first && failure == Temporary {
 		k.catchUp.noteUnstored(true)
 	}
@@ -343,7 +343,7 @@ func (k *Peer) wanted(node Node, leaf int, theirs, mine []hashtree.Entry) (hashe
 		if failure != NoFailure && len(theirs) > 0 {
 			k.catchUp.noteUnstored(failure == Temporary)
 		}
-		k.catchUp.want(s.Now, leaf, hashes)
+		k.catchUp.want(leaf, hashes)
 	}()
 	if !s.Enabled || failure != NoFailure {
 		return nil

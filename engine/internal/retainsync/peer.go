@@ -116,10 +116,7 @@ type Peer struct {
 }
 
 // Open prepares k for a new link. Exactly one end of a link initiates the comparisons.
-func (k *Peer) Open(initiates bool, now int64) {
-	k.initiates = initiates
-	k.catchUp.activeAt = now
-}
+func (k *Peer) Open(initiates bool) { k.initiates = initiates }
 
 // TakeReport returns the number of repairs since the last call, and whether the other node has messages beyond this node's limits.
 func (k *Peer) TakeReport() (repaired int, refuses bool) {
@@ -277,5 +274,5 @@ func (k *Peer) NoteArrival(now int64, topic string, result Merged, failure Failu
 	case Later:
 		k.catchUp.noteUnstored(failure == Temporary)
 	}
-	k.catchUp.receive(now, hash)
+	k.catchUp.receive(hash)
 }

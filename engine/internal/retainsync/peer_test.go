@@ -59,7 +59,7 @@ func connect(nodes [2]*testNode) {
 		n.input = nil
 		n.missed = maps.Clone(n.other.rows)
 		n.peer = new(Peer)
-		n.peer.Open(i == 0, 0)
+		n.peer.Open(i == 0)
 	}
 }
 
@@ -132,7 +132,7 @@ func (n *testNode) work(packets int) {
 	if err := n.peer.Feed(n, packets); err != nil {
 		n.t.Fatal(err)
 	}
-	if complete, _ := n.peer.CheckComplete(0, false); !complete {
+	if complete, _ := n.peer.CheckComplete(); !complete {
 		return
 	}
 	for _, r := range n.missed {

@@ -29,10 +29,9 @@ const (
 // nodeState is what decides who gets access on one node.
 type nodeState struct {
 	Rules        api.NodeAccessRules
-	AuthPlugins  []string          // the active authentication and ACL plugins, sorted
-	Guards       *guards           // nil from release 0.8.0 and earlier, which compare the next two fields instead
+	AuthPlugins  []string // the active authentication and ACL plugins, sorted
+	Guards       *guards
 	NoMatch      string            // mqtt.acl_nomatch
-	Admission    map[string]string // see guards.forOlderNodes; nil from a release that compares no settings
 	CRLs         []string          // checksums of the CRL files, sorted
 	ClientCAs    map[string]string // see Enforcer
 	IsInheriting bool

@@ -7,7 +7,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 )
 
 // guards describes the settings of one node that restrict its clients.
@@ -66,18 +65,9 @@ func (s nodeState) differingKeys(other nodeState) []string {
 	if s.NoMatch != other.NoMatch {
 		keys["mqtt.acl_nomatch"] = true
 	}
-	switch {
-	case s.Guards != nil && other.Guards != nil:
+	if s.Guards != nil && other.Guards != nil {
 		s.Guards.addDifferences(other.Guards, keys)
 		other.Guards.addDifferences(s.Guards, keys)
-	case s.Admission != nil && other.Admission != nil && slices.Equal(s.AuthPlugins, other.AuthPlugins):
-		both := maps.Clone(s.Admission)
-		maps.Copy(both, other.Admission)
-		for key := range both {
-			if s.Admission[key] != other.Admission[key] {
-				keys[key] = true
-			}
-		}
 	}
 	return slices.Sorted(maps.Keys(keys))
 }
@@ -96,20 +86,4 @@ func findTranslationDifference(states []admin.Of[nodeState]) string {
 	}
 	return "the settings and defaults of EMQX 5 apply on " + strings.Join(nodes[true], ", ") + " but not on " + strings.Join(nodes[false], ", ") +
 		", so set " + config.EMQX5Key + " to the same value, on or off, on all nodes and restart them"
-}
-
-// olderKeys matches the broker's keys that release 0.8.0 compares. It is part of the protocol, and must not follow the declarations,
-// because such a node takes any other key for a difference.
-var olderKeys = lazyregexp.New(`^(auth\.order|tenants\.required|(mqtt|zone|listener)\.(.*\.)?(allow_anonymous|enable_acl|enable_ban|` +
-	`use_username_as_clientid|session_user_mismatch|verify|fail_if_no_peer_cert|peer_cert_login|peer_cert_as_username|access\.\d+))$`)
-
-// forOlderNodes returns the checksums that release 0.8.0 would report for the same configuration.
-func (g *guards) forOlderNodes(authPlugins []string) map[string]string {
-	sums := map[string]string{}
-	for key, d := range g.Digests {
-		if slices.Contains(authPlugins, d.Plugin) || (d.Plugin == "" && olderKeys().MatchString(key)) {
-			sums[key] = d.Sum
-		}
-	}
-	return sums
 }

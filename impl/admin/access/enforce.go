@@ -73,8 +73,6 @@ func (s *Service) answerRules(q admin.Queries) {
 		return s.accessState(), s.enforcer.RecheckSubscriptions(ctx)
 	})
 	admin.AskConfirm.Answer(q, s.confirm)
-	askEnforceBan.Answer(q, func(ctx context.Context, _ banQuery) (struct{}, error) { return s.enforceRevocations(ctx, struct{}{}) })
-	admin.AskEnforceRevocations.Answer(q, s.enforceRevocations)
 	askDryRun.Answer(q, s.dryRunAccess)
 	askDryRunList.Answer(q, s.dryRunList)
 }
@@ -93,22 +91,6 @@ func (s *Service) confirm(ctx context.Context, change raftstore.AccessChange) (n
 		return none, s.enforcer.AwaitScan(ctx, change.Index)
 	}
 	return none, nil
-}
-
-// askEnforceBan is what nodes below raftstore.ConfirmLevel send after a ban that disconnects.
-const askEnforceBan admin.Query[banQuery, struct{}] = "enforce_ban"
-
-type banQuery struct {
-	As, Who string
-	Until   int64
-}
-
-// enforceRevocations answers admin.AskEnforceRevocations.
-func (s *Service) enforceRevocations(ctx context.Context, none struct{}) (struct{}, error) {
-	if !s.cluster.Store.Sync(ctx) {
-		return none, admin.NodeDownError(s.cluster.NodeName(), errNotCaughtUp)
-	}
-	return none, s.enforcer.AwaitScan(ctx, s.cluster.Store.ViewIndex())
 }
 
 func (s *Service) accessState() nodeState {
@@ -135,7 +117,6 @@ func (s *Service) accessState() nodeState {
 	}
 	slices.Sort(state.AuthPlugins)
 	state.Guards = readGuards(s.cluster.Config(), active, state.AuthPlugins)
-	state.Admission = state.Guards.forOlderNodes(state.AuthPlugins)
 	slices.Sort(state.CRLs)
 	state.CRLs = slices.Compact(state.CRLs)
 	return state

@@ -30,13 +30,6 @@ type Lists struct {
 func NewLists(s *Service) Lists { return Lists{s.cluster} }
 
 func (s *Service) answerLists(q admin.Queries) {
-	admin.AskCatchUp.Answer(q, func(ctx context.Context, none struct{}) (struct{}, error) {
-		if !s.cluster.Store.Sync(ctx) {
-			return none, admin.NodeDownError(s.cluster.NodeName(), errNotCaughtUp)
-		}
-		s.enforcer.ApplyLists()
-		return none, nil
-	})
 	askClearCache.Answer(q, func(_ context.Context, none struct{}) (struct{}, error) {
 		s.cluster.Engine.CleanACLAll()
 		return none, nil

@@ -33,7 +33,6 @@ type coordinator struct {
 	homes   []home // sorted by name
 	missing []missingHome
 	spare   string // the home that is left out, or ""; see findSpare
-	version int    // the newest archive format that all of them know
 	stop    func() // ends the renewals
 }
 
@@ -46,7 +45,6 @@ type home struct {
 	term  uint64 // of a guest
 
 	isTiebreaker bool // it gets only the retained messages of a restore
-	knowsFiles   bool // see reply.KnowsFiles
 }
 
 // missingHome is a home that does not take part.
@@ -86,15 +84,14 @@ func (s *Service) findSpare() string {
 
 // begin starts a job on every home that responds, except for spare. The caller must end them.
 func (s *Service) begin(ctx context.Context, id, spare string) (*coordinator, error) {
-	c := &coordinator{s: s, id: id, spare: spare, version: store.ArchiveVersion, stop: func() {}}
+	c := &coordinator{s: s, id: id, spare: spare, stop: func() {}}
 	homes := slices.DeleteFunc(s.servedHomes(), func(h home) bool { return h.id == spare })
-	replies, errs := c.callEach(ctx, homes, request{Step: stepBegin}, shortTimeout)
+	_, errs := c.callEach(ctx, homes, request{Step: stepBegin}, shortTimeout)
 	busy := false
 	for i, err := range errs {
 		busy = busy || admin.KindOf(err) == admin.Conflict
 		if err == nil {
-			homes[i].knowsFiles = replies[i].KnowsFiles
-			c.homes, c.version = append(c.homes, homes[i]), min(c.version, max(replies[i].Version, 1))
+			c.homes = append(c.homes, homes[i])
 		}
 	}
 	if busy {
@@ -186,7 +183,7 @@ func (c *coordinator) tellSpare(ctx context.Context) {
 func (c *coordinator) call(ctx context.Context, to home, r request, timeout time.Duration) (reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r.Job, r.Home, r.Name, r.Version = c.id, to.id, to.name, c.version
+	r.Job, r.Home, r.Name, r.Version = c.id, to.id, to.name, store.ArchiveVersion
 	for _, h := range c.homes {
 		r.Homes = append(r.Homes, h.id)
 	}

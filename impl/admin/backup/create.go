@@ -151,7 +151,7 @@ func (a *attempts) snapshot(ctx context.Context, b *Backup) error {
 // Write writes the backup to w and releases it. After an error, w has an incomplete file that no restore accepts.
 func (b *Backup) Write(ctx context.Context, w io.Writer) error {
 	s := b.c.s
-	err := b.write(ctx, store.NewArchiveWriterVersion(clientWriter{w, b.progress}, b.c.version))
+	err := b.write(ctx, store.NewArchiveWriter(clientWriter{w, b.progress}))
 	b.progress.end()
 	complete := err == nil && len(b.Warnings) == 0
 	_ = b.c.end(complete) // the file does not depend on the nodes any more

@@ -64,7 +64,7 @@ type request struct {
 	Stamp    engine.Stamp  `json:",omitzero"`
 	Complete bool          `json:",omitempty"` // of stepEnd: the whole backup or restore has succeeded
 	Mark     bool          `json:",omitempty"` // of stepInstall: the coordinator will remove the mark of an incomplete restore
-	Version  int           `json:",omitempty"` // of stepSnapshot: the archive format; an earlier release sends none
+	Version  int           `json:",omitempty"` // of stepSnapshot: the archive format, which only 0.10.0 reads
 	Partial  bool          `json:",omitempty"` // of stepSnapshot: leave out what cannot be read
 
 	Files   []File            `json:",omitempty"` // of stepRefresh
@@ -77,10 +77,10 @@ type reply struct {
 	Data    []byte              `json:",omitempty"`
 	Stamp   engine.Stamp        `json:",omitzero"`
 	Counts  engine.BackupCounts `json:",omitzero"`
-	Version int                 `json:",omitempty"` // of stepBegin: the newest archive format of the node; an earlier release sends none
+	Version int                 `json:",omitempty"` // of stepBegin: the newest archive format of the node, which only 0.10.0 reads
 	Room    room                `json:",omitzero"`
 
-	KnowsFiles bool              `json:",omitempty"` // of stepBegin: the node's release has stepFiles, stepBridges and request.Files
+	KnowsFiles bool              `json:",omitempty"` // of stepBegin: always true; only 0.10.0 reads it
 	Files      []File            `json:",omitempty"` // of stepFiles
 	Bridges    map[string]string `json:",omitempty"` // of stepRefresh: the value of client_id, or "", by the bridge's name
 	Notes      []string          `json:",omitempty"` // see Summary.Notes
@@ -309,7 +309,7 @@ func (j *job) runHeld(ctx context.Context, r *request) (out reply, err error) {
 	case stepArrivals:
 		err = j.hold.AwaitArrivals(ctx, r.Homes)
 	case stepSnapshot:
-		err = j.startSnapshot(r.Name, max(r.Version, 1), r.Partial)
+		err = j.startSnapshot(r.Name, r.Partial)
 	case stepRelease:
 		j.hold.Release()
 	case stepEvict:
@@ -350,7 +350,7 @@ func (j *job) runRestoring(ctx context.Context, r *request) (out reply, err erro
 }
 
 // startSnapshot copies the engine, and encodes the copy as fast as stepRead fetches it.
-func (j *job) startSnapshot(name string, version int, partial bool) error {
+func (j *job) startSnapshot(name string, partial bool) error {
 	if j.out != nil {
 		return errOrder
 	}
@@ -358,13 +358,13 @@ func (j *job) startSnapshot(name string, version int, partial bool) error {
 	if err != nil {
 		return err
 	}
-	snapshot.Partial, snapshot.Sequential = partial, version < 2
+	snapshot.Partial = partial
 	r, w := io.Pipe()
 	j.out = r
 	context.AfterFunc(j.ctx, func() { w.CloseWithError(errNoJob) })
 	j.worker.Go(func() {
 		defer snapshot.Close()
-		w.CloseWithError(writeSnapshot(store.NewArchiveWriterVersion(w, version), snapshot, name))
+		w.CloseWithError(writeSnapshot(store.NewArchiveWriter(w), snapshot, name))
 	})
 	return nil
 }

@@ -211,10 +211,10 @@ type nodeFiles struct {
 	Notes []string `json:"notes,omitempty"` // about the files that the node had lost
 }
 
-// collectFiles returns the files of the nodes that can list them, beginning with this node.
+// collectFiles returns the files of the nodes, beginning with this node.
 func (c *coordinator) collectFiles(ctx context.Context) (all []nodeFiles, err error) {
 	for _, h := range c.homes {
-		if h.guest || !h.knowsFiles {
+		if h.guest {
 			continue
 		}
 		r, err := c.call(ctx, h, request{Step: stepFiles}, callTimeout)

@@ -113,9 +113,6 @@ func (r *restore) prepare(ctx context.Context, file io.Reader, stored *spool) (l
 	if i := slices.IndexFunc(c.homes, func(h home) bool { return h.guest }); i >= 0 {
 		return leader, fmt.Errorf("the adoption of the sessions of %s is not complete yet", c.homes[i].name)
 	}
-	if i := slices.IndexFunc(c.homes, func(h home) bool { return !h.knowsFiles }); i >= 0 && r.o.ResumeBridges {
-		return leader, fmt.Errorf("node %s runs an older release that cannot resume bridges; finish the rolling upgrade first", c.homes[i].node)
-	}
 	if err := cmp.Or(r.awaitRegistry(ctx), r.checkEmpty(ctx)); err != nil {
 		return leader, err
 	}
@@ -136,9 +133,6 @@ func (r *restore) prepare(ctx context.Context, file io.Reader, stored *spool) (l
 	})
 	if err := cmp.Or(err, stored.err()); err != nil {
 		return leader, err
-	}
-	if archive.Version() > c.version {
-		return leader, fmt.Errorf("the file has format version %d, which a node cannot read; finish the rolling upgrade first", archive.Version())
 	}
 	if err := cmp.Or(metadata.Flush(), r.checkRoom(ctx, stored)); err != nil {
 		return leader, err
@@ -214,16 +208,10 @@ func (r *restore) refresh(ctx context.Context, leader home) error {
 		if out.Problem != "" {
 			r.unfit = append(r.unfit, fmt.Sprintf("on node %s, %s", h.node, out.Problem))
 		}
-		if !h.knowsFiles {
-			out.Notes = []string{"node " + h.node + " runs an older release, which restores no files and does not keep its bridges disconnected"}
-		}
 		r.sum.Notes = append(r.sum.Notes, out.Notes...)
 		for name, id := range out.Bridges {
 			bridges[name] = cmp.Or(bridges[name], id)
 		}
-	}
-	if !leader.knowsFiles {
-		return nil
 	}
 	out, err := c.call(ctx, leader, request{Step: stepBridges, Bridges: bridges, Resume: r.o.ResumeBridges}, callTimeout)
 	r.sum.Notes = append(r.sum.Notes, out.Notes...)
@@ -284,7 +272,7 @@ func (r *restore) send(ctx context.Context, a *store.ArchiveReader) (superseded 
 	buffers, writers := make([]*bufio.Writer, len(c.homes)), make([]*store.ArchiveWriter, len(c.homes))
 	for i, h := range c.homes {
 		buffers[i] = bufio.NewWriterSize(&nodeWriter{ctx, c, h, stepWrite}, chunkSize)
-		writers[i] = store.NewArchiveWriterVersion(buffers[i], c.version)
+		writers[i] = store.NewArchiveWriter(buffers[i])
 	}
 	superseded, err = r.distribute(a, func(i int, x *engine.BackupItem) error { return writers[i].Write(x) })
 	for i := 0; err == nil && i < len(writers); i++ {

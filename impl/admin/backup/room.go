@@ -42,9 +42,6 @@ const storeReaction = 2 * time.Second
 // checkRoom returns an error that says how much space is missing, if a node cannot hold its part of the verified file.
 func (r *restore) checkRoom(ctx context.Context, file *spool) error {
 	c := r.c
-	if c.version < 2 { // a node of an earlier release cannot tell its room
-		return nil
-	}
 	replies, err := c.all(ctx, request{Step: stepRoom})
 	if err != nil {
 		return err

@@ -168,31 +168,3 @@ func translateForm(table *config.Table, plugin string, rows []admin.PluginSettin
 	}
 	return c, nil
 }
-
-// askChangePlugin is how an earlier release has each node change its own settings of a plugin. The result is the node's name.
-const askChangePlugin admin.Query[pluginChange, string] = "plugins.settings"
-
-type pluginChange struct {
-	Plugin string // without prefix
-	Change api.PluginSettingsChange
-	Apply  bool // if false, the change is only validated
-}
-
-// answerOlderNodes handles the changes that arrive through a node of an earlier release.
-func (s *Service) answerOlderNodes(q admin.Queries) {
-	self := s.cluster.NodeName()
-	admin.AskSetPluginConfig.Answer(q, func(ctx context.Context, f admin.PluginForm) (struct{}, error) {
-		return struct{}{}, s.SetPluginConfig(ctx, self, f.Plugin, f.Settings)
-	})
-	askChangePlugin.Answer(q, func(ctx context.Context, in pluginChange) (string, error) {
-		if cmp.Or(in.Change.Node, self) != self {
-			return self, nil
-		}
-		in.Change.Node = self
-		c, err := s.translatePluginChange(in.Plugin, in.Change)
-		if err == nil && in.Apply {
-			_, err = s.Change(ctx, c)
-		}
-		return self, err
-	})
-}

@@ -21,7 +21,6 @@ func New(c *admin.Cluster, h Host) *Service {
 	s := &Service{cluster: c, host: h}
 	s.answerOverrides(c.Queries)
 	s.answerSettings(c.Queries)
-	s.answerOlderNodes(c.Queries)
 	s.answerListeners(c.Queries)
 	s.answerPrecheck(c.Queries)
 	askProbe.Answer(c.Queries, s.probe)

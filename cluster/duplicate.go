@@ -90,8 +90,7 @@ func (c *Cluster) vetPeer(peer Hello) (v Verdict, holder string) {
 	return accepted, ""
 }
 
-// checkOwnAddress looks for a process with this node's ID at the address that the cluster knows for it. That also works if the
-// other members run an earlier release.
+// checkOwnAddress looks for a process with this node's ID at the address that the cluster knows for it.
 func (c *Cluster) checkOwnAddress() {
 	record, found := c.store.Load().MemberRecord(c.self)
 	if !found || record.Address == c.address || len(c.otherMembers()) == 0 {

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -35,12 +34,11 @@ type heartbeatStream struct {
 	replies chan heartbeatReply // closed when the connection has ended
 	state   api.PeerState       // the last one that was received
 	timing  timing              // of the last reply
-	padded  bool                // the last reply had padding
 }
 
 type heartbeatReply struct {
 	HeardMs   *int64 `json:"heard_ms,omitempty"`
-	UnixMicro int64  `json:"unix_us,omitempty"` // the sender's wall clock; absent below feature level 12
+	UnixMicro int64  `json:"unix_us,omitempty"` // the sender's wall clock
 	// Correction is what the sender adds to that clock, in nanoseconds. It is absent unless the sender knows all clocks.
 	Correction *time.Duration  `json:"correction_ns,omitempty"`
 	State      json.RawMessage `json:"state,omitempty"` // without heard_ms; absent if it has not changed
@@ -51,13 +49,7 @@ type heartbeatReply struct {
 // sendHeartbeat returns the state of a member. The caller has set p.polling.
 func (c *Cluster) sendHeartbeat(ctx context.Context, m raftstore.Member, p *peer) (api.PeerState, error) {
 	if p.stream == nil {
-		if m.Level < featurelevel.HeartbeatStreams {
-			return c.fetchState(ctx, m.ID)
-		}
 		conn, err := c.dialNode(ctx, m.ID, Heartbeat)
-		if refused, ok := errors.AsType[*RefusedError](err); ok && refused.Verdict == noService { // its record may be outdated
-			return c.fetchState(ctx, m.ID)
-		}
 		if err != nil {
 			return api.PeerState{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
@@ -73,21 +65,12 @@ func (c *Cluster) sendHeartbeat(ctx context.Context, m raftstore.Member, p *peer
 	return state, nil
 }
 
-// confirmMember returns nil if a member responds now and, unless its release is too old for that, has just written to its disk
-// and has current metadata.
+// confirmMember returns nil if a member responds now, has just written to its disk, and has current metadata.
 func (c *Cluster) confirmMember(ctx context.Context, m raftstore.Member) error {
 	if m.ID == c.self {
 		return c.confirmDisk(ctx)
 	}
-	if m.Level < featurelevel.HeartbeatStreams {
-		_, err := c.fetchState(ctx, m.ID)
-		return err
-	}
-	conn, err := c.dialNode(ctx, m.ID, Heartbeat)                                             // the regular heartbeats must not wait for a disk
-	if refused, ok := errors.AsType[*RefusedError](err); ok && refused.Verdict == noService { // its record may be outdated
-		_, err = c.fetchState(ctx, m.ID)
-		return err
-	}
+	conn, err := c.dialNode(ctx, m.ID, Heartbeat) // the regular heartbeats must not wait for a disk
 	if err != nil {
 		return err
 	}
@@ -158,7 +141,7 @@ func (s *heartbeatStream) ask(ctx context.Context, request ...byte) (api.PeerSta
 				return api.PeerState{}, err
 			}
 		}
-		s.state.HeardMs, s.padded = reply.HeardMs, reply.Padding != ""
+		s.state.HeardMs = reply.HeardMs
 		s.timing = timing{roundTrip: time.Since(asked), answered: time.Now(), peerMicro: reply.UnixMicro, correction: reply.Correction}
 		return s.state, nil
 	}

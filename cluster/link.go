@@ -29,7 +29,8 @@ const (
 	maxLinkHello     = 4 << 10         // maximum size of a handshake packet in bytes
 )
 
-// The user properties of CONNECT and CONNACK by which a node announces its features; see engine.LinkOptions.
+// The user properties of CONNECT and CONNACK by which a node announces its features; see engine.LinkOptions. Only 0.10.0 reads the
+// last two, and takes a link without them for one of an older release.
 const (
 	retainedProperty = "retained"
 	catchUpProperty  = "catchup"
@@ -252,8 +253,7 @@ func (l *Links) open(conn net.Conn, peer linkEnd, properties []packet.UserProper
 	l.c.requestPathCheck(peer.node)
 	o := engine.LinkOptions{
 		Peer: peer.home, Name: l.c.nameOf(peer.node), Epoch: epoch, Resume: resume,
-		Retained: propertyOf(properties, retainedProperty) != "", CatchesUp: propertyOf(properties, catchUpProperty) != "",
-		SendsParts: propertyOf(properties, partsProperty) != "",
+		Retained: propertyOf(properties, retainedProperty) != "",
 	}
 	info := engine.ConnInfo{Peer: addrPort(conn.RemoteAddr()), Local: addrPort(conn.LocalAddr())}
 	return l.home.o.Driver.Carry(conn, o.Hello(), info, func(info engine.ConnInfo, t engine.Transport) (transport.Endpoint, error) {

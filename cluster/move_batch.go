@@ -2,13 +2,11 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // BeginMoves implements [engine.BatchHomes].
@@ -33,13 +31,9 @@ func (h homeCalls) CommitMoves(ctx context.Context, home string, moves []engine.
 	return moveResultsIn(answer), nil
 }
 
-// checkBatch returns the error of a batched call that sent asked moves and received answered results. A release without
-// batches responds with 404. Trying the call needs no feature level, and stays correct while a node is being replaced by
-// an older or newer release.
+// checkBatch returns the error of a batched call that sent asked moves and received answered results.
 func checkBatch(err error, asked, answered int) error {
 	switch {
-	case errors.Is(err, raftstore.ErrNotFound):
-		return fmt.Errorf("%w: %w", engine.ErrNoBatches, err)
 	case err != nil:
 		return err
 	case answered != asked:

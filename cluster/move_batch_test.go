@@ -74,7 +74,6 @@ func TestMoveBatchResponses(t *testing.T) {
 	}{
 		{"complete", http.StatusOK, `{"offers": [{}, {}], "results": [{}, {}]}`, nil},
 		{"too few results", http.StatusOK, `{"offers": [{}], "results": [{}]}`, ErrUnavailable},
-		{"older release", http.StatusNotFound, `{"message": "Not Found"}`, engine.ErrNoBatches},
 		{"not serving", http.StatusServiceUnavailable, `{"message": "the node is starting"}`, ErrUnavailable},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -85,7 +84,7 @@ func TestMoveBatchResponses(t *testing.T) {
 			_, begin := calls.BeginMoves(t.Context(), "b", make([]engine.MoveRequest, 2))
 			_, commit := calls.CommitMoves(t.Context(), "b", make([]engine.MoveCommit, 2))
 			for _, err := range []error{begin, commit} {
-				if !errors.Is(err, c.want) || errors.Is(err, engine.ErrNoBatches) != (c.want == engine.ErrNoBatches) {
+				if !errors.Is(err, c.want) {
 					t.Errorf("got %v, want %v", err, c.want)
 				}
 			}

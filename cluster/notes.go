@@ -27,8 +27,8 @@ type notes struct {
 // maxNotes limits the size of notes, in bytes.
 const maxNotes = 256 << 10
 
-// exchangeNotes tells a node this node's stop state, and returns that node's notes. They are empty if the node runs an
-// earlier release.
+// exchangeNotes tells a node this node's stop state, and returns that node's notes. They are empty if the node is not
+// ready for that.
 func (c *Cluster) exchangeNotes(ctx context.Context, id string) (notes, error) {
 	return c.sendNotes(ctx, id, notes{Stop: c.stopping.own()})
 }

@@ -101,7 +101,7 @@ func exchangePadding(ctx context.Context, conn net.Conn, timeout time.Duration) 
 		_, err := stream.ask(ctx, request...)
 		return err
 	}
-	if err := ask(askPadding); err != nil || !stream.padded { // an older node would take each byte of padding for a request
+	if err := ask(askPadding); err != nil {
 		return err
 	}
 	return ask(append(make([]byte, paddingSize), askState)...)

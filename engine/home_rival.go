@@ -13,11 +13,10 @@ import (
 // age returns the time since the CONNECT of c arrived.
 func (c *Conn) age() time.Duration { return time.Duration(c.l.e.time() - c.requestedAt) }
 
-// rivalRequest asks a node about its session for a client ID that the caller has claimed. Releases before 0.6.0 answer with an error.
+// rivalRequest asks a node about its session for a client ID that the caller has claimed.
 type rivalRequest struct {
 	ClientID string
 	Claimant *Claimant
-	Discard  Fence // a connected session with a lower fence is discarded; only release 0.6.0 sets it
 }
 
 // rivalState is the answer to a rivalRequest.
@@ -54,7 +53,6 @@ func (hm *homes) serveRival(request []byte) ([]byte, error) {
 	e.sessions.mu.RUnlock()
 	if c != nil {
 		rival.Age = c.age()
-		e.Discard(q.ClientID, q.Discard)
 	} else if last != nil {
 		rival.EndedAge = time.Duration(e.time() - last.requestedAt)
 	}

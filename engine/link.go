@@ -91,17 +91,15 @@ type linkSession struct {
 
 // linkConn is the additional state of a link's connection.
 type linkConn struct {
-	peer       string
-	name       string
-	retains    bool // the peer replicates retained messages with this node
-	catchesUp  bool // see LinkOptions.CatchesUp
-	sendsParts bool // see LinkOptions.SendsParts
-	retained   retainsync.Peer
-	routes     *routesync.Peer
-	catchUp    catchup.Link
-	intake     intake
-	load       peerLoad
-	feeding    atomic.Bool // input is being processed, so the absence of reads does not mean that the peer is silent
+	peer     string
+	name     string
+	retains  bool // the peer replicates retained messages with this node
+	retained retainsync.Peer
+	routes   *routesync.Peer
+	catchUp  catchup.Link
+	intake   intake
+	load     peerLoad
+	feeding  atomic.Bool // input is being processed, so the absence of reads does not mean that the peer is silent
 
 	retainedAlarm atomic.Bool // see logRepairs
 
@@ -142,12 +140,6 @@ type LinkOptions struct {
 	Resume bool
 	// Retained enables the replication of retained messages. Both nodes must use the same value.
 	Retained bool
-	// CatchesUp says that the other node relays the routes of nodes that are down, and compares retained messages on every new link.
-	// Releases before 0.5.0 do not.
-	CatchesUp bool
-	// SendsParts says that the other node compares routes in parts, and sends all its retained messages to a node that has none.
-	// Releases before 0.5.0 do not.
-	SendsParts bool
 }
 
 // LinkInfo describes the link to a node.
@@ -216,9 +208,9 @@ func (e *Engine) OpenLink(o LinkOptions, info ConnInfo, t Transport) (*Conn, err
 	}
 	e.streams.noteLinkOpened(o)
 	c.link = &linkConn{
-		peer: o.Peer, name: o.Name, retains: o.Retained, catchesUp: o.CatchesUp, sendsParts: o.SendsParts,
-		routes:  e.links.routes.NewPeer(o.Peer, o.SendsParts, peerConn{c}),
-		catchUp: catchup.Link{Conn: peerConn{c}, Peer: o.Peer, Relays: o.CatchesUp},
+		peer: o.Peer, name: o.Name, retains: o.Retained,
+		routes:  e.links.routes.NewPeer(o.Peer, peerConn{c}),
+		catchUp: catchup.Link{Conn: peerConn{c}, Peer: o.Peer},
 	}
 	if o.Resume {
 		c.link.intake.begin(e)

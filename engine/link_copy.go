@@ -50,7 +50,7 @@ type heldComparison struct {
 // checksums, or nil.
 func (c *Conn) holdComparison(b *Batch, sums []byte) bool {
 	e, l, k := b.e, &b.e.links, &c.link.comparison
-	wanted := c.link.sendsParts && e.guest == nil && e.retainer.table.Len() < fewRetained && e.mayCopyRetained()
+	wanted := e.guest == nil && e.retainer.table.Len() < fewRetained && e.mayCopyRetained()
 	l.mu.Lock()
 	begins := false
 	if l.copy.source == nil {
@@ -180,7 +180,7 @@ func (l *links) tickCopy(now int64) {
 		return
 	}
 	for _, c := range conns {
-		if advanced && c.link.sendsParts && c.link.isUp() {
+		if advanced && c.link.isUp() {
 			c.Do(func(b *Batch) { c.sendSync(b, syncCopying, nil) })
 		}
 	}

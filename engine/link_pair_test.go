@@ -62,7 +62,7 @@ func (p *pair) connect() {
 		epoch = fmt.Sprint("epoch", p.epochs)
 	}
 	for i, w := range p.nodes {
-		o := engine.LinkOptions{Peer: fmt.Sprint("n", 1-i), Epoch: epoch, Resume: resume, SendsParts: true}
+		o := engine.LinkOptions{Peer: fmt.Sprint("n", 1-i), Epoch: epoch, Resume: resume}
 		f := &farEnd{w: w}
 		var err error
 		if f.c, err = w.e.OpenLink(o, engine.ConnInfo{}, f); err != nil {

@@ -259,7 +259,7 @@ func (m *testCluster) connectAs(i, j int, mayResume bool) {
 func (m *testCluster) openEnd(i, j int, epoch string, resume bool) {
 	m.t.Helper()
 	w := m.nodes[i]
-	o := engine.LinkOptions{Peer: fmt.Sprint("n", j), Epoch: epoch, Resume: resume, Retained: w.replicated || m.catchUp, CatchesUp: m.catchUp, SendsParts: true}
+	o := engine.LinkOptions{Peer: fmt.Sprint("n", j), Epoch: epoch, Resume: resume, Retained: w.replicated || m.catchUp}
 	s := &strand{w: w}
 	var err error
 	if s.c, err = w.e.OpenLink(o, engine.ConnInfo{}, s); err != nil {

@@ -70,7 +70,7 @@ func (m *mesh) connect(i, j int) {
 	}
 	for _, k := range [][2]int{{i, j}, {j, i}} {
 		w := m.nodes[k[0]]
-		o := engine.LinkOptions{Peer: m.nodes[k[1]].id, Epoch: epoch, Resume: resume, Retained: !m.old[[2]int{i, j}], SendsParts: !m.old[[2]int{i, j}]}
+		o := engine.LinkOptions{Peer: m.nodes[k[1]].id, Epoch: epoch, Resume: resume, Retained: !m.old[[2]int{i, j}]}
 		f := &farEnd{w: w}
 		var err error
 		if f.c, err = w.e.OpenLink(o, engine.ConnInfo{}, f); err != nil {

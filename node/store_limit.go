@@ -57,8 +57,8 @@ func nextStoreLimit(last, share int64, c storeContent) int64 {
 	return max(share, min(last, c.neededLimit()))
 }
 
-// firstStoreLimit is nextStoreLimit for a start. Content that cannot have been written under the last limit shows that an older release
-// has run since, with a higher one.
+// firstStoreLimit is nextStoreLimit for a start. Content that cannot have been written under the last limit shows that the record of
+// that limit is missing or outdated. Applying it would drop acknowledged messages.
 func firstStoreLimit(last, share int64, c storeContent) int64 {
 	if c.live > last-c.segment {
 		last = c.neededLimit()

@@ -22,7 +22,7 @@ func TestStoreLimitAtStart(t *testing.T) {
 		{name: "garbage does not fill the store", last: 3072, share: 1024, live: 100, files: 1280, want: 1792},
 		{name: "a restart does not raise the limit of a full store", last: 1024, share: 1024, live: 960, files: 1000, want: 1024},
 		{name: "a configured limit becomes automatic", last: 200 << 10, share: 8192, live: 50 << 10, want: 100<<10 + 192},
-		{name: "an older release has had a higher limit", last: 1024, share: 1024, live: 2048, want: 4288},
+		{name: "the record of a higher limit is lost", last: 1024, share: 1024, live: 2048, want: 4288},
 	} {
 		content := storeContent{live: c.live << 20, files: c.files << 20, connector: c.connector << 20, segment: 32 << 20}
 		if got := firstStoreLimit(c.last<<20, c.share<<20, content); got != c.want<<20 {

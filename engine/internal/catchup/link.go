@@ -31,9 +31,8 @@ type Conn interface {
 // Link is what one connection knows about the age of the peer's routes.
 type Link struct {
 	// Immutable.
-	Conn   Conn
-	Peer   string // the ID of the other node
-	Relays bool   // it supports Conn.AskRoutes
+	Conn Conn
+	Peer string // the ID of the other node
 
 	// Set by the reader of the connection.
 	HasRoutes atomic.Bool  // all routes of the peer have arrived on this connection

@@ -54,7 +54,7 @@ func relayRoutes(v *View, down Peer, links []*Link) (needs []need) {
 	unstored, asked := false, false
 	for _, p := range v.Peers {
 		k := findLink(links, p.ID)
-		canRelay := k != nil && k.Relays && k.HasRoutes.Load()
+		canRelay := k != nil && k.HasRoutes.Load()
 		if !p.Up || p.Guest || !canRelay {
 			continue // the catch-up waits for that link anyway
 		}

@@ -40,7 +40,7 @@ func (p *testPeer) AskRoutes(id string) { p.call(func() { p.link.NoteRelayed(id,
 func (p *testPeer) call(answer func()) { p.out = append(p.out, func() { p.in = append(p.in, answer) }) }
 
 func (p *testPeer) connect(id string) {
-	p.link = &Link{Conn: p, Peer: id, Relays: true}
+	p.link = &Link{Conn: p, Peer: id}
 	p.in, p.out = nil, nil
 	p.retained = false
 	p.subscribe()

@@ -31,11 +31,10 @@ type Conn interface {
 
 // Peer is the state of one link.
 type Peer struct {
-	Conn          Conn
-	table         *Table
-	id            string
-	comparesParts bool
-	transfer      transfer
+	Conn     Conn
+	table    *Table
+	id       string
+	transfer transfer
 
 	// Used only while sending.
 	begun  bool
@@ -81,9 +80,9 @@ type Answer struct {
 	AskParts  []byte // a packet for the other node's [AnswerParts], or nil
 }
 
-// NewPeer returns the state for a link to the node with the given ID. comparesParts says that the node supports [AnswerParts].
-func (t *Table) NewPeer(id string, comparesParts bool, c Conn) *Peer {
-	return &Peer{Conn: c, table: t, id: id, comparesParts: comparesParts}
+// NewPeer returns the state for a link to the node with the given ID.
+func (t *Table) NewPeer(id string, c Conn) *Peer {
+	return &Peer{Conn: c, table: t, id: id}
 }
 
 // Open adds p to its table.

@@ -36,7 +36,7 @@ func (p *testPair) wait(seconds int) {
 }
 
 func (p *testPair) exchange() {
-	p.connect(p.remote, true)
+	p.connect(p.remote)
 	for range 10 {
 		p.Flush(p.testNode)
 		carry(&p.remote.requests, 1000)
@@ -95,7 +95,7 @@ func TestAnswersAreProgressOnlyOnALastingLink(t *testing.T) {
 		for range 3 * stallSeconds {
 			if reconnects {
 				p.remote.disconnect()
-				p.connect(p.remote, true)
+				p.connect(p.remote)
 			}
 			p.remote.pingAnswers++
 			p.wait(1)

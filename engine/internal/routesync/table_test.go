@@ -97,9 +97,9 @@ func (n *testNode) remove(name string) {
 	}
 }
 
-func (n *testNode) connect(c *testCopy, comparesParts bool) {
+func (n *testNode) connect(c *testCopy) {
 	if c.peer == nil {
-		c.peer = n.NewPeer(c.id, comparesParts, c)
+		c.peer = n.NewPeer(c.id, c)
 		c.peer.Open()
 		n.Wake()
 	}
@@ -190,7 +190,7 @@ func TestConfirmedRoutesAreOnAllPeers(t *testing.T) {
 				case action < 2:
 					c.disconnect()
 				case action < 8:
-					n.connect(c, r.IntN(4) > 0)
+					n.connect(c)
 				case action < 11:
 					n.Probe(n)
 				case action < 18:
@@ -211,7 +211,7 @@ func TestConfirmedRoutesAreOnAllPeers(t *testing.T) {
 				n.check(copies[1])
 			}
 			for _, c := range copies {
-				n.connect(c, true)
+				n.connect(c)
 				for range 20 {
 					n.Flush(n)
 					carry(&c.requests, 1000)
@@ -236,7 +236,7 @@ func FuzzParts(f *testing.F) {
 		if sums, _ := AnswerParts(body, new(digest.Parts), false); len(sums) > 8*partsPerPacket {
 			t.Errorf("got an answer of %d bytes", len(sums))
 		}
-		p := newTestNode(t).NewPeer("a", true, nil)
+		p := newTestNode(t).NewPeer("a", nil)
 		p.beginTransfer()
 		if _, err := p.HandleParts(body); err != nil && p.transfer.due {
 			t.Error("an invalid packet has ended the comparison")

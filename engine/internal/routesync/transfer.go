@@ -67,10 +67,7 @@ func (p *Peer) beginTransfer() (askParts []byte) {
 	x.active = true
 	x.bytes = cmp.Or(x.bytes, minChunk)
 	x.compared = 0
-	x.differing = digest.Selection{}
-	if p.comparesParts {
-		x.differing = digest.Selection{Parts: digest.PartCount(p.table.sum.Count / routesPerPart), Bits: new(big.Int)}
-	}
+	x.differing = digest.Selection{Parts: digest.PartCount(p.table.sum.Count / routesPerPart), Bits: new(big.Int)}
 	return p.continueTransfer()
 }
 

@@ -218,7 +218,8 @@ func (l *Log) Run(ctx context.Context) {
 		case <-periodic.Next(time.Second):
 		case <-l.wake:
 		}
-		l.updateAlarm(l.commit(ctx))
+		_ = l.commit(ctx) // the entries stay pending, which raises the alarm
+		l.updateAlarm()
 	}
 }
 
@@ -231,8 +232,8 @@ func (l *Log) summarize() {
 	}
 }
 
-// updateAlarm raises or clears the alarm. cause is the reason why the last replication failed.
-func (l *Log) updateAlarm(cause error) {
+// updateAlarm raises or clears the alarm.
+func (l *Log) updateAlarm() {
 	l.mu.Lock()
 	now, summary := l.cluster.Now(), ""
 	switch {

@@ -14,9 +14,7 @@ import (
 
 // ReplicationSettings are the cluster.replication keys that can change while the node runs.
 type ReplicationSettings struct {
-	Copies string // AutoCopies, "1", "3" or "5"
-	// Recommend says that Copies is 1 only because the cluster was created before replication was the default.
-	Recommend    bool
+	Copies       string // AutoCopies, "1", "3" or "5"
 	RestartGrace time.Duration
 	ReplaceAfter time.Duration
 }

@@ -43,7 +43,7 @@ func (r *Replicator) updateAlarms() {
 		return
 	}
 	r.alarms.checked = now
-	settings, members := r.c.o.Replication(), r.s.Members()
+	members := r.s.Members()
 	if r.c.expectsReturn() {
 		r.postponeAlarm(alarm.UnderReplicated)
 	}
@@ -53,12 +53,6 @@ func (r *Replicator) updateAlarms() {
 	r.setAlarm(alarm.AdoptionUnfinished, r.describeUnfinishedAdoptions())
 	r.setAlarmAfter(shortageDelay, alarm.FailoverShortage, r.c.describeShortages())
 	r.setAlarm(alarm.CopyUnreadable, r.describeUnopenedCopies())
-	advice := ""
-	if settings.Recommend && len(members) >= 3 && r.s.HasLeader() {
-		advice = "Each session is stored on one node, and is lost with that node's disk. To replicate sessions, run " +
-			"\"lacewing ctl config set cluster.replication.copies auto\". To keep one copy and clear this alarm, set the key to 1."
-	}
-	r.setAlarm(alarm.ReplicationRecommended, advice)
 	r.setAlarmAfter(pairGrace, alarm.ClusterTwoNodes, describePair(members))
 }
 

@@ -299,16 +299,12 @@ func (r *Replicator) maintainOwn(ctx context.Context) error {
 // CheckSafeStart returns an error until a starting node can accept clients without risking their sessions and messages:
 // it takes part in the registry, its home has its copies, and it has the subscriptions and retained messages of the other homes.
 func (r *Replicator) CheckSafeStart(ctx context.Context) error {
-	// The cluster's default is not known until the metadata is current.
-	settings := r.c.o.Replication()
-	mayReplicate := settings.Copies != "1" || settings.Recommend
+	mayReplicate := r.c.o.Replication().Copies != "1"
 	switch {
 	case mayReplicate && !r.s.IsMember():
 		return errors.New("the node has not joined its cluster, which may have replicated sessions")
 	case mayReplicate && len(r.s.Members()) > 1 && !r.s.Sync(ctx):
 		return errors.New("the node has not found the leader of its cluster, which may have replicated sessions")
-	case settings.Recommend && len(r.s.Members()) > 1 && !r.s.View().OriginRecorded():
-		return errors.New("the new cluster has not recorded its defaults yet")
 	case r.awaitsCopies():
 		return errors.New("the node's store has no copies on other nodes yet")
 	case r.Replicated() && !r.c.HasLiveness():

@@ -21,7 +21,7 @@ const (
 	OriginEnvironment        // LACEWING_... variables
 	OriginFlag               // --set key=value
 	OriginCluster            // runtime change for all nodes
-	OriginPlugin             // whole configuration of a plugin, as earlier releases stored it for a node
+	OriginPlugin             // the whole configuration of a plugin on one node; see Overrides.Replaced
 	OriginNode               // runtime change for this node
 )
 
@@ -33,17 +33,17 @@ func (o Origin) String() string {
 // Config is an immutable snapshot of all values. Its getters accept canonical names and aliases. They panic if the key
 // does not exist or has a different type, because that is a programming error.
 type Config struct {
-	table        *Table
-	set          map[string]entry // explicitly set values, by canonical name with placeholders filled in
-	base         map[string]entry // like set, but without the runtime changes
-	file         string           // path of the configuration file, or ""
-	hasMain      bool             // that file has a setting
-	hasComments  bool             // that file has Lacewing's format, and a comment
-	modifiedAt   time.Time        // of that file
-	translation  *Translation
-	guessed      Release // see GuessedRelease
-	earlierGuess entry   // see WithoutGuessOfEMQX5
-	notices      []string
+	table       *Table
+	set         map[string]entry // explicitly set values, by canonical name with placeholders filled in
+	base        map[string]entry // like set, but without the runtime changes
+	file        string           // path of the configuration file, or ""
+	hasMain     bool             // that file has a setting
+	hasComments bool             // that file has Lacewing's format, and a comment
+	modifiedAt  time.Time        // of that file
+	translation *Translation
+	notices     []string
+
+	guessed, guessedWithoutEMQX5 Release // see GuessedRelease
 }
 
 // entry is a value together with where it was set.
@@ -88,11 +88,29 @@ func (c *Config) With(o Overrides) (*Config, error) {
 	}
 	l.layer(OriginCluster, o.Cluster)
 	l.layer(OriginPlugin, c.WithoutDefaultSecrets(o.Plugin))
-	inherited, commanded := c.table.SplitInherited(o)
+	inherited, commanded := o.SplitInherited()
 	l.layer(OriginNode, commanded.Node)
 	l.inherit(inherited)
 	l.withholdAddresses(c.base, o)
 	return c.derive(l.set, c.base), l.err()
+}
+
+// WithFallbacks returns a snapshot of what [Load] read, with the values whose keys the operator has left unset or on auto. An invalid
+// value causes a notice.
+func (c *Config) WithFallbacks(values map[string]string, source string) *Config {
+	l := loader{table: c.table, set: maps.Clone(c.base)}
+	for _, name := range sortedKeys(values) {
+		e, isSet := c.base[name]
+		if isGuess := name == ReleaseKey && c.guessed != Own; !isSet || isGuess || e.value.raw == auto {
+			l.put(OriginFile, source, name, values[name])
+		}
+	}
+	out := *c
+	out.set, out.base = l.set, l.set
+	if err := l.err(); err != nil {
+		out.notices = append(c.Notices(), err.Error())
+	}
+	return &out
 }
 
 // derive returns a snapshot with other values from the same sources.

@@ -2,13 +2,15 @@ package config
 
 import (
 	"cmp"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 )
+
+// ReleaseKey selects the release of EMQ that a node emulates.
+const ReleaseKey = "compat.release"
 
 // Release is the series of EMQ releases that a file or variable was written for.
 type Release string
@@ -248,15 +250,14 @@ func (l *loader) finish(c *Config) {
 	if e := l.set["node.cookie"]; slices.Contains(shippedCookies, e.value.raw) {
 		l.notices = append(l.notices, e.source+": node.cookie is EMQ's publicly known default, so anyone who can reach the cluster port can join the cluster; set your own")
 	}
-	if _, set := l.set["compat.release"]; !set && c.Has("compat.release") {
-		if l.emqRelease != Own {
-			l.put(OriginFile, l.emqSource, "compat.release", string(l.emqRelease))
-			c.guessed = l.emqRelease
-		}
+	if _, set := l.set[ReleaseKey]; !set && c.Has(ReleaseKey) {
+		source := l.emqSource
+		c.guessed, c.guessedWithoutEMQX5 = l.emqRelease, l.emqRelease
 		if l.emqx5 != "" {
-			c.earlierGuess = l.set["compat.release"]
-			l.put(OriginFile, l.emqx5, "compat.release", string(Release5))
-			c.guessed = Release5
+			c.guessed, source = Release5, l.emqx5
+		}
+		if c.guessed != Own {
+			l.put(OriginFile, source, ReleaseKey, string(c.guessed))
 		}
 	}
 	if len(l.ignored) > 0 {
@@ -336,29 +337,8 @@ func (l *loader) emqEnviron(vars []string) {
 	}
 }
 
-// GuessedRelease returns the value of compat.release that was inferred from EMQ files or variables. guessed is false
-// if the key was set explicitly or nothing was inferred.
-func (c *Config) GuessedRelease() (r Release, guessed bool) { return c.guessed, c.guessed != Own }
-
-// WithoutGuessOfEMQX5 returns a snapshot of what Load read, with the compat.release that Lacewing inferred before it knew
-// the variables of EMQX 5.
-func (c *Config) WithoutGuessOfEMQX5() *Config {
-	if c.guessed != Release5 {
-		return c
-	}
-	out := c.WithoutGuess()
-	if c.earlierGuess.key != nil {
-		out.set["compat.release"], out.guessed = c.earlierGuess, Release(c.earlierGuess.value.raw)
-	}
-	return out
-}
-
-// WithoutGuess returns a snapshot of what Load read, without an inferred compat.release.
-func (c *Config) WithoutGuess() *Config {
-	if c.guessed == Own {
-		return c
-	}
-	set := maps.Clone(c.base)
-	delete(set, "compat.release")
-	return c.derive(set, set)
+// GuessedRelease returns the value of compat.release that was inferred from EMQ's files and variables, and the one that follows if the
+// variables of EMQX 5 do not count. Both are Own if the key was set explicitly.
+func (c *Config) GuessedRelease() (guessed, withoutEMQX5 Release) {
+	return c.guessed, c.guessedWithoutEMQX5
 }

@@ -58,15 +58,3 @@ func TestVariablesOfLaterReleases(t *testing.T) {
 		}
 	}
 }
-
-func TestEarlierInstallationsKeepTheirRelease(t *testing.T) {
-	table, err := NewTable(Core())
-	testkit.Must(t, err)
-	for other, want := range map[string]string{"": "documented", "EMQX_ALLOW_ANONYMOUS=false": "3.0"} {
-		cfg, err := Load(table, LoadOptions{Environ: []string{"EMQX_DASHBOARD__DEFAULT_PASSWORD=hunter2", other}})
-		testkit.Must(t, err)
-		if got := cfg.WithoutGuessOfEMQX5().String("compat.release"); got != want || cfg.String("compat.release") != "5.8" {
-			t.Errorf("with %q: got %s instead of %s, want %s instead of 5.8", other, got, cfg.String("compat.release"), want)
-		}
-	}
-}

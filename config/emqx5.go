@@ -45,8 +45,10 @@ type Translation struct {
 	// Unchosen has the files and variables that could weaken a restriction, if the operator has not chosen the translation.
 	Unchosen []string
 
-	// Unapplied has the settings that the node has found and ignores, and about which it raises an alert.
-	Unapplied Unapplied
+	// HasUndecidedInput means that files or variables of EMQX 5 exist, and that the operator has not said whether they apply.
+	HasUndecidedInput bool
+	// Unapplied has the restricting variables and files of EMQ 2 and 3 that a stated release ignores. They raise an alert.
+	Unapplied []string
 }
 
 // DatabasePlace is the place of EMQX's built-in database, and so of the users' access lists, among its sources of rules.
@@ -70,13 +72,6 @@ func (t *Translation) DescribeConflict(restrictions []string) string {
 	}
 	return "the settings of EMQX 5 in " + strings.Join(t.Unchosen, ", ") + " could weaken the access restrictions in " + strings.Join(restrictions, ", ") +
 		"; if those settings are meant for this node, set LACEWING_COMPAT__EMQX5_CONFIG=on; if they are left over, set LACEWING_COMPAT__EMQX5_CONFIG=off" + price
-}
-
-// Unapplied describes the settings of EMQX that a node has found and does not apply.
-type Unapplied struct {
-	Sources []string // files and variables
-	Cluster string   // the variable, with its value, that asks for a cluster which the node does not form
-	Earlier []string // the restricting variables and files of earlier releases that a stated release ignores
 }
 
 // A Setting is one translated value.

@@ -6,13 +6,15 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 )
 
-// Release 0.9.0 took a # in a variable of EMQX 5 for the beginning of a comment, and stored only the word before it. This file lets a
-// node recognize such a secret.
+// A cookie can be only the word before the # of its configured text; see the file cookie.literal of a data directory.
+
+// CookieKeys are the keys that have a cookie.
+var CookieKeys = []string{"node.cookie", "node.alternate_cookie"}
 
 var wordBeforeComment = lazyregexp.New(`^([\w.-]+)#`)
 
-// CutSecret returns the part of a secret that release 0.9.0 has read from a variable of EMQX 5 with the same text, or "" if that is the
-// whole secret. fromEMQX reports whether such a variable sets the key now.
+// CutSecret returns the word before the first # of a secret, which is what EMQX 5 reads from a variable, or "" if there is no such word.
+// fromEMQX reports whether such a variable sets the key.
 func (c *Config) CutSecret(name string) (cut string, fromEMQX bool) {
 	e := c.must(name, SecretT)
 	if m := wordBeforeComment().FindStringSubmatch(e.value.raw); m != nil {

@@ -83,8 +83,7 @@ func readSecretFile(path string) (string, error) {
 	return text, err
 }
 
-// SecretReference returns the text file://PATH if a secret has been read from a file, and "" otherwise. Earlier releases took
-// that text for the secret itself.
+// SecretReference returns the text file://PATH if a secret has been read from a file, and "" otherwise.
 func (c *Config) SecretReference(name string) string { return c.must(name, SecretT).value.reference }
 
 // UnreadReference returns the value of a secret if it is written as file://PATH and its file has not been read, and "" otherwise.

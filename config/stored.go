@@ -1,13 +1,8 @@
 package config
 
-import (
-	"maps"
-	"slices"
-	"strings"
-)
+import "strings"
 
-// A stored value can end with a mark. The marks are white space, which earlier releases trim, so those releases read a plain value
-// with the same effect. Values from an API are trimmed, and so never have a mark.
+// A stored value can end with a mark, which is white space. Values from an API are trimmed, and so never have a mark.
 const (
 	fallbackMark  = "\v"
 	inheritedMark = "\t" + fallbackMark
@@ -17,6 +12,11 @@ const (
 // Fallback returns the stored form of a value that applies only while no lower layer, such as the file, sets its key.
 func Fallback(text string) string { return text + fallbackMark }
 
+// IsFallback reports whether a stored value is a [Fallback], and not an inherited value.
+func IsFallback(stored string) bool {
+	return strings.HasSuffix(stored, fallbackMark) && !strings.HasSuffix(stored, inheritedMark)
+}
+
 // InheritedSource is the source of a value that a node has taken from the members of its cluster.
 const InheritedSource = "inherited from the members"
 
@@ -24,37 +24,18 @@ const InheritedSource = "inherited from the members"
 func Inherited(text string) string { return text + inheritedMark }
 
 // SplitInherited separates the inherited values of a node from the runtime changes that commands have made.
-func (t *Table) SplitInherited(o Overrides) (inherited map[string]string, commanded Overrides) {
+func (o Overrides) SplitInherited() (inherited map[string]string, commanded Overrides) {
 	inherited = map[string]string{}
 	commanded = o
 	commanded.Node = map[string]string{}
 	for name, stored := range o.Node {
-		// Release 0.7.0 stored inherited values as plain fallbacks.
-		isUnmarked := strings.HasSuffix(stored, fallbackMark) && !t.isKeptSample(o, name)
-		if isUnmarked || strings.HasSuffix(stored, inheritedMark) {
+		if strings.HasSuffix(stored, inheritedMark) {
 			inherited[name] = strings.TrimSpace(stored)
 		} else {
 			commanded.Node[name] = stored
 		}
 	}
 	return inherited, commanded
-}
-
-// isKeptSample reports whether a node's value is a sample that stayed on when a command set another key of its plugin.
-func (t *Table) isKeptSample(o Overrides, name string) bool {
-	k, _, _ := t.Lookup(name)
-	samples := append(slices.Collect(maps.Values(k.Compat)), k.Default, "true")
-	if !k.IsSample() || !slices.Contains(samples, strings.TrimSpace(o.Node[name])) {
-		return false
-	}
-	for _, layer := range []map[string]string{o.Cluster, o.Node} {
-		for other, stored := range layer {
-			if sibling, _, _ := t.Lookup(other); sibling.Plugin == k.Plugin && !strings.HasSuffix(stored, fallbackMark) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // inherit applies the inherited values to the keys that nothing else sets.

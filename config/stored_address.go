@@ -5,9 +5,8 @@ import (
 	"strings"
 )
 
-// The stored address of an MQTT listener ends with a suffix that says on which nodes the listener opens. Release 0.8.0 stored
-// addresses without one. The suffixes are white space so that 0.8.0 can still read the address, which it trims. They are a
-// stored format and decide whether a port opens, so never trim a stored value before NeedsFile has seen it.
+// The stored address of an MQTT listener ends with a suffix that says on which nodes the listener opens. Without one, it opens on every
+// node. The suffixes are white space, but they decide whether a port opens, so never trim a stored value before NeedsFile has seen it.
 const (
 	opensOnEveryNodeSuffix  = "\t "  // tab and space: the listener was created at runtime
 	opensOnlyWithFileSuffix = "\t\t" // two tabs: a file defines the listener, and a command has only changed its address
@@ -64,19 +63,5 @@ func (c *Config) WithheldListeners() (keys []string) {
 		}
 	}
 	slices.Sort(keys)
-	return keys
-}
-
-// BareListeners returns the keys of the listeners that have no setting but an address in o that release 0.8.0 has stored. Such a
-// listener may have lost the file that protected it.
-func (c *Config) BareListeners(o Overrides) (keys []string) {
-	for _, l := range c.Listeners() {
-		e := c.set[l.Key()]
-		stored := o.stored(l.Key(), e.origin)
-		hasOtherKey := slices.ContainsFunc(sortedKeys(c.set), func(name string) bool { return strings.HasPrefix(name, l.Key()+".") })
-		if e.origin >= OriginCluster && stored != "" && stored == strings.TrimSpace(stored) && !hasOtherKey && !hasListenerKey(c.base, l.Key()) {
-			keys = append(keys, l.Key())
-		}
-	}
 	return keys
 }

@@ -147,6 +147,7 @@ func (n *Node) applyRestored(ctx context.Context) error {
 	if lost := n.acl.lost.Load(); err == nil && lost != nil {
 		err = lost.invalid
 	}
+	err = errors.Join(err, n.convertMetadata(ctx))
 	if keysErr := n.storeBootstrapKeys(ctx); keysErr != nil {
 		n.log.Error("cannot apply the file of API keys after the restore: the keys of the backup are in effect", "err", keysErr)
 	}

@@ -33,7 +33,7 @@ import (
 // Check opens no port, and keeps its state in a temporary directory.
 func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*config.Config, error) {
 	cfg, faults := config.LoadValid(Table(), o)
-	cfg, unread := readSecretFiles(cfg, dataDir{cfg.String("node.data_dir")}.findLiteralCookie(cfg))
+	cfg, unread := readSecretFiles(cfg, findLiteralCookie(cfg))
 	faults = append(faults, unread...)
 	dir, err := makeCheckDir(cfg)
 	if err != nil {
@@ -46,6 +46,7 @@ func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*conf
 	c := &checker{node: &Node{name: cfg.String("node.name"), data: dataDir{dir}, log: newWarningLogger(warnings)}, cfg: cfg, faulty: map[string]bool{}}
 	c.service = host.PackagedService(cfg.File())
 	c.node.conf.current.Store(cfg)
+	c.node.logging = &logging{log: c.node.log, always: c.node.log}
 	c.certs = certs.Source{Dir: c.node.data.file("certs"), Host: c.node.hostname(), Log: c.node.log, Always: c.node.log}
 	c.node.listeners = listen.New(listen.Options{Config: c.node.Config, Log: c.node.log, Serving: func() error { return errStarting }})
 	for _, err := range faults {
@@ -57,9 +58,6 @@ func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*conf
 	}
 	for _, notice := range cfg.Notices() {
 		c.node.log.Warn("check the configuration", "detail", notice)
-	}
-	if detail := describeUnapplied(cfg.Translation().Unapplied); detail != "" {
-		c.node.log.Warn("settings of EMQX 5 are not in effect", "detail", detail)
 	}
 	if data, ok := cfg.Translation().Data.(*imports.StartupData); ok && data.Unreadable != nil {
 		c.node.log.Warn("the node will reject clients until an export of EMQX is imported", "err", data.Unreadable)

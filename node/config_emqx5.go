@@ -21,8 +21,7 @@ import (
 
 // The entries of the data directory that belong to a start from the configuration of EMQX 5.
 const (
-	// followsEMQX5File marks a directory that was created by a release which applies that configuration. It has a DirectoryState.
-	// Release 0.9.0 writes it empty, and checks only that it exists.
+	// followsEMQX5File has a DirectoryState. A directory that has been served and lacks the file is Untranslated.
 	followsEMQX5File = "translates"
 	// statedReleaseFile marks a directory that has been served only with a stated release of EMQX.
 	statedReleaseFile = "release.stated"
@@ -39,11 +38,9 @@ const (
 	NewDirectory DirectoryState = "new"          // no node has served with it yet
 	Translated   DirectoryState = "translated"   // it was last served with the translation
 	Untranslated DirectoryState = "untranslated" // it was last served without
-	Unrecorded   DirectoryState = ""             // release 0.9.0 has served with it, and has not recorded how
-	Before090    DirectoryState = "before 0.9.0" // the release that created it ignored that configuration, and clients may depend on that
 )
 
-// ReadDirectoryState returns the state of a data directory, which need not exist.
+// ReadDirectoryState returns the state of a data directory, which need not exist. It is "" if the record is empty or damaged.
 func ReadDirectoryState(dir string) DirectoryState {
 	d := dataDir{dir}
 	text, _ := os.ReadFile(d.file(followsEMQX5File)) // a marker that cannot be read has recorded nothing
@@ -51,11 +48,11 @@ func ReadDirectoryState(dir string) DirectoryState {
 	case !d.hasMetadata():
 		return NewDirectory
 	case !d.has(followsEMQX5File):
-		return Before090
+		return Untranslated
 	case state == NewDirectory, state == Translated, state == Untranslated:
 		return state
 	}
-	return Unrecorded
+	return ""
 }
 
 // HasAlwaysStatedRelease reports whether no node has served with a data directory without a stated release of EMQX.
@@ -79,15 +76,14 @@ func (n *Node) recordStatedRelease() {
 	}
 }
 
-// recordTranslation records whether the node serves with the translation. A directory of an earlier release gets no marker, with
-// which it would lose its behavior.
+// recordTranslation records whether the node serves with the translation.
 func (n *Node) recordTranslation() {
 	n.recordStatedRelease()
 	now := Untranslated
 	if n.LoadedConfig().Translation().Applies() {
 		now = Translated
 	}
-	if was := ReadDirectoryState(n.data.path); was == now || was == Before090 {
+	if ReadDirectoryState(n.data.path) == now {
 		return
 	}
 	if err := atomicfile.WriteFile(n.data.file(followsEMQX5File), []byte(now+"\n"), 0o600); err != nil {
@@ -149,38 +145,12 @@ func (n *Node) checkEMQX5() {
 	if !isClosed(n.configured) && (n.awaitsDatabase() || n.replacement.isNew && len(n.startupData().Bootstrap) > 0) {
 		n.gate.Set(gate.Unmigrated, errImporting)
 	}
-	found := n.LoadedConfig().Translation().Unapplied
-	if imported, _ := n.meta.View().Receipts(); len(imported) > 0 {
-		found.Sources = nil
-	}
-	if len(n.meta.Members()) > 1 {
-		found.Cluster = ""
-	}
-	summary := describeUnapplied(found)
-	if summary != "" && !isClosed(n.configured) {
-		n.logging.always.Error("settings of EMQX 5 are not in effect", "node", n.name, "detail", summary)
-	}
-	if len(found.Earlier) > 0 { // a notice has logged them
-		summary = "the access restrictions in " + strings.Join(found.Earlier, ", ") + " belong to earlier releases and have no effect, as in EMQX 5; " +
+	summary := ""
+	if found := n.LoadedConfig().Translation().Unapplied; len(found) > 0 { // a notice has logged them
+		summary = "the access restrictions in " + strings.Join(found, ", ") + " belong to earlier releases and have no effect, as in EMQX 5; " +
 			"write them as settings of EMQX 5, or remove them to end this alert"
 	}
 	admin.SetAlarm(n.engine.Alarms(), alarm.EMQX5Ignored.New(summary))
-}
-
-// describeUnapplied returns "" if nothing was found.
-func describeUnapplied(found config.Unapplied) string {
-	var reasons []string
-	if len(found.Sources) > 0 {
-		reasons = append(reasons, "the settings of EMQX 5 in "+strings.Join(found.Sources, ", ")+" have no effect")
-	}
-	if found.Cluster != "" {
-		reasons = append(reasons, found.Cluster+" forms no cluster")
-	}
-	if len(reasons) == 0 {
-		return ""
-	}
-	return strings.Join(reasons, ", and ") + ", because an earlier release created the data directory; " +
-		"restart the node with LACEWING_COMPAT__EMQX5_CONFIG=on to apply them, or with off to end this alert"
 }
 
 // finishTranslation is called when a start can no longer fail.

@@ -25,9 +25,8 @@ import (
 
 // configState holds the layers of a node's configuration.
 type configState struct {
-	load       func() (*config.Config, error)      // Options.Load
-	file       string                              // Options.ConfigFile
-	limitGuess func(*config.Config) *config.Config // see compatFile; nil if the detected release applies
+	load func() (*config.Config, error) // Options.Load
+	file string                         // Options.ConfigFile
 
 	base    atomic.Pointer[config.Config] // from the file, the environment and flags
 	current atomic.Pointer[config.Config] // base with the replicated layers; the configuration in effect
@@ -92,16 +91,8 @@ func validateForEngine(cfg *config.Config) error {
 	return engineSettings(cfg).Validate()
 }
 
-// logOverrides reports each runtime value that overrides a different value in the file or may have outlived one, regardless of the log level.
+// logOverrides reports each runtime value that overrides a different value in the file, regardless of the log level.
 func (n *Node) logOverrides() {
-	for _, key := range n.Config().BareListeners(n.overrides()) {
-		scope := ""
-		if origin, _ := n.Config().Origin(key); origin == config.OriginNode {
-			scope = "--node " + n.name + " "
-		}
-		n.logging.always.Warn("a listener has only a stored address, so it opens with the default settings: if a file protected it, close it",
-			"node", n.name, "listener", key, "close", "lacewing ctl config unset "+key, "confirm", "lacewing ctl config set "+scope+key+" "+n.Config().String(key))
-	}
 	for _, o := range n.ownConfig().Overrides() {
 		if o.Conflict {
 			n.logging.always.Warn("a runtime value overrides the configuration file", "node", n.name, "key", o.Key, "value", o.Value,
@@ -257,9 +248,6 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 	base, err := n.conf.load()
 	if n.reportReload("configuration", err) != nil {
 		return fmt.Errorf("reload the configuration: %w", err)
-	}
-	if n.conf.limitGuess != nil {
-		base = n.conf.limitGuess(base)
 	}
 	next, err := n.layered(base, n.overrides())
 	n.warnOverrides(err)

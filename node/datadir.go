@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/fileowner"
 	"github.com/lacewing-mqtt/lacewing/internal/shell"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
+	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -38,7 +38,7 @@ func (d dataDir) has(name string) bool {
 // hasOpenedMetadata reports whether an earlier start got as far as opening the metadata. A first start that was interrupted
 // before that has written none of these entries.
 func (d dataDir) hasOpenedMetadata() bool {
-	return d.has(compatFile) || (d.hasMetadata() && d.has(StoreDir)) || d.hasJournal()
+	return d.has(openedFile) || (d.hasMetadata() && d.has(StoreDir)) || d.hasJournal()
 }
 
 // hasJournal reports whether the store has a segment. The directory alone proves nothing, because it may be the mount point of a new disk.
@@ -117,9 +117,11 @@ func (n *Node) warnOtherOwner() {
 	}
 }
 
-// createdFile marks a data directory that was created by a release that records the origin of an
-// installation. It holds the version of that release.
-const createdFile = "created"
+// These files mark the progress of the first start in a data directory.
+const (
+	createdFile = "created" // has the version of the release that created the directory
+	openedFile  = "ways"    // exists once the metadata has been opened; only upgrade steps read its content
+)
 
 // markNewDirectory writes createdFile into a data directory that no node has used. It runs before
 // the store is opened, so that a first start that is interrupted does not look like an upgrade.
@@ -140,16 +142,14 @@ func (n *Node) markNewDirectory() error {
 	return nil
 }
 
-// recordOrigin records in the metadata whether the installation is new or upgraded. See
-// [raftstore.View.Upgraded].
-func (n *Node) recordOrigin(ctx context.Context) error {
-	_, err := os.Stat(n.data.file(createdFile))
-	oldDir := os.IsNotExist(err)
-	if err := n.meta.RecordReplicationDefault(ctx, oldDir); err != nil {
-		return fmt.Errorf("record the default number of copies: %w", err)
+// markOpenedDirectory writes openedFile, after the settings that upgrade steps have derived from its absence or its content.
+func (n *Node) markOpenedDirectory(settings map[string]string) error {
+	err := upgrade.StoreSettings(n.data.path, settings)
+	if err == nil && !n.data.has(openedFile) {
+		err = atomicfile.WriteFile(n.data.file(openedFile), []byte("detect\n"), 0o600)
 	}
-	if err := n.meta.RecordOrigin(ctx, oldDir); err != nil {
-		return fmt.Errorf("record whether the installation is new: %w", err)
+	if err != nil {
+		return n.data.unusable(err)
 	}
 	return nil
 }

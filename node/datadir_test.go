@@ -5,13 +5,11 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/golang-jwt/jwt/v5"
 
-	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -29,53 +27,25 @@ func oldDirectory(t *testing.T, users ...string) string {
 	return dir
 }
 
-// TestNewAndUpgradedInstallations tells them apart by a token whose audience is not configured.
-func TestNewAndUpgradedInstallations(t *testing.T) {
+// A token whose audience is not configured is refused, whichever release has created the directory.
+func TestAudienceIsCheckedInEveryDirectory(t *testing.T) {
 	t.Parallel()
 	issuer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte(`{"keys":[]}`)) }))
 	defer issuer.Close()
 	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"aud": "other"}).SignedString([]byte("secret"))
 	testkit.Must(t, err)
-	startIn := func(name, dir, listen string) *node.Node {
-		return start(t, map[string]string{
-			"node.name": name + "@127.0.0.1", "node.data_dir": dir, "node.cookie": "a cookie of this test", "cluster.listen": listen, "cluster.heartbeat": "2s",
-			"plugins.loaded": "emqx_management,emqx_dashboard,emqx_auth_jwt", "auth.jwt.jwks": issuer.URL, "auth.jwt.secret": "secret",
-		})
-	}
-	want := func(what string, n *node.Node, upgraded bool) {
-		t.Helper()
-		if got := n.Store().View().Upgraded(); got != upgraded {
-			t.Fatalf("%s: upgraded is %t, want %t", what, got, upgraded)
-		}
-		if !upgraded {
-			if _, err := dial(t, n, "c", credentials("ann", token)); err == nil {
-				t.Errorf("%s: the token is accepted", what)
+	for name, dir := range map[string]string{"new": t.TempDir(), "old": oldDirectory(t, "admin"), "old without users": oldDirectory(t)} {
+		for _, audience := range []string{"", "*"} {
+			n := start(t, map[string]string{
+				"node.data_dir": dir, "plugins.loaded": "emqx_management,emqx_dashboard,emqx_auth_jwt",
+				"auth.jwt.jwks": issuer.URL, "auth.jwt.secret": "secret", "auth.jwt.audience": audience,
+			})
+			if _, err := dial(t, n, "c", credentials("ann", token)); (err == nil) != (audience == "*") {
+				t.Errorf("%s, with the audience %q: got %v", name, audience, err)
 			}
-			return
+			stop(t, n)
 		}
-		testkit.Retry(t, func() error { // the client registry of a cluster may still be on its way
-			_, err := dial(t, n, "c", credentials("ann", token))
-			return err
-		})
 	}
-
-	dir := filepath.Join(t.TempDir(), "data")
-	fresh := startIn("fresh", dir, "off")
-	want("first start", fresh, false)
-	stop(t, fresh)
-	testkit.Must(t, os.Remove(filepath.Join(dir, "created")))
-	fresh = startIn("fresh", dir, testkit.Address(t))
-	want("restart, by the metadata alone", fresh, false)
-
-	want("old directory without users", startIn("bare", oldDirectory(t), "off"), true)
-
-	address := testkit.Address(t)
-	want("old directory", startIn("old", oldDirectory(t, "admin"), address), true)
-	expect(t, fresh, 200, "POST", "/api/node/cluster/join", map[string]any{"node": address})
-	want("new node in an upgraded cluster", fresh, true)
-	testkit.Eventually(t, "the node raises an alert", func() bool {
-		return slices.ContainsFunc(fresh.Engine().Alarms().List(), func(a engine.Alarm) bool { return a.Title == "auth.jwt.audience is not set" })
-	})
 }
 
 func TestMissingMetadataIsRefused(t *testing.T) {

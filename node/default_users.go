@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -19,7 +18,10 @@ const defaultPasswordKey = "dashboard.default_user.password"
 
 // createDefaultUsers stores the default admin user, the bootstrap API key and the keys of management.bootstrap_file.
 func (n *Node) createDefaultUsers(ctx context.Context) error {
-	if err := n.recordOrigin(ctx); err != nil {
+	if err := n.meta.RecordDefaults(ctx); err != nil {
+		return fmt.Errorf("record the cluster's defaults: %w", err)
+	}
+	if err := n.convertMetadata(ctx); err != nil {
 		return err
 	}
 	cfg := n.Config()
@@ -43,8 +45,7 @@ func (n *Node) createDefaultUsers(ctx context.Context) error {
 	return nil
 }
 
-// storeDefaultUser creates the user. If it exists, the configured password replaces only one that nobody has chosen: the default,
-// the text file://PATH that an earlier release has stored in place of the file's content, or the word at which release 0.9.0 has cut it.
+// storeDefaultUser creates the user. If it exists, the configured password replaces only the default one.
 func (n *Node) storeDefaultUser(ctx context.Context, cfg *config.Config, login string) error {
 	password := cfg.Secret(defaultPasswordKey).Reveal()
 	if _, exists := n.meta.View().User(login); !exists {
@@ -56,31 +57,24 @@ func (n *Node) storeDefaultUser(ctx context.Context, cfg *config.Config, login s
 		return nil
 	}
 	_, source := cfg.Origin(defaultPasswordKey)
-	reference := cfg.SecretReference(defaultPasswordKey)
-	cut, fromEMQX := cfg.CutSecret(defaultPasswordKey)
 	return raftstore.Update(ctx, n.meta, raftstore.Row(raftstore.View.User, login), func(ctx context.Context, u *raftstore.User) error {
 		if u == nil || u.Check(password) {
 			return nil
 		}
-		message := "default admin password replaced with the configured one"
-		switch {
-		case u.Check(raftstore.DefaultPassword), reference != "" && u.Check(reference):
-		case fromEMQX && cut != "" && u.Check(cut):
-			message = "admin password had been cut at a #: replaced with the whole configured text"
-		default:
+		if !u.Check(raftstore.DefaultPassword) {
 			n.logging.always.Warn("configured admin password is ignored, because the user already has another one",
 				"username", login, "from", source, "fix", "lacewing ctl admins passwd "+shell.Quote(login))
 			return nil
 		}
 		err := n.meta.SetUserPassword(ctx, login, password)
 		if err == nil {
-			n.logging.always.Warn(message, "username", login, "from", source)
+			n.logging.always.Warn("default admin password replaced with the configured one", "username", login, "from", source)
 		}
 		return err
 	})
 }
 
-// storeBootstrapApp creates the API key. If it exists, secret replaces only a text file://PATH that an earlier release has stored.
+// storeBootstrapApp creates the API key, unless it exists.
 func (n *Node) storeBootstrapApp(ctx context.Context, id, secret string) error {
 	view := n.meta.View()
 	app, exists := view.Application(id)
@@ -91,17 +85,9 @@ func (n *Node) storeBootstrapApp(ctx context.Context, id, secret string) error {
 		}
 		return nil
 	}
-	stored, _ := view.Secret(app) // a secret that cannot be read is not replaced
-	if stored == secret || secret == "" {
-		return nil
+	if secret != "" && app.Status && !view.CheckApplication(id, secret, time.Now()) {
+		n.logging.always.Warn("configured secret of an API key is ignored, because the key has another one or has expired",
+			"key", id, "fix", "lacewing ctl apikeys delete "+id+", and restart the node")
 	}
-	if !strings.HasPrefix(stored, config.FileScheme) {
-		if !view.CheckApplication(id, secret, time.Now()) && app.Status {
-			n.logging.always.Warn("configured secret of an API key is ignored, because the key has another one or has expired",
-				"key", id, "fix", "lacewing ctl apikeys delete "+id+", and restart the node")
-		}
-		return nil
-	}
-	n.logging.always.Warn("API key had the path of a file as its secret: replacing it with the configured secret", "key", id)
-	return n.storeBootstrapKey(ctx, bootstrapKey{id, secret, app.Role})
+	return nil
 }

@@ -118,7 +118,7 @@ func TestWaysOfARelease(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 	stop(t, n)
-	for _, name := range []string{"ways", "created"} { // as the release before left it
+	for _, name := range []string{"ways", "created", "translates"} { // as release 0.1.0 left it
 		testkit.Must(t, os.Remove(filepath.Join(data, name)))
 	}
 	for range 2 {

@@ -144,7 +144,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		}
 	}
 	data := dataDir{o.Config.String("node.data_dir")}
-	literalCookie := data.findLiteralCookie(o.Config)
+	literalCookie := findLiteralCookie(o.Config)
 	given := o
 	o, err := o.withSecrets(literalCookie)
 	if err != nil {
@@ -165,7 +165,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	defer n.supervisor.Close()
 	defer n.supervisor.Starting(host.ProcessCPUTime)()
 
-	if err := n.start(ctx, background, o.StoreOptions); errors.Is(err, cluster.ErrReset) {
+	if err := n.start(ctx, background, directoryOf(given.Config).Settings(), o.StoreOptions); errors.Is(err, cluster.ErrReset) {
 		if err := n.Close(context.WithoutCancel(ctx)); err != nil {
 			return nil, err
 		}
@@ -188,7 +188,7 @@ func loadSettings(settings map[string]string, extra ...plugins.Descriptor) (*con
 }
 
 // start builds the components in dependency order. Goroutines that outlive the start use the context background.
-func (n *Node) start(ctx, background context.Context, storeOptions func(*store.Options)) error {
+func (n *Node) start(ctx, background context.Context, directorySettings map[string]string, storeOptions func(*store.Options)) error {
 	warnPlatform(n.log, runtime.GOOS, n.Config())
 	if _, err := readBootstrapFile(n.Config()); err != nil {
 		return err
@@ -203,8 +203,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	memoryLimit := n.memoryLimit.Apply()
 	n.startMemory = memoryLimit
 	n.mgmt.nodeAPI = n.newNodeAPI()
-	existed := n.data.hasMetadata()
-	n.replacement.isNew = !existed
+	n.replacement.isNew = !n.data.hasMetadata()
 	n.warnOtherOwner()
 	if err := n.markNewDirectory(); err != nil {
 		return err
@@ -213,7 +212,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		return err
 	}
 	_ = os.Remove(n.data.file(LoadingFile)) // a node that was killed may have left it
-	if err := n.loadCompatMode(existed); err != nil {
+	if err := n.markOpenedDirectory(directorySettings); err != nil {
 		return err
 	}
 	cfg, rejected := n.loadStoredConfig()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -12,7 +11,6 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
-	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // ErrRestart is the failure of a node whose engine may no longer write to its replicated journal, usually because the
@@ -20,24 +18,14 @@ import (
 // same options. It then rejoins the cluster by itself.
 var ErrRestart = errors.New("the node must be restarted")
 
-// replicationSettings returns the settings in effect, with the cluster's default for the number of copies.
+// replicationSettings returns the settings in effect.
 func (n *Node) replicationSettings() cluster.ReplicationSettings {
 	cfg := n.Config()
-	s := cluster.ReplicationSettings{
+	return cluster.ReplicationSettings{
 		Copies:       cfg.String("cluster.replication.copies"),
 		RestartGrace: cfg.Duration("cluster.replication.restart_grace"),
 		ReplaceAfter: cfg.Duration("cluster.replication.replace_after"),
 	}
-	v := n.meta.View()
-	switch {
-	case s.Copies != "":
-	// Only an explicit setting ends replication. The restore of an old backup, for example, must not.
-	case v.ReplicatesByDefault() || slices.ContainsFunc(v.Homes(), raftstore.Home.Replicated):
-		s.Copies = cluster.AutoCopies
-	default:
-		s.Copies, s.Recommend = "1", true
-	}
-	return s
 }
 
 // openReplicator opens the journal of a node that can be part of a cluster, and the copies that it stores for others.

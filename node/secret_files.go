@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"strings"
@@ -8,39 +9,32 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
-	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// literalCookieFile has the cookie while that is what an earlier release has made of the configured text: the text file://PATH, or the
-// word before a #. The metadata shows that only until the leader has a new cookie, but the other nodes need the old one until the
-// change is complete.
+// literalCookieFile has the cookie while that is not what the configured text means: the text file://PATH itself, or the word before
+// a #. The metadata shows that only until the leader has a new cookie, but the other nodes need the old one until the change is complete.
 const literalCookieFile = "cookie.literal"
 
-var cookieKeys = []string{"node.cookie", "node.alternate_cookie"}
-
-// findLiteralCookie returns the cookie that an earlier release has used for this directory, if it has read the text in cfg differently.
-// The other members know the node only by that cookie.
-func (d dataDir) findLiteralCookie(cfg *config.Config) string {
-	recorded, _ := os.ReadFile(d.file(literalCookieFile)) // without it, the metadata decides
-	for _, key := range cookieKeys {
-		text, mayBeInUse := cfg.UnreadReference(key), true
-		if text == "" {
-			text, mayBeInUse = cfg.CutSecret(key)
-		}
-		if text != "" && (text == string(recorded) || mayBeInUse && d.hasMetadata() && raftstore.HasSharedSecret(d.path, []byte(text))) {
+// findLiteralCookie returns such a cookie of the data directory, or "". The other members know the node only by that cookie.
+func findLiteralCookie(cfg *config.Config) string {
+	dir := directoryOf(cfg)
+	recorded, _ := os.ReadFile(dataDir{dir.Path}.file(literalCookieFile)) // without it, the metadata decides
+	for _, key := range config.CookieKeys {
+		cut, _ := cfg.CutSecret(key)
+		if text := cmp.Or(cfg.UnreadReference(key), cut); text != "" && text == string(recorded) {
 			return text
 		}
 	}
-	return ""
+	return dir.Cookie()
 }
 
-// readSecretFiles reads the files that the secrets of cfg name. A cookie that an earlier release has read as literalCookie gets that value.
+// readSecretFiles reads the files that the secrets of cfg name. A cookie whose text can be read as literalCookie gets that value.
 func readSecretFiles(cfg *config.Config, literalCookie string) (*config.Config, []error) {
 	if literalCookie == "" {
 		return cfg.ReadSecretFiles()
 	}
 	var literal []string
-	for _, key := range cookieKeys {
+	for _, key := range config.CookieKeys {
 		if cut, _ := cfg.CutSecret(key); cut == literalCookie {
 			cfg = cfg.WithCutSecret(key)
 		} else if cfg.UnreadReference(key) == literalCookie {
@@ -50,15 +44,16 @@ func readSecretFiles(cfg *config.Config, literalCookie string) (*config.Config, 
 	return cfg.ReadSecretFiles(literal...)
 }
 
-// withSecrets returns options whose configuration, also after a reload, has the secrets that are in files, and the paths of the
-// translated files.
+// withSecrets returns options whose configuration, also after a reload, has the settings of the data directory, the secrets that are
+// in files, and the paths of the translated files.
 func (o Options) withSecrets(literalCookie string) (Options, error) {
 	read := func(cfg *config.Config) (*config.Config, error) {
-		cfg, faults := readSecretFiles(cfg, literalCookie)
+		dir := directoryOf(cfg)
+		cfg, faults := readSecretFiles(WithDirectorySettings(cfg, dir.Path, dir.HasEMQX5Input), literalCookie)
 		if len(faults) > 0 {
 			return cfg, errors.Join(faults...)
 		}
-		data := dataDir{cfg.String("node.data_dir")}
+		data := dataDir{dir.Path}
 		cfg, err := cfg.WriteTranslatedFiles(data.file(translatedDir))
 		if err != nil {
 			return cfg, data.unusable(err)
@@ -90,11 +85,11 @@ func (n *Node) reportLiteralCookie(text string) {
 		n.log.Warn("cannot record that the cookie is literal", "err", err)
 	}
 	if !strings.HasPrefix(text, config.FileScheme) {
-		n.engine.Alarms().Raise(alarm.CookieIsCut.New("The cookie is only the part of the configured text before its #, because Lacewing 0.9.0 has used it that way. " +
+		n.engine.Alarms().Raise(alarm.CookieIsCut.New("The cookie is only the part of the configured text before its #, because this data directory was used that way. " +
 			`It may be easy to guess, and a new node with the same text cannot join. Follow "Changing the cookie" in the maintenance guide, and choose a new cookie without a #.`))
 		return
 	}
-	n.engine.Alarms().Raise(alarm.CookieIsPath.New("The cookie is the path of a file and not its content, because an earlier release has used it that way. " +
+	n.engine.Alarms().Raise(alarm.CookieIsPath.New("The cookie is the path of a file and not its content, because this data directory was used that way. " +
 		`Follow "Changing the cookie" in the maintenance guide, and give the new cookie in LACEWING_NODE__COOKIE_FILE or under another path.`))
 }
 
@@ -103,6 +98,6 @@ func adviseOnCookie(cfg *config.Config) string {
 	if cut, fromEMQX := cfg.CutSecret("node.cookie"); cut == "" || !fromEMQX {
 		return ""
 	}
-	return "If the other nodes run Lacewing 0.9.0 or have the alert cookie_is_cut, they use only the part of the cookie before its #. " +
+	return "If the other nodes have the alert cookie_is_cut, they use only the part of the cookie before its #. " +
 		`Give this node only that part, and then follow "Changing the cookie" in the maintenance guide.`
 }

@@ -61,9 +61,6 @@ func (n *Node) EditedConfigFile() string {
 		return ""
 	}
 	base, err := n.conf.load()
-	if err == nil && n.conf.limitGuess != nil {
-		base = n.conf.limitGuess(base)
-	}
 	if err == nil && len(config.Diff(n.conf.base.Load(), base)) == 0 {
 		return ""
 	}

@@ -103,25 +103,6 @@ func TestHomeOutlivesItsOwner(t *testing.T) {
 	}
 }
 
-func TestReplicationDefault(t *testing.T) {
-	for _, c := range []struct {
-		name                   string
-		oldDir, recorded, want bool
-	}{{"new", false, false, true}, {"old directory", true, false, false}, {"created by an earlier release", false, true, false}} {
-		t.Run(c.name, func(t *testing.T) {
-			s := open(t, Options{})
-			if c.recorded {
-				if err := s.RecordOrigin(t.Context(), false); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if err := s.RecordReplicationDefault(t.Context(), c.oldDir); err != nil || s.View().ReplicatesByDefault() != c.want || s.HasOwn() {
-				t.Errorf("got %v, %v, want %v and no data of an operator", s.View().ReplicatesByDefault(), err, c.want)
-			}
-		})
-	}
-}
-
 // TestDelayedWriteDoesNotReviveHome applies a write that an owner sent before a partition, after its home is gone.
 func TestDelayedWriteDoesNotReviveHome(t *testing.T) {
 	s, all := openWithMembers(t), voters("a", "b", "c")

@@ -1,44 +1,31 @@
 package raftstore
 
 import (
-	"bytes"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-func TestOriginOfAnInstallation(t *testing.T) {
-	ctx := t.Context()
-	want := func(when string, s *Store, upgraded bool) {
-		t.Helper()
-		if got := s.View().Upgraded(); got != upgraded {
-			t.Errorf("%s: upgraded is %t, want %t", when, got, upgraded)
+func hasClusterState(s *Store, plugin string) bool {
+	_, exists := tree.Get(s.View().s.states, pairKey(Cluster, plugin))
+	return exists
+}
+
+func TestRecordDefaults(t *testing.T) {
+	for _, wasUpgraded := range []bool{false, true} {
+		s := open(t, Options{})
+		if wasUpgraded {
+			testkit.Must(t, s.do(t.Context(), cmdPluginState, pluginState{Cluster, upgradedName, true, 9}))
+		}
+		testkit.Must(t, s.RecordDefaults(t.Context()))
+		upgraded, exists := tree.Get(s.View().s.states, pairKey(Cluster, upgradedName))
+		replicates, _ := tree.Get(s.View().s.states, pairKey(Cluster, replicatesName))
+		if !exists || upgraded != wasUpgraded || !replicates {
+			t.Errorf("got the rows %t (exists: %t) and %t, want %t and true", upgraded, exists, replicates, wasUpgraded)
+		}
+		if s.HasOwn() {
+			t.Error("the rows would keep the node from joining a cluster")
 		}
 	}
-	backup := func(s *Store) *bytes.Buffer {
-		var b bytes.Buffer
-		testkit.Must(t, s.Backup(&b))
-		return &b
-	}
-
-	fresh := open(t, Options{})
-	testkit.Must(t, fresh.RecordOrigin(ctx, false))
-	testkit.Must(t, fresh.CreateUser(ctx, "admin", "public", ""))
-	testkit.Must(t, fresh.RecordOrigin(ctx, true))
-	want("after a node with an old directory has joined", fresh, false)
-	if fresh.HasOwn() {
-		t.Error("the record would keep the node from joining a cluster")
-	}
-
-	old := open(t, Options{})
-	testkit.Must(t, old.CreateUser(ctx, "admin", "public", ""))
-	want("before the record is written", old, true)
-	oldBackup := backup(old)
-	testkit.Must(t, old.RecordOrigin(ctx, false))
-	want("after a node with a new directory has written the record", old, true)
-
-	testkit.Must(t, old.Restore(backup(fresh)))
-	want("after restoring a new installation", old, false)
-	testkit.Must(t, fresh.Restore(oldBackup))
-	want("after restoring an old backup", fresh, true)
 }

@@ -45,12 +45,12 @@ func listRecordCases(t *testing.T) map[string]recordCase {
 			has: func(s *Store) bool { return s.View().s.hasImports() }, isRestored: true, blocksJoin: true,
 		},
 		"/$upgraded": {
-			put: func(s *Store) error { return s.RecordOrigin(ctx, true) },
-			has: func(s *Store) bool { return s.View().Upgraded() }, isRestored: true,
+			put: func(s *Store) error { return s.RecordDefaults(ctx) },
+			has: func(s *Store) bool { return hasClusterState(s, upgradedName) }, isRestored: true,
 		},
 		"/$replicates": {
-			put: func(s *Store) error { return s.RecordReplicationDefault(ctx, false) },
-			has: func(s *Store) bool { return s.View().ReplicatesByDefault() }, isRestored: true,
+			put: func(s *Store) error { return s.RecordDefaults(ctx) },
+			has: func(s *Store) bool { return hasClusterState(s, replicatesName) }, isRestored: true,
 		},
 		"/$restoring": {
 			put: func(s *Store) error { return s.EndRestore(ctx) },

@@ -43,12 +43,12 @@ func TestWhenTheTranslationApplies(t *testing.T) {
 		"off":                         {mode: "off", files: keys{clusterFile: "a {"}, variables: "EMQX_AUTHENTICATION__1__MECHANISM=jwt", want: "UUUUUU"},
 		"main file":                   {files: keys{mainFile: nodeSection}, variables: "LACEWING_MQTT__ACL_NOMATCH=deny", want: "TTTTTT"},
 		"variable":                    {variables: passwordVariable, want: "TUTTTT"},
-		"own file and variables":      {files: keys{own: closed}, variables: passwordVariable + " EMQX_LOG__CONSOLE__LEVEL=info", want: "UUTUTU"},
-		"own file and an override":    {files: keys{own: "# empty"}, variables: passwordVariable + " LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD=b", want: "UUTUTU"},
+		"own file and variables":      {files: keys{own: closed}, variables: passwordVariable + " EMQX_LOG__CONSOLE__LEVEL=info", want: "UUUUTU"},
+		"own file and an override":    {files: keys{own: "# empty"}, variables: passwordVariable + " LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD=b", want: "UUUUTU"},
 		"own file and discovery":      {files: keys{own: closed}, variables: "EMQX_CLUSTER__DISCOVERY_STRATEGY=manual", want: "TUTTTT"},
 		"own restriction and a file":  {files: keys{own: closed, "etc/base.hocon": openListener}, want: "RURRTR"},
 		"own tuning and a file":       {files: keys{own: "log.level = info", "etc/base.hocon": openListener}, want: "TUTTTT"},
-		"ACL file behind a dead link": {files: keys{clusterFile: "authorization.sources = []", "etc/other": ""}, hasDanglingACL: true, want: "RUTRTR"},
+		"ACL file behind a dead link": {files: keys{clusterFile: "authorization.sources = []", "etc/other": ""}, hasDanglingACL: true, want: "RURRTR"},
 		"files of EMQ 3":              {files: keys{mainFile: "allow_anonymous = false"}, variables: passwordVariable, want: "UUUUTU"},
 	} {
 		got := ""

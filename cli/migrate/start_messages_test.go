@@ -80,7 +80,7 @@ func TestStatedReleaseOpensNoSecuredDirectory(t *testing.T) {
 		"untranslated":  func(c *container) { c.restart() },
 		"translated":    func(c *container) { c.restart(config.EMQX5Key + "=on") },
 		"release 0.9.0": func(c *container) { c.restart(); c.write("data/translates", "") },
-		"release 0.8.0": func(c *container) { c.restart(); testkit.Must(c, os.Remove(c.path("data/translates"))) },
+		"release 0.8.0": func(c *container) { c.restart(); c.makeOld() },
 		"new at first": func(c *container) {
 			for range 2 {
 				c.restart(release5)

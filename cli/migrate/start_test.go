@@ -554,30 +554,40 @@ func TestUnreadableDatabaseOfEMQX5(t *testing.T) {
 	}
 }
 
-func TestEarlierDirectoryKeepsItsBehavior(t *testing.T) {
+// makeOld makes the data directory look as if release 0.8.0 had created it.
+func (c *container) makeOld() {
+	testkit.Must(c, os.Remove(c.path("data/translates")))
+	c.write("data/created", "0.8.0\n")
+}
+
+func TestEarlierDirectoryKeepsIgnoringItsInput(t *testing.T) {
 	t.Parallel()
-	c := newContainer(t, nil, "EMQX_DASHBOARD__DEFAULT_PASSWORD=a-long-password")
+	c := newContainer(t, nil)
 	c.restart()
-	testkit.Must(t, os.Remove(c.path("data/translates")))
-	if c.restart(); c.alarm("unapplied_settings") != "" {
-		t.Error("a variable that has its effect raises the alarm")
-	}
-	c.environ = append(c.environ, "EMQX_LISTENERS__TCP__DEFAULT__MAX_CONNECTIONS=9")
-	c.restart()
-	says(t, c.alarm("unapplied_settings"), "EMQX_LISTENERS__TCP__DEFAULT__MAX_CONNECTIONS")
+	c.makeOld()
 	c.write(clusterFile, builtIn)
-	c.environ = append(c.environ, "EMQX_CLUSTER__DISCOVERY_STRATEGY=dns")
-	c.restart()
-	c.wantLogin("", "", "")
-	says(t, c.alarm("unapplied_settings"), "cluster.hocon", "EMQX_CLUSTER__DISCOVERY_STRATEGY=dns", "LACEWING_COMPAT__EMQX5_CONFIG=on")
 	c.write("etc/base.hocon/unreadable", "")
-	c.restart()
-	says(t, c.alarm("unapplied_settings"), "base.hocon")
+	c.environ = append(c.environ, "EMQX_CLUSTER__DISCOVERY_STRATEGY=dns")
+	for range 2 {
+		c.restart()
+		c.wantLogin("", "", "")
+		c.wantLog("ignoring the settings of EMQX 5", "cluster.hocon", "upgrade.json")
+	}
 	testkit.Must(t, os.RemoveAll(c.path("etc/base.hocon")))
 	c.restart("compat.emqx5_config=on", "cluster.discovery=manual")
 	c.wantLogin("", "", "not authorized")
-	if alarm := c.alarm("unapplied_settings"); alarm != "" {
-		t.Error(alarm)
+}
+
+func TestEarlierDirectoryWithoutInputIsLikeAnyOther(t *testing.T) {
+	t.Parallel()
+	c := newContainer(t, nil)
+	c.restart()
+	c.makeOld()
+	c.restart()
+	c.write(clusterFile, builtIn)
+	c.restart("compat.emqx5_config=on")
+	if c.restart(); !c.node.Config().Translation().Applies() {
+		t.Error("the translation has ended")
 	}
 }
 

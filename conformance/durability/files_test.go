@@ -52,7 +52,7 @@ var fileKinds = []fileKind{
 	{"cookie", starts, starts, starts, starts, repaired},
 	{"certs/cert.pem", repaired, repaired, starts, starts, repaired},
 	{"certs/key.pem", repaired, repaired, starts, starts, repaired},
-	{"ways", starts, starts, starts, starts, repaired},
+	{"ways", starts, starts, starts, starts, starts},
 	{"created", starts, starts, starts, starts, starts},
 	{"translates", starts, starts, starts, starts, starts},
 	{"access-stamp", starts, starts, starts, starts, starts},

@@ -54,8 +54,8 @@ func TestRackAdvice(t *testing.T) {
 	})
 }
 
-// TestReplicationAdvice follows the advice for a cluster that was created by a release without replication.
-func TestReplicationAdvice(t *testing.T) {
+// A cluster that was created by a release without replication gets the default of every other cluster.
+func TestOldDirectoriesAreReplicated(t *testing.T) {
 	simcluster.Bubble(t, func(t *testing.T) {
 		cl := clustertest.Simulated.New(t, 3, "cluster.start_wait=10s")
 		for _, n := range cl.Nodes { // such a release leaves its format, but no record of the directory's creation
@@ -67,9 +67,7 @@ func TestReplicationAdvice(t *testing.T) {
 		lost, other := cl.Nodes[0], cl.Nodes[1]
 		sessions := cl.NewOfflineSessions(lost, "news", 3)
 		sessions.Publish(lost, 5)
-		other.FollowAdvice(other.AwaitAlert("replication_recommended"))
 		cl.AwaitCopies(3, cl.Nodes...)
-		other.AwaitNoAlert("replication_recommended")
 		cl.Destroy(lost)
 		sessions.Resume(other)
 	})

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -37,8 +36,6 @@ func TestInheritedSettingsOutliveTheirSource(t *testing.T) {
 			heir.AwaitProbe("/readyz", "ok")
 		}
 		cl.AwaitMembers(3, cl.Nodes...)
-		store := n.Running().Store()
-		testkit.Must(t, store.SetConfig(t.Context(), store.NodeID(), "zone.external.enable_ban", config.Fallback("false"))) // as 0.7.0 has it
 		wantGrants := func(count int) {
 			t.Helper()
 			time.Sleep(30 * time.Second) // simulated

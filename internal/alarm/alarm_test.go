@@ -30,7 +30,7 @@ func TestReleasedIDsStay(t *testing.T) {
 		backup_failed bridge_loop cluster_no_leader cluster_refused cluster_removed copy_damaged cpu_high_watermark
 		crl_expired crl_rejected crls_differ dead_letters disk_hung home_lost listener_closed memory_limit metadata_damaged
 		metadata_stale node_down oidc_provider outbox_drops plugin_away plugin_failed process_memory_high_watermark
-		queue_high_watermark replication_forced replication_racks replication_recommended replication_rolled_back
+		queue_high_watermark replication_forced replication_racks replication_rolled_back
 		restart_required restore_incomplete retained_limit rule_conflict rule_errors rule_files_differ rule_invalid
 		rule_placeholders sessions_lost settings_rejected sink_conflict sink_unreadable store_failed store_large_queues
 		store_nearly_full store_pages stream_conflict stream_not_recording system_memory_high_watermark too_many_processes

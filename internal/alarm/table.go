@@ -309,12 +309,6 @@ var (
 		Cause:  "The loss of one rack would leave no quorum.",
 		Advice: "[Racks](../guides/replication.md#racks)",
 	})
-	ReplicationRecommended = declare("replication_recommended", Definition{
-		Severity: Notice, Title: "Sessions are not replicated",
-		Scope:  Cluster,
-		Cause:  "An upgraded cluster of three or more nodes keeps one copy of each session.",
-		Advice: "[Enabling replication](../guides/replication.md#enabling-replication)",
-	})
 	ReplicationRolledBack = declare("replication_rolled_back", Definition{
 		Severity: Warning, Title: "The data directory is out of date",
 		Lifetime: time.Hour,
@@ -358,8 +352,8 @@ var (
 	})
 	EMQX5Ignored = declare("unapplied_settings", Definition{
 		Severity: Critical, Title: "Settings of EMQX are not in effect",
-		Cause:  "The node ignores files or variables of EMQX 5, because an earlier release created its data directory. Or it replaces EMQX 5 or 6, and ignores access restrictions of EMQ 2 or 3.",
-		Advice: "[Data directories of Lacewing 0.8.0](../guides/emqx.md#data-directories-of-lacewing-080), or [What is read](../guides/emqx.md#what-is-read)",
+		Cause:  "The node replaces EMQX 5 or 6, and ignores access restrictions of EMQ 2 or 3.",
+		Advice: "[What is read](../guides/emqx.md#what-is-read)",
 	})
 	PublicSecret = declare("public_secret", Definition{
 		Severity: Critical, Title: "A publicly known secret is in effect",
@@ -369,12 +363,12 @@ var (
 	})
 	CookieIsPath = declare("cookie_is_path", Definition{
 		Severity: Warning, Title: "The cookie is the path of a file",
-		Cause:  "An earlier release has used the text `file://PATH` itself as the cookie of this data directory, so the node keeps doing that.",
+		Cause:  "This data directory has been used with the text `file://PATH` itself as its cookie, so the node keeps doing that.",
 		Advice: "[Changing the cookie](../guides/maintenance.md#changing-the-cookie)",
 	})
 	CookieIsCut = declare("cookie_is_cut", Definition{
 		Severity: Warning, Title: "The cookie is only a part of the configured text",
-		Cause:  "Lacewing 0.9.0 has cut the cookie of this data directory at a `#`, so the node keeps doing that.",
+		Cause:  "This data directory has been used with only the part of the cookie before its `#`, so the node keeps doing that.",
 		Advice: "[Changing the cookie](../guides/maintenance.md#changing-the-cookie)",
 	})
 	AuthSettingsDiffer = declare("auth_settings_differ", Definition{

@@ -36,10 +36,9 @@ func Descriptor() plugins.Descriptor {
 }
 
 type authJWT struct {
-	now        func() time.Time
-	fetchGap   time.Duration // see minFetchGap
-	isUpgraded func() bool   // see raftstore.View.Upgraded
-	log        *slog.Logger
+	now      func() time.Time
+	fetchGap time.Duration // see minFetchGap
+	log      *slog.Logger
 
 	secret        []byte           // nil: none
 	isTrial       bool             // the secret is the publicly known default
@@ -66,7 +65,6 @@ func (a *authJWT) Start(_ context.Context, env plugins.Env) error {
 		return err
 	}
 	a.log = backend.LimitedLogger(env.Logger, env.Config)
-	a.isUpgraded = func() bool { return env.Store.View().Upgraded() } // it changes when the node joins a cluster
 	risk.LogAll(env.Logger, a.Risks())
 	if address := env.Config.String("auth.jwt.jwks"); address != "" {
 		var err error

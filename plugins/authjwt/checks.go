@@ -141,7 +141,7 @@ func hasValue(claim any, want string) bool {
 // checkAudience rejects a token that names an audience when none is configured (RFC 7519, 4.1.3).
 // An identity provider signs the tokens of all its applications with the keys of one set.
 func (a *authJWT) checkAudience(claims map[string]any, r *engine.ConnectRequest) error {
-	if !a.lacksAudience || claims["aud"] == nil || a.isUpgraded() {
+	if !a.lacksAudience || claims["aud"] == nil {
 		return nil
 	}
 	err := errors.New("the token has an audience and none is configured: set " + audienceKey)
@@ -151,12 +151,6 @@ func (a *authJWT) checkAudience(claims map[string]any, r *engine.ConnectRequest)
 
 // checkAlerts returns the alerts about tokens that are accepted without a check.
 func (a *authJWT) checkAlerts() (alerts []plugins.Outage) {
-	if a.lacksAudience && a.isUpgraded() {
-		alerts = append(alerts, plugins.Outage{
-			What: audienceKey, Message: audienceKey + " is not set", Missing: true,
-			Why: errors.New("tokens that were issued for other applications are accepted: set this key to the audience of your tokens, or to * to accept any"),
-		})
-	}
 	if a.checksAreOff {
 		alerts = append(alerts, plugins.Outage{
 			What: "auth.jwt.verify_claims = on", Message: "the claims of tokens are not checked", Missing: true,

@@ -26,16 +26,14 @@ func TestAudience(t *testing.T) {
 	const jwks = "auth.jwt.jwks=https://login.test/certs" // not fetched, because the plugin is not started
 	tokens := map[string]claims{"none": {}, "mqtt": {"aud": "mqtt"}, "web": {"aud": "web"}, "list": {"aud": []string{"shop", "mqtt"}}}
 	for name, tt := range map[string]struct {
-		settings        []string
-		upgraded, alert bool
-		accepted        string
+		settings []string
+		alert    bool
+		accepted string
 	}{
-		"new":                   {settings: []string{jwks}, accepted: "none"},
-		"upgraded":              {settings: []string{jwks}, upgraded: true, alert: true, accepted: "none mqtt web list"},
+		"not set":               {settings: []string{jwks}, accepted: "none"},
 		"no key set":            {accepted: "none mqtt web list"},
 		"any":                   {settings: []string{jwks, "auth.jwt.audience=*"}, accepted: "none mqtt web list"},
-		"any after an upgrade":  {settings: []string{jwks, "auth.jwt.audience=*"}, upgraded: true, accepted: "none mqtt web list"},
-		"one":                   {settings: []string{jwks, "auth.jwt.audience=mqtt"}, upgraded: true, accepted: "mqtt list"},
+		"one":                   {settings: []string{jwks, "auth.jwt.audience=mqtt"}, accepted: "mqtt list"},
 		"two":                   {settings: []string{"auth.jwt.audience=web, shop"}, accepted: "web list"},
 		"as a claim":            {settings: []string{jwks, "auth.jwt.verify_claims.aud=mqtt"}, accepted: "mqtt list"},
 		"as a claim turned off": {settings: []string{jwks, "auth.jwt.verify_claims.aud=mqtt", "auth.jwt.verify_claims=off"}, alert: true, accepted: "none"},
@@ -43,7 +41,7 @@ func TestAudience(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var log strings.Builder
 			a := plugin(t, append(tt.settings, "auth.jwt.secret=secret")...)
-			a.isUpgraded, a.log = func() bool { return tt.upgraded }, backend.LimitedLogger(slog.New(slog.NewTextHandler(&log, nil)), load(t))
+			a.log = backend.LimitedLogger(slog.New(slog.NewTextHandler(&log, nil)), load(t))
 			for token, c := range tokens {
 				if got, want := accepts(t, a, c), strings.Contains(tt.accepted, token); got != want {
 					t.Errorf("audience %s: accepted is %t, want %t", token, got, want)

@@ -58,8 +58,7 @@ func keys() []config.Key {
 		{
 			Name: audienceKey, Type: config.List, Plugin: name,
 			Doc: "Accepted audiences: the claim aud must name one of them. * accepts any audience. With " +
-				"auth.jwt.jwks, set either this key or auth.jwt.verify_claims.aud. Otherwise a new installation " +
-				"rejects tokens that have an aud, and an upgraded one accepts them and raises an alert.",
+				"auth.jwt.jwks, set either this key or auth.jwt.verify_claims.aud. Otherwise tokens that have an aud are rejected.",
 		},
 		{
 			Name: "auth.jwt.acl_claim_name", Type: config.String, Default: "acl", Plugin: name,

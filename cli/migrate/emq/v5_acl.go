@@ -197,7 +197,7 @@ func (v *reader5) writeFileRules(ctx context.Context, out *strings.Builder, sour
 			if profile != v.profile() {
 				continue // it matches no client
 			}
-			if v.start == nil || !v.start.acceptsLoss(name) { // release 0.9.0 has started only without the rule
+			if v.start == nil || !v.start.acceptsLoss(name) { // the operator may prefer a start without the rule
 				rule.who = atomAll
 			}
 		}

@@ -84,7 +84,7 @@ func (s *start) checkVariables(v *reader5) {
 		switch _, isCut := hocon.CutComment(e.text); {
 		case !isCut, key == "node.cookie", key == "dashboard.default_password": // the node compares these two with what it has stored
 		case secretKey5().MatchString(key):
-			s.Notices = append(s.Notices, e.name+": the secret is the whole text, whereas EMQX and Lacewing 0.9.0 use only the part before the #; "+
+			s.Notices = append(s.Notices, e.name+": the secret is the whole text, whereas EMQX uses only the part before the #; "+
 				"remove the rest if that part is the secret, or put the text in double quotes to end this warning")
 		default:
 			s.Notices = append(s.Notices, e.name+": the value ends before its #, as in EMQX; to use the whole text, put it in double quotes")

@@ -91,13 +91,14 @@ func Prepare(table *config.Table, o config.LoadOptions) (config.LoadOptions, Sto
 		dir = s.data
 	}
 	s.directory = node.ReadDirectoryState(dir)
+	hasInput := len(s.files)+len(s.variables) > 0 || s.unformedCluster() != ""
+	s.HasUndecidedInput = hasInput && s.mode == "auto" && s.main == ""
+	s.own = node.WithDirectorySettings(s.own, dir, s.HasUndecidedInput)
+	s.mode = s.own.String(config.EMQX5Key)
 	s.ignoresEarlier = s.statesRelease() && node.HasAlwaysStatedRelease(dir)
 	switch d := s.decide(o.File != ""); {
 	case d == turnedOff:
 		o.Environ = s.ignoreInput(v, o.Environ)
-	case d == keepsBehavior:
-		s.Files, s.Faults = nil, nil // the node does not depend on these files, so it need not be able to read them
-		s.Unapplied = config.Unapplied{Sources: append(s.files, s.ignoredVariables(s.variables)...), Cluster: s.unformedCluster()}
 	case d == untranslated:
 		if variable := s.unformedCluster(); variable != "" {
 			s.fault(variable, "", "the node would run alone; "+discoveryAdvice)
@@ -117,9 +118,8 @@ func Prepare(table *config.Table, o config.LoadOptions) (config.LoadOptions, Sto
 type decision int
 
 const (
-	turnedOff     decision = iota
-	keepsBehavior          // the node ignores the input, and raises an alert
-	untranslated           // nothing needs the translation
+	turnedOff    decision = iota
+	untranslated          // nothing needs the translation
 	chosen
 	continued // the directory was last served with it
 	unchosen  // it applies unless it could weaken a restriction
@@ -133,11 +133,9 @@ func (s *start) decide(hasOwnFile bool) decision {
 		return turnedOff
 	case s.main != "", s.statesRelease(), s.mode == "on" && (hasInput || s.directory == node.NewDirectory || s.directory == node.Translated):
 		return chosen
-	case s.mode == "auto" && s.directory == node.Before090:
-		return keepsBehavior
 	case s.directory == node.Translated:
 		return continued
-	case hasOwnFile && s.directory != node.Unrecorded && len(s.files) == 0 && !slices.ContainsFunc(s.variables, s.needsTranslation):
+	case hasOwnFile && len(s.files) == 0 && !slices.ContainsFunc(s.variables, s.needsTranslation):
 		return untranslated
 	case hasInput:
 		return unchosen
@@ -155,8 +153,9 @@ func (s *start) needsTranslation(name string) bool {
 // prevent the start.
 func (s *start) ignoreInput(v *reader5, environ []string) []string {
 	s.Files, s.Faults = nil, nil
+	_, source := s.own.Origin(config.EMQX5Key)
 	if s.main != "" {
-		s.fault(s.main, "", "this file is in the HOCON format of EMQX 5, but "+config.EMQX5Key+" is off")
+		s.fault(s.main, "", "this file is in the HOCON format of EMQX 5, but "+config.EMQX5Key+" is off ("+source+")")
 	}
 	ignored := slices.DeleteFunc(slices.Clone(s.files), isRuleFile) // the node reads that file itself
 	environ = slices.DeleteFunc(slices.Clone(environ), func(pair string) bool {
@@ -171,7 +170,7 @@ func (s *start) ignoreInput(v *reader5, environ []string) []string {
 		return isRefused
 	})
 	if len(ignored) > 0 {
-		s.Notices = append(s.Notices, "ignoring the settings of EMQX 5 in "+strings.Join(ignored, ", ")+", because "+config.EMQX5Key+" is off")
+		s.Notices = append(s.Notices, "ignoring the settings of EMQX 5 in "+strings.Join(ignored, ", ")+", because "+config.EMQX5Key+" is off ("+source+")")
 	}
 	return environ
 }

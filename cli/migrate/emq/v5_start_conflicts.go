@@ -8,7 +8,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
-	"github.com/lacewing-mqtt/lacewing/node"
 )
 
 // A node that starts from the configuration of EMQX 5 may have other access settings too. This file prevents a start that could weaken
@@ -102,7 +101,7 @@ func (s *start) dropEarlierSettings(o config.LoadOptions) (_ config.LoadOptions,
 		s.Notices = append(s.Notices, "these access restrictions of earlier releases have no effect, as in EMQX 5: "+strings.Join(lost, ", ")+
 			"; to enforce them, write them as settings of EMQX 5")
 		if s.statesRelease() { // a change of the image can cause this, without any choice of the operator
-			s.Unapplied.Earlier = slices.Compact(slices.Sorted(slices.Values(lost)))
+			s.Unapplied = slices.Compact(slices.Sorted(slices.Values(lost)))
 		}
 	}
 	return o, restricting
@@ -135,7 +134,6 @@ func (s *start) findOtherRestrictions(v *reader5) (sources []string) {
 	rules := s.ownRuleFile()
 	switch info, err := os.Stat(rules); {
 	case config.IsAbsent(rules, err), v.usesShippedRules(): // in the second case, the node reads the file itself
-	case err != nil && s.directory == node.Unrecorded: // release 0.9.0 has started like this
 	case err != nil, !v.hasFileSource, !isSameFile(info, v.aclPath), hasEarlierRules(rules):
 		sources = append(sources, rules)
 	}

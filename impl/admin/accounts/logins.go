@@ -90,8 +90,7 @@ func (s *Service) KnownApp(id, secret string) bool {
 // request.
 const apiKeyMarker = raftstore.Hash("app")
 
-// isPath reports whether a secret is the text file://PATH, which earlier releases stored in place of the file's content. Anyone can
-// guess it, so it counts as a default password.
+// isPath reports whether a secret is the text file://PATH. Anyone can guess it, so it counts as a default password.
 func isPath(secret string) bool { return strings.HasPrefix(secret, config.FileScheme) }
 
 // IsUsableSecret reports whether the secret of an API key may be used from the [admin.Origin] of ctx, if it is correct.

@@ -242,7 +242,7 @@ func (in *inheritance) findRunning(plugin string) (with, without bool) {
 
 // valuesOf returns the values that commands have stored for one node alone.
 func (in *inheritance) valuesOf(id string) map[string]string {
-	_, o := in.cluster.Config().Table().SplitInherited(StoredOverrides(in.view, id))
+	_, o := StoredOverrides(in.view, id).SplitInherited()
 	values := in.cluster.Config().WithoutDefaultSecrets(o.Plugin)
 	maps.Copy(values, o.Node)
 	return values

@@ -71,7 +71,7 @@ func (item inheritedItem) advise(table *config.Table) string {
 
 // configWithoutInherited returns the configuration that this node has from its file and from commands.
 func (s *Service) configWithoutInherited() *config.Config {
-	_, commanded := s.cluster.Config().Table().SplitInherited(StoredOverrides(s.cluster.Store.View(), s.cluster.Local.ID()))
+	_, commanded := StoredOverrides(s.cluster.Store.View(), s.cluster.Local.ID()).SplitInherited()
 	return s.host.ConfigWith(commanded)
 }
 
@@ -150,7 +150,7 @@ func (r *inheritanceReview) listInherited() (items []inheritedItem) {
 			items = append(items, inheritedItem{Plugin: name})
 		}
 	}
-	values, _ := r.cluster.Config().Table().SplitInherited(StoredOverrides(view, self))
+	values, _ := StoredOverrides(view, self).SplitInherited()
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		items = append(items, inheritedItem{Key: key, Value: values[key]})
 	}
@@ -207,7 +207,7 @@ func (r *inheritanceReview) end(ctx context.Context, item inheritedItem) {
 	next := view.Settings(self)
 	next.Delete(self, item.Key)
 	err := r.cluster.Store.ChangeSettingsIf(ctx, view.Settings(self), next, func(v raftstore.View) error {
-		inherited, _ := r.cluster.Config().Table().SplitInherited(StoredOverrides(v, self))
+		inherited, _ := StoredOverrides(v, self).SplitInherited()
 		if value, has := inherited[item.Key]; !has || value != item.Value {
 			return errors.New("the value has been changed")
 		}

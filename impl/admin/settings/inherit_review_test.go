@@ -40,25 +40,3 @@ func TestOnlyGrantsEndByThemselves(t *testing.T) {
 		t.Error("the only JWT key of a node ends")
 	}
 }
-
-func TestSampleThatACommandKeepsIsNotInherited(t *testing.T) {
-	table := loadAuthConfig(t).Table()
-	k, _, _ := table.Lookup("auth.redis.super_cmd")
-	command := map[string]string{"auth.redis.pool": "3"}
-	for _, c := range []struct {
-		stored   string
-		commands map[string]string
-		want     bool
-	}{
-		{config.Fallback(k.Default), command, false},
-		{config.Fallback(k.Default), nil, true},
-		{config.Fallback("GET %u"), command, true},
-		{config.Inherited(k.Default), command, true},
-		{"GET %u", nil, false},
-	} {
-		inherited, _ := table.SplitInherited(config.Overrides{Cluster: c.commands, Node: map[string]string{k.Name: c.stored}})
-		if got := len(inherited) > 0; got != c.want {
-			t.Errorf("%q with the commands %v: got %t, want %t", c.stored, c.commands, got, c.want)
-		}
-	}
-}

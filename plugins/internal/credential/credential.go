@@ -122,7 +122,6 @@ func (p *Plugin) Health() []plugins.Outage {
 // pair is a configured credential.
 type pair struct {
 	key, name, password, hash string
-	replaces                  bool // the stored password is the text file://PATH, which an earlier release took for the password
 }
 
 // readPairs returns the configured credentials that are missing, and those that exist. A password that somebody has chosen is never
@@ -140,9 +139,7 @@ func (p *Plugin) readPairs(cfg *config.Config) (missing, existing []pair, err er
 		if c.name == "" || c.password == "" {
 			return nil, nil, fmt.Errorf("%s needs both a %s and a password", c.key, t.Field)
 		}
-		stored, exists := view.Credential(t.Kind, c.name)
-		reference := cfg.SecretReference(c.key + ".password")
-		if c.replaces = exists && reference != "" && stored.Check(reference); c.replaces || !exists {
+		if _, exists := view.Credential(t.Kind, c.name); !exists {
 			missing = append(missing, c)
 		} else {
 			existing = append(existing, c)
@@ -172,14 +169,10 @@ func (p *Plugin) warnOfIgnoredPasswords(ctx context.Context, existing []pair) {
 func (p *Plugin) create(ctx context.Context, pairs []pair) ([]pair, error) {
 	for i, one := range pairs {
 		c, err := raftstore.NewCredential(p.Table.Kind, one.name, one.hash, one.password)
-		when := raftstore.IfAbsent
-		if one.replaces {
-			when = raftstore.IfPresent
-		}
 		if err == nil {
-			err = p.store.PutCredential(ctx, c, when)
+			err = p.store.PutCredential(ctx, c, raftstore.IfAbsent)
 		}
-		if err != nil && !errors.Is(err, raftstore.ErrExists) && !errors.Is(err, raftstore.ErrNotFound) {
+		if err != nil && !errors.Is(err, raftstore.ErrExists) {
 			return pairs[i:], fmt.Errorf("create the credential %s: %w", one.key, err)
 		}
 	}

@@ -30,7 +30,6 @@ const zh: typeof en = {
 		},
 		alarms: {
 			under_replicated: '部分会话的副本不足：再丢失一个节点可能导致这些会话不可用或丢失。',
-			replication_recommended: '每个会话只保存在一个节点上。建议将 cluster.replication.copies 设为 3。',
 			replication_racks: '副本无法均匀分布到各机架：一个机架故障可能导致会话不可用。',
 			no_serving_node: '没有节点在服务客户端。请恢复已排空的节点，或启动停机的节点。',
 			home_lost: '某个已移除节点的会话已丢失：没有可用的副本。请检查各节点的磁盘。',

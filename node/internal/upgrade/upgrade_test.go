@@ -1,0 +1,91 @@
+package upgrade
+
+import (
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+type texts = map[string]string
+
+func load(t *testing.T, variables string, keys ...config.Key) *config.Config {
+	table, err := config.NewTable(config.Core(), config.EMQX5Keys, keys)
+	testkit.Must(t, err)
+	cfg, err := config.Load(table, config.LoadOptions{Environ: strings.Fields(variables)})
+	testkit.Must(t, err)
+	return cfg
+}
+
+func TestSettingsOfADirectory(t *testing.T) {
+	const ofEMQ3, ofEMQX5 = "EMQX_ALLOW_ANONYMOUS=false", "EMQX_DASHBOARD__DEFAULT_PASSWORD=hunter2"
+	for name, c := range map[string]struct {
+		files, want texts
+		variables   string
+		hasInput    bool
+	}{
+		"0.1.0, nothing of EMQ":   {files: texts{}, want: texts{}},
+		"no emulation":            {files: texts{}, variables: ofEMQ3, want: texts{config.ReleaseKey: "documented"}},
+		"no emulation, recorded":  {files: texts{"ways": "documented\n"}, variables: ofEMQ3, want: texts{config.ReleaseKey: "documented"}},
+		"a stated release":        {files: texts{}, variables: ofEMQ3 + " LACEWING_COMPAT__RELEASE=2.3", want: texts{}},
+		"only EMQ 3 is detected":  {files: texts{"ways": "given"}, variables: ofEMQ3 + " " + ofEMQX5, want: texts{config.ReleaseKey: "3.0"}},
+		"EMQX 5 is not detected":  {files: texts{"ways": "given"}, variables: ofEMQX5, want: texts{config.ReleaseKey: "documented"}},
+		"the same guess as today": {files: texts{"ways": "given"}, variables: ofEMQ3, want: texts{}},
+		"0.8.0 with input":        {files: texts{"ways": "detect", "created": "0.8.0\n"}, hasInput: true, want: texts{config.EMQX5Key: "off"}},
+		"0.9.0 with input":        {files: texts{"ways": "detect", "created": "0.9.0\n", "translates": ""}, hasInput: true},
+		"0.10.0 with lost files":  {files: texts{"created": "0.10.0\n"}, variables: ofEMQ3, hasInput: true},
+		"converted":               {files: texts{SettingsFile: "{}"}, variables: ofEMQ3, hasInput: true, want: texts{}},
+		"a damaged result":        {files: texts{SettingsFile: "{"}, hasInput: true, want: texts{config.EMQX5Key: "off"}},
+	} {
+		d := Directory{Path: t.TempDir(), Config: load(t, c.variables), HasEMQX5Input: c.hasInput}
+		if got := d.Settings(); got != nil {
+			t.Errorf("%s: a new directory gets %v", name, got)
+		}
+		c.files["format"] = "1\n"
+		for file, text := range c.files {
+			testkit.WriteFile(t, filepath.Join(d.Path, file), []byte(text))
+		}
+		got := d.Settings()
+		if !maps.Equal(got, c.want) || (got == nil) != (c.want == nil) {
+			t.Errorf("%s: got %#v, want %#v", name, got, c.want)
+		}
+		testkit.Must(t, StoreSettings(d.Path, got))
+		if later := (Directory{Path: d.Path, Config: load(t, "")}).Settings(); !maps.Equal(later, c.want) {
+			t.Errorf("%s: after a change of the configuration, got %v, want %v", name, later, c.want)
+		}
+	}
+}
+
+func TestPlainFallbacksBecomeInheritedValues(t *testing.T) {
+	sample := config.Key{Name: "auth.db.super", Type: config.String, Default: "GET super", Sole: true, Plugin: "auth_db", Doc: "A query."}
+	cfg := load(t, "", sample, config.Key{Name: "auth.db.pool", Type: config.Integer, Plugin: "auth_db", Doc: "A size."})
+	command := texts{"auth.db.pool": "3"}
+	for _, c := range []struct {
+		stored   string
+		commands texts
+		want     bool
+	}{
+		{config.Fallback(sample.Default), command, false},
+		{config.Fallback(sample.Default), nil, true},
+		{config.Fallback("GET %u"), command, true},
+		{config.Inherited(sample.Default), command, true},
+		{"GET %u", nil, false},
+	} {
+		store, err := raftstore.Open(raftstore.Options{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
+		testkit.Must(t, err)
+		self := store.NodeID()
+		testkit.Must(t, store.SetConfig(t.Context(), self, sample.Name, c.stored))
+		m := &Metadata{Store: store, Config: cfg, Overrides: config.Overrides{Cluster: c.commands, Node: texts{sample.Name: c.stored}}}
+		testkit.Must(t, markInherited(t.Context(), m))
+		inherited, _ := config.Overrides{Node: store.View().Settings(self)[self].Values}.SplitInherited()
+		if got := inherited[sample.Name] == strings.TrimSpace(c.stored); got != c.want {
+			t.Errorf("%q with the commands %v: inherited is %t, want %t", c.stored, c.commands, got, c.want)
+		}
+		testkit.Must(t, store.Close())
+	}
+}

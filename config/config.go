@@ -37,9 +37,6 @@ type Config struct {
 	set         map[string]entry // explicitly set values, by canonical name with placeholders filled in
 	base        map[string]entry // like set, but without the runtime changes
 	file        string           // path of the configuration file, or ""
-	hasMain     bool             // that file has a setting
-	hasComments bool             // that file has Lacewing's format, and a comment
-	modifiedAt  time.Time        // of that file
 	translation *Translation
 	notices     []string
 
@@ -115,8 +112,7 @@ func (c *Config) WithFallbacks(values map[string]string, source string) *Config 
 
 // derive returns a snapshot with other values from the same sources.
 func (c *Config) derive(set, base map[string]entry) *Config {
-	return &Config{table: c.table, set: set, base: base, file: c.file, hasMain: c.hasMain, hasComments: c.hasComments,
-		modifiedAt: c.modifiedAt, translation: c.translation, notices: c.notices}
+	return &Config{table: c.table, set: set, base: base, file: c.file, translation: c.translation, notices: c.notices}
 }
 
 // lookup returns the effective value of a key, and whether the key exists.

@@ -31,7 +31,7 @@ func nodeKeys() []Key {
 		{Name: "node.await_restore", Type: Flag, Default: "off",
 			Doc: "Whether the node rejects clients and keeps its bridges disconnected until a full backup has been restored. The key has no effect after that, or after lacewing ctl restore --accept."},
 		{Name: AcceptLossKey, Type: String, Hot: true,
-			Doc: "Lets a node admit clients although its configuration file, which restricted access, is now missing or empty. The node's message has the code to set. A code accepts only that loss, and no later one."},
+			Doc: "Accepts the end of a restriction that no other value can state, such as a removed claim. The error of the start or the reload has the code to set. A code accepts only that loss, and no later one."},
 		{Name: "node.shutdown_timeout", Type: Duration, Default: "30s", Min: 1,
 			Doc: "Maximum duration of a graceful shutdown. Anything still open after this time is closed forcibly."},
 		{Name: "node.memory_limit", Type: Bytesize, Default: "0", Min: 0,

@@ -31,7 +31,6 @@ func (l *loader) readFile(path string) {
 	if !ok {
 		return
 	}
-	l.hasMain = slices.ContainsFunc(lines, func(ln line) bool { return ln.key != AcceptLossKey }) // a wrong code must not pass for a new file
 	release, shipped := releaseOf(path, lines)
 	l.release = release
 	l.putAll(path, lines)
@@ -73,7 +72,6 @@ func (l *loader) readLines(path string) (out []line, ok bool) {
 	for s := range strings.SplitSeq(text, "\n") {
 		n++
 		s = strings.TrimSpace(s)
-		l.hasComments = l.hasComments || strings.HasPrefix(s, "#")
 		if s == "" || s[0] == '#' || strings.HasPrefix(s, "{{") { // {{ marks a placeholder of EMQ's build
 			continue
 		}

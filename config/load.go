@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -90,12 +89,7 @@ func LoadValid(table *Table, o LoadOptions) (*Config, []error) {
 		l.put(OriginFlag, "--set", strings.TrimSpace(key), val)
 	}
 	l.loadTranslatedPlugins(t)
-	c := &Config{table: table, set: l.set, base: l.set, file: cmp.Or(o.File, t.Main), hasMain: l.hasMain, translation: o.Translation}
-	release, _ := releaseOf(o.File, nil)
-	c.hasComments = l.hasComments && release == Own // EMQX's images ship a main file that has only comments
-	if info, err := os.Stat(o.File); err == nil {
-		c.modifiedAt = info.ModTime()
-	}
+	c := &Config{table: table, set: l.set, base: l.set, file: cmp.Or(o.File, t.Main), translation: o.Translation}
 	l.validate(c)
 	l.finish(c)
 	return c, l.faults
@@ -107,13 +101,10 @@ type loader struct {
 	set     map[string]entry
 	hot     bool    // reading runtime changes, where a plain number is in the unit that the API displays
 	release Release // the EMQ release that the current source was written for
-	hasMain bool    // the configuration file has a setting
 	texts   textCache
 	faults  []error
 	notices []string
 	ignored []string // EMQ keys and variables that have no effect
-
-	hasComments bool // in any file that was read
 
 	emqRelease Release // the EMQ release whose files or variables were read, if any
 	emqSource  string  // the file or variables that determined emqRelease

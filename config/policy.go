@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // A Policy is what a configuration enforces: its guards and its authentication plugins.
@@ -74,7 +75,7 @@ type Weakening struct {
 	Value, Required string // with secrets masked
 	IsPlugin        bool
 	HasEnded        bool // otherwise somebody has chosen another value, and the two have no order
-	IsUnused        bool // the key belongs to a listener that is off
+	IsUnused        bool // the key belongs to a listener that is off or removed
 }
 
 // Weaker lists each way in which p may admit more than required does. Any change of an authentication plugin's keys counts, because
@@ -88,10 +89,10 @@ func (p Policy) Weaker(required Policy) (found []Weakening) {
 		if !hasValue || !isRequired || have.value.text() == need.value.text() && (have.isSampleSecret() || !need.isSampleSecret()) {
 			continue
 		}
-		k, listener := have.key, ListenerOf(name)
+		k := have.key
 		widens := k.Widens(need.value.text(), have.value.text())
 		w := Weakening{Key: name, Row: *k, Value: have.shown(), Required: need.shown(), HasEnded: widens}
-		w.IsUnused = p.whole != nil && listener != "" && p.whole.String(listener) == "off"
+		w.IsUnused = p.whole != nil && p.whole.isOfClosedListener(name)
 		if k.Type != Address {
 			w.HasEnded = have.origin == OriginDefault || k.IsPermissive(have.value.text())
 		}
@@ -105,6 +106,16 @@ func (p Policy) Weaker(required Policy) (found []Weakening) {
 		}
 	}
 	return found
+}
+
+// isOfClosedListener reports whether a key continues the name of an address that is off or not set.
+func (c *Config) isOfClosedListener(name string) bool {
+	for end := strings.LastIndexByte(name, '.'); end > 0; end = strings.LastIndexByte(name[:end], '.') {
+		if e, exists := c.lookup(name[:end]); exists && e.key.Type == Address {
+			return reachOf(e.value.raw) == nowhere
+		}
+	}
+	return false
 }
 
 func (p Policy) find(name string) (entry, bool) {

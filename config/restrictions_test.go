@@ -1,6 +1,7 @@
 package config_test
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -21,98 +22,115 @@ auth.x.pool = 2
 auth.x.superuser = off
 plugins.loaded = auth_x
 `, "tenants.required=on")
-	r := c.Restrictions(authX, config.OriginFile)
+	r := c.Restrictions(config.OriginFile, authX)
 	if got, want := slices.Sorted(maps.Keys(r.Values)), []string{"auth.x.password", "auth.x.superuser", "mqtt.allow_anonymous"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if strings.Contains(r.Values["auth.x.password"], "hunter2") || !slices.Equal(r.Plugins, authX) {
 		t.Errorf("got %+v, want the plugin and a masked secret", r)
 	}
-	if r := c.Restrictions([]string{"auth_y"}, config.OriginFile); len(r.Values) != 2 || len(r.Plugins) > 0 {
-		t.Errorf("got %+v, want no undeclared key of a plugin that does not run, and no plugin that is not listed", r)
+	if r := c.Restrictions(config.OriginFile, []string{"auth_y"}); len(r.Values) != 2 || len(r.Plugins) > 0 {
+		t.Errorf("got %+v, want no undeclared key of another plugin, and no plugin that is not listed", r)
 	}
-	if r := c.Restrictions(authX, config.OriginFlag); r.Values["tenants.required"] != "true" || len(r.Values) != 1 || len(r.Plugins) > 0 {
+	if r := c.Restrictions(config.OriginEnvironment, authX); r.Values["tenants.required"] != "true" || len(r.Values) != 1 || len(r.Plugins) > 0 {
 		t.Errorf("got %+v, want only the flag", r)
 	}
 }
 
-func TestHasVanished(t *testing.T) {
-	t.Chdir(t.TempDir())
-	// sources has the form NAME=TEXT for the main file, followed by the files of EMQX 5.
-	loadFrom := func(sources string) *config.Config {
-		o := config.LoadOptions{Translation: &config.Translation{}}
-		for _, source := range strings.Fields(sources) {
-			if name, text, isMain := strings.Cut(source, "="); isMain {
-				o.File = testkit.WriteFile(t, name, []byte(text))
-			} else {
-				o.Translation.Files = append(o.Translation.Files, name)
+// A configuration is written as FILE|FLAGS|COMMANDS, and each part is a list of settings. A command ~KEY=VALUE is an inherited value.
+func TestOnlyAStatementEndsARestriction(t *testing.T) {
+	const anonymous, mountpoint, listener = "mqtt.allow_anonymous", "zone.external.mountpoint", "listener.tcp.external"
+	const closed, open, plugin = anonymous + "=off", anonymous + "=on", "plugins.loaded=emqx_auth_x"
+	const local, plant = listener + "=127.0.0.1:1 " + listener + ".mountpoint=a/", "listener.tcp.plant"
+	build := func(text string) (*config.Config, config.Runtime) {
+		parts := append(strings.Split(text, "|"), "", "")
+		runtime := config.Runtime{Overrides: config.Overrides{Node: map[string]string{}}}
+		for _, pair := range strings.Fields(parts[2]) {
+			key, value, _ := strings.Cut(pair, "=")
+			if key[0] == '~' {
+				key, value = key[1:], config.Inherited(value)
+			}
+			runtime.Overrides.Node[key] = value
+		}
+		c, err := loadWithPlugin(t, strings.ReplaceAll(parts[0], " ", "\n"), strings.Fields(parts[1])...).With(runtime.Overrides)
+		testkit.Must(t, err)
+		if c.ListsPlugin("auth_x") {
+			runtime.Running = authX
+		}
+		return c, runtime
+	}
+	for name, c := range map[string]struct{ was, now, want string }{
+		"a deleted line":                 {closed, "", anonymous},
+		"a deleted flag":                 {"|" + closed, "", anonymous},
+		"a value in the same layer":      {closed, open, ""},
+		"a value in a higher layer":      {closed, "|" + open, ""},
+		"a command":                      {"|" + closed, "||" + open, ""},
+		"an uncovered file":              {open + "|" + closed, open, anonymous},
+		"an uncovered inherited value":   {closed, "||~" + open, anonymous},
+		"an uncovered parent":            {open + " zone.external.allow_anonymous=off", open, "zone.external.allow_anonymous"},
+		"a command for the parent":       {"zone.external.allow_anonymous=off", "||" + open, "zone.external.allow_anonymous"},
+		"an equal value in a file":       {"|" + closed, closed, ""},
+		"an equal inherited value":       {closed, "||~" + closed, ""},
+		"an equally strict default":      {"zone.external.enable_acl=on", "", ""},
+		"a key that was not set":         {closed, closed + " mqtt.user_acl=off", ""},
+		"another mountpoint":             {mountpoint + "=a/", mountpoint + "=b/", ""},
+		"an uncovered mountpoint":        {mountpoint + "=b/|" + mountpoint + "=a/", mountpoint + "=b/", mountpoint},
+		"an empty mountpoint":            {mountpoint + "=a/", mountpoint + "=", ""},
+		"an unordered default":           {plugin + " auth.x.query=strict", plugin, "auth.x.query"},
+		"the default in the file":        {plugin + " auth.x.query=usual", plugin, ""},
+		"a secret":                       {plugin + " auth.x.password=hunter2", plugin, "code"},
+		"a secret that moves to a file":  {plugin + "|auth.x.password=hunter2", plugin + " auth.x.password=hunter2", ""},
+		"a plugin with its keys":         {plugin + " auth.x.query=strict", "", "plugins.loaded"},
+		"a list without the plugin":      {plugin + " auth.x.query=strict", "plugins.loaded=retainer", ""},
+		"an uncovered list":              {"plugins.loaded=retainer|" + plugin, "plugins.loaded=retainer", "plugins.loaded"},
+		"a listener that was off":        {listener + "=off", "", listener},
+		"a closed listener":              {local, listener + "=off", ""},
+		"a removed listener":             {plant + "=127.0.0.1:1 " + plant + ".mountpoint=a/", "", ""},
+		"a removed listener and zone":    {plant + "=1 " + plant + ".zone=a zone.a.mountpoint=a/", "", ""},
+		"a zone without its setting":     {plant + "=1 " + plant + ".zone=a zone.a.mountpoint=a/", plant + "=1 " + plant + ".zone=a zone.a.max_inflight=1", "zone.a.mountpoint"},
+		"a listener without its setting": {local, listener + "=10.0.0.1:1", listener + ".mountpoint"},
+	} {
+		was, _ := build(c.was)
+		now, runtime := build(c.now)
+		var keys, statements []string
+		for _, layer := range []config.Origin{config.OriginFile, config.OriginEnvironment} {
+			r := was.Restrictions(layer, authX)
+			r.Values["key.of.another.release"] = "x"
+			for _, l := range r.LostIn(now, runtime) {
+				keys, statements = append(keys, cmp.Or(l.Key, "code")), append(statements, l.Key+"="+l.Value)
 			}
 		}
-		return load(t, o)
-	}
-	const setting = "=mqtt.allow_anonymous=off"
-	for name, c := range map[string]struct {
-		was, now string
-		want     bool
-	}{
-		"the same file":              {"a" + setting, "a" + setting, false},
-		"another file":               {"a" + setting, "b" + setting, false},
-		"no file":                    {"a" + setting, "", true},
-		"an emptied file":            {"a" + setting, "a=", true},
-		"only a code":                {"a" + setting, "a=" + config.AcceptLossKey + "=0", true},
-		"only comments":              {"a" + setting, "./a=#", false},
-		"another file with comments": {"a" + setting, "b=#", true},
-		"comments in EMQX's file":    {"emqx.conf" + setting, "emqx.conf=#", true},
-		"the same files of EMQ":      {"emqx.conf=", "emqx.conf=", false},
-		"no more files of EMQ":       {"emqx.conf=", "", true},
-		"never a file":               {"", "", false},
-		"a new layer of EMQX 5":      {"x", "x y", false},
-		"a lost layer of EMQX 5":     {"x y", "a" + setting + " y", true},
-	} {
-		if loadFrom(c.was).Restrictions(nil).HasVanished(loadFrom(c.now)) != c.want {
-			t.Errorf("%s: want %t", name, c.want)
-		}
-	}
-	if got := loadFrom("").Restrictions(nil).File; got != "" {
-		t.Errorf("got the file %q for a configuration without one", got)
-	}
-}
-
-func TestEndedRestrictions(t *testing.T) {
-	const anonymous, mountpoint, listener = "mqtt.allow_anonymous", "zone.external.mountpoint", "listener.tcp.external"
-	const local = listener + "=127.0.0.1:1\n" + listener + ".mountpoint=a/"
-	for name, c := range map[string]struct{ was, now, want string }{
-		"a permissive default":    {anonymous + "=off", "", anonymous},
-		"a permissive value":      {anonymous + "=off", anonymous + "=on", anonymous},
-		"the same value":          {anonymous + "=off", anonymous + "=off", ""},
-		"a key that was not set":  {anonymous + "=off", anonymous + "=off\nmqtt.user_acl=off", ""},
-		"another restriction":     {mountpoint + "=a/", mountpoint + "=b/", ""},
-		"an unordered default":    {"auth.x.query=strict", "", "auth.x.query"},
-		"the default in the file": {"auth.x.query=usual", "", ""},
-		"a secret":                {"auth.x.password=hunter2", "", "auth.x.password"},
-		"another secret":          {"auth.x.password=hunter2", "auth.x.password=other", ""},
-		"a plugin":                {"plugins.loaded=emqx_auth_x", "", "the plugin auth_x"},
-		"a closed listener":       {local, listener + "=off", ""},
-		"an equal address":        {local, listener + "=localhost:2", listener + ".mountpoint"},
-		"a wider address":         {local, listener + "=10.0.0.1:1", listener + " " + listener + ".mountpoint"},
-	} {
-		r := loadWithPlugin(t, c.was).Restrictions(authX, config.OriginFile)
-		r.Values["key.of.another.release"] = "x"
-		if got := strings.Join(r.EndedIn(loadWithPlugin(t, c.now), nil), " "); got != c.want {
+		if got := strings.Join(keys, " "); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+		if c.want == "code" {
+			continue
+		}
+		parts := append(strings.Split(c.now, "|"), "", "")
+		now, runtime = build(parts[0] + "|" + parts[1] + " " + strings.Join(statements, " ") + "|" + parts[2])
+		if lost := append(was.Restrictions(config.OriginFile, authX).LostIn(now, runtime), was.Restrictions(config.OriginEnvironment, authX).LostIn(now, runtime)...); len(lost) > 0 {
+			t.Errorf("%s: %v is still lost with the flags %q", name, lost, statements)
+		}
 	}
 }
 
-func TestIsCommanded(t *testing.T) {
-	c, err := loadWithPlugin(t, "", "mqtt.user_acl=on").With(config.Overrides{
-		Cluster: map[string]string{"mqtt.allow_anonymous": "true"},
-		Node:    map[string]string{"tenants.required": config.Inherited("false")},
-	})
-	testkit.Must(t, err)
-	for key, want := range map[string]bool{"mqtt.allow_anonymous": true, "zone.external.allow_anonymous": false, "tenants.required": false, "mqtt.user_acl": false} {
-		if c.IsCommanded(key) != want {
-			t.Errorf("%s: want %t", key, want)
+func TestDescribeLosses(t *testing.T) {
+	mountpoint := config.Loss{What: "zone.a.mountpoint = a/", Layer: config.OriginFile, Key: "zone.a.mountpoint"}
+	address := config.Loss{What: "listener.tcp.a = off", Layer: config.OriginEnvironment, Key: "listener.tcp.a", Value: "1883"}
+	claim := config.Loss{What: "a claim", Layer: config.OriginEnvironment}
+	for _, c := range []struct {
+		losses     []config.Loss
+		has, lacks string
+	}{
+		{[]config.Loss{mountpoint}, "From /etc/a.conf|    zone.a.mountpoint = a/\n|\n    zone.a.mountpoint =\n|\n    LACEWING_ZONE__A__MOUNTPOINT=\n|--set zone.a.mountpoint=", "c0de"},
+		{[]config.Loss{mountpoint, address}, "LACEWING_LISTENER__TCP__A=1883|--set listener.tcp.a=1883|A file cannot end", "listener.tcp.a = 1883"},
+		{[]config.Loss{mountpoint, claim}, "a claim|" + config.AcceptLossKey + " = c0de", "MOUNTPOINT"},
+	} {
+		got := config.DescribeLosses(c.losses, "/etc/a.conf", "c0de")
+		for want := range strings.SplitSeq(c.has, "|") {
+			if !strings.Contains(got, want) || strings.Contains(got, c.lacks) {
+				t.Errorf("got %s\nwant %q, and not %q", got, want, c.lacks)
+			}
 		}
 	}
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
-	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -124,9 +123,6 @@ func (n *Node) recheckSubscriptions(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if n.gate.Has(gate.ConfigLost) { // the lost file may allow them, and each session is still checked before it is resumed
-		return nil
-	}
 	return n.engine.RecheckSubscriptions(ctx)
 }
 
@@ -141,7 +137,7 @@ func (n *Node) applyLists() {
 func (n *Node) reviseUsers(ctx context.Context, changed func(username string) bool) {
 	select {
 	case <-n.serving:
-		if n.acl.inEffect().invalid == nil && !n.gate.Has(gate.ConfigLost) { // otherwise the sessions are checked later
+		if n.acl.inEffect().invalid == nil { // otherwise the sessions are checked later
 			_ = n.engine.ReviseUsers(ctx, &n.acl, changed) // it fails only when the node stops
 		}
 	case <-ctx.Done():

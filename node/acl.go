@@ -15,7 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
-	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -41,8 +41,6 @@ type accessRules struct {
 	mu      sync.Mutex              // held from reading a file until its rules are in use
 	lost    atomic.Pointer[ruleSet] // replaces the built-in rules if it is not nil; see checkACLFile
 	loaded  chan struct{}           // signals that current may have changed
-
-	isLossAccepted atomic.Bool // until the metadata says so; see acceptACLLoss
 
 	cluster   atomic.Pointer[ruleSet] // nil if the ACL file applies
 	clusterMu sync.Mutex              // held from reading the metadata until its rules are in use; taken before mu
@@ -188,6 +186,16 @@ func (n *Node) ReloadACL(ctx context.Context) error {
 	return n.recheckSubscriptions(ctx)
 }
 
+// Precheck implements settings.Host.
+func (n controlled) Precheck(next *config.Config) (found settings.Findings) {
+	if name := next.Path(config.ACLFileKey); name != n.Config().Path(config.ACLFileKey) {
+		if _, err := parseACLFile(name); err != nil {
+			found.ACLFileError = err.Error()
+		}
+	}
+	return found
+}
+
 // logACL logs which rules are in use, regardless of the log level.
 func (n *Node) logACL() {
 	log, set := n.logging.always, n.acl.inEffect()
@@ -196,7 +204,6 @@ func (n *Node) logACL() {
 		log.Warn("using the cluster's access rules: the ACL file is ignored", "version", set.version, "rules", set.Len(), "file", file)
 	case set.version > 0:
 		log.Info("using the cluster's access rules", "version", set.version, "rules", set.Len())
-	case set.invalid != nil && n.gate.Has(gate.ConfigLost): // that message includes the ACL file
 	case set.invalid != nil:
 		log.Error("rejecting all clients", "err", set.invalid)
 	case set.file == "":

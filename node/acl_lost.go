@@ -76,24 +76,11 @@ func (n *Node) findMissingACLFile() error {
 		return current.invalid
 	case current.file != "":
 		return n.checkACLRules(current)
-	case view.UsesACLFile(n.meta.NodeID(), n.name) && !n.acl.isLossAccepted.Load():
+	case view.UsesACLFile(n.meta.NodeID(), n.name):
 		return fmt.Errorf("no ACL file exists at any of these paths: %s; "+
 			"put it there and run lacewing ctl acl reload, or accept the built-in rules with lacewing ctl acl rollback 0", n.defaultACLPaths())
 	}
 	return nil
-}
-
-// lacksACLFile reports whether the node lacks its ACL file or that file's rules, now or with cfg, in a way that an operator can accept.
-func (n *Node) lacksACLFile(cfg *config.Config) bool {
-	isGone := !n.hasRules(cfg) && n.meta.View().UsesACLFile(n.meta.NodeID(), n.name)
-	return n.acl.current.Load().invalid == nil && (isGone || n.acl.lost.Load() != nil)
-}
-
-// acceptACLLoss forgets that the node had an ACL file with rules. It does not wait for the metadata, which may have no leader.
-func (n *Node) acceptACLLoss() {
-	_ = os.Remove(n.data.file(aclWithRulesFile)) // if it stays, an empty file keeps the node closed and is reported
-	n.acl.isLossAccepted.Store(true)
-	n.reviseAccess()
 }
 
 // aclWithRulesFile, in the data directory, has the path of the last ACL file that had rules, or anyACLFile.
@@ -148,11 +135,11 @@ func (n *Node) defaultACLPaths() string {
 	return strings.Join(slices.Compact(places), ", ")
 }
 
-// recordACLFile records that the node uses an ACL file, that the cluster's rules have replaced it, or that its loss is accepted.
+// recordACLFile records that the node uses an ACL file, or that the cluster's rules have replaced it.
 func (n *Node) recordACLFile(ctx context.Context) error {
 	_, clusterRules := n.meta.View().AccessRules()
-	isAccepted, hasFile := n.acl.isLossAccepted.Load(), n.acl.current.Load().file != ""
-	if !clusterRules && !hasFile && !isAccepted {
+	hasFile := n.acl.current.Load().file != ""
+	if !clusterRules && !hasFile {
 		return nil
 	}
 	// Rules that are translated from a variable alone have no file that could be lost, and end when the variable is removed.
@@ -160,11 +147,7 @@ func (n *Node) recordACLFile(ctx context.Context) error {
 	isOfVariable := origin == config.OriginEnvironment && n.Config().IsTranslatedFile(config.ACLFileKey)
 	ctx, cancel := context.WithTimeout(ctx, aclRecordTimeout)
 	defer cancel()
-	err := n.meta.SetUsesACLFile(ctx, n.meta.NodeID(), n.name, hasFile && !clusterRules && !isOfVariable)
-	if err == nil && isAccepted { // a later join or restore may require a file again
-		n.acl.isLossAccepted.Store(false)
-	}
-	return err
+	return n.meta.SetUsesACLFile(ctx, n.meta.NodeID(), n.name, hasFile && !clusterRules && !isOfVariable)
 }
 
 // followACLFile keeps that record current until ctx ends.

@@ -114,7 +114,7 @@ func (n *Node) announceAPI() {
 
 // warnAnonymous warns about listeners on all interfaces that accept clients without credentials.
 func (n *Node) warnAnonymous(cfg *config.Config) {
-	if n.gate.Has(gate.PluginMissing) || n.gate.Has(gate.ConfigLost) || n.plugins.Strict() {
+	if n.gate.Has(gate.PluginMissing) || n.plugins.Strict() {
 		return
 	}
 	open := map[string][]string{} // addresses, by the key that allows anonymous clients there

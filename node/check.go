@@ -43,7 +43,7 @@ func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*conf
 	if cfg, err = cfg.WriteTranslatedFiles(dir); err != nil {
 		return nil, fmt.Errorf("cannot check the configuration: %w", err)
 	}
-	c := &checker{node: &Node{name: cfg.String("node.name"), data: dataDir{dir}, log: newWarningLogger(warnings)}, cfg: cfg, faulty: map[string]bool{}}
+	c := &checker{node: &Node{name: cfg.String("node.name"), data: dataDir{dir}, log: newWarningLogger(warnings)}, cfg: cfg, warnings: warnings, faulty: map[string]bool{}}
 	c.service = host.PackagedService(cfg.File())
 	c.node.conf.current.Store(cfg)
 	c.node.logging = &logging{log: c.node.log, always: c.node.log}
@@ -99,6 +99,7 @@ type checker struct {
 	faulty  map[string]bool // the plugins that have an invalid value, which cfg lacks
 	service *host.Service   // the packaged service if it reads this configuration, or nil
 
+	warnings  io.Writer
 	errs      []error
 	addresses []boundAddress
 	conflicts []error // between addresses; a start finds them last
@@ -129,7 +130,7 @@ func (c *checker) run(ctx context.Context) (err error) {
 	c.add(streams.CheckConfig(cfg))
 	c.add(checkRole(cfg))
 	c.checkDataDir()
-	c.warnOfLostFile()
+	c.warnOfLoss()
 	c.checkServiceFiles("")
 	c.checkCluster()
 	c.add(n.loadACME(quiet))
@@ -172,15 +173,10 @@ func (c *checker) checkDataDir() {
 	}
 }
 
-// warnOfLostFile predicts that the node will reject clients. Only a start knows the runtime values that could prevent that.
-func (c *checker) warnOfLostFile() {
-	was, _, err := dataDir{c.cfg.String("node.data_dir")}.readRestrictions(restrictionsFile)
-	if err != nil || !was.HasVanished(c.cfg) {
-		return
-	}
-	if lost := was.EndedIn(c.cfg, nil); len(lost) > 0 {
-		c.node.log.Warn("the data directory had a configuration file that restricted access: without it, the node may reject all clients",
-			"file", was.File, "restrictions", strings.Join(lost, ", "))
+// warnOfLoss predicts that the node will not start. Only a start knows the runtime values that could prevent that.
+func (c *checker) warnOfLoss() {
+	if err := c.node.findConfigLoss(dataDir{c.cfg.String("node.data_dir")}, c.cfg); err != nil {
+		fmt.Fprintf(c.warnings, "warning: the node will exit with code %d, unless commands have set these keys or plugins, because %v\n", ExitConfig, err)
 	}
 }
 

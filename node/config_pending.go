@@ -46,7 +46,7 @@ func (n *Node) updatePending() {
 // openings lists the ways in which the configuration running admits more than next does.
 func (n *Node) openings(running, next *config.Config) (found []string) {
 	policyOf := func(cfg *config.Config) config.Policy {
-		return cfg.Policy(n.selectAuthPlugins(func(name string) bool { return n.plugins.IsActive(name) || cfg.ListsPlugin(name) }))
+		return cfg.Policy(slices.DeleteFunc(n.authPlugins(), func(name string) bool { return !n.plugins.IsActive(name) && !cfg.ListsPlugin(name) }))
 	}
 	for _, w := range policyOf(running).Weaker(policyOf(next)) {
 		if w.IsPlugin {

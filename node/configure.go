@@ -145,7 +145,6 @@ func (n *Node) Reconfigure(ctx context.Context) error {
 	return n.plugins.Reconfigure(ctx, func(refresh plugins.Refresh) error {
 		next, err := n.withOverrides(n.overrides())
 		n.warnOverrides(err)
-		defer n.checkOwnConfig()
 		defer n.updatePending()
 		return n.apply(ctx, next, refresh)
 	})
@@ -251,8 +250,8 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 	}
 	next, err := n.layered(base, n.overrides())
 	n.warnOverrides(err)
-	if loss := n.findConfigLoss(base, next); loss.reason != nil {
-		return n.reportReload("configuration", fmt.Errorf("nothing was changed: %w", loss.reason))
+	if err := n.findConfigLoss(n.data, base); err != nil {
+		return n.reportReload("configuration", fmt.Errorf("nothing was changed, because %w", err))
 	}
 	var needRestart []string
 	if accesslist.StyleOf(base) != accesslist.StyleOf(n.LoadedConfig()) {

@@ -215,6 +215,9 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	if err := n.markOpenedDirectory(directorySettings); err != nil {
 		return err
 	}
+	if err := n.checkConfigLoss(ctx); err != nil {
+		return err
+	}
 	cfg, rejected := n.loadStoredConfig()
 	if err := n.checkRuntimeRestrictions(cfg); err != nil {
 		return err
@@ -251,7 +254,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 		return err
 	}
 	n.background.Go(func() { n.mgmt.services.Tenants.Run(background) })
-	n.checkOwnConfig()
+	n.checkEMQX5()
 	n.inherit(ctx, func(ctx context.Context) { n.reportRejected(n.Reconfigure(ctx)) })
 	if err := n.plugins.Start(ctx); err != nil {
 		return asStartError(err)

@@ -111,7 +111,7 @@ func (n *Node) checkReadyForRole() error {
 // CheckLastingRefusal returns the reason if the node rejects all clients, and will do so until an operator acts.
 func (n *Node) CheckLastingRefusal() error {
 	f := n.gate.Facts()
-	err := cmp.Or(f[gate.Outside], f[gate.Salvaged], f[gate.ConfigLost], f[gate.Lone], f[gate.ACLMissing], f[gate.PluginMissing])
+	err := cmp.Or(f[gate.Outside], f[gate.Salvaged], f[gate.Lone], f[gate.ACLMissing], f[gate.PluginMissing])
 	if n.cluster == nil { // on a member, these may belong to a change that is in progress
 		return cmp.Or(err, f[gate.Restoring], f[gate.Applying])
 	}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/config"
 )
 
 // loadedList is the parsed value of plugins.loaded. It determines which plugins are active until an operator loads or
@@ -47,6 +49,11 @@ func (l loadedList) active(e *entry) bool {
 	return l.names[e.Name]
 }
 
+// IsListedIn reports whether a configuration makes the plugin active, unless a recorded state says otherwise.
+func (d Descriptor) IsListedIn(cfg *config.Config) bool {
+	return d.Essential || parseLoadedList(cfg.LoadedPlugins()).active(&entry{Descriptor: d})
+}
+
 // shouldRun reports whether a plugin should run. Its recorded state takes precedence over the list.
 func (s *Set) shouldRun(e *entry, l loadedList) bool {
 	if e.Essential {
@@ -73,7 +80,7 @@ func (s *Set) HasFailed(name string) bool {
 // IsListed reports whether the node's configuration makes a plugin active, whatever its recorded state is.
 func (s *Set) IsListed(name string) bool {
 	e := s.entries[name]
-	return e != nil && (e.Essential || parseLoadedList(s.opt.States.Config().LoadedPlugins()).active(e))
+	return e != nil && e.IsListedIn(s.opt.States.Config())
 }
 
 // isInherited reports whether a plugin is active only because the node has inherited it.

@@ -134,16 +134,14 @@ func TestFilesOfEMQX5AreRecognizedAgain(t *testing.T) {
 	c := newContainer(t, keys{mainFile: nodeSection + builtIn, "etc/acl.conf": `{allow, all, all, ["a"]}.`})
 	t.Chdir(c.dir)
 	c.restart()
-	o, out := c.options(), &strings.Builder{}
+	o, out := c.options(testkit.Pairs(testkit.NodeSettings())...), &strings.Builder{}
 	o.File = mainFile
 	_, err := node.Check(t.Context(), Prepare(table(), o), out)
-	if log := c.log.String() + out.String(); err != nil || strings.Contains(log, "not in use") || strings.Contains(log, "had a configuration file") {
+	if log := c.log.String() + out.String(); err != nil || strings.Contains(log, "not in use") || strings.Contains(log, "restrictions are gone") {
 		t.Errorf("got %v and the log %s", err, log)
 	}
 	c.write(mainFile, "")
-	c.restart()
-	c.wantLogin("", "", "unavailable")
-	says(t, c.alarm("config_lost"), "emqx.conf is missing or empty")
+	c.wantLoss(nil, "the plugin auth_username", "emqx.conf")
 }
 
 func TestEmptyDashboardPasswordCreatesNoUser(t *testing.T) {

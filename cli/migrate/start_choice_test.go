@@ -97,7 +97,8 @@ func TestTranslatedDirectoryStaysTranslated(t *testing.T) {
 	c.wantLog("could weaken the access restrictions")
 	testkit.Must(t, c.node.ReloadACL(t.Context())) // it waits for the record of the ACL file
 	c.environ = nil
-	c.restart()
+	c.wantLoss(nil, "the plugin auth_username")
+	c.restart("mqtt.acl_file="+config.DefaultACLFile, "mqtt.allow_anonymous=true", "plugins.loaded=dashboard")
 	c.wantLogin("", "", "")
 	if !c.node.Config().Translation().Applies() {
 		t.Error("the translation has ended with the variables")

@@ -103,37 +103,34 @@ func TestStatedReleaseOpensNoSecuredDirectory(t *testing.T) {
 	}
 }
 
-func TestLostConfigurationNamesTheCause(t *testing.T) {
+func TestLostConfigurationPreventsTheStart(t *testing.T) {
 	t.Parallel()
 	t.Run("defaults of a release", func(t *testing.T) {
 		c := newContainer(t, keys{mainFile: "# the image's file", "etc/acl.conf": `{allow, all, all, ["a"]}.`}, strings.Fields(loginVariables)...)
 		c.restart(config.EMQX5Key + "=6")
 		testkit.Must(t, os.Remove(c.path(mainFile)))
-		c.restart()
-		says(t, c.alarm("config_lost"), "variables and defaults no longer applies", "mqtt.acl_nomatch", "previous image")
+		c.wantLoss(nil, "mqtt.acl_nomatch = deny")
 	})
 	t.Run("earlier format", func(t *testing.T) {
 		c := newContainer(t, keys{mainFile: "allow_anonymous = false"})
 		c.restart()
-		c.restart(release5)
-		says(t, c.alarm("config_lost"), "emqx.conf is now read in the format of EMQX 5")
+		c.wantLoss([]string{release5}, "mqtt.allow_anonymous = false")
 	})
 	t.Run("forgotten mount", func(t *testing.T) {
 		c := newContainer(t, keys{mainFile: builtIn})
 		c.restart(release5)
 		c.write(mainFile, "# Mount your own file here.")
-		c.restart(release5, "listener.tcp.external=0.0.0.0:0")
-		says(t, c.alarm("config_lost"), "has only comments")
-		if log := c.log.String(); strings.Contains(log, "key=mqtt.allow_anonymous") {
-			t.Errorf("a node that rejects all clients warns of anonymous ones: %s", log)
-		}
+		c.wantLoss([]string{release5}, "the plugin auth_username")
+		c.write(mainFile, "authentication = []")
+		c.restart(release5)
+		c.wantLogin("", "", "")
 	})
 	t.Run("removed variables", func(t *testing.T) {
 		c := newContainer(t, nil, strings.Fields(loginVariables)...)
 		c.restart(release5)
+		c.wantLoss([]string{config.EMQX5Key + "=off"}, "the plugin auth_username")
 		c.environ = nil
-		c.restart(release5)
-		c.wantLog(`keys="mqtt.allow_anonymous, the plugin auth_username"`)
+		c.wantLoss([]string{release5}, "the plugin auth_username", "LACEWING_PLUGINS__LOADED=")
 	})
 }
 

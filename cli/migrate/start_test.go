@@ -71,6 +71,21 @@ func (c *container) restart(set ...string) {
 	c.node = nodetest.Run(c, node.Options{Config: cfg, Load: load, Output: &c.log})
 }
 
+// wantLoss expects that the next start exits, and that its error has each text.
+func (c *container) wantLoss(set []string, all ...string) {
+	c.Helper()
+	if c.node != nil {
+		nodetest.Close(c, c.node)
+	}
+	cfg, err := c.load(append(testkit.Pairs(testkit.NodeSettings()), set...)...)
+	testkit.Must(c, err)
+	c.node = nil
+	if _, err = nodetest.TryRun(c, node.Options{Config: cfg}); node.ExitCode(err) != node.ExitConfig {
+		c.Fatalf("got %v, want the exit code %d", err, node.ExitConfig)
+	}
+	says(c.T, err.Error(), all...)
+}
+
 // wantLog waits until the log has each text, because the node writes it in the background.
 func (c *container) wantLog(all ...string) {
 	c.Helper()
@@ -487,9 +502,7 @@ func TestNodeFollowsTheFilesOfEMQX5(t *testing.T) {
 	}
 
 	testkit.Must(t, os.Remove(c.path(clusterFile)))
-	c.restart()
-	c.wantLogin("", "", "unavailable")
-	says(t, c.alarm("config_lost"), "cluster.hocon is missing")
+	c.wantLoss(nil, "the plugin auth_username")
 	c.wantLog("the bootstrap file does not apply")
 }
 
@@ -500,8 +513,7 @@ func TestVanishedRulesOfEMQX5(t *testing.T) {
 		c.restart()
 		c.wantLogin("", "", "")
 		testkit.Must(t, os.Remove(c.path("etc/acl.conf")))
-		c.restart()
-		c.wantLogin("", "", "unavailable")
+		c.wantLoss(nil, "acl")
 	}
 }
 

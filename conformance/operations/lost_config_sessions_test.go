@@ -3,7 +3,6 @@ package operations
 import (
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
@@ -26,11 +25,9 @@ func TestNodeWithoutItsFileKeepsSessions(t *testing.T) {
 		testkit.Must(t, n.Connect("back-end").Publish("commands", 1, false, "queued"))
 
 		n.File = ""
-		cl.Restart(n)
-		n.AwaitAlert("config_lost")
-		time.Sleep(time.Minute) // simulated
+		wantLoss(t, cl, n)
 		n.File = file
-		cl.Restart(n)
+		cl.Start(n)
 		n.AwaitProbe("/readyz", "ok")
 		var inbox clustertest.Inbox
 		inbox.Collect(n.Connect("device", clustertest.Persistent))

@@ -82,16 +82,56 @@ func (g guardsTest) wantNoneLost(n *clustertest.Node, explained func(guardRow) b
 	}
 }
 
-// wantClosed expects that the first node admits nobody, and that its alert names each lost row.
-func (g guardsTest) wantClosed() (alert string) {
-	g.Helper()
-	if g.first.Admits("anonymous") {
-		g.Fatal("an anonymous client is admitted")
+// wantLoss restarts a node if it runs, expects that it exits because of a lost restriction, and returns that error.
+func wantLoss(t *testing.T, cl *clustertest.Cluster, n *clustertest.Node) (message string) {
+	t.Helper()
+	if n.Machine.Process != nil {
+		testkit.Must(t, cl.Stop(n))
 	}
-	wantLogin(g.T, g.first, "ann", packet.ServerUnavailable)
-	alert = g.first.AwaitAlert("config_lost.*lacewing.conf is (missing or empty|not in use).*the plugin auth_username")
-	g.wantNoneLost(g.first, func(r guardRow) bool { return strings.Contains(alert, r.key) })
-	return alert
+	before := len(n.Log.String())
+	cl.Start(n)
+	if code := cl.AwaitExit(n); code != node.ExitConfig {
+		t.Fatalf("got the exit code %d, want %d", code, node.ExitConfig)
+	}
+	_, message, isFound := strings.Cut(n.Log.String()[before:], "these restrictions are gone")
+	if !isFound {
+		t.Fatal("the error is not about a lost restriction")
+	}
+	return message
+}
+
+// wantAllNamed expects that the first node does not start, and that its error names each row that differs from its default.
+func (g guardsTest) wantAllNamed() (message string) {
+	g.Helper()
+	message = wantLoss(g.T, g.Cluster, g.first)
+	for _, r := range g.rows {
+		if r.strict != node.Table().Defaults().Text(r.key) && !strings.Contains(message, r.key+" = ") {
+			g.Errorf("the error does not name %s: %s", r.key, message)
+		}
+	}
+	if !strings.Contains(message, "the plugin auth_username") {
+		g.Errorf("the error does not name the plugin: %s", message)
+	}
+	return message
+}
+
+var statedFlag = regexp.MustCompile(`--set (.+)`)
+
+// statedFlags returns the flags that an error suggests, as a shell would read them.
+func statedFlags(message string) (flags []string) {
+	for _, match := range statedFlag.FindAllStringSubmatch(message, -1) {
+		flags = append(flags, strings.ReplaceAll(match[1], "'", ""))
+	}
+	return flags
+}
+
+// stateEnd starts the first node with the flags that an error suggests.
+func (g guardsTest) stateEnd(message string) {
+	g.Helper()
+	g.first.Flags = statedFlags(message)
+	g.Start(g.first)
+	g.first.AwaitProbe("/readyz", "ok")
+	g.first.Flags = nil
 }
 
 // wantClientsRestricted tries one key of each kind with real clients.
@@ -112,15 +152,15 @@ func (g guardsTest) wantClientsRestricted(n *clustertest.Node) {
 	}
 }
 
-// The rows are the declared guards, and the columns are the ways to lose them. In each cell, the restriction holds, the node serves
-// nobody, or an alert names the key of a listener.
+// The rows are the declared guards, and the columns are the ways to lose them. In each cell, the restriction holds, the node does not
+// start, it serves nobody, or an alert names the key of a listener.
 func TestNoGuardIsLostSilently(t *testing.T) {
 	for name, column := range map[string]func(guardsTest){
 		"missing file": loseFile, "empty file": emptyFile, "unreadable file": breakFile,
 		"new member": addMember, "deleted listener": deleteListener, "stopped apply": stopApply,
-		"masked loss": maskLoss, "emptied ACL file": emptyACLFile, "accepted loss": acceptLoss, "failed start": failStart,
+		"runtime value": makeUpAtRuntime, "emptied ACL file": emptyACLFile, "failed start": failStart,
 		"new member without rules": addMemberWithoutRules, "only comments": commentOut, "lost flags": loseFlags,
-		"both files": loseBothFiles,
+		"both files": loseBothFiles, "damaged record": damageRecord,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -141,214 +181,101 @@ func TestNoGuardIsLostSilently(t *testing.T) {
 
 func loseFile(g guardsTest) {
 	g.importRules()
-	g.rows = slices.DeleteFunc(g.rows, func(r guardRow) bool { return r.key == config.ACLFileKey })
-	file := g.first.File
-	restart := func(file string) {
-		g.first.File = file
-		g.Restart(g.first)
-	}
-	restart("")
-	restart("") // the first closed start must not forget the file
-	g.wantClosed()
-	heir := g.Nodes[1]
-	g.Start(heir)
-	time.Sleep(30 * time.Second) // simulated
-	if heir.Admits("anonymous") {
-		g.Error("a new member has taken the defaults from a node that has lost its file")
-	}
-	heir.MustCtl("cluster", "leave", "--now")
+	g.first.File = ""
+	g.wantAllNamed()
+	g.stateEnd(g.wantAllNamed()) // the first refusal must not forget the file
+}
 
-	restart(file)
-	g.first.AwaitProbe("/readyz", "ok")
-	restart("")
-	accept := regexp.MustCompile(`lacewing ctl (config set [^"]+)`).FindStringSubmatch(g.wantClosed())
-	g.first.MustCtl(strings.Fields(accept[1])...)
-	g.first.AwaitProbe("/readyz", "ok")
-	g.first.AwaitNoAlert("config_lost")
-
-	restart(file)
-	restart("")
-	g.wantClosed() // the code has been used up
+// Equal values in another layer are no loss.
+func loseFlags(g guardsTest) {
+	g.importRules()
 	for _, r := range g.rows {
-		g.first.Set(r.key + "=" + r.strict)
+		g.first.Flags = append(g.first.Flags, r.key+"="+r.strict)
 	}
-	g.first.Set("plugins.loaded=dashboard,auth_username")
-	restart("")
+	g.first.File, g.first.Flags = "", append(g.first.Flags, "plugins.loaded=dashboard,auth_username")
+	g.Restart(g.first)
 	g.first.AwaitProbe("/readyz", "ok")
+	g.first.Flags = nil
+	g.stateEnd(g.wantAllNamed())
 }
 
 func emptyFile(g guardsTest) {
 	testkit.WriteFile(g, g.first.File, []byte("\ufeff \r\n\r\n"))
-	g.first.WantCtl("is missing or empty", "reload", "configuration")
+	g.first.WantCtl("these restrictions are gone", "reload", "configuration")
 	g.wantNoneLost(g.first, nil)
-	g.Restart(g.first)
-	g.wantClosed()
+	g.wantAllNamed()
 }
 
-// A file that still has comments has been edited, unless it is another file.
 func commentOut(g guardsTest) {
-	g.importRules()
-	g.rows = slices.DeleteFunc(g.rows, func(r guardRow) bool { return r.key == config.ACLFileKey })
-	file, text := g.first.File, []byte("\ufeff# mqtt.allow_anonymous = false\r\n\r\n")
-	g.first.File = testkit.WriteFile(g, filepath.Join(g.TempDir(), "lacewing.conf"), text)
-	g.Restart(g.first)
-	g.wantClosed()
-	g.first.File = testkit.WriteFile(g, file, text)
-	installed := time.Unix(1, 0) // as if a missing mount had uncovered the packaged file
-	testkit.Must(g, os.Chtimes(file, installed, installed))
-	g.Restart(g.first)
-	if alert := g.wantClosed(); !strings.Contains(alert, "restore the file and restart the node") {
-		g.Errorf("the alert does not say to restore the file: %s", alert)
-	}
-	testkit.WriteFile(g, file, text)
-	g.Restart(g.first)
-	g.first.AwaitProbe("/readyz", "ok")
-	g.wantWarning("mqtt.allow_anonymous")
+	testkit.WriteFile(g, g.first.File, []byte("\ufeff# mqtt.allow_anonymous = false\r\n\r\n"))
+	g.wantAllNamed()
 }
 
-// Flags that are gone close no node, but are reported like an edit.
-func loseFlags(g guardsTest) {
-	g.importRules()
-	g.first.File = ""
-	names, set := []string{"the plugin auth_username"}, g.first.Set
-	for _, r := range g.rows {
-		set(r.key + "=" + r.strict)
-		if r.strict != g.first.Running().Config().Table().Defaults().Text(r.key) {
-			names = append(names, r.key)
-		}
-	}
-	set("plugins.loaded=dashboard,auth_username")
+// A deleted line fails the reload, until a command sets its key.
+func makeUpAtRuntime(g guardsTest) {
+	const key = "zone.external.mountpoint"
+	g.writeFile(slices.DeleteFunc(slices.Clone(g.rows), func(r guardRow) bool { return r.key == key }))
+	g.first.WantCtl("configuration file: "+key+" = As variables", "reload", "configuration")
+	g.wantNoneLost(g.first, nil)
+	g.first.MustCtl("config", "set", key, "site/")
+	g.first.MustCtl("reload", "configuration")
 	g.Restart(g.first)
 	g.first.AwaitProbe("/readyz", "ok")
-	if g.first.HasLogged("no longer restricts access") {
-		g.Error("moving the settings into flags causes a warning")
-	}
-	for _, r := range g.rows {
-		set(r.key + "=")
-	}
-	set("plugins.loaded=")
-	g.Restart(g.first)
-	g.first.AwaitProbe("/readyz", "ok")
-	g.wantWarning(names...)
-}
-
-// wantWarning expects that the first node reports the end of each restriction.
-func (g guardsTest) wantWarning(names ...string) {
-	g.Helper()
-	for _, name := range names {
-		warning := regexp.MustCompile("no longer restricts access.*" + name)
-		testkit.Eventually(g, "a warning names "+name, func() bool { return warning.MatchString(g.first.Log.String()) })
-	}
-}
-
-// A runtime value makes up for the file until somebody removes it.
-func maskLoss(g guardsTest) {
-	const key = "mqtt.allow_anonymous"
-	testkit.WriteFile(g, g.first.File, []byte(key+" = false\n"))
-	g.importRules()
-	g.Restart(g.first)
-	if !g.first.HasLogged("no longer restricts access") {
-		g.Error("the edit of the file was not logged")
-	}
-	g.first.MustCtl("config", "set", key, "false")
-	g.first.File = ""
-	g.Restart(g.first)
-	g.first.AwaitProbe("/readyz", "ok")
-	g.first.MustCtl("config", "unset", key)
-	if g.first.Admits("anonymous") {
-		g.Error("an anonymous client is admitted")
-	}
 }
 
 // importRules keeps a lost ACL file from closing the node.
-func (g guardsTest) importRules() {
+func (g *guardsTest) importRules() {
 	g.first.MustCtl("acl", "import", g.first.Running().Config().Path(config.ACLFileKey))
+	g.rows = slices.DeleteFunc(g.rows, func(r guardRow) bool { return r.key == config.ACLFileKey })
 }
 
-var lossCode = regexp.MustCompile(config.AcceptLossKey + `=([0-9a-f]{8})`)
-
-func acceptLoss(g guardsTest) {
+// A damaged record stops only a node whose file is gone too. Its code accepts that one loss.
+func damageRecord(g guardsTest) {
 	g.importRules()
-	restrict := func() {
-		testkit.WriteFile(g, g.first.File, []byte("mqtt.allow_anonymous = false\n"))
-		g.Restart(g.first)
-		g.first.AwaitProbe("/readyz", "ok")
-		testkit.WriteFile(g, g.first.File, []byte(config.AcceptLossKey+" = wrong\n"))
-	}
-	restrict()
-	refusal, _ := g.first.Ctl("reload", "configuration") // the error is in the output
-	code := lossCode.FindStringSubmatch(refusal)
-	if code == nil {
-		g.Fatalf("the reload names no code: %s", refusal)
-	}
-	g.first.WantCtl("does not match", "config", "set", config.AcceptLossKey, "00000000")
-	if out := g.first.MustCtl("config", "set", "--node", g.first.Name, config.AcceptLossKey, code[1]); strings.Contains(out, "does not match") {
-		g.Errorf("the printed code causes a warning: %s", out)
-	}
-	g.first.MustCtl("reload", "configuration")
-	if !g.first.Admits("anonymous") {
-		g.Error("the accepted reload has no effect")
-	}
-
-	restrict()
-	g.Restart(g.first)
-	g.first.Set(lossCode.FindString(g.first.AwaitAlert("config_lost")))
+	file, damage := g.first.File, func(text string) { testkit.WriteFile(g, filepath.Join(g.first.Dir, "restrictions"), []byte(text)) }
+	damage("{")
 	g.Restart(g.first)
 	g.first.AwaitProbe("/readyz", "ok")
+	damage("{")
+	g.first.File = ""
+	message := wantLoss(g.T, g.Cluster, g.first)
+	g.stateEnd(message)
+
+	g.first.File = file
+	g.Restart(g.first)
+	g.first.AwaitProbe("/readyz", "ok")
+	g.first.File, g.first.Flags = "", statedFlags(message)
+	g.wantAllNamed()
 }
 
-// One message names the configuration file and the ACL file, and its code accepts both. A code that was shown for less does not.
+// Stating the end of the settings does not accept the loss of the rules.
 func loseBothFiles(g guardsTest) {
-	n, file := g.first, g.first.File
-	rules := filepath.Join(filepath.Dir(file), "acl.conf")
-	restrict := func() {
-		testkit.WriteFile(g, rules, []byte("{deny, all}."))
-		n.File = testkit.WriteFile(g, file, []byte("mqtt.allow_anonymous = false\n"))
-		g.Restart(n)
-		n.AwaitProbe("/readyz", "ok")
-		n.MustCtl("acl", "reload") // it returns when the use of the file is recorded
-	}
-	accept := func(alert string) {
-		n.MustCtl("config", "set", config.AcceptLossKey, lossCode.FindStringSubmatch(alert)[1])
-	}
-	for _, lose := range []func(){
-		func() { n.File = "" },
-		func() { testkit.WriteFile(g, file, nil); testkit.WriteFile(g, rules, nil) },
-	} {
-		restrict()
-		lose()
-		g.Restart(n)
-		alert := n.AwaitAlert("config_lost.*mqtt.allow_anonymous.*without the ACL file")
-		n.AwaitNoAlert("acl_file_missing")
-		accept(alert)
-		n.AwaitProbe("/readyz", "ok")
-		time.Sleep(time.Second) // simulated
-		g.Restart(n)
-		n.AwaitProbe("/readyz", "ok")
-	}
-
-	restrict()
-	testkit.WriteFile(g, file, nil)
-	g.Restart(n)
-	alert := n.AwaitAlert("config_lost")
-	testkit.Must(g, os.Remove(rules))
-	g.Restart(n)
-	accept(alert)
-	n.AwaitProbe("/readyz", "no ACL file")
+	n := g.first
+	n.MustCtl("acl", "reload") // it returns when the use of the file is recorded
+	n.File = ""
+	n.Flags = statedFlags(g.wantAllNamed())
+	g.Start(n)
+	n.AwaitAlert("acl_file_missing")
+	n.MustCtl("acl", "rollback", "0")
+	n.AwaitProbe("/readyz", "ok")
 }
 
 func failStart(g guardsTest) {
 	g.importRules()
 	g.Terminate(g.first)
 	g.AwaitExit(g.first)
-	testkit.WriteFile(g, g.first.File, []byte("listener.tcp.a = 127.0.0.1:2000\nlistener.tcp.b = 127.0.0.2:2000\n")) // a simulated machine has one address
+	g.first.Flags = []string{"listener.tcp.a=127.0.0.1:2000", "listener.tcp.b=127.0.0.2:2000"} // a simulated machine has one address
+	for _, r := range g.rows {
+		if r.permissive != "" {
+			g.first.Flags = append(g.first.Flags, r.key+"="+r.permissive)
+		}
+	}
 	g.Start(g.first)
 	if code := g.AwaitExit(g.first); code != node.ExitListen {
 		g.Fatalf("got the exit code %d, want that of a listener", code)
 	}
-	g.first.File = ""
-	g.Start(g.first)
-	g.first.AwaitAlert("config_lost")
+	g.first.File, g.first.Flags = "", nil
+	g.wantAllNamed()
 }
 
 func addMemberWithoutRules(g guardsTest) {

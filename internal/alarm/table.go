@@ -344,12 +344,6 @@ var (
 		Advice: "[The ACL file](../guides/access.md#the-acl-file)",
 		Hides:  []*Definition{NotServing},
 	})
-	ConfigLost = declare("config_lost", Definition{
-		Severity: Critical, Title: "Clients are rejected because the configuration file is gone",
-		Cause:  "The node's configuration file restricted access, and the node has started without a file or with an empty one.",
-		Advice: "[Lost configuration](../guides/not-serving.md#lost-configuration)",
-		Hides:  []*Definition{NotServing, ACLFileMissing},
-	})
 	EMQX5Ignored = declare("unapplied_settings", Definition{
 		Severity: Critical, Title: "Settings of EMQX are not in effect",
 		Cause:  "The node replaces EMQX 5 or 6, and ignores access restrictions of EMQ 2 or 3.",

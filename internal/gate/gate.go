@@ -29,17 +29,15 @@ type Condition int
 // The conditions. The first one that applies decides, so they are ordered from the strictest state to the mildest. Each has a row in
 // docs/guides/not-serving.md.
 const (
-	Outside       Condition = iota // the node has left its cluster, or was removed
-	Starting                       // also while it stops
-	Expected                       // a cluster has a member with this node's name and address, but with another ID
-	Joining                        // a join command is in progress
-	Refused                        // a running member rejects this node, which has seen no leader since its start
-	Stale                          // the node cannot follow the changes of the metadata
-	Salvaged                       // a repair has kept incomplete metadata
-	APIConfigLost                  // like ConfigLost, and the file also restricted access to the APIs
-	ConfigLost                     // the configuration file, which restricted access, is missing or empty
-	Inheriting                     // a new member lacks the plugins and settings of the others
-	Lone                           // its own data keeps the node out of the cluster that it has discovered
+	Outside    Condition = iota // the node has left its cluster, or was removed
+	Starting                    // also while it stops
+	Expected                    // a cluster has a member with this node's name and address, but with another ID
+	Joining                     // a join command is in progress
+	Refused                     // a running member rejects this node, which has seen no leader since its start
+	Stale                       // the node cannot follow the changes of the metadata
+	Salvaged                    // a repair has kept incomplete metadata
+	Inheriting                  // a new member lacks the plugins and settings of the others
+	Lone                        // its own data keeps the node out of the cluster that it has discovered
 	Restoring
 	ACLMissing
 	Applying // the stored settings are not in effect
@@ -57,8 +55,8 @@ const (
 
 var states = [conditions]State{
 	Outside:  Retired,
-	Starting: Waiting, Expected: Waiting, Joining: Waiting, Refused: Waiting, Stale: Waiting, Salvaged: Waiting, APIConfigLost: Waiting,
-	ConfigLost: Closed, Unmigrated: Closed,
+	Starting: Waiting, Expected: Waiting, Joining: Waiting, Refused: Waiting, Stale: Waiting, Salvaged: Waiting,
+	Unmigrated: Closed,
 	Inheriting: Closed, Lone: Closed, Restoring: Closed, ACLMissing: Closed, Applying: Closed, PluginMissing: Closed, PluginFailed: Closed, CatchingUp: Closed,
 	Tiebreaker:     Voting,
 	Drain:          Draining,

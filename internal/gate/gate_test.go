@@ -14,8 +14,8 @@ func TestActivitiesOfEachState(t *testing.T) {
 	}
 	wantStates := map[Condition]State{
 		Outside:  Retired,
-		Starting: Waiting, Expected: Waiting, Joining: Waiting, Refused: Waiting, Stale: Waiting, Salvaged: Waiting, APIConfigLost: Waiting,
-		ConfigLost: Closed, Unmigrated: Closed,
+		Starting: Waiting, Expected: Waiting, Joining: Waiting, Refused: Waiting, Stale: Waiting, Salvaged: Waiting,
+		Unmigrated: Closed,
 		Inheriting: Closed, Lone: Closed, Restoring: Closed, ACLMissing: Closed, Applying: Closed,
 		PluginMissing: Closed, PluginFailed: Closed, CatchingUp: Closed,
 		Tiebreaker: Voting, Drain: Draining, NoQuorum: Isolated, ListenerClosed: Degraded, LoginRejected: Degraded,

@@ -520,7 +520,10 @@ func (s *start) collectPlugins(v *reader5, set func(name, key, value string)) {
 			loaded = append(loaded, plugin)
 		}
 	}
-	if isDefault := slices.Contains(loaded, "retainer") && slices.Contains(loaded, "delayed_publish"); !isDefault || len(s.Plugins) > 0 {
+	if v.sourceOf("authentication") != "" { // an empty chain states the end of the plugins
+		name = "authentication"
+	}
+	if isDefault := slices.Contains(loaded, "retainer") && slices.Contains(loaded, "delayed_publish"); !isDefault || name != "" {
 		set(name, "plugins.loaded", strings.Join(append(loaded, s.Plugins...), ","))
 	}
 	if len(s.Plugins) > 1 && v.Settings["auth.order"] == "" {

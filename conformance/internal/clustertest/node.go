@@ -23,6 +23,7 @@ type Node struct {
 	Host    string              // its IP address
 	Machine *simcluster.Machine // nil unless the node is simulated
 	File    string              // the configuration file of a simulated node at its next start, or ""
+	Flags   []string            // KEY=VALUE pairs for that start, which take precedence over Settings and may be empty
 
 	c           *Cluster
 	real        *realcluster.Machine // nil if the node is simulated

@@ -36,11 +36,8 @@ func (r simulatedRunner) start(n *Node) {
 	n.Machine.Disk.Flush() // the test may have replaced the files
 	n.Client.CloseIdleConnections()
 	o := node.Options{Settings: n.AllSettings(), Output: &n.Log, WrapHTTP: r.WrapHTTP, ConfigFile: n.File}
-	if n.File != "" {
-		sources := config.LoadOptions{File: n.File}
-		for key, value := range o.Settings {
-			sources.Set = append(sources.Set, key+"="+value)
-		}
+	if n.File != "" || n.Flags != nil {
+		sources := config.LoadOptions{File: n.File, Set: append(testkit.Pairs(o.Settings), n.Flags...)}
 		o.Load = func() (*config.Config, error) { return config.Load(node.Table(), sources) }
 		var err error
 		o.Config, err = o.Load()

@@ -14,8 +14,8 @@ type guards struct {
 	Digests   map[string]config.Digest // see config.Config.GuardDigests
 	Plugins   []string                 // the active ones
 	Listeners map[string]address       // the MQTT listeners that are not off, by key
-	// IsTranslated says whether the node runs with the configuration of EMQX 5. It is nil for release 0.9.0.
-	IsTranslated *bool
+	// IsTranslated says whether the node runs with the configuration of EMQX 5.
+	IsTranslated bool
 	IsTiebreaker bool // it opens none of its Listeners, so their addresses do not matter
 }
 
@@ -25,7 +25,7 @@ type address struct {
 }
 
 func readGuards(cfg *config.Config, active, authPlugins []string) *guards {
-	g := &guards{Digests: cfg.GuardDigests(authPlugins), Plugins: active, Listeners: map[string]address{}, IsTranslated: new(cfg.Translation().Applies())}
+	g := &guards{Digests: cfg.GuardDigests(authPlugins), Plugins: active, Listeners: map[string]address{}, IsTranslated: cfg.Translation().Applies()}
 	g.IsTiebreaker = cfg.IsTiebreaker()
 	for _, l := range cfg.Listeners() {
 		origin, _ := cfg.Origin(l.Key())
@@ -77,8 +77,8 @@ func (s nodeState) differingKeys(other nodeState) []string {
 func findTranslationDifference(states []admin.Of[nodeState]) string {
 	nodes := map[bool][]string{}
 	for _, s := range states {
-		if g := s.Value.Guards; g != nil && g.IsTranslated != nil {
-			nodes[*g.IsTranslated] = append(nodes[*g.IsTranslated], s.Node)
+		if g := s.Value.Guards; g != nil {
+			nodes[g.IsTranslated] = append(nodes[g.IsTranslated], s.Node)
 		}
 	}
 	if len(nodes) < 2 {

@@ -66,9 +66,6 @@ func (s *Service) summarize(ctx context.Context) (memberState, error) {
 }
 
 func (s *Service) reportMemberState(ctx context.Context, _ struct{}) (memberState, error) {
-	if err := s.host.CheckOwnConfig(); err != nil {
-		return memberState{}, err
-	}
 	isJoining := s.host.IsJoining() // first, so that a state from before the end of a join is never passed on
 	m, err := s.summarize(ctx)
 	m.IsJoining = isJoining

@@ -80,9 +80,6 @@ const askSources admin.Query[[]inheritedItem, []inheritedItem] = "settings.sourc
 
 // findOwnSources handles askSources on this node.
 func (s *Service) findOwnSources(_ context.Context, items []inheritedItem) (found []inheritedItem, _ error) {
-	if err := s.host.CheckOwnConfig(); err != nil {
-		return nil, err
-	}
 	cfg := s.cluster.Config()
 	file, _ := cfg.With(config.Overrides{}) // only an override can be invalid
 	for _, p := range s.cluster.Plugins.List() {

@@ -39,8 +39,6 @@ type Host interface {
 	Pending() map[string]config.Change
 	// StoredConfig returns the configuration with all stored changes, even if the node has not applied them.
 	StoredConfig() *config.Config
-	// CheckOwnConfig returns an error if the node has lost its configuration file, and so is no example for others.
-	CheckOwnConfig() error
 	// IsJoining reports whether the node has yet to complete [Service.Inherit].
 	IsJoining() bool
 	// JoinNotes returns what SaveJoinNotes has persisted since the node began to join.

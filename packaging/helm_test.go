@@ -16,6 +16,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -143,6 +144,25 @@ func TestChartWithEveryValue(t *testing.T) {
 		if !reflect.DeepEqual(c.got, c.want) {
 			t.Errorf("got %v, want %v", c.got, c.want)
 		}
+	}
+}
+
+// An upgrade or a rollback that turns a switch of the chart off must state the end of its restrictions.
+func TestChartStatesBothValuesOfASwitch(t *testing.T) {
+	configOf := func(values string) *config.Config {
+		return load(t, podVars(kubernetes(t, render(t, "lacewing", values))["StatefulSet/lacewing"], 0))
+	}
+	was := configOf("tls: {secret: a, verifyClients: true, clusterSecret: b}").Restrictions(config.OriginEnvironment, nil)
+	if was.Values["listener.ssl.external.verify"] != "verify_peer" {
+		t.Fatalf("got the restrictions %v", was.Values)
+	}
+	for _, values := range []string{"tls: {secret: a}", ""} {
+		if lost := was.LostIn(configOf(values), config.Runtime{Running: []string{"management", "dashboard"}}); len(lost) > 0 {
+			t.Errorf("with the values %q, the pods would not start: %v", values, lost)
+		}
+	}
+	if got := configOf("config: {listener.ssl.external.verify: verify_peer}").String("listener.ssl.external.verify"); got != "verify_peer" {
+		t.Errorf("the chart has replaced a value of config with %s", got)
 	}
 }
 

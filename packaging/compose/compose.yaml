@@ -26,6 +26,7 @@ x-environment: &environment
   LACEWING_CLUSTER__LISTEN: "5370"
   LACEWING_CLUSTER__DISCOVERY: static
   LACEWING_CLUSTER__STATIC__SEEDS: lacewing@n1,lacewing@n2,lacewing@n3
+  LACEWING_MQTT__ALLOW_ANONYMOUS: "true" # every client gets in; change this to auto before you add users or publish a port more widely
 
 services:
   n1:

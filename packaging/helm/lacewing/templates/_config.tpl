@@ -52,6 +52,13 @@ cluster.tls.cacertfile: {value: /etc/lacewing/cluster-tls/ca.crt}
   {{- if hasKey $keys $key }}{{ fail (printf "secretConfig: %s is set by the chart or in config" $key) }}{{ end }}
   {{- $_ := set $keys $key (dict "valueFrom" (dict "secretKeyRef" $ref)) }}
 {{- end }}
+{{- /* A node does not start if a restriction is merely gone, so tls.verifyClients states its off values too. */}}
+{{- range $listener := list "listener.ssl.external" "listener.wss.external" }}
+  {{- range $name, $value := dict "cacertfile" "" "verify" "verify_none" "fail_if_no_peer_cert" "off" }}
+    {{- $key := print $listener "." $name }}
+    {{- if not (hasKey $keys $key) }}{{ $_ := set $keys $key (dict "value" $value) }}{{ end }}
+  {{- end }}
+{{- end }}
 {{- if and .Values.rackLabel (not (hasKey $keys "cluster.replication.rack")) }}
   {{- $field := dict "fieldPath" (printf "metadata.labels['%s']" .Values.rackLabel) }}
   {{- $_ := set $keys "cluster.replication.rack" (dict "valueFrom" (dict "fieldRef" $field)) }}

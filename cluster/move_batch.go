@@ -78,7 +78,7 @@ func moveRequestOut(m engine.MoveRequest) api.PeerMoveRequest {
 	out := api.PeerMoveRequest{ClientId: m.ClientID, Fence: fenceOut(m.Fence), End: m.End}
 	if who := m.Claimant; who != nil {
 		out.Username, out.SameUserOnly = textOut(who.Username, true), who.SameUserOnly
-		out.Bound, out.Anonymous = who.Bound, who.Anonymous
+		out.Bound, out.Anonymous, out.Unverified = who.Bound, who.Anonymous, who.Unverified
 	}
 	return out
 }

@@ -109,7 +109,7 @@ func moveStateIn(a api.PeerMoveState) engine.MoveState {
 func MoveRequestIn(from string, b api.PeerMoveRequest) engine.MoveRequest {
 	r := engine.MoveRequest{ClientID: b.ClientId, Fence: fenceIn(b.Fence), To: from, End: b.End}
 	if name, ok := textIn(b.Username); ok {
-		r.Claimant = &engine.Claimant{Username: name, SameUserOnly: b.SameUserOnly, Bound: b.Bound, Anonymous: b.Anonymous}
+		r.Claimant = &engine.Claimant{Username: name, SameUserOnly: b.SameUserOnly, Bound: b.Bound, Anonymous: b.Anonymous, Unverified: b.Unverified}
 	}
 	return r
 }

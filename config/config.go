@@ -39,6 +39,7 @@ type Config struct {
 	file        string           // path of the configuration file, or ""
 	translation *Translation
 	notices     []string
+	hasEMQFile  bool // the configuration file is a main file of EMQ 2 or 3
 
 	guessed, guessedWithoutEMQX5 Release // see GuessedRelease
 }
@@ -51,6 +52,8 @@ type entry struct {
 	source   string // "etc/lacewing.conf:12", "LACEWING_NODE__NAME", ...
 	withheld string // the stored address in place of which the value is off; see StoredAddress
 	content  []byte // of the file that the value names, if that is translated; see Setting
+
+	isTranslated bool // from the configuration of EMQX 5
 }
 
 // Overrides are the runtime changes, which the cluster replicates. Each map goes from a key's name or alias to its
@@ -112,7 +115,7 @@ func (c *Config) WithFallbacks(values map[string]string, source string) *Config 
 
 // derive returns a snapshot with other values from the same sources.
 func (c *Config) derive(set, base map[string]entry) *Config {
-	return &Config{table: c.table, set: set, base: base, file: c.file, translation: c.translation, notices: c.notices}
+	return &Config{table: c.table, set: set, base: base, file: c.file, translation: c.translation, notices: c.notices, hasEMQFile: c.hasEMQFile}
 }
 
 // lookup returns the effective value of a key, and whether the key exists.
@@ -141,10 +144,10 @@ func (c *Config) resolve(tg target) entry {
 	}
 	if !named && k.Inherit != "" {
 		in, _ := c.lookup(k.Inherit)
-		return entry{key: k, value: in.value, origin: in.origin, source: in.source}
+		return entry{key: k, value: in.value, origin: in.origin, source: in.source, isTranslated: in.isTranslated}
 	}
 	if !named {
-		text = k.Default
+		text = c.defaultOf(k)
 	}
 	if k.Name == "zone.$name.mqueue_type" && len(c.queuePriorities(tg.instance)) > 0 {
 		text = "priority"
@@ -196,7 +199,7 @@ func (c *Config) must(name string, types ...Type) entry {
 	return e
 }
 
-// IsAuto reports whether a key with Key.Auto has the value auto. The other getters then return Key.Auto.
+// IsAuto reports whether a key with Key.Auto has the value auto. The getters of numbers and flags then return Key.Auto.
 func (c *Config) IsAuto(name string) bool { return c.must(name).value.raw == auto }
 
 // Has reports whether name is a key or an alias of the table.

@@ -115,7 +115,7 @@ func TestFaults(t *testing.T) {
 		`LACEWING_NODE__NAME: node.name: "nohost" is not of the form name@host`,
 		"LACEWING_NO__SUCH: no.such: unknown key",
 		"--set acl_nomatch: expected key=value",
-		`--set: acl_nomatch: "perhaps" is not one of allow, deny`,
+		`--set: acl_nomatch: "perhaps" is not one of auto, allow, deny`,
 		conf + ":12: listener.tcp.other.acceptors: belongs to a listener that has no address; set listener.tcp.other",
 		conf + ":13: mqtt.mqueue.low_watermark: must not be greater than mqtt.mqueue.high_watermark",
 	}
@@ -160,8 +160,8 @@ func TestBroughtAlong(t *testing.T) {
 		t.Errorf("zones: got %v, want %v", got, want)
 	}
 	ext, in, sens := c.Zone("external"), c.Zone("internal"), c.Zone("sensors")
-	if ext.AllowAnonymous || !in.AllowAnonymous || sens.AllowAnonymous || !ext.EnableACL || in.EnableACL {
-		t.Errorf("anonymous and acl: external %v %v, internal %v %v, sensors %v", ext.AllowAnonymous, ext.EnableACL, in.AllowAnonymous, in.EnableACL, sens.AllowAnonymous)
+	if ext.Anonymous != config.NoAnonymous || in.Anonymous != config.AllAnonymous || sens.Anonymous != config.NoAnonymous || !ext.EnableACL || in.EnableACL {
+		t.Errorf("anonymous and acl: external %v %v, internal %v %v, sensors %v", ext.Anonymous, ext.EnableACL, in.Anonymous, in.EnableACL, sens.Anonymous)
 	}
 	if ext.IdleTimeout != 20*time.Second || sens.IdleTimeout != 15*time.Second || sens.MaxInflight != 4 || ext.MaxPacketSize != 2<<20 {
 		t.Errorf("external %+v, sensors %+v", ext, sens)

@@ -303,14 +303,16 @@ func httpKeys() []Key {
 
 func mqttKeys() []Key {
 	return []Key{
-		{Name: "mqtt.allow_anonymous", Aliases: []string{"allow_anonymous"}, Type: Flag, Default: "true", Hot: true, App: "emqx", Datatype: enumWord, Guards: Logins, Permissive: "true",
+		{Name: AnonymousKey, Aliases: []string{"allow_anonymous"}, Type: Flag, Default: auto, Auto: "false", Original: "true", Hot: true, App: "emqx", Datatype: enumWord,
+			Guards: Logins, Permissive: "true", Order: []string{"false", auto, "true"},
 			V2:  []V2{{App: "emqttd", Key: "mqtt.allow_anonymous", Datatype: enumWord}},
-			Doc: "Whether a client is accepted when no authentication plugin decides its login. Turning it off disconnects the clients that it has admitted, unless compat.release names EMQ 2.x or 3.x."},
+			Doc: "Whether a client is accepted when no authentication plugin decides its login: true, false or auto. With auto, a client needs a login, but while no authentication plugin is loaded, it is enough to connect from 127.0.0.1 or ::1 without a proxy, or to have a certificate that the listener's cacertfile verifies. With the configuration of EMQX 5, the default admits every client until the first authentication plugin is loaded. Clients that are no longer admitted are disconnected, unless compat.release names EMQ 2.x or 3.x."},
 		{Name: "tenants.required", Type: Flag, Default: "off", Hot: true, App: "emqx", Unlisted: true, Guards: Logins, Permissive: "false",
 			Doc: "Whether a client that belongs to no tenant is refused. It does not apply in a zone with enable_acl = off. Changing this key does not disconnect clients."},
-		{Name: "mqtt.acl_nomatch", Aliases: []string{"acl_nomatch"}, Type: Enum, Enum: []string{"allow", "deny"}, Default: "allow", Hot: true, App: "emqx", Guards: Topics, Permissive: "allow",
+		{Name: NoMatchKey, Aliases: []string{"acl_nomatch"}, Type: Enum, Enum: []string{auto, "allow", "deny"}, Default: auto, Auto: "allow", Original: "allow", Hot: true, App: "emqx",
+			Guards: Topics, Permissive: "allow", Order: []string{"deny", auto, "allow"},
 			V2:  []V2{{App: "emqttd", Key: "mqtt.acl_nomatch", Datatype: enumWord}},
-			Doc: "Whether a publish or subscribe is allowed when no access rule (ACL) matches it."},
+			Doc: "Whether a publish or subscribe is allowed when no access rule (ACL) matches it. auto denies it if the common rules, or the client's own list, rows or token, have an allow rule. Otherwise auto allows it. With the configuration files of EMQ or EMQX, the default is allow."},
 		{Name: "mqtt.acl_include_mountpoint", Type: Flag, Default: "on", Hot: true, Guards: Topics, Permissive: "false",
 			Doc: "Whether access rules are checked against a topic with the client's mountpoint. With off, they see the topic as the client has sent it, as in EMQX 5."},
 		{Name: ACLFileKey, Aliases: []string{"acl_file"}, Type: String, Default: DefaultACLFile, Hot: true, App: "emqx", Guards: Topics, PerNode: true,
@@ -391,7 +393,7 @@ func zoneKeys() []Key {
 			Doc: "Timeout for receiving CONNECT on a new connection."}),
 		z(Key{Name: "publish_limit", Type: Rate, Default: "0", V2: v2("mqtt.client.max_publish_rate", "integer"), Guards: Nothing,
 			Doc: "Maximum publish rate of a client: messages per second with an optional burst size (100,500), or messages per period (10,1m). The client is paused at the limit. A change also applies to connected clients. 0 means no limit."}),
-		inherit("allow_anonymous", "mqtt.allow_anonymous", Flag, Key{Named: map[string]string{"internal": "true"}}),
+		inherit("allow_anonymous", "mqtt.allow_anonymous", Flag, Key{}),
 		z(Key{Name: "enable_authn", Type: Flag, Default: "on", Unlisted: true, Guards: Logins, Permissive: "false",
 			Doc: "Whether the authentication plugins check the clients of this zone's listeners. With off, passwords are ignored, a client may use any username, and allow_anonymous decides whether it may connect."}),
 		z(Key{Name: "client_attrs", Type: String, Unlisted: true, Check: checkClientAttributes, Guards: Topics,
@@ -452,8 +454,9 @@ func zoneKeys() []Key {
 			Doc: "Prefix that is added to every topic that this zone's clients use. A listener's mountpoint replaces it. " + mountpointDoc}),
 		z(Key{Name: "use_username_as_clientid", Type: Flag, Default: "off", Guards: Identity, Permissive: "false",
 			Doc: "Whether the username replaces the client ID."}),
-		z(Key{Name: "session_user_mismatch", Type: Enum, Enum: []string{"recheck", "reject"}, Default: "recheck", Guards: Identity, Permissive: "recheck",
-			Doc: "What happens when a client connects with a client ID whose session belongs to another username. recheck removes the subscriptions and queued messages that the new user's access rules do not allow. reject refuses the client, also with clean start, and leaves the session and its connection untouched."}),
+		z(Key{Name: "session_user_mismatch", Type: Enum, Enum: []string{auto, "recheck", "reject"}, Default: auto, Auto: "recheck", Original: "recheck",
+			Guards: Identity, Permissive: "recheck", Order: []string{"reject", auto, "recheck"},
+			Doc: "What happens when a client connects with a client ID whose session belongs to another username. recheck removes the subscriptions and queued messages that the new user's access rules do not allow. reject refuses the client, also with clean start, and leaves the session and its connection untouched. auto is reject if a login has verified the session's username, and otherwise recheck. A client whose login verifies the client ID, or a username equal to it, is never refused. With the configuration files of EMQ or EMQX, the default is recheck."}),
 	}
 }
 

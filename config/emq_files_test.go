@@ -15,7 +15,7 @@ func TestBrought(t *testing.T) {
 		files     map[string]string
 		key, want string // a key, and its value without the folder
 	}{
-		{"nothing", nil, "mqtt.allow_anonymous", "true"},
+		{"nothing", nil, "mqtt.allow_anonymous", "auto"},
 		{"main file", map[string]string{"emqx/etc/emqx.conf": "allow_anonymous = false"}, "mqtt.allow_anonymous", "false"},
 		{"of the older release", map[string]string{"emqttd/etc/emq.conf": "mqtt.allow_anonymous = false"}, "compat.release", "2.3"},
 		{"access rules alone", map[string]string{"emqx/etc/acl.conf": "{deny, all}."}, "mqtt.acl_file", "/emqx/etc/acl.conf"},

@@ -41,6 +41,7 @@ type Translation struct {
 	Ignored  string // one line about the settings that need no translation
 	Data     any    // what a node imports, such as users
 	Lists    DatabasePlace
+	HasFiles bool // it is based on files that only EMQX 5 has, and not on variables alone
 
 	// Unchosen has the files and variables that could weaken a restriction, if the operator has not chosen the translation.
 	Unchosen []string
@@ -118,7 +119,7 @@ func (l *loader) putTranslated(t *Translation, origin Origin) {
 			l.fault(s.Source, s.Key, "%v", err)
 			continue
 		}
-		l.record(tg.name, entry{key: tg.key, value: v, origin: origin, source: s.Source, content: s.Content})
+		l.record(tg.name, entry{key: tg.key, value: v, origin: origin, source: s.Source, content: s.Content, isTranslated: true})
 	}
 }
 

@@ -35,7 +35,7 @@ func (l *loader) readFile(path string) {
 	l.release = release
 	l.putAll(path, lines)
 	if release != Own {
-		l.emqRelease, l.emqSource = release, path
+		l.emqRelease, l.emqSource, l.hasEMQFile = release, path, true
 		l.readPluginFiles(path, lines)
 	}
 	if shipped {

@@ -78,7 +78,16 @@ func (k *Key) Widens(from, to string) bool {
 	if k.Type == Address {
 		return k.IsGuard() && IsWider(to, from)
 	}
+	if k.Order != nil {
+		return k.rank(to) > k.rank(from)
+	}
 	return k.IsGuard() && (!k.IsPermissive(from) || k.IsPermissive(to))
+}
+
+// rank returns the position of a value in k.Order, or -1.
+func (k *Key) rank(text string) int {
+	v, _ := parse(k, text, 0) // an invalid value has no text
+	return slices.Index(k.Order, v.text())
 }
 
 // reach says from where clients can connect to a listener.
@@ -117,11 +126,14 @@ type Digest struct {
 func (c *Config) GuardDigests(authPlugins []string) map[string]Digest {
 	defaults, digests := c.table.Defaults(), map[string]Digest{}
 	for name, e := range c.Policy(authPlugins).guards {
-		k, text, usual := e.key, e.value.text(), defaults.must(name)
-		if tg, _ := c.table.find(name); k.Inherit != "" && k.Named[tg.instance] == "" {
-			usual = c.must(k.Inherit)
+		k, text, usual := e.key, e.value.text(), defaults.must(name).value.text()
+		switch {
+		case k.Inherit != "":
+			usual = c.must(k.Inherit).value.text()
+		case k.Original != "" && k.wild >= 0: // other nodes need not have this zone
+			usual = c.defaultOf(k)
 		}
-		if !k.isShared(authPlugins) || text == usual.value.text() {
+		if !k.isShared(authPlugins) || text == usual {
 			continue
 		}
 		if strings.HasSuffix(name, ".pubkey") {

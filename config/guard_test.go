@@ -130,7 +130,8 @@ func TestDecidesAccess(t *testing.T) {
 
 func TestGuardDigests(t *testing.T) {
 	for text, want := range map[string][]string{
-		"mqtt.allow_anonymous = on":             nil,
+		"mqtt.allow_anonymous = auto":           nil,
+		"mqtt.allow_anonymous = on":             {"mqtt.allow_anonymous"},
 		"mqtt.max_packet_size = 2KB":            nil,
 		"listener.tcp.external = 127.0.0.1:1":   nil,
 		"mqtt.allow_anonymous = off":            {"mqtt.allow_anonymous"}, // and not the zones that inherit it

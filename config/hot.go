@@ -36,7 +36,7 @@ func (c *Config) HotV3(active func(plugin string) bool) []Row {
 		}
 		for _, name := range c.concrete(k, instances) {
 			e, _ := c.lookup(name)
-			out = append(out, Row{Key: name, Value: e.shown(), Datatype: cmp.Or(k.Datatype, string(k.Type)), App: k.App})
+			out = append(out, Row{Key: name, Value: e.shownToEMQ(), Datatype: cmp.Or(k.Datatype, string(k.Type)), App: k.App})
 		}
 	}
 	sortRows(out)
@@ -89,6 +89,14 @@ func (e entry) shownV2(v2 V2) string {
 		return strconv.FormatInt(e.value.num*int64(time.Millisecond)/int64(v2.Unit), 10)
 	case e.key.Type == Rate && v2.Datatype == "integer":
 		return strconv.FormatInt(e.value.num, 10)
+	}
+	return e.shownToEMQ()
+}
+
+// shownToEMQ is shown for the APIs of EMQ, whose documents lack the value auto.
+func (e entry) shownToEMQ() string {
+	if e.key.Auto != "" && e.value.text() == auto {
+		return e.key.Auto
 	}
 	return e.shown()
 }

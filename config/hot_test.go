@@ -46,7 +46,7 @@ func TestHotV2(t *testing.T) {
 		{"log.console.level", "warning", "enum", "emqttd"},
 		{"mqtt.acl_file", "etc/acl.conf", "string", "emqttd"},
 		{"mqtt.acl_nomatch", "allow", "enum", "emqttd"},
-		{"mqtt.allow_anonymous", "true", "enum", "emqttd"},
+		{"mqtt.allow_anonymous", "false", "enum", "emqttd"},
 		{"mqtt.broker.sys_interval", "60", "integer", "emqttd"},
 		{"mqtt.cache_acl", "true", "enum", "emqttd"},
 		{"mqtt.client.enable_stats", "true", "flag", "emqttd"},
@@ -95,7 +95,7 @@ func TestHotV3(t *testing.T) {
 		{"retainer.expiry_interval", "0", "integer, duration", "emqx_retainer"},
 		{"retainer.max_payload_size", "1048576", "bytesize", "emqx_retainer"},
 		{"retainer.max_retained_messages", "0", "integer", "emqx_retainer"},
-		{"mqtt.allow_anonymous", "true", "enum", "emqx"},
+		{"mqtt.allow_anonymous", "false", "enum", "emqx"},
 		{"mqtt.acl_nomatch", "allow", "enum", "emqx"},
 		{"mqtt.acl_file", "etc/acl.conf", "string", "emqx"},
 		{"mqtt.cache_acl", "true", "enum", "emqx"},
@@ -126,7 +126,7 @@ func TestHotKeysAreUpdated(t *testing.T) {
 		n, err := c.With(config.Overrides{Cluster: map[string]string{key: keep}})
 		if err != nil {
 			t.Errorf("%v: kept as %q: %v", r, keep, err)
-		} else if d := config.Diff(c, n); len(d) != 0 {
+		} else if d := config.Diff(c, n); len(d) != 0 && c.Text(key) != "auto" { // EMQ has no such value
 			t.Errorf("%v: written back it changes %v", r, d)
 		}
 	}

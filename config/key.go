@@ -48,7 +48,7 @@ type Key struct {
 
 	Type    Type
 	Default string             // in the syntax of the configuration file; "" means unset
-	Auto    string             // if set, the key also accepts "auto", which the APIs show as this value; see Config.IsAuto
+	Auto    string             // if set, the key also accepts "auto", which the APIs of EMQ show as this value; see Config.IsAuto
 	Named   map[string]string  // defaults for particular instances of a pattern; these instances always exist
 	Sole    bool               // the default applies only while no key of Plugin is set; see Config.pluginConfigured
 	Unless  []string           // if set, only a value of one of these keys turns a Sole default off
@@ -68,6 +68,10 @@ type Key struct {
 	// Permissive is the value of a guard that restricts least, as the APIs display it, or WhenEmpty or WhenSet. It is empty if the values
 	// have no order. The types Address and Access have an order of their own.
 	Permissive string
+	// Order lists the values of a guard that has more than two, from the strictest to the most permissive. Its auto is a value of its own.
+	Order []string
+	// Original replaces Default if [Config.HasOriginalDefaults].
+	Original string
 	// PerNode marks a guard whose value, such as a path or an address, may differ between nodes. It is neither compared nor inherited.
 	PerNode bool
 

@@ -89,7 +89,7 @@ func LoadValid(table *Table, o LoadOptions) (*Config, []error) {
 		l.put(OriginFlag, "--set", strings.TrimSpace(key), val)
 	}
 	l.loadTranslatedPlugins(t)
-	c := &Config{table: table, set: l.set, base: l.set, file: cmp.Or(o.File, t.Main), translation: o.Translation}
+	c := &Config{table: table, set: l.set, base: l.set, file: cmp.Or(o.File, t.Main), translation: o.Translation, hasEMQFile: l.hasEMQFile}
 	l.validate(c)
 	l.finish(c)
 	return c, l.faults
@@ -108,6 +108,7 @@ type loader struct {
 
 	emqRelease Release // the EMQ release whose files or variables were read, if any
 	emqSource  string  // the file or variables that determined emqRelease
+	hasEMQFile bool    // a main file of EMQ was read
 	emqx5      string  // a variable that only EMQX 5 has, or ""
 }
 

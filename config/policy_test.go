@@ -35,7 +35,7 @@ func TestWeaker(t *testing.T) {
 		{"tenants.required=on", "tenants.required=off", nil, "tenants.required:ended"},
 		{"tenants.required=on", "tenants.required=true", nil, ""},
 		{"", "tenants.required=on", nil, ""},
-		{"mqtt.allow_anonymous=off", "", nil, "mqtt.allow_anonymous:ended zone.external.allow_anonymous:ended"},
+		{"mqtt.allow_anonymous=off", "", nil, "mqtt.allow_anonymous:ended zone.external.allow_anonymous:ended zone.internal.allow_anonymous:ended"},
 		{"", "zone.new.enable_acl=off", nil, "zone.new.enable_acl:ended"},
 		{"mqtt.max_packet_size=2KB", "", nil, ""},
 		{"zone.a.mountpoint=a/", "zone.a.mountpoint=b/", nil, "zone.a.mountpoint:replaced"},

@@ -99,10 +99,10 @@ func NewTable(groups ...[]Key) (*Table, error) {
 			if in, ok := t.exact[k.Inherit]; !ok || in.key.Type != k.Type {
 				faults = append(faults, fmt.Errorf("key %s inherits from %s, which is not a key of the same type", k.Name, k.Inherit))
 			} else {
-				k.Guards, k.Permissive = in.key.Guards, in.key.Permissive
+				k.Guards, k.Permissive, k.Order, k.Auto = in.key.Guards, in.key.Permissive, in.key.Order, in.key.Auto
 			}
 		}
-		defaults := []string{k.Default}
+		defaults := []string{k.Default, k.Original}
 		for _, d := range k.Named {
 			defaults = append(defaults, d)
 		}

@@ -29,7 +29,7 @@ type value struct {
 
 func (v value) text() string { return v.shown }
 
-// auto is the value with which the node chooses a limit itself; see Key.Auto.
+// auto is the value with which the node decides itself; see Key.Auto.
 const auto = "auto"
 
 // maxValue is the maximum length of a value, in bytes.
@@ -68,6 +68,9 @@ func parse(k *Key, text string, unit time.Duration) (value, error) {
 	if k.Auto != "" && strings.EqualFold(text, auto) {
 		v, err := parse(k, k.Auto, unit)
 		v.raw = auto
+		if k.Order != nil {
+			v.shown = auto
+		}
 		return v, err
 	}
 	v := value{raw: text, shown: text}

@@ -15,7 +15,7 @@ type Zone struct {
 	IdleTimeout          time.Duration
 	PublishRate          float64 // messages per second; 0 is no limit
 	PublishBurst         int64
-	AllowAnonymous       bool
+	Anonymous            Anonymous
 	EnableAuthn          bool
 	ClientAttributes     string
 	EnableACL            bool
@@ -53,6 +53,7 @@ type Zone struct {
 	Mountpoint           string
 	UsernameAsClientID   bool
 	RejectOtherUser      bool    // session_user_mismatch = reject
+	ProtectSessions      bool    // session_user_mismatch = auto
 	Release              Release // the EMQ release to emulate toward clients; Own follows the MQTT standard
 }
 
@@ -66,7 +67,7 @@ func (c *Config) Zone(name string) Zone {
 		Name:                 name,
 		Release:              c.release(),
 		IdleTimeout:          c.Duration(p + "idle_timeout"),
-		AllowAnonymous:       c.Bool(p + "allow_anonymous"),
+		Anonymous:            c.anonymousIn(name),
 		EnableAuthn:          c.Bool(p + "enable_authn"),
 		ClientAttributes:     c.String(p + "client_attrs"),
 		EnableACL:            c.Bool(p + "enable_acl"),
@@ -102,6 +103,7 @@ func (c *Config) Zone(name string) Zone {
 		Mountpoint:           c.String(p + "mountpoint"),
 		UsernameAsClientID:   c.Bool(p + "use_username_as_clientid"),
 		RejectOtherUser:      c.String(p+"session_user_mismatch") == "reject",
+		ProtectSessions:      c.IsAuto(p + "session_user_mismatch"),
 	}
 	z.AdaptInflight = z.Release == Own && c.must(p+"max_inflight").origin == OriginDefault
 	z.PublishRate, z.PublishBurst = c.Rate(p + "publish_limit")
@@ -163,6 +165,15 @@ func (l Listener) CheckCertLogin() error {
 		return errors.New(CertLoginNeeds + " verified client certificates: set verify = verify_peer and cacertfile, or proxy_protocol")
 	}
 	return nil
+}
+
+// VerifiesClients reports whether every certificate or pre-shared key of the listener's clients has been checked against a file of the
+// operator. A PROXY header can name any certificate, so it counts only if the handshake requires one too.
+func (l Listener) VerifiesClients() bool {
+	if l.TLS == nil || !l.TLS.VerifyPeer && !l.TLS.FailIfNoPeerCert {
+		return l.datagrams
+	}
+	return l.TLS.CAFile != "" && (!l.ProxyProtocol || l.TLS.FailIfNoPeerCert)
 }
 
 // KeepAlive is a listener's parsed tcp_keepalive. The zero value means off.

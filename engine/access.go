@@ -96,6 +96,9 @@ type Decision struct {
 	Tenant string
 	// AnyUsername means that the authenticator has not verified the username, so a tenant's prefix in it proves nothing.
 	AnyUsername bool
+	// Verified has further names for which the credentials are valid alone; see [Decision.VerifiedNames]. A server that gets both
+	// names may ignore the client ID, which is then not verified.
+	Verified Names
 	// ExactUsername and ExactClientID mean that the authenticator compared the name byte for byte, or did not use it.
 	// Otherwise it may have accepted another spelling, as many databases do, so deny rules and bans are applied to all
 	// spellings of the name (ignoring case, accents, blanks and width).
@@ -118,6 +121,26 @@ type Decision struct {
 // Folds returns the values of ClientInfo.FoldUsername and ClientInfo.FoldClientID for a client accepted with d.
 func (d Decision) Folds() (username, clientID bool) {
 	return d.Result == Allow && !d.ExactUsername, d.Result == Allow && !d.ExactClientID
+}
+
+// VerifiedNames returns the names that belong to a client whose login d has decided. clientID and username are its final names, and
+// fromCertificate says that a verified certificate has supplied the username.
+//
+// A username is verified if a certificate or the login has supplied it, or if the login has checked it. So is a client ID. A name that
+// equals the other, verified name is verified too.
+func (d Decision) VerifiedNames(clientID, username string, fromCertificate bool) Names {
+	names := NamesOf(fromCertificate && d.Username == "", false)
+	if d.Result == Allow {
+		checksUsername := !d.AnyUsername && (!d.IDOnly || d.Username != "")
+		names |= d.Verified | NamesOf(checksUsername, d.IDOnly || d.ClientID != "")
+	}
+	switch {
+	case username == "":
+		return names &^ NameUsername
+	case names != 0 && username == clientID:
+		return BothNames
+	}
+	return names
 }
 
 // An Authenticator decides whether a client may connect. It is called concurrently, with no engine lock held. It must

@@ -186,11 +186,15 @@ func (c *Conn) allowed(b *Batch, action Action, topic string, options accessOpti
 		c.describeTo(&b.info)
 		b.described = c
 	}
-	allow, until, q := e.evaluateChain(entries, &c.acl, &b.info, key, b.now)
+	v, until, q := e.evaluateChain(entries, &c.acl, &b.info, key, b.now)
 	if q != nil {
 		b.unknown = q
 		return false
 	}
+	if v == Ignore && action == ActionPublish {
+		e.noteUnmatched(&b.info, topic)
+	}
+	allow := v == Allow
 	b.counts[AccessChecks]++
 	if cached && len(topic) <= maxCachedTopicLen {
 		cache.mu.Lock()
@@ -219,14 +223,15 @@ func cacheOf(p *atomic.Pointer[aclCache]) *aclCache {
 }
 
 // evaluateChain checks the login's rules and then the chain for client c, whose cache is in p. The result is valid
-// until the returned instant. If q is not nil, there is no result yet, and that lookup has to complete first.
+// until the returned instant. If q is not nil, there is no result yet, and that lookup has to complete first. Only Allow
+// allows the request; see noMatch.
 func (e *Engine) evaluateChain(entries []chainEntry[accessEntry], p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) (
-	allow bool, until int64, q *aclLookup) {
+	v Verdict, until int64, q *aclLookup) {
 	until = math.MaxInt64
-	if c, key.topic, allow = e.forAction(c, key.action, key.topic); !allow {
-		return false, until, nil
+	var ok bool
+	if c, key.topic, ok = e.forAction(c, key.action, key.topic); !ok {
+		return Deny, until, nil
 	}
-	v := Ignore
 	if cache := p.Load(); cache != nil && cache.access.Load() != nil {
 		v = cache.granted(c, key)
 	}
@@ -238,14 +243,14 @@ func (e *Engine) evaluateChain(entries []chainEntry[accessEntry], p *atomic.Poin
 		}
 		var end int64
 		if v, end, q = l.source.cachedResult(p, c, key, now); q != nil {
-			return false, 0, q
+			return Deny, 0, q
 		}
 		until = min(until, end)
 	}
 	if v == Ignore {
-		v = e.noMatch(key.action)
+		v = e.noMatch(key.action, func() bool { return hasAllowList(entries, p, c) })
 	}
-	return v == Allow, until, nil
+	return v, until, nil
 }
 
 // permitted is like Conn.allowed, but for a client that need not be connected. It does not cache decisions, and uses p
@@ -266,8 +271,8 @@ func (e *Engine) permittedWith(c *ClientInfo, p *atomic.Pointer[aclCache], actio
 	}
 	key := newACLKey(topic, action)
 	key.options = options
-	allow, _, q = e.evaluateChain(e.authorizers.get(), p, c, key, now)
-	return allow, q
+	v, _, q := e.evaluateChain(e.authorizers.get(), p, c, key, now)
+	return v == Allow, q
 }
 
 // Authorized reports whether client c may perform the action on the topic, using the same checks as for the client's

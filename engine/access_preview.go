@@ -38,8 +38,8 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 			return
 		}
 		check := func(loss AccessLoss, k accessCheck) bool {
-			allow, _, q := e.evaluateChain(entries, &x.acl, &x.info, newACLKey(k.name, k.action), e.time())
-			if allow {
+			v, _, q := e.evaluateChain(entries, &x.acl, &x.info, newACLKey(k.name, k.action), e.time())
+			if v == Allow {
 				return true
 			}
 			loss.Client = ClientName{s.clientID, x.info.Username, x.info.HasUsername}

@@ -44,14 +44,6 @@ func (e *Engine) forAction(c *ClientInfo, action Action, name string) (_ *Client
 	return c, ReplayName(start, filter), ok
 }
 
-// noMatch returns the verdict for a request that no entry of the chain has decided.
-func (e *Engine) noMatch(action Action) Verdict {
-	if action == ActionReplay {
-		return Allow
-	}
-	return e.settings.Load().ACLNoMatch
-}
-
 // accessCheck is one question to the access rules.
 type accessCheck struct {
 	action Action

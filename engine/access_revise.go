@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -164,6 +163,8 @@ type lastLogin struct {
 
 	peer                                  netip.Addr
 	superuser, foldUsername, foldClientID bool
+	verified                              Names
+	account                               Account
 	cert                                  *PeerCert // without DER
 	attributes                            *Attributes
 	rules                                 Authorizer // Decision.Rules
@@ -176,6 +177,7 @@ func (c *Conn) summarizeLogin() *lastLogin {
 		l.cert = &PeerCert{CommonName: cert.CommonName, Subject: cert.Subject}
 	}
 	l.attributes, l.rules, l.requestedAt = c.attributes(), c.loginRules(), c.requestedAt
+	l.verified, l.account = c.verified, c.account
 	return l
 }
 
@@ -236,7 +238,11 @@ func (x *subject) bypassesRules() bool {
 
 // allowedBy reports whether rules, as the only entry of the chain, would allow the action.
 func (x *subject) allowedBy(rules Authorizer, action Action, name string) bool {
-	return cmp.Or(x.e.Evaluate(rules, &x.info, action, name), x.e.noMatch(action)) == Allow
+	v := x.e.Evaluate(rules, &x.info, action, name)
+	if v == Ignore {
+		v = x.e.noMatch(action, func() bool { return confines(rules, &x.info) || hasOwnAllowList(&x.acl, &x.info) })
+	}
+	return v == Allow
 }
 
 // suspects returns the subscriptions of s that rules does not allow and that are not exempt.
@@ -409,7 +415,7 @@ func (c *Conn) sessionToRevise(b *Batch, hs *handshake) *Session {
 	if s == nil || !r.concerns(s) || !sameUser(s.names().Username, c.username) {
 		return nil
 	}
-	if s.subs.len.Load() > manyFilters || len(b.e.newSubject(c.describeAdmitted(hs), nil).suspects(s, r.rules)) > 0 {
+	if s.subs.len.Load() > manyFilters || len(b.e.newSubject(c.describeAdmitted(hs), c.loginRules()).suspects(s, r.rules)) > 0 {
 		return s
 	}
 	s.markRevised(r)

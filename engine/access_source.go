@@ -508,7 +508,7 @@ type AccessStep struct {
 	Verdict Verdict
 	Took    time.Duration
 	Err     error  // error from a source; Verdict is then Ignore if the source fails open, and otherwise Deny
-	Rule    string // the deciding rule, if the entry is a RuleNamer
+	Rule    string // the deciding rule, if the entry is a RuleNamer; or why an AllowList denies
 }
 
 // A RuleNamer is an Authorizer that can report which of its rules decides a request.
@@ -538,8 +538,10 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 		steps = append(steps, AccessStep{Name: name, Verdict: v, Took: e.now().Sub(began), Err: err})
 		return v != Ignore
 	}
+	var consulted []Authorizer
 	if conn := e.connOf(c.ClientID); conn != nil && conn.username == c.Username {
 		if a, h := accessOf(&conn.acl); h != nil {
+			consulted = append(consulted, conn.loginRules())
 			if v := a.granted(c, key); v != Ignore {
 				addStep("", v, e.now(), nil)
 				return v == Allow, steps
@@ -550,11 +552,13 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 		began := e.now()
 		var v Verdict
 		var err error
+		rules := l.value.Authorizer
 		if s := l.value.source; s == nil {
-			v = verdictOf(l.value.Authorizer, c, action, topic)
+			v = verdictOf(rules, c, action, topic)
 		} else if s.concerns(c, action) {
-			v, err = s.evaluate(ctx, c, key)
+			v, rules, err = s.evaluate(ctx, c, key)
 		}
+		consulted = append(consulted, rules)
 		if addStep(l.name, v, began, err) {
 			if r, ok := l.value.Authorizer.(RuleNamer); ok {
 				steps[len(steps)-1].Rule = r.RuleFor(c, action, topic)
@@ -565,24 +569,23 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 	if action == ActionReplay { // ACLNoMatch does not apply
 		return true, steps
 	}
-	v := e.settings.Load().ACLNoMatch
-	addStep("", v, e.now(), nil)
-	return v == Allow, steps
+	last := e.ExplainNoMatch(c, action, consulted...)
+	return last.Verdict == Allow, append(steps, last)
 }
 
-// evaluate queries s directly, without its auth pool or a cache.
-func (s *source) evaluate(ctx context.Context, c *ClientInfo, key aclKey) (Verdict, error) {
+// evaluate queries s directly, without its auth pool or a cache. It also returns the rules of a RuleSource.
+func (s *source) evaluate(ctx context.Context, c *ClientInfo, key aclKey) (Verdict, Authorizer, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.pool.limits().Timeout)
 	defer cancel()
 	q := aclLookup{source: s, client: *c, key: key}
 	r := q.call(ctx)
 	switch {
 	case r.err != nil && (s.failsOpen(r.err) || ctx.Err() == context.DeadlineExceeded && s.failsOpen(errTimedOut)):
-		return Ignore, r.err
+		return Ignore, nil, r.err
 	case r.err != nil:
-		return Deny, r.err
+		return Deny, nil, r.err
 	case r.rules != nil:
-		return verdictOf(r.rules, c, key.action, key.topic), nil
+		return verdictOf(r.rules, c, key.action, key.topic), r.rules, nil
 	}
-	return r.verdict, nil
+	return r.verdict, nil, nil
 }

@@ -81,14 +81,7 @@ func (a *Admission) isNeededByAll(d *authPool, now int64) bool {
 	if len(chain) != 1 || chain[0].value.pool != d || now < a.bypassedUntil.Load() {
 		return false
 	}
-	a.e.listeners.mu.Lock()
-	defer a.e.listeners.mu.Unlock()
-	for _, l := range a.e.listeners.m {
-		if l.options().PeerCertLogin {
-			return false
-		}
-	}
-	return true
+	return !a.e.hasListener(func(o *ListenerOptions) bool { return o.PeerCertLogin })
 }
 
 // noteLogin records whether an authenticated client has needed the authenticators' pool.

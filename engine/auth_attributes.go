@@ -65,7 +65,7 @@ func (a *Attributes) renewed(ofLogin *Attributes) *Attributes {
 // attributesDeny reports whether a restored copy of the will might be allowed although the client's real attributes deny it.
 func (c *Conn) attributesDeny(b *Batch, hs *handshake, w *will) bool {
 	actual := c.attributes()
-	if actual == nil && c.zone.load().attributes == nil {
+	if actual == nil && c.zone.load().attributes == nil && c.loginRules() == nil {
 		return false
 	}
 	info := c.describeAdmitted(hs)

@@ -32,7 +32,11 @@ func (e *Engine) ExplainLogin(ctx context.Context, r *ConnectRequest) (d Decisio
 		}
 	}
 	d = Decision{Result: Deny, Why: "no authenticator recognized the client", Attributes: r.Attributes}
-	if e.allowsAnonymous(&z) {
+	admits := e.allowsAnonymous(&z)
+	if !admits && e.allowsLocal(&z) {
+		d.Why, admits = notLocalText, (&ConnInfo{Peer: r.Peer, Proxied: r.Proxied}).isLocal()
+	}
+	if admits {
 		d.Result, d.ExactUsername, d.ExactClientID, d.AnyUsername = Allow, true, true, true
 	}
 	return d, append(steps, LoginStep{Decision: d})

@@ -149,7 +149,7 @@ func (c *Conn) explainRevocation(clientID string) string {
 		return ""
 	}
 	z := c.zone.load()
-	isClosed := !c.l.e.allowsAnonymous(z) || !c.l.e.allowsAnonymous(c.l.opts.Load().zone.load())
+	isClosed := !c.mayBeAnonymous(z) || !c.mayBeAnonymous(c.l.opts.Load().zone.load())
 	var connectedAt time.Time
 	c.mu.Lock()
 	if c.connectedAt != 0 {

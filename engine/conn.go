@@ -45,7 +45,7 @@ type Conn struct {
 	hasUsername   bool
 	foldUsername  bool // see ClientInfo.FoldUsername
 	foldClientID  bool
-	boundID       bool  // see Claimant.Bound
+	verified      Names // see Decision.VerifiedNames
 	anonymous     bool  // see Claimant.Anonymous
 	hadAccessTurn bool  // see awaitAccessTurn
 	receiving     uint8 // see Receiving; changed by the driver

@@ -25,6 +25,7 @@ type handshake struct {
 	certName        bool // the username comes from a verified certificate
 	namesOpen       bool // the login may yet add a tenant's prefix to the names, so bans of names do not apply so far
 	anonymous       bool // no authenticator has recognized the client
+	lacksLogins     bool // the client is refused because nobody can log in to this broker yet
 	sharedLogin     bool // the client has sent ListenerOptions.SharedUsername
 	exchange        AuthExchange
 	data            []byte // authentication data for the CONNACK
@@ -366,6 +367,12 @@ func (hs *handshake) lacksVerifiedName(d *Decision) bool {
 func (c *Conn) refuse(b *Batch, code packet.ReasonCode) Next {
 	code = b.e.softenRefusal(code)
 	ack := packet.Connack{Code: code}
+	if hs := c.hs; hs != nil && hs.lacksLogins {
+		ack.Reason = c.adviseNewcomer(hs)
+		if limit := hs.connect.MaximumPacketSize; limit > 0 && len(ack.Append(nil, c.version)) > int(limit) { // [MQTT-3.2.2-19]
+			ack.Reason = ""
+		}
+	}
 	if p := ack.Append(nil, c.version); len(p) > 0 && (c.hs == nil || c.hs.connect.MaximumPacketSize == 0 || len(p) <= int(c.hs.connect.MaximumPacketSize)) {
 		c.send(b, p)
 		b.counts[PacketsConnack]++

@@ -23,8 +23,8 @@ func (c *Conn) applyZones(hs *handshake, d *Decision) packet.ReasonCode {
 			return packet.ClientIdentifierNotValid
 		}
 		c.foldClientID = c.foldClientID || c.foldUsername
-		c.boundID = hs.certName || !hs.anonymous && !d.AnyUsername
 	}
+	c.verified = d.VerifiedNames(r.ClientID, r.Username, hs.certName)
 	c.anonymous = hs.anonymous && !hs.certName
 	for _, z := range [...]*Zone{ofListener, ofTenant} {
 		if code := c.checkAnonymous(hs, z); code != packet.Success {
@@ -40,21 +40,6 @@ func (c *Conn) applyZones(hs *handshake, d *Decision) packet.ReasonCode {
 // isBoundBy reports whether z makes the client's username its client ID.
 func (hs *handshake) isBoundBy(z *Zone) bool {
 	return z.UseUsernameAsID && hs.req.Username != "" && !hs.sharedLogin
-}
-
-func (c *Conn) checkAnonymous(hs *handshake, z *Zone) packet.ReasonCode {
-	if !hs.anonymous || c.l.e.allowsAnonymous(z) {
-		return packet.Success
-	}
-	hs.why = "no authenticator recognized the client, and anonymous clients are not allowed"
-	return c.refusedLoginCode(packet.NotAuthorized)
-}
-
-func (e *Engine) allowsAnonymous(z *Zone) bool {
-	if z.AllowAnonymous != nil {
-		return *z.AllowAnonymous
-	}
-	return e.settings.Load().AllowAnonymous
 }
 
 // checkConnectLimits checks a client's will, and its ID without a tenant's prefix.

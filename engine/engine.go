@@ -114,6 +114,8 @@ type Engine struct {
 	aclChanges                       atomic.Uint64 // the same, plus the calls to CleanACLOfUser
 	userEpochs                       userSlots
 	methods                          authMethods
+	hasLogins                        atomic.Bool // see SetHasLogins
+	refusedNewcomer, unmatched       eventAlarm
 	foldedBanCheck                   atomic.Pointer[func(clientID, username string) bool]
 	otherUsers, rechecks             loglimit.Limiter // limit the log lines about sessions of other users
 	banCheck                         atomic.Pointer[func(clientID, username string, ip netip.Addr) bool]
@@ -267,7 +269,7 @@ func (e *Engine) Configure(s Settings) error {
 		return err
 	}
 	old := e.settings.Swap(&s)
-	if old != nil && (old.ACLNoMatch != s.ACLNoMatch || old.ACLUnmounted != s.ACLUnmounted || old.ACLCache != s.ACLCache) {
+	if old != nil && (old.ACLNoMatch != s.ACLNoMatch || old.ACLAllowLists != s.ACLAllowLists || old.ACLUnmounted != s.ACLUnmounted || old.ACLCache != s.ACLCache) {
 		e.CleanACLAll()
 	}
 	if old != nil && old.SharedStrategy != s.SharedStrategy {

@@ -155,6 +155,7 @@ func (e *Engine) advance(now time.Time, timerRounds int) {
 	e.tickShares()
 	e.space.tick(t)
 	e.admission.tick(t)
+	e.tickAccessAlarms(t)
 	e.releaseCommitted()
 	e.sysTick(t)
 	e.runPumps(maxPumps)

@@ -54,6 +54,7 @@ const (
 type Settings struct {
 	AllowAnonymous bool       // accept a client if no authenticator decides its login
 	ACLNoMatch     Verdict    // Allow or Deny; applies if no authorizer decides
+	ACLAllowLists  bool       // ACLNoMatch is Deny for a client that has an [AllowList]
 	ACLUnmounted   bool       // authorizers see a topic without the client's mountpoint
 	ACLDenyAction  DenyAction // what happens after a denied PUBLISH
 	ACLCache       ACLCache
@@ -150,9 +151,12 @@ type Zone struct {
 	ServerKeepAlive  uint16        // overrides the keep-alive of MQTT 5.0 clients unless 0 [MQTT-3.2.2-21]
 
 	AllowAnonymous *bool // nil means Settings.AllowAnonymous
-	EnableACL      bool
-	EnableBan      bool
-	ACLDenyAction  DenyAction // empty means Settings.ACLDenyAction
+	// Newcomers are the anonymous clients that the zone admits in any case, until [Engine.SetHasLogins] ends that.
+	Newcomers Newcomers
+
+	EnableACL     bool
+	EnableBan     bool
+	ACLDenyAction DenyAction // empty means Settings.ACLDenyAction
 	// DenyActionCoversSubscribe applies the deny action to a denied SUBSCRIBE too, as EMQX 4 and 5 do.
 	DenyActionCoversSubscribe bool
 	// SkipAuthenticators makes every client of the zone's listeners anonymous, unless it uses an AuthMethod or a certificate login.
@@ -164,6 +168,7 @@ type Zone struct {
 
 	UseUsernameAsID      bool              // use the username as the client ID
 	RejectOtherUser      bool              // reject a client whose client ID has another user's session, even with clean start
+	ProtectSessions      bool              // like RejectOtherUser, but only for a session whose username was verified
 	Mountpoint           string            // prefix of all topics and filters; %c is the client ID and %u the username
 	StrictMode           bool              // reject violations of the standard that brokers commonly tolerate
 	Lenient              bool              // accept some malformed MQTT 3.x packets; see packet.Connect

@@ -77,6 +77,18 @@ func (e *Engine) Zone(name string) (Zone, bool) {
 	return z, true
 }
 
+// hasZone reports whether any zone matches.
+func (e *Engine) hasZone(matches func(*Zone) bool) bool {
+	e.zones.mu.Lock()
+	defer e.zones.mu.Unlock()
+	for _, r := range e.zones.m {
+		if matches(r.load()) {
+			return true
+		}
+	}
+	return false
+}
+
 func (e *Engine) zoneRef(name string) *zoneRef {
 	e.zones.mu.Lock()
 	defer e.zones.mu.Unlock()

@@ -56,6 +56,8 @@ type ListenerOptions struct {
 	// PeerCertLogin accepts a client whose verified certificate provides a username, without calling the
 	// authenticators. The username is the common name unless PeerCertAsUsername selects another part.
 	PeerCertLogin bool
+	// PrivateCA says that only the operator can issue a ConnInfo.PeerCert, so that its client is one of the [LocalNewcomers].
+	PrivateCA bool
 }
 
 // ListenerInfo is a snapshot of a listener's options and counters.
@@ -116,6 +118,18 @@ type listenerKey struct{ protocol, name string }
 type listenerTable struct {
 	mu sync.Mutex
 	m  map[listenerKey]*Listener
+}
+
+// hasListener reports whether the options of any listener match. The table's lock is a leaf.
+func (e *Engine) hasListener(matches func(*ListenerOptions) bool) bool {
+	e.listeners.mu.Lock()
+	defer e.listeners.mu.Unlock()
+	for _, l := range e.listeners.m {
+		if matches(&l.opts.Load().ListenerOptions) {
+			return true
+		}
+	}
+	return false
 }
 
 // set validates and applies the options.

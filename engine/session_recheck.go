@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
@@ -19,75 +18,6 @@ import (
 //
 // The recheck can wait for ACL sources, so it works on a copy of the filters and
 // topics. The session and its current connection are not changed until the recheck is complete.
-
-// Claimant identifies a client that wants to resume or replace the session of a client ID.
-type Claimant struct {
-	Username string
-	// SameUserOnly is the Zone.RejectOtherUser setting of the client's zone, or ConnInfo.SameUserOnly.
-	SameUserOnly bool
-	// Bound means that Zone.UseUsernameAsID has made a verified username the client ID. Such a client is never rejected.
-	Bound bool
-	// Anonymous means that neither an authenticator nor a certificate has identified the client.
-	Anonymous bool
-}
-
-func (c *Conn) claimant() *Claimant {
-	owner, _ := c.sessionOwner()
-	ofListener, own := c.bothZones()
-	return &Claimant{
-		Username: owner, Bound: c.boundID, Anonymous: c.anonymous,
-		SameUserOnly: c.info.SameUserOnly || ofListener.RejectOtherUser || own.RejectOtherUser,
-	}
-}
-
-// sameUser reports whether two usernames are equal. A username that is a DER certificate is not valid UTF-8, and
-// arrives from another node with U+FFFD in place of each invalid byte.
-func sameUser(a, b string) bool {
-	return a == b || utf8.ValidString(a) != utf8.ValidString(b) && slices.Equal([]rune(a), []rune(b))
-}
-
-// isReservedAgainst reports whether s is reserved for a user that the claimant is not. Client IDs are shared by all listeners, so a
-// listener in another zone must not bypass the reservation: RejectOtherUser applies if it is set in the zone of either the session or
-// the claimant, and UseUsernameAsID if it is set in any zone. sessions.mu is held.
-func (s *Session) isReservedAgainst(claimant *Claimant) bool {
-	bound := s.username == s.clientID && s.e.zones.binding.Load()
-	if sameUser(s.username, claimant.Username) {
-		return bound && claimant.Anonymous && !s.e.allowsAnonymous(s.policy()) // an anonymous client can send any username
-	}
-	return bound || claimant.SameUserOnly || s.policy().RejectOtherUser
-}
-
-// rejects reports whether the claimant may neither resume nor replace s. sessions.mu is held.
-func (s *Session) rejects(claimant *Claimant, now int64) bool {
-	if claimant == nil || claimant.Bound || !s.isReservedAgainst(claimant) ||
-		s.isImportedOnly() && !s.hasUsername { // imported from a broker that did not record the username
-		return false
-	}
-	st := s.status()
-	return !st.dead && (st.expireAt == 0 || now < st.expireAt)
-}
-
-// rejects calls Session.rejects for the local session with the given client ID, if there is one.
-func (e *Engine) rejects(clientID string, claimant *Claimant) bool {
-	e.sessions.mu.RLock()
-	defer e.sessions.mu.RUnlock()
-	s, _ := e.sessions.tree.Get(clientID)
-	return s != nil && s.kind.has(isClient) && s.rejects(claimant, e.time())
-}
-
-// refuseOtherUser refuses a client whose client ID is in use by another user.
-func (c *Conn) refuseOtherUser(b *Batch, hs *handshake) Next {
-	b.counts[SessionsOtherUser]++
-	if suppressed, ok := mayLog(&b.e.otherUsers, b.now); ok {
-		b.e.log.Warn("client refused: the client ID belongs to another user's session", "clientid", hs.req.ClientID,
-			"username", c.username, "peer", c.info.Peer, "listener", c.l.name(), loglimit.Key, suppressed)
-	}
-	hs.why = "the client ID belongs to another user's session"
-	if c.info.SameUserOnly {
-		return c.refuse(b, packet.ClientIdentifierNotValid)
-	}
-	return c.refuse(b, packet.NotAuthorized)
-}
 
 // recheck is the state of checking another user's session against one client's access rules.
 type recheck struct {

@@ -47,6 +47,7 @@ type ConnInfo struct {
 	PeerCert  *PeerCert // verified client certificate, from TLS or the PROXY protocol; nil if there is none
 	WebSocket bool
 	Proxied   bool // the connection had a PROXY or forwarding header, trusted or not
+	CrossSite bool // a page from another host has opened the WebSocket
 	Paced     bool // Listener.Pace has already counted the connection against MaxConnRate
 
 	// The remaining fields are for gateways.
@@ -64,6 +65,13 @@ type ConnInfo struct {
 	// Sleeps means that the will delay covers the time for which the device sleeps. The delay therefore does not apply
 	// after a keep-alive timeout or a kick.
 	Sleeps bool
+}
+
+// isLocal reports whether a program on this machine has made the connection. Other loopback addresses do not count, because a service
+// mesh forwards from them.
+func (i *ConnInfo) isLocal() bool {
+	a := i.Peer.Addr().Unmap()
+	return (a == netip.AddrFrom4([4]byte{127, 0, 0, 1}) || a == netip.IPv6Loopback()) && !i.Proxied && !i.CrossSite
 }
 
 // PeerCert holds the parts of a verified client certificate that the engine uses.

@@ -57,7 +57,7 @@ func TestAuditLogRecordsRequests(t *testing.T) {
 	want := []string{
 		`user admin|create_user|admin user ann||{"role":"viewer","tags":"","username":"ann"}|ok`,
 		`ctl ctl|set_admin_role|admin user ann|{"role":"viewer","tags":"","username":"ann"}|{"role":"operator","tags":"","username":"ann"}|ok`,
-		`user admin|update_config|mqtt.allow_anonymous|"true"|"false"|ok`,
+		`user admin|update_config|mqtt.allow_anonymous|"auto"|"false"|ok`,
 		`api_key admin|update_config|mqtt.pasword||"******"|failed`,
 		`api_key operator|create_banned|client_id c||{"by":"somebody else","until":0}|ok`,
 		`api_key operator|act_on_clients|c||{"action":"kick","client_ids":["c"],"expected":1}|failed`,

@@ -25,6 +25,9 @@ import (
 // which of its persisted sessions are older than the rules, even if the rules changed while it was down.
 const accessStampFile = "access-stamp"
 
+// closedStamp ends the checksum in accessStampFile. A checksum without it shows that a release with open defaults has served the directory.
+const closedStamp = "/17"
+
 // revisions tracks the changes of the access rules that the engine has been told about.
 type revisions struct {
 	mu       sync.Mutex
@@ -77,13 +80,13 @@ func (n *Node) accessChecksum() string {
 	if !cfg.Bool(access.ListsKey) {
 		text += "/no-lists"
 	}
-	if style := n.acl.style; style != (accesslist.Style{}) {
+	if style := n.acl.style; style.NoDollar {
 		text += fmt.Sprintf("/emqx5-%t", style.NextCanDeny)
 	}
 	if former := n.meta.View().Demotions(); former > 0 { // the sessions of former superusers have not been checked
 		text += fmt.Sprint("/demotions-", former)
 	}
-	return text
+	return text + closedStamp
 }
 
 func (n *Node) writeAccessStamp(checksum string, changed int64) {

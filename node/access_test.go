@@ -170,7 +170,7 @@ func TestTightenedSettingsRemoveSubscriptions(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "acl.conf")
 	writeFile(t, file, `{allow, all, publish, ["#"]}.`)
-	n := start(t, map[string]string{"mqtt.acl_file": file, "module.subscription": "on", "module.subscription.1.topic": "auto/%c"})
+	n := start(t, map[string]string{"mqtt.acl_file": file, "mqtt.acl_nomatch": "allow", "module.subscription": "on", "module.subscription.1.topic": "auto/%c"})
 	c := connect(t, n, "device")
 	c.subscribe(t, "secret", 1)
 	testkit.Must(t, n.Services().Settings.SetConfig(t.Context(), admin.V3, "", "emqx", "mqtt.acl_nomatch", "deny"))

@@ -77,12 +77,14 @@ func (a *accessRules) chain() accesslist.Chain {
 }
 
 // parseACLFile reads a file of rules. A missing file of the default name gives the built-in rules.
-func parseACLFile(name string) (*ruleSet, error) { return parseACLFileFor(accesslist.Style{}, name) }
+func parseACLFile(name string) (*ruleSet, error) {
+	return parseACLFileFor(accesslist.Style{BuiltIn: acl.DefaultText}, name)
+}
 
 // parseACLFileFor is parseACLFile with the built-in rules of a node that has the given style.
 func parseACLFileFor(style accesslist.Style, name string) (*ruleSet, error) {
 	set := &ruleSet{stamp: stampFiles(name)}
-	text, from, err := access.ReadFile(name, style.ShippedRules)
+	text, from, err := access.ReadFile(name, style.BuiltIn)
 	if err != nil {
 		return nil, &StartError{What: "ACL file " + absolute(name) + " cannot be read", Err: config.FileError(err), Code: ExitConfig}
 	}
@@ -153,6 +155,9 @@ func (a *accessRules) Authorize(c *engine.ClientInfo, action engine.Action, topi
 
 // DecidesReplay implements engine.ReplayAware.
 func (a *accessRules) DecidesReplay() bool { return true }
+
+// Confines implements engine.AllowList.
+func (a *accessRules) Confines(c *engine.ClientInfo) bool { return a.chain().Confines(c) }
 
 // RuleFor implements engine.RuleNamer.
 func (a *accessRules) RuleFor(c *engine.ClientInfo, action engine.Action, topic string) string {

@@ -17,7 +17,7 @@ import (
 
 func TestBannedRangeBehindProxyProtocol(t *testing.T) {
 	t.Parallel()
-	n := start(t, map[string]string{"listener.tcp.external.proxy_protocol": "on"})
+	n := start(t, map[string]string{"listener.tcp.external.proxy_protocol": "on", "mqtt.allow_anonymous": "true"})
 	accepted := func(header string) bool {
 		c, err := net.Dial("tcp", n.Addr("mqtt:tcp external"))
 		testkit.Must(t, err)

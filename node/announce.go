@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/bytesize"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/risk"
@@ -39,7 +40,7 @@ func (n *Node) announce() {
 	log.Info("resource limits", "descriptors", n.limits.Descriptors, "max_connections", n.maxConnections(),
 		"cores", fmt.Sprintf("%.3g", n.limits.Cores), "GOMAXPROCS", runtime.GOMAXPROCS(0), "event_loops", n.driver.Loops(), "memory", describeMemory(n.limits.Memory))
 	n.announceAPI()
-	n.warnAnonymous(cfg)
+	n.announceAnonymous(cfg)
 	n.announceDefaultPassword(cfg)
 }
 
@@ -112,21 +113,23 @@ func (n *Node) announceAPI() {
 	}
 }
 
-// warnAnonymous warns about listeners on all interfaces that accept clients without credentials.
-func (n *Node) warnAnonymous(cfg *config.Config) {
+// announceAnonymous says who can connect without a login to the listeners on all interfaces.
+func (n *Node) announceAnonymous(cfg *config.Config) {
 	if n.gate.Has(gate.PluginMissing) || n.plugins.Strict() {
 		return
 	}
 	open := map[string][]string{} // addresses, by the key that allows anonymous clients there
-	exposed := n.listeners.Exposed()
+	exposed, hasPlugin, isOnlyLocal := n.listeners.Exposed(), n.engine.HasLogins(), false
 	for _, zone := range sortedKeys(exposed) {
-		key := "mqtt.allow_anonymous"
+		key := config.AnonymousKey
 		if !cfg.Bool(key) {
 			key = "zone." + zone + ".allow_anonymous"
 		}
-		if cfg.Zone(zone).AllowAnonymous {
+		anonymous := cfg.Zone(zone).Anonymous
+		if anonymous.IsOpen(hasPlugin) {
 			open[key] = append(open[key], exposed[zone]...)
 		}
+		isOnlyLocal = isOnlyLocal || anonymous == config.LocalUntilPlugin
 	}
 	for _, key := range sortedKeys(open) {
 		attrs := []any{"addresses", strings.Join(open[key], ","), "key", key}
@@ -134,6 +137,9 @@ func (n *Node) warnAnonymous(cfg *config.Config) {
 			attrs = append(attrs, "including_clients_unknown_to", strings.Join(names, ","))
 		}
 		risk.Anonymous.Log(n.logging.always, attrs...)
+	}
+	if isOnlyLocal && n.engine.LacksLogins() {
+		n.logging.always.Info("no logins yet: only clients on this machine can connect", "advice", alarm.LoginAdvice)
 	}
 }
 

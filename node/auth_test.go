@@ -44,10 +44,10 @@ func TestAuthUsername(t *testing.T) {
 
 	t.Run("the calls of 3.1", func(t *testing.T) {
 		expect(t, n, 200, "POST", "/api/v3/auth_username", map[string]string{"username": "made", "password": "one"})
-		connect(t, n, "c", credentials("made", "one"))
+		connect(t, n, "of made", credentials("made", "one"))
 		expect(t, n, 200, "PUT", "/api/v3/auth_username/made", map[string]string{"password": "two"})
 		refused(t, n, "made", "one")
-		connect(t, n, "c", credentials("made", "two"))
+		connect(t, n, "of made", credentials("made", "two"))
 		if out := expect(t, n, 200, "GET", "/api/v3/auth_username/made", nil); strings.Contains(fmt.Sprint(out), "two") {
 			t.Errorf("got %v, want no clear password", out)
 		}
@@ -55,7 +55,7 @@ func TestAuthUsername(t *testing.T) {
 	})
 	t.Run("anonymous where the table has no such user", func(t *testing.T) {
 		expect(t, n, 200, "PUT", "/api/v3/configs/emqx", map[string]string{"key": "mqtt.allow_anonymous", "value": "true"})
-		connect(t, n, "c", credentials("unknown", "x"))
+		connect(t, n, "of unknown", credentials("unknown", "x"))
 		refused(t, n, "made", "one") // a wrong password is refused for good
 		if _, err := dial(t, n, "c"); err == nil {
 			t.Error("a client without a user name was let in")
@@ -66,7 +66,7 @@ func TestAuthUsername(t *testing.T) {
 	t.Run("restart", func(t *testing.T) {
 		stop(t, n)
 		n = start(outer, settings) // the next subtest needs it too
-		connect(t, n, "c", credentials("made", "two"))
+		connect(t, n, "of made", credentials("made", "two"))
 		connect(t, n, "c", credentials("configured", "changed")) // the file does not set it back
 		expect(t, n, 200, "DELETE", "/api/v3/auth_username/made", nil)
 		refused(t, n, "made", "two")
@@ -85,7 +85,9 @@ func TestAuthClientID(t *testing.T) {
 	if _, err := dial(t, n, "dev/1", credentials("any", "no")); err == nil {
 		t.Error("a wrong password was taken")
 	}
-	connect(t, n, "other", credentials("any", "no")) // not in the table: anonymous access decides
+	if _, err := dial(t, n, "other", credentials("any", "no")); err == nil {
+		t.Error("an unknown client ID was let in")
+	}
 	expect(t, n, 200, "POST", "/api/v3/auth_clientid", map[string]string{"clientid": "other", "password": "x"})
 	if _, err := dial(t, n, "other", credentials("any", "no")); err == nil {
 		t.Error("a wrong password was taken")

@@ -13,10 +13,14 @@ import (
 
 // Endpoints returns the open client listeners.
 func (n controlled) Endpoints() (rows []api.Endpoint) {
-	cfg, closed := n.Config(), n.gate.Has(gate.PluginMissing) || n.plugins.Strict()
+	cfg, closed, hasPlugin := n.Config(), n.gate.Has(gate.PluginMissing) || n.plugins.Strict(), n.engine.HasLogins()
 	for _, l := range n.listeners.Endpoints() {
-		anonymous := !closed && !l.RequiresCert && cfg.Zone(l.Zone).AllowAnonymous
-		rows = append(rows, api.Endpoint{Node: n.name, Name: l.Name, Address: l.Address, Zone: l.Zone, Anonymous: anonymous})
+		row := api.Endpoint{Node: n.name, Name: l.Name, Address: l.Address, Zone: l.Zone, NoPlugin: !hasPlugin}
+		row.Anonymous = !closed && !l.RequiresCert && cfg.Zone(l.Zone).Anonymous.IsOpen(hasPlugin)
+		if info := l.Engine.Info(); !hasPlugin && !info.PeerCertLogin {
+			row.ClientsWithoutLogin = info.CurrentConnections
+		}
+		rows = append(rows, row)
 	}
 	return rows
 }

@@ -207,7 +207,7 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 		n.logACL()
 	}
 	n.listeners.Configure(next)
-	if slices.ContainsFunc(changes, func(c config.Change) bool { return strings.HasSuffix(c.Key, ".allow_anonymous") }) {
+	if slices.ContainsFunc(sortedKeys(newZones), func(name string) bool { return next.Zone(name).Anonymous < old.Zone(name).Anonymous }) {
 		_ = n.engine.RecheckLogins(n.backgroundCtx) // it fails only when the node stops
 	}
 	for _, c := range changes {

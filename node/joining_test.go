@@ -38,9 +38,9 @@ func TestNewcomer(t *testing.T) {
 		if got := active(n); got != plugins {
 			t.Errorf("%s has %q, want %q", n.Name(), got, plugins)
 		}
-		_, anybody := dial(t, n, "x")
-		_, wrong := dial(t, n, "x", credentials("ann", "wrong"))
-		_, right := dial(t, n, "x", credentials("ann", "secret"))
+		_, anybody := dial(t, n, n.Name())
+		_, wrong := dial(t, n, n.Name(), credentials("ann", "wrong"))
+		_, right := dial(t, n, n.Name(), credentials("ann", "secret"))
 		if open := plugins == ""; (anybody == nil) != open || (wrong == nil) != open || right != nil {
 			t.Errorf("%s with %q: without a name %v, with a wrong password %v, with the right one %v", n.Name(), plugins, anybody, wrong, right)
 		}

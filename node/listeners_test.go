@@ -174,7 +174,7 @@ func TestBehindProxy(t *testing.T) {
 			"listener.ws.external.mqtt_path": "/broker"}, "127.0.0.1", "listener.ws.external.trusted_proxies"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			c.settings["listener.ws.external"] = "127.0.0.1:0"
+			c.settings["listener.ws.external"], c.settings["mqtt.allow_anonymous"] = "127.0.0.1:0", "true"
 			n, log := startLogged(t, c.settings)
 			dialer := websocket.Dialer{Subprotocols: []string{"mqtt"}, HandshakeTimeout: testkit.Timeout}
 			web, answer, err := dialer.Dial("ws://"+n.Addr("mqtt:ws external")+"/broker", http.Header{"X-Forwarded-For": {"127.0.0.1, 203.0.113.9"}})
@@ -192,9 +192,9 @@ func TestBehindProxy(t *testing.T) {
 			if got := info.Peer.Addr().String(); !ok || got != c.want {
 				t.Errorf("the client has the address %s, want %s", got, c.want)
 			}
-			// The client may subscribe to everything from this machine only.
-			if err := client.Subscribe("#", 0); (err == nil) != (c.want == "127.0.0.1") {
-				t.Errorf("subscription to #: %v", err)
+			// The client may subscribe to $SYS from this machine only.
+			if err := client.Subscribe("$SYS/#", 0); (err == nil) != (c.want == "127.0.0.1") {
+				t.Errorf("subscription to $SYS: %v", err)
 			}
 			if got := log.String(); strings.Contains(got, "level=ERROR") != (c.line != "") || !strings.Contains(got, c.line) {
 				t.Errorf("want a line with %q:\n%s", c.line, got)

@@ -189,9 +189,10 @@ func (m *members) prepareJoin(ctx context.Context, requiresLogin, force bool) er
 	return n.setJoining(true)
 }
 
-// requiresLogin reports whether the default listeners reject anonymous clients.
+// requiresLogin reports whether the default listeners reject anonymous clients from other machines.
 func (n *Node) requiresLogin() bool {
-	return !n.Config().Zone("external").AllowAnonymous || (isClosed(n.serving) && n.plugins.Strict())
+	isServing := isClosed(n.serving)
+	return !n.Config().Zone("external").Anonymous.IsOpen(isServing && n.engine.HasLogins()) || (isServing && n.plugins.Strict())
 }
 
 // finishJoin continues a join whose request has ended. Clients are rejected until the cluster's metadata is in effect.

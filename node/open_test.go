@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http/httptest"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -17,7 +18,8 @@ func TestOpen(t *testing.T) {
 		settings map[string]string
 		want     string // behind the address; "" is no line
 	}{
-		"default": {nil, "mqtt.allow_anonymous"},
+		"stated":  {nil, "mqtt.allow_anonymous"},
+		"default": {map[string]string{"mqtt.allow_anonymous": "auto"}, ""},
 		"unknown users are left to it": {
 			map[string]string{"plugins.loaded": "emqx_auth_username"}, "mqtt.allow_anonymous including_clients_unknown_to=auth_username",
 		},
@@ -32,13 +34,16 @@ func TestOpen(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			settings := map[string]string{"listener.tcp.external": "0.0.0.0:0"}
+			settings := map[string]string{"listener.tcp.external": "0.0.0.0:0", "mqtt.allow_anonymous": "true"}
 			maps.Copy(settings, tt.settings)
 			n, log := startLogged(t, settings)
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel() // it tells what there is to tell, and ends
 			if err := n.Supervise(ctx, nil); err != nil {
 				t.Fatal(err)
+			}
+			if advises := strings.Contains(log.String(), "lacewing ctl users add NAME"); advises != (name == "default") {
+				t.Errorf("the start names the first login: %v, in:\n%s", advises, log)
 			}
 			got := ""
 			if line := regexp.MustCompile(`anonymous access is enabled.* addresses=\S+ key=(.*)`).FindStringSubmatch(log.String()); line != nil {

@@ -174,7 +174,7 @@ func (p *linePeer) want(line string) {
 // TestPluginStream: a plugin's connections are those of a listener like any other, with clients like any others.
 func TestPluginStream(t *testing.T) {
 	t.Parallel()
-	n, log := startGateways(t, true, map[string]string{"stomp.listener.max_connections": "1", "stomp.listener.proxy_protocol": "on"})
+	n, log := startGateways(t, true, map[string]string{"stomp.listener.max_connections": "1", "stomp.listener.proxy_protocol": "on", "mqtt.allow_anonymous": "true"})
 	mqtt := connect(t, n, "mqtt")
 	mqtt.subscribe(t, "lines/#", 0)
 	open := func() *linePeer {

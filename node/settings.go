@@ -14,10 +14,10 @@ import (
 // engineSettings converts the broker-wide keys to engine settings.
 func engineSettings(cfg *config.Config) engine.Settings {
 	s := engine.DefaultSettings()
-	s.AllowAnonymous = cfg.Bool("mqtt.allow_anonymous")
+	s.AllowAnonymous = false // each zone has its own value
 	s.ACLUnmounted = !cfg.Bool("mqtt.acl_include_mountpoint")
-	s.ACLNoMatch = engine.Allow
-	if cfg.String("mqtt.acl_nomatch") == "deny" {
+	s.ACLNoMatch, s.ACLAllowLists = engine.Allow, cfg.IsAuto(config.NoMatchKey)
+	if cfg.String(config.NoMatchKey) == "deny" {
 		s.ACLNoMatch = engine.Deny
 	}
 	s.ACLDenyAction = engine.DenyAction(cfg.String("acl_deny_action"))
@@ -81,7 +81,13 @@ func zone(c config.Zone) engine.Zone {
 	z.IdleTimeout = c.IdleTimeout
 	z.KeepAliveBackoff = c.KeepAliveBackoff
 	z.ServerKeepAlive = uint16(min(c.ServerKeepAlive, math.MaxUint16))
-	z.AllowAnonymous = &c.AllowAnonymous
+	z.AllowAnonymous = new(c.Anonymous == config.AllAnonymous)
+	switch c.Anonymous {
+	case config.LocalUntilPlugin:
+		z.Newcomers = engine.LocalNewcomers
+	case config.AllUntilPlugin:
+		z.Newcomers = engine.AllNewcomers
+	}
 	z.SkipAuthenticators, z.ClientAttributes = !c.EnableAuthn, c.ClientAttributes
 	z.EnableACL = c.EnableACL
 	z.EnableBan = c.EnableBan
@@ -91,7 +97,7 @@ func zone(c config.Zone) engine.Zone {
 		z.ACLDenyAction = engine.DenyDisconnect
 	}
 	z.UseUsernameAsID = c.UsernameAsClientID
-	z.RejectOtherUser = c.RejectOtherUser
+	z.RejectOtherUser, z.ProtectSessions = c.RejectOtherUser, c.ProtectSessions
 	switch c.Release {
 	case config.Release2:
 		z.Lenient, z.RefusedLogin = true, packet.BadUserNameOrPassword

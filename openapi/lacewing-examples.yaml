@@ -861,7 +861,7 @@ get_setup:
   response:
     cluster: emqxcl
     default_password: true
-    endpoints: [{name: 'mqtt:tcp external', address: '0.0.0.0:1883', anonymous: true, node: emqx@127.0.0.1, zone: external}]
+    endpoints: [{name: 'mqtt:tcp external', address: '0.0.0.0:1883', anonymous: false, node: emqx@127.0.0.1, zone: external}]
 list_certificates:
   varies: [items]
   response:

@@ -4476,7 +4476,15 @@ components:
         name: {type: string, example: 'mqtt:tcp external'}
         address: {type: string, example: '0.0.0.0:1883'}
         zone: {type: string, example: external}
-        anonymous: {type: boolean, description: Whether a client can connect without a password or a certificate.}
+        anonymous: {type: boolean, description: Whether a client on another machine can connect without a password or a certificate.}
+        no_plugin:
+          type: boolean
+          description: Whether the node has no authentication plugin. By default, it then admits local clients without a login.
+          x-go-type-skip-optional-pointer: true
+        clients_without_login:
+          type: integer
+          description: With `no_plugin`, the number of connected clients that will need a login once a plugin is loaded.
+          x-go-type-skip-optional-pointer: true
 
     ServerCertificate:
       type: object
@@ -4730,7 +4738,7 @@ components:
         connected: {type: boolean}
         action: {type: string, enum: [subscribe, publish, will], x-enum-varnames: [LossSubscribe, LossPublish, LossWill]}
         topic: {type: string, description: The subscription or the topic.}
-        rule: {type: string, description: 'The rule that denies it. Empty if no rule matches and `mqtt.acl_nomatch` denies it.'}
+        rule: {type: string, description: 'The rule that denies it. Empty if no rule matches and `mqtt.acl_nomatch`, which may be `auto`, denies it.'}
         certain: {type: boolean, description: 'False if the client may keep its access, because the result depends on an external backend or on the next login of an offline client.'}
 
     AccessDryRun:

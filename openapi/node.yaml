@@ -2294,8 +2294,9 @@ components:
         end: {type: boolean, description: End the session instead of moving it., x-go-type-skip-optional-pointer: true}
         username: {type: string, description: 'Username of the connecting client, or empty if it has none. Absent if the move was not caused by a client.'}
         same_user_only: {type: boolean, description: The connecting client's zone rejects it if the session belongs to another user., x-go-type-skip-optional-pointer: true}
-        bound: {type: boolean, description: The client ID is bound to the verified username of the connecting client., x-go-type-skip-optional-pointer: true}
+        bound: {type: boolean, description: The login of the connecting client has verified the client ID., x-go-type-skip-optional-pointer: true}
         anonymous: {type: boolean, description: Neither an authenticator nor a certificate has identified the connecting client., x-go-type-skip-optional-pointer: true}
+        unverified: {type: boolean, description: The login of the connecting client has not verified its username., x-go-type-skip-optional-pointer: true}
 
     PeerMoveState:
       type: object

@@ -2585,7 +2585,13 @@ components:
     Settings:
       type: object
       properties:
-        no_match: {type: string, enum: [allow, deny], x-go-type: string}
+        no_match:
+          type: string
+          enum: [allow, deny]
+          description: |-
+            `mqtt.acl_nomatch`. Its default, `auto`, is shown as `deny` if the common rules have an allow rule, and otherwise as
+            `allow`. Sending `allow` back keeps `auto`.
+          x-go-type: string
         deny_action: {type: string, enum: [ignore, disconnect], x-go-type: string}
         cache: {$ref: '#/components/schemas/CacheSettings'}
 

@@ -477,7 +477,25 @@ func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 	e.now.Store(now)
 	s.reportPublicSecrets(e.Name, cfg.PublicSecrets(e.Name))
 	s.clearFailure(e)
+	s.updateLogins(ctx)
 	return nil
+}
+
+// updateLogins tells the engine whether an authentication plugin is active, which includes one that has failed to start. The first one
+// disconnects the clients that were admitted only because there was none.
+func (s *Set) updateLogins(ctx context.Context) {
+	e := s.opt.Engine
+	if e == nil || s.closed.Load() {
+		return
+	}
+	has := slices.ContainsFunc(s.order, func(name string) bool { return s.Protects(name) && s.entries[name].now.Load() != nil })
+	if has == e.HasLogins() {
+		return
+	}
+	e.SetHasLogins(has)
+	if has {
+		_ = e.RecheckLogins(context.WithoutCancel(ctx)) // it fails only if its context ends
+	}
 }
 
 // stop stops the running instance, if any, and marks the plugin inactive. It also clears a failed start.
@@ -486,6 +504,7 @@ func (s *Set) stop(ctx context.Context, e *entry) error {
 	e.now.Store(nil)
 	s.reportPublicSecrets(e.Name, nil)
 	s.clearFailure(e)
+	s.updateLogins(ctx)
 	return err
 }
 

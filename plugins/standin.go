@@ -86,6 +86,7 @@ func (s *Set) markFailed(e *entry, err error) {
 	s.opt.Gate.Set(gate.PluginFailed, s.checkRunning())
 	summary := e.adviseOn(outage.Why).Error()
 	s.installStandIn(e)
+	s.updateLogins(context.Background())
 	if e.standIn != nil {
 		close(e.standIn.gaveUp)
 		summary = "clients that this plugin would check are rejected: " + summary

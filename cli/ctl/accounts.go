@@ -212,13 +212,14 @@ type credentialAPI struct {
 	kind        string // what a password belongs to: "user" or "client ID"
 	arg, column string
 	list        func(ctx context.Context) (*http.Response, error)
+	stored      lacewing.DeviceUserKind
 	add, update func(ctx context.Context, name, password string) (*http.Response, error)
 	remove      func(ctx context.Context, name string) (*http.Response, error)
 }
 
 func (s *session) usersCommand() *cobra.Command {
 	return group("users", "Manage the usernames and passwords of MQTT clients", s.credentialCommands(credentialAPI{
-		plugin: "auth_username", kind: "user", arg: "<username>", column: "USER",
+		plugin: "auth_username", kind: "user", arg: "<username>", column: "USER", stored: lacewing.DeviceUsersByUsername,
 		list: func(ctx context.Context) (*http.Response, error) { return s.V3.ListUsername(ctx) },
 		add: func(ctx context.Context, name, password string) (*http.Response, error) {
 			return s.V3.AddUsername(ctx, v3.UsernameCredentials{Username: name, Password: password})
@@ -234,7 +235,7 @@ func (s *session) usersCommand() *cobra.Command {
 
 func (s *session) clientidCommand() *cobra.Command {
 	return group("clientid", "Manage passwords that belong to MQTT client IDs", s.credentialCommands(credentialAPI{
-		plugin: "auth_clientid", kind: "client ID", arg: "<clientid>", column: "CLIENT",
+		plugin: "auth_clientid", kind: "client ID", arg: "<clientid>", column: "CLIENT", stored: lacewing.DeviceUsersByClientID,
 		list: func(ctx context.Context) (*http.Response, error) { return s.V3.ListClientid(ctx) },
 		add: func(ctx context.Context, name, password string) (*http.Response, error) {
 			return s.V3.AddClientid(ctx, v3.ClientidCredentials{Clientid: name, Password: password})
@@ -256,15 +257,13 @@ func (s *session) credentialCommands(api credentialAPI) []*cobra.Command {
 		}
 		return s.report(cmd, "%s %s %s", done, api.kind, name)
 	}
-	setPassword := func(verb, short, done string, call func(context.Context, string, string) (*http.Response, error)) *cobra.Command {
-		return leaf(verb+" "+api.arg+" [password]", short, func(cmd *cobra.Command, args []string) error {
-			password, err := passwordArg(cmd, args, api.kind)
-			if err != nil {
-				return err
-			}
-			return finish(cmd, args[0], done, apiclient.Do(call(cmd.Context(), args[0], password)))
-		})
-	}
+	update := leaf("update "+api.arg+" [password]", "Change the password of a "+api.kind, func(cmd *cobra.Command, args []string) error {
+		password, err := passwordArg(cmd, args, api.kind)
+		if err != nil {
+			return err
+		}
+		return finish(cmd, args[0], "changed the password of", apiclient.Do(api.update(cmd.Context(), args[0], password)))
+	})
 	return []*cobra.Command{
 		leaf("list", "List "+api.kind+"s", func(cmd *cobra.Command, _ []string) error {
 			a, err := apiclient.Fetch[[]string](api.list(cmd.Context()))
@@ -279,8 +278,8 @@ func (s *session) credentialCommands(api credentialAPI) []*cobra.Command {
 			}
 			return p.end()
 		}),
-		setPassword("add", "Add a "+api.kind+" with a password", "added", api.add),
-		withAliases(setPassword("update", "Change the password of a "+api.kind, "changed the password of", api.update), "passwd"),
+		s.addCredential(api),
+		withAliases(update, "passwd"),
 		withAliases(leaf("delete "+api.arg, "Delete a "+api.kind, func(cmd *cobra.Command, args []string) error {
 			return finish(cmd, args[0], "deleted", apiclient.Do(api.remove(cmd.Context(), args[0])))
 		}), "del"),

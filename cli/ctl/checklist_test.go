@@ -67,8 +67,10 @@ func TestChecklistAgreesWithClients(t *testing.T) {
 		"secured":                   {ownTopics, "", ""},
 		"unknown users":             {ownTopics, "zone.external.allow_anonymous=true", "anonymous=failed"},
 		"appended rules":            {"{allow, all}. " + ownTopics, "", "topics=failed"},
-		"no final rule":             {`{allow, all, pubsub, ["dev/%u/#"]}.`, "", "topics=failed"},
-		"unbound IDs without rules": {ownTopics, "zone.external.enable_acl=off zone.external.use_username_as_clientid=off", "topics=failed client_ids=failed"},
+		"no final rule":             {`{allow, all, pubsub, ["dev/%u/#"]}.`, "", ""},
+		"unmatched is allowed":      {`{allow, all, pubsub, ["dev/%u/#"]}.`, "mqtt.acl_nomatch=allow", "topics=failed"},
+		"unbound IDs":               {ownTopics, "zone.external.use_username_as_clientid=off", ""},
+		"unbound IDs without rules": {ownTopics, "zone.external.enable_acl=off zone.external.use_username_as_clientid=off zone.external.session_user_mismatch=recheck", "topics=failed client_ids=failed"},
 		"reserved sessions":         {ownTopics, "zone.external.use_username_as_clientid=off zone.external.session_user_mismatch=reject", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -126,7 +128,7 @@ func TestChecklistItems(t *testing.T) {
 		settings, command, want string
 		code                    int
 	}{
-		{"listener.tcp.internal=127.0.0.1:0", "", "anonymous=failed topics=failed client_ids=failed", exitNotReady},
+		{"listener.tcp.internal=127.0.0.1:0", "", "topics=failed", exitNotReady},
 		{"plugins.loaded=auth_username,sn mqtt.sn.port=127.0.0.1:0 mqtt.sn.username=ann mqtt.sn.password=secret", "", "anonymous=failed client_ids=failed", exitNotReady},
 		{"", "admins add ops public", "known_credentials=failed", exitNotReady},
 		{"zone.lax.enable_acl=off", "tenants add acme --zone lax", "topics=failed", exitNotReady},

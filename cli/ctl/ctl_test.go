@@ -157,8 +157,10 @@ func TestCommands(t *testing.T) {
 				{args: "retainer delete a#", fail: "invalid topic filter"},
 				{args: "plugins list", want: "emqx_retainer         true    EMQ X Retainer"},
 				{args: "users list", fail: "the plugin auth_username is not loaded; load it with: lacewing ctl plugins load auth_username"},
-				{args: "clientid add a b", fail: "the plugin auth_clientid is not loaded"},
+				{args: "clientid add a b", fail: "locks out the connected clients that have no login (1); to confirm, add --yes"},
+				{args: "config set mqtt.allow_anonymous true", want: "set mqtt.allow_anonymous to true"}, // the connected client stays
 				{args: "plugins load auth_username", want: "loaded plugin auth_username"},
+				{args: "clientid add a b", fail: "the plugin auth_clientid is not loaded"},
 				{args: "plugins load auth_username", fail: "plugin auth_username: the plugin is already loaded"},
 				{args: "plugins reload auth_username", want: "reloaded plugin auth_username"},
 				{args: "users add bob secret", want: "added user bob"},

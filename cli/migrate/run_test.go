@@ -140,7 +140,9 @@ func TestRepeatUndoesNothing(t *testing.T) {
 	n = restart(t, n)
 	inv := fleet(t)
 	inv.Users[0].Password, inv.Retained[2] = plain("changed there"), message("r/3", "changed there")
-	says(t, textOf(mustImport(t, at(n), inv)), "settings 3 1 2 0 0", "users 3 1 2 0 0", "admins 2 1 1 0 0", "applications 1 0 1 0 0",
+	o := at(n)
+	o.allowOpen = true // the node admits anonymous clients now
+	says(t, textOf(mustImport(t, o, inv)), "settings 3 1 2 0 0", "users 3 1 2 0 0", "admins 2 1 1 0 0", "applications 1 0 1 0 0",
 		"bans 1 0 1 0 0", "retained 3 1 2 0 0", "sessions 2 1 1 0 0", "queued 4 2 2 0 0")
 	for name, password := range (keys{"ann": "changed there", "bob": "newer"}) {
 		_, err := device(t, n, name, name, password)

@@ -284,7 +284,7 @@ func TestTranslationAtStart(t *testing.T) {
 		"missing rules":                {files: keys{mainFile: `authorization.sources = [{type = file, path = "/absent/acl.conf"}]`}, faults: []string{"acl.conf"}},
 		"unreadable layer":             {files: keys{clusterFile + "/x": ""}, faults: []string{"cluster.hocon: not a regular file"}},
 		"invalid HOCON":                {files: keys{clusterFile: "a {\nb = "}, faults: []string{"cluster.hocon: line 2"}},
-		"turned off":                   {files: keys{clusterFile: builtIn}, variables: "LACEWING_COMPAT__EMQX5_CONFIG=off", want: keys{"mqtt.allow_anonymous": "true"}},
+		"turned off":                   {files: keys{clusterFile: builtIn}, variables: "LACEWING_COMPAT__EMQX5_CONFIG=off", want: keys{"mqtt.allow_anonymous": "auto"}},
 		"static cluster": {
 			variables: static + `EMQX_CLUSTER__STATIC__SEEDS=[emqx@a,"emqx@b"] EMQX_NODE__COOKIE=hush`,
 			want:      keys{"cluster.discovery": "static", "cluster.static.seeds": "emqx@a,emqx@b", "node.name": "emqx@a", "node.cookie": config.Stars},
@@ -616,7 +616,9 @@ func TestPrintedTranslationIsEquivalent(t *testing.T) {
 	testkit.Must(t, err)
 	got := keys{}
 	for _, change := range config.Diff(translated, own) {
-		got[change.Key] = change.New
+		if k, _, _ := table().Lookup(change.Key); !strings.HasPrefix(k.Plugin, "auth_") || own.ListsPlugin(k.Plugin) {
+			got[change.Key] = change.New
+		}
 	}
 	if want := (keys{config.EMQX5Key: "off", config.ACLFileKey: "acl.conf", "rule.copy.sql": `SELECT * FROM "in/#"`, "rule.copy_2.sql": `SELECT * FROM "in/#"`}); !maps.Equal(got, want) {
 		t.Errorf("the files differ in %q, want %q", got, want)

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 )
@@ -34,6 +35,7 @@ func WriteTranslation(o config.LoadOptions, dir string, stdout, stderr io.Writer
 	if len(o.Translation.Files) == 0 && !slices.ContainsFunc(o.Translation.Settings, isGiven) {
 		return errors.New("found no file or variable of EMQX 5; give the path of its emqx.conf")
 	}
+	o.Translation.Settings = append(o.Translation.Settings, originalDefaults(cfg)...)
 	files, notices := ownFiles(o.Translation)
 	for _, notice := range append(cfg.Notices(), notices...) {
 		fmt.Fprintln(stderr, "lacewing:", notice)
@@ -60,6 +62,20 @@ func WriteTranslation(o config.LoadOptions, dir string, stdout, stderr io.Writer
 		}
 	}
 	return err
+}
+
+// originalDefaults returns the defaults of EMQX that a node with Lacewing's own files has to be told.
+func originalDefaults(cfg *config.Config) (all []config.Setting) {
+	for _, v := range cfg.Values() {
+		isUsed := v.Row.Plugin == "" || cfg.ListsPlugin(v.Row.Plugin)
+		if v.Row.Original != "" && v.Origin == config.OriginDefault && isUsed {
+			all = append(all, config.Setting{Key: v.Key, Value: v.Text})
+		}
+	}
+	if origin, _ := cfg.Origin(config.ACLFileKey); origin == config.OriginDefault {
+		all = append(all, config.Setting{Key: config.ACLFileKey, Content: []byte(accesslist.StyleOf(cfg).BuiltIn)})
+	}
+	return all
 }
 
 // sqlComment matches a string or a comment in a statement.

@@ -138,7 +138,7 @@ func (w *scene) action(ctx context.Context) error {
 		return w.switched(ctx)
 	case "update_config", "update_node_config":
 		if !refused {
-			w.after(call{method: w.ex.Method, path: w.ex.Path, body: object("key", w.request("key"), "value", "true")})
+			return w.restoreSetting(ctx, w.request("key"))
 		}
 	case "list_node_alarms":
 		return w.alarms(ctx)
@@ -185,6 +185,8 @@ func (w *scene) row(ctx context.Context, row map[string]any) error {
 	id, topic := text("client_id"), text("topic")
 	qos, hasQoS := number("qos")
 	switch {
+	case text("key") == anonymousKey && text("app") != "":
+		return w.setting(ctx, text("app"), anonymousKey, text("value"))
 	case id != "" && topic != "" && hasQoS: // subscription
 		if err := w.client(ctx, mqttSpec{ID: id}); err != nil {
 			return err

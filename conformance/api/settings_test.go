@@ -317,7 +317,7 @@ func configRows(c client, op string) []map[string]any {
 
 func configListed(t *testing.T, w *world, c client, op string) {
 	rows := configRows(c, op)
-	want := map[string]any{"key": "mqtt.allow_anonymous", "value": "true", "app": map[bool]string{true: "emqttd", false: "emqx"}[c.v2()]}
+	want := map[string]any{"key": "mqtt.allow_anonymous", "value": "false", "app": map[bool]string{true: "emqttd", false: "emqx"}[c.v2()]}
 	if len(find(rows, want)) != 1 {
 		t.Errorf("no row %v in %v", want, rows)
 	}

@@ -136,6 +136,9 @@ func build(t *testing.T, size int, program string, pause time.Duration, more map
 	needNetwork(t)
 	seed := chooseSeed(t)
 	net, machines := realcluster.InNamespaces(t, program, size, size)
+	for _, m := range machines {
+		m.Settings["mqtt.allow_anonymous"] = "true" // the load comes from another host, and has no logins
+	}
 	all := map[string]string{"cluster.heartbeat": beat().String(), copiesKey: "1"}
 	for k, v := range more {
 		all[k] = v

@@ -39,7 +39,7 @@ func pipelineSettings(schemaFile string) map[string]string {
 	return map[string]string{
 		"schema_registry.schemas.reading.type": "json", "schema_registry.schemas.reading.file": schemaFile,
 		"schema_validation.readings.topics": "readings", "schema_validation.readings.schema": "reading",
-		"auth.user.anonymous": "ignore", // the other clients have no password
+		"auth.user.anonymous": "ignore", "mqtt.allow_anonymous": "true", // the other clients have no password
 	}
 }
 

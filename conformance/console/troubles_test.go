@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"net/netip"
 	"os/exec"
 	"slices"
 	"sync"
@@ -63,7 +64,7 @@ func TestFiveTroubles(t *testing.T) {
 	fleet, err := n.Engine().AddListener(engine.ListenerOptions{Name: "fleet", Protocol: "mqtt:inproc"}) // needs no descriptors
 	must(err)
 	for i := range 20_000 - 2 {
-		c, err := inproc.Dial(fleet, engine.ConnInfo{}, nil)
+		c, err := inproc.Dial(fleet, engine.ConnInfo{Peer: netip.MustParseAddrPort("127.0.0.1:1")}, nil)
 		must(err)
 		must(c.Send(&packet.Connect{ClientID: fmt.Sprint("meter-", i)}))
 	}

@@ -83,7 +83,7 @@ func TestSoak(t *testing.T) {
 		t.Helper()
 		deleted(t, name, func() { await(t, "the budget allows an eviction", func() error { return api.evict(name) }) })
 	}
-	api.helm(t, "external: {ports: [mqtts], type: NodePort}")
+	api.helm(t, "{external: {ports: [mqtts], type: NodePort}, config: {mqtt.allow_anonymous: true}}")
 	rolledOut(t)
 	traffic := startTraffic(t, k)
 

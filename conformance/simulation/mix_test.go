@@ -73,6 +73,7 @@ func drawMix(seed uint64) mix {
 		x.sanctions = drawSome(random, sanctions)
 		x.settings["plugins.loaded"] = "retainer,delayed_publish,auth_username"
 		x.settings["auth.user.anonymous"], x.settings["auth.user.unknown"] = "ignore", "refuse"
+		x.settings["mqtt.allow_anonymous"] = "true" // only some clients have a login
 	}
 	switch random.IntN(8) {
 	case 0:

@@ -1,10 +1,9 @@
 // Package acl parses and evaluates access rules in the syntax of EMQ's acl.conf, which consists of Erlang terms:
 //
-//	{allow, {user, "dashboard"}, subscribe, ["$SYS/#"]}.
-//	{allow, {ipaddr, "127.0.0.1"}, pubsub, ["$SYS/#", "#"]}.
-//	{allow, {ipaddr, "::1"}, pubsub, ["$SYS/#", "#"]}.
-//	{deny, all, subscribe, ["$SYS/#", {eq, "#"}]}.
-//	{allow, all}.
+//	{allow, {user, "backend"}, pubsub, ["dev/#"]}.
+//	{allow, {ipaddr, "127.0.0.1"}, subscribe, ["$SYS/#"]}.
+//	{allow, all, pubsub, ["dev/%u/#"]}.
+//	{deny, all}.
 //
 // The first matching rule decides. A rule selects clients: all, a username, a client ID, a regular expression for
 // either name, an address or network, a client attribute, or a combination of these with 'and' and 'or'. It then names an action (subscribe, publish or pubsub) and a list of
@@ -34,12 +33,10 @@ package acl
 import (
 	"bytes"
 	"crypto/sha256"
-	_ "embed"
 	"encoding/hex"
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -63,28 +60,6 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("%s:%d: %s", e.Name, e.Line, e.Reason)
 }
 
-// DefaultText is the text of the built-in rule file.
-//
-//go:embed acl.conf
-var DefaultText string
-
-// DefaultTextOfEMQX5 is DefaultText as EMQX 5 ships it, which also denies a subscription to +/#.
-var DefaultTextOfEMQX5 = strings.NewReplacer(`{eq, "#"}`, `{eq, "#"}, {eq, "+/#"}`, `filter "#"`, `filters "#" and "+/#"`).Replace(DefaultText)
-
-// Default returns the built-in rules.
-func Default() *Rules { return parseBuiltIn(DefaultText) }
-
-// DefaultOfEMQX5 returns the rules of [DefaultTextOfEMQX5].
-func DefaultOfEMQX5() *Rules { return parseBuiltIn(DefaultTextOfEMQX5) }
-
-func parseBuiltIn(text string) *Rules {
-	r, err := Parse("acl.conf", strings.NewReader(text))
-	if err != nil {
-		panic(err) // a test checks that the embedded file is valid
-	}
-	return r
-}
-
 // Rules is an ordered list of rules. The zero value is an empty list.
 type Rules struct {
 	rules    []rule
@@ -94,6 +69,7 @@ type Rules struct {
 	warnings []string
 
 	hasExceptions bool // some rule depends on the QoS or the retain flag
+	hasAllowRule  bool
 
 	withoutDollar atomic.Pointer[Rules] // caches WithoutDollar
 }
@@ -235,6 +211,7 @@ func Parse(name string, r io.Reader) (*Rules, error) {
 			rules.warnings = append(rules.warnings, (&Error{name, w.line, w.reason}).Error())
 		}
 		rules.add(u)
+		rules.hasAllowRule = rules.hasAllowRule || u.verdict == engine.Allow && t.String() != builtInGrant
 		rules.sources = append(rules.sources, Source{t.line, t.String()})
 	}
 }

@@ -27,14 +27,14 @@ func TestAuthorize(t *testing.T) {
 		topic  string
 		want   engine.Verdict
 	}{
-		{"default: dashboard sees $SYS", DefaultText, who1("c", "dashboard", "10.0.0.1"), sub, "$SYS/brokers", yes},
-		{"default: local sees all", DefaultText, who1("c", "", "127.0.0.1"), sub, "#", yes},
-		{"default: local over IPv6", DefaultText, who1("c", "", "::1"), sub, "$SYS/#", yes},
-		{"default: mapped local address", DefaultText, who1("c", "", "::ffff:127.0.0.1"), sub, "#", yes},
-		{"default: others do not see $SYS", DefaultText, who1("c", "", "10.0.0.1"), sub, "$SYS/#", no},
-		{"default: others do not see everything", DefaultText, who1("c", "", "10.0.0.1"), sub, "#", no},
-		{"default: eq is no filter", DefaultText, who1("c", "", "10.0.0.1"), sub, "a/#", yes},
-		{"default: publish", DefaultText, who1("c", "", "10.0.0.1"), pub, "a", yes},
+		{"default: dashboard sees $SYS", DefaultTextOfEMQ, who1("c", "dashboard", "10.0.0.1"), sub, "$SYS/brokers", yes},
+		{"default: local sees all", DefaultTextOfEMQ, who1("c", "", "127.0.0.1"), sub, "#", yes},
+		{"default: local over IPv6", DefaultTextOfEMQ, who1("c", "", "::1"), sub, "$SYS/#", yes},
+		{"default: mapped local address", DefaultTextOfEMQ, who1("c", "", "::ffff:127.0.0.1"), sub, "#", yes},
+		{"default: others do not see $SYS", DefaultTextOfEMQ, who1("c", "", "10.0.0.1"), sub, "$SYS/#", no},
+		{"default: others do not see everything", DefaultTextOfEMQ, who1("c", "", "10.0.0.1"), sub, "#", no},
+		{"default: eq is no filter", DefaultTextOfEMQ, who1("c", "", "10.0.0.1"), sub, "a/#", yes},
+		{"default: publish", DefaultTextOfEMQ, who1("c", "", "10.0.0.1"), pub, "a", yes},
 		{"empty", "", who1("c", "", "10.0.0.1"), pub, "a", dunno},
 		{"deny all", "{deny, all}.", who1("c", "", "10.0.0.1"), pub, "a", no},
 		{"first wins", "{deny, all, publish, [\"a\"]}. {allow, all}.", who1("c", "", "10.0.0.1"), pub, "a", no},
@@ -184,7 +184,7 @@ func TestParseErrors(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add(DefaultText)
+	f.Add(DefaultTextOfEMQ)
 	f.Add(`{allow, {'and', [{user, "u"}, {ipaddr, "10.0.0.0/8"}]}, pubsub, ["a/%c/#", {eq, "#"}]}.`)
 	f.Add("{deny,\n<<\"x\\\"\">>}.%")
 	c := who1("c/+", "#", "::1")

@@ -9,7 +9,7 @@ import (
 // ForAnyLogin implements engine.LoginDependent. In the rules that it returns, whatever depends on a client's address,
 // certificate or attributes matches in an allow rule, and does not match in a deny rule.
 func (r *Rules) ForAnyLogin() engine.Authorizer {
-	out := &Rules{}
+	out := &Rules{hasAllowRule: r.hasAllowRule}
 	for _, u := range r.rules {
 		allow := u.verdict == engine.Allow
 		u.selector = withoutLogin(u.selector, allow)

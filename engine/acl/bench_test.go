@@ -16,7 +16,7 @@ func BenchmarkAuthorize(b *testing.B) {
 		fmt.Fprintf(&many, `{deny, all, pubsub, ["site%d/%%c/secret/#", "site%d/+/secret"]}.`, i, i)
 	}
 	many.WriteString("{allow, all}.")
-	for _, c := range []struct{ name, rules string }{{"shipped", DefaultText}, {"own", own.String()}, {"200", many.String()}} {
+	for _, c := range []struct{ name, rules string }{{"shipped", DefaultTextOfEMQ}, {"own", own.String()}, {"200", many.String()}} {
 		r, err := Parse(c.name, strings.NewReader(c.rules))
 		if err != nil {
 			b.Fatal(err)

@@ -17,7 +17,7 @@ func (r *Rules) WithoutDollar() *Rules {
 			continue
 		}
 		if out == r {
-			out = &Rules{rules: slices.Clone(r.rules), index: r.index, name: r.name, sources: r.sources, warnings: r.warnings, hasExceptions: r.hasExceptions}
+			out = &Rules{rules: slices.Clone(r.rules), index: r.index, name: r.name, sources: r.sources, warnings: r.warnings, hasExceptions: r.hasExceptions, hasAllowRule: r.hasAllowRule}
 		}
 		out.rules[i].topics = slices.Clone(u.topics)
 		for j, p := range u.topics {

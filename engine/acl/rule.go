@@ -74,6 +74,7 @@ func (r *Rules) Add(u Rule) error {
 		}
 	}
 	r.add(n)
+	r.hasAllowRule = r.hasAllowRule || !u.Deny
 	return nil
 }
 

@@ -11,8 +11,8 @@ import (
 
 func TestRulesThatNeverMatch(t *testing.T) {
 	for text, want := range map[string]int{
-		DefaultText: 0,
-		DefaultText + `{allow, all, pubsub, ["devices/%u/#"]}. {deny, all}.`:            2,
+		DefaultTextOfEMQ: 0,
+		DefaultTextOfEMQ + `{allow, all, pubsub, ["devices/%u/#"]}. {deny, all}.`:       2,
 		`{allow, all}. {deny, all, subscribe, ["$replay/#"]}.`:                          0,
 		`{allow, all, pubsub, ["#"]}. {deny, all}.`:                                     0, // it denies $SYS
 		`{allow, all, pubsub, ["#"]}. {deny, all, publish, ["a/%u"]}.`:                  1,

@@ -519,7 +519,10 @@ type RunningNode struct {
 type Settings struct {
 	Cache      CacheSettings `json:"cache,omitempty"`
 	DenyAction string        `json:"deny_action,omitempty"`
-	NoMatch    string        `json:"no_match,omitempty"`
+
+	// NoMatch `mqtt.acl_nomatch`. Its default, `auto`, is shown as `deny` if the common rules have an allow rule, and otherwise as
+	// `allow`. Sending `allow` back keeps `auto`.
+	NoMatch string `json:"no_match,omitempty"`
 }
 
 // Source defines model for Source.

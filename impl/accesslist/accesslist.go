@@ -70,17 +70,23 @@ type Chain struct {
 	Style    Style
 }
 
-// Style says how a [Chain] differs on a node that runs with the configuration of EMQX 5.
+// Style says how a [Chain] differs on a node that runs with the configuration of EMQ or EMQX.
 type Style struct {
-	NoDollar     bool // see acl.Rule
-	NextCanDeny  bool // a denial of Next takes precedence over the lists
-	ShippedRules bool // the built-in rules are those that EMQX ships
+	NoDollar    bool   // see acl.Rule
+	NextCanDeny bool   // a denial of Next takes precedence over the lists
+	BuiltIn     string // the text of the rules that apply without an ACL file
 }
 
 // StyleOf returns the style of a node. It does not change while the node runs.
 func StyleOf(cfg *config.Config) Style {
 	t := cfg.Translation()
-	return Style{NoDollar: t.Applies(), NextCanDeny: t.Lists == config.DatabaseAfterFile, ShippedRules: cfg.StatesEMQXRelease()}
+	s := Style{NoDollar: t.Applies(), NextCanDeny: t.Lists == config.DatabaseAfterFile, BuiltIn: acl.DefaultText}
+	if cfg.StatesEMQXRelease() {
+		s.BuiltIn = acl.DefaultTextOfEMQX5
+	} else if cfg.HasOriginalDefaults() {
+		s.BuiltIn = acl.DefaultTextOfEMQ
+	}
+	return s
 }
 
 // excludesWildcards reports whether the leading wildcards of allow rules do not match a topic. They match a delayed message, because
@@ -159,6 +165,20 @@ func (c Chain) Authorize(client *engine.ClientInfo, action engine.Action, topic 
 
 // DecidesReplay implements engine.ReplayAware.
 func (c Chain) DecidesReplay() bool { return true }
+
+// Confines implements engine.AllowList. As with deny rules, another spelling of a username does not escape its list.
+func (c Chain) Confines(client *engine.ClientInfo) bool {
+	if c.Next.HasAllowRule() {
+		return true
+	}
+	v, _ := c.decide(client, func(r *acl.Rules) engine.Verdict {
+		if r.HasAllowRule() {
+			return engine.Deny
+		}
+		return engine.Ignore
+	})
+	return v == engine.Deny
+}
 
 // RuleFor implements engine.RuleNamer.
 func (c Chain) RuleFor(client *engine.ClientInfo, action engine.Action, topic string) string {
@@ -254,7 +274,11 @@ func (a anyLogin) Authorize(client *engine.ClientInfo, action engine.Action, top
 // DecidesReplay implements engine.ReplayAware.
 func (a anyLogin) DecidesReplay() bool { return true }
 
+// Confines implements engine.AllowList.
+func (a anyLogin) Confines(client *engine.ClientInfo) bool { return a.chain.Confines(client) }
+
 var (
 	_ engine.RuleNamer      = Chain{}
+	_ engine.AllowList      = Chain{}
 	_ engine.LoginDependent = Chain{}
 )

@@ -38,7 +38,7 @@ func put(t testing.TB, s *raftstore.Store, lists ...*raftstore.AccessList) rafts
 }
 
 func TestChain(t *testing.T) {
-	chain := Chain{Next: acl.Default(), View: put(t, openStore(t),
+	chain := Chain{Next: acl.DefaultOfEMQ(), View: put(t, openStore(t),
 		list("ann", "allow all dev/${username}/#", "deny publish news", "allow subscribe eq a/+"), list("newer", "allow republish #"),
 		list(raftstore.AllClients, "allow publish news", "deny all dev/#", "deny subscribe a/#"))}
 	for _, c := range []struct {
@@ -74,7 +74,7 @@ func TestChain(t *testing.T) {
 func TestUnknownLoginOfASuperuserIsAllowed(t *testing.T) {
 	s := openStore(t)
 	testkit.Must(t, s.PutCredential(t.Context(), raftstore.Credential{Kind: "auth_username", ID: "root", Hash: "h", Superuser: true}, raftstore.Always))
-	rules := Chain{View: put(t, s, list(raftstore.AllClients, "deny all #")), Next: acl.Default()}.ForAnyLogin()
+	rules := Chain{View: put(t, s, list(raftstore.AllClients, "deny all #")), Next: acl.DefaultOfEMQ()}.ForAnyLogin()
 	for username, want := range map[string]engine.Verdict{"root": engine.Allow, "ann": engine.Deny} {
 		if got := rules.Authorize(&engine.ClientInfo{Username: username, HasUsername: true}, engine.ActionSubscribe, "t"); got != want {
 			t.Errorf("%s: got %v, want %v", username, got, want)
@@ -143,7 +143,7 @@ func BenchmarkFleet(b *testing.B) {
 				for i := range clients {
 					clients[i] = engine.ClientInfo{Username: fmt.Sprint(prefix, i*7919%users), HasUsername: true}
 				}
-				chain := Chain{View: s.View(), Next: acl.Default()}
+				chain := Chain{View: s.View(), Next: acl.DefaultOfEMQ()}
 				for i := 0; b.Loop(); i++ {
 					chain.Authorize(&clients[i%len(clients)], engine.ActionPublish, "elsewhere/1")
 				}

@@ -79,6 +79,10 @@ func (h *handlers) testTopic(ctx context.Context, c *engine.ClientInfo, own engi
 		}
 	}
 	allowed, steps := h.o.Engine().ExplainAccess(ctx, c, action, name)
+	if n := len(steps); allowed && n > 0 && steps[n-1].Name == "" && action != engine.ActionReplay { // the engine does not know own
+		steps[n-1] = h.o.Engine().ExplainNoMatch(c, action, own)
+		allowed = steps[n-1].Verdict == engine.Allow
+	}
 	out.Allowed = allowed
 	for _, s := range steps {
 		why := s.Rule

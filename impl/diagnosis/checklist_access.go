@@ -77,7 +77,7 @@ func (l ClientListener) isInternal() bool {
 const closeInternal = "Move local programs to another listener, and then run: lacewing ctl config set listener.tcp.internal off"
 
 // addLogins is the fix for a node without an authenticator. Turning anonymous access off alone would reject every device.
-const addLogins = "When every device sends a username and a password, store them: lacewing ctl plugins load auth_username --all-nodes && lacewing ctl users add NAME"
+const addLogins = "When every device sends a username and a password, store them: lacewing ctl users add NAME"
 
 // zoneFix returns the command that sets a key of a zone.
 func zoneFix(zone, key, value string) string {
@@ -103,7 +103,7 @@ func (m *Monitor) probeListeners(check func(ClientListener) []finding) (found []
 		key, _ := listenerKey(l.Name)
 		isOpen[key] = true
 		for _, f := range check(l) {
-			if l.isInternal() && f.Status == api.ChecklistFailed {
+			if l.isInternal() && f.Status == api.ChecklistFailed && f.Fix != addLogins {
 				f.Fix = closeInternal
 			}
 			i := slices.IndexFunc(found, func(o finding) bool { return o.Message == f.Message && o.Fix == f.Fix })
@@ -156,6 +156,11 @@ func (m *Monitor) checkAnonymous(ctx context.Context) []finding {
 				return failed(m.anonymousFix(l, r), "%s is admitted", try.who)
 			}
 		}
+		local := l.newProbe("", "") // a proxy on this machine makes every client local
+		local.Conn.Peer = netip.AddrPortFrom(netip.IPv6Loopback(), remotePeer.Port())
+		if !m.o.Engine.HasLogins() && engine.ProbeLogin(ctx, l.Listener, local).Code == packet.Success {
+			return failed(m.anonymousFix(l, engine.ProbeResult{}), "A local client without credentials is admitted")
+		}
 		return found
 	})
 }
@@ -170,7 +175,7 @@ func (m *Monitor) anonymousFix(l ClientListener, r engine.ProbeResult) string {
 	}
 	const when = "When every device has a login, run: "
 	zone, cfg := l.Info().Zone, m.o.Config()
-	if origin, _ := cfg.Origin("zone." + zone + ".allow_anonymous"); origin == config.OriginDefault && zone != "internal" && cfg.Bool("mqtt.allow_anonymous") {
+	if origin, _ := cfg.Origin("zone." + zone + ".allow_anonymous"); origin == config.OriginDefault && cfg.Bool("mqtt.allow_anonymous") {
 		return when + "lacewing ctl config set mqtt.allow_anonymous false"
 	}
 	return when + zoneFix(zone, "allow_anonymous", "false")

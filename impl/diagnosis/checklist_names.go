@@ -145,8 +145,8 @@ func (c nameCheck) findMisuse(p engine.NamedProof, chosen engine.Names) []findin
 			return failed("Change the access rules"+useVerified, "The access rules grant rights by %s, but a login by %s does not verify it", noun, p.Name)
 		}
 	}
-	if chosen == engine.NameClientID && !c.user.Claimant.SameUserOnly {
-		fix := "When every device connects with its own username, run: " + zoneFix(client.Zone, "session_user_mismatch", "reject")
+	if zone, _ := c.engine.Zone(client.Zone); chosen == engine.NameClientID && !c.user.Claimant.SameUserOnly && !zone.ProtectSessions {
+		fix := "When every device connects with its own username, run: " + zoneFix(client.Zone, "session_user_mismatch", "auto")
 		if !c.hasLoginsByID {
 			fix = "If the client ID of each device equals its username, turn on zone." + c.listener.Info().Zone + ".use_username_as_clientid. " +
 				"Otherwise, only the IDs that have a session can be protected. " + fix

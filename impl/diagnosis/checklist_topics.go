@@ -131,7 +131,11 @@ func (m *Monitor) probeTopics(ctx context.Context, c *engine.ClientInfo, action 
 		}
 		switch last := steps[len(steps)-1]; {
 		case allowed && last.Name == "":
-			return failed("When rules allow all topics that your devices need, run: lacewing ctl config set mqtt.acl_nomatch deny", "Any user may %s the topics that no rule matches", verb)
+			fix := "When rules allow all topics that your devices need, run: lacewing ctl config set mqtt.acl_nomatch deny"
+			if m.o.Config().IsAuto("mqtt.acl_nomatch") {
+				fix = "Write rules that allow each user's own topics, and run this, first with --dry-run: lacewing ctl acl import FILE"
+			}
+			return failed(fix, "Any user may %s the topics that no rule matches", verb)
 		case allowed && strings.HasPrefix(last.Rule, accesslist.Describe(raftstore.AllClients)):
 			return failed("Replace the rule that allows it ("+last.Rule+"): lacewing ctl acl all-clients set RULES",
 				"Any user may %s an arbitrary topic", verb)

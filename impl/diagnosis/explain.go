@@ -361,10 +361,15 @@ func (m *Monitor) login(ctx context.Context, w *messagePath, c *engine.ClientInf
 		w.step(m, api.StepStageLogin, api.StepOutcomeNote, id, what).Advice = sprintfPtr("test its login with: lacewing ctl auth test")
 		return
 	}
-	d, steps := e.ExplainLogin(ctx, &engine.ConnectRequest{ClientID: id, Username: c.Username, HasUsername: c.HasUsername, Zone: c.Zone, CleanStart: true})
+	d, steps := e.ExplainLogin(ctx, &engine.ConnectRequest{ClientID: id, Username: c.Username, HasUsername: c.HasUsername, Peer: c.Peer, Zone: c.Zone, CleanStart: true})
 	c.Superuser = d.Superuser
 	if d.Result == engine.Allow {
 		w.step(m, api.StepStageLogin, api.StepOutcomeNote, id, what)
+		return
+	}
+	if z, _ := e.Zone(c.Zone); z.Newcomers == engine.LocalNewcomers && !e.HasLogins() && !c.Peer.IsValid() {
+		s := w.step(m, api.StepStageLogin, api.StepOutcomeNote, id, "%s; %s", what, d.Why)
+		s.Rule, s.Advice = sprintfPtr("mqtt.allow_anonymous"), sprintfPtr("for a device on another machine, run: lacewing ctl users add NAME")
 		return
 	}
 	s := w.step(m, api.StepStageLogin, api.StepOutcomeUnsure, id, "%s; a login without a password is rejected: %s", what, cmp.Or(m.o.Config().Hide(d.Why), "the authenticator gave no reason"))

@@ -121,7 +121,7 @@ func (h *Handlers) CreateAuthenticator(ctx context.Context, r gen.CreateAuthenti
 		return nil, unsupportedBackend(in.Backend)
 	case !conv.Or(in.Enable, true):
 		return nil, invalid("an authenticator cannot be disabled: load or unload the plugin auth_" + idType + " instead")
-	case absent == nil && (old.UserIdType != idType || !h.admin.Cluster.Config().Bool(anonymousKey)):
+	case absent == nil && (old.UserIdType != idType || !h.admin.Cluster.Config().Zone("external").Anonymous.IsOpen(true)):
 		return nil, admin.Fail(admin.CredentialExists, "authenticator "+builtInID+" already exists, with the user_id_type "+old.UserIdType)
 	}
 	_, err := h.admin.Settings.SetPluginLoaded(ctx, "auth_"+idType, api.PluginLoaded{Loaded: true})

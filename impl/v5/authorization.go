@@ -197,7 +197,11 @@ func (h *Handlers) DeleteSource(ctx context.Context, r gen.DeleteSourceRequestOb
 
 func (h *Handlers) settings() gen.Settings {
 	cfg := h.admin.Cluster.Config()
-	return gen.Settings{NoMatch: cfg.String("mqtt.acl_nomatch"), DenyAction: cfg.String("acl_deny_action"), Cache: gen.CacheSettings{
+	noMatch := "allow"
+	if access.DeniesUnmatched(h.admin.Access) {
+		noMatch = "deny"
+	}
+	return gen.Settings{NoMatch: noMatch, DenyAction: cfg.String("acl_deny_action"), Cache: gen.CacheSettings{
 		Enable: new(cfg.Bool("mqtt.cache_acl")), MaxSize: new(cfg.Int("acl_cache_max_size")), Ttl: formatDuration(cfg.Duration("acl_cache_ttl")),
 	}}
 }
@@ -222,6 +226,10 @@ func (h *Handlers) GetSettings(ctx context.Context, _ gen.GetSettingsRequestObje
 func (h *Handlers) UpdateSettings(ctx context.Context, r gen.UpdateSettingsRequestObject) (gen.UpdateSettingsResponseObject, error) {
 	in := r.Body
 	values := map[string]string{"mqtt.acl_nomatch": in.NoMatch, "acl_deny_action": in.DenyAction, "acl_cache_ttl": in.Cache.Ttl}
+	// A program that sends back what it has read must not lift the restriction of the users' lists.
+	if in.NoMatch == "allow" && h.settings().NoMatch == "allow" && h.admin.Cluster.Config().IsAuto("mqtt.acl_nomatch") {
+		delete(values, "mqtt.acl_nomatch")
+	}
 	if in.Cache.Enable != nil {
 		values["mqtt.cache_acl"] = strconv.FormatBool(*in.Cache.Enable)
 	}

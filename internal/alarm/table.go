@@ -324,8 +324,24 @@ var (
 	})
 )
 
+// LoginAdvice says how a node without logins can admit clients from other machines.
+const LoginAdvice = `give each device a login with "lacewing ctl users add NAME", or admit everybody with ` +
+	`"lacewing ctl config set mqtt.allow_anonymous true" (as a variable: LACEWING_MQTT__ALLOW_ANONYMOUS=true)`
+
 // Access.
 var (
+	LoginRequired = declare("login_required", Definition{
+		Severity: Warning, Title: "Clients are refused because the node has no logins yet",
+		Logged: true, Lifetime: time.Hour, Page: "devices",
+		Cause:  "Within the last hour, a client that is not local was refused, and the node has no way to log in.",
+		Advice: "`lacewing ctl users add NAME`; see [Authentication](../guides/authentication.md)",
+	})
+	PublishUnmatched = declare("publish_unmatched", Definition{
+		Severity: Warning, Title: "Messages are dropped because no access rule allows them",
+		Logged: true, Lifetime: time.Hour, Page: "acl",
+		Cause:  "Within the last hour, a message matched no rule, and `mqtt.acl_nomatch = auto` denied it. An MQTT 3 client is not told.",
+		Advice: "Allow the topic, or state `mqtt.acl_nomatch`; see [Access rules](../guides/access.md)",
+	})
 	AccessRulesDiffer = declare("access_rules_differ", Definition{
 		Severity: Critical, Title: "The nodes have different access rules",
 		Page:   "acl",

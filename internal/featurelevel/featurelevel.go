@@ -23,3 +23,6 @@ const (
 )
 
 // The level from which nodes support each feature that Min lacks follows here, as one constant for each feature.
+
+// AutoAccess is the level from which the keys that guard access have the value auto.
+const AutoAccess = 17

@@ -3,7 +3,7 @@
 // keeps only the state of the current frame, and runs on the event loops like plain TCP. Gateways use the package for
 // other protocols too; see [Messages].
 //
-// Extensions such as compression are not supported, and the Origin header is not checked. See [forwarded.Policy] for clients
+// Extensions such as compression are not supported, and the Origin header only sets ConnInfo.CrossSite. See [forwarded.Policy] for clients
 // behind an HTTP proxy.
 package websocket
 
@@ -135,6 +135,9 @@ func (u *Upgrader) UpgradeConn(info *engine.ConnInfo, p []byte) (c transport.Cod
 		},
 		OnHeader: func(key, value []byte) error {
 			from.Add(string(key), string(value))
+			if strings.EqualFold(string(key), "Origin") && !isLocalOrigin(string(value)) {
+				info.CrossSite = true
+			}
 			return nil
 		},
 		// Called for each subprotocol that the client offers, in order, until one is accepted.
@@ -167,6 +170,17 @@ func (u *Upgrader) UpgradeConn(info *engine.ConnInfo, p []byte) (c transport.Cod
 		return &messageCodec{codec: codec{maxFrame: o.MaxFrame, text: true}}, used, out.Bytes(), nil
 	}
 	return &codec{maxFrame: o.MaxFrame}, used, out.Bytes(), nil
+}
+
+// isLocalOrigin reports whether an Origin header names this machine. The Host header cannot tell, because any site can make its own name
+// resolve to a loopback address.
+func isLocalOrigin(origin string) bool {
+	u, err := url.Parse(origin)
+	if err != nil {
+		return false
+	}
+	host := strings.ToLower(u.Hostname())
+	return host == "localhost" || strings.HasSuffix(host, ".localhost") || host == "127.0.0.1" || host == "::1"
 }
 
 // advice returns what the log adds to the error of a rejected request.

@@ -219,6 +219,7 @@ func (a *authHTTP) Authenticate(ctx context.Context, r *engine.ConnectRequest) e
 	}
 	// How the service compares names is unknown, so the engine folds them for denials and bans.
 	d.ExactClientID, d.AnyUsername = !a.auth.uses("%c"), !a.auth.uses("%u")
+	d.Verified = backend.VerifiedBy(a.auth.uses)
 	if d.Superuser {
 		return d
 	}

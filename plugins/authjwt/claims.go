@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/grant"
 )
 
@@ -57,6 +58,9 @@ func (a *authJWT) checkVerified(t token, r *engine.ConnectRequest) engine.Decisi
 			}
 		}
 	}
+	// With a token as the username, r.Username is not the name that the client gets.
+	isNamed := func(claim string) bool { return t.claims[claim] == tenantname.Trim(r.Tenant, r.Username) }
+	d.Verified = engine.NamesOf(d.Username == "" && (isNamed("sub") || isNamed("username")), a.bindsTo("%c"))
 	return d
 }
 

@@ -62,6 +62,7 @@ func (a *authLDAP) Authenticate(ctx context.Context, r *engine.ConnectRequest) e
 	return engine.Decision{
 		Result: engine.Allow, Username: a.search.storedUsername(entry, r.Username),
 		ExactUsername: !a.search.uses("%u"), ExactClientID: !a.search.uses("%c"), AnyUsername: !a.search.uses("%u"),
+		Verified: backend.VerifiedBy(a.search.uses),
 	}
 }
 

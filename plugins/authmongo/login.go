@@ -66,7 +66,7 @@ func (a *authMongo) Authenticate(ctx context.Context, r *engine.ConnectRequest) 
 	}
 	d.ExactUsername = a.userSelector.matchesExactly(user, "%u", values)
 	d.ExactClientID = a.userSelector.matchesExactly(user, "%c", values)
-	d.AnyUsername = !a.userSelector.uses("%u")
+	d.AnyUsername, d.Verified = !a.userSelector.uses("%u"), backend.VerifiedBy(a.userSelector.uses)
 	if !d.ExactUsername {
 		d.Username = a.userSelector.storedUsername(user)
 	}

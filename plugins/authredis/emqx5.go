@@ -63,6 +63,7 @@ func (a *authRedis) checkRecord(ctx context.Context, values []any, given []byte)
 	}
 	d, err := record.Check(ctx, a.form, given)
 	d.ExactUsername, d.ExactClientID, d.AnyUsername = true, true, !a.login.uses("%u")
+	d.Verified = backend.VerifiedBy(a.login.uses)
 	return d, err
 }
 

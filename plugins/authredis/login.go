@@ -87,7 +87,7 @@ func (a *authRedis) checkPassword(ctx context.Context, r reply, given []byte) (e
 		return backend.Refused("the password is wrong"), nil
 	}
 	exact := !a.login.isScript() // Redis compares keys byte for byte, but a script may change the case first
-	return engine.Decision{Result: engine.Allow, ExactUsername: exact, ExactClientID: exact, AnyUsername: !a.login.uses("%u")}, nil
+	return engine.Decision{Result: engine.Allow, ExactUsername: exact, ExactClientID: exact, AnyUsername: !a.login.uses("%u"), Verified: backend.VerifiedBy(a.login.uses)}, nil
 }
 
 func isSuperuser(r reply) (bool, error) {

@@ -96,6 +96,9 @@ func (a rule) Authenticate(_ context.Context, r *engine.ConnectRequest) engine.D
 	return a.decide(r)
 }
 
+// HasUser implements [engine.UserList].
+func (a rule) HasUser(username string) bool { return a.admits && username == a.logins.login }
+
 // Proof implements [engine.Prover].
 func (a rule) Proof(listener string) (engine.Proof, bool) {
 	_, ours := a.logins.certNames[listener]

@@ -58,7 +58,7 @@ func (f *fleet) newNodes(size int) ([]*node, error) {
 			n.link = f.Links[i]
 		}
 		n.Program, n.copies = f.programs()[f.column], min(size, 3)
-		n.Settings = map[string]string{"node.cookie": n.Settings["node.cookie"], "management.listener.http": "off", "cluster.listen": n.link}
+		n.Settings = map[string]string{"node.cookie": n.Settings["node.cookie"], "management.listener.http": "off", "cluster.listen": n.link, "mqtt.allow_anonymous": "true"}
 		err = errors.Join(err, f.traits.configure(n))
 		all = append(all, n.Node)
 	}

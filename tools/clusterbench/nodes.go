@@ -63,7 +63,8 @@ func (b *bench) prepare(size, seeds int) (nodes []*node, err error) {
 			Name: fmt.Sprintf("n%d@127.0.0.1", i+1), Dir: filepath.Join(dir, fmt.Sprint("n", i+1)), Program: b.program, Client: client,
 			Settings: map[string]string{
 				"node.cookie": "a cookie of this benchmark", "cluster.listen": "off", "management.listener.http": "off",
-				"node.event_loops": "0", // the default, which test nodes override
+				"node.event_loops":     "0",    // the default, which test nodes override
+				"mqtt.allow_anonymous": "true", // the devices use many loopback addresses, which are not local
 			},
 		}}
 		for _, a := range []*string{&n.MQTT, &n.HTTP, &n.link} {

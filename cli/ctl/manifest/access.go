@@ -98,7 +98,8 @@ func (s *accessRules) plan(ctx context.Context, p *planner, want *value) {
 
 // lacksACLFile reports whether a node denies everything in place of its ACL file.
 func lacksACLFile(n api.NodeAccessRules) bool {
-	return n.Source == api.RulesBuiltIn && n.Digest != acl.Default().Digest() && n.Digest != acl.DefaultOfEMQX5().Digest()
+	builtIn := []string{acl.Default().Digest(), acl.DefaultOfEMQ().Digest(), acl.DefaultOfEMQX5().Digest()}
+	return n.Source == api.RulesBuiltIn && !slices.Contains(builtIn, n.Digest)
 }
 
 // isTightenedBy reports whether the rules in text are known to allow nothing new.

@@ -81,6 +81,7 @@ func (r *reader) readConfiguration(etc, main, data string) (err error) {
 		if r.major > 2 {
 			r.setDefault("mqtt.acl_nomatch", "deny")
 		}
+		r.setDefault("mqtt.acl_nomatch", "allow")
 		r.Complete = true
 		r.restrictInternalZone()
 	}

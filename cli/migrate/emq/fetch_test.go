@@ -119,7 +119,7 @@ func TestOwnNode(t *testing.T) {
 				equal(t, "sessions", sessions(inv), "[durable a/#:1]")
 				hasRows(t, inv, "shared subscriptions: the API does not report share groups")
 				equal(t, "connected", *cmp.Or(inv.Connected, new(-1)), "2")
-				hasSettings(t, inv, "retainer.expiry_interval=5400000ms", "dashboard.default_user.password=", "mqtt.allow_anonymous=true")
+				hasSettings(t, inv, "retainer.expiry_interval=5400000ms", "dashboard.default_user.password=", "mqtt.allow_anonymous=false")
 				if path == "" {
 					equal(t, "applications", apiKeys(inv), "[a b:hush-app]")
 					equal(t, "bans", inv.Bans, "[{username thief    0 false 0 0 false}]")

@@ -98,7 +98,7 @@ func (r *reader) failClosed() {
 				r.forceSetting(key, "false", f)
 			}
 		}
-		if _, set := r.Settings["zone.internal.allow_anonymous"]; !set { // its default is true
+		if _, set := r.Settings["zone.internal.allow_anonymous"]; !set { // the node may have its own value
 			r.forceSetting("zone.internal.allow_anonymous", "false", f)
 		}
 	}

@@ -371,6 +371,7 @@ func (s *start) translate(v *reader5) {
 	if len(s.Files) > 0 || s.own.File() != "" {
 		s.Main = cmp.Or(s.main, filepath.Join(s.etc, "emqx.conf"))
 	}
+	s.HasFiles = len(s.files) > 0 || s.main != ""
 	v.data, v.stored, v.isAtStart = s.data, true, true
 	v.variables = slices.DeleteFunc(v.variables, isEarlierVariable)
 	s.checkVariables(v)
@@ -454,6 +455,12 @@ func (s *start) collectSettings(v *reader5) {
 	if theirs, err := os.Stat(s.data); !isOwn(s.own, "node.data_dir") || err == nil && !isSameFile(theirs, s.own.String("node.data_dir")) {
 		set("node.data_dir", "node.data_dir", s.data)
 	}
+	if values[config.AnonymousKey] == "true" { // there is no authenticator
+		delete(values, "zone.internal.allow_anonymous")
+		if !s.HasFiles && s.mode == "auto" { // variables alone open nothing
+			values[config.AnonymousKey] = "auto"
+		}
+	}
 	useGlobalKeys(s.table, values, names)
 	add := func(key, name string, setting config.Setting) {
 		setting.Key, setting.Origin, setting.Source = key, config.OriginFile, cmp.Or(v.sourceOf(name), config.DefaultOfEMQX5)
@@ -464,12 +471,12 @@ func (s *start) collectSettings(v *reader5) {
 		}
 		s.Settings = append(s.Settings, setting)
 	}
-	defaults, _ := config.LoadValid(s.table, config.LoadOptions{Set: []string{"compat.release=" + string(config.Release5)}})
+	defaults, _ := config.LoadValid(s.table, config.LoadOptions{Set: []string{"compat.release=" + string(config.Release5), config.EMQX5Key + "=on"}})
 	for _, key := range sorted(values) {
 		// A key that keeps its default stays unset, so that a later import can set it.
 		k, _, _ := s.table.Lookup(key)
 		mayStayUnset := v.sourceOf(names[key]) == "" && key != "compat.release" && k.Inherit == "" && !strings.HasPrefix(key, "auth.")
-		if !mayStayUnset || !defaults.Has(key) || defaults.Raw(key) != values[key] {
+		if !mayStayUnset || !defaults.Has(key) || defaults.Raw(key) != values[key] && (k.Original == "" || k.Default != values[key]) {
 			add(key, names[key], config.Setting{Value: values[key]})
 		}
 	}

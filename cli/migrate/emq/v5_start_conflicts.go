@@ -170,7 +170,7 @@ func cannotExamine(path string) bool {
 func (s *start) restrictionsMissingIn(other *config.Config) (keys []string) {
 	authPlugins := authPluginName().FindAllString(s.own.Raw("plugins.loaded"), -1)
 	for _, w := range other.Policy(nil).Weaker(s.own.StatedPolicy(authPlugins, config.OriginFile)) {
-		if w.IsPlugin && other.Bool("mqtt.allow_anonymous") {
+		if w.IsPlugin && other.Text(config.AnonymousKey) != "false" {
 			keys = append(keys, "plugins.loaded")
 		} else if !w.IsPlugin && !w.IsUnused {
 			keys = append(keys, w.Key)

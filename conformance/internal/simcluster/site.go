@@ -24,7 +24,7 @@ const Latency = 500 * time.Microsecond
 // longestTimeout is how long a goroutine of a stopped node or client may continue to wait.
 const longestTimeout = 3 * time.Minute
 
-// ClientHost is the address from which clients connect.
+// ClientHost is the host of the clients on the network. The nodes see them as local.
 var ClientHost = netip.MustParseAddr("10.0.1.1")
 
 // A Site is a network with machines. Only the test's goroutine may add, start and stop them.
@@ -50,6 +50,7 @@ func NewSite(t *testing.T, seed uint64) *Site {
 	s.net = simnet.New(s.route)
 	s.Clients = s.net.NewProcess(ClientHost)
 	s.Localhost = s.net.NewProcess(netip.MustParseAddr("127.0.0.1"))
+	s.Clients.SeenAs = netip.MustParseAddr("127.0.0.1") // so that nodes with the default settings admit them
 	t.Cleanup(func() {
 		s.ShutDown()
 		time.Sleep(longestTimeout) // the clock stops with the test

@@ -72,6 +72,7 @@ func (p *pipe) dropUndelivered(path Path) {
 }
 
 type conn struct {
+	peerSeenAs    netip.Addr // see Process.SeenAs
 	p             *Process
 	local, remote netip.AddrPort
 	in, out       *pipe
@@ -223,5 +224,10 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	})
 }
 
-func (c *conn) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(c.local) }
-func (c *conn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
+func (c *conn) LocalAddr() net.Addr { return net.TCPAddrFromAddrPort(c.local) }
+func (c *conn) RemoteAddr() net.Addr {
+	if c.peerSeenAs.IsValid() {
+		return net.TCPAddrFromAddrPort(netip.AddrPortFrom(c.peerSeenAs, c.remote.Port()))
+	}
+	return net.TCPAddrFromAddrPort(c.remote)
+}

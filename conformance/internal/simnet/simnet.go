@@ -97,6 +97,9 @@ func (n *Network) wait(a, b <-chan struct{}, until time.Time) {
 
 // Process has the sockets of one process on a host. A host can have several processes.
 type Process struct {
+	// SeenAs, if valid, is the address that servers see in place of the host's, as behind a local proxy. Set it before the first connection.
+	SeenAs netip.Addr
+
 	n      *Network
 	host   netip.Addr
 	conns  map[*conn]struct{}
@@ -189,7 +192,7 @@ type listener struct {
 // connect adds a connection to the backlog, and returns its other end.
 func (l *listener) connect(from *Process) *conn {
 	near := &conn{p: from, local: netip.AddrPortFrom(from.host, l.p.n.nextPort()), remote: l.address, in: &pipe{}, out: &pipe{}}
-	far := &conn{p: l.p, local: near.remote, remote: near.local, in: near.out, out: near.in}
+	far := &conn{p: l.p, local: near.remote, remote: near.local, in: near.out, out: near.in, peerSeenAs: from.SeenAs}
 	from.conns[near], l.p.conns[far] = struct{}{}, struct{}{}
 	l.backlog = append(l.backlog, far)
 	l.changed.notify()

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
@@ -121,7 +122,23 @@ func (s *Service) PutDeviceUser(ctx context.Context, kind CredentialKind, u api.
 	default:
 		err = s.putWithFlag(ctx, c, *u.Superuser, when, "")
 	}
+	if err == nil && !update {
+		s.warnOfAnonymousAccess(ctx)
+	}
 	return deviceUserError(err, kind, u.Name)
+}
+
+// warnOfAnonymousAccess tells whoever adds a user that this keeps no other client out.
+func (s *Service) warnOfAnonymousAccess(ctx context.Context) {
+	cfg := s.cluster.Config()
+	if cfg.Zone("external").Anonymous != config.AllAnonymous || s.cluster.Plugins.Strict() {
+		return
+	}
+	key := config.AnonymousKey
+	if !cfg.Bool(key) {
+		key = "zone.external.allow_anonymous"
+	}
+	admin.Warn(ctx, "%s is true, so an unknown username is admitted with any password; to end that, run: lacewing ctl config set %[1]s false", key)
 }
 
 // putWithFlag stores a credential together with its superuser flag, and records a change of the flag in the audit log.

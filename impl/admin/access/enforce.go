@@ -164,3 +164,10 @@ func (s *Service) preview(ctx context.Context, rules *acl.Rules, list *raftstore
 	})
 	return out, err
 }
+
+// DeniesUnmatched reports whether this node denies what no rule matches, for a client that has no rules of its own.
+func DeniesUnmatched(s *Service) bool {
+	cfg := s.cluster.Config()
+	chain := accesslist.Chain{View: s.cluster.Store.View(), Disabled: !cfg.Bool(ListsKey), Next: s.enforcer.RulesInEffect().Rules}
+	return s.cluster.Engine.ExplainNoMatch(&engine.ClientInfo{}, engine.ActionPublish, chain).Verdict == engine.Deny
+}

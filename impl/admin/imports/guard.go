@@ -88,7 +88,8 @@ func (im *Service) findOpenings(c checkRequest, own OwnConfig) (notes api.Import
 	if len(c.Keys)+len(c.Plugins) == 0 {
 		return nil, nil
 	}
-	defaults, err := config.Load(own.Table(), config.LoadOptions{})
+	// A key that the source does not set has the open default of EMQ.
+	defaults, err := config.Load(own.Table(), config.LoadOptions{Set: []string{config.EMQX5Key + "=on"}})
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +111,7 @@ func (im *Service) findOpenings(c checkRequest, own OwnConfig) (notes api.Import
 	for _, w := range next.Policy(nil).Weaker(source.Policy(nil)) {
 		isOfListener := config.ListenerOf(w.Key) != "" || config.ZoneOf(w.Key) != "" || w.Key == "mqtt.allow_anonymous" // see uncoveredListeners
 		isDecisive := w.Row.DecidesAccess(c.Plugins) && !w.Row.IsSample() && !isOfListener
-		if isDecisive && w.Row.IsPermissive(w.Value) && !w.Row.IsPermissive(w.Required) {
+		if isDecisive && (w.Row.Order != nil && w.Row.Plugin == "" || w.Row.IsPermissive(w.Value) && !w.Row.IsPermissive(w.Required)) {
 			add(w.Key, "the node's own value "+w.Value+" is more permissive than the source's", "remove that key from the node's configuration")
 		}
 	}
@@ -137,7 +138,7 @@ func uncoveredListeners(c checkRequest, own OwnConfig, source, next *config.Conf
 	}
 	for _, l := range next.Listeners() {
 		ours, why := next.ListenerPolicy(l, digest), "none of the source's listeners is migrated"
-		isCovered := !next.Zone(l.Zone).AllowAnonymous && !l.PeerCertLogin && !hasLogins // it accepts nobody
+		isCovered := next.Zone(l.Zone).Anonymous == config.NoAnonymous && !l.PeerCertLogin && !hasLogins // it accepts nobody
 		for i, s := range theirs {
 			excess := describeExcess(l, ours.Weaker(source.ListenerPolicy(s, func(key string) string { return c.Digests[key] })), hasRules)
 			isCovered = isCovered || excess == ""

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -134,7 +135,7 @@ func (c OwnConfig) rules(s raftstore.Setup) ([]byte, error) {
 	}
 	var err error
 	if s.Rules == "" {
-		s.Rules, _, err = access.ReadFile(c.Path(config.ACLFileKey), c.StatesEMQXRelease())
+		s.Rules, _, err = access.ReadFile(c.Path(config.ACLFileKey), accesslist.StyleOf(c.Config).BuiltIn)
 	}
 	return []byte(s.FirstRules + "\n" + s.Rules), err
 }

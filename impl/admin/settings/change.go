@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -60,6 +61,11 @@ func (s *Service) Change(ctx context.Context, c Change) (out api.OverridesChange
 	}
 	if len(c.Set)+len(c.reset) == 0 && !c.isForm && reflect.DeepEqual(p.before, p.after) {
 		return out, admin.FailBy(admin.Conflict, errNothingToUnset.Error(), errNothingToUnset)
+	}
+	if p.storesAuto {
+		if err := s.cluster.Store.RequireLevel(ctx, featurelevel.AutoAccess); err != nil {
+			return out, admin.FeatureError(err)
+		}
 	}
 	if err := s.checkServers(ctx, p); err != nil {
 		return out, err
@@ -172,7 +178,7 @@ func (s *Service) warnOfEffects(ctx context.Context, p *plan) {
 		}
 		if strings.HasSuffix(key, ".session_user_mismatch") && strings.EqualFold(strings.TrimSpace(p.Set[key]), "reject") {
 			admin.Warn(ctx, "a device whose session has no username is now rejected when it sends one; if devices have not yet connected "+
-				"with their new logins, set %s to recheck until they have", key)
+				"with their new logins, set %s to auto, which protects only the sessions of verified users", key)
 		}
 	}
 	if len(p.written) == 0 {

@@ -83,6 +83,9 @@ func describeSettings(cfg *config.Config) (rows []api.DescribedSetting) {
 		} else if conflicts[v.Key] {
 			row.Overridden = new(base.Text(v.Key))
 		}
+		if v.Row.Original != "" && v.Origin == config.OriginDefault {
+			row.Default = v.Text
+		}
 		for instance, text := range v.Row.Named {
 			if strings.NewReplacer("$name", instance, "$N", instance).Replace(v.Row.Name) == v.Key && v.Row.Type != config.SecretT {
 				row.Default = text
@@ -112,6 +115,9 @@ func describeKey(k *config.Key) api.DescribedSetting {
 	row := api.DescribedSetting{Key: k.Name, Type: string(k.Type), Choices: k.Enum, Origin: config.OriginDefault.String(), Description: k.Doc}
 	if k.Type != config.SecretT {
 		row.Default = k.Default
+	}
+	if k.Type == config.Flag && k.Order != nil { // a switch has only two states
+		row.Type, row.Choices = string(config.Enum), k.Order
 	}
 	if strings.Contains(k.Name, "$") {
 		row.Pattern = k.Name

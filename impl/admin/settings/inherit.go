@@ -21,14 +21,19 @@ const askMemberState admin.Query[struct{}, memberState] = "settings.member"
 // MemberQuery is the query that [Service.Inherit] sends. A node can answer it as soon as its plugins have started.
 const MemberQuery = string(askMemberState)
 
+const auto = "auto"
+
 // memberState is what a new node needs to know about a member. It is small, because it must arrive in time on a slow link.
 type memberState struct {
 	IsJoining bool              // the member is new itself, and so says nothing about the cluster
 	Running   []string          // its plugins
 	Set       map[string]string // the values that any layer sets
 	Defaults  map[string]string // the other values, if they are samples or decide access
-	Notes     []byte            // the joinNotes of a member that is new itself
-	id        string
+	// Auto lists the guards whose value is auto. A node below featurelevel.AutoAccess would ignore that value, so Set and Defaults have
+	// the nearest one that it knows.
+	Auto  []string
+	Notes []byte // the joinNotes of a member that is new itself
+	id    string
 }
 
 func (m memberState) runs(plugin string) bool { return slices.Contains(m.Running, plugin) }
@@ -39,6 +44,9 @@ func (m memberState) isSet(key string) bool {
 }
 
 func (m memberState) lookup(key string) (value string, has bool) {
+	if slices.Contains(m.Auto, key) {
+		return auto, true
+	}
 	if value, has = m.Set[key]; !has {
 		value, has = m.Defaults[key]
 	}
@@ -55,10 +63,15 @@ func (s *Service) summarize(ctx context.Context) (memberState, error) {
 		}
 	}
 	table := s.cluster.Config().Table()
-	for key, row := range state.settings {
+	for _, key := range slices.Sorted(maps.Keys(state.settings)) {
+		row := state.settings[key]
+		k, _, known := table.Lookup(key)
+		if k.Order != nil && row.Value == auto {
+			m.Auto, row.Value = append(m.Auto, key), k.Auto
+		}
 		if state.settings.isSet(key) {
 			m.Set[key] = row.Value
-		} else if k, _, known := table.Lookup(key); known && (k.IsSample() || k.DecidesAccess(m.Running)) {
+		} else if known && (k.IsSample() || k.DecidesAccess(m.Running)) {
 			m.Defaults[key] = row.Value
 		}
 	}
@@ -309,7 +322,7 @@ func (in *inheritance) matchAccessKeys(ctx context.Context, authPlugins []string
 			}
 		}
 		origin, _ := cfg.Origin(key)
-		isDecided := origin != config.OriginDefault && !in.isStricterThanParent(key, k.Inherit)
+		isDecided := origin != config.OriginDefault && !in.isStricterThanParent(key, &k)
 		switch theirs = withoutDisputedGrant(own, key, slices.Compact(theirs)); {
 		case isDecided, len(theirs) == 0:
 		case slices.Contains(jwtKeys, key) && hasJWTKey(own) && !canCopyJWTKey(cfg, key, theirs):
@@ -331,12 +344,13 @@ func (in *inheritance) matchAccessKeys(ctx context.Context, authPlugins []string
 	return in.storeOwn(ctx, values)
 }
 
-// isStricterThanParent reports whether a member turns a zone's flag off although its parent, such as mqtt.allow_anonymous, is on. A node
+// isStricterThanParent reports whether a member sets a zone's flag to a stricter value than its parent, such as mqtt.allow_anonymous. A node
 // that sets only the parent has not decided against that exception, even though the flag has the parent's origin there.
-func (in *inheritance) isStricterThanParent(key, parent string) bool {
-	return slices.ContainsFunc(in.members, func(m memberState) bool {
-		general, _ := m.lookup(parent)
-		return general == "true" && m.Set[key] == "false"
+func (in *inheritance) isStricterThanParent(key string, k *config.Key) bool {
+	return k.Type == config.Flag && slices.ContainsFunc(in.members, func(m memberState) bool {
+		general, hasParent := m.lookup(k.Inherit)
+		own, _ := m.lookup(key)
+		return hasParent && m.isSet(key) && own != general && k.Widens(own, general)
 	})
 }
 
@@ -345,6 +359,9 @@ func (in *inheritance) isStricterThanParent(key, parent string) bool {
 func withoutDisputedGrant(own *config.Config, key string, theirs []string) []string {
 	if len(theirs) < 2 || slices.Contains(jwtKeys, key) {
 		return theirs
+	}
+	if k, _, _ := own.Table().Lookup(key); k.Order != nil && k.Guards != config.Topics {
+		return []string{slices.MinFunc(theirs, func(a, b string) int { return slices.Index(k.Order, a) - slices.Index(k.Order, b) })}
 	}
 	isGrant := func(value string) bool { return inheritedItem{Key: key, Value: value}.isGrant(own) }
 	if rest := slices.Compact(slices.DeleteFunc(theirs, isGrant)); len(rest) > 0 {

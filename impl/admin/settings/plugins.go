@@ -53,6 +53,9 @@ func (s *Service) switchPlugin(ctx context.Context, name string, in api.PluginLo
 	quick, cancel := peek(ctx)
 	defer cancel()
 	name = plugins.BareName(name)
+	if !load {
+		s.warnOfLastPlugin(quick, target, name)
+	}
 	others := slices.DeleteFunc(s.cluster.Nodes(), func(n admin.Node) bool { return n.Name() == cmp.Or(node, s.cluster.NodeName()) })
 	lists, errs := admin.OnEach(quick, others, func(ctx context.Context, n admin.Node) ([]admin.Plugin, error) { return n.Plugins(ctx) })
 	var differing []string
@@ -66,6 +69,27 @@ func (s *Service) switchPlugin(ctx context.Context, name string, in api.PluginLo
 			verb, name, strings.Join(differing, ", "))
 	}
 	return nil
+}
+
+// warnOfLastPlugin says whom a node admits, if the plugin that it has unloaded was its last authentication plugin.
+func (s *Service) warnOfLastPlugin(ctx context.Context, n admin.Node, unloaded string) {
+	protects := s.cluster.Plugins.Protects
+	if !protects(unloaded) {
+		return
+	}
+	state, err := readState(ctx, n)
+	if err != nil || slices.ContainsFunc(state.plugins, func(p admin.Plugin) bool { return p.Active && protects(p.Name) }) {
+		return
+	}
+	const key = "zone.external.allow_anonymous"
+	admits := "only clients that log in with peer_cert_login"
+	switch state.settings[key].Value {
+	case "true":
+		admits = "every client"
+	case auto:
+		admits = "local clients, including all that a proxy on its machine forwards, and clients with a verified certificate"
+	}
+	admin.Warn(ctx, "node %s has no authentication plugin left, so it admits %s (%s = %s)", n.Name(), admits, key, state.settings[key].Value)
 }
 
 // PluginConfig returns the settings of a plugin on one node.
@@ -136,6 +160,9 @@ func (s *Service) SetPluginLoaded(ctx context.Context, name string, in api.Plugi
 		} else {
 			*list = append(*list, n.Name())
 		}
+	}
+	if !loaded {
+		s.warnOfLastPlugin(ctx, s.cluster.Local, name)
 	}
 	slices.Sort(out.Nodes)
 	if len(failures) > 0 {

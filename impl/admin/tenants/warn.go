@@ -12,11 +12,11 @@ func (s *Service) warnOfAnonymousAccess() {
 	var keys []string
 	for _, l := range cfg.Listeners() {
 		// A zone without access rules is meant for the operator's own programs.
-		if z := cfg.Zone(l.Zone); z.AllowAnonymous && (z.EnableACL || l.Tenant != "") {
+		if z := cfg.Zone(l.Zone); z.Anonymous.IsOpen(s.cluster.Engine.HasLogins()) && (z.EnableACL || l.Tenant != "") {
 			keys = append(keys, "zone."+l.Zone+".allow_anonymous")
 		}
 	}
-	if cfg.Bool("mqtt.allow_anonymous") {
+	if len(keys) > 0 && cfg.Bool("mqtt.allow_anonymous") {
 		keys = []string{"mqtt.allow_anonymous"}
 	}
 	slices.Sort(keys)

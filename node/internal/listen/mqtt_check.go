@@ -87,9 +87,9 @@ func (s *Set) reviewSettings(was, l config.Listener, next *config.Config) (warni
 func describeOpenZone(l config.Listener, cfg *config.Config) string {
 	var gaps []string
 	zone := cfg.Zone(l.Zone)
-	isRestricted := !cfg.Bool("mqtt.allow_anonymous") || !cfg.Zone("external").AllowAnonymous
+	isRestricted := !cfg.Bool(config.AnonymousKey) || cfg.Zone("external").Anonymous < zone.Anonymous
 	requiresCert := l.TLS != nil && l.TLS.VerifyPeer && l.TLS.FailIfNoPeerCert
-	if zone.AllowAnonymous && isRestricted && !requiresCert {
+	if zone.Anonymous.IsOpen(false) && isRestricted && !requiresCert {
 		gaps = append(gaps, "admits clients without a valid login")
 	}
 	if !zone.EnableACL {

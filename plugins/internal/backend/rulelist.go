@@ -64,6 +64,7 @@ func (l *RuleList) AddEMQX5(fields map[string]any, check func(acl.Rule) error) {
 
 // SkipAllow records an unreadable entry that could only have granted access.
 func (l *RuleList) SkipAllow(err error) {
+	l.rules.SetHasAllowRule(true) // a mistake in a client's only rule must not lift its restriction
 	l.countEntry()
 	l.policy.log.Error("invalid allow rule skipped", "clientid", l.clientID, "err", err)
 	l.policy.count(rulesFailure, fmt.Errorf("invalid allow rule skipped: %w", err))

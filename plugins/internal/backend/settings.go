@@ -55,7 +55,7 @@ func TLSKeys(plugin, prefix string) []config.Key {
 		{
 			Name: prefix + ".verify", Type: config.Enum, Enum: []string{"verify_peer", "verify_none"}, Plugin: plugin,
 			Doc: verifyDoc + "If this key is empty, the certificate must chain to a CA in cacertfile. Without that file, " +
-				"the system's CAs are used, and the host name is checked too.",
+				"the system's CAs are used, and the host name is checked too; with the configuration files of EMQ or EMQX, nothing is checked then.",
 		},
 		{
 			Name: prefix + ".server_name_indication", Type: config.String, Plugin: plugin,
@@ -118,10 +118,11 @@ func TLS(cfg *config.Config, prefix string) (*tls.Config, error) {
 	return c, nil
 }
 
-// AuthTLS is [TLS] for an authentication plugin. Its server decides who gets in, so only a stated verify_none skips the check.
+// AuthTLS is [TLS] for an authentication plugin. Its server decides who gets in, so only a stated verify_none skips the check,
+// or the defaults of EMQ and EMQX.
 func AuthTLS(cfg *config.Config, prefix string) (*tls.Config, error) {
 	c, err := TLS(cfg, prefix)
-	if err == nil && c.RootCAs == nil && cfg.String(prefix+".verify") == "" {
+	if err == nil && c.RootCAs == nil && cfg.String(prefix+".verify") == "" && !cfg.HasOriginalDefaults() {
 		c.InsecureSkipVerify = false
 	}
 	return c, err

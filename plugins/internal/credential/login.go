@@ -32,6 +32,12 @@ func (p *Plugin) Screen(r *engine.ConnectRequest) (engine.Decision, bool) { retu
 // Blocking implements engine.Blocking.
 func (p *Plugin) Blocking() bool { return true }
 
+// HasUser implements engine.UserList. A login by client ID verifies only a username that equals that ID.
+func (p *Plugin) HasUser(username string) bool {
+	_, exists := p.store.View().Credential(p.Table.Kind, username)
+	return exists
+}
+
 // PasswordOnly implements engine.PasswordOnly.
 func (p *Plugin) PasswordOnly() bool { return true }
 

@@ -96,7 +96,8 @@ func (b *Broker) startEngine(d plugins.Descriptor, settings []string, now func()
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 
 	s := engine.DefaultSettings()
-	s.SysInterval, s.SysHeartbeat, s.AllowAnonymous = 0, 0, cfg.Bool("mqtt.allow_anonymous")
+	s.SysInterval, s.SysHeartbeat, s.AllowAnonymous = 0, 0, cfg.Text(config.AnonymousKey) != "false" // the tests of nodes cover auto
+	s.ACLAllowLists = cfg.IsAuto(config.NoMatchKey)
 	if cfg.String("mqtt.acl_nomatch") == "deny" {
 		s.ACLNoMatch = engine.Deny
 	}

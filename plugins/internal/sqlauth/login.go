@@ -83,6 +83,7 @@ func (p *Plugin) checkLogin(ctx context.Context, values placeholder.Values, give
 			return d, fmt.Errorf("%s: %w", p.login.key, err)
 		}
 		d.ExactClientID, d.ExactUsername, d.AnyUsername = !p.login.Uses("%c"), !p.login.Uses("%u"), !p.login.Uses("%u")
+		d.Verified = backend.VerifiedBy(p.login.Uses)
 		return d, nil
 	case len(r.rows) > 1:
 		return d, fmt.Errorf("%s returns more than one row", p.login.key)
@@ -103,6 +104,7 @@ func (p *Plugin) checkLogin(ctx context.Context, values placeholder.Values, give
 		Result: engine.Allow, Username: username, ExactClientID: !p.login.Uses("%c"),
 		ExactUsername: !p.login.Uses("%u") || username != "" && !p.Database.Folds,
 		AnyUsername:   !p.login.Uses("%u") && username == "",
+		Verified:      backend.VerifiedBy(p.login.Uses),
 	}, nil
 }
 

@@ -1,0 +1,59 @@
+package engine
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+)
+
+// An eventAlarm reports something that clients can cause at any rate. They only note it, and Advance raises the alarm.
+type eventAlarm struct {
+	event   atomic.Pointer[string] // the first one since the last tick
+	clearAt int64                  // 0 unless the alarm is raised; only Advance uses it
+}
+
+func (a *eventAlarm) note(e *Engine, describe func() string) {
+	if a.event.Load() == nil {
+		a.event.Store(new(describe()))
+		e.resumeTicks()
+	}
+}
+
+// update returns the event for which the alarm has to be raised now, or "". The alarm lasts for lifetime after the last event, but
+// only while it applies.
+func (a *eventAlarm) update(now int64, lifetime time.Duration, applies bool) (event string, hasEnded bool) {
+	latest := a.event.Swap(nil)
+	isRaised := a.clearAt != 0
+	switch {
+	case applies && latest != nil:
+		a.clearAt = now + int64(lifetime)
+		if !isRaised {
+			return *latest, false
+		}
+	case isRaised && (!applies || now >= a.clearAt):
+		a.clearAt = 0
+		return "", true
+	}
+	return "", false
+}
+
+// tickAccessAlarms raises and clears the alarms about clients that only a default has denied.
+func (e *Engine) tickAccessAlarms(now int64) {
+	if a := &e.refusedNewcomer; a.clearAt != 0 || a.event.Load() != nil {
+		applies := e.hasZone(e.allowsLocal) && e.LacksLogins()
+		if event, hasEnded := a.update(now, alarm.LoginRequired.Lifetime, applies); hasEnded {
+			e.alarms.Clear(alarm.LoginRequired.ID())
+		} else if event != "" {
+			e.log.Warn("clients on other machines need a login, but the node has none", "advice", alarm.LoginAdvice)
+			e.alarms.Raise(alarm.LoginRequired.New(event + "; " + alarm.LoginAdvice + "."))
+		}
+	}
+	const advice = "allow the topic in the access rules; to keep denying it without this alert, end the rules with {deny, all}. or set mqtt.acl_nomatch to deny"
+	if event, hasEnded := e.unmatched.update(now, alarm.PublishUnmatched.Lifetime, e.settings.Load().ACLAllowLists); hasEnded {
+		e.alarms.Clear(alarm.PublishUnmatched.ID())
+	} else if event != "" {
+		e.log.Warn("message denied: no access rule allows it", "detail", event, "advice", advice)
+		e.alarms.Raise(alarm.PublishUnmatched.New(event + "; " + advice + "."))
+	}
+}

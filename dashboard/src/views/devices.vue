@@ -4,14 +4,14 @@ import { computed, ref, watch } from 'vue'
 import Import from '../access/Import.vue'
 import { setPassword } from '../access/password'
 import { download, lacewing, unwrap, type Schemas } from '../api'
-import { openEndpoints } from '../cluster'
+import { cluster, openEndpoints } from '../cluster'
 import { ask } from '../feedback'
 import { count, plain } from '../format'
 import { can } from '../login'
 import { requireLogin } from '../overview/checklist'
 import { poll } from '../poll'
 import { parameter, to } from '../route'
-import { pollPlugins, switchPlugin } from '../settings/plugins'
+import { pollPlugins, setLoaded, switchPlugin } from '../settings/plugins'
 import { t } from '../texts'
 import Card from '../ui/Card.vue'
 import Icon from '../ui/Icon.vue'
@@ -34,17 +34,34 @@ const { data, error, refresh } = poll(
 	[kind, q, () => cursors.value.at(-1)],
 )
 const plugins = pollPlugins()
-const unloaded = computed(() => plugins.data.value?.find(({ name, off }) => name === (kind.value === 'username' ? 'emqx_auth_username' : 'emqx_auth_clientid') && off.length))
+const plugin = computed(() => (kind.value === 'username' ? 'emqx_auth_username' : 'emqx_auth_clientid'))
+const unloaded = computed(() => plugins.data.value?.find(({ name, off }) => name === plugin.value && off.length))
 const params = () => ({ query: { kind: kind.value } })
 const importing = ref(false)
 
-const add = () =>
-	ask({
+const endpoints = () => cluster().setup.data.value?.endpoints ?? []
+/** Whether no node has an authentication plugin, so that the first user has to load one. */
+const isFirst = computed(() => endpoints().length > 0 && endpoints().every((e) => e.no_plugin))
+
+async function add() {
+	await cluster().setup.refresh()
+	const loads = isFirst.value
+	const connected = endpoints().reduce((sum, e) => sum + (e.clients_without_login ?? 0), 0)
+	const warnings = [loads && d.first, loads && connected > 0 && d.first_locks_out(count(connected)), !loads && openEndpoints()?.length && d.anonymous]
+	return ask({
 		title: d.add,
+		text: warnings.filter(Boolean).join(' '),
 		action: t.common.add,
+		danger: loads && connected > 0,
 		fields: { name: { label: t.access.kinds[kind.value], required: true, mono: true, blame: /exists|name/ }, password: { label: t.login.password, type: 'secret', required: true, blame: /password/i } },
-		run: (body) => unwrap(lacewing.POST('/device_users', { params: params(), body })).then(refresh).then(() => t.access.added(plain(body.name))),
+		async run(body) {
+			await unwrap(lacewing.POST('/device_users', { params: params(), body }))
+			if (loads) await setLoaded(plugin.value, { loaded: true })
+			await Promise.all([refresh(), plugins.refresh(), cluster().setup.refresh()])
+			return t.access.added(plain(body.name))
+		},
 	})
+}
 const password = (name: string) => setPassword(name, (password) => unwrap(lacewing.PUT('/device_users', { params: params(), body: { name, password } })))
 const remove = (name: string) =>
 	ask({
@@ -79,6 +96,7 @@ const columns = computed((): Column<Schemas['DeviceUser']>[] => [
 			<button type="button" @click="importing = true"><Icon name="upload" />{{ d.import }}</button>
 			<button type="button" class="primary" @click="add"><Icon name="plus" />{{ d.add }}</button>
 		</template>
+		<Notice v-if="isFirst && !openEndpoints()?.length">{{ d.no_logins }}</Notice>
 		<Notice v-if="unloaded" :tone="data?.total ? 'warning' : 'info'">
 			{{ d.unloaded(unloaded.name) }}
 			<template v-if="can('admin')" #actions><button type="button" @click="switchPlugin(unloaded.name, true).then(plugins.refresh)">{{ d.load }}</button></template>

@@ -72,7 +72,9 @@ func (r release) build(t *testing.T) string {
 		testkit.Unavailable(t, err.Error())
 	}
 	program := filepath.Join(programDir, "lacewing-"+r.version)
-	testkit.Must(t, testkit.GoBuild(testkit.Target{Dir: dir, Package: ".", Static: true, Flags: unoptimized()}, program))
+	if _, err := os.Stat(program); err != nil { // another test may have built it
+		testkit.Must(t, testkit.GoBuild(testkit.Target{Dir: dir, Package: ".", Static: true, Flags: unoptimized()}, program))
+	}
 	return program
 }
 

@@ -1,0 +1,59 @@
+//go:build linux && integration
+
+package cluster
+
+import (
+	"archive/zip"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// The sample directory of each release admits its user and nobody else, whether or not the last release has served it in between.
+// The packages that own the samples check their data.
+func TestWhoGetsIntoTheSamples(t *testing.T) {
+	needNetwork(t)
+	type login struct{ username, password string }
+	const features = "conformance/features/testdata/"
+	meter, old := login{"acme:meter", "secret"}, previous.build(t)
+	for sample, user := range map[string]login{
+		"cli/migrate/testdata/level5": {"before", "its-password"}, features + "0.3.0": {}, features + "level10": {},
+		features + "level11": meter, features + "level12": meter, features + "level13": meter, features + "level14": meter,
+		features + "level15": meter, features + "level16": meter,
+	} {
+		for path, programs := range map[string][]string{"directly": {command(t)}, "after " + previous.version: {old, command(t)}} {
+			t.Run(filepath.Base(sample)+" "+path, func(t *testing.T) {
+				n := testkit.NewNodes(t, "lacewing", 1, map[string]string{"cluster.listen": "off", "node.cookie": "", "plugins.loaded": "dashboard,auth_username"})[0]
+				files, err := zip.OpenReader(filepath.Join(testkit.Root(), sample+".zip"))
+				testkit.Must(t, err)
+				defer files.Close()
+				testkit.Must(t, os.CopyFS(n.Dir, files))
+				for _, n.Program = range programs {
+					if n.Process != nil {
+						testkit.Must(t, n.Process.Stop())
+					}
+					n.Start(t)
+					testkit.Must(t, n.Process.Await(func() error { return n.Ctl("health").Run() }))
+				}
+				for _, l := range []login{user, {}, {"invented", "x"}, {user.username, "wrong"}} {
+					c, err := testclient.Dial(n.MQTT, packet.Connect{
+						Version: packet.V5, ClientID: "probe", CleanStart: true,
+						Username: l.username, HasUsername: l.username != "", Password: []byte(l.password), HasPassword: l.password != "",
+					})
+					if err == nil {
+						c.Leave()
+					}
+					isRefused := errors.Is(err, packet.NotAuthorized) || errors.Is(err, packet.BadUserNameOrPassword)
+					if isUser := l == user && l.username != ""; isUser && err != nil || !isUser && !isRefused {
+						t.Errorf("the login %q gets %v", l, err)
+					}
+				}
+			})
+		}
+	}
+}

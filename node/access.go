@@ -18,15 +18,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // accessStampFile records a checksum of the access rules in effect and when they last changed. With it, a node knows
 // which of its persisted sessions are older than the rules, even if the rules changed while it was down.
 const accessStampFile = "access-stamp"
-
-// closedStamp ends the checksum in accessStampFile. A checksum without it shows that a release with open defaults has served the directory.
-const closedStamp = "/17"
 
 // revisions tracks the changes of the access rules that the engine has been told about.
 type revisions struct {
@@ -86,7 +84,7 @@ func (n *Node) accessChecksum() string {
 	if former := n.meta.View().Demotions(); former > 0 { // the sessions of former superusers have not been checked
 		text += fmt.Sprint("/demotions-", former)
 	}
-	return text + closedStamp
+	return text + upgrade.ClosedStamp
 }
 
 func (n *Node) writeAccessStamp(checksum string, changed int64) {

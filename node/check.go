@@ -131,6 +131,7 @@ func (c *checker) run(ctx context.Context) (err error) {
 	c.add(checkRole(cfg))
 	c.checkDataDir()
 	c.warnOfLoss()
+	c.listUpgradeSteps()
 	c.checkServiceFiles("")
 	c.checkCluster()
 	c.add(n.loadACME(quiet))
@@ -177,6 +178,17 @@ func (c *checker) checkDataDir() {
 func (c *checker) warnOfLoss() {
 	if err := c.node.findConfigLoss(dataDir{c.cfg.String("node.data_dir")}, c.cfg); err != nil {
 		fmt.Fprintf(c.warnings, "warning: the node will exit with code %d, unless commands have set these keys or plugins, because %v\n", ExitConfig, err)
+	}
+}
+
+// listUpgradeSteps reports what an upgrade of the data directory changes, as far as the loaded configuration shows it.
+func (c *checker) listUpgradeSteps() {
+	a := c.node.accessOf(c.cfg)
+	if err := a.Check(); err != nil {
+		c.node.log.Warn("the first start will exit, unless a command has made this choice", "detail", err.Error())
+	}
+	for _, advice := range a.Advice() {
+		c.node.log.Warn("the upgrade changes a default, unless a command has set its key", "detail", advice)
 	}
 }
 

@@ -218,6 +218,9 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	if err := n.checkConfigLoss(ctx); err != nil {
 		return err
 	}
+	if err := n.checkUpgrade(ctx); err != nil {
+		return err
+	}
 	cfg, rejected := n.loadStoredConfig()
 	if err := n.checkRuntimeRestrictions(cfg); err != nil {
 		return err

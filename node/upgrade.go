@@ -1,11 +1,15 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"path/filepath"
+	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // WithDirectorySettings returns cfg with the settings that an upgrade has stored in a data directory, or is about to store there.
@@ -23,4 +27,39 @@ func directoryOf(cfg *config.Config) upgrade.Directory {
 // convertMetadata runs the upgrade steps that need a leader.
 func (n *Node) convertMetadata(ctx context.Context) error {
 	return (&upgrade.Metadata{Store: n.meta, Config: n.Config(), Overrides: n.overrides(), Log: n.logging.always.With("node", n.name)}).Convert(ctx)
+}
+
+// accessOf returns what decides about clients with the loaded configuration base. It ignores rules that cannot be read, because the
+// node reports those itself and serves no client with them.
+func (n *Node) accessOf(base *config.Config) upgrade.Access {
+	runtime, view := n.runtimeOf(base), n.meta.View()
+	a := upgrade.Access{Directory: directoryOf(base)}
+	a.Config, _ = n.layered(base, runtime.Overrides)
+	a.Plugins = slices.DeleteFunc(n.authPlugins(), func(name string) bool { return !slices.Contains(runtime.Running, name) })
+	if latest, inUse := view.AccessRules(); inUse {
+		a.Rules, _ = acl.Parse("cluster rules", bytes.NewReader(latest.Text))
+	} else if set, err := parseACLFile(a.Config.Path(config.ACLFileKey)); err == nil && set.file != "" {
+		a.Rules = set.Rules
+	}
+	view.EachAccessList(0, func(l *raftstore.AccessList) bool {
+		a.HasAllowList = slices.ContainsFunc(l.Rules, func(r raftstore.AccessRule) bool { return r.Permission == "allow" })
+		return !a.HasAllowList
+	})
+	return a
+}
+
+// checkUpgrade prevents a first start after an upgrade that would drop messages, and logs which clients may be refused. It runs before
+// the store opens.
+func (n *Node) checkUpgrade(ctx context.Context) error {
+	a := n.accessOf(n.LoadedConfig())
+	if a.Check() != nil && n.meta.Sync(ctx) { // a command may have made the choice while the node was down
+		a = n.accessOf(n.LoadedConfig())
+	}
+	if err := a.Check(); err != nil {
+		return &StartError{What: "the upgrade needs your choice", Err: err, Code: ExitConfig}
+	}
+	for _, advice := range a.Advice() {
+		n.logging.always.Warn("the upgrade has changed a default", "node", n.name, "detail", advice)
+	}
+	return nil
 }

@@ -37,6 +37,9 @@ func TestWhoGetsIntoTheSamples(t *testing.T) {
 					if n.Process != nil {
 						testkit.Must(t, n.Process.Stop())
 					}
+					if n.Program != old { // the upgrade step for the samples that have auth_jwt
+						n.Settings["mqtt.acl_nomatch"] = "auto"
+					}
 					n.Start(t)
 					testkit.Must(t, n.Process.Await(func() error { return n.Ctl("health").Run() }))
 				}

@@ -24,6 +24,8 @@ var steps = []struct {
 	settings func(Directory) (key, value string)    // before the metadata opens; "" stores nothing
 	cookie   func(Directory) string                 // likewise
 	metadata func(context.Context, *Metadata) error // at a start, a join and a restore, once the cluster has a leader
+	check    func(Access) error                     // before the store opens
+	advise   func(Access) []string                  // likewise
 }{
 	{name: "keep the emulated release", settings: keepEmulatedRelease},
 	{name: "keep ignoring the settings of EMQX 5", settings: keepIgnoringEMQX5},
@@ -32,6 +34,10 @@ var steps = []struct {
 	{name: "replace a misread API secret", metadata: replaceAPISecret},
 	{name: "replace misread device passwords", metadata: replaceDevicePasswords},
 	{name: "mark inherited settings", metadata: markInherited},
+	{name: "ask about topics that no rule matches", check: checkUnmatchedTopics},
+	{name: "advise on anonymous clients", advise: adviseOnAnonymousClients},
+	{name: "advise on sessions", advise: adviseOnSessions},
+	{name: "advise on login servers", advise: adviseOnLoginServers},
 }
 
 // SettingsFile, in the data directory, has the settings that the steps have stored. They apply unless the operator sets their keys.

@@ -1,0 +1,149 @@
+package upgrade
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
+)
+
+// Release 0.10.0 and earlier ones had open defaults. No step stores those, because that would keep their leaks. A refused connection loses
+// nothing, so most changes only get advice. A denied MQTT 3 message is acknowledged and dropped, so that change prevents the start.
+
+// ClosedStamp ends the checksum in the file access-stamp, which each start brings up to date. Releases with open defaults omit it.
+const ClosedStamp = "/17"
+
+// Access is what decides about the clients of a node.
+type Access struct {
+	Directory               // its Config includes the runtime changes, as far as they are known
+	Rules        *acl.Rules // the operator's common rules; nil for the built-in ones
+	HasAllowList bool       // the list of some user has an allow rule
+	Plugins      []string   // the authentication plugins that run
+}
+
+// hadOpenDefaults reports whether there is evidence that such a release was the last to serve the directory, and whether the node has
+// other defaults now.
+func (a Access) hadOpenDefaults() bool {
+	stamp, _ := a.read("access-stamp")
+	checksum, _, isStamp := strings.Cut(stamp, " ")
+	predatesStamp := a.hasMetadata() && !a.has("access-stamp") && a.predatesTranslation()
+	isOfOpenRelease := predatesStamp || isStamp && strings.Contains(checksum, "/") && !strings.HasSuffix(checksum, ClosedStamp)
+	return isOfOpenRelease && !a.Config.HasOriginalDefaults() && !a.Config.IsTiebreaker()
+}
+
+// Check returns an error if the node would drop messages that it has delivered until now, and its operator has not chosen that.
+func (a Access) Check() error {
+	for _, s := range steps {
+		if s.check != nil && a.hadOpenDefaults() {
+			if err := s.check(a); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Advice lists the clients that the node may refuse from now on, each with the setting that admits them.
+func (a Access) Advice() (all []string) {
+	for _, s := range steps {
+		if s.advise != nil && a.hadOpenDefaults() {
+			all = append(all, s.advise(a)...)
+		}
+	}
+	return all
+}
+
+func (a Access) isStated(key string) bool {
+	origin, _ := a.Config.Origin(key)
+	return origin != config.OriginDefault
+}
+
+func checkUnmatchedTopics(a Access) error {
+	const allow = "to allow them as before, start the node with --set " + config.NoMatchKey + "=allow"
+	if a.Rules == nil && a.Config.String(config.NoMatchKey) == "deny" {
+		return errors.New(config.NoMatchKey + " = deny had no effect without access rules, and would now deny every topic that no plugin or user's list allows. " +
+			"To deny them, write an ACL file that ends with {deny, all}.; " + allow)
+	}
+	if sources := a.findAllowRules(); len(sources) > 0 && !a.isStated(config.NoMatchKey) && !a.Rules.DecidesEverything() {
+		return fmt.Errorf("a client that has allow rules may now use only the topics that they grant, and MQTT 3 cannot tell it that a message was denied. "+
+			"Allow rules can come from %s. If they grant all topics that your clients use, start the node once with --set %s=auto; %s",
+			strings.Join(sources, ", "), config.NoMatchKey, allow)
+	}
+	return nil
+}
+
+// findAllowRules names the sources that have, or may have, an allow rule which has restricted nothing so far.
+func (a Access) findAllowRules() (sources []string) {
+	if a.Rules.HasAllowRule() {
+		sources = append(sources, "the common access rules")
+	}
+	if a.HasAllowList && a.Config.Bool("mqtt.user_acl") {
+		sources = append(sources, "the users' lists")
+	}
+	for _, plugin := range a.Plugins {
+		var mayAllow bool
+		switch prefix := strings.Replace(plugin, "_", ".", 1); plugin {
+		case "auth_mysql", "auth_pgsql":
+			mayAllow = a.Config.String(prefix+".acl_query") != "" && !a.isStated(prefix+".acl_nomatch")
+		case "auth_ldap":
+			mayAllow = a.Config.String(prefix+".auth_dn") == "" && !a.isStated(prefix+".acl_nomatch")
+		case "auth_jwt", "auth_http": // the rules come with each login
+			mayAllow = true
+		}
+		if mayAllow {
+			sources = append(sources, "the plugin "+plugin)
+		}
+	}
+	return sources
+}
+
+func adviseOnAnonymousClients(a Access) (all []string) {
+	for _, l := range a.Config.Listeners() {
+		key := "zone." + l.Zone + ".allow_anonymous"
+		isLocalWithoutLogins := len(a.Plugins) == 0 && !config.IsWider(l.Address, "127.0.0.1:1")
+		if !a.Config.IsAuto(key) || isLocalWithoutLogins {
+			continue
+		}
+		if l.Zone == "external" {
+			key = config.AnonymousKey
+		}
+		advice := "clients without a valid login may be refused in the zone " + l.Zone + ": add their users, or set " + key + " = true"
+		if l.TLS != nil && l.TLS.CAFile != "" && len(a.Plugins) > 0 && !l.PeerCertLogin {
+			advice = "clients that have only a certificate are refused: set " + l.Key() + ".peer_cert_login = on"
+		}
+		if !slices.Contains(all, advice) {
+			all = append(all, advice)
+		}
+	}
+	return all
+}
+
+func adviseOnSessions(a Access) (all []string) {
+	for _, zone := range a.Config.Zones() {
+		if key := "zone." + zone + ".session_user_mismatch"; len(a.Plugins) > 0 && !a.isStated(key) {
+			all = append(all, "a client ID can no longer pass to another user while its session exists: if yours do, set "+key+" = recheck")
+		}
+	}
+	return all
+}
+
+func adviseOnLoginServers(a Access) (all []string) {
+	usesTLS, statesCheck := map[string]bool{}, map[string]bool{}
+	for _, v := range a.Config.Values() {
+		switch last := v.Key[strings.LastIndexByte(v.Key, '.')+1:]; {
+		case strings.HasPrefix(v.Text, "https://"), strings.HasPrefix(v.Text, "ldaps://"), (last == "ssl" || last == "starttls") && v.Text == "true":
+			usesTLS[v.Row.Plugin] = true
+		case (last == "cacertfile" || last == "verify") && v.Text != "":
+			statesCheck[v.Row.Plugin] = true
+		}
+	}
+	for _, plugin := range a.Plugins {
+		if usesTLS[plugin] && !statesCheck[plugin] && plugin != "auth_jwt" { // that plugin has always verified its server
+			all = append(all, "the plugin "+plugin+" verifies its server with the system's CAs: for another CA, set the plugin's cacertfile")
+		}
+	}
+	return all
+}

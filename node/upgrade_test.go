@@ -1,0 +1,105 @@
+package node_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// An upgradedNode is stopped, and its directory has the stamp that release 0.10.0 leaves.
+type upgradedNode struct {
+	t   *testing.T
+	dir string
+	set []string
+}
+
+func prepareUpgrade(t *testing.T, rules, permission, settings string) upgradedNode {
+	u := upgradedNode{t: t, dir: t.TempDir()}
+	u.set = append(testkit.Pairs(testkit.NodeSettings()), append(strings.Fields(settings), "node.data_dir="+u.dir)...)
+	if rules != "" {
+		u.set = append(u.set, config.ACLFileKey+"="+testkit.WriteFile(t, filepath.Join(t.TempDir(), "acl.conf"), []byte(rules)))
+	}
+	n, err := u.start()
+	testkit.Must(t, err)
+	if permission != "" {
+		list := &raftstore.AccessList{Username: "pump", Rules: []raftstore.AccessRule{{Permission: permission, Action: "all", Topic: "a"}}}
+		testkit.Must(t, n.Store().EditAccessLists(t.Context(), raftstore.ReplaceLists, list))
+	}
+	nodetest.Close(t, n)
+	testkit.WriteFile(t, filepath.Join(u.dir, "access-stamp"), []byte("94406bf95e2f9c92/allow/internal 0\n"))
+	return u
+}
+
+func (u upgradedNode) start(more ...string) (*node.Node, error) {
+	cfg, err := config.Load(node.Table(), config.LoadOptions{Set: append(more, u.set...)})
+	testkit.Must(u.t, err)
+	return nodetest.TryRun(u.t, node.Options{Config: cfg})
+}
+
+func TestFirstStartAsksBeforeItDropsMessages(t *testing.T) {
+	t.Parallel()
+	const allow, deny = `{allow, all, pubsub, ["dev/%u/#"]}.`, `{deny, all, pubsub, ["secret"]}.`
+	const sql = "plugins.loaded=auth_mysql auth.mysql.server=127.0.0.1:1 auth.mysql.auth_query=q auth.mysql.acl_query="
+	for name, c := range map[string]struct{ rules, permission, settings, want string }{
+		"no rules":                    {},
+		"deny rules":                  {rules: deny, permission: "deny"},
+		"an allow rule":               {rules: allow, want: "the common access rules"},
+		"a final denial":              {rules: allow + "{deny, all}.", permission: "allow"},
+		"a final grant":               {rules: allow + "{allow, all}."},
+		"a stated value":              {rules: allow, settings: "mqtt.acl_nomatch=allow"},
+		"a denial that had an effect": {rules: allow, settings: "mqtt.acl_nomatch=deny"},
+		"a denial without an effect":  {settings: "mqtt.acl_nomatch=deny", want: "had no effect"},
+		"a user's list":               {permission: "allow", want: "the users' lists"},
+		"lists that are off":          {permission: "allow", settings: "mqtt.user_acl=off"},
+		"rows":                        {settings: sql + "q", want: "the plugin auth_mysql"},
+		"rows with their own policy":  {settings: sql + "q auth.mysql.acl_nomatch=ignore"},
+		"no rows":                     {settings: sql},
+		"tokens":                      {settings: "plugins.loaded=auth_jwt auth.jwt.secret=the-secret-of-this-test", want: "the plugin auth_jwt"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			u := prepareUpgrade(t, c.rules, c.permission, c.settings)
+			if c.want != "" {
+				for range 2 { // a refusal must not use up the evidence
+					if _, err := u.start(); node.ExitCode(err) != node.ExitConfig || !strings.Contains(fmt.Sprint(err), c.want) {
+						t.Fatalf("got %v, want the exit code 3 and %q", err, c.want)
+					}
+				}
+				chosen := u
+				chosen.set = append(append([]string{}, u.set...), "mqtt.acl_nomatch=auto")
+				n, err := chosen.start()
+				testkit.Must(t, err)
+				nodetest.Close(t, n)
+			}
+			_, err := u.start() // the choice is needed once
+			testkit.Must(t, err)
+		})
+	}
+}
+
+func TestCheckListsTheUpgradeSteps(t *testing.T) {
+	t.Parallel()
+	u := prepareUpgrade(t, `{allow, all, pubsub, ["a"]}.`, "", "plugins.loaded=auth_http auth.http.auth_req=https://127.0.0.1:1/login")
+	check := func() string {
+		var out strings.Builder
+		_, err := node.Check(t.Context(), config.LoadOptions{Set: u.set}, &out)
+		testkit.Must(t, err)
+		return out.String()
+	}
+	steps := []string{"mqtt.acl_nomatch=auto", "mqtt.allow_anonymous = true", "zone.external.session_user_mismatch = recheck", "auth_http verifies its server"}
+	before := check()
+	testkit.Must(t, os.Remove(filepath.Join(u.dir, "access-stamp")))
+	after := check()
+	for _, step := range steps {
+		if !strings.Contains(before, step) || strings.Contains(after, step) {
+			t.Errorf("want %q only with the evidence of an earlier release, got\n%s\nand without it\n%s", step, before, after)
+		}
+	}
+}

@@ -42,9 +42,9 @@ func runLacewing(version string, args []string, stdout, stderr io.Writer) int {
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	err := root.Execute()
-	prefix := "lacewing: "
+	priority := ""
 	if logbuf.IsJournal(stderr) {
-		prefix = "<3>" + prefix // the priority of an error
+		priority = "<3>" // that of an error
 	}
 	if buffered, ok := root.ErrOrStderr().(*logbuf.Writer); ok { // see detachOutput
 		stderr = buffered
@@ -54,8 +54,12 @@ func runLacewing(version string, args []string, stdout, stderr io.Writer) int {
 		return node.ExitOK
 	}
 	for line := range strings.Lines(err.Error()) {
-		if line = strings.TrimSpace(line); line != "" {
-			fmt.Fprintln(stderr, prefix+line)
+		switch text := strings.TrimSpace(line); {
+		case text == "":
+		case strings.HasPrefix(line, "  "): // a part of a list, which the reader may want to paste
+			fmt.Fprintln(stderr, priority+strings.TrimSuffix(line, "\n"))
+		default:
+			fmt.Fprintln(stderr, priority+"lacewing: "+text)
 		}
 	}
 	if _, ok := errors.AsType[usageError](err); ok {

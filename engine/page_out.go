@@ -80,9 +80,12 @@ func (s *Session) mayPageOut(p *slot, committed Position) bool {
 }
 
 // isConsuming reports whether the front of the queue of s may be needed soon: by its client, by the consumer of its outbox, or by
-// other members of its share groups.
+// other members of its share groups. Dead letters are needed only while they are passed to another node. s.mu is held.
 func (s *Session) isConsuming() bool {
-	return s.conn.Load() != nil || s.kind == kindOutbox || s.shared.Load() > 0
+	if s.kind == kindOutbox {
+		return !s.hasDeadLetters() || s.outbox.via != nil
+	}
+	return s.conn.Load() != nil || s.shared.Load() > 0
 }
 
 // eachRun calls visit for each run of deliveries that could be paged out now, until it returns false. A run is a range of

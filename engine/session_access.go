@@ -170,6 +170,9 @@ func (v sessionView) window(yield func(*slot) bool) {
 // queued yields the queued deliveries that are in memory, in order.
 func (v sessionView) queued(yield func(*slot) bool) { v.session.queue.All()(yield) }
 
+// walk yields the elements of the queue in order, each of which is either a delivery or a page.
+func (v sessionView) walk(yield func(*slot, *page) bool) { v.session.queue.Walk(yield) }
+
 // pages yields the pages of the queue.
 func (v sessionView) pages(yield func(*page) bool) { v.session.queue.AllPages()(yield) }
 

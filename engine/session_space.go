@@ -46,6 +46,9 @@ func (v sessionView) group() string {
 	s := v.session
 	if !s.kind.has(isClient) {
 		kind, name := s.holderName()
+		if s.hasDeadLetters() {
+			name = strings.TrimPrefix(name, DeadLetterPrefix)
+		}
 		return kind + " " + name
 	}
 	return groupOfMountpoint(s.mountpoint())
@@ -121,7 +124,7 @@ func (v sessionView) footprint() (f footprint) {
 			f.Elsewhere += int64(x.Weight)
 		}
 	}
-	keepsAll := s.kind == kindLink || s.kind == kindOutbox || s.keepsAll(s.policy())
+	keepsAll := s.kind == kindLink || s.kind == kindOutbox && !s.hasDeadLetters() || s.keepsAll(s.policy())
 	if keepsAll {
 		f.Fixed, f.Pinned = f.Disk, f.Pinned+promised+f.Elsewhere
 	}

@@ -1,6 +1,10 @@
 package engine
 
-import "github.com/lacewing-mqtt/lacewing/engine/internal/queue"
+import (
+	"slices"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
+)
 
 // This file has the operations that remove deliveries without sending them. The others that end a delivery are its acknowledgment
 // (session_acks.go), an eviction (session_limits.go), and a pass to another member of its share group (share_balance.go).
@@ -167,6 +171,21 @@ func (q sessionEdit) discard(unwanted func(*slot) bool) int { return q.session.d
 // discardPages permanently removes all pages, and returns the number of their messages.
 func (q sessionEdit) discardPages() int {
 	return q.session.discardPages(q.b, func(*page) bool { return true })
+}
+
+// discardCopiedPages permanently removes the pages that are still as they were copied, and returns the number of their messages.
+// changed reports that some are not.
+func (q sessionEdit) discardCopiedPages(copies []*queue.PageCopy) (messages int, changed bool) {
+	var current []*page
+	for _, c := range copies {
+		if c.IsCurrent() {
+			current = append(current, c.Of)
+		}
+	}
+	if len(current) > 0 {
+		messages = q.session.discardPages(q.b, func(p *page) bool { return slices.Contains(current, p) })
+	}
+	return messages, len(current) < len(copies)
 }
 
 // takeInflight removes and returns the unacknowledged deliveries with a message for which wanted returns true. The caller ends

@@ -32,6 +32,11 @@ func (sp *space) takeCensus() *spaceplan.Census {
 					s.divideLink(v, c, &h)
 				}
 			})
+			if s.kind == kindOutbox {
+				g := c.ConnectorGroup(group)
+				g.Holders = append(g.Holders, h)
+				continue
+			}
 			if !s.kind.has(isClient) {
 				c.Groups = append(c.Groups, &spaceplan.Group{Name: group, Stream: h.Kind == HolderStream, Holders: []spaceplan.Holder{h}})
 				continue

@@ -58,12 +58,13 @@ type Holder struct {
 
 // A Group is the clients of a tenant or a mountpoint, all other clients, or one stream, connector or link.
 type Group struct {
-	Name    string
-	Clients bool
-	Tenant  bool   // its clients belong to a tenant
-	Stream  bool   // its only holder is a stream
-	Quota   *Quota // set if it has a storage quota
-	Holders []Holder
+	Name      string
+	Clients   bool
+	Tenant    bool   // its clients belong to a tenant
+	Connector bool   // its holders are the queue of a connector, which is fixed, and its dead letters
+	Stream    bool   // its only holder is a stream
+	Quota     *Quota // set if it has a storage quota
+	Holders   []Holder
 	// Sessions without their content, and the messages of small publishers, each count as one holder. Otherwise a client could
 	// evade the rule by changing its ID.
 	Sessions, Messages      Footprint
@@ -100,12 +101,13 @@ type Census struct {
 	ByName         map[string]*Group // the groups of clients
 	RetainedMemory int64
 
-	total Footprint // at the start of Plan
+	connectors map[string]*Group
+	total      Footprint // at the start of Plan
 }
 
 // NewCensus returns a census that has only the empty group of the clients without a mountpoint.
 func NewCensus() *Census {
-	c := &Census{ByName: map[string]*Group{}}
+	c := &Census{ByName: map[string]*Group{}, connectors: map[string]*Group{}}
 	c.ClientGroup("")
 	return c
 }
@@ -116,6 +118,17 @@ func (c *Census) ClientGroup(name string) *Group {
 	if g == nil {
 		g = &Group{Name: name, Clients: true}
 		c.ByName[name] = g
+		c.Groups = append(c.Groups, g)
+	}
+	return g
+}
+
+// ConnectorGroup returns the group of the named connector, and adds it if necessary.
+func (c *Census) ConnectorGroup(name string) *Group {
+	g := c.connectors[name]
+	if g == nil {
+		g = &Group{Name: name, Connector: true}
+		c.connectors[name] = g
 		c.Groups = append(c.Groups, g)
 	}
 	return g

@@ -2,6 +2,7 @@ package spaceplan
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/fair"
 )
@@ -49,14 +50,18 @@ func (p *Planner) divideDisk(c *Census, s *State) {
 		rest = 0
 	}
 	capacity := p.ceiling("", usable, ceiling{bytes: s.Used, moved: s.Adopted}, ceilings)
-	stop, keep := fair.Stop(usable-rest, groups), fair.Keep(capacity-rest, groups)
+	stop, keep := c.stopLevels(usable-rest, groups), fair.Keep(capacity-rest, groups)
 	for i, g := range c.Groups {
 		if s.Displaced && g.Clients {
 			continue
 		}
 		for k := range g.Holders {
 			h := &g.Holders[k]
-			if excess := h.Disk - max(keep[i], h.Fixed); excess > 0 && (mayDrop || !g.Clients) {
+			limit := keep[i]
+			if g.Connector { // the limit is for both holders
+				limit -= g.Sum().Disk - h.Disk
+			}
+			if excess := h.Disk - max(limit, h.Fixed); excess > 0 && (mayDrop || !g.Clients) {
 				h.Disk -= h.Queue.Evict(excess)
 				h.LosesMessages = true
 			}
@@ -69,8 +74,31 @@ func (p *Planner) divideDisk(c *Census, s *State) {
 	p.ceilings, p.held = ceilings, held
 }
 
+// stopLevels is fair.Stop for the claims of the groups. Dead letters give way to the queue of a connector, so they do not lower its level.
+func (c *Census) stopLevels(capacity int64, claims []fair.Group) []int64 {
+	stop := fair.Stop(capacity, claims)
+	onlyQueues, hasDeadLetters := slices.Clone(claims), false
+	for i, g := range c.Groups {
+		if h := claims[i].Holders; g.Connector && h[0].Size > h[0].Fixed {
+			onlyQueues[i].Holders, hasDeadLetters = []fair.Holder{{Size: h[0].Fixed, Fixed: h[0].Fixed}}, true
+		}
+	}
+	if hasDeadLetters {
+		for i, level := range fair.Stop(capacity, onlyQueues)[:len(c.Groups)] {
+			if c.Groups[i].Connector {
+				stop[i] = level
+			}
+		}
+	}
+	return stop
+}
+
 // claimDisk describes the use that g makes of the store.
 func (p *Planner) claimDisk(g *Group, displaced bool) fair.Group {
+	if g.Connector { // its queue and its dead letters have one share
+		sum := g.Sum()
+		return fair.Group{Holders: []fair.Holder{{Size: sum.Disk, Fixed: sum.Fixed}}}
+	}
 	x := fair.Group{Holders: make([]fair.Holder, 0, len(g.Holders)+2)}
 	for f := range g.all {
 		if displaced && g.Clients { // other files would only take the space that a queue gave up

@@ -115,3 +115,35 @@ func TestLargestQueuesPayForGrowth(t *testing.T) {
 		})
 	}
 }
+
+func TestDeadLettersGiveWayToTheirQueue(t *testing.T) {
+	var planner Planner
+	queue, dead, client := &testQueue{}, &testQueue{}, &testQueue{Footprint: Footprint{Disk: testUsable / 4}}
+	plan := func() *Group {
+		c := NewCensus()
+		c.ClientGroup("").Holders = []Holder{{Footprint: client.Footprint, Queue: client}}
+		g := c.ConnectorGroup("sink")
+		queue.Fixed = queue.Disk
+		g.Holders = []Holder{{Footprint: queue.Footprint, Queue: queue}, {Footprint: dead.Footprint, Queue: dead}}
+		planner.Plan(c, &State{Usable: testUsable, Used: queue.Disk + dead.Disk + client.Disk})
+		return g
+	}
+	fillQueue := func() int64 {
+		for !plan().Holders[0].AtDiskLimit {
+			queue.Disk += testUsable / 128
+		}
+		return queue.Disk
+	}
+	room := fillQueue()
+	queue.Disk = 0
+	for range 200 {
+		dead.Disk += testUsable / 128
+		plan()
+	}
+	if want := int64(testUsable) - client.Disk; dead.Disk != want {
+		t.Fatalf("the dead letters have %d bytes, want %d", dead.Disk, want)
+	}
+	if fillQueue() != room || dead.Disk == 0 || queue.Disk+dead.Disk+client.Disk > testUsable || queue.dropped+client.dropped > 0 {
+		t.Errorf("got the queue %+v, the dead letters %+v and the client %+v", *queue, *dead, *client)
+	}
+}

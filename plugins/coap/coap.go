@@ -169,6 +169,10 @@ func (d *device) put(r *coapnet.Request, name string) {
 // publish publishes the payload of r and calls then. If that fails, it answers r with the error. A message that the
 // access rules deny is still passed to the engine, which counts it and applies acl_deny_action.
 func (d *device) publish(r *coapnet.Request, name string, then func()) {
+	if d.g.net.IsConfirmed(r.Message) {
+		d.client.PublishConfirmed(name, r.Payload, onSuccess(r, then))
+		return
+	}
 	d.client.May(engine.ActionPublish, name, func(denied codes.Code) {
 		d.client.Publish(name, r.Payload, onSuccess(r, func() { onSuccess(r, then)(denied) }))
 	})

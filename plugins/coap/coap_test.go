@@ -365,3 +365,19 @@ func TestValuesEndWithTheirTenant(t *testing.T) {
 		d.Do(codes.PUT, "ps/t?c=new", "own", codes.Created)
 	}, "coap.tenant=acme")
 }
+
+func TestConfirmableValuesHaveQoS1(t *testing.T) {
+	for release, confirmed := range map[string]int{"documented": 1, "5.8": 1, "3.0": 0} {
+		run(t, func(w *world, d *coaptest.Device) {
+			w.mqtt.SubscribeWithQoS("up/#", 1)
+			d.Do(codes.PUT, "mqtt/up/a?c=d", "1", codes.Changed)
+			w.equal("QoS below /mqtt", w.mqtt.Message().QoS, confirmed)
+			d.Do(codes.PUT, "ps/up/a?c=d", "2", codes.Created)
+			w.equal("QoS below /ps", w.mqtt.Message().QoS, confirmed)
+			m := d.Request(codes.PUT, "mqtt/up/a?c=d", "3")
+			m.Type = non
+			d.Say(m)
+			w.equal("QoS of a non-confirmable request", w.mqtt.Message().QoS, 0)
+		}, "compat.release="+release)
+	}
+}

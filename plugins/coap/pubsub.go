@@ -156,7 +156,11 @@ func (d *device) write(r *coapnet.Request, name string) {
 			}
 			res.format, answer = was.format, coapnet.NewMessage(codes.Changed, nil)
 		}
-		d.client.Publish(name, r.Payload, onSuccess(r, func() {
+		publish := d.client.Publish
+		if d.g.net.IsConfirmed(r.Message) {
+			publish = d.client.PublishConfirmed
+		}
+		publish(name, r.Payload, onSuccess(r, func() {
 			d.storeResource(res, r.Payload)
 			r.Respond(answer)
 		}))

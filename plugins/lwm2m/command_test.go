@@ -11,6 +11,8 @@ import (
 	"github.com/plgd-dev/go-coap/v3/message"
 	"github.com/plgd-dev/go-coap/v3/message/codes"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/coapnet"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/coapnet/coaptest"
 )
@@ -115,6 +117,39 @@ func TestSeparateResponse(t *testing.T) {
 		w.quiet()
 		time.Sleep(5 * time.Minute)
 		w.has(`"gateway_timeout","reqPath":"/3/0/1"`)
+	})
+}
+
+func TestConfirmedValuesHaveQoS1(t *testing.T) {
+	run(t, func(w *world, d *coaptest.Device) {
+		z := engine.DefaultZone()
+		z.PublishLimit = engine.RateLimit{Rate: 1, Burst: 5}
+		testkit.Must(t, w.Engine.SetZone("external", z))
+		w.register("lt=3000")
+		w.app.SubscribeWithQoS("lwm2m/+/up/#", 1)
+		w.command("observe", `{"path":"/3/0/9"}`)
+		m := d.Take()
+		notification := func(sequence uint32) *coapnet.Message {
+			return d.Message(codes.Content, m.Token, "42").WithUint(message.Observe, sequence)
+		}
+		d.Respond(m, notification(1))
+		w.equal("QoS of the response", w.app.Message().QoS, 1)
+		unconfirmed := notification(2)
+		unconfirmed.Type = message.NonConfirmable
+		d.Say(unconfirmed)
+		w.equal("QoS of a non-confirmable notification", w.app.Message().QoS, 0)
+
+		// The rate limit delays a notification, and with it the acknowledgment.
+		time.Sleep(time.Minute)
+		for sequence, delayed := uint32(3), false; !delayed; sequence++ {
+			d.Say(notification(sequence))
+			if delayed = d.Lose() == 0; delayed {
+				w.app.WantNothing("the notification waits")
+				time.Sleep(time.Minute)
+				d.Want(message.Acknowledgement, codes.Empty)
+			}
+			w.equal("QoS of a confirmable notification", w.app.Message().QoS, 1)
+		}
 	})
 }
 

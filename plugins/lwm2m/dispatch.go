@@ -158,7 +158,7 @@ func (d *device) finish(c *command) {
 
 // answer publishes the final response to a command.
 func (d *device) answer(c *command, r result) {
-	d.report(responses, c, r, nil)
+	d.report(responses, c, r, nil, d.g.net.UsesQoS1())
 	d.settle(c)
 }
 
@@ -169,11 +169,21 @@ func (d *device) settle(c *command) {
 }
 
 // report publishes a result, or an error if the result exceeds the maximum packet size. more holds additional fields
-// for the message.
-func (d *device) report(to channel, c *command, r result, more map[string]any) {
-	d.client.Publish(d.topic(to), c.reply(r, more), func(code codes.Code) {
-		if code == codes.RequestEntityTooLarge {
+// for the message. confirmed selects QoS 1.
+func (d *device) report(to channel, c *command, r result, more map[string]any, confirmed bool) {
+	publish, payload := d.client.Publish, c.reply(r, more)
+	if confirmed {
+		publish = d.client.PublishConfirmed
+	}
+	publish(d.topic(to), payload, func(code codes.Code) {
+		switch {
+		case code == codes.RequestEntityTooLarge:
 			d.publish(to, c.reply(failure(code, "the response is larger than mqtt.max_packet_size"), more))
+		case code == codes.ServiceUnavailable && confirmed:
+			// The engine has no room. CoAP cannot reject a notification without ending its observation, so the value goes
+			// out with QoS 0.
+			d.client.Peer().Drop("not_stored")
+			d.publish(to, payload)
 		}
 	})
 }

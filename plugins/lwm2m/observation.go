@@ -106,10 +106,11 @@ func (o *observation) notify(m *coapnet.Message) {
 		return
 	}
 	more := map[string]any{"msgType": "notify", "seqNum": o.sequence}
+	confirmed := d.g.net.IsConfirmed(m)
 	o.blockFetch.Cancel()
 	o.blockFetch = &coapnet.Call{Request: o.command.request, Token: coapnet.NewToken(), Done: func(m *coapnet.Message, err error) {
 		o.blockFetch = nil
-		d.report(notifications, o.command, o.command.result(m, err, d.objects()), more)
+		d.report(notifications, o.command, o.command.result(m, err, d.objects()), more, confirmed)
 	}}
 	o.blockFetch.Complete(d.client, m)
 }

@@ -196,6 +196,24 @@ type observer struct {
 // rejected reports a notification that was rejected with a Reset, which has ended the observation on the device.
 func (o observer) rejected() { o.notify(NewMessage(codes.BadOption, nil)) }
 
+// notifyAndConfirm acknowledges m only after the engine has handled what notify publishes. If the client ends first, the device
+// repeats m.
+func (o observer) notifyAndConfirm(p *Peer, m *Message, x exchange) {
+	e := o.client.e
+	e.answers.put(x, nil, 0)
+	p.Hold()
+	o.notify(m)
+	o.client.Then(func(code codes.Code) {
+		defer p.Release()
+		if code == codes.Empty {
+			e.acknowledge(p, m, x)
+			o.heard(p, m)
+		} else {
+			e.answers.remove(x)
+		}
+	})
+}
+
 // Observe passes responses with the token t to notify, unless a Call is waiting for them. It stays in effect until
 // Forget is called.
 func (c *Client) Observe(t Token, notify func(*Message)) { c.e.observers[t] = observer{c, notify} }
@@ -228,14 +246,27 @@ func (e *Endpoint) response(p *Peer, m *Message, x exchange) {
 		}
 	case o.client.Busy(): // the device will retransmit
 		p.Drop("busy")
+	case e.IsConfirmed(m) && !isPartial(m):
+		o.notifyAndConfirm(p, m, x)
 	default:
 		e.acknowledge(p, m, x)
 		o.notify(m)
-		if !o.client.ended && p.addr.Addr() == o.client.host { // a device on another host must log in first
-			o.client.updatePeer(p, m)
-			if d, ok := o.client.device.(PersistentDevice); ok {
-				d.Heard()
-			}
+		o.heard(p, m)
+	}
+}
+
+// isPartial reports whether further blocks follow a response. The device may wait for the acknowledgment before it goes on.
+func isPartial(m *Message) bool {
+	b, _ := m.Block(message.Block2)
+	return b.More || m.Code == codes.Continue
+}
+
+// heard notes that the device has sent m from p.
+func (o observer) heard(p *Peer, m *Message) {
+	if !o.client.ended && p.addr.Addr() == o.client.host { // a device on another host must log in first
+		o.client.updatePeer(p, m)
+		if d, ok := o.client.device.(PersistentDevice); ok {
+			d.Heard()
 		}
 	}
 }

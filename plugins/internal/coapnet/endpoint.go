@@ -16,12 +16,14 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/plgd-dev/go-coap/v3/message"
 	"github.com/plgd-dev/go-coap/v3/message/codes"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
@@ -48,6 +50,7 @@ type Endpoint struct {
 	secure    *secureSocket
 	maxBody   int
 	maxQueued int64
+	onlyQoS0  bool // as in the emulated release
 	seed      maphash.Seed
 	cancel    context.CancelFunc
 	running   sync.WaitGroup
@@ -76,6 +79,7 @@ type Endpoint struct {
 func (e *Endpoint) Listen(env plugins.Env, a Addresses, handle func(*Request)) (err error) {
 	e.engine, e.log, e.handle, e.seed = env.Engine, env.Logger, handle, maphash.MakeSeed()
 	e.maxBody, e.maxQueued = env.Config.Size(a.Plugin+".max_body"), env.Config.Bytes(a.Plugin+".max_queued")
+	e.onlyQoS0 = slices.Contains([]config.Release{config.Release2, config.Release3, config.Release4}, config.Release(env.Config.String("compat.release")))
 	e.signal, e.held, e.sent = make(chan struct{}, 1), map[netip.AddrPort]*Peer{}, map[transmissionKey]*Transmission{}
 	e.calls, e.observers, e.clients = map[Token]*Call{}, map[Token]observer{}, map[*Client]struct{}{}
 	e.unknownPeers.budget, e.answers.budget, e.uploads.budget = 4<<20, 32<<20, max(16<<20, 2*e.maxBody)
@@ -220,6 +224,12 @@ func (e *Endpoint) exchange(p *Peer, text []byte) exchange {
 	}
 	return x
 }
+
+// IsConfirmed reports whether the value in m is published with QoS 1, and confirmed only after the engine has accepted it.
+func (e *Endpoint) IsConfirmed(m *Message) bool { return m.Type == message.Confirmable && e.UsesQoS1() }
+
+// UsesQoS1 is false while the node emulates a release whose gateways publish everything with QoS 0.
+func (e *Endpoint) UsesQoS1() bool { return !e.onlyQoS0 }
 
 // receive handles a datagram.
 func (e *Endpoint) receive(p *Peer, datagram []byte) {

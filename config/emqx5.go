@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/password"
 )
 
 // The keys that control a start from the configuration of EMQX 5.
@@ -42,6 +43,9 @@ type Translation struct {
 	Data     any    // what a node imports, such as users
 	Lists    DatabasePlace
 	HasFiles bool // it is based on files that only EMQX 5 has, and not on variables alone
+
+	// UserHashes is how the built-in authenticator hashes passwords, or nil if there is none.
+	UserHashes *password.Scheme
 
 	// Unchosen has the files and variables that could weaken a restriction, if the operator has not chosen the translation.
 	Unchosen []string

@@ -1117,17 +1117,18 @@ paths:
       summary: Import device users
       description: >-
         Imports a CSV or JSON file of at most 64 MiB, and replaces the users that exist. Nothing is imported if any line
-        has an error. The users can log in on every reachable node when the request returns.
+        has an error, lacks the field that `type` names, or has a `namespace`. The users can log in on every reachable node
+        when the request returns.
       parameters:
         - {$ref: '#/components/parameters/authenticator_id'}
         - {name: type, in: query, description: 'Whether the file has the field `password` or `password_hash`. The default is `hash`.', schema: {type: string, enum: [plain, hash], x-go-type: string}}
         - name: algorithm
           in: query
-          description: The algorithm of hexadecimal hashes, which EMQX takes from its authenticator. The default is `sha256`.
+          description: The algorithm of the hashes. The default comes from the authenticator in the files or variables of EMQX, and is otherwise `sha256`.
           schema: {type: string, enum: [md5, sha, sha256, sha512], x-go-type: string}
         - name: salt_position
           in: query
-          description: The position of the salt in those hashes. The default is `prefix`.
+          description: The position of the salt in those hashes. The default comes from that authenticator too, and is otherwise `prefix`.
           schema: {type: string, enum: [prefix, suffix, disable], x-go-type: string}
       requestBody:
         required: true

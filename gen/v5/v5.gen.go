@@ -699,10 +699,10 @@ type ImportUsersParams struct {
 	// Type Whether the file has the field `password` or `password_hash`. The default is `hash`.
 	Type string `form:"type,omitempty" json:"type,omitempty"`
 
-	// Algorithm The algorithm of hexadecimal hashes, which EMQX takes from its authenticator. The default is `sha256`.
+	// Algorithm The algorithm of the hashes. The default comes from the authenticator in the files or variables of EMQX, and is otherwise `sha256`.
 	Algorithm string `form:"algorithm,omitempty" json:"algorithm,omitempty"`
 
-	// SaltPosition The position of the salt in those hashes. The default is `prefix`.
+	// SaltPosition The position of the salt in those hashes. The default comes from that authenticator too, and is otherwise `prefix`.
 	SaltPosition string `form:"salt_position,omitempty" json:"salt_position,omitempty"`
 }
 

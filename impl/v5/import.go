@@ -11,6 +11,7 @@ import (
 	gen "github.com/lacewing-mqtt/lacewing/gen/v5"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
 )
 
@@ -24,14 +25,19 @@ func (h *Handlers) ImportUsers(ctx context.Context, r gen.ImportUsersRequestObje
 	if err != nil {
 		return nil, err
 	}
-	options := userfile.Options{Algorithm: "plain"}
+	options := access.ImportOptions{Existing: api.ExistingUserReplace}
+	options.EMQXField = userfile.PasswordField
 	if p := r.Params; p.Type != "plain" {
-		options = userfile.Options{Algorithm: cmp.Or(p.Algorithm, "sha256"), SaltPosition: cmp.Or(p.SaltPosition, "prefix")}
-		if p.Algorithm == "" || p.SaltPosition == "" {
-			admin.Warn(ctx, "hexadecimal hashes are read with algorithm=%s and salt_position=%s; set these parameters if yours differ", options.Algorithm, options.SaltPosition)
+		translated := h.admin.Cluster.Config().Translation().UserHashes
+		scheme := conv.Deref(translated)
+		scheme.Name, scheme.SaltPosition = cmp.Or(p.Algorithm, scheme.Name), cmp.Or(p.SaltPosition, scheme.SaltPosition)
+		if translated == nil && (p.Algorithm == "" || p.SaltPosition == "") {
+			admin.Warn(ctx, "hexadecimal hashes are read with algorithm=%s and salt_position=%s; set these parameters if yours differ",
+				cmp.Or(p.Algorithm, "sha256"), cmp.Or(p.SaltPosition, "prefix"))
 		}
+		options.EMQXField, options.Scheme = userfile.HashField, &scheme
 	}
-	result, err := h.admin.UserImports.Import(ctx, kind, file, access.ImportOptions{Options: options, Existing: api.ExistingUserReplace})
+	result, err := h.admin.UserImports.Import(ctx, kind, file, options)
 	if e, ok := errors.AsType[*access.FileErrors](err); ok {
 		return nil, invalid(fmt.Sprintf("%s; line %d: %s", e.Message, e.Errors[0].Line, e.Errors[0].Message))
 	}

@@ -29,7 +29,11 @@ type header struct {
 // findHeader looks for the first line that names the required columns with any of the usual delimiters.
 func (f *File) findHeader(text string) (h header, found bool) {
 	h.rest = text
-	for titles := 0; h.rest != "" && titles <= maxTitleLines; {
+	delimiters, maxTitles := ",;\t|", maxTitleLines
+	if f.isForEMQX() {
+		delimiters, maxTitles = ",", 0
+	}
+	for titles := 0; h.rest != "" && titles <= maxTitles; {
 		var line string
 		line, h.rest, _ = strings.Cut(h.rest, "\n")
 		h.line++
@@ -37,12 +41,16 @@ func (f *File) findHeader(text string) (h header, found bool) {
 			continue
 		}
 		titles++
-		for _, h.delimiter = range ",;\t|" {
+		for _, h.delimiter = range delimiters {
 			r := csv.NewReader(strings.NewReader(line))
 			r.Comma, r.LazyQuotes = h.delimiter, true
 			h.headings, _ = r.Read() // a line that cannot be read is not the header
+			h.padded = slices.ContainsFunc(h.headings, func(s string) bool { return s != strings.TrimSpace(s) })
+			for i := range h.headings {
+				h.headings[i] = strings.TrimSpace(h.headings[i])
+			}
 			var repeated string
-			h.columns, repeated = f.kind.findColumns(h.headings)
+			h.columns, repeated = f.findColumns(h.headings)
 			if !h.usable() {
 				continue
 			}
@@ -50,7 +58,6 @@ func (f *File) findHeader(text string) (h header, found bool) {
 				f.Fail(h.line, "the column %.40q appears twice", repeated)
 				return h, false
 			}
-			h.padded = slices.ContainsFunc(h.headings, func(s string) bool { return s != strings.TrimSpace(s) })
 			return h, true
 		}
 	}
@@ -58,7 +65,11 @@ func (f *File) findHeader(text string) (h header, found bool) {
 		f.Fail(1, "the file has no header line, and looks like a password file of mosquitto; import it with lacewing migrate run FILE")
 		return h, false
 	}
-	f.Fail(1, "the file has no header line with the columns %s and password (or password_hash), such as: %[1]s,password", f.kind)
+	example := string(f.kind) + ",password"
+	if f.isForEMQX() {
+		example = "user_id," + f.options.EMQXField
+	}
+	f.Fail(1, "the file has no header line with the columns %s, such as: %s", f.requiredFields(), example)
 	return h, false
 }
 
@@ -120,6 +131,9 @@ func (f *File) addRow(h *header, line int, cells []string, quoted func(field int
 	}
 	if h.padded && !quoted(fieldSalt) {
 		u.Salt = strings.TrimSpace(u.Salt)
+	}
+	if i := h.columns[fieldSuperuser]; i >= 0 && i < len(cells) {
+		cells[i] = strings.TrimSpace(cells[i])
 	}
 	u.Name = unguard(u.Name)
 	switch {

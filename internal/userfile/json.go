@@ -100,7 +100,7 @@ func (r *jsonReader) readObject(top bool) error {
 		}
 		key, _ := t.(string)
 		// The decoder cannot look ahead, so the text itself shows whether an array follows the key.
-		if top && slices.Contains([]string{"users", "items", "data"}, normalLabel(key)) &&
+		if top && !r.isForEMQX() && slices.Contains([]string{"users", "items", "data"}, normalLabel(key)) &&
 			strings.HasPrefix(strings.TrimLeft(r.text[r.d.InputOffset():], ": \t\n"), "[") {
 			if wraps, err = true, r.readValue(true); err != nil {
 				return err
@@ -125,13 +125,13 @@ func (r *jsonReader) readObject(top bool) error {
 	if _, err := r.d.Token(); err != nil || wraps {
 		return err
 	}
-	c, repeated := r.kind.findColumns(keys)
+	c, repeated := r.findColumns(keys)
 	bad := slices.IndexFunc(notText, func(i int) bool { return slices.Contains(c[:], i) })
 	switch {
 	case r.ErrorCount >= MaxUsers:
 		return errTooMany
 	case !c.usable():
-		r.Fail(line, "the user needs the fields %s and password (or password_hash)", r.kind)
+		r.Fail(line, "the user needs the fields %s", r.requiredFields())
 	case repeated != "":
 		r.Fail(line, "the field %.40q appears twice", repeated)
 	case bad >= 0:

@@ -89,7 +89,7 @@ func Parse(data []byte, kind Kind, o Options) *File {
 		read = (*File).readJSON
 	}
 	if strings.Count(text, "\n") >= MaxUsers || strings.Count(text, "{") > MaxUsers { // refuse before the rows fill the memory
-		counted := &File{kind: kind, counting: true}
+		counted := &File{kind: kind, options: o, counting: true}
 		read(counted, text)
 		if counted.rows > MaxUsers {
 			f.Errors, f.ErrorCount = []LineError{{1, tooManyRows}}, 1
@@ -148,7 +148,7 @@ func (f *File) add(u User, c columns, cells []string) bool {
 	if f.rows++; f.counting {
 		return f.rows <= MaxUsers
 	}
-	superuser, isFlag := flags[strings.ToLower(strings.TrimSpace(c.cell(fieldSuperuser, cells)))]
+	superuser, isFlag := f.readSuperuser(u.Line, c.cell(fieldSuperuser, cells))
 	u.Superuser = superuser
 	problem := f.interpret(&u, c)
 	first, repeated := f.lines[u.Name]
@@ -161,6 +161,8 @@ func (f *File) add(u User, c columns, cells []string) bool {
 		return false
 	case strings.ContainsRune(all, utf8.RuneError):
 		f.Fail(u.Line, "the line is not valid UTF-8; save the file with the encoding UTF-8 (in Excel, as CSV UTF-8)")
+	case c.cell(fieldNamespace, cells) != "":
+		f.Fail(u.Line, "namespaces are not supported, and the user must not replace the global user of that name")
 	case problem != "":
 		f.Fail(u.Line, "%s", problem)
 	case u.Name == "":
@@ -202,6 +204,7 @@ const (
 	fieldSalt
 	fieldSaltPosition
 	fieldSuperuser
+	fieldNamespace // only for EMQX
 	fieldCount
 )
 
@@ -212,7 +215,7 @@ func (k Kind) labels() [fieldCount][]string {
 		name = []string{"clientid", "client", "userid", "name"}
 	}
 	return [...][]string{name, {"password", "passwd", "pass", "pwd"}, {"passwordhash", "hash"}, {"algorithm", "hashalgorithm"}, {"salt", "passwordsalt"}, {"saltposition"},
-		{"issuperuser", "superuser"}}
+		{"issuperuser", "superuser"}, nil}
 }
 
 // normalLabel reduces a heading to its lower-case letters and digits.

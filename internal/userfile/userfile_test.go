@@ -149,6 +149,33 @@ func TestSuperuserFlag(t *testing.T) {
 	}
 }
 
+func TestFilesForEMQX(t *testing.T) {
+	for _, c := range []struct{ field, file, want string }{
+		{PasswordField, `[{"user_id": "a", "password_hash": "0a"}]`, "needs the fields user_id and password"},
+		{PasswordField, "user_id,password_hash\na,0a", "no header line"},
+		{HashField, `[{"user_id": "a", "password": "` + strings.Repeat("0a", 32) + `"}]`, "needs the fields user_id and password_hash"},
+		{PasswordField, `[{"user_id": "a", "password": "1", "namespace": "n"}]`, "namespaces are not supported"},
+		{PasswordField, "user_id,password,namespace\na,1,n", "namespaces are not supported"},
+		{PasswordField, "username,password\na,1", "no header line"},
+		{PasswordField, "user_id;password\na;1", "no header line"},
+		{PasswordField, `[{"user_id": "a", "password": "1", "password_hash": "0a", "salt": "s", "namespace": null}]`, "1//false"},
+		{HashField, `[{"user_id": "a", "password": "1", "password_hash": "0a", "is_superuser": true}]`, "/0a/true"},
+		{PasswordField, "user_id, password, is_superuser\na, 1, true", "1//true"},
+		{PasswordField, "user_id,password,is_superuser\na,1,TRUE", "1//false"},
+		{PasswordField, "user_id,password,superuser\na,1,true", "1//false"},
+		{PasswordField, `[{"user_id": "a", "password": "1", "is_superuser": 1}]`, "1//false"},
+	} {
+		f := Parse([]byte(c.file), Usernames, Options{EMQXField: c.field})
+		got := fmt.Sprint(f.Errors)
+		if f.ErrorCount == 0 {
+			got = fmt.Sprintf("%s/%s/%t", f.Users[0].Password, f.Users[0].Hash, f.Users[0].Superuser)
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %s, want %s", c.file, got, c.want)
+		}
+	}
+}
+
 func TestErrorsAreLimitedAndCounted(t *testing.T) {
 	f := Parse([]byte("username,password\n"+strings.Repeat("a,\n", 2*MaxErrors)), Usernames, Options{})
 	if len(f.Errors) != MaxErrors || f.ErrorCount != 2*MaxErrors {
@@ -188,7 +215,8 @@ func FuzzParse(f *testing.F) {
 		f.Add([]byte(c.file))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		file, seen := Parse(data, Usernames, Options{}), map[string]bool{}
+		field := []string{"", PasswordField, HashField}[len(data)%3]
+		file, seen := Parse(data, Usernames, Options{EMQXField: field}), map[string]bool{}
 		if file.ErrorCount == 0 && len(file.Users) == 0 {
 			t.Error("neither users nor an error")
 		}

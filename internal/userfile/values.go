@@ -30,12 +30,22 @@ type Options struct {
 	// column for passwords.
 	Algorithm    string
 	SaltPosition string // "prefix", "suffix" or "disable"
+
+	// EMQXField, if it is not empty, is the field that must have the passwords. The file is then read as strictly as EMQX
+	// reads it, and the other options do not apply.
+	EMQXField string
 }
+
+// The values of Options.EMQXField.
+const (
+	PasswordField = "password"
+	HashField     = "password_hash"
+)
 
 // interpret applies the options to a row, and checks that its password is one. It returns the problem, or "".
 func (f *File) interpret(u *User, c columns) string {
 	for _, cell := range []*string{&u.Hash, &u.Salt, &u.Algorithm, &u.SaltPosition} {
-		if noValue().MatchString(strings.TrimSpace(*cell)) {
+		if !f.isForEMQX() && noValue().MatchString(strings.TrimSpace(*cell)) {
 			*cell = ""
 		}
 	}
@@ -49,6 +59,12 @@ func (f *File) interpret(u *User, c columns) string {
 		u.Password = ""
 	case strings.Contains(u.Name+u.Password, "\ufeff"):
 		return "a value contains a byte order mark; if you joined two files, put a line break between them"
+	}
+	if f.isForEMQX() {
+		if u.Password != "" {
+			u.Algorithm = "plain"
+		}
+		return ""
 	}
 	u.Algorithm, u.SaltPosition = normalLabel(u.Algorithm), cmp.Or(normalLabel(u.SaltPosition), f.options.SaltPosition)
 	if u.Algorithm == "" && (u.Hash != "" || c[fieldHash] < 0 || f.options.Algorithm == "plain") {

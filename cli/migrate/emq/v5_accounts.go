@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/csv"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/emq/internal/term"
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/internal/ipaddr"
+	"github.com/lacewing-mqtt/lacewing/internal/password"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -79,6 +79,7 @@ func (v *reader5) translateUsers(authenticator object, result outcome) {
 		add(userTable5, field(t[1], 1), password5(algorithm, field(t, 2), field(t, 3)), t[4] == term.Atom("true"))
 	})
 	if v.start != nil { // the file applies at each start, and the database only once
+		v.start.UserHashes = new(scheme5(algorithm))
 		stored := len(v.Users)
 		maps.DeleteFunc(v.seen, func(key [2]string, _ bool) bool { return key[0] == as })
 		defer func() {
@@ -145,36 +146,18 @@ func readBootstrapUsers(file string) ([]object, error) {
 // hashKeys5 are the keys of a password_hash_algorithm.
 var hashKeys5 = []string{"name", "salt_position", "salt_rounds", "mac_fun", "iterations", "dk_length"}
 
+// scheme5 reads a password_hash_algorithm, which may be nil.
+func scheme5(algorithm object) password.Scheme {
+	return password.Scheme{
+		Name: algorithm.text("name"), SaltPosition: algorithm.text("salt_position"),
+		MAC: algorithm.text("mac_fun"), Iterations: int(algorithm.number("iterations")),
+	}
+}
+
 // password5 parses a stored password. Hash is empty if the password does not fit the algorithm.
 func password5(algorithm object, stored, salt string) inventory.Password {
-	name, position := cmp.Or(algorithm.text("name"), "sha256"), cmp.Or(algorithm.text("salt_position"), "prefix")
-	if position == "disable" && name != "pbkdf2" {
-		salt = ""
-	}
-	p := inventory.Password{Algo: name, Salt: []byte(salt)}
-	switch {
-	case name == "bcrypt", algorithm == nil && strings.HasPrefix(stored, "$2"):
-		return inventory.Password{Algo: "bcrypt", Hash: []byte(stored)}
-	case name == "plain":
-		cut := strings.CutPrefix
-		if position == "suffix" {
-			cut = strings.CutSuffix
-		}
-		if password, salted := cut(stored, salt); salted {
-			return clearPassword(password)
-		}
-		return inventory.Password{}
-	case name == "pbkdf2":
-		p.Algo, p.Iterations = "pbkdf2-"+algorithm.text("mac_fun"), int(algorithm.number("iterations"))
-	case position == "suffix":
-		p.Algo += "-suffix"
-	}
-	hash, err := hex.DecodeString(stored)
-	if err != nil {
-		return inventory.Password{}
-	}
-	p.Hash = hash
-	return p
+	h := scheme5(algorithm).Parse(stored, salt)
+	return inventory.Password{Algo: h.Algo, Salt: h.Salt, Hash: h.Sum, Iterations: h.Iterations}
 }
 
 // secret5 parses the password of an admin user or the secret of an API key.

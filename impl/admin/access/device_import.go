@@ -16,6 +16,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/password"
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -83,6 +84,7 @@ type importRow struct {
 // ImportOptions are the options of [UserImports.Start].
 type ImportOptions struct {
 	userfile.Options
+	Scheme   *password.Scheme // if set, it describes the hashes in place of the options and the rows
 	Existing api.ImportDeviceUsersParamsExisting
 	DryRun   bool
 }
@@ -109,7 +111,7 @@ func (u UserImports) start(ctx context.Context, kind CredentialKind, file []byte
 		api.ExistingUserSkip: raftstore.SkipExisting, api.ExistingUserReplace: raftstore.ReplaceExisting,
 	}[o.Existing]
 	noSuperusers := raftstore.ExcludesSuperusers(ctx)
-	rows, status, err := s.checkUsers(kind, userfile.Parse(file, kind.fileKind(), o.Options), mode, noSuperusers)
+	rows, status, err := s.checkUsers(kind, userfile.Parse(file, kind.fileKind(), o.Options), o.Scheme, mode, noSuperusers)
 	if s.RequirePlugin(ctx, kind) != nil {
 		status.Warnings = append(status.Warnings, fmt.Sprintf("the plugin %s is not loaded, so these passwords are not checked yet", kind))
 	}
@@ -175,12 +177,12 @@ func (u UserImports) Import(ctx context.Context, kind CredentialKind, file []byt
 }
 
 // checkUsers converts the rows of a file, and checks them against the existing users.
-func (s *Service) checkUsers(kind CredentialKind, f *userfile.File, mode raftstore.Existing, noSuperusers bool) (rows []importRow, status api.DeviceUserImport, err error) {
+func (s *Service) checkUsers(kind CredentialKind, f *userfile.File, scheme *password.Scheme, mode raftstore.Existing, noSuperusers bool) (rows []importRow, status api.DeviceUserImport, err error) {
 	status = api.DeviceUserImport{Node: s.cluster.NodeName(), State: api.UserImportChecked, Warnings: append([]string{}, f.Warnings...)}
 	view := s.cluster.Store.View()
 	rows = make([]importRow, 0, len(f.Users))
 	for _, u := range f.Users {
-		c, err := importedCredential(string(kind), u)
+		c, err := importedCredential(string(kind), &u, scheme)
 		c.Superuser = u.Superuser
 		err = cmp.Or(err, checkTenantPrefix(view, u.Name))
 		old, exists := view.Credential(string(kind), u.Name)
@@ -220,10 +222,13 @@ func (s *Service) checkUsers(kind CredentialKind, f *userfile.File, mode raftsto
 }
 
 // importedCredential returns the credential of a row. For a plain password, it has only its kind and ID.
-func importedCredential(kind string, u userfile.User) (raftstore.Credential, error) {
+func importedCredential(kind string, u *userfile.User, scheme *password.Scheme) (raftstore.Credential, error) {
 	c := raftstore.Credential{Kind: kind, ID: u.Name}
 	if err := raftstore.CheckCredentialID(u.Name); err != nil {
 		return c, err
+	}
+	if scheme != nil && (scheme.Name == "plain" || !strings.HasPrefix(u.Hash, "$")) {
+		return credentialOfScheme(kind, u, *scheme)
 	}
 	if strings.HasPrefix(u.Password, "$") && u.Algorithm != "plain" {
 		if _, err := raftstore.ParseCredential(kind, u.Name, u.Password); err == nil {
@@ -254,6 +259,20 @@ func importedCredential(kind string, u userfile.User) (raftstore.Credential, err
 	}
 	if err != nil {
 		return c, fmt.Errorf("the password_hash is not a hexadecimal %s digest, or its salt is too long", u.Algorithm)
+	}
+	return c, nil
+}
+
+// credentialOfScheme is importedCredential for a hash as EMQX stores it. If that contains the password itself, it sets u.Password.
+func credentialOfScheme(kind string, u *userfile.User, scheme password.Scheme) (raftstore.Credential, error) {
+	h := scheme.Parse(u.Hash, u.Salt)
+	if h.Algo == "plain" && len(h.Sum) > 0 {
+		u.Password = string(h.Sum)
+		return raftstore.Credential{Kind: kind, ID: u.Name}, nil
+	}
+	c, err := raftstore.ForeignCredential(kind, u.Name, raftstore.Foreign(h))
+	if err != nil {
+		return c, fmt.Errorf("the password_hash and the salt do not fit the algorithm %s", cmp.Or(scheme.Name, "sha256"))
 	}
 	return c, nil
 }

@@ -2484,7 +2484,8 @@ paths:
       summary: Retry dead letters
       description: >-
         Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter.
-        The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them.
+        The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the
+        request has reached its time limit. A further request continues with the remaining ones.
       parameters:
         - {$ref: '#/components/parameters/connector_kind'}
         - {$ref: '#/components/parameters/connector_name'}
@@ -5089,7 +5090,7 @@ components:
     ConnectorState:
       type: string
       description: >-
-        `away`: the remote system is unreachable, and the connector keeps retrying. `standby`: another node runs the
+        `away`: the connector is failing, because the remote system is unreachable or accepts no messages. `standby`: another node runs the
         bridge and receives this node's messages for it. `removed`: the connector is no longer configured but still has
         queued messages.
       enum: [running, connecting, away, stopped, standby, removed]
@@ -5103,6 +5104,7 @@ components:
         name: {type: string}
         node: {type: string}
         state: {$ref: '#/components/schemas/ConnectorState'}
+        blocked: {type: boolean, description: 'Whether the remote system rejects queued messages, which the action `skip` would move to the dead letters.'}
         address: {type: string, description: Absent if this node's configuration does not have the connector.}
         queue: {type: integer, description: Messages or events that are queued or not yet acknowledged.}
         queue_bytes: {type: integer, format: int64, description: 'Size of those messages or events, in bytes.'}

@@ -35,7 +35,7 @@ func QueueName(kind, name string) string {
 const (
 	StateRunning    = "running"
 	StateConnecting = "connecting" // no attempt has failed yet
-	StateAway       = "away"       // the remote system is unreachable and is being retried
+	StateAway       = "away"       // the remote system is unreachable, or accepts no messages
 	StateStopped    = "stopped"
 	StateStandby    = "standby" // another node runs the connector
 	StateRemoved    = "removed" // no longer configured, but messages are still queued
@@ -45,6 +45,7 @@ const (
 type Connector struct {
 	Kind, Name, State string
 	Address           string // without secrets
+	Blocked           bool   // the remote system rejects queued messages, which Skip would move to the dead letters
 
 	Queue                   int
 	QueueBytes              int64

@@ -2,6 +2,7 @@ package plugins
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -9,7 +10,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -21,7 +21,6 @@ import (
 // like a queued message. A user property in front of the message's own properties records why it is there.
 
 const (
-	deadLetterPrefix   = "dead/"
 	deadLetterProperty = "lacewing-dead-letter"
 
 	maxDeadLetterReason  = 1000     // bytes
@@ -38,7 +37,7 @@ const (
 )
 
 // DeadLetterQueue returns the name of the outbox that holds the dead letters of the named outbox.
-func DeadLetterQueue(queue string) string { return deadLetterPrefix + queue }
+func DeadLetterQueue(queue string) string { return engine.DeadLetterPrefix + queue }
 
 // deadLetterHeader is the value of deadLetterProperty.
 type deadLetterHeader struct {
@@ -74,6 +73,17 @@ func openDeadLetter(x engine.OutboxEntry) (h deadLetterHeader, m engine.Message)
 		m.HasExpiry, m.Expiry = true, *h.Expiry
 	}
 	return h, m
+}
+
+// deadLetterID returns the ID that openDeadLetter finds. A search reads millions, so it avoids decoding the whole header.
+func deadLetterID(x engine.OutboxEntry) string {
+	value, _, _ := cutUserProperty(x.Properties, deadLetterProperty)
+	if rest, ok := bytes.CutPrefix(value, []byte(`{"id":"`)); ok {
+		id, _, _ := bytes.Cut(rest, []byte(`"`))
+		return string(id)
+	}
+	h, _ := openDeadLetter(x)
+	return h.ID
 }
 
 // cutUserProperty removes the first property if it is the named user property.
@@ -121,44 +131,18 @@ func (s *Set) deadLetterQueue(kind, name string) (*engine.Outbox, error) {
 }
 
 // DeadLetters returns up to limit dead letters of a connector whose Key is greater than after, ordered by Key. The error
-// is ErrNoConnector.
-func (s *Set) DeadLetters(kind, name, after string, limit int) (page DeadLetterPage, err error) {
+// is ErrNoConnector or that of the message store.
+func (s *Set) DeadLetters(ctx context.Context, kind, name, after string, limit int) (page DeadLetterPage, err error) {
 	dead, err := s.deadLetterQueue(kind, name)
 	if err != nil {
 		return page, err
 	}
-	type candidate struct {
-		key string
-		seq uint64
-	}
-	var candidates []candidate
-	dead.Scan(func(x engine.OutboxEntry, _ bool) bool {
-		h, _ := openDeadLetter(x)
-		if key := (&DeadLetter{ID: h.ID, At: h.At}).Key(); key > after {
-			candidates = append(candidates, candidate{key, x.Seq})
-		}
-		page.Total++
-		return true
+	index, _ := s.deadLetterIndexes.LoadOrStore(dead, new(deadLetterIndex))
+	page.Items, page.More, err = index.(*deadLetterIndex).list(ctx, dead, after, limit, func(x engine.OutboxEntry) DeadLetter {
+		return s.describeDeadLetter(kind, x)
 	})
-	slices.SortFunc(candidates, func(a, b candidate) int { return strings.Compare(a.key, b.key) })
-	wanted := map[uint64]bool{}
-	for _, c := range candidates[:min(len(candidates), limit)] {
-		wanted[c.seq] = true
-	}
-	dead.Scan(func(x engine.OutboxEntry, _ bool) bool {
-		if wanted[x.Seq] {
-			page.Items = append(page.Items, s.describeDeadLetter(kind, x))
-		}
-		return len(page.Items) < len(wanted)
-	})
-	slices.SortFunc(page.Items, func(a, b DeadLetter) int { return strings.Compare(a.Key(), b.Key()) })
-	for i, size := 0, 0; i < len(page.Items); i++ {
-		if size += len(page.Items[i].Payload) + len(page.Items[i].Topic); size >= maxDeadLetterPage {
-			page.Items = page.Items[:i+1]
-		}
-	}
-	page.More = len(page.Items) < len(candidates)
-	return page, nil
+	page.Total = dead.Info().Len
+	return page, err
 }
 
 func (s *Set) describeDeadLetter(kind string, x engine.OutboxEntry) DeadLetter {
@@ -194,47 +178,70 @@ func (s *Set) describeDeadLetter(kind string, x engine.OutboxEntry) DeadLetter {
 // deadLetterMoves serializes retries and deletions, so that two requests do not both queue the same dead letter.
 var deadLetterMoves sync.Mutex
 
-// selectDeadLetters returns the sequence numbers of the dead letters with the given IDs, or of all if ids is nil.
-func selectDeadLetters(dead *engine.Outbox, ids []string) (seqs []uint64) {
+// eachSelected calls handle with batches of the dead letters that have the given IDs, or of all if ids is nil.
+func eachSelected(ctx context.Context, dead *engine.Outbox, ids []string, handle func([]engine.OutboxEntry) error) error {
 	ids = slices.Clone(ids)
 	slices.Sort(ids)
-	dead.Scan(func(x engine.OutboxEntry, _ bool) bool {
-		selected := ids == nil
-		if !selected {
-			h, _ := openDeadLetter(x)
-			_, selected = slices.BinarySearch(ids, h.ID)
+	for batch, err := range dead.Batches(ctx, 0) {
+		if ids != nil {
+			batch = slices.DeleteFunc(batch, func(x engine.OutboxEntry) bool {
+				i, selected := slices.BinarySearch(ids, deadLetterID(x))
+				if selected {
+					ids = slices.Delete(ids, i, i+1)
+				}
+				return !selected
+			})
 		}
-		if selected {
-			seqs = append(seqs, x.Seq)
+		if len(batch) > 0 {
+			err = handle(batch)
 		}
-		return true
-	})
-	slices.Sort(seqs)
-	return seqs
+		if errors.Is(err, context.DeadlineExceeded) {
+			return errTimeLimit
+		} else if hasFoundAll := ids != nil && len(ids) == 0; err != nil || hasFoundAll {
+			return err
+		}
+	}
+	return nil
 }
 
-// DeleteDeadLetters deletes the dead letters with the given IDs, or all if ids is nil, and returns their number. The error
-// is ErrNoConnector or that of the message store.
-func (s *Set) DeleteDeadLetters(ctx context.Context, kind, name string, ids []string) (int, error) {
+var errTimeLimit = errors.New("the request has reached its time limit; repeat it for the remaining dead letters")
+
+// removeDeadLetters removes entries even if ctx has ended, because they may have been queued again.
+func removeDeadLetters(ctx context.Context, dead *engine.Outbox, entries []engine.OutboxEntry) (int, error) {
+	seqs := make([]uint64, len(entries))
+	for i := range entries {
+		seqs[i] = entries[i].Seq
+	}
+	return dead.Remove(context.WithoutCancel(ctx), seqs...)
+}
+
+// DeleteDeadLetters deletes the dead letters with the given IDs, or all if ids is nil. It returns their number, even with an
+// error. The error is ErrNoConnector or that of the message store.
+func (s *Set) DeleteDeadLetters(ctx context.Context, kind, name string, ids []string) (n int, err error) {
 	dead, err := s.deadLetterQueue(kind, name)
 	if err != nil {
 		return 0, err
 	}
 	deadLetterMoves.Lock()
-	n := dead.Delete(selectDeadLetters(dead, ids)...)
+	if ids == nil {
+		n = dead.Purge()
+	} else {
+		err = eachSelected(ctx, dead, ids, func(batch []engine.OutboxEntry) error {
+			removed, err := removeDeadLetters(ctx, dead, batch)
+			n += removed
+			return err
+		})
+	}
 	deadLetterMoves.Unlock()
 	if n == 0 {
-		return 0, nil
+		return 0, err
 	}
 	s.opt.Say.Warn("dead letters deleted by an operator", "outbox", QueueName(kind, name), "messages", n)
-	return n, dead.Sync(ctx)
+	return n, cmp.Or(err, dead.Sync(ctx))
 }
 
 // ErrQueueFull means that dead letters were not retried because they would displace queued messages.
 var ErrQueueFull = errors.New("the queue is full; retry the remaining dead letters when it is shorter")
-
-// retryChunk is the number of dead letters that are copied at a time.
-const retryChunk = 256
 
 // RetryDeadLetters moves the dead letters with the given IDs, or all if ids is nil, to the end of the connector's queue.
 // It returns how many it has moved, even with an error. The error is ErrNoConnector, ErrQueueFull or that of the message
@@ -246,43 +253,29 @@ func (s *Set) RetryDeadLetters(ctx context.Context, kind, name string, ids []str
 	}
 	queue := s.opt.Engine.Outbox(QueueName(kind, name))
 	series := rand.Text()[:12] // a sink's database has recorded the previous ID of a row as handled
+	requeue := func(x engine.OutboxEntry) error {
+		_, m := openDeadLetter(x)
+		m.QoS = max(m.QoS, 1) // with QoS 0, a restart would lose it
+		if _, rest, ok := cutUserProperty(m.Properties, RowID); ok && kind == KindSink {
+			m.Properties = append(packet.Properties(nil).AddUser(RowID, series+"-"+strconv.Itoa(n+1)), rest...)
+		}
+		if !queue.HasRoom(&m) {
+			return ErrQueueFull
+		}
+		return queue.Transfer(&m)
+	}
 	deadLetterMoves.Lock()
-	for chunk := range slices.Chunk(selectDeadLetters(dead, ids), retryChunk) {
-		var moved []uint64
-		for _, x := range copyEntries(dead, chunk) {
-			_, m := openDeadLetter(x)
-			m.QoS = max(m.QoS, 1) // with QoS 0, a restart would lose it
-			if _, rest, ok := cutUserProperty(m.Properties, RowID); ok && kind == KindSink {
-				m.Properties = append(packet.Properties(nil).AddUser(RowID, series+"-"+strconv.Itoa(n+1)), rest...)
-			}
-			if !queue.HasRoom(&m) {
-				err = ErrQueueFull
+	defer deadLetterMoves.Unlock()
+	err = eachSelected(ctx, dead, ids, func(batch []engine.OutboxEntry) (err error) {
+		for i := range batch {
+			if err = requeue(batch[i]); err != nil {
+				batch = batch[:i]
 				break
 			}
-			if err = queue.Transfer(&m); err != nil {
-				break
-			}
-			moved, n = append(moved, x.Seq), n+1
+			n++
 		}
-		dead.Delete(moved...)
-		if err != nil {
-			break
-		}
-	}
-	deadLetterMoves.Unlock()
-	if n > 0 {
-		err = errors.Join(err, dead.Sync(ctx))
-	}
-	return n, err
-}
-
-// copyEntries returns copies of the entries with the given sequence numbers, which must ascend.
-func copyEntries(o *engine.Outbox, seqs []uint64) (entries []engine.OutboxEntry) {
-	o.Scan(func(x engine.OutboxEntry, _ bool) bool {
-		if _, found := slices.BinarySearch(seqs, x.Seq); found {
-			entries = append(entries, engine.OutboxEntry{Seq: x.Seq, Message: *x.Clone()})
-		}
-		return len(entries) < len(seqs)
+		_, removeErr := removeDeadLetters(ctx, dead, batch)
+		return cmp.Or(removeErr, err, queue.AwaitPaging(ctx))
 	})
-	return entries
+	return n, err
 }

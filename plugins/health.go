@@ -33,7 +33,9 @@ type Outage struct {
 	Message string
 	// Missing marks a dependency that an operator has to provide, such as a table or a configuration key.
 	Missing bool
-	Since   time.Time // when the problem began; if zero, the time at which it was first reported
+	// Minor marks a problem in spite of which the plugin does its work. Its alarm is only a warning.
+	Minor bool
+	Since time.Time // when the problem began; if zero, the time at which it was first reported
 	// Why is the latest error. Secrets are removed from it before it is shown.
 	Why error
 }
@@ -108,6 +110,9 @@ func (w *healthWatch) update(reported []Outage, now time.Time) {
 			away.Summary += "; " + contradiction
 		}
 		away.Title, away.RaisedAt = alarm.PluginAway.TitleFor(a.Title()), outages[i].Since
+		if a.Minor {
+			away.Severity = alarm.Warning
+		}
 		w.set.raiseAlarm(away)
 	}
 	for _, a := range w.outages {

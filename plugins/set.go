@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -64,6 +65,8 @@ type Set struct {
 	missing   []string // the names last passed to Options.Lacking; guarded by lifecycle
 
 	chain orderState
+
+	deadLetterIndexes sync.Map // a *deadLetterIndex for each *engine.Outbox that has been listed
 }
 
 type entry struct {

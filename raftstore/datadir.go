@@ -31,6 +31,9 @@ const dirFormat = 1
 // homesFormat has the same layout. Releases up to 0.10.0 wrote it once the metadata had a table of homes.
 const homesFormat = 2
 
+// noRollbackFormat has the same layout too. Release 0.10.0 refuses it; see [Store.PreventRollback].
+const noRollbackFormat = 3
+
 const (
 	formatFile  = "format"
 	nodeIDFile  = "node_id"
@@ -52,9 +55,9 @@ func readSmallFiles(dir string) (f smallFiles, err error) {
 		}
 	}
 	format, _ := strconv.Atoi(strings.TrimSpace(string(content[formatFile]))) // anything but a number gives 0
-	if format > homesFormat {
+	if format > noRollbackFormat {
 		return f, fmt.Errorf("%w: format %d, but this release supports up to %d; if no newer release has run here, delete the damaged file %s",
-			ErrNewer, format, homesFormat, filepath.Join(dir, formatFile))
+			ErrNewer, format, noRollbackFormat, filepath.Join(dir, formatFile))
 	}
 	seal, _ := newSealer(content[sealKeyFile]) // nil for a wrong size
 	return smallFiles{max(format, 0), strings.TrimSpace(string(content[nodeIDFile])), seal}, nil
@@ -121,6 +124,21 @@ func (s *Store) loadIdentity(files smallFiles, x *stored) error {
 		return nil
 	}
 	return s.writeSmallFile(nodeIDFile, []byte(d.nodeID), x)
+}
+
+// PreventRollback makes release 0.10.0 refuse this node's data directory. Call it before the node stores something that this release
+// would open and then damage.
+func (s *Store) PreventRollback() error {
+	s.restartMu.Lock()
+	defer s.restartMu.Unlock()
+	if s.dir.format == noRollbackFormat {
+		return nil
+	}
+	if err := atomicfile.WriteFile(filepath.Join(s.dir.path, formatFile), encodeFormat(noRollbackFormat), 0o600); err != nil {
+		return fmt.Errorf("write the data directory: %w", err)
+	}
+	s.dir.format = noRollbackFormat
+	return nil
 }
 
 // loadSealKey sets the sealing key. Without one in the file, it creates a key for a new directory, and otherwise takes it from the log.

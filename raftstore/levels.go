@@ -35,6 +35,9 @@ func (s *Store) RequireLevel(ctx context.Context, level int) error {
 	}
 }
 
+// HasLevel is RequireLevel without waiting. It is false while the level of a member is unknown.
+func (s *Store) HasLevel(level int) bool { return s.checkLevel(level) == nil }
+
 func (s *Store) checkLevel(level int) (err error) {
 	for _, m := range s.Members() {
 		switch {

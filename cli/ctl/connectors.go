@@ -98,10 +98,10 @@ func (s *session) connectorsList(kind lacewing.ConnectorKind, short, empty strin
 	})
 }
 
-// connectorState returns the display name of a state. The API's value for an unreachable server is "away".
+// connectorState returns the display name of a state. The API's value for a failing connector is "away".
 func connectorState(state lacewing.ConnectorState) string {
 	if state == lacewing.ConnectorAway {
-		return "unreachable"
+		return "failing"
 	}
 	return string(state)
 }

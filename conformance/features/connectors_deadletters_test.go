@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -215,6 +217,58 @@ func TestManageDeadLetters(t *testing.T) {
 	b.act(api.ActionStart, "")
 	far.want("8", "2", "3", "4")
 	b.wantDeadLetters("6", "7")
+}
+
+// TestDeadLettersOnDisk checks more dead letters than release 0.10.0 keeps, which must then refuse the data directory.
+func TestDeadLettersOnDisk(t *testing.T) {
+	t.Parallel()
+	const total, size = 900, 80 << 10
+	var status atomic.Int64
+	status.Store(http.StatusUnprocessableEntity)
+	r, dir := newReceiver(t, httptest.NewServer, func(string) int { return int(status.Load()) }), t.TempDir()
+	b := start(t, append(r.hook(published), "store.queue_memory=4MB", "node.data_dir="+dir)...)
+	wantFormat := func(want string) {
+		t.Helper()
+		if got, err := os.ReadFile(filepath.Join(dir, "format")); string(got) != want {
+			t.Errorf("got the format %q and %v, want %q", got, err, want)
+		}
+	}
+	pump, payload := connect(t, b.Address(), "pump"), strings.Repeat("x", size)
+	pump.Say("t", 1, payload, payload, payload)
+	b.await(api.ConnectorAway)
+	wantFormat("1\n")
+	pump.Say("t", 1, slices.Repeat([]string{payload}, total-3)...)
+	b.awaitEmpty()
+	testkit.Eventually(t, "the dead letters are on disk", func() bool { return b.Engine().Backlog().Stats().LiveBytes > total*size*3/4 })
+	wantFormat("3\n")
+
+	page, err := apiclient.Fetch[api.DeadLetters](b.API.Lacewing.ListDeadLetters(t.Context(), api.KindWebHook, "web_hook", &api.ListDeadLettersParams{}))
+	testkit.Must(t, err)
+	if page.Value.Total != total || page.Value.Next == nil {
+		t.Fatalf("got %d dead letters, want %d in several pages", page.Value.Total, total)
+	}
+	one := api.DeadLetterSelection{Ids: &[]string{page.Value.Items[20].Id}}
+	testkit.Must(t, apiclient.Do(b.API.Lacewing.DeleteDeadLetters(t.Context(), api.KindWebHook, "web_hook", one)))
+	status.Store(http.StatusOK)
+	testkit.Retry(t, func() error { return b.retryDeadLetters(api.DeadLetterSelection{All: new(true)}) }) // a request has a time limit
+	b.wantDeadLetters()
+	if c := b.row(); c.Sent != total-1 || c.Dropped != 0 || c.State != api.ConnectorRunning {
+		t.Errorf("got %+v", c)
+	}
+}
+
+func TestPurgeDoesNotEndAnOutage(t *testing.T) {
+	t.Parallel()
+	r := newReceiver(t, httptest.NewServer, func(string) int { return http.StatusNotFound })
+	b := start(t, r.hook(published)...)
+	connect(t, b.Address(), "pump").Say("t", 1, "a")
+	b.await(api.ConnectorAway)
+	b.act(api.ActionPurge, "")
+	if c := b.row(); c.Queue != 0 || c.State != api.ConnectorAway {
+		t.Errorf("got %+v", c)
+	}
+	b.act(api.ActionStart, "")
+	b.await(api.ConnectorRunning)
 }
 
 // TestWebHookWaitsOutStatus checks the statuses that a proxy gives to every request while its route is missing.

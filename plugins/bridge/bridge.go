@@ -156,7 +156,7 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 	p := newPlan(b.settings, o)
 	b.runnable.Store(p.started)
 	if b.settings != nil {
-		b.queue.LimitDeadLetters(b.settings.config, b.settings.key)
+		b.queue.ConfigureDeadLetters(b.settings.config, b.settings.key)
 	}
 	var l lease
 	if synced {
@@ -305,7 +305,7 @@ func (b *bridge) describe(cfg *config.Config) plugins.Connector {
 	maps.DeleteFunc(d.Subscriptions, func(_ string, qos int) bool { return qos == unsubscribed })
 	switch c := b.client.Load(); {
 	case c != nil:
-		d.State = c.state()
+		d.State, d.Blocked = b.queue.State(c.state()), c.isBlocked()
 	case !p.known:
 		d.State = plugins.StateRemoved
 	case p.stopped || !p.started:

@@ -96,6 +96,13 @@ func (c *client) state() string {
 	return plugins.StateConnecting
 }
 
+// isBlocked reports whether the remote broker is connected, and rejects messages that are still queued.
+func (c *client) isBlocked() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.up && cmp.Or(c.stalled, c.heldUp) != nil
+}
+
 // health reports the bridge's current problems. The What texts are part of the alarm IDs and must not change.
 func (c *client) health() (all []plugins.Outage) {
 	c.mu.Lock()

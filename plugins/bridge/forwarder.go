@@ -90,6 +90,9 @@ func (f *Forwarder) Stop() { f.b.client.Load().stop() }
 // State returns a State constant of package plugins.
 func (f *Forwarder) State() string { return f.b.client.Load().state() }
 
+// Blocked reports whether the remote broker rejects messages that are still queued.
+func (f *Forwarder) Blocked() bool { return f.b.client.Load().isBlocked() }
+
 // Health returns the current problems.
 func (f *Forwarder) Health() []plugins.Outage { return f.b.client.Load().health() }
 

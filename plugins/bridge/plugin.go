@@ -169,6 +169,7 @@ func (p *plugin) Health() (all []plugins.Outage) {
 	for _, b := range *p.list.Load() {
 		if c := b.client.Load(); c != nil {
 			all = append(all, c.health()...)
+			all = append(all, b.queue.RejectionHealth(b.title)...)
 		}
 		all = append(all, b.queue.DeadLetterHealth(b.title)...)
 	}

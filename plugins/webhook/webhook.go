@@ -89,7 +89,7 @@ func (w *webHook) Configure(_ context.Context, cfg *config.Config) error {
 	}
 	w.current.Store(s)
 	w.queue.Limit64(cfg.Int("web.hook.queue.max_len"), outbox.MaxBytes(cfg, "web.hook.queue"))
-	w.queue.LimitDeadLetters(cfg, "web.hook")
+	w.queue.ConfigureDeadLetters(cfg, "web.hook")
 	for event, hooks := range w.hooks() { // an event without rules gets no hook, so it costs nothing
 		switch unhook, wanted := w.unhook[event], len(s.rules[event]) > 0; {
 		case wanted && unhook == nil:
@@ -147,6 +147,7 @@ func (w *webHook) Health() []plugins.Outage {
 			what := "receiver " + s.url.Host
 			all = append(all, plugins.Outage{What: what, Message: what + " is not accepting events", Why: err})
 		}
+		all = append(all, w.queue.RejectionHealth("the web hook")...)
 	}
 	return all
 }
@@ -155,7 +156,7 @@ func (w *webHook) Health() []plugins.Outage {
 func (w *webHook) Connectors() []plugins.Connector {
 	s := w.current.Load()
 	c := w.queue.Describe(s.config)
-	c.Kind, c.Name, c.State = plugins.KindWebHook, name, plugins.StateRunning
+	c.Kind, c.Name, c.State = plugins.KindWebHook, name, w.queue.State(plugins.StateRunning)
 	c.Address = s.url.Scheme + "://" + s.url.Host // without the path, which is often a secret
 	if sender := w.sender.Load(); sender == nil {
 		c.State = plugins.StateStopped
@@ -170,12 +171,20 @@ func (w *webHook) Steer(ctx context.Context, _ string, a plugins.Action) error {
 	defer w.syncSender()
 	switch a.Verb {
 	case plugins.Start, plugins.Stop, plugins.Reset:
+		w.mu.Lock()
+		if s := w.sender.Load(); s != nil && s.Outage() != nil {
+			w.stopSender() // retries now instead of after the backoff
+		}
+		w.mu.Unlock()
 		return outbox.Write(ctx, w.env.Store, name, record{Stopped: a.Verb == plugins.Stop})
 	case plugins.Purge:
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.stopSender()
-		w.env.Logger.Warn("web hook queue purged by an operator", "events", w.queue.Purge())
+		purge := w.queue.Purge
+		if s := w.sender.Load(); s != nil {
+			purge = s.Purge
+		}
+		w.env.Logger.Warn("web hook queue purged by an operator", "events", purge())
 		return nil
 	case plugins.Skip:
 		return errors.New("a web hook cannot skip events: they become dead letters after web.hook.retry.max_time")

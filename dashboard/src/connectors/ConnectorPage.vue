@@ -22,6 +22,7 @@ const props = defineProps<{ kind: Kind; name: string; parent: ViewName; about?: 
 const c = t.connectors
 const { data, error, refresh } = pollConnectors(2)
 const one = computed(() => data.value?.find(({ kind, name }) => kind === props.kind && name === props.name))
+const blocked = computed(() => one.value?.nodes.some((n) => n.blocked && n.queue))
 
 const available = tabsFor(props.settings)
 const tab = parameter<Tab>('tab', 'status', available)
@@ -66,9 +67,9 @@ const columns: Column<OnNode>[] = [
 			</template>
 			<slot name="actions" />
 		</template>
-		<Notice v-if="one?.state === 'away' && one.error" tone="critical">
+		<Notice v-if="(one?.state === 'away' || blocked) && one?.error" :tone="one.state === 'away' ? 'critical' : 'warning'">
 			{{ sentence(plain(one.error)) }}
-			<template v-if="can('admin') && one.queue && (kind === 'sink' || (kind === 'bridge' && one.sent))" #actions><button type="button" @click="confirm('skip')">{{ c.skip }}</button></template>
+			<template v-if="can('admin') && blocked" #actions><button type="button" @click="confirm('skip')">{{ c.skip }}</button></template>
 		</Notice>
 		<slot name="notices" />
 		<Segments v-model="tab" :label="name" :choices="tabs" tabs />

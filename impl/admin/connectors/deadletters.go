@@ -115,14 +115,16 @@ func (s *Service) RemoveDeadLetters(ctx context.Context, kind, name string, whic
 
 func (s *Service) answerDeadLetters(q admin.Queries) {
 	own := s.cluster.Plugins
-	askDeadLetters.Answer(q, func(_ context.Context, a deadLetterQuery) (*plugins.DeadLetterPage, error) {
-		page, err := own.DeadLetters(a.Kind, a.Name, a.After, a.Limit)
+	askDeadLetters.Answer(q, func(ctx context.Context, a deadLetterQuery) (*plugins.DeadLetterPage, error) {
+		page, err := own.DeadLetters(ctx, a.Kind, a.Name, a.After, a.Limit)
 		if errors.Is(err, plugins.ErrNoConnector) {
 			return nil, nil
 		}
 		return &page, err
 	})
 	askRemoveDeadLetters.Answer(q, func(ctx context.Context, c deadLetterCommand) (r deadLetterResult, _ error) {
+		ctx, cancel := context.WithTimeout(ctx, admin.ChangeTimeout*3/4) // so that the caller still learns the count
+		defer cancel()
 		remove := own.DeleteDeadLetters
 		if c.Retry {
 			remove = own.RetryDeadLetters

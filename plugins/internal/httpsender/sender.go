@@ -99,6 +99,22 @@ func Start(q *outbox.Queue, o Options) *Sender {
 // Stop cancels the requests in progress and waits for them. Their events stay in the queue.
 func (s *Sender) Stop() { s.stop() }
 
+// Purge drops the queued events and returns their number. An outage lasts, because the receiver has not accepted anything. It must
+// not run concurrently with Stop.
+func (s *Sender) Purge() int {
+	s.stop()
+	n := s.queue.Purge()
+	s.stop = outbox.Go(s.run)
+	return n
+}
+
+// Blocked reports whether the outage is a response that may be about the first events.
+func (s *Sender) Blocked() bool {
+	err := s.Outage()
+	_, answered := errors.AsType[statusError](err)
+	return answered && CauseOf(err) == Ambiguous
+}
+
 // Outage returns why the receiver is not accepting events, or nil.
 func (s *Sender) Outage() error {
 	s.mu.Lock()

@@ -7,11 +7,13 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -20,32 +22,83 @@ import (
 func DeadLetterKeys(plugin, prefix string) []config.Key {
 	return []config.Key{
 		{
-			Name: prefix + ".dead_letters.max_len", Type: config.Integer, Default: fmt.Sprint(defaultDeadLen), Min: 1, Plugin: plugin,
-			Doc: "Maximum number of dead letters on one node. At the limit, the oldest dead letter is dropped, which is counted, logged and raises an alert.",
+			Name: prefix + ".dead_letters.max_len", Type: config.Integer, Min: 1, Plugin: plugin,
+			Doc: "Maximum number of dead letters on one node. At the limit, the oldest dead letter is dropped, which is counted, logged and raises an alert. Without a limit, they may fill the connector's share of the store.",
 		},
 		{
-			Name: prefix + ".dead_letters.max_total_size", Type: config.Bytesize, Default: fmt.Sprint(defaultDeadMB, "MB"), Min: 1024, Plugin: plugin,
+			Name: prefix + ".dead_letters.max_total_size", Type: config.Bytesize, Min: 1024, Plugin: plugin,
 			Doc: "Maximum size of the dead letters on one node. At the limit, the oldest are dropped, as for max_len.",
 		},
 	}
 }
 
-// deadLimits are the limits of the dead letters.
+// Release 0.10.0 cuts dead letters to these limits by default, and cannot remove one from disk. They apply until all nodes have
+// the level LongDeadLetters.
+const shortDeadLen, shortDeadBytes = 10_000, 64 << 20
+
+// deadBytesInMemory is the size from which dead letters move to disk, even if they are few.
+const deadBytesInMemory = 8 << 20
+
+// deadLimits are the limits of the dead letters. A limit of 0 means none.
 type deadLimits struct {
-	len   int
-	bytes int64
-	keep  bool // at a limit, no dead letter is added, and none is dropped
+	settings *config.Config // from which len and bytes were read
+	len      int
+	bytes    int64
+	keep     bool // at a limit, no dead letter is added, and none is dropped
+
+	// The limits that replace those that are not set, while a node of 0.10.0 could get the dead letters.
+	shortLen   int
+	shortBytes int64
 }
 
-// LimitDeadLetters applies the keys of DeadLetterKeys.
-func (q *Queue) LimitDeadLetters(cfg *config.Config, prefix string) {
+func (l *deadLimits) inEffect() (messages int, bytes int64) {
+	return cmp.Or(l.len, l.shortLen), cmp.Or(l.bytes, l.shortBytes)
+}
+
+// ConfigureDeadLetters applies the keys of DeadLetterKeys. New settings may be a repair, so earlier rejections no longer make the
+// connector fail.
+func (q *Queue) ConfigureDeadLetters(cfg *config.Config, prefix string) {
+	isNew := false
 	q.changeDeadLimits(func(l *deadLimits) {
-		l.len, l.bytes = cfg.Int(prefix+".dead_letters.max_len"), MaxBytes(cfg, prefix+".dead_letters")
+		isNew, l.settings = l.settings != cfg, cfg
+		l.len, l.bytes = cfg.Int(prefix+".dead_letters.max_len"), cfg.Bytes(prefix+".dead_letters.max_total_size")
+	})
+	if isNew {
+		q.forgetRejections()
+	}
+}
+
+// followLevel lifts the limits of 0.10.0 once the cluster allows that, and lets long dead letters move to disk. A few dead
+// letters stay in memory, so that they do not prevent a rollback.
+func (q *Queue) followLevel() {
+	i, isAllowed := q.dead.Info(), q.env.Store.HasLevel(featurelevel.LongDeadLetters)
+	if isAllowed && isLong(i) && !q.deadOnDisk.Load() {
+		if err := q.env.Store.PreventRollback(); err != nil {
+			q.log.Error("dead letters cannot move to disk", "err", err)
+			isAllowed = false
+		} else {
+			q.dead.AllowPaging()
+			q.deadOnDisk.Store(true)
+		}
+	}
+	q.changeDeadLimits(func(l *deadLimits) {
+		if isAllowed {
+			l.shortLen, l.shortBytes = 0, 0
+		} else if l.shortLen == 0 { // what exists is not cut, also if a node has just joined or was rolled back
+			l.shortLen, l.shortBytes = i.Len+shortDeadLen, i.Bytes64+shortDeadBytes
+			if i.Len <= shortDeadLen && i.Bytes64 <= shortDeadBytes {
+				l.shortLen, l.shortBytes = shortDeadLen, shortDeadBytes
+			}
+		}
 	})
 }
 
-// KeepDeadLetters sets what happens when the dead letters are full. If keep is set, [Queue.DeadLetter] fails with
-// [ErrDeadLettersFull]. Otherwise the oldest dead letter is dropped, which is the default.
+func isLong(dead engine.OutboxInfo) bool {
+	return dead.Len >= shortDeadLen || dead.Bytes64 >= deadBytesInMemory
+}
+
+// KeepDeadLetters sets what happens at a limit of the dead letters. If keep is set, [Queue.DeadLetter] fails with
+// [ErrDeadLettersFull]. Otherwise the oldest dead letter is dropped, as it always is at the connector's share of the store.
 func (q *Queue) KeepDeadLetters(keep bool) {
 	q.changeDeadLimits(func(l *deadLimits) { l.keep = keep })
 }
@@ -57,18 +110,19 @@ func (q *Queue) changeDeadLimits(change func(*deadLimits)) {
 	if q.deadLimits.keep {
 		q.dead.Limit(0, 0)
 	} else {
-		q.dead.Limit64(q.deadLimits.len, q.deadLimits.bytes)
+		q.dead.Limit64(q.deadLimits.inEffect())
 	}
 }
 
-// DeadLetterLimits returns the maximum number and size of the dead letters.
-func (q *Queue) DeadLetterLimits() (messages, bytes int) {
+// MaxBadRun returns the number and the size of the rejected messages behind which a consumer looks for one that is accepted. It has
+// them in memory, and they must fit into the dead letters.
+func (q *Queue) MaxBadRun() (messages, bytes int) {
 	q.deadMu.Lock()
 	defer q.deadMu.Unlock()
-	return q.deadLimits.len, int(min(q.deadLimits.bytes, math.MaxInt/2)) // they stay in memory
+	return cmp.Or(q.deadLimits.len, shortDeadLen), int(min(cmp.Or(q.deadLimits.bytes, shortDeadBytes), math.MaxInt/2))
 }
 
-// DeadLettersUsed returns the fraction of their limits that the dead letters use.
+// DeadLettersUsed returns the fraction of their limits that the dead letters use, or 0 if they have none.
 func (q *Queue) DeadLettersUsed() float64 {
 	q.deadMu.Lock()
 	defer q.deadMu.Unlock()
@@ -95,9 +149,16 @@ func (q *Queue) DeadLetterHealth(title string) []plugins.Outage {
 }
 
 // deadUsed is DeadLettersUsed with deadMu held.
-func (q *Queue) deadUsed() float64 {
+func (q *Queue) deadUsed() (used float64) {
 	i := q.dead.Info()
-	return max(float64(i.Len)/float64(q.deadLimits.len), float64(i.Bytes64)/float64(q.deadLimits.bytes))
+	messages, bytes := q.deadLimits.inEffect()
+	if messages > 0 {
+		used = float64(i.Len) / float64(messages)
+	}
+	if bytes > 0 {
+		used = max(used, float64(i.Bytes64)/float64(bytes))
+	}
+	return used
 }
 
 // ErrDeadLettersFull means that a message stays in its queue, because no dead letter may be dropped to make room.
@@ -113,6 +174,9 @@ func (q *Queue) DeadLetter(from *engine.Outbox, m *engine.Message, why error, cf
 		return errors.New("store a dead letter: the message has left the queue")
 	}
 	reason := cfg.Hide(why.Error())
+	if !q.deadOnDisk.Load() && isLong(q.dead.Info()) {
+		q.followLevel()
+	}
 	q.deadMu.Lock()
 	err := ErrDeadLettersFull
 	if !q.deadLimits.keep || q.deadUsed() < 1 {
@@ -126,17 +190,17 @@ func (q *Queue) DeadLetter(from *engine.Outbox, m *engine.Message, why error, cf
 	q.Failed(why)
 	q.mu.Lock()
 	q.deadReason = reason
+	q.rejections.add(q.Sent.Load(), time.Now())
 	q.mu.Unlock()
-	q.log.Error("connector moved a message to the dead letters", "reason", reason)
+	// The reason itself can quote a payload.
+	q.log.Error("connector moved a message to the dead letters", "reason", cmp.Or(audit.ErrorClass(reason), "see the dead letter"))
 	return nil
 }
 
-// OpenLocal is [Open] for a queue whose consumer is in this node. Its dead letters have the default limits, and summary
-// explains them in their alarm.
+// OpenLocal is [Open] for a queue whose consumer is in this node. summary explains its dead letters in their alarm.
 func OpenLocal(env plugins.Env, name, summary string) *Queue {
 	q := Open(env, name)
 	q.deadSummary = summary
-	q.changeDeadLimits(func(l *deadLimits) { l.len, l.bytes = defaultDeadLen, defaultDeadMB<<20 })
 	return q
 }
 
@@ -145,10 +209,11 @@ func (q *Queue) PutDeadLetter(d *engine.Derivation, m engine.Message, reason str
 	return d.Put(q.dead, plugins.NewDeadLetter(m, reason))
 }
 
-var errDeadFull = errors.New("the dead-letter queue is full, so its oldest messages are dropped: retry or delete the dead letters, or raise dead_letters.max_len and dead_letters.max_total_size")
+var errDeadFull = errors.New("the dead-letter queue is full, so its oldest messages are dropped: retry or delete the dead letters, or raise store.max_bytes and any limit in dead_letters.max_len and dead_letters.max_total_size")
 
 // lookAtDeadLetters counts evicted dead letters, maintains their alarm, and moves them off a draining node.
 func (q *Queue) lookAtDeadLetters() {
+	q.followLevel()
 	i := q.dead.Info()
 	q.mu.Lock()
 	evicted, reason := i.Dropped-q.deadEvicted, q.deadReason
@@ -165,11 +230,15 @@ func (q *Queue) lookAtDeadLetters() {
 	case !exist && q.deadAlarm:
 		q.alarms.Clear(alarm.DeadLetters.IDFor(q.Name()))
 	}
-	if q.deadAlarm = i.Len > 0; q.deadAlarm && q.env.Engine.Draining() {
+	if q.deadAlarm = i.Len > 0; !q.deadAlarm {
+		q.forgetRejections()
+	}
+	peer := ""
+	if q.deadAlarm && q.env.Engine.Draining() {
 		// A random node, because some of the others may be draining too.
 		if up := slices.DeleteFunc(q.env.Engine.Links(), func(l engine.LinkInfo) bool { return !l.Up }); len(up) > 0 {
-			q.dead.PassOn(up[rand.IntN(len(up))].Peer)
-			q.dead.PassOn("")
+			peer = up[rand.IntN(len(up))].Peer
 		}
 	}
+	q.dead.PassOn(peer)
 }

@@ -25,12 +25,6 @@ import (
 // rateWindow is the period over which rates are averaged.
 const rateWindow = 5 * time.Second
 
-// The default limits of the dead letters.
-const (
-	defaultDeadLen = 10_000
-	defaultDeadMB  = 64
-)
-
 // Keys returns the keys that limit a queue. prefix begins their names, such as "web.hook.queue".
 func Keys(plugin, prefix string) []config.Key {
 	return []config.Key{
@@ -65,6 +59,7 @@ type Queue struct {
 
 	deadMu     sync.Mutex // held while a dead letter is added, and guards deadLimits
 	deadLimits deadLimits
+	deadOnDisk atomic.Bool // the dead letters may move to disk
 
 	env    plugins.Env
 	alarms *engine.Alarms
@@ -74,6 +69,7 @@ type Queue struct {
 	evicted        int64      // OutboxInfo.Dropped at the last call of Look
 	deadEvicted    int64      // the same for the dead letters
 	deadReason     string     // why the latest message became a dead letter
+	rejections     rejections
 	dropped        int64
 	why            error // the cause of the latest drop, until Look has reported it
 	droppedAt      time.Time
@@ -85,19 +81,19 @@ type Queue struct {
 }
 
 // Open returns the named queue, including the messages that it held when the node stopped. Until Limit and
-// LimitDeadLetters are called, both may grow by the default limits. The dead letters stay in memory.
+// ConfigureDeadLetters are called, the default limits apply to what is added.
 func Open(env plugins.Env, name string) *Queue {
 	o, dead := env.Engine.Outbox(name), env.Engine.Outbox(plugins.DeadLetterQueue(name))
 	had, hadDead := o.Info(), dead.Info()
 	o.AllowPaging()
 	o.Limit64(0, had.Bytes64+o.DefaultMaxBytes64())
-	limits := deadLimits{len: hadDead.Len + defaultDeadLen, bytes: hadDead.Bytes64 + defaultDeadMB<<20}
-	dead.Limit64(limits.len, limits.bytes)
-	return &Queue{
+	q := &Queue{
 		Outbox: o, dead: dead, env: env, alarms: env.Engine.Alarms(), log: backend.LimitedLogger(env.Logger.With("outbox", name), env.Config),
-		evicted: had.Dropped, deadEvicted: hadDead.Dropped, ratesAt: time.Now(), deadLimits: limits,
+		evicted: had.Dropped, deadEvicted: hadDead.Dropped, ratesAt: time.Now(),
 		deadSummary: "some messages could not be delivered",
 	}
+	q.followLevel()
+	return q
 }
 
 // AwaitDelivery waits until the node's state allows it to deliver its queues. It returns false if ctx ends first.
@@ -192,7 +188,7 @@ func (q *Queue) ResetCounters() {
 	for _, counter := range []*atomic.Int64{&q.Sent, &q.Received, &q.Late, &q.deadLettered} {
 		counter.Store(0)
 	}
-	q.evicted, q.dropped = evicted, 0
+	q.evicted, q.dropped, q.rejections = evicted, 0, rejections{}
 	q.sent, q.received, q.out, q.in = 0, 0, 0, 0
 	q.err, q.errAt = nil, time.Time{}
 }

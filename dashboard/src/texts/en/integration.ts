@@ -97,7 +97,7 @@ export default {
 		stop: 'Stop',
 		purge: 'Purge',
 		confirm: { stop: (name: string) => `Stop ${name}?`, purge: (name: string) => `Purge the queue of ${name}?`, skip: (name: string) => `Skip the rejected messages of ${name}?` },
-		means: { stop: 'All nodes stop sending until you start it again. New messages are queued in the meantime.', purge: 'Its queued messages are permanently deleted on all nodes.', skip: 'The messages that the remote broker keeps rejecting become dead letters. For other sinks, the first queued row does.' },
+		means: { stop: 'All nodes stop sending until you start it again. New messages are queued in the meantime.', purge: 'Its queued messages are permanently deleted on all nodes.', skip: 'What the other system keeps rejecting at the front of the queue becomes a dead letter, so that later messages can be sent.' },
 		done: { start: (name: string) => `Started ${name}.`, stop: (name: string) => `Stopped ${name}.`, purge: (name: string) => `Purged the queue of ${name}.`, skip: (name: string) => `${name} skips its rejected messages.` },
 		kinds: { bridge: 'Bridge', web_hook: 'Web hook', sink: 'Sink', rule: 'Rule' },
 		tabs: { status: 'Status', dead_letters: 'Dead letters', settings: 'Settings' },

@@ -98,7 +98,7 @@ const zh: typeof en = {
 		stop: '停止',
 		purge: '清空',
 		confirm: { stop: (name) => `停止 ${name}？`, purge: (name) => `清空 ${name} 的队列？`, skip: (name) => `跳过 ${name} 被拒绝的消息？` },
-		means: { stop: '重新启动之前，所有节点都不再发送。期间的消息在队列中等待。', purge: '所有节点上排队的消息都将被永久删除。', skip: '被远程服务器反复拒绝的消息将转为死信。对于其他数据目标，队列中的第一行将转为死信。' },
+		means: { stop: '重新启动之前，所有节点都不再发送。期间的消息在队列中等待。', purge: '所有节点上排队的消息都将被永久删除。', skip: '队列最前面被对方系统反复拒绝的消息将转为死信，以便发送后续消息。' },
 		done: { start: (name) => `${name} 已启动。`, stop: (name) => `${name} 已停止。`, purge: (name) => `${name} 的队列已清空。`, skip: (name) => `${name} 将跳过被拒绝的消息。` },
 		kinds: { bridge: '桥接', web_hook: 'Webhook', sink: '数据目标', rule: '规则' },
 		tabs: { status: '状态', dead_letters: '死信', settings: '设置' },

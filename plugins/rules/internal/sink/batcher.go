@@ -22,6 +22,9 @@ const (
 	maxBatchBytes = 4 << 20
 )
 
+// idleCheck is how long a sink without rows waits before it checks its server. Tests shorten it.
+var idleCheck = 15 * time.Second
+
 // A writer is a connection to a server that takes rows in batches. One goroutine uses it.
 type writer interface {
 	// write writes the rows in order, and applies the sink's timeout itself. The writer remains usable only if the error
@@ -33,6 +36,11 @@ type writer interface {
 // A rehearser is a writer that can find out whether its server would accept rows, without writing them.
 type rehearser interface {
 	rehearse(ctx context.Context, rows []*queuedRow) error
+}
+
+// A pinger is a writer that can check its connection more cheaply than by opening another.
+type pinger interface {
+	ping(ctx context.Context) error
 }
 
 // An explainer is a writer that retries by itself, and can tell another goroutine why its write has not finished.
@@ -51,6 +59,8 @@ type (
 	invalid struct{ error }
 	// outage means that the failure has nothing to do with the rows.
 	outage struct{ error }
+	// blockage is the problem of a sink whose server answers, and fails the first rows.
+	blockage struct{ error }
 )
 
 func (e rejection) Unwrap() error { return e.error }
@@ -105,6 +115,13 @@ func (b *batcher) State() string {
 		return plugins.StateConnecting
 	}
 	return plugins.StateRunning
+}
+
+// Blocked implements consumer.
+func (b *batcher) Blocked() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return is[blockage](b.problem)
 }
 
 // Health implements consumer.
@@ -167,8 +184,13 @@ func (b *batcher) step(ctx context.Context) error {
 		b.progressed()
 		clear(b.faults) // of rows that the queue has dropped
 	}
-	entries, err := b.sink.queue.Read(ctx, b.size.next(), maxBatchBytes)
-	if err != nil {
+	idle, cancel := context.WithTimeout(ctx, idleCheck)
+	entries, err := b.sink.queue.Read(idle, b.size.next(), maxBatchBytes)
+	cancel()
+	if errors.Is(err, context.DeadlineExceeded) {
+		b.checkConnection(ctx)
+		return nil
+	} else if err != nil {
 		return err
 	}
 	began, faults := time.Now(), len(b.faults)
@@ -223,6 +245,15 @@ func (b *batcher) settle(entries []engine.OutboxEntry, accepted bool) error {
 		entries = entries[n+1:]
 	}
 	return nil
+}
+
+// checkConnection closes the connection unless it is known to work. The next step then reports whether the server is reachable.
+func (b *batcher) checkConnection(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, b.settings.timeout)
+	defer cancel()
+	if w, ok := b.writer.(pinger); !ok || w.ping(ctx) != nil {
+		b.disconnect()
+	}
 }
 
 func (b *batcher) open(ctx context.Context) error {

@@ -112,7 +112,7 @@ func (h *harness) awaitOutage(words string) {
 func (h *harness) wantDeadLetters(reasons ...string) []plugins.DeadLetter {
 	h.t.Helper()
 	h.awaitEmpty()
-	page, err := h.letters.DeadLetters(plugins.KindSink, "s", "", 100)
+	page, err := h.letters.DeadLetters(h.t.Context(), plugins.KindSink, "s", "", 100)
 	testkit.Must(h.t, err)
 	if len(page.Items) != len(reasons) {
 		h.t.Fatalf("got %.2000s, want %q", fmt.Sprintf("%+v", page.Items), reasons)

@@ -186,6 +186,8 @@ type kafkaWriter struct {
 
 func (w *kafkaWriter) close() { w.client.Close() }
 
+func (w *kafkaWriter) ping(ctx context.Context) error { return w.client.Ping(ctx) }
+
 // explainDelay implements explainer.
 func (w *kafkaWriter) explainDelay() error {
 	cause := cmp.Or(w.failures.latest(), errors.New("no answer from the server"))

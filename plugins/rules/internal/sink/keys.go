@@ -54,7 +54,7 @@ func Keys(plugin string) []config.Key {
 	queue[0].Doc = "Maximum number of queued rows on one node. when_full says what happens at the limit."
 	queue[1].Doc = "Maximum size of the queue on one node."
 	dead := outbox.DeadLetterKeys(plugin, "sink.$name")
-	dead[0].Doc = "Maximum number of dead letters on one node. At the limit, a rejected row stays in the queue, or with when_full = drop_oldest, the oldest dead letter is dropped."
+	dead[0].Doc = "Maximum number of dead letters on one node. At the limit, a rejected row stays in the queue, or with when_full = drop_oldest, the oldest dead letter is dropped. Without a limit, they may fill the sink's share of the store."
 	dead[1].Doc = "Maximum size of the dead letters on one node."
 	all := slices.Concat([]config.Key{
 		{Name: p + "type", Type: config.Enum, Enum: types, Doc: "Type of the sink."},

@@ -67,3 +67,18 @@ func (p *position) add(n uint64) bool {
 	}
 	return true
 }
+
+// addAll adds the numbers of another position.
+func (p *position) addAll(other position) {
+	all := slices.Concat(*p, other)
+	slices.SortFunc(all, func(a, b span) int { return cmp.Compare(a.first, b.first) })
+	merged := all[:0]
+	for _, s := range all {
+		if n := len(merged); n > 0 && s.first <= merged[n-1].last+1 {
+			merged[n-1].last = max(merged[n-1].last, s.last)
+		} else {
+			merged = append(merged, s)
+		}
+	}
+	*p = merged
+}

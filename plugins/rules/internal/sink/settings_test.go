@@ -196,6 +196,10 @@ func TestPosition(t *testing.T) {
 	if text := p.String(); !strings.HasPrefix(text, "1-302,304-304,") || strings.Count(text, "-") != maxSpans {
 		t.Errorf("got %.50s", text)
 	}
+	p = position{{1, 3}, {6, 9}, {20, 20}}
+	if p.addAll(position{{4, 5}, {7, 8}, {11, 12}}); p.String() != "1-9,11-12,20-20" {
+		t.Errorf("got %s", p)
+	}
 }
 
 func FuzzPosition(f *testing.F) {

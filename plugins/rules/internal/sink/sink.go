@@ -28,6 +28,8 @@ type consumer interface {
 	Stop()
 	// State returns a State constant of package plugins.
 	State() string
+	// Blocked reports whether the server answers, and rejects rows that are still queued.
+	Blocked() bool
 	Health() []plugins.Outage
 }
 
@@ -179,9 +181,7 @@ func (s *Set) Steer(ctx context.Context, name string, a plugins.Action) error {
 		}
 		return outbox.Write(ctx, s.env.Store, k.queue.Name(), record{Stopped: a.Verb == plugins.Stop})
 	case plugins.Purge:
-		k.stop()
-		k.purged = true
-		s.env.Logger.Warn("sink queue purged by an operator", "sink", name, "rows", k.queue.Purge())
+		s.env.Logger.Warn("sink queue purged by an operator", "sink", name, "rows", k.purge())
 		return nil
 	case plugins.Skip:
 		return k.skip(ctx)
@@ -268,7 +268,7 @@ func (k *Sink) define(raw Settings) (err error) {
 	if s != nil {
 		cfg := s.config
 		k.setLimits(limits{cfg.Int(prefix + "queue.max_len"), outbox.MaxBytes(cfg, prefix+"queue"), cfg.String(prefix+"when_full") == "refuse"})
-		k.queue.LimitDeadLetters(cfg, instance)
+		k.queue.ConfigureDeadLetters(cfg, instance)
 	}
 	return err
 }
@@ -294,6 +294,16 @@ func (k *Sink) stop() {
 		c.Stop()
 		k.update(func(s *status) { s.consumer = nil })
 	}
+}
+
+// purge drops the queued rows and returns their number. Set.changing is held.
+func (k *Sink) purge() int {
+	if c, ok := k.status.Load().consumer.(httpConsumer); ok { // it could not find an outage again without a row
+		return c.Purge()
+	}
+	k.stop()
+	k.purged = true
+	return k.queue.Purge()
 }
 
 // skip moves the first row to the dead letters. It does nothing while the sink works, because the command reaches all nodes.
@@ -439,7 +449,7 @@ func (k *Sink) health() (all []plugins.Outage) {
 	}
 	switch {
 	case s.consumer != nil:
-		all = s.consumer.Health()
+		all = append(s.consumer.Health(), k.queue.RejectionHealth("sink "+k.name)...)
 	case s.problem != nil:
 		add("settings", "sink "+k.name+" cannot start", s.problem)
 	case s.raw == nil && i.Len > 0:
@@ -447,6 +457,7 @@ func (k *Sink) health() (all []plugins.Outage) {
 	}
 	if problem := k.Lacks(); problem != "" {
 		add("templates", "sink "+k.name+" has rows without a column that it uses", errors.New(problem))
+		all[len(all)-1].Minor = true // the statement may provide for that, and otherwise the server rejects the rows
 	}
 	all = append(all, k.queue.DeadLetterHealth("sink "+k.name)...)
 	advice := errors.New("restore the connection, or raise queue.max_len and queue.max_total_size")
@@ -469,7 +480,7 @@ func (k *Sink) describe() plugins.Connector {
 	c.Kind, c.Name, c.Address, c.Error = plugins.KindSink, k.name, address, oneLine(c.Error)
 	switch {
 	case s.consumer != nil:
-		c.State = s.consumer.State()
+		c.State, c.Blocked = k.queue.State(s.consumer.State()), s.consumer.Blocked()
 	case s.problem != nil:
 		c.State, c.Error = plugins.StateAway, cfg.Hide(s.problem.Error())
 	case s.raw == nil:

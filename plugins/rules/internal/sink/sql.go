@@ -117,7 +117,7 @@ func isDuplicate(err error) bool {
 func (t *sqlTarget) start(k *Sink) (consumer, error) {
 	running := *t
 	running.log = k.env.Logger.With("sink", k.name)
-	w := &sqlWriter{sqlTarget: &running, sink: k, skipped: map[string][]uint64{}}
+	w := &sqlWriter{sqlTarget: &running, sink: k, skipped: map[string]position{}}
 	return startBatcher(k, t.settings, func(ctx context.Context) (_ writer, err error) {
 		if w.unsafe != nil {
 			return nil, w.unsafe
@@ -132,17 +132,15 @@ type sqlWriter struct {
 	*sqlTarget
 	sink    *Sink
 	db      database
-	skipped map[string][]uint64 // by series, the numbers of dead letters that the positions do not have yet
+	skipped map[string]position // by series, the numbers of dead letters that the positions do not have yet
 	unsafe  error               // why another attempt would write rows twice; it lasts until the sink is started again
 }
 
-// maxSkipped limits the numbers that wait for a successful write. Further ones leave a gap in the position.
-const maxSkipped = 100_000
-
-// skip adds a dead letter to the next position, where it would otherwise leave a gap.
+// skip adds a dead letter to the next position, where it would otherwise leave a gap. Beyond maxSpans, it does leave one.
 func (w *sqlWriter) skip(r *queuedRow) {
-	if len(w.skipped[r.series]) < maxSkipped && (len(w.skipped) < maxSpans || w.skipped[r.series] != nil) {
-		w.skipped[r.series] = append(w.skipped[r.series], r.number)
+	if p := w.skipped[r.series]; len(p) < maxSpans && (len(w.skipped) < maxSpans || p != nil) {
+		p.add(r.number)
+		w.skipped[r.series] = p
 	}
 }
 
@@ -181,9 +179,7 @@ func (w *sqlWriter) transact(ctx context.Context, rows []*queuedRow, commit bool
 		if *positions[name], err = parsePosition(texts[i]); err != nil {
 			return outage{err}
 		}
-		for _, number := range w.skipped[name] {
-			positions[name].add(number)
-		}
+		positions[name].addAll(w.skipped[name])
 	}
 	fresh := slices.DeleteFunc(slices.Clone(rows), func(r *queuedRow) bool { return !positions[r.series].add(r.number) })
 	for i, name := range series {
@@ -202,3 +198,8 @@ func (w *sqlWriter) transact(ctx context.Context, rows []*queuedRow, commit bool
 }
 
 func (w *sqlWriter) close() { w.db.close() }
+
+func (w *sqlWriter) ping(ctx context.Context) error {
+	_, err := w.db.hasPositions(ctx)
+	return err
+}

@@ -45,8 +45,7 @@ func (b *batcher) examine(ctx context.Context, first *engine.OutboxEntry, why er
 		*t = triage{first: first.Seq}
 	}
 	q.Failed(why)
-	// A longer run of bad rows would not fit into the dead letters.
-	reach, reachBytes := q.DeadLetterLimits()
+	reach, reachBytes := q.MaxBadRun()
 	reach, queued := max(reach, roundRows)+1, q.Info().Len
 	entries, err := q.Read(ctx, min(1+t.tried+roundRows, reach), reachBytes+maxBatchBytes)
 	if err != nil || entries[0].Seq != first.Seq { // the queue may have dropped it
@@ -63,9 +62,9 @@ func (b *batcher) examine(ctx context.Context, first *engine.OutboxEntry, why er
 	// The server's error may quote a row, so the alert only says where to find it.
 	advice := "see the error with: lacewing ctl sinks show " + b.sink.name
 	if t.tried+1 >= blockedAfter || !is[rejection](why) {
-		b.setProblem(fmt.Errorf("the server accepts none of the rows that were tried, so they stay queued; %s", advice), true)
+		b.setProblem(blockage{fmt.Errorf("the server accepts none of the rows that were tried, so they stay queued; %s", advice)}, true)
 	} else {
-		b.setProblem(fmt.Errorf("the server rejects the first row, which becomes a dead letter as soon as a later row is accepted; %s", advice), false)
+		b.setProblem(blockage{fmt.Errorf("the server rejects the first row, which becomes a dead letter as soon as a later row is accepted; %s", advice)}, false)
 	}
 	if t.tried > before && t.tried+1 < min(queued, reach) { // the search goes on
 		periodic.Sleep(ctx, firstPause)

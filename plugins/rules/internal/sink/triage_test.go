@@ -85,6 +85,9 @@ func TestRowsWaitWhileAllAreRejected(t *testing.T) {
 	h := start(t, Settings{"type": "influxdb", "url": broken.url, "line": "m n=${n}"})
 	h.putNumbers(0, 5)
 	h.awaitOutage("400")
+	if !h.state().Blocked {
+		t.Error("the sink does not offer to skip a row")
+	}
 	h.steer(plugins.Skip)
 	// If the first server recovered, it could accept a request that the sink has abandoned and sends again.
 	server := startPointServer(t, func(string) int { return 0 })
@@ -107,6 +110,38 @@ func TestFullDeadLettersDropNothing(t *testing.T) {
 		h.change(Settings{"when_full": "drop_oldest"})
 		h.put(`{"n":2}`)
 		h.wantDeadLetters("400", "400")
+	}
+}
+
+func TestManyDeadLettersStopNoOtherRows(t *testing.T) {
+	const bad = 10_050
+	server := startPointServer(t, func(string) int { return 0 })
+	h := start(t, Settings{"type": "influxdb", "url": server.url, "line": "m n=${n}f"})
+	h.put(slices.Repeat([]string{`{"n":"secret"}`}, bad)...)
+	h.awaitEmpty()
+	if c, alerts := h.state(), fmt.Sprint(h.set.Health()); c.State != plugins.StateAway || c.Blocked || !strings.Contains(alerts, "become dead letters") || strings.Contains(alerts, "secret") {
+		t.Errorf("while all rows are rejected: got %+v and the alerts %s", c, alerts)
+	}
+	h.putNumbers(0, 2)
+	h.awaitEmpty()
+	server.want(t, "n=0", "n=1")
+	if c := h.state(); c.State != plugins.StateRunning || c.DeadLetters != bad || c.Dropped != 0 || len(h.set.Health()) > 0 {
+		t.Errorf("got %+v and the alerts %v", c, h.set.Health())
+	}
+}
+
+func TestIdleSinkNoticesAnOutage(t *testing.T) {
+	usual := idleCheck
+	t.Cleanup(func() { idleCheck = usual })
+	idleCheck = 10 * time.Millisecond
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
+	defer server.Close()
+	h := start(t, Settings{"type": "influxdb", "url": server.URL + "/write?db=x", "line": "m n=${n}"})
+	testkit.Eventually(t, "the sink runs", func() bool { return h.state().State == plugins.StateRunning })
+	server.Close()
+	h.awaitOutage("")
+	if h.state().Blocked {
+		t.Error("the sink offers to skip a row")
 	}
 }
 

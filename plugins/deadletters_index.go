@@ -1,0 +1,131 @@
+package plugins
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+)
+
+// A deadLetterIndex lets a list read only the part of an outbox that it shows. The outbox is not quite in the order of the keys,
+// because dead letters arrive from other nodes, and clocks are set.
+type deadLetterIndex struct {
+	mu      sync.Mutex // held during a search; guards the fields below
+	blocks  []deadLetterBlock
+	indexed uint64 // the last sequence number that the blocks cover
+}
+
+// A deadLetterBlock is a range of sequence numbers, with the bounds of its keys. A removal leaves those bounds valid.
+type deadLetterBlock struct {
+	first, last     uint64
+	lowest, highest string
+	count           int // when it was indexed; 0 once it is known to be empty
+}
+
+// deadLetterBlockSize is the number of dead letters up to which a block takes further ones.
+const deadLetterBlockSize = 256
+
+func deadLetterKey(x engine.OutboxEntry) string {
+	h, _ := openDeadLetter(x)
+	return (&DeadLetter{ID: h.ID, At: h.At}).Key()
+}
+
+// extend indexes the dead letters that have arrived since its last call. An error leaves what it has done.
+func (ix *deadLetterIndex) extend(ctx context.Context, dead *engine.Outbox) error {
+	for batch, err := range dead.Batches(ctx, ix.indexed) {
+		if err != nil {
+			return err
+		}
+		if n := len(ix.blocks); n == 0 || ix.blocks[n-1].count >= deadLetterBlockSize {
+			ix.blocks = append(ix.blocks, deadLetterBlock{first: batch[0].Seq, lowest: deadLetterKey(batch[0])})
+		}
+		b := &ix.blocks[len(ix.blocks)-1]
+		for _, x := range batch {
+			key := deadLetterKey(x)
+			b.last, b.lowest, b.highest = x.Seq, min(b.lowest, key), max(b.highest, key)
+		}
+		b.count, ix.indexed = b.count+len(batch), b.last
+	}
+	return nil
+}
+
+// read calls visit for each dead letter of the block.
+func (b *deadLetterBlock) read(ctx context.Context, dead *engine.Outbox, visit func(engine.OutboxEntry)) error {
+	for batch, err := range dead.Batches(ctx, b.first-1) {
+		if err != nil {
+			return err
+		}
+		for _, x := range batch {
+			if x.Seq > b.last {
+				return nil
+			}
+			visit(x)
+		}
+		if batch[len(batch)-1].Seq == b.last {
+			break
+		}
+	}
+	return nil
+}
+
+// list returns the first dead letters whose keys are greater than after, and whether further ones follow.
+func (ix *deadLetterIndex) list(ctx context.Context, dead *engine.Outbox, after string, limit int, describe func(engine.OutboxEntry) DeadLetter) (items []DeadLetter, more bool, err error) {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	if err := ix.extend(ctx, dead); err != nil {
+		return nil, false, err
+	}
+	defer func() { ix.blocks = slices.DeleteFunc(ix.blocks, func(b deadLetterBlock) bool { return b.count == 0 }) }()
+	var oldest uint64
+	for batch := range dead.Batches(ctx, 0) {
+		if len(batch) > 0 { // otherwise reading the blocks reports the error
+			oldest = batch[0].Seq
+		}
+		break
+	}
+	var candidates []*deadLetterBlock
+	for i := range ix.blocks {
+		if b := &ix.blocks[i]; b.last < oldest {
+			b.count = 0
+		} else if b.highest > after {
+			candidates = append(candidates, b)
+		}
+	}
+	slices.SortFunc(candidates, func(a, b *deadLetterBlock) int { return strings.Compare(a.lowest, b.lowest) })
+	type keyed struct {
+		key string
+		DeadLetter
+	}
+	var found []keyed
+	end := "" // once the page is full: the first key that it has no room for
+	for _, b := range candidates {
+		if more && b.lowest > end {
+			break
+		}
+		isEmpty := true
+		err := b.read(ctx, dead, func(x engine.OutboxEntry) {
+			d := describe(x)
+			if key := d.Key(); key > after && (!more || key < end) {
+				found = append(found, keyed{key, d})
+			}
+			isEmpty = false
+		})
+		if err != nil {
+			return nil, false, err
+		} else if isEmpty {
+			b.count = 0
+		}
+		slices.SortFunc(found, func(a, b keyed) int { return strings.Compare(a.key, b.key) })
+		for i, size := 0, 0; i < len(found); i++ {
+			if size += len(found[i].Payload) + len(found[i].Topic); i+1 < len(found) && (i+1 >= limit || size >= maxDeadLetterPage) {
+				found, end, more = found[:i+1], found[i+1].key, true
+			}
+		}
+	}
+	for _, k := range found {
+		items = append(items, k.DeadLetter)
+	}
+	return items, more, nil
+}

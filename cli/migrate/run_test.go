@@ -140,9 +140,9 @@ func TestRepeatUndoesNothing(t *testing.T) {
 	n = restart(t, n)
 	inv := fleet(t)
 	inv.Users[0].Password, inv.Retained[2] = plain("changed there"), message("r/3", "changed there")
-	o := at(n)
-	o.allowOpen = true // the node admits anonymous clients now
-	says(t, textOf(mustImport(t, o, inv)), "settings 3 1 2 0 0", "users 3 1 2 0 0", "admins 2 1 1 0 0", "applications 1 0 1 0 0",
+	open := at(n)
+	open.allowOpen = true // the node admits anonymous clients now
+	says(t, textOf(mustImport(t, open, inv)), "settings 3 1 2 0 0", "users 3 1 2 0 0", "admins 2 1 1 0 0", "applications 1 0 1 0 0",
 		"bans 1 0 1 0 0", "retained 3 1 2 0 0", "sessions 2 1 1 0 0", "queued 4 2 2 0 0")
 	for name, password := range (keys{"ann": "changed there", "bob": "newer"}) {
 		_, err := device(t, n, name, name, password)
@@ -154,9 +154,8 @@ func TestRepeatUndoesNothing(t *testing.T) {
 	if want := "newer <nil> changed there 2"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	o := at(n)
-	o.again = true
-	says(t, textOf(mustImport(t, o, inv)), "users 3 2 1 0 0", "retained 3 2 1 0 0")
+	open.again = true
+	says(t, textOf(mustImport(t, open, inv)), "users 3 2 1 0 0", "retained 3 2 1 0 0")
 }
 
 // interrupter ends a run at a line of its progress.

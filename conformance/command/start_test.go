@@ -101,7 +101,7 @@ func TestExpiredCertificate(t *testing.T) {
 func TestOpenToAnyone(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	warned := func(more ...string) bool {
-		p := launch(t, nil, loopback(data, append(more, "listener.ssl.external=0.0.0.0:0")...)...)
+		p := launch(t, nil, loopback(data, append(more, "listener.ssl.external=0.0.0.0:0", "mqtt.allow_anonymous=true")...)...)
 		p.say(t, "default password")
 		if err := p.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
 			t.Fatal(err)

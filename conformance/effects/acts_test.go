@@ -20,7 +20,7 @@ func TestActs(t *testing.T) {
 	if err := os.WriteFile(acl, []byte(rules), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	w := start(t, map[string]string{"mqtt.acl_file": acl})
+	w := start(t, map[string]string{"mqtt.acl_file": acl, "mqtt.acl_nomatch": "allow", "mqtt.allow_anonymous": "true"}) // bans need several addresses
 	for _, c := range []struct {
 		name string
 		run  func(w *world)

@@ -72,6 +72,9 @@ func hotNode(t testing.TB) (w *world, second string) {
 	}
 	w = start(t, map[string]string{
 		"mqtt.acl_file": first, "listener.tcp.internal": "127.0.0.1:0", "listener.ws.external": "127.0.0.1:0",
+		// The APIs of EMQ switch these keys between two values, and lack auto.
+		"mqtt.allow_anonymous": "true", "zone.internal.allow_anonymous": "true", "mqtt.acl_nomatch": "allow",
+		"zone.external.session_user_mismatch": "recheck", "zone.internal.session_user_mismatch": "recheck",
 	})
 	return w, second
 }

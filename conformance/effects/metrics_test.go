@@ -494,7 +494,7 @@ func TestMetrics(t *testing.T) {
 			if err := os.WriteFile(acl, []byte("{deny, all, pubsub, [\"denied/#\"]}.\n{allow, all}.\n"), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			w := start(t, map[string]string{"management.metric_names": names.setting, "mqtt.acl_file": acl})
+			w := start(t, map[string]string{"management.metric_names": names.setting, "mqtt.acl_file": acl, "mqtt.acl_nomatch": "allow"})
 			for _, v := range names.views {
 				if got, want := slices.Sorted(maps.Keys(w.read(v))), slices.Sorted(slices.Values(v.names)); !slices.Equal(got, want) {
 					t.Errorf("%s lists %q, want %q", v.one, got, want)

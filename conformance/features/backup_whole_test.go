@@ -193,7 +193,7 @@ func TestAwaitRestore(t *testing.T) {
 
 func TestBoundClientIDInCluster(t *testing.T) {
 	simcluster.Bubble(t, func(t *testing.T) {
-		cl := startSimulated(t, 2, "zone.external.use_username_as_clientid=on", "auth.user.anonymous=ignore",
+		cl := startSimulated(t, 2, "zone.external.use_username_as_clientid=on", "auth.user.anonymous=ignore", "mqtt.allow_anonymous=true",
 			"listener.tcp.open=0.0.0.0:1884", "listener.tcp.open.zone=open", "zone.open.session_user_mismatch=reject",
 			"listener.tcp.internal=0.0.0.0:1885")
 		first, second := cl.Nodes[0], cl.Nodes[1]

@@ -29,7 +29,7 @@ func startSecured(t *testing.T, plugin, page string, local ...string) (*nodetest
 	}
 	_, recipe, _ := strings.Cut(read("reference/"+page), "# On a secured node\n")
 	recipe, _, _ = strings.Cut(recipe, "\n#")
-	rules := regexp.MustCompile(`(?m)^ *\{(allow|deny),.*$`).FindAllString(recipe+read("getting-started/security-guide.md"), -1)
+	rules := regexp.MustCompile(`(?m)\{(allow|deny),.*\}\.$`).FindAllString(recipe+read("getting-started/security-guide.md"), -1)
 	b := nodetest.Prepare(t, "mqtt.allow_anonymous=false", "zone.external.use_username_as_clientid=on",
 		"mqtt.acl_file="+testkit.WriteFile(t, filepath.Join(t.TempDir(), "acl.conf"), []byte(strings.Join(rules, "\n"))),
 		"auth.user.1.username=backend", "auth.user.1.password=SECRET", "auth.user.2.username=sn", "auth.user.2.password=SECRET")

@@ -66,7 +66,7 @@ func TestAllAPIsPublishAlike(t *testing.T) {
 func TestURLPathsInErrorsAreMasked(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
-	b := start(t, append(bridge("ws://"+server.Listener.Addr().String()+"/CANARY"), "auth.jwt.jwks="+server.URL+"/CANARY")...)
+	b := start(t, append(bridge("ws://"+server.Listener.Addr().String()+"/CANARY"), "auth.jwt.jwks="+server.URL+"/CANARY", "mqtt.allow_anonymous=true")...)
 	const id = "spiffe://plant/pump"
 	connect(t, b.Address(), id)
 	succeed(t, dirOf(b.Broker), "", "plugins", "load", "auth_jwt")

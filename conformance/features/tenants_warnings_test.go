@@ -12,7 +12,7 @@ import (
 
 func TestWarnings(t *testing.T) {
 	t.Parallel()
-	b := nodetest.Start(t, "listener.tcp.acme=127.0.0.1:0", "listener.tcp.acme.tenant=acme", "zone.small.max_qos_allowed=1")
+	b := nodetest.Start(t, "listener.tcp.acme=127.0.0.1:0", "listener.tcp.acme.tenant=acme", "zone.small.max_qos_allowed=1", "mqtt.allow_anonymous=true")
 	s := site{t, b, b}
 	restart := func() string {
 		log := new(testkit.Log)

@@ -101,6 +101,7 @@ func TestBridgeKeepsOrderWhenItsNodeLeaves(t *testing.T) {
 func startWithRemoteBroker(t *testing.T, cl *clustertest.Cluster) (members []*clustertest.Node, remote *clustertest.Node, recorder *testclient.Client) {
 	members, remote = cl.Nodes[:3], cl.Nodes[3]
 	cl.SetSeeds(members...)
+	remote.Set("mqtt.allow_anonymous=true") // its clients are other nodes
 	startAlone(cl, remote)
 	recorder = remote.Connect("recorder")
 	testkit.Must(t, recorder.Subscribe("up/#", 2))

@@ -128,6 +128,9 @@ func TestAnonymousLoginsEnd(t *testing.T) {
 	} {
 		simcluster.RunBubble(t, name, func(t *testing.T) {
 			cl := clustertest.Simulated.New(t, 2)
+			if name == "join" { // the messages of local clients may enter a cluster
+				cl.Nodes[1].Set("mqtt.allow_anonymous=true")
+			}
 			startAlone(cl, cl.Nodes...)
 			secure(cl.Nodes[0])
 			c := cl.Nodes[1].Connect("anonymous")

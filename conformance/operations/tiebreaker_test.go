@@ -496,6 +496,7 @@ func TestTiebreakerConnectsToNoSink(t *testing.T) {
 		members, remote := cl.Nodes[:3], cl.Nodes[3]
 		cl.SetSeeds(members...)
 		members[2].Set(clustertest.Tiebreaker)
+		remote.Set("mqtt.allow_anonymous=true") // its clients are other nodes
 		startAlone(cl, remote)
 		cl.Start(members...)
 		cl.AwaitHealthy(members...)

@@ -151,6 +151,7 @@ func TestBridgeIsOnStandbyOnATiebreaker(t *testing.T) {
 		cl := clustertest.Simulated.New(t, 4)
 		members, tiebreaker, remote := cl.Nodes[:3], cl.Nodes[2], cl.Nodes[3]
 		cl.SetSeeds(members...)
+		remote.Set("mqtt.allow_anonymous=true") // its clients are other nodes
 		startAlone(cl, remote)
 		tiebreaker.Set(clustertest.Tiebreaker)
 		cl.Start(members...)

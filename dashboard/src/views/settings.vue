@@ -55,7 +55,9 @@ const edit = (row: Setting) =>
 		},
 		async run({ value, scope }) {
 			const [app, body] = [row.app!, { key: row.key, value }]
-			await unwrap(scope ? v3.PUT('/nodes/{node}/configs/{app}', { params: { path: { node: scope, app } }, body }) : v3.PUT('/configs/{app}', { params: { path: { app } }, body }))
+			// The v3 API shows auto as another value, and takes that value for a row that was only sent back.
+			if (row.choices?.includes('auto')) await unwrap(lacewing.PATCH('/overrides', { body: { node: scope || undefined, set: { [body.key]: body.value } } }))
+			else await unwrap(scope ? v3.PUT('/nodes/{node}/configs/{app}', { params: { path: { node: scope, app } }, body }) : v3.PUT('/configs/{app}', { params: { path: { app } }, body }))
 			await changed()
 			return s.changed(row.key)
 		},

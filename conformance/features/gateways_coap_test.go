@@ -59,9 +59,9 @@ func TestLibcoap(t *testing.T) {
 	} {
 		id := fmt.Sprint("c", i)
 		libcoap(t, way.library, "c:2.04", append(way.args, "-m", "put", "-e", "hello", way.at+"/mqtt/up%2Fa?c="+id)...)
-		c.Want("up/a", 0, "hello")
+		c.Want("up/a", 1, "hello")
 		libcoap(t, way.library, "c:2.01", append(way.args, "-m", "put", "-b", "256", "-e", long, way.at+"/ps/up/"+id+"?c="+id)...)
-		c.Want("up/"+id, 0, long)
+		c.Want("up/"+id, 1, long)
 
 		observer := exec.CommandContext(t.Context(), testkit.Program(t, "coap-client-"+way.library),
 			append(way.args, "-w", "-s", "80", way.at+"/mqtt/"+id+"/%23?c="+id)...)

@@ -3,6 +3,7 @@ package sink
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"strings"
@@ -25,17 +26,19 @@ type harness struct {
 	set      *Set
 	settings Settings
 	letters  *plugins.Set
+	log      *testkit.Log
 }
 
 func start(t testing.TB, s Settings) *harness {
 	t.Helper()
-	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
+	lines := new(testkit.Log)
+	log := slog.New(slog.NewTextHandler(io.MultiWriter(t.Output(), lines), &slog.HandlerOptions{Level: slog.LevelError}))
 	meta, err := raftstore.Open(raftstore.Options{Dir: t.TempDir()})
 	testkit.Must(t, err)
 	e, err := engine.New(engine.Options{Node: "n", Store: store.NewMemory(true), Logger: log})
 	testkit.Must(t, err)
 	stop := outbox.Go(func(ctx context.Context) { _ = e.Run(ctx) }) // it ends with the context
-	h := &harness{t: t, env: plugins.Env{Engine: e, Store: meta, Config: standalone(), Logger: log}, settings: s}
+	h := &harness{t: t, env: plugins.Env{Engine: e, Store: meta, Config: standalone(), Logger: log}, settings: s, log: lines}
 	h.set, h.letters = Open(h.env), plugins.NewSet(plugins.Options{Engine: e, Logger: log}, plugins.Descriptor{Name: "rules", FormatDeadLetter: FormatDeadLetter})
 	t.Cleanup(func() {
 		h.set.Close()

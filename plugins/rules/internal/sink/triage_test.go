@@ -77,6 +77,9 @@ func TestRowIsBlamedIfOthersAreAccepted(t *testing.T) {
 		h.putNumbers(2, 4)
 		h.wantDeadLetters(slices.Repeat([]string{"secret"}, 40)...)
 		server.want(t, "n=1", "n=2", "n=3")
+		if log := h.log.String(); !strings.Contains(log, fmt.Sprint("answered ", status)) || strings.Contains(log, "secret") {
+			t.Errorf("got the log %s", log)
+		}
 	}
 }
 

@@ -174,7 +174,7 @@ func TestAccessRules(t *testing.T) {
 // What an address may do is not inherited by who names the same client from another.
 func TestOtherHostLogsIn(t *testing.T) {
 	run(t, func(w *world, d *coaptest.Device) {
-		w.rules(`{allow, {ipaddr, "192.0.2.1"}, pubsub, ["#"]}. {deny, {client, "d"}, pubsub, ["#"]}.`)
+		w.rules(`{allow, {ipaddr, "192.0.2.1"}, pubsub, ["#"]}. {deny, {client, "d"}, pubsub, ["#"]}. {allow, all}.`)
 		w.Engine.SetBanCheck(func(_, _ string, ip netip.Addr) bool { return ip.String() == "192.0.2.66" })
 		w.observe("mqtt/dn")
 		w.device("192.0.2.66:1").Do(codes.PUT, "mqtt/up/a?c=d", "", codes.Unauthorized)

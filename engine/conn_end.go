@@ -70,7 +70,7 @@ func (c *Conn) end(b *Batch, x ending) {
 	}
 	var receipt receipt
 	if w != nil {
-		receipt = c.beginWillReceipt(b)
+		receipt = c.beginWillReceipt(b, w)
 		e.publishWill(b, s.clientID, s, w)
 		if sessionContinues {
 			s.update(b, recordEdit.save)

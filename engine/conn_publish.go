@@ -178,7 +178,7 @@ func (b *Batch) publishUpgraded(m *Message, en *topicEntry) {
 func (c *Conn) runPublishHooks(b *Batch, p *packet.Publish, en *topicEntry, hooks []func(*Message) (bool, packet.ReasonCode), first int) (_ *topicEntry, next Next) {
 	m := &b.msg
 	m.Inside = c.l.outbox != nil
-	handled, code, n := callPublishHooks(hooks[first:], m)
+	handled, code, n := b.e.callHooksFor(c.qos2Packet(p), hooks[first:], m)
 	switch {
 	case code.Failed():
 		if code == packet.NotAuthorized && c.aclLookupPending(b) {

@@ -187,7 +187,7 @@ func (s *Session) unpersist(b *Batch) {
 		if p.Msg != nil {
 			du.dropUse(p.Msg)
 		}
-		p.Seq = 0
+		p.ForgetSeq()
 	}
 	s.eachStored(forget)
 	s.persisted.Store(nil)
@@ -621,6 +621,23 @@ type qos2Packet struct {
 }
 
 func (p qos2Packet) isPersisted() bool { return p.id != 0 }
+
+// withSession calls f with the number of the stored session that gets the packet identifier, or with 0 if there is none. That session
+// cannot end during the call.
+func (p qos2Packet) withSession(f func(number uint64)) {
+	s := p.session
+	if s == nil {
+		f(uint64(p.receipt))
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if d := s.persisted.Load(); d != nil && !s.dead {
+		f(d.number)
+	} else {
+		f(0)
+	}
+}
 
 // closePublication ends the publication of k, so that a crash preserves all of its deliveries and the packet identifier of its
 // publisher, or none of them.

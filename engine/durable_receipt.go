@@ -36,11 +36,10 @@ func (r receipt) packet() qos2Packet {
 	return qos2Packet{receipt: r, id: 1}
 }
 
-// beginReceipt stages a receipt for the next message that b injects. It returns 0 if source is 0, if nothing can be stored,
-// and for a will of an engine that is not replicated. The caller calls endReceipt after it has staged the end of the source.
+// beginReceipt stages a receipt for the next message that b injects. It returns 0 if source is 0, or if nothing can be stored.
+// The caller calls endReceipt after it has staged the end of the source.
 func (b *Batch) beginReceipt(prefix string, source uint64, f Fence) receipt {
-	store, isNeeded := b.e.durable.store, prefix == delayedReceipt || b.e.replicated.Load()
-	if source == 0 || !isNeeded || store == nil || store.Err() != nil {
+	if store := b.e.durable.store; source == 0 || store == nil || store.Err() != nil {
 		return 0
 	}
 	b.receipt = b.stageReceipt(prefix+strconv.FormatUint(source, 10), f)
@@ -79,34 +78,33 @@ func (b *Batch) endReceipt(r receipt) {
 	du.ended(uint64(r))
 }
 
-// willSource returns how a receipt names the will in the record of s: by the record's number, which is 0 if there is
-// none, and by the fence, which tells it from the will of a later connection.
-func (s *Session) willSource() (number uint64, f Fence) {
-	d := s.persisted.Load()
-	if d == nil || !s.e.replicated.Load() {
-		return 0, f
+// willIdentity tells the will m from the wills of its client's other connections. f is the fence of its connection. Without a registry
+// there are no fences, and the time of the will, which Conn.noteWill sets, takes their place. The result is zero if both are unknown.
+func willIdentity(f Fence, m *Message) Fence {
+	if f == (Fence{}) && !m.At.IsZero() {
+		return Fence{Count: uint64(m.At.UnixNano())}
 	}
-	return d.number, s.status().fence
+	return f
 }
 
-// beginWillReceipt is beginReceipt for the will in the record of s.
-func (b *Batch) beginWillReceipt(s *Session) receipt {
-	number, f := s.willSource()
-	return b.beginReceipt(willReceipt, number, f)
-}
-
-// beginWillReceipt is beginReceipt for the will of a connection that has ended.
-func (c *Conn) beginWillReceipt(b *Batch) receipt {
-	if !b.e.replicated.Load() {
+// beginWillReceipt is beginReceipt for the will w in the record of s.
+func (b *Batch) beginWillReceipt(s *Session, w *will) receipt {
+	d := s.persisted.Load()
+	if d == nil {
 		return 0
 	}
+	return b.beginReceipt(willReceipt, d.number, willIdentity(s.status().fence, &w.m))
+}
+
+// beginWillReceipt is beginReceipt for the will w of a connection that has ended.
+func (c *Conn) beginWillReceipt(b *Batch, w *will) receipt {
 	c.mu.Lock()
 	record := c.record
 	c.mu.Unlock()
 	if record.stored() {
 		return b.beginReceipt(willReceipt, record.number, Fence{})
 	}
-	return b.beginWillReceipt(c.session)
+	return b.beginWillReceipt(c.session, w)
 }
 
 func (x *StoredSession) isReceipt() bool { return strings.HasPrefix(x.ClientID, receiptPrefix) }
@@ -150,7 +148,7 @@ func (r *restorer) applyReceipts(sessions []*StoredSession) {
 		}
 	}
 	for _, x := range sessions {
-		if f, published := wills[x.Number]; published && x.Will != nil && (f == x.Fence || x.isConnRecord()) {
+		if f, published := wills[x.Number]; published && x.Will != nil && (x.isConnRecord() || f == willIdentity(x.Fence, &x.Will.Message)) {
 			x.Will, x.WillAt = nil, 0
 			store.PutSession(x.Number, x)
 		}

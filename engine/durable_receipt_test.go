@@ -148,3 +148,75 @@ func TestReceiptsEnd(t *testing.T) {
 		t.Errorf("the store has %+v, %v and %d live bytes, want nothing", stored, err, w.m.Stats().Live)
 	}
 }
+
+// delayTopic has a hook delay the messages on the topic "later" by a second, to the topic "wills".
+func delayTopic(e *engine.Engine) {
+	e.AddHooks("delay", engine.Hooks{Publish: func(m *engine.Message) (bool, packet.ReasonCode) {
+		if m.Topic != "later" {
+			return false, packet.Success
+		}
+		if e.Delay(m, "wills", m.At.Add(time.Second)) != nil {
+			return true, packet.QuotaExceeded
+		}
+		return true, packet.Success
+	}})
+}
+
+// A standalone node publishes a QoS 2 will or delayed message once, at whichever record it crashes.
+func TestStandaloneNodePublishesOnce(t *testing.T) {
+	delayedWill := func(p *packet.Connect) { p.Will.Topic = "later" }
+	hangUp := func(change ...func(*packet.Connect)) func(*world) func() {
+		return func(w *world) func() { return w.connect(packet.V5, "x", change...).hangUp }
+	}
+	for name, c := range map[string]struct {
+		prepare func(*world) (publish func())
+		repeats bool // the client sends its message again
+	}{
+		"will of a clean session":      {prepare: hangUp(clean, namedWill(0))},
+		"will of a persistent session": {prepare: hangUp(namedWill(0))},
+		"will to a delayed topic":      {prepare: hangUp(clean, namedWill(0), delayedWill)},
+		"will after its delay": {prepare: func(w *world) func() {
+			w.connect(packet.V5, "x", namedWill(1)).hangUp()
+			return func() { w.pass(1200 * time.Millisecond) }
+		}},
+		"will that is due at a reconnect": {prepare: func(w *world) func() {
+			w.connect(packet.V5, "x", namedWill(1)).hangUp()
+			return func() {
+				w.skip(1200 * time.Millisecond)
+				w.connect(packet.V5, "x")
+			}
+		}},
+		"delayed message": {repeats: true, prepare: func(w *world) func() {
+			x := w.connect(packet.V5, "x")
+			return func() { x.say(pub("later", "x", 2, 1)) }
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachPrefix(t, func(t *testing.T, records int) bool {
+				w := newWorld(t)
+				w.prepare = delayTopic
+				w.crash(0)
+				heir := w.connect(packet.V5, "heir")
+				heir.say(sub("wills", 2))
+				w.commit()
+				heir.hangUp()
+				publish := c.prepare(w)
+				w.commit()
+				publish()
+				last := w.isLastPrefix(records)
+				w.crash(records)
+				if c.repeats {
+					w.connect(packet.V5, "x").say(pub("later", "x", 2, 1))
+				}
+				for range 3 {
+					w.pass(1200 * time.Millisecond)
+					w.commit()
+				}
+				if s, _ := w.e.Session("heir"); s.QueueLen+s.Inflight != 1 {
+					t.Errorf("got %d messages, want 1", s.QueueLen+s.Inflight)
+				}
+				return last
+			})
+		})
+	}
+}

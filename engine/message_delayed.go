@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
@@ -28,6 +29,8 @@ type delayed struct {
 	target  atomic.Pointer[string]         // the node that takes over the messages during a drain, or nil
 
 	ledger *ledger // of the waiting messages
+
+	publishers sync.Map // the qos2Packet of each *Message whose Publish hooks are running; see Engine.callHooksFor
 
 	turn sync.Mutex // held while messages are published or handed over; the lane can inherit it from a tick
 
@@ -99,6 +102,7 @@ func (e *Engine) Delayed() (waiting int, refused int64) {
 
 // Delay schedules a copy of m for publication on the topic name at the time due. It is meant for a Publish hook, which
 // then returns handled, or a failure code if Delay fails. The publisher is acknowledged once the copy is persisted.
+// If m is the hook's own argument and has QoS 2, a crash keeps the copy if and only if it keeps the publisher's packet identifier.
 // When the copy is due, it passes through the hooks, the retainer and routing. Its expiry interval counts from m.At.
 //
 // The error is [ErrBadTopic], or [ErrQuota] if delayed messages are disabled, the store is failing, or the publisher
@@ -143,33 +147,70 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 	if copied.At.IsZero() {
 		copied.At = e.timeline.Time(e.time())
 	}
-	at := e.timeline.Instant(due)
-	d.mu.Lock()
-	total, _, _ := d.ledger.of(who)
-	if o.MaxBytes > 0 && total.bytes+int64(copied.Size()) > o.MaxBytes || !d.ledger.admits(who, amount{int64(o.MaxMessages), o.MaxBytes}) {
-		d.refused++
-		d.mu.Unlock()
+	x := delayedMessage{due: e.timeline.Instant(due), m: copied, group: who.group}
+	publisher, added := d.takePublisher(m), false
+	publisher.withSession(func(session uint64) {
+		var at Position
+		if at, added = e.addDelayed(x, o, session, publisher.id); added {
+			message.StateOf(m).Staged = at
+		}
+	})
+	if !added {
 		e.space.notePoolLimit(poolDelayed, d.ledger, who)
 		e.count(DelayedRejected)
 		if suppressed, ok := mayLog(&e.delayedFullLog, e.clock.Load()); ok {
+			total, _, _ := d.ledger.of(who)
 			e.log.Warn("delayed message rejected: limit reached", "clientid", m.From, "topic", name, "messages", total.n,
 				"max_messages", o.MaxMessages, "bytes", total.bytes, "max_bytes", o.MaxBytes, loglimit.Key, suppressed)
 		}
 		setExceeded(m, limitDelayed)
 		return ErrQuota
 	}
-	defer d.mu.Unlock()
-	du.assignNumber(copied)
-	if du.store != nil {
-		copied.StoredAt.Store(uint64(du.store.PutMessage(copied.Number.Load(), &copied.Message, false)))
-		copied.EndedAt.Store(copied.StoredAt.Load())
-		message.StateOf(m).Staged = du.store.PutDelayed(copied.Number.Load(), e.timeline.Wall(at))
-		du.addUse(copied)
-	}
-	d.push(delayedMessage{due: at, m: copied, group: who.group})
 	e.resumeTicks()
 	e.count(DelayedAccepted)
 	return nil
+}
+
+// callHooksFor is callPublishHooks for a message whose publisher has to be persisted together with what [Engine.Delay] stores.
+func (e *Engine) callHooksFor(publisher qos2Packet, hooks []func(*Message) (bool, packet.ReasonCode), m *Message) (handled bool, code packet.ReasonCode, n int) {
+	if publisher.isPersisted() {
+		e.delayed.publishers.Store(m, publisher)
+		defer e.delayed.publishers.Delete(m)
+	}
+	return callPublishHooks(hooks, m)
+}
+
+// takePublisher returns what callHooksFor has noted for m, or the zero value.
+func (d *delayed) takePublisher(m *Message) qos2Packet {
+	noted, _ := d.publishers.LoadAndDelete(m)
+	publisher, _ := noted.(qos2Packet)
+	return publisher
+}
+
+// addDelayed stages x and schedules it, unless that would exceed the limits in o. If session is not 0, the record that completes x
+// also gives that session the packet identifier id.
+func (e *Engine) addDelayed(x delayedMessage, o *DelayedOptions, session uint64, id uint16) (at Position, ok bool) {
+	d, du := &e.delayed, &e.durable
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	total, _, _ := d.ledger.of(x.owner())
+	if o.MaxBytes > 0 && total.bytes+int64(x.m.Size()) > o.MaxBytes || !d.ledger.admits(x.owner(), amount{int64(o.MaxMessages), o.MaxBytes}) {
+		d.refused++
+		return 0, false
+	}
+	du.assignNumber(x.m)
+	if du.store != nil {
+		number := x.m.Number.Load()
+		x.m.StoredAt.Store(uint64(du.store.PutMessage(number, &x.m.Message, session != 0)))
+		at = du.store.PutDelayed(number, e.timeline.Wall(x.due))
+		if session != 0 {
+			at = du.store.EndPublication(number, session, id, e.timeline.Wall(e.time()))
+		}
+		x.m.EndedAt.Store(uint64(at))
+		du.addUse(x.m)
+	}
+	d.push(x)
+	return at, true
 }
 
 // push adds x. d.mu is held.

@@ -176,7 +176,7 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 				return 0, invalid
 			}
 		}
-		handled, code, _ := callPublishHooks(h.publish, &own)
+		handled, code, _ := b.e.callHooksFor(publisher, h.publish, &own)
 		if code.Failed() {
 			return 0, code
 		}

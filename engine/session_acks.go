@@ -119,7 +119,13 @@ func (s *Session) acknowledge(b *Batch, state uint8, id uint16) bool {
 	if p.Seq != 0 {
 		s.endDelivery(b, p)
 	}
-	s.window.Free(p)
+	if p.OwesRelease {
+		s.window.TurnIntoRelease(p)
+		s.comp++
+		s.unsent++
+	} else {
+		s.window.Free(p)
+	}
 	s.noteAcked(b, m, given)
 	b.spares.Unref(m)
 	return true

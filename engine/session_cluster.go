@@ -92,7 +92,7 @@ func (q sessionEdit) appendTransfer(in *arrival, k *fanout, d *linkproto.Transfe
 	s.noteFed(&sl)
 	// Only the store needs the number of a queued delivery. One that is not persisted gets its identifier when it is sent.
 	if (stored == nil || sl.QoS == 0) && !begun {
-		sl.Seq = 0
+		sl.ForgetSeq()
 	}
 	if stored != nil && sl.QoS > 0 {
 		q.stageTransfer(stored, &sl, begun)

@@ -284,9 +284,9 @@ func (s *Session) begin(b *Batch, c *Conn, k *fanout, sl *slot, z *Zone) outcome
 		return full
 	}
 	var p *slot
-	if sl.Seq == 0 {
+	if id := sl.FixedID(); id == 0 {
 		p = s.window.Push(sl)
-	} else if old := s.window.Find(queue.Identifier(sl.Seq)); old == nil || old.State == queue.Free {
+	} else if old := s.window.Find(id); old == nil || old.State == queue.Free {
 		p = s.window.PushNumbered(sl)
 	} else { // a delivery from 65,535 sequence numbers ago still has the identifier
 		return full

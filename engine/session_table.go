@@ -311,7 +311,7 @@ func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 	}
 	var receipt receipt
 	if w != nil { // the session ends before the delay does [MQTT-3.1.2-8]
-		receipt = b.beginWillReceipt(s)
+		receipt = b.beginWillReceipt(s, w)
 		e.publishWill(b, s.clientID, s, w)
 	}
 	wasStored := s.persisted.Load() != nil

@@ -98,13 +98,17 @@ func (s *Session) skipToRelease(b *Batch, p *slot) {
 
 // endQueued ends a delivery that has been dropped from the queue, except for a PUBREL that it owes. s.mu is held.
 func (s *Session) endQueued(b *Batch, sl *slot) {
-	if !s.owesRelease(sl) || sl.Seq == 0 || !s.window.IsUnused(sl.Seq) {
-		s.endDelivery(b, sl)
-		sl.Msg.Unref()
-		return
+	if id := sl.FixedID(); id != 0 && s.owesRelease(sl) {
+		other := s.window.Find(id)
+		if other == nil || other.State == queue.Free {
+			s.skipToRelease(b, s.window.PushNumbered(sl))
+			s.unsent++
+			return
+		}
+		other.OwesRelease = other.QoS == 1 // with QoS 2, it ends in a PUBREL anyway
 	}
-	s.skipToRelease(b, s.window.PushNumbered(sl))
-	s.unsent++
+	s.endDelivery(b, sl)
+	sl.Msg.Unref()
 }
 
 // discardDeliveries ends deliveries that the caller has removed from the window or the queue. Messages from a shared
@@ -144,6 +148,8 @@ func (s *Session) takeAll() (rest []slot) {
 				p.Group = nil
 			}
 			rest = append(rest, *p)
+		} else if p.State == queue.WaitComp {
+			s.e.durable.release(p)
 		}
 	}
 	for s.queue.Len() > 0 {
@@ -153,9 +159,6 @@ func (s *Session) takeAll() (rest []slot) {
 		for held.Len() > 0 {
 			rest = append(rest, held.Pop())
 		}
-	}
-	if s.persisted.Load() != nil {
-		s.e.durable.live.Add(-sizeDelivery * int64(s.comp))
 	}
 	s.window, s.queue, s.rel = queue.Window{}, queue.Queue{}, nil
 	s.feeds.Clear()

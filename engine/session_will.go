@@ -135,6 +135,7 @@ func (c *Conn) SetWill(w *packet.Will) error {
 func (c *Conn) noteWill(f Fence) {
 	if w := c.will; w != nil {
 		w.clientID, w.connection = c.session.clientID, c.number
+		w.m.At = time.UnixMicro(c.number) // see willIdentity; the publication gets its own time
 		c.noteCopy(f)
 	}
 }

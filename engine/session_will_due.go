@@ -31,7 +31,7 @@ func (e *Engine) publishWill(b *Batch, clientID string, s *Session, w *will) {
 
 // publishDueWill is publishWill for a will that has just been taken from s, which continues.
 func (e *Engine) publishDueWill(b *Batch, s *Session, w *will) {
-	receipt := b.beginWillReceipt(s)
+	receipt := b.beginWillReceipt(s, w)
 	e.publishWill(b, s.clientID, s, w)
 	s.update(b, recordEdit.save) // after publishing, so that a crash in between cannot lose the will
 	b.endReceipt(receipt)
@@ -186,21 +186,26 @@ func (x *StoredSession) isWaitingWill() bool {
 	return x.isConnRecord() && !x.Connected && !x.isReceipt()
 }
 
-// dropRepeatedWills discards the record of a waiting will whose previous record still has that will. A fence identifies a connection,
-// and so its will. Without a registry there are no fences, and a crash can repeat any will.
+// dropRepeatedWills discards the record of a waiting will whose previous record still has that will.
 func (r *restorer) dropRepeatedWills(sessions []*StoredSession) {
 	type connection struct {
 		clientID string
-		fence    Fence
+		identity Fence
+	}
+	connectionOf := func(x *StoredSession) connection {
+		return connection{x.ClientID, willIdentity(x.Fence, &x.Will.Message)}
 	}
 	recorded := map[connection]*StoredSession{}
 	for _, x := range sessions {
-		if x.isWaitingWill() && x.Fence != (Fence{}) {
-			recorded[connection{x.ClientID, x.Fence}] = x
+		if x.Will != nil && x.isWaitingWill() && connectionOf(x).identity != (Fence{}) {
+			recorded[connectionOf(x)] = x
 		}
 	}
 	for _, x := range sessions {
-		if repeated := recorded[connection{x.ClientID, x.Fence}]; repeated != nil && x.Will != nil && !x.isWaitingWill() {
+		if x.Will == nil || x.isWaitingWill() {
+			continue
+		}
+		if repeated := recorded[connectionOf(x)]; repeated != nil {
 			repeated.Will = nil // lostConnections.finish ends the record
 			r.e.durable.store.PutSession(repeated.Number, repeated)
 		}

@@ -23,10 +23,29 @@ type Slot struct {
 	Group *Group       // set for a shared subscription, and for a message between nodes
 	At    int64        // the instant at which it was queued or last sent
 	Seq   uint64       // sequence number in a persistent session; 0 if it is not persisted
-	ID    uint16       // packet identifier; set only in the window
+	ID    uint16       // packet identifier in the window; in the queue, see ForgetSeq
 	QoS   packet.QoS   // QoS of the delivery
 	State uint8
 	Flags uint8
+	// OwesRelease marks a QoS 1 delivery in the window that has the identifier of a dropped QoS 2 delivery; see Window.TurnIntoRelease.
+	OwesRelease bool
+}
+
+// ForgetSeq is for a delivery that is no longer persisted. If it is queued, and the client may have received it with QoS 2, it keeps its
+// packet identifier [MQTT-4.4.0-1].
+func (p *Slot) ForgetSeq() {
+	if p.Seq != 0 && p.State == Queued && p.QoS == 2 && p.Flags&Sent != 0 {
+		p.ID = Identifier(p.Seq)
+	}
+	p.Seq = 0
+}
+
+// FixedID returns the packet identifier that the queued delivery p must use, or 0 if it may use any.
+func (p *Slot) FixedID() uint16 {
+	if p.Seq == 0 {
+		return p.ID
+	}
+	return Identifier(p.Seq)
 }
 
 // A Group stands for a share group, of which a queue needs only the identity.
@@ -139,6 +158,15 @@ func (w *Window) AwaitComp(p *Slot) {
 	p.Msg, p.IDs, p.Group, p.State = nil, nil, nil, WaitComp
 }
 
+// TurnIntoRelease makes the acknowledged QoS 1 delivery p a PUBREL that has yet to be sent, and is not persisted. The caller has taken
+// over the reference to its message.
+func (w *Window) TurnIntoRelease(p *Slot) {
+	w.AwaitComp(p)
+	p.QoS, p.Seq, p.Flags, p.OwesRelease = 2, 0, Sent, false
+	w.qos2++
+	w.Seen = 0
+}
+
 func (p *Slot) messageSize() int64 {
 	if p.Msg == nil {
 		return 0
@@ -172,11 +200,11 @@ func (w *Window) Push(s *Slot) *Slot {
 	return w.add(s, w.Last)
 }
 
-// PushNumbered is Push for a persisted delivery. Its identifier is derived from its sequence number, and must be free.
+// PushNumbered is Push for a delivery with a fixed identifier, which must be free.
 func (w *Window) PushNumbered(s *Slot) *Slot {
-	id := Identifier(s.Seq)
+	id := s.FixedID()
 	if w.n > 0 && w.places == nil {
-		if first, last := w.At(0), w.At(w.n-1); s.Seq < last.Seq || distance(first.ID, id) < distance(first.ID, last.ID) {
+		if first, last := w.At(0), w.At(w.n-1); s.Seq < last.Seq || distance(first.ID, id) <= distance(first.ID, last.ID) {
 			w.indexByID()
 		}
 	}

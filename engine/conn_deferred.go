@@ -71,7 +71,8 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 	}
 	isFirst := c.wait == nil
 	if isFirst {
-		if (w.at == 0 || w.at <= b.e.durable.store.Committed()) && (w.know == 0 || w.know <= b.e.links.confirmedVersion()) {
+		isCommitted := w.at == 0 || w.at <= b.e.durable.store.Committed()
+		if isCommitted && (w.know == 0 || w.know <= b.e.links.confirmedVersion()) && (w.round == 0 || w.round <= b.e.pager.rounds.Load()) {
 			c.queue(b, p)
 			c.afterSend(w.kind)
 			return
@@ -91,7 +92,7 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 		b.pressing = true
 	}
 	// releaseCommitted may have run before this packet was registered.
-	if w.know != 0 && b.e.links.confirmedVersion() >= w.know {
+	if w.know != 0 && b.e.links.confirmedVersion() >= w.know || w.round != 0 && b.e.pager.rounds.Load() >= w.round {
 		b.e.Progress()
 	}
 	q.buf = append(q.buf, p...)
@@ -109,7 +110,7 @@ func (c *Conn) answer(b *Batch, w wait, code packet.ReasonCode) {
 	if b.e.traces.Load() != nil { // saves a call
 		c.traceOut(b, w.kind, w.id, code)
 	}
-	if w.at == 0 && (b.ackConn == nil || b.ackConn == c) {
+	if w.at == 0 && w.round == 0 && (b.ackConn == nil || b.ackConn == c) {
 		b.ackConn = c
 		b.acks = packet.AppendAck(b.acks, c.version, w.kind, w.id, code)
 		b.ackCount++

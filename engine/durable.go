@@ -118,12 +118,12 @@ func (e *Engine) makePersistent(s *Session) {
 	du.live.Add(sizeSession)
 }
 
-// storeTemporary stores the connected session and its queue, unless it is stored already or the store is failing; see
-// share_temporary.go. The deliveries in its window stay in memory.
+// storeTemporary stores the connected session and its queue, unless it is stored already, its queue has spilled, or the store is
+// failing; see share_temporary.go. The deliveries in its window stay in memory.
 func (q sessionEdit) storeTemporary() {
 	s, b, du := q.session, q.b, &q.b.e.durable
 	c := s.conn.Load()
-	if c == nil || s.dead || s.persisted.Load() != nil || du.store.Err() != nil {
+	if c == nil || s.dead || s.persisted.Load() != nil || s.queue.Paged().Pages > 0 || du.store.Err() != nil {
 		return
 	}
 	z := s.policy()
@@ -131,6 +131,9 @@ func (q sessionEdit) storeTemporary() {
 	d := &persistedState{number: du.sessions.Add(1), oldest: du.store.Staged(), temporaryWindow: window}
 	d.seq = uint64(s.window.Last) // the packet identifiers continue to ascend
 	s.persisted.Store(d)
+	if s.pages != nil { // a change to its pages also names the session of its deliveries
+		s.pages.owner = d.number
+	}
 	du.live.Add(sizeSession)
 	s.putSession(b)
 	for p := range s.queue.All() {

@@ -50,7 +50,7 @@ func (e *Engine) describePage(b []byte, p *page, from pagefile.LoanRef) []byte {
 
 // describePageAt is describePage for the given skew of the timeline.
 func (e *Engine) describePageAt(b []byte, p *page, from pagefile.LoanRef, skew int64) []byte {
-	b = append(b, p.Flags|flagIf(p.Index != nil, queue.PageIndexed))
+	b = append(b, p.Flags&^flagIf(p.Volatile, queue.PageShared)|flagIf(p.Index != nil, queue.PageIndexed))
 	for _, n := range [...]uint64{uint64(p.Priority), p.First, p.Last - p.First, uint64(p.Skip), uint64(p.Count), uint64(p.Bytes), uint64(p.Weight)} {
 		b = binary.AppendUvarint(b, n)
 	}

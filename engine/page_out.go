@@ -76,7 +76,7 @@ func mustStay(p *slot) bool {
 // mayPageOut reports whether the queued delivery p can be paged out now. A page can be dropped unread, so it must not have a delivery
 // whose PUBREL is owed. Those were in flight before a crash or a move, so they are few. s.mu is held.
 func (s *Session) mayPageOut(p *slot, committed Position) bool {
-	return !mustStay(p) && !s.owesRelease(p) && p.IsSettled(committed)
+	return !mustStay(p) && !s.owesRelease(p) && (s.persisted.Load() == nil || p.IsSettled(committed))
 }
 
 // isConsuming reports whether the front of the queue of s may be needed soon: by its client, by the consumer of its outbox, or by
@@ -91,7 +91,7 @@ func (s *Session) isConsuming() bool {
 // eachRun calls visit for each run of deliveries that could be paged out now, until it returns false. A run is a range of
 // indexes in a part of the queue. s.mu is held.
 func (s *Session) eachRun(visit func(part *queue.Lane, before *page, from, to int, cost int64) bool) {
-	if s.dead || !s.mayPage() || s.isImportedOnly() {
+	if s.dead || !s.mayPage() || s.isImportedOnly() || s.persisted.Load() == nil && !s.e.pager.hasRoomForSpills() {
 		return
 	}
 	committed, keep, read := s.e.durable.store.Committed(), int64(0), uint64(0)
@@ -103,7 +103,7 @@ func (s *Session) eachRun(visit func(part *queue.Lane, before *page, from, to in
 	}
 	for part, before := range s.queue.Parts {
 		part.CloseHoles()
-		from, cost, stored := 0, int64(0), false
+		from, cost, promised := 0, int64(0), false
 		for i := 0; i <= part.Len(); i++ {
 			if i < part.Len() {
 				p := part.At(i)
@@ -111,18 +111,18 @@ func (s *Session) eachRun(visit func(part *queue.Lane, before *page, from, to in
 				if needed {
 					keep -= p.Cost()
 				} else if s.mayPageOut(p, committed) {
-					cost, stored = cost+p.Cost(), stored || p.Seq != 0
+					cost, promised = cost+p.Cost(), promised || p.QoS > 0
 					continue
 				}
 			}
 			// QoS 0 messages are paged only with others, so that a full queue can still drop the oldest of them.
-			if stored && !visit(part, before, from, i, cost) {
+			if promised && !visit(part, before, from, i, cost) {
 				return
 			}
 			if s.kind.has(hasOffsets) && i < part.Len() { // its pages must precede all its deliveries in memory
 				return
 			}
-			from, cost, stored = i+1, 0, false
+			from, cost, promised = i+1, 0, false
 		}
 	}
 }
@@ -151,7 +151,8 @@ func (p *pager) pageOut() (unfinished bool) {
 	all := make([]candidate, 0, len(tracked))
 	for _, s := range tracked {
 		s.mu.Lock()
-		c := candidate{s: s, number: s.pages.owner, longTail: s.hasLongTail() || isForced && sessionView{s}.hasLongQueue()}
+		c := candidate{s: s, number: s.pages.owner}
+		c.longTail = s.hasLongTail() || s.isDueToSpill() && s.spills() || isForced && sessionView{s}.hasLongQueue()
 		if s.queue.Len() == 0 {
 			s.untrack()
 		} else if s.isConsuming() {
@@ -539,7 +540,9 @@ func (w *pageWriter) copyEntry(sp *selectedSpan, x *pagefile.Entry, flags uint8)
 func (w *pageWriter) addDelivery(sp *selectedSpan, p *slot) {
 	e, x := w.e, &w.x
 	x.Flags = byte(p.QoS) | flagIf(p.Flags&queue.Retain != 0, pagefile.EntryRetain) | flagIf(p.Flags&queue.Sent != 0, pagefile.EntrySent)
-	x.Seq = p.Seq
+	if x.Seq = p.Seq; p.Seq == 0 && p.QoS > 0 { // the format needs ascending numbers, which a load discards
+		x.Seq = w.spilled.Add(1)
+	}
 	x.At = e.timeline.Wall(p.At) / int64(time.Millisecond)
 	x.IDs = x.IDs[:0]
 	if p.IDs != nil {
@@ -622,7 +625,7 @@ func (s *Session) replaceSpan(sp *selectedSpan, src *pagefile.Source, scratch *a
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d := s.persisted.Load()
-	if s.dead || d == nil || !s.queue.Replace(&sp.Span, sp.fresh) {
+	if s.dead || !s.queue.Replace(&sp.Span, sp.fresh) {
 		return false
 	}
 	du := &s.e.durable

@@ -252,9 +252,7 @@ func (w *pageWriter) rewrite(ctx context.Context, wanted func(*page) bool) error
 	w.size = 2 * maxPageSize // a page is not split, even if it was written with a larger budget
 	var files []queue.FileKey
 	for _, s := range w.tracked() {
-		if s.persisted.Load() != nil {
-			files = w.selectPages(s, wanted, files)
-		}
+		files = w.selectPages(s, wanted, files)
 	}
 	slices.SortFunc(w.spans, func(a, b selectedSpan) int {
 		return cmp.Or(cmp.Compare(a.fromFile, b.fromFile), cmp.Compare(a.Pages[0].Offset, b.Pages[0].Offset), cmp.Compare(a.Pages[0].Oldest, b.Pages[0].Oldest))

@@ -16,7 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// Backlog moves the queues of persistent sessions and outboxes to disk when they outgrow their memory. It does nothing
+// Backlog moves the queues of sessions and outboxes to disk when they outgrow their memory. It does nothing
 // unless the engine's store is a [PageStore]. Its methods are safe for concurrent use.
 type Backlog struct{ p *pager }
 
@@ -73,6 +73,7 @@ type pager struct {
 	e     *Engine
 	store PageStore // nil if the store has no pages
 
+	spilled   atomic.Uint64 // the last number that a page has given to a delivery of a clean session
 	budget    atomic.Int64
 	inMemory  atomic.Int64  // upper bound on the bytes that could be paged out; a round corrects it
 	share     atomic.Int64  // bytes that each consumer may read ahead
@@ -162,12 +163,53 @@ func (p *pager) fire(*Batch) {
 
 // mayPage reports whether the queue of s can grow on disk. s.mu is held.
 func (s *Session) mayPage() bool {
-	return s.e.pager.budget.Load() > 0 && s.persisted.Load() != nil && s.kind.has(canPage) && (s.outbox == nil || s.outbox.pageable)
+	if s.persisted.Load() == nil {
+		return s.spills()
+	}
+	return s.e.pager.budget.Load() > 0 && s.kind.has(canPage) && (s.outbox == nil || s.outbox.pageable)
 }
 
 // growsOnDisk reports whether the pager can take the new deliveries of s out of memory. s.mu is held.
 func (s *Session) growsOnDisk() bool {
-	return s.mayPage() && !s.isImportedOnly() && (s.pages == nil || !s.pages.pinned)
+	isPageable := s.mayPage() && !s.isImportedOnly() && (s.pages == nil || !s.pages.pinned)
+	return isPageable && (s.persisted.Load() != nil || s.e.pager.keepsUpWithSpills())
+}
+
+// The long queue of a session that is not persisted *spills* into pages. Invariant: the journal has the records of those pages, but
+// neither the session nor any of its deliveries. No message or delivery therefore waits for a commit or can be rejected by the store, and
+// a restore finds only pages without a session, which it deletes.
+
+// spills reports whether s is a client that is not persisted, and whose queue continues on disk. s.mu is held.
+func (s *Session) spills() bool {
+	q := &s.queue
+	if q.Paged().Pages == 0 && !s.isDueToSpill() {
+		return false
+	}
+	z := s.policy()
+	hasPromises := q.Len() > int(q.QoS0())
+	return s.persisted.Load() == nil && s.kind.has(isClient) && s.e.pager.budget.Load() > 0 && hasPromises && z.hasAutoBytes() && !s.keepsAll(z)
+}
+
+// isDueToSpill reports whether the part of the queue that is in memory approaches its limit. s.mu is held.
+func (s *Session) isDueToSpill() bool {
+	return s.queue.Bytes()-s.queue.Paged().Bytes >= fallbackQueueBytes/2 || s.unpagedBytes() >= fallbackQueueBytes
+}
+
+// hasRoomForSpills reports whether the store takes the pages of clean sessions. They may exceed the usable size far enough for a pass to
+// drop the oldest ones, but must not fill the store.
+func (p *pager) hasRoomForSpills() bool {
+	e := p.e
+	if e.durable.cannotCommit() {
+		return false
+	}
+	capacity, _ := p.store.PageSpace()
+	usable := e.usableDisk()
+	return capacity == 0 || e.usedDisk() < usable+(capacity-usable)/4
+}
+
+// keepsUpWithSpills reports whether a queue that spills needs no limit on its memory.
+func (p *pager) keepsUpWithSpills() bool {
+	return !p.stuck.Load() && p.e.memoryPressure() != MemoryCritical && p.hasRoomForSpills()
 }
 
 // track lists s with the pager, and returns its state. s.mu is held.
@@ -176,7 +218,7 @@ func (s *Session) track() *sessionPages {
 		s.pages = &sessionPages{}
 		if d := s.persisted.Load(); d != nil {
 			s.pages.owner = d.number
-		} else { // it gets pages from its previous home, but has stopped being persistent
+		} else { // it spills, or gets pages from its previous home but has stopped being persistent
 			s.pages.owner = s.e.durable.sessions.Add(1)
 		}
 	}
@@ -201,11 +243,17 @@ func (s *Session) untrack() {
 
 // noteQueued tells the pager of a delivery that has entered the queue of s. s.mu is held.
 func (s *Session) noteQueued(b *Batch, sl *slot) {
-	if s.e.pager.store == nil || !s.kind.has(canPage) || s.persisted.Load() == nil {
+	p, isStored := &s.e.pager, s.persisted.Load() != nil
+	if p.store == nil || !s.kind.has(canPage) || !isStored && !(s.spills() && p.hasRoomForSpills()) {
 		return
 	}
-	p, x := &s.e.pager, s.track()
+	x := s.track()
 	x.pinned = x.pinned && s.queue.Len() > 1 || mustStay(sl)
+	if !isStored && sl.QoS > 0 && s.isDueToSpill() && !x.pinned && !p.stuck.Load() {
+		p.isDue.Store(true)
+		p.pagingOut.start()
+		b.reply.awaitsRound = true
+	}
 	if p.grow(sl.Cost()) {
 		b.reply.awaitsRound = true
 	}
@@ -359,6 +407,11 @@ func (p *pager) stagePages(c *PageChange, put, gone []*page) Position {
 func (s *Session) stagePages(c *PageChange, put, gone []*page) Position {
 	p := &s.e.pager
 	c.Session = s.pages.owner
+	if s.persisted.Load() == nil {
+		for _, x := range put {
+			x.Volatile = true
+		}
+	}
 	p.mu.Lock()
 	at := p.stagePages(c, put, gone)
 	p.mu.Unlock()

@@ -250,7 +250,7 @@ func (s *Session) queueOrDrop(b *Batch, k *fanout, sl *slot, z *Zone, heldBack b
 // lacksMemoryFor reports whether the queue has reached its share of memory, and the delivery sl of m is not exempt. s.mu is held.
 func (s *Session) lacksMemoryFor(m *Message, sl *slot) bool {
 	isControl := sl.Group != nil && groupOf(sl).control != ""
-	return s.queueClosed(s.storeFor(sl) != nil) && !isImported(m) && !isControl
+	return s.queueClosed(sl.QoS > 0) && !isImported(m) && !isControl
 }
 
 // begin writes sl to the output of c and, for QoS 1 and 2, adds it to the window. It takes its own reference to the

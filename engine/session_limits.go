@@ -118,7 +118,11 @@ func (s *Session) makeSpace(b *Batch, q *queue.Queue, priority int, sl *slot, z 
 	byLength := limit.Len > 0 && q.Len() >= limit.Len
 	describe := func() string { return s.describeLimit(limit, byLength) }
 	for priority != queue.ImportedPriority && q.Full(limit, sl.Msg.Size()) {
-		old, paged, ok := q.Evict(priority, sl.QoS, keepsAll)
+		evict := (*queue.Queue).Evict
+		if isAtStatedLen := z.MaxQueueLen > 0 && q.Len() >= z.MaxQueueLen; s.spills() && !isAtStatedLen {
+			evict = (*queue.Queue).EvictFromMemory // dropping its pages would free no memory
+		}
+		old, paged, ok := evict(q, priority, sl.QoS, keepsAll)
 		if !ok && keepsAll && sl.QoS > 0 { // nobody could be refused; see Zone.RefuseWhenFull
 			break
 		}
@@ -149,6 +153,8 @@ func (s *Session) describeLimit(limit queue.Limit, byLength bool) string {
 		return "its share of the node's memory"
 	case byLength:
 		return fmt.Sprintf("its limit of %d messages (zone.%s.max_mqueue_len)", limit.Len, s.zone.Load().name)
+	case s.spills():
+		return "its limit in memory while it cannot continue on disk"
 	}
 	return fmt.Sprintf("its limit of %d bytes (mqtt.session.max_queue_bytes)", limit.Bytes)
 }

@@ -128,7 +128,7 @@ func (v sessionView) footprint() (f footprint) {
 	if keepsAll {
 		f.Fixed, f.Pinned = f.Disk, f.Pinned+promised+f.Elsewhere
 	}
-	f.MayRefuse = keepsAll || s.isReluctant()
+	f.MayRefuse, f.Transient = keepsAll || s.isReluctant(), s.spills()
 	if d := s.persisted.Load(); d != nil {
 		if !s.hasArrived() {
 			d.moved = math.MaxInt64
@@ -148,8 +148,9 @@ func (v sessionView) countAsMoved() {
 }
 
 // isReluctant reports whether s, if it is above its share, rejects a message that nobody else wants before it drops an old one.
+// s.mu is held.
 func (s *Session) isReluctant() bool {
-	return s.conn.Load() != nil || s.e.draining.Load() || s.e.space.heldByBackup.Load()
+	return !s.spills() && (s.conn.Load() != nil || s.e.draining.Load() || s.e.space.heldByBackup.Load())
 }
 
 // dropOldest drops queued messages of about the given size, lowest priority first, and returns that size. It counts what they take
@@ -213,7 +214,7 @@ func (v sessionView) offsetAfter(bytes int64) (offset uint64, size int64) {
 // bind replaces the session's bound. stopped and closed say that it has reached the levels in g of disk and of memory.
 func (v sessionView) bind(stopped, closed bool, g *spaceplan.GroupLimits) {
 	s, x := v.session, bound{}
-	if old := s.bound.Load(); closed && old != nil && s.kind != kindOutbox {
+	if old := s.bound.Load(); closed && old != nil && s.kind != kindOutbox && !s.growsOnDisk() {
 		x.limit = old.limit // see boundMemory
 	}
 	x.oneAtATime = s.kind.has(isClient) &&
@@ -248,13 +249,13 @@ func (s *Session) boundMemory() {
 	}
 }
 
-// queueClosed reports whether s has reached its share of memory. persisted says that the next message is stored, so that it could
-// move to disk. s.mu is held.
-func (s *Session) queueClosed(persisted bool) bool {
+// queueClosed reports whether s has reached its share of memory. isPageable says that the next message could move to
+// disk. s.mu is held.
+func (s *Session) queueClosed(isPageable bool) bool {
 	if s.e.memoryPressure() == MemoryNormal {
 		return false
 	}
-	if persisted && s.growsOnDisk() && !s.e.pager.stuck.Load() {
+	if isPageable && s.growsOnDisk() && !s.e.pager.stuck.Load() {
 		return false // Options.QueueMemory bounds these queues
 	}
 	q := &s.queue
@@ -278,6 +279,7 @@ func (s *Session) refusal(size int) (refusal, limit) {
 	defer s.mu.Unlock()
 	switch {
 	case s.dead || s.isStub(): // it forwards its messages
+	case s.spills(): // it drops its oldest messages instead
 	case s.refuses(z, size):
 		return refusing, limitQueue
 	case x != nil && x.refusal == refusing:

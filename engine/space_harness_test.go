@@ -23,7 +23,7 @@ const storeCapacity, storeFile = 2 << 20, 128 << 10
 type smallStore struct {
 	*store.Memory
 	client            engine.StoreClient
-	full              atomic.Bool
+	full, failing     atomic.Bool
 	forced, unlimited bool // it is full, or has room, whatever it holds
 }
 
@@ -48,6 +48,9 @@ func (s *smallStore) Start(c engine.StoreClient) {
 func (s *smallStore) Err() error {
 	if s.full.Load() {
 		return engine.ErrStoreFull
+	}
+	if s.failing.Load() {
+		return errors.New("the disk fails")
 	}
 	return s.Memory.Err()
 }

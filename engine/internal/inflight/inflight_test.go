@@ -202,7 +202,7 @@ func TestTrend(t *testing.T) {
 		{"one pause", 30 * second, Backlog{}, []int{9000, 9000, 100}, []int{0, 0, 0}},
 		{"long and constant", second, Backlog{}, []int{1000, 1000, 1000, 1000}, []int{0, 0, 0, usual}},
 		{"short and growing", 5 * second, Backlog{}, []int{100, 200, 300, 400}, []int{0, 0, 0, usual}},
-		{"surge", ms, Backlog{}, []int{90000, 100, 25000, 25100, 100}, []int{0, 0, 0, MaxSize, MaxSize}},
+		{"burst of small messages", ms, Backlog{MessageSize: 100}, []int{100, 60000, 100}, []int{0, 0, 0}},
 		{"surge of large messages", ms, Backlog{MessageSize: 16 << 10}, []int{100, 1000, 1100}, []int{0, 0, MaxSize}},
 		{"near the limit", ms, Backlog{NearLimit: true}, []int{5000, 4000, 5100}, []int{usual, usual, MaxSize}},
 	} {

@@ -12,9 +12,8 @@ const (
 	// A backlog may be stalled for this long, because the arrival of a burst looks like a stall.
 	longBacklogGrace  = int64(2 * time.Second)
 	shortBacklogGrace = int64(10 * time.Second)
-	// surgeLen and surgeBytes are the growth of a backlog that ends the grace period. In less time than that period, a fleet can fill
-	// a queue, or make it page to disk, from where it drains more slowly.
-	surgeLen   = 25_000
+	// surgeBytes is the growth of a backlog that ends the grace period. In less time than that period, a fleet can make a queue page to
+	// disk, from where it drains more slowly.
 	surgeBytes = 8 << 20
 )
 
@@ -47,7 +46,7 @@ func NewTrend(now int64, backlog int) *Trend {
 func (t *Trend) Observe(now int64, b Backlog) (ceiling int) {
 	t.shortest = min(t.shortest, b.Len)
 	growth := b.Len - t.shortest
-	threatens := b.NearLimit || growth >= surgeLen || int64(growth)*b.MessageSize >= surgeBytes
+	threatens := b.NearLimit || int64(growth)*b.MessageSize >= surgeBytes
 	switch {
 	case threatens && growth >= longBacklog:
 		// Publishers on several event loops outrun DefaultCeiling, and an overflow is worse than a large window.

@@ -35,6 +35,7 @@ type Page struct {
 	Flags    uint8
 	Fixed    bool // its times do not follow the steps of the clock
 	Restored bool // its messages are from an earlier process
+	Volatile bool // its session is not persisted, so a restore drops it, including the deliveries of share groups
 	Gone     bool // it has left its queue
 }
 

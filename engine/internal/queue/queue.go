@@ -369,6 +369,14 @@ func (q *Queue) Evict(priority int, qos packet.QoS, onlyQoS0 bool) (s Slot, in *
 	return q.take(l, 0), nil, true
 }
 
+// EvictFromMemory is Evict for a limit on memory. It prefers the oldest delivery behind the pages of the victim lane.
+func (q *Queue) EvictFromMemory(priority int, qos packet.QoS, onlyQoS0 bool) (s Slot, in *Page, ok bool) {
+	if l := q.victim(priority, qos, onlyQoS0); l != nil && l.withQoS0() == nil && l.tail().Len() > 0 {
+		return q.take(l.tail(), 0), nil, true
+	}
+	return q.Evict(priority, qos, onlyQoS0)
+}
+
 // After yields the deliveries in memory that were queued after the one with the sequence number seq, in the order in which
 // they will be sent. It yields all of them for 0. The loop may change a delivery, but not its message, QoS or share group.
 func (q *Queue) After(seq uint64) iter.Seq[*Slot] {

@@ -15,6 +15,7 @@ type Footprint struct {
 	Moved    int64 // the part of its size for a quota that belongs to another node's quota, because it has come from there
 
 	MayRefuse bool // it rejects messages at its level, instead of only dropping old ones
+	Transient bool // it ends with a connection, so it gives way even to other files
 }
 
 // Add adds the sizes of x to f.

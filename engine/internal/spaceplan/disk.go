@@ -52,9 +52,6 @@ func (p *Planner) divideDisk(c *Census, s *State) {
 	capacity := p.ceiling("", usable, ceiling{bytes: s.Used, moved: s.Adopted}, ceilings)
 	stop, keep := c.stopLevels(usable-rest, groups), fair.Keep(capacity-rest, groups)
 	for i, g := range c.Groups {
-		if s.Displaced && g.Clients {
-			continue
-		}
 		for k := range g.Holders {
 			h := &g.Holders[k]
 			limit := keep[i]
@@ -69,7 +66,9 @@ func (p *Planner) divideDisk(c *Census, s *State) {
 				held[h.Queue] = h.Disk
 			}
 		}
-		g.stopAt(stop[i])
+		if !s.Displaced || !g.Clients {
+			g.stopAt(stop[i])
+		}
 	}
 	p.ceilings, p.held = ceilings, held
 }
@@ -101,7 +100,7 @@ func (p *Planner) claimDisk(g *Group, displaced bool) fair.Group {
 	}
 	x := fair.Group{Holders: make([]fair.Holder, 0, len(g.Holders)+2)}
 	for f := range g.all {
-		if displaced && g.Clients { // other files would only take the space that a queue gave up
+		if displaced && g.Clients && !f.Transient { // other files would only take the space that a queue gave up
 			f.Fixed = f.Disk
 		}
 		x.Holders = append(x.Holders, fair.Holder{Size: f.Disk, Fixed: f.Fixed})

@@ -1,0 +1,188 @@
+package engine_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// The messages of these tests exceed the 64 MiB that a clean session may have in memory.
+const spillMessages, spillSize = 400, 256 << 10
+
+// spillScene has the clean session "slow" on node 0, which takes no messages yet, and a publisher on the last node.
+type spillScene struct {
+	*spaceScene
+	slow      *wire
+	publisher *wire
+	sent      int
+}
+
+func inSpillScene(t *testing.T, nodes int, filter string, test func(t *testing.T, c *spillScene)) {
+	inSpaceScene(t, nodes, func(t *testing.T, scene *spaceScene) {
+		forcePaging(t, 0) // the engine has to start its rounds by itself
+		c := &spillScene{spaceScene: scene}
+		for _, s := range c.stores {
+			s.unlimited = true
+		}
+		c.nodes[0].e.Backlog().SetMemory(16 << 20)
+		c.slow = c.connect(0, "slow")
+		c.slow.say(sub(filter, 2))
+		c.publisher = c.connect(nodes-1, "publisher")
+		c.settle()
+		c.slow.all()
+		test(t, c)
+	})
+}
+
+func (c *spillScene) connect(node int, id string) *wire {
+	p := c.nodes[node].connect(packet.V5, id, clean, func(p *packet.Connect) { p.ReceiveMaximum = 8 })
+	c.settle()
+	p.want("CONNACK 0x0 false")
+	return p
+}
+
+// publish sends n messages, and checks that each is acknowledged.
+func (c *spillScene) publish(n int, qos packet.QoS) {
+	c.t.Helper()
+	for range n {
+		c.sent++
+		id := uint16(c.sent)
+		c.publisher.say(pub("t", fmt.Sprintf("%-*d", spillSize, c.sent), qos, id))
+		c.step()
+		if qos == 1 {
+			c.publisher.want(fmt.Sprint("PUBACK #", id))
+			continue
+		}
+		c.publisher.say(ack(packet.TypePubrel, id))
+		c.publisher.want(fmt.Sprint("PUBREC #", id), fmt.Sprint("PUBCOMP #", id))
+	}
+}
+
+// drain has a client take all its messages, and returns their numbers.
+func (c *spillScene) drain(p *wire) (got []int) {
+	for idle := 0; idle < 3; idle++ {
+		for _, x := range p.all() {
+			idle = 0
+			switch x := x.(type) {
+			case *packet.Publish:
+				var n int
+				_, _ = fmt.Sscan(strings.TrimSpace(string(x.Payload[:10])), &n)
+				got = append(got, n)
+				p.say(ack(map[packet.QoS]packet.Type{1: packet.TypePuback, 2: packet.TypePubrec}[x.QoS], x.PacketID))
+			case *packet.Ack:
+				p.say(ack(packet.TypePubcomp, x.PacketID))
+			}
+		}
+		time.Sleep(10 * time.Millisecond) // in the bubble, for the pager's polls
+		c.step()
+	}
+	return got
+}
+
+func (c *spillScene) wantEmptyStore() {
+	c.t.Helper()
+	c.settle()
+	if s := c.nodes[0].e.Backlog().Stats(); s.Pages != 0 || s.FileBytes != 0 {
+		c.t.Errorf("got %+v, want no pages and no files", s)
+	}
+}
+
+func numbersUpTo(n int) (all []int) {
+	for i := range n {
+		all = append(all, i+1)
+	}
+	return all
+}
+
+func TestLongQueueOfACleanSessionContinuesOnDisk(t *testing.T) {
+	for _, qos := range []packet.QoS{1, 2} {
+		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
+			inSpillScene(t, 1, "t", func(t *testing.T, c *spillScene) {
+				w := c.nodes[0]
+				before := w.m.Staged()
+				if c.publish(100, qos); w.m.Staged() != before {
+					t.Errorf("a queue of 25 MiB has staged %d bytes", w.m.Staged()-before)
+				}
+				c.publish(spillMessages-100, qos)
+				if s := w.e.Backlog().Stats(); s.LiveBytes < 64<<20 || w.m.Staged()-before > 1<<20 {
+					t.Errorf("got %+v and %d bytes in the journal, want the messages only in pages", s, w.m.Staged()-before)
+				}
+				if !w.m.Clean() {
+					t.Error("the store cannot be cleaned")
+				}
+				if got := c.drain(c.slow); !slices.Equal(got, numbersUpTo(spillMessages)) || c.dropped() != 0 {
+					t.Errorf("got %v and %d drops, want all in order", got, c.dropped())
+				}
+				c.wantEmptyStore()
+			})
+		})
+	}
+}
+
+func TestSpilledQueueEndsWithItsConnection(t *testing.T) {
+	for name, end := range map[string]func(*spillScene){
+		"disconnect": func(c *spillScene) { c.slow.hangUp() },
+		"crash":      func(c *spillScene) { c.restart(0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inSpillScene(t, 1, "t", func(t *testing.T, c *spillScene) {
+				c.publish(200, 1)
+				end(c)
+				c.wantEmptyStore()
+				if _, exists := c.nodes[0].e.Session("slow"); exists || c.dropped() == 0 {
+					t.Errorf("the session exists: %v, and %d drops are counted", exists, c.dropped())
+				}
+			})
+		})
+	}
+}
+
+func TestSpilledJobsPassToAnotherMember(t *testing.T) {
+	inSpillScene(t, 1, "$share/g/t", func(t *testing.T, c *spillScene) {
+		c.publish(spillMessages, 1)
+		other := c.connect(0, "other")
+		other.say(sub("$share/g/t", 1))
+		c.settle()
+		c.slow.hangUp()
+		if got := c.drain(other); !slices.Equal(slices.Sorted(slices.Values(got)), numbersUpTo(spillMessages)) {
+			t.Errorf("got %v, want each job once", got)
+		}
+		c.wantEmptyStore()
+	})
+}
+
+// Whatever the store's state, no node rejects a message for a clean session, and that session gets the newest ones in order.
+func TestSpilledQueueRejectsNothing(t *testing.T) {
+	for name, c := range map[string]struct {
+		nodes   int
+		trouble func(*spillScene)
+	}{
+		"at its share":                 {1, func(c *spillScene) { c.stores[0].unlimited = false }},
+		"full store":                   {1, func(c *spillScene) { c.stores[0].forced = true }},
+		"full store of another node":   {2, func(c *spillScene) { c.stores[0].forced = true }},
+		"at its share on another node": {2, func(c *spillScene) { c.stores[0].unlimited = false }},
+		"failing store":                {1, func(c *spillScene) { c.stores[0].failing.Store(true) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inSpillScene(t, c.nodes, "t", func(t *testing.T, scene *spillScene) {
+				scene.publish(200, 1)
+				synctest.Wait()
+				c.trouble(scene)
+				scene.step()
+				scene.publish(spillMessages, 1)
+				got := scene.drain(scene.slow)
+				if !slices.IsSorted(got) || !slices.Contains(got, scene.sent) || len(got) == scene.sent || int64(scene.sent-len(got)) != scene.dropped() {
+					t.Errorf("got %v and %d drops of %d messages", got, scene.dropped(), scene.sent)
+				}
+				if overflows := scene.nodes[0].e.Overflows(); len(overflows) != 1 || overflows[0].Dropped != scene.dropped() {
+					t.Errorf("got %+v, want the drops of the client", overflows)
+				}
+			})
+		})
+	}
+}

@@ -124,13 +124,17 @@ func (c *Conn) fire(b *Batch) {
 	if recordDue {
 		c.putRecord(b)
 	}
-	if c.pause.Load() != nil && !isStalling { // the client's packets may be unread
-		b.e.setTimer(&c.timer, b.now+min(cmp.Or(timeout, keepAliveCheckInterval), keepAliveCheckInterval))
-		return
+	last, p := c.lastSeen.Load(), c.pause.Load()
+	if p != nil && !isStalling {
+		var isListening bool
+		if last, isListening = p.lastHeard(); !isListening || !connected {
+			b.e.setTimer(&c.timer, b.now+min(cmp.Or(timeout, keepAliveCheckInterval), keepAliveCheckInterval))
+			return
+		}
 	}
 	excused := c.link != nil && c.link.feeding.Load()
 	woke := b.e.woke.Load()
-	last := max(c.lastSeen.Load(), woke)
+	last = max(last, woke)
 	if !connected {
 		if due := max(since, woke) + int64(c.zone.load().IdleTimeout); c.zone.load().IdleTimeout == 0 {
 			return
@@ -152,8 +156,11 @@ func (c *Conn) fire(b *Batch) {
 		b.e.setTimer(&c.timer, due)
 		return
 	}
-	// [MQTT-3.1.2-24] [MQTT-3.1.2-22]
-	c.end(b, ending{reason: ReasonKeepAlive, code: packet.KeepAliveTimeout})
+	if isStalling { // it reads no replies, so its further packets are not handled
+		c.end(b, ending{reason: ReasonKeepAlive, code: packet.KeepAliveTimeout})
+		return
+	}
+	c.timeOut(b)
 }
 
 // keepAliveTimeout returns how long the client may be silent, in nanoseconds.
@@ -183,7 +190,7 @@ func (c *Conn) SetKeepAlive(seconds uint16) {
 		return
 	}
 	c.keepAlive = seconds
-	c.lastSeen.Store(now)
+	c.noteAlive(now)
 	if seconds > 0 {
 		c.l.e.setTimer(&c.timer, now+c.keepAliveTimeout())
 	}
@@ -267,7 +274,7 @@ func (c *Conn) Receiving(b *Batch, n int) {
 	n += int(c.receiving)
 	if n >= uploadStep {
 		b.begin()
-		c.lastSeen.Store(b.now)
+		c.noteAlive(b.now)
 	}
 	c.receiving = uint8(n % uploadStep)
 }

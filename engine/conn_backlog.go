@@ -1,11 +1,15 @@
 package engine
 
 import (
+	"fmt"
 	"math"
 	"sync/atomic"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/bufpool"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/bytesize"
 )
 
 // A backlog may take a sixteenth of the budget that is still free. Large backlogs therefore leave room for later ones, and all approach the
@@ -20,16 +24,41 @@ const (
 	maxChunk = 256 << 10
 )
 
+// The backlogs of clients that have left may take this multiple of the budget besides it. What has been read cannot be given back, so
+// only less reading limits them beyond that.
+const endedBacklogFactor = 2
+
 // readAheadBudget accounts for the backlogs of all connections.
 type readAheadBudget struct {
 	limit int64
-	used  atomic.Int64
+	used  atomic.Int64 // by the clients that are connected
+	ended atomic.Int64 // by those that have left, which need no PINGRESP
 	left  atomic.Int64 // connections whose clients have left; see Conn.markLeft
+
+	fullAt int64 // when tick has last found it used up, or 0; guarded by Engine.stepping
+}
+
+// free returns the bytes that are left for connected clients.
+func (r *readAheadBudget) free() int64 {
+	return r.limit - r.used.Load() - max(r.ended.Load()-endedBacklogFactor*r.limit, 0)
 }
 
 // share returns the size up to which a backlog may grow now.
 func (r *readAheadBudget) share() int {
-	return int(min(max((r.limit-r.used.Load())/backlogDivisor, minBacklog), maxBacklog))
+	return int(min(max(r.free()/backlogDivisor, minBacklog), maxBacklog))
+}
+
+// tick raises the alarm while less than an eighth of the budget is free. e.stepping is held.
+func (r *readAheadBudget) tick(e *Engine, now int64) {
+	switch isFull := r.free() < r.limit/8; {
+	case isFull && (r.fullAt == 0 || now-r.fullAt >= int64(10*time.Second)):
+		r.fullAt = now
+		e.alarms.Update(alarm.ReadAheadFull.New(fmt.Sprintf("paused clients have sent %s that the node has not handled yet, and clients that have left %s; "+
+			"a paused client may get its PINGRESP late, and reconnect", bytesize.Format(r.used.Load()), bytesize.Format(r.ended.Load()))))
+	case !isFull && r.fullAt != 0 && now-r.fullAt > int64(alarm.ReadAheadFull.Lifetime):
+		r.fullAt = 0
+		e.alarms.Clear(alarm.ReadAheadFull.ID())
+	}
 }
 
 // Backlogs describes the input that paused clients have sent, and that the engine has read but not yet handled.
@@ -40,7 +69,7 @@ type Backlogs struct {
 
 // Backlogs returns the current backlogs.
 func (e *Engine) Backlogs() Backlogs {
-	return Backlogs{Bytes: e.readAhead.used.Load(), Ended: e.readAhead.left.Load()}
+	return Backlogs{Bytes: e.readAhead.used.Load() + e.readAhead.ended.Load(), Ended: e.readAhead.left.Load()}
 }
 
 // ReadLimit returns how many bytes the driver should read next. It is small only while backlogs use up Options.ReadAheadMemory, or while
@@ -66,11 +95,24 @@ type inputBacklog struct {
 	parsing int      // the size of the piece that the parser has
 	size    int      // of that piece and the chunks
 	scanner packetScanner
+	isEnded bool // its client has left
 }
 
 func (q *inputBacklog) grow(n int) {
 	q.size += n
-	q.budget.used.Add(int64(n))
+	if q.isEnded {
+		q.budget.ended.Add(int64(n))
+	} else {
+		q.budget.used.Add(int64(n))
+	}
+}
+
+// markEnded returns the backlog's part of the budget to the connected clients.
+func (q *inputBacklog) markEnded() {
+	size := q.size
+	q.grow(-size)
+	q.isEnded = true
+	q.grow(size)
 }
 
 func (q *inputBacklog) setParsing(n int) {
@@ -134,6 +176,7 @@ type packetScanner struct {
 	headerLen int
 	current   packet.Header
 	missing   int  // bytes of the current packet's body
+	firstByte byte // of that body, once it has arrived
 	isDone    bool // the parser will stop here, at a DISCONNECT or an invalid header
 }
 
@@ -141,7 +184,9 @@ type packetScanner struct {
 type sighting struct {
 	messages    int32
 	pings       int
+	packets     int
 	disconnects bool
+	cancelsWill bool // that DISCONNECT is a normal one [MQTT-3.14.4-3]
 }
 
 // scan adds the packets that end in p to found.
@@ -158,9 +203,13 @@ func (s *packetScanner) scan(p []byte, found *sighting) {
 			s.current, s.missing, s.headerLen, p = h, h.Remaining, 0, p[n-had:]
 		}
 		n := min(s.missing, len(p))
+		if n > 0 && s.missing == s.current.Remaining {
+			s.firstByte = p[0]
+		}
 		if s.missing, p = s.missing-n, p[n:]; s.missing > 0 {
 			return
 		}
+		found.packets++
 		switch h := s.current; h.Type {
 		case packet.TypePublish:
 			found.messages++
@@ -169,7 +218,8 @@ func (s *packetScanner) scan(p []byte, found *sighting) {
 				found.pings++
 			}
 		case packet.TypeDisconnect:
-			found.disconnects, s.isDone = true, true
+			isNormal := h.Remaining == 0 || s.version == packet.V5 && packet.ReasonCode(s.firstByte) == packet.NormalDisconnection
+			found.disconnects, found.cancelsWill, s.isDone = true, isNormal && h.Flags == 0, true
 		}
 	}
 }

@@ -54,6 +54,9 @@ func (c *Conn) end(b *Batch, x ending) {
 	if x.reason == ReasonTakenOver && !hasConnack { // the client never learns that this connection was accepted
 		x.noWill = true
 	}
+	if c.activity.Load()&willCancelled != 0 && x.reason != ReasonProtocol { // an invalid packet may be that DISCONNECT
+		x.noWill = true
+	}
 	if !x.noWill {
 		c.captureWillAuthor(e)
 	}
@@ -95,19 +98,7 @@ func (c *Conn) end(b *Batch, x ending) {
 func (c *Conn) closeTransport(b *Batch, x ending) (connectedFired bool) {
 	c.mu.Lock()
 	c.queueAcks(b)
-	if c.ready && c.version == packet.V5 && x.code != packet.Success { // [MQTT-3.14.0-1] [MQTT-4.13.1-1]
-		d := packet.Disconnect{Code: x.code, Reason: x.text} // [MQTT-3.14.2-2]
-		p := d.Append(nil, c.version)
-		if c.maxPacket > 0 && len(p) > int(c.maxPacket) { // [MQTT-3.14.2-3]
-			d.Reason = ""
-			p = d.Append(p[:0], c.version)
-		}
-		if c.maxPacket == 0 || len(p) <= int(c.maxPacket) {
-			c.queue(b, p)
-			b.counts[PacketsDisconnectSent]++
-			c.traceOut(b, packet.TypeDisconnect, 0, x.code)
-		}
-	}
+	c.queueDisconnect(b, x)
 	if c.hasLeft() {
 		b.e.readAhead.left.Add(-1)
 	}
@@ -126,6 +117,23 @@ func (c *Conn) closeTransport(b *Batch, x ending) (connectedFired bool) {
 		b.e.links.remove(c, x.reason)
 	}
 	return connectedFired
+}
+
+// queueDisconnect tells an MQTT 5 client why its connection ends, unless the output is discarded. c.mu is held.
+func (c *Conn) queueDisconnect(b *Batch, x ending) {
+	if c.ready && !c.dead && c.version == packet.V5 && x.code != packet.Success { // [MQTT-3.14.0-1] [MQTT-4.13.1-1]
+		d := packet.Disconnect{Code: x.code, Reason: x.text} // [MQTT-3.14.2-2]
+		p := d.Append(nil, c.version)
+		if c.maxPacket > 0 && len(p) > int(c.maxPacket) { // [MQTT-3.14.2-3]
+			d.Reason = ""
+			p = d.Append(p[:0], c.version)
+		}
+		if c.maxPacket == 0 || len(p) <= int(c.maxPacket) {
+			c.queue(b, p)
+			b.counts[PacketsDisconnectSent]++
+			c.traceOut(b, packet.TypeDisconnect, 0, x.code)
+		}
+	}
 }
 
 // captureWillAuthor attaches the client's identity and cached rules to its will, so that publishWill can authorize it.

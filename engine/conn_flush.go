@@ -85,7 +85,7 @@ func (c *Conn) flush(b *Batch) {
 			c.out.Consume(n)
 		}
 		if c.awaitsReader && n > 0 { // the client is paused, so the bytes that it accepts show that it is alive
-			c.lastSeen.Store(b.now)
+			c.noteAlive(b.now)
 		}
 		switch {
 		case err != nil: // the driver will call Closed after the remaining input
@@ -123,7 +123,7 @@ func (c *Conn) flush(b *Batch) {
 		c.markLeft(b)
 	}
 	if resume {
-		c.lastSeen.Store(b.now)
+		c.noteAlive(b.now)
 		c.resumeAside(b)
 	}
 	if feed {

@@ -2,10 +2,11 @@ package engine
 
 // Conn.activity has these flags. The bits below them count the goroutines that are handling the connection's input, or its end.
 const (
-	inputCutOff  = 1 << (16 + iota) // a takeover has begun, so further input ends the connection
-	inputInvalid                    // see Conn.TakeInvalid
-	connFinished                    // the connection has ended, and no goroutine acts for it any more
-	clientLeft                      // see Conn.markLeft
+	inputCutOff   = 1 << (16 + iota) // a takeover has begun, so further input ends the connection
+	inputInvalid                     // see Conn.TakeInvalid
+	connFinished                     // the connection has ended, and no goroutine acts for it any more
+	clientLeft                       // see Conn.markLeft
+	willCancelled                    // a normal DISCONNECT waits in the backlog
 
 	activeHandlers = inputCutOff - 1
 )
@@ -36,6 +37,11 @@ func (c *Conn) markLeft(b *Batch) {
 	}
 	hadDeliveries := c.ready
 	c.mu.Unlock()
+	if p := c.pause.Load(); p != nil && isNews {
+		p.mu.Lock()
+		p.backlog.markEnded()
+		p.mu.Unlock()
+	}
 	if isNews && hadDeliveries {
 		b.e.router.updateMemberships(b, c.session)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/bufpool"
@@ -45,10 +46,14 @@ type connPause struct {
 	timer timer
 	until int64 // when a timed wait ends; it belongs to the parser
 
+	// heardAt takes the place of Conn.lastSeen, which follows the handling of packets and not their arrival.
+	heardAt atomic.Int64
+
 	mu            sync.Mutex // taken before the lock of an auth pool
 	reason        pauseReason
 	call          *poolCall // what it waits for in an auth pool, or nil
 	backlog       inputBacklog
+	unheard       int           // the input since heardAt, which has completed no packet
 	isHeld        bool          // the driver was told to stop reading
 	outlivesClose bool          // the client has logged in, so its input is handled even if it closes the connection
 	closed        *ending       // set when the driver has called Closed
@@ -71,6 +76,12 @@ func (c *Conn) suspend(b *Batch, reason pauseReason, call *poolCall) (*connPause
 	isFirst := c.pause.Swap(p) == nil
 	p.reason, p.call = reason, call
 	p.outlivesClose = c.session != nil && c.link == nil
+	if c.hasLeft() {
+		p.backlog.markEnded()
+	}
+	if p.isHeld || !p.backlog.isScanned() { // the node has not been listening
+		p.heardAt.Store(b.now)
+	}
 	var found sighting
 	if c.session != nil && c.isNetworkClient() {
 		found = p.backlog.beginScan(c.version, c.tail)
@@ -157,6 +168,10 @@ func (p *connPause) readAhead(b *Batch, in []byte) (Next, bool) {
 	if len(in) > 0 {
 		found = p.backlog.add(in)
 		c.unhandled.Add(found.messages)
+		if p.unheard += len(in); found.packets > 0 || p.unheard >= uploadStep {
+			p.unheard = 0
+			p.heardAt.Store(b.now)
+		}
 		p.isHeld = p.room() <= 0
 		p.notify()
 	}
@@ -174,9 +189,44 @@ func (c *Conn) attend(b *Batch, found sighting) {
 	for range found.pings {
 		c.answerPing(b)
 	}
+	if found.cancelsWill {
+		c.activity.Or(willCancelled)
+	}
 	if found.disconnects {
 		c.markLeft(b)
 	}
+}
+
+// lastHeard returns the instant from which the keep-alive counts, or false if the client's packets may be unread or it has gone already.
+func (p *connPause) lastHeard() (at int64, isListening bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.heardAt.Load(), p.backlog.isScanned() && !p.isHeld && p.closed == nil
+}
+
+// noteAlive restarts the keep-alive.
+func (c *Conn) noteAlive(now int64) {
+	c.lastSeen.Store(now)
+	if p := c.pause.Load(); p != nil {
+		p.heardAt.Store(now)
+	}
+}
+
+// timeOut closes a connection whose keep-alive has expired [MQTT-3.1.2-24] [MQTT-3.1.2-22]. As after a close by the client, the end and the
+// will follow the input that has been read.
+func (c *Conn) timeOut(b *Batch) {
+	x := ending{reason: ReasonKeepAlive, code: packet.KeepAliveTimeout}
+	if !c.postponeClose(x) {
+		c.end(b, x)
+		return
+	}
+	c.markLeft(b)
+	c.mu.Lock()
+	c.queueDisconnect(b, x)
+	c.mu.Unlock()
+	c.flush(b)
+	c.discardOutput(b)
+	c.t.Close()
 }
 
 // isReadAhead reports whether the packet that is being handled has passed the scan of a backlog.
@@ -201,7 +251,9 @@ func (c *Conn) postponeClose(x ending) bool {
 	if !p.outlivesClose || !p.hasInput() {
 		return false
 	}
-	p.closed = &x
+	if p.closed == nil {
+		p.closed = &x
+	}
 	return true
 }
 
@@ -318,7 +370,10 @@ func (p *connPause) finish(b *Batch) {
 		p.mu.Unlock()
 		return
 	}
-	c.lastSeen.Store(b.now) // the pause does not count against the keep-alive or the idle timeout
+	if wasHeld || !p.backlog.isScanned() { // the node has not been listening, which must not count against the client
+		p.heardAt.Store(b.now)
+	}
+	c.lastSeen.Store(p.heardAt.Load())
 	c.mu.Lock()
 	if !c.ready {
 		c.connectedAt = b.now

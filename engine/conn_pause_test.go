@@ -227,7 +227,7 @@ func runPaused(t *testing.T, test func(t *testing.T, w *world, j pausedJob)) {
 	for name, pause := range pauses {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
-				j := pausedJob{w.connectSocket(2), w.connect(packet.V311, "watcher"), pause.release}
+				j := pausedJob{w.connectSocket(600), w.connect(packet.V311, "watcher"), pause.release}
 				j.watcher.subscribe("t/#", 0)
 				pause.begin(t, w, j.socket)
 				for i := range pausedMessages {
@@ -270,7 +270,7 @@ func TestPausedClientGetsOnePingrespForEachPingreq(t *testing.T) {
 	runPaused(t, func(t *testing.T, w *world, j pausedJob) {
 		for range 2 {
 			if j.pass(4 * time.Second); j.takePingresps() != 0 || j.isClosed() {
-				t.Fatalf("a client that is silent beyond its keep-alive got a PINGRESP, or was closed: %v", j.isClosed())
+				t.Fatalf("a silent client got a PINGRESP, or was closed: %v", j.isClosed())
 			}
 			if j.send(&packet.Pingreq{}); j.takePingresps() != 1 {
 				t.Fatal("a PINGREQ behind the backlog was not answered at once")
@@ -545,6 +545,10 @@ func FuzzPacketScanner(f *testing.F) {
 			if err != nil || n+h.Remaining > len(stream) {
 				break
 			}
+			want.packets++
+			if h.Type == packet.TypeDisconnect {
+				want.cancelsWill = new(packet.Disconnect).Decode(packet.V311, h.Flags, stream[n:n+h.Remaining]) == nil
+			}
 			if h.Type == packet.TypePingreq && new(packet.Pingreq).Decode(packet.V311, h.Flags, stream[n:n+h.Remaining]) != nil {
 				break
 			}
@@ -594,4 +598,90 @@ func TestTakeoverAwaitsAnActiveSocket(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestPausedClientReachesItsKeepAlive(t *testing.T) {
+	runPaused(t, func(t *testing.T, w *world, j pausedJob) {
+		j.c.SetKeepAlive(2)
+		for range 2 {
+			j.pass(2 * time.Second)
+			j.send(&packet.Pingreq{})
+		}
+		if j.pass(2 * time.Second); j.isClosed() {
+			t.Fatal("a client that keeps its keep-alive was closed")
+		}
+		j.pass(1500 * time.Millisecond)
+		got := j.topics()
+		if !j.isClosed() || w.e.Backlogs().Ended != 1 || slices.Contains(got, "t") {
+			t.Fatalf("got %q and %+v, closed: %v, want a closed socket and no will yet", got, w.e.Backlogs(), j.isClosed())
+		}
+		j.hangUp()
+		if j.release != nil {
+			j.release(w, j.socket)
+		}
+		j.pass(2 * pausedMessages * time.Second)
+		if got = append(got, j.topics()...); !slices.Equal(got, append(jobTopics(pausedMessages), "t")) || w.l.Info().ShutdownCount[ReasonKeepAlive] != 1 {
+			t.Errorf("got %q and the reasons %v, want all messages, and then the will of a timeout", got, w.l.Info().ShutdownCount)
+		}
+	})
+}
+
+func TestKeepAliveWaitsWhileTheNodeDoesNotRead(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		s := w.connectSocket(2)
+		pauses["publish limit"].begin(t, w, s)
+		w.e.readAhead.limit = 0
+		for range 20 {
+			s.send(pub("t/x", string(make([]byte, 2*minBacklog)), 0, 0))
+		}
+		if s.pass(15 * time.Second); s.isClosed() {
+			t.Error("a client whose packets are unread was closed")
+		}
+	})
+}
+
+func TestDisconnectInTheBacklogCancelsTheWill(t *testing.T) {
+	for code, wills := range map[packet.ReasonCode]int{packet.NormalDisconnection: 0, packet.DisconnectWithWill: 1} {
+		bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+			s, watcher := w.dialSocket(), w.connect(packet.V311, "watcher")
+			s.v = packet.V5
+			s.hello("p", func(c *packet.Connect) { c.Will = &packet.Will{Topic: "wills"} })
+			watcher.subscribe("wills", 0)
+			pauses["publish limit"].begin(t, w, s)
+			for range 5 {
+				s.send(pub("t/x", "x", 0, 0))
+			}
+			s.send(&packet.Disconnect{Code: code, Reason: "bye"})
+			s.c.End(ReasonKicked, "")
+			if got := len(watcher.take(-1)); got != wills {
+				t.Errorf("got %d wills after a DISCONNECT with %v, want %d", got, code, wills)
+			}
+		})
+	}
+}
+
+func TestBacklogsOfClientsThatHaveLeftTakeNoReadAhead(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		const budget, jobSize = 1 << 20, 32 << 10
+		w.e.readAhead.limit = budget
+		pauses["publish limit"].begin(t, w, nil)
+		runJobs := func(name string, n int) {
+			for i := range n {
+				s := w.dialSocket()
+				s.hello(fmt.Sprint(name, i))
+				for range 32 {
+					s.send(pub("t/x", string(make([]byte, jobSize/32)), 0, 0))
+				}
+				s.close()
+			}
+			w.pass(100 * time.Millisecond)
+		}
+		hasAlarm := func() bool { return w.e.readAhead.fullAt != 0 }
+		if runJobs("early", endedBacklogFactor*budget/jobSize); w.e.readAhead.share() != budget/backlogDivisor || hasAlarm() {
+			t.Errorf("got a share of %d bytes beside %+v, want %d", w.e.readAhead.share(), w.e.Backlogs(), budget/backlogDivisor)
+		}
+		if runJobs("late", 100); w.e.Backlogs().Bytes > (endedBacklogFactor+1)*budget+100*minBacklog || !hasAlarm() {
+			t.Errorf("got %+v, alarm: %v, want a bound and the alarm", w.e.Backlogs(), hasAlarm())
+		}
+	})
 }

@@ -156,6 +156,7 @@ func (e *Engine) advance(now time.Time, timerRounds int) {
 	e.space.tick(t)
 	e.admission.tick(t)
 	e.tickAccessAlarms(t)
+	e.readAhead.tick(e, t)
 	e.releaseCommitted()
 	e.sysTick(t)
 	e.runPumps(maxPumps)

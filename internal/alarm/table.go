@@ -113,6 +113,12 @@ var (
 		Cause:    "Delayed messages or replay subscriptions were refused within the last ten minutes. The alarm names the client that has the most.",
 		Advice:   "[Long queues](../guides/long-queues.md#when-the-store-or-the-memory-fills-up)",
 	})
+	ReadAheadFull = declare("read_ahead_full", Definition{
+		Severity: Warning, Title: "Paused clients have used up the memory for their input",
+		Lifetime: time.Minute,
+		Cause:    "The input of paused clients has used up its memory within the last minute, so such clients may get their PINGRESP late.",
+		Advice:   "Raise the rate limit or fix the slow back end that [pauses](guarantees.md#pauses) them.",
+	})
 	ProcessMemoryHighWatermark = declare("process_memory_high_watermark", Definition{
 		Severity: Warning, Title: "High broker memory usage",
 		Alert: "memory_high", Hides: []*Definition{SystemMemoryHighWatermark},

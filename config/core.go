@@ -435,7 +435,7 @@ func zoneKeys() []Key {
 		z(Key{Name: "ignore_loop_deliver", Aliases: []string{"mqtt.ignore_loop_deliver"}, Type: Flag, Default: "false", Datatype: enumWord, V2: v2("mqtt.session.ignore_loop_deliver", enumWord), Guards: Nothing,
 			Doc: "Whether messages are withheld from the client that published them, as with the No Local option of MQTT 5."}),
 		z(Key{Name: "session_expiry_interval", Type: Duration, Default: "7d", Min: 0, V2: v2("mqtt.session.expiry_interval", "duration"), Guards: Nothing,
-			Doc: "How long the persistent session of an MQTT 3.1 or 3.1.1 client, or of a gateway's client, is kept after the client disconnects. If it is set, it is also the default of max_session_expiry_interval. 0 means that sessions never expire."}),
+			Doc: "How long the persistent session of an MQTT 3.1 or 3.1.1 client, or of a gateway's client, is kept after the client disconnects. Unless this key or compat.release is set, such a session lasts for max_session_expiry_interval, and ends after the default only while disk or memory is short. If it is set, it is also the default of max_session_expiry_interval. 0 means that sessions never expire."}),
 		z(Key{Name: "max_session_expiry_interval", Type: Duration, Default: "365d", Follows: "zone.$name.session_expiry_interval", Min: 0, Unlisted: true, Guards: Nothing,
 			Doc: "Longest session expiry interval that an MQTT 5 client is granted. If session_expiry_interval is set and this key is not, that value applies. 0 means no limit."}),
 		z(Key{Name: "max_mqueue_len", Type: Integer, Default: auto, Auto: "1000", Min: 0, V2: v2("mqtt.mqueue.max_length", "integer"), Guards: Nothing,

@@ -42,6 +42,7 @@ type Zone struct {
 	IgnoreLoopDeliver    bool
 	SessionExpiry        time.Duration  // 0 means that sessions never expire
 	MaxSessionExpiry     time.Duration  // for MQTT 5 clients; 0 is no limit
+	ExtendSessions       bool           // MaxSessionExpiry also applies to other clients, while the node has room
 	MaxMqueueLen         int            // 0 is no limit
 	MqueueLenSet         bool           // MaxMqueueLen is not auto
 	MqueueRefuses        bool           // mqueue_when_full = refuse
@@ -106,6 +107,7 @@ func (c *Config) Zone(name string) Zone {
 		ProtectSessions:      c.IsAuto(p + "session_user_mismatch"),
 	}
 	z.AdaptInflight = z.Release == Own && c.must(p+"max_inflight").origin == OriginDefault
+	z.ExtendSessions = z.Release == Own && c.must(p+"session_expiry_interval").origin == OriginDefault
 	z.PublishRate, z.PublishBurst = c.Rate(p + "publish_limit")
 	if priorities := c.queuePriorities(name); len(priorities) > 0 && c.String(p+"mqueue_type") == "priority" {
 		z.MqueuePriorities = priorities

@@ -755,9 +755,11 @@ func (c *Conn) capExpiry(seconds uint32, z *Zone) uint32 {
 	limit := z.SessionExpiry
 	if c.version == packet.V5 && c.l.options().ProtoName == "" {
 		limit = cmp.Or(z.MaxSessionExpiry, limit)
+	} else if openEnded := c.openEndedExpiry(z); openEnded != 0 && seconds == packet.SessionNeverExpires {
+		return openEnded
 	}
-	if limit <= 0 {
-		return seconds
+	if limit > 0 {
+		seconds = uint32(min(time.Duration(seconds), max(1, limit.Round(time.Second)/time.Second)))
 	}
-	return uint32(min(time.Duration(seconds), max(1, limit.Round(time.Second)/time.Second)))
+	return firmExpiry(seconds)
 }

@@ -23,8 +23,9 @@ func (c *Conn) skipsWillDelay(x ending) bool {
 // and no effect on a session that ends with its connection.
 func (c *Conn) ExtendSession(seconds uint32) {
 	c.mu.Lock()
-	extends := c.ready && c.expiry > 0 && seconds > c.expiry
+	extends := c.ready && c.expiry > 0 && (seconds > c.expiry || isOpenEnded(c.expiry) && seconds > reclaimAfter)
 	if extends {
+		seconds = firmExpiry(max(seconds, reportedExpiry(c.expiry)))
 		c.expiry = seconds
 	}
 	c.mu.Unlock()

@@ -390,7 +390,7 @@ func (r *restorer) register(s *Session, connected bool) {
 		e.held.hold(s)
 	}
 	e.sessions.mu.Unlock()
-	for _, at := range []int64{s.expireAt, s.willAt} {
+	for _, at := range []int64{firstExpiryCheck(s.expiry, s.expireAt), s.willAt} {
 		if at != 0 {
 			e.setTimer(&s.timer, at)
 		}

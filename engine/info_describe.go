@@ -75,7 +75,7 @@ func (s *Session) describe() SessionInfo {
 		info.Delivered += c.sent.delivered
 		c.mu.Unlock()
 	}
-	info.Expiry, info.Persistent = st.expiry, st.expiry > 0
+	info.Expiry, info.Persistent = reportedExpiry(st.expiry), st.expiry > 0
 	info.Inflight, info.QueueLen, info.QueueDropped, info.Enqueued = st.inflight, st.queued, st.dropped, st.enqueued
 	info.AwaitingRel, info.AwaitingComp, info.AwaitingAck = st.releases, st.awaitingComp, st.inflight-st.awaitingComp
 	if z.HideFigures {

@@ -442,6 +442,7 @@ func (s *Session) fire(b *Batch) {
 		}
 		a.due(b.now + int64(time.Second))
 	}
+	hasOverdueJobs := s.checkJobs(&a)
 	w := s.dueWill(&a)
 	s.retry(b, &a, z)
 	if a.due(s.sweepAt) {
@@ -463,6 +464,22 @@ func (s *Session) fire(b *Batch) {
 	if w != nil {
 		b.e.publishDueWill(b, s, w)
 	}
+	if hasOverdueJobs {
+		s.passJobs(b)
+	}
+}
+
+// checkJobs reports whether an open-ended session has kept unacknowledged messages of share groups for too long. s.mu is held.
+func (s *Session) checkJobs(a *deadlines) bool {
+	at, ok := reclaimableAt(s.expiry, s.expireAt)
+	if !ok {
+		return false
+	}
+	if _, jobs := (sessionView{s}).sharedInflight(); jobs == 0 || !a.due(max(at, 1)) {
+		return false
+	}
+	a.due(a.now + jobsInterval)
+	return true
 }
 
 // retry resends the deliveries that an MQTT 3.x client has not acknowledged in time. s.mu is held.

@@ -113,6 +113,18 @@ func (v sessionView) status() sessionStatus {
 
 func (v sessionView) hasEnded() bool { return v.session.dead }
 
+// reclaimableAt returns the instant from which the session may be reclaimed, if it is open-ended and offline.
+func (v sessionView) reclaimableAt() (at int64, ok bool) {
+	return reclaimableAt(v.session.expiry, v.session.expireAt)
+}
+
+// isReclaimable reports whether that instant has passed, and no other node has a say in the session's end.
+func (v sessionView) isReclaimable(now int64) bool {
+	at, ok := v.reclaimableAt()
+	s := v.session
+	return ok && at <= now && s.conn.Load() == nil && s.moving.Load() == nil && !s.postponesExpiry()
+}
+
 // newest returns the last sequence number that the session has assigned, or 0 if it is not persisted.
 func (v sessionView) newest() uint64 {
 	if d := v.session.persisted.Load(); d != nil {

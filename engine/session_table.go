@@ -152,7 +152,7 @@ func (e *Engine) install(b *Batch, x *sessionSeed, admit func() error) (*Session
 		e.gaugeRoutes()
 		e.indexSubs(s)
 	}
-	for _, at := range [...]int64{x.expireAt, x.willAt} {
+	for _, at := range [...]int64{firstExpiryCheck(x.Expiry, x.expireAt), x.willAt} {
 		if at != 0 {
 			e.setTimer(&s.timer, at)
 		}
@@ -258,7 +258,7 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, over bool, w *w
 	}
 	if expiry != packet.SessionNeverExpires {
 		s.expireAt = b.now + int64(expiry)*int64(time.Second)
-		e.setTimer(&s.timer, s.expireAt)
+		e.setTimer(&s.timer, firstExpiryCheck(expiry, s.expireAt))
 	}
 	if w != nil && (w.delay > 0 && !c.skipsWillDelay(x) || x.postponeWill) {
 		s.delayWill(w, b.now+int64(w.delay)*int64(time.Second))

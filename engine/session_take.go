@@ -242,6 +242,17 @@ func (s *Session) evacuate(b *Batch, g *shareGroup, handOn func(slot)) {
 	}
 }
 
+// passInflight gives the unacknowledged QoS 1 messages of g to other members, if s is reclaimable.
+func (s *Session) passInflight(b *Batch, g *shareGroup) {
+	var jobs []slot
+	s.mu.Lock()
+	if !s.dead && (sessionView{s}).isReclaimable(b.now) {
+		jobs = s.takeInflight(func(p *slot) bool { return p.Group == g.handle() && p.QoS == 1 }) // [MQTT-4.8.2-5]
+	}
+	s.mu.Unlock()
+	s.discardDeliveries(b, jobs, DropSessionEnded)
+}
+
 // empty removes all deliveries of the dead session s. Those of share groups go to other members. It returns the number of QoS 1 and
 // 2 messages that go nowhere, and with report it also counts them as dropped.
 func (s *Session) empty(b *Batch, report bool) (discarded int) {

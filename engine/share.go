@@ -454,10 +454,7 @@ func (b *Batch) redispatchLocked(k *fanout, g *shareGroup, s *Session, sl slot, 
 // evacuate redispatches the messages of g that s has, if s has ended. Whoever first notices the end calls it, so that no
 // newer message overtakes them. g.mu is held.
 func (b *Batch) evacuate(g *shareGroup, s *Session) {
-	g.node.mu.Lock()
-	hasOthers := slices.ContainsFunc(g.members, func(m member) bool { return m.s != s })
-	g.node.mu.Unlock()
-	if !hasOthers { // terminate drops the messages
+	if !g.hasOtherMember(s) { // terminate drops the messages
 		return
 	}
 	var k *fanout
@@ -467,6 +464,12 @@ func (b *Batch) evacuate(g *shareGroup, s *Session) {
 		}
 		b.redispatchLocked(k, g, s, sl, DropSessionEnded)
 	})
+}
+
+func (g *shareGroup) hasOtherMember(s *Session) bool {
+	g.node.mu.Lock()
+	defer g.node.mu.Unlock()
+	return slices.ContainsFunc(g.members, func(m member) bool { return m.s != s })
 }
 
 // leaveGroups evacuates the dead session s from all its groups, before it stops being a member.

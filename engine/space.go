@@ -38,6 +38,7 @@ type space struct {
 	measuring task
 	usage     atomic.Pointer[Usage] // of the last pass, or nil
 	adoptions adoptions
+	reclaimer reclaimer
 
 	mu         sync.Mutex // held during a pass, before all other locks; guards the fields below
 	planner    spaceplan.Planner
@@ -52,6 +53,7 @@ func (sp *space) init(e *Engine) {
 		sp.measure(e.memoryPressure())
 		return false
 	})
+	sp.reclaimer.task.init(e, sp.reclaimer.endSelected)
 	sp.high.Store(math.MaxInt64)
 }
 

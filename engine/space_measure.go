@@ -18,6 +18,8 @@ type footprint = spaceplan.Footprint
 // takeCensus measures all holders. No lock other than sp.mu is held.
 func (sp *space) takeCensus() *spaceplan.Census {
 	e, c := sp.e, spaceplan.NewCensus()
+	now := e.time()
+	sp.reclaimer.found = nil
 	for _, t := range e.tenants.all() {
 		c.ClientGroup(t.topics)
 	}
@@ -28,6 +30,7 @@ func (sp *space) takeCensus() *spaceplan.Census {
 			var group string
 			s.view(func(v sessionView) {
 				h.Footprint, group = v.footprint(), v.group()
+				sp.reclaimer.note(s, v, &h.Footprint, now)
 				if s.kind == kindLink {
 					s.divideLink(v, c, &h)
 				}
@@ -112,7 +115,7 @@ func (sp *space) measure(pressure MemoryPressure) {
 	c := sp.takeCensus()
 	sp.addQuotas(c)
 	pressed := sp.pressed.Swap(false)
-	limits, next := sp.planner.Plan(c, &spaceplan.State{
+	state := &spaceplan.State{
 		Now:            e.time(),
 		Usable:         usable,
 		Used:           min(used, e.usedDisk()),
@@ -126,7 +129,9 @@ func (sp *space) measure(pressure MemoryPressure) {
 		Clustered:      e.links.on.Load(),
 		MemoryHigh:     pressure != MemoryNormal,
 		MemoryCritical: pressure == MemoryCritical,
-	})
+	}
+	limits, next := sp.planner.Plan(c, state)
+	sp.reclaimSessions(c, state)
 	for _, g := range c.Groups {
 		bindSessions(g)
 	}

@@ -234,6 +234,7 @@ const poolDelayed, poolReplays = "delayed_messages", "replay_subscriptions"
 func (sp *space) tick(now int64) {
 	sp.check()
 	sp.noteBorrowed()
+	sp.reclaimer.tick(now)
 	sp.e.links.followSpace(now)
 	clearAlarm := func(pool string, l *ledger) {
 		if at := l.refusedAt.Load(); at != 0 && now-at > int64(alarm.PoolLimit.Lifetime) && l.refusedAt.CompareAndSwap(at, 0) {

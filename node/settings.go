@@ -124,6 +124,7 @@ func zone(c config.Zone) engine.Zone {
 	z.UpgradeQoS = c.UpgradeQoS
 	const never = math.MaxUint32 * time.Second // as MQTT 5.0 encodes it
 	z.SessionExpiry, z.MaxSessionExpiry = cmp.Or(c.SessionExpiry, never), cmp.Or(c.MaxSessionExpiry, never)
+	z.ExtendSessions = c.ExtendSessions
 	if c.MqueueLenSet {
 		z.MaxQueueLen = c.MaxMqueueLen
 	}

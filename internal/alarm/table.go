@@ -27,6 +27,12 @@ var (
 		Cause:  "Sessions or their messages were lost within the last hour.",
 		Advice: "[Troubleshooting](../guides/troubleshooting.md#sessions-were-lost)",
 	})
+	SessionsReclaimed = declare("sessions_reclaimed", Definition{
+		Severity: Warning, Title: "Old sessions were ended for lack of room",
+		Lifetime: time.Hour,
+		Cause:    "Within the last hour, a shortage of disk or memory has ended sessions of MQTT 3 clients or gateways that had been offline for over seven days.",
+		Advice:   "[Long queues](../guides/long-queues.md#old-sessions)",
+	})
 	StoreFailed = declare("store_failed", Definition{
 		Severity: Critical, Title: "Message store is rejecting messages",
 		Sampled: func(string) bool { return true },

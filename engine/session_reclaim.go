@@ -1,0 +1,171 @@
+package engine
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/spaceplan"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+)
+
+// An MQTT 3 client and the client of a gateway cannot ask for a session expiry. With Zone.ExtendSessions, their sessions are *open-ended*:
+// they last as long as an MQTT 5 session may, unless the node is short of room.
+//
+// Invariant: only an open-ended session is reclaimed, and only after its client has been offline for reclaimAfter.
+//
+// The expiry interval itself marks such a session: it is a number of days plus openEndedMark, which no other session is granted. The mark
+// thus passes through the store, moves and backups unchanged, and a release that does not know it just keeps the session.
+
+const (
+	secondsPerDay = 24 * 60 * 60
+	reclaimAfter  = 7 * secondsPerDay // in seconds
+	openEndedMark = 7                 // likewise
+)
+
+func isOpenEnded(expiry uint32) bool {
+	return expiry > reclaimAfter && expiry%secondsPerDay == openEndedMark
+}
+
+// firmExpiry returns the nearest interval that is at least the given one, and is not open-ended.
+func firmExpiry(seconds uint32) uint32 {
+	if isOpenEnded(seconds) {
+		return seconds + 1
+	}
+	return seconds
+}
+
+// reportedExpiry returns an interval without the mark.
+func reportedExpiry(expiry uint32) uint32 {
+	if isOpenEnded(expiry) {
+		return expiry - openEndedMark
+	}
+	return expiry
+}
+
+// openEndedExpiry returns the interval for a client that cannot choose one, or 0 if its session is not open-ended. Abandoned sessions
+// must not use up a stated limit on sessions, subscriptions or storage.
+func (c *Conn) openEndedExpiry(z *Zone) uint32 {
+	days := uint32(min(z.MaxSessionExpiry/time.Second, packet.SessionNeverExpires) / secondsPerDay)
+	if !z.ExtendSessions || days*secondsPerDay <= reclaimAfter || c.l.e.settings.Load().MaxSessions > 0 {
+		return 0
+	}
+	if c.tenant != nil {
+		if d := c.tenant.definition.Load(); d.MaxSessions > 0 || d.MaxSubscriptions > 0 || d.MaxStorage > 0 {
+			return 0
+		}
+	}
+	return days*secondsPerDay + openEndedMark
+}
+
+// reclaimableAt returns the instant from which a session with the given deadline may be reclaimed, which can precede the start. ok is
+// false if it is connected, or not open-ended.
+func reclaimableAt(expiry uint32, expireAt int64) (at int64, ok bool) {
+	return expireAt - int64(expiry-reclaimAfter)*int64(time.Second), expireAt != 0 && isOpenEnded(expiry)
+}
+
+// firstExpiryCheck returns the instant at which the timer of an offline session has to fire first, or 0.
+func firstExpiryCheck(expiry uint32, expireAt int64) int64 {
+	if at, ok := reclaimableAt(expiry, expireAt); ok {
+		return max(at, 1)
+	}
+	return expireAt
+}
+
+// jobsInterval is how often the unacknowledged jobs of a reclaimable session look for another member of their share group.
+const jobsInterval = int64(time.Minute)
+
+// passJobs gives the unacknowledged messages of the share groups of the offline session s to other members. No lock is held.
+func (s *Session) passJobs(b *Batch) {
+	s.subMu.Lock()
+	subs := s.subs.all()
+	s.subMu.Unlock()
+	for _, u := range subs {
+		if u.group != nil && u.group.hasOtherMember(s) {
+			s.passInflight(b, u.group)
+		}
+	}
+}
+
+// A reclaimable is a session that may be reclaimed.
+type reclaimable struct {
+	s            *Session
+	since        int64
+	disk, memory int64
+}
+
+// reclaimer ends reclaimable sessions.
+type reclaimer struct {
+	task     task
+	found    []reclaimable // by the last census; guarded by space.mu
+	selected atomic.Pointer[[]reclaimable]
+	lastAt   atomic.Int64 // when it has last ended a session, or 0 if the alarm is not raised
+	count    atomic.Int64 // sessions since the alarm was raised
+}
+
+// note adds s, which v views, to r.found if it is reclaimable. f is its footprint. space.mu is held.
+func (r *reclaimer) note(s *Session, v sessionView, f *footprint, now int64) {
+	if at, ok := v.reclaimableAt(); ok && at <= now {
+		r.found = append(r.found, reclaimable{s, at, f.Disk + sizeSession, f.Memory + sessionMemory})
+	}
+}
+
+// selectOldest has the sessions ended that have been offline longest, until they make up the missing bytes. space.mu is held.
+func (r *reclaimer) selectOldest(disk, memory int64) {
+	all, n := r.found, 0
+	if r.found = nil; len(all) == 0 || disk <= 0 && memory <= 0 {
+		return
+	}
+	slices.SortFunc(all, func(a, b reclaimable) int { return cmp.Compare(a.since, b.since) })
+	for ; n < len(all) && (disk > 0 || memory > 0); n++ {
+		disk, memory = disk-all[n].disk, memory-all[n].memory
+	}
+	r.selected.Store(new(all[:n]))
+	r.task.start() // the hooks must not be called during a pass
+}
+
+// reclaimSessions follows a pass with the census c. sp.mu is held.
+func (sp *space) reclaimSessions(c *spaceplan.Census, state *spaceplan.State) {
+	var disk, memory int64
+	if !state.Draining && sp.e.hold.Load() == nil {
+		disk, memory = sp.planner.Shortage(c, state)
+	}
+	sp.reclaimer.selectOldest(disk, memory)
+}
+
+// endSelected is the work of the task.
+func (r *reclaimer) endSelected() (unfinished bool) {
+	e, selected := r.task.e, r.selected.Swap(nil)
+	if selected == nil {
+		return false
+	}
+	before := r.count.Load()
+	for some := range slices.Chunk(*selected, timersPerRound) {
+		b := e.borrowBatch()
+		for _, x := range some {
+			if e.ctx.Err() == nil && e.killIf(b, x.s, func(r recordEdit) bool { return r.isReclaimable(b.now) }) {
+				b.counts[SessionsDropped]++
+				r.count.Add(1)
+				e.terminate(b, x.s, ReasonExpired)
+			}
+		}
+		b.release()
+	}
+	if n := r.count.Load(); n > before {
+		r.lastAt.Store(e.time())
+		e.alarms.Update(alarm.SessionsReclaimed.New(fmt.Sprintf("the store or the memory is short, so the node has ended %d sessions of MQTT 3 clients "+
+			"or gateways that had been offline for more than seven days; raise store.max_bytes or node.memory_limit, or find the program that leaves them", n)))
+	}
+	return false
+}
+
+// tick clears the alarm.
+func (r *reclaimer) tick(now int64) {
+	if at := r.lastAt.Load(); at != 0 && now-at > int64(alarm.SessionsReclaimed.Lifetime) && r.lastAt.CompareAndSwap(at, 0) {
+		r.count.Store(0)
+		r.task.e.alarms.Clear(alarm.SessionsReclaimed.ID())
+	}
+}

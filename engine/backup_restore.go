@@ -97,6 +97,7 @@ type restoredDue struct {
 	s     *Session
 	will  *will
 	after int64
+	ends  bool // the session ends with its will
 }
 
 // Restore starts a restore, which the caller must close before it releases h. Retained messages get the given stamp,
@@ -256,12 +257,12 @@ func (r *Restore) addSession(b *Batch, x *StoredSession, claim Fence) error {
 		return err
 	}
 	if x.Will != nil {
-		r.wills = append(r.wills, restoredDue{s, restoredWill(x.Will), min(x.WillAt, maxRemaining)})
+		r.wills = append(r.wills, restoredDue{s, restoredWill(x.Will), min(x.WillAt, maxRemaining), x.carriesWill()})
 	}
 	r.current, r.sessions[x.ClientID] = s, s
 	if s.kind == kindStream {
 		r.counts.Streams++
-	} else {
+	} else if !x.carriesWill() {
 		r.counts.Sessions++
 	}
 	return nil
@@ -389,7 +390,7 @@ func (r *Restore) addDelayed(b *Batch, x *BackupItem) {
 	r.counts.Delayed++
 }
 
-// Finish starts the delays of the wills and delivers the messages for share groups. Both need the subscriptions of all
+// Finish publishes the wills or starts their delays, and delivers the messages for share groups. Both need the subscriptions of all
 // nodes, so call it after AwaitRoutes has returned on each. It returns when everything is persisted.
 func (r *Restore) Finish(ctx context.Context) (BackupCounts, error) {
 	e := r.e
@@ -397,10 +398,17 @@ func (r *Restore) Finish(ctx context.Context) (BackupCounts, error) {
 	r.endPart(b)
 	for _, w := range r.wills {
 		w.s.update(b, func(r recordEdit) {
-			r.setWill(w.will, b.now+w.after)
+			r.setWill(w.will, b.now+w.after-1) // 1 stands for no delay
 			r.save()
 		})
-		e.homes.renewPresence(w.s)
+		switch {
+		case w.ends:
+			e.drop(b, w.s, ReasonNodeDown)
+		case w.after <= 1:
+			w.s.fire(b)
+		default:
+			e.homes.renewPresence(w.s)
+		}
 	}
 	for _, x := range r.shared {
 		g, k := e.router.groupNamed(x.Name), &b.fanout

@@ -102,11 +102,14 @@ func (p *Snapshot) copyOutboxes() {
 
 func (p *Snapshot) copySession(s *Session) {
 	e := p.e
-	if !s.kind.has(hasHome) || s.persisted.Load() == nil {
+	if !s.kind.has(hasHome) {
 		return
 	}
 	if !s.isPersistent() {
-		p.copyTemporary(s)
+		p.copyWill(s)
+		if s.persisted.Load() != nil {
+			p.copyTemporary(s)
+		}
 		return
 	}
 	s.subMu.Lock()
@@ -120,6 +123,9 @@ func (p *Snapshot) copySession(s *Session) {
 		}
 		if x != nil {
 			q, uncommitted = r.copyDeliveries(), s.isUncommitted()
+			if w := r.armedWill(); w != nil { // a restore ends the connection, as a crash does
+				x.Will, x.willIn = w, max(int64(w.Delay)*int64(time.Second), 1)
+			}
 		}
 	})
 	if x == nil {
@@ -144,6 +150,18 @@ func (p *Snapshot) copySession(s *Session) {
 		q.allowed = s.currentFilters()
 	}
 	p.queues = append(p.queues, ownerCopy{s: s, session: &x.StoredSession, queueCopy: q})
+}
+
+// copyWill adds the will of a session that ends with its connection; see [BackupItem.IsWill].
+func (p *Snapshot) copyWill(s *Session) {
+	s.update(nil, func(r recordEdit) {
+		if w := r.armedWill(); w != nil {
+			p.queues = append(p.queues, ownerCopy{s: s, session: &StoredSession{
+				ClientID: s.clientID, CleanStart: true, Zone: s.zone.Load().name, CreatedAt: s.createdAt, Fence: r.status().fence,
+				Expiry: 1, ExpireAt: willCarrierLifetime, Will: w, WillAt: 1,
+			}})
+		}
+	})
 }
 
 // addShared adds the messages that have changed their member, except for those that a copied session has.

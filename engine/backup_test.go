@@ -283,7 +283,7 @@ func TestRestoreKeepsRemainingLifetimes(t *testing.T) {
 			t.Fatalf("got %d sessions after another %v, want %d", got, step.after, step.sessions)
 		}
 	}
-	if got, want := restored.resume("watcher").got, []string{"fresh", "offline"}; !slices.Equal(got, want) {
+	if got, want := restored.resume("watcher").got, []string{"fresh", "offline", "online"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -364,4 +364,24 @@ type waitingContext struct {
 func (c *waitingContext) Done() <-chan struct{} {
 	c.once.Do(func() { close(c.waiting) })
 	return c.Context.Done()
+}
+
+// A restore is a crash at the time of the backup.
+func TestRestorePublishesTheWillsOfConnectedClients(t *testing.T) {
+	m := newTestCluster(t, 1)
+	watcher := m.movingClient("watcher")
+	watcher.enter(0)
+	watcher.subscribe("wills", 2)
+	watcher.giveUp()
+	m.movingClient("clean").enter(0, clean, namedWill(100))
+	m.movingClient("persistent").enter(0, namedWill(0))
+	m.movingClient("without a will").enter(0, clean)
+	restored, counts := restoreOn(t, time.Hour, snapshots(t, m.holdAll(t)...))
+	if sessions := restored.nodes[0].e.Contents().Sessions; counts.Sessions != 2 || sessions != 2 {
+		t.Errorf("counted %d sessions and found %d, want only the 2 persistent ones", counts.Sessions, sessions)
+	}
+	restored.pass(time.Second)
+	if got, want := restored.resume("watcher").got, []string{"clean", "persistent"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }

@@ -311,8 +311,8 @@ type sessionSnapshot struct {
 	willIn        int64 // nanoseconds until its will is due
 }
 
-// snapshot describes the session, or returns nil if it has ended or is not persistent. The will of a connected client is left out,
-// because nothing says that its connection will fail. The caller holds Session.subMu.
+// snapshot describes the session, or returns nil if it has ended or is not persistent. The will of a connected client is left out.
+// The caller holds Session.subMu.
 func (r recordEdit) snapshot(now int64) *sessionSnapshot {
 	s := r.session
 	d := s.persisted.Load()
@@ -339,6 +339,19 @@ func (r recordEdit) snapshot(now int64) *sessionSnapshot {
 		x.Releases = append(x.Releases, StoredRelease{id, s.e.timeline.Wall(at)})
 	}
 	return x
+}
+
+// armedWill returns the will of the session's connection, unless there is none or it must not be stored.
+func (r recordEdit) armedWill() *StoredWill {
+	s := r.session
+	if c := s.conn.Load(); c == nil || c.activity.Load()&willCancelled != 0 {
+		return nil
+	}
+	w, author := s.willOf()
+	if w == nil {
+		return nil
+	}
+	return &StoredWill{Message: w.m, Delay: w.delay, Author: author}
 }
 
 // save stages the session's record, if it is persistent.

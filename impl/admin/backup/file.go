@@ -134,9 +134,8 @@ func scan(a *store.ArchiveReader, metadata io.Writer, found func(clientID string
 			if x.IsStream() {
 				sum.Streams++
 				deliveries = &sum.Recorded
-			} else {
+			} else if deliveries = &sum.Queued; !x.IsWill() {
 				sum.Sessions++
-				deliveries = &sum.Queued
 			}
 			current = x.Session.ClientID
 			sessions[current] = deliveries

@@ -99,7 +99,9 @@ func (p *progress) addItem(x *engine.BackupItem) {
 	defer p.mu.Unlock()
 	switch x.Kind {
 	case engine.BackupSession:
-		p.done.Sessions++
+		if !x.IsWill() {
+			p.done.Sessions++
+		}
 	case engine.BackupRetained:
 		p.done.Retained++
 	}

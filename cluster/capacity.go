@@ -162,6 +162,24 @@ func (r *Replicator) measureCapacity() api.PeerCapacity {
 	return k
 }
 
+// DiskShareOfCopies returns the least disk share of the other nodes that have a copy of this node's journal. A node that has not
+// reported one counts as 0.
+func (r *Replicator) DiskShareOfCopies() int64 {
+	share := int64(UnlimitedRoom)
+	row, _ := r.s.View().Home(r.own.id)
+	for _, x := range row.Copies {
+		if x.Node == r.c.self {
+			continue
+		}
+		k := r.c.lastStateOf(x.Node).Capacity
+		if k == nil {
+			return 0
+		}
+		share = min(share, k.DiskShare)
+	}
+	return share
+}
+
 // roundSize rounds down to whole MiB, and to seven significant bits.
 func roundSize(bytes int64) int64 {
 	dropped := max(bits.Len64(uint64(bytes))-7, 20)

@@ -32,15 +32,17 @@ type Outbox struct {
 	s        *Session
 	listener *Listener
 	control  *shareGroup // identifies the outbox on links
+	group    string      // among the holders of space
 	via      *Session    // link session of the node set by PassOn, or nil; guarded by Session.mu
 	note     string      // see SetNote; guarded by Session.mu
 	backlog  backlog     // guarded by Session.mu
 	pageable bool        // see AllowPaging; guarded by Session.mu
 	read     uint64      // the highest sequence number that Read has returned; guarded by Session.mu
 
-	arrived chan struct{}                // signals Read that a message was added; capacity 1
-	keep    atomic.Pointer[OutboxKeeper] // see KeepAdopted
-	stays   atomic.Bool                  // PassOn has been told that the consumer is on this node
+	arrived  chan struct{}                // signals Read that a message was added; capacity 1
+	keep     atomic.Pointer[OutboxKeeper] // see KeepAdopted
+	stays    atomic.Bool                  // PassOn has been told that the consumer is on this node
+	keepsAll atomic.Bool                  // see KeepAll
 }
 
 // OutboxInfo describes an outbox.
@@ -79,6 +81,7 @@ func (e *Engine) outbox(b *Batch, name string) *Outbox {
 func newOutbox(s *Session, zone *zoneRef, note string) *Outbox {
 	o := &Outbox{s: s, note: note, arrived: make(chan struct{}, 1)}
 	o.control = controlGroup(linkproto.ToOutbox.Name(o.Name()))
+	o.group = HolderConnector + " " + strings.TrimPrefix(o.Name(), DeadLetterPrefix)
 	o.listener = &Listener{e: s.e, outbox: o, shutdown: map[string]int64{}}
 	o.listener.opts.Store(&listenerState{ListenerOptions{Name: o.Name(), Protocol: "mqtt:outbox"}, zone})
 	return o
@@ -148,19 +151,30 @@ func (o *Outbox) AllowPaging() {
 // fallbackOutboxBytes limits an outbox with DefaultQueueBytes that cannot grow on disk.
 const fallbackOutboxBytes = 256 << 20
 
-// DefaultMaxBytes returns what DefaultQueueBytes means for an outbox that allows paging: a quarter of the store, or 256 MiB
+// DefaultMaxBytes returns what DefaultQueueBytes means for an outbox that allows paging: [Outbox.FairShare], or 256 MiB
 // while queues stay in memory.
 func (o *Outbox) DefaultMaxBytes() int { return clampToInt(o.DefaultMaxBytes64()) }
 
 // DefaultMaxBytes64 is [Outbox.DefaultMaxBytes] for sizes that may exceed an int.
 func (o *Outbox) DefaultMaxBytes64() int64 {
-	p := &o.s.e.pager
-	if p.budget.Load() == 0 {
+	if o.s.e.pager.budget.Load() == 0 {
 		return fallbackOutboxBytes
 	}
-	capacity, _ := p.store.PageSpace()
-	return cmp.Or(capacity/4, math.MaxInt64/2)
+	return o.FairShare()
 }
+
+// FairShare returns the size of the queue at which the outbox has reached its share of the store. It falls as others fill the store.
+func (o *Outbox) FairShare() int64 {
+	if x := o.s.bound.Load(); x != nil && x.stoppedAt > 0 {
+		return x.stoppedAt
+	}
+	e := o.s.e
+	alone := cmp.Or(e.usableDisk()/4*3, math.MaxInt64/2) // where fair.Stop stops a single holder
+	return max(min(alone, e.space.limitsOf(o.group).Disk.Level), 1)
+}
+
+// KeepAll says that the producer compares the queue with [Outbox.FairShare] itself, so that the outbox must not drop messages there.
+func (o *Outbox) KeepAll(on bool) { o.keepsAll.Store(on) }
 
 // signal wakes a call of Read.
 func (o *Outbox) signal() {

@@ -25,6 +25,7 @@ const (
 type bound struct {
 	refusal    refusal     // for lack of disk
 	limit      queue.Limit // lowers the limit of the queue
+	stoppedAt  int64       // the size at which an outbox has reached its share of disk, or 0
 	oneAtATime bool        // the window has room for one delivery
 }
 
@@ -222,7 +223,9 @@ func (v sessionView) bind(stopped, closed bool, g *spaceplan.GroupLimits) {
 	switch {
 	case !stopped:
 	case s.kind == kindOutbox: // its own setting says whether it drops or rejects
-		x.limit.Bytes = max(s.queue.Bytes(), 1)
+		if x.stoppedAt = max(s.queue.Bytes(), 1); !s.outbox.keepsAll.Load() {
+			x.limit.Bytes = x.stoppedAt
+		}
 	case s.kind == kindLink || s.keepsAll(s.policy()):
 		x.refusal = refusing
 	case s.isReluctant():

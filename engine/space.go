@@ -29,6 +29,8 @@ type space struct {
 	adopted    atomic.Int64 // see noteAdopted
 	overdrawn  atomic.Int64 // bytes that the full store has accepted from other nodes
 
+	protected atomic.Int64 // see Backlog.SetProtectedBytes
+
 	heldByBackup atomic.Bool // the store is short, and dropping messages frees nothing; see checkBackups
 
 	// A pass is due when the bytes in use leave this range, or at dueAt. Unless they exceed urgent, it waits until restsUntil.
@@ -77,6 +79,26 @@ func (e *Engine) isBoundByStoreLimit() bool {
 	limit := e.pager.store.Stats().MaxBytes
 	return limit > 0 && capacity+2*fileSize >= limit
 }
+
+// SetProtectedBytes makes the largest queues give way if other files fill the disk, until the store holds no more than bytes. It is for
+// a store whose limit assumes that the disk's free space stays free. With 0, which is the default, they only stop growing.
+func (k Backlog) SetProtectedBytes(bytes int64) { k.p.e.space.protected.Store(bytes) }
+
+// protectedDisk reports whether the largest queues drop messages to make room in a full store, and the size at which that ends.
+func (sp *space) protectedDisk() (bytes int64, givesWay bool) {
+	if sp.e.isBoundByStoreLimit() {
+		return 0, true
+	}
+	bytes = sp.protected.Load()
+	return bytes, bytes > 0 && sp.e.usedDisk() > bytes
+}
+
+// minSharedDisk is the least usable size that the clients share on a disk that other files have filled.
+const minSharedDisk = 256 << 20
+
+// isCrowdedOut reports whether other files have left the store so little that the disk is as good as full. Dropping messages would then
+// only postpone the rejections for a moment.
+func (sp *space) isCrowdedOut() bool { return sp.displaced.Load() && sp.e.usableDisk() < minSharedDisk }
 
 // usedDisk returns the live bytes in this node's store.
 func (e *Engine) usedDisk() int64 {

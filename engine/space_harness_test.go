@@ -24,14 +24,15 @@ type smallStore struct {
 	*store.Memory
 	client            engine.StoreClient
 	full, failing     atomic.Bool
-	forced, unlimited bool // it is full, or has room, whatever it holds
+	taken             atomic.Int64 // the part of its capacity that other files have
+	forced, unlimited bool         // it is full, or has room, whatever it holds
 }
 
 func (s *smallStore) PageSpace() (capacity, fileSize int64) {
 	if s.unlimited {
 		return 0, storeFile
 	}
-	return storeCapacity, storeFile
+	return storeCapacity - s.taken.Load(), storeFile
 }
 
 func (s *smallStore) Stats() engine.StoreStats {
@@ -177,7 +178,7 @@ func (c *spaceScene) step() {
 	}
 	c.quiesce()
 	for i, s := range c.stores {
-		s.full.Store(s.forced || !s.unlimited && c.used(i) > storeCapacity)
+		s.full.Store(s.forced || !s.unlimited && c.used(i) > storeCapacity-s.taken.Load())
 	}
 }
 

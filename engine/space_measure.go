@@ -115,6 +115,7 @@ func (sp *space) measure(pressure MemoryPressure) {
 	c := sp.takeCensus()
 	sp.addQuotas(c)
 	pressed := sp.pressed.Swap(false)
+	protected, givesWay := sp.protectedDisk()
 	state := &spaceplan.State{
 		Now:            e.time(),
 		Usable:         usable,
@@ -122,8 +123,9 @@ func (sp *space) measure(pressure MemoryPressure) {
 		SessionSize:    sizeSession,
 		Adopted:        sp.adopted.Load(),
 		NearlyFull:     sp.nearlyFull.Load(),
-		Displaced:      sp.displaced.Load(),
-		Rejecting:      pressed && e.isBoundByStoreLimit(),
+		Displaced:      sp.isCrowdedOut(),
+		Rejecting:      pressed && givesWay,
+		Protected:      protected,
 		Draining:       e.draining.Load(),
 		Restoring:      e.hold.Load() != nil && e.refusesClients(),
 		Clustered:      e.links.on.Load(),

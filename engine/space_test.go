@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -449,4 +450,57 @@ func TestNearlyFullNodeKeepsAcknowledgedRetainedMessages(t *testing.T) {
 			t.Errorf("%d messages were accepted, and the nearly full node has %d", accepted, n)
 		}
 	}, replicated)
+}
+
+func TestConnectorMayUseItsFairShare(t *testing.T) {
+	for _, keepsAll := range []bool{false, true} {
+		inSpaceScene(t, 1, func(t *testing.T, c *spaceScene) {
+			o := c.nodes[0].e.Outbox("uplink")
+			o.AllowPaging()
+			if o.KeepAll(keepsAll); !keepsAll {
+				o.Limit(0, engine.DefaultQueueBytes)
+			}
+			put := func(bytes int) {
+				for i := range bytes / 2000 {
+					if !keepsAll || o.Info().Bytes64 < o.FairShare() {
+						testkit.Must(t, o.Put(&engine.Message{Topic: "t", QoS: 1, Payload: make([]byte, 2000)}, nil))
+					}
+					if synctest.Wait(); i%16 == 15 {
+						c.step()
+					}
+				}
+			}
+			if put(storeCapacity / 2); o.Info().Dropped != 0 {
+				t.Errorf("got %+v in a half empty store", o.Info())
+			}
+			c.offlineSubscriber("other", engine.DefaultZoneName, 0, "other")
+			c.flood(0, "other", storeCapacity/4)
+			put(storeCapacity)
+			if i := o.Info(); (i.Dropped == 0) != keepsAll || i.Bytes64 > storeCapacity*2/3 || c.queued(0, "other") != storeCapacity/4/2000 {
+				t.Errorf("keeps all: %v: got %+v, and %d messages of the other queue", keepsAll, i, c.queued(0, "other"))
+			}
+		})
+	}
+}
+
+// Other files have filled the disk, far below the store's limit.
+func TestLargestQueueGivesWayToOtherFiles(t *testing.T) {
+	for protected, givesWay := range map[int64]bool{0: false, storeCapacity: false, storeCapacity / 2: true} {
+		inSpaceScene(t, 1, func(t *testing.T, c *spaceScene) {
+			c.nodes[0].e.Backlog().SetProtectedBytes(protected)
+			c.offlineSubscriber("forgotten", engine.DefaultZoneName, 0, "t")
+			c.offlineSubscriber("small", engine.DefaultZoneName, 0, "small")
+			c.flood(0, "small", 20_000)
+			c.flood(0, "t", storeCapacity*3/4)
+			c.stores[0].taken.Store(storeCapacity / 3)
+			if c.settle(); c.dropped() != 0 {
+				t.Errorf("other files alone have caused %d drops", c.dropped())
+			}
+			c.send(0, engine.Message{Topic: "small"}, "rejected", 100)
+			c.settle()
+			if accepted := c.send(0, engine.Message{Topic: "small"}, "again", 100); accepted != givesWay || (c.dropped() > 0) != givesWay || c.queued(0, "small") < 10 {
+				t.Errorf("with %d protected bytes: accepted: %v, %d drops, %d small messages", protected, accepted, c.dropped(), c.queued(0, "small"))
+			}
+		})
+	}
 }

@@ -195,7 +195,7 @@ func (sp *space) report(c *spaceplan.Census) {
 			t.noteStorage(e, g.AtQuota)
 		}
 	}
-	if !sp.planner.IsShort() || u.Disk.Used < minAlarmingBytes || sp.displaced.Load() {
+	if !sp.planner.IsShort() || u.Disk.Used < minAlarmingBytes || sp.isCrowdedOut() {
 		e.alarms.Clear(alarm.StoreLargeQueues.ID())
 		return
 	}

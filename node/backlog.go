@@ -21,7 +21,7 @@ func (n *Node) queueMemoryBytes(cfg *config.Config, memoryLimit uint64) int64 {
 		bytes = int64(min(uint64(bytes), memoryLimit/16)) // with its buffers and an adoption, paging takes four times the budget
 	}
 	_, diskSize := n.diskSpace()
-	for _, limit := range []int64{n.storeShare(cfg, n.journalsOnDisk()), diskSize} {
+	for _, limit := range []int64{n.leastStoreShare(cfg, n.journalsOnDisk()), diskSize} {
 		if limit > 0 {
 			bytes = min(bytes, limit/32)
 		}

@@ -238,13 +238,13 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	if err := n.startEngine(ctx, memoryLimit); err != nil {
 		return err
 	}
+	n.memory = host.NewMemoryGuard(n.engine, n.memoryLimit.Apply)
 	n.startStoreLimit(background, cfg)
 	n.reportRejected(rejected)
 	n.reportLiteralCookie(n.literalCookie)
 	if err := n.reviewDiscovery(ctx); err != nil {
 		return err
 	}
-	n.memory = host.NewMemoryGuard(n.engine, n.memoryLimit.Apply)
 	n.background.Go(func() { n.followQueueMemory(background, cfg) })
 	n.background.Go(func() { n.memory.Run(background) })
 	n.reportRecovery(background)

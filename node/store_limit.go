@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"os"
 	"strconv"
 	"sync/atomic"
@@ -27,28 +28,32 @@ const (
 	minAutoStoreBytes = 1 << 30
 	// storeLimitStep is the unit in which a limit falls toward its share, so that it is rarely written.
 	storeLimitStep = 64 << 20
+	// diskShareStep is the unit of the share that follows the free space, so that the writes of other programs rarely change it.
+	diskShareStep = 1 << 30
+	// storeBytesPerMemory keeps the records of the store's pages, which stay in memory, to a small part of the memory limit.
+	storeBytesPerMemory = 100
 	// storeLimitInterval is the time between two checks of the limit.
 	storeLimitInterval = 5 * time.Second
 )
 
 // storeLimit is the state of an automatic store.max_bytes.
 type storeLimit struct {
-	current atomic.Int64 // 0, which means no limit, until the store has been loaded
-	segment int64        // an upper bound on the size of the store's segments
+	current   atomic.Int64 // 0, which means no limit, until the store has been loaded
+	diskShare atomic.Int64 // see measureDiskShare; it is measured and reported to the other nodes even if the limit is not automatic
+	segment   int64        // an upper bound on the size of the store's segments
 }
 
 // storeContent is what a limit must leave room for, in bytes.
 type storeContent struct {
-	live      int64 // including the pages that are still to be copied from other nodes
-	files     int64 // including garbage
-	connector int64 // the largest queue of a connector
-	segment   int64
+	live    int64 // including the pages that are still to be copied from other nodes
+	files   int64 // including garbage
+	segment int64
 }
 
 // neededLimit returns a limit under which the content is far from every level at which messages are dropped or rejected. The store is then
-// less than half full, and each connector has less than its quarter.
+// less than half full.
 func (c storeContent) neededLimit() int64 {
-	needed := max(2*c.live, c.files+c.files/4, 5*c.connector) + 6*c.segment
+	needed := max(2*c.live, c.files+c.files/4) + 6*c.segment
 	return (needed + storeLimitStep - 1) / storeLimitStep * storeLimitStep
 }
 
@@ -93,8 +98,8 @@ func (n *Node) journalsOnDisk() int64 {
 	return int64(max(copies, 1))
 }
 
-// storeShare returns the value of store.max_bytes for an empty store, if that many journals share the disk.
-func (n *Node) storeShare(cfg *config.Config, journals int64) int64 {
+// leastStoreShare returns the least value of store.max_bytes, if that many journals share the disk. It does not depend on the free space.
+func (n *Node) leastStoreShare(cfg *config.Config, journals int64) int64 {
 	bytes := cfg.Bytes("store.max_bytes")
 	if _, size := n.diskSpace(); size > 0 && cfg.IsAuto("store.max_bytes") {
 		return min(bytes, max(size/2/journals, minAutoStoreBytes))
@@ -102,9 +107,35 @@ func (n *Node) storeShare(cfg *config.Config, journals int64) int64 {
 	return bytes
 }
 
+// measureDiskShare divides half of the space that is free, or that the stores on this disk already have, among that many journals.
+func (n *Node) measureDiskShare(journals int64) int64 {
+	free, size := n.diskSpace()
+	stats, _ := n.engine.StoreStats() // the statistics are valid even if the store is failing
+	share := min(free+stats.Bytes+stats.Reserved+n.copiesBytes(), size) / 2 / journals / diskShareStep * diskShareStep
+	n.storeLimit.diskShare.Store(share)
+	return share
+}
+
+// storeShare returns the value of an automatic store.max_bytes for an empty store, if that many journals share the disk.
+func (n *Node) storeShare(cfg *config.Config, journals int64) int64 {
+	ofCopies := int64(math.MaxInt64)
+	if n.replicator != nil {
+		ofCopies = n.replicator.DiskShareOfCopies()
+	}
+	return autoStoreShare(n.leastStoreShare(cfg, journals), min(n.measureDiskShare(journals), ofCopies), int64(n.memory.Limit()))
+}
+
+// autoStoreShare combines the bounds of an automatic limit. memoryLimit is 0 if it is unknown.
+func autoStoreShare(least, ofDisks, memoryLimit int64) int64 {
+	if memoryLimit > 0 && memoryLimit <= ofDisks/storeBytesPerMemory {
+		ofDisks = memoryLimit * storeBytesPerMemory
+	}
+	return max(least, ofDisks)
+}
+
 // limitStore sets the limit in the options of the store.
 func (n *Node) limitStore(cfg *config.Config, o *store.Options) {
-	o.MaxBytes = n.storeShare(cfg, n.journalsOnDisk())
+	o.MaxBytes = n.leastStoreShare(cfg, n.journalsOnDisk())
 	if cfg.IsAuto("store.max_bytes") {
 		o.CurrentMaxBytes = n.storeLimit.current.Load
 		n.storeLimit.segment = min(o.SegmentSize, o.MaxBytes/32)
@@ -115,37 +146,29 @@ func (n *Node) limitStore(cfg *config.Config, o *store.Options) {
 func (n *Node) startStoreLimit(ctx context.Context, cfg *config.Config) {
 	last, isRecorded := n.data.readStoreLimit()
 	if !isRecorded {
-		last = n.storeShare(cfg, 1)
+		last = n.leastStoreShare(cfg, 1)
 	}
-	limit := n.storeShare(cfg, n.journalsOnDisk())
+	limit := cfg.Bytes("store.max_bytes")
 	if cfg.IsAuto("store.max_bytes") {
-		limit = firstStoreLimit(last, limit, n.measureStore())
+		n.engine.Backlog().SetProtectedBytes(limit) // only the free space allows more
+		limit = firstStoreLimit(last, n.storeShare(cfg, n.journalsOnDisk()), n.measureStore())
+		n.storeLimit.current.Store(limit)
 	}
 	if limit != last || !isRecorded {
 		n.recordStoreLimit(limit) // also a configured one, which auto may follow
 	}
-	if cfg.IsAuto("store.max_bytes") {
-		n.storeLimit.current.Store(limit)
-		n.background.Go(func() { n.followStoreShare(ctx, cfg) })
-	}
+	n.background.Go(func() { n.followStoreShare(ctx, cfg) })
 }
 
 // followStoreShare adapts the limit to the disk, the number of copies and the store's content, until ctx ends.
 func (n *Node) followStoreShare(ctx context.Context, cfg *config.Config) {
 	for {
 		changed := n.meta.Watch(raftstore.Members)
-		journals := n.journalsOnDisk()
-		last, share := n.storeLimit.current.Load(), n.storeShare(cfg, journals)
-		limit := share
-		if last > share {
-			limit = nextStoreLimit(last, share, n.measureStore())
+		if journals := n.journalsOnDisk(); cfg.IsAuto("store.max_bytes") {
+			n.updateStoreLimit(cfg, journals)
+		} else {
+			n.measureDiskShare(journals)
 		}
-		if limit != last {
-			n.recordStoreLimit(limit)
-			n.storeLimit.current.Store(limit)
-			n.log.Info("store limit has changed", "limit_mb", limit>>20, "share_mb", share>>20, "journals", journals)
-		}
-		n.checkRoomForCopies(limit, share, journals)
 		select {
 		case <-changed:
 		case <-time.After(storeLimitInterval):
@@ -155,14 +178,24 @@ func (n *Node) followStoreShare(ctx context.Context, cfg *config.Config) {
 	}
 }
 
+func (n *Node) updateStoreLimit(cfg *config.Config, journals int64) {
+	last, share := n.storeLimit.current.Load(), n.storeShare(cfg, journals)
+	limit := share
+	if last > share {
+		limit = nextStoreLimit(last, share, n.measureStore())
+	}
+	if limit != last {
+		n.recordStoreLimit(limit)
+		n.storeLimit.current.Store(limit)
+		n.log.Info("store limit has changed", "limit_mb", limit>>20, "share_mb", share>>20, "journals", journals)
+	}
+	n.checkRoomForCopies(limit, share, journals)
+}
+
 func (n *Node) measureStore() storeContent {
 	stats, _ := n.engine.StoreStats() // the statistics are valid even if the store is failing
 	load, _, _ := n.engine.Backlog().FailoverSpace()
-	c := storeContent{live: max(stats.Live, load), files: stats.Bytes, segment: n.storeLimit.segment}
-	for _, outbox := range n.engine.Outboxes() {
-		c.connector = max(c.connector, outbox.Info().Bytes64)
-	}
-	return c
+	return storeContent{live: max(stats.Live, load), files: stats.Bytes, segment: n.storeLimit.segment}
 }
 
 // checkRoomForCopies raises the alarm while a limit above the share leaves too little of the disk to the copies of other nodes' stores.

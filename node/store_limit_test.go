@@ -11,21 +11,37 @@ import (
 
 func TestStoreLimitAtStart(t *testing.T) {
 	for _, c := range []struct {
-		name                                      string
-		last, share, live, files, connector, want int64 // in MB
+		name                           string
+		last, share, live, files, want int64 // in MB
 	}{
 		{name: "an empty store follows its share", last: 3072, share: 1024, want: 1024},
 		{name: "a larger disk or fewer copies", last: 1024, share: 3072, live: 800, want: 3072},
 		{name: "a join keeps room for the queues", last: 3072, share: 1024, live: 1150, want: 2496},
 		{name: "a join keeps the limit of a full store", last: 3072, share: 1024, live: 2450, want: 3072},
-		{name: "a connector keeps its quarter", last: 3072, share: 1024, live: 500, connector: 500, want: 2752},
 		{name: "garbage does not fill the store", last: 3072, share: 1024, live: 100, files: 1280, want: 1792},
 		{name: "a restart does not raise the limit of a full store", last: 1024, share: 1024, live: 960, files: 1000, want: 1024},
 		{name: "a configured limit becomes automatic", last: 200 << 10, share: 8192, live: 50 << 10, want: 100<<10 + 192},
 		{name: "the record of a higher limit is lost", last: 1024, share: 1024, live: 2048, want: 4288},
 	} {
-		content := storeContent{live: c.live << 20, files: c.files << 20, connector: c.connector << 20, segment: 32 << 20}
+		content := storeContent{live: c.live << 20, files: c.files << 20, segment: 32 << 20}
 		if got := firstStoreLimit(c.last<<20, c.share<<20, content); got != c.want<<20 {
+			t.Errorf("%s: got %d MB, want %d MB", c.name, got>>20, c.want)
+		}
+	}
+}
+
+func TestAutomaticShareOfTheStore(t *testing.T) {
+	for _, c := range []struct {
+		name                         string
+		least, ofDisks, memory, want int64 // in MB
+	}{
+		{"a large disk", 8192, 38 << 10, 4096, 38 << 10},
+		{"little memory", 8192, 38 << 10, 256, 25600},
+		{"very little memory", 8192, 38 << 10, 64, 8192},
+		{"unknown memory", 8192, 38 << 10, 0, 38 << 10},
+		{"a copy on a small or unknown disk", 8192, 0, 4096, 8192},
+	} {
+		if got := autoStoreShare(c.least<<20, c.ofDisks<<20, c.memory<<20); got != c.want<<20 {
 			t.Errorf("%s: got %d MB, want %d MB", c.name, got>>20, c.want)
 		}
 	}
@@ -55,14 +71,13 @@ func TestStoreLimitFallsOnlyWithRoomToSpare(t *testing.T) {
 	limit := int64(minAutoStoreBytes)
 	for range 10_000 {
 		c := storeContent{live: r.Int64N(limit) * 4 / 5, segment: 32 << 20}
-		c.connector = r.Int64N(c.live+1) / 3
 		last, share := limit, minAutoStoreBytes*(1+r.Int64N(8))
 		limit = nextStoreLimit(last, share, c)
 		capacity := limit - 2*c.segment
 		switch {
 		case limit < share || limit > max(last, share):
 			t.Fatalf("the limit went from %d to %d with a share of %d", last, limit, share)
-		case limit < last && (c.live > capacity/2 || c.connector > capacity/4):
+		case limit < last && c.live > capacity/2:
 			t.Fatalf("the limit fell from %d to %d with %+v", last, limit, c)
 		case firstStoreLimit(limit, share, c) != limit:
 			t.Fatalf("a restart changes the limit %d with a share of %d and %+v", limit, share, c)

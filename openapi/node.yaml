@@ -2168,6 +2168,7 @@ components:
         memory_used: {type: integer, format: int64, description: 'The live data of the process, and what a burst of broadcasts would add.'}
         memory_load: {type: integer, format: int64, description: The part of `memory_used` that the other nodes do not have already.}
         store: {$ref: '#/components/schemas/PeerPool'}
+        disk_share: {type: integer, format: int64, description: 'How large each store may be that has a copy on this node. Release 0.10.0 does not report it.', x-go-type-skip-optional-pointer: true}
         descriptors: {$ref: '#/components/schemas/PeerPool'}
         listeners: {type: object, additionalProperties: {$ref: '#/components/schemas/PeerPool'}, description: 'The connections of each listener, by protocol and name.', x-go-type-skip-optional-pointer: true}
 

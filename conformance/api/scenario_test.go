@@ -312,8 +312,8 @@ func sessionFound(t *testing.T, w *world, c client, op string) {
 		rows = c.call(request{op: op, path: path}).rows()
 		return rows[0][queue] == 1.0
 	})
-	if !c.v2() && (rows[0]["binding"] != "local" || rows[0]["node"] != nodeName || rows[0]["expiry_interval"] != 604800.0) {
-		t.Errorf("got %v, want a local session of %s that lasts a week", rows[0], nodeName)
+	if !c.v2() && (rows[0]["binding"] != "local" || rows[0]["node"] != nodeName || rows[0]["expiry_interval"] != 31536000.0) {
+		t.Errorf("got %v, want a local session of %s that lasts a year", rows[0], nodeName)
 	}
 	if c.v2() && rows[0]["message_queue"] != 1.0 {
 		t.Errorf("got %v, want both names of the queue's length", rows[0])

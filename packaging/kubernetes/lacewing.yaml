@@ -168,4 +168,4 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: {storage: 10Gi} # more than store.max_bytes (8GB) times the number of copies; see above
+          requests: {storage: 10Gi} # more than store.max_bytes times the number of copies; see above

@@ -30,7 +30,7 @@ func (p *Planner) ceiling(key string, limit int64, used ceiling, next map[string
 func (p *Planner) divideDisk(c *Census, s *State) {
 	usable, mayDrop := cmp.Or(s.Usable, UnlimitedDisk), true
 	if s.Rejecting { // everyone is being rejected, so the largest must now pay in full
-		p.ceilings = map[string]ceiling{"": {bytes: usable, moved: s.Adopted}}
+		p.ceilings = map[string]ceiling{"": {bytes: max(usable, s.Protected), moved: s.Adopted}}
 	} else if s.Draining { // the queues are about to leave, and their moves need some room
 		p.ceilings = nil
 		mayDrop = false

@@ -23,10 +23,11 @@ type State struct {
 	Used        int64
 	SessionSize int64 // of a session without content
 	Adopted     int64 // all that guests have ever added to the store, without their pages
+	Protected   int64 // what the holders may keep despite Rejecting, if that is more than Usable
 
 	NearlyFull bool // the store warns, or is full
-	Displaced  bool // other files are the cause
-	Rejecting  bool // the store has had no room for a message since the last pass, because of its own limit
+	Displaced  bool // other files are the cause, and have left next to nothing
+	Rejecting  bool // the store has had no room for a message since the last pass, and its holders have to make room
 	Draining   bool
 	Restoring  bool // no limits apply to the disk
 	Clustered  bool

@@ -51,7 +51,7 @@ routes:
   tcp: {}
 
 storage:
-  # Size of each node's volume, fixed at installation. A store may use half of it divided by the number of copies, from 1GB to 8GB.
+  # Size of each node's volume, fixed at installation. A store may use half of it divided by the number of copies, and at least 1GB.
   size: 10Gi
   # StorageClass of the volumes. If empty, the default class is used.
   className: ""

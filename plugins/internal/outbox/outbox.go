@@ -34,7 +34,7 @@ func Keys(plugin, prefix string) []config.Key {
 		},
 		{
 			Name: prefix + ".max_total_size", Type: config.Bytesize, Default: "auto", Auto: "256MB", Min: 1024, Plugin: plugin,
-			Doc: "Maximum size of the queue on one node, in memory and on disk. auto means a quarter of what the store can hold. At the limit, the oldest entries are dropped, as for max_len.",
+			Doc: "Maximum size of the queue on one node, in memory and on disk. auto means its fair share of the store. At the limit, the oldest entries are dropped, as for max_len.",
 		},
 	}
 }

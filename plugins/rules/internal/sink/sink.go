@@ -240,6 +240,7 @@ func (k *Sink) update(change func(*status)) {
 func (k *Sink) setLimits(l limits) {
 	k.update(func(s *status) { s.limits = l })
 	k.queue.KeepDeadLetters(l.refuse)
+	k.queue.KeepAll(l.refuse)
 	if l.refuse {
 		l = limits{} // the outbox itself would drop the oldest row
 	}
@@ -364,7 +365,7 @@ func (k *Sink) fill(l *limits, i engine.OutboxInfo) float64 {
 	if bytes == engine.DefaultQueueBytes {
 		bytes = k.queue.DefaultMaxBytes64()
 	}
-	used := float64(i.Bytes64) / float64(bytes)
+	used := float64(i.Bytes64) / float64(min(bytes, k.queue.FairShare()))
 	if l.rows > 0 {
 		used = max(used, float64(i.Len)/float64(l.rows))
 	}

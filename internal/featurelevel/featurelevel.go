@@ -29,3 +29,12 @@ const AutoAccess = 17
 
 // LongDeadLetters is the level from which dead letters grow on disk, beyond the limits at which 0.10.0 drops them.
 const LongDeadLetters = 17
+
+// BridgeNotification is the level from which a bridge has the key notification_topic.
+const BridgeNotification = 17
+
+// SinkSlashes is the level from which an HTTP sink has the key keep_slashes.
+const SinkSlashes = 17
+
+// TenantCreation is the level from which a tenant has the time of its creation.
+const TenantCreation = 17

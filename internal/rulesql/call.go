@@ -73,7 +73,7 @@ func (c *call) eval(e *Evaluator) Value {
 		e.spend(v.size())
 	}
 	e.stack = e.stack[:base]
-	return checked(v)
+	return v
 }
 
 // args gives a function its arguments. Each getter fails the evaluation if the argument has another type.
@@ -133,7 +133,7 @@ func (a args) number(i int) float64 {
 	if !a.v[i].isNumber() {
 		a.wrongType(i, "a number")
 	}
-	return a.v[i].Float()
+	return checked(a.v[i]).Float()
 }
 
 // count returns an integer that must be at least least. Very large values are reduced, so that sums cannot overflow.
@@ -161,6 +161,7 @@ func (a args) format(v Value) string { return format(a.lossless(v), a.e.Undefine
 // lossless returns a value that is about to become text. It fails for an array or object that JSON cannot express.
 func (a args) lossless(v Value) Value {
 	if v.Kind() != String {
+		v, _ = v.encodeBinaryFields()
 		a.check(v.CheckText("the argument"))
 	}
 	return v

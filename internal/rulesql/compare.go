@@ -28,8 +28,8 @@ type comparison struct {
 
 func (c *comparison) eval(e *Evaluator) Value {
 	a, b := c.left.eval(e), c.right.eval(e)
-	if e.Warn != nil {
-		c.warn(e, a, b)
+	if e.Warn != nil && (a.Kind() == Undefined || b.Kind() == Undefined) {
+		e.Warn(c.text + " compares an undefined value")
 	}
 	if (a.Kind() == Undefined) != (b.Kind() == Undefined) && (e.s.Dialect != 3 || c.op == opMatch) {
 		return BoolValue(c.op == opUnequal && e.s.Dialect == 4)
@@ -40,6 +40,10 @@ func (c *comparison) eval(e *Evaluator) Value {
 		}
 		e.spend(len(a.s) + len(b.s))
 		return BoolValue(matchTopic(a.s, b.s))
+	}
+	// A failed sensor often reports null, which is neither above nor below a threshold.
+	if c.op >= opLess && a.isNumeric() != b.isNumeric() && !a.isText() && !b.isText() {
+		return BoolValue(false)
 	}
 	a, b = c.coerce(e, a, b), c.coerce(e, b, a)
 	order := e.compare(a, b, false)
@@ -56,15 +60,6 @@ func (c *comparison) eval(e *Evaluator) Value {
 		return BoolValue(order > 0)
 	}
 	return BoolValue(order >= 0)
-}
-
-func (c *comparison) warn(e *Evaluator, a, b Value) {
-	switch {
-	case a.Kind() == Undefined || b.Kind() == Undefined:
-		e.Warn(c.text + " compares an undefined value")
-	case c.op >= opLess && (a.Kind() == Null || b.Kind() == Null):
-		e.Warn(c.text + " compares null, which is greater than every number")
-	}
 }
 
 // coerce converts v for a comparison with other.
@@ -149,7 +144,10 @@ func (e *Evaluator) compare(a, b Value, strict bool) int {
 		if strict && a.Kind() != b.Kind() {
 			return cmp.Compare(a.Kind(), b.Kind())
 		}
-		return compareNumbers(checked(a), checked(b))
+		if a.s != b.s && a.Float() == b.Float() { // only digits that the floats lack could decide
+			a, b = checked(a), checked(b)
+		}
+		return compareNumbers(a, b)
 	case String:
 		e.spend(min(len(a.s), len(b.s)))
 		return strings.Compare(a.s, b.s)

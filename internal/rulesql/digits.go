@@ -19,6 +19,8 @@ func (v Value) isQuoted() bool { return v.c == &digits }
 
 func (v Value) isInteger() bool { return v.Kind() == Int || v.isQuoted() }
 
+func (v Value) isNumeric() bool { return v.isNumber() || v.isQuoted() }
+
 // isText reports whether v is a string other than a quoted integer.
 func (v Value) isText() bool { return v.Kind() == String && !v.isQuoted() }
 

@@ -240,7 +240,7 @@ func (e *Evaluator) forEach(columns []Member, elements Value, first int) {
 	scope := slices.Grow(slices.Clone(columns), 1)
 	for i := range elements.c.members {
 		e.spend(s.cost)
-		e.scope = name.write(e, append(scope[:0], columns...), checked(elements.c.at(i)))
+		e.scope = name.write(e, append(scope[:0], columns...), elements.c.at(i))
 		if s.incase != nil && !s.incase.eval(e).Bool() {
 			continue
 		}
@@ -255,14 +255,6 @@ func (e *Evaluator) forEach(columns []Member, elements Value, first int) {
 			e.emit(row)
 		}
 	}
-}
-
-// checked fails for a JSON number that does not fit in 64 bits.
-func checked(v Value) Value {
-	if v.Kind() == Float && v.s != "" {
-		failf("the number %s does not fit in 64 bits", excerpt(v.s))
-	}
-	return v
 }
 
 // expr is a compiled expression.

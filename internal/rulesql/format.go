@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"unicode/utf8"
 )
@@ -11,7 +12,8 @@ import (
 // Row is a result of a statement: an object, and how JSON shows its undefined values.
 type Row struct {
 	Value
-	// UndefinedAsText writes an undefined value as the string "undefined", as EMQX does, instead of null.
+	// UndefinedAsText writes an undefined value as the string "undefined", as EMQX does, instead of null. It also keeps
+	// the text of a computed float as short as it is in EMQX.
 	UndefinedAsText bool
 }
 
@@ -22,7 +24,7 @@ func (r Row) AppendJSON(dst []byte) []byte { return appendJSON(dst, r.Value, r.U
 // Format returns a value of the row as the function str does.
 func (r Row) Format(v Value) string { return format(v, r.UndefinedAsText) }
 
-// Text returns v as the function str does: a string as it is, a float with at most ten decimals, and an array or an
+// Text returns v as the function str does: a string as it is, a number with all its digits, and an array or an
 // object as JSON.
 func (v Value) Text() string { return format(v, false) }
 
@@ -40,6 +42,38 @@ func (v Value) CheckText(name string) error {
 		name = fmt.Sprintf("the field %.100q of %s", path[1:], name)
 	}
 	return fmt.Errorf("%s is binary data, not UTF-8 text: convert it with base64_encode or a decoding function, or write it unchanged, as to a bytea column", name)
+}
+
+// binaryFields has the fields of a message that may have any bytes, each with the name of its Base64 form.
+var binaryFields = [...]struct{ name, encoded string }{{payloadField, "payload_base64"}, {"Correlation-Data", "Correlation-Data-Base64"}}
+
+// encodeBinaryFields returns v with each of the binaryFields replaced by its Base64 form, unless it is UTF-8. "*" selects these fields
+// without the user naming them, so they must not keep a row from becoming JSON.
+func (v Value) encodeBinaryFields() (_ Value, changed bool) {
+	if v.Kind() != Object {
+		return v, false
+	}
+	members := v.members()
+	for i, m := range members {
+		var encoded bool
+		m.Value, encoded = m.Value.encodeBinaryFields()
+		for _, f := range binaryFields {
+			if m.Key == f.name && !utf8.ValidString(m.Value.Str()) && !v.Has(f.encoded) {
+				m, encoded = Member{f.encoded, BytesValue(m.Value.s)}, true
+			}
+		}
+		if !encoded {
+			continue
+		}
+		if !changed {
+			members, changed = slices.Clone(members), true
+		}
+		members[i] = m
+	}
+	if changed {
+		v = newContainer(Object, members)
+	}
+	return v, changed
 }
 
 // findBinary returns the keys, each after a dot, that lead to the first string or key that is not UTF-8.
@@ -65,8 +99,20 @@ func format(v Value, undefinedAsText bool) string {
 	return string(appendText(nil, v, undefinedAsText))
 }
 
-// strDecimals is the number of decimals that str keeps.
-const strDecimals = 10
+// emqxDecimals is the number of decimals that the function str keeps in EMQX.
+const emqxDecimals = 10
+
+// roundLikeEMQX returns f as EMQX's text shows it, if that removes only the error of binary arithmetic, as in 0.1 + 0.2. Otherwise
+// it returns f.
+func roundLikeEMQX(f float64) float64 {
+	var text [32]byte
+	rounded, _ := strconv.ParseFloat(string(appendFixed(text[:0], f, emqxDecimals)), 64) // both texts are valid numbers
+	significant, _ := strconv.ParseFloat(string(strconv.AppendFloat(text[:0], f, 'e', floatDigits-1, 64)), 64)
+	if rounded == significant {
+		return rounded
+	}
+	return f
+}
 
 func appendText(dst []byte, v Value, undefinedAsText bool) []byte {
 	switch {
@@ -75,7 +121,10 @@ func appendText(dst []byte, v Value, undefinedAsText bool) []byte {
 	case v.Kind() == String:
 		return append(dst, v.s...)
 	case v.Kind() == Float && v.s == "":
-		return appendCompact(dst, v.Float(), strDecimals)
+		if undefinedAsText { // the mark of an imported rule
+			return appendPlain(dst, roundLikeEMQX(v.Float()))
+		}
+		return appendPlain(dst, v.Float())
 	}
 	return appendJSON(dst, v, undefinedAsText)
 }
@@ -103,6 +152,11 @@ func appendShortest(dst []byte, f float64) []byte {
 	if a := math.Abs(f); a != 0 && (a < 1e-6 || a >= 1e21) {
 		return strconv.AppendFloat(dst, f, 'e', -1, 64)
 	}
+	return appendPlain(dst, f)
+}
+
+// appendPlain is appendShortest without an exponent.
+func appendPlain(dst []byte, f float64) []byte {
 	start := len(dst)
 	if dst = strconv.AppendFloat(dst, f, 'f', -1, 64); bytes.IndexByte(dst[start:], '.') < 0 {
 		dst = append(dst, ".0"...)

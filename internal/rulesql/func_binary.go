@@ -100,8 +100,9 @@ func (a args) hexPrefix() string {
 
 // formatUTF8 returns the first argument as text, which must be UTF-8.
 func (a args) formatUTF8() string {
-	a.check(a.v[0].CheckText("the argument"))
-	return a.format(a.v[0])
+	text := a.format(a.v[0])
+	a.check(StringValue(text).CheckText("the argument"))
+	return text
 }
 
 type compressor interface {

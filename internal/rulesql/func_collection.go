@@ -48,8 +48,9 @@ var collectionFunctions = map[string]*function{
 
 	"json_decode": cheap(1, 1, func(a args) Value { return a.json(0) }),
 	"json_encode": fn(1, 1, func(a args) Value {
-		a.check(a.v[0].CheckText("the argument"))
-		return StringValue(string(appendJSON(nil, a.v[0], a.e.UndefinedAsText)))
+		v, _ := a.v[0].encodeBinaryFields()
+		a.check(v.CheckText("the argument"))
+		return StringValue(string(appendJSON(nil, v, a.e.UndefinedAsText)))
 	}),
 }
 

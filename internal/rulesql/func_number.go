@@ -146,7 +146,11 @@ var typeFunctions = map[string]*function{
 		return a.whole(math.Floor(v.Float()))
 	}),
 	"float": fn(1, 2, func(a args) Value {
-		f := a.numeric(0).Float()
+		v := a.v[0]
+		if !v.isLongInteger() || v.overflowsFloat() {
+			v = a.numeric(0)
+		}
+		f := v.Float()
 		if a.has(1) {
 			f, _ = strconv.ParseFloat(string(appendFixed(nil, f, a.decimals(1))), 64) // the text is a valid number
 		}
@@ -175,9 +179,9 @@ var typeFunctions = map[string]*function{
 	"is_not_null_var": predicate(func(v Value) bool { return v.Kind() > Null }),
 	"is_str":          predicate(func(v Value) bool { return v.Kind() == String }),
 	"is_bool":         predicate(func(v Value) bool { return v.Kind() == Bool }),
-	"is_int":          predicate(Value.isInteger),
-	"is_float":        predicate(func(v Value) bool { return v.Kind() == Float }),
-	"is_num":          predicate(func(v Value) bool { return v.isNumber() || v.isQuoted() }),
+	"is_int":          predicate(func(v Value) bool { return v.isInteger() || v.isLongInteger() }),
+	"is_float":        predicate(func(v Value) bool { return v.Kind() == Float && !v.isLongInteger() }),
+	"is_num":          predicate(Value.isNumeric),
 	"is_map":          predicate(func(v Value) bool { return v.Kind() == Object }),
 	"is_array":        predicate(func(v Value) bool { return v.Kind() == Array }),
 	"is_empty": cheap(1, 1, func(a args) Value {
@@ -209,14 +213,14 @@ func tryInt(a args) Value {
 	if v.Kind() != Float {
 		return v
 	}
-	if f := math.Floor(v.Float()); f >= math.MinInt64 && f < math.MaxInt64 {
+	if f := math.Floor(v.Float()); f >= math.MinInt64 && f < math.MaxInt64 && !v.isLongInteger() {
 		return IntValue(int64(f))
 	}
 	return Value{}
 }
 
 func tryFloat(a args) Value {
-	if v := lenientNumber(a.v[0]); v.isNumber() {
+	if v := lenientNumber(a.v[0]); v.isNumber() && !v.overflowsFloat() {
 		return FloatValue(v.Float())
 	}
 	return Value{}

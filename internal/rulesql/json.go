@@ -122,8 +122,8 @@ func decode(text string, into *container) Value {
 	}
 	f, err := strconv.ParseFloat(text, 64)
 	v := FloatValue(max(-math.MaxFloat64, min(f, math.MaxFloat64)))
-	if whole || err != nil {
-		v.s = text // it is encoded again unchanged, and reading it is an error
+	if whole || err != nil || mayLoseDigits(text, f) {
+		v.s = text
 	}
 	return v
 }

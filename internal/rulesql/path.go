@@ -56,7 +56,7 @@ func (p *path) follow(e *Evaluator, v Value, tentative bool) Value {
 			v = p.cut(e, v, s.slice[0], s.slice[1])
 		}
 	}
-	return checked(v)
+	return v
 }
 
 // enter is Value.enter with the work counted.

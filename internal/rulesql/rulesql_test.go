@@ -109,11 +109,20 @@ payload.s.k ==> null
 [payload.l[2..-1], payload.l[2..9], payload.l[3..2]] ==> [[20,30],[20,30],[]]
 payload.l[0..1] ==> error: start at 1
 payload.n[1..2] ==> error: only an array
-payload.big ==> error: 64 bits
-mget('big', payload) ==> error: 64 bits
+payload.big ==> 18446744073709551615
+[str(payload.big), is_int(payload.big), payload.big > 1, try_int(payload.big), float(payload.big)] ==> ["18446744073709551615",true,true,null,18446744073709552000.0]
+payload.big + 1 ==> error: 64 bits
+payload.big = 18446744073709551616.0 ==> error: 64 bits
+json_decode('[0.12345678901234567890, 1e400, 1e-400, 1.50, 1.00000000000000000e2]') ==> [0.12345678901234567890,1e400,1e-400,1.5,100.0]
+json_decode('0.50000000000000000001') * 2 ==> 1.0
+abs(json_decode('1e400')) ==> error: 64 bits
+[str(1.5e-12), 'x' + 1.0e-7, str(0.1 + 0.2), str(123456789.1), str(4.0)] ==> ["0.0000000000015","x0.0000001","0.30000000000000004","123456789.1","4.0"]
+[payload.z > 20, payload.z <= 20, 20 < payload.t, payload.l >= 20, payload.o > 20, payload.z != 20, '21' > 20] ==> [false,false,false,false,false,true,true]
+json_encode(mput('Correlation-Data', hexstr2bin('9F01C3'), map_new())) ==> "{\"Correlation-Data-Base64\":\"nwHD\"}"
+mget('big', payload) ==> 18446744073709551615
 [2 = 2.0, '2' = 2, 10 > '9.5', true = 'true', payload.z = 'null', [1] = [1.0], 'a' < 'b'] ==> [true,true,true,true,true,true,true]
 [nope = nada, nope != 1, nope = 1, nope < 1, nope <> 'x'] ==> [true,false,false,false,false]
-[payload.z > 1000, 1 < false, false < payload.z, payload.z < true, true < payload.o, payload.o < [], [] < ''] ==> [true,true,true,true,true,true,true]
+[payload.z > 1000, 1 < false, false < payload.z, payload.z < true, true < payload.o, payload.o < [], [] < ''] ==> [false,false,true,true,true,true,true]
 9007199254740993 > 9007199254740992.0 ==> true
 1 = 'one' ==> error: cannot compare
 json_decode('{"a":1,"b":2}') = json_decode('{"b":2,"a":1.0}') ==> true
@@ -131,7 +140,7 @@ round(1.0e19) ==> error: 64 bits
 bitsl(1, 63) ==> error: 64 bits
 [int(-7.1), int(true), int('+007'), int('1.9'), float('2'), float(3.14159, 2), float(0.125, 2)] ==> [-8,1,7,1,2.0,3.14,0.13]
 int(' 1') ==> error: not a number
-[str(4.0), str(0.1 + 0.2), str(nope), str(payload.z), str([104,105]), float2str(1.500, 5), float2str(2.5, 0)] ==> ["4.0","0.3","undefined","null","[104,105]","1.5","3"]
+[str(4.0), str(0.1 + 0.2), str(nope), str(payload.z), str([104,105]), float2str(1.500, 5), float2str(2.5, 0)] ==> ["4.0","0.30000000000000004","undefined","null","[104,105]","1.5","3"]
 [bool(1), bool(0.0), bool('true'), bool(false)] ==> [true,false,true,false]
 bool(2) ==> error: bool
 [is_null(nope), is_null(payload.z), is_null_var(payload.z), is_not_null_var(0), is_num(1.0), is_int(1.0), is_map(payload.j)] ==> [true,false,true,true,true,false,false]
@@ -255,7 +264,7 @@ func TestDialectsAndPayloads(t *testing.T) {
 		{5, `SELECT qos FROM "#" WHERE nope != 1`, ``, ``},
 		{4, `SELECT qos FROM "#" WHERE nope != 1`, ``, `{"qos":1}`},
 		{3, `SELECT payload.a AS a, client_id FROM "message.publish" WHERE topic =~ "t/#"`, `text`, `{"a":null,"client_id":"c1"}`},
-		{3, `SELECT qos FROM "message.publish" WHERE username = 'undefined' AND payload.a > 5`, `{}`, `{"qos":1}`},
+		{3, `SELECT qos FROM "message.publish" WHERE username = 'undefined' AND payload.a != 5 AND NOT payload.a > 5`, `{}`, `{"qos":1}`},
 		{3, `SELECT clientid FROM "message.publish"`, ``, `syntax: unknown column "clientid"`},
 		{3, `SELECT topic FROM "client.connected"`, ``, `syntax: unknown column "topic"`},
 		{3, `SELECT * FROM "t/#"`, ``, "syntax: unknown event"},
@@ -350,8 +359,8 @@ func TestWarnings(t *testing.T) {
 	var got []string
 	e := Evaluator{Warn: func(w string) { got = append(got, w) }}
 	e.Reset(message(sample))
-	e.Run(mustCompile(t, `SELECT payload.tmp AS a.t, is_null(nope) AS b FROM t WHERE payload.z > 20 OR nope = 1`))
-	want := []string{"payload.z > 20 compares null, which is greater than every number", "the column a.t is undefined"}
+	e.Run(mustCompile(t, `SELECT payload.tmp AS a.t, is_null(nope) AS b FROM t WHERE nope = 1 OR payload.n > 1`))
+	want := []string{"nope = 1 compares an undefined value", "the column a.t is undefined"}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -471,4 +480,19 @@ func FuzzTemplateAndStoredRow(f *testing.F) {
 			t.Fatalf("%q became %q", text, got)
 		}
 	})
+}
+
+func TestImportedRulesKeepShortFloats(t *testing.T) {
+	s, err := Compile(`SELECT 0.1 + 0.2 AS sum, 1.5e-12 AS tiny, 1 / 3 AS third, payload.v AS sent FROM "#"`, 5)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var e Evaluator
+	e.Reset(message(`{"v":0.30000000000000004}`))
+	rows, err := e.Run(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := ParseTemplate("${sum} ${tiny} ${third} ${sent}").Render(Row{Value: rows[0], UndefinedAsText: true})
+	check(t, "the text", got, "0.3 0.0000000000015 0.3333333333333333 0.30000000000000004")
 }

@@ -9,7 +9,7 @@ import (
 // for UndefinedAsText followed by a value. A value is its Kind in one byte, and then:
 //
 //	boolean, integer   a signed varint
-//	float              its bits as an unsigned varint, and a string: the text of a number that does not fit, or ""
+//	float              its bits as an unsigned varint, and a string: the text of a long number, or ""
 //	string, encoded    an unsigned varint length, and the bytes
 //	array              an unsigned varint count, and the values
 //	object             an unsigned varint count, and for each field a string and a value

@@ -101,7 +101,8 @@ func (t *Template) Render(r Row) string {
 	return string(t.Append(nil, r))
 }
 
-// Value returns the value of a placeholder in a row, or the text of a literal part.
+// Value returns the value of a placeholder in a row, or the text of a literal part. An object has a binary payload and binary
+// Correlation Data in Base64.
 func (p Part) Value(r Row) Value {
 	if p.Name == "" {
 		return StringValue(p.Literal)
@@ -110,6 +111,7 @@ func (p Part) Value(r Row) Value {
 	for _, key := range p.keys {
 		v = v.enter().Member(key)
 	}
+	v, _ = v.encodeBinaryFields()
 	return v
 }
 

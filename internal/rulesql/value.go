@@ -42,7 +42,7 @@ type Value struct {
 	// in plugins/rules).
 	c *container // nil if the value is undefined; shared by all values of a scalar kind, except the payload
 	n uint64     // a boolean, an integer or the bits of a float
-	s string     // a string; the text of an encoded value; the text of a JSON number that does not fit in 64 bits
+	s string     // a string; the text of an encoded value; the text of a long number (see longnumber.go)
 }
 
 // Member is a field of an object.

@@ -109,8 +109,10 @@ func TestBinaryPayloadsInTestsAndActions(t *testing.T) {
 			t.Errorf("%s: got %s, %v, want %s", sql, got, err, want)
 		}
 	}
-	b.republish("r", 5, `SELECT payload FROM "in"`, "out/r")
+	b.republish("r", 5, `SELECT payload AS raw FROM "in"`, "out/r")
+	b.republish("whole", 5, `SELECT payload FROM "in"`, "out/whole")
 	b.pub.Publish("in", "\xa1\xff", false)
+	b.sub.Want("out/whole", `{"payload_base64":"of8="}`)
 	b.sub.WantNothing("JSON cannot hold the payload")
 	if s := b.stats("r"); len(s.Errors) != 1 || !strings.Contains(string(s.Errors[0].Input), `"payload_hex":"A1FF"`) {
 		t.Errorf("got %+v", s)

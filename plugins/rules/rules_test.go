@@ -335,13 +335,13 @@ func TestTrialSendsNothing(t *testing.T) {
 	e := b.engine()
 	r := Rule{Dialect: 5, SQL: `SELECT payload.t AS t FROM "in" WHERE t > 20`, Actions: []Action{{Type: ActionRepublish, Topic: "out/t"}, {Type: ActionSink, Sink: "web"}}}
 	testkit.Must(t, e.StartTrial("x", r, 2, time.Hour))
-	for _, payload := range []string{`{"t":null}`, "text", `{"t":30}`} {
+	for _, payload := range []string{`{"t":25}`, "text", `{"t":30}`} {
 		b.pub.Publish("in", payload, false)
 	}
 	b.sub.WantNothing("a trial does not republish")
 	got, matched := e.ReadTrial("x", false)
 	text, _ := json.Marshal(got)
-	for _, want := range []string{"compares null", "${h} is undefined", "PUBLISH out/t qos=1", "t=null", "not valid JSON", `"payload":"text"`} {
+	for _, want := range []string{"${h} is undefined", "PUBLISH out/t qos=1", "t=25", "not valid JSON", `"payload":"text"`} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("%q is missing in %s", want, text)
 		}

@@ -23,14 +23,14 @@ func TestBinaryValuesAreNotAltered(t *testing.T) {
 		settings Settings
 		want     string // in the request or the error
 	}{
-		{valid("http"), `the field "payload" of the row is binary data`},
+		{valid("http"), `"payload_base64":"oWJva/U="`},
 		{valid("http", "body", `{"p":"${payload}"}`), "${payload} is binary data"},
 		{valid("http", "body", "${payload}"), "\xa1\x62ok\xf5"},
-		{valid("kafka"), "base64_encode"},
+		{valid("kafka", "value", `{"p":${payload}}`), "base64_encode"},
 		{valid("kafka", "value", "<v>${nul}</v>"), "XML cannot express"},
 		{valid("mqtt", "topic", "t", "payload", `[${payload}]`), "binary data"},
 		{valid("influxdb", "line", `m f=${payload}`), "binary data"},
-		{valid("influxdb", "line", `m ${.}`), "binary data"},
+		{valid("influxdb", "line", `m ${.}`), `payload_base64="oWJva/U="`},
 	} {
 		got, err := Preview(c.settings, binaryRow(t, 1))
 		if err != nil {

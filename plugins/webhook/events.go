@@ -7,6 +7,7 @@ import (
 	"hash/fnv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -52,7 +53,9 @@ type content struct {
 	QoS     int    `json:"qos"`
 	Retain  bool   `json:"retain"`
 	Payload string `json:"payload"`
-	At      int64  `json:"ts"`
+	// Binary is the payload in Base64, if JSON cannot express the field Payload.
+	Binary []byte `json:"payload_base64,omitempty"`
+	At     int64  `json:"ts"`
 }
 
 func username(name string, has bool) string {
@@ -137,7 +140,10 @@ func (w *webHook) emit(event string, b body, m *engine.Message) {
 		b.Action = r.action
 		if m != nil && b.content == nil {
 			b.senderFields = &senderFields{m.From, username(m.Username, m.HasUsername)}
-			b.content = &content{int(m.QoS), m.Retain, encode(s.encoding, m.Payload), m.At.Unix()}
+			b.content = &content{QoS: int(m.QoS), Retain: m.Retain, Payload: encode(s.encoding, m.Payload), At: m.At.Unix()}
+			if !utf8.ValidString(b.Payload) {
+				b.Binary = m.Payload
+			}
 		}
 		if err := w.put(b, m); err != nil {
 			w.queue.Drop(1, err)

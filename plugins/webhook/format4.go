@@ -23,6 +23,9 @@ func (b body) inFormat4(node string, m *engine.Message) map[string]any {
 	if m != nil {
 		out["from_client_id"], out["from_username"] = m.From, nameOrNull(m.Username, m.HasUsername)
 		out["qos"], out["retain"], out["payload"], out["ts"] = b.QoS, b.Retain, b.Payload, m.At.UnixMilli()
+		if b.Binary != nil {
+			out["payload_base64"] = b.Binary
+		}
 	}
 	for name, value := range map[string]any{"reason": b.Reason, "topic": b.Topic, "opts": b.Opts} {
 		if value != nil && value != "" {

@@ -58,7 +58,7 @@ func keys() []config.Key {
 		},
 		{
 			Name: "web.hook.encode_payload", Type: config.Enum, Enum: []string{"plain", "base64", "base62"}, Default: "plain",
-			Doc: "Encoding of message payloads in events. plain replaces bytes that are not valid UTF-8 with U+FFFD.",
+			Doc: "Encoding of message payloads in events. With plain, a payload that is not valid UTF-8 is in the additional field payload_base64, because JSON can only show it with U+FFFD in place of some bytes.",
 		},
 		{
 			Name: "web.hook.format", Type: config.Enum, Enum: []string{"3", "4"}, Default: "3",

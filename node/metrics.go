@@ -150,6 +150,7 @@ func (n *Node) connectorMetrics() (out []impl.Metric) {
 		add("queue", "Messages or events queued on this node.", false, int64(c.Queue))
 		add("queue_bytes", "Size of the messages or events that are queued or not yet acknowledged, in bytes.", false, c.QueueBytes)
 		add("sent_total", "Messages or events that the remote system has accepted.", true, c.Sent)
+		add("ignored_total", "Rows that a database has accepted without storing them, as with ON CONFLICT DO NOTHING.", true, c.Ignored)
 		add("received_total", "Messages received over a bridge.", true, c.Received)
 		add("dropped_total", "Messages, events or rows that were lost, for example because the queue was full.", true, c.Dropped)
 		add("dead_letters", "Dead letters stored on this node.", false, int64(c.DeadLetters))

@@ -5110,6 +5110,7 @@ components:
         queue_bytes: {type: integer, format: int64, description: 'Size of those messages or events, in bytes.'}
         oldest: {type: string, format: date-time, description: When the oldest queued message arrived.}
         sent: {type: integer, format: int64}
+        ignored: {type: integer, format: int64, description: 'Rows that a database accepted without storing them, as with `ON CONFLICT DO NOTHING`. They are not part of `sent`. Absent if there are none.'}
         received: {type: integer, format: int64}
         dropped: {type: integer, format: int64, description: 'Messages that were lost, for example because the queue was full.'}
         dead_letters: {type: integer, description: Dead letters on this node. Absent for a node of an older release.}

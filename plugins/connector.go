@@ -51,6 +51,7 @@ type Connector struct {
 	QueueBytes              int64
 	Oldest                  time.Time // time of the oldest queued message; zero if the queue is empty
 	Sent, Received, Dropped int64
+	Ignored                 int64   // rows that a database has accepted without storing them; not part of Sent
 	Late                    int64   // messages that another node sent after newer ones
 	Out, In                 float64 // messages per second
 

@@ -158,7 +158,11 @@ func (s *session) showSink(cmd *cobra.Command, args []string) error {
 			lines = append(lines, [2]any{"warning", w})
 		}
 		for _, c := range sink.Nodes {
-			lines = append(lines, [2]any{c.Node, fmt.Sprintf("%s, %d queued, %d sent, last error: %s", connectorState(c.State), c.Queue, c.Sent, orDash(c.Error))})
+			counts := fmt.Sprintf("%d queued, %d sent", c.Queue, c.Sent)
+			if c.Ignored != nil {
+				counts += fmt.Sprintf(", %d ignored by the server", *c.Ignored)
+			}
+			lines = append(lines, [2]any{c.Node, fmt.Sprintf("%s, %s, last error: %s", connectorState(c.State), counts, orDash(c.Error))})
 		}
 		return s.printPairs(cmd, lines)
 	})

@@ -97,6 +97,12 @@ func (s Sink) WithSecretsOf(stored Sink) (_ Sink, err error) {
 	return s, err
 }
 
+// KeepSlashes is the setting of an HTTP sink that leaves the slashes of values in its path.
+const KeepSlashes = sink.KeepSlashes
+
+// Warning says why the statement of a sink may not store what the device sent, as far as its text shows that, or returns "".
+func (s Sink) Warning() string { return sink.OfflineWarning(s.Settings) }
+
 // SinkType describes a type of sink and its settings.
 type SinkType = sink.Type
 

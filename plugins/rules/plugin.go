@@ -370,8 +370,8 @@ func (e *Engine) Sink(name string) (SinkInfo, bool) {
 	return s, ok
 }
 
-// Probe checks that a sink could write a row, and writes none.
-func (e *Engine) Probe(ctx context.Context, s Sink) error {
+// Probe checks that a sink could write a row, and writes none. The warning, if any, says why it may not store what the device sent.
+func (e *Engine) Probe(ctx context.Context, s Sink) (warning string, err error) {
 	return e.Set.Probe(ctx, s.Name, s.Settings)
 }
 

@@ -245,15 +245,15 @@ func TestSinkWithMariaDB(t *testing.T) {
 		newPipe(t, b, "closed", "payload AS v", "mysql", "url=mysql://reader@"+db.Addr+"/mqtt", "sql=INSERT INTO closed VALUES (${v})").wantFailingTest("denied")
 	})
 	t.Run("devices", func(t *testing.T) {
-		db.Exec("CREATE TABLE readings (at timestamp(3), device text, temp double)")
-		p := newPipe(t, b, "devices", deviceColumns, "mysql", "url="+url, "sql="+fromManual(t, "FROM_UNIXTIME"))
+		db.Exec("CREATE TABLE readings (at datetime(3), device text, temp double)", "SET GLOBAL time_zone = '-06:00'")
+		p := newPipe(t, b, "devices", deviceColumns, "mysql", "url="+url, "sql="+fromManual(t, "TIMESTAMPADD"))
 		p.publish(devices...)
 		p.await("running, 0 queued, 0 dead")
-		wantValue(t, db, "SELECT concat(count(*), ' ', sum(temp)) FROM readings WHERE at BETWEEN now() - INTERVAL 5 MINUTE AND now(3)", "4 63.75")
+		wantValue(t, db, "SELECT concat(count(*), ' ', sum(temp)) FROM readings WHERE at BETWEEN utc_timestamp() - INTERVAL 5 MINUTE AND utc_timestamp(3)", "4 63.75")
 		p.run("rules", "update", "devices", strings.Replace(fromManual(t, "rfc3339_to_unix_ts"), "sensors/#", "devices", 1))
 		p.publish(thingsV3)
 		p.await("running, 0 queued, 0 dead")
-		wantValue(t, db, "SELECT unix_timestamp(min(at)) FROM readings", "1772359200.123")
+		wantValue(t, db, "SELECT min(at) FROM readings", "2026-03-01 10:00:00.123")
 	})
 }
 

@@ -73,7 +73,8 @@ func (s *ruleSet) warningsOf(r *rule) (warnings []string) {
 	return warnings
 }
 
-// SinkWarnings describes, by sink, the placeholders that a rule cannot yield or that the rows queued on this node lack.
+// SinkWarnings describes, by sink, the placeholders that a rule cannot yield or that the rows queued on this node lack, and
+// the statements that may not store what the device sent.
 func (e *Engine) SinkWarnings() map[string][]string {
 	s, warnings := e.current.Load(), map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(s.mismatches)) {
@@ -82,8 +83,10 @@ func (e *Engine) SinkWarnings() map[string][]string {
 		}
 	}
 	for name := range s.sinks {
-		if text := e.Get(name).Lacks(); text != "" {
-			warnings[name] = append(warnings[name], text)
+		for _, text := range []string{e.Get(name).Lacks(), e.Get(name).Warning()} {
+			if text != "" {
+				warnings[name] = append(warnings[name], text)
+			}
 		}
 	}
 	return warnings

@@ -38,8 +38,13 @@ func (r *reader) addSQLRule(rule rules.Rule, actions []sqlAction) {
 	for _, a := range actions {
 		if err := r.addAction(&rule, a); err != nil {
 			failures = append(failures, fmt.Sprintf("the action %s cannot run: %v", a.name, err))
-		} else if a.note != "" {
+			continue
+		}
+		if a.note != "" {
 			notes = append(notes, a.note)
+		}
+		if a.sink != nil && a.sink.Warning() != "" {
+			notes = append(notes, "sink "+a.sink.Name+": "+a.sink.Warning())
 		}
 	}
 	f := whole
@@ -67,6 +72,9 @@ func (r *reader) addAction(rule *rules.Rule, a sqlAction) error {
 		maps.DeleteFunc(a.sink.Settings, func(_, value string) bool { return value == "" })
 		if slices.ContainsFunc(slices.Collect(maps.Values(a.sink.Settings)), isMasked) {
 			return errors.New("the API masks its secrets, so add an export as a source")
+		}
+		if path, _, _ := strings.Cut(a.sink.Settings["path"], "?"); strings.Contains(path, "${") { // EMQX inserts the values as they are
+			a.sink.Settings[rules.KeepSlashes] = "true"
 		}
 		if err := rules.CheckSink(*a.sink); err != nil {
 			return err

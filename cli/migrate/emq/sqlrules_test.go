@@ -75,6 +75,7 @@ func TestRulesOfEMQX5(t *testing.T) {
 rule_engine.rules {
   all { sql = "SELECT * FROM \"t/#\"", actions = [{function = console}, {function = republish, args {topic = "r/${topic}"}},
     "http:a", "pgsql:a", "mysql:a", "kafka_producer:a", "influxdb:a", "mqtt:a", "webhook:old"] }
+  timed { sql = "SELECT * FROM \"t\"", actions = ["pgsql:now"] }
   none { sql = "SELECT * FROM \"t\"", actions = ["redis:a", "http:masked", {function = "mod:fun"}] }
 }
 connectors {
@@ -93,6 +94,7 @@ actions {
   pgsql.a {connector = a, parameters.sql = """~
     INSERT INTO t (a) -- the only column
     VALUES (${payload})~"""}
+  pgsql.now {connector = a, parameters.sql = "INSERT INTO t VALUES (NOW(), ${payload})"}
   mysql.a {connector = a, parameters.sql = "INSERT INTO t (a) VALUES (${payload})"}
   kafka_producer.a {connector = a, parameters.topic = t}
   influxdb.a {connector = a, parameters.write_syntax = "m,c=${clientid} v=${payload.v} ${timestamp}"}
@@ -100,7 +102,9 @@ actions {
   redis.a {connector = a}
 }
 bridges.webhook.old {url = "http://h/old"}`}), "cluster.hocon")
-	equal(t, "rules", sqlRules(inv), "[all 5 true [log republish to r/${topic} sink http:a sink pgsql:a sink mysql:a sink kafka_producer:a sink influxdb:a sink mqtt:a sink webhook:old]]")
+	equal(t, "rules", sqlRules(inv), "[all 5 true [log republish to r/${topic} sink http:a sink pgsql:a sink mysql:a sink kafka_producer:a sink influxdb:a sink mqtt:a sink webhook:old] timed 5 true [sink pgsql:now]]")
+	equal(t, "sink", sinks(inv)["http:a"], "map[header.1:x: hush keep_slashes:true method:put path:/${clientid} type:http url:http://h:1]")
 	equal(t, "sink", sinks(inv)["kafka_producer:a"], "map[key:${.clientid} password:hush sasl:scram-sha-256 topic:t type:kafka url:kafka://h:1,h:2 username:u value:${.}]")
-	hasRows(t, inv, "sql_rules whole 1 all", "left 1 none: the action redis:a cannot run", "masks its secrets", "mod:fun cannot run")
+	hasRows(t, inv, "sql_rules whole 1 all", "left 1 none: the action redis:a cannot run", "masks its secrets", "mod:fun cannot run",
+		"changed 1 timed: sink pgsql:now: sql stores now()")
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -31,6 +32,11 @@ func (s *Rules) PutSink(ctx context.Context, sink rules.Sink, create bool) error
 		return err
 	}
 	store := s.cluster.Store
+	if strings.TrimSpace(sink.Settings[rules.KeepSlashes]) != "" {
+		if err := store.RequireLevel(ctx, featurelevel.SinkSlashes); err != nil {
+			return admin.FeatureError(err)
+		}
+	}
 	err = raftstore.Update(ctx, store, raftstore.Row(raftstore.View.Sink, sink.Name), func(write context.Context, old *raftstore.Sink) error {
 		sink, err := complete(sink, decodeSink(store.View(), old))
 		if err != nil {
@@ -134,6 +140,9 @@ func (s *Rules) SaveSink(ctx context.Context, name string, spec api.SinkSpec) (a
 	if err != nil {
 		return api.Sink{}, err
 	}
+	if e, err := s.engine(); err == nil { // the response has the sink's warnings
+		e.Get(sink.Name).AwaitCatalog(ctx)
+	}
 	return s.Sink(ctx, sink.Name)
 }
 
@@ -198,7 +207,11 @@ func (s *Rules) probe(ctx context.Context, sink rules.Sink) (out api.SinkTestRes
 	audit.Change(ctx, nil, sink.Redacted())
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	if err := e.Probe(ctx, sink); err != nil {
+	warning, err := e.Probe(ctx, sink)
+	if warning != "" {
+		admin.Warn(ctx, "%s", warning)
+	}
+	if err != nil {
 		return api.SinkTestResult{Error: new(err.Error())}, nil
 	}
 	return api.SinkTestResult{Ok: true}, nil

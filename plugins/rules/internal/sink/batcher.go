@@ -43,6 +43,11 @@ type pinger interface {
 	ping(ctx context.Context) error
 }
 
+// A singleWriter is a writer that may need each row in a batch of its own.
+type singleWriter interface {
+	writesSingly() bool
+}
+
 // An explainer is a writer that retries by itself, and can tell another goroutine why its write has not finished.
 type explainer interface {
 	explainDelay() error
@@ -184,8 +189,12 @@ func (b *batcher) step(ctx context.Context) error {
 		b.progressed()
 		clear(b.faults) // of rows that the queue has dropped
 	}
+	size := b.size.next()
+	if w, ok := b.writer.(singleWriter); ok && w.writesSingly() {
+		size = 1
+	}
 	idle, cancel := context.WithTimeout(ctx, idleCheck)
-	entries, err := b.sink.queue.Read(idle, b.size.next(), maxBatchBytes)
+	entries, err := b.sink.queue.Read(idle, size, maxBatchBytes)
 	cancel()
 	if errors.Is(err, context.DeadlineExceeded) {
 		b.checkConnection(ctx)
@@ -306,6 +315,8 @@ func (b *batcher) attempt(ctx context.Context, entries []engine.OutboxEntry, reh
 	trusted := err != nil && (b.hasRoom() || slices.ContainsFunc(rows, func(r *queuedRow) bool { return r.written }))
 	for i := range decoded {
 		switch r, seq := &decoded[i], entries[i].Seq; {
+		case r.fault == errMayBeStored: // it must not be sent again unless an operator decides so
+			err = errors.Join(err, b.deadLetter(&entries[i], r.fault))
 		case rehearse && is[unfit](r.fault):
 			return r.fault
 		case !rehearse && r.fault != nil && (trusted || is[unfit](r.fault)):
@@ -342,7 +353,7 @@ func (b *batcher) remove(entries []engine.OutboxEntry) {
 		seqs[i] = entries[i].Seq
 		delete(b.written, seqs[i])
 	}
-	b.sink.queue.Sent.Add(int64(len(seqs)))
+	b.sink.queue.Sent.Add(int64(len(seqs)) - b.sink.ignored.take(len(seqs)))
 	b.sink.queue.Delete(seqs...)
 	b.progressed()
 }

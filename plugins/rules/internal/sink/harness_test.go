@@ -134,4 +134,7 @@ func (h *harness) retryDeadLetters() {
 	testkit.Must(h.t, err)
 }
 
-func (h *harness) probe() error { return h.set.Probe(h.t.Context(), "s", h.settings) }
+func (h *harness) probe() error {
+	_, err := h.set.Probe(h.t.Context(), "s", h.settings)
+	return err
+}

@@ -31,6 +31,7 @@ type httpTarget struct {
 	headers     map[string]template // by canonical name
 	body        *document           // nil for none
 	contentType string              // as configured
+	keepSlashes bool
 }
 
 func compileHTTP(s *settings) (target, error) {
@@ -38,6 +39,7 @@ func compileHTTP(s *settings) (target, error) {
 	t := &httpTarget{
 		settings: s, method: strings.ToUpper(s.config.String(prefix + "method")),
 		path: parseTemplate(strings.TrimPrefix(path, "/")), query: parseTemplate(query), headers: map[string]template{},
+		keepSlashes: s.config.Bool(prefix + KeepSlashes),
 	}
 	if strings.Contains(s.raw["url"], "${") {
 		return nil, errors.New("url cannot have placeholders; put them into path")
@@ -79,7 +81,11 @@ func parseHeader(text string) (header, error) {
 
 // suffix returns the path and the query that a row adds to the URL.
 func (t *httpTarget) suffix(r *queuedRow) (path, query string) {
-	return string(t.path.append(nil, r, escapeURL)), string(t.query.append(nil, r, escapeURL))
+	escape := escapeURL
+	if t.keepSlashes {
+		escape = escapeSegments
+	}
+	return string(t.path.append(nil, r, escape)), string(t.query.append(nil, r, escapeURL))
 }
 
 // bodyOf returns the template for the body of a row, or nil.
@@ -93,7 +99,12 @@ func (t *httpTarget) bodyOf(r *queuedRow) *document {
 func (t *httpTarget) request(ctx context.Context, r *queuedRow) (*http.Request, error) {
 	s, u := t.settings, *t.settings.url
 	for _, p := range t.path { // the request would address something else, such as the whole collection
-		if v := r.value(p); p.Name != "" && (isMissing(v) || r.Format(v) == "") {
+		v := r.value(p)
+		text := r.Format(v)
+		if t.keepSlashes {
+			text = strings.Trim(text, "/")
+		}
+		if p.Name != "" && (isMissing(v) || text == "") {
 			return nil, fmt.Errorf("${%s} in path is empty or has no value", p.Name)
 		}
 	}

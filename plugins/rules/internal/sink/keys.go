@@ -11,6 +11,9 @@ import (
 
 const keyPattern = "sink.$name."
 
+// KeepSlashes is the key of an HTTP sink that needs featurelevel.SinkSlashes.
+const KeepSlashes = "keep_slashes"
+
 // A kind describes a type of sink.
 type kind struct {
 	name, title string
@@ -27,7 +30,7 @@ func kinds() []kind {
 		{"mysql", "MySQL", []string{"mysql"}, []string{"sql"}, []string{"position_table", "batch_size", "ssl"}, compileMySQL},
 		{"influxdb", "InfluxDB", []string{"http", "https"}, []string{"line"}, []string{"token", "batch_size"}, compileInfluxDB},
 		{"kafka", "Kafka", []string{"kafka", "kafkas"}, []string{"topic"}, []string{"key", "value", "header.$N", "compression", "max_record_size", "sasl", "batch_size", "ssl"}, compileKafka},
-		{"http", "HTTP", []string{"http", "https"}, nil, []string{"method", "path", "body", "header.$N", "pool_size"}, compileHTTP},
+		{"http", "HTTP", []string{"http", "https"}, nil, []string{"method", "path", KeepSlashes, "body", "header.$N", "pool_size"}, compileHTTP},
 		{"mqtt", "MQTT", []string{"mqtt", "mqtts", "ws", "wss"}, []string{"topic"}, []string{"payload", "qos", "retain", "client_id", "proto_ver", "max_rate"}, compileMQTT},
 	}
 }
@@ -85,6 +88,7 @@ func Keys(plugin string) []config.Key {
 		{Name: p + "sasl", Type: config.Enum, Enum: []string{"plain", "scram-sha-256", "scram-sha-512"}, Default: "plain", Doc: "Kafka: the SASL mechanism to use if there is a username."},
 		{Name: p + "method", Type: config.Enum, Enum: []string{"post", "put", "patch", "get", "delete"}, Default: "post", Doc: "HTTP: request method."},
 		{Name: p + "path", Type: config.String, Doc: "HTTP: template of a path and query to add to the URL."},
+		{Name: p + KeepSlashes, Type: config.Flag, Default: "off", Doc: "HTTP: leaves the slashes of a value in path unescaped, as EMQX does. A row with a segment . or .. becomes a dead letter."},
 		{Name: p + "body", Type: config.String, Lines: true, Doc: "HTTP: template of the body. The default is the row as JSON, and no body for get."},
 		{Name: p + "header.$N", Type: config.SecretT, Doc: "HTTP and Kafka: a header in the form Name: value. The value is a template."},
 		{Name: p + "pool_size", Type: config.Integer, Default: "8", Min: 1, Max: 256, Doc: "HTTP: maximum number of concurrent requests. The rows of one client are sent one at a time."},

@@ -138,7 +138,7 @@ func integer(v rulesql.Value) (n int64, ok bool) {
 	case rulesql.Int:
 		return v.Int(), true
 	case rulesql.Float:
-		return int64(f), f == math.Trunc(f) && math.Abs(f) < 1<<63
+		return int64(f), f == math.Trunc(f) && math.Abs(f) < 1<<63 && v.ExactText() == ""
 	}
 	return 0, false
 }

@@ -61,7 +61,7 @@ func (t *mqttTarget) options(name string) bridge.ForwarderOptions {
 		"address": s.url.String(), "username": s.username, "password": s.password, "client_id": s.raw["client_id"],
 		"proto_ver": s.config.String(prefix + "proto_ver"), "max_qos": s.config.Text(prefix + "qos"),
 		"ack_timeout": fmt.Sprint(s.timeout.Milliseconds(), "ms"), "reconnect_interval": maxPause.String(),
-		"max_rate": s.config.Text(prefix + "max_rate"),
+		"max_rate": s.config.Text(prefix + "max_rate"), "bridge_mode": "off", // that mode concerns only subscriptions
 	}
 	for key, value := range s.raw {
 		if name, ok := strings.CutPrefix(key, "ssl."); ok {

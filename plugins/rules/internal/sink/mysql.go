@@ -27,8 +27,9 @@ func compileMySQL(s *settings) (target, error) {
 // mySQL is a database.
 type mySQL struct {
 	*sqlTarget
-	pool *sql.DB
-	tx   *sql.Tx // between begin and the end of execute
+	pool      *sql.DB
+	tx        *sql.Tx           // between begin and the end of execute
+	positions map[string]string // of the transaction, by series
 }
 
 // Error numbers of the server.
@@ -38,6 +39,7 @@ const (
 	mysqlIncompleteRollback = 1196
 	mysqlLockWaitTimeout    = 1205
 	mysqlUserLimitReached   = 1226
+	mysqlNoSuchSavepoint    = 1305
 	mysqlQueryTimeout       = 3024
 )
 
@@ -55,6 +57,10 @@ func openMySQL(ctx context.Context, t *sqlTarget) (_ database, err error) {
 	c.ReadTimeout, c.WriteTimeout = s.timeout, s.timeout
 	// The server then releases the lock of a lost node.
 	c.Params = map[string]string{"wait_timeout": fmt.Sprint(int((s.timeout + time.Minute).Seconds()))}
+	// Otherwise the server replaces a value that does not fit its column, and reports success.
+	c.Params["sql_mode"] = "CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'STRICT_ALL_TABLES')"
+	// These let confirmCall use one round trip. They do not apply to the user's statement, which is always prepared.
+	c.MultiStatements, c.InterpolateParams = t.mayEndTransaction(), t.mayEndTransaction()
 	if c.TLS, err = s.tls(); err != nil {
 		return nil, err
 	} else if c.TLS != nil {
@@ -86,10 +92,11 @@ func (db *mySQL) check(ctx context.Context) error {
 		return fmt.Errorf("check sql: %w", err)
 	}
 	_ = prepared.Close() // it has served its purpose
-	for _, name := range [][]string{db.targetTable(), strings.Split(db.table, ".")} {
-		if len(name) == 0 {
-			continue
-		}
+	tables := [][]string{strings.Split(db.table, ".")}
+	if name := db.targetName(); len(name) > 0 && !db.mayEndTransaction() {
+		tables = append(tables, name)
+	}
+	for _, name := range tables {
 		schema, table, engine := strings.Join(name[:len(name)-1], ""), name[len(name)-1], ""
 		err := db.pool.QueryRowContext(ctx, "SELECT t.engine FROM information_schema.tables t JOIN information_schema.engines e ON e.engine = t.engine "+
 			"WHERE t.table_schema = COALESCE(NULLIF(?, ''), DATABASE()) AND t.table_name = ? AND e.transactions = 'NO'", schema, table).Scan(&engine)
@@ -101,6 +108,25 @@ func (db *mySQL) check(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// inspect looks for a procedure or trigger that is not strict. Each runs in the SQL mode in which it was created.
+func (db *mySQL) inspect(ctx context.Context) risk {
+	name := db.targetName()
+	if len(name) == 0 {
+		return risk{}
+	}
+	query := "SELECT CONCAT('trigger ', trigger_name) FROM information_schema.triggers WHERE event_object_schema = %s AND event_object_table = ?"
+	if db.mayEndTransaction() {
+		query = "SELECT CONCAT('procedure ', routine_name) FROM information_schema.routines WHERE routine_schema = %s AND routine_name = ?"
+	}
+	query = fmt.Sprintf(query, "COALESCE(NULLIF(?, ''), DATABASE())") + " AND sql_mode NOT LIKE '%STRICT%' LIMIT 1"
+	var what string
+	if db.pool.QueryRowContext(ctx, query, strings.Join(name[:len(name)-1], ""), name[len(name)-1]).Scan(&what) != nil {
+		return risk{}
+	}
+	return risk{warning: "the " + what + " was created without strict mode, so it can store 0 or a shortened text in place of a value; " +
+		"create it again in a session whose sql_mode has STRICT_ALL_TABLES"}
 }
 
 func (db *mySQL) close() {
@@ -129,6 +155,7 @@ func (db *mySQL) begin(ctx context.Context, sink string, series []string) (_ []s
 		return nil, err
 	}
 	positions := make([]string, len(series))
+	db.positions = map[string]string{}
 	for i, name := range series {
 		_, err := db.tx.ExecContext(ctx, "INSERT INTO "+db.table+" (sink, series, written) VALUES (?, ?, '') ON DUPLICATE KEY UPDATE written = written", sink, name)
 		if err == nil {
@@ -137,6 +164,7 @@ func (db *mySQL) begin(ctx context.Context, sink string, series []string) (_ []s
 		if err != nil {
 			return nil, err
 		}
+		db.positions[name] = positions[i]
 	}
 	return positions, nil
 }
@@ -146,6 +174,40 @@ func (db *mySQL) checkAccess(context.Context) error { return nil }
 
 var errIncompleteRollback = errors.New("the statement changes a table that cannot roll back, so rows could be written twice: " +
 	"convert the tables of its triggers, views and procedures to InnoDB, and start the sink again")
+
+var (
+	errTransactionEnded = errors.New("the procedure ends the sink's transaction, so rows could be lost or written twice: " +
+		"remove COMMIT, ROLLBACK and START TRANSACTION from it, and start the sink again")
+	errMayBeStored = errors.New("the procedure ended the transaction while it ran for this row, and may have stored it: check the table before you retry")
+)
+
+// savepoint disappears when the transaction ends.
+const savepoint = "SAVEPOINT lacewing_call"
+
+// confirmCall checks that the procedure has not ended the transaction while it ran for r. With advance, it then adds r to the position,
+// so that a commit during a later call cannot store r without it.
+func (db *mySQL) confirmCall(ctx context.Context, sink string, r *queuedRow, advance bool) error {
+	text, args := "RELEASE "+savepoint+"; "+savepoint, []any(nil)
+	if advance {
+		p, err := parsePosition(db.positions[r.series])
+		if err != nil {
+			return err
+		}
+		p.add(r.number)
+		db.positions[r.series] = p.String()
+		text, args = text+"; "+db.positionUpdate(), []any{db.positions[r.series], sink, r.series}
+	}
+	_, err := db.tx.ExecContext(ctx, text, args...)
+	if e, ok := errors.AsType[*mysql.MySQLError](err); ok && e.Number == mysqlNoSuchSavepoint {
+		r.fault = errMayBeStored
+		return outage{errTransactionEnded}
+	}
+	return err
+}
+
+func (db *mySQL) positionUpdate() string {
+	return "UPDATE " + db.table + " SET written = ? WHERE sink = ? AND series = ?"
+}
 
 // rollBack ends the transaction, and returns cause unless the rollback fails or is incomplete.
 func (db *mySQL) rollBack(ctx context.Context, cause error) error {
@@ -168,12 +230,17 @@ func (db *mySQL) rollBack(ctx context.Context, cause error) error {
 	return cause
 }
 
-func (db *mySQL) execute(ctx context.Context, sink string, rows []*queuedRow, series, positions []string) error {
+func (db *mySQL) execute(ctx context.Context, sink string, rows []*queuedRow, series, positions []string) (ignored int, err error) {
 	// The server checks a string against the character set of its column.
 	if err := db.checkRows(rows, func(int) bool { return false }); err != nil {
-		return db.rollBack(ctx, rejection{err})
+		return 0, db.rollBack(ctx, rejection{err})
 	}
-	err := db.insert(ctx, rows)
+	ignored, err = db.insert(ctx, sink, rows, series != nil)
+	return ignored, db.finish(ctx, err, sink, series, positions)
+}
+
+// finish ends the transaction of execute, in which the statement has had the result err.
+func (db *mySQL) finish(ctx context.Context, err error, sink string, series, positions []string) error {
 	e, answered := errors.AsType[*mysql.MySQLError](err)
 	switch {
 	case errors.Is(err, mysql.ErrPktTooLarge), errors.Is(err, errValueTooLarge),
@@ -189,7 +256,7 @@ func (db *mySQL) execute(ctx context.Context, sink string, rows []*queuedRow, se
 		return db.rollBack(ctx, nil)
 	}
 	for i, name := range series {
-		if _, err := db.tx.ExecContext(ctx, "UPDATE "+db.table+" SET written = ? WHERE sink = ? AND series = ?", positions[i], sink, name); err != nil {
+		if _, err := db.tx.ExecContext(ctx, db.positionUpdate(), positions[i], sink, name); err != nil {
 			return err
 		}
 	}
@@ -202,7 +269,15 @@ var errValueTooLarge = errors.New("a value is larger than the server's max_allow
 // over a larger one.
 const largeValue = 64 << 10
 
-func (db *mySQL) insert(ctx context.Context, rows []*queuedRow) (err error) {
+// insert runs the statement for the rows. commits says whether the transaction is meant to be committed.
+func (db *mySQL) insert(ctx context.Context, sink string, rows []*queuedRow, commits bool) (ignored int, err error) {
+	if db.mayEndTransaction() {
+		if _, err := db.tx.ExecContext(ctx, savepoint); err != nil {
+			return 0, err
+		}
+	}
+	// An update that changes nothing counts as no row too, although its values are stored.
+	mayIgnore := slices.Contains(db.words, "ignore") && !slices.Contains(db.words, "update")
 	var prepared *sql.Stmt // closed with the transaction
 	var args []any
 	size, limit := 0, 0
@@ -210,33 +285,38 @@ func (db *mySQL) insert(ctx context.Context, rows []*queuedRow) (err error) {
 		if len(chunk) != size {
 			size = len(chunk)
 			if prepared, err = db.tx.PrepareContext(ctx, db.text(size)); err != nil {
-				return err
+				return 0, err
 			}
 		}
 		args = args[:0]
 		largest := 0
 		for _, r := range chunk {
 			for _, t := range db.parameters {
-				v := argument(t, r)
-				args = append(args, mysqlArgument(v))
-				if v.Kind() == rulesql.String {
-					largest = max(largest, len(v.Str()))
-				}
+				v := mysqlArgument(argument(t, r))
+				text, _ := v.(string)
+				args, largest = append(args, v), max(largest, len(text))
 			}
 		}
 		if largest > largeValue && limit == 0 {
 			if err := db.tx.QueryRowContext(ctx, "SELECT @@max_allowed_packet").Scan(&limit); err != nil {
-				return err
+				return 0, err
 			}
 		}
 		if largest > max(limit, largeValue) {
-			return errValueTooLarge
+			return 0, errValueTooLarge
 		}
-		if _, err := prepared.ExecContext(ctx, args...); err != nil {
-			return err
+		result, err := prepared.ExecContext(ctx, args...)
+		if err == nil && db.mayEndTransaction() {
+			err = db.confirmCall(ctx, sink, chunk[0], commits)
+		}
+		if err != nil {
+			return 0, err
+		}
+		if stored, err := result.RowsAffected(); err == nil && mayIgnore {
+			ignored += max(size-int(stored), 0)
 		}
 	}
-	return nil
+	return ignored, nil
 }
 
 func mysqlArgument(v rulesql.Value) any {
@@ -246,6 +326,9 @@ func mysqlArgument(v rulesql.Value) any {
 	case rulesql.Int:
 		return v.Int()
 	case rulesql.Float:
+		if text := v.ExactText(); text != "" {
+			return text
+		}
 		return v.Float()
 	case rulesql.String:
 		return v.Str()

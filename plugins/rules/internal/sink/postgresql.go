@@ -148,13 +148,13 @@ func (db *postgreSQL) begin(ctx context.Context, sink string, series []string) (
 	return positions, nil
 }
 
-func (db *postgreSQL) execute(ctx context.Context, sink string, rows []*queuedRow, series, positions []string) error {
+func (db *postgreSQL) execute(ctx context.Context, sink string, rows []*queuedRow, series, positions []string) (ignored int, err error) {
 	// A column's type may have changed. From here on, the transaction's lock on the table prevents that.
 	if err := db.describe(ctx); err != nil {
-		return outage{err}
+		return 0, outage{err}
 	}
 	if err := db.checkRows(rows, func(i int) bool { return !db.types[i].isBinary() }); err != nil {
-		return db.rollBack(ctx, err)
+		return 0, db.rollBack(ctx, err)
 	}
 	var b pgconn.Batch
 	var values [][]byte
@@ -189,16 +189,23 @@ func (db *postgreSQL) execute(ctx context.Context, sink string, rows []*queuedRo
 		b.ExecParams("SET CONSTRAINTS ALL IMMEDIATE", nil, nil, nil, nil)
 		b.ExecParams("ROLLBACK", nil, nil, nil, nil)
 	}
-	err := db.conn.ExecBatch(ctx, &b).Close()
+	results := db.conn.ExecBatch(ctx, &b)
+	for left := len(rows); left > 0 && results.NextResult(); left -= db.maxRows() {
+		tag, _ := results.ResultReader().Close() // results.Close returns the error
+		if tag.Insert() || tag.Update() || tag.Delete() || strings.HasPrefix(tag.String(), "MERGE") {
+			ignored += max(min(left, db.maxRows())-int(tag.RowsAffected()), 0)
+		}
+	}
+	err = results.Close()
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok || isTransient(e.Code) {
-		return err
+		return ignored, err
 	}
 	// A missing partition is reported as a violated check too, but without a constraint.
 	if strings.HasPrefix(e.Code, sqlDataException) || e.Code == pgNotNullViolation || e.Code == pgCheckViolation && e.ConstraintName != "" {
 		err = invalid{err}
 	}
-	return db.rollBack(ctx, err)
+	return 0, db.rollBack(ctx, err)
 }
 
 // rollBack ends the transaction, and returns cause as a rejection.
@@ -229,7 +236,7 @@ const (
 // checkAccess runs the statement with NULL for every parameter, because the server checks privileges and ON CONFLICT only then. Other
 // objections to that row say nothing about real ones, and neither does a policy for row-level security, so the catalog decides.
 func (db *postgreSQL) checkAccess(ctx context.Context) error {
-	err := db.execute(ctx, testSeries, []*queuedRow{{}}, nil, nil)
+	_, err := db.execute(ctx, testSeries, []*queuedRow{{}}, nil, nil)
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok || !is[rejection](err) {
 		return err

@@ -41,7 +41,7 @@ func TestProbeFailsOnlyIfTheTableRejectsEveryRow(t *testing.T) {
 		"rule":               {required + "; CREATE RULE r AS ON INSERT TO t DO INSTEAD INSERT INTO other VALUES (new.v)", insert, ""},
 	} {
 		db.Exec("DROP TABLE IF EXISTS t", "CREATE TABLE t (v int NOT NULL)", c.setup)
-		err := h.set.Probe(t.Context(), "probed", Settings{"type": "postgresql", "url": url, "sql": c.sql})
+		_, err := h.set.Probe(t.Context(), "probed", Settings{"type": "postgresql", "url": url, "sql": c.sql})
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
 		}

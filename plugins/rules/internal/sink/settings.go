@@ -220,22 +220,22 @@ const (
 )
 
 // Probe checks that a sink could write a row, and writes none. If the node has queued rows under that name, they serve as
-// samples. The error contains no secret.
-func (set *Set) Probe(ctx context.Context, name string, raw Settings) error {
+// samples. The warning is as for [Sink.Warning]. The error contains no secret.
+func (set *Set) Probe(ctx context.Context, name string, raw Settings) (warning string, err error) {
 	env := set.env
 	s, err := parse(env.Config, raw)
 	if err != nil {
-		return err
+		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(s.timeout, probeTimeout))
 	defer cancel()
 	if err := s.target.probe(ctx, env, firstRows(env.Engine.FindOutbox(plugins.QueueName(plugins.KindSink, name)), probeRows)); err != nil {
-		return errors.New(oneLine(s.config.Hide(err.Error())))
+		return s.warning(), errors.New(oneLine(s.config.Hide(err.Error())))
 	}
-	if _, rehearsed := s.target.(*sqlTarget); rehearsed {
-		return nil
+	if t, isSQL := s.target.(*sqlTarget); isSQL && !t.mayEndTransaction() { // the rows have been tried
+		return s.warning(), nil
 	}
-	return set.checkRunning(name, raw)
+	return s.warning(), set.checkRunning(name, raw)
 }
 
 // checkRunning returns the failure of a sink that runs with these settings, because some failures show only with a real row.

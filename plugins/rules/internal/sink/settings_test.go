@@ -164,11 +164,11 @@ func TestTargetTable(t *testing.T) {
 		"INSERT /* x */ IGNORE INTO Iot.`a b` VALUES (${a})": "Iot|a b",
 		"update low_priority t set a = ${a}":                 "t",
 		"DELETE FROM t WHERE a = ${a}":                       "t",
-		"CALL p(${a})":                                       "",
+		"CALL p(${a})":                                       "p",
 	} {
 		s, err := parseStatement(text, placeholder.MySQL)
 		testkit.Must(t, err)
-		if got := strings.Join(s.targetTable(), "|"); got != want {
+		if got := strings.Join(s.targetName(), "|"); got != want {
 			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
 	}

@@ -225,7 +225,22 @@ type Sink struct {
 	// The latest results of uniqueTime. Recorded messages have their own, because they alternate with live ones.
 	lastTime, lastRecordedTime atomic.Int64
 
-	lacked atomic.Pointer[lack] // the latest row that was sent without a column that the templates use
+	lacked  atomic.Pointer[lack] // the latest row that was sent without a column that the templates use
+	ignored ignoredRows
+}
+
+// ignoredRows counts the rows that a database has accepted without storing them. It does not say which rows of a statement these are.
+type ignoredRows struct {
+	pending atomic.Int64 // those that have not left the queue yet
+	total   atomic.Int64
+}
+
+// take returns how many of n written rows that leave the queue count as ignored.
+func (x *ignoredRows) take(n int) int64 {
+	taken := min(x.pending.Load(), int64(n))
+	x.pending.Add(-taken)
+	x.total.Add(taken)
+	return taken
 }
 
 func (k *Sink) update(change func(*status)) {
@@ -256,6 +271,7 @@ func (k *Sink) define(raw Settings) (err error) {
 	if k.deleted {
 		k.queue.ResetCounters()
 		k.lacked.Store(nil)
+		k.ignored.total.Store(0)
 	}
 	k.deleted = raw == nil
 	var s *settings
@@ -479,6 +495,7 @@ func (k *Sink) describe() plugins.Connector {
 	}
 	c := k.queue.Describe(cfg)
 	c.Kind, c.Name, c.Address, c.Error = plugins.KindSink, k.name, address, oneLine(c.Error)
+	c.Ignored = k.ignored.total.Load()
 	switch {
 	case s.consumer != nil:
 		c.State, c.Blocked = k.queue.State(s.consumer.State()), s.consumer.Blocked()

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -24,19 +26,31 @@ type database interface {
 	// begin starts a transaction, and returns the positions of the series, which it locks in the given order.
 	begin(ctx context.Context, sink string, series []string) ([]string, error)
 	// execute runs the statement for the rows, and then stores the positions and commits. If series is nil, it rolls back
-	// instead. After a rejection, the transaction has been rolled back.
-	execute(ctx context.Context, sink string, rows []*queuedRow, series, positions []string) error
+	// instead. After a rejection, the transaction has been rolled back. ignored counts the rows that have changed nothing.
+	execute(ctx context.Context, sink string, rows []*queuedRow, series, positions []string) (ignored int, err error)
+	// inspect reads from the catalog what endangers the rows of the statement. It is called outside a transaction. An error proves
+	// nothing, because a compatible server may have another catalog, so it finds no risk then.
+	inspect(ctx context.Context) risk
 	// checkAccess is called in place of execute. It fails if the user may not run the statement, whatever the row.
 	checkAccess(ctx context.Context) error
 	close()
+}
+
+// risk is what a database's catalog says against a statement.
+type risk struct {
+	warning string
+	// timeInKey means that the time of the transaction is part of a unique key. conflicts means that the statement handles the
+	// conflicts on that key, so the rows of one transaction would replace or displace each other without an error.
+	timeInKey, conflicts bool
 }
 
 // sqlTarget is the target for PostgreSQL and MySQL.
 type sqlTarget struct {
 	*statement
 	settings *settings
-	table    string       // the position table; safe to paste into SQL
-	log      *slog.Logger // discards until the sink is started
+	table    string                // the position table; safe to paste into SQL
+	log      *slog.Logger          // discards until the sink is started
+	risk     *atomic.Pointer[risk] // the result of the latest inspection; nil before the first
 	// open connects, and has the server check the statement.
 	open func(context.Context, *sqlTarget) (database, error)
 }
@@ -44,7 +58,7 @@ type sqlTarget struct {
 var tableName = lazyregexp.New(`^([A-Za-z_]\w{0,62}\.)?[A-Za-z_]\w{0,62}$`)
 
 func compileSQL(s *settings, d placeholder.Dialect, open func(context.Context, *sqlTarget) (database, error)) (target, error) {
-	t := &sqlTarget{settings: s, table: s.config.String(prefix + "position_table"), open: open, log: slog.New(slog.DiscardHandler)}
+	t := &sqlTarget{settings: s, table: s.config.String(prefix + "position_table"), open: open, log: slog.New(slog.DiscardHandler), risk: new(atomic.Pointer[risk])}
 	if !tableName().MatchString(t.table) {
 		return nil, errors.New("position_table must be a name of letters, digits and underscores, optionally after a schema and a dot")
 	}
@@ -67,13 +81,31 @@ func (t *sqlTarget) connect(ctx context.Context) (database, error) {
 		db.close()
 		return nil, fmt.Errorf("create the position table %s (allow that, or create it as the manual shows): %w", t.table, err)
 	}
+	t.inspect(ctx, db)
 	return db, nil
+}
+
+// inspect updates t.risk, and logs a new warning.
+func (t *sqlTarget) inspect(ctx context.Context, db database) {
+	found := db.inspect(ctx)
+	if before := t.risk.Swap(&found); found.warning != "" && (before == nil || *before != found) {
+		t.log.Warn("sink statement may not store what the device sent", "reason", found.warning)
+	}
+}
+
+// warning returns what the catalog says against the statement, or else what its text does, or "".
+func (t *sqlTarget) warning() string {
+	if r := t.risk.Load(); r != nil && r.warning != "" {
+		return r.warning
+	}
+	return t.parseInsert().warning()
 }
 
 // testSeries is the name of the sink and of the series whose position a test locks. It is never committed.
 const testSeries = "(test)"
 
-// probe runs the statement in transactions that it rolls back: with the queued rows if there are any, and without a row.
+// probe runs the statement in transactions that it rolls back: with the queued rows if there are any, and without a row. It never
+// calls a procedure that could commit.
 func (t *sqlTarget) probe(ctx context.Context, _ plugins.Env, queued []*queuedRow) error {
 	db, err := t.connect(ctx)
 	if err != nil {
@@ -86,12 +118,15 @@ func (t *sqlTarget) probe(ctx context.Context, _ plugins.Env, queued []*queuedRo
 		}
 		return nil
 	}
+	if t.mayEndTransaction() {
+		queued = nil
+	}
 	var rejected error
 	for i := range queued {
 		if err := begin(); err != nil {
 			return err
 		}
-		if rejected = db.execute(ctx, testSeries, queued[i:i+1], nil, nil); !is[rejection](rejected) {
+		if _, rejected = db.execute(ctx, testSeries, queued[i:i+1], nil, nil); !is[rejection](rejected) {
 			return rejected
 		}
 	}
@@ -123,6 +158,7 @@ func (t *sqlTarget) start(k *Sink) (consumer, error) {
 			return nil, w.unsafe
 		}
 		w.db, err = running.connect(ctx)
+		w.inspectedAt = time.Now()
 		return w, err
 	}), nil
 }
@@ -134,6 +170,22 @@ type sqlWriter struct {
 	db      database
 	skipped map[string]position // by series, the numbers of dead letters that the positions do not have yet
 	unsafe  error               // why another attempt would write rows twice; it lasts until the sink is started again
+
+	inspectedAt time.Time
+	collided    bool // rows of one transaction have violated a unique key that has its time
+}
+
+// inspectInterval is how long a change of the table's keys and defaults may go unnoticed.
+const inspectInterval = 10 * time.Second
+
+// errSharedTime asks for smaller batches.
+var errSharedTime = errors.New("the rows of one transaction would get the same key")
+
+// writesSingly implements singleWriter. A statement that does not handle conflicts loses no row in a batch, so it stays batched until
+// a batch fails.
+func (w *sqlWriter) writesSingly() bool {
+	r := w.risk.Load()
+	return r.timeInKey && (r.conflicts || w.collided)
 }
 
 // skip adds a dead letter to the next position, where it would otherwise leave a gap. Beyond maxSpans, it does leave one.
@@ -156,6 +208,13 @@ func (w *sqlWriter) rehearse(ctx context.Context, rows []*queuedRow) error {
 func (w *sqlWriter) transact(ctx context.Context, rows []*queuedRow, commit bool) error {
 	ctx, cancel := context.WithTimeout(ctx, w.settings.timeout)
 	defer cancel()
+	if time.Since(w.inspectedAt) > inspectInterval {
+		w.inspect(ctx, w.db)
+		w.inspectedAt = time.Now()
+	}
+	if len(rows) > 1 && w.writesSingly() {
+		return rejection{errSharedTime}
+	}
 	positions := map[string]*position{}
 	for _, r := range rows {
 		if positions[r.series] == nil {
@@ -188,11 +247,15 @@ func (w *sqlWriter) transact(ctx context.Context, rows []*queuedRow, commit bool
 	if !commit {
 		series = nil
 	}
-	switch err = w.db.execute(ctx, w.sink.name, fresh, series, texts); {
-	case errors.Is(err, errIncompleteRollback):
+	ignored, err := w.db.execute(ctx, w.sink.name, fresh, series, texts)
+	switch {
+	case errors.Is(err, errIncompleteRollback), errors.Is(err, errTransactionEnded):
 		w.unsafe = err
+	case isDuplicate(err) && len(fresh) > 1:
+		w.collided = w.risk.Load().timeInKey
 	case err == nil && commit:
 		clear(w.skipped)
+		w.sink.ignored.pending.Add(int64(ignored))
 	}
 	return err
 }

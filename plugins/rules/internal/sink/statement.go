@@ -22,6 +22,7 @@ type statement struct {
 	dialect    placeholder.Dialect
 	pieces     []placeholder.SQLPiece
 	parameters []template
+	words      []string // the keywords, names and symbols
 	// The pieces from tupleStart up to tupleEnd are the list after VALUES, if it can be repeated for several rows. Otherwise
 	// both are 0.
 	tupleStart, tupleEnd int
@@ -55,6 +56,7 @@ func parseStatement(text string, d placeholder.Dialect) (*statement, error) {
 	if len(s.parameters) > maxParameters {
 		return nil, fmt.Errorf("sql has more than %d placeholders", maxParameters)
 	}
+	s.words = words
 	// In PostgreSQL, one statement cannot update a row twice, and a subquery would not see the earlier rows.
 	if words[0] == "insert" && !slices.Contains(words, "select") && (d == placeholder.MySQL || !slices.Contains(words, "update")) {
 		s.findTuple()
@@ -94,10 +96,10 @@ func (s *statement) findTuple() {
 	}
 }
 
-// targetTable returns the parts of the name of the table that a MySQL statement changes, or nil if it does not name one.
-func (s *statement) targetTable() (name []string) {
+// targetName returns the parts of the name of the table that a MySQL statement changes or of the procedure that it calls, or nil.
+func (s *statement) targetName() (name []string) {
 	pieces := slices.DeleteFunc(slices.Clone(s.pieces), func(p placeholder.SQLPiece) bool { return p.Word == "" && !strings.HasPrefix(p.Text, "`") })
-	if !slices.Contains([]string{"insert", "replace", "update", "delete"}, pieces[0].Word) {
+	if !slices.Contains([]string{"insert", "replace", "update", "delete", "call"}, pieces[0].Word) {
 		return nil
 	}
 	modifiers := []string{"low_priority", "high_priority", "delayed", "quick", "ignore", "into", "from"}
@@ -108,6 +110,12 @@ func (s *statement) targetTable() (name []string) {
 		name = append(name, strings.ReplaceAll(strings.Trim(pieces[i].Text, "`"), "``", "`"))
 	}
 	return name
+}
+
+// mayEndTransaction reports whether the statement calls a MySQL procedure, which can commit or roll back. PostgreSQL forbids that
+// inside a transaction.
+func (s *statement) mayEndTransaction() bool {
+	return s.dialect == placeholder.MySQL && s.words[0] == "call"
 }
 
 // maxRows returns the number of rows that one statement can take.
@@ -171,7 +179,7 @@ func (s *statement) checkRows(rows []*queuedRow, needText func(parameter int) bo
 	return fault
 }
 
-// appendScalar appends a value that is not missing as text. Unlike the function str, it preserves all digits of a float.
+// appendScalar appends a value that is not missing as text. Unlike the function str, it writes a whole float without a point.
 func appendScalar(dst []byte, v rulesql.Value) []byte {
 	switch v.Kind() {
 	case rulesql.Bool:
@@ -179,6 +187,9 @@ func appendScalar(dst []byte, v rulesql.Value) []byte {
 	case rulesql.Int:
 		return strconv.AppendInt(dst, v.Int(), 10)
 	case rulesql.Float:
+		if text := v.ExactText(); text != "" {
+			return append(dst, text...)
+		}
 		return strconv.AppendFloat(dst, v.Float(), 'f', -1, 64)
 	}
 	return append(dst, v.Str()...)

@@ -2,7 +2,9 @@ package sink
 
 import (
 	"cmp"
+	"encoding/json"
 	"encoding/xml"
+	"io"
 	"net/url"
 	"slices"
 	"strings"
@@ -59,6 +61,9 @@ func (t template) check(r *queuedRow, needText bool) error {
 // escapeURL escapes a value for both the path and the query of a URL.
 func escapeURL(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
 
+// escapeSegments is escapeURL for a value whose slashes separate the segments of a path.
+func escapeSegments(s string) string { return strings.ReplaceAll(escapeURL(s), "%2F", "/") }
+
 // outsideXML reports whether XML cannot express a character, even with an escape.
 func outsideXML(c rune) bool {
 	return c < ' ' && c != '\t' && c != '\n' && c != '\r' || c == 0xFFFE || c == 0xFFFF
@@ -78,21 +83,64 @@ type document struct {
 	escape        func(string) string
 }
 
-// parseDocument recognizes JSON and XML by their first character, and a form by the content type, which may be empty. An
-// empty text stands for the whole row.
+// parseDocument recognizes JSON and XML by their first character, and a form by the content type, which may be empty. With
+// the type text/plain, the rest of the template must fit the format too. An empty text stands for the whole row.
 func parseDocument(text, contentType string) document {
 	d := document{template: parseTemplate(cmp.Or(text, "${.}"))}
 	_, sole := d.sole()
+	contentType = strings.ToLower(contentType)
+	isPlain := strings.HasPrefix(contentType, "text/plain")
 	switch start := strings.TrimSpace(text); {
 	case sole:
-	case strings.HasPrefix(strings.ToLower(contentType), "application/x-www-form-urlencoded"):
+	case strings.HasPrefix(contentType, "application/x-www-form-urlencoded"):
 		d.escape = url.QueryEscape
 	case strings.HasPrefix(start, "{"), strings.HasPrefix(start, "["):
-		d.isJSON = true
-	case strings.HasPrefix(start, "<"):
+		d.isJSON = !isPlain || canBeJSON(d.fill(`""`, "1")) || canBeJSON(d.fill("1", "1"))
+	case strings.HasPrefix(start, "<") && (!isPlain || canBeXML(d.fill("x", "x"))):
 		d.isXML, d.escape = true, escapeXML
 	}
 	return d
+}
+
+// fill returns the text of t with one sample for the placeholders outside double quotes, and another for those inside.
+func (t template) fill(outside, inside string) string {
+	var b strings.Builder
+	quoted := false
+	for _, p := range t {
+		switch {
+		case p.Name == "":
+			b.WriteString(p.Literal)
+			quoted = endsInString(p.Literal, quoted)
+		case quoted:
+			b.WriteString(inside)
+		default:
+			b.WriteString(outside)
+		}
+	}
+	return b.String()
+}
+
+// canBeJSON reports whether text is a JSON value, or a series of objects as in JSON Lines.
+func canBeJSON(text string) bool {
+	if json.Valid([]byte(text)) {
+		return true
+	}
+	for d := json.NewDecoder(strings.NewReader(text)); ; {
+		if err := d.Decode(new(struct{})); err != nil {
+			return err == io.EOF
+		}
+	}
+}
+
+// canBeXML reports whether all elements of text are well formed.
+func canBeXML(text string) bool {
+	d := xml.NewDecoder(strings.NewReader(text))
+	d.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil } // only the structure matters
+	for {
+		if _, err := d.Token(); err != nil {
+			return err == io.EOF
+		}
+	}
 }
 
 // check returns an unfit if render would alter a value.

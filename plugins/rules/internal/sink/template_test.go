@@ -1,0 +1,38 @@
+package sink
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestTemplatesAreEscapedAsMeant(t *testing.T) {
+	plain := func(body string) Settings {
+		return valid("http", "header.1", "Content-Type: Text/Plain; charset=utf-8", "body", body)
+	}
+	slashes := func(path string) Settings { return valid("http", "path", path, KeepSlashes, "on") }
+	row := rowOf(t, `{"id":"a\"<b","n":71,"topic":"a/x y/?z#","up":"a/../../admin","root":"/"}`)
+	for _, c := range []struct {
+		settings Settings
+		want     string // in the request or the error
+	}{
+		{plain("[${id}] is at ${n} degrees"), `[a"<b] is at 71 degrees`},
+		{plain("<${id}> is hot"), `<a"<b> is hot`},
+		{plain(`{${id}: ${n}, "s": "${id}"}`), `{"a\"<b": 71, "s": "a\"<b"}`},
+		{plain(`[${id}, -${n}]`), `["a\"<b", -71]`},
+		{plain("{\"index\":{}}\n{\"id\":${id}}\n"), `{"id":"a\"<b"}`},
+		{plain("<id>${id}</id>"), "<id>a&#34;&lt;b</id>"},
+		{valid("http", "body", "[${id}] is hot"), `["a\"<b"] is hot`},
+		{valid("http", "path", "in/${topic}"), "/in/a%2Fx%20y%2F%3Fz%23\n"},
+		{slashes("in/${topic}?t=${topic}"), "/in/a/x%20y/%3Fz%23?t=a%2Fx%20y%2F%3Fz%23\n"},
+		{slashes("in/${up}"), `a segment "." or ".."`},
+		{slashes("in/${root}"), "is empty"},
+	} {
+		got, err := Preview(c.settings, row)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%v: got %q, want %q in it", c.settings, got, c.want)
+		}
+	}
+}

@@ -89,7 +89,10 @@ func unoptimized() (flags []string) {
 }
 
 // newFeatures are commands that need the unreleased feature level. Their arguments are separated by "|".
-var newFeatures []string
+var newFeatures = []string{
+	"bridges|add|notifying|address=127.0.0.1:1|start_type=manual|notification_topic=site/state",
+	"sinks|add|slashes|http|url=http://127.0.0.1:1|path=${topic}|keep_slashes=on",
+}
 
 // TestUpgrade upgrades a secured cluster from the last release, with the offline devices of two tenants, a schema in a file and a sink
 // with a backlog. The devices have broadcasts on disk, and one node has inherited its access settings.

@@ -64,7 +64,7 @@ func TestOverlappingSubscriptions(t *testing.T) {
 	for name, way := range ways {
 		t.Run(name, func(t *testing.T) {
 			far := startMosquitto(t, "allow_duplicate_messages true")
-			b := start(t, bridge(far.address, way, "forwards=t/#", "subscription.1.topic=t/#", "subscription.2.topic=t/+", "subscription.2.qos=2")...)
+			b := start(t, bridge(far.address, append([]string{"forwards=t/#", "subscription.1.topic=t/#", "subscription.2.topic=t/+", "subscription.2.qos=2"}, way...)...)...)
 			b.await(api.ConnectorRunning)
 			here, there := connect(t, b.Address(), "here", "t/#"), connect(t, far.address, "there")
 			for i, from := range []client{there, here, there, there} {

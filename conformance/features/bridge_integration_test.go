@@ -19,7 +19,7 @@ func TestSharedTopic(t *testing.T) {
 	for name, way := range ways {
 		t.Run(name, func(t *testing.T) {
 			far := startMosquitto(t)
-			b := start(t, bridge(far.address, way, "forwards=t/#,t/+", "subscription.1.topic=t/#", "subscription.1.qos=2")...)
+			b := start(t, bridge(far.address, append([]string{"forwards=t/#,t/+", "subscription.1.topic=t/#", "subscription.1.qos=2"}, way...)...)...)
 			b.await(api.ConnectorRunning)
 			here, there := connect(t, b.Address(), "here", "t/#"), connect(t, far.address, "there", "t/#")
 			for qos := range packet.QoS(3) {
@@ -48,7 +48,7 @@ func TestRetained(t *testing.T) {
 			for _, topic := range []string{"r/same", "r/theirs", "r/ours"} {
 				there.Retain(topic, "1")
 			}
-			b := start(t, bridge(net.address, way, "clean_start=true", "forwards=r/#", "subscription.1.topic=r/#")...)
+			b := start(t, bridge(net.address, append([]string{"clean_start=true", "forwards=r/#", "subscription.1.topic=r/#"}, way...)...)...)
 			kept := func(topic string) bool { return b.Engine().RetainedOf(topic) != nil }
 			testkit.Eventually(t, "the values have come", func() bool { return kept("r/same") && kept("r/theirs") && kept("r/ours") })
 

@@ -15,7 +15,9 @@ import (
 )
 
 // ways are those in which a bridge keeps its messages from coming back.
-var ways = map[string]string{"no-local": "proto_ver=mqttv5", "bit": "bridge_mode=on", "echo": "proto_ver=mqttv4", "echo31": "proto_ver=mqttv3"}
+var ways = map[string][]string{
+	"no-local": {"proto_ver=mqttv5"}, "bit": nil, "echo": {"bridge_mode=off"}, "echo31": {"bridge_mode=off", "proto_ver=mqttv3"},
+}
 
 // TestCarriers: prefixes both ways, and large messages at once in both, over each kind of connection.
 func TestCarriers(t *testing.T) {

@@ -49,6 +49,7 @@ type bridge struct {
 	flushBegan    time.Time // when it last began a flush
 	leftAt        time.Time // when it offered the lease
 	lateLog       loglimit.Limiter
+	notified      notification
 }
 
 func newBridge(env plugins.Env, name string) *bridge {
@@ -169,6 +170,9 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 	hasLease := l.Node == b.env.Store.NodeID() && !l.Since.IsZero()
 	if held && !(mayFinish && hasLease) {
 		p.stopped = true // it would take the remote session, and the messages in it, from the node that has the lease
+		defer b.endNotifications()
+	} else if synced {
+		defer b.notifyLocally(l) // after the client has been started or stopped
 	}
 	here := l.Node == b.env.Store.NodeID() && b.outboxFor(l) != nil
 	b.ranHere = b.ranHere || here || b.restored

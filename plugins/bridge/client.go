@@ -43,14 +43,15 @@ type client struct {
 	skip        chan chan error // asks the relay to move the suspects to the dead letters
 
 	// Owned by the client's goroutine.
-	outbox     *engine.Outbox // the bridge's own, or that of an adopted journal
-	bridgeMode bool           // CONNECT identifies the client as a bridge
-	triage     triage
-	cuts       map[string]subscriptionCuts
-	loops      loopDetector
-	pace       pace
-	holds      []*hold
-	unsent     []outgoing // QoS 0 messages that the last connection has left
+	outbox   *engine.Outbox // the bridge's own, or that of an adopted journal
+	mode     modeChoice
+	repeatAt time.Time // when the state is published again at the remote broker; zero once that has passed
+	triage   triage
+	cuts     map[string]subscriptionCuts
+	loops    loopDetector
+	pace     pace
+	holds    []*hold
+	unsent   []outgoing // QoS 0 messages that the last connection has left
 	// On the last connection, the remote broker has accepted a message, and has left one unanswered.
 	delivered, interrupted bool
 
@@ -61,12 +62,13 @@ type client struct {
 	stalled   error // why the bridge holds rejected messages
 	overQuota error // why the remote broker has accepted nothing for a while
 	heldUp    error // why the messages of a topic are set aside
+	echoing   error // why the remote broker sends the bridge's own messages back
 	blocked   bool  // several messages in a row were rejected
 }
 
 func startClient(b *bridge) *client {
 	c := &client{bridge: b, settings: b.settings, planChanged: make(chan struct{}, 1), skip: make(chan chan error)}
-	c.bridgeMode = c.settings.bridgeMode
+	c.repeatAt = time.Now().Add(c.settings.staleWillTime())
 	c.stop = outbox.Go(c.run)
 	return c
 }
@@ -119,6 +121,7 @@ func (c *client) health() (all []plugins.Outage) {
 	add("far end of "+c.title, problem, c.lastErr, false)
 	add("a subscription of "+c.title, "a subscription of "+c.title+" was refused", c.refused, true)
 	add("messages of "+c.title, "remote broker of "+c.title+" is not accepting messages", cmp.Or(c.stalled, c.heldUp, c.overQuota), false)
+	add("echoes of "+c.title, "remote broker of "+c.title+" sends the bridge's own messages back", c.echoing, true)
 	return all
 }
 
@@ -179,6 +182,8 @@ func (c *client) run(ctx context.Context) {
 // connect runs one connection until it ends. A nil result asks for an immediate reconnect.
 func (c *client) connect(ctx context.Context) error {
 	s := c.settings
+	flagged := s.bridgeMode && !c.mode.omitsFlag
+	c.mode.omitsFlag = false
 	dialCtx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	conn, err := s.dial(dialCtx, c.env.Dialer)
@@ -197,32 +202,35 @@ func (c *client) connect(ctx context.Context) error {
 	} else if o != c.outbox {
 		c.outbox, c.triage = o, triage{}
 	}
-	remote := newRemoteConn(conn, c.env.Engine, s, c.bridgeMode)
+	remote := newRemoteConn(conn, c.env.Engine, s, flagged)
 	id := s.id(c.env.Store, c.identity)
 	if c.lastID != "" && c.lastID != id { // what the node knows is about another session
 		c.session = session{unreleased: true}
 	}
 	c.lastID = id
-	ack, err := s.handshake(remote, id, s.clean)
-	if errors.Is(err, packet.UnsupportedProtocolVersion) && s.bridgeMode && s.version != packet.V5 {
-		if c.bridgeMode = !c.bridgeMode; !c.bridgeMode {
-			c.log.Info("remote broker refused the bridge flag; connecting without it")
-			return nil
-		}
+	ack, err := s.handshake(remote, id, s.clean, s.will())
+	if flagged && mayObjectToFlag(err) {
+		c.mode.omitsFlag = true
+		return nil
 	}
 	if err != nil {
 		return err
 	}
 	resumed := ack.SessionPresent || s.version == packet.V31 && !s.clean // MQTT 3.1 has no Session Present flag
+	renews := resumed && s.version != packet.V5 && c.subscribedWithFlag() != flagged
+	if c.doubtsFallback(flagged, renews) {
+		return remote.Send(new(packet.Disconnect))
+	}
 	if !resumed {
 		c.session = session{}
-	} else if !ack.SessionPresent || s.resendRetained {
+	} else if !ack.SessionPresent || s.resendRetained || renews {
 		c.session.subscribed = nil
 	}
 	if !resumed || l.Inherited {
 		c.outbox.ForgetReleases()
 	}
 	r := newRelay(c, remote, ack, resumed)
+	r.flagged, r.renewing, r.inCluster = flagged, renews, !l.Since.IsZero()
 	release := resumed && (l.Inherited || c.session.unreleased) && r.limits.qos == 2 && (len(c.plan.Load().Forwards) > 0 || c.unleased)
 	if release {
 		if err := releaseAll(remote); err != nil {
@@ -242,11 +250,11 @@ func (c *client) connect(ctx context.Context) error {
 	return r.run(ctx)
 }
 
-// handshake sends CONNECT and reads the CONNACK.
-func (s *settings) handshake(conn *remoteConn, clientID string, clean bool) (*packet.Connack, error) {
+// handshake sends CONNECT and reads the CONNACK. will may be nil.
+func (s *settings) handshake(conn *remoteConn, clientID string, clean bool, will *packet.Will) (*packet.Connack, error) {
 	hello := packet.Connect{
 		CleanStart: clean, KeepAlive: uint16(s.keepAlive / time.Second),
-		ClientID: clientID,
+		ClientID: clientID, Will: will,
 		Username: s.username, HasUsername: s.username != "" || s.password != "" && s.version != packet.V5,
 		Password: []byte(s.password.Reveal()), HasPassword: s.password != "", ReceiveMaximum: s.receiveMaximum,
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
@@ -153,6 +154,10 @@ func (p *plugin) PutBridge(ctx context.Context, bridge string, values map[string
 		return err
 	case bridge == "test":
 		return fmt.Errorf("%w: the name test is reserved", plugins.ErrBadConfig)
+	case stored[notificationKey] != "":
+		if err := p.env.Store.RequireLevel(ctx, featurelevel.BridgeNotification); err != nil {
+			return err
+		}
 	}
 	return outbox.Write(ctx, p.env.Store, definitionPrefix+bridge, stored)
 }
@@ -189,14 +194,14 @@ func (s *settings) test(ctx context.Context, env plugins.Env, identity string) (
 		defer conn.Close()
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
 		remote := newRemoteConn(conn, env.Engine, s, bridgeMode)
-		ack, err := s.handshake(remote, s.id(env.Store, identity)+"-test", true)
+		ack, err := s.handshake(remote, s.id(env.Store, identity)+"-test", true, nil)
 		if err == nil {
 			_ = remote.Send(new(packet.Disconnect)) // the test has succeeded already
 		}
 		return ack, err
 	}
 	ack, err := connect(s.bridgeMode)
-	if s.bridgeMode && errors.Is(err, packet.UnsupportedProtocolVersion) {
+	if s.bridgeMode && mayObjectToFlag(err) && ctx.Err() == nil {
 		ack, err = connect(false)
 	}
 	switch {

@@ -26,9 +26,11 @@ func (r *relay) receive(p *packet.Publish) error {
 		}
 	}
 	name := r.settings.inPrefix + strings.TrimPrefix(string(p.Topic), r.settings.inStrip)
+	r.checkEcho(p)
 	switch {
 	case r.session.duplicates.isDuplicate(p), p.QoS == 2 && r.session.unpublished[p.PacketID]:
 	case r.isOwn(p), r.isReplay(name, p), r.session.echoes.consume(p):
+	case r.settings.isNotification(name), r.settings.isNotification(string(p.Topic)):
 	case !matches(r.plan.Load().subscriptions, p.Topic):
 		if !topic.IsSys(p.Topic) { // EMQX 4.4 sends its $SYS topics for a filter that begins with a wildcard
 			r.queue.Failed(fmt.Errorf("ignored a message on %.200q: the remote broker still has a subscription that was removed from the bridge", p.Topic))

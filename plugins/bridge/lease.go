@@ -36,6 +36,9 @@ type lease struct {
 	// Inherited means that the session at the remote broker may still have open QoS 2 handshakes from the previous
 	// node.
 	Inherited bool `json:"inherited,omitempty"`
+	// Flagged means that the subscriptions at the remote broker were made with the bridge flag. An older node drops the field, and
+	// connects without the flag by default.
+	Flagged bool `json:"flagged,omitempty"`
 }
 
 // updateLease acquires, updates or releases the lease as this node's plan requires, and returns the resulting lease. A
@@ -79,10 +82,10 @@ func (b *bridge) updateLease(ctx context.Context, records outbox.Records, p plan
 			return l
 		}
 	case p.started && running && !exists: // a single node has become a cluster
-		next = lease{queueSettings: p.queueSettings, Node: self, Home: home, Since: b.env.Engine.ClusterTime(time.Now())}
+		next = lease{queueSettings: p.queueSettings, Node: self, Home: home, Since: b.env.Engine.ClusterTime(time.Now()), Flagged: b.filters.isFlagged()}
 	case p.started && !draining && slices.Contains(up, self) && free(claimDelay):
 		next = lease{queueSettings: p.queueSettings, Node: self, Home: home, Since: b.env.Engine.ClusterTime(time.Now()), Inherited: true}
-		next.InOrder = l.isFlushed()
+		next.InOrder, next.Flagged = l.isFlushed(), l.Flagged
 	case exists && !p.started && free(abandonedAfter) &&
 		!slices.ContainsFunc(members, func(m raftstore.Member) bool { return m.ID == l.Node }):
 		next = lease{}

@@ -47,12 +47,13 @@ func (r *relay) isOwn(p *packet.Publish) bool {
 
 // remoteEchoes reports whether the remote broker treats the bridge as an ordinary MQTT 3.x client, and therefore sends
 // the bridge's own messages back to it.
-func (r *relay) remoteEchoes() bool { return r.remote.Version() != packet.V5 && !r.bridgeMode }
+func (r *relay) remoteEchoes() bool { return r.remote.Version() != packet.V5 && !r.flagged }
 
 // expectEcho records that p will come back. A retransmission may not be echoed, and expecting an echo that never comes
 // would drop a real message. So a retransmission counts only after a restart, when the record of the first transmission
 // is lost.
 func (r *relay) expectEcho(p *packet.Publish) {
+	r.sampleEcho(p)
 	if !r.remoteEchoes() || !matches(r.session.subscribed, p.Topic) {
 		return
 	}

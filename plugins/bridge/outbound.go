@@ -59,6 +59,10 @@ type sentPing struct {
 func (r *relay) take(p *packet.Publish) error {
 	m, queued := outgoing{Publish: p, queuedQoS: p.QoS}, *p
 	r.taken++
+	if r.settings.isNotification(string(p.Topic)) { // a queued state would overwrite the current one
+		r.removeFromOutbox(m)
+		return nil
+	}
 	if r.isOwn(p) {
 		r.reportLoop("a message that this cluster had already forwarded came back through other bridges")
 		r.removeFromOutbox(m)
@@ -230,6 +234,9 @@ func (r *relay) handleRemoteAck(a *packet.Ack) error {
 		r.lastAck = r.now
 	}
 	m, open := r.inflight[id]
+	if !open && id == r.notificationID && a.Kind == packet.TypePuback && a.Code.Failed() {
+		r.queue.Failed(fmt.Errorf("the remote broker rejected the state on %s: %w", r.keyName(notificationKey), a.Code))
+	}
 	if !open || a.Kind == packet.TypePubrel || a.Kind == packet.TypePubcomp {
 		if a.Kind != packet.TypePuback && !(a.Kind == packet.TypePubrec && a.Code.Failed()) {
 			r.ackOutbox(a.Kind, id)

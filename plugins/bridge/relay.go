@@ -32,6 +32,12 @@ type relay struct {
 	keepAlive time.Duration
 	origin    string // identifies this cluster in originProperty
 	resumed   bool   // the remote broker resumed the session
+	flagged   bool   // CONNECT had the bridge flag
+	inCluster bool   // another node may have run the bridge before
+
+	echoCheck      echoCheck
+	notifications  int    // the states that have been sent
+	notificationID uint16 // the packet identifier of the latest state
 
 	adopted bool // the outbox belongs to an adopted journal; see adopt.go
 
@@ -123,6 +129,7 @@ func (r *relay) loop(ctx context.Context, in <-chan []packet.Packet, out chan<- 
 	defer tick.Stop()
 	r.wake = time.NewTimer(tickInterval)
 	defer r.wake.Stop()
+	r.notifyRemote(stateUp)
 	r.subscribe()
 	for spare := []byte(nil); err == nil; {
 		if err := r.readOutbox(); err != nil {
@@ -162,6 +169,9 @@ func (r *relay) loop(ctx context.Context, in <-chan []packet.Packet, out chan<- 
 
 // sendDisconnect sends DISCONNECT and waits briefly for the remote broker to close the connection.
 func (r *relay) sendDisconnect(in <-chan []packet.Packet, out chan<- []byte, failed <-chan error) {
+	if !r.plan.Load().elsewhere { // otherwise the next node may have connected already
+		r.notifyRemote(stateDown) // DISCONNECT discards the will
+	}
 	r.send(new(packet.Disconnect))
 	for timeout := time.After(disconnectTimeout); ; {
 		select {
@@ -255,6 +265,9 @@ func (r *relay) handleRemote(p packet.Packet) error {
 	case *packet.Suback:
 		return r.handleSuback(p.PacketID, p.Codes)
 	case *packet.Unsuback:
+		if r.renewing && p.PacketID != r.requestID {
+			break // the SUBACK follows
+		}
 		return r.handleSuback(p.PacketID, make([]packet.ReasonCode, len(r.requested)))
 	case *packet.Pingresp:
 		r.handlePingresp()
@@ -294,6 +307,8 @@ func (r *relay) tick() error {
 		r.ping()
 	}
 	r.session.echoes.advance(tickInterval)
+	r.echoCheck.advance(tickInterval)
+	r.repeatNotification()
 	r.retransmit()
 	r.forgetQuota()
 	r.forgetHolds()

@@ -3,7 +3,6 @@ package bridge_test
 import (
 	"crypto/tls"
 	"fmt"
-	"net"
 	"net/http/httptest"
 	"slices"
 	"strings"
@@ -133,6 +132,7 @@ func TestSaysWhy(t *testing.T) {
 	if hello.ClientID != "site" || hello.Username != "ann" || string(hello.Password) != "hush" || hello.CleanStart {
 		t.Errorf("got %+v", hello)
 	}
+	far.Accept(packet.V311, packet.Connack{Code: packet.NotAuthorized}) // without the bridge flag
 	b.awaitError("refused the connection")
 	far.Accept(packet.V311, packet.Connack{})
 	far.Grant(packet.UnspecifiedError)
@@ -237,27 +237,6 @@ func TestUnflaggedRetained(t *testing.T) {
 	far.Grant(1)
 	far.MustSend(bridgetest.Message("r", "old", 1, 1), bridgetest.Message("r", "new", 1, 2))
 	here.want("r", 1, "new")
-}
-
-func TestBridgeFlagFallback(t *testing.T) {
-	socket, err := net.Listen("tcp", "127.0.0.1:0")
-	testkit.Must(t, err)
-	defer socket.Close()
-	b := start(t, bridgetest.Settings(socket.Addr().String(), "bridge_mode=on")...)
-	for _, step := range []struct{ level, returnCode byte }{{0x84, 1}, {4, 0}} {
-		c, err := socket.Accept()
-		testkit.Must(t, err)
-		defer c.Close()
-		hello := make([]byte, 200)
-		_, err = c.Read(hello)
-		testkit.Must(t, err)
-		if hello[8] != step.level {
-			t.Fatalf("got protocol level %#x, want %#x", hello[8], step.level)
-		}
-		_, err = c.Write([]byte{0x20, 2, 0, step.returnCode})
-		testkit.Must(t, err)
-	}
-	b.await(plugins.StateRunning)
 }
 
 func TestALPN(t *testing.T) {

@@ -27,8 +27,9 @@ func keys() []config.Key {
 		},
 		{Name: p + "proto_ver", Type: config.Enum, Enum: []string{"mqttv3", "mqttv4", "mqttv5"}, Default: "mqttv4", Doc: "Protocol version: mqttv3 is MQTT 3.1, mqttv4 is MQTT 3.1.1, and mqttv5 is MQTT 5.0."},
 		{
-			Name: p + "bridge_mode", Type: config.Flag, Default: "off",
-			Doc: "Identifies the connection as a bridge in the protocol level of CONNECT (MQTT 3.x only). mosquitto and Lacewing then preserve retain flags and do not echo messages. If the remote broker refuses the protocol level, the bridge connects without the flag. EMQ 2 and 3.0 ignore the flag. When this is off, the bridge drops the echoes itself.",
+			Name: p + "bridge_mode", Type: config.Flag, Default: "on",
+			Compat: map[config.Release]string{config.Release2: "off", config.Release3: "off", config.Release4: "off", config.Release5: "off"},
+			Doc:    "Identifies the connection as a bridge in the protocol level of CONNECT (MQTT 3.x only). mosquitto and Lacewing then preserve retain flags and do not echo messages. If the remote broker does not accept that CONNECT, the bridge tries once without the flag. Turn it off for EMQ and EMQX, which accept the flag and still echo messages. When this is off, the bridge drops the echoes itself.",
 		},
 		{
 			Name: p + "client_id", Aliases: []string{p + "clientid"}, Type: config.String, Check: checkText,
@@ -79,6 +80,10 @@ func keys() []config.Key {
 			Doc: "Set this for a remote broker that answers a subscription with retained messages that lack the retain flag, as EMQ X 3.2.3 to 3.2.8 do. After it subscribes, the bridge then ignores one message per topic that equals the local retained message.",
 		},
 		{Name: p + "resend_retained", Type: config.Flag, Default: "off", Doc: "Sends all retained messages again, in both directions, on every connection."},
+		{
+			Name: p + notificationKey, Type: config.String, Check: checkTopic,
+			Doc: "Topic on which the bridge publishes its state at both brokers, as a retained 1 while it is connected and 0 otherwise. The remote broker gets the 0 as a will. No mountpoint is added.",
+		},
 		{Name: p + "max_qos", Type: config.Integer, Default: "2", Max: 2, Doc: "Highest QoS that the remote broker accepts. An MQTT 5 broker announces this limit itself."},
 		{Name: p + "retain_available", Type: config.Flag, Default: "on", Doc: "Whether the remote broker accepts retained messages. If off, the bridge clears the retain flag on outgoing messages. An MQTT 5 broker announces this itself."},
 		{Name: p + "max_packet_size", Type: config.Bytesize, Default: "0", Doc: "Largest packet that the remote broker accepts. Larger messages become dead letters. 0 means no limit. An MQTT 5 broker announces this limit itself."},
@@ -139,6 +144,13 @@ func checkPrefix(text string) error {
 	return checkText(text)
 }
 
+func checkTopic(text string) error {
+	if strings.Contains(text, "${node}") {
+		return errors.New("must not contain ${node}, because the bridge can move to another node")
+	}
+	return checkPrefix(text)
+}
+
 func checkFilter(text string) error {
 	if !topic.ValidFilter(text) || !topic.ValidFilter(plainFilter(text)) || checkText(text) != nil {
 		return fmt.Errorf("%q is not a valid topic filter", text)
@@ -163,6 +175,7 @@ type settings struct {
 	key           string         // prefix of the bridge's keys: bridge.NAME
 
 	address, clientID, username       string
+	notificationTopic                 string
 	password                          config.Secret
 	version                           packet.Version
 	auto, bridgeMode, clean           bool
@@ -213,18 +226,20 @@ func readSettings(cfg *config.Config, name string) *settings {
 
 		address: cfg.String(p + "address"), clientID: expand("client_id"), username: cfg.String(p + "username"),
 		password: cfg.Secret(p + "password"), version: versions[cfg.String(p+"proto_ver")],
-		auto: cfg.String(p+"start_type") == "auto", bridgeMode: cfg.Bool(p + "bridge_mode"), clean: cfg.Bool(p + "clean_start"),
+		auto: cfg.String(p+"start_type") == "auto", clean: cfg.Bool(p + "clean_start"),
 		keepAlive: (cfg.Duration(p+"keepalive") + time.Second - 1).Truncate(time.Second),
 		reconnect: max(cfg.Duration(p+"reconnect_interval"), 10*time.Millisecond), retry: cfg.Duration(p + "retry_interval"),
 		outPrefix: expand("mountpoint"), inPrefix: expand("receive_mountpoint"), resendRetained: cfg.Bool(p + "resend_retained"),
 		outStrip: expand("strip_prefix"), inStrip: expand("receive_strip_prefix"), unflaggedRetained: cfg.Bool(p + "unflagged_retained"),
-		ackTimeout: cfg.Duration(p + "ack_timeout"), source: plugins.SourcePlugin, shown: map[string]string{},
+		notificationTopic: cfg.String(p + notificationKey),
+		ackTimeout:        cfg.Duration(p + "ack_timeout"), source: plugins.SourcePlugin, shown: map[string]string{},
 		limits: limits{
 			inflight: min(cmp.Or(cfg.Int(p+"max_inflight"), defaultInflight), engine.MaxOutboxWindow),
 			size:     size(p + "max_packet_size"),
 			qos:      packet.QoS(cfg.Int(p + "max_qos")), retain: cfg.Bool(p + "retain_available"),
 		},
 	}
+	s.bridgeMode = cfg.Bool(p+"bridge_mode") && s.version != packet.V5
 	s.receiveMaximum = uint16(s.limits.inflight)
 	if s.version == packet.V5 && cfg.Int(p+"max_inflight") == 0 {
 		s.limits.inflight = defaultInflightV5

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -23,6 +24,7 @@ type subscriptionState struct {
 	wanted      map[string]int // the desired subscriptions when the request was sent
 	requestID   uint16
 	requestedAt time.Time
+	renewing    bool                         // the remote broker may have subscriptions that were made in the other mode
 	refusals    map[string]packet.ReasonCode // refused filters, which are retried on the next connection
 
 	noWildcards, noShared bool      // the CONNACK says that the remote broker lacks these features
@@ -62,7 +64,7 @@ func (r *relay) mayPassRequest() bool {
 
 // isEchoUnknown reports whether a subscription change that is still open decides if a message on the topic comes back.
 func (r *relay) isEchoUnknown(name []byte) bool {
-	if r.requested == nil || !r.remoteEchoes() {
+	if r.requested == nil || !r.remoteEchoes() && !r.renewing {
 		return false
 	}
 	for f, qos := range r.wanted {
@@ -147,6 +149,7 @@ func (r *relay) subscribe() {
 		}
 	}
 	if len(add)+len(remove) == 0 {
+		r.recordMode()
 		r.setStatus(true, nil, refused)
 		return
 	}
@@ -157,11 +160,19 @@ func (r *relay) subscribe() {
 		return
 	}
 	r.requested = r.nextRequest(add)
+	if r.renewing { // mosquitto does not change the mode of an existing subscription
+		r.send(&packet.Unsubscribe{PacketID: r.spareID(1), Filters: r.requested})
+	}
 	p := &packet.Subscribe{PacketID: r.requestID}
 	for _, f := range r.requested {
 		p.Filters = append(p.Filters, r.subscription(f))
 	}
 	r.send(p)
+}
+
+// spareID returns the packet identifier that is n places after the one for a request. No outgoing message is near either.
+func (r *relay) spareID(n int) uint16 {
+	return uint16((int(r.outbox.SpareID())+n-1)%math.MaxUint16 + 1)
 }
 
 // nextRequest returns the first filters that fit into one packet. After a connection has ended during a request, they are
@@ -226,13 +237,38 @@ type rememberedFilters struct {
 	outbox  *engine.Outbox
 	filters []string
 	size    int
+	flagged bool // see bridge.subscribedWithFlag; the note then begins with a separator
 }
 
 const filterSeparator = "\x00" // cannot occur in a filter
 
 func (x *rememberedFilters) load(o *engine.Outbox) {
-	x.outbox, x.size = o, len(o.Note())
+	x.outbox, x.size, x.flagged = o, len(o.Note()), strings.HasPrefix(o.Note(), filterSeparator)
 	x.filters = strings.FieldsFunc(o.Note(), func(c rune) bool { return c == 0 })
+}
+
+// save persists x. mu is held.
+func (x *rememberedFilters) save() {
+	note := strings.Join(x.filters, filterSeparator)
+	if x.flagged {
+		note = filterSeparator + note
+	}
+	x.outbox.SetNote(note)
+}
+
+func (x *rememberedFilters) isFlagged() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.flagged
+}
+
+func (x *rememberedFilters) setFlagged(flagged bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.flagged != flagged {
+		x.flagged = flagged
+		x.save()
+	}
 }
 
 // complete remembers the wanted filters, and adds the other remembered ones to them as unsubscribed.
@@ -246,7 +282,7 @@ func (x *rememberedFilters) complete(wanted map[string]int) {
 		}
 	}
 	if len(x.filters) > before {
-		x.outbox.SetNote(strings.Join(x.filters, filterSeparator))
+		x.save()
 	}
 	for _, f := range x.filters {
 		if _, exists := wanted[f]; !exists {
@@ -261,6 +297,6 @@ func (x *rememberedFilters) forget(filter string) {
 	defer x.mu.Unlock()
 	if i := slices.Index(x.filters, filter); i >= 0 {
 		x.filters, x.size = slices.Delete(x.filters, i, i+1), x.size-len(filter)-1
-		x.outbox.SetNote(strings.Join(x.filters, filterSeparator))
+		x.save()
 	}
 }

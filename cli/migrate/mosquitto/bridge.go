@@ -62,7 +62,7 @@ func (r *reader) bridge(b section) {
 	}
 	b.value("start_type")
 	r.inv.Settings[key+".start_type"] = "manual"
-	r.changed(inventory.Settings, label, 1, "becomes "+key+", with start_type manual because mosquitto still runs the bridge; it does not publish its state",
+	r.changed(inventory.Settings, label, 1, "becomes "+key+", with start_type manual because mosquitto still runs the bridge",
 		"after shutting down mosquitto, run lacewing ctl bridges start "+name)
 	if b.value("remote_clientid") == "" {
 		r.left(inventory.Settings, label, 1, "its client ID was derived from mosquitto's host name", "set "+key+".client_id to HOST."+b.word("connection")+" to keep its session at the remote broker")
@@ -88,6 +88,22 @@ func (r *reader) bridge(b section) {
 		r.bridgeVerification(b, label, key)
 	}
 	r.bridgeTopics(b, key)
+	r.bridgeNotifications(b, label, key)
+}
+
+// bridgeNotifications keeps the topic on which a bridge publishes its state.
+func (r *reader) bridgeNotifications(b section, label, key string) {
+	name, localOnly := b.value("notification_topic"), b.flag("notifications_local_only", false)
+	switch {
+	case !b.flag("notifications", true):
+	case name == "":
+		r.changed(inventory.Settings, "state of "+label, 1, "it is not published under $SYS/broker/connection", "to publish it, set "+key+".notification_topic")
+	case localOnly:
+		r.left(inventory.Settings, "notification_topic", 1, "a bridge publishes its state at both brokers, or not at all",
+			"set "+key+".notification_topic if the remote broker may have it too")
+	default:
+		r.set("notification_topic", key+".notification_topic", name)
+	}
 }
 
 // bridgeVerification sets how a bridge checks the certificate of its remote broker.

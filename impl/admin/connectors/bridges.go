@@ -151,6 +151,8 @@ func bridgeError(err error) error {
 		e.Kind, e.Message = admin.BadParam, strings.ReplaceAll(text, "\n", "; ")
 	case errors.Is(err, raftstore.ErrNoLeader):
 		e.Kind = admin.Retryable
+	case errors.Is(err, raftstore.ErrOlderNode), errors.Is(err, raftstore.ErrUnknownLevel):
+		return admin.FeatureError(err)
 	}
 	return e
 }

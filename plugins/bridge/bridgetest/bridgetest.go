@@ -2,6 +2,7 @@
 package bridgetest
 
 import (
+	"bytes"
 	"net"
 	"testing"
 	"time"
@@ -30,6 +31,22 @@ type Remote struct {
 	t       testing.TB
 	socket  *net.TCPListener
 	Address string
+	Flagged bool // the latest CONNECT had the bridge flag
+}
+
+// unflagging removes the bridge flag, which the codec does not know, from the CONNECT that its first read returns.
+type unflagging struct {
+	net.Conn
+	flagged *bool // nil after the first read
+}
+
+func (c *unflagging) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if _, level, found := bytes.Cut(p[:n], []byte("MQTT")); c.flagged != nil && found && len(level) > 0 {
+		*c.flagged, level[0] = level[0]&0x80 != 0, level[0]&^0x80
+	}
+	c.flagged = nil
+	return n, err
 }
 
 // NewRemote listens on loopback until the test ends.
@@ -47,14 +64,21 @@ func Over(t testing.TB, c *testclient.Conn) *Remote { return &Remote{Conn: c, t:
 // Accept answers the next CONNECT.
 func (r *Remote) Accept(v packet.Version, ack packet.Connack) *packet.Connect {
 	r.t.Helper()
+	hello := r.Greet(v)
+	r.MustSend(&ack)
+	return hello
+}
+
+// Greet returns the next CONNECT without answering it.
+func (r *Remote) Greet(v packet.Version) *packet.Connect {
+	r.t.Helper()
 	testkit.Must(r.t, r.socket.SetDeadline(time.Now().Add(testkit.Timeout)))
 	for {
 		c, err := r.socket.Accept()
 		testkit.Must(r.t, err)
 		r.t.Cleanup(func() { c.Close() })
-		r.Conn = testclient.New(c, v)
+		r.Conn = testclient.New(&unflagging{c, &r.Flagged}, v)
 		if hello, err := r.Next(testkit.Timeout); err == nil { // else the bridge has given that one up
-			r.MustSend(&ack)
 			return hello.(*packet.Connect)
 		}
 	}

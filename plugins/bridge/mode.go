@@ -1,0 +1,101 @@
+package bridge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
+)
+
+// This file decides whether an MQTT 3 connection has the bridge flag, and keeps the subscriptions at the remote broker in that mode.
+// See "The bridge flag" in DESIGN.md.
+
+// modeChoice is what a client remembers about the flag between two attempts.
+type modeChoice struct {
+	omitsFlag bool // the last attempt had the flag, and has failed
+	doubted   bool // a connection without the flag has been given up, to try the flag once more
+	logged    bool // the last connection had no flag
+}
+
+// mayObjectToFlag reports whether the error of a handshake may be due to the bridge flag. Brokers that do not know the flag answer
+// with various codes, or just close the connection.
+func mayObjectToFlag(err error) bool { return err != nil && !errors.Is(err, packet.ServerUnavailable) }
+
+// doubtsFallback reports whether a connection that had to omit the flag is given up. If the remote session has subscriptions that were
+// made with the flag, one failure was more likely a fault of the network, and does not justify renewing them.
+func (c *client) doubtsFallback(flagged, renews bool) bool {
+	m, isFallback := &c.mode, c.settings.bridgeMode && !flagged
+	if m.doubted = isFallback && renews && !m.doubted; m.doubted {
+		return true
+	}
+	if isFallback && !m.logged {
+		c.log.Info("remote broker refused the bridge flag; connected without it")
+	}
+	m.logged = isFallback
+	return false
+}
+
+// subscribedWithFlag reports whether the subscriptions of the remote session were made on a connection with the flag. That is recorded in
+// the lease, or with the filters on a single node, which has no lease.
+func (b *bridge) subscribedWithFlag() bool {
+	if b.unleased {
+		return false
+	}
+	var l lease
+	if outbox.Read(b.env.Store).Get(leasePrefix+b.name, &l) {
+		return l.Flagged
+	}
+	return b.filters.isFlagged()
+}
+
+// recordMode records that all subscriptions have the mode of this connection.
+func (r *relay) recordMode() {
+	if r.renewing = false; len(r.wanted) == 0 {
+		return
+	}
+	r.filters.setFlagged(r.flagged)
+	var l lease
+	seen := outbox.Read(r.env.Store)
+	if !seen.Get(leasePrefix+r.name, &l) || l.Node != r.env.Store.NodeID() || l.Flagged == r.flagged {
+		return
+	}
+	l.Flagged = r.flagged
+	if err := r.writeLease(context.Background(), seen, l); err != nil { // the next connection renews the subscriptions again
+		r.log.Debug("bridge lease write failed", "err", err)
+	}
+}
+
+// A remote broker echoes despite the flag if echoEvidence of the first echoSample messages that match a subscription come back.
+const echoSample, echoEvidence = 16, 12
+
+// echoCheck finds out whether a remote broker that has accepted the flag echoes messages all the same. It never drops a message.
+type echoCheck struct {
+	echoes
+	sent, returned int
+}
+
+// sampleEcho records an outgoing message that must not come back.
+func (r *relay) sampleEcho(p *packet.Publish) {
+	if x := &r.echoCheck; r.flagged && x.sent < echoSample && matches(r.session.subscribed, p.Topic) {
+		x.sent++
+		x.expect(p)
+	}
+}
+
+// checkEcho looks at an incoming message, and reports when the evidence is complete.
+func (r *relay) checkEcho(p *packet.Publish) {
+	if x := &r.echoCheck; x.consume(p) {
+		if x.returned++; x.returned == echoEvidence {
+			r.setEchoing(fmt.Errorf("it ignores the bridge flag, so local subscribers get those messages twice; set %s = mqttv5, or %s = off",
+				r.keyName("proto_ver"), r.keyName("bridge_mode")))
+		}
+	}
+}
+
+func (c *client) setEchoing(why error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.echoing = why
+}

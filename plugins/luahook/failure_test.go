@@ -44,3 +44,26 @@ func TestFailingScriptRaisesAnAlarmAndCanReject(t *testing.T) {
 		})
 	}
 }
+
+func TestScriptsRunWhileSettingsChange(t *testing.T) {
+	const script = `
+		function on_message_publish(clientid, username, topic, payload, qos, retain) return topic, "hidden", qos, retain end
+		function register_hook() return "on_message_publish" end`
+	r := start(t, files{"hide.lua": script, "off.lua": script}, "mqtt.allow_anonymous=true")
+	r.must(r.Unload("off"))
+	c := r.Connect(plugintest.Anonymous("c"))
+	c.Subscribe("t")
+	r.WhileConfiguring("lua_hook.max_time", []string{"50s", "55s"}, nil, func() {
+		c.Publish("t", "secret", false)
+		c.Want("t", "hidden")
+	})
+	if _, loaded := r.Failures()["off.lua"]; loaded {
+		t.Error("an unloaded script runs again")
+	}
+	r.save("hide.lua", "syntax error")
+	if err := r.TryConfigure(map[string]string{"lua_hook.max_time": "40s"}); err == nil {
+		t.Error("a change that would end a running script is accepted")
+	}
+	c.Publish("t", "secret", false)
+	c.Want("t", "hidden")
+}

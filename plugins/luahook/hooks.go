@@ -101,7 +101,7 @@ func (p *Scripts) publish(m *engine.Message) (handled bool, code packet.ReasonCo
 				break
 			}
 		}
-		if !ok && p.rejects {
+		if !ok && p.rejects.Load() {
 			return false, packet.ImplementationSpecificError
 		}
 	}
@@ -138,7 +138,7 @@ func (p *Scripts) filter(e event, c *engine.ClientInfo, sub *engine.Subscription
 				ok = false
 			}
 		}
-		if !ok && p.rejects && e == onSubscribe {
+		if !ok && p.rejects.Load() && e == onSubscribe {
 			return packet.ImplementationSpecificError
 		}
 	}

@@ -63,50 +63,78 @@ var keys = []config.Key{
 	},
 }
 
+// settings is the configuration with which a script is loaded.
+type settings struct {
+	folders folders
+	limits  sandbox.Limits
+	env     []string
+}
+
 // Scripts is the running plugin. Its methods accept the name of a script with or without ".lua".
 type Scripts struct {
 	engine  *engine.Engine
 	log     *slog.Logger
-	folders folders
-	limits  sandbox.Limits
-	env     []string
-	rejects bool // lua_hook.on_error is reject
+	rejects atomic.Bool // lua_hook.on_error is reject
 	alarms  *eventalarm.Set
 
 	bound    [events]atomic.Pointer[[]*script] // the scripts of each event, sorted by file name
 	problems atomic.Pointer[[]plugins.Outage]
 
-	mu     sync.Mutex         // guards the fields below; hooks never take it
+	mu sync.Mutex // guards the fields below; hooks never take it
+	settings
 	loaded map[string]*script // by file name; nil when the plugin has stopped
 	broken map[string]error   // the scripts that failed to load, by file name
 	remove [events]func()     // unregisters the hook of each event; nil if the event has none
 }
 
 // Start loads all scripts. A script that fails to load does not affect the other scripts or the node.
-func (p *Scripts) Start(_ context.Context, env plugins.Env) error {
-	cfg := env.Config
-	p.engine, p.log, p.env = env.Engine, env.Logger, cfg.List("lua_hook.env")
-	p.rejects = cfg.String("lua_hook.on_error") == "reject"
-	p.limits = sandbox.Limits{
+func (p *Scripts) Start(ctx context.Context, env plugins.Env) error {
+	p.engine, p.log, p.alarms, p.settings = env.Engine, env.Logger, eventalarm.New(env.Engine), settings{}
+	err := p.Configure(ctx, env.Config)
+	if err != nil {
+		p.alarms.Close()
+	}
+	return err
+}
+
+// Configure implements plugins.Configurer. It loads the scripts again with the new settings, and replaces the running ones only when
+// all of those have loaded, so that no event passes without its scripts.
+func (p *Scripts) Configure(_ context.Context, cfg *config.Config) (err error) {
+	next := settings{env: cfg.List("lua_hook.env"), limits: sandbox.Limits{
 		Instructions: int64(cfg.Int("lua_hook.max_instructions")),
 		Time:         cfg.Duration("lua_hook.max_time"),
 		Memory:       cfg.Bytes("lua_hook.max_memory"),
-	}
-	var err error
-	if p.folders, err = openFolders(cfg, p.log); err != nil {
+	}}
+	if next.folders, err = openFolders(cfg, p.log); err != nil {
 		return err
 	}
-	files, err := p.folders.list(extension)
+	files, err := next.folders.list(extension)
 	if err != nil {
 		return err
 	}
-	p.alarms = eventalarm.New(env.Engine)
-	p.loaded, p.broken = map[string]*script{}, map[string]error{}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if slices.Equal(next.folders, p.folders) { // an unloaded script stays unloaded
+		maps.DeleteFunc(files, func(file, _ string) bool { return p.loaded[file] == nil && p.broken[file] == nil })
+	}
+	var opened []*script
+	broken := map[string]error{}
 	for _, file := range slices.Sorted(maps.Keys(files)) {
-		if err := p.load(file, files[file]); err != nil {
+		switch s, err := p.open(next, file, files[file]); {
+		case err == nil:
+			opened = append(opened, s)
+		case p.loaded[file] != nil:
+			return fmt.Errorf("the running script %s cannot be loaded again with these settings; fix it or unload it first: %w", file, err)
+		default:
+			broken[file] = err
 			p.log.Error("script failed to load", "script", file, "err", err)
 		}
 	}
+	p.settings, p.loaded, p.broken = next, map[string]*script{}, broken
+	for _, s := range opened {
+		p.put(s)
+	}
+	p.rejects.Store(cfg.String("lua_hook.on_error") == "reject")
 	p.bind()
 	return nil
 }
@@ -157,7 +185,7 @@ func (p *Scripts) Enable(name string) error {
 		if err != nil {
 			return err
 		}
-		s, err := p.open(file, from)
+		s, err := p.open(p.settings, file, from)
 		if err != nil {
 			return err
 		}
@@ -201,7 +229,7 @@ func (p *Scripts) change(name string, do func(file string) error) error {
 }
 
 func (p *Scripts) load(file, path string) error {
-	s, err := p.open(file, path)
+	s, err := p.open(p.settings, file, path)
 	if err == nil {
 		p.put(s)
 	} else if p.loaded[file] != nil {
@@ -257,6 +285,6 @@ func (p *Scripts) bind() {
 }
 
 var (
-	_ plugins.Plugin = (*Scripts)(nil)
-	_ plugins.Health = (*Scripts)(nil)
+	_ plugins.Configurer = (*Scripts)(nil)
+	_ plugins.Health     = (*Scripts)(nil)
 )

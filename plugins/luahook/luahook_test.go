@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode/utf16"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
@@ -49,6 +50,11 @@ func start(t testing.TB, scripts files, settings ...string) *rig {
 func (r *rig) Start(ctx context.Context, env plugins.Env) error {
 	env.Logger = slog.New(slog.NewTextHandler(r, nil))
 	return r.Scripts.Start(ctx, env)
+}
+
+// Configure hides the method of the Broker.
+func (r *rig) Configure(ctx context.Context, cfg *config.Config) error {
+	return r.Scripts.Configure(ctx, cfg)
 }
 
 func (r *rig) Write(line []byte) (int, error) {
@@ -258,7 +264,7 @@ func TestEnvironmentIsWithheld(t *testing.T) {
 func TestFloodsAreCounted(t *testing.T) {
 	r := start(t, files{"a.lua": publishing("print('x') error('y')")})
 	testkit.Bubble(t, func(t *testing.T) {
-		s, err := r.open("a.lua", filepath.Join(r.dir, "a.lua"))
+		s, err := r.open(r.settings, "a.lua", filepath.Join(r.dir, "a.lua"))
 		testkit.Must(t, err)
 		call := func() { s.call(onPublish, engine.ClientName{ClientID: "c"}, nil) }
 		for range 150 {

@@ -37,7 +37,7 @@ type script struct {
 }
 
 // open runs a file and calls its register_hook function.
-func (p *Scripts) open(file, path string) (*script, error) {
+func (p *Scripts) open(with settings, file, path string) (*script, error) {
 	chunk, err := compile(file, path)
 	if err != nil {
 		return nil, err
@@ -50,10 +50,10 @@ func (p *Scripts) open(file, path string) (*script, error) {
 	}
 	var names []lua.LValue
 	s.program, names, err = sandbox.Load(chunk, register, sandbox.Options{
-		Limits: p.limits,
+		Limits: with.limits,
 		Print:  func(text string) { s.output.Info("script output", "text", text) },
-		Getenv: func(name string) (string, bool) { return s.getenv(name, p.env) },
-		Module: (&modules{folders: p.folders, known: map[string]module{}}).get,
+		Getenv: func(name string) (string, bool) { return s.getenv(name, with.env) },
+		Module: (&modules{folders: with.folders, known: map[string]module{}}).get,
 	})
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -24,7 +25,7 @@ func Descriptor() plugins.Descriptor {
 		Description: "EMQ Modules",
 		Default:     true,
 		Keys:        keys,
-		New:         func() plugins.Plugin { return new(modules) },
+		New:         func() plugins.Plugin { return new(plugin) },
 
 		NoAccessControl: true,
 	}
@@ -78,78 +79,94 @@ func checkRule(text string) error {
 	return err
 }
 
+type plugin struct {
+	env     plugins.Env
+	current atomic.Pointer[modules]
+	remove  map[string]func() // unregisters the hooks of each enabled module, by its key
+}
+
+// modules is the immutable configuration of the modules. The hooks read the current one at each event.
 type modules struct {
-	node     string
 	engine   *engine.Engine
 	log      *slog.Logger
 	errorLog *slog.Logger
-	// remove unregisters the hooks.
-	remove func()
 
-	presence      presence
+	presence      engine.Hooks
 	subscriptions []engine.Subscription // their filters may contain %c and %u
 	rules         []rule
 }
 
 // Start registers the hooks of the enabled modules.
-func (m *modules) Start(_ context.Context, env plugins.Env) error {
-	cfg := env.Config
-	m.node, m.engine, m.log = env.Node, env.Engine, env.Logger
-	m.errorLog = backend.LimitedLogger(env.Logger, env.Config)
-	var hooks []engine.Hooks
-	if cfg.Bool("module.presence") {
-		m.presence = presence{engine: env.Engine, node: env.Node, qos: packet.QoS(cfg.Int("module.presence.qos"))}
-		hooks = append(hooks, m.presence.hooks(cfg.String("module.presence.format")))
+func (p *plugin) Start(ctx context.Context, env plugins.Env) error {
+	p.env, p.remove = env, map[string]func(){}
+	return p.Configure(ctx, env.Config)
+}
+
+// Configure implements plugins.Configurer. The hooks of a module stay registered while its settings change, so no event is missed or
+// seen twice.
+func (p *plugin) Configure(_ context.Context, cfg *config.Config) error {
+	m, err := readModules(p.env, cfg)
+	if err != nil {
+		return err
 	}
-	if cfg.Bool("module.subscription") {
-		for _, n := range cfg.Instances("module.subscription.$N.topic") {
-			filter := cfg.String("module.subscription." + n + ".topic")
-			if filter == "" {
-				continue
-			}
-			group, filter, _, ok := topic.ParseShare(filter)
-			if !ok {
-				return fmt.Errorf("module.subscription.%s.topic is not a valid topic filter", n)
-			}
-			m.subscriptions = append(m.subscriptions, engine.Subscription{
-				Filter: filter, Share: group,
-				QoS: packet.QoS(cfg.Int("module.subscription." + n + ".qos")),
-			})
-		}
-		hooks = append(hooks, engine.Hooks{ClientConnected: m.subscribe})
-	}
-	if cfg.Bool("module.rewrite") {
-		for _, n := range cfg.Instances("module.rewrite.rule.$N") {
-			text := cfg.String("module.rewrite.rule." + n)
-			if text == "" {
-				continue
-			}
-			r, err := parseRule(text)
-			if err != nil {
-				return fmt.Errorf("module.rewrite.rule.%s: %w", n, err)
-			}
-			m.rules = append(m.rules, r)
-		}
-		hooks = append(hooks, m.rewriteHooks())
-	}
-	var removes []func()
-	for _, h := range hooks {
-		removes = append(removes, env.Engine.AddHooks("modules", h))
-	}
-	if len(m.subscriptions) > 0 {
-		removes = append(removes, env.Engine.ExemptSubscriptions(m.isAutomatic))
-	}
-	m.remove = func() {
-		for _, r := range removes {
-			r()
+	p.current.Store(m)
+	e, current := p.env.Engine, p.current.Load
+	enable := func(key string, on bool, add func() (remove func())) {
+		if remove := p.remove[key]; on && remove == nil {
+			p.remove[key] = add()
+		} else if !on && remove != nil {
+			remove()
+			delete(p.remove, key)
 		}
 	}
+	hook := func(key string, h engine.Hooks) {
+		enable(key, cfg.Bool(key), func() func() { return e.AddHooks("modules", h) })
+	}
+	hook("module.presence", engine.Hooks{
+		ClientConnected:    func(c engine.ClientInfo) { current().presence.ClientConnected(c) },
+		ClientDisconnected: func(c engine.ClientInfo, reason string) { current().presence.ClientDisconnected(c, reason) },
+	})
+	hook("module.subscription", engine.Hooks{ClientConnected: func(c engine.ClientInfo) { current().subscribe(c) }})
+	hook("module.rewrite", rewriteHooks(current))
+	enable("module.subscription.$N.topic", len(m.subscriptions) > 0, func() func() {
+		return e.ExemptSubscriptions(func(c *engine.ClientInfo, s engine.Subscription) bool { return current().isAutomatic(c, s) })
+	})
 	return nil
 }
 
+func readModules(env plugins.Env, cfg *config.Config) (*modules, error) {
+	m := &modules{engine: env.Engine, log: env.Logger, errorLog: backend.LimitedLogger(env.Logger, cfg)}
+	m.presence = presence{engine: env.Engine, node: env.Node, qos: packet.QoS(cfg.Int("module.presence.qos"))}.hooks(cfg.String("module.presence.format"))
+	for _, n := range cfg.Instances("module.subscription.$N.topic") {
+		filter := cfg.String("module.subscription." + n + ".topic")
+		if filter == "" || !cfg.Bool("module.subscription") {
+			continue
+		}
+		group, filter, _, ok := topic.ParseShare(filter)
+		if !ok {
+			return nil, fmt.Errorf("module.subscription.%s.topic is not a valid topic filter", n)
+		}
+		m.subscriptions = append(m.subscriptions, engine.Subscription{Filter: filter, Share: group, QoS: packet.QoS(cfg.Int("module.subscription." + n + ".qos"))})
+	}
+	for _, n := range cfg.Instances("module.rewrite.rule.$N") {
+		text := cfg.String("module.rewrite.rule." + n)
+		if text == "" || !cfg.Bool("module.rewrite") {
+			continue
+		}
+		r, err := parseRule(text)
+		if err != nil {
+			return nil, fmt.Errorf("module.rewrite.rule.%s: %w", n, err)
+		}
+		m.rules = append(m.rules, r)
+	}
+	return m, nil
+}
+
 // Stop unregisters the hooks. Existing automatic subscriptions remain in their sessions.
-func (m *modules) Stop(context.Context) error {
-	m.remove()
+func (p *plugin) Stop(context.Context) error {
+	for _, remove := range p.remove {
+		remove()
+	}
 	return nil
 }
 
@@ -210,4 +227,4 @@ func fill(s *engine.Subscription, c *engine.ClientInfo) bool {
 	return true
 }
 
-var _ plugins.Plugin = (*modules)(nil)
+var _ plugins.Configurer = (*plugin)(nil)

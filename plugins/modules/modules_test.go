@@ -70,3 +70,18 @@ func TestAutomaticSubscriptionIsMounted(t *testing.T) {
 	c.Want("cmd/d", "own")
 	c.WantNothing("only its own topic is subscribed")
 }
+
+func TestRewriteRunsWhileSettingsChange(t *testing.T) {
+	rewrite := map[string]string{"module.rewrite": "on", "module.rewrite.rule.1": "x/# ^x/(.+)$ x/x/$1"}
+	b := plugintest.Start(t, Descriptor())
+	c := b.Connect(plugintest.Anonymous("c"))
+	c.Subscribe("#")
+	b.Configure(rewrite)
+	b.WhileConfiguring("module.presence.qos", []string{"0", "2"}, rewrite, func() {
+		c.Publish("x/1", "once", false)
+		c.Want("x/x/1", "once")
+	})
+	b.Configure(nil)
+	c.Publish("x/1", "unchanged", false)
+	c.Want("x/1", "unchanged")
+}

@@ -123,9 +123,10 @@ func (m *modules) destination(msg *engine.Message) (to string, code packet.Reaso
 
 // rewriteHooks returns the hooks that rewrite topics. The engine has checked the access rules only for the original
 // topic, so the hooks check the new topic too. Otherwise a rewrite could grant access.
-func (m *modules) rewriteHooks() engine.Hooks {
+func rewriteHooks(current func() *modules) engine.Hooks {
 	return engine.Hooks{
 		Publish: func(msg *engine.Message) (bool, packet.ReasonCode) {
+			m := current()
 			to, code := m.destination(msg)
 			if code.Failed() || to == msg.Topic {
 				return false, code
@@ -137,7 +138,7 @@ func (m *modules) rewriteHooks() engine.Hooks {
 			return false, packet.Success
 		},
 		Foresee: func(msg *engine.Message) (bool, packet.ReasonCode, string) {
-			to, code := m.destination(msg)
+			to, code := current().destination(msg)
 			if code.Failed() {
 				return false, code, "a rewrite rule produces an invalid topic name"
 			}
@@ -145,6 +146,7 @@ func (m *modules) rewriteHooks() engine.Hooks {
 			return false, packet.Success, ""
 		},
 		Subscribe: func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode {
+			m := current()
 			to, ok := m.rewrite(s.Filter, c.OwnNames())
 			if !ok {
 				return packet.Success
@@ -159,7 +161,7 @@ func (m *modules) rewriteHooks() engine.Hooks {
 			return packet.Success
 		},
 		Unsubscribing: func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode {
-			if to, ok := m.rewrite(s.Filter, c.OwnNames()); ok && topic.ValidFilter(to) {
+			if to, ok := current().rewrite(s.Filter, c.OwnNames()); ok && topic.ValidFilter(to) {
 				s.Filter = to
 			}
 			return packet.Success

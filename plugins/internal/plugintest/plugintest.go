@@ -12,9 +12,11 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -126,6 +128,30 @@ func (b *Broker) Probe(depth plugins.ProbeDepth) []plugins.Check {
 func (b *Broker) Configure(set map[string]string) {
 	b.t.Helper()
 	testkit.Must(b.t, b.TryConfigure(set))
+}
+
+// WhileConfiguring calls check again and again, while another goroutine gives a key each of the values many times. The plugin's other
+// keys have the values in rest.
+func (b *Broker) WhileConfiguring(key string, values []string, rest map[string]string, check func()) {
+	b.t.Helper()
+	var changing sync.WaitGroup
+	var done atomic.Bool
+	defer changing.Wait()
+	changing.Go(func() {
+		defer done.Store(true)
+		for _, value := range slices.Repeat(values, 50) {
+			set := map[string]string{key: value}
+			maps.Copy(set, rest)
+			if err := b.TryConfigure(set); err != nil {
+				b.t.Error(err)
+				return
+			}
+		}
+	})
+	for !done.Load() {
+		check()
+	}
+	check()
 }
 
 // TryConfigure is like Configure, but returns the error of a configuration that is rejected.

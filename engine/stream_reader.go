@@ -418,7 +418,7 @@ func (r *reader) queueSome(b *Batch) (progress bool, err error) {
 	}
 	var change PageChange
 	var loaded []*refMessage
-	rest := r.batch.Messages
+	rest, tenantCreated := r.batch.Messages, b.e.tenants.of(s.clientID).created()
 	// With more at a time, the queue would be reallocated after each step.
 	for keep := max(len(rest)-longQueue, 0); len(rest) > keep && !s.queue.Full(limit, 0); rest = rest[1:] {
 		x := &rest[0]
@@ -427,7 +427,7 @@ func (r *reader) queueSome(b *Batch) (progress bool, err error) {
 		}
 		r.advance(x.Offset)
 		r.offset++
-		if x.At.UnixNano() < r.since && r.since != 0 {
+		if x.At.UnixNano() < r.since && r.since != 0 || x.At.Before(tenantCreated) {
 			continue
 		}
 		if r.since = 0; u.NoLocal && x.From == s.clientID {

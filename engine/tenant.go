@@ -33,6 +33,8 @@ type Tenant struct {
 	// messages, and sessions that move share the sum.
 	ClusterScope bool
 	WhenFull     WhenFull
+	// Created is when the tenant was created. Its clients cannot replay earlier messages, which belong to a deleted tenant of that name.
+	Created time.Time
 }
 
 // WhenFull says what the queues of a tenant do at its storage quota, at its share of the store, and at the limits of its zone.
@@ -109,6 +111,14 @@ func (t *tenant) nameOrEmpty() string {
 		return ""
 	}
 	return t.name
+}
+
+// created returns Tenant.Created of t, or the zero time if t is nil.
+func (t *tenant) created() time.Time {
+	if t == nil {
+		return time.Time{}
+	}
+	return t.definition.Load().Created
 }
 
 // isClosed reports whether the clients of t are refused.

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,7 @@ type Tenant struct {
 	Deleting         bool       `json:"deleting,omitempty"`
 	ClusterScope     bool       `json:"cluster_scope,omitempty"`
 	WhenFull         string     `json:"when_full,omitempty"` // "" leaves it to the zone
+	Created          int64      `json:"created,omitempty"`   // Unix milliseconds, or 0 if that is unknown
 }
 
 // TenantRate is a rate limit as it was written, and its value.
@@ -102,6 +104,7 @@ type changeTenant struct {
 	Name    string         `json:"name"`
 	Quotas  TenantQuotas   `json:"quotas,omitzero"`
 	Max     int            `json:"max,omitempty"`
+	Created int64          `json:"created,omitempty"`
 	Traffic *trafficReport `json:"traffic,omitempty"`
 }
 
@@ -114,9 +117,10 @@ func (v View) Tenant(name string) (Tenant, bool) { return tree.Get(v.s.tenants.b
 // TenantsVersion returns a number that differs after each change of the tenants.
 func (v View) TenantsVersion() uint64 { return v.s.tenants.version }
 
-// CreateTenant adds a tenant. Errors: [ErrExists], [ErrPrefixInUse], [ErrLimit], [ErrInvalid].
-func (s *Store) CreateTenant(ctx context.Context, name string, q TenantQuotas) error {
-	return s.changeTenant(ctx, changeTenant{Step: createTenant, Name: name, Quotas: q, Max: MaxTenants})
+// CreateTenant adds a tenant. created is the value of Tenant.Created.
+// Errors: [ErrExists], [ErrPrefixInUse], [ErrLimit], [ErrInvalid].
+func (s *Store) CreateTenant(ctx context.Context, name string, created int64, q TenantQuotas) error {
+	return s.changeTenant(ctx, changeTenant{Step: createTenant, Name: name, Quotas: q, Max: MaxTenants, Created: created})
 }
 
 // UpdateTenant changes the quotas of a tenant. The error is [ErrNotFound] also for a tenant that is being deleted.
@@ -166,7 +170,7 @@ func (s *state) changeTenant(c *changeTenant) (outcome, changes) {
 		s.tenants.byName, s.tenants.traffic = tree.Delete(s.tenants.byName, c.Name), tree.Delete(s.tenants.traffic, c.Name)
 		return done, ch
 	}
-	t.Name, t.Deleting = c.Name, c.Step == closeTenant
+	t.Name, t.Deleting, t.Created = c.Name, c.Step == closeTenant, cmp.Or(t.Created, c.Created)
 	s.tenants.byName = tree.Put(s.tenants.byName, c.Name, t.With(c.Quotas))
 	return done, changed(Tenants)
 }

@@ -21,7 +21,7 @@ func TestTenants(t *testing.T) {
 	}
 	var withNone, withAcme bytes.Buffer
 	testkit.Must(t, s.Backup(&withNone))
-	testkit.Must(t, s.CreateTenant(ctx, "acme", TenantQuotas{MaxConnections: new(5), MaxStorage: &TenantSize{"1KB", 1024}}))
+	testkit.Must(t, s.CreateTenant(ctx, "acme", 0, TenantQuotas{MaxConnections: new(5), MaxStorage: &TenantSize{"1KB", 1024}}))
 	testkit.Must(t, s.UpdateTenant(ctx, "acme", TenantQuotas{MaxSessions: new(7), MaxConnections: new(0)}))
 	want := Tenant{Name: "acme", MaxSessions: 7, MaxStorage: TenantSize{"1KB", 1024}}
 	if got, _ := s.View().Tenant("acme"); got != want || !s.HasOwn() {
@@ -33,8 +33,8 @@ func TestTenants(t *testing.T) {
 	for _, who := range []string{"acme:c", "acme-2:c"} {
 		testkit.Must(t, s.PutBan(ctx, Ban{As: BanClientID, Who: who}))
 	}
-	wantErr("the same name", s.CreateTenant(ctx, "acme", TenantQuotas{}), ErrExists)
-	wantErr("a prefix in use", s.CreateTenant(ctx, "acme-2", TenantQuotas{}), ErrPrefixInUse)
+	wantErr("the same name", s.CreateTenant(ctx, "acme", 0, TenantQuotas{}), ErrExists)
+	wantErr("a prefix in use", s.CreateTenant(ctx, "acme-2", 0, TenantQuotas{}), ErrPrefixInUse)
 	wantErr("removing an open tenant", s.RemoveTenant(ctx, "acme"), ErrNotFound)
 	testkit.Must(t, s.CloseTenant(ctx, "acme"))
 	wantErr("changing a closed tenant", s.UpdateTenant(ctx, "acme", TenantQuotas{}), ErrNotFound)
@@ -62,7 +62,7 @@ func TestTenantTraffic(t *testing.T) {
 			t.Errorf("after %d messages in run %s: got %+v, want %d", messages, run, got, want)
 		}
 	}
-	testkit.Must(t, s.CreateTenant(ctx, "acme", TenantQuotas{}))
+	testkit.Must(t, s.CreateTenant(ctx, "acme", 0, TenantQuotas{}))
 	count("a", 5, 5)
 	count("a", 5, 5)
 	var backup bytes.Buffer

@@ -69,3 +69,17 @@ func scripts(s site) {
 		s.t.Errorf("a script moves a message to another tenant: got %v, want NotAuthorized", err)
 	}
 }
+
+func TestNewTenantCannotReplayADeletedOne(t *testing.T) {
+	onOneAndTwoNodes(t, clustertest.Simulated, func(s site) {
+		s.ctl("all", "streams", "add", "all", "$tenant/+/sensors/#")
+		s.dial(s.near, "acme", hello("meter")).Say("sensors/1", 1, "old")
+		s.dial(s.far, "acme", hello("reader"), "$replay/all/sensors/#").Want("sensors/1", 1, "old")
+		s.ctl("deleted tenant", "tenants", "delete", "acme")
+		s.ctl("created tenant acme", "tenants", "add", "acme")
+		s.dial(s.near, "acme", hello("meter")).Say("sensors/1", 1, "new")
+		for _, from := range []string{"all", "offset=0", "last=5", "since=1h"} {
+			s.dial(s.far, "acme", hello(from), "$replay/"+from+"/sensors/#").Want("sensors/1", 1, "new")
+		}
+	})
+}

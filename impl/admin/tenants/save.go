@@ -7,12 +7,14 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -141,7 +143,14 @@ func (s *Service) create(ctx context.Context, name string, q raftstore.TenantQuo
 		return admin.Fail(admin.NodeDown, "a tenant can be added only while every node is up, because no node may have data with its prefix; "+
 			"see lacewing ctl cluster status")
 	}
-	return s.cluster.Store.CreateTenant(conditional(ctx, name), name, q)
+	created := s.cluster.Engine.ClusterTime(time.Now()).UnixMilli()
+	if err := s.cluster.Store.RequireLevel(ctx, featurelevel.TenantCreation); errors.Is(err, raftstore.ErrOlderNode) {
+		created = 0 // an older node would store another record than the others
+		admin.Warn(ctx, "the cluster has a node of an older release, so if a deleted tenant had the name %s, this one can replay its recorded messages", name)
+	} else if err != nil {
+		return err
+	}
+	return s.cluster.Store.CreateTenant(conditional(ctx, name), name, created, q)
 }
 
 func prefixInUse(name, data string) error {

@@ -9,6 +9,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
@@ -67,6 +68,7 @@ func (s *Service) Refresh() error {
 			Name: t.Name, MaxConnections: t.MaxConnections, MaxSessions: t.MaxSessions, MaxSubscriptions: t.MaxSubscriptions,
 			PublishLimit: engine.RateLimit{Rate: t.PublishLimit.PerSecond, Burst: float64(t.PublishLimit.Burst)},
 			MaxStorage:   t.MaxStorage.Bytes, Zone: t.Zone, Deleting: t.Deleting, ClusterScope: t.ClusterScope, WhenFull: whenFull[api.TenantWhenFull(t.WhenFull)],
+			Created: time.UnixMilli(t.Created),
 		})
 	}
 	if err := s.cluster.Engine.SetTenants(all); err != nil {

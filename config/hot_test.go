@@ -248,15 +248,17 @@ func TestHide(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := config.Load(table, config.LoadOptions{Set: []string{"db.1.password=a&b", "db.2.password=a&b&c"}})
+	c, err := config.Load(table, config.LoadOptions{Set: []string{"db.1.password=a&b", "db.2.password=a&b&c", "db.3.password=x", "db.4.password=1", "db.5.password=tr0ubadour"}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for text, want := range map[string]string{
 		"dial tcp 10.0.0.1:3306: connection refused": "dial tcp 10.0.0.1:3306: connection refused",
 		"login with a&b&c, a&b, a%26b and shipped":   "login with ******, ******, ****** and ******",
-		`Get "http://h:1/auth?c=1&password=x": EOF`:  `Get "http://h:1/auth?******": EOF`,
+		`Get "http://h:2/auth?c=1&password=x": EOF`:  `Get "http://h:2/auth?******": EOF`,
 		"redis://:p@ss/w@h:6379/0 is away":           "redis://******@h:6379/0 is away",
+		`invalid input syntax for type xml: "x"`:     `invalid input syntax for type xml: "******"`,
+		"pass%3Dtr0ubadours":                         "pass%3D******s",
 		"what? ann@example.com":                      "what? ann@example.com",
 	} {
 		if got := c.Hide(text); got != want {

@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 )
@@ -67,10 +69,40 @@ func (c *Config) Hide(text string) string {
 	slices.SortFunc(secrets, func(a, b string) int { return len(b) - len(a) }) // one secret may contain another
 	for _, secret := range secrets {
 		if secret != Stars {
-			text = strings.ReplaceAll(text, secret, Stars)
+			text = maskSecret(text, secret)
 		}
 	}
 	return text
+}
+
+// shortSecret is the length in bytes below which a secret can be part of another word by chance.
+const shortSecret = 8
+
+// maskSecret replaces a secret in text with stars. It leaves a short one inside a longer word, number or address. That is no
+// quotation of the secret, and a reader could tell which characters the stars have replaced.
+func maskSecret(text, secret string) string {
+	if len(secret) >= shortSecret {
+		return strings.ReplaceAll(text, secret, Stars)
+	}
+	isAlphanumeric := func(i int) bool {
+		return i >= 0 && i < len(text) && text[i] < utf8.RuneSelf && (unicode.IsLetter(rune(text[i])) || unicode.IsDigit(rune(text[i])))
+	}
+	// continues reports whether the word that has the byte at i goes on in the direction step.
+	continues := func(i, step int) bool {
+		isJoined := isAlphanumeric(i+2*step) && (text[i+step] == '.' || text[i+step] == '_')
+		return isAlphanumeric(i) && (isAlphanumeric(i+step) || isJoined)
+	}
+	var out strings.Builder
+	for i := 0; i < len(text); {
+		if strings.HasPrefix(text[i:], secret) && !continues(i, -1) && !continues(i+len(secret)-1, 1) {
+			out.WriteString(Stars)
+			i += len(secret)
+		} else {
+			out.WriteByte(text[i])
+			i++
+		}
+	}
+	return out.String()
 }
 
 // Parts of a URL, for maskURL. The last two apply to the text after "://".

@@ -93,3 +93,26 @@ func TestSchemaHasFieldsOfTheAPI(t *testing.T) {
 		t.Errorf("got the fields %v and the error %v, want those of RuleSpec without the name", fields, err)
 	}
 }
+
+func TestExportOmitsPathsOfURLs(t *testing.T) {
+	f, url := newFixture(t, nil), "http://"+testkit.Address(t)+"/services/hunter2"
+	f.apply("settings: {web.hook.api.url: '"+url+"'}\nsinks: {chat: {type: http, settings: {url: '"+url+"'}}}", Options{})
+	exported, warnings := f.export()
+	wantText(t, exported, "url: {env: SINK_CHAT_URL}", "url: {env: WEB_HOOK_API_URL}")
+	if strings.Contains(exported+warnings, "hunter2") {
+		t.Errorf("the path is in:\n%s\n%s", exported, warnings)
+	}
+	wantNoChange := func(o Options) {
+		t.Helper()
+		file, err := Parse("f", []byte(exported))
+		testkit.Must(t, err)
+		_, err = file.Apply(t.Context(), f.client, o, func(c Change) { t.Errorf("got the change %v of %s", c.Action, c.Subject()) })
+		testkit.Must(t, err)
+	}
+	wantNoChange(Options{})
+	wantText(t, f.apply(exported, Options{}), "keeps its stored value")
+	wantNoChange(Options{KeepSecrets: true})
+	t.Setenv("SINK_CHAT_URL", url)
+	t.Setenv("WEB_HOOK_API_URL", url)
+	wantNoChange(Options{Prune: true})
+}

@@ -19,9 +19,12 @@ import (
 	ruleengine "github.com/lacewing-mqtt/lacewing/plugins/rules"
 )
 
+// sinkKeys turns the name of a setting of a sink into a configuration key.
+const sinkKeys = "sink.s."
+
 func sinks() *collection {
 	return &collection{
-		section: "sinks", kind: "sink", spec: "SinkSpec", defaults: object{"description": ""}, keys: "sink.s.", address: "url", usedBy: []string{"rules"},
+		section: "sinks", kind: "sink", spec: "SinkSpec", defaults: object{"description": ""}, keys: sinkKeys, address: "url", usedBy: []string{"rules"},
 		normalize: func(_ *cluster, key string) normalizer {
 			return func(text string) (string, string, error) {
 				return text, ruleengine.Sink{Settings: map[string]string{key: text}}.Redacted().Settings[key], nil
@@ -46,7 +49,7 @@ func checkSink(ctx context.Context, p *planner, d *draft) {
 		switch {
 		case key == "type":
 			p.fail(d.lineFor(key), "sink %s: type belongs beside the settings, not among them", d.name)
-		case strings.HasSuffix(key, "file") && p.defaults.Has("sink.s."+key):
+		case strings.HasSuffix(key, "file") && p.defaults.Has(sinkKeys+key):
 			hasFiles = true
 		case key == "url": // a masked part stands for a stored secret, which the node fills in
 			sink.Settings[key] = strings.ReplaceAll(text, config.Stars, "secret")

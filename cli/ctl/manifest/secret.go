@@ -114,6 +114,18 @@ func maskTokens(key, text string) string {
 	return text
 }
 
+// urlPath matches an HTTP URL that has a path, and captures what precedes the path.
+var urlPath = regexp.MustCompile(`(?i)^(\s*https?://[^/?#]*/)[^?#]+`)
+
+// maskPath masks the path in the URL of a sink or of the web hook, where chat services put their token. name is a configuration key,
+// or a setting of a sink. The node shows such a path to an admin, so unlike other secrets it can be compared.
+func maskPath(name, text string) string {
+	if isSinkURL := name == "url" || name == sinkKeys+"url"; !isSinkURL && name != "web.hook.api.url" && name != "web.hook.url" {
+		return text
+	}
+	return urlPath.ReplaceAllString(text, "${1}"+config.Stars)
+}
+
 // outcome is the result of comparing a setting with its stored value.
 type outcome int
 
@@ -155,10 +167,15 @@ func (p *planner) compare(what, name string, v *value, stored string, normalize 
 		p.fail(v.line, "%s: %v", what, err)
 		return setting{unresolved: true}
 	}
-	if v.ref != nil && p.KeepSecrets && isMasked(stored) {
+	hasSecretPath := maskPath(name, stored) != stored
+	if v.ref != nil && p.KeepSecrets && (isMasked(stored) || hasSecretPath) {
 		text = stored
 	} else if v.ref != nil {
-		if text, err = v.ref.resolve(filepath.Dir(p.file)); err != nil {
+		text, err = v.ref.resolve(filepath.Dir(p.file))
+		if err != nil && hasSecretPath && !isMasked(stored) { // an export needs no variable for a path that is stored already
+			p.warn("%s keeps its stored value, because %v", what, err)
+			return setting{text: stored, shown: v.ref.String(), isRef: true}
+		} else if err != nil {
 			return p.unresolved(what, v, stored, err)
 		}
 		p.secrets = append(p.secrets, text)

@@ -1,0 +1,393 @@
+//go:build integration
+
+package features
+
+import (
+	"bytes"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"math"
+	"math/big"
+	"math/rand/v2"
+	"net/http/httptest"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/plugins/bridge/bridgetest"
+)
+
+// A sample is a random message. Its payload is binary data, or a JSON object with a value in the field v.
+type sample struct {
+	payload, correlation []byte
+	note                 string // a user property
+	value                string // the JSON text of v
+}
+
+type sampler struct{ *rand.Rand }
+
+func (r sampler) bytes() []byte {
+	b := make([]byte, 1+r.IntN(20))
+	for i := range b {
+		b[i] = byte(r.Uint32())
+	}
+	return b
+}
+
+func (r sampler) text(from ...string) (s string) {
+	for range r.IntN(12) {
+		s += from[r.IntN(len(from))]
+	}
+	return s
+}
+
+func (r sampler) digits(n int) string {
+	b := []byte{'1' + byte(r.IntN(9))}
+	for range r.IntN(n) {
+		b = append(b, '0'+byte(r.IntN(10)))
+	}
+	return string(b)
+}
+
+func (r sampler) json(depth int) string {
+	sign := []string{"", "-"}[r.IntN(2)]
+	switch r.IntN(9 - 2*min(depth/2, 1)) {
+	case 0:
+		return []string{"null", "true", "false", "0", "0.0", "1e400", "1e-400", "9007199254740993", "-9223372036854775809", `"21.5"`, `"n/a"`}[r.IntN(11)]
+	case 1:
+		return sign + r.digits(24)
+	case 2:
+		return sign + r.digits(12) + "." + r.digits(14)
+	case 3:
+		return fmt.Sprintf("%s%se%d", sign, r.digits(18), r.IntN(80)-40)
+	case 4:
+		return strconv.FormatFloat(r.NormFloat64()*math.Pow10(r.IntN(30)-15), 'g', -1, 64)
+	case 5, 6:
+		return `"` + r.text("a", "7", " ", "'", `\"`, `\\`, `\n`, `\u0000`, "é", "😀", `\ud83d\ude00`, "${v}", "?", ",", "=", "a longer run of text") + `"`
+	case 7:
+		return "[" + r.json(depth+1) + ", " + r.json(depth+1) + "]"
+	}
+	return `{"a":` + r.json(depth+1) + `,"é\"":` + r.json(depth+1) + "}"
+}
+
+func (r sampler) sample() sample {
+	s := sample{payload: r.bytes(), correlation: r.bytes(), note: r.text("a", `"`, `\`, "é", "<", " ")}
+	if r.IntN(2) == 0 {
+		s.correlation = []byte("id-" + r.digits(5))
+	}
+	if r.IntN(4) > 0 {
+		s.value = r.json(0)
+		s.payload = []byte(`{"v":` + s.value + "}")
+	}
+	return s
+}
+
+// exactNumber is a number in lowest terms.
+type exactNumber string
+
+// exactly decodes JSON so that equal values are deeply equal. Text that is not JSON gives an error.
+func exactly(text string) (v any) {
+	d := json.NewDecoder(strings.NewReader(text))
+	if d.UseNumber(); d.Decode(&v) != nil || d.More() {
+		return fmt.Errorf("not JSON: %s", text)
+	}
+	var convert func(any) any
+	convert = func(v any) any {
+		switch v := v.(type) {
+		case json.Number:
+			n, _ := new(big.Rat).SetString(v.String())
+			return exactNumber(n.String())
+		case []any:
+			for i := range v {
+				v[i] = convert(v[i])
+			}
+		case map[string]any:
+			for key := range v {
+				v[key] = convert(v[key])
+			}
+		}
+		return v
+	}
+	return convert(v)
+}
+
+// isText reports whether stored is the value in a text column.
+func (s sample) isText(stored string) bool {
+	if text, isString := exactly(s.value).(string); isString {
+		return stored == text
+	}
+	return s.value != "null" && reflect.DeepEqual(exactly(stored), exactly(s.value)) || stored == mysqlBooleans[s.value] && stored != ""
+}
+
+var mysqlBooleans = map[string]string{"true": "1", "false": "0"}
+
+// number returns the value as a numeric column reads it.
+func (s sample) number() string {
+	if text, isString := exactly(s.value).(string); isString {
+		return strings.TrimSpace(text)
+	}
+	if bit, isBool := mysqlBooleans[s.value]; isBool {
+		return bit
+	}
+	return s.value
+}
+
+func (s sample) isDecimal(stored string) bool {
+	return reflect.DeepEqual(exactly(stored), exactly(s.number()))
+}
+
+func (s sample) isDouble(stored string) bool {
+	want, err := strconv.ParseFloat(s.number(), 64)
+	got, _ := strconv.ParseFloat(stored, 64)
+	return err == nil && got == want
+}
+
+// wholeMessage is a row of SELECT *, or an event of the web hook.
+type wholeMessage struct {
+	Topic, Payload string
+	Binary         []byte `json:"payload_base64"`
+	Properties     struct {
+		Correlation string            `json:"Correlation-Data"`
+		Binary      []byte            `json:"Correlation-Data-Base64"`
+		User        map[string]string `json:"User-Property"`
+	} `json:"pub_props"`
+}
+
+// isEncoded reports whether want is in the text field if it is UTF-8, and otherwise in the binary one.
+func isEncoded(want []byte, text string, binary []byte) bool {
+	if utf8.Valid(want) {
+		return text == string(want) && binary == nil
+	}
+	return bytes.Equal(binary, want)
+}
+
+func (s sample) isEvent(text string) bool {
+	var m wholeMessage
+	return json.Unmarshal([]byte(text), &m) == nil && isEncoded(s.payload, m.Payload, m.Binary)
+}
+
+func (s sample) isRow(text string) bool {
+	var m wholeMessage
+	p := &m.Properties
+	return json.Unmarshal([]byte(text), &m) == nil && s.isEvent(text) && isEncoded(s.correlation, p.Correlation, p.Binary) && p.User["note"] == s.note
+}
+
+// A destination is where one connector writes.
+type destination struct {
+	name      string
+	settings  []string // of a sink
+	onlyJSON  bool     // it gets the field v of the JSON payloads
+	mayReject bool
+	read      func(n int) (byTopic map[string]string) // returns the n values that have arrived
+	matches   func(sample, string) bool
+}
+
+func databaseDestinations(t *testing.T, prefix string, db *servertest.Server, kind, url string, columns ...string) (all []destination) {
+	for i, c := range []struct {
+		placeholder string
+		matches     func(sample, string) bool
+	}{
+		{".", sample.isRow},
+		{"payload", func(s sample, stored string) bool { return stored == string(s.payload) }},
+		{"v", sample.isText},
+		{"v", sample.isDouble},
+		{"v", sample.isDecimal},
+	}[:len(columns)] {
+		table := fmt.Sprint(prefix, i)
+		db.Exec("CREATE TABLE " + table + " (topic varchar(20), v " + columns[i] + " NOT NULL)")
+		all = append(all, destination{
+			name: table, onlyJSON: c.placeholder == "v", mayReject: c.placeholder == "v", matches: c.matches,
+			settings: []string{"type=" + kind, "url=" + url, "sql=INSERT INTO " + table + " VALUES (${topic}, ${" + c.placeholder + "})"},
+			read:     func(n int) map[string]string { return readTable(t, db.DB, table, n) },
+		})
+	}
+	return all
+}
+
+func readTable(t *testing.T, db *sql.DB, table string, want int) map[string]string {
+	rows, err := db.Query("SELECT topic, v FROM " + table)
+	testkit.Must(t, err)
+	defer rows.Close()
+	all := map[string]string{}
+	for ; rows.Next(); want-- {
+		var topic, v string
+		testkit.Must(t, rows.Scan(&topic, &v))
+		all[topic] = v
+	}
+	if testkit.Must(t, rows.Err()); want != 0 {
+		t.Errorf("%s has %d rows too few", table, want)
+	}
+	return all
+}
+
+// readJSON reads texts that have a field topic.
+func readJSON(t *testing.T, next func() string) func(int) map[string]string {
+	return func(n int) map[string]string {
+		all := map[string]string{}
+		for range n {
+			var m wholeMessage
+			text := next()
+			testkit.Must(t, json.Unmarshal([]byte(text), &m))
+			all[m.Topic] = text
+		}
+		return all
+	}
+}
+
+func openV5(t *testing.T, address, id string) *bridgetest.Remote {
+	c, err := testclient.Open(address, packet.Connect{Version: packet.V5, ClientID: id, CleanStart: true})
+	testkit.Must(t, err)
+	t.Cleanup(func() { c.Close() })
+	return bridgetest.Over(t, c)
+}
+
+func subscribeV5(t *testing.T, address, filter string) (next func() *packet.Publish) {
+	c := openV5(t, address, filter)
+	c.MustSend(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: filter}}})
+	bridgetest.Next[*packet.Suback](c)
+	return func() *packet.Publish { return bridgetest.Next[*packet.Publish](c) }
+}
+
+func kafkaDestination(t *testing.T) destination {
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "rows"))
+	testkit.Must(t, err)
+	t.Cleanup(cluster.Close)
+	consumer, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.ConsumeTopics("rows"))
+	testkit.Must(t, err)
+	t.Cleanup(consumer.Close)
+	return destination{
+		name: "kafka", settings: []string{"type=kafka", "url=kafka://" + cluster.ListenAddrs()[0], "topic=rows"}, matches: sample.isRow,
+		read: readJSON(t, func() string { return string(consumer.PollRecords(t.Context(), 1).Records()[0].Value) }),
+	}
+}
+
+func influxDestination(t *testing.T) destination {
+	address, query := servertest.InfluxDB(t)
+	query("CREATE DATABASE iot")
+	return destination{
+		name: "influx", settings: []string{"type=influxdb", "url=http://" + address + "/write?db=iot", `line=m,topic=${topic} v="${v}"`},
+		onlyJSON: true, mayReject: true, matches: sample.isText,
+		read: func(int) map[string]string {
+			all := map[string]string{}
+			for _, point := range query("SELECT topic, v FROM m") {
+				all[fmt.Sprint(point[1])] = fmt.Sprint(point[2])
+			}
+			return all
+		},
+	}
+}
+
+// TestValuesArriveUnchanged sends random messages through every kind of connector. Each value must arrive as it was sent, or become a
+// dead letter at a column that cannot hold it.
+func TestValuesArriveUnchanged(t *testing.T) {
+	t.Parallel()
+	postgres, far := servertest.PostgreSQL(t), startMosquitto(t)
+	all := databaseDestinations(t, "pg", postgres, "postgresql", "postgres://root@"+postgres.Addr+"/mqtt", "json", "bytea", "varchar(60)", "float8", "numeric")
+	for prefix, mode := range map[string]string{"strict": "STRICT_TRANS_TABLES", "lenient": "NO_ENGINE_SUBSTITUTION"} {
+		db := servertest.MariaDB(t, "--sql-mode="+mode)
+		all = append(all, databaseDestinations(t, prefix, db, "mysql", "mysql://mqtt:public@"+db.Addr+"/mqtt", "text", "blob", "varchar(60)", "double")...)
+	}
+	rows, values, events := newReceiver(t, httptest.NewServer, nil), newReceiver(t, httptest.NewServer, nil), newReceiver(t, httptest.NewServer, nil)
+	bodies := func(r *receiver) func(int) map[string]string {
+		return readJSON(t, func() string { return r.next().body })
+	}
+	sunk, bridged := subscribeV5(t, far.address, "sunk"), subscribeV5(t, far.address, "t/#")
+	describe := func(payload, correlation []byte, note string) string {
+		return fmt.Sprintf("%q %q %q", payload, correlation, note)
+	}
+	all = append(all, kafkaDestination(t), influxDestination(t),
+		destination{name: "http", settings: []string{"type=http", "url=" + rows.URL}, read: bodies(rows), matches: sample.isRow},
+		destination{
+			name: "template", settings: []string{"type=http", "url=" + values.URL, `body={"topic":"${topic}","v":${v}}`}, onlyJSON: true, read: bodies(values),
+			matches: func(s sample, body string) bool {
+				return reflect.DeepEqual(exactly(body).(map[string]any)["v"], exactly(s.value))
+			},
+		},
+		destination{
+			name: "mqtt", settings: []string{"type=mqtt", "url=mqtt://" + far.address, "topic=sunk"}, matches: sample.isRow,
+			read: readJSON(t, func() string { return string(sunk().Payload) }),
+		},
+		destination{name: "web_hook", read: bodies(events), matches: sample.isEvent},
+		destination{
+			name: "far", matches: func(s sample, got string) bool { return got == describe(s.payload, s.correlation, s.note) },
+			read: func(n int) map[string]string {
+				all := map[string]string{}
+				for range n {
+					m := bridged()
+					for _, note := range m.Properties.User() {
+						all[string(m.Topic)] = describe(m.Payload, m.Properties.CorrelationData(), string(note))
+						break
+					}
+				}
+				return all
+			},
+		})
+
+	settings := append(bridge(far.address, "proto_ver=mqttv5", "forwards=t/#"), events.hook(published)[1:]...)
+	sinksOf := map[bool][]string{}
+	for _, d := range all {
+		for _, setting := range d.settings {
+			settings = append(settings, "sink."+d.name+"."+setting)
+		}
+		if d.settings != nil {
+			sinksOf[d.onlyJSON] = append(sinksOf[d.onlyJSON], d.name)
+		}
+	}
+	b := start(t, append(settings, "plugins.loaded=management,web_hook,bridge_mqtt",
+		`rule.whole.sql=SELECT * FROM "t/#"`, "rule.whole.sink="+strings.Join(sinksOf[false], ","),
+		`rule.value.sql=SELECT topic, payload.v AS v FROM "t/json/#"`, "rule.value.sink="+strings.Join(sinksOf[true], ","))...)
+
+	const total = 300
+	random, device := sampler{testkit.Random(testkit.RandomSeed(t))}, openV5(t, b.Address(), "device")
+	sent, withJSON := map[string]sample{}, 0
+	for i := range total {
+		s, topic := random.sample(), fmt.Sprint("t/binary/", i)
+		if s.value != "" {
+			topic, withJSON = fmt.Sprint("t/json/", i), withJSON+1
+		}
+		sent[topic] = s
+		properties := packet.Properties(nil).AddCorrelationData(s.correlation).AddContentType("application/octet-stream").AddUser("note", s.note)
+		device.MustSend(&packet.Publish{Topic: []byte(topic), Payload: s.payload, Properties: properties, QoS: 1, PacketID: 1})
+		device.WantAck(packet.TypePuback, 1)
+	}
+
+	var states []api.Connector
+	testkit.Retry(t, func() error {
+		b.pollRow()
+		list, err := apiclient.Fetch[api.Connectors](b.api.Lacewing.ListConnectors(t.Context()))
+		states = list.Value.Items
+		if i := slices.IndexFunc(states, func(c api.Connector) bool { return c.Queue > 0 }); i >= 0 {
+			return fmt.Errorf("%s has not delivered its queue", states[i].Name)
+		}
+		return err
+	})
+	for _, d := range all {
+		want, dead := total, *states[slices.IndexFunc(states, func(c api.Connector) bool { return c.Name == d.name })].DeadLetters
+		if d.onlyJSON {
+			want = withJSON
+		}
+		got := d.read(want - dead)
+		t.Logf("%s: %d values and %d dead letters", d.name, len(got), dead)
+		if len(got)+dead != want || dead > 0 && !d.mayReject || len(got) < want/4 {
+			t.Errorf("%s: got %d values and %d dead letters for %d messages", d.name, len(got), dead, want)
+		}
+		for topic, value := range got {
+			if s := sent[topic]; !d.matches(s, value) {
+				t.Errorf("%s: %q has become %q", d.name, s.payload, value)
+			}
+		}
+	}
+}

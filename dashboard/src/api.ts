@@ -7,7 +7,7 @@ import type { components, paths as Lacewing } from './gen/lacewing'
 import type { paths as Node } from './gen/node'
 import type { paths as V3 } from './gen/v3'
 import { showWarnings } from './feedback'
-import { sentence } from './format'
+import { quoteNumbers, sentence } from './format'
 import { expire, token } from './login'
 import { t } from './texts'
 
@@ -50,6 +50,13 @@ const warning: Middleware = {
 	},
 }
 
+// Parsing would round the numbers in the rows of a rule, so `rowText` gets them as text.
+const digits: Middleware = {
+	async onResponse({ response, schemaPath }) {
+		if (response.ok && ['/rules/test', '/rules/trial'].includes(schemaPath)) return new Response(quoteNumbers(await response.text()), response)
+	},
+}
+
 // API v3 has two response formats. This converts the one with `code` and `data` to the one with `items`.
 const dialect: Middleware = {
 	async onResponse({ response }) {
@@ -68,7 +75,7 @@ export const node = createClient<Node>({ baseUrl: 'api/node' })
 export const v3 = createClient<V3>({ baseUrl: 'api/v3' })
 /** Like `lacewing`, for a dry run whose caller shows the warnings itself. */
 export const trial = createClient<Lacewing>({ baseUrl: 'api/lacewing/v1' })
-lacewing.use(session, whole, warning)
+lacewing.use(session, whole, warning, digits)
 trial.use(session, whole)
 node.use(session, warning)
 v3.use(session, whole, dialect, warning) // responses pass these from right to left

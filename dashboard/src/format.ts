@@ -105,6 +105,12 @@ export function parseJson(text?: string): unknown {
 	}
 }
 
+/** Quotes the numbers of JSON text that parsing would change. Each gets a lone surrogate as its mark, which no text from the broker has. */
+export const quoteNumbers = (text: string) => text.replace(/"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*/g, (token) => (token[0] === '"' || String(Number(token)) === token ? token : `"\\ud800${token}"`))
+
+/** Returns the JSON text of a row, with the numbers that `quoteNumbers` has quoted as they were. */
+export const rowText = (row: unknown) => JSON.stringify(row).replace(/"(?:[^"\\]|\\.)*"/g, (token) => (token.startsWith('"\\ud800') ? token.slice(7, -1) : token))
+
 /** Formats a payload on one line: as text, or as hex bytes if it is not UTF-8. */
 export const preview = (raw: Uint8Array) => utf8(raw)?.replace(/\s*\n\s*/g, ' ') ?? [...raw.subarray(0, 64)].map((byte) => byte.toString(16).padStart(2, '0')).join(' ') + (raw.length > 64 ? ' …' : '')
 

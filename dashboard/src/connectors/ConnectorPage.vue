@@ -52,6 +52,7 @@ const columns: Column<OnNode>[] = [
 	{ id: 'out', head: c.out, text: (n) => rate(n.out), numeric: true, from: 'm' },
 	{ id: 'queue', head: c.queue, text: (n) => count(n.queue), numeric: true, from: 'm' },
 	...(props.kind === 'bridge' ? [{ id: 'late', head: c.late, about: c.late_about, text: (n: OnNode) => count(n.late), numeric: true, from: 'l' as const }] : []),
+	...(props.kind === 'sink' ? [{ id: 'ignored', head: c.ignored, about: c.ignored_about, text: (n: OnNode) => count(n.ignored ?? 0), numeric: true, from: 'l' as const }] : []),
 	{ id: 'error', head: c.last_error, text: (n) => (n.error ? `${moment(n.error_at)} · ${plain(n.error)}` : '–'), wraps: true, from: 'm' },
 ]
 </script>

@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // What a rule made of each input of a trial.
 import type { Schemas } from '../api'
-import { clock, plain } from '../format'
+import { clock, plain, rowText } from '../format'
 import { t } from '../texts'
 import Icon from '../ui/Icon.vue'
 import Json from '../ui/Json.vue'
@@ -17,7 +17,7 @@ defineProps<{ label: string; items: Schemas['RuleTrialItem'][] }>()
 			<p v-if="item.error" class="critical">{{ plain(item.error) }}</p>
 			<p v-else-if="!item.rows.length" class="quiet">{{ t.rules.no_rows }}</p>
 			<p v-for="warning in item.warnings" :key="warning" class="warning">{{ plain(warning) }}</p>
-			<Json v-for="(row, k) in item.rows" :key="k" :text="JSON.stringify(row)" />
+			<Json v-for="(row, k) in item.rows" :key="k" :text="rowText(row)" />
 			<p v-for="(request, k) in item.requests" :key="k" class="quiet"><Icon name="arrow" /> {{ request.action }}: <Name :text="request.text" whole lines /></p>
 		</li>
 	</ul>

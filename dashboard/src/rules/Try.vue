@@ -3,7 +3,7 @@
 import { reactive, ref, shallowRef, watch } from 'vue'
 import { lacewing, unwrap, type Schemas } from '../api'
 import { useTask } from '../feedback'
-import { count, sentence } from '../format'
+import { count, rowText, sentence } from '../format'
 import { poll } from '../poll'
 import { t } from '../texts'
 import Card from '../ui/Card.vue'
@@ -74,7 +74,7 @@ poll(trial, 0.5, [running])
 				<Notice v-if="result.error" tone="critical">{{ sentence(result.error) }}</Notice>
 				<Notice v-else :tone="result.rows.length ? 'good' : 'info'">{{ result.rows.length ? r.yields(result.rows.length) : r.no_rows }}</Notice>
 				<Notice v-for="warning in result.warnings" :key="warning" tone="warning">{{ sentence(warning) }}</Notice>
-				<Json v-for="(row, i) in result.rows.slice(0, 20)" :key="i" :text="JSON.stringify(row)" />
+				<Json v-for="(row, i) in result.rows.slice(0, 20)" :key="i" :text="rowText(row)" />
 			</template>
 		</template>
 		<TryHistory v-else-if="mode === 'history'" :sql="sql" :dialect="dialect" :actions="actions" @invalid="emit('invalid', $event)" />

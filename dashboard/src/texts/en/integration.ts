@@ -89,6 +89,8 @@ export default {
 		in: 'In/s',
 		dropped: 'Dropped',
 		late: 'Late',
+		ignored: 'Ignored',
+		ignored_about: 'Rows that the database accepted without storing them, as with ON CONFLICT DO NOTHING',
 		late_about: 'Messages that were sent out of order because the bridge moved to another node',
 		errors: 'Recent errors',
 		error: 'Error',

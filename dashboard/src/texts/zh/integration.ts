@@ -90,6 +90,8 @@ const zh: typeof en = {
 		in: '接收/秒',
 		dropped: '丢弃',
 		late: '迟发',
+		ignored: '已忽略',
+		ignored_about: '数据库已接受但未存储的行，例如使用 ON CONFLICT DO NOTHING 时',
 		late_about: '桥接迁移到其他节点之前的消息，晚于较新的消息发出',
 		errors: '最近的错误',
 		error: '错误',

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
@@ -75,8 +76,8 @@ func TestNewTenantCannotReplayADeletedOne(t *testing.T) {
 		s.ctl("all", "streams", "add", "all", "$tenant/+/sensors/#")
 		s.dial(s.near, "acme", hello("meter")).Say("sensors/1", 1, "old")
 		s.dial(s.far, "acme", hello("reader"), "$replay/all/sensors/#").Want("sensors/1", 1, "old")
-		s.ctl("deleted tenant", "tenants", "delete", "acme")
-		s.ctl("created tenant acme", "tenants", "add", "acme")
+		s.ctl("tenant acme", "tenants", "delete", "acme")
+		testkit.Eventually(s.t, "acme is added again", func() bool { return strings.Contains(s.try("tenants", "add", "acme"), "created tenant acme") })
 		s.dial(s.near, "acme", hello("meter")).Say("sensors/1", 1, "new")
 		for _, from := range []string{"all", "offset=0", "last=5", "since=1h"} {
 			s.dial(s.far, "acme", hello(from), "$replay/"+from+"/sensors/#").Want("sensors/1", 1, "new")

@@ -306,8 +306,9 @@ func (w *pageWriter) hasRoom(shared bool) bool {
 // message again in each step.
 const maxSharing = 128 * maxReadSharing
 
-// takeRoom reserves room for a delivery of m, and reports whether there was any. first says that it begins a span.
-func (w *pageWriter) takeRoom(m *refMessage, first bool) bool {
+// takeRoom reserves room for the delivery p, and reports whether there was any. first says that it begins a span.
+func (w *pageWriter) takeRoom(p *slot, first bool) bool {
+	m := p.Msg
 	size := int64(m.Size() + pagefile.EntryOverhead)
 	shared := w.known[m] != nil
 	switch {
@@ -319,7 +320,7 @@ func (w *pageWriter) takeRoom(m *refMessage, first bool) bool {
 		return false
 	default:
 		w.room -= size
-		if m.Uses.Load() > 1 {
+		if m.Uses.Load() > 1 || p.Sharers() > 1 {
 			w.known[m] = &carve(&w.written, 1)[0]
 		}
 	}
@@ -336,15 +337,15 @@ func (w *pageWriter) selectRuns(s *Session) (selected int64, complete bool) {
 		for i := from; i < to; i++ {
 			p := part.At(i)
 			size := int64(p.Msg.Size() + pagefile.EntryOverhead)
-			complete = w.takeRoom(p.Msg, i == from)
+			complete = w.takeRoom(p, i == from)
 			if !complete {
 				break
 			}
 			if sp.Run == nil {
 				sp.Run = carve(&w.runs, min(to-from, int(max(w.room, 0)/size)+len(w.known)+1))[:0]
 			}
-			p.Msg.Ref()
 			sp.Run, sp.cost, bytes = append(sp.Run, *p), sp.cost+p.Cost(), bytes+size
+			p.Msg.Ref()
 		}
 		if len(sp.Run) == 0 {
 			return false

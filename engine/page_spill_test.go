@@ -124,6 +124,25 @@ func TestLongQueueOfACleanSessionContinuesOnDisk(t *testing.T) {
 	}
 }
 
+func TestSpilledQueuesShareTheirMessages(t *testing.T) {
+	inSpillScene(t, 1, "t", func(t *testing.T, c *spillScene) {
+		var last *wire
+		for i := range 15 {
+			last = c.connect(0, fmt.Sprint("other", i))
+			last.say(sub("t", 1))
+			c.settle()
+			last.all()
+		}
+		c.publish(spillMessages, 1)
+		if s := c.nodes[0].e.Backlog().Stats(); s.WrittenBytes < 64<<20 || s.WrittenBytes > 2*spillMessages*spillSize {
+			t.Errorf("got %+v for 16 queues, want each message about once", s)
+		}
+		if got := c.drain(last); !slices.Equal(got, numbersUpTo(spillMessages)) {
+			t.Errorf("got %v, want all in order", got)
+		}
+	})
+}
+
 func TestSpilledQueueEndsWithItsConnection(t *testing.T) {
 	for name, end := range map[string]func(*spillScene){
 		"disconnect": func(c *spillScene) { c.slow.hangUp() },

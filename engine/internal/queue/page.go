@@ -148,7 +148,15 @@ const DeliveryOverhead, SlotSize = 400, 64
 
 // Cost returns the delivery's part of the memory that it and its message take.
 func (p *Slot) Cost() int64 {
-	return SlotSize + int64(p.Msg.Size()+DeliveryOverhead-SlotSize)/p.Msg.Sharers()
+	return SlotSize + int64(p.Msg.Size()+DeliveryOverhead-SlotSize)/p.Sharers()
+}
+
+// Sharers returns about how many deliveries that can be paged out have the message of p.
+func (p *Slot) Sharers() int64 {
+	if p.Seq == 0 && p.QoS > 0 { // only stored deliveries are counted exactly
+		return int64(max(p.Msg.Refs(), 1))
+	}
+	return p.Msg.Sharers()
 }
 
 // Detach takes p out of a queue that is discarded as a whole.

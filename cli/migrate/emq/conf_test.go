@@ -41,7 +41,7 @@ func TestConfiguration(t *testing.T) {
 		"bad guards": {tree{"emqx.conf": "allow_anonymous = flase\nlistener.tcp.external.access.1 = deny 10.0.0"},
 			"the value is invalid", []string{closed, "listener.tcp.external.access.1=deny all"}},
 		"bridge": {tree{"emqx.conf": "bridge.mqtt.up.address = 127.0.0.1:1\nbridge.mqtt.up.start_type = auto"},
-			"still runs", []string{"bridge.up.start_type=manual"}},
+			"still runs", []string{"bridge.up.start_type=manual", "bridge.up.bridge_mode=off"}},
 		"includes": {tree{"emqx.conf": "include etc/a.conf", "a.conf": "include etc/emqx.conf\nacl_nomatch = deny"},
 			"whole 1 a.conf", []string{"mqtt.acl_nomatch=deny"}},
 		"unknown login plugin": {tree{"emqx.conf": open + "zone.z.allow_anonymous = true", "data/loaded_plugins": "emqx_auth_ours."},

@@ -226,9 +226,11 @@ func (r *reader) finishBridges() {
 				delete(r.Settings, key)
 			}
 			r.list(inventory.Settings, bridge, left("EMQ's example bridge, which is stopped and points to the broker itself", ""))
+			continue
 		case !manual:
 			r.forceSetting(bridge+".start_type", "manual", changed("set to manual, because the old broker still runs the bridge", "set it to auto after shutting down the old broker"))
 		}
+		r.setDefault(bridge+".bridge_mode", "off")
 	}
 }
 

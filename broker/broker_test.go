@@ -14,6 +14,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/broker"
 	"github.com/lacewing-mqtt/lacewing/broker/brokertest"
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -170,13 +171,14 @@ func TestStartReturnsWhyClientsAreRejected(t *testing.T) {
 		first, second map[string]string
 		want          string
 	}{
-		"a lost ACL file":   {first: map[string]string{"mqtt.acl_file": testkit.WriteFile(t, filepath.Join(t.TempDir(), "acl.conf"), []byte("{deny, all}."))}, want: "no ACL file"},
-		"an unknown plugin": {second: map[string]string{"plugins.loaded": "auth_nosuch"}, want: "auth_nosuch"},
+		"a lost ACL file":    {first: map[string]string{"mqtt.acl_file": testkit.WriteFile(t, filepath.Join(t.TempDir(), "acl.conf"), []byte("{deny, all}."))}, second: map[string]string{"mqtt.acl_file": config.DefaultACLFile}, want: "no ACL file"},
+		"a lost restriction": {first: map[string]string{"zone.external.mountpoint": "site/"}, want: "--set zone.external.mountpoint="},
+		"an unknown plugin":  {second: map[string]string{"plugins.loaded": "auth_nosuch"}, want: "auth_nosuch"},
 	} {
 		o := broker.Options{Address: "127.0.0.1:0", DataDir: t.TempDir(), Settings: c.first}
 		b, err := broker.Start(t.Context(), o)
 		testkit.Must(t, err)
-		if c.first != nil {
+		if c.first["mqtt.acl_file"] != "" {
 			testkit.Must(t, b.Node().ReloadACL(t.Context())) // it returns when the use of the file is recorded
 		}
 		testkit.Must(t, b.Close())

@@ -95,7 +95,8 @@ func (r Restrictions) LostIn(c *Config, runtime Runtime) (losses []Loss) {
 		isDefaultSecret := w.Row.Type == SecretT && now.origin == OriginDefault
 		isSame := w.Value == w.Required && !isDefaultSecret // the record cannot tell two secrets apart
 		if w.Key == ACLFileKey {
-			isUnused, isSame = runtime.HasClusterRules, isSame || absolute(c.Path(w.Key)) == w.Required
+			isTranslatedNow := now.content != nil && now.source == w.Required
+			isUnused, isSame = runtime.HasClusterRules, isSame || isTranslatedNow || absolute(c.Path(w.Key)) == w.Required
 		}
 		if isUnused || isSame || isStated(w.Key) {
 			continue

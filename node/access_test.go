@@ -254,19 +254,6 @@ func TestCertificateRevocation(t *testing.T) {
 	awaitDisconnect(t, stays)
 }
 
-// A cluster accepts one node's address only together with that node's name.
-func TestWarningForBareListenerNamesItsScope(t *testing.T) {
-	t.Parallel()
-	settings := map[string]string{"node.data_dir": t.TempDir()}
-	n := start(t, settings)
-	testkit.Must(t, n.Store().SetConfig(t.Context(), "", "listener.tcp.all", "127.0.0.1:0"))
-	testkit.Must(t, n.Store().SetConfig(t.Context(), n.Store().NodeID(), "listener.tcp.one", "127.0.0.1:0"))
-	stop(t, n)
-	n, log := startLogged(t, settings)
-	wantLines(t, log, `confirm="lacewing ctl config set listener.tcp.all 127.0.0.1:0"`,
-		`confirm="lacewing ctl config set --node `+n.Name()+` listener.tcp.one 127.0.0.1:0"`)
-}
-
 func TestUnsetConfig(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -110,6 +110,28 @@ func TestClientNeedsLogin(t *testing.T) {
 	}
 }
 
+func TestCertificateIsEnoughUntilThereIsAPlugin(t *testing.T) {
+	t.Parallel()
+	n := startClosed(t)
+	l, err := n.Engine().AddListener(engine.ListenerOptions{Name: "tls", Protocol: "mqtt:test", PrivateCA: true})
+	testkit.Must(t, err)
+	admits := func(cert *engine.PeerCert) bool {
+		c, err := inproc.Dial(l, engine.ConnInfo{Peer: fromElsewhere.Peer, PeerCert: cert}, func() {})
+		testkit.Must(t, err)
+		defer c.Close()
+		testkit.Must(t, c.Send(&packet.Connect{Version: packet.V5, ClientID: "c"}))
+		return !n.next(c).(*packet.Connack).Code.Failed()
+	}
+	cert := &engine.PeerCert{CommonName: "pump1"}
+	if !admits(cert) || admits(nil) {
+		t.Error("without a plugin, the certificate does not decide")
+	}
+	n.addUsers(access.ByUsername, "pump2")
+	if admits(cert) {
+		t.Error("a certificate is still enough beside a plugin")
+	}
+}
+
 func TestOriginalDefaults(t *testing.T) {
 	t.Parallel()
 	startClosed(t, "compat.release=5.8").want(false, fromElsewhere, "c", "")

@@ -119,7 +119,7 @@ func (r rotation) run(t *testing.T, kind clustertest.Kind, usesCommands, replace
 			cl.Destroy(n)
 		}
 		if !usesCommands {
-			n.Set(r.old.key+"=", r.next.setting())
+			n.Set(r.old.key+"="+clustertest.Empty, r.next.setting())
 		}
 		cl.Start(n)
 		cl.AwaitServing(cl.Nodes...)

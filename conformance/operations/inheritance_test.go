@@ -77,7 +77,7 @@ func TestHiddenInheritedValueDoesNotReturn(t *testing.T) {
 	simcluster.Bubble(t, func(t *testing.T) {
 		cl, _ := startFounder(t, 2, withJWT, newJWTKey(t, "key").setting(), "auth.jwt.audience=old")
 		cl.Start(cl.Nodes[1])
-		for _, audience := range []string{"new", ""} {
+		for _, audience := range []string{"new", clustertest.Empty, ""} {
 			for _, n := range cl.Nodes {
 				cl.AwaitServing(cl.Nodes...)
 				n.Set("auth.jwt.audience=" + audience)

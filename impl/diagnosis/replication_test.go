@@ -59,7 +59,7 @@ func TestNodeReportIsCompatibleWithNodeState(t *testing.T) {
 }
 
 func TestClusterAlarmsOfSeveralNodesMerge(t *testing.T) {
-	for name, want := range map[string]bool{"under_replicated": true, "replication_racks": true, "cluster_removed": false} {
+	for name, want := range map[string]bool{"under_replicated": true, "cluster_two_nodes": true, "cluster_removed": false} {
 		on := func(node string) string {
 			return causeOf(api.Trouble{Kind: api.TroubleKindAlarm, Name: &name, Node: &node})
 		}

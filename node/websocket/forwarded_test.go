@@ -87,6 +87,24 @@ func TestForwarded(t *testing.T) {
 }
 
 // TestForwardedDrivers: the engine gets the client's address, however the connection is carried.
+func TestPageOfAnotherHostIsCrossSite(t *testing.T) {
+	u, err := websocket.NewUpgrader(websocket.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for header, want := range map[string]bool{
+		"X-Other: 1": false, "Origin: http://localhost:3000": false, "origin: https://127.0.0.1": false, "Origin: http://[::1]:80": false,
+		"Origin: https://example.com": true, "ORIGIN: http://localhost.example.com": true, "Origin: http://localhost@example.com": true,
+		"Origin: null": true, "Origin: http://[": true,
+	} {
+		var info engine.ConnInfo
+		_, _, _, err := u.UpgradeConn(&info, []byte(strings.Replace(goodHead, "Host: x\r\n", "Host: x\r\n"+header+"\r\n", 1)))
+		if err != nil || info.CrossSite != want {
+			t.Errorf("%s: got %t, %v, want %t", header, info.CrossSite, err, want)
+		}
+	}
+}
+
 func TestForwardedDrivers(t *testing.T) {
 	for name, o := range drivers {
 		t.Run(name, func(t *testing.T) {

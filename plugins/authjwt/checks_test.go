@@ -22,6 +22,27 @@ func accepts(t *testing.T, a *authJWT, c claims) bool {
 	return d.Result == engine.Allow
 }
 
+func TestNamesThatATokenVerifies(t *testing.T) {
+	for name, c := range map[string]struct {
+		setting string
+		claims  claims
+		want    engine.Names
+	}{
+		"no name":         {claims: claims{}},
+		"another subject": {claims: claims{"sub": "bob"}},
+		"the subject":     {claims: claims{"sub": "ann"}, want: engine.NameUsername},
+		"the username":    {claims: claims{"username": "ann"}, want: engine.NameUsername},
+		"a claim for it":  {"auth.jwt.verify_claims.owner=%u", claims{"owner": "ann"}, engine.NameUsername},
+		"a claim for ID":  {"auth.jwt.verify_claims.device=%c", claims{"device": "pump 1"}, engine.NameClientID},
+	} {
+		r := ann(hs(t, c.claims))
+		d, _ := plugin(t, strings.Fields(c.setting+" auth.jwt.secret=secret")...).Screen(r)
+		if got := d.VerifiedNames(r.ClientID, r.Username, false); d.Result != engine.Allow || got != c.want {
+			t.Errorf("%s: got %v with the names %v, want %v", name, d.Result, got, c.want)
+		}
+	}
+}
+
 func TestAudience(t *testing.T) {
 	const jwks = "auth.jwt.jwks=https://login.test/certs" // not fetched, because the plugin is not started
 	tokens := map[string]claims{"none": {}, "mqtt": {"aud": "mqtt"}, "web": {"aud": "web"}, "list": {"aud": []string{"shop", "mqtt"}}}

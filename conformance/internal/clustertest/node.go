@@ -41,6 +41,9 @@ func (n *Node) Set(settings ...string) {
 	}
 }
 
+// Empty is a value for [Node.Set] that states an empty value, whereas "" removes the key.
+const Empty = " "
+
 // Addr waits until the node has opened a listener, such as "coap:udp", and returns its address.
 func (n *Node) Addr(listener string) string {
 	n.c.t.Helper()

@@ -33,3 +33,18 @@ func TestNomatch(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAutoLetsAllowRowsConfine(t *testing.T) {
+	for _, c := range []struct {
+		policy         Nomatch
+		isDenial, want bool
+	}{{autoNomatch, false, true}, {autoNomatch, true, false}, {"ignore", false, false}} {
+		var rules acl.Rules
+		if err := rules.Add(acl.Rule{Deny: c.isDenial, Publish: true, Topic: "own"}); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.policy.Close(&rules, true).(engine.AllowList).Confines(&engine.ClientInfo{}); got != c.want {
+			t.Errorf("%s, with a denial %t: got %t, want %t", c.policy, c.isDenial, got, c.want)
+		}
+	}
+}

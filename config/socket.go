@@ -172,6 +172,7 @@ func (c *Config) Socket(s Socket) (l Listener, on bool) {
 		t := c.certificates(p)
 		l.TLS, l.PeerCertAsUsername = &t, c.certName(p)
 		l.PeerCertLogin, l.datagrams = c.Bool(p+".peer_cert_login"), true
+		l.hasKeys = c.Has(p+".psk_file") && c.String(p+".psk_file") != ""
 		if l.Address == "" {
 			l.Address = portAbove(c.String(s.DTLSOf), s.Address)
 		}

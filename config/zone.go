@@ -139,6 +139,7 @@ type Listener struct {
 	PeerCertAsUsername   string // "", cn, dn, crt
 	PeerCertLogin        bool
 	datagrams            bool // the listener uses DTLS, where a pre-shared key can replace a certificate
+	hasKeys              bool // it has such keys
 	TLS                  *TLS // nil for tcp and ws
 	KeepAlive            KeepAlive
 	Backlog              int
@@ -173,7 +174,7 @@ func (l Listener) CheckCertLogin() error {
 // operator. A PROXY header can name any certificate, so it counts only if the handshake requires one too.
 func (l Listener) VerifiesClients() bool {
 	if l.TLS == nil || !l.TLS.VerifyPeer && !l.TLS.FailIfNoPeerCert {
-		return l.datagrams
+		return l.hasKeys
 	}
 	return l.TLS.CAFile != "" && (!l.ProxyProtocol || l.TLS.FailIfNoPeerCert)
 }

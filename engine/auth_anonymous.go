@@ -38,7 +38,8 @@ func (e *Engine) allowsLocal(z *Zone) bool { return z.Newcomers == LocalNewcomer
 
 // mayBeAnonymous reports whether z admits this client without a login.
 func (c *Conn) mayBeAnonymous(z *Zone) bool {
-	isTrusted := c.info.isLocal() || c.info.PeerCert != nil && c.l.options().PrivateCA
+	o := c.l.options()
+	isTrusted := c.info.isLocal() || o.ForOperators || c.info.PeerCert != nil && o.PrivateCA
 	return c.l.e.allowsAnonymous(z) || isTrusted && c.l.e.allowsLocal(z)
 }
 
@@ -58,6 +59,9 @@ func (c *Conn) checkAnonymous(hs *handshake, z *Zone) packet.ReasonCode {
 	hs.why = unknownClientText
 	if e.allowsLocal(z) {
 		hs.why, hs.lacksLogins = notLocalText, e.LacksLogins()
+		if c.info.CrossSite || c.info.Proxied {
+			hs.why += "; a connection with a forwarding header, or with the Origin of another host, is not local"
+		}
 	}
 	return c.refusedLoginCode(packet.NotAuthorized)
 }

@@ -58,6 +58,8 @@ type ListenerOptions struct {
 	PeerCertLogin bool
 	// PrivateCA says that only the operator can issue a ConnInfo.PeerCert, so that its client is one of the [LocalNewcomers].
 	PrivateCA bool
+	// ForOperators says that only an operator who has logged in elsewhere can connect, so that all clients are [LocalNewcomers].
+	ForOperators bool
 }
 
 // ListenerInfo is a snapshot of a listener's options and counters.

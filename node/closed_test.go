@@ -110,6 +110,13 @@ func TestClientNeedsLogin(t *testing.T) {
 	}
 }
 
+func TestGatewayWithoutKeysIsNoLogin(t *testing.T) {
+	t.Parallel()
+	n := startClosed(t, "plugins.loaded=coap", "coap.port=127.0.0.1:0")
+	n.want(false, fromElsewhere, "c", "")
+	n.awaitAlarm(alarm.LoginRequired, true)
+}
+
 func TestCertificateIsEnoughUntilThereIsAPlugin(t *testing.T) {
 	t.Parallel()
 	n := startClosed(t)

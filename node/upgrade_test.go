@@ -84,6 +84,15 @@ func TestFirstStartAsksBeforeItDropsMessages(t *testing.T) {
 	}
 }
 
+func TestCheckSaysThatItCannotSeeStoredRules(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	_, err := node.Check(t.Context(), config.LoadOptions{Set: prepareUpgrade(t, "", "allow", "").set}, &out)
+	if err != nil || !strings.Contains(out.String(), "cannot see rules that commands have stored") {
+		t.Errorf("got %v and the warnings %s", err, &out)
+	}
+}
+
 func TestCheckListsTheUpgradeSteps(t *testing.T) {
 	t.Parallel()
 	u := prepareUpgrade(t, `{allow, all, pubsub, ["a"]}.`, "", "plugins.loaded=auth_http auth.http.auth_req=https://127.0.0.1:1/login")

@@ -50,7 +50,8 @@ func (n *Node) reportReload(subject string, err error) error {
 	case errors.Is(err, certs.ErrNewCA): // the files need no fix
 		n.engine.Alarms().Update(alarm.ReloadFailed.NewFor(subject, err.Error()))
 	default:
-		n.engine.Alarms().Update(alarm.ReloadFailed.NewFor(subject, n.Config().Hide(err.Error())+"; fix that before you restart the node"))
+		line := strings.Join(strings.Fields(n.Config().Hide(err.Error())), " ")
+		n.engine.Alarms().Update(alarm.ReloadFailed.NewFor(subject, line+"; fix that before you restart the node"))
 	}
 	return err
 }

@@ -150,6 +150,10 @@ func TestImage(t *testing.T) {
 		c.wantLogin("a-password", loggedIn)
 		c.wantLogin("public", wrongPassword)
 		c.mustExec("/opt/emqx/bin/emqx ctl status")
+		if c.command("outside", c.name, "mosquitto_pub", "-h", "172.17.0.2", "-t", "hello", "-n").Run() == nil {
+			t.Error("a new container admits a client without a login")
+		}
+		c.mustExec("lacewing ctl config set mqtt.allow_anonymous true")
 		c.carryMessage()
 		c.stop()
 	})

@@ -59,7 +59,10 @@ func TestFiveTroubles(t *testing.T) {
 	disk := &slowDisk{FS: store.SystemFS()}
 	n := nodetest.Run(t, node.Options{
 		StoreOptions: func(o *store.Options) { o.FS = disk },
-		Settings:     map[string]string{"cluster.listen": "off", "auth.user.1.username": "mallory", "auth.user.1.password": "right"},
+		Settings: map[string]string{
+			"cluster.listen": "off", "auth.user.1.username": "mallory", "auth.user.1.password": "right",
+			"mqtt.allow_anonymous": "true", // the fleet has no logins, and stays connected when the plugin is loaded
+		},
 	})
 	fleet, err := n.Engine().AddListener(engine.ListenerOptions{Name: "fleet", Protocol: "mqtt:inproc"}) // needs no descriptors
 	must(err)

@@ -93,7 +93,7 @@ func edit(change func(content []byte, at int)) func(path string) error {
 }
 
 var (
-	flipBit    = edit(func(b []byte, at int) { b[at] ^= 2 })
+	flipBit    = edit(func(b []byte, at int) { b[at] ^= 4 })
 	zeroSector = edit(func(b []byte, at int) { clear(b[at&^511 : min(at&^511+512, len(b))]) })
 )
 

@@ -55,7 +55,7 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 		await button('Rules').click()
 		await button('Use the ACL files').click()
 		await answer('Roll back')
-		await see('The built-in rules allow almost everything.')
+		await see('The built-in rules protect only $SYS.')
 	})
 
 	await step('a username gets its own access rules', async () => {
@@ -113,11 +113,7 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 	})
 
 	await step('a login is required, and the test client says why it is rejected', async () => {
-		await button('Load plugin').click()
-		await answer('Load')
-		await button('Require login').click()
-		await answer('Require login')
-		await go('start')
+		await go('start') // the first device user has loaded the plugin
 		await page.locator('.checklist > li').filter({ hasText: /Clients must authenticate.*Passed/ }).waitFor()
 		await go('acl?tab=test')
 		await field('Client ID').fill('m1')

@@ -41,7 +41,7 @@ func (s *Set) ConsoleMQTT() func(w http.ResponseWriter, r *http.Request, ended f
 			}
 		}
 		return s.o.Engine.AddListener(engine.ListenerOptions{
-			Name: ConsoleListener, Protocol: "mqtt:ws", Address: address, Acceptors: 1, MaxConnections: maxConsoleClients,
+			Name: ConsoleListener, Protocol: "mqtt:ws", Address: address, Acceptors: 1, MaxConnections: maxConsoleClients, ForOperators: true,
 		})
 	})}
 	return func(w http.ResponseWriter, r *http.Request, ended func()) {

@@ -56,19 +56,25 @@ func (a Access) Advice() (all []string) {
 	return all
 }
 
+// MayDependOnMetadata reports whether rules in the metadata could make [Access.Check] fail, for a caller that cannot read them.
+func (a Access) MayDependOnMetadata() bool {
+	return a.hadOpenDefaults() && !a.isStated(config.NoMatchKey) && !a.Rules.DecidesEverything()
+}
+
 func (a Access) isStated(key string) bool {
 	origin, _ := a.Config.Origin(key)
 	return origin != config.OriginDefault
 }
 
 func checkUnmatchedTopics(a Access) error {
-	const allow = "to allow them as before, start the node with --set " + config.NoMatchKey + "=allow"
+	const allow = "to allow them as before, add " + config.NoMatchKey + " = allow to the configuration, and keep it there"
 	if a.Rules == nil && a.Config.String(config.NoMatchKey) == "deny" {
 		return errors.New(config.NoMatchKey + " = deny had no effect without access rules, and would now deny every topic that no plugin or user's list allows. " +
 			"To deny them, write an ACL file that ends with {deny, all}.; " + allow)
 	}
 	if sources := a.findAllowRules(); len(sources) > 0 && !a.isStated(config.NoMatchKey) && !a.Rules.DecidesEverything() {
 		return fmt.Errorf("a client that has allow rules may now use only the topics that they grant, and MQTT 3 cannot tell it that a message was denied. "+
+			"Messages that are queued for other topics are not delivered. "+
 			"Allow rules can come from %s. If they grant all topics that your clients use, start the node once with --set %s=auto; %s",
 			strings.Join(sources, ", "), config.NoMatchKey, allow)
 	}

@@ -23,15 +23,15 @@ var mutations = []mutants.Mutation{
 	{
 		Name: "acknowledged before the commit",
 		File: "engine/conn_deferred.go",
-		Old:  "if (w.at == 0 || w.at <= b.e.durable.store.Committed()) && (",
-		New:  "if (",
+		Old:  "isCommitted := w.at == 0 || w.at <= b.e.durable.store.Committed()",
+		New:  "isCommitted := true",
 		Test: "TestPowerLoss",
 	},
 	{
 		Name: "acknowledged before the commit, kill -9",
 		File: "engine/conn_deferred.go",
-		Old:  "if (w.at == 0 || w.at <= b.e.durable.store.Committed()) && (",
-		New:  "if (",
+		Old:  "isCommitted := w.at == 0 || w.at <= b.e.durable.store.Committed()",
+		New:  "isCommitted := true",
 		Test: "TestFailPoints",
 	},
 	{
@@ -44,8 +44,8 @@ var mutations = []mutants.Mutation{
 	{
 		Name:    "space is taken from every queue",
 		File:    "engine/internal/spaceplan/disk.go",
-		Old:     "h.Disk - max(keep[i], h.Fixed)",
-		New:     "min(h.Disk-h.Fixed, c.total.Disk-usable, keep[i])",
+		Old:     "h.Disk - max(limit, h.Fixed)",
+		New:     "min(h.Disk-h.Fixed, c.total.Disk-usable, limit)",
 		Package: "./engine",
 		Test:    "TestSpaceSimulation",
 	},

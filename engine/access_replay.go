@@ -63,7 +63,8 @@ func (u *sub) checks(yield func(accessCheck) bool) {
 }
 
 // SetImpliedFilters is for a plugin that copies messages to other topics. For a topic filter that matches such copies, implied
-// returns the filters that match their originals, and the access rules must allow those too. It must not block. nil removes it.
+// returns the filters that match their originals, and the access rules must allow those too. It is also called with the topics of
+// checked deliveries, and must not block or call the engine. nil removes it.
 // Existing subscriptions are not checked until the access rules change.
 func (e *Engine) SetImpliedFilters(implied func(filter string) []string) {
 	e.hooks.implied.Store(&implied)

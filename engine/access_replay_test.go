@@ -37,7 +37,7 @@ func (s fixedRules) FetchRules(context.Context, *engine.ClientInfo) (engine.Auth
 
 func (fixedRules) OnFailure() engine.Verdict { return engine.Deny }
 
-func parseRules(t *testing.T, text string) *acl.Rules {
+func parseRules(t testing.TB, text string) *acl.Rules {
 	rules, err := acl.Parse("", strings.NewReader(text))
 	testkit.Must(t, err)
 	return rules

@@ -14,7 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// Access rules are checked at SUBSCRIBE and not for each delivery, so a change of the rules has to revisit the existing
+// Most deliveries are not checked against the access rules, so a change of the rules has to revisit the existing
 // subscriptions. Each change is a revision, and each session records the last revision that it was checked against.
 //
 // The check needs facts from the client's login, such as its address and whether it is a superuser. They are known for
@@ -36,6 +36,10 @@ type revocation struct {
 
 	subscriptions, clients atomic.Int64 // see Revocations
 	removals, disconnects  loglimit.Limiter
+	withholdings, refusals loglimit.Limiter
+
+	makeTurns sync.Once
+	turns     chan struct{} // holds a token for each running Conn.askOnce
 }
 
 // revision is one change of the access rules.
@@ -89,7 +93,8 @@ func (e *Engine) ReviseAccess(rules Authorizer, changed time.Time) {
 }
 
 // ExemptSubscriptions keeps the subscriptions for which exempt returns true when the access rules change, until remove
-// is called. It is for plugins that subscribe clients regardless of the rules. exempt must not block.
+// is called. It is for plugins that subscribe clients regardless of the rules, so nothing is withheld from those subscriptions
+// either. exempt must not block or call the engine.
 func (e *Engine) ExemptSubscriptions(exempt func(c *ClientInfo, s Subscription) bool) (remove func()) {
 	return addToChain(&e.revocation.exemptions, "", 0, exempt)
 }
@@ -254,10 +259,14 @@ func (x *subject) suspects(s *Session, rules Authorizer) []*sub {
 	subs := s.subs.all()
 	s.subMu.Unlock()
 	return slices.DeleteFunc(subs, func(u *sub) bool {
-		return u.isAllowed(func(k accessCheck) bool { return x.allowedBy(rules, k.action, k.name) }) ||
-			slices.ContainsFunc(x.e.revocation.exemptions.get(), func(l chainEntry[func(*ClientInfo, Subscription) bool]) bool {
-				return l.value(&x.info, u.Subscription)
-			})
+		return u.isAllowed(func(k accessCheck) bool { return x.allowedBy(rules, k.action, k.name) }) || x.e.isExempt(&x.info, u)
+	})
+}
+
+// isExempt reports whether a plugin gives client c the subscription u regardless of the rules.
+func (e *Engine) isExempt(c *ClientInfo, u *sub) bool {
+	return slices.ContainsFunc(e.revocation.exemptions.get(), func(l chainEntry[func(*ClientInfo, Subscription) bool]) bool {
+		return l.value(c, u.Subscription)
 	})
 }
 
@@ -288,6 +297,9 @@ func (x *subject) may(ctx context.Context, k accessCheck, options accessOptions,
 // revise removes the subscriptions of s that r denies. It returns false, and changes nothing, if the authorization of
 // any subscription is unknown or if s is leaving this node.
 func (x *subject) revise(ctx context.Context, s *Session, r *revision, wait bool) bool {
+	if x.conn != nil {
+		s.updateGate()
+	}
 	var denied []*sub
 	for _, u := range x.suspects(s, r.rules) {
 		for k := range u.checks {
@@ -401,6 +413,7 @@ func (s *Session) dropDenied(b *Batch, denied []*sub) (removed []*sub, kept *scr
 		s.endSub(b, u)
 	}
 	s.screen.Store(&screen{b.e.router.generation.Load(), kept.filters})
+	s.trimGate()
 	return removed, kept
 }
 

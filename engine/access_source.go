@@ -54,6 +54,7 @@ func (e *Engine) addSource(name string, sequence int, s *source, a any) (remove 
 	s.selective, _ = a.(Selective)
 	undo := addToChain(&e.authorizers, name, sequence, accessEntry{source: s})
 	e.CleanACLAll()
+	e.restoreGates()
 	return func() {
 		undo()
 		e.CleanACLAll()
@@ -84,6 +85,7 @@ type clientAccess struct {
 	outages    []outage        // at most one for each source
 	answered   []*source       // the sources that have answered for this connection
 	cleaned    uint64          // number of CleanACL calls for this client
+	changes    uint64          // number of changes of loginRules and rules
 	pending    *aclLookup
 }
 
@@ -254,6 +256,7 @@ func (q *aclLookup) record(b *Batch, p *atomic.Pointer[aclCache], r lookupResult
 func (h *clientAccess) storeRules(r fetchedRules) {
 	h.rules = slices.DeleteFunc(h.rules, func(old fetchedRules) bool { return old.source == r.source || old.source.removed.Load() })
 	h.rules = append(h.rules, r)
+	h.changes++
 }
 
 // forgetVerdicts drops the TopicSource results. They are searched linearly, so they must not accumulate.
@@ -328,6 +331,9 @@ func (c *Conn) startLookup(b *Batch, then func(*Batch) Next) Next {
 			if q.record(b, &c.acl, r) {
 				b.unknown = q
 				return c.startLookup(b, then)
+			}
+			if q.source.rules != nil && c.session != nil {
+				c.session.updateGate()
 			}
 			b.reply = replyWait{}
 			next := then(b)

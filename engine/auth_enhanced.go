@@ -105,6 +105,7 @@ func (c *Conn) applyAuthStep(b *Batch, hs *handshake, step AuthStep) Next {
 	c.hs = nil
 	step.Decision.Attributes = c.attributes().renewed(step.Decision.Attributes)
 	c.applyLogin(step.Decision)
+	c.session.updateGate()
 	b.described = nil
 	return c.sendAuth(b, packet.Auth{Code: packet.Success, Method: c.method, Data: step.Data})
 }

@@ -79,6 +79,7 @@ func (c *Conn) applyLogin(d Decision) {
 	a.mu.Lock()
 	old := h.lease
 	h.loginRules, h.attributes, h.lease = d.Rules, d.Attributes, next
+	h.changes++
 	a.noteRules(d.Rules)
 	a.empty()
 	a.mu.Unlock()

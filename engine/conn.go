@@ -59,6 +59,9 @@ type Conn struct {
 	method        string // enhanced authentication method, if any
 	will          *will  // guarded by mu
 
+	loggedRefusal  bool // see refuseFilter; changed by the driver
+	fetchesAnswers bool // see fetchAnswers; guarded by the session's subMu
+
 	ended      atomic.Bool   // end was called
 	unhandled  atomic.Int32  // messages that a pause delays
 	activity   atomic.Int32  // see inputCutOff

@@ -30,23 +30,24 @@ type Batch struct {
 	lane      *lane
 	peerLoad  *peerLoad // of the link whose broadcasts this round delivers, or nil
 
-	counts    [NumMetrics]int64   // counted in this round
-	swept     uint32              // value of Engine.sweeps at the last sweep
-	now       int64               // instant at which the round began; 0 between rounds
-	at        time.Time           // now as a wall time
-	skew      int64               // the difference between at and now
-	touched   []*Conn             // connections with output that this Batch will write
-	urgent    []*Conn             // touched connections with enough output to be written early
-	feeds     fifo[*Session]      // sessions that are ready for more retained messages
-	ready     []*sub              // members of share groups that have room again
-	members   []*sub              // members of share groups that have joined, left, connected or disconnected
-	oversized []oversizedDelivery // deliveries of share groups that their members cannot take
-	vec       [][]byte            // scratch: argument of Transport.Write
-	receipt   receipt             // publisher of the next injected message, if it has a receipt
-	willOf    int64               // the number of the connection whose will is being injected, or 0
-	wanted    Position            // highest store position that anything in this round waits for
-	pressing  bool                // more than an unhurried PUBACK waits for the current input; see durable_sharing.go
-	sharing   sharedCommit
+	counts   [NumMetrics]int64 // counted in this round
+	swept    uint32            // value of Engine.sweeps at the last sweep
+	now      int64             // instant at which the round began; 0 between rounds
+	at       time.Time         // now as a wall time
+	skew     int64             // the difference between at and now
+	touched  []*Conn           // connections with output that this Batch will write
+	urgent   []*Conn           // touched connections with enough output to be written early
+	feeds    fifo[*Session]    // sessions that are ready for more retained messages
+	ready    []*sub            // members of share groups that have room again
+	members  []*sub            // members of share groups that have joined, left, connected or disconnected
+	unfit    []unfitDelivery   // deliveries of share groups that their members cannot take
+	withheld []firstWithheld
+	vec      [][]byte // scratch: argument of Transport.Write
+	receipt  receipt  // publisher of the next injected message, if it has a receipt
+	willOf   int64    // the number of the connection whose will is being injected, or 0
+	wanted   Position // highest store position that anything in this round waits for
+	pressing bool     // more than an unhurried PUBACK waits for the current input; see durable_sharing.go
+	sharing  sharedCommit
 
 	topics      *topicCache    // match results by topic; nil until first used
 	cacheMisses int            // misses of that cache during the current read
@@ -217,7 +218,7 @@ func (b *Batch) finish() {
 	used := b.now != 0
 	b.begin()
 	b.fireHooks()
-	for again := true; again; again = len(b.ready)+len(b.members)+len(b.oversized) > 0 { // a write can give a member room
+	for again := true; again; again = len(b.ready)+len(b.members)+len(b.unfit) > 0 { // a write can give a member room
 		b.balanceGroups()
 		if b.e.links.routes.IsPending() {
 			b.e.links.sendRoutes(b)
@@ -342,6 +343,9 @@ const (
 func (b *Batch) fireHooks() {
 	if len(b.lines) > 0 {
 		b.writeTraces()
+	}
+	if len(b.withheld) > 0 {
+		b.logWithheld()
 	}
 	for i := 0; i < len(b.events); i++ { // hooks may append events
 		ev := b.events[i]

@@ -579,6 +579,9 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	}
 	c.hs = nil
 	s := c.session
+	if o.present && c.ofClient() {
+		s.gateResumed(c)
+	}
 	if o.imported && (hs.resubscribe || s.subs.len.Load() == 0) { // Session Present = 0 makes the client subscribe again
 		o.present = false
 	}

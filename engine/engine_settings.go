@@ -52,13 +52,14 @@ const (
 
 // Settings apply to the whole broker. Start from [DefaultSettings]. A limit of 0 means no limit unless noted.
 type Settings struct {
-	AllowAnonymous bool       // accept a client if no authenticator decides its login
-	ACLNoMatch     Verdict    // Allow or Deny; applies if no authorizer decides
-	ACLAllowLists  bool       // ACLNoMatch is Deny for a client that has an [AllowList]
-	ACLUnmounted   bool       // authorizers see a topic without the client's mountpoint
-	ACLDenyAction  DenyAction // what happens after a denied PUBLISH
-	ACLCache       ACLCache
-	AuthLimits     AuthLimits // for Blocking authenticators without their own; 0 means DefaultAuthLimits
+	AllowAnonymous  bool       // accept a client if no authenticator decides its login
+	ACLNoMatch      Verdict    // Allow or Deny; applies if no authorizer decides
+	ACLAllowLists   bool       // ACLNoMatch is Deny for a client that has an [AllowList]
+	ACLUnmounted    bool       // authorizers see a topic without the client's mountpoint
+	ACLWholeFilters bool       // as in EMQ, a granted filter also receives the topics that rules deny
+	ACLDenyAction   DenyAction // what happens after a denied PUBLISH
+	ACLCache        ACLCache
+	AuthLimits      AuthLimits // for Blocking authenticators without their own; 0 means DefaultAuthLimits
 
 	// AckDelay is how long the PUBACK of a client that is in no hurry may wait, so that its message shares a commit with others. With 0,
 	// which is the default, each one is committed at once. Only the stores of package store implement it.

@@ -1,5 +1,11 @@
 package engine
 
+import (
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
 // InstallArrival begins the arrival of an empty session, and returns the reason code that its client would get.
 func (e *Engine) InstallArrival(clientID string) byte {
 	b := e.borrowBatch()
@@ -10,3 +16,15 @@ func (e *Engine) InstallArrival(clientID string) byte {
 
 // HasHandler reports whether a goroutine is handling the login or the input of c.
 func (c *Conn) HasHandler() bool { return c.hasHandler() }
+
+// HasGate reports whether the deliveries of a session are checked.
+func HasGate(e *Engine, id string) bool { return e.sessionOf(id).gate.Load() != nil }
+
+// ForwardRound subscribes a client to filter, and returns a round of BenchmarkForward with its number of messages.
+func ForwardRound(b *testing.B, rules Authorizer, filter string, qos packet.QoS) (e *Engine, round func(), messages int) {
+	w := newWorld(b)
+	w.e.AddAuthorizer("file", 0, rules)
+	batch := w.e.NewBatch()
+	sub := w.bare(batch, "s", subscription(filter, qos))
+	return w.e, forwardRound(batch, w.bare(batch, "p"), sub, qos), forwardWindow
+}

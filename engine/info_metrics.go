@@ -103,6 +103,7 @@ const (
 	PublishesPostponed       // times that a publisher had to wait because its messages have many receivers
 	RetainedUntracked        // outdated retained values that were sent while too many others awaited their correction
 	InputDropped             // messages that were read, and dropped because the engine ended their publisher's connection
+	MessagesWithheld         // deliveries whose topic an access rule hides from the subscriber; not in MessagesDropped
 	NumMetrics
 )
 
@@ -134,7 +135,7 @@ var metricNames = [NumMetrics]string{
 	"messages/no_subscribers", "access/checks", "sessions/created", "sessions/discarded", "messages/delayed",
 	"limits/replays_rejected",
 	"messages/unconfirmed", "subscriptions/unconfirmed", "subscriptions/refused", "retained/incomplete", "messages/order_abandoned",
-	"sessions/takeovers_forced", "messages/postponed", "retained/untracked", "input/dropped",
+	"sessions/takeovers_forced", "messages/postponed", "retained/untracked", "input/dropped", "messages/withheld",
 }
 
 // Name returns the metric's name in the style of EMQ X 3.0, such as "packets/publish/received". Metrics from EMQ X 3.2

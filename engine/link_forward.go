@@ -28,6 +28,7 @@ const (
 	originInside   = 1 << 1
 	originStamp    = 1 << 2 // a third property follows
 	originState    = 1 << 3 // the packet replicates a topic's retained state and goes to no subscriber
+	originDeclined = 1 << 6 // see share_declined.go; 0.10.0 ignores it
 
 	originSync      = "8" // name of the first property in a packet that compares retained messages
 	originRequested = "?" // follows the QoS if the peer requested this retained state
@@ -56,6 +57,9 @@ func (x *originEncoder) encode(m *Message, g *shareGroup, with byte) packet.Prop
 	share := ""
 	if g != nil {
 		share = g.subscription()
+		if message.FlagsOf(m).Declined {
+			flags |= originDeclined
+		}
 	}
 	if at := m.At.UnixNano(); at != x.at || flags != x.flags {
 		x.at, x.flags, x.name = at, flags, strconv.AppendInt(append(x.name[:0], flags), at, 36)
@@ -175,6 +179,7 @@ func (x *originDecoder) cutOrigin(m *Message, now int64) (o origin, ok bool) {
 	at := min(x.at, now) // the peer's clock may be ahead
 	m.From, m.Username = x.from, x.username
 	m.HasUsername, m.Inside = flags&originUsername != 0, flags&originInside != 0
+	message.FlagsOf(m).Declined = flags&originDeclined != 0
 	m.At = time.Unix(0, at)
 	if m.HasExpiry { // the peer sent the remaining time, but Expiry counts from m.At
 		m.Expiry = uint32(min(int64(m.Expiry)+(now-at)/int64(time.Second), 0xFFFFFFFF))

@@ -76,6 +76,10 @@ func (b *Batch) droppedForAll(m *Message, reason string) {
 // dropped counts a dropped delivery and records it for the hooks. The caller keeps its reference to m. s may be nil; see
 // recipientOf.
 func (b *Batch) dropped(s *Session, m *refMessage, reason string) {
+	if reason == dropWithheld {
+		b.withhold(s, m.Topic)
+		return
+	}
 	to := recipientOf(s, reason)
 	switch {
 	case reason != DropSessionEnded:

@@ -21,6 +21,10 @@ type backlogSearch struct {
 	// In a group that keeps an order, those are only the messages whose keys belong to other members.
 	sort   uint32 // the number of that sort, or a size with queue.SizeSort; 0 for all messages
 	owners *keyOwners
+
+	// If gate is set, those are only the messages that it does not hide, up to a packetSize of limit. sort is then the gate's number.
+	gate  *gate
+	limit int
 }
 
 func searchAll(h *sub) backlogSearch { return backlogSearch{group: h.group, holder: h.s, name: h.name} }
@@ -34,10 +38,25 @@ func searchUpTo(h *sub, limit int) backlogSearch {
 	return x
 }
 
+// forGate narrows the result of searchUpTo to the messages that a member with the gate g may receive. g may be nil.
+func (x backlogSearch) forGate(g *gate) backlogSearch {
+	if g == nil {
+		return x
+	}
+	if x.limit = math.MaxInt32; x.sort != 0 {
+		x.limit = int(x.sort &^ queue.SizeSort)
+	}
+	x.gate, x.sort = g, g.search
+	return x
+}
+
 func (x *backlogSearch) mayBeIn(p *page) bool { return p.MayHave(x.name, x.sort) }
 
 // wants reports whether m, which is a message of the group, has to leave the holder.
 func (x *backlogSearch) wants(m *Message) bool {
+	if x.gate != nil {
+		return packetSize(m) <= x.limit && !x.gate.hides(m.Topic)
+	}
 	if x.sort&queue.SizeSort != 0 {
 		return packetSize(m) <= int(x.sort&^queue.SizeSort)
 	}

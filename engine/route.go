@@ -37,6 +37,8 @@ type sub struct {
 	// fedHere says that the subscription has asked this process for its retained messages, so it is known which ones it has got.
 	fedHere   bool
 	maxPacket uint32
+	// partial says that the access rules were hiding topics from the filter when they last granted it. Guarded by Session.subMu.
+	partial bool
 	// keys identifies a node's connected members in a group that hashes, in the form of groupState.members. Guarded by
 	// node.mu.
 	keys *string

@@ -29,6 +29,7 @@ const (
 	FateQueueFull              // dropped, because the queue is full of messages with a higher priority or QoS
 	FateMoving                 // forwarded, because the session is moving to another node
 	FateRefused                // rejected for all subscribers, because the queue is full; see Zone.RefuseWhenFull
+	FateWithheld               // not delivered, because an access rule hides the topic; see Engine.WithholdingRule
 )
 
 // Gets reports whether the client would receive the message, now or later.

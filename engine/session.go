@@ -35,6 +35,7 @@ type Session struct {
 	moving      atomic.Pointer[moving]         // set while the session moves between nodes
 	bound       atomic.Pointer[bound]          // set while it is above its share of disk or memory; changed with mu held
 	screen      atomic.Pointer[screen]         // set after a recheck has removed subscriptions
+	gate        atomic.Pointer[gate]           // nil while deliveries need no check; set with subMu held
 	mounting    atomic.Pointer[mounting]       // nil while it is unknown; see Session.mountpoint
 	persisted   atomic.Pointer[persistedState] // nil if the session is not persisted; changed with mu held
 	username    string                         // this and the next two are from the last connection; guarded by sessions.mu
@@ -85,6 +86,7 @@ type Session struct {
 	shared      atomic.Int32 // number of shared subscriptions
 	subsChanged bool         // since the session was last offered to another node; guarded by subMu
 	subs        subTable
+	answers     *sourceAnswers // nil unless an ACL source concerns the client; guarded by subMu
 }
 
 // policy returns the zone of the last connection.
@@ -239,6 +241,10 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		if f.Group != nil && s.awaitsSort(f) {
 			break
 		}
+		if f.Group != nil && s.isHiddenJob(f) {
+			b.unfit = append(b.unfit, unfitDelivery{s, s.queue.Pop(), dropWithheld})
+			continue
+		}
 		if f.Seq != 0 && f.QoS == 2 {
 			if f.Msg.Outcome.Load() != message.Revoked && !s.mayBegin(b, f.Seq) {
 				break
@@ -272,6 +278,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 	}
 	if s.queue.Len() == 0 {
 		s.setDetour(detourBacklog, false)
+		s.endDrainedGate()
 		s.queue.Trim(longQueue)
 		if s.stale != nil {
 			b.e.retainer.stale.list(b, s, s.stale)
@@ -332,6 +339,11 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 		b.bytes = packet.AppendAck(b.bytes[:0], c.version, packet.TypePubrel, p.ID, packet.Success)
 		c.queueAt(b, s.storedTo(), b.bytes)
 		b.counts[PacketsPubrelSent]++
+	} else if p.Flags&queue.Open == 0 && s.isHiddenJob(p) {
+		b.unfit = append(b.unfit, unfitDelivery{s, *p, dropWithheld})
+		s.unsent--
+		s.window.Free(p)
+		return true
 	} else {
 		k := &b.fed
 		k.begin(b, &p.Msg.Message, !isUncounted(&p.Msg.Message))

@@ -185,7 +185,7 @@ func (s *Session) isOffered(k *fanout, sl *slot) bool {
 // considerOffer reports whether s meets the terms of a share group. It stores a temporary session that will have to queue the
 // message; see share_temporary.go. s.mu is held.
 func (s *Session) considerOffer(b *Batch, o offer, sl *slot, z *Zone) bool {
-	if s.declines(o, sl, z) {
+	if s.hides(sl.Msg.Topic) || s.declines(o, sl, z) {
 		return false
 	}
 	if s.persisted.Load() == nil && sl.QoS > 0 && o.to.group.persistentAnywhere && !s.hasRoom(z) {
@@ -211,6 +211,10 @@ func (s *Session) hasBacklog() bool { return s.queue.Len() > 0 || s.unsent > 0 }
 // queueOrDrop adds sl to the queue, or to the deliveries that a move holds back, within their limits. s.mu is held.
 func (s *Session) queueOrDrop(b *Batch, k *fanout, sl *slot, z *Zone, heldBack bool) outcome {
 	offline, offered := s.conn.Load() == nil, s.isOffered(k, sl)
+	if sl.Group == nil && sl.Flags&queue.Sent == 0 && s.hides(sl.Msg.Topic) {
+		b.withhold(s, sl.Msg.Topic)
+		return dropped
+	}
 	if sl.QoS == 0 && offline && !z.StoreQoS0 {
 		b.dropped(s, sl.Msg, DropOffline)
 		return dropped
@@ -511,6 +515,15 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 		b.dropped(c.session, k.refMessage(), DropDenied)
 		return dropped
 	}
+	if g := c.session.gate.Load(); g != nil {
+		if g.isWaiting() {
+			return waiting
+		}
+		if g.hides(k.m.Topic) {
+			b.withhold(c.session, k.m.Topic)
+			return dropped
+		}
+	}
 	var head []byte
 	var at int
 	var fresh bool // head introduces a new topic alias
@@ -621,6 +634,9 @@ func (s *Session) foresee(b *Batch, k *fanout, d *delivery, from string, size in
 	if s.moving.Load() != nil {
 		return FateMoving, qos, 0
 	}
+	if s.hides(k.m.Topic) {
+		return FateWithheld, qos, 0
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	waiting = s.queue.Len()
@@ -632,7 +648,7 @@ func (s *Session) foresee(b *Batch, k *fanout, d *delivery, from string, size in
 		if !c.mayReceive(k.m.Topic) {
 			return FateNone, qos, waiting
 		}
-		direct := !s.hasBacklog() && (qos == 0 || !s.windowFull(c, z))
+		direct := !s.hasBacklog() && !s.gate.Load().isWaiting() && (qos == 0 || !s.windowFull(c, z))
 		out := c.foresee(b, k, d, qos, size)
 		if out != FateQueued && (direct || out == FateTooLarge) {
 			return out, qos, waiting

@@ -149,6 +149,7 @@ func TestRecheckWaitsForSource(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		synctest.Wait() // the wildcard needs ann's rules
 		f.fail(errDown)
 		bob := w.resumeAs("bob")
 		w.elapse(pastDeadline)

@@ -285,11 +285,11 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		if replay != nil && b.unknown == nil {
 			at.reason = "the access rules deny the filter"
 		}
-		return packet.NotAuthorized
+		return c.refuseFilter(b, bare, f.QoS)
 	}
 	for _, implied := range b.e.impliedFilters(bare) {
 		if !c.allowed(b, ActionSubscribe, implied, optionsOf(f.QoS, false)) {
-			return packet.NotAuthorized
+			return c.refuseFilter(b, implied, f.QoS)
 		}
 	}
 	if hooks := b.e.hooks.Load(); len(hooks.subscribe) > 0 {
@@ -406,6 +406,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay 
 		s.setDetour(detourFeed, true)
 		s.mu.Unlock()
 	}
+	s.gateSub(u)
 	e.router.insert(u, old) // [MQTT-3.8.4-4]
 	s.subs.put(u)
 	s.subsChanged = true
@@ -477,6 +478,7 @@ func (e *Engine) dropSub(s *Session, u *sub) {
 	}
 	e.router.remove(u)
 	s.subs.remove(u.name)
+	s.ungateSub(u)
 	e.gaugeSub(u, -1)
 	e.gaugeRoutes()
 }
@@ -508,6 +510,7 @@ func (e *Engine) cutSub(b *Batch, s *Session, name string) bool {
 		return false
 	}
 	e.dropSub(s, u)
+	s.trimGate()
 	s.subsChanged = true
 	s.subMu.Unlock()
 	s.endSub(b, u)

@@ -230,11 +230,13 @@ type memberFilter struct {
 	notFull   bool       // no node whose members are all offline with full queues
 	ready     bool       // only available members that are not known to lack room
 
-	persistent      bool // only members that keep a backlog on disk
-	noVolatileNodes bool // no node that lacks such a member
-	size            int  // only members that accept this packetSize
+	persistent      bool   // only members that keep a backlog on disk
+	noVolatileNodes bool   // no node that lacks such a member
+	size            int    // only members that accept this packetSize
+	topic           string // only members that may receive this topic, unless it is empty
 
-	narrowed bool // set by admits once one of those three has excluded a member
+	narrowed bool // set by admits once one of those four has excluded a member
+	declined bool // set by admits once the topic has excluded a member
 }
 
 // admits reports whether m may be chosen. node.mu and the group's mu are held.
@@ -246,6 +248,8 @@ func (f *memberFilter) admits(m *sub) bool {
 	case f.localOnly && m.counter() == nil, f.noStubs && m.moved:
 	case f.persistent && !m.isPersistent(), f.noVolatileNodes && m.s.kind == kindLink && !m.persistent, f.size > m.sizeLimit():
 		f.narrowed = true
+	case f.topic != "" && m.s.hides(f.topic):
+		f.narrowed, f.declined = true, true
 	default:
 		return !slices.Contains(f.not, m.s)
 	}
@@ -336,7 +340,7 @@ func (g *shareGroup) pick(b *Batch, m *Message, f *memberFilter) (*sub, memberRa
 func (g *shareGroup) choose(b *Batch, k *fanout, f memberFilter) (*sub, memberRank) {
 	f.localOnly = k.crossed
 	u, rank := g.pick(b, k.m, &f)
-	if rank != rankAvailable && k.crossed {
+	if rank != rankAvailable && k.crossed && !f.declined { // see share_declined.go
 		f.localOnly = false
 		if other, otherRank := g.pick(b, k.m, &f); otherRank < rank {
 			return other, otherRank
@@ -361,7 +365,11 @@ func (b *Batch) deliverSharedLocked(k *fanout, g *shareGroup, f memberFilter) bo
 	if passed {
 		b.e.noteHandedOn(k, g)
 	}
-	f.size = packetSize(k.m)
+	f.size, f.topic = packetSize(k.m), k.m.Topic
+	marked := k.takeDeclined()
+	if marked {
+		f.noNodes, g.gotDeclined = true, true
+	}
 	if !g.applied.keepsOrder() && (b.joinPagedBacklog(k, g, f) || b.offerToReady(k, g, f) || b.addToBacklog(k, g, f)) {
 		return true
 	}
@@ -372,7 +380,7 @@ func (b *Batch) deliverSharedLocked(k *fanout, g *shareGroup, f memberFilter) bo
 			continue
 		}
 		if u == nil {
-			return false
+			return b.passOrWithhold(k, g, f.not, marked)
 		}
 		// A sticky group can choose a member whose connect has not been reported yet, and one can connect during this balance.
 		if g.applied == SharedSticky && u != g.chosen {
@@ -407,7 +415,7 @@ func (g *shareGroup) refusesMessage(b *Batch, m *Message, refuses func(delivery)
 		b.balance(g, false)
 	}
 	if g.applied.keepsOrder() {
-		u, _ := g.pick(b, m, &memberFilter{size: packetSize(m)})
+		u, _ := g.pick(b, m, &memberFilter{size: packetSize(m), topic: m.Topic})
 		if u != nil && g.isBehind(u) {
 			u = cmp.Or(g.unsortedHolderOf(m, nil), u)
 		}

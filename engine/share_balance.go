@@ -34,6 +34,7 @@ type groupBacklog struct {
 	chosen       *sub           // the member that got the last message of a sticky group; nil after a change of the members
 	ration       int            // how many messages the next pass may give to a node without a persistent member
 	rationedAt   int64          // when such a node last got some
+	passAt       int64          // see mayPassToNode
 	applied      SharedStrategy // the strategy at the last balance
 	generation   uint64         // the router's generation before the members were last read; see Session.blocksRevoked
 	seen         uint32         // shareGroup.changes at the last balance
@@ -41,6 +42,7 @@ type groupBacklog struct {
 	allBusy      bool           // a search found no ready member, and nothing has changed since
 	onDisk       bool           // the backlog continues in pages, so new messages must join it even if a member has room
 	hasIdle      bool           // a member with room has found no message in that backlog that it can take
+	gotDeclined  bool           // another node has declined a message since the last pass to a node
 	watched      bool           // the group is in shares.watched
 
 	persistentHere      bool // a local member is persistent
@@ -137,10 +139,11 @@ func (s *Session) requestSearch(x backlogSearch) {
 	}
 }
 
-// An oversizedDelivery has left the queue of s, and waits for the end of the round to be given to another member.
-type oversizedDelivery struct {
-	s  *Session
-	sl slot
+// An unfitDelivery has left s, and waits for the end of the round to be given to another member.
+type unfitDelivery struct {
+	s      *Session
+	sl     slot
+	reason string // why it ends if no member takes it
 }
 
 // setAsideIfTooLarge removes the first delivery of the queue, whose message is that of k, if it exceeds the Maximum Packet Size of c
@@ -150,7 +153,7 @@ func (s *Session) setAsideIfTooLarge(b *Batch, c *Conn, k *fanout) bool {
 	if s.kind == kindLink || p.QoS == 0 || !p.Matches(p.Group) || !c.findsTooLarge(b, k, p) {
 		return false
 	}
-	b.oversized = append(b.oversized, oversizedDelivery{s, s.queue.Pop()})
+	b.unfit = append(b.unfit, unfitDelivery{s, s.queue.Pop(), DropTooLarge})
 	return true
 }
 
@@ -203,7 +206,7 @@ func (s *Session) hasRoom(z *Zone) bool {
 	if c == nil || s.unsent > 0 || s.queue.Len()+s.window.Live() >= s.openMax(c, z) {
 		return false
 	}
-	if s.holdsBack() {
+	if s.holdsBack() || s.gate.Load().isWaiting() {
 		return false
 	}
 	if s.queue.Paged().Pages > 0 {
@@ -448,14 +451,14 @@ func (b *Batch) noteMember(u *sub) {
 	}
 }
 
-// balanceGroups handles b.oversized, b.members and b.ready. No lock of a group or a session is held.
+// balanceGroups handles b.unfit, b.members and b.ready. No lock of a group or a session is held.
 func (b *Batch) balanceGroups() {
-	for i := 0; i < len(b.oversized); i++ {
-		x := b.oversized[i]
-		x.s.discardDeliveries(b, []slot{x.sl}, DropTooLarge)
+	for i := 0; i < len(b.unfit); i++ {
+		x := b.unfit[i]
+		x.s.discardDeliveries(b, []slot{x.sl}, x.reason)
 	}
-	if len(b.oversized) > 0 {
-		b.oversized = nil
+	if len(b.unfit) > 0 {
+		b.unfit = nil
 		b.fireHooks()
 	}
 	for i := 0; i < len(b.members); i++ {
@@ -671,7 +674,7 @@ func (b *Batch) rehouse(g *shareGroup, h *sub, all bool) (drained bool) {
 // connected, because the other node may be the slower one. It reports whether nothing is left. g.mu is held.
 func (b *Batch) passToNode(g *shareGroup, h *sub, served *[]*Session) (drained bool) {
 	u, _ := g.pick(b, nil, &memberFilter{not: *served, onlyNodes: true, ready: true})
-	if u == nil || !crosses(h.Filter) {
+	if u == nil || !crosses(h.Filter) || !g.mayPassToNode(b.now) {
 		return false
 	}
 	*served = append(*served, u.s)
@@ -726,7 +729,7 @@ func (b *Batch) passRun(h *sub, o offer, n int) (drained bool) {
 	}
 	defer from.mu.Unlock()
 	defer to.mu.Unlock()
-	search := searchUpTo(h, limit)
+	search := searchUpTo(h, limit).forGate(to.gate.Load())
 	drained = from.takeBacklog(search, func(p *slot) queue.Verdict {
 		switch {
 		case n == 0 || b.e.hold.Load() != nil:
@@ -840,6 +843,9 @@ func (b *Batch) pass(from *Session, p *slot, o offer) bool {
 	sl := slot{Msg: p.Msg, IDs: d.ids, Group: u.group.handle(), At: b.now, QoS: d.effectiveQoS(z, k.m), Flags: queue.RetainFlag(k.m.Retain && d.rap)}
 	taken := !to.blocksRevoked(k) && to.accept(b, k, &sl, z)
 	if taken {
+		if to.kind != kindLink {
+			k.takeDeclined() // if the member passes it on, it has to visit all nodes again
+		}
 		b.e.noteHandedOn(k, u.group)
 		from.endDelivery(b, p)
 		if p.Seq != 0 && sl.QoS == 2 {

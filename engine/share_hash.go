@@ -95,9 +95,17 @@ func (o *keyOwners) of(m *Message, f *memberFilter) (owner *sub, rank memberRank
 	rank = rankNone
 	for i := range o.list {
 		x := &o.list[i]
-		if score := mix(hash ^ x.id); (x.rank < rank || x.rank == rank && score > best) && size <= x.sizeLimit && (f == nil || f.admits(x.u)) {
+		if score := mix(hash ^ x.id); (x.rank < rank || x.rank == rank && score > best) && size <= x.sizeLimit && f.admitsFor(x.u, m) {
 			owner, rank, best = x.u, x.rank, score
 		}
 	}
 	return owner, rank
+}
+
+// admitsFor is admits, or for a nil filter, reports whether u may receive m.
+func (f *memberFilter) admitsFor(u *sub, m *Message) bool {
+	if f == nil {
+		return !u.s.hides(m.Topic)
+	}
+	return f.admits(u)
 }

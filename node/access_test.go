@@ -166,6 +166,20 @@ func TestRulesThatChangeWhileTheNodeIsDown(t *testing.T) {
 	connect(t, n, "granted", resumable).want(t, "secret", "1") // a restart alone removes nothing
 }
 
+func TestDeniedTopicIsWithheldFromWiderFilter(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "acl.conf")
+	writeFile(t, file, "{allow, all}.")
+	n := start(t, map[string]string{"mqtt.acl_file": file})
+	device, publisher := connect(t, n, "device"), connect(t, n, "publisher")
+	device.subscribe(t, "a/#", 1)
+	writeFile(t, file, `{deny, all, subscribe, ["a/secret"]}. {allow, all}.`)
+	testkit.Must(t, n.ReloadACL(t.Context()))
+	publisher.publish(t, "a/secret", 1, false, "1")
+	publisher.publish(t, "a/public", 1, false, "2")
+	device.want(t, "a/public", "2")
+}
+
 func TestTightenedSettingsRemoveSubscriptions(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "acl.conf")

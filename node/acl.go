@@ -153,6 +153,13 @@ func (a *accessRules) Authorize(c *engine.ClientInfo, action engine.Action, topi
 	return a.chain().Authorize(c, action, topic)
 }
 
+var _ engine.RuleLister = (*accessRules)(nil)
+
+// AppendRules implements engine.RuleLister.
+func (a *accessRules) AppendRules(rules []engine.TopicRule, c *engine.ClientInfo) []engine.TopicRule {
+	return a.chain().AppendRules(rules, c)
+}
+
 // DecidesReplay implements engine.ReplayAware.
 func (a *accessRules) DecidesReplay() bool { return true }
 

@@ -41,6 +41,7 @@ var engineCounters = []struct {
 	{engine.AccessQueueFull, "access_queue_full", "Attempts to fetch access rules that found the queue full."},
 	{engine.AccessUnknown, "access_unknown", "Messages, subscriptions, wills and logins that failed because their access rules could not be fetched."},
 	{engine.AccessFailOpen, "access_fail_open", "Times an unreachable source of access rules was skipped because of acl_fail_open."},
+	{engine.MessagesWithheld, "messages_withheld", "Messages that a subscription matched, but whose topic an access rule denies. They do not count as dropped."},
 	{engine.SessionsRechecked, "sessions_rechecked", "Sessions that a client resumed under a different username."},
 	{engine.SessionsOtherUser, "sessions_other_user_refused", "Clients rejected because their client ID has a session of another user."},
 	{engine.HomeWaits, "sessions_home_waits", "Connection attempts that were asked to retry because the client's home node was down."},

@@ -16,7 +16,7 @@
 // In ambiguous cases, an allow rule does not match and a deny rule does:
 //
 //   - A subscription is allowed only by a filter that covers all of it, so a/+ does not allow a/#. It is denied by a
-//     filter that matches it level by level, so a/+ denies a/#, but a/secret does not.
+//     filter that matches it level by level, so a/+ denies a/#. A denied a/secret only hides that topic from a/#.
 //   - In a deny rule, a leading wildcard also matches topics that begin with $, as in EMQ. In an allow rule it
 //     matches them too, except for $SYS/.
 //   - The value of a placeholder never acts as a wildcard. If the value is missing or contains +, # or /, an allow
@@ -138,6 +138,11 @@ func (u *rule) covers(c *engine.ClientInfo, action engine.Action, name string) b
 	if action == engine.ActionReplay {
 		return u.replays || slices.ContainsFunc(u.topics, func(p pattern) bool { return p.namesReplay() && p.matches(c, name) })
 	}
+	return u.hasTopic(c, name)
+}
+
+// hasTopic reports whether the rule's list of topics matches a topic or filter.
+func (u *rule) hasTopic(c *engine.ClientInfo, name string) bool {
 	for i := range u.topics {
 		if u.topics[i].matches(c, name) {
 			return true

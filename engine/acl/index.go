@@ -86,13 +86,18 @@ func (t *names) find(name string) (exact, folded []int32) {
 	return t.exact[name], folded
 }
 
-// first returns the index of the first matching rule, or -1.
-func (x *index) first(rules []rule, c *engine.ClientInfo, action engine.Action, topic string) int {
+// listsFor returns the numbers of the rules that may select c.
+func (x *index) listsFor(c *engine.ClientInfo) [5][]int32 {
 	lists := [5][]int32{4: x.general}
 	lists[0], lists[1] = x.byUsername.find(c.Username)
 	lists[2], lists[3] = x.byClientID.find(c.ClientID)
+	return lists
+}
+
+// first returns the index of the first matching rule, or -1.
+func (x *index) first(rules []rule, c *engine.ClientInfo, action engine.Action, topic string) int {
 	best := -1
-	for _, list := range lists {
+	for _, list := range x.listsFor(c) {
 		for _, number := range list {
 			if best >= 0 && int(number) >= best {
 				break

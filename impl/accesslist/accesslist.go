@@ -163,6 +163,32 @@ func (c Chain) Authorize(client *engine.ClientInfo, action engine.Action, topic 
 	return v
 }
 
+// AppendRules implements engine.RuleLister, in the order of decideWithNext.
+func (c Chain) AppendRules(rules []engine.TopicRule, client *engine.ClientInfo) []engine.TopicRule {
+	styled := func(r *acl.Rules) *acl.Rules { return c.Style.forTopic(r, "$") } // the style changes nothing for other topics
+	listed := func(username string) *acl.Rules {
+		if l := c.list(username); l != nil {
+			return styled(compiled(l))
+		}
+		return nil
+	}
+	if c.Style.NextCanDeny {
+		rules = styled(c.Next).AppendDenials(rules, client)
+	}
+	if !c.Disabled && (c.Trial != nil || c.View.HasAccessLists()) {
+		if client.Username != "" {
+			rules = listed(client.Username).AppendRules(rules, client)
+			if client.FoldUsername {
+				for _, l := range c.View.AccessListsFolded(client.Username) {
+					rules = listed(l.Username).AppendDenials(rules, client)
+				}
+			}
+		}
+		rules = listed(raftstore.AllClients).AppendRules(rules, client)
+	}
+	return styled(c.Next).AppendRules(rules, client)
+}
+
 // DecidesReplay implements engine.ReplayAware.
 func (c Chain) DecidesReplay() bool { return true }
 

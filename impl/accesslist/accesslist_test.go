@@ -1,6 +1,7 @@
 package accesslist
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -68,6 +69,27 @@ func TestChain(t *testing.T) {
 	chain.Disabled = true
 	if v := chain.Authorize(&engine.ClientInfo{}, engine.ActionPublish, "dev/x"); v != engine.Allow {
 		t.Errorf("disabled lists: got %v, want the verdict of the file", v)
+	}
+}
+
+func TestListedRulesDecideLikeTheChain(t *testing.T) {
+	file, err := acl.Parse("", strings.NewReader(`{deny, all, subscribe, ["file", "own"]}. {allow, all, subscribe, ["#"]}.`))
+	testkit.Must(t, err)
+	view := put(t, openStore(t), list("ann", "allow subscribe own", "allow subscribe dev/ann", "deny subscribe news", "deny subscribe own"),
+		list(raftstore.AllClients, "allow subscribe news", "deny all dev/#"))
+	for _, chain := range []Chain{{}, {Disabled: true}, {Style: Style{NoDollar: true, NextCanDeny: true}}} {
+		chain.Next, chain.View = file, view
+		for _, client := range []*engine.ClientInfo{{}, {Username: "ann"}, {Username: "ANN"}, {Username: "ANN", FoldUsername: true}} {
+			for _, topic := range []string{"file", "own", "news", "dev/ann", "other", "$other"} {
+				got := engine.Ignore
+				for _, rule := range chain.AppendRules(nil, client) {
+					got = cmp.Or(got, rule.Decide(client, topic, engine.AnyQoS))
+				}
+				if want := chain.Authorize(client, engine.ActionSubscribe, topic); got != want {
+					t.Errorf("%s for %q in the style %+v: got %v, want %v", topic, client.Username, chain.Style, got, want)
+				}
+			}
+		}
 	}
 }
 

@@ -676,6 +676,10 @@ func (m *Monitor) explainDelivery(w *messagePath, s engine.SessionInfo) {
 	case engine.FateRefused:
 		say(api.StepStageQueue, api.StepOutcomeEnds, "the queue is full (%d messages), and mqueue_when_full is refuse: the message is rejected for all subscribers", r.Waiting).Advice =
 			m.fullQueueAdvice(id)
+	case engine.FateWithheld:
+		step := say(api.StepStageReceiveRules, api.StepOutcomeEnds, "the message is withheld, because an access rule denies the client its topic")
+		step.Rule = sprintfPtr("%s", m.o.Engine.WithholdingRule(id, w.Message.Topic))
+		step.Advice = sprintfPtr("if the client may read the topic, allow it above that rule")
 	case engine.FateNoLocal:
 		say(api.StepStageSession, api.StepOutcomeEnds, "the client does not receive its own messages: its subscription has No Local set, or its zone sets ignore_loop_deliver")
 	case engine.FateOffline:

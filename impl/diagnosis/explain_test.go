@@ -195,6 +195,8 @@ func TestExplainCauses(t *testing.T) {
 			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("#", 0) }},
 		{name: "rule for the receiver", topic: "hidden/a", stage: api.StepStageReceiveRules, says: "acl.conf:1: {deny, {client, \"to\"}",
 			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("hidden/a", 0) }},
+		{name: "topic that a rule hides", topic: "hidden/a", stage: api.StepStageReceiveRules, says: "acl.conf:1: {deny, {client, \"to\"}",
+			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("+/a", 0) }},
 		{name: "filter that was refused", topic: "all/a", stage: api.StepStageReceiveRules, says: "subscription to all/#",
 			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("all/#", 0) }},
 		{name: "too many levels", topic: "a/b/c", stage: api.StepStageLimits, says: "3 levels", zone: func(z *engine.Zone) { z.MaxTopicLevels = 2 },

@@ -127,6 +127,9 @@ func (c *certificates) store(t spbtopic.Topic, m *engine.Message) {
 // birthFilters returns the filter for the births whose certificates a filter receives. Only a filter with the level $sparkplug needs
 // one: a + does not stand for that level (see topic.Hidden), and a # that does matches the births too.
 func birthFilters(filter string) []string {
+	if !strings.Contains(filter, spbtopic.Root) { // the engine also asks about the topic of each checked delivery
+		return nil
+	}
 	levels := strings.Split(filter, "/")
 	i := slices.Index(levels, spbtopic.Root)
 	if i < 0 || !spbtopic.MayHaveCertificates(strings.Join(levels[:i], "/")+"/") || !matchesCertificates(levels[i:]) {

@@ -58,6 +58,7 @@ type Flags struct {
 	Unattended bool  // no publisher could retry it
 	MustRetain bool  // it has passed the retainer's limits, and is acknowledged
 	Rejected   uint8 // the limit at which a hook's call into the engine has rejected it, or 0
+	Declined   bool  // the members of its share group on another node may not receive it
 	History    bool  // a stream had it at the start, so At does not follow the steps of the clock
 }
 

@@ -1,0 +1,316 @@
+package engine_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+)
+
+var (
+	modelTopics  = []string{"a", "a/x", "a/y", "a/x/y", "a/y/y", "b/x", "b/y", "b/x/y"}
+	modelFilters = []string{"a/#", "a/+", "+/x", "a/x/#", "+/+/y", "b/#", "a/x", "b/+/y"}
+	modelJobs    = []string{"j/o/b/1", "j/o/b/2", "j/o/b/3"}
+)
+
+const jobFilter = "j/#"
+
+type modelRule struct {
+	deny, equal    bool
+	client, filter string // an empty client ID selects everyone
+}
+
+func (r modelRule) matches(client, name string) bool {
+	switch {
+	case r.client != "" && r.client != client:
+		return false
+	case r.equal:
+		return r.filter == name
+	case r.deny:
+		return topic.MatchDollar(r.filter, name)
+	}
+	return topic.Covers(r.filter, name)
+}
+
+func compileModel(t *testing.T, rules []modelRule) *acl.Rules {
+	compiled := new(acl.Rules)
+	for _, r := range rules {
+		if err := compiled.Add(acl.Rule{Deny: r.deny, Equal: r.equal, ClientID: r.client, Topic: r.filter, Subscribe: true}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return compiled
+}
+
+// swappedRules is an Authorizer whose rules can change.
+type swappedRules struct{ atomic.Pointer[acl.Rules] }
+
+func (s *swappedRules) Authorize(c *engine.ClientInfo, a engine.Action, name string) engine.Verdict {
+	return s.Load().Authorize(c, a, name)
+}
+
+func (s *swappedRules) AppendRules(rules []engine.TopicRule, c *engine.ClientInfo) []engine.TopicRule {
+	return s.Load().AppendRules(rules, c)
+}
+
+// ruleTable is a RuleSource that gives all clients the same rules.
+type ruleTable struct {
+	rules *acl.Rules
+	down  atomic.Bool
+}
+
+func (*ruleTable) OnFailure() engine.Verdict { return engine.Deny }
+
+func (s *ruleTable) FetchRules(context.Context, *engine.ClientInfo) (engine.Authorizer, error) {
+	if s.down.Load() {
+		return nil, engine.ErrUnreachable
+	}
+	return s.rules, nil
+}
+
+// modelClient is a client with what the model knows about it.
+type modelClient struct {
+	*movingClient
+	node    int // -1 while it is offline
+	filters []string
+	left    []modelRule       // the rules when it last went offline
+	due     map[string]string // the topics of the messages that were published for it, by payload
+}
+
+// accessModel says what each client may receive.
+type accessModel struct {
+	t        *testing.T
+	random   *rand.Rand
+	cluster  *testCluster
+	table    []modelRule // of the source, which is checked first
+	rules    []modelRule // all rules, in order
+	file     swappedRules
+	clients  []*modelClient
+	serial   int
+	retained [3]map[string]string // payloads by node and topic; these nodes do not replicate them
+}
+
+// firstRule returns the index of the first rule that matches, and whether it denies.
+func firstRule(rules []modelRule, client, name string) (i int, deny bool) {
+	if i = slices.IndexFunc(rules, func(r modelRule) bool { return r.matches(client, name) }); i < 0 {
+		return len(rules), false
+	}
+	return i, rules[i].deny
+}
+
+func (c *modelClient) mayReceive(rules []modelRule, name string) bool {
+	at, deny := firstRule(rules, c.id, name)
+	return slices.ContainsFunc(c.filters, func(filter string) bool {
+		grant, _ := firstRule(rules, c.id, filter)
+		return topic.Match(filter, name) && (!deny || grant <= at)
+	})
+}
+
+func (m *accessModel) draw(list []string) string { return list[m.random.IntN(len(list))] }
+
+func (m *accessModel) drawRules(n int) (rules []modelRule) {
+	for range n {
+		r := modelRule{deny: m.random.IntN(3) > 0, equal: m.random.IntN(6) == 0, client: m.draw([]string{"", "c0", "c1", "c2"})}
+		r.filter = m.draw(slices.Concat(modelTopics, modelFilters, modelJobs, modelJobs))
+		rules = append(rules, r)
+	}
+	return rules
+}
+
+// changeRules draws rules that still grant all subscriptions, at least in part.
+func (m *accessModel) changeRules() {
+	file := m.drawRules(m.random.IntN(20)) // some lists are long enough for an index
+	for _, c := range m.clients {
+		for _, filter := range c.filters {
+			if _, deny := firstRule(slices.Concat(m.table, file), c.id, filter); deny {
+				at, _ := firstRule(file, c.id, filter)
+				file = slices.Insert(file, at, modelRule{equal: m.random.IntN(2) == 0, client: c.id, filter: filter})
+			}
+		}
+	}
+	m.rules = slices.Concat(m.table, file)
+	m.file.Store(compileModel(m.t, file))
+	for _, w := range m.cluster.nodes {
+		w.e.ReviseAccess(&m.file, w.now().Add(time.Second))
+		if err := w.e.RecheckSubscriptions(m.t.Context()); err != nil {
+			m.t.Fatal(err)
+		}
+	}
+}
+
+func (m *accessModel) publish(node int, name string, retain bool) (payload string) {
+	m.serial++
+	payload = fmt.Sprint(name, " ", m.serial)
+	message := &engine.Message{Topic: name, Payload: []byte(payload), QoS: packet.QoS(1 + m.random.IntN(2)), Retain: retain}
+	if _, err := m.cluster.nodes[node].e.Publish(message); err != nil {
+		m.t.Fatal(err)
+	}
+	return payload
+}
+
+// settle waits until the connected clients have got everything, and reports what is missing.
+func (m *accessModel) settle() {
+	m.cluster.quiesce()
+	for _, c := range m.clients {
+		if c.node < 0 {
+			continue
+		}
+		marker := m.publish(c.node, "marker/for/client/"+c.id, false)
+		m.cluster.until("marker for "+c.id, func() bool { c.work(); return slices.Contains(c.got, marker) })
+		for payload, name := range c.due {
+			if c.mayReceive(m.rules, name) {
+				m.cluster.until(fmt.Sprintf("%q for %s with %v and %v", payload, c.id, c.filters, m.rules), func() bool { c.work(); return slices.Contains(c.got, payload) })
+			}
+		}
+		clear(c.due)
+		m.cluster.quiesce()
+		c.work()
+	}
+	m.cluster.quiesce()
+}
+
+func (m *accessModel) connect(c *modelClient, node int) {
+	for !c.enter(node) { // on a busy machine the move can outlast the wait
+		if c.code != packet.ServerUnavailable {
+			m.t.Fatalf("%s: CONNACK with %v", c.id, c.code)
+		}
+	}
+	c.node = node
+}
+
+// sendJobs checks that each job reaches one member of the group, if any may receive it.
+func (m *accessModel) sendJobs() {
+	for _, c := range m.clients {
+		if c.node < 0 {
+			m.connect(c, m.random.IntN(3))
+		}
+	}
+	m.settle()
+	for _, name := range modelJobs {
+		payload := m.publish(m.random.IntN(3), name, false)
+		copies := func() (n int) {
+			for _, c := range m.clients {
+				if c.work(); slices.Contains(c.got, payload) {
+					n++
+				}
+			}
+			return n
+		}
+		if slices.ContainsFunc(m.clients, func(c *modelClient) bool { return c.mayReceive(m.rules, name) }) {
+			m.cluster.until(fmt.Sprintf("job %q with %v", payload, m.rules), func() bool { return copies() > 0 })
+		}
+		if m.cluster.quiesce(); copies() > 1 {
+			m.t.Fatalf("several members have got %q", payload)
+		}
+	}
+}
+
+func (m *accessModel) step() {
+	c, node := m.clients[m.random.IntN(len(m.clients))], m.random.IntN(3)
+	filter := m.draw(modelFilters)
+	switch n := m.random.IntN(16); {
+	case n < 4:
+		for _, name := range modelTopics {
+			retain := m.random.IntN(4) == 0
+			payload := m.publish(node, name, retain)
+			if retain {
+				for _, values := range m.retained {
+					delete(values, name)
+				}
+				m.retained[node][name] = payload
+			}
+			for _, c := range m.clients {
+				if c.node >= 0 || c.mayReceive(c.left, name) {
+					c.due[payload] = name
+				}
+			}
+		}
+	case n < 6:
+		m.changeRules()
+	case n < 7:
+		m.cluster.crash(node, 0)
+		m.cluster.back(node)
+		for _, c := range m.clients {
+			if c.node == node {
+				c.node, c.left = -1, m.rules
+			}
+		}
+	case n < 8:
+		m.sendJobs()
+	case c.node < 0 || n < 9:
+		m.connect(c, node)
+	case n < 11:
+		c.giveUp()
+		c.node, c.left = -1, m.rules
+	case n < 12:
+		c.f.say(&packet.Unsubscribe{PacketID: 8, Filters: []string{filter}})
+		c.filters = slices.DeleteFunc(c.filters, func(f string) bool { return f == filter })
+	default:
+		if _, deny := firstRule(m.rules, c.id, filter); !deny {
+			c.filters = append(c.filters, filter)
+			for name, payload := range m.retained[c.node] {
+				if topic.Match(filter, name) {
+					c.due[payload] = name
+				}
+			}
+		}
+		c.subscribe(filter, packet.QoS(1+m.random.IntN(2)))
+	}
+	m.settle()
+}
+
+// TestDeliveriesFollowTheAccessModel compares three nodes with a plain model. A message that the model forbids is a leak, and one that
+// the model requires must arrive.
+func TestDeliveriesFollowTheAccessModel(t *testing.T) {
+	strategies := []engine.SharedStrategy{engine.SharedRandom, engine.SharedHashTopic, engine.SharedSticky, engine.SharedRoundRobin, engine.SharedLocal}
+	for seed := range 30 {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			m := &accessModel{t: t, random: rand.New(rand.NewPCG(uint64(seed), 0))}
+			m.table = m.drawRules(seed % 3)
+			source := &ruleTable{rules: compileModel(t, m.table)}
+			m.rules = m.table
+			prepare := func(e *engine.Engine) {
+				e.AddAuthorizer("file", -1, &m.file)
+				if len(m.table) > 0 {
+					e.AddRuleSource("table", 0, source)
+				}
+				if err := e.SetGroupStrategies(map[string]engine.SharedStrategy{"g": strategies[seed%len(strategies)]}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			m.cluster = newTestCluster(t, 3, func(cluster *testCluster) {
+				for _, w := range cluster.nodes {
+					w.prepare = prepare
+					w.crash(0) // the new engine has the ID of its node
+				}
+			})
+			for i := range 3 {
+				c := &modelClient{movingClient: m.cluster.movingClient(fmt.Sprint("c", i)), filters: []string{jobFilter}, due: map[string]string{}}
+				c.observe = func(p packet.Packet) {
+					if p, ok := p.(*packet.Publish); ok && !strings.HasPrefix(string(p.Topic), "marker/") && !c.mayReceive(m.rules, string(p.Topic)) {
+						t.Fatalf("leak: %s with %v has got %q under %v", c.id, c.filters, p.Payload, m.rules)
+					}
+				}
+				m.clients = append(m.clients, c)
+				m.connect(c, i)
+				c.subscribe("marker/for/client/"+c.id, 1)
+				c.subscribe("$share/g/"+jobFilter, 1)
+			}
+			m.changeRules()
+			m.retained = [3]map[string]string{{}, {}, {}}
+			for range 60 {
+				m.step()
+			}
+			m.sendJobs()
+		})
+	}
+}

@@ -95,7 +95,13 @@ func planOf(read []*inventory.Inventory) *inventory.Inventory {
 }
 
 func sortRows(rows []inventory.Row) {
-	slices.SortStableFunc(rows, func(a, b inventory.Row) int { return slices.Index(kinds, a.Kind) - slices.Index(kinds, b.Kind) })
+	rank := func(r inventory.Row) int {
+		if r.Leads {
+			return -1
+		}
+		return slices.Index(kinds, r.Kind)
+	}
+	slices.SortStableFunc(rows, func(a, b inventory.Row) int { return rank(a) - rank(b) })
 }
 
 // rejectHash reports whether a node would refuse a password hash. If so, it adds a row that lists the account as not

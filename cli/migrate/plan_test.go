@@ -98,3 +98,12 @@ func TestDatabaseHasThePresentPassword(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanBeginsWithTheWideFiltersOfMosquitto(t *testing.T) {
+	out, err := command("plan", mosquittoConf(t, "listener 1883;password_file passwd;acl_file acl"))
+	testkit.Must(t, err)
+	_, rows, _ := strings.Cut(out, "NAME\n")
+	if !strings.HasPrefix(rows, string(inventory.Rules)) || !strings.Contains(rows[:200], "a filter wider than") {
+		t.Errorf("got %s", out)
+	}
+}

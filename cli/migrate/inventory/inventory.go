@@ -60,6 +60,8 @@ type Row struct {
 	// Elsewhere marks a row that only says that this source cannot list the kind. The row is dropped if another source
 	// lists that kind.
 	Elsewhere bool `json:"-"`
+	// Leads marks a difference that can silence clients without an error. The plan and the report begin with it.
+	Leads bool `json:"-"`
 }
 
 // Inventory is the content of one source. Readers must maintain these invariants:

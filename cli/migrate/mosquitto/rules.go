@@ -38,8 +38,11 @@ func (r *reader) rules(anonymous bool) {
 	}
 	r.inv.Rules = text
 	for _, s := range r.policy.sources {
-		r.changed(inventory.Rules, s.name, s.rules, "becomes acl.conf, which is checked at SUBSCRIBE: a filter wider than the client's read access is refused, whereas mosquitto delivered the permitted part",
-			"make sure that clients subscribe only to topics that they may read")
+		r.count(inventory.Row{
+			Kind: inventory.Rules, Name: s.name, Result: inventory.Changed, Leads: true,
+			Why:  "becomes acl.conf, which is checked at SUBSCRIBE: a filter wider than the client's read access is refused, whereas mosquitto delivered the permitted part",
+			Todo: "make sure that clients subscribe only to topics that they may read",
+		}, s.rules)
 	}
 }
 

@@ -143,6 +143,8 @@ func listenerKeys() []Key {
 			key.Named = named[key.Name]
 			keys = append(keys, key)
 		}
+		keys = append(keys, Key{Name: p + ".require_username", Type: Flag, Default: "off", Unlisted: true, Guards: Logins, Permissive: "false",
+			Doc: "Refuses a client that has no username, before any authentication plugin is called. It does not verify the username."})
 		if k.proto == "ws" || k.proto == "wss" {
 			keys = append(keys, webSocketKeys(p, ".mqtt_path", "/mqtt")...)
 		}

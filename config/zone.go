@@ -138,6 +138,7 @@ type Listener struct {
 	ProxyProtocolTimeout time.Duration
 	PeerCertAsUsername   string // "", cn, dn, crt
 	PeerCertLogin        bool
+	RequireUsername      bool
 	datagrams            bool // the listener uses DTLS, where a pre-shared key can replace a certificate
 	hasKeys              bool // it has such keys
 	TLS                  *TLS // nil for tcp and ws
@@ -241,6 +242,7 @@ func (c *Config) Listeners() []Listener {
 			if typ == "ws" || typ == "wss" {
 				l.WebSocket = c.webSocket(p, ".mqtt_path")
 			}
+			l.RequireUsername = c.Bool(p + ".require_username")
 			l.Guards = c.listenerGuards(l)
 			out = append(out, l)
 		}

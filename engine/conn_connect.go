@@ -205,6 +205,10 @@ func (hs *handshake) fillRequest(c *Conn) {
 // applyZones, so that no authenticator is called for a client that exceeds them.
 func (c *Conn) checkConnect(hs *handshake, z *Zone) packet.ReasonCode {
 	p, r := &hs.connect, &hs.req
+	if r.Username == "" && c.l.options().RequireUsername {
+		hs.why = "the client has no username, and the listener has require_username"
+		return packet.NotAuthorized
+	}
 	if hs.isBoundBy(z) {
 		if r.ClientID = r.Username; !packet.ValidString([]byte(r.ClientID)) { // the username may be a DER certificate
 			return packet.ClientIdentifierNotValid

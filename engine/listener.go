@@ -56,6 +56,8 @@ type ListenerOptions struct {
 	// PeerCertLogin accepts a client whose verified certificate provides a username, without calling the
 	// authenticators. The username is the common name unless PeerCertAsUsername selects another part.
 	PeerCertLogin bool
+	// RequireUsername refuses a client whose username is missing or empty, without calling the authenticators.
+	RequireUsername bool
 	// PrivateCA says that only the operator can issue a ConnInfo.PeerCert, so that its client is one of the [LocalNewcomers].
 	PrivateCA bool
 	// ForOperators says that only an operator who has logged in elsewhere can connect, so that all clients are [LocalNewcomers].

@@ -72,7 +72,7 @@ func Start(ctx context.Context, o Options) (*Broker, error) {
 		"cluster.listen":           "off",
 	}
 	maps.Copy(settings, o.Settings)
-	n, err := node.Start(ctx, node.Options{Settings: settings, Logger: o.Logger, Output: os.Stderr})
+	n, err := node.Start(ctx, node.Options{Settings: settings, Logger: o.Logger, Output: os.Stderr, IsEmbedded: true})
 	if err != nil {
 		return nil, err
 	}

@@ -149,7 +149,11 @@ func (n *Node) announceDefaultPassword(cfg *config.Config) {
 		return
 	}
 	if IsInImage() {
-		risk.DefaultPasswordInImage.Log(n.logging.always, "username", login, "set_it_with", "-e LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD=NEW",
+		variable := "LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD"
+		if config.IsEMQXRelease(cfg.String(config.EMQX5Key)) {
+			variable = "EMQX_DASHBOARD__DEFAULT_PASSWORD"
+		}
+		risk.DefaultPasswordInImage.Log(n.logging.always, "username", login, "set_it_with", "-e "+variable+"=NEW",
 			"or_run", "docker exec CONTAINER lacewing ctl admins passwd "+shell.Quote(login)+" NEW")
 		return
 	}

@@ -54,6 +54,18 @@ func (n *Node) reportClosedListeners() {
 		reasons = append(reasons, "to do without it on this node, run lacewing ctl config set --node "+n.name+" "+strings.Join(closed, "=off ")+"=off")
 	}
 	admin.SetAlarm(n.engine.Alarms(), alarm.ListenerClosed.New(strings.Join(reasons, "; ")))
+	n.reportMissingListeners()
+}
+
+// reportMissingListeners maintains the alarm of a server that is healthy, but whose configuration lets no client reach it.
+func (n *Node) reportMissingListeners() {
+	cfg, summary := n.Config(), ""
+	needsListener := !n.IsTiebreaker() && !n.isEmbedded
+	if needsListener && len(cfg.Listeners())+len(cfg.WithheldListeners()) == 0 && len(n.listeners.Endpoints()) == 0 {
+		summary = "all MQTT listeners are off, so no client can connect; the log of the start names a listener that could not be translated; " +
+			"to open one, set listener.tcp.external"
+	}
+	admin.SetAlarm(n.engine.Alarms(), alarm.NoListener.New(summary))
 }
 
 // findClosedListeners returns the current [closedListeners.causes].

@@ -59,6 +59,8 @@ type Options struct {
 	// set, it must have been loaded with Table(Plugins...). A plugin replaces the built-in plugin of the same name,
 	// except for reloader, statsd, management and dashboard.
 	Plugins []plugins.Descriptor
+	// IsEmbedded says that the program has clients of its own, so the node is of use without a listener.
+	IsEmbedded bool
 	// StoreOptions, if set, can change the options of the message store. It is meant for tests.
 	StoreOptions func(*store.Options)
 	// WrapHTTP, if set, wraps the handlers of the HTTP listeners and of the control socket. It is meant for tests.
@@ -89,6 +91,7 @@ type Node struct {
 	sockets     cluster.Sockets      // Options.Sockets
 	clockOffset func() time.Duration // Options.ClockOffset
 	fs          store.FS             // Options.FS
+	isEmbedded  bool                 // Options.IsEmbedded
 	conf        configState
 	logging     *logging
 	log         *slog.Logger
@@ -156,7 +159,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		logging: newLogging(o), extraPlugins: o.Plugins, sockets: o.Sockets, fs: o.FS, clockOffset: o.ClockOffset,
 	}
 	n.log = n.logging.log.With("node", n.name)
-	n.mgmt.wrap = o.WrapHTTP
+	n.mgmt.wrap, n.isEmbedded = o.WrapHTTP, o.IsEmbedded
 	n.conf.base.Store(o.Config)
 	n.conf.current.Store(o.Config)
 	background := n.begin(ctx)

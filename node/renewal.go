@@ -22,7 +22,8 @@ func (n *Node) followCertificates(ctx context.Context) {
 		Report: func(listener string, err error) { _ = n.reportReload(listener, err) }, // it returns the same error
 	}
 	for {
-		_ = n.retryListeners() // an alarm has the errors
+		_ = n.retryListeners()     // an alarm has the errors
+		n.reportMissingListeners() // a gateway may have been loaded or unloaded
 		watcher.Check(n.certificates())
 		changes := watcher.DescribeChanges()
 		if changes != "" {

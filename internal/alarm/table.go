@@ -473,6 +473,11 @@ var (
 		Cause:  "A listener with stored or imported settings cannot be opened, or its stored address needs a file that the node lacks.",
 		Advice: "Restore its files or free its port, or turn it off on that node. See [A listener that cannot open](../guides/listeners.md#a-listener-that-cannot-open).",
 	})
+	NoListener = declare("no_listener", Definition{
+		Severity: Critical, Title: "The node has no listener for clients",
+		Cause:  "All MQTT listeners of a server are off, and it has no gateway.",
+		Advice: "Turn on a [listener](../guides/listeners.md). If `compat.accept_losses` names one, correct the setting that keeps it off.",
+	})
 	RestartRequired = declare("restart_required", Definition{
 		Severity: Critical, Title: "The node is more permissive than its configuration file until it is restarted",
 		Cause:  "A reload was rejected because it needs a restart, and the settings in effect are more permissive than the file.",

@@ -65,6 +65,10 @@ var plugins = map[string]string{
 // Run runs a command and returns its exit code. args[0] is the name by which the program was run.
 func Run(args []string, stdout, stderr io.Writer) int {
 	name, args := filepath.Base(args[0]), args[1:]
+	if lacked, advice := findReplacement(args); name == EMQX5 && lacked != "" {
+		fmt.Fprintf(stderr, "Lacewing does not have the command %q; %s\n", name+" "+lacked, advice)
+		return 1
+	}
 	c := &call{Context: context.Background(), release: names[name], name: name, words: args}
 	n, err := apiclient.Target{}.Connect()
 	if err == nil {

@@ -36,5 +36,14 @@ const BridgeNotification = 17
 // SinkSlashes is the level from which an HTTP sink has the key keep_slashes.
 const SinkSlashes = 17
 
+// SinkOptionPlaceholders is the level from which the keys qos and retain of an MQTT sink take a placeholder.
+const SinkOptionPlaceholders = 17
+
+// RuleAdditions is the level from which a statement may have what rulesql.Statement.HasAdditions describes.
+const RuleAdditions = 17
+
+// BridgeMappings is the level from which a bridge has the keys mapping.N and receive_mapping.N.
+const BridgeMappings = 17
+
 // TenantCreation is the level from which a tenant has the time of its creation.
 const TenantCreation = 17

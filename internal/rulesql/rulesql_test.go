@@ -193,6 +193,8 @@ jq('error("no")', '1') ==> error: no
 jq(payload.s, '1') ==> syntax: string literal
 jq('import "a" as a; 1', '1') ==> syntax: jq
 [topic(), topic(2), qos(), clientid(), username()] ==> ["t/a/b","a",1,"c1",null]
+[timezone_to_second('+08:00'), sprintf_s('~s=~p', ['a', 1]), is_map(flags()), is_null(flag('none')), is_null(clientip()) = is_null(peerhost())] ==> [28800,"a=1",true,true,true]
+join_to_sql_values_string([1, 'a', payload.none, [2], true, hexstr2bin('27')]) ==> "1, 'a', NULL, '[2]', 'true', '\\''"
 topic(4) ==> error: no level 4
 kv_store_get('a') ==> syntax: unknown function "kv_store_get"
 UPPER('a') ==> syntax: unknown function
@@ -234,6 +236,9 @@ FOREACH payload FROM "#" ==>
 FOREACH payload.l DO 1 / (item - 3) AS v FROM "#" ==> error: division by zero
 FOREACH * FROM "#" ==> syntax: must be an array
 SELECT a FROM "a/#/b" ==> syntax: line 1, column 15: "a/#/b" is not a valid topic filter
+SELECT topic FROM "$events/client_check_authn_complete", "#" ==> {"topic":"t/a/b"}
+SELECT a FROM "$events/sys/alarm_activated" ==> syntax: would never run
+SELECT a FROM "#", "$events/client_check_authn_completed" ==> syntax: unknown event
 SELECT a FROM "$events/nope" ==> syntax: unknown event
 SELECT a FROM "$share/g/a" ==> syntax: shared subscription
 SELECT 'é' é é FROM "#" ==> syntax: column 14: expected FROM

@@ -81,6 +81,10 @@ var events = [NumEvents]struct {
 	},
 }
 
+// absentEvents are the events of EMQX 5 and 6 that do not exist here. EMQX's dashboard selects them all for a web hook.
+var absentEvents = strings.Fields(`client_check_authn_complete auth/check_authn_complete client/ping sys/alarm_activated sys/alarm_deactivated
+	message_transformation_failed message_transformation/failed`)
+
 // fieldNames holds the split field lists of each event: those of dialects 4 and 5, then those of dialect 3.
 var fieldNames = func() (all [NumEvents][2][]string) {
 	for e, d := range events {
@@ -125,6 +129,9 @@ func (p *parser) source() {
 	case event != NumEvents:
 	case s.Dialect == 3:
 		p.failAt(t.start, `unknown event %s: in dialect 3, FROM names an event such as "message.publish"`, excerpt(t.text))
+	case isEvent && slices.Contains(absentEvents, name):
+		s.Sources, s.AbsentEvents, s.HasAdditions = append(s.Sources, t.text), append(s.AbsentEvents, t.text), true
+		return
 	case isEvent:
 		p.failAt(t.start, "unknown event %s", excerpt(t.text))
 	case !validFilter(t.text):

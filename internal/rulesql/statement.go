@@ -27,6 +27,10 @@ type Statement struct {
 	// Filters are the topic filters of the messages on which the statement runs. If Events includes MessagePublish and
 	// there are no filters, it runs on all messages.
 	Filters []string
+	// AbsentEvents are the sources that name an event which only EMQX has. The statement has at least one other source.
+	AbsentEvents []string
+	// HasAdditions is set if release 0.10.0 rejects the statement for one of its events or functions.
+	HasAdditions bool
 	// Foreach is set for a FOREACH statement.
 	Foreach bool
 	// UsesJQ is set if the statement calls jq, and so waits for another process.
@@ -109,8 +113,12 @@ func (p *parser) statement() {
 		}
 	}
 	p.require("FROM")
+	start = p.token.start
 	for p.source(); p.accept(","); {
 		p.source()
+	}
+	if len(s.Events) == 0 {
+		p.failAt(start, "the rule would never run, because only EMQX has the event %s", excerpt(s.AbsentEvents[0]))
 	}
 	if p.accept("WHERE") {
 		s.where = p.condition()

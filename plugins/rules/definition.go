@@ -6,6 +6,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
@@ -100,6 +101,9 @@ func (s Sink) WithSecretsOf(stored Sink) (_ Sink, err error) {
 // KeepSlashes is the setting of an HTTP sink that leaves the slashes of values in its path.
 const KeepSlashes = sink.KeepSlashes
 
+// Level returns the feature level that a node needs to run the sink.
+func (s Sink) Level() int { return sink.Level(s.Settings) }
+
 // Warning says why the statement of a sink may not store what the device sent, as far as its text shows that, or returns "".
 func (s Sink) Warning() string { return sink.OfflineWarning(s.Settings) }
 
@@ -147,6 +151,23 @@ func CheckSink(s Sink) error {
 		return err
 	}
 	return sink.Check(s.Settings)
+}
+
+// Level returns the feature level that a node needs to run the rule.
+func (r Rule) Level() int {
+	if s, err := rulesql.Compile(r.SQL, rulesql.Dialect(r.Dialect)); err == nil && s.HasAdditions {
+		return featurelevel.RuleAdditions
+	}
+	return featurelevel.Min
+}
+
+// Warning names the events of EMQX that a valid rule selects and that never occur here, or returns "".
+func (r Rule) Warning() string {
+	s, err := rulesql.Compile(r.SQL, rulesql.Dialect(r.Dialect))
+	if err != nil {
+		return ""
+	}
+	return describeAbsentEvents(s)
 }
 
 // Filters returns the topic filters of the messages on which a rule runs. It returns nil if the rule runs only on events,

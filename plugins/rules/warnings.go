@@ -65,12 +65,22 @@ func (s *ruleSet) warningsOf(r *rule) (warnings []string) {
 	if r.statement == nil {
 		return warnings
 	}
+	if text := describeAbsentEvents(r.statement); text != "" {
+		warnings = append(warnings, text)
+	}
 	for _, used := range r.statement.Schemas {
 		if err := s.checkUse(used); err != nil {
 			warnings = append(warnings, "the statement fails: "+err.Error())
 		}
 	}
 	return warnings
+}
+
+func describeAbsentEvents(s *rulesql.Statement) string {
+	if len(s.AbsentEvents) == 0 {
+		return ""
+	}
+	return "the rule runs without these events, which Lacewing does not have: " + strings.Join(s.AbsentEvents, ", ")
 }
 
 // SinkWarnings describes, by sink, the placeholders that a rule cannot yield or that the rows queued on this node lack, and

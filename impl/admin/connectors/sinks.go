@@ -32,8 +32,8 @@ func (s *Rules) PutSink(ctx context.Context, sink rules.Sink, create bool) error
 		return err
 	}
 	store := s.cluster.Store
-	if strings.TrimSpace(sink.Settings[rules.KeepSlashes]) != "" {
-		if err := store.RequireLevel(ctx, featurelevel.SinkSlashes); err != nil {
+	if level := sink.Level(); level > featurelevel.Min {
+		if err := store.RequireLevel(ctx, level); err != nil {
 			return admin.FeatureError(err)
 		}
 	}

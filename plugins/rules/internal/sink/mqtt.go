@@ -20,11 +20,17 @@ type mqttTarget struct {
 	settings *settings
 	topic    template
 	payload  document
-	retain   bool
+	qos      option[packet.QoS]
+	retain   option[bool]
 }
 
 func compileMQTT(s *settings) (target, error) {
-	t := &mqttTarget{s, parseTemplate(strings.TrimSpace(s.raw["topic"])), parseDocument(s.raw["payload"], ""), s.config.Bool(prefix + "retain")}
+	qos, qosErr := newOption("qos", s.config.String(prefix+"qos"), parseQoS)
+	retain, retainErr := newOption("retain", s.config.String(prefix+"retain"), parseRetain)
+	if err := cmp.Or(qosErr, retainErr); err != nil {
+		return nil, err
+	}
+	t := &mqttTarget{s, parseTemplate(strings.TrimSpace(s.raw["topic"])), parseDocument(s.raw["payload"], ""), qos, retain}
 	if _, err := t.message(exampleRow()); err != nil {
 		return nil, err
 	}
@@ -36,10 +42,12 @@ func (t *mqttTarget) message(r *queuedRow) (*packet.Publish, error) {
 	if !topic.ValidName(name) || len(name) > packet.MaxString || !packet.ValidString(name) {
 		return nil, fmt.Errorf("topic: %.100q is not a valid topic name", name)
 	}
-	if err := t.payload.check(r); err != nil {
+	qos, qosErr := t.qos.of(r)
+	retain, retainErr := t.retain.of(r)
+	if err := cmp.Or(qosErr, retainErr, t.payload.check(r)); err != nil {
 		return nil, err
 	}
-	return &packet.Publish{Topic: name, Payload: t.payload.render(r), Retain: t.retain, Properties: packet.Properties(nil).AddUser(idHeader, r.id)}, nil
+	return &packet.Publish{Topic: name, Payload: t.payload.render(r), QoS: qos, Retain: retain, Properties: packet.Properties(nil).AddUser(idHeader, r.id)}, nil
 }
 
 // rewrite replaces a queued row of k by its message.
@@ -50,16 +58,20 @@ func (t *mqttTarget) rewrite(k *Sink, p *packet.Publish) error {
 	}
 	m, err := t.message(&r)
 	if err == nil {
+		p.QoS = min(p.QoS, m.QoS)
 		p.Topic, p.Payload, p.Retain, p.Properties = m.Topic, m.Payload, m.Retain, m.Properties.AddUser(pathProperty, k.signature(m.Payload)+r.via+k.name+",")
 	}
 	return err
 }
 
 func (t *mqttTarget) options(name string) bridge.ForwarderOptions {
-	s := t.settings
+	s, maxQoS := t.settings, t.qos.constant
+	if t.qos.varies {
+		maxQoS = 2
+	}
 	keys := map[string]string{
 		"address": s.url.String(), "username": s.username, "password": s.password, "client_id": s.raw["client_id"],
-		"proto_ver": s.config.String(prefix + "proto_ver"), "max_qos": s.config.Text(prefix + "qos"),
+		"proto_ver": s.config.String(prefix + "proto_ver"), "max_qos": fmt.Sprint(int(maxQoS)),
 		"ack_timeout": fmt.Sprint(s.timeout.Milliseconds(), "ms"), "reconnect_interval": maxPause.String(),
 		"max_rate": s.config.Text(prefix + "max_rate"), "bridge_mode": "off", // that mode concerns only subscriptions
 	}
@@ -78,7 +90,7 @@ func (t *mqttTarget) preview(r *queuedRow) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("PUBLISH %s (QoS %s, retain %t)\n\n%s", m.Topic, t.settings.config.Text(prefix+"qos"), m.Retain, m.Payload), nil
+	return fmt.Sprintf("PUBLISH %s (QoS %d, retain %t)\n\n%s", m.Topic, m.QoS, m.Retain, m.Payload), nil
 }
 
 func (t *mqttTarget) probe(ctx context.Context, env plugins.Env, _ []*queuedRow) error {

@@ -36,3 +36,24 @@ func TestTemplatesAreEscapedAsMeant(t *testing.T) {
 		}
 	}
 }
+
+func TestPlaceholdersInQoSAndRetain(t *testing.T) {
+	row := rowOf(t, `{"qos":2,"flags":{"retain":true},"word":"high"}`)
+	for _, c := range []struct{ qos, retain, want string }{
+		{"${qos}", "${flags.retain}", "QoS 2, retain true"},
+		{"${none}", "${none}", "QoS 0, retain false"},
+		{"0", "yes", "QoS 0, retain true"},
+		{"${word}", "off", `qos must be 0, 1 or 2, not "high"`},
+		{"1", "${word}", "retain must be on, off"},
+		{"3", "off", "or a single placeholder"},
+		{"1${qos}", "off", "or a single placeholder"},
+	} {
+		got, err := Preview(valid("mqtt", "qos", c.qos, "retain", c.retain), row)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -23,7 +24,7 @@ func TestLaterNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := readSettings(cfg, "aws")
-	if s.clientID != "site" || s.outPrefix != "n@host/" || s.reconnect != 5*time.Second || !s.clean ||
+	if s.clientID != "site" || s.outMappings[0].mount != "n@host/" || s.reconnect != 5*time.Second || !s.clean ||
 		!maps.Equal(s.subscriptions, map[string]int{"a/#": 0, "b": 1}) {
 		t.Errorf("got %+v", s)
 	}
@@ -110,4 +111,15 @@ func TestDefaultsSuitASlowLink(t *testing.T) {
 	if s := readSettings(cfg, "new"); s.limits.inflight != 256 || s.receiveMaximum != 20 {
 		t.Errorf("MQTT 5: the windows are %d out and %d in", s.limits.inflight, s.receiveMaximum)
 	}
+}
+
+func FuzzParseMapping(f *testing.F) {
+	f.Add("a/#,a/,b/")
+	f.Add("#,,+")
+	f.Fuzz(func(t *testing.T, text string) {
+		m, err := parseMapping(text)
+		if err == nil && (m.filter == "" || strings.ContainsAny(m.strip+m.mount, "+#,")) {
+			t.Errorf("%q gives %+v", text, m)
+		}
+	})
 }

@@ -159,6 +159,13 @@ func (p *plugin) PutBridge(ctx context.Context, bridge string, values map[string
 			return err
 		}
 	}
+	for key := range stored {
+		if strings.Contains(key, "mapping.") {
+			if err := p.env.Store.RequireLevel(ctx, featurelevel.BridgeMappings); err != nil {
+				return err
+			}
+		}
+	}
 	return outbox.Write(ctx, p.env.Store, definitionPrefix+bridge, stored)
 }
 

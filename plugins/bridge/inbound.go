@@ -25,7 +25,8 @@ func (r *relay) receive(p *packet.Publish) error {
 			return err
 		}
 	}
-	name := r.settings.inPrefix + strings.TrimPrefix(string(p.Topic), r.settings.inStrip)
+	m := r.settings.inMappings.find(p.Topic)
+	name := m.mount + strings.TrimPrefix(string(p.Topic), m.strip)
 	r.checkEcho(p)
 	switch {
 	case r.session.duplicates.isDuplicate(p), p.QoS == 2 && r.session.unpublished[p.PacketID]:

@@ -94,9 +94,10 @@ func (r *relay) prepare(p *packet.Publish) error {
 			return err
 		}
 	}
-	p.Topic = bytes.TrimPrefix(p.Topic, []byte(s.outStrip))
-	if s.outPrefix != "" {
-		p.Topic = append([]byte(s.outPrefix), p.Topic...)
+	m := s.outMappings.find(p.Topic)
+	p.Topic = bytes.TrimPrefix(p.Topic, []byte(m.strip))
+	if m.mount != "" {
+		p.Topic = append([]byte(m.mount), p.Topic...)
 	}
 	p.QoS, p.Retain = min(p.QoS, r.limits.qos), p.Retain && r.limits.retain
 	p.Dup = p.Dup && p.QoS > 0 && r.resumed

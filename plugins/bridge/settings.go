@@ -71,10 +71,15 @@ func keys() []config.Key {
 			Doc: "Prefix added to the topic of each outgoing message. ${node} is replaced by the name of the node that runs the bridge.",
 		},
 		{Name: p + "strip_prefix", Type: config.String, Check: checkPrefix, Doc: "Prefix removed from the topic of each outgoing message that has it, before mountpoint is added."},
+		{
+			Name: p + "mapping.$N", Type: config.String, Check: checkMapping,
+			Doc: "FILTER,OLD_PREFIX,NEW_PREFIX: replaces the prefix of the outgoing topics that match the filter. The first matching entry applies, in place of strip_prefix and mountpoint. It does not add to forwards.",
+		},
 		{Name: p + "subscription.$N.topic", Type: config.String, Check: checkFilter, Doc: "Topic filter to subscribe to at the remote broker. Matching messages are published locally."},
 		{Name: p + "subscription.$N.qos", Type: config.Integer, Max: 2, Doc: "QoS of the subscription. If it is not set, the QoS is 1."},
 		{Name: p + "receive_mountpoint", Type: config.String, Check: checkPrefix, Doc: "Prefix added to the topic of each incoming message."},
 		{Name: p + "receive_strip_prefix", Type: config.String, Check: checkPrefix, Doc: "Prefix removed from the topic of each incoming message that has it, before receive_mountpoint is added."},
+		{Name: p + "receive_mapping.$N", Type: config.String, Check: checkMapping, Doc: "The same as mapping.N for incoming topics, in place of receive_strip_prefix and receive_mountpoint."},
 		{
 			Name: p + "unflagged_retained", Type: config.Flag, Default: "off",
 			Doc: "Set this for a remote broker that answers a subscription with retained messages that lack the retain flag, as EMQ X 3.2.3 to 3.2.8 do. After it subscribes, the bridge then ignores one message per topic that equals the local retained message.",
@@ -182,8 +187,7 @@ type settings struct {
 	keepAlive, reconnect, retry       time.Duration
 	ackTimeout                        time.Duration
 	interval                          time.Duration // between outgoing messages, or 0
-	outPrefix, inPrefix               string
-	outStrip, inStrip                 string
+	outMappings, inMappings           mappings
 	resendRetained, unflaggedRetained bool
 	limits                            limits
 	receiveMaximum                    uint16
@@ -229,8 +233,9 @@ func readSettings(cfg *config.Config, name string) *settings {
 		auto: cfg.String(p+"start_type") == "auto", clean: cfg.Bool(p + "clean_start"),
 		keepAlive: (cfg.Duration(p+"keepalive") + time.Second - 1).Truncate(time.Second),
 		reconnect: max(cfg.Duration(p+"reconnect_interval"), 10*time.Millisecond), retry: cfg.Duration(p + "retry_interval"),
-		outPrefix: expand("mountpoint"), inPrefix: expand("receive_mountpoint"), resendRetained: cfg.Bool(p + "resend_retained"),
-		outStrip: expand("strip_prefix"), inStrip: expand("receive_strip_prefix"), unflaggedRetained: cfg.Bool(p + "unflagged_retained"),
+		outMappings:    readMappings(cfg, p+"mapping.", mapping{strip: expand("strip_prefix"), mount: expand("mountpoint")}),
+		inMappings:     readMappings(cfg, p+"receive_mapping.", mapping{strip: expand("receive_strip_prefix"), mount: expand("receive_mountpoint")}),
+		resendRetained: cfg.Bool(p + "resend_retained"), unflaggedRetained: cfg.Bool(p + "unflagged_retained"),
 		notificationTopic: cfg.String(p + notificationKey),
 		ackTimeout:        cfg.Duration(p + "ack_timeout"), source: plugins.SourcePlugin, shown: map[string]string{},
 		limits: limits{

@@ -125,17 +125,21 @@ func bridgeAddress(s string) string {
 	return s + ":1883"
 }
 
-// bridgeDirection holds the filters for one direction of a bridge. A Lacewing bridge can remove one prefix from all
-// topics in a direction, and add another.
+// bridgeDirection holds the topic lines for one direction of a bridge.
 type bridgeDirection struct {
 	filters      []string
-	strip, mount string
-	maxQoS       string // the highest QoS of the topic lines
+	strip, mount string   // the change of prefix of the first line
+	differs      bool     // a later line needs another change
+	mappings     []string // of the lines that have a prefix, because mosquitto applies the first of those that matches
+	maxQoS       string   // the highest QoS of the topic lines
 }
 
 // add adds a mapping of from+pattern to to+pattern, and reports whether the bridge can express it.
 func (l *bridgeDirection) add(pattern, from, to, qos string) bool {
 	filter := from + pattern
+	if !topic.ValidFilter(filter) || strings.ContainsAny(from+to, "+#{") || from+to != "" && strings.Contains(filter+to, ",") {
+		return false
+	}
 	if len(l.filters) == 0 {
 		l.strip, l.mount = from, to
 		if mount, ok := strings.CutSuffix(to, from); ok {
@@ -143,14 +147,24 @@ func (l *bridgeDirection) add(pattern, from, to, qos string) bool {
 		}
 	}
 	rest, ok := strings.CutPrefix(from, l.strip)
-	if !ok || l.mount+rest != to || !topic.ValidFilter(filter) || strings.ContainsAny(l.strip+l.mount, "+#{") {
-		if len(l.filters) == 0 {
-			l.strip, l.mount = "", ""
-		}
-		return false
+	l.differs = l.differs || !ok || l.mount+rest != to
+	if from+to != "" {
+		l.mappings = append(l.mappings, filter+","+from+","+to)
 	}
 	l.filters, l.maxQoS = append(l.filters, filter), max(l.maxQoS, qos)
 	return true
+}
+
+// bridgePrefixes sets the keys that rename the topics of one direction. Their names begin with key.
+func (r *reader) bridgePrefixes(key string, l bridgeDirection) {
+	if !l.differs {
+		r.set("topic", key+"strip_prefix", l.strip)
+		r.set("topic", key+"mountpoint", l.mount)
+		return
+	}
+	for i, mapping := range l.mappings {
+		r.set("topic", key+"mapping."+strconv.Itoa(i+1), mapping)
+	}
 }
 
 func (r *reader) bridgeTopics(b section, key string) {
@@ -176,16 +190,13 @@ func (r *reader) bridgeTopics(b section, key string) {
 				r.set("topic", sub+".topic", remote+pattern)
 				r.put("topic", sub+".qos", qos)
 			default:
-				r.missing(inventory.Settings, "topic at "+o.place+", "+dir, 1, "a bridge supports only plain filters, and one change of prefix per direction",
-					"add a second bridge for this line")
+				r.missing(inventory.Settings, "topic at "+o.place+", "+dir, 1, "a bridge supports only plain filters and prefixes", "configure this line by hand")
 			}
 		}
 	}
 	r.set("topic", key+".forwards", strings.Join(out.filters, ","))
-	r.set("topic", key+".strip_prefix", out.strip)
-	r.set("topic", key+".mountpoint", out.mount)
-	r.set("topic", key+".receive_strip_prefix", in.strip)
-	r.set("topic", key+".receive_mountpoint", in.mount)
+	r.bridgePrefixes(key+".", out)
+	r.bridgePrefixes(key+".receive_", in)
 	if len(out.filters) > 0 {
 		r.set("retained messages at each connection", key+".resend_retained", "on")
 		// max_qos also limits the subscriptions, which must not lose their acknowledgements.

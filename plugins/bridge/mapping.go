@@ -1,0 +1,61 @@
+package bridge
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+)
+
+// mapping replaces the prefix of the topics that match a filter.
+type mapping struct{ filter, strip, mount string }
+
+// mappings rename the topics of one direction. The first match applies, and the last element applies to all other topics.
+type mappings []mapping
+
+func parseMapping(text string) (mapping, error) {
+	parts := strings.Split(text, ",")
+	if len(parts) != 3 {
+		return mapping{}, errors.New("must have the form FILTER,OLD_PREFIX,NEW_PREFIX, in which a prefix may be empty")
+	}
+	m := mapping{plainFilter(strings.TrimSpace(parts[0])), strings.TrimSpace(parts[1]), strings.TrimSpace(parts[2])}
+	return m, errors.Join(checkFilter(m.filter), checkTopic(m.strip), checkTopic(m.mount))
+}
+
+func checkMapping(text string) error {
+	if text == "" {
+		return nil
+	}
+	_, err := parseMapping(text)
+	return err
+}
+
+// readMappings returns the mappings whose keys are prefix and a number, in that order, followed by rest.
+func readMappings(cfg *config.Config, prefix string, rest mapping) (all mappings) {
+	byNumber := map[int]mapping{}
+	for _, v := range cfg.Values() {
+		if suffix, ours := strings.CutPrefix(v.Key, prefix); ours && v.Text != "" {
+			n, _ := strconv.Atoi(suffix)                     // the table allows only numbers
+			byNumber[n], _ = parseMapping(cfg.String(v.Key)) // checkMapping has accepted it
+		}
+	}
+	for _, n := range slices.Sorted(maps.Keys(byNumber)) {
+		all = append(all, byNumber[n])
+	}
+	return append(all, rest)
+}
+
+// find returns the mapping for a topic.
+func (all mappings) find(name []byte) mapping {
+	last := len(all) - 1
+	for _, m := range all[:last] {
+		if topic.Match(m.filter, string(name)) {
+			return m
+		}
+	}
+	return all[last]
+}

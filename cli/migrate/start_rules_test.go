@@ -149,3 +149,33 @@ func TestShippedRulesDenyAllTopicsAtOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestQuickDenyAnonymous(t *testing.T) {
+	t.Parallel()
+	c := newContainer(t, keys{mainFile: nodeSection + "listeners.tcp.default.enable_authn = quick_deny_anonymous"})
+	c.restart()
+	c.wantLogin("anybody", "anything", "")
+	c.wantLogin("", "", "not authorized")
+}
+
+func TestUserAllIsAName(t *testing.T) {
+	t.Parallel()
+	c := newContainer(t, keys{mainFile: nodeSection, "etc/acl.conf": `{allow, {user, all}, subscribe, ["a"]}. {deny, all}.`})
+	c.restart()
+	c.wantAccess("!a")
+	if !c.maySubscribe("all", "1", "a") {
+		t.Error("the user all may not subscribe")
+	}
+	c.wantLog("matches only a client with that name")
+}
+
+func TestServerWithoutListeners(t *testing.T) {
+	t.Parallel()
+	c := newContainer(t, keys{mainFile: nodeSection})
+	c.restart("listener.tcp.external=off", "listener.tcp.internal=off", "listener.ssl.external=off", "listener.ws.external=off", "listener.wss.external=off")
+	says(t, c.alarm("no_listener"), "no client can connect")
+	c.restart()
+	if got := c.alarm("no_listener"); got != "" {
+		t.Errorf("a node with a listener has the alarm %q", got)
+	}
+}

@@ -268,13 +268,19 @@ func TestTranslationAtStart(t *testing.T) {
 			want: keys{"listener.ws.external": "8083"},
 		},
 		"losses": {
-			files:     keys{mainFile: nodeSection + "flapping_detect.enable = true, mqtt.a_later_key = 1, listeners.quic.default.bind = 14567, mqtt.max_inflight = many"},
+			files:     keys{mainFile: nodeSection + "mqtt.message_expiry_interval = 1h, mqtt.a_later_key = 1, listeners.quic.default.bind = 14567, mqtt.max_inflight = many"},
 			variables: "EMQX_MQTT__EXCLUSIVE_SUBSCRIPTION=true LACEWING_COMPAT__ACCEPT_LOSSES=mqtt.a_later_key",
 			faults: []string{
-				"emqx.conf: flapping_detect.enable: Lacewing has no equivalent", "EMQX_MQTT__EXCLUSIVE_SUBSCRIPTION: mqtt.exclusive_subscription",
-				"ACCEPT_LOSSES=flapping_detect.enable,listeners.quic.default,mqtt.a_later_key,mqtt.exclusive_subscription,mqtt.max_inflight",
+				"emqx.conf: mqtt.message_expiry_interval: Lacewing has no equivalent", "EMQX_MQTT__EXCLUSIVE_SUBSCRIPTION: mqtt.exclusive_subscription",
+				"ACCEPT_LOSSES=listeners.quic.default,mqtt.a_later_key,mqtt.exclusive_subscription,mqtt.max_inflight,mqtt.message_expiry_interval",
 			},
 		},
+		"flapping": {
+			files:   keys{mainFile: nodeSection + "flapping_detect {enable = true, max_count = 3}"},
+			notices: []string{"flapping_detect: clients that reconnect frequently are not banned"},
+		},
+		"short node name": {variables: "EMQX_NODE__NAME=plant LACEWING_COMPAT__EMQX5_CONFIG=5", want: keys{"node.name": "plant@127.0.0.1"}},
+		"empty node name": {variables: "EMQX_NODE__NAME= EMQX_NAME=n EMQX_HOST=a LACEWING_COMPAT__EMQX5_CONFIG=5", want: keys{"node.name": "n@a"}},
 		"accepted loss of a restriction": {
 			files: keys{mainFile: "listeners.tcp.default.mountpoint = \"${endpoint_name}\""}, variables: "LACEWING_COMPAT__ACCEPT_LOSSES=listeners.tcp.default",
 			want: keys{"listener.tcp.external": "off"},

@@ -35,6 +35,9 @@ func (r *reader) addSQLRule(rule rules.Rule, actions []sqlAction) {
 		return
 	}
 	var failures, notes []string
+	if warning := rule.Warning(); warning != "" {
+		notes = append(notes, warning)
+	}
 	for _, a := range actions {
 		if err := r.addAction(&rule, a); err != nil {
 			failures = append(failures, fmt.Sprintf("the action %s cannot run: %v", a.name, err))

@@ -361,6 +361,10 @@ func (v *reader5) writeRule(out *strings.Builder, source, name string, r rule5) 
 	case !unconditional:
 		obstacle = "the action, or its condition on the QoS or the retain flag,"
 	}
+	if namesAll(r.who) {
+		v.list(inventory.Rules, name, changed("EMQX reads all in {user, all} or {client, all} as a name, so the condition matches only a client with that name",
+			"to match every client, write all in place of the condition"))
+	}
 	var topics []string
 	for _, t := range list {
 		if escaped, hasText := escapeUnknown5(t); hasText {
@@ -406,6 +410,12 @@ func (v *reader5) writeRule(out *strings.Builder, source, name string, r rule5) 
 	}
 }
 
+// namesAll reports whether a condition has the atom all in the place of a name. Its author probably means every client.
+func namesAll(who any) bool {
+	parts, _ := term.At(who, 1).(term.List)
+	return term.At(who, 1) == atomAll || slices.ContainsFunc(parts, namesAll)
+}
+
 // inexactCondition5 names the first part of a condition that has no exact translation.
 func inexactCondition5(t any) string {
 	kind := cmp.Or(field(t, 0), term.Text(t))
@@ -443,6 +453,8 @@ func condition5(t any, allow bool) (who string, exact bool) {
 		pattern, isPattern := term.At(argument, 1).(string)
 		if name, isName := literalOf(pattern); isName {
 			argument = name
+		} else if argument == atomAll {
+			argument = string(atomAll)
 		}
 		if name, isName := argument.(string); isName {
 			who = fmt.Sprintf(`{%s, "%s"}`, kind, escape(name))

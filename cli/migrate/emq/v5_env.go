@@ -9,7 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 )
 
-const variablePrefix = "EMQX_"
+const variablePrefix, nameVariable = "EMQX_", "EMQX_NODE__NAME"
 
 // roots5 are the sections of EMQX 5 and 6. EMQX ignores any other section, in a file and in a variable.
 var roots5 = strings.Fields(`a2a_registry actions ai alarm api_key authentication authorization auto_subscribe banned bridges broker cluster
@@ -37,6 +37,9 @@ func variables5(environ map[string]string) (all []variable5) {
 	for _, name := range sorted(environ) {
 		path := slices.DeleteFunc(strings.Split(strings.ToLower(strings.TrimPrefix(name, variablePrefix)), "__"), func(level string) bool { return level == "" })
 		isOfOtherProgram := len(path) == 1 && !strings.ContainsAny(environ[name], "[{") // such as EMQX_API_KEY
+		if name == nameVariable && environ[name] == "" {                                // EMQX's scripts take it for unset
+			continue
+		}
 		if strings.HasPrefix(name, variablePrefix) && len(path) > 0 && (slices.Contains(roots5, path[0]) || isStraySection(path[0], 0)) && !isOfOtherProgram {
 			all = append(all, variable5{name, path, environ[name]})
 		}

@@ -64,6 +64,9 @@ func (v *reader5) translateCluster() {
 		seeds = append(seeds, strings.Fields(strings.ReplaceAll(seed, ",", " "))...) // releases before 5.1 have one text
 	}
 	name, cookie := v.nodeName(!isAlone), v.config.at("node").text("cookie")
+	if name != "" && !strings.Contains(name, "@") {
+		name += "@" + hostOfShortName(!isAlone)
+	}
 	if cookie == publicCookie5 && isAlone { // it would open the cluster port to anybody
 		cookie = ""
 	}
@@ -125,6 +128,17 @@ func (v *reader5) nodeName(isMember bool) string {
 		}
 	}
 	return cmp.Or(environ["EMQX_NAME"], "emqx") + "@" + host
+}
+
+// hostOfShortName returns the host for a node name that has none. Erlang adds the first label of the machine's name. A single node does
+// not, because the name of a container changes whenever it is created.
+func hostOfShortName(isMember bool) string {
+	if !isMember {
+		return "127.0.0.1"
+	}
+	host, _ := os.Hostname() // without it, the name is invalid and the node says so
+	host, _, _ = strings.Cut(host, ".")
+	return host
 }
 
 // translateLog takes the level and the format from the console's handler, or else from that of the file.

@@ -166,23 +166,12 @@ func placeholders5(text string) (string, bool) {
 
 // reportUnsupported adds rows for the features in use that are not migrated.
 func (v *reader5) reportUnsupported() {
-	defer v.config.skip("gateway", "sources", "rewrite", "exhook")
+	defer v.config.skip("gateway", "rewrite", "exhook")
 	defer v.config.at("plugins").skip("states")
 	defer v.config.at("listeners").skip("quic")
 	for _, name := range sorted(v.config.at("gateway")) {
 		if asObject(v.config.at("gateway")[name]).isEnabled() {
 			v.list(inventory.Plugins, "gateway."+name, missing("gateways are not migrated", "set up the equivalent plugin (see docs/guides/plugins.md)"))
-		}
-	}
-	for _, section := range []string{"bridges", "sources"} {
-		for _, kind := range sorted(v.config.at(section)) {
-			named := asObject(v.config.at(section)[kind])
-			for _, name := range sorted(named) {
-				if o := asObject(named[name]); o.isEnabled() && (section == "sources" || o["ingress"] != nil || o["local_topic"] != nil || o["egress"] != nil) {
-					o.skip()
-					v.list(inventory.Plugins, section+"."+kind+"."+name, missing("bridges and sources that work without a rule are not migrated", "set up a bridge (see docs/guides/bridges.md)"))
-				}
-			}
 		}
 	}
 	if len(v.config.list("rewrite")) > 0 {
@@ -276,8 +265,8 @@ func (v *reader5) translateListener(kind, name string, l object) {
 		why = "it has authenticators of its own"
 		l.skip("authentication")
 	}
-	if l.text("enable_authn") == "quick_deny_anonymous" && (v.Settings["mqtt.allow_anonymous"] == "true" || slices.Contains(v.Plugins, "auth_clientid")) {
-		why = "it requires a username that no authenticator checks"
+	if l.text("enable_authn") == "quick_deny_anonymous" {
+		v.put(theirs+".enable_authn", key+".require_username", "on")
 	}
 	if ws := l.at("websocket"); strings.HasPrefix(kind, "ws") {
 		v.put(theirs+".websocket.mqtt_path", key+".mqtt_path", ws.text("mqtt_path"))

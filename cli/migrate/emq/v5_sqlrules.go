@@ -7,13 +7,19 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 )
 
 func (v *reader5) translateRuleEngine() {
 	all := v.config.at("rule_engine.rules")
+	bridged := v.translateSources(all)
 	for _, id := range sorted(all) {
 		o := asObject(all[id])
+		if bridged[id] {
+			o.skip()
+			continue
+		}
 		var actions []sqlAction
 		o.skip("id")
 		for _, a := range o.list("actions") {
@@ -27,10 +33,11 @@ func (v *reader5) translateRuleEngine() {
 			Name: id, SQL: o.text("sql"), Dialect: 5, Description: cmp.Or(o.text("description"), o.text("name")), Disabled: !o.isEnabled(),
 		}, actions)
 	}
+	v.translateLocalTopics(all)
 	for _, section := range []string{"actions", "connectors", "bridges"} {
 		for kind, named := range v.config.at(section) {
 			for name, o := range asObject(named) {
-				if !v.seen[[2]string{section, kind + ":" + name}] && !hasLocalTopic(asObject(o)) { // it has no effect, or its rule has a row
+				if !v.seen[[2]string{section, kind + ":" + name}] { // it has no effect, or its rule has a row
 					asObject(o).skip()
 				}
 			}
@@ -38,9 +45,38 @@ func (v *reader5) translateRuleEngine() {
 	}
 }
 
-func hasLocalTopic(action object) bool {
-	topic, _ := peek(action["local_topic"]).(string)
-	return topic != ""
+// translateLocalTopics adds a rule for each action or bridge that takes messages from a topic filter of its own.
+func (v *reader5) translateLocalTopics(existing object) {
+	for _, section := range []string{"actions", "bridges"} {
+		v.eachEnabled(section, func(kind, name string, o object) {
+			filter := cmp.Or(o.text("local_topic"), o.at("egress.local").text("topic"))
+			o.at("parameters").skip("local") // a copy of local_topic
+			if filter == "" {
+				return
+			}
+			if strings.HasPrefix(filter, "$") || strings.Contains(filter, `"`) { // a rule would see $SYS and events, unlike the bridge
+				v.list(inventory.SQLRules, section+"."+kind+"."+name, missing("its local topic begins with $ or contains a quotation mark", "write a rule for this action"))
+				return
+			}
+			id := kind + "_" + name
+			for existing[id] != nil || !v.firstSeen("local_topic", id) {
+				id += "_"
+			}
+			v.addSQLRule(rules.Rule{Name: id, SQL: `SELECT * FROM "` + filter + `"`, Dialect: 5}, []sqlAction{v.sinkAction(kind + ":" + name)})
+		})
+	}
+}
+
+// eachEnabled visits the enabled objects of a section that has them by type and name.
+func (v *reader5) eachEnabled(section string, visit func(kind, name string, o object)) {
+	for _, kind := range sorted(v.config.at(section)) {
+		named := asObject(v.config.at(section)[kind])
+		for _, name := range sorted(named) {
+			if o := asObject(named[name]); o.isEnabled() {
+				visit(kind, name, o)
+			}
+		}
+	}
 }
 
 func builtInAction(o object) (a sqlAction) {

@@ -17,7 +17,7 @@ import (
 func (s *start) combine(v *reader5, o config.LoadOptions, d decision) config.LoadOptions {
 	o.Environ = slices.DeleteFunc(slices.Clone(o.Environ), func(pair string) bool {
 		name, _, _ := strings.Cut(pair, "=")
-		return name == "EMQX_NAME" || name == "EMQX_HOST" || name == profileVariable ||
+		return name == "EMQX_NAME" || name == "EMQX_HOST" || name == nameVariable || name == profileVariable ||
 			slices.ContainsFunc(v.variables, func(e variable5) bool { return e.name == name })
 	})
 	var ignored []string

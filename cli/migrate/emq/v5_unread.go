@@ -67,7 +67,7 @@ const minor5 = `
 	listeners.*.*.websocket.validate_utf8 actions connectors bridges`
 
 // major5 are the exceptions to minor5.
-const major5 = `actions.*.*.local_topic actions.*.*.fallback_actions actions.*.*.parameters.kafka_*headers connectors.*.*.static_clientids`
+const major5 = `actions.*.*.fallback_actions actions.*.*.parameters.kafka_*headers connectors.*.*.static_clientids`
 
 // earlierKeys5 are the keys of earlier releases that people leave in their files. EMQX 5 ignores them.
 const earlierKeys5 = `
@@ -97,6 +97,7 @@ var (
 	unknownKey      = missing("Lacewing does not know this key in this place, and it may restrict clients", "correct the key, or remove it")
 	misplacedGuard  = missing("this looks like a misspelled or misplaced restriction, which would have no effect", "correct its name or the braces around it")
 	noEquivalent    = left("keys that have no equivalent", "")
+	noFlappingBans  = left("clients that reconnect frequently are not banned", "find them with lacewing ctl alerts, and ban them with lacewing ctl banned add")
 	lostSetting     = missing("Lacewing has no equivalent, and the setting affects access, messages or the cluster", "remove the setting")
 )
 
@@ -124,6 +125,8 @@ func (v *reader5) reportUnread() {
 		case !slices.Contains(roots5, levels[0]):
 			v.list(inventory.Settings, levels[0], unknownSection)
 		case slices.Contains(isOff, text) && !isDefault5().MatchString(key+"=true"), isDefault5().MatchString(key + "=" + text):
+		case strings.HasPrefix(key, "flapping_detect."):
+			v.list(inventory.Settings, strings.TrimSuffix(path, key)+"flapping_detect", noFlappingBans)
 		case isTuning5().MatchString(key):
 			v.list(inventory.Settings, isTuning5().FindStringSubmatch(key)[1], erlangTuning)
 		case isMinor5().MatchString(key) && !isMajor5().MatchString(key):

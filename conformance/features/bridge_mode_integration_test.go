@@ -42,6 +42,63 @@ func TestBridgeModeChangesWithQueuedMessages(t *testing.T) {
 	}
 }
 
+func TestQueuedRetainedValueWinsAtBothBrokers(t *testing.T) {
+	for name, c := range map[string]struct {
+		before  string   // a setting until the bridge stops
+		restart []string // the settings of a restart, if there is one
+		remote  string   // is published at the remote broker while the bridge is stopped
+	}{
+		"restart":             {"bridge_mode=on", []string{"bridge.far.bridge_mode=on"}, ""},
+		"upgrade":             {"bridge_mode=off", []string{"bridge.far.bridge_mode=on"}, ""},
+		"both sides":          {"bridge_mode=on", nil, "other"},
+		"both sides, MQTT 5":  {"proto_ver=mqttv5", nil, "other"},
+		"both sides, restart": {"bridge_mode=on", []string{"bridge.far.bridge_mode=on"}, "other"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			address := startMosquitto(t).address
+			b := start(t, bridge(address, c.before, "forwards=t/#", "subscription.1.topic=t/#")...)
+			b.await(api.ConnectorRunning)
+			here, there := connect(t, b.Address(), "here", "t/mark"), connect(t, address, "there", "t/v")
+			here.Retain("t/v", "old")
+			there.Want("t/v", 1, "old")
+			there.Say("t/mark", 1, "settled")
+			here.Want("t/mark", 1, "settled")
+			b.act(api.ActionStop, "")
+			here.Retain("t/v", "new")
+			if c.remote != "" {
+				connect(t, address, "other").Retain("t/v", c.remote)
+				there.Want("t/v", 1, c.remote)
+			}
+			if c.restart != nil {
+				b.Restart(c.restart...)
+			}
+			here = connect(t, b.Address(), "watcher", "t/#")
+			here.Want("t/v", 1, "new")
+			b.act(api.ActionStart, "")
+			there.Want("t/v", 1, "new")
+			there.Say("t/mark", 1, "end")
+			for got := ""; got != "end"; {
+				m, err := here.Message()
+				testkit.Must(t, err)
+				if got = m.Payload; got == c.remote {
+					c.remote = ""
+				} else if m.Topic != "t/mark" {
+					t.Errorf("got %+v", m)
+				}
+			}
+			if c.remote != "" {
+				t.Error("the remote broker's message is lost")
+			}
+			connect(t, b.Address(), "late", "t/v").Want("t/v", 1, "new")
+			connect(t, address, "late", "t/v").Want("t/v", 1, "new")
+
+			connect(t, address, "other").Retain("t/v", "latest")
+			here.Want("t/v", 1, "latest")
+			connect(t, b.Address(), "later", "t/v").Want("t/v", 1, "latest")
+		})
+	}
+}
+
 func TestBridgeStateSurvivesHandover(t *testing.T) {
 	t.Parallel()
 	far := startMosquitto(t)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
@@ -28,6 +29,7 @@ func (r *relay) receive(p *packet.Publish) error {
 	m := r.settings.inMappings.find(p.Topic)
 	name := m.mount + strings.TrimPrefix(string(p.Topic), m.strip)
 	r.checkEcho(p)
+	r.replays.remoteBacklog = r.replays.remoteBacklog || r.replays.until.IsZero()
 	switch {
 	case r.session.duplicates.isDuplicate(p), p.QoS == 2 && r.session.unpublished[p.PacketID]:
 	case r.isOwn(p), r.isReplay(name, p), r.session.echoes.consume(p):
@@ -43,6 +45,10 @@ func (r *relay) receive(p *packet.Publish) error {
 	default:
 		if r.remoteEchoes() && len(p.Payload) == 0 && r.env.Engine.RetainedOf(name) != nil {
 			p.Retain = true // the remote broker cleared the retain flag [MQTT-3.3.1-9]
+		}
+		if p.Retain && r.isSuperseded(name, p) {
+			p.Retain = false
+			r.replays.superseded = with(r.replays.superseded, name, messageHash(p))
 		}
 		p.Topic, p.SubscriptionIDs = []byte(name), nil
 		r.toLocal = append(r.toLocal, p)
@@ -113,6 +119,9 @@ type replays struct {
 	until   time.Time
 	seen    map[string]bool // topics already replayed; bounded by the number of local retained messages
 	backlog time.Time       // time of the oldest message queued when this connection began; zero if none
+
+	remoteBacklog bool              // a message has arrived before the first SUBACK, so more queued ones may follow it
+	superseded    map[string]uint64 // by topic, the hash of the last message that isSuperseded; bounded like seen
 }
 
 // isReplay reports whether p is a replayed retained message that must be dropped, because it equals the local value or
@@ -120,7 +129,7 @@ type replays struct {
 func (r *relay) isReplay(name string, p *packet.Publish) bool {
 	x := &r.replays
 	if r.requested == nil && r.now.After(x.until) {
-		x.seen = nil
+		x.seen, x.superseded = nil, nil
 		return false
 	}
 	if !p.Retain && !r.settings.unflaggedRetained || r.settings.resendRetained || x.seen[name] {
@@ -130,11 +139,48 @@ func (r *relay) isReplay(name string, p *packet.Publish) bool {
 	if local == nil || local.At.After(r.env.Engine.ClusterTime(r.requestedAt)) && !r.resumed { // on a resumed session, a newer value came from the remote queue
 		return false
 	}
-	newer := p.Retain && !r.resumed && !x.backlog.IsZero() && !local.At.Before(x.backlog) && local.From != r.queue.ClientID() &&
-		slices.ContainsFunc(r.plan.Load().Forwards, func(f string) bool { return topic.Match(plainFilter(f), name) })
-	if !newer && !bytes.Equal(local.Payload, p.Payload) {
+	// A resumed session also has queued messages, which must not be lost. With MQTT 5, it gets no replay for its subscriptions.
+	mustBeReplay := !r.resumed || !x.remoteBacklog && r.remote.Version() != packet.V5
+	isOlder := p.Retain && mustBeReplay && r.wasQueued(name, local)
+	if !isOlder && !bytes.Equal(local.Payload, p.Payload) && !x.repeatsSuperseded(name, p) {
 		return false
 	}
 	x.seen, x.until = with(x.seen, name, true), r.now.Add(replayWindow)
 	return true
+}
+
+// wasQueued reports whether local, the retained message on a topic, was queued for the remote broker when this connection began.
+func (r *relay) wasQueued(name string, local *engine.Message) bool {
+	oldest := r.replays.backlog
+	inBacklog := !oldest.IsZero() && !local.At.Before(oldest) && (!r.resumed || !local.At.After(r.env.Engine.ClusterTime(r.began)))
+	return inBacklog && local.From != r.queue.ClientID() &&
+		slices.ContainsFunc(r.plan.Load().Forwards, func(f string) bool { return topic.Match(plainFilter(f), name) })
+}
+
+// isSuperseded reports whether a queued local message replaces the retained message p at the remote broker. If the node retained p, the
+// brokers would swap their values.
+func (r *relay) isSuperseded(name string, p *packet.Publish) bool {
+	x := &r.replays
+	if !r.resumed || r.settings.resendRetained {
+		return false
+	}
+	precedesBacklog := !r.delivered && r.lastQoS0.IsZero() && r.now.Sub(r.began) < replayWindow
+	_, hadOther := x.superseded[name]
+	mayBeReplay := r.remote.Version() != packet.V5 && r.now.Before(x.until) && !x.seen[name] && !hadOther
+	if !precedesBacklog && !mayBeReplay {
+		return false
+	}
+	local := r.env.Engine.RetainedOf(name)
+	if local == nil || !r.wasQueued(name, local) {
+		return false
+	}
+	if mayBeReplay { // a long series of replays keeps the window open
+		x.until = r.now.Add(replayWindow)
+	}
+	return true
+}
+
+func (x *replays) repeatsSuperseded(name string, p *packet.Publish) bool {
+	hash, found := x.superseded[name]
+	return found && hash == messageHash(p)
 }

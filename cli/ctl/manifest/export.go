@@ -29,7 +29,7 @@ type exporter struct {
 func (e *exporter) settings(owner string, all map[string]string) *yaml.Node {
 	out := mapping()
 	for _, key := range slices.Sorted(maps.Keys(all)) {
-		text := maskPath(key, all[key])
+		text := maskURL(key, all[key])
 		if !isMasked(text) {
 			add(out, key, plainNode(text))
 			continue

@@ -94,13 +94,19 @@ func TestSchemaHasFieldsOfTheAPI(t *testing.T) {
 	}
 }
 
-func TestExportOmitsPathsOfURLs(t *testing.T) {
-	f, url := newFixture(t, nil), "http://"+testkit.Address(t)+"/services/hunter2"
+func TestExportOmitsTokensInURLs(t *testing.T) {
+	for name, url := range map[string]string{"path": "http://HOST/services/hunter2", "username": "http://hunter2@HOST"} {
+		t.Run(name, func(t *testing.T) { testExportOmitsToken(t, strings.Replace(url, "HOST", testkit.Address(t), 1)) })
+	}
+}
+
+func testExportOmitsToken(t *testing.T, url string) {
+	f := newFixture(t, nil)
 	f.apply("settings: {web.hook.api.url: '"+url+"'}\nsinks: {chat: {type: http, settings: {url: '"+url+"'}}}", Options{})
 	exported, warnings := f.export()
 	wantText(t, exported, "url: {env: SINK_CHAT_URL}", "url: {env: WEB_HOOK_API_URL}")
 	if strings.Contains(exported+warnings, "hunter2") {
-		t.Errorf("the path is in:\n%s\n%s", exported, warnings)
+		t.Errorf("the token is in:\n%s\n%s", exported, warnings)
 	}
 	wantNoChange := func(o Options) {
 		t.Helper()

@@ -117,9 +117,13 @@ func maskTokens(key, text string) string {
 // urlPath matches an HTTP URL that has a path, and captures what precedes the path.
 var urlPath = regexp.MustCompile(`(?i)^(\s*https?://[^/?#]*/)[^?#]+`)
 
-// maskPath masks the path in the URL of a sink or of the web hook, where chat services put their token. name is a configuration key,
-// or a setting of a sink. The node shows such a path to an admin, so unlike other secrets it can be compared.
-func maskPath(name, text string) string {
+// urlLogin matches an HTTP or WebSocket URL that has a username, and captures its scheme.
+var urlLogin = regexp.MustCompile(`(?i)^(\s*(?:http|ws)s?://)[^/?#]+@`)
+
+// maskURL masks the parts of a URL in which services put their token: the username, and for a sink or the web hook also the path. name is
+// a configuration key, or a setting of a sink. The node shows these parts to an admin, so unlike other secrets they can be compared.
+func maskURL(name, text string) string {
+	text = urlLogin.ReplaceAllString(text, "${1}"+config.Stars+"@")
 	if isSinkURL := name == "url" || name == sinkKeys+"url"; !isSinkURL && name != "web.hook.api.url" && name != "web.hook.url" {
 		return text
 	}
@@ -167,12 +171,12 @@ func (p *planner) compare(what, name string, v *value, stored string, normalize 
 		p.fail(v.line, "%s: %v", what, err)
 		return setting{unresolved: true}
 	}
-	hasSecretPath := maskPath(name, stored) != stored
-	if v.ref != nil && p.KeepSecrets && (isMasked(stored) || hasSecretPath) {
+	hasVisibleToken := maskURL(name, stored) != stored
+	if v.ref != nil && p.KeepSecrets && (isMasked(stored) || hasVisibleToken) {
 		text = stored
 	} else if v.ref != nil {
 		text, err = v.ref.resolve(filepath.Dir(p.file))
-		if err != nil && hasSecretPath && !isMasked(stored) { // an export needs no variable for a path that is stored already
+		if err != nil && hasVisibleToken && !isMasked(stored) { // an export needs no variable for a token that is stored already
 			p.warn("%s keeps its stored value, because %v", what, err)
 			return setting{text: stored, shown: v.ref.String(), isRef: true}
 		} else if err != nil {

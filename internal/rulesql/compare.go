@@ -70,6 +70,9 @@ func (c *comparison) coerce(e *Evaluator, v, other Value) Value {
 		if number, ok := parseExact(v.s); ok {
 			return number
 		}
+	case v.isText() && other.isLongInteger() && v.s != "" && skipNumber(v.s, 0) == len(v.s) && !strings.ContainsAny(v.s, ".eE"):
+		e.spend(len(v.s))
+		return decode(v.s, nil)
 	case v.isText() && other.isNumber():
 		e.spend(len(v.s))
 		number, ok := parseNumber(v.s)
@@ -117,7 +120,7 @@ func parseNumber(s string) (Value, bool) {
 
 // identical reports whether two values are equal without any conversion.
 func (e *Evaluator) identical(a, b Value) bool {
-	return (a.Kind() == b.Kind() || a.isInteger() && b.isInteger()) && e.compare(a, b, true) == 0
+	return (a.Kind() == b.Kind() || a.isAnyInteger() && b.isAnyInteger()) && e.compare(a, b, true) == 0
 }
 
 // rank orders the types as Erlang does, where false, null, true and undefined are atoms in alphabetical order.
@@ -132,6 +135,10 @@ func rank(v Value) int {
 func (e *Evaluator) compare(a, b Value, strict bool) int {
 	if a.Kind() == Int && b.Kind() == Int {
 		return cmp.Compare(a.Int(), b.Int())
+	}
+	if (a.isLongInteger() || b.isLongInteger()) && a.isAnyInteger() && b.isAnyInteger() {
+		e.spend(min(len(a.s), len(b.s)))
+		return compareIntegerTexts(a.Text(), b.Text())
 	}
 	if (a.isQuoted() || b.isQuoted()) && !a.isText() && !b.isText() {
 		return e.compareQuoted(a, b, strict)

@@ -81,7 +81,7 @@ func (v Value) findBinary() (path string, found bool) {
 	if v.Kind() == String {
 		return "", !utf8.ValidString(v.s)
 	}
-	for _, m := range v.members() { // encoded values are valid JSON, and so UTF-8
+	for _, m := range v.members() { // encoded values are valid JSON, which appendJSON reproduces
 		if path, found = m.Value.findBinary(); found || !utf8.ValidString(m.Key) {
 			if v.Kind() == Object {
 				path = "." + m.Key + path
@@ -220,6 +220,8 @@ func appendQuoted(dst []byte, s string) []byte {
 			dst = append(dst, '\\', jsonEscapes[short])
 		} else if c < ' ' {
 			dst = append(dst, '\\', 'u', '0', '0', hex[c>>4], hex[c&15])
+		} else if r := leadingSurrogate(s[i:]); r != 0 {
+			dst, i = fmt.Appendf(dst, `\u%04x`, r), i+2
 		} else {
 			return fmt.Appendf(dst[:before], `"\\x%X"`, s)
 		}

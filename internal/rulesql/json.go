@@ -315,7 +315,7 @@ func skipExponent(s string, i int) int {
 	return skipDigits(s, i)
 }
 
-// unquote decodes a valid JSON string. A surrogate without its partner becomes U+FFFD.
+// unquote decodes a valid JSON string. A surrogate without its partner keeps its code point, so the result is not UTF-8.
 func unquote(text string) string {
 	s := text[1 : len(text)-1]
 	if strings.IndexByte(s, '\\') < 0 {
@@ -339,6 +339,21 @@ func unquote(text string) string {
 				r, s = pair, s[6:]
 			}
 		}
-		out = utf8.AppendRune(out, r)
+		if utf16.IsSurrogate(r) {
+			out = append(out, surrogateLead, 0x80|byte(r>>6)&0x3F, 0x80|byte(r)&0x3F)
+		} else {
+			out = utf8.AppendRune(out, r)
+		}
 	}
+}
+
+// surrogateLead is the first of the three bytes that a surrogate would have if UTF-8 allowed it.
+const surrogateLead = 0xED
+
+// leadingSurrogate returns the surrogate that unquote has written at the start of s, or 0.
+func leadingSurrogate(s string) rune {
+	if len(s) < 3 || s[0] != surrogateLead || s[1]&0xE0 != 0xA0 || s[2]&0xC0 != 0x80 {
+		return 0
+	}
+	return 0xD000 | rune(s[1]&0x3F)<<6 | rune(s[2]&0x3F)
 }

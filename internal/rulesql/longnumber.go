@@ -1,6 +1,7 @@
 package rulesql
 
 import (
+	"cmp"
 	"math"
 	"strconv"
 	"strings"
@@ -49,6 +50,21 @@ func (v Value) ExactText() string {
 // isLongInteger reports whether v is an integer from JSON that does not fit in 64 bits.
 func (v Value) isLongInteger() bool {
 	return v.Kind() == Float && v.s != "" && !strings.ContainsAny(v.s, ".eE")
+}
+
+func (v Value) isAnyInteger() bool { return v.isInteger() || v.isLongInteger() }
+
+// compareIntegerTexts compares two integers of any length, which have no leading zeros.
+func compareIntegerTexts(a, b string) int {
+	switch {
+	case a[0] == '-' && b[0] == '-':
+		a, b = b, a
+	case a[0] == '-':
+		return -1
+	case b[0] == '-':
+		return 1
+	}
+	return cmp.Or(cmp.Compare(len(a), len(b)), strings.Compare(a, b))
 }
 
 // overflowsFloat reports whether v is a number from JSON that is too large for a float.

@@ -112,6 +112,10 @@ payload.n[1..2] ==> error: only an array
 payload.big ==> 18446744073709551615
 [str(payload.big), is_int(payload.big), payload.big > 1, try_int(payload.big), float(payload.big)] ==> ["18446744073709551615",true,true,null,18446744073709552000.0]
 payload.big + 1 ==> error: 64 bits
+[payload.big != json_decode('18446744073709551614'), payload.big > json_decode('18446744073709551614'), payload.big = payload.big] ==> [true,true,true]
+[json_decode('-9223372036854775809') < -9223372036854775808, json_decode('99999999999999999999') < json_decode('100000000000000000000')] ==> [true,true]
+[payload.big = '18446744073709551615', payload.big = '18446744073709551614'] ==> [true,false]
+json_encode(json_decode('{"a":["x\ud83d", "\ude00\ud83d\ude00"]}')) ==> "{\"a\":[\"x\\ud83d\",\"\\ude00😀\"]}"
 payload.big = 18446744073709551616.0 ==> error: 64 bits
 json_decode('[0.12345678901234567890, 1e400, 1e-400, 1.50, 1.00000000000000000e2]') ==> [0.12345678901234567890,1e400,1e-400,1.5,100.0]
 json_decode('0.50000000000000000001') * 2 ==> 1.0

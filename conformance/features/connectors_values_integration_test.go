@@ -129,7 +129,7 @@ func (s sample) isText(stored string) bool {
 	if text, isString := exactly(s.value).(string); isString {
 		return stored == text
 	}
-	return s.value != "null" && reflect.DeepEqual(exactly(stored), exactly(s.value)) || stored == mysqlBooleans[s.value] && stored != ""
+	return s.value != "null" && reflect.DeepEqual(exactly(stored), exactly(s.value))
 }
 
 var mysqlBooleans = map[string]string{"true": "1", "false": "0"}

@@ -30,6 +30,7 @@ type mySQL struct {
 	pool      *sql.DB
 	tx        *sql.Tx           // between begin and the end of execute
 	positions map[string]string // of the transaction, by series
+	isText    map[int]bool      // the parameters that are the whole value of a text or JSON column, as of the latest inspection
 }
 
 // Error numbers of the server.
@@ -44,8 +45,8 @@ const (
 )
 
 // mysqlInvalidValue has the errors about a value whose SQLSTATE is not a data exception: NULL in a column that forbids it,
-// truncated data, an incorrect value, and a violated check in MySQL and in MariaDB.
-var mysqlInvalidValue = []uint16{1048, 1265, 1366, 3819, 4025}
+// truncated data, an incorrect value, a violated check in MySQL and in MariaDB, and the four forms of a violated foreign key.
+var mysqlInvalidValue = []uint16{1048, 1265, 1366, 3819, 4025, 1216, 1217, 1451, 1452}
 
 func openMySQL(ctx context.Context, t *sqlTarget) (_ database, err error) {
 	s, c := t.settings, mysql.NewConfig()
@@ -108,25 +109,6 @@ func (db *mySQL) check(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// inspect looks for a procedure or trigger that is not strict. Each runs in the SQL mode in which it was created.
-func (db *mySQL) inspect(ctx context.Context) risk {
-	name := db.targetName()
-	if len(name) == 0 {
-		return risk{}
-	}
-	query := "SELECT CONCAT('trigger ', trigger_name) FROM information_schema.triggers WHERE event_object_schema = %s AND event_object_table = ?"
-	if db.mayEndTransaction() {
-		query = "SELECT CONCAT('procedure ', routine_name) FROM information_schema.routines WHERE routine_schema = %s AND routine_name = ?"
-	}
-	query = fmt.Sprintf(query, "COALESCE(NULLIF(?, ''), DATABASE())") + " AND sql_mode NOT LIKE '%STRICT%' LIMIT 1"
-	var what string
-	if db.pool.QueryRowContext(ctx, query, strings.Join(name[:len(name)-1], ""), name[len(name)-1]).Scan(&what) != nil {
-		return risk{}
-	}
-	return risk{warning: "the " + what + " was created without strict mode, so it can store 0 or a shortened text in place of a value; " +
-		"create it again in a session whose sql_mode has STRICT_ALL_TABLES"}
 }
 
 func (db *mySQL) close() {
@@ -231,8 +213,8 @@ func (db *mySQL) rollBack(ctx context.Context, cause error) error {
 }
 
 func (db *mySQL) execute(ctx context.Context, sink string, rows []*queuedRow, series, positions []string) (ignored int, err error) {
-	// The server checks a string against the character set of its column.
-	if err := db.checkRows(rows, func(int) bool { return false }); err != nil {
+	// The server checks the other strings against the character set of their column.
+	if err := db.checkRows(rows, func(i int) bool { return db.isText[i] }); err != nil {
 		return 0, db.rollBack(ctx, rejection{err})
 	}
 	ignored, err = db.insert(ctx, sink, rows, series != nil)
@@ -291,8 +273,8 @@ func (db *mySQL) insert(ctx context.Context, sink string, rows []*queuedRow, com
 		args = args[:0]
 		largest := 0
 		for _, r := range chunk {
-			for _, t := range db.parameters {
-				v := mysqlArgument(argument(t, r))
+			for i, t := range db.parameters {
+				v := mysqlArgument(argument(t, r), db.isText[i])
 				text, _ := v.(string)
 				args, largest = append(args, v), max(largest, len(text))
 			}
@@ -319,9 +301,12 @@ func (db *mySQL) insert(ctx context.Context, sink string, rows []*queuedRow, com
 	return ignored, nil
 }
 
-func mysqlArgument(v rulesql.Value) any {
+func mysqlArgument(v rulesql.Value, isText bool) any {
 	switch v.Kind() {
 	case rulesql.Bool:
+		if isText { // the server has no booleans, and would store 1 or 0
+			return v.Text()
+		}
 		return v.Bool()
 	case rulesql.Int:
 		return v.Int()

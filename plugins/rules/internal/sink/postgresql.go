@@ -202,7 +202,8 @@ func (db *postgreSQL) execute(ctx context.Context, sink string, rows []*queuedRo
 		return ignored, err
 	}
 	// A missing partition is reported as a violated check too, but without a constraint.
-	if strings.HasPrefix(e.Code, sqlDataException) || e.Code == pgNotNullViolation || e.Code == pgCheckViolation && e.ConstraintName != "" {
+	violatesConstraint := e.Code == pgNotNullViolation || e.Code == pgForeignKeyViolation || e.Code == pgCheckViolation && e.ConstraintName != ""
+	if strings.HasPrefix(e.Code, sqlDataException) || violatesConstraint {
 		err = invalid{err}
 	}
 	return 0, db.rollBack(ctx, err)
@@ -228,6 +229,7 @@ func isTransient(state string) bool {
 // Error codes of the server.
 const (
 	pgNotNullViolation    = "23502"
+	pgForeignKeyViolation = "23503"
 	pgUniqueViolation     = "23505"
 	pgCheckViolation      = "23514"
 	pgSyntaxOrAccessClass = "42"
@@ -246,4 +248,29 @@ func (db *postgreSQL) checkAccess(ctx context.Context) error {
 		return err
 	}
 	return db.checkTable(ctx)
+}
+
+// pgKeyColumns returns a row for each column of each unique key of the table $1: the name of the key, and the name, the position, the
+// default and the type category of the column. An identity column has the default nextval().
+const pgKeyColumns = `SELECT k.relname, a.attname,
+	(SELECT count(*) FROM pg_attribute b WHERE b.attrelid = a.attrelid AND b.attnum > 0 AND b.attnum < a.attnum AND NOT b.attisdropped),
+	CASE WHEN a.attidentity <> '' THEN 'nextval()' ELSE coalesce(pg_get_expr(d.adbin, d.adrelid), t.typdefault, '') END, t.typcategory
+FROM pg_index i JOIN pg_class k ON k.oid = i.indexrelid
+	JOIN pg_attribute a ON a.attrelid = i.indrelid AND (a.attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1])
+		OR i.indexprs IS NOT NULL AND a.attnum IN (SELECT refobjsubid FROM pg_depend WHERE objid = i.indexrelid AND refobjid = i.indrelid AND refobjsubid > 0))
+	JOIN pg_type t ON t.oid = a.atttypid
+	LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
+WHERE i.indrelid = to_regclass($1) AND (i.indisunique OR i.indisexclusion) ORDER BY 1, 3`
+
+func (db *postgreSQL) inspect(ctx context.Context) risk {
+	in := db.parseInsert()
+	if in.table == "" {
+		return risk{}
+	}
+	var columns []keyColumn
+	for _, row := range db.conn.ExecParams(ctx, pgKeyColumns, texts(in.table), nil, nil, nil).Read().Rows {
+		position, _ := strconv.Atoi(string(row[2])) // it is a count
+		columns = append(columns, keyColumn{key: string(row[0]), name: string(row[1]), position: position, byDefault: string(row[3]), isTime: string(row[4]) == "D"})
+	}
+	return in.findTimeInKey(columns)
 }

@@ -514,9 +514,11 @@ func (k *Sink) outageOf(s *settings, err error) []plugins.Outage {
 	if err == nil {
 		return nil
 	}
-	return []plugins.Outage{{
-		What: "server of sink " + k.name, Message: "sink " + k.name + " cannot write to " + s.server(), Why: errors.New(oneLine(s.config.Hide(err.Error()))),
-	}}
+	message := "sink " + k.name + " cannot write to " + s.server()
+	if is[blockage](err) {
+		message = "sink " + k.name + " is blocked by rows that " + s.server() + " does not accept"
+	}
+	return []plugins.Outage{{What: "server of sink " + k.name, Message: message, Why: errors.New(oneLine(s.config.Hide(err.Error())))}}
 }
 
 // oneLine joins the lines of an error message. PostgreSQL's client reports each address that it has tried on its own line.

@@ -39,7 +39,7 @@ type database interface {
 // risk is what a database's catalog says against a statement.
 type risk struct {
 	warning string
-	// timeInKey means that the time of the transaction is part of a unique key. conflicts means that the statement handles the
+	// timeInKey means that the time of the transaction or statement is part of a unique key. conflicts means that the statement handles the
 	// conflicts on that key, so the rows of one transaction would replace or displace each other without an error.
 	timeInKey, conflicts bool
 }
@@ -95,10 +95,12 @@ func (t *sqlTarget) inspect(ctx context.Context, db database) {
 
 // warning returns what the catalog says against the statement, or else what its text does, or "".
 func (t *sqlTarget) warning() string {
-	if r := t.risk.Load(); r != nil && r.warning != "" {
+	in := t.parseInsert()
+	hidesKey := in.isMySQL && in.handlesConflicts // only the catalog knows whether the upsert merely stamps another column
+	if r := t.risk.Load(); r != nil && (r.warning != "" || hidesKey) {
 		return r.warning
 	}
-	return t.parseInsert().warning()
+	return in.warning()
 }
 
 // testSeries is the name of the sink and of the series whose position a test locks. It is never committed.

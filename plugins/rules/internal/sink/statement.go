@@ -96,14 +96,16 @@ func (s *statement) findTuple() {
 	}
 }
 
+// mysqlModifiers can come between the first word of a statement and its table.
+var mysqlModifiers = []string{"low_priority", "high_priority", "delayed", "quick", "ignore", "into", "from"}
+
 // targetName returns the parts of the name of the table that a MySQL statement changes or of the procedure that it calls, or nil.
 func (s *statement) targetName() (name []string) {
 	pieces := slices.DeleteFunc(slices.Clone(s.pieces), func(p placeholder.SQLPiece) bool { return p.Word == "" && !strings.HasPrefix(p.Text, "`") })
 	if !slices.Contains([]string{"insert", "replace", "update", "delete", "call"}, pieces[0].Word) {
 		return nil
 	}
-	modifiers := []string{"low_priority", "high_priority", "delayed", "quick", "ignore", "into", "from"}
-	for pieces = pieces[1:]; len(pieces) > 0 && slices.Contains(modifiers, pieces[0].Word); {
+	for pieces = pieces[1:]; len(pieces) > 0 && slices.Contains(mysqlModifiers, pieces[0].Word); {
 		pieces = pieces[1:]
 	}
 	for i := 0; i < len(pieces) && (i == 0 || pieces[i-1].Word == "."); i += 2 {
@@ -156,6 +158,9 @@ func (s *statement) text(rows int) string {
 func argument(t template, r *queuedRow) rulesql.Value {
 	p, sole := t.sole()
 	if !sole {
+		if missing, _ := findMissing(t, r); missing != "" {
+			return rulesql.Value{}
+		}
 		return rulesql.StringValue(string(t.append(nil, r, nil)))
 	}
 	v := r.value(p)
@@ -165,12 +170,38 @@ func argument(t template, r *queuedRow) rulesql.Value {
 	return v
 }
 
+// findMissing returns the name of a placeholder in a quoted string that has no value, or "". hasOthers reports whether another value of
+// the row is in that string. In a string that is JSON, null is a value.
+func findMissing(t template, r *queuedRow) (name string, hasOthers bool) {
+	for _, p := range t {
+		if p.Name == "" || p.Name == idPlaceholder {
+			continue
+		}
+		if v := r.value(p); !isMissing(v) || v.Kind() == rulesql.Null && beginsLikeJSON(t[0].Literal) {
+			hasOthers = true
+		} else {
+			name = p.Name
+		}
+	}
+	return name, hasOthers
+}
+
+// checkParameter returns an unfit if a value would be altered or lost.
+func checkParameter(t template, r *queuedRow, needText bool) error {
+	if len(t) > 1 {
+		if missing, hasOthers := findMissing(t, r); missing != "" && hasOthers {
+			return unfitf("${%s} has no value, and NULL in place of its quoted string would lose the other values in it: select a default with coalesce", missing)
+		}
+	}
+	return t.check(r, needText)
+}
+
 // checkRows sets the fault of each row whose values would be altered, and returns one of these faults. needText reports
 // whether a parameter can hold only text.
 func (s *statement) checkRows(rows []*queuedRow, needText func(parameter int) bool) (fault error) {
 	for _, r := range rows {
 		for i, t := range s.parameters {
-			if err := t.check(r, needText(i)); err != nil {
+			if err := checkParameter(t, r, needText(i)); err != nil {
 				r.fault, fault = err, err
 				break
 			}

@@ -94,12 +94,17 @@ func parseDocument(text, contentType string) document {
 	case sole:
 	case strings.HasPrefix(contentType, "application/x-www-form-urlencoded"):
 		d.escape = url.QueryEscape
-	case strings.HasPrefix(start, "{"), strings.HasPrefix(start, "["):
+	case beginsLikeJSON(start):
 		d.isJSON = !isPlain || canBeJSON(d.fill(`""`, "1")) || canBeJSON(d.fill("1", "1"))
 	case strings.HasPrefix(start, "<") && (!isPlain || canBeXML(d.fill("x", "x"))):
 		d.isXML, d.escape = true, escapeXML
 	}
 	return d
+}
+
+func beginsLikeJSON(text string) bool {
+	text = strings.TrimSpace(text)
+	return strings.HasPrefix(text, "{") || strings.HasPrefix(text, "[")
 }
 
 // fill returns the text of t with one sample for the placeholders outside double quotes, and another for those inside.

@@ -91,6 +91,9 @@ func TestRowsWaitWhileAllAreRejected(t *testing.T) {
 	if !h.state().Blocked {
 		t.Error("the sink does not offer to skip a row")
 	}
+	if got := h.set.Health()[0].Message; !strings.Contains(got, "is blocked by rows") {
+		t.Errorf("got the alert %q for a server that answers", got)
+	}
 	h.steer(plugins.Skip)
 	// If the first server recovered, it could accept a request that the sink has abandoned and sends again.
 	server := startPointServer(t, func(string) int { return 0 })

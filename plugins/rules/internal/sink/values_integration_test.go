@@ -140,3 +140,89 @@ func TestMySQLInventsNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestTimeOfTheStatementCostsNoRowInMySQL(t *testing.T) {
+	t.Parallel()
+	db := servertest.MariaDB(t)
+	const (
+		timed  = "At datetime(6) DEFAULT now(6), d int, n int, PRIMARY KEY (d, At)"
+		update = " ON DUPLICATE KEY UPDATE n = VALUES(n)"
+	)
+	for name, c := range map[string]struct {
+		columns, sql string
+		warns        bool
+	}{
+		"upsert":        {timed, "INSERT INTO t VALUES (now(6), 1, ${n})" + update, true},
+		"ignore":        {timed, "INSERT IGNORE mqtt.`t` (n, `AT`, d) # now\nVALUES (${n}, UTC_TIMESTAMP(6), 1)", true},
+		"default":       {timed, "INSERT IGNORE INTO t (d, n) VALUES (1, ${n})", true},
+		"assignments":   {timed, "REPLACE t SET d = 1, n = ${n}", true},
+		"no handling":   {timed, "INSERT INTO t VALUES (now(6), 1, ${n})", true},
+		"other column":  {"at datetime(6), n int PRIMARY KEY", "INSERT INTO t VALUES (now(6), ${n})" + update + ", at = now(6)", false},
+		"serial in key": {"id int AUTO_INCREMENT, at datetime(6) DEFAULT now(6), n int, PRIMARY KEY (id, at)", "INSERT IGNORE INTO t (id, n) VALUES (NULL, ${n})", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			db.Exec("DROP TABLE IF EXISTS t", "CREATE TABLE t ("+c.columns+")")
+			h := startStopped(t, "mysql", "mysql://mqtt:public@"+db.Addr+"/mqtt", c.sql)
+			h.putNumbers(0, 60)
+			warning, err := h.set.Probe(t.Context(), "s", h.settings)
+			if err != nil || (warning != "") != c.warns || c.warns && !strings.Contains(warning, "column at") {
+				t.Errorf("got %q and %v", warning, err)
+			}
+			h.steer(plugins.Start)
+			h.wantDeadLetters()
+			wantResult(t, db, "SELECT concat(count(*), ' ', count(DISTINCT at) = 60) FROM t", map[bool]string{true: "60 1", false: "60 0"}[c.warns])
+		})
+	}
+}
+
+func TestValuesAndForeignKeys(t *testing.T) {
+	t.Parallel()
+	for kind, server := range map[string]func(*testing.T) (*servertest.Server, string){
+		"postgresql": func(t *testing.T) (*servertest.Server, string) { return servertest.PostgreSQL(t), "postgres://root@" },
+		"mysql":      func(t *testing.T) (*servertest.Server, string) { return servertest.MariaDB(t), "mysql://mqtt:public@" },
+	} {
+		t.Run(kind, func(t *testing.T) {
+			db, login := server(t)
+			db.Exec("CREATE TABLE devices (n int PRIMARY KEY)", "INSERT INTO devices VALUES (1)")
+			open := func(t *testing.T, sql string) *harness {
+				db.Exec("DROP TABLE IF EXISTS t", "CREATE TABLE t (n int, s text, j json, b boolean, FOREIGN KEY (n) REFERENCES devices (n))")
+				return start(t, Settings{"type": kind, "url": login + db.Addr + "/mqtt", "sql": sql})
+			}
+			t.Run("booleans", func(t *testing.T) {
+				h := open(t, "INSERT INTO t VALUES (${n} + 0, ${v}, ${v}, ${v})")
+				h.put(`{"n":1,"v":true}`)
+				h.wantDeadLetters()
+				wantResult(t, db, "SELECT concat(s, ' ', j) FROM t WHERE b", "true true")
+				h.change(Settings{"sql": "UPDATE t SET b = ${v}, s = ${v} WHERE n = ${n}"})
+				h.put(`{"n":1,"v":false}`)
+				h.wantDeadLetters()
+				wantResult(t, db, "SELECT s FROM t WHERE NOT b", "false")
+			})
+			t.Run("missing value in a string", func(t *testing.T) {
+				h := open(t, "INSERT INTO t (s) VALUES ('plant-${v}-${w}')")
+				h.put(`{}`, `{"v":null}`, `{"v":1}`)
+				h.wantDeadLetters("${w} has no value")
+				wantResult(t, db, "SELECT concat(count(*), ' ', count(s)) FROM t", "2 0")
+				h.change(Settings{"sql": `INSERT INTO t (s) VALUES ('{"v":${v}}')`})
+				h.put(`{"v":null}`)
+				h.awaitEmpty()
+				wantResult(t, db, "SELECT coalesce(max(s), '') FROM t", `{"v":null}`)
+			})
+			t.Run("lone surrogate", func(t *testing.T) {
+				h := open(t, "INSERT INTO t (s) VALUES (${v})")
+				h.put(`{"v":"a\ud83d"}`, `{"v":["a\ud83d"]}`)
+				h.wantDeadLetters("not UTF-8")
+				wantResult(t, db, "SELECT s FROM t", `["a\ud83d"]`)
+			})
+			t.Run("foreign key", func(t *testing.T) {
+				h := open(t, "INSERT INTO t (n) VALUES (${n})")
+				h.put(`{"n":2}`, `{"n":2}`) // no later row has to prove that the table works
+				h.wantDeadLetters("foreign key", "foreign key")
+				db.Exec("INSERT INTO devices VALUES (2)")
+				h.retryDeadLetters()
+				h.wantDeadLetters()
+				wantResult(t, db, "SELECT count(*) FROM t", "2")
+			})
+		})
+	}
+}

@@ -47,7 +47,7 @@ func OfflineWarning(raw Settings) string {
 		return ""
 	}
 	if t, isSQL := s.target.(*sqlTarget); isSQL && t.warning() == "" && t.parseInsert().mayConflictOnDefault() {
-		return "if a column of the table's key has the default now(), each row needs its own transaction, which is slow; " + timestampAdvice
+		return "if a column of the table's key has the default now(), each row needs its own transaction, which is slow; " + t.parseInsert().timestampAdvice()
 	}
 	return s.warning()
 }

@@ -2,39 +2,45 @@ package sink
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
-// In PostgreSQL, now() is the start of the transaction, so all rows of a batch get the same time. This file finds the columns that
-// such a time fills, and whether they are part of a unique key.
+// now() is the start of the transaction in PostgreSQL, and of the statement in MySQL, so the rows of a batch share their time. This
+// file finds what fills the columns of an INSERT, and whether such a time is part of a unique key.
 
 // These match the text of an expression, in a statement or in the catalog.
 var (
-	sharedTime = lazyregexp.New(`(?i)\b((now|transaction_timestamp|statement_timestamp)\s*\(|(current_timestamp|current_time|localtimestamp|localtime)\b)|'now'`)
+	sharedTime = lazyregexp.New(`(?i)\b((now|transaction_timestamp|statement_timestamp|curtime)\s*\(|unix_timestamp\s*\(\s*\)|` +
+		`(current_timestamp|current_time|localtimestamp|localtime|utc_timestamp|utc_time)\b)|'now'`)
 	// coarseTime matches a time that is rounded so far that separate transactions share it too, as in an hourly total.
-	coarseTime = lazyregexp.New(`(?i)date_trunc\s*\(\s*'(minute|hour|day|week|month|quarter|year)|::\s*date\b`)
+	coarseTime = lazyregexp.New(`(?i)date_trunc\s*\(\s*'(minute|hour|day|week|month|quarter|year)|::\s*date\b|\bdate\s*\(|\bdate_format\s*\([^']*'([^%']|%[YymcdeHki])*'`)
 	// uniqueValue matches a value that differs in each row.
-	uniqueValue = lazyregexp.New(`(?i)\b(nextval|gen_random_uuid|uuid_generate_v[14]|uuidv[47])\s*\(|\$\{` + idPlaceholder + `\}`)
+	uniqueValue = lazyregexp.New(`(?i)\b(nextval|gen_random_uuid|uuid_generate_v[14]|uuidv[47]|uuid|uuid_short)\s*\(|\$\{` + idPlaceholder + `\}`)
 )
 
 func isSharedTime(expression string) bool {
 	return sharedTime().MatchString(expression) && !coarseTime().MatchString(expression)
 }
 
-const timestampAdvice = "to store the time of the message, select timestamp in the rule, and write to_timestamp(${timestamp} / 1000.0)"
+func (in insert) timestampAdvice() string {
+	expression := "to_timestamp(${timestamp} / 1000.0)"
+	if in.isMySQL {
+		expression = "TIMESTAMPADD(MICROSECOND, ${timestamp} * 1000, '1970-01-01 00:00:00')"
+	}
+	return "to store the time of the message, select timestamp in the rule, and write " + expression
+}
 
-// insert is the INSERT of a PostgreSQL statement, as far as its text shows it.
+// insert is the INSERT or REPLACE of a statement, as far as its text shows it.
 type insert struct {
+	isMySQL bool
 	table   string   // as written; "" if the statement has no INSERT
 	columns []string // nil if the statement does not list them
-	values  []string // the expression for each column; nil if they cannot be told apart, as in SELECT * FROM (...)
+	values  []tokens // the expression for each column; nil if they cannot be told apart, as in SELECT * FROM (...)
 	source  string   // the text that yields the rows, including any WITH clause
 
 	handlesConflicts bool
@@ -73,11 +79,11 @@ func (t tokens) cutList() (inside, rest tokens) {
 	return t[1:end], t[min(end+1, len(t)):]
 }
 
-// items returns the texts between the commas of a list.
-func (t tokens) items() (items []string) {
+// items returns the parts between the commas of a list.
+func (t tokens) items() (items []tokens) {
 	for len(t) > 0 {
 		end := t.find(",")
-		items, t = append(items, t[:end].String()), t[min(end+1, len(t)):]
+		items, t = append(items, t[:end]), t[min(end+1, len(t)):]
 	}
 	return items
 }
@@ -90,32 +96,60 @@ func (t tokens) String() string {
 	return strings.Join(texts, " ")
 }
 
-// identifier returns a name as the catalog has it.
+// identifier returns a name as the catalog has it, or for MySQL in lower case.
 func identifier(text string) string {
+	if quoted, ok := strings.CutPrefix(text, "`"); ok {
+		return strings.ToLower(strings.ReplaceAll(strings.TrimSuffix(quoted, "`"), "``", "`"))
+	}
 	if quoted, ok := strings.CutPrefix(text, `"`); ok {
 		return strings.ReplaceAll(strings.TrimSuffix(quoted, `"`), `""`, `"`)
 	}
 	return strings.ToLower(text)
 }
 
-// parseInsert reads the first INSERT of a PostgreSQL statement.
+func (s *statement) tokens() tokens {
+	return slices.DeleteFunc(slices.Clone(s.pieces), func(p placeholder.SQLPiece) bool {
+		isComment := strings.HasPrefix(p.Text, "--") || strings.HasPrefix(p.Text, "/*") || p.Word == "" && strings.HasPrefix(p.Text, "#")
+		return isComment || strings.TrimSpace(p.Text) == ""
+	})
+}
+
+// parseInsert reads the first INSERT of a statement.
 func (s *statement) parseInsert() (in insert) {
-	all := tokens(slices.DeleteFunc(slices.Clone(s.pieces), func(p placeholder.SQLPiece) bool {
-		return strings.TrimSpace(p.Text) == "" || strings.HasPrefix(p.Text, "--") || strings.HasPrefix(p.Text, "/*")
-	}))
+	all := s.tokens()
+	in.isMySQL = s.dialect == placeholder.MySQL
 	start := slices.IndexFunc(all, func(p placeholder.SQLPiece) bool { return p.Word == "insert" })
-	if s.dialect != placeholder.PostgreSQL || start < 0 || !all[start:].startsWith("insert", "into") {
+	var rest tokens
+	switch {
+	case in.isMySQL && (all.startsWith("insert") || all.startsWith("replace")):
+		start, in.handlesConflicts = 0, all.startsWith("replace")
+		for rest = all[1:]; len(rest) > 0 && slices.Contains(mysqlModifiers, rest[0].Word); rest = rest[1:] {
+			in.handlesConflicts = in.handlesConflicts || rest[0].Word == "ignore"
+		}
+	case !in.isMySQL && start >= 0 && all[start:].startsWith("insert", "into"):
+		rest = all[start+2:]
+	default:
 		return in
 	}
-	rest := all[start+2:]
 	rest = rest[:rest.find("returning")]
-	in.table = rest[:rest.find("(", "as", "overriding", "values", "select", "with", "default")].String()
-	list, rest := rest[rest.find("(", "overriding", "values", "select", "with", "default"):].cutList()
+	afterTable := []string{"(", "overriding", "values", "select", "with", "default"}
+	if in.isMySQL {
+		afterTable = append(afterTable, "value", "set", "partition")
+	}
+	in.table = rest[:min(rest.find(afterTable...), rest.find("as"))].String()
+	if rest = rest[rest.find(afterTable...):]; rest.startsWith("partition") {
+		_, rest = rest[1:].cutList()
+	}
+	list, rest := rest.cutList()
 	for _, name := range list.items() {
-		in.columns = append(in.columns, identifier(name))
+		in.columns = append(in.columns, identifier(name.String()))
 	}
 	source := rest
 	for i := range rest {
+		if rest[i:].startsWith("on", "duplicate", "key") {
+			source, in.handlesConflicts = rest[:i], true
+			break
+		}
 		if rest[i:].startsWith("on", "conflict") {
 			source, in.handlesConflicts = rest[:i], true
 			target, after := rest[i+2:].cutList()
@@ -129,11 +163,17 @@ func (s *statement) parseInsert() (in insert) {
 		}
 	}
 	in.source = all[:start].String() + " " + source.String()
-	switch source = source[source.find("values", "select", "with"):]; {
+	switch source = source[source.find("values", "value", "set", "select", "with"):]; {
 	case start > 0: // the values may come from the WITH clause
-	case source.startsWith("values"):
-		if row, more := source[1:].cutList(); len(more) == 0 {
+	case source.startsWith("values"), source.startsWith("value"):
+		if row, more := source[1:].cutList(); len(more) == 0 || more.startsWith("as") {
 			in.values = row.items()
+		}
+	case source.startsWith("set"):
+		for _, assignment := range source[1:].items() {
+			if len(assignment) > 2 {
+				in.columns, in.values = append(in.columns, identifier(assignment[0].Text)), append(in.values, assignment[2:])
+			}
 		}
 	case source.startsWith("select") && source.find("from", "union") == len(source):
 		in.values = source[1:source.find("where")].items()
@@ -150,8 +190,8 @@ func (in insert) expression(column string, position int) string {
 	case position < 0:
 	case in.values == nil:
 		return in.source
-	case position < len(in.values) && !strings.EqualFold(in.values[position], "default"):
-		return in.values[position]
+	case position < len(in.values) && !strings.EqualFold(in.values[position].String(), "default"):
+		return in.values[position].String()
 	}
 	return ""
 }
@@ -164,7 +204,7 @@ func (in insert) warning() string {
 	if !inKey && !isOnlyTime {
 		return ""
 	}
-	return "sql stores now() or a synonym, which is when a batch of rows is written, and is the same for all its rows; " + timestampAdvice
+	return "sql stores now() or a synonym, which is when a batch of rows is written, and is the same for all its rows; " + in.timestampAdvice()
 }
 
 // mayConflictOnDefault reports whether the key on which the statement conflicts may have a column that it leaves to its default.
@@ -174,37 +214,31 @@ func (in insert) mayConflictOnDefault() bool {
 		(in.conflictTarget == nil || slices.ContainsFunc(in.conflictTarget, isOmitted))
 }
 
-// pgKeyColumns returns a row for each column of each unique key of the table $1: the name of the key, and the name, the position, the
-// default and the type category of the column. An identity column has the default nextval().
-const pgKeyColumns = `SELECT k.relname, a.attname,
-	(SELECT count(*) FROM pg_attribute b WHERE b.attrelid = a.attrelid AND b.attnum > 0 AND b.attnum < a.attnum AND NOT b.attisdropped),
-	CASE WHEN a.attidentity <> '' THEN 'nextval()' ELSE coalesce(pg_get_expr(d.adbin, d.adrelid), t.typdefault, '') END, t.typcategory
-FROM pg_index i JOIN pg_class k ON k.oid = i.indexrelid
-	JOIN pg_attribute a ON a.attrelid = i.indrelid AND (a.attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1])
-		OR i.indexprs IS NOT NULL AND a.attnum IN (SELECT refobjsubid FROM pg_depend WHERE objid = i.indexrelid AND refobjid = i.indrelid AND refobjsubid > 0))
-	JOIN pg_type t ON t.oid = a.atttypid
-	LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
-WHERE i.indrelid = to_regclass($1) AND (i.indisunique OR i.indisexclusion) ORDER BY 1, 3`
+// keyColumn is a column of a unique key, as the catalog describes it.
+type keyColumn struct {
+	key, name string
+	position  int    // in the table, from 0
+	byDefault string // the expression of its default, which is serialDefault for a column that counts up
+	isTime    bool   // it has a date or time type
+}
 
-// inspect looks for a unique key that has the time of the transaction, and no column that keeps the rows apart.
-func (db *postgreSQL) inspect(ctx context.Context) (found risk) {
-	in := db.parseInsert()
-	if in.table == "" {
-		return found
-	}
-	type timedColumn struct{ key, name string }
-	var timed []timedColumn
+const serialDefault = "nextval()"
+
+// findTimeInKey looks for a unique key that has a shared time, and no column that keeps the rows apart.
+func (in insert) findTimeInKey(columns []keyColumn) (found risk) {
+	var timed []keyColumn
 	isUnique := map[string]bool{} // by key
-	for _, row := range db.conn.ExecParams(ctx, pgKeyColumns, texts(in.table), nil, nil, nil).Read().Rows {
-		key, column := string(row[0]), string(row[1])
-		position, _ := strconv.Atoi(string(row[2])) // it is a count
-		given := in.expression(column, position)
-		expression := cmp.Or(given, string(row[3]))
-		isGuess := given != "" && in.values == nil // the expression is the whole source
-		if isSharedTime(expression) && (!isGuess || string(row[4]) == "D") {
-			timed = append(timed, timedColumn{key, column})
+	for _, c := range columns {
+		given := in.expression(c.name, c.position)
+		if c.byDefault == serialDefault && strings.EqualFold(given, "null") { // MySQL then takes the next number
+			given = ""
 		}
-		isUnique[key] = isUnique[key] || !isGuess && uniqueValue().MatchString(expression)
+		expression := cmp.Or(given, c.byDefault)
+		isGuess := given != "" && in.values == nil // the expression is the whole source
+		if isSharedTime(expression) && (!isGuess || c.isTime) {
+			timed = append(timed, c)
+		}
+		isUnique[c.key] = isUnique[c.key] || !isGuess && uniqueValue().MatchString(expression)
 	}
 	for _, c := range timed {
 		if isUnique[c.key] || found.conflicts {
@@ -212,7 +246,7 @@ func (db *postgreSQL) inspect(ctx context.Context) (found risk) {
 		}
 		isTarget := in.conflictTarget == nil || slices.Contains(in.conflictTarget, c.name) || slices.Contains(in.conflictTarget, c.key)
 		found = risk{timeInKey: true, conflicts: in.handlesConflicts && isTarget, warning: fmt.Sprintf(
-			"now() or a synonym fills the column %s of the key %s, so rows need separate transactions to stay apart, which is slow; %s", c.name, c.key, timestampAdvice)}
+			"now() or a synonym fills the column %s of the key %s, so rows need separate transactions to stay apart, which is slow; %s", c.name, c.key, in.timestampAdvice())}
 	}
 	return found
 }

@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -31,13 +32,20 @@ func FuzzParseInsert(f *testing.F) {
 	}
 	f.Add(`WITH x AS (INSERT INTO "a""b" AS t (v) SELECT [1 ON CONFLICT ON CONSTRAINT`)
 	f.Add("INSERT INTO t ( VALUES (]")
+	f.Add("REPLACE `t` PARTITION (p) SET a = ${a}, b ON DUPLICATE KEY")
 	f.Fuzz(func(t *testing.T, sql string) {
-		s, err := parseStatement(sql, placeholder.PostgreSQL)
-		if err != nil {
-			return
-		}
-		if in := s.parseInsert(); in.warning() != "" && !strings.Contains(strings.ToLower(sql), "insert") {
-			t.Errorf("got %+v for a statement that inserts nothing", in)
+		for _, dialect := range []placeholder.Dialect{placeholder.PostgreSQL, placeholder.MySQL} {
+			s, err := parseStatement(sql, dialect)
+			if err != nil {
+				continue
+			}
+			in := s.parseInsert()
+			if in.warning() != "" && !slices.Contains(s.words, "insert") && s.words[0] != "replace" {
+				t.Errorf("got %+v for a statement that inserts nothing", in)
+			}
+			if got := s.findTextParameters(in, mysqlTable{columns: []string{"a", "b"}}); len(got) != len(s.parameters) {
+				t.Errorf("got %v for %d parameters", got, len(s.parameters))
+			}
 		}
 	})
 }

@@ -1,0 +1,113 @@
+package sink
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
+)
+
+// mysqlSchema is the schema that a parameter names, or the default one if it is empty.
+const mysqlSchema = "COALESCE(NULLIF(?, ''), DATABASE())"
+
+// inspect also updates db.isText.
+func (db *mySQL) inspect(ctx context.Context) (found risk) {
+	name := db.targetName()
+	if len(name) == 0 {
+		return found
+	}
+	schema, object := strings.Join(name[:len(name)-1], ""), name[len(name)-1]
+	if table, err := db.readTable(ctx, schema, object); err == nil {
+		in := db.parseInsert()
+		db.isText = db.findTextParameters(in, table)
+		if in.table != "" {
+			found = in.findTimeInKey(table.keys)
+		}
+	}
+	found.warning = cmp.Or(db.checkStrictness(ctx, schema, object), found.warning)
+	return found
+}
+
+// mysqlTable is what the catalog says about a table. The names of columns are in lower case.
+type mysqlTable struct {
+	columns []string        // those that an INSERT without a column list fills
+	isText  map[string]bool // the column is for JSON, or for text that is long enough for "false"
+	keys    []keyColumn
+}
+
+// mysqlColumns returns a row for each column and each unique key that it is part of. It takes the schema and the table twice, because the
+// server would otherwise open every table.
+const mysqlColumns = `SELECT LOWER(c.column_name), COALESCE(k.index_name, ''), c.extra LIKE '%invisible%',
+	IF(c.extra LIKE '%auto_increment%', '` + serialDefault + `', COALESCE(c.column_default, '')), c.data_type IN ('datetime', 'timestamp', 'time'),
+	c.data_type = 'json' OR c.data_type LIKE '%text' OR c.data_type LIKE '%char' AND c.character_maximum_length >= 5
+FROM information_schema.columns c LEFT JOIN (SELECT DISTINCT index_name, column_name FROM information_schema.statistics
+	WHERE table_schema = ` + mysqlSchema + ` AND table_name = ? AND non_unique = 0) k ON k.column_name = c.column_name
+WHERE c.table_schema = ` + mysqlSchema + ` AND c.table_name = ? ORDER BY c.ordinal_position, 2`
+
+func (db *mySQL) readTable(ctx context.Context, schema, name string) (mysqlTable, error) {
+	table := mysqlTable{isText: map[string]bool{}}
+	rows, err := db.pool.QueryContext(ctx, mysqlColumns, schema, name, schema, name)
+	if err != nil {
+		return table, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var c keyColumn
+		var isInvisible, isText bool
+		if err := rows.Scan(&c.name, &c.key, &isInvisible, &c.byDefault, &c.isTime, &isText); err != nil {
+			return table, err
+		}
+		if !isInvisible && !slices.Contains(table.columns, c.name) {
+			table.columns = append(table.columns, c.name)
+		}
+		c.position, table.isText[c.name] = slices.Index(table.columns, c.name), isText
+		if c.key != "" {
+			table.keys = append(table.keys, c)
+		}
+	}
+	return table, rows.Err()
+}
+
+// findTextParameters returns the positions of the parameters that are the whole value of a text column, either in the list of an INSERT or
+// as in "name = ${value}".
+func (s *statement) findTextParameters(in insert, table mysqlTable) map[int]bool {
+	isText := map[int]bool{}
+	all, n := s.tokens(), 0
+	for i, p := range all {
+		if p.Parameter == "" {
+			continue
+		}
+		endsValue := i+1 == len(all) || slices.Contains([]string{",", "where", "and", "on"}, all[i+1].Word)
+		isText[n] = i >= 2 && all[i-1].Word == "=" && endsValue && table.isText[identifier(all[i-2].Text)]
+		n++
+	}
+	columns := in.columns
+	if columns == nil {
+		columns = table.columns
+	}
+	n = 0 // no parameter precedes the values
+	for i, value := range in.values[:min(len(in.values), len(columns))] {
+		if len(value) == 1 && value[0].Parameter != "" {
+			isText[n] = table.isText[columns[i]]
+		}
+		n += len(slices.DeleteFunc(slices.Clone(value), func(p placeholder.SQLPiece) bool { return p.Parameter == "" }))
+	}
+	return isText
+}
+
+// checkStrictness returns a warning for a procedure, or for a trigger of a table, that is not strict. Each runs in the SQL mode in which it
+// was created.
+func (db *mySQL) checkStrictness(ctx context.Context, schema, name string) string {
+	query := "SELECT CONCAT('trigger ', trigger_name) FROM information_schema.triggers WHERE event_object_schema = " + mysqlSchema + " AND event_object_table = ?"
+	if db.mayEndTransaction() {
+		query = "SELECT CONCAT('procedure ', routine_name) FROM information_schema.routines WHERE routine_schema = " + mysqlSchema + " AND routine_name = ?"
+	}
+	var what string
+	if db.pool.QueryRowContext(ctx, query+" AND sql_mode NOT LIKE '%STRICT%' LIMIT 1", schema, name).Scan(&what) != nil {
+		return ""
+	}
+	return "the " + what + " was created without strict mode, so it can store 0 or a shortened text in place of a value; " +
+		"create it again in a session whose sql_mode has STRICT_ALL_TABLES"
+}

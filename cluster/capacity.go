@@ -108,7 +108,7 @@ func missingInPool(lost nodeLoad, survivors []nodeLoad, poolOf func(nodeLoad) ap
 func megabytes(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 
 // Shortages returns what the other nodes would lack without this one. known is false unless at least two of them accept clients, or one
-// and a tiebreaker runs. All that accept clients must report their capacity, which releases up to 0.8.0 do not.
+// and a tiebreaker runs. All that accept clients must report their capacity.
 func (c *Cluster) Shortages() (shortages []api.Shortage, known bool) {
 	r := c.replicator.Load()
 	if r == nil || !c.ready.Load() {

@@ -13,7 +13,7 @@ import (
 )
 
 // A link is one ordered stream, so everything on it waits while the peer delivers a broadcast. Its bytes do not show that cost. Each node
-// therefore announces its audiences, which are the sizes of its filters with many subscribers. Releases before 0.8.0 ignore that.
+// therefore announces its audiences, which are the sizes of its filters with many subscribers.
 //
 // Invariant: publishers to such filters wait while the peers owe more than maxOwed. Other publishers never wait for that.
 // link_pace_wait.go limits that wait.

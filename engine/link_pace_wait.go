@@ -18,8 +18,7 @@ import (
 const (
 	// syncBusy is the kind of that report. It needs no answer, so it costs the receiver no commit.
 	syncBusy = '!'
-	// askForReports is not a valid filter. A node asks for the reports with an audience of this name and the size 0, which release
-	// 0.8.0 ignores.
+	// askForReports is not a valid filter. A node asks for the reports with an audience of this name and the size 0.
 	askForReports = "#busy"
 	// maxIdleWait covers the round trips of a healthy link, and reports that are late.
 	maxIdleWait = int64(time.Second)

@@ -4007,7 +4007,7 @@ components:
         enabled: {type: boolean, description: The default is true.}
         description: {type: string}
         undefined_as_text: {type: boolean, description: 'Writes an undefined value in JSON as the string `undefined`, as EMQX does, instead of null.'}
-        strings_as_json: {type: boolean, description: 'Makes sinks insert any string that is valid JSON as JSON, as release 0.2.0 does. If it is absent, an existing rule keeps its value, and a new rule gets false.'}
+        strings_as_json: {type: boolean, description: 'Makes sinks insert any string that is valid JSON as JSON. If it is absent, an existing rule keeps its value, and a new rule gets false.'}
         dead_letters: {type: boolean, description: 'Stores the inputs on which the statement fails, as dead letters of the kind `rule`. If it is absent, an existing rule keeps its value, and a new rule gets false.'}
         actions: {type: array, items: {$ref: '#/components/schemas/RuleAction'}}
       example:
@@ -4377,7 +4377,7 @@ components:
         disk_copies: {type: integer, format: int64, description: 'Bytes of the copies that the node stores for other nodes, in addition to disk_used.'}
         disk_free: {type: integer, format: int64}
         sync_time: {type: number, format: double, description: 'Recent duration of a disk sync, in milliseconds.'}
-        state: {type: string, description: '`serving`, `tiebreaker`, `degraded`, `isolated`, `draining`, `closed`, `waiting` or `retired`. Absent if the node is down or runs release 0.6.0 or earlier.'}
+        state: {type: string, description: '`serving`, `tiebreaker`, `degraded`, `isolated`, `draining`, `closed`, `waiting` or `retired`. Absent if the node is down.'}
         draining: {type: boolean, description: Whether the node is moving its clients to other nodes.}
         drained: {type: boolean, description: 'Whether the drain is complete, so that the node can leave.'}
         left: {type: integer, format: int64, description: Number of sessions and messages that remain to be moved.}
@@ -5019,7 +5019,7 @@ components:
       required: [items]
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/Override'}}
-        cluster: {type: array, items: {$ref: '#/components/schemas/ClusterValue'}, description: 'The values that are stored for all nodes, sorted by key, even if every node has its own. Releases before 0.9.0 omit this field.'}
+        cluster: {type: array, items: {$ref: '#/components/schemas/ClusterValue'}, description: 'The values that are stored for all nodes, sorted by key, even if every node has its own.'}
 
     ClusterValue:
       type: object
@@ -5048,7 +5048,7 @@ components:
         keep_exceptions: {type: boolean, description: 'Skip the values that the cluster already has, so that single nodes keep their own values of those keys.', x-go-type-skip-optional-pointer: true}
         drop_samples: {type: boolean, description: 'Turn off the sample queries and requests of a plugin that is not loaded, as the same keys would in a file.', x-go-type-skip-optional-pointer: true}
         force: {type: boolean, description: 'Change a plugin even if its server then rejects the broker''s login, or a stored secret goes to another server.', x-go-type-skip-optional-pointer: true}
-        dry_run: {type: boolean, description: 'Only check the values, the listeners and the logins of plugins. Releases before 0.8.0 ignore this field, and make the change.', x-go-type-skip-optional-pointer: true}
+        dry_run: {type: boolean, description: 'Only check the values, the listeners and the logins of plugins.', x-go-type-skip-optional-pointer: true}
 
     OverridesChanged:
       type: object

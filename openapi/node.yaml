@@ -1999,7 +1999,7 @@ components:
         homes: {type: array, items: {$ref: '#/components/schemas/Home'}, description: 'All homes, sorted by owner.'}
         safe_to_stop: {type: boolean, description: Whether every home keeps a quorum of current copies if this node stops now.}
         reasons: {type: array, items: {type: string}, description: Why it is not safe to stop this node., x-go-type-skip-optional-pointer: true}
-        shortages: {type: array, items: {$ref: '#/components/schemas/Shortage'}, description: 'What the other nodes would lack without this node. Absent if that is unknown, because fewer than two of them accept clients, or one runs release 0.8.0 or earlier.'}
+        shortages: {type: array, items: {$ref: '#/components/schemas/Shortage'}, description: 'What the other nodes would lack without this node. Absent if that is unknown, because fewer than two of them accept clients.'}
         adoptions: {type: integer, format: int64, description: Number of homes that this node has adopted since it started.}
         retirements: {type: integer, format: int64, description: Number of adopted homes that this node has emptied since it started.}
 
@@ -2080,7 +2080,7 @@ components:
             itself. `late` means that the member acknowledges too slowly for a SUBACK to wait for it.
         down_since: {type: string, format: date-time, description: Time of the last contact with the node.}
         joined: {type: string, format: date-time}
-        state: {type: string, description: 'What the node may do, as in its own status. Absent if it is down or runs release 0.7.0 or earlier.'}
+        state: {type: string, description: 'What the node may do, as in its own status. Absent if it is down.'}
         aside: {type: boolean, description: True while the node serves no clients because one of its links is broken.}
         network: {$ref: '#/components/schemas/PeerNetwork'}
 

@@ -318,7 +318,7 @@ func (r *Registry) merge(v *homeView, node string, row Row) {
 		}
 		sh.put(row.ClientID, mine)
 	case e.fence == row.Fence && row.Fence != engine.Fence{}:
-		// A fence is issued only once, so this is one session. An old home of release 0.4.0 can report it just after its move.
+		// A fence is issued only once, so this is one session. Its old home may have reported it during its move.
 		if !v.isUp(e.home) {
 			sh.put(row.ClientID, mine)
 		}

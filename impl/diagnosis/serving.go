@@ -31,7 +31,7 @@ func (m *Monitor) describeIdlePeers(ctx context.Context) string {
 		if err != nil || r.AboutToDrain || conv.Deref(r.Draining) {
 			return gate.Draining, err
 		}
-		state := gate.State(conv.Or(r.State, string(gate.Serving))) // release 0.6.0 reports only a drain
+		state := gate.State(conv.Or(r.State, string(gate.Serving)))
 		if state == gate.Serving {
 			cancel()
 		}

@@ -131,7 +131,7 @@ func (e *Engine) FileDigests() map[string][]byte {
 		digests[name] = h.Sum(nil)[:12]
 	}
 	for name, r := range f.Rules {
-		r.KeepStrings = !r.KeepStrings // the default then has the same digest as in release 0.2.0
+		r.KeepStrings = !r.KeepStrings // members of 0.10.0 compute the digest in this way
 		add("rule "+name, r)
 	}
 	for name, s := range f.Sinks {

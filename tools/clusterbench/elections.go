@@ -115,7 +115,7 @@ func (t *trio) findLeader() (leader *node, others []*node, err error) {
 	return t.nodes[i], slices.Delete(slices.Clone(t.nodes), i, i+1), nil
 }
 
-// countElections reads the logs, because releases up to 0.9.0 have no such metric.
+// countElections reads the logs.
 func (t *trio) countElections() (count int) {
 	for _, n := range t.nodes {
 		count += strings.Count(n.Log.String(), "election won")

@@ -32,7 +32,7 @@ func (f *failover) shortages() (all []api.Shortage, err error) {
 			return nil, err
 		}
 		if s.Replication.Shortages == nil {
-			return nil, fmt.Errorf("%s does not know what its loss would lack; for release 0.8.0, set -share or -limit", n.Name)
+			return nil, fmt.Errorf("%s does not know what its loss would lack; set -share or -limit", n.Name)
 		}
 		all = append(all, *s.Replication.Shortages...)
 	}

@@ -55,9 +55,7 @@ func (p *pair) prepareNodes() (err error) {
 	}
 	p.servers, p.third = p.nodes[:2], p.nodes[2]
 	p.third.Settings["listener.tcp.external"], p.third.Settings[p.traits.listenerKey()] = "off", "off"
-	if p.role != "server" { // releases up to 0.9.0 do not have the key
-		p.third.Settings["cluster.role"] = p.role
-	}
+	p.third.Settings["cluster.role"] = p.role
 	if p.limitMB > 0 {
 		p.third.Settings["node.memory_limit"] = fmt.Sprint(p.limitMB, "MB")
 	}

@@ -192,8 +192,7 @@ func ParseInFlight(name string) (ids *big.Int, ok bool) {
 	return new(big.Int).SetString(digits, 16)
 }
 
-// RoutesBeginOf returns the request that announces the sender's share groups and its other routes in the selected parts. Only the
-// whole table may be announced to a release before 0.5.0.
+// RoutesBeginOf returns the request that announces the sender's share groups and its other routes in the selected parts.
 func RoutesBeginOf(x digest.Selection) string {
 	if x.Parts == 0 {
 		return RoutesBegin

@@ -314,9 +314,6 @@ func (in *inheritance) matchAccessKeys(ctx context.Context, authPlugins []string
 		var theirs []string
 		for _, m := range in.members {
 			value, has := m.lookup(key)
-			if !has && k.Plugin == "" && k.Name == key && k.Guards == config.Topics {
-				value, has = cfg.Table().Defaults().Text(key), true // release 0.8.0 reports the defaults of fewer keys
-			}
 			if (k.Plugin == "" && has) || m.runs(k.Plugin) {
 				theirs = append(theirs, value)
 			}

@@ -36,8 +36,8 @@ type progress struct {
 
 	RetryAfter time.Time `json:"retry_after"` // the CA's own limit, which nobody can skip
 
-	// effort belongs to the certificate Current, which was tried last. Release 0.4.0 knows only these fields, and answers the
-	// challenges of their order. It leaves Current empty, and the effort then applies to all certificates.
+	// effort belongs to the certificate Current, which was tried last. A record that release 0.4.0 has stored lacks Current,
+	// and the effort then applies to all certificates.
 	effort
 	Current string            `json:"current,omitempty"`
 	Waiting map[string]effort `json:"waiting,omitempty"` // of the other certificates, by name

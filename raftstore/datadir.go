@@ -28,10 +28,8 @@ import (
 //	raft/       log, votes and snapshots
 const dirFormat = 1
 
-// homesFormat has the same layout. Releases up to 0.10.0 wrote it once the metadata had a table of homes.
-const homesFormat = 2
-
-// noRollbackFormat has the same layout too. Release 0.10.0 refuses it; see [Store.PreventRollback].
+// noRollbackFormat has the same layout, and so has format 2, which releases up to 0.10.0 wrote.
+// Release 0.10.0 refuses it; see [Store.PreventRollback].
 const noRollbackFormat = 3
 
 const (

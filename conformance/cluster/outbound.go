@@ -78,6 +78,7 @@ func (o *outbound) serveHook(r *lossRun, address string) error {
 func (o *outbound) startRemote(r *lossRun, program, dir, address string) (err error) {
 	cmd := exec.Command(program, testkit.SetFlags(testkit.NodeSettings(map[string]string{
 		"node.data_dir": dir, "cluster.listen": "off", "listener.tcp.external": address, "zone.external.max_mqueue_len": "0",
+		"mqtt.allow_anonymous": "true", // the bridges come from other hosts, and have no logins
 	}))...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if o.remote, err = testkit.Launch(cmd); err != nil {

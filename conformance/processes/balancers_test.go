@@ -17,7 +17,7 @@ import (
 func TestBalancersOfTheManualHoldAFleet(t *testing.T) {
 	t.Parallel()
 	key, value, _ := strings.Cut(strings.TrimSpace(manualBlock(t, "ini")), " = ")
-	cl := clustertest.Processes.New(t, 3, clustertest.OneCopy, key+"="+value)
+	cl := clustertest.Processes.New(t, 3, clustertest.OneCopy, key+"="+value, "mqtt.allow_anonymous=true")
 	for _, b := range cl.Nodes {
 		b.Settings["management.listener.http"] = fmt.Sprint(b.Host, ":", testkit.Port(t))
 	}

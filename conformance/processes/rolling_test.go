@@ -23,7 +23,7 @@ func TestRollingRestart(t *testing.T) {
 			balancer, signal, _ := strings.Cut(name, " ")
 			key, value, _ := strings.Cut(strings.TrimSpace(manualBlock(t, "ini")), " = ")
 			t.Parallel()
-			cl := clustertest.Processes.New(t, 3, clustertest.OneCopy, key+"="+value)
+			cl := clustertest.Processes.New(t, 3, clustertest.OneCopy, key+"="+value, "mqtt.allow_anonymous=true")
 			for _, b := range cl.Nodes {
 				for _, tuned := range []string{"cluster.heartbeat", "cluster.start_wait", "cluster.link.suback_wait"} {
 					delete(b.Settings, tuned)

@@ -30,7 +30,8 @@ func startNodes(t *testing.T, size int) []*clustertest.Node {
 		n.Program = path
 		n.Env = append(n.Env, "GOMAXPROCS=8")
 		n.Set("plugins.loaded=dashboard,retainer,auth_http", "mqtt.allow_anonymous=true", "auth.http.anonymous=ignore",
-			"auth.http.auth_req="+allow.URL, "auth.http.acl_req="+allow.URL)
+			"auth.http.auth_req="+allow.URL, "auth.http.acl_req="+allow.URL,
+			"zone.external.session_user_mismatch=recheck") // a device connects with and without its username
 		t.Cleanup(func() {
 			if _, report, found := strings.Cut(n.Log.String(), "WARNING: DATA RACE"); found {
 				t.Errorf("%s has a data race:%.8000s", n.Name, report)

@@ -23,7 +23,7 @@ export default async function ({ page, step, go, button, link, field, see, error
 	await step('the first run shows commands, open items and the first message', async () => {
 		await see(/mosquitto_pub -h 127\.0\.0\.1 -p \d+/)
 		for (const item of ['has the default password', 'A client without credentials is admitted', 'Any user may publish to the topics that no rule matches']) await see(item)
-		same(await page.getByText('No alerts').count(), 0, 'claims that all is well')
+		same(await page.getByText('Anyone can connect').count(), 0, 'claims that a new node is open')
 		same(await page.getByText('emqxcl').count(), 0, 'mentions of the default cluster name')
 		await inspect('first run')
 		await until(page.getByText('A message arrived'), () => publish('hello/world', 'first!'))

@@ -184,8 +184,8 @@ func checkQuery(op *operation, raw string) (string, error) {
 }
 
 // conform converts valid JSON to the types of a schema where that is unambiguous, as EMQX does: "1" becomes a number and
-// "true" a Boolean. It removes unknown fields, and those that are null or an empty string in the place of another value.
-// It adds to unknown the names of the removed fields that have a value, if their schema has x-strict.
+// "true" a Boolean. It removes unknown fields unless the schema allows them, and those that are null or an empty string in the
+// place of another value. It adds to unknown the names of the removed fields that have a value, if their schema has x-strict.
 func conform(value json.RawMessage, schema *openapi3.Schema, unknown *[]string) json.RawMessage {
 	for _, choice := range schema.OneOf {
 		if s := choice.Value; value[0] == '[' && s.Type.Is(openapi3.TypeArray) || value[0] == '{' && s.Type.Is(openapi3.TypeObject) {
@@ -219,6 +219,9 @@ func conform(value json.RawMessage, schema *openapi3.Schema, unknown *[]string) 
 		_ = json.Unmarshal(value, &fields) // it is an object
 		for name, v := range fields {
 			p := schema.Properties[name]
+			if keepsUnknown := schema.AdditionalProperties.Has; p == nil && keepsUnknown != nil && *keepsUnknown {
+				continue
+			}
 			if p == nil && schema.Extensions["x-strict"] == true && !slices.Contains([]string{"null", `""`, "[]"}, string(v)) {
 				*unknown = append(*unknown, name)
 			}

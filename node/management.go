@@ -96,6 +96,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 	s.Lists, s.UserImports = access.NewLists(s.Access), access.NewUserImports(s.Access)
 	s.Rules = connectors.NewRules(s.Connectors, s.Streams)
 	s.Backfills = connectors.NewBackfills(s.Rules)
+	s.Integrations = connectors.NewIntegrations(s.Rules)
 	s.Schemas = connectors.NewSchemas(s.Rules)
 	s.Monitor = diagnosis.New(diagnosis.Options{
 		Node: n.name, Dir: n.data.path, Engine: n.engine, Config: n.Config, Logger: n.log, Machine: n.machineSampler(), Plugins: n.plugins,

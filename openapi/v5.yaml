@@ -28,6 +28,7 @@ tags:
   - {name: Authentication, description: Authentication plugins and device users.}
   - {name: Authorization, description: Access rules (ACL) and their settings.}
   - {name: Rules, description: SQL rules and the sinks to which they write.}
+  - {name: Integrations, description: 'Connectors and actions, which become sinks.'}
 
 security: [{application: []}, {adminUser: []}, {login: []}]
 
@@ -1999,6 +2000,310 @@ paths:
           before: [v5.create_rule]
           after: [v5.delete_rule]
 
+  /connectors:
+    get:
+      operationId: list_connectors
+      x-required-role: admin
+      tags: [Integrations]
+      summary: List the connectors
+      description: >-
+        It lists only the connectors that were created through this API.
+      responses:
+        '200':
+          description: The connectors with their secrets masked.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/Integration'}}
+              examples:
+                v5.list_connectors: {$ref: '#/components/examples/v5.list_connectors'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+      x-lacewing-examples:
+        - id: v5.list_connectors
+          method: GET
+          path: api/v5/connectors
+          status: 200
+          response: v5.list_connectors
+          before: [v5.create_connector]
+          after: [v5.delete_connector]
+    post:
+      operationId: create_connector
+      x-required-role: admin
+      tags: [Integrations]
+      summary: Create a connector
+      description: >-
+        The connector has the server and the account of its actions. Nothing is sent until an action and a rule use it.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Integration'}
+            examples:
+              v5.create_connector.request: {$ref: '#/components/examples/v5.create_connector.request'}
+      responses:
+        '201':
+          description: The connector.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Integration'}
+              examples:
+                v5.create_connector: {$ref: '#/components/examples/v5.create_connector'}
+        '400':
+          description: 'The request is invalid (`BAD_REQUEST`) or the name is in use (`ALREADY_EXISTS`), and nothing has changed.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '501':
+          description: The type has no sink (`NOT_IMPLEMENTED`). The message lists the types that have one.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
+      x-lacewing-examples:
+        - id: v5.create_connector
+          method: POST
+          path: api/v5/connectors
+          request: v5.create_connector.request
+          status: 201
+          response: v5.create_connector
+          after: [v5.delete_connector]
+
+  '/connectors/{id}':
+    get:
+      operationId: get_connector
+      x-required-role: admin
+      tags: [Integrations]
+      summary: Get a connector
+      parameters:
+        - {$ref: '#/components/parameters/integration_id'}
+      responses:
+        '200':
+          description: The connector with its secrets masked.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Integration'}
+              examples:
+                v5.get_connector: {$ref: '#/components/examples/v5.get_connector'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+      x-lacewing-examples:
+        - id: v5.get_connector
+          method: GET
+          path: api/v5/connectors/http:backend
+          status: 200
+          response: v5.get_connector
+          before: [v5.create_connector]
+          after: [v5.delete_connector]
+    put:
+      operationId: put_connector
+      x-required-role: admin
+      tags: [Integrations]
+      summary: Replace a connector
+      description: >-
+        A masked secret keeps its stored value, unless the server or the use of TLS changes. The change applies to the connector's actions.
+      parameters:
+        - {$ref: '#/components/parameters/integration_id'}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Integration'}
+            examples:
+              v5.put_connector.request: {$ref: '#/components/examples/v5.put_connector.request'}
+      responses:
+        '200':
+          description: The connector.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Integration'}
+              examples:
+                v5.put_connector: {$ref: '#/components/examples/v5.put_connector'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+      x-lacewing-examples:
+        - id: v5.put_connector
+          method: PUT
+          path: api/v5/connectors/http:backend
+          request: v5.put_connector.request
+          status: 200
+          response: v5.put_connector
+          before: [v5.create_connector]
+          after: [v5.delete_connector]
+    delete:
+      operationId: delete_connector
+      x-required-role: admin
+      tags: [Integrations]
+      summary: Delete a connector
+      description: >-
+        A connector that an action uses gets 400.
+      parameters:
+        - {$ref: '#/components/parameters/integration_id'}
+      responses:
+        '204': {description: The change was made.}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+      x-lacewing-examples:
+        - id: v5.delete_connector
+          method: DELETE
+          path: api/v5/connectors/http:backend
+          status: 204
+          before: [v5.create_connector]
+
+  /actions:
+    get:
+      operationId: list_actions
+      x-required-role: admin
+      tags: [Integrations]
+      summary: List the actions
+      description: >-
+        It lists only the actions that were created through this API.
+      responses:
+        '200':
+          description: The actions with their secrets masked.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/Integration'}}
+              examples:
+                v5.list_actions: {$ref: '#/components/examples/v5.list_actions'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+      x-lacewing-examples:
+        - id: v5.list_actions
+          method: GET
+          path: api/v5/actions
+          status: 200
+          response: v5.list_actions
+          before: [v5.create_connector, v5.create_action]
+          after: [v5.delete_connector, v5.delete_action]
+    post:
+      operationId: create_action
+      x-required-role: admin
+      tags: [Integrations]
+      summary: Create an action
+      description: >-
+        The action becomes the sink `TYPE:NAME`, with the server and the account of its connector.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Integration'}
+            examples:
+              v5.create_action.request: {$ref: '#/components/examples/v5.create_action.request'}
+      responses:
+        '201':
+          description: The action.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Integration'}
+              examples:
+                v5.create_action: {$ref: '#/components/examples/v5.create_action'}
+        '400':
+          description: 'The request is invalid (`BAD_REQUEST`) or the name is in use (`ALREADY_EXISTS`), and nothing has changed.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '501':
+          description: The type has no sink (`NOT_IMPLEMENTED`). The message lists the types that have one.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
+      x-lacewing-examples:
+        - id: v5.create_action
+          method: POST
+          path: api/v5/actions
+          request: v5.create_action.request
+          status: 201
+          response: v5.create_action
+          before: [v5.create_connector]
+          after: [v5.delete_connector, v5.delete_action]
+
+  '/actions/{id}':
+    get:
+      operationId: get_action
+      x-required-role: admin
+      tags: [Integrations]
+      summary: Get an action
+      parameters:
+        - {$ref: '#/components/parameters/integration_id'}
+      responses:
+        '200':
+          description: The action with its secrets masked.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Integration'}
+              examples:
+                v5.get_action: {$ref: '#/components/examples/v5.get_action'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+      x-lacewing-examples:
+        - id: v5.get_action
+          method: GET
+          path: api/v5/actions/http:backend
+          status: 200
+          response: v5.get_action
+          before: [v5.create_connector, v5.create_action]
+          after: [v5.delete_connector, v5.delete_action]
+    put:
+      operationId: put_action
+      x-required-role: admin
+      tags: [Integrations]
+      summary: Replace an action
+      description: >-
+        A masked secret keeps its stored value, unless the new connector has another server.
+      parameters:
+        - {$ref: '#/components/parameters/integration_id'}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Integration'}
+            examples:
+              v5.put_action.request: {$ref: '#/components/examples/v5.put_action.request'}
+      responses:
+        '200':
+          description: The action.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Integration'}
+              examples:
+                v5.put_action: {$ref: '#/components/examples/v5.put_action'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+      x-lacewing-examples:
+        - id: v5.put_action
+          method: PUT
+          path: api/v5/actions/http:backend
+          request: v5.put_action.request
+          status: 200
+          response: v5.put_action
+          before: [v5.create_connector, v5.create_action]
+          after: [v5.delete_connector, v5.delete_action]
+    delete:
+      operationId: delete_action
+      x-required-role: admin
+      tags: [Integrations]
+      summary: Delete an action
+      description: >-
+        An action that a rule uses gets 400.
+      parameters:
+        - {$ref: '#/components/parameters/integration_id'}
+      responses:
+        '204': {description: The change was made.}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+      x-lacewing-examples:
+        - id: v5.delete_action
+          method: DELETE
+          path: api/v5/actions/http:backend
+          status: 204
+          before: [v5.create_connector, v5.create_action]
+          after: [v5.delete_connector]
+
   /bridges:
     get:
       operationId: list_bridges
@@ -2068,6 +2373,7 @@ components:
     authenticator_id: {name: id, in: path, required: true, description: 'The ID of an authenticator, such as `password_based:built_in_database`.', schema: {type: string}}
     source_type: {name: type, in: path, required: true, description: 'The type of a source, such as `built_in_database`.', schema: {type: string}}
     rule_id: {name: id, in: path, required: true, description: The ID of a rule., schema: {type: string}}
+    integration_id: {name: id, in: path, required: true, description: 'The type and the name, such as `http:backend`.', schema: {type: string}}
     bridge_id: {name: id, in: path, required: true, description: 'The type and the name of a sink, such as `http:alerts`.', schema: {type: string}}
 
   responses:
@@ -2676,6 +2982,24 @@ components:
         metrics: {$ref: '#/components/schemas/RuleCounters'}
         node_metrics: {type: array, items: {$ref: '#/components/schemas/NodeRuleCounters'}}
 
+    Integration:
+      type: object
+      description: >-
+        A connector or an action, with the fields that EMQX has for its type. Fields that only tune EMQX are stored and have no effect.
+        `enable: false`, `local_topic`, `fallback_actions`, `static_clientids`, Kafka's headers and certificate files get 400.
+      x-go-type: map[string]interface{}
+      additionalProperties: true
+      properties:
+        type: {type: string, description: '`http`, `influxdb`, `kafka_producer`, `mqtt`, `mysql`, `pgsql` or `timescale`. A PUT ignores it.'}
+        name: {type: string, description: A PUT ignores it.}
+        enable: {type: boolean}
+        description: {type: string}
+        connector: {type: string, description: The name of an action's connector.}
+        parameters: {type: object, additionalProperties: true}
+        status: {type: string, description: 'In a response, `connected` or `disconnected`. A connector is connected if its server accepts a TCP connection.'}
+        actions: {type: array, items: {type: string}, description: 'In a response, the actions that use a connector.'}
+        rules: {type: array, items: {type: string}, description: 'In a response, the rules that use an action.'}
+
     Bridge:
       type: object
       required: [type, name, enable, status]
@@ -3060,6 +3384,30 @@ components:
         - node: emqx@127.0.0.1
           metrics: {matched: 0, passed: 0, failed: 0, failed.exception: 0, failed.no_result: 0, actions.total: 0, actions.success: 0,
             actions.failed: 0, matched.rate: 0, matched.rate.last5m: 0, matched.rate.max: 0}
+    v5.list_connectors:
+      value: [{type: http, name: backend, enable: true, status: connected, actions: [], url: 'http://backend.example/alerts', headers: {authorization: '******'}}]
+    v5.create_connector.request:
+      value: {type: http, name: backend, url: 'http://backend.example/alerts', headers: {authorization: 'Bearer secret'}}
+    v5.create_connector:
+      value: {type: http, name: backend, enable: true, status: connected, actions: [], url: 'http://backend.example/alerts', headers: {authorization: '******'}}
+    v5.get_connector:
+      value: {type: http, name: backend, enable: true, status: connected, actions: [], url: 'http://backend.example/alerts', headers: {authorization: '******'}}
+    v5.put_connector.request:
+      value: {url: 'http://backend.example/alerts', headers: {authorization: '******'}, description: Alerts}
+    v5.put_connector:
+      value: {type: http, name: backend, enable: true, status: connected, actions: [], url: 'http://backend.example/alerts', headers: {authorization: '******'}, description: Alerts}
+    v5.list_actions:
+      value: [{type: http, name: backend, enable: true, status: connected, rules: [], connector: backend, parameters: {method: post, body: '${payload}'}}]
+    v5.create_action.request:
+      value: {type: http, name: backend, connector: backend, parameters: {method: post, body: '${payload}'}}
+    v5.create_action:
+      value: {type: http, name: backend, enable: true, status: connected, rules: [], connector: backend, parameters: {method: post, body: '${payload}'}}
+    v5.get_action:
+      value: {type: http, name: backend, enable: true, status: connected, rules: [], connector: backend, parameters: {method: post, body: '${payload}'}}
+    v5.put_action.request:
+      value: {connector: backend, parameters: {method: post, body: '${payload}'}, description: Alerts}
+    v5.put_action:
+      value: {type: http, name: backend, enable: true, status: connected, rules: [], connector: backend, parameters: {method: post, body: '${payload}'}, description: Alerts}
     v5.list_bridges:
       value: [{type: http, name: alerts, enable: true, status: connected}]
     v5.get_bridge_metrics:

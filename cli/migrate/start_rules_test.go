@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -18,6 +19,12 @@ func allowRule(topic string) string {
 // call makes a request to API v5 as the default admin, and returns the status.
 func (c *container) call(method, path, body string) int {
 	c.Helper()
+	status, _ := c.exchange(method, path, body)
+	return status
+}
+
+func (c *container) exchange(method, path, body string) (status int, answer string) {
+	c.Helper()
 	request, err := http.NewRequest(method, "http://"+c.node.Addr("http dashboard")+"/api/v5/"+path, strings.NewReader(body))
 	testkit.Must(c, err)
 	request.SetBasicAuth("admin", "public")
@@ -26,7 +33,9 @@ func (c *container) call(method, path, body string) int {
 	response, err := http.DefaultClient.Do(request)
 	testkit.Must(c, err)
 	defer response.Body.Close()
-	return response.StatusCode
+	text, err := io.ReadAll(response.Body)
+	testkit.Must(c, err)
+	return response.StatusCode, string(text)
 }
 
 func (c *container) mustCall(method, path, body string) {

@@ -19,24 +19,25 @@ import (
 
 // Set holds the operations of a node, by subject.
 type Set struct {
-	Cluster     *admin.Cluster
-	Accounts    *accounts.Service // admin users, API keys and logins
-	Audit       *auditlog.Log
-	Access      *access.Service // access rules, bans and device users
-	Lists       access.Lists    // the access rules of users
-	UserImports access.UserImports
-	Clients     *clients.Service // connections, sessions, subscriptions and messages
-	Publisher   clients.Publisher
-	Delayed     clients.Delayed
-	Nodes       *nodes.Service      // metrics, alarms, listeners, draining and removal
-	Settings    *settings.Service   // configuration and plugins
-	Connectors  *connectors.Service // bridges, running connectors and dead letters
-	Rules       *connectors.Rules   // rules and sinks
-	Backfills   connectors.Backfills
-	Schemas     connectors.Schemas // and validations
-	Streams     *streams.Service   // recorded messages
-	Tenants     *tenants.Service
-	Backups     *backup.Service
-	Imports     *imports.Service   // lacewing migrate
-	Monitor     *diagnosis.Monitor // alerts, events, history and explanations
+	Cluster      *admin.Cluster
+	Accounts     *accounts.Service // admin users, API keys and logins
+	Audit        *auditlog.Log
+	Access       *access.Service // access rules, bans and device users
+	Lists        access.Lists    // the access rules of users
+	UserImports  access.UserImports
+	Clients      *clients.Service // connections, sessions, subscriptions and messages
+	Publisher    clients.Publisher
+	Delayed      clients.Delayed
+	Nodes        *nodes.Service      // metrics, alarms, listeners, draining and removal
+	Settings     *settings.Service   // configuration and plugins
+	Connectors   *connectors.Service // bridges, running connectors and dead letters
+	Rules        *connectors.Rules   // rules and sinks
+	Backfills    connectors.Backfills
+	Integrations connectors.Integrations // connectors and actions of API v5
+	Schemas      connectors.Schemas      // and validations
+	Streams      *streams.Service        // recorded messages
+	Tenants      *tenants.Service
+	Backups      *backup.Service
+	Imports      *imports.Service   // lacewing migrate
+	Monitor      *diagnosis.Monitor // alerts, events, history and explanations
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/connectors"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/emqx"
+	"github.com/lacewing-mqtt/lacewing/internal/emqxsink"
 )
 
 // sinkTypes holds the type of each sink, by name.
@@ -33,6 +35,8 @@ func (t sinkTypes) find(id string) (name string, found bool) {
 	_, name, _ = strings.Cut(id, ":")
 	if t[id] != "" {
 		name = id
+	} else if t[currentID(id)] != "" {
+		name = currentID(id)
 	}
 	return name, t[name] != ""
 }
@@ -54,6 +58,9 @@ func (t sinkTypes) ruleToAPI(r connectors.RuleInfo) gen.Rule {
 func (t sinkTypes) actionToAPI(a connectors.Action) gen.RuleAction {
 	switch a.Type {
 	case connectors.ActionSink:
+		if kind, _, isID := strings.Cut(a.Sink, ":"); isID && slices.Contains(emqxsink.Kinds, kind) {
+			return a.Sink
+		}
 		return t[a.Sink] + ":" + t.bareName(a.Sink)
 	case connectors.ActionLog:
 		return map[string]any{"function": "console"}
@@ -85,7 +92,7 @@ func (t sinkTypes) actionFromAPI(in gen.RuleAction) (connectors.Action, error) {
 	if id, isSink := in.(string); isSink {
 		name, found := t.find(id)
 		if !found {
-			return connectors.Action{}, invalid(fmt.Sprintf("the action %.140q does not name a sink as TYPE:NAME; create the sink with: lacewing ctl sinks add", id))
+			return connectors.Action{}, invalid(fmt.Sprintf("the action %.140q does not name a sink as TYPE:NAME; create it with POST /actions, or with: lacewing ctl sinks add", id))
 		}
 		return connectors.Action{Type: connectors.ActionSink, Sink: name}, nil
 	}

@@ -45,5 +45,8 @@ const RuleAdditions = 17
 // BridgeMappings is the level from which a bridge has the keys mapping.N and receive_mapping.N.
 const BridgeMappings = 17
 
+// EMQXConnectors is the level from which the stored sinks may include the connectors of API v5.
+const EMQXConnectors = 17
+
 // TenantCreation is the level from which a tenant has the time of its creation.
 const TenantCreation = 17

@@ -83,11 +83,17 @@ type Sink struct {
 	Description string `json:"description,omitempty"`
 	// Settings has the keys that follow "sink.NAME." in a configuration file, including "type".
 	Settings map[string]string `json:"settings"`
+	// EMQXAction is the action of API v5 from which the settings were translated. Any other change of the sink drops it.
+	EMQXAction map[string]any `json:"emqx_action,omitempty"`
 }
+
+// ConnectorPrefix begins the stored name of a connector of API v5. It is stored among the sinks, because their definitions are encrypted.
+// No sink can have such a name.
+const ConnectorPrefix = "connector/"
 
 // Redacted returns the sink with its secrets masked.
 func (s Sink) Redacted() Sink {
-	s.Settings = sink.Redact(s.Settings)
+	s.Settings, s.EMQXAction = sink.Redact(s.Settings), nil
 	return s
 }
 
@@ -97,9 +103,6 @@ func (s Sink) WithSecretsOf(stored Sink) (_ Sink, err error) {
 	s.Settings, err = sink.KeepSecrets(s.Settings, stored.Settings)
 	return s, err
 }
-
-// KeepSlashes is the setting of an HTTP sink that leaves the slashes of values in its path.
-const KeepSlashes = sink.KeepSlashes
 
 // Level returns the feature level that a node needs to run the sink.
 func (s Sink) Level() int { return sink.Level(s.Settings) }

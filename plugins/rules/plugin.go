@@ -249,6 +249,9 @@ func (e *Engine) loadSinks(s, old *ruleSet, view raftstore.View) (same bool) {
 		s.sinks[name] = SinkInfo{def, true}
 	}
 	for _, stored := range view.Sinks() {
+		if strings.HasPrefix(stored.Name, ConnectorPrefix) {
+			continue
+		}
 		if _, taken := s.sinks[stored.Name]; taken {
 			s.conflicts = append(s.conflicts, "sink "+stored.Name)
 			continue

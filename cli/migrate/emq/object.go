@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/internal/emqxsink"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -119,3 +120,12 @@ func (o object) list(name string) []any {
 
 // isEnabled reports whether a part of an EMQX 5 configuration is enabled, which is the default.
 func (o object) isEnabled() bool { return o.text("enable", "enabled") != "false" }
+
+// Text implements [emqxsink.Fields].
+func (o object) Text(name string) string { return o.text(name) }
+
+// At implements [emqxsink.Fields].
+func (o object) At(path string) emqxsink.Fields { return o.at(path) }
+
+// Names implements [emqxsink.Fields].
+func (o object) Names() []string { return sorted(o) }

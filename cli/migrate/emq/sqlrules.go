@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/emq/internal/term"
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
+	"github.com/lacewing-mqtt/lacewing/internal/emqxsink"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 )
 
@@ -72,12 +73,9 @@ func (r *reader) addAction(rule *rules.Rule, a sqlAction) error {
 	}
 	isNew := false
 	if a.sink != nil {
-		maps.DeleteFunc(a.sink.Settings, func(_, value string) bool { return value == "" })
+		emqxsink.Finish(a.sink.Settings)
 		if slices.ContainsFunc(slices.Collect(maps.Values(a.sink.Settings)), isMasked) {
 			return errors.New("the API masks its secrets, so add an export as a source")
-		}
-		if path, _, _ := strings.Cut(a.sink.Settings["path"], "?"); strings.Contains(path, "${") { // EMQX inserts the values as they are
-			a.sink.Settings[rules.KeepSlashes] = "true"
 		}
 		if err := rules.CheckSink(*a.sink); err != nil {
 			return err
@@ -168,10 +166,10 @@ func action4(o object, resources map[string]object, major int) (a sqlAction) {
 	case resource == nil:
 		a.err = errors.New("its resource is not in the sources")
 	case a.name == "data_to_webserver" && kind == "web_hook":
-		settings = httpSink(c, params)
+		settings = emqxsink.HTTP(c, params)
 	case a.name == "data_to_mqtt_broker" && kind == "bridge_mqtt":
 		settings = map[string]string{
-			"type": "mqtt", "url": urlOf("mqtt", c.is("ssl"), c.text("address")), "proto_ver": cmp.Or(c.text("proto_ver"), "mqttv4"),
+			"type": "mqtt", "url": emqxsink.URL("mqtt", c.is("ssl"), c.text("address")), "proto_ver": cmp.Or(c.text("proto_ver"), "mqttv4"),
 			"topic":   c.text("mountpoint") + cmp.Or(params.text("forward_topic"), "${topic}"),
 			"payload": cmp.Or(params.text("payload_tmpl"), "${.}"), "username": c.text("username"), "password": c.text("password"),
 		}
@@ -181,51 +179,9 @@ func action4(o object, resources map[string]object, major int) (a sqlAction) {
 	}
 	if a.err == nil {
 		a.sink = &rules.Sink{Name: resource.text("id"), Description: cleanText(resource.optional("description")), Settings: settings}
-		a.err = sinkTLS(settings, c, c.is("verify"))
+		a.err = emqxsink.AddTLS(settings, c, c.is("verify"))
 	}
 	return a
-}
-
-// httpSink returns the settings for requests to the server in c. params has those of one action, which take precedence.
-func httpSink(c, params object) map[string]string {
-	settings := map[string]string{
-		"type": "http", "url": c.text("url"), "path": params.text("path"), "body": params.text("body"),
-		"method": strings.ToLower(cmp.Or(params.text("method"), c.text("method"))),
-	}
-	all := map[string]string{}
-	for _, headers := range []object{c.at("headers"), params.at("headers")} {
-		for name := range headers {
-			all[strings.ToLower(name)] = headers.text(name)
-		}
-	}
-	for i, name := range sorted(all) {
-		settings[fmt.Sprint("header.", i+1)] = name + ": " + all[name]
-	}
-	return settings
-}
-
-// urlOf returns the URL of a server. The scheme for TLS has an s appended.
-func urlOf(scheme string, secure bool, address string) string {
-	if secure {
-		scheme += "s"
-	}
-	return scheme + "://" + address
-}
-
-// sinkTLS adds the TLS options in c to the settings of a sink, if it uses TLS.
-func sinkTLS(settings map[string]string, c object, verify bool) error {
-	if scheme, _, _ := strings.Cut(settings["url"], "://"); !slices.Contains([]string{"https", "mqtts", "kafkas"}, scheme) && settings["ssl"] == "" {
-		return nil
-	}
-	has := func(name string) bool { return c.text(name)+c.at(name).text("file") != "" } // EMQX 4 stores uploaded files as objects
-	if has("certfile") || verify && has("cacertfile") {
-		return errors.New("it needs certificate files, which must be copied to each node")
-	}
-	settings["ssl.verify"] = "verify_peer"
-	if !verify {
-		settings["ssl.verify"] = "verify_none"
-	}
-	return nil
 }
 
 // valueOf converts a term to the value that the same field has in an export.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/emqxsink"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 )
@@ -122,7 +123,7 @@ func (v *reader5) addSource(s source5, allRules object, bridged map[string]bool)
 	if err != nil {
 		return err
 	}
-	settings := map[string]string{"url": urlOf("mqtt", c.at("ssl").is("enable"), c.text("server"))}
+	settings := map[string]string{"url": emqxsink.URL("mqtt", c.at("ssl").is("enable"), c.text("server"))}
 	if err := v.sinkTLS5(settings, c.at("ssl")); err != nil {
 		return err
 	}

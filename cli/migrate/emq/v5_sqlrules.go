@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net/url"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
+	"github.com/lacewing-mqtt/lacewing/internal/emqxsink"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 )
 
@@ -91,7 +91,7 @@ func (v *reader5) sinkAction(id string) (a sqlAction) {
 	kind, name, _ := strings.Cut(id, ":")
 	a.name = id
 	action := asObject(asObject(v.config.at("actions")[kind])[name])
-	if renamed := map[string]string{"webhook": "http", "kafka": "kafka_producer"}[kind]; action == nil && renamed != "" {
+	if renamed := emqxsink.CurrentKind(kind); action == nil {
 		action = asObject(v.config.at("actions").at(renamed)[name])
 		if action != nil {
 			kind = renamed
@@ -109,7 +109,7 @@ func (v *reader5) sinkAction(id string) (a sqlAction) {
 		a.Type, a.note = rules.ActionNone, "the action "+id+" is disabled, and is not migrated"
 	default:
 		a.sink = &rules.Sink{Name: id, Description: cleanText(action.text("description"))}
-		if a.sink.Settings, a.err = sinkSettings5(kind, c, params); a.err == nil {
+		if a.sink.Settings, a.err = emqxsink.Settings(kind, c, params); a.err == nil {
 			a.err = v.sinkTLS5(a.sink.Settings, c.at("ssl"))
 		}
 		if v.start == nil && strings.HasPrefix(a.sink.Settings["password"], "file://") {
@@ -128,9 +128,9 @@ func (v *reader5) sinkAction(id string) (a sqlAction) {
 func (v *reader5) sinkTLS5(settings map[string]string, ssl object) error {
 	verifies := ssl.text("verify") == "verify_peer"
 	if v.start == nil {
-		return sinkTLS(settings, ssl, verifies)
+		return emqxsink.AddTLS(settings, ssl, verifies)
 	}
-	if err := sinkTLS(settings, nil, verifies); err != nil || settings["ssl.verify"] == "" {
+	if err := emqxsink.AddTLS(settings, object{}, verifies); err != nil || settings["ssl.verify"] == "" {
 		return err
 	}
 	for _, key := range []string{"cacertfile", "certfile", "keyfile"} {
@@ -141,72 +141,4 @@ func (v *reader5) sinkTLS5(settings map[string]string, ssl object) error {
 		}
 	}
 	return nil
-}
-
-// sinkSettings5 translates the connector c and the parameters of an action.
-func sinkSettings5(kind string, c, params object) (settings map[string]string, err error) {
-	secure := c.at("ssl").is("enable")
-	settings = map[string]string{"username": c.text("username"), "password": c.text("password")}
-	add := func(pairs ...string) {
-		for i := 0; i < len(pairs); i += 2 {
-			settings[pairs[i]] = pairs[i+1]
-		}
-	}
-	switch kind {
-	case "http", "webhook":
-		settings = httpSink(c, params)
-		if address := settings["url"]; strings.Contains(address, "${") { // a bridge has its path in the URL
-			scheme, rest, _ := strings.Cut(address, "://")
-			if host, path, found := strings.Cut(rest, "/"); found {
-				add("url", scheme+"://"+host, "path", "/"+path+settings["path"])
-			}
-		}
-	case "mqtt":
-		if params["egress"] != nil {
-			params = params.at("egress.remote")
-		}
-		add("type", "mqtt", "url", urlOf("mqtt", secure, c.text("server")), "proto_ver", "mqtt"+cmp.Or(c.text("proto_ver"), "v4"), "topic", params.text("topic"),
-			"qos", cmp.Or(params.text("qos"), "1"), "retain", params.text("retain"), "payload", cmp.Or(params.text("payload"), "${.}"))
-	case "pgsql", "timescale", "mysql":
-		scheme, ours := "postgres", "postgresql"
-		if kind == "mysql" {
-			scheme, ours = kind, kind
-		}
-		if secure {
-			add("ssl", "on")
-		}
-		add("type", ours, "url", scheme+"://"+c.text("server")+"/"+url.PathEscape(c.text("database")), "sql", params.text("sql"))
-	case "kafka", "kafka_producer":
-		if params["kafka"] != nil {
-			params = params.at("kafka")
-		}
-		login, message := c.at("authentication"), params.at("message")
-		if login["kerberos_principal"] != nil {
-			return nil, errors.New("logins with Kerberos are not supported")
-		}
-		add("type", "kafka", "url", urlOf("kafka", secure, strings.ReplaceAll(c.text("bootstrap_hosts"), " ", "")), "topic", params.text("topic"),
-			"key", cmp.Or(message.text("key"), "${.clientid}"), "value", cmp.Or(message.text("value"), "${.}"),
-			"sasl", strings.ReplaceAll(login.text("mechanism"), "_", "-"), "username", login.text("username"), "password", login.text("password"))
-		add("compression", replace("no_compression", "")(params.text("compression")))
-	case "influxdb":
-		settings = influxSink(c, c.at("parameters"), params, c.at("parameters").text("influxdb_type"))
-	case "influxdb_api_v1", "influxdb_api_v2":
-		settings = influxSink(c, c, params, kind)
-	default:
-		return nil, fmt.Errorf("actions of the type %.40q are not migrated", kind)
-	}
-	return settings, nil
-}
-
-func influxSink(c, account, params object, kind string) map[string]string {
-	secure, line := c.at("ssl").is("enable"), strings.TrimSpace(params.text("write_syntax"))
-	precision := cmp.Or(params.text("precision"), "ms")
-	path := "/write?" + url.Values{"db": {account.text("database")}, "precision": {precision}}.Encode()
-	if kind == "influxdb_api_v2" {
-		path = "/api/v2/write?" + url.Values{"org": {account.text("org")}, "bucket": {account.text("bucket")}, "precision": {precision}}.Encode()
-	}
-	return map[string]string{
-		"type": "influxdb", "url": urlOf("http", secure, c.text("server")) + path, "line": line,
-		"username": account.text("username"), "password": account.text("password"), "token": account.text("token"),
-	}
 }

@@ -94,6 +94,9 @@ func (s *Rules) DeleteSink(ctx context.Context, name string) error {
 		return err
 	}
 	before := storedSink(e, name)
+	if strings.HasPrefix(name, rules.ConnectorPrefix) {
+		return notFound(what)
+	}
 	if users := usersOfSinks(e)[name]; before != nil && len(users) > 0 {
 		return admin.Refuse(admin.InUse, "%s is used by rule %s: delete or change the rule first", what, strings.Join(users[:min(len(users), 5)], ", "))
 	}

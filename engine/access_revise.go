@@ -425,7 +425,14 @@ func (c *Conn) sessionToRevise(b *Batch, hs *handshake) *Session {
 		return nil
 	}
 	s := b.e.sessionOf(hs.req.ClientID)
-	if s == nil || !r.concerns(s) || !sameUser(s.names().Username, c.username) {
+	if s == nil || !sameUser(s.names().Username, c.username) {
+		return nil
+	}
+	if !r.concerns(s) {
+		// RecheckSubscriptions skips a restored session that is newer than r. It must do so even if the client returns first.
+		if s.revised.Load() == 0 && !b.e.subjectOf(s).complete {
+			s.markRevised(r)
+		}
 		return nil
 	}
 	if s.subs.len.Load() > manyFilters || len(b.e.newSubject(c.describeAdmitted(hs), c.loginRules()).suspects(s, r.rules)) > 0 {

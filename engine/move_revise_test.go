@@ -58,6 +58,25 @@ func TestRestoredSessionIsRevisedOnlyWhenCertain(t *testing.T) {
 	}
 }
 
+// The check of all sessions that follows a start runs in the background.
+func TestRestoredSessionThatIsNewerThanTheRulesReturnsBeforeTheCheck(t *testing.T) {
+	w := newWorld(t)
+	ann := w.connect(packet.V5, "id", user("ann"))
+	ann.say(sub("ann/#", 1), sub("news/#", 1))
+	ann.hangUp()
+	w.commit()
+	w.crash(0)
+	s, _ := w.e.Session("id")
+	w.tighten(onlyNews, s.CreatedAt.Add(-time.Second))
+	w.connect(packet.V5, "id", user("ann"))
+	if err := w.e.RecheckSubscriptions(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if s, _ := w.e.Session("id"); s.Subscriptions != 2 {
+		t.Errorf("%d subscriptions remain, want 2", s.Subscriptions)
+	}
+}
+
 // The old home node has not applied the new rules.
 func TestMovedSessionIsRevised(t *testing.T) {
 	m, ann := annAtFirstNode(t)

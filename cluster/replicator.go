@@ -142,6 +142,8 @@ func (r *Replicator) accept(conn net.Conn, from Hello) {
 func (r *Replicator) Start(h *Home) {
 	ctx, stop := context.WithCancel(r.c.ctx)
 	r.stop, r.own.home, r.own.isNew = stop, h, len(h.o.Engine.Links()) == 0
+	hasRestartedUncopied := r.own.id != r.c.self && r.awaitsCopies()
+	r.own.needsVoter = r.own.isNew || hasRestartedUncopied || r.statusOf(r.own.id).Confined
 	j := r.own.journal
 	open := func() {
 		h.Open()

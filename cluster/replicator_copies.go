@@ -24,6 +24,8 @@ type hosted struct {
 	journal *replica.Journal
 	home    *Home
 	isNew   bool // see Replicator.HasNewHome
+	// needsVoter means that the node is not ready until the journal has a second voter.
+	needsVoter bool
 
 	placed    []string             // the nodes of the last call of SetCopies
 	tooSmall  time.Time            // since when the cluster has had too few members, or zero
@@ -54,6 +56,11 @@ func (r *Replicator) maintain(ctx context.Context, h *hosted, row raftstore.Home
 	if len(nodes) == 1 && len(st.Copies) <= 1 {
 		e.SetReplicated(false)
 	}
+	return r.setCopies(h, nodes)
+}
+
+// setCopies passes a new placement to a hosted journal.
+func (r *Replicator) setCopies(h *hosted, nodes []string) error {
 	if slices.Equal(nodes, h.placed) || len(nodes) == 1 && h.journal.Home() == "" {
 		return nil
 	}
@@ -93,16 +100,19 @@ func (r *Replicator) placeCopies(ctx context.Context, h *hosted, st replica.Stat
 	if !h.tooSmall.IsZero() && !removed && time.Since(h.tooSmall) < shrinkDelay {
 		return holders
 	}
+	// Voters are added in pairs while a node is missing, so a first placement cannot wait for a node that has failed.
+	h.needsVoter = h.needsVoter && len(r.otherVoters(st)) == 0
 	candidates := make([]candidate, 0, len(members))
 	for _, m := range members {
 		k := candidate{id: m.ID, rack: m.Rack, holds: slices.Contains(holders, m.ID)}
 		k.up = m.ID == r.c.self || m.HasRow() && r.c.isAlive(m.ID) // without its row, its rack is unknown
+		k.holds = k.holds && (k.up || !h.needsVoter)
 		k.overdue = !k.up && r.c.silence(m.ID) > max(settings.ReplaceAfter, downAfter*r.c.o.Heartbeat)
 		candidates = append(candidates, k)
 	}
 	// With two copies, the loss of either node stops the home. That is better only than a new home that serves nobody.
 	least := min(n, 3)
-	if h.isNew && len(holders) == 1 && time.Since(r.opened) > downAfter*r.c.o.Heartbeat {
+	if h.needsVoter && time.Since(r.opened) > downAfter*r.c.o.Heartbeat {
 		least = min(n, 2)
 	}
 	if nodes := place(h.id, r.c.self, n, candidates); slices.Contains(nodes, r.c.self) && len(nodes) >= least {

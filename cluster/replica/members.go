@@ -136,8 +136,9 @@ func (g *group) proposeChange(what string, nodes any, added map[uint64]string, c
 	}
 }
 
-// force stops the group, and stages committed entries that leave this copy as the only member.
-func (g *group) force() error {
+// force stops the group, and stages committed entries that leave this copy as the only member. If lossless is set, it does so only
+// if the copy is indispensable.
+func (g *group) force(lossless bool) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -149,6 +150,8 @@ func (g *group) force() error {
 		return ErrIncomplete
 	case len(g.writes) > 0 || g.log.Written() < g.log.Staged():
 		return cmp.Or(g.log.Err(), store.ErrInUse)
+	case lossless && !g.isIndispensable():
+		return errDispensable
 	}
 	members, joint := maps.Clone(g.config().Nodes), len(g.config().Outgoing) > 0
 	// The changes that are not applied yet become committed too.

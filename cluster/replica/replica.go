@@ -363,6 +363,14 @@ func (n *Node) Drop(home string) error {
 // quorum is lost for good: changes that only other copies had are lost. Those copies can no longer join the group, and
 // are replaced if their nodes are named in SetCopies again. No Journal of the home may be open.
 func (n *Node) Force(home string) error {
+	if err := n.force(home, false); err != nil {
+		return err
+	}
+	n.o.Logger.Warn("journal forced down to one copy; changes may have been lost", "home", home)
+	return nil
+}
+
+func (n *Node) force(home string, lossless bool) error {
 	if err := n.enter(); err != nil {
 		return err
 	}
@@ -371,14 +379,13 @@ func (n *Node) Force(home string) error {
 	if g == nil {
 		return fmt.Errorf("force %s: %w", home, ErrNoCopy)
 	}
-	if err := g.force(); err != nil {
+	if err := g.force(lossless); err != nil {
 		return fmt.Errorf("force %s: %w", home, err)
 	}
 	err := n.remove(g)
 	if oerr := n.openGroup(g.own, home); err != nil || oerr != nil {
 		return fmt.Errorf("force %s: %w", home, errors.Join(err, oerr))
 	}
-	n.o.Logger.Warn("journal forced down to one copy; changes may have been lost", "home", home)
 	return nil
 }
 

@@ -26,6 +26,7 @@ type Status struct {
 	Own  bool // it is this node's own journal
 	Role Role
 
+	Generation     uint64 // how often the group has been forced
 	Term, Commit   uint64
 	LastTerm, Last uint64 // of the last entry on disk; the greater pair belongs to the more recent copy
 
@@ -36,6 +37,7 @@ type Status struct {
 	Hosted     bool // an engine may commit on this node
 	Complete   bool // the copy holds enough to be replayed
 	Converting bool // the journal is still rewriting its plain segments, and has no other copies yet
+	Confined   bool // see Node.Confine
 	Quorum     bool // on the leader, a quorum has answered recently; elsewhere, the leader has been heard recently
 	Settled    bool // on the host, the voters are exactly the nodes of SetCopies, and all of them know it
 
@@ -70,11 +72,11 @@ func (g *group) status() Status {
 	g.now = time.Now()
 	c := g.config()
 	s := Status{
-		Home: g.home, Own: g.own, Role: Follower, Term: g.state.Term, Commit: g.commit,
+		Home: g.home, Own: g.own, Role: Follower, Generation: g.Generation, Term: g.state.Term, Commit: g.commit,
 		Leader: c.Nodes[g.leader], Host: c.Host, Adopted: g.adopted || c.Adopted,
 		Converting: g.log.Converting(), Quorum: g.leaderAlive(), Bytes: g.log.Bytes(), Err: cmp.Or(g.stopped, g.damage, g.log.Err()), Dropped: g.dropped,
 	}
-	s.DiskBytes = g.log.DiskBytes()
+	s.DiskBytes, s.Confined = g.log.DiskBytes(), g.confined
 	var first uint64
 	first, s.Last = g.log.Bounds()
 	s.LastTerm, _ = g.log.Term(s.Last)

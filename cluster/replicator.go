@@ -345,6 +345,9 @@ func (r *Replicator) Stop(ctx context.Context, graceful bool) {
 	if !graceful || r.own.journal.Cause() != nil || !row.Replicated() || row.Adopted {
 		return
 	}
+	if r.c.isCutOffFromTiebreaker() { // no session has been handed over, so the clients would wait for the whole grace period
+		return
+	}
 	limited, cancel := context.WithTimeout(ctx, graceTimeout)
 	defer cancel()
 	row.GraceMillis = r.c.o.Replication().RestartGrace.Milliseconds()

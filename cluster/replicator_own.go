@@ -381,6 +381,9 @@ func (r *Replicator) checkCopiesCurrent() error {
 	}
 	var behind []string
 	for _, row := range v.Homes() {
+		if r.isTiebreakerHome(row.ID) && r.c.isCutOffFromTiebreaker() { // it has no sessions, and the copy cannot catch up
+			continue
+		}
 		if _, isUp := up[row.ID]; isUp && slices.ContainsFunc(row.Copies, pending) {
 			if st := r.statusOf(row.ID); st.Err == nil {
 				name := r.c.nameOf(row.Owner)

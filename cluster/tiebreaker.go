@@ -218,6 +218,12 @@ func (c *Cluster) findBrokenLinks(id string) []string {
 	return c.arbiter.unreachableFrom(id, nil, time.Now().Add(-downAfter*c.o.Heartbeat))
 }
 
+// isCutOffFromTiebreaker reports whether this node is a server whose link to the running tiebreaker has been broken for some time.
+func (c *Cluster) isCutOffFromTiebreaker() bool {
+	tiebreaker := c.store.Load().View().Liveness().Tiebreaker
+	return tiebreaker != "" && slices.Contains(c.findBrokenLinks(c.self), tiebreaker)
+}
+
 // leavesToServers reports whether a tiebreaker must not adopt a home yet. It does so only when a server has been up, and the adoption has
 // stalled nevertheless. Without a server, the sessions would have nowhere to go.
 func (r *Replicator) leavesToServers(vac *vacancy, stalledFor time.Duration, now time.Time) bool {

@@ -357,3 +357,35 @@ func TestRecoverFromATiebreaker(t *testing.T) {
 		awaitTiebreakers(t, large, tiebreaker.Name)
 	})
 }
+
+func TestRestartBehindABrokenLinkToTheTiebreaker(t *testing.T) {
+	for _, how := range []string{"killed", "stopped", "killed for long", "stopped for long"} {
+		for i, role := range []string{"leader", "follower"} {
+			simcluster.RunBubble(t, role+" "+how, func(t *testing.T) {
+				cl, first, second, tiebreaker := startPairAndTiebreaker(t)
+				servers := []*clustertest.Node{first, second}
+				server, other := servers[i], servers[1-i]
+				sessions := cl.NewOfflineSessions(server, "news", 2)
+				cutBetween(cl, server, tiebreaker, simnet.Path{Cut: true})
+				sessions.Publish(server, 3)
+				time.Sleep(20 * time.Second) // simulated
+				if strings.HasPrefix(how, "killed") {
+					cl.Kill(server)
+				} else {
+					testkit.Must(t, cl.Stop(server))
+				}
+				if stopped := time.Now(); strings.HasSuffix(how, "for long") {
+					sessions.Resume(other)
+					if took := time.Since(stopped); took > 12*time.Second {
+						t.Errorf("the sessions were served again after %v", took)
+					}
+				}
+				cl.Start(server)
+				wantService(sessions, server, other)
+				cl.Site.Heal()
+				cl.AwaitCopies(3, cl.Nodes...)
+				cl.AwaitHealthy(cl.Nodes...)
+			})
+		}
+	}
+}

@@ -95,6 +95,17 @@ func (g *group) isRolledBack(m *pb.Message) bool {
 	return m.GetType() == pb.MsgHeartbeat && m.GetTerm() >= g.state.Term && m.GetCommit() > g.last
 }
 
+// limitCommit removes the commit index from a heartbeat, unless this copy has that entry from the heartbeat's sender. A copy that was rolled
+// back may have stale entries where it had acknowledged others. An append carries the index too, and proves that the logs match.
+func (g *group) limitCommit(m *pb.Message) {
+	if m.GetCommit() <= g.commit {
+		return
+	}
+	if term, known := g.log.Term(m.GetCommit()); !known || term != m.GetTerm() {
+		m.Commit = nil
+	}
+}
+
 // isAhead reports whether m shows that a follower has committed entries beyond the end of this leader's log.
 func (g *group) isAhead(m *pb.Message) bool {
 	return m.GetType() == pb.MsgAppResp && !m.GetReject() && g.role == raft.StateLeader && m.GetTerm() == g.state.Term && m.GetIndex() > g.last

@@ -492,7 +492,7 @@ func (s *simulation) placement(host string) []string {
 func (s *simulation) settledHost() *simEngine {
 	for _, e := range s.engines {
 		newest := true
-		for _, id := range s.ids {
+		for _, id := range s.placement(e.node.o.Node) { // a removed copy may have raised its term in elections that it did not finish
 			newest = newest && s.status(id).Term <= e.Term()
 		}
 		if newest && e.Cause() == nil && s.status(e.node.o.Node).Settled && len(s.config.Voters) == s.copies && len(s.config.Outgoing) == 0 {

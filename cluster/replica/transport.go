@@ -594,6 +594,7 @@ func (g *group) receive(p *peer, m *pb.Message) {
 			cs.Learners = append(cs.Learners, g.Copy)
 		}
 	case kind == pb.MsgHeartbeat:
+		g.limitCommit(m)
 	case !g.writable(): // the responses could not be sent, and would pile up
 		return
 	}

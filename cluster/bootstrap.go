@@ -270,6 +270,9 @@ func (c *Cluster) bootstrap(found []api.PeerState, failed []unreachable) (string
 	store := c.store.Load()
 	own := c.hashRoster(found)
 	if own == "" {
+		if c.o.Discovery == Static && len(failed) > 0 {
+			return "this node is not in cluster.static.seeds, and has found no cluster to join: cannot reach " + formatUnreachable(failed), nil
+		}
 		if c.o.Discovery == Static {
 			return "this node is not in cluster.static.seeds, and the seeds have not formed a cluster yet", nil
 		}

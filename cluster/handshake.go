@@ -143,7 +143,11 @@ func newPreamble() []byte {
 
 func readPreamble(r io.Reader) ([]byte, error) {
 	b := make([]byte, preambleSize)
-	if _, err := io.ReadFull(r, b); err != nil {
+	n, err := io.ReadFull(r, b)
+	if _, isSecure := r.(*tls.Conn); !isSecure && isTLSRecord(b[:n]) {
+		return nil, errOnlyPeerHasTLS
+	}
+	if err != nil {
 		// With TLS 1.3, a dialer learns only at its first read that its certificate was rejected.
 		if isTLSAlert(err) {
 			return nil, fmt.Errorf("%w: %w", errCertificateRejected, err)
@@ -214,7 +218,9 @@ func beginHandshake(conn net.Conn, timeout time.Duration) (binding []byte, err e
 		return nil, err
 	}
 	if t, ok := conn.(*tls.Conn); ok {
-		if err := t.Handshake(); err != nil {
+		if err := t.Handshake(); isPlainPeer(err) {
+			return nil, errPeerLacksTLS
+		} else if err != nil {
 			return nil, err
 		}
 	}

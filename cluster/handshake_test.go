@@ -279,6 +279,18 @@ func TestMutualTLS(t *testing.T) {
 	}
 }
 
+func TestTLSOnOneSide(t *testing.T) {
+	ca := newAuthority(t)
+	secure, _ := port(t, hello("a"), "secret", ca.node(ca))
+	plain, _ := port(t, hello("b"), "secret", nil)
+	if _, _, err := plain.dial(t.Context(), secure.socket.Addr().String(), Raft); !errors.Is(err, errOnlyPeerHasTLS) {
+		t.Errorf("without TLS: got %v", err)
+	}
+	if _, _, err := secure.dial(t.Context(), plain.socket.Addr().String(), Raft); !errors.Is(err, errPeerLacksTLS) {
+		t.Errorf("with TLS: got %v", err)
+	}
+}
+
 // TestCertificateNames dials nodes by their address, as discovery finds them, and by a name.
 func TestCertificateNames(t *testing.T) {
 	ca := newAuthority(t)

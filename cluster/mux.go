@@ -146,7 +146,7 @@ func (m *mux) accept() {
 
 // authenticate runs the handshake of an incoming connection and passes it to its handler.
 func (m *mux) authenticate(raw net.Conn) {
-	remote := raw.RemoteAddr().String()
+	remote, plain := raw.RemoteAddr().String(), raw
 	if m.tls != nil {
 		raw = tls.Server(raw, m.tls())
 	}
@@ -166,6 +166,7 @@ func (m *mux) authenticate(raw net.Conn) {
 		}
 		err = &RefusedError{Verdict: noService, Peer: peer, Here: true}
 	}
+	revealTLSMismatch(plain, err)
 	c.Close()
 	if m.ctx.Err() == nil {
 		m.report(remote, err)

@@ -28,6 +28,9 @@ func (c *Cluster) adviseRefusal(err error) string {
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok || errors.Is(err, errCertificateRejected) {
 		return certificateAdvice
 	}
+	if errors.Is(err, errOnlyPeerHasTLS) || errors.Is(err, errPeerLacksTLS) {
+		return tlsMismatchAdvice
+	}
 	return ""
 }
 

@@ -7,7 +7,44 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"strings"
 )
+
+// The errors of two nodes of which only one uses TLS.
+var (
+	errOnlyPeerHasTLS = errors.New("the peer uses TLS on its cluster port, and this node has no cluster.tls")
+	errPeerLacksTLS   = errors.New("this node uses TLS on its cluster port, and the peer has no cluster.tls")
+)
+
+const tlsMismatchAdvice = "Set cluster.tls on all nodes or on none. A change requires that all nodes are stopped at the same time."
+
+// The first bytes of a TLS record: its type, and the major version.
+const (
+	tlsAlertRecord     = "\x15\x03"
+	tlsHandshakeRecord = "\x16\x03"
+)
+
+func isTLSRecord(b []byte) bool {
+	return strings.HasPrefix(string(b), tlsAlertRecord) || strings.HasPrefix(string(b), tlsHandshakeRecord)
+}
+
+// isPlainPeer reports whether a TLS handshake has failed because the peer sent the preamble of the cluster protocol.
+func isPlainPeer(err error) bool {
+	header, ok := errors.AsType[tls.RecordHeaderError](err)
+	return ok && strings.HasPrefix(magic, string(header.RecordHeader[:]))
+}
+
+// revealTLSMismatch sends the first bytes of this port's protocol to a dialer that has used the other one. The dialer would otherwise see
+// only a closed connection.
+func revealTLSMismatch(plain net.Conn, err error) {
+	const fatalHandshakeFailure = tlsAlertRecord + "\x03\x00\x02\x02\x28"
+	switch { // the connection is closed next, so errors do not matter
+	case errors.Is(err, errPeerLacksTLS):
+		_, _ = plain.Write([]byte(fatalHandshakeFailure))
+	case errors.Is(err, errOnlyPeerHasTLS):
+		_, _ = plain.Write([]byte(magic))
+	}
+}
 
 // clientTLS wraps an outgoing connection in TLS. The peer's certificate must be signed by the cluster's CA. If address
 // has a host name, the certificate must be valid for that name or for the DNS discovery name. An IP address does not

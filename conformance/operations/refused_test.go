@@ -144,3 +144,34 @@ func TestMissingQuorumNamesTheErrors(t *testing.T) {
 		cl.Nodes[0].AwaitAlert(`cannot reach ` + cl.Nodes[1].Name + ` \(connection refused\).*recover --force`)
 	})
 }
+
+// The newcomer is not among its own seeds, as when a cluster grows.
+func TestNodeThatCannotJoinSaysWhy(t *testing.T) {
+	for cause, prepare := range map[string]func(t *testing.T, members []*clustertest.Node, newcomer *clustertest.Node){
+		"the cookies differ": func(_ *testing.T, _ []*clustertest.Node, newcomer *clustertest.Node) {
+			newcomer.Set("node.cookie=another cookie of this test")
+		},
+		"this node has no cluster.tls": func(t *testing.T, members []*clustertest.Node, _ *clustertest.Node) {
+			issueClusterFiles(t, year, members...)
+		},
+		"the peer has no cluster.tls": func(t *testing.T, _ []*clustertest.Node, newcomer *clustertest.Node) {
+			issueClusterFiles(t, year, newcomer)
+		},
+	} {
+		simcluster.RunBubble(t, cause, func(t *testing.T) {
+			cl := clustertest.Simulated.New(t, 3)
+			members, newcomer := cl.Nodes[:2], cl.Nodes[2]
+			cl.SetSeeds(members...)
+			prepare(t, members, newcomer)
+			cl.Start(members...)
+			cl.AwaitMembers(2, members...)
+			cl.Start(newcomer)
+			newcomer.AwaitCtl("has not joined a cluster yet", "alerts")
+			alerts, _ := newcomer.Ctl("alerts") // alerts make it fail
+			_, advice, _ := strings.Cut(strings.Join(strings.Fields(alerts), " "), "has not joined a cluster yet")
+			if !strings.Contains(advice, cause) || strings.Contains(alerts, "recover") {
+				t.Errorf("got the alerts %s", alerts)
+			}
+		})
+	}
+}

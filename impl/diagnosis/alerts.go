@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
@@ -240,7 +241,9 @@ func (m *Monitor) describeNodeDown(node, summary string, isReplicated bool) stri
 
 // describeNoQuorum returns the message about a missing leader, given the summary of its alarm.
 func (m *Monitor) describeNoQuorum(summary string) string {
-	switch {
+	switch reason, isOutside := m.explainOutsider(); {
+	case isOutside: // it has nothing to recover
+		return "This node has not joined a cluster yet: " + reason + ". Start the other nodes, and check the network and the cluster settings of this node."
 	case slices.ContainsFunc(m.o.Engine.Alarms().List(), isDiskHung):
 		return "The cluster has no quorum: too few nodes are running with a working disk, so settings cannot be changed. " +
 			"Repair the disks that hang, and start any node that is down."
@@ -256,6 +259,16 @@ func (m *Monitor) describeNoQuorum(summary string) string {
 	return "The cluster has no quorum, so settings cannot be changed." + strings.TrimPrefix(summary, alarm.NoLeader) +
 		" Start the nodes that are down, or repair the network. " +
 		`Only if they are lost for good, run "lacewing ctl cluster recover --force" ` + where + ", which can lose recent changes."
+}
+
+// explainOutsider reports whether the node is waiting to become a member, and for what.
+func (m *Monitor) explainOutsider() (reason string, isOutside bool) {
+	if m.o.ClusterStatus == nil {
+		return "", false
+	}
+	status, err := m.o.ClusterStatus()
+	isOutside = err == nil && (status.State == nodeapi.Waiting || status.State == nodeapi.Joining)
+	return cmp.Or(conv.Deref(status.Note), "it is looking for the other nodes"), isOutside
 }
 
 // hasLeader reports whether the node knows a leader of its cluster.

@@ -215,10 +215,12 @@ func (w Target) dirs() ([]string, error) {
 	if w.DataDir != "" {
 		return []string{w.DataDir}, nil
 	}
-	if dir := findNodeOfContainer(); dir != "" && w.File == "" {
-		return []string{dir}, nil
-	}
 	cfg, err := w.Config()
+	if isRunning := err == nil && isLocked(cfg.String("node.data_dir")); !isRunning && w.File == "" {
+		if dir := findNodeOfContainer(); dir != "" {
+			return []string{dir}, nil
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -72,8 +72,8 @@ func (w Target) probe(ctx context.Context, path string) error {
 	return errors.New(strings.TrimPrefix(strings.TrimSpace(string(reason)), "not ready: "))
 }
 
-// findNodeOfContainer returns the data directory of the node that runs in this container, or "". A container has only one node,
-// and a health check or "docker exec" does not get the flags of that node.
+// findNodeOfContainer returns the data directory of a node that runs in this container, or "". A health check or "docker exec" does not
+// get the flags of that node.
 func findNodeOfContainer() string {
 	if !node.IsInImage() {
 		return ""

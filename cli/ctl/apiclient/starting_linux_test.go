@@ -61,3 +61,28 @@ func TestWaitForControlSocket(t *testing.T) {
 		t.Errorf("NoWait: got %v", err)
 	}
 }
+
+// This process stands in for the nodes of a container, by having their locks open.
+func TestConfiguredNodeOfAContainerComesFirst(t *testing.T) {
+	t.Setenv("LACEWING_IN_IMAGE", "true")
+	lock := func() string {
+		dir, err := filepath.EvalSymlinks(t.TempDir())
+		testkit.Must(t, err)
+		f, err := os.Open(testkit.WriteFile(t, filepath.Join(dir, "lock"), fmt.Appendf(nil, "%d\n", os.Getpid())))
+		testkit.Must(t, err)
+		t.Cleanup(func() { f.Close() })
+		return dir
+	}
+	check := func(configured, want string) {
+		t.Helper()
+		t.Setenv("LACEWING_NODE__DATA_DIR", configured)
+		if dirs, err := (Target{}).dirs(); err != nil || dirs[0] != want {
+			t.Errorf("with %s: got %v, %v, want %s", configured, dirs, err, want)
+		}
+	}
+	first := lock()
+	check(t.TempDir(), first)
+	second := lock()
+	check(first, first)
+	check(second, second)
+}

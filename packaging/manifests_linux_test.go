@@ -61,6 +61,7 @@ func TestManifestsRun(t *testing.T) {
 		t.Setenv("SEEDS", "lacewing@n1,lacewing@n2,lacewing@n3")
 		for host, service := range map[string]string{"n1": "server", "n2": "tiebreaker", "n3": "server"} {
 			t.Setenv("THIS_HOST", host)
+			t.Setenv("COMPOSE_PROFILES", service)
 			var p project
 			testkit.Must(t, strict(t, "compose", "compose/two-servers.yaml", &p))
 			if image := p.Services[service].Image; image != readImage(t).tag {

@@ -106,6 +106,20 @@ type project struct {
 	Volumes map[string]any
 }
 
+// Both roles use one volume, so they must never start together.
+func TestTwoServersStartsOneRole(t *testing.T) {
+	t.Setenv("SEEDS", "lacewing@n1,lacewing@n2,lacewing@n3")
+	t.Setenv("THIS_HOST", "n1")
+	for profile, want := range map[string]int{"": 0, "server": 1, "tiebreaker": 1} {
+		t.Setenv("COMPOSE_PROFILES", profile)
+		var p project
+		testkit.Must(t, strict(t, "compose", "compose/two-servers.yaml", &p))
+		if _, found := p.Services[profile]; len(p.Services) != want || found != (want == 1) {
+			t.Errorf("the profile %q starts %v", profile, p.Services)
+		}
+	}
+}
+
 // image is what the Dockerfile says.
 type image struct {
 	ports     []int

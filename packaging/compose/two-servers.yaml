@@ -33,12 +33,16 @@ x-environment: &environment
   LACEWING_CLUSTER__DISCOVERY: static
   LACEWING_CLUSTER__STATIC__SEEDS: ${SEEDS:?set it to the names of all three nodes}
 
+# The two services share a node name and a volume. Their profiles keep a command that names no service from starting both.
+# To stop a node, name its service too: docker compose -f two-servers.yaml down server
 services:
   server:
     <<: *node
+    profiles: [server]
     environment: *environment
   tiebreaker:
     <<: *node
+    profiles: [tiebreaker]
     environment:
       <<: *environment
       LACEWING_CLUSTER__ROLE: tiebreaker

@@ -88,9 +88,9 @@ func manifest(path string) (objects []any, err error) {
 	}
 }
 
-// project loads a Compose file, substituting the environment variables of this process.
+// project loads a Compose file, substituting the environment variables of this process. COMPOSE_PROFILES selects its profiles.
 func project(path string) (any, error) {
-	o, err := cli.NewProjectOptions([]string{path}, cli.WithOsEnv)
+	o, err := cli.NewProjectOptions([]string{path}, cli.WithOsEnv, cli.WithDefaultProfiles())
 	if err != nil {
 		return nil, err
 	}

@@ -142,14 +142,15 @@ func (n *Node) storeBootstrapKey(ctx context.Context, k bootstrapKey) error {
 
 // applyRestored applies restored metadata. The file of API keys takes precedence over it, as it does at each start, so that a
 // secret that was replaced since the backup does not work again.
-func (n *Node) applyRestored(ctx context.Context) error {
-	err := n.applyReplaced(ctx)
+func (n *Node) applyRestored(ctx context.Context) (notes []string, err error) {
+	notes, addressErr := n.confineForeignListeners(ctx)
+	err = n.applyReplaced(ctx)
 	if lost := n.acl.lost.Load(); err == nil && lost != nil {
 		err = lost.invalid
 	}
-	err = errors.Join(err, n.convertMetadata(ctx))
+	err = errors.Join(addressErr, err, n.convertMetadata(ctx))
 	if keysErr := n.storeBootstrapKeys(ctx); keysErr != nil {
 		n.log.Error("cannot apply the file of API keys after the restore: the keys of the backup are in effect", "err", keysErr)
 	}
-	return err
+	return notes, err
 }

@@ -24,8 +24,8 @@ type Options struct {
 	ProgressLog *slog.Logger
 	// Guest returns the engine of the guest that serves a home on this node, or nil.
 	Guest func(home string) *engine.Engine
-	// Refresh applies the metadata after it has been replaced.
-	Refresh func(context.Context) error
+	// Refresh applies the metadata after it has been replaced. The notes say what it had to adapt to this node.
+	Refresh func(context.Context) (notes []string, err error)
 	// ACLFile returns the path and the text of the ACL file in effect. The path is "" if other rules apply.
 	ACLFile func() (path string, text []byte)
 	// ReloadACLFile reads the ACL file after a restore has written it.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -419,13 +420,15 @@ func (j *job) refresh(ctx context.Context, files []File) (out reply, err error) 
 			return out, errors.New("it has not received the restored metadata")
 		}
 	}
-	j.unfit = errors.Join(j.s.installFiles(ctx, files), j.s.o.Refresh(ctx))
+	installErr := j.s.installFiles(ctx, files)
+	adapted, applyErr := j.s.o.Refresh(ctx)
+	j.unfit = errors.Join(installErr, applyErr)
 	if j.unfit != nil {
 		out.Problem = j.unfit.Error()
 	}
 	out.Bridges = j.s.syncBridges(ctx)
 	out.Notes, err = j.s.compareFiles(files)
-	out.Notes = append(out.Notes, j.s.noteMissingZones()...)
+	out.Notes = slices.Concat(out.Notes, adapted, j.s.noteMissingZones())
 	return out, err
 }
 

@@ -14,7 +14,7 @@ const askApplyMetadata admin.Query[struct{}, string] = "metadata.apply"
 // answerApplyMetadata registers askApplyMetadata. Its result is the reason why the node cannot apply the metadata, or "".
 func (s *Service) answerApplyMetadata(q admin.Queries) {
 	askApplyMetadata.Answer(q, func(ctx context.Context, _ struct{}) (string, error) {
-		if err := s.o.Refresh(ctx); err != nil {
+		if _, err := s.o.Refresh(ctx); err != nil { // the node logs the notes
 			return "node " + s.o.Cluster.NodeName() + ": " + s.o.Cluster.Config().Hide(err.Error()), nil
 		}
 		return "", nil

@@ -160,3 +160,20 @@ func TestNewHomeIsPlacedAgain(t *testing.T) {
 		})
 	}
 }
+
+// Only the owner may replace the other voter, so its sessions wait for it. A tiebreaker has none.
+func TestHomeWithTwoVotersWaitsForItsOwner(t *testing.T) {
+	forEachTrio(t, func(t *testing.T, cl *clustertest.Cluster, owner, partner, absent *clustertest.Node) {
+		sessions := pairUp(cl, owner, partner, absent)
+		cl.Kill(owner)
+		cl.Start(absent)
+		if owner.IsTiebreaker() {
+			wantService(sessions, partner, absent)
+		} else {
+			partner.AwaitAlert("adoption_stalled.*Start " + owner.Name)
+		}
+		cl.Start(owner)
+		cl.AwaitCopies(3, cl.Nodes...)
+		wantService(sessions, cl.Nodes...)
+	})
+}

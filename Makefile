@@ -133,6 +133,12 @@ races:
 test-32bit:
 	GOARCH=386 CGO_ENABLED=0 RAPID_SEED=1 $(TEST) -short ./engine/internal/queue ./engine/store ./config
 
+# test-seeds runs the simulation of a replicated journal with seeds that no earlier day has used.
+SEEDS ?= 2000
+.PHONY: test-seeds
+test-seeds:
+	LACEWING_REPLICA_SEED=$$(($$(date +%s) / 86400 * $(SEEDS))) LACEWING_REPLICA_RUNS=$(SEEDS) go test -count=1 -timeout=1h -run '^TestSimulation$$' ./cluster/replica
+
 # repeat searches for rare failures for REPEAT seconds, with new seeds and orders on a busy machine. PACKAGES and RUN select tests; by
 # default it takes those that use sockets, processes or a cluster. Daily tests run only if RUN selects them, because one can use up the
 # time. With RACED on the command line, it is repeat-race.

@@ -85,6 +85,7 @@ func (r *lossRun) secure(t *testing.T) *accessCheck {
 		"auth.http.super_req": "", "auth.http.acl_req": "", "auth.http.anonymous": "ignore",
 	}}, nil))
 	for _, line := range []string{
+		"config|set|mqtt.acl_nomatch|allow", // the step that the manual gives to users of these plugins
 		"plugins|load|auth_jwt|--all-nodes", "plugins|load|auth_http|--all-nodes", "clientid|add|valve|secret",
 		"users|add|deleted|secret", "users|delete|deleted", "users|add|banned|secret", "banned|add|username|banned",
 	} {

@@ -34,7 +34,8 @@ func (d Document) At(path string) Fields {
 // Names implements [Fields].
 func (d Document) Names() []string { return slices.Sorted(maps.Keys(d)) }
 
-// MapStrings returns a copy of d in which each string is the result of change. Lists are not entered, because they have no secrets.
+// MapStrings returns a copy of d in which each string or number is the result of change. Lists are not entered, because they have
+// no secrets.
 func (d Document) MapStrings(change func(path []string, text string) string) Document {
 	return d.mapStrings(nil, change)
 }
@@ -45,6 +46,12 @@ func (d Document) mapStrings(path []string, change func([]string, string) string
 		switch v := v.(type) {
 		case string:
 			out[name] = change(append(path, name), v)
+		case float64: // a script may leave a password of digits unquoted
+			if changed := change(append(path, name), d.Text(name)); changed != d.Text(name) {
+				out[name] = changed
+			} else {
+				out[name] = v
+			}
 		case map[string]any:
 			out[name] = Document(v).mapStrings(append(path, name), change)
 		default:

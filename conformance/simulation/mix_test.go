@@ -73,7 +73,8 @@ func drawMix(seed uint64) mix {
 		x.sanctions = drawSome(random, sanctions)
 		x.settings["plugins.loaded"] = "retainer,delayed_publish,auth_username"
 		x.settings["auth.user.anonymous"], x.settings["auth.user.unknown"] = "ignore", "refuse"
-		x.settings["mqtt.allow_anonymous"] = "true" // only some clients have a login
+		x.settings["mqtt.allow_anonymous"] = "true"                   // only some clients have a login
+		x.settings["zone.external.session_user_mismatch"] = "recheck" // see switchUser
 	}
 	switch random.IntN(8) {
 	case 0:

@@ -186,7 +186,8 @@ func (r recordEdit) presence() (p Presence) {
 	w, author := s.willOf()
 	replicated := s.e.replicated.Load()
 	p.Transient = s.expiry == 0 && (w == nil || !replicated)
-	if w != nil && !replicated {
+	// The will of an unclaimed connection gets no copy: the registry could not order that with the client's next connection.
+	if w != nil && !replicated && !s.e.cluster.unclaimed.has(s.clientID, s.conn.Load()) {
 		p.Will, p.WillAt = &StoredWill{Message: w.m, Delay: w.delay, Author: author}, s.e.timeline.Wall(s.willAt)
 	}
 	return p

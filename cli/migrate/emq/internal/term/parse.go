@@ -19,7 +19,11 @@ func Parse(text string) ([]any, error) {
 	for p.skipSpace(); p.rest != ""; p.skipSpace() {
 		t := p.term(0)
 		if p.bad || !p.accept(".") {
-			return nil, fmt.Errorf("line %d: %w", 1+strings.Count(text[:len(text)-len(p.rest)], "\n"), ErrMalformed)
+			err := fmt.Errorf("line %d: %w", 1+strings.Count(text[:len(text)-len(p.rest)], "\n"), ErrMalformed)
+			if strings.HasPrefix(p.rest, "#") {
+				err = fmt.Errorf("%w (comments begin with %%, not with #)", err)
+			}
+			return nil, err
 		}
 		all = append(all, t)
 	}

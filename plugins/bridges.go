@@ -2,6 +2,8 @@ package plugins
 
 import (
 	"context"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
 // BridgePlugin is the name of the plugin that runs bridges.
@@ -41,4 +43,26 @@ func (s *Set) Bridging() (Bridging, error) {
 		return b, nil
 	}
 	return nil, named(BridgePlugin, ErrNotStarted)
+}
+
+// SourcePrefix starts the name of a source, which is a bridge whose incoming messages go only to rules.
+const SourcePrefix = "$bridges/"
+
+// SourceMessage is a message that a source has received.
+type SourceMessage struct {
+	Source, Server string          // mqtt:NAME, and the address of the remote broker
+	Topic          string          // the topic without the name of the source
+	Message        *engine.Message // the message that a Publish hook is handling
+}
+
+// SourceReceiver is the Plugin that takes the messages of sources.
+type SourceReceiver interface {
+	// ReceiveFromSource does not block. If its error wraps packet.QuotaExceeded, a later attempt may succeed.
+	ReceiveFromSource(m SourceMessage) error
+}
+
+func (s *Set) sourceReceiver() SourceReceiver {
+	p, _ := s.Running("rule_engine")
+	receiver, _ := p.(SourceReceiver)
+	return receiver
 }

@@ -78,6 +78,8 @@ type Env struct {
 	Sockets Sockets
 	// Active reports whether another plugin is running or is about to be started. It may be nil.
 	Active func(plugin string) bool
+	// SourceReceiver returns the rule engine, or nil while it is not running.
+	SourceReceiver func() SourceReceiver
 	// Gate says whether the node may act toward other systems. It may be nil.
 	Gate *gate.Gate
 	// Dialer, if set, opens the unencrypted TCP connections of bridges. It is meant for simulations.

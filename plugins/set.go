@@ -468,6 +468,8 @@ func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 		Dialer:  s.opt.Dialer,
 		Active:  s.IsActive,
 		Gate:    s.opt.Gate,
+
+		SourceReceiver: s.sourceReceiver,
 	})
 	if err != nil {
 		err = errors.Join(err, e.sockets.Close(ctx))

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -57,19 +58,72 @@ func TestMQTTBridgesOfEMQX(t *testing.T) {
 	}
 }
 
-func TestSourcesThatCannotBecomeBridges(t *testing.T) {
+func TestSourcesThatFeedRules(t *testing.T) {
 	t.Parallel()
-	const source = `connectors.mqtt.c.server = "127.0.0.1:1", sources.mqtt.s {connector = c, parameters.topic = "a/#"}` + "\n"
-	for _, tc := range []struct{ clause, action, want string }{
-		{"WHERE qos = 1", `{function = republish, args.topic = "${topic}"}`, "filters or changes"},
-		{"", `{function = republish, args.topic = "all"}`, "not the remote topic with a prefix"},
-		{"", `{function = republish, args {topic = "${topic}", payload = "${.}"}}`, "another payload"},
-		{"", `"http:api"`, "other than republish"},
-	} {
-		rule := fmt.Sprintf(`rule_engine.rules.r {sql = "SELECT * FROM \"$bridges/mqtt:s\" %s", actions = [%s]}`, tc.clause, tc.action)
-		_, err := newContainer(t, keys{mainFile: nodeSection + source + rule}).load()
-		says(t, fmt.Sprint(err), "sources.mqtt.s", tc.want)
+	bodies := make(chan string, 100)
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body) // the comparison fails after an error
+		bodies <- string(body)
+	}))
+	defer server.Close()
+	hub := newContainer(t, keys{mainFile: nodeSection})
+	hub.restart()
+	atHub, err := device(t, hub.node, "sensor", "", "")
+	testkit.Must(t, err)
+	testkit.Must(t, atHub.Publish("a/0", 1, true, `{"v":0}`))
+	address := hub.node.Addr(external)
+	site := newContainer(t, keys{mainFile: nodeSection + strings.NewReplacer("HUB", address, "URL", server.URL).Replace(`
+		connectors {mqtt.hub.server = "HUB", http.api.url = "URL"}
+		sources.mqtt.s {connector = hub, parameters {topic = "a/#", qos = 1}}
+		actions.http.api {connector = api, parameters.body = "${event} ${server} ${topic} ${qos} ${retain} ${clientid}"}
+		rule_engine.rules.all {sql = "SELECT * FROM \"$bridges/mqtt:s\"", actions = ["http:api"]}
+		rule_engine.rules.hot {
+			sql = "SELECT topic, payload.v AS v FROM \"$sources/mqtt:s\" WHERE payload.v > 30"
+			actions = [{function = republish, args {topic = "hot/${topic}", payload = "v=${v}", qos = 1}}]
+		}
+		bridges.mqtt.old {server = "HUB", ingress {remote.topic = "a/2", local {topic = "hot/old", payload = "${topic}"}}}`)})
+	site.restart()
+	wantBody := func(want string) {
+		t.Helper()
+		testkit.Eventually(t, "a request", func() bool { return len(bodies) > 0 })
+		if got, want := <-bodies, "$bridges/mqtt:s "+address+" "+want+" undefined"; got != want {
+			t.Fatalf("got the request %q, want %q", got, want)
+		}
 	}
+	wantBody("a/0 1 true")
+	if site.node.Engine().RetainedOf("$bridges/mqtt:s/a/0") != nil {
+		t.Error("a message of the source is retained")
+	}
+
+	local, err := device(t, site.node, "pump", "", "")
+	testkit.Must(t, err)
+	for _, name := range []string{"$bridges/mqtt:s", "$sources/mqtt:s", "$bridges/mqtt:s/a/9"} {
+		testkit.Must(t, local.Publish(name, 1, false, `{"v":99}`))
+	}
+	for _, filter := range []string{"$bridges/#", "$sources/#", "a/#", "hot/#"} {
+		testkit.Must(t, local.Subscribe(filter, 1))
+	}
+	testkit.Must(t, atHub.Publish("a/cold", 1, false, `{"v":20}`))
+	wantBody("a/cold 1 false")
+	testkit.Must(t, atHub.Publish("a/1", 1, false, `{"v":40}`))
+	wantBody("a/1 1 false")
+	wantMessage(t, local, "hot/a/1 v=40 1")
+	testkit.Must(t, atHub.Publish("a/2", 1, true, `{"v":1}`))
+	wantMessage(t, local, "hot/old a/2 1")
+}
+
+func TestSourceSelectedByWildcard(t *testing.T) {
+	t.Parallel()
+	_, err := newContainer(t, keys{mainFile: nodeSection + `connectors.mqtt.c.server = "127.0.0.1:1"
+		sources.mqtt.s {connector = c, parameters.topic = "a/#"}
+		rule_engine.rules.r {sql = "SELECT * FROM \"$bridges/#\"", actions = [{function = console}]}`}).load()
+	says(t, fmt.Sprint(err), "sources.mqtt.s", `write "$bridges/mqtt:s"`)
+}
+
+func TestHashCommentInACLFile(t *testing.T) {
+	t.Parallel()
+	_, err := newContainer(t, keys{mainFile: nodeSection, "etc/acl.conf": "{allow, all, all, [\"a\"]}.\n# the rest\n{deny, all}."}).load()
+	says(t, fmt.Sprint(err), "line 2", "comments begin with %")
 }
 
 func TestWebHooksOfEMQX(t *testing.T) {

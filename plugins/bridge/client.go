@@ -145,6 +145,7 @@ func (c *client) skipSuspects(ctx context.Context) error {
 }
 
 func (c *client) run(ctx context.Context) {
+	defer c.hookSources()()
 	defer c.env.Engine.Alarms().Clear(c.loopAlarm())
 	defer func() {
 		if len(c.unsent) > 0 {

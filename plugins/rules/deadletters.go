@@ -18,7 +18,8 @@ import (
 
 // A rule with the option DeadLetters stores the inputs on which its statement fails. A retry moves them to the rule's queue,
 // from which only that rule runs on them again. A stored input is a message whose payload is the stored row of all fields,
-// and whose properties are those of the original. The queue also holds the inputs that a rule with jq has deferred.
+// and whose properties are those of the original. The queue also holds the inputs that a rule with jq has deferred, and the
+// messages of sources.
 
 const (
 	inputTopic    = "$SYS/input" // under $SYS, stored inputs do not count as sent messages in the metrics
@@ -74,8 +75,12 @@ func (in *input) restore(r *rule, stored *engine.Message) error {
 		return err
 	}
 	event, topic := row.Member("event").Str(), row.Member("topic").Str()
+	source, isSource := SourceOf(event)
+	if in.fromSource = isSource && slices.Contains(r.sources, source); in.fromSource {
+		event = rulesql.MessagePublish.Name(5)
+	}
 	i := slices.IndexFunc(r.statement.Events, func(e rulesql.Event) bool { return e.Name(3) == event || e.Name(4) == event || e.Name(5) == event })
-	if i < 0 || !r.statement.Matches(r.statement.Events[i], topic) {
+	if i < 0 || !in.fromSource && !r.statement.Matches(r.statement.Events[i], topic) {
 		return errors.New("the FROM clause no longer matches the input")
 	}
 	in.event, in.at, in.conn = r.statement.Events[i], time.UnixMilli(row.Member("timestamp").Int()), noConnection
@@ -136,7 +141,7 @@ func (e *Engine) rerun(ctx context.Context, name string, q *outbox.Queue) bool {
 		}
 		x := executions.Get().(*execution)
 		x.e, x.rerun = e, true
-		if entries[i].Topic != deferredTopic {
+		if kind := entries[i].Topic; kind != deferredTopic && kind != sourceTopic {
 			x.queue = q
 		}
 		e.env.Engine.Derive(func(d *engine.Derivation) {

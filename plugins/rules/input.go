@@ -32,10 +32,11 @@ type input struct {
 	rule   string             // the rule that is running
 	id     string             // the field "id", once it has been read
 	// recorded is set if the input has been stored, so that a newer Sparkplug birth may have followed it.
-	recorded  bool
-	place     Place
-	undecoded string // why a Sparkplug metric has no name or no value
-	sequence  int64  // the field "sequence", once it has been read
+	recorded   bool
+	fromSource bool // the message comes from a source, and has no publisher
+	place      Place
+	undecoded  string // why a Sparkplug metric has no name or no value
+	sequence   int64  // the field "sequence", once it has been read
 }
 
 // Shorter names for the constructors of values.
@@ -66,7 +67,12 @@ func optional(s string, present bool) rulesql.Value {
 }
 
 // Fields implements rulesql.Input.
-func (in *input) Fields(d rulesql.Dialect) []string { return in.event.Fields(d) }
+func (in *input) Fields(d rulesql.Dialect) []string {
+	if in.fromSource {
+		return sourceFields
+	}
+	return in.event.Fields(d)
+}
 
 // Field implements rulesql.Input.
 func (in *input) Field(name string, d rulesql.Dialect) rulesql.Value {
@@ -75,11 +81,11 @@ func (in *input) Field(name string, d rulesql.Dialect) rulesql.Value {
 		return str(unsafe.String(unsafe.SliceData(m.Payload), len(m.Payload))) // values do not outlive the message
 	case name == "topic" && m != nil:
 		return str(m.Topic)
-	case name == "clientid", name == "client_id" && d == 3:
+	case name == "clientid" && !in.fromSource, name == "client_id" && d == 3:
 		return str(in.client.ClientID)
 	case name == SequenceField && d > 3:
 		return number(in.sequenceNumber())
-	case !slices.Contains(in.event.Fields(d), name):
+	case !slices.Contains(in.Fields(d), name):
 		return rulesql.Value{}
 	}
 	for _, f := range in.extra {

@@ -301,7 +301,7 @@ func (e *Engine) prepare(def Rule) *rule {
 			a.sink = e.Get(a.Sink)
 		}
 	}
-	if r.DeadLetters || r.statement.UsesJQ {
+	if r.DeadLetters || r.statement.UsesJQ || len(r.sources) > 0 {
 		r.queue = e.queueOf(r.Name)
 	}
 	return r
@@ -309,6 +309,7 @@ func (e *Engine) prepare(def Rule) *rule {
 
 // install indexes the rules of s and the trials, and puts s into effect. mu is held.
 func (e *Engine) install(s *ruleSet) {
+	s.bySource = map[string][]*rule{}
 	for _, name := range slices.Sorted(maps.Keys(s.rules)) {
 		if r := s.rules[name]; !r.Disabled && r.broken == nil {
 			s.add(r)
@@ -379,8 +380,9 @@ func (e *Engine) Probe(ctx context.Context, s Sink) (warning string, err error) 
 }
 
 var (
-	_ plugins.Configurer = (*Engine)(nil)
-	_ plugins.Guard      = (*Engine)(nil)
-	_ plugins.Health     = (*Engine)(nil)
-	_ plugins.Connecting = (*Engine)(nil)
+	_ plugins.Configurer     = (*Engine)(nil)
+	_ plugins.Guard          = (*Engine)(nil)
+	_ plugins.Health         = (*Engine)(nil)
+	_ plugins.Connecting     = (*Engine)(nil)
+	_ plugins.SourceReceiver = (*Engine)(nil)
 )

@@ -25,7 +25,8 @@ type rule struct {
 	stats     stats
 
 	jsonColumns string        // see sink.Row.JSON
-	queue       *outbox.Queue // nil unless the rule stores dead letters or uses jq
+	queue       *outbox.Queue // nil unless the rule stores dead letters, uses jq or has sources
+	sources     []string      // each once, as TYPE:NAME
 	republishes bool
 }
 
@@ -38,6 +39,11 @@ func compile(def Rule) (*rule, error) {
 		return nil, fmt.Errorf("a rule may have at most %d actions", maxActions)
 	}
 	r := &rule{Rule: def, statement: statement}
+	for _, filter := range statement.Filters {
+		if id, ok := SourceOf(filter); ok && !slices.Contains(r.sources, id) {
+			r.sources = append(r.sources, id)
+		}
+	}
 	if def.KeepStrings {
 		r.jsonColumns = sink.JSONColumns(statement.JSONColumns())
 	}
@@ -64,6 +70,7 @@ type ruleSet struct {
 	// The index of the rules that run.
 	byEvent  [rulesql.NumEvents][]*rule
 	byFilter topic.Trie[selection, *selection]
+	bySource map[string][]*rule
 	anyTopic selection
 	prefixes prefixSet // of the filters
 	usesJQ   bool      // in a rule for messages
@@ -91,7 +98,15 @@ func (s *ruleSet) add(r *rule) {
 			s.anyTopic.rules = append(s.anyTopic.rules, r)
 		}
 	}
+	if r.trial == nil {
+		for _, id := range r.sources {
+			s.bySource[id] = append(s.bySource[id], r)
+		}
+	}
 	for _, filter := range r.statement.Filters {
+		if _, isSource := SourceOf(filter); isSource { // a client that publishes to this topic must not reach the rule
+			continue
+		}
 		list, _ := s.byFilter.GetOrInsert(filter, func() *selection { return &selection{filter: filter} })
 		if n := len(list.rules); n == 0 || list.rules[n-1] != r {
 			list.rules = append(list.rules, r)

@@ -4,17 +4,19 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/emqxsink"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 )
 
-// An MQTT source of EMQX 5 subscribes at a remote broker, and hands the messages to rules. Rules here see only local messages, so a source
-// becomes a bridge if its messages are republished unchanged, and is a loss otherwise.
+// An MQTT source of EMQX 5 subscribes at a remote broker, and hands the messages to rules. It becomes a bridge. If its messages are
+// republished unchanged, the bridge publishes them itself. Otherwise its mountpoint makes it pass them to the rules.
 
 // source5 is a source with its connector, or the ingress of a bridge of the releases before 5.4.
 type source5 struct {
@@ -51,56 +53,62 @@ func (v *reader5) translateSources(allRules object) (bridged map[string]bool) {
 // selectsOneSource matches a statement that passes on all messages of one source.
 var selectsOneSource = lazyregexp.New(`^\s*(?i:SELECT\s+\*\s+FROM)\s+"[^"]+"\s*;?\s*$`)
 
-// findRepublishers returns the actions that publish the messages of a source, and the rules that have them.
-func (s source5) findRepublishers(allRules object) (actions []rules.Action, ids []string, err error) {
-	if name := s.local.text("topic"); name != "" {
-		actions = append(actions, rules.Action{
-			Type: rules.ActionRepublish, Topic: name, Payload: s.local.text("payload"),
-			QoS: cmp.Or(s.local.text("qos"), "${qos}"), Retain: cmp.Or(s.local.text("retain"), "${retain}"),
-		})
-	}
+// localAction returns the action of an ingress that has a local topic.
+func (s source5) localAction() (a rules.Action, exists bool) {
+	return rules.Action{
+		Type: rules.ActionRepublish, Topic: s.local.text("topic"), Payload: cmp.Or(s.local.text("payload"), "${.}"),
+		QoS: cmp.Or(s.local.text("qos"), "${qos}"), Retain: cmp.Or(s.local.text("retain"), "${retain}"),
+	}, s.local.text("topic") != ""
+}
+
+// findReaders returns the IDs of the enabled rules that select the source, and one of those that do so with a wildcard.
+func (s source5) findReaders(allRules object) (ids []string, withWildcard string) {
 	for _, id := range sorted(allRules) {
 		o := asObject(allRules[id])
-		if !o.isEnabled() || !s.isReadBy(o.text("sql")) {
+		filters := slices.DeleteFunc(rules.Rule{SQL: o.text("sql"), Dialect: 5}.Filters(), func(filter string) bool {
+			return !topic.Match(filter, plugins.SourcePrefix+s.id) && !topic.Match(filter, "$sources/"+s.id)
+		})
+		if !o.isEnabled() || len(filters) == 0 {
 			continue
 		}
-		if !selectsOneSource().MatchString(o.text("sql")) {
-			return nil, nil, fmt.Errorf("the rule %s filters or changes its messages, or has further sources", id)
+		if ids = append(ids, id); slices.ContainsFunc(filters, topic.HasWildcard) {
+			withWildcard = id
 		}
-		for _, a := range objects(o.list("actions")) {
-			action := builtInAction(a)
+	}
+	return ids, withWildcard
+}
+
+// findPrefixes returns the prefixes with which a bridge alone does the work of the source and its rules. ok is false unless the messages
+// are republished once and unchanged.
+func (s source5) findPrefixes(allRules object, readers []string) (strip, mount string, ok bool) {
+	var actions []rules.Action
+	if a, exists := s.localAction(); exists {
+		actions = append(actions, a)
+	}
+	for _, id := range readers {
+		o := asObject(allRules[id])
+		if !selectsOneSource().MatchString(o.text("sql")) {
+			return "", "", false
+		}
+		for _, a := range o.list("actions") {
+			action := builtInAction(asObject(a))
 			if action.err != nil || action.Type != rules.ActionRepublish {
-				return nil, nil, fmt.Errorf("the rule %s has an action other than republish", id)
+				return "", "", false
 			}
 			actions = append(actions, action.Action)
 		}
-		ids = append(ids, id)
 	}
-	return actions, ids, nil
-}
-
-// isReadBy reports whether a statement selects the source, by its name or with a wildcard.
-func (s source5) isReadBy(sql string) bool {
-	for _, filter := range (rules.Rule{SQL: sql, Dialect: 5}).Filters() {
-		if topic.Match(filter, "$bridges/"+s.id) || topic.Match(filter, "$sources/"+s.id) {
-			return true
-		}
+	if len(actions) != 1 {
+		return "", "", false
 	}
-	return false
-}
-
-// prefixesFor returns the prefixes with which a bridge gives the messages for a filter the topic of an action.
-func prefixesFor(a rules.Action, filter string) (strip, mount string, err error) {
+	a, filter := actions[0], s.remote.text("topic")
 	mount, keepsTopic := strings.CutSuffix(a.Topic, "${topic}")
-	switch {
-	case a.Payload != "${payload}", len(a.Properties) > 0, a.DirectDispatch, a.Retain != "${retain}" && a.Retain != "false":
-		return "", "", errors.New("its messages get another payload, retain flag or properties")
-	case strings.Contains(mount, "${"), !keepsTopic && (!topic.ValidName(filter) || strings.HasPrefix(filter, "$")):
-		return "", "", errors.New("the local topic is not the remote topic with a prefix")
-	case keepsTopic:
-		return "", mount, nil
+	keepsMessage := a.Payload == "${payload}" && len(a.Properties) == 0 && !a.DirectDispatch && (a.Retain == "${retain}" || a.Retain == "false")
+	hasOneTopic := topic.ValidName(filter) && !strings.HasPrefix(filter, "$")
+	if !keepsTopic {
+		strip = filter
 	}
-	return filter, mount, nil
+	return strip, mount, keepsMessage && !strings.Contains(mount, "${") && (keepsTopic || hasOneTopic)
 }
 
 func (v *reader5) addSource(s source5, allRules object, bridged map[string]bool) error {
@@ -108,20 +116,19 @@ func (v *reader5) addSource(s source5, allRules object, bridged map[string]bool)
 	if kind != "mqtt" || s.connector == nil {
 		return errors.New("it has no MQTT connector")
 	}
-	actions, ids, err := s.findRepublishers(allRules)
-	switch {
-	case err != nil:
-		return err
-	case len(actions) == 0:
+	readers, withWildcard := s.findReaders(allRules)
+	local, hasLocal := s.localAction()
+	if len(readers) == 0 && !hasLocal {
 		v.list(inventory.Plugins, s.path, left("no rule uses the messages of this source", ""))
 		return nil
-	case len(actions) > 1:
-		return errors.New("its messages are republished more than once")
 	}
 	c, filter := s.connector, s.remote.text("topic")
-	strip, mount, err := prefixesFor(actions[0], filter)
-	if err != nil {
-		return err
+	strip, mount, isPlain := s.findPrefixes(allRules, readers)
+	if !isPlain {
+		if withWildcard != "" { // that filter would also match the messages of local clients
+			return fmt.Errorf("the rule %s selects it with a wildcard (write %q instead)", withWildcard, plugins.SourcePrefix+s.id)
+		}
+		strip, mount = "", plugins.SourcePrefix+s.id+"/"
 	}
 	settings := map[string]string{"url": emqxsink.URL("mqtt", c.at("ssl").is("enable"), c.text("server"))}
 	if err := v.sinkTLS5(settings, c.at("ssl")); err != nil {
@@ -145,6 +152,9 @@ func (v *reader5) addSource(s source5, allRules object, bridged map[string]bool)
 		v.loadPlugin("bridge_mqtt")
 	}
 	f := changed("it becomes a bridge, which has its own client ID, and keeps the QoS, the retain flag and the properties of each message", "")
+	if !isPlain {
+		f = changed("it becomes a bridge that passes its messages only to rules, and has its own client ID", "")
+	}
 	if v.start == nil {
 		v.put(s.path, key+"start_type", "manual")
 		f.todo = "after shutting down EMQX, run lacewing ctl bridges start for it"
@@ -153,8 +163,12 @@ func (v *reader5) addSource(s source5, allRules object, bridged map[string]bool)
 	if len(c.list("static_clientids")) > 0 {
 		v.list(inventory.Plugins, s.path+".static_clientids", lostSetting)
 	}
-	for _, id := range ids {
-		bridged[id] = true
+	if isPlain {
+		for _, id := range readers {
+			bridged[id] = true
+		}
+	} else if hasLocal {
+		v.addImpliedRule(allRules, "source_"+name, plugins.SourcePrefix+s.id, sqlAction{name: "republish", Action: local})
 	}
 	return nil
 }

@@ -58,13 +58,17 @@ func (v *reader5) translateLocalTopics(existing object) {
 				v.list(inventory.SQLRules, section+"."+kind+"."+name, missing("its local topic begins with $ or contains a quotation mark", "write a rule for this action"))
 				return
 			}
-			id := kind + "_" + name
-			for existing[id] != nil || !v.firstSeen("local_topic", id) {
-				id += "_"
-			}
-			v.addSQLRule(rules.Rule{Name: id, SQL: `SELECT * FROM "` + filter + `"`, Dialect: 5}, []sqlAction{v.sinkAction(kind + ":" + name)})
+			v.addImpliedRule(existing, kind+"_"+name, filter, v.sinkAction(kind+":"+name))
 		})
 	}
+}
+
+// addImpliedRule adds a rule that passes all messages of a filter to an action. It extends the ID until it is unique.
+func (v *reader5) addImpliedRule(existing object, id, filter string, a sqlAction) {
+	for existing[id] != nil || !v.firstSeen("local_topic", id) {
+		id += "_"
+	}
+	v.addSQLRule(rules.Rule{Name: id, SQL: `SELECT * FROM "` + filter + `"`, Dialect: 5}, []sqlAction{a})
 }
 
 // eachEnabled visits the enabled objects of a section that has them by type and name.

@@ -147,7 +147,7 @@ var accessChanges = []apiCall{
 }
 
 // otherTags are the tags of the operations that change no access. An operation with any other tag needs a row or an exemption.
-var otherTags = strings.Fields(`Topics Clients Tenants Streams Rules Cluster Overrides Connectors Locks Messages Subscriptions Connections
+var otherTags = strings.Fields(`Topics Clients Tenants Streams Rules Cluster Overrides Connectors Integrations Locks Messages Subscriptions Connections
 	Plugins Configuration Node Sessions Retained Peers`)
 
 // exemptions says why an operation has no row in accessChanges.

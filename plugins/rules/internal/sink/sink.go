@@ -516,7 +516,7 @@ func (k *Sink) outageOf(s *settings, err error) []plugins.Outage {
 	}
 	message := "sink " + k.name + " cannot write to " + s.server()
 	if is[blockage](err) {
-		message = "sink " + k.name + " is blocked by rows that " + s.server() + " does not accept"
+		message += ", and is blocked by rows that are not accepted"
 	}
 	return []plugins.Outage{{What: "server of sink " + k.name, Message: message, Why: errors.New(oneLine(s.config.Hide(err.Error())))}}
 }

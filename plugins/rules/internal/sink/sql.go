@@ -75,7 +75,12 @@ func (t *sqlTarget) connect(ctx context.Context) (database, error) {
 	}
 	exists, err := db.hasPositions(ctx) // a user who may not create tables gets an error even with IF NOT EXISTS
 	if err == nil && !exists {
-		err = db.createPositions(ctx)
+		if err = db.createPositions(ctx); err != nil {
+			// PostgreSQL fails the second of two sinks that create the table at once, in spite of IF NOT EXISTS.
+			if exists, _ = db.hasPositions(ctx); exists {
+				err = nil
+			}
+		}
 	}
 	if err != nil {
 		db.close()

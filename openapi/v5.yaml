@@ -2996,7 +2996,8 @@ components:
         description: {type: string}
         connector: {type: string, description: The name of an action's connector.}
         parameters: {type: object, additionalProperties: true}
-        status: {type: string, description: 'In a response, `connected` or `disconnected`. A connector is connected if its server accepts a TCP connection.'}
+        status: {type: string, description: 'In a response, `connected` or `disconnected`. A connector is connected if its server accepts a TCP connection, unless all of its actions fail.'}
+        status_reason: {type: string, description: 'In a response, why an action fails.'}
         actions: {type: array, items: {type: string}, description: 'In a response, the actions that use a connector.'}
         rules: {type: array, items: {type: string}, description: 'In a response, the rules that use an action.'}
 

@@ -25,16 +25,17 @@ func wantMessage(t *testing.T, c *testclient.Client, want string) {
 func TestMQTTBridgesOfEMQX(t *testing.T) {
 	t.Parallel()
 	for name, conf := range map[string]string{
-		"actions and sources": `connectors.mqtt.hub.server = "HUB"
+		"actions and sources": `connectors.mqtt.hub {server = "HUB", clientid_prefix = site}
 			actions.mqtt.up {connector = hub, local_topic = "t/#", parameters {topic = "up/${topic}", qos = "${qos}", retain = "${flags.retain}", payload = "${payload}"}}
 			sources.mqtt.down {connector = hub, parameters {topic = "cmd/#", qos = 1}}
 			rule_engine.rules.down {sql = "SELECT *\nFROM \"$bridges/mqtt:down\"", actions = [{function = republish, args.topic = "in/${topic}"}]}`,
-		"a bridge before 5.4": `bridges.mqtt.hub {server = "HUB"
+		"a bridge before 5.4": `bridges.mqtt.hub {server = "HUB", clientid_prefix = site
 			egress {local.topic = "t/#", remote {topic = "up/${topic}", qos = "${qos}", retain = "${flags.retain}", payload = "${payload}"}}
 			ingress {remote.topic = "cmd/1", local {topic = "in/cmd/1", payload = "${payload}"}}}`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			hub := newContainer(t, keys{mainFile: nodeSection})
+			hub := newContainer(t, keys{mainFile: nodeSection + `authorization {no_match = deny, sources = [{type = file, path = "etc/acl.conf"}]}`,
+				"etc/acl.conf": `{allow, {clientid, {re, "^(site:|watcher)"}}, all, ["#"]}.`})
 			hub.restart()
 			atHub, err := device(t, hub.node, "watcher", "", "")
 			testkit.Must(t, err)
@@ -81,7 +82,7 @@ func TestSourcesThatFeedRules(t *testing.T) {
 			sql = "SELECT topic, payload.v AS v FROM \"$sources/mqtt:s\" WHERE payload.v > 30"
 			actions = [{function = republish, args {topic = "hot/${topic}", payload = "v=${v}", qos = 1}}]
 		}
-		bridges.mqtt.old {server = "HUB", ingress {remote.topic = "a/2", local {topic = "hot/old", payload = "${topic}"}}}`)})
+		bridges.mqtt.old {server = "HUB", ingress {remote.topic = "a/2", local {topic = "hot/old", payload = "${topic}", retain = "${flags.retain}"}}}`)})
 	site.restart()
 	wantBody := func(want string) {
 		t.Helper()

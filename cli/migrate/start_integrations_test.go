@@ -104,6 +104,20 @@ func TestIntegrationsOfEachType(t *testing.T) {
 		c.wantAnswer(400, "POST actions "+named+`"connector":"a","local_topic":"t","parameters":{`+fields[1]+"}}", "create a rule")
 		c.wantAnswer(201, "POST actions "+named+`"connector":"a","parameters":{`+fields[1]+"}}")
 	}
+	for fields, want := range map[string]string{
+		`"server":"HOST","ssl":true`:                                   "ssl must",
+		`"server":"HOST","ssl":{"enable":"TRUE"}`:                      "ssl must",
+		`"server":"HOST","ssl":{"enabled":true}`:                       "ssl must",
+		`"server":"HOST","ssl":{"enable":true,"verify":"verify-peer"}`: "ssl.verify must",
+		`"server":"HOST/"`:                                             "server must",
+		`"server":"127.0.0.1:99999"`:                                   "server must",
+	} {
+		c.wantAnswer(400, `POST connectors {"type":"mqtt","name":"b",`+strings.ReplaceAll(fields, "HOST", strings.TrimPrefix(url, "http://"))+"}", want)
+	}
+	testkit.Eventually(t, "the connector reports that its action cannot log in", func() bool {
+		_, body := c.exchange("GET", "connectors/mqtt:a", "")
+		return strings.Contains(body, `"status":"disconnected","status_reason":"`)
+	})
 	c.wantAnswer(501, `POST connectors {"type":"redis","name":"a"}`, "pgsql")
 	c.wantAnswer(400, `POST connectors {"type":"http","name":"a"}`, "url")
 	c.wantAnswer(400, `POST connectors {"type":"http","name":"a/b","url":"`+url+`"}`, "name must")

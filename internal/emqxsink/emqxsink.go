@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -38,8 +39,47 @@ func Finish(settings map[string]string) {
 	}
 }
 
-// Settings translates the connector c and the parameters of an action.
-func Settings(kind string, c, params Fields) (settings map[string]string, err error) {
+// tlsOptions are the fields that EMQX allows beside enable in the TLS options of a connector.
+var tlsOptions = strings.Fields(`verify cacertfile cacerts certfile keyfile password versions ciphers depth server_name_indication reuse_sessions
+	secure_renegotiate user_lookup_fun log_level hibernate_after partial_chain verify_peer_ext_key_usage middlebox_comp_mode managed_certs`)
+
+// CheckConnector refuses a server or TLS options that EMQX would refuse. Ignoring a mistake in the latter would send secrets unprotected.
+func CheckConnector(c Fields) error {
+	ssl := c.At("ssl")
+	enable, verify := ssl.Text("enable"), ssl.Text("verify")
+	hasUnknownOption := slices.ContainsFunc(ssl.Names(), func(name string) bool { return !slices.Contains(tlsOptions, name) })
+	switch {
+	case c.Text("ssl") != "", enable != "true" && enable != "false" && hasUnknownOption:
+		return errors.New("ssl must be an object whose field enable is true or false")
+	case !slices.Contains([]string{"", "verify_peer", "verify_none"}, verify):
+		return errors.New("ssl.verify must be verify_peer or verify_none")
+	}
+	if server := c.Text("server"); server != "" {
+		u, err := url.Parse("//" + server)
+		if err == nil {
+			_, err = strconv.ParseUint(cmp.Or(u.Port(), "1"), 10, 16)
+		}
+		if err != nil || u.Host != server {
+			return errors.New("server must be a host, optionally with a colon and a port")
+		}
+	}
+	return nil
+}
+
+// ClientID returns the client ID for the action or source with a name, or "" if its connector has no clientid_prefix. The remote
+// broker's access rules may depend on that prefix.
+func ClientID(c Fields, name string) string {
+	if prefix := c.Text("clientid_prefix"); prefix != "" {
+		return prefix + ":" + name + ":${node}"
+	}
+	return ""
+}
+
+// Settings translates the connector c and the parameters of the action with a name.
+func Settings(kind, name string, c, params Fields) (settings map[string]string, err error) {
+	if err := CheckConnector(c); err != nil {
+		return nil, err
+	}
 	secure := c.At("ssl").Text("enable") == "true"
 	settings = map[string]string{"username": c.Text("username"), "password": c.Text("password")}
 	add := func(pairs ...string) {
@@ -62,6 +102,7 @@ func Settings(kind string, c, params Fields) (settings map[string]string, err er
 		}
 		add("type", "mqtt", "url", URL("mqtt", secure, c.Text("server")), "proto_ver", "mqtt"+cmp.Or(c.Text("proto_ver"), "v4"), "topic", params.Text("topic"),
 			"qos", cmp.Or(params.Text("qos"), "1"), "retain", params.Text("retain"), "payload", cmp.Or(params.Text("payload"), "${.}"))
+		add("client_id", ClientID(c, name))
 	case "pgsql", "timescale", "mysql":
 		scheme, ours := "postgres", "postgresql"
 		if kind == "mysql" {

@@ -131,7 +131,7 @@ func (v *reader5) addSource(s source5, allRules object, bridged map[string]bool)
 		strip, mount = "", plugins.SourcePrefix+s.id+"/"
 	}
 	settings := map[string]string{"url": emqxsink.URL("mqtt", c.at("ssl").is("enable"), c.text("server"))}
-	if err := v.sinkTLS5(settings, c.at("ssl")); err != nil {
+	if err := cmp.Or(emqxsink.CheckConnector(c), v.sinkTLS5(settings, c.at("ssl"))); err != nil {
 		return err
 	}
 	if password := c.text("password"); isMasked(password) || v.start == nil && strings.HasPrefix(password, "file://") {
@@ -140,6 +140,7 @@ func (v *reader5) addSource(s source5, allRules object, bridged map[string]bool)
 	key := "bridge.source_" + name5(name) + "."
 	for _, pair := range [][2]string{
 		{"address", settings["url"]}, {"username", c.text("username")}, {"password", c.text("password")},
+		{"client_id", emqxsink.ClientID(c, "source_"+name)},
 		{"proto_ver", "mqtt" + cmp.Or(c.text("proto_ver"), "v4")}, {"clean_start", cmp.Or(c.text("clean_start"), "true")},
 		{"bridge_mode", cmp.Or(c.text("bridge_mode"), "false")}, {"verify", settings["ssl.verify"]},
 		{"cacertfile", settings["ssl.cacertfile"]}, {"certfile", settings["ssl.certfile"]}, {"keyfile", settings["ssl.keyfile"]},

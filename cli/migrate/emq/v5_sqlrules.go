@@ -113,7 +113,7 @@ func (v *reader5) sinkAction(id string) (a sqlAction) {
 		a.Type, a.note = rules.ActionNone, "the action "+id+" is disabled, and is not migrated"
 	default:
 		a.sink = &rules.Sink{Name: id, Description: cleanText(action.text("description"))}
-		if a.sink.Settings, a.err = emqxsink.Settings(kind, c, params); a.err == nil {
+		if a.sink.Settings, a.err = emqxsink.Settings(kind, name, c, params); a.err == nil {
 			a.err = v.sinkTLS5(a.sink.Settings, c.at("ssl"))
 		}
 		if v.start == nil && strings.HasPrefix(a.sink.Settings["password"], "file://") {

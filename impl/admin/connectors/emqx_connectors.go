@@ -57,7 +57,7 @@ func actionsOf(e *rules.Engine, connectorID string) (actions []Document) {
 
 // Connectors returns the connector with an ID, or all of them for "". Their secrets are masked.
 func (s Integrations) Connectors(ctx context.Context, id string) ([]Document, error) {
-	e, err := s.rules.current(ctx)
+	actions, err := s.Actions(ctx, "")
 	if err != nil {
 		return nil, err
 	}
@@ -73,11 +73,20 @@ func (s Integrations) Connectors(ctx context.Context, id string) ([]Document, er
 		if err != nil {
 			return nil, fmt.Errorf("read connector %s: %w", found, err)
 		}
-		shown, names := masked(connector), []string{}
-		for _, action := range actionsOf(e, found) {
-			names = append(names, action.Text("name"))
+		shown, names, failing := masked(connector), []string{}, []Document{}
+		for _, action := range actions {
+			if connectorOf(action) != found {
+				continue
+			}
+			if names = append(names, action.Text("name")); action.Text("status") != statusText(true) {
+				failing = append(failing, action)
+			}
 		}
 		shown["actions"], all = names, append(all, shown)
+		if len(failing) > 0 && len(failing) == len(names) { // only an action logs in, so only it reveals a wrong password
+			shown["status"], shown["status_reason"] = statusText(false), failing[0].Text("status_reason")
+			continue
+		}
 		probes.Go(func() { shown["status"] = statusText(acceptsConnections(ctx, connector)) })
 	}
 	if id != "" && len(all) == 0 {
@@ -199,6 +208,11 @@ func (s Integrations) Actions(ctx context.Context, id string) ([]Document, error
 		if sink.EMQXAction != nil && i >= 0 && (id == "" || id == sink.Name) {
 			shown := masked(sink.EMQXAction)
 			shown["status"], shown["rules"] = statusText(IsAlive(states.Items[i])), states.Items[i].Rules
+			for _, atNode := range states.Items[i].Nodes {
+				if !isAlive(atNode) {
+					shown["status_reason"] = *cmp.Or(atNode.Error, new(string(atNode.State)))
+				}
+			}
 			all = append(all, shown)
 		}
 	}

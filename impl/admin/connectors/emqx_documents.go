@@ -43,7 +43,7 @@ func checkDocument(d Document) error {
 
 // sinkOf translates an action with its connector, and checks the result.
 func sinkOf(connector, action Document) (rules.Sink, error) {
-	settings, err := emqxsink.Settings(action.Text("type"), connector, action.At("parameters"))
+	settings, err := emqxsink.Settings(action.Text("type"), action.Text("name"), connector, action.At("parameters"))
 	if ssl := connector.At("ssl"); err == nil {
 		err = emqxsink.AddTLS(settings, ssl, ssl.Text("verify") == "verify_peer")
 	}

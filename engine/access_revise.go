@@ -111,15 +111,15 @@ func (e *Engine) RecheckSubscriptions(ctx context.Context) error {
 	if r == nil {
 		return nil
 	}
-	return e.recheck(ctx, r, func(s *Session) bool { return s.revised.Load() < r.number })
+	return e.recheck(ctx, r, nil, func(s *Session) bool { return s.revised.Load() < r.number })
 }
 
-// recheck checks the sessions for which due returns true against r.
-func (e *Engine) recheck(ctx context.Context, r *revision, due func(*Session) bool) error {
+// recheck checks the sessions for which due returns true against r. If usernames is not nil, it may skip other users.
+func (e *Engine) recheck(ctx context.Context, r *revision, usernames []string, due func(*Session) bool) error {
 	anyLogin := sync.OnceValue(func() Authorizer { return e.forAnyLogin(r.rules) })
 	var waiting sync.WaitGroup
 	slots := make(chan struct{}, recheckLookups)
-	e.eachClientSession(ctx, func(s *Session) {
+	e.eachSessionOfUsers(ctx, usernames, func(s *Session) {
 		if !due(s) {
 			return
 		}

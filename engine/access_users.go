@@ -38,8 +38,9 @@ func (a *aclCache) catchUp(e *Engine, c *Conn, changes uint64) {
 }
 
 // ReviseUsers is like ReviseAccess followed by RecheckSubscriptions, for a change of rules that concerns only the
-// usernames for which changed returns true. It does not clear cached decisions. changed must not block.
-func (e *Engine) ReviseUsers(ctx context.Context, rules Authorizer, changed func(username string) bool) error {
+// usernames for which changed returns true. Unless among is nil, each of them is a spelling of one of its names, and the
+// other sessions cost no time. It does not clear cached decisions. changed must not block.
+func (e *Engine) ReviseUsers(ctx context.Context, rules Authorizer, among []string, changed func(username string) bool) error {
 	v := &e.revocation
 	for {
 		// The number stays, so sessions that comply with it are not checked again. The later time covers the sessions
@@ -51,7 +52,7 @@ func (e *Engine) ReviseUsers(ctx context.Context, rules Authorizer, changed func
 			r.number = v.revisions.Add(1)
 		}
 		if v.revision.CompareAndSwap(old, r) {
-			return e.recheck(ctx, r, func(s *Session) bool {
+			return e.recheck(ctx, r, among, func(s *Session) bool {
 				concerned := changed(s.names().Username)
 				if concerned {
 					s.revised.Store(0)
@@ -59,5 +60,20 @@ func (e *Engine) ReviseUsers(ctx context.Context, rules Authorizer, changed func
 				return concerned
 			})
 		}
+	}
+}
+
+// eachSessionOfUsers is like eachClientSession. Unless usernames is nil, it may skip the sessions of other users.
+func (e *Engine) eachSessionOfUsers(ctx context.Context, usernames []string, visit func(*Session)) {
+	some, isIndexed := e.sessionsOfUsers(usernames)
+	if usernames == nil || !isIndexed {
+		e.eachClientSession(ctx, visit)
+		return
+	}
+	for _, s := range some {
+		if ctx.Err() != nil {
+			return
+		}
+		visit(s)
 	}
 }

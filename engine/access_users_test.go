@@ -46,7 +46,7 @@ func TestReviseUsersChecksOnlyThoseUsers(t *testing.T) {
 	}
 	rules.tighten(func(*ClientInfo, Action, string) Verdict { return Allow })
 	rules.rules.Store(&ownTopics)
-	if err := w.e.ReviseUsers(t.Context(), rules, func(name string) bool { return name != "bob" }); err != nil {
+	if err := w.e.ReviseUsers(t.Context(), rules, []string{"ANN", "bob", "offline"}, func(name string) bool { return name != "bob" }); err != nil {
 		t.Fatal(err)
 	}
 	w.wantSubscriptions("ann", "news")

@@ -219,7 +219,7 @@ func newEngine(o Options, g *guest) (*Engine, error) {
 	e.batches.New = func() any { return e.NewBatch() }
 	e.hooks.Store(&hookSet{})
 	e.router.trie, e.router.rows = newRouteTrie(), new(ordered.Tree[string, struct{}])
-	e.sessions.tree = new(ordered.Tree[string, *Session])
+	e.sessions.tree, e.sessions.byUser = new(ordered.Tree[string, *Session]), userIndex{}
 	e.retainer.e, e.retainer.table = e, retained.NewTable()
 	e.retainer.table.TombstoneMemory = o.TombstoneMemory
 	e.id, e.retainer.clock.Node = o.ID, hlc.NodeOf(o.ID)|rand.Uint64()&hlc.ProcessBits

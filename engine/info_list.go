@@ -20,33 +20,34 @@ func (e *Engine) Client(id string) (ClientInfo, bool) {
 	return ClientInfo{}, false
 }
 
-// ClientsByUsername returns the connected clients with the given username, sorted by client ID. It scans all clients,
-// in chunks.
+// ClientsByUsername returns the connected clients with the given username, sorted by client ID.
 func (e *Engine) ClientsByUsername(name string) (rows []ClientInfo) {
-	for from := ""; ; {
-		var some []*Session
-		e.sessions.mu.RLock()
-		for _, s := range e.sessions.tree.Ascend(dimConnected, from) {
-			if some = append(some, s); len(some) == 1000 {
-				break
-			}
+	for row := range e.LabelsOfUsers(name) {
+		if c := e.connOf(row.ClientID); c != nil && c.hasUsername && c.username == name {
+			rows = append(rows, c.describe())
 		}
-		e.sessions.mu.RUnlock()
-		for _, s := range some {
-			if c := s.conn.Load(); c != nil && c.hasUsername && c.username == name {
-				rows = append(rows, c.describe())
-			}
-		}
-		if len(some) < 1000 {
-			return rows
-		}
-		from = some[len(some)-1].clientID + "\x00"
 	}
+	return rows
 }
+
+// A ClientSet selects sessions by whether their client is connected.
+type ClientSet int
+
+// The values of ClientSet.
+const (
+	AllClients       ClientSet = dimSession
+	ConnectedClients ClientSet = dimConnected
+	OfflineClients   ClientSet = dimOffline
+)
 
 // Sessions returns a page of the sessions, sorted by client ID, and their total number.
 func (e *Engine) Sessions(offset, limit int) (rows []SessionInfo, total int) {
-	some, total := e.page(dimSession, offset, limit)
+	return e.SessionsIn(AllClients, offset, limit)
+}
+
+// SessionsIn is like [Engine.Sessions] for the sessions in a set.
+func (e *Engine) SessionsIn(set ClientSet, offset, limit int) (rows []SessionInfo, total int) {
+	some, total := e.page(int(set), offset, limit)
 	rows = make([]SessionInfo, 0, len(some))
 	for _, s := range some {
 		rows = append(rows, s.describe())

@@ -45,6 +45,8 @@ type Session struct {
 	kind        sessionKind   // immutable
 	revised     atomic.Uint32 // number of the last revision of the access rules that it was checked against, or 0
 	successors  atomic.Int32  // see Conn.keepMemberships
+	subsChanged bool          // since the session was last offered to another node; guarded by subMu
+	sameUser    userRing      // guarded by sessions.mu
 	lastLogin   *lastLogin    // nil until a connection to this process has ended; guarded by sessions.mu
 
 	// mu guards the fields from here to subMu. session_access.go says who may use them.
@@ -82,11 +84,10 @@ type Session struct {
 	sweepAt    int64         // when to remove expired messages from the queue; 0 if none can expire
 	detour     atomic.Uint32 // the detour bits; changed with mu held
 
-	subMu       sync.Mutex   // guards subs and closed; taken before router.mu and sessions.mu
-	shared      atomic.Int32 // number of shared subscriptions
-	subsChanged bool         // since the session was last offered to another node; guarded by subMu
-	subs        subTable
-	answers     *sourceAnswers // nil unless an ACL source concerns the client; guarded by subMu
+	subMu   sync.Mutex   // guards subs and closed; taken before router.mu and sessions.mu
+	shared  atomic.Int32 // number of shared subscriptions
+	subs    subTable
+	answers *sourceAnswers // nil unless an ACL source concerns the client; guarded by subMu
 }
 
 // policy returns the zone of the last connection.

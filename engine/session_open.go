@@ -154,7 +154,7 @@ func (e *Engine) attach(b *Batch, c *Conn, hs *handshake, s *Session) (due *will
 	if s.link != nil {
 		s.link.epoch = owner // LinkOptions.Hello has it as the username
 	} else {
-		s.username, s.hasUsername = owner, hasOwner
+		e.sessions.setUsername(s, owner, hasOwner)
 	}
 	if hs.claim != (Fence{}) {
 		s.fence = hs.claim
@@ -199,6 +199,7 @@ func (e *Engine) replace(b *Batch, orphan *Session, c *Conn, id string) *Session
 		orphan.dead = true
 		orphan.mu.Unlock()
 		e.durable.end(orphan)
+		e.sessions.byUser.remove(orphan)
 	}
 	s := e.newSession(&StoredSession{ClientID: id, CreatedAt: b.wall()}, c.zone.Load())
 	if c.expiry > 0 && e.durable.store != nil {

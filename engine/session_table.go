@@ -15,6 +15,7 @@ import (
 type sessionTable struct {
 	mu         sync.RWMutex
 	tree       ordered.Map[string, *Session]
+	byUser     userIndex
 	persistent int   // sessions of clients that connected without clean start
 	numbered   int64 // the highest connection number so far
 
@@ -38,6 +39,7 @@ const (
 	dimSession   = iota // 1 for every client session
 	dimConnected        // 1 while a client is connected
 	dimSubs             // number of subscriptions
+	dimOffline          // 1 while no client is connected
 )
 
 // indexSession adds s to the table or updates its weights. sessions.mu is held.
@@ -53,6 +55,8 @@ func (s *Session) weights() (w ordered.Weights) {
 	w[dimSession] = 1
 	if s.conn.Load() != nil {
 		w[dimConnected] = 1
+	} else {
+		w[dimOffline] = 1
 	}
 	w[dimSubs] = uint32(s.subs.len.Load())
 	return w
@@ -71,13 +75,19 @@ func (e *Engine) register(s *Session) {
 	if !s.cleanStart && s.kind.has(isClient) {
 		e.sessions.persistent++
 	}
+	if previous, exists := e.sessions.tree.Get(s.clientID); exists {
+		e.sessions.byUser.remove(previous)
+	}
+	e.sessions.byUser.add(s)
 	e.indexSession(s)
 }
 
 // unregister removes a session from the table. sessions.mu is held.
 func (e *Engine) unregister(s *Session) {
 	e.held.drop(s)
-	e.sessions.tree.Delete(s.clientID)
+	if removed, existed := e.sessions.tree.Delete(s.clientID); existed {
+		e.sessions.byUser.remove(removed)
+	}
 	if !s.cleanStart && s.kind.has(isClient) {
 		e.sessions.persistent--
 	}

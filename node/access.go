@@ -135,11 +135,11 @@ func (n *Node) applyLists() {
 
 // reviseUsers removes the subscriptions that the changed lists deny. Like recheckSubscriptions, it waits until the node
 // serves.
-func (n *Node) reviseUsers(ctx context.Context, changed func(username string) bool) {
+func (n *Node) reviseUsers(ctx context.Context, among []string, changed func(username string) bool) {
 	select {
 	case <-n.serving:
 		if n.acl.inEffect().invalid == nil { // otherwise the sessions are checked later
-			_ = n.engine.ReviseUsers(ctx, &n.acl, changed) // it fails only when the node stops
+			_ = n.engine.ReviseUsers(ctx, &n.acl, among, changed) // it fails only when the node stops
 		}
 	case <-ctx.Done():
 	}
@@ -206,7 +206,9 @@ func (n *Node) followAccess(ctx context.Context) {
 	}
 	n.background.Go(func() { follow(raftstore.AccessRules, n.applyClusterRules) })
 	n.background.Go(func() { follow(raftstore.AccessLists, n.applyLists) })
-	n.background.Go(func() { n.acl.lists.Run(ctx, func(changed func(string) bool) { n.reviseUsers(ctx, changed) }) })
+	n.background.Go(func() {
+		n.acl.lists.Run(ctx, func(among []string, changed func(string) bool) { n.reviseUsers(ctx, among, changed) })
+	})
 	n.background.Go(func() { follow(raftstore.Bans, n.acl.revocations.applyBans) })
 	n.background.Go(func() { follow(raftstore.Revocations, n.acl.revocations.requestScan) })
 	n.background.Go(func() { n.acl.revocations.scanLoop(ctx) })

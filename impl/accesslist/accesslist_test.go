@@ -118,7 +118,8 @@ func TestFollowerWaitsUntilEachListHasSettled(t *testing.T) {
 		var revised []string
 		f, start := NewFollower(&cleaned, func() raftstore.View { return views[step.Load()] }), time.Now()
 		ctx, cancel := context.WithCancel(t.Context())
-		go f.Run(ctx, func(changed func(string) bool) {
+		go f.Run(ctx, func(among []string, changed func(string) bool) {
+			revised = append(revised, fmt.Sprint(among))
 			for _, name := range []string{"Ann", "bob", "eve"} {
 				if changed(name) {
 					revised = append(revised, fmt.Sprint(name, "@", time.Since(start)))
@@ -132,7 +133,7 @@ func TestFollowerWaitsUntilEachListHasSettled(t *testing.T) {
 		}
 		cancel()
 		synctest.Wait()
-		if got, want := fmt.Sprint(cleaned, revised), "[ann bob bob everybody] [Ann@5s bob@8s Ann@15s bob@15s eve@15s]"; got != want {
+		if got, want := fmt.Sprint(cleaned, revised), "[ann bob bob everybody] [[ann] Ann@5s [bob] bob@8s [] Ann@15s bob@15s eve@15s]"; got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	})

@@ -2,6 +2,8 @@ package accesslist
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,7 +17,7 @@ const (
 	settleTime = 5 * time.Second
 	// maxDelay bounds that wait for a list that changes all the time.
 	maxDelay = time.Minute
-	// passInterval is the least time between two checks, each of which looks at the username of every session.
+	// passInterval is the least time between two checks.
 	passInterval = time.Second
 )
 
@@ -37,7 +39,10 @@ type Cache interface {
 }
 
 // change is the wait for one list to settle.
-type change struct{ first, last time.Time }
+type change struct {
+	username    string
+	first, last time.Time
+}
 
 func (c *change) isDue(now time.Time) bool {
 	return now.Sub(c.last) >= settleTime || now.Sub(c.first) >= maxDelay
@@ -64,7 +69,7 @@ func (f *Follower) Apply() {
 		}
 		key := keyOf(username)
 		if f.pending[key] == nil {
-			f.pending[key] = &change{first: now}
+			f.pending[key] = &change{username: username, first: now}
 		}
 		f.pending[key].last = now
 	})
@@ -86,8 +91,9 @@ func keyOf(username string) string {
 }
 
 // Run calls revise whenever lists have settled, until ctx is done. revise must check the subscriptions of the usernames for
-// which changed returns true. No timer runs while nothing is pending.
-func (f *Follower) Run(ctx context.Context, revise func(changed func(username string) bool)) {
+// which changed returns true. Each of them is a spelling of a name in among, which is nil if any client may be concerned.
+// No timer runs while nothing is pending.
+func (f *Follower) Run(ctx context.Context, revise func(among []string, changed func(username string) bool)) {
 	for {
 		select {
 		case <-f.wake:
@@ -100,26 +106,32 @@ func (f *Follower) Run(ctx context.Context, revise func(changed func(username st
 			case <-ctx.Done():
 				return
 			}
-			var due map[string]bool
+			var due map[string]string
 			if due, more = f.takeDue(); len(due) > 0 {
-				revise(func(username string) bool {
+				var among []string
+				_, concernsAll := due[raftstore.AllClients]
+				if !concernsAll {
+					among = slices.Collect(maps.Values(due))
+				}
+				revise(among, func(username string) bool {
 					key := keyOf(username)
-					return (due[key] || due[raftstore.AllClients]) && !f.postpone(key)
+					_, isDue := due[key]
+					return (isDue || concernsAll) && !f.postpone(key)
 				})
 			}
 		}
 	}
 }
 
-// takeDue removes and returns the lists that have settled, and reports whether others have not.
-func (f *Follower) takeDue() (due map[string]bool, more bool) {
+// takeDue removes and returns the usernames of the lists that have settled, by key, and reports whether others have not.
+func (f *Follower) takeDue() (due map[string]string, more bool) {
 	f.Apply()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	due, now := map[string]bool{}, time.Now()
+	due, now := map[string]string{}, time.Now()
 	for key, c := range f.pending {
 		if c.isDue(now) {
-			due[key] = true
+			due[key] = c.username
 			delete(f.pending, key)
 		}
 	}

@@ -76,8 +76,8 @@ func (h *Handlers) Unsubscribe(ctx context.Context, r gen.UnsubscribeRequestObje
 // ListSubscriptions handles GET /subscriptions.
 func (h *Handlers) ListSubscriptions(ctx context.Context, r gen.ListSubscriptionsRequestObject) (gen.ListSubscriptionsResponseObject, error) {
 	q, w := r.Params, h.window(r.Params.Page, r.Params.Limit)
-	p, err := h.admin.Clients.ListSubscriptionsByName(ctx, q.Node, clients.SubscriptionFilter{
-		ClientID: q.Clientid, Topic: q.Topic, Group: q.ShareGroup, MatchTopic: q.MatchTopic, QoS: q.Qos,
+	p, err := h.admin.Clients.ListSubscriptions(ctx, q.Node, clients.SubscriptionFilter{
+		ClientID: q.Clientid, Topic: q.Topic, ByName: true, Group: q.ShareGroup, MatchTopic: q.MatchTopic, QoS: q.Qos,
 	}, w)
 	return gen.ListSubscriptions200JSONResponse{Data: conv.Map(p.Rows, subscription), Meta: emqx.Meta(w, p)}, err
 }

@@ -5,7 +5,7 @@ package ordered
 import "iter"
 
 // Dimensions is the number of weights per entry.
-const Dimensions = 3
+const Dimensions = 4
 
 // Weights holds the weights of one entry. The caller defines what they count, such as rows, rows in some state, or
 // child rows.

@@ -187,7 +187,7 @@ func (s *Service) matching(ctx context.Context, q matching) (found matched, err 
 		found.Total = len(found.Clients)
 		return found, nil
 	}
-	err = s.match(ctx, "", newPattern(q.Text), q.State, func(c engine.ClientLabels) bool {
+	err = s.match(ctx, "", nil, newPattern(q.Text), q.State, func(c engine.ClientLabels) bool {
 		if found.Total++; found.Total <= q.Most {
 			found.Clients = append(found.Clients, c.ClientID)
 		}

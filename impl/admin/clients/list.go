@@ -92,8 +92,13 @@ func ParseAddress(text string) (netip.Addr, error) {
 	return a.Unmap(), nil
 }
 
+// selectsOnlyByState reports whether no field other than State is set.
+func (f *Filter) selectsOnlyByState() bool {
+	return len(f.ClientIDs)+len(f.Usernames) == 0 && f.LikeClientID+f.LikeUsername == "" && !f.Address.IsValid()
+}
+
 func (f *Filter) isEmpty() bool {
-	return len(f.ClientIDs)+len(f.Usernames) == 0 && f.LikeClientID+f.LikeUsername == "" && !f.Address.IsValid() && (f.State == "" || f.State == api.All)
+	return f.selectsOnlyByState() && clientSet(f.State) == engine.AllClients
 }
 
 // matches checks everything but ClientIDs. Usernames must be sorted.
@@ -165,8 +170,8 @@ func (s *Service) entries(ctx context.Context, q slice[Filter]) (out rows[Entry]
 		}
 	}
 	switch {
-	case f.isEmpty():
-		sessions, total := e.Sessions(q.Offset, q.Limit)
+	case f.selectsOnlyByState():
+		sessions, total := e.SessionsIn(clientSet(f.State), q.Offset, q.Limit)
 		return rows[Entry]{conv.Map(sessions, s.entry), total}, nil
 	case len(f.ClientIDs) > 0:
 		for _, id := range f.ClientIDs {
@@ -177,7 +182,7 @@ func (s *Service) entries(ctx context.Context, q slice[Filter]) (out rows[Entry]
 		}
 		return out, nil
 	}
-	err = s.match(ctx, "", newPattern(""), api.All, func(c engine.ClientLabels) bool {
+	err = s.match(ctx, "", f.Usernames, newPattern(""), f.State, func(c engine.ClientLabels) bool {
 		if f.matches(&c) && q.count(&out.Total) {
 			add(c.ClientID)
 		}
@@ -213,14 +218,16 @@ func (s *Service) entry(x engine.SessionInfo) Entry {
 type SubscriptionFilter struct {
 	ClientID   string
 	Topic      string // with or without the prefix of a shared subscription
+	ByName     bool   // a shared subscription matches Topic only with its prefix, or together with Group
 	Group      string
 	MatchTopic string // a filter, against which the subscription's filter is matched as a topic name
 	QoS        *int
 }
 
 func (f *SubscriptionFilter) matches(u *engine.SubscriptionInfo) bool {
+	needsPrefix := f.ByName && f.Group == "" && u.Share != ""
 	return (f.QoS == nil || *f.QoS == int(u.QoS)) && (f.Group == "" || f.Group == strings.TrimSuffix(u.Share, "/")) &&
-		(f.Topic == "" || f.Topic == u.Filter || f.Topic == u.Name()) && (f.MatchTopic == "" || topic.Match(f.MatchTopic, u.Filter))
+		(f.Topic == "" || f.Topic == u.Filter && !needsPrefix || f.Topic == u.Name()) && (f.MatchTopic == "" || topic.Match(f.MatchTopic, u.Filter))
 }
 
 // Subscription is a subscription with its options. Topic includes the prefix of a shared subscription.
@@ -254,12 +261,16 @@ func (s *Service) subscribers(ctx context.Context, q slice[SubscriptionFilter]) 
 	row := func(u engine.SubscriptionInfo) Subscription {
 		return Subscription{s.cluster.NodeName(), u.ClientID, u.Name(), int(u.QoS), int(u.RetainHandling), u.NoLocal, u.RetainAsPublished}
 	}
-	if q.Filter == (SubscriptionFilter{}) {
+	if q.Filter == (SubscriptionFilter{ByName: q.Filter.ByName}) {
 		all, total := e.Subscriptions(q.Offset, q.Limit)
 		return rows[Subscription]{conv.Map(all, row), total}, nil
 	}
+	candidates := e.SubscriptionsFrom(q.Filter.ClientID)
+	if q.Filter.ClientID == "" && q.Filter.Topic != "" {
+		candidates = e.SubscriptionsTo(q.Filter.Topic)
+	}
 	n := 0
-	for u := range e.SubscriptionsFrom(q.Filter.ClientID) {
+	for u := range candidates {
 		n++
 		if q.Filter.ClientID != "" && u.ClientID != q.Filter.ClientID || n%4096 == 0 && ctx.Err() != nil {
 			break

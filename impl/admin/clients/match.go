@@ -8,11 +8,26 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
+// clientSet returns the engine's name for the clients in a state.
+func clientSet(state api.ClientState) engine.ClientSet {
+	switch state {
+	case api.Online:
+		return engine.ConnectedClients
+	case api.Offline:
+		return engine.OfflineClients
+	}
+	return engine.AllClients
+}
+
 // match calls found for each matching client of this node in client ID order, starting at from, until found returns
-// false.
-func (s *Service) match(ctx context.Context, from string, p *pattern, state api.ClientState, found func(engine.ClientLabels) bool) error {
+// false. If there are usernames, it only considers their clients, and ignores from.
+func (s *Service) match(ctx context.Context, from string, usernames []string, p *pattern, state api.ClientState, found func(engine.ClientLabels) bool) error {
+	candidates := s.cluster.Engine.LabelsIn(clientSet(state), from)
+	if len(usernames) > 0 {
+		candidates = s.cluster.Engine.LabelsOfUsers(usernames...)
+	}
 	n := 0
-	for c := range s.cluster.Engine.Labels(from) {
+	for c := range candidates {
 		if n++; n%4096 == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}

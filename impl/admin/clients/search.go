@@ -62,7 +62,7 @@ func (s *Service) search(ctx context.Context, q clientSearch) (part[api.Client],
 		from = q.After.Client
 	}
 	sortKey, node := s.samples.SortKey(q.Sort), s.cluster.NodeName()
-	err := s.match(ctx, from, newPattern(q.Text), q.State, func(c engine.ClientLabels) bool {
+	err := s.match(ctx, from, q.Exact.Usernames, newPattern(q.Text), q.State, func(c engine.ClientLabels) bool {
 		if !q.Exact.matches(&c) {
 			return true
 		}
@@ -77,12 +77,7 @@ func (s *Service) search(ctx context.Context, q clientSearch) (part[api.Client],
 		return whole || len(best.rows) < q.Limit
 	})
 	if !whole {
-		_, sessions := e.Sessions(0, 0)
-		_, online := e.Clients(0, 0)
-		out.Total = map[api.ClientState]int{api.Online: online, api.Offline: sessions - online}[q.State]
-		if q.State == "" || q.State == api.All {
-			out.Total = sessions
-		}
+		_, out.Total = e.SessionsIn(clientSet(q.State), 0, 0)
 	}
 	for _, p := range best.cut() {
 		row, there := s.samples.Row(p.Row.ClientID)

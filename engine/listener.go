@@ -99,21 +99,32 @@ type listenerState struct {
 // AddListener adds a listener. The error matches ErrExists if a listener with the same protocol and name exists, and
 // ErrBadSetting if an option is invalid.
 func (e *Engine) AddListener(o ListenerOptions) (*Listener, error) {
-	e.listeners.mu.Lock()
-	defer e.listeners.mu.Unlock()
-	key := listenerKey{o.Protocol, o.Name}
-	if e.listeners.m[key] != nil {
-		return nil, fmt.Errorf("listener %s %s: %w", o.Protocol, o.Name, ErrExists)
-	}
 	l := &Listener{e: e, shutdown: map[string]int64{}}
-	if err := l.set(o); err != nil {
+	if err := l.Reopen(o); err != nil {
 		return nil, err
 	}
-	if e.listeners.m == nil {
-		e.listeners.m = map[listenerKey]*Listener{}
-	}
-	e.listeners.m[key] = l
 	return l, nil
+}
+
+// Reopen undoes [Listener.Remove], and replaces the options. The clients that have stayed count toward the listener's limits. Its
+// errors are those of [Engine.AddListener].
+func (l *Listener) Reopen(o ListenerOptions) error {
+	t := &l.e.listeners
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	key := listenerKey{o.Protocol, o.Name}
+	if t.m[key] != nil {
+		return fmt.Errorf("listener %s %s: %w", o.Protocol, o.Name, ErrExists)
+	}
+	if err := l.set(o); err != nil {
+		return err
+	}
+	if t.m == nil {
+		t.m = map[listenerKey]*Listener{}
+	}
+	t.m[key] = l
+	l.removed.Store(false)
+	return nil
 }
 
 type listenerKey struct{ protocol, name string }

@@ -83,9 +83,16 @@ func (s *Set) openMQTT(cfg config.Listener, address string) (*mqttListener, erro
 	if err := s.bind(l, opts, address); err != nil {
 		return nil, err
 	}
-	if l.engine, err = s.o.Engine.AddListener(engineOptions(cfg, l.bound)); err != nil {
+	old := s.findRetired(l.name)
+	if old != nil {
+		l.engine, err = old.engine, old.engine.Reopen(engineOptions(cfg, l.bound))
+	} else {
+		l.engine, err = s.o.Engine.AddListener(engineOptions(cfg, l.bound))
+	}
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("listener %s: %w", l.name, err), l.socket.Close())
 	}
+	s.retired = slices.DeleteFunc(s.retired, func(o *mqttListener) bool { return o == old })
 	s.publish(append(slices.Clone(s.mqttListeners()), l))
 	return l, nil
 }

@@ -70,6 +70,26 @@ func (s *Set) MQTTAddress(cfg config.Listener) (address string, open bool) {
 	return cfg.Address, false
 }
 
+// RemainingClients counts the clients of a configured MQTT listener that have stayed since it was closed.
+func (s *Set) RemainingClients(cfg config.Listener) int {
+	s.restartMu.Lock()
+	defer s.restartMu.Unlock()
+	if l := s.findRetired(Name(cfg)); l != nil {
+		return l.engine.Info().CurrentConnections
+	}
+	return 0
+}
+
+// findRetired returns the closed listener with a name whose clients may stay, or nil. The caller holds restartMu.
+func (s *Set) findRetired(name string) *mqttListener {
+	for _, l := range s.retired {
+		if l.name == name && !l.isBarred {
+			return l
+		}
+	}
+	return nil
+}
+
 // named returns the open listener that has the name of cfg, or nil. Unlike findMQTT, it never takes a name for a port.
 func (s *Set) named(cfg config.Listener) *mqttListener {
 	for _, l := range s.mqttListeners() {

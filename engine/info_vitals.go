@@ -37,6 +37,7 @@ type Vitals struct {
 	FixedWindow   string        // describes the fixed limit that Inflight has reached, if any
 	Oldest        time.Time     // when the oldest queued message was queued, or else the oldest in-flight one was sent
 	Dropped       int64         // messages dropped because the queue was full
+	Unfit         int64         // messages dropped because they had expired, or exceeded the client's Maximum Packet Size
 	AckTime       time.Duration // moving average of the acknowledgement latency since the last mark, or 0
 	Unanswered    time.Time     // when the oldest unacknowledged message was sent; zero if there is none
 
@@ -108,7 +109,7 @@ func (s *Session) vitals(v *Vitals, mark bool) {
 		}
 	})
 	v.Queue, v.QueueBytes64, v.OnDisk, v.Inflight, v.Dropped = st.queued, st.bytes, st.paged, st.inflight, st.dropped
-	v.QueueBytes = clampToInt(st.bytes)
+	v.QueueBytes, v.Unfit = clampToInt(st.bytes), int64(s.unfit.Load())
 	c := st.conn
 	if oldest != 0 {
 		v.Oldest = s.e.timeline.Time(oldest)

@@ -99,6 +99,7 @@ func (b *Batch) dropped(s *Session, m *refMessage, reason string) {
 	if !to.kind.has(isClient) {
 		return
 	}
+	s.countUnfit(1, reason)
 	b.e.tenants.countDropped(to.clientID, 1)
 	hooks := b.e.hooks.Load()
 	for _, h := range hooks.lost {
@@ -118,11 +119,19 @@ func (b *Batch) droppedUnread(s *Session, n int, reason string) {
 		b.countDrops(reason, n)
 	}
 	if to.kind.has(isClient) && to.clientID != "" {
+		s.countUnfit(n, reason)
 		b.e.tenants.countDropped(to.clientID, n)
 		for _, h := range b.e.hooks.Load().lost {
 			for range n {
 				h(to.clientID, "", reason)
 			}
 		}
+	}
+}
+
+// countUnfit counts n dropped deliveries for [Vitals.Unfit], if it covers their reason. s may be nil.
+func (s *Session) countUnfit(n int, reason string) {
+	if s != nil && (reason == DropExpired || reason == DropTooLarge) {
+		s.unfit.Add(uint32(n))
 	}
 }

@@ -83,6 +83,7 @@ type Session struct {
 	dropped    int64         // messages dropped for lack of room, or from unreadable pages; not expired or denied ones
 	sweepAt    int64         // when to remove expired messages from the queue; 0 if none can expire
 	detour     atomic.Uint32 // the detour bits; changed with mu held
+	unfit      atomic.Uint32 // messages that have expired or were too large for the client; changed without mu
 
 	subMu   sync.Mutex   // guards subs and closed; taken before router.mu and sessions.mu
 	shared  atomic.Int32 // number of shared subscriptions

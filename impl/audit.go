@@ -155,7 +155,10 @@ func describeResult(e *auditlog.Entry, d audit.Details, out *resultRecorder, ret
 	if d.Actor.Kind != "" {
 		setActor(e, d.Actor)
 	}
-	e.Target, e.Before, e.After = audit.Truncate(cmp.Or(d.Target, e.Target), maxAuditText), d.Before, d.After
+	e.Target, e.Before, e.After = cmp.Or(d.Summary, audit.Truncate(cmp.Or(d.Target, e.Target), maxAuditText)), d.Before, d.After
+	if d.DryRun {
+		e.Target = strings.TrimSpace("dry run of " + e.Target)
+	}
 	var reason string
 	switch {
 	case d.Err != nil:

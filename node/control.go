@@ -88,7 +88,9 @@ func (n controlled) ConfiguredListeners() (all []lacewing.Listener) {
 	}
 	for _, l := range n.Config().Listeners() {
 		row := lacewing.Listener{Node: n.name, Name: listen.Name(l), Error: n.closedListeners.causes()[l.Key()]}
-		row.Address, row.Open = n.listeners.MQTTAddress(l)
+		if row.Address, row.Open = n.listeners.MQTTAddress(l); !row.Open {
+			row.RemainingClients = n.listeners.RemainingClients(l)
+		}
 		all = append(all, row)
 	}
 	return all

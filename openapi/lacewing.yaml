@@ -2028,7 +2028,7 @@ paths:
       parameters:
         - {name: type, in: query, description: Only bans of this type., schema: {$ref: '#/components/schemas/BanType'}}
         - {name: value, in: query, description: 'Only bans on exactly this client ID, username, IP address or range.', schema: {type: string, minLength: 1, maxLength: 65536}}
-        - {name: q, in: query, description: 'Text that the value contains, ignoring case.', schema: {type: string, maxLength: 65535}}
+        - {name: q, in: query, description: 'Text that the value, the reason or the author contains, ignoring case, or an IP address that a banned range contains.', schema: {type: string, maxLength: 65535}}
         - {$ref: '#/components/parameters/cursor'}
         - {$ref: '#/components/parameters/limit'}
       responses:
@@ -3109,7 +3109,7 @@ components:
       in: query
       description: >-
         A prefix of the client ID, username or address, ignoring case. `*` matches any text. Start with `id:`, `user:`
-        or `address:` to search only that field.
+        or `address:` to search only that field. `user=NAME` matches exactly that username.
       schema: {type: string, maxLength: 65535}
     state:
       name: state
@@ -3322,7 +3322,7 @@ components:
         queue_empty_in: {type: number, format: double, description: 'Seconds until the queue is empty, at its current rate. Absent unless it is shrinking.'}
         age: {type: number, format: double, description: 'Age of the oldest queued message, in seconds.'}
         inflight: {type: integer, description: Messages sent but not yet acknowledged.}
-        dropped: {type: integer, format: int64, description: Messages dropped for this client since its session began.}
+        dropped: {type: integer, format: int64, description: 'Messages for this client that a full queue has dropped, that have expired, or that were too large for it, since its session began.'}
         ack_time: {type: number, format: double, description: 'Recent time to acknowledge a message, or the age of the oldest unacknowledged message if that is greater, in milliseconds. Absent if there is no measurement.'}
         in: {type: number, format: double, description: Messages published per second.}
         out: {type: number, format: double, description: Messages received per second.}
@@ -3434,6 +3434,7 @@ components:
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/StoredMessage'}, description: Payloads are truncated to 8 KiB.}
         missed: {type: integer, format: int64, description: Number of matching messages since the cursor that are not in `items`.}
+        interrupted: {type: boolean, description: 'Whether a node has stopped watching since the cursor, so that an unknown number of messages is missing.', x-go-type-skip-optional-pointer: true}
         next: {type: string, description: Cursor for the next request.}
 
     DelayedMessage:
@@ -4039,7 +4040,7 @@ components:
 
     RuleCounters:
       type: object
-      description: Counted since each node started or the rule was changed.
+      description: Counted since each node started or the rule was created. The counters of an action begin again when it is changed.
       required: [matched, passed, failed, rows, refused, actions_succeeded, actions_failed]
       properties:
         matched: {type: integer, format: int64, description: Inputs that matched the FROM clause.}
@@ -4049,6 +4050,7 @@ components:
         refused: {type: integer, format: int64, description: Messages that were rejected because there was no room for their rows.}
         actions_succeeded: {type: integer, format: int64, description: 'Rows that were queued, republished or logged.'}
         actions_failed: {type: integer, format: int64}
+        dead_letters: {type: integer, description: The dead letters that the rule has now. It is counted only while the rule stores them., x-go-type-skip-optional-pointer: true}
 
     RuleError:
       type: object
@@ -4328,7 +4330,7 @@ components:
         username: {type: string, description: Username of the publisher. It is used only if the publisher is not connected.}
         qos: {type: integer, minimum: 0, maximum: 2, default: 0}
         retain: {type: boolean, default: false}
-        size: {type: integer, minimum: 0, maximum: 268435455, default: 0, description: Payload size in bytes.}
+        size: {type: integer, minimum: 0, maximum: 268435455, description: 'Payload size in bytes. Without it, the payload has one byte.'}
 
     Step:
       type: object
@@ -4458,6 +4460,7 @@ components:
         name: {type: string, example: 'mqtt:tcp external'}
         address: {type: string, description: The same as `listen_on` in REST API v3.}
         open: {type: boolean}
+        remaining_clients: {type: integer, description: The clients that are still connected through a listener that is not open., x-go-type-skip-optional-pointer: true}
         error: {type: string, description: Why the listener could not be opened. A listener that an operator has stopped has none., x-go-type-skip-optional-pointer: true}
 
     Setup:

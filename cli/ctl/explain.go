@@ -34,7 +34,7 @@ func (s *session) explainCommand() *cobra.Command {
 	f.StringVar(&to, "to", "", "client `ID` of the receiver")
 	f.StringVar(&user, "username", "", "`USERNAME` of the publisher, if it is not connected")
 	f.IntVar(&qos, "qos", 0, "`QoS` of the message: 0, 1 or 2")
-	f.IntVar(&size, "size", 0, "payload size in `BYTES`")
+	f.IntVar(&size, "size", 1, "payload size in `BYTES`")
 	f.BoolVar(&retain, "retain", false, "treat the message as retained")
 	return c
 }

@@ -56,6 +56,8 @@ type messagePath struct {
 	Sure  bool // false if the outcome cannot be predicted
 	Later bool // the message is queued or delayed somewhere
 
+	Offline bool // the receiver has a session, but no connection
+
 	Message probe
 	Reach   engine.Reach
 }
@@ -118,7 +120,7 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 			to = p.Node
 		}
 	}
-	c := probe{Topic: q.Topic, QoS: packet.QoS(conv.Deref(q.Qos)), Retain: conv.Deref(q.Retain), Size: conv.Deref(q.Size), Receiver: conv.Deref(q.Receiver)}
+	c := probe{Topic: q.Topic, QoS: packet.QoS(conv.Deref(q.Qos)), Retain: conv.Deref(q.Retain), Size: *cmp.Or(q.Size, new(1)), Receiver: conv.Deref(q.Receiver)}
 	w := messagePath{Sure: true, Message: c}
 	if q.Publisher != nil {
 		from = cmp.Or(from, to, m.o.Node)
@@ -228,8 +230,7 @@ func (m *Monitor) explainArrival(ctx context.Context, w *messagePath, from, to s
 		return nil
 	}
 	if to == "" {
-		w.step(m, api.StepStageSession, api.StepOutcomeEnds, c.Receiver, "the client is not connected and has no session: %s", m.lastSession(ctx, c.Receiver)).Advice =
-			sprintfPtr("connect the client without clean start and with a session expiry interval that covers its offline time, then subscribe")
+		m.explainAbsence(ctx, w)
 		return nil
 	}
 	c.Crossed, c.Peer = from != to, ""
@@ -242,6 +243,9 @@ func (m *Monitor) explainArrival(ctx context.Context, w *messagePath, from, to s
 	}
 	w.Steps = append(w.Steps, remote.Steps...)
 	w.Ended, w.Sure, w.Later = w.Ended || remote.Ended, w.Sure && remote.Sure, w.Later || remote.Later
+	if remote.Offline && !w.Ended {
+		m.explainRefusedLogins(ctx, w, api.StepOutcomeUnsure)
+	}
 	return nil
 }
 
@@ -481,6 +485,7 @@ func (m *Monitor) ownReceive(ctx context.Context, c probe) (w messagePath, err e
 		w.step(m, api.StepStageSession, api.StepOutcomeEnds, id, "the client's session has just ended")
 		return w, nil
 	}
+	w.Offline = !s.Connected
 	w.Reach, err = m.ownReach(ctx, c)
 	r := &w.Reach
 	subs := e.SubscriptionsOf(id)
@@ -536,8 +541,8 @@ func (m *Monitor) unmatched(ctx context.Context, w *messagePath, subs []engine.S
 			return
 		}
 	}
-	if filter, at := m.refusedFilter(ctx, id, name); filter != "" {
-		w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the client's subscription to %s was rejected at %s", filter, at.UTC().Format(timeLayout)).Advice =
+	if refused, matches := m.refusedSubscription(ctx, id, name); matches || refused != nil && len(subs) == 0 {
+		w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the client's subscription to %s was rejected at %s", conv.Deref(refused.Topic), refused.At.UTC().Format(timeLayout)).Advice =
 			sprintfPtr("find the cause with lacewing ctl auth test, then have the client subscribe again")
 		return
 	}
@@ -562,37 +567,6 @@ func (m *Monitor) unmatched(ctx context.Context, w *messagePath, subs []engine.S
 
 // timeLayout is the format of times in step messages.
 const timeLayout = "2006-01-02 15:04:05 MST"
-
-// refusedFilter returns the client's most recent rejected subscription that would have matched the topic.
-func (m *Monitor) refusedFilter(ctx context.Context, id, name string) (filter string, at time.Time) {
-	kind := api.EventKindRefusedSubscribe
-	seen, err := m.events.events(ctx, api.ListEventsParams{ClientId: &id, Kind: &kind})
-	if err != nil {
-		return "", at // this is only a hint
-	}
-	for _, e := range seen.Items {
-		if _, bare, _, ok := topic.ParseShare(conv.Deref(e.Topic)); ok && topic.Match(bare, name) {
-			return *e.Topic, e.At
-		}
-	}
-	return "", at
-}
-
-// lastSession describes how the client's last session ended.
-func (m *Monitor) lastSession(ctx context.Context, id string) string {
-	kind := api.EventKindSessionEnded
-	nodes, err := askEvents.Ask(ctx, m.cluster, "", api.ListEventsParams{ClientId: &id, Kind: &kind})
-	var last *api.Event
-	for _, n := range nodes {
-		if items := n.Value.Items; err == nil && len(items) > 0 && (last == nil || items[0].At.After(last.At)) {
-			last = &items[0]
-		}
-	}
-	if last == nil {
-		return "its last session ended with the connection or expired"
-	}
-	return fmt.Sprintf("its last session ended at %s (%s)", last.At.UTC().Format(timeLayout), cmp.Or(conv.Deref(last.Reason), "with the connection"))
-}
 
 // shared explains whether the client can be the member of a shared subscription that gets the message.
 func (m *Monitor) shared(w *messagePath, connected bool) {

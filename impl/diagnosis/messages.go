@@ -95,6 +95,8 @@ func (m *Monitor) Messages(ctx context.Context, filter, cursor string) (api.Watc
 	for _, of := range all {
 		out.Items = append(out.Items, of.Value.Items...)
 		out.Missed += of.Value.Missed
+		before, wasWatching := after[of.Node]
+		out.Interrupted = out.Interrupted || wasWatching && before.ID != of.Value.At.ID
 		next[of.Node] = of.Value.At
 	}
 	slices.SortStableFunc(out.Items, func(a, b api.StoredMessage) int { return a.At.Compare(b.At) })

@@ -29,6 +29,7 @@ type sample struct {
 	id                  string
 	fixedWindow         string // see engine.Vitals.FixedWindow
 	dropped             int64
+	overflowed          int64 // the part of dropped that a full queue has caused, which dropRate follows
 	oldest              int64 // arrival of the oldest queued message in Unix nanoseconds, or 0
 	in, out             float32
 	queueRate, dropRate float32
@@ -232,7 +233,7 @@ func (m *Monitor) sampleNode(next, last *round) {
 
 // sampleOf computes a client's sample from its current state and its previous sample. ok is false for an idle client.
 func sampleOf(v *engine.Vitals, old *sample, now, was time.Time) (s sample, ok bool) {
-	if v.NewReceived|v.NewSent|v.Dropped|int64(v.AckTime)|int64(v.Queue|v.Inflight) == 0 && old.queue == 0 {
+	if v.NewReceived|v.NewSent|v.Dropped|v.Unfit|int64(v.AckTime)|int64(v.Queue|v.Inflight) == 0 && old.queue == 0 {
 		return s, false
 	}
 	// Compare durations, not times: was may predate a step of the wall clock.
@@ -242,9 +243,9 @@ func sampleOf(v *engine.Vitals, old *sample, now, was time.Time) (s sample, ok b
 	}
 	per := float32(1 / max(period, time.Second).Seconds())
 	s = sample{
-		id: v.ClientID, dropped: v.Dropped,
+		id: v.ClientID, dropped: v.Dropped + v.Unfit, overflowed: v.Dropped,
 		in: float32(v.NewReceived) * per, out: float32(v.NewSent) * per,
-		queueRate: float32(v.Queue-int(old.queue)) * per, dropRate: float32(max(v.Dropped-old.dropped, 0)) * per,
+		queueRate: float32(v.Queue-int(old.queue)) * per, dropRate: float32(max(v.Dropped-old.overflowed, 0)) * per,
 		ackTime: float32(milliseconds(ackTime(v, now))), queue: int32(v.Queue), inflight: int32(v.Inflight),
 	}
 	if !v.Oldest.IsZero() {
@@ -300,7 +301,7 @@ func (m *Monitor) client(v *engine.Vitals) api.Client {
 	now := m.o.Now()
 	c := api.Client{
 		ClientId: v.ClientID, Node: m.o.Node, Connected: v.Connected, Subscriptions: v.Subscriptions,
-		Queue: v.Queue, QueueBytes: conv.NonZero(v.QueueBytes64), QueueOnDisk: conv.NonZero(v.OnDisk), Inflight: v.Inflight, Dropped: v.Dropped,
+		Queue: v.Queue, QueueBytes: conv.NonZero(v.QueueBytes64), QueueOnDisk: conv.NonZero(v.OnDisk), Inflight: v.Inflight, Dropped: v.Dropped + v.Unfit,
 	}
 	if v.HasUsername {
 		c.Username = &v.Username

@@ -19,6 +19,8 @@ type noteKey struct{}
 type Details struct {
 	Actor         caller.Actor // set by logins, whose caller is unknown beforehand
 	Target        string
+	Summary       string // takes precedence over Target
+	DryRun        bool
 	Before, After json.RawMessage // masked
 	Err           error
 }
@@ -56,6 +58,14 @@ func Recorded(ctx context.Context) bool { return ctx.Value(noteKey{}) != nil }
 
 // Target names what the request acts on, such as "admin user ann". The default is the request's path parameters.
 func Target(ctx context.Context, target string) { update(ctx, func(d *Details) { d.Target = target }) }
+
+// Summarize names all that a bulk request acts on, whatever its steps report with [Target]. The entry keeps [MaxValue] bytes of it.
+func Summarize(ctx context.Context, targets string) {
+	update(ctx, func(d *Details) { d.Summary = Truncate(targets, MaxValue) })
+}
+
+// DryRun reports that the request only checks a change.
+func DryRun(ctx context.Context) { update(ctx, func(d *Details) { d.DryRun = true }) }
 
 // Change reports the value before the request and the value that it asks for. Either is nil if there is none. The
 // values are encoded as JSON at once and masked as by [MaskJSON]. A later call replaces an earlier one.

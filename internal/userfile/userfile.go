@@ -55,6 +55,8 @@ type File struct {
 	Errors     []LineError // at most MaxErrors
 	ErrorCount int
 	Warnings   []string
+	// StatesSuperusers says that the file has a column or field for the flag, or follows EMQX, for which its absence means false.
+	StatesSuperusers bool
 
 	kind           Kind
 	options        Options
@@ -150,6 +152,7 @@ func (f *File) add(u User, c columns, cells []string) bool {
 	}
 	superuser, isFlag := f.readSuperuser(u.Line, c.cell(fieldSuperuser, cells))
 	u.Superuser = superuser
+	f.StatesSuperusers = f.StatesSuperusers || c[fieldSuperuser] >= 0 || f.options.EMQXField != ""
 	problem := f.interpret(&u, c)
 	first, repeated := f.lines[u.Name]
 	if !repeated {

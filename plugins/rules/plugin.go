@@ -237,6 +237,11 @@ func (e *Engine) load(f *file) {
 		}
 		s.rules[name] = r
 	}
+	for name, r := range s.rules {
+		if before := old.rules[name]; before != nil && before != r {
+			r.inheritStats(before)
+		}
+	}
 	s.findMismatches(old, sameSinks)
 	s.loadSchemas(old, view)
 	s.loadChecks(old, view)
@@ -281,7 +286,7 @@ func (e *Engine) loadSinks(s, old *ruleSet, view raftstore.View) (same bool) {
 func (e *Engine) loadStored(stored raftstore.Rule) (r *rule) {
 	def := Rule{Name: stored.Name}
 	if err := json.Unmarshal([]byte(stored.Definition), &def); err != nil {
-		r = &rule{Rule: def, broken: err}
+		r = &rule{Rule: def, broken: err, stats: new(stats)}
 	} else {
 		r = e.prepare(def)
 	}
@@ -294,7 +299,7 @@ func (e *Engine) loadStored(stored raftstore.Rule) (r *rule) {
 func (e *Engine) prepare(def Rule) *rule {
 	r, err := compile(def)
 	if err != nil {
-		return &rule{Rule: def, broken: err}
+		return &rule{Rule: def, broken: err, stats: new(stats)}
 	}
 	for _, a := range r.actions {
 		if a.Type == ActionSink {

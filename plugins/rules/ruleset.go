@@ -13,7 +13,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
 )
 
-// rule is a compiled rule with its counters. It is shared by successive ruleSets until its definition changes.
+// rule is a compiled rule with its counters. It is shared by successive ruleSets until its definition changes, and its counters
+// until it is deleted.
 type rule struct {
 	Rule
 	fromFile  bool
@@ -22,7 +23,7 @@ type rule struct {
 	statement *rulesql.Statement
 	actions   []*action
 	trial     *trial // set for a trial, whose actions are not carried out
-	stats     stats
+	stats     *stats
 
 	jsonColumns string        // see sink.Row.JSON
 	queue       *outbox.Queue // nil unless the rule stores dead letters, uses jq or has sources
@@ -38,7 +39,7 @@ func compile(def Rule) (*rule, error) {
 	if len(def.Actions) > maxActions {
 		return nil, fmt.Errorf("a rule may have at most %d actions", maxActions)
 	}
-	r := &rule{Rule: def, statement: statement}
+	r := &rule{Rule: def, statement: statement, stats: new(stats)}
 	for _, filter := range statement.Filters {
 		if id, ok := SourceOf(filter); ok && !slices.Contains(r.sources, id) {
 			r.sources = append(r.sources, id)

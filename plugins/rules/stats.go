@@ -2,6 +2,7 @@ package rules
 
 import (
 	"encoding/json"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -44,10 +45,11 @@ type Rates struct {
 	Rate, Speed, MaxSpeed, AverageSpeed float64
 }
 
-// Stats are the counters of a rule on one node, since the node started or the rule was changed.
+// Stats are the counters of a rule on one node, since the node started or the rule was created.
 type Stats struct {
 	Matched, Passed, Failed, Rows, Refused int64
 	Actions                                []ActionStats
+	DeadLetters                            int   `json:",omitempty"`
 	DeadLettersDropped                     int64 `json:",omitempty"` // since the node started
 	Rates
 	Problem string    `json:",omitempty"`
@@ -57,9 +59,25 @@ type Stats struct {
 // ActionStats counts the rows of one action.
 type ActionStats struct{ Succeeded, Failed int64 }
 
+// inheritStats gives r, which is not yet running, the counters and errors of the version that it replaces.
+func (r *rule) inheritStats(old *rule) {
+	r.stats = old.stats
+	for i, a := range r.actions[:min(len(r.actions), len(old.actions))] {
+		if before := old.actions[i]; reflect.DeepEqual(a.Action, before.Action) {
+			a.succeeded.Store(before.succeeded.Load())
+			a.failed.Store(before.failed.Load())
+		}
+	}
+	if r.SQL != old.SQL || r.Dialect != old.Dialect || !reflect.DeepEqual(r.Actions, old.Actions) { // that may have fixed the errors
+		r.stats.mu.Lock()
+		defer r.stats.mu.Unlock()
+		r.stats.failedAt, r.stats.recorded = time.Time{}, 0
+	}
+}
+
 // report records an error of a rule. The caller counts it.
 func (x *execution) report(r *rule, err error) {
-	s := &r.stats
+	s := r.stats
 	s.mu.Lock()
 	s.recorded++
 	skip := s.recorded > errorsPerSecond
@@ -104,13 +122,14 @@ func (e *Engine) Stats(name string) map[string]Stats {
 		if name != "" && r.Name != name {
 			continue
 		}
-		s := &r.stats
+		s := r.stats
 		out := Stats{
 			Matched: s.matched.Load(), Passed: s.passed.Load(), Failed: s.failed.Load(), Rows: s.rows.Load(), Refused: s.refused.Load(),
 			Problem: set.problemOf(r),
 		}
 		if r.queue != nil {
-			out.DeadLettersDropped = r.queue.Describe(e.env.Config).Dropped
+			queue := r.queue.Describe(e.env.Config)
+			out.DeadLetters, out.DeadLettersDropped = queue.DeadLetters, queue.Dropped
 		}
 		for _, a := range r.actions {
 			out.Actions = append(out.Actions, ActionStats{a.succeeded.Load(), a.failed.Load()})

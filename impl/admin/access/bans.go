@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -42,7 +43,7 @@ func (s *Service) Bans(_ context.Context, w admin.Window) (admin.Page[Ban], erro
 // BanFilter selects the bans that match all of its fields that are set.
 type BanFilter struct {
 	As, Who string
-	Search  string // text that Who contains, ignoring case
+	Search  string // text that Who, Reason or By contains, ignoring case, or an address that the ban covers
 }
 
 // BansAfter returns the page of matching active bans that follows cursor, the number of all that match, and the next cursor or "".
@@ -74,8 +75,17 @@ func (s *Service) BansAfter(f BanFilter, cursor string, limit int) (page []Ban, 
 // each calls visit for the matching active bans, sorted by As and Who. With Who, it reads no other bans.
 func (f BanFilter) each(view raftstore.View, now time.Time, visit func(raftstore.Ban)) {
 	search := strings.ToLower(f.Search)
+	contains := func(text string) bool { return strings.Contains(strings.ToLower(text), search) }
+	address, _ := netip.ParseAddr(f.Search) // no range contains an invalid one
+	covers := func(b raftstore.Ban) bool {
+		if !address.IsValid() || b.As != BanIPAddress {
+			return false
+		}
+		banned, _ := netip.ParsePrefix(b.Who)
+		return banned.Contains(address.Unmap())
+	}
 	check := func(b raftstore.Ban) {
-		if !b.Ended(now) && (search == "" || strings.Contains(strings.ToLower(b.Who), search)) {
+		if !b.Ended(now) && (search == "" || contains(b.Who) || contains(b.Reason) || contains(b.By) || covers(b)) {
 			visit(b)
 		}
 	}

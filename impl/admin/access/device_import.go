@@ -79,6 +79,7 @@ func (j *userImport) update(change func(*api.DeviceUserImport)) api.DeviceUserIm
 type importRow struct {
 	credential raftstore.Credential
 	password   string
+	keepsFlag  bool // a user that exists keeps its superuser flag
 }
 
 // ImportOptions are the options of [UserImports.Start].
@@ -100,7 +101,9 @@ func (u UserImports) Start(ctx context.Context, kind CredentialKind, file []byte
 func (u UserImports) start(ctx context.Context, kind CredentialKind, file []byte, o ImportOptions) (*userImport, api.DeviceUserImport, error) {
 	s := u.access
 	audit.Target(ctx, string(kind))
-	if !o.DryRun && !admin.CatchUp(ctx, s.cluster.Store.Sync) {
+	if o.DryRun {
+		audit.DryRun(ctx)
+	} else if !admin.CatchUp(ctx, s.cluster.Store.Sync) {
 		return nil, api.DeviceUserImport{}, admin.Fail(admin.Retryable, "the cluster has no leader, so users cannot be imported")
 	}
 	all := &s.imports
@@ -196,7 +199,7 @@ func (s *Service) checkUsers(kind CredentialKind, f *userfile.File, scheme *pass
 		case noSuperusers && (u.Superuser || old.Superuser):
 			return nil, status, admin.Fail(admin.Forbidden, fmt.Sprintf("line %d: the role provisioner cannot create or replace a superuser; nothing was imported", u.Line))
 		default:
-			rows = append(rows, importRow{c, u.Password})
+			rows = append(rows, importRow{c, u.Password, !f.StatesSuperusers && !noSuperusers})
 			if exists {
 				status.Replacing++
 			}
@@ -294,8 +297,14 @@ func (s *Service) runImport(ctx context.Context, j *userImport, rows []importRow
 	slices.SortFunc(rows, func(a, b importRow) int { return strings.Compare(a.credential.ID, b.credential.ID) })
 	for len(rows) > 0 {
 		var batch []raftstore.Credential
+		view := s.cluster.Store.View() // hashing takes long, and a user may have been demoted meanwhile
 		for size := 0; len(rows) > 0 && len(batch) < importBatchUsers && size < importBatchBytes; rows = rows[1:] {
-			batch, size = append(batch, rows[0].credential), size+len(rows[0].credential.ID)
+			c := rows[0].credential
+			if rows[0].keepsFlag {
+				old, _ := view.Credential(c.Kind, c.ID)
+				c.Superuser = old.Superuser
+			}
+			batch, size = append(batch, c), size+len(c.ID)
 		}
 		switch err := s.cluster.Store.PutCredentials(ctx, batch, mode); {
 		case errors.Is(err, raftstore.ErrExists):

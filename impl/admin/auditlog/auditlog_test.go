@@ -101,3 +101,16 @@ func FuzzParseAuditFile(f *testing.F) {
 		}
 	})
 }
+
+func TestDeniedRequestsKeepTheirActor(t *testing.T) {
+	var r repeats
+	for i := range 2 * maxDeniedSource {
+		r.add(Entry{ActorKind: "user", Actor: "ann", Address: "a", Target: fmt.Sprint(i), Result: Denied})
+	}
+	if !r.add(Entry{ActorKind: "api_key", Actor: "k", Address: "a", Result: Denied}) {
+		t.Error("one user hides the denied request of a key at the same address")
+	}
+	if got := r.summaries(); len(got) != 1 || got[0].Actor != "ann" || got[0].Count != maxDeniedSource {
+		t.Errorf("got the summaries %+v", got)
+	}
+}

@@ -11,9 +11,9 @@ import (
 const (
 	repeatWindow    = time.Minute
 	maxDenied       = 120 // different denied requests
-	maxDeniedSource = 30  // of those, from one address
+	maxDeniedSource = 30  // of those, from one address and one user or key
 	maxAllowed      = 600 // different other requests
-	maxOverflow     = 30  // addresses whose requests beyond these limits are counted separately
+	maxOverflow     = 30  // sources whose requests beyond these limits are counted separately
 )
 
 // suppressedAction is the action of an entry that counts requests beyond the limits.
@@ -25,7 +25,7 @@ type repeatKey struct{ kind, actor, address, action, target, result string }
 type repeats struct {
 	seen                      map[repeatKey]*Entry // Count is the number of repeats
 	order                     []*Entry
-	bySource                  map[string]int
+	bySource                  map[repeatKey]int
 	denied, allowed, overflow int
 }
 
@@ -37,13 +37,13 @@ func (r *repeats) add(e Entry) bool {
 		return false
 	}
 	if r.seen == nil {
-		r.seen, r.bySource = map[repeatKey]*Entry{}, map[string]int{}
+		r.seen, r.bySource = map[repeatKey]*Entry{}, map[repeatKey]int{}
 	}
 	refused := e.Result == Denied || e.ActorKind == string(caller.Anonymous)
-	switch {
-	case refused && r.denied < maxDenied && r.bySource[e.Address] < maxDeniedSource:
+	switch source := sourceOf(e); {
+	case refused && r.denied < maxDenied && r.bySource[source] < maxDeniedSource:
 		r.denied++
-		r.bySource[e.Address]++
+		r.bySource[source]++
 	case !refused && r.allowed < maxAllowed:
 		r.allowed++
 	default:
@@ -54,14 +54,23 @@ func (r *repeats) add(e Entry) bool {
 	return true
 }
 
+// sourceOf returns the address and the actor of a request. It omits the name of an anonymous caller, who can invent any number of them.
+func sourceOf(e Entry) repeatKey {
+	if e.ActorKind == string(caller.Anonymous) {
+		e.Actor = ""
+	}
+	return repeatKey{kind: e.ActorKind, actor: e.Actor, address: e.Address}
+}
+
 func (r *repeats) suppress(e Entry) {
-	key := repeatKey{address: e.Address, action: suppressedAction, result: e.Result}
+	key := sourceOf(e)
+	key.action, key.result = suppressedAction, e.Result
 	if r.seen[key] == nil && r.overflow >= maxOverflow {
-		key.address = ""
+		key.kind, key.actor, key.address = string(caller.Anonymous), "", ""
 	}
 	if r.seen[key] == nil {
 		r.overflow++
-		r.track(key, Entry{ActorKind: string(caller.Anonymous), Address: key.address, Action: suppressedAction, Result: e.Result, Minor: true})
+		r.track(key, Entry{ActorKind: key.kind, Actor: key.actor, Address: key.address, Action: suppressedAction, Result: e.Result, Minor: true})
 	}
 	r.seen[key].Count++
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
 )
 
@@ -84,13 +86,14 @@ func (s *Service) Act(ctx context.Context, a api.ClientAction, by string) (api.C
 	if err != nil {
 		return api.ClientActionDone{}, err
 	}
-	found := 0
+	found, selected := 0, []string{string(a.Action) + ":"}
 	for _, of := range all {
-		found += of.Value.Total
+		found, selected = found+of.Value.Total, append(selected, of.Value.Clients...)
 	}
 	if found != a.Expected {
 		return api.ClientActionDone{}, &UnexpectedError{a.Expected, found}
 	}
+	audit.Summarize(ctx, strings.Join(selected, " "))
 	end, limited := ctx.Deadline()
 	var done, left atomic.Int64
 	var nodes sync.WaitGroup
@@ -140,7 +143,7 @@ func (s *Service) selectClients(ctx context.Context, node string, q matching) ([
 	})
 }
 
-// ban bans the clients and returns those whose ban was stored.
+// ban bans the clients and returns those that are banned now. It never shortens a ban.
 func (s *Service) ban(ctx context.Context, clients []string, a api.ClientAction, by string) (banned []string) {
 	seconds := int64(600)
 	if a.Seconds != nil {
@@ -148,7 +151,10 @@ func (s *Service) ban(ctx context.Context, clients []string, a api.ClientAction,
 	}
 	until := s.cluster.Now().Add(time.Duration(seconds) * time.Second).Unix()
 	errs := forEachClient(clients, banConcurrency, func(id string) error {
-		return s.access.Ban(ctx, access.Ban{As: "client_id", Who: id, Reason: conv.Deref(a.Reason), By: by, Until: until})
+		if old, isBanned := s.access.ActiveBan(access.BanClientID, id); isBanned && (old.Until == 0 || old.Until >= until) {
+			return nil
+		}
+		return s.access.Ban(ctx, access.Ban{As: access.BanClientID, Who: id, Reason: conv.Deref(a.Reason), By: by, Until: until})
 	})
 	for i, err := range errs {
 		if err != nil {

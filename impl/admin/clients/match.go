@@ -41,14 +41,18 @@ func (s *Service) match(ctx context.Context, from string, usernames []string, p 
 	return nil
 }
 
-// pattern is a case-insensitive prefix search in which * matches any text.
+// pattern is a case-insensitive prefix search in which * matches any text, or a search for exactly one username.
 type pattern struct {
+	username          string   // if it is not empty, the other fields do not apply
 	parts             []string // the lowercase text between the asterisks; empty matches everything
 	id, user, address bool     // the fields to search
 	scratch           []byte
 }
 
 func newPattern(q string) *pattern {
+	if name, isExact := strings.CutPrefix(q, "user="); isExact && name != "" {
+		return &pattern{username: name}
+	}
 	p := &pattern{id: true, user: true, address: true}
 	for word, only := range map[string]pattern{"id:": {id: true}, "user:": {user: true}, "address:": {address: true}} {
 		if len(q) >= len(word) && strings.EqualFold(q[:len(word)], word) {
@@ -66,6 +70,8 @@ func newPattern(q string) *pattern {
 
 func (p *pattern) matches(c *engine.ClientLabels) bool {
 	switch {
+	case p.username != "":
+		return c.Username == p.username
 	case len(p.parts) == 0:
 		return p.id || p.user && c.Username != "" || p.address && c.Connected
 	case p.id && matchesPrefix(strings.ToLower(c.ClientID), p.parts), p.user && c.Username != "" && matchesPrefix(strings.ToLower(c.Username), p.parts):

@@ -232,6 +232,7 @@ func ruleToAPI(v raftstore.View, r rules.RuleInfo, stats nodeStats) api.Rule {
 	for _, node := range stats {
 		n := node.Value[r.Name]
 		c.Matched, c.Passed, c.Failed, c.Rows, c.Refused = c.Matched+n.Matched, c.Passed+n.Passed, c.Failed+n.Failed, c.Rows+n.Rows, c.Refused+n.Refused
+		c.DeadLetters += n.DeadLetters
 		for _, a := range n.Actions {
 			c.ActionsSucceeded, c.ActionsFailed = c.ActionsSucceeded+a.Succeeded, c.ActionsFailed+a.Failed
 		}

@@ -22,7 +22,8 @@ import (
 func (s *Service) ChangeOverrides(ctx context.Context, in api.OverridesChange) (api.OverridesChanged, error) {
 	if in.DryRun {
 		names := slices.Concat(slices.Sorted(maps.Keys(in.Set)), in.Unset)
-		audit.Target(ctx, "dry run of "+onNodeName(strings.Join(names, ", "), in.Node))
+		audit.Target(ctx, onNodeName(strings.Join(names, ", "), in.Node))
+		audit.DryRun(ctx)
 	} else {
 		s.auditValues(ctx, in.Node, in.Set, in.Unset)
 	}

@@ -5,6 +5,7 @@
 import { open } from './session.mjs'
 import access from './steps/access.mjs'
 import cluster from './steps/cluster.mjs'
+import exact from './steps/exact.mjs'
 import firstRun from './steps/first-run.mjs'
 import integration from './steps/integration.mjs'
 import looks from './steps/looks.mjs'
@@ -15,6 +16,6 @@ import traffic from './steps/traffic.mjs'
 
 const [program, address, remote, endpoint] = process.argv.slice(2)
 const session = await open(program, address)
-for (const steps of [firstRun, traffic, integration, rules, streams, looks, cluster, roles, access]) await steps({ ...session, remote, endpoint })
+for (const steps of [firstRun, traffic, integration, rules, streams, looks, cluster, roles, access, exact]) await steps({ ...session, remote, endpoint })
 await session.browser.close()
 process.exit(session.failed ? 1 : 0)

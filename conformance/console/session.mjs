@@ -12,7 +12,7 @@ export function same(got, want, what) {
 /** Opens a page. If PICTURES names a directory, screenshots of all views and of failed steps are saved there. */
 export async function open(program, address) {
 	const browser = await packages('playwright-core').chromium.launch({ executablePath: program, args: ['--disable-gpu', '--disable-software-rasterizer'] })
-	const context = await browser.newContext({ viewport: { width: 1440, height: 900 }, locale: 'en-GB' })
+	const context = await browser.newContext({ viewport: { width: 1280, height: 900 }, locale: 'en-GB' })
 	context.setDefaultTimeout(Number(process.env.STEP_SECONDS ?? 120) * 1000)
 	const page = await context.newPage()
 

@@ -1,14 +1,18 @@
 // Actions on clients (kick, ban, end session), applied to a selection or to every match of a search.
 import { unwrap, lacewing, ApiError, type Schemas } from './api'
 import { ask } from './feedback'
-import { count, plain } from './format'
+import { count, moment, plain } from './format'
+import { to } from './route'
 import { t } from './texts'
 
 export type Action = Schemas['ClientAction']['action']
 export type Found = Pick<Schemas['ClientAction'], 'client_ids' | 'q' | 'state' | 'node'>
 
 /** Makes a search match anywhere in a name, unless it has a wildcard or names a field. The API matches prefixes. */
-export const anywhere = (text: string) => (!text ? undefined : /\*|^(id|user|address):/.test(text) ? text : '*' + text)
+export const anywhere = (text: string) => (!text ? undefined : /\*|^(id:|user[:=]|address:)/.test(text) ? text : '*' + text)
+
+/** Returns the address of the clients that have exactly this username. */
+export const clientsOf = (username: string) => to('clients', '', { q: `user=${username}` })
 
 const banLength = () => ({ label: t.actions.long, value: '600', choices: Object.fromEntries([600, 3600, 86400, 7 * 86400, 315360000].map((seconds, i) => [seconds, t.actions.lengths[i]!])) })
 
@@ -38,22 +42,29 @@ export function act(action: Action, on: Found, expected: number) {
 /** Adds the names of the nodes that have yet to apply a change to the message about it. */
 export const withPending = (text: string, { pending_nodes }: { pending_nodes: string[] }) => (pending_nodes.length ? `${text} ${t.common.pending(pending_nodes.join(', '))}` : text)
 
+type BanType = Schemas['NewBan']['type']
+const endOf = (seconds: string) => new Date(Date.now() + Number(seconds) * 1000)
+
 /** Asks for a ban of a client ID, a username or an address. */
-export const addBan = (type: Schemas['NewBan']['type'] = 'client_id', value = '') =>
+export const addBan = (type: BanType = 'client_id', value = '') =>
 	ask({
 		title: t.bans.add,
 		action: t.actions.ban.verb,
 		danger: true,
 		fields: {
 			type: { label: t.access.what, choices: t.access.kinds, value: type },
-			value: { label: t.access.who, value, required: true, mono: true, blame: /address|value/i },
+			value: { label: t.access.who, value, required: true, mono: true, trims: true, blame: /address|value/i },
 			seconds: banLength(),
 			reason: { label: t.access.reason, placeholder: t.common.optional },
 			disconnect: { label: t.bans.disconnect, type: 'flag', value: 'true' },
 		},
+		async warn({ type, value, seconds }) {
+			const [old] = (await unwrap(lacewing.GET('/bans', { params: { query: { type: type as BanType, value } } }))).items
+			const isLonger = old && (!old.until || new Date(old.until) > endOf(seconds))
+			return isLonger && t.bans.shortens(old.until ? moment(old.until) : t.access.never, plain(old.reason) || '–')
+		},
 		async run({ type, value, seconds, reason, disconnect }) {
-			const until = new Date(Date.now() + Number(seconds) * 1000).toISOString()
-			const body = { type: type as Schemas['NewBan']['type'], value, until, reason: reason || undefined, disconnect: disconnect === 'true' }
+			const body = { type: type as BanType, value, until: endOf(seconds).toISOString(), reason: reason || undefined, disconnect: disconnect === 'true' }
 			return withPending(t.actions.banned, await unwrap(lacewing.POST('/bans', { body })))
 		},
 	})

@@ -1,6 +1,7 @@
 // Presentation of an alert: its subjects, its description, and the link to the view that deals with it.
 import { alarmViews } from './alarms.gen'
 import type { Schemas } from './api'
+import { cluster } from './cluster'
 import { to, type ViewName } from './route'
 import { allowed } from './shell/views'
 import { t } from './texts'
@@ -15,11 +16,15 @@ export function subjects({ kind, client_id, username, topic, name, node }: Alert
 	return (kind === 'alarm' ? [node] : [name, node]).filter((subject) => subject !== undefined)
 }
 
-/** Returns the description of an alert in the user's language, or the API's English text if there is no translation. */
-export function description({ kind, name = '', severity, figures, message }: Alert): string {
-	const [alarm = '', ...subject] = name.split('.') // as in disk_hung.NODE
-	if (kind === 'alarm' && Object.hasOwn(t.now.alarms, alarm)) return t.now.alarms[alarm]! + (subject.length > 0 ? ` (${subject.join('.')})` : '')
-	return t.now.sentences[kind]?.(figures, severity === 'critical') ?? message
+/**
+ * Returns a summary of an alert in the user's language, if that is not English. Only the API's message has the cause and the names, so it
+ * is always shown too.
+ */
+export function summary({ kind, name = '', severity, figures, node }: Alert): string | undefined {
+	const alarm = name.split('.')[0]! // as in disk_hung.NODE
+	if (kind === 'alarm') return Object.hasOwn(t.now.alarms, alarm) ? t.now.alarms[alarm] : undefined
+	const isTiebreaker = cluster().nodes.data.value?.items.some((n) => n.node === node && n.tiebreaker)
+	return t.now.sentences[kind]?.({ ...figures, tiebreaker: Number(!!isTiebreaker) }, severity === 'critical')
 }
 
 /** The plugins that have a view of their own. */
@@ -37,11 +42,13 @@ function alarmView(id: string): ViewName | undefined {
 	return view === 'connectors' && /[./]sink\//.test(id) ? 'sinks' : view
 }
 
-/** Returns the link to the view where the alert can be investigated or fixed. */
-export function next({ kind, figures, client_id, username, topic, name = '' }: Alert): { href: string; text: string } {
+/** Returns the link to the view where the alert can be investigated or fixed, unless the user's role cannot open it. */
+export function next({ kind, figures, client_id, username, topic, name = '' }: Alert): { href: string; text: string } | undefined {
 	const step = t.now.next
+	const queue = kind === 'alarm' && /^dead_letters\.(.+)/.exec(name)?.[1]
+	if (queue && allowed('letters')) return { href: to('letters', queue), text: step.page(t.menu.letters) }
 	const view = kind === 'alarm' ? alarmView(name) : kind === 'plugin_unhealthy' && pluginViews.get(name)
-	if (view && !allowed(view)) return { href: to('nodes'), text: step.cluster }
+	if (view && !allowed(view)) return undefined
 	if (view) return { href: to(view), text: step.page(t.menu[view]) }
 	switch (kind) {
 		case 'busy_topic':

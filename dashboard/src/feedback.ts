@@ -4,6 +4,8 @@ import type { FieldProps } from './ui/Field.vue'
 
 export interface DialogField<Name extends string> extends FieldProps {
 	value?: string
+	/** Removes the spaces around a name that the user has entered, and says so. The API compares names exactly. */
+	trims?: boolean
 	/** Returns what is wrong with the value, if anything. */
 	check?: (value: string, all: Record<Name, string>) => string | false | undefined
 	/** Matches the errors of the server that belong beside this field. */
@@ -18,6 +20,8 @@ export interface Question<Name extends string> {
 	action: string
 	danger?: boolean
 	fields?: Record<Name, DialogField<NoInfer<Name>>>
+	/** Returns a consequence that the user cannot see in the dialog, if there is one. The user then has to confirm once more. */
+	warn?(values: Record<Name, string>): Promise<string | false | undefined>
 	/** Does the work and returns the text of the toast. If it throws, the dialog stays open and shows the error. */
 	run(values: Record<Name, string>): Promise<string | void>
 }

@@ -5,10 +5,13 @@ import './styles/layout.css'
 import './theme'
 import App from './app.vue'
 
-// After an upgrade, the URLs of the files that an open page refers to no longer exist, so reload the page.
-window.addEventListener('vite:preloadError', (event) => {
-	event.preventDefault()
-	location.reload()
-})
+// A script fails to load while the node is down, or after an upgrade has changed its URL. A reload fixes both, but while the node is
+// down, it would replace the console with the browser's error page.
+async function reloadWhenReachable() {
+	const response = await fetch(location.pathname, { cache: 'no-store' }).catch(() => undefined)
+	if (response?.ok) location.reload()
+	else setTimeout(reloadWhenReachable, 2000)
+}
+window.addEventListener('vite:preloadError', reloadWhenReachable, { once: true })
 
 createApp(App).mount('#app')

@@ -158,7 +158,7 @@ export default async function ({ page, main, dialog, address, step, go, button, 
 		await page.setViewportSize({ width: 390, height: 800 })
 		await see('n2@127.0.0.1', row('mqtt:ssl'))
 		await picture('listeners on a phone')
-		await page.setViewportSize({ width: 1440, height: 900 })
+		await page.setViewportSize({ width: 1280, height: 900 })
 	})
 
 	await step('a new tab shares the login and the logout, and a viewer gets no link to a sink', async () => {

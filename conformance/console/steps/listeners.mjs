@@ -200,7 +200,7 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await see('different settings on n3@127.0.0.1.')
 		await page.setViewportSize({ width: 360, height: 760 })
 		await inspect('listener on a phone', ['button-name'])
-		await page.setViewportSize({ width: 1440, height: 900 })
+		await page.setViewportSize({ width: 1280, height: 900 })
 		await confirm('Reset', 'runtime values are removed')
 		same(await stored('ssl.external'), [], 'settings after Reset')
 	})
@@ -237,7 +237,7 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await go('certificates')
 		const [warning, title] = await Promise.all([page.locator('.toast.warnings').boundingBox(), main.locator('h1').boundingBox()])
 		same(warning.y >= 48 && warning.y + warning.height <= title.y, true, 'whether the warning is between the header and the title')
-		await page.setViewportSize({ width: 1440, height: 900 })
+		await page.setViewportSize({ width: 1280, height: 900 })
 		await button('Close', page.locator('.toast.warnings')).click()
 	})
 

@@ -9,7 +9,7 @@ const views = [
 export default async function ({ page, main, step, go, button, link, inspect }) {
 	for (const view of views) {
 		await step(`${view} is accessible and fits`, async () => {
-			await page.setViewportSize({ width: 1440, height: 900 })
+			await page.setViewportSize({ width: 1280, height: 900 })
 			await page.emulateMedia({ colorScheme: 'light' })
 			await go(view)
 			await main.locator('.card').first().waitFor()
@@ -30,6 +30,6 @@ export default async function ({ page, main, step, go, button, link, inspect }) 
 		await main.getByRole('heading', { name: 'Queues', exact: true }).waitFor()
 		await page.getByRole('navigation').waitFor({ state: 'hidden' })
 	})
-	await page.setViewportSize({ width: 1440, height: 900 })
+	await page.setViewportSize({ width: 1280, height: 900 })
 	await page.emulateMedia({ colorScheme: 'light' })
 }

@@ -21,7 +21,7 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 		for (const [name, role] of [['vera', 'Viewer'], ['paul', 'Publisher'], ['otto', 'Viewer'], ['<b>eve</b>', 'Admin']]) {
 			await button('Add user').click()
 			await choose(role)
-			await answer('Add', { Username: name, Password: name === 'otto' ? 'for now' : password })
+			await answer('Add', { Username: name, Password: name === 'otto' ? 'just for now' : password })
 		}
 		await button('Add user').click()
 		await submit('Add', { Username: 'vera' })

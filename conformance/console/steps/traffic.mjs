@@ -1,7 +1,7 @@
 // Clients, topics and messages.
 import { same } from '../session.mjs'
 
-export default async function ({ page, main, dialog, step, go, button, link, field, row, region, see, answer, publish, until, picture }) {
+export default async function ({ page, main, dialog, step, go, button, link, field, row, region, see, answer, call, publish, until, picture }) {
 	await step('clients are searched, filtered and sorted by the server', async () => {
 		await go('clients')
 		await row('valve').getByRole('cell', { name: 'CoAP', exact: true }).waitFor() // the last client to connect
@@ -154,10 +154,10 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await button('Hex').click()
 		await see('7b 22 6b 65 70 74')
 		await button('Delete').click()
+		await see('This cannot be undone.', dialog)
 		await answer('Delete')
 		await see('This topic has no retained message.')
-		await button('Undo').click()
-		await see('were published again.')
+		await call('POST', 'api/lacewing/v1/publish', { topic: 'try/page', payload: 'again', qos: 1, retain: true })
 		await link('try').click()
 		await button('Delete all in this subtree').click()
 		await see('Delete 1 retained message in try and its subtopics?')

@@ -1,6 +1,6 @@
 <script setup lang="ts">
 // Tests whether a client may log in, publish and subscribe, and shows the plugins and rules that decide.
-import { computed, reactive, shallowRef } from 'vue'
+import { computed, reactive, shallowRef, watch } from 'vue'
 import { unwrap, node } from '../api'
 import { useTask } from '../feedback'
 import { millis } from '../format'
@@ -18,12 +18,15 @@ const a = t.access
 const asked = reactive({ client_id: '', username: '', password: '', topic: '', address: '' })
 const answer = shallowRef<components['schemas']['LoginTested']>()
 const { busy, error, run } = useTask()
+watch(asked, () => ([answer.value, error.value] = [undefined, '']))
 
 const test = () =>
 	run(async () => {
 		const { client_id, username, password, topic, address } = asked
 		answer.value = undefined
-		answer.value = await unwrap(node.POST('/auth/test', { body: { client_id, username: username || undefined, password: password || undefined, topic: topic || undefined, address: address || '127.0.0.1' } }))
+		const before = JSON.stringify(asked)
+		const result = await unwrap(node.POST('/auth/test', { body: { client_id, username: username || undefined, password: password || undefined, topic: topic || undefined, address: address || '127.0.0.1' } }))
+		if (before === JSON.stringify(asked)) answer.value = result
 	})
 const verdicts = computed(() => {
 	const r = answer.value

@@ -1,6 +1,6 @@
 <script setup lang="ts">
 // Imports device users from a file, with progress and errors by line.
-import { computed, ref, shallowRef, useId } from 'vue'
+import { computed, ref, shallowRef, useId, watch } from 'vue'
 import { lacewing, unwrap, type ApiError, type Schemas } from '../api'
 import { useTask } from '../feedback'
 import { count, plain, sentence } from '../format'
@@ -30,10 +30,8 @@ const { busy, error, run } = useTask()
 const running = computed(() => job.value?.state === 'hashing' || job.value?.state === 'storing')
 const params = () => ({ path: { id: job.value!.id } })
 
-function choose(event: Event) {
-	file.value = (event.target as HTMLInputElement).files?.[0]
-	;[job.value, faults.value, error.value] = [undefined, undefined, '']
-}
+const choose = (event: Event) => (file.value = (event.target as HTMLInputElement).files?.[0])
+watch([file, existing, algorithm, saltPosition], () => ([job.value, faults.value, error.value] = [undefined, undefined, '']))
 const upload = (dry_run: boolean) =>
 	run(async () => {
 		;[job.value, faults.value] = [undefined, undefined]

@@ -17,6 +17,7 @@ import DryRun from './DryRun.vue'
 type Rule = Schemas['ListRule']
 const { username } = defineProps<{ username?: string }>()
 const l = t.lists
+const mayEdit = can('operator') || can('provisioner')
 
 const lineOf = (r: Rule) => `${r.permission} ${r.action} ${r.topic}`
 
@@ -80,13 +81,13 @@ const save = () =>
 			:hint="`${l.syntax} ${username ? l.after_user : l.after_all}`"
 			:error="task.error.value"
 			placeholder="allow all dev/${username}/#"
-			:disabled="!can('operator') || stored.data.value === undefined"
+			:disabled="!mayEdit || stored.data.value === undefined"
 			mono
 		/>
-		<div v-if="can('operator')" class="buttons">
+		<div v-if="mayEdit" class="buttons">
 			<button v-if="edited" type="button" class="plain" @click="restart">{{ t.common.discard }}</button>
-			<button type="button" :disabled="task.busy.value || !edited" @click="tryDraft">{{ t.acl.dry_run }}</button>
-			<button v-if="can('admin')" type="button" class="primary" :disabled="task.busy.value || !edited" @click="save">{{ t.acl.apply }}</button>
+			<button v-if="can('operator')" type="button" :disabled="task.busy.value || !edited" @click="tryDraft">{{ t.acl.dry_run }}</button>
+			<button v-if="can('provisioner')" type="button" class="primary" :disabled="task.busy.value || !edited" @click="save">{{ t.acl.apply }}</button>
 		</div>
 	</Card>
 	<DryRun v-if="result" :result="result" />

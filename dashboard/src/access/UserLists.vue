@@ -26,7 +26,7 @@ const add = () =>
 	ask({
 		title: t.lists.add,
 		action: t.common.add,
-		fields: { name: { label: t.clients.username, required: true, mono: true } },
+		fields: { name: { label: t.clients.username, required: true, mono: true, trims: true } },
 		run: async ({ name }) => void (location.hash = to('device', name)),
 	})
 const columns: Column<Schemas['UserAccess']>[] = [

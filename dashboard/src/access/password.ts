@@ -6,6 +6,9 @@ import { plain } from '../format'
 import { can, enter, login } from '../login'
 import { t } from '../texts'
 
+/** Says what is wrong with a new password of an admin user. The APIs accept shorter ones, as EMQ does. */
+export const checkAdminPassword = (password: string) => [...password].length < 8 && t.login.too_short
+
 /** Changes the password of the user who is logged in. That revokes the user's tokens, so it logs in again. */
 export function changeOwnPassword() {
 	const { username } = login.value!
@@ -14,7 +17,7 @@ export function changeOwnPassword() {
 		action: t.login.set,
 		fields: {
 			current: { label: t.login.current, type: 'secret', autocomplete: 'current-password', required: true, blame: new RegExp(t.common.errors['Password Error']!) },
-			password: { label: t.login.fresh, type: 'secret', required: true, check: (value, { current }) => value === current && t.login.same, blame: /password/i },
+			password: { label: t.login.fresh, type: 'secret', required: true, check: (value, { current }) => (value === current && t.login.same) || checkAdminPassword(value), blame: /password/i },
 		},
 		async run({ current, password }) {
 			await renewing(async () => {
@@ -28,10 +31,10 @@ export function changeOwnPassword() {
 }
 
 /** Asks for someone else's new password. */
-export const setPassword = (name: string, save: (password: string) => Promise<unknown>) =>
+export const setPassword = (name: string, save: (password: string) => Promise<unknown>, check?: typeof checkAdminPassword) =>
 	ask({
 		title: t.access.password_title(plain(name)),
 		action: t.login.set,
-		fields: { password: { label: t.login.fresh, type: 'secret', required: true, blame: /password/i } },
+		fields: { password: { label: t.login.fresh, type: 'secret', required: true, check, blame: /password/i } },
 		run: ({ password }) => save(password).then(() => t.access.password_set),
 	})

@@ -3,11 +3,15 @@ import { ifMatch, lacewing, unwrap, type Schemas } from '../api'
 import { ask, type DialogField } from '../feedback'
 import { count } from '../format'
 import { t } from '../texts'
+import { amountOf, normalize } from '../units'
 
 export type Tenant = Schemas['Tenant']
 
 const s = t.tenants
 const paramsOf = (tenant: Tenant) => ({ path: { tenant: tenant.name }, header: ifMatch(tenant) })
+
+/** Converts a size such as 1.5GB to one without a fraction, which the API requires. */
+const wholeSize = (text: string) => (text.includes('.') ? normalize('bytesize', String(Math.round(amountOf('bytesize', text) ?? NaN))) : text)
 
 type Quotas = Record<'scope' | 'max_connections' | 'max_sessions' | 'max_subscriptions' | 'max_storage' | 'publish_limit' | 'burst' | 'when_full' | 'zone', string>
 
@@ -65,7 +69,7 @@ const specOf = (q: Quotas): Schemas['TenantSpec'] => ({
 	max_connections: Number(q.max_connections),
 	max_sessions: Number(q.max_sessions),
 	max_subscriptions: Number(q.max_subscriptions),
-	max_storage: /^0+\s*[a-z]*$/i.test(q.max_storage) ? '0' : q.max_storage,
+	max_storage: /^0+\s*[a-z]*$/i.test(q.max_storage) ? '0' : wholeSize(q.max_storage),
 	publish_limit: Number(q.burst) ? `${Number(q.publish_limit)},${Number(q.burst)}` : q.publish_limit.replace('/', ','),
 	when_full: q.when_full as Tenant['when_full'],
 	zone: q.zone,
@@ -75,7 +79,7 @@ export const create = () =>
 	ask({
 		title: s.new,
 		action: t.common.add,
-		fields: { name: { label: t.common.name, required: true, mono: true, check: (name) => !/^[a-z][a-z0-9-]{2,31}$/.test(name) && s.name_rule, blame: /already exists|has its prefix/ }, ...quotaFields() },
+		fields: { name: { label: t.common.name, required: true, mono: true, trims: true, check: (name) => !/^[a-z][a-z0-9-]{2,31}$/.test(name) && s.name_rule, blame: /already exists|has its prefix/ }, ...quotaFields() },
 		async run({ name, ...quotas }) {
 			await unwrap(lacewing.POST('/tenants', { body: { name, ...specOf(quotas) } }))
 			return s.created(name)

@@ -15,7 +15,7 @@ import Table, { type Column } from '../ui/Table.vue'
 import type { Kind } from './connectors'
 
 type Letter = Schemas['DeadLetter']
-const props = defineProps<{ kind: Kind; name: string }>()
+const props = defineProps<{ kind: Kind; name: string; /** Gives the card a title, because it is not the subject of its page. */ titled?: boolean }>()
 const emit = defineEmits<{ changed: [] }>()
 const d = t.dead
 const size = 50
@@ -53,7 +53,7 @@ const facts = (l: Letter) =>
 
 <template>
 	<Card flush>
-		<template v-if="data?.total" #head><span class="quiet">{{ d.about }}</span></template>
+		<template v-if="titled || data?.total" #head><h2 v-if="titled">{{ t.menu.letters }}</h2> <span v-if="data?.total" class="quiet">{{ d.about }}</span></template>
 		<template v-if="data?.total" #actions>
 			<button type="button" @click="attempt(() => apply('retry'))">{{ d.retry_all }}</button>
 			<button type="button" class="danger" @click="remove()">{{ d.delete_all }}</button>

@@ -32,8 +32,8 @@ export const pollConnectors = (seconds: number) =>
 		return [...new Set(items.map(id))].map((one) => combine(items.filter((row) => id(row) === one)))
 	}, seconds)
 
-/** Returns the address of a connector's page, unless the user's role cannot open it. */
-export const pageOf = ({ kind, name }: Pick<OnNode, 'kind' | 'name'>, tab?: string) => (kind === 'web_hook' ? to('webhook', '', { tab }) : allowed(kind) ? to(kind, name, { tab }) : undefined)
+/** Returns the address of a connector's page, or of its dead letters if the user's role can open only those. */
+export const pageOf = ({ kind, name }: Pick<OnNode, 'kind' | 'name'>, tab?: string) => (kind === 'web_hook' ? to('webhook', '', { tab }) : allowed(kind) ? to(kind, name, { tab }) : allowed('letters') ? to('letters', `${kind}/${name}`) : undefined)
 
 export type Tab = 'status' | 'dead_letters' | 'settings'
 export const tabsFor = (settings: boolean): Tab[] => (['status', 'dead_letters', 'settings'] as const).filter((tab) => (tab === 'dead_letters' ? can('operator') : tab === 'status' || settings))

@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // Active or past alerts, in the API's order.
 import { computed, ref } from 'vue'
-import { description, next, subjects, type Alert } from '../alert'
+import { next, subjects, summary, type Alert } from '../alert'
 import { moment, since, span } from '../format'
 import { t } from '../texts'
 import Badge from '../ui/Badge.vue'
@@ -22,9 +22,9 @@ const when = (alert: Alert) => (alert.until ? t.now.lasted(moment(alert.since), 
 		<ul class="list alerts">
 			<li v-for="(alert, i) in shown" :key="[alert.kind === 'plugin_unhealthy' && i, alert.kind, alert.node, alert.client_id, alert.username, alert.topic, alert.name, alert.until].join('\n')">
 				<span><Badge :tone="alert.until ? 'off' : alert.severity === 'notice' ? 'info' : alert.severity">{{ t.now.severity[alert.severity] }}</Badge></span>
-				<span class="grow"><b v-for="name in subjects(alert)" :key="name"><Name :text="name" /></b> {{ description(alert) }}</span>
+				<span class="grow"><b v-for="name in subjects(alert)" :key="name"><Name :text="name" /></b> {{ summary(alert) }} <span lang="en" :class="{ quiet: summary(alert) }">{{ alert.message }}</span></span>
 				<time class="quiet small" :datetime="alert.since" :title="moment(alert.since)">{{ when(alert) }}</time>
-				<a :href="next(alert).href">{{ next(alert).text }} <Icon name="collapsed" /></a>
+				<a v-if="next(alert)" :href="next(alert)!.href">{{ next(alert)!.text }} <Icon name="collapsed" /></a>
 			</li>
 		</ul>
 		<div v-if="alerts.length > few" class="foot">

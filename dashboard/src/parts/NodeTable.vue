@@ -52,6 +52,7 @@ const columns: Column<Node>[] = [
 			<Badge v-else-if="row.disk_fault" tone="critical">{{ c.disk_fault }}</Badge>
 			<Badge v-else-if="row.draining" tone="warning">{{ row.drained ? c.drained : c.draining }}</Badge>
 			<Badge v-else tone="good">{{ c.running }}</Badge>
+			<p v-if="row.tiebreaker" class="quiet small phone">{{ c.tiebreaker }}</p>
 			<p v-if="row.disk_fault || row.note" class="quiet small">{{ row.disk_fault ?? row.note }}</p>
 		</template>
 		<template #replication="{ row }">

@@ -1,6 +1,7 @@
 <script setup lang="ts">
 // The login page, followed by a password change for users who still have the default password.
 import { nextTick, onMounted, ref, shallowRef, useTemplateRef } from 'vue'
+import { checkAdminPassword } from '../access/password'
 import { unwrap, lacewing, ApiError, v3, type Schemas } from '../api'
 import { useTask } from '../feedback'
 import { enter, expired, later, login, suspended } from '../login'
@@ -30,6 +31,7 @@ const logIn = () => run(() => logInWith(password.value).then(() => nextTick(focu
 const change = () =>
 	run(async () => {
 		if (fresh.value === password.value) return
+		if (checkAdminPassword(fresh.value)) throw new Error(t.login.too_short)
 		await unwrap(v3.PUT('/change_pwd/{username}', { params: { path: { username: username.value } }, body: { old_pwd: password.value, new_pwd: fresh.value } }))
 		await logInWith(fresh.value)
 	})

@@ -6,6 +6,7 @@ import { menu, views } from './views'
 /** Terms that are not in the title of their page. They are the same in every language. */
 const keywords: Partial<Record<ViewName, string>> = {
 	overview: 'alerts alarms health dashboard',
+	start: 'checklist',
 	clients: 'connections sessions kick',
 	topics: 'retained messages',
 	streams: 'history replay',
@@ -32,7 +33,8 @@ const fold = (text: string) => text.toLowerCase().replace(/[\s_-]/g, '')
 export function findPages(text: string) {
 	const has = (words = '') => fold(words).includes(fold(text))
 	const hasKeyword = (name: ViewName) => ` ${keywords[name] ?? ''}`.includes(` ${text.toLowerCase()}`)
-	const names = new Set([...menu().filter((name) => has(t.menu[name])), ...menu().filter(hasKeyword)])
+	const pages: ViewName[] = text ? [...menu(), 'start'] : menu()
+	const names = new Set([...pages.filter((name) => has(t.menu[name])), ...pages.filter(hasKeyword)])
 	const plugins = Object.entries(t.plugins.known).filter(([name, [title]]) => text.length > 2 && (has(name) || has(title)))
 	return [
 		...[...names].map((name) => ({ icon: views[name].icon!, text: t.menu[name], kind: t.shell.page, href: to(name) })),

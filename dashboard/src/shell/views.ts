@@ -4,6 +4,7 @@ import { can, type Role } from '../login'
 import type { ViewName } from '../route'
 import type { Texts } from '../texts/en'
 import type { IconName } from '../ui/Icon.vue'
+import Unreachable from './Unreachable.vue'
 
 interface View {
 	/** Views with a section are listed in the menu. */
@@ -11,6 +12,8 @@ interface View {
 	icon?: IconName
 	/** The role that the view needs. The default is viewer. */
 	role?: Role
+	/** Another role that may open it. */
+	also?: Role
 	/** The menu entry to highlight for a view that has none of its own. */
 	parent?: ViewName
 	/** Whether the view stays mounted when only the ID in its address changes. */
@@ -19,7 +22,7 @@ interface View {
 
 export const views: Record<ViewName, View> = {
 	overview: { section: 'top', icon: 'overview' },
-	start: { parent: 'overview' },
+	start: { parent: 'overview', icon: 'shield' },
 	metrics: { section: 'top', icon: 'chart' },
 	events: { section: 'top', icon: 'activity' },
 	clients: { section: 'traffic', icon: 'cable' },
@@ -40,11 +43,12 @@ export const views: Record<ViewName, View> = {
 	connectors: { section: 'integration', icon: 'exchange' },
 	bridge: { parent: 'connectors' },
 	webhook: { parent: 'connectors' },
-	devices: { section: 'security', icon: 'device' },
-	device: { parent: 'devices' },
+	letters: { parent: 'connectors', role: 'operator' },
+	devices: { section: 'security', icon: 'device', also: 'provisioner' },
+	device: { parent: 'devices', also: 'provisioner' },
 	tenants: { section: 'security', icon: 'users' },
 	acl: { section: 'security', icon: 'shield' },
-	bans: { section: 'security', icon: 'ban' },
+	bans: { section: 'security', icon: 'ban', also: 'provisioner' },
 	certificates: { section: 'security', icon: 'certificate' },
 	nodes: { section: 'cluster', icon: 'server' },
 	listeners: { section: 'cluster', icon: 'radio' },
@@ -58,11 +62,11 @@ export const views: Record<ViewName, View> = {
 }
 
 export const isView = (name: string): name is ViewName => Object.hasOwn(views, name)
-export const allowed = (name: ViewName) => can(views[name].role ?? 'viewer')
+export const allowed = (name: ViewName) => [views[name].role ?? 'viewer', views[name].also].some((role) => role && can(role))
 
 /** Returns the menu entries that the user's role allows, in order. */
 export const menu = () => (Object.keys(views) as ViewName[]).filter((name) => views[name].section && allowed(name))
 
 const files = import.meta.glob<Component>('../views/*.vue', { import: 'default' })
-const components = new Map(Object.entries(files).map(([path, load]) => [path, defineAsyncComponent(load)]))
+const components = new Map(Object.entries(files).map(([path, load]) => [path, defineAsyncComponent(() => load().catch(() => Unreachable))]))
 export const component = (name: ViewName) => components.get(`../views/${name}.vue`)

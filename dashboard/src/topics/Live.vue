@@ -10,7 +10,7 @@ import MessageList from './MessageList.vue'
 import { samplesOf, watchMessages } from './messages'
 
 const props = defineProps<{ filter: string }>()
-const { messages, missed, paused, error } = watchMessages(props.filter)
+const { messages, missed, hasGaps, paused, error } = watchMessages(props.filter)
 const listed = 50
 const plotted = 6 // topics; each has its own color
 
@@ -55,6 +55,7 @@ const plot = computed(() => {
 	<Card :title="t.topics.live" flush>
 		<template #actions>
 			<span v-if="error || missed" class="small" :class="error ? 'critical' : 'quiet'">{{ error || t.topics.sampled(count(missed)) }}</span>
+			<span v-if="hasGaps" class="small warning">{{ t.topics.gaps }}</span>
 			<button type="button" class="tool" @click="paused = !paused"><Icon :name="paused ? 'play' : 'pause'" />{{ paused ? t.topics.resume : t.topics.pause }}</button>
 		</template>
 		<MessageList :lines="decoded.slice(0, listed)" :none="t.topics.waiting(plain(filter))" />

@@ -30,9 +30,11 @@ const props = defineProps<{ lines: Line[]; none: string; /** Whether the lines c
 
 const pinned = shallowRef<Line>()
 const shown = computed(() => props.lines.length > 0 && (pinned.value ?? props.lines[0]!))
+// A stream can hold topics that its filters no longer match, so its own page shows them.
+const historyOf = (topic: string) => (route.value.view === 'stream' ? to('stream', route.value.id, { ...route.value.query, topic }) : to('topics', topic, { ...route.value.query, tab: 'history' }))
 const columns: Column<Line>[] = [
 	{ id: 'at', head: t.events.at },
-	{ id: 'topic', head: t.topics.topic, name: (m) => m.topic, link: props.recorded ? (m) => to('topics', m.topic, { ...route.value.query, tab: 'history' }) : undefined },
+	{ id: 'topic', head: t.topics.topic, name: (m) => m.topic, link: props.recorded ? (m) => historyOf(m.topic) : undefined },
 	{ id: 'payload', head: t.client.payload, name: summarize, from: 'm' },
 ]
 </script>

@@ -27,6 +27,8 @@ const { data, error, refresh } = poll((signal) => unwrap(lacewing.GET('/streams'
 /** The parts of the filter that streams record. */
 const parts = computed(() => data.value?.items.flatMap((stream) => stream.filters.flatMap((recorded) => intersect(recorded, filter) ?? []).map((part) => ({ stream, filter: part }))))
 const source = computed(() => parts.value?.find((part) => part.filter === filter || part.filter === topic))
+/** The recorded parts that the history of `source` does not show. */
+const others = computed(() => (source.value?.filter === filter ? [] : (parts.value?.filter((part) => part !== source.value) ?? [])))
 const system = topic.startsWith('$')
 const recordable = computed(() => can('admin') && !system && parts.value?.length === 0)
 
@@ -50,6 +52,10 @@ const start = () =>
 	<slot v-if="tab === 'live'" />
 	<template v-else-if="source">
 		<Notice v-if="source.stream.problem" tone="warning">{{ sentence(source.stream.problem) }}</Notice>
+		<Notice v-if="others.length">
+			{{ s.also_recorded }}
+			<a v-for="part in others" :key="part.filter" class="spaced" :href="to('topics', part.filter, { tab })"><Name :text="part.filter" whole /></a>
+		</Notice>
 		<History :key="source.stream.name + '/' + source.filter" :stream="source.stream" :filter="source.filter" />
 		<p class="quiet small">
 			<Name :text="source.filter" whole /> · {{ t.menu.stream }} <a :href="to('stream', source.stream.name)">{{ source.stream.name }}</a>

@@ -6,21 +6,27 @@ import { poll } from '../poll'
 
 const kept = 1000
 
-/** Follows the messages that match a filter, newest first. `missed` counts those that were left out of a flood. */
+/**
+ * Follows the messages that match a filter, newest first. `missed` counts those that were left out of a flood, and `hasGaps` says
+ * that others were not even counted. A pause only holds the list still, because the nodes end a watch that nobody reads.
+ */
 export function watchMessages(filter: string) {
 	const messages = shallowRef<(Schemas['StoredMessage'] & { number: number })[]>([])
 	const missed = ref(0)
+	const hasGaps = ref(false)
 	const paused = ref(false)
+	let latest = messages.value
 	let cursor: string | undefined
 	let number = 0
 	async function fetchNew(signal: AbortSignal) {
-		if (paused.value) return
 		const page = await unwrap(lacewing.GET('/messages', { params: { query: { filter, cursor, decode: true } }, signal }))
 		if (cursor) missed.value += page.missed
+		hasGaps.value ||= !!page.interrupted
 		cursor = page.next
-		if (page.items.length) messages.value = [...page.items.map((m) => ({ ...m, number: number++ })).reverse(), ...messages.value].slice(0, kept)
+		if (page.items.length) latest = [...page.items.map((m) => ({ ...m, number: number++ })).reverse(), ...latest].slice(0, kept)
+		if (!paused.value) messages.value = latest
 	}
-	return { messages, missed, paused, error: poll(fetchNew, 1, [paused]).error }
+	return { messages, missed, hasGaps, paused, error: poll(fetchNew, 1, [paused]).error }
 }
 
 interface Content {

@@ -1,10 +1,17 @@
 <script setup lang="ts">
 // Paging through a list by cursor. The model holds one cursor for each page after the first.
+import { watch } from 'vue'
 import { count } from '../format'
 import { t } from '../texts'
 
-defineProps<{ size: number; page?: { items: unknown[]; total?: number; next?: string }; disabled?: boolean }>()
+const props = defineProps<{ size: number; page?: { items: unknown[]; total?: number; next?: string }; disabled?: boolean }>()
 const cursors = defineModel<string[]>({ required: true })
+
+// The last rows may have been deleted.
+watch(
+	() => props.page,
+	(page) => page?.total !== undefined && !page.items.length && !page.next && cursors.value.length && (cursors.value = cursors.value.slice(0, -1)),
+)
 </script>
 
 <template>

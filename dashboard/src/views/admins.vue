@@ -1,6 +1,6 @@
 <script setup lang="ts">
 // Admin users, who log in to the console and use the API on the dashboard listener.
-import { changeOwnPassword, setPassword } from '../access/password'
+import { changeOwnPassword, checkAdminPassword, setPassword } from '../access/password'
 import { changeRole, roleField } from '../access/roles'
 import { lacewing, node, unwrap, v3, type Schemas } from '../api'
 import { ask } from '../feedback'
@@ -25,8 +25,8 @@ const add = () =>
 		title: t.team.add_user,
 		action: t.common.add,
 		fields: {
-			username: { label: t.login.username, required: true, blame: /exist|name/ },
-			password: { label: t.login.password, type: 'secret', required: true, blame: /password/i },
+			username: { label: t.login.username, required: true, trims: true, check: (name) => /^\.\.?$/.test(name) && t.team.only_dots, blame: /exist|name/ },
+			password: { label: t.login.password, type: 'secret', required: true, check: checkAdminPassword, blame: /password/i },
 			role: roleField(data.value!.roles_supported),
 			tags: { label: a.note, placeholder: t.common.optional },
 		},
@@ -38,7 +38,7 @@ const role = (user: User) =>
 		if (isSelf(user)) enter({ ...login.value!, role })
 		else await refresh()
 	})
-const password = (user: User) => (isSelf(user) ? changeOwnPassword() : setPassword(user.username, (password) => unwrap(node.PUT('/users/{name}/password', { params: { path: { name: user.username } }, body: { password } }))))
+const password = (user: User) => (isSelf(user) ? changeOwnPassword() : setPassword(user.username, (password) => unwrap(node.PUT('/users/{name}/password', { params: { path: { name: user.username } }, body: { password } })), checkAdminPassword))
 const remove = ({ username: name }: User) =>
 	ask({
 		title: a.delete_title(plain(name)),

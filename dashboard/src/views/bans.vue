@@ -18,6 +18,7 @@ import Table, { type Column } from '../ui/Table.vue'
 
 const a = t.access
 const size = 50
+const mayBan = can('operator') || can('provisioner')
 const q = parameter('q', '')
 const cursors = ref<string[]>([])
 watch(q, () => (cursors.value = []), { flush: 'sync' })
@@ -48,11 +49,11 @@ const columns: Column<Ban>[] = [
 
 <template>
 	<Page :title="t.menu.bans" :about="t.about.bans" :error="error">
-		<template v-if="can('operator')" #actions><button type="button" class="primary" @click="addBan().then(refresh)"><Icon name="plus" />{{ t.bans.add }}</button></template>
+		<template v-if="mayBan" #actions><button type="button" class="primary" @click="addBan().then(refresh)"><Icon name="plus" />{{ t.bans.add }}</button></template>
 		<Card flush>
 			<template #head><SearchBox v-model="q" :label="t.bans.search" /></template>
 			<Table :label="t.menu.bans" :columns="columns" :rows="data?.items" :by="(b) => b.type + '\n' + b.value" :none="q ? t.bans.no_match : t.bans.none" icon="ban">
-				<template v-if="can('operator')" #actions="{ row }"><button type="button" class="plain" @click="lift(row)">{{ a.lift }}</button></template>
+				<template v-if="mayBan" #actions="{ row }"><button type="button" class="plain" @click="lift(row)">{{ a.lift }}</button></template>
 			</Table>
 			<Pager v-model="cursors" :size="size" :page="data" />
 		</Card>

@@ -40,8 +40,8 @@ const tiles = computed((): Fact[] => {
 		{ name: c.dropped, value: count(d.dropped), about: c.about.dropped, bad: d.dropped > 0 && full(d) },
 		{ name: p.window, value: count(d.inflight), note: d.max_inflight ? p.limit(count(d.max_inflight)) : '', about: p.about.window, bad: d.connected && d.max_inflight > 0 && d.inflight >= d.max_inflight },
 		{ name: c.ack_time, value: millis(d.ack_time), about: c.about.ack_time },
-		{ name: c.in, value: rate(d.in), note: p.in_total(bytes(d.bytes_in ?? 0)), about: c.about.in },
-		{ name: c.out, value: rate(d.out), note: p.in_total(bytes(d.bytes_out ?? 0)), about: c.about.out },
+		{ name: c.in, value: rate(d.in), note: d.connected ? p.in_total(bytes(d.bytes_in ?? 0)) : '', about: c.about.in },
+		{ name: c.out, value: rate(d.out), note: d.connected ? p.in_total(bytes(d.bytes_out ?? 0)) : '', about: c.about.out },
 	]
 })
 const facts = computed(() => {
@@ -110,6 +110,10 @@ const filters: Column<Schemas['Subscription']>[] = [
 					<Table :label="t.menu.subscriptions" :columns="filters" :rows="subscriptions.data.value?.items" :by="(s) => s.filter" :none="p.no_subscriptions" limited>
 						<template v-if="can('operator')" #actions="{ row }"><button type="button" class="plain" @click="unsubscribe(row.filter)">{{ p.unsubscribe }}</button></template>
 					</Table>
+					<div v-if="subscriptions.data.value?.next" class="foot bar">
+						<span class="quiet">{{ t.common.rows('1', count(subscriptions.data.value.items.length), count(subscriptions.data.value.total)) }}</span>
+						<a class="end" :href="to('subscriptions', '', { client_id: id })">{{ p.all_subscriptions }}</a>
+					</div>
 				</Card>
 			</div>
 			<Card v-if="data" :title="p.connection"><Facts :facts="facts" /></Card>

@@ -48,7 +48,8 @@ const { data, error, refresh } = poll(
 
 /** The number of clients that an action applies to: the selection, or else all matches of an active search or filter. */
 const targets = computed(() => (chosen.value ? chosen.value.size || (data.value?.filtered ? data.value.total : 0) : 0))
-const actions: Action[] = ['kick', 'ban', 'end_session']
+const allOffline = computed(() => (chosen.value?.size ? [...chosen.value].every((id) => data.value?.items.some((c) => c.client_id === id && !c.connected)) : state.value === 'offline'))
+const actions = computed((): Action[] => (allOffline.value ? ['ban', 'end_session'] : ['kick', 'ban', 'end_session']))
 async function start(action: Action) {
 	if (await act(action, chosen.value!.size ? { client_ids: [...chosen.value!] } : data.value!.search, targets.value)) restart()
 	refresh()

@@ -1,6 +1,7 @@
 <script setup lang="ts">
 // One device user, with its superuser flag and its access rules. A username can have rules without having a password here.
 import RuleList from '../access/RuleList.vue'
+import { clientsOf } from '../actions'
 import { lacewing, unwrap, type Schemas } from '../api'
 import { ask } from '../feedback'
 import { can } from '../login'
@@ -32,7 +33,7 @@ function setSuperuser(superuser: boolean) {
 	<Page :name="name" parent="devices" :error="error">
 		<template #status><Badge v-if="data?.superuser" tone="warning">{{ l.superuser }}</Badge></template>
 		<template #actions>
-			<a class="button" :href="kind === 'username' ? to('clients', '', { q: `user:${name}` }) : to('client', name)">{{ t.events.clients }}</a>
+			<a v-if="can('viewer')" class="button" :href="kind === 'username' ? clientsOf(name) : to('client', name)">{{ kind === 'username' ? t.events.clients : t.now.next.client }}</a>
 			<button v-if="data && can('admin')" type="button" @click="setSuperuser(!data.superuser)">{{ data.superuser ? l.demote : l.promote }}</button>
 		</template>
 		<Notice v-if="data === null">{{ l.no_password }}</Notice>

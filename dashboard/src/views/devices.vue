@@ -1,11 +1,12 @@
 <script setup lang="ts">
 // The passwords that the broker stores for MQTT clients, by username or by client ID.
-import { computed, ref, watch } from 'vue'
+import { computed, reactive, ref, watch } from 'vue'
 import Import from '../access/Import.vue'
 import { setPassword } from '../access/password'
-import { download, lacewing, unwrap, type Schemas } from '../api'
+import { withPending } from '../actions'
+import { download, lacewing, orNull, unwrap, type Schemas } from '../api'
 import { cluster, openEndpoints } from '../cluster'
-import { ask } from '../feedback'
+import { ask, attempt } from '../feedback'
 import { count, plain } from '../format'
 import { can } from '../login'
 import { requireLogin } from '../overview/checklist'
@@ -15,6 +16,7 @@ import { pollPlugins, setLoaded, switchPlugin } from '../settings/plugins'
 import { t } from '../texts'
 import Card from '../ui/Card.vue'
 import Icon from '../ui/Icon.vue'
+import Name from '../ui/Name.vue'
 import Notice from '../ui/Notice.vue'
 import Page from '../ui/Page.vue'
 import Pager from '../ui/Pager.vue'
@@ -33,44 +35,101 @@ const { data, error, refresh } = poll(
 	15,
 	[kind, q, () => cursors.value.at(-1)],
 )
-const plugins = pollPlugins()
+// A provisioner may not read the state of the cluster.
+const plugins = can('viewer') ? pollPlugins() : undefined
+const setup = can('viewer') ? cluster().setup : undefined
+const isOpen = computed(() => !!setup && !!openEndpoints()?.length)
 const plugin = computed(() => (kind.value === 'username' ? 'emqx_auth_username' : 'emqx_auth_clientid'))
-const unloaded = computed(() => plugins.data.value?.find(({ name, off }) => name === plugin.value && off.length))
+const unloaded = computed(() => plugins?.data.value?.find(({ name, off }) => name === plugin.value && off.length))
 const params = () => ({ query: { kind: kind.value } })
 const importing = ref(false)
 
-const endpoints = () => cluster().setup.data.value?.endpoints ?? []
+const endpoints = () => setup?.data.value?.endpoints ?? []
 /** Whether no node has an authentication plugin, so that the first user has to load one. */
 const isFirst = computed(() => endpoints().length > 0 && endpoints().every((e) => e.no_plugin))
 
+/** Describes the access rules that are stored for a name, which exist independently of its user. It returns '' if there are none. */
+async function rulesOf(username: string): Promise<string> {
+	const list = kind.value === 'username' ? await unwrap(lacewing.GET('/acl/user', { params: { query: { username } } })).catch(orNull) : null
+	const lines = list?.rules.map((r) => `${r.permission} ${r.action} ${plain(r.topic)}`) ?? []
+	return (lines.length > 5 ? [...lines.slice(0, 5), t.events.others(count(lines.length - 5))] : lines).join('; ')
+}
+
 async function add() {
-	await cluster().setup.refresh()
+	await setup?.refresh()
 	const loads = isFirst.value
 	const connected = endpoints().reduce((sum, e) => sum + (e.clients_without_login ?? 0), 0)
-	const warnings = [loads && d.first, loads && connected > 0 && d.first_locks_out(count(connected)), !loads && openEndpoints()?.length && d.anonymous]
+	const warnings = [loads && d.first, loads && connected > 0 && d.first_locks_out(count(connected)), !loads && isOpen.value && d.anonymous]
 	return ask({
 		title: d.add,
 		text: warnings.filter(Boolean).join(' '),
 		action: t.common.add,
 		danger: loads && connected > 0,
-		fields: { name: { label: t.access.kinds[kind.value], required: true, mono: true, blame: /exists|name/ }, password: { label: t.login.password, type: 'secret', required: true, blame: /password/i } },
+		fields: { name: { label: t.access.kinds[kind.value], required: true, mono: true, trims: true, blame: /exists|name/ }, password: { label: t.login.password, type: 'secret', required: true, blame: /password/i } },
+		async warn({ name }) {
+			const rules = await rulesOf(name)
+			return rules && d.has_rules(rules)
+		},
 		async run(body) {
 			await unwrap(lacewing.POST('/device_users', { params: params(), body }))
 			if (loads) await setLoaded(plugin.value, { loaded: true })
-			await Promise.all([refresh(), plugins.refresh(), cluster().setup.refresh()])
+			await Promise.all([refresh(), plugins?.refresh(), setup?.refresh()])
 			return t.access.added(plain(body.name))
 		},
 	})
 }
 const password = (name: string) => setPassword(name, (password) => unwrap(lacewing.PUT('/device_users', { params: params(), body: { name, password } })))
+
+const deleteWithRules = (names: string[]) => unwrap(lacewing.POST('/device_users/delete', { params: params(), body: { names } }))
 const remove = (name: string) =>
-	ask({
-		title: t.access.delete_title(plain(name)),
-		text: d.delete_means,
+	attempt(async () => {
+		const rules = await rulesOf(name)
+		await ask({
+			title: t.access.delete_title(plain(name)),
+			text: d.delete_means,
+			action: t.common.delete,
+			danger: true,
+			fields: rules ? { withRules: { label: d.delete_rules, hint: rules, type: 'flag', value: 'true' } } : undefined,
+			async run({ withRules }) {
+				await (withRules === 'true' ? deleteWithRules([name]) : unwrap(lacewing.DELETE('/device_users', { params: { query: { kind: kind.value, name } } })))
+				chosen.delete(name)
+				await refresh()
+				return t.access.deleted(plain(name))
+			},
+		})
+	})
+
+const maxChosen = 10_000 // as many as one request can delete
+const chosen = reactive(new Set<string>())
+watch([kind, q], () => chosen.clear())
+const chooseAll = () =>
+	attempt(async () => {
+		const query = { kind: kind.value, q: q.value || undefined, limit: 1000 }
+		const names: string[] = []
+		let cursor: string | undefined
+		do {
+			const page = await unwrap(lacewing.GET('/device_users', { params: { query: { ...query, cursor } } }))
+			names.push(...page.items.map(({ name }) => name))
+			cursor = page.next
+		} while (cursor && names.length < maxChosen)
+		if (query.kind === kind.value && query.q === (q.value || undefined)) for (const name of names) chosen.add(name)
+	})
+function removeChosen() {
+	const names = [...chosen]
+	return ask({
+		title: t.access.delete_title(d.found(names.length, count(names.length))),
+		text: kind.value === 'username' ? `${d.delete_chosen_means} ${d.delete_chosen_rules}` : d.delete_chosen_means,
 		action: t.common.delete,
 		danger: true,
-		run: () => unwrap(lacewing.DELETE('/device_users', { params: { query: { kind: kind.value, name } } })).then(refresh).then(() => t.access.deleted(plain(name))),
+		async run() {
+			const result = await deleteWithRules(names)
+			chosen.clear()
+			await refresh()
+			return withPending(t.access.deleted(d.found(result.deleted, count(result.deleted))), result)
+		},
 	})
+}
+
 const exportAll = () =>
 	ask({
 		title: d.export_title,
@@ -83,7 +142,7 @@ const exportAll = () =>
 	})
 
 const columns = computed((): Column<Schemas['DeviceUser']>[] => [
-	{ id: 'name', head: t.access.kinds[kind.value], name: (u) => u.name, link: (u) => to('device', u.name, { kind: kind.value === 'username' ? undefined : kind.value }) },
+	{ id: 'name', head: t.access.kinds[kind.value] },
 	{ id: 'superuser', head: t.menu.acl, text: (u) => (u.superuser ? t.lists.superuser : t.lists.apply), from: 'm' },
 	{ id: 'algorithm', head: d.hash, text: (u) => u.algorithm, from: 'm' },
 ])
@@ -91,17 +150,17 @@ const columns = computed((): Column<Schemas['DeviceUser']>[] => [
 
 <template>
 	<Page :title="t.menu.devices" :about="t.about.devices" :error="error">
-		<template v-if="can('admin')" #actions>
-			<button type="button" @click="exportAll"><Icon name="download" />{{ t.common.export }}</button>
+		<template v-if="can('provisioner')" #actions>
+			<button v-if="can('admin')" type="button" @click="exportAll"><Icon name="download" />{{ t.common.export }}</button>
 			<button type="button" @click="importing = true"><Icon name="upload" />{{ d.import }}</button>
 			<button type="button" class="primary" @click="add"><Icon name="plus" />{{ d.add }}</button>
 		</template>
-		<Notice v-if="isFirst && !openEndpoints()?.length">{{ d.no_logins }}</Notice>
+		<Notice v-if="isFirst && !isOpen">{{ d.no_logins }}</Notice>
 		<Notice v-if="unloaded" :tone="data?.total ? 'warning' : 'info'">
 			{{ d.unloaded(unloaded.name) }}
-			<template v-if="can('admin')" #actions><button type="button" @click="switchPlugin(unloaded.name, true).then(plugins.refresh)">{{ d.load }}</button></template>
+			<template v-if="can('admin')" #actions><button type="button" @click="switchPlugin(unloaded.name, true).then(plugins?.refresh)">{{ d.load }}</button></template>
 		</Notice>
-		<Notice v-if="openEndpoints()?.length" tone="warning">
+		<Notice v-if="isOpen" tone="warning">
 			{{ d.anonymous }}
 			<template v-if="can('admin')" #actions><button type="button" @click="requireLogin">{{ t.start.actions.anonymous }}</button></template>
 		</Notice>
@@ -110,11 +169,24 @@ const columns = computed((): Column<Schemas['DeviceUser']>[] => [
 				<SearchBox v-model="q" :label="d.search" />
 				<Segments v-model="kind" :label="t.access.what" :choices="d.kinds" />
 			</template>
-			<template #actions><span v-if="data" class="quiet" role="status">{{ d.found(data.total, count(data.total)) }}</span></template>
+			<template v-if="data" #actions>
+				<span class="quiet" role="status">{{ chosen.size ? d.chosen(count(chosen.size), count(data.total)) : d.found(data.total, count(data.total)) }}</span>
+				<button v-if="can('provisioner') && chosen.size < data.total && data.total <= maxChosen" type="button" class="plain" @click="chooseAll">{{ d.choose_all }}</button>
+				<button v-if="chosen.size" type="button" class="plain" @click="chosen.clear()">{{ d.choose_none }}</button>
+				<button v-if="chosen.size" type="button" class="danger" @click="removeChosen">{{ d.delete_chosen }}</button>
+			</template>
 			<Table :label="t.menu.devices" :columns="columns" :rows="data?.items" :by="(u) => u.name" :none="q ? d.no_match : d.none" icon="device">
-				<template v-if="can('admin')" #actions="{ row }">
-					<button type="button" class="plain" @click="password(row.name)">{{ t.login.change }}</button>
-					<button type="button" class="plain danger" @click="remove(row.name)">{{ t.common.delete }}</button>
+				<template #name="{ row }">
+					<span class="pick">
+						<input v-if="can('provisioner')" type="checkbox" :checked="chosen.has(row.name)" :aria-label="t.clients.choose(row.name)" @change="chosen.delete(row.name) || chosen.add(row.name)" />
+						<a :href="to('device', row.name, { kind: kind === 'username' ? undefined : kind })"><Name :text="row.name" /></a>
+					</span>
+				</template>
+				<template v-if="can('provisioner')" #actions="{ row }">
+					<template v-if="can('admin') || !row.superuser">
+						<button type="button" class="plain" @click="password(row.name)">{{ t.login.change }}</button>
+						<button type="button" class="plain danger" @click="remove(row.name)">{{ t.common.delete }}</button>
+					</template>
 				</template>
 			</Table>
 			<Pager v-model="cursors" :size="size" :page="data" />

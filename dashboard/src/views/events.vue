@@ -1,11 +1,12 @@
 <script setup lang="ts">
 // The event log for all clients, or for one username, which may use many client IDs.
+import { clientsOf } from '../actions'
 import { computed } from 'vue'
 import { addBan } from '../actions'
 import type { Schemas } from '../api'
 import { can } from '../login'
 import Events from '../parts/Events.vue'
-import { parameter, to } from '../route'
+import { parameter } from '../route'
 import { t } from '../texts'
 import Card from '../ui/Card.vue'
 import Notice from '../ui/Notice.vue'
@@ -31,7 +32,7 @@ const beforeTime = computed(() => (Date.parse(before.value) ? new Date(before.va
 				<label class="bar">{{ t.events.before }} <input v-model.lazy="before" type="datetime-local" step="1" /></label>
 			</template>
 			<template v-if="username" #actions>
-				<a class="button plain" :href="to('clients', '', { q: 'user:' + username })">{{ t.events.clients }}</a>
+				<a class="button plain" :href="clientsOf(username)">{{ t.events.clients }}</a>
 				<button v-if="can('operator')" type="button" class="danger" @click="addBan('username', username)">{{ t.actions.ban.verb }}</button>
 			</template>
 			<Events :key="[username, kind, before].join('\n')" :before="beforeTime" :username="username || undefined" :kind="kind || undefined" :size="50" />

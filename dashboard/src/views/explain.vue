@@ -1,6 +1,6 @@
 <script setup lang="ts">
 // Explains step by step whether a message would be delivered, and where it would be stopped.
-import { reactive, ref, shallowRef, watch } from 'vue'
+import { computed, reactive, ref, shallowRef, watch } from 'vue'
 import { unwrap, lacewing, type Schemas } from '../api'
 import { useTask } from '../feedback'
 import { count } from '../format'
@@ -15,31 +15,37 @@ import Notice from '../ui/Notice.vue'
 import Page from '../ui/Page.vue'
 
 const w = t.why
-const typed = reactive({ topic: '', publisher: '', receiver: '', username: '', qos: '0', retain: 'false' })
+const defaults = { topic: '', publisher: '', receiver: '', username: '', qos: '0', retain: 'false', size: '1' }
+const names = Object.keys(defaults) as (keyof typeof defaults)[]
+const typed = reactive({ ...defaults })
 const answer = shallowRef<Schemas['Explanation'] & { receiver: string }>()
 const { busy, error, run } = useTask()
 const incomplete = ref(false) // neither a publisher nor a subscriber was given
+const sizeError = computed(() => (/^\s*\d+\s*$/.test(typed.size) ? '' : t.tenants.not_a_count))
+watch(typed, () => ([answer.value, error.value] = [undefined, '']), { flush: 'sync' })
 
 const question = () =>
 	run(async () => {
-		const { topic, publisher, receiver, username, qos, retain } = typed
-		const body = { topic, publisher: publisher || undefined, receiver: receiver || undefined, username: username || undefined, qos: Number(qos), retain: retain === 'true', size: 0 }
+		const { topic, publisher, receiver, username, qos, retain, size } = typed
+		const body = { topic, publisher: publisher || undefined, receiver: receiver || undefined, username: username || undefined, qos: Number(qos), retain: retain === 'true', size: Number(size) }
+		const asked = JSON.stringify(typed)
 		answer.value = undefined
-		answer.value = { ...(await unwrap(lacewing.POST('/explain', { body }))), receiver }
+		const result = await unwrap(lacewing.POST('/explain', { body }))
+		if (asked === JSON.stringify(typed)) answer.value = { ...result, receiver }
 	})
 function start() {
 	incomplete.value = !typed.publisher && !typed.receiver
-	if (incomplete.value) return
-	refine({ topic: typed.topic, publisher: typed.publisher, receiver: typed.receiver })
+	if (incomplete.value || sizeError.value) return
+	refine(Object.fromEntries(names.map((name) => [name, typed[name] === defaults[name] ? undefined : typed[name]])))
 	question()
 }
 // A link can fill in the form and run the query.
 watch(
 	() => ({ ...route.value.query }),
-	({ topic = '', publisher = '', receiver = '' }) => {
-		if (topic === typed.topic && publisher === typed.publisher && receiver === typed.receiver) return
-		Object.assign(typed, { topic, publisher, receiver })
-		if (topic && (publisher || receiver)) question()
+	(query) => {
+		if (names.every((name) => typed[name] === (query[name] ?? defaults[name]))) return
+		for (const name of names) typed[name] = query[name] ?? defaults[name]
+		if (typed.topic && (typed.publisher || typed.receiver) && !sizeError.value) question()
 	},
 	{ immediate: true },
 )
@@ -57,6 +63,7 @@ const verdicts = { yes: 'good', no: 'critical', later: 'warning', unsure: 'warni
 					<Field v-model="typed.receiver" :label="w.receiver" :placeholder="w.anybody" mono />
 					<Field v-model="typed.username" :label="w.username" :placeholder="t.common.optional" :title="w.username_about" mono />
 					<Field v-model="typed.qos" label="QoS" :choices="['0', '1', '2']" />
+					<Field v-model="typed.size" :label="w.size" type="integer" :error="sizeError" />
 				</div>
 				<div class="bar">
 					<Field v-model="typed.retain" :label="t.mqtt.retain" type="flag" />

@@ -38,7 +38,7 @@ async function add() {
 		title: t.team.add_key,
 		action: t.common.add,
 		fields: {
-			id: { label: a.app_id, required: true, mono: true, blame: /exist|\bID\b/ },
+			id: { label: a.app_id, required: true, mono: true, trims: true, blame: /exist|\bID\b/ },
 			name: { label: t.common.name, placeholder: t.common.optional },
 			role: roleField(data.value!.roles_supported),
 			expires: { label: a.until, type: 'date', hint: t.team.expires_hint, check: (day) => !!day && Date.parse(`${day}T23:59:59`) < Date.now() && t.team.in_past },

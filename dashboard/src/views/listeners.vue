@@ -53,7 +53,7 @@ const { data, error, refresh } = poll(async (signal) => {
 			return { node: name, protocol: row.protocol, address: row.listen_on, name: named?.name, state: 'running', clients: row.current_conns, limit: row.max_conns, ended }
 		}),
 	)
-	return rows.concat(items.filter((item) => !item.open).map((item): Use => ({ ...item, state: 'stopped', protocol: item.name.split(' ')[0]! })))
+	return rows.concat(items.filter((item) => !item.open).map((item): Use => ({ ...item, clients: item.remaining_clients, state: 'stopped', protocol: item.name.split(' ')[0]! })))
 }, 5)
 
 // A listener that is off appears only in the settings, which are too large to poll as often.

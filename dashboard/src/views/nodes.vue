@@ -19,11 +19,16 @@ import Page from '../ui/Page.vue'
 
 type Node = Schemas['NodeState']
 type Home = Schemas['Home']
-type Link = Schemas['Link'] & { from: string }
+type Link = Partial<Schemas['Link']> & { from: string }
 const c = t.cluster
 const { data, error, refresh } = cluster().nodes
 const nodes = computed(() => data.value?.items)
-const links = computed(() => nodes.value?.flatMap((n) => (n.links ?? []).map((l): Link => ({ ...l, from: n.node }))) ?? [])
+/** Returns the links of a node. It closes its link to a node that is down, and then no longer reports it. */
+function linksOf(n: Node): Link[] {
+	const closed = n.running ? nodes.value!.filter((other) => !other.running && !n.links?.some((l) => l.node === other.node)) : []
+	return [...(n.links ?? []), ...closed.map(({ node }) => ({ node, up: false }))].map((l) => ({ ...l, from: n.node }))
+}
+const links = computed(() => nodes.value?.flatMap(linksOf) ?? [])
 const replication = computed(() => ((nodes.value?.length ?? 0) > 1 ? data.value?.replication : undefined))
 const replicated = computed(() => !!replication.value && (replication.value.copies > 1 || replication.value.homes.some((h) => h.copies.length > 1)))
 
@@ -41,10 +46,11 @@ const back = (n: Node) =>
 	n.tiebreaker
 		? act(c.back_tiebreaker_title(plain(n.node)), c.back_tiebreaker, c.back, () => endDrain(n), c.back_tiebreaker)
 		: act(c.back_title(plain(n.node)), c.back_means, c.back, () => endDrain(n), c.taken_back)
+const costOfRemoval = () => (nodes.value?.length === 3 ? [replicated.value && c.ends_replication, c.two_remain].filter(Boolean).join(' ') : '')
 const remove = (n: Node) =>
 	n.running
-		? act(c.leave_title(plain(n.node)), c.leave_means, c.leave, () => unwrap(lacewing.POST('/nodes/{node}/leave', path(n))), c.left)
-		: act(c.dismiss_title(plain(n.node)), c.dismiss_means, c.dismiss, () => unwrap(lacewing.POST('/nodes/{node}/leave', path(n))), c.left)
+		? act(c.leave_title(plain(n.node)), `${c.leave_means} ${costOfRemoval()}`, c.leave, () => unwrap(lacewing.POST('/nodes/{node}/leave', path(n))), c.left)
+		: act(c.dismiss_title(plain(n.node)), `${c.dismiss_means} ${costOfRemoval()}`, c.dismiss, () => unwrap(lacewing.POST('/nodes/{node}/leave', path(n))), c.left)
 
 const storage: Column<Node>[] = [
 	{ id: 'node', head: t.clients.node, name: (n) => n.node },

@@ -2,6 +2,7 @@
 // One rule with its counters and errors, or without a name in the address, the editor for a new one.
 import { computed, useTemplateRef } from 'vue'
 import { ifMatch, lacewing, orNull, unwrap, type Schemas } from '../api'
+import { cluster } from '../cluster'
 import DeadLetters from '../connectors/DeadLetters.vue'
 import { ask } from '../feedback'
 import { count, moment, plain, rate, sentence } from '../format'
@@ -22,6 +23,8 @@ const name = route.value.id
 const params = { path: { name } }
 const { data, error, refresh } = poll(async (signal) => (name ? unwrap(lacewing.GET('/rules/{name}', { params, signal })).catch(orNull) : null), 3)
 
+const hasAlert = computed(() => cluster().alerts.data.value?.items.some((alert) => alert.name === `dead_letters.rule/${name}`))
+
 // Delete names the version in `data`, so it has to wait for a save that is under way.
 const form = useTemplateRef('form')
 
@@ -33,7 +36,7 @@ function saved(now: Schemas['Rule']) {
 const remove = (seen: Schemas['Rule']) =>
 	ask({
 		title: t.access.delete_title(name),
-		text: r.delete_means,
+		text: hasAlert.value || seen.counters.dead_letters ? `${r.delete_means} ${r.letters_stay}` : r.delete_means,
 		action: t.common.delete,
 		danger: true,
 		async run() {
@@ -73,8 +76,8 @@ const errors: Column<Schemas['RuleError']>[] = [
 			<Card v-if="data.errors?.length" :title="t.connectors.errors" flush>
 				<Table :label="t.connectors.errors" :columns="errors" :rows="data.errors" :by="(e) => e.at + e.node" limited />
 			</Card>
-			<DeadLetters v-if="data.dead_letters" kind="rule" :name="name" />
 		</template>
-		<Card v-else flush><Empty :text="data === null ? t.shell.no_view : t.common.loading" /></Card>
+		<Card v-else flush><Empty :text="data === null ? r.not_defined : t.common.loading" /></Card>
+		<DeadLetters v-if="data?.dead_letters || data !== undefined && hasAlert" kind="rule" :name="name" titled />
 	</Page>
 </template>

@@ -21,6 +21,7 @@ const columns: Column<Schemas['Rule']>[] = [
 	{ id: 'rate', head: r.rate, text: (rule) => rate(rule.rate), numeric: true },
 	{ id: 'rows', head: r.rows, text: (rule) => count(rule.counters.rows), numeric: true, from: 'm' },
 	{ id: 'failed', head: r.failed, text: (rule) => count(rule.counters.failed + rule.counters.actions_failed), numeric: true, from: 'm' },
+	{ id: 'dead_letters', head: t.menu.letters, text: (rule) => count(rule.dead_letters ? (rule.counters.dead_letters ?? 0) : undefined), numeric: true, from: 'm' },
 ]
 </script>
 

@@ -53,6 +53,12 @@ const edit = (row: Setting) =>
 			value: { label: s.value, type: row.type, choices: row.choices, value: written(row), mono: true, hint: row.default && s.default(normalize(row.type, row.default)), blame: new RegExp(row.key) },
 			scope: { label: s.scope, choices: { '': t.history.every_node, [node.value]: s.here(node.value) }, value: row.origin === 'node' ? node.value : '', disabled: runningNodes().length < 2 },
 		},
+		async warn({ scope }) {
+			const [now, overrides] = await Promise.all([fetchSettings(node.value), unwrap(lacewing.GET('/overrides'))])
+			const current = now.find(({ key }) => key === row.key) ?? row
+			const own = scope ? [] : overrides.items.filter((o) => o.key === row.key && o.scope === 'node').map((o) => o.node)
+			return [written(current) !== written(row) && s.changed_meanwhile(written(current)), own.length > 0 && s.replaces_own(own.join(', '))].filter(Boolean).join(' ')
+		},
 		async run({ value, scope }) {
 			const [app, body] = [row.app!, { key: row.key, value }]
 			// The v3 API shows auto as another value, and takes that value for a row that was only sent back.
@@ -65,7 +71,7 @@ const edit = (row: Setting) =>
 const reset = (row: Setting) =>
 	ask({
 		title: s.reset_title(row.key),
-		text: row.overridden === undefined ? s.reset_means : s.reset_to(normalize(row.type, row.overridden)),
+		text: row.origin === 'node' ? s.reset_node_means : row.overridden === undefined ? s.reset_means : s.reset_to(normalize(row.type, row.overridden)),
 		action: s.reset,
 		async run() {
 			const result = await unwrap(lacewing.DELETE('/overrides', { params: { query: { key: row.key, node: row.origin === 'node' ? node.value : undefined } } }))

@@ -5,7 +5,7 @@ import { lacewing, unwrap } from '../api'
 import { binaryBytes, count, moment, sentence, since } from '../format'
 import { can } from '../login'
 import { poll } from '../poll'
-import { route, to } from '../route'
+import { parameter, route, to } from '../route'
 import History from '../streams/History.vue'
 import { ageLimit, change, purge, remove, sizeLimit } from '../streams/streams'
 import StreamState from '../streams/StreamState.vue'
@@ -18,6 +18,7 @@ import Notice from '../ui/Notice.vue'
 import Page from '../ui/Page.vue'
 
 const s = t.streams
+const topic = parameter('topic', '')
 const name = route.value.id
 // Unlike the route of one stream, the list also describes a stream whose home node is down.
 const { data: stream, error, refresh } = poll(async (signal) => (await unwrap(lacewing.GET('/streams', { signal }))).items.find((other) => other.name === name) ?? null)
@@ -66,7 +67,11 @@ const tiles = computed((): Fact[] => {
 			<Notice v-if="stream.state === 'unavailable'" tone="critical">{{ s.unavailable }}</Notice>
 			<template v-else>
 				<Facts :facts="tiles" tiles />
-				<History v-if="can('operator')" ref="history" :stream="stream" />
+				<Notice v-if="topic">
+					{{ s.only_topic }} <Name :text="topic" whole />
+					<template #actions><button type="button" @click="topic = ''">{{ s.all_topics }}</button></template>
+				</Notice>
+				<History v-if="can('operator')" ref="history" :key="topic" :stream="stream" :filter="topic || undefined" />
 				<Card v-else flush><Empty icon="shield" :text="t.topics.no_payloads" /></Card>
 			</template>
 		</template>

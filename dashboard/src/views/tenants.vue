@@ -46,7 +46,7 @@ const columns: Column<Tenant>[] = [
 					{{ q.format(row.usage[q.id]) }}
 					<span v-if="row[q.limit]" class="quota" :title="isShared(row) ? undefined : s.fullest(q.format(row.highest[q.id]))">
 						<Meter :share="limited(row)[q.id] / row[q.limit]" :warn="limited(row)[q.id] >= row[q.limit]" />
-						<span class="quiet small m">{{ (isShared(row) ? s.per_cluster : s.per_node)(q.format(row[q.limit])) }}</span>
+						<span class="quiet small">{{ (isShared(row) ? s.per_cluster : s.per_node)(q.format(row[q.limit])) }}</span>
 					</span>
 				</template>
 				<template #publish_limit="{ row }">

@@ -39,6 +39,7 @@ export default {
 		admins: 'Admin users',
 		keys: 'API keys',
 		audit: 'Audit log',
+		letters: 'Dead letters',
 	},
 	sections: {
 		traffic: 'Traffic',
@@ -161,6 +162,8 @@ export default {
 		test_connection: 'Test connection',
 		connected: 'The connection succeeded.',
 		from_file: 'This is defined in the configuration of the nodes, so it is read-only here. Change it there.',
+		trimmed: 'The spaces around the name were removed.',
+		anyway: (action: string) => `${action} anyway`,
 	},
 	login: {
 		username: 'Username',
@@ -185,12 +188,13 @@ export default {
 		draft_kept: 'Log in again to continue with your unsaved changes.',
 		current: 'Current password',
 		change: 'Change password',
+		too_short: 'Use at least eight characters.',
 	},
 	roles: {
 		role: 'Role',
 		title: 'Roles',
 		names: { viewer: 'Viewer', publisher: 'Publisher', provisioner: 'Provisioner', operator: 'Operator', admin: 'Admin' },
-		details: { viewer: 'Reads everything except secrets and payloads.', publisher: 'Only publishes messages.', provisioner: 'Only manages device users, their access rules, bans and kicks, through the API.', operator: 'A viewer that also reads payloads, publishes, kicks, bans, traces and drains.', admin: 'Can do everything.' },
+		details: { viewer: 'Reads everything except secrets and payloads.', publisher: 'Only publishes messages.', provisioner: 'Only manages device users, their access rules and bans. Through the API, it also kicks clients.', operator: 'A viewer that also reads payloads, publishes, kicks, bans, traces and drains.', admin: 'Can do everything.' },
 		change: 'Change role',
 		change_title: (name: string) => `Change the role of ${name}`,
 		unsupported: 'Upgrade all nodes to assign the other roles.',

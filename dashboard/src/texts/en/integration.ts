@@ -38,6 +38,8 @@ export default {
 		stop_trial: 'Stop trial',
 		matched_so_far: (n: string) => `Messages sampled: ${n}`,
 		delete_means: 'The rule stops at once. Rows that are already queued are still delivered.',
+		not_defined: 'There is no rule with this name. It may have been deleted.',
+		letters_stay: 'Its dead letters stay until you delete them.',
 	},
 	schemas: {
 		new: 'New schema',

@@ -220,6 +220,8 @@ export default {
 		disk_other: 'Copies and spares',
 		disk_free: 'Disk free',
 		compare: 'Compare metrics',
+		ends_replication: 'This ends replication, which needs three nodes, so all other sessions lose their copies.',
+		two_remain: 'The two remaining nodes tolerate no failure.',
 	},
 	listeners: {
 		open: 'Running',

@@ -157,6 +157,14 @@ export default {
 		stopped: (n: string, all: string) => `The import stopped after storing ${n} of ${all} users.`,
 		errors: 'Errors in the file',
 		line: 'Line',
+		has_rules: (rules: string) => `This username already has access rules, which the new user will get: ${rules}.`,
+		delete_rules: 'Also delete its access rules',
+		chosen: (n: string, all: string) => `${n} of ${all} selected`,
+		choose_all: 'Select all',
+		choose_none: 'Clear selection',
+		delete_chosen: 'Delete selected',
+		delete_chosen_means: 'Clients that logged in with these users are disconnected and can no longer log in with them.',
+		delete_chosen_rules: 'The access rules of these usernames are deleted too.',
 	},
 	acl: {
 		rules: 'Rules',
@@ -197,6 +205,7 @@ export default {
 		search: 'Search bans',
 		no_match: 'No bans match. Change the search.',
 		none: 'Nobody is banned. Add a ban to keep out a client ID, a username or an IP address.',
+		shortens: (until: string, reason: string) => `This would replace a longer ban (expires: ${until}, reason: ${reason}).`,
 	},
 	certificates: {
 		names: 'Valid for',
@@ -221,6 +230,7 @@ export default {
 		secret_of: (id: string) => `Secret of ${id}`,
 		secret_about: 'Use HTTP Basic authentication, with the key’s ID as the username and this secret as the password.',
 		key_port: (port: string) => `Send requests to the API listener, on port ${port}. Only REST API v5 uses the console’s port. You can try the key at`,
+		only_dots: 'A URL cannot contain this name. Choose another one.',
 	},
 	audit: {
 		actor: 'User',

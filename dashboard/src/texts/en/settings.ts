@@ -29,6 +29,9 @@ export default {
 		no_match: 'No settings match. Search for part of a key, a value or a description.',
 		add: 'Add entry',
 		placeholder: 'Takes the place of $name. For $N, enter a number.',
+		changed_meanwhile: (value: string) => `Someone else has changed this setting to “${value}” since you opened it.`,
+		replaces_own: (nodes: string) => `This also replaces the values that were set only for ${nodes}.`,
+		reset_node_means: 'The runtime value for this node is removed. The runtime value for all nodes applies if there is one, and otherwise the configured value.',
 	},
 	fields: {
 		address: 'Address',

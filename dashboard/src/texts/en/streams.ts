@@ -86,6 +86,9 @@ export default {
 		received: (size: string) => `${size} received`,
 		exported: (name: string, size: string) => `Exported ${name} (${size}).`,
 		export_failed: (size: string, cause: string) => `The export failed after ${size} (${cause}), and no messages were saved. Check the connection and the free disk space, and try again.`,
+		also_recorded: 'This history omits the subtopics, of which these are recorded too:',
+		only_topic: 'Only this topic is shown:',
+		all_topics: 'Show all topics',
 	},
 	backfill: {
 		title: 'Backfill',

@@ -40,6 +40,7 @@ const zh: typeof en = {
 		admins: '管理员',
 		keys: 'API 密钥',
 		audit: '审计日志',
+		letters: '死信',
 	},
 	sections: {
 		traffic: '流量',
@@ -161,6 +162,8 @@ const zh: typeof en = {
 		test_connection: '测试连接',
 		connected: '连接成功。',
 		from_file: '此项在节点的配置中定义，在这里只读。请到配置中修改。',
+		trimmed: '名称前后的空格已删除。',
+		anyway: (action) => `仍然${action}`,
 	},
 	login: {
 		username: '用户名',
@@ -185,12 +188,13 @@ const zh: typeof en = {
 		draft_kept: '重新登录后可继续编辑未保存的修改。',
 		current: '当前密码',
 		change: '修改密码',
+		too_short: '请至少使用八个字符。',
 	},
 	roles: {
 		role: '角色',
 		title: '角色',
 		names: { viewer: '查看者', publisher: '发布者', provisioner: '设备开通', operator: '运维', admin: '管理员' },
-		details: { viewer: '可查看除密钥和消息内容之外的一切。', publisher: '只能发布消息。', provisioner: '只能通过 API 管理设备用户及其访问规则、封禁和踢出。', operator: '在查看者的基础上，还可查看消息内容、发布、踢出、封禁、跟踪和排空。', admin: '可执行所有操作。' },
+		details: { viewer: '可查看除密钥和消息内容之外的一切。', publisher: '只能发布消息。', provisioner: '只能管理设备用户及其访问规则和封禁，还可通过 API 踢出客户端。', operator: '在查看者的基础上，还可查看消息内容、发布、踢出、封禁、跟踪和排空。', admin: '可执行所有操作。' },
 		change: '修改角色',
 		change_title: (name) => `修改 ${name} 的角色`,
 		unsupported: '升级所有节点后才能分配其他角色。',

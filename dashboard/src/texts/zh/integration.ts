@@ -39,6 +39,8 @@ const zh: typeof en = {
 		stop_trial: '停止试运行',
 		matched_so_far: (n) => `已抽样 ${n} 条消息`,
 		delete_means: '规则立即停止。已排队的行仍会送达。',
+		not_defined: '没有此名称的规则，可能已被删除。',
+		letters_stay: '其死信会保留，直到您将其删除。',
 	},
 	schemas: {
 		new: '新建数据模式',

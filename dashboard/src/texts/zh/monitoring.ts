@@ -11,7 +11,7 @@ const zh: typeof en = {
 		alerts: (n) => `${n} 条告警`,
 		severity: { critical: '严重', warning: '警告', notice: '提示' },
 		sentences: {
-			node_away: (f) => (f.copies ? '节点已停机：只要副本达到法定人数，其他节点会接管其持久会话和排队的消息。' : '节点已停机：其会话和排队的消息在节点恢复之前不可用。'),
+			node_away: (f) => (f.tiebreaker ? '仲裁节点已停机：它没有客户端，但集群现在无法承受任何服务节点的故障。' : f.copies ? '节点已停机：只要副本达到法定人数，其他节点会接管其持久会话和排队的消息。' : '节点已停机：其会话和排队的消息在节点恢复之前不可用。'),
 			no_majority: () => '集群未达到法定人数：无法修改设置、用户或封禁。请启动停机的节点，或修复网络。',
 			disk_full: () => '消息存储或磁盘已满或即将用尽：占用最多者先丢弃或拒绝消息；完全存满后，所有需要持久化的消息都会被拒绝。',
 			disk_slow: (f) => `磁盘写入需要 ${n(f.sync_time)} 毫秒：QoS 1 和 2 的消息同样延迟确认。`,
@@ -281,6 +281,8 @@ const zh: typeof en = {
 		disk_other: '副本与预留空间',
 		disk_free: '磁盘剩余',
 		compare: '对比指标',
+		ends_replication: '数据复制需要三个节点，因此将停止，其他所有会话都会失去副本。',
+		two_remain: '剩余的两个节点无法承受任何故障。',
 	},
 	listeners: {
 		one_node: '一个节点',

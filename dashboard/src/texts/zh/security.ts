@@ -158,6 +158,14 @@ const zh: typeof en = {
 		stopped: (n, all) => `导入已停止，已保存 ${n} / ${all} 个用户。`,
 		errors: '文件中的错误',
 		line: '行',
+		has_rules: (rules) => `此用户名已有访问规则，新用户将继承这些规则：${rules}。`,
+		delete_rules: '同时删除其访问规则',
+		chosen: (n, all) => `已选择 ${n} / ${all}`,
+		choose_all: '全选',
+		choose_none: '取消选择',
+		delete_chosen: '删除所选',
+		delete_chosen_means: '以这些用户登录的客户端将被断开，且无法再用它们登录。',
+		delete_chosen_rules: '这些用户名的访问规则也会被删除。',
 	},
 	acl: {
 		rules: '规则',
@@ -198,6 +206,7 @@ const zh: typeof en = {
 		search: '搜索封禁',
 		no_match: '没有匹配的封禁。请修改搜索条件。',
 		none: '没有封禁。可按客户端 ID、用户名或 IP 地址添加封禁。',
+		shortens: (until, reason) => `这会取代一个期限更长的封禁（截止：${until}，原因：${reason}）。`,
 	},
 	certificates: {
 		names: '适用名称',
@@ -222,6 +231,7 @@ const zh: typeof en = {
 		secret_of: (id) => `${id} 的密钥`,
 		secret_about: '请使用 HTTP Basic 认证：用户名为密钥 ID，密码为此密钥。',
 		key_port: (port) => `请将请求发送到 API 监听器（端口 ${port}）。只有 REST API v5 使用控制台的端口。可在此试用密钥：`,
+		only_dots: 'URL 中无法使用此名称，请换一个。',
 	},
 	audit: {
 		actor: '操作者',

@@ -30,6 +30,9 @@ const zh: typeof en = {
 		no_match: '没有匹配的设置。可按名称、值或说明的一部分搜索。',
 		add: '添加条目',
 		placeholder: '用于替换 $name。对于 $N，请输入数字。',
+		changed_meanwhile: (value) => `您打开此设置后，已有人将其改为“${value}”。`,
+		replaces_own: (nodes) => `这也会取代仅为 ${nodes} 设置的值。`,
+		reset_node_means: '此节点的运行时值将被移除。如果有适用于所有节点的运行时值，则使用该值，否则使用配置的值。',
 	},
 	fields: {
 		address: '地址',

@@ -87,6 +87,9 @@ const zh: typeof en = {
 		received: (size) => `已接收 ${size}`,
 		exported: (name, size) => `已导出 ${name}（${size}）。`,
 		export_failed: (size, cause) => `导出在 ${size} 后失败（${cause}），未保存任何消息。请检查连接和磁盘空间后重试。`,
+		also_recorded: '此历史不含下级主题，其中以下主题也有记录：',
+		only_topic: '仅显示此主题：',
+		all_topics: '显示所有主题',
 	},
 	backfill: {
 		title: '回填',

@@ -136,7 +136,7 @@ func (w *scene) action(ctx context.Context) error {
 		return w.banned(ctx)
 	case "switch_plugin", "switch_node_plugin", "load_plugin", "unload_plugin":
 		return w.switched(ctx)
-	case "update_config", "update_node_config":
+	case "update_config", "update_node_config", "update_plugin_configs":
 		if !refused {
 			return w.restoreSetting(ctx, w.request("key"))
 		}

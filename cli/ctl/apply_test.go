@@ -287,8 +287,31 @@ func TestSchemaIsPrinted(t *testing.T) {
 
 func TestURLOfAPIListenerIsExplained(t *testing.T) {
 	n := start(t, "management.listener.http=127.0.0.1:0")
-	_, _, err := execute(t, "", "--url", "http://"+n.Addr("http management"), "--user", "admin:public", "status")
+	_, _, err := execute(t, "", "--url", "http://"+n.Addr("http management"), "--user", "admin:public", "cluster", "status")
 	if err == nil || !strings.Contains(err.Error(), "dashboard listener") {
 		t.Errorf("got %v, want advice about the listener", err)
+	}
+}
+
+func TestPipelineNeedsOnlyAnAPIKey(t *testing.T) {
+	n := start(t)
+	local := func(args ...string) string {
+		out, err := ctl(t.Context(), n, args...)
+		testkit.Must(t, err)
+		return out
+	}
+	remote := func(input string, args ...string) string {
+		out, _, err := execute(t, input, append([]string{"--url", "http://" + n.Addr("http management"), "--user", "deploy:pw"}, args...)...)
+		testkit.Must(t, err)
+		return out
+	}
+	local("apikeys", "add", "deploy", "--secret=pw")
+	local("plugins", "unload", "dashboard")
+	remote("version: 1\nsettings: {mqtt.max_packet_size: 2MB, auth.http.auth_req.method: get}\n", "apply", "-")
+	if got, want := remote("", "export"), local("export"); got != want || !strings.Contains(got, "2MB") {
+		t.Errorf("got the export:\n%s\nwant:\n%s", got, want)
+	}
+	if got := remote("", "status"); !strings.Contains(got, "lacewing 1.2.3 is running") || !strings.Contains(got, n.Addr("mqtt:tcp external")) {
+		t.Errorf("got the status:\n%s", got)
 	}
 }

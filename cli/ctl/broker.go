@@ -16,18 +16,21 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
-	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 )
 
 func (s *session) statusCommand() *cobra.Command {
 	return leaf("status", "Show whether the node is running, and its listeners", func(cmd *cobra.Command, _ []string) error {
-		st, err := apiclient.Fetch[nodeapi.NodeStatus](s.Control.NodeStatus(cmd.Context()))
+		st, err := s.Status(cmd.Context())
 		return s.show(cmd, st.Raw, err, func() error {
 			v := st.Value
-			uptime := time.Duration(v.UptimeSeconds) * time.Second
-			fmt.Fprintf(cmd.OutOrStdout(), "Node %s is started\nlacewing %s is running (uptime %s, compatible with EMQ %s)\n", v.Node, v.Version, uptime, v.Compatible)
-			if v.NotReady != nil && v.State != nil {
+			details := fmt.Sprint("uptime ", time.Duration(v.UptimeSeconds)*time.Second)
+			if v.Compatible != "" {
+				details += ", compatible with EMQ " + v.Compatible
+			}
+			fmt.Fprintf(cmd.OutOrStdout(), "Node %s is started\nlacewing %s is running (%s)\n", v.Node, v.Version, details)
+			if v.State != nil && (v.NotReady != nil || gate.State(*v.State) != gate.Serving) {
 				fmt.Fprintf(cmd.OutOrStdout(), "Its state is %s\n", *v.State)
 			}
 			if v.NotReady != nil {

@@ -25,6 +25,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/config"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
@@ -62,9 +63,10 @@ const (
 
 // devNode is one node of a development cluster. It runs as a child process.
 type devNode struct {
-	short     string // n1
-	conf, dir string
-	ports     [len(devPorts)]int
+	short string // n1
+	dir   string
+	args  []string // of the command start
+	ports [len(devPorts)]int
 
 	cmd *exec.Cmd
 	in  io.Closer     // standard input; closing it shuts the node down gracefully
@@ -72,9 +74,15 @@ type devNode struct {
 	err error         // the exit status; valid once end is closed
 }
 
-func (n *devNode) name() string                            { return n.short + "@" + devHost }
-func (n *devNode) address(kind int) string                 { return fmt.Sprint(devHost, ":", n.ports[kind]) }
-func (n *devNode) restartCommand(executable string) string { return executable + " --config " + n.conf }
+func (n *devNode) name() string            { return n.short + "@" + devHost }
+func (n *devNode) address(kind int) string { return fmt.Sprint(devHost, ":", n.ports[kind]) }
+
+func (n *devNode) restartCommand(executable string) string {
+	for _, arg := range n.args {
+		executable += " " + shell.Quote(arg)
+	}
+	return executable
+}
 
 // devCluster is the state of a running "dev cluster" command.
 type devCluster struct {
@@ -82,8 +90,11 @@ type devCluster struct {
 	dir       string
 	temporary bool // dir is removed at the end
 	verbose   bool
-	out       io.Writer
-	jsonOut   io.Writer // nil without --json
+
+	config, manifest, users string // the files of --config, --apply and --users, or ""
+
+	out     io.Writer
+	jsonOut io.Writer // nil without --json
 
 	mu    sync.Mutex
 	begun bool         // the summary has been printed
@@ -91,7 +102,7 @@ type devCluster struct {
 }
 
 func (s *session) devCommand() *cobra.Command {
-	var dir string
+	var dir, manifest, users string
 	var set []string
 	var free, verbose bool
 	var size int
@@ -99,7 +110,7 @@ func (s *session) devCommand() *cobra.Command {
 		if size < 1 || size > maxDevNodes {
 			return fmt.Errorf("--nodes must be between 1 and %d", maxDevNodes)
 		}
-		d := &devCluster{dir: dir, verbose: verbose, out: cmd.OutOrStdout()}
+		d := &devCluster{dir: dir, verbose: verbose, config: s.where.File, manifest: manifest, users: users, out: cmd.OutOrStdout()}
 		if s.json {
 			d.out, d.jsonOut = cmd.ErrOrStderr(), cmd.OutOrStdout()
 		}
@@ -113,7 +124,8 @@ Each node is a separate process that listens only on %s. The first node uses por
 port numbers.
 
 The data is stored in a temporary directory that is deleted on exit. Use --dir to keep it between
-runs. Configure the nodes with --set; LACEWING_ variables are not passed on to them.
+runs. Configure the nodes with --config and --set; LACEWING_ variables are not passed on to them.
+The command chooses the names, directories, cluster settings and default listeners, whatever the file says.
 
 With --json, the command prints one line of JSON when the nodes are ready. It has their addresses, an
 API key, and the process ID to send SIGTERM to. The logs then go to standard error.`, devHost, devPorts[devMQTT].first, devPorts[devDashboard].first, devPorts[devAPI].first, devPorts[devLink].first)
@@ -122,6 +134,8 @@ API key, and the process ID to send SIGTERM to. The logs then go to standard err
 	f.IntVar(&size, "nodes", 3, "`NUMBER` of nodes")
 	f.BoolVar(&free, "free-ports", false, "use random free ports instead of the default ports")
 	f.StringArrayVarP(&set, "set", "s", nil, "set `key=value` on all nodes; may be repeated")
+	f.StringVar(&manifest, "apply", "", "apply the YAML `FILE` once the nodes have started")
+	f.StringVar(&users, "users", "", "import device users from the CSV or JSON `FILE` after that")
 	f.BoolVarP(&verbose, "verbose", "v", false, "also show the nodes' startup logs")
 	return group("dev", "Run tools for development and testing", c)
 }
@@ -156,7 +170,10 @@ func runDev(cmd *cobra.Command, d *devCluster, size int, free bool, set []string
 			return err
 		}
 	}
-	if err := d.awaitCluster(ctx); err != nil {
+	if err = d.awaitCluster(ctx); err == nil {
+		err = d.seed(ctx, executable)
+	}
+	if err != nil {
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -210,7 +227,7 @@ func (d *devCluster) prepare(size int, free bool, set []string) error {
 	given := map[int]bool{}
 	for i := range size {
 		n := &devNode{short: fmt.Sprint("n", i+1)}
-		n.conf, n.dir = filepath.Join(d.dir, n.short+".conf"), filepath.Join(d.dir, n.short)
+		n.dir = filepath.Join(d.dir, n.short)
 		for kind, p := range devPorts {
 			port, err := p.first+i, error(nil)
 			if free {
@@ -226,13 +243,13 @@ func (d *devCluster) prepare(size int, free bool, set []string) error {
 		d.nodes = append(d.nodes, n)
 		seeds = append(seeds, n.short+"@"+n.address(devLink))
 	}
-	cookie, err := d.cookie()
+	cookie, err := d.createCookie()
 	if err != nil {
 		return err
 	}
 	for _, n := range d.nodes {
 		lines := []string{
-			"node.name = " + n.name(), "node.data_dir = " + n.dir, "node.cookie = " + cookie,
+			"node.name = " + n.name(), "node.data_dir = " + n.dir, "node.cookie = " + config.FileScheme + cookie,
 			"cluster.name = dev", "cluster.discovery = static", "cluster.static.seeds = " + strings.Join(seeds, ","),
 			"listener.tcp.internal = off", "listener.ssl.external = off", "listener.ws.external = off", "listener.wss.external = off",
 		}
@@ -257,23 +274,59 @@ func (d *devCluster) prepare(size int, free bool, set []string) error {
 			}
 			lines = append(lines, key+" = "+value)
 		}
-		if err := os.WriteFile(n.conf, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
+		if err := d.configure(n, lines); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// cookie returns the cluster's cookie, creating it on the first run. It must not change, because stored secrets are
-// encrypted with it.
-func (d *devCluster) cookie() (string, error) {
-	path := filepath.Join(d.dir, "cookie")
-	text, err := os.ReadFile(path)
-	if errors.Is(err, os.ErrNotExist) {
-		text = []byte(rand.Text())
-		err = atomicfile.WriteFile(path, text, 0o600)
+// configure passes settings to a node: as its file, or as flags that take precedence over the file of --config.
+func (d *devCluster) configure(n *devNode, lines []string) error {
+	if d.config == "" {
+		file := filepath.Join(d.dir, n.short+".conf")
+		n.args = []string{"--config", file}
+		return os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o600)
 	}
-	return string(text), err
+	file, err := filepath.Abs(d.config)
+	n.args = []string{"--config", file}
+	for _, line := range lines {
+		n.args = append(n.args, "--set", strings.Replace(line, " = ", "=", 1))
+	}
+	return err
+}
+
+// seed runs the commands that load the files of --apply and --users, and then makes the nodes check those users.
+func (d *devCluster) seed(ctx context.Context, executable string) error {
+	for _, step := range []struct{ flag, file, command string }{{"apply", d.manifest, "apply"}, {"users", d.users, "users import --existing replace"}} {
+		if step.file == "" {
+			continue
+		}
+		args := slices.Concat([]string{"ctl", "--data-dir", d.nodes[0].dir}, strings.Fields(step.command), []string{"--", step.file})
+		out, err := exec.CommandContext(ctx, executable, args...).CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("--%s %s failed: %w\n%s", step.flag, step.file, err, bytes.TrimSpace(out))
+		}
+		d.printLine("", string(bytes.TrimSpace(out)))
+	}
+	if d.users == "" {
+		return nil
+	}
+	n, err := apiclient.Target{DataDir: d.nodes[0].dir}.Connect()
+	if err != nil {
+		return err
+	}
+	return apiclient.Do(n.Lacewing.SetPluginLoaded(ctx, "emqx_auth_username", api.PluginLoaded{Loaded: true}))
+}
+
+// createCookie returns the file with the cluster's cookie, which it creates on the first run. The cookie must not change, because
+// stored secrets are encrypted with it.
+func (d *devCluster) createCookie() (path string, err error) {
+	path = filepath.Join(d.dir, "cookie")
+	if _, err = os.Stat(path); errors.Is(err, os.ErrNotExist) {
+		err = atomicfile.WriteFile(path, []byte(rand.Text()), 0o600)
+	}
+	return path, err
 }
 
 func tryPort(port int) error {
@@ -306,7 +359,7 @@ func freePort(given map[int]bool) (port int, err error) {
 // start starts a node's process. Environment variables that set keys are removed, because they are meant for another
 // node and would take precedence over this node's file.
 func (d *devCluster) start(executable string, n *devNode) error {
-	n.cmd = exec.Command(executable, "start", "--stop-on-eof", "--config", n.conf)
+	n.cmd = exec.Command(executable, append([]string{"start", "--stop-on-eof"}, n.args...)...)
 	for _, v := range os.Environ() {
 		name, _, _ := strings.Cut(v, "=")
 		if key, is := strings.CutPrefix(name, config.EnvPrefix); !is || !strings.Contains(key, "__") {
@@ -455,7 +508,7 @@ func (d *devCluster) printSummary(executable string) error {
 Try these in other terminals:
   mosquitto_sub -h %s -p %d -t 'hello/#' -v
   mosquitto_pub -h %s -p %d -t hello/world -q 1 -m 'from the other side'
-  curl -u admin:public http://%s/api/v3/connections
+  curl -u admin:public http://%s/api/lacewing/v1/clients
   %s ctl --data-dir %s cluster status
   kill -9 %d    # kill one node; the others keep running
 

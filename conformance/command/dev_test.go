@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -26,6 +27,8 @@ func TestDevClusterRefused(t *testing.T) {
 		{[]string{"--set", "nonsense"}, "--set nonsense: expected key=value"},
 		{[]string{"--nodes", "10"}, "--nodes must be between 1 and 9"},
 		{[]string{"--set", "no.such.key=1"}, "exited (exit status 3)"},
+		{[]string{"--config", "absent.conf", "--nodes", "1"}, "n1 exited"},
+		{[]string{"--apply", "absent.yaml", "--nodes", "1"}, "--apply absent.yaml failed"},
 	} {
 		p := launch(t, nil, append([]string{"ctl", "dev", "cluster", "--free-ports", "--dir", t.TempDir()}, c.args...)...)
 		if code := p.wait(t); code == node.ExitOK || !strings.Contains(p.Stderr.String(), c.want) {
@@ -88,4 +91,30 @@ func TestDevClusterJSON(t *testing.T) {
 			t.Errorf("%q: got exit code %d and the output %q", flags, code, p.Stdout.String())
 		}
 	}
+}
+
+func TestDevClusterHasTheTeamsSetup(t *testing.T) {
+	write := func(name, text string) string {
+		return testkit.WriteFile(t, filepath.Join(t.TempDir(), name), []byte(text))
+	}
+	p := launch(t, nil, "ctl", "dev", "cluster", "--free-ports", "--json", "--nodes", "2",
+		"--config", write("team.conf", "node.name = live@192.0.2.1\nlistener.tcp.external = 1\nmqtt.max_clientid_len = 8\n"),
+		"--apply", write("team.yaml", "version: 1\nsettings: {mqtt.max_packet_size: 1KB}\n"),
+		"--users", write("users.csv", "username,password\npump,secret\n"))
+	var report struct{ Nodes []struct{ MQTT string } }
+	testkit.Must(t, json.Unmarshal([]byte(p.say(t, `^(.*\n)`)), &report))
+	for _, c := range []struct {
+		id, password string
+		isAdmitted   bool
+	}{{"pump", "secret", true}, {"pump", "wrong", false}, {"a-long-client-id", "secret", false}} {
+		client, err := testclient.Dial(report.Nodes[1].MQTT, packet.Connect{ClientID: c.id, Username: "pump", HasUsername: true, Password: []byte(c.password), HasPassword: true})
+		if (err == nil) != c.isAdmitted {
+			t.Errorf("%+v: got %v", c, err)
+		}
+		if err == nil && client.Publish("a", 1, false, strings.Repeat("x", 2000)) == nil {
+			t.Error("the applied limit has no effect")
+		}
+	}
+	testkit.Must(t, p.Cmd.Process.Signal(syscall.SIGTERM))
+	p.wait(t)
 }

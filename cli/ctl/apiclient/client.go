@@ -42,8 +42,8 @@ var packageDataDir = "/var/lib/lacewing"
 type Target struct {
 	DataDir string
 	File    string // configuration file that sets the data directory
-	URL     string // URL of the dashboard listener; takes precedence over DataDir and File
-	User    string // admin user for URL, as name or name:password
+	URL     string // URL of the dashboard or API listener; takes precedence over DataDir and File
+	User    string // admin user or API key for URL, as name or name:password
 	NoWait  bool   // fail immediately if the control socket is not open yet
 
 	// Starting, if set, is told how far a local node is with a long start, while Connect waits for it.
@@ -63,8 +63,8 @@ func (w Target) IsSet() bool { return w.DataDir != "" || w.File != "" || w.URL !
 func (w *Target) Flags(f *pflag.FlagSet) {
 	f.StringVarP(&w.DataDir, "data-dir", "d", "", "data directory (`DIR`) of the node")
 	f.StringVarP(&w.File, "config", "c", "", "configuration `FILE` that sets the node's data directory")
-	f.StringVar(&w.URL, "url", "", "connect over HTTP to the node's dashboard listener at this `URL`")
-	f.StringVar(&w.User, "user", "", "admin user for --url, as `NAME[:PASSWORD]`")
+	f.StringVar(&w.URL, "url", "", "connect over HTTP to the node's dashboard or API listener at this `URL`")
+	f.StringVar(&w.User, "user", "", "admin user or API key for --url, as `NAME[:PASSWORD]`")
 }
 
 // Node calls the APIs of one node.
@@ -104,7 +104,7 @@ func Segment(name string) string {
 // Name returns the node's name, which is cached after the first call.
 func (n *Node) Name(ctx context.Context) (string, error) {
 	if n.name == "" {
-		st, err := Fetch[nodeapi.NodeStatus](n.Control.NodeStatus(ctx))
+		st, err := n.Status(ctx)
 		if err != nil {
 			return "", err
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
-	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
 // runtimeSettings is the section with the configuration keys that were set at runtime.
@@ -86,9 +85,15 @@ func (s *runtimeSettings) read(ctx context.Context, c *cluster) error {
 	if err := s.markRedundant(ctx, c); err != nil {
 		return err
 	}
-	a, err := apiclient.Fetch[[]nodeapi.EffectiveConfig](c.Control.EffectiveConfigs(ctx))
-	for _, r := range a.Value {
-		s.effective[r.Key] = r.Value
+	self, err := c.Name(ctx)
+	if err != nil {
+		return err
+	}
+	described, err := c.describe(ctx, self)
+	for _, r := range described {
+		if r.Key != r.Pattern { // otherwise it is a template
+			s.effective[r.Key] = r.Value
+		}
 	}
 	return err
 }

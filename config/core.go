@@ -32,6 +32,8 @@ func nodeKeys() []Key {
 			Doc: "Whether the node rejects clients and keeps its bridges disconnected until a full backup has been restored. The key has no effect after that, or after lacewing ctl restore --accept."},
 		{Name: AcceptLossKey, Type: String, Hot: true,
 			Doc: "Accepts the end of a restriction that no other value can state, such as a removed claim. The error of the start or the reload has the code to set. A code accepts only that loss, and no later one."},
+		{Name: "node.stop_delay", Type: Duration, Default: "0s", Min: 0,
+			Doc: "How long a node that has been told to stop keeps serving while /readyz fails, so that a load balancer stops sending it connections and API requests first. Set it to more than the time that the health check needs. The Helm chart sets this key."},
 		{Name: "node.shutdown_timeout", Type: Duration, Default: "30s", Min: 1,
 			Doc: "Maximum duration of a graceful shutdown. Anything still open after this time is closed forcibly."},
 		{Name: "node.memory_limit", Type: Bytesize, Default: "0", Min: 0,

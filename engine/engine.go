@@ -127,6 +127,7 @@ type Engine struct {
 	durable                          durability
 	pager                            pager
 	streams                          streamTable
+	replies                          replies
 	cluster                          cluster // see cluster.go, also for links, homes, losses, moves and guest
 	links                            links
 	homes                            homes

@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"sync/atomic"
 	"time"
 
@@ -320,6 +321,28 @@ func (e *Engine) Retained(offset, limit int) (rows []*Message, total int) {
 		rows = append(rows, &r.Msg.Message)
 	}
 	return rows, total
+}
+
+// RetainedMatching yields the retained messages that match a valid filter, in the order of their topics. It begins after the given
+// topic, unless that is "". The caller must not modify them.
+func (e *Engine) RetainedMatching(filter, after string) iter.Seq[*Message] {
+	return func(yield func(*Message) bool) {
+		var cur topic.Cursor
+		if after != "" {
+			cur = topic.Behind(after)
+		}
+		var found []*retained.Entry
+		for now := e.now(); !cur.Done(); {
+			found, cur = e.retainer.table.Match(filter, cur, feedChunk, found[:0])
+			for _, r := range found {
+				m := &r.Msg.Message
+				isVisible := m.Topic > after && !r.IsRemoved() && !topic.Hidden(filter, m.Topic) && !e.onCurrentClock(m).Expired(now)
+				if isVisible && !yield(m) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // retainedOrder divides all topics into ranges, of which the last has the $SYS topics.

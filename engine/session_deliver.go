@@ -68,6 +68,8 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 			if out == sent || out == dropped {
 				return true
 			}
+		} else if s.kind == kindReplies {
+			return s.e.replies.offer(m)
 		}
 	}
 	var sl slot // a composite literal would be built elsewhere and copied (BenchmarkForward)

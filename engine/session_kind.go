@@ -20,10 +20,11 @@ const (
 
 // The kinds of session. DESIGN.md describes them.
 const (
-	kindClient = isClient | hasHome | canPage | getsRetained | sweepsExpired | limitsQoS0 | hasWatermarks
-	kindLink   = sweepsExpired | limitsQoS0
-	kindOutbox = canPage | getsRetained | sweepsExpired | hasWatermarks
-	kindStream = hasHome | canPage | hasOffsets
+	kindClient              = isClient | hasHome | canPage | getsRetained | sweepsExpired | limitsQoS0 | hasWatermarks
+	kindLink                = sweepsExpired | limitsQoS0
+	kindOutbox              = canPage | getsRetained | sweepsExpired | hasWatermarks
+	kindStream              = hasHome | canPage | hasOffsets
+	kindReplies sessionKind = 0
 )
 
 func (k sessionKind) has(trait sessionKind) bool { return k&trait != 0 }
@@ -37,6 +38,8 @@ func kindOf(clientID string) sessionKind {
 		return kindOutbox
 	case strings.HasPrefix(clientID, streamPrefix):
 		return kindStream
+	case clientID == repliesID:
+		return kindReplies
 	}
 	return kindLink
 }
@@ -61,6 +64,8 @@ func (e *Engine) newSession(x *StoredSession, zone *zoneRef) *Session {
 		s.outbox = newOutbox(s, zone, x.Username)
 	case kindStream:
 		s.stream, zone = newStream(x.Username), fixedZone(streamPrefix, Zone{MaxQoS: 2})
+	case kindReplies:
+		zone = fixedZone(repliesID, Zone{})
 	}
 	s.zone.Store(zone)
 	return s

@@ -42,7 +42,8 @@ func (s *Server) serveInTurn(k Kind, api *restAPI, w http.ResponseWriter, r *htt
 				}
 				return
 			}
-			defer c.limiter.endTurn(r.Context(), t)
+			c.turn = t
+			defer c.endRequest(r.Context())
 			if t.yields {
 				runtime.Gosched()
 			}
@@ -76,6 +77,41 @@ func (c *limitedConn) markIdle() {
 	if l.conns[c.conn] != nil { // otherwise it was hijacked
 		l.idle.Take(&c.slot, l.now())
 	}
+}
+
+// beginWait passes the turn of the connection's request on, and lets the request hold only its connection. It returns false if half
+// of the listener's connections do that already.
+func (c *limitedConn) beginWait(ctx context.Context) bool {
+	if c.turn == nil {
+		return true
+	}
+	l := c.limiter
+	l.mu.Lock()
+	hasRoom := l.parked < l.maxConns/2
+	if hasRoom {
+		l.parked++
+	} else {
+		l.stats.Rejected++
+	}
+	l.mu.Unlock()
+	if hasRoom {
+		l.endTurn(ctx, c.turn)
+		c.turn = nil
+	}
+	return hasRoom
+}
+
+// endRequest releases the turn of a finished request, or its place among the waiting ones.
+func (c *limitedConn) endRequest(ctx context.Context) {
+	l := c.limiter
+	if c.turn != nil {
+		l.endTurn(ctx, c.turn)
+		c.turn = nil
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.parked--
 }
 
 // A turn is a request's claim to one of the places in which requests are served.
@@ -118,7 +154,7 @@ func (l *Limiter) requestTurn(isScrape bool) *turn {
 	case l.serving < l.maxRequests, isScrape && l.serving < l.maxRequests+spareScrapes:
 		l.serving++
 		return &turn{yields: len(l.conns) > l.maxRequests}
-	case l.serving+l.queue.Len() >= l.maxConns-max(l.maxConns/8, minSpareConns):
+	case l.serving+l.parked+l.queue.Len() >= l.maxConns-max(l.maxConns/8, minSpareConns):
 		l.stats.Rejected++
 		return nil
 	}

@@ -9,7 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/auditlog"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/impl/lacewing"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -21,33 +24,65 @@ const (
 	noRole  caller.Role = "none" // no credentials are needed
 )
 
-// denial returns why the caller may not use the operation, or "" if it may.
-func (c call) denial() string {
+// admit returns the widest of the caller's roles that allows the operation. If there is none, it returns the reason.
+func (c call) admit() (role caller.Role, denial string) {
 	op, a := c.op, c.actor
+	hasTopics := len(a.Topics()) > 0
 	switch {
 	case op.role == noRole && op.open:
-		return ""
+		return a.Role, ""
 	case op.role != anyRole && !op.role.Valid():
-		return fmt.Sprintf("the operation %s declares no role, so nobody may use it", op.id)
+		return "", fmt.Sprintf("the operation %s declares no role, so nobody may use it", op.id)
 	case !a.Role.Valid():
-		return "this account has no role"
+		return "", "this account has no role"
 	case op.usersOnly && a.Kind == caller.APIKey:
-		return fmt.Sprintf("the operation %s requires an admin user, not an API key", op.id)
-	case op.role == anyRole, a.Role.Allows(op.role), slices.Contains(op.also, a.Role):
-		return ""
-	case op.self != "" && a.Kind == caller.User && c.params[op.self] == a.Name:
-		return ""
+		return "", fmt.Sprintf("the operation %s requires an admin user, not an API key", op.id)
+	case hasTopics && (c.api == nil || c.api.prefix != lacewing.Path):
+		return "", fmt.Sprintf("the API key %q has topics, so it can use only the Lacewing API (%s)", a.Name, lacewing.Path)
+	case op.role == anyRole, op.self != "" && a.Kind == caller.User && c.params[op.self] == a.Name:
+		return a.Role, ""
 	}
-	return fmt.Sprintf("the operation %s requires the role %s, and %q has the role %s", op.id, op.role, a.Name, a.Role)
+	checksTopics := slices.Contains(op.also, caller.Backend)
+	for _, role := range slices.Backward(a.Roles()) {
+		if op.allows(role) && (!hasTopics || checksTopics || role == caller.Provisioner) {
+			return role, ""
+		}
+	}
+	sufficient := slices.DeleteFunc(slices.Clone(caller.Roles), func(r caller.Role) bool { return !op.allows(r) })
+	return "", fmt.Sprintf("the operation %s requires the role %s, and %q has the role %s", op.id, listRoles(sufficient, "or"), a.Name, listRoles(a.Roles(), "and"))
+}
+
+func (p *policy) allows(r caller.Role) bool { return r.Allows(p.role) || slices.Contains(p.also, r) }
+
+// listRoles joins roles as in "backend, operator or admin".
+func listRoles(roles []caller.Role, conjunction string) string {
+	names, last := conv.Map(roles, func(r caller.Role) string { return string(r) }), len(roles)-1
+	if last == 0 {
+		return names[0]
+	}
+	return strings.Join(names[:last], ", ") + " " + conjunction + " " + names[last]
+}
+
+// isRevoked reports whether the caller of a running request has lost its account, the role, or any of its topics.
+func (s *Server) isRevoked(c call, r *http.Request) bool {
+	had := c.actor.Topics()
+	c.actor = s.reauthenticate(r, c.actor)
+	has := c.actor.Topics()
+	isLost := func(filter string) bool { return !admin.Covers(has, filter) }
+	isNarrowed := len(has) > 0 && (len(had) == 0 || slices.ContainsFunc(had, isLost))
+	_, denial := c.admit()
+	return denial != "" || isNarrowed
 }
 
 // guard is the middleware that every operation of every API passes through. It enforces the operation's role, masks
 // secrets in the response, and writes the audit log.
 func (s *Server) guard(c call, w http.ResponseWriter, r *http.Request, next http.HandlerFunc) {
-	if reason := c.denial(); reason != "" {
-		s.deny(c, w, r, reason)
+	role, denial := c.admit()
+	if denial != "" {
+		s.deny(c, w, r, denial)
 		return
 	}
+	c.actor.Role = role
 	r = r.WithContext(caller.With(r.Context(), c.actor))
 	if c.actor.Role == caller.Provisioner {
 		r = r.WithContext(raftstore.WithoutSuperusers(r.Context()))
@@ -86,12 +121,14 @@ func (s *Server) cancelWhenRevoked(c call, r *http.Request, cancel context.Cance
 	defer cancel()
 	tick := time.NewTicker(recheckEvery)
 	defer tick.Stop()
-	for c.denial() == "" {
+	for {
 		select {
 		case <-r.Context().Done():
 			return
 		case <-tick.C:
-			c.actor = s.reauthenticate(r, c.actor)
+			if s.isRevoked(c, r) {
+				return
+			}
 		}
 	}
 }

@@ -108,10 +108,13 @@ func (b *bench) withAccounts(t *testing.T) *bench {
 	service := b.server.o.Admin.Accounts
 	testkit.Must(t, b.store.SetUserPassword(t.Context(), "admin", "pw"))
 	for _, role := range caller.Roles {
-		if role != caller.Admin {
+		key := accounts.App{ID: string(role), Secret: "pw", Status: true, Role: role}
+		if role == caller.Backend {
+			key.Topics = []string{"cp/#"}
+		} else if role != caller.Admin {
 			testkit.Must(t, service.CreateUser(t.Context(), accounts.NewUser{Name: string(role), Password: "pw", Role: role}))
 		}
-		_, err := service.CreateApp(t.Context(), accounts.App{ID: string(role), Secret: "pw", Status: true, Role: role})
+		_, err := service.CreateApp(t.Context(), key)
 		testkit.Must(t, err)
 	}
 	return b
@@ -130,10 +133,9 @@ var provisioning = map[string]string{
 		list_device_user_imports import_device_users get_device_user_import cancel_device_user_import`,
 }
 
-func TestEveryOperationWithEveryRole(t *testing.T) {
-	b := newBench(t).withAccounts(t)
-	reached := false
-	handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { reached = true; w.WriteHeader(http.StatusNoContent) })
+// stubHandlers replaces the handlers of the APIs other than v2 and v3 with one that sets reached.
+func (b *bench) stubHandlers(reached *bool) {
+	handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { *reached = true; w.WriteHeader(http.StatusNoContent) })
 	for _, name := range []string{"node", "lacewing", "v4", "v5"} {
 		a := b.api(name)
 		a.handler, a.input = handler, &input{ // the requests below are not valid
@@ -141,12 +143,17 @@ func TestEveryOperationWithEveryRole(t *testing.T) {
 		}
 	}
 	b.checkAPI = func(h http.Handler) http.Handler { return h } // the handler above does not follow the documents
-	mayUse := map[caller.Role]string{                           // by required role
+}
+
+func TestEveryOperationWithEveryRole(t *testing.T) {
+	b, reached := newBench(t).withAccounts(t), false
+	b.stubHandlers(&reached)
+	mayUse := map[caller.Role]string{ // by required role
 		noRole: "viewer publisher provisioner operator admin", anyRole: "viewer publisher provisioner operator admin",
 		caller.Viewer: "viewer operator admin", caller.Publisher: "publisher operator admin", caller.Operator: "operator admin", caller.Admin: "admin",
 	}
 	for _, op := range publicOperations() {
-		for _, role := range caller.Roles {
+		for _, role := range slices.DeleteFunc(slices.Clone(caller.Roles), func(r caller.Role) bool { return r == caller.Backend }) { // see scopes_test.go
 			for _, k := range []Kind{Dashboard, API} {
 				own := op.api != "v2" && op.api != "v3"
 				if k == API && (op.api == "node" || op.api == "v5" || op.dashboard || own && op.segments[0].text == "login") {

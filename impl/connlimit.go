@@ -42,6 +42,7 @@ type Limiter struct {
 	queue      overload.Queue
 	shedder    overload.Shedder
 	serving    int
+	parked     int          // the requests that have given back their turn; see beginWait
 	stats      LimiterStats // only the counters
 }
 
@@ -57,6 +58,7 @@ type limitedConn struct {
 	limiter *Limiter
 	conn    net.Conn
 	slot    overload.Slot
+	turn    *turn // of the request in progress, unless it waits; only that request uses it
 }
 
 type limitedConnKey struct{}

@@ -57,7 +57,7 @@ func (s *Server) authorizeMQTT(w http.ResponseWriter, r *http.Request) (c call, 
 	if c.actor, ok = s.authenticateUser(w, r, nil); !ok {
 		return c, false
 	}
-	if reason := c.denial(); reason != "" {
+	if _, reason := c.admit(); reason != "" {
 		s.deny(c, w, r, reason)
 		return c, false
 	}

@@ -43,7 +43,7 @@ func newCounts() counts {
 
 func (c *counts) add(a *restAPI, status int, took time.Duration) {
 	api := "other"
-	if a != nil && a.compatible {
+	if a != nil {
 		api = a.name
 	}
 	c.requests.WithLabelValues(api, strconv.Itoa(status)).Inc()

@@ -82,7 +82,7 @@ func (s *Server) authorizeMetrics(k Kind, w http.ResponseWriter, r *http.Request
 	if c.actor, ok = s.authenticate(k, anyAccount, w, r, nil, nil); !ok {
 		return false
 	}
-	reason := c.denial()
+	_, reason := c.admit()
 	if reason != "" {
 		s.deny(c, w, r, reason)
 	}

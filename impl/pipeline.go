@@ -54,13 +54,17 @@ const notOnThisListener = "admin users log in on the dashboard listener"
 // serveAPI is the request pipeline of all APIs. The caller is authenticated even if the path matches no operation, so
 // that the response does not reveal which operations exist.
 func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Request) {
+	m, found := a.operations().find(r.Method, r.URL.EscapedPath())
+	if found && !m.op.safe && !a.operator {
+		s.changes.Add(1) // before the check, so that Drain misses no change
+		defer s.changes.Add(-1)
+	}
 	if s.o.Stopping() {
 		s.refuse(w, a, errStopping)
 		return
 	}
-	m, found := a.operations().find(r.Method, r.URL.EscapedPath())
 	if found && m.op.safe {
-		w = &stoppingWriter{ResponseWriter: w, server: s, api: a}
+		w = s.refuseIfStopped(w, a)
 	}
 	if found && k == API && m.op.dashboard && !s.o.OneListener() {
 		m, found = match{}, false
@@ -110,8 +114,8 @@ func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Req
 		a.notFound(w, r)
 		return
 	}
-	if k != Control && isUnconfirmed(w) && m.op.role == caller.Viewer && c.actor.Role.Allows(caller.Viewer) {
-		c.actor.Role = caller.Viewer // so that secrets are masked
+	if k != Control && isUnconfirmed(w) && m.op.role == caller.Viewer && slices.ContainsFunc(c.actor.Roles(), canView) {
+		c.actor.Role, c.actor.Scope = caller.Viewer, nil // so that secrets are masked
 	}
 	if m.op.open && !a.compatible {
 		w.Header().Set("Cache-Control", "no-store") // the response to a login has a token
@@ -121,13 +125,18 @@ func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Req
 			r = r.WithContext(raftstore.WithReceipt(r.Context()))
 			w = &confirmingWriter{w, r.Context(), s.o.Admin.Cluster}
 		}
-		if c.op.checksPassword {
+		switch {
+		case c.op.checksPassword:
 			s.runThrottled(c, w, r)
-		} else {
+		case c.op.waits:
+			s.runWaiting(c, w, r)
+		default:
 			a.run(c, w, r)
 		}
 	})
 }
+
+func canView(r caller.Role) bool { return r.Allows(caller.Viewer) }
 
 // notFound responds to a request that matches no operation.
 func (a *restAPI) notFound(w http.ResponseWriter, r *http.Request) {
@@ -206,8 +215,10 @@ func (s *Server) newRouter() *echo.Echo {
 
 // refuse writes an error response in the format of a, which may be nil.
 func (s *Server) refuse(w http.ResponseWriter, a *restAPI, err error) {
-	kind := admin.KindOf(err)
-	switch kind {
+	if err == errStopping { // so that the caller's next request reaches another node
+		w.Header().Set("Connection", "close")
+	}
+	switch admin.KindOf(err) {
 	case admin.Retryable:
 		w.Header().Set("Retry-After", retryLeader)
 	case admin.Internal:

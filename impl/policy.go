@@ -29,6 +29,7 @@ type policy struct {
 	health         bool // x-health
 	leased         bool // x-leased
 	untimed        bool // x-untimed
+	waits          bool // x-waits
 	checksPassword bool // it reveals whether a password is correct, so its failures are throttled
 
 	maxBody     int64      // x-max-body or x-max-open-body; 0 means no limit
@@ -59,6 +60,7 @@ func policyOf(doc *openapi3.T, method string, o *openapi3.Operation) policy {
 		safe:        method == http.MethodGet || isSet("x-safe"),
 		health:      isSet("x-health") || isSet("x-public-metrics"),
 		leased:      isSet("x-leased"),
+		waits:       isSet("x-waits"),
 		untimed:     isSet("x-untimed"),
 		bodyFollows: bodyGrowth(text("x-max-body-follows")),
 		redact:      o.Extensions["x-redact"] != false,

@@ -106,6 +106,8 @@ type Server struct {
 	denied   atomic.Int64 // requests that the caller's role did not allow
 	caughtUp atomic.Bool  // the local metadata has been up to date at least once since the start
 
+	shutdown
+
 	originRefused loglimit.Limiter // warnings about other origins
 }
 
@@ -142,6 +144,7 @@ func New(o Options) (*Server, error) {
 		o.ListenerURL = func(string) string { return "" }
 	}
 	s := &Server{o: o, log: o.Logger, failed: newLoginThrottle(failBurst, failEvery, failSources), counts: newCounts(), timeout: requestTimeout}
+	s.shutdown.init()
 	s.o.Metrics = s.accessMetrics
 	if o.Metrics != nil {
 		s.o.Metrics = func() []Metric { return append(o.Metrics(), s.accessMetrics()...) }

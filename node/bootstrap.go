@@ -64,7 +64,7 @@ func parseBootstrapKeys(text string) (keys []bootstrapKey, err error) {
 		switch {
 		case k.role == "administrator" || k.role == string(caller.Admin):
 			k.role = ""
-		case k.role != "" && !caller.Role(k.role).Valid():
+		case k.role != "" && !caller.Role(k.role).Valid(), caller.Role(k.role) == caller.Backend: // the file has no topics
 			return nil, fmt.Errorf("line %d: the role must be administrator, operator, viewer, publisher or provisioner, and a secret cannot contain a colon", i+1)
 		}
 		if lines[k.id] != 0 {
@@ -128,12 +128,15 @@ func (n *Node) storeBootstrapKey(ctx context.Context, k bootstrapKey) error {
 		if err := n.meta.DeleteApplication(ctx, k.id); err != nil && !errors.Is(err, raftstore.ErrNotFound) {
 			return err
 		}
-	} else if app.Role != k.role {
+	} else if app.Role != k.role && len(app.Topics) == 0 {
 		return n.meta.SetApplicationRole(ctx, k.id, k.role, nil)
 	} else {
 		return nil
 	}
 	app.Role, app.Hash = k.role, ""
+	if len(app.Topics) == 0 { // the file cannot lift a limit to topics
+		app.Roles = nil
+	}
 	if _, err := n.meta.CreateApplication(ctx, app, k.secret); !errors.Is(err, raftstore.ErrExists) { // another node may be starting too
 		return err
 	}

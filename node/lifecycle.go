@@ -29,9 +29,10 @@ type lifecycle struct {
 	closing    chan struct{} // closed when Close begins
 	failed     chan error    // capacity 1; the first fatal error
 
-	inheriting  longlock.Mutex        // held during tryInherit
-	restarting  atomic.Bool           // the engine has been halted; see ErrRestart
-	unsafeStart atomic.Pointer[error] // what pollSafeStart is waiting for, or nil
+	inheriting    longlock.Mutex        // held during tryInherit
+	restarting    atomic.Bool           // the engine has been halted; see ErrRestart
+	isAboutToStop atomic.Bool           // see delayStop
+	unsafeStart   atomic.Pointer[error] // what pollSafeStart is waiting for, or nil
 
 	background     sync.WaitGroup
 	backgroundCtx  context.Context // ends when stopBackground is called

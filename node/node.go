@@ -484,6 +484,11 @@ func (n *Node) close(ctx context.Context) error {
 	if n.listeners != nil {
 		try("listeners", n.listeners.StopAccepting())
 	}
+	if n.mgmt.server != nil && !n.restarting.Load() {
+		quarter, cancel := context.WithTimeout(ctx, timeLeft(ctx)/4)
+		n.mgmt.server.Drain(quarter)
+		cancel()
+	}
 	n.handOverSessions(ctx)
 	isGraceful := isClosed(n.serving) && !n.restarting.Load()
 	if isGraceful {

@@ -98,10 +98,15 @@ func (n *Node) checkMinority() error {
 }
 
 // checkReady returns an error if a load balancer should not send clients to this node.
-func (n *Node) checkReady() error { return n.status().Check(gate.Ready) }
+func (n *Node) checkReady() error {
+	return cmp.Or(reasonIf(n.isAboutToStop.Load(), errStopping), n.status().Check(gate.Ready))
+}
 
 // checkReadyForRole is checkReady, but accepts a tiebreaker that votes and has current copies.
 func (n *Node) checkReadyForRole() error {
+	if n.isAboutToStop.Load() {
+		return errStopping
+	}
 	if s := n.status(); s.State != gate.Voting {
 		return s.Check(gate.Ready)
 	}

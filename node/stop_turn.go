@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 )
@@ -28,9 +29,32 @@ func (n *Node) awaitTurnToStop(supervisor *host.Notifier) error {
 	case <-turn:
 		return nil
 	case err := <-n.failed:
-		if errors.Is(err, ErrRestart) { // the node is about to stop anyway
-			return nil
-		}
-		return err
+		return ignoreRestart(err)
 	}
+}
+
+// delayStop fails /readyz for node.stop_delay while the node still serves everything, so that load balancers stop choosing it before
+// it refuses anything. It returns an error if the node fails meanwhile.
+func (n *Node) delayStop(supervisor *host.Notifier) error {
+	delay := n.Config().Duration("node.stop_delay")
+	if delay == 0 {
+		return nil
+	}
+	supervisor.Stopping(delay + n.ShutdownTimeout())
+	n.isAboutToStop.Store(true)
+	n.logging.always.Info("stopping after node.stop_delay", "delay", delay)
+	select {
+	case <-time.After(delay):
+		return nil
+	case err := <-n.failed:
+		return ignoreRestart(err)
+	}
+}
+
+// ignoreRestart drops the wish to restart of a node that is about to stop anyway.
+func ignoreRestart(failure error) error {
+	if errors.Is(failure, ErrRestart) {
+		return nil
+	}
+	return failure
 }

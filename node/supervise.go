@@ -33,6 +33,9 @@ func (n *Node) Supervise(ctx context.Context, reload <-chan struct{}) error {
 	if failure == nil {
 		failure = n.awaitTurnToStop(supervisor)
 	}
+	if failure == nil {
+		failure = n.delayStop(supervisor)
+	}
 	if !errors.Is(failure, ErrRestart) { // systemd would wait for the process to exit
 		supervisor.Stopping(n.ShutdownTimeout())
 	}

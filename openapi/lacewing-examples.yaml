@@ -39,6 +39,13 @@ get_client_queue:
       - {topic: sensors/pump-7, at: '2026-12-26T08:00:00Z', from: http, payload: eyJ0ZW1wIjoyMS41fQ==, qos: 1, retain: false,
         size: 13}
     total: 1
+subscribe_client:
+  given: [client]
+  parameters: {client_id: pump-7}
+  request: {subscriptions: [{filter: config/pump-7, qos: 1}]}
+unsubscribe_client:
+  given: [client]
+  parameters: {client_id: pump-7, filter: cmd/#}
 top_clients:
   before: [get_client_queue]
   parameters: {by: queue}
@@ -75,6 +82,21 @@ list_events:
 publish_message:
   request: {topic: sensors/pump-7, payload: '{"temp":21.5}', qos: 1}
   response: {matched: false}
+publish_batch:
+  request: {messages: [{topic: cmd/pump-7, payload: stop, qos: 1}, {topic: cmd/pump-8, payload: stop, qos: 1}]}
+  response: {items: [{matched: false}, {matched: false}], failed: 0}
+send_request:
+  given: [responder]
+  request: {topic: rpc/pump-9/command, payload: status, reply_topic: rpc/pump-9/reply, reply_filter: rpc/+/reply, timeout: 5}
+  response: {payload: cnVubmluZw==, from: pump-9}
+list_retained_messages:
+  given: [retained]
+  parameters: {filter: state/+}
+  response: {items: [{topic: state/pump-7, at: '2026-12-26T08:00:00Z', from: http, payload: b24=, qos: 1, size: 2}]}
+delete_retained:
+  given: [retained]
+  parameters: {filter: state/pump-7}
+  response: {deleted: 1}
 get_retained:
   given: [retained]
   parameters: {topic: state/pump-7}
@@ -722,6 +744,10 @@ delete_ban:
 
 # Device users
 
+test_login:
+  request: {client_id: pump-7, username: pump, password: correct-horse, topic: sensors/pump-7}
+  varies: [allowed, login]
+  response: {allowed: true, superuser: false, login: [{by: auth_username, answer: allow, milliseconds: 0.02}]}
 add_device_user:
   after: [delete_device_user]
   request: {name: pump, password: correct-horse}

@@ -10,6 +10,7 @@ info:
     The API is served next to REST API v3. It accepts API keys (which EMQ calls applications) on the API listener and admin users on the dashboard listener, and needs no credentials on the node's control socket.
 
     * Each operation names the role that it requires in `x-required-role`, and further roles that may use it in `x-also-allowed`. Any other caller gets 403.
+    * An API key with `topics` gets 403 for a topic or filter that none of them covers. Where a filter is optional, such a key must give one.
     * Errors have the body `{"code": ..., "message": ...}`. The code is stable, and the message is not.
     * A request that changes something gets 400 if the name of a field or parameter looks misspelled. Other unknown names are ignored where the schema allows them, and each is named in a `Warning` header. An object that `GET` has returned can be sent back: its read-only fields are ignored, except that an edit of one that mirrors a setting, such as `max_age_seconds`, gets 400.
     * Rules, sinks, bridges, streams, tenants and access rules have an ETag, in the header `ETag` and in the field `etag`. Send it as `If-Match` to change or delete the object only if nobody else has changed it. Send `If-None-Match: *` to create an object only if it does not exist. The check and the change are one step for the whole cluster.
@@ -241,6 +242,7 @@ paths:
     get:
       operationId: watch_messages
       x-required-role: operator
+      x-waits: true
       x-redact: false
       x-audit: coalesce
       tags: [Topics]
@@ -266,6 +268,7 @@ paths:
     post:
       operationId: publish_message
       x-required-role: publisher
+      x-also-allowed: [backend]
       x-leased: true
       x-max-body: 8388608
       x-max-body-follows: max_packet_size
@@ -286,6 +289,68 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '409': {$ref: '#/components/responses/Refused'}
+
+  /publish/batch:
+    post:
+      operationId: publish_batch
+      x-required-role: publisher
+      x-also-allowed: [backend]
+      x-leased: true
+      x-max-body: 8388608
+      x-max-body-follows: max_packet_size
+      x-audit: never
+      tags: [Topics]
+      summary: Publish several messages
+      description: >-
+        Publishes up to 1,000 messages in order, as `publish_message` does. If any message is invalid or outside the key's topics,
+        none is published. Otherwise each message has its own result, so check `error` in each.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/NewMessages'}}}
+      responses:
+        '200':
+          description: 'The results, in the order of the messages.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/PublishResults'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /requests:
+    post:
+      operationId: send_request
+      x-required-role: operator
+      x-also-allowed: [backend]
+      x-leased: true
+      x-untimed: true
+      x-waits: true
+      x-max-body: 8388608
+      x-max-body-follows: max_packet_size
+      x-redact: false
+      x-audit: never
+      tags: [Topics]
+      summary: Send a command and wait for the reply
+      description: >-
+        Publishes a command, and returns the reply that a device publishes on `reply_topic`, on any node. An MQTT 5 device
+        gets a Response Topic and Correlation Data, and returns the latter with its reply. An MQTT 3 device gets neither, so
+        put a unique ID into the payload, have the device repeat it, and pass it as `reply_contains`. The command expires
+        after `timeout`, so a device that is offline gets it only if it returns in time.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/NewRequest'}}}
+      responses:
+        '200':
+          description: The reply.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Reply'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409':
+          description: 'No subscription matches the topic (`no_subscribers`), or the command was rejected. No device has received it.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
+        '424':
+          description: 'No reply has arrived in time (`no_reply`). The device may have run the command.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
 
   /delayed:
     get:
@@ -351,6 +416,7 @@ paths:
     get:
       operationId: get_retained
       x-required-role: operator
+      x-also-allowed: [backend]
       x-redact: false
       x-audit: coalesce
       tags: [Topics]
@@ -367,6 +433,50 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
+    delete:
+      operationId: delete_retained
+      x-required-role: operator
+      x-also-allowed: [backend]
+      tags: [Topics]
+      summary: Delete retained messages
+      description: Deletes the retained messages that match a filter, on all nodes. Subscribers are not notified.
+      parameters:
+        - {name: filter, in: query, required: true, description: A topic or a topic filter., schema: {type: string, minLength: 1, maxLength: 4096}}
+      responses:
+        '200':
+          description: 'The number of deleted messages, which may be 0.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/RetainedDeleted'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+
+  /retained/messages:
+    get:
+      operationId: list_retained_messages
+      x-required-role: operator
+      x-also-allowed: [backend]
+      x-redact: false
+      x-audit: coalesce
+      tags: [Topics]
+      summary: List retained messages with their payloads
+      description: >-
+        Returns one page, sorted by topic. A page ends after 4 MiB, so it can be short although more messages follow. A topic that
+        has a retained message throughout is returned exactly once, even if messages change between the pages.
+      parameters:
+        - {name: filter, in: query, description: 'A topic filter, such as `sensors/+/state`. In a URL, write `+` as `%2B` and `#` as `%23`.', schema: {type: string, minLength: 1, maxLength: 4096, default: '#'}}
+        - {$ref: '#/components/parameters/cursor'}
+        - {$ref: '#/components/parameters/limit'}
+        - name: max_payload
+          in: query
+          description: 'Longer payloads are truncated to this number of bytes. 0 returns complete payloads.'
+          schema: {type: integer, minimum: 0, maximum: 268435455, default: 65536}
+      responses:
+        '200':
+          description: The page.
+          content: {application/json: {schema: {$ref: '#/components/schemas/RetainedMessages'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
 
   /clients:
     get:
@@ -461,6 +571,42 @@ paths:
         '200':
           description: The first messages in the queue.
           content: {application/json: {schema: {$ref: '#/components/schemas/Queue'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+
+  /clients/{client_id}/subscriptions:
+    post:
+      operationId: subscribe_client
+      x-required-role: operator
+      x-audit: request
+      tags: [Clients]
+      summary: Subscribe a client
+      description: Adds subscriptions to the session of a connected or offline client. Nothing changes if any filter is invalid.
+      parameters:
+        - {$ref: '#/components/parameters/client_id'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/NewSubscriptions'}}}
+      responses:
+        '204': {description: The session has the subscriptions.}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+    delete:
+      operationId: unsubscribe_client
+      x-required-role: operator
+      tags: [Clients]
+      summary: Unsubscribe a client
+      description: Removes a subscription from the session of a connected or offline client. It succeeds if the session has no such subscription.
+      parameters:
+        - {$ref: '#/components/parameters/client_id'}
+        - {name: filter, in: query, required: true, description: 'The filter, as `search_subscriptions` lists it.', schema: {type: string, minLength: 1, maxLength: 4096}}
+      responses:
+        '204': {description: The session does not have the subscription.}
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
@@ -804,6 +950,8 @@ paths:
     get:
       operationId: list_stream_messages
       x-required-role: operator
+      x-also-allowed: [backend]
+      x-waits: true
       x-redact: false
       x-audit: coalesce
       tags: [Streams]
@@ -812,8 +960,8 @@ paths:
         Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or
         empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent.
         To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed
-        are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once, and answers
-        further ones with 409.
+        are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once. Further ones
+        wait for up to 5 seconds, and then get 503 `overloaded`.
       parameters:
         - {$ref: '#/components/parameters/stream_name'}
         - {$ref: '#/components/parameters/stream_filter'}
@@ -850,6 +998,7 @@ paths:
       operationId: export_stream
       x-untimed: true
       x-required-role: operator
+      x-also-allowed: [backend]
       x-redact: false
       x-audit: always
       tags: [Streams]
@@ -887,6 +1036,7 @@ paths:
     get:
       operationId: get_stream_series
       x-required-role: operator
+      x-also-allowed: [backend]
       x-redact: false
       x-audit: coalesce
       tags: [Streams]
@@ -2016,6 +2166,29 @@ paths:
         '409': {$ref: '#/components/responses/Refused'}
         '412': {$ref: '#/components/responses/Stale'}
 
+  /auth/test:
+    post:
+      operationId: test_login
+      x-required-role: operator
+      x-audit: coalesce
+      x-safe: true
+      tags: [Access]
+      security: [{adminUser: []}, {login: []}]
+      summary: Test a login and topic access
+      description: >-
+        Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is
+        published. Databases and external services receive the same queries as for a real login.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/LoginTest'}}}
+      responses:
+        '200':
+          description: The decision of each authenticator and each source of access rules.
+          content: {application/json: {schema: {$ref: '#/components/schemas/LoginTested'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+
   /bans:
     get:
       operationId: list_bans
@@ -2090,6 +2263,13 @@ paths:
         - {$ref: '#/components/parameters/device_user_kind'}
         - {name: name, in: query, description: Only the user with exactly this name. The other filters are then ignored., schema: {type: string}}
         - {name: q, in: query, description: 'Text that the name contains, ignoring case.', schema: {type: string, maxLength: 65535}}
+        - name: state
+          in: query
+          description: >-
+            Adds the field `connected`, and selects users by it. A user that has never connected is offline. While a node does not
+            respond, `connected` is absent for the users that no other node has, and `offline` does not select them. A page can then
+            be short, as it can be when few users match, so continue until `next` is absent. `total` ignores this parameter.
+          schema: {type: string, enum: [any, connected, offline], x-enum-varnames: [DeviceUsersAny, DeviceUsersConnected, DeviceUsersOffline]}
         - {$ref: '#/components/parameters/cursor'}
         - {$ref: '#/components/parameters/limit'}
       responses:
@@ -2939,8 +3119,8 @@ paths:
       x-required-role: admin
       tags: [Accounts]
       security: [{adminUser: []}, {login: []}]
-      summary: Create an API key with a role
-      description: Fails with 409 if the key exists, or if the role is restricted and a node is too old to enforce it.
+      summary: Create an API key with its roles
+      description: Fails with 409 if the key exists, or if a node is too old to enforce its roles or topics.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/NewApiKey'}}}
@@ -2960,7 +3140,7 @@ paths:
       tags: [Accounts]
       security: [{adminUser: []}, {login: []}]
       summary: Change an API key
-      description: An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+      description: An absent field keeps its value. Fails with 409 if a node is too old to enforce the new roles or topics.
       parameters:
         - {name: id, in: path, required: true, description: ID of the API key., schema: {type: string}}
       requestBody:
@@ -2994,7 +3174,9 @@ paths:
       tags: [Accounts]
       security: [{adminUser: []}, {login: []}]
       summary: Change the role of an API key
-      description: The role applies at once. Fails with 409 if a node is too old to enforce roles.
+      description: >-
+        The role replaces all roles of the key, and applies at once. The key keeps its topics, so a role that cannot have topics
+        gets 400. Fails with 409 if a node is too old to enforce roles.
       parameters:
         - {name: id, in: path, required: true, description: ID of the API key., schema: {type: string}}
       requestBody:
@@ -3182,7 +3364,7 @@ components:
         | `invalid_statement` | 400 | The SQL statement does not compile. |
         | `unauthorized` | 401 | The credentials are missing or wrong. |
         | `default_password` | 401 | A login with the default password is accepted only from the node's own machine. |
-        | `forbidden` | 403 | The caller's role does not allow the operation. |
+        | `forbidden` | 403 | The caller's roles do not allow the operation, or its topics do not cover the request. |
         | `not_found` | 404 | The object does not exist. |
         | `unknown_operation` | 404 | This listener has no operation with that path. |
         | `method_not_allowed` | 405 | The path has only other methods. |
@@ -3198,25 +3380,27 @@ components:
         | `limit_reached` | 409 | A limit or quota would be exceeded. |
         | `upgrade_required` | 409 | A node runs a release that lacks the feature. |
         | `login_rejected` | 409 | A plugin's server rejects the broker's login, or answers changed settings with an error. `force` overrides this. |
+        | `no_subscribers` | 409 | No subscription matches the topic of a request. |
         | `rejected` | 409 | The request was rejected for another reason. |
         | `precondition_failed` | 412 | `If-Match` or `If-None-Match` is not met. |
         | `too_large` | 413 | The file is too large. |
         | `invalid_file` | 422 | The file has errors. |
+        | `no_reply` | 424 | A request got no reply in time. The device may have run the command. |
         | `too_many_requests` | 429 | This address has had too many failed logins. |
         | `internal` | 500 | The node has failed. |
         | `no_quorum` | 503 | The metadata cannot be changed at present. A change may still take effect. |
         | `overloaded` | 503 | The node has too many requests, and has not carried this one out. It is safe to repeat. |
-        | `stopping` | 503 | This node is shutting down. |
+        | `stopping` | 503 | This node is shutting down, and has not carried the request out. It is safe to repeat. |
         | `unavailable` | 503 | A node or service that the request needs does not respond. |
       enum: [invalid_request, unknown_name, invalid_statement, unauthorized, forbidden, not_found, unknown_operation,
         method_not_allowed, already_exists, in_use, overlap, read_only, stale_version, count_mismatch, already_running, locked,
         lock_lost, limit_reached, upgrade_required, rejected, precondition_failed, too_large, invalid_file, too_many_requests,
-        internal, no_quorum, stopping, unavailable, overloaded, login_rejected, default_password]
+        internal, no_quorum, stopping, unavailable, overloaded, login_rejected, default_password, no_subscribers, no_reply]
       x-enum-varnames: [CodeInvalidRequest, CodeUnknownName, CodeInvalidStatement, CodeUnauthorized, CodeForbidden, CodeNotFound,
         CodeUnknownOperation, CodeMethodNotAllowed, CodeAlreadyExists, CodeInUse, CodeOverlap, CodeReadOnly, CodeStaleVersion,
         CodeCountMismatch, CodeAlreadyRunning, CodeLocked, CodeLockLost, CodeLimitReached, CodeUpgradeRequired, CodeRejected,
         CodePreconditionFailed, CodeTooLarge, CodeInvalidFile, CodeTooManyRequests, CodeInternal, CodeNoQuorum, CodeStopping,
-        CodeUnavailable, CodeOverloaded, CodeLoginRejected, CodeDefaultPassword]
+        CodeUnavailable, CodeOverloaded, CodeLoginRejected, CodeDefaultPassword, CodeNoSubscribers, CodeNoReply]
 
     Troubles:
       type: object
@@ -4827,6 +5011,7 @@ components:
         name: {type: string}
         algorithm: {type: string, description: 'How the password is hashed, such as `sha256` or `bcrypt`.'}
         superuser: {type: boolean, description: Whether the user bypasses all access rules., x-go-type-skip-optional-pointer: true}
+        connected: {type: boolean, description: 'Whether a client with this name is connected. It needs the parameter `state`.'}
 
     DeviceUsers:
       type: object
@@ -4937,10 +5122,158 @@ components:
         base64: {type: boolean, description: Whether `payload` is in base64., x-go-type-skip-optional-pointer: true}
         qos: {type: integer, minimum: 0, maximum: 2, x-go-type-skip-optional-pointer: true}
         retain: {type: boolean, x-go-type-skip-optional-pointer: true}
-        from: {type: string, maxLength: 256, description: The client ID to show as the publisher. The default is `http`., x-go-type-skip-optional-pointer: true}
+        from: {type: string, maxLength: 256, description: 'The client ID to show as the publisher. The default is `http`. For an API key with topics, it is always the ID of the key.', x-go-type-skip-optional-pointer: true}
         properties: {$ref: '#/components/schemas/MessageProperties'}
         raw_properties: {$ref: '#/components/schemas/StreamMessageProperties'}
       example: {topic: cmd/pump1, payload: stop, qos: 1, properties: {response_topic: replies/42, message_expiry_interval: 60}}
+
+    NewMessages:
+      type: object
+      required: [messages]
+      additionalProperties: false
+      properties:
+        messages: {type: array, minItems: 1, maxItems: 1000, items: {$ref: '#/components/schemas/NewMessage'}}
+
+    PublishResults:
+      type: object
+      required: [items, failed]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/PublishResult'}}
+        failed: {type: integer, description: Number of results that have `error`.}
+
+    PublishResult:
+      type: object
+      required: [matched]
+      properties:
+        matched: {type: boolean, description: Whether a subscription on any node matches the topic.}
+        error: {$ref: '#/components/schemas/Failure'}
+
+    NewRequest:
+      type: object
+      description: >-
+        A command. Topics are the names on the broker, which include the prefix of a tenant or a mountpoint. The node sets the
+        properties `correlation_data` and `message_expiry_interval`. It sets `response_topic` to `reply_topic`, unless the request
+        has one, which a device behind a listener's mountpoint needs.
+      required: [topic, reply_topic]
+      additionalProperties: false
+      properties:
+        topic: {type: string, minLength: 1}
+        payload: {type: string, x-go-type-skip-optional-pointer: true}
+        base64: {type: boolean, description: Whether `payload` is in base64., x-go-type-skip-optional-pointer: true}
+        qos:
+          type: integer
+          minimum: 0
+          maximum: 2
+          description: >-
+            The default is 0, with which a command is never delivered twice or after `timeout`. With 1 or 2, a command that was
+            written to a broken connection is sent again when the device returns, even after `timeout`.
+          x-go-type-skip-optional-pointer: true
+        from: {type: string, maxLength: 256, description: 'The client ID to show as the publisher, as in `NewMessage`.', x-go-type-skip-optional-pointer: true}
+        properties: {$ref: '#/components/schemas/MessageProperties'}
+        raw_properties: {$ref: '#/components/schemas/StreamMessageProperties'}
+        reply_topic: {type: string, minLength: 1, maxLength: 4096, description: The topic on which the device replies. Any client that may publish there can reply.}
+        reply_filter:
+          type: string
+          maxLength: 4096
+          description: >-
+            A filter without `#` that matches the reply topics of all devices, such as `cp/+/up/reply`. Requests with the same
+            filter share one subscription. Without it, the first request to each reply topic waits until all nodes have a new one.
+          x-go-type-skip-optional-pointer: true
+        reply_contains:
+          type: string
+          maxLength: 256
+          description: >-
+            Text that a reply without Correlation Data must contain, such as a UUID from the command. Without it, the first such
+            message on `reply_topic` is taken as the reply, even if it answers another command.
+          x-go-type-skip-optional-pointer: true
+        timeout: {type: integer, minimum: 1, maximum: 60, description: 'How long to wait for the reply, in seconds. The default is 10.', x-go-type-skip-optional-pointer: true}
+
+    Reply:
+      type: object
+      required: [payload, from]
+      properties:
+        payload: {type: string, format: byte, description: The complete payload in Base64.}
+        from: {type: string, description: Client ID of the publisher.}
+        properties: {$ref: '#/components/schemas/StreamMessageProperties'}
+
+    RetainedMessages:
+      type: object
+      required: [items]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/RetainedMessage'}}
+        next: {type: string, description: The cursor of the next page. Absent on the last page., x-go-type-skip-optional-pointer: true}
+
+    RetainedMessage:
+      type: object
+      required: [topic, payload, size, qos, at]
+      properties:
+        topic: {type: string}
+        payload: {type: string, format: byte, description: The payload in Base64. It is truncated if it is shorter than `size`.}
+        size: {type: integer, description: 'Size of the complete payload, in bytes.'}
+        qos: {type: integer, minimum: 0, maximum: 2}
+        from: {type: string, description: Client ID of the publisher., x-go-type-skip-optional-pointer: true}
+        at: {type: string, format: date-time, description: When the message was accepted.}
+        properties: {$ref: '#/components/schemas/StreamMessageProperties'}
+
+    RetainedDeleted:
+      type: object
+      required: [deleted]
+      properties:
+        deleted: {type: integer, description: Number of deleted messages.}
+
+    NewSubscriptions:
+      type: object
+      required: [subscriptions]
+      additionalProperties: false
+      properties:
+        subscriptions: {type: array, minItems: 1, maxItems: 1000, items: {$ref: '#/components/schemas/NewSubscription'}}
+
+    NewSubscription:
+      type: object
+      required: [filter]
+      additionalProperties: false
+      properties:
+        filter: {type: string, minLength: 1}
+        qos: {type: integer, minimum: 0, maximum: 2, x-go-type-skip-optional-pointer: true}
+        no_local: {type: boolean, x-go-type-skip-optional-pointer: true}
+        retain_as_published: {type: boolean, x-go-type-skip-optional-pointer: true}
+        retain_handling: {type: integer, minimum: 0, maximum: 2, description: '0 sends the retained messages, 1 sends them only to a new subscription, and 2 never sends them.', x-go-type-skip-optional-pointer: true}
+
+    LoginTest:
+      type: object
+      required: [client_id]
+      properties:
+        client_id: {type: string}
+        username: {type: string, description: Omit it to test a client that has no username.}
+        password: {type: string, format: password, description: Omit it to test a client that has no password.}
+        topic: {type: string, description: A topic or filter to check against the access rules.}
+        address: {type: string, description: "The client's IP address, for rules that depend on it. The default is 127.0.0.1."}
+
+    LoginTested:
+      type: object
+      required: [allowed, superuser, login]
+      properties:
+        allowed: {type: boolean, description: Whether the client may connect.}
+        superuser: {type: boolean, description: Whether the client bypasses the access rules.}
+        login: {type: array, items: {$ref: '#/components/schemas/AccessAnswer'}}
+        publish: {$ref: '#/components/schemas/TopicTested'}
+        subscribe: {$ref: '#/components/schemas/TopicTested'}
+
+    TopicTested:
+      type: object
+      required: [allowed, answers]
+      properties:
+        allowed: {type: boolean}
+        answers: {type: array, items: {$ref: '#/components/schemas/AccessAnswer'}}
+
+    AccessAnswer:
+      type: object
+      required: [by, answer, milliseconds]
+      properties:
+        by: {type: string, description: 'The source of the decision: a plugin, the ACL file, the rules in a token, or the fallback setting.'}
+        answer: {type: string, enum: [allow, deny, ignore], x-enum-varnames: [AnswerAllow, AnswerDeny, AnswerIgnore]}
+        why: {type: string}
+        milliseconds: {type: number}
 
     MessageProperties:
       type: object
@@ -5315,9 +5648,10 @@ components:
       description: >-
         What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher`
         only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner`
-        only manages device users other than superusers, their access rules, bans and kicks. An `admin` can do everything.
-      enum: [viewer, publisher, provisioner, operator, admin]
-      x-enum-varnames: [RoleViewer, RolePublisher, RoleProvisioner, RoleOperator, RoleAdmin]
+        only manages device users other than superusers, their access rules, bans and kicks. A `backend` is an API key that
+        publishes, sends requests, and reads retained messages and streams, but only within its topics. An `admin` can do everything.
+      enum: [viewer, publisher, backend, provisioner, operator, admin]
+      x-enum-varnames: [RoleViewer, RolePublisher, RoleBackend, RoleProvisioner, RoleOperator, RoleAdmin]
 
     RoleChange:
       type: object
@@ -5359,6 +5693,8 @@ components:
         enabled: {type: boolean}
         expires: {type: string, format: date-time, description: Absent if the key never expires.}
         role: {$ref: '#/components/schemas/Role'}
+        roles: {type: array, items: {$ref: '#/components/schemas/Role'}, description: 'All roles of the key. `role` is the widest of them.', x-go-type-skip-optional-pointer: true}
+        topics: {type: array, items: {type: string}, description: The topic filters to which the key is limited. Absent if it has no such limit., x-go-type-skip-optional-pointer: true}
 
     ApiKeys:
       type: object
@@ -5377,14 +5713,31 @@ components:
         enabled: {type: boolean}
         expires: {type: string, format: date-time, nullable: true, description: 'With null, the key never expires.'}
         role: {$ref: '#/components/schemas/Role'}
+        roles: {type: array, minItems: 1, maxItems: 6, items: {$ref: '#/components/schemas/Role'}, description: 'Replaces all roles, as `role` does. If both are given, the one that differs from the key applies.'}
+        topics:
+          type: array
+          maxItems: 32
+          items: {type: string, minLength: 1, maxLength: 4096}
+          description: Replaces the topic filters to which the key is limited. An empty list removes the limit.
       example: {enabled: false}
 
     NewApiKey:
       type: object
-      required: [id, role]
+      description: It needs either `role` or `roles`.
+      required: [id]
       properties:
         id: {type: string, minLength: 1, maxLength: 1024, example: prometheus}
-        role: {$ref: '#/components/schemas/Role'}
+        role: {allOf: [{$ref: '#/components/schemas/Role'}], x-go-type-skip-optional-pointer: true}
+        roles: {type: array, minItems: 1, maxItems: 6, items: {$ref: '#/components/schemas/Role'}, description: The key may do what any of these roles may., x-go-type-skip-optional-pointer: true}
+        topics:
+          type: array
+          maxItems: 32
+          items: {type: string, minLength: 1, maxLength: 4096}
+          description: >-
+            The topic filters to which the key is limited. `backend` requires them, `publisher` and `provisioner` can have them, and
+            the other roles cannot. A filter that begins with a wildcard does not cover topics that begin with `$`. A key with topics
+            can use only this API. They do not limit the device users and access rules that a `provisioner` creates.
+          x-go-type-skip-optional-pointer: true
         name: {type: string, x-go-type-skip-optional-pointer: true}
         description: {type: string, x-go-type-skip-optional-pointer: true}
         expires: {type: string, format: date-time, description: 'If it is absent, the key never expires.'}

@@ -1,6 +1,7 @@
 package openapi
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"maps"
@@ -38,6 +39,9 @@ func (d Document) makePortable(doc *yaml.Node) error {
 		}
 	}
 	removeParameterTypes(doc)
+	for _, schema := range fields(field(doc, "components", "schemas")) {
+		describeDefaults(schema)
+	}
 	return nil
 }
 
@@ -50,4 +54,22 @@ func removeParameterTypes(doc *yaml.Node) {
 			}
 		}
 	})
+}
+
+// describeDefaults moves the defaults of a schema's fields into their descriptions, because openapi-typescript makes a field with a
+// default mandatory.
+func describeDefaults(schema *yaml.Node) {
+	for _, property := range fields(field(schema, "properties")) {
+		describeDefaults(property)
+		value := field(property, "default")
+		if value == nil || value.Kind != yaml.ScalarNode {
+			continue
+		}
+		text := fmt.Sprintf("The default is `%s`.", cmp.Or(value.Value, `""`))
+		if old := field(property, "description"); old != nil {
+			text = strings.TrimSpace(old.Value) + " " + text
+		}
+		remove(property, "default")
+		set(property, "description", &yaml.Node{Kind: yaml.ScalarNode, Value: text})
+	}
 }

@@ -277,7 +277,7 @@ func TestKubernetes(t *testing.T) {
 	if set.Spec.Retention.WhenScaled != "Retain" || set.Spec.Retention.WhenDeleted != "Retain" {
 		t.Errorf("volumes are deleted: %+v", set.Spec.Retention)
 	}
-	if wait, timeout := cfg.Duration("cluster.stop_wait"), cfg.Duration("node.shutdown_timeout"); wait == 0 || p.TerminationGracePeriodSeconds <= int((wait+timeout).Seconds()) {
+	if wait, timeout := cfg.Duration("cluster.stop_wait"), cfg.Duration("node.stop_delay")+cfg.Duration("node.shutdown_timeout"); wait == 0 || p.TerminationGracePeriodSeconds <= int((wait+timeout).Seconds()) {
 		t.Errorf("the grace period is %d s, but the node waits for %v and then stops within %v", p.TerminationGracePeriodSeconds, wait, timeout)
 	}
 	if p.SecurityContext.RunAsUser != img.user || p.SecurityContext.FsGroup != img.user || c.Image != img.tag {

@@ -113,6 +113,9 @@ func (s *Store) restore(r io.Reader, full bool) error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkScopes(st); err != nil {
+		return fmt.Errorf("restore backup: %w", err)
+	}
 	if err := firstOf(s.localizeTenants(st, full), s.localize(st, from)); err != nil {
 		return fmt.Errorf("restore backup: %w", err)
 	}

@@ -47,6 +47,7 @@ const (
 	cmdSetRole           kind = 23
 	cmdAppendAudit       kind = 24
 	cmdExpireAudit       kind = 25
+	cmdPutScope          kind = 26
 
 	cmdPutAccessRules   kind = 30
 	cmdPutCredentials   kind = 31
@@ -206,6 +207,8 @@ func decode(b []byte) (decoded, error) {
 		d.body = new(createRestricted)
 	case cmdSetRole:
 		d.body = new(setRole)
+	case cmdPutScope:
+		d.body = new(putScope)
 	case cmdAppendAudit:
 		d.body = new(appendAudit)
 	case cmdExpireAudit:

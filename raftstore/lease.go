@@ -41,7 +41,7 @@ func isLeased(entry []byte) bool {
 	}
 	switch kind(entry[0]) {
 	case cmdCreateUser, cmdUserPassword, cmdDeleteUser, cmdCreateApplication, cmdUpdateApplication, cmdDeleteApplication,
-		cmdCreateRestricted, cmdSetRole, cmdClusterKey, cmdPutBan, cmdDeleteBan:
+		cmdCreateRestricted, cmdSetRole, cmdPutScope, cmdClusterKey, cmdPutBan, cmdDeleteBan:
 		return true
 	case cmdPutCredential:
 		return putsLeasedRecord(entry[headerSize:])

@@ -51,6 +51,8 @@ func apply(s *state, entry []byte) (*state, outcome, changes) {
 		out, ch = n.createRestricted(b)
 	case *setRole:
 		out, ch = n.setRole(b)
+	case *putScope:
+		out, ch = n.putScope(b)
 	case *appendAudit:
 		out, ch = n.audit.append(b)
 	case *expireAudit:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
@@ -69,6 +70,9 @@ func (s *Store) ImportApplication(ctx context.Context, a Application, hash Hash)
 // addApplication proposes a new API key with the command that its role and hash need.
 func (s *Store) addApplication(ctx context.Context, a Application) error {
 	c := createApplication{a, s.limits.Applications}
+	if a.IsScoped() {
+		return s.putScope(ctx, putScope{createApplication: c, Create: true})
+	}
 	if a.Role == "" && a.Hash == "" {
 		return s.do(ctx, cmdCreateApplication, c)
 	}
@@ -92,31 +96,40 @@ func (s *Store) SetUserRole(ctx context.Context, name, role string, tags *string
 	})
 }
 
-// SetApplicationRole changes the role of an API key, and then applies update as [Store.UpdateApplication] does, unless
-// it is nil. The empty role is admin. Errors: [ErrNotFound], [ErrInvalid].
+// SetApplicationRole replaces the roles of an API key with one, and then applies update as [Store.UpdateApplication] does, unless
+// it is nil. The empty role is admin. Errors: [ErrNotFound], [ErrInvalid] (also if the key has topics, which it would lose).
 func (s *Store) SetApplicationRole(ctx context.Context, id, role string, update *Application) error {
-	if update == nil {
-		return s.setRole(ctx, setRole{App: true, Name: id, Role: role})
-	}
-	return s.EditApplication(ctx, id, func(a *Application) {
-		*a = *update
-		a.Role = role
+	return s.EditApplication(ctx, id, func(a *Application) error {
+		if len(a.Topics) > 0 {
+			return invalid("the API key %q is limited to topics; remove them first", id)
+		}
+		if update != nil {
+			*a = *update
+		}
+		a.Role, a.Roles = role, nil
+		return nil
 	})
 }
 
-// EditApplication lets edit change Name, Desc, Status, Expired and Role of an API key. edit may be called several times.
-// Errors: [ErrNotFound], [ErrInvalid].
-func (s *Store) EditApplication(ctx context.Context, id string, edit func(*Application)) error {
+// EditApplication lets edit change Name, Desc, Status, Expired, Role, Roles and Topics of an API key. edit may be called several
+// times. Errors: [ErrNotFound], [ErrInvalid], [ErrOlderNode], and that of edit.
+func (s *Store) EditApplication(ctx context.Context, id string, edit func(*Application) error) error {
 	return Update(ctx, s, Row(View.Application, id), func(ctx context.Context, old *Application) error {
 		if old == nil {
 			return ErrNotFound
 		}
 		a := *old
-		edit(&a)
+		if err := edit(&a); err != nil {
+			return err
+		}
 		if err := checkApplication(a); err != nil {
 			return err
 		}
-		if a.Role != old.Role {
+		switch hasSameScope := slices.Equal(a.Roles, old.Roles) && slices.Equal(a.Topics, old.Topics); {
+		case a.IsScoped() && !hasSameScope:
+			scope := Application{ID: id, Roles: a.Roles, Topics: a.Topics}
+			return cmp.Or(s.putScope(ctx, putScope{createApplication: createApplication{App: scope}}), errReadAgain) // as in setRoleFirst
+		case !a.IsScoped() && a.Role != old.Role:
 			return s.setRoleFirst(ctx, setRole{App: true, Name: id, Role: a.Role})
 		}
 		return s.UpdateApplication(ctx, Application{ID: id, Name: a.Name, Desc: a.Desc, Status: a.Status, Expired: a.Expired})
@@ -170,7 +183,7 @@ func (s *state) setRole(c *setRole) (outcome, changes) {
 		if !found {
 			return notFound, 0
 		}
-		a.Role = c.Role
+		a.Role, a.Roles, a.Topics = c.Role, nil, nil
 		s.apps = tree.Put(s.apps, a.ID, a)
 		return done, changed(Applications)
 	}

@@ -72,6 +72,11 @@ type Application struct {
 
 	Role string `json:"role,omitempty"` // empty for an admin
 	Hash Hash   `json:"hash,omitempty"` // replaces the secret of an imported key; see [Store.ImportApplication]
+
+	// A scoped key has Roles, and may have Topics. The store then sets Role to a value that is no role, so that code which ignores
+	// these fields denies access.
+	Roles  []string `json:"roles,omitempty"`
+	Topics []string `json:"topics,omitempty"`
 }
 
 // Good reports whether the API key is enabled and has not expired.

@@ -87,8 +87,8 @@ func (s *Store) DeleteUser(ctx context.Context, name string) error {
 	return s.doTo(ctx, name, cmdDeleteUser, byName{name})
 }
 
-// CreateApplication creates an API key from the fields ID, Name, Desc, Status, Expired and Role, and returns its secret.
-// If secret is empty, a random one is generated. Errors: [ErrExists], [ErrLimit], [ErrInvalid].
+// CreateApplication creates an API key from the fields ID, Name, Desc, Status, Expired, Role, Roles and Topics, and returns its secret.
+// If secret is empty, a random one is generated. Errors: [ErrExists], [ErrLimit], [ErrInvalid], [ErrOlderNode].
 func (s *Store) CreateApplication(ctx context.Context, a Application, secret string) (string, error) {
 	if err := firstOf(checkName("API key ID", a.ID, maxName), checkApplication(a), checkText("secret", secret, maxText)); err != nil {
 		return "", err

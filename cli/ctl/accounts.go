@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
-	"github.com/oapi-codegen/nullable"
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
@@ -63,9 +63,7 @@ func (s *session) adminsCommand() *cobra.Command {
 			return p.end()
 		}),
 		add,
-		s.roleCommand(kind, "<username>", func(ctx context.Context, name string, c lacewing.RoleChange) (*http.Response, error) {
-			return s.Lacewing.SetAdminRole(ctx, apiclient.Segment(name), c)
-		}),
+		s.adminRoleCommand(),
 		leaf("passwd <username> [password]", "Change the password of an admin user", func(cmd *cobra.Command, args []string) error {
 			password, err := passwordArg(cmd, args, kind)
 			if err != nil {
@@ -94,26 +92,30 @@ func (s *session) apiKeysCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			roles, err := s.keyRoles(cmd.Context())
+			keys, err := s.keysByID(cmd.Context())
 			if err != nil {
 				return err
 			}
-			p := s.table(cmd, "no API keys", "ID", "NAME", "ENABLED", "EXPIRES", "DESCRIPTION", "ROLE")
+			p := s.table(cmd, "no API keys", "ID", "NAME", "ENABLED", "EXPIRES", "DESCRIPTION", "ROLE", "TOPICS")
 			for _, r := range a.Value {
+				key := keys[r.AppId]
+				if len(key.Roles) == 0 { // an older node
+					key.Roles = []lacewing.Role{key.Role}
+				}
 				row := struct {
 					v3.AppRow
-					Role lacewing.Role `json:"role"`
-				}{r, roles(r.AppId)}
-				if err := p.row(row, r.AppId, r.Name, r.Status, formatExpiry(r.Expired), r.Desc, row.Role); err != nil {
+					Role   lacewing.Role   `json:"role"`
+					Roles  []lacewing.Role `json:"roles"`
+					Topics []string        `json:"topics,omitempty"`
+				}{r, key.Role, key.Roles, key.Topics}
+				if err := p.row(row, r.AppId, r.Name, r.Status, formatExpiry(r.Expired), r.Desc, joinRoles(key.Roles), strings.Join(key.Topics, " ")); err != nil {
 					return err
 				}
 			}
 			return p.end()
 		}),
 		s.apiKeysAdd(),
-		s.roleCommand(apiKey, "<id>", func(ctx context.Context, id string, c lacewing.RoleChange) (*http.Response, error) {
-			return s.Lacewing.SetApiKeyRole(ctx, apiclient.Segment(id), c)
-		}),
+		s.keyRoleCommand(),
 		withAliases(leaf("show <id>", "Show an API key, including its secret", func(cmd *cobra.Command, args []string) error {
 			fields, raw, err := s.lookupAPIKey(cmd.Context(), args[0])
 			switch {
@@ -137,10 +139,20 @@ func (s *session) apiKeysCommand() *cobra.Command {
 func (s *session) apiKeysAdd() *cobra.Command {
 	var secret, desc, expires string
 	var secretFromInput bool
-	var role roleValue
+	var roles roleList
+	var topics []string
 	c := leaf("add <id> [name]", "Create an API key and print its secret", func(cmd *cobra.Command, args []string) (err error) {
-		name, enabled := args[len(args)-1], true
-		app := v3.NewApp{AppId: args[0], Name: &name, Desc: &desc, Status: &enabled, Secret: optional[string](secret), Role: optional[v3.Role](string(role))}
+		app := lacewing.NewApiKey{Id: args[0], Name: args[len(args)-1], Description: desc, Secret: secret, Topics: topics}
+		switch {
+		case len(roles) > 1:
+			app.Roles = roles
+		case len(roles) == 1:
+			app.Role = roles[0]
+		case len(topics) > 0:
+			return errors.New("--topic needs --role backend or --role publisher")
+		default:
+			app.Role = lacewing.RoleAdmin
+		}
 		if expires != "" {
 			at, err := parseExpiry(expires)
 			if err != nil {
@@ -149,15 +161,17 @@ func (s *session) apiKeysAdd() *cobra.Command {
 			if at > 0 && at <= time.Now().Unix() {
 				return fmt.Errorf("--expires %s is in the past, so the key would never work; a duration needs a unit, as in 90d", expires)
 			}
-			app.Expired = nullable.NewNullableWithValue(at)
+			if at > 0 {
+				app.Expires = new(time.Unix(at, 0))
+			}
 		}
 		if secretFromInput {
 			if secret, err = readNewSecret(cmd, fmt.Sprintf("secret for API key %q", args[0])); err != nil {
 				return err
 			}
-			app.Secret = &secret
+			app.Secret = secret
 		}
-		a, err := apiclient.Fetch[v3.AppSecret](s.V3.AddApp(cmd.Context(), app))
+		a, err := apiclient.Fetch[lacewing.ApiKeySecret](s.Lacewing.CreateApiKey(cmd.Context(), app))
 		switch {
 		case err != nil:
 			return explain(apiKey, args[0], err)
@@ -172,7 +186,8 @@ func (s *session) apiKeysAdd() *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&secret, "secret", "", "use this `SECRET` instead of a generated one")
 	f.BoolVar(&secretFromInput, "secret-stdin", false, "read the secret from a prompt or from standard input")
-	f.Var(&role, "role", roleUsage)
+	f.Var(&roles, "role", "`ROLES` that limit access, separated by commas: viewer, publisher, backend, provisioner, operator or admin (default admin)")
+	f.StringArrayVar(&topics, "topic", nil, topicUsage)
 	f.StringVar(&desc, "desc", "", "description of the key (`TEXT`)")
 	f.StringVar(&expires, "expires", "", "`TIME` at which the key expires: a duration such as 30d, a date, or Unix seconds")
 	c.MarkFlagsMutuallyExclusive("secret", "secret-stdin")

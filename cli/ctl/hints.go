@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
+	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
@@ -46,7 +47,7 @@ func helpCommand(top *cobra.Command) *cobra.Command {
 func explain(kind, name string, err error) error {
 	switch r := apiclient.Refused(err); {
 	case r == nil:
-	case r.AlreadyExists():
+	case r.AlreadyExists(), r.Reason == lacewing.CodeAlreadyExists:
 		return fmt.Errorf("%s %q already exists", kind, name)
 	case r.NotFound():
 		return fmt.Errorf("%s %q does not exist", kind, name)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -22,48 +22,94 @@ func (v *roleValue) Type() string   { return "role" }
 func (v *roleValue) String() string { return string(*v) }
 
 func (v *roleValue) Set(text string) error {
-	if !lacewing.Role(text).Valid() {
+	if role := lacewing.Role(text); !role.Valid() || role == lacewing.RoleBackend {
 		return errors.New("must be viewer, publisher, provisioner, operator or admin")
 	}
 	*v = roleValue(text)
 	return nil
 }
 
-// roleCommand returns the command that changes the role of an admin user or API key.
-func (s *session) roleCommand(kind, arg string, set func(context.Context, string, lacewing.RoleChange) (*http.Response, error)) *cobra.Command {
-	return leaf("role "+arg+" <viewer|publisher|provisioner|operator|admin>", "Change the role of an "+kind, func(cmd *cobra.Command, args []string) error {
+// roleList is a flag that takes the roles of an API key, separated by commas. It may be repeated.
+type roleList []lacewing.Role
+
+func (v *roleList) Type() string   { return "role" }
+func (v *roleList) String() string { return joinRoles(*v) }
+
+func (v *roleList) Set(text string) error {
+	for name := range strings.SplitSeq(text, ",") {
+		if !lacewing.Role(name).Valid() {
+			return errors.New("must be viewer, publisher, backend, provisioner, operator or admin")
+		}
+		*v = append(*v, lacewing.Role(name))
+	}
+	return nil
+}
+
+func joinRoles(roles []lacewing.Role) string {
+	names := make([]string, len(roles))
+	for i, r := range roles {
+		names[i] = string(r)
+	}
+	return strings.Join(names, ",")
+}
+
+const topicUsage = "limit the key to the topic `FILTER`; may be repeated"
+
+func (s *session) adminRoleCommand() *cobra.Command {
+	return leaf("role <username> <viewer|publisher|provisioner|operator|admin>", "Change the role of an admin user", func(cmd *cobra.Command, args []string) error {
 		var role roleValue
 		if err := role.Set(args[1]); err != nil {
 			return fmt.Errorf("invalid role %q: %w", args[1], err)
 		}
-		if err := apiclient.Do(set(cmd.Context(), args[0], lacewing.RoleChange{Role: lacewing.Role(role)})); err != nil {
+		if err := apiclient.Do(s.Lacewing.SetAdminRole(cmd.Context(), apiclient.Segment(args[0]), lacewing.RoleChange{Role: lacewing.Role(role)})); err != nil {
 			return err
 		}
-		return s.report(cmd, "changed the role of %s %s to %s", kind, args[0], role)
+		return s.report(cmd, "changed the role of admin user %s to %s", args[0], role)
 	})
+}
+
+func (s *session) keyRoleCommand() *cobra.Command {
+	var topics []string
+	var allTopics bool
+	c := leaf("role <id> <roles>", "Change the roles and topics of an API key", func(cmd *cobra.Command, args []string) error {
+		var roles roleList
+		if err := roles.Set(args[1]); err != nil {
+			return fmt.Errorf("invalid role %q: %w", args[1], err)
+		}
+		change := lacewing.ApiKeyChange{Role: &roles[0]} // older nodes know only this field
+		if len(roles) > 1 {
+			change = lacewing.ApiKeyChange{Roles: (*[]lacewing.Role)(&roles)}
+		}
+		if allTopics || len(topics) > 0 {
+			change.Topics = new(append([]string{}, topics...))
+		}
+		if err := apiclient.Do(s.Lacewing.UpdateApiKey(cmd.Context(), apiclient.Segment(args[0]), change)); err != nil {
+			return err
+		}
+		return s.report(cmd, "changed the role of API key %s to %s", args[0], args[1])
+	})
+	c.Flags().StringArrayVar(&topics, "topic", nil, topicUsage)
+	c.Flags().BoolVar(&allTopics, "all-topics", false, "remove the key's limit to topics")
+	c.MarkFlagsMutuallyExclusive("topic", "all-topics")
+	return c
 }
 
 // userRoles returns a function that gives the role of an admin user.
 func (s *session) userRoles(ctx context.Context) (func(string) lacewing.Role, error) {
 	a, err := apiclient.Fetch[lacewing.AdminUsers](s.Lacewing.ListAdmins(ctx))
-	return rolesByName(a.Value.Items, err, func(u lacewing.AdminUser) (string, lacewing.Role) { return u.Username, u.Role })
-}
-
-// keyRoles returns a function that gives the role of an API key.
-func (s *session) keyRoles(ctx context.Context) (func(string) lacewing.Role, error) {
-	a, err := apiclient.Fetch[lacewing.ApiKeys](s.Lacewing.ListApiKeys(ctx))
-	return rolesByName(a.Value.Items, err, func(k lacewing.ApiKey) (string, lacewing.Role) { return k.Id, k.Role })
-}
-
-// rolesByName indexes a list of accounts.
-func rolesByName[T any](rows []T, err error, split func(T) (string, lacewing.Role)) (func(string) lacewing.Role, error) {
-	if err != nil {
-		return nil, err
-	}
 	roles := map[string]lacewing.Role{}
-	for _, row := range rows {
-		name, role := split(row)
-		roles[name] = role
+	for _, u := range a.Value.Items {
+		roles[u.Username] = u.Role
 	}
-	return func(name string) lacewing.Role { return roles[name] }, nil
+	return func(name string) lacewing.Role { return roles[name] }, err
+}
+
+// keysByID returns the API keys with their roles and topics.
+func (s *session) keysByID(ctx context.Context) (map[string]lacewing.ApiKey, error) {
+	a, err := apiclient.Fetch[lacewing.ApiKeys](s.Lacewing.ListApiKeys(ctx))
+	keys := map[string]lacewing.ApiKey{}
+	for _, k := range a.Value.Items {
+		keys[k.Id] = k
+	}
+	return keys, err
 }

@@ -11,11 +11,12 @@ import (
 
 // mqttSpec describes a client that an example shows.
 type mqttSpec struct {
-	ID        string
-	Username  string // "" for none
-	KeepAlive int    // seconds
-	Version   uint   // 3 or 4
-	Clean     bool
+	ID         string
+	Username   string // "" for none
+	KeepAlive  int    // seconds
+	Version    uint   // 3 or 4
+	Clean      bool
+	ReplyTopic string // where it answers each message with "running", or ""
 }
 
 // mqttClient is one connection.
@@ -42,11 +43,14 @@ func connect(ctx context.Context, addr string, s mqttSpec) (*mqttClient, error) 
 	return m, nil
 }
 
-// forget discards incoming messages.
+// forget discards incoming messages, after a reply if the client gives one.
 func (c *mqttClient) forget() {
 	for {
 		select {
 		case <-c.Messages():
+			if c.spec.ReplyTopic != "" {
+				_ = c.Publish(c.spec.ReplyTopic, 0, false, "running") // the example then fails
+			}
 		case <-c.Over():
 			return
 		}

@@ -132,6 +132,12 @@ func (w *scene) give(ctx context.Context, state string) error {
 			return err
 		}
 		return w.clients[id].Subscribe("cmd/#", 1)
+	case "responder":
+		w.undo = append(w.undo, func(ctx context.Context) error { return w.gone(ctx, "pump-9") })
+		if err := w.client(ctx, mqttSpec{ID: "pump-9", ReplyTopic: "rpc/pump-9/reply"}); err != nil {
+			return err
+		}
+		return w.clients["pump-9"].Subscribe("rpc/pump-9/command", 0)
 	case "offline_client":
 		if err := w.client(ctx, mqttSpec{ID: "archiver", Version: 4, KeepAlive: 60}); err != nil {
 			return err

@@ -93,6 +93,7 @@ var newFeatures = []string{
 	"bridges|add|notifying|address=127.0.0.1:1|start_type=manual|notification_topic=site/state",
 	"sinks|add|slashes|http|url=http://127.0.0.1:1|path=${topic}|keep_slashes=on",
 	"config|set|zone.internal.session_user_mismatch|auto",
+	"apikeys|add|scoped|--role=backend|--topic=cp/#",
 }
 
 // TestUpgrade upgrades a secured cluster from the last release, with the offline devices of two tenants, a schema in a file and a sink

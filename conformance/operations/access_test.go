@@ -288,6 +288,8 @@ func TestLateNodeDisconnectsWhatItHasAdmittedAgainstABan(t *testing.T) {
 var clientCalls = []apiCall{
 	{"lacewing get_client", "ID", ""},
 	{"lacewing get_client_queue", "ID", ""},
+	{"lacewing subscribe_client", "ID", `{"subscriptions": [{"filter": "a"}]}`},
+	{"lacewing unsubscribe_client", "ID filter=a", ""},
 	{"v5 get_client", "ID", ""},
 	{"v5 list_client_subscriptions", "ID", ""},
 	{"v5 subscribe_one", "ID", `{"topic": "a"}`},

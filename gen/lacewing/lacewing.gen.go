@@ -22,6 +22,27 @@ import (
 	"github.com/oapi-codegen/runtime"
 )
 
+// Defines values for AccessAnswerAnswer.
+const (
+	AnswerAllow  AccessAnswerAnswer = "allow"
+	AnswerDeny   AccessAnswerAnswer = "deny"
+	AnswerIgnore AccessAnswerAnswer = "ignore"
+)
+
+// Valid indicates whether the value is a known member of the AccessAnswerAnswer enum.
+func (e AccessAnswerAnswer) Valid() bool {
+	switch e {
+	case AnswerAllow:
+		return true
+	case AnswerDeny:
+		return true
+	case AnswerIgnore:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for AccessLossAction.
 const (
 	LossPublish   AccessLossAction = "publish"
@@ -451,6 +472,8 @@ const (
 	CodeLoginRejected      ErrorCode = "login_rejected"
 	CodeMethodNotAllowed   ErrorCode = "method_not_allowed"
 	CodeNoQuorum           ErrorCode = "no_quorum"
+	CodeNoReply            ErrorCode = "no_reply"
+	CodeNoSubscribers      ErrorCode = "no_subscribers"
 	CodeNotFound           ErrorCode = "not_found"
 	CodeOverlap            ErrorCode = "overlap"
 	CodeOverloaded         ErrorCode = "overloaded"
@@ -502,6 +525,10 @@ func (e ErrorCode) Valid() bool {
 	case CodeMethodNotAllowed:
 		return true
 	case CodeNoQuorum:
+		return true
+	case CodeNoReply:
+		return true
+	case CodeNoSubscribers:
 		return true
 	case CodeNotFound:
 		return true
@@ -880,6 +907,7 @@ func (e PluginCheckOutcome) Valid() bool {
 // Defines values for Role.
 const (
 	RoleAdmin       Role = "admin"
+	RoleBackend     Role = "backend"
 	RoleOperator    Role = "operator"
 	RoleProvisioner Role = "provisioner"
 	RolePublisher   Role = "publisher"
@@ -890,6 +918,8 @@ const (
 func (e Role) Valid() bool {
 	switch e {
 	case RoleAdmin:
+		return true
+	case RoleBackend:
 		return true
 	case RoleOperator:
 		return true
@@ -1204,6 +1234,27 @@ func (e ValidationAction) Valid() bool {
 	}
 }
 
+// Defines values for ListDeviceUsersParamsState.
+const (
+	DeviceUsersAny       ListDeviceUsersParamsState = "any"
+	DeviceUsersConnected ListDeviceUsersParamsState = "connected"
+	DeviceUsersOffline   ListDeviceUsersParamsState = "offline"
+)
+
+// Valid indicates whether the value is a known member of the ListDeviceUsersParamsState enum.
+func (e ListDeviceUsersParamsState) Valid() bool {
+	switch e {
+	case DeviceUsersAny:
+		return true
+	case DeviceUsersConnected:
+		return true
+	case DeviceUsersOffline:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for ExportDeviceUsersParamsFormat.
 const (
 	DeviceUserFormatCSV  ExportDeviceUsersParamsFormat = "csv"
@@ -1356,6 +1407,19 @@ func (e TopTopicsParamsBy) Valid() bool {
 		return false
 	}
 }
+
+// AccessAnswer defines model for AccessAnswer.
+type AccessAnswer struct {
+	Answer AccessAnswerAnswer `json:"answer"`
+
+	// By The source of the decision: a plugin, the ACL file, the rules in a token, or the fallback setting.
+	By           string  `json:"by"`
+	Milliseconds float32 `json:"milliseconds"`
+	Why          *string `json:"why,omitempty"`
+}
+
+// AccessAnswerAnswer defines model for AccessAnswer.Answer.
+type AccessAnswerAnswer string
 
 // AccessDryRun Example: {"clients":1,"items":[{"action":"subscribe","certain":true,"client_id":"pump1","connected":true,"node":"lacewing@10.0.0.2","rule":"line 2: {deny, all}","topic":"dev/#","username":"pump1"}],"rules":2,"sessions":120,"subscriptions":1,"topics":0,"unchecked_nodes":[],"warnings":[]}
 type AccessDryRun struct {
@@ -1549,7 +1613,7 @@ type ActorType string
 
 // AdminUser defines model for AdminUser.
 type AdminUser struct {
-	// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. An `admin` can do everything.
+	// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. A `backend` is an API key that publishes, sends requests, and reads retained messages and streams, but only within its topics. An `admin` can do everything.
 	Role Role `json:"role"`
 
 	// Tags Free text. It has no effect on the role.
@@ -1579,8 +1643,14 @@ type ApiKey struct {
 	Id   string `json:"id"`
 	Name string `json:"name"`
 
-	// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. An `admin` can do everything.
+	// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. A `backend` is an API key that publishes, sends requests, and reads retained messages and streams, but only within its topics. An `admin` can do everything.
 	Role Role `json:"role"`
+
+	// Roles All roles of the key. `role` is the widest of them.
+	Roles []Role `json:"roles,omitempty"`
+
+	// Topics The topic filters to which the key is limited. Absent if it has no such limit.
+	Topics []string `json:"topics,omitempty"`
 }
 
 // ApiKeyChange Example: {"enabled":false}
@@ -1595,8 +1665,14 @@ type ApiKeyChange struct {
 	Id   *string `json:"id,omitempty"`
 	Name *string `json:"name,omitempty"`
 
-	// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. An `admin` can do everything.
+	// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. A `backend` is an API key that publishes, sends requests, and reads retained messages and streams, but only within its topics. An `admin` can do everything.
 	Role *Role `json:"role,omitempty"`
+
+	// Roles Replaces all roles, as `role` does. If both are given, the one that differs from the key applies.
+	Roles *[]Role `json:"roles,omitempty"`
+
+	// Topics Replaces the topic filters to which the key is limited. An empty list removes the limit.
+	Topics *[]string `json:"topics,omitempty"`
 }
 
 // ApiKeySecret defines model for ApiKeySecret.
@@ -1677,7 +1753,7 @@ type AuditEntry struct {
 	// Result `denied`: the credentials or the role were insufficient. `unknown`: the action began, but the node stopped or left the cluster before it recorded the result.
 	Result AuditResult `json:"result"`
 
-	// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. An `admin` can do everything.
+	// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. A `backend` is an API key that publishes, sends requests, and reads retained messages and streams, but only within its topics. An `admin` can do everything.
 	Role *Role `json:"role,omitempty"`
 
 	// Seq Position in the order of replication. Absent while the entry is pending.
@@ -2002,7 +2078,7 @@ type ClientActionRefused struct {
 	// | `invalid_statement` | 400 | The SQL statement does not compile. |
 	// | `unauthorized` | 401 | The credentials are missing or wrong. |
 	// | `default_password` | 401 | A login with the default password is accepted only from the node's own machine. |
-	// | `forbidden` | 403 | The caller's role does not allow the operation. |
+	// | `forbidden` | 403 | The caller's roles do not allow the operation, or its topics do not cover the request. |
 	// | `not_found` | 404 | The object does not exist. |
 	// | `unknown_operation` | 404 | This listener has no operation with that path. |
 	// | `method_not_allowed` | 405 | The path has only other methods. |
@@ -2018,15 +2094,17 @@ type ClientActionRefused struct {
 	// | `limit_reached` | 409 | A limit or quota would be exceeded. |
 	// | `upgrade_required` | 409 | A node runs a release that lacks the feature. |
 	// | `login_rejected` | 409 | A plugin's server rejects the broker's login, or answers changed settings with an error. `force` overrides this. |
+	// | `no_subscribers` | 409 | No subscription matches the topic of a request. |
 	// | `rejected` | 409 | The request was rejected for another reason. |
 	// | `precondition_failed` | 412 | `If-Match` or `If-None-Match` is not met. |
 	// | `too_large` | 413 | The file is too large. |
 	// | `invalid_file` | 422 | The file has errors. |
+	// | `no_reply` | 424 | A request got no reply in time. The device may have run the command. |
 	// | `too_many_requests` | 429 | This address has had too many failed logins. |
 	// | `internal` | 500 | The node has failed. |
 	// | `no_quorum` | 503 | The metadata cannot be changed at present. A change may still take effect. |
 	// | `overloaded` | 503 | The node has too many requests, and has not carried this one out. It is safe to repeat. |
-	// | `stopping` | 503 | This node is shutting down. |
+	// | `stopping` | 503 | This node is shutting down, and has not carried the request out. It is safe to repeat. |
 	// | `unavailable` | 503 | A node or service that the request needs does not respond. |
 	Code    ErrorCode `json:"code"`
 	Found   int       `json:"found"`
@@ -2448,6 +2526,9 @@ type DescribedSettings struct {
 type DeviceUser struct {
 	// Algorithm How the password is hashed, such as `sha256` or `bcrypt`.
 	Algorithm string `json:"algorithm"`
+
+	// Connected Whether a client with this name is connected. It needs the parameter `state`.
+	Connected *bool  `json:"connected,omitempty"`
 	Name      string `json:"name"`
 
 	// Superuser Whether the user bypasses all access rules.
@@ -2471,7 +2552,7 @@ type DeviceUserFileErrors struct {
 	// | `invalid_statement` | 400 | The SQL statement does not compile. |
 	// | `unauthorized` | 401 | The credentials are missing or wrong. |
 	// | `default_password` | 401 | A login with the default password is accepted only from the node's own machine. |
-	// | `forbidden` | 403 | The caller's role does not allow the operation. |
+	// | `forbidden` | 403 | The caller's roles do not allow the operation, or its topics do not cover the request. |
 	// | `not_found` | 404 | The object does not exist. |
 	// | `unknown_operation` | 404 | This listener has no operation with that path. |
 	// | `method_not_allowed` | 405 | The path has only other methods. |
@@ -2487,15 +2568,17 @@ type DeviceUserFileErrors struct {
 	// | `limit_reached` | 409 | A limit or quota would be exceeded. |
 	// | `upgrade_required` | 409 | A node runs a release that lacks the feature. |
 	// | `login_rejected` | 409 | A plugin's server rejects the broker's login, or answers changed settings with an error. `force` overrides this. |
+	// | `no_subscribers` | 409 | No subscription matches the topic of a request. |
 	// | `rejected` | 409 | The request was rejected for another reason. |
 	// | `precondition_failed` | 412 | `If-Match` or `If-None-Match` is not met. |
 	// | `too_large` | 413 | The file is too large. |
 	// | `invalid_file` | 422 | The file has errors. |
+	// | `no_reply` | 424 | A request got no reply in time. The device may have run the command. |
 	// | `too_many_requests` | 429 | This address has had too many failed logins. |
 	// | `internal` | 500 | The node has failed. |
 	// | `no_quorum` | 503 | The metadata cannot be changed at present. A change may still take effect. |
 	// | `overloaded` | 503 | The node has too many requests, and has not carried this one out. It is safe to repeat. |
-	// | `stopping` | 503 | This node is shutting down. |
+	// | `stopping` | 503 | This node is shutting down, and has not carried the request out. It is safe to repeat. |
 	// | `unavailable` | 503 | A node or service that the request needs does not respond. |
 	Code ErrorCode `json:"code"`
 
@@ -2625,7 +2708,7 @@ type Endpoint struct {
 // | `invalid_statement` | 400 | The SQL statement does not compile. |
 // | `unauthorized` | 401 | The credentials are missing or wrong. |
 // | `default_password` | 401 | A login with the default password is accepted only from the node's own machine. |
-// | `forbidden` | 403 | The caller's role does not allow the operation. |
+// | `forbidden` | 403 | The caller's roles do not allow the operation, or its topics do not cover the request. |
 // | `not_found` | 404 | The object does not exist. |
 // | `unknown_operation` | 404 | This listener has no operation with that path. |
 // | `method_not_allowed` | 405 | The path has only other methods. |
@@ -2641,15 +2724,17 @@ type Endpoint struct {
 // | `limit_reached` | 409 | A limit or quota would be exceeded. |
 // | `upgrade_required` | 409 | A node runs a release that lacks the feature. |
 // | `login_rejected` | 409 | A plugin's server rejects the broker's login, or answers changed settings with an error. `force` overrides this. |
+// | `no_subscribers` | 409 | No subscription matches the topic of a request. |
 // | `rejected` | 409 | The request was rejected for another reason. |
 // | `precondition_failed` | 412 | `If-Match` or `If-None-Match` is not met. |
 // | `too_large` | 413 | The file is too large. |
 // | `invalid_file` | 422 | The file has errors. |
+// | `no_reply` | 424 | A request got no reply in time. The device may have run the command. |
 // | `too_many_requests` | 429 | This address has had too many failed logins. |
 // | `internal` | 500 | The node has failed. |
 // | `no_quorum` | 503 | The metadata cannot be changed at present. A change may still take effect. |
 // | `overloaded` | 503 | The node has too many requests, and has not carried this one out. It is safe to repeat. |
-// | `stopping` | 503 | This node is shutting down. |
+// | `stopping` | 503 | This node is shutting down, and has not carried the request out. It is safe to repeat. |
 // | `unavailable` | 503 | A node or service that the request needs does not respond. |
 type ErrorCode string
 
@@ -2724,7 +2809,7 @@ type Failure struct {
 	// | `invalid_statement` | 400 | The SQL statement does not compile. |
 	// | `unauthorized` | 401 | The credentials are missing or wrong. |
 	// | `default_password` | 401 | A login with the default password is accepted only from the node's own machine. |
-	// | `forbidden` | 403 | The caller's role does not allow the operation. |
+	// | `forbidden` | 403 | The caller's roles do not allow the operation, or its topics do not cover the request. |
 	// | `not_found` | 404 | The object does not exist. |
 	// | `unknown_operation` | 404 | This listener has no operation with that path. |
 	// | `method_not_allowed` | 405 | The path has only other methods. |
@@ -2740,15 +2825,17 @@ type Failure struct {
 	// | `limit_reached` | 409 | A limit or quota would be exceeded. |
 	// | `upgrade_required` | 409 | A node runs a release that lacks the feature. |
 	// | `login_rejected` | 409 | A plugin's server rejects the broker's login, or answers changed settings with an error. `force` overrides this. |
+	// | `no_subscribers` | 409 | No subscription matches the topic of a request. |
 	// | `rejected` | 409 | The request was rejected for another reason. |
 	// | `precondition_failed` | 412 | `If-Match` or `If-None-Match` is not met. |
 	// | `too_large` | 413 | The file is too large. |
 	// | `invalid_file` | 422 | The file has errors. |
+	// | `no_reply` | 424 | A request got no reply in time. The device may have run the command. |
 	// | `too_many_requests` | 429 | This address has had too many failed logins. |
 	// | `internal` | 500 | The node has failed. |
 	// | `no_quorum` | 503 | The metadata cannot be changed at present. A change may still take effect. |
 	// | `overloaded` | 503 | The node has too many requests, and has not carried this one out. It is safe to repeat. |
-	// | `stopping` | 503 | This node is shutting down. |
+	// | `stopping` | 503 | This node is shutting down, and has not carried the request out. It is safe to repeat. |
 	// | `unavailable` | 503 | A node or service that the request needs does not respond. |
 	Code    ErrorCode `json:"code"`
 	Message string    `json:"message"`
@@ -2972,7 +3059,7 @@ type LockRefused struct {
 	// | `invalid_statement` | 400 | The SQL statement does not compile. |
 	// | `unauthorized` | 401 | The credentials are missing or wrong. |
 	// | `default_password` | 401 | A login with the default password is accepted only from the node's own machine. |
-	// | `forbidden` | 403 | The caller's role does not allow the operation. |
+	// | `forbidden` | 403 | The caller's roles do not allow the operation, or its topics do not cover the request. |
 	// | `not_found` | 404 | The object does not exist. |
 	// | `unknown_operation` | 404 | This listener has no operation with that path. |
 	// | `method_not_allowed` | 405 | The path has only other methods. |
@@ -2988,15 +3075,17 @@ type LockRefused struct {
 	// | `limit_reached` | 409 | A limit or quota would be exceeded. |
 	// | `upgrade_required` | 409 | A node runs a release that lacks the feature. |
 	// | `login_rejected` | 409 | A plugin's server rejects the broker's login, or answers changed settings with an error. `force` overrides this. |
+	// | `no_subscribers` | 409 | No subscription matches the topic of a request. |
 	// | `rejected` | 409 | The request was rejected for another reason. |
 	// | `precondition_failed` | 412 | `If-Match` or `If-None-Match` is not met. |
 	// | `too_large` | 413 | The file is too large. |
 	// | `invalid_file` | 422 | The file has errors. |
+	// | `no_reply` | 424 | A request got no reply in time. The device may have run the command. |
 	// | `too_many_requests` | 429 | This address has had too many failed logins. |
 	// | `internal` | 500 | The node has failed. |
 	// | `no_quorum` | 503 | The metadata cannot be changed at present. A change may still take effect. |
 	// | `overloaded` | 503 | The node has too many requests, and has not carried this one out. It is safe to repeat. |
-	// | `stopping` | 503 | This node is shutting down. |
+	// | `stopping` | 503 | This node is shutting down, and has not carried the request out. It is safe to repeat. |
 	// | `unavailable` | 503 | A node or service that the request needs does not respond. |
 	Code ErrorCode `json:"code"`
 
@@ -3028,7 +3117,7 @@ type Login struct {
 	// Node Whether this node handled the request.
 	Node *string `json:"node,omitempty"`
 
-	// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. An `admin` can do everything.
+	// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. A `backend` is an API key that publishes, sends requests, and reads retained messages and streams, but only within its topics. An `admin` can do everything.
 	Role *Role `json:"role,omitempty"`
 
 	// Source How the caller was identified: as an admin `user`, through `oidc`, by an `api_key`, or as an operating system user on the control socket (`ctl`). A failed login is `anonymous`.
@@ -3046,6 +3135,34 @@ type LoginMethods struct {
 
 	// Password Whether admin users can log in with a password.
 	Password bool `json:"password"`
+}
+
+// LoginTest defines model for LoginTest.
+type LoginTest struct {
+	// Address The client's IP address, for rules that depend on it. The default is 127.0.0.1.
+	Address  *string `json:"address,omitempty"`
+	ClientId string  `json:"client_id"`
+
+	// Password Omit it to test a client that has no password.
+	Password *string `json:"password,omitempty"`
+
+	// Topic A topic or filter to check against the access rules.
+	Topic *string `json:"topic,omitempty"`
+
+	// Username Omit it to test a client that has no username.
+	Username *string `json:"username,omitempty"`
+}
+
+// LoginTested defines model for LoginTested.
+type LoginTested struct {
+	// Allowed Whether the client may connect.
+	Allowed   bool           `json:"allowed"`
+	Login     []AccessAnswer `json:"login"`
+	Publish   *TopicTested   `json:"publish,omitempty"`
+	Subscribe *TopicTested   `json:"subscribe,omitempty"`
+
+	// Superuser Whether the client bypasses the access rules.
+	Superuser bool `json:"superuser"`
 }
 
 // Mark defines model for Mark.
@@ -3079,7 +3196,7 @@ type MessageProperties struct {
 type NewAdminUser struct {
 	Password string `json:"password"`
 
-	// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. An `admin` can do everything.
+	// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. A `backend` is an API key that publishes, sends requests, and reads retained messages and streams, but only within its topics. An `admin` can do everything.
 	Role Role `json:"role"`
 
 	// Tags Free text. It has no effect on the role.
@@ -3089,7 +3206,7 @@ type NewAdminUser struct {
 	Username string `json:"username"`
 }
 
-// NewApiKey defines model for NewApiKey.
+// NewApiKey It needs either `role` or `roles`.
 type NewApiKey struct {
 	Description string `json:"description,omitempty"`
 
@@ -3099,12 +3216,16 @@ type NewApiKey struct {
 	// Id Example: prometheus
 	Id   string `json:"id"`
 	Name string `json:"name,omitempty"`
+	Role Role   `json:"role,omitempty"`
 
-	// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. An `admin` can do everything.
-	Role Role `json:"role"`
+	// Roles The key may do what any of these roles may.
+	Roles []Role `json:"roles,omitempty"`
 
 	// Secret The secret to use. It is generated if absent.
 	Secret string `json:"secret,omitempty"`
+
+	// Topics The topic filters to which the key is limited. `backend` requires them, `publisher` and `provisioner` can have them, and the other roles cannot. A filter that begins with a wildcard does not cover topics that begin with `$`. A key with topics can use only this API. They do not limit the device users and access rules that a `provisioner` creates.
+	Topics []string `json:"topics,omitempty"`
 }
 
 // NewBan Example: {"disconnect":true,"reason":"stolen","type":"username","value":"pump1"}
@@ -3152,7 +3273,7 @@ type NewMessage struct {
 	// Base64 Whether `payload` is in base64.
 	Base64 bool `json:"base64,omitempty"`
 
-	// From The client ID to show as the publisher. The default is `http`.
+	// From The client ID to show as the publisher. The default is `http`. For an API key with topics, it is always the ID of the key.
 	From    string `json:"from,omitempty"`
 	Payload string `json:"payload,omitempty"`
 
@@ -3164,6 +3285,59 @@ type NewMessage struct {
 	RawProperties *StreamMessageProperties `json:"raw_properties,omitempty"`
 	Retain        bool                     `json:"retain,omitempty"`
 	Topic         string                   `json:"topic"`
+}
+
+// NewMessages defines model for NewMessages.
+type NewMessages struct {
+	Messages []NewMessage `json:"messages"`
+}
+
+// NewRequest A command. Topics are the names on the broker, which include the prefix of a tenant or a mountpoint. The node sets the properties `correlation_data` and `message_expiry_interval`. It sets `response_topic` to `reply_topic`, unless the request has one, which a device behind a listener's mountpoint needs.
+type NewRequest struct {
+	// Base64 Whether `payload` is in base64.
+	Base64 bool `json:"base64,omitempty"`
+
+	// From The client ID to show as the publisher, as in `NewMessage`.
+	From    string `json:"from,omitempty"`
+	Payload string `json:"payload,omitempty"`
+
+	// Properties MQTT 5 properties as text. For binary correlation data or repeated user properties, use `raw_properties` instead.
+	Properties *MessageProperties `json:"properties,omitempty"`
+
+	// Qos The default is 0, with which a command is never delivered twice or after `timeout`. With 1 or 2, a command that was written to a broken connection is sent again when the device returns, even after `timeout`.
+	Qos int `json:"qos,omitempty"`
+
+	// RawProperties MQTT 5 properties, exactly as they were published. To publish them, pass them as `raw_properties`.
+	RawProperties *StreamMessageProperties `json:"raw_properties,omitempty"`
+
+	// ReplyContains Text that a reply without Correlation Data must contain, such as a UUID from the command. Without it, the first such message on `reply_topic` is taken as the reply, even if it answers another command.
+	ReplyContains string `json:"reply_contains,omitempty"`
+
+	// ReplyFilter A filter without `#` that matches the reply topics of all devices, such as `cp/+/up/reply`. Requests with the same filter share one subscription. Without it, the first request to each reply topic waits until all nodes have a new one.
+	ReplyFilter string `json:"reply_filter,omitempty"`
+
+	// ReplyTopic The topic on which the device replies. Any client that may publish there can reply.
+	ReplyTopic string `json:"reply_topic"`
+
+	// Timeout How long to wait for the reply, in seconds. The default is 10.
+	Timeout int    `json:"timeout,omitempty"`
+	Topic   string `json:"topic"`
+}
+
+// NewSubscription defines model for NewSubscription.
+type NewSubscription struct {
+	Filter            string `json:"filter"`
+	NoLocal           bool   `json:"no_local,omitempty"`
+	Qos               int    `json:"qos,omitempty"`
+	RetainAsPublished bool   `json:"retain_as_published,omitempty"`
+
+	// RetainHandling 0 sends the retained messages, 1 sends them only to a new subscription, and 2 never sends them.
+	RetainHandling int `json:"retain_handling,omitempty"`
+}
+
+// NewSubscriptions defines model for NewSubscriptions.
+type NewSubscriptions struct {
+	Subscriptions []NewSubscription `json:"subscriptions"`
 }
 
 // NodeAccessRules The rules that one node has in effect.
@@ -3591,6 +3765,21 @@ type PluginTestResult struct {
 	Ok bool `json:"ok"`
 }
 
+// PublishResult defines model for PublishResult.
+type PublishResult struct {
+	Error *Failure `json:"error,omitempty"`
+
+	// Matched Whether a subscription on any node matches the topic.
+	Matched bool `json:"matched"`
+}
+
+// PublishResults defines model for PublishResults.
+type PublishResults struct {
+	// Failed Number of results that have `error`.
+	Failed int             `json:"failed"`
+	Items  []PublishResult `json:"items"`
+}
+
 // Published defines model for Published.
 type Published struct {
 	// Matched Whether a subscription on any node matches the topic.
@@ -3658,6 +3847,18 @@ type Replication struct {
 	Setting string `json:"setting"`
 }
 
+// Reply defines model for Reply.
+type Reply struct {
+	// From Client ID of the publisher.
+	From string `json:"from"`
+
+	// Payload The complete payload in Base64.
+	Payload []byte `json:"payload"`
+
+	// Properties MQTT 5 properties, exactly as they were published. To publish them, pass them as `raw_properties`.
+	Properties *StreamMessageProperties `json:"properties,omitempty"`
+}
+
 // ResourceUsage All sizes are in bytes and include overhead. A message that several holders share is divided among them.
 type ResourceUsage struct {
 	// Capacity What all holders share. It is 0 for memory, and for a store without a limit.
@@ -3673,12 +3874,46 @@ type ResourceUsage struct {
 	Used int64 `json:"used"`
 }
 
-// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. An `admin` can do everything.
+// RetainedDeleted defines model for RetainedDeleted.
+type RetainedDeleted struct {
+	// Deleted Number of deleted messages.
+	Deleted int `json:"deleted"`
+}
+
+// RetainedMessage defines model for RetainedMessage.
+type RetainedMessage struct {
+	// At When the message was accepted.
+	At time.Time `json:"at"`
+
+	// From Client ID of the publisher.
+	From string `json:"from,omitempty"`
+
+	// Payload The payload in Base64. It is truncated if it is shorter than `size`.
+	Payload []byte `json:"payload"`
+
+	// Properties MQTT 5 properties, exactly as they were published. To publish them, pass them as `raw_properties`.
+	Properties *StreamMessageProperties `json:"properties,omitempty"`
+	Qos        int                      `json:"qos"`
+
+	// Size Size of the complete payload, in bytes.
+	Size  int    `json:"size"`
+	Topic string `json:"topic"`
+}
+
+// RetainedMessages defines model for RetainedMessages.
+type RetainedMessages struct {
+	Items []RetainedMessage `json:"items"`
+
+	// Next The cursor of the next page. Absent on the last page.
+	Next string `json:"next,omitempty"`
+}
+
+// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. A `backend` is an API key that publishes, sends requests, and reads retained messages and streams, but only within its topics. An `admin` can do everything.
 type Role string
 
 // RoleChange defines model for RoleChange.
 type RoleChange struct {
-	// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. An `admin` can do everything.
+	// Role What an admin user or API key may do. A `viewer` reads everything except secrets and payloads. A `publisher` only publishes. An `operator` can do both, and also reads payloads, kicks, bans, traces and drains. A `provisioner` only manages device users other than superusers, their access rules, bans and kicks. A `backend` is an API key that publishes, sends requests, and reads retained messages and streams, but only within its topics. An `admin` can do everything.
 	Role Role `json:"role"`
 }
 
@@ -3803,7 +4038,7 @@ type RuleFailure struct {
 	// | `invalid_statement` | 400 | The SQL statement does not compile. |
 	// | `unauthorized` | 401 | The credentials are missing or wrong. |
 	// | `default_password` | 401 | A login with the default password is accepted only from the node's own machine. |
-	// | `forbidden` | 403 | The caller's role does not allow the operation. |
+	// | `forbidden` | 403 | The caller's roles do not allow the operation, or its topics do not cover the request. |
 	// | `not_found` | 404 | The object does not exist. |
 	// | `unknown_operation` | 404 | This listener has no operation with that path. |
 	// | `method_not_allowed` | 405 | The path has only other methods. |
@@ -3819,15 +4054,17 @@ type RuleFailure struct {
 	// | `limit_reached` | 409 | A limit or quota would be exceeded. |
 	// | `upgrade_required` | 409 | A node runs a release that lacks the feature. |
 	// | `login_rejected` | 409 | A plugin's server rejects the broker's login, or answers changed settings with an error. `force` overrides this. |
+	// | `no_subscribers` | 409 | No subscription matches the topic of a request. |
 	// | `rejected` | 409 | The request was rejected for another reason. |
 	// | `precondition_failed` | 412 | `If-Match` or `If-None-Match` is not met. |
 	// | `too_large` | 413 | The file is too large. |
 	// | `invalid_file` | 422 | The file has errors. |
+	// | `no_reply` | 424 | A request got no reply in time. The device may have run the command. |
 	// | `too_many_requests` | 429 | This address has had too many failed logins. |
 	// | `internal` | 500 | The node has failed. |
 	// | `no_quorum` | 503 | The metadata cannot be changed at present. A change may still take effect. |
 	// | `overloaded` | 503 | The node has too many requests, and has not carried this one out. It is safe to repeat. |
-	// | `stopping` | 503 | This node is shutting down. |
+	// | `stopping` | 503 | This node is shutting down, and has not carried the request out. It is safe to repeat. |
 	// | `unavailable` | 503 | A node or service that the request needs does not respond. |
 	Code ErrorCode `json:"code"`
 
@@ -4520,6 +4757,12 @@ type TopicSeries struct {
 	Topic  string        `json:"topic"`
 }
 
+// TopicTested defines model for TopicTested.
+type TopicTested struct {
+	Allowed bool           `json:"allowed"`
+	Answers []AccessAnswer `json:"answers"`
+}
+
 // Trouble defines model for Trouble.
 type Trouble struct {
 	// ClientId The affected client.
@@ -4953,6 +5196,12 @@ type GetClientQueueParams struct {
 	Limit *Top `form:"limit,omitempty" json:"limit,omitempty"`
 }
 
+// UnsubscribeClientParams defines parameters for UnsubscribeClient.
+type UnsubscribeClientParams struct {
+	// Filter The filter, as `search_subscriptions` lists it.
+	Filter string `form:"filter" json:"filter"`
+}
+
 // ListDeadLettersParams defines parameters for ListDeadLetters.
 type ListDeadLettersParams struct {
 	// Limit Maximum number of rows in the page.
@@ -5013,12 +5262,18 @@ type ListDeviceUsersParams struct {
 	// Q Text that the name contains, ignoring case.
 	Q *string `form:"q,omitempty" json:"q,omitempty"`
 
+	// State Adds the field `connected`, and selects users by it. A user that has never connected is offline. While a node does not respond, `connected` is absent for the users that no other node has, and `offline` does not select them. A page can then be short, as it can be when few users match, so continue until `next` is absent. `total` ignores this parameter.
+	State *ListDeviceUsersParamsState `form:"state,omitempty" json:"state,omitempty"`
+
 	// Cursor The `next` value of the previous page.
 	Cursor *Cursor `form:"cursor,omitempty" json:"cursor,omitempty"`
 
 	// Limit Maximum number of rows in the page.
 	Limit *Limit `form:"limit,omitempty" json:"limit,omitempty"`
 }
+
+// ListDeviceUsersParamsState defines parameters for ListDeviceUsers.
+type ListDeviceUsersParamsState string
 
 // AddDeviceUserParams defines parameters for AddDeviceUser.
 type AddDeviceUserParams struct {
@@ -5157,12 +5412,33 @@ type UnsetOverrideParams struct {
 	Force *bool `form:"force,omitempty" json:"force,omitempty"`
 }
 
+// DeleteRetainedParams defines parameters for DeleteRetained.
+type DeleteRetainedParams struct {
+	// Filter A topic or a topic filter.
+	Filter string `form:"filter" json:"filter"`
+}
+
 // GetRetainedParams defines parameters for GetRetained.
 type GetRetainedParams struct {
 	Topic string `form:"topic" json:"topic"`
 
 	// Decode Adds the field `decoded` to each message whose payload has a known binary format.
 	Decode *Decode `form:"decode,omitempty" json:"decode,omitempty"`
+}
+
+// ListRetainedMessagesParams defines parameters for ListRetainedMessages.
+type ListRetainedMessagesParams struct {
+	// Filter A topic filter, such as `sensors/+/state`. In a URL, write `+` as `%2B` and `#` as `%23`.
+	Filter *string `form:"filter,omitempty" json:"filter,omitempty"`
+
+	// Cursor The `next` value of the previous page.
+	Cursor *Cursor `form:"cursor,omitempty" json:"cursor,omitempty"`
+
+	// Limit Maximum number of rows in the page.
+	Limit *Limit `form:"limit,omitempty" json:"limit,omitempty"`
+
+	// MaxPayload Longer payloads are truncated to this number of bytes. 0 returns complete payloads.
+	MaxPayload *int `form:"max_payload,omitempty" json:"max_payload,omitempty"`
 }
 
 // ListStreamsParams defines parameters for ListStreams.
@@ -5359,6 +5635,9 @@ type UpdateApiKeyJSONRequestBody = ApiKeyChange
 // SetApiKeyRoleJSONRequestBody defines body for SetApiKeyRole for application/json ContentType.
 type SetApiKeyRoleJSONRequestBody = RoleChange
 
+// TestLoginJSONRequestBody defines body for TestLogin for application/json ContentType.
+type TestLoginJSONRequestBody = LoginTest
+
 // CreateBanJSONRequestBody defines body for CreateBan for application/json ContentType.
 type CreateBanJSONRequestBody = NewBan
 
@@ -5373,6 +5652,9 @@ type UpdateBridgeJSONRequestBody = BridgeUpdate
 
 // ActOnClientsJSONRequestBody defines body for ActOnClients for application/json ContentType.
 type ActOnClientsJSONRequestBody = ClientAction
+
+// SubscribeClientJSONRequestBody defines body for SubscribeClient for application/json ContentType.
+type SubscribeClientJSONRequestBody = NewSubscriptions
 
 // TestReachabilityJSONRequestBody defines body for TestReachability for application/json ContentType.
 type TestReachabilityJSONRequestBody = ReachabilityTest
@@ -5427,6 +5709,12 @@ type TestPluginJSONRequestBody = PluginSettingsChange
 
 // PublishMessageJSONRequestBody defines body for PublishMessage for application/json ContentType.
 type PublishMessageJSONRequestBody = NewMessage
+
+// PublishBatchJSONRequestBody defines body for PublishBatch for application/json ContentType.
+type PublishBatchJSONRequestBody = NewMessages
+
+// SendRequestJSONRequestBody defines body for SendRequest for application/json ContentType.
+type SendRequestJSONRequestBody = NewRequest
 
 // CreateRuleJSONRequestBody defines body for CreateRule for application/json ContentType.
 type CreateRuleJSONRequestBody = RuleSpec
@@ -5733,18 +6021,18 @@ type ClientInterface interface {
 	// Corresponds with GET /api_keys (the `ListApiKeys` operationId).
 	ListApiKeys(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// CreateApiKeyWithBody Create an API key with a role
+	// CreateApiKeyWithBody Create an API key with its roles
 	//
-	// Fails with 409 if the key exists, or if the role is restricted and a node is too old to enforce it.
+	// Fails with 409 if the key exists, or if a node is too old to enforce its roles or topics.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /api_keys (the `CreateApiKey` operationId).
 	CreateApiKeyWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// CreateApiKey Create an API key with a role
+	// CreateApiKey Create an API key with its roles
 	//
-	// Fails with 409 if the key exists, or if the role is restricted and a node is too old to enforce it.
+	// Fails with 409 if the key exists, or if a node is too old to enforce its roles or topics.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -5758,7 +6046,7 @@ type ClientInterface interface {
 
 	// UpdateApiKeyWithBody Change an API key
 	//
-	// An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+	// An absent field keeps its value. Fails with 409 if a node is too old to enforce the new roles or topics.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -5767,7 +6055,7 @@ type ClientInterface interface {
 
 	// UpdateApiKey Change an API key
 	//
-	// An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+	// An absent field keeps its value. Fails with 409 if a node is too old to enforce the new roles or topics.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -5776,7 +6064,7 @@ type ClientInterface interface {
 
 	// SetApiKeyRoleWithBody Change the role of an API key
 	//
-	// The role applies at once. Fails with 409 if a node is too old to enforce roles.
+	// The role replaces all roles of the key, and applies at once. The key keeps its topics, so a role that cannot have topics gets 400. Fails with 409 if a node is too old to enforce roles.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -5785,7 +6073,7 @@ type ClientInterface interface {
 
 	// SetApiKeyRole Change the role of an API key
 	//
-	// The role applies at once. Fails with 409 if a node is too old to enforce roles.
+	// The role replaces all roles of the key, and applies at once. The key keeps its topics, so a role that cannot have topics gets 400. Fails with 409 if a node is too old to enforce roles.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -5805,6 +6093,24 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /audit/export (the `ExportAudit` operationId).
 	ExportAudit(ctx context.Context, params *ExportAuditParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// TestLoginWithBody Test a login and topic access
+	//
+	// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /auth/test (the `TestLogin` operationId).
+	TestLoginWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// TestLogin Test a login and topic access
+	//
+	// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with POST /auth/test (the `TestLogin` operationId).
+	TestLogin(ctx context.Context, body TestLoginJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// CreateBackup Download a full backup
 	//
@@ -5977,6 +6283,31 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /clients/{client_id}/queue (the `GetClientQueue` operationId).
 	GetClientQueue(ctx context.Context, clientId ClientId, params *GetClientQueueParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// UnsubscribeClient Unsubscribe a client
+	//
+	// Removes a subscription from the session of a connected or offline client. It succeeds if the session has no such subscription.
+	//
+	// Corresponds with DELETE /clients/{client_id}/subscriptions (the `UnsubscribeClient` operationId).
+	UnsubscribeClient(ctx context.Context, clientId ClientId, params *UnsubscribeClientParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// SubscribeClientWithBody Subscribe a client
+	//
+	// Adds subscriptions to the session of a connected or offline client. Nothing changes if any filter is invalid.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /clients/{client_id}/subscriptions (the `SubscribeClient` operationId).
+	SubscribeClientWithBody(ctx context.Context, clientId ClientId, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// SubscribeClient Subscribe a client
+	//
+	// Adds subscriptions to the session of a connected or offline client. Nothing changes if any filter is invalid.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with POST /clients/{client_id}/subscriptions (the `SubscribeClient` operationId).
+	SubscribeClient(ctx context.Context, clientId ClientId, body SubscribeClientJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// WatchClient Watch a client's packets
 	//
@@ -6547,12 +6878,62 @@ type ClientInterface interface {
 	// Corresponds with POST /publish (the `PublishMessage` operationId).
 	PublishMessage(ctx context.Context, body PublishMessageJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
+	// PublishBatchWithBody Publish several messages
+	//
+	// Publishes up to 1,000 messages in order, as `publish_message` does. If any message is invalid or outside the key's topics, none is published. Otherwise each message has its own result, so check `error` in each.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /publish/batch (the `PublishBatch` operationId).
+	PublishBatchWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PublishBatch Publish several messages
+	//
+	// Publishes up to 1,000 messages in order, as `publish_message` does. If any message is invalid or outside the key's topics, none is published. Otherwise each message has its own result, so check `error` in each.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with POST /publish/batch (the `PublishBatch` operationId).
+	PublishBatch(ctx context.Context, body PublishBatchJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// SendRequestWithBody Send a command and wait for the reply
+	//
+	// Publishes a command, and returns the reply that a device publishes on `reply_topic`, on any node. An MQTT 5 device gets a Response Topic and Correlation Data, and returns the latter with its reply. An MQTT 3 device gets neither, so put a unique ID into the payload, have the device repeat it, and pass it as `reply_contains`. The command expires after `timeout`, so a device that is offline gets it only if it returns in time.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /requests (the `SendRequest` operationId).
+	SendRequestWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// SendRequest Send a command and wait for the reply
+	//
+	// Publishes a command, and returns the reply that a device publishes on `reply_topic`, on any node. An MQTT 5 device gets a Response Topic and Correlation Data, and returns the latter with its reply. An MQTT 3 device gets neither, so put a unique ID into the payload, have the device repeat it, and pass it as `reply_contains`. The command expires after `timeout`, so a device that is offline gets it only if it returns in time.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with POST /requests (the `SendRequest` operationId).
+	SendRequest(ctx context.Context, body SendRequestJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// DeleteRetained Delete retained messages
+	//
+	// Deletes the retained messages that match a filter, on all nodes. Subscribers are not notified.
+	//
+	// Corresponds with DELETE /retained (the `DeleteRetained` operationId).
+	DeleteRetained(ctx context.Context, params *DeleteRetainedParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
 	// GetRetained Get the retained message of a topic
 	//
 	// Every node has the same retained messages. Reading one does not change it.
 	//
 	// Corresponds with GET /retained (the `GetRetained` operationId).
 	GetRetained(ctx context.Context, params *GetRetainedParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListRetainedMessages List retained messages with their payloads
+	//
+	// Returns one page, sorted by topic. A page ends after 4 MiB, so it can be short although more messages follow. A topic that has a retained message throughout is returned exactly once, even if messages change between the pages.
+	//
+	// Corresponds with GET /retained/messages (the `ListRetainedMessages` operationId).
+	ListRetainedMessages(ctx context.Context, params *ListRetainedMessagesParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListRules List rules
 	//
@@ -6873,7 +7254,7 @@ type ClientInterface interface {
 
 	// ListStreamMessages Query the messages of a stream
 	//
-	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once, and answers further ones with 409.
+	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
 	//
 	// Corresponds with GET /streams/{name}/messages (the `ListStreamMessages` operationId).
 	ListStreamMessages(ctx context.Context, name StreamName, params *ListStreamMessagesParams, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -7475,9 +7856,9 @@ func (c *APIClient) ListApiKeys(ctx context.Context, reqEditors ...RequestEditor
 	return c.Client.Do(req)
 }
 
-// CreateApiKeyWithBody Create an API key with a role
+// CreateApiKeyWithBody Create an API key with its roles
 //
-// Fails with 409 if the key exists, or if the role is restricted and a node is too old to enforce it.
+// Fails with 409 if the key exists, or if a node is too old to enforce its roles or topics.
 //
 // Takes any type of body and a specified content type.
 //
@@ -7494,9 +7875,9 @@ func (c *APIClient) CreateApiKeyWithBody(ctx context.Context, contentType string
 	return c.Client.Do(req)
 }
 
-// CreateApiKey Create an API key with a role
+// CreateApiKey Create an API key with its roles
 //
-// Fails with 409 if the key exists, or if the role is restricted and a node is too old to enforce it.
+// Fails with 409 if the key exists, or if a node is too old to enforce its roles or topics.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -7530,7 +7911,7 @@ func (c *APIClient) DeleteApiKey(ctx context.Context, id string, reqEditors ...R
 
 // UpdateApiKeyWithBody Change an API key
 //
-// An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+// An absent field keeps its value. Fails with 409 if a node is too old to enforce the new roles or topics.
 //
 // Takes any type of body and a specified content type.
 //
@@ -7549,7 +7930,7 @@ func (c *APIClient) UpdateApiKeyWithBody(ctx context.Context, id string, content
 
 // UpdateApiKey Change an API key
 //
-// An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+// An absent field keeps its value. Fails with 409 if a node is too old to enforce the new roles or topics.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -7568,7 +7949,7 @@ func (c *APIClient) UpdateApiKey(ctx context.Context, id string, body UpdateApiK
 
 // SetApiKeyRoleWithBody Change the role of an API key
 //
-// The role applies at once. Fails with 409 if a node is too old to enforce roles.
+// The role replaces all roles of the key, and applies at once. The key keeps its topics, so a role that cannot have topics gets 400. Fails with 409 if a node is too old to enforce roles.
 //
 // Takes any type of body and a specified content type.
 //
@@ -7587,7 +7968,7 @@ func (c *APIClient) SetApiKeyRoleWithBody(ctx context.Context, id string, conten
 
 // SetApiKeyRole Change the role of an API key
 //
-// The role applies at once. Fails with 409 if a node is too old to enforce roles.
+// The role replaces all roles of the key, and applies at once. The key keeps its topics, so a role that cannot have topics gets 400. Fails with 409 if a node is too old to enforce roles.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -7628,6 +8009,44 @@ func (c *APIClient) ListAudit(ctx context.Context, params *ListAuditParams, reqE
 // Corresponds with GET /audit/export (the `ExportAudit` operationId).
 func (c *APIClient) ExportAudit(ctx context.Context, params *ExportAuditParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewExportAuditRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// TestLoginWithBody Test a login and topic access
+//
+// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /auth/test (the `TestLogin` operationId).
+func (c *APIClient) TestLoginWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewTestLoginRequestWithBody(c.Server, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// TestLogin Test a login and topic access
+//
+// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with POST /auth/test (the `TestLogin` operationId).
+func (c *APIClient) TestLogin(ctx context.Context, body TestLoginJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewTestLoginRequest(c.Server, body)
 	if err != nil {
 		return nil, err
 	}
@@ -8020,6 +8439,61 @@ func (c *APIClient) GetClient(ctx context.Context, clientId ClientId, reqEditors
 // Corresponds with GET /clients/{client_id}/queue (the `GetClientQueue` operationId).
 func (c *APIClient) GetClientQueue(ctx context.Context, clientId ClientId, params *GetClientQueueParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewGetClientQueueRequest(c.Server, clientId, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// UnsubscribeClient Unsubscribe a client
+//
+// Removes a subscription from the session of a connected or offline client. It succeeds if the session has no such subscription.
+//
+// Corresponds with DELETE /clients/{client_id}/subscriptions (the `UnsubscribeClient` operationId).
+func (c *APIClient) UnsubscribeClient(ctx context.Context, clientId ClientId, params *UnsubscribeClientParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewUnsubscribeClientRequest(c.Server, clientId, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// SubscribeClientWithBody Subscribe a client
+//
+// Adds subscriptions to the session of a connected or offline client. Nothing changes if any filter is invalid.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /clients/{client_id}/subscriptions (the `SubscribeClient` operationId).
+func (c *APIClient) SubscribeClientWithBody(ctx context.Context, clientId ClientId, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewSubscribeClientRequestWithBody(c.Server, clientId, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// SubscribeClient Subscribe a client
+//
+// Adds subscriptions to the session of a connected or offline client. Nothing changes if any filter is invalid.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with POST /clients/{client_id}/subscriptions (the `SubscribeClient` operationId).
+func (c *APIClient) SubscribeClient(ctx context.Context, clientId ClientId, body SubscribeClientJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewSubscribeClientRequest(c.Server, clientId, body)
 	if err != nil {
 		return nil, err
 	}
@@ -9309,6 +9783,99 @@ func (c *APIClient) PublishMessage(ctx context.Context, body PublishMessageJSONR
 	return c.Client.Do(req)
 }
 
+// PublishBatchWithBody Publish several messages
+//
+// Publishes up to 1,000 messages in order, as `publish_message` does. If any message is invalid or outside the key's topics, none is published. Otherwise each message has its own result, so check `error` in each.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /publish/batch (the `PublishBatch` operationId).
+func (c *APIClient) PublishBatchWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPublishBatchRequestWithBody(c.Server, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PublishBatch Publish several messages
+//
+// Publishes up to 1,000 messages in order, as `publish_message` does. If any message is invalid or outside the key's topics, none is published. Otherwise each message has its own result, so check `error` in each.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with POST /publish/batch (the `PublishBatch` operationId).
+func (c *APIClient) PublishBatch(ctx context.Context, body PublishBatchJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPublishBatchRequest(c.Server, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// SendRequestWithBody Send a command and wait for the reply
+//
+// Publishes a command, and returns the reply that a device publishes on `reply_topic`, on any node. An MQTT 5 device gets a Response Topic and Correlation Data, and returns the latter with its reply. An MQTT 3 device gets neither, so put a unique ID into the payload, have the device repeat it, and pass it as `reply_contains`. The command expires after `timeout`, so a device that is offline gets it only if it returns in time.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /requests (the `SendRequest` operationId).
+func (c *APIClient) SendRequestWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewSendRequestRequestWithBody(c.Server, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// SendRequest Send a command and wait for the reply
+//
+// Publishes a command, and returns the reply that a device publishes on `reply_topic`, on any node. An MQTT 5 device gets a Response Topic and Correlation Data, and returns the latter with its reply. An MQTT 3 device gets neither, so put a unique ID into the payload, have the device repeat it, and pass it as `reply_contains`. The command expires after `timeout`, so a device that is offline gets it only if it returns in time.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with POST /requests (the `SendRequest` operationId).
+func (c *APIClient) SendRequest(ctx context.Context, body SendRequestJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewSendRequestRequest(c.Server, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// DeleteRetained Delete retained messages
+//
+// Deletes the retained messages that match a filter, on all nodes. Subscribers are not notified.
+//
+// Corresponds with DELETE /retained (the `DeleteRetained` operationId).
+func (c *APIClient) DeleteRetained(ctx context.Context, params *DeleteRetainedParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewDeleteRetainedRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
 // GetRetained Get the retained message of a topic
 //
 // Every node has the same retained messages. Reading one does not change it.
@@ -9316,6 +9883,23 @@ func (c *APIClient) PublishMessage(ctx context.Context, body PublishMessageJSONR
 // Corresponds with GET /retained (the `GetRetained` operationId).
 func (c *APIClient) GetRetained(ctx context.Context, params *GetRetainedParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewGetRetainedRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListRetainedMessages List retained messages with their payloads
+//
+// Returns one page, sorted by topic. A page ends after 4 MiB, so it can be short although more messages follow. A topic that has a retained message throughout is returned exactly once, even if messages change between the pages.
+//
+// Corresponds with GET /retained/messages (the `ListRetainedMessages` operationId).
+func (c *APIClient) ListRetainedMessages(ctx context.Context, params *ListRetainedMessagesParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListRetainedMessagesRequest(c.Server, params)
 	if err != nil {
 		return nil, err
 	}
@@ -10035,7 +10619,7 @@ func (c *APIClient) ExportStream(ctx context.Context, name StreamName, params *E
 
 // ListStreamMessages Query the messages of a stream
 //
-// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once, and answers further ones with 409.
+// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
 //
 // Corresponds with GET /streams/{name}/messages (the `ListStreamMessages` operationId).
 func (c *APIClient) ListStreamMessages(ctx context.Context, name StreamName, params *ListStreamMessagesParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -11576,6 +12160,46 @@ func NewExportAuditRequest(server string, params *ExportAuditParams) (*http.Requ
 	return req, nil
 }
 
+// NewTestLoginRequest calls the generic TestLogin builder with application/json body
+func NewTestLoginRequest(server string, body TestLoginJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewTestLoginRequestWithBody(server, "application/json", bodyReader)
+}
+
+// NewTestLoginRequestWithBody constructs an http.Request for the TestLogin method, with any body, and a specified content type
+func NewTestLoginRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/auth/test")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
 // NewCreateBackupRequest constructs an http.Request for the CreateBackup method
 func NewCreateBackupRequest(server string, params *CreateBackupParams) (*http.Request, error) {
 	var err error
@@ -12445,6 +13069,110 @@ func NewGetClientQueueRequest(server string, clientId ClientId, params *GetClien
 	return req, nil
 }
 
+// NewUnsubscribeClientRequest constructs an http.Request for the UnsubscribeClient method
+func NewUnsubscribeClientRequest(server string, clientId ClientId, params *UnsubscribeClientParams) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "client_id", clientId, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/clients/%s/subscriptions", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if queryFrag, err := runtime.StyleParamWithOptions("form", true, "filter", params.Filter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+			return nil, err
+		} else {
+			for _, qp := range strings.Split(queryFrag, "&") {
+				rawQueryFragments = append(rawQueryFragments, qp)
+			}
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodDelete, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewSubscribeClientRequest calls the generic SubscribeClient builder with application/json body
+func NewSubscribeClientRequest(server string, clientId ClientId, body SubscribeClientJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewSubscribeClientRequestWithBody(server, clientId, "application/json", bodyReader)
+}
+
+// NewSubscribeClientRequestWithBody constructs an http.Request for the SubscribeClient method, with any body, and a specified content type
+func NewSubscribeClientRequestWithBody(server string, clientId ClientId, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "client_id", clientId, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/clients/%s/subscriptions", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
 // NewWatchClientRequest constructs an http.Request for the WatchClient method
 func NewWatchClientRequest(server string, clientId ClientId) (*http.Request, error) {
 	var err error
@@ -13127,6 +13855,18 @@ func NewListDeviceUsersRequest(server string, params *ListDeviceUsersParams) (*h
 		if params.Q != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "q", *params.Q, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.State != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "state", *params.State, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -15133,6 +15873,136 @@ func NewPublishMessageRequestWithBody(server string, contentType string, body io
 	return req, nil
 }
 
+// NewPublishBatchRequest calls the generic PublishBatch builder with application/json body
+func NewPublishBatchRequest(server string, body PublishBatchJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewPublishBatchRequestWithBody(server, "application/json", bodyReader)
+}
+
+// NewPublishBatchRequestWithBody constructs an http.Request for the PublishBatch method, with any body, and a specified content type
+func NewPublishBatchRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/publish/batch")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
+// NewSendRequestRequest calls the generic SendRequest builder with application/json body
+func NewSendRequestRequest(server string, body SendRequestJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewSendRequestRequestWithBody(server, "application/json", bodyReader)
+}
+
+// NewSendRequestRequestWithBody constructs an http.Request for the SendRequest method, with any body, and a specified content type
+func NewSendRequestRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/requests")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
+// NewDeleteRetainedRequest constructs an http.Request for the DeleteRetained method
+func NewDeleteRetainedRequest(server string, params *DeleteRetainedParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/retained")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if queryFrag, err := runtime.StyleParamWithOptions("form", true, "filter", params.Filter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+			return nil, err
+		} else {
+			for _, qp := range strings.Split(queryFrag, "&") {
+				rawQueryFragments = append(rawQueryFragments, qp)
+			}
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodDelete, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
 // NewGetRetainedRequest constructs an http.Request for the GetRetained method
 func NewGetRetainedRequest(server string, params *GetRetainedParams) (*http.Request, error) {
 	var err error
@@ -15172,6 +16042,96 @@ func NewGetRetainedRequest(server string, params *GetRetainedParams) (*http.Requ
 		if params.Decode != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "decode", *params.Decode, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewListRetainedMessagesRequest constructs an http.Request for the ListRetainedMessages method
+func NewListRetainedMessagesRequest(server string, params *ListRetainedMessagesParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/retained/messages")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Filter != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "filter", *params.Filter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Cursor != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "cursor", *params.Cursor, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Limit != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "limit", *params.Limit, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.MaxPayload != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "max_payload", *params.MaxPayload, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -17741,18 +18701,18 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with GET /api_keys (the `ListApiKeys` operationId).
 	ListApiKeysWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListApiKeysResponse, error)
 
-	// CreateApiKeyWithBodyWithResponse Create an API key with a role
+	// CreateApiKeyWithBodyWithResponse Create an API key with its roles
 	//
-	// Fails with 409 if the key exists, or if the role is restricted and a node is too old to enforce it.
+	// Fails with 409 if the key exists, or if a node is too old to enforce its roles or topics.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /api_keys (the `CreateApiKey` operationId).
 	CreateApiKeyWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*CreateApiKeyResponse, error)
 
-	// CreateApiKeyWithResponse Create an API key with a role
+	// CreateApiKeyWithResponse Create an API key with its roles
 	//
-	// Fails with 409 if the key exists, or if the role is restricted and a node is too old to enforce it.
+	// Fails with 409 if the key exists, or if a node is too old to enforce its roles or topics.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -17768,7 +18728,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdateApiKeyWithBodyWithResponse Change an API key
 	//
-	// An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+	// An absent field keeps its value. Fails with 409 if a node is too old to enforce the new roles or topics.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -17777,7 +18737,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdateApiKeyWithResponse Change an API key
 	//
-	// An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+	// An absent field keeps its value. Fails with 409 if a node is too old to enforce the new roles or topics.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -17786,7 +18746,7 @@ type ClientWithResponsesInterface interface {
 
 	// SetApiKeyRoleWithBodyWithResponse Change the role of an API key
 	//
-	// The role applies at once. Fails with 409 if a node is too old to enforce roles.
+	// The role replaces all roles of the key, and applies at once. The key keeps its topics, so a role that cannot have topics gets 400. Fails with 409 if a node is too old to enforce roles.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -17795,7 +18755,7 @@ type ClientWithResponsesInterface interface {
 
 	// SetApiKeyRoleWithResponse Change the role of an API key
 	//
-	// The role applies at once. Fails with 409 if a node is too old to enforce roles.
+	// The role replaces all roles of the key, and applies at once. The key keeps its topics, so a role that cannot have topics gets 400. Fails with 409 if a node is too old to enforce roles.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -17819,6 +18779,24 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with GET /audit/export (the `ExportAudit` operationId).
 	ExportAuditWithResponse(ctx context.Context, params *ExportAuditParams, reqEditors ...RequestEditorFn) (*ExportAuditResponse, error)
+
+	// TestLoginWithBodyWithResponse Test a login and topic access
+	//
+	// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /auth/test (the `TestLogin` operationId).
+	TestLoginWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*TestLoginResponse, error)
+
+	// TestLoginWithResponse Test a login and topic access
+	//
+	// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /auth/test (the `TestLogin` operationId).
+	TestLoginWithResponse(ctx context.Context, body TestLoginJSONRequestBody, reqEditors ...RequestEditorFn) (*TestLoginResponse, error)
 
 	// CreateBackupWithResponse Download a full backup
 	//
@@ -18015,6 +18993,33 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with GET /clients/{client_id}/queue (the `GetClientQueue` operationId).
 	GetClientQueueWithResponse(ctx context.Context, clientId ClientId, params *GetClientQueueParams, reqEditors ...RequestEditorFn) (*GetClientQueueResponse, error)
+
+	// UnsubscribeClientWithResponse Unsubscribe a client
+	//
+	// Removes a subscription from the session of a connected or offline client. It succeeds if the session has no such subscription.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with DELETE /clients/{client_id}/subscriptions (the `UnsubscribeClient` operationId).
+	UnsubscribeClientWithResponse(ctx context.Context, clientId ClientId, params *UnsubscribeClientParams, reqEditors ...RequestEditorFn) (*UnsubscribeClientResponse, error)
+
+	// SubscribeClientWithBodyWithResponse Subscribe a client
+	//
+	// Adds subscriptions to the session of a connected or offline client. Nothing changes if any filter is invalid.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /clients/{client_id}/subscriptions (the `SubscribeClient` operationId).
+	SubscribeClientWithBodyWithResponse(ctx context.Context, clientId ClientId, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*SubscribeClientResponse, error)
+
+	// SubscribeClientWithResponse Subscribe a client
+	//
+	// Adds subscriptions to the session of a connected or offline client. Nothing changes if any filter is invalid.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /clients/{client_id}/subscriptions (the `SubscribeClient` operationId).
+	SubscribeClientWithResponse(ctx context.Context, clientId ClientId, body SubscribeClientJSONRequestBody, reqEditors ...RequestEditorFn) (*SubscribeClientResponse, error)
 
 	// WatchClientWithResponse Watch a client's packets
 	//
@@ -18653,6 +19658,51 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with POST /publish (the `PublishMessage` operationId).
 	PublishMessageWithResponse(ctx context.Context, body PublishMessageJSONRequestBody, reqEditors ...RequestEditorFn) (*PublishMessageResponse, error)
 
+	// PublishBatchWithBodyWithResponse Publish several messages
+	//
+	// Publishes up to 1,000 messages in order, as `publish_message` does. If any message is invalid or outside the key's topics, none is published. Otherwise each message has its own result, so check `error` in each.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /publish/batch (the `PublishBatch` operationId).
+	PublishBatchWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PublishBatchResponse, error)
+
+	// PublishBatchWithResponse Publish several messages
+	//
+	// Publishes up to 1,000 messages in order, as `publish_message` does. If any message is invalid or outside the key's topics, none is published. Otherwise each message has its own result, so check `error` in each.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /publish/batch (the `PublishBatch` operationId).
+	PublishBatchWithResponse(ctx context.Context, body PublishBatchJSONRequestBody, reqEditors ...RequestEditorFn) (*PublishBatchResponse, error)
+
+	// SendRequestWithBodyWithResponse Send a command and wait for the reply
+	//
+	// Publishes a command, and returns the reply that a device publishes on `reply_topic`, on any node. An MQTT 5 device gets a Response Topic and Correlation Data, and returns the latter with its reply. An MQTT 3 device gets neither, so put a unique ID into the payload, have the device repeat it, and pass it as `reply_contains`. The command expires after `timeout`, so a device that is offline gets it only if it returns in time.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /requests (the `SendRequest` operationId).
+	SendRequestWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*SendRequestResponse, error)
+
+	// SendRequestWithResponse Send a command and wait for the reply
+	//
+	// Publishes a command, and returns the reply that a device publishes on `reply_topic`, on any node. An MQTT 5 device gets a Response Topic and Correlation Data, and returns the latter with its reply. An MQTT 3 device gets neither, so put a unique ID into the payload, have the device repeat it, and pass it as `reply_contains`. The command expires after `timeout`, so a device that is offline gets it only if it returns in time.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /requests (the `SendRequest` operationId).
+	SendRequestWithResponse(ctx context.Context, body SendRequestJSONRequestBody, reqEditors ...RequestEditorFn) (*SendRequestResponse, error)
+
+	// DeleteRetainedWithResponse Delete retained messages
+	//
+	// Deletes the retained messages that match a filter, on all nodes. Subscribers are not notified.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with DELETE /retained (the `DeleteRetained` operationId).
+	DeleteRetainedWithResponse(ctx context.Context, params *DeleteRetainedParams, reqEditors ...RequestEditorFn) (*DeleteRetainedResponse, error)
+
 	// GetRetainedWithResponse Get the retained message of a topic
 	//
 	// Every node has the same retained messages. Reading one does not change it.
@@ -18661,6 +19711,15 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with GET /retained (the `GetRetained` operationId).
 	GetRetainedWithResponse(ctx context.Context, params *GetRetainedParams, reqEditors ...RequestEditorFn) (*GetRetainedResponse, error)
+
+	// ListRetainedMessagesWithResponse List retained messages with their payloads
+	//
+	// Returns one page, sorted by topic. A page ends after 4 MiB, so it can be short although more messages follow. A topic that has a retained message throughout is returned exactly once, even if messages change between the pages.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /retained/messages (the `ListRetainedMessages` operationId).
+	ListRetainedMessagesWithResponse(ctx context.Context, params *ListRetainedMessagesParams, reqEditors ...RequestEditorFn) (*ListRetainedMessagesResponse, error)
 
 	// ListRulesWithResponse List rules
 	//
@@ -19015,7 +20074,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListStreamMessagesWithResponse Query the messages of a stream
 	//
-	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once, and answers further ones with 409.
+	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -20535,6 +21594,61 @@ func (r ExportAuditResponse) ContentType() string {
 	return ""
 }
 
+type TestLoginResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *LoginTested
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r TestLoginResponse) GetJSON200() *LoginTested {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r TestLoginResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r TestLoginResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetBody returns the raw response body bytes
+func (r TestLoginResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r TestLoginResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r TestLoginResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r TestLoginResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type CreateBackupResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -21499,6 +22613,123 @@ func (r GetClientQueueResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r GetClientQueueResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type UnsubscribeClientResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r UnsubscribeClientResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r UnsubscribeClientResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r UnsubscribeClientResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetBody returns the raw response body bytes
+func (r UnsubscribeClientResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r UnsubscribeClientResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r UnsubscribeClientResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r UnsubscribeClientResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type SubscribeClientResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r SubscribeClientResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r SubscribeClientResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r SubscribeClientResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r SubscribeClientResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r SubscribeClientResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r SubscribeClientResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r SubscribeClientResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r SubscribeClientResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -24504,6 +25735,192 @@ func (r PublishMessageResponse) ContentType() string {
 	return ""
 }
 
+type PublishBatchResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *PublishResults
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r PublishBatchResponse) GetJSON200() *PublishResults {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r PublishBatchResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r PublishBatchResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r PublishBatchResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r PublishBatchResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r PublishBatchResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r PublishBatchResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r PublishBatchResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type SendRequestResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Reply
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Failure
+	// JSON424 the response for an HTTP 424 `application/json` response
+	JSON424 *Failure
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r SendRequestResponse) GetJSON200() *Reply {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r SendRequestResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r SendRequestResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r SendRequestResponse) GetJSON409() *Failure {
+	return r.JSON409
+}
+
+// GetJSON424 returns the response for an HTTP 424 `application/json` response
+func (r SendRequestResponse) GetJSON424() *Failure {
+	return r.JSON424
+}
+
+// GetBody returns the raw response body bytes
+func (r SendRequestResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r SendRequestResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r SendRequestResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r SendRequestResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type DeleteRetainedResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *RetainedDeleted
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r DeleteRetainedResponse) GetJSON200() *RetainedDeleted {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r DeleteRetainedResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r DeleteRetainedResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetBody returns the raw response body bytes
+func (r DeleteRetainedResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r DeleteRetainedResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r DeleteRetainedResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r DeleteRetainedResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type GetRetainedResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -24560,6 +25977,61 @@ func (r GetRetainedResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r GetRetainedResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ListRetainedMessagesResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *RetainedMessages
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListRetainedMessagesResponse) GetJSON200() *RetainedMessages {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ListRetainedMessagesResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ListRetainedMessagesResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetBody returns the raw response body bytes
+func (r ListRetainedMessagesResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListRetainedMessagesResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListRetainedMessagesResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListRetainedMessagesResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -27662,9 +29134,9 @@ func (c *ClientWithResponses) ListApiKeysWithResponse(ctx context.Context, reqEd
 	return ParseListApiKeysResponse(rsp)
 }
 
-// CreateApiKeyWithBodyWithResponse Create an API key with a role
+// CreateApiKeyWithBodyWithResponse Create an API key with its roles
 //
-// Fails with 409 if the key exists, or if the role is restricted and a node is too old to enforce it.
+// Fails with 409 if the key exists, or if a node is too old to enforce its roles or topics.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -27677,9 +29149,9 @@ func (c *ClientWithResponses) CreateApiKeyWithBodyWithResponse(ctx context.Conte
 	return ParseCreateApiKeyResponse(rsp)
 }
 
-// CreateApiKeyWithResponse Create an API key with a role
+// CreateApiKeyWithResponse Create an API key with its roles
 //
-// Fails with 409 if the key exists, or if the role is restricted and a node is too old to enforce it.
+// Fails with 409 if the key exists, or if a node is too old to enforce its roles or topics.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -27707,7 +29179,7 @@ func (c *ClientWithResponses) DeleteApiKeyWithResponse(ctx context.Context, id s
 
 // UpdateApiKeyWithBodyWithResponse Change an API key
 //
-// An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+// An absent field keeps its value. Fails with 409 if a node is too old to enforce the new roles or topics.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -27722,7 +29194,7 @@ func (c *ClientWithResponses) UpdateApiKeyWithBodyWithResponse(ctx context.Conte
 
 // UpdateApiKeyWithResponse Change an API key
 //
-// An absent field keeps its value. A new role fails with 409 if a node is too old to enforce roles.
+// An absent field keeps its value. Fails with 409 if a node is too old to enforce the new roles or topics.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -27737,7 +29209,7 @@ func (c *ClientWithResponses) UpdateApiKeyWithResponse(ctx context.Context, id s
 
 // SetApiKeyRoleWithBodyWithResponse Change the role of an API key
 //
-// The role applies at once. Fails with 409 if a node is too old to enforce roles.
+// The role replaces all roles of the key, and applies at once. The key keeps its topics, so a role that cannot have topics gets 400. Fails with 409 if a node is too old to enforce roles.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -27752,7 +29224,7 @@ func (c *ClientWithResponses) SetApiKeyRoleWithBodyWithResponse(ctx context.Cont
 
 // SetApiKeyRoleWithResponse Change the role of an API key
 //
-// The role applies at once. Fails with 409 if a node is too old to enforce roles.
+// The role replaces all roles of the key, and applies at once. The key keeps its topics, so a role that cannot have topics gets 400. Fails with 409 if a node is too old to enforce roles.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -27793,6 +29265,36 @@ func (c *ClientWithResponses) ExportAuditWithResponse(ctx context.Context, param
 		return nil, err
 	}
 	return ParseExportAuditResponse(rsp)
+}
+
+// TestLoginWithBodyWithResponse Test a login and topic access
+//
+// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /auth/test (the `TestLogin` operationId).
+func (c *ClientWithResponses) TestLoginWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*TestLoginResponse, error) {
+	rsp, err := c.TestLoginWithBody(ctx, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseTestLoginResponse(rsp)
+}
+
+// TestLoginWithResponse Test a login and topic access
+//
+// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /auth/test (the `TestLogin` operationId).
+func (c *ClientWithResponses) TestLoginWithResponse(ctx context.Context, body TestLoginJSONRequestBody, reqEditors ...RequestEditorFn) (*TestLoginResponse, error) {
+	rsp, err := c.TestLogin(ctx, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseTestLoginResponse(rsp)
 }
 
 // CreateBackupWithResponse Download a full backup
@@ -28121,6 +29623,51 @@ func (c *ClientWithResponses) GetClientQueueWithResponse(ctx context.Context, cl
 		return nil, err
 	}
 	return ParseGetClientQueueResponse(rsp)
+}
+
+// UnsubscribeClientWithResponse Unsubscribe a client
+//
+// Removes a subscription from the session of a connected or offline client. It succeeds if the session has no such subscription.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with DELETE /clients/{client_id}/subscriptions (the `UnsubscribeClient` operationId).
+func (c *ClientWithResponses) UnsubscribeClientWithResponse(ctx context.Context, clientId ClientId, params *UnsubscribeClientParams, reqEditors ...RequestEditorFn) (*UnsubscribeClientResponse, error) {
+	rsp, err := c.UnsubscribeClient(ctx, clientId, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseUnsubscribeClientResponse(rsp)
+}
+
+// SubscribeClientWithBodyWithResponse Subscribe a client
+//
+// Adds subscriptions to the session of a connected or offline client. Nothing changes if any filter is invalid.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /clients/{client_id}/subscriptions (the `SubscribeClient` operationId).
+func (c *ClientWithResponses) SubscribeClientWithBodyWithResponse(ctx context.Context, clientId ClientId, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*SubscribeClientResponse, error) {
+	rsp, err := c.SubscribeClientWithBody(ctx, clientId, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseSubscribeClientResponse(rsp)
+}
+
+// SubscribeClientWithResponse Subscribe a client
+//
+// Adds subscriptions to the session of a connected or offline client. Nothing changes if any filter is invalid.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /clients/{client_id}/subscriptions (the `SubscribeClient` operationId).
+func (c *ClientWithResponses) SubscribeClientWithResponse(ctx context.Context, clientId ClientId, body SubscribeClientJSONRequestBody, reqEditors ...RequestEditorFn) (*SubscribeClientResponse, error) {
+	rsp, err := c.SubscribeClient(ctx, clientId, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseSubscribeClientResponse(rsp)
 }
 
 // WatchClientWithResponse Watch a client's packets
@@ -29186,6 +30733,81 @@ func (c *ClientWithResponses) PublishMessageWithResponse(ctx context.Context, bo
 	return ParsePublishMessageResponse(rsp)
 }
 
+// PublishBatchWithBodyWithResponse Publish several messages
+//
+// Publishes up to 1,000 messages in order, as `publish_message` does. If any message is invalid or outside the key's topics, none is published. Otherwise each message has its own result, so check `error` in each.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /publish/batch (the `PublishBatch` operationId).
+func (c *ClientWithResponses) PublishBatchWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PublishBatchResponse, error) {
+	rsp, err := c.PublishBatchWithBody(ctx, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePublishBatchResponse(rsp)
+}
+
+// PublishBatchWithResponse Publish several messages
+//
+// Publishes up to 1,000 messages in order, as `publish_message` does. If any message is invalid or outside the key's topics, none is published. Otherwise each message has its own result, so check `error` in each.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /publish/batch (the `PublishBatch` operationId).
+func (c *ClientWithResponses) PublishBatchWithResponse(ctx context.Context, body PublishBatchJSONRequestBody, reqEditors ...RequestEditorFn) (*PublishBatchResponse, error) {
+	rsp, err := c.PublishBatch(ctx, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePublishBatchResponse(rsp)
+}
+
+// SendRequestWithBodyWithResponse Send a command and wait for the reply
+//
+// Publishes a command, and returns the reply that a device publishes on `reply_topic`, on any node. An MQTT 5 device gets a Response Topic and Correlation Data, and returns the latter with its reply. An MQTT 3 device gets neither, so put a unique ID into the payload, have the device repeat it, and pass it as `reply_contains`. The command expires after `timeout`, so a device that is offline gets it only if it returns in time.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /requests (the `SendRequest` operationId).
+func (c *ClientWithResponses) SendRequestWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*SendRequestResponse, error) {
+	rsp, err := c.SendRequestWithBody(ctx, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseSendRequestResponse(rsp)
+}
+
+// SendRequestWithResponse Send a command and wait for the reply
+//
+// Publishes a command, and returns the reply that a device publishes on `reply_topic`, on any node. An MQTT 5 device gets a Response Topic and Correlation Data, and returns the latter with its reply. An MQTT 3 device gets neither, so put a unique ID into the payload, have the device repeat it, and pass it as `reply_contains`. The command expires after `timeout`, so a device that is offline gets it only if it returns in time.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /requests (the `SendRequest` operationId).
+func (c *ClientWithResponses) SendRequestWithResponse(ctx context.Context, body SendRequestJSONRequestBody, reqEditors ...RequestEditorFn) (*SendRequestResponse, error) {
+	rsp, err := c.SendRequest(ctx, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseSendRequestResponse(rsp)
+}
+
+// DeleteRetainedWithResponse Delete retained messages
+//
+// Deletes the retained messages that match a filter, on all nodes. Subscribers are not notified.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with DELETE /retained (the `DeleteRetained` operationId).
+func (c *ClientWithResponses) DeleteRetainedWithResponse(ctx context.Context, params *DeleteRetainedParams, reqEditors ...RequestEditorFn) (*DeleteRetainedResponse, error) {
+	rsp, err := c.DeleteRetained(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseDeleteRetainedResponse(rsp)
+}
+
 // GetRetainedWithResponse Get the retained message of a topic
 //
 // Every node has the same retained messages. Reading one does not change it.
@@ -29199,6 +30821,21 @@ func (c *ClientWithResponses) GetRetainedWithResponse(ctx context.Context, param
 		return nil, err
 	}
 	return ParseGetRetainedResponse(rsp)
+}
+
+// ListRetainedMessagesWithResponse List retained messages with their payloads
+//
+// Returns one page, sorted by topic. A page ends after 4 MiB, so it can be short although more messages follow. A topic that has a retained message throughout is returned exactly once, even if messages change between the pages.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /retained/messages (the `ListRetainedMessages` operationId).
+func (c *ClientWithResponses) ListRetainedMessagesWithResponse(ctx context.Context, params *ListRetainedMessagesParams, reqEditors ...RequestEditorFn) (*ListRetainedMessagesResponse, error) {
+	rsp, err := c.ListRetainedMessages(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListRetainedMessagesResponse(rsp)
 }
 
 // ListRulesWithResponse List rules
@@ -29788,7 +31425,7 @@ func (c *ClientWithResponses) ExportStreamWithResponse(ctx context.Context, name
 
 // ListStreamMessagesWithResponse Query the messages of a stream
 //
-// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once, and answers further ones with 409.
+// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -31118,6 +32755,46 @@ func ParseExportAuditResponse(rsp *http.Response) (*ExportAuditResponse, error) 
 	return response, nil
 }
 
+// ParseTestLoginResponse parses an HTTP response from a TestLoginWithResponse call
+func ParseTestLoginResponse(rsp *http.Response) (*TestLoginResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &TestLoginResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest LoginTested
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParseCreateBackupResponse parses an HTTP response from a CreateBackupWithResponse call
 func ParseCreateBackupResponse(rsp *http.Response) (*CreateBackupResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -31836,6 +33513,99 @@ func ParseGetClientQueueResponse(rsp *http.Response) (*GetClientQueueResponse, e
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseUnsubscribeClientResponse parses an HTTP response from a UnsubscribeClientWithResponse call
+func ParseUnsubscribeClientResponse(rsp *http.Response) (*UnsubscribeClientResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &UnsubscribeClientResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseSubscribeClientResponse parses an HTTP response from a SubscribeClientWithResponse call
+func ParseSubscribeClientResponse(rsp *http.Response) (*SubscribeClientResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &SubscribeClientResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
 
 	}
 
@@ -34082,6 +35852,147 @@ func ParsePublishMessageResponse(rsp *http.Response) (*PublishMessageResponse, e
 	return response, nil
 }
 
+// ParsePublishBatchResponse parses an HTTP response from a PublishBatchWithResponse call
+func ParsePublishBatchResponse(rsp *http.Response) (*PublishBatchResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &PublishBatchResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest PublishResults
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseSendRequestResponse parses an HTTP response from a SendRequestWithResponse call
+func ParseSendRequestResponse(rsp *http.Response) (*SendRequestResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &SendRequestResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Reply
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Failure
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 424:
+		var dest Failure
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON424 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseDeleteRetainedResponse parses an HTTP response from a DeleteRetainedWithResponse call
+func ParseDeleteRetainedResponse(rsp *http.Response) (*DeleteRetainedResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &DeleteRetainedResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest RetainedDeleted
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParseGetRetainedResponse parses an HTTP response from a GetRetainedWithResponse call
 func ParseGetRetainedResponse(rsp *http.Response) (*GetRetainedResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -34123,6 +36034,46 @@ func ParseGetRetainedResponse(rsp *http.Response) (*GetRetainedResponse, error) 
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseListRetainedMessagesResponse parses an HTTP response from a ListRetainedMessagesWithResponse call
+func ParseListRetainedMessagesResponse(rsp *http.Response) (*ListRetainedMessagesResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListRetainedMessagesResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest RetainedMessages
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
 
 	}
 
@@ -36247,7 +38198,7 @@ type ServerInterface interface {
 	// ListApiKeys List the API keys with their roles
 	// (GET /api_keys)
 	ListApiKeys(ctx echo.Context) error
-	// CreateApiKey Create an API key with a role
+	// CreateApiKey Create an API key with its roles
 	// (POST /api_keys)
 	CreateApiKey(ctx echo.Context) error
 	// DeleteApiKey Delete an API key
@@ -36265,6 +38216,9 @@ type ServerInterface interface {
 	// ExportAudit Export the audit log as JSON Lines
 	// (GET /audit/export)
 	ExportAudit(ctx echo.Context, params ExportAuditParams) error
+	// TestLogin Test a login and topic access
+	// (POST /auth/test)
+	TestLogin(ctx echo.Context) error
 	// CreateBackup Download a full backup
 	// (POST /backup)
 	CreateBackup(ctx echo.Context, params CreateBackupParams) error
@@ -36316,6 +38270,12 @@ type ServerInterface interface {
 	// GetClientQueue List a client's queued messages
 	// (GET /clients/{client_id}/queue)
 	GetClientQueue(ctx echo.Context, clientId ClientId, params GetClientQueueParams) error
+	// UnsubscribeClient Unsubscribe a client
+	// (DELETE /clients/{client_id}/subscriptions)
+	UnsubscribeClient(ctx echo.Context, clientId ClientId, params UnsubscribeClientParams) error
+	// SubscribeClient Subscribe a client
+	// (POST /clients/{client_id}/subscriptions)
+	SubscribeClient(ctx echo.Context, clientId ClientId) error
 	// WatchClient Watch a client's packets
 	// (POST /clients/{client_id}/watch)
 	WatchClient(ctx echo.Context, clientId ClientId) error
@@ -36475,9 +38435,21 @@ type ServerInterface interface {
 	// PublishMessage Publish a message
 	// (POST /publish)
 	PublishMessage(ctx echo.Context) error
+	// PublishBatch Publish several messages
+	// (POST /publish/batch)
+	PublishBatch(ctx echo.Context) error
+	// SendRequest Send a command and wait for the reply
+	// (POST /requests)
+	SendRequest(ctx echo.Context) error
+	// DeleteRetained Delete retained messages
+	// (DELETE /retained)
+	DeleteRetained(ctx echo.Context, params DeleteRetainedParams) error
 	// GetRetained Get the retained message of a topic
 	// (GET /retained)
 	GetRetained(ctx echo.Context, params GetRetainedParams) error
+	// ListRetainedMessages List retained messages with their payloads
+	// (GET /retained/messages)
+	ListRetainedMessages(ctx echo.Context, params ListRetainedMessagesParams) error
 	// ListRules List rules
 	// (GET /rules)
 	ListRules(ctx echo.Context) error
@@ -37046,6 +39018,15 @@ func (w *ServerInterfaceWrapper) ExportAudit(ctx echo.Context) error {
 	return err
 }
 
+// TestLogin converts echo context to params.
+func (w *ServerInterfaceWrapper) TestLogin(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.TestLogin(ctx)
+	return err
+}
+
 // CreateBackup converts echo context to params.
 func (w *ServerInterfaceWrapper) CreateBackup(ctx echo.Context) error {
 	var err error
@@ -37379,6 +39360,47 @@ func (w *ServerInterfaceWrapper) GetClientQueue(ctx echo.Context) error {
 	return err
 }
 
+// UnsubscribeClient converts echo context to params.
+func (w *ServerInterfaceWrapper) UnsubscribeClient(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "client_id" -------------
+	var clientId ClientId
+
+	err = runtime.BindStyledParameterWithOptions("simple", "client_id", ctx.Param("client_id"), &clientId, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter client_id: %s", err))
+	}
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params UnsubscribeClientParams
+	// ------------- Required query parameter "filter" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, true, "filter", ctx.QueryParams(), &params.Filter, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter filter: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.UnsubscribeClient(ctx, clientId, params)
+	return err
+}
+
+// SubscribeClient converts echo context to params.
+func (w *ServerInterfaceWrapper) SubscribeClient(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "client_id" -------------
+	var clientId ClientId
+
+	err = runtime.BindStyledParameterWithOptions("simple", "client_id", ctx.Param("client_id"), &clientId, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter client_id: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.SubscribeClient(ctx, clientId)
+	return err
+}
+
 // WatchClient converts echo context to params.
 func (w *ServerInterfaceWrapper) WatchClient(ctx echo.Context) error {
 	var err error
@@ -37664,6 +39686,13 @@ func (w *ServerInterfaceWrapper) ListDeviceUsers(ctx echo.Context) error {
 	err = runtime.BindQueryParameterWithOptions("form", true, false, "q", ctx.QueryParams(), &params.Q, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
 	if err != nil {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter q: %s", err))
+	}
+
+	// ------------- Optional query parameter "state" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "state", ctx.QueryParams(), &params.State, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter state: %s", err))
 	}
 
 	// ------------- Optional query parameter "cursor" -------------
@@ -38416,6 +40445,42 @@ func (w *ServerInterfaceWrapper) PublishMessage(ctx echo.Context) error {
 	return err
 }
 
+// PublishBatch converts echo context to params.
+func (w *ServerInterfaceWrapper) PublishBatch(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.PublishBatch(ctx)
+	return err
+}
+
+// SendRequest converts echo context to params.
+func (w *ServerInterfaceWrapper) SendRequest(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.SendRequest(ctx)
+	return err
+}
+
+// DeleteRetained converts echo context to params.
+func (w *ServerInterfaceWrapper) DeleteRetained(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params DeleteRetainedParams
+	// ------------- Required query parameter "filter" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, true, "filter", ctx.QueryParams(), &params.Filter, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter filter: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.DeleteRetained(ctx, params)
+	return err
+}
+
 // GetRetained converts echo context to params.
 func (w *ServerInterfaceWrapper) GetRetained(ctx echo.Context) error {
 	var err error
@@ -38438,6 +40503,45 @@ func (w *ServerInterfaceWrapper) GetRetained(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.GetRetained(ctx, params)
+	return err
+}
+
+// ListRetainedMessages converts echo context to params.
+func (w *ServerInterfaceWrapper) ListRetainedMessages(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ListRetainedMessagesParams
+	// ------------- Optional query parameter "filter" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "filter", ctx.QueryParams(), &params.Filter, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter filter: %s", err))
+	}
+
+	// ------------- Optional query parameter "cursor" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "cursor", ctx.QueryParams(), &params.Cursor, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter cursor: %s", err))
+	}
+
+	// ------------- Optional query parameter "limit" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "limit", ctx.QueryParams(), &params.Limit, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter limit: %s", err))
+	}
+
+	// ------------- Optional query parameter "max_payload" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "max_payload", ctx.QueryParams(), &params.MaxPayload, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter max_payload: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListRetainedMessages(ctx, params)
 	return err
 }
 
@@ -39418,6 +41522,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.PUT(options.BaseURL+"/api_keys/:id/role", wrapper.SetApiKeyRole, options.OperationMiddlewares["set_api_key_role"]...)
 	router.GET(options.BaseURL+"/audit", wrapper.ListAudit, options.OperationMiddlewares["list_audit"]...)
 	router.GET(options.BaseURL+"/audit/export", wrapper.ExportAudit, options.OperationMiddlewares["export_audit"]...)
+	router.POST(options.BaseURL+"/auth/test", wrapper.TestLogin, options.OperationMiddlewares["test_login"]...)
 	router.POST(options.BaseURL+"/backup", wrapper.CreateBackup, options.OperationMiddlewares["create_backup"]...)
 	router.DELETE(options.BaseURL+"/bans", wrapper.DeleteBan, options.OperationMiddlewares["delete_ban"]...)
 	router.GET(options.BaseURL+"/bans", wrapper.ListBans, options.OperationMiddlewares["list_bans"]...)
@@ -39434,6 +41539,8 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.GET(options.BaseURL+"/clients", wrapper.SearchClients, options.OperationMiddlewares["search_clients"]...)
 	router.GET(options.BaseURL+"/clients/:client_id", wrapper.GetClient, options.OperationMiddlewares["get_client"]...)
 	router.GET(options.BaseURL+"/clients/:client_id/queue", wrapper.GetClientQueue, options.OperationMiddlewares["get_client_queue"]...)
+	router.DELETE(options.BaseURL+"/clients/:client_id/subscriptions", wrapper.UnsubscribeClient, options.OperationMiddlewares["unsubscribe_client"]...)
+	router.POST(options.BaseURL+"/clients/:client_id/subscriptions", wrapper.SubscribeClient, options.OperationMiddlewares["subscribe_client"]...)
 	router.POST(options.BaseURL+"/clients/:client_id/watch", wrapper.WatchClient, options.OperationMiddlewares["watch_client"]...)
 	router.POST(options.BaseURL+"/clients/actions", wrapper.ActOnClients, options.OperationMiddlewares["act_on_clients"]...)
 	router.POST(options.BaseURL+"/connection-test", wrapper.TestReachability, options.OperationMiddlewares["test_reachability"]...)
@@ -39488,7 +41595,11 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.PATCH(options.BaseURL+"/plugins/:name/settings", wrapper.ChangePluginSettings, options.OperationMiddlewares["change_plugin_settings"]...)
 	router.POST(options.BaseURL+"/plugins/:name/test", wrapper.TestPlugin, options.OperationMiddlewares["test_plugin"]...)
 	router.POST(options.BaseURL+"/publish", wrapper.PublishMessage, options.OperationMiddlewares["publish_message"]...)
+	router.POST(options.BaseURL+"/publish/batch", wrapper.PublishBatch, options.OperationMiddlewares["publish_batch"]...)
+	router.POST(options.BaseURL+"/requests", wrapper.SendRequest, options.OperationMiddlewares["send_request"]...)
+	router.DELETE(options.BaseURL+"/retained", wrapper.DeleteRetained, options.OperationMiddlewares["delete_retained"]...)
 	router.GET(options.BaseURL+"/retained", wrapper.GetRetained, options.OperationMiddlewares["get_retained"]...)
+	router.GET(options.BaseURL+"/retained/messages", wrapper.ListRetainedMessages, options.OperationMiddlewares["list_retained_messages"]...)
 	router.GET(options.BaseURL+"/rules", wrapper.ListRules, options.OperationMiddlewares["list_rules"]...)
 	router.POST(options.BaseURL+"/rules", wrapper.CreateRule, options.OperationMiddlewares["create_rule"]...)
 	router.DELETE(options.BaseURL+"/rules/:name", wrapper.DeleteRule, options.OperationMiddlewares["delete_rule"]...)
@@ -41141,6 +43252,67 @@ func (response ExportAudit403JSONResponse) VisitExportAuditResponse(w http.Respo
 	return err
 }
 
+type TestLoginRequestObject struct {
+	Body *TestLoginJSONRequestBody
+}
+
+type TestLoginResponseObject interface {
+	VisitTestLoginResponse(w http.ResponseWriter) error
+}
+
+type TestLogin200JSONResponse LoginTested
+
+func (response TestLogin200JSONResponse) VisitTestLoginResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type TestLogin400JSONResponse struct{ WrongJSONResponse }
+
+func (response TestLogin400JSONResponse) VisitTestLoginResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type TestLogin401TextResponse UnauthorizedTextResponse
+
+func (response TestLogin401TextResponse) VisitTestLoginResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type TestLogin403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response TestLogin403JSONResponse) VisitTestLoginResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type CreateBackupRequestObject struct {
 	Params CreateBackupParams
 }
@@ -42287,6 +44459,160 @@ func (response GetClientQueue404JSONResponse) VisitGetClientQueueResponse(w http
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type UnsubscribeClientRequestObject struct {
+	ClientId ClientId `json:"client_id"`
+	Params   UnsubscribeClientParams
+}
+
+type UnsubscribeClientResponseObject interface {
+	VisitUnsubscribeClientResponse(w http.ResponseWriter) error
+}
+
+type UnsubscribeClient204Response struct {
+}
+
+func (response UnsubscribeClient204Response) VisitUnsubscribeClientResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type UnsubscribeClient400JSONResponse struct{ WrongJSONResponse }
+
+func (response UnsubscribeClient400JSONResponse) VisitUnsubscribeClientResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type UnsubscribeClient401TextResponse UnauthorizedTextResponse
+
+func (response UnsubscribeClient401TextResponse) VisitUnsubscribeClientResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type UnsubscribeClient403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response UnsubscribeClient403JSONResponse) VisitUnsubscribeClientResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type UnsubscribeClient404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response UnsubscribeClient404JSONResponse) VisitUnsubscribeClientResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SubscribeClientRequestObject struct {
+	ClientId ClientId `json:"client_id"`
+	Body     *SubscribeClientJSONRequestBody
+}
+
+type SubscribeClientResponseObject interface {
+	VisitSubscribeClientResponse(w http.ResponseWriter) error
+}
+
+type SubscribeClient204Response struct {
+}
+
+func (response SubscribeClient204Response) VisitSubscribeClientResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type SubscribeClient400JSONResponse struct{ WrongJSONResponse }
+
+func (response SubscribeClient400JSONResponse) VisitSubscribeClientResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SubscribeClient401TextResponse UnauthorizedTextResponse
+
+func (response SubscribeClient401TextResponse) VisitSubscribeClientResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type SubscribeClient403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response SubscribeClient403JSONResponse) VisitSubscribeClientResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SubscribeClient404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response SubscribeClient404JSONResponse) VisitSubscribeClientResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SubscribeClient409JSONResponse struct{ RefusedJSONResponse }
+
+func (response SubscribeClient409JSONResponse) VisitSubscribeClientResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -45844,6 +48170,231 @@ func (response PublishMessage409JSONResponse) VisitPublishMessageResponse(w http
 	return err
 }
 
+type PublishBatchRequestObject struct {
+	Body *PublishBatchJSONRequestBody
+}
+
+type PublishBatchResponseObject interface {
+	VisitPublishBatchResponse(w http.ResponseWriter) error
+}
+
+type PublishBatch200JSONResponse PublishResults
+
+func (response PublishBatch200JSONResponse) VisitPublishBatchResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PublishBatch400JSONResponse struct{ WrongJSONResponse }
+
+func (response PublishBatch400JSONResponse) VisitPublishBatchResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PublishBatch401TextResponse UnauthorizedTextResponse
+
+func (response PublishBatch401TextResponse) VisitPublishBatchResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type PublishBatch403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response PublishBatch403JSONResponse) VisitPublishBatchResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PublishBatch409JSONResponse struct{ RefusedJSONResponse }
+
+func (response PublishBatch409JSONResponse) VisitPublishBatchResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SendRequestRequestObject struct {
+	Body *SendRequestJSONRequestBody
+}
+
+type SendRequestResponseObject interface {
+	VisitSendRequestResponse(w http.ResponseWriter) error
+}
+
+type SendRequest200JSONResponse Reply
+
+func (response SendRequest200JSONResponse) VisitSendRequestResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SendRequest400JSONResponse struct{ WrongJSONResponse }
+
+func (response SendRequest400JSONResponse) VisitSendRequestResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SendRequest401TextResponse UnauthorizedTextResponse
+
+func (response SendRequest401TextResponse) VisitSendRequestResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type SendRequest403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response SendRequest403JSONResponse) VisitSendRequestResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SendRequest409JSONResponse Failure
+
+func (response SendRequest409JSONResponse) VisitSendRequestResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SendRequest424JSONResponse Failure
+
+func (response SendRequest424JSONResponse) VisitSendRequestResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(424)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteRetainedRequestObject struct {
+	Params DeleteRetainedParams
+}
+
+type DeleteRetainedResponseObject interface {
+	VisitDeleteRetainedResponse(w http.ResponseWriter) error
+}
+
+type DeleteRetained200JSONResponse RetainedDeleted
+
+func (response DeleteRetained200JSONResponse) VisitDeleteRetainedResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteRetained400JSONResponse struct{ WrongJSONResponse }
+
+func (response DeleteRetained400JSONResponse) VisitDeleteRetainedResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteRetained401TextResponse UnauthorizedTextResponse
+
+func (response DeleteRetained401TextResponse) VisitDeleteRetainedResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type DeleteRetained403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response DeleteRetained403JSONResponse) VisitDeleteRetainedResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type GetRetainedRequestObject struct {
 	Params GetRetainedParams
 }
@@ -45915,6 +48466,67 @@ func (response GetRetained404JSONResponse) VisitGetRetainedResponse(w http.Respo
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListRetainedMessagesRequestObject struct {
+	Params ListRetainedMessagesParams
+}
+
+type ListRetainedMessagesResponseObject interface {
+	VisitListRetainedMessagesResponse(w http.ResponseWriter) error
+}
+
+type ListRetainedMessages200JSONResponse RetainedMessages
+
+func (response ListRetainedMessages200JSONResponse) VisitListRetainedMessagesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListRetainedMessages400JSONResponse struct{ WrongJSONResponse }
+
+func (response ListRetainedMessages400JSONResponse) VisitListRetainedMessagesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListRetainedMessages401TextResponse UnauthorizedTextResponse
+
+func (response ListRetainedMessages401TextResponse) VisitListRetainedMessagesResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ListRetainedMessages403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ListRetainedMessages403JSONResponse) VisitListRetainedMessagesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -49249,7 +51861,7 @@ type StrictServerInterface interface {
 	// ListApiKeys List the API keys with their roles
 	// (GET /api_keys)
 	ListApiKeys(ctx context.Context, request ListApiKeysRequestObject) (ListApiKeysResponseObject, error)
-	// CreateApiKey Create an API key with a role
+	// CreateApiKey Create an API key with its roles
 	// (POST /api_keys)
 	CreateApiKey(ctx context.Context, request CreateApiKeyRequestObject) (CreateApiKeyResponseObject, error)
 	// DeleteApiKey Delete an API key
@@ -49267,6 +51879,9 @@ type StrictServerInterface interface {
 	// ExportAudit Export the audit log as JSON Lines
 	// (GET /audit/export)
 	ExportAudit(ctx context.Context, request ExportAuditRequestObject) (ExportAuditResponseObject, error)
+	// TestLogin Test a login and topic access
+	// (POST /auth/test)
+	TestLogin(ctx context.Context, request TestLoginRequestObject) (TestLoginResponseObject, error)
 	// CreateBackup Download a full backup
 	// (POST /backup)
 	CreateBackup(ctx context.Context, request CreateBackupRequestObject) (CreateBackupResponseObject, error)
@@ -49318,6 +51933,12 @@ type StrictServerInterface interface {
 	// GetClientQueue List a client's queued messages
 	// (GET /clients/{client_id}/queue)
 	GetClientQueue(ctx context.Context, request GetClientQueueRequestObject) (GetClientQueueResponseObject, error)
+	// UnsubscribeClient Unsubscribe a client
+	// (DELETE /clients/{client_id}/subscriptions)
+	UnsubscribeClient(ctx context.Context, request UnsubscribeClientRequestObject) (UnsubscribeClientResponseObject, error)
+	// SubscribeClient Subscribe a client
+	// (POST /clients/{client_id}/subscriptions)
+	SubscribeClient(ctx context.Context, request SubscribeClientRequestObject) (SubscribeClientResponseObject, error)
 	// WatchClient Watch a client's packets
 	// (POST /clients/{client_id}/watch)
 	WatchClient(ctx context.Context, request WatchClientRequestObject) (WatchClientResponseObject, error)
@@ -49477,9 +52098,21 @@ type StrictServerInterface interface {
 	// PublishMessage Publish a message
 	// (POST /publish)
 	PublishMessage(ctx context.Context, request PublishMessageRequestObject) (PublishMessageResponseObject, error)
+	// PublishBatch Publish several messages
+	// (POST /publish/batch)
+	PublishBatch(ctx context.Context, request PublishBatchRequestObject) (PublishBatchResponseObject, error)
+	// SendRequest Send a command and wait for the reply
+	// (POST /requests)
+	SendRequest(ctx context.Context, request SendRequestRequestObject) (SendRequestResponseObject, error)
+	// DeleteRetained Delete retained messages
+	// (DELETE /retained)
+	DeleteRetained(ctx context.Context, request DeleteRetainedRequestObject) (DeleteRetainedResponseObject, error)
 	// GetRetained Get the retained message of a topic
 	// (GET /retained)
 	GetRetained(ctx context.Context, request GetRetainedRequestObject) (GetRetainedResponseObject, error)
+	// ListRetainedMessages List retained messages with their payloads
+	// (GET /retained/messages)
+	ListRetainedMessages(ctx context.Context, request ListRetainedMessagesRequestObject) (ListRetainedMessagesResponseObject, error)
 	// ListRules List rules
 	// (GET /rules)
 	ListRules(ctx context.Context, request ListRulesRequestObject) (ListRulesResponseObject, error)
@@ -50416,6 +53049,52 @@ func (sh *strictHandler) ExportAudit(ctx echo.Context, params ExportAuditParams)
 	return nil
 }
 
+// TestLogin operation middleware
+func (sh *strictHandler) TestLogin(ctx echo.Context) error {
+	var request TestLoginRequestObject
+
+	var body TestLoginJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.TestLogin(ctx.Request().Context(), request.(TestLoginRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "TestLogin")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(TestLoginResponseObject); ok {
+		return validResponse.VisitTestLoginResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // CreateBackup operation middleware
 func (sh *strictHandler) CreateBackup(ctx echo.Context, params CreateBackupParams) error {
 	var request CreateBackupRequestObject
@@ -50937,6 +53616,80 @@ func (sh *strictHandler) GetClientQueue(ctx echo.Context, clientId ClientId, par
 		return err
 	} else if validResponse, ok := response.(GetClientQueueResponseObject); ok {
 		return validResponse.VisitGetClientQueueResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// UnsubscribeClient operation middleware
+func (sh *strictHandler) UnsubscribeClient(ctx echo.Context, clientId ClientId, params UnsubscribeClientParams) error {
+	var request UnsubscribeClientRequestObject
+
+	request.ClientId = clientId
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.UnsubscribeClient(ctx.Request().Context(), request.(UnsubscribeClientRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "UnsubscribeClient")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(UnsubscribeClientResponseObject); ok {
+		return validResponse.VisitUnsubscribeClientResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// SubscribeClient operation middleware
+func (sh *strictHandler) SubscribeClient(ctx echo.Context, clientId ClientId) error {
+	var request SubscribeClientRequestObject
+
+	request.ClientId = clientId
+
+	var body SubscribeClientJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.SubscribeClient(ctx.Request().Context(), request.(SubscribeClientRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "SubscribeClient")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(SubscribeClientResponseObject); ok {
+		return validResponse.VisitSubscribeClientResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -52656,6 +55409,123 @@ func (sh *strictHandler) PublishMessage(ctx echo.Context) error {
 	return nil
 }
 
+// PublishBatch operation middleware
+func (sh *strictHandler) PublishBatch(ctx echo.Context) error {
+	var request PublishBatchRequestObject
+
+	var body PublishBatchJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.PublishBatch(ctx.Request().Context(), request.(PublishBatchRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "PublishBatch")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(PublishBatchResponseObject); ok {
+		return validResponse.VisitPublishBatchResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// SendRequest operation middleware
+func (sh *strictHandler) SendRequest(ctx echo.Context) error {
+	var request SendRequestRequestObject
+
+	var body SendRequestJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.SendRequest(ctx.Request().Context(), request.(SendRequestRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "SendRequest")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(SendRequestResponseObject); ok {
+		return validResponse.VisitSendRequestResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// DeleteRetained operation middleware
+func (sh *strictHandler) DeleteRetained(ctx echo.Context, params DeleteRetainedParams) error {
+	var request DeleteRetainedRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.DeleteRetained(ctx.Request().Context(), request.(DeleteRetainedRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "DeleteRetained")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(DeleteRetainedResponseObject); ok {
+		return validResponse.VisitDeleteRetainedResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // GetRetained operation middleware
 func (sh *strictHandler) GetRetained(ctx echo.Context, params GetRetainedParams) error {
 	var request GetRetainedRequestObject
@@ -52675,6 +55545,31 @@ func (sh *strictHandler) GetRetained(ctx echo.Context, params GetRetainedParams)
 		return err
 	} else if validResponse, ok := response.(GetRetainedResponseObject); ok {
 		return validResponse.VisitGetRetainedResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ListRetainedMessages operation middleware
+func (sh *strictHandler) ListRetainedMessages(ctx echo.Context, params ListRetainedMessagesParams) error {
+	var request ListRetainedMessagesRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ListRetainedMessages(ctx.Request().Context(), request.(ListRetainedMessagesRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListRetainedMessages")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListRetainedMessagesResponseObject); ok {
+		return validResponse.VisitListRetainedMessagesResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -54180,789 +57075,840 @@ func (sh *strictHandler) PutValidation(ctx echo.Context, name string) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"5L2Ld9tGkjf6r/Th5J7MfB9FS/IjsfbM+a782njHr1jyZM8kvkQTaJIIwW4aDUhmPP7f7+mq6gfABghK",
-	"Smbu3t0zsUgC/ayuruevvoxStd4oKWSlR2dfRhte8rWoRAmfeFpMay1KydfCfM6ETst8U+VKjs5Gl0vB",
-	"7K+T0XiUmy8/1aLcjsYjfGXk3h6PSvGpzkuRjc6qshbjkU6XYs1Ns+tcvhJyUS1HZyfjUbXdmDd1VeZy",
-	"Mfr6dTzidZZXU55iv+1hnEumNqLk5iN7+YzpOl0yrllSbzJeiWmq5DxfJGOmSpYUapHLpGu01EVjbPyz",
-	"G9vx6YPe4alyd3Rv+FowNWcVLZYZxctn9pvzdy/ZSmx7xqPKGw5nXonIcN7KYstKsSnylFciY0JWZS40",
-	"u14qLViixaeE5ZotSsErUU7YBy1YXrFKsVQVhUgrJsW1e2sjylxlecqLonsOMJBwDnNVrnk1Ohvlsnr0",
-	"YDQ2+5+v6/Xo7NjNJ5eVWIgymJBUWQcNml9YteQVK0Uq8iuRwdoaehO66hoXtHejpS2FrosqPhb8ratP",
-	"ejPs9ZtSzEdnoz/d8+fwHv6q752b7t7jO757nctUdOys3RheGTqDpWfVMtesyrvPKDYY3SFzgI7Mu6Pu",
-	"5ah4uRCx5RCfK9wWsxv4FEuVrHgudddYqLEb7Ustq7zYszAzMVel2L8m2NYN1iQtciGraZ6Zd6DlDa+W",
-	"vmH/ex9HjLSrpBSGHUxXuexqHH7qa7eP2p7aHv5mWmn2Gb8AQt7mnp0wcw6uxYwtlVp9q5l51/CU5FrM",
-	"puY7z36bo997T0RWpS51jOuaISRSfK4SdsWL2o1yU4qrXNWabfiic++p0Q4aPH10evIgSoWZSKM86jzL",
-	"NPQ+z0WRsQSfyxLDVQVPl2wttOYLQUx4w7eF4hlbcs04W0l1Ldksl7zcMqTBrnFT/+G4MzHnwKvmvNDC",
-	"DXqmVCG4pFEXfCuy6TwvojfGOcNfTOd4ktUmT5mS7HqZm5vWDz8vCjYTbFPPilwvRTZm13m1VHXFkm+o",
-	"m3sXz5++ffPs4l4yYcmfEpYpoZlUFVvzKl1i2xq5xkwscgktsOSbziubht2xWY8ePrz/cLxXwLBrYEce",
-	"WYancG6Dq9s920lGwUm/3eCu8lSAHNY8+63+6PAPO+zPoNEPWvjTXuTrPMLGX/PP5nJmsl7PjPgyZ6W6",
-	"1iyXuAo95wgbjJLjw+OxWQm89U+Oj48DIeAkKgQUKl0NYEPmMTMe8ZmvNwXIH5tNsb0zhhOXQn40E2fK",
-	"XDRws5inkA/SjA3/40UBP+jBEslu92o+LXJdCSk6mJ791fJdrvGrDMTfvNLMNMq4zNhGldXYS8vrT1V1",
-	"VqUbdvL99/fvkEWreYfoFm4bLFhHl7gqh3T5KcbFNqWY55/ddWWP89ipMCAxZVkptB6zfCGVaY+lXIsJ",
-	"S/5XghzKyFZyyyrxuZqwi4qXFXGoPDtLxiwxjZ0loGpQW2fA57XgZbq0JMIrvAsm+MJf35y/fu47EJ95",
-	"Wtnn9ilYn/Zwl93V0RWvRBcTwR8HiwywihfwDjZdCr7uuUrw7sDfA9rTQmpV6nv/+14l1ptk5+iYHbte",
-	"qkIw7GHCzlkhrkSBa5RrpqRgesNTkDRKMa+1IfmZSHmthXvq2vzLJaul0CnfiIwl/zsxT6l197Hsv2Ee",
-	"HD9+tJ+H08Ls5180vwYH2xRcVnd2Hmkoaj7XMakdpGW60TXSNq9YIbiukLfhi12LRc3eRt2jAfapOW58",
-	"sLHXohSMp6nYGI32j1F9aJB9KkffIH93NaQSkstqAMHhg60rM4VWI/SGTx9IcZXaDBUrbiBKnB4oSnw1",
-	"g9cbJbUAG9cLVc7yLBNgWTLqqZBwLIzckKdgVbr3q0bD0zCu+ILnRV0K7Gv3ik55UcAFXRqG5gRgXhTq",
-	"GrbEWbMmo6/j0RtVvVA1in1/xPBKoVVdpsHIxOdcVzCW98hY/7ihgAWHXXPD038VKcgxRnaRqlqa29no",
-	"SOmSy4XIYICXSr3mctsaoLmt720KnreG1ibV3UEoxdbmvp/zvBAZA+uhZvNSrfHs0h0/Ycl7UZXbo3PD",
-	"dhKm+dZcNkKaq78qt4wveC4n7G2RiZKVwrBTYeZk6DBDLgvjQ8HCzOSD5HW1VGX+285633g6T0uRCVnl",
-	"vNCMl4Ktc63NKqqSXZdKLvDeteqcWWdDjkvBzaiT/z46J/Z1FDSUoJxpHjQKiLtqLYM4aNI/mVH80dSV",
-	"G2Xmihe5IaGvlscAbzAT1vpZuX1fQ7+ORX4h7U4Dj8krsdajs5+/WAPy2UjXM9PfzPDRVJQVbBayysBC",
-	"NNrU683JyFlaPD9FkXlU8FRc53Lxf58cT8z/nxrWWxfIEqVgp2fsSybkdmzYx9cR8No8BVvA1b0/jcbe",
-	"/m77+voRW9Cjs9PxSAutcyXNNAwfpVHDKuHUUCGHq7qW6VKkK5GBPG/m+3E8uualzOUCPn0djzalYV5V",
-	"jqzVrdHOBeSYPj1Cd6SqC3PINN6UGq6DNgN3yx1Tf+Z5qSuWwHWRmJa00GOmVQmX7taL/XDR2HZ6bbAw",
-	"kFdKa9M1DYaXJd+az7SS3fODBwIJoCpzkf0HO3bWFFjLb41ILDqm6/eouxv7TNATbVZHm82N7mk4fDDc",
-	"pZk5QGt11dWDJZzupq/zwvAhmYHZXhqNx1wuDRuQ6ysTMhcZrBoZXnK5iPe8Q6c7QzBfY/tZDneJZUrA",
-	"APPSUWXIJInpN0z8loBanHeXTvwx+TL4ra+hlPWzJ4OxO1ftfXSrbodmCTQYwO76fHQdq5m5Y81IQsb3",
-	"Hvkk8OIsy01XvHgXHHSyLTYX+T/zKwFamZqzxDB4ox1fidLMwSrKCex+wotiSlNKGoIoXnWjs1HA4ya/",
-	"yNEOowla2G/lXq+VxPmNmlYvEihPjAi5T1iF9TWDbYiee2TPMc0n6jhCRgHiwmRXpEdOvm9yH7Qo/dRo",
-	"tWN6uK5UKTJGT1C3YCJCzgRmaUMe32qmriU7f/oKWNRkv/rWQUvAQc++tDfO+XSFNE3+3Lg46aQb8s2L",
-	"IiBUWpXx6PORee/oisMlZ26hkenoImjEfH7nGjKffoLGvgYXc3uBXhiKZnnDVLTmW7YSYgNGNLyeQgOD",
-	"5QssExshM82UZFwy8bkyF3DBZjxdCZmZJVZoOpXic4USpSEobv47h0sdOwyIwJnrW+6lHRoJxIgvkZet",
-	"HW7nPRQpusiSWKXhwJrl1YQ9X2+qrVkeqfABbxrL0JA44WkxlQq+T8bkKTArOBMs4XWlknHQYIzcSZCJ",
-	"jSlkeix0SnSeG6sG75LPQh2ZL4/0Kt8cqQ0yt6ONMhRdojDWZsRkkAzN+37dxz6GAGdAi+uJrZvdvqdd",
-	"aB4RQxJdtl7DXq0fprK7BX6TDlmin/+YxgzLNg17302q1mvDZSZRQ0O4MjBU6qR/mhegYu6O5KelEV2Q",
-	"F6ZqLeDWPaNjWOsK9Oa1qHjGKz52AtS32nGosaWIWZ0X1VEuqTVzxDBSwM6LO45meQ91MRqPzC+j8Qja",
-	"mDY2rY/1mJnpF6VaP3UNua9eYIvw+Ylp9qUEHuTX5O+eXQc34GxrJAIpgcpgI0Zno+eGPaNfiC1EpYEn",
-	"GT6N9/+EZuDvZi/xg8XobHR6fPro6Pj+0fHp5fHjs/vHZ8fH/xgFV8bp7h3bQTia3AyJaTkZs1pmgkRb",
-	"VAx5xcQVilMy81axWsPaD7FnjWEVdmnFKOcZMl80AkQZgFu2COOjVYqQYbW09kN7SZaiqktJwSUSZUhl",
-	"PuRl447UE/YSYh4kmCekIv02xs6H6Q+HnGUwPZJzztq5QAZbiGqK19bUNDq1stjumg3li5aYvgzcxEAe",
-	"icgNISOxT1IPsP9+I71Ui9vXz2roWEWEDyeIH6AIhgd1n8SOzfaPTrfNCkpqcOFVoSUAjQtZvgA5fPQw",
-	"PZkfi0f88ex+9t13D05HnfaCk1FD2yeuGzC64MB7w8DP9tY5GTsJHMyTIIKPjQam69mY/fwL2Bn+r/re",
-	"n34Zffw6GX0d2zdPxzHZHawPkVEc0skvsqUNhJPYZ5AIVrfrzDs3rQ0pA81QZGzJr5DXAMdrH8zgUIuK",
-	"L+K88vklX6DhyzDsT7WqhB6je1BmwERfzo9eg9B0m2Pp9N5BhG3U4ZAg+8wcB56UWFvaXf3D2iBRYYDy",
-	"RFxPb2XFnaM31Fz6OFJEvOKV0JVl/6QcOZ0ASBcZvLiCvzKiCXZhNjOvYD9nXHtWS+603csq4OqhpaA5",
-	"pvfelMRLwcBiyWZ1xTalmvFZsWWZAmNGptDRiVcTmpHZWpCb56bmB9yGccibzX5ETQxIgOPwvO1hg+eb",
-	"TZGj3tI6smjd79fRtCUB9LIVpeDZFuNBGpt4o/NKhIQdWL9it8Rxg2MaD2mlvQa2AzHM5ZqED9/1XR1w",
-	"o7LmcuEtZn3tvcOHwYw2XIj5D396cHakN+dln/HzgBO6/zzdkPQ9xVti7CX65lruofun0GJb5g+YBlzC",
-	"B0n+t7pMd67M5ljau/Byzjal0EJW44AygxgMVstCaI2SNEVy7G5bn0mpIcDviQU+QHKN3iXnNtLBaMFm",
-	"i8d7LhWGevg6BzfSA/Y6f7JfTY7rx2bshm8dcW1GEpxX84tpKq3c8IOf36uimPF0tdc+20lgp8ExO/n/",
-	"CwH0MpbALopaH6vUhP1kbu/jsTeOGhbmT6AlCnL27reUxnhMnF1U+ZV4wmXEfhoXZJFmZ1yC6zyFZI5s",
-	"ws5nZqOQC6OXtpYQX3x7RZz6sP1Gpa3GWxEmnOWaDGl9GjnOixdaMY5CA2ankAXO+m469G3BdUfv+EX/",
-	"zfeEy0vzGHiZopE/4RLjSFE8FJ83eYmX3EBlmRe1iMfTNHiJ+dU+7ebXXGtSn4Pl7aAyVV7SIjQn9QMF",
-	"pmDkCtBUDv7/eS6yMyPnmh3J1rkkv47hBaWqF0uWqDxLkzGbbc0zCd/k05XYYjIWvkfRLnLB9FZXYk1Z",
-	"UtJmFVSlKphW6UpU7M9JWhXJXybsvBGRAdkFXCq5XauafEhk0gOvyXhkRjEaj6h7c5NXhfls3xlo4IM1",
-	"+oBNwt9vsV34+3yT/w3ahk9PoQP8wfdi1tms0wdy5jRPc6mKvST4XpFaxWM6wotSCApOfVlZ85OYz0Va",
-	"2SU1new1lAexYGB67CfCMMlPgZkTRhelMjv729tj3DrGFFZVCD3V9WYDrv9ufmIO5xaZuZBzVaYC47L0",
-	"hL2cG21qjDG7CZB3wlIu2UwwrnW+kA3fd5hTsWsF2h1SdHWQhHZWZh/nFJLPii6vD7GefbxqJbY35VXo",
-	"jQoCVku1Nstb69jTcWcMbdow8m8vcWYjBduMzy4MNd695lE53C0rSFA7ktHvsysgZcjaSO2HbYt5x3Ro",
-	"DYcd27Qjv6HsusivhBybD+taV0x8qnkBA3j5zOd6VMvJ77eju+JwW+iFnboQaYmBy83d0O57tzobrvW1",
-	"KrO9DIze7SaP23MrPNn/g1hVneXVc8yqvPXi2LaiCySjqtpTSNLzYVTic4XJSFbKpeuuMOqczVK6E/9v",
-	"j1nfz6Mn0mFX3QjT19tp6p6rNtLZY8fwVhno7IWRyBpi1ZhYQ9OXZ6Q/iGJrxYzH5AQa03SIbO3lT/Ma",
-	"xtVG+NU7G3PrMnlAKB0baTLIQ6XQAM5Kc2y0YJtSfd5aogAL/pqny1wKppeQz1Y5yrE01RQ+b2Pp60jG",
-	"D6JQRYaJquh2Z8iQNFtzvQo0tzlMKROFqEhxdiMYnY1+1UpO3vPr1+hiPWR8mzw+OkMdbtdhpbMzllyd",
-	"QjDXffNf63HCnCfDnW7luvjXepkhK6PDJABpxC5vw1o6+vcLRatSwPJJJcXdbVmq6pgXKzC6ig2q5ERh",
-	"2ubi5xqy4bdM1+s1L/PfzA3SIDCdy0XRAFBoWS+GD1OUZYwn/bRE8zxyRct1FOqWGOt5Gyqaq/Kal5nI",
-	"pvPO7PD/PnphnzJ/JTbO3Zr7cfI2dinHVIgrUYLSe5vBxcSwDzL/VIuALcMOxYWtW+Bg7DTWgnuJmg+/",
-	"7LHkQN9GNoSTB4k7zLcbdBtIdsNWiizp/dYgpOVcM63YnJc2tBFEISXBOmezS1viz/CBlAJbHTKSlFPY",
-	"EuMQ9Fdvbts1gY0MRgoZH2RI0CKSLvtOaaAEK/qrMnNcxWZjOKZxvcwL0dwL2rkG67XpfzfmJV1AIz/Z",
-	"C4qDARAvRi+ZYDxiUajrqbf33D7mpcPoarNKeFmaEwiWL/QYq3SFkcOeIAcm8+3oulbjw0hEixIUyFpB",
-	"GCIRUKe8+r4DzSZBNpxQ9F2QOkTiEaSvgcM1l7qez/MUwlZZQkZlepNY/EwsuByDv9q6AM1R3WyQ7xdi",
-	"XjU863TT5sDMDPllreB7a+FTK7OQcIGA+m8GDVHuMIihhj2zEm9NS/DXC9scfHpm24RPH2zDX8ejJzxd",
-	"zfOiaNkNaDRnkJlYpUvz98NTCA+3abfm4wnYa/FnDMg7OT06fnx58t3ZqQ3IK9W1Hp2dfHf/eEzJqsGj",
-	"J5fH5jl6lPK6R2UtJU4Uk1SDDGIyWrsWTh9dHn9vW9ixb+y5u2c0ebq9o/eLXYmd7E8rnzXCV2EGa1De",
-	"SjAph9LBEF7ydTwy+t50TplfcW0LtsClt8EsHXwEeqZsCpx1k4CwJTLDDRMcTRKdrtvtzvlCi/QY9Pji",
-	"/dvXLC14W1DtnmFX5naQu6fZTGA2qUvYxjiCmRDSqEKp0Hrwkm64TfrcJQTOiNw8OeSaXfO8aubnBDYh",
-	"S/Kx8RvG5vdCV36sdmpg2EaVDQF91AK0wZmors3kEjgllFkC9J4MVwDwtO0E3mBnNrHqUy1qw9iN+GyY",
-	"1xVd/zqXKz1wSV1y+7BxOcgGy/T8Gc8UxFzTQRvG7Szbeu9asd88w9bsR+KDH796XrIfvIBOjWHcPNNx",
-	"V4N1nt3gAnQIFTigscvht7nyDoLAnsbgeoANjl2FdsbvANGuxc/3MN7DuGrf8S3UtWE/BLHALhXcd0bz",
-	"DVSklMtUmL/tiRuzDdfohybqH1vSx2OA7SVR2uz3vB9Ipx1O0UsQDTOHnARrPGbis7ns8ysxYU3+yEvh",
-	"b30fcaUBbkXNm7ePeRgN5LlMizprsbUDCKtBR3viM9zND7QjO8PXbhFY1Rre/rAi650O+ESYpBJ46fLN",
-	"1FrYPvZIwo29fcLvIobaRjIMtvMCYgLaei1W0O9o6h2PKlXxos+uAlwFLzyJWV5FAb1GI9g6LOzYS3QT",
-	"yzxbRNKA/vVBxV1OHi2qykbY9QZPwMwu7NONUOBYFhCccnjHiBSZmOdSZBOIIUjOjFqVYNDJFB9KJiyZ",
-	"54VIzoyYxm1eEJrLa7KvY4aQkFd5qaSVNOcFX+gJSzZFvcglvg98Cj63WkAGhfrLkmsyN4QKCd/kPoMI",
-	"2xh6L8NEXpRqff7u5WgcfKbsIf/FO2p3JzkND7iL1nWb001rF8H+dVmAwrCrR/e/fzAeYhPCfdnZg5XY",
-	"apeERaCM8/wzS/D5yZvz188nZjeJRSVNOAm0NqFjD3+htBxD6f8L/i/BGGxzSGG7yHbL0xVkcJLkSG2M",
-	"fYSacL4FNO7qVjay80qMlvVsQj9MUrU+O/n++/sjZ3c0T1hIqz+NQACo1PTKHCawRlw9bKVuT04mFrgh",
-	"Ves1l5l5ERSKz+FGPDw57d7GoL1d9vFJ6VjeTWeepUN9dACudBRdfi5kP9mYErFWlXlErRAPcU/QEmVG",
-	"mkF10+UlJZ03JxJHNDqXiFIDfBkHasE0iVJKsSl4KjTjZKRnZI6/M36241PuOnktSQIZfmPa3ibToZFH",
-	"rMJVVyw5hKdqv5GNzWJcSlXLFFnYcEADtepyZzUat3hXTc/cAFc0WHVwUt0U8gE8orFQgH/pDt5aTPIN",
-	"3jC/7Emtt5f2YLfCebdRQnnPKxDMmRapki0RWtWzIpCfEQUB2BOJ7XfV3iH4q5XaNDFYdw/yknfZgBov",
-	"f6sZPGpbtrMaoxn/2DC6k4EzcOx0GAd0CzimjendzdsTlqOLm9PW06VIV0Ue482HDcY19LIS62hkjODZ",
-	"dl88jOkKBDHD6b0P0ciym0FBL9jLeMiMX+TOH9Wc+Dz/3KG54G1uTeYUHU8AoJ+70Q+ILnp8HXNVywzS",
-	"E57LhaHjTmdhx7XAISpUZIRJS6AO6ACe40QZn1kZDdE3yTh/2FWhK17Vw6nhAh+PmX3qMM1m7VzmZvV7",
-	"9w0ILLJpMEndbeF2tCVVRfQ1OOlqh2giK7MoVR2BRky0SOsyr7bJmCUWjk+bD7T+GGvhooZ03BgdDfez",
-	"YdvaTTCAYQ1CqNkrXoWobWu+NcKxx72J2ihvsM3jUZVXRRelQyziTDCIaOwn9pifDBfYdjH2ROT2vpdu",
-	"LtyUdqRNRxpkl8vngAtsD86S6wl7a9jUdY4VNHyyBTyLCmQK8FaQsynSPBPEDqwmiSQX2i+tV2s8IgY3",
-	"ULN0U3pnm/T0adt233xwnfiVsL2Z5YGbOBbhtprGnaPvAd8LjfuVYjw17RfCSOkOPd7hdvCFu4hVkQld",
-	"sVoGbzhHQJjGQuVKgELWeVHkKHXo3UAciONga8F1XYKraeC9PiQgzYJqRxzjhCGE3pgiR83Du6hPHp9O",
-	"jienk++Mhnf/QTSQLnYbnO+sFTon/KLmktm1GDbRWwEMZSU4dHv8Xxhbl2u7ImROmddFgWOHQ0XtjIMM",
-	"WIx+zohMHJyeUqzg5UJAw3k1ZmDFBUsYAaah53mgXyYGBuXG7uoaHC7Y5nJe5Itl1dM6UMysroAdbEUV",
-	"HpMOjL01/zyFReuG18U1LcB203UaQEGM99CJGKXqvrm4+KPDNYBSVSpVEQvsO/oFjplNHTz4pL3+8fKS",
-	"PZwcx45Yx1J602/zcHVkLMND0w416yL/zZ3YVmvmqMJbrW2iLcw1E0ZCG0jIOAp4Yxoj6gtkCgycHZFu",
-	"xgx8eJqldVmawZS88gZ3spjhtaaXZS5X7Wif7i3GoSk5zXK9OmC5vW9ISWbehRivXaIGh1DTuLOzMCXZ",
-	"DVqYhaW6rpaN/YEbxTEAT83sjVjwKr8SO7t06HKUgphqfwq9e8pap8HbUQlz4cm66gQPjaOou3AlOi4+",
-	"fdLoT2AX96dnoI+6DSkaQebsLCXXpHgaFKWvhRUQ+mW+0NtlUdoCZLY2WCae94A5+wsMbgLkco0dioqL",
-	"0Ot5Gje8dsX9JzMuE0xj9YmZOpi+nrBEyGxK11jwLC+xnlBexjiSFR5XeboajUczjnlQrqFdiTG89TuU",
-	"RQfTa6S3ihnO+3KOFzkWNcq1zwNPPpHfGVz1CRxIqKexz8i45p9f4o+I497Wl8TnjRM+IuGvcVBh8Bxj",
-	"9Q3D3KgJMxMjrO9PPu+8Aj/FuCr0U4nPFSQk5JIl2HcD4HRvlY4wUTlmYzW/BZHJFPJK6DKUfr2vbNp4",
-	"RIJhA/z00S746TPruAEIvRmXnVKliymwmKj3Tx7efzQEF9UFuBxSbSQ8+i7c0dHIvqMKoS67mZb07e4Q",
-	"u0LZOrCsvWoHSMkQ82SYq5G3lFxAPl+uO8SuQsyrIT2REtiCIcUA1JJLpmqMl8jXYsLeQ0JA4xnKdFkP",
-	"8Fx3xRnFFzcoFNBG4Mr27vPzslTlU/MghPJT7YOI+OuNZHvuBbwLAosRNNo9iWei4hjIwovi7RwQ0fZT",
-	"JsCftbg/RcJNyZASKR2lLtipFzEcynRDPzJSDbXE3n148v75qzjdgPxI8t4AIREfJ1F+wPOpmdgcKodG",
-	"eF8Ni9gqsBS8EgdnNKrjFCJ7OlRKUeRXgmLvB4wR9MRtjDWjNoi/M4htuOJFyMpacrfVH7uzb7tHsRJi",
-	"w83AdwfyNyE2R/BbbBAeZgyF6yzXkETcwSeCWmDNgPezKt2cIQbgsfVOx+7baaiZRo6YqmUFkSDRK3Bj",
-	"1LA9eHrhUkJmgH0ljtBBj04PjZCsN6K0ENm7rV7nRTHtghTGeoa46VDD0IWaRvXlDrfxb82bo1NE9fTe",
-	"WL/2zEPKb+3UeJet7LIyb6l7kS9cLDTd8k70tcKi/Yzs0UvBzqa3XyD2K4Hdvi0z68ezvYbyeSxC7XcY",
-	"xUXlmJUdBS+KMFoHPilJ2MWk9vS0eGsnnLss/rhM5+64tkvzdbu2450HtREe8t8tpk1z+VYIebHLntRV",
-	"VNYvazT3AegMml7hmoSUL/OSZtwVQgwrDNo6G1hDSG2E1K6SUBCQtL5VwtZA4B6EocGHo0sW1in4naIB",
-	"2UusfoO6GYbNWdFwprLtbcIFHShg31F4leuKMAnbXtm6C9nXlSmO6NpdRvqQj1N5zp2wNFfuyuG8+pLG",
-	"0WThQqWrfSmBFA5DyEZYw0q3tfZxkAJDKS+JWdyEyp8YkiaoaZYJnrFCVK3UyobAxLMpPbE7uGfB+8g4",
-	"XLnSRgowuKeoLEFYvykuh+y3+3uTfaF0NcYiEyixNLQXNKOBg7suioHSVkeiEiTEKF1RfRnM9AmLEfiU",
-	"mFJoVVyJDN0H0f2Gt6e8Gi6T+GjAHZgmiK3T7YAT6w2hCDb7/mHudjrNfWksnGW84jOug4qElv/pCuue",
-	"Gj4INgwsb/r2DXv69s2LVy+fXrJnb9mbt5c/vHzzn1ipc0smV3P7YIB+Yigp6TfN3tYbc3Mfgy2ifEAx",
-	"9PGoiCo9bjR0pAN8ANpEuMTAbmZuGlEGWdpwHGCBMMdBimtAPhusZXSGZHe7bcBL2GMPjroRbTLrcGNw",
-	"v3sI5nzwtnV5ulwqYWkRIJzSTNMAs8tQp9pA/43Swbl1XY+9F2fYFloqHqjdalK1hjw6yKRmyZysahEz",
-	"/gERi40Q5H0RZlSunALWbe1rSu6ymkC4GTT7YM1CHaHAF1E1AC3Bsd/2pHqliv12/EHr+XdRzoCalI7b",
-	"fMCY2ogBbxc9PmmUlzrdZ6fuKZhjQ7kVhPCoEhFkRNtKHA3sj9tZe5fwb8RfdwcCFSITI9slWLS5wIiz",
-	"hlTDjFQId6MTwLSFNocbuxkkg3x2NB5di9l0qSBwWOdyZSvvDAuQMWN+YlsyH34Ssx+wMfPpAhs0fwKu",
-	"/cdwvoGO2fDw8Gu+tenz9lkz7TnPi1wu2tWjQkkRooXAasxnBVYmh4uaolfI2wMeFpnNTC+N66WspQ4v",
-	"IVtkL78SuiECr8O4jLyasISK+sXG7U3XVnIWCECvq7wowF3X44/yKas2EBw+mEWCg28PMk0JzjlqgAND",
-	"nOxQfVar++pp2KM/6th1sI92DOHW0mB883ZUIQnAcY8E8lVqkwDMAVx6Ge56Xfl1N7cULh8u3YQlm7pc",
-	"iKTh6dtZV4gLFFXCagl6i1HXBS+LHILugc2NmVbeA9bUdRA4FwgI9AxUmmOiKJElhE1QUD+m0KAuA5Ji",
-	"RDMBNDEkSEiLRmBB1wuW6SzVtVFBPJzytcv7Mi+RZ8siRJhTowlwm4PvonZzpagA4iZI9A3iswY30x4U",
-	"lisXCJdLxcpXufmaZwAYZG4NtL8Fn8xvIbumBxpfDQaRzZW8oBHZTzAu/PCORmddKThGehBHih/Os+yF",
-	"GyB5tUTR/uo8yy6aA3ePNr5vEPTtrVxOTb9FqLkHHYlk1lpwxw7Ex/3+zzAcYefpfRX9O/Bv3QBi8zHK",
-	"9ys4IQcieVs53FwYkA0eHLbhQvm8VOsBiRX9SRVtrNeHf/vx9PV3//3Tk/v/ePbgh8vz6DtyE9MHXliw",
-	"sdU44Aon7G/5EzcWvi0Uz8IaHN9qBu2BqP2Ea/HoQWMJjLB4U9wscKTrNjvrQM6CkfXCcHyr7QRcdCuo",
-	"CeaDYX5cs/+6ePvG2eHsfNA+WZW1TDnFKjx6YJZl0ERJ5BwuOfpYA7+tu4litgB7SJBnWLneFyqPRjKg",
-	"tD4dROHXTog4ALVD2Cqe8QJr+ynPV7nclCqrUws2pK7joe75b6I/ts8wRCNi+/0P9cKDhPdCpbyg+pZE",
-	"KMKnakiiKAqU7fRPRRGTCT4q1Kmm9Ilg5MNMTbfQnvhpKfp53VOLVNiOBNgDYBgKFIHBpBSAPurVmGyA",
-	"iwI76x/nhShER7DW8xxEmSTPNOZe8KJopiU3E4UhjurnXd74MVa5OE64FIrl7towZujB+NDYqa+9M7/1",
-	"ZR9cbH8wsMMQxIasZfN2Fd7uxLf1TKQqE9m7rvvgnM1yyQETEe8yx/UvNrxcbYp6gZSUqoU0TNQixsHZ",
-	"w6sAYp9n9bzx07caa4BZMD65JYnbdgREr01/T5+8fe9jCsRnnlaAjijYmm9AuzR7hX1xbdFY3vF01fkW",
-	"SuJmIg49HCB4IfTNKrZrLgELUpuVL1UtM4rWp+VuJ9g7fp/OANHuV7iXRl9+GVW/jM5OTyYPvx4MUxas",
-	"hg/IynDTbokxuo5daYm225qMWbKhnYPsrZmi1K21Xmx4uornbf3aE/gHFabBwL6ZTdeGE6aQGIYHcYrT",
-	"sn3Zj2GX9rvbzFzDfun4teqIGmpKMXp2B0cy2JnBKXV00i6o+zanOdBFO2D8SN541NEPUjkkYDVHxRU3",
-	"gfCIAdsxGqo8fHBUUSxO0FqtaQCo89qUMnMZqnpWzeviznDOicB7eN5FFyHQD8B88/lcQAaBZ3dEuEF2",
-	"jwPlhlDF0dDaw+ZpXfH1xiGQYccQnYxsa51rTcY255rZCl6y0+PjY2B9Dl8KvBy8aHnlQhR0C09HTx5Y",
-	"zSfmmB5CYjipvSS2Y6qtRq7j+CYWfCuyZyhEtSDPMvvt6cPjSOEL90r3nQuP9ObKtCNMqdWesb72EZ83",
-	"0J4RIhb9ncO3LqvFkLbzojAXi8sR+4PV8rh2G4LzeS13qYqsYe07XMG1l2qgsjbUVV6h5x3VVtJnFcOs",
-	"Ick4GJIhRmfCoGJ1Yv6eZrjNU2peJ4TuY/Pkfw/dt1t3/EPVvAqjEEM41F7aGoYvAVPYUd+AM2S187vt",
-	"P3HtMtV0X/+MJy+OfEhHp/HjY/8jkv3IXO5ZXQAQdE8Ra9jYE79fVNMQt+jUrazhd1dC3/vuXlooLaDe",
-	"NN0Ao7OfPzplYbfM4aEKT4MfRZQe12vsTOpGVJr3V2fqGgsNI3gRxdywlEsjt5ojwuiINBjr8OCQ4eh2",
-	"6wChtzVSVxL7YP3JL0uc5BBZKiNEngib32w6wCw2DpYcC0LgZYln6f3zi0uoZHF13wJ72dJKYYhKXtFC",
-	"30Z6S5cqTzshN4pCXdtKH5rCq4Ss11iqpKB8kIHbOXxQLvY1Nij6saPS6S58Xitz/fWTm5R6pJDPFkj7",
-	"mn+eGiVFVFNiXLuBJWW+iIUFechAlJ0AA0ZUZ356O9B/YwD+w0qEFStrCdKdK/6CIatjiwKoSofa7kdN",
-	"IH+7o7wSZZlnmehQ5LxQjKN1WR84SITSb2AUchis88rRYElOxN6E7rjHq0qUHQNZia0PFgWAtCWE++kx",
-	"nYglFGk05wQs1siXkpXYJlgijGBnqROwiXFWifWm4BX6nSmLE4baXD3C+/sGxFkbu3nzo9dZLSK24ugY",
-	"5SuhbXlEcpSCEaoU4DAcNyL/uwL/CeIxLich8WB48rX0fKexEGL96fMUbza4B2+smHfgaQL+7meeVgyf",
-	"8JAvnCrWyozZbN8bA6dGS4eCaLPdCJsOuctTSgEbk7aJw0hRHUzAhVh3lenJJe3qhNnsRdSXW/ggKJia",
-	"bnRMcusN3W5VXrU81rGoJhMcct91xHnftjSLLWZs1UmiSXP0nddgh6VIgLMxHA9jdRMoAw3DSW5T0uVQ",
-	"MaslEdzcl/wMaqbH667yYqHKvFquu0vfhoijS26E8AA3SS/56cNHaGebpeV2UyWH1UlsZC91R5ND9bbZ",
-	"FmCBMOaDQ34AFti/RdZCHETWL0v/gr7IC/HcGmGbKwu5NLdL3qTEHPv8wKG0FRbMOx3lEkzmU7q4BT36",
-	"sx3pd8HARu19B7cbqhSNZ4CFmlN0giHm/+GTSgzTW1MVxR7l4+CsWOHmGIv2Azf6+Pj4GMejD7Cw7u5p",
-	"TLfp3LsBGoYf0l6fXStr1+oQNPl+SngJy96iAjy5o7MHJ6fHxxjLMHp0+eyn/7r/tx9PX/droAggCwLG",
-	"sYffgr+p8Ipp3RZewRD8Y7/nx5gGT9ZdQ3MfD/VkICV1llsZzoTtMsSYHbhs1JwlMPDEmWfz0p8F837c",
-	"wBHDnAuBBbNya26amxc2s4GNuBZxeawNuR9v0Jmf0SkEQkm5Js9/DR6ra2vlo5UXVum9cw0tIK4hm0Jg",
-	"xqA+WthjM+QODBhLqz2HMmxF22AYvmW1RI25I1h+pzBJuhSQFTVunYZYsZLxyJayGBg558/1U9eN/+4H",
-	"16H/7sJ17b+jGif+C4eAF7TvBvbVn+YhO4PxnBbqJGYB3MMeaQMUtjJuAKVbuAebIrLbvGcvXwZbhXpC",
-	"Q2w4vuW8lpJCgnXsxC1UMIwhPPoOog9aTP8upEQfxG7zhoMovwhSJffscSYKJRdmE88Yd/BF7M8keCe8",
-	"rpZT+3XyF1TvU2fvbz6H3+dZ8pcwnjUYi0+gHnaI/BT1k+0H307je/Q+vHwG9O9/eYONxDDZI5zWNg75",
-	"MW5+TWmkN8yyHdWCMDL2iz2bjIP6OKCuuJ/fuyCmNBAbUG4fber15iSM8TwbpaosRVodLVWpxW5ogosu",
-	"7Z/l3lDW/tfvRnvwLlM+Qxyn9u1Ckd95pcEYNQBbeW9QbBNIPdDRerfpIpzw7j7NeLoSEhG/3IPWSHST",
-	"/ekFl+gowOFeuaM593hgvPY6Qk3UplVZkjUqCzKVaaF4ZgYKgLp35w1xc/i3revTmn9/0jb4NwzZI0qv",
-	"ETY01kTXjC94LjVcyJoExXgi9tCr3lUEvIE7pTmr/htNB57+gf78UMLxYjEwBZF58bhV8zQumtxdJSw7",
-	"3PGAmljPZebga3ZAnNVGSA8UMXe3lI5EoHhoAW+j3Iev48vNdtKbu/jB4obxe7YwfcqlTcByYmAgZqDY",
-	"EMVXCqiQZjSlBqZAxZHxQJa3VFMqgoROiABSzwFENlDOwDUthcjApQ9+Emn0EmtkzM2x4XFX4eGlp3Yh",
-	"jpj4XBkho4grlNMu23x43F0pJ6kglN2IW+RKxNcn7Mk2cJPB0ZeMZ1BWBcOz7aL4bYLVuBWQSGcSt0Ua",
-	"ChwInavQvp1QrrcGPudz+Q11Ik+w0bPkLFBdpUAtrBxaKLow5FNzWjE9rRRGdJY+jk0KNtsifDOAr09+",
-	"kb/IfzLTK/snQ0B29k/2WnAoOvrPX+Q/j46O3P/Ms4k18tFwEvZP9uD4mP2TnVv3gAsLM4eIHp8wfJuG",
-	"MgXh3L0KVgOKpuGEealKX+fctrkRReEzzsnha5u2A3N1bpvtX/z4KiiB6/BIDHvMC+HH5/Mt8P0Tej+s",
-	"0Wz00GCO16WSC9sCkfLUchLfyjkdYheIZtORQzOog4zAhDvruqSMUrOLxMBsf3NVzsAZih3dt8PlRQHF",
-	"V6CQtJsurBkGi9oCB7YhqaopQPdhQw+oIYqecy0gsGJrO11j4buGPVn2TxzAPWcXgVdQ3N62txbVUmVT",
-	"MxTaXWzwIQ0GCuGbtrAAPTJ0eEfbJngBNUemME6Nrz8OaQxzgWotPOEYfdE/eU43hZ25MBehx3NRfu3V",
-	"lSgLvgletdng9It21w4WVP1W0wO2BTPWqZlM2MZuWABeR8T2sVgfWupwjOBmR/ViVudFxXK3q7rihZiS",
-	"l8p3gh4n9zUlu0CBeTVv+KMwN7kKCzg7fHDsAiLhp+tcg5wVTmRWFytXZxoC1F0idQzXU7LEAowm7e2k",
-	"BOfdXULr4diXLFUl/F1vIPAfX7OtIaqQb+RCrcVMZVsmCi2C0D3zXPjOtFCW1Vlagorz11xbDoxZaLrR",
-	"YKXUyuwLRsHmaA8lrH3XfL7OqylhmIaLBz+YNj/VquKEVjQTTHxOhch8A/VmUfJMTO1NFLbh89W5i3eC",
-	"Q1dwI3SDf0Xwqi6Fn60ReW06WtgWUt+3mmlRXrmUNZsJr1bAbeB1jPqQ+trIs2ThZLbeFwHpSnRVTICB",
-	"pSLxcRZwyvz5aA/kMhCJcfkpcw4ztpAoMMXKNrIBMDt08U6pwrhp7+TUnASH2AUexpfzozdKCvsVEf9a",
-	"OJZXKTWFNAtswvJbOKW59jUT2tcSVM80r5yehq8YZkZOm6ADoxbYGxZ52Oljy1MtKpt509CT6RHUCCqW",
-	"gpqU7x6FF9PIQ3/ZWqnMChP2Cph+qlVZr/FpO7e1qHjGK25D5WbC7Sok9QEy9cQwLqzAZEQRTLuv+Eq4",
-	"YIGAZ4LU2uzEDcnNx85/HES6VCw1ehA4EpAXM1VXNnVP8zlgeZUAxutZoNpsiHfY/gikASHla6BMiA8M",
-	"5IArnhd8hpuGr9F5MsdclEbxC8v+IUUaaV37y5KUXWg1MDC2ZChfemZqSwi3ZRl4pJEK6u59LOWHV3fQ",
-	"krtqwcvXvlbBAR1elNCpuQdHGGBV8A2mKuL1hOZqf5MA0ETI9oMGPRYFgbjhH8BDzd8hwzMDbvEv6PZX",
-	"CysfObugodMhDNbKhou1jw884iR4R+IWFgNHGuy3XQDU+s3YQ47og1GmEcNbP4RGJl7iWN+7fTdfUkWg",
-	"N7j1wWMXwe7jgw0KMF+9CKjAfH6jqhdECEHTbwNaMF+/Bnp4o6pzRw3m63PcwOeWIHAoH7Qd1ltHF+bT",
-	"e8Gzt0ga5uOFIY+/O+owX0Fu6mtPIEEfIYxIJl5ZOrEfXim3Oq8Mubx31AKzQop57wkGx+N2yHx8FxCO",
-	"r8KkMnGp1CsinWCtqQYwPfCay+17Tz/4nKMhXOgfLRnh7B0p0U4F5OTWzpIUTnORy9aYnyFlOUP5R6MX",
-	"XsXrQXmTya5lJGYRzH2yApj8VIrFR9IDqlDMogUDFbpuI2VImzC0o/EI5QRzDEV1rcqVOWtAm6rsr5zQ",
-	"US+Jkpz74e8hZKN/RTCqwy9JEJtIOHJXojwkJWkICh7srEXA67RHdNUqOGfBZwfhgHJPI9Zv5SGxIQbN",
-	"XJtXkUhI19c07YwVwAI/1A2YGm6ailE2SiA3BDlV2hJV0QiEEFhkQI4WGWUIEC0ERO5OW/c7Ezrfg2In",
-	"vqgIXkd8JeSUVnWVEzMrEaafjIL+M2WaBN+4ss8N0DULWQ2nK3o8YJy39vAih/m39S10FNmxGYpoI8Fc",
-	"BCxaSrYShG4oFCSA21yioSd4sE/7+edNwSXvgLUDk73e5xABcIiSLUSlm7mRkKtCpmy5tcZskC7zOZPK",
-	"vwsR+RuR5vO8WS9/K7CsJ4H4lSDr6LqMg3Db9vTgShyoli5E1ZHy1ghnEZvhVHlRic3eWANscuwWOpxB",
-	"bLeMIEBw7beMEbxpeYzoqByGfNtz1J/n0RnxWsu8arKuWhIi/hSDs11JZFvIeTwKQ7cjxBH3xEJP+4Ox",
-	"/9PWYm2dj0WrCEEnPCleFtHJdtR5DbMz4RE4Tsk3gH+TWHyXWpqJZPhER7FgM4aOmluEbB//bT9KK4G7",
-	"QeeAFwhd3T14KwHc2eybVn9Uidt7IvOygZ2ph9R62zvKFv3Y4rG0sX6dg3IBOK1Oerr1xYdU2ZfId2v8",
-	"kh9yXSmsmNKuj2zO/PCxEo+IDDae4bwr3bocoWES7JqXq+HDe83LVbQ8tSjzA2Z5gY9H61yLTXehxZmo",
-	"roWQrLqmXKghIdCwcNTy2G2IG7Ndgui2Qh5XT/3/ARDCA/gWpot9q3vYE/wyHaJu4JiB5q3SsYpiySaU",
-	"LJVRoTlKisXwywaMpZqDBc4nz7NEAiZKHgBrNgyzLsuvrRnaPhH50fQHW1MKvvagpqrcTaruM7nglJ/a",
-	"PvDje98TfvHM9YefL2yv9HrQN37zBkbwlUxZ+wJecBPBfmkrlUGQFzds1ty9Hks0r0DzgZA+a16PYDwE",
-	"AQjrIIP8AEzztirp4gcdlJ53x+ImjAO0WputaQ2itlC0h7DldLfArM1sXz5judSV4APS65vY1QGB+5Lj",
-	"VnZx0/d70X1cO4SQQ84s5W/2Scf0iE3Ha5/csIzVzQ5tfA99HkDloKDDqoiHLLldXTvbPUsaR6R2vVtm",
-	"ACsBJFUUTR0CsiCkyClmpxKSy4pJ8Hn6GlkT9hzwWnbI0TCpOKcBX2+FbnO3EU3WA9c3dDhqFOS6PfOB",
-	"tXk7f+q6oS8ubW/0+XXYKX3nWJBtJBgCfeWY0A8qfqZJDf5V1aXkxdiHHfi6WLZ0mPZr2CyZjMAgbVVp",
-	"c8iVbob3VG22sUt9qWKGuTiuCngdNXHUtfnl2pkbshqqanDJLMrgbQwOeQcsi0eLMQNw3A+ztmFMgIGT",
-	"KYjfgBxnzTiT4pp+RccnkufLZ9HrXF3LWKRxfElSKMyf+SFF4TQ78NPBhSUXBEUO/bbXeMKSTF3L5Mxw",
-	"duiWHgAsc5gottA+cxVfmf3IK7A02mcB97z96Fpd4aPaEyOpReRHwnyiMTnRPYALrGmuQ5xKB0iNc4Oc",
-	"mGvAZKGx2j8HJ8UY6r1wrZlPz7BF8+e5b9V9pKyWSpTrOBW95/OKmZ99McJwNug1RLyNFs5R97UEeBxT",
-	"/9o+gWRNzl8oiWJrkOO5xjiMvGJ6qeoiGxCGDrZUpFuat09t2RnY2LKP+J1CrGI30zVWkMvfuYVaQPCK",
-	"Gf9sG9BIqjZbiIoRS3Mjgk1S8MzQZLMcpeFELMuzhtd2YJ2YA8ChAghkM7TogS15uupOrPtWM/NAC1ql",
-	"G5v2gCw5VUTvkULwUmIMHjIzWFSYThBFV4M54zrA1FdlvaYK+DTClNeLZcWa1zDux2g8ulJoCKD+BntV",
-	"N9tXtgnz4e/UDP2ATZkzshkQqJqTjM5nhRiSgYG2PVg56CFG1a9yuYoYHMElruZzLWJmosAW16Rozz2/",
-	"1QwagY1ZGsna0kRj0aEC11pwXZdiqD1pT7IoxTzgUIR0AOJFLldRku6wT/kDHKls0WVwIpthz3rNlb0m",
-	"whJCJAc5PuHLk9nav1Z4biyxL2m0pqqqA9YvrDvUHOgTI1r76louvjO4FA+2/gH067Qq8wiFh+XFnUdm",
-	"KXhZzYRR2pqIHY6CrpcQm2SfwzihgcPR0YK1OPHQ6nmbKeNhHnY6QWHsNiXaKondOCCEhtZVscgyMu/W",
-	"C915vCjinIyYcrviL4QVNxuGkB2wi8jt8LY6XLDn5IBFu+tOvb4QpchDcHzzxTpdvyYTdg6CWCI+scTC",
-	"dxq5n5cisyDF+zXOYKpjX18eB923TTGYT4JDPDk+ttl2HqnBQa4BCn0mUgvlNEh5ccQRUV5eBeWhB1bK",
-	"vLRArGZRMTZ6qmRijmEAo9ZdILEbvcAFWjeAmNVGSGHuBf87YlxJZsMu4I6whWDuQoy4cTpJV1G9jeiq",
-	"PiDWPDcawjT1tYMjvurQ1OArAvmcm2pZqnqxDMvaeotWBYt4iwSbgTkiMM0uwjdjurW3w9HrzRO4XykU",
-	"TYNMydl2dDZK8xHVhjcDawNWnhAm5ZKM5qNMbAq1Zb+qGTt5cHLKlGRpfnR/tIMZEil/QqmXfLPBoEQM",
-	"DohjZO4kXsbilwA6MFtjSgDYNs0pdPhNEMLtQsKjJ9POe2jl0qVzHnTUf2kO8CWkncxzW1zMvA6JJ/Mg",
-	"VB3jXyUEhmMErJHUlcsPIkvOAaBJh1SIj/uGQTGkyULsmG3Vr1kXkb3HwJguCB5RZBiXD8ZFCkA2qpDu",
-	"i+cf3RoYqCD67z1m5pk7DhDAJZHiGr2SLS7QsUxJniUoYCYVX4kprNdkQMI7hQCE8AyPjmPYZwW04gjR",
-	"VjB2+MD3HxGoQGdw3q4pYU9CN6xuJJXbfH97Dklbd2PuSNmQ7SiOVrjwfhwBX/IvliZmhTa00ATR+HEX",
-	"kaDNHMacZEcGoh2hDZxfcpkVtpIPRsrGrRlkVehb9/cKJSyPsNj39HlaqfLS9ANS7ioGA/qOWAKkieVz",
-	"MlzAwwgbpnV96/DCBmRJZ0h4iz4w9DpCqirP0n1Tf5tnKTbQBrboyH9295qGfGcIhqPcO5/rPMDQ0Tsv",
-	"8P13gMYfFi3bKChIMZAVWVgp2dgGioBqJcpqWvJcUz6D+ZgWwigi0ei2OG17QxpF+RKAVSkQWs6XT8Bj",
-	"Fi+TQ6GSAwJSydcGb0SXk+rDtFWKbs20ZQvBGF2/G04pg7qRVC8HsFUKKs7PK46ywgYdCsCEfANj8wVL",
-	"Sn499V8moUO3fa/KSshqakFLbwz37Mc4NWO8TVt0vU5B8thO4cerGILES8msNSRm/3WX24PTxw8eP/ru",
-	"9PHDfSj4BF8/xbamuczyFCLed/o+YWvBpfZpRa4SgGYfLl8cfe+UazeMk/0Y/HqjpBZTZxC46RIaqphu",
-	"BpBlNyjWgYimscJab8T1uWFrcbDRg+tW7hGGDrm+LJpsq+xNKQQdv5fWUG9RkSlM2nRyG5U7vLK82s2l",
-	"PHjCA0pv0pp87NiaTf43sT0wlHX4TANdq3Vq2/BKBAXNpOHplHOrh0e/tQtxbkq1NndqrW9ARHFx4nDP",
-	"zCAZSqSl6Ijax9+MegjZ76gzLoQUJXB9IyfB6jWWKdj4Oyl8lO8joSdctsvluGwLC61kk2JGulIFJL9R",
-	"SwHFEo61RWka/z4UGY5tR7IotGL+AYyds/ZIa5bqKJl3OKKJTxS6Lch4M0IGk2WChc03U2u3Guaje8Jl",
-	"AHo3xs8BOB58fvnu3DYKHu0qL3oqA80APg0OtbNh1xqMnhR4Na8xrd2jyxgOcUN24DDRD+GeDQzzPXrt",
-	"eVrlV+IJbXhLuTWHAqvnR8EBI9iAG6pqS3UZxyzLF3llBDmZiVKn4IWGrOrtZikkWcwh5i+pANUFPKEQ",
-	"7tEsvzla1rNRUPdg9P/8fH70D3702/HR4+nRxy8n40cPvn4TDUQJcNj7OBlO1aG2d0HA2d/3LCwtHK6i",
-	"tV/2StMhovF+i2XbHmmNJ492C3t5u1+LNYui0OgO0+x6qVp2q7CewKZUi5KvYevySkPYwqR5I50+fHR7",
-	"4/2NtvdfZjaCUXfcJkFRs6G77mpzuYL2jW3s1CTMbNvSNkC55kLfe3DqKmid+IJK6Tq713E/zaDyV7du",
-	"n9AwEwK0mbli3Te+QToyCZwPhb18Bti5S6yu3aybxoJyN2ZIybKqNsldEmdQM+3GTTSWuDehYUcLP7gA",
-	"2gFXd0Oz3p8ZVwq+jg6ws+DaAUKAVRMPuuo6/bZvVCbOAQm1w3t7SRXCSetVMoAC8ZVGdk5hli9ELHj0",
-	"nAAl63VY1p4azxcSbr5UrdcgfEFpFr5Vddx4CZASMYORKuqK0Kiol/Onr1wBpxtz384c8PjS+fiZdomK",
-	"MOtyoFHVbtEFPm+EHgJziJeC8XVPgoJO3+rOodzOX0qzsEsxtvvfRXIXNuq1HXXlHMUDIvuyXK+mPtw5",
-	"FtDiCnnZ2MnKB5NRsN9clUGsi4ZSYPYqMuwUeqn14GBPeL6j5JgNB4CuUYYzqwLVMsq8Eu0In7wiwDng",
-	"5uvoIcD+SiEOWbWNTUqJVbcsK6xdS/N23vZcQrI4nCMn1hthCAtaQgyPPmSVrATbtXtuv3C9oFZPUSgs",
-	"tGn2DZUIWru72bm4XzOse0mbF1RMGtJ2iUlNvc4leChMh/epR45qwU8g+FUH4ik00VFBeTeYMojudmEY",
-	"KjwNHZ3UJZ/lRV5tQ3V0rrcytWg+VxBGouZz9Aiochs1+eNlOCCijMJQo4EmhZhXfdy3kUXhYg6pmuPa",
-	"LHmljGa6VleDaaXI5eqQ2A65iteSWVP2aTsz2HzP4PRR1ftNqcwVMD6U8LCLKaRfdXaEWHYHttx5HUpV",
-	"RX2UIRnnOozrJCiFLRkJAekrmn5RVwPpBd1RXaUoQZsnxDxY0rSoIWijgmQRII2wcKYLpN6pUjm0jl1k",
-	"82lHY46Gp+8+sBoxJiBC4NhQ6Mng6FauldTx2yd3cVMWjM0oUW5ffqf6LqBEdohO0rKrSA1iPjea2hT0",
-	"vE6GhqgikDWBGP3cRrereTt7Ip837v+NbuQphb8SGY7tckHhZlcXU5Vt2EYLfmyTKZpJTuGkRDG/vQe/",
-	"0SCyt4H3v16qsopf/+6IBjcAIYgUPF01yrFgdbxcsnldFBA4LGQaCDCwlig3EOTdYcV69+VFjVlS5WJW",
-	"Cr4SpfmUCUAdy8zfuVaFERLge7oRzd9QFxm+JeaDoJKlqACZs48Q4slbW5lOwSi5M9D3IqXUNxfgzUEi",
-	"Yeal8U5o97Cz7acc4WxlLRojN/JSQiQ7AZzhv7LGmgV5zVeqIpMjicV4YMZsVrvcPqkcRLxdKCxshYij",
-	"t7Jt1Jv4Mn7YIChWv9d3nwGK8kAcqB2cwS7d5MMNquzXrsZ+PJWjt8Z+rvdGrb0XqGF9sBW3veRw0Gsd",
-	"d3Z8vbBSuhldRIZrrtnfrQG+Zf7uEhG6irW2KxnnUMh4whpl1NCINel1BAyaoC1fSqPpmtytA9e8xhuT",
-	"AfmvqiRRultip2NM9UrxfvMH2IH3Gu1gX8BZcEPtpx//aBe4iht/bPne5ln6Ipe5XkYgVgp13VfHFmMj",
-	"IdZoqvIsRaC2HZPl8YPv93p4P9Wi7Igthp8YPoqRVz6Za1OqqzwDvOIsL200OsApX1PBOS///Z9UZeKv",
-	"fJb+Uh8fnz6C++uvn7e/tRzSp6fff7/PXDfHhBIcddeyUqBZZ2xdPmdvN0K+fMYoOx0VS4QuF5GwoLiv",
-	"KkyUdOthU7EQMH9WV1Ub1fBvYpsWiq+GBSN3zfHCbP4hlCMkVKDF/O6KBp4T7vWEvZXFNtxBV+vPBZLh",
-	"jNZ8y4zM0hWWXZdFh/GEVshCbXeg6+0EcpRGW4ZpRZeCsLd3yrrKeZF7r/s8L8TUctbRPVGl92wtT/fH",
-	"xLx0dn9ET1snPHhZRlSaHuvRQ1rT1BfF6K0PqlMFYyY2Fbj3zdBGkZqvduh9TG9fQXgtIIO/Vd48zvUa",
-	"ixO/dhK/JAndPJ3Fwh0kvx/XFS9zSEwdfFuFW9DNBzExZgN+Kq9mUMVq5PTx4ve5XIoyDoBjZUUj0qn1",
-	"2gJ4a8IJhI4R19snSBNYvsuJtHBoUAkpr9ivKpfRO2e4FLjC2KTh2UdEd12Fq3EBr3FmZ04YJng5G9Yx",
-	"trBIyNZIAUM8OqoI5NE5rpdGkG6WgADZnqo/2DIUsgm+eqP67QOLsbelGViTBnU1yX/sj18ft/kgKfe5",
-	"FcJ381JWNMYOq8xKbL/VvgQ7lGvHfOZ5ZaUgjPBtHDAqUzQ0ZdBLq/syCWisQwpt2SXTMZcGcsTuDW+k",
-	"vqnSlkrw1Kkxznm2NUs0BuBUc3Y9mqqDcWpr2X0L8RQH1rEWhxard1fUzfMz3CI+hV2OBSmmBY8Wo/2H",
-	"kqS92hRBHVSo/01JMdkUXFZQ2YtXLNGiSuCWh5gaXhimuoADvmWZCgrp9NosmgU6b2wfy0q1mWq41mNH",
-	"oy4Nh5nbOPdNgUJrTjO2OPoNLhQmSCKs+diGBECo/EpsrWUHDFst1+jhnDsrobDA7vBB5AKfr+fIetxI",
-	"itXuoqEqg2pubbO3i5dQ0cseycuvlT1PiHEDtVOgxtm+Air2tFLY5kIJ8J64ikK3N4qshNhMxedUIM5n",
-	"xC21yjfBsnpXkVUXqeaDYRCBtpjLRWHrgJs+CFRUXUvbEMjNSiOh3GoO4FSJcz+//7mkI4lgTRS+KKiO",
-	"lGkC/Z9YOgv3b87zomHQ1d+iZ9IeYKzD5Bynv/sxjqevELUp1DysYNCOxgm4fdQZYWQrKO9U3gqqG+/z",
-	"wVkBLU1QXFvysFcRxXLqraz4Z+9sb5fHmrBztuZ65Q+LL6brRPY1/xwOp7EVB+YlAIZ2LMr6b4btwYLO",
-	"lau0FinnBWVO/wCi+br/GoxVLA3Q7ftz62UcFNxWB/IHEMAlwnbRIwcXRBAhDXdFVm6N+tEylpcCJJgW",
-	"PMHhsVZ3Vyl1v9j2jqermIh7SG5cvBjD+6ACQ2gr1zUE8kwOdKii/T8Cr/upFjIN9xmzksy0jAxtDhjq",
-	"MmDjABC+quVI7PYUYTvN6h4h3o/qQN2OI8yEij1epwQ340dMyDNIqx3Orvy3yHK/ozws82vDjX146QuH",
-	"sKo3PBVHWmw4pl8gIosRXcpaYghKpdjJ8emDne7aXq3QTfzuw5NXLy9+GFystLbZlIB5iUC58GY3Qd/a",
-	"Xk3nog95uyvWAndSs5Rvqro0fCR6nwG/AbQBxHgyPIaX2cDwi4Nhvt9xXV2W4FW79eJQO7dQdIhaL6DB",
-	"aEJ6LvOqM7SvEp8rFPb/6+LtG4bNkEj6rlSVmtVzV3wGiqEB437SDkAOIDKqGH6f6ev5JSeruGEln2oF",
-	"cVaVMkcX0IR8eb7bCCa/aiWna44lmiIWbZoUoEkanpr5MemKy4yXGS4GtdELxgx5rx0XJjizITHGMlPX",
-	"Ob3N4O3DfNmdKB7loJhb0FGBJcFWH+hHHxRf+r4uxNsyX+Qy5Fr9PCIgYpvuD6W6eIeyQgYP+wDOrdY3",
-	"n9o1L6XNWGl29SpfCaM45LriKxHYAmyp5ZXYXqsy079DvEs8H4aSjYKz3aL6IIa2Sac+pjZc3b185VWu",
-	"q9vfAyGjuiOGd7ER6R/N9LAiLAa5aXbCXj9hMzFXJTiMVNbkGH7/+9nSM2BF2nffz5PQnG4U06DANBq0",
-	"EDLndnp23Hvn8m4X+ZWQAAcHeXjiU80LDyRPehyUem5mj/05yC/6GPw9OTv6+OV4fHL63de//J9v+kSf",
-	"A5lIPEkvII89CWU7NLvbR9wYweWiNvwdQfUdO7LRrYYW0GUKmz0wtRJ7NWQwGtOHd64FM7hQgdkVq1Qm",
-	"GhjsAOUq53m5tvX8yCB+uRRb8BFBhB/XTCslyeK3tXiWDe+NjQs6iOO+A4vZ06VIV7EjXPF4UuiWxirS",
-	"lasTu+Fai8ya8h1M7uQw8Lm6SglevZfM/LDf0htfAQbyVxF3QVLJu6rMRXZGRZeTMdioIM4icVrCSmyR",
-	"YjCOQJXsw/tXk6HSvR2Cn8nYLmOUj+7OI1YdhEoyI3J4XzVocxOSZzyppUPWbb7pa9NDxegJS6hE8xmW",
-	"JMIYTCoWnctUGXlf51e2GXzNNwPpadeBMugrT6ty5QtcWL9GgPjcRBFHCmqWow1mYRQJW1c0HNbAkxus",
-	"9TvbUfBdUBk0+PZDo/vgB1fhNPjuZWNQbntfYRXSAxIiqW5pPImuwwhuekGe32kE77Z/3+qiKtz8diX0",
-	"OzGhTu4KCoFG2n0ScavOwTWfxaPfdDdOc+D3g1ATGYb62giWw/jz3RnPsIUhvk9cCpsP7n13AYGSLXYG",
-	"ud6TtFB1NnEgrBBtos/u3UMam9B7kxSqPzXemasSEMxHZyNw5937E4x7NzF3KizYyw1t3RhLhEjUas4S",
-	"aA+AYBN8cCam7jLAfQS5CpHhZsLGnY/JVD5h55IJuOrQwQ0iIiafSQVdbSNG8NNbGcH/J/gV/z/vw/sX",
-	"s7R/odPnD/fplKIyNI1W5Ly0K6n/RY4cYozxTFdMQYrfgryullNVRsEo3imN+Y20C+ZZISsK0mXwVtva",
-	"HzogkK53veuBhXxA2FggOEBwpWEESMwzkXJr07EBYiVWLLm2wfIg2t1BtNguphbkYMHybRb602FA1ptS",
-	"zQoikog+gB7LYOJY11iVK9DtXZigZIEMCtB9MwLQGH6NV0JXIEN2o0uYR6Y2OE3Xm40qq3B4t1jYuAHL",
-	"5gQg3QbL9bGf9G/vjAiO0S1MUNDKpdDVe6EpN/v2o0JNOLKDarUvX81rw6jHQMibi+gagPmpVo6mohMm",
-	"5I+IXAoYV325yLxRXxYgsCRFmuG7SGngLxswUttfbJg/GhkjWpzbQZdEbk8Hd2I9ng7mJFreRDVhb47H",
-	"QyFCgpLbA0Zh3jJKqiv7HUfcdRggbkCk0t3O28l+otDgnOD1LDiloTElBTzWAPI5ffT9g/sPHzzci5Dp",
-	"MUd8IsOjhw/vP9ybeBFCH7YSu+iX3S0k4Lta2zslbz1hBVAXrLDf3tINgPKjrX1zG25wAVKkxTL6XSsW",
-	"v8e7JS9yd1BuMfCgte0tuGujmZ0h7amNQdsIciOYSVrFsyBmQmQdeNCNsuh76+vwqjJa2IF1lgbZ8jrq",
-	"s8cX6VLEvDOdhUl+ULoCpcxc881Em2wWasxnDx/cP21mHN0ntK7BYEG74IHhHBq5YxG3pX8ghF6IZtaS",
-	"0E61lgLjRyznuq/QZVcwQgj7AuHkkCROuOzLJoZGo4rsOlrHpiiggUZENhTWGxxz/QOZnnfLcCOMdk9W",
-	"gJoHubxBjjnOMQlBWnz2QIA2W1dqL5f0aN60tnYt4qQQ5pZGV8tcUBoMXPaWQmQ8iAgRUHySCqN57zqm",
-	"MyLQtyt0tOQIl5PlV7m5YPlaQTwJRna2yIJveNqRT8kr0Kkb7dr75hj0I8xzRV/d3FsIXN4NRzfiwAiq",
-	"hauD37K+8nJh6BxqIB1APb5McrRaa0fx49v0FusoDpGzs7rgsqrUAmTKm8T1uJ2kLt169pc+fq+KLvgR",
-	"Ljtqyaz5lmXKEGJylYtrUSasFDzTKJJXgAiLgdhkKkJKJhFLw4tOPklQbLGfNRj/ElvRKYEk3UyxmaqW",
-	"SGi80Ir6sy2O2SpPV3rMZlxCzBlP6fQAngH1WKqr3PBX1+eaSwC3ycRVngoqLaDI1cKl0RRFCd+OyUjC",
-	"ISARw02wN+gFeseBw4q5UfsFCX0xuGjmLDqpHc6lHR5WUIL5Q1mldS4H+mHMbv7dtm4+vAt6gM+NXsw3",
-	"b31P5uM59kaU0ZVcMhzEuUWlnVjJtmpdrDDdARJaXYhzrL8WOYpQ2JMO/b5WntpnwcjHsymhz8aNUL34",
-	"y4BawAvynu7r+Bk9CsVO+Kzo8v6AnKi73POVYWH4yJhJce05GnuVg516nVe70f77BgcFhGJL+y8PiuuM",
-	"GiPTS7dEjbX0rMP1WpUrBgliGEA3bxnewtK2MciV16i+s1xu6kofXgzyJhFo+I7uidO18bjArcQVYnWj",
-	"cPni/dvXLC14fajdTX8q4lmm8Jeecj39tYnhHVBvLWlpzWOteiPBY91Ba5A/HtZ3VOjPII4RouHxSkDK",
-	"ccql2eFtLrAU9B8SyoaGVXv+/Zlu8ozYgowd9wui3exWB8yMKLGLqZ6ncf0Dr/iA+uGMguBfqmtbdVIU",
-	"mbZ1twwhJWDfKgWIe0kp6AZLXPpzXhI8BIqyRoEEbrQres5UFhE7X6AYmcsVEOh2Iwh894xx1xrtLl8J",
-	"KJiWigwC+9WVDZLI5epbzRLTRdKBA1mKtJpmud6YAxvJSaiD5Kiylq68hZ2yr/Abj58NAH53KTdwW2HN",
-	"DMAg/q+Lt2+io71hnZI9pXTOWPIUi9scXW43Ihmbz65IzdEzXnHzHRlqjp4DRPTRSwIsND+Rbe3oBfC1",
-	"o5e2GEwC1JC8J/zoo0sgnWBqnkSdubERlnNsWj8x/zlNGCUuu7O+4/kzS/ijuvCWxU0HBG5oTWz0Zw6w",
-	"6Q1si+YPrqdW1x4wAHovjnpFFbO7gUJ0V6XpjiI3QbhgaxpSSUGyLbAHR106FD9hRIBs44r8FmoBXgs5",
-	"NODHc5YLbM1/8T5o13/7Cnrwn99AX/FCPG0Q5GDpKefR4R1xyZCWBlg1u/JAGuLeruEafsko/8Ln2Vsc",
-	"FIrAAj56zTVLSyg7RdmX1CyEBUi6nNhMLHKJaXMODyLXIQ5RVAqeUoTWMOQ6+5IzCEZ4nLqmi/JalILq",
-	"lo8bLE6VrFCLxXBU2JaoHGN9PLOlHPwtDcuHAWzX1saQ0soDPSPEr3uUcNdaOL+HJ9D5JW0XzgLxTckA",
-	"4MhLEmR5HYgp2uVAoj4wHobExohENij3TOt9PYDYIzLHDQY0W3YVLn3dgIUF4rFhhaFPu8QTIRUrlVpb",
-	"HKS8PGgM6noYVmOHG23sIx9dgCO06acXOyvj9qHrYhzPvGa3S+uA9hWiiz9//eN/EwtzIdRN0so1ADRX",
-	"hivInYvmYcMlFbqi7scWz6tst8radC6JCGjOph6k1b51izbMTQAJfOQrwO5tZ10b8YLnRV3GYNIPLYyb",
-	"qqJey+6bIJeGVZc8BRYGwvHJpAv3uBe2z2+70z/N4ADIyXK/vvbvsiyvWcO7SIOJV5gf7hzzxNIp6iKA",
-	"V1tKMEI04kyhAMheVtpqMJnYCJlZGd4vu4XSAJV4Vz4N7pHRGSQ1TN7z68BzGejhcQXL2xDIP7ObPg/A",
-	"9jw7MtdcKKbxTU5QRAfIZC9KtT5/95JELfPpBTRAY32PLqMuQ1tcTkUpEp8IgGJAR8tmSW8J0Q7IXBKE",
-	"MPZRCznAKU0j7Kk1CgUfKF8qiKd1NsSfv5AwPspmQXeINv7FlbFZqureN18wrTrPvvonvcD89aOrlWS2",
-	"DiwUZBAZXTx/9fzpJbPvj62RemKUV3Z+AUos3vG/jLSQWpX63p9+GbGffnj+/nnz6V/q4+P7gp0eR5TA",
-	"O7WM9ottF07YsmatHrlIQ4xrQ8ojPWeVG6XQiG/JhO3UOIQaaLmGQDwQ8VqoF2T8h9rH8PtCmPNtFK8O",
-	"3P3f2ybbr9aXXdh6fVXOTk6/b5c5czwquHOS6dHkLAE5ec23bCbAnEtlD21uGuFc3VmK2gH2vrZJdCU0",
-	"aLma5VKLsoIIKUIRta5YyNfEHEBrCvkDiCRqh2wxLaiXgbGKlpc77Dk7XjwHMKHEPZbAUQCZz9zvY1tk",
-	"2BwIWRfFgGgws+h7cvjshWv+vYyWEUrg1CauBjtdihCqTiJBwNfRzjdmySelEQYcOZn520YokYHHVe36",
-	"M6fZ/4VSkoyEizovXq3+MmYJfJOwdKmUNgtr3dOekXyryUjt47S4H1i1a9UuKd1vKdIVhMTYytBBzWFI",
-	"6jR7thSfeSbSfM0LmLAtabwUn5NGHMAXL9/aRXAlOAMD3+jLLyPDrn8ZnbHTk8lDc2W0a6NZRn/iTpK9",
-	"KAZeD5GanzfiXzeQ2OMHfwihBlTpA0mD5UXl7ucvsHyjM1i8jzsT3RMR1VbLHahkjx2QlMpmgy65Uir0",
-	"YdvwTYtx0rznDnKc+dW8k7z8Bh86CF9hxx973S2HX5Y5xuEdKk19DCooPrwrer9jiedGpycoDEPRqKdh",
-	"fOzJvlqP8cqSJ8029jaRy1iWz/taam8gc+6KVJWZCCr5UE6zEVHytXluOPZ+lwTQUd8W08IyFP94xTai",
-	"zFU2ZuIz5XGCACOFyFCbSNGCPmQshzAfQ8Qvq5gH+JW5eGwMSTONC/BFl6qshEToogfsb/kTc7HQeWWa",
-	"bwFQz5wgeJxEsIj59t/M1IJrZ6Z50FmyumPkMFl+esfs8IY8LbQd4ao5k59rPViDXsLZm//Qwu8sssNj",
-	"x5pUGi16cHML8i6k1ExslUUQPSA6zwF5xTw0lRm+4Tm7/KbkkhkBznABw3AISiSvGCT+iGAk9qJ1TEMQ",
-	"zzggbaIvy+MC8jUjCPkA8n8YlnYXNvNbab1TEPpRiQ1IxEbcZ9fW8IfxmVJBxlODTnYjRMybmN6EZq/d",
-	"Kjd9Z4GOAc3QDbtjda5E+dQsyzxPo3l48RKi74LKoal/Ha1bymexWb+OCPCow+criyShZlAXDGNKE56u",
-	"xSRTa55LnXQgw8uFKDdlHkPSu/jh/Oj04SOj/ERH2VQI4tDwWtcizpUtKGQzs279qarOtC6Y+Gz0bh7P",
-	"rePrrpidZ28uCFfLXEov3wUYrx60NpyDVZ/n6kCMEik+V9NSSHHN+yrUW4RcCcBCJQTcNDfPocHbFbG7",
-	"jao7q2UhtG7tpgPqJyxD9+5gkaSvrN4UoNCH373mFeROw9/RophPdb6QXWF6AW6Kp4+nb/4azd8flDrh",
-	"SC5ERCEStVTVmEy4GM0RN4/OjrG5hzfcOpdml9vc3GdwIap6cxMw+UaeANg1mnkAgJsQDR9C0X264Vpf",
-	"q3JPpdJZnRfVUd4Ip0bsA2uRsYZD217cWCVkBv7r4av8nN7Yu7i+FMnO1MJ+o6tPAS49MRxf/g1RFDsD",
-	"RnuASKhMTlBuYXgBAczbikfPDkM2hMK9llXaoKED4jUJgWPvyczlygKU3BYTcWdQBwR0VkGAYhi6SRZG",
-	"Gzhi1C+MXPE6L+AfGYkXInUKnq7+eOjCMLjTLX2k9nc3VozZiBdmxlEAQFszuz/qL3bywL/45QDK6So0",
-	"46cfvfkg9SP+mw3k7OPNa75lqZJGFGwShrNUf/PFtPM1iXPLqhO9DqJKSRS0bgNtMSKaHtpSQLGkVAwt",
-	"LxPdf/eYW5VgCbq2/i6c8RfRUsrDL9aQFdwOH2jVBpMH//Hkzfnr55Okyzc+tmlEiemBnA5B2/GQUhj1",
-	"rh+YHLZgrQx5IVonX765eP7+kr18c/mWWZ8u+zNmBo3BSPkX9vfzVx+eX7A/B97hMSMi/MuICp2NNkpX",
-	"i1Los3v3fPGv0++w+heknN7LVXgj2xc+FREj/57DHHcmnmtSrwyTuTsH4A0vkI7LII5d6TrZ4/WylG3+",
-	"7QOq6DaoIerEftyIroNh0THbKrIossMOKPL4Q5CQq7wqhuRa05UET4/t0Prmo++C4Vh845synUpsYtne",
-	"5iTGbE+6XiwQA26ef47q73ham9D8QU68D6KKRKss+WYjpGYgbuQaLDrAh66X2xvDb7bcs0JmOmFrwcO8",
-	"FZvji4W3w+53YB01yuga0kh0bVW+SNwQyZrdoiZDNODKeeYzkeZdaAK6onWzowGsMJ/XOLUyTilAdh2R",
-	"AyWEaaaQ/PGoVHUF30Ce8chhibhGKDseS33WeMkW+VWz6meXgwBGGgKH9oXCNQEqbhU6SQjs+44NoiNn",
-	"lE8BNq1SrW+N5dKbg+Jc4xb4uVWsgVdsrXTFHqHrIzTJzLaV6MGOOQQvxiZkDIVzuch/Ex5GzdztlZvK",
-	"eGg1iyHwJ371aCg4vYBiedVBPaXg65bwAaManT24f3oMuGlZrldT+vL7Rw/wSwpnQHAB8oSaLsCdMFXz",
-	"OUC6nYxHC77RsKIFD36AdsCTOAW6Hd0/zkbu89R5Hk8fPkaoRPMLrvLo5D+fjPwXdmQnx9/d/+7Byfen",
-	"D9yB0a4fkqesjQSTTEdno9Pj00dHJ6dHp48uj787e/j47OHjf/TXQ1XgNQlffXh5/P3Z8fHZ8fE/YMU5",
-	"5uqfem2UwiOp8P0I/Q7RdCmaSx8hwY7rcdMX6FsZmvsQ7Gm8N9QwoK499QwYG1h0xvtpPNTDy8oWqeZs",
-	"Lq5tWXemijbuS+7g+s9sMJLga4sN4mNsTF/fanZ6zAoCOkCYAMP4rYL1Zy0ESxaimkKl9uQvTZxhqvFv",
-	"vitriTk4BRZ+LgQfnLRwNxagFlQKTRszSZgHQr+Npcgdy86AkX09D1e1m0e93eFxqzPrTBkKsME3Ol7+",
-	"Vc0rIcOWjfINkBTrHPDW7OkHSigF1KnzPj7y6XGGJ5UteRZ699bjruypgQNvsLk7XhTHLuNol03Wuds3",
-	"Sm1SHeRL9Yy3o9OQCd9Vn45/D0of6zaPEp/fEcRj5zC6F4McOj3pktD0t9rzzqjsYy+V32mce2EFqOWb",
-	"AAvY6263Ttqm4NsG3CCEYjeQbwfldZl2un0WkClsa+AZTmBGFEzqBkw3lOt6y4o3N8UuEzsPmh2WScEo",
-	"G7alVgXNXHPtWJkNsvZhC2JNVQ0j+RgHpcqiPOgTM/znF9gWfvHBBvVBsoauotbRxGiDG1+uABcKQqIJ",
-	"78aSGwpEE5YQJnly1qQ8ZquYm4ehqhglrrKtqKDCAb/ieUEVDsw97I5b2AlY2qFYqnmEko55KawwEi6g",
-	"l9HM/GAeHjMddFfX5UFL+z5oF7+5cK3j53euD7vWQU+9Xol3pZoBNq2NwrRmYk9HYdV7AJkMoCfMrUhs",
-	"q+2VIJeGkbluEb9JJh4rovjrLLhkdu+xnUsmRJgAygvui/HIPtMQTpq3sudaJGZ0a0Z3YtdGHes2RibT",
-	"wOsu0885SxpGgMSLozhhhGarNNtBVWhFkPMOlWhy+tCoNqjmu5hyp+N9F8aXi+1/Hf/jp5Prl7+q7euL",
-	"ByfzH//61yDG3CrRBIyKgsXJ/Ujw+T2Is/4aD1DsCP2wdijDLXmaik1bbPt3tX8MF/C7JMu38L058oY3",
-	"asouMReiaY/qiOrBOdqH2GJs9Iy3yDg1D8NSCaIsMbudDDLONPd8/+ki0g88Pf9jLDyOad2JqWd3oXZT",
-	"oNpcYszEZ55WxdaVnYIsege8MGGXyn4iFWrDNQIegAZc8usANSOJAX4CtMs07n0ZfjhSDwkzzXjFY1Go",
-	"QbnMfjI8oBI6lfUTgDozzQl1Jto7XWutnOmEV0n0bDrifXD6+MHjR9+dPt6L6WxThLCtaW6BbnaHc9IW",
-	"OIMMpA+XL46+h+J8jTT+k97ehy9ZSXA7045TcEDxiH2YLC+lrYIPIR+8wKBAI6evxBZsVqXYCD48CPqD",
-	"FiWdoO1tQjL6z2jEvxU3irwggxdMiyVcpyRyK3cnoFSHlUnm6J3ZmIuSV43cWGdOKXi68voFJMdtPSr8",
-	"bgRwTyj2zUru30TE6kHpltFsSUC9qUutXIFtiBk1K9OKCKXzEU/+psjUrpu5c3sSfIPkNdoHBXEkuYRA",
-	"j0KrVteDNGZQEzvHY2a9zBdLoSsrIAIDQHfXmHG2qcsFeNcyvjZUAsY1ahaMascDh4IURc7M1qm0xer1",
-	"rnkjE+YeRbXPanqAQEQWPSrtA5yTsxlPV/Vmwp7zssgBHhqp3tAxlAqSihVKLkSJdRT3R8dYrHY//J1V",
-	"7b5h3ykK7d4vt1KYXlmFdQbMzTFcZuVXi3go/k7oPdw3Aw/tmn8e2Ooa5aW9T8bSXnBE2Ab2ifPpWVtD",
-	"mHsL6LXUI1ueCxsjOsYSTJbDtfQgG1h9cnx8vOuicVHXbYMXtkuVnwLzDBxvzgp17agzftf3XOtf+9ck",
-	"ayerIrWOzh4/frwzA/djN75622p+E5Bn2033dvocl0YaM56BKRRu+h6cfzaS+Oeojup8b3AYTk8mDx21",
-	"n3xPxHx6OnlI1Hp6AjmfmJjY1ZS5nTZmHseNbCKiMEoibLzsfIA7692YURQCFwD8KQc9ygN6jqoqSYiK",
-	"ifKqtA5DZOJU8AvUMYLCoqKEE/bWEG6CS51YKHdNiVg+eTeCHunivHenZmcTFrvFtsZM3SQBLWSysehk",
-	"9ORE6yUnbiMT0E1Fhfcw5pYiB6YxQYYWpFWH6PVohOXZhL0z+g3W402AGBJzcy9EZc1n1QGZqvEU2Z3L",
-	"AdbpBleEI+Uo/G8wyWZBYjIZWOFxbpFoh8h8HeQIewC/JbSWRHyuLC1VZdS5XBTe1e2LMuyKoH20AlCe",
-	"xGRipVu6swQvLVlQRiBYjQP62AT7gml/hqLWudbNiuMN9I79icciknc8eJ/JMBz38mhladycZrfhKYAa",
-	"oVmdkf3rzqqsImHbmY8bfNBxDU+f4Yb03Bm7wbJdoSix4JJGCEkjKmS3vm6XK30XqbpSzocB9brJXo7H",
-	"F67/5JvEppWBBaXxUyUkl9W95IByhnCX2Y+xLFznKN5N+i39/vPSCfZO42GZdVS54PWT0yUgyyb3jzOs",
-	"kJ0cJ7bEKTp2d2Bmv8viCZChP3l3XS3/jQyQ8Zm6EhRamP8WwsA8PD5+/SSZwKhaDuedcZ3855P4wPqw",
-	"jh49aEMdjVkypSDvo5uhGwXxzEcfv5yMHz34+k3cxXo7DyirlqWqF4bQsKl7SdMtu7tGADE8IJHZHpF9",
-	"8c/oATFfmmmllVPzL4JxxJLi+mJhXZGwuMEWxxanMvzNYiFhNwy9xFUY3ATQT0sOdWTDunmbUnTF70o1",
-	"LVTaKAkWKYN922jEnYw4u1Bjn0VdYI4cWof9YkVZa0gOt/Z3hXvaY4uJQEjfVSm1S2CoEZc0xoghDjd3",
-	"N/j1UhUub3jCErKOeBAqay4h8ZnsYUoKVtZSWjdpS4sEKwZcyLawOwSRjX4ZPcwenDw4PuWz9MHslH/3",
-	"aPb4u5PH2eOTX0aj8Yj6ctGAU6OzuLBL/ErVVfCdL7NmLoPTY6wPbbUXy0p9O8F3vqGg2P7ZsfUmmA8n",
-	"D4OPNs7n0cOH9x+5MGdNT+lKlXwRRGQ++P7hd48g9Tckr/ugVZt7oDHyhz7O0zVrv8CGjcblYz+bnZ2e",
-	"PPjuwff3Hz34nn5u9gkXJkhno7OfPSIiT0GWsjHgBJkzOjZiSaqAqny2aW39r/+j9+V6KeR0XhdGv/1N",
-	"SbM88M9ZDNbLkfiueU+7OwnvcMAvRq+kdtEZ4J+k7OIrAU5qCzMRSSn+fdJwvzbOXK8+AWzlgzUy71Dw",
-	"kOi3jgA7t2G3aMMekq44vSYV3GV4YPv6uNEU7PGMw7oqX16wqae6yB4jwloGX/B0pcnt48jQUB6uQVgB",
-	"pOC68rHKc1aVfD5vKZn7oSk6K/o0OUsMkhL5zBDKu4BHvwac6ABqDc71kPd+Wgr5wjz91Z7/3ohiu8gr",
-	"ITbwhXmHNs0scgCWMSgPrH22WsckRnftxW6eitgZGFsGh3sQrtHY8za73J5NeGIlptQtg9xFABFJMzcP",
-	"IAqppxf8wXBOrtFNYtini4Eek3sqb0BAYKi9ishQQSQdyaP2Gh0WLPcjDOSdKN/g2+7zU9uMnxYZBNpB",
-	"UTAXQ4Ft9oOHvzmTlujWJ5u0RJGmINEWGnZuzL13xlMrqNsj1SzsbKWc7/ZFAfTfKhf0C9ZStT1ysEPN",
-	"i1yKu+jd30fxoBm8q20dD4JRgsBQUfBtI5DfafqnpL2H9aofdFkZ+q+lhtITan2oJd906nEzwn1zTu6f",
-	"ohMo5VpEoZOTo2SMFVdAqbCOI3jyZjYGfvTbx5/RynD08cvp+P5J3Miwc091FNHwNeLI/VoUGE2L5DJm",
-	"1jRYbO3wZ3Vpbtgdi8345Pj4eNBm3uSKvPPr7tJealTcGGAedAMK6luNTwB8Ef6iFuS19kBiUknRmvXp",
-	"w4exe7HPpkKXQsSmEt77sWAYkpHGFLTmi/744+Yr+jZAJkHhtqpzXYHkVAowZdqIbhDI5hwB5CTjjSys",
-	"CTPdW+16TKnJeSHsc5iiZXOzXGleNFpj72O0n8K4LT5o4ChpgN1EcuumseoHT2C6RqsvCjSnbXi6AjRu",
-	"00FA3wOF4kAbHN5XpW7QU+suGZL5Z3XQzjNuiDQYSVA4h96F/DsjfUPA2/DiQqHG2937zZa8qTp3FwG6",
-	"ySJ7DXzX6U/HgwCAUOhYgm8LFN7BPVi1frcHuhj96QQa9wWnUsF4YQ7KYok1fPEsLSHIP1Wb7YFj6FIQ",
-	"MfYXj1nSEKQTyxNbQ4Wqh0NDhQJZZVBkUa8yC3AItqycuuZlxpJAJkGw+7Xgui6NzNHIV+ULNWE7y04c",
-	"RxG8zpAhtsWPg6tkN/SfQPdp6z2OetrrsrOpzUPYOjVjzyJDFuZZRnASutUMd5N2ahqcmXsZRT9gKVgU",
-	"oeX6oVgvc4o01EhQUhDGPkvMNUs3mNNFKkTuYckaWp46CSCxwiZczggS0SgySFqgGcqUUvFsxa2B+oqd",
-	"9Ln+B7Zlv3hWqs1b26T98j01bdZMbfL0lbgSxa6W6Gh7QBxWJsRGlP3aXWG6Ab6QLvMiK0VH0lthh7N7",
-	"/qXLbcw1thf38QURrC2jga7yNQT0lbwSoTjJMU9lJgp13Wp/wPy7GWi4Aui1Rc7Y5lbxtfDnx4yrP2Sq",
-	"zTF6ZtTJLWZRj7PvpZlPaVR0Cs2H9tHpsyfdIOIOM8cR16YGdycoyAEUc89mt3gW0o5PViC6DDYoyjnc",
-	"Kbi19yk4UMN9T8MtKUFEyc5A/53ioA6FD+mGzLws8dD1e2d3Z8zn89CO0QGGvKjL/kLBg3jfDpvCbCcb",
-	"u+Tqxsy2wMGiSGyrXGYhPpARoqb8GqLWpZpCecS82o4IOwMxDemDNrzB/oDmQ17wcm3xf+yX5rlpqqSu",
-	"13AoZrXeTu0elIIu/KDe4xQUyPALiq0ajwJA4ykBKm2KepHLaS2XwkiEW7jg16rcTv9f9t61u40baRf9",
-	"K1ja+yzP5FAUZcuO4/kkXzLjdxzbsZTJXifjowbZIIlRE2CApmhOlv/7XqgqXJrsJpuSqFs8HyYW2Wzc",
-	"CoVCXZ7H3bnq8FI/d7bAmDpmyd/eIc8LYUo30W/UqJB2vEVqxbFaMA26mbCBK+9MSlUVg9lkb19DdjqM",
-	"EomO1/iVm8rzK7KJUN/VCnEaEVYN26kYuFl2WtFZD40l/NaZ3k4+EhEaGFnKASBq++QsALuSg3q4q4ZM",
-	"wFDeaMRUmzJU5WJCYC5KHAt4grDSv33S2JpTIUwSngzarB4vG2k1Qtehwzj0PKk3wu4CBofACA5koU65",
-	"LXEdrA8Mth+S533aMCr3WAugTKcVktWN26MT8tu8FlujPW2T+lx72A/qfMEtbh5bnpik4OvIHFrd2CMD",
-	"c38RnAbRsmtpwbW8wMNOLfXl27nytcynn/gF3HCnqrZXJyPBVZdmwePK1SW8J2BT7sABWeJTPgDl833v",
-	"+bNnPzzrPXne2UOwJHiJh/TyRYTPOnsEoESZCXj67ZXeq5iGNb52wgtSkK34gvBz6xO9qpmVn5OHK53p",
-	"4f+oqzGMAn+eLfeJ/sZ59/h8bk2QbCJeOn7wr/WjMIOxvIDlrx2Jb93Dg1WaD2Na/js0T+k9sf2nS+3H",
-	"aUCK6qdPnj3/vvfD4WPIg4ETurqKvbrFe9z74fvDp4+3Wrn6mQ8JINtMOwVl1g78KB210y/5rHDTHkZO",
-	"Y/i6BmLNPRxTdVYeeLy3SrrWQHBzEtLG8fQhy6+VUnyvc/FLUzXh1qkK3AhwgINPAym1vY+bUoXxaAcv",
-	"xczfRi8Js+H1k+9lvcoR5ngwEHa5+obQ3X+LLLt7HEzXqTDwQv8RGLwetCEXFwf/+w9/8H49+F9+yY3f",
-	"AYAZscqWdz2wapi4LEcKygIBcYfiFqyv88VV4BYC2v06YXknbfkJHlwyPyZS+RDP4SZLI/zON7p+3Y6B",
-	"jaQGbn3DnJJwOsM5iVNhKWbHm8B+9sbcMiq29H4GZwS7H19lUglG5yywF6ybXMLDeQ/PXg/pVrX95JXr",
-	"p/wVTNJVHRTJ1rtkRkc1EBjf95HU1dInqxLSRAucusqWIYAC+w0Jj2V/ySa/l2UX6u/5oMj+Wu9Bu77Z",
-	"uVQZN93tCM4SQpbTqrdva/ENecpNdjvOT2Q667Y3KvHdkbq5SSID/MDK6jYRIIC3abNHCJkB8OG6xv/F",
-	"C5nz+nz9W+dJQVLVuqg3Uk5FRIMEiO6qgI+u0ZkRZ5GWfp2Ax/mLfJ8eP6SeBeJNQkEGFM4n8Kq1jpYa",
-	"dGVr62bmX7ubF/RYnc1lUdg6ZxKVXaA55J6CQ5xWSlYiqDVwPDAHm4IUgtnmuboUV0xDZeNpWg52dYi0",
-	"4OSjYS6JyIrMLU12gpBG6x62xvotfRxEeA26PMQHwkL56AnLcqOnyzE5jBdCYhLLcmnJo5EhtEX8ACOA",
-	"ESCLZWjNZVhO77H6ICHFGco+1cl72lzbeB+mF7olgDe0DODFOXiNr0o+SF8aP35Lr69M4HWkeyYa9vIp",
-	"n/ElPj9yqbhxx0rrNEFj8xQ2nH00utT92dBvS2Ban/LBuXtM2pA8dh1cWSulx4hIBszqHffHZGZLJn6f",
-	"8QJtBqc1KGAw5eX42qhI1uvBTxTh5mv1YZd9cJbZXFpBbnH/OOwPw6UV5CgXpqxRme3nbzvNuoIdZXFe",
-	"l+2eJY/zRhWKdbQEQkC+YjGUX1CO0DcB+oCrBZs49QDj2KKCdn0JbV2cLFHIG2zy6hb+Felem2GdYAHM",
-	"bFquM8p5TOshQFI29wX8eFCXwQ6mcnUIQHt0U1/PnyT6ra9ZvwRY0zLXqkeoN6JK1/DcszS0DHWmFBcN",
-	"/pj1eCaTFaiD5SmLjhqlIZ6VQd+ylsZO/c3kFb566BHp3bWE7tbtUYhodNTGqrJH+rKZkeUCLEMfT51I",
-	"5W4KdXG3hNzxkcVdDSwCFBbsBPR/bsd9zU1eCbTBuoCkcAuRS+rQuCwBsBOuigNeb0ocK3b88S07F4tH",
-	"lr19jVU5wDMWWnXfb9MeMrnUWJjwBSv1udP4LYckuIHQbKWNr8BpPtQ15eGWKtJdpyG7V8zZ1OiR4RNL",
-	"KdsK88d8hjTydMHk2w7rc2U7AFZqLREo4pQgtVQnYB9jOKzDxEWoZpqI0gC0i7SlNosuewPpf957M9AX",
-	"yE24VJ1BxRziQhhKu0X2GjTTTpFXzrofQE6698CyQVlkrtthwN1/q3+rU1oxQFQxFyJHMS81+/Tm5BS+",
-	"ungCM4GIrNavv2V/waKSNz/9zAa8KLDwhCTH/rVOHFDlB+G1zauKE4eE/UqzgRG5UKXkhU1pnh9ZgFsz",
-	"umBWD85FCUP6jr1xdx6nohEIAfmNkcKxoAxwiVtZGsRZzpz+x8277x6i9ObhzID2dh8Fl8ACZlGW9Dtn",
-	"C++DS1XkWZfFsLibFGHYSJSWHfWedKFnxmhDUVHga9X5gmV//HtvoHPx770XrNvtdti/vXlGn3zN/MJi",
-	"NrYteb+IZXDBVMOoNzR0HOQIeu3B2qyeiBJUKXUrUBp444AjVgzThk254RNRCsMKrc/xsJmKohDeoImH",
-	"EzJIGxHcuPMIsY6WBsyQJYBR13G4mErUX+T2zX5FV17GxgDx7GbTA3/BMLK/vznNKEG3nBklck9aAm6i",
-	"Ph+cI4J4AGfH0VT6Fqj+/BErcgnJC6E8YCJxmbjfyEnpwxLAddYJMwnzDo5kuHufO/VgZI4VMBB2sh2y",
-	"fVABVNQGiARX4GvpeEsWp4Fl7sOM8roing/LRMlHWZedCICIrnpiIMw6RtBIQ6B8CIJD2RpuduSQKQ1C",
-	"KAorKLvQ/SYHbQIvdq98r5XA975g3+GrAdkPGFmq75NlRG0HuHiS3bEYnAeJpY65VXGzDlRn/pyt1qJV",
-	"hRm6GhhDDtlP8iVEZQ6fOZvEy3Ky9Ws0CEpVeATrXBTuWQiOwS3Dxh0+4V/2XcNZggnMjpHVxmCXKjJw",
-	"jP55ShWzZF/7vZShxQIwBlM+Eh6PCjAlnfLNQiUEgnza8JMOg0QN/1gAuIRWT4Pb10bB+T/7VHK3/5Eb",
-	"N/qM3JtJeCuXeVqIi6JphLctY5mGAeLDLnubwsxbgd4AN9DskyjNYv94WArXWbrqBMM34P9PuDkXOVL7",
-	"LATCMyGIayV+Qbz9HpiZmq8KhHtGh4I3XIenvSdMKlsKDsBMR72jap1K0ONBDdOvAZqmEHQ3aeoy9cDv",
-	"rSEZAVXDoLK33TgG3gtCnnitKN0fMM8A+B86B4U3cDo5BUfoLuvWlUgXgtu6vsoaOCwMaFoELpKKDeWF",
-	"8HnzMKh3vIzcSohGw/OcVGiXvfIoNe6KiMrUq1d/j1z4IiJ3LqBC5CUdDTHXoxOT952Rw3gf64TIw18K",
-	"VenWWwVXelSaqPngwOmEK7NbOThuc8bZdyWmxHyHkkx2lvsCU32+6/5bQRx8IJRN+VqPp3wwFvuPu72E",
-	"+XLvnTegkFPDGWWEv9zt4ZN6KhSfyr0Xe0+6ve4T9DyMwY4/4AOINYzqoFw/4RKTBMJyPiKRCTRYJED1",
-	"xA4yDVWjaQdIyXPFjl+9A6YStGJhh1q+sFQIjG+NruExkhILyK5yFnVQj2/zvRd7fxclRnU+BSpFlEcY",
-	"4+NeL0EBh9tLNAQP/mPxHhEdE+sui2kzYLc30JR33bwf9Q6b3hc6ePCL4rNyrI38r8jxR082/+hHbfoy",
-	"zwViJtnZZMLNAicCkwyT3e1uG3wEbkgKfX1Gd0LOB2XIsliyL/de7F1IMaca47qUKbg220QGIO3d3U9I",
-	"An1Rd/D4I1wu2KZEYx0r+BNxOKnmoAd2c2gkF2qRonZ18HjElxD3eUAV9QdB6W4M4IqrAvMMZsY4ZRo6",
-	"rLT/N5xdeY58O3ahSv6FAX8uhg6mmPvhjhQoZ37/wqlJSzTMVeH8OFsRTjgaXup8sQu5pDjy1+qFfwkY",
-	"fZcbw+cOrNsfsIYY+6et0tss9b8ajZ62G9lY7hc/bP4FeljzpY34CQt4l1Rni23pbbm9Fz8cPfn+8PlR",
-	"3daEKyq06PT3AS+KsyTfk3T5iop8pScTraixHYpCpZ0GIXDGgFcQVHVOrGO3qjfBLnaXzNQ6AjOvKFjM",
-	"yLwefbqiJlYW6Pr1xOra3JyKWM0uWiMcgOD6J1EQV5K6tZohN4szM8NcCl1HAfjK3XrxFF/i0sMScl8W",
-	"ioFXCDLVpo5HXw/hQaNXZ/kxj/U/EKosFklqd6m77L1Gz48Md/zVw/S1WXyaqZs6T7E1qsK+nRMVu1C3",
-	"UyBqPgeEXUDXVfJub5Wjzb94r8sf9Uwt75WTsZ6z+VjTaAttvYXbsCv4LAegPeVusHtrjtUNKhtlT+Mr",
-	"LB+KiEQM28vooujzwXnz/iIrGSvlCYJdEJOENzWXDedaE5jg1Amq1gRoshI9hlZXt1ipWSj5RHKL1b30",
-	"SRfFSz44v1Hr9JOfsm/26U3vqSueV+XMKETtQvFtdcdcezrNQvywEEjxuaTs4fMkZ7OzF9yUmEVeN5L4",
-	"iGvkLCQ+f/18p2wbYqH5Jl2LsNIrrguM94CYNCj6JLYFqddGX0inQxEKrlECO42XpHsmbevE7GEaA3Uu",
-	"ruuQk5a3t1R32UbPKQR4vSxACBDDZ7Wmvq8wgQiUyD2FfLgZLN0EErDEml8s+Wm9m9b717o++BNCYEqA",
-	"UzqJDqB7jJehpKm6Sd5Ju3aXLAkjROu9Ey9OiVYllwCMN1LaQPyfW6xLcj/7fSbMIpab/b6XZo6lgG5P",
-	"nz6pAzfbuFkxYrXX4knErLuh/YxFFqt7+oMSGG3z+f8pbYmf1bu64Sv79x2GHlc3MO6oXe/fBm/2G4lZ",
-	"cEVBcapo/zEPqsdOQ3GKHlIOBaaJIMu3v7SyxIoEqNN5rLDHoCDFzuKl2db6vBcr7u5KSCwFAuTW51B0",
-	"0xA7XwmPZ37D+76A/3y5/KpDydBDQQisQOBny1rvdkUZ7OL6sFIjdZcdVxavag/YdfUKMysAPys6sa51",
-	"O8fr+vMnz58/6z1vcZug23PzoXwaj0cAkrZx6zzu+cs3RjaHTllQ+BI3ICRT1B+G8Wr5L9+FG7nIhtYa",
-	"pNGPKAG6FNJANMx2mBLzBBbodo+C0FOP0HKN4ctl8Tj4g/71dWPcm/sTwHtqQomZJy5eE4am1dlkH8Uk",
-	"4mQighk05eU4WkEX4ZVV3VexjTx68GFNUeDnm5TLDWL5cG8n7hD1ErMrgXaqr1nT/QJWyXysWaFHTJLg",
-	"fpgK9fY1Iwjw4ET0LkSkzggfQ6Zr3qDxsPldSpPPL2/UbpTHFK3gxAK+IUVGafGIZxAT4n/77G4VlDb+",
-	"22egA60xf5M04ySHATJ5qyICeVn17ozEqq11P//IZUGvP+r94PNx4JIHqY942vmyfF0ITG9AyGeCS48g",
-	"y6XWTBdQYiHUUJuBR06qSgjaB7CCOzII34t5EJB2xuBRvTkAMzHn1vNAPyR77TLS+SokzUbx9EDrIHJt",
-	"BTO1zUBZHET8jqrLt35RHlksr7DAXskJGZctybPPyIVuZtCQT4zXycUojiKIOT1cE2CEjnnhXX90J+Vq",
-	"cboazu4Uf6Px8F52Y3zeWo6rXuWH4ie+jCiTS7kiytcivgf4zB/1joRTL2E+j5Zkl+j2ic6ERBx0sFQj",
-	"kvUV+U71tUyuK9Anr7rX6mc4Tlal/ETgGf4J9/RdEPPrPyXc4LZxGBytWc05T5IS/sQRm0sdKpiIHnQv",
-	"RsGvuCun8uxcLJpN4BMo+rNJySXU+jYZtFP5T/e2XVq01ESDOesGk1qzb1/fI1s2lNzdsCF7Lha7t2Nh",
-	"3XZoyOL7bzodAlrFTbJGJL/ZxnW2MYn7lQ1j0mEHf8j86+Y8iCCIa0/rt6/9WU29bDioZb4bS9QLzd03",
-	"RK9uWNIMb7v2UH4zGNdXziOeGBYRoZNalhax3LvsGNLEQL8NVxTiZezAX6Y5vwuStYOUMxjTNZh/QQt+",
-	"s/6uYv1dfrusqMrLXcDqLleXvTqBbLW5O92vPfPtwnSXL0xX2T6YD92izFOo0kiRoktCTgThJi1FDTEh",
-	"Qo+8b8KCp0AlNGFLUAaE9VlAOTU2CtRMc1VtOOY3oyiLnC1E2XB1g7FtnavnfnXGB2W7HKDwOGIutXy+",
-	"5MZNeOvnsYC8/fMAct36aeQTaP04Ui60n5thKbZJp2qfobXToKXr+xsUvU1pVySh9yLJ6pPgmFgEi+P2",
-	"aKo2YMe00hkH4stUm82qw+mIGtWBSCCkOpZ5iKpb+Q009G0z36XNvN3O+7Kv8tXd1wqCLWzDRQ0mZa1v",
-	"goStA8H2KQCj+Aw9wvPB3/SpRN06c0kNKH9SUbm6YtDIvdjSuEGqm9oNAjB737khbb3F+3xwPpuuK14C",
-	"UCDGGT7pbdkKAM4LNhElz3nJO24hLABklaFwcKU+325k4/ZJkfi4a3Qu+mysdYJYhNkKUp1T9jR6dy2Z",
-	"HgEaFCqn3EoPzpWeFyIfVbOlfRLkCpxKLgp5IQwZHiBXNAc+c5lg5cBpizkUTLphD2ZGFIuAPUC/wut6",
-	"TNiMgCncsr4YzVSHcQzuAKAAIvxAQjef2QRKK7J2IrwOOIy77BNWgnmNi+TGVXA1Xy2WNXk6X6I4bLjS",
-	"HAPMWpQJzA3lvorUCYJbslp6CkxcT4GjavB/CDoF4dZzPuEjyHuFRPnaAbH9fUiEp5+iDGApKUKpVWAo",
-	"69LLp9j2XhWeFDnYfELOMki0U6bVmfmHnrNCu1Y1m3NJifuK8VwTp1nEagxAkX1Rzp3AESa2jMgyDX11",
-	"b67v6LNewij/5BlBkF5XNpgelKLcJ3qaiooP+JV9qTh0dfm+WqvCUX4eile5s/cUW7gWu/RHxE+um7rj",
-	"CDhFO5C45KbaWtkvBKNai4meCFV22MzOgC+/L0CVLJOmL1di6bkqNM89jW7fKwV/tNB+bXG4KLvZqf2S",
-	"b0yz+NUXj/TdXvI8EbppfxCEebMzZd28v+Tq1P2+ZnefRhiut687oeaiw95+ZDzPjbBQbGMgB7+hb8h7",
-	"sCF9cw2lS2svvJsqd+4Vcnj3nfBJPHGIB4u6bN44AIOFaV1T0B0rAJt9IU6Cl1DKiJEe4VGDdwRAvyO2",
-	"9HHIMh9rgHYs2UTbkh32ep1erwfvrfdlvORqY0EVMBhC1zxRspOSDbvhytKftKqqpMDXtScay7uedTYR",
-	"Ha2vOYMGOmR1cYvnMJrRTtSbStHAAuEqHQo5sfpcKWCYVqNYyPYnrVwDid3gOEH4wZjaAID9bgdhVOsW",
-	"aw/6uN92XnFWe7s6znO8WqmklAY1j7vUhnxF8KouzRn7RRXyXLAMY/NnKJIAzJnAIgMPwQAwCCt0GGge",
-	"eMzyhPyz/lawwyzel1zddObDS642VHG5FZEPGnzoJVcbcIUucdK2xVJB6xCv8a1iEv7KT5BEeLNM3Aoe",
-	"zNxdD6Utz0jKtbFZCDPQkyUvG4q4XlKHdil51EST2AUs5lssaVjN7fKzC5o8TFK4DYS5vlxeF+oY0IPw",
-	"7gaQZQKZRWdNKF2Pl+zULUIptkZMtLsjGX0eX0BOF2nTLDKkZgGA0ZkVjXoQ+rdDVYjvb6UND69ZJteL",
-	"5ENNAlvJ7KLxrhFvDyxFMrC36Q6M++WgFMTbVL8HPElVneRGdOsIDR0IFRIXJnoIU8orRH0CwXftB7A1",
-	"2Dvu5Ed+pGC/YxQ3oqOGDYmngNNH2b57Uxb5X1Is9Vzacmb6yW8fWe8GXt1Up8Lr3B1tKXz56S0At8WW",
-	"P1EMqAFoCr71012Ku43YcunddSpqTpIt9loEcavfaTXYbH7f/bGx3gi9UMn5g/xYSHDndkTGpzJzBno2",
-	"LWYjqbIKiSFuoSXcYQpr8JwVonQXMbejuVSdxKZ3hgjLCNUh4OaHanPKnoQrqO+ZJ8Zyp5U/soJWri9j",
-	"Chtsu3hqMKDOmqCMmtxO8bx4mIVIK0mgm8V4EwJVs90b9kv0QUFsyvqIlCdUgggHt+d1gvB3Ue5MCno3",
-	"aoZ07xlA1ZbqbkvAmk/eX4AoratN1WsyD+ySEGN22c/L+ssAHx7yLXXZrxBKXCFZQe8C2e+JwUDMFk3J",
-	"xtcpjbuyGrCnt2M3tLHFv+VV1gMpX9LCaGnND4Qp5RDyEds5LpIfoA4HQovTdyeRcMwz6YBxD3uu1hXn",
-	"buOv0uZ3KIYnbtubSmsNIplOCLgrdH4H3BWu95WutQ1epgAb6e8PjCg0z5svcMfBK4VPkrcpXX7KXziO",
-	"K4/qGT5H8i9iPI5FH8nva8B7oaX1MtFgpVWWjXCF3ctu2lq7wpb3s3ypda56IiF1pCBi5fotPaP9PDU6",
-	"n6GTKfyqmu/cRWo/vKpDNiShGED6DiKjw73cg4DMyrFQpes/8Lktk6559VAhKBzxUsz5wtmAPJ7ASvvL",
-	"NjxEbE5KM6Tmxo502ZsvpTCKF2nT7je4b1AUwZQk0iPDVa4nIbRnu+y9ZrIUE7A+ha0yVwVnAFd2jkXi",
-	"qzQUYcI3QUeOBXv7OoBCQSahuxGNjJ5NlzLFCQkTSLu/TAudi+CKrovK2XM5rQTmWrL6rpLD2nIBQjXU",
-	"ZrJbGznO21p/QofNidIXcAvLFBUUq2J5fj8yHmHAYTR1wwDnb9yViQI4RYot20LTrxCnLBeSczMYC1tD",
-	"ZuD2mR4OIWHPfxbvajw4v9jLheesT3jqIMYUXP3BDVdXceR68CrEa7YznH9vEykGf0SbB0OWck16gJ+C",
-	"CqIk5AhEgNL67ZigRmwZK6/rxso6rXYoBvWbuiSnZ/REY6eOWvTo2LO7lRoW2y21VJCcjLx4TJtcGEg2",
-	"yLC/ZzLPmnrlXtE6nQMl5oN7//1LLPDiviG3IASvHyTvBWz8mkitn5ztgePoXQdY/WCbbdo04AZ8iuiy",
-	"HOs5m3AVN7uEpCgfvuBI0OeTny0OYCgBrZblcjgUwLiGZPEdH4lIKF9CovNR74cYsAtJ1wimV854Qe9Y",
-	"VZfHg/KDitpyJyxK8PZjqiC5WS9B2vZrrRr9BXpWDvTdxYS+vJPg2mcxXjJqJ9ILsetGjRBXtVBl/x4D",
-	"+jNXjIfIdLp3mjb0xtyLer/FVlw2oiBHyIvf9sKx43r0+97niqL4I3zbBi91+ez1SXRVKykyD/PmAKG7",
-	"KcDT27sKfY9v4oR6LUoui0YPCTxznzzXnPp8radNIkQHECxr5T6jgsHl6JoM1TkLNJ4gGLKgIJsnIIdf",
-	"rZEq8HlfRbQ2W0mlnu5WAnEMDaIHdZaVWUum5SFaS+AC9OL7aCUq26htSZkONC+cVb53iWy2Ojmfe4yX",
-	"TT7DAZ+WM5PyfD+ybMoH51Bc5rG7p3xRaJ7bTkwIwRX2RhpGkJ/0GtgBiOQe9W9w03iusL5IVDdUvEU/",
-	"VgqVDokkj3s9378uO6bk9iePg0k44Mq9ECZARPDOlb34q3vgbuv4jzjMpj1Gs+CXEPCTh9ws1zrfC6fq",
-	"r1jOsCKCO9o3NVkbMYdvf33CVJRNPRVgd5y++pimAIIDtNBWwP2EEqESekkLponVbGBELlQpeWHrXImr",
-	"KUufkAxfFrLcFSZc2sRtpC8l7cs1LOeUvKRi/OpeOBUhGyn1KXolrJiBkXByhTdFE9oHDZtFXJvNAUSt",
-	"BDN6DsXt4Wcg2RhoeKVnCpKLbMlNGTlmwrNuC0PKEj4BlTtI6wRrVRtijN3bKT90aKXJbA5PpNnQ51Ll",
-	"HUx9CtNwi9HGdUXpl8jzqIrHwR9utF8pg62du4ZumbFEMkmXdz2j6nzL+MBoi/iYTjC2za7uC+Z+SdS9",
-	"XfZJTAUHGON41bWzwUCI3Da5Z/xAVw/+GnQsNxWXLukMTf1Tosm4Dt84LADOiV/iRzZk3GVz0T9zn2UN",
-	"UF53Bf04jHsbN9XRWskCJAWsnfmWewIOWrd/OsyWesq0IRdm3C/aXGPySZNqyAXPzyjRtNW1OgJtiAuw",
-	"17VxB02kHfMJ6HZhSzFhucwxpAvAD3T/CJplydZlx+ian/AFXi6QScm/X7EMYgeZr73w15pNHEuvBc/f",
-	"0SAvnzoGiqRNJGQp2eyeoVqlk7UhfpKmKT9gt0A6zBZ78kq+gDYb9SDmo9ef5z4vvZJGPhVmwhVQ59cV",
-	"NB25TaWc3Uin2dvXRDFgmxLEb3db7ejki4M6ATf3LQRpYhfATG+ycyurC5lY31ihV5Pst9y86w7U5iAI",
-	"Rj94Ufj4R6ttbERpFs27+Cd9sbyHqcZLQOrIyoUN3bPsuIpgBeku/0HnHDgzWF8M9ATKVpSYpw1sqRcw",
-	"HTyphYQOEBQWM1pPAvsw/nbS8egJ/r7gnoWbs8iRGk9OBIPj0I1jODNw0/ZPu90l1Swp4CW/PaRCqDrA",
-	"3U9ujr8pqrujqJyphs71b8HlbdGbTvRkaTYHelbkBDxH0+qLNNJ4FhG6L+XBlmZxO+qRUPvalNZVwCZC",
-	"PCqtoov1pKEADor+QslqDnGGQnCL7Ip6yDKE2yGK45g5hcoShwV5KMuZqQOthtJgBAW6LrXqVDH5pGVP",
-	"e0/QyQSIctFtBuoVqZ/RsYIRlDFCBkLNHiZ/r8IZBhWI4REDXpPm2r3XNMPbajtamTOcnzbazv/Cz/bO",
-	"byfQHI6yNuviTcinhtPFT6w7XVYE6V44nYMhU4W6TPNVITd8U756i6LB5TaqqBkRj3Em/I39Y3oF30yV",
-	"dKtyeQeC7jT+n/waNpyYiZeFm0IuRwPvAUd/a2ndIiGE3nng3T6tHFZQ8RyLEy3BvNC7sk6KBeNf3GWf",
-	"BM8RAlRMEu0foPUna8Xbb4pvYv5nE/M6aWoQ/etwF+XiQg7EGbLlr7GmYr7IEo5XpfCg0KOROymV2yYh",
-	"9b7ZxHBt/4IUfNuKeeh2vFXV85JC5ESbaoVDXXL7xsjJNYFjNpClPjC/Z0AowKWqYVrcButuGwyD17FB",
-	"NCo8yBKFIQm1IAk4YJzassxN2JkXGrLt4TMUHmffQ3oGpfyRKT3hCkCix8IIqkeLb/XwuL7CsV7p+41g",
-	"d7EToCwlELmuVqNAaUxysyAkUT93CoEpsfNrNk5ziHEDQibs0AYYzD8prmUqERtCKOuI6O/F+Rd3661h",
-	"YaYJCHCBB3dwDV99TT5Bnl/rObYzX5/v40fSf9dDXM/z/IGish3n+Y5Pr1pglVf19lRwV0+NuJB6ZiP6",
-	"ji15UnVYyxhXs/p/FkkN0/QNuWSlvjnQvIVJAuCS3cn88o2jdRzaq2EoJNBKMFuK6SrmIAFfUDkUg/PT",
-	"R52c0LIsMe4SnLPkzpXiH3TZL+pc6bny5qMRzJ7L6VTk5DOuHBuWDyGbHV2rQAwz4ecCcymFKs3Ce9MD",
-	"g87mq5G9Dzv1vZuem48dhTla48x9nwQeUYLwJGdcLdhEG/EgDy+6fUG5341YWE0bfAsCN1ydivuDtNKY",
-	"2zGEMizjSC8Ep2MmJ+7lZ2mDGeWJ2SaKtx3ftU49ARKy0jRdX4izppZHZ29gL/Y6e0LNJlAeCX/B1vi8",
-	"fK9xK+Ge27/gCI/ifhBH+CO08urkX3udlU//5+TD+73Pt87C4+bqPvGftdlM5JbjxZwv7IYE/Zkq5SRo",
-	"y5XtgxLezk9tZkphFjQg7AlVMvp5JQizyQXxlpq8Ec3tG2uQDt//vqdzvZ3CptVbqwyTdM1XgsbraV/n",
-	"C6BcY69O/sW0QeI9UDVudT3HC/u7fNllx319IdizI/aTfNmJ6M0ApIARY6EgU8YGxrZHlln5XwEMYFNn",
-	"6EzERBtK9MPNHULJQg00BDfQhirx4oEp64CbDt0CUAWoZcL16lDZRCiDwknEe7Y7qKBEe4zEiMIYnwWP",
-	"j6EnysxUqCXt88H5yDhDuMs+6qJg2UhUDoMz/GVGtYmytIQiAS454EoThmXudJFqhCi7tgTfUwZk927O",
-	"oEVnQ1A3gILFTd3qPkJh3vEBg3RUmuUaj0qOd3GMrBYISxR9FXVnD3yLp0fd6QMzn5w//m/CrCKikJZn",
-	"0Rtqy03HG3pR+tkJvjT96JNvoIEEyy0X48VIG1mOJ960ixnk4E1UWokAAwLSSDllA13MJopl3rY4c6/L",
-	"OpQJV/0uI2JpKM3KnfWBhkiXZdOCS5Uxyxd2iemH4Eu9kxmz3MmTtGCF1ucMqFPoVQ1rFMZXWSS/JND6",
-	"Xmdvkj913485/v8h/ufx4yP6x9Nn+I8nz+mTp4eP9zp7/YFZTMuWK4hC/ZFaxL9+ev00/PvkH8fpvw/T",
-	"P7An8U/oT/gTexX+xL7hny+ph1/r5D/WzlleIL/mdFZ6Wk1tkspjvwydwOsQ5STX4Je3fNFlWS4t7xci",
-	"I1e3Da9vRELiRXk21VYS8FfNIhkxlF/cV7Mh/oMaaTnxJ7woP/p3uD9O/HvcH6/9uxphqAC9zIs/UdOC",
-	"9vM7JqCAgYhnpKsbsZ9yszgzM7UdSWXrm+cVDctNt87HO7Nd1hm2bnIBVfPhsEweHd4Iy2Q6g6XWvjTH",
-	"deDxLtbyR1kIOJ/s2t64QwTOQ1s1ZpwO8tbMcpYkism13MIn/Mt+H/bRs+8Pe8+fPztKP91Hqgy792IP",
-	"bbe9bS7qZNEe/EFIO42JACoaZJgbPuBqIAp0UyfkAsGsGkfHa0L9ocDkw4Aj/KKzktatNBMI6LXKiQNt",
-	"ruzFDYieb18HME94vqGEUubbF1De0E1p/UXpvgD94Oo5M1/6dbuBvIDTKonNDGBxvTAbMRGTPjiYy3Bf",
-	"wOKCmWKHz8BViER5VLVch+3zTSDvp0B6zoSp0SNkDR3uTDpXNK+dTYWBYMuLP+pjgscsPMP6CwI+5kWx",
-	"FKwA6AIK6kDcAbWnJ2R2P39kmRJfSkJjXh8qPAn9ugcRiNjZqwQLhwUffQsUruKAlphAJzjdu4I0woS1",
-	"DRpuV3GO1eEbPZ8+9tepBAKTKAKS7toO1bBJTXDoudHTaZJ42WFKzJNK8mUEKllaj0BFhetSkZOM/SXD",
-	"j7pW/ldkf/WYFLZCmgSPhIsofEQ5iehuMxjqL3XAXiEHD2Cp17tt31zUgzLXXAjxvmepAylzctONL4Jc",
-	"XQcuMk1aaP5GQZk91ABRVjul1NQuoX20U0Aw/03IHmnL5J1AwmzZPGp8rtJ+uADnvBT77sd79z6/jeS2",
-	"wXigzXRvcthoJ4mL9TjJzXUJ4gu69BrzIH7Eqx3jbLyYuktTKQe8CGW6gInhFFRI4gf4Hc/U6Hac0bPR",
-	"GM/9TsVu6CAxBDNibmQp1ajDjJ7hP+yYA6zcrB86YztQJegDTR4Ks4JvFurm/C0Z22W8LMVkipdGgI/K",
-	"u+xkKgZyuGA89r2T9lwb1tfluDacS07JXVgWP7s33kJBLIxK8dh0DSBwKab2vsRM3RIFvDMeBHYOVad9",
-	"4eUHCrrW1Tg0szDSPqpBO0Oijlax04ilvAz36s4rAGaDt4E8Y350lx3TZ3BM++sjcJlcCMN9vYQMWGr1",
-	"R/jfsZfb2tg7r8ChfjUIIc5tB4NoHiX3vtXe1Kk31l/QYAo0NK6h7GwsbakRqGEj5p4VwNszpQpfEDjk",
-	"cKBCswk35yiW8D16IzosN5g9zwthiBsELzGA+eCZyTqh1gHfCzJLJL1yIpiB2yMYh3zirGPCiyi4my4I",
-	"ZeV8AZPko8qP3MN6cF7rEPkHjXyDgQr5Y95YxtFSrzxvicQLr/+uJc/OUI5mRtitqXaONjLtrBh7gMUV",
-	"YituGlcGkLlZzAJAbjAJAY6jMVPI6MmlzMGlmuYI+FHfOYX6qa4Lpb6GDqDZXukD5BrgZHSYT7jP3IAh",
-	"8sr7VqhypaNuk4z1zDT11k3y8p1BTmaTvRePD4++P3r+5NnR9529iVT4YazkkqoUI89VsgSkgq9IjgmK",
-	"9bptiju2qTtTLdEorImaPen1Okn3evDnho61IsjZ5bngt3QjXQHOxjfHSXQrktZi46AN/ZHiJ3PjDcEz",
-	"sLVkftQKVV/Ofvr59DTwt1UzwRKqrqlQ6OLRtqlI7V3owQ6FKzbSIF5xJHeE8LE6v5fhenSHZ7qsNVMP",
-	"T+xy2qGBpil3XybEYkoD544bTkPZ2a0tRtJVbgQbiyK9V+AoL5OA92HIrJzMipIroWfWRynRDHMHkht8",
-	"J1RVgh1HCLRuk8nBGPBkPEknXG0RBCCWXVo2EiVgYYVan4Ez8DI3KJFnIfturItcGHd4wlfEqUzpLHOO",
-	"wFfuGzhE8wtptVm8YLKE2iFBtIw+0Kopm4YrVvJzuMC7M1f7SIK/zOj+f8Czyuk6M1MdiDKEee9glhQw",
-	"Z+CznRTuAEeVvR0ig3Nggi4Et/ElXfZJKDF3nZ0IrojcEfJ54BJWjiVWqWRkONB7AAJVDt3vpGWFtmXX",
-	"mVsDMYdC0rIA4NhF5swMG4tOM/w0dfb+ZwZQyiDgC6BLKy3Tc4VGLpR9hLYxoXLIDRNf3GIjAgoR9AwE",
-	"64tyLggXG9b+Eb4FmFg9mSAkPPr0zV6PhQcQYR4CUbjifrJwQ+Tk5T7qHeEc+NSlOMc1GPL8XLhtsCOv",
-	"yXsxh7e3cpocXqv6asTy5kXhZlkXuY1idvMZNtc20A10UX7jO93nxNfqiYDcYeFuSXDIc0VwX27/quV8",
-	"FScijMN7ttKd4SgjpMJ1SSSnmvWN4OdhQTCGBOFXPon8TG5bQ7HVjHTE29fo60QIFmguqyUndhuFBH07",
-	"v4p7Z4TdXZ3fTOaZv8X4a28tgWN+E1gSMHdzgECEIed/Asl22p39Bc6+M/fv7K/hwANtiSeaPyUtm6kY",
-	"zV3mcQZ9eglhbyjeDd2ElEo0kmxyXoDsups2O5mhC96dcgHgLexTEH7YwWGDWOlOFIn5rrBxY2oxZKrk",
-	"3ijrsg9uBuaS9kwVjbPWvMB57LJjOGk5e9p70qEyxjQrq26nKVL5V9hnO0oOQJFSYs6Lm/bitziQbCmL",
-	"4s93LIFptrIPncm3bhdujgJUDqERhtKaTp83Ksz5SKoUdx6E8JFlpT4XivVFodXI/dUhUDo0jy2BTRky",
-	"YZWYg6f0XCjbqSBLdtlJycsZ4jkmW50a17PSw8MQOYanv/rV7dGX3MrBElE6ZkmGTbgpT/KdHn2YlXvt",
-	"jxM3IZDlqq7Ax1+9nOkR07OysrBugZohrGgB8cisWWq1aAVFCCKRVMdUlzilXsKFZqWu9WFjd3eqLUZS",
-	"NW8c4M1/G3ARPeoyyihBlAxmBjhBoVAJsCHckVAM3YkIiStyKDDt4BpW1Lu1fKMFTVDN+q4s5aYyYlzb",
-	"+lt45PnEsUNcQ0FhTnZMnYX5f8FeCm6EyZBzSLCc23Ffc5MHTw3FPHAOKUs/5n3Syd2J8C+FHlknxgF/",
-	"OhQnU5Sldu+93VV4+lWU3ps/29ZIK8wVqHkCLrnDjuDHLfy6p1r/BDLpNoAYzIwsF3svfvu8rOCa5N/r",
-	"N79Ftt8RSitRF9yG9xxMRDnWa3AsT0VRWDhanWIHyKhAPqaZHg6dJSLVqBDMypHa1wo3BiSzkv1MqMUl",
-	"r4eXQQflSKqfqC+7lj3fToMIzqEmD1JOovxtnRrctNbe01htpaXyq1nZZC21zAfNGUAnSKKG6CGJrkMr",
-	"flj4dMGP/3z1Btewb/TcgqWJbiH3TEao0hdyxEsMDWczU2RLq05Fj7k04POTUHGaBS3adV3t+u/P4gtQ",
-	"zMAr1hdsKBVkAUHHnKElFJtINSsFmUlq0UAGB4P9IPPBzs9e1wi0VidOvwKinz9myjin3ctFkrbSOJ29",
-	"p70bq7VK9/tMGaRgLKDgYQJptRRO6q7dHRgD99oGxPHDVKi3rxmhwa9XktG6v14l6aT1AIVxDannl5Au",
-	"kczHI1u724CVjm4PzoRA6acEe0yNgbp4M5GKLuG6AGINBE4ba6h/V850n3BIQ8ZUopEo3SX9yeqW+BH6",
-	"X90T129XuPdjS9/MipuKLz90rYDydHm1cP22U4AUbzKb6tmxV1kkLseFHVm1KfOsDyWRMQZFjca40NNe",
-	"bBNTTtx74Sxfocc+7PX+hk4CjCpyI3y2LcQMJ9JakWeROvvwWUB83Yo6+6cIzL7k+hNf+GQKKzAtuCoP",
-	"/ldTbhOClK/1k8eE/6PeD886Gxzn15kGn4vBzpNpfsWZbgtznjB9gzuYbuFW13N+PyxMM2QITykkMWqE",
-	"6etBlnaFlA76oB1hgIdZgJC1j/NismWX/QjGQyxElZbleq6cRVxgtBmTCdy/fMTXbXT3m1LAduYXXBZO",
-	"Ey/RbfHCambHem7dLY+0lhXWQmKr7xCmlRqggAGxbbrVvYcR71D6sYEGmUf9W80vSf2w5VhbkTCK6Lm6",
-	"7fQTRRO2dQoQ/PDgD/efrweQybvOf43l08S34h6uEBjR+iIKXoDnJxL6Ey8MMZ3HgwZN9IUgMFn0mkkD",
-	"fsYG0LCTUk9fG2ROc+u4dQBID8+akhWP1hRvLw2s+2CpffUUFxcqbWDsbSUrJexpBhSj7HE9tTSnkCnj",
-	"xUXlIBBY9hhUCGWDJwRUVfJuQ1pQTiYil7wUxeJvFKuHpzPSTmmtdfUNKdcg0AYmjSEzflj6vzErBMuG",
-	"2gzEGUwVNFKTDwByekNCCh2h5AVuypuOyN8gOyYM9LKSWa/1DmAxmy/p7+S5YFmy1h3Wn5V47mEBRFqt",
-	"YC6cSCNv2nvtq/ScjZsQmKjIkBbEPFGCKHho0PvUArLRVch/q+Hy+dEN5Jvc7VjuQgbEOj1xDcJZCH6x",
-	"RiyPA/ZmhFns05J49MOQ0Zcafaju8OTtLxhIP8ojV4soj1irQzYv/r70CQQ8MDWC/agVaOxc2vO6bA3X",
-	"1E2e1hWkRe5t4AcqmTi9XjSDb4AuAE1iCHeTfZCRNTHvmN5QFUyfeO7pgQmepllWXxXap8D6H8fEWT0V",
-	"mGGg4J/g+Qd/jZMpH+71fh+Qqzohgx74TP7LS1qnzaN+DFsIZhw2DvjhiqP1/vi4FlfWhMsC5yzIdV51",
-	"BPb0J25yvE692zysB4ocMkzPx0ne9BrQJWcn3w9R87U1D/i+cq2S5ktWN7pcBNC10uNRXZWLqeiEwkF3",
-	"hGojR3gJHhhRomd0wu15PQkuOGbFie/FNR6Y14nGhb3MQzcbq/J8/S+B9GmTYyFjWi6GIS4jqH7hvqB3",
-	"Bf+LHyX6Bbe5mKTOGH0hjJHk7GvyweBZH4DXoXgaakKx7XOxgEwhXhTVr6lvWIVd9dtUV2EoC4JEFOpC",
-	"Gq0mQpX4wbDgboyGCHdJwKfTYuHdPH+XF4IJCRZxdi4WiG2NjWYpLTXetW0CCEvKOvakszpGS+5DyCyo",
-	"2Ty/KCvKDzSNbWq/A0eLWDTC8ojFXvsE+s66VnAeGgt24durtEV2oPa0ezRnsNBzYUBOIw5S5PVeqnXH",
-	"nzWS7qF0b0G6R3w/XviS7HGLN6aQ9xFlom/0OQS1A2BcA5vFoLYzS0DAu8rhIEkDsWvSgLUCDDevb7XK",
-	"C9izOSAG0TRhMkSiPj8ErXgJ6M0U4MLoeQRVORcLggjKRSRSJk2KGwaQYlC7+bBpqpCwo+0OdXdQxHHc",
-	"gES2OI9jgCOdi9uOZISTNCotD+GL2Kke9qGddCT8i7wcjGuy2wQ5nWduD1s3FwEPBHUQWnDDgF+S8IBR",
-	"wQv+6FyIKUMkZKLfrjlY1x+BnZSkwtcOsexXbhQCGgueC2OZ5QuKs3GS2MDzDfLaZf8Unh+gL0LuQxZy",
-	"kDPG8zxUyQJki7skLNWUp5kBmGcAUO2e7QwZUuDHwpRyCBG9mpsSqv+q+O8ggci/H5u76SyipebzTfsP",
-	"1IU7C6l+4ttJEOyEOEWX2PCJv4o2bCvwI3c2TIXxFkrUhnWa/CM8dFI6cd+lMq+005QpRVrpjoBS+O6k",
-	"aB+XuQrRe7yvBzms18AUVxzcPrBMN07SNhhjLiknySKnm8VqyHofOawcXbVIVYJ3SIZ4Y8cnSFC4Onz/",
-	"Hy2VDTww9OMhl4VN84/pmmWMNkT0iLkFBJLiw0NJ1BNPmfjO0ARO2KNgUKeHC6a/6WHSrtLYX2D5T+8m",
-	"7Dia5DgVaf5dOGYI0AF+L9WoFtAZxfcdLt0Wd7GlW1IVkXwjV35tRfP1HzeVwd3wWZO2fQwy2nzceNop",
-	"vDFjAnEkZHtop85N5KYmm1nksJtLVghusQaOlPBSISLPmTZsptx2iffgtGDzKidc8Ignjssmc7cMJEOp",
-	"cwChQ3zkyKmgaJqw01S96K0N3vcrJi3QrjXbwNowgl9JdHJK0THQaiAg28NS9lW9yUnnZ6MjtY0Kihml",
-	"YvL7l7O+kflInE1+L8v7oJ/82LexiRsiCt8M182Gq54su4KDT6+VBdS8tUth14RW4zUNqkWhOKTWKgh+",
-	"juo1OzVwwOsxkheCSSJOBMKSytt+nyFWKJajTHgu9mdTynogNkbRZ2Otz5nrMPFQg8EQesAhJscyN7Ks",
-	"oiXwqIrmD2lLJZDGh/XRbHFX46p9RVzZlCyDQ+4AotPMUq4OclDCBIDXpktpXFielvW5FWfCrVXmIcca",
-	"K9xPhb8JXItmcfJ+Nh3Z34uHqliu2wByC/AJzoxG1ysxD1QvR39yZeWmLWgmUA1esY+4VLZM3PLb6a2a",
-	"ehdCVm/WXKdjUcGE92hy5MY6jrjdTm/8rE/YobMPHicmbYJmmwLORAhXALeZ8AXu6OdITasNO3T/cvNg",
-	"WTmXA8Eyd6x3J/zL2ZQPzkV5BqQaiHSAdyGkbV/WBB9xlFRLsTuEM9/ATe82D6q/oUiECDHp4QdZCUJT",
-	"EfHkW4PHI0hWzLOKjHrPnzx//qz3vIlQryqNtRA0gb8ATQcjSkj/a3R8vYG8BbAXxtxGUhj/w5Dy12Wf",
-	"BNzv4QAPl386bmVZi1ryyTe/cirWQzxP5aBtIRYxr1y1Eusm6qvgopVXdmzjxnkw51ItWMuyVCW1Uzss",
-	"moLTpCV7fREh4H3NFNqe7iLsmXs84nzNDfcVFDlSxaObAJEz7cztDdT3n6CPOxRC14BrqDk0DTQsdwdK",
-	"19CMeKnAGbosc717G5W7EyEdeVyiQxOdqiHnb6mcZKnKjWDsCPkIcFzx7TMCuEz8GkDyGMrofPwY+fJW",
-	"3RVG8FK4we7IeHCvPpmKwU3jo8KQ1ghfqvmurcEN/ruk4EcqgF8K0ErgLZ24a2o86/RkKgvRvR/2CQoS",
-	"ZFMUYqt9FHTmBlfDyj3dzR3Y2rUX5B3LtGvips1h326bq+c3+V6v9D/NFONJtzT8CX4RJtW0At6XyHBb",
-	"VMaaGynJuJG8aBbyT0TRO1OWX4gcDxIqywrlMM5EiOx+CbcBwIILldtIOl05RgZ64s+cDBjvMhyrxQvq",
-	"hDAQXGM/fvrwExsUfGYB+wLRHAKqq2d7rBxdpUYUBXDOYf1LRFx4zmDkyC3sQRYQ8zGDwv6sE2wiPMOk",
-	"sqXguR89poH4bhsx0CZPSas03ZWnwkid478noXw+GQ5OUwSohTfSXURwMxgDUu24MjNKM57naelmPJgh",
-	"gdCdzjNVAI8upOgYwSds4Gwxu9yBGn1lFrtWVyB2t6GvXMPrFRZNtFuVeQi4ODFAjzAsQK7VtyP7mo/s",
-	"U7Og89rtsQL4GQwfDuWAAcXD6iZbrxOXLk1bqcXN+OmfsIg6lQ+gEaCMC+Kwg3sQVAmiF+4Yn4TwIq+5",
-	"QiXI8Nhwzv5y1Pvhr3XVEe5r2qatne5oal6jW71NwAw3D7d+SA+2LBaGdxmbcw1dflTtHns2ARqChJkK",
-	"1TIqr3p31J2Sld5NX63uhZvoUrJTmwnWXj+di+l2msknLzRopo+zGxW1KS9LYdwP///fjvf/P77/397+",
-	"D2efk393X+x//qPXOXz8/df/vde5qfDgdp6G3jdPw+2aLTeYI4GuCW0A/YkPruiloLyIPh+cD2VRrLNZ",
-	"IkiCfxrRLiNiVobJXFmCawec1tpKLETz1XKy9Eh17n4/EXmXRY0jyxa20KrvDzCVXvpx3AurhrD/V6aV",
-	"qwWFSO/H2YNzz3gYAezPoTYjgdl8gQ8IWAmu37ix7Kh35B3KydQqUWvL3D0puT59GsbWoEz9EnXvWfiL",
-	"bNawRyD6dRlzZy04N2zGsN6PLLhzzjPKsrLefVPrsOHkrfHVTP43oLnO5XTq1BykmBk9dzJLmk2rgSAq",
-	"ID4w2lpnQRlux/6QK9xnoSI6VZUVcZ8anc8GIkcrrHIDdl1wZ6Pr90i5hQRdPBhrbQXLAB3JDdKNSqpR",
-	"saCMDz/ZUw60ez6d1M3JI+q/T+dABkKgrBjOnAYAonXI1E/3ZVqQtSYo5J/NpeX9wnWXdGVlPbBAG48J",
-	"ODJWVGmH8oXrXVnucFrrygKxuBPa4votTD+sjyC07ezMxzeupmoAsf7keWfo6/eOri29WiRImxiYaJXa",
-	"gaXis1eJ/NdG9U+oD7vMyOKLQvMcW1oX4Kcf3KUQvw3Ts53Z78feguOxXj172TNYNCtzXMjAy4oN+Dh+",
-	"/MS9otE/0OShxKXZRvNiYzduz9MY/0x+SuvX5srGfKpOcjGUSuLpPgytdCIs0ByruG3Ia8fEI/dXFEey",
-	"j2a2Mb3u7knWjvTaep12v9yblxK5RqJP2rMlPxd2KbOpAo27ogJlyQo+OLcxfxXAqgjLelkrdlBr1jhF",
-	"QdYTOut2yU+UL0KLXetBvWnhvqte1MpGuA136vY78c9eAlbj3ly362P+99HhD0dPekebzB9RzqYb7VoE",
-	"BfFY2gR92KGgPrGvjcUCnJi5dldpvzkTVsr6Ywfa32XCNDTQjJoxm96S1RpIJxHFmTJQRDjHpWFTo0vE",
-	"mLwM1oGV6vzMKZbme4uH27MraHMAZoSIg0NtWH8mC0jYH2ozaUg7PpHq/BSa2+VyhkYalhQGfNtwFdAJ",
-	"N41uDS5xJ4FftbpsuievcNXspNFuovlQkVWjy041QOpDNiaBr7o2MeCkAbAe4JkFz1kh3KlnI7k9KQpt",
-	"Ir9vDK+zcwmZWlKdZ80CtXNhWnvNdR24U5fcrcVpXR57pfQaIJhEjvjzqA2gtDctjw357TebwO6WaUfZ",
-	"c+7Vt5HADkNaI3UPssotZJFbXNBLKMUNWeREvxZ4zEj1dTzAGLdsyI37z1RbK/tFuKMYPWcDyEjsCzY3",
-	"siw9kYL7Q1DwjL0dsszJd4a5obxE+BsmPCw0KkfE6/PF4LC/3K1KYb9kQ1L7nZHzaz6uL5HUfpdkvq7K",
-	"mSI+EQR8G3GuyZNE4d7sg/wZQ2RGzwl1HIk8qoeth0CYzsxIZBTyAb4P6He44jo9Dcoas8qB94Ot93JG",
-	"r6Y3ArxP0734Uh5NFPr2F3PQjjftzXSj+1P5MrfV0A2ezDYgpu4WeKeEoHfTx/x98TZuLxS1vsZUifmU",
-	"SUK8AyzpFM5FiXmwUxFEzglUAE6Ah/t8cO6P3JhlBThUHR/sdu/65dM7Crbjq9ymvp4MzZuU37vqW7xN",
-	"E+O+mtK37Ee8lBkOGSNteUPh2Sv5J0AtAA0ovSwSPYZkI3dlVToJlcH2xtSWOTQ01hNiXgl5sThjObBw",
-	"S4Dx5JZlMxW4SJu8EjQBG7b7MdG4gp8k8rl2mJ0NxtCUFcpqYw/+34NSTKZZl33w+PrUdRgpJjQggL72",
-	"tEZYR+5u62h+GTDVKL2vDg4DEnzc9r8CFfFuYS3ciNf6YnDaG7wxd/vSgL6bIDd+w3lJ+twKhyKBHG/2",
-	"6KDgeJnZJSwB3AlQpgGUouBTm3wyjHhp0KdEUt0hf9jrxRVtF+SDh5ONTQnTA1BsOZJTYEKeiDg00rIZ",
-	"OC/H3LK+EIrxXE9Lkf8NESfn0q5CPD3tPWl0RUHbu7qkw8tvxR2Fw1q79R64S8ovbMPm3HQetri7p5K7",
-	"VJXoE0nXxMRlub52MUjmdqxO2KUzOCZWGVbw1TYyv6RHbKJwkHUX1Y5Uo85SwUPAfWqkwhHTsyRhLwot",
-	"McgEtdiChuVorWpcvcT/yQ3DeOXHCXIrl67ZlluiZXnC094TEvpo7zyyiZlWBQivdxpcg8Tv3qZppVTv",
-	"iwNgg5Jsb8HU1liuFBFE50C8xS+Y+DIQhGOhxJwQHpxhAP8KrgE9kWW56hFILIhruvs3iOGa2z8tfYrV",
-	"Oi24Kq/VI7D/+Y/DzrOjGheAW5uR3qcPsf/vYTvszDewpWXT+2bZ3JaHIBwEiasAI/z+5L+ykXQgvkw1",
-	"UvqudSG4uwuAvEg1ikoBXINuXHBuTTGhzN0iitzdZQBJpuOsfs/t7+vt3NGvxNw9FG5A2BPWFyOuAuwz",
-	"fYjFOoiNU7ki4F1iNFMdxpGavZBKALg1kXpEJJokMuO0i7SM9+EC6+wnp6hSHIIBtwksfTgVCcMG2d0S",
-	"r0cEqKUeu47BmYnqcRJGREvqvi+0LRPubc04y/mEOx035SOiDkFCKJb9n31c4f132pZZQPWEMevh0Cae",
-	"2Im0NmASrfz+73xq4+8R7edxj94BjDzzsSQ0HxrMhC8gqzR0tsOscDqWbv8DPalN93wDP78mc7jd43jp",
-	"3eIHgIm0xfMQvtvieZzXGoM+c9qzyEhW3dbIcKYIUTQDtiInzl2WDexFlkq1LmYTZVmGb886LCvlRMB/",
-	"9VQO3D8wme1M5u4P2puEgS7UQLvLQdahtZaWZaX4UmKEEjDSnx1lBP7el4qbhd/eXXYqvpQ+Vm+nRvDc",
-	"joXwbHoAOwXuB20ms4JjITZnBcHM8qm2pdHTsVjD+DjhZf3dYw8mzR3XajZxas//PbAXTvWtnq7uwf0L",
-	"bgA5PirKH6GR/zn58P7dXqfy2auTf+193tbFpgelKPfJKKuciDSaF3s4jTVBgNrjcCiLb2DmeCvScyRV",
-	"qUCzYQHGWiPYF5bxYs4XdkuEWfclEpPlaW5A9fAMF7M2/GNOpQMaCXn68KKOZ9pjRihpkKgI4GgAyWzY",
-	"ESCY62Gqet1B4d7m/W527JS0NkxMpuWC8aIc69lojLWvYcYQcLrLXmlVSjUjvPVsMDNWmyyckJCKgO7C",
-	"qMwoaSFTTkfgyUng65reG1ajw6bcWnyUlF8GPvagqhA8r2TZnMsy67KfgjkB8QHxZSrNgklVCnPBscrS",
-	"vZKAFgAQMHjdA6sX+ioJA+/wWeCvcPNJ0QrX7uHj534ByHzBXnikPApyKDt3ox7ODEyEVt7YOer9sC4U",
-	"8VO8qX877CqHHbeDzDu30RZEG9EXqZCtCMeT+2nmL5XClk0HBfCMN5wT3A6SUwL/cu/d6pD4AH380XUt",
-	"HBLvoUv42ec2UORgMraZQ9yJNZP3DiAeg32NOWxmpgZgf4FtLS1Ts0kf3f39RSlsl/XCfK+Y6E0zilD0",
-	"8Ez9vD57+vTJs457Tk7c1D5+9vzoydOjpwjZjp/1wgy7PTzCHPjlMf1DzwG6EsEsZemJZkgc0lia0koA",
-	"tzzpyC57W0IurE3Y5kHAmoblGqgfTy8ZS4sx3AnU+YqiaeKMfEiY81cyH352onBp2+Eq+PRLxgKkAK4B",
-	"pCXSf7hph7MeYDbcqUg3TK7oolbx+Q/oSEeUEPDdoSr1h+UMi1n8b2t8Z2Ykrs2JuyunFfTydrxW0PQm",
-	"dhSLZNYPjfq9CvGw5Pkgx2273bQZ4gHycUUBybPwHpR7OGlXdpQFE6+5okpeSO/OIbBiqUrNxO8zXgT7",
-	"ktCcU9ME2GM7jA6DDqMTAk3DC2GI4QJKc4KZGnCkkHSROBWxWTpurPeDuWuFrbqgH1lvEeG+nSfGkQU7",
-	"+79aT5hUHWZWEaHBNuV4EXCWAjT7txgrbAJv5iCuPK9oE0hq4blP3BdLvYEcvzk3xDRKJvfTcDo3x4dO",
-	"cL2+2cbLwehcQ3hkyksnUIyz/zn58N4ba0ma0kSX2nQpRelYMW4MXzBRIMygtL5agmUohL8dfs46KM4e",
-	"e+nQvUgqzwuC3MbnYoEiZKdiIHnBBmNu+ABufslbpWK5nvULwX6faTAxf6WUkGwoRZETsjj1m8nSimJI",
-	"yN1knlLIB8lEOfB8llxCmgnZr5G6GR7ATzssc3oeLpKHdEuAUxg+6bm3Vr1UQYjBFZW9BsMsp5LnjND+",
-	"BM44mAMnU27Op8VsxCaiNHIA+TWlxcQmhMaKjxB8ve8q8qnpuYKN3aEyfEB9MkZeiBwmFxY254vEjU2g",
-	"XE1+MDenTVlih73HR7XESDWnE6mveEEIug+kKKgwd693l/BCJM9OZFHIZG/X9XSqpSobsgUe91Ib+3EP",
-	"/vRm9mGbq8JxYXXQzzx4npmNDJWgivUwhBqkZROuFpjuB7pYUwJTqtCIHhdL7rQVqml8+JrlpcAhPN8w",
-	"nN3fBUitNtZVu2+/3QWc8XI8GhkxwtCamk2EgVxQURCXk9u9O70QzPphdZrNlhNw//nanvQnTsIpgCVy",
-	"UIJ6OIR4F8EBpBmZVMv+9jWi3cFpCNo3eSOypiJ5A2bqhWMrBJNG8kKoOvJ318uTyog2xN0hp9bzdQ7h",
-	"ZiNt7GdjvqyPY+ytp4zbqAuh/eqEVsgr3EHlNvpaLbCDTqDbk7I1LaI9kqpyXRJfSuLviEGU7Ds6a923",
-	"EJ7j06nghnG1QIAI6ck8YN0bRvT79qPZYOso8H9s5etq5z7bqRqtSHGNHv1A7nvwJqcPP8w7Hu7t6kgb",
-	"ePxaJxo5/VcKxZ2d0CbZgJ5NMRGc0clTTI4ZMivWueNPqakdSg02sS5PnsZwl1ALyjAvYTXpk8+XTXTf",
-	"JkndCmsBbXtmnVHf54CT6i+WKV5qGebvkWVTI4byy0reeqfX68VJbpO6Tg+DB7mS+shDqmOu56op5Rzn",
-	"akcp5/jy20g5p2GtleKHnXJe+oVttSuSbCoSqIM/8B9rk85fSzvwoAgV8fZgTkFKQbvNZeGdUznlfiNt",
-	"N2wh24msq/QIXyQJmx2Wiws5gDJx416DDNyFtMQA1edNVSZ+RyT1I941hPT7ZSIV9RnwYaNs5+nBlzbm",
-	"Az+uV0B++sifhi8h1xaseocyqZP6Mgz9wrxKNcoovi2qrMnkyMWcO14iDFpjVju1+y2rvSmr3S+MijO6",
-	"5Y7bgNEZmgiAnInJ4P5sMBj+LsrdCGzvNlT0PUlg307lbshXP6Zr/MaE83d6DsWXjKNssDxRykqTLqlN",
-	"Lm8Skebk8qgjY3I5H4CPoSa3vEyNi83Z5Xz/v59/w/zy/c9/PO48OdyYXo4j2G16+bZWTO+bFXN76eWk",
-	"LrWJfP9eZ17GFtLTAzqLW5Wkp2YPpjrL0Tj4Zd0m0kqQO77LXvmnwVuCj0jL/iuMhrOetjyZNFydA9fC",
-	"gmVABZF1WAY5tdqwLDd6OhU5JLINZsYIhekn6D0+7OHFwhtakIaLCHzHakGpcb4BysDjfbpdxDy+ogZe",
-	"5VRPaRib1AhGlSEQUWpojfUXcG3xl6MIGRQyuZ0GlL6cGGGc6v0+/UXF8bNuV2F/f5QjJMHa7K8p9XSv",
-	"taNol0emn+kGhRBcplWpgzy0h+nWiZCYeho2X38BWVdO0irApjh3l/Dx6OkBhUuadABu0JIiL8KWcsJD",
-	"fDJwQ9MZGkPgHsUB1AWVoHHFet3D/yccuMQpM+ELtyt9HUTdPjz1IZ2lbdhiu8Qkw6Qw02caJh9BGt5q",
-	"vuG92kQvZ3ZBU9V0sMK3HdafWRmKfh74BvJjDXHBq7tG12+ZyrE5lkXOCnEhCkplgx+veBnhICyNgKIn",
-	"C/d+PYxOA79ulXgQXvnxwkQnY7Fww42h1OPV1HOMFkWqc+CLkkPMP8f0cOR08pnnDdnkK/v0pdFzK5q2",
-	"6qosUvGLVwdTDkc7TFWXfZhIIPAbEnWV04L4VcMpOVPL6cXXESG5U5EPmNp3IEqb4h4ocPcC4wXFxi+y",
-	"M6GMENeySw2kv7Q1bwFi6ZEFEMgLwXghjDM4IF/KigthvLnBjhXVbhQSEq24iixq5O5Wmk2N7hdiglkb",
-	"8DYK+9mYYDKRauZse5UDQZn/eux2ZGmxHBLCuh5DFfIkvDUAWE7BuoQmOljpbcdgZCsB8Kwh2U3ptNAM",
-	"miUDVRqfRCIVy6CqW9guNdSA53Tq53eXIu/baDjPcJVuM0aDPUjl1XcZJHYseOE0EDoH2gnswZTbspXU",
-	"YuMJshfQYnY8xyHJ6xuPSo6MH5auTk97Pf8CUsFQnmrhQMj5wkbPHJqclo2le8PCe6IDm64R/8E0Bzlk",
-	"mX9IKGDcgzNDD4f1QvSRVwRp7aGBI495kunoYeB+Yy1VWGzIh3Kjrs8Wenx49P3R8yfPjr6/xbShygy1",
-	"2QYPK+oDm8xtiE07bd3OAldyqx31uMcKbkZOrkdGz6ZoXY11kTtLy+cRk4OBfYdffIfJeKguA58lVM6l",
-	"UfkOXfbJptNmJQ7k3SjTWb+QdixMJ6nU4xGp2LcR6KuxRUjxJfQw7OKv7iixU8AisGj/dSi2kkPCdY4J",
-	"1sWC8QkU+IwF+w5H/l0oxFfJl0tT4WZhIridmZDWCgUMlG9Mew/fVGBllFY+gAv6BY40776pdff/Aqu3",
-	"rbd/99ct7FfDlgSR84oVWaAe9jXLbxsIYbqB59Kek+y51Z+IicaK6no+li0su4SerdWmTuncrptd8l9J",
-	"X3Yoa7GZdTksyUDvUh7LRWWOtoNNTX57earJqhBcCm49LsA2QaXY6I1Dryfj/TMBsF+k67RTQsnYUiQD",
-	"ovINVICR/6/uVLu7ArULrbVZY92vgPilxayRRDLZr2uIJN+W1tNNQjo43PoAn9XjuZZjA3gSTlqOP75d",
-	"Q0xx3USSiaqujcnflsTfVeD3OB+3EYG/xN78FolfgYK/pB6AF4vBzMhyAfKfrOPei98+f+38gY/+YoXx",
-	"HxR6JPHbz+7X5qLZtw6Jc8oXhsCzOZq3uR7MJuS/n5li78XeAZ/KAzecuVSjg4tDuDTRUFaru6LLBQjO",
-	"uGK+bOaRZW6jKb9VaXtG30WngXWqqTwmJdeLeeTiwn2bNBBCx6v1dDVRE+sLiPESniLs+g5TBK2zEWfT",
-	"A3IFfk+uUDQW0MjU6JHhE/wcnE5JK75eabWZk5/fERU11DlFUE+V0+AjQh7SGJY6osAtkHcraQmlcbWd",
-	"n8ipV+/8S17wD3To7dUXLCI0elwfWK/K8uA1b/XXv4o+G2t9bjusb2Tux0jkgTiiXBTSzQIOnC6SEYOP",
-	"kNIXthSTikx4T0ndwI8xuxbn+C/Hr979tZp/GzNu4wvxN3UyPLOlngjjc128LMCEgCQROQvVQcLFAysg",
-	"Xd9TuaPMnRqJCHyDTqqK2UgqnGbaiQBk4AFXeemO6VJO0kX4cCGMkXmtHLzTg3Pri9LhYCd7FlcgSLGz",
-	"ShjlbpbYnCSnEN2mkwbhpbWNuc6X+lwoLCsDLUfzDjGRPsSDqu8age20so7xpx1n6rBzsUgl0ancpTWE",
-	"GuAGQYaiQVbokZc9zwYwH+swu/MxL9NXQqHhV1D1Az2ZaLVfObC3PTOftnz6J1GONZ5nj1ucZ6da/8SV",
-	"28F7T9v06K27wyhe4A+etDph3+s5nJcplfJh7+j50++f+Q/1VCj/zbMnz4++/t8AAAD//w==",
+	"5P2Ld+PGsSeO/yt9GP+Ok12KI2ketrUnZ1fzutHNvDKaie+J7R/RBJokTLCbgwbEoZ3537+nq6ofABok",
+	"KMlO9u69Jx6RBPpZXV3PT/06StV6o6SQlR5d/Dra8JKvRSVK+MTTYlprUUq+FuZzJnRa5psqV3J0Mfqw",
+	"FMz+OhmNR7n58lMtyt1oPMJXRu7t8agUn+q8FNnooiprMR7pdCnW3DS7zuUrIRfVcnRxNh5Vu415U1dl",
+	"LhejL1/GI15neTXlKfbbHsalZGojSm4+sqvnTNfpknHNknqT8UpMUyXn+SIZM1WypFCLXCZ9o6UuGmPj",
+	"n93YTs8f7R2eKruje8PXgqk5q2ixzCiunttvLt9dsZXY7RmPKm85nHklIsN5K4sdK8WmyFNeiYwJWZW5",
+	"0Gy7VFqwRItPCcs1W5SCV6KcsI9asLxilWKpKgqRVkyKrXtrI8pcZXnKi6J/DjCQcA5zVa55NboY5bJ6",
+	"8mg0Nvufr+v16OLUzSeXlViIMpiQVFkPDZpfWLXkFStFKvIbkcHaGnoTuuobF7R3q6Utha6LKj4W/K2v",
+	"T3oz7PWrUsxHF6M/PPDn8AH+qh9cmu7e4zu+e53LVPTsrN0YXhk6g6Vn1TLXrMr7zyg2GN0hc4BOzLuj",
+	"/uWoeLkQseUQnyvcFrMb+BRLlax4LnXfWKixW+1LLau8OLAwMzFXpTi8JtjWLdYkLXIhq2memXeg5Q2v",
+	"lr5h//s+jhhpV0kpDDuYrnLZ1zj8tK/dfdT2zPbwV9NKs8/4BRDyNvfshJlzsBUztlRq9bVm5l3DU5Kt",
+	"mE3Nd579Nkd/8J6IrEpd6hjXNUNIpPhcJeyGF7Ub5aYUN7mqNdvwRe/eU6M9NHj+5PzsUZQKM5FGedRl",
+	"lmnofZ6LImMJPpclhqsKni7ZWmjNF4KY8IbvCsUztuSacbaSaivZLJe83DGkwb5xU//huDMx58Cr5rzQ",
+	"wg16plQhuKRRF3wnsuk8L6I3xiXDX0zneJLVJk+Zkmy7zM1N64efFwWbCbapZ0WulyIbs21eLVVdseQr",
+	"6ubB9Ytnb988v36QTFjyh4RlSmgmVcXWvEqX2LZGrjETi1xCCyz5qvfKpmH3bNaTx48fPh4fFDDsGtiR",
+	"R5bhGZzb4Op2z/aSUXDS7za4mzwVIIc1z36rPzr8ww77c2j0oxb+tBf5Oo+w8df8s7mcmazXMyO+zFmp",
+	"tprlEldhzznCBqPk+Ph0bFYCb/2z09PTQAg4iwoBhUpXA9iQecyMR3zm600B8sdmU+zujeHEpZC/mYkz",
+	"ZS4auFnMU8gHacaG//GigB/0YImk272aT4tcV0KKHqZnf7V8l2v8KgPxN680M40yLjO2UWU19tLy+lNV",
+	"XVTphp19++3De2TRat4juoXbBgvW0yWuyjFdfopxsU0p5vlnd13Z4zx2KgxITFlWCq3HLF9IZdpjKddi",
+	"wpL/kSCHMrKV3LFKfK4m7LriZUUcKs8ukjFLTGMXCaga1NYF8HkteJkuLYnwCu+CCb7w5zeXr1/4DsRn",
+	"nlb2uUMK1qcD3KW7OrrilehjIvjjYJEBVvEa3sGmS8HXe64SvDvw94D2tJBalfrB/3xQifUm6Rwds2Pb",
+	"pSoEwx4m7JIV4kYUuEa5ZkoKpjc8BUmjFPNaG5KfiZTXWrintuZfLlkthU75RmQs+Z+JeUqt+4/l/hvm",
+	"0el3Tw7zcFqYw/yL5tfgYJuCy+reziMNRc3nOia1g7RMN7pG2uYVKwTXFfI2fLFvsajZu6h7NMB9ao4b",
+	"H2zsVpSC8TQVG6PR/j6qDw1yn8qxb5C/uRpSCcllNYDg8MHWlZlCqxF6w6ePpLhKbYaKFbcQJc6PFCW+",
+	"mMHrjZJagI3rpSpneZYJsCwZ9VRIOBZGbshTsCo9+Fmj4WkYV3zJ86IuBfbVvaJTXhRwQZeGoTkBmBeF",
+	"2sKWOGvWZPRlPHqjqpeqRrHv9xheKbSqyzQYmfic6wrG8h4Z6+83FLDgsC03PP1nkYIcY2QXqaqluZ2N",
+	"jpQuuVyIDAb4QanXXO5aAzS39YNNwfPW0Nqk2h2EUmxt7vs5zwuRMbAeajYv1RrPLt3xE5a8F1W5O7k0",
+	"bCdhmu/MZSOkufqrcsf4gudywt4WmShZKQw7FWZOhg4z5LIwPhQszEw+Sl5XS1Xmv3TW+9bTeVaKTMgq",
+	"54VmvBRsnWttVlGVbFsqucB716pzZp0NOS4FN6NO/uvkktjXSdBQgnKmedAoIO6qtQziqEl/b0bxe1NX",
+	"bpSZG17khoS+WB4DvMFMWOtLqbcozmxKczarHDkHd98LabjNDyM4wyPTmQSVwwiRYvRTm0GPR59PzCsn",
+	"NxxkO23exV4uqQX89BzbwQ9X1NqX8Wi2i0v/dHKJtWcizXWu5AXjbFPUi1yO0ej87JURwQR+KutCgDrH",
+	"WaVWQoKiANYKXhQznq6YFlWVy8Wke9EYVlsUuRapkpkOaBC5unlgu9zFbwV/g/xg5jO2y9lq0y+emhkO",
+	"YNrEbXle7t7XQA7u5vqVlG4NrD+vxNos7a/Wrn8x0vXMrNnMXG+pKCs4Q3iDBYa70aZeb85GzgDmrznU",
+	"ZEYFT8U2l4v/c3Y6Mf9/bm7EusCbSgp2fsF+NTQwNlz9ywiuwDwFE83Ngz+Mxt4tYvv68hO2oEcX5+OR",
+	"FtpsnJmGud5o1LDTODW0k4AEVct0KdKVyEDNMvP9aTza8lLmcgGfvoxbdOvWqCMXuLuYHiHRRdWF4X0a",
+	"BRitA0pw96pb7hhdzvNSVyyBWzwxLWmhx0yrEmShndfG4P637ew1jcNAXimtTdc0GF6WfGc+00r2zw+J",
+	"3gtmVZmL7H+xU2fkgrX8Go5Jz3T9HvV3Y58JeqLN6mmzudF7Gg4fDHdpZvjaWt309WAJp7/pbV6Y60Fm",
+	"4E2RRhE1d37DNOf6yoTMRQarRvawJqMIeu7QaWcI5mtsP8vhird3BdxLeemoMry76C5ueF4sAXW4VZtO",
+	"/DH5dfBbLdblyGDszlV7H92q26FZAg0G0F2fQ4zvPV5fcBFlWW664sW74KCTybe5yP+R3whQltWcJebe",
+	"TcYsuRGlmYO1XySw+wkviilNKWnoByiBjC5GAY+b/ChHHUYTtHDY+bBeK4nzGzWNkSTnnxnJ/pAOAetr",
+	"BtvQCA6oBGOaT9Sfh4wCpLjoBWgW7NDkPmpR+qnRasfMI7pSpcgYPUHdwoWMnAm8BYY8vtZMbaW7ySeH",
+	"teoeWgIO2pVsnKvdSjbhxUkn3ZBvXhQDxRvT0XXQiPn8zjVkPn0PjX0JLub2Ar00FM3yhgVvzXdsJcQG",
+	"bJt4PYV2H8sXWCY2QmaaKcm4ZOJzZS7gghkBR8jMLLFCi7YUnysU9A1BcfPfOVzq2GFABM6L0vL6dWgk",
+	"ECN+jbxszaOd91Ck6CNLYpWGA2uWVxP2Yr2pdmZ5pMIHvMUyQ/vuhKfFVCr4PhmTA8es4EywhNeVSsZB",
+	"gzFyJ0EmKnwGTI+FvqLec2OtE13yWagT8+WJXuWbE7VB5nayUYaiSxTG2oyY7MSh18Wv+9iHduAMaHE9",
+	"sfWz2/e0C80jYkiizwRv2Kt1j1kRG91ZPbLEfv5jGjMs2zTsXWqpWq8Nl5lE7T/hysBQqZP907wG/aE7",
+	"ku+XRnRBXpiqtYBb94KOYa0rMGesRcUzXvGxE6C+1oGuQRQxq/OiOskltWaOGAZw2Hlxx9Es76EuRuOR",
+	"+WU0HkEb08am7WM9Zmb6ZanWz1xD7quX2CJ8fmqavZLAg/ya/N2z6+AGNBrYiEsJVAYbMboYvTDsGd11",
+	"bCEqDTzJ8Gm8/yc0A383e4kfDHkXo/PT8ycnpw9PTs8/nH538fD04vT0H6Pgyjjv3rE9hKPJ+5OYlpMx",
+	"q2UmSLRFfZ1XTNygOCUzb6ysNaz9EDNjXA/9fqnYmmfIfNE2E2UAbtkijI9WKUKG1dKade0lWYqqLiXF",
+	"/EiUIZX5kJeNO1JP2BWEokiwGklFZocYOx+mPxxzlsEiTD5Ta34EGWwhqileW1PT6NTKYt01G8oXLTH9",
+	"OnATA3kkIjeEjMQ+ST2MUW+3G+mlWty+/ayGjlVE+HCC+BGKYHhQD0ns2Oz+0em2WUFJDZ7VKrQEoHEh",
+	"yxcgh48ep2fzU/GEfzd7mH3zzaPzUa+94GzU0PaJ6waMLjjw3jDwg711zsZOAgeLE4jgY6OB6Xo2Zj/8",
+	"CHaG/1/94A8/jn76Mhl9Gds3z8cx2R2sD5FRHNPJj7KlDYSTOGSQCFa378w777mN9APNUGRsyW+Q1wDH",
+	"ax/M4FCLii/ivPLFB75Ae6Rh2J9qVQk9Rq+tzICJXs1PXoPQdJdj6fTeQYRt1OGQIPeZOY48KbG2tLv6",
+	"h7VBosIA5Ym4nt7Jijv/e6i57ONIEfGKV0JXlv2TcuR0AiBdZPDiBv7KiCbYtdnMvIL9nHHtWS15ObuX",
+	"VcDVQ0tBc0zvvSmJl4KBIZnN6optSjXjs2LHMgXGjEyh/xmvJrTus7Ug79ttzQ+4DeOQN5v9iJoYkADH",
+	"4Xk7wAYvN5siR72ldWTR6bJfR9OWBND5WZSCZzsM02ls4q3OKxESdmDdvf0Sxy2OaTzSmPYa2A6Elpdr",
+	"Ej581/d1wI3KmsuFt5jta+8dPgxmtOFCzP/ypwdnR3pzXu4zfh5xQg+fp1uSvqd4S4x7ib65lgfo/hm0",
+	"2Jb5A6YBl/BRkv+dLtPOldkcS3sXruZsUwotZDUOKDMIjWG1LITWKElTgE132/aZlBoC/IEQ7SMk1+hd",
+	"cmkDUIwWbLZ4fOBSYaiHr3Pw7j1ir/Onh9XkuH5sxm741gnXZiTBeTW/mKbSyg0/+Pm9Qu/ZQftsL4Gd",
+	"B8fs7P8VAtjLWAK7KGp9rFIT9r25vU/H3jhqWJg/gZYoyAd/2FIa4zFxdlHlN+IplxH7aVyQRZqdcQkR",
+	"DSnk2GQTdjkzG4VcGJ3ntYSw77sr4tSH7TcqbTXeijDhLNdkSNunkeO8eKEV4yg0YNIQWeCs76ZH3xZc",
+	"9/SOX+y/+Z5y+cE8Bl6maEBWuMQ4UhQPxedNXuIlN1BZ5kUtDju04Vf7tJtfc61JfQ6Wt4fKVPmBFqE5",
+	"qb9QvBAGFAFN5RCWMc9FdmHkXLMj2TqX5NcxvKBU9WLJEpVnaTJms515JuGbfLoSO8yRw/coCEkumN7p",
+	"SqwpeU3aZI+qVAXTKl2Jiv0xSasi+dOEXTYCZSDpg0sld2tVkw+JTHrgNRmPzChG4xF1b27yqoBIAHpn",
+	"aOiEWaOP2CT8/Rbbhb8vN/lfoW349Aw6wB98L2adzTp91LE4j1IVB0nwvSK1isd0hJelEBQzfFVZ85OY",
+	"z0Va2SU1nRw0lAchemB63E+EYe6lAjMnjC5KZXb2d7fHuHWMKayqEHqq680GXP/9/MQczh0ycyHnqkwF",
+	"hsvpCbuaG21qjKHUCZB3wlIu2UwwrnW+kA3fd5jq0rUCdYcUXR0koc7KHOKcQvJZ0ef1IdZziFetxO62",
+	"vAq9UUEccanWZnlrHXs67oyhTRtK/rCakSkVBW6fldRWYjdhifkqcfHdeWakD3xgPViLcgcvJLUjBM6e",
+	"eIgPLtEJw7/BqOw9OmZXco0iZvMKz935huh2eOII/f6Wzi9wd9FZb94xlgZpH/vJO6ryOAoGYbUjhP42",
+	"BwAEOlkbBem4E2DeMR1aG23PieiIyqgmLPIbIcfmw7rWFROfal7AAK6e+2ynajn5vQ/Pe7EpuGGA3J6i",
+	"Mdiw8PRkipjiTFVLsEDRPCCSWFovcT6fGyJ20TJmUVFO00cftTX/fIXPY+YDfTjr8vu+0+WmVB15zCQT",
+	"4OQucl1RoBPpLp1zdlyORjirh+cRy0NXK2zrfnCKrkVaYlpF86Ro972j3A3XeqvK7OA9Tu/2H927X9p4",
+	"wf03urHrLK9eYM73nRfHthVdIBm1WDyDFGIfTSg+V5gqaW8KkvoKriuXQ3kvYRB7vFt+HnsCfrrXYAiu",
+	"0QbR8MJFA2wjxiLvhI/BXhrFpKFdjIltN13aRgmCYM5WRktMXKYxTYeomF4NM69h1H/kLnlnMwJcniHo",
+	"ZsCwgyx5ipDhrDTHRgu2KdXnnSUKcGStebrMpWB6Cdm2laMcS1NNHewuBu8eqJAgRl5kmEaP0ScMGZJm",
+	"a65XgfQzhyllohAV2Y/cCEYXo5+1kpP3fPsaIw2OGd8mj4/OUIfbdVjp7IIlN+cQ0/jQ/Nc6XjEj03Cn",
+	"O3nw/rXBFpAz1mMZA5ADl1VmDX779ws1jFLA8kklxf1tWarqmDM38D2IDVqmiMK0RQrJNWB17Jiu12te",
+	"5r+YG6RBYDqXi6IB79Iy4g0fpijLGE/6foleKuSKlusoNLFgyPNdqGiuyi0vM5FN573YFf918tI+Zf5K",
+	"bBaO9Xrh5G0IX46JWjeiBNvPXQYXE5E/yvxTLQK2DDsUF4TvgNLTaawFRhW1ov96wKAJfRu5HU4epBUy",
+	"327QbSDZDVspcijtN4oiLeeaacXmvLQRviAKKQlGapv73hJ/hg+kFNjqkJGknKL3GIfY13pz164JCmkw",
+	"jtFxOpEWkWT+d0oDJVi1TJWZ4yo2V8wxje0yL0RzL2jnGqzXJiffmpf0wSB9by8oDnZwvBi9ZIJhuUWh",
+	"tlNv9rx76FeP78HmvPGyNCcQDMAYOKHSFQbQe4IcmGrcsUNYbRwDci2GWSBrBdG4REC98ur7HqytBNlw",
+	"QkGoQWIjiUeQXAtxB7nU9XyepxC9zRLyrdCbxOJnYsHlGMI2rCfcHNXNBvl+IeZVI8CEbtocmJkhv6yV",
+	"g2IN3WplFhIuEMwLzOEPGsRQ+7ZZibemJfjrpW0OPj23bcKnj7bhL+PRU56u5nlRtGw6NJoLyJuu0qX5",
+	"+/E5ZElYUADz8QzcFvgzxqWenZ+cfvfh7JuLcxuXWqqtUfy/eXg6plT64NGzD6fmOXqUUCdGZS0lThRT",
+	"6AN8A/LduBbOn3w4/da20LE9Hbi7ZzR5ur2j94tdiU5uupXPGlHcMIM1KG8leFZC6WAIL/kyHhl9bzqn",
+	"vNS4tgVb4JJvYZYO3AYdtDZB13oLQdgSmeGGCY4miedq2t3unS+0SI9Bjy/fv33N0oK3BdX+GfbhSgSZ",
+	"xZrNBOa6OzgJDKeZCSGNKpQKrQcv6YbblPQuIXBG5ObJIddsy/PefFZH8lGDcB4ADYHmbsdqpwb+HVTZ",
+	"EG5MLUAbnIlqayaXwCmhBCug92S4AoCnrWNLw85sfuGnWtSGsRvx2TCvG7r+dS5XeuCSOuiNYeNygDKW",
+	"6fkznilIPaCDNozbWbb13rViv3mOrdmPxAd/+uJ5yWFoFTo1hnHzTMc9btaHfIsL0OHn4IDGDmHEInk4",
+	"gBR7GoPrATY4dhXaGb8DvM0WPz/AeI/jqvuOb6G26KEBABj2QcF9ZzTfQEVKuUyF+dueuDHbcI3hGET9",
+	"Y0v6eAywvSRKm/sDUI6k057YgA8gGmYO1w3WeMzEZ3PZ5zdiwpr8kZfC3/o+8FADGJSaN28f8zA6L3KZ",
+	"FnXWYmtHEFaDjg6EKbmbH2hH9kZx3iG+sDW8w9F1Nkgj4BNhrlbgrM43U2th+2mPJNzY26f8PlIJbEDP",
+	"YDsv4Lmgrdcimf2Gpt7xqFIVL/bZVYCr4IUnMdmxKKDXaCBnj4Ude4luYplni0g23L8+tr7PAUfgFQc3",
+	"H2d2bZ9uRMTHkuHglMM7RqTIxDyXIptAKE1yYdSqBGOvpvhQMmHJPC9EcoFQG5Qeh+bymuzrmCgn5E1e",
+	"KmklzXnBF3rCEkTwwPeBT8HnVgvIoFB/WXJN5oZQIeGb3CfSYRtD72WYyMtSrS/fXY3GwWdKovNfvKN2",
+	"OzmaeMBd0LrbnH5auw72r88CFEYfPnn47aPxEJsQ7ktnD1Zip10uIkHGzvPPLMHnJ28uX7+YmN0kFpU0",
+	"wW7Q2oSOPfyFstMMpf8P+L8EUxHMIYXtItstT1eQyEySI7Ux9oGawvkW0LirW0n5zisxWtazCf0wSdX6",
+	"4uzbbx+OnN3RPGEB9/4wAgGgUtMbc5jAGnHzuIVgMDmbWPySVK3XXGbmRXSZhhvx+Oy8fxuD9rrs45PS",
+	"sfSz3nRjh0nr4KXpKLo0dXAk29AqsVaVeUStEK31QOweJQibQfXT5QfCXmhOJI63dikRQwv4Mg7UQv0S",
+	"pZTOx09Gekbm+HvjZx2fct/Ja0kSyPAb0/Y2mR6NPGIVrvpSKsBxr/1GNjaLcSlVLVNkYcNxPdSqz53V",
+	"aNyi8TU9cwNc0WDVwUn1U8hH8IjGQgH+pTt4ZzHJN3jLNMuntd59sAe7FdW+ixLKe16BYM4QFaopQqt6",
+	"VgTys4eesuaG+2rvGHToSm2aCNHdg7zkfTagxstfawaP2pbtrMZoxj81jO5s4AwcOx3GAd0Cjmlj9u7m",
+	"3QnL0cXtaevZUqSrIo/x5uMG4xq6qsQ6GhkjeLY7FA9jugJBzHB670M0suxmUNAL9jIeMuOXufNHNSc+",
+	"zz/3aC54m1uTOSWJEDzx534QEKKLPb6OuaplBlk6L+TC0HGvs7DnWuAQHC0yQswmbBN0AM9xoozPrIyG",
+	"2MBknD/uqtAVr+rh1HCNj8fMPnWYbbZ2LnOz+nv3DQgssmkwSd1v4Xa0JVVF9DU4lK9DNJGVWZSqjgC3",
+	"JlqkdZlXu2TMEgsWqs0HWn+MtXBRQzpujI6GYtrsBe0mGIBEB5kE7BWvQkzJNd8Z4djDP0VtlLfY5vGo",
+	"yquij9IhTnQmGESb7if2mJ8MF9h2MfZE5PZ+L91cuyl1pE1HGmSXy+eAWm4PzpLrCXtr2NQ2x/o+PucI",
+	"nkUFMgWUN0hdFmmeCWIHVpNEkgvtl9arNR4RgxuoWbopvbNNevq0bbtvPrpO/ErY3szywE0ci3BbTePO",
+	"0fcAc4fG/Uoxnpr2C2GkdFfbwsHX8IW7iFUBAeu1DN5wjoAwm4uKKQGFhNiW3UAciONga8F1XYKraeC9",
+	"PiQgzUL+RxzjBKWF3pgiR83Du6jPvjufnE7OJ98YDe/ho2ggXew2uOysFTon/KLmktm1GDbRO+FsZSU4",
+	"dPf4vzC2Ltd2RcicMq+LAscOh4raGQeJ4BiZnhGZOFRJpVjBy4WAhvNqzMCKC5Ywwg1Ez/NAv0wME82N",
+	"3VVdOV6wzeW8yBfLak/rQDGzugJ2sBNVeEx6oCbX/PMUFq0f/BvXtADbTd9pcJHd3R56gdNUvW8uLv7o",
+	"eA2gVJVKVcQC+45+gWNmM2iPPmmv//bhA3s8OY0dsZ6l9Kbf5uHqSdyHh6Y9atZ1/os7sa3WzFGFt1rb",
+	"RFuYawzMH0jIOAp4Yxoj6mtkCgycHZFuxgx8eJqldVmawZS88gZ3spjhtaaXZS5X7Wif/i3GoSk5zXK9",
+	"OmK5vW9ISWbehRivLlGDQ6hp3OksTEl2gxZ0Z6m21bKxP3CjOAbgqZm9EQte5Teis0vHLkcpiKnuR5Jw",
+	"T1nrNHg7KmEuPFlXvRi68RoPLlyJjovPIjb6E9jF/ekZ6KNuI+tGAGp7C102KZ4GRVleYX2W/TJf6O2y",
+	"YIUBQGEbMxbPe8Cc/QUGNwFyucYORcVF6PUyjRte++L+kxmXCWZz+/xkHUxfT1giZDalayx4lpdY7Swv",
+	"YxzJCo+rPF2NxqMZxxw111BXYgxv/R5l0aFVG+mtYobzXs3xIseSa7n2cAjJJ/I7g6s+gQOJQO0HjIw+",
+	"QQirTLT1JfF544SPSPhrHFsbPMdYG8gwN2rCzMQI64cxGHqvwE8xrgr9VOJzBQkJuWQJ9t3A+T1YQyjM",
+	"14/ZWM1vQWQyhbwSyBKhEBwq6jgeBaDyDgP4SRcD+Ll13ACS5IzLXqnSxRRYaOCHZ48fPhkCD+wCXI6p",
+	"hRQefRfu6Gjk0FGFUJduwjF92x1iXyhbD6S7V+0AMBxingxzNfKWkgvItcx1j9hViHk1pCdSAltovBiA",
+	"WnLJVI3xEvlaTNh7SAhoPEOZLusBnuu+OKP44gZlTNpAdNnBfX5Rlqp8Zh6EUH6qzBIRf72R7MC9gHdB",
+	"YDGCRvsn8VxUHANZeFG8nQMw4GHKBBTAFvenSLgpGVIihe3UNTv3IoZLH23oR0aqoZbYu49P3794Facb",
+	"kB9J3hsgJOLjJMoPeD41E5tDXeMI76thEVvl34JX4hilRnWcQmRPj0opivxGUOz9gDGCnriLsWbUBvF3",
+	"BrENN7wIWVlL7rb6Y39mdP8oVkJsuBl4dyB/FWJzAr/FBuHR9lC4znINCd49fCKoVNgMeL+o0s0FQmGe",
+	"Wu907L6dhppp5IipWlYQCRK9AjdGDTsAKxkuJWQG2FfiQDX06PTYCMl6I0qLFN9tdZsXxbQPWRurrc4J",
+	"I6EofKhpVF/ucRv/0rw5ekVUT++N9WvPPKT81k6Nu2yly8q8pe5lvnCx0HTLO9HXCov2M7JHLwU7m95h",
+	"gdivBHb7tsysH8/2GsrnsQi132AU15VjVnYUvCjCaB34pCRBeJPas6fFOzvh3GXx+2U698e1fTBftyvP",
+	"3ntQG8GC/91COzWXbyV2cXVA3URl/bJGcx9gL6HpFa5JSPlCwALuyrSG9U9tuRmscKY2QmpX5ywISFrf",
+	"KWFrIH4VojHhw9ElC8t1/EbRgOwKa3OhboZhc1Y0nKlsd5dwQYeNue8ovMp1RdCcba9s3Qdw7YqoR3Tt",
+	"PiN9yMepeHAnLM0V43Nwx77gejRZuFDp6lBKIIXDEMAXVtjTba19HKTAUMpLYhY3oSpAhqQJcZ1lgmes",
+	"EFUrtbIhMPFsSk90B/c8eB8Zhyum3EgBBvcUVecIq8vF5ZDDdn9vsi+UrsZYawUllob2gmY0cHDXRTFQ",
+	"2upJVIKEGKUrKrOEmT5hTQ6fElMKrYobkaH7ILrf8PaUV8NlEh8N2EErIyiWVsCJ9YZQBJt9/zh3O53m",
+	"fWksnGW84jOug3qplv/pCqsyGz4INgwsvvz2DXv29s3LV1fPPrDnb9mbtx/+cvXmP7CO8I5Mrub2wQD9",
+	"xFBSst80e1dvzO19DLbE+/5qSXT2sXj7eFRElR43GjrSAT4AbSJcYmA3MzeNKIMsbTgOsECY4yDFFgAA",
+	"B2sZvSHZ/W4b8BLusQdH3Yg2mXW4MXi/ewjmfPS29Xm6XCphaREgnNJM0wCzy1Cn2kD/jdLBuXVdj70X",
+	"Z9gWWioeqN1qUrWGPDrIpGbJnKxqETP+ERGLjRDkQxFmcAodpJqtzE/JXVYTCDeDZh+sWagjFPgiqgag",
+	"JTj2257UXqnisB1/0Hr+XZQzoCal4zYfMKY2YsDbJdnPGlXWzg/ZqffUjbKh3ApCeFSJCDKibSWOBvbH",
+	"7ax7l/CvxF+7A4H6tYmR7RIsKV9gxFlDqmFGKoS70Qlg2iL8w43dDJJBPjsaj7ZiNl0qCBzWuVzZAlTD",
+	"AmTMmJ/alsyH78XsL9iY+XSNDZo/obzDT+F8Ax2z4eHhW76z6fP2WTPtOc+LXC7aRdRCSRGihcBqzGeF",
+	"gHRouKgpeoW8PeBhkdnM9NK4Xspa6vASsrUmcwRz8yLwOozLyKsJS6i2ZWzc3nRtJWeBdRh0lRcFuOv2",
+	"+KN8yqoNBIcPZpHg4NuDTFOCc44a4MAQJztUn9XqvnoW9uiPOnYd7KMdQ7i1NBjfvB1VSAJw3COBfJXa",
+	"JABzAJdehrteV37dzS2Fy4dLN2HJpi4XIml4+jrrCnGBokpYLUFvMeq64GWRQ9A9sLkx08p7wJq6jsUl",
+	"tHqGR/lri6JElhA2QUH9mEKDugxIihHNBNDEkCAhLRpBH10vWK22VFujgnhU8a3L+zIvkWfLIkSYU6MJ",
+	"d56D76J2c6WoAOImSPQN4rMGN9Me1FcsF4gajZnCZhVGEOQ1pVsD7W/BJ/NbyK7pgcZXg7GUcyWvaUT2",
+	"E4wLP7yj0VlXCo6RHsSR4ofLLHvpBkheLVG0v7rMsuvmwN2jje8bBH13K5dT0+8Qau5BRyKZtRbcsQfx",
+	"8bD/MwxH6Dy9F8uyHwbaDSA2H6N8v4ITciSgvZXDzYUB2eDBYRsulM9LtR6QWLE/qaINefz4r387f/3N",
+	"f33/9OE/nj/6y4fL6DtyE9MHXlqwsdU44Apn7K/5UzcWvisUz8JSNF9rBu2BqP2Ua/HkUWMJjLB4W9ws",
+	"cKTrNjvrQc6Cke2F4fha2wm46FZQE8wHw/y4Zv95/faNs8PZ+aB9siprmXKKVXjyyCzLoImSyDlccvSx",
+	"Bn5bu4liyPApl4smeAFCGRZayn8RWRzvA6X16SAK3zoh4gjUDmGL2cbrDB6mPF/sdVOqrE4t2JDaxkPd",
+	"81/E/tg+wxCNiO33P9QLjxLeC5Xygsq8EqEIn6ohiaIoULbXPxVFsyb4qFCnmtInqqYQZmq6hfbET0ux",
+	"n9c9s0iF7UiAAwCGoUARGExKAeijXo3JBrgosLP947wWhegJ1nqRgyiT5JnG3AteFM205GaiMMRR/dDl",
+	"jT/FCnjHCZdCsWJgy08ejY+Nnfqyd+Z3vuyDi+13BnYYgtiQtWzertDhvfi2notUZSJ713cfXLJZLjlg",
+	"IuJd5rj+9YaXq01RL5CSUrWQholaxDg4e3gVQOzzrJ43fvpaYyk8C8YndyRx246A6LXp79nTt+99TIH4",
+	"zNMK0BEFW/MNaJdmr7Avri0ayzuernrfQkncTMQhuwMEL4S+WcV2zSVgQWqz8qWqZUbR+rTc7QR7x+/T",
+	"GSDa/Qz30ujXH0fVj6OL87PJ4y9Hw5QFq+EDsjLctDtijK5jV1qi7bYmY5ZsaOcge2umKHVrrRcbnq7i",
+	"eVs/7wn8g0LrYGDfzKZrwwlTSAzDgzjFadm+7MewS/vdXWauYb90/Fp1RA2l1Rg928GRDHZmcEodnbRr",
+	"6v72JSnA6zpg/EjeeNTRD1I5JGA1R8UVN4HwiAHbMRqqPHxwVFgvTtBarWkAqPPalDJzGap6Vs3r4t5w",
+	"zonA9/C86z5CoB+A+UJdBMPMPbsjwg2yexwoN4QqjoaW4DZP64qvNw6BDDuG6GRkW+tcazK2OdfMTvCS",
+	"nZ+engLrc/hS4OXgRcsrF6KgW3g6evLIolYxx/QQEsNJHSSxjqm2GrmO45tY8J3InqMQ1YI8y+y3549P",
+	"I0VJ3Cv9dy48sjdXph1hSq3uGetrH/F5C+0ZIWLR3zl867JaDGk7Lwpzsbgcsd9ZLY9rtyE4n9dyl6rI",
+	"Gta+4xVce6kGKmtDXeUVet5RbSV9VjHMGpKMgyEZYnQmDAq3J+bvaYbbPKXmdULoPjZP/rfQfft1x99V",
+	"zcMaLQ041L20NQxfAqbQUd+AM2S187sdPnHtau10X/+AJy+OfEhHp/Hjd/5HJPuRudyzugAg6D213GFj",
+	"z/x+UWlP3KJzt7KG390I/eCbB2mhtICy63QDjC5++MkpC91qn8cqPA1+FFF6XK+xM6kbUWneX52pLdbb",
+	"RvAiirlhKZdGboWSPHREGox1eHDIcHS7dYDQ2xqpqwx/tP7klyVOcogslREiT4TNbzY9YBYbB0uOBSHw",
+	"ssSz9P7F9QeoZHHz0AJ7+RJpjbpiuNB3kd7SpcrTXsiNolBbW+lDU3iVkPUaS5UUlA9yz4XMxj72NTYo",
+	"+rGn4G8XPq+Vuf766W0qnlLIZwukfc0/T42SIqopMa5uYEmZL2JhQR4yEGUnwIAR1YWfXgf6bwzAf1iQ",
+	"s2JlLUG6c8VfMGR1bFEAVelQ2/2oCeSvO8obUZZ5lokeRc4LxThal/WBg0Qo/QZGIYfBOq8cDZbkROxN",
+	"6J57vKpE2TOQldj5YFEASFtCuJ8eB5X2uDTnBCzWyJeSldglWL6NYGepE7CJcVaJ9abgFfqdKYsThtpc",
+	"PcL7+wrEWRu7efuj11stIrbi6BjlK6FtlVBylIIRqhTgMBw3Iv/7Av8J4jEuJyHxYHjyVnq+01gIsf70",
+	"eYo3G9yDt1bMe/A0AX/3M08rhk94yBdOhZtlxmy2762BU6MVdEG02W2ETYfs8pRSwMakbeIwUlQPE3Ah",
+	"1n1lenJJuzphNnsR9eUWPggKpqYbHZPc9oZutwoQWx7rWFSTCQ6573rivO9amsXW9LbqJNGkOfrOa9Bh",
+	"KRLgbAzHw1jdBKqhw3CSu5R0OVbMakkEt/clPxc3eSri5Yd5sVBlXi3X/RWgQ8TRJTdCeICbpJf8/PET",
+	"tLPN0nK3qeKWvQZ6SjxonNvEObIF5KjtYxECehvcQFKIzAKZUq0dm3Adjwvvx+8NU6f6Q9mhdNxsB5hE",
+	"GHDCITkBnGf6DikTcQRbvyf7d/NlXogX1gLc3FZI5Llb5ihlBdnnBw6lrS1h0usol2Cvn5LUIOjRH+xI",
+	"vwkGNmoTHfj8UJ9pPAP82xzhM4xv/18+o8Vw3DWVcNyj+RydkivcHGOhhuDDH5+enuJ49BHm3e6exhSr",
+	"3r0boN74IR10GLZShq0CQ5PfTwlXsOwtKkC2Mbp4dHZ+eoqBFKMnH55//58P//q389f71V9ErwXp5tRj",
+	"f8HfVPXFtG6rvmD8/6nf81PMwSfTsqG5n451oyAl9dZ6GX4D2GWIcVrwF6k5S2DgibMN56U/C+b9uHUl",
+	"BngXohpm5c5cc7evqmajKnEt4sJgG+8/3qCzfaNHCiSick1hBzW4y7bWxEgrL6zGfe/qYUBcQzaFkJRB",
+	"d7WYy2bIPQA0llb3HMqwFW0jcfiO1RLV9Z5I/U5VlHQpICVr3DoNsUop45GtozEwbM+f62euG//dX1yH",
+	"/rtr17X/jgqs+C8c/F7QvhvYF3+ah+wMBpNanJWY+fEAe6QNUNjKuIHSbrEmbH5Kt3nPXn4dbJLaE5di",
+	"cwEs57WUFBKsYyduoYJhDOHR9xD60GL69yGi+gh6m7QchBhGYDK5Z48zUSi5MJt4wbjDTmJ/JKk/4XW1",
+	"nNqvkz+hbSF1zobmc/h9niV/CoNpg7H47O1hh8hPUT/dffTtNL5H18fVc6B//8sbbCQGCB/htLZxSM5x",
+	"82tKI4PrlZ85DJu+SuwRIbYHN7xV1NzP710Q0BqIDSi3jzb1enMWBphejFJVliKtTpaq1KIbF+FCW/fP",
+	"8mAc7f7X70d78P5aPkMQqfbtQmHneaXBEjYA2PlgRG4TxT1QEPdu03U44e4+zXi6EhLhxtyD1kJ1m/3Z",
+	"i2zRU/3DvXJPc97j/vGq8wjVYJvTZUnWqCzIVKaF4pkZKKD53p8rxs3h37aoUGv++zPGwbliyB4hgo2w",
+	"obEgu2Z8wXOp4ULWJCjGtf2hV70rR3gLX05zVvtvNB2EGQwMJgglHC8WA1MQmRePWwVX46LJ/ZXhssMd",
+	"DyjI9UJmDjungyCtNkJ6lIq5u6V0JPzF4xp4A+khcB9f6/awsQnMfRg8aKvip1xai5MTAwMxA8WGKLhT",
+	"QIU0oyk1MAUqjowHUsylmlIFJvSABHh+Dp2yAbEGfnEpRAbxBOCkkUYvsRbO3BwbHvdTHl/3qouvxMTn",
+	"yggZRVyhnPY5BsLj7upISQVx9EbcIj8mvj5hT3eBjw6OvmQ8g5ouGBtuF8VvE6zGnVBMejPILcxR4L3o",
+	"XYX27YRyvTXwOYfPL6gTeYKNniVngeqrQ2ox7dBC0Qdgn5rTirlxpTCis/RBdFKw2Q6xowH5ffKj/FH+",
+	"k5le2T8ZosGzf7LXgkPF03/+KP95cnLi/meeTayRj4aTsH+yR6en7J/s0vomXEyaOUT0+ITh2zSUKQjn",
+	"7lWwGlAoDyfATVUGhl9qcyOKwqe7k7fZNm0H5orsNtu//turoP6uA0Mx7DEvhB+fT/bA98/o/bBAtNFD",
+	"gzluSyUXtgUi5anlJL6VSzrELgrO5kKHZlCHV4HZftZvSumsZheJgdn+5qqcgScWO3poh8uLAiq/lKoQ",
+	"Lr0YlgwDVW1xBfAPQ/0kqMBin0xd2VdbXp/6k6qaArwg9veI+qMIP7euCP7Y2nXXafiu4WL2liBG4Z6z",
+	"a8UrKMBv21uLaqmyqRkKEQE2+JgGA8X6TVtYJB/5PryjbRO8gLooUxinxte/C0kR85VqLTx9GbXSP3lJ",
+	"F4qduTD3pcecUX6LzFIWfBO8ajPW6Rftbics+vq1pgdsC2asUzOZsI1u6ALeWnQ7YEFBNOjhGGmrzdRm",
+	"dV5UzHBf7EBXvBBT8qT5TtAr5r6mhBwogq/mDZ8Z5k9XYZFph2GOXUC0/nSdaxDHwonM6mLlamFDEL1L",
+	"9o5hj0qWWBDUpL2dlITd3SU0Mo59WVVVwt/1BpIT8DXbGiIf+Uau1VrMVLZjotAiCC80z4XvTAtlOaKl",
+	"JaiKv+XaMmrMlNONBiulVmZfMFI3R7Mp1QNwzefrvJoSzmq4ePCDafNTrSpOiEozwcTnVIjMN1BvFiXP",
+	"xNReWGEbPqeeu5gsOHQFN7I5uGEEr+pS+NkaydimzIVtIfV9rZkW5Y1Lq7PZ+moFTAlex8gUqbdG7CVD",
+	"KLM1yQjsV6JHYwJ8LhWJjwWBU+aZ0tTV7SuD0/xGNSAoqDC59jkmeOO0WFx3Wh8CORw3k3IFMUcNSQyT",
+	"ymwjG4DvQ6f2lGqqm/bOzs25chhl4FO9mp+8UVLYr+gorYUbUaXUFBJLsAnL5OHM59pXiWjfhVAv1Lxy",
+	"fh6+YlgjeYr8ApZiQ/zl/BHspJ3wQlWGKcPvEOIAaLsYWmXUHw81VdY2AAKqQoWjN4qOlRlwg86/s+zf",
+	"gtyZYRnSN9MBxYhqz6Bu6OeG4php5LEXH6ycacUjN69PtSrrNT5tF24tKp7xitvIw5lwBAg5kgD0PTE8",
+	"FgtamRkiikHFV8LFXgTsHeTwZiduSG4+dv7jIHCoYqnR7MA1gtcGU3VlMyE1nwM0WgnYxp5bq82G2Jzt",
+	"jzAvEKG/hkNE4ZbxvjxBH+yulvyG5wWfITFhj8Q1DDMTJZBBUIARG0YXvhMJSPOHVgNra0ug9EWApraY",
+	"c1uwg0caSblOCMKiiiigBC05gQJcnm3hAbzxoTgAnZrbfoShbgXfYNIoXsJou/f3JUB+hJdb0KBHBSE4",
+	"PfwDbgrzd8jWzYBbXBq6/dkC/Ed4CpgriDkEa2UD99onDx5x6ow7HRagBEca7LddADSBmLGHfN+HBU0D",
+	"g2qTGeMXwDwGA51k4grn8d7RhPmS6ja9QbIIHrsOKAMfbFCH+eplQCHm8xtVvSQiCZp+G9CJ+fo10Mob",
+	"VV06SjFfX+LmvrDEgkP5qO2w3jqaMZ/eC569RbIxH68N6fzdUY75CjKIX3viCfoIwV4y8crSkP3wSrnV",
+	"eWVI6b2jJJgVUtN7T0w4Hrd75uO7gKh8rSyViQ9KvSKyCtaaKjXTA6+53L33tIXPOfrChf6bJTGcvSMz",
+	"2qmA1NzaWXLDaS5y2Rrzc6S6d57osKvrBt3hd++R9IyKfROv6+WtT10jU8y4mvukE7CeqhSLyKRHVBOZ",
+	"RQs/KvSCR8rJNuGER+MRylLmdIlqq8qVOalAvarcXwGjp+4VJavvL2MA0S/7VwQDZPySBDGmhAd4I8pj",
+	"UsuGoBnCzlokw17TTl/NiUsWfHZQHCjNNWI2Vx7aHGIJzX19E4lodX1N096wCyzURN2A1ea2KTVlo5R1",
+	"QzxVpS01Fg3mCAFiBuTakX2LgO1CYOt++AG/M2EcQ1C0xheHwcuMr4Sc0qqucmJ3JZZbIPuq/0wZQ8E3",
+	"7uZpgOdZ6HE4XdHjAeO8s7McOcy/rZump1iSzTRFcxPmlGDxWTI7IQRHoRYYpok5YUNP8ODwgBefNwWX",
+	"vAeeELwf+pBvCUA+SrYQlW7muELOEXkF5M76BUA2zeeo3tC7kFmxEWk+zwn3gqh2J1CYITDGEiQlXZdx",
+	"MHXbnh5cUQVV94WoelIXG5FBYjOcKq8rsTkYtoFNjt1ChzOI7ZYRFQh2/47hlrctcxIdlasF0HbC7c/X",
+	"6Q0ermVeNVlXLamywRSD7F1pa1uQezwKQ/AjxBF3akNPh4Pq/8PW1G2dj0WrmEQvzCxeFtHJ9tTrDbNs",
+	"4RE4TslXgGOUWJyeWpqJZPhET9Hn9YwORJekqUJB/LfDaLsE0gedA+4jdHX/ILwEVGizqFr9UUV179TN",
+	"y4YBSg+p2XdwlC36sUWAaWP9OgdlH3BavfR054sPqXJfQuadcWj+kutKYeWbdp1rc+aHj5V4RGSw8Uz1",
+	"rnTrcr2GSbBrXq6GD+81L1fRMuOizI+Y5TU+Hq1XLjb9BTNnotoKIVm1pZy2IdHksHDU8thtiBuzXYLo",
+	"tkI+XndXHUD1ACjoAXwL0/6+1nvYE/wyHaJu4JiB5q3SsYpiAieU9JZRwUBKbsZI1gYcqZqD6c+DILBE",
+	"ArZNHgCkNszNLluzrRnaPhHB0/QHW1MKvvbgtKrsJsfvM8rglJ/ZPvDje98TfvHc9Yefr22v9HrQN37z",
+	"BkbwhQxhh2KHcBPBmGkrzkG8HDds1ty9HhM2r0DzgehI64KIYHUEsRzrAAngCGz6tirpQjEdJKL3bOMm",
+	"jAPUYZt1a82ptuC3hyLmdLfArM1sr56zXOpK8AEwCU0M8oDAfel4K7u46fu96D+uPULIMWeW8nD3Scf0",
+	"iE2rbJ/csBzZ7Q5tfA99SkXlIL3D6pbHLLldXTvbA0saRxZ3vVtmACsBJFUUTR0C3DBS5BT+VAnJZcUk",
+	"+IV9rbMJewG4Ox1yNEwqzmnAH15hBILbiCbrgesbOhw1CqvdnfnA2rydP3Pd0BcfbG/0+XXYKX3nWJBt",
+	"JBgCfeWY0F9U/EyTGvyzqkvJi7GP4PD1zWwJOO3XsFn6GgFe2qrS5pgr3QzvmdrsYpf6UsUMc3F8HPDM",
+	"auKoa/PL1pkbshqqo3DJLFrkXQwOeQ+8jkf9MQNw3A+z72FMgGWUKQiFgVx1zTiTYku/onMYyfPqefQ6",
+	"V1sZC9qOL0laCm6xX2FIUVjUHhx8cIDJBUHKQ7/tNZ6wJFNbmVwYzg7d0gOASQ8TxRbaZ67iK7MfeQWW",
+	"Rvss4Ne3H12rG3xUe2IktYi8UJiaNaZAAw/EA2ua6xBv1AGL49wgvWgL2Do0Vvvn4PwiQ73XrjXz6Tm2",
+	"aP689K26j5QgVIlyHaei93xeMfOzLyoZzgZ9joib0sKr6r+WAFdl6l87JJCsyesMpW1sLXk81xirkldM",
+	"L1VdZAMi+sGWinRL8/ZZQp2BjS37iN8pxCq6ScOxwmr+zi3UAgJ8zPhnu4BGUrXZQeSQWJobEWySgmeG",
+	"JptlRQ0nYlmeNXy+A+v9HAHyFUBZm6FFD2zJ01V/juLXmpkHWhA5/RjDRyQcqiJ6jxSClxLDGZGZwaLC",
+	"dIKAxBrMGdugNoIq6zWrZZUXdoQprxfLijWvYdyP0Xh0o9AQQP0N9rtudq9sE+bD36kZ+gGbMmdkMyDm",
+	"NycZnc8KMSSZBW17sHLQQ4yqX+VyFTE4gkNdzedaxMxEgS2uSdGee36tGTQCG7M0krWlicaiQyW1teC6",
+	"LsVQe9KBvFuKmMChCOmA4ItcrqIk3WOf8gc4UqGkz+BENsM96zVX9poIS0GRHOT4hC8zZ2s4W+G5scS+",
+	"NNWaquMOWL+wflRzoE+NaO2rpLlQ2eBSPNr6BxC+06rMIxQelol3Hpml4GU1E0ZpayKvOAraLiHiyj6H",
+	"AUoDh6OjhYdx4qHV8y5TxsM87HSCwthvSrTVLvvxXAjVrq/ylGVk3q0XuvN4UcQ5GTHlduVmiNBuNgwB",
+	"P2AXkbvhbfW4YC/JAYt2107dxRBtykOpfPWrdbp+SSbsEgSxRHxiiYVhNXI/L0VmwaYPa5zBVMd2Me2g",
+	"921TDK6VYC3PTk9t4qIHvXDQeVBNIBOpheQapLw44ogoL6+CMt8DK55+sIC6ZlExfnyqZGKOYQCH11/o",
+	"sh8IwgWjNwC11UZIYe4F/ztilUlmwy7gjrAFfe5DjLh1Zk5fccSN6KsiIdY8NxrCNPU1oCO+6tDU4Cs7",
+	"+fSlalmqerEMyxN7i1YFi3iHXKWB6TYwzT7CN2O6s7fD0evtc+FfKRRNg6TT2W50MUrzEdX4NwNrA4+e",
+	"Ebbokozmo0xsCrVjP6sZO3t0ds6UZGl+8nDUgV+JlLGhLFa+2WBIIwYHxLFOOzmssfglgIDM1pg2AbZN",
+	"cwodDheEubuw+ejJtPMeWoF26ZwHPXV8mgO8ggyeeW6LxJnXIYdnHoTzYySshOB5jIU1krpyqVZkyRnu",
+	"Qj6q0n/cNwyKIU0WYsdsq37N+ojsPQbG9KEZiSLD3AUwLlLks1GF9L6ch9GdMZYKov+9x8w8c88BArgk",
+	"UmzRK9niAj3LlORZggJmUvGVmMJ6TQZgB1AIQIh08eQ0hmFXQCuOEG0laofz/PAJ4TP0Bud1TQkHcuNh",
+	"dSNZ8eb7u3NI2rpbc0dKLG1HcbSCjQ9DMvjSjbGMOyu0oYUmSAOIu4gEbeYw5iR7kjntCG3E/pLLrGjG",
+	"5MetGWRV2Lfu7xVKWB4pc9/Tl2mlyg+mH5ByVzE413fEEiCVLp+T4QIeRgQ2res7hxc20F9ae9xLHxic",
+	"HSFVlWfpoam/zbMUG2hjhPSkkrt7TUPqOATDUX6iTxsfYOg4PK8PVMH6CEkYBbOvNbt6Z7NpENYShHiy",
+	"MEGCopEQ8qpbi/f8G8Rii+M67o0d7l+8t+scPLFGTQUIA+sdDap5NdYuhs9yrDoWxMMqRJcIUSX6QB3j",
+	"VHuL6djXD+ttMWyhCCnEMCVs4spe/keDMwopSehxruZACwZx9ktYv0tI24vpclZ3P9DMB7NXNL0voZ5/",
+	"7HuD0HloKRw+zx5C6Du3PlfI92nXLrZ/EMbTU8fjuMD3Ro1XCmeuyFlCEAw25gusJKKspiXPNSU2mY9p",
+	"IXjZE/kcv6a8TZwC9gnWrxQIuOkr2uCNGa9cRlHPA2LLyW0Ob0SXk0p2tXliv5GpZdbEcHu/G86+AqV8",
+	"qYQZIE4VaOaD/EAQ+zfoGwR5wjcwNl+wpOTbqf8yCWMz2iKyrMx5tzjSt0bg92OcmjHepS2SlKegROym",
+	"8ONNDFfnSjJr2Iy5cpyc+uj8u0ffPfnm/LvHhwqTUEWRKbY1zWWWp5C80un7jK0Fl9rnF7riLJp9/PDy",
+	"5FtnJ3PDODtcFkVvlNRi6i6T2y6hoYrpZgBZ9kMFHgkyHat1+EZsL42EEsd/PrqU8AG95hhJ1AJ8tyqR",
+	"lULQ8btyVycB1VPGg+nkLtaz8B73FjQu5dETHlANmdbkp56t2eR/FRGDiYO5poCdxDSCKeEA25F0ucje",
+	"QPbhixNYWlpDauPUEaA/k+YaIFQCPTz2tV1OeVOqtbmXa30LuosrE8f7ZXlRvJ0DvNthCv7puOZ1fx0K",
+	"I4hlim3RbGwjxLUgiJY13w02ptvD5REcn+xDbzwiQ0ikpejJVMLfjPQLqChoJ1sIKUq4Ho1uCDQzTJA/",
+	"ovACANPsS4FDeR+iXbx71yw5YMtAMOOEJYRcmNiitiAGrscscUG3FKW7KdVNrnMlzTdG2bMwzWsq9OVc",
+	"brhzVFXHw7rATTUTgGhHGuI2L7KUl1no6AeEHUTd8W/gC8lXiWnPlS+hx8xgjNQByjhYEC7fXYEyt7PA",
+	"PYgHUnl0BtRZofJpIPHaSiutyUIYVAtE1B/SR6ffPRkPRxV9eH5LOhxgy0LG+pTLdl0/l05oYRht1udI",
+	"V6qA/G9qKeDjVHDDIjr+Rkw3HFtH3i60Yv4BDA63Djfrd+mp7Xs8+pnPhL1rNZRmCChmgwYLm2+m1nAx",
+	"LAjlKZcBQO4YPwdAuvD56t2lbRRCtqq82FPCcAZQq3BvOSdtrcGrR5HF8xqxbTwSnbkEb3njueItx8gU",
+	"jWIrBwy3l2mV34intOEt6605FFB2KA4kHMER3lD5fSogPWZZvsgro97ITJQ6hTArwBDZbZZCkksYgtqT",
+	"ChDgINQH4hmbdcJHy3o2Cgo0jf7/P1ye/IOf/HJ68t305Kdfz8ZPHn35KhppGRSM2XcP4lRdeZk+uFj7",
+	"+4GFpYXDVbQOur06Zlj94LBLru1ws96BJ90KpN6x1brzRFFovHw02y5VyzETFj7alGpR8jVsXV5piMub",
+	"NIWu88dP7u6dvtX2/sv8IjDqntskqL46dNddEVHAT+lI6736tZltWwcF2Pdc6AePzl2pzzNf+TFdZw96",
+	"7qcZlCjtN4ElNMyEUO3w+TvdID2pct7WdvUccPaXasvI+RLkNrWsz8myqjYJWmK4dF7jQPKx0TG82PId",
+	"NudjyKne2H0RdlAY9tZNNLZnb7Zfx651dJXXI679hq3qcNp4Kfg6OsDeqrJHSvVHX5O9QU3++Oojw8/C",
+	"vK9BylfAKTog+sdg6LuOe+ZjwY+OM3ReevS1D6g02FxDqhYgAyg+Kw/lMi3qDB/blGKef8aENcof6qQP",
+	"ufhVbYEWAsNq0rZQklrVwwwTUCWhoaTJEhPDQRKAjqIvjFACNZZDmDEE+hR2LtwqPhSp7mORvtbBJNDy",
+	"0jWw/F/GS23dwcRTZfLfkhn2FnY1+3BKOVmWAugIYCCPkeIzUeQ3ohQZq7aGNlxd/MSI8aqukgkDlO4z",
+	"89P5OGjDoepsy7yqjE6hGMfzIwOQJoDPM5sFzkYP307ESHW+x4Cl0uk7FGn+DZm9OYCpkobnx/ZCfK5c",
+	"4VYAibRA3c8Cd8pzXnHUu6ilUFb9+PHquY/gdgzse2onJzskxqHCa7Z2uJJNDkE5U2aNLZfYFDtadszw",
+	"sJCjNn/KdnePpwZH5JE22iya7ER2nZI/JEGlAhEM3Bp+KNcTiUkHpRnTzYP/+aDePED0zgmzYGw+RxGc",
+	"dNQhJElDonmIStG30JbBVgoLawYjgkh/TekRziaBhjKMEKHY14716G5LelyBeXf2QK6esEuP/EPLvbOc",
+	"lCDKUi5xmtGxH7B80XGOV3oolFyAgZLnlcuPIOLMvXetE5hx2mAOT/ZrO7+L+NXcix7h5TqgryMFMn9s",
+	"DrkD1BQKBNxJDv3NZG0QkadcW5Aykd1pnNQeBItFS9mdmusns7wDgRlc2s6Ynfmf12Q/VnRUQ16AFu5z",
+	"ujb9K7/BFdXGEMFtH0BPx0r4uv3uUDG/QcR3kvWbQ4jOUWUCY2t6cjMAg9qb7g0TdwjDvh5012GYL0Qs",
+	"NfySKu/Ua4d46BvPFxLMfuZqBMszFNDmO1XHQxMBbjYWQ6KKuiI8furl8tkrV2b/1qanXoTH+NL57Lh2",
+	"tE+IqTYwZNJu0TU+/2U8sjDA8YLdvjp1UHb/a907lLtlQ9As7FKM7f73kdy1zWlv51S6NJABebtZrldT",
+	"D2YQS1ez03eZ0ZVPFaVUXnMp+kw2DdeiPeWGWUEvtR6cyg3Pk3WxL9kHukYDtlkVKCtc5pVo5+8ZsREq",
+	"c3hu2K1MDv2VQhyzahtreojU1udlZdbNzdvl0uQSoCDhHDmfxlIVGUoZkKGnj1kla77v2z23X7heUFG9",
+	"MHevxcBHDwqt3f3sXDxr4Tr/xSWD0+YFde2HtF0iZNHeeEF4KAS79MBCjmohCljwm57SUNBE9KKOpUoH",
+	"2A0uyUqFp6Gnk7rks7zIq13oi5vrnUwt0vcNJImp+RyDBFW5i0YBojVvQL4oJZlH08gKMa/2cd8GRorL",
+	"KMbaw5CBZiY9E2Y1BtNKkcvVMZlbchUvur0mbLk27p/5nsHpm+2spSuF+OojCQ+7mIJ/vrcj9N4f2XLv",
+	"dShVFc1ACMk412HWNgGl7sjcnqltvJw0qTkD6AUjVHtYHAdXJtUMgSVNixpSsiqAggHSCPI5ffREkaM3",
+	"y+16UK9r/enzlCTgKDZzJ2QZdzQWe/js3UdWI4IsmCdODYWeDc5d51pJHb99cpcVaYsu6Ept3L78RoWw",
+	"wYPWIzpJy666B9sMcVqpKTi5ehkaYgYDJgoWM+UWu0LN29go+bxx/290A4Uo/JXIcGyXy9wtVowCcm0V",
+	"rrFGFQuV0oQwCiclivnd83MaDSJ7G3j/66Uqq/j1745ocAMQPnDB01WjbrX5EZjRvC4KMEEKmQYCDKwl",
+	"yg1UDuMI2hqAejRmSZWLWSn4SpTmUyag6kBm/s61KoyQAN/TjWj+Tgul8VtiPhT1KCqoTbSPEOLQTDuZ",
+	"TiEiozPQ9yIlYCsH38BBImHmpXEHuGHY2fZTjnC2shaNkS/BUockOylVIdifWWPNAtTCG1VRvAWJxXhg",
+	"xmxWO+QuqVwtTbtQgNdGNZfu5IyoN/Fl/LhByPv9geCHvO+E8uKKWsAZ7NNNPlpvfCyHoifYB5g1mOvj",
+	"QC37IncMURyMvBSoYX10/j8nORz1Ws+dHV8vyJCA0UVkuOaa/d1GH7Vif/pEBK/1dhaU3IauqqMW1YR5",
+	"cERuzZSTvVFQgyaIT7vR9E3uzmmpXuONyYD8Z1WSKL0vlQiOMepAdL/5A+zKlxnt4FA6aXBDHaYf/2gf",
+	"dLIbf2z53uZZ+jKXlJnVMrgWattjvIC9x8xnSD+aqjxLsQxDx814+ujbgybyT7Uoe5AD4CeGj4bePJK5",
+	"b/IMaqxleWmxJsCLvdXI8Lz8979TlYk/81n6Y316ev4E7q8/f9790go4Pz//9ttDBu85wsXgqPuWldJI",
+	"ezNn8zl7uxHy6jkj7ElULLF4o4hkCsUD9UIYNLce1pGAlUVndVW1a5b8VezSQvHVMKiBvjlem80/hnKE",
+	"TMudRW+saOA5Vf6bsLcYwOx20GK6cZdbhjNa8x0zMksf6EJdFj3GE1ohW2ywp3ZGJ7ejNNoyTCu6FFR9",
+	"sBV0bDazyH3I8TwvxNRy1tEDUaUPCp6KbS4X7o+Jeeni4YiethHIYMAejUcrsSO8lwlkHk599WB7eYxs",
+	"U//nDGtlnxkOmioYM7GpILbZDK0bOuaHvo/pmSGiZ1DIm7xUEorowiUwL/gCozeMVDWfC5DyHUJ6l+s1",
+	"Fid+7SR+SRK6eUJvMdQwBIt0LoUrSurHdcPLHGDnBt9W4Rb080H0cW/AmejVjFqCYIScPp5SnMulKOPw",
+	"1lZWNCIdBRwAjBBVAYGOfdYBwh9SuVDnL7fFDiDmIK/YzyqX0TtnuBS4wnSl4dhCRHcxz6cXIrY4swsn",
+	"DFPxCOs/HlvQc2RrpIBhtQkqne792tulEaSbRXBBtqf6t7YQr2yWVoqIKH373fCqHEB9FjtfIMlJM7Am",
+	"Depqkv/YH7993OajJGTDVlbf7Wv+0xj7k5W+1rQGSqLvH9EK55WVgjDpt3HAqJ770BwmL60ewgmhsY5b",
+	"M963ZDrm0kCO2L/hDWArVdryrp46NaY+z3ZmiXxMia+V5EDa21r2voV4hgPrWYvxkSKuu6Juj77iFvEZ",
+	"7HIMhyUtIJ+8s5b/UJK0Vxt0Fwar/KKkmGwKLqtkjGudaFElcMtDQgEvDFNdwAF3GU1YSnyvzaLtmL2l",
+	"fSwr1Waq4VqPHY26NBxmbqNqNgUKrTnN2NbYbHChEP4MyxqObWQSBOasxM5adsCw1XKNHs+5sxKKjkbQ",
+	"K4zIhXgYjiPrcQPyTruLBkvumpmQbfZuAY4qetkjefm18jFarnp0Za60QyWk7WmlBMWFEuA9cTXV724U",
+	"WQmxmYrPqfAxBC231CrfBMvqXUVWXaR6sIZBBNpiLheFIPOe6YNKBqmttA2B3Kw0Esqd5gBOlTj38/uf",
+	"SzqSCMVOuVuCKumbJtD/CWFKVBx5zvOiYdDVX6Nn0h5grETvHKe/+TGOI1oQtfnUSSy80Yq3Crh91Blh",
+	"ZCsocF/eqRCfqI4CCmhpgmJrycNeRZTIpney4p+9sz2UjYCzsEu25nrlDwsa6s2JcyL7mn8Oh9PYiiOh",
+	"CqBCXiyf+K9iR4dkrox60zNeDKb9HYjmy+FrMALDE9au3I+cKeMl/2zRcX8AIYIybBc9cnBBBOmhcFdk",
+	"5c6oHy1jeSlAgmmBjx4fwHYH8bIDUHtIbHvH01VMxD0GLideavV9UF81tJXrGgJ5Jkc6VNH+Hyme9akW",
+	"Mg33GYFKzLQQcsvqMmDjgBIbVcuR2O8pwnaa+FshmrfqqakXx48OFXu8TglM2o+YcKWRVnucXfkvkeV+",
+	"R9As5teGG/v4wraufpLe8FScaLHhCDRA2f5jVpW1xBCUSrGz0/NHne7aXq3QTfzu49NXV9d/OWwXI5jZ",
+	"2gIsQUUbLIMFb/YT9J3t1XQu9tXV64u1wJ3ULOWbqi4NH4neZ8BvAEsUEdwNj+FlNjD84ugifu+4rj6U",
+	"4FW78+JQO3dQdIhar6HBKNxkLvOqN7SvEp8rFPb/8/rtG4bNkEj6rlSVmtVzV1ra8BwBjPtpO2MoAMCt",
+	"YtU5TF8vPnCyihtW8qlWEGdVKQjRBeXqan7ymlfpMrmLYPKzVnK65liiPWLRpklBrRjDUzM/Jl1xmfEy",
+	"w8WgNvaWWgMorJ4LE5zZlLGGzNR1blM/4O3jfNm9GL3loJhb0FGBJcFWH+lHHxRf+r4uxNsyX+Qy5Fr7",
+	"eURAxBbME0r18x5lhQwe9gGcW61vP7UtL6VN12929SpfCaM45LriqzBxhUIRjPS6VWWmf4N4lzgYACEt",
+	"BGe7RfVBDG2TTn1Mbbi6B/nKqzwG53nsPRAyqntieNcbkf7eTI+hurnG6Kcz9vopm4m5KsFhpLImx/D7",
+	"v58tPQdWpH33+3kSmtONYupsydaghYDYd9Oz4947h6u1yG+EhHR2SIYTn2pe+DKRpMdteLWcNKEz/hiA",
+	"K/wU/D25OPnp19Px2fk3X/70v7/aJ/ocyUTiCCUBeRxA0+jQbLePuDGCy0UNqX1QMtOxIxvdamgBXaaw",
+	"2QNxZbBXQwajMX1451owgwsVmK5YBfQVVFgE/CY5z8s1uSutQRygmADhA2LGNdNK2VzEna1W0/De2Lig",
+	"ozjuO7CYPVuKdBU7whWPI+LsaKwiXRHoHmJhi8ya8l0RrMlxpSXqKqXiiXvJzA/7Lb2B4K8/i7gLklJv",
+	"qzIX2QVLMPBgDDYqiLNInJawEjukGIwjUCX7+P7VZKh0b4fgZzK2yxjlo915xGr//gwaPNUFJItm1Jhp",
+	"bkLyjCe1dHWzmm+62FdMYJ2wZM7zgkoB7mwNqbJU5qdcpsrI+zq/sc3ga74ZyCffBsqgC17ZqnLly9da",
+	"v0ZQz61ZIxApCPICccZQrs7NwigSMFAISffDGnhyg7V+ZzsKvnvv+wy+/djoPvjhpR1J8N1VY1Bue1+B",
+	"uf4YNJiC3ogmvvcYwU0vyPN7jeD99u87XVSFm19XQr8XE+rtFZHWIaWR9p9E3KpLcM1n8eg33V+FLfD7",
+	"QaiJDEN9bQTLcfz5/oxn2MIQ3ycuhQXD8r67gEDJFjsDoKtJWqg6mzhgeYg20RcPHiCNTei9SQq13Rvv",
+	"zFUJ9QlHFyNw5z34A4y7i6QxFRb/9Za2bowlwjpzas4SaA/KPCX44ExM3WVAWd1GrsK6DzNh487HZCqf",
+	"sEvJBFx16OAGERGTz6SCrnYRI/j5nYzg/x38iv/X+/D+xSztX+j0+d19Ogh2QlbkvLQrqf9FjhxijPFM",
+	"V0xBit+CvK6WU1VGkfjeKY35jbQL5lkhKwrSZfBW29ofOiCQrrve9cBCPiBsLBAcILjSMAIk5plIubXp",
+	"2ACxEusRO2waEO3uIVqsC7MNOViwfJuF/nRcmbpNqWYFEUlEH0CPZTBx0KSMyAq6vQsTlCyQQQHNf0bo",
+	"gcOv8UroCmTIfjgo88jUBqfperNRZRUO7w4LGzdg2ZwApNtguX7aT/p3d0YEx+gOJiho5YPQ1XuhKTf7",
+	"7qNCTTiyg2p1KF/Na8Oox0DIm4voGlAZRK0cTUUnjPAffbN11Sj3TdJoLXVJeHNVutyXv8wbeB6AGSwp",
+	"Oi2EFwIf24DZ2f4OTi1CX6T27cNjwFcD00oCC5L0cMTjSKOx8sNI1umqe+YbUzH+nbblb0ZcJANuK2TU",
+	"wsZFBCEHNWed1w6uM1qHWjXhW08Hw8P4os5DRmHekuZSs+/ES6M5PEo3INLO7+a47gBj2dIjhDkIjzWh",
+	"cZ58++jh40ePD9Y/8QBMPiflyePHDx8fzKHpL1BlcbK7W0ho/bW24kHeesLqEi7u5LDprB//6W+2SPld",
+	"GPs1KAQB0mavC/zOXun3KCbkRe4Oyh0GHrS2u8NF2Wim/9roMfF6XELkZ2GQUF5h+IvIegr3hfmwhwuh",
+	"86oyCvWRBfEHmWUbAzm0SEfWzfuL0hXo10Zia+ZMZbPQ+HHx+NHD82by2ENCfxqMnNYFwQ/n0EgDjHig",
+	"/QMhikY0SZr0LyqKH8KkRtLnY0Wq4iA+/sYOEXwgMwDy/amA5rIJhxKwO/NUrOB4UUADjeB6tZUtf8i+",
+	"4/YX8iJ0/O1UJG1PgoeaB2nZAVwAzjEJ8XZ8IkhQS6iu1EEu6Wu10drategjhchhjwPEHnljB0iuEaBZ",
+	"wrnxtbXCOBV3rM11F2377jijnTKZOFpCx40vVphTHSUtc5sjALK90hEOn+CO1Y0ol4JDWXcXVYJpvFjz",
+	"zpXvB9zMXLMsv8mNNMLXAOdIEc2tM8Q3PO3JI+YV2JIa7drL+RTsApjfjT7qubeMuXwzju7zgZGDi1LV",
+	"m1hcBi8XhikA0OcRR80M+z9Mm7ETR7O6395iHcWhoTqri2V71AIE8NvEs7mdpC7devq5xgkT0RefC3Ok",
+	"YnHD/oc+NkuPOJSkyeHR2lb3DSkocXAEqII9G1uuCQbtGFiFu3OvW8FVxwDV2ryNTp4PJM1tmAaAs2Be",
+	"smSJ4SPJ78UJj8Uk7dVpQqy0NoMfD43OHYYI69k1DAWnALGyA6jxHiTuJnXHIv+oFGnk6qtLrVzItnkO",
+	"c8WtdEWA+QXXVU8S+W3LWvWL/qrow+3iMihFzVTpimVgdTlzkyU3udiKMmGl4JlGW1YFdaQwg4l8LHgV",
+	"0sZpeDEohAZKov0M0MksMRvEK0VF0TLFZqpa4k3FC62oP9vimK3ydKXHbMYlBGvzlK5fAAKiHsPqY5hj",
+	"xCWgwjWqlymKUeCSueq7mLuWl42yZtgb9AK9Qyeu8Fuuw/IicNO7KY4J7NZ628bke+PwXQtOl/B5zAEm",
+	"ZB4Yu7mjcwz2R9xuXDfYMLdofj/CGArcs9E4MNGMRzRwlDDsOo3GI7sR5oSZtgdGUhiy+rvtx3x4F/Rl",
+	"Pj91/cGvjT7NN299v+bjJfZNBNuXLDq8WGjrfPRW1HxfFz2OnGPwfU0rl6mF9m3zi1TV5uQOauWZfRac",
+	"djybUimtuFNpbzE5QCHiBUVDHer4OT36xdARnxV90RxgLNB94XZQyxwfGTMptl5SY69y8DtTRcH18PqU",
+	"dSFegIUisrT/8iD33ihwcqX0m1UMj/EBVFtVrqD8BmIlQpZj3KBSRiHUXqMNl+VyU1eabcDPnSqZDTSl",
+	"3CaiHN8ZVE3T8Dhxg4UH8XJ8+f7ta5YWvD7Wj6Y/FXHUCPhLT7me/twsSBhQby1pac1jrZLiwWP9Qegg",
+	"+xU8FVYxUBifQBwjRLfllQAIESzpyXa5KLLfLTQdHaX2/Psz3eQZsQUZO+4XRK/brQ6YGVFiH1Mldtgj",
+	"eQTUD2cUa0KoLUZLYOQ0YUVRLQ4lQfeeI7Qf3WyJgzPJS4J7ohpFYr0pbPnRViiRyiLq9EtUj3O5AgLd",
+	"bQRVEruA0kXYGu0uXwnNNqVIRQaJeurGBj3mcvW1ZonpIunBdS5FWk2zXG/MgY3kGNZBsnNZS1fBWjjo",
+	"fys5xPNh9motQRgKlsWGIkD/ef32zeSwAnLLYJNOtfwLljzD+vUnH3YbkYzNZ1fc5eQ5r7j5jgTwkxdQ",
+	"4unkypZ4GrOEHCwnL4GvnVzZeu9UHOo9VX46gaJV4UZ4Eo1WAkpOTetn5j/nCSMgEnfWO5E8Zgn/pq69",
+	"e2nTA2kfupQa/ZkDbHoDB5P5g+upNbgOGAC9F0exzOVqP/CXeSKe39ijr/nw/9Y0pJKCRG5gD466dCiW",
+	"wogAqQ4peTQeFWoBUQhyaACv5yzX2Jr/4n3Qrv/2FfTgP7+BvuK19ttFDYKlJwwDh1/IJUNaGuDa6svr",
+	"bIh7XZsG/JJRPqXHzbG4Zrbqi+GjW66p3HJGaArULIT5SbqcqCZ0UFMKhY0AVzAqBU+9632AldC+5LxC",
+	"ER6ntnRRbkUpEGI+GzdYnCpZoRaL4SjvLVE5xvp4ZuvS+lsalg8D0rfWgpPSyqMaBpD97lHCUW3h9h+f",
+	"EN8XzXCF4luj8pCXJMj9NhAjvC+KgPoIikRlMYlsUC651od6ALFHZI4bDGi2FPO4VfZ1A+YdiMemCYQx",
+	"aiWeCKlYqdTa4hrm5VFjUNth2Ms9sRRjn8ngEhagTT+92FkZtw9dH+N47jW7Lq0DemdYLeTF67/9F7Ew",
+	"lxLVJK3c16TLZeeiedyISwjjER7GFs+rbHdCYXB+6QgI3qYepNW+dYs2zFcMCfnkMMbubWd9G2HDqboY",
+	"YdThviHCIj1TiLCVqqJey/6bIJeGVZc8BRYGwvHZpK+OwV4YXr/tTv80gwNgRsv99rW/9pb//cuZkuud",
+	"nu9bw/tIawVDzh0iJDyx9Iq6CMjZlhKMEI24kSgAsqtKWw0mExshMyvD+2W30FigEnfl0+AeGV1AkuLk",
+	"PQ8LxQZ6eFzB8jYEctJ34XCgUA3PTsw1F4ppfJMTtOARMtnLUq0v312RqGU+vYQGaKxB+dmYiBGXU1GK",
+	"xCcC4DfQ0bJZXOqtoqZ5B4FPghDmMmghB0Qm0Qip6T7SsfnPQX6MsyH+8CsJ46NsFnSH1UN+dTW5l6p6",
+	"8NWvCJOSZ1/8k15g/vKTK/xutg4sFGQQGV2/ePXi2Qdm3x9b2/nEKK/s8hqUWLzjfxxpIbUq9YM//Dhi",
+	"3//lxfsXzad/rE9PHwp2fhpRAu/VMrpfbLt2wpY1a+2RizTkrDSkPFvSOzdKoRHfkglzudMcPDJjwHv9",
+	"nGsIrAcRr4ViRT4JKG4Hvy+EOd9G8eqpo/Nb22T3q/VlH1ZuT5jfBgBvzr+1qzZmWb7IKw/fF9w5yfRk",
+	"coE1ltd8x2YCzLnk67S55oRbeW8p50fY+9om0ZXQoOVqlkstygrCZAkV3MbjAP4C5vRbU8jvQCRRO2SL",
+	"aUH9K8w9sLzcYcna8eI5gAkl7rEEjgLIfOZ+H5vZV+ZgqDmTdVEMCAk2i34gJ99euObfD9GygAmc2gQI",
+	"ovJmPUg9I5Eg4Ou2KnfySWks64GczPxtw1TJwOPKZv+R0+z/RCnGRsJFnRevVn8ZswS+SVi6VEqbhbVh",
+	"N56RfK3JSO2DdbkfWNW1apeUvr8U6QriItksl7zc+fAAAmkwe7YUn3km0nzNC5gwPTNdis9JIxjsVy/f",
+	"2kUYXYw29XpzFrjHL0a//jgy7PrH0QU7P5s8/kKucoggpEvFMvozd5LsRTHweujeALfjX7eQ2OMHfwih",
+	"BlTpUyWC5UXl7odfYflGF7B4P3UmeiAstq2WO5DoPXZAUiqbDTqwBKnQtW5j+C1mWfOeO8px5lfzXnB2",
+	"GnzoKLykjj922y+HfyhzDMY+Vpr6aTxykcaP74ve71niudXpCQq9UUrCeZgkcXa6v5Tzl2BdgjbOmm0c",
+	"bCKXsazd97XU3kDm3BWpKrMwyoEwSoyIkq/Nc8ODvvokAKgY3lcyIkPxj1dsI8pcZWMmPhMuAwgwUogM",
+	"tYm0FY61ZyzHMB9DxFdVzAP8ylw8NrSlmZYNeOEQLiYRivAR+2v+1FwsdF6Z5jsAyDUnCB4nESxivv03",
+	"M7Xg2plpHnWWrO4YOUyWn94zO7wlTwttR7hqzuTnWg/WYC/hHMxnbOFxF9nxMbFNKo0WMbq9BbkLETkT",
+	"O2URwY+IOnbxlDEPTWWGb3hOl9+UXDIjwBkuYBgOQYPlFYNEXhGMxF60jmkI4hlH5M7ty9q8BvyFSCg+",
+	"FO05rjZGX62Ft9J6pyD0oxIbkIiNuM+21vCHcedSQQZzg066ESLmTUxXRrNXt2rdvrNAx4Bm6Ibdszo3",
+	"onxmlmWep9G8+nhJ8HdBJfDUv47WLeWz0q1fRwT1JcLnK4sMpWYUmgdBBjxdi0mm1jyXOump9CIXotyU",
+	"eQwZ9/ovlyfnj58Y5Sc6yqZCEC/1onUt4lzZgjw3M+XXn6rqQuuCic9G7+bxXHm+7ovZef7mmnAyzaV0",
+	"9S7AbPcg9OEcrPo8V0dijknxuZqWQootL/YEi1vEe4ikBRgE3do8V93FrojdbVTdWS0LoXVrN13hHcIm",
+	"du8OFkn2lcmdQmmT4XeveQW50/B3tCjmU50vZF+YXoCD5unj2Zs/R/F4BuXPOZILEc6IRC1VNSYTLkZz",
+	"xM2j0zE27+ENdw7v7nKb2/sMrkVVb25THKaRLAZ2jWYyGOAgRcOHUHSfbrjWW1UeqDw+q/OiOskbUd6I",
+	"ZWQtMtZwaNuLG6uEzMB/PXyVX9AbBxfXlxbrTC3sN7r6FOCyJ4bj139DVOTegNE9wGJU9i4onzS8IBAm",
+	"78ajZ4chFUMhfssqbdDQEfGahKh18GTmcmUBx+6KcdwZ1BEBnVUQoBiGbpKF0QaOGPULI1e8zgt4hkbi",
+	"hUidgqer3x+KOAzudEsfRHJa3OF+7DezES/NjKOAvpz0kv1Rf7GTB/7FX4+gnL7CcX760ZsPMlLiv9lA",
+	"zn28ec13LFXSiIJNwnCW6q9+Ne18SeLcsupFo4WoUhIFrdtAW8ynpoe2FFD8MBVDy8VF99895lYlWIK+",
+	"rb8PZ/w1OjdvfbGGrOBueH+rdnEY8B9P3ly+fjFJ+nzjY5vdlJgeyOkQtB0PKYVRd/3A5LAFa2XIC9E6",
+	"efXm+sX7D+zqzYe3zPp02R8xYWkMRso/sb9fvvr44pr9MfAOjxkR4Z9GVLh0tFG6WpRCXzx44It5nn+D",
+	"1TwBd+BBrsIb2b7wqYgY+Q8c5rgz8VKTemWYzP05AG95gfRcBnEsatfJAa+XpWzz7z7gqX6DGqJIHcaB",
+	"6jsYFu26rSKLIjvugCKPP6ayQZVXxRDADbqS4OmxHdq++ej7YDi2XsFtmU4lNjHID3MSY7YnXS8WiOk6",
+	"zz9H9Xc8rc1SOwEwig+iikSrLPlmI6RmIG7kGiw6wIe2y92t4bRb7lkhM52wteBh3orNz9aV2jS778A0",
+	"a5TRNaSR6NqqfJG4IZI1+0VNhuj+lfPMZyLN+yBldEXrZkcD2J8+33FqZZxSgOw6IgdKWHaBQvLHo1LV",
+	"FXwD+AkjByjlGiGIFCzdXeMlW+Q3zSrefQ4CGGkIBL4vFK6JUnSn0EmqqHLo2GC1g4zyKe4nwf7ozPlW",
+	"8SVesbXSFXuCro8hifJH57j7hIyhmF7/+vx3R7E9ifCIAdASPmBUo4tHD89PAQc1y/VqSl9+++QRfknh",
+	"DIgwQ55Q0wW4E6ZqPgeI1rPxaME3Gla04MEP0A54EqdAt6OHp9nIfZ46z+P54+8Q+tj8gqs8OvuPpyP/",
+	"hR3Z2ek3D795dPbt+SN3YLTrh+QpayPBJNPRxej89PzJydn5yfmTD6ffXDz+7uLxd//YX99cgdckfPXx",
+	"h9NvL05PL05P/wErzhGD5NxroxQeqREAdoR+h2i6FM1lHyFhYve46Qv0rQzNfQj2NN4bahjmOdszAC1h",
+	"ETnvp/EQNleQtchmgnE2F1tKJdVMFW3wr9yV37mwwUiCry1AlI+xMX19rdn5KSsIwAXhTwzjtwrWH7UQ",
+	"LFmIalqbLU/+1KwbkGuWqa0035W1xBwcyM0pRSH44KSF+7EAtfCyaNqYScJ8YZO7WIrcsewNGDnU83BV",
+	"u3nU2x2etjqzzpShwEF8o+Pl3NW8EjJs2SjfALWzzgE/1Z5+oIRSQN1Z7+Mjnx5neFLZkmehd2897sue",
+	"GjjwBpu750Vx7DKOXt1knd2+UWqT6ihfqme8PZ2GTPi++gxwWQY83m8eJT7fEcRj5zC6F4McOnvSJaHp",
+	"r7XnnVHZx14qv9E4D8IKUMu3ARaw11237umm4LsG5iyEYjeQ7AfldZl2+n0WkClsa9oaTmBGFEzqFkw3",
+	"lOucPbk/LcZuil0mdhk0OyyTglE2bEutCprZcu1YmQ2y9mELYk1ViiP5GEelyqI86BMz/OeX2BZ+8dEG",
+	"9UGyhq6i1tHEaIMbX34IFwpCogmGx5IbCkQTllCNkeSiSXnwtK0ABFVCKXGV7UQFFYv4Dc8Lqlhk7mF3",
+	"3MJOwNIOxc/NI5R0zEthhZFwAb2MZuYH8/A1UEB3dV0etbTvg3bxm2vXOn5+5/qwax30tNcr8a5UM8Ca",
+	"t1GY1kzs6SiAp0ek4QB6wtyKxLbaXglyaRiZ6w7xm2TisSKKv86CS6Z7j3UumRBhAigvuC/GI/tMQzhp",
+	"3sqea5GY0a8Z3YtdG3WsuxiZAqC2mFUpaRgBEi+O4oQRcrLSrIOq0Iog5z0q0eT88T8sEKaPKXc63jdh",
+	"fLnY/efpP74/2179rHavrx+dzf/25z8HMeZWiSZ0bBQszh5Ggs8fQJz1l/HvhxP4L7R/DBfw+yTLt/C9",
+	"OfKGN2rKLjEXommP6oLrwTna/0+iGP5bWngc07oXU093obopUG0uMWbiM0+rYufKSEIWvQNemLAPyn4i",
+	"FWrDNQIegAZc8m2AmpHEUJ8B2mUa974MPxyph4SZZrzisSjUwbDCw7u1ZXoFoM5Mc0KdifZO11orZzrh",
+	"VRI9m454H51/9+i7J9+cf3cQ2N+mCGFb09wC3XSHc9YWOIMMpI8fXp58C8V2G2n8Z3t7H75kJcHtTHtO",
+	"wRHFoA5hslxJQnJQEPLBCwwKNHL6SuzAZlWKjeDDg6A/alHSCdrdJSRj/xmN+LfiRpGXZPCCabGE65RE",
+	"buXuBJTqsNLYHL0zG3NR8qqRG+vMKQVPV16/gOS4nS8N0o0A3hOKfZu1Gd9KxLpf9NVGRCidj3jyN0Wm",
+	"9t3MvduT4Bskr9E+KIgjySUEehRatboepDGDmtg7HjPrZb5YCl1ZAREYALq7xoyzTV0uwLuW8bWhEjCu",
+	"UbNgVDsdOBSkKHJmtk5lRRhCumvesNjTRoKxmh4gEJFFj0r1AefkbMbTVb2ZsBe8LHIAr0aqN3QMpf+k",
+	"YoWSC1FiXeTD0TG2YIcffmdV+2/Yd4pCuw/LrRSmV1ZhsRlzcwyXWfnNIh6K3wm9h/tm4KFd888DW12j",
+	"vHTwyVjaC44I28A+cT571tYQ5sGCuC31yJbbxMaIjrGkYghuHjrAKLD67PT0tOuicVHXbYMXtkuVHAPz",
+	"DBxvzgq1ddQZv+v3XOtf9q9J1k5WRWodXXz33XedGbgf95XFalrNbwNeb7vp306f49JIY8YzMIVCjN+C",
+	"889GEv8Q1VGd7w0Ow/nZ5LGj9rNviZjPzyePiVrPzyDnExMT+5oyt9PGzOO0kU1EFEZJhI2XnQ+ws96N",
+	"GUUhcKGKC+WgR3nAnqOqShKiYqK8Kq3DEJk4FfAEdYygsKjI8IS9NYSb4FIntkSFpkQsn7wbQY90cd7d",
+	"qdnZhBXWsK0xU7dJQAuZbCw6GT05kftmzhK3kYDErUWF9zDmliIHpjFBhhakVYdVOdAIy7MJe2f0G6yv",
+	"nwAxJObmXojKms+qIzJV4ymyncsB1ukWV4Qj5Sj8bzDJcI+kIpOBFR7nFol2iMzXQ46wB/BbQmtJxOfK",
+	"zFOVZZ3LReFd3b4yT1cE3UcrAOVJTCZWv6s/S/CDJQvKCASrcUAfm2BfMO3PUNQ615pg1WPoHYcTj0Uk",
+	"73jwPpNhOO7l0crSuDnNbsNTADVCszoj+9e91RdAwrYzHzf4oOManj7DDdlzZ3SDZftCUWLBJY0QkkZU",
+	"SLdefp8rvYtUXSnnw/iwRJ3SrCkeX7j+k68Sm1YGFpTGT5WQXFYPkiPKE8NdZj/GsnCdo7ib9FsGZQRK",
+	"J9g7jYdl1lHlgtfPzpeALJs8PM0SEMKT08SWLEfHbgdm9pssngAZ+pO762r5b2SAjM/UjaDQwvyXEAbm",
+	"8enp66fJBEbVcjh3xnX2H0/jA9uHdfTkURvqaMySKQV5n9wO3SiIZz756dez8ZNHX76Ku1jv5gFl1bJU",
+	"9cIQGjb1IGm6ZbtrBBDDAxKZ7RE5FP+MHhDzpZlWWjk1/zoYRywpbl8srKsUGTfY4tjiVIa/WSwk7Ib9",
+	"f+y9a3fbRrIu/Fd6aZ+zPJND05QsO47nk3zJjPd2bI+kTM46Gb9Ck2iSGIHdSDcgmsnyf39XV1VfQAIk",
+	"KIm6xfNhYpEg+lZdXV2X58EocRknNwH005QDL3xMnlpo0Za/K9VZrkY1XsgYT6st4XZLX/VKRZybqF6o",
+	"os6xRg69w2GyGlVrLA5XjnfFa7rGF9MAIX1dfJqnoFAbQtKYI4Y43Nyf4POpyn3dcJ8l5B0JIFTOXULm",
+	"M/nDlBRMV1K6MOnSLRK8GHAg060Bk8j2/r33LD3cPxwc8OHocHjAv38+/OH7/R/SH/b/vbfX26O2fDbg",
+	"mb2z+LRL/EhVZfRZ4Nq0h8HBoLeXauVvL06VhvdEn4UX2Sn+D22ngYsm2D/2n0V/ujyf58+ePX3u05wN",
+	"PWVKpfkkysg8fPHs++dQ+huL11O4VdtzoNbzZyHP07/WfYAvtjeukPtZb+xg//D7wxdPnx++oK/rbcKB",
+	"CdbZ3stfAyIiH4Et5XLACTJnb2DNkpECqQrVppWLvz7odZlPhTwbV7m93/6upJ0e+M/LJlgvL+Kr7j3j",
+	"zyQ8wwG/GKOSxmdnQHySqosvBASpHcxEQ0nxbspwv9b23Nr7BKiVn52TeUWCu2S/tSTY+QW7wjvcJmnL",
+	"06tLwXWmBy4fH5cagtuezbCuKnDM1u+pPrPHmrBOwed8dG4o7OPFECizYA5iBhDgVfO5ymNWaj4eL10y",
+	"N0NTtDL61DVLEyQl6pkukncCj36NNNEW0hrt6y6/+2Uq5I/26a9u/6/NKHaTfC5EAR/Y39Ci2UmOwDI6",
+	"1YEt762lbdIkd8uTXd8VTXug5xQcrkE8R72g29x0BzURhJWUUrsNch0JRGTNXD6BKJaeteAPVnNyg2ES",
+	"qz59DnSPwlNZDQICU+1Vgw0VZdKRPeqO0W7Jcv+EjnwS+gP+2v/92r0mDIscAstJUTAWK4HL6gc3f30k",
+	"S6bbOttkyRSpGxLLRsPKibnxzHjtDHW3pers/s7K+X5TFsD6U+WEvkFCbdciBz/UOM+kuI7Ww3nUnDSD",
+	"Z7Xj8SAYJUgMFTlf1BL5/U3/gG7vERf688M2L8P6Y6l26YlvfXhLvuzQm90IT+0+eXqAQaARN6IROjl5",
+	"nPSQcQUuFS5wBE9ezsfAH//++Vf0Mjz+/MdB7+l+s5Nh5ZxqIdEIHHEUfs1zzKZFcekx5xokNkrG2bDS",
+	"9oRd8dj09geDQafFvMwRee3H3ak71IjhHmAeTA0K6pHBJwC+CL9RE4paByAxqaRYGvXBs2dN5+I6nwod",
+	"Cg0+lfjcb0qGIRupR0lrgfQnbLfAVF4DmYQLt7s6VyVYTlqAK9NldINBNuYIICcZr1Vh9Zlt3t2ue1Sa",
+	"nOXCPYclWq42y1OOo9MaW++h/xT67fBBo0BJDeymobburIn94BUM197q8xzdaQUfnQMat20gku+ORnF0",
+	"G+zeVqku0dLSWdKl8s/dQVv3uBXSqCcRcQ79FurvrPUNCW/dyYXiG29765eb8vrVuZ0E6DKTHG7gq0F/",
+	"2h4EAIRGxxRiW3Dh7dyCu9avtrBE/dtDGQ+EUyPBeG43ymSK3L64l6aQ5D9SxWLLPrRdEDH3F7dZUjOk",
+	"E6cTl1mKS37etcIytlU6ZRatvcwCHIKjlVNzrlOWRDYJgt3PBDeVtjZHrV6VT1SfrUw7aRxF8Dpdurhs",
+	"fmzN/l+7/0R3n+V7j5ee5XlZWdT6JlzaNb2gImMVFlRGtBParxn+JG29aXBmz2U0/UClICnCUuiHcr3s",
+	"LjLAkaCkIIx9lthjlk4wfxcpEbmHJTN485m3ABJnbMLhjCARNZJBugXarpxRKZ5j3Op4X3GDPjL/D9/l",
+	"PnijVfHRvdJ9eEyvtnOmimz0XlyIfPWW6GW7Qx5WKkQh9PrbXW6bAb0wmmZ5qkVL0VvuurO6/6WvbcwM",
+	"vq85xhdlsC45DUyZzSChT/NSxOYkxzqVocjVfOn9HcbfrkDjGcCoLWrGZW3VPBdh/9h+rU+ZWuFobx9R",
+	"q7YYNkacQyv1ekp7RafUfHg/Bn02lBs0hMPsdsS5qSDcCRfkCIp5zWIv6SyUnVCsQHIZLVCj5vC74MrR",
+	"p2hDdY89dfekRBklKx29S3lQ28KHtENmwpBPIU2nIas1txfalggsl2ZO4txpSEejkTDmCH61GTidWg7N",
+	"NHZeo8ZYH1peXS4+HsdOmBYk50ml17Mcd1LcKzoWS7Vc4pUnvRkuQP02wsidZzKNwY2sBXjG55ByL9UZ",
+	"cDtm5WKPgD8QkJH+MFaxuS/Q98lzrmcOvMh9aJ87Gylpqhns6GFlFmdOgLQgayUiqzyD22/8ASWG9fYi",
+	"NOYzQoMq8mqSybNKToU1ZxdgncyUXpzZC2MT2Ovn3hYAWUcs+ttFE3gudGkn+q2c5JmZbpEXciQXTMHB",
+	"QsDGtXdGdbaSwWyyd28gtR5GiSzNa5zibdgCNdlEnPJ6eTuNCEueTSFGdpatSremTyv+gLH3BisfkQiN",
+	"dFZmI4ADd5llgNSVjZqxulrSGH1tphaF0qUvKcZsxlSUOBZwYyFMQfeMtzVHmp8kPNaUXj0bN3KC+K5D",
+	"h3HoaVQshd0FABGB4SdIoS24KXEdjItqdh+SI63aMCr7WAeUT6sVotUN26Pnk/OcFlujPU2b+lxrqYya",
+	"HNkdrk1bHvek4JuYKDq5GwJ99HDhPR7BLO1ofnb0PsBOLdXl27nyndLlzrgF3HAhrLfXJCPezxin8OPK",
+	"NWXrR0hZ9sABWeIFH4Hy+X7w4vnzH54Pnr7o7SHSE7zE4ZG5CsjnvT1Cf6K0Cjz99krnEo1jMl97/gUx",
+	"Qlh4gf+5cVlq9bTQz9HDtc4M8H/U1RADgj/PlvtEf+O8O3BBuybIlBFuTD+417pR6NE0u4DlbxyJa91h",
+	"m9Wa92Na/ts3T7lJof1nS+2HaUB+7WdPn7/4fvDD/gEk8cAJXV/FQdPiHQx++H7/2cFWK9c88z57ZZtp",
+	"p4jS2oEfxqO2+iWtcjvtfuQ0hq9r8OHswyHPaOWBg71VxrgWdp4Tn/OOpw9Zfp2U4geVip/bSiG3zrPg",
+	"WoD3HhwyyAfuHPSU54xHO7hYKneVviRGiNNPrpfNKkdovCssVz0hNP2vgSLYXhMAt0XDC91HYPA6xIlU",
+	"XDz5X3+4g/frk/9yS67dDgDAi1Wqv+vBhMOs62wioaYR4IIo6MKGKl1cBSvCQ/WvE5b3mSmP4cEl82OW",
+	"SRef2t9kafjfuUbXr9sRUKk03Cc3zCkJpzWcoyAb1pH2nAnsZm/KDaNKUecksUaw/fFVJpUwgM489cK6",
+	"ySUwnw/w7PUwhtXbj165fspfwyRd1bsSbb1LpqPUo5jhfZ9IXS19siohbZzGsZ9vGb/IU/eQ8Bj2l2T2",
+	"W1n2ATyAj/Lkr83uv+ubnUvVoNPdjrA4Id5a1F2VW4uvT7Jus9txfgJNW7+7UYnvDrzTbRLpsRNWVreN",
+	"vQFcZZvdWUhrgA83Nf4vnmcpby42uHWSF2SEbQrZI19WgGOIUPSuilZpG620OAuc+usEPMxfICt14CfN",
+	"FBZvI/404J8+gVetdbQ0QEMb0zQz/9rdvKDH6mye5blpciZRzQiaQ/YpOMRppbJa+LcBSwjmYFOERTDT",
+	"PleXIrppKcs8jWvZro7v5p18NMwlEVmRuaXJjuDdaN391li/pY+8CK+Bxofghl8oF/phSapVsRxQxGAn",
+	"ZFWxJM0MeTQSxOUIH2D4MqB7sQStuQSxABzQIGTTWEPZ5Wk5T5ttG+/D9EK7BPCGjtHHMAdv8FXRB/FL",
+	"w8fv6PW1CbyOXNVIw14+XzW8xCV3LlVm7lhpnUZQco5/h7NPWpVqWI3dtgSa+IKPzu1jmfGZb9dB9LVS",
+	"N41wakAL37N/zCpTMvFbxXO0GazWoIBBwcvptfGorNeDxxSe52v1YZ99tJbZPDOC3OLucdgfmmfwDolO",
+	"0waV2X3+ttOsK8BXBud12e5Z8jhvVKFYBEwICuQrFuPsC8oR+iZAH3C5YDOrHmAcW5T/rq//bQryRQp5",
+	"g01e38K/IFdtOyYVLICuinKdUc5DThKhqbK5Qx/Ag7r0djDV2kP03EGzOjCCKEtxfcH9JZCmloliHby+",
+	"FnWuiReOYqJjnDbm52jxx6wHY5mt4DQsT1lw1EgF8awE+pZ0NHaabyav8dVjB6dvryV0t+4OoUSjozZW",
+	"lT1yr1U6KxdgGbp46iyT9qbQFHeLmCkfGdzVQIFAYcGepy7gZjpUXKe1QBusC0gKNxC5pA5NyxLQRuGq",
+	"OOLNpsSRZEef3rFzsXhk2Ls3WFIEJGm+Vfv9Nu0hDU2DhQlfsFKdW43fcUiCawjN1tr4CoTsY9VQ226o",
+	"nN52GlKTxZwVWk00nxnKN5eY/ObSu5FkDCbf9NiQS9MDpFVjiP0RpwR5sXoeuBnDYT0mLnwp1kyUGnBp",
+	"MlMqveizt5C76Lw3I3WBxIpLpSVUiSIuhKacYaTeQTPtFEnxjP0BJNQ7DywblXliu+0H3P+3/Lc8pRUD",
+	"OBh9IVIU81Kx47cnp/DVxVOYCYSTNW79DfsLVsS8/emfbMTzHKtmSHLMX5vEAVW+F17Tvqo4cVKIFMpW",
+	"RlqkQpYZz03MUf3IAFacVjkzanQuShjSd+ytvfNYFY0oDkjOjPyTOaWvZ7iVM40g0YnV/7h5H9uHKDd7",
+	"XGnQ3vYj7xJYwCxmJf3O2sKPKRkj6bMQFreTIjSbiNKww8HTvu1Z2D8EfeHQYNxTdFNcCtpi0zJUlM1I",
+	"PPoMgdi5ezAyw1wIHlqDY91aT0xJAV15q7XSFKAF3luVLljyx7/3RioV/957yfr9fo/921mK9MnXxMkY",
+	"ZrWbkg/zUE7orUYMwOOYvUjDKBzonVEzUYJWp7F7aghnp3DE3LHTUHDNZ8IOMFfqHM+9QuS5cLZVOCeR",
+	"iVsL71GeB6h6NHpgsQwBtdqOwx05Q1VKHujkF/QqJmwKUNl2YR2AGgwj+fvb04QSnctKS5E68hfwWA35",
+	"6ByR2D3IPY6m1jdPmehOe5FmkEfhyyxmGS4TdzolKiFZAgpPen4mYd7Bpw1ugHOrqXSWYiURRMBMj8ww",
+	"1EU1DQYiwSW4fXrOqMZpYIn9MKH8uICLxBJR8knSZycCoLbrTiGI+E4RfFMTuCGCCVHiiJ2dbMykAiEU",
+	"uRGUpWl/k4JigxfbV35QUuB7X7Lv8NWAkAjMNvX3ZWVAvwfYfZLdqRide4mljtlVsbMOlHHuyK/X9NWF",
+	"GbrqmVf22U/ZKwgQ7T+35pGT5UgLNSgzlCr/CNYLSVQfEKeDLWuCspnxL49tw0mErcyOkB1IY5dqMnCE",
+	"oQJKuTNk6ru9lKDxBHAQBZ8Ih+sF2Jz2HEh8RQmCpRr/kx6DnBH3mAcKhVZPvQfaBMH5v4+pdPHxJ67t",
+	"6BPytEaRtjRL44JmFE0tnJkbyl00EEj22bsYrt8IdEzYgSbHotSLx0fjUtjOkib0NrjnUZhxfS5SpEha",
+	"CIS5QjDcWigFtbIHuKbm6wJhn1G+cBDX4dngKcukKQUHgKvDwWG93scfKV4N068B4icXdE1q6zL1wO2t",
+	"MdkjdRultrftOEbOIUNBASWpbAKw44BAAToHBUxwUFoFRyg569aVyCu8B725Wh24QDRoWgSAyiQb25OJ",
+	"9BgM6j0vA0cVovrwNCUV2mevHdqPPdZQmTr16q60C1eMZc8FVIi8pKMhpJ30QhGEPVAZH2K9FQUbSiFr",
+	"3XonwbuAShM1Hxw4PX97tysHJ3/KOPuuxOyc71CSyeSzX2DW0Xf9f0sIyY+ENDHv7VHBR1Px+KA/iBhE",
+	"9947Ww65SawBQDjW/QE+qQoheZHtvdx72h/0n6ITZApXiid8BGGPSRMk7jEuMUkgLOcjEhlPJ0YC1EyQ",
+	"kcVRc7QyAXF6LtnR6/fA+IIGNexQwxeGCqrxrcFLPUVyZwGJXta49+rxXbr3cu/vosQA07GnpER5hDEe",
+	"DAYRmjpcpIJN+uQ/Bq80wUeyORmXAsNfGxNVoe99O++Hg/229/kOPvlZ8qqcKp39LlL80dPNP/pR6WGW",
+	"pgKxp0w1m3G9wInAfMdod9uLD5+AR5SicJ/Rs5HyUekTPpZM3b2XexeZoIzjoil7C27wJpIBKB+wVyWS",
+	"QFcc74MPCDsMZjLRgQckhEgcTuq5/J4lHhpJhVzE6Gc9PB7xJcQh79FZ3UFQ2ssLeAXrAEejSmurTH2H",
+	"pXL/hrMrTZG3yCxkyb8w4CHGKEaBaSj2SIGy8A8vrZo0RGddF85P1YpwwtHwSqWLXcglhbS/1n0PSwDz",
+	"u9wYLo1h3f6ANcQ0BNoqg81S/4tW6PS7kY1lf/HD5l+gszdd2ojHWAi9pDo7bEtny+29/OHw6ff7Lw6b",
+	"tibclqFFq7+f8Dw/i1JPSZevqMjXajZTkhrboSjU2mkRAmsMOAVB1fvE3narehPsYnvJjK0jMPPynIXk",
+	"0OvRpytqYmWBrl9PrK7NzamI1USnNcIBSLh/EgVxJalbqxlSvTjTFaZ1qCYqxdf21oun+BInIZbiu/Ja",
+	"jAFDvKsxiz34eghXG706y485zoSRkGW+iLLMS9VnHxR6fjJ/x189TN/oxXElb+o8xdaomv12TlTsQtNO",
+	"gQD+HJCKAaVYZnd7qxxu/sUHVf6oKrm8V06mas7mU0WjzZVxFm7LruBVCoCF0t5g99YcqxtUNsqewlcY",
+	"PhYB0Rm2l1Z5PuSj8/b9RVYyIg4QlL0gRg5nai4bzo0mMMHSE+Sv9hBvJXoMjapvsVIxXzqLJCGre+lY",
+	"5fkrPjq/Uev02E3ZN/v0pvfUFc+rstIS0c9QfDvdMdeeTpUPZeYCqVKXlD18HqWP9va8mxIT2ptGEh6x",
+	"jZz5HOyvn++UbUNsPt+ka+FXesV1gfEeEJMWRR+F2SALXKuLzOpQhNRrlcBe6yXpnknbOjF7mMZAk4vr",
+	"OuSk4+0t1l2m1XMKsWYnCxACxPBZo6nvil0gAiVSR8XvbwZLN4EIdLLhF0t+Wuemdf61vgv++BCYFOCU",
+	"jqID6B7jpa+uqm+S95lZu0uWhBESB5wTL0yJkiXPAGBwIpWGVARusETK/uy3SuhFqHz7bS9OYouB8Z49",
+	"e9oEErdxs2LEaq/Dk4j9d0P7Ges9Vvf0Rykw2uZKEWL6Fzerd3XD1/bveww9rm5g3FG73r8t3uy3GSbk",
+	"5TnFqYL9xxw4ITv1dTJqTOkcmLGCbOnu0soiKxIgY+eh2B+DghQ7C5dm0+jzXqy4u2shsRhQkRuXQ9GP",
+	"Q+x8JTyeuA3v+gL+8+VKsB7lZY8FIdkCEaIpG73bNWWwi+vDSrnWXXZcGbyqPWDX1WvMrAAcsuDEutbt",
+	"HK7rL56+ePF88KLDbYJuz+2H8mk4HgGQ24StczBwl2+MbI6tsqDwJW5ASKZoPgzD1fJfrgs3cpH1rbVI",
+	"oxtRBBgqMg3RMNNjUswjeKXbPQp8Tx1YzDWGL5fF48kf9K+vG+Pe3J0AzlPjq90cAfSaMDStzib7KOQz",
+	"RxPhzaCCl9NgBV34V9Z1X802cijM+w31iZ9vUi43iOXDvZ3YQ9RJzK4E2qq+dk33M1gl86liuZqwjAT3",
+	"YyHkuzeMoNS9E9G5EJGCxH8MSbdpi8bD5ncpTS7VvVW7UR5TsIIjC/iGFBll6CO0QsjN//WzvVVQBvuv",
+	"n4FWtcH8jTKeoxwGSCquiwjkZTW7MyKrttH9/CPPcnr94eAHl48DlzxIfcTTziEEqFxgegNCZxPsfACr",
+	"LpViKodqDyHHSo8ciFNdQtA+gBXckUH4Qcy9gHQzBg+bzQGYiTk3jk/7Idlrl5HO1z5pNoinA6wHkesq",
+	"mLFtBsriSYASqbt8mxflkcFKDwMsoJwQhtmSPLuMXOhmAg25HH0VXYzCKLyY08MNAUbomBPe9Ud3VDkX",
+	"pqvl7I6hQFoP72U3xuet5bjuVX4ofuLLiDK5lGuifC3i+wSf+aPZkXDqJMzl0ZLs9jDHkWhhSMRBB2dy",
+	"QrK+It+xvs6i6wr0yanutfoZjpNVKT8ReIYf456+C2J+/aeEHdw2DoPDNas551FSwp84YnOpQwUT0b3u",
+	"xSj4FXdlkZ2di0W7CXwC9Ycmqv6EsuM2g7bI/se+bZcWLTXRYs7awcTW7Ls398iW9dV/N2zInovFkh27",
+	"wVg1VLQHBF1FNjKt1ius1g7NV3z/TSdBQKu4NdYI4jeLuMkirpVoelG6ivJ68keWft2cAOFlce0x/e6N",
+	"O6Spoy0ndJbuxgR1cnP3LdCrW5Q0w9uuPdTdjKbN1fuIaYbVQ+idtjIGoF1NduFaRYfABPPNyu7nIuV3",
+	"QcB2kHIGY7oG88/rw2/W31Wsv8vvmhWN2fEC5rnoeJ67neDNBvQSLN3RMHJrFzxsQNw5kGDJI6QAgnil",
+	"XEvIePYlttvu1jV3NBDiLpe0+7U5v93M7vLN7Cr7FBOvO9STClnqTMSImrBPCStqKTyJmRdq4pwgBlwS",
+	"MuJ1W8JMIHzTHOq2sVHg0prLesMhkRpFWaRsIcqWOyKMbeukQPurMz4quyUb+ccRZ6rj8yXXdsI7P4+V",
+	"6t2fB2Dvzk8jh0Lnx5FmovvcjEuxTd5W91SwnUZHbd/fouhtyu8iCb0X2VzHgmMGEyyO3aOx2oAd00ln",
+	"PBFfCqU3qw6rIxpUB0KOkOpYJo6qb+W30NC3zXyXNvN2O+/LY5mu7r5uXFpuGy4acDgb3SEkbD2I6heA",
+	"wOJSAQk4CH8zpFp4Y80lOaJETUl18ZJBI/diS+MGqW9qOwjAKX5vh3SJLV5On5SCcFQbHXzHFRkG9lkh",
+	"S7vYCum+lE6F7iF6AEwxAOGa5TRqBz4Ts1myD64uinlUWsAQC6WGvgaxz97wkg+5Ibg28aUUWvIcINAy",
+	"2yBhqgUT5LcKOO/s7CAWjBY8x2DOquI5FaZ8D3bYboxqePfpLRQq+obbEyPterh8GED1qK1ygNvCpV1J",
+	"kL/D2+YyZredK8YJyhBSgAHYrVNJ40jxXBjAgd6uXnHIR+dVsa5SERDAGGf4pLtP1tCuXrKZKHnKS96z",
+	"ytAAMF/pq4RXwDhMLxCAAhM6Es5EbLYuAxoft43OxZBNlYrgyTA1KZPnVCqBoRxD5r+HJIYySattR+dS",
+	"zXORTuqlES7jeQU7KRV5diE0Gf+g22kOXJkCwVmiHwASplhmhz2qtMgXHmiEfjWG+3/Izg7oSNywoZhU",
+	"smeXn5sSjgiC84LqDV6ZCDcvUB0jlhZEh/rsGMs+ndUjCDUwBnV0paFJW4DjFYrDBrfCEcA7BpnARHDu",
+	"SsatINgla6TFwSqVGCWuAeyLcJKQ5iHlMz6BJHeoimkcEHv8GKpe6KcoA6jMEcKxBn/bVEtSYNt7dVhk",
+	"5H502XfL4PR2M9dn5h9qznJlW1VszjOq0pGMp4q4FANGrAeoHYpybgWOsPizACPV0lf75uaOPh8A9jHm",
+	"ej59TtDH15X6qUalKB8TLVbtIPC4ucNMcujqss+o8QBA+XkowaTe3jNs4VrOzx8Rt71p6o4CuhztQOKw",
+	"LJQx2TAXjAqrZmomZNljlal4ni/YUIAqiRyPgAy3XHap5jJXPHXc40OnFNwJRPt1o4E35NJsDmS94htz",
+	"qn5xlWJDu5ccP41q2x9EndDu0Fw376+4PLW/b9jdpwFz792bni+w6rF3nxhPU21NE6WZhoKblr4h38qG",
+	"XO01VFKdI292quy5l2fjux94i5IHxniwyMsWiQAKoJ/WNdZQKPdt90daCV6CJBRfCvs6hGX2HkogGwiY",
+	"9ke+pGSqAMe1ZDNlSrY/GPQGgwG8t9mf+IrLjdWTwJwKXXPs8lZKNuyGK0t/1KqsM6lf155oreV83ttE",
+	"sLa+wBQa6JHVxQ2ew+5aqXRb3SlYIFzGQyFH8pBLCbT8chKqVv+kZaogsRucl4g1GvKYgCjE7iCMZN9i",
+	"odEQ99vOy0sbb1dHaYpXKxnVzaHmUVKE5GRwKyzNGftZ5tm5YAmm5JyhSAIKbwTHDvwnIwAcrdHwoHng",
+	"uBIi0uHmW8EOU/ZfcXnTrolXXG4o2bQrkj1opLFXXG4AEbvESdsVOAmtQ7zGd4oLuis/4Y/hzTJyKzgS",
+	"BXs9zEx5RlKutEl8qI+eLHnZUrH5ijq0S8mjJtrEzgOv32L90moip5td0OR+kvxtwM/15ZI4UceAHoR3",
+	"tyCqE6I0Oms8TkW4ZMduEcqn12Km7B1Jq/PwAnK6ZCZOGUVKKPArV0a06kHo3w5VIb6/kzbcv2aZXC+S",
+	"DzX3cyWhk8a7Rrydy5VkYG/THRj3y4Y4x2sXhmiS3ABlH3DgPZFL5MJED2FMtYcQbyD4tn0f1TAu1IG8",
+	"bN5+x0yKAIXsNySeAlYfJY/tm5LAOxUTJ6SZKSs9jH77yDg3cHPoY6dbCl9+G8GP0PIxxWFbUOXgWzfd",
+	"pbjb8EyX3l2nouEk2WKvBcTG5p3WFNigfffHxuJC9EJF5w/y8lHQKTMs4UWWWAM9KfJqksmkRp6KW2gJ",
+	"ZJzCGjxluSjtRczuaJ7JXmTTW0OEJQTh4kkyPLQEZUzDFdT1zBHy2dPKHVleKzfXLPoNtl1Ogzegztpw",
+	"y9rcTuG8eJhVhyuJ35vFeBPcXLvd6/dL8EFBbMq4iJQjcoMIBzfnTYLwd1HuTAoGN2qG9O8ZGt2W6m5L",
+	"dKrjOJW5qalmTeZQnCJC3j7757L+0sDDiTxvffYLhBJXGJXQu0D2e2QwEI1NW2XBdUrjrqwG7Ont2A1d",
+	"bPFvuc3NqOmXtDA6WvMjoctsDDnB3RwX0Q9Qh0NCy+n7k0B06JJfwLiHPdfoirO38ddx8zsUwxO77XWt",
+	"tRaRjCcE3BUqvQPuCtv7Wte6Bi9jNJ3490+0yBVP2y9wR94rhU+StylefspfOAorj+oZPkemP2JaD3Um",
+	"0e8bkLqhpfUy0WKl1ZaNQMTty27aWrvClnezfKl1rnsiIXUkJ0L35i3t8hALrdIKnUz+V/Wagz5SiuJV",
+	"HfIACbLEp3TRvdwh/tQzG1cYFp16qBGjTngp5nxhbUAeTmCp3GUbHiLqNqkg9UiklILI3roUxqhp+xvc",
+	"NyiKYEoSw5nmMlUzH9rD/MmsFDOwPoWp09R5ZwCXZo6IEKucM37CN+HETgV798aXaEE2r70RTbSqiqVq",
+	"DYK9tQ2KL0WuUuFd0U1ROXOeFbXAXEc28VVSalMuQKjGSs92ayOHeVvrT+ixOVGJA0hpGUMAI5QTT+9H",
+	"1jEM2I+maRjg/A27MlIAp8inZzpo+hWWpGXUCK5HU2EamEvsPlPjMSTsuc/CXY175xd7tWCUpRWRUkKM",
+	"ybv6vRuuqerP9uC1j9dsZzj/1iVSDP6ILg/6SoGG9AA3BTX4WMgRCGjEzdsxgojZMlbe1I2VdVrtUAjq",
+	"t3UpK87oidZOHXbo0ZGjciwVLLZd6kxCgQCSYLpUdqVZgv09y9KkrVf2FZ3TOVBiPtr337/EAifuG3IL",
+	"fPD6QZLcwMZviNS6ydkeJZLe9QQrkEy7TRsH3IA8FV2WUzVnMy7DZs8gKcqFLziycbrkZ4MDGGcATc3S",
+	"bDwWQK8oAeK0FxddOA5nl+h8OPghBOx80jUiZ5YVz+kdq+ryaFR+lEFb7oQyDd5+RFVcN+sliNt+o2Sr",
+	"v0BV5UjdXQD4yzsJrn0WwyWjcSKdENtuNAhxXQvV9u8RQL1zybiPTMd7p21Db8y9aPZbbEVcJXJyhLz8",
+	"dc8fO7ZHv+19rimKP/y3XcCRl89el0RXt5ICzThvDxDamwI8vb2r0PX4Jk6oN6LkWd7qIYFn7pPnmlOf",
+	"r/W0iYToCQTLOrnPqGh3ObqW+eqcBRpPEAxZUJDNfu2Lh9ZIFfi8ryJam62kUhW7lUAcQ4voQa1zbdai",
+	"aXmI1hK4AJ34PlqJyrZq2+Yquq2y2ZrkvMbfsS4EfQxBYNCF0U9C3ofz6oBPOyhYqI+KtSoUwplqNBIi",
+	"NS63yf0Yi9vs19NaMw1RGulZAq+ufxurKDBRvgdU2Xi4ntUmKyHSDASSbroG4RvWF1KEi9rh4IeNOeSd",
+	"Q9xuQr2nC/F+lghbHuYOi0SjwznRXnmxJh96ifVGbbkDHF8sXiZgF1iDC+UFc/zAy97gZLk+of+8sxzB",
+	"GgnolXCSYr2wwjb0LbC4iCVio6x3iSNuPjDmDghwU5BpxIuy8txudNoVfHQO1ciO2aXgi1zx1PTCSYIm",
+	"gbvVY8rR00ELdxSmmJDBvqTtFBuKaCNCiXQIfMREOpB5eDAYuP712RFVQz098D6EEZf2hTABIkC7r+zR",
+	"X+wDd/tS8AmH2WaU0Sy4JQR2jTHXywA19yIK9wvWv62I4I4MrYY0v5D0/Xh9hm2QTVUIuKievv4U54xD",
+	"xCxXRoBDizJnI/JxA3dZo9hIi1TIMuO5aYo9rea4Hgs+mvJhlmflrrCD4yZuI981aj9rTxZw2a4yJDzc",
+	"iygUpK/GQSinhCXTiFtCsdO28HP3LJN2EVd6c8aJkoJpNQdEIv8zgrZJRZ+9VpWEbFRTcl0GBkL/rN3C",
+	"kOOKT0CpJ5J+wlo15qSE7u3S0xJaafOz+Cfi8pnzTKY9zJX103CL6SnrUEwukRhYF48nf9jRfqWU527+",
+	"fXJLhpr6qL7K9ozgXAzjI60MsgBZwdi2HGcomP2lB1U6FoXgQHIRfKPu4trmz3cDXT34GyBN7VRcGgPA",
+	"N/U/Gd6A1rFf+AXAOXFL/Mj4FO1kLoZn9rOkBX/1rnBj+HFvE9c4XCtZAL2DxZbf7hRwp7D7p8dMqQp7",
+	"fR0REHIQo2vMVmxTDang6RlVJnTywwZkJnEB9rrS9qAJpLSuYsksTClmLM1SzAECpCC6f3jNsmTrsiOM",
+	"5c74Ai8XyLPp3i9ZAsHmxDm03LVmEwPnG8HT9zTIy+cagyLpEjpfyk6+Z1Ck8WRtCLjHdS0P2I8cD7PD",
+	"nryS87jLRn0SvMfN57krZKrVHRVCz7gddr5oqoA9tJtKWruRTrN3b4iAyrRVFN3uttrRyRcGdQJx0VuI",
+	"6ocugJneDpoYrS6k7tbrrP7kxytVZW25eTu57Vai5hgu53nuAuadtrEWpV607+KfIBJUW2XygQvINVy5",
+	"sGE8jx3VIQ8hP/I/6JwDZwYbipGaQZBJinncwJZ6AeuHouJ56IALL2mlZngDyHP67azn4HbcfcE+Czdn",
+	"kSKdQjYTDI5DO45xpeGm7Z62uyuTVYT4QIFeyJ2TTSwJx3aOvymqu6OorKmG0dhv2Ujbwv2dqNnSbI5U",
+	"laeEVErT6qr64gSIPANP8lLhRKkXt6MeCea1Sy12DZ3IJzDEZdcBgMBXTEOVeIzcfFSyXHCD3NtqzBIM",
+	"AiYwVVGqLSpLHBYkLi6XMoyUHGcaIyjQ9UzJXh3ENTPs2eApOpkAgjS4zUC9KlBp6Fhx8WLpi7yxWmgV",
+	"/9arQAyPaPCatBd7v6EZ3lbb0cqcUVC9g7Zzv3CzvfPbCTSHo2xM03vrC3DgdHETa0+XFUG6F05nb8jU",
+	"sZHjAgcoJtoca994u19uow6zFAB8K+Fu7J/iK/hmIs1blcs7kKVF4//JrWHLiRl5WbjOs+Vo4N2WV7oz",
+	"d5TWLTII6Z1PnNunk8MKIDJCNbshXDB6V9KLwcPci/vsWPAUMaPFLNL+ng9ptla83ab4JuZ/NjFvkqYW",
+	"0b8Od1EqLrKROKsMuW/brKmQL7IE/FirVMvVZGJPSskgEYhqtdpNDNv2z0jQvK2Y+26HW1Uzaz1ETpSu",
+	"l8Q1pQFujJxcU85fC5X+A/N7ekgbXKoGHu5twFG3Ab15ExpEo8Kh8lEYkmBuooADxqkNS+yEnTmhIdse",
+	"PkPhsfY9pGdQjjiZ0jMugVVgKrSgAubwVoen7krim5W+2whmFzsB6hg9zf9q+SLUUkY3C4KednMnEckY",
+	"O79m47SHGDdAKsMObcFNvkYg5Ib8UExjE7m9wrn8MwK1weunITEaLhg6lGAKfcEJXhND6lpmXA5pn/3S",
+	"WMmO+ybtxQ0i9Qay85J3C1ule1904bOtYv8SaigJ78Yuo3HhAmFWRGENh4KZqdIlJEpn/hoIeRtjMacW",
+	"4X6DqUnkKaPEvkSKL2XU0z5LSlXyPCHhIHXvBbO15BRKg+O1E7Ka2V3PpX3Mz4rdKDhCqwPqy2l1gv3Z",
+	"4wuOMAL299EmOoJXRR+8jt4affzRNXDv6lljjbEhxAYL2wIDey/so6DNbw1cO05QAQcPhAuc0xp0Qlug",
+	"6yhNr9XO2Zkv2PXxE52PV8rY8DYOT9MHCvN6lKY7tm4akdpeN9vbPpxRaHGRqcoEOD9T8gjGoJEGumH1",
+	"/yyS6qfpGxTaCmCK5272kwQ1M7uT+eUbaec8hWAzZRJc9KYUxSqIMSFpUX01g/PTc7Zn1qqKjP8IODW6",
+	"k9doA9nP8lyquXTXCy2YOc+KQqQUU6gdG4aPodoBXe9QYDfj5wJzbYUs9cJFWzwt5uars7kPO/UDGGk3",
+	"Hlv0c7TG2f8hCkyjBOFJDpVeM6XFgzy86HYO+AE3YmG1bfAtWJlxdWruMdJKU26mEOoyjCNfIZyOSTaz",
+	"Lz+LG0woj9C08Tbv+C5+6hgVkeautSQVSfAaifn2RuZir+fvTfgXbI1tL0o/QiuvT/5Vuxbhp/998vGD",
+	"vRjdMq2fnav7RGrcZTOR25bnc74wGwo47O175rXlyvZBCe8Wx9CVlJglD5C9QpaMfl4L0m1yUb2jJm9E",
+	"c7vGWqTD9Z/QQm+r8G311pr5SbrmK0Hr9XSo0gW4Z9jrk38xpZFNG1SNXV1HGsf+nr3qs6OhuhDs+SH7",
+	"KXvVC3QQgMyEGQVCQiaV8RSwjwwz2e8CKEULa+jMxExpSgTFze1TDYQcKQh+oQ1V4sUDSxqAiAW6BShN",
+	"UOuG69VbJs7GScR7tj2ooDZ7imznQmtXJYGPoZdLV9KDUwz56HyirSHcZ59UnrNkImqHwRn+MiEXV1Ya",
+	"gqUCly2QrwrNEnu6ZHKCsP2mBN9k0mdHOGfQorUhqBvA6WanbnUfoTDv+IBBfkvFUoVHJY9cljxHnMPg",
+	"q2g6e+BbPD2aTh+Y+ej8cX8TCCYxj3U8i95SW3Y63tKL4s9O8KXxR8eugRZWTbtcjOcTpbNyOnOmXagw",
+	"AG+zVFJ4XDGQRso5HKm8mkmWONvizL4u6VGmZP27BDlOBJTupdb6QEOkz5Ii55lMmOELs0QdSHjoLgiB",
+	"VRDkSVqwXKlzBlxs9KqWNfLja3SlQut7vb1Z+sx+P+X4//v4n4ODQ/rHs+f4j6cv6JNn+wd7vb3hSC+K",
+	"suMKolB/ohbxr5/ePPP/PvnHUfzv/fgP7En4E/rj/8Re+T+xb/jnK+rh1yb5D7WVhudI2F1UpePpVjqq",
+	"THfL0POO9yAnqUKnOl/0WZJmhg9zEXu78fWtfm6el2eFMhkhiTYskhbj7Iv9qhrjP6iRjhN/wvPyk3uH",
+	"/ePEvcf+8ca9qxXXEuBQnfijJkXt53aMhxUFEU9IV7eCSaZ6caYruR3rdeeb5xUNy023zoOd2S7rDFs7",
+	"uQQg8lBoqw/3b4S2Op7BUilXumU7cLCLtfwxywWcT2Ztb+whAuehqRszVgc5a2Y5ixbF5Fpu4TP+5fEQ",
+	"9tHz7/cHL148P4w/fYzcW2bv5R7abnvbXNTJon3yB0H3tSaKyGCQYe3AiMuRyNFNHbEVebNqGhyvEZeY",
+	"BJMPI5/wi95K2r9UTCBC6CrJHrS5shc3QIS/e+PRweH5lhLbLN2+wPaGbkrrL0r3BTkQV8+a+ZlbtxvI",
+	"Gzmts+JVgLPvhFmLmZgNwcFc+vsCFp9Uku0/B1chMu9SVXsTWOA3gbyfAulImAqtJkhDPt6ZdK5oXlMV",
+	"QkOw5eUfzTHBI+afYcMFMSnwPF8KVgC0BQV1IO6A2pPR9cT+/JFhUnwpid5hfajwxPfrHkQgQmevEiwc",
+	"53zyLVC4CixeYoKl4HTv8tIIE9Y1aLgdIgGiB2z0fLrYX68WCIyiCMjib3pU4whIgRA31KooosTcHpNi",
+	"HiENLCOUZaVxCGUEbJBJcpKxvyT4Ud9kv4vkrw6zxNRYGOERfxGFjyhnFd1tGkP9pfLYPOTgAXKWZrft",
+	"24tmloeGCyHe9wx1IDObE2YDCNp1EC3QpPnmb5TlwUFRjLFtq5Ta2iU0mG4KCOa/Dfklbpm8E9C68x42",
+	"tY7P1dr3F+CUl+Kx/fFe47DvU34byW2L8UCb6d7ksNFOEhfriRfa61bEF3TpteZB/IhXO8bZdFHYS1OZ",
+	"jXjuy7gBM8UqKF/kAfBMjvrZ7jitqskUz/1ezW7oIdMU02KuszKTkx7TqsJ/mCkH2MEY7rMHVaQu0OSw",
+	"tWv4d76u0t2SsV3Gy1LMCrw0ArxY2mcnhRhl4wXjoe+9uOdKs6Eqp43hXHJK7sKy+Kd94y0UTMOoJA9N",
+	"N4CxlqIw9yVmapfI4+FxL7BzqEoeCic/kLm7rgamndaZ9lEDGh4yf3WKnQZyhmX8eHteAXAfvA3kGfPn",
+	"++yIPoNj2l0fgRztQmju6mkyj7XXfIT/HXu5rY298wot6leLEOLc9jCI5mD371ttVpN6Y8MFDSZHQ+Ma",
+	"yhKnmSkVAnlsxGQ0AogAC1cQYAUOSaGoEHHG9TmKJXyP3ogeSzVWV/BcaCIbc7DWpfJUpz1fC4PvBZkl",
+	"1v9sJpiG2yMYh3xmrWPCE8m5nS4IZaV8AZPkosqP7MNqdN7oEPkHjXyDgQr5Y85YxtFSrxwRWoYXXvdd",
+	"R+K+cTaptDBbc/cdbqTuWzH2AKvNx1bsNK4MILGzmHgAZW8SAlxLa6aQVrNLmYNLNe8BEKa5cxL1U1MX",
+	"SnUNHUCzvdYHyDXAyegxl3Cf2AHXClGWOmo3yVRVrRUodpKX7wzZrJrtvTzYP/z+8MXT54ffA74/fhgq",
+	"/TJZiokjP1sC2sFXRMcExXrtNsUd29adQmVoFDZEzZ4OBr2oewP4c0PHOjHu7fJccFu6lf8IZ+Ob4yS4",
+	"FUlrsanXhu5IcZO58YbgKF07UkkriaovZT/98/TUE8LWM8Ei7s9CSHTxKNNWxPje92CHwhUaaRGvMJI7",
+	"wiBdn9/LkEfbwzNe1oaphyd2Oe3QQNuU2y8jplKpgMTPDqel7OzWFiPqKteCTUUe3ytwlJdJwPs4Ziab",
+	"VXnJpVCVcVFKNMPsgWQH3/NVt2DHEUKx3WTZaAqFpI71G662VMfpy3INm4gSsNJ8rc/IGniJHZRIE599",
+	"N1V5KrQ9POErqmeldJY5xzpW+w0coulFZpRevGRZCbVDgnieXaBVUTYNl6zk53CBt2eucpEEd5lRw/+A",
+	"Z5XTdaaSPYgy+HnvYZYUUHHhs70YDgNHlbwbP/6Jl6Np4kCocsFNeEmfHQsp5razM8ElsUVDPg9cwspp",
+	"hlUqCRkOrpq3VIW1HjIwEXJlyr41t0ZiDoXGZQ7AwovEmhkmFCUn+Gns7P1PBVDbIOALrAs2TM0lGrlQ",
+	"9uHbxoTKMddMfLGLjQg5xPg3Emwoyrkg3HRY+0f4FqB2d+zEkPDo0jcHA+YfQAYCCEThirvJohpj8nIf",
+	"Dg5xDlzqUpjjBo4Bfi7sNtjbGekMvL2T02T/WtVXK9Y7z3M7yyqnenC8q9x4hs21DXQD/6Tb+Fb3WfE1",
+	"aiYgd1jYWxIc8lwSHJzdv3I5X8WKCOPwnq10pz/KCMlyXRLJqWJDLfi5XxCMIUH4lc9C/b3d1lBsVZGO",
+	"ePcGfZ0I0QPNJU2QjrBRSNC386vYdwZY5tX5TbI0cbcYd+1tZIRObwJrBOZuDhCZMOT0TyDZVruzv8DZ",
+	"d2b/nfzVH3igLfFEc6ekYZUM0dwlfEPUp5cQ9pbiXd9NSKlEI8lE5wXIrr1ps5MKXfD2lPNAEH6fgvDD",
+	"DvYbxGT2RMkw3xU2bkgthkyV1BllffbRzsA8oz1TR2ttNC9wHvvsCE5azp4NnvaojDHOymraaZJU/hX2",
+	"2Y6SA1CkpJjz/Ka9+B0OJFNmef7nO5bANFvZh9bkW7cLN0cBaofQBENpbafPW+nnfJLJmJcAhPCRYaU6",
+	"B0iVXMmJ/atHoIVoHhsCI9NkwkoxB0/puZCmV0Me7bOTkpcV4n1GW50aV1Xp4IOIPMXRo/1i9+grbrIR",
+	"swstZEkrg1mSfhNuypN8ryYfq3Kv+3FiJwSyXGV6+cOkfjlTE6aqsrawdoHaIc5oAfHIbFhquegEVQki",
+	"EVXH1Jc4pubChWalavRhY3d3qi0mmWzfOJNMQi054WY6VG6UUYIoGVUaSMahUAmwIeyRkI/tiQiJK9lY",
+	"YNrBNayoc2u5RnOaoIb1XVnKTWXEuLbNt/BAHI5jh7iGhMKc5Ig6C/P/kr0SXAudICeVYCk306HiOvWe",
+	"Gop54BxSln7I+6STuxfgX3I1MVaMPT65L06mKEvj3nu3q/D06yC9N3+2rZFWmCtQ8wRccocdwQcd/Lqn",
+	"Sv0EMmk3gBhVOisXey9//bys4Nrk3+k3t0W23xFSSdEU3Ib3PJmJcqrW4Jyeijw3cLRaxQ6QUZ6cTjE1",
+	"HltLJJOTXDCTTeRjJXFjQDIr2c+Eal3yZngZdFBOMvkT9WXXsufaaRHBOdTkQcpJkL+tU4Pb1tp5Guut",
+	"dFR+DSsbraXK0lF7BtAJkuwhekik69CKH+cuXfDT/7x+i2s41GpuwNJEt5B9JiHU8YtswksMDSeVzpOl",
+	"VaeixzTT4PPLoOI08Vq0b7vad9+fhRegmIFXbCjYOJOQBQQds4aWkGyWyaoUZCbJRQtZIAz2Y5aOdn72",
+	"2kagtSZx+gUQH90xU4Y57V8ukrSVxuntPRvcWK1VvN8rqZGiM4eChxmk1VI4qb92d2AM3GkbEMePhZDv",
+	"3jAC6FuvJIN1f71K0krrExTGNaSvX3y6RDQfj0zjbgPWQro9WBMCpZ8S7DE1Buri9SyTdAlXufD4kvOp",
+	"QnZxa7rPOKQhYyrRRJT2kv50dUv8CP2v74nrtyvs+7Glb2bFTcWXH7pWQHm6vFq4ftvJQ863mU3N7Omr",
+	"LCOX40oPrOuUeTaEksgQg6JGQ1zo2SC0iSkn9r1wlq/Qp+8PBn9DJwFGFbkWLtsWYoazzBiRJoFaff+5",
+	"RwTeilr9pwDcv+T6E1/4rIAVKHIuyyf/1ZbbhCD2a/3kIeH/cPDD894Gx/l1psGnYrTzZJpfcKa7wuBH",
+	"TPDgDqZbuFHNnPAPC9MMGeRjilGMGmH6upelHSDp2y/nPCtNpENAPXTjl3CoCxDBdmFfzL3ssx/Blgh1",
+	"qZlhqZpLayDnGHzG3AL7LxcAtvve/qYUsLv5Bc9yq5iX2Nl4bhQzUzU39tJHSswIYyDP1XUIs0w1MAaB",
+	"FLdd8j7AiHe4GbCBli2A6riebhK7ZcupMiIioFFzedvZKJImbOuMIPjhkz/sf74+gcTede5srKYmeh77",
+	"cI3vitYXQfE8mwPQ/PXZiROGkN3jMIRm6kIQtiw60TINbscWDLGTUhVvNBLt2XXcOh6kxmdtuYuHa2q5",
+	"lwbWf7BM0KrAxYXCGxh7V8mK+Z3a8cUomVwVhuYUEmecuMgUBAKrIL0KoeTwiK+szvWuSQtms5lIM16K",
+	"fPE3Ct3D0wlpp7j0uv6GmJoSWCZjrHwjtO0SdfJvzAjBkrHSI3EGUwWNNKQHgJzekJBCRyiXgevypgP0",
+	"N0imCgO9rGQ2a70nsJjtd/b32blgSbTWPTasSjz3sB4iLl7QF1akkWbvg3JFe9bkjfhuZCDU82IeKUEU",
+	"PLTvXaYBmezSp8M1UD/9aAfyTe52LHc+IWKdnrgG4cwFv1gjlkceijOgLg5pSRwYok/wi40+VHd48g4X",
+	"DKQf5ZHLRZBHLN0hExh/X7p8Au6JPcF+VBI0dpqZ86bkDdvUTZ7WNeBF7mzgByqZOL1ONL2rgC4AbWII",
+	"V5XHICNrQuAh26EumC4P3bFJE1pNu6y+zpXLiHU/Dnm0qhCYcCDhnxAIAPeNlSkX/XVuIJCrJiGDHrjE",
+	"/stLWq/Lo24MWwhmGDYO+OGKo3Hu+bAWV9aEywJnLch1TnbE+XQnbnS8Fs6L7tcDRQ4JyYHGyJ+/7RhM",
+	"1k6+H6LmSm0e8H3lWiXNVbBudLkIYPelx4O6KheF6Pk6QnuEKp1N8BI80qJER+mMm/NmzmTw04oT14tr",
+	"PDCvE5wLe5n6brYW6blyYMLsUzrFusa4egwjXlpQOcN9AfPy/hc3SnQTbnMxiZ0x6kJonZGzr80Hg2e9",
+	"x2GHWmooEcW2z8UCEod4nte/pr5hUXbdb1NfhXGWE0KikBeZVnImZIkfjHNux6iJn5kEvCjyhXPz/D27",
+	"EExkYBEn52KBUNfYaBKzmONd20T4sKSsQ096q2M05D6ERIOGzfOzNKL8SNPYpRTcU7aIRStKj1jsdc+n",
+	"761rBeehtX4Xvr1KW2QHKsfSSHMGCz0XGuQ0wCIFGvil0nf8WStHI0r3FhyNRP/jhC9KJjd4Y/JpIEEm",
+	"hlqdQ4zb48e1kFuMGjuzhAu8q5QOkjQQuzYN2CjAcPP6Vrq8gD2bAoAQTRPmRkTq86PXipdA4ozxLrSa",
+	"B4yVc7EgxKBUBN5t0qS4YQA4BrWbi6LGCgk72u1QtwdFGMcNSGSH8zgEOOK5uO1Ihj9Jg9JyiL4IpepQ",
+	"ILpJR0THyMvRtCHZTZDTubJ72Ni58PAgqIPQght7OJOIFozqX/BH50IUDIGRia294WBdfwT2Ys4KV0rE",
+	"kl+4lohvLHgqtGGGLyjOxkliPXMryGuf/Y9wdAFD4VMhEp+SnDCepr5oFhBc7CVhqcQ8ThTAtANAbnfk",
+	"Z0iYAj8WuszGENFruCmh+q+L/w7yidz7sbmbTipaaj7dtP9AXdizkMopvp0E3k4IU3SJDR/5q2jDdsJC",
+	"smdDIbSzUII2bNLkn+Chk9KK+y6Vea2dtsQp0kp3BKPCdScG/7jMVYje43w9SHm+BrW45uB2gWW6cZK2",
+	"wRhzSSlKBineDBZHNvvIYeXoqkWqErxDmY839lyCBIWr/ff/UZk0nhaGfjzmWW7idGS6ZmmtNPE+Ym4B",
+	"Yaa48FAU9cRTJrzTN4ET9sgb1PHhgtlwahy1KxX2106sie8m7CiY5DgVcTqeP2YI3wF+n8lJI74ziu97",
+	"XLot7mJLt6Q6QDnhtG4JUX79x01tcDd81sRtH4GMth83joUKb8yYTxz42R7aqXMTqarRZhYp7OaS5YIb",
+	"LIkjJbxUl8hTpjSrpN0u4R4c129e5YTzHvHIcdlm7paecyh2DiCSiIscWRUUTBN2GqsXtbXB+2HFpAUW",
+	"tnYbWGlGaCyRTo4ZO0ZKjgRkexjKvmo2Oen8bHWkdlFBIcFUzH77cjbUWToRZ7PfyvI+6Cc39m1s4paI",
+	"wjfDdbPhqmbLrmDv0+tkAbVv7VKYNaHVcE2D4lGoFWm0Cryfo37Njg0c8HpMsgvBMuJRBP6S2tt+qxA6",
+	"FKtTZjwVj6uCsh6InFEM2VSpc2Y7TLTUYDD4HnCIybHEjiypaQk8qoL5Q9pSCmT1YUM0W+zVuG5fEXU2",
+	"JcvgkHsA8FQZytVBSkqYAPDa9CmNC6vVkiE34kzYtUocAllrwfupcDeBa9EsVt7Pion5LX+oiuW6DSC7",
+	"AMdwZrS6XomIoH45+pMrKzttXjOBanCKfcIzacrILb+d3moofyGg9XbNdToVNYh4By5HbqyjAONt9cY/",
+	"1Qnbt/bBQWTSRuC2Mf5MQHQFrJsZX+COfoFMtUqzffsvOw+GlfNsJFhij/X+jH85K/joXJRnwLGBwAd4",
+	"F0IW92VN8AlHSaUVuwM8cw3c9G5zGPsbakaIH5MefpCFITQVAV6+rQpkibFpaOVJpq1FqACoFZKwAvve",
+	"i6cvXjwfvGgj36uLaiNcjec62It35JOhux8070u35oZVhTUm9nuDQVQZZi8vOgX+BMMSeucZfZ2AmwA9",
+	"3XLhpQPKUBH9QmmmqtJkqXDBV0DCsfPXA0LdGrVDjDIFsRv3xik3HjPRXR6MIj7SBNwqCZiqfDRt3bWv",
+	"YCJ2vWfNLW1aPB/NhgOyOTnDrfaD3skOdHQWSgzv14Z2ALFd9jJnIzWbcZk6SNSI0l8UkDQApOPEsFX4",
+	"H1pDHZ44g12a1EEV2JHEyNEz90soLufs2J3HMJXQ5multcjRP/CGl3y1JzkvS3dVwVI0NAWojae1NiTm",
+	"msC+Lyrb90pmv1UA3wgEVwigs7AXhl6w/ukVhDvnLjoFN5B4anUajhbASDJpCHSCZs/D7WGxbVJmM6Gq",
+	"MoFe+NlzNoMaj4FuHvqblVRtN468yLD7GnneT4RMjz2J2Y5UlGvghjXUsZ3hdsVkF/2uK55duxs/qBpj",
+	"CJaFk/sOa1H/kkh15mq7hTbJXz1slBNWxOzEyiYoRyH5BMZRBIhOWUaenIPDGxoX6htAJNYau4CbAIcE",
+	"Xyd/delJ0GFvwutKxiPsr5AIQkzGjR/nIAt8ePDuu6jntykSxrho1PRy1bAWJRSBrMslfAOfuwMAn1+q",
+	"9wCRY5yKnlcwB4PkgV/QXt2kKrNx1pzaaps7dh3b4DU5IhEHH1Nced2/sRr/zztVfzgNOCmtd6vAA4KL",
+	"GLNIAtw7bIuhYIN7QYaEo10Vtstsx3XVp40B/7eQrw1+Uqt4PDfmSm/67FhAXBMclz7oSW7GrGwEb2yX",
+	"62ammyIbdZVVIqC8KiDFTcBMQIAprXkqWh0GD8Yf14hZuSxVEYTEVQ6fSwJL1M6EzbA0cW5MwSciTheE",
+	"IfTZEYL8iYA6c4iuNaOsbUsAL2aqdMl4Xk6BFRK4zSPGOztY+yrU7x6Nna/OHvFKEpAtWs4ijYgwRiLA",
+	"VAcUE9yyMT1CwZsxNDPjt3A73kzzEeUOR1PZsxJguKVR2jz5P08gAJ/02TvJOPv5+H2PzXVWCpb8nwSe",
+	"/N8Hryj28F/ug6fJxhOugeFp77/2ereJYUNUrqtsXFiCSXcwNBNKXUmA/8A4VWaiY264KK0CHvjLkW0O",
+	"Dg33irbZQaMKnmmeIqtGn8c0WM9fHD59dvjsWcSFNWjgwroJM2ATLk9xh/XlairYqjEZ0WS7dbw1LVjl",
+	"HfF0MCThapUITgfDksoIz/HsuAkbkh9eAxwWWcd2kkTK1IWoJeE0aiLo4y7lrsqFbai9agEIe+8O6ZKm",
+	"GXEigzN0GYolNzwCRsT4rrvYhFw3zLfz5aBLSCNLAEhEeEAY2cD4g2+viAolSnmpJB5wiLDkSgtgfA2Z",
+	"LFrwUtjB7sgBZF99UojRTTPpwJDWCF+s7K6twQ2pXREWDIUqvDcFzvGZkGV0HVCzIstF/344vFGQoNAm",
+	"F1vtI68zN2ShrKRw2LmDMGxj7sSOZfr0Nlya1G6XrIRv8r1e6R9X1mIO3VLwJ6TMsEwWNZqHSIa78nc0",
+	"JCuQjOuM5+1CfgzaW7JKGn4hUjxICLHHGzsQI0D+uzoLJhDIwY2JCn2WjpGRmrkzJwGDOsGxGnR8zggt",
+	"0zb24/HHn9go55UBlFQKRTj+nz47XuHUscY24G2CJxShUQI25wsGIzfgXXVwnMgOkgAEZNLzNhGeYZk0",
+	"peCpGz1WCLluazFSOo0tQEVpFIXQmUpj7+LScHCaApURvJHcNYLr0RQ4jaa1mZGK8TSNUb3CwQy1pfZ0",
+	"rmQuDHFfl1rwGRtZW8wsd6BBX+nFrtUViN1t6Cvb8HqFRRMNjnSfi2vFAJMFYQFSJb8d2dd8ZJ/qBZ3X",
+	"do/lwOSp+XiMTnEATFjaZOt14tKlaSu1uJlp7xjx9WL5AFcOFeMA032K9yAAkMIErSN8EjLPecMVKuIQ",
+	"dA7wvxwOfvhra3QBt2nnfEw0Na8x47JLLjVuHm7ckB4sYhp6+y9hc7Z48Ouq3bEURZDUkPRT8zag8mr2",
+	"2N8pWRnc9NXqXnjSLyU7jUWC3fXTuSi200yurqVFM32qblTUCkigsT/8/349evz/+OPfB49/OPsc/bv/",
+	"8vHnPwa9/YPvv/6vvd5NZY5v52kYfPM03K7ZcoPlM+iaUBpSM/joil4KKpkZ8tH5OMvzdTZLwM90T2Oa",
+	"VgBTT7DOL4kYEOxlpFAmQ4wiB6QUQl72fj8TaZ8FjZOVHWyhVd8fwG2/cuO4F1YNsUSuTCtkAkP2/P04",
+	"e3DuGfcjgP05VnoisNDTxyqBv/L6jRvDDgeHzqEcTa0UjbbM3ZOS69OnfmwtytQtUf+eZQiQzer3CCQI",
+	"XMbcWUvjpny+nH31IwPunPOECvCMc980Omw4eWsc0I37DWiu86worJqD6kOt5lZmSbNF0Xg+0spA6rHm",
+	"ZuoOudx+5sHyYlVZE/dCq7QaiRStsNoN2KWb2X5PpF1ISv5XygiWAHC2HaQdVSYn+YKKgdxkF7wy4GvD",
+	"SmM7J4+o/67Sx3ZIIrnpuLIawJ4BCOIQ78sYq2dNUMg9m2aGD3MB6cigK2vrgdh9eExQJsSSKu1RKXmz",
+	"K8seTmtdWSAWd0JbXL+F6Yb1CYS2m515cONqqgEr/U9ekoi+fufo2tKrpX1+/FrbkFapG48OPnuVyH9j",
+	"VP+E+rDLuh9MrsCW1gX46Qd3KcRv/PRsZ/a7sW/2UbaoZyd7GvHUshQXsnJ45diAi+OHT+wrWv0DbR5K",
+	"XJptNC82duP2PI3xz+SnNG5trmzMx+okFeNMZni6j30rvVDiNEeAP+MhDzDxyP4VxJHso8q0ZiDfPcna",
+	"kV5br9Pul3vzUiLX6OCM9mzJz4VZymyqsSatqMCsZDkfnZtQ2gw45q4icEkr9lBrNjhFQdZJbSJxWpfk",
+	"J8oXocVu9KDetHDfVS9qbSPchjt1+534Z0cHanBvrtv1oYjscP+Hw6eDw03mjyirYqNdi3ixjmaNWDF6",
+	"FNQnnv6pWIATM1X2Ku0250iLVMgy43lzGO0E2t9lTQk00A6oWhW3ZLU6Rw4RfFEGivDneKZZoVWJ9COX",
+	"gcE0mTw/s4ql/d7imBjMChEBYCUgGcVYaTasshxqmsZKz1rSjk8yeX4Kze1yOX0jLUsKA75tJFPohJ1G",
+	"uwaXuJPArzpdNu2TV7hq9uJoNzHAykC42menCtgWIRuTeHlsmxhwUsBlCMxdgqcsF/bUMz0wMwnRzyoK",
+	"BSQ5mgxRD+J1nkGmVibPk3aB2rkwrb3m2g7cqUvu1uK0Lo+9hsoHwCciRWpC1AaA+hYjp/n89ptNYLfL",
+	"tKPsOfvq20hghyGtkboHCZvis8gNLugllOKGLHIi6veM96T6eg57nhs25tr+p1DGZMPc31G0mrMRZCQO",
+	"BVTZlY5jE0ruKHjG3o1ZYuU7wdxQXiIyMhOOMQyVI1I5OJxALFvj50Jiv7KWpPY7I+fXfFxfIqn9zlao",
+	"EQAeRXwCP9w24tyQJ4nCvdkH+U8MkWk1J0I65HitH7YOHbOo9EQkFPIBKljot7/iWj0NyhqzyoESlq33",
+	"cgavpjMCnE/TvvhSHk0U+u4Xc9CON+3NtKP7U/kyt9XQLZ7MLvw29hZ4p4RgcNPH/H3xNm4vFI2+xliJ",
+	"uZRJIkMAmrEY6VeKubdTkV/ACpTHx4KHh3x07o7ckGUFEOU9F+y27/r5+D0F2/FVdlNfT4bmTcrvXfUt",
+	"3qaJcV9N6Vv2I17KDIeMkY7eCXz2Sv4JUAu5Uf5llDt3EZXM2SurVFGoDLY3prbMoaGpmhEpr8+LxRlL",
+	"rRYB0qoUEDQqyS94lttLbptXgiagOwLVRpyPUsyKpM8+OupF6jqMFBMakFtROcZrh2DSI/NLg6lG6X1N",
+	"8BaQ4GO3/x0FtMJJXeuLwWlv8cbcA1gL4+XGbTgnSZ874VBEbHTtHh0UHCczu4QlgDsByjSAUuS8MNEn",
+	"4wClD32KJNUe8vuDQVjRbkE+eDja2JQwPQLFliIyJibkiQDVlQEGsdKQNjUUQjKeqqIU6d+QjARwgZfR",
+	"v58Nnra6oqDtXV3S4eW34o7CYa3deg/cJeUWtmVzbjoPO9zdY8ldqkp0iaRrYuJZub520UvmdoTf2KUz",
+	"OCZW8ZccxqMnBY6P2EjhmFIVhtROJie9pYKHAAbdxpIsirMoYa8BfonUYgeG3sO1qnH1Ev8nNwzDlR8n",
+	"yK5cvGZbbomO5QnPBk9J6IO988hEZlqdO67ZaXANEr97m6aTUr0vDoANSrK7BdNYY7lSRBCcA+EWv2Di",
+	"y0gQjoUUc0J4sIYB/CtAZ8+yslz1CEQWxDXd/VvEcM3tn5Y+pvEpci7La/UIPP78x37v+WGDC8CuzUQ9",
+	"pg+x/x9gO+zMN7ClZTP4ZtnclofAHwSRqwAj/O7kv7KR9ER8KZQuN7oQ7N0FQF4yOVkCA1zBdewxlaf2",
+	"LgNIMj1iHgFaCldvZ49+Keb2IX8Dwp6woZhw6RnB6EMs1kFsnNoVAe8Sk0r2GGc5NyVDjP7swvG9BiSa",
+	"KDJjtUtmGB/CBdbaT1ZRxTgEI24ixkJ/KhKGDRL/R16PwF1EPUZUdu5gfmZ+RLSk9vtcmTKC6QbOAT7j",
+	"VschVqt9HrnCWfJ/H+MKP36vTJl44GMYsxqPTeSJnWXGeEyild//nRcm/B7Rfg4G9A4ga0Y86mgwM76A",
+	"rNIIs9oIq2Pp9g8Q7Q05A2/h59dkDnd7nKBVu/8AMJG2eB7Cd1s8j/PaYNAnVnvmCcmq3RoJztRPjn6n",
+	"EBrEuc+SkblIYqlWeTWThiX49qSH5BXwXyL2SDCZ7SxL7R+0NwmiVsiRspeDxGGPZ4YlpfhSYoQS6POe",
+	"HybECzjMJNcLt7377FR8KV2s3hRa8NRMhSgJRQhgp8D9oPSsyrnjEMkJiZsXypRaFdNWB5n9IS9b0HFh",
+	"0uxxLauZVXvu75G5sKpv9XS1Dz6+4BpIBYOi/BEa+e+Tjx/e7/Vqn70++dfe521dbGpUivIxGWW1E5FG",
+	"83IPp7EhCNB4HI6z/BvPHd6K1Bz5dmvQbFiAsdYI7gRAy/M5X5irEjc0naxbY3MDVAm5AfEWjwfeASMI",
+	"NchiBOQ0gLQnoG77aaSX7SkCgN414G6lmZgV5WITgvdrJctMVsTTlyBsdOKPT8hTQF9i0HSU0ZBIq0Dw",
+	"WCXSPkXv9UvVQ24eeJQ0I6Jlez2GyHolS+Y8K5M++8nbGhA8AMaeBctkKfQFxxJM+0pCYQC0QO+S92zw",
+	"6MgkgLz955731M4nhTJsu/sHL9wCkG2DvQgwej9WGgavpO2RIyNBA+eZWyZvbUir++B+nYBbFshO14Yy",
+	"2gHL/+yHJTejpEYvRTamK3IhWxOON/vTxF1KhSnbDhpgSWs5Z7gZRacM/mXfu9Uh8xH6+KPtmj9kPkCX",
+	"8LPPX7cCZO+O8f7goNtXxvQPNQfoSwTDpI0Yap7iWJxUUgAzHu3PPntXQi6tibjyQMDahmUbaB7PIBpL",
+	"hzHcCWKPmqK5hzD1N2t+/NOKwm5sj0uC3zexRC3ZHpBuuAb8Fq6vdKv3pgNAethDlm6zXNKlsBZfGJGF",
+	"gIgk4CdEtevO3goLZ9xvG/x0eiKuzWG8KwcZ9PJ2PGTQ9CaSXsPmVr2hIyJ9mAw8x0teFnISb9h5neEk",
+	"IPdX5JCoC+9BuYdTeWVHGbAY26u3sovMuY4IGBloK8VvFc+9uWpWWTJHqpJlj9HB0WN0mmCuzYXQRDgE",
+	"ZUDe6vWYVeBGp2QBapaOJuN8bvaWYuru7kfGWU+4b+eRIWXAbP9dqRnLZM8xa8YZCmAYc7xXWKsCmv1b",
+	"iEu2AUVzEFee1rQJJNDw1BUJiKXeQD7hnOsUj3ey4L2lvSYWdYLr9c2OXg58pwpCMQUvrUAxzv775OOH",
+	"QK3qU6JmqlS6T+lQR5JxrfmCiRwhDTPjKjNYgkL46/7npIfi7HCe9u2LMuk4SECk2blYoAiZQowynrPR",
+	"lGs+gotk9NZMslRVw1yw3yoF5ugvlH6SjDORp4RiTv1mWWlEPiaUcDJlKbxk78ogh44ElnFn60JvoRQF",
+	"HsBPeyyxeh7upft0o4BDGT4Z2LfWPWJeiMHtlbwBIy6l8uqEkAUFzjiYDicF1+dFXk3YTJQ6G0EuT2kw",
+	"iQphuMIjBJXvulp6pmy7sXtU8h/zb9rJhYVN+SJymRMAWCsjlcjTtoy0/cHBYSPpVMPpROorXCa87gMp",
+	"8ioss3M1n6o8pkacZXmeRXu7qaeFymTZkplwMIjt8YMB/OlM8v0u14qj3Civn7n3cjNU/6CFQBWrsQ9r",
+	"ZIbNuCQ6NdDFipKlYoWGm4TK+5QRsm18+JrlpcAhvNgwnN3fG0itttZw22+/3Rus8XI0mWgxwTCerGZC",
+	"Q96pyIk3yu7e27g8oG0TkRG32zQn4Gp0RUbxT6z4UyRNIDGvI8cmXII4NZSK6t+9Qdg9pH61qrnGiFwZ",
+	"xyKBKYP+TPNRrUl2gbtmmVrb9vKkNqINCQCQ3EuU+cQmnJnQz9bEXRdQ2VtP77lRUUL79QmtsWjYUwy4",
+	"GdepiB10Al2slDZqEHaS9JjtkvhSEpFIiOYk39FBbL+FOCEvCsE143KBSBWZYxVZR/n72/aj2WAISXCk",
+	"7IAYcac6tibFDUr2I4UKwHMdP/wwL4C4t+sjbWEb7JzxZPVfKSS3RkSXrAd6NgZnsBYpj8FBKmTBbfLr",
+	"n1JTO5QabGJdwj6N4S7BJ5R+Xvxq0iefL5txv022vBHGAOx3ZazFP+QA2OpunTFwa+nn75FhhRbj7MtK",
+	"An1vMBiESe6SQ08Pgyu6loPJfc5lquayLfcd52pHue/48tvIfadhrZXih537XrqF7bQrorQuEqgnf+A/",
+	"1ma/v8nMyKEz1MTboUp5KQXtNs9y57lKKQnd3kFpC5leYImlR/iiRm+fiotsBPXq2r5mNBIG67xQhQ55",
+	"W7mL2xFRIYvzG0GgLep8Wyq+3yjbuYHwpa2JyQfNCshNHznb8CXk94JV71FKd1TohmFmmNdMThKKpYs6",
+	"wz15eTH5j5eIx9aaXk/tfkuvb0uvdwsjw4xuueM2gIX6JjwyaGQy2D9bDIa/i3I3Aju4DRV9TzLpt1O5",
+	"GxLnj+iOvzHz/b2aQxUo4ygbLI2UslSkSxqz3NtEpD3LPejIkOXOR+CAaEhyL2PjYnOaO3/8++dfMdH9",
+	"8ec/DnpP9zfmueMIdpvnvq0VM/hmxdxenjupS6WpyCPSmZexhVTxhM7iTrXxsdmDOdfZZOqdtnYTKSnI",
+	"V99nr93T4C3BRzLDfhdawVlPW55MGi7PgfRhwRLgpEh6LIHkXqVZkmpVFCKFpLlRpbWQcULZ/gAvFs7Q",
+	"gnxghAI8kgtKw3MNULYfH9LtIuQM5g04L6eqoGFsUiMYcoYoRamgNTZcwLXFXY4CdpFPKbcaMHN1zYgn",
+	"1ez3GS5qjp91uwr7+2M2QTauzf6aUhV7nR1Fuzwy3Uy3KATvMq1LHSS0PUy3TsDmVIXffMMFpG9ZSash",
+	"rOLcXcLHo4onFEtp0wG4QUsKywhTZjPug5eepJrO0BAfd3ASoC6oFo5LNujv/29/4BK5zYwv7K50BRlN",
+	"+/DUxXuWtmGH7RKyFaMKUZeyGH0E+XyriYv3ahO9qsyCpqrtYIVve2xYmcxXHz3wDeTG6oOGV3eNrt8y",
+	"tWNzmuUpy8WFyCknDn684mWEg7DUAqqvDNz71Tg4Ddy61eJBeOXHCxOdjPnCDjfEWY9W09wxWhQ414G4",
+	"KhtjrjumoiO5lMtyb8lcX9mnr7SaG9G2VVdlkapwnDooOBztMFV99nGWAZPgmDi0rBbEr1pOyUou5ylf",
+	"R4TkTkU+YGrfgyhtinugwN0LsBkUG7fI1oTSQlzLLtWQG9PVvAWsp0cG0CgvBOO50NbggGQqIy6EduYG",
+	"O5JUJ5JnkIXFZaBzI3e3VKzQapiLGaZ0wNso7GdC9sksk5W17WUKTGnu66ndkaXBukwI6zowV0iicNYA",
+	"gEp56xKa6GHJuZmCkS0F4MT6TDip4oo3aJYM1Ey7DJNMsgTKy4XpU0Mt1Rinbn53KfKujZbzDFfpNmM0",
+	"2INYXl2XQWKngudWA6FzoJvAPim4KTtJLTYeQYwBP2fPkS2SvL518OhIPWJcLc5g4F5AKhjqZA0cCClf",
+	"mOCZQ5PTsGlm37BwnmhP66vFfzDNIRuzxD0kJFD/wZmhxuNmIfrEa4K09tDAkYckynj0MHC3sZZKNTYk",
+	"S9lRN6cSHewffn/44unzw+9vMaeoNkNdtsHDivrAJrMbYtNOW7ezwJXcaUcdDFjO9cTK9USrqkDraqry",
+	"1FpaLsmYHAzsO/ziO8zUQ3XpiTWhSi+Oyvfosk82ndIrcSDnRimqYZ6ZqdC9qCqQB8hk14bn0cYWIf+X",
+	"YMywi7/Yo8QUAIpg0P7rUWwlhWzsFLOv8wXjM6gUmgr2HY78u6hGL3y5NBV2FmaCm0r7nFeobqBkZNp7",
+	"+KYcS6yUdAFc0C9wpDn3TaO7/2dYvW29/bu/bmG/WrYkiJxTrEhH9bCvWW7bQAjTDjzNzDnJnl39mZgp",
+	"LO1uJobZwrKLeOI6beqYV+66aS7/FfVlh7IWmlmXwxIN9C7lsVzU5mg7/Nbot5fnvKwLwaVw38MCbBNU",
+	"Co3eOAZ8NN4/ExL8RbxOO2W2DC0FViKq7UAFGIgIm061uytQu9BamzXW/QqIX1rMWtkso/26htHyXWkc",
+	"7yWkg8OtD4BiHbBsOdWAXWGl5ejTuzUMGdfNaBmp6saY/G1J/F1FoA/zcRsR+EvszW+R+BVM+kvqAXix",
+	"GFU6Kxcg/9E67r389fPX3h/46M9GaPdBriYZfvvZ/lpftPvWIXFOusIQeDZF8zZVo2pG/vtK53sv957w",
+	"IntihzPP5OTJxT5cmmgoq6VfweUCTGtcMlc288gwu9Gk26q0PYPvotdCf9VWHhOz/IU8cnFhv40a8KHj",
+	"1WK7hqiJcdXFeAmPoX5dhymC1tsI+OmQwTzRKJcoGgtopNBqovkMPwenU9SKK2Zabebkn++JExuKoAK6",
+	"qExp8AGqD/kUSxXg6BZIABa1hNK42s5P5NRrdv5FL/gHOvT2mqsZEaM9rA+sV2158Jq3+utfxJBNlTo3",
+	"PTbUWerGSCyGOKJU5JmdBRw4XSQDGCBBti9MKWY1mXCekqaBH2F2Lc7xX45ev/9rPf82ZNyGF+JvmmS4",
+	"MqWaCe1yXZwswISAJBFLDBVJwsUDyyNt32O5o8ydBonwxIdWqvJqkkmcZtqJgHLgkF95aY/pMpvFi/Dx",
+	"QmidpY1y8F6Nzo2rWIeDnexZXAEvxdYqYZS7WWJzGTmF6DYdNQgvbWzMdr5U50JiWRloOZp3iIkMIR5U",
+	"f9cEbKeVdQw/7VlTh52LRSyJVuUurSEUCLcIMhQNslxNnOw5WoL5VPnZnU95Gb8SCg2/gqofqdlMyce1",
+	"A3vbM/NZx6d/EuVU4Xl20OE8O1XqJy7tDt571qVH7+wdRvIcf/C00wn7Qc3hvIw5nfcHhy+eff/cfagK",
+	"Id03z5++OPz6/wcAAP//",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

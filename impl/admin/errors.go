@@ -63,6 +63,8 @@ const (
 	InUse              Code = "in_use"
 	LimitReached       Code = "limit_reached"
 	LoginRejected      Code = "login_rejected"
+	NoReply            Code = "no_reply"
+	NoSubscribers      Code = "no_subscribers"
 	Overlap            Code = "overlap"
 	Overloaded         Code = "overloaded"
 	PreconditionFailed Code = "precondition_failed"

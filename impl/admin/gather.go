@@ -53,6 +53,12 @@ func (a *Absent) Unsettled() bool {
 	return a.unsettled
 }
 
+// IsUnsettled is [Absent.Unsettled] for the calls that the request has made so far.
+func IsUnsettled(ctx context.Context) bool {
+	a, ok := ctx.Value(absentKey{}).(*Absent)
+	return ok && a.Unsettled()
+}
+
 // Pending returns the sorted names of the nodes that have not confirmed a change of access.
 func (a *Absent) Pending() []string {
 	a.mu.Lock()

@@ -2,111 +2,13 @@ package control
 
 import (
 	"context"
-	"net/netip"
-	"time"
 
-	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 )
 
 // TestLogin implements test_login.
 func (h *handlers) TestLogin(ctx context.Context, request api.TestLoginRequestObject) (api.TestLoginResponseObject, error) {
-	in := request.Body
-	client := engine.ClientInfo{ClientID: in.ClientId, Zone: "external"}
-	if in.Username != nil {
-		client.Username, client.HasUsername = *in.Username, true
-	}
-	address := netip.AddrFrom4([4]byte{127, 0, 0, 1})
-	if in.Address != nil {
-		if a, err := netip.ParseAddr(*in.Address); err == nil {
-			address = a
-		}
-	}
-	client.Peer = netip.AddrPortFrom(address, 0)
-	login := engine.ConnectRequest{
-		ClientID: client.ClientID, Username: client.Username, HasUsername: client.HasUsername, Peer: client.Peer, Zone: client.Zone, CleanStart: true,
-	}
-	if in.Password != nil {
-		login.Password = []byte(*in.Password)
-	}
-	d, steps := h.o.Engine().ExplainLogin(ctx, &login)
-	out := api.TestLogin200JSONResponse{Allowed: d.Result == engine.Allow, Superuser: d.Superuser, Login: []api.AccessAnswer{}}
-	for _, s := range steps {
-		out.Login = append(out.Login, h.answer(nameOrSetting(s.Name, "allow_anonymous"), s.Decision.Result, s.Decision.Why, s.Took))
-	}
-	if !out.Allowed {
-		return out, nil
-	}
-	if step, err := h.o.Engine().ExplainAdmission(&client, d); err != nil {
-		out.Allowed = false
-		out.Login = append(out.Login, h.answer(step, engine.Deny, err.Error(), 0))
-		return out, nil
-	}
-	if client.Mountpoint != "" {
-		out.Login = append(out.Login, h.answer("mountpoint", engine.Allow, "topics get the prefix "+client.Mountpoint, 0))
-	}
-	if in.Topic == nil {
-		return out, nil
-	}
-	client.Superuser, client.Attributes = d.Superuser, d.Attributes
-	client.FoldUsername, client.FoldClientID = d.Folds()
-	out.Publish = h.testTopic(ctx, &client, d.Rules, engine.ActionPublish, h.o.Engine().MountTopic(client.Mountpoint, *in.Topic))
-	filter := *in.Topic
-	if _, rest, _, ok := topic.ParseShare(filter); ok {
-		filter = rest
-	}
-	filter, _ = topic.CutLocal(filter)
-	start, filter, isReplay := topic.CutReplay(filter)
-	out.Subscribe = h.testTopic(ctx, &client, d.Rules, engine.ActionSubscribe, client.Mountpoint+filter)
-	if isReplay && out.Subscribe.Allowed {
-		if replay := h.testTopic(ctx, &client, d.Rules, engine.ActionReplay, engine.ReplayName(start, client.Mountpoint+filter)); !replay.Allowed {
-			out.Subscribe = replay
-		}
-	}
-	return out, nil
-}
-
-// testTopic checks a topic against the rules returned by the login, then against the other ACL sources.
-func (h *handlers) testTopic(ctx context.Context, c *engine.ClientInfo, own engine.Authorizer, action engine.Action, name string) *api.TopicTested {
-	out := &api.TopicTested{Answers: []api.AccessAnswer{}}
-	if own != nil && !c.Superuser {
-		v := h.o.Engine().Evaluate(own, c, action, name)
-		out.Answers = append(out.Answers, h.answer("login", v, "", 0))
-		if v != engine.Ignore {
-			out.Allowed = v == engine.Allow
-			return out
-		}
-	}
-	allowed, steps := h.o.Engine().ExplainAccess(ctx, c, action, name)
-	if n := len(steps); allowed && n > 0 && steps[n-1].Name == "" && action != engine.ActionReplay { // the engine does not know own
-		steps[n-1] = h.o.Engine().ExplainNoMatch(c, action, own)
-		allowed = steps[n-1].Verdict == engine.Allow
-	}
-	out.Allowed = allowed
-	for _, s := range steps {
-		why := s.Rule
-		if s.Err != nil {
-			why = s.Err.Error()
-		}
-		out.Answers = append(out.Answers, h.answer(nameOrSetting(s.Name, "acl_nomatch"), s.Verdict, why, s.Took))
-	}
-	return out
-}
-
-func (h *handlers) answer(by string, v engine.Verdict, why string, took time.Duration) api.AccessAnswer {
-	a := api.AccessAnswer{By: by, Answer: api.AccessAnswerAnswer(v.String()), Milliseconds: float32(took.Microseconds()) / 1000}
-	if why != "" {
-		why = h.o.Node.Config().Hide(why)
-		a.Why = &why
-	}
-	return a
-}
-
-// nameOrSetting returns name, or the fallback setting that applies when no plugin decides.
-func nameOrSetting(name, setting string) string {
-	if name == "" {
-		return setting
-	}
-	return name
+	trial := access.LoginTrial{Cluster: h.o.Services().Cluster}
+	return api.TestLogin200JSONResponse(trial.Run(ctx, *request.Body)), nil
 }

@@ -3,6 +3,7 @@ package lacewing
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
@@ -97,15 +99,7 @@ func credentialKind(kind *api.DeviceUserKind) access.CredentialKind {
 
 // ListDeviceUsers implements list_device_users.
 func (h *handlers) ListDeviceUsers(ctx context.Context, r api.ListDeviceUsersRequestObject) (api.ListDeviceUsersResponseObject, error) {
-	p := r.Params
-	if p.Name != nil {
-		found := api.ListDeviceUsers200JSONResponse{Items: []api.DeviceUser{}, PluginLoaded: h.admin.Access.RequirePlugin(ctx, credentialKind(p.Kind)) == nil}
-		if u, err := h.admin.Access.DeviceUser(credentialKind(p.Kind), *p.Name); err == nil {
-			found.Items, found.Total = append(found.Items, u), 1
-		}
-		return found, nil
-	}
-	users, err := h.admin.Access.DeviceUsers(ctx, credentialKind(p.Kind), conv.Deref(p.Q), conv.Deref(p.Cursor), cmp.Or(conv.Deref(p.Limit), 50))
+	users, err := h.admin.Access.ListDeviceUsers(ctx, credentialKind(r.Params.Kind), r.Params)
 	return api.ListDeviceUsers200JSONResponse(users), err
 }
 
@@ -216,4 +210,14 @@ func (h *handlers) UnsetOverride(ctx context.Context, r api.UnsetOverrideRequest
 func (h *handlers) SetPluginLoaded(ctx context.Context, r api.SetPluginLoadedRequestObject) (api.SetPluginLoadedResponseObject, error) {
 	done, err := h.admin.Settings.SetPluginLoaded(ctx, r.Name, *r.Body)
 	return api.SetPluginLoaded200JSONResponse(done), err
+}
+
+// TestLogin implements test_login. The schemas are those of the node API, whose types the service uses.
+func (h *handlers) TestLogin(ctx context.Context, r api.TestLoginRequestObject) (api.TestLoginResponseObject, error) {
+	var out api.TestLogin200JSONResponse
+	text, err := json.Marshal(access.LoginTrial{Cluster: h.admin.Cluster}.Run(ctx, nodeapi.LoginTest(*r.Body)))
+	if err == nil {
+		err = json.Unmarshal(text, &out)
+	}
+	return out, err
 }

@@ -42,9 +42,19 @@ func (h *handlers) ListApiKeys(ctx context.Context, _ api.ListApiKeysRequestObje
 	keys, err := h.admin.Accounts.Apps(ctx)
 	out := api.ListApiKeys200JSONResponse{Items: []api.ApiKey{}, RolesSupported: h.admin.Accounts.SupportsRoles()}
 	for _, k := range keys {
-		out.Items = append(out.Items, api.ApiKey{Id: k.ID, Name: k.Name, Description: k.Desc, Enabled: k.Status, Role: api.Role(k.Role), Expires: optionalTime(k.Expired)})
+		out.Items = append(out.Items, api.ApiKey{
+			Id: k.ID, Name: k.Name, Description: k.Desc, Enabled: k.Status, Expires: optionalTime(k.Expired),
+			Role: api.Role(k.Role), Roles: convertRoles[api.Role](k.AllRoles()), Topics: k.Topics,
+		})
 	}
 	return out, err
+}
+
+func convertRoles[To, From ~string](roles []From) (out []To) {
+	for _, r := range roles {
+		out = append(out, To(r))
+	}
+	return out
 }
 
 // lastSecond is the end of the year 9999. REST API v3 accepts later expiry times, which RFC 3339 cannot express.
@@ -60,7 +70,13 @@ func optionalTime(seconds int64) *time.Time {
 
 // CreateApiKey implements create_api_key.
 func (h *handlers) CreateApiKey(ctx context.Context, r api.CreateApiKeyRequestObject) (api.CreateApiKeyResponseObject, error) {
-	key := accounts.App{ID: r.Body.Id, Name: r.Body.Name, Desc: r.Body.Description, Secret: r.Body.Secret, Status: true, Role: caller.Role(r.Body.Role)}
+	if r.Body.Role == "" && len(r.Body.Roles) == 0 {
+		return nil, admin.Fail(admin.MissingParam, "an API key needs role or roles")
+	}
+	key := accounts.App{
+		ID: r.Body.Id, Name: r.Body.Name, Desc: r.Body.Description, Secret: r.Body.Secret, Status: true,
+		Role: caller.Role(r.Body.Role), Roles: convertRoles[caller.Role](r.Body.Roles), Topics: r.Body.Topics,
+	}
 	if r.Body.Expires != nil {
 		key.Expired = max(r.Body.Expires.Unix(), 1) // 0 would mean never
 	}
@@ -74,7 +90,10 @@ func (h *handlers) UpdateApiKey(ctx context.Context, r api.UpdateApiKeyRequestOb
 	if in.Id != nil && *in.Id != r.Id {
 		return nil, admin.Fail(admin.BadParam, "the ID in the body differs from the ID in the path; IDs cannot be changed")
 	}
-	change := accounts.AppChange{ID: r.Id, Name: in.Name, Desc: in.Description, Status: in.Enabled, Role: caller.Role(conv.Deref(in.Role))}
+	change := accounts.AppChange{
+		ID: r.Id, Name: in.Name, Desc: in.Description, Status: in.Enabled,
+		Role: caller.Role(conv.Deref(in.Role)), Roles: convertRoles[caller.Role](conv.Deref(in.Roles)), Topics: in.Topics,
+	}
 	if in.Expires.IsNull() {
 		change.Expired = new(int64(0))
 	} else if in.Expires.IsSpecified() {

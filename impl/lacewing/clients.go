@@ -5,6 +5,8 @@ import (
 	"context"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/clients"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 func (h *handlers) SearchClients(ctx context.Context, r api.SearchClientsRequestObject) (api.SearchClientsResponseObject, error) {
@@ -37,12 +39,17 @@ func (h *handlers) WatchClient(ctx context.Context, r api.WatchClientRequestObje
 	return api.WatchClient200JSONResponse(seen), err
 }
 
-// PublishMessage implements publish_message.
-func (h *handlers) PublishMessage(ctx context.Context, r api.PublishMessageRequestObject) (api.PublishMessageResponseObject, error) {
-	m, err := h.admin.Publisher.Compose(*r.Body)
-	if err != nil {
-		return nil, err
-	}
-	sent := h.admin.Publisher.Send(ctx, m)[0]
-	return api.PublishMessage200JSONResponse{Matched: sent.Matched}, sent.Err
+// SubscribeClient implements subscribe_client.
+func (h *handlers) SubscribeClient(ctx context.Context, r api.SubscribeClientRequestObject) (api.SubscribeClientResponseObject, error) {
+	all := conv.Map(r.Body.Subscriptions, func(u api.NewSubscription) clients.Subscription {
+		return clients.Subscription{Topic: u.Filter, QoS: u.Qos, NoLocal: u.NoLocal, RetainAsPublished: u.RetainAsPublished, RetainHandling: u.RetainHandling}
+	})
+	_, err := h.admin.Clients.ChangeSubscriptions(ctx, r.ClientId, all, false)
+	return api.SubscribeClient204Response{}, err
+}
+
+// UnsubscribeClient implements unsubscribe_client.
+func (h *handlers) UnsubscribeClient(ctx context.Context, r api.UnsubscribeClientRequestObject) (api.UnsubscribeClientResponseObject, error) {
+	_, err := h.admin.Clients.ChangeSubscriptions(ctx, r.ClientId, []clients.Subscription{{Topic: r.Params.Filter}}, true)
+	return api.UnsubscribeClient204Response{}, err
 }

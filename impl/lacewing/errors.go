@@ -62,6 +62,10 @@ var kindCodes = map[admin.Kind]api.ErrorCode{
 	admin.UserExists: api.CodeAlreadyExists, admin.AppExists: api.CodeAlreadyExists, admin.CredentialExists: api.CodeAlreadyExists,
 }
 
+// codeStatuses has the codes whose status differs from that of their kind. no_reply is not a 5xx, because proxies would repeat the
+// command or eject the node.
+var codeStatuses = map[api.ErrorCode]int{api.CodePreconditionFailed: http.StatusPreconditionFailed, api.CodeNoReply: http.StatusFailedDependency}
+
 // Refusal returns the status and body of the response to an error. It hides the details of internal errors.
 func Refusal(err error) (status int, body any) {
 	if e, ok := errors.AsType[*echo.HTTPError](err); ok {
@@ -83,14 +87,17 @@ func Refusal(err error) (status int, body any) {
 		e.Code = api.CodeInvalidFile
 		return http.StatusUnprocessableEntity, e.DeviceUserFileErrors
 	}
+	return failureOf(err)
+}
+
+// failureOf is Refusal for the errors whose body has only a code and a message.
+func failureOf(err error) (status int, f api.Failure) {
 	kind := admin.KindOf(err)
 	status = cmp.Or(statuses[kind], http.StatusConflict)
 	if kind == admin.Internal {
 		return status, Rejection(status, "internal error")
 	}
-	f := Rejection(status, err.Error())
-	if f.Code = cmp.Or(api.ErrorCode(admin.CodeOf(err)), kindCodes[kind], f.Code); f.Code == api.CodePreconditionFailed {
-		status = http.StatusPreconditionFailed
-	}
-	return status, f
+	f = Rejection(status, err.Error())
+	f.Code = cmp.Or(api.ErrorCode(admin.CodeOf(err)), kindCodes[kind], f.Code)
+	return cmp.Or(codeStatuses[f.Code], status), f
 }

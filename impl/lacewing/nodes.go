@@ -35,8 +35,8 @@ func (h *handlers) RemoveNode(ctx context.Context, r api.RemoveNodeRequestObject
 }
 
 // GetRetained implements get_retained.
-func (h *handlers) GetRetained(_ context.Context, r api.GetRetainedRequestObject) (api.GetRetainedResponseObject, error) {
-	m, err := h.admin.Clients.Retained(r.Params.Topic)
+func (h *handlers) GetRetained(ctx context.Context, r api.GetRetainedRequestObject) (api.GetRetainedResponseObject, error) {
+	m, err := h.admin.Clients.Retained(ctx, r.Params.Topic)
 	m.Decoded = h.admin.Rules.PayloadDecoder(conv.Deref(r.Params.Decode)).Decode(m.Topic, m.Payload, m.Size, m.At, connectors.Place{})
 	return api.GetRetained200JSONResponse(m), err
 }

@@ -20,8 +20,31 @@ const (
 type Actor struct {
 	Kind    Kind
 	Name    string
-	Role    Role
+	Role    Role   // with a Scope, the widest of its roles that allows the operation
+	Scope   *Scope // nil unless the caller is an API key with several roles, or with topics
 	Address string // IP address of the connection; empty for the control socket
+}
+
+// Scope is what an API key may do, if one role cannot express that. It is immutable.
+type Scope struct {
+	Roles  []Role   // in the order of [Roles]
+	Topics []string // topic filters; empty if the key is not limited to any
+}
+
+// Roles returns all roles of the caller, from the narrowest to the widest.
+func (a Actor) Roles() []Role {
+	if a.Scope == nil {
+		return []Role{a.Role}
+	}
+	return a.Scope.Roles
+}
+
+// Topics returns the topic filters to which the caller is limited, or nil if there is no such limit.
+func (a Actor) Topics() []string {
+	if a.Scope == nil {
+		return nil
+	}
+	return a.Scope.Topics
 }
 
 type actorKey struct{}

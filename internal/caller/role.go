@@ -9,13 +9,14 @@ type Role string
 const (
 	Viewer      Role = "viewer"      // reads everything except secrets and payloads
 	Publisher   Role = "publisher"   // only publishes
+	Backend     Role = "backend"     // an API key that publishes, sends requests and reads messages, but only within its topics
 	Provisioner Role = "provisioner" // only manages device users other than superusers, their access rules, bans and kicks
 	Operator    Role = "operator"    // a viewer and a publisher that also reads payloads, kicks, bans, traces and drains
 	Admin       Role = "admin"       // everything
 )
 
-// Roles lists the roles in the order of the manual.
-var Roles = []Role{Viewer, Publisher, Provisioner, Operator, Admin}
+// Roles lists the roles from the narrowest to the widest.
+var Roles = []Role{Viewer, Publisher, Backend, Provisioner, Operator, Admin}
 
 // Valid reports whether r is one of [Roles].
 func (r Role) Valid() bool { return slices.Contains(Roles, r) }

@@ -7,11 +7,11 @@ import (
 
 func TestAllows(t *testing.T) {
 	for role, want := range map[Role]string{
-		Viewer: "viewer", Publisher: "publisher", Operator: "viewer publisher operator", Admin: "viewer publisher provisioner operator admin",
+		Viewer: "viewer", Publisher: "publisher", Operator: "viewer publisher operator", Backend: "backend", Admin: "viewer publisher backend provisioner operator admin",
 		Provisioner: "provisioner", "": "", "root": "",
 	} {
 		var got []string
-		for _, required := range []Role{Viewer, Publisher, Provisioner, Operator, Admin, "", "root"} {
+		for _, required := range []Role{Viewer, Publisher, Backend, Provisioner, Operator, Admin, "", "root"} {
 			if role.Allows(required) {
 				got = append(got, string(required))
 			}

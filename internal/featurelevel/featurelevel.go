@@ -50,3 +50,6 @@ const EMQXConnectors = 17
 
 // TenantCreation is the level from which a tenant has the time of its creation.
 const TenantCreation = 17
+
+// ScopedKeys is the level from which an API key can have several roles, and topics.
+const ScopedKeys = 17

@@ -87,7 +87,7 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: lacewing}
     spec:
-      terminationGracePeriodSeconds: 86460 # longer than cluster.stop_wait and node.shutdown_timeout together
+      terminationGracePeriodSeconds: 86460 # longer than cluster.stop_wait, node.stop_delay and node.shutdown_timeout together
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -126,6 +126,7 @@ spec:
               valueFrom: {secretKeyRef: {name: lacewing, key: cookie}}
             - name: LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD
               valueFrom: {secretKeyRef: {name: lacewing, key: password}}
+            - {name: LACEWING_NODE__STOP_DELAY, value: 5s}
             - {name: LACEWING_CLUSTER__LISTEN, value: "5370"}
             - {name: LACEWING_CLUSTER__STOP_WAIT, value: 86400s}
             - {name: LACEWING_CLUSTER__DISCOVERY, value: dns}

@@ -8,7 +8,7 @@ import { t } from '../texts'
 export const roleField = (supported: boolean, value: Role = 'viewer'): DialogField<never> => ({
 	label: t.roles.role,
 	type: 'radio',
-	choices: supported ? t.roles.names : { admin: t.roles.names.admin },
+	choices: supported ? Object.fromEntries(Object.entries(t.roles.names).filter(([role]) => role !== 'backend')) : { admin: t.roles.names.admin },
 	details: t.roles.details,
 	value: supported ? value : 'admin',
 	hint: supported ? undefined : t.roles.unsupported,

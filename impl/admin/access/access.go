@@ -21,6 +21,7 @@ type Service struct {
 // New returns a Service, and registers its queries.
 func New(c *admin.Cluster, e Enforcer) *Service {
 	s := &Service{cluster: c, enforcer: e}
+	askConnected.Answer(c.Queries, s.connected)
 	s.answerRules(c.Queries)
 	s.answerLists(c.Queries)
 	s.answerUserImports(c.Queries)

@@ -36,8 +36,8 @@ func (k CredentialKind) describe(name string) string {
 	return fmt.Sprintf("user %.100q", name)
 }
 
-// DeviceUsers returns the page after cursor of the users whose name contains search, ignoring case. Error: BadPage.
-func (s *Service) DeviceUsers(ctx context.Context, kind CredentialKind, search, cursor string, limit int) (api.DeviceUsers, error) {
+// pageOfUsers returns the page after cursor of the users whose name contains search, ignoring case. Error: BadPage.
+func (s *Service) pageOfUsers(ctx context.Context, kind CredentialKind, search, cursor string, limit int) (api.DeviceUsers, error) {
 	after, err := base64.RawURLEncoding.DecodeString(cursor)
 	if err != nil {
 		return api.DeviceUsers{}, admin.Fail(admin.BadPage, "invalid cursor")

@@ -15,13 +15,15 @@ import (
 
 // App is an API key for REST API v3, which EMQ calls an application. Secret is empty in lists.
 type App struct {
-	ID      string      `json:"id"`
-	Name    string      `json:"name"`
-	Desc    string      `json:"description"`
-	Secret  string      `json:"-"`
-	Status  bool        `json:"enabled"`
-	Expired int64       `json:"expires,omitempty"` // Unix seconds, 0 for never
-	Role    caller.Role `json:"role"`              // a new key without a role is an admin
+	ID      string        `json:"id"`
+	Name    string        `json:"name"`
+	Desc    string        `json:"description"`
+	Secret  string        `json:"-"`
+	Status  bool          `json:"enabled"`
+	Expired int64         `json:"expires,omitempty"` // Unix seconds, 0 for never
+	Role    caller.Role   `json:"role"`              // the widest of Roles; a new key without a role is an admin
+	Roles   []caller.Role `json:"roles,omitempty"`   // empty if the key has only Role
+	Topics  []string      `json:"topics,omitempty"`
 }
 
 // AppChange changes the properties of an API key that are not nil or empty.
@@ -31,6 +33,8 @@ type AppChange struct {
 	Status     *bool
 	Expired    *int64
 	Role       caller.Role
+	Roles      []caller.Role
+	Topics     *[]string
 }
 
 // Apps returns the API keys sorted by ID, without their secrets.
@@ -55,18 +59,25 @@ func (s *Service) App(ctx context.Context, id string) (a App, found bool, err er
 // CreateApp creates an API key and returns its secret, which is generated if a has none. Errors: BadParam for an invalid
 // ID, AppExists, RoleRefused.
 func (s *Service) CreateApp(ctx context.Context, a App) (secret string, err error) {
-	a.Role = cmp.Or(a.Role, caller.Admin)
+	row := raftstore.Application{ID: a.ID, Name: a.Name, Desc: a.Desc, Status: a.Status, Expired: a.Expired}
+	if len(a.Roles) == 0 {
+		a.Role = cmp.Or(a.Role, caller.Admin)
+	}
 	s.auditApp(ctx, a.ID, func(App) *App { return &a })
 	if strings.Contains(a.ID, ":") {
 		return "", admin.Fail(admin.BadParam, "the ID of an API key cannot contain a colon, which ends the ID in Basic authentication")
 	}
-	role, err := storedRole(a.Role)
+	roles, err := chooseRoles(a.Role, a.Roles, App{})
+	if err == nil {
+		err = setScope(&row, roles, a.Topics)
+	}
 	if err != nil {
 		return "", err
 	}
-	secret, err = s.cluster.Store.CreateApplication(ctx, raftstore.Application{
-		ID: a.ID, Name: a.Name, Desc: a.Desc, Status: a.Status, Expired: a.Expired, Role: role,
-	}, a.Secret)
+	secret, err = s.cluster.Store.CreateApplication(ctx, row, a.Secret)
+	if err == nil {
+		warnOfProvisioner(ctx, app(row))
+	}
 	if errors.Is(err, raftstore.ErrExists) {
 		return "", admin.FailOn(admin.AppExists, a.ID, "API key already exists")
 	}
@@ -76,22 +87,28 @@ func (s *Service) CreateApp(ctx context.Context, a App) (secret string, err erro
 // UpdateApp changes some properties of an API key. Errors: AppUnknown, BadParam, RoleRefused.
 func (s *Service) UpdateApp(ctx context.Context, c AppChange) error {
 	audit.Target(ctx, "API key "+c.ID)
-	role, err := storedRole(cmp.Or(c.Role, caller.Admin))
-	if err != nil {
-		return err
-	}
-	var before *App // a later call of the function may already see the new role
-	err = s.cluster.Store.EditApplication(ctx, c.ID, func(a *raftstore.Application) {
+	var before *App // a later call of the function may already see the new roles
+	var after App
+	err := s.cluster.Store.EditApplication(ctx, c.ID, func(a *raftstore.Application) error {
 		before = cmp.Or(before, new(app(*a)))
 		a.Name = conv.Or(c.Name, a.Name)
 		a.Desc = conv.Or(c.Desc, a.Desc)
 		a.Status = conv.Or(c.Status, a.Status)
 		a.Expired = conv.Or(c.Expired, a.Expired)
-		if c.Role != "" {
-			a.Role = role
+		roles, err := chooseRoles(c.Role, c.Roles, *before)
+		if roles == nil {
+			roles = app(*a).AllRoles()
 		}
-		audit.Change(ctx, before, app(*a))
+		if err == nil {
+			err = setScope(a, roles, conv.Or(c.Topics, a.Topics))
+		}
+		after = app(*a)
+		audit.Change(ctx, before, after)
+		return err
 	})
+	if err == nil && (c.Role != "" || c.Roles != nil || c.Topics != nil) {
+		warnOfProvisioner(ctx, after)
+	}
 	return appError(err, c.ID)
 }
 
@@ -121,7 +138,20 @@ func (s *Service) RevokeApp(ctx context.Context, id string) error {
 }
 
 func app(a raftstore.Application) App {
-	return App{ID: a.ID, Name: a.Name, Desc: a.Desc, Status: a.Status, Expired: a.Expired, Role: roleOf(a.Role)}
+	out := App{ID: a.ID, Name: a.Name, Desc: a.Desc, Status: a.Status, Expired: a.Expired}
+	var scope *caller.Scope
+	if out.Role, scope = scopeOf(a); scope != nil {
+		out.Roles, out.Topics = scope.Roles, scope.Topics
+	}
+	return out
+}
+
+// AllRoles returns the roles of the key, from the narrowest to the widest.
+func (a App) AllRoles() []caller.Role {
+	if len(a.Roles) > 0 {
+		return a.Roles
+	}
+	return []caller.Role{a.Role}
 }
 
 func (s *Service) auditApp(ctx context.Context, id string, after func(App) *App) {

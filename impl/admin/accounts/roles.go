@@ -15,11 +15,17 @@ func roleOf(stored string) caller.Role { return cmp.Or(caller.Role(stored), call
 func storedRole(r caller.Role) (string, error) {
 	switch {
 	case !r.Valid():
-		return "", admin.FailOn(admin.BadParam, string(r), "the role must be viewer, publisher, provisioner, operator or admin")
+		return "", errInvalidRole(r)
+	case r == caller.Backend:
+		return "", admin.FailOn(admin.BadParam, string(r), "the role backend is only for an API key that has topics")
 	case r == caller.Admin:
 		return "", nil
 	}
 	return string(r), nil
+}
+
+func errInvalidRole(r caller.Role) error {
+	return admin.FailOn(admin.BadParam, string(r), "the role must be viewer, publisher, backend, provisioner, operator or admin")
 }
 
 // SupportsRoles reports whether restricted roles can be assigned, which needs a cluster to store them.
@@ -34,11 +40,11 @@ func (s *Service) UserActor(name string) caller.Actor {
 	return a
 }
 
-// AppActor returns an API key with its current role. The role is empty if the key does not exist.
+// AppActor returns an API key with its current roles and topics. The role is empty if the key does not exist.
 func (s *Service) AppActor(id string) caller.Actor {
 	a := caller.Actor{Kind: caller.APIKey, Name: id}
 	if key, found := s.cluster.Store.View().Application(id); found {
-		a.Role = roleOf(key.Role)
+		a.Role, a.Scope = scopeOf(key)
 	}
 	return a
 }

@@ -15,6 +15,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
 )
 
 // ErrTooLarge is the cause of the error for a message that exceeds mqtt.max_packet_size.
@@ -46,10 +47,43 @@ func (s Publisher) Compose(in api.NewMessage) (m *engine.Message, err error) {
 	if err := applyProperties(m, in); err != nil {
 		return nil, admin.Fail(admin.BadParam, err.Error())
 	}
-	if limit := s.cluster.Config().Bytes("mqtt.max_packet_size"); int64(len(m.Topic)+len(m.Properties)+len(m.Payload)+packetOverhead) > limit {
-		return nil, admin.FailBy(admin.BadParam, fmt.Sprintf("%v, which is %d bytes", ErrTooLarge, limit), ErrTooLarge)
+	if err := s.checkSize(m); err != nil {
+		return nil, err
 	}
 	return m, nil
+}
+
+func (s Publisher) checkSize(m *engine.Message) error {
+	if limit := s.cluster.Config().Bytes("mqtt.max_packet_size"); int64(len(m.Topic)+len(m.Properties)+len(m.Payload)+packetOverhead) > limit {
+		return admin.FailBy(admin.BadParam, fmt.Sprintf("%v, which is %d bytes", ErrTooLarge, limit), ErrTooLarge)
+	}
+	return nil
+}
+
+// ComposeAsCaller is Compose for the Lacewing API, whose caller may be limited to topics. Errors: BadTopic, BadParam, Forbidden.
+func (s Publisher) ComposeAsCaller(ctx context.Context, in api.NewMessage) (*engine.Message, error) {
+	if a := caller.Of(ctx); len(a.Topics()) > 0 {
+		if in.From != "" && in.From != a.Name {
+			return nil, admin.Fail(admin.Forbidden, fmt.Sprintf("the API key %q has topics, so it publishes under its own ID; omit from", a.Name))
+		}
+		in.From = a.Name
+	}
+	m, err := s.Compose(in)
+	if err != nil {
+		return nil, err
+	}
+	return m, admin.CheckPublish(ctx, m.Topic)
+}
+
+// SendAsCaller checks all messages with ComposeAsCaller, and sends them only if all pass. The error names the first that does not.
+func (s Publisher) SendAsCaller(ctx context.Context, all []api.NewMessage) (_ []Sent, err error) {
+	messages := make([]*engine.Message, len(all))
+	for i, in := range all {
+		if messages[i], err = s.ComposeAsCaller(ctx, in); err != nil {
+			return nil, admin.FailBy(admin.KindOf(err), fmt.Sprintf("messages[%d]: %v; nothing was published", i, err), err)
+		}
+	}
+	return s.Send(ctx, messages...), nil
 }
 
 // ComposeEach is like Compose for each valid one of several topics. Errors: BadTopic if no topic is valid, BadParam.

@@ -67,8 +67,11 @@ func askOwner[A, R any](ctx context.Context, s *Service, client string, query ad
 }
 
 // Retained returns the retained message of a topic. Every node has all retained messages. Errors: ObjectNotFound if
-// there is none.
-func (s *Service) Retained(topic string) (api.StoredMessage, error) {
+// there is none, Forbidden.
+func (s *Service) Retained(ctx context.Context, topic string) (api.StoredMessage, error) {
+	if err := admin.CheckFilter(ctx, topic); err != nil {
+		return api.StoredMessage{}, err
+	}
 	r := s.cluster.Engine.RetainedOf(topic)
 	if r == nil {
 		return api.StoredMessage{}, &admin.Error{Kind: admin.ObjectNotFound, Subject: topic, Message: "the topic has no retained message"}

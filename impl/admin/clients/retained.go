@@ -1,11 +1,16 @@
 package clients
 
 import (
+	"cmp"
 	"context"
+	"encoding/base64"
 	"fmt"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 )
 
@@ -49,7 +54,57 @@ func (r Retained) List(ctx context.Context, filter string, w admin.Window) (admi
 	})
 }
 
-// Delete deletes the retained messages that match a filter, on all nodes. Errors: BadParam, *[admin.MissingError].
+// retainedPageBytes ends a page of retained messages.
+const retainedPageBytes = 4 << 20
+
+// Page returns the retained messages that match a filter and follow the cursor. Errors: BadPage, BadParam, Forbidden.
+func (r Retained) Page(ctx context.Context, p api.ListRetainedMessagesParams) (api.RetainedMessages, error) {
+	filter, limit, maxPayload := conv.Or(p.Filter, "#"), conv.Or(p.Limit, 50), conv.Or(p.MaxPayload, maxPayloadLen)
+	audit.Target(ctx, "retained messages "+filter)
+	out := api.RetainedMessages{Items: []api.RetainedMessage{}}
+	after, err := base64.RawURLEncoding.DecodeString(conv.Deref(p.Cursor))
+	if err != nil {
+		return out, admin.Fail(admin.BadPage, "invalid cursor")
+	}
+	if err := checkFilterAsCaller(ctx, filter); err != nil {
+		return out, err
+	}
+	size := 0
+	for m := range r.Cluster.Engine.RetainedMatching(filter, string(after)) {
+		if n := len(out.Items); n == limit || size >= retainedPageBytes {
+			out.Next = base64.RawURLEncoding.EncodeToString([]byte(out.Items[n-1].Topic))
+			break
+		}
+		payload := m.Payload[:min(len(m.Payload), cmp.Or(maxPayload, len(m.Payload)))]
+		size += len(m.Topic) + len(payload) + len(m.Properties)
+		out.Items = append(out.Items, api.RetainedMessage{
+			Topic: m.Topic, Payload: conv.NonNil(payload), Size: len(m.Payload), Qos: int(m.QoS), From: m.From, At: m.At.UTC(), Properties: admin.PropertiesOf(m),
+		})
+	}
+	return out, nil
+}
+
+// checkFilterAsCaller checks a filter from the query of a URL. Errors: BadParam, Forbidden.
+func checkFilterAsCaller(ctx context.Context, filter string) error {
+	if err := checkFilter(filter); err != nil {
+		return err
+	}
+	if strings.Contains("/"+filter+"/", "/ /") {
+		return admin.Fail(admin.BadParam, fmt.Sprintf("the filter %.100q has a level that is only a space; use the wildcard +, which is written %%2B in a URL", filter))
+	}
+	return admin.CheckFilter(ctx, filter)
+}
+
+// Clear deletes the retained messages that match a filter, on all nodes, and returns their number. Errors: BadParam, Forbidden.
+func (r Retained) Clear(ctx context.Context, filter string) (int, error) {
+	audit.Target(ctx, "retained messages "+filter)
+	if err := checkFilterAsCaller(ctx, filter); err != nil {
+		return 0, err
+	}
+	return r.Cluster.Engine.CleanRetained(filter), r.Cluster.Engine.Sync(ctx)
+}
+
+// Delete deletes the retained messages that match a filter, of which there must be one. Errors: BadParam, *[admin.MissingError].
 func (r Retained) Delete(ctx context.Context, filter string) error {
 	audit.Target(ctx, "retained messages "+filter)
 	if err := checkFilter(filter); err != nil {

@@ -34,11 +34,11 @@ const GapsHeader, MaxListedGaps = "X-Stream-Gaps", 20
 // An error after that means that the output is incomplete.
 func (s *Service) Export(ctx context.Context, name string, p api.ExportStreamParams, open func(lost uint64, gaps []uint64) io.Writer) error {
 	audit.Target(ctx, "stream "+name)
-	q, err := Select(p.Filter, p.Since, p.Until, p.Offset).Query()
+	q, err := Select(p.Filter, p.Since, p.Until, p.Offset).queryAsCaller(ctx)
 	if err != nil {
 		return err
 	}
-	release, err := s.acquire(s.queries)
+	release, err := s.acquire(ctx, s.queries)
 	if err != nil {
 		return err
 	}

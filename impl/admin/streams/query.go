@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
@@ -23,6 +22,7 @@ const (
 	maxQueries = 16
 	maxWaits   = 128 // requests that wait for new messages, which cost little
 
+	slotWait  = 5 * time.Second
 	pageTime  = 2 * time.Second
 	pageBytes = 4 << 20
 	scanBytes = 1 << 20 // of one read of a longer scan
@@ -31,15 +31,26 @@ const (
 // slots limits the number of running queries.
 type slots chan struct{}
 
-// acquire takes a slot, or fails at once.
-func (s *Service) acquire(from slots) (release func(), err error) {
+// acquire takes a slot. If all are in use, it waits for up to slotWait.
+func (s *Service) acquire(ctx context.Context, from slots) (release func(), err error) {
+	release = func() { <-from }
 	select {
 	case from <- struct{}{}:
-		return func() { <-from }, nil
+		return release, nil
 	default:
-		s.refused.Add(1)
-		return nil, admin.Fail(admin.Quota, fmt.Sprintf("%d queries of streams are running on this node already: try again in a few seconds", cap(from)))
 	}
+	if err := admin.BeginWait(ctx); err != nil {
+		return nil, err
+	}
+	select {
+	case from <- struct{}{}:
+		return release, nil
+	case <-ctx.Done():
+	case <-time.After(slotWait):
+	}
+	s.refused.Add(1)
+	message := fmt.Sprintf("%d queries of streams are running on this node already: try again in a few seconds", cap(from))
+	return nil, &admin.Error{Kind: admin.Retryable, Code: admin.Overloaded, Message: message}
 }
 
 // QueryStats returns the number of running queries, and how many were refused at the limit.
@@ -92,6 +103,18 @@ func (sel Selection) Query() (engine.StreamQuery, error) {
 	return q, nil
 }
 
+// queryAsCaller is Query for a caller that may be limited to topics.
+func (sel Selection) queryAsCaller(ctx context.Context) (engine.StreamQuery, error) {
+	q, err := sel.Query()
+	if err == nil && len(sel.Filters) == 0 {
+		err = admin.CheckFilter(ctx, "")
+	}
+	for _, f := range sel.Filters {
+		err = cmp.Or(err, admin.CheckFilter(ctx, f))
+	}
+	return q, err
+}
+
 // read reads one batch, and moves q past it.
 func (s *Service) read(ctx context.Context, name string, q *engine.StreamQuery) (engine.StreamBatch, error) {
 	ctx, cancel := context.WithTimeout(ctx, admin.NodeTimeout+q.Wait)
@@ -112,7 +135,7 @@ func (s *Service) read(ctx context.Context, name string, q *engine.StreamQuery) 
 func (s *Service) Messages(ctx context.Context, name string, p api.ListStreamMessagesParams) (api.StreamMessages, error) {
 	audit.Target(ctx, "stream "+name)
 	out := api.StreamMessages{Items: []api.StreamMessage{}}
-	q, err := Select(p.Filter, p.Since, p.Until, p.Offset).Query()
+	q, err := Select(p.Filter, p.Since, p.Until, p.Offset).queryAsCaller(ctx)
 	if err != nil {
 		return out, err
 	}
@@ -127,8 +150,11 @@ func (s *Service) Messages(ctx context.Context, name string, p api.ListStreamMes
 	pool := s.queries
 	if q.Wait > 0 {
 		pool = s.waits
+		if err := admin.BeginWait(ctx); err != nil {
+			return out, err
+		}
 	}
-	release, err := s.acquire(pool)
+	release, err := s.acquire(ctx, pool)
 	if err != nil {
 		return out, err
 	}
@@ -202,7 +228,7 @@ func (s *Service) Search(ctx context.Context, name string, sel Selection, limit 
 	if err != nil {
 		return false, err
 	}
-	release, err := s.acquire(s.queries)
+	release, err := s.acquire(ctx, s.queries)
 	if err != nil {
 		return false, err
 	}
@@ -237,25 +263,8 @@ func (s *Service) scan(ctx context.Context, name string, q engine.StreamQuery, l
 func isUnavailable(err error) bool { return errors.Is(err, &admin.Error{Kind: admin.NodeDown}) }
 
 func messageToAPI(m *engine.StreamMessage) api.StreamMessage {
-	out := api.StreamMessage{
-		Offset: int64(m.Offset), Topic: m.Topic, Payload: m.Payload, Size: m.Size, Qos: int(m.QoS), Retain: m.Retain, From: m.From, At: m.At.UTC(),
+	return api.StreamMessage{
+		Offset: int64(m.Offset), Topic: m.Topic, Payload: conv.NonNil(m.Payload), Size: m.Size, Qos: int(m.QoS), Retain: m.Retain, From: m.From,
+		At: m.At.UTC(), Properties: admin.PropertiesOf(&m.Message),
 	}
-	if out.Payload == nil {
-		out.Payload = []byte{} // nil would be encoded as null
-	}
-	if len(m.Properties) == 0 && !m.HasExpiry {
-		return out
-	}
-	p := packet.Properties(m.Properties)
-	out.Properties = &api.StreamMessageProperties{ContentType: string(p.ContentType()), CorrelationData: p.CorrelationData(), ResponseTopic: string(p.ResponseTopic())}
-	if p.UTF8Payload() {
-		out.Properties.PayloadFormatIndicator = 1
-	}
-	if m.HasExpiry {
-		out.Properties.MessageExpiryInterval = new(int64(m.Expiry))
-	}
-	for key, value := range p.User() {
-		out.Properties.UserProperties = append(out.Properties.UserProperties, api.UserProperty{Key: string(key), Value: string(value)})
-	}
-	return out
 }

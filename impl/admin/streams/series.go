@@ -24,7 +24,7 @@ const seriesTime = 5 * time.Second
 func (s *Service) Series(ctx context.Context, name string, p api.GetStreamSeriesParams) (api.StreamSeries, error) {
 	audit.Target(ctx, "stream "+name)
 	var out api.StreamSeries
-	q, err := Select(p.Filter, p.Since, p.Until, p.Offset).Query()
+	q, err := Select(p.Filter, p.Since, p.Until, p.Offset).queryAsCaller(ctx)
 	if err != nil {
 		return out, err
 	}
@@ -32,7 +32,7 @@ func (s *Service) Series(ctx context.Context, name string, p api.GetStreamSeries
 	if err != nil {
 		return out, invalid("invalid field: %v", err)
 	}
-	release, err := s.acquire(s.queries)
+	release, err := s.acquire(ctx, s.queries)
 	if err != nil {
 		return out, err
 	}

@@ -28,3 +28,11 @@ func Map[A, B any](in []A, f func(A) B) []B {
 	}
 	return out
 }
+
+// NonNil returns an empty slice in place of nil, which JSON would encode as null.
+func NonNil[T any](s []T) []T {
+	if s == nil {
+		return []T{}
+	}
+	return s
+}

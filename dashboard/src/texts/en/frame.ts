@@ -193,8 +193,8 @@ export default {
 	roles: {
 		role: 'Role',
 		title: 'Roles',
-		names: { viewer: 'Viewer', publisher: 'Publisher', provisioner: 'Provisioner', operator: 'Operator', admin: 'Admin' },
-		details: { viewer: 'Reads everything except secrets and payloads.', publisher: 'Only publishes messages.', provisioner: 'Only manages device users, their access rules and bans. Through the API, it also kicks clients.', operator: 'A viewer that also reads payloads, publishes, kicks, bans, traces and drains.', admin: 'Can do everything.' },
+		names: { viewer: 'Viewer', publisher: 'Publisher', backend: 'Back end', provisioner: 'Provisioner', operator: 'Operator', admin: 'Admin' },
+		details: { viewer: 'Reads everything except secrets and payloads.', publisher: 'Only publishes messages.', backend: 'An API key that publishes, sends requests and reads messages, but only within its topics.', provisioner: 'Only manages device users, their access rules and bans. Through the API, it also kicks clients.', operator: 'A viewer that also reads payloads, publishes, kicks, bans, traces and drains.', admin: 'Can do everything.' },
 		change: 'Change role',
 		change_title: (name: string) => `Change the role of ${name}`,
 		unsupported: 'Upgrade all nodes to assign the other roles.',

@@ -193,8 +193,8 @@ const zh: typeof en = {
 	roles: {
 		role: '角色',
 		title: '角色',
-		names: { viewer: '查看者', publisher: '发布者', provisioner: '设备开通', operator: '运维', admin: '管理员' },
-		details: { viewer: '可查看除密钥和消息内容之外的一切。', publisher: '只能发布消息。', provisioner: '只能管理设备用户及其访问规则和封禁，还可通过 API 踢出客户端。', operator: '在查看者的基础上，还可查看消息内容、发布、踢出、封禁、跟踪和排空。', admin: '可执行所有操作。' },
+		names: { viewer: '查看者', publisher: '发布者', backend: '后端', provisioner: '设备开通', operator: '运维', admin: '管理员' },
+		details: { viewer: '可查看除密钥和消息内容之外的一切。', publisher: '只能发布消息。', backend: '只能在其主题范围内发布消息、发送请求和读取消息的 API 密钥。', provisioner: '只能管理设备用户及其访问规则和封禁，还可通过 API 踢出客户端。', operator: '在查看者的基础上，还可查看消息内容、发布、踢出、封禁、跟踪和排空。', admin: '可执行所有操作。' },
 		change: '修改角色',
 		change_title: (name) => `修改 ${name} 的角色`,
 		unsupported: '升级所有节点后才能分配其他角色。',

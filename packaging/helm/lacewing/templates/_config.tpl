@@ -15,6 +15,7 @@ node.name: {value: "lacewing@$(POD_NAME).{{ $nodes }}"}
 node.data_dir: {value: /data}
 node.cookie: {valueFrom: {secretKeyRef: {name: {{ $secret }}, key: cookie}}}
 dashboard.default_user.password: {valueFrom: {secretKeyRef: {name: {{ $secret }}, key: password}}}
+node.stop_delay: {value: 5s}
 cluster.listen: {value: "5370"}
 cluster.stop_wait: {value: "{{ int .Values.stopWaitSeconds }}s"}
 cluster.discovery: {value: dns}

@@ -8,7 +8,22 @@ const json = { 'Content-Type': 'application/json', 'Retry-After': '0' };
 const html = { 'Content-Type': 'text/html', 'Retry-After': '0' };
 // Node.js 20 does not notice a chunked body that ends early on a connection that was to be closed anyway.
 const file = { 'Content-Type': 'application/octet-stream', Connection: 'keep-alive' };
+
+// feed returns a step that responds with one message of a stream, skip offsets after the requested one.
+const feed = (skip, fields = () => ({})) => (response) => {
+  const from = Math.max(Number(new URL(response.req.url, 'http://host').searchParams.get('offset')), 1);
+  const page = { items: [{ offset: from + skip, payload: '' }], next_offset: from + skip + 1, stream_id: 'old', removed_offset: 0 };
+  response.writeHead(200, json).end(JSON.stringify({ ...page, ...fields(from) }));
+};
+
 const steps = {
+  feed: feed(0),
+  trimmed: feed(2, (from) => ({ removed_offset: from + 1 })),
+  holed: feed(1, (from) => ({ gaps: [from] })),
+  renewed: feed(0, () => ({ stream_id: 'new' })),
+  stopping: (response) => response.writeHead(503, json).end('{"code": "stopping", "message": "the node is stopping"}'),
+  unanswered: (response) => response.writeHead(424, json).end('{"code": "no_reply", "message": "no reply"}'),
+  slow: (response) => setTimeout(() => response.writeHead(424, json).end('{"code": "no_reply", "message": "no reply"}'), 300),
   ok: (response) => response.writeHead(200, json).end('{}'),
   null: (response) => response.writeHead(200, json).end('null'),
   cached: (response) => response.writeHead(200, json).end('{"items": [{}], "next": "2"}'),
@@ -28,7 +43,8 @@ const steps = {
   cut: (response) => response.writeHead(200, file).write('part', () => response.destroy()),
 };
 
-// Each case has a kind of call, the server's responses to its attempts, and the error's code, status and start of message.
+// Each case has a kind of call, the server's responses to its attempts, and the error's code, status and start of message. A
+// follower starts at offset 1, and its case ends with the offsets and gaps that it must see. The timeout of a request's client is 0.1 s.
 const cases = [
   ['read', 'busy,proxy,ok', '', 0],
   ['read', 'drop,ok', '', 0],
@@ -38,6 +54,14 @@ const cases = [
   ['read', 'stall,ok', 'timeout', 0],
   ['write', 'busy,ok', 'no_quorum', 503],
   ['write', 'overloaded,overloaded,ok', '', 0],
+  ['write', 'stopping,stopping,ok', '', 0],
+  ['request', 'stopping,overloaded,unanswered', 'no_reply', 424],
+  ['request', 'busy,ok', 'no_quorum', 503],
+  ['request', 'drop,ok', 'connection_failed', 0],
+  ['request', 'slow', 'no_reply', 424],
+  ['follow', 'feed,drop,busy,stopping,proxy,overloaded,feed,denied', 'forbidden', 403, '', '1 2'],
+  ['follow', 'feed,trimmed,holed,renewed,renewed,denied', 'forbidden', 403, '', '1 removed 4 lost 6 replaced 1'],
+  ['follow', 'page', 'invalid_response', 200],
   ['write', 'proxy,ok', 'http_error', 502, 'Bad Gateway'],
   ['write', 'drop,ok', 'connection_failed', 0],
   ['write', 'redirect,ok', 'http_error', 302, 'the server redirects to /'],
@@ -66,9 +90,9 @@ export async function withFaults(test) {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const untrusted = createTLSServer({ key: selfSigned, cert: selfSigned }, (socket) => socket.destroy());
   await once(untrusted.listen(0, '127.0.0.1'), 'listening');
-  const faults = cases.map(([call, script, code, status, message = ''], i) => {
+  const faults = cases.map(([call, script, code, status, message = '', trace = ''], i) => {
     const url = script === 'untrusted' ? `https://127.0.0.1:${untrusted.address().port}` : `http://127.0.0.1:${server.address().port}/${i}`;
-    return { url, call, script, code, status, message };
+    return { url, call, script, code, status, message, trace };
   });
   try {
     await test(JSON.stringify(faults));

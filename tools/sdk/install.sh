@@ -35,6 +35,7 @@ fi
 cp -r "$sdk/typescript/test" "$try/typescript"
 cd "$try/typescript"
 example typescript >example.mts
+cp "$sdk"/../../examples/backend/*.mts .
 echo '{}' >package.json
 npm install --offline --no-audit --no-fund --loglevel=error "$sdk"/build/typescript/*.tgz
 "$sdk/node_modules/.bin/tsc"

@@ -49,6 +49,8 @@ export function readDocument(file) {
       result,
       isDownload: Boolean(content && !result),
       binary: result ? binaryFields(result, []) : [],
+      // The response may take as long as the body's timeout, in addition to the client's.
+      awaitsReply: Boolean(operation['x-waits'] && body),
       // An iterator turns the truncation off, unless its caller has set a limit.
       truncatesPayloads: parameters.some((p) => p.name === 'max_payload'),
       iterator: isPaged ? { id: id.replace(/^[a-z]+/, 'iter'), item: page.properties.items.items } : undefined,

@@ -27,6 +27,7 @@ function method(op) {
   const fields = ['request: request', 'err: err'];
   if (segments.length > 0) fields.push(`segments: []any{${segments.map(([arg]) => arg).join(', ')}}`);
   if (op.headers.length > 0) fields.push('conditions: conditions');
+  if (op.awaitsReply) fields.push('wait: replyTimeout(body.Timeout)');
   const call = `
 ${comment(`${name}: ${op.text}`)}
 func (c *Client) ${name}(${signature}) ${results} {

@@ -3,6 +3,7 @@
 package sdk
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -12,6 +13,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
@@ -103,6 +105,16 @@ func (c *Client) Publish(ctx context.Context, topic string, payload []byte, opti
 	return c.PublishMessage(ctx, message)
 }
 
+// Request sends a command, whose payload may be binary, and returns the device's reply. options needs at least ReplyTopic. See
+// [Client.SendRequest].
+func (c *Client) Request(ctx context.Context, topic string, payload []byte, options lacewing.NewRequest) (*lacewing.Reply, error) {
+	options.Topic, options.Payload, options.Base64 = topic, base64.StdEncoding.EncodeToString(payload), true
+	return c.SendRequest(ctx, options)
+}
+
+// replyTimeout returns how many seconds the server waits for the reply to a request.
+func replyTimeout(seconds int) int { return cmp.Or(seconds, 10) }
+
 // Condition makes a change depend on the current version of its object.
 type Condition struct{ header, value string }
 
@@ -130,6 +142,7 @@ type call struct {
 	segments   []any // the path parameters
 	conditions []Condition
 	cursor     string // replaces that of the request
+	wait       int    // how many seconds the server may wait for a device
 
 	wholePayloads bool // max_payload defaults to 0
 }
@@ -155,7 +168,10 @@ func (c *Client) send(ctx context.Context, call call) (*http.Response, error) {
 		query.Set("max_payload", "0")
 	}
 	request.URL.RawQuery = query.Encode()
-	return c.transport.Do(request)
+	wait, _ := strconv.Atoi(query.Get("wait")) // most operations have none
+	t := c.transport
+	t.timeout = max(t.timeout, t.timeout+time.Duration(call.wait+wait)*time.Second) // the sum may overflow
+	return t.Do(request)
 }
 
 func decode[T any](response *http.Response, err error) (*T, error) {

@@ -83,7 +83,8 @@ func (t *transport) reportWarnings(r *http.Request, response *http.Response) {
 // canRetry reports whether another attempt may succeed and cannot apply a change twice.
 func canRetry(method string, e *Error) bool {
 	isTemporary := e.Code == CodeConnectionFailed || (e.Status >= http.StatusBadGateway && e.Status <= http.StatusGatewayTimeout)
-	return e.Code == CodeUnreachable || e.Code == lacewing.CodeOverloaded || (method == http.MethodGet && isTemporary)
+	hadNoEffect := e.Code == CodeUnreachable || e.Code == lacewing.CodeOverloaded || e.Code == lacewing.CodeStopping
+	return hadNoEffect || (method == http.MethodGet && isTemporary)
 }
 
 // rewindBody prepares a request to be sent again, and reports whether that is possible.

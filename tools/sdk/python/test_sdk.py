@@ -8,7 +8,7 @@ import unittest
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
-from threading import Barrier
+from threading import Barrier, Event
 from unittest.mock import patch
 
 from lacewing_sdk import APIError, Client, LacewingError, lacewing, v2, v3, v3_code
@@ -129,6 +129,32 @@ class TestClient(unittest.TestCase):
         self.assertEqual(client.list_stream_messages(name, offset=count, wait=5)["items"][0]["properties"], properties)
         self.assertCountEqual([int(message["payload"]) for message in client.iter_stream_messages(name)], range(count))
 
+    def test_request_and_follow(self) -> None:
+        name = "follow-python"
+        client = Client(API, APP)
+        self.want_error(lambda: client.request(name, "", reply_topic="reply"), "no_subscribers", 409)
+        client.put_stream(name, {"filters": [name]})
+        self.addCleanup(client.delete_stream, name)
+        client.publish(name, "old", qos=1)
+        stop = Event()
+
+        def play_device() -> None:
+            for message in client.follow_stream(name, stop=stop):
+                properties = message["properties"]
+                client.publish(properties["response_topic"], message["payload"], properties={"correlation_data": properties["correlation_data"]})
+
+        with ThreadPoolExecutor(1) as pool:
+            device, reply = pool.submit(play_device), None
+            while reply is None and not device.done():  # until the follower has found the end
+                try:
+                    reply = client.request(name, b"\0\xff", reply_topic="reply", timeout=1)
+                except LacewingError as error:
+                    self.assertEqual(error.code, "no_reply")
+            stop.set()
+            client.publish(name, "ends the poll")
+            device.result()
+        self.assertEqual(reply["payload"], b"\0\xff")
+
     def test_early_response(self) -> None:
         self.want_error(lambda: Client(API, "wrong:key").import_device_users(b"x" * 12_000_000), "unauthorized", 401)
 
@@ -143,11 +169,14 @@ class TestClient(unittest.TestCase):
 
     def test_faults(self) -> None:
         for fault in json.loads(os.environ["SDK_FAULTS"]):
-            client = Client(fault["url"], APP, timeout=0.1 if fault["code"] == "timeout" else 60)
+            client = Client(fault["url"], APP, timeout=0.1 if fault["code"] == "timeout" or fault["call"] == "request" else 60)
+            trace: list[object] = []
             calls = {
                 "read": client.list_nodes,
                 "write": lambda: client.publish("a", ""),
                 "iterate": lambda: list(client.iter_stream_messages("s")),
+                "request": lambda: client.request("a", "", reply_topic="b"),
+                "follow": lambda: [trace.append(m["offset"]) for m in client.follow_stream("s", offset=1, on_gap=lambda gap: trace.append(gap.reason))],
                 "download": lambda: list(client.create_backup()),
             }
             with self.subTest(**fault):
@@ -155,6 +184,7 @@ class TestClient(unittest.TestCase):
                     self.want_error(calls[fault["call"]], fault["code"], fault["status"], fault["message"])
                 else:
                     calls[fault["call"]]()
+                self.assertEqual(" ".join(map(str, trace)), fault["trace"])
 
 
 if __name__ == "__main__":

@@ -29,6 +29,7 @@ function method(op) {
   const path = op.path.replace(/{(.*?)}/g, (_, key) => `\${segment(${camel(key)})}`);
   const fields = [`method: '${op.method}'`, `path: \`${path}\``, 'options'];
   if (op.body) fields.push(op.isUpload ? 'file: body' : 'body');
+  if (op.awaitsReply) fields.push('wait: body?.timeout ?? defaultReplyTimeout');
   if (op.binary.length > 0) fields.push(`binary: ${JSON.stringify(op.binary)}`);
   const decoded = (schema) => (op.binary.length > 0 ? `WithBytes<${type(schema)}>` : type(schema));
   let [result, send] = ['void', 'execute'];
@@ -52,7 +53,7 @@ function method(op) {
 }
 
 console.log(`// Generated from lacewing.yaml. Do not edit.
-import { BaseClient, segment, type CallOptions, type WithBytes } from './base';
+import { BaseClient, defaultReplyTimeout, segment, type CallOptions, type WithBytes } from './base';
 import type * as models from './lacewing';
 
 export class Operations extends BaseClient {${operations.map(method).join('')}}`);

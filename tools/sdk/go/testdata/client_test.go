@@ -98,7 +98,7 @@ func TestClientRepeatsAnUnsentChange(t *testing.T) {
 func TestClientFaults(t *testing.T) {
 	var faults []struct {
 		URL, Call, Script string
-		Message           string
+		Message, Trace    string
 		Code              lacewing.ErrorCode
 		Status            int
 	}
@@ -108,11 +108,12 @@ func TestClientFaults(t *testing.T) {
 	for _, fault := range faults {
 		t.Run(fault.Call+" "+fault.Script, func(t *testing.T) {
 			timeout := time.Minute
-			if fault.Code == sdk.CodeTimeout {
+			if fault.Code == sdk.CodeTimeout || fault.Call == "request" {
 				timeout = 100 * time.Millisecond
 			}
 			client := must(sdk.New(fault.URL, key, sdk.WithTimeout(timeout)))
 			var err error
+			var trace []string
 			switch fault.Call {
 			case "read":
 				_, err = client.ListNodes(t.Context())
@@ -122,10 +123,22 @@ func TestClientFaults(t *testing.T) {
 				for _, failure := range client.IterStreamMessages(t.Context(), "s", nil) {
 					err = failure
 				}
+			case "request":
+				_, err = client.Request(t.Context(), "a", nil, lacewing.NewRequest{ReplyTopic: "b"})
+			case "follow":
+				onGap := func(gap sdk.StreamGap) { trace = append(trace, string(gap.Reason)) }
+				for message, failure := range client.FollowStream(t.Context(), "s", &sdk.FollowOptions{Offset: sdk.Ptr[int64](1), OnGap: onGap}) {
+					if err = failure; err == nil {
+						trace = append(trace, fmt.Sprint(message.Offset))
+					}
+				}
 			case "download":
 				_, err = io.ReadAll(must(client.CreateBackup(t.Context(), nil)))
 			}
 			wantError(t, err, fault.Code, fault.Status)
+			if got := strings.Join(trace, " "); got != fault.Trace {
+				t.Errorf("got the offsets and gaps %q, want %q", got, fault.Trace)
+			}
 			if !strings.HasPrefix(fmt.Sprint(err), fault.Message) {
 				t.Errorf("got %v, want the message %q", err, fault.Message)
 			}
@@ -159,4 +172,33 @@ func TestClientParallelPublishes(t *testing.T) {
 	if len(seen) != count {
 		t.Errorf("got %d messages, want %d", len(seen), count)
 	}
+}
+
+// A follower of a stream plays the device.
+func TestClientRequestAndFollow(t *testing.T) {
+	const name = "follow-go"
+	ctx, client := t.Context(), must(sdk.New(api, key))
+	options := lacewing.NewRequest{ReplyTopic: "reply", Timeout: 1}
+	wantError(t, errorOf(client.Request(ctx, name, nil, options)), lacewing.CodeNoSubscribers, 409)
+	must(client.PutStream(ctx, name, lacewing.StreamSpec{Filters: []string{name}}))
+	defer client.DeleteStream(ctx, name, nil)
+	must(client.Publish(ctx, name, []byte("old"), &sdk.PublishOptions{QoS: 1}))
+	following, stop := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for message, err := range client.FollowStream(following, name, nil) {
+			p := must(message, err).Properties
+			must(client.Publish(ctx, p.ResponseTopic, message.Payload, &sdk.PublishOptions{RawProperties: &lacewing.StreamMessageProperties{CorrelationData: p.CorrelationData}}))
+		}
+	}()
+	reply, err := client.Request(ctx, name, []byte{0, 0xff}, options)
+	for sdk.CodeOf(err) == lacewing.CodeNoReply { // until the follower has found the end
+		reply, err = client.Request(ctx, name, []byte{0, 0xff}, options)
+	}
+	if got := must(reply, err).Payload; !bytes.Equal(got, []byte{0, 0xff}) {
+		t.Errorf("got the reply %q", got)
+	}
+	stop()
+	<-done
 }

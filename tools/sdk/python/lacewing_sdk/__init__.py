@@ -3,6 +3,7 @@
 from . import models
 from ._client import Client
 from ._error import LacewingError
+from ._follow import StreamGap
 from ._http import APIError
 
-__all__ = ["APIError", "Client", "LacewingError", "models"]
+__all__ = ["APIError", "Client", "LacewingError", "StreamGap", "models"]

@@ -1,10 +1,13 @@
 """The client of the package's root."""
 
 import base64
+from collections.abc import Callable, Iterator
+from threading import Event
 from typing import Any, TypeVar
 
 from . import models, v2, v3, v3_code
 from ._error import LacewingError
+from ._follow import StreamGap, follow
 from ._operations import Operations
 from ._transport import CheckedClient
 
@@ -36,22 +39,70 @@ class Client(Operations):
         properties: models.MessageProperties | models.StreamMessageProperties | None = None,
     ) -> models.Published:
         """Publish text or binary data. The properties can be text, or have the form in which a stream returns them."""
-        try:
-            encoded = base64.b64encode(payload.encode() if isinstance(payload, str) else payload).decode()
-        except (TypeError, ValueError) as error:
-            raise LacewingError("invalid_argument", f"the payload must be text or bytes: {error}") from error
-        message: models.NewMessage = {"topic": topic, "payload": encoded, "base64": True, "qos": qos, "retain": retain}
+        message: models.NewMessage = {"topic": topic, "payload": _encode_payload(payload), "base64": True, "qos": qos, "retain": retain}
         if properties is not None:
             _add_properties(message, properties)
         return self.publish_message(message)
 
     def publish_message(self, body: models.NewMessage) -> models.Published:
         """Publish a message. The correlation data in raw_properties is bytes."""
+        return super().publish_message(_encode_correlation_data(body))
+
+    def publish_batch(self, body: models.NewMessages) -> models.PublishResults:
+        """Publish up to 1,000 messages, and return a result for each. The correlation data in raw_properties is bytes."""
         encoded: Any = body
         match encoded:
-            case {"raw_properties": {"correlation_data": bytes(data)} as raw}:
-                encoded = {**body, "raw_properties": {**raw, "correlation_data": base64.b64encode(data).decode()}}
-        return super().publish_message(encoded)
+            case {"messages": list(messages)}:
+                encoded = {**body, "messages": [_encode_correlation_data(message) for message in messages]}
+        return super().publish_batch(encoded)
+
+    def request(
+        self,
+        topic: str,
+        payload: bytes | str,
+        *,
+        reply_topic: str,
+        reply_filter: str = "",
+        reply_contains: str = "",
+        timeout: int = 10,
+        qos: int = 0,
+        properties: models.MessageProperties | None = None,
+    ) -> models.Reply:
+        """Send text or binary data as a command, and return the device's reply. See send_request."""
+        body: models.NewRequest = {
+            "topic": topic,
+            "payload": _encode_payload(payload),
+            "base64": True,
+            "reply_topic": reply_topic,
+            "reply_filter": reply_filter,
+            "reply_contains": reply_contains,
+            "timeout": timeout,
+            "qos": qos,
+        }
+        if properties is not None:
+            body["properties"] = properties
+        return self.send_request(body)
+
+    def follow_stream(
+        self,
+        name: str,
+        *,
+        filter: str | None = None,
+        offset: int | None = None,
+        stop: Event | None = None,
+        on_gap: Callable[[StreamGap], object] | None = None,
+    ) -> Iterator[models.StreamMessage]:
+        """Iterate over the messages of a stream as they arrive, each once and in order.
+
+        offset is the first offset to read, and 0 is the oldest message. By default, only messages that arrive after the first poll
+        are read. Temporary failures, such as the loss of a node, are retried without a limit. After stop is set, the iteration ends
+        with the current poll, which waits for up to 5 seconds. on_gap is told of each gap, and defaults to on_warning.
+        """
+
+        def warn_of_gap(gap: StreamGap) -> None:
+            self._on_warning(f"stream {name} may lack messages: {gap.reason} at offset {gap.offset}")
+
+        return follow(self, name, filter, offset, stop or Event(), on_gap or warn_of_gap, self._on_warning)
 
     @property
     def v2(self) -> _V2:
@@ -72,6 +123,20 @@ class Client(Operations):
         other = object.__new__(api)
         vars(other).update(vars(self))
         return other
+
+
+def _encode_payload(payload: bytes | str) -> str:
+    try:
+        return base64.b64encode(payload.encode() if isinstance(payload, str) else payload).decode()
+    except (TypeError, ValueError) as error:
+        raise LacewingError("invalid_argument", f"the payload must be text or bytes: {error}") from error
+
+
+def _encode_correlation_data(message: Any) -> Any:
+    match message:
+        case {"raw_properties": {"correlation_data": bytes(data)} as raw}:
+            return {**message, "raw_properties": {**raw, "correlation_data": base64.b64encode(data).decode()}}
+    return message
 
 
 def _add_properties(message: models.NewMessage, properties: Any) -> None:

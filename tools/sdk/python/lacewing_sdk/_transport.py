@@ -16,6 +16,7 @@ from ._error import LacewingError, check_response, network_error
 from ._http import BaseClient
 
 _MAX_DELAY = 8.0
+_DEFAULT_REPLY_TIMEOUT = 10
 _MAX_PAGE_REPEATS = 30  # a cluster marks a silent node down much sooner
 _DOWNLOAD_TYPES = ("application/octet-stream", "application/x-ndjson")
 
@@ -84,7 +85,7 @@ class CheckedClient(BaseClient):
             error = LacewingError("unavailable", f"no response from {headers['X-Cluster-Partial']}", 200, page, headers)
             if attempt >= _MAX_PAGE_REPEATS:
                 raise error
-            time.sleep(_retry_delay(attempt, error))
+            time.sleep(retry_delay(attempt, error))
             attempt += 1
 
     def _exchange(
@@ -94,24 +95,25 @@ class CheckedClient(BaseClient):
         attempt = 0
         while True:
             try:
-                result, received = self._send_once(self._build_request(method, path, query, body, headers))
+                request = self._build_request(method, path, query, body, headers)
+                result, received = self._send_once(request, _server_wait(path, query, body))
                 break
             except (TypeError, ValueError) as error:
                 raise LacewingError("invalid_argument", str(error)) from error
             except LacewingError as error:
                 if attempt >= self._retries or not _can_retry(method, error):
                     raise
-                time.sleep(_retry_delay(attempt, error))
+                time.sleep(retry_delay(attempt, error))
             attempt += 1
         for name, value in received:
             if name in ("Warning", "X-Cluster-Partial", "X-Cluster-Stale"):
                 self._on_warning(f"{method} {self._prefix}{path}: {name}: {value}")
         return result, dict(received)
 
-    def _send_once(self, request: Request) -> tuple[Any, list[tuple[str, str]]]:
+    def _send_once(self, request: Request, wait: float) -> tuple[Any, list[tuple[str, str]]]:
         """Return the result and the headers, which can repeat."""
         try:
-            response = self._opener.open(request, timeout=self._timeout)
+            response = self._opener.open(request, timeout=self._timeout + wait)
             headers = [(name.title(), value) for name, value in response.headers.items()]
             if response.status == 200 and response.headers.get_content_type() in _DOWNLOAD_TYPES:
                 return _read_chunks(response, request.host), headers
@@ -152,13 +154,20 @@ def decode_field(value: Any, *path: str) -> Any:
     return {**value, key: decode_field(value[key], *rest)} if isinstance(value, dict) and key in value else value
 
 
+def _server_wait(path: str, query: dict[str, Any], body: Any) -> float:
+    """Return how many seconds the server may wait for a device or a message."""
+    if path == "/requests" and isinstance(body, dict):
+        return float(body.get("timeout", _DEFAULT_REPLY_TIMEOUT))
+    return float(query.get("wait") or 0)
+
+
 def _can_retry(method: str, error: LacewingError) -> bool:
     """Report whether another attempt may succeed and cannot apply a change twice."""
     is_temporary = error.code == "connection_failed" or error.status in (502, 503, 504)
-    return error.code in ("unreachable", "overloaded") or (method == "GET" and is_temporary)
+    return error.code in ("unreachable", "overloaded", "stopping") or (method == "GET" and is_temporary)
 
 
-def _retry_delay(attempt: int, error: LacewingError) -> float:
+def retry_delay(attempt: int, error: LacewingError) -> float:
     seconds = error.headers.get("Retry-After", "")
     delay = float(seconds) if seconds.isdecimal() else random.uniform(0.25, 0.5) * (1 << min(attempt, 4))
     return min(delay, _MAX_DELAY)

@@ -16,14 +16,18 @@ interface Call {
   method: string;
   path: string;
   /** Any other field is a query parameter. */
-  options?: CallOptions & { ifMatch?: string; ifNoneMatch?: string; cursor?: string; max_payload?: number };
+  options?: CallOptions & { ifMatch?: string; ifNoneMatch?: string; cursor?: string; max_payload?: number; wait?: number };
   body?: unknown;
   file?: Uint8Array | Blob | string;
   /** The paths of the result's Base64 fields. */
   binary?: string[][];
+  /** How long the server may wait for a device, in seconds. */
+  wait?: number;
 }
 
 const apiPath = '/api/lacewing/v1';
+/** The server's default for the `timeout` of a request, in seconds. */
+export const defaultReplyTimeout = 10;
 
 /** Carries out the calls of the generated methods. */
 export class BaseClient {
@@ -81,7 +85,7 @@ export class BaseClient {
     } catch (cause) {
       throw new LacewingError('invalid_argument', String(cause), { cause });
     }
-    return this.transport.send(request, call.options?.signal);
+    return this.transport.send(request, call.options?.signal, Number(call.wait ?? call.options?.wait) || 0);
   }
 }
 

@@ -1,12 +1,14 @@
-import { segment, type CallOptions } from './base';
+import { segment, type CallOptions, type WithBytes } from './base';
 import { LacewingError } from './error';
-import type { MessageProperties, NewMessage, Published, UserProperty } from './lacewing';
+import { follow, type FollowOptions } from './follow';
+import type { MessageProperties, NewMessage, NewRequest, Published, Reply, StreamMessage, UserProperty } from './lacewing';
 import { Operations } from './operations.gen';
 import { toBase64 } from './transport';
 import { createClient, type Client as GeneratedClient } from './v3/client';
 
 export type { CallOptions, WithBytes } from './base';
 export { LacewingError, type ClientErrorCode } from './error';
+export type { FollowOptions, StreamGap } from './follow';
 export type * as models from './lacewing/types.gen';
 export type { ClientOptions } from './transport';
 
@@ -18,6 +20,9 @@ export type PublishProperties = Omit<MessageProperties, 'correlation_data' | 'us
 
 export type PublishOptions = CallOptions & Pick<NewMessage, 'qos' | 'retain'> & { properties?: PublishProperties };
 
+export type RequestOptions = CallOptions &
+  Pick<NewRequest, 'reply_topic' | 'reply_filter' | 'reply_contains' | 'timeout' | 'qos'> & { properties?: PublishProperties };
+
 /** Has a method for each operation of the Lacewing API. Every failure is a {@link LacewingError}. */
 export class Client extends Operations {
   /** Pass it as `client` to the functions of the module `v2`, for the same credentials, errors and retries. */
@@ -27,10 +32,20 @@ export class Client extends Operations {
 
   /** Publish text or binary data. */
   async publish(topic: string, payload: Uint8Array | string, { signal, properties, ...options }: PublishOptions = {}): Promise<Published> {
-    if (typeof payload !== 'string' && payload?.[Symbol.toStringTag] !== 'Uint8Array') {
-      throw new LacewingError('invalid_argument', 'the payload must be a string or a Uint8Array');
-    }
-    return this.publishMessage({ ...options, ...encodeProperties(properties), topic, payload: toBase64(payload), base64: true }, { signal });
+    return this.publishMessage({ ...options, ...encodeProperties(properties), topic, ...encodePayload(payload) }, { signal });
+  }
+
+  /** Send text or binary data as a command, and return the device's reply. See {@link sendRequest}. */
+  async request(topic: string, payload: Uint8Array | string, { signal, properties, ...options }: RequestOptions): Promise<WithBytes<Reply>> {
+    return this.sendRequest({ ...options, ...encodeProperties(properties), topic, ...encodePayload(payload) }, { signal });
+  }
+
+  /**
+   * Iterate over the messages of a stream as they arrive, each once and in order, until `signal` is aborted. Temporary failures,
+   * such as the loss of a node, are retried without a limit.
+   */
+  followStream(name: string, options: FollowOptions = {}): AsyncGenerator<WithBytes<StreamMessage>> {
+    return follow(this, name, options, (message) => this.transport.warn(message));
   }
 
   #generatedClient(path: string): GeneratedClient {
@@ -47,8 +62,15 @@ export class Client extends Operations {
   }
 }
 
+function encodePayload(payload: Uint8Array | string): Pick<NewMessage, 'payload' | 'base64'> {
+  if (typeof payload !== 'string' && payload?.[Symbol.toStringTag] !== 'Uint8Array') {
+    throw new LacewingError('invalid_argument', 'the payload must be a string or a Uint8Array');
+  }
+  return { payload: toBase64(payload), base64: true };
+}
+
 /** Uses `raw_properties` only if necessary, because older nodes do not have that field. */
-function encodeProperties(properties?: PublishProperties): Partial<NewMessage> {
+function encodeProperties(properties?: PublishProperties): Pick<NewMessage, 'properties' | 'raw_properties'> {
   if (!properties) return {};
   const { correlation_data: data = '', user_properties: user = {} } = properties;
   if (!ArrayBuffer.isView(data) && !Array.isArray(user)) {

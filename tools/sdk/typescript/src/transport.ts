@@ -29,11 +29,11 @@ export class Transport {
     this.#options = options;
   }
 
-  /** Returns a successful response or throws a LacewingError. */
-  async send(request: Request, signal: AbortSignal = request.signal): Promise<Response> {
+  /** Returns a successful response or throws a LacewingError. `wait` extends the timeout by a number of seconds. */
+  async send(request: Request, signal: AbortSignal = request.signal, wait = 0): Promise<Response> {
     request.headers.set('Authorization', this.#authorization);
     for (let attempt = 0; ; attempt++) {
-      const outcome = await this.#sendOnce(request, signal);
+      const outcome = await this.#sendOnce(request, signal, wait);
       if (!(outcome instanceof LacewingError)) {
         this.#reportWarnings(request, outcome);
         return outcome;
@@ -62,10 +62,10 @@ export class Transport {
   }
 
   /** Reads the whole response within the timeout, unless it is a download. */
-  async #sendOnce(request: Request, callerSignal: AbortSignal): Promise<Response | LacewingError> {
+  async #sendOnce(request: Request, callerSignal: AbortSignal, wait: number): Promise<Response | LacewingError> {
     const { timeout = 30_000, fetch = globalThis.fetch } = this.#options;
     const deadline = new AbortController();
-    const timer = setTimeout(() => deadline.abort(new DOMException('timeout', 'TimeoutError')), Math.min(timeout, maxTimeout));
+    const timer = setTimeout(() => deadline.abort(new DOMException('timeout', 'TimeoutError')), Math.min(timeout + wait * 1000, maxTimeout));
     const signal = AbortSignal.any([callerSignal, deadline.signal]);
     try {
       // A redirect can turn a change into a GET, which would then succeed. With credentials, a browser prompts after a 401.
@@ -83,11 +83,14 @@ export class Transport {
     }
   }
 
+  warn(message: string): void {
+    (this.#options.onWarning ?? console.warn)(message);
+  }
+
   #reportWarnings(request: Request, response: Response): void {
-    const warn = this.#options.onWarning ?? console.warn;
     for (const name of ['Warning', 'X-Cluster-Partial', 'X-Cluster-Stale']) {
       if (response.headers.has(name)) {
-        warn(`${request.method} ${new URL(request.url).pathname}: ${name}: ${response.headers.get(name)}`);
+        this.warn(`${request.method} ${new URL(request.url).pathname}: ${name}: ${response.headers.get(name)}`);
       }
     }
   }
@@ -96,17 +99,17 @@ export class Transport {
 /** Reports whether another attempt may succeed and cannot apply a change twice. */
 function canRetry(method: string, error: LacewingError): boolean {
   const isTemporary = error.code === 'connection_failed' || [502, 503, 504].includes(error.status);
-  return error.code === 'unreachable' || error.code === 'overloaded' || (method === 'GET' && isTemporary);
+  return ['unreachable', 'overloaded', 'stopping'].includes(error.code) || (method === 'GET' && isTemporary);
 }
 
-function retryDelay(attempt: number, error: LacewingError): number {
+export function retryDelay(attempt: number, error: LacewingError): number {
   const seconds = error.headers.get('Retry-After') ?? '';
   const delay = /^\d+$/.test(seconds) ? Number(seconds) * 1000 : 250 * 2 ** attempt * (1 + Math.random());
   return Math.min(delay, maxDelay);
 }
 
 /** Waits until the time has passed or the signal is aborted. */
-function sleep(milliseconds: number, signal: AbortSignal): Promise<void> {
+export function sleep(milliseconds: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const timer = setTimeout(wake, milliseconds);
     signal.addEventListener('abort', wake);

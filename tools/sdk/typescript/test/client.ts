@@ -62,6 +62,29 @@ async function checkParallelPublishes(): Promise<void> {
   await client.deleteStream(name);
 }
 
+// A follower of a stream plays the device.
+async function checkRequestAndFollow(): Promise<void> {
+  const name = 'follow-typescript';
+  const client = new Client(world.api, world.app);
+  await wantError(client.request(name, '', { reply_topic: 'reply' }), 'no_subscribers', 409);
+  await client.putStream(name, { filters: [name] });
+  await client.publish(name, 'old', { qos: 1 });
+  const stop = new AbortController();
+  const device = (async () => {
+    for await (const { payload, properties } of client.followStream(name, { signal: stop.signal })) {
+      await client.publish(properties!.response_topic!, payload, { properties: { correlation_data: properties!.correlation_data! } });
+    }
+  })();
+  let reply;
+  while (!reply) { // until the follower has found the end
+    reply = await client.request(name, Uint8Array.of(0, 0xff), { reply_topic: 'reply', timeout: 1 }).catch((error) => assert.equal(error.code, 'no_reply'));
+  }
+  assert.deepEqual([...reply.payload], [0, 0xff]);
+  stop.abort();
+  await device;
+  await client.deleteStream(name);
+}
+
 async function checkPlatforms(): Promise<void> {
   const using = (fetch: () => Promise<Response>) => new Client(world.api, world.app, { fetch, retries: 0 });
   const failWith = (cause: object) => using(() => Promise.reject({ cause })).publish('a', '');
@@ -84,17 +107,25 @@ async function checkUploadAndWarning(): Promise<void> {
 }
 
 async function checkFaults(): Promise<void> {
-  type Fault = { url: string; call: 'read' | 'write' | 'iterate' | 'download'; code: string; status: number; message: string };
+  type Fault = { url: string; call: 'read' | 'write' | 'request' | 'iterate' | 'follow' | 'download'; code: string; status: number; message: string; trace: string };
   for (const fault of JSON.parse(process.env['SDK_FAULTS']!) as Fault[]) {
-    const client = new Client(fault.url, world.app, { timeout: fault.code === 'timeout' ? 100 : 60_000 });
+    const client = new Client(fault.url, world.app, { timeout: fault.code === 'timeout' || fault.call === 'request' ? 100 : 60_000, onWarning() {} });
+    const trace: unknown[] = [];
     const calls = {
       read: () => client.listNodes(),
       write: () => client.publish('a', ''),
       iterate: () => Readable.from(client.iterStreamMessages('s')).toArray(),
+      request: () => client.request('a', '', { reply_topic: 'b' }),
+      async follow() {
+        for await (const message of client.followStream('s', { offset: 1, onGap: (gap) => trace.push(gap.reason) })) {
+          trace.push(message.offset);
+        }
+      },
       download: async () => text(await client.createBackup()),
     };
     const call = calls[fault.call]();
     await (fault.code ? wantError(call, fault.code, fault.status, fault.message) : call);
+    assert.equal(trace.join(' '), fault.trace);
   }
 }
 
@@ -103,6 +134,7 @@ export async function check(): Promise<void> {
   await checkErrors();
   await checkStream();
   await checkParallelPublishes();
+  await checkRequestAndFollow();
   await checkPlatforms();
   await checkUploadAndWarning();
   await checkFaults();

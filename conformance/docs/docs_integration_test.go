@@ -44,7 +44,7 @@ func TestReadme(t *testing.T) {
 	}
 	dir := t.TempDir()
 	env := append(os.Environ(), "no_proxy=127.0.0.1", "TMPDIR="+dir, "SOURCE="+testkit.Root(),
-		"PATH="+linkPrograms(t, "curl", "mosquitto_pub", "mosquitto_sub")+":"+os.Getenv("PATH"))
+		"PATH="+linkPrograms(t, "curl", "jq", "mosquitto_pub", "mosquitto_sub")+":"+os.Getenv("PATH"))
 
 	steps := []step{{command: "lacewing >lacewing.log 2>&1 &\n"}, {command: `cd "$SOURCE"` + "\n"}}
 	steps = append(steps, parseSteps(t, single, "yaml", "go")...)
@@ -57,16 +57,18 @@ func TestReadme(t *testing.T) {
 	runSteps(t, append(steps, parseSteps(t, cluster)...), t.TempDir(), env)
 }
 
-// TestTestingGuide runs the guide's script, and then the contract tests as its CI job does.
+// TestTestingGuide runs the guide's script, and then the contract tests, which must leave no setting behind.
 func TestTestingGuide(t *testing.T) {
 	const file = "docs/guides/testing.md"
 	contract := testkit.Build(t, testkit.Target{Name: "contract", Package: "./tools/contract"})
 	flags := regexp.MustCompile(`(?m)^ +contract( .*\n)`).FindStringSubmatch(readText(t, file))
 	if flags == nil {
-		t.Fatal("the CI job does not run the contract tests")
+		t.Fatal("the guide does not run the contract tests")
 	}
-	steps, dir := append(parseSteps(t, readText(t, file), "go", "yaml"), step{command: contract + flags[1]}), t.TempDir()
-	runSteps(t, steps, dir, []string{"PATH=" + linkPrograms(t, "curl", "jq"), "TMPDIR=" + dir})
+	const export = `lacewing ctl --url "$API_URL" --user "$API_AUTH" export`
+	steps, dir := parseSteps(t, readText(t, file), "go", "yaml"), t.TempDir()
+	steps = append(steps, step{command: export + " >before.yaml\n"}, step{command: contract + flags[1]}, step{command: export + " | diff before.yaml -\n", shown: true})
+	runSteps(t, steps, dir, []string{"PATH=" + linkPrograms(t, "curl", "jq", "diff"), "TMPDIR=" + dir})
 }
 
 // step is a shell command from a page of the manual.

@@ -458,6 +458,20 @@ func TestManualPlugin(t *testing.T) {
 	}
 }
 
+// TestManualBackend checks that the files in the guide are the tested ones from examples.
+func TestManualBackend(t *testing.T) {
+	var blocks, files []string
+	for _, block := range fencedBlock.FindAllStringSubmatch(readText(t, "docs/guides/backend.md"), -1) {
+		blocks = append(blocks, block[2])
+	}
+	for _, name := range []string{"setup.yaml", "charger.mts", "backend.mts"} {
+		files = append(files, readText(t, "examples/backend/"+name))
+	}
+	if strings.Join(blocks, "\n") != strings.Join(files, "\n") {
+		t.Error("the code of docs/guides/backend.md is not that of examples/backend")
+	}
+}
+
 // TestReadmeExcerpts checks that the README's YAML and Go are taken, in order, from the files that their comments name.
 // "..." stands for omitted text.
 func TestReadmeExcerpts(t *testing.T) {

@@ -245,7 +245,7 @@ func (s *Session) rebuildGate(added *sub, isNewHere bool) {
 		s.gate.Store(nil)
 		return
 	}
-	subs := s.subs.all()
+	subs := s.activeSubs()
 	if added != nil {
 		subs = append(slices.DeleteFunc(subs, func(u *sub) bool { return u.name == added.name }), added)
 	}

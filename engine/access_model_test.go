@@ -84,19 +84,22 @@ type modelClient struct {
 	filters []string
 	left    []modelRule       // the rules when it last went offline
 	due     map[string]string // the topics of the messages that were published for it, by payload
+	matched map[string]bool   // the payloads that a subscription has matched while it was not suspended
 }
 
 // accessModel says what each client may receive.
 type accessModel struct {
-	t        *testing.T
-	random   *rand.Rand
-	cluster  *testCluster
-	table    []modelRule // of the source, which is checked first
-	rules    []modelRule // all rules, in order
-	file     swappedRules
-	clients  []*modelClient
-	serial   int
-	retained [3]map[string]string // payloads by node and topic; these nodes do not replicate them
+	t            *testing.T
+	random       *rand.Rand
+	cluster      *testCluster
+	table        []modelRule // of the source, which is checked first
+	rules        []modelRule // all rules, in order
+	file         swappedRules
+	clients      []*modelClient
+	serial       int
+	changed      time.Time            // of the rules
+	retained     [3]map[string]string // payloads by node and topic; these nodes do not replicate them
+	everRetained map[string]string    // topics by payload
 }
 
 // firstRule returns the index of the first rule that matches, and whether it denies.
@@ -110,8 +113,25 @@ func firstRule(rules []modelRule, client, name string) (i int, deny bool) {
 func (c *modelClient) mayReceive(rules []modelRule, name string) bool {
 	at, deny := firstRule(rules, c.id, name)
 	return slices.ContainsFunc(c.filters, func(filter string) bool {
-		grant, _ := firstRule(rules, c.id, filter)
-		return topic.Match(filter, name) && (!deny || grant <= at)
+		grant, suspended := firstRule(rules, c.id, filter)
+		return !suspended && topic.Match(filter, name) && (!deny || grant <= at)
+	})
+}
+
+// isLeak reports whether c must not get a message now. A queued message outlasts its subscription if its own topic is allowed.
+func (c *modelClient) isLeak(rules []modelRule, name, payload string) bool {
+	_, deny := firstRule(rules, c.id, name)
+	return !c.matched[payload] || deny && !c.mayReceive(rules, name)
+}
+
+// noteMatch records whether a subscription of c matches a new message. An offline client has the rules under which it left.
+func (c *modelClient) noteMatch(rules []modelRule, name, payload string) {
+	if c.node < 0 {
+		rules = c.left
+	}
+	c.matched[payload] = c.matched[payload] || slices.ContainsFunc(c.filters, func(filter string) bool {
+		_, suspended := firstRule(rules, c.id, filter)
+		return !suspended && topic.Match(filter, name)
 	})
 }
 
@@ -126,21 +146,26 @@ func (m *accessModel) drawRules(n int) (rules []modelRule) {
 	return rules
 }
 
-// changeRules draws rules that still grant all subscriptions, at least in part.
+// changeRules draws rules that suspend some subscriptions, and grant the others at least in part.
 func (m *accessModel) changeRules() {
 	file := m.drawRules(m.random.IntN(20)) // some lists are long enough for an index
 	for _, c := range m.clients {
 		for _, filter := range c.filters {
-			if _, deny := firstRule(slices.Concat(m.table, file), c.id, filter); deny {
+			if _, deny := firstRule(slices.Concat(m.table, file), c.id, filter); deny && m.random.IntN(2) == 0 {
 				at, _ := firstRule(file, c.id, filter)
 				file = slices.Insert(file, at, modelRule{equal: m.random.IntN(2) == 0, client: c.id, filter: filter})
 			}
 		}
 	}
-	m.rules = slices.Concat(m.table, file)
+	for _, c := range m.clients {
+		if m.random.IntN(4) == 0 {
+			file = slices.Insert(file, 0, modelRule{deny: true, equal: true, client: c.id, filter: jobFilter})
+		}
+	}
+	m.rules, m.changed = slices.Concat(m.table, file), m.cluster.nodes[0].now().Add(time.Hour)
 	m.file.Store(compileModel(m.t, file))
 	for _, w := range m.cluster.nodes {
-		w.e.ReviseAccess(&m.file, w.now().Add(time.Second))
+		w.e.ReviseAccess(&m.file, m.changed)
 		if err := w.e.RecheckSubscriptions(m.t.Context()); err != nil {
 			m.t.Fatal(err)
 		}
@@ -150,6 +175,9 @@ func (m *accessModel) changeRules() {
 func (m *accessModel) publish(node int, name string, retain bool) (payload string) {
 	m.serial++
 	payload = fmt.Sprint(name, " ", m.serial)
+	for _, c := range m.clients {
+		c.noteMatch(m.rules, name, payload)
+	}
 	message := &engine.Message{Topic: name, Payload: []byte(payload), QoS: packet.QoS(1 + m.random.IntN(2)), Retain: retain}
 	if _, err := m.cluster.nodes[node].e.Publish(message); err != nil {
 		m.t.Fatal(err)
@@ -226,7 +254,7 @@ func (m *accessModel) step() {
 				for _, values := range m.retained {
 					delete(values, name)
 				}
-				m.retained[node][name] = payload
+				m.retained[node][name], m.everRetained[payload] = payload, name
 			}
 			for _, c := range m.clients {
 				if c.node >= 0 || c.mayReceive(c.left, name) {
@@ -257,6 +285,9 @@ func (m *accessModel) step() {
 	default:
 		if _, deny := firstRule(m.rules, c.id, filter); !deny {
 			c.filters = append(c.filters, filter)
+			for payload, name := range m.everRetained {
+				c.matched[payload] = c.matched[payload] || topic.Match(filter, name)
+			}
 			for name, payload := range m.retained[c.node] {
 				if topic.Match(filter, name) {
 					c.due[payload] = name
@@ -274,12 +305,13 @@ func TestDeliveriesFollowTheAccessModel(t *testing.T) {
 	strategies := []engine.SharedStrategy{engine.SharedRandom, engine.SharedHashTopic, engine.SharedSticky, engine.SharedRoundRobin, engine.SharedLocal}
 	for seed := range 30 {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			m := &accessModel{t: t, random: rand.New(rand.NewPCG(uint64(seed), 0))}
+			m := &accessModel{t: t, everRetained: map[string]string{}, random: rand.New(rand.NewPCG(uint64(seed), 0))}
 			m.table = m.drawRules(seed % 3)
 			source := &ruleTable{rules: compileModel(t, m.table)}
 			m.rules = m.table
 			prepare := func(e *engine.Engine) {
 				e.AddAuthorizer("file", -1, &m.file)
+				e.ReviseAccess(&m.file, m.changed)
 				if len(m.table) > 0 {
 					e.AddRuleSource("table", 0, source)
 				}
@@ -294,9 +326,9 @@ func TestDeliveriesFollowTheAccessModel(t *testing.T) {
 				}
 			})
 			for i := range 3 {
-				c := &modelClient{movingClient: m.cluster.movingClient(fmt.Sprint("c", i)), filters: []string{jobFilter}, due: map[string]string{}}
+				c := &modelClient{movingClient: m.cluster.movingClient(fmt.Sprint("c", i)), filters: []string{jobFilter}, due: map[string]string{}, matched: map[string]bool{}}
 				c.observe = func(p packet.Packet) {
-					if p, ok := p.(*packet.Publish); ok && !strings.HasPrefix(string(p.Topic), "marker/") && !c.mayReceive(m.rules, string(p.Topic)) {
+					if p, ok := p.(*packet.Publish); ok && !strings.HasPrefix(string(p.Topic), "marker/") && c.isLeak(m.rules, string(p.Topic), string(p.Payload)) {
 						t.Fatalf("leak: %s with %v has got %q under %v", c.id, c.filters, p.Payload, m.rules)
 					}
 				}

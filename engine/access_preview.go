@@ -29,7 +29,6 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 			entries[i].value = accessEntry{Authorizer: candidate}
 		}
 	}
-	anyLogin := e.forAnyLogin(candidate)
 	namer, _ := candidate.(RuleNamer)
 	e.eachClientSession(ctx, func(s *Session) {
 		sessions++
@@ -44,7 +43,7 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 			}
 			loss.Client = ClientName{s.clientID, x.info.Username, x.info.HasUsername}
 			loss.Connected = x.conn != nil
-			loss.Certain = q == nil && (x.complete || anyLogin != nil && !x.allowedBy(anyLogin, k.action, k.name))
+			loss.Certain = q == nil && x.complete
 			if c, name, ok := e.forAction(&x.info, k.action, k.name); ok && namer != nil {
 				loss.Rule = namer.RuleFor(c, k.action, name)
 			}

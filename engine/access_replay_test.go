@@ -110,7 +110,7 @@ func TestOtherAuthorizersAreNotAskedAboutReplay(t *testing.T) {
 	})
 }
 
-func TestDeniedReplayIsRevoked(t *testing.T) {
+func TestDeniedReplayIsSuspended(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		c := newStreamScene(t, 1)
 		w := c.nodes[0]
@@ -129,8 +129,14 @@ func TestDeniedReplayIsRevoked(t *testing.T) {
 		c.want(live)
 		c.want(offline)
 		if n := w.e.Revocations().Subscriptions; n != 2 {
-			t.Errorf("%d subscriptions were removed", n)
+			t.Errorf("%d subscriptions were suspended", n)
 		}
+		allowed := parseRules(t, `{allow, all, subscribe, ["$replay/#"]}. {allow, all}.`)
+		w.e.AddAuthorizer("corrected", 2, allowed)
+		w.e.ReviseAccess(allowed, w.now())
+		c.must(w.e.RecheckSubscriptions)
+		c.want(live, "1", "2", "3")
+		c.want(offline, "1", "2", "3")
 	})
 }
 

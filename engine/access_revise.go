@@ -4,28 +4,25 @@ import (
 	"context"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // Most deliveries are not checked against the access rules, so a change of the rules has to revisit the existing
 // subscriptions. Each change is a revision, and each session records the last revision that it was checked against.
 //
-// The check needs facts from the client's login, such as its address and whether it is a superuser. They are known for
-// a connected client, and for an offline client whose last connection was to this process. A session that was restored
-// or has moved here is checked when its client resumes it, before anything is delivered. See also
-// access_restored.go.
+// The check needs facts from the client's login, such as its address and whether it is a superuser. An offline session is therefore
+// checked when its client resumes it, before anything is delivered. A mistake in the rules that is corrected until then costs it nothing.
 
 // revocation is the state for withdrawing access from clients that already have it.
 type revocation struct {
 	revision   atomic.Pointer[revision] // nil until ReviseAccess is called
 	revisions  atomic.Uint32
+	canSuspend atomic.Pointer[func() bool] // see SetSuspensionCheck
 	exemptions chain[func(*ClientInfo, Subscription) bool]
 
 	inDoubt    atomic.Value  // the function of SetLoginDoubt
@@ -34,9 +31,9 @@ type revocation struct {
 	willCheck  atomic.Value  // a WillCheck
 	spellings  spellingIndex
 
-	subscriptions, clients atomic.Int64 // see Revocations
-	removals, disconnects  loglimit.Limiter
-	withholdings, refusals loglimit.Limiter
+	subscriptions, clients                  atomic.Int64 // see Revocations
+	suspensions, reactivations, disconnects loglimit.Limiter
+	withholdings, refusals                  loglimit.Limiter
 
 	makeTurns sync.Once
 	turns     chan struct{} // holds a token for each running Conn.askOnce
@@ -67,7 +64,7 @@ func (s *Session) markRevised(r *revision) {
 
 // Revocations counts what was withdrawn from clients since the engine was created.
 type Revocations struct {
-	Subscriptions int64 // removed because the access rules changed
+	Subscriptions int64 // suspended because the access rules changed
 	Clients       int64 // disconnected by the LoginCheck
 }
 
@@ -78,11 +75,11 @@ func (e *Engine) Revocations() Revocations {
 
 // ReviseAccess tells the engine that rules, an entry of the authorization chain, has changed at the given time, or
 // that Settings.ACLNoMatch or Zone.EnableACL has. It clears all cached decisions. From then on, a session that is older
-// than the change is checked before its client resumes it. Call RecheckSubscriptions to check the other sessions.
+// than the change is checked before its client resumes it. Call RecheckSubscriptions to check the connected clients.
 //
-// A subscription is removed only if rules does not allow it and the whole chain denies it, so ACL sources are not
+// A subscription is suspended only if rules does not allow it and the whole chain denies it, so ACL sources are not
 // queried for subscriptions that the change cannot affect. After a restart, call ReviseAccess with the time of the last
-// change. If rules is nil, no subscription is checked until the next call.
+// change. If rules is nil, no subscription is suspended until the next call.
 func (e *Engine) ReviseAccess(rules Authorizer, changed time.Time) {
 	e.CleanACLAll()
 	var r *revision
@@ -103,9 +100,9 @@ func (e *Engine) ExemptSubscriptions(exempt func(c *ClientInfo, s Subscription) 
 // leave room in the auth pools for the clients' own packets.
 const recheckLookups = 16
 
-// RecheckSubscriptions removes the subscriptions that the rules of the last ReviseAccess deny, together with the
-// messages that are queued for them. A connected client whose authorization is unknown, because an ACL source has
-// failed, is disconnected and keeps its session. The error is that of ctx; a later call does the remaining work.
+// RecheckSubscriptions suspends the subscriptions of connected clients that the rules of the last ReviseAccess deny, and reactivates
+// those that they allow again. A client whose authorization is unknown, because an ACL source has failed, is disconnected and keeps its
+// session. The error is that of ctx; a later call does the remaining work.
 func (e *Engine) RecheckSubscriptions(ctx context.Context) error {
 	r := e.revocation.revision.Load()
 	if r == nil {
@@ -114,23 +111,17 @@ func (e *Engine) RecheckSubscriptions(ctx context.Context) error {
 	return e.recheck(ctx, r, nil, func(s *Session) bool { return s.revised.Load() < r.number })
 }
 
-// recheck checks the sessions for which due returns true against r. If usernames is not nil, it may skip other users.
+// recheck checks the connected clients against r, if due returns true for their sessions. It calls due for offline sessions too.
+// If usernames is not nil, it may skip other users.
 func (e *Engine) recheck(ctx context.Context, r *revision, usernames []string, due func(*Session) bool) error {
-	anyLogin := sync.OnceValue(func() Authorizer { return e.forAnyLogin(r.rules) })
 	var waiting sync.WaitGroup
 	slots := make(chan struct{}, recheckLookups)
 	e.eachSessionOfUsers(ctx, usernames, func(s *Session) {
-		if !due(s) {
+		if !due(s) || s.conn.Load() == nil {
 			return
 		}
 		x := e.subjectOf(s)
-		if !x.complete {
-			if r.concerns(s) {
-				x.reviseWithoutLogin(s, anyLogin())
-			}
-			return
-		}
-		if x.revise(ctx, s, r, false) || x.conn == nil {
+		if x.conn == nil || x.revise(ctx, s, r, false) {
 			return
 		}
 		slots <- struct{}{}
@@ -205,6 +196,8 @@ type subject struct {
 	acl      atomic.Pointer[aclCache]
 	conn     *Conn // nil if the client is offline or is still logging in
 	complete bool  // info has the facts of a login, and not only the names and the zone
+	// reprieve is the result of revise for a client that is still logging in.
+	reprieve reprieve
 }
 
 func (e *Engine) newSubject(info ClientInfo, loginRules Authorizer) *subject {
@@ -250,13 +243,13 @@ func (x *subject) allowedBy(rules Authorizer, action Action, name string) bool {
 	return v == Allow
 }
 
-// suspects returns the subscriptions of s that rules does not allow and that are not exempt.
+// suspects returns the active subscriptions of s that rules does not allow and that are not exempt.
 func (x *subject) suspects(s *Session, rules Authorizer) []*sub {
 	if x.bypassesRules() {
 		return nil
 	}
 	s.subMu.Lock()
-	subs := s.subs.all()
+	subs := s.activeSubs()
 	s.subMu.Unlock()
 	return slices.DeleteFunc(subs, func(u *sub) bool {
 		return u.isAllowed(func(k accessCheck) bool { return x.allowedBy(rules, k.action, k.name) }) || x.e.isExempt(&x.info, u)
@@ -294,35 +287,59 @@ func (x *subject) may(ctx context.Context, k accessCheck, options accessOptions,
 	}
 }
 
-// revise removes the subscriptions of s that r denies. It returns false, and changes nothing, if the authorization of
-// any subscription is unknown or if s is leaving this node.
+// maySubscribe is may for all checks of u.
+func (x *subject) maySubscribe(ctx context.Context, u *sub, wait bool) (allow, known bool) {
+	if x.e.isExempt(&x.info, u) {
+		return true, true
+	}
+	for k := range u.checks {
+		if allow, known = x.may(ctx, k, optionsOf(u.QoS, false), wait); !allow {
+			break
+		}
+	}
+	return allow, known
+}
+
+// revise suspends the subscriptions of s that r denies, and reactivates those that are allowed again. r may be nil. It returns false,
+// and changes no subscription, if the authorization of any is unknown or if s is leaving this node.
 func (x *subject) revise(ctx context.Context, s *Session, r *revision, wait bool) bool {
 	if x.conn != nil {
 		s.updateGate()
 	}
-	var denied []*sub
-	for _, u := range x.suspects(s, r.rules) {
-		for k := range u.checks {
-			allow, known := x.may(ctx, k, optionsOf(u.QoS, false), wait)
-			if !known {
-				return false
-			}
-			if !allow {
-				denied = append(denied, u)
-				break
-			}
+	var denied, suspects []*sub
+	if r != nil {
+		suspects = x.suspects(s, r.rules)
+	}
+	x.reprieve = reprieve{revision: r}
+	for i, u := range slices.Concat(suspects, s.suspendedSubs()) {
+		switch allow, known := x.maySubscribe(ctx, u, wait); {
+		case !known:
+			return false
+		case i < len(suspects) && !allow:
+			denied = append(denied, u)
+		case i >= len(suspects) && allow:
+			x.reprieve.subs = append(x.reprieve.subs, u)
 		}
 	}
+	if len(denied) > 0 && s.isStub() { // the new home node checks it
+		return false
+	}
+	if c := x.conn; c != nil && len(x.reprieve.subs) > 0 && s.conn.Load() == c {
+		b := x.e.borrowBatch()
+		s.reactivate(b, x.reprieve)
+		s.pump(b, c) // continues a replay
+		b.release()
+	}
 	if len(denied) > 0 {
-		if s.isStub() { // the new home node checks it
-			return false
-		}
-		x.revoke(s, denied, func(name string) bool {
+		x.suspend(s, denied, func(name string) bool {
 			allow, _ := x.may(ctx, accessCheck{ActionSubscribe, name}, 0, wait)
 			return allow
 		})
+		if x.e.revocation.revision.Load() != r { // the check for a later revision may have found them still active
+			x.e.reviseLater(s)
+		}
 	}
-	if !x.info.Superuser { // the next login may not be a superuser's
+	if r != nil && !x.info.Superuser { // the next login may not be a superuser's
 		s.markRevised(r)
 	}
 	return true
@@ -339,110 +356,34 @@ func (x *subject) reviseOrDisconnect(ctx context.Context, s *Session, r *revisio
 	x.conn.end(b, ending{reason: ReasonAccessUnknown, code: unknownCode, text: unknownText})
 }
 
-const revokedText = "subscription removed because the access rules changed"
-
-// revoke removes the denied subscriptions from s, and the undelivered messages that the client has only through them
-// and whose topic is not allowed.
-func (x *subject) revoke(s *Session, denied []*sub, allowed func(topic string) bool) {
-	e := x.e
-	b := e.borrowBatch()
-	removed, kept := s.dropDenied(b, denied)
-	b.release()
-	if len(removed) == 0 {
-		return
-	}
-	gone, replayed, drop := &screen{}, replayedBy(removed), map[string]bool{}
-	for _, u := range removed {
-		gone.filters = append(gone.filters, u.bare())
-	}
-	for _, name := range s.contentNames() {
-		if !topic.HasWildcard(name) && gone.covers(name) && !kept.covers(name) {
-			drop[name] = replayed.covers(name) || !allowed(name)
-		}
-	}
-	b = e.borrowBatch() // a new round, because allowed may have waited
-	defer b.release()
-	messages := s.removeMessages(b, true, func(name string) bool { return drop[name] })
-	e.indexSubs(s)
-	e.revocation.subscriptions.Add(int64(len(removed)))
-
-	client, hooks := ClientName{s.clientID, x.info.Username, x.info.HasUsername}, e.hooks.Load()
-	for _, u := range removed {
-		for _, h := range hooks.unsubscribed {
-			h(client, u.Subscription)
-		}
-		for _, h := range hooks.happened {
-			h(ClientEvent{Kind: SubscribeRefused, Client: client, Code: packet.NotAuthorized, Topic: u.name, Text: revokedText})
-		}
-	}
-	b.fireHooks()
-	if suppressed, ok := mayLog(&e.revocation.removals, b.now); ok {
-		e.log.Warn("access rules changed: removed unauthorized subscriptions and messages", "clientid", s.clientID,
-			"username", x.info.Username, "subscriptions", len(removed), "messages", messages, loglimit.Key, suppressed)
-	}
-	c := x.conn
-	switch {
-	case c == nil:
-	case c.disconnectsOnDenial(e):
-		c.end(b, ending{reason: ReasonNotAllowed, code: packet.NotAuthorized, text: revokedText})
-	default:
-		s.pump(b, c) // a removed message may have blocked the queue
-	}
-}
-
-// dropDenied removes the subscriptions that have the names of those in denied. It returns them, and a screen with the
-// filters that remain.
-func (s *Session) dropDenied(b *Batch, denied []*sub) (removed []*sub, kept *screen) {
-	s.subMu.Lock()
-	defer s.subMu.Unlock()
-	if s.closed {
-		return nil, nil
-	}
-	kept = &screen{generation: ^uint64(0)}
-	for _, u := range s.subs.all() {
-		// Both lists are sorted by name.
-		if _, found := slices.BinarySearchFunc(denied, u.name, func(d *sub, name string) int { return strings.Compare(d.name, name) }); found {
-			removed = append(removed, u)
-		} else {
-			kept.filters = append(kept.filters, u.bare())
-		}
-	}
-	s.screen.Store(kept)
-	for _, u := range removed {
-		b.e.dropSub(s, u)
-		s.endSub(b, u)
-	}
-	s.screen.Store(&screen{b.e.router.generation.Load(), kept.filters})
-	s.trimGate()
-	return removed, kept
-}
-
-// sessionToRevise returns the session that the client is about to resume if it may have denied subscriptions, and
+// sessionToRevise returns the session that the client is about to resume if it may have denied or suspended subscriptions, and
 // otherwise nil. Another user's session gets the stricter check of session_recheck.go instead.
 func (c *Conn) sessionToRevise(b *Batch, hs *handshake) *Session {
-	r := b.e.revocation.revision.Load()
-	if r == nil || hs.connect.CleanStart || !c.ofClient() {
+	if hs.connect.CleanStart || !c.ofClient() {
 		return nil
 	}
-	s := b.e.sessionOf(hs.req.ClientID)
+	r, s := b.e.revocation.revision.Load(), b.e.sessionOf(hs.req.ClientID)
 	if s == nil || !sameUser(s.names().Username, c.username) {
 		return nil
 	}
-	if !r.concerns(s) {
-		// RecheckSubscriptions skips a restored session that is newer than r. It must do so even if the client returns first.
-		if s.revised.Load() == 0 && !b.e.subjectOf(s).complete {
-			s.markRevised(r)
-		}
+	if hs.revised != s && len(s.suspendedSubs()) > 0 {
+		return s
+	}
+	if r == nil || s.revised.Load() >= r.number {
 		return nil
 	}
-	if s.subs.len.Load() > manyFilters || len(b.e.newSubject(c.describeAdmitted(hs), c.loginRules()).suspects(s, r.rules)) > 0 {
+	isDue := r.concerns(s) || b.e.subjectOf(s).complete // only a restored or moved session is judged by its age
+	if isDue && (s.subs.len.Load() > manyFilters || len(b.e.newSubject(c.describeAdmitted(hs), c.loginRules()).suspects(s, r.rules)) > 0) {
+		if hs.revised == s && hs.reprieve.revision == r { // a superuser's check is not recorded
+			return nil
+		}
 		return s
 	}
 	s.markRevised(r)
 	return nil
 }
 
-// reviseBeforeResume removes the denied subscriptions from s, and then calls findSession again. The check can be slow,
+// reviseBeforeResume checks the subscriptions of s, and then calls findSession again. The check can be slow,
 // so the claim to the client ID is released meanwhile.
 func (c *Conn) reviseBeforeResume(b *Batch, hs *handshake, s *Session) Next {
 	c.settle(b, hs, false)
@@ -453,11 +394,11 @@ func (c *Conn) reviseBeforeResume(b *Batch, hs *handshake, s *Session) Next {
 		why := ""
 		if s.moving.Load() != nil {
 			why = "the session must be checked against changed access rules, and is still moving between nodes"
-		} else if r := x.e.revocation.revision.Load(); r != nil && !x.revise(ctx, s, r, true) {
+		} else if !x.revise(ctx, s, x.e.revocation.revision.Load(), true) {
 			why = "the session must be checked against changed access rules, and " + unknownText
 		}
 		return func(b *Batch) Next {
-			hs.why = why
+			hs.why, hs.revised, hs.reprieve = why, s, x.reprieve
 			if why != "" {
 				return c.refuse(b, packet.ServerUnavailable)
 			}
@@ -494,7 +435,7 @@ func (e *Engine) reviseLater(s *Session) {
 		}
 		if x.conn != nil {
 			x.reviseOrDisconnect(e.ctx, s, r)
-		} else if !x.complete || !x.revise(e.ctx, s, r, false) {
+		} else {
 			s.revised.Store(0) // leaves it to the client's return
 		}
 	})

@@ -51,7 +51,7 @@ func (w *world) wantSubscriptions(id string, want ...string) {
 	var got []string
 	s := w.e.sessionOf(id)
 	s.subMu.Lock()
-	for _, u := range s.subs.all() {
+	for _, u := range s.activeSubs() {
 		got = append(got, u.name)
 	}
 	s.subMu.Unlock()
@@ -60,7 +60,7 @@ func (w *world) wantSubscriptions(id string, want ...string) {
 	}
 }
 
-func TestTightenedRulesRemoveSubscriptions(t *testing.T) {
+func TestTightenedRulesSuspendSubscriptions(t *testing.T) {
 	for _, v := range versions {
 		for _, state := range []string{"connected", "offline", "offline and unchecked"} {
 			t.Run(fmt.Sprint(v, " ", state), func(t *testing.T) {
@@ -90,7 +90,6 @@ func TestTightenedRulesRemoveSubscriptions(t *testing.T) {
 						rules.change(ownTopics)
 					} else {
 						rules.tighten(ownTopics)
-						w.wantSubscriptions("id", "news")
 					}
 					if state != "connected" {
 						ann = w.dial(v)
@@ -102,6 +101,7 @@ func TestTightenedRulesRemoveSubscriptions(t *testing.T) {
 						want[*packet.Connack](ann)
 						ann.expect("dev/ann/cmd", "still allowed", 1)
 					}
+					w.wantSubscriptions("id", "news")
 					if got := fmt.Sprint(lost); got != wantLost {
 						t.Errorf("lost: got %s, want %s", got, wantLost)
 					}
@@ -113,6 +113,11 @@ func TestTightenedRulesRemoveSubscriptions(t *testing.T) {
 					if got := fmt.Sprint(refused, w.e.Revocations()); got != "[$share/g/jobs dev/+/cmd] {2 0}" {
 						t.Errorf("events and counts: got %s", got)
 					}
+					rules.tighten(permitAll)
+					w.send("dev/bob/cmd", "allowed again", 0)
+					w.send("jobs", "allowed again", 0)
+					ann.expect("dev/bob/cmd", "allowed again", 0)
+					ann.expect("jobs", "allowed again", 0)
 				})
 			})
 		}
@@ -142,28 +147,34 @@ func (f loginFunc) Authenticate(_ context.Context, r *ConnectRequest) Decision {
 
 func TestRevocationKeepsPrivilegedSubscriptions(t *testing.T) {
 	for _, offline := range []bool{false, true} {
-		w := newWorld(t)
-		rules := w.changingRules()
-		w.e.AddAuthenticator("test", 0, loginFunc(func(r *ConnectRequest) Decision {
-			d := Decision{Result: Allow, Superuser: r.ClientID == "superuser"}
-			if r.ClientID == "token" {
-				d.Rules = except("").rules
+		bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+			rules := w.changingRules()
+			w.e.AddAuthenticator("test", 0, loginFunc(func(r *ConnectRequest) Decision {
+				d := Decision{Result: Allow, Superuser: r.ClientID == "superuser"}
+				if r.ClientID == "token" {
+					d.Rules = except("").rules
+				}
+				return d
+			}))
+			w.e.ExemptSubscriptions(func(c *ClientInfo, _ Subscription) bool { return c.ClientID == "exempt" })
+			for _, id := range []string{"superuser", "token", "exempt", "plain"} {
+				c := w.connect(packet.V5, id, persistent)
+				c.subscribe("secret", 1)
+				if offline {
+					c.hangUp()
+				}
 			}
-			return d
-		}))
-		w.e.ExemptSubscriptions(func(c *ClientInfo, _ Subscription) bool { return c.ClientID == "exempt" })
-		for _, id := range []string{"superuser", "token", "exempt", "plain"} {
-			c := w.connect(packet.V5, id, persistent)
-			c.subscribe("secret", 1)
-			if offline {
-				c.hangUp()
+			rules.tighten(ownTopics)
+			for _, id := range []string{"superuser", "token", "exempt", "plain"} {
+				if offline {
+					w.resume(id)
+				}
 			}
-		}
-		rules.tighten(ownTopics)
-		for _, id := range []string{"superuser", "token", "exempt"} {
-			w.wantSubscriptions(id, "secret")
-		}
-		w.wantSubscriptions("plain")
+			for _, id := range []string{"superuser", "token", "exempt"} {
+				w.wantSubscriptions(id, "secret")
+			}
+			w.wantSubscriptions("plain")
+		})
 	}
 }
 
@@ -175,6 +186,81 @@ func TestRevocationDisconnectsUnderDenyDisconnect(t *testing.T) {
 	rules.tighten(ownTopics)
 	if d := want[*packet.Disconnect](c); d.Code != packet.NotAuthorized {
 		t.Errorf("got %v, want not authorized", d.Code)
+	}
+}
+
+func permitAll(*ClientInfo, Action, string) Verdict { return Allow }
+
+// resume connects a persistent client whose login may have to wait. It needs a bubble.
+func (w *world) resume(id string, options ...func(*packet.Connect)) *client {
+	c, hello := w.dial(packet.V5), &packet.Connect{Version: packet.V5, ClientID: id}
+	for _, apply := range append(options, persistent) {
+		apply(hello)
+	}
+	c.say(hello)
+	synctest.Wait()
+	want[*packet.Connack](c)
+	return c
+}
+
+func TestCorrectedMistakeCostsOfflineSessionNothing(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		rules, c := w.changingRules(), w.resume("id")
+		c.subscribe("secret", 1)
+		c.hangUp()
+		w.send("secret", "before", 1)
+		rules.tighten(ownTopics)
+		w.send("secret", "during", 1)
+		rules.tighten(permitAll)
+		c = w.resume("id")
+		c.expect("secret", "before", 1)
+		c.expect("secret", "during", 1)
+	})
+}
+
+func TestSuspensionDisconnectsOnlyOnce(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		s := *w.e.settings.Load()
+		s.ACLDenyAction = DenyDisconnect
+		w.e.settings.Store(&s)
+		rules, c := w.changingRules(), w.resume("id")
+		c.subscribe("secret", 1)
+		rules.tighten(ownTopics)
+		want[*packet.Disconnect](c)
+		c = w.resume("id")
+		rules.tighten(ownTopics)
+		w.send("secret", "denied", 1)
+		if c.silent(); c.isClosed() || !w.e.SubscriptionsOf("id")[0].Suspended {
+			t.Errorf("closed: %t, subscriptions: %v", c.isClosed(), w.e.SubscriptionsOf("id"))
+		}
+	})
+}
+
+func TestDeniedSubscriptionIsRemovedBesideOlderNodes(t *testing.T) {
+	w := newWorld(t)
+	rules := w.changingRules()
+	w.e.SetSuspensionCheck(func() bool { return false })
+	w.connect(packet.V5, "id").subscribe("secret", 1)
+	rules.tighten(ownTopics)
+	if got := w.e.SubscriptionsOf("id"); len(got) != 0 {
+		t.Errorf("got %v, want no subscription", got)
+	}
+}
+
+func TestSubscribeEndsSuspension(t *testing.T) {
+	w := newWorld(t)
+	rules, c := w.changingRules(), w.connect(packet.V5, "id")
+	c.subscribe("$share/g/secret", 0)
+	rules.tighten(ownTopics)
+	g := w.e.router.groupOf("secret", "g")
+	if g.hasConnectedMember() {
+		t.Error("a suspended member counts as connected")
+	}
+	rules.change(permitAll)
+	c.subscribe("$share/g/secret", 0)
+	w.send("secret", "job", 0)
+	if c.expect("secret", "job", 0); !g.hasConnectedMember() {
+		t.Error("the member still counts as offline")
 	}
 }
 

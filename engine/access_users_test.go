@@ -34,24 +34,26 @@ func TestCleanACLOfUserSparesOtherClients(t *testing.T) {
 }
 
 func TestReviseUsersChecksOnlyThoseUsers(t *testing.T) {
-	w := newWorld(t)
-	rules := w.changingRules()
-	for _, name := range []string{"ann", "bob", "offline"} {
-		c := w.connect(packet.V5, name, persistent, as(name))
-		c.subscribe("news", 1)
-		c.subscribe("secret", 1)
-		if name == "offline" {
-			c.hangUp()
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		rules := w.changingRules()
+		for _, name := range []string{"ann", "bob", "offline"} {
+			c := w.connect(packet.V5, name, persistent, as(name))
+			c.subscribe("news", 1)
+			c.subscribe("secret", 1)
+			if name == "offline" {
+				c.hangUp()
+			}
 		}
-	}
-	rules.tighten(func(*ClientInfo, Action, string) Verdict { return Allow })
-	rules.rules.Store(&ownTopics)
-	if err := w.e.ReviseUsers(t.Context(), rules, []string{"ANN", "bob", "offline"}, func(name string) bool { return name != "bob" }); err != nil {
-		t.Fatal(err)
-	}
-	w.wantSubscriptions("ann", "news")
-	w.wantSubscriptions("offline", "news")
-	w.wantSubscriptions("bob", "news", "secret")
+		rules.tighten(func(*ClientInfo, Action, string) Verdict { return Allow })
+		rules.rules.Store(&ownTopics)
+		if err := w.e.ReviseUsers(t.Context(), rules, []string{"ANN", "bob", "offline"}, func(name string) bool { return name != "bob" }); err != nil {
+			t.Fatal(err)
+		}
+		w.wantSubscriptions("ann", "news")
+		w.resume("offline", as("offline"))
+		w.wantSubscriptions("offline", "news")
+		w.wantSubscriptions("bob", "news", "secret")
+	})
 }
 
 func TestFormerSuperuserIsCheckedAtItsNextLogin(t *testing.T) {

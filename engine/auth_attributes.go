@@ -8,8 +8,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 )
 
-// Attributes are not persisted. Each login computes them again, and a session without a login is never judged by them; see
-// LoginDependent. Only a restored will needs them, and gets those that follow from its client's names.
+// Attributes are not persisted. Each login computes them again, and a session without a login is never judged by them.
+// Only a restored will needs them, and gets those that follow from its client's names.
 
 // initialAttributes returns the attributes that z gives a connecting client, or nil.
 func (z *Zone) initialAttributes(hs *handshake) *Attributes {

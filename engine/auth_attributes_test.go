@@ -28,8 +28,6 @@ func (ownSite) Authorize(c *ClientInfo, _ Action, name string) Verdict {
 	return Deny
 }
 
-func (ownSite) ForAnyLogin() Authorizer { return ownSite{} }
-
 func withPassword(password string) func(*packet.Connect) {
 	return func(c *packet.Connect) { c.Password, c.HasPassword = []byte(password), true }
 }
@@ -46,9 +44,6 @@ func TestMountpointWithAttribute(t *testing.T) {
 		}
 	}
 	w.e.AddAuthorizer("rules", 0, ownSite{})
-	if w.e.forAnyLogin(ownSite{}) != nil {
-		t.Error("the subscriptions of a restored session would be judged without its mountpoint")
-	}
 	login := &attributeLogin{}
 	w.e.AddAuthenticator("login", 0, login)
 	for password, want := range map[string]string{"": "%c/c/", "south": "south/c/"} {

@@ -38,6 +38,8 @@ type handshake struct {
 	lookup     *aclLookup        // the ACL lookup that work performs, if any
 	lastPool   *authPool         // the pool of the latest call for the login
 	recheck    *recheck          // set when the client resumes a session of another user or mountpoint
+	revised    *Session          // the session that reviseBeforeResume has checked
+	reprieve   reprieve          // applies once the client has that session
 	straying   *Session          // see strayingSession
 	replaced   *Conn             // the connection that this one has ended, or nil
 	waited     bool              // the client has waited in an auth pool, possibly for long
@@ -585,6 +587,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	s := c.session
 	if o.present && c.ofClient() {
 		s.gateResumed(c)
+		s.reactivate(b, hs.reprieve)
 	}
 	if o.imported && (hs.resubscribe || s.subs.len.Load() == 0) { // Session Present = 0 makes the client subscribe again
 		o.present = false

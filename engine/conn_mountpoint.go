@@ -186,21 +186,6 @@ type mountpoints struct {
 	warned      map[string]string        // the mountpoints at that review, by zone or listener; likewise
 }
 
-// mountsByAttribute reports whether the mountpoint of a listener or a zone has a client attribute.
-func (e *Engine) mountsByAttribute() bool {
-	if slices.ContainsFunc(e.Listeners(), func(l ListenerInfo) bool { return topic.HasAttribute(l.Mountpoint) }) {
-		return true
-	}
-	e.zones.mu.Lock()
-	defer e.zones.mu.Unlock()
-	for _, z := range e.zones.m {
-		if topic.HasAttribute(z.load().Mountpoint) {
-			return true
-		}
-	}
-	return false
-}
-
 // reviewMountpoints reports the mountpoints that do not separate clients, after a zone or a listener has changed.
 func (e *Engine) reviewMountpoints() {
 	m, version := &e.mountpoints, e.limitsVersion.Load()

@@ -234,7 +234,7 @@ func (s *Session) putSub(b *Batch, u, old *sub) {
 
 // repeats reports whether u replaces old without changing its stored form. The session's mu is held.
 func (u *sub) repeats(old *sub) bool {
-	return old != nil && old != u && old.Subscription == u.Subscription && u.feed == nil && u.reader == nil && old.reader == nil
+	return old != nil && old != u && old.Subscription == u.Subscription && u.feed == nil && u.reader == nil && old.reader == nil && !old.isSuspended()
 }
 
 // record returns the stored form of u. The session's mu is held.
@@ -244,6 +244,9 @@ func (u *sub) record() *StoredSubscription {
 		x.Owed, x.Given = f.owed, f.given
 	} else if u.reader != nil {
 		x.Owed, x.Given = true, u.reader.encode()
+	}
+	if u.isSuspended() {
+		x.Owed, x.Given = true, x.Given+suspendedMark
 	}
 	return x
 }

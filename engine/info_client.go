@@ -103,6 +103,11 @@ const queueGroup = "$queue/"
 type SubscriptionInfo struct {
 	ClientID string
 	Subscription
+	Suspended bool // the access rules deny it, so it delivers nothing
+}
+
+func (u *sub) info() SubscriptionInfo {
+	return SubscriptionInfo{u.s.clientID, u.Subscription, u.isSuspended()}
 }
 
 // RouteInfo is a route: a topic filter to which a client of this node has subscribed.

@@ -97,7 +97,7 @@ func (s *Session) appendSubs(rows []SubscriptionInfo, offset, limit int) []Subsc
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
 	for _, u := range s.subs.page(offset, limit) {
-		rows = append(rows, SubscriptionInfo{s.clientID, u.Subscription})
+		rows = append(rows, u.info())
 	}
 	return rows
 }

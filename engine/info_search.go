@@ -138,7 +138,7 @@ func (e *Engine) subscribersNear(name string) (rows []SubscriptionInfo, ok bool)
 		for _, m := range all {
 			// The router also has the subscriptions of sessions that have ended or moved.
 			if m.s.kind.has(isClient) && e.sessionOf(m.s.clientID) == m.s {
-				rows = append(rows, SubscriptionInfo{m.s.clientID, m.u.Subscription})
+				rows = append(rows, m.u.info())
 			}
 		}
 	}
@@ -180,7 +180,7 @@ func (e *Engine) SubscriptionsFrom(clientID string) iter.Seq[SubscriptionInfo] {
 					subs = s.subs.after(after, searchStep, subs[:0])
 					s.subMu.Unlock()
 					for _, u := range subs {
-						if !yield(SubscriptionInfo{s.clientID, u.Subscription}) {
+						if !yield(u.info()) {
 							return
 						}
 					}
@@ -216,7 +216,7 @@ func (t *subTable) after(name string, limit int, to []*sub) []*sub {
 	return append(to, t.list[i:min(len(t.list), i+limit)]...)
 }
 
-// Receivers returns the subscriptions of this node's clients that match a topic, in no particular order. It includes
+// Receivers returns the active subscriptions of this node's clients that match a topic, in no particular order. It includes
 // every member of a shared subscription, although only one would receive a message.
 func (e *Engine) Receivers(name string) (rows []SubscriptionInfo) {
 	if !topic.ValidName(name) {
@@ -228,8 +228,8 @@ func (e *Engine) Receivers(name string) (rows []SubscriptionInfo) {
 		all = node.appendMembers(all[:0])
 		node.mu.Unlock()
 		for i := range all {
-			if all[i].s.kind.has(isClient) {
-				rows = append(rows, SubscriptionInfo{all[i].s.clientID, all[i].u.Subscription})
+			if all[i].s.kind.has(isClient) && !all[i].suspended {
+				rows = append(rows, all[i].u.info())
 			}
 		}
 	}

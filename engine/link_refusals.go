@@ -169,7 +169,7 @@ func refusingRoutes(answers map[*Session]refusal) map[string]refusal {
 			continue
 		}
 		s.subMu.Lock()
-		for _, u := range s.subs.all() {
+		for _, u := range s.activeSubs() {
 			name := Subscription{Filter: u.Filter, Share: u.Share}.Name()
 			if u.node == nil || u.QoS == 0 || !crosses(u.Filter) {
 				continue
@@ -196,7 +196,7 @@ func (u *sub) leastRefusal(answers map[*Session]refusal) refusal {
 		list = u.group.members
 	}
 	for _, x := range list {
-		if x.far || !x.crosses {
+		if x.far || !x.crosses || x.suspended {
 			continue
 		}
 		if least = min(least, answers[x.s]); least == accepting || x.qos == 0 {

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
@@ -23,37 +22,22 @@ func (w *world) tighten(text string, changed time.Time) {
 
 const onlyNews = `{allow, all, subscribe, ["news/#"]}. {deny, all, subscribe, ["#"]}.`
 
-func TestRestoredSessionIsRevisedOnlyWhenCertain(t *testing.T) {
-	for _, c := range []struct {
-		name, rules string
-		changed     time.Duration // relative to the session's creation
-		login       engine.Authenticator
-		want        int // subscriptions that remain
-	}{
-		{"denied", onlyNews, time.Second, nil, 1},
-		{"newer than the rules", onlyNews, -time.Second, nil, 2},
-		{"allowed from some address", `{allow, {ipaddr, "10.0.0.0/8"}, subscribe, ["ann/#"]}.` + onlyNews, time.Second, nil, 2},
-		{"login may bring rules", onlyNews, time.Second, tokenLogin{}, 2},
-	} {
+// The new process knows of no change of the rules, like a node that has joined later.
+func TestSuspensionSurvivesRestart(t *testing.T) {
+	for _, filter := range []string{"ann/#", "$share/g/ann/#"} {
 		w := newWorld(t)
 		ann := w.connect(packet.V5, "id", user("ann"))
-		ann.say(sub("ann/#", 1), sub("news/#", 1))
-		ann.hangUp()
-		w.send("ann/1", "news/1")
-		w.commit()
-		w.crash(0)
-		s, _ := w.e.Session("id")
-		if c.login != nil {
-			w.e.AddAuthenticator("token", 0, c.login)
-		}
-		w.tighten(c.rules, s.CreatedAt.Add(c.changed))
+		ann.say(sub(filter, 1), sub("news/#", 1))
+		w.tighten(onlyNews, w.now())
 		if err := w.e.RecheckSubscriptions(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+		ann.hangUp()
 		w.commit()
 		w.crash(0)
-		if s, _ := w.e.Session("id"); s.Subscriptions != c.want || s.QueueLen != c.want {
-			t.Errorf("%s: %d subscriptions and %d messages remain, want %d of each", c.name, s.Subscriptions, s.QueueLen, c.want)
+		w.send("ann/1", "news/1")
+		if s, _ := w.e.Session("id"); s.Subscriptions != 2 || s.QueueLen != 1 || !w.e.SubscriptionsOf("id")[0].Suspended {
+			t.Errorf("got %v and %d messages, want %s suspended and 1 message", w.e.SubscriptionsOf("id"), s.QueueLen, filter)
 		}
 	}
 }
@@ -72,8 +56,8 @@ func TestRestoredSessionThatIsNewerThanTheRulesReturnsBeforeTheCheck(t *testing.
 	if err := w.e.RecheckSubscriptions(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if s, _ := w.e.Session("id"); s.Subscriptions != 2 {
-		t.Errorf("%d subscriptions remain, want 2", s.Subscriptions)
+	if n := w.e.Revocations().Subscriptions; n != 0 {
+		t.Errorf("%d subscriptions were suspended", n)
 	}
 }
 

@@ -579,14 +579,8 @@ func (s *Session) screenPages(b *Batch) {
 // maxPagesPerChange bounds a change whose pages need not be staged in one step.
 const maxPagesPerChange = 1000
 
-// currentFilters returns a screen with the filters of s. s.subMu is held.
-func (s *Session) currentFilters() *screen {
-	x := &screen{}
-	for _, u := range s.subs.all() {
-		x.filters = append(x.filters, u.bare())
-	}
-	return x
-}
+// currentFilters returns a screen with the active filters of s. s.subMu is held.
+func (s *Session) currentFilters() *screen { return screenOf(s.activeSubs()) }
 
 // discardPages permanently removes the pages for which unwanted returns true, and returns the number of their messages.
 // s.mu is held.

@@ -52,6 +52,8 @@ func (s *Session) startFeed(u *sub, owed bool) {
 
 // resumeFeed continues the feed or the reader of a restored or moved subscription. s.mu is held, or s is not yet shared.
 func (s *Session) resumeFeed(u *sub, x *StoredSubscription) {
+	x, suspended := x.cutSuspension()
+	u.suspended.Store(suspended)
 	if at := storedPosition(x); at != nil {
 		s.startReader(u, at)
 	} else if x.Owed {
@@ -377,7 +379,7 @@ func (s *Session) receiverOf(name, from string, isEligible func(*sub) bool) (to 
 	var options delivery
 	for _, node := range s.e.router.trie.Match([]byte(name), nil) {
 		u := s.subs.get(node.filter)
-		if u == nil || !isEligible(u) || topic.Hidden(node.filter, name) {
+		if u == nil || u.isSuspended() || !isEligible(u) || topic.Hidden(node.filter, name) {
 			continue
 		}
 		if isEcho := from == s.clientID && (u.NoLocal || s.policy().IgnoreLoopDeliver); !isEcho {

@@ -39,6 +39,8 @@ type sub struct {
 	maxPacket uint32
 	// partial says that the access rules were hiding topics from the filter when they last granted it. Guarded by Session.subMu.
 	partial bool
+	// suspended says that the access rules deny the filter; see access_suspend.go. Changed with Session.subMu and node.mu held.
+	suspended atomic.Bool
 	// keys identifies a node's connected members in a group that hashes, in the form of groupState.members. Guarded by
 	// node.mu.
 	keys *string
@@ -47,14 +49,15 @@ type sub struct {
 // member is a subscription's entry in the list of its filter or share group. It duplicates the fields that matching
 // needs, because reading the subscription itself would be a cache miss (BenchmarkManyTopics).
 type member struct {
-	u       *sub // nil for the route of another node, unless that is a share group; see link_table.go
-	s       *Session
-	qos     packet.QoS
-	noLocal bool
-	rap     bool // Retain As Published
-	ids     bool // the subscription has an identifier
-	far     bool // the subscription belongs to another node
-	crosses bool // the subscription receives messages from other nodes
+	u         *sub // nil for the route of another node, unless that is a share group; see link_table.go
+	s         *Session
+	qos       packet.QoS
+	noLocal   bool
+	rap       bool // Retain As Published
+	ids       bool // the subscription has an identifier
+	far       bool // the subscription belongs to another node
+	crosses   bool // the subscription receives messages from other nodes
+	suspended bool
 }
 
 // members is a list of subscriptions. Each subscription records its index in sub.pos.
@@ -63,6 +66,7 @@ type members []member
 // put adds u, replacing old if that is not nil. node.mu is held.
 func (l *members) put(u, old *sub) {
 	m := member{u: u, s: u.s, qos: u.QoS, noLocal: u.NoLocal, rap: u.RetainAsPublished, ids: u.ids != nil, far: u.s.kind == kindLink, crosses: crosses(u.Filter)}
+	m.suspended = u.isSuspended()
 	if old != nil {
 		u.pos = old.pos
 		(*l)[u.pos] = m
@@ -216,6 +220,10 @@ func (r *router) insert(n, old *sub) {
 		if old.weight > 1 {
 			n.group.weigh(old, 1)
 			n.group.weigh(n, old.weight)
+		}
+		if n.group != nil && old.isSuspended() {
+			n.group.updateAttendance(n)
+			r.announce(n.group)
 		}
 	} else {
 		r.count(n, local, 1)
@@ -377,6 +385,8 @@ func (r *router) match(b *Batch, en *topicEntry, limit int) {
 			m := &subs[i]
 			if m.far || en.crossed && !m.crosses {
 				en.far(m)
+			} else if m.suspended {
+				continue
 			} else if several {
 				b.overlap(en, m, n == len(nodes)-1)
 			} else {

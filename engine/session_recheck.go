@@ -129,6 +129,14 @@ type screen struct {
 	filters    []string // filters of the remaining subscriptions
 }
 
+func screenOf(subs []*sub) *screen {
+	x := &screen{}
+	for _, u := range subs {
+		x.filters = append(x.filters, u.bare())
+	}
+	return x
+}
+
 // blocksRevoked reports whether the message in k matched only a subscription that s has lost in a recheck.
 func (s *Session) blocksRevoked(k *fanout) bool {
 	x := s.screen.Load()
@@ -150,9 +158,13 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 	s.subMu.Lock() // held until the other user's connection can no longer subscribe
 	kept := &screen{generation: math.MaxUint64}
 	var removed []*sub
+	hs.reprieve = reprieve{}
 	for _, u := range s.subs.all() {
 		if u.isAllowed(func(k accessCheck) bool { return r.allowed[k] }) {
 			kept.filters = append(kept.filters, u.bare())
+			if u.isSuspended() {
+				hs.reprieve.subs = append(hs.reprieve.subs, u)
+			}
 		} else {
 			removed = append(removed, u)
 		}

@@ -399,7 +399,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay 
 	}
 	// [MQTT-3.3.1-9] [MQTT-3.3.1-10] [MQTT-3.3.1-11]
 	feeds := s.kind.has(getsRetained) && replay == nil && x.Share == "" &&
-		(x.RetainHandling == packet.RetainSend || x.RetainHandling == packet.RetainSendIfNew && !existed)
+		(x.RetainHandling == packet.RetainSend || x.RetainHandling == packet.RetainSendIfNew && (!existed || old.isSuspended()))
 	u.fedHere = feeds || (existed && old.fedHere)
 	if feeds { // see feedAhead
 		s.mu.Lock()
@@ -423,6 +423,9 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay 
 		s.startFeed(u, owed)
 	}
 	s.setDetour(detourFeed, !s.feeds.Empty())
+	if replay != nil {
+		u.reader.unpause()
+	}
 	s.forgetBusy(old)
 	s.putSub(b, u, old)
 	s.mu.Unlock()
@@ -468,6 +471,7 @@ func newSub(s *Session, x Subscription) *sub {
 func (e *Engine) insertSub(u *sub) {
 	e.router.insert(u, nil)
 	u.s.subs.put(u)
+	u.s.hasSuspended = u.s.hasSuspended || u.isSuspended()
 	e.gaugeSub(u, 1)
 }
 
@@ -540,6 +544,19 @@ func (s *Session) endSub(b *Batch, u *sub) {
 	}
 	s.forgetBusy(u)
 	b.noteMember(u)
+}
+
+// noteSuspension stores that u has been suspended or reactivated, and ends its feed or continues its replay.
+func (s *Session) noteSuspension(b *Batch, u *sub) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if u.feed != nil {
+		s.endFeed(u)
+	}
+	if u.reader != nil {
+		u.reader.unpause()
+	}
+	s.putSub(b, u, u)
 }
 
 // handleUnsubscribe handles UNSUBSCRIBE. Deliveries in progress are completed [MQTT-3.10.4-3].

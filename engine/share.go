@@ -197,7 +197,10 @@ const maxShareScan = 256
 const maxShareDraws = 8
 
 // available reports whether a member can deliver a message now. node.mu is held.
-func (u *sub) available() bool { return u.s.isAttended() && (u.s.kind != kindLink || !u.offline) }
+func (u *sub) available() bool { return u.isAttended() && (u.s.kind != kindLink || !u.offline) }
+
+// isAttended reports whether a member counts as connected.
+func (u *sub) isAttended() bool { return u.s.isAttended() && !u.isSuspended() }
 
 // A memberRank says how suitable a member is for a message. A lower rank is preferred.
 type memberRank uint8
@@ -236,12 +239,14 @@ type memberFilter struct {
 	topic           string // only members that may receive this topic, unless it is empty
 
 	narrowed bool // set by admits once one of those four has excluded a member
-	declined bool // set by admits once the topic has excluded a member
+	declined bool // set by admits once the topic or a suspension has excluded a member
 }
 
 // admits reports whether m may be chosen. node.mu and the group's mu are held.
 func (f *memberFilter) admits(m *sub) bool {
 	switch {
+	case m.isSuspended():
+		f.declined = true
 	case f.ready && (m.busy || m.saturated || !m.available()):
 	case f.notFull && m.saturated && m.offline:
 	case f.noNodes && m.s.kind == kindLink, f.onlyNodes && m.s.kind != kindLink:
@@ -423,7 +428,8 @@ func (g *shareGroup) refusesMessage(b *Batch, m *Message, refuses func(delivery)
 	}
 	g.node.mu.Lock()
 	defer g.node.mu.Unlock()
-	return len(g.members) > 0 && !slices.ContainsFunc(g.members, func(x member) bool { return !refuses(x.delivery()) })
+	return slices.ContainsFunc(g.members, func(x member) bool { return !x.suspended }) &&
+		!slices.ContainsFunc(g.members, func(x member) bool { return !x.suspended && !refuses(x.delivery()) })
 }
 
 // redispatch delivers an unacknowledged message of a shared subscription to another member. If there is none, it

@@ -50,6 +50,9 @@ func (g *shareGroup) listOwners() *keyOwners {
 	list := make([]keyOwner, 0, len(g.members))
 	for i := range g.members {
 		u := g.members[i].u
+		if u.isSuspended() {
+			continue
+		}
 		x := keyOwner{u, memberID(u.s.clientID), u.rank(), u.sizeLimit(), u.isPersistent()}
 		if u.keys == nil || len(*u.keys) < 16 { // a client, or a node that does not name its members
 			for range min(max(u.weight, 1), maxNamedMembers) {
@@ -105,7 +108,7 @@ func (o *keyOwners) of(m *Message, f *memberFilter) (owner *sub, rank memberRank
 // admitsFor is admits, or for a nil filter, reports whether u may receive m.
 func (f *memberFilter) admitsFor(u *sub, m *Message) bool {
 	if f == nil {
-		return !u.s.hides(m.Topic)
+		return !u.isSuspended() && !u.s.hides(m.Topic)
 	}
 	return f.admits(u)
 }

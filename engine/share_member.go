@@ -13,7 +13,7 @@ func (u *sub) isPersistent() bool {
 	if u.s.kind == kindLink && (!u.persistent || u.s.conn.Load() == nil) {
 		return false
 	}
-	return u.QoS > 0 && !u.moved && u.s.isPersistent()
+	return u.QoS > 0 && !u.moved && !u.isSuspended() && u.s.isPersistent()
 }
 
 // notePersistentMembers updates g.persistentHere, g.persistentElsewhere and g.persistentAnywhere. g.mu is held.
@@ -110,7 +110,7 @@ func (r *router) change(g *shareGroup, f func()) {
 func (r *router) countMember(u *sub, d int32) {
 	g := u.group
 	if d > 0 {
-		u.offline = !u.s.isAttended()
+		u.offline = !u.isAttended()
 		if g.here == 1 {
 			g.announced = groupState{weight: 1} // what a new route implies
 		}
@@ -132,25 +132,25 @@ func (r *router) updateMemberships(b *Batch, s *Session) {
 	}
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
-	offline := !s.isAttended()
 	for _, u := range s.subs.all() {
-		g := u.group
-		if g == nil {
-			continue
+		if g := u.group; g != nil {
+			r.change(g, func() { g.updateAttendance(u) })
+			b.noteMember(u)
 		}
-		r.change(g, func() {
-			g.changes.Add(1)
-			if u.counter() == nil || u.offline == offline {
-				return
-			}
-			u.offline = offline
-			if offline {
-				g.online--
-			} else {
-				g.online++
-			}
-		})
-		b.noteMember(u)
+	}
+}
+
+// updateAttendance records whether the member u counts as connected. node.mu is held.
+func (g *shareGroup) updateAttendance(u *sub) {
+	g.changes.Add(1)
+	offline := !u.isAttended()
+	if u.counter() == nil || u.offline == offline {
+		return
+	}
+	if u.offline = offline; offline {
+		g.online--
+	} else {
+		g.online++
 	}
 }
 

@@ -41,6 +41,7 @@ type reader struct {
 	ahead *prefetcher // set while it catches up
 
 	parked  bool
+	paused  bool  // it is parked, but not in the list, because its subscription is suspended
 	unsaved bool  // it has queued QoS 0 messages since its position was staged
 	savedAt int64 // when that was
 	unread  int64 // its distance from the end of the stream, including the messages that do not match
@@ -139,12 +140,19 @@ func (r *reader) isOver() bool { return r.ended.Load() || r.s.dead }
 
 // park has r wait for a connection or for room. Session.mu is held.
 func (r *reader) park() {
-	if r.s.conn.Load() == nil {
+	if r.paused = r.u.isSuspended(); r.paused || r.s.conn.Load() == nil {
 		r.dropBatches()
 	}
-	if !r.isOver() {
+	if !r.isOver() && !r.paused {
 		r.parked = true
 		r.s.readers.parked.Push(&r.place, r)
+	}
+}
+
+// unpause lets Session.wakeReader find r again, unless its subscription is still suspended. Session.mu is held.
+func (r *reader) unpause() {
+	if r.paused {
+		r.park()
 	}
 }
 
@@ -296,7 +304,7 @@ func (r *reader) deliver() (at position, running bool, err error) {
 			progress, err = r.queueSome(b)
 		}
 		done := len(r.batch.Messages) == 0
-		running = !r.isOver() && s.conn.Load() != nil && (done || progress || err != nil)
+		running = !r.isOver() && !r.u.isSuspended() && s.conn.Load() != nil && (done || progress || err != nil)
 		at = r.position
 		if !running {
 			r.park()
@@ -406,7 +414,7 @@ func (r *reader) queueSome(b *Batch) (progress bool, err error) {
 	s, u, du := r.s, r.u, &b.e.durable
 	z, d := s.policy(), s.persisted.Load()
 	limit, open, _ := s.replayLimit(z)
-	if r.isOver() || !open && len(r.batch.Messages) > 0 {
+	if r.isOver() || u.isSuspended() || !open && len(r.batch.Messages) > 0 {
 		return false, nil
 	}
 	stored := d != nil && u.QoS > 0

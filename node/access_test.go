@@ -98,7 +98,8 @@ func TestAccessInCluster(t *testing.T) {
 		backend.publish(t, "dev/x/secret", 1, false, "after")
 		backend.publish(t, "dev/offline/cmd", 1, false, "allowed")
 		admit(t, a, "offline", resumable).want(t, "dev/offline/cmd", "allowed")
-		online.wantNothing(t, "the subscription was removed")
+		online.wantNothing(t, "the subscription is suspended")
+		wantResponse(t, a, 200, "GET", "/subscriptions?client_id=online", nil, "suspended:true")
 		for i, n := range nodes {
 			if admit(t, n, fmt.Sprint("new", i)).Subscribe("dev/#", 0) == nil {
 				t.Errorf("%s does not enforce the rules", n.Name())
@@ -107,7 +108,8 @@ func TestAccessInCluster(t *testing.T) {
 
 		wantResponse(t, c, 404, "POST", "/acl/rollback", object{"version": 7})
 		wantResponse(t, c, 200, "POST", "/acl/rollback", object{"version": 0}, "version:2", "source:built_in")
-		online.subscribe(t, "dev/+/secret", 1)
+		backend.publish(t, "dev/x/secret", 1, false, "allowed again")
+		online.want(t, "dev/x/secret", "allowed again")
 		wantResponse(t, a, 200, "GET", "/acl/versions", nil, "by:admin comment:return to the nodes' ACL files files:true")
 		wantResponse(t, a, 200, "GET", "/acl/versions/1", nil, rules)
 	})
@@ -188,7 +190,7 @@ func TestTightenedSettingsRemoveSubscriptions(t *testing.T) {
 	c := connect(t, n, "device")
 	c.subscribe(t, "secret", 1)
 	testkit.Must(t, n.Services().Settings.SetConfig(t.Context(), admin.V3, "", "emqx", "mqtt.acl_nomatch", "deny"))
-	testkit.Eventually(t, "the subscription is removed", func() bool { return n.Engine().Revocations().Subscriptions > 0 })
+	testkit.Eventually(t, "the subscription is suspended", func() bool { return n.Engine().Revocations().Subscriptions > 0 })
 	c.publish(t, "secret", 1, false, "1")
 	c.publish(t, "auto/device", 1, false, "2")
 	c.want(t, "auto/device", "2")

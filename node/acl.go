@@ -174,10 +174,7 @@ func (a *accessRules) RuleFor(c *engine.ClientInfo, action engine.Action, topic 
 // GrantsByName implements engine.NameDependent.
 func (a *accessRules) GrantsByName(chosen engine.Names) bool { return a.chain().GrantsByName(chosen) }
 
-// ForAnyLogin implements engine.LoginDependent.
-func (a *accessRules) ForAnyLogin() engine.Authorizer { return a.chain().ForAnyLogin() }
-
-// ReloadACL reloads the ACL file and removes the subscriptions that it denies. A file that is missing, cannot be parsed
+// ReloadACL reloads the ACL file and suspends the subscriptions that it denies. A file that is missing, cannot be parsed
 // or has lost all of its rules is an error and changes nothing. So is a reload while the cluster's rules are in use.
 func (n *Node) ReloadACL(ctx context.Context) error {
 	if set := n.acl.cluster.Load(); set != nil {

@@ -1937,7 +1937,7 @@ paths:
       summary: Replace the cluster's access rules
       description: >-
         Stores the rules as a new version, which all nodes then use in place of their ACL files. Subscriptions that the
-        rules deny are removed, with their queued messages. If the text equals that of the current version, no version
+        rules deny are suspended until the rules allow them. If the text equals that of the current version, no version
         is added. A syntax error is reported as `line N: reason`.
       parameters:
         - {$ref: '#/components/parameters/if_match'}
@@ -2072,7 +2072,7 @@ paths:
       summary: Create or replace the access rules of users
       description: >-
         Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request
-        returns, and the subscriptions that they deny are removed five seconds after the last change. `If-Match` and
+        returns, and the subscriptions that they deny are suspended five seconds after the last change. `If-Match` and
         `If-None-Match` need a request with exactly one list, and refer to that list.
       parameters:
         - {$ref: '#/components/parameters/if_match'}
@@ -3767,6 +3767,7 @@ components:
         qos: {type: integer, minimum: 0, maximum: 2}
         connected: {type: boolean}
         no_local: {type: boolean}
+        suspended: {type: boolean, description: 'The access rules deny the subscription, so it delivers nothing until they allow it again.'}
 
     Subscriptions:
       type: object

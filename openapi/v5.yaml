@@ -1441,7 +1441,7 @@ paths:
       tags: [Authorization]
       summary: Create or replace a user's access rules
       description: >-
-        The rules apply when the request returns. Subscriptions that they deny are removed five seconds after the last
+        The rules apply when the request returns. Subscriptions that they deny are suspended five seconds after the last
         change.
       parameters:
         - {$ref: '#/components/parameters/username'}

@@ -34,7 +34,7 @@ func TestAccessCommands(t *testing.T) {
 		{args: "acl import @acl --dry-run", want: "1 of 1 client would lose access, to 1 subscription"},
 		{args: "subscriptions list", want: "dev/#"},
 		{args: "acl import @acl --comment first", want: "stored version 1: 2 rules in effect on 1 node"},
-		{args: "subscriptions list", want: "no subscriptions"},
+		{args: "subscriptions list", want: `to "dev/#" is suspended`},
 		{args: "acl list", want: "2  {deny, all}."},
 		{args: "acl status", want: "cluster, version 1"},
 		{args: "acl export @copy", want: "exported"},

@@ -285,6 +285,9 @@ func (s *session) printLosses(cmd *cobra.Command, v lacewing.AccessDryRun) error
 	if uncertain {
 		note(cmd, "? marks what depends on an external backend or on the client's next login")
 	}
+	if v.Subscriptions > 0 {
+		note(cmd, "the subscriptions would be suspended until the rules allow them again")
+	}
 	if more := v.Subscriptions + v.Topics - len(v.Items); more > 0 {
 		note(cmd, "%s not shown; use --limit", count(more, "row"))
 	}

@@ -101,6 +101,17 @@ func (s *session) sessionsShow(cmd *cobra.Command, args []string) error {
 	return s.printFields(cmd, fields)
 }
 
+// noteSuspended names the suspended subscriptions, which API v3 does not mark. It looks at the first 1,000 of a client or, for nil, of
+// all clients. A failure only omits the notes.
+func (s *session) noteSuspended(cmd *cobra.Command, clientID *string) {
+	a, _ := apiclient.Fetch[lacewing.Subscriptions](s.Lacewing.SearchSubscriptions(cmd.Context(), &lacewing.SearchSubscriptionsParams{ClientId: clientID, Limit: new(1000)}))
+	for _, u := range a.Value.Items {
+		if u.Suspended != nil && *u.Suspended {
+			note(cmd, "the subscription of %q to %q is suspended, because the access rules deny it", u.ClientId, u.Filter)
+		}
+	}
+}
+
 func (s *session) subscriptionsCommand() *cobra.Command {
 	var limit int
 	row := func(p *printer) func(v3.SubscriptionRow) error {
@@ -124,6 +135,7 @@ func (s *session) subscriptionsCommand() *cobra.Command {
 	})
 	return group("subscriptions", "Inspect and change the subscriptions of clients",
 		limitFlag(leaf("list", "List subscriptions", func(cmd *cobra.Command, _ []string) error {
+			defer s.noteSuspended(cmd, nil)
 			p := s.table(cmd, "no subscriptions", head...)
 			return printPages(p, limit, func(page, size int) ([]v3.SubscriptionRow, int, error) {
 				a, err := apiclient.Fetch[v3.SubscriptionPage](s.V3.ListSubscriptions(cmd.Context(), &v3.ListSubscriptionsParams{Page: &page, Limit: &size}))
@@ -141,6 +153,7 @@ func (s *session) subscriptionsCommand() *cobra.Command {
 					return err
 				}
 			}
+			defer s.noteSuspended(cmd, &args[0])
 			return p.end()
 		}),
 		add,

@@ -123,7 +123,9 @@ func TestProvisioning(t *testing.T) {
 
 		c.want(204, "DELETE "+userRules+"/pump")
 		wantAccess(t, pump, "dev/pump/t", false)
-		testkit.Eventually(t, "the subscription is removed", func() bool { return b.want(200, "GET /api/v5/clients/p/subscriptions") == "[]\n" })
+		testkit.Eventually(t, "the subscription is suspended", func() bool {
+			return strings.Contains(b.want(200, "GET /api/lacewing/v1/subscriptions?client_id=p"), `"suspended":true`)
+		})
 		c.want(204, "DELETE /api/v5/clients/p")
 		b.want(404, "GET /api/v5/clients/p", "CLIENTID_NOT_FOUND")
 		nodes[0].WantCtl("stored version 2", "acl", "rollback")

@@ -121,7 +121,6 @@ type rule struct {
 	publish  bool
 	subscr   bool
 	topics   []pattern // nil matches every topic, but no replay
-	replays  bool      // it matches every replay
 	except   exceptions
 }
 
@@ -136,7 +135,7 @@ func (u *rule) covers(c *engine.ClientInfo, action engine.Action, name string) b
 		return false
 	}
 	if action == engine.ActionReplay {
-		return u.replays || slices.ContainsFunc(u.topics, func(p pattern) bool { return p.namesReplay() && p.matches(c, name) })
+		return slices.ContainsFunc(u.topics, func(p pattern) bool { return p.namesReplay() && p.matches(c, name) })
 	}
 	return u.hasTopic(c, name)
 }

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -18,16 +17,6 @@ func TestRuleThatMatchesNoReplayIsReported(t *testing.T) {
 		testkit.Must(t, err)
 		if got := r.Warnings(); len(got) != warnings {
 			t.Errorf("%s: got %q", name, got)
-		}
-	}
-}
-
-func TestUnknownLoginMayBeAllowedToReplay(t *testing.T) {
-	for allowed, want := range map[string]engine.Verdict{"$replay/+/${client_attrs.site}/#": engine.Allow, "${client_attrs.site}/#": engine.Deny} {
-		r, err := Parse("", strings.NewReader(fmt.Sprintf(`{allow, all, subscribe, [%q]}. {deny, all, subscribe, ["$replay/#"]}.`, allowed)))
-		testkit.Must(t, err)
-		if got := r.ForAnyLogin().Authorize(&engine.ClientInfo{}, engine.ActionReplay, "$replay/all/a/#"); got != want {
-			t.Errorf("%s: got %v, want %v", allowed, got, want)
 		}
 	}
 }

@@ -264,47 +264,7 @@ func (c Chain) AllowedFilters(client *engine.ClientInfo) (own, shared []string) 
 	return own, shared
 }
 
-// ForAnyLogin implements engine.LoginDependent.
-func (c Chain) ForAnyLogin() engine.Authorizer {
-	a := anyLogin{chain: c, next: c.Next.ForAnyLogin()}
-	if c.Style.NoDollar {
-		a.nextWithoutDollar = c.Next.WithoutDollar().ForAnyLogin()
-	}
-	return a
-}
-
-// anyLogin is a Chain for a client whose login is unknown.
-type anyLogin struct {
-	chain                   Chain
-	next, nextWithoutDollar engine.Authorizer
-}
-
-// Authorize implements engine.Authorizer.
-func (a anyLogin) Authorize(client *engine.ClientInfo, action engine.Action, topic string) engine.Verdict {
-	byName, _ := a.chain.View.Credential("auth_username", client.Username)
-	byID, _ := a.chain.View.Credential("auth_clientid", client.ClientID)
-	if byName.Superuser || byID.Superuser {
-		return engine.Allow
-	}
-	style, next := a.chain.Style, a.next
-	if style.excludesWildcards(topic) {
-		next = a.nextWithoutDollar
-	}
-	verdictOf := func(r *acl.Rules) engine.Verdict {
-		return style.forTopic(r, topic).ForAnyLogin().Authorize(client, action, topic)
-	}
-	v, _ := a.chain.decideWithNext(client, verdictOf, func() engine.Verdict { return next.Authorize(client, action, topic) })
-	return v
-}
-
-// DecidesReplay implements engine.ReplayAware.
-func (a anyLogin) DecidesReplay() bool { return true }
-
-// Confines implements engine.AllowList.
-func (a anyLogin) Confines(client *engine.ClientInfo) bool { return a.chain.Confines(client) }
-
 var (
-	_ engine.RuleNamer      = Chain{}
-	_ engine.AllowList      = Chain{}
-	_ engine.LoginDependent = Chain{}
+	_ engine.RuleNamer = Chain{}
+	_ engine.AllowList = Chain{}
 )

@@ -93,17 +93,6 @@ func TestListedRulesDecideLikeTheChain(t *testing.T) {
 	}
 }
 
-func TestUnknownLoginOfASuperuserIsAllowed(t *testing.T) {
-	s := openStore(t)
-	testkit.Must(t, s.PutCredential(t.Context(), raftstore.Credential{Kind: "auth_username", ID: "root", Hash: "h", Superuser: true}, raftstore.Always))
-	rules := Chain{View: put(t, s, list(raftstore.AllClients, "deny all #")), Next: acl.DefaultOfEMQ()}.ForAnyLogin()
-	for username, want := range map[string]engine.Verdict{"root": engine.Allow, "ann": engine.Deny} {
-		if got := rules.Authorize(&engine.ClientInfo{Username: username, HasUsername: true}, engine.ActionSubscribe, "t"); got != want {
-			t.Errorf("%s: got %v, want %v", username, got, want)
-		}
-	}
-}
-
 type cleanings []string
 
 func (c *cleanings) CleanACLOfUser(username string) { *c = append(*c, username) }

@@ -166,7 +166,7 @@ func (m *Monitor) explainReplay(w *messagePath, connected bool, subs []engine.Su
 	stream, recorded := m.o.Engine.Streams().Covering(w.Message.Topic)
 	i := slices.IndexFunc(subs, func(u engine.SubscriptionInfo) bool {
 		_, filter, isReplay := topic.CutReplay(u.Filter)
-		return isReplay && topic.ValidFilter(filter) && topic.Match(filter, w.Message.Topic)
+		return isReplay && !u.Suspended && topic.ValidFilter(filter) && topic.Match(filter, w.Message.Topic)
 	})
 	if !recorded || i < 0 || !m.o.Engine.Streams().AllowsReplay(stream) {
 		return false
@@ -491,7 +491,7 @@ func (m *Monitor) ownReceive(ctx context.Context, c probe) (w messagePath, err e
 	subs := e.SubscriptionsOf(id)
 	var matches []string
 	for _, u := range subs {
-		if filter, _ := topic.CutLocal(u.Filter); topic.Match(filter, c.Topic) {
+		if filter, _ := topic.CutLocal(u.Filter); !u.Suspended && topic.Match(filter, c.Topic) {
 			matches = append(matches, u.Name())
 		}
 	}
@@ -534,6 +534,22 @@ func joinFew(names []string) string {
 func (m *Monitor) unmatched(ctx context.Context, w *messagePath, subs []engine.SubscriptionInfo) {
 	id, name := w.Message.Receiver, w.Message.Topic
 	c, connected := m.o.Engine.Client(id)
+	for _, u := range subs {
+		filter, _ := topic.CutLocal(u.Filter)
+		if _, replayed, isReplay := topic.CutReplay(filter); isReplay {
+			filter = replayed
+		}
+		if u.Suspended && topic.Match(filter, name) {
+			s := w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the client's subscription to %s is suspended, because the access rules deny it", u.Name())
+			s.Advice = sprintfPtr("it works again when the rules allow it")
+			if connected {
+				if allowed, steps := m.o.Engine.ExplainAccess(ctx, &c, engine.ActionSubscribe, filter); !allowed {
+					s.Rule = ruleOf(steps)
+				}
+			}
+			return
+		}
+	}
 	if connected {
 		if allowed, steps := m.o.Engine.ExplainAccess(ctx, &c, engine.ActionSubscribe, name); !allowed {
 			s := w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the client has not subscribed to %s and is not allowed to%s", name, failureOf(m, steps))

@@ -34,9 +34,6 @@ func (s scram) Begin(r *engine.ConnectRequest) engine.AuthExchange {
 	return e
 }
 
-// PasswordOnly implements engine.PasswordOnly.
-func (scram) PasswordOnly() bool { return true }
-
 // exchange is one SCRAM conversation: client-first, server-first, client-final,
 // server-final.
 type exchange struct {

@@ -75,7 +75,7 @@ func (s *accessRules) plan(ctx context.Context, p *planner, want *value) {
 		p.warn("access rules: %s", w)
 	}
 	if a.Value.Clients > 0 {
-		p.warn("access rules: clients that lose access: %d; subscriptions that are removed: %d", a.Value.Clients, a.Value.Subscriptions)
+		p.warn("access rules: clients that lose access: %d; subscriptions that are suspended: %d", a.Value.Clients, a.Value.Subscriptions)
 	}
 	var stored api.AccessRulesApplied
 	change.run = func(ctx context.Context) error {

@@ -30,7 +30,7 @@ type Enforcer interface {
 	RulesInEffect() RuleSet
 	// FileRules returns the rules that would apply if the cluster had none.
 	FileRules() *acl.Rules
-	// RecheckSubscriptions removes the subscriptions that the rules in effect deny.
+	// RecheckSubscriptions suspends the subscriptions that the rules in effect deny.
 	RecheckSubscriptions(ctx context.Context) error
 	// CRLDigests returns the checksums of the certificate revocation lists.
 	CRLDigests() []string

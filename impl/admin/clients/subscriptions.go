@@ -93,6 +93,7 @@ func (s *Service) subscriptions(ctx context.Context, q subscriptionSearch) (part
 		_, connected := e.Client(p.Row.ClientID)
 		out.Rows = append(out.Rows, placed[api.Subscription]{p.At, api.Subscription{
 			ClientId: p.Row.ClientID, Node: s.cluster.NodeName(), Filter: p.At.Filter, Qos: int(p.Row.QoS), Connected: connected, NoLocal: conv.NonZero(p.Row.NoLocal),
+			Suspended: conv.NonZero(p.Row.Suspended),
 		}})
 	}
 	return out, nil

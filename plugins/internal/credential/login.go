@@ -38,9 +38,6 @@ func (p *Plugin) HasUser(username string) bool {
 	return exists
 }
 
-// PasswordOnly implements engine.PasswordOnly.
-func (p *Plugin) PasswordOnly() bool { return true }
-
 // AuthLimits implements engine.Limited. Each hash occupies a CPU, and some need a lot of memory.
 func (p *Plugin) AuthLimits() engine.AuthLimits {
 	return engine.AuthLimits{Concurrent: min(runtime.GOMAXPROCS(0), 8)}

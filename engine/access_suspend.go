@@ -1,0 +1,186 @@
+package engine
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+)
+
+// A subscription that the access rules no longer allow is suspended. It keeps its route and its record, so that it can work again at
+// once. Meanwhile it matches no message, has no grant in the gate, and counts as offline in its share group. A replay keeps its position.
+
+// suspendedMark ends StoredSubscription.Given for a suspended subscription, so that the state needs no field in stores, moves and
+// backups. It is not a topic, and sorts after all topics. Release 0.10.0 therefore reads it as the end of the retained messages.
+const suspendedMark = "\U0010FFFF#"
+
+// cutSuspension returns x without suspendedMark, and whether it had the mark.
+func (x StoredSubscription) cutSuspension() (_ *StoredSubscription, suspended bool) {
+	if x.Given, suspended = strings.CutSuffix(x.Given, suspendedMark); suspended {
+		x.Owed = x.Given != ""
+	}
+	return &x, suspended
+}
+
+// SetSuspensionCheck is for a cluster whose members may not all know suspended subscriptions. While supported returns false, a
+// subscription that the rules deny is removed instead. It is called with no lock held.
+func (e *Engine) SetSuspensionCheck(supported func() bool) { e.revocation.canSuspend.Store(&supported) }
+
+func (u *sub) isSuspended() bool { return u.suspended.Load() }
+
+// activeSubs returns the subscriptions of s that are not suspended. s.subMu is held.
+func (s *Session) activeSubs() []*sub { return slices.DeleteFunc(s.subs.all(), (*sub).isSuspended) }
+
+func (s *Session) suspendedSubs() []*sub {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	if !s.hasSuspended {
+		return nil
+	}
+	subs := slices.DeleteFunc(s.subs.all(), func(u *sub) bool { return !u.isSuspended() })
+	s.hasSuspended = len(subs) > 0
+	return subs
+}
+
+// setSuspended changes the state of u in the router and in the store. s.subMu is held.
+func (s *Session) setSuspended(b *Batch, u *sub, on bool) {
+	s.e.router.setSuspended(u, on)
+	s.hasSuspended, s.subsChanged = s.hasSuspended || on, true
+	s.noteSuspension(b, u)
+	b.noteMember(u)
+}
+
+// setSuspended changes what u matches. The session's subMu is held.
+func (r *router) setSuspended(u *sub, on bool) {
+	switch g := u.group; {
+	case u.reader != nil:
+		u.suspended.Store(on)
+	case g != nil:
+		r.change(g, func() {
+			u.suspended.Store(on)
+			g.members[u.pos].suspended = on
+			g.updateAttendance(u)
+		})
+	default:
+		u.node.mu.Lock()
+		u.suspended.Store(on)
+		u.node.subs()[u.pos].suspended = on
+		u.node.mu.Unlock()
+	}
+	r.generation.Add(1)
+}
+
+// suspend suspends the denied subscriptions of s. It drops the undelivered messages that the client has only through them and whose
+// topic is not allowed, so that those do not block other messages.
+func (x *subject) suspend(s *Session, denied []*sub, allowed func(topic string) bool) {
+	e, result := x.e, "suspended"
+	supported := e.revocation.canSuspend.Load()
+	remove := supported != nil && !(*supported)()
+	b := e.borrowBatch()
+	stopped, kept := s.stopSubs(b, denied, remove)
+	b.release()
+	if len(stopped) == 0 {
+		return
+	}
+	gone, replayed, drop := screenOf(stopped), replayedBy(stopped), map[string]bool{}
+	reprieved := screenOf(x.reprieve.subs)
+	for _, name := range s.contentNames() {
+		if !topic.HasWildcard(name) && gone.covers(name) && !kept.covers(name) && !reprieved.covers(name) {
+			drop[name] = replayed.covers(name) || !allowed(name)
+		}
+	}
+	b = e.borrowBatch() // a new round, because allowed may have waited
+	defer b.release()
+	messages := s.removeMessages(b, true, func(name string) bool { return drop[name] })
+	e.revocation.subscriptions.Add(int64(len(stopped)))
+
+	client, hooks := ClientName{s.clientID, x.info.Username, x.info.HasUsername}, e.hooks.Load()
+	if remove {
+		result = "removed"
+		e.indexSubs(s)
+		for _, u := range stopped {
+			for _, h := range hooks.unsubscribed {
+				h(client, u.Subscription)
+			}
+		}
+	}
+	text := "subscription " + result + " because the access rules changed"
+	for _, u := range stopped {
+		for _, h := range hooks.happened {
+			h(ClientEvent{Kind: SubscribeRefused, Client: client, Code: packet.NotAuthorized, Topic: u.name, Text: text})
+		}
+	}
+	b.fireHooks()
+	if suppressed, ok := mayLog(&e.revocation.suspensions, b.now); ok {
+		e.log.Warn("access rules changed: "+result+" unauthorized subscriptions", "clientid", s.clientID,
+			"username", x.info.Username, "subscriptions", len(stopped), "dropped_messages", messages, loglimit.Key, suppressed)
+	}
+	switch c := x.conn; {
+	case c == nil:
+	case c.disconnectsOnDenial(e):
+		c.end(b, ending{reason: ReasonNotAllowed, code: packet.NotAuthorized, text: text})
+	default:
+		s.pump(b, c) // a dropped message may have blocked the queue
+	}
+}
+
+// stopSubs suspends or removes the active subscriptions that have the names of those in denied, which is sorted by name. It returns
+// them, and a screen with the filters that remain active.
+func (s *Session) stopSubs(b *Batch, denied []*sub, remove bool) (stopped []*sub, kept *screen) {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	if s.closed {
+		return nil, nil
+	}
+	kept = &screen{generation: ^uint64(0)}
+	for _, u := range s.activeSubs() {
+		if _, found := slices.BinarySearchFunc(denied, u.name, func(d *sub, name string) int { return strings.Compare(d.name, name) }); found {
+			stopped = append(stopped, u)
+		} else {
+			kept.filters = append(kept.filters, u.bare())
+		}
+	}
+	s.screen.Store(kept)
+	for _, u := range stopped {
+		if remove {
+			b.e.dropSub(s, u)
+			s.endSub(b, u)
+		} else {
+			s.setSuspended(b, u, true)
+			s.ungateSub(u)
+		}
+	}
+	s.screen.Store(&screen{b.e.router.generation.Load(), kept.filters})
+	s.trimGate()
+	return stopped, kept
+}
+
+// A reprieve lists the suspended subscriptions that the rules allow again.
+type reprieve struct {
+	subs     []*sub
+	revision *revision // under which they were checked; may be nil
+}
+
+// reactivate ends the suspension of the subscriptions in x. The client of s is the one that they were checked for.
+func (s *Session) reactivate(b *Batch, x reprieve) {
+	if len(x.subs) == 0 {
+		return
+	}
+	s.subMu.Lock()
+	for _, u := range x.subs {
+		if !s.closed && !s.isStub() && s.subs.get(u.name) == u && u.isSuspended() {
+			s.gateSub(u)
+			s.setSuspended(b, u, false)
+		}
+	}
+	s.subMu.Unlock()
+	v := &s.e.revocation
+	if suppressed, ok := mayLog(&v.reactivations, b.now); ok {
+		s.e.log.Info("suspended subscriptions are allowed again", "clientid", s.clientID, "subscriptions", len(x.subs), loglimit.Key, suppressed)
+	}
+	if v.revision.Load() != x.revision {
+		s.e.reviseLater(s)
+	}
+}

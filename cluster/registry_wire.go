@@ -197,6 +197,7 @@ func willOut(w *engine.StoredWill) *api.PeerWill {
 		out.Expiry = &e
 	}
 	if a := w.Author; a != nil {
+		a = a.WithoutUnverifiedUsername()
 		out.Author = &api.PeerAuthor{
 			ClientId: a.ClientID, Username: textOut(a.Username, a.HasUsername), Peer: a.Peer.String(), Local: a.Local.String(), CleanStart: a.CleanStart,
 			ProtocolName: a.ProtoName, Version: int(a.ProtoVer), KeepAlive: int(a.KeepAlive), ConnectedAt: a.ConnectedAt, Zone: a.Zone, Listener: a.Listener,

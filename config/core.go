@@ -317,6 +317,8 @@ func mqttKeys() []Key {
 			Guards: Topics, Permissive: "allow", Order: []string{"deny", auto, "allow"},
 			V2:  []V2{{App: "emqttd", Key: "mqtt.acl_nomatch", Datatype: enumWord}},
 			Doc: "Whether a publish or subscribe is allowed when no access rule (ACL) matches it. auto denies it if the common rules, or the client's own list, rows or token, have an allow rule. Otherwise auto allows it. With the configuration files of EMQ or EMQX, the default is allow."},
+		{Name: TrustUsernamesKey, Type: Flag, Default: "off", Original: "on", Hot: true, Guards: Topics, Permissive: "true",
+			Doc: "Whether a client gets the rights and the mountpoint of a username that its login has not verified. With on, a login by auth_clientid, or a token that names no user, can use the topics of every user. With the configuration files of EMQ or EMQX, the default is on."},
 		{Name: "mqtt.acl_include_mountpoint", Type: Flag, Default: "on", Hot: true, Guards: Topics, Permissive: "false",
 			Doc: "Whether access rules are checked against a topic with the client's mountpoint. With off, they see the topic as the client has sent it, as in EMQX 5."},
 		{Name: ACLFileKey, Aliases: []string{"acl_file"}, Type: String, Default: DefaultACLFile, Hot: true, App: "emqx", Guards: Topics, PerNode: true,

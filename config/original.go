@@ -6,6 +6,9 @@ const (
 	NoMatchKey   = "mqtt.acl_nomatch"
 )
 
+// TrustUsernamesKey gives a client the rights of its username even if its login has not verified it.
+const TrustUsernamesKey = "mqtt.trust_usernames"
+
 // HasOriginalDefaults reports whether the operator has asked for the behavior of EMQ or EMQX: with a main file of theirs, with the
 // files of EMQX 5, or by stating compat.emqx5_config. Such a node has their open defaults and their built-in access rules. Neither
 // compat.release nor variables count, because a lost file or a left-over variable must not open a node.

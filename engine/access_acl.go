@@ -195,6 +195,9 @@ func (c *Conn) allowed(b *Batch, action Action, topic string, options accessOpti
 		e.noteUnmatched(&b.info, topic)
 	}
 	allow := v == Allow
+	if !allow {
+		e.noteDenial(&c.acl, &b.info, key, b.now)
+	}
 	b.counts[AccessChecks]++
 	if cached && len(topic) <= maxCachedTopicLen {
 		cache.mu.Lock()
@@ -272,6 +275,9 @@ func (e *Engine) permittedWith(c *ClientInfo, p *atomic.Pointer[aclCache], actio
 	key := newACLKey(topic, action)
 	key.options = options
 	v, _, q := e.evaluateChain(e.authorizers.get(), p, c, key, now)
+	if v != Allow && q == nil {
+		e.noteDenial(p, c, key, now)
+	}
 	return v == Allow, q
 }
 

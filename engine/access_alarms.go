@@ -49,6 +49,13 @@ func (e *Engine) tickAccessAlarms(now int64) {
 			e.alarms.Raise(alarm.LoginRequired.New(event + "; " + alarm.LoginAdvice + "."))
 		}
 	}
+	const verifyAdvice = "have the login verify the username, or grant the topic by client ID; mqtt.trust_usernames = on lets every client use any user's rights"
+	if event, hasEnded := e.unverified.update(now, alarm.UsernameUnverified.Lifetime, e.settings.Load().VerifyUsernames); hasEnded {
+		e.alarms.Clear(alarm.UsernameUnverified.ID())
+	} else if event != "" {
+		e.log.Warn("access denied: the username is not verified", "detail", event, "advice", verifyAdvice)
+		e.alarms.Raise(alarm.UsernameUnverified.New(event + "; " + verifyAdvice + "."))
+	}
 	const advice = "allow the topic in the access rules; to keep denying it without this alert, end the rules with {deny, all}. or set mqtt.acl_nomatch to deny"
 	if event, hasEnded := e.unmatched.update(now, alarm.PublishUnmatched.Lifetime, e.settings.Load().ACLAllowLists); hasEnded {
 		e.alarms.Clear(alarm.PublishUnmatched.ID())

@@ -159,6 +159,7 @@ type lastLogin struct {
 
 	peer                                  netip.Addr
 	superuser, foldUsername, foldClientID bool
+	unverified                            bool
 	verified                              Names
 	account                               Account
 	cert                                  *PeerCert // without DER
@@ -173,7 +174,7 @@ func (c *Conn) summarizeLogin() *lastLogin {
 		l.cert = &PeerCert{CommonName: cert.CommonName, Subject: cert.Subject}
 	}
 	l.attributes, l.rules, l.requestedAt = c.attributes(), c.loginRules(), c.requestedAt
-	l.verified, l.account = c.verified, c.account
+	l.verified, l.unverified, l.account = c.verified, c.unverified, c.account
 	return l
 }
 
@@ -198,6 +199,8 @@ type subject struct {
 	complete bool  // info has the facts of a login, and not only the names and the zone
 	// reprieve is the result of revise for a client that is still logging in.
 	reprieve reprieve
+	// mayImpersonate makes revise check all subscriptions, because they may have been granted to the verified owner of the username.
+	mayImpersonate bool
 }
 
 func (e *Engine) newSubject(info ClientInfo, loginRules Authorizer) *subject {
@@ -225,6 +228,7 @@ func (e *Engine) subjectOf(s *Session) *subject {
 	}
 	info.Peer, info.Superuser, info.PeerCert, info.Attributes = netip.AddrPortFrom(l.peer, 0), l.superuser, l.cert, l.attributes
 	info.FoldUsername, info.FoldClientID = l.foldUsername, l.foldClientID
+	info.UnverifiedUsername = l.unverified && e.settings.Load().VerifyUsernames
 	return e.newSubject(info, l.rules)
 }
 
@@ -307,7 +311,11 @@ func (x *subject) revise(ctx context.Context, s *Session, r *revision, wait bool
 		s.updateGate()
 	}
 	var denied, suspects []*sub
-	if r != nil {
+	if x.mayImpersonate {
+		s.subMu.Lock()
+		suspects = s.activeSubs()
+		s.subMu.Unlock()
+	} else if r != nil {
 		suspects = x.suspects(s, r.rules)
 	}
 	x.reprieve = reprieve{revision: r}
@@ -366,7 +374,7 @@ func (c *Conn) sessionToRevise(b *Batch, hs *handshake) *Session {
 	if s == nil || !sameUser(s.names().Username, c.username) {
 		return nil
 	}
-	if hs.revised != s && len(s.suspendedSubs()) > 0 {
+	if hs.revised != s && (len(s.suspendedSubs()) > 0 || c.mayImpersonate(s)) {
 		return s
 	}
 	if r == nil || s.revised.Load() >= r.number {
@@ -388,6 +396,7 @@ func (c *Conn) sessionToRevise(b *Batch, hs *handshake) *Session {
 func (c *Conn) reviseBeforeResume(b *Batch, hs *handshake, s *Session) Next {
 	c.settle(b, hs, false)
 	x := b.e.newSubject(c.describeAdmitted(hs), c.loginRules())
+	x.mayImpersonate = c.mayImpersonate(s)
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
 		// If the session has just moved here, messages that are still to arrive would miss the check.
 		s.awaitMove(ctx)

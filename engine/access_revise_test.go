@@ -362,3 +362,27 @@ func TestRecheckLogins(t *testing.T) {
 		t.Errorf("closed: external %t, bob %t; counts %v", external.isClosed(), bob.isClosed(), w.e.Revocations())
 	}
 }
+
+func TestUnverifiedUsernameDoesNotInheritSubscriptions(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		s, isVerified := *w.e.settings.Load(), true
+		s.VerifyUsernames, s.AllowAnonymous = true, false
+		w.e.settings.Store(&s)
+		w.e.AddAuthenticator("token", 0, loginFunc(func(*ConnectRequest) Decision { return Decision{Result: Allow, AnyUsername: !isVerified} }))
+		w.e.AddAuthorizer("file", 0, aclFunc(func(c *ClientInfo, _ Action, _ string) Verdict {
+			return map[bool]Verdict{false: Allow, true: Deny}[c.UnverifiedUsername]
+		}))
+		ann := w.resume("id", as("ann"))
+		ann.subscribe("dev/ann", 1)
+		ann.hangUp()
+		isVerified = false
+		eve := w.resume("id", as("ann"))
+		w.send("dev/ann", "secret", 1)
+		eve.silent()
+		eve.hangUp()
+		isVerified = true
+		ann = w.resume("id", as("ann"))
+		w.send("dev/ann", "for ann", 1)
+		ann.expect("dev/ann", "for ann", 1)
+	})
+}

@@ -62,10 +62,11 @@ func (a *Attributes) renewed(ofLogin *Attributes) *Attributes {
 	return a.initial.With(ofLogin)
 }
 
-// attributesDeny reports whether a restored copy of the will might be allowed although the client's real attributes deny it.
+// attributesDeny reports whether a restored copy of the will might be allowed although the client's real attributes, or the
+// denials for its unverified username, deny it.
 func (c *Conn) attributesDeny(b *Batch, hs *handshake, w *will) bool {
 	actual := c.attributes()
-	if actual == nil && c.zone.load().attributes == nil && c.loginRules() == nil {
+	if actual == nil && c.zone.load().attributes == nil && c.loginRules() == nil && !c.hasUnverifiedUsername() {
 		return false
 	}
 	info := c.describeAdmitted(hs)

@@ -45,6 +45,7 @@ type Conn struct {
 	hasUsername   bool
 	foldUsername  bool // see ClientInfo.FoldUsername
 	foldClientID  bool
+	unverified    bool  // see Engine.isUnverified
 	verified      Names // see Decision.VerifiedNames
 	anonymous     bool  // see Claimant.Anonymous
 	hadAccessTurn bool  // see awaitAccessTurn

@@ -72,7 +72,7 @@ func (l *lostConnections) addRestored(b *Batch, x *StoredSession) {
 		ClientID: x.ClientID, Username: x.Username, HasUsername: x.HasUsername, CleanStart: x.CleanStart, Zone: x.Zone,
 	}}
 	if x.Will != nil && x.Will.Author != nil {
-		lost.client = *x.Will.Author
+		lost.client = x.Will.describeAuthor()
 	}
 	e.sessions.mu.Lock()
 	lost.client.Connection = e.sessions.number(x.Fence, b.wall())

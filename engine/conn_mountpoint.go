@@ -21,6 +21,11 @@ func (c *Conn) mount(b *Batch, hs *handshake, z *Zone, d *Decision) packet.Reaso
 	if template == "" && c.tenant == nil {
 		return packet.Success
 	}
+	if c.hasUnverifiedUsername() && insertsUsername(template) {
+		b.e.ReportUnverifiedUsername(&ClientInfo{ClientID: r.ClientID, Username: r.Username}, template)
+		hs.why = unverifiedMountText
+		return packet.NotAuthorized
+	}
 	var code packet.ReasonCode
 	if c.mountpoint, code, hs.why = fillMountpoint(template, c.tenant, r.ClientID, r.Username, d.Attributes); code == packet.Success {
 		c.mounted = levels(c.mountpoint) - 1

@@ -25,6 +25,7 @@ func (c *Conn) applyZones(hs *handshake, d *Decision) packet.ReasonCode {
 		c.foldClientID = c.foldClientID || c.foldUsername
 	}
 	c.verified = d.VerifiedNames(r.ClientID, r.Username, hs.certName)
+	c.unverified = c.l.e.isUnverified(r.Username, c.verified, c.tenant, ofListener)
 	c.anonymous = hs.anonymous && !hs.certName
 	for _, z := range [...]*Zone{ofListener, ofTenant} {
 		if code := c.checkAnonymous(hs, z); code != packet.Success {

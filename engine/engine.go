@@ -116,6 +116,7 @@ type Engine struct {
 	methods                          authMethods
 	hasLogins                        atomic.Bool // see SetHasLogins
 	refusedNewcomer, unmatched       eventAlarm
+	unverified                       eventAlarm
 	foldedBanCheck                   atomic.Pointer[func(clientID, username string) bool]
 	otherUsers, rechecks             loglimit.Limiter // limit the log lines about sessions of other users
 	banCheck                         atomic.Pointer[func(clientID, username string, ip netip.Addr) bool]
@@ -270,7 +271,8 @@ func (e *Engine) Configure(s Settings) error {
 		return err
 	}
 	old := e.settings.Swap(&s)
-	if old != nil && (old.ACLNoMatch != s.ACLNoMatch || old.ACLAllowLists != s.ACLAllowLists || old.ACLUnmounted != s.ACLUnmounted || old.ACLCache != s.ACLCache) {
+	if old != nil && (old.ACLNoMatch != s.ACLNoMatch || old.ACLAllowLists != s.ACLAllowLists || old.ACLUnmounted != s.ACLUnmounted ||
+		old.VerifyUsernames != s.VerifyUsernames || old.ACLCache != s.ACLCache) {
 		e.CleanACLAll()
 	}
 	if old != nil && old.SharedStrategy != s.SharedStrategy {

@@ -56,6 +56,7 @@ type Settings struct {
 	ACLNoMatch      Verdict    // Allow or Deny; applies if no authorizer decides
 	ACLAllowLists   bool       // ACLNoMatch is Deny for a client that has an [AllowList]
 	ACLUnmounted    bool       // authorizers see a topic without the client's mountpoint
+	VerifyUsernames bool       // a username gives rights and a mountpoint only if it is verified; see [Decision.VerifiedNames]
 	ACLWholeFilters bool       // as in EMQ, a granted filter also receives the topics that rules deny
 	ACLDenyAction   DenyAction // what happens after a denied PUBLISH
 	ACLCache        ACLCache

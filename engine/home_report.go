@@ -121,7 +121,7 @@ func (l *lostConnections) claim(h Homes, clientID string) (claim Claim, ok bool)
 func (e *Engine) ReportDisconnected(clientID string, f Fence, w StoredWill) {
 	client := ClientInfo{ClientID: clientID, Username: w.Message.Username, HasUsername: w.Message.HasUsername}
 	if w.Author != nil {
-		client = *w.Author
+		client = w.describeAuthor()
 	}
 	client.Connection = f.connection()
 	e.reportNodeDown(client)

@@ -36,6 +36,9 @@ type ClientInfo struct {
 	// FoldUsername and FoldClientID say that the client's login may accept other spellings of the name, so deny rules
 	// and bans compare it by its folded key (ignoring case, accents, blanks and width).
 	FoldUsername, FoldClientID bool
+	// UnverifiedUsername says that the client could have sent any username. An Authorizer or a source must not grant anything
+	// because of it, but applies the denials for it. See Settings.VerifyUsernames.
+	UnverifiedUsername bool
 }
 
 // ClientCounters counts the traffic of one connection.

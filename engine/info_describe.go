@@ -17,6 +17,7 @@ func (c *Conn) describeTo(info *ClientInfo) {
 		Zone: c.zone.Load().name, Listener: o.Name, Protocol: o.Protocol,
 		Mountpoint: c.mountpoint, Tenant: c.tenant.nameOrEmpty(), Superuser: c.superuser, Bridge: c.bridge, PeerCert: c.info.PeerCert,
 		Attributes: c.attributes(), Connection: c.number, FoldUsername: c.foldUsername, FoldClientID: c.foldClientID,
+		UnverifiedUsername: c.hasUnverifiedUsername(),
 	}
 	info.Counters.BytesReceived = c.received.bytes.Load()
 	info.Counters.PacketsReceived = c.received.packets.Load()
@@ -49,6 +50,7 @@ func (c *Conn) describeAdmitted(hs *handshake) ClientInfo {
 	info := c.describeRefused(hs)
 	info.Mountpoint, info.Superuser, info.Bridge, info.Attributes = c.mountpoint, c.superuser, c.bridge, c.attributes()
 	info.FoldUsername, info.FoldClientID, info.Tenant = c.foldUsername, c.foldClientID, c.tenant.nameOrEmpty()
+	info.UnverifiedUsername = c.hasUnverifiedUsername()
 	return info
 }
 

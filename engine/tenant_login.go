@@ -168,7 +168,12 @@ func (e *Engine) ExplainAdmission(c *ClientInfo, d Decision) (step string, err e
 	if (binds || zone.load().UseUsernameAsID) && r.Username != "" && d.ClientID == "" {
 		r.ClientID = r.Username
 	}
-	if c.Mountpoint, _, why = fillMountpoint(cmp.Or(d.Mountpoint, zone.load().Mountpoint), t, r.ClientID, r.Username, d.Attributes); why != "" {
+	template, verified := cmp.Or(d.Mountpoint, zone.load().Mountpoint), d.VerifiedNames(r.ClientID, r.Username, false)
+	c.UnverifiedUsername = e.settings.Load().VerifyUsernames && e.isUnverified(r.Username, verified, t, zone.load())
+	if c.UnverifiedUsername && insertsUsername(template) {
+		return "mountpoint", errors.New(unverifiedMountText)
+	}
+	if c.Mountpoint, _, why = fillMountpoint(template, t, r.ClientID, r.Username, d.Attributes); why != "" {
 		return "mountpoint", errors.New(why)
 	}
 	c.ClientID, c.Username, c.HasUsername = r.ClientID, r.Username, c.HasUsername || d.Username != ""

@@ -77,6 +77,9 @@ func (n *Node) accessChecksum() string {
 			text += "/" + name
 		}
 	}
+	if cfg.Bool(config.TrustUsernamesKey) {
+		text += "/any-username"
+	}
 	if !cfg.Bool(access.ListsKey) {
 		text += "/no-lists"
 	}

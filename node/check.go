@@ -186,9 +186,9 @@ func (c *checker) listUpgradeSteps() {
 	a := c.node.accessOf(c.cfg)
 	if err := a.Check(); err != nil {
 		c.node.log.Warn("the first start will exit, unless a command has made this choice", "detail", err.Error())
-	} else if a.MayDependOnMetadata() {
-		c.node.log.Warn("this check cannot see rules that commands have stored: if one of them allows a topic, the first start exits until mqtt.acl_nomatch is set",
-			"see", "lacewing ctl acl list, and lacewing ctl acl user list")
+	} else if keys := a.KeysThatMetadataMayNeed(); len(keys) > 0 {
+		c.node.log.Warn("this check cannot see rules that commands have stored: if one of them allows a topic, the first start exits until these keys are set",
+			"keys", strings.Join(keys, " "), "see", "lacewing ctl acl list, and lacewing ctl acl user list")
 	}
 	for _, advice := range a.Advice() {
 		c.node.log.Warn("the upgrade changes a default, unless a command has set its key", "detail", advice)

@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -195,4 +196,48 @@ func TestSessionBelongsToVerifiedUser(t *testing.T) {
 	n.want(false, fromElsewhere, "of pump1", "pump2")
 	n.want(true, fromElsewhere, "of pump1", "pump1")
 	n.want(true, fromElsewhere, "of pump3", "pump2")
+}
+
+func TestRightsNeedVerifiedUsername(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "acl.conf")
+	testkit.WriteFile(t, file, []byte(`{deny, {user, "ann"}, publish, ["common/secret"]}. {allow, {user, "ann"}, publish, ["selected"]}.
+		{allow, {user, {re, "^an"}}, publish, ["matched"]}. {allow, all, publish, ["user/%u", "client/%c", "common/#"]}.`))
+	for name, c := range map[string]struct {
+		setting, clientID string
+		isTrusted         bool
+	}{
+		"another device":       {"mqtt.user_acl=on", "pump1", false},
+		"equal names":          {"mqtt.user_acl=on", "ann", true},
+		"trusted":              {"mqtt.trust_usernames=on", "pump1", true},
+		"anonymous clients":    {"mqtt.allow_anonymous=true", "pump1", true},
+		"the defaults of EMQX": {"compat.emqx5_config=on", "pump1", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := startClosed(t, "mqtt.acl_file="+file, "mqtt.acl_nomatch=deny", c.setting)
+			n.addUsers(access.ByClientID)
+			testkit.Must(t, n.Services().Access.PutDeviceUser(t.Context(), access.ByClientID, api.DeviceUserPassword{Name: c.clientID, Password: "ann"}, false))
+			list := api.UserAccess{Username: "ann", Rules: api.ListRules{{Permission: "allow", Action: "all", Topic: "listed"}, {Permission: "deny", Action: "all", Topic: "common/listed"}}}
+			_, err := n.Services().Lists.Edit(t.Context(), access.ReplaceLists, list)
+			testkit.Must(t, err)
+			client := n.want(true, fromElsewhere, c.clientID, "ann")
+			for topic, isAllowed := range map[string]bool{
+				"selected": c.isTrusted, "matched": c.isTrusted, "user/ann": c.isTrusted, "listed": c.isTrusted,
+				"client/" + c.clientID: true, "common/news": true, "common/secret": false, "common/listed": false,
+			} {
+				n.wantPublish(isAllowed, client, topic)
+			}
+			n.awaitAlarm(alarm.UsernameUnverified, !c.isTrusted)
+		})
+	}
+}
+
+func TestMountpointNeedsVerifiedUsername(t *testing.T) {
+	t.Parallel()
+	n := startClosed(t, "zone.external.mountpoint=users/${username}/")
+	n.addUsers(access.ByClientID, "ann")
+	testkit.Must(t, n.Services().Access.PutDeviceUser(t.Context(), access.ByClientID, api.DeviceUserPassword{Name: "pump1", Password: "ann"}, false))
+	n.want(true, fromElsewhere, "ann", "ann")
+	n.want(false, fromElsewhere, "pump1", "ann")
+	n.awaitAlarm(alarm.UsernameUnverified, true)
 }

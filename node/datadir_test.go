@@ -39,6 +39,7 @@ func TestAudienceIsCheckedInEveryDirectory(t *testing.T) {
 			n := start(t, map[string]string{
 				"node.data_dir": dir, "plugins.loaded": "emqx_management,emqx_dashboard,emqx_auth_jwt",
 				"auth.jwt.jwks": issuer.URL, "auth.jwt.secret": "secret", "auth.jwt.audience": audience, "mqtt.acl_nomatch": "auto",
+				"mqtt.trust_usernames": "off",
 			})
 			if _, err := dial(t, n, "c", credentials("ann", token)); (err == nil) != (audience == "*") {
 				t.Errorf("%s, with the audience %q: got %v", name, audience, err)

@@ -16,6 +16,7 @@ func engineSettings(cfg *config.Config) engine.Settings {
 	s := engine.DefaultSettings()
 	s.AllowAnonymous = false // each zone has its own value
 	s.ACLUnmounted = !cfg.Bool("mqtt.acl_include_mountpoint")
+	s.VerifyUsernames = !cfg.Bool(config.TrustUsernamesKey)
 	s.ACLWholeFilters = cfg.HasOriginalDefaults()
 	s.ACLNoMatch, s.ACLAllowLists = engine.Allow, cfg.IsAuto(config.NoMatchKey)
 	if cfg.String(config.NoMatchKey) == "deny" {

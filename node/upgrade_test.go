@@ -47,7 +47,7 @@ func (u upgradedNode) start(more ...string) (*node.Node, error) {
 func TestFirstStartAsksBeforeItDropsMessages(t *testing.T) {
 	t.Parallel()
 	const allow, deny = `{allow, all, pubsub, ["dev/%u/#"]}.`, `{deny, all, pubsub, ["secret"]}.`
-	const sql = "plugins.loaded=auth_mysql auth.mysql.server=127.0.0.1:1 auth.mysql.auth_query=q auth.mysql.acl_query="
+	const sql = "plugins.loaded=auth_mysql auth.mysql.server=127.0.0.1:1 auth.mysql.auth_query=q,%u auth.mysql.acl_query="
 	for name, c := range map[string]struct{ rules, permission, settings, want string }{
 		"no rules":                    {},
 		"deny rules":                  {rules: deny, permission: "deny"},
@@ -62,6 +62,7 @@ func TestFirstStartAsksBeforeItDropsMessages(t *testing.T) {
 		"rows":                        {settings: sql + "q", want: "the plugin auth_mysql"},
 		"rows with their own policy":  {settings: sql + "q auth.mysql.acl_nomatch=ignore"},
 		"no rows":                     {settings: sql},
+		"unverified usernames":        {rules: allow + "{deny, all}.", settings: "plugins.loaded=auth_clientid", want: "mqtt.trust_usernames=off"},
 		"tokens":                      {settings: "plugins.loaded=auth_jwt auth.jwt.secret=the-secret-of-this-test", want: "the plugin auth_jwt"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -73,7 +74,7 @@ func TestFirstStartAsksBeforeItDropsMessages(t *testing.T) {
 					}
 				}
 				chosen := u
-				chosen.set = append(append([]string{}, u.set...), "mqtt.acl_nomatch=auto")
+				chosen.set = append(append([]string{}, u.set...), "mqtt.acl_nomatch=auto", "mqtt.trust_usernames=off")
 				n, err := chosen.start()
 				testkit.Must(t, err)
 				nodetest.Close(t, n)

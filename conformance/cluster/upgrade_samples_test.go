@@ -38,7 +38,7 @@ func TestWhoGetsIntoTheSamples(t *testing.T) {
 						testkit.Must(t, n.Process.Stop())
 					}
 					if n.Program != old { // the upgrade step for the samples that have auth_jwt
-						n.Settings["mqtt.acl_nomatch"] = "auto"
+						n.Settings["mqtt.acl_nomatch"], n.Settings["mqtt.trust_usernames"] = "auto", "off"
 					}
 					n.Start(t)
 					testkit.Must(t, n.Process.Await(func() error { return n.Ctl("health").Run() }))

@@ -146,7 +146,10 @@ func (r *lossRun) upgradeAll(t *testing.T, old string, afterRestart func()) {
 	}
 	restart := func(n *node, program string) {
 		t.Helper()
-		n.Program = program
+		n.Program, n.Settings["mqtt.trust_usernames"] = program, "off" // the upgrade step for auth_clientid
+		if program == old {
+			delete(n.Settings, "mqtt.trust_usernames")
+		}
 		r.must(t, n.start())
 		r.must(t, r.awaitRestored())
 		r.must(t, r.gather())

@@ -126,7 +126,8 @@ func checkDataOfRelease(t *testing.T, sample string, checkMore func(site)) {
 			testkit.Must(s.t, err)
 			defer old.Close()
 			testkit.Must(s.t, os.CopyFS(s.standalone().Settings["node.data_dir"], old))
-			s.standalone().Settings["mqtt.acl_nomatch"] = "auto" // the upgrade step for auth_jwt
+			s.standalone().Settings["mqtt.acl_nomatch"] = "auto" // the upgrade steps for auth_jwt
+			s.standalone().Settings["mqtt.trust_usernames"] = "off"
 			testkit.Must(s.t, s.standalone().Start())
 		},
 		"backup": func(s site) {

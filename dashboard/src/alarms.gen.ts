@@ -34,5 +34,6 @@ export const alarmViews = new Map<string, ViewName>([
 	['sparkplug_birth_refused', 'topics'],
 	['sparkplug_unknown_metric', 'rules'],
 	['tenant_quota', 'tenants'],
+	['username_unverified', 'acl'],
 	['validation_failures', 'events'],
 ])

@@ -21,6 +21,7 @@
 //     matches them too, except for $SYS/.
 //   - The value of a placeholder never acts as a wildcard. If the value is missing or contains +, # or /, an allow
 //     rule does not match. In a deny rule, a missing value or a wildcard in the value matches any text in that level.
+//   - If the client's username is not verified, an allow rule that selects or inserts it does not match.
 //   - If the client's authenticator accepts other spellings of a name (ignoring case, accents, blanks and width), a
 //     deny rule applies to those spellings too.
 //
@@ -122,6 +123,7 @@ type rule struct {
 	subscr   bool
 	topics   []pattern // nil matches every topic, but no replay
 	except   exceptions
+	isTied   bool // see Rules.TieToUsername
 }
 
 // matches is for a check whose QoS and retain flag are unknown.
@@ -131,7 +133,7 @@ func (u *rule) matches(c *engine.ClientInfo, action engine.Action, name string) 
 
 // covers reports whether the rule matches, apart from its exceptions.
 func (u *rule) covers(c *engine.ClientInfo, action engine.Action, name string) bool {
-	if action == engine.ActionPublish && !u.publish || action != engine.ActionPublish && !u.subscr || !u.selector.is(c) {
+	if action == engine.ActionPublish && !u.publish || action != engine.ActionPublish && !u.subscr || !u.selects(c) {
 		return false
 	}
 	if action == engine.ActionReplay {

@@ -15,7 +15,7 @@ func AllowedFilters(r *Rules, c *engine.ClientInfo) (own, shared []string) {
 		return nil, nil
 	}
 	for _, u := range r.rules {
-		if u.verdict != engine.Allow || !u.selector.is(c) {
+		if u.verdict != engine.Allow || !u.selects(c) {
 			continue
 		}
 		for _, p := range u.topics {
@@ -41,7 +41,7 @@ func (p *pattern) fillFor(c *engine.ClientInfo) (filter string, isOwn bool) {
 	}
 	for _, x := range p.parts {
 		text, _ := x.value(c)
-		if x.kind != literal && text == "" {
+		if x.kind != literal && text == "" || x.kind == username && c.UnverifiedUsername {
 			return "", false
 		}
 		filter += text

@@ -11,7 +11,7 @@ import (
 // AppendRules implements engine.RuleLister. r may be nil.
 func (r *Rules) AppendRules(rules []engine.TopicRule, c *engine.ClientInfo) []engine.TopicRule {
 	add := func(u *rule) {
-		if u.subscr && u.selector.is(c) {
+		if u.subscr && u.selects(c) {
 			rules = append(rules, u)
 		}
 	}

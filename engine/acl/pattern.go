@@ -57,7 +57,7 @@ func (p *pattern) matches(c *engine.ClientInfo, wanted string) bool {
 		u := &p.parts[i]
 		text, login := u.value(c)
 		if u.kind != literal {
-			if text == "" && u.optional {
+			if text == "" && u.optional || u.kind == username && c.UnverifiedUsername && !p.deny {
 				return false
 			}
 			complete = complete && text != "" && !strings.ContainsAny(text, "+#\x00") && (p.slashes || !strings.Contains(text, "/"))

@@ -44,6 +44,11 @@ func spellingOf(deny, always bool) spelling {
 // folds reports whether names are compared in folded form. login is the client's FoldUsername or FoldClientID.
 func (s spelling) folds(login bool) bool { return s == allSpellings || s == asLoggedIn && login }
 
+// seesUsername reports whether c has a username that counts for the rule. An unverified one counts only for deny rules.
+func (s spelling) seesUsername(c *engine.ClientInfo) bool {
+	return c.HasUsername && (s != exactly || !c.UnverifiedUsername)
+}
+
 // named selects the clients with one username or one client ID.
 type named struct {
 	name     string
@@ -55,7 +60,7 @@ func (n named) is(c *engine.ClientInfo) bool {
 	name, login := c.Username, c.FoldUsername
 	if n.clientID {
 		name, login = c.ClientID, c.FoldClientID
-	} else if !c.HasUsername {
+	} else if !n.spelling.seesUsername(c) {
 		return false
 	}
 	return name == n.name || n.spelling.folds(login) && fold.Equal(name, n.name)
@@ -80,7 +85,7 @@ func (m matching) is(c *engine.ClientInfo) bool {
 	name, login := c.Username, c.FoldUsername
 	if m.clientID {
 		name, login = c.ClientID, c.FoldClientID
-	} else if !c.HasUsername {
+	} else if !m.spelling.seesUsername(c) {
 		return false
 	}
 	// An expression cannot be folded, so of the other spellings only case and surrounding blanks are covered.

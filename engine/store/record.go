@@ -128,7 +128,7 @@ func appendSession(b []byte, session uint64, s *engine.StoredSession) []byte {
 	if s.Will != nil {
 		b = appendBody(appendUint(b, uint64(s.Will.Delay)), &s.Will.Message)
 		if s.Will.Author != nil {
-			b = appendAuthor(b, s.Will.Author)
+			b = appendAuthor(b, s.Will.Author.WithoutUnverifiedUsername())
 		}
 	}
 	if flags&sessionFence != 0 {

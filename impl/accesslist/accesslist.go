@@ -49,6 +49,9 @@ func compiled(l *raftstore.AccessList) *acl.Rules {
 		rules = &acl.Rules{}
 		_ = rules.Add(acl.Rule{Deny: true, Publish: true, Subscribe: true}) // a rule without a topic is valid
 	}
+	if l.Username != raftstore.AllClients {
+		rules.TieToUsername(nil)
+	}
 	l.Compiled.Store(rules)
 	return rules
 }

@@ -354,6 +354,12 @@ var (
 		Cause:  "Within the last hour, a message matched no rule, and `mqtt.acl_nomatch = auto` denied it. An MQTT 3 client is not told.",
 		Advice: "Allow the topic, or state `mqtt.acl_nomatch`; see [Access rules](../guides/access.md)",
 	})
+	UsernameUnverified = declare("username_unverified", Definition{
+		Severity: Warning, Title: "Clients are denied because their usernames are not verified",
+		Logged: true, Lifetime: time.Hour, Page: "acl",
+		Cause:  "Within the last hour, a client was denied a topic or a mountpoint of its username, because its login works with any username.",
+		Advice: "Have the login verify the username, or grant by client ID; see [Verified usernames](access-rules.md#verified-usernames)",
+	})
 	AccessRulesDiffer = declare("access_rules_differ", Definition{
 		Severity: Critical, Title: "The nodes have different access rules",
 		Page:   "acl",

@@ -234,6 +234,9 @@ func (a *authHTTP) Authenticate(ctx context.Context, r *engine.ConnectRequest) e
 	return d
 }
 
+// SendsUsername implements [backend.UsernameUser].
+func (a *authHTTP) SendsUsername() bool { return a.acl.uses("%u") }
+
 // AskTopic implements backend.TopicAsker.
 func (a *authHTTP) AskTopic(ctx context.Context, c *engine.ClientInfo, action engine.Action, topic string) (engine.Verdict, error) {
 	d, err := a.acl.ask(ctx, placeholder.WithOptions(ctx, placeholder.OfTopic(c, action, topic)))

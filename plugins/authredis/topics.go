@@ -17,6 +17,9 @@ func (a *authRedis) Concerns(c *engine.ClientInfo) bool {
 	return ok || a.nomatch.All()
 }
 
+// SendsUsername implements [backend.UsernameUser].
+func (a *authRedis) SendsUsername() bool { return a.topics.uses("%u") }
+
 // FetchRules implements [backend.RuleFetcher].
 func (a *authRedis) FetchRules(ctx context.Context, c *engine.ClientInfo) (engine.Authorizer, error) {
 	rules := a.policy.NewRules(c)

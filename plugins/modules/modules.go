@@ -173,14 +173,12 @@ func (p *plugin) Stop(context.Context) error {
 // subscribe subscribes a client to the configured filters.
 func (m *modules) subscribe(c engine.ClientInfo) {
 	for _, s := range m.subscriptions {
-		levels := topic.Levels(s.Filter)
+		template := s.Filter
 		if !fill(&s, &c) {
 			m.log.Debug("automatic subscription skipped: no usable value for a placeholder", "clientid", c.ClientID, "topic", s.Filter)
 			continue
 		}
-		// A name with a slash adds levels to the filter. The client a/b could use that to read the topics of the client
-		// a, so such a subscription must pass the access rules.
-		if topic.Levels(s.Filter) == levels+strings.Count(c.Mountpoint, "/") {
+		if bypassesRules(template, s.Filter, &c) {
 			m.add(c.ClientID, s)
 			continue
 		}
@@ -194,10 +192,17 @@ func (m *modules) subscribe(c engine.ClientInfo) {
 	}
 }
 
+// bypassesRules reports whether a client gets the filter that a template gives it regardless of the access rules. It does not if it could
+// read the topics of others: with an unverified username, or with a name such as a/b, which adds a level below the topics of the client a.
+func bypassesRules(template, filter string, c *engine.ClientInfo) bool {
+	isChosen := c.UnverifiedUsername && strings.Contains(template, "%u")
+	return !isChosen && topic.Levels(filter) == topic.Levels(template)+strings.Count(c.Mountpoint, "/")
+}
+
 // isAutomatic reports whether subscribe gives the client the subscription x regardless of the access rules.
 func (m *modules) isAutomatic(c *engine.ClientInfo, x engine.Subscription) bool {
 	for _, s := range m.subscriptions {
-		if levels := topic.Levels(s.Filter); fill(&s, c) && topic.Levels(s.Filter) == levels+strings.Count(c.Mountpoint, "/") && s.Name() == x.Name() {
+		if template := s.Filter; fill(&s, c) && bypassesRules(template, s.Filter, c) && s.Name() == x.Name() {
 			return true
 		}
 	}

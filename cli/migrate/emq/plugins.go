@@ -92,6 +92,10 @@ func (r *reader) finishPlugins() {
 			}
 		}
 	}
+	// These logins can work with any username, which the old broker has trusted.
+	if slices.Contains(r.Plugins, "auth_clientid") || slices.Contains(r.Plugins, "auth_jwt") {
+		r.setDefault("mqtt.trust_usernames", "on")
+	}
 	// EMQX 4 passes a client that has no username on to the next plugin.
 	for plugin, key := range map[string]string{"auth_username": "auth.user.anonymous", "auth_clientid": "auth.client.anonymous"} {
 		if r.major == 4 && slices.Contains(r.Plugins, plugin) {

@@ -35,15 +35,14 @@ func (a Access) hadOpenDefaults() bool {
 }
 
 // Check returns an error if the node would drop messages that it has delivered until now, and its operator has not chosen that.
-func (a Access) Check() error {
+// It names all choices at once, so that one further start is enough.
+func (a Access) Check() (err error) {
 	for _, s := range steps {
 		if s.check != nil && a.hadOpenDefaults() {
-			if err := s.check(a); err != nil {
-				return err
-			}
+			err = errors.Join(err, s.check(a))
 		}
 	}
-	return nil
+	return err
 }
 
 // Advice lists the clients that the node may refuse from now on, each with the setting that admits them.
@@ -56,9 +55,19 @@ func (a Access) Advice() (all []string) {
 	return all
 }
 
-// MayDependOnMetadata reports whether rules in the metadata could make [Access.Check] fail, for a caller that cannot read them.
-func (a Access) MayDependOnMetadata() bool {
-	return a.hadOpenDefaults() && !a.isStated(config.NoMatchKey) && !a.Rules.DecidesEverything()
+// KeysThatMetadataMayNeed returns the keys that [Access.Check] could ask for because of rules in the metadata, for a caller that cannot
+// read them.
+func (a Access) KeysThatMetadataMayNeed() (keys []string) {
+	if !a.hadOpenDefaults() {
+		return nil
+	}
+	if !a.isStated(config.NoMatchKey) && !a.Rules.DecidesEverything() {
+		keys = append(keys, config.NoMatchKey)
+	}
+	if len(a.findUnverifiedLogins()) > 0 {
+		keys = append(keys, config.TrustUsernamesKey)
+	}
+	return keys
 }
 
 func (a Access) isStated(key string) bool {

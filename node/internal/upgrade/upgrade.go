@@ -35,6 +35,7 @@ var steps = []struct {
 	{name: "replace misread device passwords", metadata: replaceDevicePasswords},
 	{name: "mark inherited settings", metadata: markInherited},
 	{name: "ask about topics that no rule matches", check: checkUnmatchedTopics},
+	{name: "ask about unverified usernames", check: checkUnverifiedUsernames},
 	{name: "advise on anonymous clients", advise: adviseOnAnonymousClients},
 	{name: "advise on sessions", advise: adviseOnSessions},
 	{name: "advise on login servers", advise: adviseOnLoginServers},

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -87,5 +88,37 @@ func TestPlainFallbacksBecomeInheritedValues(t *testing.T) {
 			t.Errorf("%q with the commands %v: inherited is %t, want %t", c.stored, c.commands, got, c.want)
 		}
 		testkit.Must(t, store.Close())
+	}
+}
+
+func TestUnverifiedUsernamesNeedAChoice(t *testing.T) {
+	const byName, byID = `{allow, all, pubsub, ["dev/%c/%u"]}.`, `{deny, {user, "eve"}, pubsub, ["#"]}. {allow, all, pubsub, ["dev/%c"]}.`
+	keys := []config.Key{
+		{Name: "auth.jwt.verify_claims", Type: config.Flag, Default: "on", Plugin: "auth_jwt", Doc: "A switch."},
+		{Name: "auth.jwt.verify_claims.$claim", Type: config.String, Plugin: "auth_jwt", Doc: "A value."},
+		{Name: "auth.redis.auth_cmd", Type: config.String, Default: "GET %u", Plugin: "auth_redis", Doc: "A command."},
+		{Name: "module.subscription", Type: config.Flag, Default: "off", Plugin: "modules", Doc: "A switch."},
+	}
+	for _, c := range []struct {
+		plugin, rules, variables string
+		asks                     bool
+	}{
+		{"auth_clientid", byName, "", true},
+		{"auth_clientid", byID, "", false},
+		{"auth_clientid", byID, "LACEWING_ZONE__EXTERNAL__MOUNTPOINT=%u/", true},
+		{"auth_clientid", byName, "LACEWING_MQTT__TRUST_USERNAMES=off", false},
+		{"auth_clientid", byName, "LACEWING_MQTT__ALLOW_ANONYMOUS=true", false},
+		{"auth_username", byName, "", false},
+		{"auth_jwt", byID, "", true},
+		{"auth_jwt", byName, "LACEWING_AUTH__JWT__VERIFY_CLAIMS__SUB=%u", false},
+		{"auth_redis", byName, "", false},
+		{"auth_redis", byName, "LACEWING_AUTH__REDIS__AUTH_CMD=%c", true},
+	} {
+		rules, err := acl.Parse("", strings.NewReader(c.rules))
+		testkit.Must(t, err)
+		a := Access{Directory: Directory{Config: load(t, c.variables, keys...)}, Rules: rules, Plugins: []string{c.plugin}}
+		if err := checkUnverifiedUsernames(a); (err != nil) != c.asks {
+			t.Errorf("%+v: got %v", c, err)
+		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
 )
 
 // RuleFetcher is an [engine.RuleSource] that leaves the handling of its failures to a [Policy].
@@ -48,6 +49,16 @@ func (s source) Concerns(c *engine.ClientInfo) bool {
 	return !ok || selective.Concerns(c)
 }
 
+// A UsernameUser is a [RuleFetcher] or [TopicAsker] that knows whether its request contains the username. Others are assumed to send it.
+type UsernameUser interface{ SendsUsername() bool }
+
+// mayGrantByUnverifiedName reports whether the answer for c has to be compared with the answer for the same client without a username.
+// The node cannot see what a query selects by, so only that comparison shows which grants depend on the name.
+func (s source) mayGrantByUnverifiedName(c *engine.ClientInfo) bool {
+	user, knows := s.plugin.(UsernameUser)
+	return c.UnverifiedUsername && (!knows || user.SendsUsername())
+}
+
 // AuthLimits implements [engine.Limited].
 func (s source) AuthLimits() engine.AuthLimits {
 	if limited, ok := s.plugin.(engine.Limited); ok {
@@ -80,6 +91,14 @@ type ruleSource struct {
 // FetchRules implements [engine.RuleSource].
 func (s ruleSource) FetchRules(ctx context.Context, c *engine.ClientInfo) (engine.Authorizer, error) {
 	rules, err := s.fetcher.FetchRules(ctx, c)
+	if own, _ := rules.(*acl.Rules); err == nil && own != nil && s.mayGrantByUnverifiedName(c) {
+		var forAnyone engine.Authorizer
+		if nameless := c.WithoutUnverifiedUsername(); s.Concerns(nameless) {
+			forAnyone, err = s.fetcher.FetchRules(ctx, nameless)
+		}
+		common, _ := forAnyone.(*acl.Rules)
+		own.TieToUsername(common)
+	}
 	if err != nil {
 		return nil, s.classify(ctx, err)
 	}
@@ -94,6 +113,12 @@ type topicSource struct {
 // AskTopic implements [engine.TopicSource].
 func (s topicSource) AskTopic(ctx context.Context, c *engine.ClientInfo, action engine.Action, topic string) (engine.Verdict, error) {
 	verdict, err := s.asker.AskTopic(ctx, c, action, topic)
+	if err == nil && verdict == engine.Allow && s.mayGrantByUnverifiedName(c) {
+		verdict, err = s.asker.AskTopic(ctx, c.WithoutUnverifiedUsername(), action, topic)
+		if err == nil && verdict != engine.Allow {
+			s.policy.env.Engine.ReportUnverifiedUsername(c, topic)
+		}
+	}
 	if err != nil {
 		return engine.Deny, s.classify(ctx, err)
 	}

@@ -99,6 +99,7 @@ func (b *Broker) startEngine(d plugins.Descriptor, settings []string, now func()
 
 	s := engine.DefaultSettings()
 	s.SysInterval, s.SysHeartbeat, s.AllowAnonymous = 0, 0, cfg.Text(config.AnonymousKey) != "false" // the tests of nodes cover auto
+	s.VerifyUsernames = !cfg.Bool(config.TrustUsernamesKey)
 	s.ACLAllowLists = cfg.IsAuto(config.NoMatchKey)
 	if cfg.String("mqtt.acl_nomatch") == "deny" {
 		s.ACLNoMatch = engine.Deny

@@ -15,6 +15,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
+// SendsUsername implements [backend.UsernameUser].
+func (p *Plugin) SendsUsername() bool { return p.acl.Uses("%u") }
+
 // FetchRules implements [backend.RuleFetcher].
 func (p *Plugin) FetchRules(ctx context.Context, c *engine.ClientInfo) (engine.Authorizer, error) {
 	values := placeholder.OfClient(c)

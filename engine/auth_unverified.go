@@ -1,0 +1,78 @@
+package engine
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+)
+
+// Some logins work with any username, such as a token without a claim for it. With Settings.VerifyUsernames, such a name gives no rights.
+// The engine only sets ClientInfo.UnverifiedUsername, and each Authorizer and source applies it.
+
+// isUnverified reports whether a client in zone z has a username that its login has not verified. A tenant's clients are exempt, because
+// they are confined to their tenant. So is a zone in which anyone can send any name.
+func (e *Engine) isUnverified(username string, verified Names, t *tenant, z *Zone) bool {
+	return username != "" && verified&NameUsername == 0 && t == nil && !e.allowsAnonymous(z) && !e.allowsLocal(z)
+}
+
+// hasUnverifiedUsername returns ClientInfo.UnverifiedUsername.
+func (c *Conn) hasUnverifiedUsername() bool {
+	return c.unverified && c.l.e.settings.Load().VerifyUsernames
+}
+
+// mayImpersonate reports whether c has proved neither of its names, while the last login of s may have proved the same username.
+func (c *Conn) mayImpersonate(s *Session) bool {
+	if !c.hasUnverifiedUsername() || c.verified&NameClientID != 0 {
+		return false
+	}
+	s.e.sessions.mu.RLock()
+	defer s.e.sessions.mu.RUnlock()
+	verified, _, isKnown := s.knownLogin()
+	return !isKnown || verified&NameUsername != 0
+}
+
+// WithoutUnverifiedUsername returns c without its username, if that is unverified. Stores and other nodes get the author of a will in
+// this form, because they do not record what its login has verified.
+func (c *ClientInfo) WithoutUnverifiedUsername() *ClientInfo {
+	if !c.UnverifiedUsername {
+		return c
+	}
+	nameless := *c
+	nameless.Username, nameless.HasUsername, nameless.UnverifiedUsername = "", false, false
+	return &nameless
+}
+
+const unverifiedMountText = "the mountpoint contains the username, which the login has not verified"
+
+func insertsUsername(mountpoint string) bool {
+	return strings.Contains(mountpoint, "%u") || strings.Contains(mountpoint, "${username}")
+}
+
+// ReportUnverifiedUsername raises the alarm for a topic that c is denied only because of ClientInfo.UnverifiedUsername. The engine
+// finds that out by itself, except for a TopicSource.
+func (e *Engine) ReportUnverifiedUsername(c *ClientInfo, topic string) {
+	e.unverified.note(e, func() string {
+		return fmt.Sprintf("The client %q was denied %q, because its login has not verified the username %q", clipName(c.ClientID), clipName(topic), clipName(c.Username))
+	})
+}
+
+// noteDenial raises that alarm if a denied request would be allowed with a verified username. It queries no source.
+func (e *Engine) noteDenial(p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) {
+	if !c.UnverifiedUsername || e.unverified.event.Load() != nil {
+		return
+	}
+	trusted := *c
+	trusted.UnverifiedUsername = false
+	if v, _, _ := e.evaluateChain(e.authorizers.get(), p, &trusted, key, now); v == Allow {
+		e.ReportUnverifiedUsername(c, key.topic)
+	}
+}
+
+// describeAuthor returns the author of w for the report of its lost connection, which includes an unverified username.
+func (w *StoredWill) describeAuthor() ClientInfo {
+	c := *w.Author
+	if !c.HasUsername && w.Message.HasUsername {
+		c.Username, c.HasUsername, c.UnverifiedUsername = w.Message.Username, true, true
+	}
+	return c
+}

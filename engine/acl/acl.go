@@ -112,7 +112,7 @@ func (r *Rules) add(u rule) {
 		r.index, from = &index{}, 0
 	}
 	for i := from; i < len(r.rules); i++ {
-		r.index.add(int32(i), r.rules[i].selector)
+		r.index.add(r.rules, int32(i))
 	}
 }
 

@@ -13,23 +13,47 @@ const fewRules = 16
 // (BenchmarkRulePerClient). It holds rule numbers in ascending order.
 type index struct {
 	byUsername, byClientID names
-	general                []int32 // rules that are not limited to certain names
+	general                ruleList // rules that are not limited to certain names
+}
+
+// A ruleList has the rules for the same clients.
+type ruleList struct {
+	numbers []int32
+	byTopic *topicIndex // nil while the list is short
+}
+
+// with returns the list with a further rule, unless that is its last one already.
+func (l ruleList) with(rules []rule, number int32) ruleList {
+	if n := len(l.numbers); n > 0 && l.numbers[n-1] == number {
+		return l
+	}
+	l.numbers = append(l.numbers, number)
+	switch {
+	case l.byTopic != nil:
+		l.byTopic.add(number, &rules[number])
+	case len(l.numbers) > fewRules:
+		l.byTopic = newTopicIndex()
+		for _, n := range l.numbers {
+			l.byTopic.add(n, &rules[n])
+		}
+	}
+	return l
 }
 
 // names holds rule numbers by name.
 type names struct {
-	exact  map[string][]int32
-	folded map[string][]int32 // rules that may apply to other spellings, by folded key
+	exact  map[string]ruleList
+	folded map[string]ruleList // rules that may apply to other spellings, by folded key
 }
 
 // bucket returns the map and the key under which the rules for n are indexed.
-func (x *index) bucket(n named) (map[string][]int32, string) {
+func (x *index) bucket(n named) (map[string]ruleList, string) {
 	t := &x.byUsername
 	if n.clientID {
 		t = &x.byClientID
 	}
 	if t.exact == nil {
-		t.exact, t.folded = map[string][]int32{}, map[string][]int32{}
+		t.exact, t.folded = map[string]ruleList{}, map[string]ruleList{}
 	}
 	if n.spelling == exactly {
 		return t.exact, n.name
@@ -38,17 +62,15 @@ func (x *index) bucket(n named) (map[string][]int32, string) {
 }
 
 // add indexes a rule. Rules must be added in ascending order.
-func (x *index) add(number int32, w selector) {
-	keys, _, ok := x.keys(w)
+func (x *index) add(rules []rule, number int32) {
+	keys, _, ok := x.keys(rules[number].selector)
 	if !ok {
-		x.general = append(x.general, number)
+		x.general = x.general.with(rules, number)
 		return
 	}
 	for _, n := range keys {
 		m, key := x.bucket(n)
-		if l := m[key]; len(l) == 0 || l[len(l)-1] != number {
-			m[key] = append(l, number)
-		}
+		m[key] = m[key].with(rules, number)
 	}
 }
 
@@ -58,7 +80,7 @@ func (x *index) keys(w selector) (keys []named, filed int, ok bool) {
 	switch w := w.(type) {
 	case named:
 		m, key := x.bucket(w)
-		return []named{w}, len(m[key]), true
+		return []named{w}, len(m[key].numbers), true
 	case allOf: // any operand works; the rarest is best when a fleet shares one username
 		for _, member := range w {
 			if k, n, found := x.keys(member); found && (!ok || n < filed) {
@@ -78,7 +100,7 @@ func (x *index) keys(w selector) (keys []named, filed int, ok bool) {
 }
 
 // find returns the numbers of the rules for exactly this name, and of those for any of its spellings.
-func (t *names) find(name string) (exact, folded []int32) {
+func (t *names) find(name string) (exact, folded ruleList) {
 	if len(t.folded) > 0 {
 		var room [64]byte
 		folded = t.folded[string(fold.Append(room[:0], name))]
@@ -87,8 +109,8 @@ func (t *names) find(name string) (exact, folded []int32) {
 }
 
 // listsFor returns the numbers of the rules that may select c.
-func (x *index) listsFor(c *engine.ClientInfo) [5][]int32 {
-	lists := [5][]int32{4: x.general}
+func (x *index) listsFor(c *engine.ClientInfo) [5]ruleList {
+	lists := [5]ruleList{4: x.general}
 	lists[0], lists[1] = x.byUsername.find(c.Username)
 	lists[2], lists[3] = x.byClientID.find(c.ClientID)
 	return lists
@@ -96,16 +118,35 @@ func (x *index) listsFor(c *engine.ClientInfo) [5][]int32 {
 
 // first returns the index of the first matching rule, or -1.
 func (x *index) first(rules []rule, c *engine.ClientInfo, action engine.Action, topic string) int {
-	best := -1
+	s := search{rules: rules, c: c, action: action, topic: topic, best: -1}
 	for _, list := range x.listsFor(c) {
-		for _, number := range list {
-			if best >= 0 && int(number) >= best {
-				break
-			}
-			if rules[number].matches(c, action, topic) {
-				best = int(number)
-			}
+		if list.byTopic.canSearch(topic) {
+			s.scan(list.byTopic.nodes[0])
+			list.byTopic.search(&s, 0, topic)
+		} else {
+			s.scan(list.numbers)
 		}
 	}
-	return best
+	return s.best
+}
+
+// A search finds the first matching rule in several lists.
+type search struct {
+	rules  []rule
+	c      *engine.ClientInfo
+	action engine.Action
+	topic  string
+	best   int // -1 until a rule has matched
+}
+
+// scan checks those of the numbered rules that precede the best match so far.
+func (s *search) scan(numbers []int32) {
+	for _, number := range numbers {
+		if s.best >= 0 && int(number) >= s.best {
+			return
+		}
+		if s.rules[number].matches(s.c, s.action, s.topic) {
+			s.best = int(number)
+		}
+	}
 }

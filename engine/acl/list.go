@@ -22,8 +22,10 @@ func (r *Rules) AppendRules(rules []engine.TopicRule, c *engine.ClientInfo) []en
 			add(&r.rules[i])
 		}
 	default:
-		lists := r.index.listsFor(c)
-		numbers := slices.Concat(lists[:]...)
+		var numbers []int32
+		for _, list := range r.index.listsFor(c) {
+			numbers = append(numbers, list.numbers...)
+		}
 		slices.Sort(numbers)
 		for _, number := range slices.Compact(numbers) {
 			add(&r.rules[number])

@@ -1,7 +1,6 @@
 package luahook
 
 import (
-	_ "embed"
 	"errors"
 	"path"
 	"regexp"
@@ -16,12 +15,6 @@ import (
 const maxMisses = 256
 
 var moduleName = regexp.MustCompile(`^[\w-]+([./][\w-]+)*$`)
-
-//go:embed json.lua
-var jsonSource string
-
-// builtinJSON compiles the json module. It is written in Lua, so the sandbox's limits apply to it as to any script.
-var builtinJSON = sync.OnceValues(func() (*sandbox.Chunk, error) { return sandbox.Compile("(json module)", jsonSource) })
 
 // modules caches the modules that one script requires, so that a require inside a hook does not read the file on each
 // call.
@@ -55,7 +48,7 @@ func (m *modules) get(name string) (*sandbox.Chunk, error) {
 		case err == nil:
 			found.chunk, found.err = compile(file, at)
 		case file == "json"+extension:
-			found.chunk, found.err = builtinJSON()
+			found.chunk, found.err = sandbox.JSON, nil
 		}
 		if !errors.Is(found.err, ErrNoFile) || len(m.known) < maxMisses {
 			m.known[file] = found

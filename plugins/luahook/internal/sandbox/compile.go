@@ -13,7 +13,10 @@ import (
 )
 
 // Chunk is compiled Lua source. It is immutable.
-type Chunk struct{ proto *lua.FunctionProto }
+type Chunk struct {
+	proto  *lua.FunctionProto
+	native lua.LGFunction // in place of proto, for a built-in module
+}
 
 // Compile compiles Lua source. An error begins with the name and the line number.
 func Compile(name, source string) (c *Chunk, err error) {
@@ -49,11 +52,14 @@ func Compile(name, source string) (c *Chunk, err error) {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	amend(outer)
-	return &Chunk{outer.FunctionPrototypes[0]}, nil
+	return &Chunk{proto: outer.FunctionPrototypes[0]}, nil
 }
 
 // function returns the chunk as a function with env as its globals.
 func (c *Chunk) function(env lua.LValue) *lua.LFunction {
+	if c.native != nil {
+		return goFunction(c.native)
+	}
 	return &lua.LFunction{Proto: c.proto, Env: operators, Upvalues: []*lua.Upvalue{upvalue(env)}}
 }
 

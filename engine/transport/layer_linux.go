@@ -63,6 +63,9 @@ func (s *sock) feedLayer(p []byte) engine.Next {
 		}
 	}
 	l.wire.keep()
+	if next == engine.Hold {
+		l.tls.shrink()
+	}
 	if l.wire.pending() {
 		s.sendControl(nil) // TLS has written a reply, for example to a key update
 	}

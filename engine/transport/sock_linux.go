@@ -255,7 +255,11 @@ func (s *sock) input(events uint32) {
 	if s.early != nil { // its input may be buffered for long
 		buf = buf[:min(len(buf), maxHandshakeInput)]
 	} else if c, ok := s.conn.(*engine.Conn); ok && s.phase == established {
-		buf = buf[:min(len(buf), c.ReadLimit())]
+		limit := c.ReadLimit()
+		if s.layer != nil && s.layer.tls != nil {
+			limit = s.layer.tls.readLimit(limit)
+		}
+		buf = buf[:min(len(buf), limit)]
 	}
 	s.beginRead()
 	n, errno := rawReceive(int(s.fd), buf)

@@ -400,10 +400,11 @@ bench-idle:
 bench-scaling:
 	go run ./tools/clusterbench -parts scaling $(BENCH_FLAGS)
 
-# bench-api measures the management API with up to a million rows, and how much listing slows down publishers.
+# bench-api measures the management API with up to a million rows, and how much listing slows down publishers. It also compares
+# searches, publishing, schemas and JSON in Lua with their references.
 .PHONY: bench-api
 bench-api:
-	go test -run '^$$' -bench '^Benchmark(API|PublishWhileListing)$$' -benchtime 300ms -timeout 20m ./impl
+	go test -run '^$$' -bench '^Benchmark(API|PublishWhileListing|RatioOf.*)$$' -benchtime 300ms -timeout 20m -p 1 ./impl ./plugins/rules
 
 # bench-peers compares running brokers in alternating rounds: PEERS="name=host:port:pid ...".
 # BENCH_FLAGS (rounds, seconds, scenarios) are passed to tools/mqload/sidebyside.sh.

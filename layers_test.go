@@ -72,7 +72,7 @@ var exceptions = map[string][]string{
 	"node/internal/...":           {"node/..."},
 	"internal/audit":              {"internal/caller", "internal/lazyregexp"},
 	"internal/risk":               {"internal/shell"},
-	"internal/rulesql":            {"internal/cborwire"},
+	"internal/rulesql":            {"internal/cborwire", "internal/membudget"},
 	"internal/forwarded":          {"internal/ipaddr"},
 	"internal/servertest":         {"internal/testkit"},
 	"internal/userfile":           {"internal/textfile", "internal/lazyregexp"},

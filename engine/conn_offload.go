@@ -46,8 +46,9 @@ func (c *Conn) offloadPublish(b *Batch, p *packet.Publish, step publishStep) Nex
 			c.endBehind(b)
 			return c.dropAbandoned(b, p)
 		}
-		b.derivation.offloaded, b.derivation.publisher = true, c
-		defer func() { b.derivation.offloaded, b.derivation.publisher = false, nil }()
+		d := &b.derivation
+		d.offloaded, d.mayWait, d.publisher = true, true, c
+		defer func() { d.offloaded, d.mayWait, d.publisher = false, false, nil }()
 		return step(c, b, p, en)
 	}))
 }

@@ -61,6 +61,7 @@ type Derivation struct {
 	depth      int
 	connection int64
 	refusable  bool
+	mayWait    bool    // see MayWait; set by the caller of Batch.derive
 	admitted   bool    // a Put has checked the store and the memory
 	scratch    Message // the message of Put
 
@@ -108,6 +109,13 @@ func (d *Derivation) IsBroadcast(name string) bool {
 
 // Offloaded reports whether the call has a goroutine of its own because of [ErrOffload], so that it may block.
 func (d *Derivation) Offloaded() bool { return d.root.offloaded }
+
+// MayWait reports whether the call delays only the publisher of its message, so that it may wait for its turn. That is the case for an
+// offloaded message, for [Engine.PublishStored], and for the messages that they derive.
+func (d *Derivation) MayWait() bool { return d.mayWait }
+
+// ForbidWaiting makes MayWait false for the messages that d publishes. A Deriver calls it if it holds what they would wait for.
+func (d *Derivation) ForbidWaiting() { d.mayWait = false }
 
 // Abandoned reports whether the connection of an offloaded message has ended before the message had any effect. The engine then drops
 // the message, because the will may have been published. A Deriver should ask after its slow work, and then do nothing more.
@@ -177,8 +185,9 @@ func (d *Derivation) Publish(m *Message, direct bool) error {
 	inside := *m
 	inside.Inside = true
 	b.reply, b.cause, b.direct = replyWait{}, d, direct
+	b.derivation.mayWait = d.mayWait
 	_, err := b.inject(&inside, false)
-	b.cause, b.direct = nil, false
+	b.cause, b.direct, b.derivation.mayWait = nil, false, false
 	d.b.stage(b.reply.staged)
 	if b.spent > 0 {
 		d.b.spent += b.spent + len(b.touched)*costFlush

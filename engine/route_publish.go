@@ -172,7 +172,7 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 	}
 	if h := b.e.hooks.Load(); (len(h.publish) > 0 || h.validates) && !m.Sys {
 		if !unattended && h.screensDelayed(own.Topic) {
-			if invalid, _ := h.early.ValidateDelayed(&own, false); invalid != nil {
+			if invalid, _ := orWaiting(h.early, b.derivation.mayWait).ValidateDelayed(&own, false); invalid != nil {
 				return 0, invalid
 			}
 		}
@@ -188,7 +188,7 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 			return 0, ErrBadTopic
 		}
 		if h.validator != nil {
-			if invalid, _ := h.validator.Validate(&own, false); invalid != nil {
+			if invalid, _ := orWaiting(h.validator, b.derivation.mayWait).Validate(&own, false); invalid != nil {
 				return 0, invalid
 			}
 		}

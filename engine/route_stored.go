@@ -56,6 +56,8 @@ func (e *Engine) stagePublish(ctx context.Context, m *Message) (matched int, at 
 	b.reply = replyWait{}
 	inside := *m
 	inside.Inside = true
+	b.derivation.mayWait = true
 	matched, err = b.inject(&inside, false)
+	b.derivation.mayWait = false
 	return matched, b.reply.staged, err
 }

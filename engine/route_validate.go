@@ -30,6 +30,23 @@ type EarlyValidator interface {
 	ValidateDelayed(m *Message, quick bool) (invalid *InvalidPayload, slow bool)
 }
 
+// A WaitingValidator is an [EarlyValidator] whose slow checks take turns, for example to limit their memory.
+type WaitingValidator interface {
+	EarlyValidator
+	// Waiting returns the validator for the calls that may block, because they delay only the sender of the message.
+	Waiting() EarlyValidator
+}
+
+// orWaiting returns the form of v that may block, if it has one and mayWait is set.
+func orWaiting[V Validator](v V, mayWait bool) V {
+	if mayWait {
+		if w, ok := any(v).(WaitingValidator); ok {
+			return w.Waiting().(V)
+		}
+	}
+	return v
+}
+
 // InvalidPayload is the reason why a [Validator] rejects a message. An MQTT 5 publisher gets PayloadFormatInvalid. An MQTT 3.x
 // publisher gets a normal acknowledgement, because it would otherwise send the message again forever.
 type InvalidPayload struct {
@@ -49,7 +66,7 @@ func (c *Conn) screenAndRoute(b *Batch, p *packet.Publish, en *topicEntry) Next 
 	h, m := b.e.hooks.Load(), &b.msg
 	m.Inside = c.l.outbox != nil
 	if h.validator != nil && b.derives(en) {
-		switch invalid, slow := h.validator.Validate(m, !b.derivation.offloaded); {
+		switch invalid, slow := orWaiting(h.validator, b.derivation.mayWait).Validate(m, !b.derivation.offloaded); {
 		case slow:
 			return c.offloadPublish(b, p, (*Conn).screenAndRoute)
 		case b.derivation.isOrphaned():
@@ -76,7 +93,7 @@ func (c *Conn) screenWill(b *Batch, hs *handshake, v EarlyValidator, m *Message)
 		return proceed(b)
 	}
 	return c.runBlocking(nil, func(context.Context) func(*Batch) Next {
-		invalid, _ = v.ValidateWill(m, false)
+		invalid, _ = orWaiting(v, true).ValidateWill(m, false)
 		return proceed
 	})
 }
@@ -89,7 +106,7 @@ func (h *hookSet) screensDelayed(name string) bool {
 // screenDelayed passes b.msg to the EarlyValidator of h, and then to the Publish hooks from index first.
 func (c *Conn) screenDelayed(b *Batch, p *packet.Publish, en *topicEntry, h *hookSet, first int) Next {
 	b.msg.Inside = c.l.outbox != nil
-	switch invalid, slow := h.early.ValidateDelayed(&b.msg, !b.derivation.offloaded); {
+	switch invalid, slow := orWaiting(h.early, b.derivation.mayWait).ValidateDelayed(&b.msg, !b.derivation.offloaded); {
 	case slow:
 		return c.offloadPublish(b, p, func(c *Conn, b *Batch, p *packet.Publish, en *topicEntry) Next {
 			return c.screenDelayed(b, p, en, h, first)
@@ -168,7 +185,7 @@ func (e *Engine) ValidateEarly(m *Message) error {
 	}
 	inside := *m
 	inside.Inside = true
-	if invalid, _ := v.ValidateDelayed(&inside, false); invalid != nil {
+	if invalid, _ := orWaiting(v, true).ValidateDelayed(&inside, false); invalid != nil {
 		return invalid
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/labstack/echo/v4"
+	"github.com/tidwall/gjson"
 
 	gen4 "github.com/lacewing-mqtt/lacewing/gen/v4"
 	gen5 "github.com/lacewing-mqtt/lacewing/gen/v5"
@@ -111,7 +112,7 @@ func (s *Server) emqxInput() *input {
 }
 
 func (s *Server) prepareEMQX(op *operation, w http.ResponseWriter, r *http.Request) error {
-	body, err := readBody(w, r, s.bodyLimit(op))
+	body, err := s.readBody(op, w, r)
 	if err != nil {
 		return err
 	}
@@ -128,11 +129,12 @@ func (s *Server) prepareEMQX(op *operation, w http.ResponseWriter, r *http.Reque
 	if err := checkJSON(body); err != nil {
 		return admin.Fail(admin.BadJSON, "the body is not valid JSON: "+err.Error())
 	}
-	var unknown []string
-	if body = conform(bytes.TrimSpace(body), op.body, &unknown); len(unknown) > 0 {
-		return admin.Fail(admin.BadParam, fmt.Sprintf("Lacewing does not implement the field %.40q, and ignoring it could grant too much; nothing was stored", slices.Min(unknown)))
+	var c conformer
+	value := c.conform(gjson.Parse(viewAsString(body)), op.body)
+	if len(c.unknown) > 0 {
+		return admin.Fail(admin.BadParam, fmt.Sprintf("Lacewing does not implement the field %.40q, and ignoring it could grant too much; nothing was stored", slices.Min(c.unknown)))
 	}
-	setJSONBody(r, body)
+	setBody(r, &jsonBody{value: value, bindsValue: !c.hasRawText})
 	return nil
 }
 
@@ -183,62 +185,74 @@ func checkQuery(op *operation, raw string) (string, error) {
 	return query.Encode(), nil
 }
 
-// conform converts valid JSON to the types of a schema where that is unambiguous, as EMQX does: "1" becomes a number and
-// "true" a Boolean. It removes unknown fields unless the schema allows them, and those that are null or an empty string in the
-// place of another value. It adds to unknown the names of the removed fields that have a value, if their schema has x-strict.
-func conform(value json.RawMessage, schema *openapi3.Schema, unknown *[]string) json.RawMessage {
+// A conformer decodes one body of v4 or v5.
+type conformer struct {
+	unknown    []string // the removed fields that had a value, if their schema has x-strict
+	hasRawText bool     // the result contains a json.RawMessage
+}
+
+// maxQuoted is the length of the longest string that may stand for an integer or a Boolean.
+const maxQuoted = 100
+
+// conform decodes valid JSON, and converts it to the types of a schema where that is unambiguous, as EMQX does: "1" becomes a number
+// and "true" a Boolean.
+func (c *conformer) conform(v gjson.Result, schema *openapi3.Schema) any {
 	for _, choice := range schema.OneOf {
-		if s := choice.Value; value[0] == '[' && s.Type.Is(openapi3.TypeArray) || value[0] == '{' && s.Type.Is(openapi3.TypeObject) {
+		if s := choice.Value; v.IsArray() && s.Type.Is(openapi3.TypeArray) || v.IsObject() && s.Type.Is(openapi3.TypeObject) {
 			schema = s
 		}
 	}
-	var out any
-	switch {
-	case schema.Type.Is(openapi3.TypeInteger), schema.Type.Is(openapi3.TypeBoolean):
-		if bare := bytes.Trim(value, `"`); json.Valid(bare) {
-			return openapi.NormalizeIntegers(bare)
+	switch others := schema.AdditionalProperties.Schema; {
+	case len(v.Raw) <= maxQuoted && (schema.Type.Is(openapi3.TypeInteger) || schema.Type.Is(openapi3.TypeBoolean)):
+		if bare := []byte(strings.Trim(v.Raw, `"`)); v.Type != gjson.String || json.Valid(bare) {
+			return decodeJSON(openapi.NormalizeIntegers(bare))
 		}
-	case schema.Type.Is(openapi3.TypeArray) && value[0] == '[':
-		var items []json.RawMessage
-		_ = json.Unmarshal(value, &items) // it is an array
-		for i := range items {
-			items[i] = conform(items[i], schema.Items.Value, unknown)
+	case v.IsArray() && schema.Type.Is(openapi3.TypeArray):
+		items := []any{}
+		for _, item := range v.ForEach {
+			items = append(items, c.conform(item, schema.Items.Value))
 		}
-		out = items
-	case value[0] == '{' && schema.AdditionalProperties.Schema != nil && schema.AdditionalProperties.Schema.Value.Type.Is(openapi3.TypeString):
-		var fields map[string]json.RawMessage
-		_ = json.Unmarshal(value, &fields) // it is an object
-		for name, v := range fields {
-			if !strings.ContainsRune(`"{[n`, rune(v[0])) { // a number or a Boolean, as in user_properties
-				fields[name] = json.RawMessage(`"` + string(v) + `"`)
+		return items
+	case v.IsObject() && others != nil && others.Value.Type.Is(openapi3.TypeString):
+		fields := decodeValue(v, 0).(map[string]any)
+		for name, field := range fields {
+			switch field.(type) {
+			case json.Number, bool: // as in user_properties
+				fields[name] = fmt.Sprint(field)
 			}
 		}
-		out = fields
-	case len(schema.Properties) > 0 && value[0] == '{':
-		var fields map[string]json.RawMessage
-		_ = json.Unmarshal(value, &fields) // it is an object
-		for name, v := range fields {
-			p := schema.Properties[name]
-			if keepsUnknown := schema.AdditionalProperties.Has; p == nil && keepsUnknown != nil && *keepsUnknown {
-				continue
-			}
-			if p == nil && schema.Extensions["x-strict"] == true && !slices.Contains([]string{"null", `""`, "[]"}, string(v)) {
-				*unknown = append(*unknown, name)
-			}
-			if p == nil || string(v) == "null" || string(v) == `""` && p.Value.Type != nil && (!p.Value.Type.Is(openapi3.TypeString) || len(p.Value.Enum) > 0) {
-				delete(fields, name)
-			} else {
-				fields[name] = conform(v, p.Value, unknown)
-			}
-		}
-		out = fields
+		return fields
+	case v.IsObject() && len(schema.Properties) > 0:
+		return c.conformFields(v, schema)
+	case v.Type == gjson.JSON && schema.IsEmpty(): // a payload keeps the order of its fields
+		c.hasRawText = true
+		return json.RawMessage(v.Raw)
 	}
-	if out == nil {
-		return value
+	return decodeValue(v, 0)
+}
+
+// conformFields removes unknown fields unless the schema allows them, and those that are null or an empty string in the place of
+// another value.
+func (c *conformer) conformFields(v gjson.Result, schema *openapi3.Schema) map[string]any {
+	fields, keepsUnknown := map[string]any{}, schema.AdditionalProperties.Has != nil && *schema.AdditionalProperties.Has
+	for key, field := range v.ForEach {
+		name := decodeString(key)
+		switch p := schema.Properties[name]; {
+		case p == nil && keepsUnknown:
+			fields[name] = decodeValue(field, 0)
+		case p == nil:
+			if schema.Extensions["x-strict"] == true && !slices.Contains([]string{"null", `""`, "[]"}, field.Raw) {
+				c.unknown = append(c.unknown, name)
+			}
+		case field.Raw == "null", field.Raw == `""` && !takesEmptyString(p.Value):
+			delete(fields, name) // the last value of a repeated field counts
+		default:
+			fields[name] = c.conform(field, p.Value)
+		}
 	}
-	var b bytes.Buffer
-	encoder := json.NewEncoder(&b)
-	encoder.SetEscapeHTML(false) // a payload that is JSON must keep its text
-	_ = encoder.Encode(out)      // its parts are valid JSON
-	return bytes.TrimSpace(b.Bytes())
+	return fields
+}
+
+func takesEmptyString(schema *openapi3.Schema) bool {
+	return schema.Type == nil || schema.Type.Is(openapi3.TypeString) && len(schema.Enum) == 0
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/control"
 	"github.com/lacewing-mqtt/lacewing/impl/lacewing"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 	"github.com/lacewing-mqtt/lacewing/internal/textfile"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
@@ -119,24 +120,43 @@ func (s *Server) lacewingInput() *input {
 // prepareLacewing limits the size of a body, checks the names in the request, and normalizes a JSON body.
 func (s *Server) prepareLacewing(op *operation, w http.ResponseWriter, r *http.Request) error {
 	limit := s.bodyLimit(op)
-	r.Body = http.MaxBytesReader(w, r.Body, limit)
 	if op.body == nil && (op.safe || op.route.Operation.RequestBody != nil) { // the handler reads a file itself
+		r.Body = http.MaxBytesReader(w, r.Body, limit)
+		err := checkNames(op, w, r.URL.RawQuery, nil)
+		if err == nil && !op.safe && r.ContentLength <= limit {
+			err = reserveText(r, membudget.Uploads, limit)
+		}
 		if !op.safe {
 			r.Body = lacewing.Upload(w, r, limit)
 		}
-		return checkNames(op, w, r.URL.RawQuery, nil)
+		return err
 	}
-	body, err := io.ReadAll(r.Body)
+	text, err := readText(w, r, membudget.Bodies, limit)
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
 		return &rejection{http.StatusBadRequest, fmt.Sprintf("the request body is too large: the limit is %d bytes", limit)}
+	} else if err == errOverloaded {
+		return err
 	} else if err != nil {
 		return &rejection{http.StatusBadRequest, "invalid request body: " + err.Error()}
 	}
-	if body = textfile.TrimBOM(body); json.Valid(body) {
-		body = openapi.NormalizeIntegers(body)
+	if err := reserveValues(r, text, http.StatusBadRequest); err != nil {
+		return err
 	}
-	setJSONBody(r, body)
-	return checkNames(op, w, r.URL.RawQuery, body)
+	var value any
+	isValid := json.Valid(text)
+	if isValid {
+		text = openapi.NormalizeIntegers(replaceInvalidUTF8(text))
+		value = decodeJSON(text)
+	} else if op.body == nil {
+		value = formAsObject(text)
+	}
+	if isValid && op.body != nil {
+		// Other operations have fields that are passed on as text.
+		setBody(r, &jsonBody{value: value, text: text, bindsValue: op.bodyFollows == withPacketSize})
+	} else {
+		setJSONBody(r, text) // the validator explains what is wrong
+	}
+	return checkNames(op, w, r.URL.RawQuery, value)
 }
 
 // prepareNode applies the limits of a call of the node API.

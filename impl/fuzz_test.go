@@ -3,10 +3,14 @@ package impl
 import (
 	"bytes"
 	"encoding/json"
+	"io"
 	"maps"
 	"net/url"
+	"reflect"
 	"slices"
 	"testing"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
@@ -67,9 +71,30 @@ func FuzzConform(f *testing.F) {
 			if op.body == nil {
 				continue
 			}
-			if out := conform(bytes.TrimSpace(body), op.body, new([]string)); !json.Valid(out) {
+			out, _ := io.ReadAll(&jsonBody{value: new(conformer).conform(gjson.ParseBytes(body), op.body)})
+			if !json.Valid(out) {
 				t.Fatalf("%s: %s became %s", op.id, body, out)
 			}
+		}
+	})
+}
+
+// FuzzDecodeJSON compares decodeJSON with encoding/json.
+func FuzzDecodeJSON(f *testing.F) {
+	for _, seed := range []string{
+		` {"a" : [1.0, -2e3 , true,false,null,{ },[ ]], "a\n": "\ud83d\u0041\ud83d\ude00", "": "\"\\", "b": 1, "b": "\/"} `,
+		`[[[[[[[[[[{"a":[1]}]]]]]]]]]]`, ` 12 `, `"x" `, "\"\xff\xfe\"", `null`,
+	} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, text []byte) {
+		var want any
+		decoder := json.NewDecoder(bytes.NewReader(text))
+		if decoder.UseNumber(); !json.Valid(text) || decoder.Decode(&want) != nil {
+			return
+		}
+		if got := decodeJSON(replaceInvalidUTF8(text)); !reflect.DeepEqual(got, want) {
+			t.Fatalf("%q: got %#v, want %#v", text, got, want)
 		}
 	})
 }

@@ -1,7 +1,6 @@
 package impl
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -40,8 +39,8 @@ type nameCheck struct {
 }
 
 // checkNames rejects a change whose unknown names would probably give a wrong result, and warns of all other unknown
-// names. body may be anything.
-func checkNames(op *operation, w http.ResponseWriter, rawQuery string, body []byte) error {
+// names. body is the decoded body, which may be anything.
+func checkNames(op *operation, w http.ResponseWriter, rawQuery string, body any) error {
 	c := &nameCheck{op: op, w: w}
 	query, err := url.ParseQuery(rawQuery)
 	if err != nil && !op.safe { // the parameter would be dropped
@@ -58,7 +57,7 @@ func checkNames(op *operation, w http.ResponseWriter, rawQuery string, body []by
 	}
 	schema := op.body
 	if schema == nil {
-		schema, body = openapi3.NewObjectSchema(), formAsJSON(body)
+		schema = openapi3.NewObjectSchema()
 	}
 	if err := c.checkValue("", body, schema); err != nil {
 		return err
@@ -69,21 +68,20 @@ func checkNames(op *operation, w http.ResponseWriter, rawQuery string, body []by
 	return nil
 }
 
-// formAsJSON converts a body that is a form, as "curl -d" sends it, and returns a JSON body unchanged.
-func formAsJSON(body []byte) []byte {
-	if json.Valid(body) {
-		return body
-	}
+// formAsObject converts a body that is a form, as "curl -d" sends it.
+func formAsObject(body []byte) map[string]any {
 	form, _ := url.ParseQuery(string(body)) // the readable fields suffice
-	text, _ := json.Marshal(form)           // strings always encode
-	return text
+	object := map[string]any{}
+	for name, values := range form {
+		object[name] = values
+	}
+	return object
 }
 
 // checkValue checks the objects in a JSON value. It leaves a value of the wrong type to the validator.
-func (c *nameCheck) checkValue(path string, value json.RawMessage, schema *openapi3.Schema) error {
+func (c *nameCheck) checkValue(path string, value any, schema *openapi3.Schema) error {
 	if schema.Items != nil && len(schema.Items.Value.Properties) > 0 {
-		var items []json.RawMessage
-		_ = json.Unmarshal(value, &items) // see above
+		items, _ := value.([]any)
 		for i, item := range items {
 			if err := c.checkValue(fmt.Sprintf("%s[%d].", strings.TrimSuffix(path, "."), i), item, schema.Items.Value); err != nil {
 				return err
@@ -93,8 +91,7 @@ func (c *nameCheck) checkValue(path string, value json.RawMessage, schema *opena
 	if path != "" && len(schema.Properties) == 0 { // a scalar, or a map whose keys the caller chooses
 		return nil
 	}
-	var fields map[string]json.RawMessage
-	_ = json.Unmarshal(value, &fields) // see above
+	fields, _ := value.(map[string]any)
 	isClosed := schema.Extensions["x-strict"] == true || schema.AdditionalProperties.Has != nil && !*schema.AdditionalProperties.Has
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		var err error
@@ -181,9 +178,8 @@ func fieldNames(schema *openapi3.Schema) []string {
 }
 
 // hasAnyField reports whether a JSON object has one of the fields, with a value other than null or "".
-func hasAnyField(object []byte, names []string) bool {
-	var fields map[string]any
-	_ = json.Unmarshal(object, &fields) // anything else has no fields
+func hasAnyField(body any, names []string) bool {
+	fields, _ := body.(map[string]any) // anything else has no fields
 	return slices.ContainsFunc(names, func(name string) bool { return fields[name] != nil && fields[name] != "" })
 }
 

@@ -1,6 +1,7 @@
 package impl
 
 import (
+	"encoding/json"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -27,7 +28,7 @@ func TestEveryNameOfAChangeIsChecked(t *testing.T) {
 	check := func(op *operation, name string, send func(wrong string) (query, body string)) {
 		for _, wrong := range []string{strings.ToUpper(name), name[:1] + name} {
 			query, body := send(wrong)
-			if err := checkNames(op, httptest.NewRecorder(), query, []byte(body)); len(name) > 2 && (err == nil || !strings.Contains(err.Error(), "mean '"+name+"'?")) {
+			if err := checkNames(op, httptest.NewRecorder(), query, parseBody(body)); len(name) > 2 && (err == nil || !strings.Contains(err.Error(), "mean '"+name+"'?")) {
 				t.Errorf("%s: got %v for %s, want %s to be suggested", op.id, err, wrong, name)
 			}
 			checked++
@@ -61,12 +62,18 @@ func TestEveryNameOfAChangeIsChecked(t *testing.T) {
 	}
 }
 
+// parseBody returns nil for text that is not JSON.
+func parseBody(text string) (value any) {
+	_ = json.Unmarshal([]byte(text), &value)
+	return value
+}
+
 func FuzzNamesAndETags(f *testing.F) {
 	f.Add("a=1&enable", `{"actions": [{"typ": 1}, null], "sql": {}}`, `W/"a", *,,"`)
 	m, _ := operationsLacewing().find("PUT", "/api/lacewing/v1/rules/r")
 	f.Fuzz(func(t *testing.T, query, body, etags string) {
 		w := httptest.NewRecorder()
-		_ = checkNames(m.op, w, query, []byte(body)) // it may reject anything
+		_ = checkNames(m.op, w, query, parseBody(body)) // it may reject anything
 		warnings := w.Header()["Warning"]
 		if len(warnings) > maxWarnings+1 || strings.ContainsFunc(strings.Join(warnings, ""), func(r rune) bool { return r < ' ' || r > '~' }) {
 			t.Errorf("got the warnings %q", warnings)

@@ -18,6 +18,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
+	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -28,6 +29,7 @@ type call struct {
 	api      *restAPI
 	actor    caller.Actor
 	listener Kind
+	reserved []membudget.Reservation
 	err      error // what the adapter returned, if the API's router came from newRouter
 }
 
@@ -175,6 +177,7 @@ func (s *Server) runThrottled(c *call, w http.ResponseWriter, r *http.Request) {
 func (a *restAPI) run(c *call, w http.ResponseWriter, r *http.Request) {
 	r = r.Clone(context.WithValue(r.Context(), callKey{}, c))
 	r.URL.Path, r.URL.RawPath = a.operations().rewritten(c.match)
+	defer c.releaseMemory()
 	err := a.input.validate(c.match, w, r)
 	if err == nil && a.input.conditional {
 		var p admin.Precondition
@@ -185,6 +188,9 @@ func (a *restAPI) run(c *call, w http.ResponseWriter, r *http.Request) {
 		a.format.reject(w, r, rejected.status, rejected.message)
 	} else if err != nil {
 		audit.Fail(r.Context(), err)
+		if err == errOverloaded {
+			w.Header().Set("Retry-After", retryLeader)
+		}
 		a.format.refuse(w, err)
 	} else {
 		a.handler.ServeHTTP(w, r)

@@ -9,6 +9,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
+	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
 )
 
@@ -106,7 +107,10 @@ func (s *Server) bodyLimit(op *operation) int64 {
 		if s.o.SpareMemory == nil {
 			return userfile.MaxSize
 		}
-		return max(op.maxBody, min(s.o.SpareMemory()/importExpansion, userfile.MaxSize))
+		return max(min(op.maxBody, membudget.Size()), min(s.o.SpareMemory()/importExpansion, userfile.MaxSize))
+	}
+	if op.upload {
+		return min(op.maxBody, membudget.Size())
 	}
 	return op.maxBody
 }

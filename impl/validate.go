@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"io"
 	"net/http"
 	"net/url"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/getkin/kin-openapi/openapi3filter"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/internal/textfile"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -50,14 +48,42 @@ func (in *input) validate(m match, w http.ResponseWriter, r *http.Request) error
 	}
 	checked, options := r, in.options
 	options.AuthenticationFunc = openapi3filter.NoopAuthenticationFunc
-	if m.op.body == nil || options.ExcludeRequestBody {
+	body, isDecoded := r.Body.(*jsonBody)
+	if m.op.body == nil || options.ExcludeRequestBody || isDecoded {
 		// The body may be a large file, which its handler reads. The validator would buffer it even without checking it.
 		checked, options.ExcludeRequestBody = r.WithContext(r.Context()), true
 		checked.Body = http.NoBody
 	}
-	err := openapi3filter.ValidateRequest(r.Context(), &openapi3filter.RequestValidationInput{Request: checked, PathParams: m.params, Route: m.op.route, Options: &options})
+	request := &openapi3filter.RequestValidationInput{Request: checked, PathParams: m.params, Route: m.op.route, Options: &options}
+	err := openapi3filter.ValidateRequest(r.Context(), request)
+	if isDecoded && (err == nil || options.MultiError) {
+		if violation := validateValue(request, m.op.body, body); violation != nil && options.MultiError {
+			all, _ := errors.AsType[openapi3.MultiError](err)
+			err = append(all, violation)
+		} else if violation != nil {
+			err = violation
+		}
+	}
 	if err != nil {
 		return in.explain(m.op, err)
+	}
+	if isDecoded && body.bindsValue {
+		r.Body = validatedBody{body}
+	}
+	return nil
+}
+
+// validateValue is [openapi3filter.ValidateRequestBody] for a body that has been decoded.
+func validateValue(request *openapi3filter.RequestValidationInput, schema *openapi3.Schema, body *jsonBody) error {
+	options := append([]openapi3.SchemaValidationOption{openapi3.VisitAsRequest()}, request.Options.SchemaValidationOptions...)
+	if request.Options.MultiError {
+		options = append(options, openapi3.MultiErrors())
+	}
+	if !request.Options.SkipSettingDefaults {
+		options = append(options, openapi3.DefaultsSet(func() { body.text = nil }))
+	}
+	if err := schema.VisitJSON(body.value, options...); err != nil {
+		return &openapi3filter.RequestError{Input: request, RequestBody: request.Route.Operation.RequestBody.Value, Reason: "doesn't match schema", Err: err}
 	}
 	return nil
 }
@@ -72,14 +98,15 @@ func (s *Server) emqInput(merge bool) *input {
 		options: openapi3filter.Options{
 			MultiError:          true, // a missing field takes precedence over an invalid one
 			SkipSettingDefaults: true,
-			KeepValidatedValue:  true, // field names are case-sensitive
 		},
 	}
 }
 
 func (s *Server) prepareEMQ(op *operation, w http.ResponseWriter, r *http.Request, merge bool) error {
-	body, err := readBody(w, r, s.bodyLimit(op))
-	if err != nil {
+	body, err := s.readBody(op, w, r)
+	if rejected, ok := errors.AsType[*rejection](err); ok {
+		return &rejection{status: rejected.status} // EMQ's documents allow no explanation
+	} else if err != nil {
 		return err
 	}
 	query := r.URL.Query()
@@ -94,14 +121,9 @@ func (s *Server) prepareEMQ(op *operation, w http.ResponseWriter, r *http.Reques
 	if body, err = parameters(op, query, body); err != nil {
 		return err
 	}
-	setJSONBody(r, openapi.NormalizeIntegers(body))
+	body = openapi.NormalizeIntegers(body)
+	setBody(r, &jsonBody{value: decodeJSON(body), text: body, bindsValue: true}) // field names are case-sensitive
 	return nil
-}
-
-// setJSONBody replaces the body of a request. The client's Content-Type is ignored, because curl -d declares a form.
-func setJSONBody(r *http.Request, body []byte) {
-	r.Header.Set("Content-Type", "application/json")
-	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 }
 
 // parameters builds the JSON body to validate from what the client sent. An empty body counts as {}, and so does any
@@ -117,7 +139,11 @@ func parameters(op *operation, query url.Values, body []byte) ([]byte, error) {
 	if err := checkJSON(body); err != nil {
 		return nil, &admin.Error{Kind: admin.BadJSON, Message: err.Error()}
 	}
-	if !object {
+	mayChange := len(query) > 0 || bytes.TrimSpace(body)[0] != '{'
+	for _, schema := range op.body.Properties {
+		mayChange = mayChange || schema.Value.Extensions[nullAlias] != nil
+	}
+	if !object || !mayChange {
 		return body, nil
 	}
 	var members map[string]json.RawMessage
@@ -138,7 +164,8 @@ func parameters(op *operation, query url.Values, body []byte) ([]byte, error) {
 	if !changed {
 		return body, nil
 	}
-	return json.Marshal(members)
+	body, err := json.Marshal(members)
+	return replaceInvalidUTF8(body), err // the query may have any bytes
 }
 
 // nullAlias is the extension that names a string which stands for null.
@@ -165,25 +192,4 @@ func asJSON(text string, schema *openapi3.Schema) json.RawMessage {
 	}
 	quoted, _ := json.Marshal(text) // a string always encodes
 	return quoted
-}
-
-// readBody reads a request body of at most limit bytes. Its errors are of type *rejection.
-func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
-	if r.Body == nil || r.ContentLength == 0 {
-		return nil, nil
-	}
-	var body []byte
-	var err error = &http.MaxBytesError{Limit: limit}
-	if r.ContentLength <= limit {
-		body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
-	}
-	if err != nil {
-		w.Header().Set("Connection", "close")
-		if _, large := errors.AsType[*http.MaxBytesError](err); large {
-			return nil, &rejection{status: http.StatusRequestEntityTooLarge}
-		}
-		return nil, &rejection{status: http.StatusRequestTimeout}
-	}
-	_ = http.NewResponseController(w).SetReadDeadline(noDeadline) // only test writers lack deadlines
-	return textfile.TrimBOM(body), nil
 }

@@ -23,6 +23,9 @@ func checkJSON(body []byte) error {
 	if !utf8.Valid(body) { // the decoder would substitute U+FFFD
 		return errors.New("the body is not UTF-8")
 	}
+	if json.Valid(body) {
+		return nil
+	}
 	var any json.RawMessage
 	err := json.Unmarshal(body, &any)
 	if se, ok := errors.AsType[*json.SyntaxError](err); ok {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl"
+	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook"
@@ -13,7 +14,7 @@ import (
 
 // metrics returns the Prometheus metrics that the EMQ APIs have no place for.
 func (n *Node) metrics() []impl.Metric {
-	return slices.Concat(n.registryMetrics(), n.networkMetrics(), n.listeners.Metrics(), n.listeners.HTTPMetrics(), n.admissionMetrics(), n.authMetrics(), n.accessMetrics(), n.engineMetrics(), n.pluginMetrics(), n.ruleMetrics(), n.streamMetrics(), n.tenantMetrics(), n.connectorMetrics(), n.backupMetrics(), n.backlogMetrics(), []impl.Metric{{
+	return slices.Concat(n.registryMetrics(), n.networkMetrics(), n.listeners.Metrics(), n.listeners.HTTPMetrics(), n.admissionMetrics(), n.authMetrics(), n.accessMetrics(), n.engineMetrics(), n.pluginMetrics(), n.ruleMetrics(), n.streamMetrics(), n.tenantMetrics(), n.connectorMetrics(), n.backupMetrics(), n.backlogMetrics(), decodingMetrics(), []impl.Metric{{
 		Name: "lacewing_log_dropped_total", Help: "Log lines that were dropped because the log output was blocked, too slow or failing.",
 		Counter: true, Value: float64(n.logging.dropped()),
 	}, {
@@ -24,6 +25,20 @@ func (n *Node) metrics() []impl.Metric {
 		Name: "lacewing_cluster_elections_total", Help: "Rounds of elections of the metadata's leader that this node has seen, including those without a winner.",
 		Counter: true, Value: float64(n.meta.Elections()),
 	}})
+}
+
+// decodingMetrics returns the load of the budgets for decoding.
+func decodingMetrics() (all []impl.Metric) {
+	for _, b := range membudget.All {
+		waiting, delayed := b.Stats()
+		labels := map[string]string{"kind": b.Name}
+		all = append(all, impl.Metric{
+			Name: "lacewing_decoding_waiting", Help: "Large inputs that are waiting for memory to be decoded.", Labels: labels, Value: float64(waiting),
+		}, impl.Metric{
+			Name: "lacewing_decoding_delayed_total", Help: "Large inputs that have had to wait.", Labels: labels, Counter: true, Value: float64(delayed),
+		})
+	}
+	return all
 }
 
 // pushedMetrics returns the metrics for a Prometheus push gateway.

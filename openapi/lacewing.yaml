@@ -2425,8 +2425,8 @@ paths:
       tags: [Access]
       summary: Import device users
       description: >-
-        The body is a CSV or JSON file of at most 1 GiB. Above 64 MiB, the node must have ten times the file's size in
-        spare memory. The format and the encoding are detected. The whole file is checked first, and nothing is imported
+        The body is a CSV or JSON file of at most 1 GiB. Above 64 MiB or an eighth of its memory limit, the node must
+        have ten times the file's size in spare memory. The format and the encoding are detected. The whole file is checked first, and nothing is imported
         if any line has an error. The import then runs in the background. Poll `get_device_user_import` until its state
         is no longer `hashing` or `storing`. A node runs one import at a time.
       parameters:

@@ -1117,7 +1117,7 @@ paths:
       tags: [Authentication]
       summary: Import device users
       description: >-
-        Imports a CSV or JSON file of at most 64 MiB, and replaces the users that exist. Nothing is imported if any line
+        Imports a CSV or JSON file of at most 64 MiB and an eighth of the node's memory limit, and replaces the users that exist. Nothing is imported if any line
         has an error, lacks the field that `type` names, or has a `namespace`. The users can log in on every reachable node
         when the request returns.
       parameters:

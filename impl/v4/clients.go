@@ -3,9 +3,11 @@ package v4
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	gen "github.com/lacewing-mqtt/lacewing/gen/v4"
@@ -68,7 +70,9 @@ func (h *Handlers) compose(in gen.Message) ([]*clients.Message, error) {
 		Payload: string(in.Payload), Base64: in.Encoding == "base64", Qos: in.Qos, Retain: in.Retain, From: in.Clientid,
 		Properties: new(api.MessageProperties(in.Properties)),
 	}
-	_ = json.Unmarshal(in.Payload, &message.Payload) // any value but a string stays JSON text
+	if strings.HasPrefix(message.Payload, `"`) { // any other value stays JSON text
+		message.Payload = gjson.Parse(message.Payload).Str
+	}
 	all, err := h.admin.Publisher.ComposeEach(message, admin.SplitTopics(cmp.Or(in.Topic, in.Topics)))
 	if admin.KindOf(err) == admin.BadTopic {
 		return nil, errNoTopic

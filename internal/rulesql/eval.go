@@ -47,27 +47,37 @@ type Evaluator struct {
 	Quick bool
 	// Budget, if not 0, replaces the limit on the work of a run that is not quick.
 	Budget int
+	// Allowance, if not 0, makes Run give up with [ErrSlow] before [Evaluator.Memory] exceeds it.
+	Allowance int64
 
 	in       Input
 	payload  Value // undefined until it is read
 	holder   container
 	document document
 
+	worked  int64 // units of work since Reset
+	decoded int64 // bytes for the values of JSON texts since Reset
+	// The last JSON text that was decoded besides the payload, and its value. Several columns often read the same one.
+	lastText  string
+	lastValue Value
+
 	// The storage of the rows.
 	rows       []Value
 	containers []container
 	members    []Member
 
-	s       *Statement
-	work    int // units left
-	usedJQ  bool
-	jqTime  time.Duration // left for the calls of jq, once usedJQ is set
-	stack   []Value       // the arguments of the calls in progress
-	earlier []Member      // the columns of the list that is being evaluated; undefined paths fall through them
-	scope   []Member      // the finished columns and the element, which hide the input's fields
+	s        *Statement
+	work     int // units left
+	granted  int // units that the run has got in all
+	withheld int // further units that its limit permits, but Allowance does not
+	usedJQ   bool
+	jqTime   time.Duration // left for the calls of jq, once usedJQ is set
+	stack    []Value       // the arguments of the calls in progress
+	earlier  []Member      // the columns of the list that is being evaluated; undefined paths fall through them
+	scope    []Member      // the finished columns and the element, which hide the input's fields
 }
 
-// ErrSlow means that a statement must be run again without Evaluator.Quick.
+// ErrSlow means that a statement must be run again without Evaluator.Quick or Evaluator.Allowance.
 var ErrSlow = errors.New("the statement needs more time than a quick run has")
 
 // evalError is the panic value with which an evaluation ends early.
@@ -88,6 +98,7 @@ func recycle[T any](buffer []T) []T {
 // Reset sets the input, and invalidates all values that the Evaluator has returned.
 func (e *Evaluator) Reset(in Input) {
 	e.in, e.payload = in, Value{}
+	e.worked, e.decoded, e.lastText, e.lastValue = 0, 0, "", Value{}
 	e.document.parsed, e.document.top.members = false, recycle(e.document.top.members)
 	e.rows, e.containers, e.members = recycle(e.rows), recycle(e.containers), recycle(e.members)
 }
@@ -97,6 +108,7 @@ func (e *Evaluator) Reset(in Input) {
 func (e *Evaluator) Run(s *Statement) (rows []Value, err error) {
 	first := len(e.rows)
 	defer func() {
+		e.worked += int64(e.granted - max(e.work, 0))
 		switch r := recover().(type) {
 		case nil:
 		case evalError:
@@ -105,12 +117,8 @@ func (e *Evaluator) Run(s *Statement) (rows []Value, err error) {
 			panic(r)
 		}
 	}()
-	e.s, e.work, e.usedJQ, e.stack, e.scope = s, MaxWork+payloadAllowance*len(e.payload.s), false, e.stack[:0], nil
-	if e.Quick {
-		e.work = quickWork
-	} else if e.Budget > 0 {
-		e.work = e.Budget
-	}
+	e.s, e.usedJQ, e.stack, e.scope = s, false, e.stack[:0], nil
+	e.begin(cmp.Or(e.Budget, MaxWork+payloadAllowance*len(e.payload.s)))
 	columns, last := e.selectColumns(s.columns)
 	e.scope = columns
 	switch {
@@ -123,6 +131,15 @@ func (e *Evaluator) Run(s *Statement) (rows []Value, err error) {
 	return e.rows[first:len(e.rows):len(e.rows)], nil
 }
 
+// begin sets the limit on the work of a run.
+func (e *Evaluator) begin(limit int) {
+	if e.Quick {
+		limit = quickWork
+	}
+	e.work, e.granted, e.withheld = 0, 0, 0
+	e.grant(limit)
+}
+
 // spend counts work, and fails when it exceeds the limit.
 func (e *Evaluator) spend(units int) {
 	if e.work -= units; e.work < 0 {
@@ -131,7 +148,9 @@ func (e *Evaluator) spend(units int) {
 }
 
 func (e *Evaluator) exhausted() {
-	e.mayBeSlow()
+	if e.Quick || e.withheld > 0 {
+		panic(evalError{ErrSlow})
+	}
 	failf("the statement exceeds the limit of %d MB of data processed for one input", cmp.Or(e.Budget, MaxWork)>>20)
 }
 
@@ -149,13 +168,18 @@ func (e *Evaluator) field(name string) Value {
 	}
 	if e.payload.Kind() == Undefined {
 		if e.payload = e.in.Field(name, e.s.Dialect); e.payload.Kind() == String {
-			e.holder.kind, e.holder.document, e.payload.c = String, &e.document, &e.holder
+			e.sharePayload()
 		}
 		if !e.Quick {
-			e.work += payloadAllowance * len(e.payload.s)
+			e.grant(payloadAllowance * len(e.payload.s))
 		}
 	}
 	return e.payload
+}
+
+// sharePayload makes all readers of the payload, which is a string, share its decoded form.
+func (e *Evaluator) sharePayload() {
+	e.holder.kind, e.holder.document, e.payload.c = String, &e.document, &e.holder
 }
 
 // reserve returns an empty list with room for n members.

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 	"unsafe"
 )
@@ -122,22 +123,25 @@ func (e *Evaluator) timedSpend() func(units int) {
 	}
 }
 
+// catch is deferred, and turns the early end of an evaluation into an error.
+func catch(err *error) {
+	switch r := recover().(type) {
+	case nil:
+	case evalError:
+		*err = r.error
+	default:
+		panic(r)
+	}
+}
+
+func asString(payload []byte) string { return unsafe.String(unsafe.SliceData(payload), len(payload)) }
+
 // withBudget calls f outside a statement, with the limits of a statement that reads payload.
 func withBudget(name string, payload []byte, quick bool, f func(a args, payload string) error) (err error) {
-	defer func() {
-		switch r := recover().(type) {
-		case nil:
-		case evalError:
-			err = r.error
-		default:
-			panic(r)
-		}
-	}()
-	e := &Evaluator{Quick: quick, work: MaxWork + payloadAllowance*len(payload)}
-	if quick {
-		e.work = quickWork
-	}
-	return f(args{e: e, call: &call{name: name}}, unsafe.String(unsafe.SliceData(payload), len(payload)))
+	defer catch(&err)
+	e := &Evaluator{Quick: quick}
+	e.begin(MaxWork + payloadAllowance*len(payload))
+	return f(args{e: e, call: &call{name: name}}, asString(payload))
 }
 
 var errTooComplex = errors.New("the payload is too large or too complex to check")
@@ -145,11 +149,30 @@ var errTooComplex = errors.New("the payload is too large or too complex to check
 // Validate returns an error unless a payload matches a schema within the limits of a statement. If quick is set, the error may
 // be [ErrSlow].
 func Validate(s Schema, payload []byte, messageType string, quick bool) error {
-	var mismatch error
-	err := withBudget("validation", payload, quick, func(a args, payload string) error {
-		mismatch = checkData(s, StringValue(payload), messageType, a.e.timedSpend())
-		return nil
-	})
+	return validate(s, payload, messageType, quick, 0)
+}
+
+// ValidateInTurn is like Validate without quick. A slow check waits for its turn.
+func ValidateInTurn(s Schema, payload []byte, messageType string) error {
+	err := Validate(s, payload, messageType, true)
+	if err == ErrSlow {
+		turn := InTurn(func(allowance int64) bool {
+			err = validate(s, payload, messageType, false, allowance)
+			return err != ErrSlow
+		})
+		turn.Release()
+	}
+	return err
+}
+
+var validators = sync.Pool{New: func() any { return new(Evaluator) }}
+
+func validate(s Schema, payload []byte, messageType string, quick bool, allowance int64) error {
+	e := validators.Get().(*Evaluator)
+	e.Quick, e.Allowance = quick, allowance
+	mismatch, err := e.check(s, payload, messageType)
+	e.Reset(nil)
+	validators.Put(e)
 	switch err {
 	case nil:
 		return mismatch
@@ -157,6 +180,15 @@ func Validate(s Schema, payload []byte, messageType string, quick bool) error {
 		return err
 	}
 	return errTooComplex
+}
+
+// check returns why a payload does not match a schema, or the error that has ended the check.
+func (e *Evaluator) check(s Schema, payload []byte, messageType string) (mismatch, err error) {
+	defer catch(&err)
+	e.begin(MaxWork + payloadAllowance*len(payload))
+	e.payload = StringValue(asString(payload))
+	e.sharePayload()
+	return checkData(s, e.payload, messageType, e.timedSpend()), nil
 }
 
 // checkDepth fails if a value lies below too many arrays, objects or messages.

@@ -57,7 +57,7 @@ func runJQ(a args) Value {
 			e.jqTime = min(time.Duration(a.count(2, 1))*time.Millisecond, maxJQTimeout)
 		}
 	}
-	outputs, took, err := callJQ(jqCall{a.str(0), input, e.jqTime, e.work})
+	outputs, took, err := callJQ(jqCall{a.str(0), input, e.jqTime, e.work + e.withheld})
 	if err != nil {
 		failf("jq: %w", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -16,6 +17,9 @@ const MaxJSONDepth = 128
 
 // explainJSON returns the reason why parseJSON has rejected text. The parser itself keeps no position, which would slow it down.
 func explainJSON(text string) error {
+	if !jsonCost.Fits(text) {
+		return errTooManyValues()
+	}
 	at := len(text)
 	for i, r := range text {
 		if r == utf8.RuneError && !strings.HasPrefix(text[i:], string(utf8.RuneError)) {
@@ -55,7 +59,7 @@ func ParseJSON(text string) (Value, error) {
 // parseJSON checks all of text but decodes only its top level. It reuses the container into, if that is not nil.
 func parseJSON(text string, into *container) (Value, bool) {
 	start := skipSpace(text, 0)
-	if start == len(text) || !utf8.ValidString(text) {
+	if start == len(text) || !utf8.ValidString(text) || !jsonCost.Fits(text) {
 		return Value{}, false
 	}
 	if c := text[start]; c == '{' || c == '[' {
@@ -137,7 +141,12 @@ func split(s string, i int, into *container) (v Value, end int) {
 	if s[i] == '{' {
 		into.kind, into.repeated = Object, true
 	}
-	end = skipContainer(s, i, 0, into)
+	// The lower limit on the depth shows at no cost whether the text is shallow, as nearly all are.
+	end = skipContainer(s, i, MaxJSONDepth-MaxDecodedDepth, into)
+	if into.shallow = end >= 0; !into.shallow {
+		into.members = into.members[:0]
+		end = skipContainer(s, i, 0, into)
+	}
 	into.size = end - i
 	return Value{c: into}, end
 }
@@ -212,6 +221,9 @@ func skipContainer(s string, i, depth int, into *container) int {
 			return -1
 		}
 		if into != nil {
+			if n := len(into.members); n == cap(into.members) && n >= maxKept {
+				into.members = slices.Grow(into.members, expectedMembers(n, end, s[end:]))
+			}
 			into.members = append(into.members, Member{})
 			m := &into.members[len(into.members)-1] // a literal would be built on the stack and copied
 			m.Key, m.Value = key, Value{c: &scalars[encoded], s: s[i:end]}
@@ -226,6 +238,13 @@ func skipContainer(s string, i, depth int, into *container) int {
 		}
 		i = skipSpace(s, i+1)
 	}
+}
+
+// expectedMembers estimates how many members a large container still gets from the rest of its text, if the first used bytes had n.
+// Growing in the small steps of append would allocate five times its final size.
+func expectedMembers(n, used int, rest string) int {
+	atSameDensity := int(int64(n) * int64(len(rest)) / int64(used))
+	return min(atSameDensity+n/4, strings.Count(rest, ",")) + 1
 }
 
 // needsEscape marks the bytes that cannot appear literally in a JSON string.

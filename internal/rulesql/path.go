@@ -59,12 +59,22 @@ func (p *path) follow(e *Evaluator, v Value, tentative bool) Value {
 	return v
 }
 
-// enter is Value.enter with the work counted.
+// enter is Value.enter with the work and the memory counted.
 func (e *Evaluator) enter(v Value) Value {
-	if v.Kind() == String && v.c.document == nil {
-		e.spend(len(v.s))
+	switch {
+	case v.Kind() != String:
+		return v
+	case v.c.document != nil:
+		if !v.c.document.parsed && len(v.s) > smallPayload {
+			e.chargeJSON(v.s)
+		}
+		return v.enter()
 	}
-	return v.enter()
+	if e.spend(len(v.s)); v.s != e.lastText {
+		e.chargeJSON(v.s)
+		e.lastText, e.lastValue = v.s, v.enter()
+	}
+	return e.lastValue
 }
 
 // decodePayload decodes a string that must be JSON. Dialect 3 reads anything but an object as an empty object.

@@ -54,6 +54,7 @@ type Member struct {
 // container holds the fields of an object, or the elements of an array with empty keys.
 type container struct {
 	kind     Kind
+	shallow  bool // it comes from JSON text that is nested at most MaxDecodedDepth levels deep
 	members  []Member
 	size     int            // approximate length of the JSON text
 	repeated bool           // the same key may occur more than once
@@ -196,6 +197,31 @@ func (v Value) Members() iter.Seq2[string, Value] {
 			}
 		}
 	}
+}
+
+// IsShallow reports whether v is an array or object that is known to be nested at most [MaxDecodedDepth] levels deep.
+func (v Value) IsShallow() bool { return v.c != nil && v.c.shallow }
+
+// Key returns the name of field i of an object, for i below Len.
+func (v Value) Key(i int) string { return v.members()[i].Key }
+
+// Scratch is reusable memory for [Value.Peek].
+type Scratch struct{ c container }
+
+// Peek returns element or field i, for i below Len. Unlike Index and Member, it does not keep what it decodes. The result is
+// valid until the next use of s.
+func (v Value) Peek(i int, s *Scratch) Value {
+	child := v.members()[i].Value
+	if child.Kind() == encoded {
+		return decode(child.s, &s.c)
+	}
+	return child
+}
+
+// Clear drops the references of s to decoded text, and its memory if that is large.
+func (s *Scratch) Clear() {
+	s.c.members, s.c.index = recycle(s.c.members), nil
+	clear(s.c.members[:cap(s.c.members)])
 }
 
 // members returns the content of an array or object, without repeated keys. Its values may still be encoded.

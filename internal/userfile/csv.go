@@ -2,6 +2,7 @@ package userfile
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/csv"
 	"errors"
 	"io"
@@ -40,7 +41,9 @@ func (f *File) findHeader(text string) (h header, found bool) {
 		if strings.Trim(line, " \t,;|\"") == "" {
 			continue
 		}
-		titles++
+		if titles++; len(line) > maxRow {
+			continue
+		}
 		for _, h.delimiter = range delimiters {
 			r := csv.NewReader(strings.NewReader(line))
 			r.Comma, r.LazyQuotes = h.delimiter, true
@@ -82,13 +85,20 @@ func (f *File) readCSV(text string) {
 		return
 	}
 	f.warnUnused(h.columns, "column", h.headings)
-	r := csv.NewReader(strings.NewReader(h.rest))
+	row := &rowLimiter{Reader: strings.NewReader(h.rest)}
+	r := csv.NewReader(row)
 	r.Comma, r.FieldsPerRecord, r.ReuseRecord = h.delimiter, -1, true
 	r.TrimLeadingSpace = h.padded && h.delimiter != '\t'
 	lines := lineFinder{text: h.rest}
 	for f.ErrorCount < MaxUsers {
+		row.read = 0
+		start := r.InputOffset()
 		cells, err := r.Read()
-		if bad, ok := errors.AsType[*csv.ParseError](err); ok {
+		if row.read > maxRow {
+			line := h.line + 1 + strings.Count(h.rest[:start], "\n")
+			f.Fail(line, "the row is longer than %d KB; check that its quotes are closed, and that each user has a line", maxRow>>10)
+			return
+		} else if bad, ok := errors.AsType[*csv.ParseError](err); ok {
 			f.Fail(h.line+bad.StartLine, `a quote is misplaced or missing; enclose the value in quotes, and write a quote in it as ""`)
 			continue
 		} else if err != nil { // the end of the text
@@ -106,6 +116,22 @@ func (f *File) readCSV(text string) {
 			return
 		}
 	}
+}
+
+// rowLimiter ends the text when more than maxRow bytes have been read for one row. Empty lines do not count.
+type rowLimiter struct {
+	*strings.Reader
+	read int
+}
+
+// Read implements [io.Reader].
+func (r *rowLimiter) Read(p []byte) (int, error) {
+	if r.read > maxRow {
+		return 0, io.EOF
+	}
+	n, err := r.Reader.Read(p)
+	r.read += n - bytes.Count(p[:n], []byte("\n"))
+	return n, err
 }
 
 // addRow is add for the cells of a CSV row. quoted reports whether the cell of a field was enclosed in quotes.

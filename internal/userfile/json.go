@@ -107,8 +107,11 @@ func (r *jsonReader) readObject(top bool) error {
 			}
 			continue
 		}
-		var value any
-		if err := r.d.Decode(&value); err != nil {
+		if len(keys) == maxFields {
+			return errNotUser
+		}
+		value, err := r.readField()
+		if err != nil {
 			return err
 		}
 		// A name or password that consists of digits is often written as a number. Its text is kept exactly.
@@ -142,6 +145,17 @@ func (r *jsonReader) readObject(top bool) error {
 		}
 	}
 	return nil
+}
+
+// readField reads the value of a field. An array or object stays text, because its values could take any amount of memory.
+func (r *jsonReader) readField() (value any, err error) {
+	next := strings.TrimLeft(r.text[r.d.InputOffset():], ": \t\r\n")
+	if strings.HasPrefix(next, "[") || strings.HasPrefix(next, "{") {
+		value = new(json.RawMessage)
+		return value, r.d.Decode(value)
+	}
+	err = r.d.Decode(&value)
+	return value, err
 }
 
 // WriteJSON writes names and their password hashes as an array with one user on each line.

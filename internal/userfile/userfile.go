@@ -30,7 +30,9 @@ const (
 	MaxUsers    = 2_000_000 // as many as a cluster holds
 	MaxErrors   = 1000      // further errors are only counted
 	maxWarnings = 20
-	maxPassword = 65535 // the most that a CONNECT packet can carry
+	maxRow      = 256 << 10 // bytes; each cell of a row takes memory, even if it is empty
+	maxFields   = 1000      // of a user in JSON
+	maxPassword = 65535     // the most that a CONNECT packet can carry
 )
 
 // User is one row. Exactly one of Password and Hash is set.
@@ -90,11 +92,11 @@ func Parse(data []byte, kind Kind, o Options) *File {
 	if isJSON(text, kind) {
 		read = (*File).readJSON
 	}
-	if strings.Count(text, "\n") >= MaxUsers || strings.Count(text, "{") > MaxUsers { // refuse before the rows fill the memory
+	if most := o.maxRows(); strings.Count(text, "\n") >= most || strings.Count(text, "{") > most { // refuse before the rows fill the memory
 		counted := &File{kind: kind, options: o, counting: true}
 		read(counted, text)
-		if counted.rows > MaxUsers {
-			f.Errors, f.ErrorCount = []LineError{{1, tooManyRows}}, 1
+		if counted.rows > most {
+			f.Errors, f.ErrorCount = []LineError{{1, o.describeTooManyRows()}}, 1
 			return f
 		}
 	}
@@ -106,7 +108,23 @@ func Parse(data []byte, kind Kind, o Options) *File {
 	return f
 }
 
-var tooManyRows = fmt.Sprintf("the file has more than %d rows; split it", MaxUsers)
+// rowMemory is what an import needs for each row, in bytes.
+const rowMemory = 400
+
+// maxRows returns the number of rows that a file may have.
+func (o Options) maxRows() int {
+	if o.Memory == 0 {
+		return MaxUsers
+	}
+	return int(min(o.Memory/rowMemory, MaxUsers))
+}
+
+func (o Options) describeTooManyRows() string {
+	if o.maxRows() < MaxUsers {
+		return fmt.Sprintf("the file has more than the %d rows that fit into the node's memory; split it", o.maxRows())
+	}
+	return fmt.Sprintf("the file has more than %d rows; split it", MaxUsers)
+}
 
 // jsonStart matches the beginning of a JSON list of users, but not a title such as "[Devices]".
 var jsonStart = lazyregexp.New(`^\s*[\[{]\s*([\[\]{}"]|$)`)
@@ -148,7 +166,7 @@ var flags = map[string]bool{
 // add checks a row and adds it. It returns false if the file has too many rows to continue.
 func (f *File) add(u User, c columns, cells []string) bool {
 	if f.rows++; f.counting {
-		return f.rows <= MaxUsers
+		return f.rows <= f.options.maxRows()
 	}
 	superuser, isFlag := f.readSuperuser(u.Line, c.cell(fieldSuperuser, cells))
 	u.Superuser = superuser
@@ -160,7 +178,7 @@ func (f *File) add(u User, c columns, cells []string) bool {
 	}
 	switch all := u.Name + "," + u.Password + "," + u.Salt; {
 	case len(f.Users)+f.ErrorCount >= MaxUsers:
-		f.Fail(u.Line, "%s", tooManyRows)
+		f.Fail(u.Line, "%s", f.options.describeTooManyRows())
 		return false
 	case strings.ContainsRune(all, utf8.RuneError):
 		f.Fail(u.Line, "the line is not valid UTF-8; save the file with the encoding UTF-8 (in Excel, as CSV UTF-8)")

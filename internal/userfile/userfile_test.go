@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -104,8 +105,29 @@ func TestRejectedFiles(t *testing.T) {
 
 func TestTooManyRowsAreRefusedBeforeTheyAreKept(t *testing.T) {
 	f := Parse([]byte("username,password\n"+strings.Repeat("a,1\n", MaxUsers+1)), Usernames, Options{})
-	if f.ErrorCount != 1 || len(f.Users) > 0 || f.Errors[0].Message != tooManyRows {
-		t.Errorf("got %d users and %d errors, want only %q", len(f.Users), f.ErrorCount, tooManyRows)
+	if f.ErrorCount != 1 || len(f.Users) > 0 || f.Errors[0].Message != (Options{}).describeTooManyRows() {
+		t.Errorf("got %d users and %d errors, want only %q", len(f.Users), f.ErrorCount, Options{}.describeTooManyRows())
+	}
+}
+
+func TestMemoryStaysNearTheSizeOfTheFile(t *testing.T) {
+	many := func(s string) string { return strings.Repeat(s, (4<<20)/len(s)) }
+	for _, c := range [][2]string{
+		{"username,password\na,1\n" + many(","), "{3 the row is longer than 256 KB"},
+		{"username,password\n" + many("\"\n\",,,,"), "{2 the row is longer"},
+		{"a" + many(",") + "\n", "no header line"},
+		{`{"username":"a","password":[` + many("{},") + "0]}", "must be a string"},
+		{`{"username":"a"` + many(`,"":0`) + "}", "expected a user"},
+		{"username,password\n" + many("pump-0042,secret\n"), "the 1000 rows that fit"},
+	} {
+		var before, after runtime.MemStats
+		data := []byte(c[0])
+		runtime.ReadMemStats(&before)
+		f := Parse(data, Usernames, Options{Memory: 1000 * rowMemory})
+		runtime.ReadMemStats(&after)
+		if got, times := fmt.Sprint(f.Errors), (after.TotalAlloc-before.TotalAlloc)/uint64(len(data)); !strings.Contains(got, c[1]) || times > 30 {
+			t.Errorf("%.40q: got %.200s after allocating %d times its size, want %q", c[0], got, times, c[1])
+		}
 	}
 }
 

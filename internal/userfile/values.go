@@ -26,6 +26,8 @@ var (
 
 // Options say how to read the hashes of the rows that do not say it themselves.
 type Options struct {
+	// Memory, if not 0, limits the number of rows to what fits into that many bytes.
+	Memory int64
 	// Algorithm is the name of a hash, or "plain". With a hash, a file that has no column for hashes has them in its
 	// column for passwords.
 	Algorithm    string

@@ -2,14 +2,19 @@ package rules
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
+	"github.com/lacewing-mqtt/lacewing/plugins/luahook"
 	"github.com/tidwall/gjson"
 )
 
@@ -30,7 +35,11 @@ const window = 32 // messages per read
 // forwarder returns a function that passes one read of QoS 0 messages from a publisher to a subscriber. It uses the
 // engine alone, without sockets, which would hide the cost of rules.
 func forwarder(b *testing.B, topics int, payload string, settings ...string) func() {
-	e := plugintest.Start(b, Descriptor(), append(settings, "mqtt.allow_anonymous=true")...).Engine
+	return forwarderWith(b, Descriptor(), topics, payload, settings...)
+}
+
+func forwarderWith(b *testing.B, d plugins.Descriptor, topics int, payload string, settings ...string) func() {
+	e := plugintest.Start(b, d, append(settings, "mqtt.allow_anonymous=true")...).Engine
 	l, err := e.AddListener(engine.ListenerOptions{Name: "bench", Protocol: "mqtt:bench"})
 	testkit.Must(b, err)
 	batch := e.NewBatch()
@@ -122,4 +131,60 @@ func BenchmarkTwoFields(b *testing.B) {
 	b.ReportMetric(ns[0], "ns/gjson")
 	b.ReportMetric(ns[2]-ns[1], "ns/rule")
 	b.ReportMetric((ns[2]-ns[1])/ns[0], "ratio")
+}
+
+// batchOfReadings has about 10 KB.
+var batchOfReadings = `{"temp":21.5,"device":"pump-0042","rows":[` + strings.Repeat(`{"t": 1798282402, "v": 0.37, "q": "good"}, `, 219) + `{"t":1,"v":1}]}`
+
+// BenchmarkRatioOfSchemas compares a validation with a rule that reads the same fields. The ratio should be at most 3 for a schema
+// with one field, and 1.5 for one that describes all rows.
+func BenchmarkRatioOfSchemas(b *testing.B) {
+	const (
+		small   = `{"type":"object","required":["temp"],"properties":{"temp":{"type":"number"}}}`
+		row     = `{"type":"object","required":["t","v"],"properties":{"t":{"type":"integer"},"v":{"type":"number","minimum":0,"maximum":100},"q":{"enum":["good","bad"]}}}`
+		full    = `{"type":"object","required":["temp","device"],"properties":{"temp":{"type":"number"},"device":{"type":"string"},"rows":{"type":"array","items":` + row + `}}}`
+		where   = `rule.r.sql=SELECT topic FROM "sensors/#" WHERE payload.temp > 90`
+		forEach = `rule.r.sql=FOREACH payload.rows DO item.t AS t, item.v AS v, item.q AS q FROM "sensors/#"`
+	)
+	compare := func(name string, sender func(settings ...string) func(), schema, rule string) {
+		b.Run(name, func(b *testing.B) {
+			ns := sideBySide(b, sender(validating(schema, "sensors/#")...), sender(rule))
+			b.ReportMetric(ns[0], "ns/msg")
+			b.ReportMetric(ns[0]/ns[1], "ratio")
+		})
+	}
+	compare("200 bytes", func(settings ...string) func() { return forwarder(b, 1, reading, settings...) }, small, where)
+	compare("10 KB", func(settings ...string) func() { return forwarder(b, 1, batchOfReadings, settings...) }, small, where)
+	// On a busy machine, a connection would offload this check, which a forwarder cannot follow.
+	compare("10 KB in full", func(settings ...string) func() {
+		e, m := plugintest.Start(b, Descriptor(), settings...).Engine, &engine.Message{Topic: "sensors/1", Payload: []byte(batchOfReadings)}
+		return func() {
+			for range window {
+				_, err := e.Publish(m)
+				testkit.Must(b, err)
+			}
+		}
+	}, full, forEach)
+}
+
+// BenchmarkRatioOfLuaJSON compares a script that adds a field to a payload with a rule that does so. The ratio must be at most 4.
+func BenchmarkRatioOfLuaJSON(b *testing.B) {
+	const script = `local json = require "json"
+		function on_message_publish(clientid, username, topic, payload, qos, retain)
+			local reading = json.decode(payload)
+			reading.line = 7
+			return topic, json.encode(reading), qos, retain
+		end
+		function register_hook() return "on_message_publish" end`
+	dir := b.TempDir()
+	testkit.Must(b, os.Mkdir(filepath.Join(dir, "scripts"), 0o700))
+	testkit.Must(b, os.WriteFile(filepath.Join(dir, "scripts", "add.lua"), []byte(script), 0o600))
+	for name, payload := range map[string]string{"200 bytes": reading, "10 KB": batchOfReadings} {
+		b.Run(name, func(b *testing.B) {
+			ns := sideBySide(b, forwarderWith(b, luahook.Descriptor(), 1, payload, "node.data_dir="+dir), forwarder(b, 1, payload,
+				`rule.r.sql=SELECT map_put('line', 7, json_decode(payload)) AS v FROM "sensors/#"`, "rule.r.republish.topic=out", "rule.r.republish.payload=${v}"))
+			b.ReportMetric(ns[0], "ns/msg")
+			b.ReportMetric(ns[0]/ns[1], "ratio")
+		})
+	}
 }

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"runtime"
 	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
@@ -18,6 +18,7 @@ import (
 type execution struct {
 	input
 	evaluator rulesql.Evaluator
+	turn      membudget.Reservation // for the rows of a large input
 	results   []result
 	failures  []failure
 	deferred  []*rule       // the rules that run on the input later, from their queues
@@ -65,6 +66,10 @@ func (s *ruleSet) Derive(d *engine.Derivation, m *engine.Message, match any) err
 }
 
 func (x *execution) release() {
+	x.turn.Release()
+	if x.evaluator.Memory() > membudget.Small { // in the pool, its rows would outlive the reservation
+		return
+	}
 	x.input, x.behind, x.rerun, x.queue = input{}, false, false, nil
 	executions.Put(x)
 }
@@ -115,17 +120,28 @@ func (x *execution) run(d *engine.Derivation, rules []*rule) error {
 	return x.act(d, false)
 }
 
-// slowRuns limits the offloaded inputs that are evaluated at a time, and so their memory. Inputs wait in order of arrival,
-// and a connection has only one.
-var slowRuns = make(chan struct{}, max(runtime.GOMAXPROCS(0), 2))
-
 // evaluate runs the statements, and has no other effect. It returns false if the input must leave the event loop first.
 func (x *execution) evaluate(d *engine.Derivation, rules []*rule) bool {
-	quick := d.CanOffload()
-	if d.Offloaded() {
-		slowRuns <- struct{}{}
-		defer func() { <-slowRuns }()
+	if !d.MayWait() {
+		return x.attempt(d, rules, d.CanOffload(), 0)
 	}
+	wasOffloaded := d.Offloaded() && !x.m.Inside // so a quick attempt has failed
+	if !wasOffloaded && x.attempt(d, rules, true, 0) {
+		return true
+	}
+	x.turn = rulesql.InTurn(func(allowance int64) bool { return x.attempt(d, rules, false, allowance) })
+	if used := x.evaluator.Memory(); used > membudget.Small { // the rows keep that memory until the actions have ended
+		x.turn.Shrink(used)
+		d.ForbidWaiting()
+	} else {
+		x.turn.Release()
+	}
+	return true
+}
+
+// attempt is evaluate within the limits of an Evaluator. It returns false if they are too low.
+func (x *execution) attempt(d *engine.Derivation, rules []*rule, quick bool, allowance int64) bool {
+	x.evaluator.Allowance = allowance
 	x.evaluator.Reset(&x.input)
 	x.results, x.deferred = x.results[:0], x.deferred[:0]
 	for _, r := range rules {
@@ -150,7 +166,7 @@ func (x *execution) evaluate(d *engine.Derivation, rules []*rule) bool {
 		}
 		x.results = append(x.results, res)
 	}
-	x.evaluator.Quick = false
+	x.evaluator.Quick, x.evaluator.Allowance = false, 0
 	return true
 }
 

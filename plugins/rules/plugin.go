@@ -326,7 +326,7 @@ func (e *Engine) install(s *ruleSet) {
 	e.current.Store(s)
 	switch {
 	case len(s.checks) > 0:
-		e.env.Engine.SetDeriver(validatingSet{s})
+		e.env.Engine.SetDeriver(validatingSet{ruleSet: s})
 	case len(s.byEvent[rulesql.MessagePublish]) > 0:
 		e.env.Engine.SetDeriver(s)
 	default:

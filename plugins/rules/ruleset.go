@@ -69,12 +69,13 @@ type ruleSet struct {
 	mismatches  map[string][]mismatch // by rule
 
 	// The index of the rules that run.
-	byEvent  [rulesql.NumEvents][]*rule
-	byFilter topic.Trie[selection, *selection]
-	bySource map[string][]*rule
-	anyTopic selection
-	prefixes prefixSet // of the filters
-	usesJQ   bool      // in a rule for messages
+	byEvent        [rulesql.NumEvents][]*rule
+	byFilter       topic.Trie[selection, *selection]
+	checksByFilter topic.Trie[checkList, *checkList]
+	bySource       map[string][]*rule
+	anyTopic       selection
+	prefixes       prefixSet // of the filters
+	usesJQ         bool      // in a rule for messages
 
 	schemas        map[string]*namedSchema
 	schemaProblems []string

@@ -61,6 +61,15 @@ type check struct {
 	*validationCounters
 }
 
+// checkList has the checks of one topic filter.
+type checkList struct {
+	filter string
+	checks []*check
+}
+
+// Key implements topic.Keyed.
+func (l *checkList) Key() string { return l.filter }
+
 type validationCounters struct{ passed, failed atomic.Int64 }
 
 // loadChecks indexes the validations of s.file and the stored ones. They keep the counters that they had in old.
@@ -96,6 +105,8 @@ func (s *ruleSet) loadChecks(old *ruleSet, view raftstore.View) {
 		s.checks = append(s.checks, c)
 		for _, filter := range c.Topics {
 			s.checked.add(filter)
+			list, _ := s.checksByFilter.GetOrInsert(filter, func() *checkList { return &checkList{filter: filter} })
+			list.checks = append(list.checks, c)
 		}
 	}
 }
@@ -105,16 +116,22 @@ func (s *ruleSet) checksOf(name string, found []*check) []*check {
 	if len(s.checks) == 0 || !s.checked.mayMatch(name) {
 		return found
 	}
-	for _, c := range s.checks {
-		if slices.ContainsFunc(c.Topics, func(filter string) bool { return topic.Match(filter, name) }) {
-			found = append(found, c)
-		}
+	var buffer [4]*checkList
+	for _, list := range s.checksByFilter.Match([]byte(name), buffer[:0]) {
+		found = append(found, list.checks...)
 	}
-	return found
+	slices.SortFunc(found, func(a, b *check) int { return strings.Compare(a.Name, b.Name) })
+	return slices.Compact(found)
 }
 
 // validatingSet is a ruleSet that has checks. Without them the broker gets a plain engine.Deriver, and skips validation altogether.
-type validatingSet struct{ *ruleSet }
+type validatingSet struct {
+	*ruleSet
+	waits bool // a slow check waits for its turn
+}
+
+// Waiting implements engine.WaitingValidator.
+func (s validatingSet) Waiting() engine.EarlyValidator { return validatingSet{s.ruleSet, true} }
 
 // noRules is the selection of a topic that has checks but no rules.
 var noRules = &selection{}
@@ -139,7 +156,7 @@ type finding struct {
 }
 
 // examine appends the results of the checks for m, and has no other effect.
-func (s *ruleSet) examine(found []finding, m *engine.Message, quick bool) (_ []finding, slow bool) {
+func (s validatingSet) examine(found []finding, m *engine.Message, quick bool) (_ []finding, slow bool) {
 	if m.Retain && len(m.Payload) == 0 { // it deletes a retained message
 		return found, false
 	}
@@ -152,7 +169,9 @@ func (s *ruleSet) examine(found []finding, m *engine.Message, quick bool) (_ []f
 			}
 		}
 		err := c.broken
-		if err == nil {
+		if err == nil && s.waits && !quick {
+			err = rulesql.ValidateInTurn(c.schema, m.Payload, c.MessageType)
+		} else if err == nil {
 			err = rulesql.Validate(c.schema, m.Payload, c.MessageType, quick)
 		}
 		switch err {
@@ -258,4 +277,4 @@ func (e *Engine) ValidationsOf(name string) (all []Validation) {
 	return all
 }
 
-var _ engine.EarlyValidator = validatingSet{}
+var _ engine.WaitingValidator = validatingSet{}

@@ -16,6 +16,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 	"github.com/lacewing-mqtt/lacewing/internal/password"
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -114,6 +115,7 @@ func (u UserImports) start(ctx context.Context, kind CredentialKind, file []byte
 		api.ExistingUserSkip: raftstore.SkipExisting, api.ExistingUserReplace: raftstore.ReplaceExisting,
 	}[o.Existing]
 	noSuperusers := raftstore.ExcludesSuperusers(ctx)
+	o.Memory = 2 * membudget.Ceiling() // only one import runs at a time
 	rows, status, err := s.checkUsers(kind, userfile.Parse(file, kind.fileKind(), o.Options), o.Scheme, mode, noSuperusers)
 	if s.RequirePlugin(ctx, kind) != nil {
 		status.Warnings = append(status.Warnings, fmt.Sprintf("the plugin %s is not loaded, so these passwords are not checked yet", kind))

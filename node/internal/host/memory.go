@@ -24,9 +24,18 @@ const (
 	// garbageShare is how much may be allocated above the live data, or above highShare, before a collection is forced. Live data
 	// can pass highShare by as much, which must leave room for small clients below criticalShare.
 	garbageShare = 0.06
-	// runtimeShare is the soft limit of the Go runtime.
-	runtimeShare = 0.90
+	// The soft limit of the Go runtime lies between these shares, and leaves room for programMemory if it can.
+	minRuntimeShare, maxRuntimeShare = 0.80, 0.90
 )
+
+// programMemory is the resident size of the program's code and constants, which the Go runtime does not count.
+const programMemory = 64 << 20
+
+// runtimeLimit returns the soft limit of the Go runtime for a memory limit.
+func runtimeLimit(limit uint64) int64 {
+	total := float64(limit)
+	return int64(min(max(total-programMemory, minRuntimeShare*total), maxRuntimeShare*total))
+}
 
 const (
 	// fillRate is more than clients can make the heap grow, in bytes per second. It decides how often memory is sampled.

@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
+
+	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 )
 
 // MemoryLimit is one node's claim on the soft memory limit of the Go runtime, which the whole process shares.
@@ -28,6 +30,14 @@ var softLimit = struct {
 // until Release is called, unless GOMEMLIMIT sets that limit or only the machine's memory is known. If nobody has assigned
 // memory to the process, what other programs use is subtracted from the machine's.
 func (l *MemoryLimit) Apply() uint64 {
+	limit := l.find()
+	if limit > 0 {
+		membudget.SetLimit(l, int64(limit))
+	}
+	return limit
+}
+
+func (l *MemoryLimit) find() uint64 {
 	explicit := lowest(uint64(l.Configured), processMemoryLimit())
 	if os.Getenv("GOMEMLIMIT") == "" {
 		l.claim(explicit)
@@ -54,8 +64,11 @@ func (l *MemoryLimit) shareOf(total, available uint64) uint64 {
 	return total - l.others.Load()
 }
 
-// Release undoes the effect of Apply on the Go runtime.
-func (l *MemoryLimit) Release() { l.claim(0) }
+// Release undoes the effect of Apply on the process.
+func (l *MemoryLimit) Release() {
+	l.claim(0)
+	membudget.SetLimit(l, 0)
+}
 
 func (l *MemoryLimit) claim(bytes uint64) {
 	s := &softLimit
@@ -74,7 +87,7 @@ func (l *MemoryLimit) claim(bytes uint64) {
 	}
 	s.applied = s.own
 	for _, claim := range s.claims {
-		s.applied = min(s.applied, int64(float64(claim)*runtimeShare))
+		s.applied = min(s.applied, runtimeLimit(claim))
 	}
 	debug.SetMemoryLimit(s.applied)
 }

@@ -31,6 +31,7 @@ var errDepth = fmt.Errorf("the payload is nested more than %d levels deep", rule
 // JSON is a JSON Schema.
 type JSON struct {
 	document any
+	view     *view
 	warnings []string
 
 	mu   sync.Mutex
@@ -42,7 +43,8 @@ type JSON struct {
 type checker struct {
 	*jsonschema.Schema
 	spend   func(units int)
-	unknown []string // the keywords that have no meaning
+	scratch []*rulesql.Scratch // one for each depth that a payload has reached
+	unknown []string           // the keywords that have no meaning
 }
 
 // ParseJSON compiles a JSON Schema. Without $schema, it follows draft 2020-12.
@@ -118,6 +120,9 @@ func (s *JSON) compile() (*checker, error) {
 		return nil, cmp.Or(patternErr, err)
 	}
 	c.Schema = root
+	if s.view == nil { // at the first call, and before meter removes keywords
+		s.view = new(viewBuilder).build([]*jsonschema.Schema{root}, 0)
+	}
 	for _, sub := range all {
 		c.meter(sub)
 	}
@@ -132,9 +137,17 @@ func (c *checker) meter(sub *jsonschema.Schema) {
 	}
 	// A branch can fail before its own format is checked, so its parent pays for it.
 	cost := stepCost * (1 + len(sub.AnyOf) + len(sub.OneOf) + len(sub.AllOf))
-	allowed := newEnum(sub.Enum)
+	allowed, limits, typeOnly := newEnum(sub.Enum), newBounds(sub), takeIntegerType(sub)
 	sub.Enum = nil
 	sub.Format = &jsonschema.Format{Name: format.Name, Validate: func(v any) error {
+		if _, isInteger := v.(int64); typeOnly != nil && !isInteger {
+			if err := typeOnly.Validate(v); err != nil {
+				return err
+			}
+		}
+		if limits != nil {
+			limits.prepare(v)
+		}
 		size := 0
 		switch v := v.(type) {
 		case string:
@@ -166,6 +179,9 @@ func (s *JSON) borrow() (*checker, error) {
 
 func (s *JSON) release(c *checker) {
 	c.spend = nil
+	for _, scratch := range c.scratch {
+		scratch.Clear()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.idle = append(s.idle, c)
@@ -187,16 +203,20 @@ func (s *JSON) Decode(data rulesql.Value, _ string, spend func(int)) (_ rulesql.
 			return data, fmt.Errorf("the payload is %w", err)
 		}
 	}
-	instance, err := toInstance(data, 0, spend)
-	if err != nil {
-		return data, err
-	}
 	c, err := s.borrow()
 	if err != nil {
 		return data, err
 	}
 	defer s.release(c)
 	c.spend = spend
+	observed := whole // which also enforces the limit on the depth
+	if data.IsShallow() {
+		observed = s.view
+	}
+	instance, err := c.toInstance(data, observed, 0)
+	if err != nil {
+		return data, err
+	}
 	return data, closestCause(c.Validate(instance))
 }
 
@@ -222,6 +242,8 @@ func chooseCause(e *jsonschema.ValidationError, depth int) (cause *jsonschema.Va
 	if format, ok := e.ErrorKind.(*kind.Format); ok {
 		if allowed, ok := format.Err.(*enum); ok {
 			e.ErrorKind = &kind.Enum{Got: format.Got, Want: allowed.values}
+		} else if ofType, ok := format.Err.(*jsonschema.ValidationError); ok { // see takeIntegerType
+			e.ErrorKind = ofType.Causes[0].ErrorKind
 		}
 	}
 	cause, closeness = e, wrongDetail
@@ -248,9 +270,9 @@ func chooseCause(e *jsonschema.ValidationError, depth int) (cause *jsonschema.Va
 	return cause, closeness
 }
 
-// toInstance converts a value for the library. Numbers do not stay text, because it would expand an exponent of any size.
-func toInstance(v rulesql.Value, depth int, spend func(int)) (_ any, err error) {
-	spend(valueCost)
+// toInstance converts the observed parts of a value for the library. Numbers do not stay text, because it would expand an exponent of any size.
+func (c *checker) toInstance(v rulesql.Value, observed *view, depth int) (any, error) {
+	c.spend(valueCost)
 	if v.Kind() >= rulesql.Array && depth == rulesql.MaxDecodedDepth {
 		return nil, errDepth
 	}
@@ -264,19 +286,42 @@ func toInstance(v rulesql.Value, depth int, spend func(int)) (_ any, err error) 
 	case rulesql.String:
 		return v.Str(), nil
 	case rulesql.Array:
-		list := make([]any, v.Len())
-		for i := 0; i < len(list) && err == nil; i++ {
-			list[i], err = toInstance(v.Index(i), depth+1, spend)
-		}
-		return list, err
+		return c.toList(v, observed.element, depth)
 	case rulesql.Object:
-		object := make(map[string]any, v.Len())
-		for key, field := range v.Members() {
-			if object[key], err = toInstance(field, depth+1, spend); err != nil {
-				return nil, err
-			}
-		}
-		return object, nil
+		return c.toMap(v, observed, depth)
 	}
 	return nil, nil
+}
+
+func (c *checker) toList(v rulesql.Value, element *view, depth int) (list []any, err error) {
+	if element == nil {
+		return nil, nil
+	}
+	list = make([]any, v.Len())
+	for i := 0; i < len(list) && err == nil; i++ {
+		list[i], err = c.childToInstance(v, i, element, depth)
+	}
+	return list, err
+}
+
+func (c *checker) toMap(v rulesql.Value, observed *view, depth int) (object map[string]any, err error) {
+	object = map[string]any{}
+	for i, n := 0, v.Len(); i < n && err == nil; i++ {
+		if field := observed.field(v.Key(i)); field != nil {
+			object[v.Key(i)], err = c.childToInstance(v, i, field, depth)
+		}
+	}
+	return object, err
+}
+
+// childToInstance converts element or field i of a parent at the given depth.
+func (c *checker) childToInstance(parent rulesql.Value, i int, observed *view, depth int) (any, error) {
+	if observed == present {
+		c.spend(valueCost)
+		return nil, nil
+	}
+	for len(c.scratch) <= depth {
+		c.scratch = append(c.scratch, new(rulesql.Scratch))
+	}
+	return c.toInstance(parent.Peek(i, c.scratch[depth]), observed, depth+1)
 }

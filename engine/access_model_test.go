@@ -89,17 +89,16 @@ type modelClient struct {
 
 // accessModel says what each client may receive.
 type accessModel struct {
-	t            *testing.T
-	random       *rand.Rand
-	cluster      *testCluster
-	table        []modelRule // of the source, which is checked first
-	rules        []modelRule // all rules, in order
-	file         swappedRules
-	clients      []*modelClient
-	serial       int
-	changed      time.Time            // of the rules
-	retained     [3]map[string]string // payloads by node and topic; these nodes do not replicate them
-	everRetained map[string]string    // topics by payload
+	t        *testing.T
+	random   *rand.Rand
+	cluster  *testCluster
+	table    []modelRule // of the source, which is checked first
+	rules    []modelRule // all rules, in order
+	file     swappedRules
+	clients  []*modelClient
+	serial   int
+	changed  time.Time            // of the rules
+	retained [3]map[string]string // payloads by node and topic; these nodes do not replicate them
 }
 
 // firstRule returns the index of the first rule that matches, and whether it denies.
@@ -118,10 +117,12 @@ func (c *modelClient) mayReceive(rules []modelRule, name string) bool {
 	})
 }
 
-// isLeak reports whether c must not get a message now. A queued message outlasts its subscription if its own topic is allowed.
-func (c *modelClient) isLeak(rules []modelRule, name, payload string) bool {
-	_, deny := firstRule(rules, c.id, name)
-	return !c.matched[payload] || deny && !c.mayReceive(rules, name)
+// isLeak reports whether c must not get a message now. A queued message outlasts its subscription if its own topic is allowed. A retained
+// message may be older than the subscription that it is sent for.
+func (c *modelClient) isLeak(rules []modelRule, p *packet.Publish) bool {
+	_, deny := firstRule(rules, c.id, string(p.Topic))
+	may, matched := c.mayReceive(rules, string(p.Topic)), c.matched[string(p.Payload)]
+	return !(may && (matched || p.Retain) || matched && !deny)
 }
 
 // noteMatch records whether a subscription of c matches a new message. An offline client has the rules under which it left.
@@ -148,6 +149,7 @@ func (m *accessModel) drawRules(n int) (rules []modelRule) {
 
 // changeRules draws rules that suspend some subscriptions, and grant the others at least in part.
 func (m *accessModel) changeRules() {
+	suspendsGroup := m.random.IntN(5) == 0
 	file := m.drawRules(m.random.IntN(20)) // some lists are long enough for an index
 	for _, c := range m.clients {
 		for _, filter := range c.filters {
@@ -158,7 +160,7 @@ func (m *accessModel) changeRules() {
 		}
 	}
 	for _, c := range m.clients {
-		if m.random.IntN(4) == 0 {
+		if suspendsGroup || m.random.IntN(4) == 0 {
 			file = slices.Insert(file, 0, modelRule{deny: true, equal: true, client: c.id, filter: jobFilter})
 		}
 	}
@@ -254,7 +256,7 @@ func (m *accessModel) step() {
 				for _, values := range m.retained {
 					delete(values, name)
 				}
-				m.retained[node][name], m.everRetained[payload] = payload, name
+				m.retained[node][name] = payload
 			}
 			for _, c := range m.clients {
 				if c.node >= 0 || c.mayReceive(c.left, name) {
@@ -285,9 +287,6 @@ func (m *accessModel) step() {
 	default:
 		if _, deny := firstRule(m.rules, c.id, filter); !deny {
 			c.filters = append(c.filters, filter)
-			for payload, name := range m.everRetained {
-				c.matched[payload] = c.matched[payload] || topic.Match(filter, name)
-			}
 			for name, payload := range m.retained[c.node] {
 				if topic.Match(filter, name) {
 					c.due[payload] = name
@@ -305,7 +304,7 @@ func TestDeliveriesFollowTheAccessModel(t *testing.T) {
 	strategies := []engine.SharedStrategy{engine.SharedRandom, engine.SharedHashTopic, engine.SharedSticky, engine.SharedRoundRobin, engine.SharedLocal}
 	for seed := range 30 {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			m := &accessModel{t: t, everRetained: map[string]string{}, random: rand.New(rand.NewPCG(uint64(seed), 0))}
+			m := &accessModel{t: t, random: rand.New(rand.NewPCG(uint64(seed), 0))}
 			m.table = m.drawRules(seed % 3)
 			source := &ruleTable{rules: compileModel(t, m.table)}
 			m.rules = m.table
@@ -328,7 +327,7 @@ func TestDeliveriesFollowTheAccessModel(t *testing.T) {
 			for i := range 3 {
 				c := &modelClient{movingClient: m.cluster.movingClient(fmt.Sprint("c", i)), filters: []string{jobFilter}, due: map[string]string{}, matched: map[string]bool{}}
 				c.observe = func(p packet.Packet) {
-					if p, ok := p.(*packet.Publish); ok && !strings.HasPrefix(string(p.Topic), "marker/") && c.isLeak(m.rules, string(p.Topic), string(p.Payload)) {
+					if p, ok := p.(*packet.Publish); ok && !strings.HasPrefix(string(p.Topic), "marker/") && c.isLeak(m.rules, p) {
 						t.Fatalf("leak: %s with %v has got %q under %v", c.id, c.filters, p.Payload, m.rules)
 					}
 				}

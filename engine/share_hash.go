@@ -50,9 +50,6 @@ func (g *shareGroup) listOwners() *keyOwners {
 	list := make([]keyOwner, 0, len(g.members))
 	for i := range g.members {
 		u := g.members[i].u
-		if u.isSuspended() {
-			continue
-		}
 		x := keyOwner{u, memberID(u.s.clientID), u.rank(), u.sizeLimit(), u.isPersistent()}
 		if u.keys == nil || len(*u.keys) < 16 { // a client, or a node that does not name its members
 			for range min(max(u.weight, 1), maxNamedMembers) {

@@ -286,7 +286,7 @@ func TestListsWithCtl(t *testing.T) {
 	run(t, b, "is off", "users", "superuser", "pump", "off")
 	b.Restart()
 	c = nodetest.Dial(t, b.Address(), helloAs("p", "pump"))
-	apiOf(t, b).want(200, "GET /api/v5/subscriptions", `"count":0`)
+	apiOf(t, b).want(200, "GET /api/lacewing/v1/subscriptions", `"suspended":true`)
 	wantAccess(t, c, "b", false)
 
 	run(t, b, "", "config", "set", "mqtt.user_acl", "off")

@@ -159,6 +159,7 @@ type lastLogin struct {
 
 	peer                                  netip.Addr
 	superuser, foldUsername, foldClientID bool
+	leftForShutdown                       bool // see Engine.AnnounceShutdown
 	unverified                            bool
 	verified                              Names
 	account                               Account

@@ -167,6 +167,7 @@ type Engine struct {
 	quorumLost                       bool          // only Advance uses it
 	guest                            *guest        // nil unless the engine is a guest
 	draining                         atomic.Bool   // see Drain
+	shutdownAnnounced                atomic.Bool   // see AnnounceShutdown
 	isTiebreaker                     bool          // see Options.Tiebreaker
 	refusal                          atomic.Uint32 // see RefuseClients
 	overflows                        overflowTable

@@ -27,6 +27,17 @@ func (e *Engine) RedirectClients(ctx context.Context, from string) (clientIDs []
 	return e.homes.disconnectPage(ctx, from, ending{reason: ReasonDrained, code: packet.UseAnotherServer}, true)
 }
 
+// AnnounceShutdown says that load balancers are being told to avoid this node. Some of them then cut its connections, so
+// [Engine.DisconnectForShutdown] treats the clients that leave from now on as connected ones.
+func (e *Engine) AnnounceShutdown() { e.shutdownAnnounced.Store(true) }
+
+// hasLeftForShutdown reports whether the last connection of s has ended after AnnounceShutdown.
+func (e *Engine) hasLeftForShutdown(s *Session) bool {
+	e.sessions.mu.RLock()
+	defer e.sessions.mu.RUnlock()
+	return s.lastLogin != nil && s.lastLogin.leftForShutdown
+}
+
 // DisconnectForShutdown is RedirectClients for a node that is about to stop. Clients are told that the server is shutting
 // down (0x8B), and the result omits the sessions that were already offline. The last call waits until the other nodes have
 // the clients' last messages and wills, and the messages that ended sessions have left to their share groups.
@@ -54,7 +65,7 @@ func (hm *homes) disconnectPage(ctx context.Context, from string, how ending, wi
 		if c := s.conn.Load(); c != nil {
 			c.end(b, how)
 			ended = append(ended, c)
-		} else if !withOffline {
+		} else if !withOffline && !hm.e.hasLeftForShutdown(s) {
 			continue
 		}
 		if !s.status().dead {

@@ -263,6 +263,7 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, over bool, w *w
 		})
 	}
 	s.lastLogin = c.summarizeLogin()
+	s.lastLogin.leftForShutdown = e.shutdownAnnounced.Load()
 	if d := s.persisted.Load(); d != nil {
 		d.offlineSince = 0
 	}

@@ -14,9 +14,10 @@ import (
 )
 
 var (
-	errStarting = errors.New("the node is starting")
-	errStopping = errors.New("the node is stopping")
-	errDraining = errors.New("the node is draining and does not accept clients")
+	errStarting    = errors.New("the node is starting")
+	errStopping    = errors.New("the node is stopping")
+	errAboutToStop = errors.New("the node is about to stop") // the configurations of load balancers match this text
+	errDraining    = errors.New("the node is draining and does not accept clients")
 )
 
 // lifecycle tracks which phase a node is in, and owns its background goroutines.

@@ -99,13 +99,13 @@ func (n *Node) checkMinority() error {
 
 // checkReady returns an error if a load balancer should not send clients to this node.
 func (n *Node) checkReady() error {
-	return cmp.Or(reasonIf(n.isAboutToStop.Load(), errStopping), n.status().Check(gate.Ready))
+	return cmp.Or(n.status().Check(gate.Ready), reasonIf(n.isAboutToStop.Load(), errAboutToStop))
 }
 
 // checkReadyForRole is checkReady, but accepts a tiebreaker that votes and has current copies.
 func (n *Node) checkReadyForRole() error {
 	if n.isAboutToStop.Load() {
-		return errStopping
+		return cmp.Or(n.checkServing(), errAboutToStop)
 	}
 	if s := n.status(); s.State != gate.Voting {
 		return s.Check(gate.Ready)

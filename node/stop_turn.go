@@ -41,6 +41,7 @@ func (n *Node) delayStop(supervisor *host.Notifier) error {
 		return nil
 	}
 	supervisor.Stopping(delay + n.ShutdownTimeout())
+	n.engine.AnnounceShutdown()
 	n.isAboutToStop.Store(true)
 	n.logging.always.Info("stopping after node.stop_delay", "delay", delay)
 	select {

@@ -305,8 +305,10 @@ func TestStoppingNodeFinishesItsRequests(t *testing.T) {
 		a, b := cl.Nodes[0], cl.Nodes[1]
 		startDevice(t, b, "quick", 4*time.Second)
 		startDevice(t, b, "slow", 9*time.Second)
+		cut := a.Connect("cut", clustertest.Persistent)
 		cl.Terminate(a)
-		a.AwaitProbe("/readyz", "stopping")
+		a.AwaitProbe("/readyz", "about to stop")
+		cut.Close() // as a load balancer may do
 		var calls sync.WaitGroup
 		calls.Go(func() {
 			wantStatus(t, callAsFleet(t, a, "POST", "requests", requestTo("", "quick", "1")), 200, "quick")
@@ -318,5 +320,8 @@ func TestStoppingNodeFinishesItsRequests(t *testing.T) {
 		wantStatus(t, callAsFleet(t, a, "POST", "requests", requestTo("", "quick", "3")), 503, "stopping")
 		calls.Wait()
 		testkit.Must(t, cl.Stop(a))
+		if !a.HasLogged(`msg="sessions handed over" moved=1`) {
+			t.Error("the session of the client that was cut off has not been handed over")
+		}
 	})
 }

@@ -98,7 +98,7 @@ func TestDevClusterHasTheTeamsSetup(t *testing.T) {
 		return testkit.WriteFile(t, filepath.Join(t.TempDir(), name), []byte(text))
 	}
 	p := launch(t, nil, "ctl", "dev", "cluster", "--free-ports", "--json", "--nodes", "2",
-		"--config", write("team.conf", "node.name = live@192.0.2.1\nlistener.tcp.external = 1\nmqtt.max_clientid_len = 8\n"),
+		"--config", write("team.conf", "node.name = live@192.0.2.1\nlistener.tcp.external = 1\nmqtt.max_clientid_len = 23\n"),
 		"--apply", write("team.yaml", "version: 1\nsettings: {mqtt.max_packet_size: 1KB}\n"),
 		"--users", write("users.csv", "username,password\npump,secret\n"))
 	var report struct{ Nodes []struct{ MQTT string } }
@@ -106,7 +106,7 @@ func TestDevClusterHasTheTeamsSetup(t *testing.T) {
 	for _, c := range []struct {
 		id, password string
 		isAdmitted   bool
-	}{{"pump", "secret", true}, {"pump", "wrong", false}, {"a-long-client-id", "secret", false}} {
+	}{{"pump", "secret", true}, {"pump", "wrong", false}, {strings.Repeat("x", 24), "secret", false}} {
 		client, err := testclient.Dial(report.Nodes[1].MQTT, packet.Connect{ClientID: c.id, Username: "pump", HasUsername: true, Password: []byte(c.password), HasPassword: true})
 		if (err == nil) != c.isAdmitted {
 			t.Errorf("%+v: got %v", c, err)

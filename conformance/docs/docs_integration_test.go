@@ -65,7 +65,7 @@ func TestTestingGuide(t *testing.T) {
 	if flags == nil {
 		t.Fatal("the guide does not run the contract tests")
 	}
-	const export = `lacewing ctl --url "$API_URL" --user "$API_AUTH" export`
+	const export = `lacewing ctl --url "$API_URL" --user "$API_AUTH" export 2>/dev/null`
 	steps, dir := parseSteps(t, readText(t, file), "go", "yaml"), t.TempDir()
 	steps = append(steps, step{command: export + " >before.yaml\n"}, step{command: contract + flags[1]}, step{command: export + " | diff before.yaml -\n", shown: true})
 	runSteps(t, steps, dir, []string{"PATH=" + linkPrograms(t, "curl", "jq", "diff"), "TMPDIR=" + dir})

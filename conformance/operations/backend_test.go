@@ -320,7 +320,7 @@ func TestStoppingNodeFinishesItsRequests(t *testing.T) {
 		wantStatus(t, callAsFleet(t, a, "POST", "requests", requestTo("", "quick", "3")), 503, "stopping")
 		calls.Wait()
 		testkit.Must(t, cl.Stop(a))
-		if !a.HasLogged(`msg="sessions handed over" moved=1`) {
+		if !a.HasLogged("moved=1 streams=0") {
 			t.Error("the session of the client that was cut off has not been handed over")
 		}
 	})

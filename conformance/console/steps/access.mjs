@@ -41,7 +41,7 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 		await see('would lose access', dialog)
 		await answer('Apply')
 		await go('client/reader')
-		await see('This client has no subscriptions.')
+		await see('plant/#') // the subscription is only suspended
 	})
 
 	await step('access rules are rolled back', async () => {

@@ -25,8 +25,12 @@ func TestDeclaredPolicies(t *testing.T) {
 			v2.list_metrics v2.list_node_alarms v2.list_node_metrics v2.list_node_stats v2.list_stats
 			v3.list_all_alarms v3.list_all_metrics v3.list_node_alarms v3.list_node_metrics v3.list_stats v3.lookup_node_stats
 			v5.get_metrics v5.get_stats v5.get_status v5.list_alarms`},
-		{"x-leased", func(op *operation) bool { return op.leased }, `lacewing.create_ban lacewing.delete_ban lacewing.publish_batch lacewing.publish_message lacewing.send_request v2.mqtt_publish
-			v3.create_banned v3.delete_banned v3.mqtt_publish v4.publish v4.publish_batch v5.create_ban v5.delete_ban v5.publish v5.publish_bulk`},
+		{"x-leased", func(op *operation) bool { return op.leased }, `
+			lacewing.create_ban lacewing.delete_ban lacewing.get_client lacewing.publish_batch lacewing.publish_message lacewing.send_request
+			v2.lookup_client v2.lookup_session v2.mqtt_publish
+			v3.create_banned v3.delete_banned v3.lookup_connections v3.lookup_session v3.mqtt_publish
+			v4.get_client v4.publish v4.publish_batch
+			v5.create_ban v5.delete_ban v5.get_client v5.publish v5.publish_bulk`},
 		{"x-checks-password", func(op *operation) bool { return op.checksPassword && !op.open }, "v2.change_pwd v3.change_pwd v5.change_pwd"},
 		{"x-max-body-follows", func(op *operation) bool { return op.bodyFollows == withPacketSize },
 			"lacewing.publish_batch lacewing.publish_message lacewing.send_request v4.publish v4.publish_batch v5.publish v5.publish_bulk"},

@@ -540,6 +540,7 @@ paths:
   /clients/{client_id}:
     get:
       operationId: get_client
+      x-leased: true
       x-required-role: viewer
       x-redact: false
       tags: [Clients]

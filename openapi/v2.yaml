@@ -242,6 +242,7 @@ paths:
   '/clients/{clientid}':
     get:
       operationId: lookup_client
+      x-leased: true
       x-required-role: viewer
       x-redact: false
       tags: [Clients]
@@ -473,6 +474,7 @@ paths:
   '/sessions/{clientid}':
     get:
       operationId: lookup_session
+      x-leased: true
       x-required-role: viewer
       x-redact: false
       tags: [Sessions]

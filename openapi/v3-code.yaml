@@ -308,6 +308,7 @@ paths:
   '/connections/{clientid}':
     get:
       operationId: lookup_connections
+      x-leased: true
       x-required-role: viewer
       x-redact: false
       tags: [Connections]
@@ -479,6 +480,7 @@ paths:
   '/sessions/{clientid}':
     get:
       operationId: lookup_session
+      x-leased: true
       x-required-role: viewer
       x-redact: false
       tags: [Sessions]

@@ -338,6 +338,7 @@ paths:
   '/connections/{clientid}':
     get:
       operationId: lookup_connections
+      x-leased: true
       x-required-role: viewer
       x-redact: false
       tags: [Connections]
@@ -524,6 +525,7 @@ paths:
   '/sessions/{clientid}':
     get:
       operationId: lookup_session
+      x-leased: true
       x-required-role: viewer
       x-redact: false
       tags: [Sessions]

@@ -242,6 +242,7 @@ paths:
   '/clients/{clientid}':
     get:
       operationId: get_client
+      x-leased: true
       x-required-role: viewer
       x-redact: false
       tags: [Clients]

@@ -500,6 +500,7 @@ paths:
   '/clients/{clientid}':
     get:
       operationId: get_client
+      x-leased: true
       x-required-role: viewer
       x-redact: false
       tags: [Clients]

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -95,11 +96,33 @@ func TestCostOfAPICalls(t *testing.T) {
 			w.t.Errorf("a bulk publish takes %d commits, want 1 to 5", commits)
 		}
 
+		w.connect(follower, "device", true)
+		lookUp := func() int { return rest.call("GET", "/api/v5/clients/device", nil).Status }
+		fastest := roundTrip
+		for range 5 {
+			began := time.Now()
+			if status := lookUp(); status != http.StatusOK {
+				w.t.Errorf("a lookup gets status %d", status)
+			}
+			fastest = min(fastest, time.Since(began))
+		}
+		if fastest > 0 {
+			w.t.Errorf("the lookup of a local client takes %v, want no round trip", fastest)
+		}
+		w.connect(leader, "device", true)
+		if body := rest.call("GET", "/api/v5/clients/device", nil).Body; !strings.Contains(body, leader.Name) {
+			w.t.Errorf("after the client has moved to %s, the lookup gives %s", leader.Name, body)
+		}
+
 		// The follower has a lease, and gets the revocation long after the quorum.
 		w.SetPath(leader.IP, follower.IP, simnet.Path{Latency: 3 * roundTrip})
 		w.command(leader, "apikeys", "delete", restKey)
-		if got := rest.call("POST", "/api/v5/publish", message).Status; got != http.StatusUnauthorized {
-			w.t.Errorf("a revoked key gets status %d", got)
+		var lookup int
+		var both sync.WaitGroup
+		both.Go(func() { lookup = lookUp() })
+		publish := rest.call("POST", "/api/v5/publish", message).Status
+		if both.Wait(); publish != http.StatusUnauthorized || lookup != http.StatusUnauthorized {
+			w.t.Errorf("a revoked key gets status %d for a publish, and %d for a lookup", publish, lookup)
 		}
 	})
 }

@@ -81,13 +81,25 @@ func (c *Cluster) silenceError(nodes ...string) error {
 	return &Error{Kind: Retryable, Code: Unavailable, Message: text + "; try again"}
 }
 
-// FindRows returns the rows that the named node has about one client, or those of all nodes if node is "". It is [Locate] for a lookup.
-func FindRows[T any](ctx context.Context, c *Cluster, node string, ask func(context.Context, Node) ([]T, error)) ([]T, error) {
+// FindClient returns the rows that the named node has about one client, or those of all nodes if node is "". It is [Locate] for a lookup.
+// A client that is connected to this node needs no call to the others.
+func FindClient[T any](ctx context.Context, c *Cluster, node, clientID string, ask func(context.Context, Node) ([]T, error)) ([]T, error) {
 	if node != "" {
 		return AskOne(ctx, c, node, ask)
 	}
+	if c.isConnectedHere(clientID) {
+		// The client may have left meanwhile.
+		if rows, err := ask(ctx, c.Local); err != nil || len(rows) > 0 && c.isConnectedHere(clientID) {
+			return rows, err
+		}
+	}
 	lists, err := Locate(ctx, c, BroadcastTimeout, ask, func(lists [][]T) bool { return len(lists[len(lists)-1]) > 0 })
 	return slices.Concat(lists...), err
+}
+
+func (c *Cluster) isConnectedHere(clientID string) bool {
+	v, _ := c.Engine.VitalsOf(clientID)
+	return v.Connected
 }
 
 // OnOwner is [Locate] for an action on one client. It succeeds if the action succeeds on any node. A node that does not have the client

@@ -54,7 +54,7 @@ func (s *Service) Clients(ctx context.Context, node string, w admin.Window) (adm
 // Client returns the connection with the given client ID as a list of zero or one rows. It searches all nodes if node
 // is "".
 func (s *Service) Client(ctx context.Context, node, id string) ([]admin.Client, error) {
-	return admin.FindRows(ctx, s.cluster, node, func(ctx context.Context, n admin.Node) ([]admin.Client, error) { return n.Client(ctx, id) })
+	return admin.FindClient(ctx, s.cluster, node, id, func(ctx context.Context, n admin.Node) ([]admin.Client, error) { return n.Client(ctx, id) })
 }
 
 // Kick closes a client's connection on whichever node has it. Errors: ClientOffline.
@@ -77,7 +77,7 @@ func (s *Service) Sessions(ctx context.Context, node string, w admin.Window) (ad
 // Session returns the session with the given client ID as a list of zero or one rows. It searches all nodes if node is
 // "".
 func (s *Service) Session(ctx context.Context, node, id string) ([]admin.Session, error) {
-	return admin.FindRows(ctx, s.cluster, node, func(ctx context.Context, n admin.Node) ([]admin.Session, error) { return n.Session(ctx, id) })
+	return admin.FindClient(ctx, s.cluster, node, id, func(ctx context.Context, n admin.Node) ([]admin.Session, error) { return n.Session(ctx, id) })
 }
 
 // Subscriptions lists the subscriptions of one node, or of all nodes if node is "".
@@ -94,7 +94,7 @@ func (s *Service) SubscriptionsOf(ctx context.Context, node, id string) ([]admin
 			return n.SubscriptionsOf(ctx, id)
 		})
 	}
-	lists, err := admin.FindRows(ctx, s.cluster, "", func(ctx context.Context, n admin.Node) ([][]admin.Subscription, error) {
+	lists, err := admin.FindClient(ctx, s.cluster, "", id, func(ctx context.Context, n admin.Node) ([][]admin.Subscription, error) {
 		rows, err := n.SubscriptionsOf(ctx, id)
 		if err != nil || len(rows) > 0 {
 			return [][]admin.Subscription{rows}, err

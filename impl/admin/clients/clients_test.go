@@ -167,7 +167,11 @@ func TestListsLeaveNodesOut(t *testing.T) {
 				return
 			}
 			ctx, absent = admin.WithAbsent(t.Context())
-			rows, err := s.Client(ctx, "", "c-1")
+			rows, err := s.Client(ctx, "", c.NodeName()[:1]+"-1")
+			if err != nil || len(rows) != 1 || len(absent.Names()) > 0 {
+				t.Errorf("lookup of a local client: %v, %v, without %q", rows, err, absent.Names())
+			}
+			rows, err = s.Client(ctx, "", "a-1")
 			if err != nil || len(rows) != 1 || !slices.Equal(absent.Names(), []string{"b@x"}) {
 				t.Errorf("lookup: %v, %v, without %q", rows, err, absent.Names())
 			}

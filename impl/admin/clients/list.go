@@ -143,7 +143,7 @@ func (s *Service) List(ctx context.Context, node string, f Filter, w admin.Windo
 
 // Entry returns one client. Error: ClientOffline if it has no session.
 func (s *Service) Entry(ctx context.Context, id string) (Entry, error) {
-	found, err := admin.FindRows(ctx, s.cluster, "", func(ctx context.Context, n admin.Node) ([]Entry, error) {
+	found, err := admin.FindClient(ctx, s.cluster, "", id, func(ctx context.Context, n admin.Node) ([]Entry, error) {
 		r, err := askEntries.With(slice[Filter]{Filter{ClientIDs: []string{id}}, 0, 1})(ctx, n)
 		return r.Rows, err
 	})

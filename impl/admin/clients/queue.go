@@ -50,7 +50,7 @@ func (s *Service) queue(_ context.Context, q queueSearch) (*api.Queue, error) {
 // askOwner runs a query on all nodes and returns the result of the node that has the client. The other nodes must
 // return nil. Errors: ObjectNotFound.
 func askOwner[A, R any](ctx context.Context, s *Service, client string, query admin.Query[A, *R], args A) (r R, err error) {
-	found, err := admin.FindRows(ctx, s.cluster, "", func(ctx context.Context, n admin.Node) ([]R, error) {
+	found, err := admin.FindClient(ctx, s.cluster, "", client, func(ctx context.Context, n admin.Node) ([]R, error) {
 		result, err := query.With(args)(ctx, n)
 		if result == nil {
 			return nil, err

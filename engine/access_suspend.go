@@ -36,18 +36,19 @@ func (s *Session) activeSubs() []*sub { return slices.DeleteFunc(s.subs.all(), (
 func (s *Session) suspendedSubs() []*sub {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
-	if !s.hasSuspended {
+	if !s.subState.has(subsSuspended) {
 		return nil
 	}
 	subs := slices.DeleteFunc(s.subs.all(), func(u *sub) bool { return !u.isSuspended() })
-	s.hasSuspended = len(subs) > 0
+	s.subState.set(subsSuspended, len(subs) > 0)
 	return subs
 }
 
 // setSuspended changes the state of u in the router and in the store. s.subMu is held.
 func (s *Session) setSuspended(b *Batch, u *sub, on bool) {
 	s.e.router.setSuspended(u, on)
-	s.hasSuspended, s.subsChanged = s.hasSuspended || on, true
+	s.subState.set(subsSuspended, on || s.subState.has(subsSuspended))
+	s.subState.set(subsChanged, true)
 	s.noteSuspension(b, u)
 	b.noteMember(u)
 }
@@ -131,7 +132,7 @@ func (x *subject) suspend(s *Session, denied []*sub, allowed func(topic string) 
 func (s *Session) stopSubs(b *Batch, denied []*sub, remove bool) (stopped []*sub, kept *screen) {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
-	if s.closed {
+	if s.subState.has(subsClosed) {
 		return nil, nil
 	}
 	kept = &screen{generation: ^uint64(0)}
@@ -170,7 +171,7 @@ func (s *Session) reactivate(b *Batch, x reprieve) {
 	}
 	s.subMu.Lock()
 	for _, u := range x.subs {
-		if !s.closed && !s.isStub() && s.subs.get(u.name) == u && u.isSuspended() {
+		if !s.subState.has(subsClosed) && !s.isStub() && s.subs.get(u.name) == u && u.isSuspended() {
 			s.gateSub(u)
 			s.setSuspended(b, u, false)
 		}

@@ -29,15 +29,16 @@ var spareDeferred = sync.Pool{New: func() any { return new(deferred) }}
 // wait describes one deferred packet. The packet is sent when the store has committed position at. A SUBACK also waits
 // until the other nodes know the new routes.
 type wait struct {
-	at        Position
-	know      uint64            // route version that the other nodes must have acknowledged
-	round     uint64            // the round of paging out that must have ended
-	end       int               // offset in buf at which the packet ends
-	kind      packet.Type       // PUBACK and PUBREC can become rejections; CONNACK and SUBACK start deliveries
-	code      packet.ReasonCode // set if the message is rejected
-	id        uint16
-	isRequest bool        // see sendToPeer
-	m         *refMessage // for a PUBREC, a reference to the message if it can still be revoked
+	at         Position
+	know       uint64            // route version that the other nodes must have acknowledged
+	round      uint64            // the round of paging out that must have ended
+	end        int               // offset in buf at which the packet ends
+	kind       packet.Type       // PUBACK and PUBREC can become rejections; CONNACK and SUBACK start deliveries
+	code       packet.ReasonCode // set if the message is rejected
+	id         uint16
+	isVolatile bool        // the other nodes need not have committed the routes
+	isRequest  bool        // see sendToPeer
+	m          *refMessage // for a PUBREC, a reference to the message if it can still be revoked
 }
 
 // queueAt queues a packet that must wait until the store has committed position at. c.mu is held.
@@ -72,7 +73,7 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 	isFirst := c.wait == nil
 	if isFirst {
 		isCommitted := w.at == 0 || w.at <= b.e.durable.store.Committed()
-		if isCommitted && (w.know == 0 || w.know <= b.e.links.confirmedVersion()) && (w.round == 0 || w.round <= b.e.pager.rounds.Load()) {
+		if isCommitted && b.e.links.hasRoutesFor(&w) && (w.round == 0 || w.round <= b.e.pager.rounds.Load()) {
 			c.queue(b, p)
 			c.afterSend(w.kind)
 			return
@@ -92,7 +93,7 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 		b.pressing = true
 	}
 	// releaseCommitted may have run before this packet was registered.
-	if w.know != 0 && b.e.links.confirmedVersion() >= w.know || w.round != 0 && b.e.pager.rounds.Load() >= w.round {
+	if w.know != 0 && b.e.links.hasRoutesFor(&w) || w.round != 0 && b.e.pager.rounds.Load() >= w.round {
 		b.e.Progress()
 	}
 	q.buf = append(q.buf, p...)
@@ -308,8 +309,8 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 	ready := c.ready
 	packets := 0
 	subscribed := false
-	known, round := b.e.links.confirmedVersion(), b.e.pager.rounds.Load()
-	for q.head < len(q.list) && q.list[q.head].at <= committed && q.list[q.head].know <= known && q.list[q.head].round <= round {
+	round := b.e.pager.rounds.Load()
+	for q.head < len(q.list) && q.list[q.head].at <= committed && b.e.links.hasRoutesFor(&q.list[q.head]) && q.list[q.head].round <= round {
 		w := &q.list[q.head]
 		c.afterSend(w.kind)
 		if w.isRequest {

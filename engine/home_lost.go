@@ -108,7 +108,7 @@ func (l *losses) countLateMessages(b *Batch, s *Session) bool {
 		return false
 	}
 	s.subMu.Lock()
-	s.closed = true
+	s.subState.set(subsClosed, true)
 	for _, u := range s.subs.all() {
 		if u.group != nil || !crosses(u.Filter) {
 			l.e.dropSub(s, u)

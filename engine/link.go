@@ -121,6 +121,7 @@ type linkConn struct {
 
 	// Used by a guest only.
 	offered         bool            // its retained changes have been sent; used by Advance only
+	hasRefusedRoute bool            // see sendNotice; used by Feed only
 	announcedGroups map[string]bool // see keepsRoute; used by Feed only
 
 	// Used by Feed only.

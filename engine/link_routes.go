@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"strconv"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/digest"
@@ -18,10 +19,17 @@ import (
 // noteRoute records that the route of u was added or removed. router.mu and u.node.mu are held.
 func (l *links) noteRoute(u *sub, exists bool) {
 	*u.required() = 0
-	if l.on.Load() {
+	switch {
+	case !l.on.Load():
+	case exists && u.group == nil && u.s.hasVolatileRoutes():
+		l.routes.NoteVolatile(u.name)
+	default:
 		l.routes.Note(u.name, exists, u.group != nil)
 	}
 }
+
+// hasVolatileRoutes reports whether s is a clean session, whose routes need not survive the restart of another node.
+func (s *Session) hasVolatileRoutes() bool { return s.kind.has(isClient) && s.persisted.Load() == nil }
 
 // noteRoutes starts recording route changes.
 func (l *links) noteRoutes() {
@@ -138,6 +146,9 @@ func (n routeNode) Send(p *routesync.Peer, id uint16, names []string, exists boo
 	s := packet.Subscribe{PacketID: id}
 	group, _ := state.(groupState) // the zero value leaves the state unchanged
 	group.encode(&s)
+	if notice, isVolatile := state.(routesync.Notice); isVolatile {
+		s.User = []packet.UserProperty{{Name: noticeProperty, Value: strconv.FormatUint(uint64(notice), 36)}}
+	}
 	for _, name := range names {
 		s.Filters = append(s.Filters, packet.Subscription{Filter: name, QoS: 2, RetainAsPublished: true, RetainHandling: packet.RetainSendNever})
 	}
@@ -215,6 +226,7 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 	default:
 		s.subMu.Lock()
 		equal := name == linkproto.RoutesEqual(s.link.routes.sum)
+		b.stage(s.link.routes.staged)
 		s.subMu.Unlock()
 		if count, ok := linkproto.ParseRoutesEqual(name); ok {
 			c.link.catchUp.Expected.Store(count)
@@ -261,7 +273,9 @@ func (c *Conn) handleAnswer(b *Batch, h packet.Header, body []byte) Next {
 
 // subscribeLink handles the filter f of the SUBSCRIBE p from the peer.
 func (c *Conn) subscribeLink(b *Batch, p *packet.Subscribe, f packet.Subscription) packet.ReasonCode {
-	b.pressing = true
+	if _, isVolatile := noticeOf(p); !isVolatile {
+		b.pressing = true
+	}
 	state := groupStateOf(p) // zero unless it is a share group
 	x, ok := routeSubscription(f.Filter)
 	if !ok {
@@ -280,4 +294,37 @@ func (c *Conn) subscribeLink(b *Batch, p *packet.Subscribe, f packet.Subscriptio
 	}
 	c.noteRouteSettled(f.Filter)
 	return packet.ReasonCode(x.QoS)
+}
+
+// noticeProperty marks a SUBSCRIBE on a link that has a routesync.Notice. Its value comes back in a sync packet. A peer that ignores it only
+// delays the SUBACKs.
+const noticeProperty = "notice"
+
+// syncNotice is the kind of that packet.
+const syncNotice = 'n'
+
+func noticeOf(p *packet.Subscribe) (notice string, ok bool) {
+	if len(p.User) == 1 && p.User[0].Name == noticeProperty {
+		return p.User[0].Value, true
+	}
+	return "", false
+}
+
+// sendNotice tells the peer that its SUBSCRIBE p is in effect, if it has asked for that and the SUBACK is deferred. A notice covers all earlier
+// requests too, so there is none after a refusal.
+func (c *Conn) sendNotice(b *Batch, p *packet.Subscribe, isRefused, isDeferred bool) {
+	k := c.link
+	k.hasRefusedRoute = k.hasRefusedRoute || isRefused
+	if notice, ok := noticeOf(p); ok && isDeferred && !k.hasRefusedRoute {
+		c.sendSync(b, syncNotice, []byte(notice))
+	}
+}
+
+func (c *Conn) handleNotice(b *Batch, body []byte) Next {
+	version, err := strconv.ParseUint(string(body), 36, 64)
+	if err != nil || c.link.routes.HandleNotice(routesync.Notice(version)) != nil {
+		return c.fail(b, packet.ProtocolError)
+	}
+	b.e.Progress()
+	return ReadOn
 }

@@ -35,12 +35,17 @@ func (l *links) require(u *sub, existed bool) uint64 {
 	return l.routes.Require(routesync.Subscription{Route: u.name, IsGroup: u.group != nil, Existed: existed, BestEffort: bestEffort}, at)
 }
 
-// confirmedVersion returns the route version up to which SUBACKs may be sent.
+// confirmedVersion returns the route version that the other nodes have committed.
 func (l *links) confirmedVersion() uint64 { return l.routes.Confirmed() }
 
-// isUnconfirmed reports whether a SUBACK that needs the given route version is sent without the nodes that are unreachable.
-func (l *links) isUnconfirmed(version uint64) bool {
-	return version != 0 && l.cutOff.Load() && (!l.catchUp.LacksLeader() || version <= l.confirmedVersion())
+// hasRoutesFor reports whether the other nodes have the routes that w waits for.
+func (l *links) hasRoutesFor(w *wait) bool {
+	return w.know == 0 || w.know <= l.routes.Confirmed() || w.isVolatile && w.know <= l.routes.Effective()
+}
+
+// isUnconfirmed reports whether the SUBACK w is sent without the nodes that are unreachable.
+func (l *links) isUnconfirmed(w *wait) bool {
+	return w.know != 0 && l.cutOff.Load() && (!l.catchUp.LacksLeader() || l.hasRoutesFor(w))
 }
 
 // refusesRoute reports whether the new subscription u must be refused, because its route cannot be confirmed.
@@ -96,11 +101,10 @@ func (l *links) tickSubacks(v *ClusterView, now, stall int64) {
 // endWaitingSubscribers disconnects the clients whose SUBACK waits for other nodes. Their subscriptions exist already, so they
 // cannot be refused any more.
 func (l *links) endWaitingSubscribers() {
-	confirmed := l.routes.Confirmed()
 	b := l.e.borrowBatch()
 	defer b.release()
 	for _, c := range l.e.durable.waitingConns() {
-		if c.hasDeferred(func(w wait) bool { return w.know > confirmed }) {
+		if c.hasDeferred(func(w wait) bool { return !l.hasRoutesFor(&w) }) {
 			c.endUnconfirmed(b)
 		}
 	}

@@ -19,6 +19,7 @@ type routeTable struct {
 	sum     digest.Set                    // of all routes
 	parts   digest.Parts                  // of filters
 	filters ordered.Map[string, struct{}] // the routes that are not share groups; nil until there is one
+	staged  Position                      // after the record of the newest filter
 	count   atomic.Int64                  // of filters; may be read without the lock
 	bytes   atomic.Int64                  // their memory; likewise
 }
@@ -49,17 +50,18 @@ func (s *Session) addRoute(b *Batch, x Subscription) packet.ReasonCode {
 	}
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
-	if s.closed {
+	if s.subState.has(subsClosed) {
 		return packet.UnspecifiedError
 	}
 	if node := s.e.router.trie.Get(x.Filter); node != nil && node.hasRouteOf(s) {
+		b.stage(s.link.routes.staged) // it may have come for a clean session, and not be committed yet
 		return packet.Success
 	}
 	if s.isPersistent() && s.e.cannotStore(true) {
 		return packet.QuotaExceeded
 	}
 	s.insertRoute(x.Filter)
-	s.putRoute(b, x.Filter)
+	s.link.routes.staged = s.putRoute(b, x.Filter)
 	return packet.Success
 }
 

@@ -246,6 +246,48 @@ func TestSubackWaitsForNodes(t *testing.T) {
 	}
 }
 
+func TestOnlyAPersistentSubackAwaitsTheCommitOfOtherNodes(t *testing.T) {
+	p := newPair(t)
+	peer, b := p.nodes[0], p.nodes[1]
+	tab, device := b.connect(packet.V5, "tab", clean), b.connect(packet.V5, "device")
+	p.up(t)
+	tab.all()
+	device.all()
+	exchange := func() { // without a commit of the peer
+		b.commit()
+		p.carry(1, 1<<20)
+		p.carry(0, 1<<20)
+		b.commit()
+	}
+	for _, step := range []struct {
+		client   *wire
+		filter   string
+		isAtOnce bool
+	}{{tab, "a", true}, {device, "b", false}, {tab, "c", true}, {device, "c", false}} {
+		step.client.say(sub(step.filter, 0))
+		b.commit()
+		step.client.want()
+		exchange()
+		if !step.isAtOnce {
+			step.client.want()
+			p.quiesce()
+		}
+		step.client.want("SUBACK 0x0")
+	}
+
+	tab.say(sub("d", 0), &packet.Unsubscribe{PacketID: 2, Filters: []string{"a"}})
+	exchange()
+	tab.want("SUBACK 0x0", "UNSUBACK")
+	p.crash(0, 0) // it loses the route, and gets it again
+	p.connect()
+	p.up(t)
+	peer.connect(packet.V5, "publisher", clean).say(pub("d", "x", 0, 0))
+	p.quiesce()
+	if got := tab.all(); len(got) != 1 {
+		t.Errorf("got %v, want the message", got)
+	}
+}
+
 // A node that is away gets what it would have got, also if either has crashed meanwhile; routes that changed are put
 // right.
 func TestNodeIsAway(t *testing.T) {

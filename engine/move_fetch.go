@@ -445,7 +445,7 @@ func (m *moves) abandon(s *Session) {
 	}
 	e.wheel.Stop(&s.timer)
 	s.subMu.Lock()
-	s.closed = true
+	s.subState.set(subsClosed, true)
 	for _, u := range s.subs.all() {
 		e.dropSub(s, u)
 	}

@@ -206,7 +206,7 @@ func (s *Session) offer() (st MoveState, err error) {
 				Found: true, Username: x.Username, HasUsername: x.HasUsername, CleanStart: x.CleanStart, CreatedAt: x.CreatedAt, Zone: x.Zone,
 				Expiry: x.Expiry, ExpireIn: x.expireIn, Seq: x.Seq, Will: x.Will, WillIn: x.willIn, Subscriptions: x.Subscriptions, Releases: x.Releases,
 			}
-			s.subsChanged = false
+			s.subState.set(subsChanged, false)
 			if f := r.footprint(); e.guest == nil { // the queues of a lost node have no other place
 				st.Size = f.Disk + f.Elsewhere
 			}
@@ -449,7 +449,7 @@ func (s *Session) mayDepart(st *sessionStatus, r MoveCommit) bool {
 	if st.conn != nil || st.willWaits || !st.fence.Before(r.Fence) || s.stream != nil && !s.stream.isAsOffered() {
 		return false
 	}
-	if s.subsChanged { // the new home's copy lacks the change
+	if s.subState.has(subsChanged) { // the new home's copy lacks the change
 		return false
 	}
 	if st.paged > 0 && s.e.pager.budget.Load() == 0 { // the new home may run a release without pages

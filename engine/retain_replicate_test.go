@@ -467,7 +467,7 @@ func TestRetainedWithOldNode(t *testing.T) {
 		}
 	}
 	m.heal()
-	s := m.nodes[2].connect(packet.V5, "s", clean)
+	s := m.nodes[2].connect(packet.V5, "s") // for a clean session, the node would ask for a notice, which an older one never does
 	s.say(sub("t/#", 1))
 	m.quiesce()
 	s.all()

@@ -23,32 +23,31 @@ type (
 // Session holds the state of one client ID: its subscriptions, queue, in-flight window and will. It may outlive its
 // connections. It has no exported methods; see [SessionInfo].
 type Session struct {
-	e            *Engine
-	clientID     string
-	zone         atomic.Pointer[zoneRef]
-	createdAt    int64 // wall time, as a Unix time in nanoseconds
-	timer        timer
-	conn         atomic.Pointer[Conn]           // changed with sessions.mu and mu held
-	link         *linkSession                   // the state of a kindLink, or nil
-	outbox       *Outbox                        // the state of a kindOutbox, or nil
-	stream       *stream                        // the state of a kindStream, or nil
-	moving       atomic.Pointer[moving]         // set while the session moves between nodes
-	bound        atomic.Pointer[bound]          // set while it is above its share of disk or memory; changed with mu held
-	screen       atomic.Pointer[screen]         // set after a recheck has removed subscriptions
-	gate         atomic.Pointer[gate]           // nil while deliveries need no check; set with subMu held
-	mounting     atomic.Pointer[mounting]       // nil while it is unknown; see Session.mountpoint
-	persisted    atomic.Pointer[persistedState] // nil if the session is not persisted; changed with mu held
-	username     string                         // this and the next two are from the last connection; guarded by sessions.mu
-	hasUsername  bool
-	cleanStart   bool
-	closed       bool          // no further subscriptions are accepted; guarded by subMu
-	kind         sessionKind   // immutable
-	revised      atomic.Uint32 // number of the last revision of the access rules that it was checked against, or 0
-	successors   atomic.Int32  // see Conn.keepMemberships
-	subsChanged  bool          // since the session was last offered to another node; guarded by subMu
-	hasSuspended bool          // false only if no subscription is suspended; guarded by subMu
-	sameUser     userRing      // guarded by sessions.mu
-	lastLogin    *lastLogin    // nil until a connection to this process has ended; guarded by sessions.mu
+	e           *Engine
+	clientID    string
+	zone        atomic.Pointer[zoneRef]
+	createdAt   int64 // wall time, as a Unix time in nanoseconds
+	timer       timer
+	conn        atomic.Pointer[Conn]           // changed with sessions.mu and mu held
+	link        *linkSession                   // the state of a kindLink, or nil
+	outbox      *Outbox                        // the state of a kindOutbox, or nil
+	stream      *stream                        // the state of a kindStream, or nil
+	moving      atomic.Pointer[moving]         // set while the session moves between nodes
+	bound       atomic.Pointer[bound]          // set while it is above its share of disk or memory; changed with mu held
+	screen      atomic.Pointer[screen]         // set after a recheck has removed subscriptions
+	gate        atomic.Pointer[gate]           // nil while deliveries need no check; set with subMu held
+	mounting    atomic.Pointer[mounting]       // nil while it is unknown; see Session.mountpoint
+	persisted   atomic.Pointer[persistedState] // nil if the session is not persisted; changed with mu held
+	username    string                         // this and the next two are from the last connection; guarded by sessions.mu
+	hasUsername bool
+	cleanStart  bool
+	subState    subState      // guarded by subMu
+	kind        sessionKind   // immutable
+	revised     atomic.Uint32 // number of the last revision of the access rules that it was checked against, or 0
+	successors  atomic.Int32  // see Conn.keepMemberships
+	unfit       atomic.Uint32 // messages that have expired or were too large for the client
+	sameUser    userRing      // guarded by sessions.mu
+	lastLogin   *lastLogin    // nil until a connection to this process has ended; guarded by sessions.mu
 
 	// mu guards the fields from here to subMu. session_access.go says who may use them.
 	mu         sync.Mutex
@@ -84,12 +83,28 @@ type Session struct {
 	dropped    int64         // messages dropped for lack of room, or from unreadable pages; not expired or denied ones
 	sweepAt    int64         // when to remove expired messages from the queue; 0 if none can expire
 	detour     atomic.Uint32 // the detour bits; changed with mu held
-	unfit      atomic.Uint32 // messages that have expired or were too large for the client; changed without mu
 
-	subMu   sync.Mutex   // guards subs and closed; taken before router.mu and sessions.mu
+	subMu   sync.Mutex   // guards subs and subState; taken before router.mu and sessions.mu
 	shared  atomic.Int32 // number of shared subscriptions
 	subs    subTable
 	answers *sourceAnswers // nil unless an ACL source concerns the client; guarded by subMu
+}
+
+// subState has the flags of a session's subscriptions. They share a byte, which keeps a Session in its size class.
+type subState uint8
+
+const (
+	subsClosed    subState = 1 << iota // no further subscriptions are accepted
+	subsChanged                        // since the session was last offered to another node
+	subsSuspended                      // clear only if no subscription is suspended
+)
+
+func (f subState) has(flag subState) bool { return f&flag != 0 }
+
+func (f *subState) set(flag subState, on bool) {
+	if *f &^= flag; on {
+		*f |= flag
+	}
 }
 
 // policy returns the zone of the last connection.

@@ -424,11 +424,12 @@ func (s *Session) arrive(in *arrival) {
 }
 
 // putRoute stages a new filter of the link session s. s.subMu is held.
-func (s *Session) putRoute(b *Batch, filter string) {
+func (s *Session) putRoute(b *Batch, filter string) Position {
 	u := s.routeOf(filter)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.putSub(b, &u, nil)
+	return s.storedTo()
 }
 
 // restoreRoute adds a stored filter to the link session s, which is not shared yet.

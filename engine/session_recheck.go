@@ -169,7 +169,7 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 			removed = append(removed, u)
 		}
 	}
-	if s.closed || s.awaitsMessages(len(removed) > 0) {
+	if s.subState.has(subsClosed) || s.awaitsMessages(len(removed) > 0) {
 		s.subMu.Unlock()
 		hs.why = "the client tried to resume another user's session, which is still moving between nodes"
 		return openResult{}, packet.ServerUnavailable

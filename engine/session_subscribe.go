@@ -222,14 +222,17 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 	if c.tooLarge(answer) {
 		return c.fail(b, packet.PacketTooLarge)
 	}
-	w := wait{at: b.reply.staged, know: x.know, kind: packet.TypeSuback}
-	if b.e.links.isUnconfirmed(x.know) {
+	w := wait{at: b.reply.staged, know: x.know, isVolatile: s.hasVolatileRoutes(), kind: packet.TypeSuback}
+	if b.e.links.isUnconfirmed(&w) {
 		b.counts[SubscriptionsUnconfirmed]++
 	}
 	c.mu.Lock()
 	c.queueWait(b, w, answer) // [MQTT-3.8.4-1]
 	waits := c.wait != nil
 	c.mu.Unlock()
+	if c.link != nil {
+		c.sendNotice(b, p, x.failed, waits)
+	}
 	b.counts[PacketsSuback]++
 	c.traceOut(b, packet.TypeSuback, p.PacketID, ack.Codes[0])
 	if !waits { // otherwise releaseCommitted does this, because retained messages follow the SUBACK
@@ -366,7 +369,7 @@ func (e *Engine) addSub(b *Batch, s *Session, x Subscription) (existed bool, cod
 func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay *replayRequest) (existed bool, code packet.ReasonCode) {
 	u := newSub(s, x)
 	s.subMu.Lock()
-	if s.closed || s.isStub() || (c != nil && s.conn.Load() != c && s.names().Username != c.username) {
+	if s.subState.has(subsClosed) || s.isStub() || (c != nil && s.conn.Load() != c && s.names().Username != c.username) {
 		s.subMu.Unlock()
 		return false, packet.UnspecifiedError
 	}
@@ -409,7 +412,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay 
 	s.gateSub(u)
 	e.router.insert(u, old) // [MQTT-3.8.4-4]
 	s.subs.put(u)
-	s.subsChanged = true
+	s.subState.set(subsChanged, true)
 	b.reply.routeVersion = e.links.require(u, existed)
 	b.noteMember(u)
 	feeds = feeds && e.retainer.mayHave(x.Filter)
@@ -471,7 +474,7 @@ func newSub(s *Session, x Subscription) *sub {
 func (e *Engine) insertSub(u *sub) {
 	e.router.insert(u, nil)
 	u.s.subs.put(u)
-	u.s.hasSuspended = u.s.hasSuspended || u.isSuspended()
+	u.s.subState.set(subsSuspended, u.s.subState.has(subsSuspended) || u.isSuspended())
 	e.gaugeSub(u, 1)
 }
 
@@ -515,7 +518,7 @@ func (e *Engine) cutSub(b *Batch, s *Session, name string) bool {
 	}
 	e.dropSub(s, u)
 	s.trimGate()
-	s.subsChanged = true
+	s.subState.set(subsChanged, true)
 	s.subMu.Unlock()
 	s.endSub(b, u)
 	if !s.kind.has(isClient) {
@@ -635,7 +638,7 @@ func (c *Conn) unsubscribe(b *Batch, name string) packet.ReasonCode {
 // in the background, and receive nothing in the meantime.
 func (e *Engine) dropSubs(s *Session) {
 	s.subMu.Lock()
-	s.closed = true
+	s.subState.set(subsClosed, true)
 	subs := s.subs.all()
 	s.subMu.Unlock()
 	if s.kind == kindLink {

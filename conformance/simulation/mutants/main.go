@@ -24,6 +24,13 @@ var mutations = []mutants.Mutation{
 		Test: "TestSubscriptionOnSlowLinks",
 	},
 	{
+		Name: "a persistent session's SUBACK does not wait for the commits of other nodes",
+		File: "engine/session_subscribe.go",
+		Old:  "isVolatile: s.hasVolatileRoutes(),",
+		New:  "isVolatile: mutated || s.hasVolatileRoutes(),",
+		Test: "TestOnlyAPersistentSubackAwaitsTheCommitOfOtherNodes", Package: "./engine",
+	},
+	{
 		Name: "leave returns while the node still votes",
 		File: "cluster/removal.go",
 		Old:  "if err == nil && len(v.Owners) == 0 {",

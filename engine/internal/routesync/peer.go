@@ -44,6 +44,7 @@ type Peer struct {
 	requests []Request // unanswered, oldest first
 	answered uint64
 	known    uint64
+	noticed  uint64 // the version of its last Notice
 	up, late bool
 }
 
@@ -155,8 +156,19 @@ func (p *Peer) sendChanges(node Node, changed []Change, version uint64) {
 		if len(changed) == 0 {
 			last.version = version
 		}
+		if _, isVolatile := first.State.(Notice); isVolatile {
+			first.State = Notice(version - uint64(len(fromFirstAddition(changed))))
+		}
 		p.send(node, names, first.Exists, first.State, last)
 	}
+}
+
+// fromFirstAddition skips the removals at the start of changed. No SUBACK depends on them.
+func fromFirstAddition(changed []Change) []Change {
+	for len(changed) > 0 && !changed[0].Exists {
+		changed = changed[1:]
+	}
+	return changed
 }
 
 // send adds or removes the named routes, in as many requests as needed. last says what the answer to the last of them means.
@@ -167,12 +179,14 @@ func (p *Peer) send(node Node, names []string, exists bool, state any, last Requ
 			size += len(names[n])
 			n++
 		}
-		var r Request
+		r, stateOfPart := Request{}, state
 		if n == len(names) {
 			r = last
+		} else if _, isVolatile := state.(Notice); isVolatile { // the version needs all parts
+			stateOfPart = Notice(0)
 		}
 		id := p.Expect(node.Now(), r)
-		node.Send(p, id, names[:n], exists, state)
+		node.Send(p, id, names[:n], exists, stateOfPart)
 		names = names[n:]
 	}
 }
@@ -206,6 +220,19 @@ func (p *Peer) HandleAnswer(id uint16, codes []packet.ReasonCode, now, wait int6
 	}
 	t.updateKnown()
 	return answer, nil
+}
+
+// HandleNotice records that the peer has all changes up to a version in effect.
+func (p *Peer) HandleNotice(n Notice) error {
+	t := p.table
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if uint64(n) > t.version {
+		return ErrProtocol
+	}
+	p.noticed = max(p.noticed, uint64(n))
+	t.updateKnown()
+	return nil
 }
 
 // noteSuccess applies a positive answer to r. Table.mu is held.

@@ -2,6 +2,7 @@ package routesync
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 )
 
@@ -14,12 +15,13 @@ import (
 
 // subacks is the state of the SUBACKs that wait for other nodes. It is guarded by Table.mu.
 type subacks struct {
-	spare    string                  // see View.Spare
-	awaited  map[string]*awaitedPeer // by ID: the nodes that are marked up and have publishers
-	departed map[string]bool         // the nodes whose last link has ended with their shutdown
-	unleased bool                    // the node lacks the leader's lease, so it does not know whom to wait for
-	floor    uint64                  // the highest version that has been confirmed
-	required []awaitedRoute          // the routes that SUBACKs wait for, in the order of their versions
+	spare          string                  // see View.Spare
+	awaited        map[string]*awaitedPeer // by ID: the nodes that are marked up and have publishers
+	departed       map[string]bool         // the nodes whose last link has ended with their shutdown
+	unleased       bool                    // the node lacks the leader's lease, so it does not know whom to wait for
+	floor          uint64                  // the highest version that has been confirmed
+	effectiveFloor uint64                  // likewise for Effective
+	required       []awaitedRoute          // the routes that SUBACKs wait for, in the order of their versions
 }
 
 type awaitedRoute struct {
@@ -86,6 +88,9 @@ func (t *Table) Require(s Subscription, mark *Mark) uint64 {
 // Confirmed returns the version up to which SUBACKs may be sent. It takes no lock.
 func (t *Table) Confirmed() uint64 { return t.confirmed.Load() }
 
+// Effective is like Confirmed for the SUBACKs of clean sessions, and is never lower.
+func (t *Table) Effective() uint64 { return t.effective.Load() }
+
 // IsRefusing reports whether new routes must be refused, because they cannot be confirmed. It takes no lock.
 func (t *Table) IsRefusing() bool { return t.refusing.Load() }
 
@@ -96,28 +101,45 @@ func (t *Table) IsConfirmed(mark Mark) bool {
 	return mark != 0 && t.expand(mark) <= t.floor
 }
 
-// updateConfirmed recomputes which SUBACKs may be sent. responsive is the version that all responsive peers have. t.mu is held.
-func (t *Table) updateConfirmed(responsive uint64) {
-	if t.confirmed.Load() == everything {
-		t.floor = t.version
+// leastVersion returns the lowest version that any peer has of those that SUBACKs wait for. t.mu is held.
+func (t *Table) leastVersion(of func(*Peer) uint64) uint64 {
+	if t.unleased {
+		return 0
 	}
-	least := responsive
+	least := uint64(everything)
+	for _, p := range t.peers {
+		if p.isResponsive() && !t.isSpare(p.id) {
+			least = min(least, of(p))
+		}
+	}
 	for id := range t.awaited {
 		if t.isSpare(id) {
 			continue
 		}
 		if p := t.findPeer(id); p != nil {
-			least = min(least, p.known)
+			least = min(least, of(p))
 		} else if !t.departed[id] {
-			least = 0
+			return 0
 		}
 	}
-	if t.unleased {
-		least = 0
+	return least
+}
+
+// advance sets the version up to which SUBACKs may be sent, but not below the floor, which it raises. t.mu is held.
+func (t *Table) advance(current *atomic.Uint64, floor *uint64, to uint64) {
+	if current.Load() == everything {
+		*floor = t.version
 	}
-	least = max(least, t.floor)
-	t.floor = min(least, t.version)
-	t.confirmed.Store(least)
+	to = max(to, *floor)
+	*floor = min(to, t.version)
+	current.Store(to)
+}
+
+// updateKnown recomputes which SUBACKs may be sent. t.mu is held.
+func (t *Table) updateKnown() {
+	t.advance(&t.effective, &t.effectiveFloor, t.leastVersion(func(p *Peer) uint64 { return max(p.known, p.noticed) }))
+	t.advance(&t.confirmed, &t.floor, t.leastVersion(func(p *Peer) uint64 { return p.known }))
+	least := t.confirmed.Load()
 	n := 0
 	for n < len(t.required) && t.required[n].version <= least {
 		n++
@@ -189,7 +211,7 @@ type View struct {
 	Stall    int64 // the stall timeout
 }
 
-// Follow applies a view. It returns the names of the nodes that have just stalled or recovered, and whether Confirmed has advanced.
+// Follow applies a view. It returns the names of the nodes that have just stalled or recovered, and whether Confirmed or Effective has advanced.
 func (t *Table) Follow(v View) (stalled, recovered []string, advanced bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -219,9 +241,9 @@ func (t *Table) Follow(v View) (stalled, recovered []string, advanced bool) {
 		refusing = refusing || isStalled
 	}
 	t.refusing.Store(refusing)
-	before := t.confirmed.Load()
+	confirmed, effective := t.Confirmed(), t.Effective()
 	t.updateKnown()
-	return stalled, recovered, t.confirmed.Load() > before
+	return stalled, recovered, t.Confirmed() > confirmed || t.Effective() > effective
 }
 
 // checkProgress reports whether the node has all routes up to version, or has come closer since the last call. p is its link or nil.

@@ -6,6 +6,10 @@
 // Invariant: once [Table.Confirmed] reaches the version that [Table.Require] has returned for a route, every awaited peer has that
 // route. A peer that is up and has acknowledged the current version has exactly this node's routes.
 //
+// A peer answers once it has committed a request. A clean session only needs its route to be in effect, because a node that restarts fetches
+// all routes before it publishes. Such a request therefore also asks for a notice, which the peer sends at once. The same invariant holds for
+// [Table.Effective], except that a crash of the peer may remove the route from its store.
+//
 // The caller serializes the methods that send, so that requests reach a link in the order in which they are recorded. Their comments
 // say "It sends". All other methods are safe for concurrent use.
 package routesync
@@ -33,7 +37,7 @@ type Node interface {
 	// IsReady reports whether the link of p can send. If not, the node calls [Table.Wake] once it can.
 	IsReady(p *Peer) bool
 	// Send sends one request that adds the named routes with a Change.State, or removes them. It does not keep names. The answer
-	// goes to [Peer.HandleAnswer].
+	// goes to [Peer.HandleAnswer]. If state is a [Notice], the peer's notice goes to [Peer.HandleNotice].
 	Send(p *Peer, id uint16, names []string, exists bool, state any)
 	// NoteBegun is called after the first requests on a link.
 	NoteBegun(p *Peer)
@@ -48,6 +52,10 @@ type Change struct {
 	State  any // of a share group, and comparable; nil leaves the state unchanged
 }
 
+// A Notice is the state of a request that adds filters for clean sessions. The peer returns it as soon as the request is in effect, and need
+// not hurry with its commit. Its value is the version that the peer then has in effect.
+type Notice uint64
+
 // everything is the version that counts as acknowledged if there is no peer to wait for.
 const everything = math.MaxUint64
 
@@ -55,6 +63,7 @@ const everything = math.MaxUint64
 type Table struct {
 	pending   atomic.Bool   // Flush has work to do
 	confirmed atomic.Uint64 // see Confirmed
+	effective atomic.Uint64 // see Effective
 	refusing  atomic.Bool   // see IsRefusing
 	names     [8]string     // scratch space of sendChanges
 
@@ -70,6 +79,7 @@ type Table struct {
 // Init prepares an empty table.
 func (t *Table) Init() {
 	t.confirmed.Store(everything)
+	t.effective.Store(everything)
 	t.awaited = map[string]*awaitedPeer{}
 	t.departed = map[string]bool{}
 }
@@ -83,13 +93,22 @@ func (t *Table) Load(all digest.Set, filters digest.Parts) {
 
 // Note records that a route was added or removed. The caller holds the lock of Node.LockRoutes.
 func (t *Table) Note(name string, exists, isGroup bool) {
+	t.note(Change{Name: name, Exists: exists}, isGroup)
+}
+
+// NoteVolatile is Note for a filter that a clean session has added.
+func (t *Table) NoteVolatile(filter string) {
+	t.note(Change{Name: filter, Exists: true, State: Notice(0)}, false)
+}
+
+func (t *Table) note(c Change, isGroup bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.sum.Change(name, exists)
+	t.sum.Change(c.Name, c.Exists)
 	if !isGroup {
-		t.parts.Change(name, exists)
+		t.parts.Change(c.Name, c.Exists)
 	}
-	t.record(Change{Name: name, Exists: exists})
+	t.record(c)
 }
 
 // NoteState records the new state of a share group.
@@ -124,17 +143,6 @@ func (t *Table) Version() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.version
-}
-
-// updateKnown recomputes which versions SUBACKs may rely on. t.mu is held.
-func (t *Table) updateKnown() {
-	least := uint64(everything)
-	for _, p := range t.peers {
-		if p.isResponsive() && !t.isSpare(p.id) {
-			least = min(least, p.known)
-		}
-	}
-	t.updateConfirmed(least)
 }
 
 // A round is what one Flush sends. Its parts are one snapshot of the routes.

@@ -48,12 +48,19 @@ func (n *testNode) ScanFilters(after string, yield func(string) bool) {
 	}
 }
 
-func (n *testNode) Send(p *Peer, id uint16, names []string, exists bool, _ any) {
+func (n *testNode) Send(p *Peer, id uint16, names []string, exists bool, state any) {
 	c, names := p.Conn.(*testCopy), slices.Clone(names)
 	c.requests = append(c.requests, func() {
 		var codes []packet.ReasonCode
 		for _, name := range names {
 			codes = append(codes, c.apply(name, exists))
+		}
+		if notice, isVolatile := state.(Notice); isVolatile {
+			c.answers = append(c.answers, func() {
+				if err := p.HandleNotice(notice); err != nil {
+					n.t.Fatal(err)
+				}
+			})
 		}
 		c.answers = append(c.answers, func() {
 			answer, err := p.HandleAnswer(id, codes, n.now, lateAfter)
@@ -85,7 +92,11 @@ func (n *testNode) askParts(c *testCopy, request []byte) {
 func (n *testNode) add(name string) {
 	if n.routes[name] == nil {
 		n.routes[name] = new(Mark)
-		n.Note(name, true, false)
+		if n.Version()%3 == 0 {
+			n.Note(name, true, false)
+		} else {
+			n.NoteVolatile(name)
+		}
 	}
 }
 
@@ -108,7 +119,7 @@ func (n *testNode) connect(c *testCopy) {
 // check checks the invariant for one peer.
 func (n *testNode) check(c *testCopy) {
 	for name, version := range n.subacks {
-		if version <= n.Confirmed() && !c.routes[name] {
+		if version <= max(n.Confirmed(), n.Effective()) && !c.routes[name] {
 			n.t.Fatalf("the SUBACK for %s may be sent, but node %s lacks the route", strings.TrimSpace(name), c.id)
 		}
 	}

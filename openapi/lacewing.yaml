@@ -5167,7 +5167,7 @@ components:
           minimum: 0
           maximum: 2
           description: >-
-            The default is 0, with which a command is never delivered twice or after `timeout`. With 1 or 2, a command that was
+            The default is 0, with which the node never sends a command twice or after `timeout`. With 1 or 2, a command that was
             written to a broken connection is sent again when the device returns, even after `timeout`.
           x-go-type-skip-optional-pointer: true
         from: {type: string, maxLength: 256, description: 'The client ID to show as the publisher, as in `NewMessage`.', x-go-type-skip-optional-pointer: true}

@@ -144,6 +144,17 @@ func TestRequestsGetTheirOwnReplies(t *testing.T) {
 	})
 }
 
+func TestRequestBehindAMountpoint(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		const mountpoint = "cp/pump/site/"
+		n := startFleet(t, 1, "listener.tcp.external.mountpoint="+mountpoint).Nodes[0]
+		startDevice(t, n, "pump", 45*time.Second) // longer than the timeouts of other requests
+		request := requestTo(mountpoint, "pump", "1")
+		request.Timeout, request.Properties = 60, &api.MessageProperties{ResponseTopic: "cp/pump/reply"}
+		wantStatus(t, callAsFleet(t, n, "POST", "requests", request), 200, `"from":"pump"`)
+	})
+}
+
 func TestRequestWithoutReply(t *testing.T) {
 	simcluster.Bubble(t, func(t *testing.T) {
 		cl := startFleet(t, 2)

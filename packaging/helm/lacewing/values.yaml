@@ -58,7 +58,7 @@ storage:
 
 # Resource requests and limits of each node.
 resources: {requests: {cpu: 500m, memory: 256Mi}}
-# Time allowed for a graceful shutdown. It must exceed `node.shutdown_timeout`.
+# Time allowed for a graceful shutdown. It must exceed `node.shutdown_timeout` plus the 5 seconds of `node.stop_delay`.
 terminationGracePeriodSeconds: 60
 # How long a pod that is being deleted keeps running while the quorum depends on it. It is added to the grace period.
 stopWaitSeconds: 86400

@@ -102,6 +102,22 @@ func TestAlarmPageList(t *testing.T) {
 	checkGenerated(t, "dashboard/src/alarms.gen.ts", want.String()+"])\n")
 }
 
+func TestAlarmsHaveChineseTexts(t *testing.T) {
+	const file = "dashboard/src/texts/zh/alarms.ts"
+	var got, want []string
+	for _, m := range regexp.MustCompile(`(?m)^\t(\w+): '.*\p{Han}`).FindAllStringSubmatch(readText(t, file), -1) {
+		got = append(got, m[1])
+	}
+	for _, d := range alarm.All() {
+		if want = append(want, d.ID()); !slices.Contains(got, d.ID()) {
+			t.Errorf("%s needs the cause and the consequence of %s", file, d.ID())
+		}
+	}
+	if len(got) > len(want) {
+		t.Errorf("%s has %d texts for %d alarms", file, len(got), len(want))
+	}
+}
+
 // TestConditionList expects one row for each condition, in the order in which they decide, with its state and a remedy.
 func TestConditionList(t *testing.T) {
 	const page = "docs/guides/not-serving.md"

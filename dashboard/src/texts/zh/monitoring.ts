@@ -1,5 +1,6 @@
 // The Chinese texts of the overview, metrics, events and nodes.
 import type en from '../en/monitoring'
+import alarms from './alarms'
 
 const n = (value = 0) => Math.round(value).toLocaleString('zh')
 
@@ -26,32 +27,10 @@ const zh: typeof en = {
 			reconnects: (f) => (f.clients ? `${n(f.clients)} 个客户端不断重连。` : `十分钟内重连 ${n(f.reconnects)} 次。`),
 			refused_logins: (f) => (f.clients ? `${n(f.clients)} 个用户的登录不断被拒。` : `十分钟内登录被拒 ${n(f.refused)} 次。`),
 			refused_topics: (f) => (f.clients ? `访问规则不断拒绝 ${n(f.clients)} 个客户端。` : `访问规则在十分钟内拒绝了该客户端 ${n(f.refused)} 次。`),
+			plugin_unhealthy: () => '插件启动失败、无法连接其服务器或配置有误，因此无法正常工作。',
 			default_password: () => '管理员仍在使用公开的默认密码。',
 		},
-		alarms: {
-			under_replicated: '部分会话的副本不足：再丢失一个节点可能导致这些会话不可用或丢失。',
-			replication_racks: '副本无法均匀分布到各机架：一个机架故障可能导致会话不可用。',
-			no_serving_node: '没有节点在服务客户端。请恢复已排空的节点，或启动停机的节点。',
-			home_lost: '某个已移除节点的会话已丢失：没有可用的副本。请检查各节点的磁盘。',
-			store_large_queues: '消息存储已使用一半以上。即将存满时，占用最多者会让出空间：消息流和队列丢弃最早的消息，其他占用者拒绝新消息。请在“磁盘与内存”中查看占用者，或调高 store.max_bytes。',
-			pool_limit: '某个客户端的延迟消息或回放订阅已达到其份额，最近十分钟内有请求被拒绝。可在“磁盘与内存”中查看并删除延迟消息。',
-			store_pages: '磁盘上的部分排队消息无法读取，已计为丢失。',
-			replication_forced: '部分会话仅凭少数副本恢复运行，最近确认的消息可能已丢失。',
-			adoption_stalled: '停机节点的会话尚未被其他节点接管，其客户端暂时无法连接。',
-			adoption_unfinished: '对停机节点会话的接管长时间没有进展。请启动或移除其他停机的节点，并检查各节点的内存和磁盘空间。',
-			replication_rolled_back: '某个节点的数据目录被回滚。如果级别高于警告，已确认的消息可能已丢失。请检查最近的消息是否缺失。',
-			copy_damaged: '发现一个会话副本已损坏，将在其他副本允许时自动替换。如果级别为错误，最后一次写入可能已丢失。请检查该节点的磁盘。',
-			copy_unreadable: '该节点无法打开一个会话副本，例如文件的所有者不正确。请检查告警中的文件。',
-			store_damaged: '发现磁盘上的消息日志已损坏，节点会根据内存中的数据重写。请先做完整备份，再检查该节点的磁盘。',
-			store_repaired: '消息存储已被纠正或修复。如果级别为错误，部分数据已丢失，设备可能需要重新订阅。',
-			cluster_split: '集群已分裂为两个：某个现有或以前的成员正在另一个集群中运行。请停止其中一方。',
-			inherited_settings: '该节点仍在使用加入集群时继承的设置，但已没有任何成员配置这些设置。请保留或取消它们。',
-			metadata_damaged: '发现磁盘上的元数据已损坏，节点会自动重写。请检查该节点的磁盘；如果级别为严重，表示修复失败，请在停止节点前先备份。',
-			metadata_stale: '节点的元数据落后于其他节点，可能缺少最新的封禁、用户和访问规则，因此拒绝客户端连接。请检查该节点的磁盘空间和网络；追上进度后节点会自动恢复。',
-			disk_hung: '节点的磁盘长时间没有成功的写入。请检查该存储卷：磁盘恢复响应后节点会自动恢复；如果磁盘已丢失，请停止节点并使用空的数据目录启动。',
-			cluster_refused: '集群连接被拒绝：节点之间的 node.cookie、cluster.name 或版本不一致。',
-			sessions_lost: '部分会话的所属节点持续停机，这些会话已被放弃，其中的消息已丢失。',
-		},
+		alarms,
 		next: { clients: '查看客户端', events: '查看事件', client: '查看客户端', user: '查看用户', topic: '查看主题', cluster: '查看节点', why: '诊断', certificates: '查看证书', plugins: '查看插件', password: '修改密码', page: (name) => `查看${name}` },
 		open: '任何人都能连接',
 		more: (n) => `显示其余 ${n} 条`,

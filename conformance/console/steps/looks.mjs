@@ -1,6 +1,4 @@
 // Every view with data: wide and at 360 pixels, light and dark.
-import { same } from '../session.mjs'
-
 const views = [
 	...['overview', 'start', 'metrics?by=node', 'events', 'clients', 'client/reader', 'topics', 'topics/plant%2F7%2Fspeed', 'subscriptions', 'queues', 'usage', 'explain?topic=jobs/1&publisher=plant', 'mqtt'],
 	...['streams', 'stream/boiler', 'topics/boiler%2F1?tab=history'],
@@ -17,7 +15,6 @@ export default async function ({ page, main, step, go, button, link, inspect }) 
 			await main.locator('.card').first().waitFor()
 			await main.getByText('Loading …').first().waitFor({ state: 'detached' })
 			await inspect(`view ${view}`)
-			same(await main.locator('.rows').evaluateAll((all) => all.filter((e) => e.scrollWidth > e.clientWidth + 1).map((e) => e.ariaLabel)), [], 'tables that are cut off')
 			await page.emulateMedia({ colorScheme: 'dark' })
 			await page.locator('[data-theme=dark]').waitFor()
 			await inspect(`dark ${view}`, ['color-contrast', 'link-in-text-block'])

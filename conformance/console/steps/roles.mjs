@@ -48,6 +48,7 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 		const secret = await dialog.locator('code').textContent()
 		await answer('Close')
 		same(await page.getByText(secret).count(), 0, 'secrets on the page')
+		await main.getByRole('columnheader', { name: 'Expires' }).waitFor() // at 1,280 pixels
 		await button('Show secret').click()
 		await see(secret, dialog)
 		await answer('Close')

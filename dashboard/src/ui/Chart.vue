@@ -5,7 +5,7 @@ import 'uplot/dist/uPlot.min.css'
 import uPlot from 'uplot'
 import { computed, onMounted, onUnmounted, ref, useTemplateRef, watch } from 'vue'
 import { isExtreme, moment } from '../format'
-import { locale } from '../texts'
+import { locale, t } from '../texts'
 import { dark } from '../theme'
 import Icon from './Icon.vue'
 
@@ -93,7 +93,7 @@ function draw() {
 	const options: uPlot.Options = {
 		width: place.value.clientWidth,
 		height: props.height,
-		padding: [6, 16, 0, 0],
+		padding: [6, 32, 0, 0],
 		legend: { show: false },
 		cursor: { y: false, sync: props.readings ? undefined : { key: 'history' }, points: { size: 6 }, drag: { x: !!props.zooms, y: false, setScale: false } },
 		scales: { x: props.period ? { range: () => props.period! } : {}, y: props.readings ? {} : { range: (_, __, max) => [0, props.whole ?? Math.max(max, 1) * 1.12] } },
@@ -159,10 +159,10 @@ const shown = (line: Line) => (pointed.value === undefined ? latest(line) : prop
 		</div>
 		<div ref="place" :style="{ height: `${height}px` }" role="img" :aria-label="`${label}: ${lines.map((line) => `${line.label} ${latest(line)}`).join(', ')}`"></div>
 		<ul v-if="!bare || pointed !== undefined" class="legend small" :class="{ floating: bare }">
+			<li v-if="pointed !== undefined || band" class="quiet">{{ t.history.at(moment(times.at(pointed ?? -1))) }}</li>
 			<li v-for="(line, i) in lines" :key="line.label">
 				<i :class="{ edge: isEdge(i) }" :style="{ background: `var(${colorOf(line, i)})` }"></i><span class="quiet">{{ line.label }}:</span> <b>{{ shown(line) }}</b>
 			</li>
-			<li v-if="pointed !== undefined || band" class="quiet">{{ moment(times.at(pointed ?? -1)) }}</li>
 		</ul>
 	</div>
 </template>

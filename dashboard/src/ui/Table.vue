@@ -19,8 +19,8 @@ export interface Column<Row> {
 	link?: (row: Row) => string | undefined
 	/** Aligns the column to the right. */
 	numeric?: boolean
-	/** The smallest screen that shows the column: medium or large. */
-	from?: 'm' | 'l'
+	/** The smallest screen that shows the column: medium, large or extra large. */
+	from?: 'm' | 'l' | 'xl'
 	/** Wraps long text instead of truncating it. */
 	wraps?: boolean
 	/** Whether the server can sort by this column. */

@@ -75,7 +75,7 @@ const homes: Column<Home>[] = [
 	{ id: 'owner', head: c.home, about: c.about.home, name: (h) => h.owner },
 	{ id: 'state', head: t.clients.state, wraps: true },
 	{ id: 'host', head: c.host, about: c.about.host, name: (h) => h.host, from: 'l' },
-	{ id: 'copies', head: c.copies, about: c.about.copies, from: 'm', wraps: true },
+	{ id: 'copies', head: c.copies, about: c.about.copies, from: 'm' },
 	{ id: 'safe', head: c.safe_to_stop, about: c.about.safe_to_stop, wraps: true },
 	{ id: 'room', head: c.room_for_loss, about: c.about.room_for_loss, wraps: true },
 ]

@@ -126,7 +126,7 @@ const columns: Column<Row>[] = [
 </template>
 
 <style>
-.split.topics { grid-template-columns: minmax(0, 1fr) minmax(0, 2fr); }
+.split.topics { grid-template-columns: minmax(370px, 1fr) minmax(0, 2fr); }
 .topics > .card:first-child { position: sticky; top: 64px; }
 .topics > .card:first-child .rows { max-height: calc(100vh - 200px); }
 .topics > .card:first-child td { max-width: 200px; }

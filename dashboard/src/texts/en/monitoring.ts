@@ -71,6 +71,7 @@ export default {
 		how: 'Drag across a chart to zoom. A flag marks a node start, a change or an alert; point at it for details.',
 		missing: (nodes: string) => `Each node stores its own history. The charts omit ${nodes} for the whole period, so earlier totals are too low.`,
 		numbers: 'Table',
+		at: (time: string) => `At ${time}`,
 		silent: 'Zero throughout this period:',
 		marks: 'Node starts, changes and alerts',
 		metrics: {

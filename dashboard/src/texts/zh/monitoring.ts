@@ -111,6 +111,7 @@ const zh: typeof en = {
 		how: '在图上拖动可放大。小旗表示节点启动、修改或告警，指向它可查看详情。',
 		missing: (nodes) => `每个节点保存自己的历史。图表在整个时间范围内都不含 ${nodes}，因此之前的总数偏低。`,
 		numbers: '表格',
+		at: (time) => `${time} 时`,
 		silent: '始终为 0：',
 		marks: '启动、修改与告警',
 		metrics: {

@@ -152,18 +152,18 @@ func (c *Conn) bannedAs(clientID, username string) bool {
 // bannedFolded reports whether a ban matches another spelling of the client's username or ID. It checks only names that
 // the authenticator may have compared loosely; see Decision.ExactUsername.
 func (c *Conn) bannedFolded(hs *handshake) bool {
-	check := c.l.e.foldedBanCheck.Load()
-	if check == nil || !c.isSubjectToBans() {
-		return false
+	return c.isSubjectToBans() && c.l.e.bannedFolded(hs.req.ClientID, hs.req.Username, c.foldClientID, c.foldUsername)
+}
+
+func (e *Engine) bannedFolded(clientID, username string, foldsID, foldsUsername bool) bool {
+	if !foldsID {
+		clientID = ""
 	}
-	var clientID, username string
-	if c.foldClientID {
-		clientID = hs.req.ClientID
+	if !foldsUsername {
+		username = ""
 	}
-	if c.foldUsername {
-		username = hs.req.Username
-	}
-	return (clientID != "" || username != "") && (*check)(clientID, username)
+	check := e.foldedBanCheck.Load()
+	return check != nil && (clientID != "" || username != "") && (*check)(clientID, username)
 }
 
 // cutBridge detects a Mosquitto bridge, which sets the high bit of the protocol level. For a bridge, it returns a copy
@@ -524,7 +524,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 func (c *Conn) seekSession(b *Batch, hs *handshake) Next {
 	e := b.e
 	if from := e.handovers.from.Load(); from != nil && c.ofClient() && c.tenant == nil {
-		if e.rejects(hs.req.ClientID, c.claimant()) {
+		if e.Rejects(hs.req.ClientID, c.claimant()) {
 			return c.refuseOtherUser(b, hs)
 		}
 		return c.askPredecessor(b, hs, from)

@@ -45,7 +45,7 @@ func (hm *homes) serveRival(request []byte) ([]byte, error) {
 	e := hm.e
 	s := e.homed(q.ClientID)
 	rival := rivalState{Exists: s != nil || e.moves.movedTo(q.ClientID) != ""}
-	if s == nil || e.rejects(q.ClientID, q.Claimant) {
+	if s == nil || e.Rejects(q.ClientID, q.Claimant) {
 		return json.Marshal(rival)
 	}
 	e.sessions.mu.RLock()

@@ -154,7 +154,7 @@ func (m *moves) findRequested(ctx context.Context, r MoveRequest) (_ *Session, s
 	if isBackground := r.Claimant == nil && !r.End && m.e.replicated.Load(); isBackground && s.conn.Load() != nil {
 		return nil, st, errReconnected
 	}
-	if m.e.rejects(r.ClientID, r.Claimant) {
+	if m.e.Rejects(r.ClientID, r.Claimant) {
 		return nil, MoveState{Rejected: true}, nil
 	}
 	m.e.homes.trails.reportLost(r.ClientID)

@@ -203,6 +203,16 @@ func (c *Conn) foresee(b *Batch, k *fanout, d *delivery, qos packet.QoS, size in
 	return FateSent
 }
 
+// ForeseeSubscribe returns the code with which the zone would refuse a subscription, whatever the access rules say, or Success.
+func (z *Zone) ForeseeSubscribe(sent string) packet.ReasonCode {
+	_, filter, shared, ok := topic.ParseShare(sent)
+	_, filter, err := cutReplay(filter, shared)
+	if !ok || err != nil {
+		return packet.TopicFilterInvalid
+	}
+	return z.checkFilter(sent, filter, shared)
+}
+
 // Banned reports whether a ban matches the client, regardless of Zone.EnableBan.
 func (e *Engine) Banned(clientID, username string, ip netip.Addr) bool {
 	check := e.banCheck.Load()

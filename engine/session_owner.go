@@ -24,9 +24,13 @@ type Claimant struct {
 func (c *Conn) claimant() *Claimant {
 	owner, _ := c.sessionOwner()
 	ofListener, own := c.bothZones()
+	return NewClaimant(owner, c.verified, c.anonymous, c.info.SameUserOnly || ofListener.RejectOtherUser || own.RejectOtherUser)
+}
+
+// NewClaimant describes a client whose login has verified some of its names.
+func NewClaimant(username string, verified Names, anonymous, sameUserOnly bool) *Claimant {
 	return &Claimant{
-		Username: owner, Bound: c.verified&NameClientID != 0, Anonymous: c.anonymous, Unverified: c.verified&NameUsername == 0,
-		SameUserOnly: c.info.SameUserOnly || ofListener.RejectOtherUser || own.RejectOtherUser,
+		Username: username, Bound: verified&NameClientID != 0, Anonymous: anonymous, Unverified: verified&NameUsername == 0, SameUserOnly: sameUserOnly,
 	}
 }
 
@@ -124,8 +128,8 @@ func (s *Session) rejects(claimant *Claimant, now int64) bool {
 	return !st.dead && (st.expireAt == 0 || now < st.expireAt)
 }
 
-// rejects calls Session.rejects for the local session with the given client ID, if there is one.
-func (e *Engine) rejects(clientID string, claimant *Claimant) bool {
+// Rejects reports whether this node has a session with the client ID that belongs to another user than the claimant.
+func (e *Engine) Rejects(clientID string, claimant *Claimant) bool {
 	e.sessions.mu.RLock()
 	defer e.sessions.mu.RUnlock()
 	s, _ := e.sessions.tree.Get(clientID)

@@ -242,6 +242,19 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 	return ReadOn
 }
 
+// checkFilter checks a subscription against the zone's limits. filter is sent without its share group or the start of its replay.
+func (z *Zone) checkFilter(sent, filter string, shared bool) packet.ReasonCode {
+	switch rest, local := topic.CutLocal(filter); {
+	case !z.nameFits(filter), z.RejectExclusive && strings.HasPrefix(sent, "$exclusive/"), local && !topic.ValidFilter(rest):
+		return packet.TopicFilterInvalid
+	case !z.WildcardSubscription && topic.HasWildcard(filter):
+		return packet.WildcardSubsNotSupported
+	case !z.SharedSubscription && shared:
+		return packet.SharedSubsNotSupported
+	}
+	return packet.Success
+}
+
 // subscribe handles one filter of a SUBSCRIBE and returns its reason code. at records how far the hooks have run. If
 // b.unknown is set afterwards, the authorization is still unknown and the code is meaningless. So is a success while at.replay is pending
 // or at.awaitsCuts is set.
@@ -254,11 +267,11 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		return packet.TopicFilterInvalid
 	}
 	at.replay = cmp.Or(at.replay, replay)
-	if !ok || !z.nameFits(filter) || z.RejectExclusive && strings.HasPrefix(f.Filter, "$exclusive/") {
+	if !ok {
 		return packet.TopicFilterInvalid
 	}
-	if rest, local := topic.CutLocal(filter); local && !topic.ValidFilter(rest) {
-		return packet.TopicFilterInvalid
+	if code := z.checkFilter(f.Filter, filter, shared); code.Failed() {
+		return code
 	}
 	x := Subscription{Filter: filter, Share: group, QoS: min(f.QoS, z.MaxQoS), // [MQTT-3.2.2-10]
 		NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished, RetainHandling: f.RetainHandling, ID: id}
@@ -267,12 +280,6 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 	}
 	if shared && f.NoLocal { // [MQTT-3.8.3-4]
 		return packet.UnspecifiedError
-	}
-	if !z.WildcardSubscription && topic.HasWildcard(filter) {
-		return packet.WildcardSubsNotSupported
-	}
-	if !z.SharedSubscription && shared {
-		return packet.SharedSubsNotSupported
 	}
 	if c.mountpoint != "" {
 		if len(c.mountpoint)+len(filter) > packet.MaxString-len(f.Filter)+len(filter) {

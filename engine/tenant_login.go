@@ -153,11 +153,12 @@ func (c *Conn) keepsTenant(d *Decision) bool {
 
 // ExplainAdmission completes [Engine.ExplainLogin] for a client that d has allowed. It sets the client's stored names, tenant, zone
 // and mountpoint as a login on a listener without such settings would. The error says why the client would be refused, and step
-// is then "tenants" or "mountpoint".
+// is then "tenants", "mountpoint", "limits" or "bans".
 func (e *Engine) ExplainAdmission(c *ClientInfo, d Decision) (step string, err error) {
 	r := ConnectRequest{ClientID: cmp.Or(d.ClientID, c.ClientID), Username: cmp.Or(d.Username, c.Username)}
 	zone := e.storedZone(c.Zone)
-	binds := zone.load().UseUsernameAsID
+	ofListener := zone.load()
+	binds := ofListener.UseUsernameAsID
 	t, _, why := e.assignTenant(&r, &d, zone.load(), false)
 	if why == "" {
 		zone, why = e.zoneOf(t, zone)
@@ -176,8 +177,17 @@ func (e *Engine) ExplainAdmission(c *ClientInfo, d Decision) (step string, err e
 	if c.Mountpoint, _, why = fillMountpoint(template, t, r.ClientID, r.Username, d.Attributes); why != "" {
 		return "mountpoint", errors.New(why)
 	}
+	if id := t.own(r.ClientID); !ofListener.clientIDFits(id) || !zone.load().clientIDFits(id) {
+		return "limits", errors.New("the client ID is longer than max_clientid_len")
+	}
+	isBannedAsSent := t == nil && e.Banned(c.ClientID, c.Username, c.Peer.Addr())
 	c.ClientID, c.Username, c.HasUsername = r.ClientID, r.Username, c.HasUsername || d.Username != ""
 	c.Tenant, c.Zone = t.nameOrEmpty(), zone.name
+	c.FoldUsername, c.FoldClientID = d.Folds()
+	isBanned := isBannedAsSent || e.Banned(c.ClientID, c.Username, c.Peer.Addr()) || e.bannedFolded(c.ClientID, c.Username, c.FoldClientID, c.FoldUsername)
+	if isBanned && (ofListener.EnableBan || zone.load().EnableBan) {
+		return "bans", errors.New("the client ID, the username or the address is banned; see lacewing ctl banned list")
+	}
 	return "", nil
 }
 

@@ -22,6 +22,7 @@ type Service struct {
 func New(c *admin.Cluster, e Enforcer) *Service {
 	s := &Service{cluster: c, enforcer: e}
 	askConnected.Answer(c.Queries, s.connected)
+	askRejects.Answer(c.Queries, s.rejects)
 	s.answerRules(c.Queries)
 	s.answerLists(c.Queries)
 	s.answerUserImports(c.Queries)

@@ -1,15 +1,33 @@
 package access
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"net/netip"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
+
+const askRejects admin.Query[claim, bool] = "access.rejects"
+
+// claim asks a node whether it has a session that would keep a client out.
+type claim struct {
+	ClientID string
+	Claimant engine.Claimant
+}
+
+func (s *Service) rejects(_ context.Context, c claim) (bool, error) {
+	return s.cluster.Engine.Rejects(c.ClientID, &c.Claimant), nil
+}
 
 // LoginTrial tests logins on the local node of a cluster.
 type LoginTrial struct{ Cluster *admin.Cluster }
@@ -20,11 +38,9 @@ func (s LoginTrial) Run(ctx context.Context, in api.LoginTest) api.LoginTested {
 	if in.Username != nil {
 		client.Username, client.HasUsername = *in.Username, true
 	}
-	address := netip.AddrFrom4([4]byte{127, 0, 0, 1})
-	if in.Address != nil {
-		if a, err := netip.ParseAddr(*in.Address); err == nil {
-			address = a
-		}
+	address, err := netip.ParseAddr(cmp.Or(strings.TrimSpace(conv.Deref(in.Address)), "127.0.0.1"))
+	if err != nil {
+		return api.LoginTested{Login: []api.AccessAnswer{s.answer("address", engine.Deny, "the address must be an IP address without a port", 0)}}
 	}
 	client.Peer = netip.AddrPortFrom(address, 0)
 	login := engine.ConnectRequest{
@@ -46,6 +62,15 @@ func (s LoginTrial) Run(ctx context.Context, in api.LoginTest) api.LoginTested {
 		out.Login = append(out.Login, s.answer(step, engine.Deny, err.Error(), 0))
 		return out
 	}
+	z, _ := s.Cluster.Engine.Zone(client.Zone)
+	isAnonymous := steps[len(steps)-1].Name == ""
+	claimant := engine.NewClaimant(client.Username, d.VerifiedNames(client.ClientID, client.Username, false), isAnonymous, z.RejectOtherUser)
+	nodes, _ := askRejects.Ask(ctx, s.Cluster, "", claim{client.ClientID, *claimant}) // the response names the nodes that are missing
+	if slices.ContainsFunc(nodes, func(n admin.Of[bool]) bool { return n.Value }) {
+		out.Allowed = false
+		out.Login = append(out.Login, s.answer("session", engine.Deny, "the client ID belongs to another user's session", 0))
+		return out
+	}
 	if client.Mountpoint != "" {
 		out.Login = append(out.Login, s.answer("mountpoint", engine.Allow, "topics get the prefix "+client.Mountpoint, 0))
 	}
@@ -53,18 +78,35 @@ func (s LoginTrial) Run(ctx context.Context, in api.LoginTest) api.LoginTested {
 		return out
 	}
 	client.Superuser, client.Attributes = d.Superuser, d.Attributes
-	client.FoldUsername, client.FoldClientID = d.Folds()
-	out.Publish = s.testTopic(ctx, &client, d.Rules, engine.ActionPublish, s.Cluster.Engine.MountTopic(client.Mountpoint, *in.Topic))
-	filter := *in.Topic
-	if _, rest, _, ok := topic.ParseShare(filter); ok {
-		filter = rest
+	out.Publish = s.refusedByZone(z.ForeseePublish(*in.Topic, 0, false, 0))
+	if out.Publish == nil {
+		out.Publish = s.testTopic(ctx, &client, d.Rules, engine.ActionPublish, s.Cluster.Engine.MountTopic(client.Mountpoint, *in.Topic))
 	}
+	out.Subscribe = s.refusedByZone(z.ForeseeSubscribe(*in.Topic))
+	if out.Subscribe == nil {
+		out.Subscribe = s.testFilter(ctx, &client, d.Rules, *in.Topic)
+	}
+	return out
+}
+
+// refusedByZone returns the verdict for a reason code that precedes the access rules, or nil if it is no failure.
+func (s LoginTrial) refusedByZone(code packet.ReasonCode) *api.TopicTested {
+	if !code.Failed() {
+		return nil
+	}
+	why := fmt.Sprintf("%v: check the topic's wildcards, and the limits of the zone", code)
+	return &api.TopicTested{Answers: []api.AccessAnswer{s.answer("limits", engine.Deny, why, 0)}}
+}
+
+// testFilter is testTopic for the filter of a subscription as the client sends it.
+func (s LoginTrial) testFilter(ctx context.Context, c *engine.ClientInfo, own engine.Authorizer, sent string) *api.TopicTested {
+	_, filter, _, _ := topic.ParseShare(sent)
 	filter, _ = topic.CutLocal(filter)
 	start, filter, isReplay := topic.CutReplay(filter)
-	out.Subscribe = s.testTopic(ctx, &client, d.Rules, engine.ActionSubscribe, client.Mountpoint+filter)
-	if isReplay && out.Subscribe.Allowed {
-		if replay := s.testTopic(ctx, &client, d.Rules, engine.ActionReplay, engine.ReplayName(start, client.Mountpoint+filter)); !replay.Allowed {
-			out.Subscribe = replay
+	out := s.testTopic(ctx, c, own, engine.ActionSubscribe, c.Mountpoint+filter)
+	if isReplay && out.Allowed {
+		if replay := s.testTopic(ctx, c, own, engine.ActionReplay, engine.ReplayName(start, c.Mountpoint+filter)); !replay.Allowed {
+			return replay
 		}
 	}
 	return out

@@ -25,6 +25,8 @@ func (s *Service) match(ctx context.Context, from string, usernames []string, p 
 	candidates := s.cluster.Engine.LabelsIn(clientSet(state), from)
 	if len(usernames) > 0 {
 		candidates = s.cluster.Engine.LabelsOfUsers(usernames...)
+	} else if p.username != "" && from == "" {
+		candidates = s.cluster.Engine.LabelsOfUsers(p.username)
 	}
 	n := 0
 	for c := range candidates {

@@ -41,7 +41,7 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 		await see('would lose access', dialog)
 		await answer('Apply')
 		await go('client/reader')
-		await see('plant/#') // the subscription is only suspended
+		await row('plant/#').filter({ hasText: 'Suspended' }).waitFor()
 	})
 
 	await step('access rules are rolled back', async () => {

@@ -1,8 +1,10 @@
-// The choice of a role, for admin users and API keys.
+// The choice of an admin user's role, and of an API key's roles and topics.
+import type { Schemas } from '../api'
 import { ask, type DialogField } from '../feedback'
 import { plain } from '../format'
 import type { Role } from '../login'
 import { t } from '../texts'
+import { splitFilters } from '../topics/filters'
 
 /** Returns the field for a role. Until every node enforces roles, only admin can be assigned. */
 export const roleField = (supported: boolean, value: Role = 'viewer'): DialogField<never> => ({
@@ -21,3 +23,11 @@ export const changeRole = (name: string, current: Role, supported: boolean, save
 		fields: { role: roleField(supported, current) },
 		run: ({ role }) => save(role as Role).then(() => t.common.saved),
 	})
+
+export const keyFields = (key?: Schemas['ApiKey']): Record<'roles' | 'topics', DialogField<never>> => ({
+	roles: { label: t.roles.title, type: 'list', choices: t.roles.names, value: (key?.roles ?? [key?.role ?? 'viewer']).join(), hint: t.roles.key_roles, required: true },
+	topics: { label: t.menu.topics, type: 'filters', value: key?.topics?.join('\n'), placeholder: 'chargers/#', hint: t.roles.key_topics, mono: true, blame: /topic/ },
+})
+
+/** Converts the values of `keyFields` for the API. */
+export const permissionsOf = ({ roles, topics }: Record<'roles' | 'topics', string>, key?: Schemas['ApiKey']) => ({ roles: roles.split(',') as Role[], topics: splitFilters(topics, key?.topics) })

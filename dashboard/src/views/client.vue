@@ -17,6 +17,7 @@ import { t } from '../texts'
 import Badge from '../ui/Badge.vue'
 import Card from '../ui/Card.vue'
 import Empty from '../ui/Empty.vue'
+import Name from '../ui/Name.vue'
 import Page from '../ui/Page.vue'
 
 const id = route.value.id
@@ -87,7 +88,7 @@ const messages: Column<Schemas['StoredMessage']>[] = [
 	{ id: 'from', head: p.from, name: (m) => m.from, link: (m) => to('client', m.from), from: 'm' },
 ]
 const filters: Column<Schemas['Subscription']>[] = [
-	{ id: 'filter', head: t.queues.filter, name: (s) => s.filter, wraps: true },
+	{ id: 'filter', head: t.queues.filter, wraps: true },
 	{ id: 'qos', head: 'QoS', text: (s) => s.qos + (s.no_local ? ` · ${p.no_local}` : '') },
 ]
 </script>
@@ -108,6 +109,7 @@ const filters: Column<Schemas['Subscription']>[] = [
 				<Card :title="t.menu.events" flush><Events ref="past" :client="id" :size="8" /></Card>
 				<Card v-if="data" :title="t.menu.subscriptions" flush>
 					<Table :label="t.menu.subscriptions" :columns="filters" :rows="subscriptions.data.value?.items" :by="(s) => s.filter" :none="p.no_subscriptions" limited>
+						<template #filter="{ row }"><Name :text="row.filter" /> <Badge v-if="row.suspended" tone="warning" :title="t.client.suspended_about">{{ t.client.suspended }}</Badge></template>
 						<template v-if="can('operator')" #actions="{ row }"><button type="button" class="plain" @click="unsubscribe(row.filter)">{{ p.unsubscribe }}</button></template>
 					</Table>
 					<div v-if="subscriptions.data.value?.next" class="foot bar">

@@ -1,12 +1,12 @@
 <script setup lang="ts">
 // API keys, which the EMQ APIs call applications. A key's secret is shown only on request.
 import { shallowRef } from 'vue'
-import { changeRole, roleField } from '../access/roles'
+import { keyFields, permissionsOf } from '../access/roles'
 import { lacewing, unwrap, v3, type Schemas } from '../api'
 import { parseAddress } from '../cluster'
 import { ask, attempt } from '../feedback'
 import { moment, plain } from '../format'
-import { can, type Role } from '../login'
+import { can } from '../login'
 import { poll } from '../poll'
 import { t } from '../texts'
 import Badge from '../ui/Badge.vue'
@@ -14,6 +14,7 @@ import Card from '../ui/Card.vue'
 import Copy from '../ui/Copy.vue'
 import Dialog from '../ui/Dialog.vue'
 import Icon from '../ui/Icon.vue'
+import Name from '../ui/Name.vue'
 import Page from '../ui/Page.vue'
 import Table, { type Column } from '../ui/Table.vue'
 
@@ -40,11 +41,11 @@ async function add() {
 		fields: {
 			id: { label: a.app_id, required: true, mono: true, trims: true, blame: /exist|\bID\b/ },
 			name: { label: t.common.name, placeholder: t.common.optional },
-			role: roleField(data.value!.roles_supported),
+			...keyFields(),
 			expires: { label: a.until, type: 'date', hint: t.team.expires_hint, check: (day) => !!day && Date.parse(`${day}T23:59:59`) < Date.now() && t.team.in_past },
 		},
-		async run({ id, name, role, expires }) {
-			const body = { id, name: name || id, role: role as Role, expires: expires ? new Date(`${expires}T23:59:59`).toISOString() : undefined }
+		async run({ id, name, expires, ...permissions }) {
+			const body = { id, name: name || id, ...permissionsOf(permissions), expires: expires ? new Date(`${expires}T23:59:59`).toISOString() : undefined }
 			created = { id, ...(await unwrap(lacewing.POST('/api_keys', { body }))) }
 			await refresh()
 		},
@@ -57,7 +58,13 @@ const show = (key: Key) =>
 		if (!('secret' in app)) throw new Error(t.common.errors.ont_found)
 		shown.value = { id: key.id, secret: app.secret }
 	})
-const role = ({ id, role }: Key) => changeRole(id, role, data.value!.roles_supported, (role) => unwrap(lacewing.PUT('/api_keys/{id}/role', { params: { path: { id } }, body: { role } })).then(refresh))
+const permissions = (key: Key) =>
+	ask({
+		title: t.roles.key_title(plain(key.id)),
+		action: t.common.save,
+		fields: keyFields(key),
+		run: (values) => unwrap(lacewing.PATCH('/api_keys/{id}', { params: { path: { id: key.id } }, body: permissionsOf(values, key) })).then(refresh).then(() => t.common.saved),
+	})
 const enable = ({ id }: Key, enabled: boolean) => unwrap(lacewing.PATCH('/api_keys/{id}', { params: { path: { id } }, body: { enabled } })).then(refresh)
 const toggle = (key: Key) => (key.enabled ? ask({ title: a.off_title(plain(key.id)), text: a.off_means, action: a.turn_off, danger: true, run: () => enable(key, false) }) : attempt(() => enable(key, true)))
 const remove = (key: Key) =>
@@ -66,7 +73,7 @@ const remove = (key: Key) =>
 const columns: Column<Key>[] = [
 	{ id: 'id', head: a.app_id, name: (k) => k.id },
 	{ id: 'name', head: t.common.name, text: (k) => plain(k.name), from: 'm' },
-	{ id: 'role', head: t.roles.role },
+	{ id: 'role', head: t.roles.title, wraps: true },
 	{ id: 'enabled', head: t.clients.state, from: 'm' },
 	{ id: 'expires', head: a.until, text: (k) => (k.expires ? moment(k.expires) : a.never), from: 'l' },
 ]
@@ -77,14 +84,17 @@ const columns: Column<Key>[] = [
 		<template v-if="can('admin') && data" #actions><button type="button" class="primary" @click="add"><Icon name="plus" />{{ t.team.add_key }}</button></template>
 		<Card flush>
 			<Table :label="t.menu.keys" :columns="columns" :rows="data?.items" :by="(k) => k.id" :none="a.no_apps" icon="key">
-				<template #role="{ row }"><Badge :class="{ info: row.role === 'admin' }">{{ t.roles.names[row.role] }}</Badge></template>
+				<template #role="{ row }">
+					<Badge v-for="role in row.roles ?? [row.role]" :key="role" :class="{ info: role === 'admin' }">{{ t.roles.names[role] }}</Badge>
+					<p v-if="row.topics" class="quiet small"><Name :text="row.topics.join(', ')" /></p>
+				</template>
 				<template #enabled="{ row }">
 					<Badge v-if="row.expires && Date.parse(row.expires) < Date.now()" tone="warning">{{ t.certificates.expired }}</Badge>
 					<Badge v-else :tone="row.enabled ? 'good' : 'off'">{{ row.enabled ? a.on : a.off }}</Badge>
 				</template>
 				<template v-if="can('admin')" #actions="{ row }">
 					<button type="button" class="plain" @click="show(row)">{{ a.secret }}</button>
-					<button type="button" class="plain" @click="role(row)">{{ t.roles.change }}</button>
+					<button type="button" class="plain" @click="permissions(row)">{{ t.roles.change_key }}</button>
 					<button type="button" class="plain" @click="toggle(row)">{{ row.enabled ? a.turn_off : a.turn_on }}</button>
 					<button type="button" class="plain danger" @click="remove(row)">{{ t.common.delete }}</button>
 				</template>

@@ -8,6 +8,7 @@ import { refine, route, to } from '../route'
 import { t } from '../texts'
 import Badge from '../ui/Badge.vue'
 import Card from '../ui/Card.vue'
+import Name from '../ui/Name.vue'
 import Page from '../ui/Page.vue'
 import Pager from '../ui/Pager.vue'
 import SearchBox from '../ui/SearchBox.vue'
@@ -33,7 +34,7 @@ const { data, error } = poll(
 )
 
 const columns: Column<Schemas['Subscription']>[] = [
-	{ id: 'filter', head: t.queues.filter, name: (r) => r.filter },
+	{ id: 'filter', head: t.queues.filter },
 	{ id: 'client_id', head: t.clients.client, name: (r) => r.client_id, link: (r) => to('client', r.client_id) },
 	{ id: 'qos', head: 'QoS', text: (r) => r.qos + (r.no_local ? ` · ${t.client.no_local}` : ''), from: 'm' },
 	{ id: 'connected', head: t.clients.state, from: 'm' },
@@ -53,6 +54,7 @@ const columns: Column<Schemas['Subscription']>[] = [
 				<span v-if="data" class="quiet" role="status">{{ s.found(data.total, count(data.total)) }}</span>
 			</template>
 			<Table :label="t.menu.subscriptions" :columns="columns" :rows="data?.items" :by="(r) => [r.node, r.client_id, r.filter].join('\n')" :none="word ? s.no_match : s.none_yet" icon="rss">
+				<template #filter="{ row }"><Name :text="row.filter" /> <Badge v-if="row.suspended" tone="warning" :title="t.client.suspended_about">{{ t.client.suspended }}</Badge></template>
 				<template #connected="{ row }"><Badge :tone="row.connected ? 'good' : 'off'">{{ t.clients.states[row.connected ? 'online' : 'offline'] }}</Badge></template>
 			</Table>
 			<Pager v-model="cursors" :size="size" :page="data" />

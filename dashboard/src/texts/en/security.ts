@@ -190,7 +190,7 @@ export default {
 		files_title: 'Let each node use its own ACL file, or the built-in rules if it has none?',
 		no_history: 'There are no versions yet. Each set of rules that you apply is listed here, and can be rolled back.',
 		none_lose: (n: string) => `No client would lose access. Sessions checked: ${n}.`,
-		some_lose: (n: string, all: string, subscriptions: string, topics: string) => `${n} of ${all} clients would lose access. Subscriptions removed: ${subscriptions}. Topics denied for publishing: ${topics}.`,
+		some_lose: (n: string, all: string, subscriptions: string, topics: string) => `${n} of ${all} clients would lose access. Subscriptions suspended: ${subscriptions}. Topics denied for publishing: ${topics}.`,
 		losses: 'What would be denied',
 		loses: 'Action',
 		actions: { subscribe: 'Subscribe', publish: 'Publish', will: 'Will message' },

@@ -83,6 +83,8 @@ export default {
 		payload: 'Payload',
 		from: 'Publisher',
 		no_local: 'No Local',
+		suspended: 'Suspended',
+		suspended_about: 'The access rules deny this subscription, so it delivers nothing until they allow it again.',
 		no_subscriptions: 'This client has no subscriptions.',
 		unsubscribe: 'Unsubscribe',
 		unsubscribe_title: 'Remove this subscription?',

@@ -99,5 +99,6 @@ export default {
 	too_many_processes: '连接已使用文件描述符上限的 80%。达到上限后，新的连接会被拒绝。',
 	unapplied_settings: '节点取代了 EMQX 5 或 6，并忽略了 EMQ 2 或 3 的访问限制。',
 	under_replicated: '部分会话的副本不足：再丢失一个节点可能导致这些会话不可用或丢失。',
+	username_unverified: '有客户端被拒绝访问，因为其登录没有验证它所声明的用户名。请让登录验证用户名，或按客户端 ID 授权。',
 	validation_failures: '最近一分钟内，有消息内容不符合其模式。',
 }

@@ -191,7 +191,7 @@ const zh: typeof en = {
 		files_title: '让各节点使用自己的 ACL 文件（没有文件时使用内置规则）？',
 		no_history: '还没有版本。每次应用的规则都会列在这里，并可回滚。',
 		none_lose: (n) => `没有客户端会失去权限。已检查 ${n} 个会话。`,
-		some_lose: (n, all, subscriptions, topics) => `${all} 个客户端中有 ${n} 个会失去权限：${subscriptions} 个订阅将被移除，${topics} 个主题将无法发布。`,
+		some_lose: (n, all, subscriptions, topics) => `${all} 个客户端中有 ${n} 个会失去权限：${subscriptions} 个订阅将被暂停，${topics} 个主题将无法发布。`,
 		losses: '将被拒绝的操作',
 		loses: '操作',
 		actions: { subscribe: '订阅', publish: '发布', will: '遗嘱消息' },

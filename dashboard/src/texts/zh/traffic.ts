@@ -79,6 +79,8 @@ const zh: typeof en = {
 		payload: '内容',
 		from: '发布者',
 		no_local: '不含自己发布的消息',
+		suspended: '已暂停',
+		suspended_about: '访问规则拒绝此订阅，在规则重新允许之前不会投递任何消息。',
 		no_subscriptions: '没有任何订阅。',
 		unsubscribe: '取消订阅',
 		unsubscribe_title: '为该客户端取消订阅？',

@@ -218,20 +218,26 @@ func (t *subTable) after(name string, limit int, to []*sub) []*sub {
 
 // Receivers returns the active subscriptions of this node's clients that match a topic, in no particular order. It includes
 // every member of a shared subscription, although only one would receive a message.
-func (e *Engine) Receivers(name string) (rows []SubscriptionInfo) {
-	if !topic.ValidName(name) {
-		return nil
-	}
-	var all members
-	for _, node := range e.router.trie.Match([]byte(name), nil) {
-		node.mu.Lock() // held no longer than in router.match
-		all = node.appendMembers(all[:0])
-		node.mu.Unlock()
-		for i := range all {
-			if all[i].s.kind.has(isClient) && !all[i].suspended {
-				rows = append(rows, all[i].u.info())
+func (e *Engine) Receivers(name string) []SubscriptionInfo {
+	return slices.Collect(e.EachReceiver(name))
+}
+
+// EachReceiver iterates over the result of [Engine.Receivers].
+func (e *Engine) EachReceiver(name string) iter.Seq[SubscriptionInfo] {
+	return func(yield func(SubscriptionInfo) bool) {
+		if !topic.ValidName(name) {
+			return
+		}
+		var all members
+		for _, node := range e.router.trie.Match([]byte(name), nil) {
+			node.mu.Lock() // held no longer than in router.match
+			all = node.appendMembers(all[:0])
+			node.mu.Unlock()
+			for i := range all {
+				if all[i].s.kind.has(isClient) && !all[i].suspended && !yield(all[i].u.info()) {
+					return
+				}
 			}
 		}
 	}
-	return rows
 }

@@ -101,6 +101,7 @@ func BenchmarkRatioOfSearches(b *testing.B) {
 		"/api/v5/clients?username=user-600", "/api/v4/clients/username/user-600", "/api/lacewing/v1/clients?username=user-600",
 		"/api/v5/clients?conn_state=connected&limit=100", "/api/v5/clients?conn_state=disconnected&limit=100",
 		"/api/v5/subscriptions?topic=dev/600/cmd", "/api/v5/subscriptions?topic=firmware/all&limit=100",
+		"/api/lacewing/v1/subscriptions?topic=firmware/all&limit=1",
 	} {
 		b.Run(path, func(b *testing.B) {
 			compareCPU(b, repeater(b, large.server.Handler(Dashboard), "GET", path, ""), repeater(b, small.server.Handler(Dashboard), "GET", path, ""))

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
@@ -21,7 +22,10 @@ type position struct {
 }
 
 func (p *position) compare(o *position) int {
-	return cmp.Or(cmp.Compare(o.Figure, p.Figure), cmp.Compare(p.Client, o.Client), cmp.Compare(p.Filter, o.Filter), cmp.Compare(p.Node, o.Node))
+	if order := cmp.Or(cmp.Compare(o.Figure, p.Figure), strings.Compare(p.Client, o.Client)); order != 0 {
+		return order
+	}
+	return cmp.Or(strings.Compare(p.Filter, o.Filter), strings.Compare(p.Node, o.Node))
 }
 
 // cursor encodes the position as a page cursor.

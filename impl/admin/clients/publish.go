@@ -174,9 +174,16 @@ func (s Publisher) Send(ctx context.Context, messages ...*engine.Message) []Sent
 			all[i].Err = admin.PublishError(result.Err, name)
 			continue
 		}
-		all[i].Matched = result.Matched > 0 || len(e.Receivers(name)) > 0 // an offline session may decline QoS 0
+		all[i].Matched = result.Matched > 0 || hasReceiver(e, name) // an offline session may decline QoS 0
 	}
 	return all
+}
+
+func hasReceiver(e *engine.Engine, name string) bool {
+	for range e.EachReceiver(name) {
+		return true
+	}
+	return false
 }
 
 // RetainedMessage returns the whole retained message of a topic. Error: *[admin.MissingError].

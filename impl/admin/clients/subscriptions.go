@@ -2,6 +2,7 @@ package clients
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -45,9 +46,10 @@ func (s *Service) subscriptions(ctx context.Context, q subscriptionSearch) (part
 	e := s.cluster.Engine
 	out := part[api.Subscription]{}
 	best := firstRows[engine.SubscriptionInfo]{after: q.After, limit: q.Limit}
+	node := s.cluster.NodeName()
 	add := func(sub engine.SubscriptionInfo) {
 		out.Total++
-		if at := (position{Client: sub.ClientID, Filter: sub.Name(), Node: s.cluster.NodeName()}); best.wants(&at) {
+		if at := (position{Client: sub.ClientID, Filter: sub.Name(), Node: node}); best.wants(&at) {
 			best.add(at, sub)
 		}
 	}
@@ -57,11 +59,11 @@ func (s *Service) subscriptions(ctx context.Context, q subscriptionSearch) (part
 	}
 	switch {
 	case q.Client != "" || q.Topic != "":
-		list := e.SubscriptionsOf(q.Client)
+		list := slices.Values(e.SubscriptionsOf(q.Client))
 		if q.Topic != "" {
-			list = e.Receivers(q.Topic)
+			list = e.EachReceiver(q.Topic)
 		}
-		for _, sub := range list {
+		for sub := range list {
 			if (q.Client == "" || sub.ClientID == q.Client) && named(sub) {
 				add(sub)
 			}
@@ -92,7 +94,7 @@ func (s *Service) subscriptions(ctx context.Context, q subscriptionSearch) (part
 	for _, p := range best.cut() {
 		_, connected := e.Client(p.Row.ClientID)
 		out.Rows = append(out.Rows, placed[api.Subscription]{p.At, api.Subscription{
-			ClientId: p.Row.ClientID, Node: s.cluster.NodeName(), Filter: p.At.Filter, Qos: int(p.Row.QoS), Connected: connected, NoLocal: conv.NonZero(p.Row.NoLocal),
+			ClientId: p.Row.ClientID, Node: node, Filter: p.At.Filter, Qos: int(p.Row.QoS), Connected: connected, NoLocal: conv.NonZero(p.Row.NoLocal),
 			Suspended: conv.NonZero(p.Row.Suspended),
 		}})
 	}

@@ -266,3 +266,14 @@ func TestPackages(t *testing.T) {
 		t.Errorf("SHA256SUMS: got %d lines, want one for each other file of %v, %v", got, released, err)
 	}
 }
+
+func TestDistKeepsOtherFiles(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "thesis.txt")
+	testkit.Must(t, os.WriteFile(file, nil, 0o600))
+	cmd := exec.Command("../tools/dist.sh")
+	cmd.Env = append(os.Environ(), "OUT="+filepath.Dir(file))
+	out, err := cmd.CombinedOutput()
+	if _, missing := os.Stat(file); err == nil || missing != nil || !strings.Contains(string(out), "has not created") {
+		t.Errorf("got %v and %v after: %s", err, missing, out)
+	}
+}

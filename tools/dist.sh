@@ -7,8 +7,16 @@ cd "$(dirname "$0")/.."
 version=$(cat VERSION)
 targets=${TARGETS:-sdk linux/amd64 linux/arm64 linux/arm darwin/amd64 darwin/arm64}
 out=${OUT:-dist}
-rm -rf "$out"
+# OUT may have been inherited from another program, so only an earlier result of this script is replaced.
+mark=$out/.made-by-dist
+if [ -e "$mark" ]; then
+	rm -rf "$out"
+elif [ -e "$out" ] && [ -n "$(ls -A "$out")" ]; then
+	echo "dist: $out has files that this script has not created; remove them, or set OUT to another directory" >&2
+	exit 1
+fi
 mkdir -p "$out/stage"
+touch "$mark"
 out=$(cd "$out" && pwd)
 tools/licences.sh >"$out/stage/THIRD-PARTY-LICENCES"
 # A host binary generates the example configuration, man page and completions. It uses the release flags in order to

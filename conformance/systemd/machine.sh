@@ -4,6 +4,10 @@
 set -euo pipefail
 mkdir -p "$1"
 cd "$1"
+if [ -n "$(ls -A)" ] && [ ! -e debootstrap.log ]; then
+	echo "$1 has files that this script has not created; name another directory" >&2
+	exit 1
+fi
 rm -rf root boot
 debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,mosquitto-clients bookworm root >debootstrap.log
 rm -rf root/var/cache/apt/archives/*.deb root/var/lib/apt/lists/*_*

@@ -475,12 +475,12 @@ var (
 		Advice: "[Backup](../guides/backup.md#when-a-node-is-down)",
 	})
 	ListenerClosed = declare("listener_closed", Definition{
-		Severity: Critical, Title: "A configured listener is not open",
+		Severity: Critical, Title: "A configured listener is not open", Page: "listeners",
 		Cause:  "A listener with stored or imported settings cannot be opened, or its stored address needs a file that the node lacks.",
 		Advice: "Restore its files or free its port, or turn it off on that node. See [A listener that cannot open](../guides/listeners.md#a-listener-that-cannot-open).",
 	})
 	NoListener = declare("no_listener", Definition{
-		Severity: Critical, Title: "The node has no listener for clients",
+		Severity: Critical, Title: "The node has no listener for clients", Page: "listeners",
 		Cause:  "All MQTT listeners of a server are off, and it has no gateway.",
 		Advice: "Turn on a [listener](../guides/listeners.md). If `compat.accept_losses` names one, correct the setting that keeps it off.",
 	})

@@ -20,7 +20,7 @@ const all: Column<Client>[] = [
 	{ id: 'client_id', head: c.client },
 	{ id: 'username', head: c.username, name: (r) => r.username, from: 'm' },
 	{ id: 'state', head: c.state },
-	{ id: 'protocol', head: t.client.protocol, text: (r) => r.protocol ?? '–', from: 'xl' },
+	{ id: 'protocol', head: t.client.protocol, text: (r) => r.protocol ?? '–', from: 'l' },
 	{ id: 'address', head: c.address, text: (r) => r.address ?? '–', from: 'l' },
 	{ id: 'node', head: c.node, text: (r) => r.node, from: 'l' },
 	{ id: 'queue', head: c.queue, about: c.about.queue, numeric: true },
@@ -30,7 +30,7 @@ const all: Column<Client>[] = [
 	{ id: 'ack_time', head: c.ack_time, about: c.about.ack_time, text: (r) => millis(r.ack_time), numeric: true, from: 'xl' },
 	{ id: 'in', head: c.in, about: c.about.in, text: (r) => rate(r.in), numeric: true, from: 'm' },
 	{ id: 'out', head: c.out, about: c.about.out, text: (r) => rate(r.out), numeric: true, from: 'm' },
-	{ id: 'reconnects', head: c.reconnects, about: c.about.reconnects, text: (r) => count(r.reconnects), numeric: true, from: 'l' },
+	{ id: 'reconnects', head: c.reconnects, about: c.about.reconnects, text: (r) => count(r.reconnects), numeric: true, from: 'xl' },
 ]
 const numeric = ['queue', 'age', 'dropped', 'ack_time', 'in', 'out', 'reconnects']
 

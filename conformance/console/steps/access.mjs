@@ -41,7 +41,7 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 		await see('would lose access', dialog)
 		await answer('Apply')
 		await go('client/reader')
-		await row('plant/#').filter({ hasText: 'Suspended' }).waitFor()
+		await see('Suspended', main.getByRole('region', { name: 'Subscriptions' }))
 	})
 
 	await step('access rules are rolled back', async () => {

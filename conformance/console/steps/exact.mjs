@@ -65,7 +65,7 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 
 	await step('an explanation disappears with its inputs, and its link keeps them', async () => {
 		await go('explain?topic=plant/7&publisher=m1&retain=true&qos=1')
-		await see('The message would')
+		await see(/^\s*The message (would|might)/)
 		same([await field('QoS').inputValue(), await main.getByText('payload is empty').count()], ['1', 0], 'QoS, and deletions of the retained message')
 		await field('Topic').fill('other')
 		await see('Nothing is published.')

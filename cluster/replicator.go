@@ -24,6 +24,8 @@ import (
 const (
 	// copiesDir is the subdirectory of the data directory that holds the copies of other nodes' journals.
 	copiesDir = "replicas"
+	// votesDir is the subdirectory for replica.Options.VotesDir. It is not in copiesDir, which an operator may delete.
+	votesDir = "votes"
 
 	replicationInterval = 250 * time.Millisecond // between two rounds while something is in progress
 	// retiredCopyTimeout gives a guest the time to close its journal, for which it needs the copies.
@@ -101,7 +103,7 @@ func (c *Cluster) OpenReplicator(ctx context.Context, o ReplicatorOptions) (*Rep
 	r.copies, err = replica.Open(replica.Options{
 		Node: c.self, Dir: filepath.Join(c.o.Dir, copiesDir), Store: o.Store, Dial: r.dial, Heartbeat: c.o.Heartbeat / 2, Logger: c.log,
 		Changed: func() { wake(r.wake) }, Unusable: r.noteUnusable, Flawed: r.noteFlaw, HoldLimit: c.holdLimit, RoundTrip: c.leastRoundTrip,
-		MaxUnwritten: o.MaxUnwritten,
+		MaxUnwritten: o.MaxUnwritten, VotesDir: filepath.Join(c.o.Dir, votesDir),
 	})
 	if err != nil {
 		return nil, err
@@ -138,19 +140,20 @@ func (r *Replicator) accept(conn net.Conn, from Hello) {
 }
 
 // Start begins to maintain the copies and to adopt lost homes. It opens the node's home as soon as the journal has a
-// quorum and the node does not stand aside, and then marks the node ready.
+// quorum, the node does not stand aside and the home is not pending, and then marks the node ready.
 func (r *Replicator) Start(h *Home) {
 	ctx, stop := context.WithCancel(r.c.ctx)
 	r.stop, r.own.home, r.own.isNew = stop, h, len(h.o.Engine.Links()) == 0
 	hasRestartedUncopied := r.own.id != r.c.self && r.awaitsCopies()
-	r.own.needsVoter = r.own.isNew || hasRestartedUncopied || r.statusOf(r.own.id).Confined
+	r.own.needsVoter = r.own.isNew || hasRestartedUncopied
 	j := r.own.journal
 	open := func() {
 		h.Open()
 		r.c.SetReady(true)
 	}
+	mustWait := func() bool { return r.c.standsAside() || r.isPending() }
 	atOnce := j.Ready()
-	if r.c.standsAside() {
+	if mustWait() {
 		atOnce = nil
 	}
 	select {
@@ -160,7 +163,7 @@ func (r *Replicator) Start(h *Home) {
 		r.background.Go(func() {
 			select {
 			case <-j.Ready():
-				if pollWhile(ctx, r.c.standsAside) == nil && j.Cause() == nil {
+				if pollWhile(ctx, mustWait) == nil && j.Cause() == nil {
 					open()
 				}
 			case <-ctx.Done():

@@ -177,7 +177,7 @@ func (r *Replicator) DescribeRackRisk() string {
 	for _, m := range members {
 		racks[m.ID] = m.Rack
 	}
-	// A new home has two copies while a node is down, which no choice of racks would change.
+	// A new home has two copies until a node that is down returns, which no choice of racks would change.
 	if rack := rackWithQuorum(row.Voters(), racks); rack != "" && len(row.Voters()) != 2 {
 		return fmt.Sprintf("The loss of rack %s would leave this node's sessions without a quorum. "+
 			"Spread the nodes over at least three racks, and restart each node that has moved with its new cluster.replication.rack.", rack)

@@ -27,6 +27,7 @@ type hosted struct {
 	// needsVoter means that the node is not ready until the journal has a second voter.
 	needsVoter bool
 
+	absent    string               // a node of placed that gets a vote although it is down, or ""
 	placed    []string             // the nodes of the last call of SetCopies
 	tooSmall  time.Time            // since when the cluster has had too few members, or zero
 	unsettled time.Time            // since when the members of the journal's group have been changing, or zero
@@ -43,6 +44,9 @@ func (r *Replicator) maintain(ctx context.Context, h *hosted, row raftstore.Home
 	if len(nodes) == 1 { // the home must stop being adoptable before it loses its copies
 		row.Copies = []raftstore.Copy{{Node: r.c.self, Voter: true}}
 	}
+	if !h.home.guest {
+		row = row.WithPending(r.isPending() && r.awaitsCopies())
+	}
 	e := h.home.o.Engine
 	if len(nodes) > 1 {
 		e.SetReplicated(true)
@@ -56,7 +60,10 @@ func (r *Replicator) maintain(ctx context.Context, h *hosted, row raftstore.Home
 	if len(nodes) == 1 && len(st.Copies) <= 1 {
 		e.SetReplicated(false)
 	}
-	return r.setCopies(h, nodes)
+	if err := r.setCopies(h, nodes); err != nil || h.absent == "" {
+		return err
+	}
+	return h.journal.Reserve(h.absent)
 }
 
 // setCopies passes a new placement to a hosted journal.
@@ -79,6 +86,7 @@ func (r *Replicator) setCopies(h *hosted, nodes []string) error {
 
 // placeCopies returns the nodes that should store a hosted journal.
 func (r *Replicator) placeCopies(ctx context.Context, h *hosted, st replica.Status) []string {
+	h.absent = ""
 	holders := h.placed // a placement in progress is not reconsidered
 	if holders == nil {
 		holders = append(r.otherHolders(st), r.c.self)
@@ -101,7 +109,7 @@ func (r *Replicator) placeCopies(ctx context.Context, h *hosted, st replica.Stat
 		return holders
 	}
 	// Voters are added in pairs while a node is missing, so a first placement cannot wait for a node that has failed.
-	h.needsVoter = h.needsVoter && len(r.otherVoters(st)) == 0
+	h.needsVoter = h.needsVoter && !slices.ContainsFunc(st.Copies, func(k replica.Copy) bool { return k.Voter && k.Node != r.c.self })
 	candidates := make([]candidate, 0, len(members))
 	for _, m := range members {
 		k := candidate{id: m.ID, rack: m.Rack, holds: slices.Contains(holders, m.ID)}
@@ -110,12 +118,16 @@ func (r *Replicator) placeCopies(ctx context.Context, h *hosted, st replica.Stat
 		k.overdue = !k.up && r.c.silence(m.ID) > max(settings.ReplaceAfter, downAfter*r.c.o.Heartbeat)
 		candidates = append(candidates, k)
 	}
-	// With two copies, the loss of either node stops the home. That is better only than a new home that serves nobody.
-	least := min(n, 3)
-	if h.needsVoter && time.Since(r.opened) > downAfter*r.c.o.Heartbeat {
-		least = min(n, 2)
+	nodes := place(h.id, r.c.self, n, candidates)
+	// A new home serves nobody until it has copies, so it takes a third node that is down.
+	if len(nodes) == 2 && n > 2 && h.needsVoter && time.Since(r.opened) > downAfter*r.c.o.Heartbeat {
+		if i := slices.IndexFunc(candidates, func(k candidate) bool { return !slices.Contains(nodes, k.id) }); i >= 0 {
+			h.absent = candidates[i].id
+			nodes = append(nodes, h.absent)
+			slices.Sort(nodes)
+		}
 	}
-	if nodes := place(h.id, r.c.self, n, candidates); slices.Contains(nodes, r.c.self) && len(nodes) >= least {
+	if slices.Contains(nodes, r.c.self) && len(nodes) >= min(n, 3) {
 		return nodes
 	}
 	return holders
@@ -142,7 +154,8 @@ func (r *Replicator) describeCopies(h *hosted, st replica.Status, stored raftsto
 	}
 	var copies []raftstore.Copy
 	for _, k := range st.Copies {
-		row := raftstore.Copy{Node: k.Node, Voter: k.Voter}
+		// A reserved vote that its node has not taken would make the home appear to have a copy there.
+		row := raftstore.Copy{Node: k.Node, Voter: k.Voter && (!k.Vacant || slices.Contains(stored.Voters(), k.Node))}
 		wasCurrent := slices.Contains(stored.Copies, row)
 		if lost[k.Node] || k.Voter && k.Uninformed && !wasCurrent {
 			row.Behind = true

@@ -31,7 +31,6 @@ var (
 	errAdopted   = errors.New("another node has adopted this node's sessions")
 	errAbandoned = errors.New("this node's sessions have stayed in the cluster that it left")
 	errStranded  = errors.New("all other copies of the sessions are unusable or have been removed from the cluster")
-	errPartner   = errors.New("the node that has the only other copy of the sessions is down, so they are copied to another node")
 	errForgotten = errors.New("this node's home was retired while the node was not a member")
 	errRetired   = errors.New("the data directory is older than the node's last home, as after a rollback to a snapshot")
 )
@@ -46,10 +45,7 @@ func (r *Replicator) HomeID() string { return r.own.id }
 func (r *Replicator) HasNewHome() bool { return r.own.isNew }
 
 // Replicated reports whether the node's own journal has copies on other nodes.
-func (r *Replicator) Replicated() bool {
-	st := r.statusOf(r.own.id)
-	return len(r.otherHolders(st)) > 0 || st.Confined
-}
+func (r *Replicator) Replicated() bool { return len(r.otherHolders(r.statusOf(r.own.id))) > 0 }
 
 func (r *Replicator) otherHolders(st replica.Status) (nodes []string) {
 	for _, k := range st.Copies {
@@ -108,10 +104,6 @@ func (r *Replicator) openOwn(ctx context.Context) (*hosted, error) {
 			return nil, err
 		}
 		r.noteForced(id)
-	default:
-		if err := r.replacePartner(ctx, id); err != nil {
-			return nil, err
-		}
 	}
 	if lost != nil { // before Own, which would campaign
 		if id, err = r.replaceHome(id, lost); err != nil {
@@ -170,9 +162,6 @@ func (r *Replicator) replaceHome(old string, reason error) (string, error) {
 func (r *Replicator) lead(ctx context.Context, id string, j *replica.Journal) error {
 	if row, _ := r.s.View().Home(id); j.Home() == "" && row.Replicated() {
 		return errors.New("the message store is missing, so the sessions are restored from their copies")
-	}
-	if r.statusOf(id).Confined { // it gets its copies only after the engine has loaded it
-		return nil
 	}
 	timeout := r.o.LeadTimeout
 	if !r.s.HasLeader() { // the start has already waited for the other nodes
@@ -265,7 +254,6 @@ func (c *Cluster) WillRestart() bool {
 func (r *Replicator) maintainOwn(ctx context.Context) error {
 	h := r.own
 	row, found := r.s.View().Home(h.id)
-	own := raftstore.Home{ID: h.id, Owner: r.c.self, OwnerName: r.c.o.Node}
 	switch {
 	case r.abandoned.Load():
 		h.home.withdraw()
@@ -295,12 +283,7 @@ func (r *Replicator) maintainOwn(ctx context.Context) error {
 	case r.isStranded(ctx, h.id):
 		r.giveUp(errStranded)
 		return nil
-	case r.hasLostPartner(ctx, h.id):
-		r.giveUp(errPartner)
-		return nil
-	case r.statusOf(h.id).Confined:
-		return r.maintainConfined(ctx, h, own)
-	case !h.home.open.Load():
+	case !h.home.open.Load() && !r.needsFirstCopies():
 		return nil
 	}
 	if !found {
@@ -310,7 +293,25 @@ func (r *Replicator) maintainOwn(ctx context.Context) error {
 			return nil
 		}
 	}
-	return r.maintain(ctx, h, own)
+	return r.maintain(ctx, h, raftstore.Home{ID: h.id, Owner: r.c.self, OwnerName: r.c.o.Node})
+}
+
+// isPending reports whether the node's own home replaces a lost one, and must stay closed because it has no copies yet. If the node failed
+// now, no other could adopt that home, and all would wait for it.
+func (r *Replicator) isPending() bool {
+	h := r.own
+	row, _ := r.s.View().Home(h.id)
+	return h.isNew && h.id != r.c.self && !h.home.open.Load() && (r.awaitsCopies() || row.IsPending())
+}
+
+// needsFirstCopies reports whether only its lack of copies keeps the node's own home closed.
+func (r *Replicator) needsFirstCopies() bool {
+	select {
+	case <-r.own.journal.Ready():
+		return r.isPending() && !r.c.standsAside()
+	default:
+		return false
+	}
 }
 
 // CheckSafeStart returns an error until a starting node can accept clients without risking their sessions and messages:

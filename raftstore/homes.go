@@ -40,12 +40,27 @@ type Home struct {
 type Copy struct {
 	Node   string `json:"node"`
 	Voter  bool   `json:"voter,omitempty"`
-	Behind bool   `json:"behind,omitempty"` // it has not been keeping up with the leader
+	Behind bool   `json:"behind,omitempty"` // it has not been keeping up with the leader; see also Home.IsPending
 }
 
 // Replicated reports whether the home can outlive its owner.
 func (h Home) Replicated() bool {
 	return !h.Retired && slices.ContainsFunc(h.Copies, func(c Copy) bool { return c.Voter && c.Node != h.Owner })
+}
+
+// IsPending reports whether the home is new, and stays closed until it has copies. No other home waits for it. The mark is that the
+// owner's copy is behind, which every release stores.
+func (h Home) IsPending() bool {
+	return !h.Adopted && !h.Replicated() && slices.Contains(h.Copies, Copy{Node: h.Owner, Voter: true, Behind: true})
+}
+
+// WithPending returns h with or without the mark of IsPending. A home that is replicated does not get it.
+func (h Home) WithPending(isPending bool) Home {
+	h.Copies = slices.Clone(h.Copies)
+	if i := slices.IndexFunc(h.Copies, func(c Copy) bool { return c.Node == h.Owner }); i >= 0 {
+		h.Copies[i].Behind = isPending && !h.Replicated()
+	}
+	return h
 }
 
 // Voters returns the IDs of the nodes whose copies vote.
@@ -115,12 +130,13 @@ func (v View) HostOf(home string) string {
 	return h.Host
 }
 
-// HomeIDs returns the IDs of all homes that are not retired: the members' homes, and the homes that await or are in
-// adoption.
+// HomeIDs returns the IDs of all homes that are neither retired nor pending: the members' homes, and the homes that await
+// or are in adoption.
 func (s *Store) HomeIDs() (ids []string) {
 	v := s.View()
 	for _, m := range s.servers() {
-		if id := v.HomeOf(string(m.ID)); id != "" {
+		id := v.HomeOf(string(m.ID))
+		if row, _ := v.Home(id); id != "" && !row.IsPending() {
 			ids = append(ids, id)
 		}
 	}

@@ -41,6 +41,7 @@ type cluster struct {
 	hold      atomic.Int64 // see Options.HoldLimit
 	roundTrip atomic.Int64 // see Options.RoundTrip
 	disks     map[string]*disk
+	replaced  map[string]bool // nodes that have lost their disk, and would have another ID in a real cluster
 	logger    *slog.Logger
 	tasks     sync.WaitGroup
 
@@ -61,7 +62,7 @@ func (c *cluster) unusable() []error {
 
 func newCluster(t testing.TB, size int, seed uint64) *cluster {
 	c := &cluster{
-		t: t, rand: rand.New(rand.NewPCG(seed, 0)), disks: map[string]*disk{}, nodes: map[string]*Node{},
+		t: t, rand: rand.New(rand.NewPCG(seed, 0)), disks: map[string]*disk{}, nodes: map[string]*Node{}, replaced: map[string]bool{},
 		blocked: map[[2]string]bool{}, delay: map[string]time.Duration{}, pipes: map[*pipe]bool{},
 		options: store.Options{Dir: ownDir, SegmentSize: 8 << 10, RetryInterval: 20 * time.Millisecond},
 		logger:  slog.New(slog.DiscardHandler),
@@ -100,6 +101,9 @@ func (c *cluster) startAll() {
 func (c *cluster) start(id string) *Node {
 	o := Options{Node: id, Dir: copiesDir, Store: c.options, Heartbeat: heartbeat, MaxUnwritten: c.unwritten, Logger: c.logger.With("node", id)}
 	o.Store.FS, o.Store.Logger = c.disks[id], o.Logger
+	if !c.replaced[id] {
+		o.VotesDir = "/data/votes"
+	}
 	o.RoundTrip = func(string) time.Duration { return time.Duration(c.roundTrip.Load()) }
 	o.HoldLimit = func() time.Duration { return time.Duration(c.hold.Load()) }
 	o.Unusable = func(_ string, err error) {
@@ -151,6 +155,7 @@ func (c *cluster) powerLoss(id string) {
 func (c *cluster) destroy(id string) {
 	c.powerLoss(id)
 	c.wipe(id)
+	c.replaced[id] = true
 }
 
 // stop shuts a node down gracefully.

@@ -173,7 +173,7 @@ func (n *Node) OpenErrors() map[string]error {
 	return errs
 }
 
-// createCopy creates an empty copy with a new raft ID, which can join the group as a learner.
+// createCopy creates an empty copy. Its raft ID must never have been used.
 func (n *Node) createCopy(id identity) (*group, error) {
 	n.mu.Lock()
 	count := len(n.groups) + len(n.unopened)
@@ -192,7 +192,6 @@ func (n *Node) createCopy(id identity) (*group, error) {
 		return nil, err
 	}
 	if log.State().Meta == nil { // otherwise an earlier attempt got further than it knew
-		id.Copy = randomID()
 		log.SetState(store.LogState{Meta: encode(meta{identity: id})})
 	}
 	if err := log.Close(); err != nil {
@@ -243,7 +242,9 @@ func (n *Node) copyFor(h hello) (*group, error) {
 			return nil, err
 		}
 	}
-	return n.createCopy(h.identity)
+	id := h.identity
+	id.Copy = randomID()
+	return n.createCopy(id)
 }
 
 func isDamage(err error) bool {

@@ -98,7 +98,6 @@ type group struct {
 	peers     []*peer
 	dropped   int64
 	essential bool // the leader's last message had flagEssential
-	confined  bool // see Node.Confine
 
 	pipeline
 	election

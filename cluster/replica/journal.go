@@ -20,7 +20,6 @@ const maxMembers = 9
 
 var (
 	errNotElected = fmt.Errorf("%w: this node has not been elected yet; start the nodes that hold the other copies", ErrNoQuorum)
-	errConfined   = fmt.Errorf("%w: it is being copied to another node", ErrNoQuorum)
 	errSilent     = fmt.Errorf("%w: too few of its copies are reachable and can write; start or repair the nodes that hold them, or check the network", ErrNoQuorum)
 	errAbandoned  = fmt.Errorf("%w: %w: this node has left its cluster", engine.ErrSuperseded, ErrNoQuorum)
 	errStalled    = fmt.Errorf("%w: its copies answer, but do not finish their writes; check the disks of their nodes and the network", ErrNoQuorum)
@@ -308,8 +307,6 @@ func (g *group) serveJournal() {
 		return
 	case j.Term() == 0 && !j.converted:
 		j.feed.SetErr(errNotElected)
-	case g.confined:
-		j.feed.SetErr(errConfined)
 	case j.Holding() != nil:
 		j.feed.SetErr(g.log.Err())
 	default:
@@ -333,7 +330,7 @@ func (j *Journal) begin() {
 	if j.loaded != nil {
 		j.feed.Commit(j.loaded.Position)
 	}
-	if !j.converted && !g.confined {
+	if !j.converted {
 		j.feed.SetErr(g.log.Err())
 		close(j.ready)
 	}
@@ -366,10 +363,6 @@ func (j *Journal) advance() {
 	}
 	if j.quorumErr != nil {
 		g.checkQuorum(j)
-	}
-	if g.confined {
-		j.waitingAt = g.now // changes that are not proposed have not stalled
-		return
 	}
 	if j.due && g.log.Staged()-g.log.Written() < maxUnwritten && g.mayPropose(len(j.batches)) {
 		j.propose()

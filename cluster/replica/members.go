@@ -16,6 +16,7 @@ import (
 // placement is where a Journal's copies should be.
 type placement struct {
 	wanted  []string // node IDs, including this node; nil until SetCopies
+	absent  string   // one of them, until it answers; see Journal.Reserve
 	settled bool
 
 	// barrier is an empty entry after the configuration change barrierFor. A follower stores the commit index with
@@ -83,7 +84,11 @@ func (g *group) reconcile(j *Journal) {
 	ready := slices.DeleteFunc(slices.Clone(c.Learners), func(id uint64) bool { return id == g.replacing || !g.current(id, progress[id]) })
 	obsolete := slices.DeleteFunc(slices.Clone(c.Voters), stays)
 	slices.SortStableFunc(obsolete, func(a, b uint64) int { return cmp.Compare(progress[a].Match, progress[b].Match) })
-	if g.changeVoters(len(j.wanted), ready, obsolete) {
+	var added map[uint64]string
+	if id, found := g.absentVoter(j, ready); found {
+		ready, added = append(ready, id), map[uint64]string{id: j.absent}
+	}
+	if g.changeVoters(len(j.wanted), ready, obsolete, added) {
 		return
 	}
 	if last := g.history[len(g.history)-1].index; j.barrierFor != last {
@@ -92,13 +97,17 @@ func (g *group) reconcile(j *Journal) {
 		}
 		return
 	}
+	isUninformed := func(id uint64) bool { return progress[id].Match < j.barrier || !g.hasPages(id) }
+	if slices.ContainsFunc(c.Voters, func(id uint64) bool { return c.Nodes[id] == j.absent && g.active(id) }) {
+		j.absent = ""
+	}
 	j.settled = len(obsolete)+len(c.Learners) == 0 && len(c.Voters) == len(j.wanted) &&
-		!slices.ContainsFunc(c.Voters, func(id uint64) bool { return progress[id].Match < j.barrier || !g.hasPages(id) })
+		!slices.ContainsFunc(c.Voters, func(id uint64) bool { return c.Nodes[id] != j.absent && isUninformed(id) })
 }
 
 // changeVoters promotes learners that are ready and removes obsolete voters, in one joint change. It reports whether it
-// has proposed one.
-func (g *group) changeVoters(wanted int, ready, obsolete []uint64) bool {
+// has proposed one. added names the nodes of the new voters that are not learners.
+func (g *group) changeVoters(wanted int, ready, obsolete []uint64, added map[uint64]string) bool {
 	c := g.config()
 	if len(c.Voters)-len(obsolete)+len(ready) < wanted {
 		// A node is missing. Swap what can be swapped, and grow only by pairs: one more voter tolerates no more losses.
@@ -119,9 +128,9 @@ func (g *group) changeVoters(wanted int, ready, obsolete []uint64) bool {
 		changes = append(changes, change(pb.ConfChangeRemoveNode, id))
 	}
 	for _, id := range voters {
-		nodes = append(nodes, c.Nodes[id])
+		nodes = append(nodes, cmp.Or(c.Nodes[id], added[id]))
 	}
-	g.proposeChange("changing the voters", nodes, nil, changes...)
+	g.proposeChange("changing the voters", nodes, added, changes...)
 	return true
 }
 
@@ -136,9 +145,8 @@ func (g *group) proposeChange(what string, nodes any, added map[uint64]string, c
 	}
 }
 
-// force stops the group, and stages committed entries that leave this copy as the only member. If lossless is set, it does so only
-// if the copy is indispensable.
-func (g *group) force(lossless bool) error {
+// force stops the group, and stages committed entries that leave this copy as the only member.
+func (g *group) force() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -150,8 +158,6 @@ func (g *group) force(lossless bool) error {
 		return ErrIncomplete
 	case len(g.writes) > 0 || g.log.Written() < g.log.Staged():
 		return cmp.Or(g.log.Err(), store.ErrInUse)
-	case lossless && !g.isIndispensable():
-		return errDispensable
 	}
 	members, joint := maps.Clone(g.config().Nodes), len(g.config().Outgoing) > 0
 	// The changes that are not applied yet become committed too.

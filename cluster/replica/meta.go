@@ -17,7 +17,7 @@ type identity struct {
 	Home       string `json:"home"`
 	Group      uint64 `json:"group"`      // random; it keeps apart two journals that were given the same home ID
 	Generation uint64 `json:"generation"` // raised by Force; copies of different generations do not talk
-	Copy       uint64 `json:"copy"`       // random; the raft ID
+	Copy       uint64 `json:"copy"`       // the raft ID: random, or a reservedID
 }
 
 // config is the replicated state of a group, apart from the journal. Its slices and map are never modified.

@@ -58,6 +58,8 @@ type Options struct {
 	Node  string        // this node's ID
 	Dir   string        // holds the copies of other homes; on the same file system as Store.Dir
 	Store store.Options // of this node's own journal; copies use them too, except for Dir and the limit
+	// VotesDir records the reserved votes that this node has taken, and must last as long as its ID. If it is empty, the node takes none.
+	VotesDir string
 
 	// Dial connects to a node, which passes its end of the connection to [Node.Accept]. A failure is retried.
 	Dial func(ctx context.Context, node string) (net.Conn, error)
@@ -363,14 +365,6 @@ func (n *Node) Drop(home string) error {
 // quorum is lost for good: changes that only other copies had are lost. Those copies can no longer join the group, and
 // are replaced if their nodes are named in SetCopies again. No Journal of the home may be open.
 func (n *Node) Force(home string) error {
-	if err := n.force(home, false); err != nil {
-		return err
-	}
-	n.o.Logger.Warn("journal forced down to one copy; changes may have been lost", "home", home)
-	return nil
-}
-
-func (n *Node) force(home string, lossless bool) error {
 	if err := n.enter(); err != nil {
 		return err
 	}
@@ -379,13 +373,14 @@ func (n *Node) force(home string, lossless bool) error {
 	if g == nil {
 		return fmt.Errorf("force %s: %w", home, ErrNoCopy)
 	}
-	if err := g.force(lossless); err != nil {
+	if err := g.force(); err != nil {
 		return fmt.Errorf("force %s: %w", home, err)
 	}
 	err := n.remove(g)
 	if oerr := n.openGroup(g.own, home); err != nil || oerr != nil {
 		return fmt.Errorf("force %s: %w", home, errors.Join(err, oerr))
 	}
+	n.o.Logger.Warn("journal forced down to one copy; changes may have been lost", "home", home)
 	return nil
 }
 

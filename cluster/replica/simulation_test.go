@@ -37,7 +37,7 @@ func TestSimulation(t *testing.T) {
 		})
 	}
 	t.Logf("%d runs: %v", runs, total)
-	for _, what := range []string{"acknowledged", "adoptions", "owner starts", "wipes", "rollbacks", "flipped bits", "hung disks", "discards", "electable copies", "stored pages"} {
+	for _, what := range []string{"acknowledged", "adoptions", "owner starts", "wipes", "rollbacks", "flipped bits", "hung disks", "discards", "electable copies", "stored pages", "reservations"} {
 		if runs >= 10 && total[what] == 0 {
 			t.Errorf("the runs had no %s", what)
 		}
@@ -88,6 +88,7 @@ type simulation struct {
 	counts counts
 	copies int
 	wanted []string
+	absent string // the node for which the engines reserve a vote, or ""
 
 	engines  []*simEngine          // running
 	opening  map[*Node]bool        // nodes that are opening a journal
@@ -138,6 +139,10 @@ func simulate(t *testing.T, seed uint64, p plant, total counts) error {
 		s.roundTrip.Store(int64(heartbeat / 2))
 	}
 	s.startAll()
+	if seed%6 == 1 { // the home begins while a node is down
+		s.absent = "c"
+		s.powerLoss(s.absent)
+	}
 	defer s.shutDown()
 	for step := 0; step < 1500 && s.violated == nil; step++ {
 		if s.rand.IntN(25) == 0 {
@@ -303,6 +308,9 @@ func (s *simulation) observe() {
 func (s *simulation) checkEngine(e *simEngine) {
 	if e.Cause() == nil && (e.Home() != "" || s.rand.IntN(20) == 0) { // at first it runs as a plain journal
 		_ = e.SetCopies(testHome, s.placement(e.node.o.Node)) // if the disk fails, it is tried again
+		if s.absent != "" && s.node(s.absent) == nil && e.Reserve(s.absent) == nil {
+			s.counts["reservations"]++
+		}
 	}
 	if term := e.Term(); term != 0 && s.history[term] == nil {
 		s.history[term] = e

@@ -26,7 +26,6 @@ type Status struct {
 	Own  bool // it is this node's own journal
 	Role Role
 
-	Generation     uint64 // how often the group has been forced
 	Term, Commit   uint64
 	LastTerm, Last uint64 // of the last entry on disk; the greater pair belongs to the more recent copy
 
@@ -37,9 +36,8 @@ type Status struct {
 	Hosted     bool // an engine may commit on this node
 	Complete   bool // the copy holds enough to be replayed
 	Converting bool // the journal is still rewriting its plain segments, and has no other copies yet
-	Confined   bool // see Node.Confine
 	Quorum     bool // on the leader, a quorum has answered recently; elsewhere, the leader has been heard recently
-	Settled    bool // on the host, the voters are exactly the nodes of SetCopies, and all of them know it
+	Settled    bool // on the host, the voters are exactly the nodes of SetCopies, and all of them know it but one of Reserve
 
 	Bytes     int64 // size of the copy's segments
 	DiskBytes int64 // the same with its page files and its reserve
@@ -63,6 +61,7 @@ type Copy struct {
 	Owed        time.Duration // for how long an append has been unacknowledged, at least
 	Active      bool          // it has answered within three heartbeats, and can write
 	Current     bool          // it is active, has caught up, and is not damaged
+	Vacant      bool          // its vote is reserved, and it has acknowledged nothing to this leader
 	Uninformed  bool          // it may not know the latest change of the voters yet; if that made it a voter, it cannot campaign
 }
 
@@ -72,11 +71,11 @@ func (g *group) status() Status {
 	g.now = time.Now()
 	c := g.config()
 	s := Status{
-		Home: g.home, Own: g.own, Role: Follower, Generation: g.Generation, Term: g.state.Term, Commit: g.commit,
+		Home: g.home, Own: g.own, Role: Follower, Term: g.state.Term, Commit: g.commit,
 		Leader: c.Nodes[g.leader], Host: c.Host, Adopted: g.adopted || c.Adopted,
 		Converting: g.log.Converting(), Quorum: g.leaderAlive(), Bytes: g.log.Bytes(), Err: cmp.Or(g.stopped, g.damage, g.log.Err()), Dropped: g.dropped,
 	}
-	s.DiskBytes, s.Confined = g.log.DiskBytes(), g.confined
+	s.DiskBytes = g.log.DiskBytes()
 	var first uint64
 	first, s.Last = g.log.Bounds()
 	s.LastTerm, _ = g.log.Term(s.Last)
@@ -99,6 +98,7 @@ func (g *group) status() Status {
 		if p := progress[id]; s.Role == Leader {
 			member.Match, member.Lag, member.LagBytes = p.Match, g.last-min(p.Match, g.last), g.log.BytesAfter(p.Match)
 			member.Active, member.Current = g.active(id), g.current(id, p)
+			member.Vacant = p.Match == 0 && id == reservedID(g.identity, node)
 			if id == g.Copy {
 				member.LastContact, member.Active, member.Current = g.now, !g.failing(), !g.failing()
 			} else if peer := g.peerOf(id); peer != nil {

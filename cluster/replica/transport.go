@@ -198,7 +198,7 @@ func (g *group) dial(p *peer) {
 		return
 	}
 	p.dialing = true
-	h := hello{Version: protocolVersion, identity: g.identity}
+	h := hello{Version: protocolVersion, identity: g.identity, Reserved: g.config().isVoter(reservedID(g.identity, p.node))}
 	if j := g.host(); j != nil {
 		h.Create = slices.Contains(j.wanted, p.node)
 	}
@@ -330,6 +330,11 @@ func (n *Node) answer(h hello, from string) (*group, answer) {
 	}
 	if checkHome(h.Home) != nil || h.Copy == raft.None || raft.IsLocalMsgTarget(h.Copy) || from == "" || from == n.o.Node {
 		return refuse(errFrame)
+	}
+	if h.Reserved {
+		if err := n.takeReservedVote(h.identity); err != nil {
+			return refuse(err)
+		}
 	}
 	g, err := n.copyFor(h)
 	switch {

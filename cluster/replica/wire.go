@@ -59,6 +59,8 @@ type hello struct {
 	identity
 	Create bool   `json:"create,omitempty"` // the leader wants a copy on the other node
 	Term   uint64 `json:"term,omitempty"`   // of the leader, with pagesVersion
+	// Reserved means that the group has a vote for the other node under its reservedID.
+	Reserved bool `json:"reserved,omitempty"`
 
 	Committed fingerprint `json:"committed,omitzero"`
 }

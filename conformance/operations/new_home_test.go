@@ -57,7 +57,7 @@ func wantService(sessions *clustertest.OfflineSessions, nodes ...*clustertest.No
 	}
 }
 
-// pairUp gives returning a new home whose only other voter is partner, because absent is down.
+// pairUp gives returning a new home whose only other copy is on partner, because absent is down.
 func pairUp(cl *clustertest.Cluster, returning, partner, absent *clustertest.Node) *clustertest.OfflineSessions {
 	sessions := cl.NewOfflineSessions(firstServer(absent, partner), "news", 3)
 	loseHome(cl, returning)
@@ -68,39 +68,48 @@ func pairUp(cl *clustertest.Cluster, returning, partner, absent *clustertest.Nod
 	return sessions
 }
 
-func TestHomeWithTwoVotersOutlivesTheOther(t *testing.T) {
-	forEachTrio(t, func(t *testing.T, cl *clustertest.Cluster, owner, partner, absent *clustertest.Node) {
-		sessions := pairUp(cl, owner, partner, absent)
-		cl.Kill(partner)
-		cl.Start(absent)
-		awaitReplacement(t, owner)
-		wantService(sessions, owner, absent)
-		sessions.Publish(firstServer(owner, absent), 5)
-		cl.Start(partner)
-		cl.AwaitCopies(3, cl.Nodes...)
-		cl.AwaitHealthy(cl.Nodes...)
-		cl.Destroy(owner)
-		wantService(sessions, partner, absent)
-	})
+func TestHomeWithTwoCopiesOutlivesEither(t *testing.T) {
+	for _, part := range []string{"owner", "partner"} {
+		t.Run("without the "+part, func(t *testing.T) {
+			forEachTrio(t, func(t *testing.T, cl *clustertest.Cluster, owner, partner, absent *clustertest.Node) {
+				sessions := pairUp(cl, owner, partner, absent)
+				lost, survivor := partner, owner
+				if part == "owner" {
+					lost, survivor = owner, partner
+				}
+				cl.Kill(lost)
+				cl.Start(absent)
+				awaitCrash()
+				wantService(sessions, survivor, absent)
+				sessions.Publish(firstServer(survivor, absent), 5)
+				cl.Start(lost)
+				cl.AwaitCopies(3, cl.Nodes...)
+				cl.AwaitHealthy(cl.Nodes...)
+				cl.Destroy(survivor)
+				awaitCrash()
+				wantService(sessions, lost, absent)
+			})
+		})
+	}
 }
 
-func awaitReplacement(t *testing.T, owner *clustertest.Node) {
-	t.Helper()
-	testkit.Eventually(t, "the partner is replaced", func() bool { return owner.HasLogged("replacing the other copy") })
+// awaitCrash lets the nodes notice a crash. Until then they are ready, and may still disconnect a client.
+func awaitCrash() {
+	time.Sleep(5 * time.Second) // simulated
 }
 
-// The partner keeps running, and returns at various moments of its replacement.
-func TestPartnerThatIsCutOffReturns(t *testing.T) {
-	for _, delay := range []time.Duration{0, 150 * time.Millisecond, 2 * time.Second} {
+// One of the two keeps running, and returns at various moments after the third node has started.
+func TestHomeWithTwoCopiesIsPartitioned(t *testing.T) {
+	for _, delay := range []time.Duration{time.Second, 8 * time.Second} {
 		t.Run(delay.String(), func(t *testing.T) {
 			forEachTrio(t, func(t *testing.T, cl *clustertest.Cluster, owner, partner, absent *clustertest.Node) {
 				sessions := pairUp(cl, owner, partner, absent)
-				cutBetween(cl, partner, owner, simnet.Path{Cut: true})
-				cutBetween(cl, partner, absent, simnet.Path{Cut: true})
+				cutBetween(cl, owner, partner, simnet.Path{Cut: true})
+				cutBetween(cl, owner, absent, simnet.Path{Cut: true})
 				cl.Start(absent)
-				awaitReplacement(t, owner)
 				time.Sleep(delay) // simulated
 				cl.Site.Heal()
+				awaitCrash()
 				cl.AwaitCopies(3, cl.Nodes...)
 				cl.AwaitHealthy(cl.Nodes...)
 				wantService(sessions, cl.Nodes...)
@@ -109,37 +118,33 @@ func TestPartnerThatIsCutOffReturns(t *testing.T) {
 	}
 }
 
-// The third node cannot take a copy, and the owner restarts meanwhile.
-func TestNothingIsAcknowledgedUntilThePartnerIsReplaced(t *testing.T) {
+// The new home cannot get copies, and one of the other nodes could have a link to it while the other could not.
+func TestNobodyWaitsForAHomeWithoutCopies(t *testing.T) {
 	simcluster.Bubble(t, func(t *testing.T) {
 		cl := clustertest.Simulated.New(t, 3)
 		var journals sync.Map
 		cl.Site.OnDial = func(port uint16, purpose cluster.Purpose) { journals.Store(port, purpose == cluster.Replica) }
 		cl.Start(cl.Nodes...)
 		cl.AwaitCopies(3, cl.Nodes...)
-		owner, partner, absent := cl.Nodes[0], cl.Nodes[1], cl.Nodes[2]
-		sessions := pairUp(cl, owner, partner, absent)
-		home := owner.AwaitHome().Id
-		repair := cutBetween(cl, owner, absent, simnet.Path{CutIf: func(port uint16) bool {
+		returning, second, third := cl.Nodes[0], cl.Nodes[1], cl.Nodes[2]
+		sessions := cl.NewOfflineSessions(second, "news", 3)
+		loseHome(cl, returning)
+		cl.Kill(third)
+		cutBetween(cl, returning, second, simnet.Path{CutIf: func(port uint16) bool {
 			isJournal, _ := journals.Load(port)
 			return isJournal == true
 		}})
-		cl.Kill(partner)
-		cl.Start(absent)
-		awaitReplacement(t, owner)
-		for range 2 {
-			time.Sleep(time.Minute) // simulated
-			if owner.IsReady() || owner.Admits("device", clustertest.Persistent) {
-				t.Fatal("the node serves with one copy")
-			}
-			if row, _ := absent.Running().Store().View().Home(home); !row.Replicated() {
-				t.Fatalf("the other nodes could give the home up: %+v", row)
-			}
-			cl.Kill(owner)
-			cl.Start(owner)
-		}
-		repair()
-		wantService(sessions, owner, absent)
+		cl.Start(returning)
+		testkit.Eventually(t, "the new home has a row", func() bool { return returning.HasLogged("copies placed") })
+		cl.Kill(returning)
+		cl.Site.Heal()
+		cl.Start(third)
+		awaitCrash()
+		wantService(sessions, second, third)
+		cl.NewOfflineSessions(third, "other", 3)
+		cl.Start(returning)
+		cl.AwaitCopies(3, cl.Nodes...)
+		wantService(sessions, cl.Nodes...)
 	})
 }
 
@@ -159,21 +164,4 @@ func TestNewHomeIsPlacedAgain(t *testing.T) {
 			})
 		})
 	}
-}
-
-// Only the owner may replace the other voter, so its sessions wait for it. A tiebreaker has none.
-func TestHomeWithTwoVotersWaitsForItsOwner(t *testing.T) {
-	forEachTrio(t, func(t *testing.T, cl *clustertest.Cluster, owner, partner, absent *clustertest.Node) {
-		sessions := pairUp(cl, owner, partner, absent)
-		cl.Kill(owner)
-		cl.Start(absent)
-		if owner.IsTiebreaker() {
-			wantService(sessions, partner, absent)
-		} else {
-			partner.AwaitAlert("adoption_stalled.*Start " + owner.Name)
-		}
-		cl.Start(owner)
-		cl.AwaitCopies(3, cl.Nodes...)
-		wantService(sessions, cl.Nodes...)
-	})
 }

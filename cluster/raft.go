@@ -3,12 +3,14 @@ package cluster
 import (
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -23,7 +25,7 @@ func (n network) Secret() []byte { return n.c.o.Cookie }
 
 // Transport implements [raftstore.Network].
 func (n network) Transport(log hclog.Logger) (raftstore.Transport, error) {
-	l := &raftLayer{connQueue: newConnQueue(fixedAddr(n.c.self)), c: n.c, open: map[net.Conn]struct{}{}, redialing: map[raft.ServerAddress]int{}}
+	l := &raftLayer{connQueue: newConnQueue(fixedAddr(n.c.self)), c: n.c, open: map[net.Conn]struct{}{}, redialing: map[raft.ServerAddress][]*redial{}}
 	l.ctx, l.stop = context.WithCancel(n.c.ctx)
 	n.c.mu.Lock()
 	n.c.raft = l
@@ -51,31 +53,31 @@ type raftLayer struct {
 	stop context.CancelFunc
 
 	mu        sync.Mutex
-	open      map[net.Conn]struct{}      // guarded by mu
-	closed    bool                       // guarded by mu
-	redialing map[raft.ServerAddress]int // guarded by mu: the number of Dial calls that are retrying, by node
+	open      map[net.Conn]struct{}            // guarded by mu
+	closed    bool                             // guarded by mu
+	redialing map[raft.ServerAddress][]*redial // guarded by mu: by node, oldest first
 }
+
+// A redial is a call of Dial that is retrying.
+type redial struct{ cancel context.CancelFunc }
 
 const (
 	redialInterval = 200 * time.Millisecond
 	redialTimeout  = 10 * time.Minute
-	maxRedials     = 8 // per node; further calls fail at once
+	maxRedials     = 8 // per node
 )
 
 // Dial implements [raft.StreamLayer]. It keeps retrying while a node is down. If it returned the error, Raft would back
 // off for up to ten seconds, which would delay the node's catch-up when it returns.
 func (l *raftLayer) Dial(id raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	conn, err := l.dialOnce(id, timeout)
-	if err == nil || !l.countRedial(id, 1) {
-		return conn, err
+	if err == nil {
+		return conn, nil
 	}
-	defer l.countRedial(id, -1)
-	for end := time.Now().Add(redialTimeout); time.Now().Before(end); {
-		select {
-		case <-l.ctx.Done():
-			return nil, err
-		case <-time.After(redialInterval):
-		}
+	ctx, cancel := context.WithTimeout(l.ctx, redialTimeout)
+	defer cancel()
+	defer l.addRedial(id, &redial{cancel})()
+	for periodic.Sleep(ctx, redialInterval) {
 		if l.c.store.Load() != nil && !l.c.isMember(string(id)) {
 			break // it has been removed or replaced
 		}
@@ -95,18 +97,24 @@ func (l *raftLayer) dialOnce(id raft.ServerAddress, timeout time.Duration) (net.
 	return l.c.dialNode(ctx, string(id), Raft)
 }
 
-// countRedial adds n to the number of calls that are retrying a node. It returns false if that would exceed maxRedials.
-func (l *raftLayer) countRedial(id raft.ServerAddress, n int) bool {
+// addRedial registers a call until remove is called. Beyond maxRedials, it cancels the oldest one, which belongs to an election or a term
+// that is over.
+func (l *raftLayer) addRedial(id raft.ServerAddress, r *redial) (remove func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.redialing[id]+n > maxRedials {
-		return false
+	calls := append(l.redialing[id], r)
+	if len(calls) > maxRedials {
+		calls[0].cancel()
+		calls = calls[1:]
 	}
-	l.redialing[id] += n
-	if l.redialing[id] == 0 {
-		delete(l.redialing, id)
+	l.redialing[id] = calls
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.redialing[id] = slices.DeleteFunc(l.redialing[id], func(other *redial) bool { return other == r }); len(l.redialing[id]) == 0 {
+			delete(l.redialing, id)
+		}
 	}
-	return true
 }
 
 // Accept implements [net.Listener].

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -26,6 +27,8 @@ type Drain struct {
 	c      *Cluster
 	home   *Home
 	engine *engine.Engine
+
+	isEvacuating atomic.Bool // see EvacuateFullDisk
 
 	mu    sync.Mutex
 	stop  context.CancelFunc // nil unless a drain is running

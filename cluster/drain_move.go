@@ -26,6 +26,11 @@ type disconnectFunc func(ctx context.Context, from string) (clientIDs []string, 
 
 // moveSessions goes through all sessions once, and returns how many the other nodes adopted and the first failure.
 func (d *Drain) moveSessions(ctx context.Context, disconnect disconnectFunc) (moved int, failure error) {
+	return d.moveSessionsTo(ctx, d.targets, disconnect)
+}
+
+// moveSessionsTo is moveSessions for the homes that findTargets returns.
+func (d *Drain) moveSessionsTo(ctx context.Context, findTargets func() []string, disconnect disconnectFunc) (moved int, failure error) {
 	if !d.c.HasLiveness() { // only in the first moments of a cluster
 		return 0, errors.New("the leader has not yet recorded which nodes are up")
 	}
@@ -36,10 +41,10 @@ func (d *Drain) moveSessions(ctx context.Context, disconnect disconnectFunc) (mo
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	turns := make(chan struct{}, width)
-	err := d.eachPage(ctx, disconnect, func(page, targets []string) {
+	err := eachPage(ctx, findTargets, disconnect, func(page, targets []string) {
 		turns <- struct{}{}
 		wg.Go(func() {
-			n, err := d.movePage(ctx, page, targets)
+			n, err := d.movePage(ctx, page, targets, findTargets)
 			<-turns
 			mu.Lock()
 			defer mu.Unlock()
@@ -52,7 +57,7 @@ func (d *Drain) moveSessions(ctx context.Context, disconnect disconnectFunc) (mo
 }
 
 // eachPage disconnects all clients, and calls move with pages of their sessions.
-func (d *Drain) eachPage(ctx context.Context, disconnect disconnectFunc, move func(page, targets []string)) error {
+func eachPage(ctx context.Context, findTargets func() []string, disconnect disconnectFunc, move func(page, targets []string)) error {
 	for from := ""; ctx.Err() == nil; {
 		clientIDs, next, err := disconnect(ctx, from)
 		if err != nil || next == "" {
@@ -60,7 +65,7 @@ func (d *Drain) eachPage(ctx context.Context, disconnect disconnectFunc, move fu
 		}
 		from = next
 		for len(clientIDs) > 0 && ctx.Err() == nil {
-			targets := d.targets()
+			targets := findTargets()
 			if len(targets) == 0 {
 				return errNoTargets
 			}
@@ -73,7 +78,7 @@ func (d *Drain) eachPage(ctx context.Context, disconnect disconnectFunc, move fu
 }
 
 // movePage moves the given sessions. A batch leaves its slowest ones behind, so it offers those again while that makes progress.
-func (d *Drain) movePage(ctx context.Context, page, targets []string) (moved int, err error) {
+func (d *Drain) movePage(ctx context.Context, page, targets []string, findTargets func() []string) (moved int, err error) {
 	for first := true; ; first = false {
 		// A target that refuses its part, because it is draining too, must not be offered the same sessions forever.
 		rand.Shuffle(len(targets), func(i, k int) { targets[i], targets[k] = targets[k], targets[i] })
@@ -83,7 +88,7 @@ func (d *Drain) movePage(ctx context.Context, page, targets []string) (moved int
 		if len(left) == 0 || isStuck || d.home.guest { // a guest makes further rounds, and gives wills priority
 			return moved, err
 		}
-		page, targets = left, d.targets() // a target that hangs has been marked down by now
+		page, targets = left, findTargets() // a target that hangs has been marked down by now
 		if len(targets) == 0 {
 			return moved, err
 		}

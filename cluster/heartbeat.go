@@ -417,6 +417,7 @@ func (c *Cluster) State(caller string) (api.PeerState, error) {
 	}
 	if r := c.replicator.Load(); r != nil && c.ready.Load() {
 		out.HomeBytes, out.Capacity = new(r.measureHomes()), new(r.measureCapacity())
+		out.DiskFull = r.hasFullCopy()
 	}
 	stale := c.isStale()
 	out.Vacated = c.hasVacated()

@@ -135,6 +135,8 @@ func (r *Replicator) describeMissingCopies(members []raftstore.Member) string {
 		}
 		if r.c.diskWaitOf(m.ID) >= stalledAfter {
 			disks += " Check the disk of " + m.Name + "."
+		} else if r.isDiskFull(m.ID) {
+			disks += " The disk of " + m.Name + " is full: free disk space there."
 		}
 	}
 	if remedy == "" && disks == "" {
@@ -143,6 +145,14 @@ func (r *Replicator) describeMissingCopies(members []raftstore.Member) string {
 	return lag + fmt.Sprintf("The sessions of %s have fewer than %d current copies.%s "+
 		"Before you stop another node, %swait until all copies have caught up.",
 		strings.Join(slices.Compact(owners), ", "), wanted, disks, remedy)
+}
+
+// isDiskFull reports whether a running member has no space for one of its journals.
+func (r *Replicator) isDiskFull(id string) bool {
+	if id == r.c.self {
+		return r.hasFullCopy()
+	}
+	return r.c.isAlive(id) && r.c.lastStateOf(id).DiskFull
 }
 
 // describeLag says why a tiebreaker that runs cannot make up a quorum with each server, or returns "".

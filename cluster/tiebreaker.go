@@ -207,7 +207,7 @@ func (r *Replicator) isTiebreakerHome(home string) bool {
 // hasFullCopy reports whether a copy on this node lacks disk space.
 func (r *Replicator) hasFullCopy() bool {
 	return slices.ContainsFunc(r.copies.Status(), func(st replica.Status) bool {
-		return errors.Is(st.Err, engine.ErrStoreFull) || errors.Is(st.Err, syscall.ENOSPC)
+		return st.NoRoom || errors.Is(st.Err, engine.ErrDiskFull) || errors.Is(st.Err, syscall.ENOSPC)
 	})
 }
 

@@ -116,6 +116,9 @@ type Position = message.Position
 // ErrStoreFull is wrapped by the error of Store.Err while the store is at its size limit or its disk is full.
 var ErrStoreFull error = storeFull{}
 
+// ErrDiskFull is wrapped in addition to ErrStoreFull if the store's own disk is the cause.
+var ErrDiskFull = errors.New("the disk is full")
+
 // ErrSuperseded is wrapped by the error of Store.Err once the journal belongs to another engine. That is no failure of the store.
 var ErrSuperseded = errors.New("the journal has a new owner")
 

@@ -168,6 +168,7 @@ type Engine struct {
 	guest                            *guest        // nil unless the engine is a guest
 	draining                         atomic.Bool   // see Drain
 	shutdownAnnounced                atomic.Bool   // see AnnounceShutdown
+	refusesPersistent                atomic.Bool   // see RefusePersistent
 	isTiebreaker                     bool          // see Options.Tiebreaker
 	refusal                          atomic.Uint32 // see RefuseClients
 	overflows                        overflowTable

@@ -24,7 +24,20 @@ func (e *Engine) Draining() bool { return e.draining.Load() }
 // starts at client ID from. It returns the IDs of the sessions that remain on this node, and the start of the next
 // page, which is "" at the end. Wills are published as after any other lost connection.
 func (e *Engine) RedirectClients(ctx context.Context, from string) (clientIDs []string, next string, err error) {
-	return e.homes.disconnectPage(ctx, from, ending{reason: ReasonDrained, code: packet.UseAnotherServer}, true)
+	return e.homes.disconnectPage(ctx, from, ending{reason: ReasonDrained, code: packet.UseAnotherServer}, func(*Session) bool { return true })
+}
+
+// RefusePersistent is like Drain, but only for the clients that have or want a persistent session.
+func (e *Engine) RefusePersistent(on bool) { e.refusesPersistent.Store(on) }
+
+// RedirectPersistent is RedirectClients for the persistent sessions that take at most maxBytes of the store.
+func (e *Engine) RedirectPersistent(ctx context.Context, from string, maxBytes int64) (clientIDs []string, next string, err error) {
+	return e.homes.disconnectPage(ctx, from, ending{reason: ReasonDrained, code: packet.UseAnotherServer}, func(s *Session) (fits bool) {
+		if s.isPersistent() {
+			s.view(func(v sessionView) { fits = v.footprint().Disk <= maxBytes })
+		}
+		return fits
+	})
 }
 
 // AnnounceShutdown says that load balancers are being told to avoid this node. Some of them then cut its connections, so
@@ -42,7 +55,8 @@ func (e *Engine) hasLeftForShutdown(s *Session) bool {
 // down (0x8B), and the result omits the sessions that were already offline. The last call waits until the other nodes have
 // the clients' last messages and wills, and the messages that ended sessions have left to their share groups.
 func (e *Engine) DisconnectForShutdown(ctx context.Context, from string) (clientIDs []string, next string, err error) {
-	clientIDs, next, err = e.homes.disconnectPage(ctx, from, ending{reason: ReasonShutdown, code: packet.ServerShuttingDown}, false)
+	isConnected := func(s *Session) bool { return s.conn.Load() != nil || e.hasLeftForShutdown(s) }
+	clientIDs, next, err = e.homes.disconnectPage(ctx, from, ending{reason: ReasonShutdown, code: packet.ServerShuttingDown}, isConnected)
 	if next == "" && err == nil {
 		e.awaitPassed(ctx)
 		e.homes.trails.awaitAll(ctx)
@@ -50,7 +64,7 @@ func (e *Engine) DisconnectForShutdown(ctx context.Context, from string) (client
 	return clientIDs, next, err
 }
 
-func (hm *homes) disconnectPage(ctx context.Context, from string, how ending, withOffline bool) (clientIDs []string, next string, err error) {
+func (hm *homes) disconnectPage(ctx context.Context, from string, how ending, selects func(*Session) bool) (clientIDs []string, next string, err error) {
 	some := hm.e.sessionsFrom(from)
 	if len(some) == 0 {
 		return nil, "", nil
@@ -59,14 +73,12 @@ func (hm *homes) disconnectPage(ctx context.Context, from string, how ending, wi
 	var ended []*Conn
 	for _, s := range some {
 		next = s.clientID + "\x00"
-		if !s.kind.has(hasHome) {
+		if !s.kind.has(hasHome) || !selects(s) {
 			continue
 		}
 		if c := s.conn.Load(); c != nil {
 			c.end(b, how)
 			ended = append(ended, c)
-		} else if !withOffline && !hm.e.hasLeftForShutdown(s) {
-			continue
 		}
 		if !s.status().dead {
 			clientIDs = append(clientIDs, s.clientID)

@@ -78,6 +78,8 @@ func (e *Engine) checkAdmission(b *Batch, c *Conn, hs *handshake, s *Session) pa
 		return packet.ServerShuttingDown
 	case c.ofClient() && e.draining.Load(): // the drain began after the CONNECT arrived
 		return packet.UseAnotherServer
+	case c.ofClient() && needsStore && e.refusesPersistent.Load():
+		return packet.UseAnotherServer
 	case !c.mayUseSession(hs.req.ClientID, hs.connect.CleanStart):
 		return packet.ClientIdentifierNotValid
 	case c.ofClient() && needsStore && e.durable.hasGivenUp():

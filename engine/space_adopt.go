@@ -88,6 +88,9 @@ func (k Backlog) FailoverSpace() (load, room int64, isLimited bool) {
 	e := k.p.e
 	own, _ := e.AdoptionSize()
 	pages := k.p.live.Load()
+	if e.space.nearlyFull.Load() { // also if the disks of its copies are full
+		return own + pages, 0, true
+	}
 	return own + pages, max(-e.missingDisk(e.durable.live.Load()+pages), 0), e.usableDisk() > 0
 }
 

@@ -289,6 +289,8 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 		n.background.Go(func() { n.drain.PassOnStranded(background) })
 		if n.IsTiebreaker() {
 			n.background.Go(func() { n.drain.Vacate(background) })
+		} else {
+			n.background.Go(func() { n.drain.EvacuateFullDisk(background) })
 		}
 		n.background.Go(func() { n.recordClockLag(background) })
 		n.background.Go(func() { n.logReadiness(background) })

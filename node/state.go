@@ -49,6 +49,7 @@ func (n *Node) status() gate.Status {
 		facts[gate.CatchingUp] = reasonIf(facts[gate.CatchingUp] != nil, cmp.Or(outage, facts[gate.CatchingUp]))
 		facts[gate.Drain] = reasonIf(n.drain.Status() != nil, errDraining)
 		facts[gate.NoQuorum] = cmp.Or(outage, n.replicator.CheckReady(), n.checkMinority())
+		facts[gate.DiskFull] = n.drain.CheckEvacuation()
 		facts[gate.LoginRejected] = n.checkOwnLogins()
 		if cmp.Or(facts[gate.Drain], facts[gate.NoQuorum]) != nil { // the role must not hide them; the gate still enforces it
 			facts[gate.Tiebreaker] = nil

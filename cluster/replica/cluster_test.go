@@ -45,13 +45,14 @@ type cluster struct {
 	logger    *slog.Logger
 	tasks     sync.WaitGroup
 
-	mu      sync.Mutex // guards the fields below
-	nodes   map[string]*Node
-	blocked map[[2]string]bool // data waits, from the first node to the second
-	delay   map[string]time.Duration
-	pipes   map[*pipe]bool
-	writes  int     // to all connections
-	reports []error // of Options.Unusable and Options.Flawed
+	mu       sync.Mutex // guards the fields below
+	nodes    map[string]*Node
+	blocked  map[[2]string]bool // data waits, from the first node to the second
+	delay    map[string]time.Duration
+	pipes    map[*pipe]bool
+	writes   int            // to all connections
+	received map[string]int // bytes, by node
+	reports  []error        // of Options.Unusable and Options.Flawed
 }
 
 func (c *cluster) unusable() []error {
@@ -63,7 +64,7 @@ func (c *cluster) unusable() []error {
 func newCluster(t testing.TB, size int, seed uint64) *cluster {
 	c := &cluster{
 		t: t, rand: rand.New(rand.NewPCG(seed, 0)), disks: map[string]*disk{}, nodes: map[string]*Node{}, replaced: map[string]bool{},
-		blocked: map[[2]string]bool{}, delay: map[string]time.Duration{}, pipes: map[*pipe]bool{},
+		blocked: map[[2]string]bool{}, delay: map[string]time.Duration{}, pipes: map[*pipe]bool{}, received: map[string]int{},
 		options: store.Options{Dir: ownDir, SegmentSize: 8 << 10, RetryInterval: 20 * time.Millisecond},
 		logger:  slog.New(slog.DiscardHandler),
 	}
@@ -307,6 +308,7 @@ func (x *conn) Write(b []byte) (int, error) {
 		return 0, io.ErrClosedPipe
 	}
 	c.writes++
+	c.received[p.to] += len(b)
 	p.chunks = append(p.chunks, chunk{append([]byte(nil), b...), time.Now().Add(100*time.Microsecond + c.delay[p.from] + c.delay[p.to])})
 	p.signal()
 	return len(b), nil

@@ -97,7 +97,8 @@ type group struct {
 
 	peers     []*peer
 	dropped   int64
-	essential bool // the leader's last message had flagEssential
+	noRoomAt  time.Time // when it last refused a page file for lack of space
+	essential bool      // the leader's last message had flagEssential
 
 	pipeline
 	election

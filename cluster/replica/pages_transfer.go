@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
@@ -22,6 +24,9 @@ const (
 	relistAfter     = 60 // a follower deletes a damaged file without telling the leader
 	lingerFor       = 4  // a connection without work stays open
 )
+
+// resendRate is the bytes per second that a copy gets in the long run if it claims to have room, but fails to store them.
+const resendRate = 16 << 10
 
 // errFileFailed is wrapped by the error of a request that the follower could not carry out.
 var errFileFailed = errors.New("the copy answers")
@@ -38,6 +43,10 @@ type transfer struct {
 	conn    net.Conn
 	buf     []byte // for the file that is being sent; a session reuses it
 	failLog loglimit.Limiter
+
+	refusedSize int       // of the last file that was sent, if the copy has not stored it
+	refusals    int       // in a row
+	resendAt    time.Time // no file is sent earlier
 }
 
 // run is the goroutine of a transfer. It ends with the journal, or when the member leaves the group.
@@ -161,6 +170,9 @@ func (t *transfer) do(r request) (err error) {
 	case 0:
 		return nil
 	case framePut:
+		if err := t.checkResend(); err != nil {
+			return err
+		}
 		if data, err = files.ReadInto(t.buf, r.file); store.IsUnreadable(err) {
 			t.j.notePageDamage(r.file, err)
 			return nil
@@ -170,6 +182,9 @@ func (t *transfer) do(r request) (err error) {
 		t.buf = data
 	}
 	answer, err := t.call(r, data)
+	if r.kind == framePut {
+		t.notePut(len(data), err)
+	}
 	if err != nil {
 		return err
 	}
@@ -193,6 +208,34 @@ func (t *transfer) do(r request) (err error) {
 		return t.j.replacePageFile(r.file, answer)
 	}
 	return nil
+}
+
+// checkResend returns an error if the copy has refused the last file, and would probably refuse the next.
+func (t *transfer) checkResend() error {
+	if t.refusals == 0 {
+		return nil
+	}
+	_, err := t.call(request{frameRoom, uint64(t.refusedSize)}, nil)
+	isUnknown := errors.Is(err, errFileFailed) && strings.HasSuffix(err.Error(), errFrame.Error()) // to release 0.10.0
+	switch {
+	case err != nil && !isUnknown:
+		return err
+	case time.Now().Before(t.resendAt):
+		return errResendLater
+	}
+	return nil
+}
+
+var errResendLater = errors.New("the copy has just refused a file")
+
+// notePut records the result of sending a file of the given size.
+func (t *transfer) notePut(size int, err error) {
+	if err == nil {
+		t.refusals = 0
+	} else if errors.Is(err, errFileFailed) {
+		pause := min(t.g.heartbeats(1<<min(t.refusals, 16)), time.Duration(size)*time.Second/resendRate)
+		t.refusedSize, t.refusals, t.resendAt = size, t.refusals+1, time.Now().Add(pause)
+	}
 }
 
 // replacePageFile stores a file that another copy has supplied, unless it is no longer needed.
@@ -271,6 +314,11 @@ func (g *group) servePageRequest(term uint64, r request, data []byte) (result []
 	g.mu.Lock()
 	deposed := term < g.state.Term
 	g.mu.Unlock()
+	defer func() {
+		if errors.Is(err, engine.ErrStoreFull) {
+			_ = g.do(func() { g.noRoomAt = g.now }) // a group that has stopped reports its failure
+		}
+	}()
 	files := g.log.PageFiles()
 	switch {
 	case deposed:
@@ -279,6 +327,10 @@ func (g *group) servePageRequest(term uint64, r request, data []byte) (result []
 		return encode(files.IDs()), nil
 	case r.kind == framePut:
 		return nil, files.Write(r.file, data)
+	case r.kind == frameRoom && g.failing():
+		return nil, g.log.Err()
+	case r.kind == frameRoom:
+		return nil, files.CheckRoom(int64(min(r.file, maxFrameSize)))
 	case r.kind == frameDelete:
 		return nil, files.Remove(r.file)
 	case r.kind != frameGet:

@@ -574,6 +574,47 @@ func TestSizeLimit(t *testing.T) {
 	})
 }
 
+// A follower that cannot write lacks 1 MB of entries and a page file of that size.
+func TestFailingFollowerGetsFewResends(t *testing.T) {
+	for name, fault := range map[string]func(*disk){
+		"full":    func(d *disk) { d.taken = d.size },
+		"failing": func(d *disk) { d.fail = syscall.EIO },
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, 3, func(t *testing.T, c *cluster) {
+				for _, d := range c.disks {
+					d.size = 64 << 20
+				}
+				c.options.SegmentSize = 64 << 10
+				q := c.replicated(3)
+				c.disks["c"].set(fault)
+				for range 100 {
+					q.publish(10<<10, 1e6)
+					c.commit(q, 1, 1e6)
+				}
+				_, err := q.WritePageFile(t.Context(), make([]byte, 1<<20))
+				wantErr(t, "write a page file", err, nil)
+				time.Sleep(10 * heartbeat)
+				received := func() int {
+					c.mu.Lock()
+					defer c.mu.Unlock()
+					return c.received["c"]
+				}
+				before := received()
+				time.Sleep(10 * time.Second)
+				if rate := (received() - before) / 10; rate > 20e3 {
+					t.Errorf("the follower gets %d bytes per second", rate)
+				}
+				c.disks["c"].set(func(d *disk) { d.taken, d.fail = 0, nil })
+				time.Sleep(20 * heartbeat)
+				if k := c.status("a").Copies[2]; !k.Current || len(c.disks["c"].pageFiles()) != 1 {
+					t.Errorf("the follower has not caught up: %+v", k)
+				}
+			})
+		})
+	}
+}
+
 func TestFullDisks(t *testing.T) {
 	testkit.SkipRaceInMergeCheck(t)
 	fill := func(c *cluster, ids ...string) {

@@ -35,6 +35,7 @@ type Status struct {
 
 	Hosted     bool // an engine may commit on this node
 	Complete   bool // the copy holds enough to be replayed
+	NoRoom     bool // the copy has just refused a page file for lack of disk space
 	Converting bool // the journal is still rewriting its plain segments, and has no other copies yet
 	Quorum     bool // on the leader, a quorum has answered recently; elsewhere, the leader has been heard recently
 	Settled    bool // on the host, the voters are exactly the nodes of SetCopies, and all of them know it but one of Reserve
@@ -75,7 +76,7 @@ func (g *group) status() Status {
 		Leader: c.Nodes[g.leader], Host: c.Host, Adopted: g.adopted || c.Adopted,
 		Converting: g.log.Converting(), Quorum: g.leaderAlive(), Bytes: g.log.Bytes(), Err: cmp.Or(g.stopped, g.damage, g.log.Err()), Dropped: g.dropped,
 	}
-	s.DiskBytes = g.log.DiskBytes()
+	s.DiskBytes, s.NoRoom = g.log.DiskBytes(), g.within(g.noRoomAt, stallAfter)
 	var first uint64
 	first, s.Last = g.log.Bounds()
 	s.LastTerm, _ = g.log.Term(s.Last)

@@ -150,6 +150,8 @@ func (g *group) send(m *pb.Message) {
 	case kind == pb.MsgApp && len(m.GetEntries()) == 0 && m.GetIndex() == l.sent:
 		// It would only announce a commit, and cost two more packets. The next append or heartbeat does that too.
 		return
+	case kind == pb.MsgApp && len(m.GetEntries()) > 0 && p.flags&flagFailing != 0:
+		return // the copy would drop it; see relieveFollowers
 	case kind == pb.MsgApp && len(m.GetEntries()) > 0:
 		l.sent = m.GetIndex() + uint64(len(m.GetEntries()))
 		if p.timed <= p.acked || p.timed > g.last {

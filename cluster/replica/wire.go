@@ -29,6 +29,7 @@ const (
 	frameDelete = 19
 	frameDone   = 20
 	frameFailed = 21 // the text of an error
+	frameRoom   = 22 // asks whether a file would be stored; it has the file's size in place of its number
 
 	// The version in the handshake says which frames follow. A node refuses any other.
 	protocolVersion = 1

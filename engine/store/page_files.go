@@ -160,6 +160,9 @@ func (p *PageFiles) Write(id uint64, data []byte) error {
 	return nil
 }
 
+// CheckRoom returns the error with which Write would refuse that many bytes of data at the moment, or nil.
+func (p *PageFiles) CheckRoom(bytes int64) error { return p.admit(pageFileSize(bytes)) }
+
 // fill creates the file at path and syncs it.
 func (p *PageFiles) fill(path string, id uint64, data []byte) error {
 	f, err := p.fsys.Create(path)

@@ -224,11 +224,17 @@ type fullError string
 func (e fullError) Error() string { return string(e) }
 func (e fullError) Unwrap() error { return engine.ErrStoreFull }
 
+// diskFullError is a fullError that is also an [engine.ErrDiskFull].
+type diskFullError string
+
+func (e diskFullError) Error() string   { return string(e) }
+func (e diskFullError) Unwrap() []error { return []error{engine.ErrStoreFull, engine.ErrDiskFull} }
+
 // fullErr returns the reason why the store is full, or nil if it is not.
 func (d *Disk) fullErr() error {
 	switch {
 	case d.diskFull:
-		return fullError(fmt.Sprintf("the disk that holds %s is full; free disk space, or delete sessions, retained messages or streams",
+		return diskFullError(fmt.Sprintf("the disk that holds %s is full; free disk space, or delete sessions, retained messages or streams",
 			filepath.Clean(d.o.Dir)))
 	case d.atLimit:
 		return fullError(fmt.Sprintf("the store has reached its limit of %d bytes; raise store.max_bytes, or delete sessions, retained messages or streams",

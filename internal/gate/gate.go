@@ -48,6 +48,7 @@ const (
 	Tiebreaker // cluster.role
 	Drain
 	NoQuorum
+	DiskFull       // the node passes its persistent sessions to nodes that have room
 	ListenerClosed // a listener that most other members have cannot be opened, or no MQTT listener can
 	LoginRejected  // a plugin's server rejects this node's login, and accepts that of another member
 	conditions
@@ -58,10 +59,10 @@ var states = [conditions]State{
 	Starting: Waiting, Expected: Waiting, Joining: Waiting, Refused: Waiting, Stale: Waiting, Salvaged: Waiting,
 	Unmigrated: Closed,
 	Inheriting: Closed, Lone: Closed, Restoring: Closed, ACLMissing: Closed, Applying: Closed, PluginMissing: Closed, PluginFailed: Closed, CatchingUp: Closed,
-	Tiebreaker:     Voting,
-	Drain:          Draining,
-	NoQuorum:       Isolated,
-	ListenerClosed: Degraded, LoginRejected: Degraded,
+	Tiebreaker: Voting,
+	Drain:      Draining,
+	NoQuorum:   Isolated,
+	DiskFull:   Degraded, ListenerClosed: Degraded, LoginRejected: Degraded,
 }
 
 // Facts has the reason for each condition that applies, and nil for the others.

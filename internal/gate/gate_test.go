@@ -18,7 +18,7 @@ func TestActivitiesOfEachState(t *testing.T) {
 		Unmigrated: Closed,
 		Inheriting: Closed, Lone: Closed, Restoring: Closed, ACLMissing: Closed, Applying: Closed,
 		PluginMissing: Closed, PluginFailed: Closed, CatchingUp: Closed,
-		Tiebreaker: Voting, Drain: Draining, NoQuorum: Isolated, ListenerClosed: Degraded, LoginRejected: Degraded,
+		Tiebreaker: Voting, Drain: Draining, NoQuorum: Isolated, DiskFull: Degraded, ListenerClosed: Degraded, LoginRejected: Degraded,
 	}
 	for c := range conditions {
 		var facts Facts

@@ -41,10 +41,10 @@ simulation() {
 	go test -count=1 -timeout=3h -run '^TestSessionsSurviveChangesOfOwners$' ./cluster/registry -seeds "${LACEWING_REGISTRY_RUNS:-1000}"
 }
 
-# 200 nodes that are lost from a replicated cluster under load, and a run with one copy that must report losses.
+# 200 nodes that are lost from a replicated cluster under load, a run with one copy that must report losses, and random kills and starts.
 losses() {
-	LACEWING_CLUSTER_LOSSES=${LACEWING_CLUSTER_LOSSES:-200} \
-		go test -tags integration -v -count=1 -timeout=4h -run '^Test(NodeLoss|TwoOfFive|LossIsDetected)$' ./conformance/cluster | quiet
+	LACEWING_CLUSTER_LOSSES=${LACEWING_CLUSTER_LOSSES:-200} LACEWING_CLUSTER_SEQUENCES=${LACEWING_CLUSTER_SEQUENCES:-10} \
+		go test -tags integration -v -count=1 -timeout=4h -run '^Test(NodeLoss|TwoOfFive|LossIsDetected|TwoOfThreeServe)$' ./conformance/cluster | quiet
 }
 
 # The node losses, the backups and the MQTT conformance tests on nodes that move even short queues to disk.

@@ -37,6 +37,7 @@ type devices struct {
 	w          *world
 	count      uint64
 	random     []*device // those that publish
+	consumers  []*device // those that have no sanctions, and keep their sessions
 	crowd      []*device
 	bystanders []*device // those that may be asked to publish; guarded by history.mu
 	witnesses  []*device // each stays on one node, and watches the wills
@@ -151,6 +152,7 @@ func (ds *devices) addConsumer(id string, actions []action, subscribe action) {
 		d.connect(pick(d.random, ds.w.servers()))
 		return d.complete(subscribe)
 	})
+	ds.consumers = append(ds.consumers, d)
 	ds.run(d, 6*ds.pace)
 }
 

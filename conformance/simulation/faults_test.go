@@ -117,7 +117,9 @@ func (w *world) running() []*machine {
 // noteFault records an unplanned step. The alarms until then are still due to planned work.
 func (w *world) noteFault(format string, args ...any) {
 	for _, m := range w.running() {
-		m.checkPlannedAlarms(m.Process.Node.Load())
+		if n := m.Process.Node.Load(); n != nil { // otherwise it is still starting
+			m.checkPlannedAlarms(n)
+		}
 	}
 	w.faulted.Store(true)
 	w.note(format, args...)

@@ -103,6 +103,9 @@ func drawMix(seed uint64) mix {
 			x.steps = slices.Concat(x.steps, drawSome(random, losses), []step{(*world).strike, (*world).strikeBriefly, (*world).strikeBriefly})
 		}
 	}
+	if seed%16 == 11 || seed%32 == 5 || *alwaysQuorum && x.nodes != 2 {
+		x.length, x.steps = 2, []step{(*world).loseOneAfterTurnover}
+	}
 	if oneIn(4) {
 		x.faults = append(x.faults, (*world).bootWithWrongClock)
 		x.briefFaults = append(x.briefFaults, (*world).bootWithWrongClock)

@@ -16,6 +16,7 @@ var (
 	scenarios = flag.Uint64("scenarios", 0, "number of random scenarios")
 
 	alwaysTiebreaker = flag.Bool("tiebreaker", false, "give every random scenario of three nodes a tiebreaker")
+	alwaysQuorum     = flag.Bool("quorum", false, "check in every random scenario of three nodes that two of them serve")
 )
 
 func TestMain(m *testing.M) {

@@ -191,9 +191,10 @@ func (r *restorer) dropRepeatedWills(sessions []*StoredSession) {
 	type connection struct {
 		clientID string
 		identity Fence
+		at       int64 // a will that has moved here with its session has the fence of the next connection
 	}
 	connectionOf := func(x *StoredSession) connection {
-		return connection{x.ClientID, willIdentity(x.Fence, &x.Will.Message)}
+		return connection{x.ClientID, willIdentity(x.Fence, &x.Will.Message), x.Will.Message.At.UnixMicro()}
 	}
 	recorded := map[connection]*StoredSession{}
 	for _, x := range sessions {

@@ -309,6 +309,29 @@ func TestWaitingWillSurvivesLossOfNode(t *testing.T) {
 	}
 }
 
+// A will that has moved with its session gets the fence of the next connection. A restart must not take it for that connection's will.
+func TestMovedWillThatWaitsSurvivesCrash(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := newScene(t, 3, replicated)
+		heir := c.join("heir", firstHost)
+		heir.subscribe("status", 1)
+		const newHome = 2
+		holdLookups(t, c.nodes[lostNode].e, 0) // so that the will has an author to look up
+		holdLookups(t, c.nodes[newHome].e, 1)
+		c.join("x", lostNode, willSays("a", 0))
+		c.lose(lostNode, 0, firstHost)
+		c.adopt(lostNode)
+		c.join("x", newHome, willSays("b", 0))
+		c.wait(time.Second, heir)
+		heir.expect()
+		c.nodes[newHome].prepare = func(*engine.Engine) { c.begin(newHome) }
+		c.crash(newHome, 0)
+		c.back(newHome)
+		c.wait(5*time.Second, heir)
+		heir.expect("a", "b")
+	})
+}
+
 // A client that resumes its session on another node must not overtake its will there.
 func TestWaitingWillDelaysMove(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {

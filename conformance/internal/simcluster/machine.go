@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cli/ctl"
@@ -141,8 +142,9 @@ func (m *Machine) Stop() {
 	m.Process = nil
 }
 
-// Wipe deletes the data directory.
+// Wipe deletes the data directory of a node that is down.
 func (m *Machine) Wipe() {
+	synctest.Wait() // a request that outlasts its node is woken by the shutdown, and may still create a file
 	testkit.Must(m.site.t, os.RemoveAll(m.Dir))
 	m.Disk.Flush()
 }

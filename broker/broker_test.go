@@ -145,9 +145,9 @@ func TestCloseRestoresTheMemoryLimit(t *testing.T) {
 	large := brokertest.Start(t, "node.memory_limit=1000MB")
 	want(own)
 	small, medium := brokertest.Start(t, "node.memory_limit=200MB"), brokertest.Start(t, "node.memory_limit=400MB")
-	want(180 << 20)
+	want(160 << 20)
 	testkit.Must(t, errors.Join(large.Close(), small.Close()))
-	want(360 << 20)
+	want(336 << 20)
 	testkit.Must(t, medium.Close())
 	want(own)
 }

@@ -125,11 +125,18 @@ func (x *execution) evaluate(d *engine.Derivation, rules []*rule) bool {
 	if !d.MayWait() {
 		return x.attempt(d, rules, d.CanOffload(), 0)
 	}
+	attempt := func(quick bool, allowance int64) bool {
+		isDone := x.attempt(d, rules, quick, allowance)
+		if !isDone { // an input that waits must not keep its values
+			x.evaluator, x.results = rulesql.Evaluator{}, nil
+		}
+		return isDone
+	}
 	wasOffloaded := d.Offloaded() && !x.m.Inside // so a quick attempt has failed
-	if !wasOffloaded && x.attempt(d, rules, true, 0) {
+	if !wasOffloaded && attempt(true, 0) {
 		return true
 	}
-	x.turn = rulesql.InTurn(func(allowance int64) bool { return x.attempt(d, rules, false, allowance) })
+	x.turn = rulesql.InTurn(func(allowance int64) bool { return attempt(false, allowance) })
 	if used := x.evaluator.Memory(); used > membudget.Small { // the rows keep that memory until the actions have ended
 		x.turn.Shrink(used)
 		d.ForbidWaiting()

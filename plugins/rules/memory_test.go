@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"compress/gzip"
 	"fmt"
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -66,5 +68,48 @@ func TestLargeInputsWaitForMemory(t *testing.T) {
 	testkit.Must(t, err)
 	if s := b.stats("unzip"); s.Failed != 1 || !strings.Contains(fmt.Sprint(s.Errors), "a quarter of the node's memory limit") {
 		t.Errorf("got %+v, want the input to be refused", s)
+	}
+}
+
+func TestWaitingInputKeepsNoValues(t *testing.T) {
+	const inputs, size = 10, 3 << 20
+	membudget.SetLimit(t, int64(max(runtime.GOMAXPROCS(0), 2))*8*(8<<20)) // a first attempt can decompress the text, but not decode it
+	defer membudget.SetLimit(t, 0)
+	b := start(t, `rule.r.sql=SELECT json_decode(gunzip(payload)) AS v FROM "zipped"`)
+	payload := gzipped(`"` + strings.Repeat("x", size) + `"`)
+	live := func() int {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int(stats.HeapAlloc)
+	}
+	awaitQueue := func(length int64) {
+		testkit.Eventually(t, "the inputs wait", func() bool {
+			waiting, _ := membudget.Messages.Stats()
+			return waiting == length
+		})
+	}
+	// The blocker lets all first attempts queue up, and the byte keeps the second ones from beginning.
+	oneByte, _ := membudget.Messages.Reserve(t.Context(), 1)
+	blocker, _ := membudget.Messages.Reserve(t.Context(), membudget.Size()-4<<20)
+	before := live()
+	var publishers sync.WaitGroup
+	for range inputs {
+		publishers.Go(func() { _, _ = b.Engine.PublishStored(t.Context(), &engine.Message{Topic: "zipped", Payload: payload}) })
+	}
+	awaitQueue(inputs)
+	_, delayed := membudget.Messages.Stats()
+	blocker.Release()
+	testkit.Eventually(t, "all first attempts have failed", func() bool {
+		_, now := membudget.Messages.Stats()
+		return now == delayed+inputs
+	})
+	if grown := live() - before; grown > inputs*size/2 {
+		t.Errorf("the waiting inputs keep %d MB", grown>>20)
+	}
+	oneByte.Release()
+	publishers.Wait()
+	if s := b.stats("r"); s.Passed != inputs {
+		t.Errorf("got %+v, want all inputs to pass", s)
 	}
 }

@@ -62,6 +62,8 @@ type Key struct {
 	Bare    time.Duration      // unit of a Duration written as a plain number; 0 makes the unit mandatory
 	Lines   bool               // a String may contain line breaks, as a query does
 	Check   func(string) error
+	// Spellings maps values of a String, in lower case, to those that [Table.Canonical] returns for them.
+	Spellings map[string]string
 
 	// Guards says what the key protects. Each key of mqtt, of a zone and of a listener must declare it.
 	Guards Guard

@@ -198,8 +198,11 @@ func (v value) explicit(k *Key) string {
 // every release. They would read a duration without a unit in milliseconds. It returns other text unchanged.
 func (t *Table) Canonical(name, text string) (string, error) {
 	tg, known := t.find(name)
-	if !known || strings.TrimSpace(text) == "" || !slices.Contains([]Type{Duration, Flag, Enum}, tg.key.Type) {
+	if !known || strings.TrimSpace(text) == "" {
 		return text, nil
+	}
+	if !slices.Contains([]Type{Duration, Flag, Enum}, tg.key.Type) {
+		return cmp.Or(tg.key.Spellings[strings.ToLower(strings.TrimSpace(text))], text), nil
 	}
 	v, err := parse(tg.key, text, new(loader).defaultUnit(tg, name))
 	if err != nil {

@@ -94,7 +94,7 @@ func Keys(plugin string) []config.Key {
 		{Name: p + "pool_size", Type: config.Integer, Default: "8", Min: 1, Max: 256, Doc: "HTTP: maximum number of concurrent requests. The rows of one client are sent one at a time."},
 		{Name: p + "payload", Type: config.String, Lines: true, Doc: "MQTT: template of the payload. The default is the row as JSON."},
 		{Name: p + "qos", Type: config.String, Default: "1", Check: checkOption(parseQoS), Doc: "MQTT: QoS of the messages: 0, 1, 2 or a placeholder, such as ${qos}. A missing value counts as 0."},
-		{Name: p + "retain", Type: config.String, Default: "off", Check: checkOption(parseRetain), Doc: "MQTT: retain flag of the messages: on, off or a placeholder, such as ${flags.retain}. A missing value counts as off."},
+		{Name: p + "retain", Type: config.String, Default: "off", Check: checkOption(parseRetain), Spellings: map[string]string{"yes": "true", "no": "false"}, Doc: "MQTT: retain flag of the messages: on, off or a placeholder, such as ${flags.retain}. A missing value counts as off."},
 		{Name: p + "client_id", Type: config.String, Doc: "MQTT: client ID. Each node has its own connection, so include ${node} in a cluster. The default is a generated ID."},
 		{Name: p + "proto_ver", Type: config.Enum, Enum: []string{"mqttv3", "mqttv4", "mqttv5"}, Default: "mqttv5", Doc: "MQTT: protocol version. mqttv4 is MQTT 3.1.1."},
 		{Name: p + "max_rate", Type: config.Integer, Default: "0", Max: 1_000_000, Doc: "MQTT: maximum number of messages per second from each node. Set it a little below the remote broker's limit. 0 means no limit."},

@@ -1,7 +1,6 @@
 package sink
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -66,11 +65,6 @@ func parseRetain(text string) (bool, error) {
 		return false, nil
 	}
 	return false, errors.New("must be on, off, true or false")
-}
-
-// standardRetain returns a value of retain in a spelling that every release reads.
-func standardRetain(text string) string {
-	return cmp.Or(map[string]string{"yes": "true", "no": "false"}[strings.ToLower(strings.TrimSpace(text))], text)
 }
 
 // Level returns the feature level that a node needs to read the settings.

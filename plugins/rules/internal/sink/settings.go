@@ -319,8 +319,6 @@ func KeepSecrets(s, stored Settings) (Settings, error) {
 			out[key], known = stored[key], stored[key] != ""
 		case key == "url":
 			known = same || !strings.Contains(value, config.Stars)
-		case key == "retain":
-			out[key] = standardRetain(value)
 		case key != "type": // nodes of an earlier release must be able to read the value
 			if text, err := standalone().Table().Canonical(prefix+key, value); err == nil { // Check reports the error
 				out[key] = text

@@ -202,6 +202,7 @@ type subject struct {
 	reprieve reprieve
 	// mayImpersonate makes revise check all subscriptions, because they may have been granted to the verified owner of the username.
 	mayImpersonate bool
+	claimant       *Claimant // set for a client that is still logging in
 }
 
 func (e *Engine) newSubject(info ClientInfo, loginRules Authorizer) *subject {
@@ -330,6 +331,10 @@ func (x *subject) revise(ctx context.Context, s *Session, r *revision, wait bool
 			x.reprieve.subs = append(x.reprieve.subs, u)
 		}
 	}
+	if x.claimant != nil && x.e.Rejects(s.clientID, x.claimant) { // the owner has logged in meanwhile, so Engine.open refuses the client
+		x.reprieve.subs = nil
+		return true
+	}
 	if len(denied) > 0 && s.isStub() { // the new home node checks it
 		return false
 	}
@@ -366,13 +371,14 @@ func (x *subject) reviseOrDisconnect(ctx context.Context, s *Session, r *revisio
 }
 
 // sessionToRevise returns the session that the client is about to resume if it may have denied or suspended subscriptions, and
-// otherwise nil. Another user's session gets the stricter check of session_recheck.go instead.
+// otherwise nil. Another user's session gets the stricter check of session_recheck.go instead. A client that the session rejects
+// must not change it.
 func (c *Conn) sessionToRevise(b *Batch, hs *handshake) *Session {
 	if hs.connect.CleanStart || !c.ofClient() {
 		return nil
 	}
 	r, s := b.e.revocation.revision.Load(), b.e.sessionOf(hs.req.ClientID)
-	if s == nil || !sameUser(s.names().Username, c.username) {
+	if s == nil || !sameUser(s.names().Username, c.username) || b.e.Rejects(s.clientID, c.claimant()) {
 		return nil
 	}
 	if hs.revised != s && (len(s.suspendedSubs()) > 0 || c.mayImpersonate(s)) {
@@ -397,7 +403,7 @@ func (c *Conn) sessionToRevise(b *Batch, hs *handshake) *Session {
 func (c *Conn) reviseBeforeResume(b *Batch, hs *handshake, s *Session) Next {
 	c.settle(b, hs, false)
 	x := b.e.newSubject(c.describeAdmitted(hs), c.loginRules())
-	x.mayImpersonate = c.mayImpersonate(s)
+	x.mayImpersonate, x.claimant = c.mayImpersonate(s), c.claimant()
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
 		// If the session has just moved here, messages that are still to arrive would miss the check.
 		s.awaitMove(ctx)

@@ -25,8 +25,15 @@ func (x StoredSubscription) cutSuspension() (_ *StoredSubscription, suspended bo
 }
 
 // SetSuspensionCheck is for a cluster whose members may not all know suspended subscriptions. While supported returns false, a
-// subscription that the rules deny is removed instead. It is called with no lock held.
+// subscription that the rules deny is removed instead, and sessions are stored without the fact that their username was verified.
+// It is called with no lock held.
 func (e *Engine) SetSuspensionCheck(supported func() bool) { e.revocation.canSuspend.Store(&supported) }
+
+// mayStoreMarks reports whether all members understand suspendedMark and proofMarks. No lock is held.
+func (e *Engine) mayStoreMarks() bool {
+	supported := e.revocation.canSuspend.Load()
+	return supported == nil || (*supported)()
+}
 
 func (u *sub) isSuspended() bool { return u.suspended.Load() }
 
@@ -77,8 +84,7 @@ func (r *router) setSuspended(u *sub, on bool) {
 // topic is not allowed, so that those do not block other messages.
 func (x *subject) suspend(s *Session, denied []*sub, allowed func(topic string) bool) {
 	e, result := x.e, "suspended"
-	supported := e.revocation.canSuspend.Load()
-	remove := supported != nil && !(*supported)()
+	remove := !e.mayStoreMarks()
 	b := e.borrowBatch()
 	stopped, kept := s.stopSubs(b, denied, remove)
 	b.release()

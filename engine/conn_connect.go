@@ -41,15 +41,16 @@ type handshake struct {
 	revised    *Session          // the session that reviseBeforeResume has checked
 	reprieve   reprieve          // applies once the client has that session
 	straying   *Session          // see strayingSession
-	replaced   *Conn             // the connection that this one has ended, or nil
-	waited     bool              // the client has waited in an auth pool, possibly for long
-	publishes  bool              // a PUBLISH follows the CONNECT; see isAbandoned
-	reclaims   bool              // the registry has lost the client's previous claim
-	hadSession bool              // the registry knew of a session of the client, on any node
-	announced  bool              // another node was told that the session is here
-	claimed    bool              // the session was opened under a claim
-	logins     uint64            // revocation.logins when the CONNECT arrived
-	claim      Fence             // registry claim that still has to be settled; zero if none
+	proof      ownerProof
+	replaced   *Conn  // the connection that this one has ended, or nil
+	waited     bool   // the client has waited in an auth pool, possibly for long
+	publishes  bool   // a PUBLISH follows the CONNECT; see isAbandoned
+	reclaims   bool   // the registry has lost the client's previous claim
+	hadSession bool   // the registry knew of a session of the client, on any node
+	announced  bool   // another node was told that the session is here
+	claimed    bool   // the session was opened under a claim
+	logins     uint64 // revocation.logins when the CONNECT arrived
+	claim      Fence  // registry claim that still has to be settled; zero if none
 	// wasPersistent means that the claim has found a persistent session on this node.
 	wasPersistent bool
 	// hasClaimTurn means that the client has waited at the claimGate since its authentication.
@@ -550,7 +551,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	if s := c.sessionToRevise(b, hs); s != nil {
 		return c.reviseBeforeResume(b, hs, s)
 	}
-	hs.straying = c.strayingSession(hs)
+	hs.straying, hs.proof = c.strayingSession(hs), c.proofToStore()
 	o, code := e.open(b, c, hs)
 	if o.otherUser != nil {
 		if hs.recheck == nil { // release the claim during the recheck, which can be slow; it is made again afterwards

@@ -68,8 +68,9 @@ func (l *lostConnections) addRecord(x *StoredSession) {
 // addRestored notes the connection of a restored record or persistent session.
 func (l *lostConnections) addRestored(b *Batch, x *StoredSession) {
 	e := l.e
+	zone, _ := cutProof(x.Zone)
 	lost := &lostConnection{fence: x.Fence, client: ClientInfo{
-		ClientID: x.ClientID, Username: x.Username, HasUsername: x.HasUsername, CleanStart: x.CleanStart, Zone: x.Zone,
+		ClientID: x.ClientID, Username: x.Username, HasUsername: x.HasUsername, CleanStart: x.CleanStart, Zone: zone,
 	}}
 	if x.Will != nil && x.Will.Author != nil {
 		lost.client = x.Will.describeAuthor()

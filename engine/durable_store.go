@@ -156,7 +156,7 @@ type StoredSession struct {
 	Username    string
 	HasUsername bool
 	CleanStart  bool
-	Zone        string
+	Zone        string // may end with a mark which says that Username was verified
 	CreatedAt   int64
 	Expiry      uint32 // session expiry interval in seconds
 	ExpireAt    int64  // when the session expires; 0 if it is connected or never expires

@@ -96,7 +96,8 @@ func (e *Engine) zoneRef(name string) *zoneRef {
 }
 
 // storedZone returns the zone of a restored session, or the default zone if that zone no longer exists.
-func (e *Engine) storedZone(name string) *zoneRef {
+func (e *Engine) storedZone(stored string) *zoneRef {
+	name, _ := cutProof(stored)
 	if z := e.zoneRef(name); z != nil {
 		return z
 	}

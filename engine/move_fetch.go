@@ -267,7 +267,7 @@ func (m *moves) installArrival(b *Batch, a *claimRequest, in *arrival, st *MoveS
 	}
 	x := &sessionSeed{zone: a.zone, arrival: in, StoredSession: StoredSession{
 		ClientID: a.clientID, CreatedAt: st.CreatedAt, Username: st.Username, HasUsername: st.HasUsername, CleanStart: st.CleanStart,
-		Expiry: st.Expiry, Seq: in.base, Will: st.Will, Subscriptions: st.Subscriptions, Releases: st.Releases,
+		Zone: st.Zone, Expiry: st.Expiry, Seq: in.base, Will: st.Will, Subscriptions: st.Subscriptions, Releases: st.Releases,
 	}}
 	if x.zone == nil || st.Zone == importedZone {
 		x.zone = e.storedZone(st.Zone)

@@ -57,6 +57,7 @@ func (e *Engine) newSession(x *StoredSession, zone *zoneRef) *Session {
 	switch s.kind {
 	case kindClient:
 		s.username, s.hasUsername = x.Username, x.HasUsername
+		_, s.proof = cutProof(x.Zone)
 	case kindLink:
 		s.link, zone = &linkSession{epoch: x.Username}, e.links.zone
 	case kindOutbox:
@@ -81,8 +82,8 @@ func fixedZone(name string, z Zone) *zoneRef {
 // identity is the reverse of newSession. sessions.mu and s.mu are held.
 func (s *Session) identity(d *persistedState) StoredSession {
 	x := StoredSession{
-		ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, CleanStart: s.cleanStart, Zone: s.zone.Load().name,
-		CreatedAt: s.createdAt, Expiry: s.expiry, Seq: d.seq, Fence: s.fence,
+		ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, CleanStart: s.cleanStart,
+		Zone: s.zone.Load().name + proofMarks[s.proof], CreatedAt: s.createdAt, Expiry: s.expiry, Seq: d.seq, Fence: s.fence,
 	}
 	switch s.kind {
 	case kindLink:

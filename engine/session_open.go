@@ -152,7 +152,7 @@ func (e *Engine) attach(b *Batch, c *Conn, hs *handshake, s *Session) (due *will
 	due = s.takeDueWill(b, c.number)
 	s.zone.Store(c.zone.Load())
 	s.noteMountpoint(c)
-	s.cleanStart = hs.connect.CleanStart
+	s.cleanStart, s.proof = hs.connect.CleanStart, hs.proof
 	if s.link != nil {
 		s.link.epoch = owner // LinkOptions.Hello has it as the username
 	} else {

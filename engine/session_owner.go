@@ -2,6 +2,7 @@ package engine
 
 import (
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -78,13 +79,53 @@ func (s *Session) findUser() (isListed, mayExist bool) {
 	return isListed, mayExist || s.e.hasListener(usesCertificates)
 }
 
-// knownLogin returns what the last login of s has verified, unless that login was to another process. sessions.mu is held.
+// An ownerProof is what a persistent session remembers of its last login across restarts and moves.
+type ownerProof uint8
+
+const (
+	noProof      ownerProof = iota // the username was not verified, or the session was stored without that fact
+	verifiedName                   // the login has verified the username
+	verifiedUser                   // likewise, with a UsernameAccount
+)
+
+// proofMarks end StoredSession.Zone, so that the proof needs no field in stores, moves and backups. The name of a configured zone has
+// no period. Release 0.10.0 would not find such a zone, so no mark is written while a member of the cluster runs it.
+var proofMarks = [...]string{verifiedName: ".verified", verifiedUser: ".user"}
+
+// cutProof splits StoredSession.Zone.
+func cutProof(stored string) (zone string, _ ownerProof) {
+	for _, p := range [...]ownerProof{verifiedName, verifiedUser} {
+		if zone, found := strings.CutSuffix(stored, proofMarks[p]); found {
+			return zone, p
+		}
+	}
+	return stored, noProof
+}
+
+// proofToStore returns the ownerProof of c for its session. No lock is held.
+func (c *Conn) proofToStore() ownerProof {
+	switch {
+	case !c.ofClient() || c.expiry == 0 || c.verified&NameUsername == 0 || !c.l.e.mayStoreMarks():
+		return noProof
+	case c.account == UsernameAccount:
+		return verifiedUser
+	}
+	return verifiedName
+}
+
+// knownLogin returns what the last login of s has verified. Of a login to another process, only the ownerProof is known. sessions.mu is held.
 func (s *Session) knownLogin() (verified Names, account Account, isKnown bool) {
 	if c := s.conn.Load(); c != nil {
 		return c.verified, c.account, true
 	}
 	if l := s.lastLogin; l != nil {
 		return l.verified, l.account, true
+	}
+	switch s.proof {
+	case verifiedName:
+		return NameUsername, NoAccount, true
+	case verifiedUser:
+		return NameUsername, UsernameAccount, true
 	}
 	return 0, NoAccount, false
 }
@@ -101,8 +142,8 @@ func (s *Session) isOwnerDeleted() bool {
 // hasOtherOwner reports whether s belongs to a verified user that the claimant is not. isSame says that the claimant sends that
 // username, but has not proved it. sessions.mu is held.
 //
-// What a login has verified is not persisted. For a restored session, a rejection must not lock out a fleet whose usernames are never
-// verified, so the claimant's own login has to show that it cannot be the owner.
+// For a restored session without an ownerProof, a rejection must not lock out a fleet whose usernames are never verified, so the
+// claimant's own login has to show that it cannot be the owner.
 func (s *Session) hasOtherOwner(claimant *Claimant, isSame bool) bool {
 	isListed, mayExist := s.findUser()
 	if s.username == "" || !isListed && !mayExist || s.isOwnerDeleted() {

@@ -56,10 +56,32 @@ func newPreparedCluster(t *testing.T, nodes int, prepare func(*engine.Engine)) *
 	})
 }
 
+// adopt moves an offline session, as a drain does.
+func (m *testCluster) adopt(id string, from, to int) {
+	m.t.Helper()
+	done := make(chan error, 1)
+	go func() { done <- m.nodes[to].e.Adopt(context.Background(), id, m.nodes[from].id) }()
+	m.until("the adoption of "+id, func() bool { return len(done) > 0 })
+	if err := <-done; err != nil {
+		m.t.Fatal(err)
+	}
+	m.quiesce()
+}
+
 func TestRefusedLoginChangesNothing(t *testing.T) {
 	for name, event := range map[string]func(*testCluster, *movingClient){
-		"connected": func(*testCluster, *movingClient) {},
-		"offline":   func(_ *testCluster, ann *movingClient) { ann.giveUp() },
+		"connected":     func(*testCluster, *movingClient) {},
+		"offline":       func(_ *testCluster, ann *movingClient) { ann.giveUp() },
+		"after a crash": func(m *testCluster, _ *movingClient) { m.restart(0) },
+		"after a move": func(m *testCluster, ann *movingClient) {
+			ann.giveUp()
+			m.adopt(ann.id, 0, 1)
+		},
+		"after a move and a crash": func(m *testCluster, ann *movingClient) {
+			ann.giveUp()
+			m.adopt(ann.id, 0, 1)
+			m.restart(1)
+		},
 	} {
 		for _, username := range []string{"ann", "eve"} {
 			t.Run(fmt.Sprint(name, " as ", username), func(t *testing.T) {
@@ -89,5 +111,44 @@ func TestRefusedLoginChangesNothing(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestDevicesResumeTheirSessionsAfterRestart(t *testing.T) {
+	for _, c := range []struct {
+		name, before, after string // the subjects of its tokens
+		hasOlderNode        bool
+	}{
+		{"login by client ID", "app", "app", false},
+		{"login by client ID after a verified username", "ann", "app", false},
+		{"username that is never verified", "other", "other", false},
+		{"stored for 0.10.0, verified", "ann", "ann", true},
+		{"stored for 0.10.0, never verified", "other", "other", true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			m := newPreparedCluster(t, 1, func(e *engine.Engine) {
+				requireTokens(t, e)
+				e.SetSuspensionCheck(func() bool { return !c.hasOlderNode })
+			})
+			device := m.movingClient("app")
+			device.login(0, withToken("ann", c.before))
+			device.subscribe("news", 1)
+			device.giveUp()
+			m.nodes[0].send("news")
+			m.restart(0)
+			state, err := m.nodes[0].m.Crash(0).Load()
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, x := range state.Sessions {
+				if c.hasOlderNode && x.ClientID == "app" && x.Zone != engine.DefaultZoneName {
+					t.Errorf("got the stored zone %q, which 0.10.0 does not know", x.Zone)
+				}
+			}
+			if code := device.login(0, withToken("ann", c.after)); code != packet.Success {
+				t.Fatalf("CONNACK with %v", code)
+			}
+			m.until("the queued message", func() bool { device.work(); return len(device.got) > 0 })
+		})
 	}
 }

@@ -27,7 +27,8 @@ const (
 // AutoAccess is the level from which the keys that guard access have the value auto.
 const AutoAccess = 17
 
-// SuspendedSubscriptions is the level from which a session can keep a subscription that the access rules deny.
+// SuspendedSubscriptions is the level from which a session can keep a subscription that the access rules deny, and records
+// that its username was verified.
 const SuspendedSubscriptions = 17
 
 // LongDeadLetters is the level from which dead letters grow on disk, beyond the limits at which 0.10.0 drops them.

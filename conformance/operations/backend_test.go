@@ -104,7 +104,9 @@ func startDevice(t *testing.T, n *clustertest.Node, id string, delay time.Durati
 }
 
 func withLogin(name string) clustertest.Option {
-	return func(p *packet.Connect) { p.Username, p.HasUsername, p.Password, p.HasPassword = name, true, []byte("pw"), true }
+	return func(p *packet.Connect) {
+		p.Username, p.HasUsername, p.Password, p.HasPassword = name, true, []byte("pw"), true
+	}
 }
 
 func version311(p *packet.Connect) { p.Version = packet.V311 }

@@ -188,6 +188,11 @@ func (e *Engine) ExplainAdmission(c *ClientInfo, d Decision) (step string, err e
 	if isBanned && (ofListener.EnableBan || zone.load().EnableBan) {
 		return "bans", errors.New("the client ID, the username or the address is banned; see lacewing ctl banned list")
 	}
+	e.sessions.mu.RLock()
+	defer e.sessions.mu.RUnlock()
+	if s, _ := e.sessions.tree.Get(c.ClientID); t != nil && !t.admitsConnection(&e.sessions, s, s != nil) {
+		return "tenants", errors.New("the tenant " + t.name + " has reached max_connections, so only a client that is already connected can connect again")
+	}
 	return "", nil
 }
 

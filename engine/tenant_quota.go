@@ -160,11 +160,16 @@ func (c *Conn) checkTenant(b *Batch, hs *handshake, s *Session) packet.ReasonCod
 // checkConnections is the part of checkTenant for max_connections.
 func (c *Conn) checkConnections(b *Batch, hs *handshake, s *Session, returning bool) packet.ReasonCode {
 	t := c.tenant
-	if s != nil && s.conn.Load() != nil || t.admits(&b.e.sessions, quotaConnections, returning) {
+	if t.admitsConnection(&b.e.sessions, s, returning) {
 		return packet.Success
 	}
 	hs.why = "the tenant " + t.name + " has reached max_connections"
 	return t.refuse(b, quotaConnections)
+}
+
+// admitsConnection reports whether max_connections allows a client whose local session is s, which may be nil. r.mu is held.
+func (t *tenant) admitsConnection(r *sessionTable, s *Session, returning bool) bool {
+	return s != nil && s.conn.Load() != nil || t.admits(r, quotaConnections, returning)
 }
 
 // precheckConnections applies max_connections before the session is fetched from another node, which would end a connection there.

@@ -242,11 +242,15 @@ func (b *bodyRecorder) describe(r *http.Request, c call, target string) {
 		}
 	}
 	// The filter by target must find the actions on a client, and the creation of anything that has a name.
+	named := ""
 	for _, name := range []string{"client_id", "clientid", "client_ids", "name"} {
 		var one string
 		var many []string
 		_, _ = json.Unmarshal(fields[name], &one), json.Unmarshal(fields[name], &many) // at most one succeeds
-		target = cmp.Or(target, one, strings.Join(many, " "))
+		named = cmp.Or(named, one, strings.Join(many, " "))
+	}
+	if len(c.params) == 0 { // a query only qualifies the name
+		target = strings.TrimSpace(named + " " + target)
 	}
 	audit.Target(r.Context(), target)
 	if len(fields) > 0 {

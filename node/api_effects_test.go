@@ -130,3 +130,21 @@ func TestExplainNamesRefusedLogins(t *testing.T) {
 	refuse()
 	awaitVerdict("arrives:unsure", "latest login was rejected")
 }
+
+func TestLoginTestSeesATenantsQuota(t *testing.T) {
+	t.Parallel()
+	n := start(t, nil)
+	plugin(t, n, "emqx_auth_username", "load")
+	lacewingAPI(t, n, 201, "POST", "tenants", object{"name": "acme", "max_connections": 1})
+	lacewingAPI(t, n, 204, "POST", "device_users", object{"name": "acme:u", "password": "x"})
+	connect(t, n, "first", credentials("acme:u", "x"))
+	for id, want := range map[string]string{"first": "allowed:true", "second": "has reached max_connections"} {
+		if got := lacewingAPI(t, n, 200, "POST", "auth/test", object{"client_id": id, "username": "acme:u", "password": "x"}); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %q", id, got, want)
+		}
+	}
+	lacewingAPI(t, n, 204, "POST", "device_users", object{"name": "root", "password": "x"})
+	lacewingAPI(t, n, 204, "PUT", "device_users/superuser?kind=username", object{"name": "root", "superuser": true})
+	awaitText(t, n, "audit?action=test_login", "target:second acme:u")
+	awaitText(t, n, "audit?action=set_device_user_superuser", "target:root kind=username")
+}

@@ -15,6 +15,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/internal/audit"
 )
 
 const askRejects admin.Query[claim, bool] = "access.rejects"
@@ -38,6 +39,7 @@ func (s LoginTrial) Run(ctx context.Context, in api.LoginTest) api.LoginTested {
 	if in.Username != nil {
 		client.Username, client.HasUsername = *in.Username, true
 	}
+	audit.Target(ctx, strings.TrimSpace(client.ClientID+" "+client.Username))
 	address, err := netip.ParseAddr(cmp.Or(strings.TrimSpace(conv.Deref(in.Address)), "127.0.0.1"))
 	if err != nil {
 		return api.LoginTested{Login: []api.AccessAnswer{s.answer("address", engine.Deny, "the address must be an IP address without a port", 0)}}

@@ -2323,7 +2323,7 @@ paths:
       x-also-allowed: [provisioner]
       tags: [Access]
       summary: Delete a device user
-      description: All nodes disconnect the clients that logged in as this user.
+      description: All nodes disconnect the clients that logged in as this user. Their sessions stay, and so do the user's access rules, which `delete_device_users` deletes too.
       parameters:
         - {$ref: '#/components/parameters/device_user_kind'}
         - {name: name, in: query, required: true, description: The username or client ID., schema: {type: string, minLength: 1}}

@@ -63,6 +63,11 @@ const permissions = (key: Key) =>
 		title: t.roles.key_title(plain(key.id)),
 		action: t.common.save,
 		fields: keyFields(key),
+		async warn() {
+			const describe = (k: Key) => [...(k.roles ?? [k.role]).map((role) => t.roles.names[role]), ...(k.topics ?? []).map((filter) => plain(filter))].join(', ')
+			const now = (await unwrap(lacewing.GET('/api_keys'))).items.find(({ id }) => id === key.id) ?? key
+			return describe(now) !== describe(key) && t.roles.changed_meanwhile(describe(now))
+		},
 		run: (values) => unwrap(lacewing.PATCH('/api_keys/{id}', { params: { path: { id: key.id } }, body: permissionsOf(values, key) })).then(refresh).then(() => t.common.saved),
 	})
 const enable = ({ id }: Key, enabled: boolean) => unwrap(lacewing.PATCH('/api_keys/{id}', { params: { path: { id } }, body: { enabled } })).then(refresh)

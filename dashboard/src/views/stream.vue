@@ -53,7 +53,7 @@ const tiles = computed((): Fact[] => {
 		<template #status><StreamState v-if="stream" :stream="stream" /></template>
 		<template v-if="stream && can('admin')" #actions>
 			<button v-if="stream.source !== 'file'" type="button" :disabled="outdated" @click="run(change)">{{ t.common.edit }}</button>
-			<button type="button" class="danger" @click="run(purge)">{{ t.connectors.purge }}</button>
+			<button v-if="!topic" type="button" class="danger" @click="run(purge)">{{ t.connectors.purge }}</button>
 			<button v-if="stream.source !== 'file'" type="button" class="danger" :disabled="outdated" @click="run(remove)">{{ t.common.delete }}</button>
 		</template>
 		<template v-if="stream">

@@ -198,6 +198,7 @@ export default {
 		change: 'Change role',
 		change_key: 'Change roles',
 		key_title: (id: string) => `Change the roles and topics of ${id}`,
+		changed_meanwhile: (now: string) => `Someone else has changed this key since you opened it. It now has: ${now}.`,
 		key_roles: 'The key may do what any of its roles may. The page Admin users describes them.',
 		key_topics: 'One filter on each line. A back end needs them, a publisher or provisioner can have them, and the other roles cannot.',
 		change_title: (name: string) => `Change the role of ${name}`,

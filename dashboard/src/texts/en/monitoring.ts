@@ -234,7 +234,7 @@ export default {
 		reopen: 'Start',
 		one_node: 'one node',
 		close_title: (name: string, address: string) => `Stop the listener ${name} on ${address}?`,
-		close_means: 'The listener stops accepting connections until the node restarts. Existing connections stay open. To close it permanently, an admin can choose Edit and turn it off.',
+		close_means: 'The listener stops accepting connections until you start it, or the node restarts. Existing connections stay open. To close it permanently, an admin can choose Edit and turn it off.',
 		in_file: 'Admins can add and change MQTT listeners here, without a restart. The listeners of gateways are configured under Plugins.',
 		closed: (name: string) => `Stopped ${name}.`,
 		opened: (name: string) => `Started ${name}.`,

@@ -198,6 +198,7 @@ const zh: typeof en = {
 		change: '修改角色',
 		change_key: '修改角色',
 		key_title: (id) => `修改 ${id} 的角色和主题`,
+		changed_meanwhile: (now) => `您打开此密钥后，已有人修改了它。其当前的角色和主题：${now}。`,
 		key_roles: '密钥拥有其所有角色的权限。管理员用户页面有各角色的说明。',
 		key_topics: '每行一个过滤器。后端角色必须填写，发布者和设备开通角色可以填写，其他角色不能填写。',
 		change_title: (name) => `修改 ${name} 的角色`,

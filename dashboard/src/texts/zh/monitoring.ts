@@ -274,7 +274,7 @@ const zh: typeof en = {
 		close: '停止',
 		reopen: '启动',
 		close_title: (name, address) => `停止 ${address} 上的监听器 ${name}？`,
-		close_means: '节点重启前将无法建立新连接，已有连接保留。如需永久关闭，管理员可在“编辑”中关闭监听器。',
+		close_means: '重新启动监听器或节点之前将无法建立新连接，已有连接保留。如需永久关闭，管理员可在“编辑”中关闭监听器。',
 		in_file: '管理员可在此添加和修改 MQTT 监听器，无需重启。网关的监听器在“插件”页面配置。',
 		closed: (name) => `${name} 已停止。`,
 		opened: (name) => `${name} 已启动。`,

@@ -51,12 +51,13 @@ type Session struct {
 
 	// mu guards the fields from here to subMu. session_access.go says who may use them.
 	mu         sync.Mutex
-	dead       bool // the session has ended and accepts nothing
-	superseded bool // its client has a newer session on another node, so its messages are lost
-	alarmed    bool // the queue_high_watermark alarm is raised
-	armed      bool // the timer is set for a retry or a trim
-	feeding    bool // a goroutine is looking up the first feed's messages
-	due        bool // the session is scheduled for more retained messages
+	dead       bool       // the session has ended and accepts nothing
+	superseded bool       // its client has a newer session on another node, so its messages are lost
+	alarmed    bool       // the queue_high_watermark alarm is raised
+	armed      bool       // the timer is set for a retry or a trim
+	feeding    bool       // a goroutine is looking up the first feed's messages
+	due        bool       // the session is scheduled for more retained messages
+	proof      ownerProof // what the last login has verified
 	queue      queue.Queue
 	pages      *sessionPages // nil until the pager has had to know of the queue
 	window     queue.Window
@@ -86,7 +87,6 @@ type Session struct {
 
 	subMu   sync.Mutex   // guards subs and subState; taken before router.mu and sessions.mu
 	shared  atomic.Int32 // number of shared subscriptions
-	proof   ownerProof   // changed with sessions.mu and mu held
 	subs    subTable
 	answers *sourceAnswers // nil unless an ACL source concerns the client; guarded by subMu
 }

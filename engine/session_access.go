@@ -91,6 +91,7 @@ type sessionStatus struct {
 	releases          int // QoS 2 messages from the client that await PUBREL
 	enqueued, dropped int64
 	deliveredEarlier  int64 // on earlier connections
+	proof             ownerProof
 }
 
 func (s *Session) status() sessionStatus {
@@ -107,7 +108,7 @@ func (v sessionView) status() sessionStatus {
 		holdsBack: s.holdsBack(), willWaits: s.will.isDue(),
 		expiry: s.expiry, expireAt: s.expireAt, newest: v.newest(),
 		queued: s.queue.Len(), bytes: s.queue.Bytes(), paged: s.queue.Paged().Messages, inflight: s.window.Live(), awaitingComp: int(s.comp),
-		releases: s.rel.Len(), enqueued: s.enqueued, dropped: s.dropped, deliveredEarlier: s.delivered,
+		releases: s.rel.Len(), enqueued: s.enqueued, dropped: s.dropped, deliveredEarlier: s.delivered, proof: s.proof,
 	}
 }
 

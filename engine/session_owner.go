@@ -121,7 +121,7 @@ func (s *Session) knownLogin() (verified Names, account Account, isKnown bool) {
 	if l := s.lastLogin; l != nil {
 		return l.verified, l.account, true
 	}
-	switch s.proof {
+	switch s.status().proof {
 	case verifiedName:
 		return NameUsername, NoAccount, true
 	case verifiedUser:

@@ -337,7 +337,8 @@ func (e *Engine) AddAuthorizer(name string, sequence int, a Authorizer) (remove 
 }
 
 // CleanACL clears a connected client's cached decisions for exactly the given topic, and the rules that sources have
-// returned for the client. It returns ErrNotFound if the client is not connected.
+// returned for the client. Its subscriptions that overlap the topic are checked again, as by RefreshAccess.
+// It returns ErrNotFound if the client is not connected.
 func (e *Engine) CleanACL(id, topic string) error {
 	c := e.connOf(id)
 	if c == nil {
@@ -345,11 +346,14 @@ func (e *Engine) CleanACL(id, topic string) error {
 	}
 	if cache := c.acl.Load(); cache != nil {
 		cache.mu.Lock()
-		defer cache.mu.Unlock()
 		cache.forget(topic)
 		if h := cache.access.Load(); h != nil {
 			h.cleaned++
 		}
+		cache.mu.Unlock()
+	}
+	if e.hasSources() {
+		e.refreshLater(c.session, topic)
 	}
 	return nil
 }

@@ -100,6 +100,7 @@ func (q *aclLookup) noteFailure(b *Batch, p *atomic.Pointer[aclCache], err error
 	i := slices.IndexFunc(h.rules, func(r fetchedRules) bool { return r.source == s && r.known })
 	// Rules that an operator has cleared are not reused, unless the alternative is to skip the source.
 	earlier := i >= 0 && (open || h.rules[i].version == version) && (err == errNotAttempted || errors.Is(err, ErrUnreachable))
+	h.skipped = h.skipped || open && !earlier
 	switch {
 	case earlier:
 		r := &h.rules[i]

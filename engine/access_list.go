@@ -104,6 +104,23 @@ type chainPart struct {
 	source *source    // a TopicSource, or a RuleSource that has not answered
 }
 
+// takeAnswers gives s the rules that its connection c has fetched. Each answer is taken once, so that it cannot replace a later one
+// from a refresh. s.subMu is held.
+func (s *Session) takeAnswers(c *Conn) {
+	a, h := accessOf(&c.acl)
+	if h == nil || s.conn.Load() != c {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for i := range h.rules {
+		if r := &h.rules[i]; !r.taken && !r.source.removed.Load() {
+			r.taken = true
+			s.answersFor(c).keepRules(*r)
+		}
+	}
+}
+
 // listChain lists the rules of c, which is the connection of s. It queries no source. s.subMu is held.
 func (s *Session) listChain(c *Conn) (x listedChain) {
 	info := c.describe()
@@ -114,15 +131,8 @@ func (s *Session) listChain(c *Conn) (x listedChain) {
 		}
 		x.parts = append(x.parts, chainPart{name, len(x.rules), list, unlisted})
 	}
-	if a, h := accessOf(&c.acl); h != nil {
-		a.mu.Lock()
-		login := h.loginRules
-		for _, r := range h.rules {
-			if !r.source.removed.Load() {
-				s.answersFor(c).keepRules(r)
-			}
-		}
-		a.mu.Unlock()
+	s.takeAnswers(c)
+	if login := c.loginRules(); login != nil {
 		add("the rules of the client's login", login, nil)
 	}
 	for _, l := range s.e.authorizers.get() {

@@ -23,6 +23,8 @@ type revocation struct {
 	revision   atomic.Pointer[revision] // nil until ReviseAccess is called
 	revisions  atomic.Uint32
 	canSuspend atomic.Pointer[func() bool] // see SetSuspensionCheck
+	isPaused   atomic.Bool                 // the last ReviseAccess had no rules
+	refreshes  refreshQueue
 	exemptions chain[func(*ClientInfo, Subscription) bool]
 
 	inDoubt    atomic.Value  // the function of SetLoginDoubt
@@ -82,6 +84,7 @@ func (e *Engine) Revocations() Revocations {
 // change. If rules is nil, no subscription is suspended until the next call.
 func (e *Engine) ReviseAccess(rules Authorizer, changed time.Time) {
 	e.CleanACLAll()
+	e.revocation.isPaused.Store(rules == nil)
 	var r *revision
 	if rules != nil {
 		r = &revision{e.revocation.revisions.Add(1), rules, changed.UnixNano()}
@@ -200,9 +203,11 @@ type subject struct {
 	complete bool  // info has the facts of a login, and not only the names and the zone
 	// reprieve is the result of revise for a client that is still logging in.
 	reprieve reprieve
-	// mayImpersonate makes revise check all subscriptions, because they may have been granted to the verified owner of the username.
-	mayImpersonate bool
-	claimant       *Claimant // set for a client that is still logging in
+	// selects, if set, chooses the active subscriptions that revise checks, instead of those that the revision does not allow.
+	selects   func(*sub) bool
+	isRefresh bool                   // see access_refresh.go
+	verdicts  map[verdictKey]Verdict // what the TopicSources have answered
+	claimant  *Claimant              // set for a client that is still logging in
 }
 
 func (e *Engine) newSubject(info ClientInfo, loginRules Authorizer) *subject {
@@ -275,8 +280,9 @@ func (x *subject) may(ctx context.Context, k accessCheck, options accessOptions,
 	for {
 		allow, q := x.e.permittedWith(&x.info, &x.acl, k.action, k.name, options, x.e.time())
 		if q == nil {
+			x.noteVerdicts()
 			forgetVerdicts(&x.acl)
-			return allow, true
+			return allow, !x.isRefresh || !hasSkippedSource(&x.acl)
 		}
 		if q.failed || !wait {
 			return false, false
@@ -299,7 +305,7 @@ func (x *subject) maySubscribe(ctx context.Context, u *sub, wait bool) (allow, k
 		return true, true
 	}
 	for k := range u.checks {
-		if allow, known = x.may(ctx, k, optionsOf(u.QoS, false), wait); !allow {
+		if allow, known = x.may(ctx, k, optionsOf(u.QoS, false), wait); !allow || !known {
 			break
 		}
 	}
@@ -313,9 +319,9 @@ func (x *subject) revise(ctx context.Context, s *Session, r *revision, wait bool
 		s.updateGate()
 	}
 	var denied, suspects []*sub
-	if x.mayImpersonate {
+	if x.selects != nil {
 		s.subMu.Lock()
-		suspects = s.activeSubs()
+		suspects = slices.DeleteFunc(s.activeSubs(), func(u *sub) bool { return !x.selects(u) })
 		s.subMu.Unlock()
 	} else if r != nil {
 		suspects = x.suspects(s, r.rules)
@@ -338,6 +344,12 @@ func (x *subject) revise(ctx context.Context, s *Session, r *revision, wait bool
 	if len(denied) > 0 && s.isStub() { // the new home node checks it
 		return false
 	}
+	if x.isRefresh && s.conn.Load() != x.conn { // the answers are for an earlier login
+		return false
+	}
+	if x.conn != nil {
+		x.adoptAnswers(s)
+	}
 	if c := x.conn; c != nil && len(x.reprieve.subs) > 0 && s.conn.Load() == c {
 		b := x.e.borrowBatch()
 		s.reactivate(b, x.reprieve)
@@ -353,7 +365,7 @@ func (x *subject) revise(ctx context.Context, s *Session, r *revision, wait bool
 			x.e.reviseLater(s)
 		}
 	}
-	if r != nil && !x.info.Superuser { // the next login may not be a superuser's
+	if r != nil && !x.isRefresh && !x.info.Superuser { // the next login may not be a superuser's
 		s.markRevised(r)
 	}
 	return true
@@ -403,7 +415,10 @@ func (c *Conn) sessionToRevise(b *Batch, hs *handshake) *Session {
 func (c *Conn) reviseBeforeResume(b *Batch, hs *handshake, s *Session) Next {
 	c.settle(b, hs, false)
 	x := b.e.newSubject(c.describeAdmitted(hs), c.loginRules())
-	x.mayImpersonate, x.claimant = c.mayImpersonate(s), c.claimant()
+	x.claimant = c.claimant()
+	if c.mayImpersonate(s) { // any subscription may have been granted to the verified owner of the username
+		x.selects = func(*sub) bool { return true }
+	}
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
 		// If the session has just moved here, messages that are still to arrive would miss the check.
 		s.awaitMove(ctx)
@@ -432,6 +447,9 @@ func (c *Conn) catchUpRevocations(b *Batch, hs *handshake, resumed bool) {
 	}
 	if v.logins.Load() != hs.logins || c.bannedAs(c.session.clientID, c.username) { // the first check for bans precedes hs.logins
 		c.recheckLogin(b)
+	}
+	if resumed {
+		c.session.refreshIfStale()
 	}
 	switch r := v.revision.Load(); {
 	case r == nil:

@@ -86,6 +86,7 @@ type clientAccess struct {
 	answered   []*source       // the sources that have answered for this connection
 	cleaned    uint64          // number of CleanACL calls for this client
 	changes    uint64          // number of changes of loginRules and rules
+	skipped    bool            // a source has failed open
 	pending    *aclLookup
 }
 
@@ -97,6 +98,7 @@ type fetchedRules struct {
 	version uint64     // see clientAccess.version
 	until   int64      // instant at which the rules expire
 	current bool       // the current packet waited for these rules, and uses them even if they have expired
+	taken   bool       // the session has them; see Session.takeAnswers
 }
 
 // cachedVerdict is the result of a TopicSource for one action and topic.

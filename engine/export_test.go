@@ -28,3 +28,11 @@ func ForwardRound(b *testing.B, rules Authorizer, filter string, qos packet.QoS)
 	sub := w.bare(batch, "s", subscription(filter, qos))
 	return w.e, forwardRound(batch, w.bare(batch, "p"), sub, qos), forwardWindow
 }
+
+// IsRefreshing reports whether subscriptions wait to be checked against new answers of the ACL sources.
+func IsRefreshing(e *Engine) bool {
+	q := &e.revocation.refreshes
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.isRunning
+}

@@ -98,6 +98,7 @@ const (
 	subsClosed    subState = 1 << iota // no further subscriptions are accepted
 	subsChanged                        // since the session was last offered to another node
 	subsSuspended                      // clear only if no subscription is suspended
+	subsStale                          // a refresh is due when the client returns; see access_refresh.go
 )
 
 func (f subState) has(flag subState) bool { return f&flag != 0 }

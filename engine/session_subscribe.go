@@ -291,15 +291,24 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 	}
 	bare, _ := topic.CutLocal(x.Filter)
 	revision := b.e.revocation.revision.Load()
+	refuse := func(denied string) packet.ReasonCode {
+		if name := x.Name(); b.unknown == nil {
+			if replay != nil {
+				name = replay.prefix + name
+			}
+			c.suspendRefused(b, name, x.QoS)
+		}
+		return c.refuseFilter(b, denied, f.QoS)
+	}
 	if !c.allowed(b, ActionSubscribe, bare, optionsOf(f.QoS, false)) {
 		if replay != nil && b.unknown == nil {
 			at.reason = "the access rules deny the filter"
 		}
-		return c.refuseFilter(b, bare, f.QoS)
+		return refuse(bare)
 	}
 	for _, implied := range b.e.impliedFilters(bare) {
 		if !c.allowed(b, ActionSubscribe, implied, optionsOf(f.QoS, false)) {
-			return c.refuseFilter(b, implied, f.QoS)
+			return refuse(implied)
 		}
 	}
 	if hooks := b.e.hooks.Load(); len(hooks.subscribe) > 0 {

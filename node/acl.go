@@ -190,6 +190,7 @@ func (n *Node) ReloadACL(ctx context.Context) error {
 		return err
 	}
 	n.reviseAccess()
+	n.engine.RefreshAccess()
 	n.logACL()
 	_ = n.recordACLFile(ctx) // followACLFile repeats it
 	return n.recheckSubscriptions(ctx)

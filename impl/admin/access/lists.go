@@ -31,12 +31,12 @@ func NewLists(s *Service) Lists { return Lists{s.cluster} }
 
 func (s *Service) answerLists(q admin.Queries) {
 	askClearCache.Answer(q, func(_ context.Context, none struct{}) (struct{}, error) {
-		s.cluster.Engine.CleanACLAll()
+		s.cluster.Engine.RefreshAccess()
 		return none, nil
 	})
 }
 
-// ClearCaches clears the cached access decisions of all clients.
+// ClearCaches clears the cached access decisions of all clients, and has their subscriptions checked again.
 func (s Lists) ClearCaches(ctx context.Context) error {
 	_, err := askClearCache.TellAll(ctx, s.cluster, struct{}{})
 	return err

@@ -24,6 +24,9 @@ type gate struct {
 	limit    atomic.Int32 // the rules from this index on hide nothing
 	logged   atomic.Bool  // a withheld message has been logged
 	removed  int          // the number of subscriptions that have ended; guarded by Session.subMu
+	// isWidened marks the gate that widenGate has given an offline session, which also admits what earlier admits. earlier may be nil.
+	isWidened bool
+	earlier   *gate
 
 	mu     sync.RWMutex       // a leaf lock
 	grants map[string][]grant // by the name of the subscription
@@ -48,7 +51,7 @@ func (s *Session) hides(name string) bool {
 }
 
 func (g *gate) hides(name string) bool {
-	rule, _ := g.hidingRule(name)
+	rule, _ := g.deciding(name).hidingRule(name)
 	return rule >= 0
 }
 
@@ -290,7 +293,7 @@ func (g *gate) coverOlder(old *gate) {
 	if unlisted != nil && unlisted.rules != nil {
 		g.missing = append(g.missing, missingAnswer{source: unlisted})
 	}
-	if old != nil {
+	for ; old != nil; old = old.earlier {
 		if oldBefore, _ := old.chain.firstUnlisted(); int(old.limit.Load()) > oldBefore {
 			before = len(g.chain.rules)
 		}
@@ -348,6 +351,7 @@ func (g *gate) describe(name string) string {
 	if g == nil {
 		return ""
 	}
+	g = g.deciding(name)
 	if rule, denied := g.hidingRule(name); rule >= 0 {
 		return g.chain.describe(rule, denied)
 	}

@@ -122,27 +122,31 @@ func (s *Session) takeAnswers(c *Conn) {
 }
 
 // listChain lists the rules of c, which is the connection of s. It queries no source. s.subMu is held.
-func (s *Session) listChain(c *Conn) (x listedChain) {
-	info := c.describe()
-	x.client, _, _ = s.e.forRules(&info, c.mountpoint+"#")
+func (s *Session) listChain(c *Conn) listedChain {
+	s.takeAnswers(c)
+	return s.e.listChain(c.describe(), c.loginRules(), func() *sourceAnswers { return s.answersFor(c) })
+}
+
+// listChain lists the rules of a client. login may be nil. answers is called only if a source concerns the client.
+func (e *Engine) listChain(info ClientInfo, login Authorizer, answers func() *sourceAnswers) (x listedChain) {
+	x.client, _, _ = e.forRules(&info, info.Mountpoint+"#")
 	add := func(name string, list Authorizer, unlisted *source) {
 		if lister, ok := list.(RuleLister); ok {
 			x.rules = lister.AppendRules(x.rules, x.client)
 		}
 		x.parts = append(x.parts, chainPart{name, len(x.rules), list, unlisted})
 	}
-	s.takeAnswers(c)
-	if login := c.loginRules(); login != nil {
+	if login != nil {
 		add("the rules of the client's login", login, nil)
 	}
-	for _, l := range s.e.authorizers.get() {
+	for _, l := range e.authorizers.get() {
 		source := l.value.source
 		if source == nil {
 			add(l.name, l.value.Authorizer, nil)
 		} else if !source.concerns(x.client, ActionSubscribe) {
 			continue
-		} else if i := s.answersFor(c).findRules(source.pool.name); i >= 0 && source.rules != nil {
-			add(l.name, s.answers.rules[i].rules, nil)
+		} else if i := answers().findRules(source.pool.name); i >= 0 && source.rules != nil {
+			add(l.name, answers().rules[i].rules, nil)
 		} else {
 			add(l.name, nil, source)
 		}

@@ -83,6 +83,7 @@ type modelClient struct {
 	node    int // -1 while it is offline
 	filters []string
 	left    []modelRule       // the rules when it last went offline
+	since   [][]modelRule     // the rules of each later change
 	due     map[string]string // the topics of the messages that were published for it, by payload
 	matched map[string]bool   // the payloads that a subscription has matched while it was not suspended
 }
@@ -95,6 +96,7 @@ type accessModel struct {
 	table    []modelRule // of the source, which is checked first
 	rules    []modelRule // all rules, in order
 	file     swappedRules
+	source   changingBackend
 	clients  []*modelClient
 	serial   int
 	changed  time.Time            // of the rules
@@ -125,16 +127,22 @@ func (c *modelClient) isLeak(rules []modelRule, p *packet.Publish) bool {
 	return !(may && (matched || p.Retain) || matched && !deny)
 }
 
-// noteMatch records whether a subscription of c matches a new message. An offline client has the rules under which it left.
+// noteMatch records whether a subscription of c matches a new message. An offline client has the rules under which it left, and
+// all later ones.
 func (c *modelClient) noteMatch(rules []modelRule, name, payload string) {
+	versions := [][]modelRule{rules}
 	if c.node < 0 {
-		rules = c.left
+		versions = append(slices.Clone(c.since), c.left)
 	}
-	c.matched[payload] = c.matched[payload] || slices.ContainsFunc(c.filters, func(filter string) bool {
-		_, suspended := firstRule(rules, c.id, filter)
-		return !suspended && topic.Match(filter, name)
-	})
+	for _, rules := range versions {
+		c.matched[payload] = c.matched[payload] || slices.ContainsFunc(c.filters, func(filter string) bool {
+			_, suspended := firstRule(rules, c.id, filter)
+			return !suspended && topic.Match(filter, name)
+		})
+	}
 }
+
+func (c *modelClient) leave(rules []modelRule) { c.node, c.left, c.since = -1, rules, nil }
 
 func (m *accessModel) draw(list []string) string { return list[m.random.IntN(len(list))] }
 
@@ -172,7 +180,40 @@ func (m *accessModel) changeRules() {
 			m.t.Fatal(err)
 		}
 	}
+	m.noteChange()
 }
+
+// noteChange waits until the new rules apply to all sessions.
+func (m *accessModel) noteChange() {
+	m.cluster.awaitRefreshes()
+	for _, c := range m.clients {
+		c.since = append(c.since, m.rules)
+	}
+}
+
+// changeTable changes the rules of the source, and clears the caches. An offline client would get its queue before its check, so
+// all are connected.
+func (m *accessModel) changeTable() {
+	m.connectAll()
+	file := m.rules[len(m.table):]
+	m.table = m.drawRules(len(m.table))
+	m.rules = slices.Concat(m.table, file)
+	m.source.Store(compileModel(m.t, m.table))
+	for _, w := range m.cluster.nodes {
+		w.e.RefreshAccess()
+	}
+	m.noteChange()
+}
+
+// impersonate tries the names of c with another user's token.
+func (m *accessModel) impersonate(c *modelClient, node int) {
+	other := m.cluster.movingClient(c.id)
+	if code := other.login(node, withToken(c.username(), "other")); code != packet.NotAuthorized {
+		m.t.Fatalf("another user with the names of %s: CONNACK with %v", c.id, code)
+	}
+}
+
+func (c *modelClient) username() string { return "user of " + c.id }
 
 func (m *accessModel) publish(node int, name string, retain bool) (payload string) {
 	m.serial++
@@ -189,6 +230,7 @@ func (m *accessModel) publish(node int, name string, retain bool) (payload strin
 
 // settle waits until the connected clients have got everything, and reports what is missing.
 func (m *accessModel) settle() {
+	m.cluster.awaitRefreshes()
 	m.cluster.quiesce()
 	for _, c := range m.clients {
 		if c.node < 0 {
@@ -209,22 +251,24 @@ func (m *accessModel) settle() {
 }
 
 func (m *accessModel) connect(c *modelClient, node int) {
-	for !c.enter(node) { // on a busy machine the move can outlast the wait
-		if c.code != packet.ServerUnavailable {
-			m.t.Fatalf("%s: CONNACK with %v", c.id, c.code)
-		}
+	if code := c.login(node, withToken(c.username(), c.username())); code != packet.Success {
+		m.t.Fatalf("%s: CONNACK with %v", c.id, code)
 	}
 	c.node = node
 }
 
-// sendJobs checks that each job reaches one member of the group, if any may receive it.
-func (m *accessModel) sendJobs() {
+func (m *accessModel) connectAll() {
 	for _, c := range m.clients {
 		if c.node < 0 {
 			m.connect(c, m.random.IntN(3))
 		}
 	}
 	m.settle()
+}
+
+// sendJobs checks that each job reaches one member of the group, if any may receive it.
+func (m *accessModel) sendJobs() {
+	m.connectAll()
 	for _, name := range modelJobs {
 		payload := m.publish(m.random.IntN(3), name, false)
 		copies := func() (n int) {
@@ -247,7 +291,11 @@ func (m *accessModel) sendJobs() {
 func (m *accessModel) step() {
 	c, node := m.clients[m.random.IntN(len(m.clients))], m.random.IntN(3)
 	filter := m.draw(modelFilters)
-	switch n := m.random.IntN(16); {
+	switch n := m.random.IntN(18); {
+	case n == 16:
+		m.impersonate(c, node)
+	case n == 17:
+		m.changeTable()
 	case n < 4:
 		for _, name := range modelTopics {
 			retain := m.random.IntN(4) == 0
@@ -259,7 +307,7 @@ func (m *accessModel) step() {
 				m.retained[node][name] = payload
 			}
 			for _, c := range m.clients {
-				if c.node >= 0 || c.mayReceive(c.left, name) {
+				if c.node >= 0 || c.mayReceive(c.left, name) || c.mayReceive(m.rules, name) {
 					c.due[payload] = name
 				}
 			}
@@ -271,7 +319,7 @@ func (m *accessModel) step() {
 		m.cluster.back(node)
 		for _, c := range m.clients {
 			if c.node == node {
-				c.node, c.left = -1, m.rules
+				c.leave(m.rules)
 			}
 		}
 	case n < 8:
@@ -280,7 +328,7 @@ func (m *accessModel) step() {
 		m.connect(c, node)
 	case n < 11:
 		c.giveUp()
-		c.node, c.left = -1, m.rules
+		c.leave(m.rules)
 	case n < 12:
 		c.f.say(&packet.Unsubscribe{PacketID: 8, Filters: []string{filter}})
 		c.filters = slices.DeleteFunc(c.filters, func(f string) bool { return f == filter })
@@ -306,24 +354,21 @@ func TestDeliveriesFollowTheAccessModel(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			m := &accessModel{t: t, random: rand.New(rand.NewPCG(uint64(seed), 0))}
 			m.table = m.drawRules(seed % 3)
-			source := &ruleTable{rules: compileModel(t, m.table)}
+			m.source.onFailure = engine.Deny
+			m.source.Store(compileModel(t, m.table))
 			m.rules = m.table
 			prepare := func(e *engine.Engine) {
+				requireTokens(t, e)
 				e.AddAuthorizer("file", -1, &m.file)
-				e.ReviseAccess(&m.file, m.changed)
 				if len(m.table) > 0 {
-					e.AddRuleSource("table", 0, source)
+					e.AddRuleSource("table", 0, &m.source)
 				}
+				e.ReviseAccess(&m.file, m.changed)
 				if err := e.SetGroupStrategies(map[string]engine.SharedStrategy{"g": strategies[seed%len(strategies)]}); err != nil {
 					t.Fatal(err)
 				}
 			}
-			m.cluster = newTestCluster(t, 3, func(cluster *testCluster) {
-				for _, w := range cluster.nodes {
-					w.prepare = prepare
-					w.crash(0) // the new engine has the ID of its node
-				}
-			})
+			m.cluster = newPreparedCluster(t, 3, prepare)
 			for i := range 3 {
 				c := &modelClient{movingClient: m.cluster.movingClient(fmt.Sprint("c", i)), filters: []string{jobFilter}, due: map[string]string{}, matched: map[string]bool{}}
 				c.observe = func(p packet.Packet) {

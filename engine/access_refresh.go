@@ -35,15 +35,23 @@ func (e *Engine) hasSources() bool {
 
 // refreshLater schedules a refresh of the subscriptions of s that overlap filter, or of all if it is empty.
 func (e *Engine) refreshLater(s *Session, filter string) {
+	if s.subs.len.Load() > 0 && (!s.markStale() || len(s.doubtedSubs()) > 0) {
+		e.enqueueRefresh(s, filter)
+	}
+}
+
+// markStale leaves a refresh to the return of the client of s. It returns false if that client is connected.
+func (s *Session) markStale() bool {
 	s.subMu.Lock()
+	defer s.subMu.Unlock()
 	isOffline := s.conn.Load() == nil
 	if isOffline {
 		s.subState.set(subsStale, true)
 	}
-	s.subMu.Unlock()
-	if isOffline || s.subs.len.Load() == 0 {
-		return
-	}
+	return isOffline
+}
+
+func (e *Engine) enqueueRefresh(s *Session, filter string) {
 	q := &e.revocation.refreshes
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -106,12 +114,13 @@ func (e *Engine) lacksRules() bool { return e.revocation.isPaused.Load() || e.re
 // refresh checks the subscriptions of s that overlap filter. It returns false if it has to be repeated.
 func (e *Engine) refresh(s *Session, filter string) bool {
 	x := e.subjectOf(s)
-	if x.conn == nil {
-		e.refreshLater(s, filter)
+	switch {
+	case s.status().dead:
 		return true
-	}
-	if e.lacksRules() || e.closing.Load() {
+	case e.lacksRules() || e.closing.Load():
 		return false
+	case x.conn == nil:
+		return s.markStale() && x.reviewOffline(e.ctx, s, true)
 	}
 	x.selects = func(u *sub) bool { return filter == "" || topic.Overlap(u.bare(), filter) }
 	x.isRefresh = true
@@ -148,15 +157,23 @@ func (x *subject) noteVerdicts() {
 	}
 }
 
-// adoptAnswers replaces the last answers of s with those that the check of its connected client has got, and applies them.
-func (x *subject) adoptAnswers(s *Session) {
+// fetchedRules returns what the RuleSources have answered for x.
+func (x *subject) fetchedRules() []fetchedRules {
 	a, h := accessOf(&x.acl)
-	if h == nil || hasSkippedSource(&x.acl) {
-		return
+	if h == nil {
+		return nil
 	}
 	a.mu.Lock()
-	fetched := slices.Clone(h.rules)
-	a.mu.Unlock()
+	defer a.mu.Unlock()
+	return slices.Clone(h.rules)
+}
+
+// adoptAnswers replaces the last answers of s with those that the check of its connected client has got, and applies them.
+func (x *subject) adoptAnswers(s *Session) {
+	if hasSkippedSource(&x.acl) {
+		return
+	}
+	fetched := x.fetchedRules()
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
 	if len(fetched)+len(x.verdicts) == 0 || s.conn.Load() != x.conn {

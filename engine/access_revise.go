@@ -20,12 +20,13 @@ import (
 
 // revocation is the state for withdrawing access from clients that already have it.
 type revocation struct {
-	revision   atomic.Pointer[revision] // nil until ReviseAccess is called
-	revisions  atomic.Uint32
-	canSuspend atomic.Pointer[func() bool] // see SetSuspensionCheck
-	isPaused   atomic.Bool                 // the last ReviseAccess had no rules
-	refreshes  refreshQueue
-	exemptions chain[func(*ClientInfo, Subscription) bool]
+	revision     atomic.Pointer[revision] // nil until ReviseAccess is called
+	revisions    atomic.Uint32
+	canSuspend   atomic.Pointer[func() bool] // see SetSuspensionCheck
+	isPaused     atomic.Bool                 // the last ReviseAccess had no rules
+	hasSuspended atomic.Bool                 // a subscription has been suspended
+	refreshes    refreshQueue
+	exemptions   chain[func(*ClientInfo, Subscription) bool]
 
 	inDoubt    atomic.Value  // the function of SetLoginDoubt
 	loginCheck atomic.Value  // a LoginCheck
@@ -90,6 +91,9 @@ func (e *Engine) ReviseAccess(rules Authorizer, changed time.Time) {
 		r = &revision{e.revocation.revisions.Add(1), rules, changed.UnixNano()}
 	}
 	e.revocation.revision.Store(r)
+	if r != nil { // at once, because the messages that an offline session misses are lost
+		e.reviewSuspended()
+	}
 }
 
 // ExemptSubscriptions keeps the subscriptions for which exempt returns true when the access rules change, until remove
@@ -114,17 +118,23 @@ func (e *Engine) RecheckSubscriptions(ctx context.Context) error {
 	return e.recheck(ctx, r, nil, func(s *Session) bool { return s.revised.Load() < r.number })
 }
 
-// recheck checks the connected clients against r, if due returns true for their sessions. It calls due for offline sessions too.
+// recheck checks the connected clients against r, and reviews the offline sessions, if due returns true for them.
 // If usernames is not nil, it may skip other users.
 func (e *Engine) recheck(ctx context.Context, r *revision, usernames []string, due func(*Session) bool) error {
 	var waiting sync.WaitGroup
 	slots := make(chan struct{}, recheckLookups)
 	e.eachSessionOfUsers(ctx, usernames, func(s *Session) {
-		if !due(s) || s.conn.Load() == nil {
+		if !due(s) || s.conn.Load() == nil && s.gate.Load() == nil && len(s.doubtedSubs()) == 0 {
 			return
 		}
 		x := e.subjectOf(s)
-		if x.conn == nil || x.revise(ctx, s, r, false) {
+		if x.conn == nil {
+			if !x.reviewOffline(ctx, s, false) {
+				e.enqueueRefresh(s, "")
+			}
+			return
+		}
+		if x.revise(ctx, s, r, false) {
 			return
 		}
 		slots <- struct{}{}
@@ -196,11 +206,12 @@ func (c *Conn) loginRules() Authorizer {
 // subject is a client whose existing access is being checked. It has its own cache for the results of ACL sources, so
 // that the check does not disturb a packet that the connection is handling.
 type subject struct {
-	e        *Engine
-	info     ClientInfo
-	acl      atomic.Pointer[aclCache]
-	conn     *Conn // nil if the client is offline or is still logging in
-	complete bool  // info has the facts of a login, and not only the names and the zone
+	e          *Engine
+	info       ClientInfo
+	acl        atomic.Pointer[aclCache]
+	conn       *Conn      // nil if the client is offline or is still logging in
+	complete   bool       // info has the facts of a login, and not only the names and the zone
+	loginRules Authorizer // may be nil
 	// reprieve is the result of revise for a client that is still logging in.
 	reprieve reprieve
 	// selects, if set, chooses the active subscriptions that revise checks, instead of those that the revision does not allow.
@@ -211,7 +222,7 @@ type subject struct {
 }
 
 func (e *Engine) newSubject(info ClientInfo, loginRules Authorizer) *subject {
-	x := &subject{e: e, info: info, complete: true}
+	x := &subject{e: e, info: info, loginRules: loginRules, complete: true}
 	if loginRules != nil {
 		cacheOf(&x.acl).ensureAccess().loginRules = loginRules
 	}
@@ -327,11 +338,16 @@ func (x *subject) revise(ctx context.Context, s *Session, r *revision, wait bool
 		suspects = x.suspects(s, r.rules)
 	}
 	x.reprieve = reprieve{revision: r}
-	for i, u := range slices.Concat(suspects, s.suspendedSubs()) {
+	doubted := s.doubtedSubs()
+	suspects = slices.DeleteFunc(suspects, func(u *sub) bool {
+		_, isDoubted := slices.BinarySearchFunc(doubted, u, compareSubs)
+		return isDoubted
+	})
+	for i, u := range slices.Concat(suspects, doubted) {
 		switch allow, known := x.maySubscribe(ctx, u, wait); {
 		case !known:
 			return false
-		case i < len(suspects) && !allow:
+		case !allow && !u.isSuspended():
 			denied = append(denied, u)
 		case i >= len(suspects) && allow:
 			x.reprieve.subs = append(x.reprieve.subs, u)
@@ -356,7 +372,11 @@ func (x *subject) revise(ctx context.Context, s *Session, r *revision, wait bool
 		s.pump(b, c) // continues a replay
 		b.release()
 	}
+	if x.conn != nil && s.conn.Load() != x.conn { // the client has left during the check
+		x.e.reviseLater(s)
+	}
 	if len(denied) > 0 {
+		slices.SortFunc(denied, compareSubs)
 		x.suspend(s, denied, func(name string) bool {
 			allow, _ := x.may(ctx, accessCheck{ActionSubscribe, name}, 0, wait)
 			return allow
@@ -393,7 +413,7 @@ func (c *Conn) sessionToRevise(b *Batch, hs *handshake) *Session {
 	if s == nil || !sameUser(s.names().Username, c.username) || b.e.Rejects(s.clientID, c.claimant()) {
 		return nil
 	}
-	if hs.revised != s && (len(s.suspendedSubs()) > 0 || c.mayImpersonate(s)) {
+	if hs.revised != s && (len(s.doubtedSubs()) > 0 || c.mayImpersonate(s)) {
 		return s
 	}
 	if r == nil || s.revised.Load() >= r.number {
@@ -471,6 +491,7 @@ func (e *Engine) reviseLater(s *Session) {
 			x.reviseOrDisconnect(e.ctx, s, r)
 		} else {
 			s.revised.Store(0) // leaves it to the client's return
+			x.reviewOffline(e.ctx, s, true)
 		}
 	})
 }

@@ -16,12 +16,27 @@ import (
 // backups. It is not a topic, and sorts after all topics. Release 0.10.0 therefore reads it as the end of the retained messages.
 const suspendedMark = "\U0010FFFF#"
 
-// cutSuspension returns x without suspendedMark, and whether it had the mark.
-func (x StoredSubscription) cutSuspension() (_ *StoredSubscription, suspended bool) {
-	if x.Given, suspended = strings.CutSuffix(x.Given, suspendedMark); suspended {
-		x.Owed = x.Given != ""
+// provisionalMark is the same for a provisional subscription.
+const provisionalMark = "\U0010FFFF+"
+
+// A standing is what the access rules have made of a subscription.
+type standing uint8
+
+const (
+	subActive standing = iota
+	subSuspended
+	subProvisional // see access_offline.go
+)
+
+// cutStanding returns x without its mark, and what the mark says.
+func (x StoredSubscription) cutStanding() (*StoredSubscription, standing) {
+	state := subActive
+	if given, found := strings.CutSuffix(x.Given, suspendedMark); found {
+		x.Given, x.Owed, state = given, given != "", subSuspended
+	} else if given, found := strings.CutSuffix(x.Given, provisionalMark); found {
+		x.Given, x.Owed, state = given, given != "", subProvisional
 	}
-	return &x, suspended
+	return &x, state
 }
 
 // SetSuspensionCheck is for a cluster whose members may not all know suspended subscriptions. While supported returns false, a
@@ -29,7 +44,7 @@ func (x StoredSubscription) cutSuspension() (_ *StoredSubscription, suspended bo
 // It is called with no lock held.
 func (e *Engine) SetSuspensionCheck(supported func() bool) { e.revocation.canSuspend.Store(&supported) }
 
-// mayStoreMarks reports whether all members understand suspendedMark and proofMarks. No lock is held.
+// mayStoreMarks reports whether all members understand the marks of subscriptions and proofMarks. No lock is held.
 func (e *Engine) mayStoreMarks() bool {
 	supported := e.revocation.canSuspend.Load()
 	return supported == nil || (*supported)()
@@ -37,27 +52,38 @@ func (e *Engine) mayStoreMarks() bool {
 
 func (u *sub) isSuspended() bool { return u.suspended.Load() }
 
+// isDoubted reports whether u is suspended or provisional, so that each login checks it. The session's subMu or mu is held.
+func (u *sub) isDoubted() bool { return u.isSuspended() || u.provisional }
+
 // activeSubs returns the subscriptions of s that are not suspended. s.subMu is held.
 func (s *Session) activeSubs() []*sub { return slices.DeleteFunc(s.subs.all(), (*sub).isSuspended) }
 
-func (s *Session) suspendedSubs() []*sub {
+func (s *Session) doubtedSubs() []*sub {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
-	if !s.subState.has(subsSuspended) {
+	if !s.subState.has(subsDoubted) {
 		return nil
 	}
-	subs := slices.DeleteFunc(s.subs.all(), func(u *sub) bool { return !u.isSuspended() })
-	s.subState.set(subsSuspended, len(subs) > 0)
+	subs := slices.DeleteFunc(s.subs.all(), func(u *sub) bool { return !u.isDoubted() })
+	s.subState.set(subsDoubted, len(subs) > 0)
 	return subs
 }
 
-// setSuspended changes the state of u in the router and in the store. s.subMu is held.
-func (s *Session) setSuspended(b *Batch, u *sub, on bool) {
-	s.e.router.setSuspended(u, on)
-	s.subState.set(subsSuspended, on || s.subState.has(subsSuspended))
+// setStanding changes the state of u in the router and in the store. s.subMu is held.
+func (s *Session) setStanding(b *Batch, u *sub, to standing) {
+	s.e.router.setSuspended(u, to == subSuspended)
+	s.noteSuspension(b, u, to == subProvisional)
+	s.noteDoubted(u)
 	s.subState.set(subsChanged, true)
-	s.noteSuspension(b, u)
 	b.noteMember(u)
+}
+
+// noteDoubted updates the flags that spare the search for doubted subscriptions. s.subMu is held.
+func (s *Session) noteDoubted(u *sub) {
+	if u.isDoubted() {
+		s.subState.set(subsDoubted, true)
+		s.e.revocation.hasSuspended.Store(true)
+	}
 }
 
 // setSuspended changes what u matches. The session's subMu is held.
@@ -133,6 +159,8 @@ func (x *subject) suspend(s *Session, denied []*sub, allowed func(topic string) 
 	}
 }
 
+func compareSubs(a, b *sub) int { return strings.Compare(a.name, b.name) }
+
 // stopSubs suspends or removes the active subscriptions that have the names of those in denied, which is sorted by name. It returns
 // them, and a screen with the filters that remain active.
 func (s *Session) stopSubs(b *Batch, denied []*sub, remove bool) (stopped []*sub, kept *screen) {
@@ -143,7 +171,7 @@ func (s *Session) stopSubs(b *Batch, denied []*sub, remove bool) (stopped []*sub
 	}
 	kept = &screen{generation: ^uint64(0)}
 	for _, u := range s.activeSubs() {
-		if _, found := slices.BinarySearchFunc(denied, u.name, func(d *sub, name string) int { return strings.Compare(d.name, name) }); found {
+		if _, found := slices.BinarySearchFunc(denied, u, compareSubs); found {
 			stopped = append(stopped, u)
 		} else {
 			kept.filters = append(kept.filters, u.bare())
@@ -155,7 +183,7 @@ func (s *Session) stopSubs(b *Batch, denied []*sub, remove bool) (stopped []*sub
 			b.e.dropSub(s, u)
 			s.endSub(b, u)
 		} else {
-			s.setSuspended(b, u, true)
+			s.setStanding(b, u, subSuspended)
 			s.ungateSub(u)
 		}
 	}
@@ -164,7 +192,7 @@ func (s *Session) stopSubs(b *Batch, denied []*sub, remove bool) (stopped []*sub
 	return stopped, kept
 }
 
-// A reprieve lists the suspended subscriptions that the rules allow again.
+// A reprieve lists the suspended and provisional subscriptions that the rules allow again.
 type reprieve struct {
 	subs     []*sub
 	revision *revision // under which they were checked; may be nil
@@ -177,9 +205,9 @@ func (s *Session) reactivate(b *Batch, x reprieve) {
 	}
 	s.subMu.Lock()
 	for _, u := range x.subs {
-		if !s.subState.has(subsClosed) && !s.isStub() && s.subs.get(u.name) == u && u.isSuspended() {
+		if !s.subState.has(subsClosed) && !s.isStub() && s.subs.get(u.name) == u && u.isDoubted() {
 			s.gateSub(u)
-			s.setSuspended(b, u, false)
+			s.setStanding(b, u, subActive)
 		}
 	}
 	s.subMu.Unlock()

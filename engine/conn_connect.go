@@ -589,6 +589,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	if o.present && c.ofClient() {
 		s.gateResumed(c)
 		s.reactivate(b, hs.reprieve)
+		c.suspendProvisional()
 	}
 	if o.imported && (hs.resubscribe || s.subs.len.Load() == 0) { // Session Present = 0 makes the client subscribe again
 		o.present = false

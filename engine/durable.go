@@ -234,7 +234,7 @@ func (s *Session) putSub(b *Batch, u, old *sub) {
 
 // repeats reports whether u replaces old without changing its stored form. The session's mu is held.
 func (u *sub) repeats(old *sub) bool {
-	return old != nil && old != u && old.Subscription == u.Subscription && u.feed == nil && u.reader == nil && old.reader == nil && !old.isSuspended()
+	return old != nil && old != u && old.Subscription == u.Subscription && u.feed == nil && u.reader == nil && old.reader == nil && !old.isDoubted()
 }
 
 // record returns the stored form of u. The session's mu is held.
@@ -247,6 +247,8 @@ func (u *sub) record() *StoredSubscription {
 	}
 	if u.isSuspended() {
 		x.Owed, x.Given = true, x.Given+suspendedMark
+	} else if u.provisional {
+		x.Owed, x.Given = true, x.Given+provisionalMark
 	}
 	return x
 }

@@ -52,8 +52,9 @@ func (s *Session) startFeed(u *sub, owed bool) {
 
 // resumeFeed continues the feed or the reader of a restored or moved subscription. s.mu is held, or s is not yet shared.
 func (s *Session) resumeFeed(u *sub, x *StoredSubscription) {
-	x, suspended := x.cutSuspension()
-	u.suspended.Store(suspended)
+	x, state := x.cutStanding()
+	u.suspended.Store(state == subSuspended)
+	u.provisional = state == subProvisional
 	if at := storedPosition(x); at != nil {
 		s.startReader(u, at)
 	} else if x.Owed {

@@ -95,10 +95,10 @@ type Session struct {
 type subState uint8
 
 const (
-	subsClosed    subState = 1 << iota // no further subscriptions are accepted
-	subsChanged                        // since the session was last offered to another node
-	subsSuspended                      // clear only if no subscription is suspended
-	subsStale                          // a refresh is due when the client returns; see access_refresh.go
+	subsClosed  subState = 1 << iota // no further subscriptions are accepted
+	subsChanged                      // since the session was last offered to another node
+	subsDoubted                      // clear only if no subscription is suspended or provisional
+	subsStale                        // a refresh is due when the client returns; see access_refresh.go
 )
 
 func (f subState) has(flag subState) bool { return f&flag != 0 }

@@ -162,7 +162,7 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 	for _, u := range s.subs.all() {
 		if u.isAllowed(func(k accessCheck) bool { return r.allowed[k] }) {
 			kept.filters = append(kept.filters, u.bare())
-			if u.isSuspended() {
+			if u.isDoubted() {
 				hs.reprieve.subs = append(hs.reprieve.subs, u)
 			}
 		} else {

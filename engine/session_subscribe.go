@@ -490,7 +490,7 @@ func newSub(s *Session, x Subscription) *sub {
 func (e *Engine) insertSub(u *sub) {
 	e.router.insert(u, nil)
 	u.s.subs.put(u)
-	u.s.subState.set(subsSuspended, u.s.subState.has(subsSuspended) || u.isSuspended())
+	u.s.noteDoubted(u)
 	e.gaugeSub(u, 1)
 }
 
@@ -566,9 +566,10 @@ func (s *Session) endSub(b *Batch, u *sub) {
 }
 
 // noteSuspension stores that u has been suspended or reactivated, and ends its feed or continues its replay.
-func (s *Session) noteSuspension(b *Batch, u *sub) {
+func (s *Session) noteSuspension(b *Batch, u *sub, provisional bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	u.provisional = provisional
 	if u.feed != nil {
 		s.endFeed(u)
 	}

@@ -162,6 +162,9 @@ func (e *Engine) install(b *Batch, x *sessionSeed, admit func() error) (*Session
 		e.gaugeRoutes()
 		e.indexSubs(s)
 	}
+	if s.subState.has(subsDoubted) { // the rules may have been corrected while it was on its way
+		e.enqueueRefresh(s, "")
+	}
 	for _, at := range [...]int64{firstExpiryCheck(x.Expiry, x.expireAt), x.willAt} {
 		if at != 0 {
 			e.setTimer(&s.timer, at)

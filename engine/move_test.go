@@ -469,9 +469,10 @@ func (r *movingClient) giveUp() {
 func (r *movingClient) await() {
 	r.m.t.Helper()
 	r.m.until("CONNACK for "+r.id, func() bool {
+		isClosed := r.f.closed() // before the read, which would otherwise miss the CONNACK of a refusal
 		r.work()
 		isLoggedIn := r.connacked && r.f.isHandled()
-		return isLoggedIn || r.f.closed()
+		return isLoggedIn || isClosed
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -529,6 +530,19 @@ type RuleNamer interface {
 // may block until ctx is done.
 func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action, topic string) (
 	allowed bool, steps []AccessStep) {
+	if allowed, steps = e.explainChain(ctx, c, action, topic); allowed || !c.UnverifiedUsername {
+		return allowed, steps
+	}
+	trusted := *c
+	trusted.UnverifiedUsername = false
+	if wouldAllow, _ := e.explainChain(ctx, &trusted, action, topic); wouldAllow {
+		last := &steps[len(steps)-1]
+		last.Rule = strings.TrimPrefix(last.Rule+"; the username has this right, but the login has not verified it", "; ")
+	}
+	return false, steps
+}
+
+func (e *Engine) explainChain(ctx context.Context, c *ClientInfo, action Action, topic string) (allowed bool, steps []AccessStep) {
 	if action == ActionSubscribe {
 		topic = bareFilter(topic)
 	}

@@ -468,6 +468,21 @@ func TestLoginRules(t *testing.T) {
 	})
 }
 
+func TestExplanationNamesAnUnverifiedUsername(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		w.e.AddAuthorizer("file", 0, aclFunc(func(c *ClientInfo, _ Action, name string) Verdict {
+			return map[bool]Verdict{true: Allow, false: Deny}[name == "own" && !c.UnverifiedUsername]
+		}))
+		c := &ClientInfo{ClientID: "c", Username: "u", HasUsername: true, UnverifiedUsername: true}
+		for name, isCause := range map[string]bool{"own": true, "other": false} {
+			allowed, steps := w.e.ExplainAccess(t.Context(), c, ActionPublish, name)
+			if allowed || len(steps) != 1 || strings.Contains(steps[0].Rule, "not verified") != isCause {
+				t.Errorf("%s: allowed %v, steps %v", name, allowed, steps)
+			}
+		}
+	})
+}
+
 // TestExplainAccess: what each link has said, up to the one that decides.
 func TestExplainAccess(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {

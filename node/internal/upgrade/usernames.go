@@ -16,7 +16,8 @@ func checkUnverifiedUsernames(a Access) error {
 	}
 	return fmt.Errorf("a username now gives rights only if the login has verified it, and MQTT 3 cannot tell a client that a message was denied. "+
 		"A login by %s may work with any username, and rights by username can come from %s. "+
-		"If the logins of your clients verify their usernames, or they need no such rights, start the node once with --set %[3]s=off; "+
+		"If the logins of your clients verify their usernames, or they need no such rights, start the node once with --set %[3]s=off, "+
+		"which drops the queued messages of a client that does need them; "+
 		"to trust every username as before, add %[3]s = on to the configuration, and keep it there",
 		strings.Join(logins, " or "), strings.Join(grants, ", "), config.TrustUsernamesKey)
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -378,6 +379,40 @@ func TestHookAsks(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Without a cache, the answers for a packet must outlast its wait for memory, or two sources would be asked in turns forever.
+func TestOffloadedHookKeepsAnswers(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		st := w.e.Settings()
+		st.ACLCache.Enabled = false
+		testkit.Must(t, w.e.Configure(st))
+		first, second := &oracle{}, &oracle{}
+		w.e.AddTopicSource("first", 1, topicOracle{first})
+		w.e.AddTopicSource("second", 0, topicOracle{second})
+		w.e.AddHooks("rewrite", Hooks{
+			PublishMemory: func(*Message) int64 { return membudget.Small + 1 },
+			Publish: func(m *Message) (bool, packet.ReasonCode) {
+				if !w.e.Authorized(&ClientInfo{ClientID: m.From}, ActionPublish, "new") {
+					return false, packet.NotAuthorized
+				}
+				m.Topic = "new"
+				return false, packet.Success
+			},
+		})
+		x := w.connect(packet.V5, "x")
+		x.subscribe("new", 0)
+		p := w.connect(packet.V5, "p")
+		for id := range uint16(2) { // the answers apply to one packet only
+			p.say(pub("old", "1", 2, id+1))
+			for _, question := range []string{"p publish old", "p publish new"} {
+				first.expect(t, question, lookupResult{verdict: Ignore})
+				second.expect(t, question, lookupResult{verdict: Allow})
+			}
+			p.acked(packet.TypePubrec, id+1, packet.Success)
+			x.expect("new", "1", 0)
+		}
+	})
 }
 
 // TestSourceAtTheEnd: what waits for its rights when the engine closes is not published without them.

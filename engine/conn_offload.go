@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 )
 
 // manyFilters is the largest number of topic filters, in one packet or one ending session, that is processed on the
@@ -53,6 +54,26 @@ func (c *Conn) offloadPublish(b *Batch, p *packet.Publish, step publishStep) Nex
 	}))
 }
 
+// offloadHooks passes b.msg to the Publish hooks from index first, once the node has the given memory for them, and then routes it.
+func (c *Conn) offloadHooks(b *Batch, p *packet.Publish, hooks []func(*Message) (bool, packet.ReasonCode), first int, bytes int64) Next {
+	return c.offloadPublish(b, p, func(c *Conn, b *Batch, p *packet.Publish, en *topicEntry) Next {
+		turn := membudget.AwaitTurn(bytes)
+		defer turn.Release()
+		if b.derivation.isOrphaned() {
+			return c.dropAbandoned(b, p)
+		}
+		en, next := c.runPublishHooks(b, p, en, hooks, first)
+		turn.Release() // validations and rules wait for the same budget
+		switch {
+		case en == nil:
+			return next
+		case b.derivation.isOrphaned():
+			return c.dropAbandoned(b, p)
+		}
+		return c.screenAndRoute(b, p, en)
+	})
+}
+
 // postponeRouting repeats Conn.route for b.msg where Batch.place has put it.
 func (c *Conn) postponeRouting(b *Batch, p *packet.Publish, where placement) Next {
 	b.counts[PublishesPostponed]++
@@ -78,13 +99,17 @@ func (c *Conn) setAside(b *Batch, p *packet.Publish, step publishStep) func(*Bat
 	c.unhandled.Add(1)
 	in, m, staged := *p, b.msg.Clone(), b.reply.staged
 	in.Topic, in.Payload, in.Properties = nil, nil, nil // these point into the read buffer
-	return func(b *Batch) Next {
+	return func(b *Batch) (next Next) {
 		if c.ended.Load() {
 			b.counts[PublishError]++
 			return Stop
 		}
 		c.unhandled.Add(-1)
-		defer finishPacket(&c.acl)
+		defer func() {
+			if next != Hold { // a hook may need another lookup
+				finishPacket(&c.acl)
+			}
+		}()
 		defer c.flushAcks(b)
 		b.in, b.msg, b.reply.staged = in, *m, staged
 		if in.QoS == 2 {

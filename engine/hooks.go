@@ -52,6 +52,9 @@ type Hooks struct {
 	Publish func(m *Message) (handled bool, code packet.ReasonCode)
 	// DollarOnly declares that Publish ignores messages whose topic does not begin with "$", so the engine may skip those calls.
 	DollarOnly bool
+	// PublishMemory estimates the bytes that Publish needs for m. If they are many, a client's message leaves the event loop and waits
+	// for its turn before the Publish hooks. So does a message of [Engine.PublishStored].
+	PublishMemory func(m *Message) int64
 	// Accepted is called for each message that has passed all Publish hooks, with their changes, and the [Validator]. The
 	// message is routed afterwards. In a cluster it is called only on the publisher's node.
 	Accepted func(m *Message)
@@ -123,6 +126,7 @@ type hookSet struct {
 	unsubscribed       []func(ClientName, Subscription)
 	terminated         []func(ClientName, string)
 	publish            []func(*Message) (bool, packet.ReasonCode)
+	publishMemory      []func(*Message) int64
 	accepted           []func(*Message)
 	delivered          []func(ClientName, *Message)
 	acked              []func(ClientName, *Message)
@@ -203,6 +207,7 @@ func (t *hookTable) rebuild() {
 		collect(&s.unsubscribed, h.Unsubscribed, h.Unsubscribed != nil)
 		collect(&s.terminated, h.Terminated, h.Terminated != nil)
 		collect(&s.publish, h.Publish, h.Publish != nil)
+		collect(&s.publishMemory, h.PublishMemory, h.PublishMemory != nil)
 		collect(&s.accepted, h.Accepted, h.Accepted != nil)
 		collect(&s.delivered, h.DeliveredTo, h.DeliveredTo != nil)
 		collect(&s.acked, h.AckedBy, h.AckedBy != nil)

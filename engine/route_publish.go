@@ -5,7 +5,28 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/turns"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 )
+
+// memoryFor returns the most memory that one of the Publish hooks needs for m.
+func (h *hookSet) memoryFor(m *Message) (bytes int64) {
+	for _, estimate := range h.publishMemory {
+		bytes = max(bytes, estimate(m))
+	}
+	return bytes
+}
+
+// callHooksInTurn calls the Publish hooks. If they need much memory for m and the caller may wait, it first waits for its turn.
+func (b *Batch) callHooksInTurn(h *hookSet, publisher qos2Packet, m *Message) (handled bool, code packet.ReasonCode) {
+	if b.derivation.mayWait {
+		if bytes := h.memoryFor(m); bytes > membudget.Small {
+			turn := membudget.AwaitTurn(bytes)
+			defer turn.Release()
+		}
+	}
+	handled, code, _ = b.e.callHooksFor(publisher, h.publish, m)
+	return handled, code
+}
 
 // callPublishHooks calls the hooks until one consumes or rejects m. n is the index of that hook.
 func callPublishHooks(hooks []func(*Message) (bool, packet.ReasonCode), m *Message) (handled bool, code packet.ReasonCode, n int) {
@@ -176,7 +197,7 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 				return 0, invalid
 			}
 		}
-		handled, code, _ := b.e.callHooksFor(publisher, h.publish, &own)
+		handled, code := b.callHooksInTurn(h, publisher, &own)
 		if code.Failed() {
 			return 0, code
 		}

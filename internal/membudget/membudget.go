@@ -7,6 +7,7 @@ package membudget
 import (
 	"context"
 	"maps"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -25,7 +26,7 @@ var (
 	Uploads  = newBudget("uploads")  // the files of imports
 	Bodies   = newBudget("bodies")   // the text of other requests
 	Requests = newBudget("requests") // the values of requests
-	Messages = newBudget("messages") // the values of validations and rules
+	Messages = newBudget("messages") // the values of scripts, validations and rules
 
 	All = []*Budget{Uploads, Bodies, Requests, Messages}
 )
@@ -104,6 +105,15 @@ func (b *Budget) Reserve(ctx context.Context, bytes int64) (Reservation, error) 
 		}
 	}
 	return Reservation{b, n}, nil
+}
+
+// Share returns the least that a turn reserves, so that slow work on messages has at most one goroutine for each CPU.
+func Share() int64 { return max(Size()/int64(max(runtime.GOMAXPROCS(0), 2)), Small) }
+
+// AwaitTurn waits until the node has a CPU and the given memory for slow work on a message. The caller releases the result.
+func AwaitTurn(bytes int64) Reservation {
+	r, _ := Messages.Reserve(context.Background(), max(bytes, Share())) // this context never ends
+	return r
 }
 
 // Stats returns how many reservations are waiting, and how many have had to wait.

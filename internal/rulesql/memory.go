@@ -1,9 +1,7 @@
 package rulesql
 
 import (
-	"context"
 	"fmt"
-	"runtime"
 
 	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 )
@@ -56,13 +54,13 @@ func (e *Evaluator) chargeJSON(text string) {
 // InTurn waits until the node has a CPU and memory for slow work, and calls attempt with a value for [Evaluator.Allowance]. If
 // attempt returns false, it waits for the whole budget, and calls attempt again with 0. The caller releases the result.
 func InTurn(attempt func(allowance int64) bool) membudget.Reservation {
-	share := max(membudget.Size()/int64(max(runtime.GOMAXPROCS(0), 2)), membudget.Small)
-	r, _ := membudget.Messages.Reserve(context.Background(), share) // this context never ends
+	share := membudget.Share()
+	r := membudget.AwaitTurn(share)
 	if attempt(share) {
 		return r
 	}
 	r.Release()
-	r, _ = membudget.Messages.Reserve(context.Background(), membudget.Size())
+	r = membudget.AwaitTurn(membudget.Size())
 	attempt(0)
 	return r
 }

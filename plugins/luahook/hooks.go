@@ -9,6 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/luahook/internal/sandbox"
 )
 
 type event int
@@ -62,6 +63,7 @@ func (p *Scripts) hooks(e event) (h engine.Hooks) {
 		h.Unsubscribed = notifyFilter
 	case onPublish:
 		h.Publish = p.publish // no Foresee hook: a dry run has no payload, which most scripts need
+		h.PublishMemory = publishMemory
 	case onDelivered:
 		h.DeliveredTo = notifyMessage
 	case onAcked:
@@ -76,6 +78,14 @@ func (p *Scripts) notify(e event, c engine.ClientName, args ...lua.LValue) {
 	for _, s := range *p.bound[e].Load() {
 		s.call(e, c, buf[:0], args...)
 	}
+}
+
+// publishMemory assumes that a script decodes the payload as JSON.
+func publishMemory(m *engine.Message) int64 {
+	if hidden(m.Topic) {
+		return 0
+	}
+	return sandbox.MemoryFor(m.Payload)
 }
 
 // publish passes a message through each script in turn. It modifies m only at the end, because the engine calls it

@@ -10,6 +10,8 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/membudget"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -34,6 +36,41 @@ func (r *rig) unsubscribe(c *plugintest.Client, filter string) packet.ReasonCode
 	r.t.Helper()
 	r.must(c.Send(&packet.Unsubscribe{PacketID: 99, Filters: []string{filter}}))
 	return c.Next().(*packet.Unsuback).Codes[0]
+}
+
+func TestLargePayloadWaitsForMemory(t *testing.T) {
+	r := start(t, files{"a.lua": `
+		function on_message_publish(_, _, topic, payload, qos, retain) return topic, tostring(#payload), qos, retain end
+		function register_hook() return "on_message_publish" end`})
+	large := []byte(strings.Repeat("{},", 10_000))
+	watcher, client := r.Connect(plugintest.Anonymous("watcher")), r.Connect(plugintest.Anonymous("client"))
+	watcher.Subscribe("t")
+	for source, publish := range map[string]func() error{
+		"client": func() error {
+			return client.Send(&packet.Publish{Topic: []byte("t"), Payload: large, QoS: 2, PacketID: 1})
+		},
+		"API": func() error {
+			_, err := r.Engine.PublishStored(t.Context(), &engine.Message{Topic: "t", Payload: large})
+			return err
+		},
+	} {
+		everything := membudget.AwaitTurn(membudget.Size())
+		defer everything.Release()
+		published := make(chan error, 1)
+		go func() { published <- publish() }()
+		testkit.Eventually(t, "the message of the "+source+" waits", func() bool {
+			waiting, _ := membudget.Messages.Stats()
+			return waiting == 1
+		})
+		r.Connect(plugintest.Anonymous("bystander of the "+source)).Publish("t", "small", false)
+		watcher.Want("t", "5")
+		everything.Release()
+		watcher.Want("t", "30000")
+		r.must(<-published)
+	}
+	if ack, ok := client.Next().(*packet.Ack); !ok || ack.Kind != packet.TypePubrec || ack.Code.Failed() {
+		t.Errorf("got %v, want a positive PUBREC", ack)
+	}
 }
 
 func TestArguments(t *testing.T) {

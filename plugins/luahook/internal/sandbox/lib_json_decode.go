@@ -6,9 +6,19 @@ import (
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+	"unsafe"
 
 	lua "github.com/yuin/gopher-lua"
+
+	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 )
+
+// MemoryFor estimates the bytes that a call needs to decode a text as JSON, and to return a changed copy.
+func MemoryFor(text []byte) int64 {
+	const copies = 4 // the argument, the buffer of the encoder as it grows, and the result
+	values := membudget.JSONCost{Value: fieldSize, Container: tableSize}
+	return copies*int64(len(text)) + values.Of(unsafe.String(unsafe.SliceData(text), len(text)))
+}
 
 // jsonDecoder builds Lua values while it reads, so that the budget can stop it. Unlike encoding/json, it leaves bytes that are not
 // UTF-8 unchanged.

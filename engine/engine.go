@@ -162,6 +162,7 @@ type Engine struct {
 	idleTimer                        atomic.Pointer[time.Timer] // the timer of Run while its tick is postponed; see runTick
 	closing                          atomic.Bool
 	halted                           atomic.Bool   // see Halt
+	isRestoring                      atomic.Bool   // see SetRestoring
 	stopped                          chan struct{} // closed by Halt
 	replicated                       atomic.Bool   // see SetReplicated
 	quorumLost                       bool          // only Advance uses it

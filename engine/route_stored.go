@@ -8,6 +8,12 @@ import (
 // ErrTiebreaker is the result of publishing on a tiebreaker, which may not know the latest subscriptions.
 var ErrTiebreaker = errors.New("this node is a tiebreaker, which publishes no messages; send the request to a server")
 
+// ErrRestoring is the result of publishing before a restore is complete. The message would miss the sessions that are not restored yet.
+var ErrRestoring = errors.New("the node accepts no messages until a backup is restored completely; try again later")
+
+// SetRestoring says whether a restore is awaited, in progress or incomplete. [Engine.PublishStored] returns [ErrRestoring] meanwhile.
+func (e *Engine) SetRestoring(on bool) { e.isRestoring.Store(on) }
+
 // PublishStored is like Publish, but waits until the store has committed the message. It must not be called from a
 // hook. In addition to the errors of Publish, it returns packet.QuotaExceeded if the store cannot persist the message,
 // or ctx.Err(), in which case the message may or may not have been persisted.
@@ -44,6 +50,9 @@ func (e *Engine) stagePublish(ctx context.Context, m *Message) (matched int, at 
 	}
 	if e.isTiebreaker {
 		return 0, 0, ErrTiebreaker
+	}
+	if e.isRestoring.Load() {
+		return 0, 0, ErrRestoring
 	}
 	if err := e.links.catchUp.awaitPublish(ctx, m); err != nil {
 		return 0, 0, err

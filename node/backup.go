@@ -23,6 +23,7 @@ func (n *Node) rejectDuringRestore(on bool) {
 		_ = n.mgmt.services.Tenants.Refresh()                // the service repeats it, and logs the error
 	}
 	n.gate.Set(gate.Salvaged, reasonIf(on && n.meta.IsSalvaged(), errSalvaged))
+	n.engine.SetRestoring(on)
 	n.gate.Set(gate.Restoring, reasonIf(on, errRestoring))
 }
 

@@ -184,7 +184,10 @@ func TestAwaitRestore(t *testing.T) {
 		}
 	}
 	fail(t, dirOf(b), "restore", "backup", "--full", file)
+	// The sessions that would receive this message do not exist yet.
+	fail(t, dirOf(b), "until a backup is restored", "publish", "commands/pump", "stop", "--qos", "1")
 	succeed(t, dirOf(b), "", "restore", "--accept")
+	succeed(t, dirOf(b), "", "publish", "commands/pump", "stop", "--qos", "1")
 	succeed(t, dirOf(b), "", "backup", file)
 	succeed(t, dirOf(b), "", "restore", file)
 	b.Restart()

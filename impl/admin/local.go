@@ -148,7 +148,7 @@ func PublishError(err error, name string) error {
 	if invalid, ok := errors.AsType[*engine.InvalidPayload](err); ok {
 		return FailBy(PublishRefused, invalid.Reason, err)
 	}
-	if errors.Is(err, engine.ErrTiebreaker) {
+	if errors.Is(err, engine.ErrTiebreaker) || errors.Is(err, engine.ErrRestoring) {
 		return &Error{Kind: Retryable, Code: Unavailable, Message: err.Error(), cause: err}
 	}
 	if code, refused := errors.AsType[packet.ReasonCode](err); refused {

@@ -61,7 +61,7 @@ var engineCounters = []struct {
 	{engine.SessionsOtherUser, "sessions_other_user_refused", "Clients rejected because their client ID has a session of another user."},
 	{engine.HomeWaits, "sessions_home_waits", "Connection attempts that were asked to retry because the client's home node was down."},
 	{engine.SessionsLost, "sessions_lost", "Clients that got an empty session because their home node stayed down."},
-	{engine.MessagesLost, "messages_lost", "Queued messages that were lost with such a session, or because their node was removed."},
+	{engine.MessagesLost, "messages_lost", "Queued messages that were lost because their session was replaced or their node was removed."},
 	{engine.MemoryRejected, "messages_memory_rejected", "Messages rejected or dropped because the node was near its memory limit."},
 	{engine.DelayedRejected, "messages_delayed_rejected", "Delayed messages rejected because too many were waiting."},
 	{engine.MessagesUnconfirmed, "messages_unconfirmed", "QoS 1 and 2 messages accepted while subscriptions of other nodes may have been missing, as without a quorum."},

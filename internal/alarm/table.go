@@ -82,7 +82,7 @@ var (
 var (
 	MountpointInvalid = declare("mountpoint_invalid", Definition{
 		Severity: Critical, Title: "A mountpoint has an unknown placeholder: its clients are refused",
-		Cause:  "The mountpoint of a listener or zone has a placeholder other than `${username}`, `${clientid}`, `%u` and `%c`.",
+		Cause:  "The mountpoint of a listener or zone has a placeholder other than `${username}`, `${clientid}`, `${client_attrs.NAME}`, `%u` and `%c`.",
 		Advice: "[Mountpoints](../reference/access-rules.md#mountpoints)",
 	})
 	TenantQuota = declare("tenant_quota", Definition{
@@ -521,7 +521,7 @@ var (
 		Severity: Error, Title: "{subject} is dropping messages",
 		Logged: true, Lifetime: time.Minute, QuotesRemoteError: true, Page: "connectors",
 		Cause:  "A web hook, bridge or sink has dropped messages.",
-		Advice: "Its `queue.max_len`",
+		Advice: "[Long queues](../guides/long-queues.md)",
 	})
 	// The subject of PluginAway is the plugin, a dot and the dependency. The plugin words the title.
 	PluginAway = declare("plugin_away", Definition{
@@ -603,7 +603,7 @@ var (
 	SchemaProblems = declare("schema_problems", Definition{
 		Severity: Error, Title: "a schema or validation does not work as defined",
 		Page:   "schemas",
-		Cause:  "It is defined both in the file and through the API, or this node cannot compile it.",
+		Cause:  "A schema or validation is defined both in the file and through the API, or this node cannot compile it.",
 		Advice: "[Schemas and validation](../guides/schemas.md#in-the-configuration-file)",
 	})
 	SinkConflict = declare("sink_conflict", Definition{

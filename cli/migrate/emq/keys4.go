@@ -38,7 +38,7 @@ var unsupported4 = []struct {
 	{theirs: "mqtt.exclusive_subscription", note: "exclusive subscriptions are not supported", matters: true},
 	{theirs: "auth.mongo.srv_record", note: "list the servers, or use a mongodb+srv:// URL instead", matters: true},
 	{theirs: "zone.*.quota.**", note: "delivery quotas are not supported", matters: true},
-	{theirs: "zone.*.bypass_auth_plugins", note: "authentication plugins apply in every zone", matters: true},
+	{theirs: "zone.*.bypass_auth_plugins", note: "set the zone's enable_authn and allow_anonymous instead", matters: true},
 	{theirs: "zone.*.enable_flapping_detect", note: "clients that reconnect frequently are not banned", matters: true},
 	{theirs: "listener.*.*.peer_cert_as_clientid", note: "use peer_cert_as_username with use_username_as_clientid instead", matters: true},
 	{theirs: "listener.*.*.key_password", note: "encrypted private keys are not supported", matters: true},

@@ -83,7 +83,7 @@ func fixedZone(name string, z Zone) *zoneRef {
 func (s *Session) identity(d *persistedState) StoredSession {
 	x := StoredSession{
 		ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, CleanStart: s.cleanStart,
-		Zone: s.zone.Load().name + proofMarks[s.proof], CreatedAt: s.createdAt, Expiry: s.expiry, Seq: d.seq, Fence: s.fence,
+		Zone: joinProof(s.zone.Load().name, s.proof), CreatedAt: s.createdAt, Expiry: s.expiry, Seq: d.seq, Fence: s.fence,
 	}
 	switch s.kind {
 	case kindLink:

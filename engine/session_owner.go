@@ -89,8 +89,17 @@ const (
 )
 
 // proofMarks end StoredSession.Zone, so that the proof needs no field in stores, moves and backups. The name of a configured zone has
-// no period. Release 0.10.0 would not find such a zone, so no mark is written while a member of the cluster runs it.
+// no period.
 var proofMarks = [...]string{verifiedName: ".verified", verifiedUser: ".user"}
+
+// joinProof returns StoredSession.Zone. Release 0.10.0 takes any marked zone for the default one, so no other zone gets a mark.
+// After a rollback, its sessions would lose messages and subscriptions to the limits and access rules of the default zone.
+func joinProof(zone string, p ownerProof) string {
+	if zone != DefaultZoneName {
+		return zone
+	}
+	return zone + proofMarks[p]
+}
 
 // cutProof splits StoredSession.Zone.
 func cutProof(stored string) (zone string, _ ownerProof) {

@@ -152,3 +152,27 @@ func TestDevicesResumeTheirSessionsAfterRestart(t *testing.T) {
 		})
 	}
 }
+
+// After a rollback, 0.10.0 applies the limits and access rules of the default zone to a session whose stored zone it does not know.
+func TestOtherZonesAreStoredWithoutMark(t *testing.T) {
+	w := newWorld(t)
+	w.zones = map[string]engine.Zone{"internal": engine.DefaultZone()}
+	w.prepare = func(e *engine.Engine) { requireTokens(t, e) }
+	w.crash(0)
+	var err error
+	if w.l, err = w.e.AddListener(engine.ListenerOptions{Name: "internal", Protocol: "mqtt:tcp", Zone: "internal"}); err != nil {
+		t.Fatal(err)
+	}
+	w.connect(packet.V311, "app", withToken("ann", "ann"))
+	w.commit()
+	state, err := w.m.Crash(0).Load()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(state.Sessions) != 1 {
+		t.Fatalf("got %d stored sessions, want 1", len(state.Sessions))
+	}
+	if got := state.Sessions[0].Zone; got != "internal" {
+		t.Errorf("got the stored zone %q, want internal", got)
+	}
+}

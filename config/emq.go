@@ -317,7 +317,7 @@ func (l *loader) emqEnviron(vars []string) {
 				key = l.table.variableKey(rest)
 			}
 			_, known := l.find(key)
-			if known {
+			if known && key != TrustUsernamesKey { // EMQ lacks that key; an upgrade step uses such a variable, which 0.10.0 ignores
 				l.emqRelease, l.emqSource = p.release, p.prefix+"..."
 			}
 			if p.release == Release3 && l.putLaterVariable(rest, key, given) {

@@ -163,6 +163,7 @@ func TestImageEnvironment(t *testing.T) {
 		"2.x":     {[]string{"EMQ_MQTT__ALLOW_ANONYMOUS=false", "EMQ_TCP_PORT=2883", "EMQ_LOADED_PLUGINS=emq_recon,emq_modules"}, "false 2883 emqx@127.0.0.1 [emq_recon emq_modules]", "2.3"},
 		"name":    {[]string{"EMQX_NAME=plant", "EMQX_HOST=10.0.0.1"}, "auto 1883 plant@10.0.0.1 []", "3.0"},
 		"ours":    {[]string{"LACEWING_LISTENER__TCP__EXTERNAL=3883", "EMQX_LISTENER__TCP__EXTERNAL=2883", "LACEWING_LOADED_PLUGINS=recon"}, "auto 3883 emqx@127.0.0.1 [recon]", "3.0"},
+		"upgrade": {[]string{"EMQ_MQTT__TRUST_USERNAMES=on", "EMQX_MQTT__TRUST_USERNAMES=on"}, "auto 1883 emqx@127.0.0.1 []", "documented"},
 		"service": {[]string{"EMQX_PORT=tcp://10.0.0.9:1883", "EMQX_SERVICE_HOST=10.0.0.9", "EMQX_PORT_1883_TCP=tcp://10.0.0.9:1883", "EMQ_NAME=/web/emq", "EMQX_HOST=broker.test"}, "auto 1883 emqx@127.0.0.1 []", "documented"},
 	} {
 		t.Run(name, func(t *testing.T) {

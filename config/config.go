@@ -202,6 +202,9 @@ func (c *Config) must(name string, types ...Type) entry {
 // IsAuto reports whether a key with Key.Auto has the value auto. The getters of numbers and flags then return Key.Auto.
 func (c *Config) IsAuto(name string) bool { return c.must(name).value.raw == auto }
 
+// IsSet reports whether a key has a value of its own, and not a default or the value of another key.
+func (c *Config) IsSet(name string) bool { _, ok := c.set[name]; return ok }
+
 // Has reports whether name is a key or an alias of the table.
 func (c *Config) Has(name string) bool { _, ok := c.table.find(name); return ok }
 

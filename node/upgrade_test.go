@@ -113,3 +113,21 @@ func TestCheckListsTheUpgradeSteps(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckSaysThatTheInternalZoneCloses(t *testing.T) {
+	t.Parallel()
+	const closed = "listener.tcp.internal=127.0.0.1:0 mqtt.allow_anonymous=false"
+	for settings, want := range map[string]bool{
+		closed: true,
+		closed + " zone.internal.allow_anonymous=false": false,
+		closed + " zone.internal.allow_anonymous=true":  false,
+		closed + " listener.tcp.internal=off":           false,
+	} {
+		var out strings.Builder
+		_, err := node.Check(t.Context(), config.LoadOptions{Set: prepareUpgrade(t, "", "", settings).set}, &out)
+		testkit.Must(t, err)
+		if strings.Contains(out.String(), "zone.internal.allow_anonymous = true") != want {
+			t.Errorf("%s: want the advice: %v, got %s", settings, want, &out)
+		}
+	}
+}

@@ -119,7 +119,8 @@ func adviseOnAnonymousClients(a Access) (all []string) {
 	for _, l := range a.Config.Listeners() {
 		key := "zone." + l.Zone + ".allow_anonymous"
 		isLocalWithoutLogins := len(a.Plugins) == 0 && !config.IsWider(l.Address, "127.0.0.1:1")
-		if !a.Config.IsAuto(key) || isLocalWithoutLogins {
+		isNewlyClosed := l.Zone == "internal" && !a.Config.IsSet(key) && a.Config.Text(key) == "false" // this zone had its own default, true
+		if !isNewlyClosed && (!a.Config.IsAuto(key) || isLocalWithoutLogins) {
 			continue
 		}
 		if l.Zone == "external" {

@@ -206,19 +206,14 @@ func withAnonymousSessions(check func(*Monitor, context.Context) []finding) func
 
 // countAnonymousSessions counts the offline sessions without a username, and returns the client ID of one.
 func (m *Monitor) countAnonymousSessions(ctx context.Context) (count int, example string) {
-	rows := make([]engine.Vitals, 256)
-	for from := ""; ctx.Err() == nil; {
-		n := m.o.Engine.Vitals(from, rows, false)
-		if n == 0 {
+	for client := range m.o.Engine.LabelsIn(engine.OfflineClients, "") {
+		if ctx.Err() != nil {
 			break
 		}
-		for _, v := range rows[:n] {
-			if !v.Connected && v.Username == "" {
-				count++
-				example = v.ClientID
-			}
+		if client.Username == "" {
+			count++
+			example = client.ClientID
 		}
-		from = rows[n-1].ClientID + "\x00"
 	}
 	return count, example
 }

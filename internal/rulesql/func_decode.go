@@ -152,16 +152,13 @@ func Validate(s Schema, payload []byte, messageType string, quick bool) error {
 	return validate(s, payload, messageType, quick, 0)
 }
 
-// ValidateInTurn is like Validate without quick. A slow check waits for its turn.
-func ValidateInTurn(s Schema, payload []byte, messageType string) error {
-	err := Validate(s, payload, messageType, true)
-	if err == ErrSlow {
-		turn := InTurn(func(allowance int64) bool {
-			err = validate(s, payload, messageType, false, allowance)
-			return err != ErrSlow
-		})
-		turn.Release()
-	}
+// ValidateInTurn is like Validate without quick, but first waits for its turn. It is for a payload that has caused [ErrSlow].
+func ValidateInTurn(s Schema, payload []byte, messageType string) (err error) {
+	turn := InTurn(func(allowance int64) bool {
+		err = validate(s, payload, messageType, false, allowance)
+		return err != ErrSlow
+	})
+	turn.Release()
 	return err
 }
 

@@ -7,11 +7,13 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/membudget"
+	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
@@ -68,6 +70,33 @@ func TestLargeInputsWaitForMemory(t *testing.T) {
 	testkit.Must(t, err)
 	if s := b.stats("unzip"); s.Failed != 1 || !strings.Contains(fmt.Sprint(s.Errors), "a quarter of the node's memory limit") {
 		t.Errorf("got %+v, want the input to be refused", s)
+	}
+}
+
+// slowSchema accepts all data, with more work than a quick attempt may do.
+type slowSchema struct {
+	rulesql.Schema
+	attempts *atomic.Int32
+}
+
+func (s slowSchema) Decode(data rulesql.Value, _ string, spend func(int)) (rulesql.Value, error) {
+	s.attempts.Add(1)
+	spend(1 << 19)
+	return data, nil
+}
+
+func TestSlowCheckHasOneQuickAttempt(t *testing.T) {
+	b := start(t, validating(`{}`, "checked")...)
+	var attempts atomic.Int32
+	b.engine().current.Load().checks[0].schema = slowSchema{attempts: &attempts}
+	b.Connect(plugintest.Anonymous("client")).Publish("checked", "1", false)
+	if got := attempts.Swap(0); got != 2 {
+		t.Errorf("got %d attempts for a client, want 2", got)
+	}
+	_, err := b.Engine.PublishStored(t.Context(), &engine.Message{Topic: "checked", Payload: []byte("1")})
+	testkit.Must(t, err)
+	if got := attempts.Load(); got != 2 {
+		t.Errorf("got %d attempts for the API, want 2", got)
 	}
 }
 

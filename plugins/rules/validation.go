@@ -168,13 +168,7 @@ func (s validatingSet) examine(found []finding, m *engine.Message, quick bool) (
 				continue
 			}
 		}
-		err := c.broken
-		if err == nil && s.waits && !quick {
-			err = rulesql.ValidateInTurn(c.schema, m.Payload, c.MessageType)
-		} else if err == nil {
-			err = rulesql.Validate(c.schema, m.Payload, c.MessageType, quick)
-		}
-		switch err {
+		switch err := s.runCheck(c, m, quick); err {
 		case rulesql.ErrSlow:
 			return nil, true
 		case nil:
@@ -184,6 +178,21 @@ func (s validatingSet) examine(found []finding, m *engine.Message, quick bool) (
 		}
 	}
 	return found, false
+}
+
+// runCheck returns why m fails c. If quick is set, the error may be rulesql.ErrSlow.
+func (s validatingSet) runCheck(c *check, m *engine.Message, quick bool) error {
+	switch {
+	case c.broken != nil:
+		return c.broken
+	case quick || !s.waits:
+		return rulesql.Validate(c.schema, m.Payload, c.MessageType, quick)
+	case m.Inside: // a client's message has had its quick attempt on the event loop
+		if err := rulesql.Validate(c.schema, m.Payload, c.MessageType, true); err != rulesql.ErrSlow {
+			return err
+		}
+	}
+	return rulesql.ValidateInTurn(c.schema, m.Payload, c.MessageType)
 }
 
 func (f finding) rejects() bool { return f.reason != "" && f.FailureAction != failureIgnore }

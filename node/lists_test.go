@@ -374,11 +374,15 @@ func TestListsOfACluster(t *testing.T) {
 				}
 				for _, path := range []string{
 					"v3/sessions", "v3/subscriptions", "v3/routes", "v3/metrics", "v3/stats", "v3/listeners", "v3/configs", "v3/alarms", "v3/plugins",
-					"v3/connections/a1", "v2/routes", "v2/monitoring/stats", "v2/monitoring/metrics", "v2/configs",
+					"v2/routes", "v2/monitoring/stats", "v2/monitoring/metrics", "v2/configs",
 				} {
 					if r := at(t, n, "GET", "/api/"+path, nil); r.status != 200 || r.code != 0 || r.partial != gone.Name() {
 						t.Errorf("%s: %s: %+v", n.Name(), path, r)
 					}
+				}
+				// The node to which a client is connected has the whole answer.
+				if r := at(t, n, "GET", "/api/v3/connections/a1", nil); r.status != 200 || r.code != 0 || (r.partial == gone.Name()) == (n == nodes[0]) {
+					t.Errorf("%s: a client of the first node: %+v", n.Name(), r)
 				}
 				if r := at(t, n, "GET", "/api/v3/nodes/"+nodes[0].Name()+"/connections", nil); r.status != 200 || r.partial != "" {
 					t.Errorf("%s: a list of one node that is there: %+v", n.Name(), r)

@@ -24,6 +24,8 @@ type ProbeResult struct {
 	Authenticator string // the one that has decided, if any
 	Client        ClientInfo
 	Claimant      Claimant
+	// GuardsUsername means that the username would give this client no rights unless its login had verified it.
+	GuardsUsername bool
 }
 
 // ProbeLogin decides a login with the options, zones and tenant of a listener. It creates no session, calls no hook, and changes no
@@ -63,6 +65,8 @@ func ProbeLogin(ctx context.Context, l *Listener, p Probe) (out ProbeResult) {
 	if out.Code == packet.Success {
 		out.Client, out.Claimant = c.describeAdmitted(hs), *c.claimant()
 		out.Client.Attributes = attributes
+		ofListener, _ := c.bothZones()
+		out.GuardsUsername = l.e.settings.Load().VerifyUsernames && l.e.isUnverified(r.Username, 0, c.tenant, ofListener)
 	}
 	return out
 }

@@ -17,6 +17,7 @@ func TestChecklistVerdicts(t *testing.T) {
 		plugins     = " plugins.loaded=management,dashboard"
 		jwt         = plugins + ",auth_jwt auth.jwt.secret=" + strongSecret + " "
 		byClientID  = plugins + ",auth_clientid auth.client.1.clientid=pump1 auth.client.1.password=" + strongSecret + " zone.external.use_username_as_clientid=off "
+		trusting    = " mqtt.trust_usernames=on "
 		proxied     = " listener.tcp.external.proxy_protocol=on "
 		withTLS     = " listener.ssl.external=8883 listener.ssl.external.certfile=CERTFILE listener.ssl.external.keyfile=KEYFILE "
 		localRule   = `{allow, {ipaddr, "127.0.0.1"}, pubsub, ["$SYS/#", "#"]}. `
@@ -40,9 +41,11 @@ func TestChecklistVerdicts(t *testing.T) {
 	moveToTLS := func(s *site) { s.device.useTLS = true }
 
 	setups := []setup{
-		{name: "token for any name", settings: jwt, device: login{password: token},
+		{name: "token for any name", settings: jwt + trusting, device: login{password: token},
 			want: "client_ids=failed", misuse: controlsPump2(login{user: "backend", password: token})},
-		{name: "password of a client ID with rules by username", settings: byClientID + unboundIDs,
+		{name: "token for any client ID", rules: rulesByID, settings: jwt, device: login{password: token},
+			want: "client_ids=failed", misuse: controlsPump2(login{user: "backend", password: token})},
+		{name: "password of a client ID with rules by username", settings: byClientID + unboundIDs + trusting,
 			want: "client_ids=failed", misuse: controlsPump2(login{user: "backend"}),
 			byHand: func(s *site) {
 				s.ctl("acl", "import", s.write(rulesByID))
@@ -88,6 +91,7 @@ func TestChecklistVerdicts(t *testing.T) {
 
 		{name: "safe password of a client ID", rules: rulesByID, settings: byClientID, device: login{user: "fleet"},
 			misuse: controlsPump2(login{id: "pump2"}, login{user: "backend"})},
+		{name: "safe unverified username", settings: byClientID + unboundIDs, misuse: controlsPump2(login{user: "backend"})},
 		{name: "safe token for a client ID", rules: rulesByID, settings: jwt + "auth.jwt.verify_claims.sub=%c zone.external.use_username_as_clientid=off",
 			device: login{user: "fleet", password: token}, misuse: controlsPump2(login{id: "pump2", password: token}, login{user: "backend", password: token})},
 		{name: "safe local proxy with the PROXY protocol", rules: localRule + rulesByUser, settings: proxied, device: login{from: "192.0.2.7"},

@@ -124,10 +124,10 @@ func (c nameCheck) extendProof(verified engine.Names, atLeastOne bool) engine.Na
 
 // findMisuse reports what a client with valid credentials gains by choosing the given names.
 func (c nameCheck) findMisuse(p engine.NamedProof, chosen engine.Names) []finding {
-	switch chosen {
-	case 0:
+	switch {
+	case chosen == 0, chosen == engine.NameUsername && c.user.GuardsUsername:
 		return nil
-	case engine.BothNames:
+	case chosen == engine.BothNames:
 		return failed(cmp.Or(p.Advice, "Use an authenticator that verifies the username."), "A valid login by %s works with any username and client ID", p.Name)
 	}
 	client := &c.user.Client

@@ -67,12 +67,12 @@ func (u *sub) checks(yield func(accessCheck) bool) {
 // checked deliveries, and must not block or call the engine. nil removes it.
 // Existing subscriptions are not checked until the access rules change.
 func (e *Engine) SetImpliedFilters(implied func(filter string) []string) {
-	e.hooks.implied.Store(&implied)
+	e.hooks.implied.Store(implied)
 }
 
 func (e *Engine) impliedFilters(filter string) []string {
-	if implied := e.hooks.implied.Load(); implied != nil && *implied != nil {
-		return (*implied)(filter)
+	if implied, _ := e.hooks.implied.Load().(func(string) []string); implied != nil {
+		return implied(filter)
 	}
 	return nil
 }

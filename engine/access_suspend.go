@@ -42,12 +42,12 @@ func (x StoredSubscription) cutStanding() (*StoredSubscription, standing) {
 // SetSuspensionCheck is for a cluster whose members may not all know suspended subscriptions. While supported returns false, a
 // subscription that the rules deny is removed instead, and sessions are stored without the fact that their username was verified.
 // It is called with no lock held.
-func (e *Engine) SetSuspensionCheck(supported func() bool) { e.revocation.canSuspend.Store(&supported) }
+func (e *Engine) SetSuspensionCheck(supported func() bool) { e.revocation.canSuspend.Store(supported) }
 
 // mayStoreMarks reports whether all members understand the marks of subscriptions and proofMarks. No lock is held.
 func (e *Engine) mayStoreMarks() bool {
-	supported := e.revocation.canSuspend.Load()
-	return supported == nil || (*supported)()
+	supported, _ := e.revocation.canSuspend.Load().(func() bool)
+	return supported == nil || supported()
 }
 
 func (u *sub) isSuspended() bool { return u.suspended.Load() }

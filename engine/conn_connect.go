@@ -146,8 +146,8 @@ func (c *Conn) banned(hs *handshake) bool {
 }
 
 func (c *Conn) bannedAs(clientID, username string) bool {
-	check := c.l.e.banCheck.Load()
-	return check != nil && c.isSubjectToBans() && (*check)(clientID, username, c.info.Peer.Addr().Unmap())
+	check, _ := c.l.e.banCheck.Load().(banCheck)
+	return check != nil && c.isSubjectToBans() && check(clientID, username, c.info.Peer.Addr().Unmap())
 }
 
 // bannedFolded reports whether a ban matches another spelling of the client's username or ID. It checks only names that
@@ -163,8 +163,8 @@ func (e *Engine) bannedFolded(clientID, username string, foldsID, foldsUsername 
 	if !foldsUsername {
 		username = ""
 	}
-	check := e.foldedBanCheck.Load()
-	return check != nil && (clientID != "" || username != "") && (*check)(clientID, username)
+	check, _ := e.foldedBanCheck.Load().(foldedBanCheck)
+	return check != nil && (clientID != "" || username != "") && check(clientID, username)
 }
 
 // cutBridge detects a Mosquitto bridge, which sets the high bit of the protocol level. For a bridge, it returns a copy

@@ -163,7 +163,7 @@ type hookTable struct {
 	list []*Hooks
 	name map[*Hooks]string
 
-	implied atomic.Pointer[func(filter string) []string] // see Engine.SetImpliedFilters
+	implied atomic.Value // the function of Engine.SetImpliedFilters
 
 	deriver  Deriver
 	derivers uint32 // the number of calls to SetDeriver

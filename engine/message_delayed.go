@@ -30,7 +30,8 @@ type delayed struct {
 
 	ledger *ledger // of the waiting messages
 
-	publishers sync.Map // the qos2Packet of each *Message whose Publish hooks are running; see Engine.callHooksFor
+	publishersMu sync.Mutex              // a leaf lock
+	publishers   map[*Message]qos2Packet // of the messages whose Publish hooks are running; see Engine.callHooksFor
 
 	turn sync.Mutex // held while messages are published or handed over; the lane can inherit it from a tick
 
@@ -174,16 +175,27 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 // callHooksFor is callPublishHooks for a message whose publisher has to be persisted together with what [Engine.Delay] stores.
 func (e *Engine) callHooksFor(publisher qos2Packet, hooks []func(*Message) (bool, packet.ReasonCode), m *Message) (handled bool, code packet.ReasonCode, n int) {
 	if publisher.isPersisted() {
-		e.delayed.publishers.Store(m, publisher)
-		defer e.delayed.publishers.Delete(m)
+		e.delayed.notePublisher(m, publisher)
+		defer e.delayed.takePublisher(m)
 	}
 	return callPublishHooks(hooks, m)
 }
 
+func (d *delayed) notePublisher(m *Message, publisher qos2Packet) {
+	d.publishersMu.Lock()
+	defer d.publishersMu.Unlock()
+	if d.publishers == nil {
+		d.publishers = map[*Message]qos2Packet{}
+	}
+	d.publishers[m] = publisher
+}
+
 // takePublisher returns what callHooksFor has noted for m, or the zero value.
 func (d *delayed) takePublisher(m *Message) qos2Packet {
-	noted, _ := d.publishers.LoadAndDelete(m)
-	publisher, _ := noted.(qos2Packet)
+	d.publishersMu.Lock()
+	defer d.publishersMu.Unlock()
+	publisher := d.publishers[m]
+	delete(d.publishers, m)
 	return publisher
 }
 

@@ -215,8 +215,8 @@ func (z *Zone) ForeseeSubscribe(sent string) packet.ReasonCode {
 
 // Banned reports whether a ban matches the client, regardless of Zone.EnableBan.
 func (e *Engine) Banned(clientID, username string, ip netip.Addr) bool {
-	check := e.banCheck.Load()
-	return check != nil && (*check)(clientID, username, ip.Unmap())
+	check, _ := e.banCheck.Load().(banCheck)
+	return check != nil && check(clientID, username, ip.Unmap())
 }
 
 // HookStep is the predicted effect of one Publish hook on a message.

@@ -101,9 +101,9 @@ type reclaimable struct {
 type reclaimer struct {
 	task     task
 	found    []reclaimable // by the last census; guarded by space.mu
-	selected atomic.Pointer[[]reclaimable]
-	lastAt   atomic.Int64 // when it has last ended a session, or 0 if the alarm is not raised
-	count    atomic.Int64 // sessions since the alarm was raised
+	selected atomic.Value  // a []reclaimable
+	lastAt   atomic.Int64  // when it has last ended a session, or 0 if the alarm is not raised
+	count    atomic.Int64  // sessions since the alarm was raised
 }
 
 // note adds s, which v views, to r.found if it is reclaimable. f is its footprint. space.mu is held.
@@ -123,7 +123,7 @@ func (r *reclaimer) selectOldest(disk, memory int64) {
 	for ; n < len(all) && (disk > 0 || memory > 0); n++ {
 		disk, memory = disk-all[n].disk, memory-all[n].memory
 	}
-	r.selected.Store(new(all[:n]))
+	r.selected.Store(all[:n])
 	r.task.start() // the hooks must not be called during a pass
 }
 
@@ -138,12 +138,13 @@ func (sp *space) reclaimSessions(c *spaceplan.Census, state *spaceplan.State) {
 
 // endSelected is the work of the task.
 func (r *reclaimer) endSelected() (unfinished bool) {
-	e, selected := r.task.e, r.selected.Swap(nil)
+	e := r.task.e
+	selected, _ := r.selected.Swap([]reclaimable(nil)).([]reclaimable)
 	if selected == nil {
 		return false
 	}
 	before := r.count.Load()
-	for some := range slices.Chunk(*selected, timersPerRound) {
+	for some := range slices.Chunk(selected, timersPerRound) {
 		b := e.borrowBatch()
 		for _, x := range some {
 			if e.ctx.Err() == nil && e.killIf(b, x.s, func(r recordEdit) bool { return r.isReclaimable(b.now) }) {

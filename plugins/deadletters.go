@@ -137,8 +137,7 @@ func (s *Set) DeadLetters(ctx context.Context, kind, name, after string, limit i
 	if err != nil {
 		return page, err
 	}
-	index, _ := s.deadLetterIndexes.LoadOrStore(dead, new(deadLetterIndex))
-	page.Items, page.More, err = index.(*deadLetterIndex).list(ctx, dead, after, limit, func(x engine.OutboxEntry) DeadLetter {
+	page.Items, page.More, err = s.deadLetterIndexes.of(dead).list(ctx, dead, after, limit, func(x engine.OutboxEntry) DeadLetter {
 		return s.describeDeadLetter(kind, x)
 	})
 	page.Total = dead.Info().Len

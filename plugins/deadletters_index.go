@@ -9,6 +9,24 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
+// deadLetterIndexes has an index for each outbox that has been listed.
+type deadLetterIndexes struct {
+	mu       sync.Mutex
+	byOutbox map[*engine.Outbox]*deadLetterIndex
+}
+
+func (x *deadLetterIndexes) of(dead *engine.Outbox) *deadLetterIndex {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.byOutbox == nil {
+		x.byOutbox = map[*engine.Outbox]*deadLetterIndex{}
+	}
+	if x.byOutbox[dead] == nil {
+		x.byOutbox[dead] = new(deadLetterIndex)
+	}
+	return x.byOutbox[dead]
+}
+
 // A deadLetterIndex lets a list read only the part of an outbox that it shows. The outbox is not quite in the order of the keys,
 // because dead letters arrive from other nodes, and clocks are set.
 type deadLetterIndex struct {

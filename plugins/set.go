@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -66,7 +65,7 @@ type Set struct {
 
 	chain orderState
 
-	deadLetterIndexes sync.Map // a *deadLetterIndex for each *engine.Outbox that has been listed
+	deadLetterIndexes deadLetterIndexes
 }
 
 type entry struct {

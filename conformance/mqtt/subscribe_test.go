@@ -73,7 +73,7 @@ func TestResubscribe(t *testing.T) {
 	both(t, in311("MQTT-3.8.4-3"), in5("MQTT-3.8.4-3", "MQTT-3.8.4-4"), func(t *testing.T, v wire.Version) {
 		topic := unique()
 		c, pub := shared(t).connect(t, wire.Session{V: v}), shared(t).connect(t, wire.Session{V: v})
-		pub.retain(topic, "kept")
+		pub.publish(wire.Publish{Topic: topic, Payload: "kept", QoS: 2, Retain: true})
 		for qos := range byte(3) {
 			c.subscribe(topic, qos)
 			c.Receive(topic, "kept")
@@ -98,7 +98,7 @@ func TestResubscribe(t *testing.T) {
 		// Messages of QoS 0 do not wait for a full window: they alone may overtake, and not each other.
 		came, latest0 := map[int]bool{}, -1
 		next, subacks, retained, last := 0, 0, 0, false
-		for next < n || !last {
+		for next < n || !last || subacks < replacements {
 			p, err := c.TryRead(testkit.Timeout)
 			switch {
 			case err != nil:
@@ -111,7 +111,8 @@ func TestResubscribe(t *testing.T) {
 				t.Fatalf("got %s", p)
 			case p.Retain && p.Payload == "kept":
 				retained++
-				last = subacks == replacements
+				// The last replacement has QoS 2, and its retained message may precede its SUBACK.
+				last = last || p.QoS == 2 && subacks >= replacements-1
 			default:
 				i, err := strconv.Atoi(p.Payload)
 				if err != nil || p.Retain || i >= n || came[i] || p.QoS == 0 && i <= latest0 || p.QoS > 0 && i != next {

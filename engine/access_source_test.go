@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -391,7 +390,7 @@ func TestOffloadedHookKeepsAnswers(t *testing.T) {
 		w.e.AddTopicSource("first", 1, topicOracle{first})
 		w.e.AddTopicSource("second", 0, topicOracle{second})
 		w.e.AddHooks("rewrite", Hooks{
-			PublishMemory: func(*Message) int64 { return membudget.Small + 1 },
+			PublishTurn: func(*Message) Turn { return func() func() { return func() {} } },
 			Publish: func(m *Message) (bool, packet.ReasonCode) {
 				if !w.e.Authorized(&ClientInfo{ClientID: m.From}, ActionPublish, "new") {
 					return false, packet.NotAuthorized

@@ -2,9 +2,9 @@ package engine
 
 import (
 	"context"
+	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 )
 
 // manyFilters is the largest number of topic filters, in one packet or one ending session, that is processed on the
@@ -54,16 +54,16 @@ func (c *Conn) offloadPublish(b *Batch, p *packet.Publish, step publishStep) Nex
 	}))
 }
 
-// offloadHooks passes b.msg to the Publish hooks from index first, once the node has the given memory for them, and then routes it.
-func (c *Conn) offloadHooks(b *Batch, p *packet.Publish, hooks []func(*Message) (bool, packet.ReasonCode), first int, bytes int64) Next {
+// offloadHooks passes b.msg to the Publish hooks from index first, once it has their turn, and then routes it.
+func (c *Conn) offloadHooks(b *Batch, p *packet.Publish, hooks []func(*Message) (bool, packet.ReasonCode), first int, await Turn) Next {
 	return c.offloadPublish(b, p, func(c *Conn, b *Batch, p *packet.Publish, en *topicEntry) Next {
-		turn := membudget.AwaitTurn(bytes)
-		defer turn.Release()
+		release := sync.OnceFunc(await())
+		defer release()
 		if b.derivation.isOrphaned() {
 			return c.dropAbandoned(b, p)
 		}
 		en, next := c.runPublishHooks(b, p, en, hooks, first)
-		turn.Release() // validations and rules wait for the same budget
+		release() // validations and rules wait for the same budget
 		switch {
 		case en == nil:
 			return next

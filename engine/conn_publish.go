@@ -7,7 +7,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
-	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 )
 
 // handleClientPublish decodes a client's PUBLISH into b.msg, validates it against the zone's limits, and routes it.
@@ -124,8 +123,8 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 		if h.screensDelayed(en.topic) {
 			return c.screenDelayed(b, p, en, h, first)
 		}
-		if bytes := h.memoryFor(&b.msg); bytes > membudget.Small {
-			return c.offloadHooks(b, p, h.publish, first, bytes)
+		if await := h.turnFor(&b.msg); await != nil {
+			return c.offloadHooks(b, p, h.publish, first, await)
 		}
 		var next Next
 		if en, next = c.runPublishHooks(b, p, en, h.publish, first); en == nil {

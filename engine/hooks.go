@@ -52,9 +52,9 @@ type Hooks struct {
 	Publish func(m *Message) (handled bool, code packet.ReasonCode)
 	// DollarOnly declares that Publish ignores messages whose topic does not begin with "$", so the engine may skip those calls.
 	DollarOnly bool
-	// PublishMemory estimates the bytes that Publish needs for m. If they are many, a client's message leaves the event loop and waits
-	// for its turn before the Publish hooks. So does a message of [Engine.PublishStored].
-	PublishMemory func(m *Message) int64
+	// PublishTurn returns nil unless Publish needs much memory for m. Otherwise a client's message leaves the event loop and waits
+	// for that turn before the Publish hooks. So does a message of [Engine.PublishStored].
+	PublishTurn func(m *Message) Turn
 	// Accepted is called for each message that has passed all Publish hooks, with their changes, and the [Validator]. The
 	// message is routed afterwards. In a cluster it is called only on the publisher's node.
 	Accepted func(m *Message)
@@ -126,7 +126,7 @@ type hookSet struct {
 	unsubscribed       []func(ClientName, Subscription)
 	terminated         []func(ClientName, string)
 	publish            []func(*Message) (bool, packet.ReasonCode)
-	publishMemory      []func(*Message) int64
+	publishTurn        []func(*Message) Turn
 	accepted           []func(*Message)
 	delivered          []func(ClientName, *Message)
 	acked              []func(ClientName, *Message)
@@ -207,7 +207,7 @@ func (t *hookTable) rebuild() {
 		collect(&s.unsubscribed, h.Unsubscribed, h.Unsubscribed != nil)
 		collect(&s.terminated, h.Terminated, h.Terminated != nil)
 		collect(&s.publish, h.Publish, h.Publish != nil)
-		collect(&s.publishMemory, h.PublishMemory, h.PublishMemory != nil)
+		collect(&s.publishTurn, h.PublishTurn, h.PublishTurn != nil)
 		collect(&s.accepted, h.Accepted, h.Accepted != nil)
 		collect(&s.delivered, h.DeliveredTo, h.DeliveredTo != nil)
 		collect(&s.acked, h.AckedBy, h.AckedBy != nil)
@@ -239,3 +239,6 @@ func (s *Session) names() ClientName {
 	defer s.e.sessions.mu.RUnlock()
 	return ClientName{s.clientID, s.username, s.hasUsername}
 }
+
+// A Turn waits until the node has the resources for slow work, and returns the function that releases them.
+type Turn func() (release func())

@@ -5,23 +5,24 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/turns"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
-	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 )
 
-// memoryFor returns the most memory that one of the Publish hooks needs for m.
-func (h *hookSet) memoryFor(m *Message) (bytes int64) {
-	for _, estimate := range h.publishMemory {
-		bytes = max(bytes, estimate(m))
+// turnFor returns the first turn that a Publish hook asks for, or nil. A second one could wait for the first.
+func (h *hookSet) turnFor(m *Message) Turn {
+	for _, ask := range h.publishTurn {
+		if await := ask(m); await != nil {
+			return await
+		}
 	}
-	return bytes
+	return nil
 }
 
 // callHooksInTurn calls the Publish hooks. If they need much memory for m and the caller may wait, it first waits for its turn.
 func (b *Batch) callHooksInTurn(h *hookSet, publisher qos2Packet, m *Message) (handled bool, code packet.ReasonCode) {
 	if b.derivation.mayWait {
-		if bytes := h.memoryFor(m); bytes > membudget.Small {
-			turn := membudget.AwaitTurn(bytes)
-			defer turn.Release()
+		if await := h.turnFor(m); await != nil {
+			release := await()
+			defer release()
 		}
 	}
 	handled, code, _ = b.e.callHooksFor(publisher, h.publish, m)

@@ -8,6 +8,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook/internal/sandbox"
 )
@@ -63,7 +64,7 @@ func (p *Scripts) hooks(e event) (h engine.Hooks) {
 		h.Unsubscribed = notifyFilter
 	case onPublish:
 		h.Publish = p.publish // no Foresee hook: a dry run has no payload, which most scripts need
-		h.PublishMemory = publishMemory
+		h.PublishTurn = publishTurn
 	case onDelivered:
 		h.DeliveredTo = notifyMessage
 	case onAcked:
@@ -80,12 +81,19 @@ func (p *Scripts) notify(e event, c engine.ClientName, args ...lua.LValue) {
 	}
 }
 
-// publishMemory assumes that a script decodes the payload as JSON.
-func publishMemory(m *engine.Message) int64 {
+// publishTurn assumes that a script decodes the payload as JSON.
+func publishTurn(m *engine.Message) engine.Turn {
 	if hidden(m.Topic) {
-		return 0
+		return nil
 	}
-	return sandbox.MemoryFor(m.Payload)
+	bytes := sandbox.MemoryFor(m.Payload)
+	if bytes <= membudget.Small {
+		return nil
+	}
+	return func() func() {
+		turn := membudget.AwaitTurn(bytes)
+		return turn.Release
+	}
 }
 
 // publish passes a message through each script in turn. It modifies m only at the end, because the engine calls it

@@ -262,7 +262,7 @@ func TestPackages(t *testing.T) {
 		t.Fatal(err)
 	}
 	released, err := os.ReadDir(dist)
-	if got := strings.Count(string(sums), "\n"); err != nil || got != len(released)-1 {
+	if got := strings.Count(string(sums), "\n"); err != nil || got != len(released)-2 { // without itself and the mark of dist.sh
 		t.Errorf("SHA256SUMS: got %d lines, want one for each other file of %v, %v", got, released, err)
 	}
 }

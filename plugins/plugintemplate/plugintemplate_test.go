@@ -38,7 +38,7 @@ func (l *lines) take() string {
 func TestEveryHook(t *testing.T) {
 	left := []string{
 		"Foresee", "Happened", "Lost", // for the broker's own diagnosis
-		"DollarOnly", // not a hook
+		"DollarOnly", "PublishTurn", // not hooks
 	}
 	hooks := reflect.ValueOf((&template{}).hooks())
 	for i := range hooks.NumField() {

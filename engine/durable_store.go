@@ -122,10 +122,6 @@ var ErrDiskFull = errors.New("the disk is full")
 // ErrSuperseded is wrapped by the error of Store.Err once the journal belongs to another engine. That is no failure of the store.
 var ErrSuperseded = errors.New("the journal has a new owner")
 
-// ErrOtherFiles is wrapped by the warning of a store that is nearly full because other files have taken its space. If they
-// have left very little, the queues of clients keep all their messages, and grow until the store is full.
-var ErrOtherFiles = errors.New("other files take most of it")
-
 type storeFull struct{}
 
 func (storeFull) Error() string { return "the store has reached its limit" }

@@ -182,7 +182,7 @@ func (e *Engine) storeAlarm() {
 	e.space.noteStore(err, warning)
 	if warning != nil && err == nil {
 		summary := warning.Error()
-		if !e.space.displaced.Load() {
+		if !e.isDisplaced() {
 			summary += "; until then, " + largestAreLimited
 		}
 		e.alarms.Raise(alarm.StoreNearlyFull.New(summary))

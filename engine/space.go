@@ -22,7 +22,6 @@ type space struct {
 	retained, delayed, replays ledger
 
 	nearlyFull atomic.Bool  // the store warns, or is full
-	displaced  atomic.Bool  // other files are the cause
 	congested  atomic.Bool  // see isStoreCongested
 	pressed    atomic.Bool  // the full store has had no room for a message since the last pass
 	missing    atomic.Int64 // bytes that the store lacks for copying its borrowed pages
@@ -98,7 +97,13 @@ const minSharedDisk = 256 << 20
 
 // isCrowdedOut reports whether other files have left the store so little that the disk is as good as full. Dropping messages would then
 // only postpone the rejections for a moment.
-func (sp *space) isCrowdedOut() bool { return sp.displaced.Load() && sp.e.usableDisk() < minSharedDisk }
+func (sp *space) isCrowdedOut() bool { return sp.e.isDisplaced() && sp.e.usableDisk() < minSharedDisk }
+
+// isDisplaced reports whether other files take most of the store's disk.
+func (e *Engine) isDisplaced() bool {
+	store, ok := e.durable.store.(interface{ IsDisplaced() bool })
+	return ok && store.IsDisplaced()
+}
 
 // usedDisk returns the live bytes in this node's store.
 func (e *Engine) usedDisk() int64 {
@@ -137,7 +142,6 @@ func (sp *space) noteStore(err, warning error) {
 	if !full {
 		sp.overdrawn.Store(0)
 	}
-	sp.displaced.Store(errors.Is(warning, ErrOtherFiles))
 	if now := full || warning != nil; sp.nearlyFull.Swap(now) != now {
 		sp.dueAt.Store(1)
 	}

@@ -111,6 +111,7 @@ func mountpointIn[G any](groups map[string]*G, topic string) string {
 // measure is one pass. It sets the limits for the given memory pressure. sp.mu is held.
 func (sp *space) measure(pressure MemoryPressure) {
 	e := sp.e
+	wasCrowdedOut := sp.isCrowdedOut() // other files may come or go during the pass, and usable must not be seen without its cause
 	began, used, usable := e.time(), e.usedDisk(), e.usableDisk()
 	c := sp.takeCensus()
 	sp.addQuotas(c)
@@ -123,7 +124,7 @@ func (sp *space) measure(pressure MemoryPressure) {
 		SessionSize:    sizeSession,
 		Adopted:        sp.adopted.Load(),
 		NearlyFull:     sp.nearlyFull.Load(),
-		Displaced:      sp.isCrowdedOut(),
+		Displaced:      wasCrowdedOut || sp.isCrowdedOut(),
 		Rejecting:      pressed && givesWay,
 		Protected:      protected,
 		Draining:       e.draining.Load(),

@@ -72,8 +72,9 @@ type PageFiles struct {
 	// checkDir returns an error if the directory is not in its place, as when its disk is not mounted.
 	checkDir func() error
 
-	bytes    atomic.Int64 // on disk
-	capacity atomic.Int64 // see PageSpace
+	bytes     atomic.Int64 // on disk
+	capacity  atomic.Int64 // see PageSpace
+	displaced atomic.Bool  // see IsDisplaced
 
 	mu     sync.Mutex
 	sizes  map[uint64]int64 // on disk, by number

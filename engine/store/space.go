@@ -152,18 +152,21 @@ func (d *Disk) measure(now time.Time) {
 	urgent := d.slack < cleanAt || d.stuck || d.pressed || d.converting() || d.isSettling()
 	d.mu.Unlock()
 
-	// The client reads the capacity when it learns of a new state.
-	slack := min(limitSlack, diskSlack)
+	// The client reads the capacity at any time, and must never see one that other files have lowered without that cause.
+	slack, wasDisplaced := min(limitSlack, diskSlack), d.IsDisplaced()
+	displaced := d.haveOtherFilesMost(capacity, limitSlack, diskSlack)
+	d.pages.displaced.Store(displaced || wasDisplaced)
 	if slack < maxLength {
 		d.pages.capacity.Store(max(capacity, 1))
 	}
+	d.pages.displaced.Store(displaced)
 	if (cleaning || d.congested.Load()) && !d.atLimit { // the cleaner's copies, and garbage that it is about to free, may use the reserve
 		d.updateFull(min(limitSlack, maxLength-size)+size, diskSlack)
 	} else {
 		d.updateFull(limitSlack, diskSlack)
 	}
 	garbage, pageGarbage := max(used-live, 0), max(paged-livePages(d.client), 0)
-	d.updateWarning(used+paged-garbage-pageGarbage, used+paged, limitSlack, diskSlack)
+	d.updateWarning(used+paged-garbage-pageGarbage, used+paged, limitSlack, diskSlack, displaced != wasDisplaced)
 	margin := d.margin(capacity)
 	congested := slack-int64(d.Staged()-min(d.end, d.Staged())) < margin/2 && slack+garbage+pageGarbage > margin/2 && (garbage > size || garbage+pageGarbage > size+margin/4)
 	if d.congested.Swap(congested) != congested {
@@ -243,29 +246,35 @@ func (d *Disk) fullErr() error {
 	return nil
 }
 
+// haveOtherFilesMost returns the next value of IsDisplaced. It ends only a segment beyond the threshold, so that it does not flap.
+func (d *Disk) haveOtherFilesMost(capacity, limitSlack, diskSlack int64) bool {
+	var bias int64
+	if d.IsDisplaced() {
+		bias = d.o.SegmentSize
+	}
+	return diskSlack-bias < limitSlack && capacity+reserveSegments*d.o.SegmentSize+d.headroom-bias < d.diskSize/2
+}
+
+// IsDisplaced reports whether other files take most of the disk, and thereby limit the capacity of [Disk.PageSpace].
+func (d *Disk) IsDisplaced() bool { return d.pages.displaced.Load() }
+
 // updateWarning sets the warning when live data takes more than 80% of what the store can hold, or when less than two
 // segments are left for more. Garbage counts as free, because the cleaner reclaims it in time.
-func (d *Disk) updateWarning(live, used, limitSlack, diskSlack int64) {
+func (d *Disk) updateWarning(live, used, limitSlack, diskSlack int64, hasNewCause bool) {
 	capacity := used + min(limitSlack, diskSlack)
 	margin := d.margin(capacity)
 	warned := d.Warning() != nil
 	if warned {
 		margin += d.o.SegmentSize / 2
 	}
-	// While the warning lasts, its cause changes only a segment beyond the threshold, so that it does not flap.
-	wasDisplaced, bias := errors.Is(d.Warning(), engine.ErrOtherFiles), int64(0)
-	if wasDisplaced {
-		bias = d.o.SegmentSize
-	}
-	displaced := diskSlack-bias < limitSlack && capacity+reserveSegments*d.o.SegmentSize+d.headroom-bias < d.diskSize/2
 	switch low := capacity-live < margin; {
-	case low == warned && (!low || displaced == wasDisplaced):
+	case low == warned && (!low || !hasNewCause):
 		return
 	case low:
 		err := fmt.Errorf("the disk that holds %s is nearly full; free disk space, or delete sessions, retained messages or streams",
 			filepath.Clean(d.o.Dir))
-		if displaced {
-			err = fmt.Errorf("the disk that holds %s is nearly full, and %w; free disk space", filepath.Clean(d.o.Dir), engine.ErrOtherFiles)
+		if d.IsDisplaced() {
+			err = fmt.Errorf("the disk that holds %s is nearly full, and other files take most of it; free disk space", filepath.Clean(d.o.Dir))
 		} else if limitSlack < diskSlack {
 			err = fmt.Errorf("the store is close to its limit of %d bytes; raise store.max_bytes, or delete sessions, retained messages or streams",
 				d.o.maxBytes())

@@ -251,8 +251,8 @@ func TestStoreFillsDisk(t *testing.T) {
 			f := newSmallFS()
 			q := startQueues(t, f, nil)
 			q.fill(fanOut)
-			if err := q.d.Warning(); errors.Is(err, engine.ErrOtherFiles) {
-				t.Errorf("the store has filled the disk itself, but warns: %v", err)
+			if q.d.IsDisplaced() {
+				t.Errorf("the store has filled the disk itself, but warns: %v", q.d.Warning())
 			}
 			if free, _, _ := f.Space(""); free < smallDisk/diskShare || q.Live() < smallDisk/3 {
 				t.Errorf("full with %d bytes free and %d bytes live", free, q.Live())

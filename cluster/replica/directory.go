@@ -103,7 +103,8 @@ func (n *Node) storeOptions(own bool, home string) store.Options {
 }
 
 // openOwn opens the own journal. It returns a plain one, or else starts its group and returns nil.
-func (n *Node) openOwn() (*store.Disk, error) {
+func (n *Node) openOwn() (_ *store.Disk, err error) {
+	defer func() { n.isOwnUnknown = err != nil && !isDamage(err) }()
 	d, err := store.Open(n.o.Store)
 	if err != nil {
 		return nil, err
@@ -116,6 +117,15 @@ func (n *Node) openOwn() (*store.Disk, error) {
 		return nil, err
 	}
 	return nil, n.openGroup(true, "")
+}
+
+// probeOwn starts the group of the own journal, if it has one.
+func (n *Node) probeOwn() error {
+	d, err := n.openOwn()
+	if d != nil {
+		_ = d.Close() // nothing was loaded
+	}
+	return err
 }
 
 // openGroup opens and starts the own journal's group, or the group of the copy of home.
@@ -214,6 +224,11 @@ func (n *Node) copyFor(h hello) (*group, error) {
 		return nil, err
 	}
 	defer n.leave()
+	if h.Create && n.isOwnUnknown { // a second copy of the own home would collide with the journal
+		if err := n.probeOwn(); n.isOwnUnknown {
+			return nil, fmt.Errorf("open the own journal: %w", err)
+		}
+	}
 	n.mu.Lock()
 	g, f := n.groups[h.Home], n.unopened[h.Home]
 	n.mu.Unlock()

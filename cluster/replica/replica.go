@@ -98,6 +98,8 @@ type Node struct {
 
 	// gate is held while a directory is opened, created, converted, moved or deleted. It is taken before mu.
 	gate chan struct{}
+	// isOwnUnknown means that the own journal could not be opened, so it may belong to any home. Guarded by gate.
+	isOwnUnknown bool
 
 	mu       sync.Mutex // guards the fields below; it is never held together with a group's lock
 	groups   map[string]*group
@@ -141,9 +143,7 @@ func Open(o Options) (*Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the replicas: %w", err)
 	}
-	if d, err := n.openOwn(); err == nil && d != nil { // Own tries again and reports an error
-		_ = d.Close() // nothing was loaded
-	}
+	_ = n.probeOwn() // Own tries again and reports an error
 	for _, home := range homes {
 		_, _ = n.openCopy(home) // it logs and records the error
 	}

@@ -44,6 +44,11 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
+// In this run, a failed sync keeps a node from opening its own journal, while the leader asks it to create a copy of that home.
+func TestOwnHomeGetsNoSecondCopy(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) { testkit.Must(t, simulate(t, 41646412, plant{}, counts{})) })
+}
+
 // TestSimulationCatchesPlantedErrors shows that the checks can fail.
 func TestSimulationCatchesPlantedErrors(t *testing.T) {
 	for _, c := range []struct {

@@ -640,7 +640,7 @@ func (s *simulation) rollBack(id string) bool {
 	if s.violated != nil || s.engines[0].node.o.Node == id || s.status(id).Own || !slices.Contains(s.placement(s.engines[0].node.o.Node), id) || !s.mayLose(id) {
 		return false
 	}
-	last := s.status(s.engines[0].node.o.Node).Last
+	last := max(s.status(s.engines[0].node.o.Node).Last, s.status(id).Last) // a leader's own disk can lag behind its followers
 	delete(s.backups, id)
 	s.kill(id, func(*disk) *disk { return backup })
 	s.restart(id)

@@ -67,6 +67,7 @@ func (n *Node) takeReservedVote(group identity) error {
 		return ignoreMissing(err)
 	}
 	if err := n.recordVote(record); err != nil {
+		_ = n.fs.Remove(record) // no copy was created, so the vote can still be taken; a record that stays only forfeits it
 		return fmt.Errorf("record a reserved vote: %w", err)
 	}
 	_, err := n.createCopy(group)

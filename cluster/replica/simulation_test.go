@@ -49,6 +49,11 @@ func TestOwnHomeGetsNoSecondCopy(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) { testkit.Must(t, simulate(t, 41646412, plant{}, counts{})) })
 }
 
+// In this run, a sync fails while a node records its reserved vote, which the home needs because the owner's disk is lost.
+func TestReservedVoteSurvivesAFailedSync(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) { testkit.Must(t, simulate(t, 41648485, plant{}, counts{})) })
+}
+
 // TestSimulationCatchesPlantedErrors shows that the checks can fail.
 func TestSimulationCatchesPlantedErrors(t *testing.T) {
 	for _, c := range []struct {

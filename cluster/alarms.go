@@ -62,6 +62,9 @@ func (c *Cluster) adviseVerdict(v Verdict) string {
 	if v == wrongCookie && c.o.CookieAdvice != "" {
 		return " " + c.o.CookieAdvice
 	}
+	if s := c.store.Load(); v == wrongVersion && s != nil && s.IsRollbackPrevented() {
+		return " Release 0.10.0 would drop some of this cluster's dead letters. Upgrade that node, or retry or delete them."
+	}
 	return refusalAdvice[v]
 }
 

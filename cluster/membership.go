@@ -170,16 +170,16 @@ func (c *Cluster) diagnoseNoLeader(ctx context.Context) string {
 	return "the cluster has no leader; cannot reach " + formatUnreachable(failed)
 }
 
-// updateOwnRecord writes this node's member record if it is missing or has an outdated address or version.
+// updateOwnRecord writes this node's member record if it is missing or outdated.
 func (c *Cluster) updateOwnRecord(ctx context.Context) error {
 	s := c.store.Load()
 	row, exists := s.MemberRecord(c.self)
 	want := c.ownRecord()
-	want.Joined = row.Joined
+	want.Joined, want.LongDeadLetters = row.Joined, s.HasLongDeadLetters()
 	if exists && row == want {
 		return nil
 	}
-	err := s.PutMember(ctx, c.ownRecord(), true)
+	err := s.PutMember(ctx, want, true)
 	if errors.Is(err, raftstore.ErrExists) && c.isNameVacated() {
 		// Nodes that have exchanged their names would wait for each other, so this one releases its old name first.
 		want.Name = c.self + "@" + hostOf(c.o.Node)

@@ -29,7 +29,7 @@ import (
 const dirFormat = 1
 
 // noRollbackFormat has the same layout, and so has format 2, which releases up to 0.10.0 wrote.
-// Release 0.10.0 refuses it; see [Store.PreventRollback].
+// Release 0.10.0 refuses it; see rollback.go.
 const noRollbackFormat = 3
 
 const (
@@ -122,21 +122,6 @@ func (s *Store) loadIdentity(files smallFiles, x *stored) error {
 		return nil
 	}
 	return s.writeSmallFile(nodeIDFile, []byte(d.nodeID), x)
-}
-
-// PreventRollback makes release 0.10.0 refuse this node's data directory. Call it before the node stores something that this release
-// would open and then damage.
-func (s *Store) PreventRollback() error {
-	s.restartMu.Lock()
-	defer s.restartMu.Unlock()
-	if s.dir.format == noRollbackFormat {
-		return nil
-	}
-	if err := atomicfile.WriteFile(filepath.Join(s.dir.path, formatFile), encodeFormat(noRollbackFormat), 0o600); err != nil {
-		return fmt.Errorf("write the data directory: %w", err)
-	}
-	s.dir.format = noRollbackFormat
-	return nil
 }
 
 // loadSealKey sets the sealing key. Without one in the file, it creates a key for a new directory, and otherwise takes it from the log.

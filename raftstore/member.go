@@ -28,6 +28,8 @@ type Member struct {
 	Rack    string `json:"rack,omitempty"` // its failure domain
 	// Tiebreaker means that the node serves no clients.
 	Tiebreaker bool `json:"tiebreaker,omitempty"`
+	// LongDeadLetters means that release 0.10.0 would cut the node's dead letters; see rollback.go.
+	LongDeadLetters bool `json:"long_dead_letters,omitempty"`
 
 	Voter  bool `json:"-"`
 	Leader bool `json:"-"`

@@ -1,0 +1,93 @@
+package raftstore
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
+)
+
+// Release 0.10.0 would open long dead letters and then cut them, also on a node that only adopts them. A node that has them therefore
+// says so in its member row. Every node that sees such a row gives its data directory a format that 0.10.0 refuses, and rejects the
+// connections of a node that has missed the row and was rolled back. The format stays after the row has changed, because some of the
+// dead letters may still be on disk.
+//
+// TODO: delete this file when featurelevel.Min exceeds the level of 0.10.0.
+
+// longDeadLetters has the names of this node's queues whose dead letters are long.
+type longDeadLetters struct {
+	mu     sync.Mutex
+	queues map[string]struct{} // guarded by mu
+}
+
+// PreventRollback records that the dead letters of a queue are long. Call it before they grow further.
+func (s *Store) PreventRollback(queue string) error {
+	if err := s.writeNoRollbackFormat(); err != nil {
+		return err
+	}
+	s.long.mu.Lock()
+	defer s.long.mu.Unlock()
+	s.long.queues[queue] = struct{}{}
+	s.fsm.wake(changed(Members)) // the watcher that writes this node's row
+	return nil
+}
+
+// AllowRollback ends PreventRollback for a queue. It does not change the format of any data directory.
+func (s *Store) AllowRollback(queue string) {
+	s.long.mu.Lock()
+	defer s.long.mu.Unlock()
+	delete(s.long.queues, queue)
+	s.fsm.wake(changed(Members))
+}
+
+// HasLongDeadLetters returns the value of Member.LongDeadLetters that this node's row should have.
+func (s *Store) HasLongDeadLetters() bool {
+	s.long.mu.Lock()
+	defer s.long.mu.Unlock()
+	return len(s.long.queues) > 0
+}
+
+// IsRollbackPrevented reports whether a member has long dead letters, and no member has been rolled back yet.
+func (s *Store) IsRollbackPrevented() bool {
+	return slices.ContainsFunc(s.MemberRecords(), func(m Member) bool { return m.LongDeadLetters }) && s.HasLevel(featurelevel.LongDeadLetters)
+}
+
+// rollbackLoop writes the format that the members' rows require, until that has succeeded or ctx ends.
+func (s *Store) rollbackLoop(ctx context.Context) {
+	for {
+		members := s.Watch(Members)
+		var retry <-chan time.Time
+		if s.IsRollbackPrevented() {
+			err := s.writeNoRollbackFormat()
+			if err == nil {
+				return
+			}
+			s.log.Error("cannot protect dead letters from a rollback", "err", err)
+			retry = time.After(time.Minute)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-members:
+		case <-retry:
+		}
+	}
+}
+
+func (s *Store) writeNoRollbackFormat() error {
+	s.restartMu.Lock()
+	defer s.restartMu.Unlock()
+	if s.dir.format == noRollbackFormat {
+		return nil
+	}
+	if err := atomicfile.WriteFile(filepath.Join(s.dir.path, formatFile), encodeFormat(noRollbackFormat), 0o600); err != nil {
+		return fmt.Errorf("write the data directory: %w", err)
+	}
+	s.dir.format = noRollbackFormat
+	return nil
+}

@@ -22,7 +22,7 @@ func (x *subject) reviewOffline(ctx context.Context, s *Session, wait bool) bool
 		e.sessions.mu.RLock()
 		verified, _, _ := s.knownLogin()
 		e.sessions.mu.RUnlock()
-		x.info.UnverifiedUsername = e.settings.Load().VerifyUsernames && e.isUnverified(x.info.Username, verified, e.tenants.of(s.clientID), s.policy())
+		x.info.UnverifiedUsername = e.distrustsUsername(x.info.Username, verified, e.tenants.of(s.clientID), s.policy())
 	}
 	s.subMu.Lock()
 	subs := s.subs.all()

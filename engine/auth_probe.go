@@ -66,7 +66,7 @@ func ProbeLogin(ctx context.Context, l *Listener, p Probe) (out ProbeResult) {
 		out.Client, out.Claimant = c.describeAdmitted(hs), *c.claimant()
 		out.Client.Attributes = attributes
 		ofListener, _ := c.bothZones()
-		out.GuardsUsername = l.e.settings.Load().VerifyUsernames && l.e.isUnverified(r.Username, 0, c.tenant, ofListener)
+		out.GuardsUsername = l.e.distrustsUsername(r.Username, 0, c.tenant, ofListener)
 	}
 	return out
 }

@@ -15,6 +15,11 @@ func (e *Engine) isUnverified(username string, verified Names, t *tenant, z *Zon
 	return username != "" && verified&NameUsername == 0 && t == nil && !e.allowsAnonymous(z) && !e.allowsLocal(z)
 }
 
+// distrustsUsername returns ClientInfo.UnverifiedUsername for a login that has no connection.
+func (e *Engine) distrustsUsername(username string, verified Names, t *tenant, z *Zone) bool {
+	return e.settings.Load().VerifyUsernames && e.isUnverified(username, verified, t, z)
+}
+
 // hasUnverifiedUsername returns ClientInfo.UnverifiedUsername.
 func (c *Conn) hasUnverifiedUsername() bool {
 	return c.unverified && c.l.e.settings.Load().VerifyUsernames

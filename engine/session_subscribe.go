@@ -565,7 +565,7 @@ func (s *Session) endSub(b *Batch, u *sub) {
 	b.noteMember(u)
 }
 
-// noteSuspension stores that u has been suspended or reactivated, and ends its feed or continues its replay.
+// noteSuspension stores that u has been suspended, reactivated or made provisional, and ends its feed or continues its replay.
 func (s *Session) noteSuspension(b *Batch, u *sub, provisional bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -170,7 +170,7 @@ func (e *Engine) ExplainAdmission(c *ClientInfo, d Decision) (step string, err e
 		r.ClientID = r.Username
 	}
 	template, verified := cmp.Or(d.Mountpoint, zone.load().Mountpoint), d.VerifiedNames(r.ClientID, r.Username, false)
-	c.UnverifiedUsername = e.settings.Load().VerifyUsernames && e.isUnverified(r.Username, verified, t, zone.load())
+	c.UnverifiedUsername = e.distrustsUsername(r.Username, verified, t, zone.load())
 	if c.UnverifiedUsername && insertsUsername(template) {
 		return "mountpoint", errors.New(unverifiedMountText)
 	}

@@ -2,6 +2,7 @@ package lwm2m
 
 import (
 	"bytes"
+	"context"
 	"encoding/base64"
 	"fmt"
 	"strings"
@@ -12,6 +13,8 @@ import (
 	"github.com/plgd-dev/go-coap/v3/message/codes"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/coapnet"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/coapnet/coaptest"
@@ -150,6 +153,52 @@ func TestConfirmedValuesHaveQoS1(t *testing.T) {
 			}
 			w.equal("QoS of a confirmable notification", w.app.Message().QoS, 1)
 		}
+	})
+}
+
+// onlyQoS0 is a source of access rules that let the device publish only with QoS 0.
+type onlyQoS0 struct{}
+
+func (r onlyQoS0) FetchRules(context.Context, *engine.ClientInfo) (engine.Authorizer, error) {
+	return r, nil
+}
+
+func (onlyQoS0) OnFailure() engine.Verdict { return engine.Deny }
+
+func (onlyQoS0) OptionDependent() bool { return true }
+
+func (onlyQoS0) Authorize(*engine.ClientInfo, engine.Action, string) engine.Verdict {
+	return engine.Ignore
+}
+
+func (onlyQoS0) AuthorizeWith(c *engine.ClientInfo, action engine.Action, _ string, qos packet.QoS, _ bool) engine.Verdict {
+	if c.ClientID == "ep1" && action == engine.ActionPublish && qos > 0 {
+		return engine.Deny
+	}
+	return engine.Ignore
+}
+
+func TestAccessRulesThatAllowOnlyQoS0(t *testing.T) {
+	run(t, func(w *world, d *coaptest.Device) {
+		w.Engine.AddRuleSource("qos", 0, onlyQoS0{})
+		w.register("lt=3000")
+		w.app.SubscribeWithQoS("lwm2m/+/up/#", 1)
+		w.command("observe", `{"path":"/3/0/9"}`)
+		m := d.Take()
+		notification := func(sequence uint32) *coapnet.Message {
+			return d.Message(codes.Content, m.Token, "42").WithUint(message.Observe, sequence)
+		}
+		d.Respond(m, notification(1))
+		w.equal("QoS of the response", w.app.Message().QoS, 0)
+		d.Say(notification(2))
+		d.Want(message.Acknowledgement, codes.Empty)
+		w.equal("QoS of the notification", w.app.Message().QoS, 0)
+
+		rules, _ := acl.Parse("rules", strings.NewReader(`{deny, {client, "ep1"}, publish, ["#"]}.`))
+		w.Engine.AddAuthorizer("rules", 0, rules)
+		d.Say(notification(3))
+		d.Want(message.Acknowledgement, codes.Empty)
+		w.quiet()
 	})
 }
 

@@ -184,6 +184,9 @@ func (d *device) report(to channel, c *command, r result, more map[string]any, c
 			// out with QoS 0.
 			d.client.Peer().Drop("not_stored")
 			d.publish(to, payload)
+		case code == codes.Forbidden && confirmed:
+			// The access rules may allow QoS 0, and the device does not learn of a denial.
+			d.publish(to, payload)
 		}
 	})
 }

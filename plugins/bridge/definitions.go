@@ -19,7 +19,7 @@ import (
 )
 
 // A bridge that is created through the API is a replicated record with the values of its keys. If a node's configuration
-// has a bridge of the same name, that one takes precedence on the node.
+// has a bridge of the same name with an address, that one takes precedence on the node.
 
 // testTimeout limits a connection test.
 const testTimeout = 10 * time.Second
@@ -73,8 +73,12 @@ func Check(base *config.Config, bridge string, values map[string]string) error {
 // loadDefinition applies the stored definition, unless the node's configuration has the bridge. plugin.mu is held.
 func (b *bridge) loadDefinition(base *config.Config) {
 	text := outbox.Read(b.env.Store)[definitionPrefix+b.name]
-	if text == b.definition || b.settings != nil && b.definition == "" {
+	isConfigured := b.settings != nil && b.definition == ""
+	if text == b.definition || isConfigured && b.settings.address != "" {
 		return
+	}
+	if isConfigured {
+		b.log.Warn("configuration keys of a stored bridge are ignored", "use", "lacewing ctl bridges set "+b.name+" KEY=VALUE")
 	}
 	b.disconnect()
 	b.settings, b.definition = nil, text

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 )
 
@@ -88,8 +89,11 @@ func (r *relay) sampleEcho(p *packet.Publish) {
 func (r *relay) checkEcho(p *packet.Publish) {
 	if x := &r.echoCheck; x.consume(p) {
 		if x.returned++; x.returned == echoEvidence {
-			r.setEchoing(fmt.Errorf("it ignores the bridge flag, so local subscribers get those messages twice; set %s = mqttv5, or %s = off",
-				r.keyName("proto_ver"), r.keyName("bridge_mode")))
+			advice := fmt.Sprintf("set %s = mqttv5, or %s = off", r.keyName("proto_ver"), r.keyName("bridge_mode"))
+			if r.settings.source == plugins.SourceAPI { // the configuration's keys do not apply to it
+				advice = "run lacewing ctl bridges set " + r.name + " bridge_mode=off, or proto_ver=mqttv5"
+			}
+			r.setEchoing(errors.New("it ignores the bridge flag, so local subscribers get those messages twice; " + advice))
 		}
 	}
 }

@@ -78,6 +78,30 @@ func TestEchoesDespiteTheFlagAreReported(t *testing.T) {
 	b.awaitAlarm("bridge.far.bridge_mode = off")
 }
 
+func TestKeyWithoutAddressLeavesStoredBridge(t *testing.T) {
+	far := bridgetest.NewRemote(t)
+	b := start(t, "bridge.far.bridge_mode=off")
+	bridges, err := b.Plugins.Bridging()
+	testkit.Must(t, err)
+	testkit.Must(t, bridges.PutBridge(t.Context(), "far", map[string]string{"address": far.Address, "forwards": "t", "subscription.1.topic": "t"}))
+	bridges.SyncBridges(t.Context())
+	if source := bridges.Bridges()[0].Source; source != plugins.SourceAPI {
+		t.Fatalf("the bridge has the source %q", source)
+	}
+	far.Accept(packet.V311, packet.Connack{})
+	far.Grant(1)
+	b.await(plugins.StateRunning)
+
+	b.Configure(map[string]string{"bridge.far.bridge_mode": "off", "bridge.other.start_type": "manual"}) // keeps the connection
+	here := b.connect()
+	for range 16 {
+		here.say("t", 1, "on")
+		far.Ack(packet.TypePuback, far.Want("on").PacketID)
+		far.MustSend(bridgetest.Message("t", "on", 0, 0))
+	}
+	b.awaitAlarm("lacewing ctl bridges set far bridge_mode=off")
+}
+
 func TestNotifications(t *testing.T) {
 	far := bridgetest.NewRemote(t)
 	b := start(t, bridgetest.Settings(far.Address, "notification_topic=state", "forwards=#", "subscription.1.topic=#", "resend_retained=on")...)

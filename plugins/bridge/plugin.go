@@ -84,7 +84,8 @@ func (p *plugin) Configure(ctx context.Context, cfg *config.Config) error {
 		for _, b := range p.bridges {
 			own := func(c config.Change) bool { return strings.HasPrefix(c.Key, "bridge."+b.name+".") }
 			stored, configured := b.definition != "", slices.Contains(names, b.name)
-			if slices.ContainsFunc(changes, own) || b.settings != nil && stored == configured {
+			isReplaced := stored && configured && cfg.String("bridge."+b.name+".address") != ""
+			if slices.ContainsFunc(changes, own) || b.settings != nil && (isReplaced || !stored && !configured) {
 				b.disconnect()
 				b.settings, b.definition = nil, ""
 			}

@@ -190,7 +190,8 @@ func findMissing(t template, r *queuedRow) (name string, hasOthers bool) {
 func checkParameter(t template, r *queuedRow, needText bool) error {
 	if len(t) > 1 {
 		if missing, hasOthers := findMissing(t, r); missing != "" && hasOthers {
-			return unfitf("${%s} has no value, and NULL in place of its quoted string would lose the other values in it: select a default with coalesce", missing)
+			return unfitf("${%s} has no value, and NULL in place of its quoted string would lose the other values in it: "+
+				"select a default with coalesce, or with CASE WHEN is_null_var(...) if it can be null", missing)
 		}
 	}
 	return t.check(r, needText)

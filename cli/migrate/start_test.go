@@ -596,6 +596,19 @@ func TestEarlierDirectoryKeepsIgnoringItsInput(t *testing.T) {
 	c.wantLogin("", "", "not authorized")
 }
 
+// No earlier release has started with such a variable, so it is new, and only the operator may choose to ignore it.
+func TestEarlierDirectoryRefusesRestrictingVariable(t *testing.T) {
+	t.Parallel()
+	c := newContainer(t, nil)
+	c.restart()
+	c.makeOld()
+	c.environ = append(c.environ, "EMQX_AUTHENTICATION__1__BACKEND=built_in_database")
+	_, err := c.load()
+	says(t, fmt.Sprint(err), "EMQX_AUTHENTICATION__1__BACKEND", "restricts access")
+	_, err = c.load("compat.emqx5_config=off")
+	testkit.Must(t, err)
+}
+
 func TestEarlierDirectoryWithoutInputIsLikeAnyOther(t *testing.T) {
 	t.Parallel()
 	c := newContainer(t, nil)

@@ -47,6 +47,7 @@ type start struct {
 	directory        node.DirectoryState
 
 	hasEarlierFiles bool              // the node reads a main file or plugin files of EMQ 2 or 3
+	statesOff       bool              // the operator has turned the translation off, and not an upgrade
 	ignoresEarlier  bool              // no variable of an earlier release can have protected the data directory, so none applies
 	hasRules        bool              // acl.conf has the syntax of EMQX 5
 	paths           map[string]string // of the certificates and keys that are files, by Lacewing's key
@@ -93,6 +94,7 @@ func Prepare(table *config.Table, o config.LoadOptions) (config.LoadOptions, Sto
 	s.directory = node.ReadDirectoryState(dir)
 	hasInput := len(s.files)+len(s.variables) > 0 || s.unformedCluster() != ""
 	s.HasUndecidedInput = hasInput && s.mode == "auto" && s.main == ""
+	s.statesOff = s.mode == "off"
 	s.own = node.WithDirectorySettings(s.own, dir, s.HasUndecidedInput)
 	s.mode = s.own.String(config.EMQX5Key)
 	s.ignoresEarlier = s.statesRelease() && node.HasAlwaysStatedRelease(dir)
@@ -150,7 +152,7 @@ func (s *start) needsTranslation(name string) bool {
 }
 
 // ignoreInput reports the input that compat.emqx5_config = off ignores. It returns environ without the variables of EMQX 5 that would
-// prevent the start.
+// prevent the start, unless an upgrade has stored that value: no earlier release has started with such a variable.
 func (s *start) ignoreInput(v *reader5, environ []string) []string {
 	s.Files, s.Faults = nil, nil
 	_, source := s.own.Origin(config.EMQX5Key)
@@ -160,7 +162,7 @@ func (s *start) ignoreInput(v *reader5, environ []string) []string {
 	ignored := slices.DeleteFunc(slices.Clone(s.files), isRuleFile) // the node reads that file itself
 	environ = slices.DeleteFunc(slices.Clone(environ), func(pair string) bool {
 		name, _, _ := strings.Cut(pair, "=")
-		if !slices.ContainsFunc(v.variables, func(e variable5) bool { return e.name == name }) {
+		if !s.statesOff || !slices.ContainsFunc(v.variables, func(e variable5) bool { return e.name == name }) {
 			return false
 		}
 		_, isRefused := s.table.CheckVariable(pair)

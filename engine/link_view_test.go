@@ -23,6 +23,8 @@ const stallTimeout = 10 * time.Second
 type slowCluster struct {
 	*moveScene
 	bandwidth int // bytes for each tick and direction
+	// slowDisk is a node that works but commits nothing, or nil.
+	slowDisk *world
 
 	mu      sync.Mutex
 	epoch   uint64
@@ -99,7 +101,7 @@ func (c *slowCluster) tick(n int) {
 				if hop == 0 {
 					w.pass(100 * time.Millisecond)
 				}
-				if w.m.Err() == nil {
+				if w.m.Err() == nil && w != c.slowDisk {
 					w.commit()
 				}
 				for j := range c.nodes {

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -23,6 +24,59 @@ func (c *slowCluster) roam(before func(), nodes ...int) *wire {
 		s.want("CONNACK 0x0 true")
 	}
 	return s
+}
+
+// A node makes its cut only after it has committed the session's routes, also one that a clean session has already put into effect.
+func TestMoveAwaitsTheCommitOfItsRoutes(t *testing.T) {
+	const oldHome, newHome, third = 0, 1, 2
+	for name, x := range map[string]struct {
+		slow        int
+		routeExists bool
+	}{
+		"old home":                   {oldHome, false},
+		"old home, existing route":   {oldHome, true},
+		"third node":                 {third, false},
+		"third node, existing route": {third, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
+				c := newSlowCluster(t, 3, oldHome, newHome, third)
+				tab := c.client(newHome, packet.V5, "tab", clean)
+				c.roam(func() {}).say(&packet.Disconnect{})
+				c.run(2)
+				var isDeparting atomic.Bool
+				c.intercept(func(_ string, commit func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+					isDeparting.Store(true)
+					return commit()
+				})
+				isAskedForCut := isDeparting.Load
+				if x.slow == third {
+					isAskedForCut = func() bool { return c.cutAsked }
+				}
+
+				c.slowDisk = c.nodes[x.slow]
+				if x.routeExists {
+					tab.say(sub("old", 1))
+					c.run(2)
+					tab.want("SUBACK 0x1")
+				}
+				s := c.nodes[newHome].connect(packet.V5, "s")
+				c.run(5)
+				if !c.nodes[newHome].e.HasReceivers("old") || c.slowDisk.m.Staged() == c.slowDisk.m.Committed() {
+					t.Fatal("the route is not waiting for its commit")
+				}
+				if isAskedForCut() {
+					t.Error("the node was asked for its cut before it had committed the route")
+				}
+				c.slowDisk = nil
+				c.run(20)
+				s.want("CONNACK 0x0 true")
+				if !isAskedForCut() {
+					t.Error("the node was not asked for its cut")
+				}
+			})
+		})
+	}
 }
 
 func TestSubscriptionChangeWaitsForCuts(t *testing.T) {

@@ -72,6 +72,7 @@ type testCluster struct {
 	ends      map[[2]int]*strand // of the first to the second; absent while the link is down
 	mute      map[[2]int]bool    // links on which nothing gets through for now
 	marks     map[[2]int]bool    // links that the marker of a cut has gone over
+	cutAsked  bool               // a node has requested a cut from another
 	epochs    int
 	guests    []*movingClient
 	share     string       // prefix of the subscriptions of a moveScene's client
@@ -330,6 +331,7 @@ func (m *testCluster) carry(i, j, n int) bool {
 	if bytes.Contains(some, []byte("$cut/")) {
 		m.marks[[2]int{i, j}] = true
 	}
+	m.cutAsked = m.cutAsked || bytes.Contains(some, []byte("$node/cut/"))
 	if to.c.Feed(to.w.b, some) == engine.Stop {
 		m.t.Fatalf("node %d ends the link to %d", j, i)
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -20,6 +21,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
+	"github.com/lacewing-mqtt/lacewing/plugins/sparkplug"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -32,7 +34,12 @@ type revisions struct {
 	mu       sync.Mutex
 	checksum string        // guarded by mu
 	pending  chan struct{} // signals that subscriptions have to be checked
+	// hasSparkplug says that the plugin sparkplug runs. Until the plugins have started, it is the value from the last run.
+	hasSparkplug atomic.Bool
 }
+
+// sparkplugStamp is part of the checksum while the plugin sparkplug runs.
+const sparkplugStamp = "/$sparkplug"
 
 // startAccess gives a new engine the cluster's access rules and the check for revoked logins.
 func (n *Node) startAccess() {
@@ -49,9 +56,10 @@ func (n *Node) startAccess() {
 	n.checkACLFile()
 	n.reportInvalidRules()
 
-	checksum, changed := n.accessChecksum(), latest.Time
 	stamp, err := os.ReadFile(n.data.file(accessStampFile))
 	stamped, at, _ := strings.Cut(strings.TrimSpace(string(stamp)), " ")
+	n.acl.revisions.hasSparkplug.Store(strings.Contains(stamped, sparkplugStamp))
+	checksum, changed := n.accessChecksum(), latest.Time
 	if err == nil {
 		if changed, err = strconv.ParseInt(at, 10, 64); err != nil || stamped != checksum {
 			changed = time.Now().UnixNano()
@@ -89,6 +97,9 @@ func (n *Node) accessChecksum() string {
 	if former := n.meta.View().Demotions(); former > 0 { // the sessions of former superusers have not been checked
 		text += fmt.Sprint("/demotions-", former)
 	}
+	if n.acl.revisions.hasSparkplug.Load() {
+		text += sparkplugStamp
+	}
 	return text + upgrade.ClosedStamp
 }
 
@@ -119,6 +130,19 @@ func (n *Node) reviseAccess() {
 	n.engine.ReviseAccess(&n.acl, now)
 	signal(r.pending)
 	n.writeAccessStamp(checksum, now.UnixNano())
+}
+
+// applySparkplug treats loading or unloading the plugin sparkplug as a change of the access rules. While the plugin runs, a
+// subscription to birth certificates also needs access to the births.
+func (n *Node) applySparkplug() {
+	if !isClosed(n.configured) {
+		return
+	}
+	_, isRunning := n.plugins.Running(sparkplug.Descriptor().Name)
+	if n.acl.revisions.hasSparkplug.Swap(isRunning) != isRunning {
+		n.reviseAccess()
+		n.engine.RefreshAccess() // a revision does not ask the backends about subscriptions that the node's rules allow
+	}
 }
 
 // recheckSubscriptions suspends the subscriptions that the rules in effect deny. It waits until the node serves, because

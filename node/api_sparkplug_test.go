@@ -4,11 +4,16 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -45,4 +50,58 @@ func TestSeriesHasEachSparkplugSample(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", query, text, want)
 		}
 	}
+}
+
+const (
+	birthTopic = "spBv1.0/g/NBIRTH/e"
+	denyBirths = `{deny, all, subscribe, ["spBv1.0/#"]}. {allow, all}.`
+)
+
+func TestLoadingSparkplugRechecksSubscriptions(t *testing.T) {
+	t.Parallel()
+	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("access") == "1" && strings.HasPrefix(r.FormValue("topic"), "spBv1.0/") {
+			w.WriteHeader(http.StatusForbidden)
+		}
+	}))
+	t.Cleanup(backend.Close)
+	for name, rules := range map[string]string{"file": denyBirths, "backend": "{allow, all}."} {
+		t.Run(name, func(t *testing.T) {
+			file := filepath.Join(t.TempDir(), "acl.conf")
+			writeFile(t, file, rules)
+			n := start(t, map[string]string{"mqtt.acl_file": file, "auth.http.auth_req": backend.URL, "auth.http.acl_req": backend.URL})
+			if name == "backend" {
+				plugin(t, n, "auth_http", "load")
+			}
+			host := connect(t, n, "host", credentials("host", "secret"))
+			host.subscribe(t, "$sparkplug/#", 1)
+			plugin(t, n, "sparkplug", "load")
+			testkit.Eventually(t, "the subscription is suspended", func() bool { return n.Engine().Revocations().Subscriptions > 0 })
+			host.publish(t, birthTopic, 1, false, "birth")
+			host.wantNothing(t, "the certificate of a denied birth")
+		})
+	}
+}
+
+func TestSparkplugThatIsAddedWhileTheNodeIsDown(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	file := filepath.Join(dir, "acl.conf")
+	writeFile(t, file, denyBirths)
+	settings := map[string]string{"node.data_dir": filepath.Join(dir, "data"), "mqtt.acl_file": file}
+	n := start(t, settings)
+	connect(t, n, "host", resumable).subscribe(t, "$sparkplug/#", 1)
+	stop(t, n)
+
+	settings["plugins.loaded"] = "retainer,sparkplug"
+	n = start(t, settings)
+	connect(t, n, "granted", resumable).Leave()
+	testkit.Must(t, n.Engine().Subscribe("granted", engine.Subscription{Filter: birthTopic, QoS: 1}))
+	stop(t, n)
+
+	n = start(t, settings)
+	host := connect(t, n, "host", resumable)
+	host.publish(t, birthTopic, 1, false, "birth")
+	host.wantNothing(t, "the certificate of a denied birth")
+	connect(t, n, "granted", resumable).want(t, birthTopic, "birth") // a restart alone suspends nothing
 }

@@ -71,15 +71,15 @@ func (s *Session) contentNames() []string {
 func (s *Session) contentChecks() (checks []accessCheck) {
 	for _, name := range s.contentNames() {
 		checks = append(checks, accessCheck{ActionSubscribe, name})
+		for _, original := range s.e.impliedFilters(name) {
+			checks = append(checks, accessCheck{ActionSubscribe, original})
+		}
 	}
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
 	for _, u := range s.subs.all() {
 		if u.reader != nil {
 			checks = append(checks, accessCheck{ActionReplay, replayName(u.Filter)})
-		}
-		for _, filter := range s.e.impliedFilters(u.bare()) {
-			checks = append(checks, accessCheck{ActionSubscribe, filter})
 		}
 	}
 	return checks
@@ -188,6 +188,9 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 			return true
 		}
 		allow, checked := r.allowed[accessCheck{ActionSubscribe, name}]
+		for _, original := range e.impliedFilters(name) {
+			allow = allow && r.allowed[accessCheck{ActionSubscribe, original}]
+		}
 		return !allow && (checked || !kept.covers(name)) // a message that arrived during the recheck needs an allowed filter
 	})
 	r.cleared = s

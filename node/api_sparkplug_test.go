@@ -105,3 +105,16 @@ func TestSparkplugThatIsAddedWhileTheNodeIsDown(t *testing.T) {
 	host.wantNothing(t, "the certificate of a denied birth")
 	connect(t, n, "granted", resumable).want(t, birthTopic, "birth") // a restart alone suspends nothing
 }
+
+func TestAnotherUserGetsNoQueuedCertificateOfADeniedBirth(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "acl.conf")
+	writeFile(t, file, `{allow, {user, "scada"}, pubsub, ["#"]}. {allow, all, pubsub, ["$sparkplug/#", "fence/#"]}.`)
+	n := start(t, map[string]string{"mqtt.acl_file": file, "mqtt.trust_usernames": "on", "zone.external.session_user_mismatch": "recheck"})
+	plugin(t, n, "sparkplug", "load")
+	host := connect(t, n, "host", resumable, credentials("scada", ""))
+	host.subscribe(t, "$sparkplug/#", 1)
+	host.Leave()
+	connect(t, n, "edge", credentials("scada", "")).publish(t, birthTopic, 1, false, "birth")
+	connect(t, n, "host", resumable, credentials("guest", "")).wantNothing(t, "the certificate of a denied birth")
+}

@@ -118,3 +118,16 @@ func TestAnotherUserGetsNoQueuedCertificateOfADeniedBirth(t *testing.T) {
 	connect(t, n, "edge", credentials("scada", "")).publish(t, birthTopic, 1, false, "birth")
 	connect(t, n, "host", resumable, credentials("guest", "")).wantNothing(t, "the certificate of a denied birth")
 }
+
+func TestSuspensionDropsQueuedCertificates(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "acl.conf")
+	writeFile(t, file, denyBirths)
+	n := start(t, map[string]string{"mqtt.acl_file": file})
+	host := connect(t, n, "host", resumable)
+	host.subscribe(t, "$sparkplug/#", 1)
+	host.Leave()
+	plugin(t, n, "sparkplug", "load")
+	connect(t, n, "edge").publish(t, birthTopic, 1, false, "birth")
+	connect(t, n, "host", resumable).wantNothing(t, "the certificate of a denied birth")
+}

@@ -72,6 +72,18 @@ func (p *pager) countOrphaned() (messages int) {
 	return messages
 }
 
+// orphanedBytes returns the size of the orphans' pages.
+func (p *pager) orphanedBytes() (bytes int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, o := range p.orphans {
+		for _, x := range o.pages {
+			bytes += int64(x.Weight)
+		}
+	}
+	return bytes
+}
+
 // tidy does one step of each kind of work that nobody waits for.
 func (p *pager) tidy() (unfinished bool) {
 	unfinished = p.endOrphans()

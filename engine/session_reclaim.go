@@ -101,9 +101,18 @@ type reclaimable struct {
 type reclaimer struct {
 	task     task
 	found    []reclaimable // by the last census; guarded by space.mu
+	wasBusy  bool          // the task was running when that census began; guarded by space.mu
+	orphaned int64         // the bytes in the pages of ended sessions at that time; guarded by space.mu
 	selected atomic.Value  // a []reclaimable
 	lastAt   atomic.Int64  // when it has last ended a session, or 0 if the alarm is not raised
 	count    atomic.Int64  // sessions since the alarm was raised
+}
+
+// beginCensus prepares for the calls of note. The bytes of a session count as used until it has ended and the pager has removed its pages.
+// No further session may end for those bytes. space.mu is held.
+func (r *reclaimer) beginCensus() {
+	r.found, r.wasBusy = nil, r.task.isRunning()
+	r.orphaned = r.task.e.pager.orphanedBytes()
 }
 
 // note adds s, which v views, to r.found if it is reclaimable. f is its footprint. space.mu is held.
@@ -116,7 +125,7 @@ func (r *reclaimer) note(s *Session, v sessionView, f *footprint, now int64) {
 // selectOldest has the sessions ended that have been offline longest, until they make up the missing bytes. space.mu is held.
 func (r *reclaimer) selectOldest(disk, memory int64) {
 	all, n := r.found, 0
-	if r.found = nil; len(all) == 0 || disk <= 0 && memory <= 0 {
+	if r.found = nil; r.wasBusy || len(all) == 0 || disk <= 0 && memory <= 0 {
 		return
 	}
 	slices.SortFunc(all, func(a, b reclaimable) int { return cmp.Compare(a.since, b.since) })
@@ -133,7 +142,7 @@ func (sp *space) reclaimSessions(c *spaceplan.Census, state *spaceplan.State) {
 	if !state.Draining && sp.e.hold.Load() == nil {
 		disk, memory = sp.planner.Shortage(c, state)
 	}
-	sp.reclaimer.selectOldest(disk, memory)
+	sp.reclaimer.selectOldest(disk-sp.reclaimer.orphaned, memory)
 }
 
 // endSelected is the work of the task.

@@ -19,7 +19,7 @@ type footprint = spaceplan.Footprint
 func (sp *space) takeCensus() *spaceplan.Census {
 	e, c := sp.e, spaceplan.NewCensus()
 	now := e.time()
-	sp.reclaimer.found = nil
+	sp.reclaimer.beginCensus()
 	for _, t := range e.tenants.all() {
 		c.ClientGroup(t.topics)
 	}

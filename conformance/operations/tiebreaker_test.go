@@ -134,11 +134,14 @@ func TestTiebreakerWithTheLongestCopyHandsOver(t *testing.T) {
 	})
 }
 
-// findOwnClientID returns a client ID whose shard belongs to n, and not to the other server.
-func findOwnClientID(n, other *clustertest.Node) string {
-	own := n.AwaitHome().Id
-	for i, homes := 0, []string{own, other.AwaitHome().Id}; ; i++ {
-		if id := fmt.Sprint("client", i); registry.Owner(id, homes...) == own {
+// findOwnClientID returns a client ID whose shard belongs to n, and not to one of the other servers. The IDs of homes are random.
+func findOwnClientID(n *clustertest.Node, others ...*clustertest.Node) string {
+	homes := []string{n.AwaitHome().Id}
+	for _, other := range others {
+		homes = append(homes, other.AwaitHome().Id)
+	}
+	for i := 0; ; i++ {
+		if id := fmt.Sprint("client", i); registry.Owner(id, homes...) == homes[0] {
 			return id
 		}
 	}
@@ -454,6 +457,7 @@ func TestServerBecomesTiebreakerAndServerAgain(t *testing.T) {
 		awaitTiebreakers(t, servers[0])
 		sessions.Publish(changing, 3)
 		sessions.Resume(changing)
+		servers[0].Connect(findOwnClientID(changing, servers...), clustertest.Persistent)
 		if changing.Metric("lacewing_registry_grants_total") == "0" {
 			t.Error("the node has no shards as a server")
 		}

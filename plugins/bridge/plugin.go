@@ -83,9 +83,8 @@ func (p *plugin) Configure(ctx context.Context, cfg *config.Config) error {
 		changes := config.Diff(before, cfg)
 		for _, b := range p.bridges {
 			own := func(c config.Change) bool { return strings.HasPrefix(c.Key, "bridge."+b.name+".") }
-			stored, configured := b.definition != "", slices.Contains(names, b.name)
-			isReplaced := stored && configured && cfg.String("bridge."+b.name+".address") != ""
-			if slices.ContainsFunc(changes, own) || b.settings != nil && (isReplaced || !stored && !configured) {
+			isRemoved := b.settings != nil && b.definition == "" && !slices.Contains(names, b.name) // its keys may have had their defaults
+			if slices.ContainsFunc(changes, own) || isRemoved {
 				b.disconnect()
 				b.settings, b.definition = nil, ""
 			}

@@ -63,7 +63,7 @@ func (c *Cluster) adviseVerdict(v Verdict) string {
 		return " " + c.o.CookieAdvice
 	}
 	if s := c.store.Load(); v == wrongVersion && s != nil && s.IsRollbackPrevented() {
-		return " Release 0.10.0 would drop some of this cluster's dead letters. Upgrade that node, or retry or delete them."
+		return " Release 0.10.0 would drop some of this cluster's dead letters. Upgrade that node, or retry or delete the dead letters."
 	}
 	return refusalAdvice[v]
 }

@@ -62,21 +62,6 @@ func (u *sub) checks(yield func(accessCheck) bool) {
 	}
 }
 
-// SetImpliedFilters is for a plugin that copies messages to other topics. For a topic filter that matches such copies, implied
-// returns the filters that match their originals, and the access rules must allow those too. It is also called with the topics of
-// checked deliveries, and must not block or call the engine. nil removes it.
-// Existing subscriptions are not checked until the access rules change.
-func (e *Engine) SetImpliedFilters(implied func(filter string) []string) {
-	e.hooks.implied.Store(implied)
-}
-
-func (e *Engine) impliedFilters(filter string) []string {
-	if implied, _ := e.hooks.implied.Load().(func(string) []string); implied != nil {
-		return implied(filter)
-	}
-	return nil
-}
-
 // isAllowed reports whether allowed returns true for all checks of u.
 func (u *sub) isAllowed(allowed func(accessCheck) bool) bool {
 	for k := range u.checks {

@@ -265,7 +265,8 @@ func (x *subject) allowedBy(rules Authorizer, action Action, name string) bool {
 	return v == Allow
 }
 
-// suspects returns the active subscriptions of s that rules does not allow and that are not exempt.
+// suspects returns the active subscriptions of s that rules does not allow and that are not exempt. A subscription to copies is
+// always a suspect, because the ACL sources may never have been asked about the originals.
 func (x *subject) suspects(s *Session, rules Authorizer) []*sub {
 	if x.bypassesRules() {
 		return nil
@@ -274,7 +275,8 @@ func (x *subject) suspects(s *Session, rules Authorizer) []*sub {
 	subs := s.activeSubs()
 	s.subMu.Unlock()
 	return slices.DeleteFunc(subs, func(u *sub) bool {
-		return u.isAllowed(func(k accessCheck) bool { return x.allowedBy(rules, k.action, k.name) }) || x.e.isExempt(&x.info, u)
+		isAllowed := u.isAllowed(func(k accessCheck) bool { return x.allowedBy(rules, k.action, k.name) })
+		return isAllowed && !u.matchesCopies() || x.e.isExempt(&x.info, u)
 	})
 }
 

@@ -121,7 +121,7 @@ func (x *subject) suspend(s *Session, denied []*sub, allowed func(topic string) 
 	reprieved, isDenied := screenOf(x.reprieve.subs), func(name string) bool { return !allowed(name) }
 	for _, name := range s.contentNames() {
 		if !topic.HasWildcard(name) && gone.covers(name) && !kept.covers(name) && !reprieved.covers(name) {
-			drop[name] = replayed.covers(name) || isDenied(name) || slices.ContainsFunc(e.impliedFilters(name), isDenied)
+			drop[name] = replayed.covers(name) || slices.ContainsFunc(e.withOriginals(name), isDenied)
 		}
 	}
 	b = e.borrowBatch() // a new round, because allowed may have waited

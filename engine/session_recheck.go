@@ -70,9 +70,8 @@ func (s *Session) contentNames() []string {
 // contentChecks returns what the access rules must allow for the subscriptions and undelivered messages of s.
 func (s *Session) contentChecks() (checks []accessCheck) {
 	for _, name := range s.contentNames() {
-		checks = append(checks, accessCheck{ActionSubscribe, name})
-		for _, original := range s.e.impliedFilters(name) {
-			checks = append(checks, accessCheck{ActionSubscribe, original})
+		for _, required := range s.e.withOriginals(name) {
+			checks = append(checks, accessCheck{ActionSubscribe, required})
 		}
 	}
 	s.subMu.Lock()
@@ -187,11 +186,10 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 		if replayed.covers(name) && !kept.covers(name) {
 			return true
 		}
-		allow, checked := r.allowed[accessCheck{ActionSubscribe, name}]
-		for _, original := range e.impliedFilters(name) {
-			allow = allow && r.allowed[accessCheck{ActionSubscribe, original}]
+		if _, checked := r.allowed[accessCheck{ActionSubscribe, name}]; !checked { // it arrived during the recheck
+			return !kept.covers(name)
 		}
-		return !allow && (checked || !kept.covers(name)) // a message that arrived during the recheck needs an allowed filter
+		return slices.ContainsFunc(e.withOriginals(name), func(name string) bool { return !r.allowed[accessCheck{ActionSubscribe, name}] })
 	})
 	r.cleared = s
 	o, code = e.open(b, c, hs)

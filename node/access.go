@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -21,7 +20,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
-	"github.com/lacewing-mqtt/lacewing/plugins/sparkplug"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -34,17 +32,18 @@ type revisions struct {
 	mu       sync.Mutex
 	checksum string        // guarded by mu
 	pending  chan struct{} // signals that subscriptions have to be checked
-	// hasSparkplug says that the plugin sparkplug runs. Until the plugins have started, it is the value from the last run.
-	hasSparkplug atomic.Bool
+	// hasImplied says that a plugin has set implied filters. Until the plugins have started, it is the value from the last run.
+	hasImplied bool // guarded by mu
 }
 
-// sparkplugStamp is part of the checksum while the plugin sparkplug runs.
-const sparkplugStamp = "/$sparkplug"
+// impliedStamp is part of the checksum while the engine has implied filters.
+const impliedStamp = "/implied-filters"
 
 // startAccess gives a new engine the cluster's access rules and the check for revoked logins.
 func (n *Node) startAccess() {
 	n.engine.SetLoginCheck(n.checkLogin)
 	n.engine.SetWillCheck(n.checkWill)
+	n.engine.OnImpliedFilters(n.reviseAccess)
 	n.engine.SetSuspensionCheck(func() bool { return n.meta.HasLevel(featurelevel.SuspendedSubscriptions) })
 	n.acl.revocations = newRevocations(n.engine, n.meta)
 	n.acl.revisions.pending = make(chan struct{}, 1)
@@ -58,7 +57,7 @@ func (n *Node) startAccess() {
 
 	stamp, err := os.ReadFile(n.data.file(accessStampFile))
 	stamped, at, _ := strings.Cut(strings.TrimSpace(string(stamp)), " ")
-	n.acl.revisions.hasSparkplug.Store(strings.Contains(stamped, sparkplugStamp))
+	n.acl.revisions.hasImplied = strings.Contains(stamped, impliedStamp)
 	checksum, changed := n.accessChecksum(), latest.Time
 	if err == nil {
 		if changed, err = strconv.ParseInt(at, 10, 64); err != nil || stamped != checksum {
@@ -97,8 +96,8 @@ func (n *Node) accessChecksum() string {
 	if former := n.meta.View().Demotions(); former > 0 { // the sessions of former superusers have not been checked
 		text += fmt.Sprint("/demotions-", former)
 	}
-	if n.acl.revisions.hasSparkplug.Load() {
-		text += sparkplugStamp
+	if n.acl.revisions.hasImplied {
+		text += impliedStamp
 	}
 	return text + upgrade.ClosedStamp
 }
@@ -118,6 +117,9 @@ func (n *Node) reviseAccess() {
 	n.acl.listsOff.Store(!n.Config().Bool(access.ListsKey))
 	n.checkACLFile()
 	signal(n.acl.loaded)
+	if isClosed(n.configured) && !isClosed(n.closing) { // a plugin that stops and starts with the node changes nothing
+		r.hasImplied = n.engine.HasImpliedFilters()
+	}
 	checksum, now := n.accessChecksum(), time.Now()
 	if checksum == r.checksum {
 		return
@@ -130,19 +132,6 @@ func (n *Node) reviseAccess() {
 	n.engine.ReviseAccess(&n.acl, now)
 	signal(r.pending)
 	n.writeAccessStamp(checksum, now.UnixNano())
-}
-
-// applySparkplug treats loading or unloading the plugin sparkplug as a change of the access rules. While the plugin runs, a
-// subscription to birth certificates also needs access to the births.
-func (n *Node) applySparkplug() {
-	if !isClosed(n.configured) {
-		return
-	}
-	_, isRunning := n.plugins.Running(sparkplug.Descriptor().Name)
-	if n.acl.revisions.hasSparkplug.Swap(isRunning) != isRunning {
-		n.reviseAccess()
-		n.engine.RefreshAccess() // a revision does not ask the backends about subscriptions that the node's rules allow
-	}
 }
 
 // recheckSubscriptions suspends the subscriptions that the rules in effect deny. It waits until the node serves, because

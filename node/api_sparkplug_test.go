@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -59,26 +60,50 @@ const (
 
 func TestLoadingSparkplugRechecksSubscriptions(t *testing.T) {
 	t.Parallel()
-	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.FormValue("access") == "1" && strings.HasPrefix(r.FormValue("topic"), "spBv1.0/") {
-			w.WriteHeader(http.StatusForbidden)
-		}
-	}))
-	t.Cleanup(backend.Close)
-	for name, rules := range map[string]string{"file": denyBirths, "backend": "{allow, all}."} {
-		t.Run(name, func(t *testing.T) {
-			file := filepath.Join(t.TempDir(), "acl.conf")
+	for _, c := range []struct {
+		name                  string
+		hasBackend, isOffline bool
+	}{{"file", false, false}, {"file, offline", false, true}, {"backend", true, false}, {"backend, offline", true, true}} {
+		t.Run(c.name, func(t *testing.T) {
+			var broker atomic.Pointer[engine.Engine]
+			backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.FormValue("access") != "1" || !strings.HasPrefix(r.FormValue("topic"), "spBv1.0/") {
+					return
+				}
+				if _, err := broker.Load().Publish(&engine.Message{Topic: birthTopic, Payload: []byte("during the check")}); err != nil {
+					t.Error(err)
+				}
+				w.WriteHeader(http.StatusForbidden)
+			}))
+			t.Cleanup(backend.Close)
+			file, rules := filepath.Join(t.TempDir(), "acl.conf"), denyBirths
+			if c.hasBackend {
+				rules = "{allow, all}."
+			}
 			writeFile(t, file, rules)
 			n := start(t, map[string]string{"mqtt.acl_file": file, "auth.http.auth_req": backend.URL, "auth.http.acl_req": backend.URL})
-			if name == "backend" {
+			broker.Store(n.Engine())
+			if c.hasBackend {
 				plugin(t, n, "auth_http", "load")
 			}
-			host := connect(t, n, "host", credentials("host", "secret"))
+			login := credentials("host", "secret")
+			host := connect(t, n, "host", resumable, login)
 			host.subscribe(t, "$sparkplug/#", 1)
+			if c.isOffline {
+				host.Leave()
+			}
 			plugin(t, n, "sparkplug", "load")
-			testkit.Eventually(t, "the subscription is suspended", func() bool { return n.Engine().Revocations().Subscriptions > 0 })
-			host.publish(t, birthTopic, 1, false, "birth")
+			connect(t, n, "edge", login).publish(t, birthTopic, 1, false, "birth")
+			if c.isOffline {
+				host = connect(t, n, "host", resumable, login)
+			}
 			host.wantNothing(t, "the certificate of a denied birth")
+
+			plugin(t, n, "sparkplug", "unload")
+			testkit.Eventually(t, "the subscription works again", func() bool {
+				count, err := n.Engine().Publish(&engine.Message{Topic: "$sparkplug/other"})
+				return err == nil && count > 0
+			})
 		})
 	}
 }
@@ -117,17 +142,4 @@ func TestAnotherUserGetsNoQueuedCertificateOfADeniedBirth(t *testing.T) {
 	host.Leave()
 	connect(t, n, "edge", credentials("scada", "")).publish(t, birthTopic, 1, false, "birth")
 	connect(t, n, "host", resumable, credentials("guest", "")).wantNothing(t, "the certificate of a denied birth")
-}
-
-func TestSuspensionDropsQueuedCertificates(t *testing.T) {
-	t.Parallel()
-	file := filepath.Join(t.TempDir(), "acl.conf")
-	writeFile(t, file, denyBirths)
-	n := start(t, map[string]string{"mqtt.acl_file": file})
-	host := connect(t, n, "host", resumable)
-	host.subscribe(t, "$sparkplug/#", 1)
-	host.Leave()
-	plugin(t, n, "sparkplug", "load")
-	connect(t, n, "edge").publish(t, birthTopic, 1, false, "birth")
-	connect(t, n, "host", resumable).wantNothing(t, "the certificate of a denied birth")
 }

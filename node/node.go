@@ -266,7 +266,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 		return asStartError(err)
 	}
 	close(n.configured)
-	n.applySparkplug()
+	n.reviseAccess() // the plugins may differ from those of the last run
 	n.engine.ReportLostConnections() // the plugins see these events before any client reconnects
 	// The retainer plugin must be running first, because some of the first $SYS messages are retained.
 	n.background.Go(func() {
@@ -405,7 +405,7 @@ func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 	n.plugins = plugins.NewSet(plugins.Options{
 		Node: n.name, Engine: n.engine, Store: n.meta, Logger: n.log, Say: n.logging.always.With("node", n.name),
 		States: (*pluginStates)(n), Lacking: n.handleMissingPlugins, Sockets: n.listeners.PluginSockets,
-		Gate: &n.gate, Dialer: n.sockets, Changed: n.applySparkplug,
+		Gate: &n.gate, Dialer: n.sockets,
 	}, n.pluginDescriptors()...)
 	return nil
 }

@@ -28,8 +28,6 @@ type Options struct {
 	// Lacking receives the sorted, unprefixed names of the plugins that plugins.loaded names and this build lacks. It
 	// is called whenever that list changes, and must not call the Set. It may be nil.
 	Lacking func(names []string)
-	// Changed is called after a plugin has started or stopped, except by Close. It must not start or stop a plugin. It may be nil.
-	Changed func()
 	// Sockets returns the listener factory for a plugin. If it is nil, plugins cannot listen.
 	Sockets func(plugin string) Sockets
 	// Gate becomes [Env.Gate], and is told about plugins that fail to start. It may be nil.
@@ -483,16 +481,8 @@ func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 	e.now.Store(now)
 	s.reportPublicSecrets(e.Name, cfg.PublicSecrets(e.Name))
 	s.clearFailure(e)
-	s.reportChange(ctx)
-	return nil
-}
-
-// reportChange tells the engine and the node that a plugin has started or stopped.
-func (s *Set) reportChange(ctx context.Context) {
 	s.updateLogins(ctx)
-	if s.opt.Changed != nil && !s.closed.Load() {
-		s.opt.Changed()
-	}
+	return nil
 }
 
 // updateLogins tells the engine whether an authentication plugin is active, which includes one that has failed to start. The first one
@@ -518,7 +508,7 @@ func (s *Set) stop(ctx context.Context, e *entry) error {
 	e.now.Store(nil)
 	s.reportPublicSecrets(e.Name, nil)
 	s.clearFailure(e)
-	s.reportChange(ctx)
+	s.updateLogins(ctx)
 	return err
 }
 

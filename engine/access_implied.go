@@ -1,0 +1,57 @@
+package engine
+
+import "slices"
+
+// A plugin may copy messages to other topics. A client then gets a copy only if the access rules also allow its original.
+
+// SetImpliedFilters is for a plugin that copies messages to other topics. For a topic filter that matches such copies, implied
+// returns the filters that match their originals, and the access rules must allow those too. It is also called with the topics of
+// checked deliveries, and must not block or call the engine. nil removes it.
+//
+// Call it before the first copy. It returns when the function of OnImpliedFilters has returned, and the connected clients that
+// subscribe to copies have been checked against the last ReviseAccess, which may wait for ACL sources.
+func (e *Engine) SetImpliedFilters(implied func(filter string) []string) {
+	e.hooks.implied.Store(implied)
+	if changed, _ := e.hooks.onImplied.Load().(func()); changed != nil {
+		changed()
+	}
+	r := e.revocation.revision.Load()
+	if r == nil || implied == nil {
+		return
+	}
+	_ = e.recheck(e.ctx, r, nil, func(s *Session) bool { // it fails only when the engine stops
+		return s.conn.Load() != nil && s.revised.Load() < r.number && s.subscribesToCopies()
+	})
+}
+
+// OnImpliedFilters sets a function that each SetImpliedFilters calls, with no lock held. It should call ReviseAccess if
+// HasImpliedFilters has changed. The engine cannot tell that from a restart with the same plugins.
+func (e *Engine) OnImpliedFilters(changed func()) { e.hooks.onImplied.Store(changed) }
+
+// HasImpliedFilters reports whether SetImpliedFilters has set a function.
+func (e *Engine) HasImpliedFilters() bool { return e.impliedFunc() != nil }
+
+func (e *Engine) impliedFunc() func(filter string) []string {
+	implied, _ := e.hooks.implied.Load().(func(string) []string)
+	return implied
+}
+
+func (e *Engine) impliedFilters(filter string) []string {
+	if implied := e.impliedFunc(); implied != nil {
+		return implied(filter)
+	}
+	return nil
+}
+
+// withOriginals returns a topic or a filter, and those of the originals that it implies. The access rules must allow all of them.
+func (e *Engine) withOriginals(name string) []string {
+	return append([]string{name}, e.impliedFilters(name)...)
+}
+
+func (u *sub) matchesCopies() bool { return len(u.s.e.impliedFilters(u.bare())) > 0 }
+
+func (s *Session) subscribesToCopies() bool {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	return slices.ContainsFunc(s.activeSubs(), (*sub).matchesCopies)
+}

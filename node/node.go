@@ -266,7 +266,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 		return asStartError(err)
 	}
 	close(n.configured)
-	n.reviseAccess() // the plugins may differ from those of the last run
+	n.reviseAccess()                 // the plugins may differ from those of the last run
 	n.engine.ReportLostConnections() // the plugins see these events before any client reconnects
 	// The retainer plugin must be running first, because some of the first $SYS messages are retained.
 	n.background.Go(func() {

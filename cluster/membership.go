@@ -175,7 +175,8 @@ func (c *Cluster) updateOwnRecord(ctx context.Context) error {
 	s := c.store.Load()
 	row, exists := s.MemberRecord(c.self)
 	want := c.ownRecord()
-	want.Joined, want.LongDeadLetters = row.Joined, s.HasLongDeadLetters()
+	want.Joined = row.Joined
+	want.LongDeadLetters = s.HasLongDeadLetters() || row.LongDeadLetters && !c.ready.Load() // a starting node has not opened its queues
 	if exists && row == want {
 		return nil
 	}

@@ -19,37 +19,35 @@ import (
 //
 // TODO: delete this file when featurelevel.Min exceeds the level of 0.10.0.
 
-// longDeadLetters has the names of this node's queues whose dead letters are long.
+// longDeadLetters has this node's queues whose dead letters have been long.
 type longDeadLetters struct {
 	mu     sync.Mutex
-	queues map[string]struct{} // guarded by mu
+	queues map[string]func() bool // guarded by mu
 }
 
-// PreventRollback records that the dead letters of a queue are long. Call it before they grow further.
-func (s *Store) PreventRollback(queue string) error {
+// PreventRollback records that the dead letters of a queue are long. Call it before they grow further. isLong reports whether they
+// still are, also after their plugin has stopped. It must not call PreventRollback.
+func (s *Store) PreventRollback(queue string, isLong func() bool) error {
 	if err := s.writeNoRollbackFormat(); err != nil {
 		return err
 	}
 	s.long.mu.Lock()
 	defer s.long.mu.Unlock()
-	s.long.queues[queue] = struct{}{}
+	s.long.queues[queue] = isLong
 	s.fsm.wake(changed(Members)) // the watcher that writes this node's row
 	return nil
 }
 
-// AllowRollback ends PreventRollback for a queue. It does not change the format of any data directory.
-func (s *Store) AllowRollback(queue string) {
-	s.long.mu.Lock()
-	defer s.long.mu.Unlock()
-	delete(s.long.queues, queue)
-	s.fsm.wake(changed(Members))
-}
-
-// HasLongDeadLetters returns the value of Member.LongDeadLetters that this node's row should have.
+// HasLongDeadLetters reports whether a queue that this process has opened has long dead letters.
 func (s *Store) HasLongDeadLetters() bool {
 	s.long.mu.Lock()
 	defer s.long.mu.Unlock()
-	return len(s.long.queues) > 0
+	for _, isLong := range s.long.queues {
+		if isLong() {
+			return true
+		}
+	}
+	return false
 }
 
 // IsRollbackPrevented reports whether a member has long dead letters, and no member has been rolled back yet.

@@ -151,7 +151,7 @@ func Open(o Options) (*Store, error) {
 		return nil, fmt.Errorf("open metadata: %w", err)
 	}
 	s := &Store{log: o.Logger, limits: o.Limits.withDefaults(), dir: dir, fsm: newFSM(), o: o, stopped: make(chan struct{}), stop: func() {}}
-	s.leaseUsed, s.long.queues = make(chan struct{}, 1), map[string]struct{}{}
+	s.leaseUsed, s.long.queues = make(chan struct{}, 1), map[string]func() bool{}
 	if err := s.start(); err != nil {
 		return nil, fmt.Errorf("open metadata in %s: %w", o.Dir, errors.Join(err, s.Close()))
 	}

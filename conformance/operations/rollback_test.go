@@ -3,11 +3,13 @@ package operations
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // TestRolledBackNode starts a node on a snapshot of its data directory whose home has been retired since.
@@ -68,5 +70,49 @@ func TestRolledBackQuorum(t *testing.T) {
 		cl.Kill(stale)
 		sessions.Publish(owner, 5) // this needs the copy that was replaced
 		sessions.Resume(owner)
+	})
+}
+
+// A node of release 0.10.0 that is being rejected would get in during any moment in which the member row lacks the flag.
+func TestLongDeadLettersPreventRollbackUntilTheyAreGone(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := clustertest.Simulated.StartReplicated(t, 3, 3, "cluster.replication.restart_grace=5m", "cluster.handover_timeout=0")
+		holder, witness := cl.Nodes[0], cl.Nodes[1].Running().Store()
+		holder.MustCtl("rules", "add", "r", `SELECT payload.t FROM "in"`, "--dead-letters", "--republish", "out")
+		meter := holder.Connect("meter")
+		for range 10 {
+			testkit.Must(t, meter.Publish("in", 1, false, strings.Repeat("x", 900<<10)))
+		}
+		testkit.Eventually(t, "a rollback is prevented", witness.IsRollbackPrevented)
+
+		allowed := make(chan struct{})
+		go func() {
+			for changed := witness.Watch(raftstore.Members); witness.IsRollbackPrevented(); changed = witness.Watch(raftstore.Members) {
+				select {
+				case <-changed:
+				case <-t.Context().Done():
+					return
+				}
+			}
+			close(allowed)
+		}()
+		for _, step := range []struct {
+			name string
+			run  func()
+		}{
+			{"restart", func() { cl.Restart(holder) }},
+			{"crash", func() { cl.Kill(holder); cl.Start(holder) }},
+			{"reload of the plugin", func() { holder.MustCtl("plugins", "reload", "rule_engine") }},
+		} {
+			step.run()
+			cl.AwaitCopies(3, cl.Nodes...)
+			select {
+			case <-allowed:
+				t.Fatalf("a rollback was allowed during the holder's %s", step.name)
+			default:
+			}
+		}
+		holder.MustCtl("rules", "dead-letters", "delete", "r", "--all")
+		testkit.Eventually(t, "a rollback is allowed", func() bool { return !witness.IsRollbackPrevented() })
 	})
 }

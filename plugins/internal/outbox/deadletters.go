@@ -71,12 +71,14 @@ func (q *Queue) ConfigureDeadLetters(cfg *config.Config, prefix string) {
 // followLevel lifts the limits of 0.10.0 once the cluster allows that, and lets long dead letters move to disk. A few dead
 // letters stay in memory, so that they do not prevent a rollback.
 func (q *Queue) followLevel() {
-	q.changeDeadLimits(func(l *deadLimits) {
-		i, isAllowed := q.dead.Info(), q.env.Store.HasLevel(featurelevel.LongDeadLetters)
-		if err := q.setDeadLong(isAllowed && isLong(i)); err != nil {
+	i, isAllowed := q.dead.Info(), q.env.Store.HasLevel(featurelevel.LongDeadLetters)
+	if isAllowed && isLong(i) && !q.deadOnDisk.Load() {
+		if err := q.allowDeadOnDisk(); err != nil {
 			q.log.Error("dead letters cannot move to disk", "err", err)
 			isAllowed = false
 		}
+	}
+	q.changeDeadLimits(func(l *deadLimits) {
 		if isAllowed {
 			l.shortLen, l.shortBytes = 0, 0
 		} else if l.shortLen == 0 { // what exists is not cut, also if a node has just joined or was rolled back
@@ -88,21 +90,15 @@ func (q *Queue) followLevel() {
 	})
 }
 
-// setDeadLong tells the cluster whether the dead letters are long. deadMu is held.
-func (q *Queue) setDeadLong(long bool) error {
-	switch {
-	case long == q.isDeadLong.Load():
-		return nil
-	case long:
-		if err := q.env.Store.PreventRollback(q.Name()); err != nil {
-			return err
-		}
-		q.dead.AllowPaging()
-	default:
-		q.env.Store.AllowRollback(q.Name())
+// allowDeadOnDisk tells the cluster that the dead letters are long, and lets them move to disk.
+func (q *Queue) allowDeadOnDisk() error {
+	store, dead := q.env.Store, q.dead
+	err := store.PreventRollback(q.Name(), func() bool { return store.HasLevel(featurelevel.LongDeadLetters) && isLong(dead.Info()) })
+	if err == nil {
+		dead.AllowPaging()
+		q.deadOnDisk.Store(true)
 	}
-	q.isDeadLong.Store(long)
-	return nil
+	return err
 }
 
 func isLong(dead engine.OutboxInfo) bool {
@@ -186,7 +182,7 @@ func (q *Queue) DeadLetter(from *engine.Outbox, m *engine.Message, why error, cf
 		return errors.New("store a dead letter: the message has left the queue")
 	}
 	reason := cfg.Hide(why.Error())
-	if !q.isDeadLong.Load() && isLong(q.dead.Info()) {
+	if !q.deadOnDisk.Load() && isLong(q.dead.Info()) {
 		q.followLevel()
 	}
 	q.deadMu.Lock()

@@ -59,7 +59,7 @@ type Queue struct {
 
 	deadMu     sync.Mutex // held while a dead letter is added, and guards deadLimits
 	deadLimits deadLimits
-	isDeadLong atomic.Bool // see setDeadLong
+	deadOnDisk atomic.Bool // the dead letters may move to disk
 
 	env    plugins.Env
 	alarms *engine.Alarms
@@ -117,9 +117,6 @@ func (q *Queue) Close() {
 	q.alarms.Clear(alarm.OutboxDrops.IDFor(q.Name()))
 	q.alarms.Clear(alarm.DeadLetters.IDFor(q.Name()))
 	q.dead.PassOn("")
-	q.deadMu.Lock()
-	defer q.deadMu.Unlock()
-	_ = q.setDeadLong(false) // only true can fail
 }
 
 // Failed records the latest error.

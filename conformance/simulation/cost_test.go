@@ -9,8 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster/registry"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simnet"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // These tests count the round trips and the syncs of MQTT operations. Computing takes no simulated time, so the counts do not depend
@@ -145,16 +147,37 @@ func TestCostOfDrain(t *testing.T) {
 	})
 }
 
+// findDevices returns the numbers of devices whose registry shards cover each pair of an owner and a next node in line equally often.
+// The IDs of homes are random, so fixed numbers would have another mix in each run.
+func (w *world) findDevices(perPair int) (devices []int) {
+	status, err := w.members[0].status()
+	testkit.Must(w.t, err)
+	var homes []string
+	for _, h := range status.Replication.Homes {
+		homes = append(homes, h.Id)
+	}
+	found := map[[2]string]int{}
+	for i := 0; len(devices) < perPair*len(homes)*(len(homes)-1); i++ {
+		id := fmt.Sprint("device", i)
+		owner := registry.Owner(id, homes...)
+		if pair := [2]string{owner, registry.Owner(id, without(homes, owner)...)}; found[pair] < perPair {
+			found[pair]++
+			devices = append(devices, i)
+		}
+	}
+	return devices
+}
+
 // A move waits for a third node only if that node has the client's entry in the registry.
 func TestFarNodeDoesNotDelayMoves(t *testing.T) {
 	runCluster(t, 1, nil, func(w *world) {
-		const n = 12
 		w.awaitSettled()
-		for i := range n {
-			w.visitOnce(w.members[0], i)
+		devices := w.findDevices(2)
+		for _, device := range devices {
+			w.visitOnce(w.members[0], device)
 		}
 		w.setPaths(w.members[2], simnet.Path{Latency: 5 * regionRoundTrip / 2})
-		far := averageRoundTrips(n, func(i int) { w.connect(w.members[1], fmt.Sprint("device", i), false) }) / 5
+		far := averageRoundTrips(len(devices), func(i int) { w.connect(w.members[1], fmt.Sprint("device", devices[i]), false) }) / 5
 		w.wantAtMost("round trips to the far node for a move", far, 1.9)
 	})
 }

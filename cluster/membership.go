@@ -194,6 +194,18 @@ func (c *Cluster) updateOwnRecord(ctx context.Context) error {
 	return err
 }
 
+// reportDeadLetters updates the record of a stopping node whose long dead letters have just been deleted, so that it can be rolled back.
+func (c *Cluster) reportDeadLetters(ctx context.Context) {
+	if row, _ := c.store.Load().MemberRecord(c.self); !row.LongDeadLetters {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, graceTimeout)
+	defer cancel()
+	if err := c.updateOwnRecord(ctx); err != nil {
+		c.log.Info("cannot update this node's member record", "err", err)
+	}
+}
+
 // isNameVacated reports whether the member whose record has this node's name runs under another name.
 func (c *Cluster) isNameVacated() bool {
 	c.mu.Lock()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -50,9 +49,19 @@ func (s *Store) HasLongDeadLetters() bool {
 	return false
 }
 
+// DeadLetterHolders returns the names of the members whose rows say that they have long dead letters.
+func (s *Store) DeadLetterHolders() (names []string) {
+	for _, m := range s.MemberRecords() {
+		if m.LongDeadLetters {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
 // IsRollbackPrevented reports whether a member has long dead letters, and no member has been rolled back yet.
 func (s *Store) IsRollbackPrevented() bool {
-	return slices.ContainsFunc(s.MemberRecords(), func(m Member) bool { return m.LongDeadLetters }) && s.HasLevel(featurelevel.LongDeadLetters)
+	return len(s.DeadLetterHolders()) > 0 && s.HasLevel(featurelevel.LongDeadLetters)
 }
 
 // rollbackLoop writes the format that the members' rows require, until that has succeeded or ctx ends.

@@ -41,7 +41,7 @@ func TestRollbackWithLongDeadLetters(t *testing.T) {
 
 	absent.Program = old
 	w.must(t, absent.Start())
-	await(holder, "alerts", "Release 0.10.0 would drop some of this cluster's dead letters")
+	await(holder, "alerts", "would drop some of the dead letters that "+holder.Name+" last reported")
 	await(holder, "rules|dead-letters|delete|r|--all", "deleted")
 	w.must(t, w.awaitFormed(w.nodes))
 

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
@@ -73,11 +74,14 @@ func TestRolledBackQuorum(t *testing.T) {
 	})
 }
 
-// A node of release 0.10.0 that is being rejected would get in during any moment in which the member row lacks the flag.
+// A node of release 0.10.0 that is being rejected would get in during any moment in which the member row lacks the flag. The
+// third node is stopped in its place, so no node can adopt the dead letters.
 func TestLongDeadLettersPreventRollbackUntilTheyAreGone(t *testing.T) {
 	simcluster.Bubble(t, func(t *testing.T) {
-		cl := clustertest.Simulated.StartReplicated(t, 3, 3, "cluster.replication.restart_grace=5m", "cluster.handover_timeout=0")
+		cl := clustertest.Simulated.StartReplicated(t, 3, 3, "cluster.handover_timeout=0")
 		holder, witness := cl.Nodes[0], cl.Nodes[1].Running().Store()
+		testkit.Must(t, cl.Stop(cl.Nodes[2]))
+		holder.AwaitHomeCount(2)
 		holder.MustCtl("rules", "add", "r", `SELECT payload.t FROM "in"`, "--dead-letters", "--republish", "out")
 		meter := holder.Connect("meter")
 		for range 10 {
@@ -105,7 +109,8 @@ func TestLongDeadLettersPreventRollbackUntilTheyAreGone(t *testing.T) {
 			{"reload of the plugin", func() { holder.MustCtl("plugins", "reload", "rule_engine") }},
 		} {
 			step.run()
-			cl.AwaitCopies(3, cl.Nodes...)
+			holder.AwaitHome()
+			time.Sleep(5 * time.Second) // simulated
 			select {
 			case <-allowed:
 				t.Fatalf("a rollback was allowed during the holder's %s", step.name)
@@ -113,6 +118,8 @@ func TestLongDeadLettersPreventRollbackUntilTheyAreGone(t *testing.T) {
 			}
 		}
 		holder.MustCtl("rules", "dead-letters", "delete", "r", "--all")
+		testkit.Must(t, cl.Stop(holder))
+		cl.Start(cl.Nodes[2]) // without a quorum, the witness may not learn what was committed last
 		testkit.Eventually(t, "a rollback is allowed", func() bool { return !witness.IsRollbackPrevented() })
 	})
 }

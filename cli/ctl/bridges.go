@@ -35,7 +35,7 @@ func applyBridgeSettings(settings lacewing.BridgeSettings, name string, args []s
 		if !ok { // the argument is not quoted, because it may be a password
 			return nil, fmt.Errorf("setting %d is not of the form key=value", i+1)
 		}
-		settings[strings.TrimPrefix(key, "bridge."+name+".")] = value
+		settings[strings.TrimPrefix(strings.TrimSpace(key), "bridge."+name+".")] = value
 	}
 	return settings, nil
 }

@@ -52,6 +52,7 @@ func applySettings(cmd *cobra.Command, spec *api.SinkSpec, args []string) (err e
 		if !ok {
 			return fmt.Errorf("setting %d is not of the form key=value", i+1) // the text may be a secret
 		}
+		key = strings.TrimSpace(key)
 		if value == "-" {
 			if value, err = readSecret(cmd, key); err != nil {
 				return err

@@ -36,7 +36,7 @@ func TestStreamsInACluster(t *testing.T) {
 	home, other, third := nodes[i], nodes[(i+1)%3], nodes[(i+2)%3]
 	out, _ := follow(t, other, "s/#")
 	awaitPayloads(t, out, "n1 n2 n3")
-	run(t, other, "created sink", "sinks", "add", "web", "http", "url="+server.url, "queue.max_len=2")
+	run(t, other, "created sink", "sinks", "add", "web", "http", "url="+server.url, "queue.max_len =2")
 	run(t, other, "web", "sinks", "stop", "web")
 	run(t, other, "created rule", "rules", "add", "r", `SELECT payload FROM "s/1"`, "--sink", "web")
 	run(t, third, "started", "rules", "backfill", "r", "--since", "1h", "--until", "now")

@@ -49,7 +49,7 @@ func TestBridgeKeepsOrderWhenItsNodeLeaves(t *testing.T) {
 			cl := clustertest.Simulated.New(t, 4, "cluster.heartbeat=", "cluster.start_wait=10s")
 			members, remote, recorder := startWithRemoteBroker(t, cl)
 			cl.AwaitCopies(3, members...)
-			members[0].MustCtl("bridges", "add", "hub", "address="+remote.MQTT, "forwards=up/#", "max_qos=1")
+			members[0].MustCtl("bridges", "add", "hub", "address="+remote.MQTT, "forwards=up/#", "max_qos =1")
 			members[0].AwaitCtl("running", "bridges", "list")
 			holder := members[slices.IndexFunc(members, hasRunBridge)]
 			holder.Connect("resident", clustertest.Persistent)

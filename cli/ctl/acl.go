@@ -125,13 +125,9 @@ func (s *session) aclList(cmd *cobra.Command, _ []string) error {
 }
 
 func (s *session) aclStatus(cmd *cobra.Command, _ []string) error {
-	resp, err := s.Lacewing.GetAccessRules(cmd.Context())
-	a, err := apiclient.Fetch[lacewing.AccessRules](resp, err)
+	a, err := apiclient.Fetch[lacewing.AccessRules](s.Lacewing.GetAccessRules(cmd.Context()))
 	if err != nil {
 		return err
-	}
-	if absent := resp.Header.Get("X-Cluster-Partial"); absent != "" {
-		note(cmd, "warning: no response from %s", absent)
 	}
 	p := s.table(cmd, "", "NODE", "SOURCE", "RULES", "CHECKSUM")
 	for _, n := range a.Value.Nodes {

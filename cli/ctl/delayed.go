@@ -54,7 +54,6 @@ func (s *session) listDelayedCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		warnOfMissing(cmd, a.Value.Missing, "delayed messages")
 		p := s.table(cmd, "no delayed messages", head...)
 		for _, m := range a.Value.Items {
 			cells := []any{localTime(&m.Due), m.Topic, m.Qos, m.Size, orDash(m.From), m.Node, payloadCell(orZero(m.Payload), m.Size)}

@@ -47,16 +47,7 @@ func (s *session) listTenants(cmd *cobra.Command, _ []string) error {
 			return err
 		}
 	}
-	if len(a.Value.Items) > 0 {
-		defer warnOfIncompleteUsage(cmd, a.Value.Items[0])
-	}
 	return p.end()
-}
-
-func warnOfIncompleteUsage(cmd *cobra.Command, t api.Tenant) {
-	if len(t.Missing) > 0 {
-		note(cmd, "warning: the usage is incomplete: no response from %s", clean(strings.Join(t.Missing, ", ")))
-	}
 }
 
 func (s *session) showTenant(cmd *cobra.Command, args []string) error {
@@ -72,7 +63,6 @@ func (s *session) showTenant(cmd *cobra.Command, args []string) error {
 			}
 			return fmt.Sprintf("%v (%v of %s on the fullest node)", total, highest, quota)
 		}
-		defer warnOfIncompleteUsage(cmd, t)
 		pairs := [][2]any{
 			{"name", t.Name}, {"state", tenantState(t)}, {"scope", string(cmp.Or(t.Scope, api.QuotasPerNode))},
 			{"when full", string(cmp.Or(t.WhenFull, api.WhenFullAsZone))}, {"zone", cmp.Or(t.Zone, "-")},

@@ -42,13 +42,9 @@ func (s *session) listPastAlerts(cmd *cobra.Command, last time.Duration) error {
 		}
 		params.Last = new(int(min(last/time.Second, math.MaxInt32)))
 	}
-	resp, err := s.Lacewing.ListPastTroubles(cmd.Context(), &params)
-	a, err := apiclient.Fetch[lacewing.PastTroubles](resp, err)
+	a, err := apiclient.Fetch[lacewing.PastTroubles](s.Lacewing.ListPastTroubles(cmd.Context(), &params))
 	if err != nil {
 		return err
-	}
-	if absent := resp.Header.Get("X-Cluster-Partial"); absent != "" {
-		warnOfMissing(cmd, strings.Split(absent, ", "), "past alerts")
 	}
 	return s.show(cmd, a.Raw, nil, func() error {
 		if len(a.Value.Items) == 0 {

@@ -35,7 +35,6 @@ func (s *session) showUsage(cmd *cobra.Command, resource, node string, limit int
 		return errors.New("--limit must be at least 1")
 	}
 	a, err := s.fetchUsage(cmd, node)
-	warnOfMissing(cmd, a.Value.Missing, "largest space holders")
 	return s.show(cmd, a.Raw, err, func() error {
 		totals, groups := s.table(cmd, "", "NODE", "USED", "CAPACITY"), s.table(cmd, "", "GROUP", "SIZE", "MEMBERS", "NODE")
 		holders := s.table(cmd, "nothing uses "+resource, holderColumns...)
@@ -62,7 +61,6 @@ func (s *session) showLargeHolders(cmd *cobra.Command, node string) error {
 	if err != nil {
 		return err
 	}
-	warnOfMissing(cmd, a.Value.Missing, "largest space holders")
 	p := s.table(cmd, "", holderColumns...)
 	for _, n := range a.Value.Items {
 		for _, resource := range []string{"disk", "memory"} {
@@ -93,13 +91,6 @@ func endSection(p *printer) error {
 		}
 	}
 	return p.end()
-}
-
-// warnOfMissing names the nodes whose rows are missing from a list.
-func warnOfMissing(cmd *cobra.Command, nodes []string, rows string) {
-	for _, n := range nodes {
-		printWarnings(cmd, []string{fmt.Sprintf("node %s is down, so its %s are not listed", n, rows)})
-	}
 }
 
 // sizeOrDash formats a size, or returns a dash if it is unknown.

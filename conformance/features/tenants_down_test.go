@@ -20,7 +20,7 @@ func TestDeletionWaitsForANodeThatIsDown(t *testing.T) {
 		near.MustCtl("plugins", "load", "auth_username")
 		testkit.Must(t, cl.Stop(far))
 		near.AwaitCtl("messages in 1 ", "tenants", "show", "acme")
-		near.WantCtl("the usage is incomplete", "tenants", "show", "acme")
+		near.WantCtl("the result is incomplete", "tenants", "show", "acme")
 		near.AwaitCtl("closed tenant acme", "tenants", "delete", "acme")
 		near.WantCtl("acme deleting", "tenants", "list")
 		near.WantCtl("tenant acme is not exported", "export")

@@ -131,3 +131,23 @@ func TestLinkThatLosesLargePackets(t *testing.T) {
 		})
 	}
 }
+
+func TestCommandsNameTheNodeThatTheyOmit(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := clustertest.Simulated.StartReplicated(t, 3, 3, "plugins.loaded=dashboard,retainer,delayed_publish", "history.enabled=on")
+		leader := cl.Nodes[0].AwaitLeader()
+		down := cl.Others(leader)[0]
+		leader.MustCtl("rules", "add", "r", `SELECT * FROM "in"`, "--dead-letters", "--republish", "out")
+		leader.MustCtl("tenants", "add", "acme")
+		testkit.Must(t, cl.Stop(down))
+		for _, line := range []string{
+			"rules dead-letters list r", "rules dead-letters retry r --all", "rules dead-letters delete r --all", "rules list",
+			"alerts --last 1h", "acl status", "delayed list", "tenants list", "tenants show acme", "top --by disk", "export",
+		} {
+			out, err := leader.Ctl(strings.Fields(line)...)
+			if err != nil || strings.Count(out, "the result is incomplete: no response from "+down.Name) != 1 {
+				t.Errorf("%s: got %q and %v, want one warning that names the node", line, out, err)
+			}
+		}
+	})
+}

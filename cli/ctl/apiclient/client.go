@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 	"unicode/utf8"
@@ -120,7 +121,7 @@ func (w Target) Connect() (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	httpClient := &http.Client{Transport: warningReader{retryWhileStarting{transport}, w.Warn}}
+	httpClient := &http.Client{Transport: &warningReader{next: retryWhileStarting{transport}, warn: w.Warn}}
 	authorize := func(*http.Request) {}
 	if w.URL != "" {
 		name, password, given := strings.Cut(w.User, ":")
@@ -178,25 +179,30 @@ func WithWarn(ctx context.Context, warn func(text string)) context.Context {
 	return context.WithValue(ctx, warnKey{}, warn)
 }
 
-// warningReader passes the Warning headers of responses to warn, which may be nil.
+// warningReader passes the Warning headers of responses to warn, which may be nil. It also warns of the nodes that a result omits.
 type warningReader struct {
-	next http.RoundTripper
-	warn func(text string)
+	next    http.RoundTripper
+	warn    func(text string)
+	omitted atomic.Value // the nodes that were last reported, so that a command with many requests names them once
 }
 
 // RoundTrip implements [http.RoundTripper].
-func (w warningReader) RoundTrip(r *http.Request) (*http.Response, error) {
+func (w *warningReader) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := w.next.RoundTrip(r)
-	if warn, isSet := r.Context().Value(warnKey{}).(func(string)); isSet {
-		w.warn = warn
+	warn, isSet := r.Context().Value(warnKey{}).(func(string))
+	if !isSet {
+		warn = w.warn
 	}
-	if err != nil || w.warn == nil {
+	if err != nil || warn == nil {
 		return resp, err
 	}
 	for _, header := range resp.Header.Values("Warning") {
 		if text, err := strconv.Unquote(strings.TrimPrefix(header, "299 lacewing ")); err == nil {
-			w.warn(text)
+			warn(text)
 		}
+	}
+	if nodes := resp.Header.Get("X-Cluster-Partial"); nodes != "" && w.omitted.Swap(nodes) != nodes {
+		warn("the result is incomplete: no response from " + nodes)
 	}
 	return resp, nil
 }

@@ -83,11 +83,11 @@ func (c *cluster) warn(format string, args ...any) {
 	}
 }
 
-// list returns the items of a list operation, and warns if they may be incomplete.
+// list returns the items of a list operation, and warns if they may be out of date.
 func list[T any](ctx context.Context, c *cluster, call func(context.Context, ...api.RequestEditorFn) (*http.Response, error)) ([]T, error) {
 	resp, err := call(ctx)
 	if err == nil {
-		c.warnIfIncomplete(resp)
+		c.warnIfStale(resp)
 	}
 	a, err := apiclient.Fetch[struct{ Items []T }](resp, err)
 	return a.Value.Items, err
@@ -106,10 +106,7 @@ func (c *cluster) warnOfUserData(ctx context.Context) error {
 	return nil
 }
 
-func (c *cluster) warnIfIncomplete(resp *http.Response) {
-	if absent := resp.Header.Get("X-Cluster-Partial"); absent != "" {
-		c.warn("no response from %s, whose plugins and settings were not read", absent)
-	}
+func (c *cluster) warnIfStale(resp *http.Response) {
 	if resp.Header.Get("X-Cluster-Stale") != "" {
 		c.warn("the node cannot reach the cluster's leader, so its configuration may be out of date")
 	}

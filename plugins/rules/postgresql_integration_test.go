@@ -262,8 +262,9 @@ func TestExactlyOnce(t *testing.T) {
 // queued returns the number of rows in the sinks' queues on all reachable nodes.
 func (b *broker) queued() (n int) {
 	var list []struct{ Queue int }
-	out := testkit.Run(b.t, b.Ctl("--json", "sinks", "list"))
-	testkit.Must(b.t, json.NewDecoder(strings.NewReader(out)).Decode(&list))
+	out, err := b.Ctl("--json", "sinks", "list").Output() // without the warning about a node that is down
+	testkit.Must(b.t, err)
+	testkit.Must(b.t, json.Unmarshal(out, &list))
 	for _, c := range list {
 		n += c.Queue
 	}

@@ -640,12 +640,22 @@ func (s *simulation) rollBack(id string) bool {
 			}
 		}
 	}
-	// A host with an error would make the next step start an adoption.
-	calmUntil("no recovery before a rollback", func(e *simEngine) bool { return e.Err() == nil })
-	if s.violated != nil || s.engines[0].node.o.Node == id || s.status(id).Own || !slices.Contains(s.placement(s.engines[0].node.o.Node), id) || !s.mayLose(id) {
+	// A host with an error would make the next step start an adoption. So would one that needs the copy for its quorum.
+	calmUntil("no recovery before a rollback", func(e *simEngine) bool {
+		isSilent := func(c Copy) bool { return !c.Active }
+		return e.Err() == nil && !slices.ContainsFunc(s.status(e.node.o.Node).Copies, isSilent)
+	})
+	if s.violated != nil {
 		return false
 	}
-	last := max(s.status(s.engines[0].node.o.Node).Last, s.status(id).Last) // a leader's own disk can lag behind its followers
+	host := s.engines[0].node.o.Node
+	// A removed copy may have a request for votes on its way, which causes an election too.
+	mayDepose := func(id string) bool { return s.status(id).Term > s.status(host).Term }
+	if host == id || s.status(id).Own || !slices.Contains(s.placement(host), id) || slices.ContainsFunc(s.ids, mayDepose) || !s.mayLose(id) {
+		return false
+	}
+	last := max(s.status(host).Last, s.status(id).Last)  // a leader's own disk can lag behind its followers
+	s.rolledBack[s.node(id).group(testHome).Copy] = true // the backup may lack the record of a reserved vote
 	delete(s.backups, id)
 	s.kill(id, func(*disk) *disk { return backup })
 	s.restart(id)

@@ -14,12 +14,12 @@ package featurelevel
 
 const (
 	// Current is the level of this source tree, which has not been released.
-	Current = 17
+	Current = 18
 	// Min is the lowest level with which a node may connect to this one. It applies only to the handshake: after all nodes have been
 	// stopped and upgraded, their rows in the member table still have older levels.
-	Min = 16
+	Min = 17
 	// MinRelease is the release with the level Min.
-	MinRelease = "0.10.0"
+	MinRelease = "0.11.0"
 )
 
 // The level from which nodes support each feature that Min lacks follows here, as one constant for each feature.

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -147,22 +148,53 @@ func TestChartWithEveryValue(t *testing.T) {
 	}
 }
 
-// An upgrade or a rollback that turns a switch of the chart off must state the end of its restrictions.
-func TestChartStatesBothValuesOfASwitch(t *testing.T) {
-	configOf := func(values string) *config.Config {
-		return load(t, podVars(kubernetes(t, render(t, "lacewing", values))["StatefulSet/lacewing"], 0))
-	}
-	was := configOf("tls: {secret: a, verifyClients: true, clusterSecret: b}").Restrictions(config.OriginEnvironment, nil)
-	if was.Values["listener.ssl.external.verify"] != "verify_peer" {
-		t.Fatalf("got the restrictions %v", was.Values)
-	}
-	for _, values := range []string{"tls: {secret: a}", ""} {
-		if lost := was.LostIn(configOf(values), config.Runtime{Running: []string{"management", "dashboard"}}); len(lost) > 0 {
-			t.Errorf("with the values %q, the pods would not start: %v", values, lost)
+func chartConfig(t *testing.T, values string) *config.Config {
+	t.Helper()
+	return load(t, podVars(kubernetes(t, render(t, "lacewing", values))["StatefulSet/lacewing"], 0))
+}
+
+// Variables take precedence over files and imported settings, so a default of the chart would end a restriction that is stated there.
+func TestChartSetsNoGuardUnlessAsked(t *testing.T) {
+	for _, values := range []string{"", "tls: {verifyClients: false}", "tls: {secret: a, verifyClients: false}"} {
+		for _, v := range chartConfig(t, values).Values() {
+			isNeededForCluster := slices.Contains([]string{"node.cookie", "cluster.listen", "dashboard.default_user.password"}, v.Key)
+			if v.Origin == config.OriginEnvironment && v.Row.IsGuard() && !isNeededForCluster {
+				t.Errorf("with the values %q, the chart sets %s to %q", values, v.Key, v.Text)
+			}
 		}
 	}
-	if got := configOf("config: {listener.ssl.external.verify: verify_peer}").String("listener.ssl.external.verify"); got != "verify_peer" {
-		t.Errorf("the chart has replaced a value of config with %s", got)
+}
+
+func TestChartEndsARestrictionOnlyIfThatIsStated(t *testing.T) {
+	const required = `{listener.ssl.external.verify: verify_peer, listener.ssl.external.fail_if_no_peer_cert: on}`
+	const ended = `
+  listener.ssl.external.cacertfile: ""
+  listener.ssl.external.verify: verify_none
+  listener.ssl.external.fail_if_no_peer_cert: off
+  listener.wss.external.cacertfile: ""
+  listener.wss.external.verify: verify_none
+  listener.wss.external.fail_if_no_peer_cert: off`
+	for _, c := range []struct {
+		before, after string
+		starts        bool
+	}{
+		{"tls: {secret: a, verifyClients: true}", "tls: {secret: a, verifyClients: false}", false},
+		{"tls: {secret: a, verifyClients: true}", "tls: {secret: a}\nconfig:" + ended, true},
+		{"config: " + required, "", false},
+	} {
+		was := chartConfig(t, c.before).Restrictions(config.OriginEnvironment, nil)
+		lost := was.LostIn(chartConfig(t, c.after), config.Runtime{Running: []string{"management", "dashboard"}})
+		if starts := len(lost) == 0; starts != c.starts {
+			t.Errorf("from %q to %q: got the losses %v, want a start: %t", c.before, c.after, lost, c.starts)
+		}
+	}
+}
+
+func TestChartStopDelay(t *testing.T) {
+	for values, want := range map[string]time.Duration{"": 5 * time.Second, "config: {node.stop_delay: 0}": 0, "config: {node.stop_delay: 20s}": 20 * time.Second} {
+		if got := chartConfig(t, values).Duration("node.stop_delay"); got != want {
+			t.Errorf("with the values %q: got %v, want %v", values, got, want)
+		}
 	}
 }
 

@@ -24,7 +24,7 @@ files: {}
 tls:
   # Secret with `tls.crt` and `tls.key` for `mqtts` and `wss`. If empty, nodes use self-signed certificates.
   secret: ""
-  # Require client certificates signed by that Secret's `ca.crt` on `mqtts` and `wss`.
+  # Require client certificates signed by that Secret's `ca.crt` on `mqtts` and `wss`. If false, the chart leaves their verification as it is configured.
   verifyClients: false
   # Secret with `tls.crt`, `tls.key` and `ca.crt` for TLS between nodes.
   clusterSecret: ""
@@ -58,7 +58,7 @@ storage:
 
 # Resource requests and limits of each node.
 resources: {requests: {cpu: 500m, memory: 256Mi}}
-# Time allowed for a graceful shutdown. It must exceed `node.shutdown_timeout` plus the 5 seconds of `node.stop_delay`.
+# Time allowed for a graceful shutdown. It must exceed `node.shutdown_timeout` plus `node.stop_delay`, which is 5 seconds unless `config` sets it.
 terminationGracePeriodSeconds: 60
 # How long a pod that is being deleted keeps running while the quorum depends on it. It is added to the grace period.
 stopWaitSeconds: 86400

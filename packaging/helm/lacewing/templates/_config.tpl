@@ -7,7 +7,10 @@
 {{- end }}
 {{- end }}
 
-{{/* The keys that the chart sets, each with the source of its environment variable. */}}
+{{/*
+The keys that the chart sets, each with the source of its environment variable. A switch that is off must set nothing, because a
+variable takes precedence over files and imported settings, and a node takes it as the operator's decision to end a restriction.
+*/}}
 {{- define "lacewing.ownConfig" -}}
 {{- $nodes := print (include "lacewing.name" .) "-nodes" }}
 {{- $secret := include "lacewing.secret" . | quote }}
@@ -15,7 +18,6 @@ node.name: {value: "lacewing@$(POD_NAME).{{ $nodes }}"}
 node.data_dir: {value: /data}
 node.cookie: {valueFrom: {secretKeyRef: {name: {{ $secret }}, key: cookie}}}
 dashboard.default_user.password: {valueFrom: {secretKeyRef: {name: {{ $secret }}, key: password}}}
-node.stop_delay: {value: 5s}
 cluster.listen: {value: "5370"}
 cluster.stop_wait: {value: "{{ int .Values.stopWaitSeconds }}s"}
 cluster.discovery: {value: dns}
@@ -53,13 +55,7 @@ cluster.tls.cacertfile: {value: /etc/lacewing/cluster-tls/ca.crt}
   {{- if hasKey $keys $key }}{{ fail (printf "secretConfig: %s is set by the chart or in config" $key) }}{{ end }}
   {{- $_ := set $keys $key (dict "valueFrom" (dict "secretKeyRef" $ref)) }}
 {{- end }}
-{{- /* A node does not start if a restriction is merely gone, so tls.verifyClients states its off values too. */}}
-{{- range $listener := list "listener.ssl.external" "listener.wss.external" }}
-  {{- range $name, $value := dict "cacertfile" "" "verify" "verify_none" "fail_if_no_peer_cert" "off" }}
-    {{- $key := print $listener "." $name }}
-    {{- if not (hasKey $keys $key) }}{{ $_ := set $keys $key (dict "value" $value) }}{{ end }}
-  {{- end }}
-{{- end }}
+{{- if not (hasKey $keys "node.stop_delay") }}{{ $_ := set $keys "node.stop_delay" (dict "value" "5s") }}{{ end }}
 {{- if and .Values.rackLabel (not (hasKey $keys "cluster.replication.rack")) }}
   {{- $field := dict "fieldPath" (printf "metadata.labels['%s']" .Values.rackLabel) }}
   {{- $_ := set $keys "cluster.replication.rack" (dict "valueFrom" (dict "fieldRef" $field)) }}

@@ -1,8 +1,11 @@
 package host
 
 import (
+	"os"
 	"path"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -70,24 +73,48 @@ func readSelf[T any](read func(procfs.Proc) (T, error)) (value T) {
 
 func readStatus() procfs.ProcStatus { return readSelf(procfs.Proc.NewStatus) }
 
-func machineMemory() uint64 {
-	if total := readProc(procfs.FS.Meminfo).MemTotalBytes; total != nil {
-		return *total
+// meminfoPath is a variable for tests.
+var meminfoPath = "/proc/meminfo"
+
+// readMeminfo returns the machine's total and available memory in bytes. A value is 0 if it is unknown.
+//
+// It does not use procfs, which panics on an empty line and rejects the whole file for one line in another format. Some kernels
+// print such lines, and so do the substitutes for this file that containers mount.
+func readMeminfo() (total, available uint64) {
+	text, _ := os.ReadFile(meminfoPath) // zero means unknown
+	for line := range strings.Lines(string(text)) {
+		fields := strings.Fields(line)
+		if len(fields) != 3 || fields[2] != "kB" {
+			continue
+		}
+		kilobytes, err := strconv.ParseUint(fields[1], 10, 64-10) // the bytes must fit too
+		switch {
+		case err != nil:
+		case fields[0] == "MemTotal:":
+			total = kilobytes << 10
+		case fields[0] == "MemAvailable:":
+			available = kilobytes << 10
+		}
 	}
-	return 0
+	return total, available
+}
+
+func machineMemory() uint64 {
+	total, _ := readMeminfo()
+	return total
 }
 
 // availableMemory returns the memory that other programs leave to this process, or 0 if that is unknown.
 func availableMemory() uint64 {
-	if available := readProc(procfs.FS.Meminfo).MemAvailableBytes; available != nil && *available > 0 {
-		return *available + readStatus().RssAnon
+	if _, available := readMeminfo(); available > 0 {
+		return available + readStatus().RssAnon
 	}
 	return 0
 }
 
 func machineMemoryUsed() uint64 {
-	if m := readProc(procfs.FS.Meminfo); m.MemTotalBytes != nil && m.MemAvailableBytes != nil && *m.MemAvailableBytes > 0 {
-		return *m.MemTotalBytes - *m.MemAvailableBytes
+	if total, available := readMeminfo(); available > 0 && available <= total {
+		return total - available
 	}
 	return 0
 }

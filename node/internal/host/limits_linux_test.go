@@ -1,6 +1,7 @@
 package host
 
 import (
+	"path/filepath"
 	"slices"
 	"syscall"
 	"testing"
@@ -39,6 +40,30 @@ func TestCgroupsIncludeTheirParents(t *testing.T) {
 	} {
 		if got := listCgroupDirs(c.groups, "/m", "cpu"); !slices.Equal(got, c.want) {
 			t.Errorf("%v: got %v, want %v", c.groups, got, c.want)
+		}
+	}
+}
+
+func TestUnusualLinesInMeminfo(t *testing.T) {
+	const total, available = "MemTotal:   3000 kB\n", "MemAvailable:   1000 kB\n"
+	defer func(path string) { meminfoPath = path }(meminfoPath)
+	for _, c := range []struct {
+		name, text  string
+		total, used uint64 // in kB
+	}{
+		{"usual", total + available + "HugePages_Total:  0\n", 3000, 2000},
+		{"empty line", total + "\n" + available + "\n", 3000, 2000},
+		{"name without a value", "Cached:\n" + total + available, 3000, 2000},
+		{"value that touches its name", total + "VmallocTotal:34359738367 kB\n" + available, 3000, 2000},
+		{"table before the values", "   total:  used:  free:\nMem:  3072000 2048000 1024000\n" + total + available, 3000, 2000},
+		{"old kernel", total, 3000, 0},
+		{"more available than there is", total + "MemAvailable: 4000 kB\n", 3000, 0},
+		{"underflow", total + "MemAvailable: 18446744073709551000 kB\n", 3000, 0},
+		{"empty file", "", 0, 0},
+	} {
+		meminfoPath = testkit.WriteFile(t, filepath.Join(t.TempDir(), "meminfo"), []byte(c.text))
+		if total, used := machineMemory(), machineMemoryUsed(); total != c.total<<10 || used != c.used<<10 {
+			t.Errorf("%s: got %d bytes with %d in use, want %d kB with %d in use", c.name, total, used, c.total, c.used)
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 const (
 	exampleUser     = "test_user"
 	examplePassword = "password"
+	absentName      = "nobody"   // of a client or user that must not exist
 	idlePlugin      = "reloader" // built in, but not loaded by default
 )
 
@@ -48,14 +49,26 @@ func (w *scene) close(ctx context.Context) error {
 	for _, undo := range slices.Backward(w.undo) {
 		errs = append(errs, undo(ctx))
 	}
-	return errors.Join(errs...)
+	if err := errors.Join(errs...); err != nil {
+		return fmt.Errorf("could not undo %s: %w", w.ex.ID, err)
+	}
+	return nil
 }
 
-// after schedules a cleanup request. A rejection is ignored, because the example may have done the same already.
+// after schedules a cleanup request. A rejection is ignored, because the example may have done the same already, unless its status
+// says that the server has not tried.
 func (w *scene) after(c call) {
 	w.undo = append(w.undo, func(ctx context.Context) error {
-		_, err := w.t.send(ctx, w.withIDs(c))
-		return err
+		c := w.withIDs(c)
+		answer, err := w.t.send(ctx, c)
+		isRefused := slices.Contains([]int{http.StatusUnauthorized, http.StatusForbidden, http.StatusTooManyRequests}, answer.Status)
+		if isRefused || answer.Status >= http.StatusBadGateway {
+			err = errors.New(answer.line())
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", c, err)
+		}
+		return nil
 	})
 }
 
@@ -64,14 +77,7 @@ func (w *scene) do(ctx context.Context, c call) error {
 	return err
 }
 
-// path returns a path under the API version's prefix.
-func (w *scene) path(format string, args ...any) string {
-	prefix := "api/v2/"
-	if w.t.v3() {
-		prefix = "api/v3/"
-	}
-	return prefix + fmt.Sprintf(format, args...)
-}
+func (w *scene) path(format string, args ...any) string { return w.t.path(format, args...) }
 
 // refused reports whether the example shows an error.
 func (w *scene) refused() bool {
@@ -159,6 +165,9 @@ func (w *scene) client(ctx context.Context, s mqttSpec) error {
 	}
 	if s.Version == 0 {
 		s.Version, s.KeepAlive, s.Clean = 4, 60, true
+	}
+	if err := w.t.reserveSession(ctx, s.ID); err != nil {
+		return err
 	}
 	c, err := connect(ctx, w.t.MQTT, s)
 	if err != nil {
@@ -261,7 +270,7 @@ func (w *scene) user(ctx context.Context) error {
 		return nil
 	}
 	return w.do(ctx, call{on: onDashboard, method: http.MethodPost, path: w.path("users/"),
-		body: object("username", name, "password", examplePassword, "tags", "user")})
+		body: object("username", name, "password", w.t.private(examplePassword), "tags", "user")})
 }
 
 // app creates the API key that the examples use.
@@ -355,11 +364,7 @@ func (w *scene) plugin(ctx context.Context, name string, active bool) error {
 
 // pluginState reports whether a plugin is active and whether it exists.
 func (t *Target) pluginState(ctx context.Context, name string) (active, there bool, err error) {
-	prefix := "api/v2/"
-	if t.v3() {
-		prefix = "api/v3/"
-	}
-	data, err := t.data(ctx, call{method: http.MethodGet, path: prefix + "nodes/" + t.Node + "/plugins/"})
+	data, err := t.data(ctx, call{method: http.MethodGet, path: t.path("nodes/%s/plugins/", t.Node)})
 	if err != nil {
 		return false, false, err
 	}
@@ -429,7 +434,7 @@ func (w *scene) gone(ctx context.Context, id string) error {
 	if w.t.v3() {
 		path = w.path("connections/%s", url.PathEscape(id))
 	}
-	return poll(ctx, func() (bool, error) {
+	return poll(func() (bool, error) {
 		data, err := w.t.data(ctx, call{method: http.MethodGet, path: path})
 		found := false
 		rows(data, func(row map[string]any) { found = found || row["client_id"] == id })
@@ -437,8 +442,10 @@ func (w *scene) gone(ctx context.Context, id string) error {
 	})
 }
 
+var errNotReached = errors.New("the server did not reach the state that the example shows")
+
 // poll waits up to settle for a condition.
-func poll(ctx context.Context, so func() (bool, error)) error {
+func poll(so func() (bool, error)) error {
 	deadline := time.Now().Add(settle)
 	for {
 		ok, err := so()
@@ -446,13 +453,9 @@ func poll(ctx context.Context, so func() (bool, error)) error {
 			return err
 		}
 		if time.Now().After(deadline) {
-			return errors.New("the server did not reach the state that the example shows")
+			return errNotReached
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(20 * time.Millisecond):
-		}
+		time.Sleep(20 * time.Millisecond)
 	}
 }
 

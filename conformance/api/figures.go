@@ -153,7 +153,7 @@ func (w *scene) marked(ctx context.Context, m map[string]any) error {
 	if w.t.v3() {
 		path = w.path("nodes/%s/stats/", w.t.Node)
 	}
-	return poll(ctx, func() (bool, error) {
+	return poll(func() (bool, error) {
 		data, err := w.t.data(ctx, call{method: http.MethodGet, path: path})
 		now, _ := data.(map[string]any)
 		for name, want := range m {

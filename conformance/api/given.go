@@ -68,6 +68,9 @@ func withTarget(t *Target, ex openapi.Example) openapi.Example {
 		case isLacewing && v == "public":
 			return t.Password
 		}
+		if secret, isText := v.(string); isText && isSecretField(at) {
+			return t.private(secret)
+		}
 		return v
 	}
 	ex.Request, ex.Response = transform(nil, ex.Request, replace), transform(nil, ex.Response, replace)
@@ -77,6 +80,11 @@ func withTarget(t *Target, ex openapi.Example) openapi.Example {
 // arrangeGiven sets up the state that an example names, and sends the examples that must precede it.
 func (r *Replay) arrangeGiven(ctx context.Context, t *Target, ex openapi.Example) (*scene, error) {
 	w := &scene{t: t, ex: ex, clients: make(map[string]*mqttClient)}
+	if t.Elsewhere && r.Document == openapi.Lacewing { // its examples unset all runtime values of a plugin
+		if err := w.restoreSetting(ctx, ""); err != nil {
+			return w, fmt.Errorf("arrange: %w", err)
+		}
+	}
 	for _, state := range ex.Given {
 		if err := w.give(ctx, state); err != nil {
 			return w, fmt.Errorf("arrange %s: %w", state, err)
@@ -127,16 +135,16 @@ func (w *scene) give(ctx context.Context, state string) error {
 	case "auth_username":
 		return w.plugin(ctx, "emqx_auth_username", true)
 	case "client":
-		w.undo = append(w.undo, func(ctx context.Context) error { return w.gone(ctx, id) })
 		if err := w.client(ctx, mqttSpec{ID: id, Username: "pump"}); err != nil {
 			return err
 		}
+		w.undo = append(w.undo, func(ctx context.Context) error { return w.gone(ctx, id) })
 		return w.clients[id].Subscribe("cmd/#", 1)
 	case "responder":
-		w.undo = append(w.undo, func(ctx context.Context) error { return w.gone(ctx, "pump-9") })
 		if err := w.client(ctx, mqttSpec{ID: "pump-9", ReplyTopic: "rpc/pump-9/reply"}); err != nil {
 			return err
 		}
+		w.undo = append(w.undo, func(ctx context.Context) error { return w.gone(ctx, "pump-9") })
 		return w.clients["pump-9"].Subscribe("rpc/pump-9/command", 0)
 	case "offline_client":
 		if err := w.client(ctx, mqttSpec{ID: "archiver", Version: 4, KeepAlive: 60}); err != nil {

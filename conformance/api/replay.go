@@ -343,8 +343,10 @@ func (r *Replay) call(ex openapi.Example) (call, error) {
 	return c, nil
 }
 
-// Run replays one example.
+// Run replays one example and undoes it. It does both even if ctx ends, because the server could apply a canceled request after the
+// request that undoes it. Every step has a timeout.
 func (r *Replay) Run(ctx context.Context, t *Target, ex openapi.Example) *Result {
+	ctx = context.WithoutCancel(ctx)
 	res := &Result{Document: r.Document, ID: ex.ID, Section: ex.Section, Documented: ex.Documented, target: t}
 	if res.Skipped = r.cannot(t, ex); res.Skipped != "" {
 		return res
@@ -385,7 +387,9 @@ func (r *Replay) Run(ctx context.Context, t *Target, ex openapi.Example) *Result
 		r.ask(ctx, t, w.withIDs(c), res, from)
 		w.learnID(ex.Response, res.Got.Body)
 	}
-	res.Err = errors.Join(res.Err, err, w.close(ctx))
+	undoErr := w.close(ctx)
+	t.undoErr = errors.Join(t.undoErr, undoErr)
+	res.Err = errors.Join(res.Err, err, undoErr)
 	return res
 }
 
@@ -443,12 +447,7 @@ func (r *Replay) ask(ctx context.Context, t *Target, c call, res *Result, from t
 		if len(res.Diffs) == 0 || c.method != http.MethodGet || c.noAuth || time.Now().After(deadline) {
 			break
 		}
-		select {
-		case <-ctx.Done():
-			res.Err = ctx.Err()
-			return
-		case <-time.After(50 * time.Millisecond):
-		}
+		time.Sleep(50 * time.Millisecond)
 	}
 	res.Diffs = append(res.Diffs, r.described(res)...)
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -40,8 +41,12 @@ type Target struct {
 	receiving  *httptest.Server // see receiver
 	rejections chan struct{}    // holds a value while the receiver is to reject its next request
 	prepareErr error            // the error from Prepare
+	undoErr    error            // what the examples could not undo
 	madeApp    bool
 	done       map[string]func() // cleanup functions of the state that is kept, by name
+
+	reserved     []fixture // the objects that an external server did not have at first
+	secretSuffix string    // see private
 }
 
 // listener identifies one of a server's listeners.
@@ -67,7 +72,7 @@ var errUnreachable = errors.New("the server did not respond")
 // Prepare fetches what the replay needs to know about the server and creates an API key. Run calls it if necessary.
 func (t *Target) Prepare(ctx context.Context) error {
 	if t.client == nil {
-		t.prepareErr = t.prepare(ctx)
+		t.prepareErr = t.prepare(context.WithoutCancel(ctx)) // see Replay.Run
 	}
 	return t.prepareErr
 }
@@ -80,6 +85,12 @@ func (t *Target) prepare(ctx context.Context) error {
 	}
 	if t.Document == openapi.Lacewing {
 		if err := t.checkUnused(ctx); err != nil {
+			return err
+		}
+	}
+	if t.Elsewhere {
+		t.secretSuffix = rand.Text()
+		if err := t.reserveFixtures(ctx); err != nil {
 			return err
 		}
 	}
@@ -109,13 +120,32 @@ func (t *Target) prepare(ctx context.Context) error {
 
 func (t *Target) v3() bool { return t.Document != openapi.V2 }
 
-// ensureApp creates the API key for v3 requests.
+// path returns a path under the prefix of v2 or v3.
+func (t *Target) path(format string, args ...any) string {
+	prefix := "api/v2/"
+	if t.v3() {
+		prefix = "api/v3/"
+	}
+	return prefix + fmt.Sprintf(format, args...)
+}
+
+// The replay's own API key. Its description tells it from somebody else's key with that ID.
+const (
+	ownKeyID          = "contract-replay"
+	ownKeyDescription = "replay of the documented examples"
+	ownKeyLifetime    = time.Hour
+)
+
+// ensureApp creates the API key for v3 requests. It replaces the key of an earlier run that was killed.
 func (t *Target) ensureApp(ctx context.Context) error {
 	if !t.v3() || t.App != "" || t.Dashboard == "" {
 		return nil
 	}
-	const id = "contract-replay"
-	body := object("app_id", id, "name", id, "desc", "replay of the documented examples", "status", true)
+	if err := t.dropEarlierApp(ctx); err != nil {
+		return fmt.Errorf("create an API key: %w", err)
+	}
+	expiry := time.Now().Add(ownKeyLifetime).Unix()
+	body := object("app_id", ownKeyID, "name", ownKeyID, "desc", ownKeyDescription, "status", true, "expired", expiry)
 	data, err := t.data(ctx, call{on: onDashboard, method: http.MethodPost, path: "api/v3/apps/", body: body})
 	if err != nil {
 		return fmt.Errorf("create an API key: %w", err)
@@ -125,8 +155,22 @@ func (t *Target) ensureApp(ctx context.Context) error {
 	if secret == "" {
 		return fmt.Errorf("create an API key: no secret in %s", show(data))
 	}
-	t.App, t.Secret, t.madeApp = id, secret, true
+	t.App, t.Secret, t.madeApp = ownKeyID, secret, true
 	return nil
+}
+
+func (t *Target) dropEarlierApp(ctx context.Context) error {
+	keys, err := t.data(ctx, call{on: onDashboard, method: http.MethodGet, path: "api/v3/apps/"})
+	rows(keys, func(key map[string]any) {
+		switch {
+		case key["app_id"] != ownKeyID:
+		case key["desc"] != ownKeyDescription:
+			err = fmt.Errorf("the server has a key %q that the replay did not create; delete it, or use an existing key", ownKeyID)
+		default:
+			_, err = t.data(ctx, call{on: onDashboard, method: http.MethodDelete, path: "api/v3/apps/" + ownKeyID})
+		}
+	})
+	return err
 }
 
 // dropApp deletes the API key that ensureApp created.
@@ -135,12 +179,16 @@ func (t *Target) dropApp(ctx context.Context) error {
 		return nil
 	}
 	_, err := t.data(ctx, call{on: onDashboard, method: http.MethodDelete, path: "api/v3/apps/" + t.App})
+	if err != nil {
+		return fmt.Errorf("could not delete the API key %q, which expires within an hour: %w", t.App, err)
+	}
 	t.App, t.Secret, t.madeApp = "", "", false
-	return err
+	return nil
 }
 
-// Close undoes what the replay has left on the server.
+// Close undoes what the replay has left on the server, even if ctx has ended. Its error names everything that could not be undone.
 func (t *Target) Close(ctx context.Context) error {
+	ctx = context.WithoutCancel(ctx)
 	for _, undo := range t.done {
 		undo()
 	}
@@ -148,7 +196,7 @@ func (t *Target) Close(ctx context.Context) error {
 	if t.client == nil {
 		return nil
 	}
-	err := t.dropApp(ctx)
+	err := errors.Join(t.undoErr, t.findLeftovers(ctx), t.dropApp(ctx))
 	t.client.CloseIdleConnections()
 	return err
 }

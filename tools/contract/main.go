@@ -21,6 +21,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/api"
@@ -35,9 +36,7 @@ const (
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	code, err := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
+	code, err := run(context.Background(), os.Args[1:], os.Stdout, os.Stderr)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "contract:", err)
 	}
@@ -107,6 +106,11 @@ func run(ctx context.Context, args []string, out, errs io.Writer) (int, error) {
 	if err != nil {
 		return exitTrouble, err
 	}
+	// Further signals are ignored, because timeout and "go run" can deliver one signal twice.
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	defer stop()
+	defer context.AfterFunc(ctx, func() { fmt.Fprintln(errs, "contract: stopping after the current example has been undone") })()
+
 	report := api.Report{Base: o.base}
 	for _, version := range strings.Fields(cmp.Or(o.version, "v2 v3")) {
 		results, err := o.replay(ctx, version)
@@ -144,7 +148,7 @@ func (o options) replay(ctx context.Context, version string) (results []*api.Res
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, t.Close(context.WithoutCancel(ctx))) }()
+	defer func() { err = errors.Join(err, t.Close(ctx)) }()
 	if err := t.Prepare(ctx); err != nil {
 		return nil, err
 	}
@@ -152,12 +156,11 @@ func (o options) replay(ctx context.Context, version string) (results []*api.Res
 		if ok, err := path.Match(o.only, ex.ID); err != nil || !ok {
 			continue
 		}
-		if err := ctx.Err(); err != nil {
-			return results, err
+		if ctx.Err() == nil {
+			results = append(results, r.Run(ctx, t, ex))
 		}
-		results = append(results, r.Run(ctx, t, ex))
 	}
-	return results, nil
+	return results, context.Cause(ctx)
 }
 
 // document detects the server's dialect and returns its document. The code dialect wraps a list in an object.

@@ -12,7 +12,7 @@ import (
 )
 
 // A gate withholds the topics that deny rules hide from the filters of a session. A session has none while the rules grant all its
-// subscriptions wholly. ACCESS.md states the invariant.
+// subscriptions wholly. design/ACCESS.md states the invariant.
 type gate struct {
 	e       *Engine
 	chain   listedChain

@@ -11,7 +11,7 @@ import (
 )
 
 // Admission connects the queues through which clients enter, including those of package transport and of the gateways. It
-// raises one alarm for all of them, and lets a congested stage slow the handshakes down. See ADMISSION.md.
+// raises one alarm for all of them, and lets a congested stage slow the handshakes down. See design/ADMISSION.md.
 type Admission struct {
 	e         *Engine
 	claims    claimGate

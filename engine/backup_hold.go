@@ -7,7 +7,7 @@ import (
 
 // A backup copies the engines of a cluster one after the other, so nothing may travel from an engine that is copied late
 // to one that is copied early. A hold stops those transfers, and waits for the ones that are under way.
-// impl/backup/DESIGN.md describes the procedure.
+// impl/admin/backup/DESIGN.md describes the procedure.
 
 // BackupHold keeps an engine's sessions, delayed messages and outboxes in place. Clients keep publishing and receiving. A
 // client that resumes its session on another node waits, and so do delayed messages that become due.

@@ -48,7 +48,7 @@
 //   - [Engine.OpenLink] connects the engine to another node.
 //   - [Homes] is the registry of each client's home node, which is the node that has its session. Set it with
 //     [Engine.SetHomes].
-//   - [Engine.BeginMove] and [Engine.CommitMove] move a session between nodes, as MOVE.md describes.
+//   - [Engine.BeginMove] and [Engine.CommitMove] move a session between nodes, as design/MOVE.md describes.
 //   - [Engine.Drain] and [Engine.RedirectClients] send a node's clients to other nodes.
 //
 // # Writing a store

@@ -179,7 +179,7 @@ type StoredSubscription struct {
 	Given string // they have been delivered up to this topic, in name order; "" for none. A replay subscription has its position here.
 }
 
-// StoredArrival is the state of a session's move to this node. MOVE.md describes the protocol. Marked, Done and Later
+// StoredArrival is the state of a session's move to this node. design/MOVE.md describes the protocol. Marked, Done and Later
 // are bit sets over Nodes.
 type StoredArrival struct {
 	From, Token  string   // the old home node, and the identifier of the move

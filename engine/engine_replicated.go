@@ -8,7 +8,7 @@ import (
 
 // An engine is replicated if other nodes keep copies of its journal and one of them adopts it when this node is lost.
 // The journal then outlives the node, so it is the only place for wills, and no timeout gives up a session or the order
-// of messages. CLUSTER.md lists the differences.
+// of messages. design/CLUSTER.md lists the differences.
 
 // ErrNoQuorum is wrapped by the error of Store.Err while a replicated journal cannot commit because too few of its
 // copies are reachable.

@@ -11,7 +11,7 @@ import (
 )
 
 // Draining moves a node's sessions to other nodes without waiting for their clients. The node refuses new clients and
-// disconnects the existing ones. The other nodes then adopt the remaining sessions with an ordinary move; see MOVE.md.
+// disconnects the existing ones. The other nodes then adopt the remaining sessions with an ordinary move; see design/MOVE.md.
 
 // Drain starts or stops refusing all new clients. MQTT 5.0 clients get reason 0x9C (use another server), and older
 // clients get "server unavailable". The engine of a tiebreaker never stops.

@@ -17,7 +17,7 @@ import (
 )
 
 // A persistent session moves to the node that its client connects to, without losing, repeating or reordering messages.
-// MOVE.md describes the protocol, its terms and the recovery from crashes; read it before you change these files.
+// design/MOVE.md describes the protocol, its terms and the recovery from crashes; read it before you change these files.
 //
 // This file has the state of both ends and the cut. move_fetch.go and move_arrive.go implement the new home,
 // move_leave.go the old home, and move_resume.go the recovery after a restart.

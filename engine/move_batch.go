@@ -13,7 +13,7 @@ import (
 )
 
 // A batch moves many sessions between the same two nodes with the calls, commits and cuts of one move. Each session
-// still has its own claim, token, state and outcome, so recovery does not know about batches. See MOVE.md.
+// still has its own claim, token, state and outcome, so recovery does not know about batches. See design/MOVE.md.
 
 // MaxMoveBatch is the largest number of sessions in a batch.
 const MaxMoveBatch = 256

@@ -16,7 +16,7 @@ import (
 //
 // Invariant: a move forwards the records of pages and a bounded number of deliveries, and it begins only while the transfers of all
 // moves from its node take less than one budget. Nothing else waits for the budget: the markers that end a move travel behind the
-// transfers and behind the backlog of other links. See "Memory" in MOVE.md.
+// transfers and behind the backlog of other links. See "Memory" in design/MOVE.md.
 
 const (
 	// transferCost is about the memory that a transfer takes besides its message, in bytes.

@@ -244,7 +244,7 @@ func (c *moveScene) verify() {
 	c.homes(c.at)
 }
 
-// TestMoveCrashPoints covers the table of crash points in MOVE.md. Where the node has staged records, it crashes with each
+// TestMoveCrashPoints covers the table of crash points in design/MOVE.md. Where the node has staged records, it crashes with each
 // prefix of them: once before the node knows that the prefix is on disk, and once after it has acted on that.
 func TestMoveCrashPoints(t *testing.T) {
 	testkit.SkipRaceInMergeCheck(t)

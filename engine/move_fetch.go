@@ -14,7 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// This file implements the new home's side of a session move, up to the commit. See MOVE.md.
+// This file implements the new home's side of a session move, up to the commit. See design/MOVE.md.
 
 // On the new home, sequence numbers jump ahead by the sum of these constants, so that forwarded deliveries sort before
 // direct ones. moveSeqGap is a multiple of the number of packet identifiers. moveIDOffset shifts the identifiers by

@@ -14,7 +14,7 @@ import (
 )
 
 // This file implements the old home's side of a session move: BeginMove, CommitMove and the forwarding stub. See
-// MOVE.md.
+// design/MOVE.md.
 
 // moveWait limits how long a move waits for the previous move, or for other nodes that make no progress.
 const moveWait = 2 * time.Second

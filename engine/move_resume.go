@@ -2,7 +2,7 @@ package engine
 
 import "github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 
-// This file converts move state to and from its stored form, and resumes moves after a restart. See MOVE.md.
+// This file converts move state to and from its stored form, and resumes moves after a restart. See design/MOVE.md.
 
 // records returns the stored form of m.
 func (m *moving) records() (a *StoredArrival, d *StoredDeparture) {

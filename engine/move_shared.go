@@ -7,7 +7,7 @@ import (
 )
 
 // An old home forwards a message once for each session that has it queued. The new home recognizes the repetitions,
-// so that it keeps one copy in memory and in the store, as the old home did. See MOVE.md.
+// so that it keeps one copy in memory and in the store, as the old home did. See design/MOVE.md.
 
 const (
 	// maxExpiryDrift is in seconds. A link carries the remaining expiry interval, so the time that each copy has spent on the way

@@ -10,7 +10,7 @@ import (
 )
 
 // Above a memory budget, runs of queued deliveries move into page files, and they return before their consumer reaches
-// them. PAGING.md explains the design; read it before you change these files.
+// them. design/PAGING.md explains the design; read it before you change these files.
 //
 // This file has the record of a page. Package queue places pages in a queue, and package pagefile encodes their content.
 // pager.go owns the background work, which page_out.go, page_read.go, page_in.go, page_tidy.go and page_loan.go carry out.

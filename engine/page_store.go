@@ -7,7 +7,7 @@ import (
 )
 
 // PageStore is a [Store] that also keeps page files, into which the engine moves queued messages that do not fit into
-// memory. PAGING.md describes how the engine uses them.
+// memory. design/PAGING.md describes how the engine uses them.
 //
 // The methods that take a context wait for the disk. The engine calls them only on its background goroutines and on
 // those of API callers, and holds no lock meanwhile.

@@ -18,7 +18,7 @@ const (
 	hasOffsets                            // readers see its sequence numbers, so they must ascend along the queue
 )
 
-// The kinds of session. DESIGN.md describes them.
+// The kinds of session. design/DESIGN.md describes them.
 const (
 	kindClient              = isClient | hasHome | canPage | getsRetained | sweepsExpired | limitsQoS0 | hasWatermarks
 	kindLink                = sweepsExpired | limitsQoS0

@@ -10,7 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/spaceplan"
 )
 
-// This file has a session's side of the rule for space: what it takes, and how it is limited. See SPACE.md.
+// This file has a session's side of the rule for space: what it takes, and how it is limited. See design/SPACE.md.
 
 // A refusal says how a subscriber answers a QoS 1 or 2 message. Other nodes are told these values.
 type refusal byte

@@ -208,7 +208,7 @@ type memberRank uint8
 const (
 	rankAvailable memberRank = iota // it delivers the message now
 	rankOffline                     // it queues the message
-	rankMoved                       // it forwards the message to its new home; see MOVE.md
+	rankMoved                       // it forwards the message to its new home; see design/MOVE.md
 	rankNone                        // there is no member
 )
 

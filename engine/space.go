@@ -10,7 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/spaceplan"
 )
 
-// The files space*.go apply one rule to a shortage of disk or memory: the largest space holder is limited first. SPACE.md describes it. This
+// The files space*.go apply one rule to a shortage of disk or memory: the largest space holder is limited first. design/SPACE.md describes it. This
 // file has the state, and decides when the holders are measured.
 
 // space is the engine's state around that rule.

@@ -39,7 +39,7 @@ type modestClient struct {
 	sent        []string
 }
 
-// TestSpaceSimulation checks the invariants of SPACE.md after every step. LACEWING_TEST_SEEDS sets the number of runs.
+// TestSpaceSimulation checks the invariants of design/SPACE.md after every step. LACEWING_TEST_SEEDS sets the number of runs.
 func TestSpaceSimulation(t *testing.T) {
 	testkit.SkipRaceInMergeCheck(t)
 	seeds, err := strconv.Atoi(os.Getenv("LACEWING_TEST_SEEDS"))

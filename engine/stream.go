@@ -19,7 +19,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
-// A stream is a hidden persistent session that never consumes its queue. STREAMS.md explains the design; read it before you
+// A stream is a hidden persistent session that never consumes its queue. design/STREAMS.md explains the design; read it before you
 // change these files.
 //
 // This file has the API. stream_call.go finds a stream's home, where stream_home.go and stream_trim.go keep it, and stream_read.go

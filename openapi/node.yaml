@@ -1406,7 +1406,7 @@ paths:
       summary: Read lent pages, or ask which of them are still needed
       description: >-
         When a session moves, the messages that it has queued on disk stay on the old node until the new one has copied
-        them. The two engines encode the request and the response themselves, as `engine/PAGING.md` describes.
+        them. The two engines encode the request and the response themselves, as `engine/design/PAGING.md` describes.
       security: []
       requestBody:
         required: true

@@ -73,7 +73,7 @@ func (m *machine) checkNode(n *node.Node) {
 }
 
 // checkTransfers requires that the moves from a node have stayed within their budget. The last session that is admitted, and the
-// messages that stubs forward, come on top of it; see engine/MOVE.md.
+// messages that stubs forward, come on top of it; see engine/design/MOVE.md.
 func (m *machine) checkTransfers(n *node.Node) {
 	if s := n.Engine().TransferStats(); s.Peak > 2*s.Budget {
 		m.w.t.Errorf("%s: the transfers of moves have taken %d bytes, with a budget of %d", m, s.Peak, s.Budget)

@@ -1,4 +1,4 @@
-// Package fair decides who gives way when disk or memory is short. It does no I/O and holds no state; engine/SPACE.md describes
+// Package fair decides who gives way when disk or memory is short. It does no I/O and holds no state; engine/design/SPACE.md describes
 // the rule.
 //
 // A capacity is divided equally among groups, and then among the holders of each group. What a small one does not need is divided

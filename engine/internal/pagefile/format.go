@@ -1,5 +1,5 @@
 // Package pagefile encodes and decodes the page files that hold long queues, and the indexes of the pages of streams. It does no I/O.
-// The store adds the checksums, and PAGING.md in package engine has the layout.
+// The store adds the checksums, and engine/design/PAGING.md has the layout.
 package pagefile
 
 import (

@@ -1,6 +1,6 @@
 // Package spaceplan decides who gives way when disk or memory is short, or a tenant is above its storage quota. It turns a census of
 // all holders into limits, and drops what exceeds them. Package fair computes the shares; this package adds what must be remembered
-// from one pass to the next. engine/SPACE.md describes the rule.
+// from one pass to the next. engine/design/SPACE.md describes the rule.
 //
 // Invariant: a pass never takes fixed bytes, and never takes from a queue while another queue of its group keeps more that could be
 // dropped. Queues pay only for growth: what they had when a limit began to apply may stay, unless the store is rejecting everyone.

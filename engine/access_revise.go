@@ -22,9 +22,8 @@ import (
 type revocation struct {
 	revision     atomic.Pointer[revision] // nil until ReviseAccess is called
 	revisions    atomic.Uint32
-	canSuspend   atomic.Value // the function of SetSuspensionCheck
-	isPaused     atomic.Bool  // the last ReviseAccess had no rules
-	hasSuspended atomic.Bool  // a subscription has been suspended
+	isPaused     atomic.Bool // the last ReviseAccess had no rules
+	hasSuspended atomic.Bool // a subscription has been suspended
 	refreshes    refreshQueue
 	exemptions   chain[func(*ClientInfo, Subscription) bool]
 

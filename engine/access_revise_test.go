@@ -236,17 +236,6 @@ func TestSuspensionDisconnectsOnlyOnce(t *testing.T) {
 	})
 }
 
-func TestDeniedSubscriptionIsRemovedBesideOlderNodes(t *testing.T) {
-	w := newWorld(t)
-	rules := w.changingRules()
-	w.e.SetSuspensionCheck(func() bool { return false })
-	w.connect(packet.V5, "id").subscribe("secret", 1)
-	rules.tighten(ownTopics)
-	if got := w.e.SubscriptionsOf("id"); len(got) != 0 {
-		t.Errorf("got %v, want no subscription", got)
-	}
-}
-
 func TestSubscribeEndsSuspension(t *testing.T) {
 	w := newWorld(t)
 	rules, c := w.changingRules(), w.connect(packet.V5, "id")

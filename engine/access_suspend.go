@@ -13,7 +13,7 @@ import (
 // once. Meanwhile it matches no message, has no grant in the gate, and counts as offline in its share group. A replay keeps its position.
 
 // suspendedMark ends StoredSubscription.Given for a suspended subscription, so that the state needs no field in stores, moves and
-// backups. It is not a topic, and sorts after all topics. Release 0.10.0 therefore reads it as the end of the retained messages.
+// backups. It is not a topic, and sorts after all topics.
 const suspendedMark = "\U0010FFFF#"
 
 // provisionalMark is the same for a provisional subscription.
@@ -37,17 +37,6 @@ func (x StoredSubscription) cutStanding() (*StoredSubscription, standing) {
 		x.Given, x.Owed, state = given, given != "", subProvisional
 	}
 	return &x, state
-}
-
-// SetSuspensionCheck is for a cluster whose members may not all know suspended subscriptions. While supported returns false, a
-// subscription that the rules deny is removed instead, and sessions are stored without the fact that their username was verified.
-// It is called with no lock held.
-func (e *Engine) SetSuspensionCheck(supported func() bool) { e.revocation.canSuspend.Store(supported) }
-
-// mayStoreMarks reports whether all members understand the marks of subscriptions and proofMarks. No lock is held.
-func (e *Engine) mayStoreMarks() bool {
-	supported, _ := e.revocation.canSuspend.Load().(func() bool)
-	return supported == nil || supported()
 }
 
 func (u *sub) isSuspended() bool { return u.suspended.Load() }
@@ -109,10 +98,9 @@ func (r *router) setSuspended(u *sub, on bool) {
 // suspend suspends the denied subscriptions of s. It drops the undelivered messages that the client has only through them and whose
 // topic is not allowed, so that those do not block other messages.
 func (x *subject) suspend(s *Session, denied []*sub, allowed func(topic string) bool) {
-	e, result := x.e, "suspended"
-	remove := !e.mayStoreMarks()
+	e := x.e
 	b := e.borrowBatch()
-	stopped, kept := s.stopSubs(b, denied, remove)
+	stopped, kept := s.stopSubs(b, denied)
 	b.release()
 	if len(stopped) == 0 {
 		return
@@ -130,16 +118,7 @@ func (x *subject) suspend(s *Session, denied []*sub, allowed func(topic string) 
 	e.revocation.subscriptions.Add(int64(len(stopped)))
 
 	client, hooks := ClientName{s.clientID, x.info.Username, x.info.HasUsername}, e.hooks.Load()
-	if remove {
-		result = "removed"
-		e.indexSubs(s)
-		for _, u := range stopped {
-			for _, h := range hooks.unsubscribed {
-				h(client, u.Subscription)
-			}
-		}
-	}
-	text := "subscription " + result + " because the access rules changed"
+	const text = "subscription suspended because the access rules changed"
 	for _, u := range stopped {
 		for _, h := range hooks.happened {
 			h(ClientEvent{Kind: SubscribeRefused, Client: client, Code: packet.NotAuthorized, Topic: u.name, Text: text})
@@ -147,7 +126,7 @@ func (x *subject) suspend(s *Session, denied []*sub, allowed func(topic string) 
 	}
 	b.fireHooks()
 	if suppressed, ok := mayLog(&e.revocation.suspensions, b.now); ok {
-		e.log.Warn("access rules changed: "+result+" unauthorized subscriptions", "clientid", s.clientID,
+		e.log.Warn("access rules changed: suspended unauthorized subscriptions", "clientid", s.clientID,
 			"username", x.info.Username, "subscriptions", len(stopped), "dropped_messages", messages, loglimit.Key, suppressed)
 	}
 	switch c := x.conn; {
@@ -161,9 +140,9 @@ func (x *subject) suspend(s *Session, denied []*sub, allowed func(topic string) 
 
 func compareSubs(a, b *sub) int { return strings.Compare(a.name, b.name) }
 
-// stopSubs suspends or removes the active subscriptions that have the names of those in denied, which is sorted by name. It returns
+// stopSubs suspends the active subscriptions that have the names of those in denied, which is sorted by name. It returns
 // them, and a screen with the filters that remain active.
-func (s *Session) stopSubs(b *Batch, denied []*sub, remove bool) (stopped []*sub, kept *screen) {
+func (s *Session) stopSubs(b *Batch, denied []*sub) (stopped []*sub, kept *screen) {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
 	if s.subState.has(subsClosed) {
@@ -179,13 +158,8 @@ func (s *Session) stopSubs(b *Batch, denied []*sub, remove bool) (stopped []*sub
 	}
 	s.screen.Store(kept)
 	for _, u := range stopped {
-		if remove {
-			b.e.dropSub(s, u)
-			s.endSub(b, u)
-		} else {
-			s.setStanding(b, u, subSuspended)
-			s.ungateSub(u)
-		}
+		s.setStanding(b, u, subSuspended)
+		s.ungateSub(u)
 	}
 	s.screen.Store(&screen{b.e.router.generation.Load(), kept.filters})
 	s.trimGate()

@@ -190,9 +190,7 @@ func (e *Engine) dropLateWill(clientID string) {
 }
 
 func (e *Engine) reportNodeDown(c ClientInfo) {
-	if e.guest != nil { // a guest has no hooks
-		e = e.guest.host
-	}
+	e = e.hostEngine()
 	hooks := e.hooks.Load()
 	for _, h := range hooks.happened {
 		h(ClientEvent{Kind: ClientLeft, Client: ClientName{c.ClientID, c.Username, c.HasUsername}, Peer: c.Peer, Reason: ReasonNodeDown})

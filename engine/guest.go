@@ -13,9 +13,11 @@ import (
 
 // A guest is a second engine on a node, which runs on the journal of a lost node in order to empty it. It has that
 // node's ID and resumes its links and moves, exactly as a restart would. It has no listeners, hooks or access rules, so
-// it publishes nothing itself. Sessions leave by ordinary moves and take their wills along. Everything else goes to the
-// host, which is the node's own engine. guest_will.go hands over the wills of clean sessions, guest_retained.go the retained
-// messages, and guest_confirm.go decides when the other nodes no longer need the guest.
+// it publishes nothing itself, and asks its host who may own a session.
+//
+// Sessions leave by ordinary moves and take their wills along. Everything else goes to the host, which is the node's own
+// engine. guest_will.go hands over the wills of clean sessions, guest_retained.go the retained messages, and
+// guest_confirm.go decides when the other nodes no longer need the guest.
 
 // guest is the additional state of a guest engine.
 type guest struct {
@@ -25,6 +27,10 @@ type guest struct {
 	retainer *RetainerOptions        // the host's options that were last copied; used by Advance only
 	askedAt  int64                   // when the peers were last asked to confirm; used by Advance only
 	reported [len(guestLosses)]int64 // how much of each the host has counted; used by Advance only
+
+	// The host's settings and limitsVersion that were last copied; used by Advance only.
+	settings      *Settings
+	limitsVersion uint32
 
 	unmerged []string     // the topics of retained changes that the host may lack; used by the restore, and then by Advance only
 	offerAt  int64        // when to send them again; used by Advance only
@@ -59,16 +65,7 @@ func (e *Engine) NewGuest(o GuestOptions) (*Engine, error) {
 	if o.Logger == nil {
 		o.Logger = e.log
 	}
-	settings := e.Settings()
-	settings.SysInterval, settings.SysHeartbeat = 0, 0
-	zones := map[string]Zone{}
-	e.zones.mu.Lock()
-	for name, z := range e.zones.m {
-		if name != importedZone {
-			zones[name] = *z.load()
-		}
-	}
-	e.zones.mu.Unlock()
+	settings, zones := e.guestSettings(), e.copyZones()
 	options := Options{
 		ID: o.ID, Node: e.node, Logger: o.Logger, Settings: &settings, Zones: zones, Store: o.Store, HoldWills: true, Replicated: true,
 		QueueMemory: e.pager.budget.Load(), LoadWatcher: o.LoadWatcher, ClockCorrection: e.clockCorrection,
@@ -90,9 +87,47 @@ func (e *Engine) NewGuest(o GuestOptions) (*Engine, error) {
 	return g, nil
 }
 
-// followHost copies the host's limits that can change at run time.
+// guestSettings returns the settings of a guest of e, which publishes no $SYS messages.
+func (e *Engine) guestSettings() Settings {
+	settings := e.Settings()
+	settings.SysInterval, settings.SysHeartbeat = 0, 0
+	return settings
+}
+
+// copyZones returns the configured zones of e.
+func (e *Engine) copyZones() map[string]Zone {
+	zones := map[string]Zone{}
+	e.zones.mu.Lock()
+	defer e.zones.mu.Unlock()
+	for name, z := range e.zones.m {
+		if name != importedZone {
+			zones[name] = *z.load()
+		}
+	}
+	return zones
+}
+
+// hostEngine returns the engine that has the node's logins, listeners and hooks: the host of a guest, or else e.
+func (e *Engine) hostEngine() *Engine {
+	if e.guest != nil {
+		return e.guest.host
+	}
+	return e
+}
+
+// followHost copies the host's settings and limits that can change at run time. The host has validated them.
 func (g *guest) followHost() {
 	e := g.e
+	if settings := g.host.settings.Load(); settings != g.settings {
+		g.settings = settings
+		_ = e.Configure(g.host.guestSettings())
+	}
+	if version := g.host.limitsVersion.Load(); version != g.limitsVersion {
+		g.limitsVersion = version
+		for name, z := range g.host.copyZones() {
+			_ = e.SetZone(name, z)
+		}
+	}
 	e.Backlog().SetMemory(g.host.pager.budget.Load())
 	e.tenants.follow(&g.host.tenants)
 	e.links.limit.Store(g.host.links.limit.Load())
@@ -102,7 +137,7 @@ func (g *guest) followHost() {
 		if o == nil {
 			e.DisableRetainer()
 		} else {
-			_ = e.EnableRetainer(*o) // the host has validated the options
+			_ = e.EnableRetainer(*o)
 		}
 	}
 }

@@ -211,10 +211,7 @@ func (p *pager) pageOut() (unfinished bool) {
 // slotsToKeep returns the size of the buffer that each queue of a round keeps. The queues of a broadcast fill up again at once, and new
 // buffers for each round would be most of its garbage. Buffers double, so a full budget needs up to twice its size.
 func (p *pager) slotsToKeep(queues int) int {
-	e := p.e
-	if e.guest != nil {
-		e = e.guest.host
-	}
+	e := p.e.hostEngine()
 	if queues == 0 || e.memoryPressure() != MemoryNormal {
 		return 0
 	}

@@ -50,7 +50,7 @@ func (s *Session) isReservedAgainst(claimant *Claimant) bool {
 	switch {
 	case isSame && !claimant.Unverified && !claimant.Anonymous:
 		return false
-	case isSame && bound && claimant.Anonymous && !s.e.allowsAnonymous(s.policy()): // an anonymous client can send any username
+	case isSame && bound && claimant.Anonymous && !s.e.hostEngine().allowsAnonymous(s.policy()): // an anonymous client can send any username
 		return true
 	case !isSame && (bound || claimant.SameUserOnly || s.policy().RejectOtherUser):
 		return !s.isOwnerDeleted()
@@ -66,7 +66,8 @@ type UserList interface {
 
 // findUser reports whether a UserList has the username of s, and whether any other way of logging in could verify it. sessions.mu is held.
 func (s *Session) findUser() (isListed, mayExist bool) {
-	for _, l := range s.e.authenticators.get() {
+	host := s.e.hostEngine()
+	for _, l := range host.authenticators.get() {
 		if list, ok := l.value.a.(UserList); ok {
 			isListed = isListed || list.HasUser(s.username)
 		} else {
@@ -76,8 +77,12 @@ func (s *Session) findUser() (isListed, mayExist bool) {
 	usesCertificates := func(o *ListenerOptions) bool {
 		return o.Address != "" && (o.PeerCertLogin || o.PeerCertAsUsername != PeerCertNone)
 	}
-	return isListed, mayExist || s.e.hasListener(usesCertificates)
+	return isListed, mayExist || host.hasListener(usesCertificates)
 }
+
+// knowsItsLogins reports whether e can tell that a user does not exist. A node that is starting may not have loaded its authenticators
+// yet, and a tiebreaker needs none.
+func (e *Engine) knowsItsLogins() bool { return !e.refusesClients() && !e.isTiebreaker }
 
 // An ownerProof is what a persistent session remembers of its last login across restarts and moves.
 type ownerProof uint8
@@ -92,14 +97,8 @@ const (
 // no period.
 var proofMarks = [...]string{verifiedName: ".verified", verifiedUser: ".user"}
 
-// joinProof returns StoredSession.Zone. Release 0.10.0 takes any marked zone for the default one, so no other zone gets a mark.
-// After a rollback, its sessions would lose messages and subscriptions to the limits and access rules of the default zone.
-func joinProof(zone string, p ownerProof) string {
-	if zone != DefaultZoneName {
-		return zone
-	}
-	return zone + proofMarks[p]
-}
+// joinProof returns StoredSession.Zone.
+func joinProof(zone string, p ownerProof) string { return zone + proofMarks[p] }
 
 // cutProof splits StoredSession.Zone.
 func cutProof(stored string) (zone string, _ ownerProof) {
@@ -114,7 +113,7 @@ func cutProof(stored string) (zone string, _ ownerProof) {
 // proofToStore returns the ownerProof of c for its session. No lock is held.
 func (c *Conn) proofToStore() ownerProof {
 	switch {
-	case !c.ofClient() || c.expiry == 0 || c.verified&NameUsername == 0 || !c.l.e.mayStoreMarks():
+	case !c.ofClient() || c.expiry == 0 || c.verified&NameUsername == 0:
 		return noProof
 	case c.account == UsernameAccount:
 		return verifiedUser
@@ -141,7 +140,7 @@ func (s *Session) knownLogin() (verified Names, account Account, isKnown bool) {
 
 // isOwnerDeleted reports whether the last login of s has used a user that no longer exists. sessions.mu is held.
 func (s *Session) isOwnerDeleted() bool {
-	if _, account, _ := s.knownLogin(); account != UsernameAccount {
+	if _, account, _ := s.knownLogin(); account != UsernameAccount || !s.e.hostEngine().knowsItsLogins() {
 		return false
 	}
 	isListed, _ := s.findUser()
@@ -154,16 +153,21 @@ func (s *Session) isOwnerDeleted() bool {
 // For a restored session without an ownerProof, a rejection must not lock out a fleet whose usernames are never verified, so the
 // claimant's own login has to show that it cannot be the owner.
 func (s *Session) hasOtherOwner(claimant *Claimant, isSame bool) bool {
-	isListed, mayExist := s.findUser()
-	if s.username == "" || !isListed && !mayExist || s.isOwnerDeleted() {
+	if s.username == "" || s.isOwnerDeleted() {
 		return false
 	}
+	host := s.e.hostEngine()
+	isListed, mayExist := s.findUser()
 	if verified, _, isKnown := s.knownLogin(); isKnown {
-		return verified&NameUsername != 0
+		ownerMayReturn := isListed || mayExist || !host.knowsItsLogins()
+		return verified&NameUsername != 0 && ownerMayReturn
 	}
-	isOpen := s.e.allowsAnonymous(s.policy()) // the session itself may be anonymous
+	if !isListed && !mayExist {
+		return false
+	}
+	isOpen := host.allowsAnonymous(s.policy()) // the session itself may be anonymous
 	if isSame {
-		return claimant.Anonymous && (isListed || !isOpen && s.e.HasLogins())
+		return claimant.Anonymous && (isListed || !isOpen && host.HasLogins())
 	}
 	return isListed || !isOpen && (claimant.Anonymous || !claimant.Unverified)
 }

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // subjectTokens accepts every login. The password is the one name that it verifies.
@@ -117,34 +119,19 @@ func TestRefusedLoginChangesNothing(t *testing.T) {
 func TestDevicesResumeTheirSessionsAfterRestart(t *testing.T) {
 	for _, c := range []struct {
 		name, before, after string // the subjects of its tokens
-		hasOlderNode        bool
 	}{
-		{"login by client ID", "app", "app", false},
-		{"login by client ID after a verified username", "ann", "app", false},
-		{"username that is never verified", "other", "other", false},
-		{"stored for 0.10.0, verified", "ann", "ann", true},
-		{"stored for 0.10.0, never verified", "other", "other", true},
+		{"login by client ID", "app", "app"},
+		{"login by client ID after a verified username", "ann", "app"},
+		{"username that is never verified", "other", "other"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			m := newPreparedCluster(t, 1, func(e *engine.Engine) {
-				requireTokens(t, e)
-				e.SetSuspensionCheck(func() bool { return !c.hasOlderNode })
-			})
+			m := newPreparedCluster(t, 1, func(e *engine.Engine) { requireTokens(t, e) })
 			device := m.movingClient("app")
 			device.login(0, withToken("ann", c.before))
 			device.subscribe("news", 1)
 			device.giveUp()
 			m.nodes[0].send("news")
 			m.restart(0)
-			state, err := m.nodes[0].m.Crash(0).Load()
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, x := range state.Sessions {
-				if c.hasOlderNode && x.ClientID == "app" && x.Zone != engine.DefaultZoneName {
-					t.Errorf("got the stored zone %q, which 0.10.0 does not know", x.Zone)
-				}
-			}
 			if code := device.login(0, withToken("ann", c.after)); code != packet.Success {
 				t.Fatalf("CONNACK with %v", code)
 			}
@@ -153,26 +140,88 @@ func TestDevicesResumeTheirSessionsAfterRestart(t *testing.T) {
 	}
 }
 
-// After a rollback, 0.10.0 applies the limits and access rules of the default zone to a session whose stored zone it does not know.
-func TestOtherZonesAreStoredWithoutMark(t *testing.T) {
-	w := newWorld(t)
-	w.zones = map[string]engine.Zone{"internal": engine.DefaultZone()}
-	w.prepare = func(e *engine.Engine) { requireTokens(t, e) }
-	w.crash(0)
-	var err error
-	if w.l, err = w.e.AddListener(engine.ListenerOptions{Name: "internal", Protocol: "mqtt:tcp", Zone: "internal"}); err != nil {
-		t.Fatal(err)
+func TestSessionKeepsItsOwnerInEveryZone(t *testing.T) {
+	for _, zone := range []string{engine.DefaultZoneName, "plant"} {
+		w := newWorld(t)
+		w.prepare = func(e *engine.Engine) { requireTokens(t, e) }
+		z := engine.DefaultZone()
+		z.ProtectSessions = true
+		w.zones = map[string]engine.Zone{zone: z}
+		restart := func() {
+			w.crash(0)
+			var err error
+			if w.l, err = w.e.AddListener(engine.ListenerOptions{Name: "devices", Protocol: "mqtt:tcp", Zone: zone}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		restart()
+		w.connect(packet.V5, "app", withToken("ann", "ann"))
+		w.commit()
+		restart()
+		w.connect(packet.V5, "app", withToken("ann", "bob")).want("CONNACK 0x87 false")
 	}
-	w.connect(packet.V311, "app", withToken("ann", "ann"))
-	w.commit()
-	state, err := w.m.Crash(0).Load()
-	if err != nil {
-		t.Fatal(err)
+}
+
+// The guest that holds the sessions of a lost node has no logins of its own.
+func TestGuestKeepsTheOwnersOfSessions(t *testing.T) {
+	protect := func(e *engine.Engine) { requireTokens(t, e) }
+	for name, prepareHost := range map[string]struct{ before, after func(*engine.Engine) }{
+		"host with logins":           {before: protect},
+		"host that is secured later": {after: protect},
+		"host that is still starting": {before: func(e *engine.Engine) {
+			z, _ := e.Zone(engine.DefaultZoneName)
+			z.ProtectSessions = true
+			if err := e.SetZone(engine.DefaultZoneName, z); err != nil {
+				t.Fatal(err)
+			}
+			e.RefuseClients(packet.ServerUnavailable)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, host := newWorld(t), newWorld(t)
+			protect(w.e)
+			w.connect(packet.V5, "app", withToken("ann", "ann"))
+			w.commit()
+			if prepareHost.before != nil {
+				prepareHost.before(host.e)
+			}
+			w.host, w.id = host.e, "lost"
+			w.crash(0)
+			if prepareHost.after != nil {
+				prepareHost.after(host.e)
+				w.pass(time.Second)
+			}
+			if !w.e.Rejects("app", engine.NewClaimant("bob", engine.NameUsername, false, false)) {
+				t.Error("the guest gives the session to another user")
+			}
+			if w.e.Rejects("app", engine.NewClaimant("ann", engine.NameUsername, false, false)) {
+				t.Error("the guest rejects the owner")
+			}
+		})
 	}
-	if len(state.Sessions) != 1 {
-		t.Fatalf("got %d stored sessions, want 1", len(state.Sessions))
-	}
-	if got := state.Sessions[0].Zone; got != "internal" {
-		t.Errorf("got the stored zone %q, want internal", got)
-	}
+}
+
+func TestCleanStartDuringFailoverEndsNoSessionOfAnotherUser(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := newScene(t, 3, replicated)
+		for _, w := range c.nodes {
+			requireTokens(t, w.e)
+		}
+		ann := c.join("app", 0, withToken("ann", "ann"))
+		ann.subscribe("news", 1)
+		ann.giveUp()
+		c.nodes[0].send("news")
+		c.quiesce()
+		c.lose(0, 0, 1)
+		c.adopt(0)
+		for node := 1; node < 3; node++ {
+			if code := c.movingClient("app").login(node, withToken("bob", "bob"), clean); code != packet.NotAuthorized {
+				t.Fatalf("node %d: CONNACK with %v, want not authorized", node, code)
+			}
+		}
+		if ann.login(2, withToken("ann", "ann")); !ann.present {
+			t.Fatal("the session has ended")
+		}
+		c.until("the queued message", func() bool { ann.work(); return len(ann.got) > 0 })
+	})
 }

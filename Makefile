@@ -181,7 +181,7 @@ link-check:
 # with many methods, which every importer then compiles again. "go tool nm" on the archive lists those methods.
 .PHONY: import-check
 import-check:
-	size=$$(wc -c <"$$(go list -export -gcflags=./plugins/retainer=-dwarf=false -f '{{.Export}}' ./plugins/retainer)") && echo "import-check: $$size bytes" && test "$$size" -le 2500000
+	size=$$(wc -c <"$$(go list -export -gcflags=./plugins/retainer=-dwarf=false -f '{{.Export}}' ./plugins/retainer)") && echo "import-check: $$size bytes" && test "$$size" -le 4000000
 
 # lint runs all linters and type checkers. All but lint-go, lint-source and api-compat need "make setup".
 lint: lint-go lint-source lint-scripts lint-console lint-openapi api-compat

@@ -11,8 +11,8 @@ import "slices"
 // Call it before the first copy. It returns when the function of OnImpliedFilters has returned, and the connected clients that
 // subscribe to copies have been checked against the last ReviseAccess, which may wait for ACL sources.
 func (e *Engine) SetImpliedFilters(implied func(filter string) []string) {
-	e.hooks.implied.Store(implied)
-	if changed, _ := e.hooks.onImplied.Load().(func()); changed != nil {
+	e.hooks.implied.set(implied)
+	if changed := e.hooks.onImplied.get(); changed != nil {
 		changed()
 	}
 	r := e.revocation.revision.Load()
@@ -26,18 +26,13 @@ func (e *Engine) SetImpliedFilters(implied func(filter string) []string) {
 
 // OnImpliedFilters sets a function that each SetImpliedFilters calls, with no lock held. It should call ReviseAccess if
 // HasImpliedFilters has changed. The engine cannot tell that from a restart with the same plugins.
-func (e *Engine) OnImpliedFilters(changed func()) { e.hooks.onImplied.Store(changed) }
+func (e *Engine) OnImpliedFilters(changed func()) { e.hooks.onImplied.set(changed) }
 
 // HasImpliedFilters reports whether SetImpliedFilters has set a function.
-func (e *Engine) HasImpliedFilters() bool { return e.impliedFunc() != nil }
-
-func (e *Engine) impliedFunc() func(filter string) []string {
-	implied, _ := e.hooks.implied.Load().(func(string) []string)
-	return implied
-}
+func (e *Engine) HasImpliedFilters() bool { return e.hooks.implied.get() != nil }
 
 func (e *Engine) impliedFilters(filter string) []string {
-	if implied := e.impliedFunc(); implied != nil {
+	if implied := e.hooks.implied.get(); implied != nil {
 		return implied(filter)
 	}
 	return nil

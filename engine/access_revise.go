@@ -27,10 +27,10 @@ type revocation struct {
 	refreshes    refreshQueue
 	exemptions   chain[func(*ClientInfo, Subscription) bool]
 
-	inDoubt    atomic.Value  // the function of SetLoginDoubt
-	loginCheck atomic.Value  // a LoginCheck
+	inDoubt    callback[func() bool] // see SetLoginDoubt
+	loginCheck callback[LoginCheck]
 	logins     atomic.Uint64 // number of calls to RecheckLogins and RecheckLogin
-	willCheck  atomic.Value  // a WillCheck
+	willCheck  callback[WillCheck]
 	spellings  spellingIndex
 
 	subscriptions, clients                  atomic.Int64 // see Revocations

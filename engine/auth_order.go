@@ -10,7 +10,7 @@ import (
 // chain is an ordered list of authenticators or authorizers. It is copied on write, so readers take no lock. The
 // operations that change it are functions, because importers would compile methods again.
 type chain[T any] struct {
-	entries atomic.Value // a []chainEntry[T] in evaluation order; never modified in place
+	entries atomic.Pointer[[]chainEntry[T]] // in evaluation order; never modified in place
 
 	mu    sync.Mutex
 	next  int      // number of the last entry added; guarded by mu
@@ -24,8 +24,10 @@ type chainEntry[T any] struct {
 }
 
 func (c *chain[T]) get() []chainEntry[T] {
-	entries, _ := c.entries.Load().([]chainEntry[T])
-	return entries
+	if entries := c.entries.Load(); entries != nil {
+		return *entries
+	}
+	return nil
 }
 
 // addToChain inserts v into the chain and returns a function that removes it.
@@ -61,7 +63,7 @@ func storeChain[T any](c *chain[T], entries []chainEntry[T]) {
 		bSequence, bRank := chainSortKey(c, b)
 		return cmp.Or(cmp.Compare(bSequence, aSequence), cmp.Compare(aRank, bRank), cmp.Compare(b.number, a.number))
 	})
-	c.entries.Store(entries)
+	c.entries.Store(&entries)
 }
 
 // chainSortKey returns the effective sequence number of l and its rank in the explicit order. c.mu is held.

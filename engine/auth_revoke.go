@@ -44,16 +44,16 @@ type LoginCheck func(Login) (why string)
 
 // SetLoginCheck sets the check for RecheckLogins. It is also called, with only PeerCert set, for each CONNECT of a
 // client that has a certificate, because the TLS handshake may have been completed before the certificate was revoked.
-func (e *Engine) SetLoginCheck(check LoginCheck) { e.revocation.loginCheck.Store(check) }
+func (e *Engine) SetLoginCheck(check LoginCheck) { e.revocation.loginCheck.set(check) }
 
 // SetLoginDoubt sets a function that reports whether the authenticators may lack recent accounts. A failed login then gets
 // ServerUnavailable, so that a valid client retries. The function must not block.
-func (e *Engine) SetLoginDoubt(inDoubt func() bool) { e.revocation.inDoubt.Store(inDoubt) }
+func (e *Engine) SetLoginDoubt(inDoubt func() bool) { e.revocation.inDoubt.set(inDoubt) }
 
 // softenRefusal returns the code for a client that is refused with code.
 func (e *Engine) softenRefusal(code packet.ReasonCode) packet.ReasonCode {
 	isLogin := code == packet.BadUserNameOrPassword || code == packet.NotAuthorized
-	if inDoubt, _ := e.revocation.inDoubt.Load().(func() bool); isLogin && inDoubt != nil && inDoubt() {
+	if inDoubt := e.revocation.inDoubt.get(); isLogin && inDoubt != nil && inDoubt() {
 		return packet.ServerUnavailable
 	}
 	return code
@@ -91,11 +91,11 @@ type WillCheck func(*ClientInfo) bool
 
 // SetWillCheck sets a check for each will that is due, in addition to the access rules. Without access rules, the check gets only
 // the client ID.
-func (e *Engine) SetWillCheck(check WillCheck) { e.revocation.willCheck.Store(check) }
+func (e *Engine) SetWillCheck(check WillCheck) { e.revocation.willCheck.set(check) }
 
 // allowsWill applies the WillCheck.
 func (e *Engine) allowsWill(w *will) bool {
-	check, _ := e.revocation.willCheck.Load().(WillCheck)
+	check := e.revocation.willCheck.get()
 	if check == nil {
 		return true
 	}
@@ -134,7 +134,7 @@ func (e *Engine) disconnectIf(ctx context.Context, how ending, matches func(*Con
 func (c *Conn) certificateRevoked(hs *handshake) bool {
 	v := &c.l.e.revocation
 	hs.logins = v.logins.Load()
-	check, _ := v.loginCheck.Load().(LoginCheck)
+	check := v.loginCheck.get()
 	if check == nil || c.info.PeerCert == nil {
 		return false
 	}
@@ -144,7 +144,7 @@ func (c *Conn) certificateRevoked(hs *handshake) bool {
 
 // explainRevocation returns why the LoginCheck rejects an authenticated client, or "".
 func (c *Conn) explainRevocation(clientID string) string {
-	check, _ := c.l.e.revocation.loginCheck.Load().(LoginCheck)
+	check := c.l.e.revocation.loginCheck.get()
 	if check == nil {
 		return ""
 	}

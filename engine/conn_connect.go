@@ -146,7 +146,7 @@ func (c *Conn) banned(hs *handshake) bool {
 }
 
 func (c *Conn) bannedAs(clientID, username string) bool {
-	check, _ := c.l.e.banCheck.Load().(banCheck)
+	check := c.l.e.banCheck.get()
 	return check != nil && c.isSubjectToBans() && check(clientID, username, c.info.Peer.Addr().Unmap())
 }
 
@@ -163,7 +163,7 @@ func (e *Engine) bannedFolded(clientID, username string, foldsID, foldsUsername 
 	if !foldsUsername {
 		username = ""
 	}
-	check, _ := e.foldedBanCheck.Load().(foldedBanCheck)
+	check := e.foldedBanCheck.get()
 	return check != nil && (clientID != "" || username != "") && check(clientID, username)
 }
 

@@ -117,9 +117,9 @@ type Engine struct {
 	hasLogins                        atomic.Bool // see SetHasLogins
 	refusedNewcomer, unmatched       eventAlarm
 	unverified                       eventAlarm
-	foldedBanCheck                   atomic.Value     // a foldedBanCheck
+	foldedBanCheck                   callback[func(clientID, username string) bool]
 	otherUsers, rechecks             loglimit.Limiter // limit the log lines about sessions of other users
-	banCheck                         atomic.Value     // a banCheck
+	banCheck                         callback[func(clientID, username string, ip netip.Addr) bool]
 	router                           router
 	sessions                         sessionTable
 	retainer                         retainer
@@ -299,12 +299,12 @@ func (s *Settings) maxOutput() int {
 // package fold). The function is called after a login that may accept other spellings, and receives "" for a name that
 // it should not look up. It must not block. nil disables the check.
 func (e *Engine) SetFoldedBanCheck(check func(clientID, username string) bool) {
-	e.foldedBanCheck.Store(check)
+	e.foldedBanCheck.set(check)
 }
 
 // SetBanCheck sets the function that reports whether a client is banned. It must not block. nil disables the check.
 func (e *Engine) SetBanCheck(check func(clientID, username string, ip netip.Addr) bool) {
-	e.banCheck.Store(check)
+	e.banCheck.set(check)
 }
 
 // Uptime returns the time since [New].
@@ -348,9 +348,3 @@ func (e *Engine) Close(ctx context.Context) error {
 	}
 	return nil
 }
-
-// The functions that decide about bans.
-type (
-	banCheck       = func(clientID, username string, ip netip.Addr) bool
-	foldedBanCheck = func(clientID, username string) bool
-)

@@ -163,8 +163,8 @@ type hookTable struct {
 	list []*Hooks
 	name map[*Hooks]string
 
-	implied   atomic.Value // the function of Engine.SetImpliedFilters
-	onImplied atomic.Value // the function of Engine.OnImpliedFilters
+	implied   callback[func(filter string) []string] // see Engine.SetImpliedFilters
+	onImplied callback[func()]                       // see Engine.OnImpliedFilters
 
 	deriver  Deriver
 	derivers uint32 // the number of calls to SetDeriver

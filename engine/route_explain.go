@@ -215,7 +215,7 @@ func (z *Zone) ForeseeSubscribe(sent string) packet.ReasonCode {
 
 // Banned reports whether a ban matches the client, regardless of Zone.EnableBan.
 func (e *Engine) Banned(clientID, username string, ip netip.Addr) bool {
-	check, _ := e.banCheck.Load().(banCheck)
+	check := e.banCheck.get()
 	return check != nil && check(clientID, username, ip.Unmap())
 }
 

@@ -103,9 +103,9 @@ type reclaimer struct {
 	found    []reclaimable // by the last census; guarded by space.mu
 	wasBusy  bool          // the task was running when that census began; guarded by space.mu
 	orphaned int64         // the bytes in the pages of ended sessions at that time; guarded by space.mu
-	selected atomic.Value  // a []reclaimable
-	lastAt   atomic.Int64  // when it has last ended a session, or 0 if the alarm is not raised
-	count    atomic.Int64  // sessions since the alarm was raised
+	selected atomic.Pointer[[]reclaimable]
+	lastAt   atomic.Int64 // when it has last ended a session, or 0 if the alarm is not raised
+	count    atomic.Int64 // sessions since the alarm was raised
 }
 
 // beginCensus prepares for the calls of note. The bytes of a session count as used until it has ended and the pager has removed its pages.
@@ -132,7 +132,7 @@ func (r *reclaimer) selectOldest(disk, memory int64) {
 	for ; n < len(all) && (disk > 0 || memory > 0); n++ {
 		disk, memory = disk-all[n].disk, memory-all[n].memory
 	}
-	r.selected.Store(all[:n])
+	r.selected.Store(new(all[:n]))
 	r.task.start() // the hooks must not be called during a pass
 }
 
@@ -148,12 +148,12 @@ func (sp *space) reclaimSessions(c *spaceplan.Census, state *spaceplan.State) {
 // endSelected is the work of the task.
 func (r *reclaimer) endSelected() (unfinished bool) {
 	e := r.task.e
-	selected, _ := r.selected.Swap([]reclaimable(nil)).([]reclaimable)
+	selected := r.selected.Swap(nil)
 	if selected == nil {
 		return false
 	}
 	before := r.count.Load()
-	for some := range slices.Chunk(selected, timersPerRound) {
+	for some := range slices.Chunk(*selected, timersPerRound) {
 		b := e.borrowBatch()
 		for _, x := range some {
 			if e.ctx.Err() == nil && e.killIf(b, x.s, func(r recordEdit) bool { return r.isReclaimable(b.now) }) {

@@ -19,8 +19,8 @@ type Table struct {
 	// TombstoneMemory is the limit for [hashtree.Tree.Limit]. It must not change once the table is in use.
 	TombstoneMemory int64
 
-	names any          // an *index; naming that type here would make every importer of the engine compile its methods
-	tree  atomic.Value // a *Tree; with atomic.Pointer, every importer of the engine would compile its methods again
+	names any // an *index; naming that type here would make every importer of the engine compile its methods
+	tree  atomic.Pointer[Tree]
 }
 
 // The methods that only call the index are not inlined. In another package, the compiler would move their arguments to the heap.
@@ -88,10 +88,7 @@ func (t *Table) Locked(name string, f func(*Entry)) {
 }
 
 // Tree returns the hash tree, or nil before KeepTree.
-func (t *Table) Tree() *Tree {
-	tree, _ := t.tree.Load().(*Tree)
-	return tree
-}
+func (t *Table) Tree() *Tree { return t.tree.Load() }
 
 // KeepTree creates the hash tree, unless it exists, and adds the current entries to it.
 func (t *Table) KeepTree() {

@@ -12,13 +12,6 @@ import (
 // A subscription that the access rules no longer allow is suspended. It keeps its route and its record, so that it can work again at
 // once. Meanwhile it matches no message, has no grant in the gate, and counts as offline in its share group. A replay keeps its position.
 
-// suspendedMark ends StoredSubscription.Given for a suspended subscription, so that the state needs no field in stores, moves and
-// backups. It is not a topic, and sorts after all topics.
-const suspendedMark = "\U0010FFFF#"
-
-// provisionalMark is the same for a provisional subscription.
-const provisionalMark = "\U0010FFFF+"
-
 // A standing is what the access rules have made of a subscription.
 type standing uint8
 
@@ -27,17 +20,6 @@ const (
 	subSuspended
 	subProvisional // see access_offline.go
 )
-
-// cutStanding returns x without its mark, and what the mark says.
-func (x StoredSubscription) cutStanding() (*StoredSubscription, standing) {
-	state := subActive
-	if given, found := strings.CutSuffix(x.Given, suspendedMark); found {
-		x.Given, x.Owed, state = given, given != "", subSuspended
-	} else if given, found := strings.CutSuffix(x.Given, provisionalMark); found {
-		x.Given, x.Owed, state = given, given != "", subProvisional
-	}
-	return &x, state
-}
 
 func (u *sub) isSuspended() bool { return u.suspended.Load() }
 

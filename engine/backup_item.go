@@ -3,7 +3,6 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/retained"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -107,16 +106,8 @@ func (x *BackupItem) IsStream() bool {
 	return x.Kind == BackupSession && kindOf(x.Session.ClientID) == kindStream
 }
 
-// willCarrierLifetime is how long a session that only carries a will waits for the end of its restore, in nanoseconds.
-const willCarrierLifetime = int64(24 * time.Hour)
-
-// IsWill reports whether x is a session that only carries the will of a client without a persistent session. As a session, the will is
-// ordered with its client's next connection, and every release can restore it. No other session outlasts its own expiry interval.
-func (x *BackupItem) IsWill() bool { return x.Kind == BackupSession && x.Session.carriesWill() }
-
-func (x *StoredSession) carriesWill() bool {
-	return x.Will != nil && x.Expiry == 1 && x.ExpireAt == willCarrierLifetime
-}
+// IsWill reports whether x is a session that only carries the will of a client without a persistent session.
+func (x *BackupItem) IsWill() bool { return x.Kind == BackupSession && x.Session.isWillCarrier() }
 
 // Contents counts the persistent sessions and the messages that a backup would include. It omits Queued. A stream that has
 // messages counts in both Streams and Sessions.

@@ -257,12 +257,12 @@ func (r *Restore) addSession(b *Batch, x *StoredSession, claim Fence) error {
 		return err
 	}
 	if x.Will != nil {
-		r.wills = append(r.wills, restoredDue{s, restoredWill(x.Will), min(x.WillAt, maxRemaining), x.carriesWill()})
+		r.wills = append(r.wills, restoredDue{s, restoredWill(x.Will), min(x.WillAt, maxRemaining), x.isWillCarrier()})
 	}
 	r.current, r.sessions[x.ClientID] = s, s
 	if s.kind == kindStream {
 		r.counts.Streams++
-	} else if !x.carriesWill() {
+	} else if !x.isWillCarrier() {
 		r.counts.Sessions++
 	}
 	return nil

@@ -156,10 +156,7 @@ func (p *Snapshot) copySession(s *Session) {
 func (p *Snapshot) copyWill(s *Session) {
 	s.update(nil, func(r recordEdit) {
 		if w := r.armedWill(); w != nil {
-			p.queues = append(p.queues, ownerCopy{s: s, session: &StoredSession{
-				ClientID: s.clientID, CleanStart: true, Zone: s.zone.Load().name, CreatedAt: s.createdAt, Fence: r.status().fence,
-				Expiry: 1, ExpireAt: willCarrierLifetime, Will: w, WillAt: 1,
-			}})
+			p.queues = append(p.queues, ownerCopy{s: s, session: newWillCarrier(s, r.status().fence, w)})
 		}
 	})
 }

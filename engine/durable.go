@@ -2,7 +2,6 @@ package engine
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -162,7 +161,7 @@ func (s *Session) putSession(b *Batch) {
 // record returns the stored form of s. s.mu and sessions.mu are held.
 func (s *Session) record(d *persistedState) *StoredSession {
 	if d.isTemporary() {
-		return &StoredSession{ClientID: fmt.Sprintf(temporaryRecord, d.temporaryWindow), Zone: s.zone.Load().name, Seq: d.seq}
+		return newTemporaryRecord(s.zone.Load().name, d.temporaryWindow, d.seq)
 	}
 	r, clock := new(s.identity(d)), &s.e.timeline
 	r.Connected, r.Begun, r.ExpireAt, r.WillAt = s.conn.Load() != nil, d.mayHaveBegun(), clock.Wall(s.expireAt), clock.Wall(s.willAt)
@@ -246,9 +245,9 @@ func (u *sub) record() *StoredSubscription {
 		x.Owed, x.Given = true, u.reader.encode()
 	}
 	if u.isSuspended() {
-		x.Owed, x.Given = true, x.Given+suspendedMark
+		x.markStanding(subSuspended)
 	} else if u.provisional {
-		x.Owed, x.Given = true, x.Given+provisionalMark
+		x.markStanding(subProvisional)
 	}
 	return x
 }

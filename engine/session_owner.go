@@ -2,7 +2,6 @@ package engine
 
 import (
 	"slices"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -92,23 +91,6 @@ const (
 	verifiedName                   // the login has verified the username
 	verifiedUser                   // likewise, with a UsernameAccount
 )
-
-// proofMarks end StoredSession.Zone, so that the proof needs no field in stores, moves and backups. The name of a configured zone has
-// no period.
-var proofMarks = [...]string{verifiedName: ".verified", verifiedUser: ".user"}
-
-// joinProof returns StoredSession.Zone.
-func joinProof(zone string, p ownerProof) string { return zone + proofMarks[p] }
-
-// cutProof splits StoredSession.Zone.
-func cutProof(stored string) (zone string, _ ownerProof) {
-	for _, p := range [...]ownerProof{verifiedName, verifiedUser} {
-		if zone, found := strings.CutSuffix(stored, proofMarks[p]); found {
-			return zone, p
-		}
-	}
-	return stored, noProof
-}
 
 // proofToStore returns the ownerProof of c for its session. No lock is held.
 func (c *Conn) proofToStore() ownerProof {

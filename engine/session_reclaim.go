@@ -17,34 +17,12 @@ import (
 //
 // Invariant: only an open-ended session is reclaimed, and only after its client has been offline for reclaimAfter.
 //
-// The expiry interval itself marks such a session: it is a number of days plus openEndedMark, which no other session is granted. The mark
-// thus passes through the store, moves and backups unchanged, and a release that does not know it just keeps the session.
+// The expiry interval itself marks such a session; see durable_marks.go.
 
 const (
 	secondsPerDay = 24 * 60 * 60
 	reclaimAfter  = 7 * secondsPerDay // in seconds
-	openEndedMark = 7                 // likewise
 )
-
-func isOpenEnded(expiry uint32) bool {
-	return expiry > reclaimAfter && expiry%secondsPerDay == openEndedMark
-}
-
-// firmExpiry returns the nearest interval that is at least the given one, and is not open-ended.
-func firmExpiry(seconds uint32) uint32 {
-	if isOpenEnded(seconds) {
-		return seconds + 1
-	}
-	return seconds
-}
-
-// reportedExpiry returns an interval without the mark.
-func reportedExpiry(expiry uint32) uint32 {
-	if isOpenEnded(expiry) {
-		return expiry - openEndedMark
-	}
-	return expiry
-}
 
 // openEndedExpiry returns the interval for a client that cannot choose one, or 0 if its session is not open-ended. Abandoned sessions
 // must not use up a stated limit on sessions, subscriptions or storage.
@@ -58,7 +36,7 @@ func (c *Conn) openEndedExpiry(z *Zone) uint32 {
 			return 0
 		}
 	}
-	return days*secondsPerDay + openEndedMark
+	return markOpenEnded(days)
 }
 
 // reclaimableAt returns the instant from which a session with the given deadline may be reclaimed, which can precede the start. ok is

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"fmt"
 	"iter"
 	"slices"
 	"time"
@@ -16,24 +15,10 @@ import (
 // The session still ends with its connection, so its record names no client. A restore, and thus a guest, passes the messages of share
 // groups to the other members and discards the rest. A backup has those messages, but not the session.
 
-// temporaryRecord is the client ID in the record of such a session, with the size of its in-flight window. Earlier releases discard
-// it as a receipt that names nothing.
-const temporaryRecord = receiptPrefix + "temporary/%d/"
-
 // isPersistent reports whether s is stored, and continues after a restart.
 func (s *Session) isPersistent() bool {
 	d := s.persisted.Load()
 	return d != nil && !d.isTemporary()
-}
-
-// temporaryWindow returns the in-flight window of a temporary session, or 0 if x is another record.
-func (x *StoredSession) temporaryWindow() int {
-	if !x.isReceipt() {
-		return 0
-	}
-	window := 0 // it escapes to the heap, so it is declared late
-	_, _ = fmt.Sscanf(x.ClientID, temporaryRecord, &window)
-	return window
 }
 
 // storeTemporaryHolders stores the temporary members that queued messages before g had a persistent member. g.mu is held.

@@ -314,8 +314,8 @@ func (s *Session) endDrainedGate() {
 	}
 }
 
-// isHiddenJob reports whether p is a delivery of a share group that s may not receive, and that may pass to another member.
-func (s *Session) isHiddenJob(p *slot) bool {
+// isHiddenSharedDelivery reports whether p is a delivery of a share group that s may not receive, and that may pass to another member.
+func (s *Session) isHiddenSharedDelivery(p *slot) bool {
 	begun := p.QoS == 2 && p.Flags&queue.Sent != 0 // [MQTT-4.8.2-5]
 	return p.Group != nil && p.QoS > 0 && !begun && s.hides(p.Msg.Topic)
 }

@@ -115,7 +115,8 @@ func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession 
 	w := c.will
 	c.mu.Unlock()
 	var p Presence
-	if w != nil && !w.local && !c.l.e.replicated.Load() {
+	hasWill := w != nil && !w.local // a local will is never published by another node
+	if hasWill && !c.l.e.replicated.Load() {
 		p.Will = &StoredWill{Message: w.m, Delay: w.delay}
 		if c.l.e.hasAccessRules() {
 			info := c.describeAdmitted(hs)
@@ -123,7 +124,8 @@ func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession 
 			p.Will.Author = &info
 		}
 	} else {
-		if hs.announced = newSession || w != nil && !w.local; !hs.announced {
+		hs.announced = newSession || hasWill
+		if !hs.announced {
 			return true
 		}
 	}

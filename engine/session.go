@@ -49,7 +49,7 @@ type Session struct {
 	sameUser    userRing      // guarded by sessions.mu
 	lastLogin   *lastLogin    // nil until a connection to this process has ended; guarded by sessions.mu
 
-	// mu guards the fields from here to subMu. session_access.go says who may use them.
+	// mu guards the fields from here to subMu. session_handles.go says who may use them.
 	mu         sync.Mutex
 	dead       bool       // the session has ended and accepts nothing
 	superseded bool       // its client has a newer session on another node, so its messages are lost
@@ -261,7 +261,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		if f.Group != nil && s.awaitsSort(f) {
 			break
 		}
-		if f.Group != nil && s.isHiddenJob(f) {
+		if f.Group != nil && s.isHiddenSharedDelivery(f) {
 			b.unfit = append(b.unfit, unfitDelivery{s, s.queue.Pop(), dropWithheld})
 			continue
 		}
@@ -359,7 +359,7 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 		b.bytes = packet.AppendAck(b.bytes[:0], c.version, packet.TypePubrel, p.ID, packet.Success)
 		c.queueAt(b, s.storedTo(), b.bytes)
 		b.counts[PacketsPubrelSent]++
-	} else if p.Flags&queue.Open == 0 && s.isHiddenJob(p) {
+	} else if p.Flags&queue.Open == 0 && s.isHiddenSharedDelivery(p) {
 		b.unfit = append(b.unfit, unfitDelivery{s, *p, dropWithheld})
 		s.unsent--
 		s.window.Free(p)

@@ -10,7 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 )
 
-// This file has what moves and links do inside the boundary of a session (see session_access.go).
+// This file has what moves and links do inside the boundary of a session (see session_handles.go).
 
 // holdsBack reports whether s is arriving, and keeps new deliveries in heldBack until the earlier ones have come. To preserve
 // the order, this remains true after the arrival is no longer blocked, until releaseHeldBack has emptied heldBack. s.mu is held.

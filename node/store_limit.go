@@ -54,8 +54,11 @@ type storeContent struct {
 // less than half full.
 func (c storeContent) neededLimit() int64 {
 	needed := max(2*c.live, c.files+c.files/4) + 6*c.segment
-	return (needed + storeLimitStep - 1) / storeLimitStep * storeLimitStep
+	return roundUp(needed, storeLimitStep)
 }
+
+func roundDown(n, step int64) int64 { return n / step * step }
+func roundUp(n, step int64) int64   { return roundDown(n+step-1, step) }
 
 // nextStoreLimit returns the limit that follows last. It rises above last only to the share.
 func nextStoreLimit(last, share int64, c storeContent) int64 {
@@ -111,7 +114,8 @@ func (n *Node) leastStoreShare(cfg *config.Config, journals int64) int64 {
 func (n *Node) measureDiskShare(journals int64) int64 {
 	free, size := n.diskSpace()
 	stats, _ := n.engine.StoreStats() // the statistics are valid even if the store is failing
-	share := min(free+stats.Bytes+stats.Reserved+n.copiesBytes(), size) / 2 / journals / diskShareStep * diskShareStep
+	usable := min(free+stats.Bytes+stats.Reserved+n.copiesBytes(), size)
+	share := roundDown(usable/2/journals, diskShareStep)
 	n.storeLimit.diskShare.Store(share)
 	return share
 }

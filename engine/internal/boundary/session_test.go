@@ -29,12 +29,12 @@ const (
 	changesDeliveries                           // it adds to or removes from a queue or a window
 )
 
-// insideSession lists the files inside the boundary of a session. All others use the handles of session_access.go.
+// insideSession lists the files inside the boundary of a session. All others use the handles of session_handles.go.
 //
 // The list may only shrink. Instead of adding to it, add an operation to a handle.
 var insideSession = map[string]sessionAccess{
 	"session.go":           usesState | takesLock | changesDeliveries,
-	"session_access.go":    usesState | takesLock,
+	"session_handles.go":   usesState | takesLock,
 	"session_acks.go":      usesState | takesLock | changesDeliveries,
 	"session_append.go":    usesState,
 	"session_cluster.go":   usesState | takesLock | changesDeliveries,

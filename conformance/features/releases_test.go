@@ -56,12 +56,45 @@ func TestDataOfRelease090(t *testing.T) {
 // Commit acb09e2c (0.10.0) wrote testdata/level16.zip and level16.backup with the content of level15. They also have a provisioner, a
 // ban that disconnects, and access rules that forbid the user "ann" to publish to any topic.
 func TestDataOfRelease0100(t *testing.T) {
-	checkDataOfRelease(t, "testdata/level16", func(s site) {
-		checkSampleOfLevel15(s)
-		s.ctl("factory provisioner", "admins", "list")
-		s.refused(packet.Banned, "external", login("valve", "thief", "secret"))
-		s.ctl(`{deny, {user, "ann"}, publish, all}.`, "acl", "export")
+	checkDataOfRelease(t, "testdata/level16", checkSampleOfLevel16)
+}
+
+// Commit 2d26262a (0.11.0) wrote testdata/level17.zip and level17.backup with the content of level16. They also have two dead letters of
+// the rule "parse", and two sessions with one queued message each. The session "gauge" belongs to the stored user "bea". The session
+// "watcher" belongs to a token of "ann", and its subscription to "alarms" is suspended.
+func TestDataOfRelease0110(t *testing.T) {
+	checkDataOfRelease(t, "testdata/level17", func(s site) {
+		checkSampleOfLevel16(s)
+		s.ctl("no JSON 1", "rules", "dead-letters", "list", "parse")
+		s.ctl("no JSON 2", "rules", "dead-letters", "list", "parse")
+		s.ctl("allow all bea/#", "acl", "user", "show", "bea")
+		s.ctl(`"alarms" is suspended`, "subscriptions", "show", "watcher")
+
+		// Without this key, a token admits any username. Only the stored proof then protects the session.
+		token, foreign := sampleToken(s, sampleSecret), signToken(s, "bob", sampleSecret)
+		s.ctl("", "config", "unset", "auth.jwt.verify_claims.sub")
+		s.dial(s.near, "external", login("other", "ann", foreign))
+		s.refused(packet.NotAuthorized, "external", login("watcher", "ann", foreign))
+		s.ctl("", "config", "set", "auth.jwt.verify_claims.sub", "%u")
+
+		gauge, watcher := login("gauge", "bea", "secret"), login("watcher", "ann", token)
+		gauge.CleanStart, watcher.CleanStart = false, false
+		s.dial(s.near, "external", gauge).Want("bea/cmd", 1, "open")
+		resumed, publisher := s.dial(s.near, "external", watcher), s.dial(s.near, "external", login("valve", "anyone", "secret"))
+		publisher.Say("alarms", 1, "withheld")
+		publisher.Say("news", 1, "live")
+		resumed.Want("news", 1, "queued", "live")
+		s.ctl("", "acl", "rollback")
+		publisher.Say("alarms", 1, "allowed")
+		resumed.Want("alarms", 1, "allowed")
 	})
+}
+
+func checkSampleOfLevel16(s site) {
+	checkSampleOfLevel15(s)
+	s.ctl("factory provisioner", "admins", "list")
+	s.refused(packet.Banned, "external", login("valve", "thief", "secret"))
+	s.ctl(`{deny, {user, "ann"}, publish, all}.`, "acl", "export")
 }
 
 func checkSampleOfLevel15(s site) {
@@ -100,8 +133,10 @@ func checkSampleBroadcasts(s site) {
 const sampleSecret = "the-secret-of-this-sample"
 
 // sampleToken returns a token for the user "ann".
-func sampleToken(s site, secret string) string {
-	text, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": "ann"}).SignedString([]byte(secret))
+func sampleToken(s site, secret string) string { return signToken(s, "ann", secret) }
+
+func signToken(s site, subject, secret string) string {
+	text, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": subject}).SignedString([]byte(secret))
 	testkit.Must(s.t, err)
 	return text
 }
@@ -116,6 +151,9 @@ func checkSampleSettings(s site) {
 	s.refused(packet.NotAuthorized, "external", login("token", "ann", sampleToken(s, "emqxsecret")))
 	s.refused(packet.NotAuthorized, "external", login("unknown", "unknown", "secret"))
 }
+
+// sampleDeadLetters has the number of dead letters in the samples that have any.
+var sampleDeadLetters = map[string]int{"testdata/level17": 2}
 
 // checkDataOfRelease starts a node from each of the two samples, and checks what all releases have written before it calls checkMore.
 func checkDataOfRelease(t *testing.T, sample string, checkMore func(site)) {
@@ -132,7 +170,7 @@ func checkDataOfRelease(t *testing.T, sample string, checkMore func(site)) {
 		},
 		"backup": func(s site) {
 			testkit.Must(s.t, s.standalone().Start())
-			s.ctl("1 retained, 0 delayed and 3 outbound", "restore", sample+".backup")
+			s.ctl(fmt.Sprintf("1 retained, 0 delayed and %d outbound", 3+sampleDeadLetters[sample]), "restore", sample+".backup")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

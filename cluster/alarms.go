@@ -62,11 +62,6 @@ func (c *Cluster) adviseVerdict(v Verdict) string {
 	if v == wrongCookie && c.o.CookieAdvice != "" {
 		return " " + c.o.CookieAdvice
 	}
-	if s := c.store.Load(); v == wrongVersion && s != nil && s.IsRollbackPrevented() {
-		return fmt.Sprintf(" Release 0.10.0 is rejected too, because it would drop some of the dead letters that %[1]s last reported. "+
-			"Upgrade the rejected node, or retry or delete the dead letters and have %[1]s running with this release.",
-			strings.Join(s.DeadLetterHolders(), " and "))
-	}
 	return refusalAdvice[v]
 }
 

@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
-
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 )
 
 // This file keeps a second process with the ID of a running member out of the cluster. See "Copies of a node" in DESIGN.md.
@@ -56,8 +54,7 @@ func (c *Cluster) askIdentity(address string) (Hello, error) {
 }
 
 // vetPeer decides whether this node deals with an authenticated process. It rejects one that has the ID of a member which is
-// still running as another process, and then returns the address of that member too. It also rejects a member whose
-// rollback would cost dead letters.
+// still running as another process, and then returns the address of that member too.
 func (c *Cluster) vetPeer(peer Hello) (v Verdict, holder string) {
 	s := c.store.Load()
 	switch {
@@ -65,8 +62,6 @@ func (c *Cluster) vetPeer(peer Hello) (v Verdict, holder string) {
 		return noService, ""
 	case s == nil || peer.ID == c.self:
 		return accepted, ""
-	case peer.Level < featurelevel.LongDeadLetters && s.IsRollbackPrevented():
-		return wrongVersion, ""
 	}
 	record, isMember := s.MemberRecord(peer.ID)
 	c.mu.Lock()

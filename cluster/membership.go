@@ -176,7 +176,6 @@ func (c *Cluster) updateOwnRecord(ctx context.Context) error {
 	row, exists := s.MemberRecord(c.self)
 	want := c.ownRecord()
 	want.Joined = row.Joined
-	want.LongDeadLetters = s.HasLongDeadLetters() || row.LongDeadLetters && !c.ready.Load() // a starting node has not opened its queues
 	if exists && row == want {
 		return nil
 	}
@@ -192,18 +191,6 @@ func (c *Cluster) updateOwnRecord(ctx context.Context) error {
 		return fmt.Errorf("another member already has the name %s", c.o.Node)
 	}
 	return err
-}
-
-// reportDeadLetters updates the record of a stopping node whose long dead letters have just been deleted, so that it can be rolled back.
-func (c *Cluster) reportDeadLetters(ctx context.Context) {
-	if row, _ := c.store.Load().MemberRecord(c.self); !row.LongDeadLetters {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, graceTimeout)
-	defer cancel()
-	if err := c.updateOwnRecord(ctx); err != nil {
-		c.log.Info("cannot update this node's member record", "err", err)
-	}
 }
 
 // isNameVacated reports whether the member whose record has this node's name runs under another name.

@@ -343,7 +343,6 @@ func (r *Replicator) Stop(ctx context.Context, graceful bool) {
 	defer farewell.Wait()
 	if graceful {
 		farewell.Go(func() { r.c.sayFarewell(ctx) })
-		farewell.Go(func() { r.c.reportDeadLetters(ctx) })
 	}
 	row, _ := r.s.View().Home(r.own.id)
 	if !graceful || r.own.journal.Cause() != nil || !row.Replicated() || row.Adopted {

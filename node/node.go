@@ -228,6 +228,10 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	if err := n.checkRuntimeRestrictions(cfg); err != nil {
 		return err
 	}
+	// Until here, the earlier release can still run after a refusal. From here on, the node writes what that release may misread.
+	if err := n.meta.UpgradeFormat(); err != nil {
+		return n.data.unusable(err)
+	}
 	if err := n.ensureDefaultUsers(ctx, background); err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// An upgradedNode is stopped, and its directory has the stamp that release 0.10.0 leaves.
+// An upgradedNode is stopped, and its directory has the stamp and the format that release 0.10.0 leaves.
 type upgradedNode struct {
 	t   *testing.T
 	dir string
@@ -35,7 +35,15 @@ func prepareUpgrade(t *testing.T, rules, permission, settings string) upgradedNo
 	}
 	nodetest.Close(t, n)
 	testkit.WriteFile(t, filepath.Join(u.dir, "access-stamp"), []byte("94406bf95e2f9c92/allow/internal 0\n"))
+	testkit.WriteFile(t, filepath.Join(u.dir, "format"), []byte("2\n"))
 	return u
+}
+
+func (u upgradedNode) wantFormat(want string) {
+	u.t.Helper()
+	if got, err := os.ReadFile(filepath.Join(u.dir, "format")); string(got) != want+"\n" {
+		u.t.Errorf("got the format %q and %v, want %s", got, err, want)
+	}
 }
 
 func (u upgradedNode) start(more ...string) (*node.Node, error) {
@@ -73,6 +81,7 @@ func TestFirstStartAsksBeforeItDropsMessages(t *testing.T) {
 						t.Fatalf("got %v, want the exit code 3 and %q", err, c.want)
 					}
 				}
+				u.wantFormat("2")
 				chosen := u
 				chosen.set = append(append([]string{}, u.set...), "mqtt.acl_nomatch=auto", "mqtt.trust_usernames=off")
 				n, err := chosen.start()
@@ -81,6 +90,7 @@ func TestFirstStartAsksBeforeItDropsMessages(t *testing.T) {
 			}
 			_, err := u.start() // the choice is needed once
 			testkit.Must(t, err)
+			u.wantFormat("4")
 		})
 	}
 }
@@ -105,6 +115,7 @@ func TestCheckListsTheUpgradeSteps(t *testing.T) {
 	}
 	steps := []string{"mqtt.acl_nomatch=auto", "mqtt.allow_anonymous = true", "zone.external.session_user_mismatch = recheck", "auth_http verifies its server"}
 	before := check()
+	u.wantFormat("2")
 	testkit.Must(t, os.Remove(filepath.Join(u.dir, "access-stamp")))
 	after := check()
 	for _, step := range steps {

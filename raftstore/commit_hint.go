@@ -46,7 +46,7 @@ type commitHint struct {
 }
 
 // hintContent is the decoded file. That starts with the index, which is all that releases up to 0.7.0 read and overwrite. A checked part
-// follows: the index again, the node's ID, and a CRC32C of both. After a rollback, it is out of date but still true.
+// follows: the index again, the node's ID, and a CRC32C of both. If such a release has overwritten the index, that part is out of date but still true.
 type hintContent struct {
 	index   uint64
 	isBare  bool   // the file has no checked part

@@ -26,11 +26,12 @@ import (
 //	node_id     the node's ID
 //	seal.key    the key that encrypts stored secrets, the same on all nodes of a cluster
 //	raft/       log, votes and snapshots
-const dirFormat = 1
+//
+// Formats 1 to 3 have the same layout. The number rises so that earlier releases, which would misread the content, refuse the directory.
+const dirFormat = 4
 
-// noRollbackFormat has the same layout, and so has format 2, which releases up to 0.10.0 wrote.
-// Release 0.10.0 refuses it; see rollback.go.
-const noRollbackFormat = 3
+// initialFormat is the format of a directory until [Store.UpgradeFormat] raises it. Every release opens it.
+const initialFormat = 1
 
 const (
 	formatFile  = "format"
@@ -53,9 +54,9 @@ func readSmallFiles(dir string) (f smallFiles, err error) {
 		}
 	}
 	format, _ := strconv.Atoi(strings.TrimSpace(string(content[formatFile]))) // anything but a number gives 0
-	if format > noRollbackFormat {
+	if format > dirFormat {
 		return f, fmt.Errorf("%w: format %d, but this release supports up to %d; if no newer release has run here, delete the damaged file %s",
-			ErrNewer, format, noRollbackFormat, filepath.Join(dir, formatFile))
+			ErrNewer, format, dirFormat, filepath.Join(dir, formatFile))
 	}
 	seal, _ := newSealer(content[sealKeyFile]) // nil for a wrong size
 	return smallFiles{max(format, 0), strings.TrimSpace(string(content[nodeIDFile])), seal}, nil
@@ -109,7 +110,7 @@ func (s *Store) loadIdentity(files smallFiles, x *stored) error {
 		if path := filepath.Join(d.path, formatFile); !isMissing(path) && x.logErr != nil {
 			return fmt.Errorf("%s does not contain a format version: check that %s is a Lacewing data directory", path, d.path)
 		}
-		d.format = dirFormat
+		d.format = initialFormat
 		if err := s.writeSmallFile(formatFile, encodeFormat(d.format), x); err != nil {
 			return err
 		}
@@ -122,6 +123,21 @@ func (s *Store) loadIdentity(files smallFiles, x *stored) error {
 		return nil
 	}
 	return s.writeSmallFile(nodeIDFile, []byte(d.nodeID), x)
+}
+
+// UpgradeFormat gives the data directory the format of this release, after which earlier releases refuse it. [Open] leaves that to its
+// caller, so that the earlier release still runs after a start that was refused.
+func (s *Store) UpgradeFormat() error {
+	s.restartMu.Lock()
+	defer s.restartMu.Unlock()
+	if s.dir.format == dirFormat {
+		return nil
+	}
+	if err := atomicfile.WriteFile(filepath.Join(s.dir.path, formatFile), encodeFormat(dirFormat), 0o600); err != nil {
+		return fmt.Errorf("write the data directory: %w", err)
+	}
+	s.dir.format = dirFormat
+	return nil
 }
 
 // loadSealKey sets the sealing key. Without one in the file, it creates a key for a new directory, and otherwise takes it from the log.

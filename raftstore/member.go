@@ -28,7 +28,7 @@ type Member struct {
 	Rack    string `json:"rack,omitempty"` // its failure domain
 	// Tiebreaker means that the node serves no clients.
 	Tiebreaker bool `json:"tiebreaker,omitempty"`
-	// LongDeadLetters means that release 0.10.0 would cut the node's dead letters; see rollback.go.
+	// LongDeadLetters has no effect. Release 0.11.0 writes it, so stored rows must still decode.
 	LongDeadLetters bool `json:"long_dead_letters,omitempty"`
 
 	Voter  bool `json:"-"`

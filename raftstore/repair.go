@@ -81,7 +81,7 @@ func (x *inspection) repair(o RepairOptions) error {
 		}
 	}
 	f.nodeID = cmp.Or(f.nodeID, uuid.NewString())
-	f.format = max(f.format, dirFormat)
+	f.format = max(f.format, initialFormat)
 	return x.rewrite()
 }
 

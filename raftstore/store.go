@@ -114,8 +114,6 @@ type Store struct {
 	pinning    longlock.Mutex // held during a conditional write
 	rightOfWay rightOfWay
 
-	long longDeadLetters
-
 	admitting atomic.Bool            // another node is being added, so raft must not start as a single node
 	suspended atomic.Bool            // see Suspend
 	terms     atomic.Uint64          // see Elections
@@ -151,7 +149,7 @@ func Open(o Options) (*Store, error) {
 		return nil, fmt.Errorf("open metadata: %w", err)
 	}
 	s := &Store{log: o.Logger, limits: o.Limits.withDefaults(), dir: dir, fsm: newFSM(), o: o, stopped: make(chan struct{}), stop: func() {}}
-	s.leaseUsed, s.long.queues = make(chan struct{}, 1), map[string]func() bool{}
+	s.leaseUsed = make(chan struct{}, 1)
 	if err := s.start(); err != nil {
 		return nil, fmt.Errorf("open metadata in %s: %w", o.Dir, errors.Join(err, s.Close()))
 	}
@@ -195,7 +193,6 @@ func (s *Store) start() error {
 	if s.net != nil {
 		s.background.Go(func() { s.keyLoop(ctx) })
 		s.background.Go(func() { s.leaseLoop(ctx) })
-		s.background.Go(func() { s.rollbackLoop(ctx) })
 		return nil
 	}
 	for {

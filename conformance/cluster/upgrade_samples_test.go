@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -24,7 +25,7 @@ func TestWhoGetsIntoTheSamples(t *testing.T) {
 	for sample, user := range map[string]login{
 		"cli/migrate/testdata/level5": {"before", "its-password"}, features + "0.3.0": {}, features + "level10": {},
 		features + "level11": meter, features + "level12": meter, features + "level13": meter, features + "level14": meter,
-		features + "level15": meter, features + "level16": meter,
+		features + "level15": meter, features + "level16": meter, features + "level17": meter,
 	} {
 		for path, programs := range map[string][]string{"directly": {command(t)}, "after " + previous.version: {old, command(t)}} {
 			t.Run(filepath.Base(sample)+" "+path, func(t *testing.T) {
@@ -33,12 +34,10 @@ func TestWhoGetsIntoTheSamples(t *testing.T) {
 				testkit.Must(t, err)
 				defer files.Close()
 				testkit.Must(t, os.CopyFS(n.Dir, files))
+				n.Settings["mqtt.acl_nomatch"], n.Settings["mqtt.trust_usernames"] = "auto", "off" // the upgrade steps for auth_jwt
 				for _, n.Program = range programs {
 					if n.Process != nil {
 						testkit.Must(t, n.Process.Stop())
-					}
-					if n.Program != old { // the upgrade step for the samples that have auth_jwt
-						n.Settings["mqtt.acl_nomatch"], n.Settings["mqtt.trust_usernames"] = "auto", "off"
 					}
 					n.Start(t)
 					testkit.Must(t, n.Process.Await(func() error { return n.Ctl("health").Run() }))
@@ -58,5 +57,20 @@ func TestWhoGetsIntoTheSamples(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestPreviousReleaseRefusesAnUpgradedDirectory(t *testing.T) {
+	needNetwork(t)
+	n := testkit.NewNodes(t, "lacewing", 1, map[string]string{"cluster.listen": "off", "node.cookie": ""})[0]
+	for _, n.Program = range []string{previous.build(t), command(t)} {
+		n.Start(t)
+		testkit.Must(t, n.Process.Await(func() error { return n.Ctl("health").Run() }))
+		testkit.Must(t, n.Process.Stop())
+	}
+	n.Program = previous.build(t)
+	n.Start(t)
+	if code, err := n.Process.Wait(); code == 0 || !strings.Contains(n.Process.Output.String(), "was written by a newer version") {
+		t.Errorf("got the exit code %d and %v, want a refusal of the data directory", code, err)
 	}
 }

@@ -24,7 +24,7 @@ import (
 // release is a release that clusters are upgraded from.
 type release struct{ commit, version string }
 
-var previous = release{"acb09e2c5616897382a56324a09094795f0e9759", "0.10.0"}
+var previous = release{"2d26262a4122999372c895b633e1f5cbb6a6597d", "0.11.0"}
 
 // unpack puts the files of the release into a folder, from the history of the repository.
 func (r release) unpack(dir string) error {
@@ -89,17 +89,12 @@ func unoptimized() (flags []string) {
 }
 
 // newFeatures are commands that need the unreleased feature level. Their arguments are separated by "|".
-var newFeatures = []string{
-	"bridges|add|notifying|address=127.0.0.1:1|start_type=manual|notification_topic=site/state",
-	"sinks|add|slashes|http|url=http://127.0.0.1:1|path=${topic}|keep_slashes=on",
-	"config|set|zone.internal.session_user_mismatch|auto",
-	"apikeys|add|scoped|--role=backend|--topic=cp/#",
-}
+var newFeatures = []string{}
 
 // TestUpgrade upgrades a secured cluster from the last release, with the offline devices of two tenants, a schema in a file and a sink
 // with a backlog. The devices have broadcasts on disk, and one node has inherited its access settings.
 func TestUpgrade(t *testing.T) {
-	r, old := buildRunOfRelease(t, previous, securedSettings(t))
+	r := buildRunOfRelease(t, previous, securedSettings(t))
 	fleet := r.enrollFleet(t, *devices)
 	pipeline := r.startPipeline(t)
 	access := r.secure(t)
@@ -111,7 +106,7 @@ func TestUpgrade(t *testing.T) {
 		fleet.broadcast(t)
 	}
 	check()
-	r.upgradeAll(t, old, check)
+	r.upgradeAll(t, check)
 	access.check() // one node has lost its disk, and has inherited its settings
 	pipeline.check()
 	fleet.check(t)
@@ -125,31 +120,27 @@ func securedSettings(t *testing.T) map[string]string {
 	return settings
 }
 
-// buildRunOfRelease starts three nodes of a release under load, with a stream, mountpoints and queues on disk. It returns their program.
-func buildRunOfRelease(t *testing.T, from release, more map[string]string) (r *lossRun, program string) {
+// buildRunOfRelease starts three nodes of a release under load, with a stream, mountpoints and queues on disk.
+func buildRunOfRelease(t *testing.T, from release, more map[string]string) *lossRun {
 	needNetwork(t)
 	settings := map[string]string{"store.queue_memory": "256KB", "listener.tcp.mounted": mountedPort, "listener.tcp.mounted.mountpoint": mountpoint}
 	maps.Copy(settings, more)
-	program = from.build(t)
-	r = buildLossRunOf(t, program, 3, 3, true, settings)
+	r := buildLossRunOf(t, from.build(t), 3, 3, true, settings)
 	r.must(t, r.versions(slices.Repeat([]string{from.version}, len(r.nodes))...))
-	return r, program
+	return r
 }
 
-// upgradeAll performs a rolling upgrade, in which each node stops while it borrows or lends a queue. One node is then rolled back and
-// upgraded again, and a node is lost. It calls afterRestart for each mix of releases.
-func (r *lossRun) upgradeAll(t *testing.T, old string, afterRestart func()) {
+// upgradeAll performs a rolling upgrade, in which each node stops while it borrows or lends a queue. Then a node is lost.
+// It calls afterRestart for each mix of releases.
+func (r *lossRun) upgradeAll(t *testing.T, afterRestart func()) {
 	r.ledger.RequireOrder(r.outbound.bridged, false) // a node that stops may hand the bridge over with queued messages
 	var backlogs []*backlog
 	for _, n := range r.nodes {
 		backlogs = append(backlogs, r.newBacklog(t, n))
 	}
-	restart := func(n *node, program string) {
+	upgrade := func(n *node) {
 		t.Helper()
-		n.Program, n.Settings["mqtt.trust_usernames"] = program, "off" // the upgrade step for auth_clientid
-		if program == old {
-			delete(n.Settings, "mqtt.trust_usernames")
-		}
+		n.Program = command(t)
 		r.must(t, n.start())
 		r.must(t, r.awaitRestored())
 		r.must(t, r.gather())
@@ -164,20 +155,11 @@ func (r *lossRun) upgradeAll(t *testing.T, old string, afterRestart func()) {
 			first.checkRefused(t, newFeatures...)
 		}
 		backlogs = append(backlogs, r.stopDuringLoan(t, step.n, step.lender, step.borrower)...)
-		restart(step.n, command(t))
+		upgrade(step.n)
 		r.must(t, backlogs[len(backlogs)-1].check(step.borrower))
 		backlogs = backlogs[:len(backlogs)-1]
 	}
 
-	// No new feature has been used yet, so a node can be rolled back.
-	backlogs = append(backlogs, r.newBacklog(t, second))
-	r.must(t, second.stop())
-	restart(second, old)
-	first.checkRefused(t, newFeatures...)
-	r.must(t, backlogs[len(backlogs)-1].check(second))
-	backlogs = backlogs[:len(backlogs)-1]
-	r.must(t, second.stop())
-	restart(second, command(t))
 	for _, n := range r.nodes {
 		r.must(t, r.poll(n.Name+" knows the new level of all members", agreeWithin, n.seesCurrentLevel))
 	}

@@ -109,8 +109,6 @@ type pluginChoice struct {
 
 // Inherit gives a new node the plugin states and settings that all members have in common. The error says why the node must not admit
 // clients yet. Nodes that have founded a cluster together may differ, so a founder takes only the plugins.
-//
-// The node gets rows of its own, because an earlier release, to which it may be rolled back, reads no plugin states of the cluster.
 func (s *Service) Inherit(ctx context.Context, isFounder bool) error {
 	in := inheritance{Service: s, self: s.cluster.Local.ID(), view: s.cluster.Store.View()}
 	if !isFounder {

@@ -1,8 +1,8 @@
 // Package upgrade converts what earlier releases have left in a data directory or in the metadata into ordinary data. It is the only
 // code that asks which release has created or served a directory.
 //
-// A step exists only where today's default could open a node, lose data or split a cluster. Each step can be repeated, and writes
-// only what release 0.10.0 can read or ignores.
+// A step exists only where today's default could open a node, lose data or split a cluster. Each step can be repeated. A
+// step that runs before the checks have passed writes only what earlier releases ignore, so that they still run after a refused start.
 package upgrade
 
 import (

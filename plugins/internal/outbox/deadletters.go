@@ -13,7 +13,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -32,12 +31,8 @@ func DeadLetterKeys(plugin, prefix string) []config.Key {
 	}
 }
 
-// Release 0.10.0 cuts dead letters to these limits by default, and cannot remove one from disk. They apply until all nodes have
-// the level LongDeadLetters.
-const shortDeadLen, shortDeadBytes = 10_000, 64 << 20
-
-// deadBytesInMemory is the size from which dead letters move to disk, even if they are few.
-const deadBytesInMemory = 8 << 20
+// defaultBadRunLen and defaultBadRunBytes are the result of [Queue.MaxBadRun] for dead letters without limits.
+const defaultBadRunLen, defaultBadRunBytes = 10_000, 64 << 20
 
 // deadLimits are the limits of the dead letters. A limit of 0 means none.
 type deadLimits struct {
@@ -45,14 +40,6 @@ type deadLimits struct {
 	len      int
 	bytes    int64
 	keep     bool // at a limit, no dead letter is added, and none is dropped
-
-	// The limits that replace those that are not set, while a node of 0.10.0 could get the dead letters.
-	shortLen   int
-	shortBytes int64
-}
-
-func (l *deadLimits) inEffect() (messages int, bytes int64) {
-	return cmp.Or(l.len, l.shortLen), cmp.Or(l.bytes, l.shortBytes)
 }
 
 // ConfigureDeadLetters applies the keys of DeadLetterKeys. New settings may be a repair, so earlier rejections no longer make the
@@ -68,43 +55,6 @@ func (q *Queue) ConfigureDeadLetters(cfg *config.Config, prefix string) {
 	}
 }
 
-// followLevel lifts the limits of 0.10.0 once the cluster allows that, and lets long dead letters move to disk. A few dead
-// letters stay in memory, so that they do not prevent a rollback.
-func (q *Queue) followLevel() {
-	i, isAllowed := q.dead.Info(), q.env.Store.HasLevel(featurelevel.LongDeadLetters)
-	if isAllowed && isLong(i) && !q.deadOnDisk.Load() {
-		if err := q.allowDeadOnDisk(); err != nil {
-			q.log.Error("dead letters cannot move to disk", "err", err)
-			isAllowed = false
-		}
-	}
-	q.changeDeadLimits(func(l *deadLimits) {
-		if isAllowed {
-			l.shortLen, l.shortBytes = 0, 0
-		} else if l.shortLen == 0 { // what exists is not cut, also if a node has just joined or was rolled back
-			l.shortLen, l.shortBytes = i.Len+shortDeadLen, i.Bytes64+shortDeadBytes
-			if i.Len <= shortDeadLen && i.Bytes64 <= shortDeadBytes {
-				l.shortLen, l.shortBytes = shortDeadLen, shortDeadBytes
-			}
-		}
-	})
-}
-
-// allowDeadOnDisk tells the cluster that the dead letters are long, and lets them move to disk.
-func (q *Queue) allowDeadOnDisk() error {
-	store, dead := q.env.Store, q.dead
-	err := store.PreventRollback(q.Name(), func() bool { return store.HasLevel(featurelevel.LongDeadLetters) && isLong(dead.Info()) })
-	if err == nil {
-		dead.AllowPaging()
-		q.deadOnDisk.Store(true)
-	}
-	return err
-}
-
-func isLong(dead engine.OutboxInfo) bool {
-	return dead.Len >= shortDeadLen || dead.Bytes64 >= deadBytesInMemory
-}
-
 // KeepDeadLetters sets what happens at a limit of the dead letters. If keep is set, [Queue.DeadLetter] fails with
 // [ErrDeadLettersFull]. Otherwise the oldest dead letter is dropped, as it always is at the connector's share of the store.
 func (q *Queue) KeepDeadLetters(keep bool) {
@@ -118,7 +68,7 @@ func (q *Queue) changeDeadLimits(change func(*deadLimits)) {
 	if q.deadLimits.keep {
 		q.dead.Limit(0, 0)
 	} else {
-		q.dead.Limit64(q.deadLimits.inEffect())
+		q.dead.Limit64(q.deadLimits.len, q.deadLimits.bytes)
 	}
 }
 
@@ -127,7 +77,7 @@ func (q *Queue) changeDeadLimits(change func(*deadLimits)) {
 func (q *Queue) MaxBadRun() (messages, bytes int) {
 	q.deadMu.Lock()
 	defer q.deadMu.Unlock()
-	return cmp.Or(q.deadLimits.len, shortDeadLen), int(min(cmp.Or(q.deadLimits.bytes, shortDeadBytes), math.MaxInt/2))
+	return cmp.Or(q.deadLimits.len, defaultBadRunLen), int(min(cmp.Or(q.deadLimits.bytes, defaultBadRunBytes), math.MaxInt/2))
 }
 
 // DeadLettersUsed returns the fraction of their limits that the dead letters use, or 0 if they have none.
@@ -159,7 +109,7 @@ func (q *Queue) DeadLetterHealth(title string) []plugins.Outage {
 // deadUsed is DeadLettersUsed with deadMu held.
 func (q *Queue) deadUsed() (used float64) {
 	i := q.dead.Info()
-	messages, bytes := q.deadLimits.inEffect()
+	messages, bytes := q.deadLimits.len, q.deadLimits.bytes
 	if messages > 0 {
 		used = float64(i.Len) / float64(messages)
 	}
@@ -182,9 +132,6 @@ func (q *Queue) DeadLetter(from *engine.Outbox, m *engine.Message, why error, cf
 		return errors.New("store a dead letter: the message has left the queue")
 	}
 	reason := cfg.Hide(why.Error())
-	if !q.deadOnDisk.Load() && isLong(q.dead.Info()) {
-		q.followLevel()
-	}
 	q.deadMu.Lock()
 	err := ErrDeadLettersFull
 	if !q.deadLimits.keep || q.deadUsed() < 1 {
@@ -221,7 +168,6 @@ var errDeadFull = errors.New("the dead-letter queue is full, so its oldest messa
 
 // lookAtDeadLetters counts evicted dead letters, maintains their alarm, and moves them off a draining node.
 func (q *Queue) lookAtDeadLetters() {
-	q.followLevel()
 	i := q.dead.Info()
 	q.mu.Lock()
 	evicted, reason := i.Dropped-q.deadEvicted, q.deadReason

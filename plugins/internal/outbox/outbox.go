@@ -59,7 +59,6 @@ type Queue struct {
 
 	deadMu     sync.Mutex // held while a dead letter is added, and guards deadLimits
 	deadLimits deadLimits
-	deadOnDisk atomic.Bool // the dead letters may move to disk
 
 	env    plugins.Env
 	alarms *engine.Alarms
@@ -87,13 +86,13 @@ func Open(env plugins.Env, name string) *Queue {
 	had, hadDead := o.Info(), dead.Info()
 	o.AllowPaging()
 	o.Limit64(0, had.Bytes64+o.DefaultMaxBytes64())
-	q := &Queue{
+	dead.AllowPaging()
+	dead.Limit64(0, 0)
+	return &Queue{
 		Outbox: o, dead: dead, env: env, alarms: env.Engine.Alarms(), log: backend.LimitedLogger(env.Logger.With("outbox", name), env.Config),
 		evicted: had.Dropped, deadEvicted: hadDead.Dropped, ratesAt: time.Now(),
 		deadSummary: "some messages could not be delivered",
 	}
-	q.followLevel()
-	return q
 }
 
 // AwaitDelivery waits until the node's state allows it to deliver its queues. It returns false if ctx ends first.

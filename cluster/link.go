@@ -29,15 +29,9 @@ const (
 	maxLinkHello     = 4 << 10         // maximum size of a handshake packet in bytes
 )
 
-// The user properties of CONNECT and CONNACK by which a node announces its features; see engine.LinkOptions. Only 0.10.0 reads the
-// last two, and takes a link without them for one of an older release.
-const (
-	retainedProperty = "retained"
-	catchUpProperty  = "catchup"
-	partsProperty    = "parts"
-)
-
-var linkFeatures = []packet.UserProperty{{Name: retainedProperty, Value: "1"}, {Name: catchUpProperty, Value: "1"}, {Name: partsProperty, Value: "1"}}
+// retainedProperty is the user property of CONNECT and CONNACK by which a node announces that it replicates retained messages; see
+// engine.LinkOptions. Release 0.11.0 reads it, and would not replicate them over a link without it.
+const retainedProperty = "retained"
 
 // The user properties of a link's CONNECT that complete its homeAddress. CONNACK has the term too.
 const (
@@ -159,10 +153,11 @@ func (l *Links) keepDialing(ctx context.Context, to linkEnd) {
 
 // properties returns the user properties of this end's CONNECT or CONNACK.
 func (l *Links) properties() []packet.UserProperty {
+	properties := []packet.UserProperty{{Name: retainedProperty, Value: "1"}}
 	if term := l.home.o.Term(); term > 0 {
-		return append(slices.Clone(linkFeatures), packet.UserProperty{Name: termProperty, Value: strconv.FormatUint(term, 10)})
+		properties = append(properties, packet.UserProperty{Name: termProperty, Value: strconv.FormatUint(term, 10)})
 	}
-	return slices.Clone(linkFeatures)
+	return properties
 }
 
 // dial establishes a link and returns when it has ended.

@@ -47,7 +47,7 @@ func (c *Cluster) findVotes(removed string, lost bool) (v votes) {
 // askVotes asks the members of the cluster that this node has left which homes still count it. Any of them can say that none
 // does. Work counts only if all agree, because only its host knows that a guest has stalled.
 func (c *Cluster) askVotes(ctx context.Context, members []raftstore.Member) (v votes, err error) {
-	err = errors.New("no member has confirmed the removal; members that run an earlier release cannot do so")
+	err = errors.New("no member has confirmed the removal")
 	working := true
 	for _, m := range members {
 		if !c.isAlive(m.ID) {

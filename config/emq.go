@@ -317,7 +317,7 @@ func (l *loader) emqEnviron(vars []string) {
 				key = l.table.variableKey(rest)
 			}
 			_, known := l.find(key)
-			if known && key != TrustUsernamesKey { // EMQ lacks that key; an upgrade step uses such a variable, which 0.10.0 ignores
+			if known && key != TrustUsernamesKey { // EMQ lacks that key; the manual shows this variable, so it must stay
 				l.emqRelease, l.emqSource = p.release, p.prefix+"..."
 			}
 			if p.release == Release3 && l.putLaterVariable(rest, key, given) {

@@ -53,7 +53,7 @@ type BackupItem struct {
 	Due      int64 // Unix time in nanoseconds
 }
 
-// noteGap names the note whose Data is the decimal offset of a gap. It is a note so that earlier releases can skip it.
+// noteGap names the note whose Data is the decimal offset of a gap.
 const noteGap = "gap"
 
 // IsGap reports whether x marks missing messages in the stream to which the next delivery would belong.

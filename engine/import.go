@@ -15,8 +15,7 @@ import (
 )
 
 // Sessions and messages that were imported from another broker are marked with reserved zone and publisher names. The
-// store and the links carry these names anyway, and an older release reads them as a deleted zone and ordinary
-// publishers.
+// store and the links carry these names anyway.
 const (
 	// importedZone is the zone of an imported session until its client connects. It mirrors the default zone.
 	importedZone = LinkPrefix + "awaited"

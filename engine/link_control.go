@@ -150,8 +150,7 @@ func (b *Batch) sendEnded(l *Session, token string) {
 	b.sendControlTo(l, linkproto.Ended.Name(token))
 }
 
-// probeNode is the node name of a NodeDone that only asks whether the arrival still exists. No node has that name, so
-// earlier releases ignore the report.
+// probeNode is the node name of a NodeDone that only asks whether the arrival still exists. No node has that name.
 const probeNode = "?"
 
 // probeStubs asks the peer of the link session l whether it still has the sessions that this node's stubs forward to. A

@@ -28,7 +28,7 @@ const (
 	originInside   = 1 << 1
 	originStamp    = 1 << 2 // a third property follows
 	originState    = 1 << 3 // the packet replicates a topic's retained state and goes to no subscriber
-	originDeclined = 1 << 6 // see share_declined.go; 0.10.0 ignores it
+	originDeclined = 1 << 6 // see share_declined.go
 
 	originSync      = "8" // name of the first property in a packet that compares retained messages
 	originRequested = "?" // follows the QoS if the peer requested this retained state

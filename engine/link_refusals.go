@@ -15,7 +15,7 @@ import (
 )
 
 // A node cannot reject a message from a peer, because its publisher has been acknowledged. It therefore tells its peers which of its
-// routes refuse messages, and they reject the publishers. What was already sent is accepted. Earlier releases ignore these requests.
+// routes refuse messages, and they reject the publishers. What was already sent is accepted.
 
 // refusals is the state of those announcements.
 type refusals struct {

@@ -122,7 +122,7 @@ func (e *Engine) AwaitArrival(ctx context.Context, id string) error {
 }
 
 // announceOwedCuts tells the peer of c whether it owes a cut, if that has changed. It precedes the answer to each ping, because a
-// catch-up ends with such an answer. Earlier releases ignore it.
+// catch-up ends with such an answer.
 func (c *Conn) announceOwedCuts(b *Batch) {
 	l := &b.e.links
 	l.sending.Lock()

@@ -24,7 +24,7 @@ func newPageID() uint64 { return rand.Uint64() | 1 } // a record with the ID 0 d
 func (e *Engine) pageRecord(buf []byte, p *page) StoredPage {
 	skew := e.timeline.Skew()
 	data := e.describePageAt(buf, p, p.Source.LoanRef, skew)
-	if shift := p.Shift(skew); shift != 0 { // earlier releases ignore it
+	if shift := p.Shift(skew); shift != 0 {
 		data = binary.AppendVarint(data, shift)
 	}
 	return StoredPage{ID: p.ID, File: p.Source.File, Offset: int64(p.Offset), Length: int64(p.Length), Messages: int(p.Count), Data: data}
@@ -73,7 +73,7 @@ func (b *Batch) readPage(c *pagefile.Fields, id uint64) (p *page, from pagefile.
 	p.Last = p.First + c.Uint()
 	p.Skip, p.Count, p.Bytes, p.Weight = c.Int32(), c.Int32(), c.Int32(), uint32(c.Int32())
 	c.Require(p.Count > 0 && p.Last >= p.First)
-	if p.Weight == 0 { // earlier releases record no weight for a borrowed page
+	if p.Weight == 0 { // the journals of earlier releases have no weight for a borrowed page
 		p.Weight = uint32(p.Size())
 	}
 	oldest, expires := c.Int(), c.Int()

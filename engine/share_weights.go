@@ -19,10 +19,9 @@ import (
 // connection of the link.
 //
 // A subscription identifier cannot be zero, so a node without a connected member sends the weight 1 and the user
-// property offlineProperty. Its value is movedValue if all its members are forwarding stubs. Earlier releases ignore the
-// property and treat the node as one connected member.
+// property offlineProperty. Its value is movedValue if all its members are forwarding stubs.
 //
-// More user properties, which earlier releases ignore too, complete the state of a group.
+// More user properties complete the state of a group.
 
 // groupState is what a node tells the others about its members of a share group.
 type groupState struct {

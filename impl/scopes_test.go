@@ -78,7 +78,7 @@ func TestRolesAndTopicsOfAKey(t *testing.T) {
 		}
 	}
 	if stored, _ := b.store.View().Application("key"); stored.IsScoped() || stored.Role != "publisher" {
-		t.Errorf("a key with one role is stored as %+v, which an older node cannot read", stored)
+		t.Errorf("a key with one role is stored as %+v, want only its role", stored)
 	}
 }
 

@@ -18,9 +18,6 @@ const defaultPasswordKey = "dashboard.default_user.password"
 
 // createDefaultUsers stores the default admin user, the bootstrap API key and the keys of management.bootstrap_file.
 func (n *Node) createDefaultUsers(ctx context.Context) error {
-	if err := n.meta.RecordDefaults(ctx); err != nil {
-		return fmt.Errorf("record the cluster's defaults: %w", err)
-	}
 	if err := n.convertMetadata(ctx); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/control"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 )
@@ -92,7 +93,9 @@ func (m *members) afterChange(ctx context.Context, err error) error {
 		return err
 	}
 	n := (*Node)(m)
-	err = n.createDefaultUsers(ctx)
+	if err = n.meta.AwaitLeader(ctx, admin.ChangeTimeout); err == nil { // a node that has just joined has an empty view
+		err = n.createDefaultUsers(ctx)
+	}
 	n.inherit(ctx, func(context.Context) {})
 	if cause := n.awaitInherited(ctx); cause != nil {
 		err = errors.Join(err, fmt.Errorf("%w: the node has joined, but does not accept clients yet: %w", cluster.ErrUnfinished, cause))

@@ -20,7 +20,7 @@ import (
 var updateQueries = flag.Bool("update", false, "rewrite testdata/queries.txt")
 
 // Nodes of different releases exchange these queries during a rolling upgrade, so a line may be added to the file, but
-// must not be changed or removed.
+// must not be changed. Remove one only when the release featurelevel.MinRelease does not read it.
 func TestQueriesKeepTheirWireFormat(t *testing.T) {
 	settings := testkit.NodeSettings(map[string]string{"node.data_dir": filepath.Join(t.TempDir(), "data")})
 	n, err := Start(t.Context(), Options{Settings: settings, Logger: slog.New(slog.DiscardHandler)})

@@ -6,7 +6,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-// aclFileScope is a pseudo-node in the table of plugin states, which earlier releases preserve and ignore. Its rows say which nodes
+// aclFileScope is a pseudo-node in the table of plugin states. Its rows say which nodes
 // use an ACL file. A node is recorded by its ID and by its name, because a new disk changes the ID and a new container may change the name.
 const aclFileScope = "$acl_file"
 

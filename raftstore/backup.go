@@ -45,7 +45,7 @@ const restoreWait = 60 * time.Second
 // the backup. Errors: [ErrInvalid], [ErrNewer], [ErrNoLeader], [ErrNotLeader].
 func (s *Store) Restore(r io.Reader) error { return s.restore(r, false) }
 
-// restoringName is a pseudo-plugin like upgradedName. Its state is true while a full restore is incomplete.
+// restoringName is a pseudo-plugin. Its state is true while a full restore is incomplete.
 const restoringName = "$restoring"
 
 // BeginRestore is [Store.Restore] as the first part of a full restore. In the same step, it makes
@@ -112,9 +112,6 @@ func (s *Store) restore(r io.Reader, full bool) error {
 	st, from, err := readBackup(r)
 	if err != nil {
 		return err
-	}
-	if err := s.checkScopes(st); err != nil {
-		return fmt.Errorf("restore backup: %w", err)
 	}
 	if err := firstOf(s.localizeTenants(st, full), s.localize(st, from)); err != nil {
 		return fmt.Errorf("restore backup: %w", err)

@@ -17,7 +17,7 @@ import (
 )
 
 // checkedLog is raft's database with a checksum for each entry. bbolt has none, so a flipped bit would silently change the
-// metadata of one node. The checksum is stored in Extensions, which raft does not use and earlier releases ignore. It never
+// metadata of one node. The checksum is stored in Extensions, which raft does not use. It never
 // leaves the node. The methods return an error where bbolt would panic on a damaged page.
 type checkedLog struct {
 	*raftboltdb.BoltStore

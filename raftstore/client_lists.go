@@ -15,7 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-// clientListKind is a pseudo-kind of credentials, which earlier releases replicate and never read. The ID of a row names a
+// clientListKind is a pseudo-kind of credentials. The ID of a row names a
 // home, its term and a node. The salt is a ClientList.
 const clientListKind = "$clients"
 

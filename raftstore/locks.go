@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// lockKind is a pseudo-kind of credentials, which earlier releases replicate and never read. The ID of a row is the name of
+// lockKind is a pseudo-kind of credentials. The ID of a row is the name of
 // a lock, and its salt is the Lock as JSON.
 const lockKind = "$lock"
 

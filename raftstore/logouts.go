@@ -11,7 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-// logoutKind is a pseudo-kind of credentials, which earlier releases replicate and never read. The ID of a row names a
+// logoutKind is a pseudo-kind of credentials. The ID of a row names a
 // user and a login, and its salt is the Unix time after which no token of that login is valid.
 const logoutKind = "$logout"
 

@@ -9,7 +9,7 @@ import (
 )
 
 // loadKey is the only key in a plugin's cluster-wide configuration. Its value is the sequence number of the plugin's
-// latest load. Earlier releases ignore plugin configurations in that scope.
+// latest load.
 const loadKey = "load"
 
 // PluginLoads returns the plugins that [Store.PutPluginLoad] has recorded, most recently loaded first.

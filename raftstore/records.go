@@ -10,8 +10,15 @@ import (
 // ConnectorScope is the scope of [Config] that holds the definitions, states and leases of bridges and other connectors.
 const ConnectorScope = "connectors"
 
-// A recordKind is a kind of internal record. Such records are stored in tables that have another purpose, because earlier releases
-// replicate those tables and ignore the rows that they do not know.
+// Nothing writes or reads the cluster-wide states of these pseudo-plugins, but the metadata of 0.11.0 and earlier releases has them.
+// They must stay in recordKinds, or they would count as an operator's data and prevent a join.
+const (
+	upgradedName   = "$upgraded"
+	replicatesName = "$replicates"
+)
+
+// A recordKind is a kind of internal record that is stored in a table with another purpose. That layout is part of the stored format.
+// Give new state a table or field of its own instead, behind a feature level.
 type recordKind struct {
 	table Table  // Credentials, PluginStates, PluginConfigs or Config
 	scope string // the first part of a row's key; for a credential, its kind

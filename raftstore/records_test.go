@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
 // A recordCase writes and finds one record of a kind, and says what must happen to it.
@@ -18,6 +20,15 @@ type recordCase struct {
 	has func(*Store) bool
 
 	isRestored, survivesRestore, blocksJoin, isLeased bool
+}
+
+func putClusterState(ctx context.Context, s *Store, plugin string) error {
+	return s.do(ctx, cmdPluginState, pluginState{Cluster, plugin, true, s.limits.Plugins + 1})
+}
+
+func hasClusterState(s *Store, plugin string) bool {
+	_, exists := tree.Get(s.View().s.states, pairKey(Cluster, plugin))
+	return exists
 }
 
 func listRecordCases(t *testing.T) map[string]recordCase {
@@ -45,11 +56,11 @@ func listRecordCases(t *testing.T) map[string]recordCase {
 			has: func(s *Store) bool { return s.View().s.hasImports() }, isRestored: true, blocksJoin: true,
 		},
 		"/$upgraded": {
-			put: func(s *Store) error { return s.RecordDefaults(ctx) },
+			put: func(s *Store) error { return putClusterState(ctx, s, upgradedName) },
 			has: func(s *Store) bool { return hasClusterState(s, upgradedName) }, isRestored: true,
 		},
 		"/$replicates": {
-			put: func(s *Store) error { return s.RecordDefaults(ctx) },
+			put: func(s *Store) error { return putClusterState(ctx, s, replicatesName) },
 			has: func(s *Store) bool { return hasClusterState(s, replicatesName) }, isRestored: true,
 		},
 		"/$restoring": {

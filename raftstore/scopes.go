@@ -2,10 +2,7 @@ package raftstore
 
 import (
 	"context"
-	"fmt"
-	"slices"
 
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
@@ -22,9 +19,6 @@ type putScope struct {
 }
 
 func (s *Store) putScope(ctx context.Context, c putScope) error {
-	if err := s.RequireLevel(ctx, featurelevel.ScopedKeys); err != nil {
-		return err
-	}
 	c.App.Role = scopedRole
 	return s.doTo(ctx, c.App.ID, cmdPutScope, c)
 }
@@ -44,15 +38,4 @@ func (s *state) putScope(c *putScope) (outcome, changes) {
 	a.Role, a.Roles, a.Topics = c.App.Role, c.App.Roles, c.App.Topics
 	s.apps = tree.Put(s.apps, a.ID, a)
 	return done, changed(Applications)
-}
-
-// checkScopes rejects a backup with scoped API keys while a member would drop their roles and topics.
-func (s *Store) checkScopes(st *state) error {
-	if !slices.ContainsFunc(all(st.apps), Application.IsScoped) {
-		return nil
-	}
-	if err := s.checkLevel(featurelevel.ScopedKeys); err != nil {
-		return fmt.Errorf("it has an API key with topics or several roles, and %w", err)
-	}
-	return nil
 }

@@ -7,7 +7,7 @@ import (
 	"math"
 )
 
-// secretKind is a pseudo-kind of credentials, which earlier releases replicate and never read. The ID of a row is the name
+// secretKind is a pseudo-kind of credentials. The ID of a row is the name
 // of a secret, and its salt is the encrypted value. These are secrets that the cluster obtains by itself, and could obtain again.
 const secretKind = "$secret"
 

@@ -12,8 +12,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-// A change of several settings must be atomic, and earlier releases must be able to apply it, so it has no command of its own. It is
-// first stored as one row, the intent. Then its steps are written one by one, and the intent is deleted.
+// A change of several settings must be atomic, but has no command of its own. It is first stored as one row, the intent. Then its steps
+// are written one by one, and the intent is deleted. Stored logs have these steps, and a member of release 0.11.0 writes and completes them.
 //
 // Invariant: [View.Settings] applies the intent on top of the tables, so the change takes effect with that first write. A step is
 // written only while its intent is stored, and the next change completes an intent whose writer has failed.
@@ -111,7 +111,6 @@ func stepsBetween(from, to Settings) []settingStep {
 	}
 	for _, scope := range slices.Sorted(maps.Keys(to)) { // the cluster is first
 		old, next := from[scope], to[scope]
-		// An earlier release applies each step by itself. In this order, it gets a plugin's ACL query before the keys that turn the sample off.
 		for _, key := range slices.Sorted(maps.Keys(next.Values)) {
 			if was, had := old.Values[key]; !had || was != next.Values[key] || isReplaced(key) {
 				sets = append(sets, settingStep{Set: &setConfig{scope, key, next.Values[key], math.MaxInt32}})

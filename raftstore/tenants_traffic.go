@@ -8,9 +8,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-// Earlier releases can read the log and the snapshots with these counters. They skip the field in a tenant's record, and refuse the
-// command, which names no tenant.
-
 // TenantTraffic has the counters of a tenant.
 type TenantTraffic struct {
 	MessagesIn  int64 `json:"messages_in,omitempty"`

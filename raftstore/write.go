@@ -180,7 +180,7 @@ func (s *Store) DeleteConfig(ctx context.Context, scope, key string) error {
 }
 
 // SetClusterPluginState records whether a plugin is to be loaded on the nodes that join later. It appears in the PluginStates of
-// [Cluster], which earlier releases replicate and ignore. Errors: [ErrLimit], [ErrInvalid].
+// [Cluster]. Errors: [ErrLimit], [ErrInvalid].
 func (s *Store) SetClusterPluginState(ctx context.Context, plugin string, loaded bool) error {
 	if err := checkName("plugin", plugin, maxName); err != nil {
 		return err

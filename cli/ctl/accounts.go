@@ -99,9 +99,6 @@ func (s *session) apiKeysCommand() *cobra.Command {
 			p := s.table(cmd, "no API keys", "ID", "NAME", "ENABLED", "EXPIRES", "DESCRIPTION", "ROLE", "TOPICS")
 			for _, r := range a.Value {
 				key := keys[r.AppId]
-				if len(key.Roles) == 0 { // an older node
-					key.Roles = []lacewing.Role{key.Role}
-				}
 				row := struct {
 					v3.AppRow
 					Role   lacewing.Role   `json:"role"`

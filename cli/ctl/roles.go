@@ -76,10 +76,7 @@ func (s *session) keyRoleCommand() *cobra.Command {
 		if err := roles.Set(args[1]); err != nil {
 			return fmt.Errorf("invalid role %q: %w", args[1], err)
 		}
-		change := lacewing.ApiKeyChange{Role: &roles[0]} // older nodes know only this field
-		if len(roles) > 1 {
-			change = lacewing.ApiKeyChange{Roles: (*[]lacewing.Role)(&roles)}
-		}
+		change := lacewing.ApiKeyChange{Roles: (*[]lacewing.Role)(&roles)}
 		if allTopics || len(topics) > 0 {
 			change.Topics = new(append([]string{}, topics...))
 		}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -66,7 +65,7 @@ func (t *transfer) run() {
 			failures = 0
 			continue
 		}
-		// A node that is down is reported elsewhere, and one with an earlier release refuses.
+		// A node that is down is reported elsewhere.
 		if errors.Is(err, errFileFailed) {
 			if _, ok := t.failLog.AllowAt(time.Now(), time.Minute); ok {
 				t.g.logger.Warn("cannot copy a page file", "peer", t.node, "err", err)
@@ -215,12 +214,10 @@ func (t *transfer) checkResend() error {
 	if t.refusals == 0 {
 		return nil
 	}
-	_, err := t.call(request{frameRoom, uint64(t.refusedSize)}, nil)
-	isUnknown := errors.Is(err, errFileFailed) && strings.HasSuffix(err.Error(), errFrame.Error()) // to release 0.10.0
-	switch {
-	case err != nil && !isUnknown:
+	if _, err := t.call(request{frameRoom, uint64(t.refusedSize)}, nil); err != nil {
 		return err
-	case time.Now().Before(t.resendAt):
+	}
+	if time.Now().Before(t.resendAt) {
 		return errResendLater
 	}
 	return nil

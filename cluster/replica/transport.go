@@ -471,7 +471,7 @@ func (r *linkReader) Read(b []byte) (int, error) {
 
 // reportReceiving tells the leader that a long frame is still arriving. Its heartbeats wait behind that frame, so the leader would
 // otherwise take this copy for silent, close the connection and start the frame again. The report is a heartbeat response with Reject
-// set, which earlier releases take for an ordinary one.
+// set.
 func (g *group) reportReceiving(l *link) {
 	if g.leader == l.copy {
 		g.send(&pb.Message{Type: pb.MsgHeartbeatResp.Enum(), From: new(g.Copy), To: new(l.copy), Term: new(g.state.Term), Reject: new(true)})

@@ -87,8 +87,8 @@ type Error struct {
 	Message string
 	// Subject is what the error is about, such as a topic, a client ID or a plugin.
 	Subject string
-	// UnknownKey marks a PluginRefused error that was caused by a configuration key that does not exist. It is not
-	// a Kind of its own, because nodes of older releases would report an unknown Kind as an internal error.
+	// UnknownKey marks a PluginRefused error that was caused by a configuration key that does not exist. Nodes exchange it
+	// in this form.
 	UnknownKey bool
 	cause      error
 }

@@ -46,7 +46,6 @@ var functions = func() map[string]*function {
 	all := map[string]*function{}
 	for _, group := range []map[string]*function{
 		numberFunctions, typeFunctions, stringFunctions, patternFunctions, collectionFunctions, binaryFunctions, decodingFunctions, timeFunctions, contextFunctions,
-		addedFunctions,
 	} {
 		maps.Copy(all, group)
 	}

@@ -123,7 +123,9 @@ var contextFunctions = map[string]*function{
 	"getenv":            fn(1, 1, func(a args) Value { return StringValue(os.Getenv("EMQXVAR_" + a.str(0))) }),
 
 	"qos": inputField("qos"), "clientid": inputField("clientid"), "username": inputField("username"),
-	"msgid": inputField("id"), "peerhost": inputField("peerhost"),
+	"msgid": inputField("id"), "peerhost": inputField("peerhost"), "clientip": inputField("peerhost"),
+	"flags": cheap(0, 0, func(a args) Value { return a.flags() }),
+	"flag":  cheap(1, 1, func(a args) Value { return a.flags().Member(a.str(0)) }),
 	"topic": fn(0, 1, func(a args) Value {
 		topic := a.e.field("topic")
 		if !a.has(0) || topic.Kind() != String {
@@ -144,4 +146,11 @@ var contextFunctions = map[string]*function{
 // inputField returns a function that reads a field by its name in dialect 5.
 func inputField(name string) *function {
 	return cheap(0, 0, func(a args) Value { return a.e.in.Field(name, 5) })
+}
+
+func (a args) flags() Value {
+	if flags := a.e.field("flags"); flags.Kind() == Object {
+		return flags
+	}
+	return ObjectValue()
 }

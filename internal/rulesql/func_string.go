@@ -48,6 +48,13 @@ var stringFunctions = map[string]*function{
 		}
 		return join(a, a.of(0, Array), ", ")
 	}),
+	"join_to_sql_values_string": fn(1, 1, func(a args) Value {
+		var literals []string
+		for _, v := range a.of(0, Array).Members() {
+			literals = append(literals, sqlLiteral(v))
+		}
+		return StringValue(strings.Join(literals, ", "))
+	}),
 	"split": fn(2, 3, splitString),
 	"tokens": fn(2, 3, func(a args) Value {
 		separators := a.str(1)
@@ -69,7 +76,28 @@ var stringFunctions = map[string]*function{
 	}),
 	"rm_prefix": fn(2, 2, func(a args) Value { return StringValue(strings.TrimPrefix(a.str(0), a.str(1))) }),
 	"sprintf":   fn(1, variadic, sprintf),
-	"unescape":  fn(1, 1, unescape),
+	"sprintf_s": fn(2, 2, func(a args) Value {
+		list := a.of(1, Array)
+		a.v = []Value{a.v[0]}
+		for _, v := range list.Members() {
+			a.v = append(a.v, v)
+		}
+		return sprintf(a)
+	}),
+	"unescape": fn(1, 1, unescape),
+}
+
+var sqlEscapes = strings.NewReplacer(`\`, `\\`, `'`, `\'`)
+
+// sqlLiteral quotes a value as EMQX does, with backslashes.
+func sqlLiteral(v Value) string {
+	switch {
+	case v.Kind() == Undefined:
+		return "NULL"
+	case v.isNumber():
+		return v.Text()
+	}
+	return "'" + sqlEscapes.Replace(v.Text()) + "'"
 }
 
 func mapText(f func(string) string) *function {

@@ -23,8 +23,11 @@ var timeFunctions = map[string]*function{
 	}),
 	"format_date":                fn(3, 4, formatDate),
 	"date_to_unix_ts":            fn(3, 4, parseDate),
-	"timezone_to_offset_seconds": fn(1, 1, func(a args) Value { return IntValue(int64(a.offset(0))) }),
+	"timezone_to_offset_seconds": fn(1, 1, offsetInSeconds),
+	"timezone_to_second":         fn(1, 1, offsetInSeconds),
 }
+
+func offsetInSeconds(a args) Value { return IntValue(int64(a.offset(0))) }
 
 // timeUnit is the number of units in a second.
 type timeUnit int64

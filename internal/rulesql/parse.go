@@ -243,7 +243,6 @@ func (p *parser) call(name token) expr {
 	if n := len(c.args); n < f.least || n > f.most {
 		p.failAt(name.start, "%s takes %s, not %d", name.text, f.describeArity(), n)
 	}
-	p.s.HasAdditions = p.s.HasAdditions || addedFunctions[name.text] != nil
 	p.s.UsesJQ = p.s.UsesJQ || name.text == "jq"
 	if name.text == "schema_decode" || name.text == "schema_check" {
 		p.s.addSchemaUse(c.args)

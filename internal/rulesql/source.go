@@ -130,7 +130,7 @@ func (p *parser) source() {
 	case s.Dialect == 3:
 		p.failAt(t.start, `unknown event %s: in dialect 3, FROM names an event such as "message.publish"`, excerpt(t.text))
 	case isEvent && slices.Contains(absentEvents, name):
-		s.Sources, s.AbsentEvents, s.HasAdditions = append(s.Sources, t.text), append(s.AbsentEvents, t.text), true
+		s.Sources, s.AbsentEvents = append(s.Sources, t.text), append(s.AbsentEvents, t.text)
 		return
 	case isEvent:
 		p.failAt(t.start, "unknown event %s", excerpt(t.text))

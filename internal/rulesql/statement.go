@@ -29,8 +29,6 @@ type Statement struct {
 	Filters []string
 	// AbsentEvents are the sources that name an event which only EMQX has. The statement has at least one other source.
 	AbsentEvents []string
-	// HasAdditions is set if release 0.10.0 rejects the statement for one of its events or functions.
-	HasAdditions bool
 	// Foreach is set for a FOREACH statement.
 	Foreach bool
 	// UsesJQ is set if the statement calls jq, and so waits for another process.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
@@ -158,17 +157,6 @@ func (p *plugin) PutBridge(ctx context.Context, bridge string, values map[string
 		return err
 	case bridge == "test":
 		return fmt.Errorf("%w: the name test is reserved", plugins.ErrBadConfig)
-	case stored[notificationKey] != "":
-		if err := p.env.Store.RequireLevel(ctx, featurelevel.BridgeNotification); err != nil {
-			return err
-		}
-	}
-	for key := range stored {
-		if strings.Contains(key, "mapping.") {
-			if err := p.env.Store.RequireLevel(ctx, featurelevel.BridgeMappings); err != nil {
-				return err
-			}
-		}
 	}
 	return outbox.Write(ctx, p.env.Store, definitionPrefix+bridge, stored)
 }

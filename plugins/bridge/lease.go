@@ -25,7 +25,7 @@ type lease struct {
 	queueSettings
 	Node string `json:"node,omitempty"` // node ID; empty if the lease was released
 	// Home is the journal whose outbox has the bridge's open QoS 2 handshakes. If that journal is replicated, the lease stays
-	// with it when the node is lost. It is empty in a cluster with older nodes.
+	// with it when the node is lost. It is empty in a lease that an earlier release has stored.
 	Home    string    `json:"home,omitempty"`
 	Since   time.Time `json:"since,omitzero"`
 	Leaving bool      `json:"leaving,omitempty"` // the node is draining, and runs the bridge only if no other takes over
@@ -36,8 +36,7 @@ type lease struct {
 	// Inherited means that the session at the remote broker may still have open QoS 2 handshakes from the previous
 	// node.
 	Inherited bool `json:"inherited,omitempty"`
-	// Flagged means that the subscriptions at the remote broker were made with the bridge flag. An older node drops the field, and
-	// connects without the flag by default.
+	// Flagged means that the subscriptions at the remote broker were made with the bridge flag.
 	Flagged bool `json:"flagged,omitempty"`
 }
 

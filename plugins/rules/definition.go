@@ -6,7 +6,6 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
@@ -104,9 +103,6 @@ func (s Sink) WithSecretsOf(stored Sink) (_ Sink, err error) {
 	return s, err
 }
 
-// Level returns the feature level that a node needs to run the sink.
-func (s Sink) Level() int { return sink.Level(s.Settings) }
-
 // Warning says why the statement of a sink may not store what the device sent, as far as its text shows that, or returns "".
 func (s Sink) Warning() string { return sink.OfflineWarning(s.Settings) }
 
@@ -154,14 +150,6 @@ func CheckSink(s Sink) error {
 		return err
 	}
 	return sink.Check(s.Settings)
-}
-
-// Level returns the feature level that a node needs to run the rule.
-func (r Rule) Level() int {
-	if s, err := rulesql.Compile(r.SQL, rulesql.Dialect(r.Dialect)); err == nil && s.HasAdditions {
-		return featurelevel.RuleAdditions
-	}
-	return featurelevel.Min
 }
 
 // Warning names the events of EMQX that a valid rule selects and that never occur here, or returns "".

@@ -131,7 +131,7 @@ func (e *Engine) FileDigests() map[string][]byte {
 		digests[name] = h.Sum(nil)[:12]
 	}
 	for name, r := range f.Rules {
-		r.KeepStrings = !r.KeepStrings // members of 0.10.0 compute the digest in this way
+		r.KeepStrings = !r.KeepStrings // release 0.11.0 compares its digests with these, so their input must not change
 		add("rule "+name, r)
 	}
 	for name, s := range f.Sinks {

@@ -180,7 +180,6 @@ const (
 )
 
 // InFlight returns the request that names all QoS 2 packet identifiers that the sender has in flight, as a set of bits.
-// Earlier releases take it for a checksum that differs, which has no effect.
 func InFlight(ids *big.Int) string { return inFlight + ids.Text(16) }
 
 // ParseInFlight decodes the output of InFlight.

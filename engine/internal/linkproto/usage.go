@@ -8,7 +8,7 @@ import (
 const usagePrefix = Prefix + "usage/"
 
 // Usage returns the route request that reports what a tenant uses on the sending node. The empty tenant stands for the node itself.
-// A request without values withdraws the report. Earlier releases take it for a checksum that differs, which has no effect.
+// A request without values withdraws the report.
 func Usage(tenant string, values []int64) string {
 	name := []byte(usagePrefix + tenant)
 	for _, n := range values {

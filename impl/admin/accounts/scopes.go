@@ -42,7 +42,7 @@ func chooseRoles(role caller.Role, roles []caller.Role, old App) ([]caller.Role,
 	return nil, admin.Fail(admin.BadParam, "role and roles contradict each other; give only one of them")
 }
 
-// setScope checks roles and topics, and puts them into a key. A single role without topics has the form that every release reads.
+// setScope checks roles and topics, and puts them into a key. A single role without topics is stored in Role alone.
 // Error: BadParam.
 func setScope(a *raftstore.Application, roles []caller.Role, topics []string) (err error) {
 	for _, r := range roles {

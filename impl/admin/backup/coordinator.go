@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
@@ -183,7 +182,7 @@ func (c *coordinator) tellSpare(ctx context.Context) {
 func (c *coordinator) call(ctx context.Context, to home, r request, timeout time.Duration) (reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r.Job, r.Home, r.Name, r.Version = c.id, to.id, to.name, store.ArchiveVersion
+	r.Job, r.Home, r.Name = c.id, to.id, to.name
 	for _, h := range c.homes {
 		r.Homes = append(r.Homes, h.id)
 	}

@@ -64,8 +64,7 @@ type request struct {
 	Data     []byte        `json:",omitempty"`
 	Stamp    engine.Stamp  `json:",omitzero"`
 	Complete bool          `json:",omitempty"` // of stepEnd: the whole backup or restore has succeeded
-	Mark     bool          `json:",omitempty"` // of stepInstall: the coordinator will remove the mark of an incomplete restore
-	Version  int           `json:",omitempty"` // of stepSnapshot: the archive format, which only 0.10.0 reads
+	Mark     bool          `json:",omitempty"` // of stepInstall: the coordinator will remove the mark of an incomplete restore; 0.11.0 needs it
 	Partial  bool          `json:",omitempty"` // of stepSnapshot: leave out what cannot be read
 
 	Files   []File            `json:",omitempty"` // of stepRefresh
@@ -78,13 +77,11 @@ type reply struct {
 	Data    []byte              `json:",omitempty"`
 	Stamp   engine.Stamp        `json:",omitzero"`
 	Counts  engine.BackupCounts `json:",omitzero"`
-	Version int                 `json:",omitempty"` // of stepBegin: the newest archive format of the node, which only 0.10.0 reads
 	Room    room                `json:",omitzero"`
 
-	KnowsFiles bool              `json:",omitempty"` // of stepBegin: always true; only 0.10.0 reads it
-	Files      []File            `json:",omitempty"` // of stepFiles
-	Bridges    map[string]string `json:",omitempty"` // of stepRefresh: the value of client_id, or "", by the bridge's name
-	Notes      []string          `json:",omitempty"` // see Summary.Notes
+	Files   []File            `json:",omitempty"` // of stepFiles
+	Bridges map[string]string `json:",omitempty"` // of stepRefresh: the value of client_id, or "", by the bridge's name
+	Notes   []string          `json:",omitempty"` // see Summary.Notes
 }
 
 const (
@@ -125,7 +122,7 @@ var errNoJob = unavailable("it has restarted, or has lost contact with the coord
 func (s *Service) handleStep(ctx context.Context, r request) (reply, error) {
 	switch r.Step {
 	case stepBegin:
-		return reply{Version: store.ArchiveVersion, KnowsFiles: true}, s.beginJob(r.Job, r.Home)
+		return reply{}, s.beginJob(r.Job, r.Home)
 	case stepSucceeded:
 		s.noteSuccess()
 		return reply{}, nil
@@ -233,7 +230,7 @@ func (j *job) end(complete bool) {
 		s.incomplete = fmt.Sprintf("The restored settings cannot be applied: %v. Fix that and restart the node.", j.unfit)
 	case j.changed && (complete || s.o.Cluster.Store.View().RestoreIncomplete()):
 		s.incomplete = ""
-	case j.changed: // this node has missed the end, or a node of an earlier release has set no mark
+	case j.changed: // this node has missed the end
 		s.incomplete = interruptedAdvice
 	}
 	s.mu.Unlock()

@@ -16,7 +16,6 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -125,9 +124,6 @@ func (s Integrations) PutConnector(ctx context.Context, id string, given Documen
 	e, err := s.rules.current(ctx)
 	if err != nil {
 		return err
-	}
-	if err := store.RequireLevel(ctx, featurelevel.EMQXConnectors); err != nil {
-		return admin.FeatureError(err)
 	}
 	var old, connector Document
 	var sinks []rules.Sink

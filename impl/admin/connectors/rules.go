@@ -12,7 +12,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -67,11 +66,6 @@ func (s *Rules) PutRule(ctx context.Context, name string, mode PutMode, edit fun
 func (s *Rules) storeRule(ctx context.Context, e *rules.Engine, r rules.Rule, create bool) error {
 	if err := rules.CheckRule(r); err != nil {
 		return invalid(err)
-	}
-	if level := r.Level(); level > featurelevel.Min {
-		if err := s.cluster.Store.RequireLevel(ctx, level); err != nil {
-			return admin.FeatureError(err)
-		}
 	}
 	definition, _ := json.Marshal(r) // strings and booleans always encode
 	stored := raftstore.Rule{Name: r.Name, Definition: string(definition)}

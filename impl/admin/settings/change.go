@@ -13,7 +13,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -61,11 +60,6 @@ func (s *Service) Change(ctx context.Context, c Change) (out api.OverridesChange
 	}
 	if len(c.Set)+len(c.reset) == 0 && !c.isForm && reflect.DeepEqual(p.before, p.after) {
 		return out, admin.FailBy(admin.Conflict, errNothingToUnset.Error(), errNothingToUnset)
-	}
-	if p.storesAuto {
-		if err := s.cluster.Store.RequireLevel(ctx, featurelevel.AutoAccess); err != nil {
-			return out, admin.FeatureError(err)
-		}
 	}
 	if err := s.checkServers(ctx, p); err != nil {
 		return out, err

@@ -34,7 +34,6 @@ type plan struct {
 	named         map[string]bool // the canonical keys that it stores or removes
 	written       []string        // the keys that get a value
 	samples       []string        // the sample queries that it keeps on
-	storesAuto    bool            // a guard gets the value auto, which an older release would ignore
 	warnings      []string        // about values that are valid, but probably not meant
 
 	effects map[string]ListenerEffect // by the name of each node that has checked its listeners
@@ -205,7 +204,6 @@ func (p *plan) set(written, text string) error {
 		}
 		p.store(k, name, text)
 		p.written = append(p.written, name)
-		p.storesAuto = p.storesAuto || k.Order != nil && next.IsAuto(name)
 		p.reviewValue(k, name, strings.TrimSpace(p.Set[written]), next)
 	}
 	return err

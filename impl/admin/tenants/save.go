@@ -14,7 +14,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -144,12 +143,6 @@ func (s *Service) create(ctx context.Context, name string, q raftstore.TenantQuo
 			"see lacewing ctl cluster status")
 	}
 	created := s.cluster.Engine.ClusterTime(time.Now()).UnixMilli()
-	if err := s.cluster.Store.RequireLevel(ctx, featurelevel.TenantCreation); errors.Is(err, raftstore.ErrOlderNode) {
-		created = 0 // an older node would store another record than the others
-		admin.Warn(ctx, "the cluster has a node of an older release, so if a deleted tenant had the name %s, this one can replay its recorded messages", name)
-	} else if err != nil {
-		return err
-	}
 	return s.cluster.Store.CreateTenant(conditional(ctx, name), name, created, q)
 }
 

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 )
 
@@ -65,15 +64,4 @@ func parseRetain(text string) (bool, error) {
 		return false, nil
 	}
 	return false, errors.New("must be on, off, true or false")
-}
-
-// Level returns the feature level that a node needs to read the settings.
-func Level(s Settings) int {
-	switch {
-	case strings.Contains(s["qos"]+s["retain"], "${"):
-		return featurelevel.SinkOptionPlaceholders
-	case strings.TrimSpace(s[KeepSlashes]) != "":
-		return featurelevel.SinkSlashes
-	}
-	return featurelevel.Min
 }

@@ -319,7 +319,7 @@ func KeepSecrets(s, stored Settings) (Settings, error) {
 			out[key], known = stored[key], stored[key] != ""
 		case key == "url":
 			known = same || !strings.Contains(value, config.Stars)
-		case key != "type": // nodes of an earlier release must be able to read the value
+		case key != "type": // a value is stored in its canonical form
 			if text, err := standalone().Table().Canonical(prefix+key, value); err == nil { // Check reports the error
 				out[key] = text
 			}

@@ -15,6 +15,10 @@ import (
 // deadLetterPreview is the number of bytes of a payload that the table shows.
 const deadLetterPreview = 40
 
+// errDeadLettersOmitted follows the warning that names the nodes. Each node has its own dead letters, so a script must not take a
+// partial result for a complete one.
+var errDeadLettersOmitted = errors.New("the dead letters of the omitted nodes are not included: repeat the command when those nodes are up")
+
 // deadLettersCommand returns the dead-letters commands for one kind of connector.
 func (s *session) deadLettersCommand(kind lacewing.ConnectorKind) *cobra.Command {
 	parent, operand, example := string(kind)+"s", " <name>", " plant"
@@ -56,7 +60,13 @@ func (s *session) deadLettersCommand(kind lacewing.ConnectorKind) *cobra.Command
 			} else if r.Value.Count < len(ids) {
 				return fmt.Errorf("%s only %d of %d dead letters: the other IDs were not found", done, r.Value.Count, len(ids))
 			}
-			return s.report(cmd, "dead letters %s: %d", done, r.Value.Count)
+			if err := s.report(cmd, "dead letters %s: %d", done, r.Value.Count); err != nil {
+				return err
+			}
+			if all && r.Omitted != "" {
+				return errDeadLettersOmitted
+			}
+			return nil
 		})
 		c.Flags().BoolVar(&all, "all", false, "select all dead letters")
 		c.Example = prefix + verb + example + " 5KQ2M7XWB3ZD4HTA\n" + prefix + verb + example + " --all"
@@ -74,11 +84,13 @@ func (s *session) deadLettersCommand(kind lacewing.ConnectorKind) *cobra.Command
 
 func (s *session) listDeadLetters(cmd *cobra.Command, kind lacewing.ConnectorKind, name string) error {
 	p := s.table(cmd, "no dead letters", "ID", "TIME", "NODE", "TOPIC", "PAYLOAD", "REASON")
+	isPartial := false
 	for params := (lacewing.ListDeadLettersParams{Limit: new(1000)}); ; {
 		page, err := apiclient.Fetch[lacewing.DeadLetters](s.Lacewing.ListDeadLetters(cmd.Context(), kind, name, &params))
 		if err != nil {
 			return err
 		}
+		isPartial = isPartial || page.Omitted != ""
 		for _, d := range page.Value.Items {
 			payload := strconv.Quote(string(d.Payload[:min(len(d.Payload), deadLetterPreview)]))
 			if d.Size > deadLetterPreview {
@@ -93,7 +105,11 @@ func (s *session) listDeadLetters(cmd *cobra.Command, kind lacewing.ConnectorKin
 			}
 		}
 		if params.Cursor = page.Value.Next; params.Cursor == nil {
-			return p.end()
+			break
 		}
 	}
+	if err := p.end(); err != nil || !isPartial {
+		return err
+	}
+	return errDeadLettersOmitted
 }

@@ -234,12 +234,13 @@ func (s *session) sessionsDelete() *cobra.Command {
 
 // deleteRemoteSession deletes a session on whichever node has it.
 func (s *session) deleteRemoteSession(ctx context.Context, id string) error {
-	resp, err := s.Lacewing.ActOnClients(ctx, lacewing.ClientAction{Action: lacewing.EndSession, ClientIds: &[]string{id}, Expected: 1})
-	out, err := apiclient.Fetch[lacewing.ClientActionDone](resp, err)
+	ctx = apiclient.WithWarn(ctx, func(string) {}) // an omitted node matters only if no other has the session, and then the error names it
+	action := lacewing.ClientAction{Action: lacewing.EndSession, ClientIds: &[]string{id}, Expected: 1}
+	out, err := apiclient.Fetch[lacewing.ClientActionDone](s.Lacewing.ActOnClients(ctx, action))
 	switch r := apiclient.Refused(err); {
 	case r != nil && r.Reason == lacewing.CodeCountMismatch:
-		if absent := resp.Header.Get("X-Cluster-Partial"); absent != "" {
-			return fmt.Errorf("cannot delete the session of client %s: no response from %s, which may have it", id, absent)
+		if out.Omitted != "" {
+			return fmt.Errorf("cannot delete the session of client %s: no response from %s, which may have it", id, out.Omitted)
 		}
 		return fmt.Errorf("no session for client %s on any node", id)
 	case err != nil:

@@ -159,6 +159,8 @@ func TestSessionIsDeletedThroughAnotherNode(t *testing.T) {
 		nodes[1].AwaitCtl("no session for client forgotten on any node", "sessions", "delete", "forgotten")
 		dialSimulated(t, nodes[0], packet.Connect{ClientID: "stranded", SessionExpiry: 3600}).Leave()
 		testkit.Must(t, cl.Stop(nodes[0]))
-		nodes[1].WantCtl("no response from n1@10.0.0.1", "sessions", "delete", "stranded")
+		if out, _ := nodes[1].Ctl("sessions", "delete", "stranded"); strings.Count(out, "n1@10.0.0.1") != 1 {
+			t.Errorf("got %q, want the node that is down to be named once", out)
+		}
 	})
 }

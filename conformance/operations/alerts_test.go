@@ -145,8 +145,11 @@ func TestCommandsNameTheNodeThatTheyOmit(t *testing.T) {
 			"alerts --last 1h", "acl status", "delayed list", "tenants list", "tenants show acme", "top --by disk", "export",
 		} {
 			out, err := leader.Ctl(strings.Fields(line)...)
-			if err != nil || strings.Count(out, "the result is incomplete: no response from "+down.Name) != 1 {
+			if strings.Count(out, "the result is incomplete: it omits "+down.Name) != 1 {
 				t.Errorf("%s: got %q and %v, want one warning that names the node", line, out, err)
+			}
+			if mustFail := strings.Contains(line, "dead-letters"); (err != nil) != mustFail {
+				t.Errorf("%s: got the error %v, want a failure: %t", line, err, mustFail)
 			}
 		}
 	})

@@ -35,6 +35,9 @@ func TestMetadataIsReadOnlyWithoutQuorum(t *testing.T) {
 			if !left.HasUser("kept") {
 				t.Error("it has forgotten what it knew")
 			}
+			if out := left.MustCtl("admins", "list"); strings.Count(out, "the result may be out of date") != 1 {
+				t.Errorf("ctl: got %q, want one warning about a stale result", out)
+			}
 			a, err := left.Call("POST", "/api/v3/users", map[string]string{"username": "late", "password": "password1", "tags": ""})
 			if err != nil || a.Status != 503 || a.Header.Get("Retry-After") == "" {
 				t.Errorf("write: %v %d %s, want 503 with Retry-After", err, a.Status, a.Body)

@@ -81,7 +81,10 @@ func TestRefusedMember(t *testing.T) {
 			} else if old.Admits("device") {
 				t.Error("the node has admitted a client")
 			}
-			_, alerts, _ := strings.Cut(old.MustCtl("alerts"), "no response from "+others[0].Name+", "+others[1].Name+"\n")
+			warnings, alerts, _ := strings.Cut(old.MustCtl("alerts"), "has not applied the latest change yet\n")
+			if !strings.Contains(warnings, "it omits "+others[0].Name+", "+others[1].Name) {
+				t.Errorf("got the warnings %q, want one that names the other nodes", warnings)
+			}
 			first := strings.Join(strings.SplitN(alerts, "\n", 3)[:2], " ")
 			if !strings.Contains(first, c.cause) || !strings.Contains(first, c.advice) || strings.Contains(alerts, "recover --force") {
 				t.Errorf("want a first alert about %q and %q, and no advice to recover:\n%s", c.cause, c.advice, alerts)

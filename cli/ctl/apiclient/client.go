@@ -172,6 +172,9 @@ func (w Target) locate() (base string, transport *http.Transport, err error) {
 	return "http://node", transport, nil
 }
 
+// partialHeader lists the nodes that a result omits.
+const partialHeader = "X-Cluster-Partial"
+
 type warnKey struct{}
 
 // WithWarn returns a context whose requests pass their warnings to warn instead of [Target.Warn].
@@ -179,11 +182,13 @@ func WithWarn(ctx context.Context, warn func(text string)) context.Context {
 	return context.WithValue(ctx, warnKey{}, warn)
 }
 
-// warningReader passes the Warning headers of responses to warn, which may be nil. It also warns of the nodes that a result omits.
+// warningReader passes the Warning headers of responses to warn, which may be nil. It also warns of a result that omits nodes
+// or may be out of date.
 type warningReader struct {
 	next    http.RoundTripper
 	warn    func(text string)
 	omitted atomic.Value // the nodes that were last reported, so that a command with many requests names them once
+	isStale atomic.Bool  // a stale result has been reported
 }
 
 // RoundTrip implements [http.RoundTripper].
@@ -201,8 +206,13 @@ func (w *warningReader) RoundTrip(r *http.Request) (*http.Response, error) {
 			warn(text)
 		}
 	}
-	if nodes := resp.Header.Get("X-Cluster-Partial"); nodes != "" && w.omitted.Swap(nodes) != nodes {
-		warn("the result is incomplete: no response from " + nodes)
+	// The header does not say why a node is omitted. It may be down, slow, or run a release that lacks the query.
+	if nodes := resp.Header.Get(partialHeader); nodes != "" && w.omitted.Swap(nodes) != nodes {
+		warn("the result is incomplete: it omits " + nodes + "; see lacewing ctl cluster status")
+	}
+	isStale := resp.StatusCode/100 == 2 && resp.Header.Get("X-Cluster-Stale") != ""
+	if isStale && !w.isStale.Swap(true) {
+		warn("the result may be out of date: a node cannot reach the cluster's leader, or has not applied the latest change yet")
 	}
 	return resp, nil
 }

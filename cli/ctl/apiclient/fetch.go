@@ -21,6 +21,8 @@ import (
 type Response[T any] struct {
 	Value T
 	Raw   json.RawMessage
+	// Omitted names the nodes that the result omits, separated by commas. It is also set if the node has refused the request.
+	Omitted string
 }
 
 // maxResponse is the maximum number of bytes read from a response.
@@ -30,6 +32,9 @@ const maxResponse = 1 << 30
 // [*Refusal].
 func Fetch[T any](resp *http.Response, err error) (Response[T], error) {
 	var out Response[T]
+	if err == nil {
+		out.Omitted = resp.Header.Get(partialHeader)
+	}
 	body, err := read(resp, err)
 	if err != nil {
 		return out, err

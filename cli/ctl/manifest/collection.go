@@ -89,7 +89,7 @@ func (c *collection) read(ctx context.Context, from *cluster) error {
 	if c.plugin != "" && !from.loaded[c.plugin] {
 		from.warn("the plugin %s%s is not loaded on all nodes, so stored %s may be missing", pluginPrefix, c.plugin, c.section)
 	}
-	all, err := list[object](ctx, from, func(ctx context.Context, _ ...api.RequestEditorFn) (*http.Response, error) {
+	all, err := list[object](ctx, func(ctx context.Context, _ ...api.RequestEditorFn) (*http.Response, error) {
 		return c.list(from.Lacewing, ctx)
 	})
 	for _, o := range all {

@@ -83,13 +83,9 @@ func (c *cluster) warn(format string, args ...any) {
 	}
 }
 
-// list returns the items of a list operation, and warns if they may be out of date.
-func list[T any](ctx context.Context, c *cluster, call func(context.Context, ...api.RequestEditorFn) (*http.Response, error)) ([]T, error) {
-	resp, err := call(ctx)
-	if err == nil {
-		c.warnIfStale(resp)
-	}
-	a, err := apiclient.Fetch[struct{ Items []T }](resp, err)
+// list returns the items of a list operation.
+func list[T any](ctx context.Context, call func(context.Context, ...api.RequestEditorFn) (*http.Response, error)) ([]T, error) {
+	a, err := apiclient.Fetch[struct{ Items []T }](call(ctx))
 	return a.Value.Items, err
 }
 
@@ -104,12 +100,6 @@ func (c *cluster) warnOfUserData(ctx context.Context) error {
 	}
 	c.warn("users, API keys, bans and messages are not exported; to save them, run: lacewing ctl backup")
 	return nil
-}
-
-func (c *cluster) warnIfStale(resp *http.Response) {
-	if resp.Header.Get("X-Cluster-Stale") != "" {
-		c.warn("the node cannot reach the cluster's leader, so its configuration may be out of date")
-	}
 }
 
 // Export returns the runtime configuration of the cluster as a file, and warnings about what the file lacks.

@@ -30,7 +30,7 @@ func (*pluginStates) schema(openapi3.Schemas) *openapi3.Schema {
 }
 
 func (s *pluginStates) read(ctx context.Context, c *cluster) error {
-	rows, err := list[api.PluginState](ctx, c, c.Lacewing.ListPluginStates)
+	rows, err := list[api.PluginState](ctx, c.Lacewing.ListPluginStates)
 	c.running, s.order, c.loaded = map[string]int{}, map[string]int{}, map[string]bool{}
 	nodes := map[string]bool{}
 	for _, r := range rows {

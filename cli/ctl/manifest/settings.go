@@ -48,11 +48,7 @@ func (*runtimeSettings) schema(openapi3.Schemas) *openapi3.Schema {
 }
 
 func (s *runtimeSettings) read(ctx context.Context, c *cluster) error {
-	resp, err := c.Lacewing.ListOverrides(ctx)
-	if err == nil {
-		c.warnIfStale(resp)
-	}
-	all, err := apiclient.Fetch[api.Overrides](resp, err)
+	all, err := apiclient.Fetch[api.Overrides](c.Lacewing.ListOverrides(ctx))
 	if err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ func (e *DuplicateError) Error() string {
 		"If the other node is gone for good and this directory has the newer data, delete %s", e.Own, e.Other, e.marker)
 }
 
-// isSameProcess reports whether two hellos with one ID come from one process. Earlier releases send no boot ID.
+// isSameProcess reports whether two hellos with one ID come from one process. A hello that is made from a member's row has no boot ID.
 func isSameProcess(a, b Hello) bool {
 	if a.Boot == "" || b.Boot == "" {
 		return a.Address == b.Address

@@ -68,7 +68,7 @@ type Hello struct {
 	Version string  `json:"version"` // Lacewing version
 	Level   int     `json:"level"`
 	Purpose Purpose `json:"purpose,omitempty"` // set by the dialer only
-	Boot    string  `json:"boot,omitempty"`    // identifies the process; earlier releases send none
+	Boot    string  `json:"boot,omitempty"`    // identifies the process
 	Holder  string  `json:"holder,omitempty"`  // set by the listener only; see RefusedError
 
 	Tiebreaker bool `json:"tiebreaker,omitempty"`

@@ -48,8 +48,7 @@ type Outbox struct {
 // OutboxInfo describes an outbox.
 type OutboxInfo struct {
 	Len     int       // queued and unacknowledged messages
-	Bytes   int       // Bytes64, but at most what an int holds
-	Bytes64 int64     // size of the queued messages
+	Bytes   int64     // size of the queued messages
 	Oldest  time.Time // when the oldest message was published; zero if there is none
 	Dropped int64     // messages dropped at the limits since the engine was created
 	// Releases is the number of the consumer's QoS 2 messages that await PUBREL.
@@ -131,10 +130,7 @@ func (o *Outbox) Hello(window int) *packet.Connect {
 
 // Limit sets the maximum number and total size of queued messages. 0 means no limit, and bytes may be
 // DefaultQueueBytes. At a limit the oldest message is dropped, QoS 0 messages first.
-func (o *Outbox) Limit(messages, bytes int) { o.Limit64(messages, int64(bytes)) }
-
-// Limit64 is [Outbox.Limit] for sizes that may exceed an int.
-func (o *Outbox) Limit64(messages int, bytes int64) {
+func (o *Outbox) Limit(messages int, bytes int64) {
 	o.s.view(func(sessionView) {
 		z := *o.s.policy()
 		z.MaxQueueLen, z.MaxQueueBytes, z.MaxQueueBytes64 = max(messages, 0), clampToInt(bytes), bytes
@@ -153,10 +149,7 @@ const fallbackOutboxBytes = 256 << 20
 
 // DefaultMaxBytes returns what DefaultQueueBytes means for an outbox that allows paging: [Outbox.FairShare], or 256 MiB
 // while queues stay in memory.
-func (o *Outbox) DefaultMaxBytes() int { return clampToInt(o.DefaultMaxBytes64()) }
-
-// DefaultMaxBytes64 is [Outbox.DefaultMaxBytes] for sizes that may exceed an int.
-func (o *Outbox) DefaultMaxBytes64() int64 {
+func (o *Outbox) DefaultMaxBytes() int64 {
 	if o.s.e.pager.budget.Load() == 0 {
 		return fallbackOutboxBytes
 	}
@@ -305,7 +298,7 @@ func (o *Outbox) Info() (i OutboxInfo) {
 	e := o.s.e
 	o.s.view(func(v sessionView) {
 		st := v.status()
-		i = OutboxInfo{Len: st.queued + st.inflight, Bytes: clampToInt(st.bytes), Bytes64: st.bytes, Dropped: st.dropped, Releases: st.releases, Open: st.inflight}
+		i = OutboxInfo{Len: st.queued + st.inflight, Bytes: st.bytes, Dropped: st.dropped, Releases: st.releases, Open: st.inflight}
 		for sl := range v.front {
 			i.Oldest = e.onCurrentClock(&sl.Msg.Message).At
 			return

@@ -75,7 +75,7 @@ func (s *Session) zoneLimit(z *Zone) queue.Limit {
 	switch {
 	case !autoBytes:
 	case s.outbox != nil:
-		limit.Bytes = max(s.outbox.DefaultMaxBytes64(), q.Bytes()) // the store's capacity can shrink, which must not cut a backlog
+		limit.Bytes = max(s.outbox.DefaultMaxBytes(), q.Bytes()) // the store's capacity can shrink, which must not cut a backlog
 	case s.growsOnDisk():
 		limit.Bytes = math.MaxInt64 / 2 // only the store limits it
 	case paged || connected || z.maxQueueBytes() == DefaultQueueBytes:

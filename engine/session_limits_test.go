@@ -112,11 +112,11 @@ func TestRefuseWhenFull(t *testing.T) {
 func TestAutomaticLimitOfAnOutboxCoversItsBacklog(t *testing.T) {
 	w := newWorld(t)
 	o := w.e.Outbox("bridge")
-	o.Limit64(0, DefaultQueueBytes)
+	o.Limit(0, DefaultQueueBytes)
 	m := message.Keep(&Message{Topic: "t", Payload: make([]byte, 1<<20)})
 	o.s.mu.Lock()
 	defer o.s.mu.Unlock()
-	for o.s.queue.Bytes() < 2*o.DefaultMaxBytes64() {
+	for o.s.queue.Bytes() < 2*o.DefaultMaxBytes() {
 		o.s.queue.Push(0, slot{Msg: m.Ref(), QoS: 1})
 	}
 	if got := o.s.zoneLimit(o.s.policy()).Bytes; got != o.s.queue.Bytes() {

@@ -462,7 +462,7 @@ func TestConnectorMayUseItsFairShare(t *testing.T) {
 			}
 			put := func(bytes int) {
 				for i := range bytes / 2000 {
-					if !keepsAll || o.Info().Bytes64 < o.FairShare() {
+					if !keepsAll || o.Info().Bytes < o.FairShare() {
 						testkit.Must(t, o.Put(&engine.Message{Topic: "t", QoS: 1, Payload: make([]byte, 2000)}, nil))
 					}
 					if synctest.Wait(); i%16 == 15 {
@@ -476,7 +476,7 @@ func TestConnectorMayUseItsFairShare(t *testing.T) {
 			c.offlineSubscriber("other", engine.DefaultZoneName, 0, "other")
 			c.flood(0, "other", storeCapacity/4)
 			put(storeCapacity)
-			if i := o.Info(); (i.Dropped == 0) != keepsAll || i.Bytes64 > storeCapacity*2/3 || c.queued(0, "other") != storeCapacity/4/2000 {
+			if i := o.Info(); (i.Dropped == 0) != keepsAll || i.Bytes > storeCapacity*2/3 || c.queued(0, "other") != storeCapacity/4/2000 {
 				t.Errorf("keeps all: %v: got %+v, and %d messages of the other queue", keepsAll, i, c.queued(0, "other"))
 			}
 		})

@@ -181,7 +181,7 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 	}
 	before := b.plan.Swap(&p)
 	if p.known {
-		b.queue.Limit64(p.MaxLen, p.MaxBytes)
+		b.queue.Limit(p.MaxLen, p.MaxBytes)
 	}
 	switch {
 	case !synced && b.restored:

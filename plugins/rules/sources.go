@@ -34,7 +34,7 @@ func (e *Engine) ReceiveFromSource(s plugins.SourceMessage) error {
 		return fmt.Errorf("no enabled rule selects %s%s", plugins.SourcePrefix, s.Source)
 	}
 	for _, r := range rules { // the remote broker sends a rejected message again, so no rule may have it yet
-		if r.queue.Info().Bytes64 >= maxSourceBacklog {
+		if r.queue.Info().Bytes >= maxSourceBacklog {
 			r.stats.refused.Add(1)
 			return fmt.Errorf("the queue of rule %s is full: %w", r.Name, packet.QuotaExceeded)
 		}

@@ -88,7 +88,7 @@ func (w *webHook) Configure(_ context.Context, cfg *config.Config) error {
 		return err
 	}
 	w.current.Store(s)
-	w.queue.Limit64(cfg.Int("web.hook.queue.max_len"), outbox.MaxBytes(cfg, "web.hook.queue"))
+	w.queue.Limit(cfg.Int("web.hook.queue.max_len"), outbox.MaxBytes(cfg, "web.hook.queue"))
 	w.queue.ConfigureDeadLetters(cfg, "web.hook")
 	for event, hooks := range w.hooks() { // an event without rules gets no hook, so it costs nothing
 		switch unhook, wanted := w.unhook[event], len(s.rules[event]) > 0; {

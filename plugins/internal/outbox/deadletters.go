@@ -68,7 +68,7 @@ func (q *Queue) changeDeadLimits(change func(*deadLimits)) {
 	if q.deadLimits.keep {
 		q.dead.Limit(0, 0)
 	} else {
-		q.dead.Limit64(q.deadLimits.len, q.deadLimits.bytes)
+		q.dead.Limit(q.deadLimits.len, q.deadLimits.bytes)
 	}
 }
 
@@ -114,7 +114,7 @@ func (q *Queue) deadUsed() (used float64) {
 		used = float64(i.Len) / float64(messages)
 	}
 	if bytes > 0 {
-		used = max(used, float64(i.Bytes64)/float64(bytes))
+		used = max(used, float64(i.Bytes)/float64(bytes))
 	}
 	return used
 }

@@ -85,9 +85,9 @@ func Open(env plugins.Env, name string) *Queue {
 	o, dead := env.Engine.Outbox(name), env.Engine.Outbox(plugins.DeadLetterQueue(name))
 	had, hadDead := o.Info(), dead.Info()
 	o.AllowPaging()
-	o.Limit64(0, had.Bytes64+o.DefaultMaxBytes64())
+	o.Limit(0, had.Bytes+o.DefaultMaxBytes())
 	dead.AllowPaging()
-	dead.Limit64(0, 0)
+	dead.Limit(0, 0)
 	return &Queue{
 		Outbox: o, dead: dead, env: env, alarms: env.Engine.Alarms(), log: backend.LimitedLogger(env.Logger.With("outbox", name), env.Config),
 		evicted: had.Dropped, deadEvicted: hadDead.Dropped, ratesAt: time.Now(),
@@ -166,7 +166,7 @@ func (q *Queue) Look(now time.Time) {
 // Size returns the size of the messages that i.Len counts. i.Bytes leaves out those that the consumer has read and not
 // acknowledged, which can be all of them.
 func Size(o *engine.Outbox, i engine.OutboxInfo) int64 {
-	bytes, left := i.Bytes64, i.Open
+	bytes, left := i.Bytes, i.Open
 	if left > 0 {
 		o.Scan(func(x engine.OutboxEntry, sent bool) bool {
 			if sent {

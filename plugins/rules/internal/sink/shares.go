@@ -47,7 +47,7 @@ func (t *tenantShares) of(tenant string, newest uint64, queued int) engine.Outbo
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.trim(newest, queued)
-	return engine.OutboxInfo{Len: t.totals[tenant].rows, Bytes: t.totals[tenant].bytes}
+	return engine.OutboxInfo{Len: t.totals[tenant].rows, Bytes: int64(t.totals[tenant].bytes)}
 }
 
 // trim forgets the rows that have left the queue. mu is held.

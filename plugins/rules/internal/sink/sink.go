@@ -259,7 +259,7 @@ func (k *Sink) setLimits(l limits) {
 	if l.refuse {
 		l = limits{} // the outbox itself would drop the oldest row
 	}
-	k.queue.Limit64(l.rows, l.bytes)
+	k.queue.Limit(l.rows, l.bytes)
 }
 
 // define replaces the settings. raw is nil for a sink that no longer exists.
@@ -379,9 +379,9 @@ func (k *Sink) HalfFull() bool { return k.fill(&k.status.Load().limits, k.queue.
 func (k *Sink) fill(l *limits, i engine.OutboxInfo) float64 {
 	bytes := l.bytes
 	if bytes == engine.DefaultQueueBytes {
-		bytes = k.queue.DefaultMaxBytes64()
+		bytes = k.queue.DefaultMaxBytes()
 	}
-	used := float64(i.Bytes64) / float64(min(bytes, k.queue.FairShare()))
+	used := float64(i.Bytes) / float64(min(bytes, k.queue.FairShare()))
 	if l.rows > 0 {
 		used = max(used, float64(i.Len)/float64(l.rows))
 	}

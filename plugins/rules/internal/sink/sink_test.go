@@ -117,6 +117,18 @@ func TestStoredRowsWithoutTopicAndRule(t *testing.T) {
 	testkit.Eventually(t, "the good row", func() bool { return h.state().Sent == 1 })
 }
 
+func TestTenantLeavesBytesForOthers(t *testing.T) {
+	h := start(t, valid("http", "url", "http://"+testkit.Address(t), "queue.max_total_size", "100KB"))
+	h.steer(plugins.Stop)
+	k, r := h.set.Get("s"), rowOf(t, `{"s":"`+strings.Repeat("x", 500)+`"}`)
+	for r.Tenant = "a"; !k.Full("a"); {
+		testkit.Must(t, h.putRow(r))
+	}
+	if k.Full("b") {
+		t.Errorf("one tenant has filled the queue with %d bytes", h.state().QueueBytes)
+	}
+}
+
 func TestTenantLeavesRoomForOthers(t *testing.T) {
 	h := start(t, valid("http", "url", "http://"+testkit.Address(t), "queue.max_len", "256"))
 	h.steer(plugins.Stop)

@@ -69,7 +69,7 @@ function encodePayload(payload: Uint8Array | string): Pick<NewMessage, 'payload'
   return { payload: toBase64(payload), base64: true };
 }
 
-/** Uses `raw_properties` only if necessary, because older nodes do not have that field. */
+/** Uses `raw_properties` only if `properties` cannot express them. */
 function encodeProperties(properties?: PublishProperties): Pick<NewMessage, 'properties' | 'raw_properties'> {
   if (!properties) return {};
   const { correlation_data: data = '', user_properties: user = {} } = properties;

@@ -103,6 +103,7 @@ func (l *links) exchangeUsage() (unfinished bool) {
 func (t *tenant) ownUsage(e *Engine, elapsed int64) (u quotaUsage, retained int64) {
 	if s := t.space.Stored(); s != nil {
 		u[quotaStorage], u[usageFixed], u[usageMoved], u[usageMeasured], retained = s.Size, s.Fixed, s.Moved, 1, s.Retained
+		u[usageClean] = s.Clean
 	}
 	e.sessions.mu.RLock()
 	for _, q := range [...]quota{quotaConnections, quotaSessions, quotaSubscriptions} {

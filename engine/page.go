@@ -18,6 +18,14 @@ import (
 // sizePage is the approximate size of a page's record in bytes.
 const sizePage = 72
 
+// storedBytes returns what p takes of this node's store. Of a borrowed page, it has only the record.
+func storedBytes(p *page) int64 {
+	if p.Source.File == 0 {
+		return sizePage
+	}
+	return sizePage + int64(p.Weight)
+}
+
 func newPageID() uint64 { return rand.Uint64() | 1 } // a record with the ID 0 describes a loan
 
 // pageRecord returns the stored form of p, whose Data is appended to the empty slice buf.

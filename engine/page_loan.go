@@ -503,7 +503,7 @@ func (p *pager) copyBorrowed() bool {
 	if before == 0 || e.draining.Load() || e.ctx.Err() != nil {
 		return false
 	}
-	lacksRoom := e.space.nearlyFull.Load() || e.missingDisk(e.usedDisk()) > 0
+	lacksRoom := e.space.nearlyFull.Load() || e.missingDisk(e.durableDisk()) > 0
 	if lacksRoom && (len(small) == 0 || e.durable.store.Err() != nil) {
 		return false
 	}

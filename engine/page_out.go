@@ -539,7 +539,7 @@ func (w *pageWriter) addDelivery(sp *selectedSpan, p *slot) {
 	e, x := w.e, &w.x
 	x.Flags = byte(p.QoS) | flagIf(p.Flags&queue.Retain != 0, pagefile.EntryRetain) | flagIf(p.Flags&queue.Sent != 0, pagefile.EntrySent)
 	if x.Seq = p.Seq; p.Seq == 0 && p.QoS > 0 { // the format needs ascending numbers, which a load discards
-		x.Seq = w.spilled.Add(1)
+		x.Seq = w.clean.lastSeq.Add(1)
 	}
 	x.At = e.timeline.Wall(p.At) / int64(time.Millisecond)
 	x.IDs = x.IDs[:0]

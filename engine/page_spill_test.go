@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
@@ -200,6 +201,39 @@ func TestSpilledQueueRejectsNothing(t *testing.T) {
 				}
 				if overflows := scene.nodes[0].e.Overflows(); len(overflows) != 1 || overflows[0].Dropped != scene.dropped() {
 					t.Errorf("got %+v, want the drops of the client", overflows)
+				}
+			})
+		})
+	}
+}
+
+// The durable holder takes two thirds of what the store shares, half before the clean queue spills and half afterwards.
+func TestSpilledQueueGivesWayToDurableHolders(t *testing.T) {
+	for name, hold := range map[string]func(*spillScene){
+		"offline session":   func(c *spillScene) { c.offlineSubscriber("archive", engine.DefaultZoneName, 0, "held/#") },
+		"connected session": func(c *spillScene) { c.subscriber("archive", engine.DefaultZoneName, 0, "held/#") },
+		"stream":            func(c *spillScene) { c.addStream(0, "held") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inSpillScene(t, 1, "t", func(t *testing.T, c *spillScene) {
+				const half = storeCapacity / 4
+				e := c.nodes[0].e
+				c.stores[0].unlimited = false
+				e.Backlog().SetMemory(64 << 10)
+				hold(c)
+				accepted := len(c.flood(0, "held/a", half))
+				c.publish(spillMessages, 1)
+				accepted += len(c.flood(0, "held/b", half))
+				c.settle()
+				if want := 2 * (half / 2000); accepted != want {
+					t.Errorf("got %d accepted messages, want %d", accepted, want)
+				}
+				holders := e.Usage().Disk.Holders
+				if h := holders[0]; h.Name == "slow" || h.Messages != int64(accepted) || h.Limited {
+					t.Errorf("got the holders %+v, want a durable one with %d messages first", holders, accepted)
+				}
+				if slow, _ := e.Session("slow"); slow.QueueDropped == 0 {
+					t.Error("the clean queue has dropped nothing")
 				}
 			})
 		})

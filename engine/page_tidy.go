@@ -72,13 +72,15 @@ func (p *pager) countOrphaned() (messages int) {
 	return messages
 }
 
-// orphanedBytes returns the size of the orphans' pages.
+// orphanedBytes returns the size of the orphans' pages that count toward Engine.durableDisk.
 func (p *pager) orphanedBytes() (bytes int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, o := range p.orphans {
 		for _, x := range o.pages {
-			bytes += int64(x.Weight)
+			if !x.Volatile {
+				bytes += int64(x.Weight)
+			}
 		}
 	}
 	return bytes

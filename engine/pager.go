@@ -73,7 +73,6 @@ type pager struct {
 	e     *Engine
 	store PageStore // nil if the store has no pages
 
-	spilled   atomic.Uint64 // the last number that a page has given to a delivery of a clean session
 	budget    atomic.Int64
 	inMemory  atomic.Int64  // upper bound on the bytes that could be paged out; a round corrects it
 	share     atomic.Int64  // bytes that each consumer may read ahead
@@ -89,6 +88,7 @@ type pager struct {
 
 	backupGarbage atomic.Int64 // bytes of page files that only backups keep
 
+	clean   cleanQueues
 	loaded  loadedMessages
 	serving chan struct{} // has an element for each request of a borrower that is being answered
 
@@ -193,23 +193,6 @@ func (s *Session) spills() bool {
 // isDueToSpill reports whether the part of the queue that is in memory approaches its limit. s.mu is held.
 func (s *Session) isDueToSpill() bool {
 	return s.queue.Bytes()-s.queue.Paged().Bytes >= fallbackQueueBytes/2 || s.unpagedBytes() >= fallbackQueueBytes
-}
-
-// hasRoomForSpills reports whether the store takes the pages of clean sessions. They may exceed the usable size far enough for a pass to
-// drop the oldest ones, but must not fill the store.
-func (p *pager) hasRoomForSpills() bool {
-	e := p.e
-	if e.durable.cannotCommit() {
-		return false
-	}
-	capacity, _ := p.store.PageSpace()
-	usable := e.usableDisk()
-	return capacity == 0 || e.usedDisk() < usable+(capacity-usable)/4
-}
-
-// keepsUpWithSpills reports whether a queue that spills needs no limit on its memory.
-func (p *pager) keepsUpWithSpills() bool {
-	return !p.stuck.Load() && p.e.memoryPressure() != MemoryCritical && p.hasRoomForSpills()
 }
 
 // track lists s with the pager, and returns its state. s.mu is held.
@@ -357,6 +340,9 @@ func (p *pager) countPage(x *page, sign int) {
 	p.live.Add(int64(sign) * int64(x.Weight))
 	p.e.durable.live.Add(int64(sign) * sizePage)
 	p.stats.Pages += sign
+	if x.Volatile {
+		p.clean.onDisk.Add(int64(sign) * storedBytes(x))
+	}
 	if x.Source.Backups > 0 {
 		p.backupGarbage.Add(-int64(sign) * int64(x.Weight))
 	}
@@ -409,7 +395,7 @@ func (s *Session) stagePages(c *PageChange, put, gone []*page) Position {
 	c.Session = s.pages.owner
 	if s.persisted.Load() == nil {
 		for _, x := range put {
-			x.Volatile = true
+			x.Volatile = x.Volatile || x.StoredAt == 0 // countPage needs the same value until the page is released
 		}
 	}
 	p.mu.Lock()

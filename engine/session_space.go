@@ -81,6 +81,11 @@ func (s *Session) keepsAll(z *Zone) bool {
 	return s.kind.has(isClient) && (s.refusesWhenFull(z) || unlimited && s.whenFull() == WhenFullAsZone)
 }
 
+// isClean reports whether s is a client that is not persisted, and whose queue may drop messages. Such a queue ranks below all others.
+func (s *Session) isClean() bool {
+	return s.persisted.Load() == nil && s.kind.has(isClient) && !s.keepsAll(s.policy())
+}
+
 // sampledSlots is the number of queued deliveries from which footprint extrapolates, so that its time does not grow with the queue.
 const sampledSlots = 256
 
@@ -118,10 +123,13 @@ func (v sessionView) footprint() (f footprint) {
 		f.Volatile, promised = f.Volatile+int64(scale*float64(sample.Volatile)), int64(scale*float64(sample.Pinned))
 	}
 	for x := range q.AllPages() {
-		f.Disk, f.Memory = f.Disk+sizePage, f.Memory+sizePage
-		if x.Source.File != 0 {
-			f.Disk += int64(x.Weight)
+		f.Memory += sizePage
+		if x.Volatile {
+			f.Spilled += storedBytes(x)
 		} else {
+			f.Disk += storedBytes(x)
+		}
+		if x.Source.File == 0 {
 			f.Elsewhere += int64(x.Weight)
 		}
 	}
@@ -129,7 +137,7 @@ func (v sessionView) footprint() (f footprint) {
 	if keepsAll {
 		f.Fixed, f.Pinned = f.Disk, f.Pinned+promised+f.Elsewhere
 	}
-	f.MayRefuse, f.Transient = keepsAll || s.isReluctant(), s.spills()
+	f.MayRefuse, f.Clean = keepsAll || s.isReluctant(), s.isClean()
 	if d := s.persisted.Load(); d != nil {
 		if !s.hasArrived() {
 			d.moved = math.MaxInt64
@@ -218,8 +226,9 @@ func (v sessionView) bind(stopped, closed bool, g *spaceplan.GroupLimits) {
 	if old := s.bound.Load(); closed && old != nil && s.kind != kindOutbox && !s.growsOnDisk() {
 		x.limit = old.limit // see boundMemory
 	}
+	diskLevel, memoryLevel := g.Levels(s.isClean())
 	x.oneAtATime = s.kind.has(isClient) &&
-		(closed && s.window.Bytes() >= g.Memory.Level || stopped && s.persisted.Load() == nil && s.window.Bytes() >= g.Disk.Level)
+		(closed && s.window.Bytes() >= memoryLevel || stopped && s.persisted.Load() == nil && s.window.Bytes() >= diskLevel)
 	switch {
 	case !stopped:
 	case s.kind == kindOutbox: // its own setting says whether it drops or rejects
@@ -266,7 +275,8 @@ func (s *Session) queueClosed(isPageable bool) bool {
 	if s.kind != kindLink { // a peer acknowledges at once
 		bytes += s.window.Bytes()
 	}
-	return (q.InMemory() > 0 || bytes >= burstBytes) && bytes >= s.e.space.limitsOf(sessionView{s}.group()).Memory.Level
+	_, level := s.e.space.limitsOf(sessionView{s}.group()).Levels(s.isClean())
+	return (q.InMemory() > 0 || bytes >= burstBytes) && bytes >= level
 }
 
 // refusal returns the answer of s to a QoS 1 or 2 message of the given size, and the limit that causes it.

@@ -89,7 +89,7 @@ func (sp *space) protectedDisk() (bytes int64, givesWay bool) {
 		return 0, true
 	}
 	bytes = sp.protected.Load()
-	return bytes, bytes > 0 && sp.e.usedDisk() > bytes
+	return bytes, bytes > 0 && sp.e.durableDisk() > bytes
 }
 
 // minSharedDisk is the least usable size that the clients share on a disk that other files have filled.
@@ -110,6 +110,12 @@ func (e *Engine) usedDisk() int64 {
 	return e.durable.live.Load() + e.pager.live.Load() - e.pager.elsewhere.Load()
 }
 
+// durableDisk is usedDisk without the pages of clean sessions, which give way to everything else.
+func (e *Engine) durableDisk() int64 { return e.usedDisk() - e.pager.clean.onDisk.Load() }
+
+// expectedDisk is durableDisk with the borrowed pages that the store has yet to copy.
+func (e *Engine) expectedDisk() int64 { return e.durableDisk() + e.pager.elsewhere.Load() }
+
 // missingDisk returns by how much a store of the given size is too large for planned work, which must not cause drops or rejections.
 func (e *Engine) missingDisk(size int64) int64 {
 	usable := e.usableDisk()
@@ -122,8 +128,8 @@ func (e *Engine) missingDisk(size int64) int64 {
 // noteBorrowed updates sp.missing.
 func (sp *space) noteBorrowed() {
 	e, missing := sp.e, int64(0)
-	if borrowed := e.pager.elsewhere.Load(); borrowed > 0 {
-		missing = max(e.missingDisk(e.usedDisk()+borrowed), 0)
+	if e.pager.elsewhere.Load() > 0 {
+		missing = max(e.missingDisk(e.expectedDisk()), 0)
 	}
 	sp.missing.Store(missing)
 }

@@ -47,7 +47,7 @@ func (a *adoptions) fits(e *Engine, clientID string, size int64) bool {
 		}
 	}
 	e.moves.mu.Unlock()
-	missing := e.missingDisk(size + e.durable.live.Load() + e.pager.live.Load()) // including the pages that it has yet to copy
+	missing := e.missingDisk(size + e.expectedDisk())
 	if missing <= 0 || e.space.isSmallTenant(clientID, size) {
 		return true
 	}
@@ -87,11 +87,11 @@ func (e *Engine) StrandedSessions(limit int) (clientIDs []string) {
 func (k Backlog) FailoverSpace() (load, room int64, isLimited bool) {
 	e := k.p.e
 	own, _ := e.AdoptionSize()
-	pages := k.p.live.Load()
+	pages := max(k.p.live.Load()-k.p.clean.onDisk.Load(), 0)
 	if e.space.nearlyFull.Load() { // also if the disks of its copies are full
 		return own + pages, 0, true
 	}
-	return own + pages, max(-e.missingDisk(e.durable.live.Load()+pages), 0), e.usableDisk() > 0
+	return own + pages, max(-e.missingDisk(e.expectedDisk()), 0), e.usableDisk() > 0
 }
 
 // RetainedMemory returns about how many bytes of memory the retained messages take. Every node of a cluster has them.

@@ -112,7 +112,7 @@ func mountpointIn[G any](groups map[string]*G, topic string) string {
 func (sp *space) measure(pressure MemoryPressure) {
 	e := sp.e
 	wasCrowdedOut := sp.isCrowdedOut() // other files may come or go during the pass, and usable must not be seen without its cause
-	began, used, usable := e.time(), e.usedDisk(), e.usableDisk()
+	began, used, usable := e.time(), e.durableDisk(), e.usableDisk()
 	c := sp.takeCensus()
 	sp.addQuotas(c)
 	pressed := sp.pressed.Swap(false)
@@ -120,11 +120,13 @@ func (sp *space) measure(pressure MemoryPressure) {
 	state := &spaceplan.State{
 		Now:            e.time(),
 		Usable:         usable,
-		Used:           min(used, e.usedDisk()),
+		Used:           min(used, e.durableDisk()),
+		Spilled:        e.pager.clean.onDisk.Load(),
 		SessionSize:    sizeSession,
 		Adopted:        sp.adopted.Load(),
 		NearlyFull:     sp.nearlyFull.Load(),
 		Displaced:      wasCrowdedOut || sp.isCrowdedOut(),
+		WasFull:        pressed,
 		Rejecting:      pressed && givesWay,
 		Protected:      protected,
 		Draining:       e.draining.Load(),

@@ -24,6 +24,7 @@ func (sp *space) addQuotas(c *spaceplan.Census) {
 		q.OnNode, q.InCluster = o.limits(d, quotaStorage)
 		for _, u := range o.reports {
 			q.Peers = append(q.Peers, fair.Holder{Size: u[quotaStorage], Fixed: u[usageFixed]})
+			q.PeersClean = append(q.PeersClean, fair.Holder{Size: u[usageClean]})
 		}
 		g.Quota = q
 	}

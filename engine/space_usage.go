@@ -135,13 +135,13 @@ func (sp *space) describe(c *spaceplan.Census, planned bool) *Usage {
 	}
 	for _, g := range c.Groups {
 		sum := g.Sum()
-		u.Disk.addGroup(HolderGroup{g.Name, sum.Disk, len(g.Holders)})
+		u.Disk.addGroup(HolderGroup{g.Name, sum.Disk + sum.Spilled, len(g.Holders)})
 		u.Memory.addGroup(HolderGroup{g.Name, sum.Memory, len(g.Holders)})
 		if g.Clients {
 			u.groups[g.Name] = groupUsage{sum.Charged().Size, g.Retained, g.RetainedBytes}
 		}
 		for _, h := range g.Holders {
-			u.Disk.addHolder(Holder{h.Kind, h.Name, g.Name, h.Disk, h.Messages, h.LosesMessages})
+			u.Disk.addHolder(Holder{h.Kind, h.Name, g.Name, h.Disk + h.Spilled, h.Messages, h.LosesMessages})
 			u.Memory.addHolder(Holder{h.Kind, h.Name, g.Name, h.Memory, h.Messages, h.AtMemoryLimit})
 		}
 	}
@@ -195,7 +195,7 @@ func (sp *space) report(c *spaceplan.Census) {
 			t.noteStorage(e, g.AtQuota)
 		}
 	}
-	if !sp.planner.IsShort() || u.Disk.Used < minAlarmingBytes || sp.isCrowdedOut() {
+	if !sp.planner.IsFilling() || u.Disk.Used < minAlarmingBytes || sp.isCrowdedOut() {
 		e.alarms.Clear(alarm.StoreLargeQueues.ID())
 		return
 	}

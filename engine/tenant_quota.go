@@ -29,13 +29,15 @@ var quotaNames = [quotaKinds]string{"max_connections", "max_sessions", "max_subs
 var quotaDims = [...]int{quotaConnections: dimConnected, quotaSessions: dimSession, quotaSubscriptions: dimSubs}
 
 // quotaUsage is what a tenant uses on one node: a value for each quota, followed by those below. Other nodes are told these
-// values, so their order is fixed. quotaStorage does not include retained messages.
-type quotaUsage [usageMeasured + 1]int64
+// values, so their order is fixed, and a node ignores those that it does not know. quotaStorage includes neither retained messages
+// nor clean sessions.
+type quotaUsage [usageClean + 1]int64
 
 const (
 	usageFixed    = quotaKinds + iota // the part of quotaStorage that cannot be dropped
 	usageMoved                        // see spaceplan.Storage.Moved
 	usageMeasured                     // 1 if the storage has been measured
+	usageClean                        // see spaceplan.Storage.Clean
 )
 
 // otherNodes is what a tenant uses on the other nodes, as they have last reported it. It is immutable.

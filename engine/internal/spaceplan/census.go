@@ -1,10 +1,15 @@
 package spaceplan
 
-import "github.com/lacewing-mqtt/lacewing/engine/internal/fair"
+import (
+	"iter"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/fair"
+)
 
 // Footprint is what a holder takes, in bytes. A message that several holders share is divided among them.
 type Footprint struct {
-	Disk      int64
+	Disk      int64 // without Spilled
+	Spilled   int64 // in the pages of a clean session
 	Fixed     int64 // the part of Disk that cannot be dropped
 	Elsewhere int64 // in pages that are still on another node
 	Memory    int64
@@ -15,12 +20,13 @@ type Footprint struct {
 	Moved    int64 // the part of its size for a quota that belongs to another node's quota, because it has come from there
 
 	MayRefuse bool // it rejects messages at its level, instead of only dropping old ones
-	Transient bool // it ends with a connection, so it gives way even to other files
+	Clean     bool // it is a clean session that may drop messages, so it ranks below all other holders
 }
 
 // Add adds the sizes of x to f.
 func (f *Footprint) Add(x Footprint) {
 	f.Disk += x.Disk
+	f.Spilled += x.Spilled
 	f.Fixed += x.Fixed
 	f.Elsewhere += x.Elsewhere
 	f.Memory += x.Memory
@@ -32,7 +38,7 @@ func (f *Footprint) Add(x Footprint) {
 
 // Charged returns what f counts for a quota.
 func (f *Footprint) Charged() fair.Holder {
-	return fair.Holder{Size: f.Disk + f.Elsewhere + f.Volatile, Fixed: f.Fixed + f.Pinned}
+	return fair.Holder{Size: f.Disk + f.Spilled + f.Elsewhere + f.Volatile, Fixed: f.Fixed + f.Pinned}
 }
 
 // A Queue is a holder from which messages can be taken. Its value is comparable, and is the same in each pass.
@@ -88,9 +94,20 @@ func (g *Group) all(yield func(*Footprint) bool) {
 	}
 }
 
+// durable is all without the clean sessions.
+func (g *Group) durable(yield func(*Footprint) bool) {
+	for f := range g.all {
+		if !f.Clean && !yield(f) {
+			return
+		}
+	}
+}
+
 // Sum returns what g takes.
-func (g *Group) Sum() (f Footprint) {
-	for x := range g.all {
+func (g *Group) Sum() Footprint { return sumOf(g.all) }
+
+func sumOf(holders iter.Seq[*Footprint]) (f Footprint) {
+	for x := range holders {
 		f.Add(*x)
 	}
 	return f

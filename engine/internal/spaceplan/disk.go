@@ -26,7 +26,8 @@ func (p *Planner) ceiling(key string, limit int64, used ceiling, next map[string
 	return used.bytes
 }
 
-// divideDisk sets the groups' limits for the quotas and the store, and takes away what exceeds them.
+// divideDisk sets the groups' limits for the quotas and the store, and takes away what exceeds them. It ignores the spilled bytes
+// in the store.
 func (p *Planner) divideDisk(c *Census, s *State) {
 	usable, mayDrop := cmp.Or(s.Usable, UnlimitedDisk), true
 	if s.Rejecting { // everyone is being rejected, so the largest must now pay in full
@@ -73,6 +74,38 @@ func (p *Planner) divideDisk(c *Census, s *State) {
 	p.ceilings, p.held = ceilings, held
 }
 
+// SpillRoom returns the bytes that the durable holders leave to the pages of clean sessions. A sixteenth of the usable size stays free,
+// so that those pages do not make the store warn, and a durable holder can grow until the next pass.
+func SpillRoom(usable, durable int64) int64 { return max(usable-usable/16-durable, 0) }
+
+// divideSpills takes away the pages of clean sessions that exceed their share of the room. There is no ceiling: these pages give way
+// to whatever needs the space, including moves and other files.
+func (c *Census) divideSpills(s *State) {
+	room := SpillRoom(cmp.Or(s.Usable, UnlimitedDisk), s.Used)
+	if s.WasFull { // garbage or other files have taken the room that the live bytes suggest
+		room = 0
+	}
+	if c.total.Spilled <= room {
+		return
+	}
+	groups := make([]fair.Group, len(c.Groups))
+	for i, g := range c.Groups {
+		for f := range g.all {
+			if f.Spilled > 0 {
+				groups[i].Holders = append(groups[i].Holders, fair.Holder{Size: f.Spilled})
+			}
+		}
+	}
+	for i, keep := range fair.Keep(room, groups) {
+		for k := range c.Groups[i].Holders {
+			if h := &c.Groups[i].Holders[k]; h.Clean && h.Spilled > keep {
+				h.Spilled -= h.Queue.Evict(h.Spilled - keep)
+				h.LosesMessages = true
+			}
+		}
+	}
+}
+
 // stopLevels is fair.Stop for the claims of the groups. Dead letters give way to the queue of a connector, so they do not lower its level.
 func (c *Census) stopLevels(capacity int64, claims []fair.Group) []int64 {
 	stop := fair.Stop(capacity, claims)
@@ -100,7 +133,7 @@ func (p *Planner) claimDisk(g *Group, displaced bool) fair.Group {
 	}
 	x := fair.Group{Holders: make([]fair.Holder, 0, len(g.Holders)+2)}
 	for f := range g.all {
-		if displaced && g.Clients && !f.Transient { // other files would only take the space that a queue gave up
+		if displaced && g.Clients { // other files would only take the space that a queue gave up
 			f.Fixed = f.Disk
 		}
 		x.Holders = append(x.Holders, fair.Holder{Size: f.Disk, Fixed: f.Fixed})

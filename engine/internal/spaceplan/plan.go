@@ -2,8 +2,11 @@
 // all holders into limits, and drops what exceeds them. Package fair computes the shares; this package adds what must be remembered
 // from one pass to the next. engine/design/SPACE.md describes the rule.
 //
-// Invariant: a pass never takes fixed bytes, and never takes from a queue while another queue of its group keeps more that could be
-// dropped. Queues pay only for growth: what they had when a limit began to apply may stay, unless the store is rejecting everyone.
+// Holders have two ranks. The *durable* holders divide the capacity as if there were no clean sessions, and the queues of clean sessions
+// divide what is left.
+//
+// Invariant: a pass never takes fixed bytes, and never takes from a queue while another queue of its group and rank keeps more that could
+// be dropped. Durable queues pay only for growth: what they had when a limit began to apply may stay, unless the store is rejecting everyone.
 package spaceplan
 
 import (
@@ -20,14 +23,16 @@ const UnlimitedDisk = 1 << 50
 type State struct {
 	Now         int64 // in nanoseconds
 	Usable      int64 // what the holders share of the store, or 0 if it has no limit
-	Used        int64
+	Used        int64 // without Spilled
+	Spilled     int64 // in the pages of clean sessions
 	SessionSize int64 // of a session without content
 	Adopted     int64 // all that guests have ever added to the store, without their pages
 	Protected   int64 // what the holders may keep despite Rejecting, if that is more than Usable
 
 	NearlyFull bool // the store warns, or is full
 	Displaced  bool // other files are the cause, and have left next to nothing
-	Rejecting  bool // the store has had no room for a message since the last pass, and its holders have to make room
+	WasFull    bool // the store has had no room for a message since the last pass
+	Rejecting  bool // likewise, and the durable holders have to make room
 	Draining   bool
 	Restoring  bool // no limits apply to the disk
 	Clustered  bool
@@ -44,8 +49,17 @@ type Limits struct {
 
 // GroupLimits are the limits of one group.
 type GroupLimits struct {
-	Disk, Memory Limit
-	Modest       bool // it is a tenant with too little memory to be a cause of the pressure
+	Disk, Memory            Limit
+	CleanQuota, CleanMemory int64 // the levels of a clean session
+	Modest                  bool  // it is a tenant with too little memory to be a cause of the pressure
+}
+
+// Levels returns the sizes at which a holder of the given rank may not grow.
+func (g *GroupLimits) Levels(isClean bool) (disk, memory int64) {
+	if isClean {
+		return g.CleanQuota, g.CleanMemory
+	}
+	return g.Disk.Level, g.Memory.Level
 }
 
 // A Limit is a group's share of disk or memory.
@@ -56,7 +70,9 @@ type Limit struct {
 }
 
 // NoLimits are the limits of a group that has plenty of room. They must not be changed.
-var NoLimits = GroupLimits{Disk: Limit{Level: fair.Unlimited}, Memory: Limit{Level: fair.Unlimited}}
+var NoLimits = GroupLimits{
+	Disk: Limit{Level: fair.Unlimited}, Memory: Limit{Level: fair.Unlimited}, CleanQuota: fair.Unlimited, CleanMemory: fair.Unlimited,
+}
 
 // Schedule says when the next pass is due.
 type Schedule struct {
@@ -66,14 +82,15 @@ type Schedule struct {
 
 // Planner remembers the previous pass. The zero value is ready for use. It is not safe for concurrent use.
 type Planner struct {
-	// ceilings has the capacity of the last pass under the key "", and the quotas under the keys of quotaRoom.
+	// ceilings has the capacity of the last pass under the key "", and the quotas under the keys of quotaRoom and cleanQuotaRoom.
 	ceilings map[string]ceiling
 	held     map[Queue]int64 // the size of each stream after the last pass
-	short    bool
+	short    bool            // the durable holders alone fill the store up to WatchedDisk
+	filling  bool            // all holders together do
 }
 
-// IsShort reports whether the store was filling up at the last pass.
-func (p *Planner) IsShort() bool { return p.short }
+// IsFilling reports whether the store was filling up at the last pass.
+func (p *Planner) IsFilling() bool { return p.filling }
 
 // Shortage returns how many bytes would have to be freed for the store to have plenty of room again, and how much memory should be freed
 // before the next pass. It follows Plan.
@@ -89,23 +106,26 @@ func (p *Planner) Shortage(c *Census, s *State) (disk, memory int64) {
 
 // Plan is one pass. It drops what exceeds the shares, and marks the groups and holders of c. The limits are nil if there is plenty of room.
 func (p *Planner) Plan(c *Census, s *State) (*Limits, Schedule) {
+	hasQuotas := false
 	for _, g := range c.Groups {
-		g.GroupLimits = NoLimits
+		g.GroupLimits, hasQuotas = NoLimits, hasQuotas || g.Quota != nil
 		c.total.Add(g.Sum())
 	}
 	next := p.watchDisk(c, s)
-	if s.Restoring || next.Interval == 0 {
-		p.ceilings, p.held = nil, nil
-	} else {
+	limitsDisk := !s.Restoring && (p.short || hasQuotas)
+	if limitsDisk {
 		p.divideDisk(c, s)
+	} else {
+		p.ceilings, p.held = nil, nil
 	}
+	c.divideSpills(s)
 	limits := &Limits{Groups: make(map[string]*GroupLimits, len(c.ByName)), Retained: fair.Unlimited}
 	if s.MemoryHigh {
 		next.Interval = 100 * time.Millisecond
 		limits.Retained = c.RetainedMemory + c.divideMemory(s.MemoryCritical)
 		limits.Connections = s.MemoryCritical && c.hasManySessions()
 	}
-	if next.Interval == 0 {
+	if !limitsDisk && !s.MemoryHigh {
 		return nil, next
 	}
 	for _, g := range c.Groups {
@@ -114,14 +134,17 @@ func (p *Planner) Plan(c *Census, s *State) (*Limits, Schedule) {
 	return limits, next
 }
 
-// watchDisk updates p.short, and returns the schedule that the store and the quotas need.
+// watchDisk updates p.short and p.filling, and returns the schedule that the store and the quotas need.
 func (p *Planner) watchDisk(c *Census, s *State) (next Schedule) {
-	threshold := WatchedDisk(s.Usable)
-	if p.short {
-		threshold = threshold / 8 * 7
+	isWatched := func(used int64, wasWatched bool) bool {
+		threshold := WatchedDisk(s.Usable)
+		if wasWatched {
+			threshold = threshold / 8 * 7
+		}
+		return s.Usable > 0 && (used >= threshold || s.NearlyFull)
 	}
-	p.short = s.Usable > 0 && (s.Used >= threshold || s.NearlyFull)
-	if p.short {
+	p.short, p.filling = isWatched(s.Used, p.short), isWatched(s.Used+s.Spilled, p.filling)
+	if p.filling {
 		next = Schedule{Step: max(diskStep(s.Usable), 1), Interval: time.Second}
 	}
 	for _, g := range c.Groups {

@@ -20,6 +20,7 @@ type Quota struct {
 
 	Peers                 []fair.Holder // the Storage of each other node
 	PeersSize, PeersMoved int64         // the sums of their Storage.Size and Storage.Moved
+	PeersClean            []fair.Holder // the Storage.Clean of each other node
 	Nodes                 int64         // the most nodes that have reported at one time, including this one
 	Epoch                 int64         // changes when the sums cannot be compared with earlier ones
 	Complete              bool          // all nodes have reported
@@ -38,7 +39,8 @@ type Tenant struct {
 
 // Storage is what a pass has measured for a tenant with a storage quota. It is immutable.
 type Storage struct {
-	fair.Holder       // without the retained messages
+	fair.Holder       // without the retained messages and the clean sessions
+	Clean       int64 // what the clean sessions have
 	Retained    int64 // every node has a copy, so each counts them itself
 	Moved       int64 // an increase is data that has come from another node, and was not published here
 }
@@ -59,17 +61,30 @@ func (p *Planner) divideQuota(g *Group, s *State, next map[string]ceiling, mayDr
 		}
 	}
 	mayDrop = mayDrop && (q.Nodes > 1 || s.Now >= t.awaitsReports)
+	// Both rooms come from the sizes before any drop. If a durable queue has to drop messages, nothing is left for clean ones either way.
 	stop, keep := p.quotaRoom(g, s.Now, next)
+	cleanStop, cleanKeep := p.cleanQuotaRoom(g, next)
+	level := g.applyQuota(false, stop, keep, mayDrop)
+	g.CleanQuota = g.applyQuota(true, cleanStop, cleanKeep, mayDrop)
+	g.Disk = Limit{Level: level, Sessions: g.Sessions.Charged().Size+s.SessionSize > level, Messages: g.Messages.Charged().Size >= level}
+	g.AtQuota = g.AtQuota || g.Disk.Sessions || g.Disk.Messages
+}
+
+// applyQuota limits the holders of one rank, which together must refuse to grow at stop, and may have keep. It returns their level.
+func (g *Group) applyQuota(isClean bool, stop, keep int64, mayDrop bool) (level int64) {
 	var holders []fair.Holder
 	for f := range g.all {
-		holders = append(holders, f.Charged())
+		if f.Clean == isClean {
+			holders = append(holders, f.Charged())
+		}
 	}
-	level := fair.Stop(UnlimitedDisk, []fair.Group{{Holders: holders, Quota: stop}})[0]
+	level = fair.Stop(UnlimitedDisk, []fair.Group{{Holders: holders, Quota: stop}})[0]
 	keep = fair.Keep(UnlimitedDisk, []fair.Group{{Holders: holders, Quota: keep}})[0]
-	g.Disk = Limit{Level: level, Sessions: g.Sessions.Charged().Size+s.SessionSize > level, Messages: g.Messages.Charged().Size >= level}
-	g.AtQuota = g.Disk.Sessions || g.Disk.Messages
 	for i := range g.Holders {
 		h := &g.Holders[i]
+		if h.Clean != isClean {
+			continue
+		}
 		has := h.Charged()
 		if excess := has.Size - max(keep, has.Fixed); excess > 0 && mayDrop {
 			h.Footprint = h.Queue.DropForQuota(excess)
@@ -82,16 +97,40 @@ func (p *Planner) divideQuota(g *Group, s *State, next map[string]ceiling, mayDr
 			g.AtQuota = true
 		}
 	}
+	return level
 }
 
-// quotaRoom records the Storage of a tenant. It returns the size on this node at which the tenant must refuse to grow, and the size
-// that it may keep.
+// cleanQuotaRoom is quotaRoom for the clean sessions, and follows it. They get what the durable holders leave, but at least an eighth of
+// the quota on top. Otherwise one forgotten queue would leave a healthy subscriber no room for a burst.
+func (p *Planner) cleanQuotaRoom(g *Group, next map[string]ceiling) (stop, keep int64) {
+	q, own := g.Quota, g.Quota.Tenant.Stored()
+	durable := own.Size + own.Retained
+	here := durable + own.Clean
+	everywhere := here + q.PeersSize
+	for _, peer := range q.PeersClean {
+		everywhere += peer.Size
+	}
+	room := func(limit int64) int64 { return fair.Room(limit-durable-q.PeersSize, q.PeersClean) }
+	total := p.ceiling(g.Name+"*clean", q.InCluster, ceiling{bytes: everywhere, epoch: q.Epoch}, next)
+	stop, keep = room(q.InCluster), room(total)
+	if !q.ClusterScope {
+		onNode := q.OnNode + sumOf(g.durable).Moved
+		kept := p.ceiling(g.Name+"clean", onNode, ceiling{bytes: here}, next)
+		stop, keep = min(stop, onNode-durable), min(keep, kept-durable)
+	}
+	least := max(q.InCluster/8/q.Nodes, 1)
+	return max(stop, least), max(keep, least)
+}
+
+// quotaRoom records the Storage of a tenant. It returns the size on this node at which its durable holders must refuse to grow, and
+// the size that they may keep.
 func (p *Planner) quotaRoom(g *Group, now int64, next map[string]ceiling) (stop, keep int64) {
 	q, t := g.Quota, g.Quota.Tenant
-	sum := g.Sum()
+	sum, withClean := sumOf(g.durable), g.Sum()
 	all := sum.Charged()
 	own := &Storage{
 		Holder:   fair.Holder{Size: all.Size - g.RetainedBytes, Fixed: all.Fixed - g.RetainedBytes},
+		Clean:    withClean.Charged().Size - all.Size,
 		Retained: g.RetainedBytes,
 		Moved:    sum.Moved + q.HandedOver,
 	}
@@ -123,7 +162,7 @@ func (p *Planner) quotaRoom(g *Group, now int64, next map[string]ceiling) (stop,
 // recoverMoves is called at the first pass after a start, because the store does not record which queues have come from other nodes.
 // If g is further above its quota for each node than publishing can take it, all of its queues count as moved, and the result is true.
 func (g *Group) recoverMoves(quota int64) bool {
-	if sum := g.Sum(); sum.Charged().Size-quota <= quota/8 {
+	if sum := sumOf(g.durable); sum.Charged().Size-quota <= quota/8 {
 		return false
 	}
 	for i := range g.Holders {

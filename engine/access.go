@@ -6,53 +6,32 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
 // Action is the operation that a client wants to perform on a topic.
-type Action byte
+type Action = permission.Action
 
 // The values of Action.
 const (
-	ActionPublish Action = iota + 1
-	ActionSubscribe
+	ActionPublish   = permission.ActionPublish
+	ActionSubscribe = permission.ActionSubscribe
 	// ActionReplay is checked in addition to ActionSubscribe for a replay subscription, with the topic from [ReplayName]. Only a
 	// [ReplayAware] authorizer is asked, and the action is allowed unless one denies it.
-	ActionReplay
+	ActionReplay = permission.ActionReplay
 )
-
-// String returns "publish", "subscribe" or "replay".
-func (a Action) String() string {
-	switch a {
-	case ActionSubscribe:
-		return "subscribe"
-	case ActionReplay:
-		return "replay"
-	}
-	return "publish"
-}
 
 // Verdict is the result of one authenticator or authorizer. These form chains, which are evaluated in order until one
 // entry returns Allow or Deny.
-type Verdict byte
+type Verdict = permission.Verdict
 
 // The values of Verdict.
 const (
-	Ignore Verdict = iota // no decision; the next entry of the chain is tried
-	Allow
-	Deny
+	Ignore = permission.Ignore // no decision; the next entry of the chain is tried
+	Allow  = permission.Allow
+	Deny   = permission.Deny
 )
-
-// String returns "ignore", "allow" or "deny".
-func (v Verdict) String() string {
-	switch v {
-	case Allow:
-		return "allow"
-	case Deny:
-		return "deny"
-	}
-	return "ignore"
-}
 
 // ConnectRequest holds the credentials and connection details of a client that is logging in.
 type ConnectRequest struct {
@@ -161,9 +140,22 @@ type Blocking interface{ Blocking() bool }
 // An Authorizer decides whether a client may publish to a topic or subscribe to a filter. It is called concurrently,
 // with no engine lock held, and must not block. The engine caches the results for each connection. To query an external
 // server, implement RuleSource or TopicSource instead.
-type Authorizer interface {
-	Authorize(c *ClientInfo, action Action, topic string) Verdict
-}
+//
+// Its only method is Authorize(c *ClientInfo, action Action, topic string) Verdict.
+type Authorizer = permission.Authorizer
+
+// The optional interfaces of an Authorizer. Package permission describes them.
+type (
+	RuleLister  = permission.RuleLister
+	TopicRule   = permission.TopicRule
+	RuleNamer   = permission.RuleNamer
+	AllowList   = permission.AllowList
+	ReplayAware = permission.ReplayAware
+	OptionAware = permission.OptionAware
+)
+
+// AnyQoS stands for an unknown QoS in the calls of a TopicRule.
+const AnyQoS = permission.AnyQoS
 
 // ErrUnreachable marks an error from a RuleSource or TopicSource whose server could not be reached or did not respond.
 // Any other error means that the server returned an error or an unusable response.
@@ -210,6 +202,11 @@ type TopicSource interface {
 // Selective is implemented by a RuleSource or TopicSource that applies only to some clients, such as those with a
 // username. The source is skipped for a client if Concerns returns false. Concerns must not block.
 type Selective interface{ Concerns(c *ClientInfo) bool }
+
+// QueryAware is implemented by a RuleSource or TopicSource that knows which facts about a client it sends. While a source fails, its last
+// answers apply to the deliveries of a resumed session if QueryValues is the same for both logins. For other sources, all facts but the
+// client's port must be the same. QueryValues must not block.
+type QueryAware interface{ QueryValues(c *ClientInfo) string }
 
 // An AuthMethod implements a method of MQTT 5 enhanced authentication.
 type AuthMethod interface {

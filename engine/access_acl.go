@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
@@ -14,7 +15,7 @@ type aclKey struct {
 	topic   string
 	hash    uint32 // hash of topic
 	action  Action
-	options accessOptions
+	options permission.Options
 }
 
 func newACLKey(topic string, action Action) aclKey {
@@ -53,7 +54,7 @@ type permit struct {
 	cache   *aclCache // nil if there is no permit
 	topic   string
 	action  Action
-	options accessOptions
+	options permission.Options
 	cleared uint32 // aclCache.cleared
 	changes uint64 // Engine.aclChanges
 }
@@ -132,18 +133,12 @@ func (a *aclCache) empty() {
 	a.list, a.hashes, a.index, a.next = nil, nil, nil, 0
 }
 
-// accessEntry is an entry of the authorization chain: either an Authorizer or an ACL source.
-type accessEntry struct {
-	Authorizer         // nil for a source
-	source     *source // nil for an Authorizer
-}
-
 // allowed reports whether the client may perform the action on the topic. It checks the superuser flag, the zone's
 // EnableACL, the cache, the chain and Settings.ACLNoMatch, in that order. If an ACL source has to be queried first or
 // has failed, allowed returns false and sets b.unknown to the lookup.
-func (c *Conn) allowed(b *Batch, action Action, topic string, options accessOptions) bool {
+func (c *Conn) allowed(b *Batch, action Action, topic string, options permission.Options) bool {
 	e := b.e
-	if c.superuser || !c.zone.load().EnableACL {
+	if c.bypassesRules() {
 		return true
 	}
 	settings := e.settings.Load()
@@ -154,8 +149,7 @@ func (c *Conn) allowed(b *Batch, action Action, topic string, options accessOpti
 		p.cleared == cache.cleared.Load() && p.changes == e.aclChanges.Load() && p.topic == topic {
 		return true
 	}
-	entries := e.authorizers.get()
-	if len(entries) == 0 && cache == nil {
+	if cache == nil && len(e.authorizers.get()) == 0 {
 		return (settings.ACLNoMatch == Allow && (c.tenant != nil || !e.tenants.reserves(topic))) || action == ActionReplay
 	}
 	if cached && cache == nil {
@@ -186,23 +180,21 @@ func (c *Conn) allowed(b *Batch, action Action, topic string, options accessOpti
 		c.describeTo(&b.info)
 		b.described = c
 	}
-	v, until, q := e.evaluateChain(entries, &c.acl, &b.info, key, b.now)
-	if q != nil {
-		b.unknown = q
+	b.answers = packetAnswers{cache: &c.acl, now: b.now, until: math.MaxInt64}
+	d := e.decide(permission.Principal{Client: &b.info, Rules: c.loginRules()}, permission.Request{Name: topic, Action: action, Options: options}, &b.answers)
+	if d.Stage == permission.Unanswered {
+		b.unknown = b.answers.lookup
 		return false
 	}
-	if v == Ignore && action == ActionPublish {
+	if d.Stage == permission.Unlisted && action == ActionPublish {
 		e.noteUnmatched(&b.info, topic)
 	}
-	allow := v == Allow
-	if !allow {
-		e.noteDenial(&c.acl, &b.info, key, b.now)
-	}
+	allow := d.Verdict == Allow
 	b.counts[AccessChecks]++
 	if cached && len(topic) <= maxCachedTopicLen {
 		cache.mu.Lock()
 		if cache.changes == changes {
-			cache.put(aclEntry{key, allow, min(until, cfg.end(b.now))}, cfg.Size)
+			cache.put(aclEntry{key, allow, min(b.answers.until, cfg.end(b.now))}, cfg.Size)
 		}
 		cache.mu.Unlock()
 	}
@@ -225,62 +217,6 @@ func cacheOf(p *atomic.Pointer[aclCache]) *aclCache {
 	return p.Load()
 }
 
-// evaluateChain checks the login's rules and then the chain for client c, whose cache is in p. The result is valid
-// until the returned instant. If q is not nil, there is no result yet, and that lookup has to complete first. Only Allow
-// allows the request; see noMatch.
-func (e *Engine) evaluateChain(entries []chainEntry[accessEntry], p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) (
-	v Verdict, until int64, q *aclLookup) {
-	until = math.MaxInt64
-	var ok bool
-	if c, key.topic, ok = e.forAction(c, key.action, key.topic); !ok {
-		return Deny, until, nil
-	}
-	if cache := p.Load(); cache != nil && cache.access.Load() != nil {
-		v = cache.granted(c, key)
-	}
-	for i := 0; i < len(entries) && v == Ignore; i++ {
-		l := &entries[i].value
-		if l.source == nil {
-			v = verdictOf(l.Authorizer, c, key.action, key.topic)
-			continue
-		}
-		var end int64
-		if v, end, q = l.source.cachedResult(p, c, key, now); q != nil {
-			return Deny, 0, q
-		}
-		until = min(until, end)
-	}
-	if v == Ignore {
-		v = e.noMatch(key.action, func() bool { return hasAllowList(entries, p, c) })
-	}
-	return v, until, nil
-}
-
-// permitted is like Conn.allowed, but for a client that need not be connected. It does not cache decisions, and uses p
-// only for the login's rules and the results of ACL sources.
-func (e *Engine) permitted(c *ClientInfo, p *atomic.Pointer[aclCache], action Action, topic string, now int64) (
-	allow bool, q *aclLookup) {
-	return e.permittedWith(c, p, action, topic, 0, now)
-}
-
-// permittedWith is permitted for a request whose options are known.
-func (e *Engine) permittedWith(c *ClientInfo, p *atomic.Pointer[aclCache], action Action, topic string, options accessOptions, now int64) (
-	allow bool, q *aclLookup) {
-	if c.Superuser {
-		return true, nil
-	}
-	if z, ok := e.Zone(c.Zone); ok && !z.EnableACL {
-		return true, nil
-	}
-	key := newACLKey(topic, action)
-	key.options = options
-	v, _, q := e.evaluateChain(e.authorizers.get(), p, c, key, now)
-	if v != Allow && q == nil {
-		e.noteDenial(p, c, key, now)
-	}
-	return v == Allow, q
-}
-
 // Authorized reports whether client c may perform the action on the topic, using the same checks as for the client's
 // own packets. It is for plugins that replace the topic that a client sent, such as topic rewriting and delayed
 // publishing. The prefix of a shared or local subscription is removed from a filter before the check.
@@ -297,7 +233,7 @@ func (e *Engine) Authorized(c *ClientInfo, action Action, topic string) bool {
 	conn := e.connOf(c.ClientID)
 	// After a takeover by another user, the old user's will and the new user's packets have the same client ID.
 	if w := e.willsInProgress.of(c.ClientID); w != nil && (conn == nil || conn.username != c.Username || conn.username == w.info.Username) {
-		allow, q := e.permitted(w.info, &w.acl, action, topic, b.now)
+		allow, q := e.permitted(w.info, &w.acl, permission.Request{Name: topic, Action: action}, b.now)
 		if q != nil {
 			q.markPending(&w.acl)
 		}
@@ -312,7 +248,7 @@ func (e *Engine) Authorized(c *ClientInfo, action Action, topic string) bool {
 		return allow
 	}
 	var noCache atomic.Pointer[aclCache]
-	allow, _ := e.permitted(c, &noCache, action, topic, b.now)
+	allow, _ := e.permitted(c, &noCache, permission.Request{Name: topic, Action: action}, b.now)
 	return allow
 }
 
@@ -328,7 +264,7 @@ func bareFilter(s string) string {
 // AddAuthorizer adds a to the authorization chain and clears all cached decisions. The chain is ordered as described
 // for AddAuthenticator. Calling remove takes a out of the chain again.
 func (e *Engine) AddAuthorizer(name string, sequence int, a Authorizer) (remove func()) {
-	undo := addToChain(&e.authorizers, name, sequence, accessEntry{Authorizer: a})
+	undo := addToChain(&e.authorizers, name, sequence, permission.Entry{Name: name, Rules: a})
 	e.CleanACLAll()
 	return func() {
 		undo()
@@ -337,7 +273,7 @@ func (e *Engine) AddAuthorizer(name string, sequence int, a Authorizer) (remove 
 }
 
 // CleanACL clears a connected client's cached decisions for exactly the given topic, and the rules that sources have
-// returned for the client. Its subscriptions that overlap the topic are checked again, as by RefreshAccess.
+// returned for the client. If a subscription overlaps the topic, the subscriptions are checked again, as by RefreshAccess.
 // It returns ErrNotFound if the client is not connected.
 func (e *Engine) CleanACL(id, topic string) error {
 	c := e.connOf(id)
@@ -353,7 +289,7 @@ func (e *Engine) CleanACL(id, topic string) error {
 		cache.mu.Unlock()
 	}
 	if e.hasSources() {
-		e.refreshLater(c.session, topic)
+		c.session.refresh(topic)
 	}
 	return nil
 }

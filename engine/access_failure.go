@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/authpool"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
@@ -48,9 +49,9 @@ type outage struct {
 	source   *source
 	at       int64 // instant of the failure
 	timedOut bool
-	// While current is set, the packet being handled fails for key, or for every topic if the source is a RuleSource.
+	// While current is set, the packet being handled fails for request, or for every topic if the source is a RuleSource.
 	current bool
-	key     aclKey
+	request permission.Request
 }
 
 // failsOpen reports whether s is skipped after err.
@@ -71,7 +72,7 @@ func (h *clientAccess) recentOutage(q *aclLookup, now int64) {
 			continue
 		}
 		age := time.Duration(now - o.at)
-		q.failed = o.current && (q.source.rules != nil || o.key == q.key) || o.timedOut && age < timeoutHold
+		q.failed = o.current && (q.source.rules != nil || o.request == q.request) || o.timedOut && age < timeoutHold
 		q.once = age < failureHold
 	}
 }
@@ -82,43 +83,34 @@ func (q *aclLookup) noteFailure(b *Batch, p *atomic.Pointer[aclCache], err error
 	if s.removed.Load() { // the rest of the chain decides
 		return false
 	}
-	if err != errTimedOut && err != errNotAttempted { // the auth pool reports these two
-		b.counts[AccessError]++
-		if suppressed, ok := mayLog(&s.failures, b.now); ok {
-			e.log.Error("access rules could not be fetched", "source", s.pool.name, "clientid", q.client.ClientID,
-				"peer", q.client.Peer, "unreachable", errors.Is(err, ErrUnreachable), "err", err, loglimit.Key, suppressed)
-		}
-	}
+	q.logFailure(b, err)
 	open, mayOpen := s.failsOpen(err), s.failsOpen(ErrUnreachable)
 	left := time.Duration(q.since-b.now) + s.pool.limits().Timeout
 	until := b.now + int64(failureHold)
+	skipped := q.newAnswer(lookupResult{}, b.now)
 	a := cacheOf(p)
 	h := a.ensureAccess()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	version := h.version(e)
-	i := slices.IndexFunc(h.rules, func(r fetchedRules) bool { return r.source == s && r.known })
-	// Rules that an operator has cleared are not reused, unless the alternative is to skip the source.
-	earlier := i >= 0 && (open || h.rules[i].version == version) && (err == errNotAttempted || errors.Is(err, ErrUnreachable))
-	h.skipped = h.skipped || open && !earlier
-	switch {
-	case earlier:
-		r := &h.rules[i]
-		r.version, r.until, r.current = version, until, true
-	case open && s.rules != nil:
-		b.counts[AccessFailOpen]++
-		h.storeRules(fetchedRules{source: s, version: version, until: until, current: true})
+	list := h.find(s, permission.Request{})
+	hasList := s.rules != nil && list != nil && !list.skipped
+	// Rules that an operator has cleared, or that are from an earlier login, are not reused unless the alternative is to skip the source.
+	switch isOutage := err == errNotAttempted || errors.Is(err, ErrUnreachable); {
+	case hasList && isOutage && (open || list.version == version):
+		list.source, list.version, list.at, list.until, list.current = s, version, 0, until, true
 	case open:
 		b.counts[AccessFailOpen]++
-		h.verdicts = append(h.verdicts, cachedVerdict{s, q.key, Ignore, until})
+		skipped.skipped, skipped.version, skipped.until = true, version, until
+		h.keepForPacket(q, skipped)
 	case left > 0 && !q.once && !e.closing.Load():
 		q.backoff = min(max(2*q.backoff, minBackoff), maxBackoff, left)
 		return true
 	default:
-		if i >= 0 && !mayOpen { // the rules may have been revoked during the outage
-			h.rules = slices.Delete(h.rules, i, i+1)
+		if hasList && !mayOpen { // the rules may have been revoked during the outage
+			list.withdraw()
 		}
-		o := outage{source: s, at: b.now, timedOut: err == errTimedOut, current: true, key: q.key}
+		o := outage{source: s, at: b.now, timedOut: err == errTimedOut, current: true, request: q.request}
 		if j := slices.IndexFunc(h.outages, func(o outage) bool { return o.source == s }); j >= 0 && q.once && !o.timedOut {
 			o.at = h.outages[j].at // do not extend failureHold, so that packets get full retries again after it
 		}
@@ -126,6 +118,19 @@ func (q *aclLookup) noteFailure(b *Batch, p *atomic.Pointer[aclCache], err error
 		h.outages = append(h.outages, o)
 	}
 	return false
+}
+
+// logFailure counts and logs a failed attempt.
+func (q *aclLookup) logFailure(b *Batch, err error) {
+	s := q.source
+	if err == errTimedOut || err == errNotAttempted || s.removed.Load() { // the auth pool reports the first two
+		return
+	}
+	b.counts[AccessError]++
+	if suppressed, ok := mayLog(&s.failures, b.now); ok {
+		b.e.log.Error("access rules could not be fetched", "source", s.pool.name, "clientid", q.client.ClientID,
+			"peer", q.client.Peer, "unreachable", errors.Is(err, ErrUnreachable), "err", err, loglimit.Key, suppressed)
+	}
 }
 
 // endOutage deletes the outage records of s and of removed sources. The cache's mu is held.
@@ -138,7 +143,7 @@ func (b *Batch) countUnknown(q *aclLookup, outcome string) {
 	b.counts[AccessUnknown]++
 	if suppressed, ok := mayLog(&q.source.unknowns, b.now); ok {
 		b.e.log.Error("authorization unknown", "outcome", outcome, "source", q.source.pool.name, "clientid", q.client.ClientID,
-			"action", q.key.action, "topic", q.key.topic, loglimit.Key, suppressed)
+			"action", q.request.Action, "topic", q.request.Name, loglimit.Key, suppressed)
 	}
 }
 

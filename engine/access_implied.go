@@ -9,18 +9,21 @@ import "slices"
 // checked deliveries, and must not block or call the engine. nil removes it.
 //
 // Call it before the first copy. It returns when the function of OnImpliedFilters has returned, and the connected clients that
-// subscribe to copies have been checked against the last ReviseAccess, which may wait for ACL sources.
+// subscribe to copies have been checked, which may wait for ACL sources.
 func (e *Engine) SetImpliedFilters(implied func(filter string) []string) {
 	e.hooks.implied.set(implied)
 	if changed := e.hooks.onImplied.get(); changed != nil {
 		changed()
 	}
-	r := e.revocation.revision.Load()
-	if r == nil || implied == nil {
+	if implied == nil {
 		return
 	}
-	_ = e.recheck(e.ctx, r, nil, func(s *Session) bool { // it fails only when the engine stops
-		return s.conn.Load() != nil && s.revised.Load() < r.number && s.subscribesToCopies()
+	_ = e.recheckSessions(e.ctx, nil, func(s *Session) bool { // it fails only when the engine stops
+		isDue := s.conn.Load() != nil && s.subscribesToCopies()
+		if isDue {
+			s.markOutdated(byRules)
+		}
+		return isDue
 	})
 }
 

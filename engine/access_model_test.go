@@ -1,10 +1,14 @@
 package engine_test
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,6 +18,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 var (
@@ -27,6 +32,7 @@ const jobFilter = "j/#"
 type modelRule struct {
 	deny, equal    bool
 	client, filter string // an empty client ID selects everyone
+	ofService      bool   // it is asked only about filters, and hides no topic
 }
 
 func (r modelRule) matches(client, name string) bool {
@@ -77,30 +83,65 @@ func (s *ruleTable) FetchRules(context.Context, *engine.ClientInfo) (engine.Auth
 	return s.rules, nil
 }
 
+// modelLogin is what a login gives its client.
+type modelLogin struct {
+	token     []modelRule
+	superuser bool
+	internal  bool // its zone has no access rules
+}
+
 // modelClient is a client with what the model knows about it.
 type modelClient struct {
 	*movingClient
-	node    int // -1 while it is offline
-	filters []string
-	left    []modelRule       // the rules when it last went offline
-	since   [][]modelRule     // the rules of each later change
-	due     map[string]string // the topics of the messages that were published for it, by payload
-	matched map[string]bool   // the payloads that a subscription has matched while it was not suspended
+	modelLogin
+	decision atomic.Pointer[engine.Decision] // for its next login
+	node     int                             // -1 while it is offline
+	filters  []string
+	list     []modelRule
+	left     []modelRule   // its rules when it last went offline
+	since    [][]modelRule // its rules after each later change
+	// isUnknown says that the node of the offline client cannot know its rules, because the backend has changed or the login is lost.
+	isUnknown bool
+	due       map[string]string // the topics of the messages that were published for it, by payload
+	matched   map[string]bool   // the payloads that a subscription has matched while it was not suspended
 }
 
 // accessModel says what each client may receive.
 type accessModel struct {
-	t        *testing.T
-	random   *rand.Rand
-	cluster  *testCluster
-	table    []modelRule // of the source, which is checked first
-	rules    []modelRule // all rules, in order
-	file     swappedRules
-	source   changingBackend
-	clients  []*modelClient
-	serial   int
-	changed  time.Time            // of the rules
-	retained [3]map[string]string // payloads by node and topic; these nodes do not replicate them
+	t          *testing.T
+	random     *rand.Rand
+	cluster    *moveScene
+	live       []int       // the nodes that accept clients
+	table      []modelRule // of the backend
+	common     []modelRule
+	asksTopics bool
+	file       swappedRules // the users' lists and the common rules
+	source     changingBackend
+	clients    []*modelClient
+	serial     int
+	changed    time.Time            // of the rules
+	retained   [3]map[string]string // payloads by node and topic; these nodes do not replicate them
+}
+
+// modelTTL is how long the answers of the backend are valid.
+const modelTTL = time.Second
+
+// rulesOf returns the present rules of c, in the order in which they are checked.
+func (m *accessModel) rulesOf(c *modelClient) []modelRule {
+	if c.superuser || c.internal {
+		return nil
+	}
+	return slices.Concat(c.token, m.table, c.list, m.common)
+}
+
+// Authenticate gives each client its next login, if it has the right password.
+func (m *accessModel) Authenticate(_ context.Context, r *engine.ConnectRequest) engine.Decision {
+	for _, c := range m.clients {
+		if string(r.Password) == c.username() && r.ClientID == c.id {
+			return *c.decision.Load()
+		}
+	}
+	return engine.Decision{}
 }
 
 // firstRule returns the index of the first rule that matches, and whether it denies.
@@ -112,7 +153,8 @@ func firstRule(rules []modelRule, client, name string) (i int, deny bool) {
 }
 
 func (c *modelClient) mayReceive(rules []modelRule, name string) bool {
-	at, deny := firstRule(rules, c.id, name)
+	at := slices.IndexFunc(rules, func(r modelRule) bool { return !r.ofService && r.matches(c.id, name) })
+	deny := at >= 0 && rules[at].deny
 	return slices.ContainsFunc(c.filters, func(filter string) bool {
 		grant, suspended := firstRule(rules, c.id, filter)
 		return !suspended && topic.Match(filter, name) && (!deny || grant <= at)
@@ -137,7 +179,7 @@ func (c *modelClient) noteMatch(rules []modelRule, name, payload string) {
 	for _, rules := range versions {
 		c.matched[payload] = c.matched[payload] || slices.ContainsFunc(c.filters, func(filter string) bool {
 			_, suspended := firstRule(rules, c.id, filter)
-			return !suspended && topic.Match(filter, name)
+			return (!suspended || c.isUnknown) && topic.Match(filter, name)
 		})
 	}
 }
@@ -153,6 +195,34 @@ func (m *accessModel) drawRules(n int) (rules []modelRule) {
 		rules = append(rules, r)
 	}
 	return rules
+}
+
+func (m *accessModel) drawTable(n int) {
+	m.table = m.drawRules(n)
+	for i := range m.table {
+		m.table[i].ofService = m.asksTopics
+	}
+	m.source.Store(compileModel(m.t, m.table))
+}
+
+// drawOwnRules draws the rules of a token or of a user's list.
+func (m *accessModel) drawOwnRules(c *modelClient) []modelRule {
+	rules := m.drawRules(m.random.IntN(4))
+	for i := range rules {
+		rules[i].client = c.id
+	}
+	return rules
+}
+
+func (m *accessModel) drawNode() int { return m.live[m.random.IntN(len(m.live))] }
+
+func (m *accessModel) storeFile() {
+	var rules []modelRule
+	for _, c := range m.clients {
+		rules = append(rules, c.list...)
+	}
+	m.file.Store(compileModel(m.t, append(rules, m.common...)))
+	m.changed = m.cluster.nodes[0].now().Add(time.Hour)
 }
 
 // changeRules draws rules that suspend some subscriptions, and grant the others at least in part.
@@ -172,13 +242,22 @@ func (m *accessModel) changeRules() {
 			file = slices.Insert(file, 0, modelRule{deny: true, equal: true, client: c.id, filter: jobFilter})
 		}
 	}
-	m.rules, m.changed = slices.Concat(m.table, file), m.cluster.nodes[0].now().Add(time.Hour)
-	m.file.Store(compileModel(m.t, file))
+	m.common = file
+	m.storeFile()
 	for _, w := range m.cluster.nodes {
 		w.e.ReviseAccess(&m.file, m.changed)
-		if err := w.e.RecheckSubscriptions(m.t.Context()); err != nil {
-			m.t.Fatal(err)
-		}
+		testkit.Must(m.t, w.e.RecheckSubscriptions(m.t.Context()))
+	}
+	m.noteChange()
+}
+
+// changeList replaces the list of one user.
+func (m *accessModel) changeList(c *modelClient) {
+	c.list = m.drawOwnRules(c)
+	m.storeFile()
+	for _, w := range m.cluster.nodes {
+		w.e.CleanACLOfUser(c.username())
+		testkit.Must(m.t, w.e.ReviseUsers(m.t.Context(), &m.file, []string{c.username()}, func(name string) bool { return name == c.username() }))
 	}
 	m.noteChange()
 }
@@ -187,22 +266,86 @@ func (m *accessModel) changeRules() {
 func (m *accessModel) noteChange() {
 	m.cluster.awaitRefreshes()
 	for _, c := range m.clients {
-		c.since = append(c.since, m.rules)
+		c.since = append(c.since, m.rulesOf(c))
 	}
 }
 
-// changeTable changes the rules of the source, and clears the caches. An offline client would get its queue before its check, so
-// all are connected.
+// changeTable changes the rules of the backend. The nodes learn of that from a cleared cache, or from a delivery after its answers have expired.
 func (m *accessModel) changeTable() {
-	m.connectAll()
-	file := m.rules[len(m.table):]
-	m.table = m.drawRules(len(m.table))
-	m.rules = slices.Concat(m.table, file)
-	m.source.Store(compileModel(m.t, m.table))
-	for _, w := range m.cluster.nodes {
-		w.e.RefreshAccess()
+	m.drawTable(len(m.table))
+	for _, c := range m.clients {
+		c.isUnknown = c.node < 0
+	}
+	if m.random.IntN(2) == 0 {
+		for _, w := range m.cluster.nodes {
+			w.e.RefreshAccess()
+		}
+	} else {
+		m.expireAnswers()
+		m.settle()
 	}
 	m.noteChange()
+}
+
+// expireAnswers lets all answers of the backend expire, and all retries become due.
+func (m *accessModel) expireAnswers() {
+	for range 5 {
+		m.cluster.awaitRefreshes()
+		m.cluster.pass(modelTTL / 2)
+		m.cluster.quiesce()
+	}
+}
+
+// resumeDuringOutage lets c return while the backend fails. On its own node, the last answers apply.
+func (m *accessModel) resumeDuringOutage(c *modelClient, node int) {
+	m.connectAll()
+	m.source.down.Store(true)
+	before, keepsLogin := m.rulesOf(c), node == c.node && m.random.IntN(2) == 0
+	if !keepsLogin {
+		m.drawLogin(c)
+	}
+	m.connect(c, node)
+	if !keepsLogin { // until the backend answers, the session may be like that of an offline client
+		c.leave(before)
+		c.isUnknown = true
+	}
+	m.publishAll(m.drawNode())
+	if keepsLogin {
+		m.settle()
+	}
+	m.cluster.quiesce()
+	c.work()
+	m.source.down.Store(false)
+	m.expireAnswers()
+	c.node, c.isUnknown = node, false
+}
+
+// loseNode has a guest hand the sessions of a node to the others, where their clients return with other logins.
+func (m *accessModel) loseNode() {
+	m.cluster.lose(0, 0, 1)
+	m.noteCrash(0)
+	m.live = m.live[1:]
+	for _, c := range m.clients {
+		c.isUnknown = c.node < 0 // its messages may wait on a link until it has returned
+	}
+	m.publishAll(1)
+	m.settle()
+	m.cluster.adopt(0)
+	for _, c := range m.clients {
+		m.drawLogin(c)
+		m.connect(c, m.drawNode())
+	}
+	m.settle()
+}
+
+func (m *accessModel) noteCrash(node int) {
+	for _, c := range m.clients {
+		if c.node == node {
+			c.leave(m.rulesOf(c))
+		}
+		hasOwnRights := c.superuser || len(c.token) > 0
+		c.isUnknown = c.isUnknown || c.node < 0 && hasOwnRights
+	}
 }
 
 // impersonate tries the names of c with another user's token.
@@ -219,13 +362,32 @@ func (m *accessModel) publish(node int, name string, retain bool) (payload strin
 	m.serial++
 	payload = fmt.Sprint(name, " ", m.serial)
 	for _, c := range m.clients {
-		c.noteMatch(m.rules, name, payload)
+		c.noteMatch(m.rulesOf(c), name, payload)
 	}
 	message := &engine.Message{Topic: name, Payload: []byte(payload), QoS: packet.QoS(1 + m.random.IntN(2)), Retain: retain}
 	if _, err := m.cluster.nodes[node].e.Publish(message); err != nil {
 		m.t.Fatal(err)
 	}
 	return payload
+}
+
+// publishAll publishes to every topic, and notes who must get the messages.
+func (m *accessModel) publishAll(node int) {
+	for _, name := range modelTopics {
+		retain := m.random.IntN(4) == 0
+		payload := m.publish(node, name, retain)
+		if retain {
+			for _, values := range m.retained {
+				delete(values, name)
+			}
+			m.retained[node][name] = payload
+		}
+		for _, c := range m.clients {
+			if c.node >= 0 || c.mayReceive(c.left, name) || !c.isUnknown && c.mayReceive(m.rulesOf(c), name) {
+				c.due[payload] = name
+			}
+		}
+	}
 }
 
 // settle waits until the connected clients have got everything, and reports what is missing.
@@ -239,8 +401,8 @@ func (m *accessModel) settle() {
 		marker := m.publish(c.node, "marker/for/client/"+c.id, false)
 		m.cluster.until("marker for "+c.id, func() bool { c.work(); return slices.Contains(c.got, marker) })
 		for payload, name := range c.due {
-			if c.mayReceive(m.rules, name) {
-				m.cluster.until(fmt.Sprintf("%q for %s with %v and %v", payload, c.id, c.filters, m.rules), func() bool { c.work(); return slices.Contains(c.got, payload) })
+			if rules := m.rulesOf(c); c.mayReceive(rules, name) {
+				m.cluster.until(fmt.Sprintf("%q for %s with %v and %v", payload, c.id, c.filters, rules), func() bool { c.work(); return slices.Contains(c.got, payload) })
 			}
 		}
 		clear(c.due)
@@ -250,17 +412,37 @@ func (m *accessModel) settle() {
 	m.cluster.quiesce()
 }
 
+// drawLogin gives c other rights for its next login, which must follow at once.
+func (m *accessModel) drawLogin(c *modelClient) {
+	c.giveUp()
+	c.modelLogin = modelLogin{token: m.drawOwnRules(c), superuser: m.random.IntN(8) == 0, internal: m.random.IntN(8) == 0}
+}
+
 func (m *accessModel) connect(c *modelClient, node int) {
+	d := &engine.Decision{Result: engine.Allow, Superuser: c.superuser}
+	if len(c.token) > 0 {
+		d.Rules = compileModel(m.t, c.token)
+	}
+	c.decision.Store(d)
+	w := m.cluster.nodes[node]
+	if c.internal {
+		external := w.l
+		var err error
+		m.serial++
+		w.l, err = w.e.AddListener(engine.ListenerOptions{Name: fmt.Sprint("internal", m.serial), Protocol: "mqtt:tcp", Zone: "internal"})
+		testkit.Must(m.t, err)
+		defer func() { w.l = external }()
+	}
 	if code := c.login(node, withToken(c.username(), c.username())); code != packet.Success {
 		m.t.Fatalf("%s: CONNACK with %v", c.id, code)
 	}
-	c.node = node
+	c.node, c.isUnknown = node, false
 }
 
 func (m *accessModel) connectAll() {
 	for _, c := range m.clients {
 		if c.node < 0 {
-			m.connect(c, m.random.IntN(3))
+			m.connect(c, m.drawNode())
 		}
 	}
 	m.settle()
@@ -270,7 +452,7 @@ func (m *accessModel) connectAll() {
 func (m *accessModel) sendJobs() {
 	m.connectAll()
 	for _, name := range modelJobs {
-		payload := m.publish(m.random.IntN(3), name, false)
+		payload := m.publish(m.drawNode(), name, false)
 		copies := func() (n int) {
 			for _, c := range m.clients {
 				if c.work(); slices.Contains(c.got, payload) {
@@ -279,8 +461,8 @@ func (m *accessModel) sendJobs() {
 			}
 			return n
 		}
-		if slices.ContainsFunc(m.clients, func(c *modelClient) bool { return c.mayReceive(m.rules, name) }) {
-			m.cluster.until(fmt.Sprintf("job %q with %v", payload, m.rules), func() bool { return copies() > 0 })
+		if slices.ContainsFunc(m.clients, func(c *modelClient) bool { return c.mayReceive(m.rulesOf(c), name) }) {
+			m.cluster.until(fmt.Sprintf("job %q with %v and %v", payload, m.table, m.common), func() bool { return copies() > 0 })
 		}
 		if m.cluster.quiesce(); copies() > 1 {
 			m.t.Fatalf("several members have got %q", payload)
@@ -291,49 +473,38 @@ func (m *accessModel) sendJobs() {
 func (m *accessModel) step() {
 	c, node := m.clients[m.random.IntN(len(m.clients))], m.random.IntN(3)
 	filter := m.draw(modelFilters)
-	switch n := m.random.IntN(18); {
+	switch n := m.random.IntN(23); {
 	case n == 16:
 		m.impersonate(c, node)
 	case n == 17:
 		m.changeTable()
+	case n == 18:
+		m.changeList(c)
+	case n == 19:
+		m.resumeDuringOutage(c, node)
+	case n > 19:
+		m.drawLogin(c)
+		m.connect(c, node)
 	case n < 4:
-		for _, name := range modelTopics {
-			retain := m.random.IntN(4) == 0
-			payload := m.publish(node, name, retain)
-			if retain {
-				for _, values := range m.retained {
-					delete(values, name)
-				}
-				m.retained[node][name] = payload
-			}
-			for _, c := range m.clients {
-				if c.node >= 0 || c.mayReceive(c.left, name) || c.mayReceive(m.rules, name) {
-					c.due[payload] = name
-				}
-			}
-		}
+		m.publishAll(node)
 	case n < 6:
 		m.changeRules()
 	case n < 7:
 		m.cluster.crash(node, 0)
 		m.cluster.back(node)
-		for _, c := range m.clients {
-			if c.node == node {
-				c.leave(m.rules)
-			}
-		}
+		m.noteCrash(node)
 	case n < 8:
 		m.sendJobs()
 	case c.node < 0 || n < 9:
 		m.connect(c, node)
 	case n < 11:
 		c.giveUp()
-		c.leave(m.rules)
+		c.leave(m.rulesOf(c))
 	case n < 12:
 		c.f.say(&packet.Unsubscribe{PacketID: 8, Filters: []string{filter}})
 		c.filters = slices.DeleteFunc(c.filters, func(f string) bool { return f == filter })
 	default:
-		if _, deny := firstRule(m.rules, c.id, filter); !deny {
+		if _, deny := firstRule(m.rulesOf(c), c.id, filter); !deny {
 			c.filters = append(c.filters, filter)
 			for name, payload := range m.retained[c.node] {
 				if topic.Match(filter, name) {
@@ -346,47 +517,70 @@ func (m *accessModel) step() {
 	m.settle()
 }
 
-// TestDeliveriesFollowTheAccessModel compares three nodes with a plain model. A message that the model forbids is a leak, and one that
-// the model requires must arrive.
-func TestDeliveriesFollowTheAccessModel(t *testing.T) {
+// prepare gives a new engine the model's logins and rules.
+func (m *accessModel) prepare(e *engine.Engine, strategy engine.SharedStrategy) {
+	requireTokens(m.t, e)
+	s := e.Settings()
+	s.ACLCache.TTL = modelTTL
+	internal, _ := e.Zone(engine.DefaultZoneName)
+	internal.EnableACL = false
+	testkit.Must(m.t, errors.Join(e.Configure(s), e.SetZone("internal", internal), e.SetGroupStrategies(map[string]engine.SharedStrategy{"g": strategy})))
+	e.AddAuthenticator("model", 1, m)
+	e.AddAuthorizer("file", -1, &m.file)
+	switch {
+	case len(m.table) == 0:
+	case m.asksTopics:
+		e.AddTopicSource("service", 0, &m.source)
+	default:
+		e.AddRuleSource("table", 0, &m.source)
+	}
+	e.ReviseAccess(&m.file, m.changed)
+}
+
+func runAccessModel(t *testing.T, seed int) {
 	strategies := []engine.SharedStrategy{engine.SharedRandom, engine.SharedHashTopic, engine.SharedSticky, engine.SharedRoundRobin, engine.SharedLocal}
-	for seed := range 30 {
+	m := &accessModel{t: t, random: rand.New(rand.NewPCG(uint64(seed), 0)), live: []int{0, 1, 2}, asksTopics: seed%2 == 1}
+	m.source.onFailure = engine.Deny
+	m.drawTable(seed % 3 * 2)
+	m.cluster = newScene(t, 3, func(c *testCluster) {
+		for _, w := range c.nodes {
+			w.zones = map[string]engine.Zone{"internal": engine.DefaultZone()}
+			w.prepare = func(e *engine.Engine) { m.prepare(e, strategies[seed%len(strategies)]) }
+		}
+	}, replicated)
+	for i := range 3 {
+		c := &modelClient{movingClient: m.cluster.movingClient(fmt.Sprint("c", i)), filters: []string{jobFilter}, due: map[string]string{}, matched: map[string]bool{}}
+		c.observe = func(p packet.Packet) {
+			if p, ok := p.(*packet.Publish); ok && !strings.HasPrefix(string(p.Topic), "marker/") && c.isLeak(m.rulesOf(c), p) {
+				t.Fatalf("leak: %s with %v has got %q under %v", c.id, c.filters, p.Payload, m.rulesOf(c))
+			}
+		}
+		m.clients = append(m.clients, c)
+	}
+	for i, c := range m.clients {
+		c.internal = true // the backend could refuse the group
+		m.connect(c, i)
+		c.subscribe("marker/for/client/"+c.id, 1)
+		c.subscribe("$share/g/"+jobFilter, 1)
+		c.internal = false
+		m.connect(c, i)
+	}
+	m.changeRules()
+	m.retained = [3]map[string]string{{}, {}, {}}
+	for range 60 {
+		m.step()
+	}
+	m.sendJobs()
+	m.loseNode()
+}
+
+// TestDeliveriesFollowTheAccessModel compares three nodes with a plain model. A message that the model forbids is a leak, and one that
+// the model requires must arrive. LACEWING_TEST_SEEDS sets the number of runs.
+func TestDeliveriesFollowTheAccessModel(t *testing.T) {
+	seeds, _ := strconv.Atoi(os.Getenv("LACEWING_TEST_SEEDS"))
+	for seed := range cmp.Or(seeds, 30) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			m := &accessModel{t: t, random: rand.New(rand.NewPCG(uint64(seed), 0))}
-			m.table = m.drawRules(seed % 3)
-			m.source.onFailure = engine.Deny
-			m.source.Store(compileModel(t, m.table))
-			m.rules = m.table
-			prepare := func(e *engine.Engine) {
-				requireTokens(t, e)
-				e.AddAuthorizer("file", -1, &m.file)
-				if len(m.table) > 0 {
-					e.AddRuleSource("table", 0, &m.source)
-				}
-				e.ReviseAccess(&m.file, m.changed)
-				if err := e.SetGroupStrategies(map[string]engine.SharedStrategy{"g": strategies[seed%len(strategies)]}); err != nil {
-					t.Fatal(err)
-				}
-			}
-			m.cluster = newPreparedCluster(t, 3, prepare)
-			for i := range 3 {
-				c := &modelClient{movingClient: m.cluster.movingClient(fmt.Sprint("c", i)), filters: []string{jobFilter}, due: map[string]string{}, matched: map[string]bool{}}
-				c.observe = func(p packet.Packet) {
-					if p, ok := p.(*packet.Publish); ok && !strings.HasPrefix(string(p.Topic), "marker/") && c.isLeak(m.rules, p) {
-						t.Fatalf("leak: %s with %v has got %q under %v", c.id, c.filters, p.Payload, m.rules)
-					}
-				}
-				m.clients = append(m.clients, c)
-				m.connect(c, i)
-				c.subscribe("marker/for/client/"+c.id, 1)
-				c.subscribe("$share/g/"+jobFilter, 1)
-			}
-			m.changeRules()
-			m.retained = [3]map[string]string{{}, {}, {}}
-			for range 60 {
-				m.step()
-			}
-			m.sendJobs()
+			testkit.Bubble(t, func(t *testing.T) { runAccessModel(t, seed) })
 		})
 	}
 }

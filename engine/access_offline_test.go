@@ -86,7 +86,7 @@ func TestOfflineSessionQueuesAgainAfterCorrection(t *testing.T) {
 				x := newOfflineScene(t, mistake)
 				event(x)
 				x.load(t, `{deny, all, subscribe, ["a/secret"]}. {allow, {user, "ann"}, subscribe, ["a/#"]}.`)
-				if n := x.send(); n != 1 && (kind == "suspension" || name == "nothing") { // otherwise it has no gate
+				if n := x.send(); n != 1 && (kind == "suspension" || name == "nothing") { // otherwise it does not know what is hidden
 					t.Errorf("%d messages are queued, want only the allowed one", n)
 				}
 				x.wantAtReturn("[a/public marker]", withToken("ann", "ann"))

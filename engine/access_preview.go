@@ -3,6 +3,8 @@ package engine
 import (
 	"context"
 	"slices"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 )
 
 // AccessLoss is something that a client would no longer be allowed to do; see [Engine.PreviewAccess].
@@ -23,75 +25,66 @@ type AccessLoss struct {
 // caches allow publishing. It changes nothing and queries no ACL source. It returns the number of sessions checked, and
 // the error of ctx.
 func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Authorizer, report func(AccessLoss)) (sessions int, err error) {
-	entries := slices.Clone(e.authorizers.get())
-	for i := range entries {
-		if entries[i].name == name {
-			entries[i].value = accessEntry{Authorizer: candidate}
+	draft := slices.Clone(e.authorizers.values())
+	for i := range draft {
+		if draft[i].Name == name {
+			draft[i] = permission.Entry{Name: name, Rules: candidate}
 		}
 	}
 	namer, _ := candidate.(RuleNamer)
 	e.eachClientSession(ctx, func(s *Session) {
 		sessions++
 		x := e.subjectOf(s)
-		if x.bypassesRules() {
-			return
+		j := x.newJudge()
+		isWillAllowed := false
+		if will := x.info.WillTopic; will != "" {
+			f := j.decidePublish(will)
+			isWillAllowed = f.allowed || !f.isKnown()
 		}
-		check := func(loss AccessLoss, k accessCheck) bool {
-			v, _, q := e.evaluateChain(entries, &x.acl, &x.info, newACLKey(k.name, k.action), e.time())
-			if v == Allow {
-				return true
+		x.policy.Entries = draft
+		check := func(loss AccessLoss, f finding) {
+			if f.allowed {
+				return
 			}
 			loss.Client = ClientName{s.clientID, x.info.Username, x.info.HasUsername}
-			loss.Connected = x.conn != nil
-			loss.Certain = q == nil && x.complete
-			if c, name, ok := e.forAction(&x.info, k.action, k.name); ok && namer != nil {
-				loss.Rule = namer.RuleFor(c, k.action, name)
+			loss.Connected, loss.Certain = x.conn != nil, f.isKnown() && x.isComplete
+			if c, r, ok := x.policy.Translate(&x.info, f.denied); ok && namer != nil {
+				loss.Rule = namer.RuleFor(c, r.Action, r.Name)
 			}
 			report(loss)
-			return false
 		}
-		published := x.copyConnectionCache()
-		for _, u := range x.suspects(s, candidate) {
-			u.isAllowed(func(k accessCheck) bool { return check(AccessLoss{Action: ActionSubscribe, Topic: u.name}, k) })
+		s.subMu.Lock()
+		subs := s.activeSubs()
+		s.subMu.Unlock()
+		for _, u := range subs {
+			check(AccessLoss{Action: ActionSubscribe, Topic: u.name}, j.decideSub(u))
 		}
-		for _, name := range published {
-			if !x.allowedBy(candidate, ActionPublish, name) {
-				check(AccessLoss{Action: ActionPublish, Topic: name}, accessCheck{ActionPublish, name})
-			}
+		for _, name := range x.listRecentTopics() {
+			check(AccessLoss{Action: ActionPublish, Topic: name}, j.decidePublish(name))
 		}
-		if will := x.info.WillTopic; will != "" && !x.allowedBy(candidate, ActionPublish, will) {
-			if allow, q := e.permitted(&x.info, &x.acl, ActionPublish, will, e.time()); allow || q != nil {
-				check(AccessLoss{Action: ActionPublish, Will: true, Topic: will}, accessCheck{ActionPublish, will})
-			}
+		if isWillAllowed {
+			check(AccessLoss{Action: ActionPublish, Will: true, Topic: x.info.WillTopic}, j.decidePublish(x.info.WillTopic))
 		}
 	})
 	return sessions, ctx.Err()
 }
 
-// copyConnectionCache gives the subject the rules that ACL sources have returned for its connection, even if they have
-// expired. It returns the sorted topics that the connection was recently allowed to publish to.
-func (x *subject) copyConnectionCache() (published []string) {
-	if x.conn == nil {
-		return nil
-	}
-	a, h := accessOf(&x.conn.acl)
+func (j *judge) decidePublish(name string) finding {
+	return j.decide(slices.Values([]permission.Request{{Name: name, Action: ActionPublish}}))
+}
+
+// listRecentTopics returns the sorted topics that a connected client was recently allowed to publish to.
+func (x *subject) listRecentTopics() (published []string) {
+	a := x.answers.cache.Load()
 	if a == nil {
 		return nil
 	}
-	var fetched []fetchedRules
 	a.mu.Lock()
-	if h != nil {
-		fetched = slices.Clone(h.rules)
-	}
+	defer a.mu.Unlock()
 	for _, en := range a.list {
 		if en.allow && en.action == ActionPublish {
 			published = append(published, en.topic)
 		}
-	}
-	a.mu.Unlock()
-	for _, r := range fetched {
-		r.current = true
-		cacheOf(&x.acl).ensureAccess().storeRules(r)
 	}
 	slices.Sort(published)
 	return published

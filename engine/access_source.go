@@ -2,13 +2,13 @@ package engine
 
 import (
 	"context"
-	"math"
+	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/internal/overload"
@@ -16,9 +16,8 @@ import (
 
 // source is an entry of the authorization chain that queries an external server: a RuleSource or a TopicSource.
 //
-// Rules are fetched when a client first needs them, not at login. Many clients that reconnect after a restart only
-// receive messages, and superusers need no rules, so this spares the database many queries. It also lets clients
-// connect while the database is unreachable. The cost is one round trip at the first SUBSCRIBE or PUBLISH. Expired
+// Rules are fetched when a client first needs them, not at login, so clients can connect while the database is
+// unreachable. The cost is one round trip at the first SUBSCRIBE, PUBLISH or delivery. Expired
 // rules are fetched again in the same way, so an idle client costs nothing. Sources are queried sequentially, because
 // the first one usually decides.
 //
@@ -28,16 +27,19 @@ import (
 type source struct {
 	rules     RuleSource // exactly one of rules and topics is set
 	topics    TopicSource
-	selective Selective // nil if the source applies to all clients
+	selective Selective  // nil if the source applies to all clients
+	queries   QueryAware // may be nil
 	pool      *authPool
 	turns     accessTurns
 	removed   atomic.Bool
-	failures  loglimit.Limiter
-	unknowns  loglimit.Limiter
+	// unreachableAt is the Unix time in nanoseconds at which its server was last found unreachable, or 0 if it has answered since.
+	unreachableAt atomic.Int64
+	failures      loglimit.Limiter
+	unknowns      loglimit.Limiter
 }
 
 // AddRuleSource adds s to the authorization chain and clears all cached decisions. The chain is ordered as described
-// for AddAuthenticator. s may also implement Limited and Selective.
+// for AddAuthenticator. s may also implement Limited, Selective and QueryAware.
 //
 // Calling remove cancels the source's running calls. Clients that were waiting for it are checked against the rest of
 // the chain.
@@ -53,9 +55,10 @@ func (e *Engine) AddTopicSource(name string, sequence int, s TopicSource) (remov
 func (e *Engine) addSource(name string, sequence int, s *source, a any) (remove func()) {
 	s.pool = e.newAuthPool(name, a, overload.Access)
 	s.selective, _ = a.(Selective)
-	undo := addToChain(&e.authorizers, name, sequence, accessEntry{source: s})
+	s.queries, _ = a.(QueryAware)
+	undo := addToChain(&e.authorizers, name, sequence, permission.Entry{Name: name, Source: s})
 	e.CleanACLAll()
-	e.restoreGates()
+	e.noteNewSource()
 	return func() {
 		undo()
 		e.CleanACLAll()
@@ -64,11 +67,21 @@ func (e *Engine) addSource(name string, sequence int, s *source, a any) (remove 
 	}
 }
 
+// sourceOf returns the source of an entry of the authorization chain, or nil.
+func sourceOf(entry *permission.Entry) *source {
+	s, _ := entry.Source.(*source)
+	return s
+}
+
+func (e *Engine) hasSources() bool {
+	return slices.ContainsFunc(e.authorizers.values(), func(entry permission.Entry) bool { return entry.Source != nil })
+}
+
 // AccessWaits is like AuthWaits, but for each RuleSource and TopicSource.
 func (e *Engine) AccessWaits() []AuthWait {
 	var pools []*authPool
-	for _, l := range e.authorizers.get() {
-		if s := l.value.source; s != nil {
+	for _, entry := range e.authorizers.values() {
+		if s := sourceOf(&entry); s != nil {
 			pools = append(pools, s.pool)
 		}
 	}
@@ -80,32 +93,20 @@ func (e *Engine) AccessWaits() []AuthWait {
 type clientAccess struct {
 	loginRules Authorizer // Decision.Rules of the login; may be nil
 	attributes *Attributes
-	lease      *lease // nil if the login does not expire
-	rules      []fetchedRules
+	lease      *lease          // nil if the login does not expire
+	answers    []answer        // sorted; see clientAccess.search
 	verdicts   []cachedVerdict // TopicSource results for the current packet; older results are in the decision cache
 	outages    []outage        // at most one for each source
 	answered   []*source       // the sources that have answered for this connection
 	cleaned    uint64          // number of CleanACL calls for this client
-	changes    uint64          // number of changes of loginRules and rules
-	skipped    bool            // a source has failed open
+	changes    uint64          // number of changes of loginRules and of the lists among answers
 	pending    *aclLookup
-}
-
-// fetchedRules is the result of a RuleSource for one client.
-type fetchedRules struct {
-	source  *source
-	rules   Authorizer // nil if the source has no rules for the client
-	known   bool       // false if the source failed and is being skipped (fail open)
-	version uint64     // see clientAccess.version
-	until   int64      // instant at which the rules expire
-	current bool       // the current packet waited for these rules, and uses them even if they have expired
-	taken   bool       // the session has them; see Session.takeAnswers
 }
 
 // cachedVerdict is the result of a TopicSource for one action and topic.
 type cachedVerdict struct {
 	source  *source
-	key     aclKey
+	request permission.Request
 	verdict Verdict
 	until   int64
 }
@@ -129,60 +130,64 @@ func accessOf(p *atomic.Pointer[aclCache]) (*aclCache, *clientAccess) {
 	return nil, nil
 }
 
-// granted evaluates the rules that came with the login.
-func (a *aclCache) granted(c *ClientInfo, key aclKey) Verdict {
-	a.mu.Lock()
-	rules := a.access.Load().loginRules
-	a.mu.Unlock()
-	if rules == nil {
-		return Ignore
+// loginRulesOf returns the rules that came with the login whose cache is in p, or nil.
+func loginRulesOf(p *atomic.Pointer[aclCache]) Authorizer {
+	a, h := accessOf(p)
+	if h == nil {
+		return nil
 	}
-	return verdictFor(rules, c, key)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return h.loginRules
 }
 
-// concerns reports whether s has to be queried for an action of client c.
-func (s *source) concerns(c *ClientInfo, action Action) bool {
+func (c *Conn) loginRules() Authorizer { return loginRulesOf(&c.acl) }
+
+// Concerns implements permission.Source.
+func (s *source) Concerns(c *ClientInfo, action Action) bool {
 	return (action != ActionReplay || s.rules != nil) && (s.selective == nil || s.selective.Concerns(c))
 }
 
-// cachedResult returns the verdict of s for client c, whose cache is in p, and the instant at which it expires. If s
-// has to be queried first, it returns the lookup in q instead.
-func (s *source) cachedResult(p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) (
-	v Verdict, until int64, q *aclLookup) {
-	if !s.concerns(c, key.action) {
-		return Ignore, math.MaxInt64, nil
-	}
-	a := cacheOf(p)
+// ListsRules implements permission.Source.
+func (s *source) ListsRules() bool { return s.rules != nil }
+
+// packetAnswers gives one decision of a packet or a will the valid answers in a cache.
+type packetAnswers struct {
+	cache  *atomic.Pointer[aclCache]
+	now    int64
+	until  int64      // lowered to the instant at which the first of the answers expires
+	lookup *aclLookup // set if a source has to be queried first
+}
+
+// Answer implements permission.Answers.
+func (p *packetAnswers) Answer(entry *permission.Entry, c *ClientInfo, r permission.Request) (permission.Answer, bool) {
+	s, a := sourceOf(entry), cacheOf(p.cache)
 	h := a.ensureAccess()
 	a.mu.Lock()
+	defer a.mu.Unlock()
 	version := h.version(s.pool.e)
-	for _, r := range h.rules {
-		if r.source != s || !r.current && (now >= r.until || r.version != version) {
-			continue
-		}
-		a.mu.Unlock()
-		if r.rules != nil {
-			v = verdictFor(r.rules, c, key)
-		}
-		return v, r.until, nil
-	}
-	for _, r := range h.verdicts {
-		if r.source == s && r.key == key {
-			a.mu.Unlock()
-			return r.verdict, r.until, nil
+	for _, list := range h.lists() {
+		if list.source == s && (list.current || p.now < list.until && list.version == version) {
+			p.until = min(p.until, list.until)
+			return list.Answer, true
 		}
 	}
-	q = &aclLookup{source: s, client: *c, key: key, version: version, since: now, repeated: slices.Contains(h.answered, s)}
-	h.recentOutage(q, now)
-	a.mu.Unlock()
-	return Ignore, 0, q
+	for _, v := range h.verdicts {
+		if v.source == s && v.request == r {
+			p.until = min(p.until, v.until)
+			return permission.Answer{Verdict: v.verdict}, true
+		}
+	}
+	p.lookup = &aclLookup{source: s, client: *c, request: r, version: version, since: p.now, repeated: slices.Contains(h.answered, s)}
+	h.recentOutage(p.lookup, p.now)
+	return permission.Answer{}, false
 }
 
 // aclLookup is one query to an ACL source, with its retry state.
 type aclLookup struct {
 	source  *source
 	client  ClientInfo
-	key     aclKey
+	request permission.Request
 	version uint64 // clientAccess.version when the lookup was created
 
 	since    int64         // instant at which the lookup was created
@@ -213,13 +218,23 @@ func (q *aclLookup) call(ctx context.Context) (r lookupResult) {
 	if s := q.source; s.rules != nil {
 		r.rules, r.err = s.rules.FetchRules(ctx, &q.client)
 	} else {
-		r.verdict, r.err = s.topics.AskTopic(context.WithValue(ctx, optionsKey{}, q.key.options), &q.client, q.key.action, q.key.topic)
+		r.verdict, r.err = s.topics.AskTopic(context.WithValue(ctx, optionsKey{}, q.request.Options), &q.client, q.request.Action, q.request.Name)
 	}
 	if r.err == nil {
 		q.source.turns.callTime.Store(int64(time.Since(began)))
 	}
-	q.source.turns.failing.Store(r.err != nil)
+	q.source.noteResult(r.err)
 	return r
+}
+
+// noteResult records the state of the server after a call.
+func (s *source) noteResult(err error) {
+	s.turns.failing.Store(err != nil)
+	if err == nil {
+		s.unreachableAt.Store(0)
+	} else if errors.Is(err, ErrUnreachable) {
+		s.unreachableAt.Store(time.Now().UnixNano())
+	}
 }
 
 // record stores the result of an attempt in the cache in p. It reports whether the lookup should be retried.
@@ -229,11 +244,7 @@ func (q *aclLookup) record(b *Batch, p *atomic.Pointer[aclCache], r lookupResult
 		return q.noteFailure(b, p, r.err)
 	}
 	s, e := q.source, b.e
-	now := e.time()
-	until := now
-	if cfg := &e.settings.Load().ACLCache; cfg.Enabled {
-		until = cfg.end(now)
-	}
+	result := q.newAnswer(r, e.time())
 	a := cacheOf(p)
 	h := a.ensureAccess()
 	a.mu.Lock()
@@ -243,23 +254,22 @@ func (q *aclLookup) record(b *Batch, p *atomic.Pointer[aclCache], r lookupResult
 		h.answered = slices.DeleteFunc(h.answered, func(old *source) bool { return old.removed.Load() })
 		h.answered = append(h.answered, s)
 	}
-	if s.rules != nil {
-		a.noteRules(r.rules)
-		h.storeRules(fetchedRules{source: s, rules: r.rules, known: true, version: q.version, until: until, current: true})
-		return false
-	}
 	if q.version != h.version(e) { // the cache was cleared during the call
-		until = now
+		result.until = result.at
 	}
-	h.verdicts = append(h.verdicts, cachedVerdict{s, q.key, r.verdict, until})
+	a.noteRules(r.rules)
+	h.keepForPacket(q, result)
 	return false
 }
 
-// storeRules replaces the cached rules of a source. The cache's mu is held.
-func (h *clientAccess) storeRules(r fetchedRules) {
-	h.rules = slices.DeleteFunc(h.rules, func(old fetchedRules) bool { return old.source == r.source || old.source.removed.Load() })
-	h.rules = append(h.rules, r)
-	h.changes++
+// keepForPacket keeps the result of q for the current packet, and for deliveries if they can depend on it. The cache's mu is held.
+func (h *clientAccess) keepForPacket(q *aclLookup, result answer) {
+	if result.current = result.IsList; !result.IsList {
+		h.verdicts = append(h.verdicts, cachedVerdict{q.source, q.request, result.Verdict, result.until})
+	}
+	if result.IsList || q.request.Action == ActionSubscribe {
+		h.keep(result)
+	}
 }
 
 // forgetVerdicts drops the TopicSource results. They are searched linearly, so they must not accumulate.
@@ -280,8 +290,8 @@ func finishPacket(p *atomic.Pointer[aclCache]) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	h.verdicts = nil
-	for i := range h.rules {
-		h.rules[i].current = false
+	for i := range h.lists() {
+		h.answers[i].current = false
 	}
 	for i := range h.outages {
 		h.outages[i].current = false
@@ -336,7 +346,7 @@ func (c *Conn) startLookup(b *Batch, then func(*Batch) Next) Next {
 				return c.startLookup(b, then)
 			}
 			if q.source.rules != nil && c.session != nil {
-				c.session.updateGate()
+				c.recheckFetched(b)
 			}
 			b.reply = replyWait{}
 			next := then(b)
@@ -444,22 +454,25 @@ func (p *willsInProgress) add(id string, w *will) (done func()) {
 
 // runDetached performs q without suspending a connection. It stores the outcome in the cache in p and then calls then.
 func (q *aclLookup) runDetached(b *Batch, p *atomic.Pointer[aclCache], then func(*Batch)) {
-	proceed := func(b *Batch, r lookupResult) Next {
+	q.submit(b, func(b *Batch, r lookupResult) {
 		if q.record(b, p, r) {
 			q.runDetached(b, p, then)
 		} else {
 			then(b)
 		}
-		return Stop
-	}
-	fallback := func(b *Batch) Next { return proceed(b, q.withoutReply()) }
+	})
+}
+
+// submit makes one attempt at q in the auth pool of its source, and then calls then.
+func (q *aclLookup) submit(b *Batch, then func(*Batch, lookupResult)) {
+	fallback := func(b *Batch) Next { then(b, q.withoutReply()); return Stop }
 	if b.e.closing.Load() { // no new calls start during a shutdown
 		fallback(b)
 		return
 	}
 	work := func(ctx context.Context) func(*Batch) Next {
 		r := q.call(ctx)
-		return func(b *Batch) Next { return proceed(b, r) }
+		return func(b *Batch) Next { then(b, r); return Stop }
 	}
 	q.source.pool.newCall(nil, work, fallback, q).submit(b)
 }
@@ -493,7 +506,7 @@ func (e *Engine) checkAccess(
 		allowed = conn.allowed(b, action, topic, 0)
 		q, b.unknown = b.unknown, nil
 	} else {
-		allowed, q = e.permitted(c, cache, action, topic, b.now)
+		allowed, q = e.permitted(c, cache, permission.Request{Name: topic, Action: action}, b.now)
 	}
 	code := packet.NotAuthorized
 	switch {
@@ -509,105 +522,4 @@ func (e *Engine) checkAccess(
 	}
 	finishPacket(cache)
 	then(code)
-}
-
-// AccessStep is the result of one entry of the authorization chain, as reported by ExplainAccess.
-type AccessStep struct {
-	Name    string // name of the entry; empty for the login's rules (first step) and ACLNoMatch (last step)
-	Verdict Verdict
-	Took    time.Duration
-	Err     error  // error from a source; Verdict is then Ignore if the source fails open, and otherwise Deny
-	Rule    string // the deciding rule, if the entry is a RuleNamer; or why an AllowList denies
-}
-
-// A RuleNamer is an Authorizer that can report which of its rules decides a request.
-type RuleNamer interface {
-	RuleFor(c *ClientInfo, action Action, topic string) string
-}
-
-// ExplainAccess evaluates the authorization chain as for a packet from c, bypassing all caches. It returns one step for
-// each entry up to the one that decides. There are no steps for a superuser or in a zone with access rules disabled. It
-// may block until ctx is done.
-func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action, topic string) (
-	allowed bool, steps []AccessStep) {
-	if allowed, steps = e.explainChain(ctx, c, action, topic); allowed || !c.UnverifiedUsername {
-		return allowed, steps
-	}
-	trusted := *c
-	trusted.UnverifiedUsername = false
-	if wouldAllow, _ := e.explainChain(ctx, &trusted, action, topic); wouldAllow {
-		last := &steps[len(steps)-1]
-		last.Rule = strings.TrimPrefix(last.Rule+"; the username has this right, but the login has not verified it", "; ")
-	}
-	return false, steps
-}
-
-func (e *Engine) explainChain(ctx context.Context, c *ClientInfo, action Action, topic string) (allowed bool, steps []AccessStep) {
-	if action == ActionSubscribe {
-		topic = bareFilter(topic)
-	}
-	if c.Superuser {
-		return true, nil
-	}
-	if z, ok := e.Zone(c.Zone); ok && !z.EnableACL {
-		return true, nil
-	}
-	if c, topic, allowed = e.forAction(c, action, topic); !allowed {
-		return false, []AccessStep{{Name: "tenants", Verdict: Deny, Rule: "the topic is outside the client's tenant"}}
-	}
-	key := newACLKey(topic, action)
-	addStep := func(name string, v Verdict, began time.Time, err error) bool {
-		steps = append(steps, AccessStep{Name: name, Verdict: v, Took: e.now().Sub(began), Err: err})
-		return v != Ignore
-	}
-	var consulted []Authorizer
-	if conn := e.connOf(c.ClientID); conn != nil && conn.username == c.Username {
-		if a, h := accessOf(&conn.acl); h != nil {
-			consulted = append(consulted, conn.loginRules())
-			if v := a.granted(c, key); v != Ignore {
-				addStep("", v, e.now(), nil)
-				return v == Allow, steps
-			}
-		}
-	}
-	for _, l := range e.authorizers.get() {
-		began := e.now()
-		var v Verdict
-		var err error
-		rules := l.value.Authorizer
-		if s := l.value.source; s == nil {
-			v = verdictOf(rules, c, action, topic)
-		} else if s.concerns(c, action) {
-			v, rules, err = s.evaluate(ctx, c, key)
-		}
-		consulted = append(consulted, rules)
-		if addStep(l.name, v, began, err) {
-			if r, ok := l.value.Authorizer.(RuleNamer); ok {
-				steps[len(steps)-1].Rule = r.RuleFor(c, action, topic)
-			}
-			return v == Allow, steps
-		}
-	}
-	if action == ActionReplay { // ACLNoMatch does not apply
-		return true, steps
-	}
-	last := e.ExplainNoMatch(c, action, consulted...)
-	return last.Verdict == Allow, append(steps, last)
-}
-
-// evaluate queries s directly, without its auth pool or a cache. It also returns the rules of a RuleSource.
-func (s *source) evaluate(ctx context.Context, c *ClientInfo, key aclKey) (Verdict, Authorizer, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.pool.limits().Timeout)
-	defer cancel()
-	q := aclLookup{source: s, client: *c, key: key}
-	r := q.call(ctx)
-	switch {
-	case r.err != nil && (s.failsOpen(r.err) || ctx.Err() == context.DeadlineExceeded && s.failsOpen(errTimedOut)):
-		return Ignore, nil, r.err
-	case r.err != nil:
-		return Deny, nil, r.err
-	case r.rules != nil:
-		return verdictOf(r.rules, c, key.action, key.topic), r.rules, nil
-	}
-	return r.verdict, nil, nil
 }

@@ -215,10 +215,10 @@ func TestTopicSource(t *testing.T) {
 		p.say(ack(packet.TypePubrel, 2), pub("a/2", "no", 0, 0), pub("a/1", "three", 0, 0))
 		s.expect("a/1", "three", 0)
 		w.e.CleanACL("p", "a/1")
-		db.expect(t, "p", lookupResult{}) // the refresh of the subscription that overlaps the topic
+		db.expect(t, "p", lookupResult{}) // the refresh of the subscriptions, whose rules also serve the next message
 		web.expect(t, "p subscribe a/+", lookupResult{verdict: Allow})
+		web.expect(t, "p subscribe b", lookupResult{verdict: Allow})
 		p.say(pub("a/1", "four", 0, 0))
-		db.expect(t, "p", lookupResult{})
 		web.expect(t, "p publish a/1", lookupResult{verdict: Deny})
 		s.silent()
 		if got := db.questions() + web.questions(); got != "" {

@@ -41,26 +41,14 @@ func (a *aclCache) catchUp(e *Engine, c *Conn, changes uint64) {
 // usernames for which changed returns true. Unless among is nil, each of them is a spelling of one of its names, and the
 // other sessions cost no time. It does not clear cached decisions. changed must not block.
 func (e *Engine) ReviseUsers(ctx context.Context, rules Authorizer, among []string, changed func(username string) bool) error {
-	v := &e.revocation
-	for {
-		// The number stays, so sessions that comply with it are not checked again. The later time covers the sessions
-		// that cannot be checked now, and those that arrive from other nodes.
-		old, r := v.revision.Load(), &revision{rules: rules, at: time.Now().UnixNano()}
-		if old != nil {
-			r.number = old.number
-		} else {
-			r.number = v.revisions.Add(1)
+	e.revocation.revision.Store(&revision{at: time.Now().UnixNano()}) // for the sessions that arrive from other nodes
+	return e.recheckSessions(ctx, among, func(s *Session) bool {
+		isConcerned := changed(s.names().Username)
+		if isConcerned {
+			s.markOutdated(byRules)
 		}
-		if v.revision.CompareAndSwap(old, r) {
-			return e.recheck(ctx, r, among, func(s *Session) bool {
-				concerned := changed(s.names().Username)
-				if concerned {
-					s.revised.Store(0)
-				}
-				return concerned
-			})
-		}
-	}
+		return isConcerned
+	})
 }
 
 // eachSessionOfUsers is like eachClientSession. Unless usernames is nil, it may skip the sessions of other users.

@@ -35,15 +35,15 @@ func (c *Conn) findCongestedSource(hs *handshake, d *Decision) *source {
 	if hasWaited || hs.connect.Will == nil || d.Superuser || d.Rules != nil {
 		return nil
 	}
-	for _, entry := range c.l.e.authorizers.get() {
-		s := entry.value.source
+	for _, entry := range c.l.e.authorizers.values() {
+		s := sourceOf(&entry)
 		if s == nil || s.turns.failing.Load() {
 			continue
 		}
 		if _, queued := s.pool.Load(); queued < minAccessBacklog {
 			continue
 		}
-		if info := c.describeRefused(hs); s.concerns(&info, ActionPublish) {
+		if info := c.describeRefused(hs); s.Concerns(&info, ActionPublish) {
 			return s
 		}
 	}

@@ -1,12 +1,19 @@
 package engine
 
 import (
-	"maps"
 	"slices"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/internal/clientattr"
 	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 )
+
+// Attributes are facts about a client that its zone or its authenticator provides, such as the claims of a token. They are
+// immutable. A nil *Attributes is valid and empty.
+type Attributes = permission.Attributes
+
+// NewAttributes returns Attributes with a copy of m, or nil if m is empty.
+func NewAttributes(m map[string]string) *Attributes { return permission.NewAttributes(m) }
 
 // Attributes are not persisted. Each login computes them again, and a session without a login is never judged by them.
 // Only a restored will needs them, and gets those that follow from its client's names.
@@ -41,27 +48,6 @@ func (e *Engine) AttributesByName(c *ClientInfo) *Attributes {
 	}))
 }
 
-// With returns the attributes of a connecting client together with those of its login, which take precedence.
-func (a *Attributes) With(ofLogin *Attributes) *Attributes {
-	if a == nil {
-		return ofLogin
-	}
-	merged := &Attributes{m: a.m, initial: a}
-	if ofLogin != nil {
-		merged.m = a.Map()
-		maps.Copy(merged.m, ofLogin.m)
-	}
-	return merged
-}
-
-// renewed returns the attributes after a re-authentication, which replaces only those of the previous login.
-func (a *Attributes) renewed(ofLogin *Attributes) *Attributes {
-	if a == nil {
-		return ofLogin
-	}
-	return a.initial.With(ofLogin)
-}
-
 // attributesDeny reports whether a restored copy of the will might be allowed although the client's real attributes, or the
 // denials for its unverified username, deny it.
 func (c *Conn) attributesDeny(b *Batch, hs *handshake, w *will) bool {
@@ -70,7 +56,7 @@ func (c *Conn) attributesDeny(b *Batch, hs *handshake, w *will) bool {
 		return false
 	}
 	info := c.describeAdmitted(hs)
-	allow, q := b.e.permittedWith(&info, &c.acl, ActionPublish, w.m.Topic, optionsOf(w.m.QoS, w.m.Retain), b.now)
+	allow, q := b.e.permitted(&info, &c.acl, w.request(), b.now)
 	if q == nil {
 		return !allow
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
@@ -54,7 +55,7 @@ func TestMountpointWithAttribute(t *testing.T) {
 		if site, _ := login.seen.Get("site"); site != "%c" || c.mountpoint != want {
 			t.Errorf("password %q: the login saw the site %q, and the mountpoint is %q, want %q", password, site, c.mountpoint, want)
 		}
-		if got := c.attributes().renewed(nil).Map(); got["site"] != "%c" || got["id"] != "c" {
+		if got := permission.RenewAttributes(c.attributes(), nil).Map(); got["site"] != "%c" || got["id"] != "c" {
 			t.Errorf("after a re-authentication without attributes: got %v", got)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
@@ -103,9 +104,9 @@ func (c *Conn) applyAuthStep(b *Batch, hs *handshake, step AuthStep) Next {
 		return Stop
 	}
 	c.hs = nil
-	step.Decision.Attributes = c.attributes().renewed(step.Decision.Attributes)
+	step.Decision.Attributes = permission.RenewAttributes(c.attributes(), step.Decision.Attributes)
 	c.applyLogin(step.Decision)
-	c.session.updateGate()
+	c.recheckReauthenticated(b)
 	b.described = nil
 	return c.sendAuth(b, packet.Auth{Code: packet.Success, Method: c.method, Data: step.Data})
 }

@@ -1,43 +1,10 @@
 package engine
 
 import (
-	"maps"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
-
-// Attributes are facts about a client that its zone or its authenticator provides, such as the claims of a token. They are
-// immutable. A nil *Attributes is valid and empty.
-type Attributes struct {
-	m       map[string]string
-	initial *Attributes // the part that the zone has provided, or nil
-}
-
-// NewAttributes returns Attributes with a copy of m, or nil if m is empty.
-func NewAttributes(m map[string]string) *Attributes {
-	if len(m) == 0 {
-		return nil
-	}
-	return &Attributes{m: maps.Clone(m)}
-}
-
-// Get returns the value of an attribute and whether it exists.
-func (a *Attributes) Get(name string) (value string, ok bool) {
-	if a == nil {
-		return "", false
-	}
-	value, ok = a.m[name]
-	return value, ok
-}
-
-// Map returns a copy of the attributes, which is never nil.
-func (a *Attributes) Map() map[string]string {
-	if a == nil {
-		return map[string]string{}
-	}
-	return maps.Clone(a.m)
-}
 
 // lease disconnects a client when its login expires; see Decision.Until. Few clients have one, so it is stored in
 // clientAccess rather than in every Conn.

@@ -11,6 +11,7 @@ import (
 // operations that change it are functions, because importers would compile methods again.
 type chain[T any] struct {
 	entries atomic.Pointer[[]chainEntry[T]] // in evaluation order; never modified in place
+	bare    atomic.Pointer[[]T]             // the values of entries
 
 	mu    sync.Mutex
 	next  int      // number of the last entry added; guarded by mu
@@ -26,6 +27,13 @@ type chainEntry[T any] struct {
 func (c *chain[T]) get() []chainEntry[T] {
 	if entries := c.entries.Load(); entries != nil {
 		return *entries
+	}
+	return nil
+}
+
+func (c *chain[T]) values() []T {
+	if values := c.bare.Load(); values != nil {
+		return *values
 	}
 	return nil
 }
@@ -63,6 +71,11 @@ func storeChain[T any](c *chain[T], entries []chainEntry[T]) {
 		bSequence, bRank := chainSortKey(c, b)
 		return cmp.Or(cmp.Compare(bSequence, aSequence), cmp.Compare(aRank, bRank), cmp.Compare(b.number, a.number))
 	})
+	values := make([]T, len(entries))
+	for i := range entries {
+		values[i] = entries[i].value
+	}
+	c.bare.Store(&values)
 	c.entries.Store(&entries)
 }
 

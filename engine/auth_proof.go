@@ -87,10 +87,10 @@ type NameDependent interface {
 func FindGrantByName(e *Engine, chosen Names, clients []ClientInfo) (found bool, opaque string) {
 	var all []Authorizer
 	for _, entry := range e.authorizers.get() {
-		if _, ok := entry.value.Authorizer.(NameDependent); !ok {
+		if _, ok := entry.value.Rules.(NameDependent); !ok {
 			opaque = entry.name
 		}
-		all = append(all, entry.value.Authorizer)
+		all = append(all, entry.value.Rules)
 	}
 	for _, client := range clients {
 		if c := e.connOf(client.ClientID); c != nil {
@@ -114,8 +114,8 @@ func (c *Conn) listOwnRules() []Authorizer {
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	all := []Authorizer{access.loginRules}
-	for _, fetched := range access.rules {
-		all = append(all, fetched.rules)
+	for _, fetched := range access.lists() {
+		all = append(all, fetched.Rules)
 	}
 	return all
 }

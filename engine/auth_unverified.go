@@ -3,7 +3,8 @@ package engine
 import (
 	"fmt"
 	"strings"
-	"sync/atomic"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 )
 
 // Some logins work with any username, such as a token without a claim for it. With Settings.VerifyUsernames, such a name gives no rights.
@@ -26,25 +27,13 @@ func (c *Conn) hasUnverifiedUsername() bool {
 }
 
 // mayImpersonate reports whether c has proved neither of its names, while the last login of s may have proved the same username.
+// sessions.mu is held.
 func (c *Conn) mayImpersonate(s *Session) bool {
 	if !c.hasUnverifiedUsername() || c.verified&NameClientID != 0 {
 		return false
 	}
-	s.e.sessions.mu.RLock()
-	defer s.e.sessions.mu.RUnlock()
 	verified, _, isKnown := s.knownLogin()
 	return !isKnown || verified&NameUsername != 0
-}
-
-// WithoutUnverifiedUsername returns c without its username, if that is unverified. Stores and other nodes get the author of a will in
-// this form, because they do not record what its login has verified.
-func (c *ClientInfo) WithoutUnverifiedUsername() *ClientInfo {
-	if !c.UnverifiedUsername {
-		return c
-	}
-	nameless := *c
-	nameless.Username, nameless.HasUsername, nameless.UnverifiedUsername = "", false, false
-	return &nameless
 }
 
 const unverifiedMountText = "the mountpoint contains the username, which the login has not verified"
@@ -61,15 +50,15 @@ func (e *Engine) ReportUnverifiedUsername(c *ClientInfo, topic string) {
 	})
 }
 
-// noteDenial raises that alarm if a denied request would be allowed with a verified username. It queries no source.
-func (e *Engine) noteDenial(p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) {
-	if !c.UnverifiedUsername || e.unverified.event.Load() != nil {
+// noteUnverifiedDenial raises that alarm if a denied request would be allowed with a verified username. It queries no source.
+func (e *Engine) noteUnverifiedDenial(who permission.Principal, r permission.Request, answers packetAnswers) {
+	if e.unverified.event.Load() != nil {
 		return
 	}
-	trusted := *c
+	policy, trusted := e.policy(), *who.Client
 	trusted.UnverifiedUsername = false
-	if v, _, _ := e.evaluateChain(e.authorizers.get(), p, &trusted, key, now); v == Allow {
-		e.ReportUnverifiedUsername(c, key.topic)
+	if policy.Decide(permission.Principal{Client: &trusted, Rules: who.Rules}, r, &answers, nil).Verdict == Allow {
+		e.ReportUnverifiedUsername(who.Client, r.Name)
 	}
 }
 

@@ -60,8 +60,7 @@ type Conn struct {
 	method        string // enhanced authentication method, if any
 	will          *will  // guarded by mu
 
-	loggedRefusal  bool // see refuseFilter; changed by the driver
-	fetchesAnswers bool // see fetchAnswers; guarded by the session's subMu
+	loggedRefusal bool // see refuseFilter; changed by the driver
 
 	ended      atomic.Bool   // end was called
 	unhandled  atomic.Int32  // messages that a pause delays

@@ -42,11 +42,12 @@ type Batch struct {
 	members  []*sub            // members of share groups that have joined, left, connected or disconnected
 	unfit    []unfitDelivery   // deliveries of share groups that their members cannot take
 	withheld []firstWithheld
-	vec      [][]byte // scratch: argument of Transport.Write
-	receipt  receipt  // publisher of the next injected message, if it has a receipt
-	willOf   int64    // the number of the connection whose will is being injected, or 0
-	wanted   Position // highest store position that anything in this round waits for
-	pressing bool     // more than an unhurried PUBACK waits for the current input; see durable_sharing.go
+	answers  packetAnswers // of the decision that Conn.allowed is making
+	vec      [][]byte      // scratch: argument of Transport.Write
+	receipt  receipt       // publisher of the next injected message, if it has a receipt
+	willOf   int64         // the number of the connection whose will is being injected, or 0
+	wanted   Position      // highest store position that anything in this round waits for
+	pressing bool          // more than an unhurried PUBACK waits for the current input; see durable_sharing.go
 	sharing  sharedCommit
 
 	topics      *topicCache    // match results by topic; nil until first used

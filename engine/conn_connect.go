@@ -38,8 +38,6 @@ type handshake struct {
 	lookup     *aclLookup        // the ACL lookup that work performs, if any
 	lastPool   *authPool         // the pool of the latest call for the login
 	recheck    *recheck          // set when the client resumes a session of another user or mountpoint
-	revised    *Session          // the session that reviseBeforeResume has checked
-	reprieve   reprieve          // applies once the client has that session
 	straying   *Session          // see strayingSession
 	proof      ownerProof
 	replaced   *Conn  // the connection that this one has ended, or nil
@@ -548,9 +546,6 @@ func (c *Conn) findSession(b *Batch, hs *handshake) Next {
 // calls the hooks and starts delivering queued messages.
 func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	e, z := b.e, c.zone.load()
-	if s := c.sessionToRevise(b, hs); s != nil {
-		return c.reviseBeforeResume(b, hs, s)
-	}
 	hs.straying, hs.proof = c.strayingSession(hs), c.proofToStore()
 	o, code := e.open(b, c, hs)
 	if o.otherUser != nil {
@@ -587,9 +582,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	c.hs = nil
 	s := c.session
 	if o.present && c.ofClient() {
-		s.gateResumed(c)
-		s.reactivate(b, hs.reprieve)
-		c.suspendProvisional()
+		c.recheckResumed(b)
 	}
 	if o.imported && (hs.resubscribe || s.subs.len.Load() == 0) { // Session Present = 0 makes the client subscribe again
 		o.present = false
@@ -629,7 +622,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 		e.admission.admitted.Add(1)
 		e.fireSessionHooks(s, o.present)
 		c.fireConnected()
-		c.catchUpRevocations(b, hs, o.present)
+		c.catchUpRevocations(b, hs)
 	}
 	if c.ended.Load() {
 		return Stop

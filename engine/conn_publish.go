@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
@@ -111,7 +112,7 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 			return ReadOn
 		}
 	}
-	if !c.allowed(b, ActionPublish, en.topic, optionsOf(p.QoS, p.Retain)) {
+	if !c.allowed(b, ActionPublish, en.topic, permission.OptionsOf(p.QoS, p.Retain)) {
 		if b.unknown != nil {
 			return c.postponePublish(b, p, en.topic, first)
 		}

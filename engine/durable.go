@@ -233,12 +233,13 @@ func (s *Session) putSub(b *Batch, u, old *sub) {
 
 // repeats reports whether u replaces old without changing its stored form. The session's mu is held.
 func (u *sub) repeats(old *sub) bool {
-	return old != nil && old != u && old.Subscription == u.Subscription && u.feed == nil && u.reader == nil && old.reader == nil && !old.isDoubted()
+	return old != nil && old != u && old.Subscription == u.Subscription && u.feed == nil && u.reader == nil && old.reader == nil && !old.needsCheck() &&
+		old.storesAssigned == u.storesAssigned
 }
 
 // record returns the stored form of u. The session's mu is held.
 func (u *sub) record() *StoredSubscription {
-	x := &StoredSubscription{Subscription: u.Subscription}
+	x := &StoredSubscription{Subscription: u.Subscription, Assigned: u.storesAssigned}
 	if f := u.feed; f != nil {
 		x.Owed, x.Given = f.owed, f.given
 	} else if u.reader != nil {

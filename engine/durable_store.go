@@ -177,6 +177,8 @@ type StoredSubscription struct {
 	Subscription
 	Owed  bool   // retained messages remain to be delivered
 	Given string // they have been delivered up to this topic, in name order; "" for none. A replay subscription has its position here.
+	// Assigned means that it was made by Engine.Subscribe. If a Store loses this field, the client's next login checks the subscription.
+	Assigned bool
 }
 
 // StoredArrival is the state of a session's move to this node. design/MOVE.md describes the protocol. Marked, Done and Later

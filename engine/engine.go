@@ -17,6 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/inflight"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/ordered"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/retained"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/timerwheel"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -106,7 +107,7 @@ type Engine struct {
 	shares                           shares
 	hooks                            hookTable
 	authenticators                   chain[authEntry]
-	authorizers                      chain[accessEntry]
+	authorizers                      chain[permission.Entry]
 	willsInProgress                  willsInProgress
 	waitingWills                     waitingWills
 	revocation                       revocation

@@ -17,8 +17,10 @@ func (e *Engine) InstallArrival(clientID string) byte {
 // HasHandler reports whether a goroutine is handling the login or the input of c.
 func (c *Conn) HasHandler() bool { return c.hasHandler() }
 
-// HasGate reports whether the deliveries of a session are checked.
-func HasGate(e *Engine, id string) bool { return e.sessionOf(id).gate.Load() != nil }
+// ChecksDeliveries reports whether the deliveries of a session are checked.
+func ChecksDeliveries(e *Engine, id string) bool {
+	return e.sessionOf(id).permissions.Load().Listing() != nil
+}
 
 // ForwardRound subscribes a client to filter, and returns a round of BenchmarkForward with its number of messages.
 func ForwardRound(b *testing.B, rules Authorizer, filter string, qos packet.QoS) (e *Engine, round func(), messages int) {
@@ -31,8 +33,13 @@ func ForwardRound(b *testing.B, rules Authorizer, filter string, qos packet.QoS)
 
 // IsRefreshing reports whether subscriptions wait to be checked against new answers of the ACL sources.
 func IsRefreshing(e *Engine) bool {
-	q := &e.revocation.refreshes
+	q := &e.revocation.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.isRunning
+	for _, l := range q.lanes {
+		if l.workers > 0 {
+			return true
+		}
+	}
+	return false
 }

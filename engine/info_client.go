@@ -1,53 +1,20 @@
 package engine
 
 import (
-	"net/netip"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// ClientInfo describes a connected client.
-type ClientInfo struct {
-	ClientID    string
-	Username    string
-	HasUsername bool
-	Peer        netip.AddrPort
-	Local       netip.AddrPort
-	CleanStart  bool
-	ProtoName   string         // "MQTT", "MQIsdp", or ListenerOptions.ProtoName
-	ProtoVer    packet.Version // 3, 4 or 5
-	KeepAlive   uint16         // the effective value in seconds
-	ConnectedAt time.Time
-	Zone        string
-	Listener    string // name of the listener
-	Protocol    string // the listener's protocol, such as "mqtt:tcp"
-	Mountpoint  string // "" if there is none
-	Tenant      string // "" if there is none; otherwise ClientID and Username have its prefix, and Mountpoint is within it
-	Superuser   bool
-	Bridge      bool // the client set the bridge bit of the protocol level
-	PeerCert    *PeerCert
-	Attributes  *Attributes // set by the authenticator; may be nil
-	WillTopic   string      // "" if there is no will
-	Counters    ClientCounters
-	// Connection orders the connections of a client: it is greater than that of every earlier connection, on any node.
-	// It is less than 2^53.
-	Connection int64
-	// FoldUsername and FoldClientID say that the client's login may accept other spellings of the name, so deny rules
-	// and bans compare it by its folded key (ignoring case, accents, blanks and width).
-	FoldUsername, FoldClientID bool
-	// UnverifiedUsername says that the client could have sent any username. An Authorizer or a source must not grant anything
-	// because of it, but applies the denials for it. See Settings.VerifyUsernames.
-	UnverifiedUsername bool
-}
+// ClientInfo describes a connected client. "go doc ./engine/internal/permission ClientInfo" lists its fields.
+type ClientInfo = permission.ClientInfo
 
 // ClientCounters counts the traffic of one connection.
-type ClientCounters struct {
-	BytesReceived, BytesSent       int64
-	PacketsReceived, PacketsSent   int64
-	MessagesReceived, MessagesSent int64
-	BytesWaiting                   int64 // pending output
-}
+type ClientCounters = permission.ClientCounters
+
+// PeerCert holds the CommonName, the Subject and the DER form of a verified client certificate.
+type PeerCert = permission.PeerCert
 
 // SessionInfo describes a connected or offline session.
 type SessionInfo struct {

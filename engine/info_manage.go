@@ -72,9 +72,19 @@ func (e *Engine) PinSession(ctx context.Context, id string) (known bool, release
 }
 
 // Subscribe adds a subscription to a connected or offline session, and delivers the matching retained messages. It
-// bypasses the access rules, until they change (see ReviseAccess), and Hooks.Subscribe. x.Filter may start with $share/ or $queue/. The error wraps
-// [ErrNotFound], [ErrBadTopic] or [ErrQuota].
-func (e *Engine) Subscribe(id string, x Subscription) error {
+// bypasses Hooks.Subscribe, and the access rules until they change (see ReviseAccess) or another user resumes the session. x.Filter may
+// start with $share/ or $queue/. The error wraps [ErrNotFound], [ErrBadTopic] or [ErrQuota].
+func (e *Engine) Subscribe(id string, x Subscription) error { return e.subscribe(id, x, true) }
+
+// SubscribeAsClient is like Subscribe, for a plugin that has checked the access rules itself or uses ExemptSubscriptions. Each login of the
+// client checks the subscription like its own.
+func (e *Engine) SubscribeAsClient(id string, x Subscription) error { return e.subscribe(id, x, false) }
+
+// SetAssignedCheck is for a cluster whose members may not all know StoredSubscription.Assigned. While supported returns false, a new
+// subscription is stored without that field. It is called with no lock held.
+func (e *Engine) SetAssignedCheck(supported func() bool) { e.revocation.storesAssigned.set(supported) }
+
+func (e *Engine) subscribe(id string, x Subscription, isAssigned bool) error {
 	if x.Share == "" {
 		group, filter, _, ok := topic.ParseShare(x.Filter)
 		if !ok {
@@ -105,7 +115,9 @@ func (e *Engine) Subscribe(id string, x Subscription) error {
 	}
 	b := e.borrowBatch()
 	defer b.release()
-	switch _, code := e.addSub(b, s, x); {
+	u, supported := newSub(s, x), e.revocation.storesAssigned.get()
+	u.assigned, u.storesAssigned = isAssigned, isAssigned && (supported == nil || supported())
+	switch _, code := e.addSubOf(b, nil, u, nil); {
 	case code == packet.QuotaExceeded:
 		return fmt.Errorf("subscribe %q: %w", id, ErrQuota)
 	case code == packet.ServerBusy:

@@ -38,6 +38,8 @@ type Vitals struct {
 	Oldest        time.Time     // when the oldest queued message was queued, or else the oldest in-flight one was sent
 	Dropped       int64         // messages dropped because the queue was full
 	Unfit         int64         // messages dropped because they had expired, or exceeded the client's Maximum Packet Size
+	Denied        int64         // queued and unacknowledged messages dropped because the client had lost the right to them
+	Withheld      int64         // messages whose topics an access rule hides from the client's filters
 	AckTime       time.Duration // moving average of the acknowledgement latency since the last mark, or 0
 	Unanswered    time.Time     // when the oldest unacknowledged message was sent; zero if there is none
 
@@ -110,6 +112,10 @@ func (s *Session) vitals(v *Vitals, mark bool) {
 	})
 	v.Queue, v.QueueBytes64, v.OnDisk, v.Inflight, v.Dropped = st.queued, st.bytes, st.paged, st.inflight, st.dropped
 	v.QueueBytes, v.Unfit = clampToInt(st.bytes), int64(s.unfit.Load())
+	v.Denied, v.Withheld = 0, 0
+	if access := s.access.Load(); access != nil {
+		v.Denied, v.Withheld = access.denied.Load(), access.withheld.Load()
+	}
 	c := st.conn
 	if oldest != 0 {
 		v.Oldest = s.e.timeline.Time(oldest)

@@ -133,5 +133,7 @@ func (b *Batch) droppedUnread(s *Session, n int, reason string) {
 func (s *Session) countUnfit(n int, reason string) {
 	if s != nil && (reason == DropExpired || reason == DropTooLarge) {
 		s.unfit.Add(uint32(n))
+	} else if s != nil && reason == DropDenied {
+		s.ensureAccess().denied.Add(int64(n))
 	}
 }

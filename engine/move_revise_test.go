@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
@@ -42,11 +43,14 @@ func TestSuspensionSurvivesRestart(t *testing.T) {
 	}
 }
 
-// The check of all sessions that follows a start runs in the background.
-func TestRestoredSessionThatIsNewerThanTheRulesReturnsBeforeTheCheck(t *testing.T) {
+// A start is no change of the rules, so it does not end a subscription from an API.
+func TestRestoredSessionThatIsNewerThanTheRulesKeepsItsAssignedSubscription(t *testing.T) {
 	w := newWorld(t)
 	ann := w.connect(packet.V5, "id", user("ann"))
-	ann.say(sub("ann/#", 1), sub("news/#", 1))
+	ann.say(sub("news/#", 1))
+	if err := w.e.Subscribe("id", engine.Subscription{Filter: "ann/#", QoS: 1}); err != nil {
+		t.Fatal(err)
+	}
 	ann.hangUp()
 	w.commit()
 	w.crash(0)

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/pagefile"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 )
 
@@ -22,9 +23,9 @@ type backlogSearch struct {
 	sort   uint32 // the number of that sort, or a size with queue.SizeSort; 0 for all messages
 	owners *keyOwners
 
-	// If gate is set, those are only the messages that it does not hide, up to a packetSize of limit. sort is then the gate's number.
-	gate  *gate
-	limit int
+	// If permissions is set, those are only the messages that it does not hide, up to a packetSize of limit. sort is then its number.
+	permissions *permission.Permissions
+	limit       int
 }
 
 func searchAll(h *sub) backlogSearch { return backlogSearch{group: h.group, holder: h.s, name: h.name} }
@@ -38,15 +39,15 @@ func searchUpTo(h *sub, limit int) backlogSearch {
 	return x
 }
 
-// forGate narrows the result of searchUpTo to the messages that a member with the gate g may receive. g may be nil.
-func (x backlogSearch) forGate(g *gate) backlogSearch {
-	if g == nil {
+// within narrows the result of searchUpTo to the messages that a member with the permissions p may receive. p may be nil.
+func (x backlogSearch) within(p *permission.Permissions) backlogSearch {
+	if p.Listing() == nil {
 		return x
 	}
 	if x.limit = math.MaxInt32; x.sort != 0 {
 		x.limit = int(x.sort &^ queue.SizeSort)
 	}
-	x.gate, x.sort = g, g.search
+	x.permissions, x.sort = p, p.Number
 	return x
 }
 
@@ -54,8 +55,8 @@ func (x *backlogSearch) mayBeIn(p *page) bool { return p.MayHave(x.name, x.sort)
 
 // wants reports whether m, which is a message of the group, has to leave the holder.
 func (x *backlogSearch) wants(m *Message) bool {
-	if x.gate != nil {
-		return packetSize(m) <= x.limit && !x.gate.hides(m.Topic)
+	if x.permissions != nil {
+		return packetSize(m) <= x.limit && !x.permissions.Hides(m.Topic)
 	}
 	if x.sort&queue.SizeSort != 0 {
 		return packetSize(m) <= int(x.sort&^queue.SizeSort)

@@ -54,7 +54,7 @@ func (s *Session) startFeed(u *sub, owed bool) {
 func (s *Session) resumeFeed(u *sub, x *StoredSubscription) {
 	x, state := x.cutStanding()
 	u.suspended.Store(state == subSuspended)
-	u.provisional = state == subProvisional
+	u.provisional, u.assigned, u.storesAssigned = state == subProvisional, x.Assigned, x.Assigned
 	if at := storedPosition(x); at != nil {
 		s.startReader(u, at)
 	} else if x.Owed {

@@ -39,8 +39,13 @@ type sub struct {
 	maxPacket uint32
 	// partial says that the access rules were hiding topics from the filter when they last granted it. Guarded by Session.subMu.
 	partial bool
-	// provisional says that the next login has to check the filter; see access_offline.go. Changed with Session.subMu and mu held.
+	// provisional says that the next login has to check the filter; see subProvisional. Changed with Session.subMu and mu held.
 	provisional bool
+	// assigned says that an operator has made the subscription, so a login does not suspend it. storesAssigned says that the store has
+	// that fact too. Changed like provisional.
+	assigned, storesAssigned bool
+	// wasAllowed says that the rules have allowed it for the present login. Guarded by Session.subMu.
+	wasAllowed bool
 	// suspended says that the access rules deny the filter; see access_suspend.go. Changed with Session.subMu and node.mu held.
 	suspended atomic.Bool
 	// keys identifies a node's connected members in a group that hashes, in the form of groupState.members. Guarded by

@@ -9,6 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/packetid"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
@@ -28,22 +29,22 @@ type Session struct {
 	zone        atomic.Pointer[zoneRef]
 	createdAt   int64 // wall time, as a Unix time in nanoseconds
 	timer       timer
-	conn        atomic.Pointer[Conn]           // changed with sessions.mu and mu held
-	link        *linkSession                   // the state of a kindLink, or nil
-	outbox      *Outbox                        // the state of a kindOutbox, or nil
-	stream      *stream                        // the state of a kindStream, or nil
-	moving      atomic.Pointer[moving]         // set while the session moves between nodes
-	bound       atomic.Pointer[bound]          // set while it is above its share of disk or memory; changed with mu held
-	screen      atomic.Pointer[screen]         // set after a recheck has removed subscriptions
-	gate        atomic.Pointer[gate]           // nil while deliveries need no check; set with subMu held
-	mounting    atomic.Pointer[mounting]       // nil while it is unknown; see Session.mountpoint
-	persisted   atomic.Pointer[persistedState] // nil if the session is not persisted; changed with mu held
-	username    string                         // this and the next two are from the last connection; guarded by sessions.mu
+	conn        atomic.Pointer[Conn]                   // changed with sessions.mu and mu held
+	link        *linkSession                           // the state of a kindLink, or nil
+	outbox      *Outbox                                // the state of a kindOutbox, or nil
+	stream      *stream                                // the state of a kindStream, or nil
+	moving      atomic.Pointer[moving]                 // set while the session moves between nodes
+	bound       atomic.Pointer[bound]                  // set while it is above its share of disk or memory; changed with mu held
+	screen      atomic.Pointer[screen]                 // set after a recheck has removed subscriptions
+	permissions atomic.Pointer[permission.Permissions] // nil while deliveries need no check; set with subMu held
+	mounting    atomic.Pointer[mounting]               // nil while it is unknown; see Session.mountpoint
+	persisted   atomic.Pointer[persistedState]         // nil if the session is not persisted; changed with mu held
+	username    string                                 // this and the next two are from the last connection; guarded by sessions.mu
 	hasUsername bool
 	cleanStart  bool
 	subState    subState      // guarded by subMu
 	kind        sessionKind   // immutable
-	revised     atomic.Uint32 // number of the last revision of the access rules that it was checked against, or 0
+	outdated    atomic.Uint32 // see causes
 	successors  atomic.Int32  // see Conn.keepMemberships
 	unfit       atomic.Uint32 // messages that have expired or were too large for the client
 	sameUser    userRing      // guarded by sessions.mu
@@ -85,20 +86,20 @@ type Session struct {
 	sweepAt    int64         // when to remove expired messages from the queue; 0 if none can expire
 	detour     atomic.Uint32 // the detour bits; changed with mu held
 
-	subMu   sync.Mutex   // guards subs and subState; taken before router.mu and sessions.mu
-	shared  atomic.Int32 // number of shared subscriptions
-	subs    subTable
-	answers *sourceAnswers // nil unless an ACL source concerns the client; guarded by subMu
+	subMu  sync.Mutex   // guards subs and subState; taken before router.mu and sessions.mu
+	shared atomic.Int32 // number of shared subscriptions
+	subs   subTable
+	access atomic.Pointer[sessionAccess] // nil until it is needed
 }
 
 // subState has the flags of a session's subscriptions. They share a byte, which keeps a Session in its size class.
 type subState uint8
 
 const (
-	subsClosed  subState = 1 << iota // no further subscriptions are accepted
-	subsChanged                      // since the session was last offered to another node
-	subsDoubted                      // clear only if no subscription is suspended or provisional
-	subsStale                        // a refresh is due when the client returns; see access_refresh.go
+	subsClosed     subState = 1 << iota // no further subscriptions are accepted
+	subsChanged                         // since the session was last offered to another node
+	subsNeedCheck                       // clear only if no subscription is suspended or provisional
+	subsCoverQueue                      // set only if an active subscription matches each undelivered message
 )
 
 func (f subState) has(flag subState) bool { return f&flag != 0 }
@@ -298,7 +299,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 	}
 	if s.queue.Len() == 0 {
 		s.setDetour(detourBacklog, false)
-		s.endDrainedGate()
+		s.endDrainedCheck()
 		s.queue.Trim(longQueue)
 		if s.stale != nil {
 			b.e.retainer.stale.list(b, s, s.stale)

@@ -202,6 +202,7 @@ func (r recordEdit) endArrival() {
 		next = &moving{out: out}
 	}
 	s.moving.Store(next)
+	s.recheckArrived()
 	if s.queue.Len() > offlineQueueLen { // the backlog of a client that was connected; see Session.limit
 		s.carried = int32(s.queue.Len())
 	}

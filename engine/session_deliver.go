@@ -517,11 +517,11 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 		b.dropped(c.session, k.refMessage(), DropDenied)
 		return dropped
 	}
-	if g := c.session.gate.Load(); g != nil {
-		if g.isWaiting() {
+	if p := c.session.permissions.Load(); p != nil {
+		if p.Waits {
 			return waiting
 		}
-		if g.hides(k.m.Topic) {
+		if c.session.refreshIfExpired(p, b.now); p.Hides(k.m.Topic) {
 			b.withhold(c.session, k.m.Topic)
 			return dropped
 		}
@@ -650,7 +650,7 @@ func (s *Session) foresee(b *Batch, k *fanout, d *delivery, from string, size in
 		if !c.mayReceive(k.m.Topic) {
 			return FateNone, qos, waiting
 		}
-		direct := !s.hasBacklog() && !s.gate.Load().isWaiting() && (qos == 0 || !s.windowFull(c, z))
+		direct := !s.hasBacklog() && !s.permissions.Load().IsWaiting() && (qos == 0 || !s.windowFull(c, z))
 		out := c.foresee(b, k, d, qos, size)
 		if out != FateQueued && (direct || out == FateTooLarge) {
 			return out, qos, waiting

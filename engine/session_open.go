@@ -61,6 +61,8 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 	if !o.present {
 		o.orphan = s
 		s = e.replace(b, s, c, id)
+	} else if c.ofClient() {
+		s.markOutdated(c.resumeCauses(s))
 	}
 	o.will = e.attach(b, c, hs, s)
 	if c.link != nil {
@@ -204,6 +206,7 @@ func (e *Engine) replace(b *Batch, orphan *Session, c *Conn, id string) *Session
 		e.sessions.byUser.remove(orphan)
 	}
 	s := e.newSession(&StoredSession{ClientID: id, CreatedAt: b.wall()}, c.zone.Load())
+	s.subState.set(subsCoverQueue, true)
 	if c.expiry > 0 && e.durable.store != nil {
 		e.makePersistent(s)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
@@ -22,14 +23,14 @@ import (
 // recheck is the state of checking another user's session against one client's access rules.
 type recheck struct {
 	client  ClientInfo
-	pending []accessCheck // of the filters and topics that are still to be checked
-	allowed map[accessCheck]bool
+	pending []permission.Request // of the filters and topics that are still to be checked
+	allowed map[permission.Request]bool
 	cleared *Session // the session from which everything denied has been removed
 }
 
 // recheckSession checks the content of s against the client's access rules, and then calls findSession again.
 func (c *Conn) recheckSession(b *Batch, hs *handshake, s *Session) Next {
-	r := &recheck{client: c.describeAdmitted(hs), allowed: map[accessCheck]bool{}}
+	r := &recheck{client: c.describeAdmitted(hs), allowed: map[permission.Request]bool{}}
 	hs.recheck = r
 	st := s.status()
 	size := st.queued - st.paged + st.inflight + int(s.subs.len.Load())
@@ -68,17 +69,17 @@ func (s *Session) contentNames() []string {
 }
 
 // contentChecks returns what the access rules must allow for the subscriptions and undelivered messages of s.
-func (s *Session) contentChecks() (checks []accessCheck) {
+func (s *Session) contentChecks() (checks []permission.Request) {
 	for _, name := range s.contentNames() {
 		for _, required := range s.e.withOriginals(name) {
-			checks = append(checks, accessCheck{ActionSubscribe, required})
+			checks = append(checks, permission.Request{Name: required, Action: ActionSubscribe})
 		}
 	}
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
 	for _, u := range s.subs.all() {
 		if u.reader != nil {
-			checks = append(checks, accessCheck{ActionReplay, replayName(u.Filter)})
+			checks = append(checks, permission.Request{Name: replayName(u.Filter), Action: ActionReplay})
 		}
 	}
 	return checks
@@ -99,11 +100,11 @@ func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 	r := hs.recheck
 	for ; len(r.pending) > 0; r.pending = r.pending[1:] {
 		k := r.pending[0]
-		if k.action == ActionSubscribe && !strings.HasPrefix(k.name, c.mountpoint) {
+		if k.Action == ActionSubscribe && !strings.HasPrefix(k.Name, c.mountpoint) {
 			r.allowed[k] = false
 			continue
 		}
-		allow, q := b.e.permitted(&r.client, &c.acl, k.action, k.name, b.now)
+		allow, q := b.e.permitted(&r.client, &c.acl, k, b.now)
 		switch {
 		case q == nil:
 			r.allowed[k] = allow
@@ -119,6 +120,16 @@ func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 	}
 	finishPacket(&c.acl)
 	return c.findSession(b, hs)
+}
+
+// allows reports whether the completed recheck has allowed u.
+func (r *recheck) allows(u *sub) bool {
+	for k := range u.requests {
+		if k.Options = 0; !r.allowed[k] {
+			return false
+		}
+	}
+	return true
 }
 
 // screen blocks messages that matched a subscription before a recheck removed it, but that another goroutine delivers
@@ -157,13 +168,9 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 	s.subMu.Lock() // held until the other user's connection can no longer subscribe
 	kept := &screen{generation: math.MaxUint64}
 	var removed []*sub
-	hs.reprieve = reprieve{}
 	for _, u := range s.subs.all() {
-		if u.isAllowed(func(k accessCheck) bool { return r.allowed[k] }) {
+		if r.allows(u) {
 			kept.filters = append(kept.filters, u.bare())
-			if u.isDoubted() {
-				hs.reprieve.subs = append(hs.reprieve.subs, u)
-			}
 		} else {
 			removed = append(removed, u)
 		}
@@ -181,15 +188,16 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 		}
 		s.screen.Store(&screen{e.router.generation.Load(), kept.filters})
 	}
+	s.endAssignments(b)
 	replayed := replayedBy(removed)
 	messages := s.removeMessages(b, false, func(name string) bool {
 		if replayed.covers(name) && !kept.covers(name) {
 			return true
 		}
-		if _, checked := r.allowed[accessCheck{ActionSubscribe, name}]; !checked { // it arrived during the recheck
+		if _, checked := r.allowed[permission.Request{Name: name, Action: ActionSubscribe}]; !checked { // it arrived during the recheck
 			return !kept.covers(name)
 		}
-		return slices.ContainsFunc(e.withOriginals(name), func(name string) bool { return !r.allowed[accessCheck{ActionSubscribe, name}] })
+		return slices.ContainsFunc(e.withOriginals(name), func(name string) bool { return !r.allowed[permission.Request{Name: name, Action: ActionSubscribe}] })
 	})
 	r.cleared = s
 	o, code = e.open(b, c, hs)

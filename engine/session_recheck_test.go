@@ -87,12 +87,15 @@ func TestOtherUserGetsOnlyWhatItsRulesAllow(t *testing.T) {
 	}
 }
 
-func TestSameUserKeepsSessionUnchecked(t *testing.T) {
+func TestSameUserKeepsItsDeniedSubscriptionsSuspended(t *testing.T) {
 	w := newWorld(t, zone(func(z *Zone) { z.RejectOtherUser = true }))
 	w.annsSession(packet.V5).hangUp()
 	w.send("dev/ann/1", "queued", 1)
 	w.e.AddAuthorizer("file", 0, aclFunc(func(*ClientInfo, Action, string) Verdict { return Deny }))
-	w.connect(packet.V5, "id", persistent, as("ann")).expect("dev/ann/1", "queued", 1)
+	w.connect(packet.V5, "id", persistent, as("ann")).silent()
+	if subs := w.e.SubscriptionsOf("id"); len(subs) != 2 || !subs[0].Suspended || !subs[1].Suspended {
+		t.Errorf("got %v, want two suspended subscriptions", subs)
+	}
 }
 
 func TestOtherUserStaysInItsMountpoint(t *testing.T) {

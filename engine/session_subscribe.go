@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/ordered"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
@@ -210,6 +211,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 		b.counts[SubscribeAuthError]++
 	}
 	b.e.indexSubs(s)
+	c.trimAnswers()
 	if x.denied && c.link == nil && c.zone.load().DenyActionCoversSubscribe && c.disconnectsOnDenial(b.e) {
 		c.end(b, ending{reason: ReasonNotAllowed, code: packet.NotAuthorized})
 		return Stop
@@ -296,18 +298,18 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 			if replay != nil {
 				name = replay.prefix + name
 			}
-			c.suspendRefused(b, name, x.QoS)
+			c.recheckRefused(b, name)
 		}
 		return c.refuseFilter(b, denied, f.QoS)
 	}
-	if !c.allowed(b, ActionSubscribe, bare, optionsOf(f.QoS, false)) {
+	if !c.allowed(b, ActionSubscribe, bare, permission.OptionsOf(f.QoS, false)) {
 		if replay != nil && b.unknown == nil {
 			at.reason = "the access rules deny the filter"
 		}
 		return refuse(bare)
 	}
 	for _, implied := range b.e.impliedFilters(bare) {
-		if !c.allowed(b, ActionSubscribe, implied, optionsOf(f.QoS, false)) {
+		if !c.allowed(b, ActionSubscribe, implied, permission.OptionsOf(f.QoS, false)) {
 			return refuse(implied)
 		}
 	}
@@ -344,11 +346,12 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		at.awaitsCuts = true
 		return packet.Success
 	}
-	if _, code := b.e.addSubOf(b, c.session, c, x, at.replay); code.Failed() {
+	if _, code := b.e.addSubOf(b, c, newSub(c.session, x), at.replay); code.Failed() {
 		return code
 	}
 	if b.e.revocation.revision.Load() != revision { // RecheckSubscriptions may have missed the new subscription
-		b.e.reviseLater(c.session)
+		c.session.markOutdated(byRules)
+		c.session.scheduleCheck(laneUrgent)
 	}
 	return packet.ReasonCode(x.QoS) // [MQTT-3.8.4-7]
 }
@@ -377,13 +380,13 @@ func unsubackCode(code packet.ReasonCode) packet.ReasonCode {
 // retained messages. It sets b.reply.routeVersion. The caller must call indexSubs and feed afterwards. ServerBusy means that the other nodes do
 // not acknowledge new routes.
 func (e *Engine) addSub(b *Batch, s *Session, x Subscription) (existed bool, code packet.ReasonCode) {
-	return e.addSubOf(b, s, nil, x, nil)
+	return e.addSubOf(b, nil, newSub(s, x), nil)
 }
 
-// addSubOf is addSub on behalf of the connection c, which may be nil. It fails if another user has taken s over. replay is
-// set for a replay subscription.
-func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay *replayRequest) (existed bool, code packet.ReasonCode) {
-	u := newSub(s, x)
+// addSubOf is addSub for the new subscription u, on behalf of the connection c, which may be nil. It fails if another user has taken
+// the session over. replay is set for a replay subscription.
+func (e *Engine) addSubOf(b *Batch, c *Conn, u *sub, replay *replayRequest) (existed bool, code packet.ReasonCode) {
+	s, x := u.s, u.Subscription
 	s.subMu.Lock()
 	if s.subState.has(subsClosed) || s.isStub() || (c != nil && s.conn.Load() != c && s.names().Username != c.username) {
 		s.subMu.Unlock()
@@ -425,7 +428,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription, replay 
 		s.setDetour(detourFeed, true)
 		s.mu.Unlock()
 	}
-	s.gateSub(u)
+	s.addGrant(u)
 	e.router.insert(u, old) // [MQTT-3.8.4-4]
 	s.subs.put(u)
 	s.subState.set(subsChanged, true)
@@ -490,7 +493,7 @@ func newSub(s *Session, x Subscription) *sub {
 func (e *Engine) insertSub(u *sub) {
 	e.router.insert(u, nil)
 	u.s.subs.put(u)
-	u.s.noteDoubted(u)
+	u.s.noteStanding(u)
 	e.gaugeSub(u, 1)
 }
 
@@ -501,7 +504,7 @@ func (e *Engine) dropSub(s *Session, u *sub) {
 	}
 	e.router.remove(u)
 	s.subs.remove(u.name)
-	s.ungateSub(u)
+	s.endGrant(u)
 	e.gaugeSub(u, -1)
 	e.gaugeRoutes()
 }
@@ -533,7 +536,7 @@ func (e *Engine) cutSub(b *Batch, s *Session, name string) bool {
 		return false
 	}
 	e.dropSub(s, u)
-	s.trimGate()
+	s.trimPermissions()
 	s.subState.set(subsChanged, true)
 	s.subMu.Unlock()
 	s.endSub(b, u)
@@ -577,6 +580,18 @@ func (s *Session) noteSuspension(b *Batch, u *sub, provisional bool) {
 		u.reader.unpause()
 	}
 	s.putSub(b, u, u)
+}
+
+// endAssignments makes the subscriptions from an API those of the client, because they were meant for another user. s.subMu is held.
+func (s *Session) endAssignments(b *Batch) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, u := range s.subs.all() {
+		if u.assigned {
+			u.assigned, u.storesAssigned = false, false
+			s.putSub(b, u, u)
+		}
+	}
 }
 
 // handleUnsubscribe handles UNSUBSCRIBE. Deliveries in progress are completed [MQTT-3.10.4-3].

@@ -162,8 +162,8 @@ func (e *Engine) install(b *Batch, x *sessionSeed, admit func() error) (*Session
 		e.gaugeRoutes()
 		e.indexSubs(s)
 	}
-	if s.subState.has(subsDoubted) { // the rules may have been corrected while it was on its way
-		e.enqueueRefresh(s, "")
+	if s.subState.has(subsNeedCheck) { // the rules may have been corrected while it was on its way
+		s.scheduleCheck(laneCleared)
 	}
 	for _, at := range [...]int64{firstExpiryCheck(x.Expiry, x.expireAt), x.willAt} {
 		if at != 0 {
@@ -248,6 +248,9 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, over bool, w *w
 	}
 	if x.isBreak() {
 		s.noteBreak(b.now)
+	}
+	if expiry != 0 {
+		c.leaveAnswers()
 	}
 	s.setConn(nil)
 	s.expiry = expiry

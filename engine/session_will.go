@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
@@ -48,17 +49,18 @@ func restoredWill(w *StoredWill) *will {
 	return out
 }
 
+// request returns what the access rules must allow for w.
+func (w *will) request() permission.Request {
+	return permission.Request{Name: w.m.Topic, Action: ActionPublish, Options: permission.OptionsOf(w.m.QoS, w.m.Retain)}
+}
+
 // loginDenies reports whether the rules from the client's login deny its will.
 func (c *Conn) loginDenies(w *will, describe func() ClientInfo) bool {
-	a, h := accessOf(&c.acl)
-	if h == nil || c.superuser || !c.zone.load().EnableACL {
+	if _, h := accessOf(&c.acl); h == nil || c.bypassesRules() {
 		return false
 	}
-	info := describe()
-	client, name, ok := c.l.e.forRules(&info, w.m.Topic)
-	key := newACLKey(name, ActionPublish)
-	key.options = optionsOf(w.m.QoS, w.m.Retain)
-	return !ok || a.granted(client, key) == Deny
+	info, policy := describe(), c.l.e.policy()
+	return policy.Evaluate(c.loginRules(), &info, w.request()) == Deny
 }
 
 // newWill copies the will of a CONNECT.

@@ -108,8 +108,7 @@ func (b *Batch) tryWill(w *will, isPostponed bool) (q *aclLookup, done bool) {
 		return nil, true
 	}
 	if !e.allowsWill(w) {
-		e.log.Debug("will denied: its client is banned", "clientid", w.clientID, "topic", m.Topic)
-		b.counts[PublishAuthError]++
+		b.denyWill(w, "the client is banned")
 		return nil, true
 	}
 	if w.info != nil {
@@ -118,13 +117,12 @@ func (b *Batch) tryWill(w *will, isPostponed bool) (q *aclLookup, done bool) {
 			info = new(*info)
 			info.Attributes = e.AttributesByName(info)
 		}
-		allow, q := e.permittedWith(info, &w.acl, ActionPublish, m.Topic, optionsOf(m.QoS, m.Retain), b.now)
+		allow, q := e.permitted(info, &w.acl, w.request(), b.now)
 		if q != nil {
 			return q, false
 		}
 		if !allow {
-			e.log.Debug("will denied by access rules", "clientid", w.clientID, "topic", m.Topic)
-			b.counts[PublishAuthError]++
+			b.denyWill(w, "the access rules deny its topic")
 			return nil, true
 		}
 	}
@@ -149,6 +147,17 @@ func (b *Batch) tryWill(w *will, isPostponed bool) (q *aclLookup, done bool) {
 		e.log.Debug("will rejected", "clientid", w.clientID, "topic", m.Topic, "err", err)
 	}
 	return nil, true
+}
+
+// denyWill counts a will that is not published, and reports it like a refused PUBLISH. Its device would otherwise seem online forever,
+// without a trace.
+func (b *Batch) denyWill(w *will, why string) {
+	b.e.log.Debug("will denied", "clientid", w.clientID, "topic", w.m.Topic, "reason", why)
+	b.counts[PublishAuthError]++
+	client := ClientName{w.clientID, w.m.Username, w.m.HasUsername}
+	for _, h := range b.e.hooks.Load().happened {
+		h(ClientEvent{Kind: PublishRefused, Client: client, Code: packet.NotAuthorized, Topic: w.m.Topic, Text: "the will was not published: " + why})
+	}
 }
 
 // keepWill persists a will that has to wait, and reports whether the store has it.

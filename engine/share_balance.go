@@ -206,7 +206,7 @@ func (s *Session) hasRoom(z *Zone) bool {
 	if c == nil || s.unsent > 0 || s.queue.Len()+s.window.Live() >= s.openMax(c, z) {
 		return false
 	}
-	if s.holdsBack() || s.gate.Load().isWaiting() {
+	if s.holdsBack() || s.permissions.Load().IsWaiting() {
 		return false
 	}
 	if s.queue.Paged().Pages > 0 {
@@ -729,7 +729,7 @@ func (b *Batch) passRun(h *sub, o offer, n int) (drained bool) {
 	}
 	defer from.mu.Unlock()
 	defer to.mu.Unlock()
-	search := searchUpTo(h, limit).forGate(to.gate.Load())
+	search := searchUpTo(h, limit).within(to.permissions.Load())
 	drained = from.takeBacklog(search, func(p *slot) queue.Verdict {
 		switch {
 		case n == 0 || b.e.hold.Load() != nil:

@@ -314,11 +314,6 @@ func prefixEnd(prefix string) string {
 	return prefix[:len(prefix)-1] + string(rune(prefix[len(prefix)-1]+1))
 }
 
-// OwnNames returns the client ID and the username as the client knows them, which is without the prefix of its tenant.
-func (c *ClientInfo) OwnNames() topic.Owner {
-	return topic.Owner{ClientID: tenantname.Trim(c.Tenant, c.ClientID), Username: tenantname.Trim(c.Tenant, c.Username)}
-}
-
 // forRules returns a client and a topic or filter as the access rules see them: the client with its tenant, and the topic without
 // that tenant's prefix, or with Settings.ACLUnmounted without the whole mountpoint. ok is false if the topic is beyond the client's
 // reach, whatever the rules say.

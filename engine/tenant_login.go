@@ -195,13 +195,3 @@ func (e *Engine) ExplainAdmission(c *ClientInfo, d Decision) (step string, err e
 	}
 	return "", nil
 }
-
-// Evaluate returns the verdict of rules alone on a full topic or filter. As in the authorization chain, the rules see a tenant's
-// topic without the prefix, and cannot allow a topic of another tenant.
-func (e *Engine) Evaluate(rules Authorizer, c *ClientInfo, action Action, name string) Verdict {
-	c, name, ok := e.forAction(c, action, name)
-	if !ok {
-		return Deny
-	}
-	return verdictOf(rules, c, action, name)
-}

@@ -73,10 +73,3 @@ func (i *ConnInfo) isLocal() bool {
 	a := i.Peer.Addr().Unmap()
 	return (a == netip.AddrFrom4([4]byte{127, 0, 0, 1}) || a == netip.IPv6Loopback()) && !i.Proxied && !i.CrossSite
 }
-
-// PeerCert holds the parts of a verified client certificate that the engine uses.
-type PeerCert struct {
-	CommonName string
-	Subject    string // distinguished name, or the common name if a load balancer forwards only that
-	DER        string // raw certificate; empty if a load balancer does not forward it
-}

@@ -18,6 +18,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -43,6 +44,7 @@ func (n *Node) startAccess() {
 	n.engine.SetLoginCheck(n.checkLogin)
 	n.engine.SetWillCheck(n.checkWill)
 	n.engine.OnImpliedFilters(n.reviseAccess)
+	n.engine.SetAssignedCheck(func() bool { return n.meta.HasLevel(featurelevel.AssignedSubscriptions) })
 	n.acl.revocations = newRevocations(n.engine, n.meta)
 	n.acl.revisions.pending = make(chan struct{}, 1)
 	n.acl.view, n.acl.lists = n.meta.View, accesslist.NewFollower(n.engine, n.meta.View)
@@ -255,7 +257,7 @@ func (n *Node) accessMetrics() []impl.Metric {
 	return []impl.Metric{
 		{Name: "lacewing_crl_next_update_timestamp_seconds", Help: "When the first of the node's certificate revocation lists expires, as a Unix time, or 0 if there is none.", Value: float64(firstDue)},
 		{Name: "lacewing_access_rules_version", Help: "Version of the cluster's access rules that this node uses, or 0 if it uses its ACL file.", Value: float64(n.acl.inEffect().version)},
-		{Name: "lacewing_subscriptions_revoked_total", Help: "Subscriptions that were suspended because the access rules changed.", Counter: true, Value: float64(revoked.Subscriptions)},
+		{Name: "lacewing_subscriptions_revoked_total", Help: "Subscriptions that were suspended because the access rules deny them.", Counter: true, Value: float64(revoked.Subscriptions)},
 		{Name: "lacewing_clients_revoked_total", Help: "Clients that were disconnected because of a deleted user, a revoked certificate or a ban.", Counter: true, Value: float64(revoked.Clients)},
 	}
 }

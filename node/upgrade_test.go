@@ -83,7 +83,7 @@ func TestFirstStartAsksBeforeItDropsMessages(t *testing.T) {
 				}
 				u.wantFormat("2")
 				chosen := u
-				chosen.set = append(append([]string{}, u.set...), "mqtt.acl_nomatch=auto", "mqtt.trust_usernames=off")
+				chosen.set = append(append([]string{}, u.set...), "mqtt.acl_nomatch=auto", "mqtt.trust_usernames=off", "auth.mysql.acl_nomatch=auto")
 				n, err := chosen.start()
 				testkit.Must(t, err)
 				nodetest.Close(t, n)
@@ -91,6 +91,46 @@ func TestFirstStartAsksBeforeItDropsMessages(t *testing.T) {
 			_, err := u.start() // the choice is needed once
 			testkit.Must(t, err)
 			u.wantFormat("4")
+		})
+	}
+}
+
+func TestUpgradeAsksAboutClientsWithoutRows(t *testing.T) {
+	t.Parallel()
+	const choice = "--set auth.mysql.acl_nomatch=auto"
+	const sql = "plugins.loaded=auth_mysql auth.mysql.server=127.0.0.1:1 auth.mysql.auth_query=q,%u auth.mysql.acl_query="
+	for name, c := range map[string]struct {
+		rules, settings string
+		asks            bool
+	}{
+		"a query":                     {settings: sql + "q", asks: true},
+		"a query beside deny rules":   {rules: `{deny, all, pubsub, ["secret"]}.`, settings: sql + "q", asks: true},
+		"no query":                    {settings: sql},
+		"clients that were confined":  {rules: `{allow, all, pubsub, ["dev/%u/#"]}.`, settings: sql + "q"},
+		"a policy of the plugin":      {settings: sql + "q auth.mysql.acl_nomatch=deny"},
+		"a policy of the node":        {settings: sql + "q mqtt.acl_nomatch=allow"},
+		"a plugin that is not loaded": {settings: "auth.mysql.acl_query=q"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			u := prepareUpgrade(t, c.rules, "", c.settings)
+			testkit.WriteFile(t, filepath.Join(u.dir, "access-stamp"), []byte("94406bf95e2f9c92/auto/internal/17 0\n")) // of 0.11.0
+			testkit.WriteFile(t, filepath.Join(u.dir, "format"), []byte("3\n"))
+			var out strings.Builder
+			_, err := node.Check(t.Context(), config.LoadOptions{Set: u.set}, &out)
+			if strings.Contains(fmt.Sprint(err, &out), choice) != c.asks {
+				t.Errorf("the check says %v and %q, want the choice: %t", err, &out, c.asks)
+			}
+			if c.asks {
+				if _, err := u.start(); node.ExitCode(err) != node.ExitConfig || !strings.Contains(fmt.Sprint(err), choice) {
+					t.Fatalf("got %v, want the exit code 3 and %q", err, choice)
+				}
+				u.wantFormat("3")
+				n, err := u.start("auth.mysql.acl_nomatch=auto")
+				testkit.Must(t, err)
+				nodetest.Close(t, n)
+			}
+			_, err = u.start() // the choice is needed once
+			testkit.Must(t, err)
 		})
 	}
 }

@@ -2332,6 +2332,7 @@ components:
         retain_handling: {type: integer, minimum: 0, maximum: 2, x-go-type-skip-optional-pointer: true}
         id: {type: integer, format: int64, x-go-type-skip-optional-pointer: true}
         given: {type: string, description: Retained messages whose topics sort after this one have yet to be delivered for the subscription. Absent if none are pending.}
+        assigned: {type: boolean, x-go-type-skip-optional-pointer: true, description: 'The subscription is from an API, so a login of the same user does not suspend it.'}
 
     PeerMoveRelease:
       type: object

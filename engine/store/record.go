@@ -61,7 +61,8 @@ const (
 
 	subscriptionNoLocal   = 1 << 2
 	subscriptionPublished = 1 << 3
-	subscriptionHandling  = 4 // shift of retain handling
+	subscriptionHandling  = 4 // shift of retain handling, which has two bits
+	subscriptionAssigned  = 1 << 6
 
 	sessionHasUsername = 1 << 0
 	sessionCleanStart  = 1 << 1
@@ -181,7 +182,7 @@ func appendSubscription(b []byte, session uint64, x *engine.StoredSubscription) 
 	}
 	b = appendUint(append(b, byte(k)), session)
 	b = append(b, byte(x.QoS)|bit(x.NoLocal, subscriptionNoLocal)|bit(x.RetainAsPublished, subscriptionPublished)|
-		x.RetainHandling<<subscriptionHandling)
+		x.RetainHandling<<subscriptionHandling|bit(x.Assigned, subscriptionAssigned))
 	b = appendText(appendText(appendUint(b, uint64(x.ID)), x.Filter), x.Share)
 	if x.Owed {
 		b = appendText(b, x.Given)
@@ -313,7 +314,7 @@ func (r *record) decode(b []byte) (int, error) {
 		r.body, r.seq, r.begun = from[:len(from)-len(c.b)], s.Seq, s.Begun
 	case kindSubscription, kindOwed:
 		r.session = c.uint()
-		r.subscription.Subscription = c.subscription()
+		r.subscription = c.subscription()
 		if r.kind == kindOwed {
 			r.subscription.Owed, r.subscription.Given = true, string(c.text())
 		}
@@ -517,16 +518,16 @@ func readIDs(b []byte) []uint32 {
 	return list
 }
 
-func (c *cursor) subscription() engine.Subscription {
+func (c *cursor) subscription() engine.StoredSubscription {
 	flags := c.byte()
 	x := engine.Subscription{
 		QoS: packet.QoS(flags & flagQoS), NoLocal: flags&subscriptionNoLocal != 0, RetainAsPublished: flags&subscriptionPublished != 0,
-		RetainHandling: flags >> subscriptionHandling,
+		RetainHandling: flags &^ subscriptionAssigned >> subscriptionHandling,
 	}
 	c.must(x.QoS <= 2 && x.RetainHandling <= 2)
 	x.ID = c.uint32()
 	x.Filter, x.Share = string(c.text()), string(c.text())
-	return x
+	return engine.StoredSubscription{Subscription: x, Assigned: flags&subscriptionAssigned != 0}
 }
 
 // session reads a session record into s, which has only its number.

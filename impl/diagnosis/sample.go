@@ -231,9 +231,12 @@ func (m *Monitor) sampleNode(next, last *round) {
 	}
 }
 
+// droppedOf returns the number of messages that a client has lost, for any reason.
+func droppedOf(v *engine.Vitals) int64 { return v.Dropped + v.Unfit + v.Denied }
+
 // sampleOf computes a client's sample from its current state and its previous sample. ok is false for an idle client.
 func sampleOf(v *engine.Vitals, old *sample, now, was time.Time) (s sample, ok bool) {
-	if v.NewReceived|v.NewSent|v.Dropped|v.Unfit|int64(v.AckTime)|int64(v.Queue|v.Inflight) == 0 && old.queue == 0 {
+	if v.NewReceived|v.NewSent|droppedOf(v)|int64(v.AckTime)|int64(v.Queue|v.Inflight) == 0 && old.queue == 0 {
 		return s, false
 	}
 	// Compare durations, not times: was may predate a step of the wall clock.
@@ -243,7 +246,7 @@ func sampleOf(v *engine.Vitals, old *sample, now, was time.Time) (s sample, ok b
 	}
 	per := float32(1 / max(period, time.Second).Seconds())
 	s = sample{
-		id: v.ClientID, dropped: v.Dropped + v.Unfit, overflowed: v.Dropped,
+		id: v.ClientID, dropped: droppedOf(v), overflowed: v.Dropped,
 		in: float32(v.NewReceived) * per, out: float32(v.NewSent) * per,
 		queueRate: float32(v.Queue-int(old.queue)) * per, dropRate: float32(max(v.Dropped-old.overflowed, 0)) * per,
 		ackTime: float32(milliseconds(ackTime(v, now))), queue: int32(v.Queue), inflight: int32(v.Inflight),
@@ -301,7 +304,7 @@ func (m *Monitor) client(v *engine.Vitals) api.Client {
 	now := m.o.Now()
 	c := api.Client{
 		ClientId: v.ClientID, Node: m.o.Node, Connected: v.Connected, Subscriptions: v.Subscriptions,
-		Queue: v.Queue, QueueBytes: conv.NonZero(v.QueueBytes64), QueueOnDisk: conv.NonZero(v.OnDisk), Inflight: v.Inflight, Dropped: v.Dropped + v.Unfit,
+		Queue: v.Queue, QueueBytes: conv.NonZero(v.QueueBytes64), QueueOnDisk: conv.NonZero(v.OnDisk), Inflight: v.Inflight, Dropped: droppedOf(v),
 	}
 	if v.HasUsername {
 		c.Username = &v.Username

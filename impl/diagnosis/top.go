@@ -105,7 +105,7 @@ func (m *Monitor) eachSample(by api.ClientFigure, fresh int, f func(*sample)) {
 			n := m.o.Engine.Vitals(from, rows, false)
 			for i := range rows[:n] {
 				v := &rows[i]
-				if s = (sample{id: v.ClientID, queue: int32(v.Queue), dropped: v.Dropped + v.Unfit}); !v.Oldest.IsZero() {
+				if s = (sample{id: v.ClientID, queue: int32(v.Queue), dropped: droppedOf(v)}); !v.Oldest.IsZero() {
 					s.oldest = v.Oldest.UnixNano()
 				}
 				f(&s)

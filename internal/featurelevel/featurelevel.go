@@ -24,9 +24,5 @@ const (
 
 // The level from which nodes support each feature that Min lacks follows here, as one constant for each feature.
 
-// SuspendedSubscriptions is the level from which a session can keep a subscription that the access rules deny, and records
-// that its username was verified.
-const SuspendedSubscriptions = 17
-
-// LongDeadLetters is the level from which dead letters grow on disk, beyond the limits at which 0.10.0 drops them.
-const LongDeadLetters = 17
+// AssignedSubscriptions is the level from which a stored subscription records that it has come from an API.
+const AssignedSubscriptions = 18

@@ -234,8 +234,8 @@ func (a *authHTTP) Authenticate(ctx context.Context, r *engine.ConnectRequest) e
 	return d
 }
 
-// SendsUsername implements [backend.UsernameUser].
-func (a *authHTTP) SendsUsername() bool { return a.acl.uses("%u") }
+// Sends implements [backend.Query].
+func (a *authHTTP) Sends(name string) bool { return a.acl.uses(name) }
 
 // AskTopic implements backend.TopicAsker.
 func (a *authHTTP) AskTopic(ctx context.Context, c *engine.ClientInfo, action engine.Action, topic string) (engine.Verdict, error) {

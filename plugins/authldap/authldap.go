@@ -89,8 +89,8 @@ func (a *authLDAP) prepare(env plugins.Env) (err error) {
 	if a.form, err = password.ParseForm(cfg.String("auth.ldap.password_hash")); err != nil {
 		return fmt.Errorf("auth.ldap.password_hash: %w", err)
 	}
-	a.nomatch = backend.Nomatch(cfg.String("auth.ldap.acl_nomatch"))
-	if a.legacy && a.nomatch != "ignore" && a.nomatch != "auto" {
+	a.nomatch = backend.ReadNomatch(cfg, "auth.ldap")
+	if a.legacy && a.nomatch.Policy != "ignore" && a.nomatch.Policy != "auto" {
 		return errors.New("auth.ldap.acl_nomatch has no effect with auth.ldap.auth_dn, whose entries have no topics: use the ACL file")
 	}
 	a.anonymous, a.timeout = backend.Anonymous(cfg.String("auth.ldap.anonymous")), cfg.Duration("auth.ldap.timeout")

@@ -20,8 +20,8 @@ const (
 // Concerns implements [engine.Selective]: a client without a username has no rules in the directory.
 func (a *authLDAP) Concerns(c *engine.ClientInfo) bool { return c.Username != "" || a.nomatch.All() }
 
-// SendsUsername implements [backend.UsernameUser].
-func (a *authLDAP) SendsUsername() bool { return a.search.uses("%u") }
+// Sends implements [backend.Query].
+func (a *authLDAP) Sends(name string) bool { return a.search.uses(name) }
 
 // FetchRules implements [backend.RuleFetcher].
 func (a *authLDAP) FetchRules(ctx context.Context, c *engine.ClientInfo) (engine.Authorizer, error) {

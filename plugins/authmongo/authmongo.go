@@ -145,7 +145,7 @@ func (a *authMongo) readQueries(cfg *config.Config) (err error) {
 	if !cfg.Bool(prefix + "acl_query") {
 		return err
 	}
-	a.rules, a.nomatch = collection("acl_query"), backend.Nomatch(get("acl_nomatch"))
+	a.rules, a.nomatch = collection("acl_query"), backend.ReadNomatch(cfg, "auth.mongo")
 	names := []string{}
 	for _, n := range cfg.Instances(prefix + "acl_query.selector.$N") {
 		names = append(names, "acl_query.selector."+n)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
@@ -15,6 +16,11 @@ import (
 // Concerns implements [engine.Selective]: a client that lacks a value of every selector has no rules in MongoDB.
 func (a *authMongo) Concerns(c *engine.ClientInfo) bool {
 	return a.nomatch.All() || len(a.ruleFilters(c)) > 0
+}
+
+// Sends implements [backend.Query].
+func (a *authMongo) Sends(name string) bool {
+	return slices.ContainsFunc(a.ruleSelectors, func(s selector) bool { return s.uses(name) })
 }
 
 func (a *authMongo) ruleFilters(c *engine.ClientInfo) (filters bson.A) {

@@ -81,7 +81,7 @@ func (a *authRedis) prepare(env plugins.Env) (err error) {
 	if a.topics, err = parseCommand(cfg.String("auth.redis.acl_cmd"), placeholder.Access); err != nil {
 		return fmt.Errorf("auth.redis.acl_cmd: %w", err)
 	}
-	a.nomatch = backend.Nomatch(cfg.String("auth.redis.acl_nomatch"))
+	a.nomatch = backend.ReadNomatch(cfg, "auth.redis")
 	a.anonymous = backend.AnonymousPolicy(cfg, "auth.redis")
 	a.timeout = cfg.Duration("auth.redis.query_timeout")
 	if a.form, err = password.ParseForm(cfg.String("auth.redis.password_hash")); err != nil {

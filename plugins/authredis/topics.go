@@ -17,8 +17,8 @@ func (a *authRedis) Concerns(c *engine.ClientInfo) bool {
 	return ok || a.nomatch.All()
 }
 
-// SendsUsername implements [backend.UsernameUser].
-func (a *authRedis) SendsUsername() bool { return a.topics.uses("%u") }
+// Sends implements [backend.Query].
+func (a *authRedis) Sends(name string) bool { return a.topics.uses(name) }
 
 // FetchRules implements [backend.RuleFetcher].
 func (a *authRedis) FetchRules(ctx context.Context, c *engine.ClientInfo) (engine.Authorizer, error) {

@@ -210,7 +210,7 @@ func (m *modules) isAutomatic(c *engine.ClientInfo, x engine.Subscription) bool 
 }
 
 func (m *modules) add(clientID string, s engine.Subscription) {
-	if err := m.engine.Subscribe(clientID, s); err != nil {
+	if err := m.engine.SubscribeAsClient(clientID, s); err != nil {
 		m.errorLog.Error("automatic subscription failed", "clientid", clientID, "topic", s.Filter, "err", err)
 	}
 }

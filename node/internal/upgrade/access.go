@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -38,11 +39,21 @@ func (a Access) hadOpenDefaults() bool {
 // It names all choices at once, so that one further start is enough.
 func (a Access) Check() (err error) {
 	for _, s := range steps {
-		if s.check != nil && a.hadOpenDefaults() {
+		if s.check != nil {
 			err = errors.Join(err, s.check(a))
 		}
 	}
 	return err
+}
+
+// ifDefaultsWereOpen limits a check to the directories of releases with open defaults.
+func ifDefaultsWereOpen(check func(Access) error) func(Access) error {
+	return func(a Access) error {
+		if !a.hadOpenDefaults() {
+			return nil
+		}
+		return check(a)
+	}
 }
 
 // Advice lists the clients that the node may refuse from now on, each with the setting that admits them.
@@ -88,6 +99,29 @@ func checkUnmatchedTopics(a Access) error {
 			strings.Join(sources, ", "), config.NoMatchKey, allow)
 	}
 	return nil
+}
+
+// confiningFormat is the first format of the directory whose releases confine a client that has no rows in a backend.
+const confiningFormat = 4
+
+// checkClientsWithoutRows concerns 0.11.0 and earlier releases, which allowed such a client every topic that no rule denied.
+func checkClientsWithoutRows(a Access) (err error) {
+	text, _ := a.read("format")
+	format, _ := strconv.Atoi(text)
+	hasServed := a.has("access-stamp") || a.hadOpenDefaults()
+	wasOpen := a.Config.IsAuto(config.NoMatchKey) && !a.Rules.HasAllowRule() && !a.Rules.DecidesEverything()
+	if format >= confiningFormat || !hasServed || !wasOpen || a.Config.IsTiebreaker() {
+		return nil
+	}
+	for _, plugin := range a.Plugins {
+		prefix := strings.Replace(plugin, "_", ".", 1)
+		if key := prefix + ".acl_nomatch"; a.Config.ConfinesClientsWithoutRows(prefix) && !a.isStated(key) {
+			err = errors.Join(err, fmt.Errorf("a client that has no access rules in the backend of %s may no longer use every topic, and MQTT 3 cannot "+
+				"tell it that a message was denied. If each client has rules or is a superuser, start the node once with --set %[2]s=auto; "+
+				"to restrict only the clients that have rules there, add %[2]s = deny to the configuration, or ignore if the backend has only deny rules", plugin, key))
+		}
+	}
+	return err
 }
 
 // findAllowRules names the sources that have, or may have, an allow rule which has restricted nothing so far.

@@ -1,15 +1,21 @@
 package backend
 
 import (
-	"slices"
-
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 )
 
 // Nomatch is a plugin's policy for a topic that none of a client's access rules matches.
-type Nomatch string
+type Nomatch struct {
+	Policy      string // the value of its key
+	confinesAll bool   // see config.Config.ConfinesClientsWithoutRows
+}
+
+// ReadNomatch returns the policy of the plugin whose keys begin with prefix, such as "auth.mysql".
+func ReadNomatch(cfg *config.Config, prefix string) Nomatch {
+	return Nomatch{cfg.String(prefix + ".acl_nomatch"), cfg.ConfinesClientsWithoutRows(prefix)}
+}
 
 // autoNomatch is ignore, except that an allow rule among a client's rules confines it; see [engine.AllowList].
 const autoNomatch = "auto"
@@ -24,7 +30,8 @@ func NomatchKey(plugin, name, original string) config.Key {
 			"plugin and the ACL file. So does auto, but the client's allow rules then count for mqtt.acl_nomatch = auto. " +
 			"deny rejects the topic if the client has any rules in this backend, and " +
 			"otherwise acts like ignore. deny_all always rejects the topic, like deny in EMQ 2.0 and 2.1. allow " +
-			"always permits the topic.",
+			"always permits the topic. If the query for rules is set, and this key is auto or not set, mqtt.acl_nomatch = auto " +
+			"confines every client, even one without rules here.",
 	}
 	if original == "ignore" {
 		k.Default, k.Original = autoNomatch, original
@@ -33,15 +40,17 @@ func NomatchKey(plugin, name, original string) config.Key {
 }
 
 // All reports whether the policy also applies to clients that the server has no record of.
-func (n Nomatch) All() bool { return !slices.Contains([]Nomatch{autoNomatch, "ignore", "deny"}, n) }
+func (n Nomatch) All() bool { return n.confinesAll || n.decidesAll() }
+
+func (n Nomatch) decidesAll() bool { return n.Policy == "deny_all" || n.Policy == "allow" }
 
 // Close appends the policy to a client's rules as a final catch-all rule. known reports whether the server has a record
 // of the client. The result is nil if there are no rules, which passes the client to the next plugin.
 func (n Nomatch) Close(rules *acl.Rules, known bool) engine.Authorizer {
-	if n.All() || known && n == "deny" {
-		_ = rules.Add(acl.Rule{Deny: n != "allow", Publish: true, Subscribe: true}) // a rule for all topics is always valid
+	if n.decidesAll() || known && n.Policy == "deny" {
+		_ = rules.Add(acl.Rule{Deny: n.Policy != "allow", Publish: true, Subscribe: true}) // a rule for all topics is always valid
 	}
-	rules.SetHasAllowRule(n == autoNomatch && rules.HasAllowRule())
+	rules.SetHasAllowRule(n.confinesAll || n.Policy == autoNomatch && rules.HasAllowRule())
 	if rules.Len() == 0 && !rules.HasAllowRule() {
 		return nil
 	}

@@ -1,14 +1,17 @@
 package backend
 
 import (
+	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestNomatch(t *testing.T) {
-	for n, want := range map[Nomatch][2]engine.Verdict{ // of a client with rules, and of one without
+	for n, want := range map[string][2]engine.Verdict{ // of a client with rules, and of one without
 		"ignore": {engine.Ignore, engine.Ignore}, "deny": {engine.Deny, engine.Ignore},
 		"deny_all": {engine.Deny, engine.Deny}, "allow": {engine.Allow, engine.Allow},
 	} {
@@ -20,7 +23,7 @@ func TestNomatch(t *testing.T) {
 				}
 			}
 			got := engine.Ignore
-			a := n.Close(&rules, known)
+			a := Nomatch{Policy: n}.Close(&rules, known)
 			if a != nil {
 				got = a.Authorize(&engine.ClientInfo{}, engine.ActionPublish, "other")
 			}
@@ -36,15 +39,37 @@ func TestNomatch(t *testing.T) {
 
 func TestOnlyAutoLetsAllowRowsConfine(t *testing.T) {
 	for _, c := range []struct {
-		policy         Nomatch
+		policy         string
 		isDenial, want bool
 	}{{autoNomatch, false, true}, {autoNomatch, true, false}, {"ignore", false, false}} {
 		var rules acl.Rules
 		if err := rules.Add(acl.Rule{Deny: c.isDenial, Publish: true, Topic: "own"}); err != nil {
 			t.Fatal(err)
 		}
-		if got := c.policy.Close(&rules, true).(engine.AllowList).Confines(&engine.ClientInfo{}); got != c.want {
+		if got := (Nomatch{Policy: c.policy}).Close(&rules, true).(engine.AllowList).Confines(&engine.ClientInfo{}); got != c.want {
 			t.Errorf("%s, with a denial %t: got %t, want %t", c.policy, c.isDenial, got, c.want)
+		}
+	}
+}
+
+func TestStatedQueryConfinesClientsWithoutRows(t *testing.T) {
+	keys := []config.Key{{Name: "auth.x.acl_query", Type: config.String, Default: "sample", Plugin: "auth_x", Doc: "A key."}, NomatchKey("auth_x", "auth.x.acl_nomatch", "ignore")}
+	table, err := config.NewTable(config.Core(), keys)
+	testkit.Must(t, err)
+	for settings, want := range map[string]bool{
+		"":                   false,
+		"auth.x.acl_query=":  false,
+		"auth.x.acl_query=q": true,
+		"auth.x.acl_query=q auth.x.acl_nomatch=auto":   true,
+		"auth.x.acl_query=q auth.x.acl_nomatch=ignore": false,
+		"auth.x.acl_query=q auth.x.acl_nomatch=deny":   false,
+		"auth.x.acl_query=q compat.release=4.4":        false,
+	} {
+		cfg, err := config.Load(table, config.LoadOptions{Set: strings.Fields(settings)})
+		testkit.Must(t, err)
+		list, _ := ReadNomatch(cfg, "auth.x").Close(new(acl.Rules), false).(engine.AllowList)
+		if got := list != nil && list.Confines(&engine.ClientInfo{}); got != want {
+			t.Errorf("%q: got %t, want %t", settings, got, want)
 		}
 	}
 }

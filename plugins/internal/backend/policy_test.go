@@ -127,7 +127,7 @@ func TestRuleListFailsOnlyIfADenyMayBeLost(t *testing.T) {
 		c := &engine.ClientInfo{}
 		list := p.NewRules(c)
 		tt.add(list)
-		rules, err := list.Finish("deny", false)
+		rules, err := list.Finish(Nomatch{Policy: "deny"}, false)
 		if (err != nil) != tt.fails || isConnectionLost(err) {
 			t.Errorf("%s: got %v, want failure %t", name, err, tt.fails)
 		} else if err == nil && (rules == nil || rules.Authorize(c, engine.ActionPublish, "other") != engine.Deny) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
 // RuleFetcher is an [engine.RuleSource] that leaves the handling of its failures to a [Policy].
@@ -49,14 +50,26 @@ func (s source) Concerns(c *engine.ClientInfo) bool {
 	return !ok || selective.Concerns(c)
 }
 
-// A UsernameUser is a [RuleFetcher] or [TopicAsker] that knows whether its request contains the username. Others are assumed to send it.
-type UsernameUser interface{ SendsUsername() bool }
+// A Query is a [RuleFetcher] or [TopicAsker] that knows which placeholders its request contains. Others are assumed to send all.
+type Query interface {
+	// Sends reports whether the request for access rules has the placeholder with that canonical name.
+	Sends(placeholder string) bool
+}
+
+func (s source) sends(name string) bool {
+	query, knows := s.plugin.(Query)
+	return !knows || query.Sends(name)
+}
+
+// QueryValues implements [engine.QueryAware].
+func (s source) QueryValues(c *engine.ClientInfo) string {
+	return placeholder.DescribeClient(c, s.sends)
+}
 
 // mayGrantByUnverifiedName reports whether the answer for c has to be compared with the answer for the same client without a username.
 // The node cannot see what a query selects by, so only that comparison shows which grants depend on the name.
 func (s source) mayGrantByUnverifiedName(c *engine.ClientInfo) bool {
-	user, knows := s.plugin.(UsernameUser)
-	return c.UnverifiedUsername && (!knows || user.SendsUsername())
+	return c.UnverifiedUsername && s.sends("%u")
 }
 
 // AuthLimits implements [engine.Limited].
@@ -126,8 +139,9 @@ func (s topicSource) AskTopic(ctx context.Context, c *engine.ClientInfo, action 
 }
 
 var (
-	_ engine.Limited   = source{}
-	_ engine.Selective = source{}
+	_ engine.Limited    = source{}
+	_ engine.Selective  = source{}
+	_ engine.QueryAware = source{}
 )
 
 // OptionDependent implements [engine.OptionDependent].

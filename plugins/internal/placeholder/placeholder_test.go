@@ -107,3 +107,18 @@ func FuzzText(f *testing.F) {
 		}
 	})
 }
+
+func TestDescriptionsDifferOnlyInUsedValues(t *testing.T) {
+	moved, renamed, southern := *ann, *ann, *ann
+	moved.Peer, renamed.Username = netip.MustParseAddrPort("10.0.0.2:6"), "bob"
+	southern.Attributes = engine.NewAttributes(map[string]string{"site": "south"})
+	others := map[string]*engine.ClientInfo{"%a": &moved, "%u": &renamed, "%{site}": &southern}
+	for used := range others {
+		isUsed := func(name string) bool { return name == used }
+		for changed, other := range others {
+			if differs := DescribeClient(ann, isUsed) != DescribeClient(other, isUsed); differs != (used == changed) {
+				t.Errorf("a query with %s and a change of %s: the descriptions differ: %t", used, changed, differs)
+			}
+		}
+	}
+}

@@ -2,6 +2,7 @@ package placeholder
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -68,6 +69,24 @@ func OfLogin(r *engine.ConnectRequest) Values {
 // OfClient returns the values of a connected client.
 func OfClient(c *engine.ClientInfo) Values {
 	return func(name string) (string, bool) { return clientValue(c, name) }
+}
+
+// DescribeClient returns a text that is equal for two clients only if they have the same values for the placeholders that isUsed selects.
+func DescribeClient(c *engine.ClientInfo, isUsed func(name string) bool) string {
+	names := append(slices.Clone(client), "%m")
+	for _, name := range slices.Sorted(maps.Keys(c.Attributes.Map())) {
+		names = append(names, attribute+name+"}")
+	}
+	var text []byte
+	for _, name := range names {
+		if !isUsed(name) {
+			continue
+		}
+		if value, ok := OfTopic(c, engine.ActionSubscribe, "")(name); ok {
+			text = strconv.AppendQuote(append(text, name...), value)
+		}
+	}
+	return string(text)
 }
 
 // OfTopic returns the values of a connected client that wants to publish or subscribe to a topic.

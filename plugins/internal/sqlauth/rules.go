@@ -15,8 +15,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
-// SendsUsername implements [backend.UsernameUser].
-func (p *Plugin) SendsUsername() bool { return p.acl.Uses("%u") }
+// Sends implements [backend.Query].
+func (p *Plugin) Sends(name string) bool { return p.acl.Uses(name) }
 
 // FetchRules implements [backend.RuleFetcher].
 func (p *Plugin) FetchRules(ctx context.Context, c *engine.ClientInfo) (engine.Authorizer, error) {

@@ -159,7 +159,7 @@ func (p *Plugin) configure(cfg *config.Config) (err error) {
 	}
 	p.shipped = strings.Join(strings.Fields(strings.TrimRight(cfg.String(p.acl.key), "; \t")), " ") == shippedRules
 	p.pool = cfg.Int(d.Prefix + ".pool")
-	p.nomatch = backend.Nomatch(cfg.String(d.Prefix + ".acl_nomatch"))
+	p.nomatch = backend.ReadNomatch(cfg, d.Prefix)
 	return nil
 }
 

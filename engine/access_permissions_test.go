@@ -68,7 +68,7 @@ func TestDenyRuleHidesItsTopics(t *testing.T) {
 			if m := w.e.Metrics(); m[engine.MessagesWithheld] != withheld || m[engine.MessagesDropped] != 0 {
 				t.Errorf("%d withheld and %d dropped, want %d and 0", m[engine.MessagesWithheld], m[engine.MessagesDropped], withheld)
 			}
-			if got := engine.HasGate(w.e, "secret"); got != c.gated {
+			if got := engine.ChecksDeliveries(w.e, "secret"); got != c.gated {
 				t.Errorf("deliveries are checked: got %t, want %t", got, c.gated)
 			}
 		})
@@ -130,7 +130,7 @@ func TestCopiesOfDeniedTopicsAreWithheld(t *testing.T) {
 }
 
 // A restored session queues everything, and unsubscribing must not reveal it.
-func TestGateOutlastsItsSubscription(t *testing.T) {
+func TestCheckOutlastsItsSubscription(t *testing.T) {
 	for _, isOffline := range []bool{false, true} {
 		w := newWorld(t)
 		w.prepare = func(e *engine.Engine) { e.AddAuthorizer("file", 0, parseRules(t, allButSecret)) }
@@ -148,7 +148,7 @@ func TestGateOutlastsItsSubscription(t *testing.T) {
 		p := w.connect(packet.V5, "id")
 		p.say(&packet.Unsubscribe{PacketID: 1, Filters: []string{"a/#"}})
 		p.wantTopics(want...)
-		if engine.HasGate(w.e, "id") {
+		if engine.ChecksDeliveries(w.e, "id") {
 			t.Error("deliveries are still checked after the queue has drained")
 		}
 	}
@@ -323,7 +323,7 @@ func TestMovedSessionWaitsForItsSources(t *testing.T) {
 					}
 					table.down.Store(false)
 				}
-				m.until("a/public", func() bool { r.work(); return slices.Contains(r.got, "a/public") })
+				m.until("a/public", func() bool { m.pass(100 * time.Millisecond); r.work(); return slices.Contains(r.got, "a/public") })
 				if got := fmt.Sprint(r.got); got != c.want {
 					t.Errorf("node %d: got %s, want %s", node, got, c.want)
 				}
@@ -344,7 +344,7 @@ func BenchmarkGatedDelivery(b *testing.B) {
 		for _, denied := range []string{"locks/#", "sensors/+/lock"} {
 			rules := parseRules(b, acl.DefaultText+`{deny, all, subscribe, ["`+denied+`"]}. {allow, all, pubsub, ["sensors/#"]}.`)
 			e, round, messages := engine.ForwardRound(b, rules, "sensors/#", qos)
-			b.Run(fmt.Sprintf("QoS%d/checked=%t", qos, engine.HasGate(e, "s")), func(b *testing.B) {
+			b.Run(fmt.Sprintf("QoS%d/checked=%t", qos, engine.ChecksDeliveries(e, "s")), func(b *testing.B) {
 				b.ReportAllocs()
 				for b.Loop() {
 					round()

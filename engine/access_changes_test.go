@@ -271,14 +271,14 @@ func TestRevocationAsksSourcesOnlyAboutAffectedClients(t *testing.T) {
 				w.wantSubscriptions("affected")
 			case "error": // the client must stop receiving, but lose nothing
 				o.expect(t, "affected", lookupResult{err: errors.New("broken")})
-				for i := 0; i < 100 && !c.isClosed(); i++ {
-					w.pass(time.Second)
-					synctest.Wait()
-				}
-				w.wantSubscriptions("affected", "secret")
+				w.send("secret", "held", 1)
+				c.silent()
+				w.pass(time.Second)
+				o.expect(t, "affected", except(""))
+				c.expect("secret", "held", 1)
 			}
-			if got := c.isClosed(); got != (answer == "error") {
-				t.Errorf("%s: disconnected is %t", answer, got)
+			if c.isClosed() {
+				t.Errorf("%s: the client is disconnected", answer)
 			}
 		})
 	}

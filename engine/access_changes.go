@@ -1,0 +1,269 @@
+package engine
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+)
+
+// This file has the events that make sessions outdated. Each marks them, and leaves the rest to Session.reconcile.
+
+// revocation is the state for withdrawing access from clients that already have it.
+type revocation struct {
+	revision       atomic.Pointer[revision] // nil until the rules have changed
+	queue          accessQueue
+	exemptions     chain[func(*ClientInfo, Subscription) bool]
+	storesAssigned callback[func() bool] // see SetAssignedCheck
+
+	inDoubt    callback[func() bool] // see SetLoginDoubt
+	loginCheck callback[LoginCheck]
+	logins     atomic.Uint64 // number of calls to RecheckLogins and RecheckLogin
+	willCheck  callback[WillCheck]
+	spellings  spellingIndex
+
+	subscriptions, clients                  atomic.Int64 // see Revocations
+	suspensions, reactivations, disconnects loglimit.Limiter
+	withholdings, refusals, removals        loglimit.Limiter
+}
+
+// revision is the last change of the node's own access rules.
+type revision struct {
+	at        int64 // wall time
+	isInvalid bool  // the rules cannot be read, and deny everything
+}
+
+// Revocations counts what was withdrawn from clients since the engine was created.
+type Revocations struct {
+	Subscriptions int64 // suspended because the access rules deny them
+	Clients       int64 // disconnected by the LoginCheck
+}
+
+// Revocations returns the current counts.
+func (e *Engine) Revocations() Revocations {
+	return Revocations{e.revocation.subscriptions.Load(), e.revocation.clients.Load()}
+}
+
+// ReviseAccess tells the engine that rules, an entry of the authorization chain, has changed at the given time, or
+// that Settings.ACLNoMatch or Zone.EnableACL has. It clears all cached decisions. Call RecheckSubscriptions to apply the change to the
+// connected clients. After a restart, call ReviseAccess with the time of the last change, which the restored sessions may have missed.
+//
+// If rules is nil, they cannot be read and deny everything. No subscription is then suspended until the next call.
+func (e *Engine) ReviseAccess(rules Authorizer, changed time.Time) {
+	e.CleanACLAll()
+	r := &revision{changed.UnixNano(), rules == nil}
+	if e.revocation.revision.Store(r); r.isInvalid {
+		return
+	}
+	e.eachClientSession(e.ctx, func(s *Session) {
+		isConnected := s.conn.Load() != nil
+		if isConnected || s.createdAt < r.at {
+			s.markOutdated(byRules)
+		}
+		if !isConnected { // at once, because the messages that an offline session misses are lost
+			s.recheck()
+		}
+	})
+}
+
+// RecheckSubscriptions suspends the subscriptions of connected clients that the rules of the last ReviseAccess deny, and reactivates
+// those that they allow again. If that depends on an ACL source that fails, the client's messages wait. The error is that of ctx; a later
+// call does the remaining work.
+func (e *Engine) RecheckSubscriptions(ctx context.Context) error {
+	return e.recheckSessions(ctx, nil, func(s *Session) bool { return s.conn.Load() != nil && s.isOutdated(byRules) })
+}
+
+// recheckSessions rechecks the sessions for which isDue returns true, and waits for one attempt at the urgent answers. If usernames is
+// not nil, it may skip other users.
+func (e *Engine) recheckSessions(ctx context.Context, usernames []string, isDue func(*Session) bool) error {
+	var pending []<-chan struct{}
+	e.eachSessionOfUsers(ctx, usernames, func(s *Session) {
+		if isDue(s) && s.recheck() {
+			pending = append(pending, s.scheduleAwaitedCheck(laneUrgent))
+		}
+	})
+	for _, done := range pending {
+		select {
+		case <-done:
+		case <-ctx.Done():
+		case <-e.ctx.Done():
+		}
+	}
+	return ctx.Err()
+}
+
+// recheck reconciles s, and leaves the rest to the accessQueue. It reports whether a connected client waits for that.
+func (s *Session) recheck() (isUrgent bool) {
+	if s.conn.Load() == nil && s.permissions.Load().Listing() == nil && !s.needsCheck() { // it already queues all that it could get
+		return false
+	}
+	b := s.e.borrowBatch()
+	defer b.release()
+	return s.scheduleRest(s.reconcile(b, &check{since: b.now}))
+}
+
+// scheduleRest hands what a reconcile has left to the accessQueue. It reports whether a connected client waits for that.
+func (s *Session) scheduleRest(left progress) (isUrgent bool) {
+	switch isUrgent = left.holds || left.resumes; {
+	case isUrgent:
+		s.scheduleCheck(laneUrgent)
+	case len(left.questions) > 0 && (s.conn.Load() == nil || s.isOutdated(byClearedCache)):
+		s.scheduleCheck(laneCleared)
+	case !left.isSettled() || left.polls:
+		s.scheduleCheck(laneRefresh)
+	}
+	return isUrgent
+}
+
+// recheckOnDriver is Session.recheck while c handles a packet. If the check could delay the other connections of the driver, it is left to
+// the accessQueue, and so are the deliveries after a login. See check.isInline.
+func (c *Conn) recheckOnDriver(b *Batch, isInline bool) {
+	s := c.session
+	s.subMu.Lock()
+	size := int(s.subs.len.Load())
+	if s.subState.has(subsNeedCheck) && s.mayHaveUngranted() {
+		size += s.status().queued
+	}
+	isLarge := size > manyFilters
+	if isLarge && s.isOutdated(byNewLogin) && s.conn.Load() == c {
+		s.permissions.Store(&permission.Permissions{Waits: true})
+	}
+	s.subMu.Unlock()
+	if isLarge {
+		s.scheduleCheck(laneUrgent)
+	} else {
+		s.scheduleRest(s.reconcile(b, &check{since: b.now, isInline: isInline}))
+	}
+}
+
+// resumeCauses returns why s is outdated when c resumes it. sessions.mu is held.
+func (c *Conn) resumeCauses(s *Session) causes {
+	r := s.e.revocation.revision.Load()
+	missedChange := s.lastLogin == nil && r != nil && s.createdAt < r.at // it was restored, or has moved here
+	if missedChange || c.mayImpersonate(s) {
+		return byNewLogin | byRules
+	}
+	return byNewLogin
+}
+
+// recheckResumed limits the session that c has resumed to the rights of c, which has not got its CONNACK.
+func (c *Conn) recheckResumed(b *Batch) {
+	if access := c.session.access.Load(); access != nil {
+		c.inheritAnswers(copyAnswers(&access.left)) // a will of the earlier connection may still need them
+		access.left.Store(nil)
+	}
+	c.recheckOnDriver(b, true)
+}
+
+// recheckReauthenticated limits the session of c to the rights of its new login.
+func (c *Conn) recheckReauthenticated(b *Batch) {
+	c.inheritAnswers(takeAnswers(&c.acl)) // the attributes may have changed
+	c.session.markOutdated(byNewLogin)
+	c.recheckOnDriver(b, false)
+}
+
+// recheckFetched applies the rules that a packet of c has fetched to its subscriptions.
+func (c *Conn) recheckFetched(b *Batch) {
+	s := c.session
+	if s.subs.len.Load() == 0 && s.permissions.Load() == nil || b.e.followsOriginal() {
+		return
+	}
+	s.markOutdated(0)
+	c.recheckOnDriver(b, false)
+}
+
+// recheckRefused rechecks the named subscription of c, if it exists, because the rules have denied a SUBSCRIBE that repeats it.
+func (c *Conn) recheckRefused(b *Batch, name string) {
+	s := c.session
+	s.subMu.Lock()
+	u := s.subs.get(name)
+	isActive := u != nil && !u.isSuspended()
+	if isActive {
+		u.wasAllowed = true // so a subscription from an API is no exception
+	}
+	s.subMu.Unlock()
+	if isActive {
+		s.markOutdated(0)
+		c.recheckOnDriver(b, true)
+	}
+}
+
+// recheckArrived lets the deliveries of s continue if they have waited for the end of its move. s.mu is held.
+func (s *Session) recheckArrived() {
+	if s.markOutdated(0); s.permissions.Load().IsWaiting() {
+		s.scheduleCheck(laneUrgent)
+	}
+}
+
+// catchUpRevocations applies what was revoked while the client was logging in, when the checks of all connections could
+// not find it yet.
+func (c *Conn) catchUpRevocations(b *Batch, hs *handshake) {
+	if how := c.l.eviction.Load(); how != nil {
+		c.end(b, *how)
+	}
+	if b.e.revocation.logins.Load() != hs.logins || c.bannedAs(c.session.clientID, c.username) { // the first check for bans precedes hs.logins
+		c.recheckLogin(b)
+	}
+}
+
+// RefreshAccess clears all cached decisions, and checks all subscriptions against new answers of the ACL sources. Connected clients
+// are checked in the background, and the others when they return. While a source fails, its last answers apply.
+func (e *Engine) RefreshAccess() {
+	e.CleanACLAll()
+	if e.hasSources() {
+		e.eachClientSession(e.ctx, func(s *Session) { s.refresh("") })
+	}
+}
+
+// refresh schedules a check of s against new answers, if a subscription overlaps filter or that is empty.
+func (s *Session) refresh(filter string) {
+	s.subMu.Lock()
+	isConcerned := slices.ContainsFunc(s.subs.all(), func(u *sub) bool { return filter == "" || topic.Overlap(u.bare(), filter) })
+	s.subMu.Unlock()
+	if !isConcerned {
+		return
+	}
+	if s.markOutdated(byClearedCache); s.conn.Load() != nil || s.needsCheck() {
+		s.scheduleCheck(laneCleared)
+	}
+}
+
+// noteNewSource makes the existing subscriptions depend on a source that has been added. Their next delivery has it queried.
+func (e *Engine) noteNewSource() {
+	if !e.followsOriginal() {
+		e.eachClientSession(e.ctx, func(s *Session) {
+			s.markOutdated(0)
+			s.recheck()
+		})
+	}
+}
+
+// ExemptSubscriptions keeps the subscriptions for which exempt returns true when the access rules change, until remove
+// is called. It is for plugins that subscribe clients regardless of the rules, so nothing is withheld from those subscriptions
+// either. exempt must not block or call the engine.
+func (e *Engine) ExemptSubscriptions(exempt func(c *ClientInfo, s Subscription) bool) (remove func()) {
+	return addToChain(&e.revocation.exemptions, "", 0, exempt)
+}
+
+// eachClientSession calls visit for the session of each client, with no lock held, until ctx is done.
+func (e *Engine) eachClientSession(ctx context.Context, visit func(*Session)) {
+	for from := ""; ; {
+		some := e.sessionsFrom(from)
+		for _, s := range some {
+			if ctx.Err() != nil {
+				return
+			}
+			if s.kind.has(isClient) {
+				visit(s)
+			}
+		}
+		if len(some) == 0 {
+			return
+		}
+		from = some[len(some)-1].clientID + "\x00"
+	}
+}

@@ -1,0 +1,363 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+)
+
+// Session.reconcile brings the permissions of a session into line with its present login and the present rules. An event that may
+// change those only marks the session as outdated, with its cause. design/ACCESS.md has the invariants.
+
+// causes says why a session is outdated. It is the low byte of Session.outdated, whose other bits count the changes of that word.
+type causes uint32
+
+const (
+	byNewLogin     causes = 1 << iota // the client has resumed the session, or has authenticated again
+	byRules                           // the node's own rules have changed
+	byClearedCache                    // an operator wants new answers from the sources
+	byExpiry                          // an answer has expired, or its query has failed
+
+	allCauses    causes = 0xFF
+	outdatedStep        = 0x100
+)
+
+func (c causes) has(any causes) bool { return c&any != 0 }
+
+// markOutdated makes the next reconcile of s consider why, and makes one that is in progress start again.
+func (s *Session) markOutdated(why causes) {
+	for old := s.outdated.Load(); !s.outdated.CompareAndSwap(old, old+outdatedStep|uint32(why)); {
+		old = s.outdated.Load()
+	}
+}
+
+func (s *Session) isOutdated(why causes) bool { return causes(s.outdated.Load()).has(why) }
+
+// A check is a series of calls of reconcile, between which the accessQueue fetches answers.
+type check struct {
+	since       int64            // the instant at which it began
+	isPoll      bool             // suspended subscriptions need answers from after that instant
+	isInline    bool             // the connection's own packet has caused it, and sends the messages and applies the deny action itself
+	unreachable map[*source]bool // the sources that have failed
+}
+
+// progress is what a reconcile has left to do.
+type progress struct {
+	questions []*aclLookup
+	holds     bool // deliveries wait
+	resumes   bool // one of the questions may end a suspension
+	retries   bool // a source has failed, or the node cannot judge yet
+	polls     bool // only a source can say when a suspension ends
+}
+
+func (p *progress) isSettled() bool { return len(p.questions) == 0 && !p.holds && !p.retries }
+
+// follow schedules what the finding f still needs.
+func (p *progress) follow(f finding) {
+	if f.question != nil {
+		p.questions = append(p.questions, f.question)
+	}
+	p.retries = p.retries || f.failed
+}
+
+// A subReview is a subscription with the state that its review began from, and the result.
+type subReview struct {
+	*sub
+	from, to            standing
+	assigned, isAllowed bool // as in sub
+}
+
+// A plan is the result of judging a session. Nothing has been changed yet.
+type plan struct {
+	progress
+	*judge
+	why       causes
+	subs      []subReview
+	refreshAt int64
+	revoked   map[string]bool // the topics of the undelivered messages to drop; nil if none had to be examined
+	// mayHaveUngranted means that the session may have undelivered messages that no active subscription matches.
+	mayHaveUngranted bool
+}
+
+// reconcile judges s with the last answers of the sources, and applies the result. It neither blocks nor queries a source. No lock is held.
+func (s *Session) reconcile(b *Batch, k *check) progress {
+	for {
+		// The rules are code of plugins, so they run without a lock, on a copy of the state. If an event or another reconcile has
+		// changed the session meanwhile, the plan is discarded.
+		state := s.outdated.Load()
+		p := s.e.subjectOf(s).plan(causes(state)&allCauses, k)
+		change, isFinal := p.apply(b, state)
+		p.report(b, k, change)
+		// A subscription that has just been suspended may have matched more messages until then, so those need another round.
+		if isFinal && len(change.suspended) == 0 {
+			return p.progress
+		}
+	}
+}
+
+// plan judges the subscriptions and the undelivered messages of the session.
+func (x *subject) plan(why causes, k *check) *plan {
+	s := x.s
+	p := &plan{judge: x.newJudge(), why: why}
+	p.now, p.unreachable = k.since, k.unreachable
+	s.subMu.Lock()
+	for _, u := range s.subs.all() {
+		p.subs = append(p.subs, subReview{sub: u, from: u.standing(), to: u.standing(), assigned: u.assigned, isAllowed: u.wasAllowed})
+	}
+	p.mayHaveUngranted = s.mayHaveUngranted()
+	s.subMu.Unlock()
+
+	for i := range p.subs {
+		u := &p.subs[i]
+		if p.newerThan = 0; k.isPoll && u.from == subSuspended {
+			p.newerThan = k.since
+		}
+		switch f := p.decideSub(u.sub); {
+		case u.from == subSuspended:
+			p.reviewSuspended(u, f)
+		case x.conn == nil: // only the next login has all facts, so an offline session loses nothing
+			u.isAllowed = f.allowed
+		default:
+			p.reviewActive(u, f)
+		}
+	}
+	if p.newerThan = 0; x.conn != nil && p.mayHaveUngranted {
+		p.reviewUngranted()
+	}
+	return p
+}
+
+// reviewSuspended ends the suspension of u if the rules allow it again.
+func (p *plan) reviewSuspended(u *subReview, f finding) {
+	isOffline := p.conn == nil
+	switch u.isAllowed = false; {
+	case isOffline && u.reader != nil: // a replay keeps its position, so it misses nothing until the login
+	case isOffline && f.allowed && f.isKnown(): // it may queue at once, because the login checks it again
+		u.to, u.isAllowed = subProvisional, true
+	case f.allowed && f.isFinal():
+		u.to, u.isAllowed = subActive, true
+		p.refreshAt = earliest(p.refreshAt, f.refreshAt)
+		p.follow(f)
+	default:
+		// No delivery will ever start a refresh for it, so a source that may allow it is polled.
+		p.follow(f)
+		p.resumes = p.resumes || !isOffline && f.question != nil
+		p.polls = p.polls || f.usesSource && !p.s.e.followsOriginal()
+	}
+}
+
+// reviewActive suspends u, a subscription of a connected client, if the rules deny it.
+func (p *plan) reviewActive(u *subReview, f finding) {
+	e, why := p.s.e, p.why
+	p.refreshAt = earliest(p.refreshAt, f.refreshAt)
+
+	// An operator has assigned it in spite of the rules. It follows them only when they change.
+	wasAllowed := u.isAllowed && !why.has(byNewLogin)
+	isExcused := u.assigned && !wasAllowed && !why.has(byRules|byClearedCache)
+	u.isAllowed = wasAllowed || f.allowed && f.isFinal()
+
+	// EMQ never asks about an existing subscription, so its defaults do that only after an explicit change. The sources may never
+	// have been asked about the originals of copies.
+	isUnproven := u.from == subProvisional || why.has(byNewLogin) && !e.followsOriginal() || why.has(byRules) && f.missing && u.matchesCopies()
+	isInDoubt := !f.allowed && !isExcused && (why.has(byRules) || !e.followsOriginal())
+	wantsNewAnswers := why.has(byClearedCache) || why.has(byExpiry|byNewLogin) && !e.followsOriginal()
+	mayAsk := isUnproven || isInDoubt || wantsNewAnswers
+	if mayAsk {
+		p.follow(f)
+	}
+
+	switch {
+	case f.allowed || isExcused:
+		// Nothing is sent until the sources have confirmed this login, or have failed and left their last answers.
+		isUnconfirmed := f.question != nil || f.missing && !isExcused
+		if p.holds = p.holds || isUnproven && isUnconfirmed; !isUnconfirmed {
+			u.to = subActive
+		}
+	case e.lacksRules():
+		// The chain may deny everything as a precaution, which is no reason to drop messages.
+		p.holds, p.retries = p.holds || why.has(byNewLogin) || u.matchesCopies(), true
+	case f.isFinal():
+		u.to, u.isAllowed = subSuspended, false
+	case mayAsk:
+		// An outdated answer suspends nothing while its source can replace it, and a missing one never does. Deliveries stop
+		// only if the denial is new, and not merely because the source has not been asked yet.
+		p.holds = p.holds || isUnproven || why.has(byRules) || f.isKnown()
+	}
+}
+
+// reviewUngranted finds the undelivered messages that the client has only through a suspended subscription, and whose own topic is not
+// allowed either. They must go, because a FIFO queue cannot keep them without blocking the others.
+func (p *plan) reviewUngranted() {
+	s := p.s
+	if p.why.has(byNewLogin) && !s.e.followsOriginal() && !p.who.Exempt {
+		// Permissions.CoveringOlder judges the messages of ended subscriptions by the listed rules, which must be those of this login.
+		p.found = finding{}
+		p.policy.List(p.who, p.judge)
+		p.follow(p.found)
+		p.holds = p.holds || p.found.question != nil || p.found.missing
+	}
+	var suspended, active []*sub
+	for _, u := range p.subs {
+		switch {
+		case u.to != subSuspended:
+			active = append(active, u.sub)
+		case u.from != subSuspended:
+			p.holds = true // until the next round
+			return
+		default:
+			suspended = append(suspended, u.sub)
+		}
+	}
+	if len(suspended) == 0 || s.e.lacksRules() {
+		return
+	}
+	gone, kept, replayed := screenOf(suspended), screenOf(active), replayedBy(suspended)
+	if s.moving.Load() != nil {
+		// More messages may arrive from the old home. Unless the permissions can judge each, deliveries wait for recordEdit.endArrival.
+		isJudgedLater := p.mayHideTopics() && len(replayed.filters) == 0 && p.policy.List(p.who, p.answers).IsComplete()
+		p.holds = p.holds || !isJudgedLater
+	}
+	p.revoked = map[string]bool{}
+	for _, name := range s.contentNames() {
+		if topic.HasWildcard(name) || !gone.covers(name) || kept.covers(name) {
+			continue
+		}
+		switch f := p.decideTopic(name); {
+		case replayed.covers(name), !f.allowed && f.isFinal():
+			p.revoked[name] = true
+		case !f.isFinal():
+			p.follow(f)
+			p.holds = true
+		}
+	}
+}
+
+// A change is what applying a plan has done.
+type change struct {
+	suspended   []*sub
+	reactivated int
+	dropped     int
+	wakes       bool // deliveries that were blocked can continue
+}
+
+// apply carries out p, unless the session has changed since it had the given state. isFinal is false if it has to be judged again.
+func (p *plan) apply(b *Batch, state uint32) (c change, isFinal bool) {
+	s := p.s
+	isCurrent := func() bool { return s.outdated.Load() == state && s.conn.Load() == p.conn }
+	if p.revoked != nil && isCurrent() {
+		c.dropped = s.removeMessages(b, true, func(name string) bool { return p.revoked[name] })
+	}
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	if s.subState.has(subsClosed) || s.isStub() { // it has ended, or its new home judges it
+		p.progress = progress{}
+		return c, true
+	}
+	if !isCurrent() {
+		return c, false
+	}
+	// A SUBSCRIBE or an UNSUBSCRIBE may have replaced a subscription meanwhile, and has then made its own decision.
+	p.subs = slices.DeleteFunc(p.subs, func(u subReview) bool { return s.subs.get(u.name) != u.sub })
+	remaining := p.why
+	if p.conn == nil {
+		p.applyOffline(b)
+	} else {
+		wasWaiting := s.permissions.Load().IsWaiting()
+		p.applyConnected(b, &c)
+		c.wakes = wasWaiting && !p.holds || c.reactivated+c.dropped > 0
+		remaining = p.remainingCauses(c)
+	}
+	return c, s.outdated.CompareAndSwap(state, (state+outdatedStep)&^uint32(allCauses)|uint32(remaining))
+}
+
+// applyConnected changes the subscriptions and replaces the permissions of a connected client. Session.subMu is held.
+func (p *plan) applyConnected(b *Batch, c *change) {
+	s := p.s
+	var allowed []*sub
+	for _, u := range p.subs {
+		switch u.wasAllowed = u.isAllowed; {
+		case u.to == u.from:
+		case u.to == subSuspended:
+			c.suspended = append(c.suspended, u.sub)
+		default:
+			allowed = append(allowed, u.sub)
+			c.reactivated++
+		}
+	}
+	// The order ensures that the router never matches a subscription whose grant the permissions lack.
+	s.suspend(b, c.suspended)
+	p.holds = p.holds || len(c.suspended) > 0 && s.mayHaveUngranted()
+	for _, q := range p.grantAll(allowed, p.holds, p.refreshAt) {
+		p.found = finding{}
+		p.Answer(q.Entry, q.Client, q.Request)
+		p.follow(p.found)
+		p.holds, p.retries = true, p.retries || p.found.question == nil
+	}
+	for _, u := range allowed {
+		s.setStanding(b, u, subActive)
+	}
+	if p.isSettled() && len(c.suspended) == 0 {
+		// A verdict that this check did not need would never be renewed. One that a SUBSCRIBE has just added is asked for again.
+		keepVerdicts(p.answers.cache, func(filter string) bool { return p.used[filter] })
+	}
+}
+
+// remainingCauses returns the causes that later calls of reconcile still have to consider.
+func (p *plan) remainingCauses(c change) causes {
+	switch {
+	case p.holds || len(c.suspended) > 0 || p.s.e.lacksRules():
+		return p.why
+	case p.isSettled():
+		return 0
+	}
+	// The last answers have been applied, so newer ones are no reason to stop the deliveries again.
+	return p.why&byClearedCache | byExpiry
+}
+
+// applyOffline lets an offline session also queue what the rules now allow. It never queues less than when its client left, so a mistake
+// in the rules that is corrected before the client returns costs it nothing. Session.subMu is held.
+func (p *plan) applyOffline(b *Batch) {
+	s, old := p.s, p.s.permissions.Load()
+	revives := slices.ContainsFunc(p.subs, func(u subReview) bool { return u.to != u.from })
+	losesGrant := slices.ContainsFunc(p.subs, func(u subReview) bool { return u.to == subProvisional && !u.isAllowed })
+	if !revives && (old.Listing() == nil || losesGrant) {
+		return
+	}
+	listing := p.policy.List(p.who, p.answers)
+	departure := old.Departure()
+	if departure.Listing() == nil || departure.Waits {
+		departure = permission.New(listing)
+		for _, u := range s.activeSubs() {
+			departure = departure.With(wholeGrant(listing, u))
+		}
+	}
+	now := permission.New(listing)
+	for _, u := range p.subs {
+		if !u.isAllowed && u.to != subProvisional {
+			continue
+		}
+		g, missing := listing.Grant(p.describeSub(u.sub), p.answers)
+		if len(missing) > 0 || !u.isAllowed {
+			g = wholeGrant(listing, u.sub)
+		}
+		now = now.With(g)
+	}
+	now.Number = s.e.shares.nextSort()
+	s.permissions.Store(now.Or(departure))
+	for _, u := range p.subs {
+		if u.to != u.from {
+			s.setStanding(b, u.sub, u.to)
+		}
+	}
+}
+
+// followsOriginal reports whether the node has the defaults of EMQ or EMQX. Those hide no topics, and do not query the sources again on
+// their own.
+func (e *Engine) followsOriginal() bool { return e.settings.Load().ACLWholeFilters }
+
+// lacksRules reports whether the chain may deny everything as a precaution, or may lack the sources of plugins that do not run yet.
+func (e *Engine) lacksRules() bool {
+	r := e.revocation.revision.Load()
+	return r != nil && r.isInvalid || e.refusesClients() || e.closing.Load()
+}

@@ -1,0 +1,301 @@
+package engine_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// flatTokens gives a client the topics of the flat that its password names, and an attribute with that name.
+type flatTokens struct{ t *testing.T }
+
+func (f flatTokens) Authenticate(_ context.Context, r *engine.ConnectRequest) engine.Decision {
+	flat := string(r.Password)
+	return engine.Decision{
+		Result: engine.Allow, Attributes: engine.NewAttributes(map[string]string{"flat": flat}),
+		Rules: parseRules(f.t, fmt.Sprintf(`{allow, all, subscribe, ["flat/%s/#", "marker"]}.`, flat)),
+	}
+}
+
+// resumeScene has the client "phone", which logs in with flatTokens and has subscribed to flat/7/# and marker.
+type resumeScene struct {
+	*testCluster
+	phone *movingClient
+	home  int
+}
+
+func newResumeScene(t *testing.T, prepare ...func(*engine.Engine)) *resumeScene {
+	x := &resumeScene{testCluster: newPreparedCluster(t, 2, func(e *engine.Engine) {
+		s := e.Settings()
+		s.ACLAllowLists = true
+		testkit.Must(t, e.Configure(s))
+		e.AddAuthenticator("tokens", 0, flatTokens{t})
+		for _, f := range prepare {
+			f(e)
+		}
+	})}
+	x.phone = x.movingClient("phone")
+	x.login("7")
+	x.phone.subscribe("flat/7/#", 1)
+	x.phone.subscribe("marker", 1)
+	return x
+}
+
+func (x *resumeScene) login(flat string) {
+	x.t.Helper()
+	if code := x.phone.login(x.home, withToken("ann", flat)); code != packet.Success {
+		x.t.Fatalf("CONNACK with %v", code)
+	}
+}
+
+func (x *resumeScene) send(topics ...string) {
+	x.nodes[x.home].send(topics...)
+	x.quiesce()
+}
+
+// want compares what the phone has received since the last call.
+func (x *resumeScene) want(want string) {
+	x.t.Helper()
+	x.send("marker")
+	x.until("the marker", func() bool { x.phone.work(); return slices.Contains(x.phone.got, "marker") })
+	x.quiesce()
+	if got := fmt.Sprint(x.phone.got[:len(x.phone.got)-1]); got != want {
+		x.t.Errorf("got %s, want %s", got, want)
+	}
+	x.phone.got = nil
+}
+
+// elapse lets time pass in steps, between which the checks that are due complete.
+func (x *resumeScene) elapse(d time.Duration) {
+	for ; d > 0; d -= 250 * time.Millisecond {
+		x.awaitRefreshes()
+		x.pass(250 * time.Millisecond)
+	}
+	x.awaitRefreshes()
+}
+
+var resumeEvents = map[string]func(*resumeScene){
+	"nothing": func(*resumeScene) {},
+	"crash":   func(x *resumeScene) { x.restart(0) },
+	"move":    func(x *resumeScene) { x.home = 1 },
+}
+
+func withOriginalDefaults(t *testing.T) func(*engine.Engine) {
+	return func(e *engine.Engine) {
+		s := e.Settings()
+		s.ACLWholeFilters = true
+		testkit.Must(t, e.Configure(s))
+	}
+}
+
+func TestResumedSessionHasOnlyThePresentRights(t *testing.T) {
+	for name, event := range resumeEvents {
+		for _, unsubscribes := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", unsubscribed ", unsubscribes), func(t *testing.T) {
+				x := newResumeScene(t)
+				x.phone.giveUp()
+				x.send("flat/7/queued")
+				if unsubscribes {
+					testkit.Must(t, x.nodes[0].e.Unsubscribe("phone", "flat/7/#"))
+				}
+				x.quiesce()
+				event(x)
+				x.login("12")
+				x.send("flat/7/live")
+				x.want("[]")
+				if v, _ := x.nodes[x.home].e.VitalsOf("phone"); v.Denied+v.Withheld != 1 {
+					t.Errorf("%d messages are counted as denied and %d as withheld, want the queued one", v.Denied, v.Withheld)
+				}
+				if x.login("7"); !unsubscribes {
+					x.send("flat/7/again")
+					x.want("[flat/7/again]")
+				}
+			})
+		}
+	}
+}
+
+func TestLoginSparesOnlyTheSameUsersSubscriptionsFromAnAPI(t *testing.T) {
+	for name, event := range resumeEvents {
+		t.Run(name, func(t *testing.T) {
+			x := newResumeScene(t)
+			testkit.Must(t, x.nodes[0].e.Subscribe("phone", engine.Subscription{Filter: "lobby", QoS: 1}))
+			testkit.Must(t, x.nodes[0].e.SubscribeAsClient("phone", engine.Subscription{Filter: "cellar", QoS: 1}))
+			x.phone.giveUp()
+			x.send("lobby", "cellar")
+			event(x)
+			x.login("12")
+			x.want("[lobby]")
+
+			e := x.nodes[x.home].e
+			e.ReviseAccess(denyAll{}, x.nodes[0].now())
+			testkit.Must(t, e.RecheckSubscriptions(t.Context()))
+			x.send("lobby")
+			x.want("[]")
+		})
+	}
+	t.Run("another user", func(t *testing.T) {
+		x := newResumeScene(t)
+		testkit.Must(t, x.nodes[0].e.Subscribe("phone", engine.Subscription{Filter: "flat/12/door", QoS: 1}))
+		x.phone.login(0, withToken("bob", "12"))
+		x.phone.login(0, withToken("bob", "7"))
+		x.send("flat/12/door")
+		x.want("[]")
+	})
+}
+
+func TestSubscriptionFromAnAPIIsStoredWithoutMarkBesideOlderNodes(t *testing.T) {
+	for _, isSupported := range []bool{false, true} {
+		w := newWorld(t)
+		w.e.SetAssignedCheck(func() bool { return isSupported })
+		w.connect(packet.V5, "id")
+		testkit.Must(t, w.e.Subscribe("id", engine.Subscription{Filter: "lobby", QoS: 1, RetainHandling: 2}))
+		w.commit()
+		state, err := w.m.Crash(0).Load()
+		testkit.Must(t, err)
+		if got := state.Sessions[0].Subscriptions[0]; got.Assigned != isSupported || got.RetainHandling != 2 {
+			t.Errorf("supported %t: got %+v", isSupported, got)
+		}
+	}
+}
+
+// backendKinds runs f with a scene whose phone has also subscribed to news, which only a backend allows.
+func backendKinds(t *testing.T, f func(*testing.T, *resumeScene, *changingBackend), prepare ...func(*engine.Engine)) {
+	for _, kind := range []string{"database", "service"} {
+		t.Run(kind, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
+				backend := &changingBackend{onFailure: engine.Deny}
+				backend.Store(parseRules(t, allowNews))
+				x := newResumeScene(t, append(prepare, func(e *engine.Engine) {
+					if kind == "service" {
+						e.AddTopicSource("backend", 0, backend)
+					} else {
+						e.AddRuleSource("backend", 0, backend)
+					}
+				})...)
+				t.Cleanup(func() {
+					x.close()
+					time.Sleep(time.Minute)
+				})
+				x.phone.subscribe("news", 1)
+				f(t, x, backend)
+			})
+		})
+	}
+}
+
+const allowNews = `{allow, all, subscribe, ["news"]}.`
+
+func TestDeletedRowEndsDeliveriesWithoutKick(t *testing.T) {
+	backendKinds(t, func(t *testing.T, x *resumeScene, backend *changingBackend) {
+		backend.Store(parseRules(t, ""))
+		calls := backend.calls.Load()
+		if x.elapse(time.Minute); backend.calls.Load() != calls {
+			t.Error("an idle client has caused a query")
+		}
+		x.send("news")
+		x.want("[news]") // it has not waited for the refresh
+		x.awaitRefreshes()
+		x.send("news")
+		x.want("[]")
+
+		// The table is empty for ten seconds.
+		x.elapse(10 * time.Second)
+		backend.Store(parseRules(t, allowNews))
+		x.elapse(3 * time.Second)
+		x.send("news")
+		x.want("[news]")
+		calls = backend.calls.Load()
+		if x.elapse(10 * time.Second); backend.calls.Load() != calls {
+			t.Error("the backend is still polled")
+		}
+	})
+}
+
+func TestResumeAsksTheBackendBeforeAnyDelivery(t *testing.T) {
+	backendKinds(t, func(t *testing.T, x *resumeScene, backend *changingBackend) {
+		x.phone.giveUp()
+		x.send("news")
+		backend.Store(parseRules(t, ""))
+		x.login("7")
+		x.want("[]")
+	})
+}
+
+func TestLastAnswersApplyOnlyToTheSameQuery(t *testing.T) {
+	for flat, isSame := range map[string]bool{"7": true, "12": false} {
+		t.Run("flat "+flat, func(t *testing.T) {
+			backendKinds(t, func(t *testing.T, x *resumeScene, backend *changingBackend) {
+				x.phone.giveUp()
+				x.send("news")
+				backend.down.Store(true)
+				x.login(flat)
+				x.elapse(10 * time.Second)
+				if x.phone.work(); (len(x.phone.got) > 0) != isSame {
+					t.Errorf("got %q while the backend fails", x.phone.got)
+				}
+				backend.down.Store(false)
+				x.elapse(3 * time.Second)
+				x.want("[news]")
+			})
+		})
+	}
+}
+
+func TestOriginalDefaultsCauseNoQueries(t *testing.T) {
+	backendKinds(t, func(t *testing.T, x *resumeScene, backend *changingBackend) {
+		calls := backend.calls.Load()
+		backend.Store(parseRules(t, ""))
+		x.elapse(2 * time.Minute)
+		for _, event := range []string{"nothing", "crash", "move"} {
+			x.phone.giveUp()
+			resumeEvents[event](x)
+			x.login("7")
+			x.send("news")
+			x.want("[news]")
+		}
+		if x.elapse(time.Second); backend.calls.Load() != calls {
+			t.Errorf("%d additional queries", backend.calls.Load()-calls)
+		}
+	}, withOriginalDefaults(t))
+}
+
+// While the rules are invalid, nothing may be suspended, but the copies must not be delivered either.
+func TestCopiesWaitWhileTheRulesAreInvalid(t *testing.T) {
+	w, file := newWorld(t), &swappedRules{}
+	file.Store(parseRules(t, `{allow, all}.`))
+	w.e.AddAuthorizer("file", 0, file)
+	p := w.connect(packet.V5, "id")
+	p.say(sub("$copy/a", 1))
+	file.Store(parseRules(t, `{deny, all}.`))
+	w.e.ReviseAccess(nil, w.now())
+	w.e.SetImpliedFilters(func(string) []string { return []string{"a"} })
+	w.send("$copy/a")
+	p.wantTopics()
+	file.Store(parseRules(t, `{allow, all}.`))
+	w.e.ReviseAccess(file, w.now())
+	testkit.Must(t, w.e.RecheckSubscriptions(t.Context()))
+	p.wantTopics("$copy/a")
+}
+
+func TestDeniedWillHasAnEvent(t *testing.T) {
+	w := newWorld(t)
+	w.e.AddAuthorizer("file", 0, parseRules(t, `{deny, all}.`))
+	var events atomic.Int32
+	w.e.AddHooks("test", engine.Hooks{Happened: func(ev engine.ClientEvent) {
+		if ev.Kind == engine.PublishRefused && ev.Client.ClientID == "id" && ev.Topic == "status/id" && ev.Code == packet.NotAuthorized {
+			events.Add(1)
+		}
+	}})
+	w.connect(packet.V5, "id", clean, withWill).hangUp()
+	if w.commit(); events.Load() != 1 {
+		t.Errorf("%d events, want 1", events.Load())
+	}
+}

@@ -1,0 +1,236 @@
+package engine
+
+import (
+	"iter"
+	"math"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
+)
+
+// lastLogin is what the access rules need to know about an offline client, apart from its names and its zone.
+type lastLogin struct {
+	requestedAt int64 // see Conn.requestedAt
+
+	peer                                  netip.Addr
+	superuser, foldUsername, foldClientID bool
+	leftForShutdown                       bool // see Engine.AnnounceShutdown
+	unverified                            bool
+	verified                              Names
+	account                               Account
+	cert                                  *PeerCert // without DER
+	attributes                            *Attributes
+	rules                                 Authorizer // Decision.Rules
+}
+
+// summarizeLogin returns the lastLogin of a connection that is ending. It takes only leaf locks.
+func (c *Conn) summarizeLogin() *lastLogin {
+	l := &lastLogin{peer: c.info.Peer.Addr(), superuser: c.superuser, foldUsername: c.foldUsername, foldClientID: c.foldClientID}
+	if cert := c.info.PeerCert; cert != nil {
+		l.cert = &PeerCert{CommonName: cert.CommonName, Subject: cert.Subject}
+	}
+	l.attributes, l.rules, l.requestedAt = c.attributes(), c.loginRules(), c.requestedAt
+	l.verified, l.unverified, l.account = c.verified, c.unverified, c.account
+	return l
+}
+
+// sessionAccess has what few sessions need. It is apart from Session, which would otherwise outgrow its size class.
+type sessionAccess struct {
+	left     atomic.Pointer[aclCache] // has the answers of the sources while the client is offline, or is nil
+	withheld atomic.Int64             // messages whose topics the rules have hidden
+	denied   atomic.Int64             // undelivered messages that the rules have taken from the client
+}
+
+func (s *Session) ensureAccess() *sessionAccess {
+	if s.access.Load() == nil {
+		s.access.CompareAndSwap(nil, new(sessionAccess))
+	}
+	return s.access.Load()
+}
+
+// noAnswers stands for the answers of offline sessions while there is no source. It stays empty.
+var noAnswers atomic.Pointer[aclCache]
+
+// leftAnswers returns where the answers for s are kept while its client is offline.
+func (s *Session) leftAnswers() *atomic.Pointer[aclCache] {
+	if s.access.Load() == nil && !s.e.hasSources() {
+		return &noAnswers
+	}
+	return &s.ensureAccess().left
+}
+
+// A subject is the client of a session, as well as it is known, together with the rules that it is judged by.
+type subject struct {
+	s          *Session
+	conn       *Conn // nil if the client is offline
+	isComplete bool  // info has the facts of a login, and not only the names and the zone
+	info       ClientInfo
+	who        permission.Principal
+	policy     permission.Policy
+	answers    lastAnswers
+}
+
+// subject describes the client of c, which has a session.
+func (c *Conn) subject() *subject {
+	x := &subject{s: c.session, conn: c, isComplete: true, policy: c.l.e.policy(), answers: lastAnswers{&c.acl}}
+	c.describeTo(&x.info)
+	x.who = permission.Principal{Client: &x.info, Rules: c.loginRules(), Exempt: c.bypassesRules()}
+	return x
+}
+
+func (c *Conn) bypassesRules() bool { return c.superuser || !c.zone.load().EnableACL }
+
+// subjectOf describes the client of s.
+func (e *Engine) subjectOf(s *Session) *subject {
+	e.sessions.mu.RLock()
+	c, l := s.conn.Load(), s.lastLogin
+	if c != nil {
+		e.sessions.mu.RUnlock()
+		return c.subject()
+	}
+	x := &subject{s: s, isComplete: l != nil, policy: e.policy(), answers: lastAnswers{s.leftAnswers()}}
+	info, t := &x.info, e.tenants.of(s.clientID)
+	*info = ClientInfo{ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, Zone: s.zone.Load().name}
+	info.Mountpoint, info.Tenant = s.mountpoint(), t.nameOrEmpty()
+	verified, _, _ := s.knownLogin()
+	e.sessions.mu.RUnlock()
+	if l == nil {
+		info.UnverifiedUsername = e.distrustsUsername(info.Username, verified, t, s.policy())
+		x.who = e.principalOf(info, nil)
+		return x
+	}
+	info.Peer, info.Superuser, info.PeerCert, info.Attributes = netip.AddrPortFrom(l.peer, 0), l.superuser, l.cert, l.attributes
+	info.FoldUsername, info.FoldClientID = l.foldUsername, l.foldClientID
+	info.UnverifiedUsername = l.unverified && e.settings.Load().VerifyUsernames
+	x.who = e.principalOf(info, l.rules)
+	return x
+}
+
+// answerCache returns where the answers for the present client of s are kept.
+func (s *Session) answerCache() *atomic.Pointer[aclCache] {
+	if c := s.conn.Load(); c != nil {
+		return &c.acl
+	}
+	return s.leftAnswers()
+}
+
+// isExempt reports whether the client has the subscription u regardless of the rules.
+func (x *subject) isExempt(u *sub) bool {
+	return x.who.Exempt || slices.ContainsFunc(x.s.e.revocation.exemptions.values(), func(exempt func(*ClientInfo, Subscription) bool) bool {
+		return exempt(&x.info, u.Subscription)
+	})
+}
+
+// A judge decides requests of a subject with the last answers of the sources, and notes what is wrong with those. It queries no source.
+type judge struct {
+	*subject
+	now         int64            // the instant for which answers must be valid
+	newerThan   int64            // older answers count as expired
+	unreachable map[*source]bool // the sources that have failed during this check
+	used        map[string]bool  // the filters and topics whose verdicts were needed
+	found       finding          // of the requests that are being decided
+}
+
+// A finding is the result of a judge for the requests of one subscription or topic.
+type finding struct {
+	allowed    bool               // with the last answers; a source that has none is skipped
+	denied     permission.Request // unless allowed
+	usesSource bool
+	missing    bool       // a source has no answer
+	skipped    bool       // a source has no answer, and fails open
+	failed     bool       // an answer is missing or outdated, and its source has failed
+	question   *aclLookup // the first query that would replace a missing or outdated answer, or nil
+	refreshAt  int64      // the instant at which the first of the answers expires, or 0
+}
+
+// isKnown reports whether every source has contributed to f.allowed.
+func (f finding) isKnown() bool { return !f.missing && !f.skipped }
+
+// isFinal reports whether f.allowed rests on the best answers that can be had now.
+func (f finding) isFinal() bool { return f.isKnown() && f.question == nil }
+
+func (x *subject) newJudge() *judge { return &judge{subject: x, now: x.s.e.time()} }
+
+// decide returns the finding for requests that must all be allowed.
+func (j *judge) decide(requests iter.Seq[permission.Request]) finding {
+	j.found = finding{allowed: true}
+	for r := range requests {
+		if j.found.allowed = j.policy.Decide(j.who, r, j, nil).Verdict == Allow; !j.found.allowed {
+			j.found.denied = r
+			break
+		}
+	}
+	return j.found
+}
+
+// decideSub returns the finding for a subscription.
+func (j *judge) decideSub(u *sub) finding {
+	if j.isExempt(u) {
+		return finding{allowed: true}
+	}
+	return j.decide(u.requests)
+}
+
+// decideTopic returns the finding for the topic of a message that no subscription grants.
+func (j *judge) decideTopic(name string) finding {
+	return j.decide(func(yield func(permission.Request) bool) {
+		for _, name := range j.s.e.withOriginals(name) {
+			if !yield(permission.Request{Name: name, Action: ActionSubscribe}) {
+				return
+			}
+		}
+	})
+}
+
+// Answer implements permission.Answers. It lets the decision go on without a missing answer.
+func (j *judge) Answer(entry *permission.Entry, c *ClientInfo, r permission.Request) (permission.Answer, bool) {
+	s, f := sourceOf(entry), &j.found
+	a, version, found := j.answers.find(s, r)
+	if r.Name == "" && s.rules == nil { // only a list can answer, and s has none to ask for
+		return a.Answer, found
+	}
+	if found && !a.IsList {
+		if j.used == nil {
+			j.used = map[string]bool{}
+		}
+		j.used[r.Name] = true
+	}
+	expiry := int64(1) // long ago
+	if found && !a.skipped && a.source == s && a.at != 0 {
+		expiry = j.s.e.expiryOf(a.at)
+	}
+	f.usesSource, f.missing, f.skipped, f.refreshAt = true, f.missing || !found, f.skipped || a.skipped, earliest(f.refreshAt, expiry)
+	switch isValid := j.now < expiry && a.version == version && a.at >= j.newerThan; {
+	case isValid:
+	case j.unreachable[s]:
+		f.failed = true
+	case f.question == nil:
+		f.question = &aclLookup{source: s, client: *c, request: r, version: version}
+	}
+	return a.Answer, true
+}
+
+// refreshInterval returns how long deliveries use an answer before they have it renewed. Unlike packets, they do not depend on
+// whether the cache is enabled, because a query for each message would overload the source.
+func (e *Engine) refreshInterval() time.Duration {
+	if ttl := e.settings.Load().ACLCache.TTL; ttl != 0 {
+		return max(ttl, time.Second)
+	}
+	return math.MaxInt64
+}
+
+// expiryOf returns the instant at which an answer from the given instant has to be renewed.
+func (e *Engine) expiryOf(at int64) int64 {
+	return at + min(int64(e.refreshInterval()), math.MaxInt64-at)
+}
+
+// earliest returns the earlier of two instants, of which 0 means never.
+func earliest(a, b int64) int64 {
+	if a == 0 || b != 0 && b < a {
+		return b
+	}
+	return a
+}

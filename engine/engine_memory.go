@@ -28,6 +28,24 @@ func (e *Engine) SetMemoryPressure(p MemoryPressure) {
 	}
 	sp.measure(p)
 	sp.memory.Store(int32(p))
+	e.pager.checkCleanAllowance()
+}
+
+// MemoryUse is a measurement of the process. Sizes are in bytes.
+type MemoryUse struct {
+	Live  int64 // without garbage
+	High  int64 // the value of Live from which the program reports [MemoryHigh]
+	Limit int64
+}
+
+// SetMemoryUse lets the engine free memory before there is any pressure: the queues of clean sessions move to disk. Call it after each
+// garbage collection, and not with an older measurement. Without it, those queues move only under pressure or at 64 MiB each.
+func (e *Engine) SetMemoryUse(u MemoryUse) {
+	p := &e.pager
+	others := u.Live - p.clean.inMemory.Load()
+	room := u.High - u.High/8 - others
+	p.clean.allowance.Store(min(room, u.Limit/8*3)) // the rest is for what grows until the next collection
+	p.checkCleanAllowance()
 }
 
 func (e *Engine) memoryPressure() MemoryPressure { return MemoryPressure(e.space.memory.Load()) }

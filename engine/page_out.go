@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"math/bits"
 	"slices"
 	"sync"
@@ -88,10 +89,25 @@ func (s *Session) isConsuming() bool {
 	return s.conn.Load() != nil || s.shared.Load() > 0
 }
 
+// pageableBytes returns how much of the unpagedBytes of s a round may page out now. s.mu is held.
+func (s *Session) pageableBytes() int64 {
+	switch {
+	case s.dead || s.isImportedOnly():
+	case s.persisted.Load() != nil:
+		if s.mayPage() {
+			return math.MaxInt64
+		}
+	case s.pages.spillTo > 0 && s.e.pager.hasRoomForSpills():
+		return s.unpagedBytes() - s.pages.spillTo
+	}
+	return 0
+}
+
 // eachRun calls visit for each run of deliveries that could be paged out now, until it returns false. A run is a range of
 // indexes in a part of the queue. s.mu is held.
 func (s *Session) eachRun(visit func(part *queue.Lane, before *page, from, to int, cost int64) bool) {
-	if s.dead || !s.mayPage() || s.isImportedOnly() || s.persisted.Load() == nil && !s.e.pager.hasRoomForSpills() {
+	left := s.pageableBytes()
+	if left <= 0 {
 		return
 	}
 	committed, keep, read := s.e.durable.store.Committed(), int64(0), uint64(0)
@@ -110,13 +126,17 @@ func (s *Session) eachRun(visit func(part *queue.Lane, before *page, from, to in
 				needed := before == nil && (keep > 0 || p.Seq != 0 && p.Seq <= read)
 				if needed {
 					keep -= p.Cost()
-				} else if s.mayPageOut(p, committed) {
+				} else if left > 0 && s.mayPageOut(p, committed) {
+					left -= int64(p.Msg.Size() + queue.DeliveryOverhead)
 					cost, promised = cost+p.Cost(), promised || p.QoS > 0
 					continue
 				}
 			}
 			// QoS 0 messages are paged only with others, so that a full queue can still drop the oldest of them.
 			if promised && !visit(part, before, from, i, cost) {
+				return
+			}
+			if left <= 0 {
 				return
 			}
 			if s.kind.has(hasOffsets) && i < part.Len() { // its pages must precede all its deliveries in memory
@@ -128,7 +148,8 @@ func (s *Session) eachRun(visit func(part *queue.Lane, before *page, from, to in
 }
 
 // pageOut is one round of paging out. If enough memory is in use, it pages the largest queues until little is left.
-// Otherwise it pages only long tails, and in a forced round the long queues of offline sessions.
+// Otherwise it pages only long tails, and in a forced round the long queues of offline sessions. The queues of clean sessions follow,
+// in files of their own.
 func (p *pager) pageOut() (unfinished bool) {
 	defer p.e.Progress() // acknowledgments may be waiting for the round
 	defer p.rounds.Add(1)
@@ -149,10 +170,16 @@ func (p *pager) pageOut() (unfinished bool) {
 	}
 	tracked := p.tracked()
 	all := make([]candidate, 0, len(tracked))
+	var clean []*Session
 	for _, s := range tracked {
 		s.mu.Lock()
+		if s.persisted.Load() == nil && s.queue.Len() > 0 {
+			clean = append(clean, s)
+			s.mu.Unlock()
+			continue
+		}
 		c := candidate{s: s, number: s.pages.owner}
-		c.longTail = s.hasLongTail() || s.isDueToSpill() && s.spills() || isForced && sessionView{s}.hasLongQueue()
+		c.longTail = s.hasLongTail() || isForced && sessionView{s}.hasLongQueue()
 		if s.queue.Len() == 0 {
 			s.untrack()
 		} else if s.isConsuming() {
@@ -169,7 +196,8 @@ func (p *pager) pageOut() (unfinished bool) {
 			all, total = append(all, c), total+c.cost
 		}
 	}
-	p.share.Store(readAheadShare(budget, consumers))
+	spilling, readers := p.selectSpills(clean)
+	p.share.Store(readAheadShare(budget, consumers+readers))
 	p.inMemory.Add(total - counted)
 	floor := budget / 16
 	if isForced {
@@ -205,7 +233,7 @@ func (p *pager) pageOut() (unfinished bool) {
 		p.inMemory.Add(-w.freed)
 		w.recycle()
 	}
-	return false
+	return len(spilling) > 0 && p.spill(spilling, clean)
 }
 
 // slotsToKeep returns the size of the buffer that each queue of a round keeps. The queues of a broadcast fill up again at once, and new

@@ -110,7 +110,7 @@ func TestLongQueueOfACleanSessionContinuesOnDisk(t *testing.T) {
 					t.Errorf("a queue of 25 MiB has staged %d bytes", w.m.Staged()-before)
 				}
 				c.publish(spillMessages-100, qos)
-				if s := w.e.Backlog().Stats(); s.LiveBytes < 64<<20 || w.m.Staged()-before > 1<<20 {
+				if s := w.e.Backlog().Stats(); s.LiveBytes < 24<<20 || w.m.Staged()-before > 1<<20 {
 					t.Errorf("got %+v and %d bytes in the journal, want the messages only in pages", s, w.m.Staged()-before)
 				}
 				if !w.m.Clean() {
@@ -135,7 +135,7 @@ func TestSpilledQueuesShareTheirMessages(t *testing.T) {
 			last.all()
 		}
 		c.publish(spillMessages, 1)
-		if s := c.nodes[0].e.Backlog().Stats(); s.WrittenBytes < 64<<20 || s.WrittenBytes > 2*spillMessages*spillSize {
+		if s := c.nodes[0].e.Backlog().Stats(); s.WrittenBytes < 24<<20 || s.WrittenBytes > 64<<20 {
 			t.Errorf("got %+v for 16 queues, want each message about once", s)
 		}
 		if got := c.drain(last); !slices.Equal(got, numbersUpTo(spillMessages)) {
@@ -151,7 +151,7 @@ func TestSpilledQueueEndsWithItsConnection(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inSpillScene(t, 1, "t", func(t *testing.T, c *spillScene) {
-				c.publish(200, 1)
+				c.publish(spillMessages, 1)
 				end(c)
 				c.wantEmptyStore()
 				if _, exists := c.nodes[0].e.Session("slow"); exists || c.dropped() == 0 {
@@ -190,7 +190,7 @@ func TestSpilledQueueRejectsNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inSpillScene(t, c.nodes, "t", func(t *testing.T, scene *spillScene) {
-				scene.publish(200, 1)
+				scene.publish(spillMessages, 1)
 				synctest.Wait()
 				c.trouble(scene)
 				scene.step()
@@ -238,4 +238,72 @@ func TestSpilledQueueGivesWayToDurableHolders(t *testing.T) {
 			})
 		})
 	}
+}
+
+// leaveMemory tells the engine of node 0 that the rest of the process leaves that many bytes to the clean queues.
+func (c *spillScene) leaveMemory(bytes int64) {
+	c.nodes[0].e.SetMemoryUse(engine.MemoryUse{High: bytes / 7 * 8, Limit: 1 << 40})
+}
+
+func TestManySlowCleanSessionsLoseNothing(t *testing.T) {
+	const viewers, each, size, allowance = 40, 30, 20 << 10, 4 << 20
+	for name, shortage := range map[string]func(*spillScene){
+		"before any pressure": func(c *spillScene) { c.leaveMemory(allowance) },
+		"under pressure":      func(c *spillScene) { c.nodes[0].e.SetMemoryPressure(engine.MemoryHigh) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inSpillScene(t, 1, "t", func(t *testing.T, c *spillScene) {
+				e := c.nodes[0].e
+				e.Backlog().SetMemory(1 << 20)
+				var all []*wire
+				for i := range viewers {
+					p := c.nodes[0].connect(packet.V5, fmt.Sprint("viewer", i), clean, func(p *packet.Connect) { p.ReceiveMaximum = 1 })
+					p.say(sub(fmt.Sprint("v/", i), 1))
+					all = append(all, p)
+				}
+				c.settle()
+				shortage(c)
+				for n := 1; n <= each; n++ {
+					for i := range viewers {
+						if !c.send(0, engine.Message{Topic: fmt.Sprint("v/", i)}, fmt.Sprint(n), size) {
+							t.Fatalf("message %d for viewer %d was rejected", n, i)
+						}
+					}
+					c.step()
+				}
+				c.settle()
+				const windows = viewers * 2 * size
+				if used := e.Usage().Memory.Used; used > allowance+windows {
+					t.Errorf("the queues take %d bytes of memory, want at most %d", used, allowance+windows)
+				}
+				for i, p := range all {
+					if got := c.drain(p); !slices.Equal(got, numbersUpTo(each)) {
+						t.Fatalf("viewer %d got %v, want all in order", i, got)
+					}
+				}
+				c.wantEmptyStore()
+			})
+		})
+	}
+}
+
+func TestCleanQueueKeepsItsShareOfMemoryWhenItsPagesGo(t *testing.T) {
+	const allowance = 16 << 20
+	inSpillScene(t, 1, "t", func(t *testing.T, c *spillScene) {
+		e := c.nodes[0].e
+		e.Backlog().SetMemory(1 << 20)
+		c.leaveMemory(allowance)
+		if c.publish(20, 1); e.Backlog().Stats().WrittenBytes > 0 {
+			t.Errorf("got %+v after a short burst, want nothing written", e.Backlog().Stats())
+		}
+		c.publish(80, 1)
+		c.stores[0].unlimited = false
+		c.stores[0].taken.Store(storeCapacity - 1)
+		c.settle()
+		const fit = allowance / 4 * 3 / spillSize
+		got, newest := c.drain(c.slow), numbersUpTo(c.sent)[c.sent-fit:]
+		if len(got) == c.sent || !slices.Equal(got[max(len(got)-fit, 0):], newest) {
+			t.Errorf("got %v, want some drops, and then at least the newest %d messages", got, fit)
+		}
+	})
 }

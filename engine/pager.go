@@ -125,6 +125,8 @@ type sessionPages struct {
 	search    *backlogSearch // what the loader is to look for in place of the next page, or nil
 	searchAt  int64          // when a search that has failed may be repeated
 	sorting   []*shareGroup  // the groups that have not finished sorting its queue; see share_order.go
+	peak      int64          // of a clean session: the most unpagedBytes since the last round
+	spillTo   int64          // likewise: the unpagedBytes that the current round leaves in memory, or 0 if it leaves all
 	listed    bool           // it is in pager.sessions
 	loading   bool           // its next page has been requested
 	pinned    bool           // its queue has messages that must stay in memory; see mustStay
@@ -132,6 +134,7 @@ type sessionPages struct {
 
 func (p *pager) init(e *Engine, store Store, budget int64) {
 	p.e, p.timer.Owner = e, p
+	p.clean.allowance.Store(unlimitedAllowance)
 	p.loaded.timer.Owner = &p.loaded
 	p.store, _ = store.(PageStore)
 	p.sessions, p.files, p.borrowed, p.loans = map[*Session]struct{}{}, map[uint64]*pagefile.Source{}, map[pagefile.LoanRef]*pagefile.Source{}, map[uint64]*loan{}
@@ -164,7 +167,7 @@ func (p *pager) fire(*Batch) {
 // mayPage reports whether the queue of s can grow on disk. s.mu is held.
 func (s *Session) mayPage() bool {
 	if s.persisted.Load() == nil {
-		return s.spills()
+		return s.spills() || s.e.memoryPressure() != MemoryNormal && s.maySpill()
 	}
 	return s.e.pager.budget.Load() > 0 && s.kind.has(canPage) && (s.outbox == nil || s.outbox.pageable)
 }
@@ -175,25 +178,48 @@ func (s *Session) growsOnDisk() bool {
 	return isPageable && (s.persisted.Load() != nil || s.e.pager.keepsUpWithSpills())
 }
 
-// The long queue of a session that is not persisted *spills* into pages. Invariant: the journal has the records of those pages, but
-// neither the session nor any of its deliveries. No message or delivery therefore waits for a commit or can be rejected by the store, and
-// a restore finds only pages without a session, which it deletes.
+// maySpill reports whether s is a clean session whose queue can continue on disk; see page_spill.go. s.mu is held.
+func (s *Session) maySpill() bool {
+	hasPromises := s.queue.Len() > int(s.queue.QoS0())
+	return hasPromises && s.e.pager.budget.Load() > 0 && s.isClean() && s.policy().hasAutoBytes()
+}
 
-// spills reports whether s is a client that is not persisted, and whose queue continues on disk. s.mu is held.
+// spills reports whether such a queue has pages, or is so long that it soon will. It then rejects no message. s.mu is held.
 func (s *Session) spills() bool {
 	q := &s.queue
-	if q.Paged().Pages == 0 && !s.isDueToSpill() {
-		return false
-	}
-	z := s.policy()
-	hasPromises := q.Len() > int(q.QoS0())
-	return s.persisted.Load() == nil && s.kind.has(isClient) && s.e.pager.budget.Load() > 0 && hasPromises && z.hasAutoBytes() && !s.keepsAll(z)
+	isLong := q.Paged().Pages > 0 || q.Bytes() >= fallbackQueueBytes/2 || s.unpagedBytes() >= maxCleanMemory
+	return isLong && s.maySpill()
 }
 
-// isDueToSpill reports whether the part of the queue that is in memory approaches its limit. s.mu is held.
-func (s *Session) isDueToSpill() bool {
-	return s.queue.Bytes()-s.queue.Paged().Bytes >= fallbackQueueBytes/2 || s.unpagedBytes() >= fallbackQueueBytes
+// noteCleanQueued is noteQueued for a session that is not persisted. Only a new peak of its queue counts as growth, so the backlog of a
+// subscriber that keeps up causes no rounds. s.mu is held.
+func (s *Session) noteCleanQueued(b *Batch, sl *slot) {
+	size := s.unpagedBytes()
+	if size < minCleanMemory || s.pages != nil && size <= s.pages.peak || !s.maySpill() {
+		return
+	}
+	s.track().peak = size
+	p := &s.e.pager
+	holders := max(sl.Msg.Refs()-1, 1) // without the publication, which has not ended yet
+	isOverAllowance := p.growClean(int64(sl.Msg.Memory())/int64(holders) + queue.DeliveryOverhead)
+	if (isOverAllowance || size > maxCleanMemory+maxCleanMemory/8) && p.requestSpill() {
+		b.reply.awaitsRound = true
+	}
 }
+
+// measureClean returns what the queue of a session that is not persisted has in memory.
+func (v sessionView) measureClean() cleanQueue {
+	s := v.session
+	q := cleanQueue{s: s, hasPages: s.queue.Paged().Pages > 0}
+	if s.maySpill() {
+		q.memory, q.unpaged = v.queueFootprint().Memory, s.unpagedBytes()
+	}
+	s.pages.peak, s.pages.spillTo = s.unpagedBytes(), 0
+	return q
+}
+
+// spillTo lets the current round page the oldest messages of a clean session, until its unpagedBytes have fallen to keep.
+func (v sessionView) spillTo(keep int64) { v.session.pages.spillTo = max(keep, 1) }
 
 // track lists s with the pager, and returns its state. s.mu is held.
 func (s *Session) track() *sessionPages {
@@ -217,7 +243,7 @@ func (s *Session) track() *sessionPages {
 // untrack undoes track for a session without a queue. s.mu is held.
 func (s *Session) untrack() {
 	if p := &s.e.pager; s.pages != nil && s.pages.listed {
-		s.pages.listed = false
+		s.pages.listed, s.pages.peak, s.pages.spillTo = false, 0, 0
 		p.mu.Lock()
 		delete(p.sessions, s)
 		p.mu.Unlock()
@@ -226,17 +252,18 @@ func (s *Session) untrack() {
 
 // noteQueued tells the pager of a delivery that has entered the queue of s. s.mu is held.
 func (s *Session) noteQueued(b *Batch, sl *slot) {
-	p, isStored := &s.e.pager, s.persisted.Load() != nil
-	if p.store == nil || !s.kind.has(canPage) || !isStored && !(s.spills() && p.hasRoomForSpills()) {
+	p := &s.e.pager
+	if p.store == nil || !s.kind.has(canPage) {
+		return
+	}
+	if s.persisted.Load() == nil {
+		if sl.QoS > 0 {
+			s.noteCleanQueued(b, sl)
+		}
 		return
 	}
 	x := s.track()
 	x.pinned = x.pinned && s.queue.Len() > 1 || mustStay(sl)
-	if !isStored && sl.QoS > 0 && s.isDueToSpill() && !x.pinned && !p.stuck.Load() {
-		p.isDue.Store(true)
-		p.pagingOut.start()
-		b.reply.awaitsRound = true
-	}
 	if p.grow(sl.Cost()) {
 		b.reply.awaitsRound = true
 	}

@@ -86,7 +86,7 @@ func (s *Session) isClean() bool {
 	return s.persisted.Load() == nil && s.kind.has(isClient) && !s.keepsAll(s.policy())
 }
 
-// sampledSlots is the number of queued deliveries from which footprint extrapolates, so that its time does not grow with the queue.
+// sampledSlots is the number of queued deliveries from which queueFootprint extrapolates, so that its time does not grow with the queue.
 const sampledSlots = 256
 
 // footprint measures the subscriptions and messages of the session.
@@ -104,24 +104,8 @@ func (v sessionView) footprint() (f footprint) {
 	}
 	f.Fixed, f.Pinned, f.Messages = f.Disk, f.Volatile, int64(q.Len()+s.window.Live())
 
-	var sample footprint
-	var seen, sampled int64
-	for p := range q.All() {
-		x := slotFootprint(p)
-		if p.QoS > 0 {
-			x.Pinned = x.Volatile
-		}
-		sample.Add(x)
-		if seen, sampled = seen+1, sampled+int64(p.Msg.Size())+sizeMessage; seen == sampledSlots {
-			break
-		}
-	}
-	var promised int64 // the volatile bytes of the queued QoS 1 and 2 messages
-	if seen > 0 {
-		scale := float64(q.Bytes()-q.Paged().Bytes+int64(q.InMemory())*sizeMessage) / float64(sampled)
-		f.Disk, f.Memory = f.Disk+int64(scale*float64(sample.Disk)), f.Memory+int64(scale*float64(sample.Memory))
-		f.Volatile, promised = f.Volatile+int64(scale*float64(sample.Volatile)), int64(scale*float64(sample.Pinned))
-	}
+	queued := v.queueFootprint()
+	f.Disk, f.Memory, f.Volatile = f.Disk+queued.Disk, f.Memory+queued.Memory, f.Volatile+queued.Volatile
 	for x := range q.AllPages() {
 		f.Memory += sizePage
 		if x.Volatile {
@@ -135,7 +119,7 @@ func (v sessionView) footprint() (f footprint) {
 	}
 	keepsAll := s.kind == kindLink || s.kind == kindOutbox && !s.hasDeadLetters() || s.keepsAll(s.policy())
 	if keepsAll {
-		f.Fixed, f.Pinned = f.Disk, f.Pinned+promised+f.Elsewhere
+		f.Fixed, f.Pinned = f.Disk, f.Pinned+queued.Pinned+f.Elsewhere
 	}
 	f.MayRefuse, f.Clean = keepsAll || s.isReluctant(), s.isClean()
 	if d := s.persisted.Load(); d != nil {
@@ -147,6 +131,29 @@ func (v sessionView) footprint() (f footprint) {
 		}
 	}
 	return f
+}
+
+// queueFootprint estimates what the queued deliveries in memory take. Pinned is the part of Volatile that has QoS 1 or 2.
+func (v sessionView) queueFootprint() footprint {
+	q := &v.session.queue
+	var sample footprint
+	var seen, sampled int64
+	for p := range q.All() {
+		x := slotFootprint(p)
+		if p.QoS > 0 {
+			x.Pinned = x.Volatile
+		}
+		sample.Add(x)
+		if seen, sampled = seen+1, sampled+int64(p.Msg.Size())+sizeMessage; seen == sampledSlots {
+			break
+		}
+	}
+	if seen == 0 {
+		return footprint{}
+	}
+	factor := float64(q.Bytes()-q.Paged().Bytes+int64(q.InMemory())*sizeMessage) / float64(sampled)
+	scale := func(n int64) int64 { return int64(factor * float64(n)) }
+	return footprint{Disk: scale(sample.Disk), Memory: scale(sample.Memory), Volatile: scale(sample.Volatile), Pinned: scale(sample.Pinned)}
 }
 
 // countAsMoved has all that the session now holds count as footprint.Moved.

@@ -83,26 +83,38 @@ func readMemory() (live, allocated uint64) {
 	return allocated - objects + min(objects, s[5].Value.Uint64()), allocated
 }
 
+// countCollections returns the number of garbage collections that have finished.
+func countCollections() uint64 {
+	s := []metrics.Sample{{Name: "/gc/cycles/total:gc-cycles"}}
+	metrics.Read(s)
+	return s[0].Value.Uint64()
+}
+
 // A MemoryGuard tells an engine to restrict its clients before the process runs out of memory.
 type MemoryGuard struct {
-	engine    *engine.Engine
-	limit     atomic.Uint64
-	readLimit func() uint64
-	resized   chan struct{} // capacity 1
-	read      func() (live, allocated uint64)
-	collect   func()
-	paged     func() int64 // see engine.Backlog.Turnover
+	engine      *engine.Engine
+	limit       atomic.Uint64
+	readLimit   func() uint64
+	resized     chan struct{} // capacity 1
+	read        func() (live, allocated uint64)
+	collect     func()
+	collections func() uint64
+	paged       func() int64 // see engine.Backlog.Turnover
 
 	limitReadAt time.Time
 	pressure    engine.MemoryPressure
 	recheck     time.Time // when to collect again under pressure
+	reported    uint64    // the value of collections at the last call of SetMemoryUse
 	lastPaged   int64
 	pagedAt     time.Time // when lastPaged changed
 }
 
 // NewMemoryGuard returns a guard that follows a limit in bytes, which can change at any time. A limit of 0 at the start disables it.
 func NewMemoryGuard(e *engine.Engine, readLimit func() uint64) *MemoryGuard {
-	g := &MemoryGuard{engine: e, readLimit: readLimit, resized: make(chan struct{}, 1), read: readMemory, collect: runtime.GC, paged: e.Backlog().Turnover}
+	g := &MemoryGuard{
+		engine: e, readLimit: readLimit, resized: make(chan struct{}, 1),
+		read: readMemory, collect: runtime.GC, collections: countCollections, paged: e.Backlog().Turnover,
+	}
 	g.limit.Store(readLimit())
 	return g
 }
@@ -185,9 +197,18 @@ func (g *MemoryGuard) sample() time.Duration {
 		g.recheck = time.Now().Add(max(recheckInterval, 20*time.Since(began)))
 		live, allocated = g.shares()
 	}
+	g.reportUse()
 	g.setPressure(live)
 	headroom := (max(live, highShare) + garbageShare - allocated) * float64(g.Limit())
 	return min(max(time.Duration(headroom/fillRate*float64(time.Second)), minInterval), maxInterval)
+}
+
+// reportUse passes the result of each collection to the engine, once. The engine would otherwise free the same bytes again.
+func (g *MemoryGuard) reportUse() {
+	if n := g.collections(); n != g.reported {
+		g.reported = n
+		g.engine.SetMemoryUse(engine.MemoryUse{Live: int64(g.Live()), High: int64(highShare * float64(g.Limit())), Limit: int64(g.Limit())})
+	}
 }
 
 // limitPagingGarbage collects the garbage of paging if there is enough, and returns the time until its next call.

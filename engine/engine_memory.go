@@ -38,14 +38,16 @@ type MemoryUse struct {
 	Limit int64
 }
 
-// SetMemoryUse lets the engine free memory before there is any pressure: the queues of clean sessions move to disk. Call it after each
-// garbage collection, and not with an older measurement. Without it, those queues move only under pressure or at 64 MiB each.
+// SetMemoryUse lets the engine free memory before there is any pressure: the queues of clean sessions move to disk, and old sessions
+// may end (see Zone.ExtendSessions). Call it after each garbage collection, and not with an older measurement. Without it, those queues
+// move only under pressure or at 64 MiB each, and no session ends for lack of memory.
 func (e *Engine) SetMemoryUse(u MemoryUse) {
 	p := &e.pager
 	others := u.Live - p.clean.inMemory.Load()
 	room := u.High - u.High/8 - others
 	p.clean.allowance.Store(min(room, u.Limit/8*3)) // the rest is for what grows until the next collection
 	p.checkCleanAllowance()
+	e.space.reclaimer.noteMemory(u.Limit, -room)
 }
 
 func (e *Engine) memoryPressure() MemoryPressure { return MemoryPressure(e.space.memory.Load()) }

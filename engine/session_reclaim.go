@@ -15,7 +15,9 @@ import (
 // An MQTT 3 client and the client of a gateway cannot ask for a session expiry. With Zone.ExtendSessions, their sessions are *open-ended*:
 // they last as long as an MQTT 5 session may, unless the node is short of room.
 //
-// Invariant: only an open-ended session is reclaimed, and only after its client has been offline for reclaimAfter.
+// Invariant: only an open-ended session is reclaimed, and only after its client has been offline for reclaimAfter. Such sessions must
+// together hold more than an eighth of the store or of the memory, and that resource must be within an eighth of its first drop or
+// rejection. The queues of clean sessions do not count toward that.
 //
 // The expiry interval itself marks such a session; see durable_marks.go.
 
@@ -84,6 +86,32 @@ type reclaimer struct {
 	selected atomic.Pointer[[]reclaimable]
 	lastAt   atomic.Int64 // when it has last ended a session, or 0 if the alarm is not raised
 	count    atomic.Int64 // sessions since the alarm was raised
+
+	memory struct {
+		limit atomic.Int64
+		// By how much the last measurement, and both of the last two, have exceeded the level at which sessions end. One measurement
+		// can include a burst, or queues that had just moved to disk.
+		lastExcess, excess atomic.Int64
+		checkAt            atomic.Int64 // the earliest instant at which an excess starts another pass
+	}
+}
+
+// memoryCheckInterval limits the passes of a node that stays close to memory pressure.
+const memoryCheckInterval = int64(5 * time.Second)
+
+// noteMemory records a measurement of the process. excess is negative while there is room.
+func (r *reclaimer) noteMemory(limit, excess int64) {
+	e, m := r.task.e, &r.memory
+	if r.task.isRunning() { // the measurement includes the sessions that are ending
+		excess = 0
+	}
+	excess = min(m.lastExcess.Swap(excess), excess)
+	m.limit.Store(limit)
+	m.excess.Store(excess)
+	if now := e.time(); excess > 0 && now >= m.checkAt.Load() {
+		m.checkAt.Store(now + memoryCheckInterval)
+		e.space.measuring.start()
+	}
 }
 
 // beginCensus prepares for the calls of note. The bytes of a session count as used until it has ended and the pager has removed its pages.
@@ -100,27 +128,39 @@ func (r *reclaimer) note(s *Session, v sessionView, f *footprint, now int64) {
 	}
 }
 
-// selectOldest has the sessions ended that have been offline longest, until they make up the missing bytes. space.mu is held.
-func (r *reclaimer) selectOldest(disk, memory int64) {
-	all, n := r.found, 0
-	if r.found = nil; r.wasBusy || len(all) == 0 || disk <= 0 && memory <= 0 {
-		return
-	}
+// selectOldest has those of all ended that have been offline longest, until they make up the given bytes.
+func (r *reclaimer) selectOldest(all []reclaimable, disk, memory int64) {
 	slices.SortFunc(all, func(a, b reclaimable) int { return cmp.Compare(a.since, b.since) })
+	n := 0
 	for ; n < len(all) && (disk > 0 || memory > 0); n++ {
 		disk, memory = disk-all[n].disk, memory-all[n].memory
 	}
+	r.memory.lastExcess.Store(0) // further sessions end only for new measurements
+	r.memory.excess.Store(0)
 	r.selected.Store(new(all[:n]))
 	r.task.start() // the hooks must not be called during a pass
 }
 
 // reclaimSessions follows a pass with the census c. sp.mu is held.
 func (sp *space) reclaimSessions(c *spaceplan.Census, state *spaceplan.State) {
-	var disk, memory int64
-	if !state.Draining && sp.e.hold.Load() == nil {
-		disk, memory = sp.planner.Shortage(c, state)
+	e, r := sp.e, &sp.reclaimer
+	all := r.found
+	r.found = nil
+	if r.wasBusy || len(all) == 0 || state.Draining || e.hold.Load() != nil {
+		return
 	}
-	sp.reclaimer.selectOldest(disk-sp.reclaimer.orphaned, memory)
+	// The sessions give up no more than they hold beyond an eighth, and no more than is missing.
+	var disk, memory int64
+	for _, x := range all {
+		disk, memory = disk+x.disk, memory+x.memory
+	}
+	if disk -= e.diskCapacity() / 8; disk > 0 {
+		disk = min(disk, sp.planner.Shortage(c, state)-r.orphaned)
+	}
+	memory = min(memory-r.memory.limit.Load()/8, r.memory.excess.Load())
+	if disk > 0 || memory > 0 {
+		r.selectOldest(all, disk, memory)
+	}
 }
 
 // endSelected is the work of the task.
@@ -144,8 +184,9 @@ func (r *reclaimer) endSelected() (unfinished bool) {
 	}
 	if n := r.count.Load(); n > before {
 		r.lastAt.Store(e.time())
-		e.alarms.Update(alarm.SessionsReclaimed.New(fmt.Sprintf("the store or the memory is short, so the node has ended %d sessions of MQTT 3 clients "+
-			"or gateways that had been offline for more than seven days; raise store.max_bytes or node.memory_limit, or find the program that leaves them", n)))
+		e.alarms.Update(alarm.SessionsReclaimed.New(fmt.Sprintf("the node has ended %d sessions of MQTT 3 clients or gateways that had been offline for "+
+			"more than seven days, because such sessions held over an eighth of the store or the memory while it was filling up; "+
+			"raise store.max_bytes or node.memory_limit, or find the program that leaves them", n)))
 	}
 	return false
 }

@@ -2,7 +2,6 @@ package engine_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -65,51 +64,89 @@ func TestMQTT3SessionLastsAsLongAsAnMQTT5SessionMay(t *testing.T) {
 	wantSessions(t, w, map[string]bool{"device": false})
 }
 
-func TestShortageEndsOnlyOldOpenEndedSessions(t *testing.T) {
-	for name, shortage := range map[string]func(*spaceScene){
-		"disk":   func(c *spaceScene) { c.flood(0, "recent", storeCapacity/4) },
-		"memory": func(c *spaceScene) { c.nodes[0].e.SetMemoryPressure(engine.MemoryHigh) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			inSpaceScene(t, 1, func(t *testing.T, c *spaceScene) {
-				w := c.nodes[0]
-				z := w.zones[engine.DefaultZoneName]
-				z.ExtendSessions = true
-				w.zones[engine.DefaultZoneName] = z
-				c.restart(0)
-				leave := func(v packet.Version, id string, change ...func(*packet.Connect)) {
-					p := w.connect(v, id, change...)
-					c.settle()
-					p.say(sub(id, 1))
-					c.settle()
-					p.hangUp()
-					c.settle()
-				}
-				wait := func(d time.Duration) {
-					w.skip(d)
-					c.restart(0)
-					c.settle()
-				}
-				leave(packet.V5, "asked", expiryOf(365*24*3600+7))
-				leave(packet.V311, "oldest")
-				c.flood(0, "oldest", storeCapacity/3)
-				wait(oneDay)
-				leave(packet.V311, "old")
-				wait(8 * oneDay)
-				leave(packet.V311, "recent")
-				wantSessions(t, w, map[string]bool{"oldest": true})
+// inOldSessionScene has offline sessions, each with a queue of the given size. "oldest" and "old" are open-ended, and have been offline
+// for more than seven days. "asked" has been offline longest but has stated its expiry, and "recent" has just left.
+func inOldSessionScene(t *testing.T, queued int, test func(t *testing.T, c *spaceScene)) {
+	inSpaceScene(t, 1, func(t *testing.T, c *spaceScene) {
+		w := c.nodes[0]
+		z := w.zones[engine.DefaultZoneName]
+		z.ExtendSessions = true
+		w.zones[engine.DefaultZoneName] = z
+		c.restart(0)
+		leave := func(v packet.Version, id string, change ...func(*packet.Connect)) {
+			p := w.connect(v, id, change...)
+			c.settle()
+			p.say(sub(id, 1))
+			c.settle()
+			p.hangUp()
+			c.settle()
+		}
+		wait := func(d time.Duration) {
+			w.skip(d)
+			c.restart(0)
+			c.settle()
+		}
+		leave(packet.V5, "asked", expiryOf(365*24*3600+7))
+		leave(packet.V311, "oldest")
+		c.flood(0, "oldest", queued)
+		wait(oneDay)
+		leave(packet.V311, "old")
+		c.flood(0, "old", queued)
+		wait(8 * oneDay)
+		leave(packet.V311, "recent")
+		test(t, c)
+	})
+}
 
-				shortage(c)
-				synctest.Wait()
-				wantSessions(t, w, map[string]bool{"asked": true, "oldest": false, "old": true, "recent": true})
-				if c.alarm(0, "sessions_reclaimed") == "" {
-					t.Error("no alarm was raised")
+func TestOldSessionsEndOnlyIfThatHelps(t *testing.T) {
+	const tenth = storeCapacity / 10
+	grow := func(bytes int) func(*spaceScene) { return func(c *spaceScene) { c.flood(0, "recent", bytes) } }
+	// Each session takes about 2 KB of memory.
+	useMemory := func(limit int64, percents ...int64) func(*spaceScene) {
+		return func(c *spaceScene) {
+			for _, percent := range percents {
+				c.nodes[0].e.SetMemoryUse(engine.MemoryUse{Live: limit * percent / 100, High: limit * 60 / 100, Limit: limit})
+				c.settle()
+			}
+		}
+	}
+	for _, x := range []struct {
+		name   string
+		queued int
+		load   func(*spaceScene)
+		ended  int
+	}{
+		{"small sessions in a full store", 2000, grow(storeCapacity), 0},
+		{"large sessions in a store with room", 2 * tenth, grow(2 * tenth), 0},
+		{"until the store has room", 2 * tenth, grow(4 * tenth), 1},
+		{"until they hold an eighth of the store", tenth, grow(storeCapacity), 1},
+		{"all of them", 2 * tenth, grow(storeCapacity), 2},
+		{"before a queue rejects messages", tenth, func(c *spaceScene) {
+			c.subscriber("slow", refusingZone, 0, "slow")
+			c.flood(0, "slow", 4*tenth+tenth/2)
+		}, 1},
+		{"beside a clean queue on disk", 2 * tenth, func(c *spaceScene) {
+			c.nodes[0].connect(packet.V5, "viewer", clean).say(sub("viewer", 1))
+			useMemory(1<<20, 52)(c)
+			c.flood(0, "viewer", storeCapacity)
+			if c.alarm(0, "store_large_queues") == "" {
+				c.t.Error("the clean queue has not filled the store")
+			}
+		}, 0},
+		{"small sessions in full memory", 0, useMemory(1<<20, 70, 70, 70), 0},
+		{"large sessions in memory with room", 0, useMemory(8<<10, 50, 50, 50), 0},
+		{"one high measurement of memory", 0, useMemory(8<<10, 50, 55, 50), 0},
+		{"until the memory has room", 0, useMemory(8<<10, 55, 55, 55), 1},
+		{"until they hold an eighth of the memory", 0, useMemory(24<<10, 70, 70, 70, 70, 70, 70, 70, 70, 70), 1},
+	} {
+		t.Run(x.name, func(t *testing.T) {
+			inOldSessionScene(t, x.queued, func(t *testing.T, c *spaceScene) {
+				x.load(c)
+				c.settle()
+				wantSessions(t, c.nodes[0], map[string]bool{"asked": true, "oldest": x.ended < 1, "old": x.ended < 2, "recent": true})
+				if alarm := c.alarm(0, "sessions_reclaimed"); (alarm != "") != (x.ended > 0) {
+					t.Errorf("got the alarm %q after %d sessions should have ended", alarm, x.ended)
 				}
-				w.e.SetMemoryPressure(engine.MemoryCritical)
-				for range 20 {
-					c.settle()
-				}
-				wantSessions(t, w, map[string]bool{"asked": true, "old": false, "recent": true})
 			})
 		})
 	}

@@ -69,6 +69,15 @@ func (e *Engine) usableDisk() int64 {
 	return max(capacity-spare+spare/8, (capacity+3)/4)
 }
 
+// diskCapacity returns the bytes at which the store is full, or 0 if there is no limit.
+func (e *Engine) diskCapacity() int64 {
+	if e.pager.store == nil {
+		return 0
+	}
+	capacity, _ := e.pager.store.PageSpace()
+	return capacity
+}
+
 // isBoundByStoreLimit reports whether the store's own limit decides its capacity. If the disk does, other files may be the cause.
 func (e *Engine) isBoundByStoreLimit() bool {
 	if e.pager.store == nil {

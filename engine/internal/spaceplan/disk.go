@@ -37,19 +37,12 @@ func (p *Planner) divideDisk(c *Census, s *State) {
 		mayDrop = false
 	}
 	ceilings, held := map[string]ceiling{}, map[Queue]int64{}
-	groups := make([]fair.Group, len(c.Groups))
-	for i, g := range c.Groups {
+	for _, g := range c.Groups {
 		if g.Quota != nil {
 			p.divideQuota(g, s, ceilings, mayDrop)
 		}
-		groups[i] = p.claimDisk(g, s.Displaced)
 	}
-	// Nobody here can free the rest, such as tombstones and the pages of sessions that have moved away.
-	rest := s.Used - c.total.Disk
-	if rest > diskStep(usable) {
-		groups = append(groups, fair.Group{Holders: []fair.Holder{{Size: rest, Fixed: rest}}})
-		rest = 0
-	}
+	groups, rest := p.claimAll(c, s)
 	capacity := p.ceiling("", usable, ceiling{bytes: s.Used, moved: s.Adopted}, ceilings)
 	stop, keep := c.stopLevels(usable-rest, groups), fair.Keep(capacity-rest, groups)
 	for i, g := range c.Groups {
@@ -125,6 +118,37 @@ func (c *Census) stopLevels(capacity int64, claims []fair.Group) []int64 {
 	return stop
 }
 
+// claimAll returns the claims on the store, which begin with those of c.Groups. rest is what the store holds besides.
+func (p *Planner) claimAll(c *Census, s *State) (claims []fair.Group, rest int64) {
+	for _, g := range c.Groups {
+		claims = append(claims, p.claimDisk(g, s.Displaced))
+	}
+	// Nobody here can free the rest, such as tombstones and the pages of sessions that have moved away.
+	rest = s.Used - c.total.Disk
+	if rest > diskStep(cmp.Or(s.Usable, UnlimitedDisk)) {
+		return append(claims, fair.Group{Holders: []fair.Holder{{Size: rest, Fixed: rest}}}), 0
+	}
+	return claims, rest
+}
+
+// Shortage returns the bytes that should be freed because the durable holders are within an eighth of their first drop or rejection, or
+// 0. That is so if a store with an eighth less would limit one of them. It follows Plan.
+func (p *Planner) Shortage(c *Census, s *State) int64 {
+	if !p.short || s.Displaced { // other files would only take the space
+		return 0
+	}
+	smaller := s.Usable - s.Usable/8
+	excess := max(s.Used-smaller, 0)
+	claims, rest := p.claimAll(c, s)
+	for i, level := range c.stopLevels(smaller-rest, claims)[:len(c.Groups)] {
+		if g := c.Groups[i]; g.refusesAt(level) {
+			// How far a level rises depends on whose bytes are freed, so the next pass has to check again.
+			return max(excess, diskStep(s.Usable))
+		}
+	}
+	return excess
+}
+
 // claimDisk describes the use that g makes of the store.
 func (p *Planner) claimDisk(g *Group, displaced bool) fair.Group {
 	if g.Connector { // its queue and its dead letters have one share
@@ -154,10 +178,23 @@ func (g *Group) stopAt(level int64) {
 	g.Disk.Sessions = g.Disk.Sessions || g.Sessions.Disk >= level
 	g.Disk.Messages = g.Disk.Messages || g.Messages.Disk >= level
 	for i := range g.Holders {
-		h := &g.Holders[i]
-		refuses := !g.Stream && (h.Fixed == h.Disk || h.MayRefuse)
-		if refuses && h.Disk >= level && h.Disk > 0 {
+		if h := &g.Holders[i]; !g.Stream && h.refusesAt(level) {
 			h.LosesMessages, h.AtDiskLimit = true, true
 		}
 	}
+}
+
+// refusesAt reports whether anything in g would be refused at a level.
+func (g *Group) refusesAt(level int64) bool {
+	for f := range g.all {
+		if !g.Stream && f.refusesAt(level) {
+			return true
+		}
+	}
+	return false
+}
+
+// refusesAt reports whether a holder has reached a level, and cannot or need not drop messages instead.
+func (f *Footprint) refusesAt(level int64) bool {
+	return (f.Fixed == f.Disk || f.MayRefuse) && f.Disk >= level && f.Disk > 0
 }

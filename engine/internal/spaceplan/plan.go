@@ -92,18 +92,6 @@ type Planner struct {
 // IsFilling reports whether the store was filling up at the last pass.
 func (p *Planner) IsFilling() bool { return p.filling }
 
-// Shortage returns how many bytes would have to be freed for the store to have plenty of room again, and how much memory should be freed
-// before the next pass. It follows Plan.
-func (p *Planner) Shortage(c *Census, s *State) (disk, memory int64) {
-	if p.short {
-		disk = s.Used - WatchedDisk(s.Usable)/8*7
-	}
-	if s.MemoryHigh {
-		memory = c.total.Memory / 8
-	}
-	return disk, memory
-}
-
 // Plan is one pass. It drops what exceeds the shares, and marks the groups and holders of c. The limits are nil if there is plenty of room.
 func (p *Planner) Plan(c *Census, s *State) (*Limits, Schedule) {
 	hasQuotas := false

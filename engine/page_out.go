@@ -92,7 +92,8 @@ func (s *Session) isConsuming() bool {
 // pageableBytes returns how much of the unpagedBytes of s a round may page out now. s.mu is held.
 func (s *Session) pageableBytes() int64 {
 	switch {
-	case s.dead || s.isImportedOnly():
+	case s.dead || s.awaitsHandover():
+	case s.isImportedOnly() && !s.pages.hasGrown && s.queue.Paged().Pages == 0: // a restore precedes SetPredecessor
 	case s.persisted.Load() != nil:
 		if s.mayPage() {
 			return math.MaxInt64

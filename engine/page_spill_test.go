@@ -47,13 +47,15 @@ func (c *spillScene) connect(node int, id string) *wire {
 	return p
 }
 
+func spillPayload(n int) []byte { return fmt.Appendf(nil, "%-*d", spillSize, n) }
+
 // publish sends n messages, and checks that each is acknowledged.
 func (c *spillScene) publish(n int, qos packet.QoS) {
 	c.t.Helper()
 	for range n {
 		c.sent++
 		id := uint16(c.sent)
-		c.publisher.say(pub("t", fmt.Sprintf("%-*d", spillSize, c.sent), qos, id))
+		c.publisher.say(pub("t", string(spillPayload(c.sent)), qos, id))
 		c.step()
 		if qos == 1 {
 			c.publisher.want(fmt.Sprint("PUBACK #", id))

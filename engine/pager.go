@@ -129,6 +129,7 @@ type sessionPages struct {
 	spillTo   int64          // likewise: the unpagedBytes that the current round leaves in memory, or 0 if it leaves all
 	listed    bool           // it is in pager.sessions
 	loading   bool           // its next page has been requested
+	hasGrown  bool           // a delivery has entered its queue since the restore
 	pinned    bool           // its queue has messages that must stay in memory; see mustStay
 }
 
@@ -174,8 +175,17 @@ func (s *Session) mayPage() bool {
 
 // growsOnDisk reports whether the pager can take the new deliveries of s out of memory. s.mu is held.
 func (s *Session) growsOnDisk() bool {
-	isPageable := s.mayPage() && !s.isImportedOnly() && (s.pages == nil || !s.pages.pinned)
-	return isPageable && (s.persisted.Load() != nil || s.e.pager.keepsUpWithSpills())
+	return s.mayPage() && !s.awaitsHandover() && (s.persisted.Load() != nil || s.e.pager.keepsUpWithSpills())
+}
+
+// awaitsHandover reports whether the queue of s stays in memory, because a Handover would have to find its copies there. A queue that
+// already has pages continues on disk: duplicates do less harm than a limit. s.mu is held.
+func (s *Session) awaitsHandover() bool {
+	e := s.e
+	if e.guest != nil {
+		e = e.guest.host
+	}
+	return s.isImportedOnly() && s.queue.Paged().Pages == 0 && e.HasPredecessor()
 }
 
 // maySpill reports whether s is a clean session whose queue can continue on disk; see page_spill.go. s.mu is held.

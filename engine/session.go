@@ -136,6 +136,9 @@ func (s *Session) enqueue(b *Batch, sl slot, z *Zone) {
 	s.enqueued++
 	s.noteDeadline(sl.Msg.ExpiresAt())
 	s.noteQueued(b, &sl)
+	if s.pages != nil {
+		s.pages.hasGrown = true
+	}
 	if c := s.conn.Load(); c != nil && (s.queue.Len() >= behindLen || s.queue.Bytes() >= behindBytes) {
 		c.requestPriority(b, s)
 	}

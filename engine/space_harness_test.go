@@ -65,6 +65,7 @@ type spaceScene struct {
 	streams   []engine.StreamDefinition
 	tenants   []engine.Tenant
 	readers   []*movingClient // the clients that take their messages in each step
+	unlimited bool            // a restarted node gets a store without a limit
 }
 
 // The zones of a spaceScene besides the default one.
@@ -77,7 +78,7 @@ func inSpaceScene(t *testing.T, nodes int, test func(t *testing.T, c *spaceScene
 		c.moveScene = newScene(t, nodes, append(change, func(m *testCluster) {
 			for i, w := range m.nodes {
 				w.wrap = func(m *store.Memory) engine.Store {
-					c.stores[i] = &smallStore{Memory: m}
+					c.stores[i] = &smallStore{Memory: m, unlimited: c.unlimited}
 					return c.stores[i]
 				}
 				w.zones = spaceZones()

@@ -1,0 +1,112 @@
+package engine_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// inImportScene has the imported session "device", with the message 1 from its old broker.
+func inImportScene(t *testing.T, test func(t *testing.T, c *spillScene)) {
+	inSpillScene(t, 1, "other", func(t *testing.T, c *spillScene) {
+		c.sent, c.unlimited = 1, true
+		_, err := c.nodes[0].e.ImportSession(t.Context(), engine.ImportedSession{
+			ClientID: "device", Subscriptions: []engine.Subscription{{Filter: "t", QoS: 1}},
+			Queue: []*engine.Message{{Topic: "t", QoS: 1, Payload: spillPayload(1)}},
+		})
+		testkit.Must(t, err)
+		test(t, c)
+	})
+}
+
+// oldBroker returns a predecessor that has the messages up to last for the device.
+func oldBroker(last int) *engine.Predecessor {
+	return &engine.Predecessor{Link: "old", Take: func(ctx context.Context, h *engine.Handover) error {
+		if _, err := h.Begin(ctx); err != nil {
+			return err
+		}
+		for some := range slices.Chunk(numbersUpTo(last), 32) {
+			var list []*packet.Publish
+			for _, n := range some {
+				list = append(list, &packet.Publish{Topic: []byte("t"), QoS: 1, Payload: spillPayload(n)})
+			}
+			if err := h.Add(ctx, list); err != nil {
+				return err
+			}
+		}
+		return h.Finish(ctx)
+	}}
+}
+
+// bridge publishes n messages as the bridge from the old broker does.
+func (c *spillScene) bridge(n int) {
+	for range n {
+		c.sent++
+		if !c.send(0, engine.Message{Topic: "t", From: engine.LinkPrefix + "outbox/old"}, fmt.Sprint(c.sent), spillSize) {
+			c.t.Fatalf("message %d was rejected", c.sent)
+		}
+		c.step()
+	}
+}
+
+// moveDevice connects the device, and waits for its handover.
+func (c *spillScene) moveDevice() *wire {
+	p := c.nodes[0].connect(packet.V5, "device", func(p *packet.Connect) { p.ReceiveMaximum = 8 })
+	c.until("the device", func() bool { c.step(); return c.nodes[0].e.PendingImports() == nil })
+	c.settle()
+	return p
+}
+
+func TestImportedSessionQueuesOnDisk(t *testing.T) {
+	inImportScene(t, func(t *testing.T, c *spillScene) {
+		c.publish(spillMessages, 1)
+		if s := c.nodes[0].e.Backlog().Stats(); s.LiveBytes < 64<<20 {
+			t.Errorf("got %+v, want the queue in pages", s)
+		}
+		c.restart(0)
+		if got := c.drain(c.moveDevice()); !slices.Equal(got, numbersUpTo(c.sent)) {
+			t.Errorf("got %v, want all in order", got)
+		}
+	})
+}
+
+func TestLongHandoverKeepsTheOrderWithoutDuplicates(t *testing.T) {
+	inImportScene(t, func(t *testing.T, c *spillScene) {
+		w := c.nodes[0]
+		w.e.SetPredecessor(oldBroker(0))
+		c.bridge(spillMessages)
+		c.restart(0) // the engine restores the copies before it learns of the predecessor
+		w.e.Backlog().SetMemory(16 << 20)
+		c.settle()
+		w.e.SetPredecessor(oldBroker(c.sent))
+		device := c.moveDevice()
+		c.publisher = c.connect(0, "publisher")
+		c.publish(spillMessages, 1) // behind the messages of the handover, which stay in memory
+		if got := c.drain(device); !slices.Equal(got, numbersUpTo(c.sent)) {
+			t.Errorf("got %v, want each message once and in order", got)
+		}
+	})
+}
+
+// Copies that are already on disk cannot be discarded, so the device gets them again.
+func TestLatePredecessorLosesNothing(t *testing.T) {
+	inImportScene(t, func(t *testing.T, c *spillScene) {
+		e := c.nodes[0].e
+		c.bridge(50)
+		e.SetPredecessor(oldBroker(0))
+		c.bridge(spillMessages)
+		e.SetPredecessor(oldBroker(c.sent))
+		if c.dropped() > 0 {
+			t.Errorf("got %d drops before the handover", c.dropped())
+		}
+		got := c.drain(c.moveDevice())
+		if len(got) < c.sent || !slices.Equal(got[:c.sent], numbersUpTo(c.sent)) || !slices.IsSorted(got[c.sent:]) {
+			t.Errorf("got %v, want all in order, and then only copies", got)
+		}
+	})
+}

@@ -353,3 +353,39 @@ func TestWindowOfReplay(t *testing.T) {
 		})
 	}
 }
+
+// The client handles 4,000 messages per second whatever its window, so a large one would only delay its PINGRESP.
+func TestCleanSessionGetsNoWindowThatItDoesNotNeed(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
+	for _, c := range []struct {
+		name      string
+		change    []func(*packet.Connect)
+		roundTrip time.Duration
+		min, max  int
+	}{
+		{"clean", []func(*packet.Connect){clean}, 0, 4, 40},
+		{"clean and distant", []func(*packet.Connect){clean}, 100 * time.Millisecond, 150, 400},
+		{"clean with a Receive Maximum", []func(*packet.Connect){clean, allowGrowth}, 0, 400, 400},
+		{"persistent", nil, 0, 400, 400},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newAdaptiveWorld(t, true, func(z *engine.Zone) { z.MaxQueueLen = 5000 })
+			s := w.connect(packet.V5, "s", c.change...)
+			w.commit()
+			s.say(sub("t", 1))
+			w.publishMany(4000)
+			largest := 0
+			for range 25 {
+				window := s.readWindow()
+				w.pass(c.roundTrip + time.Duration(len(window))*250*time.Microsecond)
+				for _, m := range window {
+					s.say(ack(packet.TypePuback, m.PacketID))
+				}
+				largest = max(largest, len(window))
+			}
+			if largest < c.min || largest > c.max {
+				t.Errorf("got a window of %d, want %d to %d", largest, c.min, c.max)
+			}
+		})
+	}
+}

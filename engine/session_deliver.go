@@ -404,6 +404,9 @@ func (s *Session) considerGrowth(now int64, holder *Session) {
 		s.flow = inflight.New(now, z.MaxInflight, ceiling)
 		if !c.statesReceiveMaximum() {
 			s.e.windowBackoffs.Apply(s.clientID, s.flow)
+			if s.expiry == 0 {
+				s.flow.Restrain()
+			}
 		}
 		s.flow.NoteSend(now, s.demand())
 	}

@@ -8,8 +8,8 @@
 // the bottleneck, because the client is far away or acknowledges in batches, a larger window leaves that duration unchanged. If the
 // client is the bottleneck, the duration grows with the window.
 //
-// The invariant is that the window settles at the largest size whose rounds take at most 1.5 times the baseline, or 100 ms. It is
-// never below the initial size. All times are in nanoseconds.
+// The invariant is that the window settles at the largest size whose rounds take at most 1.5 times the baseline, or 100 ms (10 ms
+// after [Controller.Restrain]). It is never below the initial size. All times are in nanoseconds.
 package inflight
 
 import "time"
@@ -26,6 +26,8 @@ const (
 const (
 	// harmlessRound is always acceptable. Shorter rounds measure the scheduling of two processes more than the client.
 	harmlessRound = int64(100 * time.Millisecond)
+	// restrainedRound takes its place after Restrain.
+	restrainedRound = int64(10 * time.Millisecond)
 	// slowRound is the duration from which a client that acknowledges steadily gets no larger window, because its PINGRESP would
 	// wait behind more messages.
 	slowRound = int64(2 * time.Second)
@@ -39,6 +41,7 @@ const (
 type Controller struct {
 	size, initial, ceiling int
 	backoff                backoff
+	harmless               int64 // the duration of a round that is always acceptable
 
 	baseline    int64 // the shorter of the last two rounds at the initial size, so that one stall does not count
 	lastInitial int64 // the last of those rounds
@@ -55,8 +58,13 @@ type Controller struct {
 
 // New returns a controller for a window that has the initial size, and does not grow beyond ceiling.
 func New(now int64, initial, ceiling int) *Controller {
-	return &Controller{size: initial, initial: initial, ceiling: min(ceiling, MaxSize), ackedAt: now, peakSince: now}
+	return &Controller{size: initial, initial: initial, ceiling: min(ceiling, MaxSize), harmless: harmlessRound, ackedAt: now, peakSince: now}
 }
+
+// Restrain is for a client that loses its queue if it reconnects. Its PINGRESP waits behind the whole window, so if the client suddenly
+// becomes slow, a large window makes it give up the connection. The window then grows little beyond what raises the client's rate. That
+// costs a distant client nothing, because its baseline decides.
+func (c *Controller) Restrain() { c.harmless = restrainedRound }
 
 // Size returns the number of messages that may be unacknowledged.
 func (c *Controller) Size() int { return c.size }
@@ -137,7 +145,7 @@ func (c *Controller) endRound(now int64) {
 	case c.size >= c.initial*3/2 && nearBaseline: // growth has added no latency so far
 		target = 2 * took
 	}
-	factor := min(float64(max(target, harmlessRound))/float64(took), 2)
+	factor := min(float64(max(target, c.harmless))/float64(took), 2)
 	size := int(factor*float64(c.size) + 0.5)
 	if now < c.backoff.until {
 		size = min(size, c.backoff.ceiling)

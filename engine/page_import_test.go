@@ -110,3 +110,35 @@ func TestLatePredecessorLosesNothing(t *testing.T) {
 		}
 	})
 }
+
+// The last step of a migration imports the old broker's queue, after the session has collected newer messages.
+func TestImportPrecedesAQueueOnDisk(t *testing.T) {
+	for name, interrupt := range map[string]func(*spillScene){
+		"without a restart": func(*spillScene) {},
+		"after a restart":   func(c *spillScene) { c.restart(0) },
+		"after a restart with messages in flight": func(c *spillScene) {
+			c.moveDevice()
+			c.restart(0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inImportScene(t, func(t *testing.T, c *spillScene) {
+				e := c.nodes[0].e
+				x := engine.ImportedSession{ClientID: "device"}
+				for n := range 20 {
+					x.Queue = append(x.Queue, &engine.Message{Topic: "t", QoS: 1, Payload: spillPayload(n + 1)})
+				}
+				c.sent = len(x.Queue)
+				if c.publish(100, 1); e.Backlog().Stats().Pages == 0 {
+					t.Fatal("the queue has no pages")
+				}
+				_, err := e.ImportSession(t.Context(), x)
+				testkit.Must(t, err)
+				interrupt(c)
+				if got := c.drain(c.moveDevice()); !slices.Equal(got, numbersUpTo(c.sent)) {
+					t.Errorf("got %v, want each message once and in order", got)
+				}
+			})
+		})
+	}
+}

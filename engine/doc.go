@@ -17,7 +17,7 @@
 //
 // A new engine accepts every client, allows every topic, and persists nothing. Set Options.Store to persist sessions,
 // and call [Engine.EnableRetainer] to keep retained messages. The engine does not measure its memory; call
-// [Engine.SetMemoryPressure] to stop queues from growing. In tests, a [Clock] simulates the passing of time.
+// [Engine.SetMemoryUse] and [Engine.SetMemoryPressure] to keep queues within it. In tests, a [Clock] simulates the passing of time.
 //
 // A custom driver implements [Transport], and calls [Listener.Accept], [Conn.Feed] and [Batch.Flush].
 //

@@ -198,7 +198,7 @@ type Zone struct {
 	UpgradeQoS       bool           // deliver with the subscription's QoS even if the message has a lower one
 	SessionExpiry    time.Duration  // session expiry in MQTT 3.x and for gateways; 0 means never
 	MaxSessionExpiry time.Duration  // longest session expiry in MQTT 5.0; 0 means SessionExpiry
-	ExtendSessions   bool           // MaxSessionExpiry replaces SessionExpiry, but a shortage of disk or memory ends such sessions after seven days offline
+	ExtendSessions   bool           // MaxSessionExpiry replaces SessionExpiry, but a shortage of disk or memory can end such sessions after seven days offline
 	MaxQueueLen      int            // queued messages per session, or DefaultQueueLen; 0 means no limit
 	MaxQueueBytes    int            // queued bytes of topics, payloads and properties per session, or DefaultQueueBytes; 0 means no limit
 	MaxQueueBytes64  int64          // replaces MaxQueueBytes unless it is 0, for limits that exceed an int

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -63,7 +64,6 @@ func TestStatedQueryConfinesClientsWithoutRows(t *testing.T) {
 		"auth.x.acl_query=q auth.x.acl_nomatch=auto":   true,
 		"auth.x.acl_query=q auth.x.acl_nomatch=ignore": false,
 		"auth.x.acl_query=q auth.x.acl_nomatch=deny":   false,
-		"auth.x.acl_query=q compat.release=4.4":        false,
 	} {
 		cfg, err := config.Load(table, config.LoadOptions{Set: strings.Fields(settings)})
 		testkit.Must(t, err)
@@ -71,5 +71,10 @@ func TestStatedQueryConfinesClientsWithoutRows(t *testing.T) {
 		if got := list != nil && list.Confines(&engine.ClientInfo{}); got != want {
 			t.Errorf("%q: got %t, want %t", settings, got, want)
 		}
+	}
+	file := testkit.WriteFile(t, filepath.Join(t.TempDir(), "emqx.conf"), []byte("node.name = emqx@127.0.0.1\n"))
+	cfg, err := config.Load(table, config.LoadOptions{File: file, Set: []string{"auth.x.acl_query=q"}})
+	if testkit.Must(t, err); ReadNomatch(cfg, "auth.x").Close(new(acl.Rules), false) != nil {
+		t.Error("a node with EMQ's file confines a client without rows")
 	}
 }

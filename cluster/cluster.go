@@ -7,6 +7,8 @@
 //
 // The Raft configuration in [raftstore] defines who is a member. A node that stops responding is marked down, but
 // remains a member. DESIGN.md describes the protocols.
+//
+// Most of its tests need several whole nodes, and are in conformance/cluster.
 package cluster
 
 import (

@@ -1,5 +1,7 @@
 // Package lacewing serves the Lacewing API (openapi/lacewing.yaml), which has the operations that the APIs of EMQ lack.
 // The handlers only translate between the generated server and the management services.
+//
+// Most of its tests are in impl, conformance/api and conformance/features.
 package lacewing
 
 import (

@@ -4,6 +4,8 @@
 // Only the leader of the metadata store talks to the CA. It stores each step before it takes it, so the next leader
 // continues the same order, and a restart does not end a backoff. All writes are conditional, which fences a former
 // leader. Every node answers challenges and serves certificates from its own copy of the store.
+//
+// The tests that need a whole node are in node.
 package autotls
 
 import (

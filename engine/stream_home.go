@@ -2,13 +2,11 @@ package engine
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,26 +54,6 @@ func newStream(note string) *stream {
 	st := &stream{}
 	_ = json.Unmarshal([]byte(note), &st.streamNote) // without it, readers take the stream for a new one
 	return st
-}
-
-// branchStream separates a stream that a backup restores from the original, which may have continued. It gets a new ID with the
-// same origin, so that programs notice, and the readers from the backup keep their positions. Its next offsets also grow with its
-// age, so that they rarely repeat those of the original or of an earlier restore. now is the wall time.
-func branchStream(x *StoredSession, now int64) {
-	age := min(max(time.Duration(now-x.CreatedAt), 0), 10*365*24*time.Hour)
-	note := &newStream(x.Username).streamNote
-	note.ID = originOf(note.ID) + "." + newStreamID()
-	x.Seq += moveSeqGap + uint64(age.Microseconds())
-	note.addGap(x.Seq + 1) // the messages since the backup
-	x.CreatedAt, x.Username = now, note.encode()
-}
-
-func newStreamID() string { return rand.Text()[:12] }
-
-// originOf returns the part of a stream's ID that a restore keeps.
-func originOf(id string) string {
-	origin, _, _ := strings.Cut(id, ".")
-	return origin
 }
 
 func (s *Session) streamName() string { return s.clientID[len(streamPrefix):] }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/internal/overload"
 )
@@ -79,39 +80,34 @@ func (c *limitedConn) markIdle() {
 	}
 }
 
-// beginWait passes the turn of the connection's request on, and lets the request hold only its connection. It returns false if half
-// of the listener's connections do that already.
-func (c *limitedConn) beginWait(ctx context.Context) bool {
+// beginWait passes the turn of the connection's request on, and lets the request hold only its connection. Half of the listener's
+// connections may do that. It returns false if the caller has its share of those already.
+func (c *limitedConn) beginWait(ctx context.Context, who caller.Actor) bool {
 	if c.turn == nil {
 		return true
 	}
 	l := c.limiter
 	l.mu.Lock()
-	hasRoom := l.parked < l.maxConns/2
-	if hasRoom {
-		l.parked++
-	} else {
+	if c.unpark = l.parked.Take(who, l.maxConns/2); c.unpark == nil {
 		l.stats.Rejected++
 	}
 	l.mu.Unlock()
-	if hasRoom {
-		l.endTurn(ctx, c.turn)
-		c.turn = nil
+	if c.unpark == nil {
+		return false
 	}
-	return hasRoom
+	l.endTurn(ctx, c.turn)
+	c.turn = nil
+	return true
 }
 
 // endRequest releases the turn of a finished request, or its place among the waiting ones.
 func (c *limitedConn) endRequest(ctx context.Context) {
-	l := c.limiter
 	if c.turn != nil {
-		l.endTurn(ctx, c.turn)
-		c.turn = nil
-		return
+		c.limiter.endTurn(ctx, c.turn)
+	} else {
+		c.unpark()
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.parked--
+	c.turn, c.unpark = nil, nil
 }
 
 // A turn is a request's claim to one of the places in which requests are served.
@@ -154,7 +150,7 @@ func (l *Limiter) requestTurn(isScrape bool) *turn {
 	case l.serving < l.maxRequests, isScrape && l.serving < l.maxRequests+spareScrapes:
 		l.serving++
 		return &turn{yields: len(l.conns) > l.maxRequests}
-	case l.serving+l.parked+l.queue.Len() >= l.maxConns-max(l.maxConns/8, minSpareConns):
+	case l.serving+l.parked.Taken()+l.queue.Len() >= l.maxConns-max(l.maxConns/8, minSpareConns):
 		l.stats.Rejected++
 		return nil
 	}

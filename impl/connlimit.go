@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/internal/overload"
 )
@@ -42,7 +43,7 @@ type Limiter struct {
 	queue      overload.Queue
 	shedder    overload.Shedder
 	serving    int
-	parked     int          // the requests that have given back their turn; see beginWait
+	parked     admin.Places // the requests that have given back their turn; see beginWait
 	stats      LimiterStats // only the counters
 }
 
@@ -58,7 +59,8 @@ type limitedConn struct {
 	limiter *Limiter
 	conn    net.Conn
 	slot    overload.Slot
-	turn    *turn // of the request in progress, unless it waits; only that request uses it
+	turn    *turn  // of the request in progress, unless it waits; only that request uses it
+	unpark  func() // releases the place of that request while it waits
 }
 
 type limitedConnKey struct{}

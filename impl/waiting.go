@@ -10,6 +10,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
+var errTooManyWaiting = &admin.Error{
+	Kind: admin.Retryable, Code: admin.Overloaded,
+	Message: "the caller has too many requests that wait for a reply or a message on this node, so this one was not carried out: send it again later",
+}
+
 // runWaiting runs an operation that waits for messages (x-waits). It may give back its turn, and ends early when the node stops. Its
 // caller is checked again before the result is sent, which may have messages from after a revocation.
 func (s *Server) runWaiting(c *call, w http.ResponseWriter, r *http.Request) {
@@ -21,8 +26,8 @@ func (s *Server) runWaiting(c *call, w http.ResponseWriter, r *http.Request) {
 	}
 	defer context.AfterFunc(stopped, func() { cancel(errStopping) })()
 	ctx = admin.WithWaiting(ctx, func() error {
-		if conn, limited := r.Context().Value(limitedConnKey{}).(*limitedConn); limited && !conn.beginWait(r.Context()) {
-			return errOverloaded
+		if conn, limited := r.Context().Value(limitedConnKey{}).(*limitedConn); limited && !conn.beginWait(r.Context(), c.actor) {
+			return errTooManyWaiting
 		}
 		// An expired read deadline would cancel the request. Only test writers lack deadlines.
 		deadlines := http.NewResponseController(w)

@@ -1,5 +1,5 @@
-# Hides parts of lacewing.yaml from the Go generator. It would change the signatures of released methods for the headers, and
-# add a type to every operation for the JSON form of 401 and 429. Go programs set If-Match with a request editor.
+# Hides parts of lacewing.yaml from the Go generator. It would change the signatures of released methods for the headers.
+# Go programs set If-Match with a request editor.
 overlay: 1.0.0
 x-speakeasy-jsonpath: rfc9535
 info: {title: Go code of the Lacewing API, version: 1.0.0}
@@ -8,4 +8,3 @@ actions:
   - {target: "$.paths.*.*.parameters[?(@['$ref'] == '#/components/parameters/if_none_match')]", remove: true}
   - {target: "$.paths.*.*.responses[?(@.headers.ETag)].headers", remove: true}
   - {target: "$.paths.*.*.responses['412']", remove: true}
-  - {target: "$.components.responses['Unauthorized', 'TooMany'].content['application/json']", remove: true}

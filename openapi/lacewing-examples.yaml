@@ -285,11 +285,11 @@ delete_stream:
 list_stream_messages:
   before: [create_stream, publish_message]
   parameters: {name: plant, filter: sensors/+}
-  varies: [stream_id]
+  varies: [stream_id, position]
   response:
     items:
       - {topic: sensors/pump-7, at: '2026-12-26T08:00:00Z', from: http, offset: 1, payload: eyJ0ZW1wIjoyMS41fQ==, qos: 1,
-        retain: false, size: 13}
+        position: 'BH4IVIG46HKL:2', retain: false, size: 13}
     next_offset: 2
     removed_offset: 0
     stream_id: BH4IVIG46HKL

@@ -26,16 +26,17 @@ info:
 servers:
   - {url: /api/lacewing/v1, description: 'The listener that served this document.'}
 
+# Swagger UI shows the sections in this order, so those that a back end needs come first.
 tags:
-  - {name: Troubles, description: Alerts that need an operator's attention.}
-  - {name: Clients, description: 'Connected and offline clients, their state and their events.'}
-  - {name: Topics, description: 'Topics, subscriptions and retained messages.'}
+  - {name: Topics, description: 'Publishing, commands with replies, retained messages and subscriptions.'}
   - {name: Streams, description: 'Recorded messages, which clients can replay and programs can query.'}
+  - {name: Access, description: 'Access rules (ACL), device users and bans.'}
+  - {name: Clients, description: 'Connected and offline clients, their state and their events.'}
+  - {name: Troubles, description: Alerts that need an operator's attention.}
   - {name: Rules, description: 'SQL rules over messages and events, and the sinks to which they write.'}
   - {name: History, description: Metrics of the last seven days.}
   - {name: Cluster, description: 'The nodes and their state.'}
   - {name: Connectors, description: 'Web hooks, bridges and sinks, which deliver events and messages to other systems.'}
-  - {name: Access, description: 'Access rules (ACL), device users and bans.'}
   - {name: Tenants, description: 'Customers whose clients and topics are separate from each other.'}
   - {name: Overrides, description: 'Settings and plugin states that were changed at runtime.'}
   - {name: Locks, description: 'Locks with a lease, with which programs take turns at changing the cluster.'}
@@ -960,15 +961,22 @@ paths:
       description: >-
         Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or
         empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent.
-        To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed
-        are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once. Further ones
-        wait for up to 5 seconds, and then get 503 `overloaded`.
+        To follow a stream, pass `stream_id` and `next_offset` as `position`, set `wait`, and look at `resume_offset`.
+        Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams without
+        `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
       parameters:
         - {$ref: '#/components/parameters/stream_name'}
         - {$ref: '#/components/parameters/stream_filter'}
         - {$ref: '#/components/parameters/stream_since'}
         - {$ref: '#/components/parameters/stream_until'}
         - {$ref: '#/components/parameters/stream_offset'}
+        - name: position
+          in: query
+          description: >-
+            Where to continue, as `STREAM_ID:OFFSET`, such as the `position` of the last message that was processed. It
+            takes precedence over `offset`, and needs the order `asc`. If the stream has been created again or restored
+            since, the page has `resume_offset`, and begins there.
+          schema: {type: string, maxLength: 1024}
         - name: order
           in: query
           description: '`asc` returns the oldest message first, and `desc` the newest.'
@@ -3311,12 +3319,12 @@ components:
       description: The caller's role does not allow the operation.
       content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
     Unauthorized:
-      description: Credentials are missing or wrong. The message and the header `X-Accepted-Credentials` name the kind that is required. Older releases respond with plain text.
+      description: Credentials are missing or wrong. The message and the header `X-Accepted-Credentials` name the kind that is required.
       content:
         application/json: {schema: {$ref: '#/components/schemas/Failure'}}
         text/plain: {schema: {type: string}}
     TooMany:
-      description: Too many failed logins from this address. `Retry-After` says when to try again. Older releases respond with plain text.
+      description: Too many failed logins from this address. `Retry-After` says when to try again.
       content:
         application/json: {schema: {$ref: '#/components/schemas/Failure'}}
         text/plain: {schema: {type: string}}
@@ -4067,6 +4075,7 @@ components:
       required: [offset, topic, payload, size, qos, retain, at]
       properties:
         offset: {type: integer, format: int64, description: 'Offsets increase, and may skip numbers.'}
+        position: {type: string, description: 'The `position` with which to continue after this message. Exports do not have it.', x-go-type-skip-optional-pointer: true}
         topic: {type: string}
         payload: {type: string, format: byte, description: The payload in Base64. It is truncated if it is shorter than `size`.}
         size: {type: integer, description: 'Size of the complete payload, in bytes.'}
@@ -4104,6 +4113,13 @@ components:
         next: {type: string, description: The cursor of the next page. It is absent at the end.}
         next_offset: {type: integer, format: int64, description: 'For the order `asc`: the `offset` with which to continue, also at the end.'}
         stream_id: {type: string, description: 'It changes if the stream is deleted and created again, or restored from a backup. Earlier offsets may then no longer apply.'}
+        resume_offset:
+          type: integer
+          format: int64
+          description: >-
+            For the order `asc`: it is present if `offset` is beyond the end of the stream, or if `position` is not one of
+            this stream. The stream was then created again or restored, and the caller may have missed messages. The value
+            is the offset from which the messages are new to the caller.
         removed_offset: {type: integer, format: int64, description: 'The highest offset that limits, a purge or damage have removed, or 0.'}
         gaps: {type: array, items: {type: integer, format: int64}, description: 'For the order `asc`: the offsets in the range of this page at which the stream may lack messages of any topic.', x-go-type-skip-optional-pointer: true}
 

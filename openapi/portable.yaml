@@ -72,6 +72,9 @@ lacewing:
   components schemas Login x-ogen-name: LoginInfo
   components schemas ErrorCode enum: null
   components schemas ErrorCode x-enum-varnames: null
+  # A node sends only JSON. For a response with two forms, ogen's type does not say which status it stands for.
+  components responses Unauthorized content text/plain: null
+  components responses TooMany content text/plain: null
   components schemas Event properties by x-enum-varnames: [EventByClient, EventByBroker, EventByNetwork, EventByOperator]
   # Tools would parse all lines as one JSON value.
   paths /audit/export get responses 200:

@@ -43,13 +43,17 @@ func startFleet(t *testing.T, size int, settings ...string) *clustertest.Cluster
 
 // callAsFleet sends a request to the API listener of a node.
 func callAsFleet(t *testing.T, n *clustertest.Node, method, path string, body any) testkit.Response {
+	return callWithKey(t, n, "fleet", method, path, body)
+}
+
+func callWithKey(t *testing.T, n *clustertest.Node, key, method, path string, body any) testkit.Response {
 	if text, isJSON := body.(string); isJSON {
 		body = json.RawMessage(text)
 	}
 	dial := func(context.Context, string, string) (net.Conn, error) { return n.DialListener("http management") }
 	request, err := testkit.NewRequest(method, "http://node"+lacewingAPI+path, body)
 	if err == nil {
-		request.SetBasicAuth("fleet", "pw")
+		request.SetBasicAuth(key, "pw")
 		var r testkit.Response
 		if r, err = testkit.Do(&http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}, request); err == nil {
 			return r

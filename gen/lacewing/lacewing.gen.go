@@ -4457,6 +4457,9 @@ type StreamMessage struct {
 	// Payload The payload in Base64. It is truncated if it is shorter than `size`.
 	Payload []byte `json:"payload"`
 
+	// Position The `position` with which to continue after this message. Exports do not have it.
+	Position string `json:"position,omitempty"`
+
 	// Properties MQTT 5 properties, exactly as they were published. To publish them, pass them as `raw_properties`.
 	Properties *StreamMessageProperties `json:"properties,omitempty"`
 	Qos        int                      `json:"qos"`
@@ -4499,6 +4502,9 @@ type StreamMessages struct {
 
 	// RemovedOffset The highest offset that limits, a purge or damage have removed, or 0.
 	RemovedOffset int64 `json:"removed_offset"`
+
+	// ResumeOffset For the order `asc`: it is present if `offset` is beyond the end of the stream, or if `position` is not one of this stream. The stream was then created again or restored, and the caller may have missed messages. The value is the offset from which the messages are new to the caller.
+	ResumeOffset *int64 `json:"resume_offset,omitempty"`
 
 	// StreamId It changes if the stream is deleted and created again, or restored from a backup. Earlier offsets may then no longer apply.
 	StreamId string `json:"stream_id"`
@@ -5039,6 +5045,12 @@ type NotFound = Failure
 // Refused defines model for Refused.
 type Refused = Failure
 
+// TooMany defines model for TooMany.
+type TooMany = Failure
+
+// Unauthorized defines model for Unauthorized.
+type Unauthorized = Failure
+
 // Wrong defines model for Wrong.
 type Wrong = Failure
 
@@ -5490,6 +5502,9 @@ type ListStreamMessagesParams struct {
 
 	// Offset Only messages with at least this offset.
 	Offset *StreamOffset `form:"offset,omitempty" json:"offset,omitempty"`
+
+	// Position Where to continue, as `STREAM_ID:OFFSET`, such as the `position` of the last message that was processed. It takes precedence over `offset`, and needs the order `asc`. If the stream has been created again or restored since, the page has `resume_offset`, and begins there.
+	Position *string `form:"position,omitempty" json:"position,omitempty"`
 
 	// Order `asc` returns the oldest message first, and `desc` the newest.
 	Order *ListStreamMessagesParamsOrder `form:"order,omitempty" json:"order,omitempty"`
@@ -7257,7 +7272,7 @@ type ClientInterface interface {
 
 	// ListStreamMessages Query the messages of a stream
 	//
-	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
+	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `stream_id` and `next_offset` as `position`, set `wait`, and look at `resume_offset`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams without `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
 	//
 	// Corresponds with GET /streams/{name}/messages (the `ListStreamMessages` operationId).
 	ListStreamMessages(ctx context.Context, name StreamName, params *ListStreamMessagesParams, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -10622,7 +10637,7 @@ func (c *APIClient) ExportStream(ctx context.Context, name StreamName, params *E
 
 // ListStreamMessages Query the messages of a stream
 //
-// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
+// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `stream_id` and `next_offset` as `position`, set `wait`, and look at `resume_offset`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams without `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
 //
 // Corresponds with GET /streams/{name}/messages (the `ListStreamMessages` operationId).
 func (c *APIClient) ListStreamMessages(ctx context.Context, name StreamName, params *ListStreamMessagesParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -17381,6 +17396,18 @@ func NewListStreamMessagesRequest(server string, name StreamName, params *ListSt
 
 		}
 
+		if params.Position != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "position", *params.Position, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if params.Order != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "order", *params.Order, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
@@ -20077,7 +20104,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListStreamMessagesWithResponse Query the messages of a stream
 	//
-	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
+	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `stream_id` and `next_offset` as `position`, set `wait`, and look at `resume_offset`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams without `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -20288,6 +20315,8 @@ type GetAccessRulesResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *AccessRules
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -20295,6 +20324,11 @@ type GetAccessRulesResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r GetAccessRulesResponse) GetJSON200() *AccessRules {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetAccessRulesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -20338,6 +20372,8 @@ type PutAccessRulesResponse struct {
 	JSON200 *AccessRulesApplied
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -20352,6 +20388,11 @@ func (r PutAccessRulesResponse) GetJSON200() *AccessRulesApplied {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r PutAccessRulesResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r PutAccessRulesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -20398,6 +20439,8 @@ type GetCommonAccessResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *CommonAccess
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -20405,6 +20448,11 @@ type GetCommonAccessResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r GetCommonAccessResponse) GetJSON200() *CommonAccess {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetCommonAccessResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -20448,6 +20496,8 @@ type PutCommonAccessResponse struct {
 	JSON200 *UserAccessApplied
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -20462,6 +20512,11 @@ func (r PutCommonAccessResponse) GetJSON200() *UserAccessApplied {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r PutCommonAccessResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r PutCommonAccessResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -20510,6 +20565,8 @@ type DryRunAccessRulesResponse struct {
 	JSON200 *AccessDryRun
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -20524,6 +20581,11 @@ func (r DryRunAccessRulesResponse) GetJSON200() *AccessDryRun {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r DryRunAccessRulesResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DryRunAccessRulesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -20572,6 +20634,8 @@ type RollBackAccessRulesResponse struct {
 	JSON200 *AccessRulesApplied
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -20588,6 +20652,11 @@ func (r RollBackAccessRulesResponse) GetJSON200() *AccessRulesApplied {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r RollBackAccessRulesResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r RollBackAccessRulesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -20641,6 +20710,8 @@ type DeleteUserAccessResponse struct {
 	JSON200 *UserAccessApplied
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -20657,6 +20728,11 @@ func (r DeleteUserAccessResponse) GetJSON200() *UserAccessApplied {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r DeleteUserAccessResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DeleteUserAccessResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -20710,6 +20786,8 @@ type GetUserAccessResponse struct {
 	JSON200 *UserAccess
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -20724,6 +20802,11 @@ func (r GetUserAccessResponse) GetJSON200() *UserAccess {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r GetUserAccessResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetUserAccessResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -20772,6 +20855,8 @@ type ListUserAccessResponse struct {
 	JSON200 *UserAccessPage
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -20784,6 +20869,11 @@ func (r ListUserAccessResponse) GetJSON200() *UserAccessPage {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ListUserAccessResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListUserAccessResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -20827,6 +20917,8 @@ type PutUserAccessResponse struct {
 	JSON200 *UserAccessApplied
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -20841,6 +20933,11 @@ func (r PutUserAccessResponse) GetJSON200() *UserAccessApplied {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r PutUserAccessResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r PutUserAccessResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -20887,6 +20984,8 @@ type ListAccessRuleVersionsResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *AccessRuleVersions
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -20894,6 +20993,11 @@ type ListAccessRuleVersionsResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListAccessRuleVersionsResponse) GetJSON200() *AccessRuleVersions {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListAccessRuleVersionsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -20937,6 +21041,8 @@ type GetAccessRuleVersionResponse struct {
 	JSON200 *AccessRuleVersion
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -20951,6 +21057,11 @@ func (r GetAccessRuleVersionResponse) GetJSON200() *AccessRuleVersion {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r GetAccessRuleVersionResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetAccessRuleVersionResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -20997,6 +21108,8 @@ type ListAdminsResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *AdminUsers
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -21004,6 +21117,11 @@ type ListAdminsResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListAdminsResponse) GetJSON200() *AdminUsers {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListAdminsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21045,6 +21163,8 @@ type CreateAdminResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -21054,6 +21174,11 @@ type CreateAdminResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r CreateAdminResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r CreateAdminResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21098,12 +21223,19 @@ func (r CreateAdminResponse) ContentType() string {
 type DeleteAdminResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DeleteAdminResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21155,6 +21287,8 @@ type SetAdminRoleResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -21166,6 +21300,11 @@ type SetAdminRoleResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r SetAdminRoleResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r SetAdminRoleResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21217,6 +21356,8 @@ type ListApiKeysResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *ApiKeys
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -21224,6 +21365,11 @@ type ListApiKeysResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListApiKeysResponse) GetJSON200() *ApiKeys {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListApiKeysResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21267,6 +21413,8 @@ type CreateApiKeyResponse struct {
 	JSON200 *ApiKeySecret
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -21281,6 +21429,11 @@ func (r CreateApiKeyResponse) GetJSON200() *ApiKeySecret {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r CreateApiKeyResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r CreateApiKeyResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21325,10 +21478,17 @@ func (r CreateApiKeyResponse) ContentType() string {
 type DeleteApiKeyResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DeleteApiKeyResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21375,6 +21535,8 @@ type UpdateApiKeyResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -21386,6 +21548,11 @@ type UpdateApiKeyResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r UpdateApiKeyResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r UpdateApiKeyResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21437,6 +21604,8 @@ type SetApiKeyRoleResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -21448,6 +21617,11 @@ type SetApiKeyRoleResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r SetApiKeyRoleResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r SetApiKeyRoleResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21501,6 +21675,8 @@ type ListAuditResponse struct {
 	JSON200 *AuditEntries
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -21513,6 +21689,11 @@ func (r ListAuditResponse) GetJSON200() *AuditEntries {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ListAuditResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListAuditResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21554,6 +21735,8 @@ type ExportAuditResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -21561,6 +21744,11 @@ type ExportAuditResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ExportAuditResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ExportAuditResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21604,6 +21792,8 @@ type TestLoginResponse struct {
 	JSON200 *LoginTested
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -21616,6 +21806,11 @@ func (r TestLoginResponse) GetJSON200() *LoginTested {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r TestLoginResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r TestLoginResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21657,6 +21852,8 @@ type CreateBackupResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -21668,6 +21865,11 @@ type CreateBackupResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r CreateBackupResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r CreateBackupResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21717,10 +21919,17 @@ func (r CreateBackupResponse) ContentType() string {
 type DeleteBanResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DeleteBanResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21767,6 +21976,8 @@ type ListBansResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Bans
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -21774,6 +21985,11 @@ type ListBansResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListBansResponse) GetJSON200() *Bans {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListBansResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21817,6 +22033,8 @@ type CreateBanResponse struct {
 	JSON200 *BanApplied
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -21831,6 +22049,11 @@ func (r CreateBanResponse) GetJSON200() *BanApplied {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r CreateBanResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r CreateBanResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21877,6 +22100,8 @@ type ListBridgesResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Bridges
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -21884,6 +22109,11 @@ type ListBridgesResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListBridgesResponse) GetJSON200() *Bridges {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListBridgesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21927,6 +22157,8 @@ type CreateBridgeResponse struct {
 	JSON201 *Bridge
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -21941,6 +22173,11 @@ func (r CreateBridgeResponse) GetJSON201() *Bridge {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r CreateBridgeResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r CreateBridgeResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -21989,6 +22226,8 @@ type TestBridgeResponse struct {
 	JSON200 *BridgeTestResult
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -22003,6 +22242,11 @@ func (r TestBridgeResponse) GetJSON200() *BridgeTestResult {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r TestBridgeResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r TestBridgeResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22047,12 +22291,19 @@ func (r TestBridgeResponse) ContentType() string {
 type DeleteBridgeResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DeleteBridgeResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22104,6 +22355,8 @@ type GetBridgeResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Bridge
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -22113,6 +22366,11 @@ type GetBridgeResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r GetBridgeResponse) GetJSON200() *Bridge {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetBridgeResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22161,6 +22419,8 @@ type UpdateBridgeResponse struct {
 	JSON200 *Bridge
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -22177,6 +22437,11 @@ func (r UpdateBridgeResponse) GetJSON200() *Bridge {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r UpdateBridgeResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r UpdateBridgeResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22228,6 +22493,8 @@ type ListCertificatesResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *ServerCertificates
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -22235,6 +22502,11 @@ type ListCertificatesResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListCertificatesResponse) GetJSON200() *ServerCertificates {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListCertificatesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22274,10 +22546,17 @@ func (r ListCertificatesResponse) ContentType() string {
 type ReloadCertificatesResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ReloadCertificatesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22326,6 +22605,8 @@ type GetChecklistResponse struct {
 	JSON200 *Checklist
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -22338,6 +22619,11 @@ func (r GetChecklistResponse) GetJSON200() *Checklist {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r GetChecklistResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetChecklistResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22381,6 +22667,8 @@ type SearchClientsResponse struct {
 	JSON200 *Clients
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -22395,6 +22683,11 @@ func (r SearchClientsResponse) GetJSON200() *Clients {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r SearchClientsResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r SearchClientsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22443,6 +22736,8 @@ type ActOnClientsResponse struct {
 	JSON200 *ClientActionDone
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -22459,6 +22754,11 @@ func (r ActOnClientsResponse) GetJSON200() *ClientActionDone {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ActOnClientsResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ActOnClientsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22510,6 +22810,8 @@ type GetClientResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *ClientDetail
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -22519,6 +22821,11 @@ type GetClientResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r GetClientResponse) GetJSON200() *ClientDetail {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetClientResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22567,6 +22874,8 @@ type GetClientQueueResponse struct {
 	JSON200 *Queue
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -22581,6 +22890,11 @@ func (r GetClientQueueResponse) GetJSON200() *Queue {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r GetClientQueueResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetClientQueueResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22627,6 +22941,8 @@ type UnsubscribeClientResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -22636,6 +22952,11 @@ type UnsubscribeClientResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r UnsubscribeClientResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r UnsubscribeClientResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22682,6 +23003,8 @@ type SubscribeClientResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -22693,6 +23016,11 @@ type SubscribeClientResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r SubscribeClientResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r SubscribeClientResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22744,6 +23072,8 @@ type WatchClientResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Packets
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -22753,6 +23083,11 @@ type WatchClientResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r WatchClientResponse) GetJSON200() *Packets {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r WatchClientResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22801,6 +23136,8 @@ type TestReachabilityResponse struct {
 	JSON200 *Reachabilities
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -22813,6 +23150,11 @@ func (r TestReachabilityResponse) GetJSON200() *Reachabilities {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r TestReachabilityResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r TestReachabilityResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22854,6 +23196,8 @@ type ListConnectorsResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Connectors
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -22861,6 +23205,11 @@ type ListConnectorsResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListConnectorsResponse) GetJSON200() *Connectors {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListConnectorsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22902,6 +23251,8 @@ type ActOnConnectorResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -22913,6 +23264,11 @@ type ActOnConnectorResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ActOnConnectorResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ActOnConnectorResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -22966,6 +23322,8 @@ type ListDeadLettersResponse struct {
 	JSON200 *DeadLetters
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -22980,6 +23338,11 @@ func (r ListDeadLettersResponse) GetJSON200() *DeadLetters {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ListDeadLettersResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListDeadLettersResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23028,6 +23391,8 @@ type DeleteDeadLettersResponse struct {
 	JSON200 *DeadLetterCount
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -23044,6 +23409,11 @@ func (r DeleteDeadLettersResponse) GetJSON200() *DeadLetterCount {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r DeleteDeadLettersResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DeleteDeadLettersResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23097,6 +23467,8 @@ type RetryDeadLettersResponse struct {
 	JSON200 *DeadLetterCount
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -23113,6 +23485,11 @@ func (r RetryDeadLettersResponse) GetJSON200() *DeadLetterCount {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r RetryDeadLettersResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r RetryDeadLettersResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23166,6 +23543,8 @@ type DeleteDelayedResponse struct {
 	JSON200 *DelayedDeleted
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -23178,6 +23557,11 @@ func (r DeleteDelayedResponse) GetJSON200() *DelayedDeleted {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r DeleteDelayedResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DeleteDelayedResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23221,6 +23605,8 @@ type ListDelayedResponse struct {
 	JSON200 *DelayedMessages
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -23233,6 +23619,11 @@ func (r ListDelayedResponse) GetJSON200() *DelayedMessages {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ListDelayedResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListDelayedResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23276,6 +23667,8 @@ type ListDelayedPayloadsResponse struct {
 	JSON200 *DelayedMessages
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -23288,6 +23681,11 @@ func (r ListDelayedPayloadsResponse) GetJSON200() *DelayedMessages {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ListDelayedPayloadsResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListDelayedPayloadsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23329,6 +23727,8 @@ type DeleteDeviceUserResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -23338,6 +23738,11 @@ type DeleteDeviceUserResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r DeleteDeviceUserResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DeleteDeviceUserResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23386,6 +23791,8 @@ type ListDeviceUsersResponse struct {
 	JSON200 *DeviceUsers
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -23398,6 +23805,11 @@ func (r ListDeviceUsersResponse) GetJSON200() *DeviceUsers {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ListDeviceUsersResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListDeviceUsersResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23439,6 +23851,8 @@ type AddDeviceUserResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -23448,6 +23862,11 @@ type AddDeviceUserResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r AddDeviceUserResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r AddDeviceUserResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23494,6 +23913,8 @@ type SetDeviceUserPasswordResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -23505,6 +23926,11 @@ type SetDeviceUserPasswordResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r SetDeviceUserPasswordResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r SetDeviceUserPasswordResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23558,6 +23984,8 @@ type DeleteDeviceUsersResponse struct {
 	JSON200 *DeviceUsersDeleted
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -23572,6 +24000,11 @@ func (r DeleteDeviceUsersResponse) GetJSON200() *DeviceUsersDeleted {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r DeleteDeviceUsersResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DeleteDeviceUsersResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23618,6 +24051,8 @@ type ExportDeviceUsersResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -23625,6 +24060,11 @@ type ExportDeviceUsersResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ExportDeviceUsersResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ExportDeviceUsersResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23666,6 +24106,8 @@ type ListDeviceUserImportsResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *DeviceUserImports
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -23673,6 +24115,11 @@ type ListDeviceUserImportsResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListDeviceUserImportsResponse) GetJSON200() *DeviceUserImports {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListDeviceUserImportsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23716,6 +24163,8 @@ type ImportDeviceUsersResponse struct {
 	JSON202 *DeviceUserImport
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -23734,6 +24183,11 @@ func (r ImportDeviceUsersResponse) GetJSON202() *DeviceUserImport {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ImportDeviceUsersResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ImportDeviceUsersResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23790,6 +24244,8 @@ type CancelDeviceUserImportResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *DeviceUserImport
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -23799,6 +24255,11 @@ type CancelDeviceUserImportResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r CancelDeviceUserImportResponse) GetJSON200() *DeviceUserImport {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r CancelDeviceUserImportResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23845,6 +24306,8 @@ type GetDeviceUserImportResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *DeviceUserImport
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -23854,6 +24317,11 @@ type GetDeviceUserImportResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r GetDeviceUserImportResponse) GetJSON200() *DeviceUserImport {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetDeviceUserImportResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23900,6 +24368,8 @@ type SetDeviceUserSuperuserResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -23911,6 +24381,11 @@ type SetDeviceUserSuperuserResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r SetDeviceUserSuperuserResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r SetDeviceUserSuperuserResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -23964,6 +24439,8 @@ type ListEventsResponse struct {
 	JSON200 *Events
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -23976,6 +24453,11 @@ func (r ListEventsResponse) GetJSON200() *Events {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ListEventsResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListEventsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -24019,6 +24501,8 @@ type ExplainResponse struct {
 	JSON200 *Explanation
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -24031,6 +24515,11 @@ func (r ExplainResponse) GetJSON200() *Explanation {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ExplainResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ExplainResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -24074,6 +24563,8 @@ type ListGroupsResponse struct {
 	JSON200 *Groups
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -24086,6 +24577,11 @@ func (r ListGroupsResponse) GetJSON200() *Groups {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ListGroupsResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListGroupsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -24129,6 +24625,8 @@ type GetHistoryResponse struct {
 	JSON200 *History
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -24145,6 +24643,11 @@ func (r GetHistoryResponse) GetJSON200() *History {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r GetHistoryResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetHistoryResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -24196,6 +24699,8 @@ type ListListenersResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Listeners
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -24203,6 +24708,11 @@ type ListListenersResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListListenersResponse) GetJSON200() *Listeners {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListListenersResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -24244,6 +24754,8 @@ type ListLocksResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Locks
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -24251,6 +24763,11 @@ type ListLocksResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListLocksResponse) GetJSON200() *Locks {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListLocksResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -24292,6 +24809,8 @@ type TakeLockResponse struct {
 	HTTPResponse *http.Response
 	// JSON201 the response for an HTTP 201 `application/json` response
 	JSON201 *Lock
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -24301,6 +24820,11 @@ type TakeLockResponse struct {
 // GetJSON201 returns the response for an HTTP 201 `application/json` response
 func (r TakeLockResponse) GetJSON201() *Lock {
 	return r.JSON201
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r TakeLockResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -24345,10 +24869,17 @@ func (r TakeLockResponse) ContentType() string {
 type ReleaseLockResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *LockRefused
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ReleaseLockResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -24395,6 +24926,8 @@ type RenewLockResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Lock
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -24404,6 +24937,11 @@ type RenewLockResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r RenewLockResponse) GetJSON200() *Lock {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r RenewLockResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -24448,6 +24986,13 @@ func (r RenewLockResponse) ContentType() string {
 type LogOutResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r LogOutResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetBody returns the raw response body bytes
@@ -24484,11 +25029,18 @@ type GetLoginResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Login
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 }
 
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r GetLoginResponse) GetJSON200() *Login {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetLoginResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetBody returns the raw response body bytes
@@ -24527,8 +25079,12 @@ type LogInResponse struct {
 	JSON200 *Login
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
+	// JSON429 the response for an HTTP 429 `application/json` response
+	JSON429 *TooMany
 }
 
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
@@ -24541,9 +25097,19 @@ func (r LogInResponse) GetJSON400() *Wrong {
 	return r.JSON400
 }
 
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r LogInResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
+}
+
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
 func (r LogInResponse) GetJSON403() *Forbidden {
 	return r.JSON403
+}
+
+// GetJSON429 returns the response for an HTTP 429 `application/json` response
+func (r LogInResponse) GetJSON429() *TooMany {
+	return r.JSON429
 }
 
 // GetBody returns the raw response body bytes
@@ -24630,6 +25196,8 @@ type StartOidcLoginResponse struct {
 	JSON200 *OidcStart
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
+	// JSON429 the response for an HTTP 429 `application/json` response
+	JSON429 *TooMany
 	// JSON503 the response for an HTTP 503 `application/json` response
 	JSON503 *Failure
 }
@@ -24642,6 +25210,11 @@ func (r StartOidcLoginResponse) GetJSON200() *OidcStart {
 // GetJSON404 returns the response for an HTTP 404 `application/json` response
 func (r StartOidcLoginResponse) GetJSON404() *NotFound {
 	return r.JSON404
+}
+
+// GetJSON429 returns the response for an HTTP 429 `application/json` response
+func (r StartOidcLoginResponse) GetJSON429() *TooMany {
+	return r.JSON429
 }
 
 // GetJSON503 returns the response for an HTTP 503 `application/json` response
@@ -24685,10 +25258,14 @@ type FinishOidcLoginResponse struct {
 	JSON200 *Login
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
+	// JSON429 the response for an HTTP 429 `application/json` response
+	JSON429 *TooMany
 	// JSON503 the response for an HTTP 503 `application/json` response
 	JSON503 *Failure
 }
@@ -24703,6 +25280,11 @@ func (r FinishOidcLoginResponse) GetJSON400() *Wrong {
 	return r.JSON400
 }
 
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r FinishOidcLoginResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
+}
+
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
 func (r FinishOidcLoginResponse) GetJSON403() *Forbidden {
 	return r.JSON403
@@ -24711,6 +25293,11 @@ func (r FinishOidcLoginResponse) GetJSON403() *Forbidden {
 // GetJSON404 returns the response for an HTTP 404 `application/json` response
 func (r FinishOidcLoginResponse) GetJSON404() *NotFound {
 	return r.JSON404
+}
+
+// GetJSON429 returns the response for an HTTP 429 `application/json` response
+func (r FinishOidcLoginResponse) GetJSON429() *TooMany {
+	return r.JSON429
 }
 
 // GetJSON503 returns the response for an HTTP 503 `application/json` response
@@ -24754,6 +25341,8 @@ type WatchMessagesResponse struct {
 	JSON200 *WatchedMessages
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -24768,6 +25357,11 @@ func (r WatchMessagesResponse) GetJSON200() *WatchedMessages {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r WatchMessagesResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r WatchMessagesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -24814,6 +25408,8 @@ type ListNodesResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Nodes
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -24821,6 +25417,11 @@ type ListNodesResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListNodesResponse) GetJSON200() *Nodes {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListNodesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -24860,12 +25461,19 @@ func (r ListNodesResponse) ContentType() string {
 type StopDrainingNodeResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r StopDrainingNodeResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -24915,12 +25523,19 @@ func (r StopDrainingNodeResponse) ContentType() string {
 type DrainNodeResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DrainNodeResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -24970,12 +25585,19 @@ func (r DrainNodeResponse) ContentType() string {
 type ForceDrainNodeResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ForceDrainNodeResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25025,12 +25647,19 @@ func (r ForceDrainNodeResponse) ContentType() string {
 type RemoveNodeResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r RemoveNodeResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25080,12 +25709,19 @@ func (r RemoveNodeResponse) ContentType() string {
 type RestartListenerResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r RestartListenerResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25135,12 +25771,19 @@ func (r RestartListenerResponse) ContentType() string {
 type StopListenerResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r StopListenerResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25192,6 +25835,8 @@ type DescribeSettingsResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *DescribedSettings
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -25201,6 +25846,11 @@ type DescribeSettingsResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r DescribeSettingsResponse) GetJSON200() *DescribedSettings {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DescribeSettingsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25249,6 +25899,8 @@ type UnsetOverrideResponse struct {
 	JSON200 *OverrideUnset
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -25265,6 +25917,11 @@ func (r UnsetOverrideResponse) GetJSON200() *OverrideUnset {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r UnsetOverrideResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r UnsetOverrideResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25316,6 +25973,8 @@ type ListOverridesResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Overrides
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -25323,6 +25982,11 @@ type ListOverridesResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListOverridesResponse) GetJSON200() *Overrides {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListOverridesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25366,6 +26030,8 @@ type ChangeOverridesResponse struct {
 	JSON200 *OverridesChanged
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -25382,6 +26048,11 @@ func (r ChangeOverridesResponse) GetJSON200() *OverridesChanged {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ChangeOverridesResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ChangeOverridesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25433,6 +26104,8 @@ type ListPluginStatesResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *PluginStates
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -25440,6 +26113,11 @@ type ListPluginStatesResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListPluginStatesResponse) GetJSON200() *PluginStates {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListPluginStatesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25483,6 +26161,8 @@ type SetPluginLoadedResponse struct {
 	JSON200 *PluginLoadedApplied
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -25499,6 +26179,11 @@ func (r SetPluginLoadedResponse) GetJSON200() *PluginLoadedApplied {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r SetPluginLoadedResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r SetPluginLoadedResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25550,6 +26235,8 @@ type ChangePluginSettingsResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -25561,6 +26248,11 @@ type ChangePluginSettingsResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ChangePluginSettingsResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ChangePluginSettingsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25614,6 +26306,8 @@ type TestPluginResponse struct {
 	JSON200 *PluginTestResult
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -25630,6 +26324,11 @@ func (r TestPluginResponse) GetJSON200() *PluginTestResult {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r TestPluginResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r TestPluginResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25683,6 +26382,8 @@ type PublishMessageResponse struct {
 	JSON200 *Published
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -25697,6 +26398,11 @@ func (r PublishMessageResponse) GetJSON200() *Published {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r PublishMessageResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r PublishMessageResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25745,6 +26451,8 @@ type PublishBatchResponse struct {
 	JSON200 *PublishResults
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -25759,6 +26467,11 @@ func (r PublishBatchResponse) GetJSON200() *PublishResults {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r PublishBatchResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r PublishBatchResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25807,6 +26520,8 @@ type SendRequestResponse struct {
 	JSON200 *Reply
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -25823,6 +26538,11 @@ func (r SendRequestResponse) GetJSON200() *Reply {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r SendRequestResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r SendRequestResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25876,6 +26596,8 @@ type DeleteRetainedResponse struct {
 	JSON200 *RetainedDeleted
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -25888,6 +26610,11 @@ func (r DeleteRetainedResponse) GetJSON200() *RetainedDeleted {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r DeleteRetainedResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DeleteRetainedResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25931,6 +26658,8 @@ type GetRetainedResponse struct {
 	JSON200 *StoredMessage
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -25945,6 +26674,11 @@ func (r GetRetainedResponse) GetJSON200() *StoredMessage {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r GetRetainedResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetRetainedResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -25993,6 +26727,8 @@ type ListRetainedMessagesResponse struct {
 	JSON200 *RetainedMessages
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -26005,6 +26741,11 @@ func (r ListRetainedMessagesResponse) GetJSON200() *RetainedMessages {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ListRetainedMessagesResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListRetainedMessagesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26046,6 +26787,8 @@ type ListRulesResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *RuleList
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -26053,6 +26796,11 @@ type ListRulesResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListRulesResponse) GetJSON200() *RuleList {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListRulesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26096,6 +26844,8 @@ type CreateRuleResponse struct {
 	JSON201 *Rule
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *RuleFailure
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -26110,6 +26860,11 @@ func (r CreateRuleResponse) GetJSON201() *Rule {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r CreateRuleResponse) GetJSON400() *RuleFailure {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r CreateRuleResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26158,6 +26913,8 @@ type TestRuleResponse struct {
 	JSON200 *RuleTestResult
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *RuleFailure
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -26170,6 +26927,11 @@ func (r TestRuleResponse) GetJSON200() *RuleTestResult {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r TestRuleResponse) GetJSON400() *RuleFailure {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r TestRuleResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26213,6 +26975,8 @@ type TryRuleResponse struct {
 	JSON200 *RuleTrialResult
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *RuleFailure
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -26227,6 +26991,11 @@ func (r TryRuleResponse) GetJSON200() *RuleTrialResult {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r TryRuleResponse) GetJSON400() *RuleFailure {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r TryRuleResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26271,12 +27040,19 @@ func (r TryRuleResponse) ContentType() string {
 type DeleteRuleResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DeleteRuleResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26328,6 +27104,8 @@ type GetRuleResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Rule
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -26337,6 +27115,11 @@ type GetRuleResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r GetRuleResponse) GetJSON200() *Rule {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetRuleResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26385,6 +27168,8 @@ type PutRuleResponse struct {
 	JSON200 *Rule
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *RuleFailure
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -26401,6 +27186,11 @@ func (r PutRuleResponse) GetJSON200() *Rule {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r PutRuleResponse) GetJSON400() *RuleFailure {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r PutRuleResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26450,10 +27240,17 @@ func (r PutRuleResponse) ContentType() string {
 type CancelBackfillResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r CancelBackfillResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26500,6 +27297,8 @@ type GetBackfillResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Backfill
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -26509,6 +27308,11 @@ type GetBackfillResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r GetBackfillResponse) GetJSON200() *Backfill {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetBackfillResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26557,6 +27361,8 @@ type StartBackfillResponse struct {
 	JSON202 *Backfill
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -26573,6 +27379,11 @@ func (r StartBackfillResponse) GetJSON202() *Backfill {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r StartBackfillResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r StartBackfillResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26624,6 +27435,8 @@ type ListSchemasResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *PayloadSchemaList
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -26631,6 +27444,11 @@ type ListSchemasResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListSchemasResponse) GetJSON200() *PayloadSchemaList {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListSchemasResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26670,12 +27488,19 @@ func (r ListSchemasResponse) ContentType() string {
 type DeleteSchemaResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DeleteSchemaResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26727,6 +27552,8 @@ type GetSchemaResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *PayloadSchema
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -26736,6 +27563,11 @@ type GetSchemaResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r GetSchemaResponse) GetJSON200() *PayloadSchema {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetSchemaResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26784,6 +27616,8 @@ type PutSchemaResponse struct {
 	JSON200 *PayloadSchema
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -26800,6 +27634,11 @@ func (r PutSchemaResponse) GetJSON200() *PayloadSchema {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r PutSchemaResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r PutSchemaResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26851,6 +27690,8 @@ type GetSetupResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Setup
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -26858,6 +27699,11 @@ type GetSetupResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r GetSetupResponse) GetJSON200() *Setup {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetSetupResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26899,6 +27745,8 @@ type ListSinkTypesResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *SinkTypes
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -26906,6 +27754,11 @@ type ListSinkTypesResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListSinkTypesResponse) GetJSON200() *SinkTypes {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListSinkTypesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26947,6 +27800,8 @@ type ListSinksResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *SinkList
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -26954,6 +27809,11 @@ type ListSinksResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListSinksResponse) GetJSON200() *SinkList {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListSinksResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -26997,6 +27857,8 @@ type CreateSinkResponse struct {
 	JSON201 *Sink
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -27011,6 +27873,11 @@ func (r CreateSinkResponse) GetJSON201() *Sink {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r CreateSinkResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r CreateSinkResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -27059,6 +27926,8 @@ type TestSinkResponse struct {
 	JSON200 *SinkTestResult
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -27071,6 +27940,11 @@ func (r TestSinkResponse) GetJSON200() *SinkTestResult {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r TestSinkResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r TestSinkResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -27110,12 +27984,19 @@ func (r TestSinkResponse) ContentType() string {
 type DeleteSinkResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DeleteSinkResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -27167,6 +28048,8 @@ type GetSinkResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Sink
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -27176,6 +28059,11 @@ type GetSinkResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r GetSinkResponse) GetJSON200() *Sink {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetSinkResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -27224,6 +28112,8 @@ type PutSinkResponse struct {
 	JSON200 *Sink
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -27240,6 +28130,11 @@ func (r PutSinkResponse) GetJSON200() *Sink {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r PutSinkResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r PutSinkResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -27293,6 +28188,8 @@ type ListStreamsResponse struct {
 	JSON200 *StreamList
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -27305,6 +28202,11 @@ func (r ListStreamsResponse) GetJSON200() *StreamList {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ListStreamsResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListStreamsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -27348,6 +28250,8 @@ type CreateStreamResponse struct {
 	JSON201 *Stream
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -27362,6 +28266,11 @@ func (r CreateStreamResponse) GetJSON201() *Stream {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r CreateStreamResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r CreateStreamResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -27408,6 +28317,8 @@ type DeleteStreamResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -27419,6 +28330,11 @@ type DeleteStreamResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r DeleteStreamResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DeleteStreamResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -27470,6 +28386,8 @@ type GetStreamResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Stream
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -27479,6 +28397,11 @@ type GetStreamResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r GetStreamResponse) GetJSON200() *Stream {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetStreamResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -27527,6 +28450,8 @@ type PutStreamResponse struct {
 	JSON200 *Stream
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -27543,6 +28468,11 @@ func (r PutStreamResponse) GetJSON200() *Stream {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r PutStreamResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r PutStreamResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -27594,6 +28524,8 @@ type ExportStreamResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -27605,6 +28537,11 @@ type ExportStreamResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ExportStreamResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ExportStreamResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -27658,6 +28595,8 @@ type ListStreamMessagesResponse struct {
 	JSON200 *StreamMessages
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -27674,6 +28613,11 @@ func (r ListStreamMessagesResponse) GetJSON200() *StreamMessages {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ListStreamMessagesResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListStreamMessagesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -27727,6 +28671,8 @@ type PurgeStreamResponse struct {
 	JSON200 *StreamPurged
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -27741,6 +28687,11 @@ func (r PurgeStreamResponse) GetJSON200() *StreamPurged {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r PurgeStreamResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r PurgeStreamResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -27789,6 +28740,8 @@ type GetStreamSeriesResponse struct {
 	JSON200 *StreamSeries
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -27805,6 +28758,11 @@ func (r GetStreamSeriesResponse) GetJSON200() *StreamSeries {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r GetStreamSeriesResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetStreamSeriesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -27858,6 +28816,8 @@ type SearchSubscriptionsResponse struct {
 	JSON200 *Subscriptions
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -27872,6 +28832,11 @@ func (r SearchSubscriptionsResponse) GetJSON200() *Subscriptions {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r SearchSubscriptionsResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r SearchSubscriptionsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -27918,6 +28883,8 @@ type ListTenantsResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *TenantList
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -27925,6 +28892,11 @@ type ListTenantsResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListTenantsResponse) GetJSON200() *TenantList {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListTenantsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -27968,6 +28940,8 @@ type CreateTenantResponse struct {
 	JSON201 *Tenant
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -27982,6 +28956,11 @@ func (r CreateTenantResponse) GetJSON201() *Tenant {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r CreateTenantResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r CreateTenantResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -28028,6 +29007,8 @@ type DeleteTenantResponse struct {
 	HTTPResponse *http.Response
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -28039,6 +29020,11 @@ type DeleteTenantResponse struct {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r DeleteTenantResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DeleteTenantResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -28090,6 +29076,8 @@ type GetTenantResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Tenant
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -28099,6 +29087,11 @@ type GetTenantResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r GetTenantResponse) GetJSON200() *Tenant {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetTenantResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -28147,6 +29140,8 @@ type PutTenantResponse struct {
 	JSON200 *Tenant
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -28163,6 +29158,11 @@ func (r PutTenantResponse) GetJSON200() *Tenant {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r PutTenantResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r PutTenantResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -28216,6 +29216,8 @@ type TopClientsResponse struct {
 	JSON200 *Clients
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -28230,6 +29232,11 @@ func (r TopClientsResponse) GetJSON200() *Clients {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r TopClientsResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r TopClientsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -28278,6 +29285,8 @@ type TopTopicsResponse struct {
 	JSON200 *BusyTopics
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -28292,6 +29301,11 @@ func (r TopTopicsResponse) GetJSON200() *BusyTopics {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r TopTopicsResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r TopTopicsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -28340,6 +29354,8 @@ type BrowseTopicsResponse struct {
 	JSON200 *TopicLevels
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -28352,6 +29368,11 @@ func (r BrowseTopicsResponse) GetJSON200() *TopicLevels {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r BrowseTopicsResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r BrowseTopicsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -28393,6 +29414,8 @@ type ListTroublesResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Troubles
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -28400,6 +29423,11 @@ type ListTroublesResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListTroublesResponse) GetJSON200() *Troubles {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListTroublesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -28443,6 +29471,8 @@ type ListPastTroublesResponse struct {
 	JSON200 *PastTroubles
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON409 the response for an HTTP 409 `application/json` response
@@ -28457,6 +29487,11 @@ func (r ListPastTroublesResponse) GetJSON200() *PastTroubles {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r ListPastTroublesResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListPastTroublesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -28505,6 +29540,8 @@ type GetUsageResponse struct {
 	JSON200 *Usage
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -28519,6 +29556,11 @@ func (r GetUsageResponse) GetJSON200() *Usage {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r GetUsageResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetUsageResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -28565,6 +29607,8 @@ type ListValidationsResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *ValidationList
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 }
@@ -28572,6 +29616,11 @@ type ListValidationsResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r ListValidationsResponse) GetJSON200() *ValidationList {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListValidationsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -28611,12 +29660,19 @@ func (r ListValidationsResponse) ContentType() string {
 type DeleteValidationResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
 	JSON404 *NotFound
 	// JSON409 the response for an HTTP 409 `application/json` response
 	JSON409 *Refused
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r DeleteValidationResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -28668,6 +29724,8 @@ type GetValidationResponse struct {
 	HTTPResponse *http.Response
 	// JSON200 the response for an HTTP 200 `application/json` response
 	JSON200 *Validation
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -28677,6 +29735,11 @@ type GetValidationResponse struct {
 // GetJSON200 returns the response for an HTTP 200 `application/json` response
 func (r GetValidationResponse) GetJSON200() *Validation {
 	return r.JSON200
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r GetValidationResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -28725,6 +29788,8 @@ type PutValidationResponse struct {
 	JSON200 *Validation
 	// JSON400 the response for an HTTP 400 `application/json` response
 	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
 	// JSON403 the response for an HTTP 403 `application/json` response
 	JSON403 *Forbidden
 	// JSON404 the response for an HTTP 404 `application/json` response
@@ -28741,6 +29806,11 @@ func (r PutValidationResponse) GetJSON200() *Validation {
 // GetJSON400 returns the response for an HTTP 400 `application/json` response
 func (r PutValidationResponse) GetJSON400() *Wrong {
 	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r PutValidationResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
 }
 
 // GetJSON403 returns the response for an HTTP 403 `application/json` response
@@ -31428,7 +32498,7 @@ func (c *ClientWithResponses) ExportStreamWithResponse(ctx context.Context, name
 
 // ListStreamMessagesWithResponse Query the messages of a stream
 //
-// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `next_offset` as `offset`, and set `wait`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams and 128 requests with `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
+// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `stream_id` and `next_offset` as `position`, set `wait`, and look at `resume_offset`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams without `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -31792,12 +32862,22 @@ func ParseGetAccessRulesResponse(rsp *http.Response) (*GetAccessRulesResponse, e
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -31832,6 +32912,13 @@ func ParsePutAccessRulesResponse(rsp *http.Response) (*PutAccessRulesResponse, e
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -31845,6 +32932,9 @@ func ParsePutAccessRulesResponse(rsp *http.Response) (*PutAccessRulesResponse, e
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -31872,12 +32962,22 @@ func ParseGetCommonAccessResponse(rsp *http.Response) (*GetCommonAccessResponse,
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -31912,6 +33012,13 @@ func ParsePutCommonAccessResponse(rsp *http.Response) (*PutCommonAccessResponse,
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -31925,6 +33032,9 @@ func ParsePutCommonAccessResponse(rsp *http.Response) (*PutCommonAccessResponse,
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -31959,6 +33069,13 @@ func ParseDryRunAccessRulesResponse(rsp *http.Response) (*DryRunAccessRulesRespo
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -31972,6 +33089,9 @@ func ParseDryRunAccessRulesResponse(rsp *http.Response) (*DryRunAccessRulesRespo
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32006,6 +33126,13 @@ func ParseRollBackAccessRulesResponse(rsp *http.Response) (*RollBackAccessRulesR
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32026,6 +33153,9 @@ func ParseRollBackAccessRulesResponse(rsp *http.Response) (*RollBackAccessRulesR
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32060,6 +33190,13 @@ func ParseDeleteUserAccessResponse(rsp *http.Response) (*DeleteUserAccessRespons
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32080,6 +33217,9 @@ func ParseDeleteUserAccessResponse(rsp *http.Response) (*DeleteUserAccessRespons
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32114,6 +33254,13 @@ func ParseGetUserAccessResponse(rsp *http.Response) (*GetUserAccessResponse, err
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32127,6 +33274,9 @@ func ParseGetUserAccessResponse(rsp *http.Response) (*GetUserAccessResponse, err
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32161,12 +33311,22 @@ func ParseListUserAccessResponse(rsp *http.Response) (*ListUserAccessResponse, e
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32201,6 +33361,13 @@ func ParsePutUserAccessResponse(rsp *http.Response) (*PutUserAccessResponse, err
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32214,6 +33381,9 @@ func ParsePutUserAccessResponse(rsp *http.Response) (*PutUserAccessResponse, err
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32241,12 +33411,22 @@ func ParseListAccessRuleVersionsResponse(rsp *http.Response) (*ListAccessRuleVer
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32281,6 +33461,13 @@ func ParseGetAccessRuleVersionResponse(rsp *http.Response) (*GetAccessRuleVersio
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32294,6 +33481,9 @@ func ParseGetAccessRuleVersionResponse(rsp *http.Response) (*GetAccessRuleVersio
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32321,12 +33511,22 @@ func ParseListAdminsResponse(rsp *http.Response) (*ListAdminsResponse, error) {
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32357,6 +33557,13 @@ func ParseCreateAdminResponse(rsp *http.Response) (*CreateAdminResponse, error) 
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32370,6 +33577,9 @@ func ParseCreateAdminResponse(rsp *http.Response) (*CreateAdminResponse, error) 
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32393,6 +33603,13 @@ func ParseDeleteAdminResponse(rsp *http.Response) (*DeleteAdminResponse, error) 
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32413,6 +33630,9 @@ func ParseDeleteAdminResponse(rsp *http.Response) (*DeleteAdminResponse, error) 
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32443,6 +33663,13 @@ func ParseSetAdminRoleResponse(rsp *http.Response) (*SetAdminRoleResponse, error
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32463,6 +33690,9 @@ func ParseSetAdminRoleResponse(rsp *http.Response) (*SetAdminRoleResponse, error
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32490,12 +33720,22 @@ func ParseListApiKeysResponse(rsp *http.Response) (*ListApiKeysResponse, error) 
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32530,6 +33770,13 @@ func ParseCreateApiKeyResponse(rsp *http.Response) (*CreateApiKeyResponse, error
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32543,6 +33790,9 @@ func ParseCreateApiKeyResponse(rsp *http.Response) (*CreateApiKeyResponse, error
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32566,6 +33816,13 @@ func ParseDeleteApiKeyResponse(rsp *http.Response) (*DeleteApiKeyResponse, error
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32579,6 +33836,9 @@ func ParseDeleteApiKeyResponse(rsp *http.Response) (*DeleteApiKeyResponse, error
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32609,6 +33869,13 @@ func ParseUpdateApiKeyResponse(rsp *http.Response) (*UpdateApiKeyResponse, error
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32629,6 +33896,9 @@ func ParseUpdateApiKeyResponse(rsp *http.Response) (*UpdateApiKeyResponse, error
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32659,6 +33929,13 @@ func ParseSetApiKeyRoleResponse(rsp *http.Response) (*SetApiKeyRoleResponse, err
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32679,6 +33956,9 @@ func ParseSetApiKeyRoleResponse(rsp *http.Response) (*SetApiKeyRoleResponse, err
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32713,12 +33993,22 @@ func ParseListAuditResponse(rsp *http.Response) (*ListAuditResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32746,12 +34036,22 @@ func ParseExportAuditResponse(rsp *http.Response) (*ExportAuditResponse, error) 
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32786,12 +34086,22 @@ func ParseTestLoginResponse(rsp *http.Response) (*TestLoginResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32819,6 +34129,13 @@ func ParseCreateBackupResponse(rsp *http.Response) (*CreateBackupResponse, error
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32839,6 +34156,9 @@ func ParseCreateBackupResponse(rsp *http.Response) (*CreateBackupResponse, error
 			return nil, err
 		}
 		response.JSON503 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32862,6 +34182,13 @@ func ParseDeleteBanResponse(rsp *http.Response) (*DeleteBanResponse, error) {
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32875,6 +34202,9 @@ func ParseDeleteBanResponse(rsp *http.Response) (*DeleteBanResponse, error) {
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32902,12 +34232,22 @@ func ParseListBansResponse(rsp *http.Response) (*ListBansResponse, error) {
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32942,6 +34282,13 @@ func ParseCreateBanResponse(rsp *http.Response) (*CreateBanResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32955,6 +34302,9 @@ func ParseCreateBanResponse(rsp *http.Response) (*CreateBanResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -32982,12 +34332,22 @@ func ParseListBridgesResponse(rsp *http.Response) (*ListBridgesResponse, error) 
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33022,6 +34382,13 @@ func ParseCreateBridgeResponse(rsp *http.Response) (*CreateBridgeResponse, error
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33035,6 +34402,9 @@ func ParseCreateBridgeResponse(rsp *http.Response) (*CreateBridgeResponse, error
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33069,6 +34439,13 @@ func ParseTestBridgeResponse(rsp *http.Response) (*TestBridgeResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33082,6 +34459,9 @@ func ParseTestBridgeResponse(rsp *http.Response) (*TestBridgeResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33105,6 +34485,13 @@ func ParseDeleteBridgeResponse(rsp *http.Response) (*DeleteBridgeResponse, error
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33125,6 +34512,9 @@ func ParseDeleteBridgeResponse(rsp *http.Response) (*DeleteBridgeResponse, error
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33152,6 +34542,13 @@ func ParseGetBridgeResponse(rsp *http.Response) (*GetBridgeResponse, error) {
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33165,6 +34562,9 @@ func ParseGetBridgeResponse(rsp *http.Response) (*GetBridgeResponse, error) {
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33199,6 +34599,13 @@ func ParseUpdateBridgeResponse(rsp *http.Response) (*UpdateBridgeResponse, error
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33219,6 +34626,9 @@ func ParseUpdateBridgeResponse(rsp *http.Response) (*UpdateBridgeResponse, error
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33246,12 +34656,22 @@ func ParseListCertificatesResponse(rsp *http.Response) (*ListCertificatesRespons
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33275,6 +34695,13 @@ func ParseReloadCertificatesResponse(rsp *http.Response) (*ReloadCertificatesRes
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33288,6 +34715,9 @@ func ParseReloadCertificatesResponse(rsp *http.Response) (*ReloadCertificatesRes
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33322,12 +34752,22 @@ func ParseGetChecklistResponse(rsp *http.Response) (*GetChecklistResponse, error
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33362,6 +34802,13 @@ func ParseSearchClientsResponse(rsp *http.Response) (*SearchClientsResponse, err
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33375,6 +34822,9 @@ func ParseSearchClientsResponse(rsp *http.Response) (*SearchClientsResponse, err
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33409,6 +34859,13 @@ func ParseActOnClientsResponse(rsp *http.Response) (*ActOnClientsResponse, error
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33429,6 +34886,9 @@ func ParseActOnClientsResponse(rsp *http.Response) (*ActOnClientsResponse, error
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33456,6 +34916,13 @@ func ParseGetClientResponse(rsp *http.Response) (*GetClientResponse, error) {
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33469,6 +34936,9 @@ func ParseGetClientResponse(rsp *http.Response) (*GetClientResponse, error) {
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33503,6 +34973,13 @@ func ParseGetClientQueueResponse(rsp *http.Response) (*GetClientQueueResponse, e
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33516,6 +34993,9 @@ func ParseGetClientQueueResponse(rsp *http.Response) (*GetClientQueueResponse, e
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33546,6 +35026,13 @@ func ParseUnsubscribeClientResponse(rsp *http.Response) (*UnsubscribeClientRespo
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33559,6 +35046,9 @@ func ParseUnsubscribeClientResponse(rsp *http.Response) (*UnsubscribeClientRespo
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33589,6 +35079,13 @@ func ParseSubscribeClientResponse(rsp *http.Response) (*SubscribeClientResponse,
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33609,6 +35106,9 @@ func ParseSubscribeClientResponse(rsp *http.Response) (*SubscribeClientResponse,
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33636,6 +35136,13 @@ func ParseWatchClientResponse(rsp *http.Response) (*WatchClientResponse, error) 
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33649,6 +35156,9 @@ func ParseWatchClientResponse(rsp *http.Response) (*WatchClientResponse, error) 
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33683,12 +35193,22 @@ func ParseTestReachabilityResponse(rsp *http.Response) (*TestReachabilityRespons
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33716,12 +35236,22 @@ func ParseListConnectorsResponse(rsp *http.Response) (*ListConnectorsResponse, e
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33752,6 +35282,13 @@ func ParseActOnConnectorResponse(rsp *http.Response) (*ActOnConnectorResponse, e
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33772,6 +35309,9 @@ func ParseActOnConnectorResponse(rsp *http.Response) (*ActOnConnectorResponse, e
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33806,6 +35346,13 @@ func ParseListDeadLettersResponse(rsp *http.Response) (*ListDeadLettersResponse,
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33819,6 +35366,9 @@ func ParseListDeadLettersResponse(rsp *http.Response) (*ListDeadLettersResponse,
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33853,6 +35403,13 @@ func ParseDeleteDeadLettersResponse(rsp *http.Response) (*DeleteDeadLettersRespo
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33873,6 +35430,9 @@ func ParseDeleteDeadLettersResponse(rsp *http.Response) (*DeleteDeadLettersRespo
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33907,6 +35467,13 @@ func ParseRetryDeadLettersResponse(rsp *http.Response) (*RetryDeadLettersRespons
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -33927,6 +35494,9 @@ func ParseRetryDeadLettersResponse(rsp *http.Response) (*RetryDeadLettersRespons
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -33961,12 +35531,22 @@ func ParseDeleteDelayedResponse(rsp *http.Response) (*DeleteDelayedResponse, err
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34001,12 +35581,22 @@ func ParseListDelayedResponse(rsp *http.Response) (*ListDelayedResponse, error) 
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34041,12 +35631,22 @@ func ParseListDelayedPayloadsResponse(rsp *http.Response) (*ListDelayedPayloadsR
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34077,6 +35677,13 @@ func ParseDeleteDeviceUserResponse(rsp *http.Response) (*DeleteDeviceUserRespons
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -34090,6 +35697,9 @@ func ParseDeleteDeviceUserResponse(rsp *http.Response) (*DeleteDeviceUserRespons
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34124,12 +35734,22 @@ func ParseListDeviceUsersResponse(rsp *http.Response) (*ListDeviceUsersResponse,
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34160,6 +35780,13 @@ func ParseAddDeviceUserResponse(rsp *http.Response) (*AddDeviceUserResponse, err
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -34173,6 +35800,9 @@ func ParseAddDeviceUserResponse(rsp *http.Response) (*AddDeviceUserResponse, err
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34203,6 +35833,13 @@ func ParseSetDeviceUserPasswordResponse(rsp *http.Response) (*SetDeviceUserPassw
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -34223,6 +35860,9 @@ func ParseSetDeviceUserPasswordResponse(rsp *http.Response) (*SetDeviceUserPassw
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34257,6 +35897,13 @@ func ParseDeleteDeviceUsersResponse(rsp *http.Response) (*DeleteDeviceUsersRespo
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -34270,6 +35917,9 @@ func ParseDeleteDeviceUsersResponse(rsp *http.Response) (*DeleteDeviceUsersRespo
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34297,12 +35947,22 @@ func ParseExportDeviceUsersResponse(rsp *http.Response) (*ExportDeviceUsersRespo
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34330,12 +35990,22 @@ func ParseListDeviceUserImportsResponse(rsp *http.Response) (*ListDeviceUserImpo
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34370,6 +36040,13 @@ func ParseImportDeviceUsersResponse(rsp *http.Response) (*ImportDeviceUsersRespo
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -34398,6 +36075,9 @@ func ParseImportDeviceUsersResponse(rsp *http.Response) (*ImportDeviceUsersRespo
 		}
 		response.JSON422 = &dest
 
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
+
 	}
 
 	return response, nil
@@ -34424,6 +36104,13 @@ func ParseCancelDeviceUserImportResponse(rsp *http.Response) (*CancelDeviceUserI
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -34437,6 +36124,9 @@ func ParseCancelDeviceUserImportResponse(rsp *http.Response) (*CancelDeviceUserI
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34464,6 +36154,13 @@ func ParseGetDeviceUserImportResponse(rsp *http.Response) (*GetDeviceUserImportR
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -34477,6 +36174,9 @@ func ParseGetDeviceUserImportResponse(rsp *http.Response) (*GetDeviceUserImportR
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34507,6 +36207,13 @@ func ParseSetDeviceUserSuperuserResponse(rsp *http.Response) (*SetDeviceUserSupe
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -34527,6 +36234,9 @@ func ParseSetDeviceUserSuperuserResponse(rsp *http.Response) (*SetDeviceUserSupe
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34561,12 +36271,22 @@ func ParseListEventsResponse(rsp *http.Response) (*ListEventsResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34601,12 +36321,22 @@ func ParseExplainResponse(rsp *http.Response) (*ExplainResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34641,12 +36371,22 @@ func ParseListGroupsResponse(rsp *http.Response) (*ListGroupsResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34681,6 +36421,13 @@ func ParseGetHistoryResponse(rsp *http.Response) (*GetHistoryResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -34701,6 +36448,9 @@ func ParseGetHistoryResponse(rsp *http.Response) (*GetHistoryResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34728,12 +36478,22 @@ func ParseListListenersResponse(rsp *http.Response) (*ListListenersResponse, err
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34761,12 +36521,22 @@ func ParseListLocksResponse(rsp *http.Response) (*ListLocksResponse, error) {
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34794,6 +36564,13 @@ func ParseTakeLockResponse(rsp *http.Response) (*TakeLockResponse, error) {
 		}
 		response.JSON201 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -34807,6 +36584,9 @@ func ParseTakeLockResponse(rsp *http.Response) (*TakeLockResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34830,6 +36610,13 @@ func ParseReleaseLockResponse(rsp *http.Response) (*ReleaseLockResponse, error) 
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -34843,6 +36630,9 @@ func ParseReleaseLockResponse(rsp *http.Response) (*ReleaseLockResponse, error) 
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34870,6 +36660,13 @@ func ParseRenewLockResponse(rsp *http.Response) (*RenewLockResponse, error) {
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -34883,6 +36680,9 @@ func ParseRenewLockResponse(rsp *http.Response) (*RenewLockResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34900,6 +36700,22 @@ func ParseLogOutResponse(rsp *http.Response) (*LogOutResponse, error) {
 	response := &LogOutResponse{
 		Body:         bodyBytes,
 		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
+
 	}
 
 	return response, nil
@@ -34925,6 +36741,16 @@ func ParseGetLoginResponse(rsp *http.Response) (*GetLoginResponse, error) {
 			return nil, err
 		}
 		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -34959,12 +36785,32 @@ func ParseLogInResponse(rsp *http.Response) (*LogInResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 429:
+		var dest TooMany
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON429 = &dest
+
+	case rsp.StatusCode == 401:
+	// Content-type (text/plain) unsupported
+
+	case rsp.StatusCode == 429:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35032,12 +36878,22 @@ func ParseStartOidcLoginResponse(rsp *http.Response) (*StartOidcLoginResponse, e
 		}
 		response.JSON404 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 429:
+		var dest TooMany
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON429 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 503:
 		var dest Failure
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON503 = &dest
+
+	case rsp.StatusCode == 429:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35072,6 +36928,13 @@ func ParseFinishOidcLoginResponse(rsp *http.Response) (*FinishOidcLoginResponse,
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35086,12 +36949,25 @@ func ParseFinishOidcLoginResponse(rsp *http.Response) (*FinishOidcLoginResponse,
 		}
 		response.JSON404 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 429:
+		var dest TooMany
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON429 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 503:
 		var dest Failure
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON503 = &dest
+
+	case rsp.StatusCode == 401:
+	// Content-type (text/plain) unsupported
+
+	case rsp.StatusCode == 429:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35126,6 +37002,13 @@ func ParseWatchMessagesResponse(rsp *http.Response) (*WatchMessagesResponse, err
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35139,6 +37022,9 @@ func ParseWatchMessagesResponse(rsp *http.Response) (*WatchMessagesResponse, err
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35166,12 +37052,22 @@ func ParseListNodesResponse(rsp *http.Response) (*ListNodesResponse, error) {
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35195,6 +37091,13 @@ func ParseStopDrainingNodeResponse(rsp *http.Response) (*StopDrainingNodeRespons
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35215,6 +37118,9 @@ func ParseStopDrainingNodeResponse(rsp *http.Response) (*StopDrainingNodeRespons
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35238,6 +37144,13 @@ func ParseDrainNodeResponse(rsp *http.Response) (*DrainNodeResponse, error) {
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35258,6 +37171,9 @@ func ParseDrainNodeResponse(rsp *http.Response) (*DrainNodeResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35281,6 +37197,13 @@ func ParseForceDrainNodeResponse(rsp *http.Response) (*ForceDrainNodeResponse, e
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35301,6 +37224,9 @@ func ParseForceDrainNodeResponse(rsp *http.Response) (*ForceDrainNodeResponse, e
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35324,6 +37250,13 @@ func ParseRemoveNodeResponse(rsp *http.Response) (*RemoveNodeResponse, error) {
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35344,6 +37277,9 @@ func ParseRemoveNodeResponse(rsp *http.Response) (*RemoveNodeResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35367,6 +37303,13 @@ func ParseRestartListenerResponse(rsp *http.Response) (*RestartListenerResponse,
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35387,6 +37330,9 @@ func ParseRestartListenerResponse(rsp *http.Response) (*RestartListenerResponse,
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35410,6 +37356,13 @@ func ParseStopListenerResponse(rsp *http.Response) (*StopListenerResponse, error
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35430,6 +37383,9 @@ func ParseStopListenerResponse(rsp *http.Response) (*StopListenerResponse, error
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35457,6 +37413,13 @@ func ParseDescribeSettingsResponse(rsp *http.Response) (*DescribeSettingsRespons
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35470,6 +37433,9 @@ func ParseDescribeSettingsResponse(rsp *http.Response) (*DescribeSettingsRespons
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35504,6 +37470,13 @@ func ParseUnsetOverrideResponse(rsp *http.Response) (*UnsetOverrideResponse, err
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35524,6 +37497,9 @@ func ParseUnsetOverrideResponse(rsp *http.Response) (*UnsetOverrideResponse, err
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35551,12 +37527,22 @@ func ParseListOverridesResponse(rsp *http.Response) (*ListOverridesResponse, err
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35591,6 +37577,13 @@ func ParseChangeOverridesResponse(rsp *http.Response) (*ChangeOverridesResponse,
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35611,6 +37604,9 @@ func ParseChangeOverridesResponse(rsp *http.Response) (*ChangeOverridesResponse,
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35638,12 +37634,22 @@ func ParseListPluginStatesResponse(rsp *http.Response) (*ListPluginStatesRespons
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35678,6 +37684,13 @@ func ParseSetPluginLoadedResponse(rsp *http.Response) (*SetPluginLoadedResponse,
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35698,6 +37711,9 @@ func ParseSetPluginLoadedResponse(rsp *http.Response) (*SetPluginLoadedResponse,
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35728,6 +37744,13 @@ func ParseChangePluginSettingsResponse(rsp *http.Response) (*ChangePluginSetting
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35748,6 +37771,9 @@ func ParseChangePluginSettingsResponse(rsp *http.Response) (*ChangePluginSetting
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35782,6 +37808,13 @@ func ParseTestPluginResponse(rsp *http.Response) (*TestPluginResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35802,6 +37835,9 @@ func ParseTestPluginResponse(rsp *http.Response) (*TestPluginResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35836,6 +37872,13 @@ func ParsePublishMessageResponse(rsp *http.Response) (*PublishMessageResponse, e
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35849,6 +37892,9 @@ func ParsePublishMessageResponse(rsp *http.Response) (*PublishMessageResponse, e
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35883,6 +37929,13 @@ func ParsePublishBatchResponse(rsp *http.Response) (*PublishBatchResponse, error
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35896,6 +37949,9 @@ func ParsePublishBatchResponse(rsp *http.Response) (*PublishBatchResponse, error
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35930,6 +37986,13 @@ func ParseSendRequestResponse(rsp *http.Response) (*SendRequestResponse, error) 
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -35950,6 +38013,9 @@ func ParseSendRequestResponse(rsp *http.Response) (*SendRequestResponse, error) 
 			return nil, err
 		}
 		response.JSON424 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -35984,12 +38050,22 @@ func ParseDeleteRetainedResponse(rsp *http.Response) (*DeleteRetainedResponse, e
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36024,6 +38100,13 @@ func ParseGetRetainedResponse(rsp *http.Response) (*GetRetainedResponse, error) 
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -36037,6 +38120,9 @@ func ParseGetRetainedResponse(rsp *http.Response) (*GetRetainedResponse, error) 
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36071,12 +38157,22 @@ func ParseListRetainedMessagesResponse(rsp *http.Response) (*ListRetainedMessage
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36104,12 +38200,22 @@ func ParseListRulesResponse(rsp *http.Response) (*ListRulesResponse, error) {
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36144,6 +38250,13 @@ func ParseCreateRuleResponse(rsp *http.Response) (*CreateRuleResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -36157,6 +38270,9 @@ func ParseCreateRuleResponse(rsp *http.Response) (*CreateRuleResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36191,12 +38307,22 @@ func ParseTestRuleResponse(rsp *http.Response) (*TestRuleResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36231,6 +38357,13 @@ func ParseTryRuleResponse(rsp *http.Response) (*TryRuleResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -36244,6 +38377,9 @@ func ParseTryRuleResponse(rsp *http.Response) (*TryRuleResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36267,6 +38403,13 @@ func ParseDeleteRuleResponse(rsp *http.Response) (*DeleteRuleResponse, error) {
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -36287,6 +38430,9 @@ func ParseDeleteRuleResponse(rsp *http.Response) (*DeleteRuleResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36314,6 +38460,13 @@ func ParseGetRuleResponse(rsp *http.Response) (*GetRuleResponse, error) {
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -36327,6 +38480,9 @@ func ParseGetRuleResponse(rsp *http.Response) (*GetRuleResponse, error) {
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36361,6 +38517,13 @@ func ParsePutRuleResponse(rsp *http.Response) (*PutRuleResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -36381,6 +38544,9 @@ func ParsePutRuleResponse(rsp *http.Response) (*PutRuleResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36404,6 +38570,13 @@ func ParseCancelBackfillResponse(rsp *http.Response) (*CancelBackfillResponse, e
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -36417,6 +38590,9 @@ func ParseCancelBackfillResponse(rsp *http.Response) (*CancelBackfillResponse, e
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36444,6 +38620,13 @@ func ParseGetBackfillResponse(rsp *http.Response) (*GetBackfillResponse, error) 
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -36457,6 +38640,9 @@ func ParseGetBackfillResponse(rsp *http.Response) (*GetBackfillResponse, error) 
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36491,6 +38677,13 @@ func ParseStartBackfillResponse(rsp *http.Response) (*StartBackfillResponse, err
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -36511,6 +38704,9 @@ func ParseStartBackfillResponse(rsp *http.Response) (*StartBackfillResponse, err
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36538,12 +38734,22 @@ func ParseListSchemasResponse(rsp *http.Response) (*ListSchemasResponse, error) 
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36567,6 +38773,13 @@ func ParseDeleteSchemaResponse(rsp *http.Response) (*DeleteSchemaResponse, error
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -36587,6 +38800,9 @@ func ParseDeleteSchemaResponse(rsp *http.Response) (*DeleteSchemaResponse, error
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36614,6 +38830,13 @@ func ParseGetSchemaResponse(rsp *http.Response) (*GetSchemaResponse, error) {
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -36627,6 +38850,9 @@ func ParseGetSchemaResponse(rsp *http.Response) (*GetSchemaResponse, error) {
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36661,6 +38887,13 @@ func ParsePutSchemaResponse(rsp *http.Response) (*PutSchemaResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -36681,6 +38914,9 @@ func ParsePutSchemaResponse(rsp *http.Response) (*PutSchemaResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36708,12 +38944,22 @@ func ParseGetSetupResponse(rsp *http.Response) (*GetSetupResponse, error) {
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36741,12 +38987,22 @@ func ParseListSinkTypesResponse(rsp *http.Response) (*ListSinkTypesResponse, err
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36774,12 +39030,22 @@ func ParseListSinksResponse(rsp *http.Response) (*ListSinksResponse, error) {
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36814,6 +39080,13 @@ func ParseCreateSinkResponse(rsp *http.Response) (*CreateSinkResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -36827,6 +39100,9 @@ func ParseCreateSinkResponse(rsp *http.Response) (*CreateSinkResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36861,12 +39137,22 @@ func ParseTestSinkResponse(rsp *http.Response) (*TestSinkResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36890,6 +39176,13 @@ func ParseDeleteSinkResponse(rsp *http.Response) (*DeleteSinkResponse, error) {
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -36910,6 +39203,9 @@ func ParseDeleteSinkResponse(rsp *http.Response) (*DeleteSinkResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36937,6 +39233,13 @@ func ParseGetSinkResponse(rsp *http.Response) (*GetSinkResponse, error) {
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -36950,6 +39253,9 @@ func ParseGetSinkResponse(rsp *http.Response) (*GetSinkResponse, error) {
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -36984,6 +39290,13 @@ func ParsePutSinkResponse(rsp *http.Response) (*PutSinkResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37004,6 +39317,9 @@ func ParsePutSinkResponse(rsp *http.Response) (*PutSinkResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37038,12 +39354,22 @@ func ParseListStreamsResponse(rsp *http.Response) (*ListStreamsResponse, error) 
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37078,6 +39404,13 @@ func ParseCreateStreamResponse(rsp *http.Response) (*CreateStreamResponse, error
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37091,6 +39424,9 @@ func ParseCreateStreamResponse(rsp *http.Response) (*CreateStreamResponse, error
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37121,6 +39457,13 @@ func ParseDeleteStreamResponse(rsp *http.Response) (*DeleteStreamResponse, error
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37141,6 +39484,9 @@ func ParseDeleteStreamResponse(rsp *http.Response) (*DeleteStreamResponse, error
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37168,6 +39514,13 @@ func ParseGetStreamResponse(rsp *http.Response) (*GetStreamResponse, error) {
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37181,6 +39534,9 @@ func ParseGetStreamResponse(rsp *http.Response) (*GetStreamResponse, error) {
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37215,6 +39571,13 @@ func ParsePutStreamResponse(rsp *http.Response) (*PutStreamResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37235,6 +39598,9 @@ func ParsePutStreamResponse(rsp *http.Response) (*PutStreamResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37262,6 +39628,13 @@ func ParseExportStreamResponse(rsp *http.Response) (*ExportStreamResponse, error
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37282,6 +39655,9 @@ func ParseExportStreamResponse(rsp *http.Response) (*ExportStreamResponse, error
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37316,6 +39692,13 @@ func ParseListStreamMessagesResponse(rsp *http.Response) (*ListStreamMessagesRes
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37336,6 +39719,9 @@ func ParseListStreamMessagesResponse(rsp *http.Response) (*ListStreamMessagesRes
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37370,6 +39756,13 @@ func ParsePurgeStreamResponse(rsp *http.Response) (*PurgeStreamResponse, error) 
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37383,6 +39776,9 @@ func ParsePurgeStreamResponse(rsp *http.Response) (*PurgeStreamResponse, error) 
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37417,6 +39813,13 @@ func ParseGetStreamSeriesResponse(rsp *http.Response) (*GetStreamSeriesResponse,
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37437,6 +39840,9 @@ func ParseGetStreamSeriesResponse(rsp *http.Response) (*GetStreamSeriesResponse,
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37471,6 +39877,13 @@ func ParseSearchSubscriptionsResponse(rsp *http.Response) (*SearchSubscriptionsR
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37484,6 +39897,9 @@ func ParseSearchSubscriptionsResponse(rsp *http.Response) (*SearchSubscriptionsR
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37511,12 +39927,22 @@ func ParseListTenantsResponse(rsp *http.Response) (*ListTenantsResponse, error) 
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37551,6 +39977,13 @@ func ParseCreateTenantResponse(rsp *http.Response) (*CreateTenantResponse, error
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37564,6 +39997,9 @@ func ParseCreateTenantResponse(rsp *http.Response) (*CreateTenantResponse, error
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37597,6 +40033,13 @@ func ParseDeleteTenantResponse(rsp *http.Response) (*DeleteTenantResponse, error
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37617,6 +40060,9 @@ func ParseDeleteTenantResponse(rsp *http.Response) (*DeleteTenantResponse, error
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37644,6 +40090,13 @@ func ParseGetTenantResponse(rsp *http.Response) (*GetTenantResponse, error) {
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37657,6 +40110,9 @@ func ParseGetTenantResponse(rsp *http.Response) (*GetTenantResponse, error) {
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37691,6 +40147,13 @@ func ParsePutTenantResponse(rsp *http.Response) (*PutTenantResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37711,6 +40174,9 @@ func ParsePutTenantResponse(rsp *http.Response) (*PutTenantResponse, error) {
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37745,6 +40211,13 @@ func ParseTopClientsResponse(rsp *http.Response) (*TopClientsResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37758,6 +40231,9 @@ func ParseTopClientsResponse(rsp *http.Response) (*TopClientsResponse, error) {
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37792,6 +40268,13 @@ func ParseTopTopicsResponse(rsp *http.Response) (*TopTopicsResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37805,6 +40288,9 @@ func ParseTopTopicsResponse(rsp *http.Response) (*TopTopicsResponse, error) {
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37839,12 +40325,22 @@ func ParseBrowseTopicsResponse(rsp *http.Response) (*BrowseTopicsResponse, error
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37872,12 +40368,22 @@ func ParseListTroublesResponse(rsp *http.Response) (*ListTroublesResponse, error
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37912,6 +40418,13 @@ func ParseListPastTroublesResponse(rsp *http.Response) (*ListPastTroublesRespons
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37925,6 +40438,9 @@ func ParseListPastTroublesResponse(rsp *http.Response) (*ListPastTroublesRespons
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37959,6 +40475,13 @@ func ParseGetUsageResponse(rsp *http.Response) (*GetUsageResponse, error) {
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -37972,6 +40495,9 @@ func ParseGetUsageResponse(rsp *http.Response) (*GetUsageResponse, error) {
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -37999,12 +40525,22 @@ func ParseListValidationsResponse(rsp *http.Response) (*ListValidationsResponse,
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
 		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -38028,6 +40564,13 @@ func ParseDeleteValidationResponse(rsp *http.Response) (*DeleteValidationRespons
 	case rsp.StatusCode == 204:
 		break // No content-type
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -38048,6 +40591,9 @@ func ParseDeleteValidationResponse(rsp *http.Response) (*DeleteValidationRespons
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -38075,6 +40621,13 @@ func ParseGetValidationResponse(rsp *http.Response) (*GetValidationResponse, err
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -38088,6 +40641,9 @@ func ParseGetValidationResponse(rsp *http.Response) (*GetValidationResponse, err
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -38122,6 +40678,13 @@ func ParsePutValidationResponse(rsp *http.Response) (*PutValidationResponse, err
 		}
 		response.JSON400 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
 		var dest Forbidden
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -38142,6 +40705,9 @@ func ParsePutValidationResponse(rsp *http.Response) (*PutValidationResponse, err
 			return nil, err
 		}
 		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
 
 	}
 
@@ -41008,6 +43574,13 @@ func (w *ServerInterfaceWrapper) ListStreamMessages(ctx echo.Context) error {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter offset: %s", err))
 	}
 
+	// ------------- Optional query parameter "position" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "position", ctx.QueryParams(), &params.Position, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter position: %s", err))
+	}
+
 	// ------------- Optional query parameter "order" -------------
 
 	err = runtime.BindQueryParameterWithOptions("form", true, false, "order", ctx.QueryParams(), &params.Order, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
@@ -41659,8 +44232,10 @@ type NotFoundJSONResponse Failure
 
 type RefusedJSONResponse Failure
 
+type TooManyJSONResponse Failure
 type TooManyTextResponse string
 
+type UnauthorizedJSONResponse Failure
 type UnauthorizedTextResponse string
 
 type WrongJSONResponse Failure
@@ -41682,6 +44257,20 @@ func (response GetAccessRules200JSONResponse) VisitGetAccessRulesResponse(w http
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetAccessRules401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetAccessRules401JSONResponse) VisitGetAccessRulesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -41747,6 +44336,20 @@ func (response PutAccessRules400JSONResponse) VisitPutAccessRulesResponse(w http
 	return err
 }
 
+type PutAccessRules401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response PutAccessRules401JSONResponse) VisitPutAccessRulesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type PutAccessRules401TextResponse UnauthorizedTextResponse
 
 func (response PutAccessRules401TextResponse) VisitPutAccessRulesResponse(w http.ResponseWriter) error {
@@ -41803,6 +44406,20 @@ func (response GetCommonAccess200JSONResponse) VisitGetCommonAccessResponse(w ht
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetCommonAccess401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetCommonAccess401JSONResponse) VisitGetCommonAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -41864,6 +44481,20 @@ func (response PutCommonAccess400JSONResponse) VisitPutCommonAccessResponse(w ht
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutCommonAccess401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response PutCommonAccess401JSONResponse) VisitPutCommonAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -41943,6 +44574,20 @@ func (response DryRunAccessRules400JSONResponse) VisitDryRunAccessRulesResponse(
 	return err
 }
 
+type DryRunAccessRules401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DryRunAccessRules401JSONResponse) VisitDryRunAccessRulesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type DryRunAccessRules401TextResponse UnauthorizedTextResponse
 
 func (response DryRunAccessRules401TextResponse) VisitDryRunAccessRulesResponse(w http.ResponseWriter) error {
@@ -42014,6 +44659,20 @@ func (response RollBackAccessRules400JSONResponse) VisitRollBackAccessRulesRespo
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type RollBackAccessRules401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response RollBackAccessRules401JSONResponse) VisitRollBackAccessRulesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -42107,6 +44766,20 @@ func (response DeleteUserAccess400JSONResponse) VisitDeleteUserAccessResponse(w 
 	return err
 }
 
+type DeleteUserAccess401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DeleteUserAccess401JSONResponse) VisitDeleteUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type DeleteUserAccess401TextResponse UnauthorizedTextResponse
 
 func (response DeleteUserAccess401TextResponse) VisitDeleteUserAccessResponse(w http.ResponseWriter) error {
@@ -42196,6 +44869,20 @@ func (response GetUserAccess400JSONResponse) VisitGetUserAccessResponse(w http.R
 	return err
 }
 
+type GetUserAccess401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetUserAccess401JSONResponse) VisitGetUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type GetUserAccess401TextResponse UnauthorizedTextResponse
 
 func (response GetUserAccess401TextResponse) VisitGetUserAccessResponse(w http.ResponseWriter) error {
@@ -42271,6 +44958,20 @@ func (response ListUserAccess400JSONResponse) VisitListUserAccessResponse(w http
 	return err
 }
 
+type ListUserAccess401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListUserAccess401JSONResponse) VisitListUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListUserAccess401TextResponse UnauthorizedTextResponse
 
 func (response ListUserAccess401TextResponse) VisitListUserAccessResponse(w http.ResponseWriter) error {
@@ -42332,6 +45033,20 @@ func (response PutUserAccess400JSONResponse) VisitPutUserAccessResponse(w http.R
 	return err
 }
 
+type PutUserAccess401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response PutUserAccess401JSONResponse) VisitPutUserAccessResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type PutUserAccess401TextResponse UnauthorizedTextResponse
 
 func (response PutUserAccess401TextResponse) VisitPutUserAccessResponse(w http.ResponseWriter) error {
@@ -42388,6 +45103,20 @@ func (response ListAccessRuleVersions200JSONResponse) VisitListAccessRuleVersion
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListAccessRuleVersions401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListAccessRuleVersions401JSONResponse) VisitListAccessRuleVersionsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -42453,6 +45182,20 @@ func (response GetAccessRuleVersion400JSONResponse) VisitGetAccessRuleVersionRes
 	return err
 }
 
+type GetAccessRuleVersion401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetAccessRuleVersion401JSONResponse) VisitGetAccessRuleVersionResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type GetAccessRuleVersion401TextResponse UnauthorizedTextResponse
 
 func (response GetAccessRuleVersion401TextResponse) VisitGetAccessRuleVersionResponse(w http.ResponseWriter) error {
@@ -42513,6 +45256,20 @@ func (response ListAdmins200JSONResponse) VisitListAdminsResponse(w http.Respons
 	return err
 }
 
+type ListAdmins401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListAdmins401JSONResponse) VisitListAdminsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListAdmins401TextResponse UnauthorizedTextResponse
 
 func (response ListAdmins401TextResponse) VisitListAdminsResponse(w http.ResponseWriter) error {
@@ -42564,6 +45321,20 @@ func (response CreateAdmin400JSONResponse) VisitCreateAdminResponse(w http.Respo
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type CreateAdmin401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response CreateAdmin401JSONResponse) VisitCreateAdminResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -42621,6 +45392,20 @@ type DeleteAdmin204Response struct {
 func (response DeleteAdmin204Response) VisitDeleteAdminResponse(w http.ResponseWriter) error {
 	w.WriteHeader(204)
 	return nil
+}
+
+type DeleteAdmin401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DeleteAdmin401JSONResponse) VisitDeleteAdminResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
 }
 
 type DeleteAdmin401TextResponse UnauthorizedTextResponse
@@ -42707,6 +45492,20 @@ func (response SetAdminRole400JSONResponse) VisitSetAdminRoleResponse(w http.Res
 	return err
 }
 
+type SetAdminRole401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response SetAdminRole401JSONResponse) VisitSetAdminRoleResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type SetAdminRole401TextResponse UnauthorizedTextResponse
 
 func (response SetAdminRole401TextResponse) VisitSetAdminRoleResponse(w http.ResponseWriter) error {
@@ -42781,6 +45580,20 @@ func (response ListApiKeys200JSONResponse) VisitListApiKeysResponse(w http.Respo
 	return err
 }
 
+type ListApiKeys401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListApiKeys401JSONResponse) VisitListApiKeysResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListApiKeys401TextResponse UnauthorizedTextResponse
 
 func (response ListApiKeys401TextResponse) VisitListApiKeysResponse(w http.ResponseWriter) error {
@@ -42842,6 +45655,20 @@ func (response CreateApiKey400JSONResponse) VisitCreateApiKeyResponse(w http.Res
 	return err
 }
 
+type CreateApiKey401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response CreateApiKey401JSONResponse) VisitCreateApiKeyResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type CreateApiKey401TextResponse UnauthorizedTextResponse
 
 func (response CreateApiKey401TextResponse) VisitCreateApiKeyResponse(w http.ResponseWriter) error {
@@ -42895,6 +45722,20 @@ type DeleteApiKey204Response struct {
 func (response DeleteApiKey204Response) VisitDeleteApiKeyResponse(w http.ResponseWriter) error {
 	w.WriteHeader(204)
 	return nil
+}
+
+type DeleteApiKey401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DeleteApiKey401JSONResponse) VisitDeleteApiKeyResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
 }
 
 type DeleteApiKey401TextResponse UnauthorizedTextResponse
@@ -42963,6 +45804,20 @@ func (response UpdateApiKey400JSONResponse) VisitUpdateApiKeyResponse(w http.Res
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type UpdateApiKey401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response UpdateApiKey401JSONResponse) VisitUpdateApiKeyResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -43047,6 +45902,20 @@ func (response SetApiKeyRole400JSONResponse) VisitSetApiKeyRoleResponse(w http.R
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SetApiKeyRole401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response SetApiKeyRole401JSONResponse) VisitSetApiKeyRoleResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -43136,6 +46005,20 @@ func (response ListAudit400JSONResponse) VisitListAuditResponse(w http.ResponseW
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListAudit401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListAudit401JSONResponse) VisitListAuditResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -43230,6 +46113,20 @@ func (response ExportAudit400JSONResponse) VisitExportAuditResponse(w http.Respo
 	return err
 }
 
+type ExportAudit401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ExportAudit401JSONResponse) VisitExportAuditResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ExportAudit401TextResponse UnauthorizedTextResponse
 
 func (response ExportAudit401TextResponse) VisitExportAuditResponse(w http.ResponseWriter) error {
@@ -43287,6 +46184,20 @@ func (response TestLogin400JSONResponse) VisitTestLoginResponse(w http.ResponseW
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type TestLogin401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response TestLogin401JSONResponse) VisitTestLoginResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -43354,6 +46265,20 @@ func (response CreateBackup400JSONResponse) VisitCreateBackupResponse(w http.Res
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type CreateBackup401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response CreateBackup401JSONResponse) VisitCreateBackupResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -43427,6 +46352,20 @@ func (response DeleteBan204Response) VisitDeleteBanResponse(w http.ResponseWrite
 	return nil
 }
 
+type DeleteBan401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DeleteBan401JSONResponse) VisitDeleteBanResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type DeleteBan401TextResponse UnauthorizedTextResponse
 
 func (response DeleteBan401TextResponse) VisitDeleteBanResponse(w http.ResponseWriter) error {
@@ -43484,6 +46423,20 @@ func (response ListBans200JSONResponse) VisitListBansResponse(w http.ResponseWri
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListBans401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListBans401JSONResponse) VisitListBansResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -43549,6 +46502,20 @@ func (response CreateBan400JSONResponse) VisitCreateBanResponse(w http.ResponseW
 	return err
 }
 
+type CreateBan401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response CreateBan401JSONResponse) VisitCreateBanResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type CreateBan401TextResponse UnauthorizedTextResponse
 
 func (response CreateBan401TextResponse) VisitCreateBanResponse(w http.ResponseWriter) error {
@@ -43605,6 +46572,20 @@ func (response ListBridges200JSONResponse) VisitListBridgesResponse(w http.Respo
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListBridges401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListBridges401JSONResponse) VisitListBridgesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -43666,6 +46647,20 @@ func (response CreateBridge400JSONResponse) VisitCreateBridgeResponse(w http.Res
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type CreateBridge401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response CreateBridge401JSONResponse) VisitCreateBridgeResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -43745,6 +46740,20 @@ func (response TestBridge400JSONResponse) VisitTestBridgeResponse(w http.Respons
 	return err
 }
 
+type TestBridge401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response TestBridge401JSONResponse) VisitTestBridgeResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type TestBridge401TextResponse UnauthorizedTextResponse
 
 func (response TestBridge401TextResponse) VisitTestBridgeResponse(w http.ResponseWriter) error {
@@ -43798,6 +46807,20 @@ type DeleteBridge204Response struct {
 func (response DeleteBridge204Response) VisitDeleteBridgeResponse(w http.ResponseWriter) error {
 	w.WriteHeader(204)
 	return nil
+}
+
+type DeleteBridge401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DeleteBridge401JSONResponse) VisitDeleteBridgeResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
 }
 
 type DeleteBridge401TextResponse UnauthorizedTextResponse
@@ -43871,6 +46894,20 @@ func (response GetBridge200JSONResponse) VisitGetBridgeResponse(w http.ResponseW
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetBridge401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetBridge401JSONResponse) VisitGetBridgeResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -43951,6 +46988,20 @@ func (response UpdateBridge400JSONResponse) VisitUpdateBridgeResponse(w http.Res
 	return err
 }
 
+type UpdateBridge401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response UpdateBridge401JSONResponse) VisitUpdateBridgeResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type UpdateBridge401TextResponse UnauthorizedTextResponse
 
 func (response UpdateBridge401TextResponse) VisitUpdateBridgeResponse(w http.ResponseWriter) error {
@@ -44025,6 +47076,20 @@ func (response ListCertificates200JSONResponse) VisitListCertificatesResponse(w 
 	return err
 }
 
+type ListCertificates401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListCertificates401JSONResponse) VisitListCertificatesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListCertificates401TextResponse UnauthorizedTextResponse
 
 func (response ListCertificates401TextResponse) VisitListCertificatesResponse(w http.ResponseWriter) error {
@@ -44063,6 +47128,20 @@ type ReloadCertificates204Response struct {
 func (response ReloadCertificates204Response) VisitReloadCertificatesResponse(w http.ResponseWriter) error {
 	w.WriteHeader(204)
 	return nil
+}
+
+type ReloadCertificates401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ReloadCertificates401JSONResponse) VisitReloadCertificatesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
 }
 
 type ReloadCertificates401TextResponse UnauthorizedTextResponse
@@ -44140,6 +47219,20 @@ func (response GetChecklist400JSONResponse) VisitGetChecklistResponse(w http.Res
 	return err
 }
 
+type GetChecklist401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetChecklist401JSONResponse) VisitGetChecklistResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type GetChecklist401TextResponse UnauthorizedTextResponse
 
 func (response GetChecklist401TextResponse) VisitGetChecklistResponse(w http.ResponseWriter) error {
@@ -44197,6 +47290,20 @@ func (response SearchClients400JSONResponse) VisitSearchClientsResponse(w http.R
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SearchClients401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response SearchClients401JSONResponse) VisitSearchClientsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -44276,6 +47383,20 @@ func (response ActOnClients400JSONResponse) VisitActOnClientsResponse(w http.Res
 	return err
 }
 
+type ActOnClients401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ActOnClients401JSONResponse) VisitActOnClientsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ActOnClients401TextResponse UnauthorizedTextResponse
 
 func (response ActOnClients401TextResponse) VisitActOnClientsResponse(w http.ResponseWriter) error {
@@ -44347,6 +47468,20 @@ func (response GetClient200JSONResponse) VisitGetClientResponse(w http.ResponseW
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetClient401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetClient401JSONResponse) VisitGetClientResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -44427,6 +47562,20 @@ func (response GetClientQueue400JSONResponse) VisitGetClientQueueResponse(w http
 	return err
 }
 
+type GetClientQueue401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetClientQueue401JSONResponse) VisitGetClientQueueResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type GetClientQueue401TextResponse UnauthorizedTextResponse
 
 func (response GetClientQueue401TextResponse) VisitGetClientQueueResponse(w http.ResponseWriter) error {
@@ -44497,6 +47646,20 @@ func (response UnsubscribeClient400JSONResponse) VisitUnsubscribeClientResponse(
 	return err
 }
 
+type UnsubscribeClient401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response UnsubscribeClient401JSONResponse) VisitUnsubscribeClientResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type UnsubscribeClient401TextResponse UnauthorizedTextResponse
 
 func (response UnsubscribeClient401TextResponse) VisitUnsubscribeClientResponse(w http.ResponseWriter) error {
@@ -44563,6 +47726,20 @@ func (response SubscribeClient400JSONResponse) VisitSubscribeClientResponse(w ht
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SubscribeClient401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response SubscribeClient401JSONResponse) VisitSubscribeClientResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -44642,6 +47819,20 @@ func (response WatchClient200JSONResponse) VisitWatchClientResponse(w http.Respo
 	return err
 }
 
+type WatchClient401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response WatchClient401JSONResponse) VisitWatchClientResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type WatchClient401TextResponse UnauthorizedTextResponse
 
 func (response WatchClient401TextResponse) VisitWatchClientResponse(w http.ResponseWriter) error {
@@ -44717,6 +47908,20 @@ func (response TestReachability400JSONResponse) VisitTestReachabilityResponse(w 
 	return err
 }
 
+type TestReachability401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response TestReachability401JSONResponse) VisitTestReachabilityResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type TestReachability401TextResponse UnauthorizedTextResponse
 
 func (response TestReachability401TextResponse) VisitTestReachabilityResponse(w http.ResponseWriter) error {
@@ -44759,6 +47964,20 @@ func (response ListConnectors200JSONResponse) VisitListConnectorsResponse(w http
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListConnectors401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListConnectors401JSONResponse) VisitListConnectorsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -44816,6 +48035,20 @@ func (response ActOnConnector400JSONResponse) VisitActOnConnectorResponse(w http
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ActOnConnector401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ActOnConnector401JSONResponse) VisitActOnConnectorResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -44911,6 +48144,20 @@ func (response ListDeadLetters400JSONResponse) VisitListDeadLettersResponse(w ht
 	return err
 }
 
+type ListDeadLetters401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListDeadLetters401JSONResponse) VisitListDeadLettersResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListDeadLetters401TextResponse UnauthorizedTextResponse
 
 func (response ListDeadLetters401TextResponse) VisitListDeadLettersResponse(w http.ResponseWriter) error {
@@ -44984,6 +48231,20 @@ func (response DeleteDeadLetters400JSONResponse) VisitDeleteDeadLettersResponse(
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteDeadLetters401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DeleteDeadLetters401JSONResponse) VisitDeleteDeadLettersResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -45079,6 +48340,20 @@ func (response RetryDeadLetters400JSONResponse) VisitRetryDeadLettersResponse(w 
 	return err
 }
 
+type RetryDeadLetters401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response RetryDeadLetters401JSONResponse) VisitRetryDeadLettersResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type RetryDeadLetters401TextResponse UnauthorizedTextResponse
 
 func (response RetryDeadLetters401TextResponse) VisitRetryDeadLettersResponse(w http.ResponseWriter) error {
@@ -45168,6 +48443,20 @@ func (response DeleteDelayed400JSONResponse) VisitDeleteDelayedResponse(w http.R
 	return err
 }
 
+type DeleteDelayed401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DeleteDelayed401JSONResponse) VisitDeleteDelayedResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type DeleteDelayed401TextResponse UnauthorizedTextResponse
 
 func (response DeleteDelayed401TextResponse) VisitDeleteDelayedResponse(w http.ResponseWriter) error {
@@ -45225,6 +48514,20 @@ func (response ListDelayed400JSONResponse) VisitListDelayedResponse(w http.Respo
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListDelayed401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListDelayed401JSONResponse) VisitListDelayedResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -45290,6 +48593,20 @@ func (response ListDelayedPayloads400JSONResponse) VisitListDelayedPayloadsRespo
 	return err
 }
 
+type ListDelayedPayloads401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListDelayedPayloads401JSONResponse) VisitListDelayedPayloadsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListDelayedPayloads401TextResponse UnauthorizedTextResponse
 
 func (response ListDelayedPayloads401TextResponse) VisitListDelayedPayloadsResponse(w http.ResponseWriter) error {
@@ -45341,6 +48658,20 @@ func (response DeleteDeviceUser400JSONResponse) VisitDeleteDeviceUserResponse(w 
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteDeviceUser401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DeleteDeviceUser401JSONResponse) VisitDeleteDeviceUserResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -45420,6 +48751,20 @@ func (response ListDeviceUsers400JSONResponse) VisitListDeviceUsersResponse(w ht
 	return err
 }
 
+type ListDeviceUsers401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListDeviceUsers401JSONResponse) VisitListDeviceUsersResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListDeviceUsers401TextResponse UnauthorizedTextResponse
 
 func (response ListDeviceUsers401TextResponse) VisitListDeviceUsersResponse(w http.ResponseWriter) error {
@@ -45472,6 +48817,20 @@ func (response AddDeviceUser400JSONResponse) VisitAddDeviceUserResponse(w http.R
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type AddDeviceUser401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response AddDeviceUser401JSONResponse) VisitAddDeviceUserResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -45542,6 +48901,20 @@ func (response SetDeviceUserPassword400JSONResponse) VisitSetDeviceUserPasswordR
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SetDeviceUserPassword401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response SetDeviceUserPassword401JSONResponse) VisitSetDeviceUserPasswordResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -45636,6 +49009,20 @@ func (response DeleteDeviceUsers400JSONResponse) VisitDeleteDeviceUsersResponse(
 	return err
 }
 
+type DeleteDeviceUsers401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DeleteDeviceUsers401JSONResponse) VisitDeleteDeviceUsersResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type DeleteDeviceUsers401TextResponse UnauthorizedTextResponse
 
 func (response DeleteDeviceUsers401TextResponse) VisitDeleteDeviceUsersResponse(w http.ResponseWriter) error {
@@ -45717,6 +49104,20 @@ func (response ExportDeviceUsers400JSONResponse) VisitExportDeviceUsersResponse(
 	return err
 }
 
+type ExportDeviceUsers401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ExportDeviceUsers401JSONResponse) VisitExportDeviceUsersResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ExportDeviceUsers401TextResponse UnauthorizedTextResponse
 
 func (response ExportDeviceUsers401TextResponse) VisitExportDeviceUsersResponse(w http.ResponseWriter) error {
@@ -45759,6 +49160,20 @@ func (response ListDeviceUserImports200JSONResponse) VisitListDeviceUserImportsR
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListDeviceUserImports401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListDeviceUserImports401JSONResponse) VisitListDeviceUserImportsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -45821,6 +49236,20 @@ func (response ImportDeviceUsers400JSONResponse) VisitImportDeviceUsersResponse(
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ImportDeviceUsers401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ImportDeviceUsers401JSONResponse) VisitImportDeviceUsersResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -45914,6 +49343,20 @@ func (response CancelDeviceUserImport200JSONResponse) VisitCancelDeviceUserImpor
 	return err
 }
 
+type CancelDeviceUserImport401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response CancelDeviceUserImport401JSONResponse) VisitCancelDeviceUserImportResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type CancelDeviceUserImport401TextResponse UnauthorizedTextResponse
 
 func (response CancelDeviceUserImport401TextResponse) VisitCancelDeviceUserImportResponse(w http.ResponseWriter) error {
@@ -45971,6 +49414,20 @@ func (response GetDeviceUserImport200JSONResponse) VisitGetDeviceUserImportRespo
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetDeviceUserImport401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetDeviceUserImport401JSONResponse) VisitGetDeviceUserImportResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -46041,6 +49498,20 @@ func (response SetDeviceUserSuperuser400JSONResponse) VisitSetDeviceUserSuperuse
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SetDeviceUserSuperuser401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response SetDeviceUserSuperuser401JSONResponse) VisitSetDeviceUserSuperuserResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -46134,6 +49605,20 @@ func (response ListEvents400JSONResponse) VisitListEventsResponse(w http.Respons
 	return err
 }
 
+type ListEvents401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListEvents401JSONResponse) VisitListEventsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListEvents401TextResponse UnauthorizedTextResponse
 
 func (response ListEvents401TextResponse) VisitListEventsResponse(w http.ResponseWriter) error {
@@ -46191,6 +49676,20 @@ func (response Explain400JSONResponse) VisitExplainResponse(w http.ResponseWrite
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type Explain401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response Explain401JSONResponse) VisitExplainResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -46256,6 +49755,20 @@ func (response ListGroups400JSONResponse) VisitListGroupsResponse(w http.Respons
 	return err
 }
 
+type ListGroups401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListGroups401JSONResponse) VisitListGroupsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListGroups401TextResponse UnauthorizedTextResponse
 
 func (response ListGroups401TextResponse) VisitListGroupsResponse(w http.ResponseWriter) error {
@@ -46313,6 +49826,20 @@ func (response GetHistory400JSONResponse) VisitGetHistoryResponse(w http.Respons
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetHistory401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetHistory401JSONResponse) VisitGetHistoryResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -46391,6 +49918,20 @@ func (response ListListeners200JSONResponse) VisitListListenersResponse(w http.R
 	return err
 }
 
+type ListListeners401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListListeners401JSONResponse) VisitListListenersResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListListeners401TextResponse UnauthorizedTextResponse
 
 func (response ListListeners401TextResponse) VisitListListenersResponse(w http.ResponseWriter) error {
@@ -46433,6 +49974,20 @@ func (response ListLocks200JSONResponse) VisitListLocksResponse(w http.ResponseW
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListLocks401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListLocks401JSONResponse) VisitListLocksResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -46480,6 +50035,20 @@ func (response TakeLock201JSONResponse) VisitTakeLockResponse(w http.ResponseWri
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(201)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type TakeLock401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response TakeLock401JSONResponse) VisitTakeLockResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -46538,6 +50107,20 @@ type ReleaseLock204Response struct {
 func (response ReleaseLock204Response) VisitReleaseLockResponse(w http.ResponseWriter) error {
 	w.WriteHeader(204)
 	return nil
+}
+
+type ReleaseLock401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ReleaseLock401JSONResponse) VisitReleaseLockResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
 }
 
 type ReleaseLock401TextResponse UnauthorizedTextResponse
@@ -46602,6 +50185,20 @@ func (response RenewLock200JSONResponse) VisitRenewLockResponse(w http.ResponseW
 	return err
 }
 
+type RenewLock401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response RenewLock401JSONResponse) VisitRenewLockResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type RenewLock401TextResponse UnauthorizedTextResponse
 
 func (response RenewLock401TextResponse) VisitRenewLockResponse(w http.ResponseWriter) error {
@@ -46656,6 +50253,20 @@ func (response LogOut204Response) VisitLogOutResponse(w http.ResponseWriter) err
 	return nil
 }
 
+type LogOut401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response LogOut401JSONResponse) VisitLogOutResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type LogOut401TextResponse UnauthorizedTextResponse
 
 func (response LogOut401TextResponse) VisitLogOutResponse(w http.ResponseWriter) error {
@@ -46684,6 +50295,20 @@ func (response GetLogin200JSONResponse) VisitGetLoginResponse(w http.ResponseWri
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetLogin401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetLogin401JSONResponse) VisitGetLoginResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -46735,6 +50360,20 @@ func (response LogIn400JSONResponse) VisitLogInResponse(w http.ResponseWriter) e
 	return err
 }
 
+type LogIn401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response LogIn401JSONResponse) VisitLogInResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type LogIn401TextResponse UnauthorizedTextResponse
 
 func (response LogIn401TextResponse) VisitLogInResponse(w http.ResponseWriter) error {
@@ -46756,6 +50395,20 @@ func (response LogIn403JSONResponse) VisitLogInResponse(w http.ResponseWriter) e
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type LogIn429JSONResponse struct{ TooManyJSONResponse }
+
+func (response LogIn429JSONResponse) VisitLogInResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(429)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -46841,6 +50494,20 @@ func (response StartOidcLogin404JSONResponse) VisitStartOidcLoginResponse(w http
 	return err
 }
 
+type StartOidcLogin429JSONResponse struct{ TooManyJSONResponse }
+
+func (response StartOidcLogin429JSONResponse) VisitStartOidcLoginResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(429)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type StartOidcLogin429TextResponse TooManyTextResponse
 
 func (response StartOidcLogin429TextResponse) VisitStartOidcLoginResponse(w http.ResponseWriter) error {
@@ -46902,6 +50569,20 @@ func (response FinishOidcLogin400JSONResponse) VisitFinishOidcLoginResponse(w ht
 	return err
 }
 
+type FinishOidcLogin401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response FinishOidcLogin401JSONResponse) VisitFinishOidcLoginResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type FinishOidcLogin401TextResponse UnauthorizedTextResponse
 
 func (response FinishOidcLogin401TextResponse) VisitFinishOidcLoginResponse(w http.ResponseWriter) error {
@@ -46937,6 +50618,20 @@ func (response FinishOidcLogin404JSONResponse) VisitFinishOidcLoginResponse(w ht
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type FinishOidcLogin429JSONResponse struct{ TooManyJSONResponse }
+
+func (response FinishOidcLogin429JSONResponse) VisitFinishOidcLoginResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(429)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -47002,6 +50697,20 @@ func (response WatchMessages400JSONResponse) VisitWatchMessagesResponse(w http.R
 	return err
 }
 
+type WatchMessages401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response WatchMessages401JSONResponse) VisitWatchMessagesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type WatchMessages401TextResponse UnauthorizedTextResponse
 
 func (response WatchMessages401TextResponse) VisitWatchMessagesResponse(w http.ResponseWriter) error {
@@ -47062,6 +50771,20 @@ func (response ListNodes200JSONResponse) VisitListNodesResponse(w http.ResponseW
 	return err
 }
 
+type ListNodes401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListNodes401JSONResponse) VisitListNodesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListNodes401TextResponse UnauthorizedTextResponse
 
 func (response ListNodes401TextResponse) VisitListNodesResponse(w http.ResponseWriter) error {
@@ -47101,6 +50824,20 @@ type StopDrainingNode204Response struct {
 func (response StopDrainingNode204Response) VisitStopDrainingNodeResponse(w http.ResponseWriter) error {
 	w.WriteHeader(204)
 	return nil
+}
+
+type StopDrainingNode401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response StopDrainingNode401JSONResponse) VisitStopDrainingNodeResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
 }
 
 type StopDrainingNode401TextResponse UnauthorizedTextResponse
@@ -47172,6 +50909,20 @@ func (response DrainNode204Response) VisitDrainNodeResponse(w http.ResponseWrite
 	return nil
 }
 
+type DrainNode401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DrainNode401JSONResponse) VisitDrainNodeResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type DrainNode401TextResponse UnauthorizedTextResponse
 
 func (response DrainNode401TextResponse) VisitDrainNodeResponse(w http.ResponseWriter) error {
@@ -47241,6 +50992,20 @@ func (response ForceDrainNode204Response) VisitForceDrainNodeResponse(w http.Res
 	return nil
 }
 
+type ForceDrainNode401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ForceDrainNode401JSONResponse) VisitForceDrainNodeResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ForceDrainNode401TextResponse UnauthorizedTextResponse
 
 func (response ForceDrainNode401TextResponse) VisitForceDrainNodeResponse(w http.ResponseWriter) error {
@@ -47308,6 +51073,20 @@ type RemoveNode204Response struct {
 func (response RemoveNode204Response) VisitRemoveNodeResponse(w http.ResponseWriter) error {
 	w.WriteHeader(204)
 	return nil
+}
+
+type RemoveNode401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response RemoveNode401JSONResponse) VisitRemoveNodeResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
 }
 
 type RemoveNode401TextResponse UnauthorizedTextResponse
@@ -47380,6 +51159,20 @@ func (response RestartListener204Response) VisitRestartListenerResponse(w http.R
 	return nil
 }
 
+type RestartListener401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response RestartListener401JSONResponse) VisitRestartListenerResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type RestartListener401TextResponse UnauthorizedTextResponse
 
 func (response RestartListener401TextResponse) VisitRestartListenerResponse(w http.ResponseWriter) error {
@@ -47448,6 +51241,20 @@ type StopListener204Response struct {
 func (response StopListener204Response) VisitStopListenerResponse(w http.ResponseWriter) error {
 	w.WriteHeader(204)
 	return nil
+}
+
+type StopListener401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response StopListener401JSONResponse) VisitStopListenerResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
 }
 
 type StopListener401TextResponse UnauthorizedTextResponse
@@ -47521,6 +51328,20 @@ func (response DescribeSettings200JSONResponse) VisitDescribeSettingsResponse(w 
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DescribeSettings401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DescribeSettings401JSONResponse) VisitDescribeSettingsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -47600,6 +51421,20 @@ func (response UnsetOverride400JSONResponse) VisitUnsetOverrideResponse(w http.R
 	return err
 }
 
+type UnsetOverride401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response UnsetOverride401JSONResponse) VisitUnsetOverrideResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type UnsetOverride401TextResponse UnauthorizedTextResponse
 
 func (response UnsetOverride401TextResponse) VisitUnsetOverrideResponse(w http.ResponseWriter) error {
@@ -47674,6 +51509,20 @@ func (response ListOverrides200JSONResponse) VisitListOverridesResponse(w http.R
 	return err
 }
 
+type ListOverrides401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListOverrides401JSONResponse) VisitListOverridesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListOverrides401TextResponse UnauthorizedTextResponse
 
 func (response ListOverrides401TextResponse) VisitListOverridesResponse(w http.ResponseWriter) error {
@@ -47731,6 +51580,20 @@ func (response ChangeOverrides400JSONResponse) VisitChangeOverridesResponse(w ht
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ChangeOverrides401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ChangeOverrides401JSONResponse) VisitChangeOverridesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -47809,6 +51672,20 @@ func (response ListPluginStates200JSONResponse) VisitListPluginStatesResponse(w 
 	return err
 }
 
+type ListPluginStates401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListPluginStates401JSONResponse) VisitListPluginStatesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListPluginStates401TextResponse UnauthorizedTextResponse
 
 func (response ListPluginStates401TextResponse) VisitListPluginStatesResponse(w http.ResponseWriter) error {
@@ -47867,6 +51744,20 @@ func (response SetPluginLoaded400JSONResponse) VisitSetPluginLoadedResponse(w ht
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SetPluginLoaded401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response SetPluginLoaded401JSONResponse) VisitSetPluginLoadedResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -47951,6 +51842,20 @@ func (response ChangePluginSettings400JSONResponse) VisitChangePluginSettingsRes
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ChangePluginSettings401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ChangePluginSettings401JSONResponse) VisitChangePluginSettingsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -48045,6 +51950,20 @@ func (response TestPlugin400JSONResponse) VisitTestPluginResponse(w http.Respons
 	return err
 }
 
+type TestPlugin401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response TestPlugin401JSONResponse) VisitTestPluginResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type TestPlugin401TextResponse UnauthorizedTextResponse
 
 func (response TestPlugin401TextResponse) VisitTestPluginResponse(w http.ResponseWriter) error {
@@ -48134,6 +52053,20 @@ func (response PublishMessage400JSONResponse) VisitPublishMessageResponse(w http
 	return err
 }
 
+type PublishMessage401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response PublishMessage401JSONResponse) VisitPublishMessageResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type PublishMessage401TextResponse UnauthorizedTextResponse
 
 func (response PublishMessage401TextResponse) VisitPublishMessageResponse(w http.ResponseWriter) error {
@@ -48209,6 +52142,20 @@ func (response PublishBatch400JSONResponse) VisitPublishBatchResponse(w http.Res
 	return err
 }
 
+type PublishBatch401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response PublishBatch401JSONResponse) VisitPublishBatchResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type PublishBatch401TextResponse UnauthorizedTextResponse
 
 func (response PublishBatch401TextResponse) VisitPublishBatchResponse(w http.ResponseWriter) error {
@@ -48280,6 +52227,20 @@ func (response SendRequest400JSONResponse) VisitSendRequestResponse(w http.Respo
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SendRequest401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response SendRequest401JSONResponse) VisitSendRequestResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -48373,6 +52334,20 @@ func (response DeleteRetained400JSONResponse) VisitDeleteRetainedResponse(w http
 	return err
 }
 
+type DeleteRetained401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DeleteRetained401JSONResponse) VisitDeleteRetainedResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type DeleteRetained401TextResponse UnauthorizedTextResponse
 
 func (response DeleteRetained401TextResponse) VisitDeleteRetainedResponse(w http.ResponseWriter) error {
@@ -48430,6 +52405,20 @@ func (response GetRetained400JSONResponse) VisitGetRetainedResponse(w http.Respo
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetRetained401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetRetained401JSONResponse) VisitGetRetainedResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -48509,6 +52498,20 @@ func (response ListRetainedMessages400JSONResponse) VisitListRetainedMessagesRes
 	return err
 }
 
+type ListRetainedMessages401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListRetainedMessages401JSONResponse) VisitListRetainedMessagesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListRetainedMessages401TextResponse UnauthorizedTextResponse
 
 func (response ListRetainedMessages401TextResponse) VisitListRetainedMessagesResponse(w http.ResponseWriter) error {
@@ -48551,6 +52554,20 @@ func (response ListRules200JSONResponse) VisitListRulesResponse(w http.ResponseW
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListRules401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListRules401JSONResponse) VisitListRulesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -48612,6 +52629,20 @@ func (response CreateRule400JSONResponse) VisitCreateRuleResponse(w http.Respons
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type CreateRule401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response CreateRule401JSONResponse) VisitCreateRuleResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -48691,6 +52722,20 @@ func (response TestRule400JSONResponse) VisitTestRuleResponse(w http.ResponseWri
 	return err
 }
 
+type TestRule401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response TestRule401JSONResponse) VisitTestRuleResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type TestRule401TextResponse UnauthorizedTextResponse
 
 func (response TestRule401TextResponse) VisitTestRuleResponse(w http.ResponseWriter) error {
@@ -48752,6 +52797,20 @@ func (response TryRule400JSONResponse) VisitTryRuleResponse(w http.ResponseWrite
 	return err
 }
 
+type TryRule401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response TryRule401JSONResponse) VisitTryRuleResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type TryRule401TextResponse UnauthorizedTextResponse
 
 func (response TryRule401TextResponse) VisitTryRuleResponse(w http.ResponseWriter) error {
@@ -48805,6 +52864,20 @@ type DeleteRule204Response struct {
 func (response DeleteRule204Response) VisitDeleteRuleResponse(w http.ResponseWriter) error {
 	w.WriteHeader(204)
 	return nil
+}
+
+type DeleteRule401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DeleteRule401JSONResponse) VisitDeleteRuleResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
 }
 
 type DeleteRule401TextResponse UnauthorizedTextResponse
@@ -48878,6 +52951,20 @@ func (response GetRule200JSONResponse) VisitGetRuleResponse(w http.ResponseWrite
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetRule401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetRule401JSONResponse) VisitGetRuleResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -48958,6 +53045,20 @@ func (response PutRule400JSONResponse) VisitPutRuleResponse(w http.ResponseWrite
 	return err
 }
 
+type PutRule401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response PutRule401JSONResponse) VisitPutRuleResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type PutRule401TextResponse UnauthorizedTextResponse
 
 func (response PutRule401TextResponse) VisitPutRuleResponse(w http.ResponseWriter) error {
@@ -49027,6 +53128,20 @@ func (response CancelBackfill204Response) VisitCancelBackfillResponse(w http.Res
 	return nil
 }
 
+type CancelBackfill401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response CancelBackfill401JSONResponse) VisitCancelBackfillResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type CancelBackfill401TextResponse UnauthorizedTextResponse
 
 func (response CancelBackfill401TextResponse) VisitCancelBackfillResponse(w http.ResponseWriter) error {
@@ -49084,6 +53199,20 @@ func (response GetBackfill200JSONResponse) VisitGetBackfillResponse(w http.Respo
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetBackfill401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetBackfill401JSONResponse) VisitGetBackfillResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -49164,6 +53293,20 @@ func (response StartBackfill400JSONResponse) VisitStartBackfillResponse(w http.R
 	return err
 }
 
+type StartBackfill401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response StartBackfill401JSONResponse) VisitStartBackfillResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type StartBackfill401TextResponse UnauthorizedTextResponse
 
 func (response StartBackfill401TextResponse) VisitStartBackfillResponse(w http.ResponseWriter) error {
@@ -49238,6 +53381,20 @@ func (response ListSchemas200JSONResponse) VisitListSchemasResponse(w http.Respo
 	return err
 }
 
+type ListSchemas401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListSchemas401JSONResponse) VisitListSchemasResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListSchemas401TextResponse UnauthorizedTextResponse
 
 func (response ListSchemas401TextResponse) VisitListSchemasResponse(w http.ResponseWriter) error {
@@ -49277,6 +53434,20 @@ type DeleteSchema204Response struct {
 func (response DeleteSchema204Response) VisitDeleteSchemaResponse(w http.ResponseWriter) error {
 	w.WriteHeader(204)
 	return nil
+}
+
+type DeleteSchema401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DeleteSchema401JSONResponse) VisitDeleteSchemaResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
 }
 
 type DeleteSchema401TextResponse UnauthorizedTextResponse
@@ -49350,6 +53521,20 @@ func (response GetSchema200JSONResponse) VisitGetSchemaResponse(w http.ResponseW
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetSchema401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetSchema401JSONResponse) VisitGetSchemaResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -49430,6 +53615,20 @@ func (response PutSchema400JSONResponse) VisitPutSchemaResponse(w http.ResponseW
 	return err
 }
 
+type PutSchema401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response PutSchema401JSONResponse) VisitPutSchemaResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type PutSchema401TextResponse UnauthorizedTextResponse
 
 func (response PutSchema401TextResponse) VisitPutSchemaResponse(w http.ResponseWriter) error {
@@ -49504,6 +53703,20 @@ func (response GetSetup200JSONResponse) VisitGetSetupResponse(w http.ResponseWri
 	return err
 }
 
+type GetSetup401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetSetup401JSONResponse) VisitGetSetupResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type GetSetup401TextResponse UnauthorizedTextResponse
 
 func (response GetSetup401TextResponse) VisitGetSetupResponse(w http.ResponseWriter) error {
@@ -49550,6 +53763,20 @@ func (response ListSinkTypes200JSONResponse) VisitListSinkTypesResponse(w http.R
 	return err
 }
 
+type ListSinkTypes401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListSinkTypes401JSONResponse) VisitListSinkTypesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListSinkTypes401TextResponse UnauthorizedTextResponse
 
 func (response ListSinkTypes401TextResponse) VisitListSinkTypesResponse(w http.ResponseWriter) error {
@@ -49592,6 +53819,20 @@ func (response ListSinks200JSONResponse) VisitListSinksResponse(w http.ResponseW
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListSinks401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListSinks401JSONResponse) VisitListSinksResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -49653,6 +53894,20 @@ func (response CreateSink400JSONResponse) VisitCreateSinkResponse(w http.Respons
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type CreateSink401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response CreateSink401JSONResponse) VisitCreateSinkResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -49732,6 +53987,20 @@ func (response TestSink400JSONResponse) VisitTestSinkResponse(w http.ResponseWri
 	return err
 }
 
+type TestSink401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response TestSink401JSONResponse) VisitTestSinkResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type TestSink401TextResponse UnauthorizedTextResponse
 
 func (response TestSink401TextResponse) VisitTestSinkResponse(w http.ResponseWriter) error {
@@ -49771,6 +54040,20 @@ type DeleteSink204Response struct {
 func (response DeleteSink204Response) VisitDeleteSinkResponse(w http.ResponseWriter) error {
 	w.WriteHeader(204)
 	return nil
+}
+
+type DeleteSink401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DeleteSink401JSONResponse) VisitDeleteSinkResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
 }
 
 type DeleteSink401TextResponse UnauthorizedTextResponse
@@ -49848,6 +54131,20 @@ func (response GetSink200JSONResponse) VisitGetSinkResponse(w http.ResponseWrite
 	return err
 }
 
+type GetSink401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetSink401JSONResponse) VisitGetSinkResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type GetSink401TextResponse UnauthorizedTextResponse
 
 func (response GetSink401TextResponse) VisitGetSinkResponse(w http.ResponseWriter) error {
@@ -49920,6 +54217,20 @@ func (response PutSink400JSONResponse) VisitPutSinkResponse(w http.ResponseWrite
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutSink401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response PutSink401JSONResponse) VisitPutSinkResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -50013,6 +54324,20 @@ func (response ListStreams400JSONResponse) VisitListStreamsResponse(w http.Respo
 	return err
 }
 
+type ListStreams401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListStreams401JSONResponse) VisitListStreamsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListStreams401TextResponse UnauthorizedTextResponse
 
 func (response ListStreams401TextResponse) VisitListStreamsResponse(w http.ResponseWriter) error {
@@ -50070,6 +54395,20 @@ func (response CreateStream400JSONResponse) VisitCreateStreamResponse(w http.Res
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type CreateStream401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response CreateStream401JSONResponse) VisitCreateStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -50140,6 +54479,20 @@ func (response DeleteStream400JSONResponse) VisitDeleteStreamResponse(w http.Res
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type DeleteStream401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DeleteStream401JSONResponse) VisitDeleteStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -50219,6 +54572,20 @@ func (response GetStream200JSONResponse) VisitGetStreamResponse(w http.ResponseW
 	return err
 }
 
+type GetStream401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetStream401JSONResponse) VisitGetStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type GetStream401TextResponse UnauthorizedTextResponse
 
 func (response GetStream401TextResponse) VisitGetStreamResponse(w http.ResponseWriter) error {
@@ -50291,6 +54658,20 @@ func (response PutStream400JSONResponse) VisitPutStreamResponse(w http.ResponseW
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutStream401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response PutStream401JSONResponse) VisitPutStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -50391,6 +54772,20 @@ func (response ExportStream400JSONResponse) VisitExportStreamResponse(w http.Res
 	return err
 }
 
+type ExportStream401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ExportStream401JSONResponse) VisitExportStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ExportStream401TextResponse UnauthorizedTextResponse
 
 func (response ExportStream401TextResponse) VisitExportStreamResponse(w http.ResponseWriter) error {
@@ -50477,6 +54872,20 @@ func (response ListStreamMessages400JSONResponse) VisitListStreamMessagesRespons
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListStreamMessages401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListStreamMessages401JSONResponse) VisitListStreamMessagesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -50571,6 +54980,20 @@ func (response PurgeStream400JSONResponse) VisitPurgeStreamResponse(w http.Respo
 	return err
 }
 
+type PurgeStream401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response PurgeStream401JSONResponse) VisitPurgeStreamResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type PurgeStream401TextResponse UnauthorizedTextResponse
 
 func (response PurgeStream401TextResponse) VisitPurgeStreamResponse(w http.ResponseWriter) error {
@@ -50643,6 +55066,20 @@ func (response GetStreamSeries400JSONResponse) VisitGetStreamSeriesResponse(w ht
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetStreamSeries401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetStreamSeries401JSONResponse) VisitGetStreamSeriesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -50736,6 +55173,20 @@ func (response SearchSubscriptions400JSONResponse) VisitSearchSubscriptionsRespo
 	return err
 }
 
+type SearchSubscriptions401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response SearchSubscriptions401JSONResponse) VisitSearchSubscriptionsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type SearchSubscriptions401TextResponse UnauthorizedTextResponse
 
 func (response SearchSubscriptions401TextResponse) VisitSearchSubscriptionsResponse(w http.ResponseWriter) error {
@@ -50792,6 +55243,20 @@ func (response ListTenants200JSONResponse) VisitListTenantsResponse(w http.Respo
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListTenants401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListTenants401JSONResponse) VisitListTenantsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -50853,6 +55318,20 @@ func (response CreateTenant400JSONResponse) VisitCreateTenantResponse(w http.Res
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type CreateTenant401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response CreateTenant401JSONResponse) VisitCreateTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -50934,6 +55413,20 @@ func (response DeleteTenant400JSONResponse) VisitDeleteTenantResponse(w http.Res
 	return err
 }
 
+type DeleteTenant401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DeleteTenant401JSONResponse) VisitDeleteTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type DeleteTenant401TextResponse UnauthorizedTextResponse
 
 func (response DeleteTenant401TextResponse) VisitDeleteTenantResponse(w http.ResponseWriter) error {
@@ -51005,6 +55498,20 @@ func (response GetTenant200JSONResponse) VisitGetTenantResponse(w http.ResponseW
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type GetTenant401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetTenant401JSONResponse) VisitGetTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -51081,6 +55588,20 @@ func (response PutTenant400JSONResponse) VisitPutTenantResponse(w http.ResponseW
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutTenant401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response PutTenant401JSONResponse) VisitPutTenantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -51174,6 +55695,20 @@ func (response TopClients400JSONResponse) VisitTopClientsResponse(w http.Respons
 	return err
 }
 
+type TopClients401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response TopClients401JSONResponse) VisitTopClientsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type TopClients401TextResponse UnauthorizedTextResponse
 
 func (response TopClients401TextResponse) VisitTopClientsResponse(w http.ResponseWriter) error {
@@ -51245,6 +55780,20 @@ func (response TopTopics400JSONResponse) VisitTopTopicsResponse(w http.ResponseW
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type TopTopics401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response TopTopics401JSONResponse) VisitTopTopicsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -51324,6 +55873,20 @@ func (response BrowseTopics400JSONResponse) VisitBrowseTopicsResponse(w http.Res
 	return err
 }
 
+type BrowseTopics401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response BrowseTopics401JSONResponse) VisitBrowseTopicsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type BrowseTopics401TextResponse UnauthorizedTextResponse
 
 func (response BrowseTopics401TextResponse) VisitBrowseTopicsResponse(w http.ResponseWriter) error {
@@ -51366,6 +55929,20 @@ func (response ListTroubles200JSONResponse) VisitListTroublesResponse(w http.Res
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListTroubles401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListTroubles401JSONResponse) VisitListTroublesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -51427,6 +56004,20 @@ func (response ListPastTroubles400JSONResponse) VisitListPastTroublesResponse(w 
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListPastTroubles401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListPastTroubles401JSONResponse) VisitListPastTroublesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -51506,6 +56097,20 @@ func (response GetUsage400JSONResponse) VisitGetUsageResponse(w http.ResponseWri
 	return err
 }
 
+type GetUsage401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetUsage401JSONResponse) VisitGetUsageResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type GetUsage401TextResponse UnauthorizedTextResponse
 
 func (response GetUsage401TextResponse) VisitGetUsageResponse(w http.ResponseWriter) error {
@@ -51566,6 +56171,20 @@ func (response ListValidations200JSONResponse) VisitListValidationsResponse(w ht
 	return err
 }
 
+type ListValidations401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListValidations401JSONResponse) VisitListValidationsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListValidations401TextResponse UnauthorizedTextResponse
 
 func (response ListValidations401TextResponse) VisitListValidationsResponse(w http.ResponseWriter) error {
@@ -51605,6 +56224,20 @@ type DeleteValidation204Response struct {
 func (response DeleteValidation204Response) VisitDeleteValidationResponse(w http.ResponseWriter) error {
 	w.WriteHeader(204)
 	return nil
+}
+
+type DeleteValidation401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response DeleteValidation401JSONResponse) VisitDeleteValidationResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
 }
 
 type DeleteValidation401TextResponse UnauthorizedTextResponse
@@ -51682,6 +56315,20 @@ func (response GetValidation200JSONResponse) VisitGetValidationResponse(w http.R
 	return err
 }
 
+type GetValidation401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response GetValidation401JSONResponse) VisitGetValidationResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type GetValidation401TextResponse UnauthorizedTextResponse
 
 func (response GetValidation401TextResponse) VisitGetValidationResponse(w http.ResponseWriter) error {
@@ -51754,6 +56401,20 @@ func (response PutValidation400JSONResponse) VisitPutValidationResponse(w http.R
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PutValidation401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response PutValidation401JSONResponse) VisitPutValidationResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
 	_, err := buf.WriteTo(w)
 	return err
 }
@@ -57078,841 +61739,845 @@ func (sh *strictHandler) PutValidation(ctx echo.Context, name string) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"5P2Ld+PGsSeO/yt9GP+Ok12KI2ketrUnZ1fzutHNvDKaie+J7R/RBJokTLCbgwbEoZ3537+nq6ofABok",
-	"KMlO9u69Jx6RBPpZXV3PT/06StV6o6SQlR5d/Dra8JKvRSVK+MTTYlprUUq+FuZzJnRa5psqV3J0Mfqw",
-	"FMz+OhmNR7n58lMtyt1oPMJXRu7t8agUn+q8FNnooiprMR7pdCnW3DS7zuUrIRfVcnRxNh5Vu415U1dl",
-	"LhejL1/GI15neTXlKfbbHsalZGojSm4+sqvnTNfpknHNknqT8UpMUyXn+SIZM1WypFCLXCZ9o6UuGmPj",
-	"n93YTs8f7R2eKruje8PXgqk5q2ixzCiunttvLt9dsZXY7RmPKm85nHklIsN5K4sdK8WmyFNeiYwJWZW5",
-	"0Gy7VFqwRItPCcs1W5SCV6KcsI9asLxilWKpKgqRVkyKrXtrI8pcZXnKi6J/DjCQcA5zVa55NboY5bJ6",
-	"8mg0Nvufr+v16OLUzSeXlViIMpiQVFkPDZpfWLXkFStFKvIbkcHaGnoTuuobF7R3q6Utha6LKj4W/K2v",
-	"T3oz7PWrUsxHF6M/PPDn8AH+qh9cmu7e4zu+e53LVPTsrN0YXhk6g6Vn1TLXrMr7zyg2GN0hc4BOzLuj",
-	"/uWoeLkQseUQnyvcFrMb+BRLlax4LnXfWKixW+1LLau8OLAwMzFXpTi8JtjWLdYkLXIhq2memXeg5Q2v",
-	"lr5h//s+jhhpV0kpDDuYrnLZ1zj8tK/dfdT2zPbwV9NKs8/4BRDyNvfshJlzsBUztlRq9bVm5l3DU5Kt",
-	"mE3Nd579Nkd/8J6IrEpd6hjXNUNIpPhcJeyGF7Ub5aYUN7mqNdvwRe/eU6M9NHj+5PzsUZQKM5FGedRl",
-	"lmnofZ6LImMJPpclhqsKni7ZWmjNF4KY8IbvCsUztuSacbaSaivZLJe83DGkwb5xU//huDMx58Cr5rzQ",
-	"wg16plQhuKRRF3wnsuk8L6I3xiXDX0zneJLVJk+Zkmy7zM1N64efFwWbCbapZ0WulyIbs21eLVVdseQr",
-	"6ubB9Ytnb988v36QTFjyh4RlSmgmVcXWvEqX2LZGrjETi1xCCyz5qvfKpmH3bNaTx48fPh4fFDDsGtiR",
-	"R5bhGZzb4Op2z/aSUXDS7za4mzwVIIc1z36rPzr8ww77c2j0oxb+tBf5Oo+w8df8s7mcmazXMyO+zFmp",
-	"tprlEldhzznCBqPk+Ph0bFYCb/2z09PTQAg4iwoBhUpXA9iQecyMR3zm600B8sdmU+zujeHEpZC/mYkz",
-	"ZS4auFnMU8gHacaG//GigB/0YImk272aT4tcV0KKHqZnf7V8l2v8KgPxN680M40yLjO2UWU19tLy+lNV",
-	"XVTphp19++3De2TRat4juoXbBgvW0yWuyjFdfopxsU0p5vlnd13Z4zx2KgxITFlWCq3HLF9IZdpjKddi",
-	"wpL/kSCHMrKV3LFKfK4m7LriZUUcKs8ukjFLTGMXCaga1NYF8HkteJkuLYnwCu+CCb7w5zeXr1/4DsRn",
-	"nlb2uUMK1qcD3KW7OrrilehjIvjjYJEBVvEa3sGmS8HXe64SvDvw94D2tJBalfrB/3xQifUm6Rwds2Pb",
-	"pSoEwx4m7JIV4kYUuEa5ZkoKpjc8BUmjFPNaG5KfiZTXWrintuZfLlkthU75RmQs+Z+JeUqt+4/l/hvm",
-	"0el3Tw7zcFqYw/yL5tfgYJuCy+reziMNRc3nOia1g7RMN7pG2uYVKwTXFfI2fLFvsajZu6h7NMB9ao4b",
-	"H2zsVpSC8TQVG6PR/j6qDw1yn8qxb5C/uRpSCcllNYDg8MHWlZlCqxF6w6ePpLhKbYaKFbcQJc6PFCW+",
-	"mMHrjZJagI3rpSpneZYJsCwZ9VRIOBZGbshTsCo9+Fmj4WkYV3zJ86IuBfbVvaJTXhRwQZeGoTkBmBeF",
-	"2sKWOGvWZPRlPHqjqpeqRrHv9xheKbSqyzQYmfic6wrG8h4Z6+83FLDgsC03PP1nkYIcY2QXqaqluZ2N",
-	"jpQuuVyIDAb4QanXXO5aAzS39YNNwfPW0Nqk2h2EUmxt7vs5zwuRMbAeajYv1RrPLt3xE5a8F1W5O7k0",
-	"bCdhmu/MZSOkufqrcsf4gudywt4WmShZKQw7FWZOhg4z5LIwPhQszEw+Sl5XS1Xmv3TW+9bTeVaKTMgq",
-	"54VmvBRsnWttVlGVbFsqucB716pzZp0NOS4FN6NO/uvkktjXSdBQgnKmedAoIO6qtQziqEl/b0bxe1NX",
-	"bpSZG17khoS+WB4DvMFMWOtLqbcozmxKczarHDkHd98LabjNDyM4wyPTmQSVwwiRYvRTm0GPR59PzCsn",
-	"NxxkO23exV4uqQX89BzbwQ9X1NqX8Wi2i0v/dHKJtWcizXWu5AXjbFPUi1yO0ej87JURwQR+KutCgDrH",
-	"WaVWQoKiANYKXhQznq6YFlWVy8Wke9EYVlsUuRapkpkOaBC5unlgu9zFbwV/g/xg5jO2y9lq0y+emhkO",
-	"YNrEbXle7t7XQA7u5vqVlG4NrD+vxNos7a/Wrn8x0vXMrNnMXG+pKCs4Q3iDBYa70aZeb85GzgDmrznU",
-	"ZEYFT8U2l4v/c3Y6Mf9/bm7EusCbSgp2fsF+NTQwNlz9ywiuwDwFE83Ngz+Mxt4tYvv68hO2oEcX5+OR",
-	"FtpsnJmGud5o1LDTODW0k4AEVct0KdKVyEDNMvP9aTza8lLmcgGfvoxbdOvWqCMXuLuYHiHRRdWF4X0a",
-	"BRitA0pw96pb7hhdzvNSVyyBWzwxLWmhx0yrEmShndfG4P637ew1jcNAXimtTdc0GF6WfGc+00r2zw+J",
-	"3gtmVZmL7H+xU2fkgrX8Go5Jz3T9HvV3Y58JeqLN6mmzudF7Gg4fDHdpZvjaWt309WAJp7/pbV6Y60Fm",
-	"4E2RRhE1d37DNOf6yoTMRQarRvawJqMIeu7QaWcI5mtsP8vhird3BdxLeemoMry76C5ueF4sAXW4VZtO",
-	"/DH5dfBbLdblyGDszlV7H92q26FZAg0G0F2fQ4zvPV5fcBFlWW664sW74KCTybe5yP+R3whQltWcJebe",
-	"TcYsuRGlmYO1XySw+wkviilNKWnoByiBjC5GAY+b/ChHHUYTtHDY+bBeK4nzGzWNkSTnnxnJ/pAOAetr",
-	"BtvQCA6oBGOaT9Sfh4wCpLjoBWgW7NDkPmpR+qnRasfMI7pSpcgYPUHdwoWMnAm8BYY8vtZMbaW7ySeH",
-	"teoeWgIO2pVsnKvdSjbhxUkn3ZBvXhQDxRvT0XXQiPn8zjVkPn0PjX0JLub2Ar00FM3yhgVvzXdsJcQG",
-	"bJt4PYV2H8sXWCY2QmaaKcm4ZOJzZS7gghkBR8jMLLFCi7YUnysU9A1BcfPfOVzq2GFABM6L0vL6dWgk",
-	"ECN+jbxszaOd91Ck6CNLYpWGA2uWVxP2Yr2pdmZ5pMIHvMUyQ/vuhKfFVCr4PhmTA8es4EywhNeVSsZB",
-	"gzFyJ0EmKnwGTI+FvqLec2OtE13yWagT8+WJXuWbE7VB5nayUYaiSxTG2oyY7MSh18Wv+9iHduAMaHE9",
-	"sfWz2/e0C80jYkiizwRv2Kt1j1kRG91ZPbLEfv5jGjMs2zTsXWqpWq8Nl5lE7T/hysBQqZP907wG/aE7",
-	"ku+XRnRBXpiqtYBb94KOYa0rMGesRcUzXvGxE6C+1oGuQRQxq/OiOskltWaOGAZw2Hlxx9Es76EuRuOR",
-	"+WU0HkEb08am7WM9Zmb6ZanWz1xD7quX2CJ8fmqavZLAg/ya/N2z6+AGNBrYiEsJVAYbMboYvTDsGd11",
-	"bCEqDTzJ8Gm8/yc0A383e4kfDHkXo/PT8ycnpw9PTs8/nH538fD04vT0H6Pgyjjv3rE9hKPJ+5OYlpMx",
-	"q2UmSLRFfZ1XTNygOCUzb6ysNaz9EDNjXA/9fqnYmmfIfNE2E2UAbtkijI9WKUKG1dKade0lWYqqLiXF",
-	"/EiUIZX5kJeNO1JP2BWEokiwGklFZocYOx+mPxxzlsEiTD5Ta34EGWwhqileW1PT6NTKYt01G8oXLTH9",
-	"OnATA3kkIjeEjMQ+ST2MUW+3G+mlWty+/ayGjlVE+HCC+BGKYHhQD0ns2Oz+0em2WUFJDZ7VKrQEoHEh",
-	"yxcgh48ep2fzU/GEfzd7mH3zzaPzUa+94GzU0PaJ6waMLjjw3jDwg711zsZOAgeLE4jgY6OB6Xo2Zj/8",
-	"CHaG/1/94A8/jn76Mhl9Gds3z8cx2R2sD5FRHNPJj7KlDYSTOGSQCFa378w777mN9APNUGRsyW+Q1wDH",
-	"ax/M4FCLii/ivPLFB75Ae6Rh2J9qVQk9Rq+tzICJXs1PXoPQdJdj6fTeQYRt1OGQIPeZOY48KbG2tLv6",
-	"h7VBosIA5Ym4nt7Jijv/e6i57ONIEfGKV0JXlv2TcuR0AiBdZPDiBv7KiCbYtdnMvIL9nHHtWS15ObuX",
-	"VcDVQ0tBc0zvvSmJl4KBIZnN6optSjXjs2LHMgXGjEyh/xmvJrTus7Ug79ttzQ+4DeOQN5v9iJoYkADH",
-	"4Xk7wAYvN5siR72ldWTR6bJfR9OWBND5WZSCZzsM02ls4q3OKxESdmDdvf0Sxy2OaTzSmPYa2A6Elpdr",
-	"Ej581/d1wI3KmsuFt5jta+8dPgxmtOFCzP/ypwdnR3pzXu4zfh5xQg+fp1uSvqd4S4x7ib65lgfo/hm0",
-	"2Jb5A6YBl/BRkv+dLtPOldkcS3sXruZsUwotZDUOKDMIjWG1LITWKElTgE132/aZlBoC/IEQ7SMk1+hd",
-	"cmkDUIwWbLZ4fOBSYaiHr3Pw7j1ir/Onh9XkuH5sxm741gnXZiTBeTW/mKbSyg0/+Pm9Qu/ZQftsL4Gd",
-	"B8fs7P8VAtjLWAK7KGp9rFIT9r25vU/H3jhqWJg/gZYoyAd/2FIa4zFxdlHlN+IplxH7aVyQRZqdcQkR",
-	"DSnk2GQTdjkzG4VcGJ3ntYSw77sr4tSH7TcqbTXeijDhLNdkSNunkeO8eKEV4yg0YNIQWeCs76ZH3xZc",
-	"9/SOX+y/+Z5y+cE8Bl6maEBWuMQ4UhQPxedNXuIlN1BZ5kUtDju04Vf7tJtfc61JfQ6Wt4fKVPmBFqE5",
-	"qb9QvBAGFAFN5RCWMc9FdmHkXLMj2TqX5NcxvKBU9WLJEpVnaTJms515JuGbfLoSO8yRw/coCEkumN7p",
-	"SqwpeU3aZI+qVAXTKl2Jiv0xSasi+dOEXTYCZSDpg0sld2tVkw+JTHrgNRmPzChG4xF1b27yqoBIAHpn",
-	"aOiEWaOP2CT8/Rbbhb8vN/lfoW349Aw6wB98L2adzTp91LE4j1IVB0nwvSK1isd0hJelEBQzfFVZ85OY",
-	"z0Va2SU1nRw0lAchemB63E+EYe6lAjMnjC5KZXb2d7fHuHWMKayqEHqq680GXP/9/MQczh0ycyHnqkwF",
-	"hsvpCbuaG21qjKHUCZB3wlIu2UwwrnW+kA3fd5jq0rUCdYcUXR0koc7KHOKcQvJZ0ef1IdZziFetxO62",
-	"vAq9UUEccanWZnlrHXs67oyhTRtK/rCakSkVBW6fldRWYjdhifkqcfHdeWakD3xgPViLcgcvJLUjBM6e",
-	"eIgPLtEJw7/BqOw9OmZXco0iZvMKz935huh2eOII/f6Wzi9wd9FZb94xlgZpH/vJO6ryOAoGYbUjhP42",
-	"BwAEOlkbBem4E2DeMR1aG23PieiIyqgmLPIbIcfmw7rWFROfal7AAK6e+2ynajn5vQ/Pe7EpuGGA3J6i",
-	"Mdiw8PRkipjiTFVLsEDRPCCSWFovcT6fGyJ20TJmUVFO00cftTX/fIXPY+YDfTjr8vu+0+WmVB15zCQT",
-	"4OQucl1RoBPpLp1zdlyORjirh+cRy0NXK2zrfnCKrkVaYlpF86Ro972j3A3XeqvK7OA9Tu/2H927X9p4",
-	"wf03urHrLK9eYM73nRfHthVdIBm1WDyDFGIfTSg+V5gqaW8KkvoKriuXQ3kvYRB7vFt+HnsCfrrXYAiu",
-	"0QbR8MJFA2wjxiLvhI/BXhrFpKFdjIltN13aRgmCYM5WRktMXKYxTYeomF4NM69h1H/kLnlnMwJcniHo",
-	"ZsCwgyx5ipDhrDTHRgu2KdXnnSUKcGStebrMpWB6Cdm2laMcS1NNHewuBu8eqJAgRl5kmEaP0ScMGZJm",
-	"a65XgfQzhyllohAV2Y/cCEYXo5+1kpP3fPsaIw2OGd8mj4/OUIfbdVjp7IIlN+cQ0/jQ/Nc6XjEj03Cn",
-	"O3nw/rXBFpAz1mMZA5ADl1VmDX779ws1jFLA8kklxf1tWarqmDM38D2IDVqmiMK0RQrJNWB17Jiu12te",
-	"5r+YG6RBYDqXi6IB79Iy4g0fpijLGE/6foleKuSKlusoNLFgyPNdqGiuyi0vM5FN573YFf918tI+Zf5K",
-	"bBaO9Xrh5G0IX46JWjeiBNvPXQYXE5E/yvxTLQK2DDsUF4TvgNLTaawFRhW1ov96wKAJfRu5HU4epBUy",
-	"327QbSDZDVspcijtN4oiLeeaacXmvLQRviAKKQlGapv73hJ/hg+kFNjqkJGknKL3GIfY13pz164JCmkw",
-	"jtFxOpEWkWT+d0oDJVi1TJWZ4yo2V8wxje0yL0RzL2jnGqzXJiffmpf0wSB9by8oDnZwvBi9ZIJhuUWh",
-	"tlNv9rx76FeP78HmvPGyNCcQDMAYOKHSFQbQe4IcmGrcsUNYbRwDci2GWSBrBdG4REC98ur7HqytBNlw",
-	"QkGoQWIjiUeQXAtxB7nU9XyepxC9zRLyrdCbxOJnYsHlGMI2rCfcHNXNBvl+IeZVI8CEbtocmJkhv6yV",
-	"g2IN3WplFhIuEMwLzOEPGsRQ+7ZZibemJfjrpW0OPj23bcKnj7bhL+PRU56u5nlRtGw6NJoLyJuu0qX5",
-	"+/E5ZElYUADz8QzcFvgzxqWenZ+cfvfh7JuLcxuXWqqtUfy/eXg6plT64NGzD6fmOXqUUCdGZS0lThRT",
-	"6AN8A/LduBbOn3w4/da20LE9Hbi7ZzR5ur2j94tdiU5uupXPGlHcMIM1KG8leFZC6WAIL/kyHhl9bzqn",
-	"vNS4tgVb4JJvYZYO3AYdtDZB13oLQdgSmeGGCY4miedq2t3unS+0SI9Bjy/fv33N0oK3BdX+GfbhSgSZ",
-	"xZrNBOa6OzgJDKeZCSGNKpQKrQcv6YbblPQuIXBG5ObJIddsy/PefFZH8lGDcB4ADYHmbsdqpwb+HVTZ",
-	"EG5MLUAbnIlqayaXwCmhBCug92S4AoCnrWNLw85sfuGnWtSGsRvx2TCvG7r+dS5XeuCSOuiNYeNygDKW",
-	"6fkznilIPaCDNozbWbb13rViv3mOrdmPxAd/+uJ5yWFoFTo1hnHzTMc9btaHfIsL0OHn4IDGDmHEInk4",
-	"gBR7GoPrATY4dhXaGb8DvM0WPz/AeI/jqvuOb6G26KEBABj2QcF9ZzTfQEVKuUyF+dueuDHbcI3hGET9",
-	"Y0v6eAywvSRKm/sDUI6k057YgA8gGmYO1w3WeMzEZ3PZ5zdiwpr8kZfC3/o+8FADGJSaN28f8zA6L3KZ",
-	"FnXWYmtHEFaDjg6EKbmbH2hH9kZx3iG+sDW8w9F1Nkgj4BNhrlbgrM43U2th+2mPJNzY26f8PlIJbEDP",
-	"YDsv4Lmgrdcimf2Gpt7xqFIVL/bZVYCr4IUnMdmxKKDXaCBnj4Ude4luYplni0g23L8+tr7PAUfgFQc3",
-	"H2d2bZ9uRMTHkuHglMM7RqTIxDyXIptAKE1yYdSqBGOvpvhQMmHJPC9EcoFQG5Qeh+bymuzrmCgn5E1e",
-	"KmklzXnBF3rCEkTwwPeBT8HnVgvIoFB/WXJN5oZQIeGb3CfSYRtD72WYyMtSrS/fXY3GwWdKovNfvKN2",
-	"OzmaeMBd0LrbnH5auw72r88CFEYfPnn47aPxEJsQ7ktnD1Zip10uIkHGzvPPLMHnJ28uX7+YmN0kFpU0",
-	"wW7Q2oSOPfyFstMMpf8P+L8EUxHMIYXtItstT1eQyEySI7Ux9oGawvkW0LirW0n5zisxWtazCf0wSdX6",
-	"4uzbbx+OnN3RPGEB9/4wAgGgUtMbc5jAGnHzuIVgMDmbWPySVK3XXGbmRXSZhhvx+Oy8fxuD9rrs45PS",
-	"sfSz3nRjh0nr4KXpKLo0dXAk29AqsVaVeUStEK31QOweJQibQfXT5QfCXmhOJI63dikRQwv4Mg7UQv0S",
-	"pZTOx09Gekbm+HvjZx2fct/Ja0kSyPAb0/Y2mR6NPGIVrvpSKsBxr/1GNjaLcSlVLVNkYcNxPdSqz53V",
-	"aNyi8TU9cwNc0WDVwUn1U8hH8IjGQgH+pTt4ZzHJN3jLNMuntd59sAe7FdW+ixLKe16BYM4QFaopQqt6",
-	"VgTys4eesuaG+2rvGHToSm2aCNHdg7zkfTagxstfawaP2pbtrMZoxj81jO5s4AwcOx3GAd0Cjmlj9u7m",
-	"3QnL0cXtaevZUqSrIo/x5uMG4xq6qsQ6GhkjeLY7FA9jugJBzHB670M0suxmUNAL9jIeMuOXufNHNSc+",
-	"zz/3aC54m1uTOSWJEDzx534QEKKLPb6OuaplBlk6L+TC0HGvs7DnWuAQHC0yQswmbBN0AM9xoozPrIyG",
-	"2MBknD/uqtAVr+rh1HCNj8fMPnWYbbZ2LnOz+nv3DQgssmkwSd1v4Xa0JVVF9DU4lK9DNJGVWZSqjgC3",
-	"JlqkdZlXu2TMEgsWqs0HWn+MtXBRQzpujI6GYtrsBe0mGIBEB5kE7BWvQkzJNd8Z4djDP0VtlLfY5vGo",
-	"yquij9IhTnQmGESb7if2mJ8MF9h2MfZE5PZ+L91cuyl1pE1HGmSXy+eAWm4PzpLrCXtr2NQ2x/o+PucI",
-	"nkUFMgWUN0hdFmmeCWIHVpNEkgvtl9arNR4RgxuoWbopvbNNevq0bbtvPrpO/ErY3szywE0ci3BbTePO",
-	"0fcAc4fG/Uoxnpr2C2GkdFfbwsHX8IW7iFUBAeu1DN5wjoAwm4uKKQGFhNiW3UAciONga8F1XYKraeC9",
-	"PiQgzUL+RxzjBKWF3pgiR83Du6jPvjufnE7OJ98YDe/ho2ggXew2uOysFTon/KLmktm1GDbRO+FsZSU4",
-	"dPf4vzC2Ltd2RcicMq+LAscOh4raGQeJ4BiZnhGZOFRJpVjBy4WAhvNqzMCKC5Ywwg1Ez/NAv0wME82N",
-	"3VVdOV6wzeW8yBfLak/rQDGzugJ2sBNVeEx6oCbX/PMUFq0f/BvXtADbTd9pcJHd3R56gdNUvW8uLv7o",
-	"eA2gVJVKVcQC+45+gWNmM2iPPmmv//bhA3s8OY0dsZ6l9Kbf5uHqSdyHh6Y9atZ1/os7sa3WzFGFt1rb",
-	"RFuYawzMH0jIOAp4Yxoj6mtkCgycHZFuxgx8eJqldVmawZS88gZ3spjhtaaXZS5X7Wif/i3GoSk5zXK9",
-	"OmK5vW9ISWbehRivLlGDQ6hp3OksTEl2gxZ0Z6m21bKxP3CjOAbgqZm9EQte5Teis0vHLkcpiKnuR5Jw",
-	"T1nrNHg7KmEuPFlXvRi68RoPLlyJjovPIjb6E9jF/ekZ6KNuI+tGAGp7C102KZ4GRVleYX2W/TJf6O2y",
-	"YIUBQGEbMxbPe8Cc/QUGNwFyucYORcVF6PUyjRte++L+kxmXCWZz+/xkHUxfT1giZDalayx4lpdY7Swv",
-	"YxzJCo+rPF2NxqMZxxw111BXYgxv/R5l0aFVG+mtYobzXs3xIseSa7n2cAjJJ/I7g6s+gQOJQO0HjIw+",
-	"QQirTLT1JfF544SPSPhrHFsbPMdYG8gwN2rCzMQI64cxGHqvwE8xrgr9VOJzBQkJuWQJ9t3A+T1YQyjM",
-	"14/ZWM1vQWQyhbwSyBKhEBwq6jgeBaDyDgP4SRcD+Ll13ACS5IzLXqnSxRRYaOCHZ48fPhkCD+wCXI6p",
-	"hRQefRfu6Gjk0FGFUJduwjF92x1iXyhbD6S7V+0AMBxingxzNfKWkgvItcx1j9hViHk1pCdSAltovBiA",
-	"WnLJVI3xEvlaTNh7SAhoPEOZLusBnuu+OKP44gZlTNpAdNnBfX5Rlqp8Zh6EUH6qzBIRf72R7MC9gHdB",
-	"YDGCRvsn8VxUHANZeFG8nQMw4GHKBBTAFvenSLgpGVIihe3UNTv3IoZLH23oR0aqoZbYu49P3794Facb",
-	"kB9J3hsgJOLjJMoPeD41E5tDXeMI76thEVvl34JX4hilRnWcQmRPj0opivxGUOz9gDGCnriLsWbUBvF3",
-	"BrENN7wIWVlL7rb6Y39mdP8oVkJsuBl4dyB/FWJzAr/FBuHR9lC4znINCd49fCKoVNgMeL+o0s0FQmGe",
-	"Wu907L6dhppp5IipWlYQCRK9AjdGDTsAKxkuJWQG2FfiQDX06PTYCMl6I0qLFN9tdZsXxbQPWRurrc4J",
-	"I6EofKhpVF/ucRv/0rw5ekVUT++N9WvPPKT81k6Nu2yly8q8pe5lvnCx0HTLO9HXCov2M7JHLwU7m95h",
-	"gdivBHb7tsysH8/2GsrnsQi132AU15VjVnYUvCjCaB34pCRBeJPas6fFOzvh3GXx+2U698e1fTBftyvP",
-	"3ntQG8GC/91COzWXbyV2cXVA3URl/bJGcx9gL6HpFa5JSPlCwALuyrSG9U9tuRmscKY2QmpX5ywISFrf",
-	"KWFrIH4VojHhw9ElC8t1/EbRgOwKa3OhboZhc1Y0nKlsd5dwQYeNue8ovMp1RdCcba9s3Qdw7YqoR3Tt",
-	"PiN9yMepeHAnLM0V43Nwx77gejRZuFDp6lBKIIXDEMAXVtjTba19HKTAUMpLYhY3oSpAhqQJcZ1lgmes",
-	"EFUrtbIhMPFsSk90B/c8eB8Zhyum3EgBBvcUVecIq8vF5ZDDdn9vsi+UrsZYawUllob2gmY0cHDXRTFQ",
-	"2upJVIKEGKUrKrOEmT5hTQ6fElMKrYobkaH7ILrf8PaUV8NlEh8N2EErIyiWVsCJ9YZQBJt9/zh3O53m",
-	"fWksnGW84jOug3qplv/pCqsyGz4INgwsvvz2DXv29s3LV1fPPrDnb9mbtx/+cvXmP7CO8I5Mrub2wQD9",
-	"xFBSst80e1dvzO19DLbE+/5qSXT2sXj7eFRElR43GjrSAT4AbSJcYmA3MzeNKIMsbTgOsECY4yDFFgAA",
-	"B2sZvSHZ/W4b8BLusQdH3Yg2mXW4MXi/ewjmfPS29Xm6XCphaREgnNJM0wCzy1Cn2kD/jdLBuXVdj70X",
-	"Z9gWWioeqN1qUrWGPDrIpGbJnKxqETP+ERGLjRDkQxFmcAodpJqtzE/JXVYTCDeDZh+sWagjFPgiqgag",
-	"JTj2257UXqnisB1/0Hr+XZQzoCal4zYfMKY2YsDbJdnPGlXWzg/ZqffUjbKh3ApCeFSJCDKibSWOBvbH",
-	"7ax7l/CvxF+7A4H6tYmR7RIsKV9gxFlDqmFGKoS70Qlg2iL8w43dDJJBPjsaj7ZiNl0qCBzWuVzZAlTD",
-	"AmTMmJ/alsyH78XsL9iY+XSNDZo/obzDT+F8Ax2z4eHhW76z6fP2WTPtOc+LXC7aRdRCSRGihcBqzGeF",
-	"gHRouKgpeoW8PeBhkdnM9NK4Xspa6vASsrUmcwRz8yLwOozLyKsJS6i2ZWzc3nRtJWeBdRh0lRcFuOv2",
-	"+KN8yqoNBIcPZpHg4NuDTFOCc44a4MAQJztUn9XqvnoW9uiPOnYd7KMdQ7i1NBjfvB1VSAJw3COBfJXa",
-	"JABzAJdehrteV37dzS2Fy4dLN2HJpi4XIml4+jrrCnGBokpYLUFvMeq64GWRQ9A9sLkx08p7wJq6jsUl",
-	"tHqGR/lri6JElhA2QUH9mEKDugxIihHNBNDEkCAhLRpBH10vWK22VFujgnhU8a3L+zIvkWfLIkSYU6MJ",
-	"d56D76J2c6WoAOImSPQN4rMGN9Me1FcsF4gajZnCZhVGEOQ1pVsD7W/BJ/NbyK7pgcZXg7GUcyWvaUT2",
-	"E4wLP7yj0VlXCo6RHsSR4ofLLHvpBkheLVG0v7rMsuvmwN2jje8bBH13K5dT0+8Qau5BRyKZtRbcsQfx",
-	"8bD/MwxH6Dy9F8uyHwbaDSA2H6N8v4ITciSgvZXDzYUB2eDBYRsulM9LtR6QWLE/qaINefz4r387f/3N",
-	"f33/9OE/nj/6y4fL6DtyE9MHXlqwsdU44Apn7K/5UzcWvisUz8JSNF9rBu2BqP2Ua/HkUWMJjLB4W9ws",
-	"cKTrNjvrQc6Cke2F4fha2wm46FZQE8wHw/y4Zv95/faNs8PZ+aB9siprmXKKVXjyyCzLoImSyDlccvSx",
-	"Bn5bu4liyPApl4smeAFCGRZayn8RWRzvA6X16SAK3zoh4gjUDmGL2cbrDB6mPF/sdVOqrE4t2JDaxkPd",
-	"81/E/tg+wxCNiO33P9QLjxLeC5Xygsq8EqEIn6ohiaIoULbXPxVFsyb4qFCnmtInqqYQZmq6hfbET0ux",
-	"n9c9s0iF7UiAAwCGoUARGExKAeijXo3JBrgosLP947wWhegJ1nqRgyiT5JnG3AteFM205GaiMMRR/dDl",
-	"jT/FCnjHCZdCsWJgy08ejY+Nnfqyd+Z3vuyDi+13BnYYgtiQtWzertDhvfi2notUZSJ713cfXLJZLjlg",
-	"IuJd5rj+9YaXq01RL5CSUrWQholaxDg4e3gVQOzzrJ43fvpaYyk8C8YndyRx246A6LXp79nTt+99TIH4",
-	"zNMK0BEFW/MNaJdmr7Avri0ayzuernrfQkncTMQhuwMEL4S+WcV2zSVgQWqz8qWqZUbR+rTc7QR7x+/T",
-	"GSDa/Qz30ujXH0fVj6OL87PJ4y9Hw5QFq+EDsjLctDtijK5jV1qi7bYmY5ZsaOcge2umKHVrrRcbnq7i",
-	"eVs/7wn8g0LrYGDfzKZrwwlTSAzDgzjFadm+7MewS/vdXWauYb90/Fp1RA2l1Rg928GRDHZmcEodnbRr",
-	"6v72JSnA6zpg/EjeeNTRD1I5JGA1R8UVN4HwiAHbMRqqPHxwVFgvTtBarWkAqPPalDJzGap6Vs3r4t5w",
-	"zonA9/C86z5CoB+A+UJdBMPMPbsjwg2yexwoN4QqjoaW4DZP64qvNw6BDDuG6GRkW+tcazK2OdfMTvCS",
-	"nZ+engLrc/hS4OXgRcsrF6KgW3g6evLIolYxx/QQEsNJHSSxjqm2GrmO45tY8J3InqMQ1YI8y+y3549P",
-	"I0VJ3Cv9dy48sjdXph1hSq3uGetrH/F5C+0ZIWLR3zl867JaDGk7Lwpzsbgcsd9ZLY9rtyE4n9dyl6rI",
-	"Gta+4xVce6kGKmtDXeUVet5RbSV9VjHMGpKMgyEZYnQmDAq3J+bvaYbbPKXmdULoPjZP/rfQfft1x99V",
-	"zcMaLQ041L20NQxfAqbQUd+AM2S187sdPnHtau10X/+AJy+OfEhHp/Hjd/5HJPuRudyzugAg6D213GFj",
-	"z/x+UWlP3KJzt7KG390I/eCbB2mhtICy63QDjC5++MkpC91qn8cqPA1+FFF6XK+xM6kbUWneX52pLdbb",
-	"RvAiirlhKZdGboWSPHREGox1eHDIcHS7dYDQ2xqpqwx/tP7klyVOcogslREiT4TNbzY9YBYbB0uOBSHw",
-	"ssSz9P7F9QeoZHHz0AJ7+RJpjbpiuNB3kd7SpcrTXsiNolBbW+lDU3iVkPUaS5UUlA9yz4XMxj72NTYo",
-	"+rGn4G8XPq+Vuf766W0qnlLIZwukfc0/T42SIqopMa5uYEmZL2JhQR4yEGUnwIAR1YWfXgf6bwzAf1iQ",
-	"s2JlLUG6c8VfMGR1bFEAVelQ2/2oCeSvO8obUZZ5lokeRc4LxThal/WBg0Qo/QZGIYfBOq8cDZbkROxN",
-	"6J57vKpE2TOQldj5YFEASFtCuJ8eB5X2uDTnBCzWyJeSldglWL6NYGepE7CJcVaJ9abgFfqdKYsThtpc",
-	"PcL7+wrEWRu7efuj11stIrbi6BjlK6FtlVBylIIRqhTgMBw3Iv/7Av8J4jEuJyHxYHjyVnq+01gIsf70",
-	"eYo3G9yDt1bMe/A0AX/3M08rhk94yBdOhZtlxmy2762BU6MVdEG02W2ETYfs8pRSwMakbeIwUlQPE3Ah",
-	"1n1lenJJuzphNnsR9eUWPggKpqYbHZPc9oZutwoQWx7rWFSTCQ6573rivO9amsXW9LbqJNGkOfrOa9Bh",
-	"KRLgbAzHw1jdBKqhw3CSu5R0OVbMakkEt/clPxc3eSri5Yd5sVBlXi3X/RWgQ8TRJTdCeICbpJf8/PET",
-	"tLPN0nK3qeKWvQZ6SjxonNvEObIF5KjtYxECehvcQFKIzAKZUq0dm3Adjwvvx+8NU6f6Q9mhdNxsB5hE",
-	"GHDCITkBnGf6DikTcQRbvyf7d/NlXogX1gLc3FZI5Llb5ihlBdnnBw6lrS1h0usol2Cvn5LUIOjRH+xI",
-	"vwkGNmoTHfj8UJ9pPAP82xzhM4xv/18+o8Vw3DWVcNyj+RydkivcHGOhhuDDH5+enuJ49BHm3e6exhSr",
-	"3r0boN74IR10GLZShq0CQ5PfTwlXsOwtKkC2Mbp4dHZ+eoqBFKMnH55//58P//q389f71V9ErwXp5tRj",
-	"f8HfVPXFtG6rvmD8/6nf81PMwSfTsqG5n451oyAl9dZ6GX4D2GWIcVrwF6k5S2DgibMN56U/C+b9uHUl",
-	"BngXohpm5c5cc7evqmajKnEt4sJgG+8/3qCzfaNHCiSick1hBzW4y7bWxEgrL6zGfe/qYUBcQzaFkJRB",
-	"d7WYy2bIPQA0llb3HMqwFW0jcfiO1RLV9Z5I/U5VlHQpICVr3DoNsUop45GtozEwbM+f62euG//dX1yH",
-	"/rtr17X/jgqs+C8c/F7QvhvYF3+ah+wMBpNanJWY+fEAe6QNUNjKuIHSbrEmbH5Kt3nPXn4dbJLaE5di",
-	"cwEs57WUFBKsYyduoYJhDOHR9xD60GL69yGi+gh6m7QchBhGYDK5Z48zUSi5MJt4wbjDTmJ/JKk/4XW1",
-	"nNqvkz+hbSF1zobmc/h9niV/CoNpg7H47O1hh8hPUT/dffTtNL5H18fVc6B//8sbbCQGCB/htLZxSM5x",
-	"82tKI4PrlZ85DJu+SuwRIbYHN7xV1NzP710Q0BqIDSi3jzb1enMWBphejFJVliKtTpaq1KIbF+FCW/fP",
-	"8mAc7f7X70d78P5aPkMQqfbtQmHneaXBEjYA2PlgRG4TxT1QEPdu03U44e4+zXi6EhLhxtyD1kJ1m/3Z",
-	"i2zRU/3DvXJPc97j/vGq8wjVYJvTZUnWqCzIVKaF4pkZKKD53p8rxs3h37aoUGv++zPGwbliyB4hgo2w",
-	"obEgu2Z8wXOp4ULWJCjGtf2hV70rR3gLX05zVvtvNB2EGQwMJgglHC8WA1MQmRePWwVX46LJ/ZXhssMd",
-	"DyjI9UJmDjungyCtNkJ6lIq5u6V0JPzF4xp4A+khcB9f6/awsQnMfRg8aKvip1xai5MTAwMxA8WGKLhT",
-	"QIU0oyk1MAUqjowHUsylmlIFJvSABHh+Dp2yAbEGfnEpRAbxBOCkkUYvsRbO3BwbHvdTHl/3qouvxMTn",
-	"yggZRVyhnPY5BsLj7upISQVx9EbcIj8mvj5hT3eBjw6OvmQ8g5ouGBtuF8VvE6zGnVBMejPILcxR4L3o",
-	"XYX27YRyvTXwOYfPL6gTeYKNniVngeqrQ2ox7dBC0Qdgn5rTirlxpTCis/RBdFKw2Q6xowH5ffKj/FH+",
-	"k5le2T8ZosGzf7LXgkPF03/+KP95cnLi/meeTayRj4aTsH+yR6en7J/s0vomXEyaOUT0+ITh2zSUKQjn",
-	"7lWwGlAoDyfATVUGhl9qcyOKwqe7k7fZNm0H5orsNtu//turoP6uA0Mx7DEvhB+fT/bA98/o/bBAtNFD",
-	"gzluSyUXtgUi5anlJL6VSzrELgrO5kKHZlCHV4HZftZvSumsZheJgdn+5qqcgScWO3poh8uLAiq/lKoQ",
-	"Lr0YlgwDVW1xBfAPQ/0kqMBin0xd2VdbXp/6k6qaArwg9veI+qMIP7euCP7Y2nXXafiu4WL2liBG4Z6z",
-	"a8UrKMBv21uLaqmyqRkKEQE2+JgGA8X6TVtYJB/5PryjbRO8gLooUxinxte/C0kR85VqLTx9GbXSP3lJ",
-	"F4qduTD3pcecUX6LzFIWfBO8ajPW6Rftbics+vq1pgdsC2asUzOZsI1u6ALeWnQ7YEFBNOjhGGmrzdRm",
-	"dV5UzHBf7EBXvBBT8qT5TtAr5r6mhBwogq/mDZ8Z5k9XYZFph2GOXUC0/nSdaxDHwonM6mLlamFDEL1L",
-	"9o5hj0qWWBDUpL2dlITd3SU0Mo59WVVVwt/1BpIT8DXbGiIf+Uau1VrMVLZjotAiCC80z4XvTAtlOaKl",
-	"JaiKv+XaMmrMlNONBiulVmZfMFI3R7Mp1QNwzefrvJoSzmq4ePCDafNTrSpOiEozwcTnVIjMN1BvFiXP",
-	"xNReWGEbPqeeu5gsOHQFN7I5uGEEr+pS+NkaydimzIVtIfV9rZkW5Y1Lq7PZ+moFTAlex8gUqbdG7CVD",
-	"KLM1yQjsV6JHYwJ8LhWJjwWBU+aZ0tTV7SuD0/xGNSAoqDC59jkmeOO0WFx3Wh8CORw3k3IFMUcNSQyT",
-	"ymwjG4DvQ6f2lGqqm/bOzs25chhl4FO9mp+8UVLYr+gorYUbUaXUFBJLsAnL5OHM59pXiWjfhVAv1Lxy",
-	"fh6+YlgjeYr8ApZiQ/zl/BHspJ3wQlWGKcPvEOIAaLsYWmXUHw81VdY2AAKqQoWjN4qOlRlwg86/s+zf",
-	"gtyZYRnSN9MBxYhqz6Bu6OeG4php5LEXH6ycacUjN69PtSrrNT5tF24tKp7xitvIw5lwBAg5kgD0PTE8",
-	"FgtamRkiikHFV8LFXgTsHeTwZiduSG4+dv7jIHCoYqnR7MA1gtcGU3VlMyE1nwM0WgnYxp5bq82G2Jzt",
-	"jzAvEKG/hkNE4ZbxvjxBH+yulvyG5wWfITFhj8Q1DDMTJZBBUIARG0YXvhMJSPOHVgNra0ug9EWApraY",
-	"c1uwg0caSblOCMKiiiigBC05gQJcnm3hAbzxoTgAnZrbfoShbgXfYNIoXsJou/f3JUB+hJdb0KBHBSE4",
-	"PfwDbgrzd8jWzYBbXBq6/dkC/Ed4CpgriDkEa2UD99onDx5x6ow7HRagBEca7LddADSBmLGHfN+HBU0D",
-	"g2qTGeMXwDwGA51k4grn8d7RhPmS6ja9QbIIHrsOKAMfbFCH+eplQCHm8xtVvSQiCZp+G9CJ+fo10Mob",
-	"VV06SjFfX+LmvrDEgkP5qO2w3jqaMZ/eC569RbIxH68N6fzdUY75CjKIX3viCfoIwV4y8crSkP3wSrnV",
-	"eWVI6b2jJJgVUtN7T0w4Hrd75uO7gKh8rSyViQ9KvSKyCtaaKjXTA6+53L33tIXPOfrChf6bJTGcvSMz",
-	"2qmA1NzaWXLDaS5y2Rrzc6S6d57osKvrBt3hd++R9IyKfROv6+WtT10jU8y4mvukE7CeqhSLyKRHVBOZ",
-	"RQs/KvSCR8rJNuGER+MRylLmdIlqq8qVOalAvarcXwGjp+4VJavvL2MA0S/7VwQDZPySBDGmhAd4I8pj",
-	"UsuGoBnCzlokw17TTl/NiUsWfHZQHCjNNWI2Vx7aHGIJzX19E4lodX1N096wCyzURN2A1ea2KTVlo5R1",
-	"QzxVpS01Fg3mCAFiBuTakX2LgO1CYOt++AG/M2EcQ1C0xheHwcuMr4Sc0qqucmJ3JZZbIPuq/0wZQ8E3",
-	"7uZpgOdZ6HE4XdHjAeO8s7McOcy/rZump1iSzTRFcxPmlGDxWTI7IQRHoRYYpok5YUNP8ODwgBefNwWX",
-	"vAeeELwf+pBvCUA+SrYQlW7muELOEXkF5M76BUA2zeeo3tC7kFmxEWk+zwn3gqh2J1CYITDGEiQlXZdx",
-	"MHXbnh5cUQVV94WoelIXG5FBYjOcKq8rsTkYtoFNjt1ChzOI7ZYRFQh2/47hlrctcxIdlasF0HbC7c/X",
-	"6Q0ermVeNVlXLamywRSD7F1pa1uQezwKQ/AjxBF3akNPh4Pq/8PW1G2dj0WrmEQvzCxeFtHJ9tTrDbNs",
-	"4RE4TslXgGOUWJyeWpqJZPhET9Hn9YwORJekqUJB/LfDaLsE0gedA+4jdHX/ILwEVGizqFr9UUV179TN",
-	"y4YBSg+p2XdwlC36sUWAaWP9OgdlH3BavfR054sPqXJfQuadcWj+kutKYeWbdp1rc+aHj5V4RGSw8Uz1",
-	"rnTrcr2GSbBrXq6GD+81L1fRMuOizI+Y5TU+Hq1XLjb9BTNnotoKIVm1pZy2IdHksHDU8thtiBuzXYLo",
-	"tkI+XndXHUD1ACjoAXwL0/6+1nvYE/wyHaJu4JiB5q3SsYpiAieU9JZRwUBKbsZI1gYcqZqD6c+DILBE",
-	"ArZNHgCkNszNLluzrRnaPhHB0/QHW1MKvvbgtKrsJsfvM8rglJ/ZPvDje98TfvHc9Yefr22v9HrQN37z",
-	"BkbwhQxhh2KHcBPBmGkrzkG8HDds1ty9HhM2r0DzgehI64KIYHUEsRzrAAngCGz6tirpQjEdJKL3bOMm",
-	"jAPUYZt1a82ptuC3hyLmdLfArM1sr56zXOpK8AEwCU0M8oDAfel4K7u46fu96D+uPULIMWeW8nD3Scf0",
-	"iE2rbJ/csBzZ7Q5tfA99SkXlIL3D6pbHLLldXTvbA0saRxZ3vVtmACsBJFUUTR0C3DBS5BT+VAnJZcUk",
-	"+IV9rbMJewG4Ox1yNEwqzmnAH15hBILbiCbrgesbOhw1CqvdnfnA2rydP3Pd0BcfbG/0+XXYKX3nWJBt",
-	"JBgCfeWY0F9U/EyTGvyzqkvJi7GP4PD1zWwJOO3XsFn6GgFe2qrS5pgr3QzvmdrsYpf6UsUMc3F8HPDM",
-	"auKoa/PL1pkbshqqo3DJLFrkXQwOeQ+8jkf9MQNw3A+z72FMgGWUKQiFgVx1zTiTYku/onMYyfPqefQ6",
-	"V1sZC9qOL0laCm6xX2FIUVjUHhx8cIDJBUHKQ7/tNZ6wJFNbmVwYzg7d0gOASQ8TxRbaZ67iK7MfeQWW",
-	"Rvss4Ne3H12rG3xUe2IktYi8UJiaNaZAAw/EA2ua6xBv1AGL49wgvWgL2Do0Vvvn4PwiQ73XrjXz6Tm2",
-	"aP689K26j5QgVIlyHaei93xeMfOzLyoZzgZ9joib0sKr6r+WAFdl6l87JJCsyesMpW1sLXk81xirkldM",
-	"L1VdZAMi+sGWinRL8/ZZQp2BjS37iN8pxCq6ScOxwmr+zi3UAgJ8zPhnu4BGUrXZQeSQWJobEWySgmeG",
-	"JptlRQ0nYlmeNXy+A+v9HAHyFUBZm6FFD2zJ01V/juLXmpkHWhA5/RjDRyQcqiJ6jxSClxLDGZGZwaLC",
-	"dIKAxBrMGdugNoIq6zWrZZUXdoQprxfLijWvYdyP0Xh0o9AQQP0N9rtudq9sE+bD36kZ+gGbMmdkMyDm",
-	"NycZnc8KMSSZBW17sHLQQ4yqX+VyFTE4gkNdzedaxMxEgS2uSdGee36tGTQCG7M0krWlicaiQyW1teC6",
-	"LsVQe9KBvFuKmMChCOmA4ItcrqIk3WOf8gc4UqGkz+BENsM96zVX9poIS0GRHOT4hC8zZ2s4W+G5scS+",
-	"NNWaquMOWL+wflRzoE+NaO2rpLlQ2eBSPNr6BxC+06rMIxQelol3Hpml4GU1E0ZpayKvOAraLiHiyj6H",
-	"AUoDh6OjhYdx4qHV8y5TxsM87HSCwthvSrTVLvvxXAjVrq/ylGVk3q0XuvN4UcQ5GTHlduVmiNBuNgwB",
-	"P2AXkbvhbfW4YC/JAYt2107dxRBtykOpfPWrdbp+SSbsEgSxRHxiiYVhNXI/L0VmwaYPa5zBVMd2Me2g",
-	"921TDK6VYC3PTk9t4qIHvXDQeVBNIBOpheQapLw44ogoL6+CMt8DK55+sIC6ZlExfnyqZGKOYQCH11/o",
-	"sh8IwgWjNwC11UZIYe4F/ztilUlmwy7gjrAFfe5DjLh1Zk5fccSN6KsiIdY8NxrCNPU1oCO+6tDU4Cs7",
-	"+fSlalmqerEMyxN7i1YFi3iHXKWB6TYwzT7CN2O6s7fD0evtc+FfKRRNg6TT2W50MUrzEdX4NwNrA4+e",
-	"Ebbokozmo0xsCrVjP6sZO3t0ds6UZGl+8nDUgV+JlLGhLFa+2WBIIwYHxLFOOzmssfglgIDM1pg2AbZN",
-	"cwodDheEubuw+ejJtPMeWoF26ZwHPXV8mgO8ggyeeW6LxJnXIYdnHoTzYySshOB5jIU1krpyqVZkyRnu",
-	"Qj6q0n/cNwyKIU0WYsdsq37N+ojsPQbG9KEZiSLD3AUwLlLks1GF9L6ch9GdMZYKov+9x8w8c88BArgk",
-	"UmzRK9niAj3LlORZggJmUvGVmMJ6TQZgB1AIQIh08eQ0hmFXQCuOEG0laofz/PAJ4TP0Bud1TQkHcuNh",
-	"dSNZ8eb7u3NI2rpbc0dKLG1HcbSCjQ9DMvjSjbGMOyu0oYUmSAOIu4gEbeYw5iR7kjntCG3E/pLLrGjG",
-	"5MetGWRV2Lfu7xVKWB4pc9/Tl2mlyg+mH5ByVzE413fEEiCVLp+T4QIeRgQ2res7hxc20F9ae9xLHxic",
-	"HSFVlWfpoam/zbMUG2hjhPSkkrt7TUPqOATDUX6iTxsfYOg4PK8PVMH6CEkYBbOvNbt6Z7NpENYShHiy",
-	"MEGCopEQ8qpbi/f8G8Rii+M67o0d7l+8t+scPLFGTQUIA+sdDap5NdYuhs9yrDoWxMMqRJcIUSX6QB3j",
-	"VHuL6djXD+ttMWyhCCnEMCVs4spe/keDMwopSehxruZACwZx9ktYv0tI24vpclZ3P9DMB7NXNL0voZ5/",
-	"7HuD0HloKRw+zx5C6Du3PlfI92nXLrZ/EMbTU8fjuMD3Ro1XCmeuyFlCEAw25gusJKKspiXPNSU2mY9p",
-	"IXjZE/kcv6a8TZwC9gnWrxQIuOkr2uCNGa9cRlHPA2LLyW0Ob0SXk0p2tXliv5GpZdbEcHu/G86+AqV8",
-	"qYQZIE4VaOaD/EAQ+zfoGwR5wjcwNl+wpOTbqf8yCWMz2iKyrMx5tzjSt0bg92OcmjHepS2SlKegROym",
-	"8ONNDFfnSjJr2Iy5cpyc+uj8u0ffPfnm/LvHhwqTUEWRKbY1zWWWp5C80un7jK0Fl9rnF7riLJp9/PDy",
-	"5FtnJ3PDODtcFkVvlNRi6i6T2y6hoYrpZgBZ9kMFHgkyHat1+EZsL42EEsd/PrqU8AG95hhJ1AJ8tyqR",
-	"lULQ8btyVycB1VPGg+nkLtaz8B73FjQu5dETHlANmdbkp56t2eR/FRGDiYO5poCdxDSCKeEA25F0ucje",
-	"QPbhixNYWlpDauPUEaA/k+YaIFQCPTz2tV1OeVOqtbmXa30LuosrE8f7ZXlRvJ0DvNthCv7puOZ1fx0K",
-	"I4hlim3RbGwjxLUgiJY13w02ptvD5REcn+xDbzwiQ0ikpejJVMLfjPQLqChoJ1sIKUq4Ho1uCDQzTJA/",
-	"ovACANPsS4FDeR+iXbx71yw5YMtAMOOEJYRcmNiitiAGrscscUG3FKW7KdVNrnMlzTdG2bMwzWsq9OVc",
-	"brhzVFXHw7rATTUTgGhHGuI2L7KUl1no6AeEHUTd8W/gC8lXiWnPlS+hx8xgjNQByjhYEC7fXYEyt7PA",
-	"PYgHUnl0BtRZofJpIPHaSiutyUIYVAtE1B/SR6ffPRkPRxV9eH5LOhxgy0LG+pTLdl0/l05oYRht1udI",
-	"V6qA/G9qKeDjVHDDIjr+Rkw3HFtH3i60Yv4BDA63Djfrd+mp7Xs8+pnPhL1rNZRmCChmgwYLm2+m1nAx",
-	"LAjlKZcBQO4YPwdAuvD56t2lbRRCtqq82FPCcAZQq3BvOSdtrcGrR5HF8xqxbTwSnbkEb3njueItx8gU",
-	"jWIrBwy3l2mV34intOEt6605FFB2KA4kHMER3lD5fSogPWZZvsgro97ITJQ6hTArwBDZbZZCkksYgtqT",
-	"ChDgINQH4hmbdcJHy3o2Cgo0jf7/P1ye/IOf/HJ68t305Kdfz8ZPHn35KhppGRSM2XcP4lRdeZk+uFj7",
-	"+4GFpYXDVbQOur06Zlj94LBLru1ws96BJ90KpN6x1brzRFFovHw02y5VyzETFj7alGpR8jVsXV5piMub",
-	"NIWu88dP7u6dvtX2/sv8IjDqntskqL46dNddEVHAT+lI6736tZltWwcF2Pdc6AePzl2pzzNf+TFdZw96",
-	"7qcZlCjtN4ElNMyEUO3w+TvdID2pct7WdvUccPaXasvI+RLkNrWsz8myqjYJWmK4dF7jQPKx0TG82PId",
-	"NudjyKne2H0RdlAY9tZNNLZnb7Zfx651dJXXI679hq3qcNp4Kfg6OsDeqrJHSvVHX5O9QU3++Oojw8/C",
-	"vK9BylfAKTog+sdg6LuOe+ZjwY+OM3ReevS1D6g02FxDqhYgAyg+Kw/lMi3qDB/blGKef8aENcof6qQP",
-	"ufhVbYEWAsNq0rZQklrVwwwTUCWhoaTJEhPDQRKAjqIvjFACNZZDmDEE+hR2LtwqPhSp7mORvtbBJNDy",
-	"0jWw/F/GS23dwcRTZfLfkhn2FnY1+3BKOVle+wfqRAleAy4rt+eCVVtDHa4yfmIEeVVXyYQBTveZ+el8",
-	"HL5gcXW2ZV5VRqtQjOMJkgFMEwDome0Cd6MHcCdypErfY0BT6fQdCjX/huzeHMFUScP1Y7shPleudCvA",
-	"RFqo7meBQ+U5rzhqXtRSKK1+/Hj13MdwOxb2PbWTkyUSI1HhNVs9XMkmj6CsKbPGlk9sih0tO+Z4WNBR",
-	"m0Flu7vHc4Mj8lgbbSZNliK7TskfkqBWgQgGbk0/lO2JxKSD4ozp5sH/fFBvHiB+54RZODafpQhuOuoQ",
-	"0qQh1TzEpehbaMtiK4WlNYMRQay/pgQJZ5VAUxnGiFD0a8d+dLclPa7EvDt7IFlP2KXH/qHl3lleSiBl",
-	"KZc4zejYD9i+6DjHaz0USi7ARMnzymVIEHHm3r/WCc04bTCHJ/v1nd9FAGvuRY/4ch3Q15EimT82hxwC",
-	"agolAu4kif5m0jYIyVOuLUyZyO40TmoPwsWixexO6apDukJoBpe4M2Zn/uc1WZAVHdWQF6CN+7xxeZpX",
-	"foMrqo0igts+gJ6OlfF1+92hgn6DiO8k7TeHEJ2jygRG1/RkZwAKtTfeGybuMIZ9ReiuyzBfiFhy+CXV",
-	"3qnXDvPQN54vJBj+zNUItmcooc13qo4HJwLgbCyKRBV1RYj81Mvls1eu0P6tjU+9GI/xpfP5ce14nxBV",
-	"bWDQpN2ia3z+y3hkgYDjJbt9feqg8P7Xuncod8uHoFnYpRjb/e8juWub1d7OqnSJIAMyd7Ncr6YeziCW",
-	"sGan73KjKy+oUzKvuRR9LpuGa9GecsOsoJdaD07mhufJvtiX7gNdownbrAoUFi7zSrQz+IzYCLU5PDfs",
-	"1iaH/kohjlm1jTU+RKrr87Iy6+bm7bJpcglgkHCOnFdjqYoMpQzI0dPHrJI14PftntsvXC+oqV6Yu9ei",
-	"4KMPhdbufnYunrdwnf/i0sFp84LK9kPaLhG0aG/EIDwUwl16aCFHtRAHLPhNT3EoaCJ6UceSpQP0Bpdm",
-	"pcLT0NNJXfJZXuTVLvTGzfVOphbr+wbSxNR8jmGCqtxF4wDRnjcgY5TSzKOJZIWYV/u4bwMlxeUUY/Vh",
-	"yEEzk54JsxqDaaXI5eqY3C25ipfdXhO6XBv5z3zP4PTNdtbWlUKE9ZGEh11MwUPf2xH6749sufc6lKqK",
-	"5iCEZJzrMG+boFJ3ZHDP1DZeUJrUnAH0gjGqPSyOgzOTqobAkqZFDUlZFYDBAGkEGZ0+fqLI0Z/ldj2o",
-	"2LX+9HlKEnAUnbkTtIw7Gos+fPbuI6sRQxbME6eGQs8GZ69zraSO3z65y4u0ZRd0pTZuX36jUtjgQ+sR",
-	"naRlV92DbYY4rdQU3Fy9DA1RgwEVBcuZcoteoeZtdJR83rj/N7qBQxT+SmQ4tstl7hYrRgG5tkrXWKOK",
-	"BUtpghiFkxLF/O4ZOo0Gkb0NvP/1UpVV/Pp3RzS4AQghuODpqlG52vwIzGheFwWYIIVMAwEG1hLlBiqI",
-	"cQRtDcA9GrOkysWsFHwlSvMpE1B3IDN/51oVRkiA7+lGNH+nhdL4LTEfinsUFVQn2kcIcXCmnUynEJPR",
-	"Geh7kRK0lQNw4CCRMPPSuAPdMOxs+ylHOFtZi8bIl2CpQ5KdlKoQ7M+ssWYBbuGNqijigsRiPDBjNqsd",
-	"dpdUrpqmXShAbKOqS3dyR9Sb+DJ+3CDo/f5Q8EP+d8J5cWUt4Az26SYfrT8+lkXRE+4DzBrM9XGoln2x",
-	"O4YoDsZeCtSwPjoPoJMcjnqt586OrxfkSMDoIjJcc83+buOPWtE/fSKC13o7C0qOQ1fXUYtqwjw8Irdm",
-	"ysneOKhBE8Sn3Wj6JnfnxFSv8cZkQP6zKkmU3pdMBMcYdSC63/wBdgXMjHZwKKE0uKEO049/tA882Y0/",
-	"tnxv8yx9mUvKzWoZXAu17TFewN5j7jMkIE1VnqVYiKHjaDx99O1BE/mnWpQ92AHwE8NH2/48CFPNoMpa",
-	"lpcWbQL82FuNDM/Lf/87VZn4M5+lP9anp+dP4P768+fdL62Q8/Pzb789ZPCeI2AMjrpvWSmRtDd3Np+z",
-	"txshr54zQp9ExRLLN4pIrlA8VC8EQnPrYR0JWFt0VldVu2rJX8UuLRRfDQMb6Jvjtdn8YyhHyLTcWfzG",
-	"igaeU+2/CXuLIcxuBy2qG3fZZTijNd8xI7P0wS7UZdFjPKEVsuUGe6pndLI7SqMtw7SiS0H1B1thx2Yz",
-	"i9wHHc/zQkwtZx09EFX6oOCp2OZy4f6YmJcuHo7oaRuDDAbs0Xi0EjtCfJlA7uHU1w+2l8fINvV/zrBa",
-	"9pnhoKmCMRObCqKbzdC6wWN+6PuYnhkiegaFvMlLJaGMLlwC84IvMH7DSFXzuQAp32Gkd7leY3Hi107i",
-	"lyShmyf0FkMVQ7BI51K4sqR+XDe8zAF4bvBtFW5BPx9EH/cGnIlezaglCEbI6eNJxblcijIOcG1lRSPS",
-	"UcABAAlRHRDo2OcdIAAiFQx1/nJb7gBiDvKK/axyGb1zhkuBK0xYGo4uRHQX83x6IWKLM7twwjCVj7D+",
-	"47GFPUe2RgoY1pug4uner71dGkG6WQYXZHuqgGtL8cpmcaWIiNK33w2vygHcZ7HzJZKcNANr0qCuJvmP",
-	"/fHbx20+SsI2bOX13b7qP42xP13pa01roCT6/hGvcF5ZKQjTfhsHjCq6D81i8tLqIaQQGuu4NeN9S6Zj",
-	"Lg3kiP0b3oC2UqUt8OqpU2Py82xnlsjHlPhqSQ6mva1l71uIZziwnrUYHyniuivq9vgrbhGfwS7HkFjS",
-	"AjLKO2v5DyVJe7Vhd2Gwyi9Kismm4LJKxrjWiRZVArc8pBTwwjDVBRxwl9OExcT32izajtlb2seyUm2m",
-	"Gq712NGoS8Nh5jaqZlOg0JrTjG2VzQYXCgHQsLDh2EYmQWDOSuysZQcMWy3X6PGcOyuh7GgEv8KIXIiI",
-	"4TiyHjdA77S7aLDorpkJ2WbvFuKoopc9kpdfKx+j5epHV+ZKO1RE2p5WSlFcKAHeE1dV/e5GkZUQm6n4",
-	"nAofQ9ByS63yTbCs3lVk1UWqCGsYRKAt5nJRCDLvmT6oaJDaStsQyM1KI6HcaQ7gVIlzP7//uaQjiWDs",
-	"lL0lqJa+aQL9nxCmROWR5zwvGgZd/TV6Ju0Bxlr0znH6mx/jOKYFUZtPnsTSG614q4DbR50RRraCEvfl",
-	"nUrxieooqICWJii2ljzsVUSpbHonK/7ZO9tD2Qg4C7tka65X/rCgod6cOCeyr/nncDiNrTgSrABq5MUy",
-	"iv8qdnRI5sqoNz3jxWDa34Fovhy+BiNAPGH1yv3YmTJe9M+WHfcHECIow3bRIwcXRJAgCndFVu6M+tEy",
-	"lpcCJJgW/OjxAWx3EC87ELWHxLZ3PF3FRNxjAHPixVbfBxVWQ1u5riGQZ3KkQxXt/5HyWZ9qIdNwnxGq",
-	"xEwLQbesLgM2DiiyUbUcif2eImynicAV4nmrnqp6cQTpULHH65TgpP2ICVkaabXH2ZX/ElnudwTOYn5t",
-	"uLGPL23rKijpDU/FiRYbjlADlO8/ZlVZSwxBqRQ7Oz1/1Omu7dUK3cTvPj59dXX9l8N2MQKarS3EEtS0",
-	"wUJY8GY/Qd/ZXk3nYl9lvb5YC9xJzVK+qerS8JHofQb8BtBEEcPd8BheZgPDL44u4/eO6+pDCV61Oy8O",
-	"tXMHRYeo9RoajAJO5jKvekP7KvG5QmH/P6/fvmHYDImk70pVqVk9d8WlDc8RwLiftnOGAgjcKlafw/T1",
-	"4gMnq7hhJZ9qBXFWlYIQXVCuruYnr3mVLpO7CCY/ayWna45F2iMWbZoUVIsxPDXzY9IVlxkvM1wMamNv",
-	"sTUAw+q5MMGZTTlryExd5zb1A94+zpfdi9JbDoq5BR0VWBJs9ZF+9EHxpe/rQrwt80UuQ661n0cERGzh",
-	"PKFYP+9RVsjgYR/AudX69lPb8lLahP1mV6/ylTCKQ64rvgoTVygUwUivW1Vm+jeId4nDARDWQnC2W1Qf",
-	"xNA26dTH1Iare5CvvMpjgJ7H3gMho7onhne9EenvzfQYqptrjH46Y6+fspmYqxIcRiprcgy///vZ0nNg",
-	"Rdp3v58noTndKKbOlmwNWgiJfTc9O+69c8hai/xGSEhoh2Q48anmhS8USXrchlfLSRM8448BvMJPwd+T",
-	"i5Offj0dn51/8+VP//urfaLPkUwkjlESkMcBPI0OzXb7iBsjuFzUkNoHRTMdO7LRrYYW0GUKmz0QWQZ7",
-	"NWQwGtOHd64FM7hQgemKVUBfQY1FQHCS87xck7vSGsQBjAkwPiBmXDOtlM1F3Nl6NQ3vjY0LOorjvgOL",
-	"2bOlSFexI1zxOCbOjsYq0hXB7iEatsisKd+VwZocV1yirlIqn7iXzPyw39IbCP/6s4i7ICn1tipzkV2w",
-	"BAMPxmCjgjiLxGkJK7FDisE4AlWyj+9fTYZK93YIfiZju4xRPtqdR6z678+gwVNlQLJoRo2Z5iYkz3hS",
-	"S1c5q/mmi33FBNYJS+Y8L6gY4M5WkSpLZX7KZaqMvK/zG9sMvuabgYzybaAMuuCVrSpXvoCt9WsEFd2a",
-	"VQKRgiAvEGcMBevcLIwiAQOFkHQ/rIEnN1jrd7aj4Lv3vs/g24+N7oMfXtqRBN9dNQbltvcVmOuPwYMp",
-	"6I1o6nuPEdz0gjy/1wjeb/++00VVuPl1JfR7MaHeXhFpHVIaaf9JxK26BNd8Fo9+0/112AK/H4SayDDU",
-	"10awHMef7894hi0M8X3iUlg4LO+7CwiUbLEzgLqapIWqs4mDlodoE33x4AHS2ITem6RQ3b3xzlyVUKFw",
-	"dDECd96DP8C4u1gaU2ERYG9p68ZYIqw0p+Ysgfag0FOCD87E1F0GlNVt5Cqs/DATNu58TKbyCbuUTMBV",
-	"hw5uEBEx+Uwq6GoXMYKf38kI/t/Br/h/vQ/vX8zS/oVOn9/dp4NgJ2RFzku7kvpf5MghxhjPdMUUpPgt",
-	"yOtqOVVlFIvvndKY30i7YJ4VsqIgXQZvta39oQMC6brrXQ8s5APCxgLBAYIrDSNAYp6JlFubjg0QK7Ei",
-	"scOmAdHuHqLFukDbkIMFy7dZ6E/HFarblGpWEJFE9AH0WAYTB03KiKyg27swQckCGRTw/GeEHzj8Gq+E",
-	"rkCG7AeEMo9MbXCarjcbVVbh8O6wsHEDls0JQLoNluun/aR/d2dEcIzuYIKCVj4IXb0XmnKz7z4q1IQj",
-	"O6hWh/LVvDaMegyEvLmIrgG1QdTK0VR0wgj/0TdbV49y3ySN1lKXhDhXpct9+cu8gecBqMGSotNCeCHw",
-	"sQ2Yne3v4NQi9EVq3z48Bnw1MK0ksCBJD0c8jjQaKz+MZJ2uume+MRXj32lb/mbERTLgtkJGLXBcRBBy",
-	"YHPWee0AO6OVqFUTwPV0MDyML+s8ZBTmLWkuNftOvDiaQ6R0AyLt/G6O6w4wli0+QqiD8FgTGufJt48e",
-	"Pn70+GAFFA/A5HNSnjx+/PDxwRya/hJVFim7u4WE119rKx7krSesLuHiTg6bzvrxn/5my5TfhbFfg0IQ",
-	"YG32usDv7JV+j2JCXuTuoNxh4EFruztclI1m+q+NHhOvxyVEfhYGCeUVhr+IrKd0X5gPe7gUOq8qo1Af",
-	"WRJ/kFm2MZBDi3Rk5by/KF2Bfm0ktmbOVDYLjR8Xjx89PG8mjz0k9KfByGldGPxwDo00wIgH2j8QomhE",
-	"k6RJ/6Ky+CFQaiR9PlamKg7i42/sEMEHMgMg359KaC6bcCgBuzNPxUqOFwU00AiuV1vZ8ofsO25/IS9C",
-	"x99OZdL2JHioeZCWHcAF4ByTEG/HJ4IE1YTqSh3kkr5aG62tXYs+Uogc9jhE7JE3doDlGoGaJZwbX10r",
-	"jFNxx9pcd9G2744z2imUiaMlfNz4YoU51VHSMrc5QiDbKx0B8QnwWN2Icik4FHZ3USWYxotV71wBf8DN",
-	"zDXL8pvcSCN8DXCOFNHcOkN8w9OePGJegS2p0a69nE/BLoD53eijnnvLmMs34+g+Hxg5uChVvYnFZfBy",
-	"YZgCAH0ecdTMsP/DtBk7cTSr++0t1lEcGqqzuli4Ry1AAL9NPJvbSerSraefa5wwEX3xuTBHKhY37H/o",
-	"Y7P0iENJmhwerW1135CCIgdHgCrYs7HlmmDQjoFVuDv3uhVgdQxQrc3b6OT5QNLchmkAOAvmJUuWGD6S",
-	"/F6c8FhM0l6dJsRKazP48dDo3GGIsJ5dw1BwChArO4Aa70HiblJ3LPKPipFGrr661MqFbJvnMFfcSlcE",
-	"mV9wXfUkkd+2sFW/6K+KPtwuLoNi1EyVrlwG1pczN1lyk4utKBNWCp5ptGVVUEkKM5jIx4JXIW2chheD",
-	"UmigJNrPAJ3MErNBvFJUFi1TbKaqJd5UvNCK+rMtjtkqT1d6zGZcQrA2T+n6BSAg6jGsP4Y5RlwCKlyj",
-	"fpmiGAUumau/i7lredkobIa9QS/QO3TiSr/lOiwwAje9m+KYwG6tt21MvjcO37XgdAmfxxxgQuaBsZs7",
-	"Osdgf8TtxnWDDXOL5vcjjKHAPRuNAxPNeEQDRwnDrtNoPLIbYU6YaXtgJIUhq7/bfsyHd0Ff5vNT1x/8",
-	"2ujTfPPW92s+XmLfRLB9yaLDy4W2zkdvTc33ddHjyDkG39e0cplaaN82v0hVbU7uoFae2WfBacezKRXT",
-	"ijuV9paTAxQiXlA01KGOn9OjXwwd8VnRF80BxgLdF24H1czxkTGTYuslNfYqB78z1RRcD69QWRfiBVgo",
-	"Ikv7Lw9y740CJ1dKv1nF8BgfQLVV5QoKcCBWImQ5xg0qZRRC7TXacFkuN3Wl2Qb83KmS2UBTym0iyvGd",
-	"QfU0DY8TN1h6EC/Hl+/fvmZpwetj/Wj6UxFHjYC/9JTr6c/NkoQB9daSltY81ioqHjzWH4QOsl/BU2EV",
-	"A4XxCcQxQnRbXgmAEMGinmyXiyL73ULT0VFqz78/002eEVuQseN+QfS63eqAmREl9jFVYoc9kkdA/XBG",
-	"sSaE2mK0BEZOE1YU1eJQEnTvOUL70c2WODiTvCS4J6pSJNabwhYgbYUSqSyiTr9E9TiXKyDQ3UZQLbEL",
-	"KF6ErdHu8pXQbFOKVGSQqKdubNBjLldfa5aYLpIeXOdSpNU0y/XGHNhIjmEdJDuXtXQ1rIWD/reSQzwf",
-	"Zq/WEoShYGFsKAP0n9dv30wOKyC3DDbp1Mu/YMkzrGB/8mG3EcnYfHbFXU6e84qb70gAP3kBRZ5OrmyR",
-	"pzFLyMFy8hL42smVrfhO5aHeU+2nEyhbFW6EJ9FoLaDk1LR+Zv5znjACInFnvRPJY5bwb+rau5c2PZD2",
-	"oUup0Z85wKY3cDCZP7ieWoPrgAHQe3EUy1yu9gN/mSfi+Y09+poP/29NQyopSOQG9uCoS4diKYwIkOqQ",
-	"kkfjUaEWEIUghwbwes5yja35L94H7fpvX0EP/vMb6Ctebb9d1CBYesIwcPiFXDKkpQGurb68zoa417Vp",
-	"wC8Z5VN63ByLa2arvhg+uuWaCi5nhKZAzUKYn6TLiapCBzWlUNgIcAWjUvDUu94HWAntS84rFOFxaksX",
-	"5VaUAiHms3GDxamSFWqxGI7y3hKVY6yPZ7Yyrb+lYfkwIH1rLTgprTyqYQDZ7x4lHNUWbv/xCfF90QxX",
-	"KL41Kg95SYLcbwMxwvuiCKiPoEhUFpPIBuWSa32oBxB7ROa4wYBmSzGPW2VfN2DegXhsmkAYo1biiZCK",
-	"lUqtLa5hXh41BrUdhr3cE0sx9pkMLmEB2vTTi52VcfvQ9TGO516z69I6oHeG1UJevP7bfxELcylRTdLK",
-	"fU26XHYumseNuIQwHuFhbPG8ynYnFAbnl46A4G3qQVrtW7dow3zFkJBPDmPs3nbWtxE2nKqLEUYd7hsi",
-	"LNIzhQhbqSrqtey/CXJpWHXJU2BhIByfTfrqGOyF4fXb7vRPMzgAZrTcb1/7a2/537+cKbne6fm+NbyP",
-	"tFYw5NwhQsITS6+oi4CcbSnBCNGIG4kCILuqtNVgMrERMrMyvF92C40FKnFXPg3ukdEFJClO3vOwVGyg",
-	"h8cVLG9DICd9Fw4HCtXw7MRcc6GYxjc5QQseIZO9LNX68t0ViVrm00togMYaFKCNiRhxORWlSHwiAH4D",
-	"HS2bxaXeKmqadxD4JAhhLoMWckBkEo2Qmu4jHZv/HOTHOBviD7+SMD7KZkF3WD3kV1eVe6mqB1/9ijAp",
-	"efbFP+kF5i8/udLvZuvAQkEGkdH1i1cvnn1g9v2xtZ1PjPLKLq9BicU7/seRFlKrUj/4w48j9v1fXrx/",
-	"0Xz6x/r09KFg56cRJfBeLaP7xbZrJ2xZs9YeuUhDzkpDyrNFvXOjFBrxLZkwlzvNwSMzBrzXz7mGwHoQ",
-	"8VooVuSTgOJ28PtCmPNtFK+eOjq/tU12v1pf9mHl9oT5bQDw5vxbu2pjluWLvPLwfcGdk0xPJhdYZXnN",
-	"d2wmwJxLvk6ba064lfeWcn6Eva9tEl0JDVquZrnUoqwgTJZQwW08DuAvYE6/NYX8DkQStUO2mBbUv8Lc",
-	"A8vLHZasHS+eA5hQ4h5L4CiAzGfu97GZfWUOhpozWRfFgJBgs+gHcvLthWv+/RAtC5jAqU2AICpv1oPU",
-	"MxIJAr5u63Inn5TGsh7IyczfNkyVDDyucPYfOc3+T5RibCRc1HnxavWXMUvgm4SlS6W0WVgbduMZydea",
-	"jNQ+WJf7gVVdq3ZJ6ftLka4gLpLNcsnLnQ8PIJAGs2dL8ZlnIs3XvIAJ0zPTpficNILBfvXyrV2E0cVo",
-	"U683Z4F7/GL0648jw65/HF2w87PJ4y/kKocIQrpULKM/cyfJXhQDr4fuDXA7/nULiT1+8IcQakCVPlUi",
-	"WF5U7n74FZZvdAGL91NnogfCYttquQOJ3mMHJKWy2aADS5AKXes2ht9iljXvuaMcZ3417wVnp8GHjsJL",
-	"6vhjt/1y+Icyx2DsY6Wpn8YjF2n8+L7o/Z4lnludnqDQG6UknIdJEmen+0s5fwnWJWjjrNnGwSZyGcva",
-	"fV9L7Q1kzl2RqjILoxwIo8SIKPnaPDc86KtPAoCK4X0lIzIU/3jFNqLMVTZm4jPhMoAAI4XIUJtIW+FY",
-	"e8ZyDPMxRHxVxTzAr8zFY0NbmmnZgBcO4WISoQgfsb/mT83FQueVab4DgFxzguBxEsEi5tt/M1MLrp2Z",
-	"5lFnyeqOkcNk+ek9s8Nb8rTQdoSr5kx+rvVgDfYSzsF8xhYed5EdHxPbpNJoEaPbW5C7EJEzsVMWEfyI",
-	"qGMXTxnz0FRm+IbndPlNySUzApzhAobhEDRYXjFI5BXBSOxF65iGIJ5xRO7cvqzNa8BfiITiQ9Ge42pj",
-	"9NVaeCutdwpCPyqxAYnYiPtsaw1/GHcuFWQwN+ikGyFi3sR0ZTR7davW7TsLdAxohm7YPatzI8pnZlnm",
-	"eRrNq4+XBH8XVAJP/eto3VI+K936dURQXyJ8vrLIUGpGoXkQZMDTtZhkas1zqZOeSi9yIcpNmceQca//",
-	"cnly/viJUX6io2wqBPFSL1rXIs6VLchzM1N+/amqLrQumPhs9G4ez5Xn676Ynedvrgkn01xKV+8CzHYP",
-	"Qh/OwarPc3Uk5pgUn6tpKaTY8mJPsLhFvIdIWoBB0K3Nc9Vd7IrY3UbVndWyEFq3dtMV3iFsYvfuYJFk",
-	"X5ncKZQ2GX73mleQOw1/R4tiPtX5QvaF6QU4aJ4+nr35cxSPZ1D+nCO5EOGMSNRSVWMy4WI0R9w8Oh1j",
-	"8x7ecOfw7i63ub3P4FpU9eY2xWEayWJg12gmgwEOUjR8CEX36YZrvVXlgcrjszovqpO8EeWNWEbWImMN",
-	"h7a9uLFKyAz818NX+QW9cXBxfWmxztTCfqOrTwEue2I4fv03REXuDRjdAyxGZe+C8knDCwJh8m48enYY",
-	"UjEU4res0gYNHRGvSYhaB09mLlcWcOyuGMedQR0R0FkFAYph6CZZGG3giFG/MHLF67yAZ2gkXojUKXi6",
-	"+v2hiMPgTrf0QSSnxR3ux34zG/HSzDgK6MtJL9kf9Rc7eeBf/PUIyukrHOenH735ICMl/psN5NzHm9d8",
-	"x1IljSjYJAxnqf7qV9POlyTOLateNFqIKiVR0LoNtMV8anpoSwHFD1MxtFxcdP/dY25VgiXo2/r7cMZf",
-	"o3Pz1hdryAruhve3aheHAf/x5M3l6xeTpM83PrbZTYnpgZwOQdvxkFIYddcPTA5bsFaGvBCtk1dvrl+8",
-	"/8Cu3nx4y6xPl/0RE5bGYKT8E/v75auPL67ZHwPv8JgREf5pRIVLRxulq0Up9MWDB76Y5/k3WM0TcAce",
-	"5Cq8ke0Ln4qIkf/AYY47Ey81qVeGydyfA/CWF0jPZRDHonadHPB6Wco2/+4Dnuo3qCGK1GEcqL6DYdGu",
-	"2yqyKLLjDijy+GMqG1R5VQwB3KArCZ4e26Htm4++D4Zj6xXclulUYhOD/DAnMWZ70vVigZiu8/xzVH/H",
-	"09ostRMAo/ggqki0ypJvNkJqBuJGrsGiA3xou9zdGk675Z4VMtMJWwse5q3Y/GxdqU2z+w5Ms0YZXUMa",
-	"ia6tyheJGyJZs1/UZIjuXznPfCbSvA9SRle0bnY0gP3p8x2nVsYpBciuI3KghGUXKCR/PCpVXcE3gJ8w",
-	"coBSrhGCSMHS3TVeskV+06zi3ecggJGGQOD7QuGaKEV3Cp2kiiqHjg1WO8gon+J+EuyPzpxvFV/iFVsr",
-	"XbEn6PoYkih/dI67T8gYiun1r89/dxTbkwiPGAAt4QNGNbp49PD8FHBQs1yvpvTlt08e4ZcUzoAIM+QJ",
-	"NV2AO2Gq5nOAaD0bjxZ8o2FFCx78AO2AJ3EKdDt6eJqN3Oep8zyeP/4OoY/NL7jKo7P/eDryX9iRnZ1+",
-	"8/CbR2ffnj9yB0a7fkiesjYSTDIdXYzOT8+fnJydn5w/+XD6zcXj7y4ef/eP/fXNFXhNwlcffzj99uL0",
-	"9OL09B+w4hwxSM69NkrhkRoBYEfod4imS9Fc9hESJnaPm75A38rQ3IdgT+O9oYZhnrM9A9ASFpHzfhoP",
-	"YXMFWYtsJhhnc7GlVFLNVNEG/8pd+Z0LG4wk+NoCRPkYG9PX15qdn7KCAFwQ/sQwfqtg/VELwZKFqKa1",
-	"2fLkT826AblmmdpK811ZS8zBgdycUhSCD05auB8LUAsvi6aNmSTMFza5i6XIHcvegJFDPQ9XtZtHvd3h",
-	"aasz60wZChzENzpezl3NKyHDlo3yDVA76xzwU+3pB0ooBdSd9T4+8ulxhieVLXkWevfW477sqYEDb7C5",
-	"e14Uxy7j6NVN1tntG6U2qY7ypXrG29NpyITvq88Al2XA4/3mUeLzHUE8dg6jezHIobMnXRKa/lp73hmV",
-	"feyl8huN8yCsALV8G2ABe911655uCr5rYM5CKHYDyX5QXpdpp99nAZnCtqat4QRmRMGkbsF0Q7nO2ZP7",
-	"02LspthlYpdBs8MyKRhlw7bUqqCZLdeOldkgax+2INZUpTiSj3FUqizKgz4xw39+iW3hFx9tUB8ka+gq",
-	"ah1NjDa48eWHcKEgJJpgeCy5oUA0YQnVGEkumpQHT9sKQFAllBJX2U5UULGI3/C8oIpF5h52xy3sBCzt",
-	"UPzcPEJJx7wUVhgJF9DLaGZ+MA9fAwV0V9flUUv7PmgXv7l2rePnd64Pu9ZBT3u9Eu9KNQOseRuFac3E",
-	"no4CeHpEGg6gJ8ytSGyr7ZUgl4aRue4Qv0kmHiui+OssuGS691jnkgkRJoDygvtiPLLPNIST5q3suRaJ",
-	"Gf2a0b3YtVHHuouRKQBqi1mVkoYRIPHiKE4YIScrzTqoCq0Ict6jEk3OH//DAmH6mHKn430TxpeL3X+e",
-	"/uP7s+3Vz2r3+vrR2fxvf/5zEGNulWhCx0bB4uxhJPj8AcRZfxn/fjiB/0L7x3ABv0+yfAvfmyNveKOm",
-	"7BJzIZr2qC64Hpyj/f8kiuG/pYXHMa17MfV0F6qbAtXmEmMmPvO0KnaujCRk0TvghQn7oOwnUqE2XCPg",
-	"AWjAJd8GqBlJDPUZoF2mce/L8MORekiYacYrHotCHQwrPLxbW6ZXAOrMNCfUmWjvdK21cqYTXiXRs+mI",
-	"99H5d4++e/LN+XcHgf1tihC2Nc0t0E13OGdtgTPIQPr44eXJt1Bst5HGf7a39+FLVhLczrTnFBxRDOoQ",
-	"JsuVJCQHBSEfvMCgQCOnr8QObFal2Ag+PAj6oxYlnaDdXUIy9p/RiH8rbhR5SQYvmBZLuE5J5FbuTkCp",
-	"DiuNzdE7szEXJa8aubHOnFLwdOX1C0iO2/nSIN0I4D2h2LdZm/GtRKz7RV9tRITS+Ygnf1Nkat/N3Ls9",
-	"Cb5B8hrtg4I4klxCoEehVavrQRozqIm94zGzXuaLpdCVFRCBAaC7a8w429TlArxrGV8bKgHjGjULRrXT",
-	"gUNBiiJnZutUVoQhpLvmDYs9bSQYq+kBAhFZ9KhUH3BOzmY8XdWbCXvByyIH8GqkekPHUPpPKlYouRAl",
-	"1kU+HB1jC3b44XdWtf+GfacotPuw3EphemUVFpsxN8dwmZXfLOKh+J3Qe7hvBh7aNf88sNU1yksHn4yl",
-	"veCIsA3sE+ezZ20NYR4siNtSj2y5TWyM6BhLKobg5qEDjAKrz05PT7suGhd13TZ4YbtUyTEwz8Dx5qxQ",
-	"W0ed8bt+z7X+Zf+aZO1kVaTW0cV3333XmYH7cV9ZrKbV/Dbg9bab/u30OS6NNGY8A1MoxPgtOP9sJPEP",
-	"UR3V+d7gMJyfTR47aj/7loj5/HzymKj1/AxyPjExsa8pczttzDxOG9lERGGURNh42fkAO+vdmFEUAheq",
-	"uFAOepQH7DmqqiQhKibKq9I6DJGJUwFPUMcICouKDE/YW0O4CS51YktUaErE8sm7EfRIF+fdnZqdTVhh",
-	"DdsaM3WbBLSQycaik9GTE7lv5ixxGwlI3FpUeA9jbilyYBoTZGhBWnVYlQONsDybsHdGv8H6+gkQQ2Ju",
-	"7oWorPmsOiJTNZ4i27kcYJ1ucUU4Uo7C/waTDPdIKjIZWOFxbpFoh8h8PeQIewC/JbSWRHyuzDxVWda5",
-	"XBTe1e0r83RF0H20AlCexGRi9bv6swQ/WLKgjECwGgf0sQn2BdP+DEWtc60JVj2G3nE48VhE8o4H7zMZ",
-	"huNeHq0sjZvT7DY8BVAjNKszsn/dW30BJGw783GDDzqu4ekz3JA9d0Y3WLYvFCUWXNIIIWlEhXTr5fe5",
-	"0rtI1ZVyPowPS9QpzZri8YXrP/kqsWllYEFp/FQJyWX1IDmiPDHcZfZjLAvXOYq7Sb9lUEagdIK903hY",
-	"Zh1VLnj97HwJyLLJw9MsASE8OU1syXJ07HZgZr/J4gmQoT+5u66W/0YGyPhM3QgKLcx/CWFgHp+evn6a",
-	"TGBULYdzZ1xn//E0PrB9WEdPHrWhjsYsmVKQ98nt0I2CeOaTn349Gz959OWruIv1bh5QVi1LVS8MoWFT",
-	"D5KmW7a7RgAxPCCR2R6RQ/HP6AExX5pppZVT86+DccSS4vbFwrpKkXGDLY4tTmX4m8VCwm4YeomrMLgJ",
-	"oJ+WHOrCh8VTN/8fe+/a3baRrAv/lV7a5yzP5NA0JcuO4/kkXzLjvR3bIymTs07Gr9AkmiRGYDfSDYhm",
-	"svzf39VV1ReQAAlKom7xfJhYJIi+VVdX1+V5tGjL35XqLFejGi9kjKfVlnC7PeNOZQogJm0eYcxJwlIh",
-	"Kc4fDYICoYwSU41HkgF1jVqKQ/WDtXMmvJFJerU0z61YL5Rz51ish27qsGqNOj6WyysH3mLhWuMUasCy",
-	"vi5iz1PQ7A2xcUxWQ0Bw7k2J+VTlvoC5zxJy0wQ0LOe3ITueHHNKCqYrKV28duk6C+4UsAzo+oLZbHv/",
-	"3nuWHu4fDg74cHQ4PODfPx/+8P3+D+kP+//e2+vtUVs+LfHMXp58/id+pKoy+iyQftpT6WDQ20u18tco",
-	"p9PDe6LPwovsFP+H9vXAhTXsH/vPoj9dwtHzZ8+ePvf51oaeMqXSfBKlhh6+ePb9c6hBjsXrKVzv7YFU",
-	"6/mzkHDqX+s+wBfbq19IQq03drB/+P3hi6fPD1/Q1/U24eQGM3Hv5a8BmpGPwKhzyeiE3bM3sPbRSIFU",
-	"hbLXygWCH/S6zKdCno2r3F60f1fSTg/852UTvpgX8VU/o/GHIxoTAKSM4VHj00QgUEplzhcCouUO76Kh",
-	"tnk39cBfa3tu7cUG1MrPztu9IsFd0vBaMv38gl3hHW6TtCUM1qXgOvMUl4+PSw3Bbc9mfFkVyG7rF2af",
-	"YmRtaafgcz46NxR/8mII3F0wBzEVCRC8+aTpMSs1H4+XbrubMTJaqYXqmqUJGxP1TBfJO4FHv0aaaAtp",
-	"jfZ1l9/9MhXyR/v0V7f/16Y2u0k+F6KAD+xvaNHsJEeoHZ0K0pb31tI2aZK75cmu74qmPdBzCg7XIJ6j",
-	"XtBtbrqDmgjCSkqp3Qa5jkwmsmYun8kUS89aFAqrObnBeI1Vnz4Zu0dxsqyGRYE5/6rBhopS+sgedcdo",
-	"t6y9f0JHPgn9AX/t/37tXhOGRZ6J5ewsGIuVwGX1g5u/PpIl022dbbJkitQNiWWjYeXE3HhmvHaGuttS",
-	"tTwAb+V8v+misv5UOaFvkNnbtcjBITbOMymuo/VwHjVn7+BZ7QhFCM8JMlRFzhe1igLvcjggN0JEyv78",
-	"sM3dsf5Yql164usnXtcvO/Rmf8ZTu0+eHmA0asSNaMRwTh4nPaR+gUuFi2DBk5dzdvDHv3/+Fd0djz//",
-	"cdB7ut/s7Vg5p1rYPAJZHcWB8xzTelFcesz5KIkWk3E2rLQ9YVdcR739wWDQaTEvc0Re+3F36g41otoH",
-	"vAlTw6R6ZPAJwFHCb9SEwucB0UwqKZZGffDsWdO5uM65Q4dCg3MnPvebsnLIRupR9lxgHwrbLVCm19Au",
-	"4cLtrs5VCZaTFuBTdanlYJCNOSLZScZr5WB9Zpt3t+se1UhnuXDPYa2YKxLz3OfoPcfWe+gigX47oNIo",
-	"YlND3Wko8jtromF4BcO1t/o8R79ewUfnAAtuG4jku6NRHN0Gu7dVqku0tHSWdClBdHfQ1j1uhTTqScTg",
-	"Q7+FQkBrfUPmXXeWo/jG29765aa8fnVuZyO6zCSHG/hq9gFtD0IiQqNjCkE2uPB2bsFd61dbWOIg7qGM",
-	"B+arkWA8txtlMkWSYdxLU6g2GKlisWUf2i6ImISM2yypGdKJ04nLdMklP+9a6hnbKp1SnNZeZgGXwfHb",
-	"qTnXKUsimwRR92eCm0pbm6NWOMsnqs9Wpp00jiKcny5dXDY/ts3kqN9/orvP8r3HS8/yvKwsan0TLu2a",
-	"XlCRsQoLKiPaCe3XDH+Stt40OLPnMpp+oFKQnWEpBkVJZ3YXGSBrUFIQ2D9L7DFLJ5i/i5QIIcSSGbz5",
-	"zFsAiTM24XBGtIoa2yHdAm1Xzqgm0FF/dbyvuEEfmf+H73IfvNGq+Ohe6T48plfbOVNFNnovLkS+ekv0",
-	"st0hISwVohB6/e0ut82AXhhNszzVoqX6LnfdWd3/0hdZZgbf1xxsjFJpl5wGpsxmkFmoeSlic5JjwcxQ",
-	"5Gq+9P4O429XoPEMYPgYNeOytmqei7B/bL/W526tkMW3j6hVWwwbQ9+hlXphp72iU40AvB+DPhvqHhri",
-	"cnY74txUEHeFC3KECb1msZd0FspOqJoguYwWqFFz+F1w5ehTtKG6x566e1Ki1JaVjt6lhKxtcUzasTth",
-	"yKeQL9SQXpvbC21LKJhLMydx7jSkIwieHsGvNiO4U8uhmcbOa9QY62PcDXHc8Th2wrRASk8qvZ5uuZPi",
-	"XtGxWDPmMsA8+85wAeq3Ec/uPJNpjLJkLcAzPofcf6nOgGQyKxd7hECCyJD0h7GKzX2Bvk+ecz1zKEru",
-	"Q/vc2UhJU81gRw8rszhzAqQFWSsRa+YZ3H7jDyhDrbcXwUKfESxVkVeTTJ5VciqsObsA62Sm9OLMXhib",
-	"UGc/97ZA6jpi0d8umsBzoUs70W/lJM/MdIsElSO5YAoOFkJYrr0zKviVDGaTvXsDOf4wSqSLXuMUbwM5",
-	"qMkmAqbX6+xpRFh7bQoxsrNsVbo1fVqBEIy9N1j5iERopLMyGwEuuUtxA8iwbNQMGtaST+mLRLUolC59",
-	"bTOmVaaixLGAGwvxErqn3q050vwk4bGm9OrZuJGcxHcdOoxDT6OqLewuIJkIDD9BLm/BTYnrYFxUs/uQ",
-	"HHvWhlHZxzrAjVqtEK1u2B49nyXotNga7Wna1OdaS2XU5MjucG3a8rgnBd9EidHJ3RB4rIcL7/EIZmlH",
-	"87Oj9wF2aqku386V75Qud8Yt4IYLYb29Jhnxfsa4lgBXrqlsIILssgcOyBIv+AiUz/eDF8+f//B88PRF",
-	"bw8hp+AlDhjNlWI+7+0RDBWlVeDpt1c6l2gck/na8y+IocrCC/zPjUuXq+enfo4ernVmgP+jroYYEPx5",
-	"ttwn+hvn3aEc2jVByo5wY/rBvdaNQo+m2QUsf+NIXOsOZK3WvB/T8t++ecpNCu0/W2o/TAMSfT97+vzF",
-	"94Mf9g8giQdO6PoqDpoW72Dww/f7zw62WrnmmffZK9tMO0WU1g78MB611S9pldtp9yOnMXxdA1RnHw55",
-	"RisPHOytUte10ASd+OR7PH3I8uukFD+oVPzcVpO5dZ4F1wK89+CQQWJy56CnhGs82sHFUrmr9CXBSpx+",
-	"cr1sVjlC411hufwKMfJ/DVzF9poAADIaXug+AoPXQV+k4uLJ//rDHbxfn/yXW3LtdgAgb6xyDl4POB2m",
-	"f2cTCcWVgFtEQRc2VOniKqAVnjNgnbC8z0x5DA8umR+zTLr41P4mS8P/zjW6ft2OgNOl4T65YU5JOK3h",
-	"HAXZsKC150xgN3tTbhiVrDoniTWC7Y+vMqkERnTmOSDWTS6hCn2AZ6+HuqzefvTK9VP+Gibpqt6VaOtd",
-	"Mh2lHsUM7/tE6mrpk1UJaSNXjv18y0BKnkOIhMewvySz38qyDygGfJQnf212/13f7FyqGJ7udgQKCvHW",
-	"ou6q3Fp8fZJ1m92O8xP44vrdjUp8dyDAbpNID+KwsrptNBLgKtvszkJ+BXy4qfF/8TxLeXPVw62zzSA1",
-	"bVPIHom7Ai5EBOd3VdhM22ilxVkg918n4GH+AmuqQ2Fp5tJ4GxG5ARH2CbxqraOlAaPamKaZ+dfu5gU9",
-	"VmfzLM9NkzOJilfQHLJPwSFOK5XVwr8NoEYwB5siLIKZ9rm6FONOS33oaVxUd3WgOe/ko2EuiciKzC1N",
-	"doQzR+vut8b6LX3kRXgNRj8EN/xCudAPS1KtiuWAIgY7IauKJWlmyKORIEBI+ADDlwFmjCVozSUISuAQ",
-	"DyGbxhrKLk/Ledps23gfphfaJYA3dIw+hjl4g6+KPohfGj5+R6+vTeB15KpGGvby+arhJS65c6lEdMdK",
-	"6zTCtHNEQJx90qpUw2rstiXw1Rd8dG4fy4zPfLsOxrGVAm7EdQN++p79Y1aZkonfKp6jzWC1BgUMCl5O",
-	"r43QZb0ePKbwPF+rD/vso7XM5pkR5BZ3j8P+0DyDd0h0mjaozO7zt51mXUHgMjivy3bPksd5owrFamSC",
-	"ciBfsRhnX1CO0DcB+oDLBZtZ9QDj2KIOeX0hclOQL1LIG2zy+hb+BUlz28GxYAF0VZTrjHIecpII1pXN",
-	"HQwCHtSlt4Op6B+i5w4j1qEiRFmK6yv/LwF5tcxY63D+taiTXrxwXBcd47QxUUiLP2Y9KsxsBTBiecqC",
-	"o0YqiGcl0Leko7HTfDN5ja8eO1x/ey2hu3V3LCcaHbWxquyRBK7SWbkAy9DFU2eZtDeFprhbRJH5yOCu",
-	"Bi4GCgv2PIcCN9Oh4jqtBdpgXUBSuIHIJXVoWpYAewpXxRFvNiWOJDv69I6di8Ujw969wZIiYGvzrdrv",
-	"t2kP+XAaLEz4gpXq3Gr8jkMSXENottbGV2CGH6uGIntDdf2205CaLOas0Gqi+cxQvrnE5DeX3o1sZzD5",
-	"pseGXJpevegZpwQJunoeQRrDYT0mLnwp1kyUGgByMlMqveizt5C76Lw3I3WBDI9LpSVUiSIuhKacYeQA",
-	"QjPtFNn5jP0BJNQ7DywblXliu+0H3P+3/Lc8pRUDXBp9IVIU81Kx47cnp/DVxVOYCcS1NW79DfsLVsS8",
-	"/emfbMTzHKtmSHLMX5vEAVW+F17Tvqo4cVKIFMpWRlqkQpYZz01Mlv3IAGidVjkzanQuShjSd+ytvfNY",
-	"FY1wEsgSjUSYOaWvZ7iVM41o1YnV/7h5H9uHKDd7XGnQ3vYj7xJYwCxmJf3O2sKPKRkj6bMQFreTIjSb",
-	"iNKww8HTvu1Z2D+EweFgadxTdFNcCtpi0zJUlM1IPPoMEeG5ezAyw1wIHlqDY91aT0xJAV15q7XSFKAF",
-	"Al6VLljyx7/3RioV/957yfr9fo/921mK9MnXxMkYZrWbkg/zUE7orUYMwOOYvUjDKBz6nlEzgYX/NHbP",
-	"UeHsFI7gP3YaCq75TNgB5kqd47lXiDwXzrYK5yRSgmvhPcrzgJmPRg8sliHEWNtxuCNnqErJA538gl7F",
-	"hE0Bs9surENyg2Ekf397mlCic1lpKVLHQgMeqyEfnSMkvEfbx9HU+ua5G91pL9IM8ih8mcUsw2XiTqdE",
-	"JSRLiOVJz88kzDv4tMENcG41lc5SrCSCCJjpkRmGuqimwUAkuAS3T88Z1TgNLLEfJpQfFwCaWCJKPkn6",
-	"7EQA5nfdKQQR3ymigGpCWURUI0ocsbOTjZlUIIQiN4KyNO1vUlBs8GL7yg9KCnzvS/YdvhqgGoFip/6+",
-	"rAww/ID/T7I7FaNzL7HUMbsqdtaBu84d+fWavrowQ1c9Bcw++yl7BQGi/efWPHKyHGmhBmWGUuUfwXoh",
-	"ieoD4nSwZU1QNjP+5bFtOIlAntkR0hRp7FJNBo4wVEApd4ZMfbeXEjSeAA6i4BPhAMYAJNSeA4mvKEHU",
-	"VuN/0iO4DnrMI5ZCq6feA22C4Pzfx1S6+PgT13b0CXlao0hbmqVxQTOKphbOzA3lLhqYLPvsXcwbYAQ6",
-	"JuxAk2NR6sXjo3EpbGdJE3ob3BM6zLg+FylyNS0E4m0hKm8tlIJa2SNtU/N1gbDPKF84iOvwbPCUZdKU",
-	"ggPS1uHgsF7v448Ur4bp14A1lAu6JrV1mXrg9taY7JG6jVLb23YcI+eQoaCAklQ2ASB2wOQAnYMCJjgo",
-	"rYIjuJ5160osGt6D3lytDqQkGjQtIlFlko3tyUR6DAb1npeBLAvhhXiakgrts9cOdsgea6hMnXp1V9qF",
-	"K8ay5wIqRF7S0RDSTnqhCMIeqIwPsd6Kgg2lkLVuvZPgXUCliZoPDpyev73blYOTP2WcfVdids53KMlk",
-	"8tkvMOvou/6/JYTkR0KamID3qOCjqXh80B9EVKZ7750thyQp1gAgQO3+AJ9UhZC8yPZe7j3tD/pP0Qky",
-	"hSvFEz6CsMekCZv3GJeYJBCW8xGJjOc1IwFqZurI4qg5WpkAfT2X7Oj1e6CeQYMadqjhC0MF1fjW4KWe",
-	"Isu0gEQva9x79fgu3Xu593dRYoDp2HNjojzCGA8GgwjWHS5SwSZ98h+DV5rgI9mcjEuB4a+NiarQ976d",
-	"98PBftv7fAef/Cx5VU6Vzn4XKf7o6eYf/aj0MEtTgZhHpprNuF7gRGC+Y7S77cWHT8AjSlG4z+jZSPmo",
-	"9AkfS6bu3su9i0xQxnHRlL0FN3gTyQCUD9irEkmgK473wQfEPwYzmXjJAxJCJA4n9Vx+T1cfwKPsZvWI",
-	"UwEhyvUjx8ICMfMnQWlvL+AWrCMcjSqtrTb1PZbK/RsOrzRFBiWzkCX/woARGcMYBeah2DMF6sI/vLR6",
-	"0hCxdl06P1Ur0glnwyuVLnYhmBTT/lp3PixB3e9yZ7g8hnUbBBcRvEC0Vwabxf4XrdDrdyM7y/7ih82/",
-	"QG9vurQTj7ESekl3dtiXzpjbe/nD4dPv918cNu1NuC5Di1aBP+F5fhblnpIyX9GRr9VspiQ1tkNRqLXT",
-	"IgTWGnAagsr3iUfuVhUnGMb2lhmbR2Dn5TkL2aHXo1BX1MTKAl2/nlhdm5tTEauZTmuEAzB5/yQK4kpS",
-	"t1YzpHpxpivM61BNpI6v7bXXrOAx+lp8V1+LQWAIeDWmsQdnDyF8o1tn+THH3jASsswXUZp5qfrsA2E+",
-	"Zv6Sv3qYvtGL40re1HmKrVE5++2cqNiFpp0CEfw5YCYDXrLM7vZWOdz8iw+q/FFVcnmvnEzVnM2nikab",
-	"K+NM3JZdwasUEAulvcLurTlWN6hslD2FrzB8LAK2NGwvrfJ8yEfn7fuLzGSEHCBQfUHcIM7UXLacG21g",
-	"Asgn8GHtMd5KdBkaVd9ipWK+djYAptb30rHK81d8dH6j1umxm7Jv9ulN76krnldlpSXCn6H4drpkrj2d",
-	"Kh/LzAWSti4pe/g8yh/t7Xk/JWa0N40kPGIbOfNJ2F8/3ynbhniFvknXwq/0iu8CAz4gJi2KPoqzQRq4",
-	"VheZ1aGIqdcqgb3WS9I9k7Z1YvYwjYEmH9d1yEnH21usu0yr6xSCzU4WIAaI8bNGU99Vu0AISlhrbqx0",
-	"dDNYuglEqJMNv1hy1Do/rXOw9V30x8fApACvdBQeQPcYL315VX2TvM/M2l2yJIyQOeC8eGFKlCx5BgiD",
-	"E6k05CJwgzVS9me/VUIvQunbb3txFluMjPfs2dMmlLiNmxVDVnsdnkTwvxvaz1jwsbqnP0qB4TZXixAT",
-	"0bhZvasbvrZ/32PscXUD447a9f5tcWe/zTAjL88pUBXsP+bQCdmpL5RRY8rnwJQV5G13l1YWWZGAGTsP",
-	"1f4YFaTgWbg0m0an96LJ3x1HxWJMRW5cGkU/jrLzlQh54ra86w1EmJeLwXqUmj0WBGYLpIymbPRv19TB",
-	"Li4QKxVbd9l1ZfCy9oCdV68xuQKgyIIb61o3dLiwv3j64sXzwYsO9wm6P7cfy6fhgARMbhO2zsHAXb8x",
-	"uDm26oIimLgFIZ+i+TgMl8t/uS7cyFXWt9YijW5EEWaoyDTEw0yPSTGPEJZu9zDwPXV4MdcYwVwWjyd/",
-	"0L++bgx9c3cGOF+NL3hzZNRrItG0OpsspJDSHE2EN4QKXk6DHXThX1nXfTXryAEx7zeUKH6+SbncIJYP",
-	"935iD1EnMbsSaKv62jXdz2CXzKeK5WrCMhLcj4WQ794wQlP3bkTnREQWEv8x5N2mLRoPm9+lNLls91bt",
-	"RqlMwQ6ObOAbUmSUpI/oCiE9/9fP9l5BSey/fgaK1wYDOEp6huVB7Qx5xXURgdSsZodGZNc2OqB/5FlO",
-	"rz8c/OBScuCaB9mPeNo5kACVC0xwQPRsQp4PeNWlUkzlUPAh5FjpkcNxqksI2gewgjsyCD+IuReQbsbg",
-	"YbM5ADMx58Zxez8ke+0y0vna580G8XSY9SByXQUzts1AWTwJaCJ1p2/zojwyWOxhgJGUE8gwW5Jnl5QL",
-	"3UygIZemr6KLURiFF3N6uCHECB1zwrv+6I6K58J0tZzdMRpI6+G97Mj4vLUc1/3KD8VTfBlRJqdyTZSv",
-	"RXyf4DN/NLsSTp2EuVRakt0epjkSMwyJOOjgTE5I1lfkO9bXWXRdgT451b1WP8NxsirlJwLP8GPc03dB",
-	"zK//lLCD28ZhcLhmNec8Skv4E8dsLnWoYC66170YB7/iriyys3OxaDeBT6AE0UQFoFB53GbQFtn/2Lft",
-	"0qKlJlrMWTuY2Jp99+Ye2bK+APCGDdlzsViyYzcYq4bq9oCjq8hGptV6hdXaofmK77/pNAhoFbfGGkH8",
-	"ZhE3WcS1Kk0vSldRXk/+yNKvm1MgvCyuPabfvXGHNHW05YTO0t2YoE5u7r4FenWLkmZ427WH0pvRtLmA",
-	"H2HNsIAIvdNWxgC3q8kuXKvoEJtgvlnZ/Vyk/C4I2A6SzmBM12D+eX34zfq7ivV3+V2zojE7XsA8HR3P",
-	"c7cTvNmAXoKlOxrGbu2Chw2IOwdSLHkEFkAor5RtCTnPvsp229265o4GQtzlkna/Nue3m9ldvpldZZ9i",
-	"6nWHklIhS52JGFQT9inBRS2FJzH3Qk2cE8SAS0JG1G5LsAkEcZpD6TY2CnRac1lvOKRSoyiLlC1E2XJH",
-	"hLFtnRZof3XGR2W3dCP/OEJNdXy+5NpOeOfnsVi9+/OA7d35aaRR6Pw4Mk10n5txKbbJ3OqeDLbT6Kjt",
-	"+1sUvU0ZXiSh9yKf61hwzGGCxbF7NFYbsGM66Ywn4kuh9GbVYXVEg+pA1BFSHcvcUfWt/BYa+raZ79Jm",
-	"3m7nfXks09Xd141Oy23DRQMUZ6M7hIStB1H9AkBYXDIgYQfhb4ZUDm+suSRHlKopqTReMmjkXmxp3CD1",
-	"TW0HAVDF7+2QLrHFy+mTUhCUaqOD77giw8A+K2RpF1sh45fSqdA9BBCAKQYsXLOcSO3wZ2JCS/bBVUYx",
-	"D0wLMGKh2NBXIfbZG17yITeE2Ca+lEJLngMKWmYbJFi1YIL8VgHtnZ0dhIPRgucYzFlVPKfClO/BDtuN",
-	"UQ3vPr2FUkXfcHtipF0Plw8DwB61VQ6IW7i0Kynyd3jbXMbstnPFOKEZQhIwYLt1KmocKZ4LA1DQ21Us",
-	"DvnovCrW1SoCCBjjDJ9098ka4NVLNhMlT3nJe1YZGsDmK32dcOz/B5480wscoECGjpwzEaGty4HGx22j",
-	"czFkU6UihDJMTcrkORVLYCjHkPnvUYmhUNJq29G5VPNcpJN6cYTLeF6BT0pFnl0ITcY/6HaaA1eoQIiW",
-	"6AeAhCmW2WGPKi3yhYcaoV+N4f4fsrMDQBI3bCgmlezZ5eemhCOCEL2gfoNXJoLOC2zHCKcF0aE+O8bC",
-	"T2f1CAIOjHEdXXFo0hbgeIXisMGtcAQIj0EmMBGcu6JxKwh2yRqZcbBOJQaKa8D7IqgkZHpI+YxPIMkd",
-	"6mIaB8QeP4a6F/opygAqc0RxrCHgNlWTFNj2Xh0ZGekfXfbdMj693cz1mfmHmrNc2VYVm/OM6nQk46ki",
-	"OsUAE+sxaoeinFuBIzj+LCBJtfTVvrm5o88HAH+MuZ5PnxP68XWlfqpRKcrHxIxVOwg8dO4wkxy6uuwz",
-	"ajwAUH4eSjCpt/cMW7iW8/NHhG5vmrqjADBHO5BoLAtlTDbMBaPSqpmaCVn2WGUqnucLNhSgSiLHI4DD",
-	"LRdeqrnMFU8d/fjQKQV3AtF+3WjgDbk0mwNZr/jGnKpfXK3Y0O4lR1Gj2vYHsSe0OzTXzfsrLk/t7xt2",
-	"92mA3Xv3pudLrHrs3SfG01Rb00RppqHgpqVvSLmyIVd7DZtU58ibnSp77uXZ+O4H3qLkgTEeLPKyRSIA",
-	"BOindY01FAp+2/2RVoKXUAnFl8K+DpGZvYcS+AYCrP2RLymZKoByLdlMmZLtDwa9wWAA7232J77icmP9",
-	"JJCnQtccwbyVkg274crSH7Uq62Tq17UnWqs5n/c2caytLzGFBnpkdXGD57C7VirdVnkKFgiX8VDIkTzk",
-	"UgIzv5yEutU/aaEqSOwG5yXCjYY8JuAKsTsII9m3WGg0xP228wLTxtvVUZri1UpGdXOoeZQUITkZ3ApL",
-	"c8Z+lnl2LliCKTlnKJIAxBshsgMFyggwR2tMPGgeOLqEiHe4+Vaww5T9V1zetGviFZcbSjbtimQPGmvs",
-	"FZcbYMQucdJ2hU5C6xCv8Z3igu7KTwhkeLOM3AqOR8FeDzNTnpGUK20SH+qjJ0tetlRsvqIO7VLyqIk2",
-	"sfPY67dYv7SayOlmFzS5nyR/G/BzfbkkTtQxoAfh3S2g6gQqjc4aj1QRLtmxW4Ty6bWYKXtH0uo8vICc",
-	"LpmJU0aRFQr8ypURrXoQ+rdDVYjv76QN969ZJteL5EPN/VxJ6KTxrhFv53IlGdjbdAfG/bIhzvHahSGa",
-	"JDeg2QcoeM/lErkw0UMYs+0hyBsIvm3fRzWMC3UgNZu33zGTIoAh+w2Jp4DVR8lj+6YkUE/F3AlpZspK",
-	"D6PfPjLODdwc+tjplsKX30bwI7R8THHYFlw5+NZNdynuNkDTpXfXqWg4SbbYawGzsXmnNQU2aN/9sbG4",
-	"EL1Q0fmD1HwUdMoMS3iRJdZAT4q8mmQyqfGn4haCQEXEsIphDZ6yXJT2ImZ3NM9kL7LprSHCEoJv9DwZ",
-	"HlqCMqbhCup65jj57GnljiyvlZtrFv0G2y6nwRtQZ23IZW1up3BePMyqw5XE781ivAlwrt3u9fsl+KAg",
-	"NmVcRMpxuUGEg5vzJkH4uyh3JgWDGzVD+vcMj25LdbclPtVxnMrc1FSzJnMoThEnb5/9c1l/aaDiRKq3",
-	"PvsFQokrpEroXSD7PTIYiMmmrbLgOqVxV1YD9vR27IYutvi33OZm3PRLWhgdrfmR0GU2hpzgbo6L6Aeo",
-	"wyGh5fT9SeA6dMkvYNzDnmt0xdnb+Ou4+R2K4Ynd9rrWWotIxhMC7gqV3gF3he19rWtdg5cxmk78+yda",
-	"5Iqn7Re4I++VwifJ2xQvP+UvHIWVR/UMnyPZH5GthzqT6PcNWN3Q0nqZaLHSastGMOL2ZTdtrV1hy7tZ",
-	"vtQ61z2RkDqSE6d785Z2eYiFVmmFTib/q3rNQR9ZRfGqDnmABFniU7roXu4Qf+qZjSski0491LhRJ7wU",
-	"c76wNiAPJ7BU7rINDxF7m1SQeiRSSkFkb10KY9S0/Q3uGxRFMCWJ5ExzmaqZD+1h/mRWihlYn8LUmeq8",
-	"M4BLM0dEiFXWGT/hm5Bip4K9e+NLtCCb196IJlpVxVK1BgHf2gbFlyJXqfCu6KaonDnPilpgriOh+Cov",
-	"tSkXIFRjpWe7tZHDvK31J/TYnNjEAaa0jEGAEcqJp/cj6xgG7EfTNAxw/oZdGSmAU6TUMx00/QpP0jJq",
-	"BNejqTAN3CV2n6nxGBL23Gfhrsa984u9WjDK0op4KSHG5F393g3XVPVne/Dax2u2M5x/6xIpBn9Elwd9",
-	"pUBDeoCbghp8LOQIBDzi5u0YQcRsGStv6sbKOq12KAT127qUFWf0RGunDjv06MixOZYKFtsudSahQAB5",
-	"MF0qu9Iswf6eZWnS1iv7is7pHCgxH+37719igRP3DbkFPnj9IGluYOM3RGrd5GyPEknveoIVSKbdpo0D",
-	"bsCfii7LqZqzGZdhs2eQFOXCFxwJOV3ys8EBjDOApmZpNh4LIFiUAHHai4suHI2zS3Q+HPwQAnY+6RqR",
-	"M8uK5/SOVXV5NCo/yqAtd0KaBm8/oiqum/USxG2/UbLVX6CqcqTuLgT85Z0E1z6L4ZLROJFOiG03GoS4",
-	"roVq+/cIwN65ZNxHpuO907ahN+ZeNPsttqKuEjk5Ql7+uuePHduj3/Y+1xTFH/7bLuDIy2evS6KrW0mB",
-	"aZy3BwjtTQGe3t5V6Hp8EyfUG1HyLG/1kMAz98lzzanPbcK5dd5P0+kTCdUTCJ51cqdREe9ytC3z1ToL",
-	"NKYgOLKgoJv92hcTrZEy8IFfRdQ2W02lKnYrkTiGFlGE2ufarEXT8hCtJ3AJOnF+tBKlbdW+zVV1W2W3",
-	"Ncl5jdFjXUj6GILCoBujn4Q8EOflAR93ULhQLxVrWSiMM9VoJERqXK6T+zEWu9mvp7VmGqI20vMGXl0f",
-	"N1ZVYOJ8D8iz8bA9q01WQiQaCCzddC3CN6wvrAgXt8PBDxtzyjuHvN2Ees8X4v8sUbg8zB0WicbGc2Nd",
-	"Jcaa/OglHhy15Q5wDLJ4uYBdYA0wlBfM+QOve4PT5fqE/vPOcgZrtKBXwk2K9cIK/9C3QOMiloiNst4l",
-	"rrj5wJg7YMBNQacRL8rKs73RaVfw0TlUJzuml4IvcsVT0wsnCZoE7paPKUhPBy1cUphyQgb8krZTbCii",
-	"jQgl0yEQEhPrQCbiwWDg+tdnR1Qd9fTA+xRGXNoXwgSIAPW+skd/sQ/c7UvCJxxmm1FGs+CWENg2xlwv",
-	"A9bci6jcL1gPtyKCOzK0GtL+QhL44/UZt0E2VSHg4nr6+lOcQw4RtFwZAQ4uyqSN6MgN3G2NYiMtUiHL",
-	"jOemKRa1mvN6LPhoyodZnpW7whKOm7iN/Neo/aw9ecBlv8qQAHEvolKQzhoHpZwSlkwjjgnFUtvC0d2z",
-	"TtpFXOnNGShKCqbVHBCK/M8I6iYVffZaVRKyU03JdRk4Cf2zdgtDzis+AaWfSAMKa9WYoxK6t0vPS2il",
-	"ze/in4jLac4zmfYwd9ZPwy2mq6xDNblEomBdPJ78YUf7lVKgu/n7yU0ZauyjeivbM4J3MYyPtDLICmQF",
-	"Y9vynKFg9pceZOlYFIID6UXwlbqLa5t/3w109eBvgDi1U3FpTADf1P9keANax4bhFwDnxC3xI+NTtpO5",
-	"GJ7Zz5IWPNa7wpXhx71NnONwrWQBFA8WX367U8Cdwu6fHjOlKuz1dUTAyEGMrjF7sU01pIKnZ1Sp0MkP",
-	"G5CaxAXY60rbgybQ1LoKJrMwpZixNEsxJwiQg+j+4TXLkq3LjjC2O+MLvFwg76Z7v2QJBJ8T59By15pN",
-	"jJxvBE/f0yAvn3sMiqRLKH0pW/meQZPGk7UhAB/XuTxgP3I8zA578krO4y4b9UnwHjef566wqVaHVAg9",
-	"43bY+aKpIvbQbipp7UY6zd69IUIq01ZhdLvbakcnXxjUCcRJbyHKH7oAZno7iGK0upDKW6+7+pMfr1Sl",
-	"teXm7eS2W4miY/ic57kLoHfaxlqUetG+i3+CSFBtlckHLiD3cOXChvE8dlSHQIR8yf+gcw6cGWwoRmoG",
-	"QSYp5nEDW+oFrCeKiumhAy68pJWa4Q0gz+m3s56D33H3Bfss3JxFivQK2UwwOA7tOMaVhpu2e9rurkxW",
-	"EQIEBXohl042sSYc2zn+pqjujqKyphpGY79lJ20L/3eiZkuzOVJVnhJyKU2rq/KLEyDyDDzJS4UUpV7c",
-	"jnok2Ncutdk1tCKfwBCXYQdAAl9BDVXjMZLzUclywQ1ycasxSzAImMBURam3qCxxWJDIuFzaMFJynGmM",
-	"oEDXMyV7dVDXzLBng6foZAJI0uA2A/WqQKWhY8XFi6Uv+sbqoVU8XK8CMTyiwWvSXvz9hmZ4W21HK3NG",
-	"QfUO2s79ws32zm8n0ByOsjFt760vyIHTxU2sPV1WBOleOJ29IVPHSo4LHqC4aHOsfePtfrmNOuxSAPSt",
-	"hLuxf4qv4JuJNW9VLu9AlhaN/ye3hi0nZuRl4TrPlqOBd1te6c7cUVq3yCCkdz5xbp9ODiuAzAjV7YZw",
-	"wuhdSS8GE3Mv7rNjwVPEkBazSPt7fqTZWvF2m+KbmP/ZxLxJmlpE/zrcRam4yEbirDLkvm2zpkK+yBIQ",
-	"ZK1yLVeTiT0pJYNEIKrdAqsFkPYI1N+UnPjyjGJpjcC8zr+BiO8Jduos7mtCxzLw37XbMPYHPyMj9Lb7",
-	"yLcVrm3NNPkQmlG6XoPXlGe4MTRzTUmFLdz9D8yx6jF0cKkaiL+3QWPdBmXnTWgQrRYHA0hxTsLViSIa",
-	"GAg3LLETduaEhi4P8BkKj71AQP4HJaGTrT7jEmgMpkILqpgOb3UA7q4Gv/lUcRvB7GInQOFk6SVvpV4S",
-	"ijejqwthXbu5kwidjJ1fs3HaY5gbMJxhh7YANV8j8nJDAirmyYnc3hFdghuh6OD91pAYDRcMPVYwhb7C",
-	"Be+hITcuMy5Jtc9+aSydx32T9uIGkesD6YDJfYat0sUyulHaVrF/CTWUhHdjl9F6cZE2K6KwhkPBzFTp",
-	"EjKxM3/PhMSQsZhTi3CBwtwncsVR5mAixZcy6mmfJaUqeZ6QcNB54gWztcYVapHjtROymtldz6V9zM+K",
-	"3Sg4QqsD6stpdYL92eMLjrgF9vfRJjqCV0UfvI7eGn380TVw7wpoY42xIYYHC9uCO3svDLCgzW8NzTvO",
-	"gAEPEsQjnFccdEJbJO0oTa/VztmZs9n18ROdj1dKCfE2Dk/TB4ore5SmO7ZuGqHhXjcb9D5eUmhxkanK",
-	"BPxAa86HM6qRd7ph9f8skuqn6Rv22gpCiyeL9pMERTm7k/nlK2/nRIhgM2USYgCmFMUqajJBd1FBN4Pz",
-	"05PEZ9aqioz/CKk1uvTXeArZz/Jcqrl01wstmDnPikKkFLSoHRuGj6GcAn37UME34+cCk3mFLPXChXM8",
-	"D+fmq7O5Dzv1AxhpNx689HO0JprwIYp8owThSQ6lZDOlxYM8vOh2DoAFN2JhtW3wLWigcXVq/jfSSlNu",
-	"phBLM4wjQSKcjkk2sy9fckxhoqJpI4re8V381FE4Iq9ea80rsu41MgHujczFXs/fm/Av2BrbXpR+hFZe",
-	"n/yrdi3CT//75OMHezG6ZR5BO1f3iUW5y2YivzDP53xhNlSI2Nv3zGvLle2DEt4tUKIrKTENHzCChSwZ",
-	"/bwWBdzkonpHTd6I5naNtUiH6z/Bk95WZd3qrTXzk3TNV4LW6+lQpQtwz7DXJ/9iSiN9N6gau7qOpY79",
-	"PXvVZ0dDdSHY80P2U/aKQFxENpmWU/ssBNLFTOkFJmr1AkEFYEVhToOQkMtlPCntI8NM9rsAktPCWkL4",
-	"DnQs4u73yQ5CjhSE39DIKvFmgkUVQA0D/QbcKKi2wwXtLVN54yzjRdyeZFAdPkX+daG1q9PAx9ANpivp",
-	"4TGGfHQ+0dZS7rNPKs9ZMhG10+IMf5mQD8xODAJlgU8X6GCFZok9fjI5QSIBU4LzMumzI5wzaNEaGdQN",
-	"YJmzU7e60VDad3wCIeMmBHbgLOWRT5PniLwYnBlNhxN8i8dL0/EEMx8dUO5vguUkLrSOh9VbastOx1t6",
-	"UfzZCb40/ujYNdDC82mXi/F8onRWTmfO9gs1DuCOlkoKj3QG0khZjyOVVzPJEmd8nNnXJT3K1ax/lyDr",
-	"ioDiwdSaJ2ip9FlS5DyTCTN8YZbIDAmh3UUpsA6DXE0Llit1zoAdjl7VskZ+fI2+Vmh9r7c3S5/Z76cc",
-	"/38f/3NwcEj/ePYc//H0BX3ybP9gr7c3HOlFUXZcQRTqT9Qi/vXTm2f+3yf/OIr/vR//gT0Jf0J//J/Y",
-	"K/8n9g3/fEU9/Nok/6G60/AcKcSLqnTM4VYd+tp4tww975kPcpIq9LrzRZ8laWb4MBexOxxf3+oI53l5",
-	"ViiTEbZpwyJpMc6+2K+qMf6DGuk48Sc8Lz+5d9g/Ttx77B9v3LtakTYBoNWJP2pS1H5ux3igUxDxhHR1",
-	"K7xlqhdnupLb8XB3vppe0fLcdC092Jlxs87ytZNLECYPhUj7cP9GiLTjGSyVcsVjtgMHu1jLH7NcwPlk",
-	"1vbGHiJwHpq6MWN1kLNmlvN4UUyu5Zo+418eD2EfPf9+f/DixfPD+NPHyAZm9l7uoe22t81NnkzeJ38Q",
-	"mGBrqooMBhlWL4y4HIkc/dgRf5I3q6bBMxuxm0kw+TA0Cr/orRQeSMUEYpau0v5Bmyt7cQNo+bs3Hq8c",
-	"nm8p8s3S7Ut8b+gqtf4mdV+wDHH1rJmfuXW7gcSS0zpPXwXI/06YtZiJ2RA80KW/L2D5SyXZ/nPwJSIX",
-	"MNXVN8EVfhPI+ymQjhaq0GqCxOjjnUnniuY1VSE0RGNe/tEcNDxi/hk2XBC3A8/zpWgGgGtQ1AcCE6g9",
-	"GV1PKAdQii8lEU6sjyWe+H7dgxBF6OxVoonjnE++RRJXoc5LzMAUnO5dXhphwrpGFbfDRED8go2uURcc",
-	"7NUihVGYQQtulDQ9qrKEFFkILGpVFFFqcI9JMY+wDpYx0rLSOIw0glbIpHO0/SXBj/om+10kf3WoKabG",
-	"CwmP+IsofERJrehu05gLUCqPDkQOHqCLafbrvr1o5p1ouBDifc9QBzKzOaM2wLBdB/UDTZpv/kZ5JxwY",
-	"xhjbtkqprV3Co+mmgGD+27Bn4pbJOwGtO+9hU+v4XK19fwFOeSke2x/vNQ77PiXAkdy2GA+0me5Nkhvt",
-	"JHGxngqivXJGfEGXXmuixI94tWOcTReFvTSV2YjnvpAcUFusgvJlJgAQ5cio7Y7TqppM8dzvLdUBAPcV",
-	"02KuszKTkx7TqsJ/mCkH4MMYcLQHdawuEuXQvWsIfL6y092SsV3Gy1LMCrw0AsBZ2mcnhRhl4wXjoe+9",
-	"uOdKs6Eqp43xXnJK7sKy+Kd94y2UbMOoJA9NN8DBlqIw9yWoapfII/JxL7BzqIseCic/kNq7rgqnnWia",
-	"9lEDHh9ykXUKrga6iGUEe3teAXQgvA3kGRPs++yIPoNj2l0fga7tQmjuKnoyj/bXfIT/HXu5rY298xox",
-	"6leLEOLc9jCI5oD/71t1WJN6Y8MFDSZHQ+MaCiOnmSkVQolsRIU0AqgJC1cxYAUOaaqoFHLG9TmKJXyP",
-	"3ogeSzWWX/BcaKI/c8DapfLkqz1fLIPvBZnFmyNAe2i4PYJxyGfWOiZEk5zb6YJQVsoXMEkuqvzIPqxG",
-	"540OkX/QyDcYqJBg5oxlHC31ylGzZXjhdd91pBIcZ5NKC7M1m+DhRjLBFWMP0OJ8bMVO48oAEjuLiYdw",
-	"9iYhAMa0phJpNbuUObhUdR8gaZo7J1E/NXWhVNfQATTba32AXAOcjB5zGfmJHXCtUmWpo3aTTFXVWqJi",
-	"J3n5zpDNqtney4P9w+8PXzx9fvg9MAzgh6EUMJOlmDg6tiWoH3xFdExQrNduU9yxbd0pVIZGYUPU7Olg",
-	"0Iu6N4A/N3SsEwfgLs8Ft6VbGZlwNr45ToJbkbQWm3pt6I4UN5kbbwiOZLYjubWSqPpS9tM/T089RW09",
-	"VSxiIy2ERBePMm1Vju99D3YoXKGRFvEKI7kjnNb1+b0MnbU9PONlbZh6eGKX0w4NtE25/TLiTpUKaAXt",
-	"cFrq0m5tMaKuci3YVOTxvQJHeZkMvY9jZrJZlZdcClUZF6VEM8weSHbwPV+WC3YcYSRTmT1Umjoecrja",
-	"UqGnr9s1bCJKQGvzxUAja+AldlAiTXz23VTlqdD28ISvqOCV0lnmHAtd7TdwiKYXmVF68ZJlJRQXCWKe",
-	"doFWRdk0XLKSn8MF3p65ykUS3GVGDf8DnlVO15lK9iDK4Oe9h1lSQAaGz/ZiQA4cVfJu/PgnXo6miYPB",
-	"As4y/5I+OxZSzG1nZ4JL4q+GfB64hJXTDMtYEjIcXLlvqQprPWRgIuTKlH1rbo3EHCqRyxygjReJNTNM",
-	"qFpO8NPY2fufCsC+QcAXWDhsmJpLNHKhLsS3jQmVY66Z+GIXGzF6iINwJNhQlHNByO2w9o/wLUA27/iS",
-	"IeHR5XcOBsw/gBwIEIjCFXeTRUXI5OU+HBziHLjUpTDHDSwH/FzYbbC3M9obeHsnp8n+taqvVrR5nud2",
-	"llVOBeN4V7nxDJtrG+gGRky38a3us+Jr1ExAcrGwtyQ45LkkQDq7f+VyvooVEcbhPVvpTn+UEZbmuiSS",
-	"U8WGWvBzvyAYQ4LwK5+FAn27raEaqyId8e4N+joRJAiaS5pAJWGjkKBv51ex7wzA0Kvzm2Rp4m4x7trb",
-	"yFGd3gQYCczdHEA6kfzxTyDZVruzv8DZd2b/nfzVH3igLfFEc6ekYZUM0dwlhEXUp5cQ9pbqXt9NSKlE",
-	"I8lE5wXIrr1ps5MKXfD2lPNIEX6fgvDDDvYbxGT2RMkw3xU2bkgthkyV1BllffbRzsA8oz1Tx4ttNC9w",
-	"HvvsCE5azp4NnvaozjHOymraaZJU/hX22Y6SA1CkpJjz/Ka9+B0OJFNmef7nO5bANFvZh9bkW7cLN0cB",
-	"aofQBENpbafPW+nnfJLJmBkBhPCRYaU6B8yVXMmJ/atHsIloHhuCQ9NkwkoxB0/puZCmV8M+7bOTkpcV",
-	"Io5GW50aV1Xp8IWIvsURtP1i9+grbrIRswstZEkrg1mSfhNuypN8ryYfq3Kv+3FiJwSyXGV6+cOkfjlT",
-	"E6aqsrawdoHaQdZoAQOL8dJSy0UnsEwQiag6pr7EMTkYLjQrVaMPG7u7U20xyWT7xplkEorNCbnT4YKj",
-	"jBKGyajSQHsOhUoAHmGPhHzsCsLybCww7eAaVtS5tVyjOU1Qw/quLOWmOmNc2+ZbeKAyx7FDXENCYU5y",
-	"RJ2F+X/JXgmuhU6QFUuwlJvpUHGdek8NxTxwDilLP+R90sndC/gwuZoYK8YeId1XL1OUpXHvvdtVePp1",
-	"kN6bP9vWSCvMFah5Qja5w47ggw5+3VOlfgKZtBtAjCqdlYu9l79+XlZwbfLv9JvbItvvCKmkaApuw3ue",
-	"zEQ5VWuQVk9Fnhs4Wq1iB0wpT4+nmBqPrSWSyUkumMkm8rGSuDEgmZXsZ8LVLnkz/gw6KCeZ/In6smvZ",
-	"c+20iOAcavIg5STI39apwW1r7TyN9VY6Kr+GlY3WUmXpqD0D6ARp/hBeJNJ1aMWPc5cu+Ol/Xr/FNRxq",
-	"NTdgaaJbyD6TEO75RTbhCO/JkkrnydKqU9Fjmmnw+WVQcZp4Ldq3Xe2778/CC1DMwCs2FGycScgCgo5Z",
-	"Q0tINstkVQoyk+Siha4QBvsxS0c7P3ttI9Bakzj9ApCQ7pgpw5z2LxdJ2krj9PaeDW6s1ire75XUSBKa",
-	"Q8HDDNJqKZzUX7s7MAbutA2I48dCyHdvGCH4rVeSwbq/XiVppfUJCuMa2tkvPl0imo9HpnG3AW8i3R6s",
-	"CYHSTwn2mBoDdfF6lkm6hKtceADK+VQhv7k13Wcc0pAxlWgiSntJf7q6JX6E/tf3xPXbFfb92NI3s+Km",
-	"4ssPXSugPF1eLVy/7eRB79vMpmb+9lWek8uxtQfed8o8G0JJZIhBUaMhLvRsENrElBP7XjjLVwjc9weD",
-	"v6GTAKOKXAuXbQsxw1lmjEiTQO6+/9xDBm9F7v5ToA5Ycv2JL3xWwAoUOZflk/9qy21CGP21fvKQ8H84",
-	"+OF5b4Pj/DrT4FMx2nkyzS84012B+CMuenAH0y3cqGZW+ocFeoYc9jHJKUaNMH3dy9IOsPztl3OelSbS",
-	"IaAeujFcONQFiGC7sC/mXvbZj2BLhLrUzLBUzaU1kHMMPmNugf2XCwDbfW9/UwrY3fyCZ7lVzEv8cDw3",
-	"ipmpmht76SMl5mkCXIcwy1QDZxFIcdsl7wOMeIebARto2QKojuvpJrFbtpwqIyIKHDWXt52NImnCts4I",
-	"gh8++cP+5+sTSOxd587GamoiCLIP1xi3aH0RNc/zSQDRYJ+dOGEI2T0OQ2imLgSBz6ITLdPgdmwBGTsp",
-	"VfFGI9WfXcet40FqfNaWu3i4ppZ7aWD9B8tFrQpcXCi8gbF3layYYaodgIySyVVhaE4hccaJi0xBILAK",
-	"0qsQSg6PGNPqbPOatGA2m4k046XIF3+j0D08nZB2ikuv62+IyTGB5zIG0zdC2y5RJ//GjBAsGSs9Emcw",
-	"VdBIQ3oAyOkNCSl0hHIZuC5vOkB/g3SuMNDLSmaz1nsCi9l+Z3+fnQuWRGvdY8OqxHMP6yHi4gV9YUUa",
-	"if4+KFe0Z03eiHFHBkq/GqGOiySA4KF97zINyGSXPh2ugXzqRzuQb3K3Y7nzCRHr9MQ1CGcu+MUasTzy",
-	"WJ0BdXFIS+LAEH2CX2z0obrDk3e4YCD9KI9cLoI8YukOmcD4+9LlE3BPLQr2o5KgsdPMnDclb9imbvK0",
-	"rgEvcmcDP1DJxOl1ouldBXQBaBNDuKo8BhlZEwIP2Q51wXR56I7PmtBq2mX1da5cRqz7ccijVYXAhAMJ",
-	"/4RAALhvrEy56K9zA4FcNQkZ9MAl9l9e0npdHnVj2EIww7BxwA9XHI1zz4e1uLImXBY4a0Guc7Ijzqc7",
-	"caPjtXBedL8eKHJIiQ48R/78bcdgsnby/RA1V2rzgO8r1ypproJ1o8tFAL8wPR7UVbkoRM/XEdojVOls",
-	"gpfgkRYlOkpn3Jw3szaDn1acuF5c44F5neBc2MvUd7O1SM+VAxNmn9Ip1jXG1WMY8dKCyhnuC5iX97+4",
-	"UaKbcJuLSeyMURdC64ycfW0+GDzrPVA71FJDiSi2fS4WkDjE87z+NfUNi7Lrfpv6KoyznBAShbzItJIz",
-	"IQnae5xzO0ZNDNEk4EWRL5yb5+/ZhWAiA4s4ORcLhLrGRpOYRx3v2ibChyVlHXrSWx2jIfchJBo0bJ6f",
-	"pRHlR5rGLqXgntNFLFpResRir3s+fW9dKzgPrfW78O1V2iI7UDkaR5ozWOi50CCnARYpENEvlb7jz1pJ",
-	"HFG6tyBxJH4gJ3xRMrnBG5NPAwkyMdTqHGLcHj+uhf1i1NiZJVzgXaV0kKSB2LVpwEYBhpvXt9LlBezZ",
-	"FACEaJowNyJSnx+9VrwEEmeMd6HVPGCsnIsFIQalIjB/kybFDQPAMajdXBQ1VkjY0W6Huj0owjhuQCI7",
-	"nMchwBHPxW1HMvxJGpSWQ/RFKFWHAtFNOiK+Rl6Opg3JboKczpXdw8bOhYcHQR2EFtzYw5lEvGFU/4I/",
-	"OheiYAiMTHzxDQfr+iOwF3NWuFIilvzCtUR8Y8FToQ0zfEFxNk4S66ldQV777H+EowsYCp8KkfiU5ITx",
-	"NPVFs4DgYi8JSyXmcaIAph0AcrtjR0NGFfix0GU2hohew00J1X9d/HeQT+Tej83ddFLRUvPppv0H6sKe",
-	"hVRO8e0k8HZCmKJLbPjIX0UbthMWkj0bCqGdhRK0YZMm/wQPnZRW3HepzGvttCVOkVa6IxgVrjsx+Mdl",
-	"rkL0HufrQU70NajFNQe3CyzTjZO0DcaYS0pRMsgBZ7A4stlHDitHVy1SleAdyny8secSJChc7b//j8qk",
-	"8bQw9OMxz3ITpyPTNUtrpYkYEnMLCDPFhYeiqCeeMuGdvgmcsEfeoI4PF8yGU+OoXamwv3ZiTXw3YUfB",
-	"JMepiNPx/DFD+A7w+0xOGvGdUXzf49JtcRdbuiXVAcoJp3VLiPLrP25qg7vhsyZu+whktP24cSxUeGPG",
-	"fOJA4PbQTp2bSFWNNrNIYTeXLBfcYEkcKeGlukSeMqVZJe12CffguH7zKiec94hHjss2c7f0nEOxcwCR",
-	"RFzkyKqgYJqw01i9qK0N3g8rJi2wsLXbwEozQmOJdHLM2DFSciQg28NQ9lWzyUnnZ6sjtYsKCgmmYvbb",
-	"l7OhztKJOJv9Vpb3QT+5sW9jE7dEFL4ZrpsNVzVbdgV7n14nC6h9a5fCrAmthmsaFI9CrUijVeD9HPVr",
-	"dmzggNdjkl0IlhGPIvCX1N72W4XQoVidMuOpeFwVlPVA5IxiyKZKnTPbYeKtBoPB94BDTI4ldmRJTUvg",
-	"URXMH9KWUiCrDxui2WKvxnX7iri1KVkGh9wDgKfKUK4OUlLCBIDXpk9pXFitlgy5EWfCrlXiEMhaC95P",
-	"hbsJXItmsfJ+VkzMb/lDVSzXbQDZBTiGM6PV9UpEBPXL0Z9cWdlp85oJVINT7BOeSVNGbvnt9FZD+QsB",
-	"rbdrrtOpqEHEO3A5cmMdBRhvqzf+qU7YvrUPDiKTNgK3jfFnAqIrYN3M+AJ39Av2U/YKjIx9ILUt8sqw",
-	"cp6NBEvssd6f8S9nBR+di/IMODYQ+ADvQkjzvqwJPuEoqbRid4BnroGb3m0OY39DzQjxY9LDD7IwhKYi",
-	"wMu3VYEsMTYNrTzJtLUIFQC1QhJWYN978fTFi+eDF23ke3VRbYSr8VwHe/GOfDJ094PmfenW3LCqsMbE",
-	"fm8wiCrD7OVFp8CfYFhC7zyjrxNwE6CnWy68dEAZKqJfKM1UVZosFS74Ckg4dv56QKhbo3aIUaYgduPe",
-	"OOXGYya6y4NRxEeagFslAVOVj6atu/YVTMSu96y5pU2L56PZcEA2J2e41X7QO9mBjs5CieH92tAOILbL",
-	"XuZspGYzLlMHiRpx/osCkgaAdJwYtgr/Q2uowxNnsEuTOqgCO5IYOXrmfgnF5Zwdu/MYphLafK20Fjn6",
-	"B97wkq/2JOdl6a4qWIqGpgC18bTWhsRcE9j3RWX7XsnstwrgG4HgCgF0FvbC0AvWP72CcOfcRafgBhJP",
-	"rU7D0QIYSSYNgU7Q7Hm4PSy2TcpsJlRVJtALP3vOZlDjMdDNQ3+zkqrtxpEXGXZfI8/7iZDpsScx25GK",
-	"cg3csIY6tjPcrpjsot91xbNrd+MHVWMMwbJwct9hLepfEqnOXG230Cb5q4eNcsKKmJ1Y2QTlKCSfwDiK",
-	"ANEpy8iTc3B4Q+NCfQOIxFpjF3AT4JDg6+SvLj0JOuxNeF3JeIT9FRJBiMm48eMcZIEPD959F/X8NkXC",
-	"GBeNml6uGtaihCKQdbmEb+BzdwDg80v1HiByjFPR8wrmYJA88Avaq5tUZTbOmlNbbXPHrmMbvCZHJOLg",
-	"Y4orr/s3VuP/eafqD6cBJ6X1bhV4QHARYxZJgHuHbTEUbHAvyJBwtKvCdpntuK76tDHg/xbytcFPahWP",
-	"58Zc6U2fHQuIa4Lj0gc9yc2YlY3gje1y3cx0U2SjrrJKBJRXBaS4CZgJCDClNU9Fq8PgwfjjGjErl6Uq",
-	"gpC4yuFzSWCJ2pmwGZYmzo0p+ETE6YIwhD47QpA/EVBnDtG1ZpS1bQngxUyVLhnPyymwQgK3ecR4Zwdr",
-	"X4X63aOx89XZI15JArJFy1mkERHGSASY6oBigls2pkcoeDOGZmb8Fm7Hm2k+otzhaCp7VgIMtzRKmyf/",
-	"5wkE4JM+eycZZz8fv++xuc5KwZL/k8CT//vgFcUe/st98DTZeMI1MDzt/dde7zYxbIjKdZWNC0sw6Q6G",
-	"ZkKpKwnwHxinykx0zA0XpVXAA385ss3BoeFe0TY7aFTBM81TZNXo85gG6/mLw6fPDp89i7iwBg1cWDdh",
-	"BmzC5SnusL5cTQVbNSYjmmy3jremBau8I54OhiRcrRLB6WBYUhnhOZ4dN2FD8sNrgMMi69hOkkiZuhC1",
-	"JJxGTQR93KXcVbmwDbVXLQBh790hXdI0I05kcIYuQ7HkhkfAiBjfdRebkOuG+Xa+HHQJaWQJAIkIDwgj",
-	"Gxh/8O0VUaFEKS+VxAMOEZZcaQGMryGTRQteCjvYHTmA7KtPCjG6aSYdGNIa4YuV3bU1uCG1K8KCoVCF",
-	"96bAOT4TsoyuA2pWZLno3w+HNwoSFNrkYqt95HXmhiyUlRQOO3cQhm3MndixTJ/ehkuT2u2SlfBNvtcr",
-	"/ePKWsyhWwr+hJQZlsmiRvMQyXBX/o6GZAWScZ3xvF3Ij0F7S1ZJwy9EigcJIfZ4YwdiBMh/V2fBBAI5",
-	"uDFRoc/SMTJSM3fmJGBQJzhWg47PGaFl2sZ+PP74ExvlvDKAkkqhCMf/02fHK5w61tgGvE3whCI0SsDm",
-	"fMFg5Aa8qw6OE9lBEoCATHreJsIzLJOmFDx1o8cKIddtLUZKp7EFqCiNohA6U2nsXVwaDk5ToDKCN5K7",
-	"RnA9mgKn0bQ2M1IxnqYxqlc4mKG21J7OlcyFIe7rUgs+YyNri5nlDjToK73YtboCsbsNfWUbXq+waKLB",
-	"ke5zca0YYLIgLECq5Lcj+5qP7FO9oPPa7rEcmDw1H4/RKQ6ACUubbL1OXLo0baUWNzPtHSO+Xiwf4Mqh",
-	"Yhxguk/xHgQAUpigdYRPQuY5b7hCRRyCzgH+l8PBD39tjS7gNu2cj4mm5jVmXHbJpcbNw40b0oNFTENv",
-	"/yVszhYPfl21O5aiCJIakn5q3gZUXs0e+zslK4ObvlrdC0/6pWSnsUiwu346F8V2msnVtbRopk/VjYpa",
-	"AQk09of/369Hj/8ff/z74PEPZ5+jf/dfPv78x6C3f/D91/+117upzPHtPA2Db56G2zVbbrB8Bl0TSkNq",
-	"Bh9d0UtBJTNDPjofZ3m+zmYJ+JnuaUzTCmDqCdb5JREDgr2MFMpkiFHkgJRCyMve72ci7bOgcbKygy20",
-	"6vsDuO1Xbhz3wqohlsiVaYVMYMievx9nD849434EsD/HSk8EFnr6WCXwV16/cWPY4eDQOZSjqZWi0Za5",
-	"e1JyffrUj61Fmbol6t+zDAGyWf0egQSBy5g7a2nclM+Xs69+ZMCdc55QAZ5x7ptGhw0nb40DunG/Ac11",
-	"nhWFVXNQfajV3MosabYoGs9HWhlIPdbcTN0hl9vPPFherCpr4l5olVYjkaIVVrsBu3Qz2++JtAtJyf9K",
-	"GcESAM62g7SjyuQkX1AxkJvsglcGfG1YaWzn5BH131X62A5JJDcdV1YD2DMAQRzifRlj9awJCrln08zw",
-	"YS4gHRl0ZW09ELsPjwnKhFhSpT0qJW92ZdnDaa0rC8TiTmiL67cw3bA+gdB2szMPblxNNWCl/8lLEtHX",
-	"7xxdW3q1tM+PX2sb0ip149HBZ68S+W+M6p9QH3ZZ94PJFdjSugA//eAuhfiNn57tzH439s0+yhb17GRP",
-	"I55aluJCVg6vHBtwcfzwiX1Fq3+gzUOJS7ON5sXGbtyepzH+mfyUxq3NlY35WJ2kYpzJDE/3sW+lF0qc",
-	"5gjwZzzkASYe2b+COJJ9VJnWDOS7J1k70mvrddr9cm9eSuQaHZzRni35uTBLmU011qQVFZiVLOejcxNK",
-	"mwHH3FUELmnFHmrNBqcoyDqpTSRO65L8RPkitNiNHtSbFu676kWtbYTbcKduvxP/7OhADe7Ndbs+FJEd",
-	"7v9w+HRwuMn8EWVVbLRrES/W0awRK0aPgvrE0z8VC3Bipspepd3mHGmRCllmPG8Oo51A+7usKYEG2gFV",
-	"q+KWrFbnyCGCL8pAEf4czzQrtCqRfuQyMJgmk+dnVrG031scE4NZISIArAQkoxgrzYZVlkNN01jpWUva",
-	"8Ukmz0+huV0up2+kZUlhwLeNZAqdsNNo1+ASdxL4VafLpn3yClfNXhztJgZYGQhX++xUAdsiZGMSL49t",
-	"EwNOCrgMgblL8JTlwp56pgdmJiH6WUWhgCRHkyHqQbzOM8jUyuR50i5QOxemtddc24E7dcndWpzW5bHX",
-	"UPkA+ESkSE2I2gBQ32LkNJ/ffrMJ7HaZdpQ9Z199GwnsMKQ1UvcgYVN8FrnBBb2EUtyQRU5E/Z7xnlRf",
-	"z2HPc8PGXNv/FMqYbJj7O4pWczaCjMShgCq70nFsQskdBc/YuzFLrHwnmBvKS0RGZsIxhqFyRCoHhxOI",
-	"ZWv8XEjsV9aS1H5n5Pyaj+tLJLXf2Qo1AsCjiE/gh9tGnBvyJFG4N/sg/4khMq3mREiHHK/1w9ahYxaV",
-	"noiEQj5ABQv99ldcq6dBWWNWOVDCsvVezuDVdEaA82naF1/Ko4lC3/1iDtrxpr2ZdnR/Kl/mthq6xZPZ",
-	"hd/G3gLvlBAMbvqYvy/exu2FotHXGCsxlzJJZAhAMxYj/Uox93Yq8gtYgfL4WPDwkI/O3ZEbsqwAorzn",
-	"gt32XT8fv6dgO77KburrydC8Sfm9q77F2zQx7qspfct+xEuZ4ZAx0tE7gc9eyT8BaiE3yr+McucuopI5",
-	"e2WVKgqVwfbG1JY5NDRVMyLl9XmxOGOp1SJAWpUCgkYl+QXPcnvJbfNK0AR0R6DaiPNRilmR9NlHR71I",
-	"XYeRYkIDcisqx3jtEEx6ZH5pMNUova8J3gISfOz2v6OAVjipa30xOO0t3ph7AGthvNy4Deck6XMnHIqI",
-	"ja7do4OC42Rml7AEcCdAmQZQipwXJvpkHKD0oU+RpNpDfn8wCCvaLcgHD0cbmxKmR6DYUkTGxIQ8EaC6",
-	"MsAgVhrSpoZCSMZTVZQi/RuSkQAu8DL697PB01ZXFLS9q0s6vPxW3FE4rLVb74G7pNzCtmzOTedhh7t7",
-	"LLlLVYkukXRNTDwr19cuesncjvAbu3QGx8Qq/pLDePSkwPERGykcU6rCkNrJ5KS3VPAQwKDbWJJFcRYl",
-	"7DXAL5Fa7MDQe7hWNa5e4v/khmG48uME2ZWL12zLLdGxPOHZ4CkJfbB3HpnITKtzxzU7Da5B4ndv03RS",
-	"qvfFAbBBSXa3YBprLFeKCIJzINziF0x8GQnCsZBiTggP1jCAfwXo7FlWlqsegciCuKa7f4sYrrn909LH",
-	"ND5FzmV5rR6Bx5//2O89P2xwAdi1majH9CH2/wNsh535Bra0bAbfLJvb8hD4gyByFWCE3538VzaSnogv",
-	"hdLlRheCvbsAyEsmJ0tggCu4jj2m8tTeZQBJpkfMI0BL4ert7NEvxdw+5G9A2BM2FBMuPSMYfYjFOoiN",
-	"U7si4F1iUske4yznpmSI0Z9dOL7XgEQTRWasdskM40O4wFr7ySqqGIdgxE3EWOhPRcKwQeL/yOsRuIuo",
-	"x4jKzh3Mz8yPiJbUfp8rU0Yw3cA5wGfc6jjEarXPI1c4S/7vY1zhx++VKRMPfAxjVuOxiTyxs8wYj0m0",
-	"8vu/88KE3yPaz8GA3gFkzYhHHQ1mxheQVRphVhthdSzd/gGivSFn4C38/JrM4W6PE7Rq9x8AJtIWz0P4",
-	"bovncV4bDPrEas88IVm1WyPBmfrJ0e8UQoM491kyMhdJLNUqr2bSsATfnvSQvAL+S8QeCSaznWWp/YP2",
-	"JkHUCjlS9nKQOOzxzLCkFF9KjFACfd7zw4R4AYeZ5HrhtnefnYovpYvVm0ILnpqpECWhCAHsFLgflJ5V",
-	"OXccIjkhcfNCmVKrYtrqILM/5GULOi5Mmj2uZTWzas/9PTIXVvWtnq72wccXXAOpYFCUP0Ij/33y8cP7",
-	"vV7ts9cn/9r7vK2LTY1KUT4mo6x2ItJoXu7hNDYEARqPw3GWf+O5w1uRmiPfbg2aDQsw1hrBnQBoeT7n",
-	"C3NV4oamk3VrbG6AKiE3IN7i8cA7YAShBlmMgJwGkPYE1G0/jfSyPUUA0LsG3K00E7OiXGxC8H6tZJnJ",
-	"inj6EoSNTvzxCXkK6EsMmo4yGhJpFQgeq0Tap+i9fql6yM0Dj5JmRLRsr8cQWa9kyZxnZdJnP3lbA4IH",
-	"wNizYJkshb7gWIJpX0koDIAW6F3yng0eHZkEkLf/3POe2vmkUIZtd//ghVsAsm2wFwFG78dKw+CVtD1y",
-	"ZCRo4Dxzy+StDWl1H9yvE3DLAtnp2lBGO2D5n/2w5GaU1OilyMZ0RS5ka8LxZn+auEupMGXbQQMsaS3n",
-	"DDej6JTBv+x7tzpkPkIff7Rd84fMB+gSfvb561aA7N0x3h8cdPvKmP6h5gB9iWCYtBFDzVMci5NKCmDG",
-	"o/3ZZ+9KyKU1EVceCFjbsGwDzeMZRGPpMIY7QexRUzT3EKb+Zs2Pf1pR2I3tcUnw+yaWqCXbA9IN14Df",
-	"wvWVbvXedABID3vI0m2WS7oU1uILI7IQEJEE/ISodt3ZW2HhjPttg59OT8S1OYx35SCDXt6Ohwya3kTS",
-	"a9jcqjd0RKQPk4HneMnLQk7iDTuvM5wE5P6KHBJ14T0o93Aqr+woAxZje/VWdpE51xEBIwNtpfit4rk3",
-	"V80qS+ZIVbLsMTo4eoxOE8y1uRCaCIegDMhbvR6zCtzolCxAzdLRZJzPzd5STN3d/cg46wn37TwypAyY",
-	"7b8rNWOZ7DlmzThDAQxjjvcKa1VAs38Lcck2oGgO4srTmjaBBBqeuiIBsdQbyCecc53i8U4WvLe018Si",
-	"TnC9vtnRy4HvVEEopuClFSjG2X+ffPwQqFV9StRMlUr3KR3qSDKuNV8wkSOkYWZcZQZLUAh/3f+c9FCc",
-	"Hc7Tvn1RJh0HCYg0OxcLFCFTiFHGczaacs1HcJGM3ppJlqpqmAv2W6XAHP2F0k+ScSbylFDMqd8sK43I",
-	"x4QSTqYshZfsXRnk0JHAMu5sXegtlKLAA/hpjyVWz8O9dJ9uFHAowycD+9a6R8wLMbi9kjdgxKVUXp0Q",
-	"sqDAGQfT4aTg+rzIqwmbiVJnI8jlKQ0mUSEMV3iEoPJdV0vPlG03do9K/mP+TTu5sLApX0QucwIAa2Wk",
-	"EnnalpG2Pzg4bCSdajidSH2Fy4TXfSBFXoVldq7mU5XH1IizLM+zaG839bRQmSxbMhMOBrE9fjCAP51J",
-	"vt/lWnGUG+X1M/debobqH7QQqGI19mGNzLAZl0SnBrpYUbJUrNBwk1B5nzJCto0PX7O8FDiEFxuGs/t7",
-	"A6nV1hpu++23e4M1Xo4mEy0mGMaT1UxoyDsVOfFG2d17G5cHtG0iMuJ2m+YEXI2uyCj+iRV/iqQJJOZ1",
-	"5NiESxCnhlJR/bs3CLuH1K9WNdcYkSvjWCQwZdCfaT6qNckucNcsU2vbXp7URrQhAQCSe4kyn9iEMxP6",
-	"2Zq46wIqe+vpPTcqSmi/PqE1Fg17igE34zoVsYNOoIuV0kYNwk6SHrNdEl9KIhIJ0ZzkOzqI7bcQJ+RF",
-	"IbhmXC4QqSJzrCLrKH9/2340GwwhCY6UHRAj7lTH1qS4Qcl+pFABeK7jhx/mBRD3dn2kLWyDnTOerP4r",
-	"heTWiOiS9UDPxuAM1iLlMThIhSy4TX79U2pqh1KDTaxL2Kcx3CX4hNLPi19N+uTzZTPut8mWN8IYgP2u",
-	"jLX4hxwAW92tMwZuLf38PTKs0GKcfVlJoO8NBoMwyV1y6OlhcEXXcjC5z7lM1Vy25b7jXO0o9x1ffhu5",
-	"7zSstVL8sHPfS7ewnXZFlNZFAvXkD/zH2uz3N5kZOXSGmng7VCkvpaDd5lnuPFcpJaHbOyhtIdMLLLH0",
-	"CF/U6O1TcZGNoF5d29eMRsJgnReq0CFvK3dxOyIqZHF+Iwi0RZ1vS8X3G2U7NxC+tDUx+aBZAbnpI2cb",
-	"voT8XrDqPUrpjgrdMMwM85rJSUKxdFFnuCcvLyb/8RLx2FrT66ndb+n1ben1bmFkmNEtd9wGsFDfhEcG",
-	"jUwG+2eLwfB3Ue5GYAe3oaLvSSb9dip3Q+L8Ed3xN2a+v1dzqAJlHGWDpZFSlop0SWOWe5uItGe5Bx0Z",
-	"stz5CBwQDUnuZWxcbE5z549///wrJro//vzHQe/p/sY8dxzBbvPct7ViBt+smNvLcyd1qTQVeUQ68zK2",
-	"kCqe0FncqTY+Nnsw5zqbTL3T1m4iJQX56vvstXsavCX4SGbY70IrOOtpy5NJw+U5kD4sWAKcFEmPJZDc",
-	"qzRLUq2KQqSQNDeqtBYyTijbH+DFwhlakA+MUIBHckFpeK4ByvbjQ7pdhJzBvAHn5VQVNIxNagRDzhCl",
-	"KBW0xoYLuLa4y1HALvIp5VYDZq6uGfGkmv0+w0XN8bNuV2F/f8wmyMa12V9TqmKvs6Nol0emm+kWheBd",
-	"pnWpg4S2h+nWCdicqvCbb7iA9C0raTWEVZy7S/h4VPGEYiltOgA3aElhGWHKbMZ98NKTVNMZGuLjDk4C",
-	"1AXVwnHJBv39/+0PXCK3mfGF3ZWuIKNpH566eM/SNuywXUK2YlQh6lIWo48gn281cfFebaJXlVnQVLUd",
-	"rPBtjw0rk/nqowe+gdxYfdDw6q7R9VumdmxOszxlubgQOeXEwY9XvIxwEJZaQPWVgXu/GgengVu3WjwI",
-	"r/x4YaKTMV/Y4YY469FqmjtGiwLnOhBXZWPMdcdUdCSXclnuLZnrK/v0lVZzI9q26qosUhWOUwcFh6Md",
-	"pqrPPs4yYBIcE4eW1YL4VcspWcnlPOXriJDcqcgHTO17EKVNcQ8UuHsBNoNi4xbZmlBaiGvZpRpyY7qa",
-	"t4D19MgAGuWFYDwX2hockExlxIXQztxgR5LqRPIMsrC4DHRu5O6WihVaDXMxw5QOeBuF/UzIPpllsrK2",
-	"vUyBKc19PbU7sjRYlwlhXQfmCkkUzhoAUClvXUITPSw5N1MwsqUAnFifCSdVXPEGzZKBmmmXYZJJlkB5",
-	"uTB9aqilGuPUze8uRd610XKe4SrdZowGexDLq+sySOxU8NxqIHQOdBPYJwU3ZSepxcYjiDHg5+w5skWS",
-	"17cOHh2pR4yrxRkM3AtIBUOdrIEDIeULEzxzaHIaNs3sGxbOE+1pfbX4D6Y5ZGOWuIeEBOo/ODPUeNws",
-	"RJ94TZDWHho48pBEGY8eBu421lKpxoZkKTvq5lSig/3D7w9fPH1++P0t5hTVZqjLNnhYUR/YZHZDbNpp",
-	"63YWuJI77aiDAcu5nli5nmhVFWhdTVWeWkvLJRmTg4F9h198h5l6qC49sSZU6cVR+R5d9smmU3olDuTc",
-	"KEU1zDMzFboXVQXyAJns2vA82tgi5P8SjBl28Rd7lJgCQBEM2n89iq2kkI2dYvZ1vmB8BpVCU8G+w5F/",
-	"F9XohS+XpsLOwkxwU2mf8wrVDZSMTHsP35RjiZWSLoAL+gWONOe+aXT3/wyrt623f/fXLexXy5YEkXOK",
-	"FemoHvY1y20bCGHagaeZOSfZs6s/EzOFpd3NxDBbWHYRT1ynTR3zyl03zeW/or7sUNZCM+tyWKKB3qU8",
-	"lovaHG2H3xr99vKcl3UhuBTue1iAbYJKodEbx4CPxvtnQoK/iNdpp8yWoaXASkS1HagAAxFh06l2dwVq",
-	"F1prs8a6XwHxS4tZK5tltF/XMFq+K43jvYR0cLj1AVCsA5YtpxqwK6y0HH16t4Yh47oZLSNV3RiTvy2J",
-	"v6sI9GE+biMCf4m9+S0Sv4JJf0k9AC8Wo0pn5QLkP1rHvZe/fv7a+wMf/dkI7T7I1STDbz/bX+uLdt86",
-	"JM5JVxgCz6Zo3qZqVM3If1/pfO/l3hNeZE/scOaZnDy52IdLEw1ltfQruFyAaY1L5spmHhlmN5p0W5W2",
-	"Z/Bd9Fror9rKY2KWv5BHLi7st1EDPnS8WmzXEDUxrroYL+Ex1K/rMEXQehsBPx0ymCca5RJFYwGNFFpN",
-	"NJ/h5+B0ilpxxUyrzZz88z1xYkMRVEAXlSkNPkD1IZ9iqQIc3QIJwKKWUBpX2/mJnHrNzr/oBf9Ah95e",
-	"czUjYrSH9YH1qi0PXvNWf/2LGLKpUuemx4Y6S90YicUQR5SKPLOzgAOni2QAAyTI9oUpxawmE85T0jTw",
-	"I8yuxTn+y9Hr93+t59+GjNvwQvxNkwxXplQzoV2ui5MFmBCQJGKJoSJJuHhgeaTteyx3lLnTIBGe+NBK",
-	"VV5NMonTTDsRUA4c8isv7TFdZrN4ET5eCK2ztFEO3qvRuXEV63Cwkz2LK+Cl2FoljHI3S2wuI6cQ3aaj",
-	"BuGljY3ZzpfqXEgsKwMtR/MOMZEhxIPq75qA7bSyjuGnPWvqsHOxiCXRqtylNYQC4RZBhqJBlquJkz1H",
-	"SzCfKj+78ykv41dCoeFXUPUjNZsp+bh2YG97Zj7r+PRPopwqPM8OOpxnp0r9xKXdwXvPuvTonb3DSJ7j",
-	"D552OmE/qDmclzGn8/7g8MWz75+7D1UhpPvm+dMXh1///wAAAP//",
+	"5L0Jc+NGsi76Vyo4fuGZe9lsSb3Y1o2Je9Xbsc70Ni31+MTYfkQRKJIwwSo2ChBF9/R/f1GZWQvAAgmK",
+	"sj33vHNi3CIJ1JqVleuXnwepWq6UFLLSg/PPgxUv+VJUooRPPC3GtRal5EthPmdCp2W+qnIlB+eD67lg",
+	"9tfRYDjIzZefalFuBsMBvjJwbw8HpfhU56XIBudVWYvhQKdzseSm2WUuXws5q+aD89PhoNqszJu6KnM5",
+	"G3z5MhzwOsurMU+x3/YwLiRTK1Fy85FdvmC6TueMa5bUq4xXYpwqOc1nyZCpkiWFmuUy6RotddEYG791",
+	"Yzs5e7xzeKrcHt1bvhRMTVlFi2VGcfnCfnPx/pItxGbHeFR5x+FMKxEZzjtZbFgpVkWe8kpkTMiqzIVm",
+	"67nSgiVafEpYrtmsFLwS5Yh91ILlFasUS1VRiLRiUqzdWytR5irLU14U3XOAgYRzmKpyyavB+SCX1dPH",
+	"g6HZ/3xZLwfnJ24+uazETJTBhKTKOmjQ/MKqOa9YKVKR34gM1tbQm9BV17igvTstbSl0XVTxseBvXX3S",
+	"m2GvX5ViOjgf/OmhP4cP8Vf98MJ09wHf8d3rXKaiY2ftxvDK0BksPavmuWZV3n1GscHoDpkD9MC8O+he",
+	"joqXMxFbDnFb4baY3cCnWKpkxXOpu8ZCjd1pX2pZ5cWehZmIqSrF/jXBtu6wJmmRC1mN88y8Ay2veDX3",
+	"Dfvfd3HESLtKSmHYwXiRy67G4add7e6itue2h7+ZVpp9xi+AkLe5Z0fMnIO1mLC5UouvNTPvGp6SrMVk",
+	"bL7z7Lc5+r33RGRV6lLHuK4ZQiLFbZWwG17UbpSrUtzkqtZsxWede0+NdtDg2dOz08dRKsxEGuVRF1mm",
+	"ofdpLoqMJfhclhiuKng6Z0uhNZ8JYsIrvikUz9ica8bZQqq1ZJNc8nLDkAa7xk39h+POxJQDr5ryQgs3",
+	"6IlSheCSRl3wjcjG07yI3hgXDH8xneNJVqs8ZUqy9Tw3N60ffl4UbCLYqp4UuZ6LbMjWeTVXdcWSr6ib",
+	"h1cvn797++LqYTJiyZ8SlimhmVQVW/IqnWPbGrnGRMxyCS2w5KvOK5uG3bFZT588efRkuFfAsGtgRx5Z",
+	"hudwboOr2z3bSUbBST9ucDd5KkAOa579Vn90+Psd9hfQ6Ect/Gkv8mUeYeNv+K25nJmslxMjvkxZqdaa",
+	"5RJXYcc5wgaj5PjkZGhWAm/905OTk0AIOI0KAYVKFz3YkHnMjEfc8uWqAPljtSo298Zw4lLI383EmTIX",
+	"Ddws5inkgzRjw/94UcAPurdEst29mo6LXFdCig6mZ3+1fJdr/CoD8TevNDONMi4ztlJlNfTS8vJTVZ1X",
+	"6Yqdfvvto3tk0WraIbqF2wYL1tElrsohXX6KcbFVKab5rbuu7HEeOhUGJKYsK4XWQ5bPpDLtsZRrMWLJ",
+	"/0iQQxnZSm5YJW6rEbuqeFkRh8qz82TIEtPYeQKqBrV1DnxeC16mc0sivMK7YIQv/PXtxZuXvgNxy9PK",
+	"PrdPwfq0h7tsr46ueCW6mAj+2FtkgFW8gnew6VLw5Y6rBO8O/D2gPS2kVqV++D8fVmK5SraOjtmx9VwV",
+	"gmEPI3bBCnEjClyjXDMlBdMrnoKkUYpprQ3JT0TKay3cU2vzL5eslkKnfCUylvzPxDyllt3HcvcN8/jk",
+	"u6f7eTgtzH7+RfNrcLBVwWV1b+eRhqKmUx2T2kFaphtdI23zihWC6wp5G77YtVjU7DHqHg1wl5rjxgcb",
+	"uxalYDxNxcpotL+P6kOD3KVy7Brkb66GVEJyWfUgOHywdWWm0GqE3vDpAymuUqu+YsUdRImzA0WJL2bw",
+	"eqWkFmDjeqXKSZ5lAixLRj0VEo6FkRvyFKxKD3/RaHjqxxVf8byoS4F9bV/RKS8KuKBLw9CcAMyLQq1h",
+	"S5w1azT4Mhy8VdUrVaPY93sMrxRa1WUajEzc5rqCsXxAxvr7DQUsOGzNDU//RaQgxxjZRapqbm5noyOl",
+	"cy5nIoMBXiv1hsvNbzBAc6Ruq4erguet99sEvz0VpdjSSA1TnhciY2CD1GxaqiVyAJIURiz5IKpy8+DC",
+	"MK+Eab4xV5aQRoCoyg3jM54jUXyUvK7mqsx//U1244jJPi9FJmSV80IzXgq2zLU2O6VKti6VnOHdblVG",
+	"s5eG5OeCZ6JkyX89uCAW+SBoKEFZ1jxolBx3nVsmBEvyg2n996bM3ChCN7zIzRi+WP4EfMVMROsLqdco",
+	"Cq1Kc66rHLkOd98LaTjVjwM4/wPTmQR1xQigYvBzm7kPB7cPzCsPbjjIhdq8i71cUAv46QW2gx8uqbUv",
+	"w8FkE9cc6NTTtZCJNNe5kueMs1VRz3I5RIP189dGfBP4qawLAaogZ5VaCAlKBlg6eFFMeLpgWlRVLmej",
+	"7UvKsOmiyLVIlcx0QFt4I5gH1vNN/Ebxt8+PZj5Du5ytNv3iqYnhHqZN3JYX5eZDDeTgbr3PpLBruDby",
+	"SizN0n62PoHzga4nZs0m5mpMRVnB2cDbLzD6DVb1cnU6cMYzf0WiFjQoeCrWuZz9n9OTkfn/M3Ob1gXe",
+	"clKws3P22dDA0NwIXwZwfeYpmHduHv5pMPQuFdvXl5+xBT04PxsOtNBm48w0zNVIo4adxqmhjQWkr1qm",
+	"c5EuRAYqmpnvz8PBmpcylzP49GXYolu3RlsyhbvH6RESe1RdGI6nUfjROqAEdye75Y7R5TQvdcUSkAAS",
+	"05IWesi0KkGO2nhNDmQH285OszoM5LXS2nRNg+FlyTfmM61k9/yQ6L1QV5W5yP4XO3EGMljLr+GYdEzX",
+	"71F3N/aZoCfarI42mxu9o+HwwXCXJoavLdVNVw+WcLqbXueFYfsyA0+MNEqskRcaZj3XVyZkLjJYNbKl",
+	"NRlF0PMWnW4NwXyN7Wc5iAcMhbwM7pu8dFQZ3kl0Aze8NpaAtrhVm078Mfnc+60W63JkMHTnqr2PbtXt",
+	"0CyBBgPYXp99jO8DXl9wEWVZbrrixfvgoJO5uLnI/5HfCFC01ZQlRkBIhiy5EaWZg7V9JLD7CS+KMU0p",
+	"aegWn0GyGJwPAh43+kkOthhN0MJ+x8VyqSTOb9A0ZJKOcGq0gn36B6yvGWxDm9ijTgxpPlFfIDIKkN2i",
+	"F6BZsH2T+6hF6adGqx0zrehKlSJj9AR1CxcycibwNBjy+FoztZbuJh/t18g7aAk46LZk49z0VrIJL046",
+	"6YZ886LoKd6Yjq6CRszn964h8+kHaOxLcDG3F+iVoWiWN6x/S75hCyFWYBfF6ym0GVm+wDKxEjLTTEnG",
+	"JRO3lbmAC2YEHCEzs8QKreFS3FYo3huC4ua/U7jUscOACJwHpuUx3KKRQIz4HHnZmla33kORoossiVUa",
+	"DqxZXo3Yy+Wq2pjlkQof8NbODG3DI54WY6ng+2RIzh+zghPBEl5XKhkGDcbInQSZqPAZMD0W+pk6z421",
+	"bGyTz0w9MF8+0It89UCtkLk9WClD0SUKY21GTDbm0GPj133ow0JwBrS4nti62e0H2oXmETEk0WW+N+zV",
+	"utasiI2usA5ZYjf/MY0Zlm0a9u64VC2XhsuMorajcGVgqNTJ7mlegf6wPZIf5kZ0QV6YqqWAW/ecjmGt",
+	"KzCFLEXFM17xoROgvtaBrkEUManzonqQS2rNHDEM/rDz4o6jWd5DXQyGA/PLYDiANsaNTdvFeszM9KtS",
+	"LZ+7htxXr7BF+PzMNHspgQf5NfmHZ9fBDWg0sAGXEqgMNmJwPnhp2DO6+thMVBp4kuHTeP+PaAb+bvYS",
+	"PxgBzwdnJ2dPH5w8enBydn3y3fmjk/OTk38OgivjbPuO7SAcTZ6jxLScDFktM0GiLerhvGLiBsUpmXlD",
+	"Z61h7fuYKON66A9zxZY8Q+aLdp0oA3DLFmF8tEoRMqzm1iRsL8lSVHUpKV5IogypzIe8bNyResQuIYxF",
+	"gsVJKnQARdl5P/3hkLMM1mTyt1rTJchgM1GN8doam0bHVhbbXrO+fNES0+eemxjIIxG5IWQk9knqYYh6",
+	"u91IL9Xi9u1mNXSsIsKHE8QPUATDg7pPYsdmd49Ot80KSmrwylahJQCNC1k+Azl88CQ9nZ6Ip/y7yaPs",
+	"m28enw067QWng4a2T1w3YHTBgfeGgR/trXM6dBI4WJxABB8aDUzXkyH78SewM/w/9cM//TT4+cto8GVo",
+	"3zwbxmR3sD5ERnFIJz/JljYQTmKfQSJY3a4z7zzvNkoQNEORsTm/QV4DHK99MINDLSo+i/PKl9d8hm4y",
+	"w7A/1aoSeogeX5kBE72cPngDQtMxx9Lpvb0I26jDIUHuMnMceFJibWl39fdrg0SFHsoTcT29kRV3vvtQ",
+	"c9nFkSLiFa+Eriz7J+XI6QRAusjgxQ38lRFNsCuzmXkF+znh2rNa8pBuX1YBVw8tBc0xffCmJF4KBoZk",
+	"NqkrtirVhE+KDcsUGDMyhb5rvJrQ9s+Wgjx3dzU/4DYMQ95s9iNqYkACHIbnbQ8bvFitihz1ltaRRYfN",
+	"bh1NWxJAx2lRCp5tMMSnsYl3Oq9ESNiBdRV3Sxx3OKbxKGXaa2A7EJZeLkn48F3f1wE3KmsuZ95itqu9",
+	"9/gwmNH6CzH/y58enB3pzXm5y/h5wAndf57uSPqe4i0x7iT65lruofvn0GJb5g+YBlzCB0n+R12mW1dm",
+	"cyztXbicslUptJDVMKDMIKyG1bIQWqMkTcE529u2y6TUEOD3hHcfILlG75ILG7xitGCzxcM9lwpDPXyZ",
+	"g3fvMXuTP9uvJsf1YzN2w7cecG1GEpxX84tpKq3c8IOfPyj0nu21z3YS2FlwzE7//0IAOxlLYBdFrY9V",
+	"asR+MLf3ydAbRw0L8yfQEoX1vO+1lMZ4TJxdVPmNeMZlxH4aF2SRZidcQjRECvk52YhdTMxGIRdGp3gt",
+	"IWT8eEWc+rD9RqWtxlsRJpzlmgxpuzRynBcvtGIchQZMOCILnPXddOjbguuO3vGL3TffMy6vzWPgZYoG",
+	"c4VLjCNF8VDcrvISL7meyjIvarHfoQ2/2qfd/JprTepzsLwdVKbKa1qE5qS+p1gjDEYCmsoh3GKai+zc",
+	"yLlmR7JlLsmvY3hBqerZnCUqz9JkyCYb80zCV/l4ITaYX4fvUQCTnDG90ZVYUuKbtIkiVakKplW6EBX7",
+	"c5JWRfKXEbtohMdAwgiXSm6WqiYfEpn0wGsyHJhRDIYD6t7c5FUBkQD0Tt/QCbNGH7FJ+Psdtgt/X6zy",
+	"v0Hb8Ok5dIA/+F7MOpt1+qhjcR6lKvaS4AdFahWP6QivSiEo3viysuYnMZ2KtLJLajrZaygPwvvA9Lib",
+	"CMO8TQVmThhdlMrs7I+3x7h1jCmsqhB6rOvVClz/3fzEHM4NMnMhp6pMBYba6RG7nBptaohh2AmQd8JS",
+	"LtlEMK51PpMN33eYJrNtBdoeUnR1kIS2VmYf5xSST4ourw+xnn28aiE2d+VV6I0KYpBLtTTLW+vY03Fn",
+	"DG1aX/KH1YxMqShw+6ykthCbEUvMV4mLDc8zI33gA8veWpQ7eCGpHSBwdsRDXLskKQwdB6Oy9+iYXck1",
+	"ipjNKzx35xsi4+GJA/T7Ozq/wN1FZ715x1gapH3sJu+oyuMoGITVLSH0tzkAINDJ2ihIh50A847p0Npo",
+	"O07ElqiMasIsvxFyaD4sa10x8anmBQzg8oXPlKrmo9/78HwQq4IbBsjtKRqCDQtPT6aIKU5UNQcLFM0D",
+	"opCl9RLn06khYhctYxYV5TR98FFb8ttLfB6zJujD6Ta/7zpdbkrVgcdMMgFO7iLXFQU6ke6ydc4Oy+8I",
+	"Z/XoLGJ52NYK27ofnKIrkZaYktE8Kdp97yh3xbVeqzLbe4/Tu91H9/hLGy+4/0Y3dp3l1UvMFz96cWxb",
+	"0QWSUYvFc0g/9tGE4rbCNEt7U5DUV3BdufzLewmD2OHd8vPYEfCzfQ2GwBxtAA4vXDSAOmIs8ihsDfbK",
+	"KCYN7WJIbLvp0jZKEARztrJhYuIyjWncR8X0aph5DWP9I3fJe5sH4HIUQTcDhh1k2FOEDGelOTZasFWp",
+	"bjeWKMCRteTpPJeC6Tlk6laOcixNNXWwYwzeHTAjQYy8yDAFH6NPGDIkzZZcLwLpZwpTykQhKrIfuREM",
+	"zge/aCVHH/j6DUYaHDK+VR4fnaEOt+uw0tk5S27OIKbxkfmvdbxiNqfhTkd58P7YYAvIN+uwjAFAgstI",
+	"swa/3fuFGkYpYPmkkuL+tixVdcyZG/gexAotU0Rh2qKM5BpwPjZM18slL/NfzQ3SIDCdy1nRgIZpGfH6",
+	"D1OUZYwn/TBHLxVyRct1FJpYMOT5GCqaqnLNy0xk42kn7sV/PXhlnzJ/JTa7xnq9cPI2hC/HJK8bUYLt",
+	"55jBxUTkjzL/VIuALcMOxQXhIxB+thprAVlFreif9xg0oW8jt8PJg5RE5tsNug0ku34rRQ6l3UZRpOVc",
+	"M63YlJc2whdEISXBSG3z5lviT/+BlAJb7TOSlFP0HuMQ+1qvju2aYJR6YyAdphNpEQECeK80UIJVy1SZ",
+	"Oa5ic8Uc01jP80I094J2rsF6bWLznXlJF4TSD/aC4mAHx4vRSyYYllsUaj32Zs/jQ786fA82542XpTmB",
+	"YADGwAmVLjCA3hNkzzTlLTuE1cYxINfinwWyVhCNSwTUKa9+6MDpSpANJxSEGiQskngEibkQd5BLXU+n",
+	"eQrR2ywh3wq9SSx+ImZcDiFsw3rCzVFdrZDvF2JaNQJM6KbNgZkZ8staOSjW0K0WZiHhAsG8wBz+oEH0",
+	"tW+blXhnWoK/Xtnm4NML2yZ8+mgb/jIcPOPpYpoXRcumQ6M5h5zrKp2bv5+cQZaEBRQwH0/BbYE/Y1zq",
+	"6dmDk++uT785P7NxqaVaG8X/m0cnQ0rDDx49vT4xz9GjhFgxKGspcaKYfh9gI5DvxrVw9vT65Fvbwpbt",
+	"ac/dPaHJ0+0dvV/sSmzltVv5rBHFDTNYgvJWgmcllA768JIvw4HR98ZTykuNa1uwBS6pFmbpgHHQQWsT",
+	"b623EIQtkRlumOBokniupt3tzvlCi/QY9Pjqw7s3LC14W1DtnmEXJkWQMazZRGCevIOiwHCaiRDSqEKp",
+	"0Lr3kq64TWffJgTOiNw8OeSarXnemc/qSD5qEM4DkCLQ3O1Y7dTAv4MqG0KVqRlogxNRrc3kEjgllGAF",
+	"9J70VwDwtG3Z0rAzm1/4qRa1YexGfDbM64auf53Lhe65pA62o9+4HBiNZXr+jGcKUg/ooPXjdpZtfXCt",
+	"2G9eYGv2I/HBn794XrIfloVOjWHcPNNxj5v1Id/hAnTYOzigoUMnsSggDlzFnsbgeoANjl2FdsbvAauz",
+	"xc/3MN7DuOqu41uoNXpoADyGXSu474zmG6hIKZepMH/bEzdkK64xHIOof2hJH48BtpdEaXN3AMqBdNoR",
+	"G3ANomHmMOFgjYdM3JrLPr8RI9bkj7wU/tb3gYcagKTUtHn7mIfReZHLtKizFls7gLAadLQnTMnd/EA7",
+	"sjOK84j4wtbw9kfX2SCNgE+EuVqBszpfja2F7ecdknBjb5/x+0glsAE9ve28gAWDtl6LgvYbmnqHg0pV",
+	"vNhlVwGugheexGTHooBeo4GcHRZ27CW6iWWezSLZcH98bH2XA47AK/ZuPs7syj7diIiPJcPBKYd3jEiR",
+	"iWkuRTaCUJrk3KhVCcZejfGhZMSSaV6I5ByhNig9Ds3lNdnXMVFOyJu8VNJKmtOCz/SIJYjgge8Dn4LP",
+	"rRaQQaH+MueazA2hQsJXuU+kwzb63sswkVelWl68vxwMg8+UROe/eE/tbuVo4gF3Qetuc7pp7SrYvy4L",
+	"UBh9+PTRt4+HfWxCuC9be7AQG+1yEQludprfsgSfH729ePNyZHaTWFTSALFhaG1Cxx7+QtlphtL/B/xf",
+	"gqkI5pDCdpHtlqcLSGQmyZHaGPpATeF8C2jc1a2kfOeVGMzryYh+GKVqeX767bePBs7uaJ6wYH1/GoAA",
+	"UKnxjTlMYI24edJCMBidjix+SaqWSy4z8yK6TMONeHJ61r2NQXvb7OOT0rH0s850Y4dn66Cp6Si6NHVw",
+	"JNvQKrFUlXlELRDpdU/sHiUIm0F10+U1YS80JxLHaruQiL8FfBkHamGCiVJK5+MnIz0jc/y98bMtn3LX",
+	"yWtJEsjwG9P2NpkOjTxiFa66UirAca/9RjY2i3EpVS1TZGH9cT3Uosud1WjcIvk1PXM9XNFg1cFJdVPI",
+	"R/CIxkIB/tAdPFpM8g3eMc3yWa031/Zgt6LaN1FC+cArEMwZokI1RWhVT4pAfvbQU9bccF/tHYIsXalV",
+	"E116+yDPeZcNqPHy15rBo7ZlO6shmvFPDKM77TkDx077cUC3gEPamJ27eTxhObq4O209n4t0UeQx3nzY",
+	"YFxDl5VYRiNjBM82++JhTFcgiBlO732IRpZd9Qp6wV6GfWb8Knf+qObEp/lth+aCt7k1mVOSCEEb33aD",
+	"gBBd7PB1TFUtM8jSeSlnho47nYUd1wKH4GiREdo2YZugA3iKE2V8YmU0xBUm4/xhV4WueFX3p4YrfDxm",
+	"9qnDbLOlc5mb1d+5b0BgkU2DSepuC7ejLakqoq/eoXxbRBNZmVmp6gjoa6JFWpd5tUmGLLFAo9p8oPXH",
+	"WAsXNaTjxuhoKKbNXtBuggHAdJBJwF5zI/2VohBcCw0QNjzLPPxT1EZ5h20eDqq8KrooHeJEJ4JBtOlu",
+	"Yo/5yXCBbRdDT0Ru73fSzZWb0pa06UiD7HL5FBDP7cGZcz1i7wybWudYG8jnHMGzqECmgPIGqcsizTNB",
+	"7MBqkkhyof3SerWGA2JwPTVLN6X3tklPn7Zt981H14lfCdubWR64iWMRbotx3Dn6AWDu0LhfKcZT034h",
+	"jJTu6mI4+Bo+cxexKiBgvZbBG84REGZzUSEmoJAQ23I7EAfiONhScF2X4Grqea/3CUiz5QIijnGC0kJv",
+	"TJGj5uFd1KffnY1ORmejb4yG9+hxNJAudhtcbK0VOif8ouaS2bXoN9GjcLayEhy6O/xfGFuXa7siZE6Z",
+	"1kWBY4dDRe0Mg0RwjEzPiEwcqqRSrODlTEDDeTVkYMUFSxjhBqLnuadfJoaJ5sbuKrYcLtjmclrks3m1",
+	"o3WgmEldATvYiCo8Jh1Qk0t+O4ZF6wYOxzUtwHbTdRpcZPd2D53AaareNRcXf3S4BlCqSqUqYoF9T7/A",
+	"MbMZtAeftDd/v75mT0YnsSPWsZTe9Ns8XB2J+/DQuEPNusp/dSe21Zo5qvBWa5toC3ONgfk9CRlHAW+M",
+	"Y0R9hUyBgbMj0s2QgQ9Ps7QuSzOYklfe4E4WM7zW9LzM5aId7dO9xTg0JcdZrhcHLLf3DSnJzLsQ47VN",
+	"1OAQahp3thamJLtBC7qzVOtq3tgfuFEcA/DUzN6KGa/yG7G1S4cuRymIqe5GknBPWes0eDsqYS48WVed",
+	"GLrx+hAuXImOi88iNvoT2MX96enpo24j60YAajuLZDYpngZFWV5hbZfdMl/o7bJghQFAYRszFs97wJz9",
+	"BQY3AXK5xg5FxUXo9SKNG1674v6TCZcJZnP7/GQdTF+PWCJkNqZrLHiWl1gpLS9jHMkKj4s8XQyGgwnH",
+	"HDXX0LbEGN76HcqiQ6s20lvFDOe9nOJFjuXacu3hEJJP5HcGV30CBxKB2vcYGX2CEFaoaOtL4nblhI9I",
+	"+GscWxs8x1hXyDA3asLMxAjr+zEYOq/ATzGuCv1U4raChIRcsgT7buD87q0/FObrx2ys5rcgMplCXglk",
+	"iVAI9hWEHA4CUHmHAfx0GwP4hXXcAJLkhMtOqdLFFFho4EenTx497QMP7AJcDqmjFB59F+7oaGTfUYVQ",
+	"l+2EY/p2e4hdoWwdkO5etQPAcIh5MszVyFtKziDXMtcdYlchplWfnkgJbKHxYgBqySVTNcZL5EsxYh8g",
+	"IaDxDGW6LHt4rrvijOKLG5RAaQPRZXv3+WVZqvK5eRBC+amqS0T89UayPfcC3gWBxQga7Z7EC1FxDGTh",
+	"RfFuCsCA+ykTUABb3J8i4cZkSIkUxVNX7MyLGC59tKEfGamGWmLvPz778PJ1nG5AfiR5r4eQiI+TKN/j",
+	"+dRMbAo1kSO8r4ZFbJWOC16JY5Qa1XEMkT0dKqUo8htBsfc9xgh64ibGmlEbxN8ZxDbc8CJkZS252+qP",
+	"3ZnR3aNYCLHiZuDbA/mbEKsH8FtsEB5tD4XrLNeQ4N3BJ4Iqh82A9/MqXZ0jFOaJ9U7H7ttxqJlGjpiq",
+	"ZQWRINErcGXUsD2wkuFSQmaAfSUOVEOPjg+NkKxXorRI8dutrvOiGHcha2Ol1ilhJBSFDzWN6ssdbuNf",
+	"mzdHp4jq6b2xfu2Zh5Tf2qnhNlvZZmXeUvcqn7lYaLrlnehrhUX7Gdmjl4KdTW+/QOxXArt9V2bWj2d7",
+	"DeXzWITabzCKq8oxKzsKXhRhtA58UpIgvEnt2dHi0U44d1n8fpnO3XFt1+brdtXaew9qI1jwf1hop+by",
+	"LcQmrg6om6isX9Zo7gPsJTS9wjUJKV8IWMBdidewdqotN4PV0dRKSO1qpAUBScujErZ64lchGhM+HF2y",
+	"sFzHbxQNyC6xNhfqZhg2Z0XDico2x4QLOmzMXUfhda4rguZse2XrLoBrV4A9omt3GelDPk6Fh7fC0lwh",
+	"Pwd37Iu1R5OFC5Uu9qUEUjgMAXxhdT7d1tqHQQoMpbwkZnETqgJkSJoQ11kmeMYKUbVSKxsCE8/G9MT2",
+	"4F4E7yPjcIWYGynA4J6i6hxF5j2BcTlkv93fm+wLpash1lpBiaWhvaAZDRzcdVH0lLY6EpUgIUbpisos",
+	"YaZPWJPDp8SUQqviRmToPojuN7w95lV/mcRHA26hlREUSyvgxHpDKILNvn+Yu51O8640Fs4yXvEJ10Gt",
+	"Vcv/dIUVnQ0fBBsGFm5+95Y9f/f21evL59fsxTv29t3195dv/wNrEG/I5GpuHwzQTwwlJbtNs8d6Y+7u",
+	"Y7Dl4XdXS6Kzj4Xfh4MiqvS40dCRDvABaBPhEgO7mblpRBlkacNxgAXCHAcp1gAA2FvL6AzJ7nbbgJdw",
+	"hz046ka0yaz9jcG73UMw54O3rcvT5VIJS4sA4ZRmmgaYXfo61Xr6b5QOzq3reui9OP220FJxT+1Wk6rV",
+	"59FeJjVL5mRVi5jxD4hYbIQg74swg1PoINVsVX9K7rKaQLgZNPtgzUIdocAXUTUALcGx3/akdkoV++34",
+	"vdbzH6KcADUpHbf5gDG1EQPeLud+2qiydrbPTr2jbpQN5VYQwqNKRJARbStxNLA/bmfduYR/I/66PRCo",
+	"S5sY2S7BcvQFRpw1pBpmpEK4G50Api3CP9zYzSAZ5LOD4WAtJuO5gsBhncuFLUDVL0DGjPmZbcl8+EFM",
+	"vsfGzKcrbND8CeUdfg7nG+iYDQ8PX/ONTZ+3z5ppT3le5HLWLqIWSooQLQRWYz4pBKRDw0VN0Svk7QEP",
+	"i8wmppfG9VLWUoeXkK01mSOYmxeBl2FcRl6NWEK1LWPj9qZrKzkLrMOgq7wowF23wx/lU1ZtIDh8MIsE",
+	"B98eZJoSnHPUAHuGONmh+qxW99XzsEd/1LHrYB/tGMKtpcH45u2oQhKA4x4J5KvUKgGYA7j0Mtz1uvLr",
+	"bm4pXD5cuhFLVnU5E0nD07e1rhAXKKqE1RL0FqOuC14WOQTdA5sbMq28B6yp61hcQqtneJS/tihKZAlh",
+	"ExTUjyk0qMuApBjRTABNDAkS0qIR9NH1gtVqS7U2KohHFV+7vC/zEnm2LEKEOTWacOc5+C5qN1eKCiBu",
+	"gkTfID5rcDPtQX3Fcoao0ZgpbFZhAEFeY7o10P4WfDK/heyaHmh81RtLOVfyikZkP8G48MN7Gp11peAY",
+	"6UEcKX64yLJXboDk1RJF+6uLLLtqDtw92vi+QdDHW7mcmn5EqLkHHYlk1lpwxw7Ex/3+zzAcYevpnViW",
+	"3TDQbgCx+Rjl+zWckAMB7a0cbi4MyAYPDlt/oXxaqmWPxIrdSRVtyOMnf/v72Ztv/uuHZ4/++eLx99cX",
+	"0XfkKqYPvLJgY4thwBVO2d/yZ24sfFMonoWlaL7WDNoDUfsZ1+Lp48YSGGHxrrhZ4EjXbXbWgZwFI9sJ",
+	"w/G1thNw0a2gJpgPhvlxzf7z6t1bZ4ez80H7ZFXWMuUUq/D0sVmWXhMlkbO/5OhjDfy2bieKIcOnXC6a",
+	"4DkIZVhoKf9VZHG8D5TWx70ofO2EiANQO4QtZhuvM7if8nyx11Wpsjq1YENqHQ91z38Vu2P7DEM0Irbf",
+	"/1AvPEh4L1TKCyrzSoQifKqGJIqiQNlO/1QUzZrgo0KdakyfqJpCmKnpFtoTPy3Fbl733CIVtiMB9gAY",
+	"hgJFYDApBaCPejUm6+GiwM52j/NKFKIjWOtlDqJMkmcacy94UTTTkpuJwhBH9eM2b/w5VsA7TrgUihUD",
+	"W376eHho7NSXnTM/+rIPLrbfGdihD2JD1rJ5u0KH9+LbeiFSlYnsfdd9cMEmueSAiYh3meP6VyteLlZF",
+	"PUNKStVMGiZqEePg7OFVALHPk3ra+OlrjaXwLBif3JDEbTsCotemv+fP3n3wMQXilqcVoCMKtuQr0C7N",
+	"XmFfXFs0lvc8XXS+hZK4mYhDdgcIXgh9s4rtkkvAgtRm5UtVy4yi9Wm52wn2jt+nE0C0+wXupcHnnwbV",
+	"T4Pzs9PRky8Hw5QFq+EDsjLctCMxRpexKy3RdluTIUtWtHOQvTVRlLq11LMVTxfxvK1fdgT+QaF1MLCv",
+	"JuOl4YQpJIbhQRzjtGxf9mPYpf3umJlr2C8dv1YdUUNpNUbPbuFIBjvTO6WOTtoVdX/3khTgde0xfiRv",
+	"POroB6kcErCaouKKm0B4xIDtGA1V7j84KqwXJ2itljQA1HltSpm5DFU9qaZ1cW8450TgO3jeVRch0A/A",
+	"fKEugmHmnt0R4QbZPQ6UG0IVB31LcJundcWXK4dAhh1DdDKyrWWuNRnbnGtmI3jJzk5OToD1OXwp8HLw",
+	"ouWVC1HQLTwdPXlgUauYY7oPieGk9pLYlqm2GriO45tY8I3IXqAQ1YI8y+y3Z09OIkVJ3Cvddy48sjNX",
+	"ph1hSq3uGOsbH/F5B+0ZIWLR39l/67Ja9Gk7Lwpzsbgcsd9ZLY9rtyE4n9dy56rIGta+wxVce6kGKmtD",
+	"XeUVet5RbSV9VjHMGpKMgyEZYnRGDAq3J+bvcYbbPKbmdULoPjZP/rfQfbt1x99VzcMaLQ041J201Q9f",
+	"Aqawpb4BZ8hq53fbf+La1drpvv4RT14c+ZCOTuPH7/yPSPYDc7lndQFA0DtqucPGnvr9otKeuEVnbmUN",
+	"v7sR+uE3D9NCaQFl1+kGGJz/+LNTFrarfR6q8DT4UUTpcb3GzqRuRKV5f3Wm1lhvG8GLKOaGpVwauRVK",
+	"8tARaTDW/sEh/dHtlgFCb2ukrjL8wfqTX5Y4ySGyVEaIPBE2v1p1gFmsHCw5FoTAyxLP0oeXV9dQyeLm",
+	"kQX28iXSGnXFcKGPkd7SucrTTsiNolBrW+lDU3iVkPUSS5UUlA9yz4XMhj72NTYo+rGj4O82fF4rc/3N",
+	"s7tUPKWQzxZI+5Lfjo2SIqoxMa7twJIyn8XCgjxkIMpOgAEjqnM/vS3ovyEA/2FBzoqVtQTpzhV/wZDV",
+	"oUUBVKVDbfejJpC/7VHeiLLMs0x0KHJeKMbRuqwPHCRC6TcwCjkM1nnlaLAkJ2JvQnfc41Ulyo6BLMTG",
+	"B4sCQNocwv30MKi0x6U5J2CxRr6ULMQmwfJtBDtLnYBNjLNKLFcFr9DvTFmcMNTm6hHe31cgztrYzbsf",
+	"vc5qEbEVR8coXwhtq4SSoxSMUKUAh+GwEfnfFfhPEI9xOQmJB8OT19LzncZCiOWn2zHebHAP3lkx78DT",
+	"BPzdW55WDJ/wkC+cCjfLjNls3zsDp0Yr6IJos1kJmw65zVNKARuTtonDSFEdTMCFWHeV6ckl7eqI2exF",
+	"1Jdb+CAomJpudExy2xm63SpAbHmsY1FNJtjnvuuI8z62NIut6W3VSaJJc/Sd12CLpUiAszEcD2N1E6iG",
+	"DsNJjinpcqiY1ZII7u5LfiFu8lTEyw/zYqbKvJovuytAh4ijc26E8AA3Sc/52ZOnaGebpOVmVcUtew30",
+	"lHjQOLeJc2QLyFHbxyIE9Da4gaQQmQUypVo7NuE6Hhfejd8bpk51h7JD6bjJBjCJMOCEQ3ICOM/0ESkT",
+	"cQRbvye7d/NVXoiX1gLc3FZI5Dkuc5SyguzzPYfS1pYw6XWQS7DXj0lqEPToj3ak3wQDG7SJDnx+qM80",
+	"ngH+bY7wKca3/y+f0WI47pJKOO7QfA5OyRVujrFQQ/DhD09OTnA8+gDz7vaexhSrzr3rod74Ie11GLZS",
+	"hq0CQ5PfTQmXsOwtKkC2MTh/fHp2coKBFIOn1y9++M9Hf/v72Zvd6i+i14J0c+Kxv+BvqvpiWrdVXzD+",
+	"/8Tv+Qnm4JNp2dDcz4e6UZCSOmu99L8B7DLEOC34i9SUJTDwxNmG89KfBfN+3LoSA7wLUQ2zcmOuubtX",
+	"VbNRlbgWcWGwjfcfb9DZvtEjBRJRuaSwgxrcZWtrYqSVF1bjvnf1MCCuPptCSMqgu1rMZTPkDgAaS6s7",
+	"DmXYiraROHzDaonqekek/lZVlHQuICVr2DoNsUopw4Gto9EzbM+f6+euG//d965D/92V69p/RwVW/BcO",
+	"fi9o3w3siz/NfXYGg0ktzkrM/LiHPdIGKGxl2EBpt1gTNj9lu3nPXj73NkntiEuxuQCW81pKCgnWsRO3",
+	"UMEw+vDoewh9aDH9+xBRfQS9TVoOQgwjMJncs8eJKJScmU08Z9xhJ7E/k9Sf8Lqaj+3XyV/QtpA6Z0Pz",
+	"Ofw+z5K/hMG0wVh89na/Q+SnqJ9tPvp2Gt+j6+PyBdC//+UtNhIDhI9wWts4JOe4+TWlkd71yk8dhk1X",
+	"JfaIENuBG94qau7n9z4IaA3EBpTbB6t6uToNA0zPB6kqS5FWD+aq1GI7LsKFtu6e5d442t2v34/24P21",
+	"fIIgUu3bhcLO80qDJawHsPPeiNwminugIO7cpqtwwtv7NOHpQkiEG3MPWgvVXfZnJ7JFR/UP98o9zXmH",
+	"+8erzgNUg21OlyVZo7IgUxkXimdmoIDme3+uGDeHf9uiQq35784YB+eKIXuECDbChsaC7JrxGc+lhgtZ",
+	"k6AY1/b7XvWuHOEdfDnNWe2+0XQQZtAzmCCUcLxYDExBZF48bhVcjYsm91eGyw532KMg10uZOeycLQRp",
+	"tRLSo1RM3S2lI+EvHtfAG0j3gfv4Wrf7jU1g7sPgQVsVP+XSWpycGBiIGSg2RMGdAiqkGY2pgTFQcWQ8",
+	"kGIu1ZgqMKEHJMDzc+iUDYg18ItLITKIJwAnjTR6ibVw5ubY8Lif8vC6V9v4SkzcVkbIKOIK5bjLMRAe",
+	"d1dHSiqIozfiFvkx8fURe7YJfHRw9CXjGdR0wdhwuyh+m2A1jkIx6cwgtzBHgfeicxXatxPK9dbA5xw+",
+	"v6JO5Ak2epacBaqrDqnFtEMLRReAfWpOK+bGlcKIztIH0UnBJhvEjgbk99FP8if5L2Z6Zf9iiAbP/sXe",
+	"CA4VT//1k/zXgwcP3P/Ms4k18tFwEvYv9vjkhP2LXVjfhItJM4eIHh8xfJuGMgbh3L0KVgMK5eEEuKnK",
+	"wPBLba5EUfh0d/I226btwFyR3Wb7V39/HdTfdWAohj3mhfDj88ke+P4pvR8WiDZ6aDDHdankzLZApDy2",
+	"nMS3ckGH2EXB2Vzo0Azq8Cow28/6TSmd1ewiMTDb31SVE/DEYkeP7HB5UUDll1IVwqUXw5JhoKotrgD+",
+	"YaifBBVY7JOpK/tqy+tTf1JVY4AXxP4eU38U4efWFcEfW7vuOg3fNVzM3hLEKNxzdq14BQX4bXtLUc1V",
+	"NjZDISLABp/QYKBYv2kLi+Qj34d3tG2CF1AXZQzj1Pj6dyEpYr5SrYWnL6NW+icv6EKxMxfmvvSYM8pv",
+	"kVnKgq+CV23GOv2i3e2ERV+/1vSAbcGMdWwmE7axHbqAtxbdDlhQEA16OEbaajO1SZ0XFTPcFzvQFS/E",
+	"mDxpvhP0irmvKSEHiuCracNnhvnTVVhk2mGYYxcQrT9e5hrEsXAik7pYuFrYEETvkr1j2KOSJRYENWlv",
+	"JyVhb+8SGhmHvqyqKuHvegXJCfiabQ2Rj3wjV2opJirbMFFoEYQXmufCd8aFshzR0hJUxV9zbRk1Zsrp",
+	"RoOVUguzLxipm6PZlOoBuObzZV6NCWc1XDz4wbT5qVYVJ0SliWDiNhUi8w3Uq1nJMzG2F1bYhs+p5y4m",
+	"Cw5dwY1sDm4Ywau6FH62RjK2KXNhW0h9X2umRXnj0upstr5aAFOC1zEyReq1EXvJEMpsTTIC+5Xo0RgB",
+	"n0tF4mNB4JR5pjR2dfvK4DS/VQ0ICipMrn2OCd44LRa3Pa3rQA7HzaRcQcxRQxLDpDLbyArg+9CpPaaa",
+	"6qa90zNzrhxGGfhUL6cP3iop7Fd0lJbCjahSagyJJdiEZfJw5nPtq0S070KoF2peOTsLXzGskTxFfgFL",
+	"sSL+cvYYdtJOeKYqw5ThdwhxALRdDK0y6o+HmiprGwABVaHC0RtFx8oMuEFn31n2b0HuzLAM6ZvpgGJE",
+	"tWdQN/RzQ3HMNPLEiw9WzrTikZvXp1qV9RKftgu3FBXPeMVt5OFEOAKEHEkA+h4ZHosFrcwMEcWg4gvh",
+	"Yi8C9g5yeLMTNyQ3Hzv/YRA4VLHUaHbgGsFrg6m6spmQmk8BGq0EbGPPrdVqRWzO9keYF4jQX8MhonDL",
+	"eF+eoPd2V0t+w/OCT5CYsEfiGoaZiRLIICjAiA2jC9+JBKT5Q6uBtbUlUPoiQGNbzLkt2MEjjaRcJwRh",
+	"UUUUUIKWnEABLs+28ADe+FAcgE7NbT/AULeCrzBpFC9htN37+xIgP8LLLWjQo4IQnB7+ATeF+Ttk62bA",
+	"LS4N3f5iAf4jPAXMFcQcgrWygXvtkwePOHXGnQ4LUIIjDfbbLgCaQMzYQ77vw4LGgUG1yYzxC2AevYFO",
+	"MnGJ8/jgaMJ8SXWb3iJZBI9dBZSBDzaow3z1KqAQ8/mtql4RkQRNvwvoxHz9BmjlraouHKWYry9wc19a",
+	"YsGhfNR2WO8czZhPHwTP3iHZmI9XhnT+4SjHfAUZxG888QR9hGAvmXhtach+eK3c6rw2pPTBURLMCqnp",
+	"gycmHI/bPfPxfUBUvlaWysS1Uq+JrIK1pkrN9MAbLjcfPG3hc46+cKH/bkkMZ+/IjHYqIDW3dpbccJqz",
+	"XLbG/AKp7r0nOuzqqkF3+N0HJD2jYt/E63p569O2kSlmXM190glYT1WKRWTSA6qJTKKFHxV6wSPlZJtw",
+	"woPhAGUpc7pEtVblwpxUoF5V7q6A0VH3ipLVd5cxgOiX3SuCATJ+SYIYU8IDvBHlIallfdAMYWctkmGn",
+	"aaer5sQFCz47KA6U5hoxmwsPbQ6xhOa+volEtLq+xmln2AUWaqJuwGpz15SaslHKuiGeqtKWGosGc4QA",
+	"MT1y7ci+RcB2IbB1N/yA35kwjiEoWuOLw+BlxhdCjmlVFzmxuxLLLZB91X+mjKHgG3fzNMDzLPQ4nK7o",
+	"8YBxHu0sRw7zb+um6SiWZDNN0dyEOSVYfJbMTgjBUagZhmliTljfE9w7PODl7argknfAE4L3Q+/zLQHI",
+	"R8lmotLNHFfIOSKvgNxYvwDIpvkU1Rt6FzIrViLNpznhXhDVbgQKMwTGWIKkpOsyDqZu29O9K6qg6j4T",
+	"VUfqYiMySKz6U+VVJVZ7wzawyaFb6HAGsd0yogLB7h8ZbnnXMifRUblaAG0n3O58nc7g4VrmVZN11ZIq",
+	"G4wxyN6VtrYFuYeDMAQ/Qhxxpzb0tD+o/j9sTd3W+Zi1ikl0wsziZRGdbEe93jDLFh6B45R8BThGicXp",
+	"qaWZSIZPdBR9Xk7oQGyTNFUoiP+2H22XQPqgc8B9hK7uH4SXgAptFlWrP6qo7p26edkwQOk+Nfv2jrJF",
+	"P7YIMG2sX+eg7ANOq5Oejr74kCp3JWQejUPzfa4rhZVv2nWuzZnvP1biEZHBxjPVt6Vbl+vVT4Jd8nLR",
+	"f3hveLmIlhkXZX7ALK/w8Wi9crHqLpg5EdVaCMmqNeW09Ykmh4WjloduQ9yY7RJEtxXy8bZ31QFU94CC",
+	"7sG3MO3va72DPcEv4z7qBo4ZaN4qHYsoJnBCSW8ZFQyk5GaMZG3AkaopmP48CAJLJGDb5AFAasPc7LI1",
+	"25qh7RMRPE1/sDWl4EsPTqvK7eT4XUYZnPJz2wd+/OB7wi9euP7w85XtlV4P+sZv3sIIvpAhbF/sEG4i",
+	"GDNtxTmIl+OGzZq712PC5hVoPhAdaV0QEayOIJZjGSABHIBN31YlXSimg0T0nm3chGGAOmyzbq051Rb8",
+	"9lDEnO4WmLWZ7eULlktdCd4DJqGJQR4QuC8db2UXN32/F93HtUMIOeTMUh7uLumYHrFple2TG5Yju9uh",
+	"je+hT6moHKR3WN3ykCW3q2tnu2dJ48jirnfLDGAlgKSKoqlDgBtGipzCnyohuayYBL+wr3U2Yi8Bd2eL",
+	"HA2TinMa8IdXGIHgNqLJeuD6hg4HjcJqxzMfWJt30+euG/ri2vZGn9+EndJ3jgXZRoIh0FeOCX2v4mea",
+	"1OBfVF1KXgx9BIevb2ZLwGm/hs3S1wjw0laVVodc6WZ4z9VqE7vU5ypmmIvj44BnVhNHXZpf1s7ckNVQ",
+	"HYVLZtEijzE45B3wOh71xwzAcT/MvocxAZZRpiAUBnLVNeNMijX9is5hJM/LF9HrXK1lLGg7viRpKbjF",
+	"foUhRWFRO3DwwQEmZwQpD/2213jEkkytZXJuODt0Sw8AJj1MFFton7mKL8x+5BVYGu2zgF/ffnSpbvBR",
+	"7YmR1CLyQmFq1pACDTwQD6xprkO8UQcsjnOD9KI1YOvQWO2fvfOLDPVeudbMpxfYovnzwrfqPlKCUCXK",
+	"ZZyKPvBpxczPvqhkOBv0OSJuSguvqvtaAlyVsX9tn0CyJK8zlLaxteTxXGOsSl4xPVd1kfWI6AdbKtIt",
+	"zdtnCW0NbGjZR/xOIVaxnTQcK6zm79xCzSDAx4x/sgloJFWrDUQOibm5EcEmKXhmaLJZVtRwIpblWcPn",
+	"27PezwEgXwGUtRla9MCWPF105yh+rZl5oAWR040xfEDCoSqi90gheCkxnBGZGSwqTCcISKzBnLEOaiOo",
+	"sl6yWlZ5YUeY8no2r1jzGsb9GAwHNwoNAdRfb7/ravPaNmE+/IOaoR+wKXNGVj1ifnOS0fmkEH2SWdC2",
+	"BysHPcSo+nUuFxGDIzjU1XSqRcxMFNjimhTtuefXmkEjsDFzI1lbmmgsOlRSWwqu61L0tSftybuliAkc",
+	"ipAOCL7I5SJK0h32KX+AIxVKugxOZDPcsV5TZa+JsBQUyUGOT/gyc7aGsxWeG0vsS1MtqTpuj/UL60c1",
+	"B/rMiNa+SpoLlQ0uxYOtfwDhO67KPELhYZl455GZC15WE2GUtibyiqOg9RwiruxzGKDUczg6WngYJx5a",
+	"PY+ZMh7mfqcTFMZuU6KtdtmN50Kodl2Vpywj82690J3HiyLOyYgptys3Q4R2s2EI+AG7iNz0b6vDBXtB",
+	"Dli0u27VXQzRpjyUylefrdP1SzJiFyCIJeITSywMq5H7eSkyCza9X+MMpjq0i2kHvWubYnCtBGt5enJi",
+	"Exc96IWDzoNqAplILSRXL+XFEUdEeXkdlPnuWfH02gLqmkXF+PGxkok5hgEcXnehy24gCBeM3gDUVish",
+	"hbkX/O+IVSaZDbuAO8IW9LkPMeLOmTldxRFXoquKhFjy3GgI49TXgI74qkNTg6/s5NOXqnmp6tk8LE/s",
+	"LVoVLOIRuUo9021gml2Eb8Z0tLfD0evdc+FfKxRNg6TTyWZwPkjzAdX4NwNrA4+eErbonIzmg0ysCrVh",
+	"v6gJO318esaUZGn+4NFgC34lUsaGslj5aoUhjRgcEMc63cphjcUvAQRktsS0CbBtmlPocLggzN2FzUdP",
+	"pp133wq0c+c86Kjj0xzgJWTwTHNbJM68Djk80yCcHyNhJQTPYyyskdSVS7UiS05/F/JBlf7jvmFQDGmy",
+	"EDtmW/Vr1kVkHzAwpgvNSBQZ5i6AcZEin40qpHflPAyOxlgqiP53HjPzzD0HCOCSSLFGr2SLC3QsU5Jn",
+	"CQqYScUXYgzrNeqBHUAhACHSxdOTGIZdAa04QrSVqB3O86OnhM/QGZy3bUrYkxsPqxvJijffH88haevu",
+	"zB0psbQdxdEKNt4PyeBLN8Yy7qzQhhaaIA0g7iIStJn9mJPsSOa0I7QR+3Mus6IZkx+3ZpBVYde6f1Ao",
+	"YXmkzF1PX6SVKq9NPyDlLmJwru+JJUAqXT4lwwU8jAhsWtdHhxc20F9ae9xJHxicHSFVlWfpvqm/y7MU",
+	"G2hjhHSkkrt7TUPqOATDUX6iTxvvYejYP69rqmB9gCSMgtnXml2+t9k0CGsJQjxZmCBB0UgIebVdi/fs",
+	"G8Rii+M67owd7l68d8scPLFGTQUIA+sdDap5NdYuhs9yqDoWxMMqRJcIUSW6QB3jVHuH6djX9+ttMWyh",
+	"CCnEMCVs4spO/keDMwopSehxruZAC3px9gtYvwtI24vpclZ339PMtdkrmt6XUM8/9L1e6Dy0FA6fZwch",
+	"dJ1bnyvk+7RrF9s/COPpqONxWOB7o8YrhTNX5CwhCAYb8wVWElFW45LnmhKbzMe0ELzsiHyOX1PeJk4B",
+	"+wTrVwoE3PQVbfDGjFcuo6jnHrHl5DaHN6LLSSW72jyx28jUMmtiuL3fDWdfgVK+VMIMEKcKNPNBfiCI",
+	"/Sv0DYI84RsYmi9YUvL12H+ZhLEZbRFZVua8WxzpOyPw+zGOzRiPaYsk5TEoEZsx/HgTw9W5lMwaNmOu",
+	"HCenPj777vF3T785++7JvsIkVFFkjG2Nc5nlKSSvbPV9ypaCS+3zC11xFs0+Xr968K2zk7lhnO4vi6JX",
+	"SmoxdpfJXZfQUMV41YMsu6ECDwSZjtU6fCvWF0ZCieM/H1xKeI9ec4gkagG+W5XISiHo+F26q5OA6inj",
+	"wXRyjPUsvMe9BY1LefCEe1RDpjX5uWNrVvnfRMRg4mCuKWAnMY1gSjjAdiTbXGRnIHv/xQksLa0htXHq",
+	"CNCfSXMNECqB7h/72i6nvCrV0tzLtb4D3cWVicP9srwo3k0B3m0/Bf98WPO6uw6FEcQyxdZoNrYR4loQ",
+	"RMuSb3ob0+3h8giOT3ehNx6QISTSUnRkKuFvRvoFVBS0k82EFCVcj0Y3BJrpJ8gfUHgBgGl2pcChvA/R",
+	"Lt69a5YcsGUgmHHEEkIuTGxRWxADl0OWuKBbitJdleom17mS5huj7FmY5iUV+nIuN9w5qqrjYV3gppoI",
+	"QLQjDXGdF1nKyyx09APCDqLu+DfwheSrxLTnypfQY2YwRuoAZRwsCBfvL0GZ21jgHsQDqTw6A+qsUPk0",
+	"kHhtpZXWZCEMqgUi6g/p45Pvng77o4o+OrsjHfawZSFjfcZlu66fSye0MIw263OgK1VA/je1FPBxKrhh",
+	"ER1/I6Ybjm1L3i60Yv4BDA63Djfrd+mo7Xs4+pnPhD22GkozBBSzQYOFzVdja7joF4TyjMsAIHeInwMg",
+	"Xfh8+f7CNgohW1Ve7ChhOAGoVbi3nJO21uDVo8jiaY3YNh6JzlyCd7zxXPGWQ2SKRrGVPYbbi7TKb8Qz",
+	"2vCW9dYcCig7FAcSjuAIr6j8PhWQHrIsn+WVUW9kJkqdQpgVYIhsVnMhySUMQe1JBQhwEOoD8YzNOuGD",
+	"eT0ZBAWaBv/vjxcP/skf/Hry4Lvxg58/nw6fPv7yVTTSMigYs+sexKm68jJdcLH29z0LSwuHq2gddDt1",
+	"zLD6wX6XXNvhZr0DT7crkHrHVuvOE0Wh8fLRbD1XLcdMWPhoVapZyZewdXmlIS5v1BS6zp48Pd47faft",
+	"/cP8IjDqjtskqL7ad9ddEVHAT9mS1jv1azPbtg4KsO+50A8fn7lSn6e+8mO6zB523E8TKFHabQJLaJgJ",
+	"odrh80fdIB2pct7WdvkCcPbnas3I+RLkNrWsz8m8qlYJWmK4dF7jQPKx0TG8WPMNNudjyKne2H0RdlAY",
+	"9s5NNLZnZ7bfll3r4CqvB1z7DVvV/rTxUvBldICdVWUPlOoPviY7g5r88dUHhp+FeV+9lK+AU2yB6B+C",
+	"oe867piPBT86zNB54dHXrlFpsLmGVC1ABlB8Vh7KZVrUGT62KsU0v8WENcof2kofcvGr2gItBIbVpG2h",
+	"JLWqgxkmoEpCQ0mTJSaGgyQAHUVfGKEEaiyHMGMI9CnsXLhVfChS3ccifa2DSaDlZdvA8n8ZL7V1BxNP",
+	"lcl/S2bYWdjV7MMJ5WR57R+oEyV4Dbis3J4LVq0NdbjK+IkR5FVdJSMGON2n5qezYfiCxdVZl3lVGa1C",
+	"MY4nSAYwTQCgZ7YL3I0ewJ3IkSp9DwFNZavvUKj5N2T35gimShquH9sNcVu50q0AE2mhup8HDpUXvOKo",
+	"eVFLobT68ePlCx/D7VjYD9ROTpZIjESF12z1cCWbPIKypswaWz6xKja07JjjYUFHbQaV7e4ezw2OyGNt",
+	"tJk0WYrsOiV/SoJaBSIYuDX9ULYnEpMOijOmq4f/82G9eoj4nSNm4dh8liK46ahDSJOGVPMQl6JroS2L",
+	"rRSW1gxGBLH+mhIknFUCTWUYI0LRr1v2o+OW9LAS8+7sgWQ9Yhce+4eWe2N5KYGUpVziNKNj32P7ouMc",
+	"r/VQKDkDEyXPK5chQcSZe//aVmjGSYM5PN2t7/wuAlhzLzrEl6uAvg4Uyfyx2ecQUGMoEXCUJPqbSdsg",
+	"JI+5tjBlIjtqnNQehItFi9md0FWHdIXQDC5xZ8hO/c9LsiArOqohL0Ab91nj8jSv/AZXVBtFBLe9Bz0d",
+	"KuPr9rt9Bf0GER8l7TeHEJ2jygRG13RkZwAKtTfeGybuMIZ9Rehtl2E+E7Hk8AuqvVMvHeahbzyfSTD8",
+	"masRbM9QQptvVB0PTgTA2VgUiSrqihD5qZeL569dof07G586MR7jS+fz49rxPiGqWs+gSbtFV/j8l+HA",
+	"AgHHS3b7+tRB4f2vdedQjsuHoFnYpRja/e8iuSub1d7OqnSJID0yd7NcL8YeziCWsGan73KjKy+oUzKv",
+	"uRR9LpuGa9GecsOsoJda907mhufJvtiV7gNdownbrAoUFi7zSrQz+IzYCLU5PDfcrk0O/ZVCHLJqK2t8",
+	"iFTX52Vl1s3N22XT5BLAIOEcOa/GXBUZShmQo6cPWSVrwO/aPbdfuF5QU70wd69FwUcfCq3d/excPG/h",
+	"Kv/VpYPT5gWV7fu0XSJo0c6IQXgohLv00EKOaiEOWPCbjuJQ0ET0oo4lSwfoDS7NSoWnoaOTuuSTvMir",
+	"TeiNm+qNTC3W9w2kianpFMMEVbmJxgGiPa9HxiilmUcTyQoxrXZx3wZKisspxurDkINmJj0RZjV600qR",
+	"y8UhuVtyES+7vSR0uTbyn/mewembbKytK4UI6wMJD7sYg4e+syP03x/Ycud1KFUVzUEIyTjXYd42QaVu",
+	"yOCeqXW8oDSpOT3oBWNUO1gcB2cmVQ2BJU2LGpKyKgCDAdIIMjp9/ESRoz/L7XpQsWv56XZMEnAUnXkr",
+	"aBl3NBZ9+Pz9R1YjhiyYJ04MhZ72zl7nWkkdv31ylxdpyy7oSq3cvvxGpbDBh9YhOknLrrYPthniuFJj",
+	"cHN1MjREDQZUFCxnyi16hZq20VHyaeP+X+kGDlH4K5Hh0C6XuVusGAXk2ipdY40qFiylCWIUTkoU0+Mz",
+	"dBoNInvref/ruSqr+PXvjmhwAxBCcMHTRaNytfkRmNG0LgowQQqZBgIMrCXKDVQQ4wDa6oF7NGRJlYtJ",
+	"KfhClOZTJqDuQGb+zrUqjJAA39ONaP5OC6XxW2I+FPcoKqhOtIsQ4uBMG5mOISZja6AfRErQVg7AgYNE",
+	"wsxLwy3ohn5n2085wtnKWjRGPgdLHZLsqFSFYH9ljTULcAtvVEURFyQW44EZskntsLukctU07UIBYhtV",
+	"XTrKHVGv4sv4cYWg97tDwff53wnnxZW1gDPYpZt8tP74WBZFR7gPMGsw18ehWnbF7hii2Bt7KVDD+ug8",
+	"gE5yOOi1jjs7vl6QIwGji8hwzTX7h40/akX/dIkIXuvdWlByHLq6jlpUI+bhEbk1U452xkH1miA+7UbT",
+	"NbmjE1O9xhuTAfkvqiRRelcyERxj1IHofvMH2BUwM9rBvoTS4IbaTz/+0S7wZDf+2PK9y7P0VS4pN6tl",
+	"cC3UusN4AXuPuc+QgDRWeZZiIYYtR+PJ42/3msg/1aLswA6Anxg+2vbnQZhqBlXWsry0aBPgx15rZHhe",
+	"/vvfqcrEX/kk/ak+OTl7CvfXX283v7ZCzs/Ovv12n8F7ioAxOOquZaVE0s7c2XzK3q2EvHzBCH0SFUss",
+	"3ygiuULxUL0QCM2th3UkYG3RSV1V7aolfxObtFB80Q9soGuOV2bzD6EcIdNyY/EbKxp4TrX/RuwdhjC7",
+	"HbSobtxll+GMlnzDjMzSBbtQl0WH8YRWyJYb7KiesZXdURptGaYVXQqqP9gKOzabWeQ+6HiaF2JsOevg",
+	"oajShwVPxTqXM/fHyLx0/mhAT9sYZDBgD4aDhdgQ4ssIcg/Hvn6wvTwGtqn/c4rVsk8NB00VjJnYVBDd",
+	"bIa2HTzmh76L6ZkhomdQyJu8VBLK6MIlMC34DOM3jFQ1nQqQ8h1G+jbXayxO/NpJ/JIkdPOE3mKoYggW",
+	"6VwKV5bUj+uGlzkAz/W+rcIt6OaD6ONegTPRqxm1BMEIOX08qTiXc1HGAa6trGhEOgo4ACAhqgMCHfu8",
+	"AwRApIKhzl9uyx1AzEFesV9ULqN3Tn8pcIEJS/3RhYjuYp5PL0SscWbnThim8hHWfzy0sOfI1kgBw3oT",
+	"VDzd+7XXcyNIN8vggmxPFXBtKV7ZLK4UEVG69rvhVdmD+yw2vkSSk2ZgTRrU1ST/oT9+u7jNR0nYhq28",
+	"vrtX/acxdqcrfa1pDZRE3z/iFU4rKwVh2m/jgFFF975ZTF5a3YcUQmMdtma8a8l0zKWBHLF7wxvQVqq0",
+	"BV49dWpMfp5szBL5mBJfLcnBtLe17F0L8RwH1rEWwwNFXHdF3R1/xS3ic9jlGBJLWkBG+dZa/lNJ0l5t",
+	"2F0YrPKrkmK0KriskiGudaJFlcAtDykFvDBMdQYH3OU0YTHxnTaLtmP2jvaxrFSrsYZrPXY06tJwmKmN",
+	"qlkVKLTmNGNbZbPBhUIANCxsOLSRSRCYsxAba9kBw1bLNXo4585KKDsawa8wIhciYjiOrIcN0DvtLhos",
+	"umtmQrbZ40IcVfSyR/Lya+VjtFz96MpcafuKSNvTSimKMyXAe+Kqqh9vFFkIsRqL21T4GIKWW2qRr4Jl",
+	"9a4iqy5SRVjDIAJtMZezQpB5z/RBRYPUWtqGQG5WGgnlqDmAUyXO/fz+55KOJIKxU/aWoFr6pgn0f0KY",
+	"EpVHnvK8aBh09dfombQHGGvRO8fpb36M45gWRG0+eRJLb7TirQJuH3VGGNkKStyXR5XiE9VBUAEtTVCs",
+	"LXnYq4hS2fRGVvzWO9tD2Qg4C7tgS64X/rCgod6cOCeyL/ltOJzGVhwIVgA18mIZxX8TGzokU2XUm47x",
+	"YjDt70A0X/ZfgxEgnrB65W7sTBkv+mfLjvsDCBGUYbvokYMLIkgQhbsiKzdG/WgZy0sBEkwLfvTwALYj",
+	"xMstiNp9Ytt7ni5iIu4hgDnxYqsfggqroa1c1xDIMzrQoYr2/0j5rE+1kGm4zwhVYqaFoFtWlwEbBxTZ",
+	"qFqOxG5PEbbTROAK8bxVR1W9OIJ0qNjjdUpw0n7EhCyNtNrh7Mp/jSz3ewJnMb823NiHl7Z1FZT0iqfi",
+	"gRYrjlADlO8/ZFVZSwxBqRQ7PTl7vNVd26sVuonff3z2+vLq+/12MQKarS3EEtS0wUJY8GY3QR9tr6Zz",
+	"sauyXlesBe6kZilfVXVp+Ej0PgN+A2iiiOFueAwvs57hFweX8XvPdXVdglft6MWhdo5QdIhar6DBKOBk",
+	"LvOqM7SvErcVCvv/efXuLcNmSCR9X6pKTeqpKy5teI4Axv2snTMUQOBWsfocpq+X15ys4oaVfKoVxFlV",
+	"CkJ0Qbm6nD54w6t0nhwjmPyilRwvORZpj1i0aVJQLcbw1MyPSVdcZrzMcDGojZ3F1gAMq+PCBGc25awh",
+	"M3Wd29QPePswX3YnSm/ZK+YWdFRgSbDVB/rRe8WXfqgL8a7MZ7kMudZuHhEQsYXzhGL9vENZIYOHfQDn",
+	"Vuu7T23NS2kT9ptdvc4XwigOua74IkxcoVAEI72uVZnp3yDeJQ4HQFgLwdluUX0QQ9ukUx9TG67uXr7y",
+	"Oo8Beh56D4SM6p4Y3tVKpL8302Oobi4x+umUvXnGJmKqSnAYqazJMfz+72ZLL4AVad/9bp6E5nSjmDpb",
+	"sjVoIST2cXp23HvnkLVm+Y2QkNAOyXDiU80LXyiS9LgVr+ajJnjGnwN4hZ+Dv0fnD37+fDI8Pfvmy1/+",
+	"91e7RJ8DmUgcoyQgjz14Gls0u91H3BjB5ayG1D4omunYkY1uNbSALlPY7J7IMtirIYPBkD68dy2YwYUK",
+	"zLZYBfQV1FgEBCc5zcsluSutQRzAmADjA2LGNdNK2VzEja1X0/De2Liggzjue7CYPZ+LdBE7whWPY+Js",
+	"aKwiXRDsHqJhi8ya8l0ZrNFhxSXqKqXyiTvJzA/7Hb2B8K+/iLgLklJvqzIX2TlLMPBgCDYqiLNInJaw",
+	"EBukGIwjUCX7+OH1qK90b4fgZzK0yxjlo9vziFX//QU0eKoMSBbNqDHT3ITkGU9q6SpnNd90sa+YwDpi",
+	"yZTnBRUD3NgqUmWpzE+5TJWR93V+Y5vB13wzkFG+DpRBF7yyVuXCF7C1fo2goluzSiBSEOQF4oyhYJ2b",
+	"hVEkYKAQku6H1fPkBmv93nYUfPfB9xl8+7HRffDDKzuS4LvLxqDc9r4Gc/0heDAFvRFNfe8wgptekOd3",
+	"GsG77d9HXVSFm9+2hH4vJtS7KyKtQ0oj7T6JuFUX4JrP4tFvursOW+D3g1ATGYb62giWw/jz/RnPsIU+",
+	"vk9cCguH5X13AYGSLXYCUFejtFB1NnLQ8hBtos8fPkQaG9F7oxSquzfemaoSKhQOzgfgznv4Jxj3NpbG",
+	"WFgE2DvaujGWCCvNqSlLoD0o9JTggxMxdpcBZXUbuQorP0yEjTsfkql8xC4kE3DVoYMbRERMPpMKutpE",
+	"jOBnRxnB/zv4Ff+v9+H9wSztD3T6/O4+HQQ7IStyXtqV1H+QI4cYYzzTFVOQ4rcgr6v5WJVRLL73SmN+",
+	"I+2CeVbIioJ0GbzVtvaHDgik623vemAh7xE2FggOEFxpGAES80Sk3Np0bIBYiRWJHTYNiHb3EC22DbQN",
+	"OViwfKuZ/nRYobpVqSYFEUlEH0CPZTBx0KSMyAq6vQsTlCyQQQHPf0L4gf2v8UroCmTIbkAo88jYBqfp",
+	"erVSZRUO74iFjRuwbE4A0m2wXD/vJv3jnRHBMTrCBAWtXAtdfRCacrOPHxVqwpEdVIt9+WpeG0Y9BkLe",
+	"XERXj9ogauFoKjphhP/omq2rR7lrkkZrqUtCnKvS+a78Zd7A8wDUYEnRaSG8EPjYeszO9rd3ahH6IrVv",
+	"Fx4DvhqYVhJYkKSDIx5GGo2V70eyTlfdMd+YivHvtC1/N+IiGXBbIaMWOC4iCDmwOeu8doCd0UrUqgng",
+	"etIbHsaXde4zCvOWNJeafSdeHM0hUroBkXZ+nON6CxjLFh8h1EF4rAmN8/Tbx4+ePH6ytwKKB2DyOSlP",
+	"nzx59GRvDk13iSqLlL29hYTXX2srHuStJ6wu4eJO9pvOuvGf/m7LlB/D2K9AIQiwNjtd4Ed7pT+gmJAX",
+	"uTsoRww8aG1zxEXZaKb72ugw8XpcQuRnYZBQXmH4i8g6SveF+bD7S6HzqjIK9YEl8XuZZRsD2bdIB1bO",
+	"+17pCvRrI7E1c6aySWj8OH/y+NFZM3nsEaE/9UZO24bBD+fQSAOMeKD9AyGKRjRJmvQvKosfAqVG0udj",
+	"ZariID7+xg4RfCAzAPL9qYTmvAmHErA781Ss5HhRQAON4Hq1li1/yK7j9j15Ebb87VQmbUeCh5oGadkB",
+	"XADOMQnxdnwiSFBNqK7UXi7pq7XR2tq16CKFyGGPQ8QeeGMHWK4RqFnCufHVtcI4FXeszXUXbft4nNGt",
+	"Qpk4WsLHjS9WmFMdJS1zmyMEsr3SERCfAI/VjSjngkNhdxdVgmm8WPXOFfAH3Mxcsyy/yY00wpcA50gR",
+	"za0zxFc87cgj5hXYkhrt2sv5BOwCmN+NPuqpt4y5fDOO7vOekYOzUtWrWFwGL2eGKQDQ5wFHzQz7P0yb",
+	"sRNHs7rf3mIdxaGhtlYXC/eoGQjgd4lncztJXbr19HONEyaiL74Q5kjF4ob9D11slh5xKEmj/aO1re4a",
+	"UlDk4ABQBXs21lwTDNohsArHc687AVbHANXavI1Ong8kzW2YBoCzYF6yZInhI8nvxQkPxSTt1GlCrLQ2",
+	"gx/2jc7thwjr2TUMBacAsbI9qPEeJO4mdcci/6gYaeTqq0utXMi2eQ5zxa10RZD5BddVRxL5XQtbdYv+",
+	"qujC7eIyKEbNVOnKZWB9OXOTJTe5WIsyYaXgmUZbVgWVpDCDiXwseBXSxml4MSiFBkqi/QzQySwxG8Qr",
+	"RWXRMsUmqprjTcULrag/2+KQLfJ0oYdswiUEa/OUrl8AAqIew/pjmGPEJaDCNeqXKYpR4JK5+ruYu5aX",
+	"jcJm2Bv0Ar1DJ670W67DAiNw07spDgns1nrbhuR74/BdC06X8HnMASZkHhi7uaNzDPZH3G5cN9gwt2h+",
+	"P8IYCtyzwTAw0QwHNHCUMOw6DYYDuxHmhJm2e0ZSGLL6h+3HfHgf9GU+P3P9wa+NPs0373y/5uMF9k0E",
+	"25Us2r9caOt8dNbU/FAXHY6cQ/B9TSsXqYX2bfOLVNXm5PZq5bl9Fpx2PBtTMa24U2lnOTlAIeIFRUPt",
+	"6/gFPfrF0BGfFF3RHGAs0F3hdlDNHB8ZMinWXlJjr3PwO1NNwWX/CpV1IV6ChSKytH94kHtnFDi5UrrN",
+	"KobH+ACqtSoXUIADsRIhyzFuUCmjEGpv0IbLcrmqK81W4OdOlcx6mlLuElGO7/Sqp2l4nLjB0oN4Ob76",
+	"8O4NSwteH+pH05+KOGoE/KXHXI9/aZYkDKi3lrS05rFWUfHgse4gdJD9Cp4KqxgojE8gjhGi2/JKAIQI",
+	"FvVkm1wU2e8Wmo6OUnv+/Zlu8ozYggwd9wui1+1WB8yMKLGLqRI77JA8AuqHM4o1IdQaoyUwcpqwoqgW",
+	"h5Kge08R2o9utsTBmeQlwT1RlSKxXBW2AGkrlEhlEXX6FarHuVwAgW5WgmqJnUPxImyNdpcvhGarUqQi",
+	"g0Q9dWODHnO5+FqzxHSRdOA6lyKtxlmuV+bARnIM6yDZuaylq2EtHPS/lRzi+TA7tZYgDAULY0MZoP+8",
+	"evd2tF8BuWOwyVa9/HOWPMcK9g+uNyuRDM1nV9zlwQtecfMdCeAPXkKRpweXtsjTkCXkYHnwCvjag0tb",
+	"8Z3KQ32g2k8PoGxVuBGeRKO1gJIT0/qp+c9ZwgiIxJ31rUges4R/V1fevbTqgLQPXUqN/swBNr2Bg8n8",
+	"wfXYGlx7DIDei6NY5nKxG/jLPBHPb+zQ13z4f2saUklBIjewB0ddOhRLYUSAVIeUPBgOCjWDKATZN4DX",
+	"c5YrbM1/8SFo13/7Gnrwn99CX/Fq++2iBsHSE4aBwy/kkiEt9XBtdeV1NsS9bZsG/JJRPqXHzbG4Zrbq",
+	"i+Gja66p4HJGaArULIT5SbqcqCp0UFMKhY0AVzAqBY+9672HldC+5LxCER6n1nRRrkUpEGI+GzZYnCpZ",
+	"oWaz/ijvLVE5xvp4ZivT+lsalg8D0tfWgpPSyqMaBpD97lHCUW3h9h+eEN8VzXCJ4luj8pCXJMj91hMj",
+	"vCuKgPoIikRlMYmsVy651vt6ALFHZI4b9Gi2FNO4VfZNA+YdiMemCYQxaiWeCKlYqdTS4hrm5UFjUOt+",
+	"2MsdsRRDn8ngEhagTT+92FkZtg9dF+N44TW7bVoH9M6wWsjLN3//L2JhLiWqSVq5r0mXy62L5kkjLiGM",
+	"R3gUWzyvsh2FwuD80hEQvFXdS6t95xatn68YEvLJYYzd2866NsKGU21jhFGHu4YIi/RcIcJWqop6Kbtv",
+	"glwaVl3yFFgYCMeno646BjtheP22O/3TDA6AGS3329X+0lv+dy9nSq53er5rDe8jrRUMOUdESHhi6RR1",
+	"EZCzLSUYIRpxI1EAZJeVthpMJlZCZlaG98tuobFAJd6WT4N7ZHAOSYqjDzwsFRvo4XEFy9sQyEm/DYcD",
+	"hWp49sBcc6GYxlc5QQseIJO9KtXy4v0liVrm0ytogMYaFKCNiRhxORWlSHwiAH4DHS2bxKXeKmqadxD4",
+	"JAhhLoMWskdkEo2Qmu4iHZv/HOTHOBvij59JGB9kk6A7rB7y2VXlnqvq4VefESYlz774J73A/OVnV/rd",
+	"bB1YKMggMrh6+frl82tm3x9a2/nIKK/s4gqUWLzjfxpoIbUq9cM//TRgP3z/8sPL5tM/1ScnjwQ7O4ko",
+	"gfdqGd0ttl05YcuatXbIRRpyVhpSni3qnRul0IhvyYi53GkOHpkh4L3e5hoC60HEa6FYkU8CitvB7zNh",
+	"zrdRvDrq6PzWNtndan3ZhZXbEea3AsCbs2/tqg1Zls/yysP3BXdOMn4wOscqy0u+YRMB5lzyddpcc8Kt",
+	"vLeU8wPsfW2T6EJo0HI1y6UWZQVhsoQKbuNxAH8Bc/qtKeR3IJKoHbLFtKD+FeYeWF7usGTtePEcwIQS",
+	"91gCRwFkPnO/D83sK3Mw1JTJuih6hASbRd+Tk28vXPPvdbQsYAKnNgGCqLxZD1LPSCQI+Lqty518UhrL",
+	"eiAnM3/bMFUy8LjC2X/mNPu/UIqxkXBR58Wr1V/GLIFvEpbOldJmYW3YjWckX2syUvtgXe4HVm1btUtK",
+	"35+LdAFxkWySS15ufHgAgTSYPZuLW56JNF/yAiZMz4zn4jZpBIN99vKtXYTB+WBVL1engXv8fPD5p4Fh",
+	"1z8NztnZ6ejJF3KVQwQhXSqW0Z+6k2Qvip7Xw/YNcDf+dQeJPX7w+xBqQJU+VSJYXlTufvwMyzc4h8X7",
+	"eWuie8Ji22q5A4neYQckpbLZoANLkApd6zaG32KWNe+5gxxnfjXvBWenwYcOwkva8seuu+Xw6zLHYOxD",
+	"pamfhwMXafzkvuj9niWeO52eoNAbpSSchUkSpye7Szl/CdYlaOO02cbeJnIZy9r9UEvtDWTOXZGqMguj",
+	"HAijxIgo+dI81z/oq0sCgIrhXSUjMhT/eMVWosxVNmTilnAZQICRQmSoTaStcKwdYzmE+RgivqxiHuDX",
+	"5uKxoS3NtGzAC4dwMYlQhI/Z3/Jn5mKh88o03wBArjlB8DiJYBHz7b+ZqQXXzkzzoLNkdcfIYbL89J7Z",
+	"4R15Wmg7wlVzJj/XerAGOwlnbz5jC4+7yA6PiW1SabSI0d0tyNsQkROxURYR/ICoYxdPGfPQVGb4huds",
+	"85uSS2YEOMMFDMMhaLC8YpDIK4KR2IvWMQ1BPOOA3LldWZtXgL8QCcWHoj2H1cboqrXwTlrvFIR+VGIF",
+	"ErER99naGv4w7lwqyGBu0Ml2hIh5E9OV0ey1XbVu11mgY0AzdMPuWJ0bUT43yzLN02hefbwk+PugEnjq",
+	"X0frlvJZ6davI4L6EuHzlUWGUhMKzYMgA54uxShTS55LnXRUepEzUa7KPIaMe/X9xYOzJ0+N8hMdZVMh",
+	"iJd60boWca5sQZ6bmfLLT1V1rnXBxK3Ru3k8V54vu2J2Xry9IpxMcyldvg8w2z0IfTgHqz5P1YGYY1Lc",
+	"VuNSSLHmxY5gcYt4D5G0AIOgW5vnqrvYFbG7jao7q2UhtG7tpiu8Q9jE7t3eIsmuMrljKG3S/+41ryB3",
+	"6v+OFsV0rPOZ7ArTC3DQPH08f/vXKB5Pr/w5R3IhwhmRqKWqxmTCxWiOuHl0tozNO3jD0eHd29zm7j6D",
+	"K1HVq7sUh2kki4Fdo5kMBjhI0fAhFN3HK671WpV7Ko9P6ryoHuSNKG/EMrIWGWs4tO3FjVVCZuC/7r/K",
+	"L+mNvYvrS4ttTS3sN7r6FOCyI4bj878hKnJnwOgOYDEqexeUT+pfEAiTd+PRs/2QiqEQv2WVNmjogHhN",
+	"QtTaezJzubCAY8diHG8N6oCAzioIUAxDN8nCaANHjPqFkSte5wU8QyPxQqROwdPF7w9FHAZ3uqUPIjkt",
+	"7nA39pvZiFdmxlFAX056ye6ov9jJA//i5wMop6twnJ9+9OaDjJT4bzaQcxdvXvINS5U0omCTMJyl+qvP",
+	"pp0vSZxbVp1otBBVSqKgdRtoi/nU9NCWAoofpqJvubjo/rvH3KoES9C19ffhjL9C5+adL9aQFRyH97do",
+	"F4cB//Ho7cWbl6Okyzc+tNlNiemBnA5B2/GQUhj1th+YHLZgrQx5IVonL99evfxwzS7fXr9j1qfL/owJ",
+	"S0MwUv6F/ePi9ceXV+zPgXd4yIgI/zKgwqWDldLVrBT6/OFDX8zz7Bus5gm4Aw9zFd7I9oVPRcTIv+cw",
+	"x52JF5rUK8Nk7s8BeMcLpOMyiGNRu072eL0sZZt/dwFPdRvUEEVqPw5U18GwaNdtFVkU2WEHFHn8IZUN",
+	"qrwq+gBu0JUETw/t0HbNR98Hw7H1Cu7KdCqxikF+mJMYsz3pejZDTNdpfhvV3/G0NkvtBMAoPogqEq0y",
+	"56uVkJqBuJFrsOgAH1rPN3eG0265Z4XMdMKWgod5KzY/W1dq1ex+C6ZZo4yuIY1E11bli8QNkazZLWoy",
+	"RPevnGc+E2neBSmjK1o3OxrA/vT5jmMr45QCZNcBOVDCsgsUkj8clKqu4BvATxg4QCnXCEGkYOnuGi/Z",
+	"Ir9pVvHuchDASEMg8F2hcE2UoqNCJ6miyr5jg9UOMsqnuJ8E+4Mz51vFl3jFlkpX7Cm6Pvokyh+c4+4T",
+	"Mvpiev3x+e+OYjsS4REDoCV8wKgG548fnZ0ADmqW68WYvvz26WP8ksIZEGGGPKGmC3AnjNV0ChCtp8PB",
+	"jK80rGjBgx+gHfAkjoFuB49OsoH7PHaex7Mn3yH0sfkFV3lw+h/PBv4LO7LTk28effP49Nuzx+7AaNcP",
+	"yVPWRoJJpoPzwdnJ2dMHp2cPzp5en3xz/uS78yff/XN3fXMFXpPw1SfXJ9+en5ycn5z8E1acIwbJmddG",
+	"KTxSIwDsAP0O0XQpmssuQsLE7mHTF+hb6Zv7EOxpvDfUMMxztmcAWsIict5P4yFsLiFrkU0E42wq1pRK",
+	"qpkq2uBfuSu/c26DkQRfWoAoH2Nj+vpas7MTVhCAC8KfGMZvFaw/ayFYMhPVuDZbnvylWTcg1yxTa2m+",
+	"K2uJOTiQm1OKQvDeSQv3YwFq4WXRtDGThPnCJsdYityx7AwY2ddzf1W7edTbHZ60OrPOlL7AQXyl4+Xc",
+	"1bQSMmzZKN8AtbPMAT/Vnn6ghFJA3Vnv4yOfHmd4UtmcZ6F3bznsyp7qOfAGm7vnRXHsMo5e3WSd232j",
+	"1CbVQb5Uz3g7Og2Z8H31GeCy9Hi82zxKfH5LEI+dw+he9HLo7EiXhKa/1p53RmUfe6n8RuPcCytALd8F",
+	"WMBed9t1T1cF3zQwZyEUu4Fk3yuvy7TT7bOATGFb09ZwAjOiYFJ3YLqhXOfsyd1pMXZT7DKxi6DZfpkU",
+	"jLJhW2pV0Myaa8fKbJC1D1sQS6pSHMnHOChVFuVBn5jhP7/CtvCLjzaoD5I1dBW1jiZGG1z58kO4UBAS",
+	"TTA8ltxQIBqxhGqMJOdNyoOnbQUgqBJKiatsIyqoWMRveF5QxSJzD7vjFnYClnYofm4eoaRjXgorjIQL",
+	"6GU0Mz+Yh6+BArqr6/Kgpf0QtIvfXLnW8fN714dd66CnnV6J96WaANa8jcK0ZmJPRwE8PSINB9AT5lYk",
+	"ttX2SpBLw8hcR8RvkonHiij+Ogsume17bOuSCREmgPKC+2I4sM80hJPmrey5FokZ3ZrRvdi1Ucc6xsgU",
+	"ALXFrEpJwwiQeHEUJ4yQk5VmW6gKrQhy3qESjc6e/NMCYfqYcqfjfRPGl4vNf57884fT9eUvavPm6vHp",
+	"9O9//WsQY26VaELHRsHi9FEk+PwhxFl/Gf5+OIF/oP2jv4DfJVm+g+/NkTe8UVN2ibkQTXtUF1z3ztH+",
+	"o1EMqbhJfASJ/ZlIndK7FLjgclkLBgEkaIW0wCfs5S2WxiCcFNAY8uoosMc/BGvx39IO5VjrvRikthdq",
+	"O1GrzcuGTNzytCo2rtgl5Po7eIgRu1b2Eyl6K64RlgH09JKvA2yPJIZNDQA047iPqD/ZpB64Zpzxisdi",
+	"ZXuDH/fv1hYTFoCNM84JGyfaO12+rczuhFdJlIM44n189t3j755+c/bd3vIDNpEJ2xrnFo5nezinbbE4",
+	"yJP6eP3qwbdQErgBNnC6s/f+S1YSKNC44xQcULJqH3LMpSS8CQWBKbzA0EWjTSzEBixrpVgJ3j9U+6MW",
+	"JZ2gzTGBI7vPaMQLFzfdvCKzHEyLJVynpBgod3Oh7In10KbIvVfmOudVI4PXGX0Kni68FgQpfBtfwGQ7",
+	"TnlHwPhd1mZ4J0HwfjFiG3GrdD7iKeoUP9slP3RuT4JvdF21Q4RebXbdS68HZbZzPGbW83w2F7qyYiww",
+	"AHTKDRlnq7qcgQ8w40tDJXChU7Ng+jvpPRRdL8VhK4PizaoU1rbglinXYdZCkB6AhAsjM897GYbs3kp6",
+	"sre2i2tP8Gu81rzui5hMYOLE2oVDn37Ni0KUnYZRbNfhUvlDSKXM3FnzcLOlgDxlCujD9nsuL46fPNot",
+	"plcRkJTetnFZAHIzp8aUh+GcccScTXi6qFcj9pKXRQ4I5shUzBLAqknFCiVnosTi2PtDpGzVFj/8LaLt",
+	"FmDeK4rv36+8UKxmWYUVh8zF3F9x4TezeD7GVv4FXOc9eeKS3/ZsdYni6N4nY7lPOCJsA/vE+exYW3Pu",
+	"91ZFbunItuYqNkZsAutqhgj3oReUoutPT05Otv10LvS+bfXEdqmcZ3CCgHtyVqi1o864KLVDavqye02y",
+	"dsYyUuvg/LvvvtuagftxV220puvkLhUMbDfd2+kTnRq57HgGxlCN81vwANtw8h+jhgrngIXDcHY6euKo",
+	"/fRbIuazs9ETotazU0j8xezUrqbM5b8y8zhppJQRhVEmaeNl5wjeWu/GjKI4yFDKh4AIojxgx1FVJcmo",
+	"MU1JldZrjLcBVXEFnZzw0KjS9Ii9M4Sb4FIntk6Jpmw8n8EdgRB1wf7bU7OzCcvsYVtDpu6ShRgy2ViI",
+	"OrrzIvfNlCVuI+Hi1aJCMQcTjJED05ggTQ9y68PSLGiJ59mIvTfqY16B8gjEkJj7cSYqa0OtDkhXjudJ",
+	"b10OsE53uCIcKUcxoINJhnskFdmNrGw+tXDEfUTqDnKEPYDfElpLIj5yEwhbalvnclb4eAdfnmlbwt9F",
+	"K4DnSkwmVsStO1X02pIFpYWC6yCgj1WwL5j7aSjKyFqErR+DcNmffS4iyee995m8A3FXn1aWxs1pdhue",
+	"ArIV+lYYGUHvrcgEErad+bDBBx3X8PQZbsiOO2M7YrorHikWYdSII2qEBm2x7c54im248ko5R9b1HFV2",
+	"s6Z4fOH6T75KbG4hGKgaP1VCclk9TA6oUQ13mf0YS8V20QLbmd9lU7ine9oplCyz3kqXwXB6Ngd44eTR",
+	"SZaAEJ6cJLZuPXr3t7CGv8niWbBhUMH2ulr+Gxkg4xN1I0hJyn8NsYCenJy8eZaMYFStqIOtcZ3+x7P4",
+	"wP4/9t61u40bWRf+K1ja5yzP5NA0JcuO4/kkXzLjvR3bIymTs07GrxpkgyRGTYABmqKZLP/3d6GqcGmy",
+	"m2xKom7xfJhYZLNxKxQKdXmedYBXzw+X8a46LDujTP/Hl4O4SpLaH3/+Y7/z/PDr/6qPs18tDM7KsdGz",
+	"kRM0fNWTrBqbX50jwJluUc3ut8imJHgMg7kP3bAGZfCinCT9qKuMXJcQHehC6/3h2Ld6KcPvPCAWNsPw",
+	"Ol+mGW6A/zXm7rJZYdCdGtGUxK30WaEHFXLQFFStKet6e9qlmZ0CO239CFNiGpYLRckeySAoGs4oO9kG",
+	"OCFQ16ilOJTAODtnxGvpxFfrM/2KdWJNf4EVmxgFiKtWq+NTubxy9DUVrjU+txpA8+tidz0FzV6TIIEZ",
+	"i+iC4cGUmI91EarYuywjL1iERPNuMbLjye+plWBmppQP2i9dZ8GdApYBXV8wpXHv33vP8sP9w94B7w8O",
+	"+wf8++f9H77f/yH/Yf/fe3udPWor5KaeuctTSALGj/SsTD6LzK/uVDrodfZyo8M1yuv0+J7ks/giN8X/",
+	"oX3d81Ej98f+s+RPn3X2/Nmzp89D0r2lp2ypDR8l+cGHL559/xwK0VPxegrXe3cgVXr+LGYdh9f6D/DF",
+	"7uoXM5GrjR3sH35/+OLp88MX9HW1TTi5wUzce/lrxOfkAzDqfEUCATjt9Zx9NNAgVbH2eeazAR70uszH",
+	"Qp0NZ4W7aP+ulZse+M/LOpC5IOKrfkYbDkc0JgBNGx2mNuQKQbScat0hOGwD6ElNgftuisK/Vvbc2osN",
+	"qJWffTBhRYLb5GI2pHuGBbvCO/wmacoarUrBdSarLh8flxqC3571IMM6Mh5XL8whz8zZ0l7BF3xwbim8",
+	"F8QQCNxgDlI+GmD5C5nzQ1YaPhwu3XY3A6U08ktVNUsdQCrqmTaSdwKPfk000RbSmuzrNr/7ZSzUj+7p",
+	"r37/r81v95N8LsQUPvg9BFdgkhPollZVict7a2mb1Mnd8mRXd0XdHuh4BYdrkM5RJ+o2P91RTURhJaXU",
+	"bINcRzobWTOXT2dLpWctFInTnNxivMapz5CR36EQlawAkmDhh66xoZK8TrJH/THaLnXzn9CRT8J8wF+H",
+	"v1/718RhkWdiOUUPxuIkcFn94OavjmTJdFtnmyyZIlVDYtloWDkxN54Zr72h7rdUJc0iWDnfb7qorD9V",
+	"TugbpHf3LXJwiA0LqcR1tB7Po/rkKDyrPasMgXpBmrIo+KJSVhJcDgfkRkiY+Z8fNrk71h9LlUtPev3E",
+	"6/plh17vz3jq9snTA4xGDbgVtUDe2eOsg/w/cKnwESx48nLODv7498+/orvj8ec/DjpP9+u9HSvnVAOl",
+	"S2QspDhwUWBuN4pLh3kfJXGjMs76M+NO2BXXUWe/1+u1WszLHJHXftyd+kMNjA+QkQHB3vvT7ZHFJ3wu",
+	"pGBQ8gxqMsLaKa3E0qgPnj2rOxfXOXfoUKhx7qTnfl3SE9lIHUpOjBRUcbtF3vwK5ClcuP3VeVaC5WQE",
+	"+FR9fQEYZEOOcIaK8UpNYJe55v3tukOF8rIQ/jksGPSVgoEAH73n2HoHXSTQb49Wm0RsKtBLNZWeZ3Vc",
+	"HK9guO5WXxTo15vywTlgw7sGEvluaRQnt8H2bZX6Ei0tnSVt6lD9HbRxjzshTXqS0DjRb6Ea1FnfkNjY",
+	"nuoqvfE2t365Ka9enZspqS4zyfEGvpp9QNuD4KjQ6BhDkA0uvK1b8Nf61RaWiKg7KOOR/mwgGC/cRhmN",
+	"kWka99IYSk4GerrYsg9NF0TMRMdtllUM6czrxGXO7JKft633TW2VVilOay+zAM7hSQ71nJucZYlNgtQL",
+	"E8HtzDibo1I9zUe6y1amnTSOJrCnNl1cNj+2zeSo3n+Su8/yvSdIz/K8rCxqdRMu7ZpOVJGpCosqI9kJ",
+	"zdeMcJI23jQ4c+cymn6gUpCiYykGRUlnbhdZyITTShDjA8vcMUsnWLiLlIgjxbIJvPksWACZNzbhcEbI",
+	"kgrlJd0CXVfOqDDU87+1vK/4QR/Z/4fv8h+8MXr60b/Sf3hMr3Zzpqdy8F5ciGL1lhhku0VCWC7EVJj1",
+	"t7vCNQN6YTCWRW5EQwlm4buzuv9VqLSVFt9XH2xMMpWXnAa2lBPILDS8FKk5ybFqqi8KPV96f4vxNyvQ",
+	"dAYwfIyacVlb1c9F3D+uX+tzt5Y1xpoRNWqLfm3oO7ZSre51V3QqwYD3Y9BnQ1lJTVzObUecmxnEXeGC",
+	"nACDr1nsJZ2FshOLUkgukwWq1RxhF1w5+pRsqPaxp/aelCS1ZaWjdykha1swm2YAVxjyKeQL1aTXFu5C",
+	"2xAK5srOSZxbDekIgqdH8KvNMP7UcmymtvMGNcb6GHdNHHc4TJ0wDbjio5lZz7ndSnGv6FgsHPQZYIGC",
+	"qb8A9VsLanguVZ5CbTkL8IzPobRC6TNgGpXlYo9gaBAelP6wTrH5L9D3yQtuJh5Ky3/onjsbaGVnE9jR",
+	"/ZldnHkBMoKslYQ69Qxuv+kHlKHW2Uuwwc8Im2xazEZSnc3UWDhzdgHWyUSbxZm7MNZBD3/ubAHXdsSS",
+	"v300gRfClG6i36pRIe14iwSVI7VgGg4WgtmuvDOp+lYMZpO9ewMlFDBK5Axf4xRvQrqoyCai5lfBFmhE",
+	"WN9gp2LgZtmpdGf6NKJhWHdvcPKRiNDAyFIOAJzep7gBbpwc1CPHNeRThkphI6balKHAHdMqc1HiWMCN",
+	"haAZ7VPv1hxpYZLwWNNm9WzcyFATug4dxqHnSVEcdhfgbASGnyCXd8ptietg05LXdkPyFGobRuUea4E5",
+	"67RCsrpxe3RClqDXYmu0p21Sn2stlUGdI7vFtWnL454UfB0vSit3QyQz7y+CxyOapS3Nz5beB9ippb58",
+	"O1e+U/rcGb+AGy6E1fbqZCT4GdNaAly5urKBBLfNHTggS3zKB6B8vu+9eP78h+e9py86e4g7Bi/x6Hi+",
+	"0vV5Z4+wyCitAk+/vdK7RNOYzNdOeEGKVxdfEH5ufbpcNT/1c/JwpTM9/B91NcaA4M+z5T7R3zjvHurS",
+	"rQnytsQb0w/+tX4UZjCWF7D8tSPxrXukvUrzYUzLf4fmKTcptv9sqf04Dcj2/uzp8xff937YP4AkHjih",
+	"q6vYq1u8g94P3+8/O9hq5epnPmSvbDPtFFFaO/DDdNROv+Szwk17GDmN4esatEL3cMwzWnngYG+Vv7CB",
+	"K+okJN/j6UOWXyul+EHn4uemktet8yy4EeC9B4cMstN7Bz0lXOPRDi6Wmb9KXxKxxusn38t6lSMM3hWW",
+	"y6+QKOHXSFjtrgmAImTghf4jMHg9/kkuLp78rz/8wfv1yX/5JTd+BwD8yirx5PUgFGL6txwpKK4E8CoK",
+	"urC+zhdXQcsIxBHrhOW9tOUxPLhkfkyk8vGp/U2WRvidb3T9uh0BsU/NfXLDnJJwOsM5CbJhQWvHm8B+",
+	"9sbcMipZ9U4SZwS7H18JggTRos4CEci6ySVoqQ/w7PXw11XbT165fspfwyRd1buSbL1LpqNUo5jxfZ9I",
+	"XS19siohTQzbqZ9vGU0rEEmR8Fj2l2zyW1l2ASSCD4rsr/Xuv+ubnUthDdDdjpBhId46rboqtxbfkGTd",
+	"ZLfj/ETSwG57oxLfHVnQmyQyYGSsrG4Tlwi4yja7s5BkAx+ua/xfvJA5r696uHXKIeQnrgvZI3tbhN1I",
+	"MB2vip3qGp0ZceYPzPUCHucvUud6kJt6QpW3CZsfsKGfwKvWOlpqgMqtrZuZf+1uXtBjdTaXRWHrnElU",
+	"vILmkHsKDnFaKVkJ/9ZgRsEcbIqwCGab5+pStEsN9aGnaVHd1dEGg5OPhrkkIisytzTZCdggrXvYGuu3",
+	"9NGgHr+sQtQAwY2wUAGpLMuNni4HFDHYCVlVLMulJY9Ghvgr8QMMX0asOZahNZchKIGHvYRsGgREQ4+Q",
+	"97S5tvE+TC90SwBvaBl9jHPwBl+VfJC+NH78jl5fmcDryFVNNOzl81XjS3xy51KJ6I6V1mkCbOjZoDj7",
+	"ZHSp+7Oh35bsnVt1Pjh3j0kbMt+ug3ZupYAb0W9G8kKojvtjMrMlE7/NeIE2g9MaFDCY8nJ8baw+6/Xg",
+	"MYXn+Vp92GUfnWU2l1aQW9w/DvvDcAnvUOg0rVGZ7edvO826AnBmcV6X7Z4lj/NGFYrVyATlQL5iMZRf",
+	"UI7QNwH6gKsFmzj1AOPYog55fSFyXZAvUcgbbPLqFv4FmZObscdgAcxsWq4zynnMSSJsXzb3MAh4UJfB",
+	"Dqaif4iee6Bgj4qQZCmur/y/BKLYMm2xJ3swosp88sITnrSM06ZsMQ3+mPWoMJMVwIjlKYuOGqUhnpVB",
+	"37KWxk79zeQ1vnroyR3ctYTu1u2xnGh01MaqskcmwJmR5QIsQx9PnUjlbgp1cbeEJ/WRxV0NhBwUFuwE",
+	"Ig1ux33NTV4JtMG6gKRwC5FL6tC4LAH7Fq6KA15vShwpdvTpHTsXi0eWvXuDJUVA2Rdadd9v0x6SItVY",
+	"mPAFK/W50/gthyS4gdBspQ03x1INdU2RvaW6ftdpSE0WczY1emT4xFK+ucLkN5/ejZR3MPm2w/pc2U61",
+	"6BmnBFnaOgFGHMNhHSYuQinWRJQGAHKkLbVZdNlbyF303puBvkCaz6XSEqpEERfCUM4wEkGhmXaKFI3W",
+	"/QAS6r0Hlg3KInPdDgPu/lv9W53SigEujbkQOYp5qdnx25NT+OriKcwEghtbv/6W/QUrYt7+9E8AZ8Oq",
+	"GZIc+9c6cUCVH4TXNq8qTpwSIoeylYERuVCl5IVNGdMfWcAENLpgVg/ORQlD+o69dXcep6IRTgKpwpEN",
+	"taD0dYlbWRqELM+c/sfN+9g9RLnZw5kB7e0+Ci6BBcyiLOl3zhZ+TMkYWZfFsDgh4o1Eadlh72nX9Szu",
+	"H8Lg8LA0/im6KS4FbbFpFSvKJiQeXYa0ANw/mJhhPgQPrcGx7qwnppWArrw1RhsK0AILs84XLPvj33sD",
+	"nYt/771k3W63w/7tLUX65GvmZQyz2m3J+0UsJwxWIwbgccxBpGEUHn3P6onAwn8aeyAq8XYKR/AfNw1T",
+	"bvhEuAEWWp/juTcVRSG8bRXPSeSFNyJ4lOeROAGNHlgsS4C8ruNwR5aoSskDnf2CXsWMjQG43S2sR3KD",
+	"YWR/f3uaUaJzOTNK5J6KCDxWfT44R16AQLmAo6n0LRB4+tNe5BLyKEKZxUTiMnGvU5ISkiXY+qwTZhLm",
+	"HXza4AY4d5rKyBwriSACZjtkhqEuqmgwEAmuwO3T8UY1TgPL3IcZ5cdFgCaWiZKPsi47EQD8XnUKQcR3",
+	"jCCrhlAWEdWIEkfc7MghUxqEUBRWUJam+00Oig1e7F75QSuB733JvsNXA1Qj8CxV3yfLyMUAJBAku2Mx",
+	"OI/Aldgxtypu1oHA0B/51Zq+qjBDVwPc5T77Sb6CANH+c2ceeVlOtFCNMkOpCo9gvZBC9QFxOtiyNiqb",
+	"Cf/y2DWcJRja7Ai5qgx2qSIDRxgqoJQ7S6a+30sZGk8ABzHlI+EBxgCD1Z0DWagoQVBcG37SIbgOeiwA",
+	"wkKrp8EDbaPg/N/HVLr4+BM3bvQZeVqTSFsu87SgGUXTCG/mxnIXA3SmXfYuJY+wAh0TbqDZsSjN4vHR",
+	"sBSus6QJgw0eWD0m3JyLHAm7FgLxthD0uBJKQa0cgMyp+apAuGd0KBzEdXjWe8qksqXggLR12Dus1vuE",
+	"IyWoYfo1YA0Vgq5JTV2mHvi9NSR7pGqjVPa2G8fAO2QoKKAVlU0AiB3QeUDnoIAJDkqn4AiuZ926EpVK",
+	"8KDXV6sDM40BTYtIVFKxoTuZSI/BoN7zMjKmIbwQz3NSoV322sMOuWMNlalXr/5Ku/DFWO5cQIXISzoa",
+	"YtpJJxZBuAOV8T7WW1GwoRSq0q13CrwLqDRR88GB0wm3d7dycPLnjLPvSszO+Q4lmUw+9wVmHX3X/beC",
+	"kPxAKJuyMB9N+WAsHh90ewmf7d57b8shU44zAAivvNvDJ/VUKD6Vey/3nnZ73afoBBnDleIJH0DYY1QH",
+	"OHyMS0wSCMv5iEQmkNuRANXTtcg0ao5WJiCLzxU7ev0e+IfQoIYdavnCUkE1vjV6qcdINS4g0csZ90E9",
+	"vsv3Xu79XZQYYDoOBKkojzDGg14vQc2Hi1S0SZ/8x+KVJvpINifjUmD4a22iKvS96+b9sLff9L7QwSc/",
+	"Kz4rx9rI30WOP3q6+Uc/atOXeS4Q88jOJhNuFjgRmO+Y7G538eEj8IhSFO4zejZyPihDwseSqbv3cu9C",
+	"Cso4ntZlb8EN3iYyAOUD7qpEEuiL40PwAfGPwUwmcvqIhJCIw0k1l9/7ohLwKLdZA+JURIjy/SiwsEBM",
+	"wklQutsLuAWrCEeDmTFOm4YeK+3/DYdXniONll2okn9hQIuNYYwp5qG4MwXqwj+8dHrSErt6VTo/zVak",
+	"E86GVzpf7EIwKab9tep8WGIS2OXO8HkM6zYILiJ4gWiv9DaL/S9Go9fvRnaW+8UPm3+B3t58aSceYyX0",
+	"ku5ssS+9Mbf38ofDp9/vvzis25twXYYWnQJ/woviLMk9JWW+oiNf68lEK2psh6JQaadBCJw14DUEle8T",
+	"meCtKk4wjN0tMzWPwM4rChazQ69Hoa6oiZUFun49sbo2N6ciVjOd1ggHYPL+SRTElaRurWbIzeLMzDCv",
+	"Q9cxe7521167gscYavF9fS0GgSHgVZvGHp09hPCNbp3lxzw5xkCoslgkaeal7rIPhPkowyV/9TB9YxbH",
+	"M3VT5ym2RuXst3OiYhfqdgpE8OeAmQx4yUre7a1yuPkXH3T5o56p5b1yMtZzNh9rGm2hrTdxG3YFn+WA",
+	"WKjcFXZvzbG6QWWj7Gl8heVDEbGlYXsZXRR9Pjhv3l9kJiPkAIHqC+IG8abmsuVcawMTQD6BD5uA8UaM",
+	"K1ZXt1ipWaidjYCp1b10rIviFR+c36h1euyn7Jt9etN76ornVTkzCuHPUHxbXTLXnk6zEMssBDL3Lil7",
+	"+DzJH+3sBT8lZrTXjSQ+4ho5C0nYXz/fKduGeIW+SdcirPSK7wIDPiAmDYo+ibNBGrjRF9LpUMTUa5TA",
+	"TuMl6Z5J2zoxe5jGQJ2P6zrkpOXtLdVdttF1CsFmLwsQA8T4Wa2p76tdIAQlnDU31Ca5GSzdBBLUyZpf",
+	"LDlqvZ/WO9i6PvoTYmBKgFc6CQ+ge4yXobyqukneS7t2lywJI2QOeC9enBKtSi4BYXCktIFcBG6xRsr9",
+	"7LeZMItY+vbbXprFliLjPXv2tA4lbuNmxZDVXosnEfzvhvYzFnys7umPSmC4zdcipEQ0flbv6oav7N/3",
+	"GHtc3cC4o3a9fxvc2W8lZuQVBQWqov3HPDohOw2FMnpI+RyYsoLk/f7SyhIrEjBj57HaH6OCFDyLl2Zb",
+	"6/Re1Pm706hYiqnIrU+j6KZRdr4SIc/8lve9gQjzcjFYh1Kzh4LAbIHz0pa1/u2KOtjFBWKlYusuu64s",
+	"XtYesPPqNSZXABRZdGNd64aOF/YXT1+8eN570eI+Qffn5mP5NB6QgMlt49Y56PnrNwY3h05dUAQTtyDk",
+	"U9Qfh/Fy+S/fhRu5yobWGqTRjyjBDBXSQDzMdpgS8wRh6XYPg9BTjxdzjRHMZfF48gf96+vG0Df3Z4D3",
+	"1YSCN8/1vSYSTauzyUKKKc3JRARDaMrLcbSDLsIrq7qvYh15IOb9mhLFzzcplxvE8uHeT9wh6iVmVwLt",
+	"VF+zpvsZ7JL5WLNCj5gkwf04FerdG0Zo6sGNmNI2Wx0+hrzbvEHjYfO7lCaf7d6o3SiVKdrBiQ18Q4qM",
+	"kvQRXSGm5//62d0rKIn9189A8VpjACdJz7A8qJ0hr7gqIpCaVe/QSOzaWgf0j1wW9PrD3g8+JQeueZD9",
+	"aD0ReEiFhgQHRM8m5PmIV11qzXQBBR9CDbUZeBynqoSgfQAruCOD8IOYBwFpZwwe1psDMBNzbj2390Oy",
+	"1y4jna9D3mwUT49ZDyLXVjBT2wyUxZOIJlJ1+tYvyiOLxR4WGEk5gQyzJXn2SbnQzQwa8mn6OrkYxVEE",
+	"MaeHa0KM0DEvvOuP7qR4Lk5Xw9mdooE0Ht7LjozPW8tx1a/8UDzFlxFlcipXRPlaxPcJPvNHvSvh1EuY",
+	"T6Ul2e1gmiMxw5CIgw6WakSyviLfqb6WyXUF+uRV91r9DMfJqpSfCDzDj3FP3wUxv/5Twg1uG4fB4ZrV",
+	"nPMkLeFPHLO51KGCuehB92Ic/Iq7cirPzsWi2QQ+gRJEmxSAQuVxk0E7lf/j3rZLi5aaaDBn3WBSa/bd",
+	"m3tky4YCwBs2ZM/FYsmO3WCsWqrbA46uqRzYRusVVmuH5iu+/6bTIKBV3BprBPGbRVxnEVeqNIMoXUV5",
+	"PflD5l83p0AEWVx7TL974w9p6mjDCS3z3ZigXm7uvgV6dYuSZnjbtYfSm8G4voAfYc2wgAi9007GALer",
+	"zi5cq+gQm2C+Wdn9PM35XRCwHSSdwZiuwfwL+vCb9XcV6+/yu2ZFY7a8gAU6Ol4UficEswG9BEt3NIzd",
+	"ugWPGxB3DqRY8gQsgFBeKdsScp5Dle22u3XNHQ2EuM0l7X5tzm83s7t8M7vKPsXU6xYlpUKVRooUVBP2",
+	"KcFFLYUnMfdCj7wTxIJLQiXUbkuwCQRxWkDpNjYKdFpzVW04plKjKIucLUTZcEeEsW2dFuh+dcYHZbt0",
+	"o/A4Qk21fL7kxk146+exWL3984Dt3fpppFFo/TgyTbSfm2Eptsncap8MttPoqOv7WxS9TRleJKH3Ip/r",
+	"WHDMYYLFcXs0VRuwY1rpjCfiy1SbzarD6Yga1YGoI6Q6lrmjqlv5LTT0bTPfpc283c778ljlq7uvHZ2W",
+	"34aLGijOWncICVsHovpTAGHxyYCEHYS/6VM5vHXmkhpQqqai0njFoJF7saVxg1Q3tRsEQBW/d0O6xBYv",
+	"x09KQVCqtQ6+4xkZBu5ZoUq32BoZv7TJhekggABMMWDh2uVEao8/kxJasg++MooFYFqAEYvFhqEKscve",
+	"8JL3uSXENvGlFEbxAlDQpGuQYNWiCfLbDGjv3OwgHIwRvMBgzqriORW2fA922G6Manj36S2UKoaGmxMj",
+	"3Xr4fBgA9qisckTcwqVdSZG/w9vmMma3myvGCc0QkoAB261VUeNA80JYgILermKxzwfns+m6WkUAAWOc",
+	"4ZP+PlkBvHrJJqLkOS95xylDC9h8ZagTTv3/wJNnO5EDFMjQkXMmIbT1OdD4uGt0LvpsrHWCUIapSVKd",
+	"U7EEhnIsmf8BlRgKJZ22HZwrPS9EPqoWR/iM5xX4pFwU8kIYMv5Bt9Mc+EIFQrREPwAkTDHphj2YGVEs",
+	"AtQI/WoI9/+YnR0BkrhlfTGaqY5bfm5LOCII0QvqN/jMJtB5ke0Y4bQgOtRlx1j46a0eQcCBKa6jLw7N",
+	"mgIcr1AcNrgVjgDhMcoEJoJzXzTuBMEtWS0zDtappEBxNXhfBJWETA85n/ARJLlDXUztgNjjx1D3Qj9F",
+	"GUBljiiOFQTcumqSKba9V0VGRvpHn323jE/vNnN1Zv6h56zQrlXN5lxSnY5iPNdEpxhhYgNGbV+Ucydw",
+	"BMcvI5JUQ1/dm+s7+rwH8MeY6/n0OaEfX1fqpx6UonxMzFiVgyBA5/al4tDVZZ9R7QGA8vNQgkmdvWfY",
+	"wrWcnz8idHvd1B1FgDnagURjOdXWyn4hGJVWTfREqLLDZnbGi2LB+gJUSeJ4BHC45cJLPVeF5rmnH+97",
+	"peBPINqvGw28Pld2cyDrFd+YU/WLrxXru73kKWp00/4g9oRmh+a6eX/F1an7fc3uPo2we+/edEKJVYe9",
+	"+8R4nhtnmmjDDBTcNPQNKVc25GqvYZNqHXlzU+XOvUIO737gLUkeGOLBoi5bJAJAgGFa11hDseC32R/p",
+	"JHgJlVB8mbrXITJz8FAC30CEtT8KJSVjDVCuJZtoW7L9Xq/T6/XgvfX+xFdcbayfBPJU6JonmHdSsmE3",
+	"XFn6k1ZVlUz9uvZEYzXn884mjrX1JabQQIesLm7xHPbXSm2aKk/BAuEqHQo5kvtcKWDmV6NYt/onLVQF",
+	"id3gvES40ZjHBFwhbgdhJPsWC436uN92XmBae7s6ynO8Wqmkbg41j1YiJieDW2FpztjPqpDngmWYknOG",
+	"IglAvAkiO1CgDABztMLEg+aBp0tIeIfrbwU7TNl/xdVNuyZecbWhZNOtiHzQWGOvuNoAI3aJk7YtdBJa",
+	"h3iNbxUX9Fd+QiDDm2XiVvA8Cu56KG15RlKujc1CqI+eLHnZULH5ijq0S8mjJprELmCv32L90moip59d",
+	"0ORhksJtIMz15ZI4UceAHoR3N4CqE6g0OmsCUkW8ZKduEcqnN2Ki3R3J6PP4AnK6SJumjCIrFPiVZ1Y0",
+	"6kHo3w5VIb6/lTbcv2aZXC+SDzX3cyWhk8a7Rry9y5VkYG/THRj3y4Y4x2sfhqiT3IhmH6HgA5dL4sJE",
+	"D2HKtocgbyD4rv0Q1bA+1IHUbMF+x0yKCIYcNiSeAk4fZY/dm7JIPZVyJ+TSljPTT377yHo3cH3oY6db",
+	"Cl9+G8GP2PIxxWEbcOXgWz/dpbjbAE2X3l2nouYk2WKvRczG+p1WF9igfffHxuJC9EIl5w9S81HQSVqW",
+	"8anMnIGeTYvZSKqswp+KWwgCFQnDKoY1eM4KUbqLmNvRXKpOYtM7Q4RlBN8YeDICtARlTMMV1PfMc/K5",
+	"08ofWUEr19cshg22XU5DMKDOmpDLmtxO8bx4mFWHK4nfm8V4E+Bcs90b9kv0QUFsyvqIlOdygwgHt+d1",
+	"gvB3Ue5MCno3aoZ07xke3Zbqbkt8quM0lbmuqXpN5lGcEk7eLvvnsv4yQMWJVG9d9guEEldIldC7QPZ7",
+	"YjAQk01TZcF1SuOurAbs6e3YDW1s8W+5zfW46Ze0MFpa8wNhSjmEnOB2jovkB6jDIaHl9P1J5Dr0yS9g",
+	"3MOeq3XFudv467T5HYrhidv2ptJag0imEwLuCp3fAXeF632la22DlymaTvr7J0YUmufNF7ij4JXCJ8nb",
+	"lC4/5S8cxZVH9QyfI9kfka3HOpPk9zVY3dDSeplosNIqy0Yw4u5lN22tXWHL+1m+1DpXPZGQOlIQp3v9",
+	"lvZ5iFOj8xk6mcKvqjUHXWQVxas65AESZElI6aJ7uUf8qWY2rpAsevVQ4UYd8VLM+cLZgDyewEr7yzY8",
+	"ROxtSkPqkcgpBZG99SmMSdPuN7hvUBTBlCSSM8NVrichtIf5k7IUE7A+ha0y1QVnAFd2jogQq6wzYcI3",
+	"IcWOBXv3JpRoQTavuxGNjJ5Nl6o1CPjWNSi+TAudi+CKrovK2XM5rQTmWhKKr/JS23IBQjXUZrJbGznO",
+	"21p/QofNiU0cYErLFAQYoZx4fj+yjmHAYTR1wwDnb9yViQI4RUo920LTr/AkLaNGcDMYC1vDXeL2mR4O",
+	"IWHPfxbvajw4v9irBaMsrYSXEmJMwdUf3HB1VX+uB69DvGY7w/m3NpFi8Ee0eTBUCtSkB/gpqMDHQo5A",
+	"xCOu344JRMyWsfK6bqys02qHYlC/qUtyekZPNHbqsEWPjjybY6lhsd1SSwUFAsiD6VPZtWEZ9vdM5llT",
+	"r9wrWqdzoMR8dO+/f4kFXtw35BaE4PWDpLmBjV8TqfWTsz1KJL3rCVYg2WabNg24AX8quizHes4mXMXN",
+	"LiEpyocvOBJy+uRniwMYSoCmZrkcDgUQLCqAOO2kRReextknOh/2fogBu5B0jciZ5YwX9I5VdXk0KD+q",
+	"qC13QpoGbz+iKq6b9RKkbb/RqtFfoGflQN9dCPjLOwmufRbjJaN2Ir0Qu27UCHFVC1X27xGAvXPFeIhM",
+	"p3unaUNvzL2o91tsRV0lCnKEvPx1Lxw7rke/7X2uKIo/wrdtwJGXz16fRFe1kiLTOG8OELqbAjy9vavQ",
+	"9/gmTqg3ouSyaPSQwDP3yXPNqc9Nwrl13k/d6ZMI1RMInrVyp1ER73K0TYZqnQUaUxAcWVDQzX0dionW",
+	"SBn4wK8iaputplJPdyuROIYGUYTa58qsJdPyEK0ncAl6cX60EqVt1L71VXVbZbfVyXmF0WNdSPoYgsKg",
+	"G5OfxDwQ7+UBH3dUuFAvlWpZKIyzs8FAiNz6XCf/Yyx2c1+PK83URG1U4A28uj6urarAxPkOkGfjYXtW",
+	"mayMSDQQWLruWoRvWF9YES9uh70fNuaUtw55+wkNni/E/1micHmYOywRjY3nxrpKjDX50Us8OHrLHeAZ",
+	"ZPFyAbvAGWAoL5jzB173GqfL9Qn9553lDFZoQa+Em5TqhRX+oW+BxkUqERtlvU1ccfOBMffAgJuCTgM+",
+	"LWeB7Y1OuykfnEN1smd6mfJFoXluO/EkQZPA3/IxBelpr4FLClNOyIBf0naa9UWyEaFkOgZCUmIdyEQ8",
+	"6PV8/7rsiKqjnh4En8KAK/dCmAARod5X9ugv7oG7fUn4hMNsMspoFvwSAtvGkJtlwJp7EZX7BevhVkRw",
+	"R4ZWTdpfTAJ/vD7jNsqmngq4uJ6+/pTmkEMErdBWgIOLMmkTOnILd1ur2cCIXKhS8sLWxaJWc16PBR+M",
+	"eV8WstwVlnDaxG3kvybty+bkAZ/9qmICxL2ISkE6axqU8kpYMYM4JhRLbQpHt886aRZxbTZnoGglmNFz",
+	"QCgKPyOom1x02Ws9U5CdaktuyshJGJ51WxhyXvEJKP1EGlBYq9ocldi9XXpeYitNfpfwRFpOcy5V3sHc",
+	"2TANt5iusg7V5BKJglXxePKHG+1XSoFu5+8nN2WssU/qrVzPCN7FMj4w2iIrkBOMbctz+oK5XwaQpWMx",
+	"FRxIL6Kv1F9cm/z7fqCrB38NxKmbiktjAoSm/kfiDWgdG0ZYAJwTv8SPbEjZzuaif+Y+yxrwWO8KV0YY",
+	"9zZxjsO1kgVQPFh8+e1OAXcKt386zJZ66q6vAwJGjmJ0jdmLTaohFzw/o0qFVn7YiNQkLsBe18YdNJGm",
+	"1lcw2YUtxYTlMsecIEAOovtH0CxLti47wtjuhC/wcoG8m/79imUQfM68Q8tfazYxcr4RPH9Pg7x87jEo",
+	"kjah9KVs5XsGTZpO1oYAfFrn8oD9yOkwW+zJKzmP22zUJ9F7XH+e+8KmSh3SVJgJd8MuFnUVsYduUyln",
+	"N9Jp9u4NEVLZpgqj291WOzr54qBOIE56C1H+2AUw05tBFJPVhVTeat3Vn/x4pSqtLTdvK7fdShQdw+e8",
+	"KHwAvdU2NqI0i+Zd/BNEgiqrTD5wAbmHKxc2jOexoyoEIuRL/gedc+DMYH0x0BMIMikxTxvYUi9gPVFS",
+	"TA8d8OElo/UEbwBFQb+ddDz8jr8vuGfh5ixypFeQE8HgOHTjGM4M3LT90253STVLECAo0Au5dKqONeHY",
+	"zfE3RXV3FJUz1TAa+y07aVv4vxM9WZrNgZ4VOSGX0rT6Kr80AaKQ4EleKqQozeJ21CPBvrapza6gFYUE",
+	"hrQMOwIShApqqBpPkZyPSlYIbpGLWw9ZhkHADKYqSb1FZYnDgkTG5dKGgVZDaTCCAl2XWnWqoK7Ssme9",
+	"p+hkAkjS6DYD9apBpaFjxceLVSj6xuqhVTzcoAIxPGLAa9Jc/P2GZnhbbUcrc0ZB9Rbazv/Cz/bObyfQ",
+	"HI6yNm3vbSjIgdPFT6w7XVYE6V44nYMhU8VKTgseoLhoc6x94+1+uY0q7FIE9J0Jf2P/lF7BNxNr3qpc",
+	"3oEsLRr/T34NG07MxMvCTSGXo4F3W17pztxSWrfIIKR3PvFun1YOK4DMiNXtlnDC6F1ZJwUT8y/usmPB",
+	"c8SQFpNE+wd+pMla8fab4puY/9nEvE6aGkT/OtxFubiQA3E2s+S+bbKmYr7IEhBkpXKt0KOROykVg0Qg",
+	"qt0CqwWQ9gjU35ac+PKsZnmFwLzKv4GI7xl26izta0bHMvDfNdsw7gc/IyP0tvsotBWvbfU0+RCa0aZa",
+	"g1eXZ7gxNHNNSYUN3P0PzLEaMHRwqWqIv7dBY90GZedNbBCtFg8DSHFOwtVJIhoYCLcscxN25oWGLg/w",
+	"GQqPu0BA/gcloZOtPuEKaAzGwgiqmI5v9QDuvga//lTxG8HuYidA4WQZJG+lXhKKN5OrC2Fd+7lTCJ2M",
+	"nV+zcZpjmBswnGGHNgA1XyPyck0CKubJicLdEX2CG6Ho4P3Wkhj1Fww9VjCFocIF76ExN05an6TaZb/U",
+	"ls7jvsk7aYPI9YF0wOQ+w1bpYpncKF2r2L+MGsriu7HLaL34SJsTUVjDvmB2rE0Jmdgy3DMhMWQo5tQi",
+	"XKAw94lccZQ5mCnxpUx62mVZqUteZCQcdJ4EwWyscYVa5HTthJpN3K7nyj0WZsVtFByh0wHV5XQ6wf3s",
+	"8QVH3AL3+2QTHcGrkg9eJ29NPv7oG7h3BbSpxtgQw4OFbcCdvRcGWNTmt4bmnWbAgAcJ4hHeKw46oSmS",
+	"dpTn12rn7MzZ7Pv4ic7HK6WEBBuH5/kDxZU9yvMdWze10HCv6w36EC+ZGnEh9cxG/EBnzsczqpZ3umb1",
+	"/yySGqbpG/baCkJLIIsOkwRFObuT+eUrb+tEiGgzSQUxAFuK6SpqMkF3UUE3g/MzkMRLZ1Ulxn+C1Jpc",
+	"+is8hexnda70XPnrhRHMnsvpVOQUtKgcG5YPoZwCfftQwTfh5wKTeYUqzcKHcwIP5+ars70PO/UDGGk3",
+	"HrwMc7QmmvAhiXyjBOFJDqVkE23Egzy86HYOgAU3YmE1bfAtaKBxdSr+N9JKY27HEEuzjCNBIpyOmZy4",
+	"ly85pjBR0TYRRe/4Ln7qKRyRV6+x5hVZ92qZAPcG9mKvE+5N+BdsjW0vSj9CK69P/lW5FuGn/33y8YO7",
+	"GN0yj6Cbq/vEotxmM5FfmBdzvrAbKkTc7XsStOXK9kEJbxcoMTOlMA0fMIKFKhn9vBIF3OSiekdN3ojm",
+	"9o01SIfvP8GT3lZl3eqtVYZJuuYrQeP1tK/zBbhn2OuTfzFtkL4bVI1bXc9Sx/4uX3XZUV9fCPb8kP0k",
+	"XxGIi5CjcTl2z0IgXUy0WWCiVicSVABWFOY0CAW5XDaQ0j6yzMrfBZCcTp0lhO9AxyLu/pDsINRAQ/gN",
+	"jawSbyZYVAHUMNBvwI2Cajtc0M4ylTfOMl7E3UkG1eFj5F8Xxvg6DXwM3WBmpgI8Rp8PzkfGWcpd9kkX",
+	"BctGonJanOEvM/KBuYlBoCzw6QIdrDAsc8ePVCMkErAlOC+zLjvCOYMWnZFB3QCWOTd1qxsNpX3HJxAy",
+	"bkJgB85Snvg0eYHIi9GZUXc4wbd4vNQdTzDzyQHl/yZYTuJCa3lYvaW23HS8pReln53gS9OPjn0DDTyf",
+	"brkYL0bayHI88bZfrHEAd7TSSgSkM5BGynoc6GI2USzzxseZe13WoVzN6ncZsq4IKB7MnXmClkqXZdOC",
+	"S5Uxyxd2icyQENp9lALrMMjVtGCF1ucM2OHoVQ1rFMZX62uF1vc6e5P8mft+zPH/9/E/BweH9I9nz/Ef",
+	"T1/QJ8/2D/Y6e/2BWUzLliuIQv2JWsS/fnrzLPz75B9H6b/30z+wJ/FP6E/4E3sV/sS+4Z+vqIdf6+Q/",
+	"VndaXiCF+HRWeuZwpw5Dbbxfhk7wzEc5yTV63fmiy7JcWt4vROoOx9c3OsJ5UZ5NtZWEbVqzSEYM5Rf3",
+	"1WyI/6BGWk78CS/KT/4d7o8T/x73xxv/rkakTQBo9eKPmhS1n98xAegURDwjXd0Ib5mbxZmZqe14uFtf",
+	"Ta9oeW66lh7szLhZZ/m6ySUIk4dCpH24fyNE2ukMllr74jHXgYNdrOWPshBwPtm1vXGHCJyHtmrMOB3k",
+	"rZnlPF4Uk2u5pk/4l8d92EfPv9/vvXjx/DD99DGygdm9l3tou+1tc5Mnk/fJHwQm2JiqoqJBhtULA64G",
+	"okA/dsKfFMyqcfTMJuxmCkw+DI3CLzorhQdKM4GYpau0f9Dmyl7cAFr+7k3AK4fnG4p8Zb59ie8NXaXW",
+	"36TuC5Yhrp4z86VftxtILDmt8vTNAPnfC7MREzHpgwe6DPcFLH+ZKbb/HHyJyAVMdfV1cIXfBPJ+CqSn",
+	"hZoaPUJi9OHOpHNF89rZVBiIxrz8oz5oeMTCM6y/IG4HXhRL0QwA16CoDwQmUHsyup5QDqASX0oinFgf",
+	"SzwJ/boHIYrY2atEE4cFH32LJK5CnZeYgSk43buCNMKEtY0qboeJgPgFG12jPjjYqUQKkzCDEdxqZTtU",
+	"ZQkpshBYNHo6TVKDO0yJeYJ1sIyRJkvrMdIIWkEq72j7S4Yfda38XWR/9agptsILCY+Eiyh8REmt6G4z",
+	"mAtQ6oAORA4eoIup9+u+vajnnai5EOJ9z1IHpN2cURth2K6D+oEmLTR/o7wTHgxjiG07pdTULuHRtFNA",
+	"MP9N2DNpy+SdgNa997CudXyu0n64AOe8FI/dj/dqh32fEuBIbhuMB9pM9ybJjXaSuFhPBdFcOSO+oEuv",
+	"MVHiR7zaMc7Gi6m7NJVywItQSA6oLU5BhTITAIjyZNRuxxk9G43x3O8s1QEA9xUzYm5kKdWow4ye4T/s",
+	"mAPwYQo42oE6Vh+J8ujeFQS+UNnpb8nYLuNlKSZTvDQCwFneZSdTMZDDBeOx752059qwvi7HtfFeckru",
+	"wrL4p3vjLZRsw6gUj03XwMGWYmrvS1DVLVFA5ONBYOdQF90XXn4gtXddFU4z0TTtoxo8PuQiaxVcjXQR",
+	"ywj27rwC6EB4G8gzJth32RF9Bse0vz4CXduFMNxX9MiA9ld/hP8de7mtjb3zGjHqV4MQ4tx2MIjmgf/v",
+	"W3VYnXpj/QUNpkBD4xoKI8fSlhqhRDaiQloB1IRTXzHgBA5pqqgUcsLNOYolfI/eiA7LDZZf8EIYoj/z",
+	"wNqlDuSrnVAsg+8FmcWbI0B7GLg9gnHIJ846JkSTgrvpglBWzhcwST6q/Mg9rAfntQ6Rf9DINxiokGDm",
+	"jWUcLfXKU7NJvPD671pSCQ7laGaE3ZpN8HAjmeCKsQdocSG24qZxZQCZm8UsQDgHkxAAYxpTiYyeXMoc",
+	"XKq6j5A09Z1TqJ/qulDqa+gAmu2VPkCuAU5Gh/mM/MwNuFKpstRRt0nGetZYouImefnOICezyd7Lg/3D",
+	"7w9fPH1++D0wDOCHsRRQqlKMPB3bEtQPviI5JijW67Yp7tim7ky1RKOwJmr2tNfrJN3rwZ8bOtaKA3CX",
+	"54Lf0o2MTDgb3xwn0a1IWouNgzb0R4qfzI03BE8y25LcWitUfTn76Z+np4GitpoqlrCRToVCF4+2TVWO",
+	"70MPdihcsZEG8YojuSOc1tX5vQydtTs802WtmXp4YpfTDg00Tbn7MuFOVRpoBd1wGurSbm0xkq5yI9hY",
+	"FOm9Akd5mQy9j0Nm5WRWlFwJPbM+SolmmDuQ3OA7oSwX7DjCSKYye6g09TzkcLWlQs9Qt2vZSJSA1haK",
+	"gQbOwMvcoESehey7sS5yYdzhCV9RwSuls8w5Frq6b+AQzS+k1WbxkskSiosEMU/7QKumbBquWMnP4QLv",
+	"zlztIwn+MqP7/wHPKqfrzEx1IMoQ5r2DWVJABobPdlJADhxV9m74+CdeDsaZh8ECzrLwki47FkrMXWcn",
+	"givir4Z8HriElWOJZSwZGQ6+3LfUU2c9SDARCm3LrjO3BmIOlchlAdDGi8yZGTZWLWf4aers/c8MwL5B",
+	"wBdYOGyZnis0cqEuJLSNCZVDbpj44hYbMXqIg3AgWF+Uc0HI7bD2j/AtQDbv+ZIh4dHnd/Z6LDyAHAgQ",
+	"iMIV95NFRcjk5T7sHeIc+NSlOMc1LAf8XLhtsLcz2ht4eyunyf61qq9GtHleFG6WdUEF43hXufEMm2sb",
+	"6AZGTL/xne5z4mv1REBysXC3JDjkuSJAOrd/1XK+ihMRxuE9W+nOcJQRlua6JJJTzfpG8POwIBhDgvAr",
+	"n8QCfbetoRprRjri3Rv0dSJIEDSX1YFKwkYhQd/Or+LeGYGhV+c3k3nmbzH+2lvLUZ3fBBgJzN0cQDqR",
+	"/PFPINlOu7O/wNl35v6d/TUceKAt8UTzp6RlMxWjuUsIi6hPLyHsDdW9oZuQUolGkk3OC5Bdd9NmJzN0",
+	"wbtTLiBFhH0Kwg87OGwQK92JIjHfFTZuTC2GTJXcG2Vd9tHNwFzSnqnixdaaFziPXXYEJy1nz3pPO1Tn",
+	"mGZl1e00RSr/CvtsR8kBKFJKzHlx0178FgeSLWVR/PmOJTDNVvahM/nW7cLNUYDKITTCUFrT6fNWhTkf",
+	"SZUyI4AQPrKs1OeAuVJoNXJ/dQg2Ec1jS3BohkxYJebgKT0XynYq2KdddlLycoaIo8lWp8b1rPT4QkTf",
+	"4gnafnF79BW3csDcQgtV0spglmTYhJvyJN/r0cdZudf+OHETAlmuKr/8YVK9nOkR07OysrBugZpB1mgB",
+	"I4vx0lKrRSuwTBCJpDqmusQpORguNCt1rQ8bu7tTbTGSqnnjjKSCYnNC7vS44CijhGEymBmgPYdCJQCP",
+	"cEdCMfQFYYUcCkw7uIYV9W4t32hBE1SzvitLuanOGNe2/hYeqcxx7BDXUFCYkx1RZ2H+X7JXghthMmTF",
+	"EizndtzX3OTBU0MxD5xDytKPeZ90cnciPkyhR9aJcUBID9XLFGWp3XvvdhWefh2l9+bPtjXSCnMFap6Q",
+	"Te6wI/ighV/3VOufQCbdBhCDmZHlYu/lr5+XFVyT/Hv95rfI9jtCaSXqgtvwnicTUY71GqTVU1EUFo5W",
+	"p9gBUyrQ42mmh0NniUg1KgSzcqQea4UbA5JZyX4mXO2S1+PPoINyJNVP1Jddy55vp0EE51CTByknUf62",
+	"Tg1uWmvvaay20lL51axsspZa5oPmDKATpPlDeJFE16EVPyx8uuCn/3n9Ftewb/TcgqWJbiH3TEa45xdy",
+	"xBHek2UzU2RLq05Fj7k04POTUHGaBS3adV3t+u/P4gtQzMAr1hdsKBVkAUHHnKElFJtINSsFmUlq0UBX",
+	"CIP9KPPBzs9e1wi0VidOvwAkpD9myjin3ctFkrbSOJ29Z70bq7VK9/tMGSQJLaDgYQJptRRO6q7dHRgD",
+	"99oGxPHjVKh3bxgh+K1XktG6v14l6aT1CQrjGtrZLyFdIpmPR7Z2twFvIt0enAmB0k8J9pgaA3XxZiIV",
+	"XcJ1IQIA5Xyskd/cme4TDmnImEo0EqW7pD9d3RI/Qv+re+L67Qr3fmzpm1lxU/Hlh64VUJ4urxau33YK",
+	"oPdNZlM9f/sqz8nl2Noj7ztlnvWhJDLGoKjRGBd61ottYsqJey+c5SsE7vu93t/QSYBRRW6Ez7aFmOFE",
+	"WivyLJK77z8PkMFbkbv/FKkDllx/4gufTGEFpgVX5ZP/asptQhj9tX7ymPB/2PvheWeD4/w60+BzMdh5",
+	"Ms0vONNtgfgTLnpwB9Mt3Op6VvqHBXqGHPYpySlGjTB9PcjSDrD83ZdzLkub6BBQD+0YLjzqAkSwfdgX",
+	"cy+77EewJWJdqrQs13PlDOQCg8+YW+D+5QPAbt+735QCdje/4LJwinmJH44XVjM71nPrLn2kxAJNgO8Q",
+	"Zpka4CwCKW665H2AEe9wM2ADDVsA1XE13SR1y5ZjbUVCgaPn6razURRN2NYZQfDDJ3+4/3x9Aom969zZ",
+	"WE1NBEHu4QrjFq0vouYFPgkgGuyyEy8MMbvHYwhN9IUg8Fl0okkDbscGkLGTUk/fGKT6c+u4dTxID8+a",
+	"chcP19RyLw2s+2C5qPUUFxcKb2DsbSUrZZhqBiCjZHI9tTSnkDjjxUXlIBBYBRlUCCWHJ4xpVbZ5Q1pQ",
+	"TiYil7wUxeJvFLqHpzPSTmnpdfUNKTkm8FymYPpWGNcl6uTfmBWCZUNtBuIMpgoaqUkPADm9ISGFjlAu",
+	"AzflTQfob5DOFQZ6Wcms13pPYDGb7+zv5blgWbLWHdaflXjuYT1EWrxgLpxII9HfB+2L9pzJmzDuqEjp",
+	"VyHU8ZEEEDy0732mAZnsKqTD1ZBP/egG8k3udix3ISFinZ64BuEsBL9YI5ZHAaszoi72aUk8GGJI8EuN",
+	"PlR3ePL2FwykH+WRq0WURyzdIRMYf1/6fAIeqEXBftQKNHYu7Xld8oZr6iZP6wrwIvc28AOVTJxeL5rB",
+	"VUAXgCYxhKvKY5CRNSHwmO1QFUyfh+75rAmtpllWXxfaZ8T6H8c8Wj0VmHCg4J8QCAD3jZMpH/31biCQ",
+	"qzohgx74xP7LS1qnzaN+DFsIZhw2DvjhiqP17vm4FlfWhMsC5yzIdU52xPn0J25yvE69Fz2sB4ocUqID",
+	"z1E4f5sxmJydfD9EzZfaPOD7yrVKmq9g3ehyEcAvTI9HdVUupqIT6gjdEaqNHOEleGBEiY7SCbfn9azN",
+	"4KcVJ74X13hgXic4F/YyD91sLNLz5cCE2adNjnWNafUYRryMoHKG+wLmFfwvfpToJtzmYpI6Y/SFMEaS",
+	"s6/JB4NnfQBqh1pqKBHFts/FAhKHeFFUv6a+YVF21W9TXYWhLAghUagLabSaCEXQ3sOCuzEaYogmAZ9O",
+	"i4V38/xdXggmJFjE2blYINQ1NpqlPOp417YJPiwp69iTzuoYLbkPIdGgZvP8rKwoP9I0tikFD5wuYtGI",
+	"0iMWe+3z6TvrWsF5aKzfhW+v0hbZgdrTONKcwULPhQE5jbBIkYh+qfQdf9ZI4ojSvQWJI/EDeeFLkskt",
+	"3phCGkiUib7R5xDjDvhxDewXg9rOLOEC7yqlgyQNxK5JA9YKMNy8vpUuL2DP5gAgRNOEuRGJ+vwYtOIl",
+	"kDhTvAuj5xFj5VwsCDEoF5H5mzQpbhgAjkHt5qOoqULCjrY71N1BEcdxAxLZ4jyOAY50Lm47khFO0qi0",
+	"PKIvQql6FIh20pHwNfJyMK5JdhPkdJ65PWzdXAR4ENRBaMENA5xJwhtG9S/4o3MhpgyBkYkvvuZgXX8E",
+	"dlLOCl9KxLJfuFGIbyx4Loxlli8ozsZJYgO1K8hrl/2P8HQBfRFSIbKQkpwxnuehaBYQXNwlYanEPE0U",
+	"wLQDQG737GjIqAI/FqaUQ4jo1dyUUP1XxX8H+UT+/djcTScVLTWfb9p/oC7cWUjlFN9OgmAnxCm6xIZP",
+	"/FW0YVthIbmzYSqMt1CiNqzT5J/goZPSifsulXmlnabEKdJKdwSjwncnBf+4zFWI3uN9PciJvga1uOLg",
+	"9oFlunGStsEYc0kpShY54CwWR9b7yGHl6KpFqhK8QzLEGzs+QYLC1eH7/2ipbKCFoR8PuSxsmo5M1yxj",
+	"tCFiSMwtIMwUHx5Kop54ysR3hiZwwh4Fgzo9XDAbTg+TdpXG/rqJtendhB1FkxynIk3HC8cM4TvA76Ua",
+	"1eI7o/i+x6Xb4i62dEuqApQTTuuWEOXXf9xUBnfDZ03a9hHIaPNx41mo8MaM+cSRwO2hnTo3kaqabGaR",
+	"w24uWSG4xZI4UsJLdYk8Z9qwmXLbJd6D0/rNq5xwwSOeOC6bzN0ycA6lzgFEEvGRI6eComnCTlP1orc2",
+	"eD+smLTAwtZsA2vDCI0l0ckpY8dAq4GAbA9L2Vf1Jiedn42O1DYqKCaYislvX876RuYjcTb5rSzvg37y",
+	"Y9/GJm6IKHwzXDcbrnqy7AoOPr1WFlDz1i6FXRNajdc0KB6FWpFaqyD4OarX7NTAAa/HSF4IJolHEfhL",
+	"Km/7bYbQoVidMuG5eDybUtYDkTOKPhtrfc5ch4m3GgyG0AMOMTmWuZFlFS2BR1U0f0hbKoGsPqyPZou7",
+	"GlftK+LWpmQZHHIHAJ5mlnJ1kJISJgC8Nl1K48JqtazPrTgTbq0yj0DWWPB+KvxN4Fo0i5P3s+nI/lY8",
+	"VMVy3QaQW4BjODMaXa9ERFC9HP3JlZWbtqCZQDV4xT7iUtkycctvp7dqyl8IaL1Zc52ORQUi3oPLkRvr",
+	"KMJ4O73xT33C9p19cJCYtAm4bYo/ExFdAetmwhe4o1+wn+QrMDL2gdR2WswsK+dyIFjmjvXuhH85m/LB",
+	"uSjPgGMDgQ/wLoQ078ua4BOOkkordgd45hu46d3mMfY31IwQPyY9/CALQ2gqIrx8UxXIEmNT38mTyhuL",
+	"UAFQKyZhRfa9F09fvHjee9FEvlcV1Vq4msB1sJfuyCd9fz+o35d+zS2bTZ0xsd/p9ZLKMHd5MTnwJ1iW",
+	"0TvP6OsM3ATo6VaLIB1QhoroF9owPSutzIUPvgISjpu/DhDqVqgdUpQpiN34N465DZiJ/vJgNfGRZuBW",
+	"ycBU5YNx4659BROx6z1rb2nT4vloNxyQ9ckZfrUf9E72oKOTWGJ4vza0B4hts5c5G+jJhKvcQ6ImnP9i",
+	"CkkDQDpODFvT8ENnqMMTZ7BLsyqoAjtSGDl65n8JxeWcHfvzGKYS2nytjREF+gfe8JKv9qTgZemvKliK",
+	"hqYAtfG00obCXBPY99OZ6/tMyd9mAN8IBFcIoLNwF4ZOtP7pFYQ75y86U24h8dTpNBwtgJFIZQl0gmYv",
+	"wO1hsW1WyonQszKDXoTZ8zaDHg6Bbh76K0uqthsmXmTYfbU87ydC5ceBxGxHKso3cMMa6tjNcLNicot+",
+	"1xXPrt2NH3SFMQTLwsl9h7Wof8mUPvO13cLY7K8BNsoLK2J2YmUTlKOQfALjKAJE50ySJ+fg8IbGhfoG",
+	"EImNwS7gJsAhwdfZX316EnQ4mPBmptIRdldIBCEm48ePcyAjHx68+y7q+W2KhDEumjS9XDVsRAlFIOty",
+	"Cd/A5/4AwOeX6j1A5BinoucVzMEoeeAXdFc3pUs5lPWpra65Y9+xDV6TIxJx8DGlldfdG6vx/7xT9YfT",
+	"gJPSeLeKPCC4iCmLJMC9w7boC9a7F2RIONpVYbvMdlxXfVob8H8L+drgJ3WKJ3BjrvSmy44FxDXBcRmC",
+	"nuRmlGUteGOzXNcz3UzloK2sEgHlVQEpbgJmAgJMecVT0egweDD+uFrMymWpSiAkrnL4XBJYonImbIal",
+	"SXNjpnwk0nRBGEKXHSHIn4ioM4foWrPa2bYE8GLH2pSMF+UYWCGB2zxhvHODda9C/R7Q2Pnq7BGvJAHZ",
+	"ouUs8oQIYyAiTHVEMcEtm9IjTHk9hqa0YQs3483UH1H+cLQzd1YCDLey2tgn/+cJBOCzLnunGGc/H7/v",
+	"sLmRpWDZ/8ngyf998IpiD//lP3iabTzhahie9v5rr3ObGDZE5brKxoUlmHQHQzOhNDMF8B8Yp5I2Oeb6",
+	"i9Ip4F64HLnm4NDwr2iaHTSq4Jn6KXJq9HlKg/X8xeHTZ4fPniVcWL0aLqybMAM24fJM77C+XE0FWzUm",
+	"E5psv463pgVnRUs8HQxJ+FolgtPBsKS2InA8e27CmuSH1wCHRdaxmySRM30hKkk4tZoI+rhLuZsVwjXU",
+	"XLUAhL13h3TJ0Ix4kcEZugzFkh8eASNifNdfbGKuG+bbhXLQJaSRJQAkIjwgjGxg/MG3z4gKJUl5mSk8",
+	"4BBhyZcWwPhqMlmM4KVwg92RA8i9+mQqBjfNpANDWiN8qbK7tgY3pHYlWDAUqgjeFDjHJ0KVyXVAT6ay",
+	"EN374fBGQYJCm0JstY+CztyQhbKSwuHmDsKwtbkTO5bp09twaVK7bbISvsn3eqV/PHMWc+yWhj8hZYZJ",
+	"Na3QPCQy3Ja/oyZZgWTcSF40C/kxaG/FZsryC5HjQUKIPcHYgRgB8t9VWTCBQA5uTFTos3SMDPTEnzkZ",
+	"GNQZjtWi43NCaJmusR+PP/7EBgWfWUBJpVCE5//psuMVTh1nbAPeJnhCERolYnO+YDByC95VD8eJ7CAZ",
+	"QEBmnWAT4RkmlS0Fz/3osULId9uIgTZ5agFqSqOYCiN1nnoXl4aD0xSpjOCN5K4R3AzGwGk0rsyM0ozn",
+	"eYrqFQ9mqC11p/NMFcIS93VpBJ+wgbPF7HIHavSVWexaXYHY3Ya+cg2vV1g00eBID7m4TgwwWRAWINfq",
+	"25F9zUf2qVnQee32WAFMnoYPh+gUB8CEpU22XicuXZq2UoubmfaOEV8vlQ9w5VAxDjDd53gPAgApTNA6",
+	"wich85zXXKESDkHvAP/LYe+HvzZGF3Cbts7HRFPzGjMu2+RS4+bh1g/pwSKmobf/EjZngwe/qto9S1EC",
+	"SQ1JPxVvAyqveo/9nZKV3k1fre6FJ/1SslNbJNheP52L6Xaayde1NGimT7MbFbUpJNC4H/5/vx49/n/8",
+	"8e+9xz+cfU7+3X35+PMfvc7+wfdf/9de56Yyx7fzNPS+eRpu12y5wfIZdE1oA6kZfHBFLwWVzPT54Hwo",
+	"i2KdzRLxM/3TmKYVwdQzrPPLEgYEdxmZaisRo8gDKcWQl7vfT0TeZVHjyLKFLbTq+wO47Vd+HPfCqiGW",
+	"yJVphUxgyJ6/H2cPzj3jYQSwP4fajAQWeoZYJfBXXr9xY9lh79A7lJOpVaLWlrl7UnJ9+jSMrUGZ+iXq",
+	"3rMMAbJZwx6BBIHLmDtradx0yJdzr35kwZ1znlEBnvXum1qHDSdvjQe68b8BzXUup1On5qD60Oi5k1nS",
+	"bEk0ng+MtpB6bLgd+0OucJ8FsLxUVVbEfWp0PhuIHK2wyg3Yp5u5fo+UW0hK/tfaCpYBcLYbpBuVVKNi",
+	"QcVAfrKnfGbB14aVxm5OHlH/faWP65BCctPhzGkAdwYgiEO6L1OsnjVBIf9sLi3vFwLSkUFXVtYDsfvw",
+	"mKBMiCVV2qFS8npXljuc1rqyQCzuhLa4fgvTD+sTCG07O/PgxtVUDVb6n7wkEX393tG1pVfLhPz4tbYh",
+	"rVI7Hh189iqR/9qo/gn1YZd1P5hcgS2tC/DTD+5SiN+G6dnO7Pdj3+yjbFDPXvYM4qnJHBdy5vHKsQEf",
+	"x4+fuFc0+geaPJS4NNtoXmzsxu15GuOfyU9p/dpc2ZhP1UkuhlJJPN2HoZVOLHGaI8CfDZAHmHjk/ori",
+	"SPbRzDZmIN89ydqRXluv0+6Xe/NSIlfr4Ez2bMnPhV3KbKqwJq2oQFmygg/ObSxtBhxzXxG4pBU7qDVr",
+	"nKIg66Q2kTitTfIT5YvQYtd6UG9auO+qF7WyEW7Dnbr9TvyzowPVuDfX7fpYRHa4/8Ph097hJvNHlLPp",
+	"RrsW8WI9zRqxYnQoqE88/WOxACdmrt1V2m/OgRG5UKXkRX0Y7QTa32VNCTTQDKg6m96S1eodOUTwRRko",
+	"Ipzj0rCp0SXSj1wGBtNKdX7mFEvzvcUzMdgVIgLASkAyiqE2rD+TBdQ0DbWZNKQdn0h1fgrN7XI5QyMN",
+	"SwoDvm0kU+iEm0a3Bpe4k8CvWl023ZNXuGp20mg3McCqSLjaZaca2BYhG5N4eVybGHDSwGUIzF2C56wQ",
+	"7tSzHTAzCdHPKQoNJDmGDNEA4nUuIVNLqvOsWaB2Lkxrr7muA3fqkru1OK3LY6+g8gHwiciRmhC1AaC+",
+	"pchpIb/9ZhPY3TLtKHvOvfo2EthhSGuk7kHCpoQscosLegmluCGLnIj6A+M9qb6Ox57nlg25cf+Zamtl",
+	"vwh3FKPnbAAZiX0BVXal59iEkjsKnrF3Q5Y5+c4wN5SXiIzMhGcMQ+WIVA4eJxDL1vi5UNgv2ZDUfmfk",
+	"/JqP60sktd/ZCjUCwKOIT+SH20aca/IkUbg3+yD/iSEyo+dESIccr9XD1qNjTmdmJDIK+QAVLPQ7XHGd",
+	"ngZljVnlQAnL1ns5o1fTGwHep+lefCmPJgp9+4s5aMeb9ma60f2pfJnbaugGT2Ybfht3C7xTQtC76WP+",
+	"vngbtxeKWl9jqsR8yiSRIQDNWIr0q8Q82KnIL+AEKuBjwcN9Pjj3R27MsgKI8o4Pdrt3/Xz8noLt+Cq3",
+	"qa8nQ/Mm5feu+hZv08S4r6b0LfsRL2WGQ8ZIS+8EPnsl/wSohcLq8DLKnbtISubclVXpJFQG2xtTW+bQ",
+	"0FhPiJQ35MXijOVOiwBpVQ4IGjPFL7gs3CW3yStBE9AegWojzkcpJtOsyz566kXqOowUExqQW1F7xmuP",
+	"YNIh88uAqUbpfXXwFpDg47b/HQW0wkld64vBaW/wxtwDWAsb5MZvOC9Jn1vhUCRsdM0eHRQcLzO7hCWA",
+	"OwHKNIBSFHxqk0+GEUof+pRIqjvk93u9uKLtgnzwcLKxKWF6AIotR2RMTMgTEapLAgaxNpA21RdCMZ7r",
+	"aSnyvyEZCeACL6N/P+s9bXRFQdu7uqTDy2/FHYXDWrv1HrhLyi9sw+bcdB62uLunkrtUlegTSdfExGW5",
+	"vnYxSOZ2hN/YpTM4JlbxlzzGYyAFTo/YROHYUk8tqR2pRp2lgocIBt3EkiymZ0nCXg38EqnFFgy9h2tV",
+	"4+ol/k9uGMYrP06QW7l0zbbcEi3LE571npLQR3vnkU3MtCp3XL3T4Bokfvc2TSulel8cABuUZHsLprbG",
+	"cqWIIDoH4i1+wcSXgSAcCyXmhPDgDAP4V4TOnsiyXPUIJBbENd39G8Rwze2flj6l8ZkWXJXX6hF4/PmP",
+	"/c7zwxoXgFubkX5MH2L/P8B22JlvYEvLpvfNsrktD0E4CBJXAUb4/cl/ZSPpifgy1abc6EJwdxcAeZFq",
+	"tAQGuILr2GG6yN1dBpBkOsQ8ArQUvt7OHf1KzN1D4QaEPWF9MeIqMILRh1isg9g4lSsC3iVGM9VhnBXc",
+	"lgwx+uWF53uNSDRJZMZpF2kZ78MF1tlPTlGlOAQDbhPGwnAqEoYNEv8nXo/IXUQ9RlR27mF+JmFEtKTu",
+	"+0LbMoHpBs4BPuFOxyFWq3seucJZ9n8f4wo/fq9tmQXgYxizHg5t4omdSGsDJtHK7//Opzb+HtF+Dnr0",
+	"DiBrRjzqZDATvoCs0gSz2gqnY+n2DxDtNTkDb+Hn12QOt3ucoFXb/wAwkbZ4HsJ3WzyP81pj0GdOexYZ",
+	"yarbGhnO1E+efmcqDIhzl2UDe5GlUq2L2URZluHbsw6SV8B/idgjw2S2M5m7P2hvEkStUAPtLgeZxx6X",
+	"lmWl+FJihBLo854fZsQL2JeKm4Xf3l12Kr6UPlZvp0bw3I6FKAlFCGCnwP2gzWRWcM8hUhASN59qWxo9",
+	"HTc6yNwPedmAjguT5o5rNZs4tef/HtgLp/pWT1f34OMLboBUMCrKH6GR/z75+OH9Xqfy2euTf+193tbF",
+	"pgelKB+TUVY5EWk0L/dwGmuCALXH4VAW33ju8Fak58i3W4FmwwKMtUZwKwBaXsz5wl6VuKHuZN0amxug",
+	"SsgNiLd4PPAOGEGoQRYjIKcBpD0BdbtPE73sThEA9K4Ad2vDxGRaLjYheL/WqpRqRjx9GcJGZ+H4hDwF",
+	"9CVGTUcZDZlyCgSPVSLt0/TesFQd5ObJSDdKr5DcT0lTInq2x2XI3ElTsmzOpVNO7uFC63N3SmWIz+B/",
+	"1mU/BbME4gxA7rNgUpXCXHCs1nStE2ADAAsG730gjkefJ2Hp7T8PFKlu6inq4f2g2KmIsffjzMDMaOX6",
+	"4JlK0Pp55tcwmCLKKUa4fGfgswUm1LVxjmY08z/5SfoL+LJL7aw7kF6kszs5PX579NPZuzcvP/7448nb",
+	"0ywGfJwsRxnzl0GwpSJOPdmpU6MHwolNl70rqSJnasRA5EINBKJAx3PYra4Sgsj4kYct43aQ1RmA4AX3",
+	"XnOg7URT35fRSCi/92D38JMlqccG+2IkMc5nGk9VP9qmsNN+7+CwFll+yWpxY6nwfJGx7+eNjH7Y1u6n",
+	"mfcOCFs29Q2mqeHA53aQHPf4l3vvVqf9R+jjj65r4bT/AF3Czz5/3QoZvz3Y/oPD0F8Z0z/0HDBIEZWU",
+	"lF4sPkuDokorARSFpAthQ9VvloZhuQbqx9NLxtJiDHeCYaWi1O8hX8DN2oH/dKKwGyPwkiwEdXRdS0Yg",
+	"5H2uQSEGPwK5V4INB9gqzoQhtwJXdDuvBHr8YYfQMOCw9ccPWjYzrGDyv61xmJqRuDbP/a48ldDL23FV",
+	"QtOb2JItmzv1hh6h/GFSIR0vubvIW79h57XG9YAkbFFAxjS8B+UeTuWVHWXBHm8uo5MX0vvwCKEa+EPF",
+	"bzNehMuAXaUrHeiZKjuMDo4Oo9MEk54uhCHmJ6jHCneKAB4G8QzK2qBm6Wiy3vnprou2Gnd4ZL31hPt2",
+	"nhhSFu5Pv2s9YVJ1PMVpmioCVzSOFzxnVUCzf4sB4ibEbg7iyvOKNoFMJp77ag2x1BtI7Jxzk+PxTvej",
+	"cKtZExQ8wfX6dmdZzkDINcTEprx0AsU4+++Tjx8ix23ITZvoUpsu5aUdKcaN4QsmCsSWlNaXyLAMhfDX",
+	"/c9ZB8XZA27tuxdJ5clgQKTZuVigCNmpGEhesMGYGz6AG33yVqlYrmf9QrDfZhrM0V/8/XcoRZFnnZSb",
+	"l8nSimJIcO1kylKcTzoj0cmhZ+Nl3Nu60FuLNzNe0qcdljk9Dw6BfbpRwKEMn/TcW6uuySDE4H/M3oAR",
+	"l1Ode0YQjwJnHEyHkyk359NiNmITURo5gKSq0mI2G+KhxUeIs8B3tQyU5W5jdwh7ISVCdZMLC5vzRRK7",
+	"ICS2RmowUeRXvKPB6UTqK14mgu4DKQoqTLq5mo91kXJUTmRRyGRv118opSobUkQOeqk9ftCDP71Jvt/m",
+	"WnFUWB30Mw/hBobqH7QQqGI9DPEladmEK+K1A12sKWstVWi4SajOUluhmsaHr1leChzCiw3D2f29gdRq",
+	"YzG9+/bbvcEZL0ejkREjjKeq2UQYSAAWBRF4ud17G5cHtG0SVuhmm+YEfL6+2iv9iRN/CmkKZEj2LOUE",
+	"EJHm6BK6wbs3iH+IHLxONVeoqWfW03lg7mY400J4cSQvcNcsc5y7Xp5URrQhEwOyrLHi0BKts7Sxn40Z",
+	"1D6ytbeeZ3WjooT2qxNaoTNxpxiQZK5TETvoBDqwKX/XIv4n6THXJfGlJEaXGFbLvqOD2H0LAVs+nQpu",
+	"GFcLhAyRnt5lHffyb9uPZoMhpMCRsgOGyp3q2IoU1yjZjxSzgbhA+vDDvADi3q6OtIH2sXXqmdN/pVDc",
+	"GRFt0k/o2RQlw1mkPEVpmSEdcV0M5ZSa2qHUYBPrKidoDHcJx6IM8xJWkz75fNnSh23KFqywFvDXZ9ZZ",
+	"/H0OIRB/60wRdMswf48gADOUX1YqGTq9Xi9OcptiBnoYXNGVZFgekl9zPVdNRQg4VzsqQsCX30YRAg1r",
+	"rRQ/7CKE0i9sq12R5NeRQD35A/+xtgzhjbQDD5NREW8P7xWkFLTbXBbec5VTNYC7g9IWsp1I10uP8EWS",
+	"wtthubiQAwAOMO41g4GwWHCHKrTPm+qO/I5IKoq83wgCbUnnm2oiwkbZzg2EL23MED+oV0B++sjZhi8h",
+	"vxeseody65OKQ0x4gHmVapRRUkNSv4QZfeDlxSxMXiIwXmOdA7X7rc6hqc7BL4yKM7rljtuA2hqaCBCt",
+	"icng/mwwGP4uyt0IbO82VPQ9KWnYTuVuqGA4ojv+xhKE93oO5biMo2ywPFHKSpMuqS03aBKR5nKDqCNj",
+	"uQEfgAOiptqgTI2LzfUG/PHvn3/FioPHn/846Dzd31hwgCPYbcHBtlZM75sVc3sFB6QutaFqm0RnXsYW",
+	"0tMndBa3AilIzR5MfpejcXDauk2klSBffZe99k+DtwQfkZb9LoyGs562PJk0XJ0D+8aCZUAOknVYBlnW",
+	"2rAsN3o6FTlkLw5mxgiVJu/t9/Bi4Q0tSMxGTMYjtaB8SN8ApV3yPt0uYvJmUQO4c6qnNIxNagRDzhCl",
+	"KDW0xvoLuLb4y1EEkQq5/U4DSl9gjsBe9X6f/qLi+Fm3q7C/P8oR0qJt9teUerrX2lG0yyPTz3SDQggu",
+	"06rUQULbw3TrRJBUPQ2br7+A9C0naRWoW5y7S/h49PQJxVKadABu0JLCMsKWcsJD8DKwhdMZGuPjHtcD",
+	"1AUVJXLFet39/x0OXGIZmvCF25W+MqZuH576eM/SNmyxXWK2YlKq61MWk48gn281cfFebaJXM7ugqWo6",
+	"WOHbDuvPrAxlYA98A/mxhqDh1V2j67dM5dgcyyJnhbgQBeXEwY9XvIxwEJZGQBmchXu/HkangV+3SjwI",
+	"r/x4YaKTsVi44cY469FqvQFGiyL5PTCIySEWHWBNALJ8+XKDhhKClX36yui5FU1bdVUWqRzKq4Mph6Md",
+	"pqrLPk4kUDoOiczMaUH8quGUnKnlPOXriJDcqcgHTO17EKVNcQ8UuHuB+oNi4xfZmVBGiGvZpQZyY9qa",
+	"twC69cgCLOiFYLwQxhkckExlxYUw3txgR4oKdgoJWVhcRV49cncrzaZG9wsxwZQOeBuF/WzMPplINXO2",
+	"vcqBss5/PXY7srRYIAthXY+qC0kU3hoAdK9gXUITHaz9t2MwspUAwN6QCad0WnoIzZKBKo3PMJGKZVDn",
+	"L2yXGmqofDn187tLkfdtNJxnuEq3GaPBHqTy6rsMEjsWvHAaCJ0D7QT2yZTbspXUYuMJ1hsQpXY86yXJ",
+	"61uPU48cMNbXPfV6/gVpkY2FAyHnCxs9c2hyWjaW7g0L74kO/MpG/AfTHOSQZf4hoYCDEc4MPRzWC9En",
+	"XhGktYcGjjwmUaajh4H7jbVUqrEhWcqNuj6V6GD/8PvDF0+fH35/izlFlRlqsw0eVtQHNpnbEJt22rqd",
+	"Ba7kVjvqoMcKbkZOrkdGz6ZoXY11kTtLyycZk4OBfYdffIeZeqguA8Op+2ElKt+hyz7ZdNqsxIG8G2U6",
+	"6xfSjoXpJOWZPGJX+zYCoTm2CPm/hCeHXfzFHSV2CugUFu2/DsVWcsjGzjH7ulgwPoFKobFg3+HIv0vq",
+	"IeOXS1PhZmEiuJ2ZkPMK1Q2UjEx7z1eHQomVVj6AC/oFjjTvvql19/8Mq7ett3/31y3sV8OWBJHzihV5",
+	"wR72NctvGwhhuoHn0p6T7LnVn4iJxhr7eoaeLSy7hLCv1aZOCf6um2/0X0lfdihrsZl1OSzJQO9SHstF",
+	"ZY62A9JNfnt58tGqEFwKgD8uwDZBpdjojYPxJ+P9M0HyX6TrtFOK0dhSpIei2g5UgJERsu5Uu7sCtQut",
+	"tVlj3a+A+KXFrJFWNNmva6hF35XWE5BCOjjc+ipYBeXYAIiIk5ajT+/WUJVcN7VooqprY/K3JfF3lQog",
+	"zsdtROAvsTe/ReJXyAEuqQfgxWIwM7JcgPwn67j38tfPXzt/4KM/W2H8B4UeSfz2s/u1uWj2rUPinPKF",
+	"IfBsjuZtrgezCfnvZ6bYe7n3hE/lEzecuVSjJxf7cGmioSy/+xNeTAG8GJDlVE5uIjclUqSJjhGfdPki",
+	"3I2b14erOhthTj0eWqBX5QrXYQENTI0eGT7Bz8HDk7TiK4dqatkw0xLJwP9y9Pr9X6u5mDH7Mr4Nf1Pz",
+	"stfry31S+siYFy8u3LfJ60MovKbwLjq8gHCQK+aLlh5Z5tSc8orSz2/wHK287eSf72ncUGxVWS7sVMRm",
+	"RALNUkf8wQUyviVNodSvtvMTOQ/rnYzJC/6BjsO9+qpJBOWP8wbzWJk2vE7WYBCJPhtrfW47rG9kHkQS",
+	"aStxRLkopJsFHDhdWCP6I2H0L2wpJpW18h6ZWnGY2VJPhPFpMF5yYQwg98TkQ/WTcCfByknXXLqKlNRT",
+	"s4iBnNLtgWI2kgpnhsQEABA8Oi8v3Qleykk6bx8vhDEyr12693pwbn0xO5z5ZOripIU95wwWRmmdJTYn",
+	"yV9EF+2kQXhpbWOu86U+FworzkAB0jaEcEkfQkXVd43ArFrZKfGnHWcFsXOxSIXHaeOlLQ21ww2yB/WE",
+	"rNAjLy6eOmI+1mF252Nepq+EGsSvcAo4VanV48pZvu1x+qzl0z+JcqzxqDtocdSdav0TV27T7T1r06N3",
+	"7nqjeIE/eNrq8P2g53CUprzb+73DF8++f+4/1FOh/DfPn744/Pr/BwAA//8=",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

@@ -1,6 +1,11 @@
 package admin
 
-import "context"
+import (
+	"context"
+	"sync"
+
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
+)
 
 type waitKey struct{}
 
@@ -16,4 +21,49 @@ func BeginWait(ctx context.Context) error {
 		return begin()
 	}
 	return nil
+}
+
+// Places divides the places for waiting requests among their callers. A caller gets another place only while it holds fewer than three times
+// as many as are free. One caller can therefore take three quarters of them, a second one three quarters of the rest, and so on.
+// The zero value is ready for use, and safe for concurrent use.
+type Places struct {
+	mu    sync.Mutex
+	taken int
+	held  map[account]int
+}
+
+// account identifies a caller.
+type account struct {
+	kind caller.Kind
+	name string
+}
+
+// Take takes one of limit places for a caller. It returns nil if the caller has its share already.
+func (p *Places) Take(who caller.Actor, limit int) (release func()) {
+	key := account{who.Kind, who.Name}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if free := limit - p.taken; p.held[key] >= 3*free {
+		return nil
+	}
+	if p.held == nil {
+		p.held = map[account]int{}
+	}
+	p.held[key]++
+	p.taken++
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.taken--
+		if p.held[key]--; p.held[key] == 0 {
+			delete(p.held, key)
+		}
+	}
+}
+
+// Taken returns the number of places that are in use.
+func (p *Places) Taken() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.taken
 }

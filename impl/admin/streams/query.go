@@ -5,23 +5,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
-	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 )
 
 // The limits of queries on one node.
 const (
 	maxQueries = 16
-	maxWaits   = 128 // requests that wait for new messages, which cost little
+	maxPolls   = 128 // reads of followers, which stalled exports must not hold up
+	// maxFollowers limits the requests that each new message wakes. One caller can have 128 of them; see [admin.Places].
+	maxFollowers = 170
 
+	idleWait  = time.Second // of a follower beyond maxFollowers
 	slotWait  = 5 * time.Second
 	pageTime  = 2 * time.Second
 	pageBytes = 4 << 20
@@ -55,7 +55,7 @@ func (s *Service) acquire(ctx context.Context, from slots) (release func(), err 
 
 // QueryStats returns the number of running queries, and how many were refused at the limit.
 func (s *Service) QueryStats() (running, refused int64) {
-	return int64(len(s.queries) + len(s.waits)), s.refused.Load()
+	return int64(len(s.queries) + len(s.polls) + s.followers.Taken()), s.refused.Load()
 }
 
 // Selection chooses messages of a stream. Its zero value chooses all.
@@ -131,94 +131,8 @@ func (s *Service) read(ctx context.Context, name string, q *engine.StreamQuery) 
 	return b, nil
 }
 
-// Messages returns one page of a stream's messages.
-func (s *Service) Messages(ctx context.Context, name string, p api.ListStreamMessagesParams) (api.StreamMessages, error) {
-	audit.Target(ctx, "stream "+name)
-	out := api.StreamMessages{Items: []api.StreamMessage{}}
-	q, err := Select(p.Filter, p.Since, p.Until, p.Offset).queryAsCaller(ctx)
-	if err != nil {
-		return out, err
-	}
-	q.Backward, q.MaxPayload = conv.Deref(p.Order) == api.StreamNewestFirst, conv.Or(p.MaxPayload, 64<<10)
-	q.Wait = time.Duration(conv.Deref(p.Wait)) * time.Second
-	if q.Backward && q.Wait > 0 {
-		return out, invalid("wait needs the order asc")
-	}
-	if err := applyCursor(&q, conv.Deref(p.Cursor)); err != nil {
-		return out, err
-	}
-	pool := s.queries
-	if q.Wait > 0 {
-		pool = s.waits
-		if err := admin.BeginWait(ctx); err != nil {
-			return out, err
-		}
-	}
-	release, err := s.acquire(ctx, pool)
-	if err != nil {
-		return out, err
-	}
-	defer release()
-
-	q.Limit, q.MaxBytes = conv.Or(p.Limit, 50), pageBytes
-	var b engine.StreamBatch
-	var gaps []uint64
-	for end := time.Now().Add(pageTime); !b.End && q.Limit > 0 && q.MaxBytes > 0 && time.Now().Before(end); q.Wait = 0 {
-		if b, err = s.read(ctx, name, &q); err != nil {
-			return out, err
-		}
-		if out.StreamId != "" && out.StreamId != b.ID {
-			return out, errReplaced(name)
-		}
-		out.StreamId, out.RemovedOffset, gaps = b.ID, int64(b.Removed), append(gaps, b.Gaps...)
-		for i := range b.Messages {
-			m := &b.Messages[i]
-			out.Items = append(out.Items, messageToAPI(m))
-			q.Limit, q.MaxBytes = q.Limit-1, q.MaxBytes-len(m.Topic)-len(m.Payload)-len(m.Properties)
-		}
-	}
-	if gaps, err = s.selectGaps(ctx, name, q, gaps, b.Removed); err != nil {
-		return out, err
-	}
-	for _, at := range gaps {
-		out.Gaps = append(out.Gaps, int64(at))
-	}
-	if !b.End {
-		out.Next = new(cursorPrefix(q) + strconv.FormatUint(b.Next, 10))
-	}
-	if !q.Backward {
-		out.NextOffset = new(int64(b.Next))
-	}
-	return out, nil
-}
-
 func errReplaced(name string) error {
 	return unavailable("stream %s was restored or created again during the query", name)
-}
-
-// A cursor is a prefix for the direction, followed by the offset at which the previous page ended.
-func cursorPrefix(q engine.StreamQuery) string {
-	if q.Backward {
-		return "before-"
-	}
-	return "from-"
-}
-
-func applyCursor(q *engine.StreamQuery, cursor string) error {
-	if cursor == "" {
-		return nil
-	}
-	number, sameOrder := strings.CutPrefix(cursor, cursorPrefix(*q))
-	offset, err := strconv.ParseUint(number, 10, 63)
-	switch {
-	case !sameOrder || err != nil:
-		return invalid("the cursor is not the value next of a page with the same order")
-	case q.Backward:
-		q.To = max(offset, 1)
-	default:
-		q.From = max(q.From, offset)
-	}
-	return nil
 }
 
 // Search passes the selected messages to visit, oldest first, until visit returns false or the time is over. It reports

@@ -27,7 +27,8 @@ type Service struct {
 	catalog atomic.Pointer[catalog] // the latest result of definitions
 	wake    chan struct{}           // has room for one signal
 
-	queries, waits slots
+	queries, polls slots
+	followers      admin.Places
 	refused        atomic.Int64
 
 	mu        longlock.Mutex // serializes the calls to engine.Define, and guards the fields below
@@ -48,7 +49,7 @@ const (
 func New(c *admin.Cluster, ready func() error) *Service {
 	s := &Service{
 		cluster: c, engine: c.Engine.Streams(), ready: ready, wake: make(chan struct{}, 1),
-		queries: make(slots, maxQueries), waits: make(slots, maxWaits),
+		queries: make(slots, maxQueries), polls: make(slots, maxPolls),
 	}
 	s.catalog.Store(&catalog{})
 	askRefresh.Answer(c.Queries, func(ctx context.Context, _ struct{}) (bool, error) {

@@ -103,7 +103,7 @@ func (n *Node) announceAPI() {
 	if url == "" {
 		return
 	}
-	log.Info("REST API available: v3 to v5 need an API key, v2 needs an admin user", "url", url, "api_docs", url+"/api-docs/")
+	log.Info("REST API available: use the Lacewing API with an API key", "url", url, "lacewing_api", url+"/api/lacewing/v1", "api_docs", url+"/api-docs/")
 	if _, keys := n.meta.View().Applications(0, 0); keys == 0 {
 		command := "lacewing ctl"
 		if n.data.path != "data" {

@@ -92,7 +92,7 @@ func TestFirstRun(t *testing.T) {
 	for _, want := range []string{
 		`msg="Lacewing started" version=` + strings.TrimSpace(string(version)), "node=emqx@127.0.0.1", `listener="mqtt:tcp external"`, "descriptors=", "cores=", "memory=",
 		"/api-docs/", "ctl --data-dir " + data + " apikeys add myapp", "username=admin password=public",
-		`msg="console available" url=http://127.0.0.1:`, "REST API available", "no API keys yet", "no logins yet", "lacewing ctl users add NAME",
+		`msg="console available" url=http://127.0.0.1:`, "REST API available", "/api/lacewing/v1", "no API keys yet", "no logins yet", "lacewing ctl users add NAME",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the log does not say %q:\n%s", want, out)

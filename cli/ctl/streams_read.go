@@ -213,11 +213,12 @@ func (r *streamReader) print() error {
 		if err != nil {
 			return err
 		}
-		switch {
-		case previous.StreamId == "" && orZero(r.params.Offset) == 0:
-		case previous.StreamId != "" && page.StreamId != previous.StreamId:
-			fmt.Fprintln(notes, "warning: the stream was restored or created again; continuing at its beginning")
-			previous, r.params.Offset = api.StreamMessages{}, nil
+		switch isFirst := previous.StreamId == ""; {
+		case isFirst && orZero(r.params.Offset) == 0:
+		case !isFirst && page.StreamId != previous.StreamId, r.follow && page.ResumeOffset != nil:
+			at := orZero(page.ResumeOffset)
+			fmt.Fprintf(notes, "warning: the stream was restored or created again; continuing at offset %d\n", at)
+			previous, r.params.Offset, r.params.Position = api.StreamMessages{}, &at, nil
 			continue
 		case page.RemovedOffset > previous.RemovedOffset && page.RemovedOffset >= orZero(r.params.Offset):
 			warnOfGap(r.cmd, page.RemovedOffset)
@@ -244,6 +245,7 @@ func (r *streamReader) print() error {
 			break
 		}
 		previous, r.params.Offset, r.params.Wait = page, page.NextOffset, nil
+		r.params.Position = new(fmt.Sprint(page.StreamId, ":", orZero(page.NextOffset)))
 		if page.Next == nil {
 			r.params.Wait = new(maxStreamWait)
 		}

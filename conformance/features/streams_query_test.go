@@ -60,6 +60,10 @@ func TestPages(t *testing.T) {
 	awaitPayloads(t, out, "6")
 	p.Say("s/a", 1, "live\x1b")
 	awaitPayloads(t, out, `6 "live\x1b"`)
+	out, notes := follow(t, b, "s/a", "--offset", "4294967296") // of a stream that was deleted
+	testkit.Eventually(t, "the follower reports its offset, and reads the new stream", func() bool {
+		return strings.Contains(notes.String(), "created again; continuing at offset 0") && strings.Contains(out.String(), "live")
+	})
 
 	for _, bad := range []api.ListStreamMessagesParams{
 		{Filter: new("a/#/b")}, {Filter: new("s/ ")}, {Filter: new("\xff")}, {Limit: new(1001)}, {Cursor: new("x")}, {Offset: new(int64(-1))},

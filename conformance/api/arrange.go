@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,7 +35,11 @@ type scene struct {
 // arrange sets up the state that an example shows.
 func (t *Target) arrange(ctx context.Context, ex openapi.Example) (*scene, error) {
 	w := &scene{t: t, ex: ex, clients: make(map[string]*mqttClient)}
-	if err := errors.Join(w.action(ctx), w.shown(ctx)); err != nil {
+	err := w.action(ctx)
+	if err == nil {
+		err = w.shown(ctx)
+	}
+	if err != nil {
 		return w, fmt.Errorf("arrange: %w", err)
 	}
 	return w, nil
@@ -44,7 +49,7 @@ func (t *Target) arrange(ctx context.Context, ex openapi.Example) (*scene, error
 func (w *scene) close(ctx context.Context) error {
 	var errs []error
 	for _, c := range w.clients {
-		errs = append(errs, c.leave(ctx, w.t.MQTT))
+		errs = append(errs, c.leave(ctx, w.t))
 	}
 	for _, undo := range slices.Backward(w.undo) {
 		errs = append(errs, undo(ctx))
@@ -143,9 +148,13 @@ func (w *scene) action(ctx context.Context) error {
 	case "switch_plugin", "switch_node_plugin", "load_plugin", "unload_plugin":
 		return w.switched(ctx)
 	case "update_config", "update_node_config", "update_plugin_configs":
-		if !refused {
-			return w.restoreSetting(ctx, w.request("key"))
+		if refused {
+			return nil
 		}
+		if err := w.t.permitUpdate(cmp.Or(w.request("key"), w.last())); err != nil {
+			return err
+		}
+		return w.restoreSetting(ctx, w.request("key"))
 	case "list_node_alarms":
 		return w.alarms(ctx)
 	case "list_metrics", "list_node_metrics", "list_all_metrics":
@@ -169,7 +178,7 @@ func (w *scene) client(ctx context.Context, s mqttSpec) error {
 	if err := w.t.reserveSession(ctx, s.ID); err != nil {
 		return err
 	}
-	c, err := connect(ctx, w.t.MQTT, s)
+	c, err := w.t.connect(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -178,12 +187,13 @@ func (w *scene) client(ctx context.Context, s mqttSpec) error {
 }
 
 // shown sets up the rows that the example's response shows.
-func (w *scene) shown(ctx context.Context) error {
-	var errs []error
+func (w *scene) shown(ctx context.Context) (err error) {
 	rows(w.ex.Response, func(row map[string]any) {
-		errs = append(errs, w.row(ctx, row))
+		if err == nil {
+			err = w.row(ctx, row)
+		}
 	})
-	return errors.Join(errs...)
+	return err
 }
 
 // row sets up what one object of the response shows.
@@ -340,6 +350,9 @@ func (w *scene) switched(ctx context.Context) error {
 	case w.ex.Status >= 300 || code != 0:
 		return nil // a plugin that does not exist
 	}
+	if err := w.t.permitSwitch(name); err != nil {
+		return err
+	}
 	return w.plugin(ctx, name, !on)
 }
 
@@ -348,6 +361,11 @@ func (w *scene) plugin(ctx context.Context, name string, active bool) error {
 	now, there, err := w.t.pluginState(ctx, name)
 	if err != nil || !there {
 		return err
+	}
+	if now != active {
+		if err := w.t.permitSwitch(name); err != nil {
+			return err
+		}
 	}
 	w.undo = append(w.undo, func(ctx context.Context) error {
 		left, _, err := w.t.pluginState(ctx, name)

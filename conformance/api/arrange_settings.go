@@ -14,6 +14,9 @@ const anonymousKey = "mqtt.allow_anonymous"
 
 // setting gives a key the value that the example shows, until the scene ends.
 func (w *scene) setting(ctx context.Context, app, key, value string) error {
+	if err := w.t.permitUpdate(key); err != nil {
+		return err
+	}
 	if err := w.restoreSetting(ctx, key); err != nil {
 		return err
 	}

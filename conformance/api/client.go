@@ -1,7 +1,9 @@
 package api
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net"
 
@@ -25,15 +27,21 @@ type mqttClient struct {
 	spec mqttSpec
 }
 
-func connect(ctx context.Context, addr string, s mqttSpec) (*mqttClient, error) {
-	var d net.Dialer
-	conn, err := d.DialContext(ctx, "tcp", addr)
+// connect connects a client. The target's login, if it has one, replaces the username that the example shows.
+func (t *Target) connect(ctx context.Context, s mqttSpec) (*mqttClient, error) {
+	dialer := &net.Dialer{Timeout: requestTimeout}
+	dial := dialer.DialContext
+	if t.MQTTOverTLS {
+		dial = (&tls.Dialer{NetDialer: dialer, Config: t.TLS}).DialContext
+	}
+	conn, err := dial(ctx, "tcp", t.MQTT)
 	if err != nil {
 		return nil, fmt.Errorf("connect %s: %w", s.ID, err)
 	}
+	username := cmp.Or(t.MQTTUser, s.Username)
 	c, err := testclient.Over(conn, packet.Connect{
 		Version: packet.Version(s.Version), ClientID: s.ID, CleanStart: s.Clean, KeepAlive: uint16(s.KeepAlive),
-		HasUsername: s.Username != "", Username: s.Username,
+		HasUsername: username != "", Username: username, HasPassword: t.MQTTPassword != "", Password: []byte(t.MQTTPassword),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("connect %s: %w", s.ID, err)
@@ -58,14 +66,14 @@ func (c *mqttClient) forget() {
 }
 
 // leave closes the connection and ends the session.
-func (c *mqttClient) leave(ctx context.Context, addr string) error {
+func (c *mqttClient) leave(ctx context.Context, t *Target) error {
 	c.Leave()
 	if c.spec.Clean {
 		return nil
 	}
 	s := c.spec
 	s.Clean = true
-	again, err := connect(ctx, addr, s)
+	again, err := t.connect(ctx, s)
 	if err != nil {
 		return err
 	}

@@ -195,7 +195,7 @@ func (c *comparison) array(at []string, want, got []any) []Diff {
 			continue
 		}
 		c.further = append(c.further, pointer(here))
-		if len(want) > 0 && !sameShape(want[0], g) {
+		if len(want) > 0 && !rule.Elsewhere && !sameShape(want[0], g) {
 			diffs = append(diffs, diff(here, "%s has a different shape from the rows of the example", show(g)))
 		}
 	}
@@ -283,6 +283,8 @@ func (c *comparison) form(f Form, pattern *regexp.Regexp, want, got any) error {
 		ok = whole
 	case Number:
 		ok = isNumber && number >= 0
+	case Boolean:
+		_, ok = got.(bool)
 	case Figure:
 		ok = whole || text == "undefined"
 	case Text:

@@ -139,7 +139,7 @@ func (w *scene) highs(ctx context.Context) error {
 		if err := w.gone(ctx, id); err != nil {
 			return err
 		}
-		if err := c.leave(ctx, w.t.MQTT); err != nil {
+		if err := c.leave(ctx, w.t); err != nil {
 			return err
 		}
 		delete(w.clients, id)

@@ -34,8 +34,8 @@ func (t *Target) checkUnused(ctx context.Context) error {
 		value := member(answer.Body, check.field)
 		rows, _ := value.([]any)
 		if answer.Status != http.StatusOK || len(rows) > check.most || value == "cluster" {
-			return fmt.Errorf("the examples of the Lacewing API need a single node without data, because they replace and delete objects; "+
-				"GET /%s returned %s", check.path, answer.line())
+			return fmt.Errorf("the examples of the Lacewing API need an empty single node, such as that of \"lacewing ctl dev cluster --nodes 1\", "+
+				"because they replace and delete objects; GET /%s returned %.200s", check.path, answer.line())
 		}
 	}
 	return nil

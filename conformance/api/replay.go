@@ -108,6 +108,9 @@ type Result struct {
 	Skipped    string           `json:"skipped,omitempty"` // why it was not sent
 	Err        error            `json:"-"`                 // the setup failed, or the server was unreachable
 
+	// ChangesAccess is set if the example was skipped because [Target.ChangeAccess] is not.
+	ChangesAccess bool `json:"changes_access,omitempty"`
+
 	target *Target
 }
 
@@ -366,7 +369,7 @@ func (r *Replay) Run(ctx context.Context, t *Target, ex openapi.Example) *Result
 		}
 	}
 	ex.Response, ex.Status = want.Body, want.Status
-	ex = withTarget(t, r.named(r.shift(ex), t.Node))
+	ex = withLogin(t, withTarget(t, r.named(r.shift(ex), t.Node)))
 	want.Body, res.Expected, res.Overruled = ex.Response, want, overruled
 	res.Expected.Body = ex.Response
 	c, err := r.call(ex)
@@ -386,6 +389,11 @@ func (r *Replay) Run(ctx context.Context, t *Target, ex openapi.Example) *Result
 	if err == nil {
 		r.ask(ctx, t, w.withIDs(c), res, from)
 		w.learnID(ex.Response, res.Got.Body)
+	}
+	if change, isSkipped := errors.AsType[accessChange](err); isSkipped {
+		res.Skipped, res.ChangesAccess, err = change.Error(), true, nil
+	} else if t.Elsewhere && isOnALaterPage(res) {
+		res.Skipped, res.Diffs = "the server has more rows than fit on the example's page", nil
 	}
 	undoErr := w.close(ctx)
 	t.undoErr = errors.Join(t.undoErr, undoErr)

@@ -5,6 +5,7 @@ import (
 	"encoding/xml"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/openapi"
@@ -74,6 +75,9 @@ func (r Report) WriteText(w io.Writer) error {
 		if res.Skipped != "" {
 			p.f("SKIP %s %s: %s\n", res.Document, res.ID, res.Skipped)
 		}
+	}
+	if slices.ContainsFunc(r.Results, func(res *Result) bool { return res.ChangesAccess }) {
+		p.f("To replay the examples that change which clients are admitted, pass --change-access.\n")
 	}
 	for _, doc := range openapi.Public {
 		total, documented, bad := 0, 0, 0

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,12 +27,20 @@ type Target struct {
 	// User is an admin user. If App is empty, it is used to create an API key for v3 on the dashboard listener.
 	User, Password string
 	App, Secret    string
-	MQTT           string // host:port of MQTT over TCP
 	Node           string // name of the server's node; fetched if empty
+
+	MQTT        string // host:port of MQTT over TCP or TLS
+	MQTTOverTLS bool
+	// MQTTUser is the login of all MQTT clients. If it is empty, they have the usernames of the examples.
+	MQTTUser, MQTTPassword string
+	// TLS applies to MQTT and HTTPS. It may be nil.
+	TLS *tls.Config
 
 	// Elsewhere is set for an external server that the suite did not start. Its counters and listeners are compared by
 	// format only.
 	Elsewhere bool
+	// ChangeAccess permits the examples that change which clients an external server admits.
+	ChangeAccess bool
 	// Aggregates is the format of the v2 aggregates: "object", "array", or "" if unknown.
 	Aggregates string
 	// Slack is the allowed difference between the server's local time and ours.
@@ -77,8 +86,16 @@ func (t *Target) Prepare(ctx context.Context) error {
 	return t.prepareErr
 }
 
+// requestTimeout limits each HTTP request, and the dialing of each MQTT connection.
+const requestTimeout = 15 * time.Second
+
+// NewHTTPClient returns a client for the server's listeners.
+func (t *Target) NewHTTPClient() *http.Client {
+	return &http.Client{Timeout: requestTimeout, Transport: &http.Transport{MaxIdleConnsPerHost: 1, TLSClientConfig: t.TLS}}
+}
+
 func (t *Target) prepare(ctx context.Context) error {
-	t.client = &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 1}}
+	t.client = t.NewHTTPClient()
 	t.done = make(map[string]func())
 	if err := t.ensureApp(ctx); err != nil {
 		return err
@@ -91,6 +108,9 @@ func (t *Target) prepare(ctx context.Context) error {
 	if t.Elsewhere {
 		t.secretSuffix = rand.Text()
 		if err := t.reserveFixtures(ctx); err != nil {
+			return err
+		}
+		if err := t.checkLogin(ctx); err != nil {
 			return err
 		}
 	}

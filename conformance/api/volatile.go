@@ -51,7 +51,8 @@ type List struct {
 	At    Pointer `yaml:"at"`
 	// AnyOrder compares the rows as a set.
 	AnyOrder bool `yaml:"any_order"`
-	// More allows extra rows of the same shape between or after the example's rows.
+	// More allows extra rows between or after the example's rows. They must have the same shape, unless the rule is for external servers,
+	// whose rows need only match the schema.
 	More bool `yaml:"more"`
 	// Lack lists example rows that the response may omit, identified by the value of the field Key.
 	Key  string   `yaml:"key"`
@@ -95,8 +96,9 @@ type Form string
 const (
 	Integer Form = "integer" // not negative
 	Number  Form = "number"  // not negative
-	Text    Form = "text"    // a string that is not empty
-	Time    Form = "time"    // YYYY-MM-DD HH:MM:SS, or RFC 3339 in v5; within the time of the replay
+	Boolean Form = "boolean"
+	Text    Form = "text" // a string that is not empty
+	Time    Form = "time" // YYYY-MM-DD HH:MM:SS, or RFC 3339 in v5; within the time of the replay
 	Uptime  Form = "uptime"
 	Memory  Form = "memory" // 69.19M
 	Load    Form = "load"   // 1.93
@@ -106,7 +108,7 @@ const (
 	Rows    Form = "rows"   // rows with the same fields as the example's first row
 )
 
-var forms = []Form{Integer, Number, Text, Time, Uptime, Memory, Load, Port, Match, Figure, Rows}
+var forms = []Form{Integer, Number, Boolean, Text, Time, Uptime, Memory, Load, Port, Match, Figure, Rows}
 
 // Pointer is a JSON pointer in which * matches any field or index, and a leading ** matches any number of them.
 type Pointer string

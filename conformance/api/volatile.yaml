@@ -94,6 +94,20 @@ fields:
   - {at: '**/config/1/value', in: [v3.get_all_configs], must: pattern, pattern: '^\d+$', elsewhere: true, reason: "retainer.max_payload_size; the document shows EMQ's default"}
   - {at: '**/1/value', in: ['v3.get_node_configs*'], must: pattern, pattern: '^\d+$', elsewhere: true, reason: as in the list of all nodes}
 
+  # Secured servers
+  - {at: '**/is_super', in: ['v3.*connections'], must: boolean, elsewhere: true, reason: the login of the replay may be a superuser}
+  - {at: '**/recv_oct', in: ['v4.*client*', 'v5.*client*'], must: integer, elsewhere: true, reason: the login of the replay is part of the CONNECT}
+  - {at: '**/listener', in: ['v4.*client*', 'v5.*client*'], must: text, elsewhere: true, reason: the replay may use any listener}
+  - {at: '**/connections', in: ['v4.*node*', 'v5.*node*'], must: integer, elsewhere: true, reason: it includes offline sessions}
+  - {at: /result/total_num, in: &v2_lists [v2.node_sessions, v2.node_subscriptions, v2.routes], must: integer, elsewhere: true, reason: &own the server has objects of its own}
+  - {at: /result/total_page, in: *v2_lists, must: integer, elsewhere: true, reason: *own}
+  - at: /meta/count
+    in: &lists [v3.list_*sessions, v3.list_*subscriptions, v3.list_routes, v3.list_banned, v4.list_*, v5.list_*]
+    must: integer
+    elsewhere: true
+    reason: *own
+  - {at: /meta/hasnext, in: *lists, must: boolean, elsewhere: true, reason: *own}
+
 lists:
   - {at: '/result/*', in: [v2.monitoring_listeners], any_order: true, reason: no order is defined; the document shows two}
   - {at: /result, in: [v2.monitoring_node_listeners], any_order: true, reason: no order is defined; the document shows two}
@@ -117,6 +131,13 @@ lists:
   - {at: '**/alarms', in: [v3.list_all_alarms], more: true, elsewhere: true, reason: a busy machine raises alarms of its own}
   - {at: '', in: [v3/v3.list_node_alarms], more: true, elsewhere: true, reason: a busy machine raises alarms of its own}
   - {at: /data, in: [v3-code/v3.list_node_alarms], more: true, elsewhere: true, reason: a busy machine raises alarms of its own}
+
+  - {at: /result/objects, in: *v2_lists, more: true, elsewhere: true, reason: *own}
+  - {at: /items, in: *lists, more: true, elsewhere: true, reason: *own}
+  - {at: /data, in: *lists, more: true, elsewhere: true, reason: *own}
+  - {at: /result, in: [v2.users], more: true, elsewhere: true, reason: *own}
+  - {at: /data, in: [v3-code/v3.list_users], more: true, elsewhere: true, reason: *own}
+  - {at: '', in: [v3/v3.list_users, v5.list_actions, v5.list_connectors], more: true, elsewhere: true, reason: *own}
 
   - {at: /result, in: [v2x.plugin_configs], key: key, more: true, reason: 'settings that EMQ did not have follow the documented ones'}
 

@@ -9,6 +9,8 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"flag"
 	"fmt"
@@ -45,13 +47,19 @@ func main() {
 
 // options are the flags.
 type options struct {
-	base, dashboard, mqtt string
-	user, password, app   string
-	version, dialect      string
-	aggregates, only      string
-	json                  bool
-	junit                 string
-	slack                 time.Duration
+	base, dashboard, mqtt  string
+	user, password, app    string
+	mqttUser, mqttPassword string
+	cacert, cert, key      string
+	changeAccess           bool
+	version, dialect       string
+	aggregates, only       string
+	json                   bool
+	junit                  string
+	slack                  time.Duration
+
+	mqttOverTLS bool
+	tls         *tls.Config
 }
 
 func parse(args []string, help io.Writer) (options, error) {
@@ -60,11 +68,17 @@ func parse(args []string, help io.Writer) (options, error) {
 	f.SetOutput(help)
 	f.StringVar(&o.base, "base", "", "URL of the API listener, such as http://127.0.0.1:8080")
 	f.StringVar(&o.dashboard, "dashboard", "", "URL of the dashboard listener; without it, the v3 operations that only it serves are skipped")
-	f.StringVar(&o.mqtt, "mqtt", "", "host:port of the MQTT TCP listener (default: the host of -base, port 1883)")
+	f.StringVar(&o.mqtt, "mqtt", "", "MQTT listener as HOST:PORT, or mqtts://HOST:PORT for TLS (default: the host of -base, port 1883)")
+	f.StringVar(&o.mqttUser, "mqtt-user", "", "username of an MQTT login that may use all topics")
+	f.StringVar(&o.mqttPassword, "mqtt-password", "", "password of that login")
+	f.StringVar(&o.cacert, "cacert", "", "PEM file of the certificate authorities for MQTT over TLS and HTTPS (default: those of the system)")
+	f.StringVar(&o.cert, "cert", "", "PEM file of a client certificate")
+	f.StringVar(&o.key, "key", "", "PEM file of the client certificate's key")
+	f.BoolVar(&o.changeAccess, "change-access", false, "also replay the examples that allow anonymous clients or switch authentication plugins for a moment")
 	f.StringVar(&o.user, "user", "admin", "admin user")
 	f.StringVar(&o.password, "password", "public", "password of the admin user")
 	f.StringVar(&o.app, "app", "", "ID:SECRET of an API key for v3 (default: create a temporary key on the dashboard listener)")
-	f.StringVar(&o.version, "version", "", "API version to replay, v2, v3, v4, v5 or lacewing (default: v2 and v3)")
+	f.StringVar(&o.version, "version", "", "API version to replay, v2, v3, v4, v5, or lacewing, which needs an empty node (default: v2 and v3)")
 	f.StringVar(&o.dialect, "dialect", "", "v3 dialect, items or code (default: detect)")
 	f.StringVar(&o.aggregates, "aggregates", "object", "format of the v2 cluster-wide responses, object or array; examples of the other format are skipped")
 	f.StringVar(&o.only, "only", "*", "IDs of the examples to replay; * matches any text")
@@ -87,6 +101,10 @@ func parse(args []string, help io.Writer) (options, error) {
 		return o, fmt.Errorf("-aggregates %q is neither object nor array", o.aggregates)
 	case o.app != "" && !strings.Contains(o.app, ":"):
 		return o, errors.New("-app is not of the form ID:SECRET")
+	case o.mqttPassword != "" && o.mqttUser == "":
+		return o, errors.New("-mqtt-password needs -mqtt-user")
+	case (o.cert == "") != (o.key == ""):
+		return o, errors.New("-cert and -key need each other")
 	}
 	u, err := url.Parse(o.base)
 	if err != nil || u.Host == "" {
@@ -95,7 +113,33 @@ func parse(args []string, help io.Writer) (options, error) {
 	if o.mqtt == "" {
 		o.mqtt = net.JoinHostPort(u.Hostname(), "1883")
 	}
-	return o, nil
+	o.mqtt, o.mqttOverTLS = strings.CutPrefix(strings.TrimPrefix(o.mqtt, "mqtt://"), "mqtts://")
+	if _, _, err := net.SplitHostPort(o.mqtt); err != nil {
+		return o, fmt.Errorf("-mqtt is neither HOST:PORT nor mqtts://HOST:PORT: %w", err)
+	}
+	o.tls, err = o.loadTLS()
+	return o, err
+}
+
+func (o options) loadTLS() (*tls.Config, error) {
+	config := &tls.Config{}
+	if o.cacert != "" {
+		text, err := os.ReadFile(o.cacert)
+		if err != nil {
+			return nil, fmt.Errorf("-cacert: %w", err)
+		}
+		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(text) {
+			return nil, fmt.Errorf("-cacert: %s has no certificate in PEM format", o.cacert)
+		}
+	}
+	if o.cert != "" {
+		pair, err := tls.LoadX509KeyPair(o.cert, o.key)
+		if err != nil {
+			return nil, fmt.Errorf("-cert and -key: %w", err)
+		}
+		config.Certificates = []tls.Certificate{pair}
+	}
+	return config, nil
 }
 
 func run(ctx context.Context, args []string, out, errs io.Writer) (int, error) {
@@ -134,8 +178,9 @@ func run(ctx context.Context, args []string, out, errs io.Writer) (int, error) {
 // replay replays the examples of one version.
 func (o options) replay(ctx context.Context, version string) (results []*api.Result, err error) {
 	t := &api.Target{
-		API: o.base, Dashboard: o.dashboard, User: o.user, Password: o.password, MQTT: o.mqtt,
-		Elsewhere: true, Aggregates: o.aggregates, Slack: o.slack,
+		API: o.base, Dashboard: o.dashboard, User: o.user, Password: o.password,
+		MQTT: o.mqtt, MQTTOverTLS: o.mqttOverTLS, MQTTUser: o.mqttUser, MQTTPassword: o.mqttPassword, TLS: o.tls,
+		Elsewhere: true, ChangeAccess: o.changeAccess, Aggregates: o.aggregates, Slack: o.slack,
 	}
 	t.App, t.Secret, _ = strings.Cut(o.app, ":")
 	t.Document = openapi.Document(version)
@@ -149,7 +194,9 @@ func (o options) replay(ctx context.Context, version string) (results []*api.Res
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, t.Close(ctx)) }()
-	if err := t.Prepare(ctx); err != nil {
+	if err := t.Prepare(ctx); errors.Is(err, api.ErrMQTTLogin) {
+		return nil, fmt.Errorf("%w; check -mqtt, -mqtt-user, -mqtt-password and -cacert", err)
+	} else if err != nil {
 		return nil, err
 	}
 	for _, ex := range r.Examples {
@@ -183,7 +230,8 @@ func (o options) document(ctx context.Context, t *api.Target) (openapi.Document,
 		return "", err
 	}
 	req.SetBasicAuth(user, password)
-	client := &http.Client{Timeout: 15 * time.Second}
+	client := t.NewHTTPClient()
+	defer client.CloseIdleConnections()
 	resp, err := client.Do(req)
 	if err != nil {
 		return "", fmt.Errorf("detect the dialect: %w", err)

@@ -64,7 +64,7 @@ func TestContract(t *testing.T) {
 		n.Engine().Alarms().Raise(alarm.CPUHighWatermark.New("the machine is busy"))
 		defer n.Engine().Alarms().Clear(alarm.CPUHighWatermark.ID())
 		var out bytes.Buffer
-		code, err := run(t.Context(), flags("--base", base), &out, io.Discard)
+		code, err := run(t.Context(), flags("--base", base, "--change-access"), &out, io.Discard)
 		if code != exitGood || err != nil {
 			t.Errorf("exit %d, %v\n%s", code, err, &out)
 		}
@@ -174,6 +174,10 @@ func TestFlags(t *testing.T) {
 		{"dialect", "--base http://a --dialect x", `-dialect "x"`},
 		{"aggregates", "--base http://a --aggregates x", `-aggregates "x"`},
 		{"application", "--base http://a --app x", "-app is not"},
+		{"MQTT password", "--base http://a --mqtt-password x", "needs -mqtt-user"},
+		{"MQTT address", "--base http://a --mqtt ws://a:1", "-mqtt is neither"},
+		{"certificate", "--base http://a --cert x", "need each other"},
+		{"CA file", "--base http://a --cacert main.go", "has no certificate"},
 		{"rest", "--base http://a b", `unknown argument "b"`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

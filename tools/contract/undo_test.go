@@ -101,7 +101,7 @@ func TestSignalUndoesTheCurrentExample(t *testing.T) {
 				}
 				return true
 			})
-			if code, err := s.run(&out, "--version", c.version, "--only", c.only); code != exitTrouble || err == nil || !strings.HasSuffix(err.Error(), "signal received") {
+			if code, err := s.run(&out, "--version", c.version, "--only", c.only, "--change-access"); code != exitTrouble || err == nil || !strings.HasSuffix(err.Error(), "signal received") {
 				t.Errorf("exit %d, %v\n%s", code, err, &out)
 			}
 			if after := s.state(); after != before {

@@ -1,11 +1,14 @@
 package sdk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
 	"net/http"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing-go/lacewing"
@@ -24,13 +27,15 @@ type GapReason string
 const (
 	GapRemoved  GapReason = "removed"  // limits or a purge have removed unread messages up to the offset
 	GapLost     GapReason = "lost"     // the stream could not record some messages at the offset
-	GapReplaced GapReason = "replaced" // the stream was created again or restored, so it is read from its beginning
+	GapReplaced GapReason = "replaced" // the stream was created again or restored, and the unseen messages begin at the offset
 )
 
 // FollowOptions are the optional arguments of [Client.FollowStream].
 type FollowOptions struct {
 	// Filter is a topic filter. A key with topics needs one.
 	Filter string
+	// Position is the Position of the last message that the program has processed. Unless it is "", it takes precedence over Offset.
+	Position string
 	// Offset is the first offset to read. 0 is the oldest message. With nil, only messages that arrive after the first poll are read.
 	Offset *int64
 	// OnGap is told of each gap. The default is the function of [OnWarning].
@@ -43,14 +48,16 @@ var afterAllMessages = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // FollowStream iterates over the messages of a stream as they arrive, each once and in order. It ends without an error when ctx ends.
 // Temporary failures, such as the loss of a node, are retried without a limit, and any other error is the last value. options may be nil.
+// To continue after a restart of the program, store the Position of each message, and pass it in the options.
 func (c *Client) FollowStream(ctx context.Context, name string, options *FollowOptions) iter.Seq2[lacewing.StreamMessage, error] {
 	return func(yield func(lacewing.StreamMessage, error) bool) {
 		f := follower{client: c, name: name}
 		if options != nil {
 			f.FollowOptions = *options
 		}
-		if f.isSeekingEnd = f.Offset == nil; !f.isSeekingEnd {
-			f.next = *f.Offset
+		if err := f.start(); err != nil {
+			yield(lacewing.StreamMessage{}, err)
+			return
 		}
 		for ctx.Err() == nil {
 			due := time.Now().Add(pollInterval)
@@ -63,6 +70,7 @@ func (c *Client) FollowStream(ctx context.Context, name string, options *FollowO
 			}
 			messages, isAtEnd := f.advance(page)
 			for _, m := range messages {
+				m.Position = f.positionAt(m.Offset + 1)
 				if ctx.Err() != nil || !yield(m, nil) {
 					return
 				}
@@ -83,9 +91,32 @@ type follower struct {
 	isSeekingEnd   bool
 }
 
+// start moves to the place that the options name.
+func (f *follower) start() error {
+	switch {
+	case f.Position != "":
+		id, number, _ := strings.Cut(f.Position, ":")
+		offset, err := strconv.ParseUint(number, 10, 63)
+		if err != nil || id == "" {
+			return &Error{Code: CodeInvalidArgument, Message: fmt.Sprintf("%q is not the position of a message", f.Position)}
+		}
+		f.streamID, f.next = id, int64(offset)
+	case f.Offset != nil:
+		f.next = *f.Offset
+	default:
+		f.isSeekingEnd = true
+	}
+	return nil
+}
+
+func (f *follower) positionAt(offset int64) string { return fmt.Sprint(f.streamID, ":", offset) }
+
 // poll returns the next page. It repeats the request after temporary failures.
 func (f *follower) poll(ctx context.Context) (*lacewing.StreamMessages, error) {
-	params := &lacewing.ListStreamMessagesParams{Offset: &f.next, Limit: Ptr(1000), MaxPayload: Ptr(0), Wait: Ptr(5)}
+	params := &lacewing.ListStreamMessagesParams{Offset: &f.next, Limit: Ptr(1000), MaxPayload: Ptr(0)}
+	if f.streamID != "" { // otherwise it must not wait, because a new stream could grow past an offset of the old one meanwhile
+		params.Position, params.Wait = Ptr(f.positionAt(f.next)), Ptr(5)
+	}
 	if f.isSeekingEnd {
 		params.Since, params.Wait = &afterAllMessages, nil
 	}
@@ -110,10 +141,10 @@ func (f *follower) poll(ctx context.Context) (*lacewing.StreamMessages, error) {
 
 // advance moves past a page, reports its gaps, and returns the messages to pass on.
 func (f *follower) advance(page *lacewing.StreamMessages) (messages []lacewing.StreamMessage, isAtEnd bool) {
-	isReplaced := f.streamID != "" && f.streamID != page.StreamId
+	isReplaced := page.ResumeOffset != nil || f.streamID != "" && f.streamID != page.StreamId
 	if f.streamID = page.StreamId; isReplaced {
-		f.report(GapReplaced, 0)
-		f.next = 0
+		f.next = *cmp.Or(page.ResumeOffset, new(int64))
+		f.report(GapReplaced, f.next)
 		return nil, false
 	}
 	if !f.isSeekingEnd {

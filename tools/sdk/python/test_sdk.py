@@ -155,6 +155,33 @@ class TestClient(unittest.TestCase):
             device.result()
         self.assertEqual(reply["payload"], b"\0\xff")
 
+    def test_resume(self) -> None:
+        name = "resume-python"
+        client = Client(API, APP)
+
+        def fill(*payloads: str) -> None:
+            client.put_stream(name, {"filters": [name]})
+            for payload in payloads:
+                client.publish(name, payload, qos=1)
+
+        def first(want: str, position: str | None = None, offset: int | None = None) -> str:
+            """Check the gaps and the first message of a follower, and return its position."""
+            got: list[str] = []
+            message = next(client.follow_stream(name, position=position, offset=offset, on_gap=lambda gap: got.append(gap.reason)))
+            self.assertEqual(" ".join([*got, message["payload"].decode()]), want)
+            return message["position"]
+
+        fill("a", "b")
+        self.addCleanup(client.delete_stream, name)
+        position = first("a", offset=0)
+        first("b", position=position, offset=0)
+        client.delete_stream(name)
+        fill("c", "d", "e")
+        first("replaced c", position=position)
+        first("replaced c", offset=2**32)
+        first("d", offset=2)
+        self.want_error(lambda: first("", position="2"), "invalid_argument", 0)
+
     def test_early_response(self) -> None:
         self.want_error(lambda: Client(API, "wrong:key").import_device_users(b"x" * 12_000_000), "unauthorized", 401)
 

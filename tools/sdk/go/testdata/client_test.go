@@ -202,3 +202,42 @@ func TestClientRequestAndFollow(t *testing.T) {
 	stop()
 	<-done
 }
+
+func TestClientResumesAFollower(t *testing.T) {
+	const name = "resume-go"
+	ctx, client := t.Context(), must(sdk.New(api, key))
+	fill := func(payloads ...string) {
+		must(client.PutStream(ctx, name, lacewing.StreamSpec{Filters: []string{name}}))
+		for _, payload := range payloads {
+			must(client.Publish(ctx, name, []byte(payload), &sdk.PublishOptions{QoS: 1}))
+		}
+	}
+	// first checks the gaps and the first message of a follower.
+	first := func(options sdk.FollowOptions, want string) lacewing.StreamMessage {
+		t.Helper()
+		got := ""
+		options.OnGap = func(gap sdk.StreamGap) { got += string(gap.Reason) + " " }
+		waiting, cancel := context.WithTimeout(ctx, 30*time.Second)
+		defer cancel()
+		for message, err := range client.FollowStream(waiting, name, &options) {
+			if got += string(must(message, err).Payload); got == want {
+				return message
+			}
+			break
+		}
+		t.Fatalf("got %q, want %q", got, want)
+		return lacewing.StreamMessage{}
+	}
+	fill("a", "b")
+	defer client.DeleteStream(ctx, name, nil)
+	position := first(sdk.FollowOptions{Offset: sdk.Ptr[int64](0)}, "a").Position
+	first(sdk.FollowOptions{Position: position, Offset: sdk.Ptr[int64](0)}, "b")
+	wantError(t, client.DeleteStream(ctx, name, nil), "", 0)
+	fill("c", "d", "e")
+	first(sdk.FollowOptions{Position: position}, "replaced c")
+	first(sdk.FollowOptions{Offset: sdk.Ptr[int64](1 << 32)}, "replaced c")
+	first(sdk.FollowOptions{Offset: sdk.Ptr[int64](2)}, "d")
+	for _, err := range client.FollowStream(ctx, name, &sdk.FollowOptions{Position: "2"}) {
+		wantError(t, err, sdk.CodeInvalidArgument, 0)
+	}
+}

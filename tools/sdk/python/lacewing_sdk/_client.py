@@ -88,12 +88,14 @@ class Client(Operations):
         name: str,
         *,
         filter: str | None = None,
+        position: str | None = None,
         offset: int | None = None,
         stop: Event | None = None,
         on_gap: Callable[[StreamGap], object] | None = None,
     ) -> Iterator[models.StreamMessage]:
         """Iterate over the messages of a stream as they arrive, each once and in order.
 
+        To continue after a restart of the program, store the "position" of each message, and pass it as position. Without one,
         offset is the first offset to read, and 0 is the oldest message. By default, only messages that arrive after the first poll
         are read. Temporary failures, such as the loss of a node, are retried without a limit. After stop is set, the iteration ends
         with the current poll, which waits for up to 5 seconds. on_gap is told of each gap, and defaults to on_warning.
@@ -102,7 +104,7 @@ class Client(Operations):
         def warn_of_gap(gap: StreamGap) -> None:
             self._on_warning(f"stream {name} may lack messages: {gap.reason} at offset {gap.offset}")
 
-        return follow(self, name, filter, offset, stop or Event(), on_gap or warn_of_gap, self._on_warning)
+        return follow(self, name, filter, position, offset, stop or Event(), on_gap or warn_of_gap, self._on_warning)
 
     @property
     def v2(self) -> _V2:

@@ -1,5 +1,6 @@
 """Follows a stream for Client."""
 
+import re
 import time
 from collections.abc import Callable, Iterator
 from threading import Event
@@ -18,7 +19,7 @@ class StreamGap(NamedTuple):
     """A place at which a followed stream may lack messages.
 
     With "removed", limits or a purge have removed unread messages up to offset. With "lost", the stream could not record some
-    messages at offset. With "replaced", the stream was created again or restored, so it is read from its beginning.
+    messages at offset. With "replaced", the stream was created again or restored, and the unseen messages begin at offset.
     """
 
     reason: Literal["removed", "lost", "replaced"]
@@ -29,18 +30,23 @@ def follow(
     client: Operations,
     name: str,
     topics: str | None,
+    position: str | None,
     offset: int | None,
     stop: Event,
     report: Callable[[StreamGap], object],
     warn: Callable[[str], object],
 ) -> Iterator[models.StreamMessage]:
-    is_seeking_end, position, failures = offset is None, offset or 0, 0
-    stream_id: str | None = None
+    is_seeking_end, failures = position is None and offset is None, 0
+    stream_id, next_offset = (None, offset or 0) if position is None else _parse_position(position)
     while not stop.is_set():
         due = time.monotonic() + _POLL_INTERVAL
-        since, wait = (_AFTER_ALL_MESSAGES, None) if is_seeking_end else (None, 5)
+        since = _AFTER_ALL_MESSAGES if is_seeking_end else None
+        # A bare offset must not wait, because a new stream could grow past an offset of the old one meanwhile.
+        position, wait = (f"{stream_id}:{next_offset}", 5) if stream_id and not is_seeking_end else (None, None)
         try:
-            page = client.list_stream_messages(name, filter=topics, offset=position, since=since, wait=wait, limit=1000, max_payload=0)
+            page = client.list_stream_messages(
+                name, filter=topics, position=position, offset=next_offset, since=since, wait=wait, limit=1000, max_payload=0
+            )
         except LacewingError as error:
             if not _is_temporary(error):
                 raise
@@ -51,25 +57,33 @@ def follow(
             continue
         if not isinstance(page, dict) or not isinstance(page.get("items"), list) or "next_offset" not in page:
             raise LacewingError("invalid_response", "the response is not a page of a stream; check the URL", 200, page)
-        is_replaced = stream_id not in (None, page["stream_id"])
+        is_replaced = "resume_offset" in page or stream_id not in (None, page["stream_id"])
         stream_id, failures = page["stream_id"], 0
         if is_replaced:
-            report(StreamGap("replaced", 0))
-            position = 0
+            next_offset = page.get("resume_offset", 0)
+            report(StreamGap("replaced", next_offset))
             continue
         if not is_seeking_end:
-            if 0 < position <= page["removed_offset"]:
+            if 0 < next_offset <= page["removed_offset"]:
                 report(StreamGap("removed", page["removed_offset"]))
             for at in page.get("gaps", []):
                 report(StreamGap("lost", at))
             for message in page["items"]:
                 if stop.is_set():
                     return
+                message["position"] = f"{stream_id}:{message['offset'] + 1}"
                 yield message
-        position = max(page["next_offset"], page["removed_offset"] + 1)
+        next_offset = max(page["next_offset"], page["removed_offset"] + 1)
         if not page.get("next"):
             is_seeking_end = False
             stop.wait(due - time.monotonic())
+
+
+def _parse_position(position: str) -> tuple[str, int]:
+    parts = re.fullmatch(r"([^:]+):([0-9]+)", position)
+    if not parts:
+        raise LacewingError("invalid_argument", f"{position!r} is not the position of a message")
+    return parts[1], int(parts[2])
 
 
 def _is_temporary(error: LacewingError) -> bool:

@@ -8,15 +8,20 @@ import { retryDelay, sleep } from './transport';
 export interface StreamGap {
   /**
    * `removed`: limits or a purge have removed unread messages up to `offset`. `lost`: the stream could not record some messages at
-   * `offset`. `replaced`: the stream was created again or restored, so it is read from its beginning.
+   * `offset`. `replaced`: the stream was created again or restored, and the unseen messages begin at `offset`.
    */
   reason: 'removed' | 'lost' | 'replaced';
   offset: number;
 }
 
+/** A message of a followed stream. Store its `position` to continue after it. */
+export type FollowedMessage = WithBytes<StreamMessage> & { position: string };
+
 export interface FollowOptions extends CallOptions {
   /** A topic filter. A key with topics needs one. */
   filter?: string;
+  /** The `position` of the last message that the program has processed. It takes precedence over `offset`. */
+  position?: string | undefined;
   /** The first offset to read. 0 is the oldest message. By default, only messages that arrive after the first poll are read. */
   offset?: number;
   /** Is told of each gap. The default is the client's `onWarning`. */
@@ -29,18 +34,18 @@ const afterAllMessages = '2200-01-01T00:00:00Z';
 export async function* follow(
   client: Operations,
   name: string,
-  { filter, offset, signal = new AbortController().signal, onGap }: FollowOptions,
+  { filter, position, offset, signal = new AbortController().signal, onGap }: FollowOptions,
   warn: (message: string) => void,
-): AsyncGenerator<WithBytes<StreamMessage>> {
+): AsyncGenerator<FollowedMessage> {
   const report = onGap ?? ((gap) => warn(`stream ${name} may lack messages: ${gap.reason} at offset ${gap.offset}`));
-  let isSeekingEnd = offset === undefined;
-  let next = offset ?? 0;
-  let streamID: string | undefined;
+  let isSeekingEnd = position === undefined && offset === undefined;
+  let [streamID, next] = position === undefined ? ['', offset ?? 0] : parsePosition(position);
   for (let failures = 0; !signal.aborted; ) {
     const began = performance.now();
     let page;
     try {
-      const query = isSeekingEnd ? { since: afterAllMessages } : { wait: 5 };
+      // A bare offset must not wait, because a new stream could grow past an offset of the old one meanwhile.
+      const query = isSeekingEnd ? { since: afterAllMessages } : streamID ? { position: `${streamID}:${next}`, wait: 5 } : {};
       page = await client.listStreamMessages(name, { ...query, ...(filter && { filter }), offset: next, limit: 1000, max_payload: 0, signal });
     } catch (error) {
       if (signal.aborted) return;
@@ -53,11 +58,11 @@ export async function* follow(
       throw new LacewingError('invalid_response', 'the response is not a page of a stream; check the URL', { body: page });
     }
     failures = 0;
-    const isReplaced = page.stream_id !== (streamID ?? page.stream_id);
+    const isReplaced = page.resume_offset !== undefined || page.stream_id !== (streamID || page.stream_id);
     streamID = page.stream_id;
     if (isReplaced) {
-      report({ reason: 'replaced', offset: 0 });
-      next = 0;
+      next = page.resume_offset ?? 0;
+      report({ reason: 'replaced', offset: next });
       continue;
     }
     if (!isSeekingEnd) {
@@ -65,7 +70,7 @@ export async function* follow(
       for (const at of page.gaps ?? []) report({ reason: 'lost', offset: at });
       for (const message of page.items) {
         if (signal.aborted) return;
-        yield message;
+        yield { ...message, position: `${streamID}:${message.offset + 1}` };
       }
     }
     next = Math.max(page.next_offset, page.removed_offset + 1);
@@ -74,6 +79,12 @@ export async function* follow(
       await sleep(Math.max(began + pollInterval - performance.now(), 0), signal);
     }
   }
+}
+
+function parsePosition(position: string): [streamID: string, offset: number] {
+  const [, streamID, offset] = /^([^:]+):(\d+)$/.exec(position) ?? [];
+  if (!streamID) throw new LacewingError('invalid_argument', `${JSON.stringify(position)} is not the position of a message`);
+  return [streamID, Number(offset)];
 }
 
 function isTemporary(error: LacewingError): boolean {

@@ -1,6 +1,6 @@
 import { segment, type CallOptions, type WithBytes } from './base';
 import { LacewingError } from './error';
-import { follow, type FollowOptions } from './follow';
+import { follow, type FollowedMessage, type FollowOptions } from './follow';
 import type { MessageProperties, NewMessage, NewRequest, Published, Reply, StreamMessage, UserProperty } from './lacewing';
 import { Operations } from './operations.gen';
 import { toBase64 } from './transport';
@@ -8,7 +8,7 @@ import { createClient, type Client as GeneratedClient } from './v3/client';
 
 export type { CallOptions, WithBytes } from './base';
 export { LacewingError, type ClientErrorCode } from './error';
-export type { FollowOptions, StreamGap } from './follow';
+export type { FollowedMessage, FollowOptions, StreamGap } from './follow';
 export type * as models from './lacewing/types.gen';
 export type { ClientOptions } from './transport';
 
@@ -42,9 +42,10 @@ export class Client extends Operations {
 
   /**
    * Iterate over the messages of a stream as they arrive, each once and in order, until `signal` is aborted. Temporary failures,
-   * such as the loss of a node, are retried without a limit.
+   * such as the loss of a node, are retried without a limit. To continue after a restart of the program, store each message's
+   * `position`, and pass it as an option.
    */
-  followStream(name: string, options: FollowOptions = {}): AsyncGenerator<WithBytes<StreamMessage>> {
+  followStream(name: string, options: FollowOptions = {}): AsyncGenerator<FollowedMessage> {
     return follow(this, name, options, (message) => this.transport.warn(message));
   }
 

@@ -85,6 +85,32 @@ async function checkRequestAndFollow(): Promise<void> {
   await client.deleteStream(name);
 }
 
+async function checkResume(): Promise<void> {
+  const name = 'resume-typescript';
+  const client = new Client(world.api, world.app);
+  async function fill(...payloads: string[]): Promise<void> {
+    await client.putStream(name, { filters: [name] });
+    for (const payload of payloads) await client.publish(name, payload, { qos: 1 });
+  }
+  // first checks the gaps and the first message of a follower, and returns its position.
+  async function first(options: { position?: string; offset?: number }, want: string): Promise<string> {
+    const got: string[] = [];
+    const { value } = await client.followStream(name, { ...options, signal: AbortSignal.timeout(30_000), onGap: (gap) => got.push(gap.reason) }).next();
+    assert.equal([...got, new TextDecoder().decode(value?.payload)].join(' '), want);
+    return value.position;
+  }
+  await fill('a', 'b');
+  const position = await first({ offset: 0 }, 'a');
+  await first({ position, offset: 0 }, 'b');
+  await client.deleteStream(name);
+  await fill('c', 'd', 'e');
+  await first({ position }, 'replaced c');
+  await first({ offset: 2 ** 32 }, 'replaced c');
+  await first({ offset: 2 }, 'd');
+  await wantError(first({ position: '2' }, ''), 'invalid_argument', 0);
+  await client.deleteStream(name);
+}
+
 async function checkPlatforms(): Promise<void> {
   const using = (fetch: () => Promise<Response>) => new Client(world.api, world.app, { fetch, retries: 0 });
   const failWith = (cause: object) => using(() => Promise.reject({ cause })).publish('a', '');
@@ -135,6 +161,7 @@ export async function check(): Promise<void> {
   await checkStream();
   await checkParallelPublishes();
   await checkRequestAndFollow();
+  await checkResume();
   await checkPlatforms();
   await checkUploadAndWarning();
   await checkFaults();

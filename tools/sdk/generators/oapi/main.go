@@ -45,6 +45,11 @@ func main() {
 	want("lacewing", applied.JSON200 != nil, applied.Body)
 	bans := must(own.ListBansWithResponse(ctx, &apilacewing.ListBansParams{Value: new("oapi")}, logIn))
 	want("lacewing", bans.JSON200 != nil && bans.JSON200.Total == 1, bans.Body)
+	refused := must(own.ListBansWithResponse(ctx, nil, func(_ context.Context, r *http.Request) error {
+		r.SetBasicAuth("admin", "wrong")
+		return nil
+	}))
+	want("lacewing", refused.JSON401 != nil && strings.Contains(refused.JSON401.Message, "missing or wrong"), refused.Body)
 
 	v5 := must(apiv5.NewClientWithResponses(url + "/v5"))
 	ban5 := must(v5.CreateBanWithResponse(ctx, apiv5.NewBan{As: "clientid", Who: "oapi5"}, logIn))

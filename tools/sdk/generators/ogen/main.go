@@ -88,5 +88,9 @@ func main() {
 	want("v4", len(as[apiv4.NodeListHeaders](v4.ListNodes(ctx)).Response.Data) == 1)
 	node := must(apinode.NewClient(url+"/node", adminUser[apinode.AdminUser, any, any]{}))
 	as[apinode.NodeStatusHeaders](node.NodeStatus(ctx, apinode.NodeStatusParams{}))
+
+	want("lacewing", os.Setenv("LACEWING_USER", "admin:wrong") == nil)
+	refused := as[apilacewing.UnauthorizedHeaders](own.ListBans(ctx, apilacewing.ListBansParams{}))
+	want("lacewing", strings.Contains(refused.Response.Message, "missing or wrong"))
 	fmt.Println("ogen: all clients work")
 }

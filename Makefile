@@ -200,7 +200,7 @@ lint-source:
 	tools/test.sh source $(TEST)
 
 lint-scripts:
-	shellcheck .ci/run $$(find conformance packaging tools -name node_modules -prune -o -name '*.sh' -print)
+	shellcheck .ci/run $$(find conformance examples packaging tools -name node_modules -prune -o -name '*.sh' -print)
 	actionlint .github/workflows/*.yml
 	pyflakes3 tools/sdk/python
 

@@ -21,9 +21,17 @@ func TestQuickStart(t *testing.T) {
 	followPage(t, "docs/getting-started/quick-start.md", "curl", "mosquitto_pub", "mosquitto_sub")
 }
 
-// TestSecurityGuide follows the security guide from its first command to its last.
+// TestSecurityGuide follows the security guide from its first command to its last, and then runs the contract tests against that node.
 func TestSecurityGuide(t *testing.T) {
-	followPage(t, "docs/getting-started/security-guide.md", "openssl", "curl", "mosquitto_pub", "mosquitto_sub")
+	contract := testkit.Build(t, testkit.Target{Name: "contract", Package: "./tools/contract"})
+	steps, dir := parseSteps(t, readText(t, "docs/getting-started/security-guide.md")), t.TempDir()
+	steps = append(steps, step{command: "lacewing ctl users superuser backend on && lacewing ctl export >before.yaml\n"})
+	for _, version := range []string{"v2", "v3", "v4", "v5"} {
+		steps = append(steps, step{command: contract + " --version " + version + " --base http://127.0.0.1:8080 --dashboard http://127.0.0.1:18083" +
+			" --password $(cat admin.password) --mqtt mqtts://localhost:8883 --cacert ca.pem --mqtt-user backend --mqtt-password $(cat backend.password)\n"})
+	}
+	steps = append(steps, step{command: "lacewing ctl export 2>/dev/null | diff before.yaml -\n", shown: true})
+	runSteps(t, steps, dir, []string{"PATH=" + linkPrograms(t, "openssl", "curl", "mosquitto_pub", "mosquitto_sub") + ":/usr/bin:/bin", "HOME=" + dir})
 }
 
 // TestSampleAuthService runs the manual's authentication service beside a node with the default listeners.
@@ -66,8 +74,8 @@ func TestTestingGuide(t *testing.T) {
 		t.Fatal("the guide does not run the contract tests")
 	}
 	const export = `lacewing ctl --url "$API_URL" --user "$API_AUTH" export 2>/dev/null`
-	steps, dir := parseSteps(t, readText(t, file), "go", "yaml"), t.TempDir()
-	steps = append(steps, step{command: export + " >before.yaml\n"}, step{command: contract + flags[1]}, step{command: export + " | diff before.yaml -\n", shown: true})
+	steps, dir := parseSteps(t, readText(t, file), "go", "yaml", "bash"), t.TempDir() // tools/sdk runs the CI job
+	steps = append(steps, step{command: export + " >before.yaml\n"}, step{command: contract + " --change-access" + flags[1]}, step{command: export + " | diff before.yaml -\n", shown: true})
 	runSteps(t, steps, dir, []string{"PATH=" + linkPrograms(t, "curl", "jq", "diff"), "TMPDIR=" + dir})
 }
 

@@ -470,6 +470,9 @@ func TestManualBackend(t *testing.T) {
 	if strings.Join(blocks, "\n") != strings.Join(files, "\n") {
 		t.Error("the code of docs/guides/backend.md is not that of examples/backend")
 	}
+	if !strings.Contains(readText(t, "docs/guides/testing.md"), "```bash\n"+readText(t, "examples/backend/ci.sh")+"```") {
+		t.Error("docs/guides/testing.md does not show examples/backend/ci.sh")
+	}
 }
 
 // TestReadmeExcerpts checks that the README's YAML and Go are taken, in order, from the files that their comments name.

@@ -1,4 +1,6 @@
 import { randomUUID } from 'node:crypto';
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, LacewingError } from '@lacewing-mqtt/sdk';
 
 const client = new Client(process.env['LACEWING_API'] ?? 'http://127.0.0.1:8080', process.env['LACEWING_KEY'] ?? '');
@@ -35,20 +37,54 @@ async function state() {
 }
 
 async function followReadings() {
-  for await (const reading of client.followStream('fleet', { filter: 'cp/+/up/reading' })) {
+  const file = process.env['POSITION_FILE'] ?? 'readings.position';
+  const position = existsSync(file) ? readFileSync(file, 'utf8') : undefined;
+  for await (const reading of client.followStream('fleet', { filter: 'cp/+/up/reading', position })) {
     console.log(reading.offset, reading.topic, text(reading.payload));
+    writeFileSync(`${file}.new`, reading.position);
+    renameSync(`${file}.new`, file); // a crash cannot leave half a position
+  }
+}
+
+const online = new Set<string>();
+
+function setOnline(name: string, isOnline: boolean) {
+  if (isOnline !== online.has(name)) console.log(`${name} ${isOnline ? 'connected' : 'disconnected'}`);
+  if (isOnline) online.add(name);
+  else online.delete(name);
+}
+
+async function listOnline(query: { name?: string } = {}) {
+  const names = new Set<string>();
+  for await (const user of client.iterDeviceUsers({ ...query, state: 'connected', limit: 1000 })) {
+    if (user.connected) names.add(user.name);
+  }
+  return names;
+}
+
+async function followPresenceForAMinute() {
+  const filter = 'presence/+';
+  const { next_offset: offset = 0 } = await client.listStreamMessages('fleet', { filter, since: new Date().toISOString() });
+  const listed = await listOnline();
+  for (const name of new Set([...online, ...listed])) setOnline(name, listed.has(name));
+
+  const stop = new AbortController();
+  setTimeout(() => stop.abort(), 60_000);
+  for await (const message of client.followStream('fleet', { filter, offset, signal: stop.signal, onGap: () => stop.abort() })) {
+    const { clientid: name, online: hasConnected } = JSON.parse(text(message.payload));
+    setOnline(name, hasConnected || (await listOnline({ name })).has(name));
   }
 }
 
 async function followPresence() {
-  const latest = new Map<string, { online: boolean; connection: number }>();
-  for await (const message of client.followStream('fleet', { filter: 'presence/+', offset: 0 })) {
-    const { clientid, online, connection } = JSON.parse(text(message.payload));
-    const known = latest.get(clientid);
-    const isNews = !known || connection > known.connection || (connection === known.connection && known.online && !online);
-    if (isNews) {
-      latest.set(clientid, { online, connection });
-      console.log(`${clientid} ${online ? 'connected' : 'disconnected'}`);
+  while (true) {
+    try {
+      await followPresenceForAMinute();
+    } catch (error) {
+      const isTemporary = error instanceof LacewingError && (error.status < 400 || error.status >= 500);
+      if (!isTemporary) throw error;
+      console.error(`cannot read the presence; retrying: ${error.message}`);
+      await sleep(1000);
     }
   }
 }

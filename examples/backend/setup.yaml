@@ -12,7 +12,7 @@ streams:
 rules:
   presence:
     sql: |
-      SELECT clientid, event = 'client.connected' AS online, connection
+      SELECT clientid, event = 'client.connected' AS online
       FROM "$events/client_connected", "$events/client_disconnected"
       WHERE clientid = username
     actions:

@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { followGuide } from './example.mjs';
+import { followGuide, runJob } from './example.mjs';
 import { withFaults } from './faults.mjs';
 import { compileClients } from './other-generator.mjs';
 
@@ -88,7 +88,10 @@ if (process.env.LACEWING_API) {
     const example = join(scratch, 'apiclient');
     await must('go', ['build', '-ldflags=-s -w', '-o', binary, '.'], { cwd: root });
     await must('go', ['build', '-ldflags=-s -w', '-o', example, './examples/apiclient'], { cwd: root });
-    await followGuide(binary, root, join(here, 'build', 'try', 'typescript'));
+    await must('go', ['build', '-ldflags=-s -w', '-o', join(scratch, 'contract'), './tools/contract'], { cwd: root });
+    const programs = join(here, 'build', 'try', 'typescript');
+    await followGuide(binary, root, programs);
+    runJob(binary, root, programs);
     for (const dialect of ['items', 'code']) {
       const node = await start(binary, join(scratch, dialect), dialect);
       try {

@@ -16,7 +16,8 @@ debian_programs=(
 	redis-server:redis-server rpm:rpm shellcheck:shellcheck slapd:slapd stomp:python3-stomp strace:strace
 	systemd-analyze:systemd /usr/lib/python3/dist-packages/paho/mqtt:python3-paho-mqtt
 )
-conda_programs=(actionlint:actionlint helm:kubernetes-helm mongod:mongodb)
+# MariaDB has a program named mysqld too, so ibd2sdi stands for MySQL.
+conda_programs=(actionlint:actionlint helm:kubernetes-helm ibd2sdi:mysql-server mongod:mongodb)
 npm_projects=(conformance/clients conformance/sso dashboard tools/sdk)
 
 have() {

@@ -1,5 +1,5 @@
-// Package servertest starts database servers from Debian's packages for tests. Each server has its own data directory,
-// which is removed when the test ends.
+// Package servertest starts database servers from the packages of Debian and conda-forge for tests. Each server has its own
+// data directory, which is removed when the test ends.
 package servertest
 
 import (
@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -140,9 +141,26 @@ func PostgreSQL(t testing.TB, settings ...string) *Server {
 // MariaDB starts a server with database mqtt, for user mqtt with password public.
 func MariaDB(t testing.TB, options ...string) *Server {
 	t.Helper()
-	dir, port := folder(t), testkit.Port(t)
-	data, socket := filepath.Join(dir, "data"), filepath.Join(dir, "sock")
-	run(t, dir, testkit.Program(t, "mariadb-install-db"), "--no-defaults", "--datadir="+data, "--auth-root-authentication-method=normal", "--skip-test-db")
+	dir := folder(t)
+	run(t, dir, testkit.Program(t, "mariadb-install-db"), "--no-defaults", "--datadir="+filepath.Join(dir, "data"), "--auth-root-authentication-method=normal", "--skip-test-db")
+	return startMySQL(t, dir, testkit.Program(t, "mariadbd"), options)
+}
+
+// MySQL is like MariaDB for Oracle's server.
+func MySQL(t testing.TB, options ...string) *Server {
+	t.Helper()
+	sibling, err := filepath.EvalSymlinks(testkit.Program(t, "ibd2sdi")) // the mysqld on the PATH may be MariaDB's
+	testkit.Must(t, err)
+	dir, program := folder(t), filepath.Join(filepath.Dir(sibling), "mysqld")
+	quick := []string{"--innodb-flush-method=nosync", "--innodb-doublewrite=off", "--innodb-redo-log-capacity=8M", "--skip-log-bin", "--performance-schema=off"}
+	run(t, dir, program, append([]string{"--no-defaults", "--initialize-insecure", "--datadir=" + filepath.Join(dir, "data")}, quick...)...)
+	return startMySQL(t, dir, program, slices.Concat(quick, []string{"--mysqlx=off"}, options))
+}
+
+// startMySQL starts MySQL or MariaDB on the initialized directory dir/data.
+func startMySQL(t testing.TB, dir, program string, options []string) *Server {
+	t.Helper()
+	data, socket, port := filepath.Join(dir, "data"), filepath.Join(dir, "sock"), testkit.Port(t)
 	s := &Server{t: t, Addr: "127.0.0.1:" + strconv.Itoa(port)}
 	args := append([]string{
 		"--no-defaults", "--datadir=" + data, "--socket=" + socket, "--bind-address=127.0.0.1",
@@ -157,7 +175,7 @@ func MariaDB(t testing.TB, options ...string) *Server {
 	s.DB = sql.OpenDB(to)
 	s.DB.SetMaxOpenConns(1) // so that the "use" statement applies to all later statements
 	t.Cleanup(func() { _ = s.DB.Close() })
-	s.start(command(dir, testkit.Program(t, "mariadbd"), args...))
+	s.start(command(dir, program, args...))
 	s.Exec("create database mqtt character set utf8mb4", "create user mqtt@'%' identified by 'public'", "grant all on mqtt.* to mqtt@'%'", "use mqtt")
 	return s
 }

@@ -43,7 +43,7 @@ func FuzzParseInsert(f *testing.F) {
 			if in.warning() != "" && !slices.Contains(s.words, "insert") && s.words[0] != "replace" {
 				t.Errorf("got %+v for a statement that inserts nothing", in)
 			}
-			if got := s.findTextParameters(in, mysqlTable{columns: []string{"a", "b"}}); len(got) != len(s.parameters) {
+			if got := s.findParameterColumns(in, mysqlTable{columns: []string{"a", "b"}}); len(got) > len(s.parameters) {
 				t.Errorf("got %v for %d parameters", got, len(s.parameters))
 			}
 		}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
@@ -28,9 +27,9 @@ func compileMySQL(s *settings) (target, error) {
 type mySQL struct {
 	*sqlTarget
 	pool      *sql.DB
-	tx        *sql.Tx           // between begin and the end of execute
-	positions map[string]string // of the transaction, by series
-	isText    map[int]bool      // the parameters that are the whole value of a text or JSON column, as of the latest inspection
+	tx        *sql.Tx             // between begin and the end of execute
+	positions map[string]string   // of the transaction, by series
+	columns   map[int]mysqlColumn // of the parameters that are the whole value of one, as of the latest inspection
 }
 
 // Error numbers of the server.
@@ -45,8 +44,9 @@ const (
 )
 
 // mysqlInvalidValue has the errors about a value whose SQLSTATE is not a data exception: NULL in a column that forbids it,
-// truncated data, an incorrect value, a violated check in MySQL and in MariaDB, and the four forms of a violated foreign key.
-var mysqlInvalidValue = []uint16{1048, 1265, 1366, 3819, 4025, 1216, 1217, 1451, 1452}
+// truncated data, an incorrect value, text that a character set lacks, a violated check in MySQL and in MariaDB, and the four forms of a
+// violated foreign key.
+var mysqlInvalidValue = []uint16{1048, 1265, 1366, 3988, 3819, 4025, 1216, 1217, 1451, 1452}
 
 func openMySQL(ctx context.Context, t *sqlTarget) (_ database, err error) {
 	s, c := t.settings, mysql.NewConfig()
@@ -67,7 +67,7 @@ func openMySQL(ctx context.Context, t *sqlTarget) (_ database, err error) {
 	} else if c.TLS != nil {
 		c.TLS.ServerName = cmp.Or(c.TLS.ServerName, s.url.Hostname())
 	}
-	if err := c.Apply(mysql.Charset("utf8mb4", "utf8mb4_general_ci")); err != nil {
+	if err := c.Apply(mysql.Charset("utf8mb4", "")); err != nil { // with the server's own collation
 		return nil, err
 	}
 	connector, err := mysql.NewConnector(c)
@@ -214,7 +214,7 @@ func (db *mySQL) rollBack(ctx context.Context, cause error) error {
 
 func (db *mySQL) execute(ctx context.Context, sink string, rows []*queuedRow, series, positions []string) (ignored int, err error) {
 	// The server checks the other strings against the character set of their column.
-	if err := db.checkRows(rows, func(i int) bool { return db.isText[i] }); err != nil {
+	if err := cmp.Or(db.checkRows(rows, func(i int) bool { return db.columns[i].needsText() }), db.checkMembers(rows)); err != nil {
 		return 0, db.rollBack(ctx, rejection{err})
 	}
 	ignored, err = db.insert(ctx, sink, rows, series != nil)
@@ -274,7 +274,7 @@ func (db *mySQL) insert(ctx context.Context, sink string, rows []*queuedRow, com
 		largest := 0
 		for _, r := range chunk {
 			for i, t := range db.parameters {
-				v := mysqlArgument(argument(t, r), db.isText[i])
+				v := db.columns[i].argument(t, r)
 				text, _ := v.(string)
 				args, largest = append(args, v), max(largest, len(text))
 			}
@@ -299,24 +299,4 @@ func (db *mySQL) insert(ctx context.Context, sink string, rows []*queuedRow, com
 		}
 	}
 	return ignored, nil
-}
-
-func mysqlArgument(v rulesql.Value, isText bool) any {
-	switch v.Kind() {
-	case rulesql.Bool:
-		if isText { // the server has no booleans, and would store 1 or 0
-			return v.Text()
-		}
-		return v.Bool()
-	case rulesql.Int:
-		return v.Int()
-	case rulesql.Float:
-		if text := v.ExactText(); text != "" {
-			return text
-		}
-		return v.Float()
-	case rulesql.String:
-		return v.Str()
-	}
-	return nil
 }

@@ -12,7 +12,7 @@ import (
 // mysqlSchema is the schema that a parameter names, or the default one if it is empty.
 const mysqlSchema = "COALESCE(NULLIF(?, ''), DATABASE())"
 
-// inspect also updates db.isText.
+// inspect also updates db.columns.
 func (db *mySQL) inspect(ctx context.Context) (found risk) {
 	name := db.targetName()
 	if len(name) == 0 {
@@ -21,7 +21,8 @@ func (db *mySQL) inspect(ctx context.Context) (found risk) {
 	schema, object := strings.Join(name[:len(name)-1], ""), name[len(name)-1]
 	if table, err := db.readTable(ctx, schema, object); err == nil {
 		in := db.parseInsert()
-		db.isText = db.findTextParameters(in, table)
+		db.markJSONColumns(ctx, schema, object, table)
+		db.columns = db.findParameterColumns(in, table)
 		if in.table != "" {
 			found = in.findTimeInKey(table.keys)
 		}
@@ -32,8 +33,8 @@ func (db *mySQL) inspect(ctx context.Context) (found risk) {
 
 // mysqlTable is what the catalog says about a table. The names of columns are in lower case.
 type mysqlTable struct {
-	columns []string        // those that an INSERT without a column list fills
-	isText  map[string]bool // the column is for JSON, or for text that is long enough for "false"
+	columns []string // those that an INSERT without a column list fills
+	types   map[string]mysqlColumn
 	keys    []keyColumn
 }
 
@@ -41,13 +42,13 @@ type mysqlTable struct {
 // server would otherwise open every table.
 const mysqlColumns = `SELECT LOWER(c.column_name), COALESCE(k.index_name, ''), c.extra LIKE '%invisible%',
 	IF(c.extra LIKE '%auto_increment%', '` + serialDefault + `', COALESCE(c.column_default, '')), c.data_type IN ('datetime', 'timestamp', 'time'),
-	c.data_type = 'json' OR c.data_type LIKE '%text' OR c.data_type LIKE '%char' AND c.character_maximum_length >= 5
+	c.data_type, c.column_type, COALESCE(c.character_maximum_length, 0)
 FROM information_schema.columns c LEFT JOIN (SELECT DISTINCT index_name, column_name FROM information_schema.statistics
 	WHERE table_schema = ` + mysqlSchema + ` AND table_name = ? AND non_unique = 0) k ON k.column_name = c.column_name
 WHERE c.table_schema = ` + mysqlSchema + ` AND c.table_name = ? ORDER BY c.ordinal_position, 2`
 
 func (db *mySQL) readTable(ctx context.Context, schema, name string) (mysqlTable, error) {
-	table := mysqlTable{isText: map[string]bool{}}
+	table := mysqlTable{types: map[string]mysqlColumn{}}
 	rows, err := db.pool.QueryContext(ctx, mysqlColumns, schema, name, schema, name)
 	if err != nil {
 		return table, err
@@ -55,14 +56,16 @@ func (db *mySQL) readTable(ctx context.Context, schema, name string) (mysqlTable
 	defer rows.Close()
 	for rows.Next() {
 		var c keyColumn
-		var isInvisible, isText bool
-		if err := rows.Scan(&c.name, &c.key, &isInvisible, &c.byDefault, &c.isTime, &isText); err != nil {
+		var isInvisible bool
+		var dataType, definition string
+		var length int64
+		if err := rows.Scan(&c.name, &c.key, &isInvisible, &c.byDefault, &c.isTime, &dataType, &definition, &length); err != nil {
 			return table, err
 		}
 		if !isInvisible && !slices.Contains(table.columns, c.name) {
 			table.columns = append(table.columns, c.name)
 		}
-		c.position, table.isText[c.name] = slices.Index(table.columns, c.name), isText
+		c.position, table.types[c.name] = slices.Index(table.columns, c.name), newMySQLColumn(dataType, definition, length)
 		if c.key != "" {
 			table.keys = append(table.keys, c)
 		}
@@ -70,17 +73,34 @@ func (db *mySQL) readTable(ctx context.Context, schema, name string) (mysqlTable
 	return table, rows.Err()
 }
 
-// findTextParameters returns the positions of the parameters that are the whole value of a text column, either in the list of an INSERT or
-// as in "name = ${value}".
-func (s *statement) findTextParameters(in insert, table mysqlTable) map[int]bool {
-	isText := map[int]bool{}
+// markJSONColumns finds the JSON columns of MariaDB, which are text columns with a check. The query fails in MySQL, which has a type for them.
+func (db *mySQL) markJSONColumns(ctx context.Context, schema, name string, table mysqlTable) {
+	rows, err := db.pool.QueryContext(ctx, "SELECT LOWER(check_clause) FROM information_schema.check_constraints WHERE constraint_schema = "+mysqlSchema+" AND table_name = ?", schema, name)
+	if err != nil {
+		return
+	}
+	defer rows.Close()
+	for clause := ""; rows.Next() && rows.Scan(&clause) == nil; {
+		argument, isJSON := strings.CutPrefix(clause, "json_valid(")
+		if column := strings.Trim(argument, "`\")"); isJSON && table.types[column].kind == mysqlText {
+			table.types[column] = mysqlColumn{kind: mysqlJSON}
+		}
+	}
+}
+
+// findParameterColumns returns, by their positions, the columns of the parameters that are the whole value of one, either in the list of
+// an INSERT or as in "name = ${value}".
+func (s *statement) findParameterColumns(in insert, table mysqlTable) map[int]mysqlColumn {
+	found := map[int]mysqlColumn{}
 	all, n := s.tokens(), 0
 	for i, p := range all {
 		if p.Parameter == "" {
 			continue
 		}
 		endsValue := i+1 == len(all) || slices.Contains([]string{",", "where", "and", "on"}, all[i+1].Word)
-		isText[n] = i >= 2 && all[i-1].Word == "=" && endsValue && table.isText[identifier(all[i-2].Text)]
+		if i >= 2 && all[i-1].Word == "=" && endsValue {
+			found[n] = table.types[identifier(all[i-2].Text)]
+		}
 		n++
 	}
 	columns := in.columns
@@ -90,11 +110,11 @@ func (s *statement) findTextParameters(in insert, table mysqlTable) map[int]bool
 	n = 0 // no parameter precedes the values
 	for i, value := range in.values[:min(len(in.values), len(columns))] {
 		if len(value) == 1 && value[0].Parameter != "" {
-			isText[n] = table.isText[columns[i]]
+			found[n] = table.types[columns[i]]
 		}
 		n += len(slices.DeleteFunc(slices.Clone(value), func(p placeholder.SQLPiece) bool { return p.Parameter == "" }))
 	}
-	return isText
+	return found
 }
 
 // checkStrictness returns a warning for a procedure, or for a trigger of a table, that is not strict. Each runs in the SQL mode in which it

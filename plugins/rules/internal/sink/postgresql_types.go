@@ -63,9 +63,7 @@ func appendParameter(dst []byte, typ *pgType, v rulesql.Value, t template, r *qu
 		return appendBytea(dst, appendScalar(nil, v))
 	case !sole || v.Kind() != rulesql.String:
 	case typ.isJSON():
-		if original := r.value(p); original.Kind() == rulesql.String && !r.holdsJSON(p, original) {
-			return rulesql.Row{Value: original}.AppendJSON(dst)
-		}
+		return appendJSONArgument(dst, v, t, r)
 	case typ.element != nil && r.value(p).Kind() == rulesql.Array:
 		return appendArray(dst, typ.element, r.value(p))
 	}

@@ -227,6 +227,16 @@ func appendScalar(dst []byte, v rulesql.Value) []byte {
 	return append(dst, v.Str()...)
 }
 
+// appendJSONArgument appends v, which is the argument for t, as the text of a JSON column. A string stays a string, unless it stands for JSON.
+func appendJSONArgument(dst []byte, v rulesql.Value, t template, r *queuedRow) []byte {
+	if p, sole := t.sole(); sole {
+		if original := r.value(p); original.Kind() == rulesql.String && !r.holdsJSON(p, original) {
+			return rulesql.Row{Value: original}.AppendJSON(dst)
+		}
+	}
+	return appendScalar(dst, v)
+}
+
 func (s *statement) preview(r *queuedRow) (string, error) {
 	b := []byte(s.text(1))
 	for i, t := range s.parameters {

@@ -226,3 +226,47 @@ func TestValuesAndForeignKeys(t *testing.T) {
 		})
 	}
 }
+
+func TestColumnsOfMySQL(t *testing.T) {
+	t.Parallel()
+	for name, server := range map[string]func(testing.TB, ...string) *servertest.Server{"MySQL": servertest.MySQL, "MariaDB": servertest.MariaDB} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db := server(t)
+			open := func(t *testing.T, column, sql string) *harness {
+				db.Exec("DROP TABLE IF EXISTS t", "CREATE TABLE t (v "+column+")")
+				return start(t, Settings{"type": "mysql", "url": "mysql://mqtt:public@" + db.Addr + "/mqtt", "sql": sql})
+			}
+			for _, c := range []struct{ column, value, want string }{ // an empty want stands for a dead letter
+				{"enum('0','1')", "1", "1"},
+				{"enum('false','true')", "true", "true"},
+				{"enum('OFF','ON')", "true", ""},
+				{"enum('OFF','ON')", "1", ""},
+				{"enum('OFF','ON')", `"2"`, ""},
+				{"set('a','b')", "3", ""},
+				{"set('a','b')", `"a,b"`, "a,b"},
+				{"json", "21.5", "21.5"},
+				{"char(1)", "true", "1"},
+				{"char(4)", "3.14159", ""},
+				{"text CHARACTER SET utf8mb3", `"😀"`, ""},
+			} {
+				t.Run(c.value+" in "+c.column, func(t *testing.T) {
+					h := open(t, c.column, "INSERT INTO t VALUES (${v})")
+					if h.put(`{"v":` + c.value + "}"); c.want == "" {
+						h.wantDeadLetters("")
+					} else {
+						h.wantDeadLetters()
+					}
+					wantResult(t, db, "SELECT coalesce(max(concat(v)), '') FROM t", c.want)
+				})
+			}
+			t.Run("collation of the server", func(t *testing.T) {
+				h := open(t, "text", "UPDATE t SET v = 'found' WHERE v = CAST(${v} AS CHAR)")
+				db.Exec("INSERT INTO t VALUES ('a')")
+				h.put(`{"v":"a"}`)
+				h.wantDeadLetters()
+				wantResult(t, db, "SELECT v FROM t", "found")
+			})
+		})
+	}
+}

@@ -34,7 +34,7 @@ var database = sqlauth.Database{
 	Rejection:        rejection,
 	WrongCredentials: func(err error) bool { return slices.Contains(credentialErrors, errorNumber(err)) },
 	NoTable:          func(err error) bool { return errorNumber(err) == noSuchTable },
-	BadValue:         func(error) bool { return false }, // MySQL converts any text to the type of a column
+	BadValue:         isBadValue,
 	Connector:        connector,
 }
 
@@ -42,6 +42,8 @@ var database = sqlauth.Database{
 const (
 	serverShutdown   = 1053
 	noSuchTable      = 1146
+	collationMix     = 1267
+	cannotConvert    = 3988 // MySQL
 	connectionKilled = 1927 // MariaDB
 	idleTimeout      = 4031 // MySQL
 )
@@ -52,6 +54,19 @@ func errorNumber(err error) uint16 {
 		return e.Number
 	}
 	return 0
+}
+
+// isBadValue reports whether a parameter has a character that the character set of its column lacks, such as an emoji in utf8mb3. The
+// server converts any other text to the type of a column.
+//
+// MariaDB reports that as a mix of collations, as it does for a query that compares two unlike columns. Such a query fails when it is
+// prepared, and has no operand that is coercible, as a parameter is.
+func isBadValue(err error) bool {
+	e, ok := errors.AsType[*mysql.MySQLError](err)
+	if !ok || errors.Is(err, sqlauth.ErrNotPrepared) {
+		return false
+	}
+	return e.Number == cannotConvert || e.Number == collationMix && strings.Contains(e.Message, "COERCIBLE")
 }
 
 // credentialErrors are the loginErrors that deny access to the user, and not only to a database.

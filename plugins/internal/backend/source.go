@@ -80,11 +80,21 @@ func (s source) AuthLimits() engine.AuthLimits {
 	return engine.AuthLimits{}
 }
 
+// ClientFault is the error of a request that has failed for a value of the client, such as a name that the server cannot represent. It
+// says nothing against the server or the query, so it raises no alert.
+type ClientFault struct{ Err error }
+
+// Error implements error.
+func (e ClientFault) Error() string {
+	return "a value of the client does not fit the type of its column: " + e.Err.Error()
+}
+
 // classify returns the error for the engine, which logs and counts it: without secrets, and marked if it is an outage.
 func (s source) classify(ctx context.Context, err error) error {
 	shown := errors.New(s.policy.env.Config.Hide(err.Error()))
+	_, isClientFault := errors.AsType[ClientFault](err)
 	switch {
-	case abandoned(ctx):
+	case abandoned(ctx), isClientFault:
 	case s.server.isOutage(ctx, err):
 		if s.server != nil && s.server.Err() == nil {
 			s.server.Recheck()

@@ -56,7 +56,7 @@ func (p *Plugin) Authenticate(ctx context.Context, r *engine.ConnectRequest) eng
 	case err != nil:
 		return p.policy.LoginFailed(ctx, r, err)
 	case d.Result != engine.Allow:
-	case superErr == nil:
+	case superErr == nil, p.Database.BadValue(superErr): // no row can have such a value
 		d.Superuser = d.Superuser || superuser
 	case backend.IsUnreachable(superErr) || p.Database.ConnectionLost(superErr): // the next attempt may get the answer
 		return p.policy.LoginFailed(ctx, r, superErr)

@@ -134,17 +134,32 @@ func (k kind) spelling(t *testing.T, s *servertest.Server) {
 	}
 }
 
-// clientProvokesRuleError sends a client ID that the column of the rules cannot hold.
+// clientProvokesRuleError sends a client ID and a username that their columns cannot hold. Neither raises an alert.
 func (k kind) clientProvokesRuleError(t *testing.T, s *servertest.Server) {
 	s.Exec(map[string]string{
 		"mysql": "alter table mqtt_acl convert to character set utf8mb3",
 		"pgsql": "alter table mqtt_acl alter clientid type uuid using null",
 	}[k.name], "insert into mqtt_acl (id, allow, username, access, topic) values (8, 0, '$all', 3, 'denied')")
+	if k.name == "mysql" {
+		s.Exec("alter table mqtt_user convert to character set utf8mb3")
+	}
 	b := k.open(t, s, "acl_fail_open=true")
 	wantAccess(t, b, "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11", "ann", map[string]bool{"denied": false, "other": true})
 	if allowed, err := mayPublish(t, b, "pump\U0001F600", "ann", "denied"); allowed || err == nil {
 		t.Fatalf("got %t, %v, want an error", allowed, err)
 	}
-	k.wantAlert(t, b, "acl_query")
+	_, unknown := b.Login(plugintest.User("c", "nobody", "secret"))
+	wantLogin(t, b, "ann\U0001F600", "secret", unknown)
 	wantLogin(t, b, "ann", "secret", packet.Success)
+	if p, _ := b.Plugins.Running(k.descriptor.Name); len(p.(plugins.Health).Health()) > 0 {
+		t.Errorf("got the alerts %v", p.(plugins.Health).Health())
+	}
+}
+
+// TestCharacterSetsOfMySQL uses Oracle's server, whose errors differ from those of MariaDB.
+func TestCharacterSetsOfMySQL(t *testing.T) {
+	t.Parallel()
+	k, s := kinds[0], servertest.MySQL(t)
+	k.manual(t, s)
+	k.clientProvokesRuleError(t, s)
 }

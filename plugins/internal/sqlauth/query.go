@@ -156,6 +156,13 @@ func (p *Plugin) runOnce(ctx context.Context, q *query, args []any, limit int) (
 	return r, nil
 }
 
+// ErrNotPrepared matches an error that has occurred before the server got any value, so that no client can have caused it.
+var ErrNotPrepared = errors.New("the query was not prepared")
+
+type unprepared struct{ error }
+
+func (e unprepared) Unwrap() []error { return []error{e.error, ErrNotPrepared} }
+
 func (p *Plugin) send(ctx context.Context, q *query, args []any) (*sql.Rows, error) {
 	if !p.Database.Prepares {
 		return p.db.QueryContext(ctx, q.Text, args...)
@@ -163,7 +170,7 @@ func (p *Plugin) send(ctx context.Context, q *query, args []any) (*sql.Rows, err
 	if q.statement.Load() == nil {
 		s, err := p.db.PrepareContext(ctx, q.Text)
 		if err != nil {
-			return nil, err
+			return nil, unprepared{err}
 		}
 		if !q.statement.CompareAndSwap(nil, s) {
 			_ = s.Close() // another login was faster

@@ -25,6 +25,8 @@ func (p *Plugin) FetchRules(ctx context.Context, c *engine.ClientInfo) (engine.A
 	switch {
 	case err == nil:
 		p.tableless.Store(nil)
+	case p.Database.BadValue(err): // the query may have rules that deny for this client, so it gets no access
+		return nil, backend.ClientFault{Err: err}
 	case p.tableless.Load() == nil || !p.Database.NoTable(err): // a table that disappears later is a failure
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -46,13 +47,51 @@ type deadLetterHeader struct {
 	Reason string     `json:"reason"`
 	QoS    packet.QoS `json:"qos"`
 	Expiry *uint32    `json:"expiry,omitempty"`
+	// RetryID is the ID with which the row of a sink is queued again. The dead letters of release 0.11.0 and earlier ones lack it.
+	RetryID string `json:"retry_id,omitempty"`
 }
 
-// NewDeadLetter returns the form in which m is stored as a dead letter. reason must not contain secrets.
-func NewDeadLetter(m engine.Message, reason string) *engine.Message {
+// RetryIDs assigns the IDs with which the rows of a sink are retried. The zero value is ready for use.
+//
+// A database has recorded the first ID of a dead letter's row as handled, so a retry needs another one. It is stored with the dead letter,
+// and the row keeps it from then on. If a crash leaves the row both queued and among the dead letters, the database thus gets one ID twice,
+// and writes the row once.
+type RetryIDs struct {
+	series string
+	count  int
+}
+
+// MaxRetrySeries is the number of IDs in a series of retried rows. An operator retries them in any order, so it must be low enough that the
+// position of a sink can record every gap.
+const MaxRetrySeries = 1000
+
+// retrySeriesPrefix begins the series of retried rows. Other series have only capital letters and digits.
+const retrySeriesPrefix = "retry"
+
+// IsRetryID reports whether the ID or the series of a row comes from [RetryIDs].
+func IsRetryID(id string) bool { return strings.HasPrefix(id, retrySeriesPrefix) }
+
+// assign returns the ID with which the row that has the given ID is retried.
+func (r *RetryIDs) assign(id string) string {
+	if IsRetryID(id) {
+		return id
+	}
+	if r.series == "" || r.count == MaxRetrySeries {
+		r.series, r.count = retrySeriesPrefix+rand.Text()[:12], 0
+	}
+	r.count++
+	return r.series + "-" + strconv.Itoa(r.count)
+}
+
+// NewDeadLetter returns the form in which m is stored as a dead letter. reason must not contain secrets. ids may be nil unless m is
+// the row of a sink.
+func NewDeadLetter(m engine.Message, reason string, ids *RetryIDs) *engine.Message {
 	h := deadLetterHeader{ID: rand.Text()[:16], At: time.Now().UTC(), Reason: reason[:min(len(reason), maxDeadLetterReason)], QoS: m.QoS}
 	if m.HasExpiry {
 		h.Expiry = new(m.Expiry)
+	}
+	if id, _, isRow := cutUserProperty(m.Properties, RowID); isRow && ids != nil {
+		h.RetryID = ids.assign(string(id))
 	}
 	text, _ := json.Marshal(h) // the fields cannot fail, and the result is a valid MQTT string
 	m.Properties = append(packet.Properties(nil).AddUser(deadLetterProperty, string(text)), m.Properties...)
@@ -251,12 +290,15 @@ func (s *Set) RetryDeadLetters(ctx context.Context, kind, name string, ids []str
 		return 0, err
 	}
 	queue := s.opt.Engine.Outbox(QueueName(kind, name))
-	series := rand.Text()[:12] // a sink's database has recorded the previous ID of a row as handled
+	var missing RetryIDs // for the dead letters that have none
 	requeue := func(x engine.OutboxEntry) error {
-		_, m := openDeadLetter(x)
+		h, m := openDeadLetter(x)
 		m.QoS = max(m.QoS, 1) // with QoS 0, a restart would lose it
 		if _, rest, ok := cutUserProperty(m.Properties, RowID); ok && kind == KindSink {
-			m.Properties = append(packet.Properties(nil).AddUser(RowID, series+"-"+strconv.Itoa(n+1)), rest...)
+			if h.RetryID == "" {
+				h.RetryID = missing.assign("")
+			}
+			m.Properties = append(packet.Properties(nil).AddUser(RowID, h.RetryID), rest...)
 		}
 		if !queue.HasRoom(&m) {
 			return ErrQueueFull

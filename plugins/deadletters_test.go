@@ -28,7 +28,7 @@ func TestDeadLettersAreListedByTime(t *testing.T) {
 	s, dead := NewSet(Options{Engine: e, Logger: log, Say: log}), e.Outbox(DeadLetterQueue("bridge/b"))
 	var letters []*engine.Message
 	for i := range 3000 {
-		letters = append(letters, NewDeadLetter(engine.Message{Topic: "t", Payload: fmt.Append(nil, i)}, "why"))
+		letters = append(letters, NewDeadLetter(engine.Message{Topic: "t", Payload: fmt.Append(nil, i)}, "why", nil))
 	}
 	random := rand.New(rand.NewPCG(1, 2))
 	list := func() (ids []string) {

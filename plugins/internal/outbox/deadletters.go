@@ -55,6 +55,15 @@ func (q *Queue) ConfigureDeadLetters(cfg *config.Config, prefix string) {
 	}
 }
 
+// LimitDeadLetters sets the number of dead letters beyond which the oldest is dropped, or lifts that limit for 0. If there are more
+// already, their number becomes the limit, so that setting it drops none.
+func (q *Queue) LimitDeadLetters(n int) {
+	if n > 0 {
+		n = max(n, q.dead.Info().Len)
+	}
+	q.changeDeadLimits(func(l *deadLimits) { l.len = n })
+}
+
 // KeepDeadLetters sets what happens at a limit of the dead letters. If keep is set, [Queue.DeadLetter] fails with
 // [ErrDeadLettersFull]. Otherwise the oldest dead letter is dropped, as it always is at the connector's share of the store.
 func (q *Queue) KeepDeadLetters(keep bool) {
@@ -135,7 +144,7 @@ func (q *Queue) DeadLetter(from *engine.Outbox, m *engine.Message, why error, cf
 	q.deadMu.Lock()
 	err := ErrDeadLettersFull
 	if !q.deadLimits.keep || q.deadUsed() < 1 {
-		err = from.Sibling(q.dead.Name()).Transfer(plugins.NewDeadLetter(*m, reason))
+		err = from.Sibling(q.dead.Name()).Transfer(plugins.NewDeadLetter(*m, reason, &q.retryIDs))
 	}
 	q.deadMu.Unlock()
 	if err != nil {
@@ -152,6 +161,20 @@ func (q *Queue) DeadLetter(from *engine.Outbox, m *engine.Message, why error, cf
 	return nil
 }
 
+// SetAside moves entries that [engine.Outbox.Read] has returned to the dead letters, although no remote system has rejected them.
+func (q *Queue) SetAside(entries []engine.OutboxEntry, reason string) (err error) {
+	var moved []uint64
+	for _, x := range entries {
+		if err = q.dead.Transfer(plugins.NewDeadLetter(x.Message, reason, nil)); err != nil {
+			break
+		}
+		moved = append(moved, x.Seq)
+	}
+	q.Delete(moved...)
+	q.deadLettered.Add(int64(len(moved)))
+	return err
+}
+
 // OpenLocal is [Open] for a queue whose consumer is in this node. summary explains its dead letters in their alarm.
 func OpenLocal(env plugins.Env, name, summary string) *Queue {
 	q := Open(env, name)
@@ -161,10 +184,10 @@ func OpenLocal(env plugins.Env, name, summary string) *Queue {
 
 // PutDeadLetter stores m as a dead letter, as an effect of d. It does not block.
 func (q *Queue) PutDeadLetter(d *engine.Derivation, m engine.Message, reason string) error {
-	return d.Put(q.dead, plugins.NewDeadLetter(m, reason))
+	return d.Put(q.dead, plugins.NewDeadLetter(m, reason, nil))
 }
 
-var errDeadFull = errors.New("the dead-letter queue is full, so its oldest messages are dropped: retry or delete the dead letters, or raise store.max_bytes and any limit in dead_letters.max_len and dead_letters.max_total_size")
+var errDeadFull = errors.New("the dead-letter queue is full, so its oldest messages are dropped: retry or delete the dead letters, or raise store.max_bytes and any limit of the dead letters")
 
 // lookAtDeadLetters counts evicted dead letters, maintains their alarm, and moves them off a draining node.
 func (q *Queue) lookAtDeadLetters() {

@@ -57,8 +57,9 @@ type Queue struct {
 	deadAlarm    bool   // owned by Look
 	deadSummary  string // explains the dead letters in their alarm if their reason has no error class
 
-	deadMu     sync.Mutex // held while a dead letter is added, and guards deadLimits
+	deadMu     sync.Mutex // held while a dead letter is added, and guards the next two fields
 	deadLimits deadLimits
+	retryIDs   plugins.RetryIDs
 
 	env    plugins.Env
 	alarms *engine.Alarms

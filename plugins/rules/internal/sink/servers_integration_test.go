@@ -95,10 +95,33 @@ func testDatabase(t *testing.T, db *servertest.Server, kind, address, schema, bi
 		h.wantDeadLetters("word", "")
 		h.put(`{}`)
 		h.wantDeadLetters("word", "", "")
-		h.put(`{"n":1}`) // a duplicate is not invalid in itself
-		testkit.Eventually(t, "the row fails", func() bool { return len(h.set.Health()) > 0 })
+		h.put(`{"n":1}`, `{"n":1}`, `{"n":1}`, `{"n":1}`) // duplicates need no later row that succeeds
+		h.wantDeadLetters("word", "", "", "uplicate", "uplicate", "uplicate", "uplicate")
 		db.Exec("DROP TABLE lone")
+		h.put(`{"n":2}`)
 		h.awaitOutage("lone")
+	})
+
+	// A crash during a retry leaves rows both in the queue and among the dead letters.
+	t.Run("repeated retry", func(t *testing.T) {
+		db.Exec("CREATE TABLE retried (n int, CONSTRAINT small CHECK (n < 0))")
+		h := open(t, direct, "INSERT INTO retried VALUES (${n})")
+		h.putNumbers(0, 3)
+		h.wantDeadLetters("small", "small", "small")
+		h.retryDeadLetters()
+		h.wantDeadLetters("small", "small", "small")
+		var copies []*engine.Message
+		dead := h.env.Engine.Outbox(plugins.DeadLetterQueue("sink/s"))
+		dead.Scan(func(x engine.OutboxEntry, _ bool) bool { copies = append(copies, x.Clone()); return true })
+		db.Exec("ALTER TABLE retried DROP CONSTRAINT small")
+		h.retryDeadLetters()
+		h.wantDeadLetters()
+		for _, m := range copies[1:] {
+			testkit.Must(t, dead.Transfer(m))
+		}
+		h.retryDeadLetters()
+		h.wantDeadLetters()
+		want(t, "SELECT concat(count(*), ' ', count(DISTINCT n)) FROM retried", "3 3")
 	})
 
 	// Rows come again after a crash, and out of order if several nodes have adopted parts of a queue.

@@ -197,6 +197,9 @@ func (w *sqlWriter) writesSingly() bool {
 
 // skip adds a dead letter to the next position, where it would otherwise leave a gap. Beyond maxSpans, it does leave one.
 func (w *sqlWriter) skip(r *queuedRow) {
+	if plugins.IsRetryID(r.series) { // the row keeps this ID for its next retry
+		return
+	}
 	if p := w.skipped[r.series]; len(p) < maxSpans && (len(w.skipped) < maxSpans || p != nil) {
 		p.add(r.number)
 		w.skipped[r.series] = p
@@ -260,6 +263,8 @@ func (w *sqlWriter) transact(ctx context.Context, rows []*queuedRow, commit bool
 		w.unsafe = err
 	case isDuplicate(err) && len(fresh) > 1:
 		w.collided = w.risk.Load().timeInKey
+	case isDuplicate(err) && !w.risk.Load().timeInKey: // with the time in its key, the row can succeed a moment later
+		return rejection{invalid{err}}
 	case err == nil && commit:
 		clear(w.skipped)
 		w.sink.ignored.pending.Add(int64(ignored))

@@ -2,6 +2,7 @@ package luahook
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -38,9 +39,39 @@ func TestFailingScriptRaisesAnAlarmAndCanReject(t *testing.T) {
 			c.Publish("t", "good", false)
 			c.Want("t", "good")
 			alarms := r.Engine.Alarms().List()
-			if !slices.ContainsFunc(alarms, func(a engine.Alarm) bool { return a.ID == "script_errors.check.lua" }) || r.Failures()["check.lua"] != 3 {
+			isRaised := func(a engine.Alarm) bool {
+				return a.ID == "script_errors.check.lua" && strings.Contains(a.Summary, "passed unchanged") != rejects
+			}
+			if !slices.ContainsFunc(alarms, isRaised) || r.Failures()["check.lua"] != 3 {
 				t.Errorf("got the alarms %+v and the failures %v", alarms, r.Failures())
 			}
+		})
+	}
+}
+
+func TestScriptThatCannotLoad(t *testing.T) {
+	for _, setting := range []string{"continue", "reject"} {
+		t.Run(setting, func(t *testing.T) {
+			r := start(t, files{"a.lua": "x = = 1", "module.lua": "return {}"}, "mqtt.allow_anonymous=true", "lua_hook.on_error="+setting)
+			c := r.Connect(plugintest.Anonymous("c"))
+			wantRejections := func(want bool) {
+				t.Helper()
+				if subscribed, published := c.Subscribe("s"), c.Publish("other", "x", false); subscribed.Failed() != want || published.Failed() != want {
+					t.Errorf("got %v and %v", subscribed, published)
+				}
+			}
+			wantRejections(setting == "reject")
+			r.must(r.Unload("a"))
+			wantRejections(false)
+			r.refused(r.Load("a"), "syntax error")
+			wantRejections(setting == "reject")
+			r.save("a.lua", appending("a"))
+			r.must(r.Load("a"))
+			wantRejections(false)
+
+			r.save("a.lua", "x = = 1")
+			r.refused(r.Load("a"), "the previous version is still running")
+			r.wantPayload("a")
 		})
 	}
 }

@@ -102,6 +102,9 @@ func (p *Scripts) publish(m *engine.Message) (handled bool, code packet.ReasonCo
 	if hidden(m.Topic) {
 		return false, packet.Success
 	}
+	if p.blocks.Load() {
+		return false, packet.ImplementationSpecificError
+	}
 	c := engine.ClientName{ClientID: m.From, Username: m.Username, HasUsername: m.HasUsername}
 	var buf [4]lua.LValue
 	original := messageOf(m)
@@ -140,6 +143,9 @@ func (p *Scripts) publish(m *engine.Message) (handled bool, code packet.ReasonCo
 // filter passes the topic filter of a SUBSCRIBE or UNSUBSCRIBE through each script in turn. Scripts see the filter
 // without $share/group/, $queue/ or $local/, so a client cannot bypass them with a prefix.
 func (p *Scripts) filter(e event, c *engine.ClientInfo, sub *engine.Subscription) packet.ReasonCode {
+	if bare, _ := topic.CutLocal(sub.Filter); e == onSubscribe && !hidden(bare) && p.blocks.Load() {
+		return packet.ImplementationSpecificError
+	}
 	now := *sub
 	for _, s := range *p.bound[e].Load() {
 		bare, _ := topic.CutLocal(now.Filter)

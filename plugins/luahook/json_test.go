@@ -70,6 +70,21 @@ func TestJSONEncode(t *testing.T) {
 	}
 }
 
+func TestUnchangedNumbersKeepTheirText(t *testing.T) {
+	const text = `{"id":1799170000123456789,"list":[9007199254740993,9007199254740992,1E2],"t":20.0}`
+	for change, want := range map[string]string{
+		"":                        text,
+		"v.t = v.t + 1":           strings.Replace(text, "20.0", "21", 1),
+		"v.list, v.t = nil":       `{"id":1799170000123456789}`,
+		"table.remove(v.list, 1)": strings.Replace(text, "9007199254740993,9007199254740992,1E2", "9007199254740992,100", 1),
+	} {
+		got, err := jsonCaller(t, "(function() local v = json.decode(text); "+change+" return json.encode(v) end)()")(text)
+		if got != want || err != nil {
+			t.Errorf("%s: got %s, %v, want %s", change, got, err, want)
+		}
+	}
+}
+
 func TestJSONLimits(t *testing.T) {
 	roundTrip := jsonCaller(t, "select(2, pcall(function() return json.encode(json.decode(text)) end))")
 	nested := func(depth int) string { return strings.Repeat(`[`, depth) + strings.Repeat(`]`, depth) }

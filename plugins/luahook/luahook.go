@@ -55,7 +55,7 @@ var keys = []config.Key{
 	},
 	{
 		Name: "lua_hook.on_error", Type: config.Enum, Enum: []string{"continue", "reject"}, Default: "continue", Plugin: Name,
-		Doc: "What happens to a message or subscription on which a script fails. With continue, it passes unchanged. Use reject if a script validates or filters.",
+		Doc: "What happens to a message or subscription on which a script fails. With continue, it passes unchanged. Use reject if a script validates or filters. All messages and subscriptions are then also rejected while a script cannot load.",
 	},
 	{
 		Name: "lua_hook.env", Type: config.List, Plugin: Name,
@@ -75,6 +75,7 @@ type Scripts struct {
 	engine  *engine.Engine
 	log     *slog.Logger
 	rejects atomic.Bool // lua_hook.on_error is reject
+	blocks  atomic.Bool // it is reject, and a script has failed to load
 	alarms  *eventalarm.Set
 
 	bound    [events]atomic.Pointer[[]*script] // the scripts of each event, sorted by file name
@@ -149,7 +150,7 @@ func (p *Scripts) Stop(context.Context) error {
 	return nil
 }
 
-// Health reports the scripts that failed to load, because messages that they would have dropped now pass.
+// Health reports the scripts that failed to load, because messages now pass them unchanged, or are all rejected.
 func (p *Scripts) Health() []plugins.Outage { return *p.problems.Load() }
 
 // Load loads or reloads a script. If the new version fails to load, the running version stays in effect.
@@ -234,8 +235,8 @@ func (p *Scripts) load(file, path string) error {
 		p.put(s)
 	} else if p.loaded[file] != nil {
 		return fmt.Errorf("%w; the previous version is still running", err)
-	} else {
-		p.broken[file] = err
+	} else if p.broken[file] = err; p.rejects.Load() && !isModule(err) {
+		return fmt.Errorf("%w; %s", err, whileBlocked)
 	}
 	return err
 }
@@ -256,9 +257,38 @@ func (p *Scripts) unload(file string) (known bool) {
 	return s != nil || err != nil
 }
 
+// isModule reports whether the error of loading a file only says that it has no register_hook, as a module has none.
+func isModule(err error) bool { return errors.Is(err, sandbox.ErrNoFunction) }
+
+const whileBlocked = "lua_hook.on_error is reject, so all messages and subscriptions are rejected until you fix and load the script, or unload it"
+
+// reportBroken publishes the health of the scripts that have failed to load, and reports whether there are any.
+func (p *Scripts) reportBroken() bool {
+	effect := "messages and subscriptions pass without it"
+	if p.rejects.Load() {
+		effect = whileBlocked
+	}
+	var absent []plugins.Outage
+	for _, file := range slices.Sorted(maps.Keys(p.broken)) {
+		if err := p.broken[file]; !isModule(err) {
+			absent = append(absent, plugins.Outage{What: "script " + file, Message: "script " + file + " failed to load", Why: fmt.Errorf("%w; %s", err, effect)})
+		}
+	}
+	p.problems.Store(&absent)
+	return len(absent) > 0
+}
+
 // bind registers an engine hook for each event that has a script, and removes the others. A hook stays registered while
 // its scripts change, so no event is missed or seen twice.
+//
+// Nothing tells which events a broken script would handle, so it counts as failing on all that can be rejected. p.blocks is cleared
+// only after its successor has been bound.
 func (p *Scripts) bind() {
+	blocks := p.reportBroken() && p.rejects.Load()
+	if blocks {
+		p.blocks.Store(true)
+	}
+	defer p.blocks.Store(blocks)
 	files := slices.Sorted(maps.Keys(p.loaded))
 	for e := range events {
 		var list []*script
@@ -268,20 +298,14 @@ func (p *Scripts) bind() {
 			}
 		}
 		p.bound[e].Store(&list)
-		if list != nil && p.remove[e] == nil {
+		needsHook := list != nil || blocks && (e == onPublish || e == onSubscribe)
+		if needsHook && p.remove[e] == nil {
 			p.remove[e] = p.engine.AddHooks(Name, p.hooks(e))
-		} else if list == nil && p.remove[e] != nil {
+		} else if !needsHook && p.remove[e] != nil {
 			p.remove[e]()
 			p.remove[e] = nil
 		}
 	}
-	var absent []plugins.Outage
-	for _, file := range slices.Sorted(maps.Keys(p.broken)) {
-		if err := p.broken[file]; !errors.Is(err, sandbox.ErrNoFunction) { // a file without register_hook may be a module
-			absent = append(absent, plugins.Outage{What: "script " + file, Message: "script " + file + " failed to load", Why: err})
-		}
-	}
-	p.problems.Store(&absent)
 }
 
 var (

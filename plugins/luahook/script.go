@@ -26,6 +26,7 @@ type script struct {
 	program    *sandbox.Program
 	wants      [events]bool
 
+	rejects  *atomic.Bool // see Scripts.rejects
 	alarms   *eventalarm.Set
 	log      *slog.Logger
 	limited  *slog.Logger // for errors, which every event can repeat
@@ -44,7 +45,7 @@ func (p *Scripts) open(with settings, file, path string) (*script, error) {
 	}
 	log := p.log.With("script", file)
 	s := &script{
-		file: file, path: path, log: log, alarms: p.alarms,
+		file: file, path: path, log: log, alarms: p.alarms, rejects: &p.rejects,
 		limited: loglimit.Logger(log, 10, time.Minute),
 		output:  loglimit.Logger(log, 100, time.Second),
 	}
@@ -132,5 +133,21 @@ func (s *script) fail(e event, c engine.ClientName, err error) {
 	s.failures.Add(1)
 	s.lastError.Store(err.Error())
 	s.limited.Error("script failed", "hook", functions[e], "clientid", c.ClientID, "err", err)
-	s.alarms.Raise(alarm.ScriptErrors.NewFor(s.file, functions[e]+" has failed; see the error with: lacewing ctl luahook list"))
+	s.alarms.Raise(alarm.ScriptErrors.NewFor(s.file, functions[e]+" has failed"+s.describeEffect(e)+"; see the error with: lacewing ctl luahook list"))
+}
+
+// describeEffect says what has happened to an event on which the script has failed.
+func (s *script) describeEffect(e event) string {
+	what := "message"
+	switch e {
+	case onPublish:
+	case onSubscribe:
+		what = "subscription"
+	default:
+		return ""
+	}
+	if s.rejects.Load() {
+		return ", so a " + what + " was rejected"
+	}
+	return ", and a " + what + " passed unchanged (to reject it instead, set lua_hook.on_error = reject)"
 }

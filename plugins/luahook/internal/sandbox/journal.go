@@ -35,6 +35,8 @@ func store(l *lua.LState, t *lua.LTable, key, value lua.LValue) {
 	}
 	old := t.RawGet(key)
 	switch i := int(n); {
+	case old != lua.LNil && isNumber: // sorting or shifting a list can bring another long number that is the same float
+		machineOf(l).numbers.forget(t, key)
 	case old != lua.LNil:
 	case value == lua.LNil:
 		return

@@ -61,12 +61,13 @@ func markArray(l *lua.LState) int {
 
 type jsonEncoder struct {
 	jsonCall
-	out  strings.Builder
-	keys []string // the sorted keys of all objects that are open
+	out     strings.Builder
+	numbers numberTexts
+	keys    []string // the sorted keys of all objects that are open
 }
 
 func encodeJSON(l *lua.LState) int {
-	e := jsonEncoder{jsonCall: newJSONCall(l), keys: make([]string, 0, 16)}
+	e := jsonEncoder{jsonCall: newJSONCall(l), numbers: machineOf(l).numbers, keys: make([]string, 0, 16)}
 	e.out.Grow(256) // enough for a typical message
 	e.writeValue(l.Get(1), 0)
 	return pushText(l, e.out.String())
@@ -92,6 +93,17 @@ func (e *jsonEncoder) writeValue(value lua.LValue, depth int) {
 	default:
 		e.refuse("a " + v.Type().String())
 	}
+}
+
+// writeDecoded writes the value of a table entry if it is a number that still has the text from which it was decoded.
+func (e *jsonEncoder) writeDecoded(t *lua.LTable, key, value lua.LValue) bool {
+	x, isKnown := e.numbers[tableEntry{t, key}]
+	if !isKnown || value != x.value {
+		return false
+	}
+	work(e.l, stepsPerValue)
+	e.write(x.text)
+	return true
 }
 
 // writeNumber adds digits until the text reads back as the same number.
@@ -174,7 +186,9 @@ func (e *jsonEncoder) writeObject(t *lua.LTable, keys []string, depth int) {
 		}
 		e.writeString(key)
 		e.write(":")
-		e.writeValue(t.RawGetString(key), depth)
+		if value := t.RawGetString(key); len(e.numbers) == 0 || !e.writeDecoded(t, lua.LString(key), value) {
+			e.writeValue(value, depth)
+		}
 	}
 	e.write("}")
 }
@@ -192,7 +206,9 @@ func (e *jsonEncoder) writeArray(t *lua.LTable, size, depth int) {
 		if element == lua.LNil {
 			e.refuse("a table whose keys are neither all strings nor 1 to n")
 		}
-		e.writeValue(element, depth)
+		if len(e.numbers) == 0 || !e.writeDecoded(t, lua.LNumber(i), element) {
+			e.writeValue(element, depth)
+		}
 	}
 	e.write("]")
 }

@@ -90,6 +90,18 @@ func (d *jsonDecoder) readValue(depth int) lua.LValue {
 	return d.readNumber()
 }
 
+// readEntry reads a value into a table.
+func (d *jsonDecoder) readEntry(t *lua.LTable, key lua.LValue, depth int) {
+	d.skipSpace()
+	start := d.at
+	value := d.readValue(depth)
+	if n, isNumber := value.(lua.LNumber); isNumber {
+		storeNumber(d.l, t, key, n, d.text[start:d.at])
+	} else {
+		store(d.l, t, key, value)
+	}
+}
+
 func (d *jsonDecoder) readArray(depth int) *lua.LTable {
 	list := newTable(d.l)
 	list.Metatable = d.arrayMark
@@ -97,7 +109,7 @@ func (d *jsonDecoder) readArray(depth int) *lua.LTable {
 		if n > 0 && !d.skip(",") {
 			d.refuse("expected , or ]")
 		}
-		store(d.l, list, lua.LNumber(n+1), d.readValue(depth))
+		d.readEntry(list, lua.LNumber(n+1), depth)
 	}
 	return list
 }
@@ -115,7 +127,7 @@ func (d *jsonDecoder) readObject(depth int) *lua.LTable {
 		if !d.skipToken(":") {
 			d.refuse("expected :")
 		}
-		store(d.l, object, key, d.readValue(depth))
+		d.readEntry(object, key, depth)
 	}
 	return object
 }

@@ -15,6 +15,7 @@ type machine struct {
 	world
 	journal
 	program *Program
+	numbers numberTexts
 	threads [maxProtected + 1]*lua.LState // one for each pcall depth, created on demand
 	depth   int
 	growing strings.Builder // the long string that was last appended to; see join
@@ -46,6 +47,7 @@ func (m *machine) call(function string, args, results []lua.LValue) ([]lua.LValu
 	}
 	m.undo(held)
 	m.growing.Reset()
+	m.numbers = nil
 	if f != nil {
 		return nil, f.report()
 	}

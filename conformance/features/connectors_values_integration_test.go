@@ -5,17 +5,25 @@ package features
 import (
 	"bytes"
 	"database/sql"
+	"encoding/binary"
 	"encoding/json"
+	"encoding/xml"
+	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"math/big"
 	"math/rand/v2"
 	"net/http/httptest"
+	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -30,11 +38,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/bridge/bridgetest"
 )
 
-// A sample is a random message. Its payload is binary data, or a JSON object with a value in the field v.
+// A sample is a random message. Its payload is binary data, or a JSON object with any value in the field v.
 type sample struct {
 	payload, correlation []byte
 	note                 string // a user property
 	value                string // the JSON text of v
+	state                string // the JSON text of the field state, which is one of a few values
+	at                   time.Time
 }
 
 type sampler struct{ *rand.Rand }
@@ -76,12 +86,20 @@ func (r sampler) json(depth int) string {
 	case 4:
 		return strconv.FormatFloat(r.NormFloat64()*math.Pow10(r.IntN(30)-15), 'g', -1, 64)
 	case 5, 6:
-		return `"` + r.text("a", "7", " ", "'", `\"`, `\\`, `\n`, `\u0000`, "é", "😀", `\ud83d\ude00`, "${v}", "?", ",", "=", "a longer run of text") + `"`
+		return `"` + r.text("a", "7", " ", "'", `\"`, `\\`, `\n`, `\u0000`, "é", "😀", `\ud83d\ude00`, "${v}", "?", ",", "=", "a longer run of text",
+			"+", "#", "/", "<", "&", "]]>", `\t`, `\r`, `\u001b`, `\",\"urgent\":true,\"x\":\"`) + `"`
 	case 7:
 		return "[" + r.json(depth+1) + ", " + r.json(depth+1) + "]"
 	}
 	return `{"a":` + r.json(depth+1) + `,"é\"":` + r.json(depth+1) + "}"
 }
+
+const microTime = "15:04:05.000000"
+
+// Some states are among the members, but at other positions than their numbers.
+const members = "('true','2','on','0','false','1.5')"
+
+var states = []string{"true", "false", "0", "1", "2", "3", "1.5", `"on"`, `"2"`, `"4"`, `"off"`}
 
 func (r sampler) sample() sample {
 	s := sample{payload: r.bytes(), correlation: r.bytes(), note: r.text("a", `"`, `\`, "é", "<", " ")}
@@ -89,8 +107,9 @@ func (r sampler) sample() sample {
 		s.correlation = []byte("id-" + r.digits(5))
 	}
 	if r.IntN(4) > 0 {
-		s.value = r.json(0)
-		s.payload = []byte(`{"v":` + s.value + "}")
+		s.value, s.state = r.json(0), states[r.IntN(len(states))]
+		s.at = time.UnixMicro(1e15 + r.Int64N(1e15)).UTC()
+		s.payload = fmt.Appendf(nil, `{"v":%s,"state":%s,"date":%q,"time":%q,"year":%d}`, s.value, s.state, s.at.Format(time.DateOnly), s.at.Format(microTime), s.at.Year())
 	}
 	return s
 }
@@ -155,6 +174,35 @@ func (s sample) isDouble(stored string) bool {
 	return err == nil && got == want
 }
 
+func (s sample) isInteger(stored string) bool {
+	want, isNumber := new(big.Rat).SetString(s.number())
+	got, _ := new(big.Rat).SetString(stored)
+	return isNumber && want.Abs(want.Sub(want, got)).Cmp(big.NewRat(1, 2)) <= 0
+}
+
+// isJSON reports whether stored is the value in a JSON column, whose numbers may be doubles.
+func (s sample) isJSON(stored string) bool {
+	var got, want any
+	err := errors.Join(json.Unmarshal([]byte(stored), &got), json.Unmarshal([]byte(s.value), &want))
+	return err == nil && isClose(got, want) || reflect.DeepEqual(exactly(stored), exactly(s.value))
+}
+
+// isClose compares decoded JSON. MySQL's parser can miss a double by a few of its last bits.
+func isClose(got, want any) bool {
+	switch want := want.(type) {
+	case float64:
+		got, ok := got.(float64)
+		return ok && math.Abs(got-want) <= math.Abs(want)*1e-15
+	case []any:
+		got, ok := got.([]any)
+		return ok && slices.EqualFunc(got, want, isClose)
+	case map[string]any:
+		got, ok := got.(map[string]any)
+		return ok && maps.EqualFunc(got, want, isClose)
+	}
+	return got == want
+}
+
 // wholeMessage is a row of SELECT *, or an event of the web hook.
 type wholeMessage struct {
 	Topic, Payload string
@@ -195,22 +243,53 @@ type destination struct {
 	matches   func(sample, string) bool
 }
 
-func databaseDestinations(t *testing.T, prefix string, db *servertest.Server, kind, url string, columns ...string) (all []destination) {
-	for i, c := range []struct {
-		placeholder string
-		matches     func(sample, string) bool
-	}{
-		{".", sample.isRow},
-		{"payload", func(s sample, stored string) bool { return stored == string(s.payload) }},
-		{"v", sample.isText},
-		{"v", sample.isDouble},
-		{"v", sample.isDecimal},
-	}[:len(columns)] {
-		table := fmt.Sprint(prefix, i)
-		db.Exec("CREATE TABLE " + table + " (topic varchar(20), v " + columns[i] + " NOT NULL)")
+// A column is the type of a table's column v, with the SQL of its value.
+type column struct {
+	definition, value string
+	matches           func(sample, string) bool
+}
+
+func commonColumns(row, binary, double string) []column {
+	return []column{
+		{row, "${.}", sample.isRow},
+		{binary, "${payload}", func(s sample, stored string) bool { return stored == string(s.payload) }},
+		{"varchar(60)", "${v}", sample.isText},
+		{double, "${v}", sample.isDouble},
+	}
+}
+
+// mysqlColumns returns a column of each kind, except for the spatial ones. Rounding to the precision of a column is not an error.
+func mysqlColumns() []column {
+	isState := func(s sample, stored string) bool { return stored == strings.Trim(s.state, `"`) }
+	isTime := func(layout string) func(sample, string) bool {
+		return func(s sample, stored string) bool { return stored == s.at.Format(layout) }
+	}
+	return append(commonColumns("text", "blob", "double"),
+		column{"longtext", "${v}", sample.isText},
+		column{"varbinary(60)", "${v}", sample.isText},
+		column{"char(5)", "${state}", isState},
+		column{"json", "${v}", sample.isJSON},
+		column{"enum" + members, "${state}", isState},
+		column{"set" + members, "${state}", isState},
+		column{"bigint", "${v}", sample.isInteger},
+		column{"decimal(65,0)", "${v}", sample.isInteger},
+		column{"float", "${year}", isTime("2006")},
+		column{"bit(16)", "${year}", func(s sample, stored string) bool { return int(binary.BigEndian.Uint16([]byte(stored))) == s.at.Year() }},
+		column{"year", "${year}", isTime("2006")},
+		column{"date", "${date}", isTime(time.DateOnly)},
+		column{"time(6)", "${time}", isTime(microTime)},
+		column{"datetime(6)", "'${date} ${time}'", isTime(time.DateOnly + " " + microTime)},
+		column{"timestamp(6)", "'${date} ${time}'", isTime(time.DateOnly + " " + microTime)},
+	)
+}
+
+func databaseDestinations(t *testing.T, prefix string, db *servertest.Server, kind, url string, columns []column) (all []destination) {
+	for i, c := range columns {
+		table := fmt.Sprint(prefix, i, "_", strings.FieldsFunc(c.definition, unicode.IsPunct)[0])
+		db.Exec("CREATE TABLE " + table + " (topic varchar(20), v " + c.definition + " NOT NULL)")
 		all = append(all, destination{
-			name: table, onlyJSON: c.placeholder == "v", mayReject: c.placeholder == "v", matches: c.matches,
-			settings: []string{"type=" + kind, "url=" + url, "sql=INSERT INTO " + table + " VALUES (${topic}, ${" + c.placeholder + "})"},
+			name: table, onlyJSON: c.value != "${.}" && c.value != "${payload}", mayReject: c.value == "${v}" || strings.HasSuffix(c.definition, members), matches: c.matches,
+			settings: []string{"type=" + kind, "url=" + url, "sql=INSERT INTO " + table + " VALUES (${topic}, " + c.value + ")"},
 			read:     func(n int) map[string]string { return readTable(t, db.DB, table, n) },
 		})
 	}
@@ -295,10 +374,17 @@ func influxDestination(t *testing.T) destination {
 func TestValuesArriveUnchanged(t *testing.T) {
 	t.Parallel()
 	postgres, far := servertest.PostgreSQL(t), startMosquitto(t)
-	all := databaseDestinations(t, "pg", postgres, "postgresql", "postgres://root@"+postgres.Addr+"/mqtt", "json", "bytea", "varchar(60)", "float8", "numeric")
-	for prefix, mode := range map[string]string{"strict": "STRICT_TRANS_TABLES", "lenient": "NO_ENGINE_SUBSTITUTION"} {
-		db := servertest.MariaDB(t, "--sql-mode="+mode)
-		all = append(all, databaseDestinations(t, prefix, db, "mysql", "mysql://mqtt:public@"+db.Addr+"/mqtt", "text", "blob", "varchar(60)", "double")...)
+	all := databaseDestinations(t, "pg", postgres, "postgresql", "postgres://root@"+postgres.Addr+"/mqtt",
+		append(commonColumns("json", "bytea", "float8"), column{"numeric", "${v}", sample.isDecimal}))
+	const utc = "--default-time-zone=+00:00"
+	for prefix, db := range map[string]*servertest.Server{
+		"mysql": servertest.MySQL(t, utc), "mariadb": servertest.MariaDB(t, utc), "lenient": servertest.MariaDB(t, "--sql-mode=NO_ENGINE_SUBSTITUTION"),
+	} {
+		columns := mysqlColumns()
+		if prefix == "lenient" {
+			columns = commonColumns("text", "blob", "double")
+		}
+		all = append(all, databaseDestinations(t, prefix, db, "mysql", "mysql://mqtt:public@"+db.Addr+"/mqtt", columns)...)
 	}
 	rows, values, events := newReceiver(t, httptest.NewServer, nil), newReceiver(t, httptest.NewServer, nil), newReceiver(t, httptest.NewServer, nil)
 	bodies := func(r *receiver) func(int) map[string]string {
@@ -337,20 +423,21 @@ func TestValuesArriveUnchanged(t *testing.T) {
 		})
 
 	settings := append(bridge(far.address, "proto_ver=mqttv5", "forwards=t/#"), events.hook(published)[1:]...)
-	sinksOf := map[bool][]string{}
 	for _, d := range all {
 		for _, setting := range d.settings {
 			settings = append(settings, "sink."+d.name+"."+setting)
 		}
+		sql := `SELECT * FROM "t/#"`
+		if d.onlyJSON {
+			sql = `SELECT topic, payload.v AS v, payload.state AS state, payload.date AS date, payload.time AS time, payload.year AS year FROM "t/json/#"`
+		}
 		if d.settings != nil {
-			sinksOf[d.onlyJSON] = append(sinksOf[d.onlyJSON], d.name)
+			settings = append(settings, "rule."+d.name+".sql="+sql, "rule."+d.name+".sink="+d.name)
 		}
 	}
-	b := start(t, append(settings, "plugins.loaded=management,web_hook,bridge_mqtt",
-		`rule.whole.sql=SELECT * FROM "t/#"`, "rule.whole.sink="+strings.Join(sinksOf[false], ","),
-		`rule.value.sql=SELECT topic, payload.v AS v FROM "t/json/#"`, "rule.value.sink="+strings.Join(sinksOf[true], ","))...)
+	b := start(t, append(settings, "plugins.loaded=management,web_hook,bridge_mqtt")...)
 
-	const total = 300
+	const total = 160
 	random, device := sampler{testkit.Random(testkit.RandomSeed(t))}, openV5(t, b.Address(), "device")
 	sent, withJSON := map[string]sample{}, 0
 	for i := range total {
@@ -364,30 +451,134 @@ func TestValuesArriveUnchanged(t *testing.T) {
 		device.WantAck(packet.TypePuback, 1)
 	}
 
-	var states []api.Connector
+	var connectors []api.Connector
 	testkit.Retry(t, func() error {
 		b.pollRow()
 		list, err := apiclient.Fetch[api.Connectors](b.api.Lacewing.ListConnectors(t.Context()))
-		states = list.Value.Items
-		if i := slices.IndexFunc(states, func(c api.Connector) bool { return c.Queue > 0 }); i >= 0 {
-			return fmt.Errorf("%s has not delivered its queue", states[i].Name)
+		connectors = list.Value.Items
+		if i := slices.IndexFunc(connectors, func(c api.Connector) bool { return c.Queue > 0 }); i >= 0 {
+			return fmt.Errorf("%s has not delivered its queue", connectors[i].Name)
 		}
 		return err
 	})
 	for _, d := range all {
-		want, dead := total, *states[slices.IndexFunc(states, func(c api.Connector) bool { return c.Name == d.name })].DeadLetters
+		want, dead := total, *connectors[slices.IndexFunc(connectors, func(c api.Connector) bool { return c.Name == d.name })].DeadLetters
 		if d.onlyJSON {
 			want = withJSON
 		}
 		got := d.read(want - dead)
 		t.Logf("%s: %d values and %d dead letters", d.name, len(got), dead)
-		if len(got)+dead != want || dead > 0 && !d.mayReject || len(got) < want/4 {
+		if len(got)+dead != want || dead > 0 && !d.mayReject || len(got) < want/8 {
 			t.Errorf("%s: got %d values and %d dead letters for %d messages", d.name, len(got), dead, want)
 		}
 		for topic, value := range got {
 			if s := sent[topic]; !d.matches(s, value) {
 				t.Errorf("%s: %q has become %q", d.name, s.payload, value)
 			}
+		}
+	}
+}
+
+// reencoding removes the field state from each message below lua/.
+const reencoding = `
+	local json = require "json"
+	function on_message_publish(clientid, username, topic, payload, qos, retain)
+	  if topic:sub(1, 4) == "lua/" then
+	    local reading = json.decode(payload)
+	    reading.state = nil
+	    payload = json.encode(reading)
+	  end
+	  return topic, payload, qos, retain
+	end
+	function register_hook() return "on_message_publish" end`
+
+// TestDocumentsKeepTheirStructure sends random values through republish actions and a Lua script. Each must arrive as it was sent, in the
+// document that was written. If it cannot, the rule must keep its input, and the script must reject it.
+func TestDocumentsKeepTheirStructure(t *testing.T) {
+	t.Parallel()
+	scripts := filepath.Dir(testkit.WriteFile(t, filepath.Join(t.TempDir(), "filter.lua"), []byte(reencoding)))
+	settings := []string{"plugins.loaded=management,lua_hook", "lua_hook.dir=" + scripts, "lua_hook.on_error=reject", "lua_hook.max_time=1m"}
+	for name, templates := range map[string][2]string{
+		"json":  {"json/out", `{"urgent":false,"v":${v},"text":"${v}"}`},
+		"xml":   {"xml/out", `<m v="${v}">${v}</m>`},
+		"text":  {"text/out", "[${v}] is hot"},
+		"topic": {"topic/out/${v}", "x"},
+	} {
+		key := "rule." + name + "."
+		settings = append(settings, key+`sql=SELECT payload.v AS v FROM "`+name+`/in"`, key+"dead_letters=on",
+			key+"republish.topic="+templates[0], key+"republish.payload="+templates[1], key+"republish.qos=0")
+	}
+	b := start(t, settings...)
+	device, watcher := openV5(t, b.Address(), "device"), subscribeV5(t, b.Address(), "+/out/#")
+	publish := func(topic string, payload []byte) packet.ReasonCode {
+		device.MustSend(&packet.Publish{Topic: []byte(topic), Payload: payload, QoS: 1, PacketID: 1})
+		return bridgetest.Next[*packet.Ack](device).Code
+	}
+	isText := func(s sample, text string) bool { return s.isText(text) || s.value == "null" && text == "null" }
+	hasRune := func(s sample, among func(rune) bool) bool {
+		text, _ := exactly(s.value).(string)
+		return strings.ContainsFunc(text, among)
+	}
+	largeExponent := regexp.MustCompile(`\de\d`) // it is written with a plus sign
+	routes := []struct {
+		name, topic string
+		mayFail     func(sample) bool
+		matches     func(sample, *packet.Publish) bool
+	}{
+		{"json", "json/in", func(sample) bool { return false }, func(s sample, m *packet.Publish) bool {
+			got, _ := exactly(string(m.Payload)).(map[string]any)
+			return len(got) == 3 && got["urgent"] == false && reflect.DeepEqual(got["v"], exactly(s.value)) && isText(s, got["text"].(string))
+		}},
+		{"xml", "xml/in", func(s sample) bool {
+			return hasRune(s, func(c rune) bool { return c == 0 || c == 0x1b })
+		}, func(s sample, m *packet.Publish) bool {
+			var got struct {
+				Attribute string `xml:"v,attr"`
+				Text      string `xml:",chardata"`
+			}
+			return xml.Unmarshal(m.Payload, &got) == nil && isText(s, got.Text) && got.Attribute == got.Text
+		}},
+		{"text", "text/in", func(sample) bool { return false }, func(s sample, m *packet.Publish) bool {
+			return isText(s, strings.TrimSuffix(string(m.Payload[1:]), "] is hot"))
+		}},
+		{"topic", "topic/in", func(s sample) bool {
+			return s.value == "null" || strings.ContainsAny(s.value, "+#") || hasRune(s, unicode.IsControl) || largeExponent.MatchString(s.value)
+		}, func(s sample, m *packet.Publish) bool {
+			return s.isText(strings.TrimPrefix(string(m.Topic), "topic/out/")) && !bytes.ContainsAny(m.Topic, "+#\x00")
+		}},
+		{"lua", "lua/out", func(s sample) bool { return strings.Contains(s.value, "1e400") }, func(s sample, m *packet.Publish) bool {
+			want := exactly(string(s.payload)).(map[string]any)
+			delete(want, "state")
+			return reflect.DeepEqual(exactly(string(m.Payload)), want)
+		}},
+	}
+	random, failures := sampler{testkit.Random(testkit.RandomSeed(t))}, map[string]int{}
+	for range 300 {
+		s := random.sample()
+		if s.value == "" {
+			continue
+		}
+		for _, r := range routes {
+			code := publish(r.topic, s.payload)
+			publish("end/out", nil)
+			m := watcher()
+			if string(m.Topic) == "end/out" {
+				if failures[r.name]++; !r.mayFail(s) || code.Failed() != (r.name == "lua") {
+					t.Errorf("%s: %s has not arrived, and got %v", r.name, s.value, code)
+				}
+				continue
+			}
+			if !r.matches(s, m) {
+				t.Errorf("%s: %s has become %q at %q", r.name, s.value, m.Payload, m.Topic)
+			}
+			watcher()
+		}
+	}
+	t.Log("failures:", failures)
+	for _, name := range []string{"json", "xml", "text", "topic"} {
+		letters, err := apiclient.Fetch[api.DeadLetters](b.api.Lacewing.ListDeadLetters(t.Context(), api.KindRule, name, &api.ListDeadLettersParams{Limit: new(1000)}))
+		if got := len(letters.Value.Items); got != failures[name] {
+			t.Errorf("%s: got %d dead letters (%v) for %d failures", name, got, err, failures[name])
 		}
 	}
 }

@@ -26,3 +26,21 @@ const (
 
 // AssignedSubscriptions is the level from which a stored subscription records that it has come from an API.
 const AssignedSubscriptions = 18
+
+// DeadLetterLimits is the level from which a rule can limit its dead letters. An older node would keep them all, and reject messages
+// when it cannot.
+const DeadLetterLimits = 18
+
+// PartialRetries is the level from which a rule's dead letter can name the republish actions that have failed. An older node would
+// retry all actions.
+const PartialRetries = 18
+
+// SinksLikeEMQX is the level from which a sink can have the setting like_emqx.
+const SinksLikeEMQX = 18
+
+// SuspendedSubscriptions is the level from which a session can keep a subscription that the access rules deny, and records
+// that its username was verified.
+const SuspendedSubscriptions = 17
+
+// LongDeadLetters is the level from which dead letters grow on disk, beyond the limits at which 0.10.0 drops them.
+const LongDeadLetters = 17

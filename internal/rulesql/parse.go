@@ -1,6 +1,7 @@
 package rulesql
 
 import (
+	"fmt"
 	"strconv"
 )
 
@@ -145,7 +146,9 @@ func (p *parser) primary() expr {
 			return p.call(name)
 		}
 		p.reads = append(p.reads, name)
-		return p.path(name)
+		x := p.path(name)
+		p.checkIndexes(x)
+		return x
 	case p.is("TRUE") || p.is("FALSE"):
 		return &constant{BoolValue(p.next().text == "TRUE")}
 	case p.accept("("):
@@ -275,6 +278,23 @@ func (p *parser) path(root token) *path {
 	}
 	x.text = p.text[root.start:p.consumed]
 	return x
+}
+
+// checkIndexes records the indexes of a path that can never select a value. They are no errors, because EMQX accepts them.
+func (p *parser) checkIndexes(x *path) {
+	for _, s := range x.steps {
+		var advice string
+		switch index, _ := s.index.(*constant); {
+		case index == nil:
+		case index.Kind() == String:
+			advice = fmt.Sprintf("an index must be a number, so write .'%s' to select that field", index.Str())
+		case index.Kind() == Int && index.Int() == 0:
+			advice = "positions start at 1, so write [1] for the first element, [2] for the second, and so on"
+		}
+		if advice != "" {
+			p.s.Mistakes = append(p.s.Mistakes, x.text+" never has a value: "+advice)
+		}
+	}
 }
 
 // index parses an index or a slice after its opening bracket.

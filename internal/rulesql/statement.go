@@ -37,6 +37,11 @@ type Statement struct {
 	Schemas []SchemaUse
 	// Reads has the first name of each path that the statement reads.
 	Reads []string
+	// QuotedNames has those of Reads that are in double quotes, and are neither a column nor a field of an event. Each was probably meant
+	// as a string.
+	QuotedNames []string
+	// Mistakes describes the indexes that never select a value, each with the right spelling.
+	Mistakes []string
 
 	columns, do   []column
 	where, incase expr // nil if absent
@@ -127,6 +132,9 @@ func (p *parser) statement() {
 	}
 	for _, read := range p.reads {
 		s.Reads = append(s.Reads, read.text)
+		if read.kind == tokenQuoted && !p.isKnown(read.text) {
+			s.QuotedNames = append(s.QuotedNames, read.text)
+		}
 	}
 	s.partialPayload = !slices.ContainsFunc(s.columns, func(c column) bool { return c.aliased && c.target.root == payloadField })
 	if s.Dialect == 3 {
@@ -177,12 +185,16 @@ func (p *parser) column() column {
 // checkColumnNames rejects the names that none of the statement's events has, as EMQ X 3.2 does.
 func (p *parser) checkColumnNames() {
 	for _, read := range p.reads {
-		known := slices.Contains(p.aliases, read.text) || p.s.Foreach && read.text == itemName ||
-			slices.ContainsFunc(p.s.Events, func(e Event) bool { return slices.Contains(e.Fields(3), read.text) })
-		if !known {
+		if !p.isKnown(read.text) {
 			p.failAt(read.start, "unknown column %s", excerpt(read.text))
 		}
 	}
+}
+
+// isKnown reports whether a name is a column, the element of FOREACH, or a field of one of the statement's events.
+func (p *parser) isKnown(name string) bool {
+	isField := slices.ContainsFunc(p.s.Events, func(e Event) bool { return slices.Contains(e.Fields(p.s.Dialect), name) })
+	return isField || slices.Contains(p.aliases, name) || p.s.Foreach && name == itemName
 }
 
 // narrowTopics takes the topic filter of a dialect 3 statement from its WHERE clause, so that the statement need not run

@@ -30,7 +30,7 @@ func (a Action) republishes() bool {
 	return a.Topic+a.QoS+a.Retain+a.Payload+a.UserProperties != "" || len(a.Properties) > 0 || a.DirectDispatch
 }
 
-func compileAction(a Action) (compiled *action, err error) {
+func compileAction(r *rule, a Action) (compiled *action, err error) {
 	compiled = &action{Action: a}
 	switch {
 	case !slices.Contains([]string{ActionSink, ActionRepublish, ActionLog, ActionNone}, a.Type):
@@ -42,7 +42,7 @@ func compileAction(a Action) (compiled *action, err error) {
 	case !validString(a.Body):
 		err = errors.New("the body must be valid UTF-8 of at most 65,535 bytes")
 	case a.Type == ActionRepublish:
-		compiled.republish, err = newRepublisher(a)
+		compiled.republish, err = newRepublisher(r, a)
 	case a.republishes():
 		err = errors.New("only an action of type republish has a topic, a payload and the like; a sink has its own templates")
 	case a.Type == ActionSink:
@@ -58,6 +58,11 @@ type republisher struct {
 	user           *rulesql.Part     // nil if there are no user properties, or if copyUser is set
 	copyUser       bool
 	properties     []property
+
+	// The remaining fields are unset in a rule of EMQ or EMQX, which inserts values as they are, and "undefined" for a missing one.
+	needsTopicValues bool
+	document         *sink.Document // replaces payload if that is JSON or XML
+	jsonColumns      string         // see sink.Row.JSON
 }
 
 type property struct {
@@ -71,8 +76,11 @@ const copyUserProperties = "${pub_props.'User-Property'}"
 // maxRepublished is the largest payload of a republished message.
 const maxRepublished = 64 << 20
 
-func newRepublisher(a Action) (*republisher, error) {
+func newRepublisher(r *rule, a Action) (*republisher, error) {
 	p := &republisher{topic: rulesql.ParseTemplate(a.Topic), payload: rulesql.ParseTemplate(cmp.Or(a.Payload, "${.}"))}
+	if !r.UndefinedAsText {
+		p.needsTopicValues, p.document, p.jsonColumns = true, sink.ParseDocument(a.Payload), r.jsonColumns
+	}
 	if example := p.topic.Render(rulesql.Row{}); !validTopic(example) {
 		return nil, fmt.Errorf("%.140q is not a valid topic: it must not be empty or contain + or #", a.Topic)
 	}
@@ -116,10 +124,16 @@ func staysInTenant(from *engine.Message, to string) bool {
 
 // message builds the message for a row.
 func (p *republisher) message(in *input, row rulesql.Row) (*engine.Message, error) {
-	if err := p.payload.Check(row); err != nil {
+	if p.needsTopicValues {
+		if name := findMissing(p.topic, row); name != "" {
+			return nil, fmt.Errorf("${%s} in the topic has no value", name)
+		}
+	}
+	payload, err := p.renderPayload(row)
+	if err != nil {
 		return nil, err
 	}
-	m := &engine.Message{Topic: p.topic.Render(row), Payload: p.payload.Append(nil, row)}
+	m := &engine.Message{Topic: p.topic.Render(row), Payload: payload}
 	switch {
 	case !validTopic(m.Topic):
 		return nil, fmt.Errorf("%.140q is not a valid topic", m.Topic)
@@ -131,9 +145,29 @@ func (p *republisher) message(in *input, row rulesql.Row) (*engine.Message, erro
 	return m, p.setOptions(m, cmp.Or(in.m, &engine.Message{}), row)
 }
 
+func (p *republisher) renderPayload(row rulesql.Row) ([]byte, error) {
+	if p.document != nil {
+		return p.document.Render(row, p.jsonColumns)
+	}
+	if err := p.payload.Check(row); err != nil {
+		return nil, err
+	}
+	return p.payload.Append(nil, row), nil
+}
+
+// findMissing returns the name of a placeholder that is undefined or null in the row, or "".
+func findMissing(t *rulesql.Template, row rulesql.Row) string {
+	for _, p := range t.Parts() {
+		if p.Value(row).Kind() <= rulesql.Null {
+			return p.Name
+		}
+	}
+	return ""
+}
+
 // render returns the text of a template for an option. It returns "" if a placeholder has no value.
 func render(t *rulesql.Template, row rulesql.Row) string {
-	if slices.ContainsFunc(t.Parts(), func(p rulesql.Part) bool { return p.Value(row).Kind() <= rulesql.Null }) {
+	if findMissing(t, row) != "" {
 		return ""
 	}
 	return t.Render(row)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,24 +17,71 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 )
 
-// A rule with the option DeadLetters stores the inputs on which its statement fails. A retry moves them to the rule's queue,
-// from which only that rule runs on them again. A stored input is a message whose payload is the stored row of all fields,
-// and whose properties are those of the original. The queue also holds the inputs that a rule with jq has deferred, and the
-// messages of sources.
+// A rule with the option DeadLetters stores the inputs on which its statement or a republish action fails. A retry moves them to the
+// rule's queue, from which only that rule runs on them again. A stored input is a message whose payload is the stored row of all
+// fields, and whose properties are those of the original. Its topic says what is left to do. The queue also holds the inputs that a rule
+// with jq has deferred, and the messages of sources.
 
 const (
 	inputTopic    = "$SYS/input" // under $SYS, stored inputs do not count as sent messages in the metrics
 	deferredTopic = "$SYS/deferred"
+	partialTopic  = "$SYS/republish/" // followed by a partialRetry
 
 	maxRestored     = 10_000 // the deferred inputs from before a restart that later messages wait for
 	rerunBatch      = 256
 	rerunBatchBytes = 4 << 20
 )
 
+// A partialRetry names the republish actions that have failed on an input, whose other actions have run. A step is one action for one
+// row, and the steps are numbered in the order of the rows.
+type partialRetry struct {
+	steps  int   // the rows times the actions
+	failed []int // ascending
+}
+
+// maxFailedSteps keeps a partialRetry within the length of a topic. Beyond it, a retry repeats all republish actions.
+const maxFailedSteps = 4096
+
+// includes reports whether a retry carries out a step. If a changed rule has another number of steps, the recorded ones mean nothing,
+// so all its republish actions run. p may be nil.
+func (p *partialRetry) includes(step, steps int) bool {
+	if p == nil || p.steps != steps {
+		return true
+	}
+	_, hasFailed := slices.BinarySearch(p.failed, step)
+	return hasFailed
+}
+
+// topic returns the topic of the stored input, such as $SYS/republish/6/1/4.
+func (p *partialRetry) topic() string {
+	if len(p.failed) > maxFailedSteps {
+		return partialTopic + "0"
+	}
+	text := strconv.AppendInt([]byte(partialTopic), int64(p.steps), 10)
+	for _, step := range p.failed {
+		text = strconv.AppendInt(append(text, '/'), int64(step), 10)
+	}
+	return string(text)
+}
+
+// parsePartialRetry undoes topic. It returns nil for the topic of any other stored input.
+func parsePartialRetry(topic string) *partialRetry {
+	text, isPartial := strings.CutPrefix(topic, partialTopic)
+	if !isPartial {
+		return nil
+	}
+	var numbers []int
+	for level := range strings.SplitSeq(text, "/") {
+		n, _ := strconv.Atoi(level) // topic has written it
+		numbers = append(numbers, n)
+	}
+	return &partialRetry{numbers[0], numbers[1:]}
+}
+
 // queueOf returns the queue of the named rule. mu is held.
 func (e *Engine) queueOf(name string) *outbox.Queue {
 	if e.queues[name] == nil {
-		e.queues[name] = outbox.OpenLocal(e.env, plugins.QueueName(plugins.KindRule, name), "the statement has failed on some inputs")
+		e.queues[name] = outbox.OpenLocal(e.env, plugins.QueueName(plugins.KindRule, name), "the rule has failed on some inputs")
 		var restored []engine.Message
 		e.queues[name].Scan(func(x engine.OutboxEntry, _ bool) bool {
 			if x.Topic == deferredTopic {
@@ -142,7 +190,7 @@ func (e *Engine) rerun(ctx context.Context, name string, q *outbox.Queue) bool {
 		x := executions.Get().(*execution)
 		x.e, x.rerun = e, true
 		if kind := entries[i].Topic; kind != deferredTopic && kind != sourceTopic {
-			x.queue = q
+			x.queue, x.retry = q, parsePartialRetry(kind)
 		}
 		e.env.Engine.Derive(func(d *engine.Derivation) {
 			if why := x.restore(r, &entries[i].Message); why != nil {

@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
@@ -18,15 +20,25 @@ type Rule struct {
 	Dialect     int    `json:"dialect"` // 3, 4 or 5
 	Description string `json:"description,omitempty"`
 	Disabled    bool   `json:"disabled,omitempty"`
-	// UndefinedAsText writes an undefined value in JSON as the string "undefined", as EMQX does, instead of null.
+	// UndefinedAsText marks a rule of EMQ or EMQX. It writes an undefined value as "undefined" in JSON and in a republished topic, and does
+	// not escape the values in a republished payload.
 	UndefinedAsText bool `json:"undefined_as_text,omitempty"`
-	// KeepStrings makes sinks write a string in JSON as a string, unless it is the payload or a result of json_encode.
+	// KeepStrings makes templates write a string in JSON as a string, unless it is the payload or a result of json_encode.
 	// Otherwise they insert any string that is valid JSON as it is, which imported rules and those of release 0.2.0 rely on.
 	KeepStrings bool `json:"keep_strings,omitempty"`
-	// DeadLetters stores the inputs on which the statement fails.
-	DeadLetters bool     `json:"dead_letters,omitempty"`
-	Actions     []Action `json:"actions,omitempty"`
+	// DeadLetters stores the inputs on which the statement or a republish action fails.
+	DeadLetters bool `json:"dead_letters,omitempty"`
+	// DeadLetterLimit, unless it is 0, is the number of dead letters on one node beyond which the oldest is dropped. A rule with a limit
+	// rejects no message for the sake of its dead letters.
+	DeadLetterLimit int      `json:"dead_letter_limit,omitempty"`
+	Actions         []Action `json:"actions,omitempty"`
 }
+
+// DefaultDeadLetterLimit is the DeadLetterLimit of a rule that has dead letters by default. A rule on # may fail for most messages.
+const DefaultDeadLetterLimit = 10_000
+
+// HasDeadLettersByDefault reports whether the rule keeps its failed inputs unless its author decides otherwise.
+func (r Rule) HasDeadLettersByDefault() bool { return len(r.Sinks()) > 0 && !r.UndefinedAsText }
 
 // The types of actions.
 const (
@@ -103,6 +115,14 @@ func (s Sink) WithSecretsOf(stored Sink) (_ Sink, err error) {
 	return s, err
 }
 
+// Level returns the feature level that a node needs to read the settings of the sink.
+func (s Sink) Level() int {
+	if strings.TrimSpace(s.Settings[sink.LikeEMQX]) != "" {
+		return featurelevel.SinksLikeEMQX
+	}
+	return featurelevel.Min
+}
+
 // Warning says why the statement of a sink may not store what the device sent, as far as its text shows that, or returns "".
 func (s Sink) Warning() string { return sink.OfflineWarning(s.Settings) }
 
@@ -152,13 +172,13 @@ func CheckSink(s Sink) error {
 	return sink.Check(s.Settings)
 }
 
-// Warning names the events of EMQX that a valid rule selects and that never occur here, or returns "".
+// Warning describes the parts of a valid rule's statement that can never work, or returns "".
 func (r Rule) Warning() string {
-	s, err := rulesql.Compile(r.SQL, rulesql.Dialect(r.Dialect))
+	compiled, err := compile(r)
 	if err != nil {
 		return ""
 	}
-	return describeAbsentEvents(s)
+	return strings.Join(compiled.statementWarnings(), "; ")
 }
 
 // Filters returns the topic filters of the messages on which a rule runs. It returns nil if the rule runs only on events,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
@@ -25,13 +26,14 @@ type execution struct {
 	behind    bool          // the input must not overtake deferred messages of its client
 	rerun     bool          // the input comes from the queue of its rule
 	queue     *outbox.Queue // that queue, if the input has been a dead letter
+	retry     *partialRetry // set if only some actions run on that input
 }
 
-// failure is the error of a statement whose input becomes a dead letter in queue.
+// failure is an error for which the input becomes a dead letter of a rule.
 type failure struct {
 	rule  *rule
-	queue *outbox.Queue
 	err   error
+	retry *partialRetry // nil if no action has run on the input
 }
 
 // result holds the rows of a rule.
@@ -70,7 +72,7 @@ func (x *execution) release() {
 	if x.evaluator.Memory() > membudget.Small { // in the pool, its rows would outlive the reservation
 		return
 	}
-	x.input, x.behind, x.rerun, x.queue = input{}, false, false, nil
+	x.input, x.behind, x.rerun, x.queue, x.retry = input{}, false, false, nil, nil
 	executions.Put(x)
 }
 
@@ -101,11 +103,8 @@ func (x *execution) run(d *engine.Derivation, rules []*rule) error {
 		return err
 	}
 	for _, f := range x.failures {
-		if err := f.queue.PutDeadLetter(d, x.stored(f.rule), f.err.Error()); err != nil && (d.Refusable() || x.rerun) {
-			f.rule.stats.refused.Add(1)
-			return fmt.Errorf("rule %s: store a dead letter: %w", f.rule.Name, err)
-		} else if err != nil {
-			f.queue.Drop(1, err)
+		if err := x.keep(d, f); err != nil {
+			return err
 		}
 	}
 	for _, r := range x.deferred {
@@ -118,6 +117,25 @@ func (x *execution) run(d *engine.Derivation, rules []*rule) error {
 		}
 	}
 	return x.act(d, false)
+}
+
+// keep stores the input as a dead letter. An error means that the message must be rejected, or must stay in the rule's queue.
+func (x *execution) keep(d *engine.Derivation, f failure) error {
+	q, m := cmp.Or(x.queue, f.rule.queue), x.stored(f.rule)
+	if f.retry != nil {
+		m.Topic = f.retry.topic()
+	}
+	err := q.PutDeadLetter(d, m, f.err.Error())
+	if err == nil {
+		return nil
+	}
+	keepsAll := f.rule.DeadLetterLimit == 0 && (d.Refusable() || x.rerun) // a rule with a limit drops inputs anyway
+	if isRetry := x.queue != nil; !keepsAll && !isRetry {
+		q.Drop(1, err)
+		return nil
+	}
+	f.rule.stats.refused.Add(1)
+	return fmt.Errorf("rule %s: store a dead letter: %w", f.rule.Name, err)
 }
 
 // evaluate runs the statements, and has no other effect. It returns false if the input must leave the event loop first.
@@ -219,7 +237,7 @@ func (x *execution) tally() (temporary error) {
 				temporary = fmt.Errorf("rule %s: %w", r.Name, res.err)
 			}
 			if r.DeadLetters || x.queue != nil {
-				x.failures = append(x.failures, failure{r, cmp.Or(x.queue, r.queue), res.err})
+				x.failures = append(x.failures, failure{r, res.err, x.retry})
 			}
 		case len(res.rows) > 0:
 			r.stats.passed.Add(1)
@@ -232,26 +250,48 @@ func (x *execution) tally() (temporary error) {
 
 // act carries out either the republish actions or all others.
 func (x *execution) act(d *engine.Derivation, republish bool) error {
+	if x.retry != nil && !republish {
+		return nil
+	}
 	for _, res := range x.results {
-		r := res.rule
-		for i, value := range res.rows {
-			for _, a := range r.actions {
-				if (a.republish != nil) != republish {
-					continue
-				}
-				switch err := x.perform(d, r, a, rulesql.Row{Value: value, UndefinedAsText: r.UndefinedAsText}, i); {
-				case err == nil:
-					a.succeeded.Add(1)
-				case err == errOwnMessage, err == sink.ErrLoop:
-				case d.Refusable() && lacksRoom(err):
-					r.stats.refused.Add(1)
-					return fmt.Errorf("rule %s: %s: %w", r.Name, a, err)
-				default:
-					a.failed.Add(1)
-					x.report(r, fmt.Errorf("%s: %w", a, err))
-				}
+		if err := x.actOn(d, res, republish); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// actOn is act for the rows of one rule. A failed republish action does not hold up the other actions, so the dead letter of its input
+// records which ones a retry has to repeat.
+func (x *execution) actOn(d *engine.Derivation, res result, republish bool) error {
+	r := res.rule
+	steps := len(res.rows) * len(r.actions)
+	var failed []int
+	var firstErr error
+	for i, value := range res.rows {
+		for j, a := range r.actions {
+			step := i*len(r.actions) + j
+			if (a.republish != nil) != republish || !x.retry.includes(step, steps) {
+				continue
+			}
+			switch err := x.perform(d, r, a, rulesql.Row{Value: value, UndefinedAsText: r.UndefinedAsText}, i); {
+			case err == nil:
+				a.succeeded.Add(1)
+			case err == errOwnMessage, err == sink.ErrLoop:
+			case d.Refusable() && lacksRoom(err):
+				r.stats.refused.Add(1)
+				return fmt.Errorf("rule %s: %s: %w", r.Name, a, err)
+			default:
+				a.failed.Add(1)
+				err = fmt.Errorf("%s: %w", a, err)
+				x.report(r, err)
+				failed, firstErr = append(failed, step), cmp.Or(firstErr, err)
 			}
 		}
+	}
+	keepsInput := republish && firstErr != nil && (r.DeadLetters || x.queue != nil)
+	if keepsInput && x.e.env.Store.HasLevel(featurelevel.PartialRetries) {
+		x.failures = append(x.failures, failure{r, firstErr, &partialRetry{steps, failed}})
 	}
 	return nil
 }

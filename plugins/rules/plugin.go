@@ -301,6 +301,11 @@ func (e *Engine) prepare(def Rule) *rule {
 	if err != nil {
 		return &rule{Rule: def, broken: err, stats: new(stats)}
 	}
+	if !r.Disabled {
+		for _, text := range r.statementWarnings() {
+			e.env.Logger.Warn("part of a rule can never work", "rule", r.Name, "reason", text)
+		}
+	}
 	for _, a := range r.actions {
 		if a.Type == ActionSink {
 			a.sink = e.Get(a.Sink)
@@ -308,6 +313,7 @@ func (e *Engine) prepare(def Rule) *rule {
 	}
 	if r.DeadLetters || r.statement.UsesJQ || len(r.sources) > 0 {
 		r.queue = e.queueOf(r.Name)
+		r.queue.LimitDeadLetters(r.DeadLetterLimit)
 	}
 	return r
 }
@@ -341,7 +347,7 @@ type RuleInfo struct {
 	FromFile bool
 	Sources  []string // the items of the FROM clause
 	Problem  string   // why the rule does not work as defined; usually empty
-	Warnings []string // the placeholders that the statement cannot yield, and the schemas that it lacks
+	Warnings []string // the placeholders that the statement cannot yield, its parts that can never work, and the schemas that it lacks
 }
 
 // SinkInfo describes a sink that a node has. Its settings include the secrets.

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -31,7 +33,14 @@ type bench struct {
 }
 
 func start(t *testing.T, settings ...string) *bench {
-	b := &bench{Broker: plugintest.Start(t, Descriptor(), append(settings, "mqtt.allow_anonymous=true")...), t: t}
+	return startWithStore(t, nil, settings...)
+}
+
+func startWithStore(t *testing.T, messages engine.Store, settings ...string) *bench {
+	b := &bench{Broker: plugintest.StartWithStore(t, messages, Descriptor(), append(settings, "mqtt.allow_anonymous=true")...), t: t}
+	if messages != nil {
+		t.Cleanup(outbox.Go(func(ctx context.Context) { _ = b.Engine.Run(ctx) })) // it ends with the context
+	}
 	b.pub, b.sub = b.Connect(plugintest.User("pub", "ann", "")), b.Connect(plugintest.Anonymous("sub"))
 	b.sub.Subscribe("out/#")
 	return b
@@ -97,13 +106,13 @@ func TestErrorsAreKeptAndOtherRulesContinue(t *testing.T) {
 	}
 }
 
-func TestDeadLetterAlarmNamesTheStatement(t *testing.T) {
+func TestDeadLetterAlarmNamesTheRule(t *testing.T) {
 	b := start(t)
 	b.store(Rule{Name: "r", Dialect: 5, SQL: `SELECT payload.t AS t FROM "in"`, DeadLetters: true})
 	b.pub.Publish("in", "Online", false)
 	testkit.Eventually(t, "the alarm", func() bool { return b.alarmed("dead_letters.rule/r") })
 	for _, a := range b.Engine.Alarms().List() {
-		if a.ID == "dead_letters.rule/r" && !strings.HasPrefix(a.Summary, "the statement has failed") {
+		if a.ID == "dead_letters.rule/r" && !strings.HasPrefix(a.Summary, "the rule has failed") {
 			t.Errorf("got the summary %q", a.Summary)
 		}
 	}

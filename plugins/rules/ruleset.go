@@ -49,7 +49,7 @@ func compile(def Rule) (*rule, error) {
 		r.jsonColumns = sink.JSONColumns(statement.JSONColumns())
 	}
 	for i, a := range def.Actions {
-		compiled, err := compileAction(a)
+		compiled, err := compileAction(r, a)
 		if err != nil {
 			return nil, fmt.Errorf("action %d: %w", i+1, err)
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -31,9 +32,9 @@ func keys() []config.Key {
 		{Name: p + "dialect", Type: config.Integer, Default: "5", Min: 3, Max: 5, Doc: "Major version of EMQX whose language the statement is written in."},
 		{Name: p + "enabled", Type: config.Flag, Default: "on", Doc: "Whether the rule runs."},
 		{Name: p + "description", Type: config.String, Doc: "Free text that the API and the console show."},
-		{Name: p + "undefined_as_text", Type: config.Flag, Default: "off", Doc: "Writes an undefined value in JSON as the string undefined, as EMQX does, instead of null."},
-		{Name: p + "strings_as_json", Type: config.Flag, Default: "off", Doc: "Makes sinks insert any string that is valid JSON as JSON, and not only the payload and the results of json_encode and of decompression."},
-		{Name: p + "dead_letters", Type: config.Flag, Default: "off", Doc: "Stores the inputs on which the statement fails as dead letters, which can be retried."},
+		{Name: p + "undefined_as_text", Type: config.Flag, Default: "off", Doc: "Fills in templates as EMQX does: an undefined value becomes undefined in JSON and in a republished topic, and the values in a republished payload are not escaped."},
+		{Name: p + "strings_as_json", Type: config.Flag, Default: "off", Doc: "Makes templates insert any string that is valid JSON as JSON, and not only the payload and the results of json_encode and of decompression."},
+		{Name: p + "dead_letters", Type: config.Flag, Doc: "Stores the inputs on which the statement or a republish action fails as dead letters, which can be retried. If it is not set, a rule with a sink and without undefined_as_text stores the latest 10,000 on each node. With on, there is no such limit."},
 		{Name: p + "sink", Type: config.List, Doc: "Names of the sinks that get each row. They must be defined in the configuration too."},
 		{Name: p + "log", Type: config.Flag, Default: "off", Doc: "Writes each row to the log."},
 		{Name: p + "republish.topic", Type: config.String, Doc: "Publishes each row to this topic. It is a template, such as alerts/${clientid}."},
@@ -117,6 +118,9 @@ func readRule(cfg *config.Config, name string) Rule {
 	if cfg.Bool(p + "log") {
 		r.Actions = append(r.Actions, Action{Type: ActionLog})
 	}
+	if !cfg.IsSet(p+"dead_letters") && r.HasDeadLettersByDefault() {
+		r.DeadLetters, r.DeadLetterLimit = true, DefaultDeadLetterLimit
+	}
 	return r
 }
 
@@ -131,10 +135,16 @@ func (e *Engine) FileDigests() map[string][]byte {
 		digests[name] = h.Sum(nil)[:12]
 	}
 	for name, r := range f.Rules {
-		r.KeepStrings = !r.KeepStrings // release 0.11.0 compares its digests with these, so their input must not change
+		// Release 0.11.0 compares its digests with these, so their input must not change.
+		r.KeepStrings = !r.KeepStrings
+		if r.DeadLetterLimit > 0 { // the file does not set dead_letters
+			r.DeadLetters, r.DeadLetterLimit = false, 0
+		}
 		add("rule "+name, r)
 	}
 	for name, s := range f.Sinks {
+		s.Settings = maps.Clone(s.Settings)
+		delete(s.Settings, sink.LikeEMQX) // release 0.11.0 translates the same file of EMQX without it
 		add("sink "+name, s)
 	}
 	for name, s := range f.Schemas {

@@ -65,9 +65,7 @@ func (s *ruleSet) warningsOf(r *rule) (warnings []string) {
 	if r.statement == nil {
 		return warnings
 	}
-	if text := describeAbsentEvents(r.statement); text != "" {
-		warnings = append(warnings, text)
-	}
+	warnings = append(warnings, r.statementWarnings()...)
 	for _, used := range r.statement.Schemas {
 		if err := s.checkUse(used); err != nil {
 			warnings = append(warnings, "the statement fails: "+err.Error())
@@ -76,11 +74,23 @@ func (s *ruleSet) warningsOf(r *rule) (warnings []string) {
 	return warnings
 }
 
-func describeAbsentEvents(s *rulesql.Statement) string {
-	if len(s.AbsentEvents) == 0 {
-		return ""
+// statementWarnings describes the parts of the statement that can never work.
+func (r *rule) statementWarnings() (warnings []string) {
+	s := r.statement
+	if len(s.AbsentEvents) > 0 {
+		warnings = append(warnings, "the rule runs without these events, which Lacewing does not have: "+strings.Join(s.AbsentEvents, ", "))
 	}
-	return "the rule runs without these events, which Lacewing does not have: " + strings.Join(s.AbsentEvents, ", ")
+	for _, name := range s.QuotedNames {
+		isField := name == SequenceField || len(r.sources) > 0 && slices.Contains(sourceFields, name)
+		if !isField {
+			warnings = append(warnings, shorten(fmt.Sprintf(`"%s" never has a value: double quotes name a field, so write '%[1]s' for a string`, name)))
+		}
+	}
+	for _, text := range s.Mistakes {
+		warnings = append(warnings, shorten(text))
+	}
+	warnings = slices.Compact(warnings)
+	return warnings[:min(len(warnings), maxWarnings)]
 }
 
 // SinkWarnings describes, by sink, the placeholders that a rule cannot yield or that the rows queued on this node lack, and

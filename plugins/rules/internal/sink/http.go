@@ -55,7 +55,11 @@ func compileHTTP(s *settings) (target, error) {
 			t.contentType = string(h.value.append(nil, exampleRow(), nil))
 		}
 	}
-	if t.method != http.MethodGet || s.raw["body"] != "" {
+	hasBody := t.method != http.MethodGet || s.raw["body"] != ""
+	if s.config.Bool(prefix + LikeEMQX) {
+		hasBody = t.method != http.MethodGet && t.method != http.MethodDelete
+	}
+	if hasBody {
 		t.body = new(parseDocument(s.raw["body"], t.contentType))
 	}
 	if _, err := t.request(context.Background(), exampleRow()); err != nil {

@@ -14,6 +14,9 @@ const keyPattern = "sink.$name."
 // KeepSlashes is the key of an HTTP sink that leaves the slashes of values in its path.
 const KeepSlashes = "keep_slashes"
 
+// LikeEMQX is the key of an HTTP or MQTT sink that was translated from an action of EMQX 5, and differs from a native one.
+const LikeEMQX = "like_emqx"
+
 // A kind describes a type of sink.
 type kind struct {
 	name, title string
@@ -30,8 +33,8 @@ func kinds() []kind {
 		{"mysql", "MySQL", []string{"mysql"}, []string{"sql"}, []string{"position_table", "batch_size", "ssl"}, compileMySQL},
 		{"influxdb", "InfluxDB", []string{"http", "https"}, []string{"line"}, []string{"token", "batch_size"}, compileInfluxDB},
 		{"kafka", "Kafka", []string{"kafka", "kafkas"}, []string{"topic"}, []string{"key", "value", "header.$N", "compression", "max_record_size", "sasl", "batch_size", "ssl"}, compileKafka},
-		{"http", "HTTP", []string{"http", "https"}, nil, []string{"method", "path", KeepSlashes, "body", "header.$N", "pool_size"}, compileHTTP},
-		{"mqtt", "MQTT", []string{"mqtt", "mqtts", "ws", "wss"}, []string{"topic"}, []string{"payload", "qos", "retain", "client_id", "proto_ver", "max_rate"}, compileMQTT},
+		{"http", "HTTP", []string{"http", "https"}, nil, []string{"method", "path", KeepSlashes, "body", "header.$N", "pool_size", LikeEMQX}, compileHTTP},
+		{"mqtt", "MQTT", []string{"mqtt", "mqtts", "ws", "wss"}, []string{"topic"}, []string{"payload", "qos", "retain", "client_id", "proto_ver", "max_rate", LikeEMQX}, compileMQTT},
 	}
 }
 
@@ -98,6 +101,7 @@ func Keys(plugin string) []config.Key {
 		{Name: p + "client_id", Type: config.String, Doc: "MQTT: client ID. Each node has its own connection, so include ${node} in a cluster. The default is a generated ID."},
 		{Name: p + "proto_ver", Type: config.Enum, Enum: []string{"mqttv3", "mqttv4", "mqttv5"}, Default: "mqttv5", Doc: "MQTT: protocol version. mqttv4 is MQTT 3.1.1."},
 		{Name: p + "max_rate", Type: config.Integer, Default: "0", Max: 1_000_000, Doc: "MQTT: maximum number of messages per second from each node. Set it a little below the remote broker's limit. 0 means no limit."},
+		{Name: p + LikeEMQX, Type: config.Flag, Default: "off", Doc: "HTTP and MQTT: sends what an action of EMQX 5 sends. A get or delete request has no body, and an undefined value in topic or payload is empty."},
 		{Name: p + "batch_size", Type: config.Integer, Default: "1000", Min: 1, Max: 10000, Doc: "Databases and Kafka: maximum number of rows in one write. Batches shrink after a failure or timeout, and grow again. Writes are never delayed to fill a batch."},
 		{Name: p + "timeout", Type: config.Duration, Default: "30s", Min: 100, Max: 3_600_000, Doc: "Timeout of a write or request. The rows are then sent again."},
 		{

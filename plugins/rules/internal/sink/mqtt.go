@@ -22,6 +22,7 @@ type mqttTarget struct {
 	payload  document
 	qos      option[packet.QoS]
 	retain   option[bool]
+	likeEMQX bool
 }
 
 func compileMQTT(s *settings) (target, error) {
@@ -30,7 +31,7 @@ func compileMQTT(s *settings) (target, error) {
 	if err := cmp.Or(qosErr, retainErr); err != nil {
 		return nil, err
 	}
-	t := &mqttTarget{s, parseTemplate(strings.TrimSpace(s.raw["topic"])), parseDocument(s.raw["payload"], ""), qos, retain}
+	t := &mqttTarget{s, parseTemplate(strings.TrimSpace(s.raw["topic"])), parseDocument(s.raw["payload"], ""), qos, retain, s.config.Bool(prefix + LikeEMQX)}
 	if _, err := t.message(exampleRow()); err != nil {
 		return nil, err
 	}
@@ -38,12 +39,14 @@ func compileMQTT(s *settings) (target, error) {
 }
 
 func (t *mqttTarget) message(r *queuedRow) (*packet.Publish, error) {
+	qos, qosErr := t.qos.of(r)
+	retain, retainErr := t.retain.of(r)
+	r.undefinedIsEmpty = t.likeEMQX // only now, because the options have their own defaults
+	defer func() { r.undefinedIsEmpty = false }()
 	name := t.topic.append(nil, r, nil)
 	if !topic.ValidName(name) || len(name) > packet.MaxString || !packet.ValidString(name) {
 		return nil, fmt.Errorf("topic: %.100q is not a valid topic name", name)
 	}
-	qos, qosErr := t.qos.of(r)
-	retain, retainErr := t.retain.of(r)
 	if err := cmp.Or(qosErr, retainErr, t.payload.check(r)); err != nil {
 		return nil, err
 	}

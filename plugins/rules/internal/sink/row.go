@@ -120,6 +120,8 @@ type queuedRow struct {
 	via        string // the MQTT sinks through which the input has come, each followed by a comma
 	example    bool   // every placeholder has a harmless value, for checking a template
 
+	undefinedIsEmpty bool // a placeholder without a value gives an empty string
+
 	series string
 	number uint64
 
@@ -170,7 +172,11 @@ func (r *queuedRow) value(p rulesql.Part) rulesql.Value {
 	if p.Name == idPlaceholder || r.example {
 		return rulesql.StringValue(r.id)
 	}
-	return p.Value(r.Row)
+	v := p.Value(r.Row)
+	if r.undefinedIsEmpty && v.Kind() == rulesql.Undefined {
+		return rulesql.StringValue("")
+	}
+	return v
 }
 
 // holdsJSON reports whether v, the value of a placeholder, is a string that stands for JSON, such as a payload.

@@ -102,6 +102,26 @@ func parseDocument(text, contentType string) document {
 	return d
 }
 
+// Document is the template of a republished payload that can be valid JSON or XML.
+type Document struct{ document }
+
+// ParseDocument returns nil if text can be neither JSON nor XML, so that its values need no escapes.
+func ParseDocument(text string) *Document {
+	if d := parseDocument(text, "text/plain"); d.isJSON || d.isXML {
+		return &Document{d}
+	}
+	return nil
+}
+
+// Render returns the document for a row, or an error if a value would be altered. jsonColumns is as in [Row.JSON].
+func (d *Document) Render(row rulesql.Row, jsonColumns string) ([]byte, error) {
+	r := queuedRow{Row: row, json: jsonColumns}
+	if err := d.check(&r); err != nil {
+		return nil, err
+	}
+	return d.render(&r), nil
+}
+
 func beginsLikeJSON(text string) bool {
 	text = strings.TrimSpace(text)
 	return strings.HasPrefix(text, "{") || strings.HasPrefix(text, "[")

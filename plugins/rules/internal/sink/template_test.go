@@ -26,6 +26,9 @@ func TestTemplatesAreEscapedAsMeant(t *testing.T) {
 		{slashes("in/${topic}?t=${topic}"), "/in/a/x%20y/%3Fz%23?t=a%2Fx%20y%2F%3Fz%23\n"},
 		{slashes("in/${up}"), `a segment "." or ".."`},
 		{slashes("in/${root}"), "is empty"},
+		{valid("mqtt", "topic", "out/${none}/t"), "out/undefined/t"},
+		{valid("mqtt", "topic", "out/${none}/t", "qos", "${none}", LikeEMQX, "on"), "out//t"},
+		{valid("mqtt", "payload", "a${none}b", LikeEMQX, "on"), "ab"},
 	} {
 		got, err := Preview(c.settings, row)
 		if err != nil {
@@ -54,6 +57,17 @@ func TestPlaceholdersInQoSAndRetain(t *testing.T) {
 		}
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+func TestRequestsOfEMQXWithoutABody(t *testing.T) {
+	for _, method := range []string{"get", "delete", "put"} {
+		for _, likeEMQX := range []string{"on", "off"} {
+			got, err := Preview(valid("http", "method", method, "body", "text", LikeEMQX, likeEMQX), rowOf(t, "{}"))
+			if want := method == "put" || likeEMQX == "off"; err != nil || strings.HasSuffix(strings.TrimSpace(got), "text") != want {
+				t.Errorf("%s with %s=%s: got %q, %v", method, LikeEMQX, likeEMQX, got, err)
+			}
 		}
 	}
 }

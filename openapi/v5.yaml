@@ -2288,9 +2288,10 @@ paths:
       tags: [Integrations]
       summary: Delete an action
       description: >-
-        An action that a rule uses gets 400.
+        An action that a rule uses gets 400, unless `also_delete_dep_actions` is true.
       parameters:
         - {$ref: '#/components/parameters/integration_id'}
+        - {name: also_delete_dep_actions, in: query, description: Removes the action from the rules that use it., schema: {type: boolean}}
       responses:
         '204': {description: The change was made.}
         '400': {$ref: '#/components/responses/Invalid'}

@@ -113,6 +113,30 @@ func TestSourcesThatFeedRules(t *testing.T) {
 	wantMessage(t, local, "hot/old a/2 1")
 }
 
+func TestSourceWithFixedFlags(t *testing.T) {
+	t.Parallel()
+	for args, want := range map[string]string{"retain = false": "in/f/1 old 1", "qos = 0": "in/f/1 old 0"} {
+		t.Run(args, func(t *testing.T) {
+			hub := newContainer(t, keys{mainFile: nodeSection})
+			hub.restart()
+			atHub, err := device(t, hub.node, "sensor", "", "")
+			testkit.Must(t, err)
+			site := newContainer(t, keys{mainFile: nodeSection + `connectors.mqtt.hub {server = "` + hub.node.Addr(external) + `", proto_ver = v5}
+				sources.mqtt.s {connector = hub, parameters {topic = "f/#", qos = 1}}
+				rule_engine.rules.r {sql = "SELECT * FROM \"$bridges/mqtt:s\"", actions = [{function = republish, args {topic = "in/${topic}", ` + args + `}}]}`})
+			site.restart()
+			local, err := device(t, site.node, "pump", "", "")
+			testkit.Must(t, err)
+			testkit.Must(t, local.Subscribe("in/#", 1))
+			testkit.Must(t, atHub.Publish("f/1", 1, true, "old"))
+			wantMessage(t, local, want)
+			if args == "retain = false" && site.node.Engine().RetainedOf("in/f/1") != nil {
+				t.Error("the message is retained")
+			}
+		})
+	}
+}
+
 func TestSourceSelectedByWildcard(t *testing.T) {
 	t.Parallel()
 	_, err := newContainer(t, keys{mainFile: nodeSection + `connectors.mqtt.c.server = "127.0.0.1:1"

@@ -680,6 +680,12 @@ type NotFound = Failure
 // Unauthorized defines model for Unauthorized.
 type Unauthorized = Failure
 
+// DeleteActionParams defines parameters for DeleteAction.
+type DeleteActionParams struct {
+	// AlsoDeleteDepActions Removes the action from the rules that use it.
+	AlsoDeleteDepActions bool `form:"also_delete_dep_actions,omitempty" json:"also_delete_dep_actions,omitempty"`
+}
+
 // ListAlarmsParams defines parameters for ListAlarms.
 type ListAlarmsParams struct {
 	// Page The page number.
@@ -1246,7 +1252,7 @@ type ServerInterface interface {
 	CreateAction(ctx echo.Context) error
 	// DeleteAction Delete an action
 	// (DELETE /actions/{id})
-	DeleteAction(ctx echo.Context, id IntegrationId) error
+	DeleteAction(ctx echo.Context, id IntegrationId, params DeleteActionParams) error
 	// GetAction Get an action
 	// (GET /actions/{id})
 	GetAction(ctx echo.Context, id IntegrationId) error
@@ -1499,8 +1505,17 @@ func (w *ServerInterfaceWrapper) DeleteAction(ctx echo.Context) error {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter id: %s", err))
 	}
 
+	// Parameter object where we will unmarshal all parameters from the context
+	var params DeleteActionParams
+	// ------------- Optional query parameter "also_delete_dep_actions" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "also_delete_dep_actions", ctx.QueryParams(), &params.AlsoDeleteDepActions, runtime.BindQueryParameterOptions{Type: "boolean", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter also_delete_dep_actions: %s", err))
+	}
+
 	// Invoke the callback with all the unmarshaled arguments
-	err = w.Handler.DeleteAction(ctx, id)
+	err = w.Handler.DeleteAction(ctx, id, params)
 	return err
 }
 
@@ -3079,7 +3094,8 @@ func (response CreateAction501JSONResponse) VisitCreateActionResponse(w http.Res
 }
 
 type DeleteActionRequestObject struct {
-	Id IntegrationId `json:"id"`
+	Id     IntegrationId `json:"id"`
+	Params DeleteActionParams
 }
 
 type DeleteActionResponseObject interface {
@@ -8179,10 +8195,11 @@ func (sh *strictHandler) CreateAction(ctx echo.Context) error {
 }
 
 // DeleteAction operation middleware
-func (sh *strictHandler) DeleteAction(ctx echo.Context, id IntegrationId) error {
+func (sh *strictHandler) DeleteAction(ctx echo.Context, id IntegrationId, params DeleteActionParams) error {
 	var request DeleteActionRequestObject
 
 	request.Id = id
+	request.Params = params
 
 	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
 		return sh.ssi.DeleteAction(ctx.Request().Context(), request.(DeleteActionRequestObject))

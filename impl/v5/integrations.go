@@ -116,5 +116,5 @@ func (h *Handlers) PutAction(ctx context.Context, r gen.PutActionRequestObject) 
 
 // DeleteAction handles DELETE /actions/{id}.
 func (h *Handlers) DeleteAction(ctx context.Context, r gen.DeleteActionRequestObject) (gen.DeleteActionResponseObject, error) {
-	return gen.DeleteAction204Response{}, h.admin.Integrations.DeleteAction(ctx, currentID(r.Id))
+	return gen.DeleteAction204Response{}, h.admin.Integrations.DeleteAction(ctx, currentID(r.Id), r.Params.AlsoDeleteDepActions)
 }

@@ -93,8 +93,11 @@ func Settings(kind, name string, c, params Fields) (settings map[string]string, 
 		if address := settings["url"]; strings.Contains(address, "${") { // a bridge has its path in the URL
 			scheme, rest, _ := strings.Cut(address, "://")
 			if host, path, found := strings.Cut(rest, "/"); found {
-				add("url", scheme+"://"+host, "path", "/"+path+settings["path"])
+				add("url", scheme+"://"+host, "path", joinPath("/"+path, settings["path"]))
 			}
+		}
+		if method := settings["method"]; method == "delete" || method == "get" && settings["body"] != "" {
+			add(likeEMQX, "true")
 		}
 	case "mqtt":
 		if slices.Contains(params.Names(), "egress") {
@@ -103,6 +106,9 @@ func Settings(kind, name string, c, params Fields) (settings map[string]string, 
 		add("type", "mqtt", "url", URL("mqtt", secure, c.Text("server")), "proto_ver", "mqtt"+cmp.Or(c.Text("proto_ver"), "v4"), "topic", params.Text("topic"),
 			"qos", cmp.Or(params.Text("qos"), "1"), "retain", params.Text("retain"), "payload", cmp.Or(params.Text("payload"), "${.}"))
 		add("client_id", ClientID(c, name))
+		if templates := settings["topic"] + strings.ReplaceAll(settings["payload"], "${.}", ""); strings.Contains(templates, "${") {
+			add(likeEMQX, "true")
+		}
 	case "pgsql", "timescale", "mysql":
 		scheme, ours := "postgres", "postgresql"
 		if kind == "mysql" {
@@ -134,6 +140,17 @@ func Settings(kind, name string, c, params Fields) (settings map[string]string, 
 	return settings, nil
 }
 
+// likeEMQX is set only where it makes a difference, because a cluster with an older node cannot store it.
+const likeEMQX = "like_emqx"
+
+// joinPath appends the path of an action to the one in its connector's URL.
+func joinPath(base, path string) string {
+	if path == "" || strings.HasPrefix(path, "?") || strings.Contains(base, "?") {
+		return base + path
+	}
+	return strings.TrimSuffix(base, "/") + "/" + strings.TrimPrefix(path, "/")
+}
+
 func influxSink(c, account, params Fields, kind string) map[string]string {
 	secure, line := c.At("ssl").Text("enable") == "true", strings.TrimSpace(params.Text("write_syntax"))
 	precision := cmp.Or(params.Text("precision"), "ms")
@@ -141,8 +158,12 @@ func influxSink(c, account, params Fields, kind string) map[string]string {
 	if kind == "influxdb_api_v2" {
 		path = "/api/v2/write?" + url.Values{"org": {account.Text("org")}, "bucket": {account.Text("bucket")}, "precision": {precision}}.Encode()
 	}
+	server := c.Text("server")
+	if server != "" && (&url.URL{Host: server}).Port() == "" {
+		server = strings.TrimSuffix(server, ":") + ":8086"
+	}
 	return map[string]string{
-		"type": "influxdb", "url": URL("http", secure, c.Text("server")) + path, "line": line,
+		"type": "influxdb", "url": URL("http", secure, server) + path, "line": line,
 		"username": account.Text("username"), "password": account.Text("password"), "token": account.Text("token"),
 	}
 }
@@ -186,5 +207,13 @@ func AddTLS(settings map[string]string, c Fields, verify bool) error {
 	if !verify {
 		settings["ssl.verify"] = "verify_none"
 	}
+	AddServerName(settings, c)
 	return nil
+}
+
+// AddServerName adds the name that a sink with TLS sends to its server and verifies, if the TLS options in c have one.
+func AddServerName(settings map[string]string, c Fields) {
+	if name := c.Text("server_name_indication"); name != "" && name != "disable" {
+		settings["ssl.server_name_indication"] = name
+	}
 }

@@ -103,7 +103,8 @@ func (s source5) findPrefixes(allRules object, readers []string) (strip, mount s
 	}
 	a, filter := actions[0], s.remote.text("topic")
 	mount, keepsTopic := strings.CutSuffix(a.Topic, "${topic}")
-	keepsMessage := a.Payload == "${payload}" && len(a.Properties) == 0 && !a.DirectDispatch && (a.Retain == "${retain}" || a.Retain == "false")
+	keepsFlags := a.Retain == "${retain}" && a.QoS == "${qos}"
+	keepsMessage := keepsFlags && a.Payload == "${payload}" && len(a.Properties) == 0 && !a.DirectDispatch
 	hasOneTopic := topic.ValidName(filter) && !strings.HasPrefix(filter, "$")
 	if !keepsTopic {
 		strip = filter
@@ -143,6 +144,7 @@ func (v *reader5) addSource(s source5, allRules object, bridged map[string]bool)
 		{"client_id", emqxsink.ClientID(c, "source_"+name)},
 		{"proto_ver", "mqtt" + cmp.Or(c.text("proto_ver"), "v4")}, {"clean_start", cmp.Or(c.text("clean_start"), "true")},
 		{"bridge_mode", cmp.Or(c.text("bridge_mode"), "false")}, {"verify", settings["ssl.verify"]},
+		{"server_name_indication", settings["ssl.server_name_indication"]},
 		{"cacertfile", settings["ssl.cacertfile"]}, {"certfile", settings["ssl.certfile"]}, {"keyfile", settings["ssl.keyfile"]},
 		{"subscription.1.topic", filter}, {"subscription.1.qos", cmp.Or(s.remote.text("qos"), "1")},
 		{"receive_strip_prefix", strip}, {"receive_mountpoint", mount},
@@ -163,6 +165,9 @@ func (v *reader5) addSource(s source5, allRules object, bridged map[string]bool)
 	v.list(inventory.Plugins, s.path, f)
 	if len(c.list("static_clientids")) > 0 {
 		v.list(inventory.Plugins, s.path+".static_clientids", lostSetting)
+	}
+	if s.remote.is("no_local") { // here, the connector's actions have connections of their own, so the remote broker cannot tell their messages apart
+		v.list(inventory.Plugins, s.path+".no_local", lostSetting)
 	}
 	if isPlain {
 		for _, id := range readers {

@@ -137,6 +137,7 @@ func (v *reader5) sinkTLS5(settings map[string]string, ssl object) error {
 	if err := emqxsink.AddTLS(settings, object{}, verifies); err != nil || settings["ssl.verify"] == "" {
 		return err
 	}
+	emqxsink.AddServerName(settings, ssl)
 	for _, key := range []string{"cacertfile", "certfile", "keyfile"} {
 		if name := ssl.text(key); name != "" && (verifies || key != "cacertfile") {
 			if settings["ssl."+key] = v.locate5(name); settings["ssl."+key] == "" {

@@ -248,10 +248,32 @@ func (s Integrations) PutAction(ctx context.Context, id string, given Document, 
 	return s.rules.PutSink(ctx, sink, create)
 }
 
-// DeleteAction deletes an action that no rule uses.
-func (s Integrations) DeleteAction(ctx context.Context, id string) error {
+// DeleteAction deletes an action. With fromRules, the rules that use it lose it first. Otherwise no rule may use it.
+func (s Integrations) DeleteAction(ctx context.Context, id string, fromRules bool) error {
 	if _, err := s.Actions(ctx, id); err != nil {
 		return err
 	}
+	if fromRules {
+		if err := s.removeFromRules(ctx, id); err != nil {
+			return err
+		}
+	}
 	return s.rules.DeleteSink(ctx, id)
+}
+
+// removeFromRules takes a sink out of the actions of all stored rules.
+func (s Integrations) removeFromRules(ctx context.Context, sink string) error {
+	for _, stored := range s.rules.cluster.Store.View().Rules() {
+		if !slices.Contains(stored.Sinks, sink) {
+			continue
+		}
+		err := s.rules.PutRule(ctx, stored.Name, Update, func(r *rules.Rule) error {
+			r.Actions = slices.DeleteFunc(r.Actions, func(a rules.Action) bool { return a.Sink == sink })
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -75,10 +75,11 @@ type Action struct {
 // The verbs of actions.
 const (
 	Start           = "start"
-	Stop            = "stop"  // stops sending; messages are still queued
-	Purge           = "purge" // drops the queued messages
-	Reset           = "reset" // undoes all other actions, so that only the configuration applies
-	Skip            = "skip"  // moves the messages that a remote broker keeps rejecting to the dead letters
+	Stop            = "stop"        // stops sending; messages are still queued
+	Purge           = "purge"       // drops the queued messages
+	Reset           = "reset"       // undoes all other actions, so that only the configuration applies
+	Skip            = "skip"        // moves the messages that a remote broker keeps rejecting to the dead letters
+	EndSession      = "end_session" // stops a bridge, and ends its session at the remote broker; see [Bridging.EndSession]
 	AddForward      = "add_forward"
 	DelForward      = "del_forward"
 	AddSubscription = "add_subscription"
@@ -88,10 +89,21 @@ const (
 // ErrNoConnector means that no running plugin has a connector of that kind and name.
 var ErrNoConnector = errors.New("no such connector")
 
-// Connectors returns the connectors of all running plugins.
+// connecting returns the plugin if it runs and has connectors, or else what it has left behind, or nil.
+func (e *entry) connecting() Connecting {
+	if p, ok := e.running().(Connecting); ok {
+		return p
+	}
+	if left := e.leftover.Load(); left != nil {
+		return *left
+	}
+	return nil
+}
+
+// Connectors returns the connectors of all running plugins, and the queues that unloaded ones have left.
 func (s *Set) Connectors() (all []Connector) {
 	for _, name := range s.order {
-		if p, ok := s.entries[name].running().(Connecting); ok {
+		if p := s.entries[name].connecting(); p != nil {
 			all = append(all, p.Connectors()...)
 		}
 	}
@@ -101,8 +113,12 @@ func (s *Set) Connectors() (all []Connector) {
 // Steer applies an action to a connector. It returns ErrNoConnector or the plugin's error.
 func (s *Set) Steer(ctx context.Context, kind, name string, a Action) error {
 	for _, plugin := range s.order {
-		p, ok := s.entries[plugin].running().(Connecting)
-		if ok && slices.ContainsFunc(p.Connectors(), func(c Connector) bool { return c.Kind == kind && c.Name == name }) {
+		p := s.entries[plugin].connecting()
+		if p == nil {
+			continue
+		}
+		isWebHook := kind == KindWebHook && name == kind && plugin == kind // it can be reset while it is unloaded and has no queue
+		if isWebHook || slices.ContainsFunc(p.Connectors(), func(c Connector) bool { return c.Kind == kind && c.Name == name }) {
 			return p.Steer(ctx, name, a)
 		}
 	}

@@ -103,6 +103,9 @@ type Descriptor struct {
 	// FormatDeadLetter, if set, makes the plugin's dead letters readable for an operator. It gets a copy of a dead letter of
 	// any kind of connector, and must work while the plugin is not running.
 	FormatDeadLetter func(kind string, m *engine.Message)
+	// Unloaded, if set, is called when the plugin has been unloaded, or is not loaded at the start. Until the plugin starts, the result
+	// stands in for its connectors, whose queues remain.
+	Unloaded func(Env) Connecting
 	// Essential plugins are active whatever plugins.loaded and their recorded state say.
 	Essential bool
 	// NoAccessControl declares that the plugin neither authenticates nor authorizes MQTT clients. Any other plugin protects

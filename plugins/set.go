@@ -73,6 +73,8 @@ type entry struct {
 	mayHaveRules bool                  // see Set.hasRules
 	now          atomic.Pointer[state] // nil if the plugin is inactive; written under Set.lifecycle
 
+	leftover atomic.Pointer[Connecting] // the result of Descriptor.Unloaded, or nil; written under Set.lifecycle
+
 	standIn *standIn // nil unless the plugin is restarting or has failed; guarded by Set.lifecycle
 	failed  atomic.Pointer[Outage]
 	sockets Sockets // the listeners of the latest instance; guarded by Set.lifecycle
@@ -149,7 +151,11 @@ func (s *Set) Start(ctx context.Context) error {
 		if contradiction := s.describeContradiction(e); contradiction != "" {
 			s.opt.Say.Warn("a stored plugin state overrides plugins.loaded", "plugin", name, "detail", contradiction)
 		}
-		if !s.shouldRun(e, list) || e.running() != nil {
+		if e.running() != nil {
+			continue
+		}
+		if !s.shouldRun(e, list) {
+			s.noteUnloaded(e)
 			continue
 		}
 		if err := s.start(ctx, e, s.opt.States.Config()); err != nil && s.dependsOnMetadata(e) {
@@ -212,6 +218,7 @@ func (s *Set) Sync(ctx context.Context) error {
 				continue
 			}
 			errs = append(errs, s.stop(ctx, e))
+			s.noteUnloaded(e)
 		}
 	}
 	return errors.Join(errs...)
@@ -334,7 +341,16 @@ func (s *Set) Unload(ctx context.Context, name string) error {
 	if err := s.opt.States.SetActive(ctx, e.Name, false); err != nil {
 		return named(e.Name, fmt.Errorf("record the plugin's state: %w", err))
 	}
+	defer s.noteUnloaded(e)
 	return s.stop(ctx, e)
+}
+
+// noteUnloaded calls Descriptor.Unloaded once for each time that a plugin is not loaded.
+func (s *Set) noteUnloaded(e *entry) {
+	if e.Unloaded != nil && e.leftover.Load() == nil && s.opt.Engine != nil {
+		env := Env{Node: s.opt.Node, Engine: s.opt.Engine, Store: s.opt.Store, Logger: s.opt.Logger.With("plugin", e.Name)}
+		e.leftover.Store(new(e.Unloaded(env)))
+	}
 }
 
 // findActive is like find, but returns ErrNotStarted unless the plugin is running or has failed to start.
@@ -479,6 +495,7 @@ func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 		now.health = s.watchHealth(e, h)
 	}
 	e.now.Store(now)
+	e.leftover.Store(nil)
 	s.reportPublicSecrets(e.Name, cfg.PublicSecrets(e.Name))
 	s.clearFailure(e)
 	s.updateLogins(ctx)

@@ -86,7 +86,7 @@ func keys() []config.Key {
 			Check: func(text string) error { _, err := parseRule(event, text); return err },
 			Doc: `Rule that posts the event in the key's name, such as {"action": "on_client_connected"} for client.connected. ` +
 				`For an event that has a topic, the optional field "topic" limits the rule to a topic filter. ` +
-				`If no rule is set for any event, all events are posted.`,
+				`If no rule is set for any event, all events are posted. The value off counts as a rule, and posts nothing.`,
 		})
 	}
 	secure := backend.VerifiedTLSKeys(name, tlsKeys)
@@ -112,7 +112,13 @@ type rule struct {
 	filter string // "" for all topics
 }
 
+// noRule is the value of a rule that posts nothing. Unlike an empty value, it can be set at runtime.
+const noRule = "off"
+
 func parseRule(event, text string) (rule, error) {
+	if text == noRule {
+		return rule{}, nil
+	}
 	var r struct{ Action, Topic string }
 	err := json.Unmarshal([]byte(text), &r)
 	named := strings.TrimPrefix(r.Action, "on_")
@@ -140,7 +146,7 @@ func readRules(cfg *config.Config) (map[string][]rule, error) {
 			origin, source := cfg.Origin(key)
 			shipped = shipped && origin == config.OriginEnvironment && strings.HasPrefix(source, "EMQ")
 			replaced[event] = replaced[event] || instance == "1"
-			if cfg.String(key) == "" {
+			if text := cfg.String(key); text == "" || text == noRule {
 				continue
 			}
 			r, err := parseRule(spelled, cfg.String(key))

@@ -29,6 +29,7 @@ func Descriptor() plugins.Descriptor {
 		Description: "EMQ X Webhook Plugin",
 		Keys:        keys(),
 		New:         func() plugins.Plugin { return &webHook{idPrefix: rand.Text()[:12]} },
+		Unloaded:    newLeftover,
 		ServerKeys:  []string{urlKey},
 		SentSecrets: []string{"web.hook.headers.$name"},
 
@@ -47,8 +48,9 @@ type webHook struct {
 	unhook  map[string]func() // by event
 	unwatch func()
 
-	mu       sync.Mutex
-	finished bool // Stop has been called; guarded by mu
+	mu           sync.Mutex
+	finished     bool // Stop has been called; guarded by mu
+	hasOldEvents bool // the queue begins with events for another URL; guarded by mu
 }
 
 // sender is a running sender with the settings that it uses.
@@ -69,12 +71,34 @@ func (w *webHook) Start(ctx context.Context, env plugins.Env) error {
 		return err
 	}
 	w.unwatch = outbox.Go(func(ctx context.Context) {
+		w.clearOldEvents(ctx)
 		for periodic.Sleep(ctx, periodic.Until(time.Second)) {
 			w.queue.Look(time.Now())
 			w.syncSender()
 		}
 	})
 	return nil
+}
+
+// clearOldEvents starts the sender when the queue has no events for another URL any more.
+func (w *webHook) clearOldEvents(ctx context.Context) {
+	w.mu.Lock()
+	isDone := !w.hasOldEvents
+	w.mu.Unlock()
+	for !isDone {
+		var err error
+		if isDone, err = w.setAsideOldEvents(ctx); err != nil {
+			w.queue.Failed(err)
+			periodic.Sleep(ctx, time.Second)
+		}
+		if w.queue.Look(time.Now()); ctx.Err() != nil {
+			return
+		}
+	}
+	w.mu.Lock()
+	w.hasOldEvents = false
+	w.mu.Unlock()
+	w.syncSender()
 }
 
 // Configure implements plugins.Configurer, so that no event is missed during a change of configuration. Queued events
@@ -87,7 +111,9 @@ func (w *webHook) Configure(_ context.Context, cfg *config.Config) error {
 	if err := backend.CheckNotSelf(w.env, cfg, urlKey, s.url); err != nil {
 		return err
 	}
-	w.current.Store(s)
+	if w.current.Swap(s) == nil {
+		w.hasOldEvents = w.hasEventsForAnotherURL(s.url)
+	}
 	w.queue.Limit(cfg.Int("web.hook.queue.max_len"), outbox.MaxBytes(cfg, "web.hook.queue"))
 	w.queue.ConfigureDeadLetters(cfg, "web.hook")
 	for event, hooks := range w.hooks() { // an event without rules gets no hook, so it costs nothing
@@ -103,7 +129,7 @@ func (w *webHook) Configure(_ context.Context, cfg *config.Config) error {
 	return nil
 }
 
-// Stop implements plugins.Plugin. Queued events are sent after the next start.
+// Stop implements plugins.Plugin. Queued events are sent after the next start, but see leftover.go.
 func (w *webHook) Stop(context.Context) error {
 	for _, unhook := range w.unhook {
 		unhook()
@@ -121,12 +147,16 @@ func (w *webHook) Stop(context.Context) error {
 func (w *webHook) syncSender() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.hasOldEvents || w.finished {
+		return
+	}
+	w.recordURL()
 	var r record
 	outbox.Read(w.env.Store).Get(name, &r)
 	if s := w.sender.Load(); s != nil && (r.Stopped || s.settings != w.current.Load()) {
 		w.stopSender()
 	}
-	if w.sender.Load() == nil && !r.Stopped && !w.finished {
+	if w.sender.Load() == nil && !r.Stopped {
 		s := w.current.Load()
 		w.sender.Store(&sender{httpsender.Start(w.queue, s.sending), s})
 	}

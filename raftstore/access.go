@@ -68,6 +68,7 @@ type (
 		Existing     Existing     `json:"existing"`
 		Max          int          `json:"max"`
 		NoSuperusers bool         `json:"no_superusers,omitempty"` // see WithoutSuperusers
+		Revocation   Revocation   `json:"revocation,omitempty"`
 	}
 	dropPluginConfig struct {
 		Node   string `json:"node"`
@@ -147,7 +148,7 @@ func (s *Store) PutCredentials(ctx context.Context, creds []Credential, existing
 			return err
 		}
 	}
-	return s.do(ctx, cmdPutCredentials, putCredentials{creds, existing, s.limits.Credentials, ExcludesSuperusers(ctx)})
+	return s.do(ctx, cmdPutCredentials, putCredentials{creds, existing, s.limits.Credentials, ExcludesSuperusers(ctx), revocationOf(ctx)})
 }
 
 func (s *state) putCredentials(c *putCredentials) (outcome, changes) {
@@ -163,8 +164,7 @@ func (s *state) putCredentials(c *putCredentials) (outcome, changes) {
 		case c.NoSuperusers && (old.Superuser || cred.Superuser):
 			return isSuperuser, 0
 		default:
-			next.storeCredentialIn(batch, cred)
-			ch |= next.lists.noteSuperuser(old.Superuser, cred.Superuser)
+			ch |= next.replaceCredential(batch, old, cred, c.Revocation)
 		}
 	}
 	*s = next

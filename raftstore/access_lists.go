@@ -27,8 +27,33 @@ type AccessRule struct {
 type AccessList struct {
 	Username string       `json:"username"`
 	Rules    []AccessRule `json:"rules"`
+	// Confined means that the list has no allow rule, but confines its user as if it had one; see [WithConfinement].
+	Confined bool `json:"confined,omitempty"`
+	// Orphaned means that the list's user has been deleted; see [Store.DeleteOrphanedLists].
+	Orphaned bool `json:"orphaned,omitempty"`
 	// Compiled lets a reader cache what it derives from Rules. It is not stored.
 	Compiled atomic.Value `json:"-"`
+}
+
+// Confines reports whether l, which may be nil, has an allow rule or is Confined.
+func (l *AccessList) Confines() bool { return l != nil && (l.Confined || l.HasAllowRule()) }
+
+// HasAllowRule reports whether l has an allow rule.
+func (l *AccessList) HasAllowRule() bool {
+	return slices.ContainsFunc(l.Rules, func(r AccessRule) bool { return r.Permission == "allow" })
+}
+
+// IsDeleted reports whether l is nil, or is only the confinement that a deleted list has left.
+func (l *AccessList) IsDeleted() bool { return l == nil || l.Confined && len(l.Rules) == 0 }
+
+func (l *AccessList) isOrphaned() bool { return l != nil && l.Orphaned }
+
+type confinementKey struct{}
+
+// WithConfinement returns a context whose edits cannot end a user's confinement: a list that loses its last allow rule becomes Confined,
+// and a deletion leaves it empty. That needs the level featurelevel.Withdrawals.
+func WithConfinement(ctx context.Context) context.Context {
+	return context.WithValue(ctx, confinementKey{}, true)
 }
 
 // ListEdit says how [Store.EditAccessLists] applies the given lists. The edits that read the stored list are commands
@@ -50,6 +75,7 @@ type listTable struct {
 	listMarks
 	used      bool                  // the log may contain lists or superusers
 	byName    tree.Map[*AccessList] // by username
+	deleted   int                   // the number of lists for which IsDeleted is true
 	spellings tree.Map[string]      // by folded name and name, where the two differ: the name
 }
 
@@ -65,6 +91,7 @@ type editLists struct {
 	Time     int64         `json:"time"`
 	Max      int           `json:"max"`
 	MaxRules int           `json:"max_rules"`
+	Confines bool          `json:"confines,omitempty"` // see WithConfinement
 }
 
 // CheckAccessList returns an error that wraps [ErrInvalid] if the store does not accept l.
@@ -88,29 +115,34 @@ func (s *Store) EditAccessLists(ctx context.Context, edit ListEdit, lists ...*Ac
 			return err
 		}
 	}
-	return s.do(ctx, cmdEditLists, editLists{edit, lists, time.Now().UnixNano(), s.limits.Credentials, MaxListRules})
+	return s.do(ctx, cmdEditLists, editLists{edit, lists, time.Now().UnixNano(), s.limits.Credentials, MaxListRules, ctx.Value(confinementKey{}) != nil})
 }
 
 func (t *listTable) edit(c *editLists) (outcome, changes) {
 	t.used = true
 	next := *t
 	if c.Edit == DeleteAllLists {
-		next.byName, next.spellings = tree.Map[*AccessList]{}, tree.Map[string]{}
+		next.byName, next.spellings, next.deleted = tree.Map[*AccessList]{}, tree.Map[string]{}, 0
 	}
 	for _, l := range c.Lists {
 		old, there := tree.Get(next.byName, l.Username)
 		switch {
-		case there && c.Edit == CreateLists:
+		case !old.IsDeleted() && c.Edit == CreateLists:
 			return exists, 0
-		case !there && c.Edit == DeleteLists:
+		case c.Edit == DeleteLists && (!there || c.Confines && old.IsDeleted()):
 			return notFound, 0
 		case there && c.Edit == PrependRules:
 			l.Rules = append(l.Rules, old.without(l.Rules, func(a, b AccessRule) bool { return a.Topic == b.Topic && a.Action == b.Action })...)
 		case there && c.Edit == RemoveTopics:
 			l.Rules = old.without(l.Rules, func(a, b AccessRule) bool { return a.Topic == b.Topic })
 		}
+		staysConfined := c.Confines && l.Username != AllClients && old.Confines()
+		isDeletion := c.Edit == DeleteLists || c.Edit == RemoveTopics && (!there || len(l.Rules) == 0)
+		l.Confined = (l.Confined || staysConfined) && !l.HasAllowRule()
 		switch {
-		case c.Edit == DeleteLists, c.Edit == RemoveTopics && (!there || len(l.Rules) == 0):
+		case isDeletion && staysConfined:
+			next.put(&AccessList{Username: l.Username, Rules: []AccessRule{}, Confined: true})
+		case isDeletion:
 			next.drop(l.Username)
 		case len(l.Rules) > c.MaxRules, !there && tree.Len(next.byName) >= c.Max:
 			return tooMany, 0
@@ -131,13 +163,28 @@ func (l *AccessList) without(others []AccessRule, match func(a, b AccessRule) bo
 }
 
 func (t *listTable) put(l *AccessList) {
+	t.uncount(l.Username)
+	if l.IsDeleted() {
+		t.deleted++
+	}
 	t.byName = tree.Put(t.byName, l.Username, l)
 	if folded := fold.Name(l.Username); folded != l.Username {
 		t.spellings = tree.Put(t.spellings, pairKey(folded, l.Username), l.Username)
 	}
 }
 
+// uncount takes a list that is about to be replaced or dropped out of t.deleted.
+func (t *listTable) uncount(username string) {
+	if t.deleted == 0 {
+		return
+	}
+	if old, there := tree.Get(t.byName, username); there && old.IsDeleted() {
+		t.deleted--
+	}
+}
+
 func (t *listTable) drop(username string) {
+	t.uncount(username)
 	t.byName = tree.Delete(t.byName, username)
 	t.spellings = tree.Delete(t.spellings, pairKey(fold.Name(username), username))
 }
@@ -189,6 +236,9 @@ func (v View) AccessListsFolded(username string) (lists []*AccessList) {
 // HasAccessLists reports whether any list exists.
 func (v View) HasAccessLists() bool { return tree.Len(v.s.lists.byName) > 0 }
 
+// HasDeletedLists reports whether [AccessList.IsDeleted] is true for any stored list.
+func (v View) HasDeletedLists() bool { return v.s.lists.deleted > 0 }
+
 // CountAccessLists returns the number of users' lists whose username sorts before or equals the given one, and the number
 // of all users' lists.
 func (v View) CountAccessLists(through string) (n, total int) {
@@ -207,7 +257,8 @@ func (v View) EachAccessList(skip int, visit func(*AccessList) bool) {
 // ChangedAccessLists calls visit for each username whose list differs from the one in an earlier view. It takes time in
 // proportion to the number of edits, unless a snapshot has replaced the tables.
 func (v View) ChangedAccessLists(earlier View, visit func(username string)) {
-	tree.Diff(v.s.lists.byName, earlier.s.lists.byName, func(a, b *AccessList) bool { return slices.Equal(a.Rules, b.Rules) }, visit)
+	isSame := func(a, b *AccessList) bool { return a.Confined == b.Confined && slices.Equal(a.Rules, b.Rules) }
+	tree.Diff(v.s.lists.byName, earlier.s.lists.byName, isSame, visit)
 }
 
 // AccessListsChanged returns the time of the last edit of any list in Unix nanoseconds, or 0.
@@ -222,7 +273,9 @@ func (s *Store) PutDeviceUser(ctx context.Context, c Credential, when When, was 
 	if err := checkCredential(c); err != nil {
 		return err
 	}
-	return s.do(ctx, cmdPutCredential, putCredential{Cred: c, When: when, Max: s.limits.Credentials, Was: was, SetSuperuser: true, NoSuperusers: ExcludesSuperusers(ctx)})
+	return s.do(ctx, cmdPutCredential, putCredential{
+		Cred: c, When: when, Max: s.limits.Credentials, Was: was, SetSuperuser: true, NoSuperusers: ExcludesSuperusers(ctx), Revocation: revocationOf(ctx),
+	})
 }
 
 // checkCredential returns an error if c cannot be stored.

@@ -139,6 +139,8 @@ type (
 		// SetSuperuser replaces the flag of an existing credential, which is otherwise unchanged.
 		SetSuperuser bool `json:"set_superuser,omitempty"`
 		NoSuperusers bool `json:"no_superusers,omitempty"` // see WithoutSuperusers
+
+		Revocation Revocation `json:"revocation,omitempty"`
 	}
 	deleteCredential struct {
 		Kind         string `json:"kind"`

@@ -44,6 +44,9 @@ func (s *credentialScanner) readCommand() (c putCredentials) {
 	c.Existing = Existing(s.readNumber(`],"existing":`, 8))
 	c.Max = s.readNumber(`,"max":`, 31)
 	c.NoSuperusers = s.skip(`,"no_superusers":true`)
+	if s.skip(`,"revocation":`) {
+		c.Revocation = Revocation(s.readNumber("", 8))
+	}
 	s.require(s.skip("}"))
 	return c
 }
@@ -61,6 +64,9 @@ func (s *credentialScanner) readCredential() (c Credential) {
 		s.require(s.skip("}"))
 	}
 	c.Superuser = s.skip(`,"superuser":true`)
+	if s.skip(`,"version":`) {
+		c.Version = uint32(s.readNumber("", 31))
+	}
 	s.require(s.skip("}"))
 	return c
 }

@@ -12,8 +12,8 @@ import (
 )
 
 func FuzzUnmarshalCredentials(f *testing.F) {
-	usual := []Credential{{ID: "a"}, {Salt: []byte{}}, {"kind", "id", "sha256", []byte("salt"), "00ff", &Scram{4096, []byte("a"), []byte("b")}, true}}
-	command, err := json.Marshal(putCredentials{usual, ReplaceExisting, 20, true})
+	usual := []Credential{{ID: "a"}, {Salt: []byte{}}, {"kind", "id", "sha256", []byte("salt"), "00ff", &Scram{4096, []byte("a"), []byte("b")}, true, 7}}
+	command, err := json.Marshal(putCredentials{usual, ReplaceExisting, 20, true, RevokeLogins})
 	testkit.Must(f, err)
 	s := credentialScanner{rest: string(command)}
 	if s.readCommand(); !s.isComplete() {

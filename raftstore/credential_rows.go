@@ -13,13 +13,15 @@ import (
 // halves the size of the one table that has millions of rows.
 //
 // A byte of flags is followed by fields with a length prefix: the algorithm, the salt, the start of the hash, and the decoded
-// hexadecimal digits at the end of the hash. A SCRAM verifier adds its two keys and its iteration count.
+// hexadecimal digits at the end of the hash. A SCRAM verifier adds its two keys and its iteration count. A version other than 0
+// comes last, in four bytes.
 type credentialRow []byte
 
 // The flags of a credentialRow.
 const (
 	rowSuperuser = 1 << iota
 	rowScram
+	rowVersion
 )
 
 // appendField keeps nil and an empty field apart, because snapshots do.
@@ -60,6 +62,10 @@ func packCredential(c Credential) credentialRow {
 		row = appendField(row, c.Scram.ServerKey)
 		row = binary.AppendVarint(row, int64(c.Scram.Iterations))
 	}
+	if c.Version != 0 {
+		row[0] |= rowVersion
+		row = binary.BigEndian.AppendUint32(row, c.Version)
+	}
 	return append(credentialRow(nil), row...)
 }
 
@@ -75,6 +81,9 @@ func (r credentialRow) unpack(kind, id string) Credential {
 		c.Scram = &Scram{StoredKey: rest.cutField(), ServerKey: rest.cutField()}
 		iterations, _ := binary.Varint(rest)
 		c.Scram.Iterations = int(iterations)
+	}
+	if flags&rowVersion != 0 {
+		c.Version = binary.BigEndian.Uint32(r[len(r)-4:])
 	}
 	return c
 }

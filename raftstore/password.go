@@ -67,6 +67,8 @@ type Credential struct {
 	Scram *Scram `json:"scram,omitempty"`
 	// Superuser exempts the clients that log in with the credential from all access rules.
 	Superuser bool `json:"superuser,omitempty"`
+	// Version changes when a write ends the logins that were made with the credential; see [Revocation]. The store sets it.
+	Version uint32 `json:"version,omitempty"`
 }
 
 // ScramIterations is the SCRAM iteration count, the minimum that RFC 7677 allows.

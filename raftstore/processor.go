@@ -333,8 +333,7 @@ func (s *state) putCredential(c *putCredential) (outcome, changes) {
 	if there && !c.SetSuperuser {
 		c.Cred.Superuser = old.Superuser
 	}
-	s.storeCredential(c.Cred)
-	return done, changed(Credentials) | s.lists.noteSuperuser(old.Superuser, c.Cred.Superuser)
+	return done, s.replaceCredential(nil, old, c.Cred, c.Revocation)
 }
 
 // putMember stores a member's row. Node names must be unique.

@@ -12,6 +12,10 @@ type AccessChange struct {
 	Index uint64 // of the last write in the log; 0 if there was none
 	Rules bool   // the access rules of connected clients may have changed
 	Scan  bool   // only a scan of all connections finds the clients to disconnect
+	// Revoked has the device users whose logins may have ended, by kind.
+	Revoked map[string][]string `json:",omitempty"`
+	// List is the user whose subscriptions must follow its list without the usual delay, or "". The store never sets it.
+	List string `json:",omitempty"`
 }
 
 // receipt collects the changes of access that are made with one context. It is safe for concurrent use.
@@ -55,6 +59,8 @@ func noteChange(ctx context.Context, body any, index uint64) {
 		return
 	}
 	var rules, scan bool
+	var kind string
+	var revoked []string
 	switch b := body.(type) {
 	case createUser, userTags, userPassword, byName, createApplication, updateApplication, createRestricted, setRole, deleteBan:
 	case putBan:
@@ -62,6 +68,9 @@ func noteChange(ctx context.Context, body any, index uint64) {
 	case putCredential:
 		if rules = isDeviceKind(b.Cred.Kind); !rules {
 			return
+		}
+		if b.Revocation != KeepLogins && b.When != IfAbsent {
+			kind, revoked = b.Cred.Kind, []string{b.Cred.ID}
 		}
 	case deleteCredential:
 		if rules = isDeviceKind(b.Kind); !rules {
@@ -71,10 +80,18 @@ func noteChange(ctx context.Context, body any, index uint64) {
 		if rules = len(b.Creds) > 0 && isDeviceKind(b.Creds[0].Kind); !rules {
 			return
 		}
+		scan = b.Revocation != KeepLogins
 	case putAccessRules, editLists:
 		rules = true
 	case deleteDeviceUsers:
+		if b.OnlyOrphans { // nobody is connected with these lists
+			return
+		}
 		rules, scan = true, true
+		// A script that deletes users one by one must not wait for scans. DefersLists implies that all nodes know Revoked.
+		if b.DefersLists && len(b.IDs) == 1 {
+			scan, kind, revoked = false, b.Kind, b.IDs
+		}
 	default:
 		return
 	}
@@ -82,6 +99,12 @@ func noteChange(ctx context.Context, body any, index uint64) {
 	defer r.mu.Unlock()
 	c := &r.change
 	c.Index, c.Rules, c.Scan = max(c.Index, index), c.Rules || rules, c.Scan || scan
+	if revoked != nil {
+		if c.Revoked == nil {
+			c.Revoked = map[string][]string{}
+		}
+		c.Revoked[kind] = append(c.Revoked[kind], revoked...)
+	}
 }
 
 // isDeviceKind reports whether the credentials of a kind are device users, and not internal records.

@@ -70,7 +70,7 @@ func (s *Store) RenewCredential(ctx context.Context, old Credential, password st
 
 // ReplaceCredential stores c if the current credential's hash is was. Error: [ErrNotFound].
 func (s *Store) ReplaceCredential(ctx context.Context, c Credential, was Hash) error {
-	return s.do(ctx, cmdPutCredential, putCredential{Cred: c, When: IfPresent, Was: was})
+	return s.do(ctx, cmdPutCredential, putCredential{Cred: c, When: IfPresent, Was: was, NoSuperusers: ExcludesSuperusers(ctx), Revocation: revocationOf(ctx)})
 }
 
 // ReplaceUserHash replaces an admin user's hash. Error: [ErrNotFound] if the current hash differs from the hash in old.

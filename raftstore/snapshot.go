@@ -184,6 +184,7 @@ func (s *state) write(w *streamWriter) {
 		return w.record(recPluginConfig, pluginRecord{node, plugin, v})
 	})
 	s.walkCredentials(0, func(c Credential) bool { return w.record(recCredential, c) })
+	s.retired.write(w)
 	s.access.write(w)
 	s.lists.write(w)
 	s.streams.write(w)
@@ -285,6 +286,8 @@ func (s *state) read(batch *tree.Batch, t record, j []byte) error {
 		return readInto(j, func(p pluginRecord) { s.plugins = tree.Put(s.plugins, pairKey(p.Node, p.Plugin), p.Pairs) })
 	case recCredential:
 		return readInto(j, func(c Credential) { s.storeCredentialIn(batch, c) })
+	case recRetired:
+		return readInto(j, s.retired.put)
 	case recAccessUsed, recAccessRules:
 		return s.access.read(t, j)
 	case recListMarks, recAccessList:

@@ -29,7 +29,7 @@ const (
 	Credentials
 	AccessRules   // see [Store.PutAccessRules]
 	AccessLists   // see [Store.EditAccessLists]; it also changes with [View.Demotions]
-	Revocations   // not a table: changes when a credential is deleted
+	Revocations   // not a table: changes when a credential is deleted, or its logins are revoked
 	Members       // the member table; see [Store.Members]
 	LivenessTable // see [Store.PutLiveness]
 	sealKeys
@@ -139,6 +139,7 @@ type state struct {
 	states        tree.Map[bool]          // by node, 0, plugin
 	plugins       tree.Map[[]Pair]        // by node, 0, plugin
 	creds         tree.Map[credentialRow] // by kind, 0, ID
+	retired       retiredTable
 	access        accessTable
 	lists         listTable
 	streams       streamTable

@@ -206,7 +206,9 @@ func (s *Store) PutCredential(ctx context.Context, c Credential, when When) erro
 	if err := checkCredential(c); err != nil {
 		return err
 	}
-	return s.do(ctx, cmdPutCredential, putCredential{Cred: c, When: when, Max: s.limits.Credentials, NoSuperusers: ExcludesSuperusers(ctx)})
+	return s.do(ctx, cmdPutCredential, putCredential{
+		Cred: c, When: when, Max: s.limits.Credentials, NoSuperusers: ExcludesSuperusers(ctx), Revocation: revocationOf(ctx),
+	})
 }
 
 // DeleteCredential deletes a credential. Error: [ErrNotFound].

@@ -38,9 +38,6 @@ const PartialRetries = 18
 // SinksLikeEMQX is the level from which a sink can have the setting like_emqx.
 const SinksLikeEMQX = 18
 
-// SuspendedSubscriptions is the level from which a session can keep a subscription that the access rules deny, and records
-// that its username was verified.
-const SuspendedSubscriptions = 17
-
-// LongDeadLetters is the level from which dead letters grow on disk, beyond the limits at which 0.10.0 drops them.
-const LongDeadLetters = 17
+// Withdrawals is the level from which a write can end the logins, sessions and wills of a device user, and from which a user's list
+// keeps confining after it has lost its allow rules.
+const Withdrawals = 18

@@ -92,6 +92,8 @@ type Decision struct {
 	Attributes *Attributes
 	// Account, if set, tells the LoginCheck which stored account the login depends on.
 	Account Account
+	// AccountVersion is passed to the LoginCheck, which can thus end the logins that an earlier password has allowed.
+	AccountVersion uint32
 	// Why optionally explains the decision to operators, for example "the token has expired". It is not sent to the
 	// client, and must not contain secrets.
 	Why string

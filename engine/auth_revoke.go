@@ -31,6 +31,7 @@ type Login struct {
 	FoldClientID, FoldUsername bool   // as in ClientInfo
 	Addr                       netip.Addr
 	Account                    Account   // from the Decision
+	AccountVersion             uint32    // likewise
 	PeerCert                   *PeerCert // nil if there is none
 	ConnectedAt                time.Time // zero until the client has been admitted
 	EnableBan                  bool      // from the client's zone
@@ -86,11 +87,12 @@ func (e *Engine) RecheckLogin(clientID string) {
 	}
 }
 
-// A WillCheck reports whether the will of a client may be published. It is called concurrently, and must not block.
-type WillCheck func(*ClientInfo) bool
+// A WillCheck reports whether the will of a client may be published. mayHaveAccount is false if the client is known to have logged in with
+// NoAccount. It is called concurrently, and must not block.
+type WillCheck func(c *ClientInfo, mayHaveAccount bool) bool
 
 // SetWillCheck sets a check for each will that is due, in addition to the access rules. Without access rules, the check gets only
-// the client ID.
+// the client ID and the username.
 func (e *Engine) SetWillCheck(check WillCheck) { e.revocation.willCheck.set(check) }
 
 // allowsWill applies the WillCheck.
@@ -100,9 +102,9 @@ func (e *Engine) allowsWill(w *will) bool {
 		return true
 	}
 	if w.info == nil {
-		return check(&ClientInfo{ClientID: w.clientID})
+		return check(&ClientInfo{ClientID: w.clientID, Username: w.m.Username}, !w.lacksAccount)
 	}
-	return check(w.info)
+	return check(w.info, !w.lacksAccount)
 }
 
 // DisconnectClients tells all connected clients to use another server (0x9C), and returns their number. Their wills are published and
@@ -159,7 +161,7 @@ func (c *Conn) explainRevocation(clientID string) string {
 	return check(Login{
 		AnonymousEnded: c.anonymous && isClosed && !z.Lenient, ConnectedAt: connectedAt,
 		ClientID: clientID, Username: c.username, Tenant: c.tenant.nameOrEmpty(), FoldClientID: c.foldClientID, FoldUsername: c.foldUsername,
-		Addr: c.info.Peer.Addr().Unmap(), Account: c.account, PeerCert: c.info.PeerCert, EnableBan: c.isSubjectToBans(),
+		Addr: c.info.Peer.Addr().Unmap(), Account: c.account, AccountVersion: c.accountVersion, PeerCert: c.info.PeerCert, EnableBan: c.isSubjectToBans(),
 	})
 }
 

@@ -472,7 +472,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 		return c.refuseReplaced(b)
 	}
 	c.cleanStart, c.superuser, c.method = p.CleanStart, d.Superuser, p.AuthMethod
-	c.username, c.hasUsername, c.account = r.Username, r.HasUsername, d.Account
+	c.username, c.hasUsername, c.account, c.accountVersion = r.Username, r.HasUsername, d.Account, d.AccountVersion
 	if hs.hasClaimTurn || c.hadAccessTurn { // the authenticator's decision may be outdated
 		if hs.why = c.explainRevocation(r.ClientID); hs.why != "" {
 			return c.refuse(b, packet.NotAuthorized)

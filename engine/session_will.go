@@ -25,6 +25,8 @@ type will struct {
 	restored bool         // info lacks the client's attributes
 	tooLate  *atomic.Bool // see unclaimedConn.concluded; nil unless its connection was accepted without a claim
 
+	lacksAccount bool // its client has logged in with NoAccount; false if that is unknown
+
 	connection int64  // see Derivation.Connection; 0 if unknown
 	copiedIn   uint64 // the epoch in which the registry got a copy that it may publish, or 0; see home_will.go
 	copyDelay  uint32 // how long the registry waits with that copy, in seconds
@@ -67,7 +69,7 @@ func (c *Conn) loginDenies(w *will, describe func() ClientInfo) bool {
 func (c *Conn) newWill(w *packet.Will, r *ConnectRequest) *will {
 	properties, _ := c.mountResponseTopic(w.Properties) // the will matters more than a response to it
 	return &will{
-		delay: w.Delay,
+		delay: w.Delay, lacksAccount: c.account == NoAccount,
 		m: Message{
 			Topic: c.l.e.MountTopic(c.mountpoint, w.Topic), Payload: append([]byte(nil), w.Payload...), QoS: w.QoS, Retain: w.Retain,
 			From: r.ClientID, Username: r.Username, HasUsername: r.HasUsername,

@@ -108,7 +108,7 @@ func (b *Batch) tryWill(w *will, isPostponed bool) (q *aclLookup, done bool) {
 		return nil, true
 	}
 	if !e.allowsWill(w) {
-		b.denyWill(w, "the client is banned")
+		b.denyWill(w, "the client is banned, or its user was deleted")
 		return nil, true
 	}
 	if w.info != nil {

@@ -72,9 +72,12 @@ func (e *exchange) Step(_ context.Context, data []byte) engine.AuthStep {
 		return failed
 	}
 	return engine.AuthStep{
-		Code:     packet.Success,
-		Data:     []byte(answer),
-		Decision: engine.Decision{Result: engine.Allow, Superuser: e.credential.Superuser, Username: e.user, ExactUsername: true, ExactClientID: true, Account: engine.UsernameAccount},
+		Code: packet.Success,
+		Data: []byte(answer),
+		Decision: engine.Decision{
+			Result: engine.Allow, Superuser: e.credential.Superuser, Username: e.user, ExactUsername: true, ExactClientID: true,
+			Account: engine.UsernameAccount, AccountVersion: e.credential.Version,
+		},
 	}
 }
 

@@ -74,6 +74,7 @@ func (p *Plugin) byPassword(r *engine.ConnectRequest, mayBlock bool) (d engine.D
 		}
 	}
 	d = engine.Decision{Result: engine.Allow, Superuser: c.Superuser, IDOnly: p.Table.IDOnly, ExactUsername: true, ExactClientID: true, Account: engine.UsernameAccount}
+	d.AccountVersion = c.Version
 	if p.Table.IDOnly {
 		d.Account = engine.ClientIDAccount
 	}

@@ -258,6 +258,6 @@ func (n *Node) accessMetrics() []impl.Metric {
 		{Name: "lacewing_crl_next_update_timestamp_seconds", Help: "When the first of the node's certificate revocation lists expires, as a Unix time, or 0 if there is none.", Value: float64(firstDue)},
 		{Name: "lacewing_access_rules_version", Help: "Version of the cluster's access rules that this node uses, or 0 if it uses its ACL file.", Value: float64(n.acl.inEffect().version)},
 		{Name: "lacewing_subscriptions_revoked_total", Help: "Subscriptions that were suspended because the access rules deny them.", Counter: true, Value: float64(revoked.Subscriptions)},
-		{Name: "lacewing_clients_revoked_total", Help: "Clients that were disconnected because of a deleted user, a revoked certificate or a ban.", Counter: true, Value: float64(revoked.Clients)},
+		{Name: "lacewing_clients_revoked_total", Help: "Clients that were disconnected because of a deleted user, a changed password or superuser flag, a revoked certificate or a ban.", Counter: true, Value: float64(revoked.Clients)},
 	}
 }

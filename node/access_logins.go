@@ -9,7 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// revocations disconnects the clients of new bans and of deleted users. It looks a banned client ID up. All other revocations need a
+// revocations disconnects the clients of new bans and of withdrawn credentials. It looks a banned client ID up. All other revocations need a
 // scan of all connections, which they share.
 type revocations struct {
 	engine *engine.Engine
@@ -119,11 +119,12 @@ func (n *Node) checkLogin(l engine.Login) string {
 		return "the client's certificate is revoked"
 	}
 	view, exists := n.meta.View(), true
+	var stored raftstore.Credential
 	switch l.Account {
 	case engine.UsernameAccount:
-		_, exists = view.Credential("auth_username", l.Username)
+		stored, exists = view.Credential("auth_username", l.Username)
 	case engine.ClientIDAccount:
-		_, exists = view.Credential("auth_clientid", l.ClientID)
+		stored, exists = view.Credential("auth_clientid", l.ClientID)
 	}
 	client := raftstore.Subject{ClientID: l.ClientID, Username: l.Username, FoldClientID: l.FoldClientID, FoldUsername: l.FoldUsername, Addr: l.Addr}
 	switch {
@@ -133,6 +134,8 @@ func (n *Node) checkLogin(l engine.Login) string {
 		return "anonymous access was turned off"
 	case !exists:
 		return "the client's user was deleted"
+	case l.Account != engine.NoAccount && l.AccountVersion != stored.Version:
+		return "the password or the superuser flag of the client's user was changed"
 	case l.EnableBan && view.Disconnects(client, l.ConnectedAt.Add(n.clockCorrection()), n.banTime()):
 		return "the client was banned"
 	}
@@ -146,7 +149,12 @@ func (n *Node) clockCorrection() time.Duration {
 }
 
 // checkWill implements engine.WillCheck.
-func (n *Node) checkWill(c *engine.ClientInfo) bool {
+func (n *Node) checkWill(c *engine.ClientInfo, mayHaveAccount bool) bool {
 	client := raftstore.Subject{ClientID: c.ClientID, Username: c.Username, FoldClientID: c.FoldClientID, FoldUsername: c.FoldUsername, Addr: c.Peer.Addr()}
-	return !n.meta.View().DropsWill(client, n.banTime())
+	view, now, connectedAt := n.meta.View(), n.banTime(), c.ConnectedAt.Add(n.clockCorrection())
+	isRetired := view.IsRetired("auth_username", c.Username, connectedAt, now) || view.IsRetired("auth_clientid", c.ClientID, connectedAt, now)
+	if mayHaveAccount && isRetired {
+		return false
+	}
+	return !view.DropsWill(client, now)
 }

@@ -125,14 +125,14 @@ func TestAccessInCluster(t *testing.T) {
 			anns = append(anns, admit(t, n, fmt.Sprint("ann", i), credentials("a/nn", "1")))
 			bobs = append(bobs, admit(t, n, fmt.Sprint("bob", i), credentials("bob", "2")))
 		}
-		wantResponse(t, a, 200, "POST", "/bans", object{"type": "username", "value": "bob"})
+		wantResponse(t, a, 200, "POST", "/bans", object{"type": "username", "value": "bob", "disconnect": false})
 		wantResponse(t, a, 204, "DELETE", "/device_users?name=a%2Fnn", nil)
 		for i := range nodes {
 			awaitDisconnect(t, anns[i].Client)
-			bobs[i].wantNothing(t, "an ordinary ban leaves the client connected")
+			bobs[i].wantNothing(t, "the ban has left the client connected")
 		}
 		wantResponse(t, a, 400, "POST", "/bans", object{"type": "username", "value": "bob", "disconnect": true, "until": "2001-01-01T00:00:00Z"}, "in the past")
-		wantResponse(t, a, 200, "POST", "/bans", object{"type": "username", "value": "bob", "disconnect": true}, "pending_nodes:[]")
+		wantResponse(t, a, 200, "POST", "/bans", object{"type": "username", "value": "bob"}, "pending_nodes:[]")
 		for _, bob := range bobs {
 			awaitDisconnect(t, bob.Client)
 		}

@@ -240,6 +240,13 @@ func (e enforcer) ApplyRules() {
 
 func (e enforcer) ApplyLists() { e.n.applyLists() }
 
+func (e enforcer) ReviseUser(ctx context.Context, username string) error {
+	if isClosed(e.n.serving) { // otherwise the follower of the lists checks the sessions once the node serves
+		e.n.reviseUsers(ctx, []string{username}, accesslist.MatchUser(username))
+	}
+	return ctx.Err()
+}
+
 func (e enforcer) ApplyBans() { e.n.acl.revocations.applyBans() }
 
 func (e enforcer) AwaitScan(ctx context.Context, index uint64) error {

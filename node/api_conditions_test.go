@@ -71,7 +71,7 @@ type editable struct {
 // versions differ only in a secret.
 func editables(t *testing.T) []editable {
 	server := testkit.Address(t)
-	rule := `{"permission": "allow", "action": "all", "topic": "t/%d"}`
+	rule := `{"permission": "deny", "action": "all", "topic": "t/%d"}` // a deleted list with an allow rule would leave an empty one
 	return []editable{
 		{path: "/rules/r", list: "/rules", body: `{"sql": "SELECT %d AS n FROM \"t/#\""}`},
 		{path: "/sinks/s", list: "/sinks", body: `{"type": "http", "settings": {"url": "http://u:secret%d@` + server + `/"}}`},

@@ -191,7 +191,7 @@ func TestSessionBelongsToVerifiedUser(t *testing.T) {
 
 	n.want(true, fromElsewhere, "of pump1", "pump1")
 	n.want(true, fromElsewhere, "of pump3", "pump3")
-	testkit.Must(t, n.Services().Access.DeleteDeviceUser(t.Context(), access.ByUsername, "pump3"))
+	testkit.Must(t, n.Services().Access.DeleteDeviceUser(t.Context(), access.ByUsername, "pump3", false))
 	n.Restart()
 	n.want(false, fromElsewhere, "of pump1", "pump2")
 	n.want(true, fromElsewhere, "of pump1", "pump1")

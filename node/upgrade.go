@@ -42,7 +42,7 @@ func (n *Node) accessOf(base *config.Config) upgrade.Access {
 		a.Rules = set.Rules
 	}
 	view.EachAccessList(0, func(l *raftstore.AccessList) bool {
-		a.HasAllowList = slices.ContainsFunc(l.Rules, func(r raftstore.AccessRule) bool { return r.Permission == "allow" })
+		a.HasAllowList = l.Confines()
 		return !a.HasAllowList
 	})
 	return a

@@ -718,7 +718,7 @@ get_user_access:
   response: {username: pump, etag: '"b348f147c444bf116c6cf70b"', rules: [{topic: cmd/#, action: subscribe, permission: allow}]}
 delete_user_access:
   before: [put_user_access]
-  parameters: {username: pump}
+  parameters: {username: pump, unconfine: true}
   response: {pending_nodes: [], warnings: []}
 put_common_access:
   given: [empty_common_access]
@@ -766,8 +766,8 @@ delete_device_user:
   parameters: {name: pump}
 delete_device_users:
   before: [add_device_user]
-  request: {names: [pump, valve]}
-  response: {deleted: 1, pending_nodes: []}
+  request: {names: [pump, valve], end_sessions: true}
+  response: {deleted: 1, sessions: 0, messages: 0, pending_nodes: []}
 export_device_users:
   before: [add_device_user]
   varies: [body]

@@ -2081,7 +2081,8 @@ paths:
       summary: Create or replace the access rules of users
       description: >-
         Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request
-        returns, and the subscriptions that they deny are suspended five seconds after the last change. `If-Match` and
+        returns. If the request has one list, the subscriptions that it denies are suspended by then too, and otherwise five
+        seconds after the last change. A user whose list loses its last allow rule stays `confined`. `If-Match` and
         `If-None-Match` need a request with exactly one list, and refer to that list.
       parameters:
         - {$ref: '#/components/parameters/if_match'}
@@ -2125,8 +2126,12 @@ paths:
       x-also-allowed: [provisioner]
       tags: [Access]
       summary: Delete the access rules of a user
+      description: >-
+        With `mqtt.acl_nomatch = auto`, a user whose list had an allow rule keeps an empty list with `confined`, so that the
+        deletion does not grant it every topic. Subscriptions are checked five seconds later.
       parameters:
         - {$ref: '#/components/parameters/acl_username'}
+        - {name: unconfine, in: query, description: 'Leave no empty list, so that the user may use every topic that no other rule denies.', schema: {type: boolean, default: false}}
         - {$ref: '#/components/parameters/if_match'}
       responses:
         '200':
@@ -2228,8 +2233,8 @@ paths:
       tags: [Access]
       summary: Ban clients
       description: >-
-        Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it can also
-        disconnect the matching clients.
+        Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it also
+        disconnects the matching clients, unless `disconnect` is false.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/NewBan'}}}
@@ -2312,7 +2317,9 @@ paths:
       x-also-allowed: [provisioner]
       tags: [Access]
       summary: Change the password of a device user
-      description: Clients that logged in with the previous password stay connected.
+      description: >-
+        All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and
+        the user loses no superuser flag. Their sessions stay.
       parameters:
         - {$ref: '#/components/parameters/device_user_kind'}
       requestBody:
@@ -2331,7 +2338,7 @@ paths:
       x-also-allowed: [provisioner]
       tags: [Access]
       summary: Delete a device user
-      description: All nodes disconnect the clients that logged in as this user. Their sessions stay, and so do the user's access rules, which `delete_device_users` deletes too.
+      description: All nodes disconnect the clients that logged in as this user. A user of the kind `username` is deleted with its access rules. Its sessions stay; `delete_device_users` can end them.
       parameters:
         - {$ref: '#/components/parameters/device_user_kind'}
         - {name: name, in: query, required: true, description: The username or client ID., schema: {type: string, minLength: 1}}
@@ -2349,10 +2356,12 @@ paths:
       x-also-allowed: [provisioner]
       x-redact: false
       tags: [Access]
-      summary: Delete many device users
+      summary: Delete device users, and optionally end their sessions
       description: >-
         Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their
         access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log.
+        To retire devices, set `end_sessions`. If the response then has `pending_nodes`, sessions may remain on those nodes, so
+        repeat the request before you use a name again.
       parameters:
         - {$ref: '#/components/parameters/device_user_kind'}
       requestBody:
@@ -2360,7 +2369,7 @@ paths:
         content: {application/json: {schema: {$ref: '#/components/schemas/DeviceUserNames'}}}
       responses:
         '200':
-          description: None of the users exists any more.
+          description: 'None of the users exists any more, unless this was a dry run.'
           content: {application/json: {schema: {$ref: '#/components/schemas/DeviceUsersDeleted'}}}
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -2374,7 +2383,9 @@ paths:
       x-audit: request
       tags: [Access]
       summary: Set or clear the superuser flag of a device user
-      description: A superuser bypasses all access rules. The change takes effect at the user's next login.
+      description: >-
+        A superuser bypasses all access rules. The change takes effect at the user's next login. All nodes disconnect the clients
+        of a user that loses the flag, unless `disconnect` is false.
       parameters:
         - {$ref: '#/components/parameters/device_user_kind'}
       requestBody:
@@ -2457,6 +2468,7 @@ paths:
           in: query
           description: 'Whether the salt was put before or after the password, for the rows that do not say. `disable` ignores the salt.'
           schema: {type: string, enum: [prefix, suffix, disable], x-enum-varnames: [SaltPrefix, SaltSuffix, SaltDisable]}
+        - {name: disconnect, in: query, description: 'Disconnect the clients of all users that are replaced, even if a password is the same.', schema: {type: boolean, default: false}}
         - {name: dry_run, in: query, description: 'Only check the file. The state of the result is then `checked`.', schema: {type: boolean, default: false}}
       requestBody:
         required: true
@@ -4980,7 +4992,8 @@ components:
         reason: {type: string, x-go-type-skip-optional-pointer: true}
         description: {type: string, x-go-type-skip-optional-pointer: true}
         until: {type: string, format: date-time, description: 'When the ban expires, which must be in the future. By default it never expires.'}
-        disconnect: {type: boolean, description: Also disconnect the matching clients on all nodes., x-go-type-skip-optional-pointer: true}
+        by: {type: string, description: 'The author to record. By default, and always for the role `provisioner`, it is the caller.', x-go-type-skip-optional-pointer: true}
+        disconnect: {type: boolean, description: 'Whether all nodes disconnect the matching clients. If it is absent, they do.'}
       example: {type: username, value: pump1, reason: stolen, disconnect: true}
 
     BanType:
@@ -5047,12 +5060,21 @@ components:
       x-strict: true
       properties:
         names: {type: array, minItems: 1, maxItems: 10000, items: {type: string, minLength: 1}, description: Usernames or client IDs.}
+        end_sessions:
+          type: boolean
+          description: >-
+            Also end the sessions whose last login was one of these users, whatever their client IDs, and publish none of their wills.
+            This includes users that were deleted earlier. It is refused until all nodes are upgraded.
+          x-go-type-skip-optional-pointer: true
+        dry_run: {type: boolean, description: 'Change nothing, and only count what would be deleted.', x-go-type-skip-optional-pointer: true}
 
     DeviceUsersDeleted:
       type: object
       required: [deleted, pending_nodes]
       properties:
         deleted: {type: integer, description: How many of the users existed when the request arrived.}
+        sessions: {type: integer, description: 'With `end_sessions`, the number of persistent sessions that were ended.'}
+        messages: {type: integer, description: 'With `end_sessions`, the number of messages that were queued or in flight for those sessions.'}
         pending_nodes: {$ref: '#/components/schemas/PendingNodes'}
 
     DeviceUserPassword:
@@ -5064,6 +5086,7 @@ components:
         name: {type: string, minLength: 1}
         password: {type: string, minLength: 1, format: password}
         superuser: {type: boolean, description: 'Whether the user bypasses all access rules. If it is absent, an existing user keeps its flag.'}
+        disconnect: {type: boolean, description: 'Whether a new password, or the loss of the superuser flag, disconnects the clients of an existing user. If it is absent, it does.'}
       example: {name: pump1, password: correct-horse}
 
     DeviceUserSuperuser:
@@ -5074,6 +5097,7 @@ components:
       properties:
         name: {type: string, minLength: 1}
         superuser: {type: boolean}
+        disconnect: {type: boolean, description: 'Whether the loss of the flag disconnects the clients of the user. If it is absent, it does.'}
       example: {name: backend, superuser: true}
 
     ListRule:
@@ -5096,6 +5120,12 @@ components:
       properties:
         username: {type: string, minLength: 1}
         rules: {$ref: '#/components/schemas/ListRules'}
+        confined:
+          type: boolean
+          description: >-
+            The list has lost its allow rules, but `mqtt.acl_nomatch = auto` still denies its user what no rule allows. A request can
+            set it, but only `unconfine` of `delete_user_access` clears it. Such a list has no `etag` if it is empty.
+          x-go-type-skip-optional-pointer: true
         etag: {type: string, description: 'The ETag with its quotes, to send as `If-Match`. It is ignored in a request body.', x-go-type-skip-optional-pointer: true}
       example: {username: pump1, rules: [{permission: allow, action: all, topic: 'dev/${username}/#'}]}
 

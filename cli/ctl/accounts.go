@@ -225,8 +225,7 @@ type credentialAPI struct {
 	arg, column string
 	list        func(ctx context.Context) (*http.Response, error)
 	stored      lacewing.DeviceUserKind
-	add, update func(ctx context.Context, name, password string) (*http.Response, error)
-	remove      func(ctx context.Context, name string) (*http.Response, error)
+	add         func(ctx context.Context, name, password string) (*http.Response, error)
 }
 
 func (s *session) usersCommand() *cobra.Command {
@@ -235,12 +234,6 @@ func (s *session) usersCommand() *cobra.Command {
 		list: func(ctx context.Context) (*http.Response, error) { return s.V3.ListUsername(ctx) },
 		add: func(ctx context.Context, name, password string) (*http.Response, error) {
 			return s.V3.AddUsername(ctx, v3.UsernameCredentials{Username: name, Password: password})
-		},
-		update: func(ctx context.Context, name, password string) (*http.Response, error) {
-			return s.V3.UpdateUsername(ctx, apiclient.Segment(name), v3.PasswordChange{Password: password})
-		},
-		remove: func(ctx context.Context, name string) (*http.Response, error) {
-			return s.V3.DeleteUsername(ctx, apiclient.Segment(name))
 		},
 	})...)
 }
@@ -252,30 +245,11 @@ func (s *session) clientidCommand() *cobra.Command {
 		add: func(ctx context.Context, name, password string) (*http.Response, error) {
 			return s.V3.AddClientid(ctx, v3.ClientidCredentials{Clientid: name, Password: password})
 		},
-		update: func(ctx context.Context, name, password string) (*http.Response, error) {
-			return s.V3.UpdateClientid(ctx, apiclient.Segment(name), v3.PasswordChange{Password: password})
-		},
-		remove: func(ctx context.Context, name string) (*http.Response, error) {
-			return s.V3.DeleteClientid(ctx, apiclient.Segment(name))
-		},
 	})...)
 }
 
 // credentialCommands returns the commands list, add, update and delete for a plugin's passwords.
 func (s *session) credentialCommands(api credentialAPI) []*cobra.Command {
-	finish := func(cmd *cobra.Command, name, done string, err error) error {
-		if err != nil {
-			return explain(api.kind, name, requirePlugin(api.plugin, err))
-		}
-		return s.report(cmd, "%s %s %s", done, api.kind, name)
-	}
-	update := leaf("update "+api.arg+" [password]", "Change the password of a "+api.kind, func(cmd *cobra.Command, args []string) error {
-		password, err := passwordArg(cmd, args, api.kind)
-		if err != nil {
-			return err
-		}
-		return finish(cmd, args[0], "changed the password of", apiclient.Do(api.update(cmd.Context(), args[0], password)))
-	})
 	return []*cobra.Command{
 		leaf("list", "List "+api.kind+"s", func(cmd *cobra.Command, _ []string) error {
 			a, err := apiclient.Fetch[[]string](api.list(cmd.Context()))
@@ -291,9 +265,7 @@ func (s *session) credentialCommands(api credentialAPI) []*cobra.Command {
 			return p.end()
 		}),
 		s.addCredential(api),
-		withAliases(update, "passwd"),
-		withAliases(leaf("delete "+api.arg, "Delete a "+api.kind, func(cmd *cobra.Command, args []string) error {
-			return finish(cmd, args[0], "deleted", apiclient.Do(api.remove(cmd.Context(), args[0])))
-		}), "del"),
+		withAliases(s.updateCredential(api), "passwd"),
+		withAliases(s.deleteCredential(api), "del"),
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/shell"
 )
 
 const (
@@ -30,13 +31,15 @@ func (s *session) listCommands() []*cobra.Command {
 			s.aclUserList(),
 			leaf("show <username>", "Show the rules of a user", func(cmd *cobra.Command, args []string) error {
 				a, err := apiclient.Fetch[lacewing.UserAccess](s.Lacewing.GetUserAccess(cmd.Context(), &lacewing.GetUserAccessParams{Username: args[0]}))
-				return s.show(cmd, a.Raw, err, func() error { return s.printList(cmd, a.Value.Rules) })
+				return s.show(cmd, a.Raw, err, func() error {
+					if a.Value.Confined {
+						note(cmd, "%s", describeConfinement(args[0]))
+					}
+					return s.printList(cmd, a.Value.Rules)
+				})
 			}),
 			s.aclUserSet(),
-			leaf("delete <username>", "Delete the rules of a user", func(cmd *cobra.Command, args []string) error {
-				a, err := apiclient.Fetch[lacewing.UserAccessApplied](s.Lacewing.DeleteUserAccess(cmd.Context(), &lacewing.DeleteUserAccessParams{Username: args[0]}))
-				return s.reportLists(cmd, a.Value, err, "deleted the rules of user "+args[0])
-			}),
+			s.aclUserDelete(),
 			leaf("import <file>", "Create or replace the rules of the users in a JSON file", s.aclUserImport),
 			leaf("export [file]", "Write the rules of all users as JSON", s.aclUserExport),
 		),
@@ -107,6 +110,26 @@ func (s *session) aclUserList() *cobra.Command {
 		}
 		return printCursorPages(p, limit, s.listPages(cmd, strings.Join(args, "")), func(l lacewing.UserAccess) error { return p.row(l, l.Username, len(l.Rules)) })
 	}), &limit)
+}
+
+func describeConfinement(username string) string {
+	return fmt.Sprintf("user %s stays confined, so it is denied what no other rule allows; to end that, run: lacewing ctl acl user delete --unconfine %s",
+		username, shell.Quote(username))
+}
+
+func (s *session) aclUserDelete() *cobra.Command {
+	var unconfine bool
+	c := leaf("delete <username>", "Delete the rules of a user", func(cmd *cobra.Command, args []string) error {
+		params := &lacewing.DeleteUserAccessParams{Username: args[0], Unconfine: &unconfine}
+		a, err := apiclient.Fetch[lacewing.UserAccessApplied](s.Lacewing.DeleteUserAccess(cmd.Context(), params))
+		left, _ := apiclient.Fetch[lacewing.UserAccess](s.Lacewing.GetUserAccess(cmd.Context(), &lacewing.GetUserAccessParams{Username: args[0]})) // it is only a hint
+		if left.Value.Confined {
+			note(cmd, "%s", describeConfinement(args[0]))
+		}
+		return s.reportLists(cmd, a.Value, err, "deleted the rules of user "+args[0])
+	})
+	c.Flags().BoolVar(&unconfine, "unconfine", false, "also let the user use every topic that no other rule denies")
+	return c
 }
 
 func (s *session) aclUserSet() *cobra.Command {
@@ -245,16 +268,7 @@ func (s *session) aclUserExport(cmd *cobra.Command, args []string) error {
 // superuserCommands returns the subcommands of users or clientid that concern the superuser flag.
 func (s *session) superuserCommands(kind lacewing.DeviceUserKind, noun string) []*cobra.Command {
 	return []*cobra.Command{
-		leaf("superuser <name> <on|off>", "Let a "+noun+" bypass all access rules, or stop that", func(cmd *cobra.Command, args []string) error {
-			if args[1] != "on" && args[1] != "off" {
-				return fmt.Errorf("expected on or off, not %q", args[1])
-			}
-			flag := lacewing.DeviceUserSuperuser{Name: args[0], Superuser: args[1] == "on"}
-			if err := apiclient.Do(s.Lacewing.SetDeviceUserSuperuser(cmd.Context(), &lacewing.SetDeviceUserSuperuserParams{Kind: &kind}, flag)); err != nil {
-				return err
-			}
-			return s.report(cmd, "the superuser flag of %s %s is %s from its next login", noun, args[0], args[1])
-		}),
+		s.setSuperuser(kind, noun),
 		leaf("superusers", "List the "+noun+"s that bypass all access rules", func(cmd *cobra.Command, _ []string) error {
 			p := s.table(cmd, "no superusers", "NAME")
 			// The limit -1 is never reached, even by a page without superusers.

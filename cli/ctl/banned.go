@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/oapi-codegen/nullable"
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
@@ -17,13 +16,13 @@ import (
 
 func (s *session) bannedCommand() *cobra.Command {
 	var reason, by, desc, until string
-	var disconnect bool
+	var keepConnections, disconnect bool
 	add := leaf("add <client_id|username|ip_address> <value>", "Ban a client ID, username, IP address or address range", func(cmd *cobra.Command, args []string) error {
 		as, who, err := parseBanTarget(args[0], args[1])
 		if err != nil {
 			return err
 		}
-		ban := v3.Ban{As: as, Who: who, Reason: &reason, By: &by, Desc: &desc}
+		ban := lacewing.NewBan{Type: lacewing.NewBanType(as), Value: who, Reason: reason, By: by, Description: desc, Disconnect: new(disconnect && !keepConnections)}
 		var expiry string
 		if until != "" {
 			at, err := parseExpiry(until)
@@ -33,25 +32,30 @@ func (s *session) bannedCommand() *cobra.Command {
 			if at > 0 && at <= time.Now().Unix() {
 				return fmt.Errorf("--until %s is in the past, so the ban would have no effect", until)
 			}
-			ban.Until = nullable.NewNullableWithValue(at)
+			if at > 0 {
+				ban.Until = new(time.Unix(at, 0))
+			}
 			if expiry, err = s.describeBanExpiry(cmd.Context(), as, who, at); err != nil {
 				return err
 			}
 		}
-		if disconnect {
-			return s.banAndDisconnect(cmd, ban, expiry)
-		}
-		if err := apiclient.Do(s.V3.CreateBanned(cmd.Context(), ban)); err != nil {
+		a, err := apiclient.Fetch[lacewing.BanApplied](s.Lacewing.CreateBan(cmd.Context(), ban))
+		if err != nil {
 			return err
 		}
-		return s.report(cmd, "banned %s %s%s", as, who, expiry)
+		notePending(cmd, a.Value.PendingNodes)
+		if !*ban.Disconnect {
+			return s.report(cmd, "banned %s %s%s", as, who, expiry)
+		}
+		return s.report(cmd, "banned %s %s and disconnected any matching clients%s", as, who, expiry)
 	})
 	add.Flags().StringVar(&reason, "reason", "", "reason for the ban (`TEXT`)")
-	add.Flags().StringVar(&by, "by", "ctl", "`NAME` to record as the author of the ban")
+	add.Flags().StringVar(&by, "by", "", "`NAME` to record as the author of the ban, in place of the caller")
 	add.Flags().StringVar(&desc, "desc", "", "description of the ban (`TEXT`)")
 	add.Flags().StringVar(&until, "until", "", "`TIME` at which the ban expires: a duration such as 7d, a date, or Unix seconds")
-	add.Flags().BoolVar(&disconnect, "disconnect", false, "also disconnect the matching clients on all nodes")
-	add.MarkFlagsMutuallyExclusive("by", "disconnect") // such a ban records its real author
+	add.Flags().BoolVar(&keepConnections, "keep-connections", false, "leave the matching clients connected")
+	add.Flags().BoolVar(&disconnect, "disconnect", true, "disconnect the matching clients on all nodes")
+	add.MarkFlagsMutuallyExclusive("keep-connections", "disconnect")
 	var limit int
 	return group("banned", "Manage bans on client IDs, usernames and IP addresses",
 		limitFlag(leaf("list", "List bans", func(cmd *cobra.Command, _ []string) error {
@@ -103,20 +107,6 @@ func parseBanTarget(kind, value string) (v3.BanKind, string, error) {
 		value = ipaddr.Canonical(value)
 	}
 	return as, value, nil
-}
-
-// banAndDisconnect adds a ban through the Lacewing API, because REST API v3 cannot disconnect.
-func (s *session) banAndDisconnect(cmd *cobra.Command, b v3.Ban, expiry string) error {
-	ban := lacewing.NewBan{Type: lacewing.NewBanType(b.As), Value: b.Who, Reason: *b.Reason, Description: *b.Desc, Disconnect: true}
-	if at, err := b.Until.Get(); err == nil && at > 0 {
-		ban.Until = new(time.Unix(at, 0))
-	}
-	a, err := apiclient.Fetch[lacewing.BanApplied](s.Lacewing.CreateBan(cmd.Context(), ban))
-	if err != nil {
-		return err
-	}
-	notePending(cmd, a.Value.PendingNodes)
-	return s.report(cmd, "banned %s %s and disconnected any matching clients%s", b.As, b.Who, expiry)
 }
 
 // describeBanExpiry returns the end of the report about a ban with an expiry time, which may shorten an existing ban.

@@ -24,7 +24,7 @@ func TestNamesOfDots(t *testing.T) {
 	}
 }
 
-// A restore disconnects the clients that its bans match, also without --disconnect.
+// A restore disconnects the clients that its bans match, also those that were added with --keep-connections.
 func TestRestoredBans(t *testing.T) {
 	n, file := start(t), filepath.Join(t.TempDir(), "backup")
 	led(t, n)
@@ -33,8 +33,8 @@ func TestRestoredBans(t *testing.T) {
 		_, err := ctl(t.Context(), n, args...)
 		testkit.Must(t, err)
 	}
-	must("banned", "add", "client_id", "now", "--disconnect")
-	must("banned", "add", "client_id", "later")
+	must("banned", "add", "client_id", "now")
+	must("banned", "add", "client_id", "later", "--keep-connections")
 	must("backup", file)
 	for _, id := range []string{"now", "later"} {
 		must("banned", "delete", "client_id", id)

@@ -69,11 +69,16 @@ func (s *session) addFirstCredential(cmd *cobra.Command, api credentialAPI, user
 func confirmFirstLogin(cmd *cobra.Command, plugin string, connected int) error {
 	effect := fmt.Sprintf("loading the plugin %s locks out the connected clients that have no login (%d)", plugin, connected)
 	if _, ok := terminalOf(cmd.InOrStdin()); ok {
-		fmt.Fprintf(cmd.ErrOrStderr(), "This is the first login, and %s. Continue? [y/N] ", effect)
-		line, _ := bufio.NewReader(io.LimitReader(cmd.InOrStdin(), 100)).ReadString('\n') // no answer means no
-		if answer := strings.ToLower(strings.TrimSpace(line)); answer == "y" || answer == "yes" {
+		if answer := askLine(cmd, "This is the first login, and "+effect+". Continue? [y/N] "); answer == "y" || answer == "yes" {
 			return nil
 		}
 	}
 	return fmt.Errorf("nothing was changed, because %s; to confirm, add --yes, or first store all logins with the command import", effect)
+}
+
+// askLine prints a question, and returns the answer in lower case. It returns "" if there is none.
+func askLine(cmd *cobra.Command, question string) string {
+	fmt.Fprint(cmd.ErrOrStderr(), question)
+	line, _ := bufio.NewReader(io.LimitReader(cmd.InOrStdin(), 100)).ReadString('\n') // an error is no answer
+	return strings.ToLower(strings.TrimSpace(line))
 }

@@ -37,7 +37,7 @@ const importAlgorithms = "plain, md5, sha1, sha224, sha256, sha384, sha512 or bc
 
 func (s *session) usersImport(kind lacewing.DeviceUserKind, noun string) *cobra.Command {
 	var existing, algorithm, saltPosition string
-	var dryRun bool
+	var dryRun, disconnect bool
 	c := leaf("import <file>", "Add "+noun+"s from a CSV or JSON file", func(cmd *cobra.Command, args []string) error {
 		mode := lacewing.ImportDeviceUsersParamsExisting(existing)
 		if !mode.Valid() {
@@ -47,6 +47,9 @@ func (s *session) usersImport(kind lacewing.DeviceUserKind, noun string) *cobra.
 			Kind: &kind, Existing: &mode, DryRun: &dryRun,
 			Algorithm:    optional[lacewing.ImportDeviceUsersParamsAlgorithm](strings.ReplaceAll(strings.ToLower(algorithm), "-", "")),
 			SaltPosition: optional[lacewing.ImportDeviceUsersParamsSaltPosition](strings.ToLower(saltPosition)),
+		}
+		if disconnect { // an older node does not know the parameter
+			params.Disconnect = &disconnect
 		}
 		switch {
 		case params.Algorithm != nil && !params.Algorithm.Valid():
@@ -93,6 +96,7 @@ func (s *session) usersImport(kind lacewing.DeviceUserKind, noun string) *cobra.
 	c.Flags().StringVar(&existing, "existing", "error", "`ACTION` for a "+noun+" that already exists: error, skip or replace")
 	c.Flags().StringVar(&algorithm, "algorithm", "", "`NAME` of the file's hashes: "+importAlgorithms)
 	c.Flags().StringVar(&saltPosition, "salt-position", "", "`POSITION` of the salt in the file's hashes: prefix, suffix or disable")
+	c.Flags().BoolVar(&disconnect, "disconnect", false, "disconnect the clients of the "+noun+"s that are replaced")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "only check the file")
 	return c
 }

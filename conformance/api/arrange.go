@@ -54,6 +54,7 @@ func (w *scene) close(ctx context.Context) error {
 	for _, undo := range slices.Backward(w.undo) {
 		errs = append(errs, undo(ctx))
 	}
+	errs = append(errs, w.t.endConfinement(ctx))
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("could not undo %s: %w", w.ex.ID, err)
 	}

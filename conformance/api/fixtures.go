@@ -21,6 +21,9 @@ type fixture struct {
 	path, field string
 }
 
+// exampleList is the list of access rules that the examples store.
+var exampleList = fixture{"access rules of the user", "pump", onDashboard, lacewingPrefix + "acl/user?username=pump", "username"}
+
 // fixtures returns the objects that the examples of the target's document can change.
 func (t *Target) fixtures() []fixture {
 	switch {
@@ -46,7 +49,7 @@ func (t *Target) fixtures() []fixture {
 	}
 	all := []fixture{
 		own("device user", "pump", "device_users?name=pump", "name"),
-		own("access rules of the user", "pump", "acl/user?username=pump", "username"),
+		exampleList,
 		own("ban", "pump-9", "bans?value=pump-9", "value"),
 		own("retained message", "state/pump-7", "retained/messages?filter=state/pump-7", "topic"),
 		own("rule", "hot", "rules/hot", "name"),
@@ -126,6 +129,19 @@ func (t *Target) remains(ctx context.Context, f fixture) (bool, error) {
 		return true, nil
 	}
 	return false, err
+}
+
+// endConfinement deletes the empty list that stays when an example of API v4 or v5 deletes its allow rules. That list would deny every
+// topic to the clients of later examples.
+func (t *Target) endConfinement(ctx context.Context) error {
+	if t.Document != openapi.V4 && t.Document != openapi.V5 || t.Dashboard == "" {
+		return nil
+	}
+	answer, err := t.send(ctx, call{on: exampleList.on, method: http.MethodGet, path: exampleList.path})
+	if err == nil && member(answer.Body, "confined") == true {
+		_, err = t.send(ctx, call{on: exampleList.on, method: http.MethodDelete, path: exampleList.path + "&unconfine=true"})
+	}
+	return err // findLeftovers reports a list that is still there
 }
 
 // findLeftovers returns an error for each fixture that the replay has created and could not delete.

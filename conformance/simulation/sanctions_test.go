@@ -116,11 +116,11 @@ func (a administrator) ban() {
 }
 
 func (a administrator) deleteUser() {
-	a.deny(&denial{disconnects: true}, []string{"users", "delete", a.client}, []string{"users", "add", a.client, password})
+	a.deny(&denial{disconnects: true}, []string{"users", "delete", a.client, "--keep-sessions"}, []string{"users", "add", a.client, password})
 }
 
 func (a administrator) changePassword() {
-	a.deny(&denial{}, []string{"users", "update", a.client, "another"}, []string{"users", "update", a.client, password})
+	a.deny(&denial{disconnects: true}, []string{"users", "update", a.client, "another"}, []string{"users", "update", a.client, password, "--keep-connections"})
 }
 
 func (a administrator) denyTopics() {

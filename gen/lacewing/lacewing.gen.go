@@ -2635,14 +2635,22 @@ type DeviceUserKind string
 
 // DeviceUserNames defines model for DeviceUserNames.
 type DeviceUserNames struct {
+	// DryRun Change nothing, and only count what would be deleted.
+	DryRun bool `json:"dry_run,omitempty"`
+
+	// EndSessions Also end the sessions whose last login was one of these users, whatever their client IDs, and publish none of their wills. This includes users that were deleted earlier. It is refused until all nodes are upgraded.
+	EndSessions bool `json:"end_sessions,omitempty"`
+
 	// Names Usernames or client IDs.
 	Names []string `json:"names"`
 }
 
 // DeviceUserPassword Example: {"name":"pump1","password":"correct-horse"}
 type DeviceUserPassword struct {
-	Name     string `json:"name"`
-	Password string `json:"password"`
+	// Disconnect Whether a new password, or the loss of the superuser flag, disconnects the clients of an existing user. If it is absent, it does.
+	Disconnect *bool  `json:"disconnect,omitempty"`
+	Name       string `json:"name"`
+	Password   string `json:"password"`
 
 	// Superuser Whether the user bypasses all access rules. If it is absent, an existing user keeps its flag.
 	Superuser *bool `json:"superuser,omitempty"`
@@ -2650,8 +2658,10 @@ type DeviceUserPassword struct {
 
 // DeviceUserSuperuser Example: {"name":"backend","superuser":true}
 type DeviceUserSuperuser struct {
-	Name      string `json:"name"`
-	Superuser bool   `json:"superuser"`
+	// Disconnect Whether the loss of the flag disconnects the clients of the user. If it is absent, it does.
+	Disconnect *bool  `json:"disconnect,omitempty"`
+	Name       string `json:"name"`
+	Superuser  bool   `json:"superuser"`
 }
 
 // DeviceUsers Example: {"items":[{"algorithm":"sha256","name":"pump1"}],"plugin_loaded":true,"total":1}
@@ -2673,8 +2683,14 @@ type DeviceUsersDeleted struct {
 	// Deleted How many of the users existed when the request arrived.
 	Deleted int `json:"deleted"`
 
+	// Messages With `end_sessions`, the number of messages that were queued or in flight for those sessions.
+	Messages *int `json:"messages,omitempty"`
+
 	// PendingNodes Nodes that have not confirmed the change. They apply it as soon as they receive it from the cluster.
 	PendingNodes PendingNodes `json:"pending_nodes"`
+
+	// Sessions With `end_sessions`, the number of persistent sessions that were ended.
+	Sessions *int `json:"sessions,omitempty"`
 }
 
 // Endpoint An open listener for clients.
@@ -3230,10 +3246,12 @@ type NewApiKey struct {
 
 // NewBan Example: {"disconnect":true,"reason":"stolen","type":"username","value":"pump1"}
 type NewBan struct {
+	// By The author to record. By default, and always for the role `provisioner`, it is the caller.
+	By          string `json:"by,omitempty"`
 	Description string `json:"description,omitempty"`
 
-	// Disconnect Also disconnect the matching clients on all nodes.
-	Disconnect bool       `json:"disconnect,omitempty"`
+	// Disconnect Whether all nodes disconnect the matching clients. If it is absent, they do.
+	Disconnect *bool      `json:"disconnect,omitempty"`
 	Reason     string     `json:"reason,omitempty"`
 	Type       NewBanType `json:"type"`
 
@@ -4835,6 +4853,9 @@ type Usage struct {
 
 // UserAccess Example: {"rules":[{"action":"all","permission":"allow","topic":"dev/${username}/#"}],"username":"pump1"}
 type UserAccess struct {
+	// Confined The list has lost its allow rules, but `mqtt.acl_nomatch = auto` still denies its user what no rule allows. A request can set it, but only `unconfine` of `delete_user_access` clears it. Such a list has no `etag` if it is empty.
+	Confined bool `json:"confined,omitempty"`
+
 	// Etag The ETag with its quotes, to send as `If-Match`. It is ignored in a request body.
 	Etag string `json:"etag,omitempty"`
 
@@ -5058,6 +5079,9 @@ type Wrong = Failure
 type DeleteUserAccessParams struct {
 	// Username The username.
 	Username AclUsername `form:"username" json:"username"`
+
+	// Unconfine Leave no empty list, so that the user may use every topic that no other rule denies.
+	Unconfine *bool `form:"unconfine,omitempty" json:"unconfine,omitempty"`
 }
 
 // GetUserAccessParams defines parameters for GetUserAccess.
@@ -5328,6 +5352,9 @@ type ImportDeviceUsersParams struct {
 
 	// SaltPosition Whether the salt was put before or after the password, for the rows that do not say. `disable` ignores the salt.
 	SaltPosition *ImportDeviceUsersParamsSaltPosition `form:"salt_position,omitempty" json:"salt_position,omitempty"`
+
+	// Disconnect Disconnect the clients of all users that are replaced, even if a password is the same.
+	Disconnect *bool `form:"disconnect,omitempty" json:"disconnect,omitempty"`
 
 	// DryRun Only check the file. The state of the result is then `checked`.
 	DryRun *bool `form:"dry_run,omitempty" json:"dry_run,omitempty"`
@@ -5935,6 +5962,8 @@ type ClientInterface interface {
 
 	// DeleteUserAccess Delete the access rules of a user
 	//
+	// With `mqtt.acl_nomatch = auto`, a user whose list had an allow rule keeps an empty list with `confined`, so that the deletion does not grant it every topic. Subscriptions are checked five seconds later.
+	//
 	// Corresponds with DELETE /acl/user (the `DeleteUserAccess` operationId).
 	DeleteUserAccess(ctx context.Context, params *DeleteUserAccessParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
@@ -5952,7 +5981,7 @@ type ClientInterface interface {
 
 	// PutUserAccessWithBody Create or replace the access rules of users
 	//
-	// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns, and the subscriptions that they deny are suspended five seconds after the last change. `If-Match` and `If-None-Match` need a request with exactly one list, and refer to that list.
+	// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns. If the request has one list, the subscriptions that it denies are suspended by then too, and otherwise five seconds after the last change. A user whose list loses its last allow rule stays `confined`. `If-Match` and `If-None-Match` need a request with exactly one list, and refer to that list.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -5961,7 +5990,7 @@ type ClientInterface interface {
 
 	// PutUserAccess Create or replace the access rules of users
 	//
-	// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns, and the subscriptions that they deny are suspended five seconds after the last change. `If-Match` and `If-None-Match` need a request with exactly one list, and refer to that list.
+	// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns. If the request has one list, the subscriptions that it denies are suspended by then too, and otherwise five seconds after the last change. A user whose list loses its last allow rule stays `confined`. `If-Match` and `If-None-Match` need a request with exactly one list, and refer to that list.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -6151,7 +6180,7 @@ type ClientInterface interface {
 
 	// CreateBanWithBody Ban clients
 	//
-	// Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it can also disconnect the matching clients.
+	// Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it also disconnects the matching clients, unless `disconnect` is false.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -6160,7 +6189,7 @@ type ClientInterface interface {
 
 	// CreateBan Ban clients
 	//
-	// Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it can also disconnect the matching clients.
+	// Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it also disconnects the matching clients, unless `disconnect` is false.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -6443,7 +6472,7 @@ type ClientInterface interface {
 
 	// DeleteDeviceUser Delete a device user
 	//
-	// All nodes disconnect the clients that logged in as this user. Their sessions stay, and so do the user's access rules, which `delete_device_users` deletes too.
+	// All nodes disconnect the clients that logged in as this user. A user of the kind `username` is deleted with its access rules. Its sessions stay; `delete_device_users` can end them.
 	//
 	// Corresponds with DELETE /device_users (the `DeleteDeviceUser` operationId).
 	DeleteDeviceUser(ctx context.Context, params *DeleteDeviceUserParams, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -6475,7 +6504,7 @@ type ClientInterface interface {
 
 	// SetDeviceUserPasswordWithBody Change the password of a device user
 	//
-	// Clients that logged in with the previous password stay connected.
+	// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -6484,25 +6513,25 @@ type ClientInterface interface {
 
 	// SetDeviceUserPassword Change the password of a device user
 	//
-	// Clients that logged in with the previous password stay connected.
+	// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with PUT /device_users (the `SetDeviceUserPassword` operationId).
 	SetDeviceUserPassword(ctx context.Context, params *SetDeviceUserPasswordParams, body SetDeviceUserPasswordJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// DeleteDeviceUsersWithBody Delete many device users
+	// DeleteDeviceUsersWithBody Delete device users, and optionally end their sessions
 	//
-	// Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log.
+	// Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log. To retire devices, set `end_sessions`. If the response then has `pending_nodes`, sessions may remain on those nodes, so repeat the request before you use a name again.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /device_users/delete (the `DeleteDeviceUsers` operationId).
 	DeleteDeviceUsersWithBody(ctx context.Context, params *DeleteDeviceUsersParams, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// DeleteDeviceUsers Delete many device users
+	// DeleteDeviceUsers Delete device users, and optionally end their sessions
 	//
-	// Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log.
+	// Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log. To retire devices, set `end_sessions`. If the response then has `pending_nodes`, sessions may remain on those nodes, so repeat the request before you use a name again.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -6548,7 +6577,7 @@ type ClientInterface interface {
 
 	// SetDeviceUserSuperuserWithBody Set or clear the superuser flag of a device user
 	//
-	// A superuser bypasses all access rules. The change takes effect at the user's next login.
+	// A superuser bypasses all access rules. The change takes effect at the user's next login. All nodes disconnect the clients of a user that loses the flag, unless `disconnect` is false.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -6557,7 +6586,7 @@ type ClientInterface interface {
 
 	// SetDeviceUserSuperuser Set or clear the superuser flag of a device user
 	//
-	// A superuser bypasses all access rules. The change takes effect at the user's next login.
+	// A superuser bypasses all access rules. The change takes effect at the user's next login. All nodes disconnect the clients of a user that loses the flag, unless `disconnect` is false.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -7630,6 +7659,8 @@ func (c *APIClient) RollBackAccessRules(ctx context.Context, body RollBackAccess
 
 // DeleteUserAccess Delete the access rules of a user
 //
+// With `mqtt.acl_nomatch = auto`, a user whose list had an allow rule keeps an empty list with `confined`, so that the deletion does not grant it every topic. Subscriptions are checked five seconds later.
+//
 // Corresponds with DELETE /acl/user (the `DeleteUserAccess` operationId).
 func (c *APIClient) DeleteUserAccess(ctx context.Context, params *DeleteUserAccessParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewDeleteUserAccessRequest(c.Server, params)
@@ -7677,7 +7708,7 @@ func (c *APIClient) ListUserAccess(ctx context.Context, params *ListUserAccessPa
 
 // PutUserAccessWithBody Create or replace the access rules of users
 //
-// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns, and the subscriptions that they deny are suspended five seconds after the last change. `If-Match` and `If-None-Match` need a request with exactly one list, and refer to that list.
+// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns. If the request has one list, the subscriptions that it denies are suspended by then too, and otherwise five seconds after the last change. A user whose list loses its last allow rule stays `confined`. `If-Match` and `If-None-Match` need a request with exactly one list, and refer to that list.
 //
 // Takes any type of body and a specified content type.
 //
@@ -7696,7 +7727,7 @@ func (c *APIClient) PutUserAccessWithBody(ctx context.Context, contentType strin
 
 // PutUserAccess Create or replace the access rules of users
 //
-// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns, and the subscriptions that they deny are suspended five seconds after the last change. `If-Match` and `If-None-Match` need a request with exactly one list, and refer to that list.
+// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns. If the request has one list, the subscriptions that it denies are suspended by then too, and otherwise five seconds after the last change. A user whose list loses its last allow rule stays `confined`. `If-Match` and `If-None-Match` need a request with exactly one list, and refer to that list.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -8126,7 +8157,7 @@ func (c *APIClient) ListBans(ctx context.Context, params *ListBansParams, reqEdi
 
 // CreateBanWithBody Ban clients
 //
-// Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it can also disconnect the matching clients.
+// Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it also disconnects the matching clients, unless `disconnect` is false.
 //
 // Takes any type of body and a specified content type.
 //
@@ -8145,7 +8176,7 @@ func (c *APIClient) CreateBanWithBody(ctx context.Context, contentType string, b
 
 // CreateBan Ban clients
 //
-// Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it can also disconnect the matching clients.
+// Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it also disconnects the matching clients, unless `disconnect` is false.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -8778,7 +8809,7 @@ func (c *APIClient) ListDelayedPayloads(ctx context.Context, params *ListDelayed
 
 // DeleteDeviceUser Delete a device user
 //
-// All nodes disconnect the clients that logged in as this user. Their sessions stay, and so do the user's access rules, which `delete_device_users` deletes too.
+// All nodes disconnect the clients that logged in as this user. A user of the kind `username` is deleted with its access rules. Its sessions stay; `delete_device_users` can end them.
 //
 // Corresponds with DELETE /device_users (the `DeleteDeviceUser` operationId).
 func (c *APIClient) DeleteDeviceUser(ctx context.Context, params *DeleteDeviceUserParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -8850,7 +8881,7 @@ func (c *APIClient) AddDeviceUser(ctx context.Context, params *AddDeviceUserPara
 
 // SetDeviceUserPasswordWithBody Change the password of a device user
 //
-// Clients that logged in with the previous password stay connected.
+// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay.
 //
 // Takes any type of body and a specified content type.
 //
@@ -8869,7 +8900,7 @@ func (c *APIClient) SetDeviceUserPasswordWithBody(ctx context.Context, params *S
 
 // SetDeviceUserPassword Change the password of a device user
 //
-// Clients that logged in with the previous password stay connected.
+// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -8886,9 +8917,9 @@ func (c *APIClient) SetDeviceUserPassword(ctx context.Context, params *SetDevice
 	return c.Client.Do(req)
 }
 
-// DeleteDeviceUsersWithBody Delete many device users
+// DeleteDeviceUsersWithBody Delete device users, and optionally end their sessions
 //
-// Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log.
+// Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log. To retire devices, set `end_sessions`. If the response then has `pending_nodes`, sessions may remain on those nodes, so repeat the request before you use a name again.
 //
 // Takes any type of body and a specified content type.
 //
@@ -8905,9 +8936,9 @@ func (c *APIClient) DeleteDeviceUsersWithBody(ctx context.Context, params *Delet
 	return c.Client.Do(req)
 }
 
-// DeleteDeviceUsers Delete many device users
+// DeleteDeviceUsers Delete device users, and optionally end their sessions
 //
-// Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log.
+// Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log. To retire devices, set `end_sessions`. If the response then has `pending_nodes`, sessions may remain on those nodes, so repeat the request before you use a name again.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -9013,7 +9044,7 @@ func (c *APIClient) GetDeviceUserImport(ctx context.Context, id string, reqEdito
 
 // SetDeviceUserSuperuserWithBody Set or clear the superuser flag of a device user
 //
-// A superuser bypasses all access rules. The change takes effect at the user's next login.
+// A superuser bypasses all access rules. The change takes effect at the user's next login. All nodes disconnect the clients of a user that loses the flag, unless `disconnect` is false.
 //
 // Takes any type of body and a specified content type.
 //
@@ -9032,7 +9063,7 @@ func (c *APIClient) SetDeviceUserSuperuserWithBody(ctx context.Context, params *
 
 // SetDeviceUserSuperuser Set or clear the superuser flag of a device user
 //
-// A superuser bypasses all access rules. The change takes effect at the user's next login.
+// A superuser bypasses all access rules. The change takes effect at the user's next login. All nodes disconnect the clients of a user that loses the flag, unless `disconnect` is false.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -11290,6 +11321,18 @@ func NewDeleteUserAccessRequest(server string, params *DeleteUserAccessParams) (
 			for _, qp := range strings.Split(queryFrag, "&") {
 				rawQueryFragments = append(rawQueryFragments, qp)
 			}
+		}
+
+		if params.Unconfine != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "unconfine", *params.Unconfine, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
 		}
 
 		if encoded := queryValues.Encode(); encoded != "" {
@@ -14293,6 +14336,18 @@ func NewImportDeviceUsersRequestWithBody(server string, params *ImportDeviceUser
 		if params.SaltPosition != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "salt_position", *params.SaltPosition, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Disconnect != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "disconnect", *params.Disconnect, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -18611,6 +18666,8 @@ type ClientWithResponsesInterface interface {
 
 	// DeleteUserAccessWithResponse Delete the access rules of a user
 	//
+	// With `mqtt.acl_nomatch = auto`, a user whose list had an allow rule keeps an empty list with `confined`, so that the deletion does not grant it every topic. Subscriptions are checked five seconds later.
+	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with DELETE /acl/user (the `DeleteUserAccess` operationId).
@@ -18634,7 +18691,7 @@ type ClientWithResponsesInterface interface {
 
 	// PutUserAccessWithBodyWithResponse Create or replace the access rules of users
 	//
-	// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns, and the subscriptions that they deny are suspended five seconds after the last change. `If-Match` and `If-None-Match` need a request with exactly one list, and refer to that list.
+	// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns. If the request has one list, the subscriptions that it denies are suspended by then too, and otherwise five seconds after the last change. A user whose list loses its last allow rule stays `confined`. `If-Match` and `If-None-Match` need a request with exactly one list, and refer to that list.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -18643,7 +18700,7 @@ type ClientWithResponsesInterface interface {
 
 	// PutUserAccessWithResponse Create or replace the access rules of users
 	//
-	// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns, and the subscriptions that they deny are suspended five seconds after the last change. `If-Match` and `If-None-Match` need a request with exactly one list, and refer to that list.
+	// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns. If the request has one list, the subscriptions that it denies are suspended by then too, and otherwise five seconds after the last change. A user whose list loses its last allow rule stays `confined`. `If-Match` and `If-None-Match` need a request with exactly one list, and refer to that list.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -18855,7 +18912,7 @@ type ClientWithResponsesInterface interface {
 
 	// CreateBanWithBodyWithResponse Ban clients
 	//
-	// Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it can also disconnect the matching clients.
+	// Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it also disconnects the matching clients, unless `disconnect` is false.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -18864,7 +18921,7 @@ type ClientWithResponsesInterface interface {
 
 	// CreateBanWithResponse Ban clients
 	//
-	// Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it can also disconnect the matching clients.
+	// Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it also disconnects the matching clients, unless `disconnect` is false.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -19179,7 +19236,7 @@ type ClientWithResponsesInterface interface {
 
 	// DeleteDeviceUserWithResponse Delete a device user
 	//
-	// All nodes disconnect the clients that logged in as this user. Their sessions stay, and so do the user's access rules, which `delete_device_users` deletes too.
+	// All nodes disconnect the clients that logged in as this user. A user of the kind `username` is deleted with its access rules. Its sessions stay; `delete_device_users` can end them.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -19215,7 +19272,7 @@ type ClientWithResponsesInterface interface {
 
 	// SetDeviceUserPasswordWithBodyWithResponse Change the password of a device user
 	//
-	// Clients that logged in with the previous password stay connected.
+	// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -19224,25 +19281,25 @@ type ClientWithResponsesInterface interface {
 
 	// SetDeviceUserPasswordWithResponse Change the password of a device user
 	//
-	// Clients that logged in with the previous password stay connected.
+	// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with PUT /device_users (the `SetDeviceUserPassword` operationId).
 	SetDeviceUserPasswordWithResponse(ctx context.Context, params *SetDeviceUserPasswordParams, body SetDeviceUserPasswordJSONRequestBody, reqEditors ...RequestEditorFn) (*SetDeviceUserPasswordResponse, error)
 
-	// DeleteDeviceUsersWithBodyWithResponse Delete many device users
+	// DeleteDeviceUsersWithBodyWithResponse Delete device users, and optionally end their sessions
 	//
-	// Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log.
+	// Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log. To retire devices, set `end_sessions`. If the response then has `pending_nodes`, sessions may remain on those nodes, so repeat the request before you use a name again.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /device_users/delete (the `DeleteDeviceUsers` operationId).
 	DeleteDeviceUsersWithBodyWithResponse(ctx context.Context, params *DeleteDeviceUsersParams, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*DeleteDeviceUsersResponse, error)
 
-	// DeleteDeviceUsersWithResponse Delete many device users
+	// DeleteDeviceUsersWithResponse Delete device users, and optionally end their sessions
 	//
-	// Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log.
+	// Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log. To retire devices, set `end_sessions`. If the response then has `pending_nodes`, sessions may remain on those nodes, so repeat the request before you use a name again.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -19296,7 +19353,7 @@ type ClientWithResponsesInterface interface {
 
 	// SetDeviceUserSuperuserWithBodyWithResponse Set or clear the superuser flag of a device user
 	//
-	// A superuser bypasses all access rules. The change takes effect at the user's next login.
+	// A superuser bypasses all access rules. The change takes effect at the user's next login. All nodes disconnect the clients of a user that loses the flag, unless `disconnect` is false.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -19305,7 +19362,7 @@ type ClientWithResponsesInterface interface {
 
 	// SetDeviceUserSuperuserWithResponse Set or clear the superuser flag of a device user
 	//
-	// A superuser bypasses all access rules. The change takes effect at the user's next login.
+	// A superuser bypasses all access rules. The change takes effect at the user's next login. All nodes disconnect the clients of a user that loses the flag, unless `disconnect` is false.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -30003,6 +30060,8 @@ func (c *ClientWithResponses) RollBackAccessRulesWithResponse(ctx context.Contex
 
 // DeleteUserAccessWithResponse Delete the access rules of a user
 //
+// With `mqtt.acl_nomatch = auto`, a user whose list had an allow rule keeps an empty list with `confined`, so that the deletion does not grant it every topic. Subscriptions are checked five seconds later.
+//
 // Returns a wrapper object for the known response body format(s).
 //
 // Corresponds with DELETE /acl/user (the `DeleteUserAccess` operationId).
@@ -30044,7 +30103,7 @@ func (c *ClientWithResponses) ListUserAccessWithResponse(ctx context.Context, pa
 
 // PutUserAccessWithBodyWithResponse Create or replace the access rules of users
 //
-// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns, and the subscriptions that they deny are suspended five seconds after the last change. `If-Match` and `If-None-Match` need a request with exactly one list, and refer to that list.
+// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns. If the request has one list, the subscriptions that it denies are suspended by then too, and otherwise five seconds after the last change. A user whose list loses its last allow rule stays `confined`. `If-Match` and `If-None-Match` need a request with exactly one list, and refer to that list.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -30059,7 +30118,7 @@ func (c *ClientWithResponses) PutUserAccessWithBodyWithResponse(ctx context.Cont
 
 // PutUserAccessWithResponse Create or replace the access rules of users
 //
-// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns, and the subscriptions that they deny are suspended five seconds after the last change. `If-Match` and `If-None-Match` need a request with exactly one list, and refer to that list.
+// Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request returns. If the request has one list, the subscriptions that it denies are suspended by then too, and otherwise five seconds after the last change. A user whose list loses its last allow rule stays `confined`. `If-Match` and `If-None-Match` need a request with exactly one list, and refer to that list.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -30415,7 +30474,7 @@ func (c *ClientWithResponses) ListBansWithResponse(ctx context.Context, params *
 
 // CreateBanWithBodyWithResponse Ban clients
 //
-// Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it can also disconnect the matching clients.
+// Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it also disconnects the matching clients, unless `disconnect` is false.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -30430,7 +30489,7 @@ func (c *ClientWithResponses) CreateBanWithBodyWithResponse(ctx context.Context,
 
 // CreateBanWithResponse Ban clients
 //
-// Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it can also disconnect the matching clients.
+// Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it also disconnects the matching clients, unless `disconnect` is false.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -30955,7 +31014,7 @@ func (c *ClientWithResponses) ListDelayedPayloadsWithResponse(ctx context.Contex
 
 // DeleteDeviceUserWithResponse Delete a device user
 //
-// All nodes disconnect the clients that logged in as this user. Their sessions stay, and so do the user's access rules, which `delete_device_users` deletes too.
+// All nodes disconnect the clients that logged in as this user. A user of the kind `username` is deleted with its access rules. Its sessions stay; `delete_device_users` can end them.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -31015,7 +31074,7 @@ func (c *ClientWithResponses) AddDeviceUserWithResponse(ctx context.Context, par
 
 // SetDeviceUserPasswordWithBodyWithResponse Change the password of a device user
 //
-// Clients that logged in with the previous password stay connected.
+// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -31030,7 +31089,7 @@ func (c *ClientWithResponses) SetDeviceUserPasswordWithBodyWithResponse(ctx cont
 
 // SetDeviceUserPasswordWithResponse Change the password of a device user
 //
-// Clients that logged in with the previous password stay connected.
+// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -31043,9 +31102,9 @@ func (c *ClientWithResponses) SetDeviceUserPasswordWithResponse(ctx context.Cont
 	return ParseSetDeviceUserPasswordResponse(rsp)
 }
 
-// DeleteDeviceUsersWithBodyWithResponse Delete many device users
+// DeleteDeviceUsersWithBodyWithResponse Delete device users, and optionally end their sessions
 //
-// Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log.
+// Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log. To retire devices, set `end_sessions`. If the response then has `pending_nodes`, sessions may remain on those nodes, so repeat the request before you use a name again.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -31058,9 +31117,9 @@ func (c *ClientWithResponses) DeleteDeviceUsersWithBodyWithResponse(ctx context.
 	return ParseDeleteDeviceUsersResponse(rsp)
 }
 
-// DeleteDeviceUsersWithResponse Delete many device users
+// DeleteDeviceUsersWithResponse Delete device users, and optionally end their sessions
 //
-// Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log.
+// Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their access rules. Unknown names are skipped, so the request is safe to repeat. It makes one entry in the audit log. To retire devices, set `end_sessions`. If the response then has `pending_nodes`, sessions may remain on those nodes, so repeat the request before you use a name again.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -31150,7 +31209,7 @@ func (c *ClientWithResponses) GetDeviceUserImportWithResponse(ctx context.Contex
 
 // SetDeviceUserSuperuserWithBodyWithResponse Set or clear the superuser flag of a device user
 //
-// A superuser bypasses all access rules. The change takes effect at the user's next login.
+// A superuser bypasses all access rules. The change takes effect at the user's next login. All nodes disconnect the clients of a user that loses the flag, unless `disconnect` is false.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -31165,7 +31224,7 @@ func (c *ClientWithResponses) SetDeviceUserSuperuserWithBodyWithResponse(ctx con
 
 // SetDeviceUserSuperuserWithResponse Set or clear the superuser flag of a device user
 //
-// A superuser bypasses all access rules. The change takes effect at the user's next login.
+// A superuser bypasses all access rules. The change takes effect at the user's next login. All nodes disconnect the clients of a user that loses the flag, unless `disconnect` is false.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -40887,7 +40946,7 @@ type ServerInterface interface {
 	// SetDeviceUserPassword Change the password of a device user
 	// (PUT /device_users)
 	SetDeviceUserPassword(ctx echo.Context, params SetDeviceUserPasswordParams) error
-	// DeleteDeviceUsers Delete many device users
+	// DeleteDeviceUsers Delete device users, and optionally end their sessions
 	// (POST /device_users/delete)
 	DeleteDeviceUsers(ctx echo.Context, params DeleteDeviceUsersParams) error
 	// ExportDeviceUsers Export device users
@@ -41232,6 +41291,13 @@ func (w *ServerInterfaceWrapper) DeleteUserAccess(ctx echo.Context) error {
 	err = runtime.BindQueryParameterWithOptions("form", true, true, "username", ctx.QueryParams(), &params.Username, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
 	if err != nil {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter username: %s", err))
+	}
+
+	// ------------- Optional query parameter "unconfine" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "unconfine", ctx.QueryParams(), &params.Unconfine, runtime.BindQueryParameterOptions{Type: "boolean", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter unconfine: %s", err))
 	}
 
 	// Invoke the callback with all the unmarshaled arguments
@@ -42403,6 +42469,13 @@ func (w *ServerInterfaceWrapper) ImportDeviceUsers(ctx echo.Context) error {
 	err = runtime.BindQueryParameterWithOptions("form", true, false, "salt_position", ctx.QueryParams(), &params.SaltPosition, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
 	if err != nil {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter salt_position: %s", err))
+	}
+
+	// ------------- Optional query parameter "disconnect" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "disconnect", ctx.QueryParams(), &params.Disconnect, runtime.BindQueryParameterOptions{Type: "boolean", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter disconnect: %s", err))
 	}
 
 	// ------------- Optional query parameter "dry_run" -------------
@@ -56645,7 +56718,7 @@ type StrictServerInterface interface {
 	// SetDeviceUserPassword Change the password of a device user
 	// (PUT /device_users)
 	SetDeviceUserPassword(ctx context.Context, request SetDeviceUserPasswordRequestObject) (SetDeviceUserPasswordResponseObject, error)
-	// DeleteDeviceUsers Delete many device users
+	// DeleteDeviceUsers Delete device users, and optionally end their sessions
 	// (POST /device_users/delete)
 	DeleteDeviceUsers(ctx context.Context, request DeleteDeviceUsersRequestObject) (DeleteDeviceUsersResponseObject, error)
 	// ExportDeviceUsers Export device users
@@ -61739,845 +61812,857 @@ func (sh *strictHandler) PutValidation(ctx echo.Context, name string) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"5L0Jc+NGsi76Vyo4fuGZe9lsSb3Y1o2Je9Xbsc70Ni31+MTYfkQRKJIwwSo2ChBF9/R/f1GZWQvAAgmK",
-	"sj33vHNi3CIJ1JqVleuXnwepWq6UFLLSg/PPgxUv+VJUooRPPC3GtRal5EthPmdCp2W+qnIlB+eD67lg",
-	"9tfRYDjIzZefalFuBsMBvjJwbw8HpfhU56XIBudVWYvhQKdzseSm2WUuXws5q+aD89PhoNqszJu6KnM5",
-	"G3z5MhzwOsurMU+x3/YwLiRTK1Fy85FdvmC6TueMa5bUq4xXYpwqOc1nyZCpkiWFmuUy6RotddEYG791",
-	"Yzs5e7xzeKrcHt1bvhRMTVlFi2VGcfnCfnPx/pItxGbHeFR5x+FMKxEZzjtZbFgpVkWe8kpkTMiqzIVm",
-	"67nSgiVafEpYrtmsFLwS5Yh91ILlFasUS1VRiLRiUqzdWytR5irLU14U3XOAgYRzmKpyyavB+SCX1dPH",
-	"g6HZ/3xZLwfnJ24+uazETJTBhKTKOmjQ/MKqOa9YKVKR34gM1tbQm9BV17igvTstbSl0XVTxseBvXX3S",
-	"m2GvX5ViOjgf/OmhP4cP8Vf98MJ09wHf8d3rXKaiY2ftxvDK0BksPavmuWZV3n1GscHoDpkD9MC8O+he",
-	"joqXMxFbDnFb4baY3cCnWKpkxXOpu8ZCjd1pX2pZ5cWehZmIqSrF/jXBtu6wJmmRC1mN88y8Ay2veDX3",
-	"Dfvfd3HESLtKSmHYwXiRy67G4add7e6itue2h7+ZVpp9xi+AkLe5Z0fMnIO1mLC5UouvNTPvGp6SrMVk",
-	"bL7z7Lc5+r33RGRV6lLHuK4ZQiLFbZWwG17UbpSrUtzkqtZsxWede0+NdtDg2dOz08dRKsxEGuVRF1mm",
-	"ofdpLoqMJfhclhiuKng6Z0uhNZ8JYsIrvikUz9ica8bZQqq1ZJNc8nLDkAa7xk39h+POxJQDr5ryQgs3",
-	"6IlSheCSRl3wjcjG07yI3hgXDH8xneNJVqs8ZUqy9Tw3N60ffl4UbCLYqp4UuZ6LbMjWeTVXdcWSr6ib",
-	"h1cvn797++LqYTJiyZ8SlimhmVQVW/IqnWPbGrnGRMxyCS2w5KvOK5uG3bFZT588efRkuFfAsGtgRx5Z",
-	"hudwboOr2z3bSUbBST9ucDd5KkAOa579Vn90+Psd9hfQ6Ect/Gkv8mUeYeNv+K25nJmslxMjvkxZqdaa",
-	"5RJXYcc5wgaj5PjkZGhWAm/905OTk0AIOI0KAYVKFz3YkHnMjEfc8uWqAPljtSo298Zw4lLI383EmTIX",
-	"Ddws5inkgzRjw/94UcAPurdEst29mo6LXFdCig6mZ3+1fJdr/CoD8TevNDONMi4ztlJlNfTS8vJTVZ1X",
-	"6Yqdfvvto3tk0WraIbqF2wYL1tElrsohXX6KcbFVKab5rbuu7HEeOhUGJKYsK4XWQ5bPpDLtsZRrMWLJ",
-	"/0iQQxnZSm5YJW6rEbuqeFkRh8qz82TIEtPYeQKqBrV1DnxeC16mc0sivMK7YIQv/PXtxZuXvgNxy9PK",
-	"PrdPwfq0h7tsr46ueCW6mAj+2FtkgFW8gnew6VLw5Y6rBO8O/D2gPS2kVqV++D8fVmK5SraOjtmx9VwV",
-	"gmEPI3bBCnEjClyjXDMlBdMrnoKkUYpprQ3JT0TKay3cU2vzL5eslkKnfCUylvzPxDyllt3HcvcN8/jk",
-	"u6f7eTgtzH7+RfNrcLBVwWV1b+eRhqKmUx2T2kFaphtdI23zihWC6wp5G77YtVjU7DHqHg1wl5rjxgcb",
-	"uxalYDxNxcpotL+P6kOD3KVy7Brkb66GVEJyWfUgOHywdWWm0GqE3vDpAymuUqu+YsUdRImzA0WJL2bw",
-	"eqWkFmDjeqXKSZ5lAixLRj0VEo6FkRvyFKxKD3/RaHjqxxVf8byoS4F9bV/RKS8KuKBLw9CcAMyLQq1h",
-	"S5w1azT4Mhy8VdUrVaPY93sMrxRa1WUajEzc5rqCsXxAxvr7DQUsOGzNDU//RaQgxxjZRapqbm5noyOl",
-	"cy5nIoMBXiv1hsvNbzBAc6Ruq4erguet99sEvz0VpdjSSA1TnhciY2CD1GxaqiVyAJIURiz5IKpy8+DC",
-	"MK+Eab4xV5aQRoCoyg3jM54jUXyUvK7mqsx//U1244jJPi9FJmSV80IzXgq2zLU2O6VKti6VnOHdblVG",
-	"s5eG5OeCZ6JkyX89uCAW+SBoKEFZ1jxolBx3nVsmBEvyg2n996bM3ChCN7zIzRi+WP4EfMVMROsLqdco",
-	"Cq1Kc66rHLkOd98LaTjVjwM4/wPTmQR1xQigYvBzm7kPB7cPzCsPbjjIhdq8i71cUAv46QW2gx8uqbUv",
-	"w8FkE9cc6NTTtZCJNNe5kueMs1VRz3I5RIP189dGfBP4qawLAaogZ5VaCAlKBlg6eFFMeLpgWlRVLmej",
-	"7UvKsOmiyLVIlcx0QFt4I5gH1vNN/Ebxt8+PZj5Du5ytNv3iqYnhHqZN3JYX5eZDDeTgbr3PpLBruDby",
-	"SizN0n62PoHzga4nZs0m5mpMRVnB2cDbLzD6DVb1cnU6cMYzf0WiFjQoeCrWuZz9n9OTkfn/M3Ob1gXe",
-	"clKws3P22dDA0NwIXwZwfeYpmHduHv5pMPQuFdvXl5+xBT04PxsOtNBm48w0zNVIo4adxqmhjQWkr1qm",
-	"c5EuRAYqmpnvz8PBmpcylzP49GXYolu3RlsyhbvH6RESe1RdGI6nUfjROqAEdye75Y7R5TQvdcUSkAAS",
-	"05IWesi0KkGO2nhNDmQH285OszoM5LXS2nRNg+FlyTfmM61k9/yQ6L1QV5W5yP4XO3EGMljLr+GYdEzX",
-	"71F3N/aZoCfarI42mxu9o+HwwXCXJoavLdVNVw+WcLqbXueFYfsyA0+MNEqskRcaZj3XVyZkLjJYNbKl",
-	"NRlF0PMWnW4NwXyN7Wc5iAcMhbwM7pu8dFQZ3kl0Aze8NpaAtrhVm078Mfnc+60W63JkMHTnqr2PbtXt",
-	"0CyBBgPYXp99jO8DXl9wEWVZbrrixfvgoJO5uLnI/5HfCFC01ZQlRkBIhiy5EaWZg7V9JLD7CS+KMU0p",
-	"aegWn0GyGJwPAh43+kkOthhN0MJ+x8VyqSTOb9A0ZJKOcGq0gn36B6yvGWxDm9ijTgxpPlFfIDIKkN2i",
-	"F6BZsH2T+6hF6adGqx0zrehKlSJj9AR1CxcycibwNBjy+FoztZbuJh/t18g7aAk46LZk49z0VrIJL046",
-	"6YZ886LoKd6Yjq6CRszn964h8+kHaOxLcDG3F+iVoWiWN6x/S75hCyFWYBfF6ym0GVm+wDKxEjLTTEnG",
-	"JRO3lbmAC2YEHCEzs8QKreFS3FYo3huC4ua/U7jUscOACJwHpuUx3KKRQIz4HHnZmla33kORoossiVUa",
-	"DqxZXo3Yy+Wq2pjlkQof8NbODG3DI54WY6ng+2RIzh+zghPBEl5XKhkGDcbInQSZqPAZMD0W+pk6z421",
-	"bGyTz0w9MF8+0It89UCtkLk9WClD0SUKY21GTDbm0GPj133ow0JwBrS4nti62e0H2oXmETEk0WW+N+zV",
-	"utasiI2usA5ZYjf/MY0Zlm0a9u64VC2XhsuMorajcGVgqNTJ7mlegf6wPZIf5kZ0QV6YqqWAW/ecjmGt",
-	"KzCFLEXFM17xoROgvtaBrkEUManzonqQS2rNHDEM/rDz4o6jWd5DXQyGA/PLYDiANsaNTdvFeszM9KtS",
-	"LZ+7htxXr7BF+PzMNHspgQf5NfmHZ9fBDWg0sAGXEqgMNmJwPnhp2DO6+thMVBp4kuHTeP+PaAb+bvYS",
-	"PxgBzwdnJ2dPH5w8enBydn3y3fmjk/OTk38OgivjbPuO7SAcTZ6jxLScDFktM0GiLerhvGLiBsUpmXlD",
-	"Z61h7fuYKON66A9zxZY8Q+aLdp0oA3DLFmF8tEoRMqzm1iRsL8lSVHUpKV5IogypzIe8bNyResQuIYxF",
-	"gsVJKnQARdl5P/3hkLMM1mTyt1rTJchgM1GN8doam0bHVhbbXrO+fNES0+eemxjIIxG5IWQk9knqYYh6",
-	"u91IL9Xi9u1mNXSsIsKHE8QPUATDg7pPYsdmd49Ot80KSmrwylahJQCNC1k+Azl88CQ9nZ6Ip/y7yaPs",
-	"m28enw067QWng4a2T1w3YHTBgfeGgR/trXM6dBI4WJxABB8aDUzXkyH78SewM/w/9cM//TT4+cto8GVo",
-	"3zwbxmR3sD5ERnFIJz/JljYQTmKfQSJY3a4z7zzvNkoQNEORsTm/QV4DHK99MINDLSo+i/PKl9d8hm4y",
-	"w7A/1aoSeogeX5kBE72cPngDQtMxx9Lpvb0I26jDIUHuMnMceFJibWl39fdrg0SFHsoTcT29kRV3vvtQ",
-	"c9nFkSLiFa+Eriz7J+XI6QRAusjgxQ38lRFNsCuzmXkF+znh2rNa8pBuX1YBVw8tBc0xffCmJF4KBoZk",
-	"NqkrtirVhE+KDcsUGDMyhb5rvJrQ9s+Wgjx3dzU/4DYMQ95s9iNqYkACHIbnbQ8bvFitihz1ltaRRYfN",
-	"bh1NWxJAx2lRCp5tMMSnsYl3Oq9ESNiBdRV3Sxx3OKbxKGXaa2A7EJZeLkn48F3f1wE3KmsuZ95itqu9",
-	"9/gwmNH6CzH/y58enB3pzXm5y/h5wAndf57uSPqe4i0x7iT65lruofvn0GJb5g+YBlzCB0n+R12mW1dm",
-	"cyztXbicslUptJDVMKDMIKyG1bIQWqMkTcE529u2y6TUEOD3hHcfILlG75ILG7xitGCzxcM9lwpDPXyZ",
-	"g3fvMXuTP9uvJsf1YzN2w7cecG1GEpxX84tpKq3c8IOfPyj0nu21z3YS2FlwzE7//0IAOxlLYBdFrY9V",
-	"asR+MLf3ydAbRw0L8yfQEoX1vO+1lMZ4TJxdVPmNeMZlxH4aF2SRZidcQjRECvk52YhdTMxGIRdGp3gt",
-	"IWT8eEWc+rD9RqWtxlsRJpzlmgxpuzRynBcvtGIchQZMOCILnPXddOjbguuO3vGL3TffMy6vzWPgZYoG",
-	"c4VLjCNF8VDcrvISL7meyjIvarHfoQ2/2qfd/JprTepzsLwdVKbKa1qE5qS+p1gjDEYCmsoh3GKai+zc",
-	"yLlmR7JlLsmvY3hBqerZnCUqz9JkyCYb80zCV/l4ITaYX4fvUQCTnDG90ZVYUuKbtIkiVakKplW6EBX7",
-	"c5JWRfKXEbtohMdAwgiXSm6WqiYfEpn0wGsyHJhRDIYD6t7c5FUBkQD0Tt/QCbNGH7FJ+Psdtgt/X6zy",
-	"v0Hb8Ok5dIA/+F7MOpt1+qhjcR6lKvaS4AdFahWP6QivSiEo3viysuYnMZ2KtLJLajrZaygPwvvA9Lib",
-	"CMO8TQVmThhdlMrs7I+3x7h1jCmsqhB6rOvVClz/3fzEHM4NMnMhp6pMBYba6RG7nBptaohh2AmQd8JS",
-	"LtlEMK51PpMN33eYJrNtBdoeUnR1kIS2VmYf5xSST4ourw+xnn28aiE2d+VV6I0KYpBLtTTLW+vY03Fn",
-	"DG1aX/KH1YxMqShw+6ykthCbEUvMV4mLDc8zI33gA8veWpQ7eCGpHSBwdsRDXLskKQwdB6Oy9+iYXck1",
-	"ipjNKzx35xsi4+GJA/T7Ozq/wN1FZ715x1gapH3sJu+oyuMoGITVLSH0tzkAINDJ2ihIh50A847p0Npo",
-	"O07ElqiMasIsvxFyaD4sa10x8anmBQzg8oXPlKrmo9/78HwQq4IbBsjtKRqCDQtPT6aIKU5UNQcLFM0D",
-	"opCl9RLn06khYhctYxYV5TR98FFb8ttLfB6zJujD6Ta/7zpdbkrVgcdMMgFO7iLXFQU6ke6ydc4Oy+8I",
-	"Z/XoLGJ52NYK27ofnKIrkZaYktE8Kdp97yh3xbVeqzLbe4/Tu91H9/hLGy+4/0Y3dp3l1UvMFz96cWxb",
-	"0QWSUYvFc0g/9tGE4rbCNEt7U5DUV3BdufzLewmD2OHd8vPYEfCzfQ2GwBxtAA4vXDSAOmIs8ihsDfbK",
-	"KCYN7WJIbLvp0jZKEARztrJhYuIyjWncR8X0aph5DWP9I3fJe5sH4HIUQTcDhh1k2FOEDGelOTZasFWp",
-	"bjeWKMCRteTpPJeC6Tlk6laOcixNNXWwYwzeHTAjQYy8yDAFH6NPGDIkzZZcLwLpZwpTykQhKrIfuREM",
-	"zge/aCVHH/j6DUYaHDK+VR4fnaEOt+uw0tk5S27OIKbxkfmvdbxiNqfhTkd58P7YYAvIN+uwjAFAgstI",
-	"swa/3fuFGkYpYPmkkuL+tixVdcyZG/gexAotU0Rh2qKM5BpwPjZM18slL/NfzQ3SIDCdy1nRgIZpGfH6",
-	"D1OUZYwn/TBHLxVyRct1FJpYMOT5GCqaqnLNy0xk42kn7sV/PXhlnzJ/JTa7xnq9cPI2hC/HJK8bUYLt",
-	"55jBxUTkjzL/VIuALcMOxQXhIxB+thprAVlFreif9xg0oW8jt8PJg5RE5tsNug0ku34rRQ6l3UZRpOVc",
-	"M63YlJc2whdEISXBSG3z5lviT/+BlAJb7TOSlFP0HuMQ+1qvju2aYJR6YyAdphNpEQECeK80UIJVy1SZ",
-	"Oa5ic8Uc01jP80I094J2rsF6bWLznXlJF4TSD/aC4mAHx4vRSyYYllsUaj32Zs/jQ786fA82542XpTmB",
-	"YADGwAmVLjCA3hNkzzTlLTuE1cYxINfinwWyVhCNSwTUKa9+6MDpSpANJxSEGiQskngEibkQd5BLXU+n",
-	"eQrR2ywh3wq9SSx+ImZcDiFsw3rCzVFdrZDvF2JaNQJM6KbNgZkZ8staOSjW0K0WZiHhAsG8wBz+oEH0",
-	"tW+blXhnWoK/Xtnm4NML2yZ8+mgb/jIcPOPpYpoXRcumQ6M5h5zrKp2bv5+cQZaEBRQwH0/BbYE/Y1zq",
-	"6dmDk++uT785P7NxqaVaG8X/m0cnQ0rDDx49vT4xz9GjhFgxKGspcaKYfh9gI5DvxrVw9vT65Fvbwpbt",
-	"ac/dPaHJ0+0dvV/sSmzltVv5rBHFDTNYgvJWgmcllA768JIvw4HR98ZTykuNa1uwBS6pFmbpgHHQQWsT",
-	"b623EIQtkRlumOBokniupt3tzvlCi/QY9Pjqw7s3LC14W1DtnmEXJkWQMazZRGCevIOiwHCaiRDSqEKp",
-	"0Lr3kq64TWffJgTOiNw8OeSarXnemc/qSD5qEM4DkCLQ3O1Y7dTAv4MqG0KVqRlogxNRrc3kEjgllGAF",
-	"9J70VwDwtG3Z0rAzm1/4qRa1YexGfDbM64auf53Lhe65pA62o9+4HBiNZXr+jGcKUg/ooPXjdpZtfXCt",
-	"2G9eYGv2I/HBn794XrIfloVOjWHcPNNxj5v1Id/hAnTYOzigoUMnsSggDlzFnsbgeoANjl2FdsbvAauz",
-	"xc/3MN7DuOqu41uoNXpoADyGXSu474zmG6hIKZepMH/bEzdkK64xHIOof2hJH48BtpdEaXN3AMqBdNoR",
-	"G3ANomHmMOFgjYdM3JrLPr8RI9bkj7wU/tb3gYcagKTUtHn7mIfReZHLtKizFls7gLAadLQnTMnd/EA7",
-	"sjOK84j4wtbw9kfX2SCNgE+EuVqBszpfja2F7ecdknBjb5/x+0glsAE9ve28gAWDtl6LgvYbmnqHg0pV",
-	"vNhlVwGugheexGTHooBeo4GcHRZ27CW6iWWezSLZcH98bH2XA47AK/ZuPs7syj7diIiPJcPBKYd3jEiR",
-	"iWkuRTaCUJrk3KhVCcZejfGhZMSSaV6I5ByhNig9Ds3lNdnXMVFOyJu8VNJKmtOCz/SIJYjgge8Dn4LP",
-	"rRaQQaH+MueazA2hQsJXuU+kwzb63sswkVelWl68vxwMg8+UROe/eE/tbuVo4gF3Qetuc7pp7SrYvy4L",
-	"UBh9+PTRt4+HfWxCuC9be7AQG+1yEQludprfsgSfH729ePNyZHaTWFTSALFhaG1Cxx7+QtlphtL/B/xf",
-	"gqkI5pDCdpHtlqcLSGQmyZHaGPpATeF8C2jc1a2kfOeVGMzryYh+GKVqeX767bePBs7uaJ6wYH1/GoAA",
-	"UKnxjTlMYI24edJCMBidjix+SaqWSy4z8yK6TMONeHJ61r2NQXvb7OOT0rH0s850Y4dn66Cp6Si6NHVw",
-	"JNvQKrFUlXlELRDpdU/sHiUIm0F10+U1YS80JxLHaruQiL8FfBkHamGCiVJK5+MnIz0jc/y98bMtn3LX",
-	"yWtJEsjwG9P2NpkOjTxiFa66UirAca/9RjY2i3EpVS1TZGH9cT3Uosud1WjcIvk1PXM9XNFg1cFJdVPI",
-	"R/CIxkIB/tAdPFpM8g3eMc3yWa031/Zgt6LaN1FC+cArEMwZokI1RWhVT4pAfvbQU9bccF/tHYIsXalV",
-	"E116+yDPeZcNqPHy15rBo7ZlO6shmvFPDKM77TkDx077cUC3gEPamJ27eTxhObq4O209n4t0UeQx3nzY",
-	"YFxDl5VYRiNjBM82++JhTFcgiBlO732IRpZd9Qp6wV6GfWb8Knf+qObEp/lth+aCt7k1mVOSCEEb33aD",
-	"gBBd7PB1TFUtM8jSeSlnho47nYUd1wKH4GiREdo2YZugA3iKE2V8YmU0xBUm4/xhV4WueFX3p4YrfDxm",
-	"9qnDbLOlc5mb1d+5b0BgkU2DSepuC7ejLakqoq/eoXxbRBNZmVmp6gjoa6JFWpd5tUmGLLFAo9p8oPXH",
-	"WAsXNaTjxuhoKKbNXtBuggHAdJBJwF5zI/2VohBcCw0QNjzLPPxT1EZ5h20eDqq8KrooHeJEJ4JBtOlu",
-	"Yo/5yXCBbRdDT0Ru73fSzZWb0pa06UiD7HL5FBDP7cGZcz1i7wybWudYG8jnHMGzqECmgPIGqcsizTNB",
-	"7MBqkkhyof3SerWGA2JwPTVLN6X3tklPn7Zt981H14lfCdubWR64iWMRbotx3Dn6AWDu0LhfKcZT034h",
-	"jJTu6mI4+Bo+cxexKiBgvZbBG84REGZzUSEmoJAQ23I7EAfiONhScF2X4Grqea/3CUiz5QIijnGC0kJv",
-	"TJGj5uFd1KffnY1ORmejb4yG9+hxNJAudhtcbK0VOif8ouaS2bXoN9GjcLayEhy6O/xfGFuXa7siZE6Z",
-	"1kWBY4dDRe0Mg0RwjEzPiEwcqqRSrODlTEDDeTVkYMUFSxjhBqLnuadfJoaJ5sbuKrYcLtjmclrks3m1",
-	"o3WgmEldATvYiCo8Jh1Qk0t+O4ZF6wYOxzUtwHbTdRpcZPd2D53AaareNRcXf3S4BlCqSqUqYoF9T7/A",
-	"MbMZtAeftDd/v75mT0YnsSPWsZTe9Ns8XB2J+/DQuEPNusp/dSe21Zo5qvBWa5toC3ONgfk9CRlHAW+M",
-	"Y0R9hUyBgbMj0s2QgQ9Ps7QuSzOYklfe4E4WM7zW9LzM5aId7dO9xTg0JcdZrhcHLLf3DSnJzLsQ47VN",
-	"1OAQahp3thamJLtBC7qzVOtq3tgfuFEcA/DUzN6KGa/yG7G1S4cuRymIqe5GknBPWes0eDsqYS48WVed",
-	"GLrx+hAuXImOi88iNvoT2MX96enpo24j60YAajuLZDYpngZFWV5hbZfdMl/o7bJghQFAYRszFs97wJz9",
-	"BQY3AXK5xg5FxUXo9SKNG1674v6TCZcJZnP7/GQdTF+PWCJkNqZrLHiWl1gpLS9jHMkKj4s8XQyGgwnH",
-	"HDXX0LbEGN76HcqiQ6s20lvFDOe9nOJFjuXacu3hEJJP5HcGV30CBxKB2vcYGX2CEFaoaOtL4nblhI9I",
-	"+GscWxs8x1hXyDA3asLMxAjr+zEYOq/ATzGuCv1U4raChIRcsgT7buD87q0/FObrx2ys5rcgMplCXglk",
-	"iVAI9hWEHA4CUHmHAfx0GwP4hXXcAJLkhMtOqdLFFFho4EenTx497QMP7AJcDqmjFB59F+7oaGTfUYVQ",
-	"l+2EY/p2e4hdoWwdkO5etQPAcIh5MszVyFtKziDXMtcdYlchplWfnkgJbKHxYgBqySVTNcZL5EsxYh8g",
-	"IaDxDGW6LHt4rrvijOKLG5RAaQPRZXv3+WVZqvK5eRBC+amqS0T89UayPfcC3gWBxQga7Z7EC1FxDGTh",
-	"RfFuCsCA+ykTUABb3J8i4cZkSIkUxVNX7MyLGC59tKEfGamGWmLvPz778PJ1nG5AfiR5r4eQiI+TKN/j",
-	"+dRMbAo1kSO8r4ZFbJWOC16JY5Qa1XEMkT0dKqUo8htBsfc9xgh64ibGmlEbxN8ZxDbc8CJkZS252+qP",
-	"3ZnR3aNYCLHiZuDbA/mbEKsH8FtsEB5tD4XrLNeQ4N3BJ4Iqh82A9/MqXZ0jFOaJ9U7H7ttxqJlGjpiq",
-	"ZQWRINErcGXUsD2wkuFSQmaAfSUOVEOPjg+NkKxXorRI8dutrvOiGHcha2Ol1ilhJBSFDzWN6ssdbuNf",
-	"mzdHp4jq6b2xfu2Zh5Tf2qnhNlvZZmXeUvcqn7lYaLrlnehrhUX7Gdmjl4KdTW+/QOxXArt9V2bWj2d7",
-	"DeXzWITabzCKq8oxKzsKXhRhtA58UpIgvEnt2dHi0U44d1n8fpnO3XFt1+brdtXaew9qI1jwf1hop+by",
-	"LcQmrg6om6isX9Zo7gPsJTS9wjUJKV8IWMBdidewdqotN4PV0dRKSO1qpAUBScujErZ64lchGhM+HF2y",
-	"sFzHbxQNyC6xNhfqZhg2Z0XDico2x4QLOmzMXUfhda4rguZse2XrLoBrV4A9omt3GelDPk6Fh7fC0lwh",
-	"Pwd37Iu1R5OFC5Uu9qUEUjgMAXxhdT7d1tqHQQoMpbwkZnETqgJkSJoQ11kmeMYKUbVSKxsCE8/G9MT2",
-	"4F4E7yPjcIWYGynA4J6i6hxF5j2BcTlkv93fm+wLpash1lpBiaWhvaAZDRzcdVH0lLY6EpUgIUbpisos",
-	"YaZPWJPDp8SUQqviRmToPojuN7w95lV/mcRHA26hlREUSyvgxHpDKILNvn+Yu51O8640Fs4yXvEJ10Gt",
-	"Vcv/dIUVnQ0fBBsGFm5+95Y9f/f21evL59fsxTv29t3195dv/wNrEG/I5GpuHwzQTwwlJbtNs8d6Y+7u",
-	"Y7Dl4XdXS6Kzj4Xfh4MiqvS40dCRDvABaBPhEgO7mblpRBlkacNxgAXCHAcp1gAA2FvL6AzJ7nbbgJdw",
-	"hz046ka0yaz9jcG73UMw54O3rcvT5VIJS4sA4ZRmmgaYXfo61Xr6b5QOzq3reui9OP220FJxT+1Wk6rV",
-	"59FeJjVL5mRVi5jxD4hYbIQg74swg1PoINVsVX9K7rKaQLgZNPtgzUIdocAXUTUALcGx3/akdkoV++34",
-	"vdbzH6KcADUpHbf5gDG1EQPeLud+2qiydrbPTr2jbpQN5VYQwqNKRJARbStxNLA/bmfduYR/I/66PRCo",
-	"S5sY2S7BcvQFRpw1pBpmpEK4G50Api3CP9zYzSAZ5LOD4WAtJuO5gsBhncuFLUDVL0DGjPmZbcl8+EFM",
-	"vsfGzKcrbND8CeUdfg7nG+iYDQ8PX/ONTZ+3z5ppT3le5HLWLqIWSooQLQRWYz4pBKRDw0VN0Svk7QEP",
-	"i8wmppfG9VLWUoeXkK01mSOYmxeBl2FcRl6NWEK1LWPj9qZrKzkLrMOgq7wowF23wx/lU1ZtIDh8MIsE",
-	"B98eZJoSnHPUAHuGONmh+qxW99XzsEd/1LHrYB/tGMKtpcH45u2oQhKA4x4J5KvUKgGYA7j0Mtz1uvLr",
-	"bm4pXD5cuhFLVnU5E0nD07e1rhAXKKqE1RL0FqOuC14WOQTdA5sbMq28B6yp61hcQqtneJS/tihKZAlh",
-	"ExTUjyk0qMuApBjRTABNDAkS0qIR9NH1gtVqS7U2KohHFV+7vC/zEnm2LEKEOTWacOc5+C5qN1eKCiBu",
-	"gkTfID5rcDPtQX3Fcoao0ZgpbFZhAEFeY7o10P4WfDK/heyaHmh81RtLOVfyikZkP8G48MN7Gp11peAY",
-	"6UEcKX64yLJXboDk1RJF+6uLLLtqDtw92vi+QdDHW7mcmn5EqLkHHYlk1lpwxw7Ex/3+zzAcYevpnViW",
-	"3TDQbgCx+Rjl+zWckAMB7a0cbi4MyAYPDlt/oXxaqmWPxIrdSRVtyOMnf/v72Ztv/uuHZ4/++eLx99cX",
-	"0XfkKqYPvLJgY4thwBVO2d/yZ24sfFMonoWlaL7WDNoDUfsZ1+Lp48YSGGHxrrhZ4EjXbXbWgZwFI9sJ",
-	"w/G1thNw0a2gJpgPhvlxzf7z6t1bZ4ez80H7ZFXWMuUUq/D0sVmWXhMlkbO/5OhjDfy2bieKIcOnXC6a",
-	"4DkIZVhoKf9VZHG8D5TWx70ofO2EiANQO4QtZhuvM7if8nyx11Wpsjq1YENqHQ91z38Vu2P7DEM0Irbf",
-	"/1AvPEh4L1TKCyrzSoQifKqGJIqiQNlO/1QUzZrgo0KdakyfqJpCmKnpFtoTPy3Fbl733CIVtiMB9gAY",
-	"hgJFYDApBaCPejUm6+GiwM52j/NKFKIjWOtlDqJMkmcacy94UTTTkpuJwhBH9eM2b/w5VsA7TrgUihUD",
-	"W376eHho7NSXnTM/+rIPLrbfGdihD2JD1rJ5u0KH9+LbeiFSlYnsfdd9cMEmueSAiYh3meP6VyteLlZF",
-	"PUNKStVMGiZqEePg7OFVALHPk3ra+OlrjaXwLBif3JDEbTsCotemv+fP3n3wMQXilqcVoCMKtuQr0C7N",
-	"XmFfXFs0lvc8XXS+hZK4mYhDdgcIXgh9s4rtkkvAgtRm5UtVy4yi9Wm52wn2jt+nE0C0+wXupcHnnwbV",
-	"T4Pzs9PRky8Hw5QFq+EDsjLctCMxRpexKy3RdluTIUtWtHOQvTVRlLq11LMVTxfxvK1fdgT+QaF1MLCv",
-	"JuOl4YQpJIbhQRzjtGxf9mPYpf3umJlr2C8dv1YdUUNpNUbPbuFIBjvTO6WOTtoVdX/3khTgde0xfiRv",
-	"POroB6kcErCaouKKm0B4xIDtGA1V7j84KqwXJ2itljQA1HltSpm5DFU9qaZ1cW8450TgO3jeVRch0A/A",
-	"fKEugmHmnt0R4QbZPQ6UG0IVB31LcJundcWXK4dAhh1DdDKyrWWuNRnbnGtmI3jJzk5OToD1OXwp8HLw",
-	"ouWVC1HQLTwdPXlgUauYY7oPieGk9pLYlqm2GriO45tY8I3IXqAQ1YI8y+y3Z09OIkVJ3Cvddy48sjNX",
-	"ph1hSq3uGOsbH/F5B+0ZIWLR39l/67Ja9Gk7Lwpzsbgcsd9ZLY9rtyE4n9dy56rIGta+wxVce6kGKmtD",
-	"XeUVet5RbSV9VjHMGpKMgyEZYnRGDAq3J+bvcYbbPKbmdULoPjZP/rfQfbt1x99VzcMaLQ041J201Q9f",
-	"Aqawpb4BZ8hq53fbf+La1drpvv4RT14c+ZCOTuPH7/yPSPYDc7lndQFA0DtqucPGnvr9otKeuEVnbmUN",
-	"v7sR+uE3D9NCaQFl1+kGGJz/+LNTFrarfR6q8DT4UUTpcb3GzqRuRKV5f3Wm1lhvG8GLKOaGpVwauRVK",
-	"8tARaTDW/sEh/dHtlgFCb2ukrjL8wfqTX5Y4ySGyVEaIPBE2v1p1gFmsHCw5FoTAyxLP0oeXV9dQyeLm",
-	"kQX28iXSGnXFcKGPkd7SucrTTsiNolBrW+lDU3iVkPUSS5UUlA9yz4XMhj72NTYo+rGj4O82fF4rc/3N",
-	"s7tUPKWQzxZI+5Lfjo2SIqoxMa7twJIyn8XCgjxkIMpOgAEjqnM/vS3ovyEA/2FBzoqVtQTpzhV/wZDV",
-	"oUUBVKVDbfejJpC/7VHeiLLMs0x0KHJeKMbRuqwPHCRC6TcwCjkM1nnlaLAkJ2JvQnfc41Ulyo6BLMTG",
-	"B4sCQNocwv30MKi0x6U5J2CxRr6ULMQmwfJtBDtLnYBNjLNKLFcFr9DvTFmcMNTm6hHe31cgztrYzbsf",
-	"vc5qEbEVR8coXwhtq4SSoxSMUKUAh+GwEfnfFfhPEI9xOQmJB8OT19LzncZCiOWn2zHebHAP3lkx78DT",
-	"BPzdW55WDJ/wkC+cCjfLjNls3zsDp0Yr6IJos1kJmw65zVNKARuTtonDSFEdTMCFWHeV6ckl7eqI2exF",
-	"1Jdb+CAomJpudExy2xm63SpAbHmsY1FNJtjnvuuI8z62NIut6W3VSaJJc/Sd12CLpUiAszEcD2N1E6iG",
-	"DsNJjinpcqiY1ZII7u5LfiFu8lTEyw/zYqbKvJovuytAh4ijc26E8AA3Sc/52ZOnaGebpOVmVcUtew30",
-	"lHjQOLeJc2QLyFHbxyIE9Da4gaQQmQUypVo7NuE6Hhfejd8bpk51h7JD6bjJBjCJMOCEQ3ICOM/0ESkT",
-	"cQRbvye7d/NVXoiX1gLc3FZI5Dkuc5SyguzzPYfS1pYw6XWQS7DXj0lqEPToj3ak3wQDG7SJDnx+qM80",
-	"ngH+bY7wKca3/y+f0WI47pJKOO7QfA5OyRVujrFQQ/DhD09OTnA8+gDz7vaexhSrzr3rod74Ie11GLZS",
-	"hq0CQ5PfTQmXsOwtKkC2MTh/fHp2coKBFIOn1y9++M9Hf/v72Zvd6i+i14J0c+Kxv+BvqvpiWrdVXzD+",
-	"/8Tv+Qnm4JNp2dDcz4e6UZCSOmu99L8B7DLEOC34i9SUJTDwxNmG89KfBfN+3LoSA7wLUQ2zcmOuubtX",
-	"VbNRlbgWcWGwjfcfb9DZvtEjBRJRuaSwgxrcZWtrYqSVF1bjvnf1MCCuPptCSMqgu1rMZTPkDgAaS6s7",
-	"DmXYiraROHzDaonqekek/lZVlHQuICVr2DoNsUopw4Gto9EzbM+f6+euG//d965D/92V69p/RwVW/BcO",
-	"fi9o3w3siz/NfXYGg0ktzkrM/LiHPdIGKGxl2EBpt1gTNj9lu3nPXj73NkntiEuxuQCW81pKCgnWsRO3",
-	"UMEw+vDoewh9aDH9+xBRfQS9TVoOQgwjMJncs8eJKJScmU08Z9xhJ7E/k9Sf8Lqaj+3XyV/QtpA6Z0Pz",
-	"Ofw+z5K/hMG0wVh89na/Q+SnqJ9tPvp2Gt+j6+PyBdC//+UtNhIDhI9wWts4JOe4+TWlkd71yk8dhk1X",
-	"JfaIENuBG94qau7n9z4IaA3EBpTbB6t6uToNA0zPB6kqS5FWD+aq1GI7LsKFtu6e5d442t2v34/24P21",
-	"fIIgUu3bhcLO80qDJawHsPPeiNwminugIO7cpqtwwtv7NOHpQkiEG3MPWgvVXfZnJ7JFR/UP98o9zXmH",
-	"+8erzgNUg21OlyVZo7IgUxkXimdmoIDme3+uGDeHf9uiQq35784YB+eKIXuECDbChsaC7JrxGc+lhgtZ",
-	"k6AY1/b7XvWuHOEdfDnNWe2+0XQQZtAzmCCUcLxYDExBZF48bhVcjYsm91eGyw532KMg10uZOeycLQRp",
-	"tRLSo1RM3S2lI+EvHtfAG0j3gfv4Wrf7jU1g7sPgQVsVP+XSWpycGBiIGSg2RMGdAiqkGY2pgTFQcWQ8",
-	"kGIu1ZgqMKEHJMDzc+iUDYg18ItLITKIJwAnjTR6ibVw5ubY8Lif8vC6V9v4SkzcVkbIKOIK5bjLMRAe",
-	"d1dHSiqIozfiFvkx8fURe7YJfHRw9CXjGdR0wdhwuyh+m2A1jkIx6cwgtzBHgfeicxXatxPK9dbA5xw+",
-	"v6JO5Ak2epacBaqrDqnFtEMLRReAfWpOK+bGlcKIztIH0UnBJhvEjgbk99FP8if5L2Z6Zf9iiAbP/sXe",
-	"CA4VT//1k/zXgwcP3P/Ms4k18tFwEvYv9vjkhP2LXVjfhItJM4eIHh8xfJuGMgbh3L0KVgMK5eEEuKnK",
-	"wPBLba5EUfh0d/I226btwFyR3Wb7V39/HdTfdWAohj3mhfDj88ke+P4pvR8WiDZ6aDDHdankzLZApDy2",
-	"nMS3ckGH2EXB2Vzo0Azq8Cow28/6TSmd1ewiMTDb31SVE/DEYkeP7HB5UUDll1IVwqUXw5JhoKotrgD+",
-	"YaifBBVY7JOpK/tqy+tTf1JVY4AXxP4eU38U4efWFcEfW7vuOg3fNVzM3hLEKNxzdq14BQX4bXtLUc1V",
-	"NjZDISLABp/QYKBYv2kLi+Qj34d3tG2CF1AXZQzj1Pj6dyEpYr5SrYWnL6NW+icv6EKxMxfmvvSYM8pv",
-	"kVnKgq+CV23GOv2i3e2ERV+/1vSAbcGMdWwmE7axHbqAtxbdDlhQEA16OEbaajO1SZ0XFTPcFzvQFS/E",
-	"mDxpvhP0irmvKSEHiuCracNnhvnTVVhk2mGYYxcQrT9e5hrEsXAik7pYuFrYEETvkr1j2KOSJRYENWlv",
-	"JyVhb+8SGhmHvqyqKuHvegXJCfiabQ2Rj3wjV2opJirbMFFoEYQXmufCd8aFshzR0hJUxV9zbRk1Zsrp",
-	"RoOVUguzLxipm6PZlOoBuObzZV6NCWc1XDz4wbT5qVYVJ0SliWDiNhUi8w3Uq1nJMzG2F1bYhs+p5y4m",
-	"Cw5dwY1sDm4Ywau6FH62RjK2KXNhW0h9X2umRXnj0upstr5aAFOC1zEyReq1EXvJEMpsTTIC+5Xo0RgB",
-	"n0tF4mNB4JR5pjR2dfvK4DS/VQ0ICipMrn2OCd44LRa3Pa3rQA7HzaRcQcxRQxLDpDLbyArg+9CpPaaa",
-	"6qa90zNzrhxGGfhUL6cP3iop7Fd0lJbCjahSagyJJdiEZfJw5nPtq0S070KoF2peOTsLXzGskTxFfgFL",
-	"sSL+cvYYdtJOeKYqw5ThdwhxALRdDK0y6o+HmiprGwABVaHC0RtFx8oMuEFn31n2b0HuzLAM6ZvpgGJE",
-	"tWdQN/RzQ3HMNPLEiw9WzrTikZvXp1qV9RKftgu3FBXPeMVt5OFEOAKEHEkA+h4ZHosFrcwMEcWg4gvh",
-	"Yi8C9g5yeLMTNyQ3Hzv/YRA4VLHUaHbgGsFrg6m6spmQmk8BGq0EbGPPrdVqRWzO9keYF4jQX8MhonDL",
-	"eF+eoPd2V0t+w/OCT5CYsEfiGoaZiRLIICjAiA2jC9+JBKT5Q6uBtbUlUPoiQGNbzLkt2MEjjaRcJwRh",
-	"UUUUUIKWnEABLs+28ADe+FAcgE7NbT/AULeCrzBpFC9htN37+xIgP8LLLWjQo4IQnB7+ATeF+Ttk62bA",
-	"LS4N3f5iAf4jPAXMFcQcgrWygXvtkwePOHXGnQ4LUIIjDfbbLgCaQMzYQ77vw4LGgUG1yYzxC2AevYFO",
-	"MnGJ8/jgaMJ8SXWb3iJZBI9dBZSBDzaow3z1KqAQ8/mtql4RkQRNvwvoxHz9BmjlraouHKWYry9wc19a",
-	"YsGhfNR2WO8czZhPHwTP3iHZmI9XhnT+4SjHfAUZxG888QR9hGAvmXhtach+eK3c6rw2pPTBURLMCqnp",
-	"gycmHI/bPfPxfUBUvlaWysS1Uq+JrIK1pkrN9MAbLjcfPG3hc46+cKH/bkkMZ+/IjHYqIDW3dpbccJqz",
-	"XLbG/AKp7r0nOuzqqkF3+N0HJD2jYt/E63p569O2kSlmXM190glYT1WKRWTSA6qJTKKFHxV6wSPlZJtw",
-	"woPhAGUpc7pEtVblwpxUoF5V7q6A0VH3ipLVd5cxgOiX3SuCATJ+SYIYU8IDvBHlIallfdAMYWctkmGn",
-	"aaer5sQFCz47KA6U5hoxmwsPbQ6xhOa+volEtLq+xmln2AUWaqJuwGpz15SaslHKuiGeqtKWGosGc4QA",
-	"MT1y7ci+RcB2IbB1N/yA35kwjiEoWuOLw+BlxhdCjmlVFzmxuxLLLZB91X+mjKHgG3fzNMDzLPQ4nK7o",
-	"8YBxHu0sRw7zb+um6SiWZDNN0dyEOSVYfJbMTgjBUagZhmliTljfE9w7PODl7argknfAE4L3Q+/zLQHI",
-	"R8lmotLNHFfIOSKvgNxYvwDIpvkU1Rt6FzIrViLNpznhXhDVbgQKMwTGWIKkpOsyDqZu29O9K6qg6j4T",
-	"VUfqYiMySKz6U+VVJVZ7wzawyaFb6HAGsd0yogLB7h8ZbnnXMifRUblaAG0n3O58nc7g4VrmVZN11ZIq",
-	"G4wxyN6VtrYFuYeDMAQ/Qhxxpzb0tD+o/j9sTd3W+Zi1ikl0wsziZRGdbEe93jDLFh6B45R8BThGicXp",
-	"qaWZSIZPdBR9Xk7oQGyTNFUoiP+2H22XQPqgc8B9hK7uH4SXgAptFlWrP6qo7p26edkwQOk+Nfv2jrJF",
-	"P7YIMG2sX+eg7ANOq5Oejr74kCp3JWQejUPzfa4rhZVv2nWuzZnvP1biEZHBxjPVt6Vbl+vVT4Jd8nLR",
-	"f3hveLmIlhkXZX7ALK/w8Wi9crHqLpg5EdVaCMmqNeW09Ykmh4WjloduQ9yY7RJEtxXy8bZ31QFU94CC",
-	"7sG3MO3va72DPcEv4z7qBo4ZaN4qHYsoJnBCSW8ZFQyk5GaMZG3AkaopmP48CAJLJGDb5AFAasPc7LI1",
-	"25qh7RMRPE1/sDWl4EsPTqvK7eT4XUYZnPJz2wd+/OB7wi9euP7w85XtlV4P+sZv3sIIvpAhbF/sEG4i",
-	"GDNtxTmIl+OGzZq712PC5hVoPhAdaV0QEayOIJZjGSABHIBN31YlXSimg0T0nm3chGGAOmyzbq051Rb8",
-	"9lDEnO4WmLWZ7eULlktdCd4DJqGJQR4QuC8db2UXN32/F93HtUMIOeTMUh7uLumYHrFple2TG5Yju9uh",
-	"je+hT6moHKR3WN3ykCW3q2tnu2dJ48jirnfLDGAlgKSKoqlDgBtGipzCnyohuayYBL+wr3U2Yi8Bd2eL",
-	"HA2TinMa8IdXGIHgNqLJeuD6hg4HjcJqxzMfWJt30+euG/ri2vZGn9+EndJ3jgXZRoIh0FeOCX2v4mea",
-	"1OBfVF1KXgx9BIevb2ZLwGm/hs3S1wjw0laVVodc6WZ4z9VqE7vU5ypmmIvj44BnVhNHXZpf1s7ckNVQ",
-	"HYVLZtEijzE45B3wOh71xwzAcT/MvocxAZZRpiAUBnLVNeNMijX9is5hJM/LF9HrXK1lLGg7viRpKbjF",
-	"foUhRWFRO3DwwQEmZwQpD/2213jEkkytZXJuODt0Sw8AJj1MFFton7mKL8x+5BVYGu2zgF/ffnSpbvBR",
-	"7YmR1CLyQmFq1pACDTwQD6xprkO8UQcsjnOD9KI1YOvQWO2fvfOLDPVeudbMpxfYovnzwrfqPlKCUCXK",
-	"ZZyKPvBpxczPvqhkOBv0OSJuSguvqvtaAlyVsX9tn0CyJK8zlLaxteTxXGOsSl4xPVd1kfWI6AdbKtIt",
-	"zdtnCW0NbGjZR/xOIVaxnTQcK6zm79xCzSDAx4x/sgloJFWrDUQOibm5EcEmKXhmaLJZVtRwIpblWcPn",
-	"27PezwEgXwGUtRla9MCWPF105yh+rZl5oAWR040xfEDCoSqi90gheCkxnBGZGSwqTCcISKzBnLEOaiOo",
-	"sl6yWlZ5YUeY8no2r1jzGsb9GAwHNwoNAdRfb7/ravPaNmE+/IOaoR+wKXNGVj1ifnOS0fmkEH2SWdC2",
-	"BysHPcSo+nUuFxGDIzjU1XSqRcxMFNjimhTtuefXmkEjsDFzI1lbmmgsOlRSWwqu61L0tSftybuliAkc",
-	"ipAOCL7I5SJK0h32KX+AIxVKugxOZDPcsV5TZa+JsBQUyUGOT/gyc7aGsxWeG0vsS1MtqTpuj/UL60c1",
-	"B/rMiNa+SpoLlQ0uxYOtfwDhO67KPELhYZl455GZC15WE2GUtibyiqOg9RwiruxzGKDUczg6WngYJx5a",
-	"PY+ZMh7mfqcTFMZuU6KtdtmN50Kodl2Vpywj82690J3HiyLOyYgptys3Q4R2s2EI+AG7iNz0b6vDBXtB",
-	"Dli0u27VXQzRpjyUylefrdP1SzJiFyCIJeITSywMq5H7eSkyCza9X+MMpjq0i2kHvWubYnCtBGt5enJi",
-	"Exc96IWDzoNqAplILSRXL+XFEUdEeXkdlPnuWfH02gLqmkXF+PGxkok5hgEcXnehy24gCBeM3gDUVish",
-	"hbkX/O+IVSaZDbuAO8IW9LkPMeLOmTldxRFXoquKhFjy3GgI49TXgI74qkNTg6/s5NOXqnmp6tk8LE/s",
-	"LVoVLOIRuUo9021gml2Eb8Z0tLfD0evdc+FfKxRNg6TTyWZwPkjzAdX4NwNrA4+eErbonIzmg0ysCrVh",
-	"v6gJO318esaUZGn+4NFgC34lUsaGslj5aoUhjRgcEMc63cphjcUvAQRktsS0CbBtmlPocLggzN2FzUdP",
-	"pp133wq0c+c86Kjj0xzgJWTwTHNbJM68Djk80yCcHyNhJQTPYyyskdSVS7UiS05/F/JBlf7jvmFQDGmy",
-	"EDtmW/Vr1kVkHzAwpgvNSBQZ5i6AcZEin40qpHflPAyOxlgqiP53HjPzzD0HCOCSSLFGr2SLC3QsU5Jn",
-	"CQqYScUXYgzrNeqBHUAhACHSxdOTGIZdAa04QrSVqB3O86OnhM/QGZy3bUrYkxsPqxvJijffH88haevu",
-	"zB0psbQdxdEKNt4PyeBLN8Yy7qzQhhaaIA0g7iIStJn9mJPsSOa0I7QR+3Mus6IZkx+3ZpBVYde6f1Ao",
-	"YXmkzF1PX6SVKq9NPyDlLmJwru+JJUAqXT4lwwU8jAhsWtdHhxc20F9ae9xJHxicHSFVlWfpvqm/y7MU",
-	"G2hjhHSkkrt7TUPqOATDUX6iTxvvYejYP69rqmB9gCSMgtnXml2+t9k0CGsJQjxZmCBB0UgIebVdi/fs",
-	"G8Rii+M67owd7l68d8scPLFGTQUIA+sdDap5NdYuhs9yqDoWxMMqRJcIUSW6QB3jVHuH6djX9+ttMWyh",
-	"CCnEMCVs4spO/keDMwopSehxruZAC3px9gtYvwtI24vpclZ339PMtdkrmt6XUM8/9L1e6Dy0FA6fZwch",
-	"dJ1bnyvk+7RrF9s/COPpqONxWOB7o8YrhTNX5CwhCAYb8wVWElFW45LnmhKbzMe0ELzsiHyOX1PeJk4B",
-	"+wTrVwoE3PQVbfDGjFcuo6jnHrHl5DaHN6LLSSW72jyx28jUMmtiuL3fDWdfgVK+VMIMEKcKNPNBfiCI",
-	"/Sv0DYI84RsYmi9YUvL12H+ZhLEZbRFZVua8WxzpOyPw+zGOzRiPaYsk5TEoEZsx/HgTw9W5lMwaNmOu",
-	"HCenPj777vF3T785++7JvsIkVFFkjG2Nc5nlKSSvbPV9ypaCS+3zC11xFs0+Xr968K2zk7lhnO4vi6JX",
-	"SmoxdpfJXZfQUMV41YMsu6ECDwSZjtU6fCvWF0ZCieM/H1xKeI9ec4gkagG+W5XISiHo+F26q5OA6inj",
-	"wXRyjPUsvMe9BY1LefCEe1RDpjX5uWNrVvnfRMRg4mCuKWAnMY1gSjjAdiTbXGRnIHv/xQksLa0htXHq",
-	"CNCfSXMNECqB7h/72i6nvCrV0tzLtb4D3cWVicP9srwo3k0B3m0/Bf98WPO6uw6FEcQyxdZoNrYR4loQ",
-	"RMuSb3ob0+3h8giOT3ehNx6QISTSUnRkKuFvRvoFVBS0k82EFCVcj0Y3BJrpJ8gfUHgBgGl2pcChvA/R",
-	"Lt69a5YcsGUgmHHEEkIuTGxRWxADl0OWuKBbitJdleom17mS5huj7FmY5iUV+nIuN9w5qqrjYV3gppoI",
-	"QLQjDXGdF1nKyyx09APCDqLu+DfwheSrxLTnypfQY2YwRuoAZRwsCBfvL0GZ21jgHsQDqTw6A+qsUPk0",
-	"kHhtpZXWZCEMqgUi6g/p45Pvng77o4o+OrsjHfawZSFjfcZlu66fSye0MIw263OgK1VA/je1FPBxKrhh",
-	"ER1/I6Ybjm1L3i60Yv4BDA63Djfrd+mo7Xs4+pnPhD22GkozBBSzQYOFzVdja7joF4TyjMsAIHeInwMg",
-	"Xfh8+f7CNgohW1Ve7ChhOAGoVbi3nJO21uDVo8jiaY3YNh6JzlyCd7zxXPGWQ2SKRrGVPYbbi7TKb8Qz",
-	"2vCW9dYcCig7FAcSjuAIr6j8PhWQHrIsn+WVUW9kJkqdQpgVYIhsVnMhySUMQe1JBQhwEOoD8YzNOuGD",
-	"eT0ZBAWaBv/vjxcP/skf/Hry4Lvxg58/nw6fPv7yVTTSMigYs+sexKm68jJdcLH29z0LSwuHq2gddDt1",
-	"zLD6wX6XXNvhZr0DT7crkHrHVuvOE0Wh8fLRbD1XLcdMWPhoVapZyZewdXmlIS5v1BS6zp48Pd47faft",
-	"/cP8IjDqjtskqL7ad9ddEVHAT9mS1jv1azPbtg4KsO+50A8fn7lSn6e+8mO6zB523E8TKFHabQJLaJgJ",
-	"odrh80fdIB2pct7WdvkCcPbnas3I+RLkNrWsz8m8qlYJWmK4dF7jQPKx0TG8WPMNNudjyKne2H0RdlAY",
-	"9s5NNLZnZ7bfll3r4CqvB1z7DVvV/rTxUvBldICdVWUPlOoPviY7g5r88dUHhp+FeV+9lK+AU2yB6B+C",
-	"oe867piPBT86zNB54dHXrlFpsLmGVC1ABlB8Vh7KZVrUGT62KsU0v8WENcof2kofcvGr2gItBIbVpG2h",
-	"JLWqgxkmoEpCQ0mTJSaGgyQAHUVfGKEEaiyHMGMI9CnsXLhVfChS3ccifa2DSaDlZdvA8n8ZL7V1BxNP",
-	"lcl/S2bYWdjV7MMJ5WR57R+oEyV4Dbis3J4LVq0NdbjK+IkR5FVdJSMGON2n5qezYfiCxdVZl3lVGa1C",
-	"MY4nSAYwTQCgZ7YL3I0ewJ3IkSp9DwFNZavvUKj5N2T35gimShquH9sNcVu50q0AE2mhup8HDpUXvOKo",
-	"eVFLobT68ePlCx/D7VjYD9ROTpZIjESF12z1cCWbPIKypswaWz6xKja07JjjYUFHbQaV7e4ezw2OyGNt",
-	"tJk0WYrsOiV/SoJaBSIYuDX9ULYnEpMOijOmq4f/82G9eoj4nSNm4dh8liK46ahDSJOGVPMQl6JroS2L",
-	"rRSW1gxGBLH+mhIknFUCTWUYI0LRr1v2o+OW9LAS8+7sgWQ9Yhce+4eWe2N5KYGUpVziNKNj32P7ouMc",
-	"r/VQKDkDEyXPK5chQcSZe//aVmjGSYM5PN2t7/wuAlhzLzrEl6uAvg4Uyfyx2ecQUGMoEXCUJPqbSdsg",
-	"JI+5tjBlIjtqnNQehItFi9md0FWHdIXQDC5xZ8hO/c9LsiArOqohL0Ab91nj8jSv/AZXVBtFBLe9Bz0d",
-	"KuPr9rt9Bf0GER8l7TeHEJ2jygRG13RkZwAKtTfeGybuMIZ9Rehtl2E+E7Hk8AuqvVMvHeahbzyfSTD8",
-	"masRbM9QQptvVB0PTgTA2VgUiSrqihD5qZeL569dof07G586MR7jS+fz49rxPiGqWs+gSbtFV/j8l+HA",
-	"AgHHS3b7+tRB4f2vdedQjsuHoFnYpRja/e8iuSub1d7OqnSJID0yd7NcL8YeziCWsGan73KjKy+oUzKv",
-	"uRR9LpuGa9GecsOsoJda907mhufJvtiV7gNdownbrAoUFi7zSrQz+IzYCLU5PDfcrk0O/ZVCHLJqK2t8",
-	"iFTX52Vl1s3N22XT5BLAIOEcOa/GXBUZShmQo6cPWSVrwO/aPbdfuF5QU70wd69FwUcfCq3d/excPG/h",
-	"Kv/VpYPT5gWV7fu0XSJo0c6IQXgohLv00EKOaiEOWPCbjuJQ0ET0oo4lSwfoDS7NSoWnoaOTuuSTvMir",
-	"TeiNm+qNTC3W9w2kianpFMMEVbmJxgGiPa9HxiilmUcTyQoxrXZx3wZKisspxurDkINmJj0RZjV600qR",
-	"y8UhuVtyES+7vSR0uTbyn/mewembbKytK4UI6wMJD7sYg4e+syP03x/Ycud1KFUVzUEIyTjXYd42QaVu",
-	"yOCeqXW8oDSpOT3oBWNUO1gcB2cmVQ2BJU2LGpKyKgCDAdIIMjp9/ESRoz/L7XpQsWv56XZMEnAUnXkr",
-	"aBl3NBZ9+Pz9R1YjhiyYJ04MhZ72zl7nWkkdv31ylxdpyy7oSq3cvvxGpbDBh9YhOknLrrYPthniuFJj",
-	"cHN1MjREDQZUFCxnyi16hZq20VHyaeP+X+kGDlH4K5Hh0C6XuVusGAXk2ipdY40qFiylCWIUTkoU0+Mz",
-	"dBoNInvref/ruSqr+PXvjmhwAxBCcMHTRaNytfkRmNG0LgowQQqZBgIMrCXKDVQQ4wDa6oF7NGRJlYtJ",
-	"KfhClOZTJqDuQGb+zrUqjJAA39ONaP5OC6XxW2I+FPcoKqhOtIsQ4uBMG5mOISZja6AfRErQVg7AgYNE",
-	"wsxLwy3ohn5n2085wtnKWjRGPgdLHZLsqFSFYH9ljTULcAtvVEURFyQW44EZskntsLukctU07UIBYhtV",
-	"XTrKHVGv4sv4cYWg97tDwff53wnnxZW1gDPYpZt8tP74WBZFR7gPMGsw18ehWnbF7hii2Bt7KVDD+ug8",
-	"gE5yOOi1jjs7vl6QIwGji8hwzTX7h40/akX/dIkIXuvdWlByHLq6jlpUI+bhEbk1U452xkH1miA+7UbT",
-	"NbmjE1O9xhuTAfkvqiRRelcyERxj1IHofvMH2BUwM9rBvoTS4IbaTz/+0S7wZDf+2PK9y7P0VS4pN6tl",
-	"cC3UusN4AXuPuc+QgDRWeZZiIYYtR+PJ42/3msg/1aLswA6Anxg+2vbnQZhqBlXWsry0aBPgx15rZHhe",
-	"/vvfqcrEX/kk/ak+OTl7CvfXX283v7ZCzs/Ovv12n8F7ioAxOOquZaVE0s7c2XzK3q2EvHzBCH0SFUss",
-	"3ygiuULxUL0QCM2th3UkYG3RSV1V7aolfxObtFB80Q9soGuOV2bzD6EcIdNyY/EbKxp4TrX/RuwdhjC7",
-	"HbSobtxll+GMlnzDjMzSBbtQl0WH8YRWyJYb7KiesZXdURptGaYVXQqqP9gKOzabWeQ+6HiaF2JsOevg",
-	"oajShwVPxTqXM/fHyLx0/mhAT9sYZDBgD4aDhdgQ4ssIcg/Hvn6wvTwGtqn/c4rVsk8NB00VjJnYVBDd",
-	"bIa2HTzmh76L6ZkhomdQyJu8VBLK6MIlMC34DOM3jFQ1nQqQ8h1G+jbXayxO/NpJ/JIkdPOE3mKoYggW",
-	"6VwKV5bUj+uGlzkAz/W+rcIt6OaD6ONegTPRqxm1BMEIOX08qTiXc1HGAa6trGhEOgo4ACAhqgMCHfu8",
-	"AwRApIKhzl9uyx1AzEFesV9ULqN3Tn8pcIEJS/3RhYjuYp5PL0SscWbnThim8hHWfzy0sOfI1kgBw3oT",
-	"VDzd+7XXcyNIN8vggmxPFXBtKV7ZLK4UEVG69rvhVdmD+yw2vkSSk2ZgTRrU1ST/oT9+u7jNR0nYhq28",
-	"vrtX/acxdqcrfa1pDZRE3z/iFU4rKwVh2m/jgFFF975ZTF5a3YcUQmMdtma8a8l0zKWBHLF7wxvQVqq0",
-	"BV49dWpMfp5szBL5mBJfLcnBtLe17F0L8RwH1rEWwwNFXHdF3R1/xS3ic9jlGBJLWkBG+dZa/lNJ0l5t",
-	"2F0YrPKrkmK0KriskiGudaJFlcAtDykFvDBMdQYH3OU0YTHxnTaLtmP2jvaxrFSrsYZrPXY06tJwmKmN",
-	"qlkVKLTmNGNbZbPBhUIANCxsOLSRSRCYsxAba9kBw1bLNXo4585KKDsawa8wIhciYjiOrIcN0DvtLhos",
-	"umtmQrbZ40IcVfSyR/Lya+VjtFz96MpcafuKSNvTSimKMyXAe+Kqqh9vFFkIsRqL21T4GIKWW2qRr4Jl",
-	"9a4iqy5SRVjDIAJtMZezQpB5z/RBRYPUWtqGQG5WGgnlqDmAUyXO/fz+55KOJIKxU/aWoFr6pgn0f0KY",
-	"EpVHnvK8aBh09dfombQHGGvRO8fpb36M45gWRG0+eRJLb7TirQJuH3VGGNkKStyXR5XiE9VBUAEtTVCs",
-	"LXnYq4hS2fRGVvzWO9tD2Qg4C7tgS64X/rCgod6cOCeyL/ltOJzGVhwIVgA18mIZxX8TGzokU2XUm47x",
-	"YjDt70A0X/ZfgxEgnrB65W7sTBkv+mfLjvsDCBGUYbvokYMLIkgQhbsiKzdG/WgZy0sBEkwLfvTwALYj",
-	"xMstiNp9Ytt7ni5iIu4hgDnxYqsfggqroa1c1xDIMzrQoYr2/0j5rE+1kGm4zwhVYqaFoFtWlwEbBxTZ",
-	"qFqOxG5PEbbTROAK8bxVR1W9OIJ0qNjjdUpw0n7EhCyNtNrh7Mp/jSz3ewJnMb823NiHl7Z1FZT0iqfi",
-	"gRYrjlADlO8/ZFVZSwxBqRQ7PTl7vNVd26sVuonff3z2+vLq+/12MQKarS3EEtS0wUJY8GY3QR9tr6Zz",
-	"sauyXlesBe6kZilfVXVp+Ej0PgN+A2iiiOFueAwvs57hFweX8XvPdXVdglft6MWhdo5QdIhar6DBKOBk",
-	"LvOqM7SvErcVCvv/efXuLcNmSCR9X6pKTeqpKy5teI4Axv2snTMUQOBWsfocpq+X15ys4oaVfKoVxFlV",
-	"CkJ0Qbm6nD54w6t0nhwjmPyilRwvORZpj1i0aVJQLcbw1MyPSVdcZrzMcDGojZ3F1gAMq+PCBGc25awh",
-	"M3Wd29QPePswX3YnSm/ZK+YWdFRgSbDVB/rRe8WXfqgL8a7MZ7kMudZuHhEQsYXzhGL9vENZIYOHfQDn",
-	"Vuu7T23NS2kT9ptdvc4XwigOua74IkxcoVAEI72uVZnp3yDeJQ4HQFgLwdluUX0QQ9ukUx9TG67uXr7y",
-	"Oo8Beh56D4SM6p4Y3tVKpL8302Oobi4x+umUvXnGJmKqSnAYqazJMfz+72ZLL4AVad/9bp6E5nSjmDpb",
-	"sjVoIST2cXp23HvnkLVm+Y2QkNAOyXDiU80LXyiS9LgVr+ajJnjGnwN4hZ+Dv0fnD37+fDI8Pfvmy1/+",
-	"91e7RJ8DmUgcoyQgjz14Gls0u91H3BjB5ayG1D4omunYkY1uNbSALlPY7J7IMtirIYPBkD68dy2YwYUK",
-	"zLZYBfQV1FgEBCc5zcsluSutQRzAmADjA2LGNdNK2VzEja1X0/De2Liggzjue7CYPZ+LdBE7whWPY+Js",
-	"aKwiXRDsHqJhi8ya8l0ZrNFhxSXqKqXyiTvJzA/7Hb2B8K+/iLgLklJvqzIX2TlLMPBgCDYqiLNInJaw",
-	"EBukGIwjUCX7+OH1qK90b4fgZzK0yxjlo9vziFX//QU0eKoMSBbNqDHT3ITkGU9q6SpnNd90sa+YwDpi",
-	"yZTnBRUD3NgqUmWpzE+5TJWR93V+Y5vB13wzkFG+DpRBF7yyVuXCF7C1fo2goluzSiBSEOQF4oyhYJ2b",
-	"hVEkYKAQku6H1fPkBmv93nYUfPfB9xl8+7HRffDDKzuS4LvLxqDc9r4Gc/0heDAFvRFNfe8wgptekOd3",
-	"GsG77d9HXVSFm9+2hH4vJtS7KyKtQ0oj7T6JuFUX4JrP4tFvursOW+D3g1ATGYb62giWw/jz/RnPsIU+",
-	"vk9cCguH5X13AYGSLXYCUFejtFB1NnLQ8hBtos8fPkQaG9F7oxSquzfemaoSKhQOzgfgznv4Jxj3NpbG",
-	"WFgE2DvaujGWCCvNqSlLoD0o9JTggxMxdpcBZXUbuQorP0yEjTsfkql8xC4kE3DVoYMbRERMPpMKutpE",
-	"jOBnRxnB/zv4Ff+v9+H9wSztD3T6/O4+HQQ7IStyXtqV1H+QI4cYYzzTFVOQ4rcgr6v5WJVRLL73SmN+",
-	"I+2CeVbIioJ0GbzVtvaHDgik623vemAh7xE2FggOEFxpGAES80Sk3Np0bIBYiRWJHTYNiHb3EC22DbQN",
-	"OViwfKuZ/nRYobpVqSYFEUlEH0CPZTBx0KSMyAq6vQsTlCyQQQHPf0L4gf2v8UroCmTIbkAo88jYBqfp",
-	"erVSZRUO74iFjRuwbE4A0m2wXD/vJv3jnRHBMTrCBAWtXAtdfRCacrOPHxVqwpEdVIt9+WpeG0Y9BkLe",
-	"XERXj9ogauFoKjphhP/omq2rR7lrkkZrqUtCnKvS+a78Zd7A8wDUYEnRaSG8EPjYeszO9rd3ahH6IrVv",
-	"Fx4DvhqYVhJYkKSDIx5GGo2V70eyTlfdMd+YivHvtC1/N+IiGXBbIaMWOC4iCDmwOeu8doCd0UrUqgng",
-	"etIbHsaXde4zCvOWNJeafSdeHM0hUroBkXZ+nON6CxjLFh8h1EF4rAmN8/Tbx4+ePH6ytwKKB2DyOSlP",
-	"nzx59GRvDk13iSqLlL29hYTXX2srHuStJ6wu4eJO9pvOuvGf/m7LlB/D2K9AIQiwNjtd4Ed7pT+gmJAX",
-	"uTsoRww8aG1zxEXZaKb72ugw8XpcQuRnYZBQXmH4i8g6SveF+bD7S6HzqjIK9YEl8XuZZRsD2bdIB1bO",
-	"+17pCvRrI7E1c6aySWj8OH/y+NFZM3nsEaE/9UZO24bBD+fQSAOMeKD9AyGKRjRJmvQvKosfAqVG0udj",
-	"ZariID7+xg4RfCAzAPL9qYTmvAmHErA781Ss5HhRQAON4Hq1li1/yK7j9j15Ebb87VQmbUeCh5oGadkB",
-	"XADOMQnxdnwiSFBNqK7UXi7pq7XR2tq16CKFyGGPQ8QeeGMHWK4RqFnCufHVtcI4FXeszXUXbft4nNGt",
-	"Qpk4WsLHjS9WmFMdJS1zmyMEsr3SERCfAI/VjSjngkNhdxdVgmm8WPXOFfAH3Mxcsyy/yY00wpcA50gR",
-	"za0zxFc87cgj5hXYkhrt2sv5BOwCmN+NPuqpt4y5fDOO7vOekYOzUtWrWFwGL2eGKQDQ5wFHzQz7P0yb",
-	"sRNHs7rf3mIdxaGhtlYXC/eoGQjgd4lncztJXbr19HONEyaiL74Q5kjF4ob9D11slh5xKEmj/aO1re4a",
-	"UlDk4ABQBXs21lwTDNohsArHc687AVbHANXavI1Ong8kzW2YBoCzYF6yZInhI8nvxQkPxSTt1GlCrLQ2",
-	"gx/2jc7thwjr2TUMBacAsbI9qPEeJO4mdcci/6gYaeTqq0utXMi2eQ5zxa10RZD5BddVRxL5XQtbdYv+",
-	"qujC7eIyKEbNVOnKZWB9OXOTJTe5WIsyYaXgmUZbVgWVpDCDiXwseBXSxml4MSiFBkqi/QzQySwxG8Qr",
-	"RWXRMsUmqprjTcULrag/2+KQLfJ0oYdswiUEa/OUrl8AAqIew/pjmGPEJaDCNeqXKYpR4JK5+ruYu5aX",
-	"jcJm2Bv0Ar1DJ670W67DAiNw07spDgns1nrbhuR74/BdC06X8HnMASZkHhi7uaNzDPZH3G5cN9gwt2h+",
-	"P8IYCtyzwTAw0QwHNHCUMOw6DYYDuxHmhJm2e0ZSGLL6h+3HfHgf9GU+P3P9wa+NPs0373y/5uMF9k0E",
-	"25Us2r9caOt8dNbU/FAXHY6cQ/B9TSsXqYX2bfOLVNXm5PZq5bl9Fpx2PBtTMa24U2lnOTlAIeIFRUPt",
-	"6/gFPfrF0BGfFF3RHGAs0F3hdlDNHB8ZMinWXlJjr3PwO1NNwWX/CpV1IV6ChSKytH94kHtnFDi5UrrN",
-	"KobH+ACqtSoXUIADsRIhyzFuUCmjEGpv0IbLcrmqK81W4OdOlcx6mlLuElGO7/Sqp2l4nLjB0oN4Ob76",
-	"8O4NSwteH+pH05+KOGoE/KXHXI9/aZYkDKi3lrS05rFWUfHgse4gdJD9Cp4KqxgojE8gjhGi2/JKAIQI",
-	"FvVkm1wU2e8Wmo6OUnv+/Zlu8ozYggwd9wui1+1WB8yMKLGLqRI77JA8AuqHM4o1IdQaoyUwcpqwoqgW",
-	"h5Kge08R2o9utsTBmeQlwT1RlSKxXBW2AGkrlEhlEXX6FarHuVwAgW5WgmqJnUPxImyNdpcvhGarUqQi",
-	"g0Q9dWODHnO5+FqzxHSRdOA6lyKtxlmuV+bARnIM6yDZuaylq2EtHPS/lRzi+TA7tZYgDAULY0MZoP+8",
-	"evd2tF8BuWOwyVa9/HOWPMcK9g+uNyuRDM1nV9zlwQtecfMdCeAPXkKRpweXtsjTkCXkYHnwCvjag0tb",
-	"8Z3KQ32g2k8PoGxVuBGeRKO1gJIT0/qp+c9ZwgiIxJ31rUges4R/V1fevbTqgLQPXUqN/swBNr2Bg8n8",
-	"wfXYGlx7DIDei6NY5nKxG/jLPBHPb+zQ13z4f2saUklBIjewB0ddOhRLYUSAVIeUPBgOCjWDKATZN4DX",
-	"c5YrbM1/8SFo13/7Gnrwn99CX/Fq++2iBsHSE4aBwy/kkiEt9XBtdeV1NsS9bZsG/JJRPqXHzbG4Zrbq",
-	"i+Gja66p4HJGaArULIT5SbqcqCp0UFMKhY0AVzAqBY+9672HldC+5LxCER6n1nRRrkUpEGI+GzZYnCpZ",
-	"oWaz/ijvLVE5xvp4ZivT+lsalg8D0tfWgpPSyqMaBpD97lHCUW3h9h+eEN8VzXCJ4luj8pCXJMj91hMj",
-	"vCuKgPoIikRlMYmsVy651vt6ALFHZI4b9Gi2FNO4VfZNA+YdiMemCYQxaiWeCKlYqdTS4hrm5UFjUOt+",
-	"2MsdsRRDn8ngEhagTT+92FkZtg9dF+N44TW7bVoH9M6wWsjLN3//L2JhLiWqSVq5r0mXy62L5kkjLiGM",
-	"R3gUWzyvsh2FwuD80hEQvFXdS6t95xatn68YEvLJYYzd2866NsKGU21jhFGHu4YIi/RcIcJWqop6Kbtv",
-	"glwaVl3yFFgYCMeno646BjtheP22O/3TDA6AGS3329X+0lv+dy9nSq53er5rDe8jrRUMOUdESHhi6RR1",
-	"EZCzLSUYIRpxI1EAZJeVthpMJlZCZlaG98tuobFAJd6WT4N7ZHAOSYqjDzwsFRvo4XEFy9sQyEm/DYcD",
-	"hWp49sBcc6GYxlc5QQseIJO9KtXy4v0liVrm0ytogMYaFKCNiRhxORWlSHwiAH4DHS2bxKXeKmqadxD4",
-	"JAhhLoMWskdkEo2Qmu4iHZv/HOTHOBvij59JGB9kk6A7rB7y2VXlnqvq4VefESYlz774J73A/OVnV/rd",
-	"bB1YKMggMrh6+frl82tm3x9a2/nIKK/s4gqUWLzjfxpoIbUq9cM//TRgP3z/8sPL5tM/1ScnjwQ7O4ko",
-	"gfdqGd0ttl05YcuatXbIRRpyVhpSni3qnRul0IhvyYi53GkOHpkh4L3e5hoC60HEa6FYkU8CitvB7zNh",
-	"zrdRvDrq6PzWNtndan3ZhZXbEea3AsCbs2/tqg1Zls/yysP3BXdOMn4wOscqy0u+YRMB5lzyddpcc8Kt",
-	"vLeU8wPsfW2T6EJo0HI1y6UWZQVhsoQKbuNxAH8Bc/qtKeR3IJKoHbLFtKD+FeYeWF7usGTtePEcwIQS",
-	"91gCRwFkPnO/D83sK3Mw1JTJuih6hASbRd+Tk28vXPPvdbQsYAKnNgGCqLxZD1LPSCQI+Lqty518UhrL",
-	"eiAnM3/bMFUy8LjC2X/mNPu/UIqxkXBR58Wr1V/GLIFvEpbOldJmYW3YjWckX2syUvtgXe4HVm1btUtK",
-	"35+LdAFxkWySS15ufHgAgTSYPZuLW56JNF/yAiZMz4zn4jZpBIN99vKtXYTB+WBVL1engXv8fPD5p4Fh",
-	"1z8NztnZ6ejJF3KVQwQhXSqW0Z+6k2Qvip7Xw/YNcDf+dQeJPX7w+xBqQJU+VSJYXlTufvwMyzc4h8X7",
-	"eWuie8Ji22q5A4neYQckpbLZoANLkApd6zaG32KWNe+5gxxnfjXvBWenwYcOwkva8seuu+Xw6zLHYOxD",
-	"pamfhwMXafzkvuj9niWeO52eoNAbpSSchUkSpye7Szl/CdYlaOO02cbeJnIZy9r9UEvtDWTOXZGqMguj",
-	"HAijxIgo+dI81z/oq0sCgIrhXSUjMhT/eMVWosxVNmTilnAZQICRQmSoTaStcKwdYzmE+RgivqxiHuDX",
-	"5uKxoS3NtGzAC4dwMYlQhI/Z3/Jn5mKh88o03wBArjlB8DiJYBHz7b+ZqQXXzkzzoLNkdcfIYbL89J7Z",
-	"4R15Wmg7wlVzJj/XerAGOwlnbz5jC4+7yA6PiW1SabSI0d0tyNsQkROxURYR/ICoYxdPGfPQVGb4huds",
-	"85uSS2YEOMMFDMMhaLC8YpDIK4KR2IvWMQ1BPOOA3LldWZtXgL8QCcWHoj2H1cboqrXwTlrvFIR+VGIF",
-	"ErER99naGv4w7lwqyGBu0Ml2hIh5E9OV0ey1XbVu11mgY0AzdMPuWJ0bUT43yzLN02hefbwk+PugEnjq",
-	"X0frlvJZ6davI4L6EuHzlUWGUhMKzYMgA54uxShTS55LnXRUepEzUa7KPIaMe/X9xYOzJ0+N8hMdZVMh",
-	"iJd60boWca5sQZ6bmfLLT1V1rnXBxK3Ru3k8V54vu2J2Xry9IpxMcyldvg8w2z0IfTgHqz5P1YGYY1Lc",
-	"VuNSSLHmxY5gcYt4D5G0AIOgW5vnqrvYFbG7jao7q2UhtG7tpiu8Q9jE7t3eIsmuMrljKG3S/+41ryB3",
-	"6v+OFsV0rPOZ7ArTC3DQPH08f/vXKB5Pr/w5R3IhwhmRqKWqxmTCxWiOuHl0tozNO3jD0eHd29zm7j6D",
-	"K1HVq7sUh2kki4Fdo5kMBjhI0fAhFN3HK671WpV7Ko9P6ryoHuSNKG/EMrIWGWs4tO3FjVVCZuC/7r/K",
-	"L+mNvYvrS4ttTS3sN7r6FOCyI4bj878hKnJnwOgOYDEqexeUT+pfEAiTd+PRs/2QiqEQv2WVNmjogHhN",
-	"QtTaezJzubCAY8diHG8N6oCAzioIUAxDN8nCaANHjPqFkSte5wU8QyPxQqROwdPF7w9FHAZ3uqUPIjkt",
-	"7nA39pvZiFdmxlFAX056ye6ov9jJA//i5wMop6twnJ9+9OaDjJT4bzaQcxdvXvINS5U0omCTMJyl+qvP",
-	"pp0vSZxbVp1otBBVSqKgdRtoi/nU9NCWAoofpqJvubjo/rvH3KoES9C19ffhjL9C5+adL9aQFRyH97do",
-	"F4cB//Ho7cWbl6Okyzc+tNlNiemBnA5B2/GQUhj1th+YHLZgrQx5IVonL99evfxwzS7fXr9j1qfL/owJ",
-	"S0MwUv6F/ePi9ceXV+zPgXd4yIgI/zKgwqWDldLVrBT6/OFDX8zz7Bus5gm4Aw9zFd7I9oVPRcTIv+cw",
-	"x52JF5rUK8Nk7s8BeMcLpOMyiGNRu072eL0sZZt/dwFPdRvUEEVqPw5U18GwaNdtFVkU2WEHFHn8IZUN",
-	"qrwq+gBu0JUETw/t0HbNR98Hw7H1Cu7KdCqxikF+mJMYsz3pejZDTNdpfhvV3/G0NkvtBMAoPogqEq0y",
-	"56uVkJqBuJFrsOgAH1rPN3eG0265Z4XMdMKWgod5KzY/W1dq1ex+C6ZZo4yuIY1E11bli8QNkazZLWoy",
-	"RPevnGc+E2neBSmjK1o3OxrA/vT5jmMr45QCZNcBOVDCsgsUkj8clKqu4BvATxg4QCnXCEGkYOnuGi/Z",
-	"Ir9pVvHuchDASEMg8F2hcE2UoqNCJ6miyr5jg9UOMsqnuJ8E+4Mz51vFl3jFlkpX7Cm6Pvokyh+c4+4T",
-	"Mvpiev3x+e+OYjsS4REDoCV8wKgG548fnZ0ADmqW68WYvvz26WP8ksIZEGGGPKGmC3AnjNV0ChCtp8PB",
-	"jK80rGjBgx+gHfAkjoFuB49OsoH7PHaex7Mn3yH0sfkFV3lw+h/PBv4LO7LTk28effP49Nuzx+7AaNcP",
-	"yVPWRoJJpoPzwdnJ2dMHp2cPzp5en3xz/uS78yff/XN3fXMFXpPw1SfXJ9+en5ycn5z8E1acIwbJmddG",
-	"KTxSIwDsAP0O0XQpmssuQsLE7mHTF+hb6Zv7EOxpvDfUMMxztmcAWsIict5P4yFsLiFrkU0E42wq1pRK",
-	"qpkq2uBfuSu/c26DkQRfWoAoH2Nj+vpas7MTVhCAC8KfGMZvFaw/ayFYMhPVuDZbnvylWTcg1yxTa2m+",
-	"K2uJOTiQm1OKQvDeSQv3YwFq4WXRtDGThPnCJsdYityx7AwY2ddzf1W7edTbHZ60OrPOlL7AQXyl4+Xc",
-	"1bQSMmzZKN8AtbPMAT/Vnn6ghFJA3Vnv4yOfHmd4UtmcZ6F3bznsyp7qOfAGm7vnRXHsMo5e3WSd232j",
-	"1CbVQb5Uz3g7Og2Z8H31GeCy9Hi82zxKfH5LEI+dw+he9HLo7EiXhKa/1p53RmUfe6n8RuPcCytALd8F",
-	"WMBed9t1T1cF3zQwZyEUu4Fk3yuvy7TT7bOATGFb09ZwAjOiYFJ3YLqhXOfsyd1pMXZT7DKxi6DZfpkU",
-	"jLJhW2pV0Myaa8fKbJC1D1sQS6pSHMnHOChVFuVBn5jhP7/CtvCLjzaoD5I1dBW1jiZGG1z58kO4UBAS",
-	"TTA8ltxQIBqxhGqMJOdNyoOnbQUgqBJKiatsIyqoWMRveF5QxSJzD7vjFnYClnYofm4eoaRjXgorjIQL",
-	"6GU0Mz+Yh6+BArqr6/Kgpf0QtIvfXLnW8fN714dd66CnnV6J96WaANa8jcK0ZmJPRwE8PSINB9AT5lYk",
-	"ttX2SpBLw8hcR8RvkonHiij+Ogsume17bOuSCREmgPKC+2I4sM80hJPmrey5FokZ3ZrRvdi1Ucc6xsgU",
-	"ALXFrEpJwwiQeHEUJ4yQk5VmW6gKrQhy3qESjc6e/NMCYfqYcqfjfRPGl4vNf57884fT9eUvavPm6vHp",
-	"9O9//WsQY26VaELHRsHi9FEk+PwhxFl/Gf5+OIF/oP2jv4DfJVm+g+/NkTe8UVN2ibkQTXtUF1z3ztH+",
-	"o1EMqbhJfASJ/ZlIndK7FLjgclkLBgEkaIW0wCfs5S2WxiCcFNAY8uoosMc/BGvx39IO5VjrvRikthdq",
-	"O1GrzcuGTNzytCo2rtgl5Po7eIgRu1b2Eyl6K64RlgH09JKvA2yPJIZNDQA047iPqD/ZpB64Zpzxisdi",
-	"ZXuDH/fv1hYTFoCNM84JGyfaO12+rczuhFdJlIM44n189t3j755+c/bd3vIDNpEJ2xrnFo5nezinbbE4",
-	"yJP6eP3qwbdQErgBNnC6s/f+S1YSKNC44xQcULJqH3LMpSS8CQWBKbzA0EWjTSzEBixrpVgJ3j9U+6MW",
-	"JZ2gzTGBI7vPaMQLFzfdvCKzHEyLJVynpBgod3Oh7In10KbIvVfmOudVI4PXGX0Kni68FgQpfBtfwGQ7",
-	"TnlHwPhd1mZ4J0HwfjFiG3GrdD7iKeoUP9slP3RuT4JvdF21Q4RebXbdS68HZbZzPGbW83w2F7qyYiww",
-	"AHTKDRlnq7qcgQ8w40tDJXChU7Ng+jvpPRRdL8VhK4PizaoU1rbglinXYdZCkB6AhAsjM897GYbs3kp6",
-	"sre2i2tP8Gu81rzui5hMYOLE2oVDn37Ni0KUnYZRbNfhUvlDSKXM3FnzcLOlgDxlCujD9nsuL46fPNot",
-	"plcRkJTetnFZAHIzp8aUh+GcccScTXi6qFcj9pKXRQ4I5shUzBLAqknFCiVnosTi2PtDpGzVFj/8LaLt",
-	"FmDeK4rv36+8UKxmWYUVh8zF3F9x4TezeD7GVv4FXOc9eeKS3/ZsdYni6N4nY7lPOCJsA/vE+exYW3Pu",
-	"91ZFbunItuYqNkZsAutqhgj3oReUoutPT05Otv10LvS+bfXEdqmcZ3CCgHtyVqi1o864KLVDavqye02y",
-	"dsYyUuvg/LvvvtuagftxV220puvkLhUMbDfd2+kTnRq57HgGxlCN81vwANtw8h+jhgrngIXDcHY6euKo",
-	"/fRbIuazs9ETotazU0j8xezUrqbM5b8y8zhppJQRhVEmaeNl5wjeWu/GjKI4yFDKh4AIojxgx1FVJcmo",
-	"MU1JldZrjLcBVXEFnZzw0KjS9Ii9M4Sb4FIntk6Jpmw8n8EdgRB1wf7bU7OzCcvsYVtDpu6ShRgy2ViI",
-	"OrrzIvfNlCVuI+Hi1aJCMQcTjJED05ggTQ9y68PSLGiJ59mIvTfqY16B8gjEkJj7cSYqa0OtDkhXjudJ",
-	"b10OsE53uCIcKUcxoINJhnskFdmNrGw+tXDEfUTqDnKEPYDfElpLIj5yEwhbalvnclb4eAdfnmlbwt9F",
-	"K4DnSkwmVsStO1X02pIFpYWC6yCgj1WwL5j7aSjKyFqErR+DcNmffS4iyee995m8A3FXn1aWxs1pdhue",
-	"ArIV+lYYGUHvrcgEErad+bDBBx3X8PQZbsiOO2M7YrorHikWYdSII2qEBm2x7c54im248ko5R9b1HFV2",
-	"s6Z4fOH6T75KbG4hGKgaP1VCclk9TA6oUQ13mf0YS8V20QLbmd9lU7ine9oplCyz3kqXwXB6Ngd44eTR",
-	"SZaAEJ6cJLZuPXr3t7CGv8niWbBhUMH2ulr+Gxkg4xN1I0hJyn8NsYCenJy8eZaMYFStqIOtcZ3+x7P4",
-	"wP4/9t61u40bWRf+K1ja5yzP5NA0JcuO4/kkXzLjvR3bIymTs07GrxpkgyRGTYABmqKZLP/3d6GqcGmy",
-	"m2xKom7xfJhYZLNxKxQKdXmedYBXzw+X8a46LDujTP/Hl4O4SpLaH3/+Y7/z/PDr/6qPs18tDM7KsdGz",
-	"kRM0fNWTrBqbX50jwJluUc3ut8imJHgMg7kP3bAGZfCinCT9qKuMXJcQHehC6/3h2Ld6KcPvPCAWNsPw",
-	"Ol+mGW6A/zXm7rJZYdCdGtGUxK30WaEHFXLQFFStKet6e9qlmZ0CO239CFNiGpYLRckeySAoGs4oO9kG",
-	"OCFQ16ilOJTAODtnxGvpxFfrM/2KdWJNf4EVmxgFiKtWq+NTubxy9DUVrjU+txpA8+tidz0FzV6TIIEZ",
-	"i+iC4cGUmI91EarYuywjL1iERPNuMbLjye+plWBmppQP2i9dZ8GdApYBXV8wpXHv33vP8sP9w94B7w8O",
-	"+wf8++f9H77f/yH/Yf/fe3udPWor5KaeuctTSALGj/SsTD6LzK/uVDrodfZyo8M1yuv0+J7ks/giN8X/",
-	"oX3d81Ej98f+s+RPn3X2/Nmzp89D0r2lp2ypDR8l+cGHL559/xwK0VPxegrXe3cgVXr+LGYdh9f6D/DF",
-	"7uoXM5GrjR3sH35/+OLp88MX9HW1TTi5wUzce/lrxOfkAzDqfEUCATjt9Zx9NNAgVbH2eeazAR70uszH",
-	"Qp0NZ4W7aP+ulZse+M/LOpC5IOKrfkYbDkc0JgBNGx2mNuQKQbScat0hOGwD6ElNgftuisK/Vvbc2osN",
-	"qJWffTBhRYLb5GI2pHuGBbvCO/wmacoarUrBdSarLh8flxqC3571IMM6Mh5XL8whz8zZ0l7BF3xwbim8",
-	"F8QQCNxgDlI+GmD5C5nzQ1YaPhwu3XY3A6U08ktVNUsdQCrqmTaSdwKPfk000RbSmuzrNr/7ZSzUj+7p",
-	"r37/r81v95N8LsQUPvg9BFdgkhPollZVict7a2mb1Mnd8mRXd0XdHuh4BYdrkM5RJ+o2P91RTURhJaXU",
-	"bINcRzobWTOXT2dLpWctFInTnNxivMapz5CR36EQlawAkmDhh66xoZK8TrJH/THaLnXzn9CRT8J8wF+H",
-	"v1/718RhkWdiOUUPxuIkcFn94OavjmTJdFtnmyyZIlVDYtloWDkxN54Zr72h7rdUJc0iWDnfb7qorD9V",
-	"TugbpHf3LXJwiA0LqcR1tB7Po/rkKDyrPasMgXpBmrIo+KJSVhJcDgfkRkiY+Z8fNrk71h9LlUtPev3E",
-	"6/plh17vz3jq9snTA4xGDbgVtUDe2eOsg/w/cKnwESx48nLODv7498+/orvj8ec/DjpP9+u9HSvnVAOl",
-	"S2QspDhwUWBuN4pLh3kfJXGjMs76M+NO2BXXUWe/1+u1WszLHJHXftyd+kMNjA+QkQHB3vvT7ZHFJ3wu",
-	"pGBQ8gxqMsLaKa3E0qgPnj2rOxfXOXfoUKhx7qTnfl3SE9lIHUpOjBRUcbtF3vwK5ClcuP3VeVaC5WQE",
-	"+FR9fQEYZEOOcIaK8UpNYJe55v3tukOF8rIQ/jksGPSVgoEAH73n2HoHXSTQb49Wm0RsKtBLNZWeZ3Vc",
-	"HK9guO5WXxTo15vywTlgw7sGEvluaRQnt8H2bZX6Ei0tnSVt6lD9HbRxjzshTXqS0DjRb6Ea1FnfkNjY",
-	"nuoqvfE2t365Ka9enZspqS4zyfEGvpp9QNuD4KjQ6BhDkA0uvK1b8Nf61RaWiKg7KOOR/mwgGC/cRhmN",
-	"kWka99IYSk4GerrYsg9NF0TMRMdtllUM6czrxGXO7JKft633TW2VVilOay+zAM7hSQ71nJucZYlNgtQL",
-	"E8HtzDibo1I9zUe6y1amnTSOJrCnNl1cNj+2zeSo3n+Su8/yvSdIz/K8rCxqdRMu7ZpOVJGpCosqI9kJ",
-	"zdeMcJI23jQ4c+cymn6gUpCiYykGRUlnbhdZyITTShDjA8vcMUsnWLiLlIgjxbIJvPksWACZNzbhcEbI",
-	"kgrlJd0CXVfOqDDU87+1vK/4QR/Z/4fv8h+8MXr60b/Sf3hMr3Zzpqdy8F5ciGL1lhhku0VCWC7EVJj1",
-	"t7vCNQN6YTCWRW5EQwlm4buzuv9VqLSVFt9XH2xMMpWXnAa2lBPILDS8FKk5ybFqqi8KPV96f4vxNyvQ",
-	"dAYwfIyacVlb1c9F3D+uX+tzt5Y1xpoRNWqLfm3oO7ZSre51V3QqwYD3Y9BnQ1lJTVzObUecmxnEXeGC",
-	"nACDr1nsJZ2FshOLUkgukwWq1RxhF1w5+pRsqPaxp/aelCS1ZaWjdykha1swm2YAVxjyKeQL1aTXFu5C",
-	"2xAK5srOSZxbDekIgqdH8KvNMP7UcmymtvMGNcb6GHdNHHc4TJ0wDbjio5lZz7ndSnGv6FgsHPQZYIGC",
-	"qb8A9VsLanguVZ5CbTkL8IzPobRC6TNgGpXlYo9gaBAelP6wTrH5L9D3yQtuJh5Ky3/onjsbaGVnE9jR",
-	"/ZldnHkBMoKslYQ69Qxuv+kHlKHW2Uuwwc8Im2xazEZSnc3UWDhzdgHWyUSbxZm7MNZBD3/ubAHXdsSS",
-	"v300gRfClG6i36pRIe14iwSVI7VgGg4WgtmuvDOp+lYMZpO9ewMlFDBK5Axf4xRvQrqoyCai5lfBFmhE",
-	"WN9gp2LgZtmpdGf6NKJhWHdvcPKRiNDAyFIOAJzep7gBbpwc1CPHNeRThkphI6balKHAHdMqc1HiWMCN",
-	"haAZ7VPv1hxpYZLwWNNm9WzcyFATug4dxqHnSVEcdhfgbASGnyCXd8ptietg05LXdkPyFGobRuUea4E5",
-	"67RCsrpxe3RClqDXYmu0p21Sn2stlUGdI7vFtWnL454UfB0vSit3QyQz7y+CxyOapS3Nz5beB9ippb58",
-	"O1e+U/rcGb+AGy6E1fbqZCT4GdNaAly5urKBBLfNHTggS3zKB6B8vu+9eP78h+e9py86e4g7Bi/x6Hi+",
-	"0vV5Z4+wyCitAk+/vdK7RNOYzNdOeEGKVxdfEH5ufbpcNT/1c/JwpTM9/B91NcaA4M+z5T7R3zjvHurS",
-	"rQnytsQb0w/+tX4UZjCWF7D8tSPxrXukvUrzYUzLf4fmKTcptv9sqf04Dcj2/uzp8xff937YP4AkHjih",
-	"q6vYq1u8g94P3+8/O9hq5epnPmSvbDPtFFFaO/DDdNROv+Szwk17GDmN4esatEL3cMwzWnngYG+Vv7CB",
-	"K+okJN/j6UOWXyul+EHn4uemktet8yy4EeC9B4cMstN7Bz0lXOPRDi6Wmb9KXxKxxusn38t6lSMM3hWW",
-	"y6+QKOHXSFjtrgmAImTghf4jMHg9/kkuLp78rz/8wfv1yX/5JTd+BwD8yirx5PUgFGL6txwpKK4E8CoK",
-	"urC+zhdXQcsIxBHrhOW9tOUxPLhkfkyk8vGp/U2WRvidb3T9uh0BsU/NfXLDnJJwOsM5CbJhQWvHm8B+",
-	"9sbcMipZ9U4SZwS7H18JggTRos4CEci6ySVoqQ/w7PXw11XbT165fspfwyRd1buSbL1LpqNUo5jxfZ9I",
-	"XS19siohTQzbqZ9vGU0rEEmR8Fj2l2zyW1l2ASSCD4rsr/Xuv+ubnUthDdDdjpBhId46rboqtxbfkGTd",
-	"ZLfj/ETSwG57oxLfHVnQmyQyYGSsrG4Tlwi4yja7s5BkAx+ua/xfvJA5r696uHXKIeQnrgvZI3tbhN1I",
-	"MB2vip3qGp0ZceYPzPUCHucvUud6kJt6QpW3CZsfsKGfwKvWOlpqgMqtrZuZf+1uXtBjdTaXRWHrnElU",
-	"vILmkHsKDnFaKVkJ/9ZgRsEcbIqwCGab5+pStEsN9aGnaVHd1dEGg5OPhrkkIisytzTZCdggrXvYGuu3",
-	"9NGgHr+sQtQAwY2wUAGpLMuNni4HFDHYCVlVLMulJY9Ghvgr8QMMX0asOZahNZchKIGHvYRsGgREQ4+Q",
-	"97S5tvE+TC90SwBvaBl9jHPwBl+VfJC+NH78jl5fmcDryFVNNOzl81XjS3xy51KJ6I6V1mkCbOjZoDj7",
-	"ZHSp+7Oh35bsnVt1Pjh3j0kbMt+ug3ZupYAb0W9G8kKojvtjMrMlE7/NeIE2g9MaFDCY8nJ8baw+6/Xg",
-	"MYXn+Vp92GUfnWU2l1aQW9w/DvvDcAnvUOg0rVGZ7edvO826AnBmcV6X7Z4lj/NGFYrVyATlQL5iMZRf",
-	"UI7QNwH6gKsFmzj1AOPYog55fSFyXZAvUcgbbPLqFv4FmZObscdgAcxsWq4zynnMSSJsXzb3MAh4UJfB",
-	"Dqaif4iee6Bgj4qQZCmur/y/BKLYMm2xJ3swosp88sITnrSM06ZsMQ3+mPWoMJMVwIjlKYuOGqUhnpVB",
-	"37KWxk79zeQ1vnroyR3ctYTu1u2xnGh01MaqskcmwJmR5QIsQx9PnUjlbgp1cbeEJ/WRxV0NhBwUFuwE",
-	"Ig1ux33NTV4JtMG6gKRwC5FL6tC4LAH7Fq6KA15vShwpdvTpHTsXi0eWvXuDJUVA2Rdadd9v0x6SItVY",
-	"mPAFK/W50/gthyS4gdBspQ03x1INdU2RvaW6ftdpSE0WczY1emT4xFK+ucLkN5/ejZR3MPm2w/pc2U61",
-	"6BmnBFnaOgFGHMNhHSYuQinWRJQGAHKkLbVZdNlbyF303puBvkCaz6XSEqpEERfCUM4wEkGhmXaKFI3W",
-	"/QAS6r0Hlg3KInPdDgPu/lv9W53SigEujbkQOYp5qdnx25NT+OriKcwEghtbv/6W/QUrYt7+9E8AZ8Oq",
-	"GZIc+9c6cUCVH4TXNq8qTpwSIoeylYERuVCl5IVNGdMfWcAENLpgVg/ORQlD+o69dXcep6IRTgKpwpEN",
-	"taD0dYlbWRqELM+c/sfN+9g9RLnZw5kB7e0+Ci6BBcyiLOl3zhZ+TMkYWZfFsDgh4o1Eadlh72nX9Szu",
-	"H8Lg8LA0/im6KS4FbbFpFSvKJiQeXYa0ANw/mJhhPgQPrcGx7qwnppWArrw1RhsK0AILs84XLPvj33sD",
-	"nYt/771k3W63w/7tLUX65GvmZQyz2m3J+0UsJwxWIwbgccxBpGEUHn3P6onAwn8aeyAq8XYKR/AfNw1T",
-	"bvhEuAEWWp/juTcVRSG8bRXPSeSFNyJ4lOeROAGNHlgsS4C8ruNwR5aoSskDnf2CXsWMjQG43S2sR3KD",
-	"YWR/f3uaUaJzOTNK5J6KCDxWfT44R16AQLmAo6n0LRB4+tNe5BLyKEKZxUTiMnGvU5ISkiXY+qwTZhLm",
-	"HXza4AY4d5rKyBwriSACZjtkhqEuqmgwEAmuwO3T8UY1TgPL3IcZ5cdFgCaWiZKPsi47EQD8XnUKQcR3",
-	"jCCrhlAWEdWIEkfc7MghUxqEUBRWUJam+00Oig1e7F75QSuB733JvsNXA1Qj8CxV3yfLyMUAJBAku2Mx",
-	"OI/Aldgxtypu1oHA0B/51Zq+qjBDVwPc5T77Sb6CANH+c2ceeVlOtFCNMkOpCo9gvZBC9QFxOtiyNiqb",
-	"Cf/y2DWcJRja7Ai5qgx2qSIDRxgqoJQ7S6a+30sZGk8ABzHlI+EBxgCD1Z0DWagoQVBcG37SIbgOeiwA",
-	"wkKrp8EDbaPg/N/HVLr4+BM3bvQZeVqTSFsu87SgGUXTCG/mxnIXA3SmXfYuJY+wAh0TbqDZsSjN4vHR",
-	"sBSus6QJgw0eWD0m3JyLHAm7FgLxthD0uBJKQa0cgMyp+apAuGd0KBzEdXjWe8qksqXggLR12Dus1vuE",
-	"IyWoYfo1YA0Vgq5JTV2mHvi9NSR7pGqjVPa2G8fAO2QoKKAVlU0AiB3QeUDnoIAJDkqn4AiuZ926EpVK",
-	"8KDXV6sDM40BTYtIVFKxoTuZSI/BoN7zMjKmIbwQz3NSoV322sMOuWMNlalXr/5Ku/DFWO5cQIXISzoa",
-	"YtpJJxZBuAOV8T7WW1GwoRSq0q13CrwLqDRR88GB0wm3d7dycPLnjLPvSszO+Q4lmUw+9wVmHX3X/beC",
-	"kPxAKJuyMB9N+WAsHh90ewmf7d57b8shU44zAAivvNvDJ/VUKD6Vey/3nnZ73afoBBnDleIJH0DYY1QH",
-	"OHyMS0wSCMv5iEQmkNuRANXTtcg0ao5WJiCLzxU7ev0e+IfQoIYdavnCUkE1vjV6qcdINS4g0csZ90E9",
-	"vsv3Xu79XZQYYDoOBKkojzDGg14vQc2Hi1S0SZ/8x+KVJvpINifjUmD4a22iKvS96+b9sLff9L7QwSc/",
-	"Kz4rx9rI30WOP3q6+Uc/atOXeS4Q88jOJhNuFjgRmO+Y7G538eEj8IhSFO4zejZyPihDwseSqbv3cu9C",
-	"Cso4ntZlb8EN3iYyAOUD7qpEEuiL40PwAfGPwUwmcvqIhJCIw0k1l9/7ohLwKLdZA+JURIjy/SiwsEBM",
-	"wklQutsLuAWrCEeDmTFOm4YeK+3/DYdXniONll2okn9hQIuNYYwp5qG4MwXqwj+8dHrSErt6VTo/zVak",
-	"E86GVzpf7EIwKab9tep8WGIS2OXO8HkM6zYILiJ4gWiv9DaL/S9Go9fvRnaW+8UPm3+B3t58aSceYyX0",
-	"ku5ssS+9Mbf38ofDp9/vvzis25twXYYWnQJ/woviLMk9JWW+oiNf68lEK2psh6JQaadBCJw14DUEle8T",
-	"meCtKk4wjN0tMzWPwM4rChazQ69Hoa6oiZUFun49sbo2N6ciVjOd1ggHYPL+SRTElaRurWbIzeLMzDCv",
-	"Q9cxe7521167gscYavF9fS0GgSHgVZvGHp09hPCNbp3lxzw5xkCoslgkaeal7rIPhPkowyV/9TB9YxbH",
-	"M3VT5ym2RuXst3OiYhfqdgpE8OeAmQx4yUre7a1yuPkXH3T5o56p5b1yMtZzNh9rGm2hrTdxG3YFn+WA",
-	"WKjcFXZvzbG6QWWj7Gl8heVDEbGlYXsZXRR9Pjhv3l9kJiPkAIHqC+IG8abmsuVcawMTQD6BD5uA8UaM",
-	"K1ZXt1ipWaidjYCp1b10rIviFR+c36h1euyn7Jt9etN76ornVTkzCuHPUHxbXTLXnk6zEMssBDL3Lil7",
-	"+DzJH+3sBT8lZrTXjSQ+4ho5C0nYXz/fKduGeIW+SdcirPSK7wIDPiAmDYo+ibNBGrjRF9LpUMTUa5TA",
-	"TuMl6Z5J2zoxe5jGQJ2P6zrkpOXtLdVdttF1CsFmLwsQA8T4Wa2p76tdIAQlnDU31Ca5GSzdBBLUyZpf",
-	"LDlqvZ/WO9i6PvoTYmBKgFc6CQ+ge4yXobyqukneS7t2lywJI2QOeC9enBKtSi4BYXCktIFcBG6xRsr9",
-	"7LeZMItY+vbbXprFliLjPXv2tA4lbuNmxZDVXosnEfzvhvYzFnys7umPSmC4zdcipEQ0flbv6oav7N/3",
-	"GHtc3cC4o3a9fxvc2W8lZuQVBQWqov3HPDohOw2FMnpI+RyYsoLk/f7SyhIrEjBj57HaH6OCFDyLl2Zb",
-	"6/Re1Pm706hYiqnIrU+j6KZRdr4SIc/8lve9gQjzcjFYh1Kzh4LAbIHz0pa1/u2KOtjFBWKlYusuu64s",
-	"XtYesPPqNSZXABRZdGNd64aOF/YXT1+8eN570eI+Qffn5mP5NB6QgMlt49Y56PnrNwY3h05dUAQTtyDk",
-	"U9Qfh/Fy+S/fhRu5yobWGqTRjyjBDBXSQDzMdpgS8wRh6XYPg9BTjxdzjRHMZfF48gf96+vG0Df3Z4D3",
-	"1YSCN8/1vSYSTauzyUKKKc3JRARDaMrLcbSDLsIrq7qvYh15IOb9mhLFzzcplxvE8uHeT9wh6iVmVwLt",
-	"VF+zpvsZ7JL5WLNCj5gkwf04FerdG0Zo6sGNmNI2Wx0+hrzbvEHjYfO7lCaf7d6o3SiVKdrBiQ18Q4qM",
-	"kvQRXSGm5//62d0rKIn9189A8VpjACdJz7A8qJ0hr7gqIpCaVe/QSOzaWgf0j1wW9PrD3g8+JQeueZD9",
-	"aD0ReEiFhgQHRM8m5PmIV11qzXQBBR9CDbUZeBynqoSgfQAruCOD8IOYBwFpZwwe1psDMBNzbj2390Oy",
-	"1y4jna9D3mwUT49ZDyLXVjBT2wyUxZOIJlJ1+tYvyiOLxR4WGEk5gQyzJXn2SbnQzQwa8mn6OrkYxVEE",
-	"MaeHa0KM0DEvvOuP7qR4Lk5Xw9mdooE0Ht7LjozPW8tx1a/8UDzFlxFlcipXRPlaxPcJPvNHvSvh1EuY",
-	"T6Ul2e1gmiMxw5CIgw6WakSyviLfqb6WyXUF+uRV91r9DMfJqpSfCDzDj3FP3wUxv/5Twg1uG4fB4ZrV",
-	"nPMkLeFPHLO51KGCuehB92Ic/Iq7cirPzsWi2QQ+gRJEmxSAQuVxk0E7lf/j3rZLi5aaaDBn3WBSa/bd",
-	"m3tky4YCwBs2ZM/FYsmO3WCsWqrbA46uqRzYRusVVmuH5iu+/6bTIKBV3BprBPGbRVxnEVeqNIMoXUV5",
-	"PflD5l83p0AEWVx7TL974w9p6mjDCS3z3ZigXm7uvgV6dYuSZnjbtYfSm8G4voAfYc2wgAi9007GALer",
-	"zi5cq+gQm2C+Wdn9PM35XRCwHSSdwZiuwfwL+vCb9XcV6+/yu2ZFY7a8gAU6Ol4UficEswG9BEt3NIzd",
-	"ugWPGxB3DqRY8gQsgFBeKdsScp5Dle22u3XNHQ2EuM0l7X5tzm83s7t8M7vKPsXU6xYlpUKVRooUVBP2",
-	"KcFFLYUnMfdCj7wTxIJLQiXUbkuwCQRxWkDpNjYKdFpzVW04plKjKIucLUTZcEeEsW2dFuh+dcYHZbt0",
-	"o/A4Qk21fL7kxk146+exWL3984Dt3fpppFFo/TgyTbSfm2Eptsncap8MttPoqOv7WxS9TRleJKH3Ip/r",
-	"WHDMYYLFcXs0VRuwY1rpjCfiy1SbzarD6Yga1YGoI6Q6lrmjqlv5LTT0bTPfpc283c778ljlq7uvHZ2W",
-	"34aLGijOWncICVsHovpTAGHxyYCEHYS/6VM5vHXmkhpQqqai0njFoJF7saVxg1Q3tRsEQBW/d0O6xBYv",
-	"x09KQVCqtQ6+4xkZBu5ZoUq32BoZv7TJhekggABMMWDh2uVEao8/kxJasg++MooFYFqAEYvFhqEKscve",
-	"8JL3uSXENvGlFEbxAlDQpGuQYNWiCfLbDGjv3OwgHIwRvMBgzqriORW2fA922G6Manj36S2UKoaGmxMj",
-	"3Xr4fBgA9qisckTcwqVdSZG/w9vmMma3myvGCc0QkoAB261VUeNA80JYgILermKxzwfns+m6WkUAAWOc",
-	"4ZP+PlkBvHrJJqLkOS95xylDC9h8ZagTTv3/wJNnO5EDFMjQkXMmIbT1OdD4uGt0LvpsrHWCUIapSVKd",
-	"U7EEhnIsmf8BlRgKJZ22HZwrPS9EPqoWR/iM5xX4pFwU8kIYMv5Bt9Mc+EIFQrREPwAkTDHphj2YGVEs",
-	"AtQI/WoI9/+YnR0BkrhlfTGaqY5bfm5LOCII0QvqN/jMJtB5ke0Y4bQgOtRlx1j46a0eQcCBKa6jLw7N",
-	"mgIcr1AcNrgVjgDhMcoEJoJzXzTuBMEtWS0zDtappEBxNXhfBJWETA85n/ARJLlDXUztgNjjx1D3Qj9F",
-	"GUBljiiOFQTcumqSKba9V0VGRvpHn323jE/vNnN1Zv6h56zQrlXN5lxSnY5iPNdEpxhhYgNGbV+Ucydw",
-	"BMcvI5JUQ1/dm+s7+rwH8MeY6/n0OaEfX1fqpx6UonxMzFiVgyBA5/al4tDVZZ9R7QGA8vNQgkmdvWfY",
-	"wrWcnz8idHvd1B1FgDnagURjOdXWyn4hGJVWTfREqLLDZnbGi2LB+gJUSeJ4BHC45cJLPVeF5rmnH+97",
-	"peBPINqvGw28Pld2cyDrFd+YU/WLrxXru73kKWp00/4g9oRmh+a6eX/F1an7fc3uPo2we+/edEKJVYe9",
-	"+8R4nhtnmmjDDBTcNPQNKVc25GqvYZNqHXlzU+XOvUIO737gLUkeGOLBoi5bJAJAgGFa11hDseC32R/p",
-	"JHgJlVB8mbrXITJz8FAC30CEtT8KJSVjDVCuJZtoW7L9Xq/T6/XgvfX+xFdcbayfBPJU6JonmHdSsmE3",
-	"XFn6k1ZVlUz9uvZEYzXn884mjrX1JabQQIesLm7xHPbXSm2aKk/BAuEqHQo5kvtcKWDmV6NYt/onLVQF",
-	"id3gvES40ZjHBFwhbgdhJPsWC436uN92XmBae7s6ynO8Wqmkbg41j1YiJieDW2FpztjPqpDngmWYknOG",
-	"IglAvAkiO1CgDABztMLEg+aBp0tIeIfrbwU7TNl/xdVNuyZecbWhZNOtiHzQWGOvuNoAI3aJk7YtdBJa",
-	"h3iNbxUX9Fd+QiDDm2XiVvA8Cu56KG15RlKujc1CqI+eLHnZULH5ijq0S8mjJprELmCv32L90moip59d",
-	"0ORhksJtIMz15ZI4UceAHoR3N4CqE6g0OmsCUkW8ZKduEcqnN2Ki3R3J6PP4AnK6SJumjCIrFPiVZ1Y0",
-	"6kHo3w5VIb6/lTbcv2aZXC+SDzX3cyWhk8a7Rry9y5VkYG/THRj3y4Y4x2sfhqiT3IhmH6HgA5dL4sJE",
-	"D2HKtocgbyD4rv0Q1bA+1IHUbMF+x0yKCIYcNiSeAk4fZY/dm7JIPZVyJ+TSljPTT377yHo3cH3oY6db",
-	"Cl9+G8GP2PIxxWEbcOXgWz/dpbjbAE2X3l2nouYk2WKvRczG+p1WF9igfffHxuJC9EIl5w9S81HQSVqW",
-	"8anMnIGeTYvZSKqswp+KWwgCFQnDKoY1eM4KUbqLmNvRXKpOYtM7Q4RlBN8YeDICtARlTMMV1PfMc/K5",
-	"08ofWUEr19cshg22XU5DMKDOmpDLmtxO8bx4mFWHK4nfm8V4E+Bcs90b9kv0QUFsyvqIlOdygwgHt+d1",
-	"gvB3Ue5MCno3aoZ07xke3Zbqbkt8quM0lbmuqXpN5lGcEk7eLvvnsv4yQMWJVG9d9guEEldIldC7QPZ7",
-	"YjAQk01TZcF1SuOurAbs6e3YDW1s8W+5zfW46Ze0MFpa8wNhSjmEnOB2jovkB6jDIaHl9P1J5Dr0yS9g",
-	"3MOeq3XFudv467T5HYrhidv2ptJag0imEwLuCp3fAXeF632la22DlymaTvr7J0YUmufNF7ij4JXCJ8nb",
-	"lC4/5S8cxZVH9QyfI9kfka3HOpPk9zVY3dDSeplosNIqy0Yw4u5lN22tXWHL+1m+1DpXPZGQOlIQp3v9",
-	"lvZ5iFOj8xk6mcKvqjUHXWQVxas65AESZElI6aJ7uUf8qWY2rpAsevVQ4UYd8VLM+cLZgDyewEr7yzY8",
-	"ROxtSkPqkcgpBZG99SmMSdPuN7hvUBTBlCSSM8NVrichtIf5k7IUE7A+ha0y1QVnAFd2jogQq6wzYcI3",
-	"IcWOBXv3JpRoQTavuxGNjJ5Nl6o1CPjWNSi+TAudi+CKrovK2XM5rQTmWhKKr/JS23IBQjXUZrJbGznO",
-	"21p/QofNiU0cYErLFAQYoZx4fj+yjmHAYTR1wwDnb9yViQI4RUo920LTr/AkLaNGcDMYC1vDXeL2mR4O",
-	"IWHPfxbvajw4v9irBaMsrYSXEmJMwdUf3HB1VX+uB69DvGY7w/m3NpFi8Ee0eTBUCtSkB/gpqMDHQo5A",
-	"xCOu344JRMyWsfK6bqys02qHYlC/qUtyekZPNHbqsEWPjjybY6lhsd1SSwUFAsiD6VPZtWEZ9vdM5llT",
-	"r9wrWqdzoMR8dO+/f4kFXtw35BaE4PWDpLmBjV8TqfWTsz1KJL3rCVYg2WabNg24AX8quizHes4mXMXN",
-	"LiEpyocvOBJy+uRniwMYSoCmZrkcDgUQLCqAOO2kRReextknOh/2fogBu5B0jciZ5YwX9I5VdXk0KD+q",
-	"qC13QpoGbz+iKq6b9RKkbb/RqtFfoGflQN9dCPjLOwmufRbjJaN2Ir0Qu27UCHFVC1X27xGAvXPFeIhM",
-	"p3unaUNvzL2o91tsRV0lCnKEvPx1Lxw7rke/7X2uKIo/wrdtwJGXz16fRFe1kiLTOG8OELqbAjy9vavQ",
-	"9/gmTqg3ouSyaPSQwDP3yXPNqc9Nwrl13k/d6ZMI1RMInrVyp1ER73K0TYZqnQUaUxAcWVDQzX0dionW",
-	"SBn4wK8iaputplJPdyuROIYGUYTa58qsJdPyEK0ncAl6cX60EqVt1L71VXVbZbfVyXmF0WNdSPoYgsKg",
-	"G5OfxDwQ7+UBH3dUuFAvlWpZKIyzs8FAiNz6XCf/Yyx2c1+PK83URG1U4A28uj6urarAxPkOkGfjYXtW",
-	"mayMSDQQWLruWoRvWF9YES9uh70fNuaUtw55+wkNni/E/1micHmYOywRjY3nxrpKjDX50Us8OHrLHeAZ",
-	"ZPFyAbvAGWAoL5jzB173GqfL9Qn9553lDFZoQa+Em5TqhRX+oW+BxkUqERtlvU1ccfOBMffAgJuCTgM+",
-	"LWeB7Y1OuykfnEN1smd6mfJFoXluO/EkQZPA3/IxBelpr4FLClNOyIBf0naa9UWyEaFkOgZCUmIdyEQ8",
-	"6PV8/7rsiKqjnh4En8KAK/dCmAARod5X9ugv7oG7fUn4hMNsMspoFvwSAtvGkJtlwJp7EZX7BevhVkRw",
-	"R4ZWTdpfTAJ/vD7jNsqmngq4uJ6+/pTmkEMErdBWgIOLMmkTOnILd1ur2cCIXKhS8sLWxaJWc16PBR+M",
-	"eV8WstwVlnDaxG3kvybty+bkAZ/9qmICxL2ISkE6axqU8kpYMYM4JhRLbQpHt886aRZxbTZnoGglmNFz",
-	"QCgKPyOom1x02Ws9U5CdaktuyshJGJ51WxhyXvEJKP1EGlBYq9ocldi9XXpeYitNfpfwRFpOcy5V3sHc",
-	"2TANt5iusg7V5BKJglXxePKHG+1XSoFu5+8nN2WssU/qrVzPCN7FMj4w2iIrkBOMbctz+oK5XwaQpWMx",
-	"FRxIL6Kv1F9cm/z7fqCrB38NxKmbiktjAoSm/kfiDWgdG0ZYAJwTv8SPbEjZzuaif+Y+yxrwWO8KV0YY",
-	"9zZxjsO1kgVQPFh8+e1OAXcKt386zJZ66q6vAwJGjmJ0jdmLTaohFzw/o0qFVn7YiNQkLsBe18YdNJGm",
-	"1lcw2YUtxYTlMsecIEAOovtH0CxLti47wtjuhC/wcoG8m/79imUQfM68Q8tfazYxcr4RPH9Pg7x87jEo",
-	"kjah9KVs5XsGTZpO1oYAfFrn8oD9yOkwW+zJKzmP22zUJ9F7XH+e+8KmSh3SVJgJd8MuFnUVsYduUyln",
-	"N9Jp9u4NEVLZpgqj291WOzr54qBOIE56C1H+2AUw05tBFJPVhVTeat3Vn/x4pSqtLTdvK7fdShQdw+e8",
-	"KHwAvdU2NqI0i+Zd/BNEgiqrTD5wAbmHKxc2jOexoyoEIuRL/gedc+DMYH0x0BMIMikxTxvYUi9gPVFS",
-	"TA8d8OElo/UEbwBFQb+ddDz8jr8vuGfh5ixypFeQE8HgOHTjGM4M3LT90253STVLECAo0Au5dKqONeHY",
-	"zfE3RXV3FJUz1TAa+y07aVv4vxM9WZrNgZ4VOSGX0rT6Kr80AaKQ4EleKqQozeJ21CPBvrapza6gFYUE",
-	"hrQMOwIShApqqBpPkZyPSlYIbpGLWw9ZhkHADKYqSb1FZYnDgkTG5dKGgVZDaTCCAl2XWnWqoK7Ssme9",
-	"p+hkAkjS6DYD9apBpaFjxceLVSj6xuqhVTzcoAIxPGLAa9Jc/P2GZnhbbUcrc0ZB9Rbazv/Cz/bObyfQ",
-	"HI6yNm3vbSjIgdPFT6w7XVYE6V44nYMhU8VKTgseoLhoc6x94+1+uY0q7FIE9J0Jf2P/lF7BNxNr3qpc",
-	"3oEsLRr/T34NG07MxMvCTSGXo4F3W17pztxSWrfIIKR3PvFun1YOK4DMiNXtlnDC6F1ZJwUT8y/usmPB",
-	"c8SQFpNE+wd+pMla8fab4puY/9nEvE6aGkT/OtxFubiQA3E2s+S+bbKmYr7IEhBkpXKt0KOROykVg0Qg",
-	"qt0CqwWQ9gjU35ac+PKsZnmFwLzKv4GI7xl26izta0bHMvDfNdsw7gc/IyP0tvsotBWvbfU0+RCa0aZa",
-	"g1eXZ7gxNHNNSYUN3P0PzLEaMHRwqWqIv7dBY90GZedNbBCtFg8DSHFOwtVJIhoYCLcscxN25oWGLg/w",
-	"GQqPu0BA/gcloZOtPuEKaAzGwgiqmI5v9QDuvga//lTxG8HuYidA4WQZJG+lXhKKN5OrC2Fd+7lTCJ2M",
-	"nV+zcZpjmBswnGGHNgA1XyPyck0CKubJicLdEX2CG6Ho4P3Wkhj1Fww9VjCFocIF76ExN05an6TaZb/U",
-	"ls7jvsk7aYPI9YF0wOQ+w1bpYpncKF2r2L+MGsriu7HLaL34SJsTUVjDvmB2rE0Jmdgy3DMhMWQo5tQi",
-	"XKAw94lccZQ5mCnxpUx62mVZqUteZCQcdJ4EwWyscYVa5HTthJpN3K7nyj0WZsVtFByh0wHV5XQ6wf3s",
-	"8QVH3AL3+2QTHcGrkg9eJ29NPv7oG7h3BbSpxtgQw4OFbcCdvRcGWNTmt4bmnWbAgAcJ4hHeKw46oSmS",
-	"dpTn12rn7MzZ7Pv4ic7HK6WEBBuH5/kDxZU9yvMdWze10HCv6w36EC+ZGnEh9cxG/EBnzsczqpZ3umb1",
-	"/yySGqbpG/baCkJLIIsOkwRFObuT+eUrb+tEiGgzSQUxAFuK6SpqMkF3UUE3g/MzkMRLZ1Ulxn+C1Jpc",
-	"+is8hexnda70XPnrhRHMnsvpVOQUtKgcG5YPoZwCfftQwTfh5wKTeYUqzcKHcwIP5+ars70PO/UDGGk3",
-	"HrwMc7QmmvAhiXyjBOFJDqVkE23Egzy86HYOgAU3YmE1bfAtaKBxdSr+N9JKY27HEEuzjCNBIpyOmZy4",
-	"ly85pjBR0TYRRe/4Ln7qKRyRV6+x5hVZ92qZAPcG9mKvE+5N+BdsjW0vSj9CK69P/lW5FuGn/33y8YO7",
-	"GN0yj6Cbq/vEotxmM5FfmBdzvrAbKkTc7XsStOXK9kEJbxcoMTOlMA0fMIKFKhn9vBIF3OSiekdN3ojm",
-	"9o01SIfvP8GT3lZl3eqtVYZJuuYrQeP1tK/zBbhn2OuTfzFtkL4bVI1bXc9Sx/4uX3XZUV9fCPb8kP0k",
-	"XxGIi5CjcTl2z0IgXUy0WWCiVicSVABWFOY0CAW5XDaQ0j6yzMrfBZCcTp0lhO9AxyLu/pDsINRAQ/gN",
-	"jawSbyZYVAHUMNBvwI2Cajtc0M4ylTfOMl7E3UkG1eFj5F8Xxvg6DXwM3WBmpgI8Rp8PzkfGWcpd9kkX",
-	"BctGonJanOEvM/KBuYlBoCzw6QIdrDAsc8ePVCMkErAlOC+zLjvCOYMWnZFB3QCWOTd1qxsNpX3HJxAy",
-	"bkJgB85Snvg0eYHIi9GZUXc4wbd4vNQdTzDzyQHl/yZYTuJCa3lYvaW23HS8pReln53gS9OPjn0DDTyf",
-	"brkYL0bayHI88bZfrHEAd7TSSgSkM5BGynoc6GI2USzzxseZe13WoVzN6ncZsq4IKB7MnXmClkqXZdOC",
-	"S5Uxyxd2icyQENp9lALrMMjVtGCF1ucM2OHoVQ1rFMZX62uF1vc6e5P8mft+zPH/9/E/BweH9I9nz/Ef",
-	"T1/QJ8/2D/Y6e/2BWUzLliuIQv2JWsS/fnrzLPz75B9H6b/30z+wJ/FP6E/4E3sV/sS+4Z+vqIdf6+Q/",
-	"VndaXiCF+HRWeuZwpw5Dbbxfhk7wzEc5yTV63fmiy7JcWt4vROoOx9c3OsJ5UZ5NtZWEbVqzSEYM5Rf3",
-	"1WyI/6BGWk78CS/KT/4d7o8T/x73xxv/rkakTQBo9eKPmhS1n98xAegURDwjXd0Ib5mbxZmZqe14uFtf",
-	"Ta9oeW66lh7szLhZZ/m6ySUIk4dCpH24fyNE2ukMllr74jHXgYNdrOWPshBwPtm1vXGHCJyHtmrMOB3k",
-	"rZnlPF4Uk2u5pk/4l8d92EfPv9/vvXjx/DD99DGygdm9l3tou+1tc5Mnk/fJHwQm2JiqoqJBhtULA64G",
-	"okA/dsKfFMyqcfTMJuxmCkw+DI3CLzorhQdKM4GYpau0f9Dmyl7cAFr+7k3AK4fnG4p8Zb59ie8NXaXW",
-	"36TuC5Yhrp4z86VftxtILDmt8vTNAPnfC7MREzHpgwe6DPcFLH+ZKbb/HHyJyAVMdfV1cIXfBPJ+CqSn",
-	"hZoaPUJi9OHOpHNF89rZVBiIxrz8oz5oeMTCM6y/IG4HXhRL0QwA16CoDwQmUHsyup5QDqASX0oinFgf",
-	"SzwJ/boHIYrY2atEE4cFH32LJK5CnZeYgSk43buCNMKEtY0qboeJgPgFG12jPjjYqUQKkzCDEdxqZTtU",
-	"ZQkpshBYNHo6TVKDO0yJeYJ1sIyRJkvrMdIIWkEq72j7S4Yfda38XWR/9agptsILCY+Eiyh8REmt6G4z",
-	"mAtQ6oAORA4eoIup9+u+vajnnai5EOJ9z1IHpN2cURth2K6D+oEmLTR/o7wTHgxjiG07pdTULuHRtFNA",
-	"MP9N2DNpy+SdgNa997CudXyu0n64AOe8FI/dj/dqh32fEuBIbhuMB9pM9ybJjXaSuFhPBdFcOSO+oEuv",
-	"MVHiR7zaMc7Gi6m7NJVywItQSA6oLU5BhTITAIjyZNRuxxk9G43x3O8s1QEA9xUzYm5kKdWow4ye4T/s",
-	"mAPwYQo42oE6Vh+J8ujeFQS+UNnpb8nYLuNlKSZTvDQCwFneZSdTMZDDBeOx752059qwvi7HtfFeckru",
-	"wrL4p3vjLZRsw6gUj03XwMGWYmrvS1DVLVFA5ONBYOdQF90XXn4gtXddFU4z0TTtoxo8PuQiaxVcjXQR",
-	"ywj27rwC6EB4G8gzJth32RF9Bse0vz4CXduFMNxX9MiA9ld/hP8de7mtjb3zGjHqV4MQ4tx2MIjmgf/v",
-	"W3VYnXpj/QUNpkBD4xoKI8fSlhqhRDaiQloB1IRTXzHgBA5pqqgUcsLNOYolfI/eiA7LDZZf8EIYoj/z",
-	"wNqlDuSrnVAsg+8FmcWbI0B7GLg9gnHIJ846JkSTgrvpglBWzhcwST6q/Mg9rAfntQ6Rf9DINxiokGDm",
-	"jWUcLfXKU7NJvPD671pSCQ7laGaE3ZpN8HAjmeCKsQdocSG24qZxZQCZm8UsQDgHkxAAYxpTiYyeXMoc",
-	"XKq6j5A09Z1TqJ/qulDqa+gAmu2VPkCuAU5Gh/mM/MwNuFKpstRRt0nGetZYouImefnOICezyd7Lg/3D",
-	"7w9fPH1++D0wDOCHsRRQqlKMPB3bEtQPviI5JijW67Yp7tim7ky1RKOwJmr2tNfrJN3rwZ8bOtaKA3CX",
-	"54Lf0o2MTDgb3xwn0a1IWouNgzb0R4qfzI03BE8y25LcWitUfTn76Z+np4GitpoqlrCRToVCF4+2TVWO",
-	"70MPdihcsZEG8YojuSOc1tX5vQydtTs802WtmXp4YpfTDg00Tbn7MuFOVRpoBd1wGurSbm0xkq5yI9hY",
-	"FOm9Akd5mQy9j0Nm5WRWlFwJPbM+SolmmDuQ3OA7oSwX7DjCSKYye6g09TzkcLWlQs9Qt2vZSJSA1haK",
-	"gQbOwMvcoESehey7sS5yYdzhCV9RwSuls8w5Frq6b+AQzS+k1WbxkskSiosEMU/7QKumbBquWMnP4QLv",
-	"zlztIwn+MqP7/wHPKqfrzEx1IMoQ5r2DWVJABobPdlJADhxV9m74+CdeDsaZh8ECzrLwki47FkrMXWcn",
-	"givir4Z8HriElWOJZSwZGQ6+3LfUU2c9SDARCm3LrjO3BmIOlchlAdDGi8yZGTZWLWf4aers/c8MwL5B",
-	"wBdYOGyZnis0cqEuJLSNCZVDbpj44hYbMXqIg3AgWF+Uc0HI7bD2j/AtQDbv+ZIh4dHnd/Z6LDyAHAgQ",
-	"iMIV95NFRcjk5T7sHeIc+NSlOMc1LAf8XLhtsLcz2ht4eyunyf61qq9GtHleFG6WdUEF43hXufEMm2sb",
-	"6AZGTL/xne5z4mv1REBysXC3JDjkuSJAOrd/1XK+ihMRxuE9W+nOcJQRlua6JJJTzfpG8POwIBhDgvAr",
-	"n8QCfbetoRprRjri3Rv0dSJIEDSX1YFKwkYhQd/Or+LeGYGhV+c3k3nmbzH+2lvLUZ3fBBgJzN0cQDqR",
-	"/PFPINlOu7O/wNl35v6d/TUceKAt8UTzp6RlMxWjuUsIi6hPLyHsDdW9oZuQUolGkk3OC5Bdd9NmJzN0",
-	"wbtTLiBFhH0Kwg87OGwQK92JIjHfFTZuTC2GTJXcG2Vd9tHNwFzSnqnixdaaFziPXXYEJy1nz3pPO1Tn",
-	"mGZl1e00RSr/CvtsR8kBKFJKzHlx0178FgeSLWVR/PmOJTDNVvahM/nW7cLNUYDKITTCUFrT6fNWhTkf",
-	"SZUyI4AQPrKs1OeAuVJoNXJ/dQg2Ec1jS3BohkxYJebgKT0XynYq2KdddlLycoaIo8lWp8b1rPT4QkTf",
-	"4gnafnF79BW3csDcQgtV0spglmTYhJvyJN/r0cdZudf+OHETAlmuKr/8YVK9nOkR07OysrBugZpB1mgB",
-	"I4vx0lKrRSuwTBCJpDqmusQpORguNCt1rQ8bu7tTbTGSqnnjjKSCYnNC7vS44CijhGEymBmgPYdCJQCP",
-	"cEdCMfQFYYUcCkw7uIYV9W4t32hBE1SzvitLuanOGNe2/hYeqcxx7BDXUFCYkx1RZ2H+X7JXghthMmTF",
-	"EizndtzX3OTBU0MxD5xDytKPeZ90cnciPkyhR9aJcUBID9XLFGWp3XvvdhWefh2l9+bPtjXSCnMFap6Q",
-	"Te6wI/ighV/3VOufQCbdBhCDmZHlYu/lr5+XFVyT/Hv95rfI9jtCaSXqgtvwnicTUY71GqTVU1EUFo5W",
-	"p9gBUyrQ42mmh0NniUg1KgSzcqQea4UbA5JZyX4mXO2S1+PPoINyJNVP1Jddy55vp0EE51CTByknUf62",
-	"Tg1uWmvvaay20lL51axsspZa5oPmDKATpPlDeJFE16EVPyx8uuCn/3n9Ftewb/TcgqWJbiH3TEa45xdy",
-	"xBHek2UzU2RLq05Fj7k04POTUHGaBS3adV3t+u/P4gtQzMAr1hdsKBVkAUHHnKElFJtINSsFmUlq0UBX",
-	"CIP9KPPBzs9e1wi0VidOvwAkpD9myjin3ctFkrbSOJ29Z70bq7VK9/tMGSQJLaDgYQJptRRO6q7dHRgD",
-	"99oGxPHjVKh3bxgh+K1XktG6v14l6aT1CQrjGtrZLyFdIpmPR7Z2twFvIt0enAmB0k8J9pgaA3XxZiIV",
-	"XcJ1IQIA5Xyskd/cme4TDmnImEo0EqW7pD9d3RI/Qv+re+L67Qr3fmzpm1lxU/Hlh64VUJ4urxau33YK",
-	"oPdNZlM9f/sqz8nl2Noj7ztlnvWhJDLGoKjRGBd61ottYsqJey+c5SsE7vu93t/QSYBRRW6Ez7aFmOFE",
-	"WivyLJK77z8PkMFbkbv/FKkDllx/4gufTGEFpgVX5ZP/asptQhj9tX7ymPB/2PvheWeD4/w60+BzMdh5",
-	"Ms0vONNtgfgTLnpwB9Mt3Op6VvqHBXqGHPYpySlGjTB9PcjSDrD83ZdzLkub6BBQD+0YLjzqAkSwfdgX",
-	"cy+77EewJWJdqrQs13PlDOQCg8+YW+D+5QPAbt+735QCdje/4LJwinmJH44XVjM71nPrLn2kxAJNgO8Q",
-	"Zpka4CwCKW665H2AEe9wM2ADDVsA1XE13SR1y5ZjbUVCgaPn6razURRN2NYZQfDDJ3+4/3x9Aom969zZ",
-	"WE1NBEHu4QrjFq0vouYFPgkgGuyyEy8MMbvHYwhN9IUg8Fl0okkDbscGkLGTUk/fGKT6c+u4dTxID8+a",
-	"chcP19RyLw2s+2C5qPUUFxcKb2DsbSUrZZhqBiCjZHI9tTSnkDjjxUXlIBBYBRlUCCWHJ4xpVbZ5Q1pQ",
-	"TiYil7wUxeJvFLqHpzPSTmnpdfUNKTkm8FymYPpWGNcl6uTfmBWCZUNtBuIMpgoaqUkPADm9ISGFjlAu",
-	"AzflTQfob5DOFQZ6Wcms13pPYDGb7+zv5blgWbLWHdaflXjuYT1EWrxgLpxII9HfB+2L9pzJmzDuqEjp",
-	"VyHU8ZEEEDy0732mAZnsKqTD1ZBP/egG8k3udix3ISFinZ64BuEsBL9YI5ZHAaszoi72aUk8GGJI8EuN",
-	"PlR3ePL2FwykH+WRq0WURyzdIRMYf1/6fAIeqEXBftQKNHYu7Xld8oZr6iZP6wrwIvc28AOVTJxeL5rB",
-	"VUAXgCYxhKvKY5CRNSHwmO1QFUyfh+75rAmtpllWXxfaZ8T6H8c8Wj0VmHCg4J8QCAD3jZMpH/31biCQ",
-	"qzohgx74xP7LS1qnzaN+DFsIZhw2DvjhiqP17vm4FlfWhMsC5yzIdU52xPn0J25yvE69Fz2sB4ocUqID",
-	"z1E4f5sxmJydfD9EzZfaPOD7yrVKmq9g3ehyEcAvTI9HdVUupqIT6gjdEaqNHOEleGBEiY7SCbfn9azN",
-	"4KcVJ74X13hgXic4F/YyD91sLNLz5cCE2adNjnWNafUYRryMoHKG+wLmFfwvfpToJtzmYpI6Y/SFMEaS",
-	"s6/JB4NnfQBqh1pqKBHFts/FAhKHeFFUv6a+YVF21W9TXYWhLAghUagLabSaCEXQ3sOCuzEaYogmAZ9O",
-	"i4V38/xdXggmJFjE2blYINQ1NpqlPOp417YJPiwp69iTzuoYLbkPIdGgZvP8rKwoP9I0tikFD5wuYtGI",
-	"0iMWe+3z6TvrWsF5aKzfhW+v0hbZgdrTONKcwULPhQE5jbBIkYh+qfQdf9ZI4ojSvQWJI/EDeeFLkskt",
-	"3phCGkiUib7R5xDjDvhxDewXg9rOLOEC7yqlgyQNxK5JA9YKMNy8vpUuL2DP5gAgRNOEuRGJ+vwYtOIl",
-	"kDhTvAuj5xFj5VwsCDEoF5H5mzQpbhgAjkHt5qOoqULCjrY71N1BEcdxAxLZ4jyOAY50Lm47khFO0qi0",
-	"PKIvQql6FIh20pHwNfJyMK5JdhPkdJ65PWzdXAR4ENRBaMENA5xJwhtG9S/4o3MhpgyBkYkvvuZgXX8E",
-	"dlLOCl9KxLJfuFGIbyx4Loxlli8ozsZJYgO1K8hrl/2P8HQBfRFSIbKQkpwxnuehaBYQXNwlYanEPE0U",
-	"wLQDQG737GjIqAI/FqaUQ4jo1dyUUP1XxX8H+UT+/djcTScVLTWfb9p/oC7cWUjlFN9OgmAnxCm6xIZP",
-	"/FW0YVthIbmzYSqMt1CiNqzT5J/goZPSifsulXmlnabEKdJKdwSjwncnBf+4zFWI3uN9PciJvga1uOLg",
-	"9oFlunGStsEYc0kpShY54CwWR9b7yGHl6KpFqhK8QzLEGzs+QYLC1eH7/2ipbKCFoR8PuSxsmo5M1yxj",
-	"tCFiSMwtIMwUHx5Kop54ysR3hiZwwh4Fgzo9XDAbTg+TdpXG/rqJtendhB1FkxynIk3HC8cM4TvA76Ua",
-	"1eI7o/i+x6Xb4i62dEuqApQTTuuWEOXXf9xUBnfDZ03a9hHIaPNx41mo8MaM+cSRwO2hnTo3kaqabGaR",
-	"w24uWSG4xZI4UsJLdYk8Z9qwmXLbJd6D0/rNq5xwwSOeOC6bzN0ycA6lzgFEEvGRI6eComnCTlP1orc2",
-	"eD+smLTAwtZsA2vDCI0l0ckpY8dAq4GAbA9L2Vf1Jiedn42O1DYqKCaYislvX876RuYjcTb5rSzvg37y",
-	"Y9/GJm6IKHwzXDcbrnqy7AoOPr1WFlDz1i6FXRNajdc0KB6FWpFaqyD4OarX7NTAAa/HSF4IJolHEfhL",
-	"Km/7bYbQoVidMuG5eDybUtYDkTOKPhtrfc5ch4m3GgyG0AMOMTmWuZFlFS2BR1U0f0hbKoGsPqyPZou7",
-	"GlftK+LWpmQZHHIHAJ5mlnJ1kJISJgC8Nl1K48JqtazPrTgTbq0yj0DWWPB+KvxN4Fo0i5P3s+nI/lY8",
-	"VMVy3QaQW4BjODMaXa9ERFC9HP3JlZWbtqCZQDV4xT7iUtkycctvp7dqyl8IaL1Zc52ORQUi3oPLkRvr",
-	"KMJ4O73xT33C9p19cJCYtAm4bYo/ExFdAetmwhe4o1+wn+QrMDL2gdR2WswsK+dyIFjmjvXuhH85m/LB",
-	"uSjPgGMDgQ/wLoQ078ua4BOOkkordgd45hu46d3mMfY31IwQPyY9/CALQ2gqIrx8UxXIEmNT38mTyhuL",
-	"UAFQKyZhRfa9F09fvHjee9FEvlcV1Vq4msB1sJfuyCd9fz+o35d+zS2bTZ0xsd/p9ZLKMHd5MTnwJ1iW",
-	"0TvP6OsM3ATo6VaLIB1QhoroF9owPSutzIUPvgISjpu/DhDqVqgdUpQpiN34N465DZiJ/vJgNfGRZuBW",
-	"ycBU5YNx4659BROx6z1rb2nT4vloNxyQ9ckZfrUf9E72oKOTWGJ4vza0B4hts5c5G+jJhKvcQ6ImnP9i",
-	"CkkDQDpODFvT8ENnqMMTZ7BLsyqoAjtSGDl65n8JxeWcHfvzGKYS2nytjREF+gfe8JKv9qTgZemvKliK",
-	"hqYAtfG00obCXBPY99OZ6/tMyd9mAN8IBFcIoLNwF4ZOtP7pFYQ75y86U24h8dTpNBwtgJFIZQl0gmYv",
-	"wO1hsW1WyonQszKDXoTZ8zaDHg6Bbh76K0uqthsmXmTYfbU87ydC5ceBxGxHKso3cMMa6tjNcLNicot+",
-	"1xXPrt2NH3SFMQTLwsl9h7Wof8mUPvO13cLY7K8BNsoLK2J2YmUTlKOQfALjKAJE50ySJ+fg8IbGhfoG",
-	"EImNwS7gJsAhwdfZX316EnQ4mPBmptIRdldIBCEm48ePcyAjHx68+y7q+W2KhDEumjS9XDVsRAlFIOty",
-	"Cd/A5/4AwOeX6j1A5BinoucVzMEoeeAXdFc3pUs5lPWpra65Y9+xDV6TIxJx8DGlldfdG6vx/7xT9YfT",
-	"gJPSeLeKPCC4iCmLJMC9w7boC9a7F2RIONpVYbvMdlxXfVob8H8L+drgJ3WKJ3BjrvSmy44FxDXBcRmC",
-	"nuRmlGUteGOzXNcz3UzloK2sEgHlVQEpbgJmAgJMecVT0egweDD+uFrMymWpSiAkrnL4XBJYonImbIal",
-	"SXNjpnwk0nRBGEKXHSHIn4ioM4foWrPa2bYE8GLH2pSMF+UYWCGB2zxhvHODda9C/R7Q2Pnq7BGvJAHZ",
-	"ouUs8oQIYyAiTHVEMcEtm9IjTHk9hqa0YQs3483UH1H+cLQzd1YCDLey2tgn/+cJBOCzLnunGGc/H7/v",
-	"sLmRpWDZ/8ngyf998IpiD//lP3iabTzhahie9v5rr3ObGDZE5brKxoUlmHQHQzOhNDMF8B8Yp5I2Oeb6",
-	"i9Ip4F64HLnm4NDwr2iaHTSq4Jn6KXJq9HlKg/X8xeHTZ4fPniVcWL0aLqybMAM24fJM77C+XE0FWzUm",
-	"E5psv463pgVnRUs8HQxJ+FolgtPBsKS2InA8e27CmuSH1wCHRdaxmySRM30hKkk4tZoI+rhLuZsVwjXU",
-	"XLUAhL13h3TJ0Ix4kcEZugzFkh8eASNifNdfbGKuG+bbhXLQJaSRJQAkIjwgjGxg/MG3z4gKJUl5mSk8",
-	"4BBhyZcWwPhqMlmM4KVwg92RA8i9+mQqBjfNpANDWiN8qbK7tgY3pHYlWDAUqgjeFDjHJ0KVyXVAT6ay",
-	"EN374fBGQYJCm0JstY+CztyQhbKSwuHmDsKwtbkTO5bp09twaVK7bbISvsn3eqV/PHMWc+yWhj8hZYZJ",
-	"Na3QPCQy3Ja/oyZZgWTcSF40C/kxaG/FZsryC5HjQUKIPcHYgRgB8t9VWTCBQA5uTFTos3SMDPTEnzkZ",
-	"GNQZjtWi43NCaJmusR+PP/7EBgWfWUBJpVCE5//psuMVTh1nbAPeJnhCERolYnO+YDByC95VD8eJ7CAZ",
-	"QEBmnWAT4RkmlS0Fz/3osULId9uIgTZ5agFqSqOYCiN1nnoXl4aD0xSpjOCN5K4R3AzGwGk0rsyM0ozn",
-	"eYrqFQ9mqC11p/NMFcIS93VpBJ+wgbPF7HIHavSVWexaXYHY3Ya+cg2vV1g00eBID7m4TgwwWRAWINfq",
-	"25F9zUf2qVnQee32WAFMnoYPh+gUB8CEpU22XicuXZq2UoubmfaOEV8vlQ9w5VAxDjDd53gPAgApTNA6",
-	"wich85zXXKESDkHvAP/LYe+HvzZGF3Cbts7HRFPzGjMu2+RS4+bh1g/pwSKmobf/EjZngwe/qto9S1EC",
-	"SQ1JPxVvAyqveo/9nZKV3k1fre6FJ/1SslNbJNheP52L6Xaayde1NGimT7MbFbUpJNC4H/5/vx49/n/8",
-	"8e+9xz+cfU7+3X35+PMfvc7+wfdf/9de56Yyx7fzNPS+eRpu12y5wfIZdE1oA6kZfHBFLwWVzPT54Hwo",
-	"i2KdzRLxM/3TmKYVwdQzrPPLEgYEdxmZaisRo8gDKcWQl7vfT0TeZVHjyLKFLbTq+wO47Vd+HPfCqiGW",
-	"yJVphUxgyJ6/H2cPzj3jYQSwP4fajAQWeoZYJfBXXr9xY9lh79A7lJOpVaLWlrl7UnJ9+jSMrUGZ+iXq",
-	"3rMMAbJZwx6BBIHLmDtradx0yJdzr35kwZ1znlEBnvXum1qHDSdvjQe68b8BzXUup1On5qD60Oi5k1nS",
-	"bEk0ng+MtpB6bLgd+0OucJ8FsLxUVVbEfWp0PhuIHK2wyg3Yp5u5fo+UW0hK/tfaCpYBcLYbpBuVVKNi",
-	"QcVAfrKnfGbB14aVxm5OHlH/faWP65BCctPhzGkAdwYgiEO6L1OsnjVBIf9sLi3vFwLSkUFXVtYDsfvw",
-	"mKBMiCVV2qFS8npXljuc1rqyQCzuhLa4fgvTD+sTCG07O/PgxtVUDVb6n7wkEX393tG1pVfLhPz4tbYh",
-	"rVI7Hh189iqR/9qo/gn1YZd1P5hcgS2tC/DTD+5SiN+G6dnO7Pdj3+yjbFDPXvYM4qnJHBdy5vHKsQEf",
-	"x4+fuFc0+geaPJS4NNtoXmzsxu15GuOfyU9p/dpc2ZhP1UkuhlJJPN2HoZVOLHGaI8CfDZAHmHjk/ori",
-	"SPbRzDZmIN89ydqRXluv0+6Xe/NSIlfr4Ez2bMnPhV3KbKqwJq2oQFmygg/ObSxtBhxzXxG4pBU7qDVr",
-	"nKIg66Q2kTitTfIT5YvQYtd6UG9auO+qF7WyEW7Dnbr9TvyzowPVuDfX7fpYRHa4/8Ph097hJvNHlLPp",
-	"RrsW8WI9zRqxYnQoqE88/WOxACdmrt1V2m/OgRG5UKXkRX0Y7QTa32VNCTTQDKg6m96S1eodOUTwRRko",
-	"Ipzj0rCp0SXSj1wGBtNKdX7mFEvzvcUzMdgVIgLASkAyiqE2rD+TBdQ0DbWZNKQdn0h1fgrN7XI5QyMN",
-	"SwoDvm0kU+iEm0a3Bpe4k8CvWl023ZNXuGp20mg3McCqSLjaZaca2BYhG5N4eVybGHDSwGUIzF2C56wQ",
-	"7tSzHTAzCdHPKQoNJDmGDNEA4nUuIVNLqvOsWaB2Lkxrr7muA3fqkru1OK3LY6+g8gHwiciRmhC1AaC+",
-	"pchpIb/9ZhPY3TLtKHvOvfo2EthhSGuk7kHCpoQscosLegmluCGLnIj6A+M9qb6Ox57nlg25cf+Zamtl",
-	"vwh3FKPnbAAZiX0BVXal59iEkjsKnrF3Q5Y5+c4wN5SXiIzMhGcMQ+WIVA4eJxDL1vi5UNgv2ZDUfmfk",
-	"/JqP60sktd/ZCjUCwKOIT+SH20aca/IkUbg3+yD/iSEyo+dESIccr9XD1qNjTmdmJDIK+QAVLPQ7XHGd",
-	"ngZljVnlQAnL1ns5o1fTGwHep+lefCmPJgp9+4s5aMeb9ma60f2pfJnbaugGT2Ybfht3C7xTQtC76WP+",
-	"vngbtxeKWl9jqsR8yiSRIQDNWIr0q8Q82KnIL+AEKuBjwcN9Pjj3R27MsgKI8o4Pdrt3/Xz8noLt+Cq3",
-	"qa8nQ/Mm5feu+hZv08S4r6b0LfsRL2WGQ8ZIS+8EPnsl/wSohcLq8DLKnbtISubclVXpJFQG2xtTW+bQ",
-	"0FhPiJQ35MXijOVOiwBpVQ4IGjPFL7gs3CW3yStBE9AegWojzkcpJtOsyz566kXqOowUExqQW1F7xmuP",
-	"YNIh88uAqUbpfXXwFpDg47b/HQW0wkld64vBaW/wxtwDWAsb5MZvOC9Jn1vhUCRsdM0eHRQcLzO7hCWA",
-	"OwHKNIBSFHxqk0+GEUof+pRIqjvk93u9uKLtgnzwcLKxKWF6AIotR2RMTMgTEapLAgaxNpA21RdCMZ7r",
-	"aSnyvyEZCeACL6N/P+s9bXRFQdu7uqTDy2/FHYXDWrv1HrhLyi9sw+bcdB62uLunkrtUlegTSdfExGW5",
-	"vnYxSOZ2hN/YpTM4JlbxlzzGYyAFTo/YROHYUk8tqR2pRp2lgocIBt3EkiymZ0nCXg38EqnFFgy9h2tV",
-	"4+ol/k9uGMYrP06QW7l0zbbcEi3LE571npLQR3vnkU3MtCp3XL3T4Bokfvc2TSulel8cABuUZHsLprbG",
-	"cqWIIDoH4i1+wcSXgSAcCyXmhPDgDAP4V4TOnsiyXPUIJBbENd39G8Rwze2flj6l8ZkWXJXX6hF4/PmP",
-	"/c7zwxoXgFubkX5MH2L/P8B22JlvYEvLpvfNsrktD0E4CBJXAUb4/cl/ZSPpifgy1abc6EJwdxcAeZFq",
-	"tAQGuILr2GG6yN1dBpBkOsQ8ArQUvt7OHf1KzN1D4QaEPWF9MeIqMILRh1isg9g4lSsC3iVGM9VhnBXc",
-	"lgwx+uWF53uNSDRJZMZpF2kZ78MF1tlPTlGlOAQDbhPGwnAqEoYNEv8nXo/IXUQ9RlR27mF+JmFEtKTu",
-	"+0LbMoHpBs4BPuFOxyFWq3seucJZ9n8f4wo/fq9tmQXgYxizHg5t4omdSGsDJtHK7//Opzb+HtF+Dnr0",
-	"DiBrRjzqZDATvoCs0gSz2gqnY+n2DxDtNTkDb+Hn12QOt3ucoFXb/wAwkbZ4HsJ3WzyP81pj0GdOexYZ",
-	"yarbGhnO1E+efmcqDIhzl2UDe5GlUq2L2URZluHbsw6SV8B/idgjw2S2M5m7P2hvEkStUAPtLgeZxx6X",
-	"lmWl+FJihBLo854fZsQL2JeKm4Xf3l12Kr6UPlZvp0bw3I6FKAlFCGCnwP2gzWRWcM8hUhASN59qWxo9",
-	"HTc6yNwPedmAjguT5o5rNZs4tef/HtgLp/pWT1f34OMLboBUMCrKH6GR/z75+OH9Xqfy2euTf+193tbF",
-	"pgelKB+TUVY5EWk0L/dwGmuCALXH4VAW33ju8Fak58i3W4FmwwKMtUZwKwBaXsz5wl6VuKHuZN0amxug",
-	"SsgNiLd4PPAOGEGoQRYjIKcBpD0BdbtPE73sThEA9K4Ad2vDxGRaLjYheL/WqpRqRjx9GcJGZ+H4hDwF",
-	"9CVGTUcZDZlyCgSPVSLt0/TesFQd5ObJSDdKr5DcT0lTInq2x2XI3ElTsmzOpVNO7uFC63N3SmWIz+B/",
-	"1mU/BbME4gxA7rNgUpXCXHCs1nStE2ADAAsG730gjkefJ2Hp7T8PFKlu6inq4f2g2KmIsffjzMDMaOX6",
-	"4JlK0Pp55tcwmCLKKUa4fGfgswUm1LVxjmY08z/5SfoL+LJL7aw7kF6kszs5PX579NPZuzcvP/7448nb",
-	"0ywGfJwsRxnzl0GwpSJOPdmpU6MHwolNl70rqSJnasRA5EINBKJAx3PYra4Sgsj4kYct43aQ1RmA4AX3",
-	"XnOg7URT35fRSCi/92D38JMlqccG+2IkMc5nGk9VP9qmsNN+7+CwFll+yWpxY6nwfJGx7+eNjH7Y1u6n",
-	"mfcOCFs29Q2mqeHA53aQHPf4l3vvVqf9R+jjj65r4bT/AF3Czz5/3QoZvz3Y/oPD0F8Z0z/0HDBIEZWU",
-	"lF4sPkuDokorARSFpAthQ9VvloZhuQbqx9NLxtJiDHeCYaWi1O8hX8DN2oH/dKKwGyPwkiwEdXRdS0Yg",
-	"5H2uQSEGPwK5V4INB9gqzoQhtwJXdDuvBHr8YYfQMOCw9ccPWjYzrGDyv61xmJqRuDbP/a48ldDL23FV",
-	"QtOb2JItmzv1hh6h/GFSIR0vubvIW79h57XG9YAkbFFAxjS8B+UeTuWVHWXBHm8uo5MX0vvwCKEa+EPF",
-	"bzNehMuAXaUrHeiZKjuMDo4Oo9MEk54uhCHmJ6jHCneKAB4G8QzK2qBm6Wiy3vnprou2Gnd4ZL31hPt2",
-	"nhhSFu5Pv2s9YVJ1PMVpmioCVzSOFzxnVUCzf4sB4ibEbg7iyvOKNoFMJp77ag2x1BtI7Jxzk+PxTvej",
-	"cKtZExQ8wfX6dmdZzkDINcTEprx0AsU4+++Tjx8ix23ITZvoUpsu5aUdKcaN4QsmCsSWlNaXyLAMhfDX",
-	"/c9ZB8XZA27tuxdJ5clgQKTZuVigCNmpGEhesMGYGz6AG33yVqlYrmf9QrDfZhrM0V/8/XcoRZFnnZSb",
-	"l8nSimJIcO1kylKcTzoj0cmhZ+Nl3Nu60FuLNzNe0qcdljk9Dw6BfbpRwKEMn/TcW6uuySDE4H/M3oAR",
-	"l1Ode0YQjwJnHEyHkyk359NiNmITURo5gKSq0mI2G+KhxUeIs8B3tQyU5W5jdwh7ISVCdZMLC5vzRRK7",
-	"ICS2RmowUeRXvKPB6UTqK14mgu4DKQoqTLq5mo91kXJUTmRRyGRv118opSobUkQOeqk9ftCDP71Jvt/m",
-	"WnFUWB30Mw/hBobqH7QQqGI9DPEladmEK+K1A12sKWstVWi4SajOUluhmsaHr1leChzCiw3D2f29gdRq",
-	"YzG9+/bbvcEZL0ejkREjjKeq2UQYSAAWBRF4ud17G5cHtG0SVuhmm+YEfL6+2iv9iRN/CmkKZEj2LOUE",
-	"EJHm6BK6wbs3iH+IHLxONVeoqWfW03lg7mY400J4cSQvcNcsc5y7Xp5URrQhEwOyrLHi0BKts7Sxn40Z",
-	"1D6ytbeeZ3WjooT2qxNaoTNxpxiQZK5TETvoBDqwKX/XIv4n6THXJfGlJEaXGFbLvqOD2H0LAVs+nQpu",
-	"GFcLhAyRnt5lHffyb9uPZoMhpMCRsgOGyp3q2IoU1yjZjxSzgbhA+vDDvADi3q6OtIH2sXXqmdN/pVDc",
-	"GRFt0k/o2RQlw1mkPEVpmSEdcV0M5ZSa2qHUYBPrKidoDHcJx6IM8xJWkz75fNnSh23KFqywFvDXZ9ZZ",
-	"/H0OIRB/60wRdMswf48gADOUX1YqGTq9Xi9OcptiBnoYXNGVZFgekl9zPVdNRQg4VzsqQsCX30YRAg1r",
-	"rRQ/7CKE0i9sq12R5NeRQD35A/+xtgzhjbQDD5NREW8P7xWkFLTbXBbec5VTNYC7g9IWsp1I10uP8EWS",
-	"wtthubiQAwAOMO41g4GwWHCHKrTPm+qO/I5IKoq83wgCbUnnm2oiwkbZzg2EL23MED+oV0B++sjZhi8h",
-	"vxeseody65OKQ0x4gHmVapRRUkNSv4QZfeDlxSxMXiIwXmOdA7X7rc6hqc7BL4yKM7rljtuA2hqaCBCt",
-	"icng/mwwGP4uyt0IbO82VPQ9KWnYTuVuqGA4ojv+xhKE93oO5biMo2ywPFHKSpMuqS03aBKR5nKDqCNj",
-	"uQEfgAOiptqgTI2LzfUG/PHvn3/FioPHn/846Dzd31hwgCPYbcHBtlZM75sVc3sFB6QutaFqm0RnXsYW",
-	"0tMndBa3AilIzR5MfpejcXDauk2klSBffZe99k+DtwQfkZb9LoyGs562PJk0XJ0D+8aCZUAOknVYBlnW",
-	"2rAsN3o6FTlkLw5mxgiVJu/t9/Bi4Q0tSMxGTMYjtaB8SN8ApV3yPt0uYvJmUQO4c6qnNIxNagRDzhCl",
-	"KDW0xvoLuLb4y1EEkQq5/U4DSl9gjsBe9X6f/qLi+Fm3q7C/P8oR0qJt9teUerrX2lG0yyPTz3SDQggu",
-	"06rUQULbw3TrRJBUPQ2br7+A9C0naRWoW5y7S/h49PQJxVKadABu0JLCMsKWcsJD8DKwhdMZGuPjHtcD",
-	"1AUVJXLFet39/x0OXGIZmvCF25W+MqZuH576eM/SNmyxXWK2YlKq61MWk48gn281cfFebaJXM7ugqWo6",
-	"WOHbDuvPrAxlYA98A/mxhqDh1V2j67dM5dgcyyJnhbgQBeXEwY9XvIxwEJZGQBmchXu/HkangV+3SjwI",
-	"r/x4YaKTsVi44cY469FqvQFGiyL5PTCIySEWHWBNALJ8+XKDhhKClX36yui5FU1bdVUWqRzKq4Mph6Md",
-	"pqrLPk4kUDoOiczMaUH8quGUnKnlPOXriJDcqcgHTO17EKVNcQ8UuHuB+oNi4xfZmVBGiGvZpQZyY9qa",
-	"twC69cgCLOiFYLwQxhkckExlxYUw3txgR4oKdgoJWVhcRV49cncrzaZG9wsxwZQOeBuF/WzMPplINXO2",
-	"vcqBss5/PXY7srRYIAthXY+qC0kU3hoAdK9gXUITHaz9t2MwspUAwN6QCad0WnoIzZKBKo3PMJGKZVDn",
-	"L2yXGmqofDn187tLkfdtNJxnuEq3GaPBHqTy6rsMEjsWvHAaCJ0D7QT2yZTbspXUYuMJ1hsQpXY86yXJ",
-	"61uPU48cMNbXPfV6/gVpkY2FAyHnCxs9c2hyWjaW7g0L74kO/MpG/AfTHOSQZf4hoYCDEc4MPRzWC9En",
-	"XhGktYcGjjwmUaajh4H7jbVUqrEhWcqNuj6V6GD/8PvDF0+fH35/izlFlRlqsw0eVtQHNpnbEJt22rqd",
-	"Ba7kVjvqoMcKbkZOrkdGz6ZoXY11kTtLyycZk4OBfYdffIeZeqguA8Op+2ElKt+hyz7ZdNqsxIG8G2U6",
-	"6xfSjoXpJOWZPGJX+zYCoTm2CPm/hCeHXfzFHSV2CugUFu2/DsVWcsjGzjH7ulgwPoFKobFg3+HIv0vq",
-	"IeOXS1PhZmEiuJ2ZkPMK1Q2UjEx7z1eHQomVVj6AC/oFjjTvvql19/8Mq7ett3/31y3sV8OWBJHzihV5",
-	"wR72NctvGwhhuoHn0p6T7LnVn4iJxhr7eoaeLSy7hLCv1aZOCf6um2/0X0lfdihrsZl1OSzJQO9SHstF",
-	"ZY62A9JNfnt58tGqEFwKgD8uwDZBpdjojYPxJ+P9M0HyX6TrtFOK0dhSpIei2g5UgJERsu5Uu7sCtQut",
-	"tVlj3a+A+KXFrJFWNNmva6hF35XWE5BCOjjc+ipYBeXYAIiIk5ajT+/WUJVcN7VooqprY/K3JfF3lQog",
-	"zsdtROAvsTe/ReJXyAEuqQfgxWIwM7JcgPwn67j38tfPXzt/4KM/W2H8B4UeSfz2s/u1uWj2rUPinPKF",
-	"IfBsjuZtrgezCfnvZ6bYe7n3hE/lEzecuVSjJxf7cGmioSy/+xNeTAG8GJDlVE5uIjclUqSJjhGfdPki",
-	"3I2b14erOhthTj0eWqBX5QrXYQENTI0eGT7Bz8HDk7TiK4dqatkw0xLJwP9y9Pr9X6u5mDH7Mr4Nf1Pz",
-	"stfry31S+siYFy8u3LfJ60MovKbwLjq8gHCQK+aLlh5Z5tSc8orSz2/wHK287eSf72ncUGxVWS7sVMRm",
-	"RALNUkf8wQUyviVNodSvtvMTOQ/rnYzJC/6BjsO9+qpJBOWP8wbzWJk2vE7WYBCJPhtrfW47rG9kHkQS",
-	"aStxRLkopJsFHDhdWCP6I2H0L2wpJpW18h6ZWnGY2VJPhPFpMF5yYQwg98TkQ/WTcCfByknXXLqKlNRT",
-	"s4iBnNLtgWI2kgpnhsQEABA8Oi8v3Qleykk6bx8vhDEyr12693pwbn0xO5z5ZOripIU95wwWRmmdJTYn",
-	"yV9EF+2kQXhpbWOu86U+FworzkAB0jaEcEkfQkXVd43ArFrZKfGnHWcFsXOxSIXHaeOlLQ21ww2yB/WE",
-	"rNAjLy6eOmI+1mF252Nepq+EGsSvcAo4VanV48pZvu1x+qzl0z+JcqzxqDtocdSdav0TV27T7T1r06N3",
-	"7nqjeIE/eNrq8P2g53CUprzb+73DF8++f+4/1FOh/DfPn744/Pr/BwAA//8=",
+	"5L2Lk9u4sS/8r6CUfLXJvbI8M37s7txK3Tt+nfjEr3js7Klk9xMhEtJghwJkghxZcfy/f4XuxoMUKFGj",
+	"2d3c851TWY8kEs9Go5+//jLK9XKllVC1GZ1/Ga14xZeiFhV84nk5bYyoFF8K+7kQJq/kqpZajc5HH64E",
+	"c79ORuORtF9+akS1GY1H+MrIvz0eVeJTIytRjM7rqhHjkcmvxJLbZpdSvRJqUV+Nzk/Ho3qzsm+aupJq",
+	"Mfr6dTziTSHrKc+x3+4wLhTTK1Fx+5G9fMZMk18xbljWrApei2mu1VwusjHTFctKvZAq6xstddEaG//s",
+	"x3Zy9nDn8HS1Pbo3fCmYnrOaFsuO4uUz983Fu5fsWmx2jEdXtxzOvBaJ4bxV5YZVYlXKnNeiYELVlRSG",
+	"ra+0ESwz4lPGpGGLSvBaVBP20Qgma1ZrluuyFHnNlFj7t1aikrqQOS/L/jnAQOI5zHW15PXofCRV/fjh",
+	"aGz3Xy6b5ej8xM9HqlosRBVNSOmihwbtL6y+4jWrRC7kjShgbS29CVP3jQvau9XSVsI0ZZ0eC/7W1ye9",
+	"Gff6+0rMR+ej390P5/A+/mruX9ju3uM7oXsjVS56dtZtDK8tncHSs/pKGlbL/jOKDSZ3yB6ge/bdUf9y",
+	"1LxaiNRyiM81bovdDXyK5VrVXCrTNxZq7Fb70qhalnsWZibmuhL71wTbusWa5KUUqp7Kwr4DLa94fRUa",
+	"Dr/v4oiJdrVSwrKD6bVUfY3DT7va3UVtT10Pf7GttPtMXwAxb/PPTpg9B2sxY1daX39jmH3X8pRsLWZT",
+	"+11gv+3R770nEqvSVCbFde0QMiU+1xm74WXjR7mqxI3UjWErvujde2q0hwbPHp+dPkxSYSHyJI+6KAoD",
+	"vc+lKAuW4XNFZrmq4PkVWwpj+EIQE17xTal5wa64YZxdK71WbCYVrzYMabBv3NR/PO5CzDnwqjkvjfCD",
+	"nmldCq5o1CXfiGI6l2Xyxrhg+IvtHE+yXsmcacXWV9LetGH4sizZTLBVMyuluRLFmK1lfaWbmmW/p27u",
+	"Xz5/+vbNs8v72YRlv8tYoYVhStdsyev8Cts2yDVmYiEVtMCy3/de2TTsns16/OjRg0fjvQKGWwM38sQy",
+	"PIVzG13d/tleMopO+nGDu5G5ADmsffY7/dHhH3bYn0GjH40Ip72US5lg46/5Z3s5M9UsZ1Z8mbNKrw2T",
+	"CldhxznCBpPk+OhkbFcCb/3Tk5OTSAg4TQoBpc6vB7Ah+5gdj/jMl6sS5I/VqtzcGcNJSyF/tRNn2l40",
+	"cLPYp5AP0owt/+NlCT+YwRLJdvd6Pi2lqYUSPUzP/er4Ljf4VQHir6wNs40yrgq20lU9DtLy8lNdn9f5",
+	"ip1+992DO2TRet4jusXbBgvW0yWuyiFdfkpxsVUl5vKzv67ccR57FQYkpqKohDFjJhdK2/ZYzo2YsOx/",
+	"ZMihrGylNqwWn+sJu6x5VROHksV5NmaZbew8A1WD2joHPm8Er/IrRyK8xrtggi/86c3F6+ehA/GZ57V7",
+	"bp+C9WkPd9leHVPzWvQxEfxxsMgAq3gJ72DTleDLHVcJ3h34e0R7RiijK3P/f96vxXKVbR0du2PrK10K",
+	"hj1M2AUrxY0ocY2kYVoJZlY8B0mjEvPGWJKfiZw3Rvin1vZfrlijhMn5ShQs+5+ZfUov+4/l7hvm4cn3",
+	"j/fzcFqY/fyL5tfiYKuSq/rOziMNRc/nJiW1g7RMN7pB2uY1KwU3NfI2fLFvsajZY9Q9GuAuNcePDzZ2",
+	"LSrBeJ6LldVofx3Vhwa5S+XYNchfXA2pheKqHkBw+GDnysyh1QS94dMHUlytV0PFiluIEmcHihJf7eDN",
+	"SisjwMb1QlczWRQCLEtWPRUKjoWVG2QOVqX7Pxs0PA3jii+4LJtKYF/bV3TOyxIu6MoyNC8A87LUa9gS",
+	"b82ajL6OR290/UI3KPb9GsOrhNFNlUcjE5+lqWEs75Gx/npDAQsOW3PL038WOcgxVnZRur6yt7PVkfIr",
+	"rhaigAF+0Po1V5tfYID2SH2u769KLjvvdwl+eypas6WVGuZclqJgYIM0bF7pJXIAkhQmLHsv6mpz78Iy",
+	"r4wZvrFXllBWgKirDeMLLpEoPire1Fe6kv/8RXbjiMk+rUQhVC15aRivBFtKY+xO6YqtK60WeLc7ldHu",
+	"pSX5K8ELUbHsv+5dEIu8FzWUoSxrH7RKjr/OHROCJfnBtv5rU6a0itANL6Udw1fHn4Cv2IkYc6HMGkWh",
+	"VWXPdS2R63D/vVCWU/1jBOd/ZDtToK5YAVSMfuoy9/Ho8z37yr0bDnKhse9iLxfUAn56hu3gh5fU2tfx",
+	"aLZJaw506ulaKEQujdTqnHG2KpuFVGM0WD99ZcU3gZ+qphSgCnJW62uhQMkASwcvyxnPr5kRdS3VYrJ9",
+	"SVk2XZbSiFyrwkS0hTeCfWB9tUnfKOH2+Yedz9gtZ6fNsHh6ZrmHbRO35Vm1ed8AOfhb7wsp7AauDVmL",
+	"pV3aL84ncD4yzcyu2cxejbmoajgbePtFRr/RqlmuTkfeeBauSNSCRiXPxVqqxf85PZnY/z+zt2lT4i2n",
+	"BDs7Z18sDYztjfB1BNenzMG8c3P/d6NxcKm4vr7+hC2Y0fnZeGSEsRtnp2GvRho17DRODW0sIH01Kr8S",
+	"+bUoQEWz8/1pPFrzSkm1gE9fxx269Wu0JVP4e5weIbFHN6XleAaFH2MiSvB3sl/uFF3OZWVqloEEkNmW",
+	"jDBjZnQFctQmaHIgO7h2dprVYSCvtDG2axoMryq+sZ9pJfvnh0QfhLq6kqL4X+zEG8hgLb+BY9Iz3bBH",
+	"/d24Z6KeaLN62mxv9I6G4wfjXZpZvrbUN309OMLpb3otS8v2VQGeGGWVWCsvtMx6vq9CKCkKWDWypbUZ",
+	"RdTzFp1uDcF+je0XEsQDhkJeAfeNrDxVxncS3cAtr40joC1u1aWTcEy+DH6rw7o8GYz9ueruo191NzRH",
+	"oNEAttdnH+N7j9cXXERFIW1XvHwXHXQyF7cX+T/kjQBFW89ZZgWEbMyyG1HZOTjbRwa7n/GynNKUspZu",
+	"8QUki9H5KOJxkx/VaIvRRC3sd1wsl1rh/EZtQybpCKdWK9inf8D62sG2tIk96sSY5pP0BSKjANkteQHa",
+	"Bds3uY9GVGFqtNop04qpdSUKRk9Qt3AhI2cCT4Mlj28M02vlb/LJfo28h5aAg25LNt5N7ySb+OKkk27J",
+	"V5blQPHGdnQZNWI/v/MN2U8/QGNfo4u5u0AvLEUz2bL+LfmGXQuxArsoXk+xzcjxBVaIlVCFYVoxrpj4",
+	"XNsLuGRWwBGqsEus0RquxOcaxXtLUNz+dw6XOnYYEYH3wHQ8hls0EokRXxIvO9Pq1nsoUvSRJbFKy4EN",
+	"k/WEPV+u6o1dHqXxgWDtLNA2POF5OVUavs/G5PyxKzgTLONNrbNx1GCK3EmQSQqfEdNjsZ+p99w4y8Y2",
+	"+Sz0PfvlPXMtV/f0CpnbvZW2FF2hMNZlxGRjjj02Yd3HISwEZ0CLG4itn92+p11oHxFLEn3me8tenWvN",
+	"idjoCuuRJXbzH9uYZdm24eCOy/VyabnMJGk7ilcGhkqd7J7mJegP2yP54cqKLsgLc70UcOue0zFsTA2m",
+	"kKWoecFrPvYC1Dcm0jWIImaNLOt7UlFr9ohh8IebF/cczfEe6mI0HtlfRuMRtDFtbdou1mNnZl5UevnU",
+	"N+S/eoEtwucnttmXCnhQWJO/BXYd3YBWAxtxpYDKYCNG56Pnlj2jq48tRG2AJ1k+jff/hGYQ7uYg8YMR",
+	"8Hx0dnL2+N7Jg3snZx9Ovj9/cHJ+cvL3UXRlnG3fsT2EY8hzlNmWszFrVCFItEU9nNdM3KA4pYpg6GwM",
+	"rP0QE2VaD/3hSrMlL5D5ol0nyQD8siUYH61SggzrK2cSdpdkJeqmUhQvpFCG1PaDrFp3pJmwlxDGosDi",
+	"pDQ6gJLsfJj+cMhZBmsy+Vud6RJksIWop3htTW2jUyeLba/ZUL7oiOnLwE2M5JGE3BAzEvck9TBGvd1t",
+	"ZJBqcft2sxo6VgnhwwviByiC8UHdJ7Fjs7tHZ7pmBa0MeGXr2BKAxoVCLkAOHz3KT+cn4jH/fvag+Pbb",
+	"h2ejXnvB6ail7RPXjRhddOCDYeAf7tY5HXsJHCxOIIKPrQZmmtmY/eNHsDP8P8393/04+unrZPR17N48",
+	"G6dkd7A+JEZxSCc/qo42EE9in0EiWt2+M+897y5KEDRDUbArfoO8Bjhe92BGh1rUfJHmlc8/8AW6ySzD",
+	"/tToWpgxenxVAUz05fzeaxCajjmWXu8dRNhWHY4JcpeZ48CTkmrL+Kt/WBskKgxQnojrmY2quffdx5rL",
+	"Lo6UEK94LUzt2D8pR14nANJFBi9u4K+CaIJd2s2UNeznjJvAaslDun1ZRVw9thS0x/Q+mJJ4JRgYktms",
+	"qdmq0jM+Kzes0GDMKDT6rvFqQts/Wwry3N3W/IDbMI55s92PpIkBCXAcn7c9bPBitSol6i2dI4sOm906",
+	"mnEkgI7TshK82GCIT2sTb3VeiZCwA+cq7pc4bnFM01HKtNfAdiAsvVqS8BG6vqsDblVWqRbBYrarvXf4",
+	"MJjRhgsx/yucHpwd6c2y2mX8POCE7j9PtyT9QPGOGHcSfXst99D9U2ixK/NHTAMu4YMk/6Mu060rsz2W",
+	"7i68nLNVJYxQ9TiizCishjWqFMagJE3BOdvbtsuk1BLg94R3HyC5Ju+SCxe8YrVgu8XjPZcKQz18KcG7",
+	"95C9lk/2q8lp/diO3fKte9zYkUTn1f5im8prP/zo5/cavWd77bO9BHYWHbPT/78QwE7GEtlFUetjtZ6w",
+	"H+ztfTIOxlHLwsIJdEThPO97LaUpHpNmF7W8EU+4SthP04Is0uyMK4iGyCE/p5iwi5ndKOTC6BRvFISM",
+	"H6+IUx+u36S01XorwYQLaciQtksjx3nx0mjGUWjAhCOywDnfTY++Lbjp6R2/2H3zPeHqg30MvEzJYK54",
+	"iXGkKB6KzytZ4SU3UFnmZSP2O7ThV/e0n197rUl9jpa3h8p09YEWoT2pP1OsEQYjAU1JCLeYS1GcWznX",
+	"7kixlIr8OpYXVLpZXLFMyyLPxmy2sc9kfCWn12KD+XX4HgUwqQUzG1OLJSW+KZcoUle6ZEbn16Jmf8jy",
+	"usz+OGEXrfAYSBjhSqvNUjfkQyKTHnhNxiM7itF4RN3bm7wuIRKA3hkaOmHX6CM2CX+/xXbh74uV/Au0",
+	"DZ+eQgf4Q+jFrrNdp48mFedR6XIvCb7XpFbxlI7wohKC4o1f1s78JOZzkdduSW0new3lUXgfmB53E2Gc",
+	"t6nBzAmjS1KZm/3x9hi/jimFVZfCTE2zWoHrv5+f2MO5QWYu1FxXucBQOzNhL+dWmxpjGHYG5J2xnCs2",
+	"E4wbIxeq5fuO02S2rUDbQ0quDpLQ1srs45xC8VnZ5/Uh1rOPV12LzW15FXqjohjkSi/t8jYm9XTaGUOb",
+	"NpT8YTUTUypL3D4nqV2LzYRl9qvMx4bLwkof+MBysBblD15MagcInD3xEB98khSGjoNROXh07K5IgyJm",
+	"+wqX/nxDZDw8cYB+f0vnF7i76Ky37xhHg7SP/eSdVHk8BYOwuiWE/jIHAAQ61VgF6bATYN+xHTobbc+J",
+	"2BKVUU1YyBuhxvbDsjE1E58aXsIAXj4LmVL11eTXPjzvxarklgFyd4rGYMPC01NoYoozXV+BBYrmAVHI",
+	"ynmJ5XxuidhHy9hFRTnNHHzUlvzzS3wesybow+k2v+87XX5K9YHHTDEBTu5SmpoCnUh32Tpnh+V3xLN6",
+	"cJawPGxrhV3dD07RpcgrTMlonxTjv/eUu+LGrHVV7L3H6d3+o3v8pY0X3H+jG7spZP0c88WPXhzXVnKB",
+	"VNJi8RTSj0M0ofhcY5qluylI6iu5qX3+5Z2EQezwboV57Aj42b4GY2COLgBHEC5aQB0pFnkUtgZ7YRWT",
+	"lnYxJrbddmlbJQiCOTvZMClxmcY0HaJiBjXMvoax/om75J3LA/A5iqCbAcOOMuwpQoazyh4bI9iq0p83",
+	"jijAkbXk+ZVUgpkryNStPeU4mmrrYMcYvHtgRqIYeVFgCj5GnzBkSIYtubmOpJ85TKkQpajJfuRHMDof",
+	"/Wy0mrzn69cYaXDI+FYyPTpLHX7XYaWLc5bdnEFM4wP7X+d4xWxOy52O8uD9tsEWkG/WYxkDgASfkeYM",
+	"frv3CzWMSsDyKa3E3W1ZrpuUMzfyPYgVWqaIwoxDGZEGcD42zDTLJa/kP+0N0iIwI9WibEHDdIx4w4cp",
+	"qirFk364Qi8VckXHdTSaWDDk+RgqmutqzatCFNN5L+7Ff9174Z6yf2Uuu8Z5vXDyLoRPYpLXjajA9nPM",
+	"4FIi8kclPzUiYsuwQ2lB+AiEn63GOkBWSSv6lz0GTejbyu1w8iAlkYV2o24jyW7YSpFDabdRFGlZGmY0",
+	"m/PKRfiCKKQVGKld3nxH/Bk+kEpgq0NGknOK3mMcYl+b1bFdE4zSYAykw3QiIxJAAO+0AUpwapmuCs9V",
+	"XK6YZxrrK1mK9l7QzrVYr0tsvjUv6YNQ+sFdUBzs4HgxBskEw3LLUq+nwex5fOhXj+/B5bzxqrInEAzA",
+	"GDih82sMoA8EOTBNecsO4bRxDMh1+GeRrBVF4xIB9cqr73twujJkwxkFoUYJiyQeQWIuxB1IZZr5XOYQ",
+	"vc0y8q3Qm8TiZ2LB1RjCNpwn3B7V1Qr5finmdSvAhG5aCczMkl/RyUFxhm59bRcSLhDMC5TwBw1iqH3b",
+	"rsRb2xL89cI1B5+euTbh00fX8Nfx6AnPr+eyLDs2HRrNOeRc1/mV/fvRGWRJOEAB+/EU3Bb4M8alnp7d",
+	"O/n+w+m352cuLrXSa6v4f/vgZExp+NGjpx9O7HP0KCFWjKpGKZwopt9H2Ajku/EtnD3+cPKda2HL9rTn",
+	"7p7R5On2Tt4vbiW28tqdfNaK4oYZLEF5q8CzEksHQ3jJ1/HI6nvTOeWlprUt2AKfVAuz9MA46KB1ibfO",
+	"WwjCligsN8xwNFk6V9Ptdu98oUV6DHp88f7ta5aXvCuo9s+wD5Miyhg2bCYwT95DUWA4zUwIZVWhXBgz",
+	"eElX3KWzbxMCZ0RugRykYWsue/NZPcknDcIyAikCzd2N1U0N/DuosiFUmV6ANjgT9dpOLoNTQglWQO/Z",
+	"cAUAT9uWLQ07c/mFnxrRWMZuxWfLvG7o+jdSXZuBS+phO4aNy4PROKYXznihIfWADtowbufY1nvfivvm",
+	"GbbmPhIf/Olr4CX7YVno1FjGzQuT9rg5H/ItLkCPvYMDGnt0EocC4sFV3GmMrgfY4NRV6Gb8DrA6O/x8",
+	"D+M9jKvuOr6lXqOHBsBj2AcN953VfCMVKecqF/Zvd+LGbMUNhmMQ9Y8d6eMxwPayJG3uDkA5kE57YgM+",
+	"gGhYeEw4WOMxE5/tZS9vxIS1+SOvRLj1Q+ChASApPW/fPvZhdF5IlZdN0WFrBxBWi472hCn5mx9oR/VG",
+	"cR4RX9gZ3v7oOhekEfGJOFcrclbL1dRZ2H7aIQm39vYJv4tUAhfQM9jOC1gwaOt1KGi/oKl3PKp1zctd",
+	"dhXgKnjhKUx2LEvoNRnI2WNhx16Sm1jJYpHIhvvtY+v7HHAEXrF383Fml+7pVkR8KhkOTjm8Y0WKQsyl",
+	"EsUEQmmyc6tWZRh7NcWHsgnL5rIU2TlCbVB6HJrLG7KvY6KcUDey0spJmvOSL8yEZYjgge8Dn4LPnRaQ",
+	"QaH+csUNmRtihYSvZEikwzaG3sswkReVXl68ezkaR58piS588Y7a3crRxAPug9b95vTT2mW0f30WoDj6",
+	"8PGD7x6Oh9iEcF+29uBabIzPRSS42bn8zDJ8fvLm4vXzid1NYlFZC8SGobUJHXv4C2WnWUr/H/B/GaYi",
+	"2EMK20W2W55fQyIzSY7UxjgEagrvW0Djrukk5XuvxOiqmU3oh0mul+en3333YOTtjvYJB9b3uxEIALWe",
+	"3tjDBNaIm0cdBIPJ6cThl+R6ueSqsC+iyzTeiEenZ/3bGLW3zT4+aZNKP+tNN/Z4th6amo6iT1MHR7IL",
+	"rRJLXdtH9DUive6J3aMEYTuofrr8QNgL7YmksdouFOJvAV/GgTqYYKKUyvv4yUjPyBx/Z/xsy6fcd/I6",
+	"kgQy/Na0g02mRyNPWIXrvpQKcNybsJGtzWJcKd2oHFnYcFwPfd3nzmo17pD82p65Aa5osOrgpPop5CN4",
+	"RFOhAL/pDh4tJoUGb5lm+aQxmw/uYHei2jdJQnnPaxDMGaJCtUVo3czKSH4O0FPO3HBX7R2CLF3rVRtd",
+	"evsgX/E+G1Dr5W8Mg0ddy25WYzTjn1hGdzpwBp6dDuOAfgHHtDE7d/N4wvJ0cXvaenol8utSpnjzYYPx",
+	"Db2sxTIZGSN4sdkXD2O7AkHMcvrgQ7Sy7GpQ0Av2Mh4y4xfS+6PaE5/Lzz2aC97mzmROSSIEbfy5HwSE",
+	"6GKHr2OuG1VAls5ztbB03Oss7LkWOARHi4LQtgnbBB3Ac5wo4zMnoyGuMBnnD7sqTM3rZjg1XOLjKbNP",
+	"E2ebLb3L3K7+zn0DAktsGkzS9Fu4PW0pXRN9DQ7l2yKaxMosKt0kQF8zI/KmkvUmG7PMAY0a+4HWH2Mt",
+	"fNSQSRujk6GYLnvB+AlGANNRJgF7xa30V4lScCMMQNjwogjwT0kb5S22eTyqZV32UTrEic4Eg2jT3cSe",
+	"8pPhArsuxoGI/N7vpJtLP6UtadOTBtnl5BwQz93BueJmwt5aNrWWWBso5BzBs6hA5oDyBqnLIpeFIHbg",
+	"NEkkudh+6bxa4xExuIGapZ/SO9dkoE/Xtv/mo+8krITrzS4P3MSpCLfrado5+h5g7tC4X2vGc9t+KayU",
+	"7utiePgavvAXsS4hYL1R0RveERBnc1EhJqCQGNtyOxAH4jjYUnDTVOBqGnivDwlIc+UCEo5xgtJCb0wp",
+	"UfMILurT788mJ5OzybdWw3vwMBlIl7oNLrbWCp0TYVGlYm4thk30KJytogKH7g7/F8bWSeNWhMwp86Ys",
+	"cexwqKidcZQIjpHpBZGJR5XUmpW8WghoWNZjBlZcsIQRbiB6ngf6ZVKYaH7svmLL4YKtVPNSLq7qHa0D",
+	"xcyaGtjBRtTxMemBmlzyz1NYtH7gcFzTEmw3fafBR3Zv99ALnKabXXPx8UeHawCVrnWuExbYd/QLHDOX",
+	"QXvwSXv91w8f2KPJSeqI9SxlMP22D1dP4j48NO1Rsy7lP/2J7bRmjyq81dkm2kJpMDB/ICHjKOCNaYqo",
+	"L5EpMHB2JLoZM/DhGZY3VWUHU/E6GNzJYobXmrmqpLruRvv0bzEOTatpIc31AcsdfENaMfsuxHhtEzU4",
+	"hNrGna2Fqchu0IHurPS6vmrtD9wongEEamZvxILX8kZs7dKhy1EJYqq7kST8U846Dd6OWtgLTzV1L4Zu",
+	"uj6ED1ei4xKyiK3+BHbxcHoG+qi7yLoJgNreIpltiqdBUZZXXNtlt8wXe7scWGEEUNjFjMXzHjHncIHB",
+	"TYBcrrVDSXERer3I04bXvrj/bMZVhtncIT/ZRNM3E5YJVUzpGoue5RVWSpNViiM54fFa5tej8WjGMUfN",
+	"N7QtMca3fo+y6NGqrfRWM8t5X87xIsdybdIEOITsE/mdwVWfwYFEoPY9RsaQIIQVKrr6kvi88sJHIvw1",
+	"ja0NnmOsK2SZGzVhZ2KF9f0YDL1X4KcUV4V+avG5hoQEqViGfbdwfvfWH4rz9VM2VvtbFJlMIa8EskQo",
+	"BPsKQo5HEai8xwB+vI0B/Mw5bgBJcsZVr1TpYwocNPCD00cPHg+BB/YBLofUUYqPvg939DSy76hCqMt2",
+	"wjF9uz3EvlC2Hkj3oNoBYDjEPFnmauUtrRaQaylNj9hVink9pCdSAjtovBiAWnHFdIPxEnIpJuw9JAS0",
+	"nqFMl+UAz3VfnFF6caMSKF0gumLvPj+vKl09tQ9CKD9VdUmIv8FItudewLsgshhBo/2TeCZqjoEsvCzf",
+	"zgEYcD9lAgpgh/tTJNyUDCmJonj6kp0FEcOnj7b0IyvVUEvs3ccn75+/StMNyI8k7w0QEvFxEuUHPJ/b",
+	"ic2hJnKC9zWwiJ3ScdEraYxSqzpOIbKnR6UUpbwRFHs/YIygJ25SrBm1QfydQWzDDS9jVtaRu53+2J8Z",
+	"3T+KayFW3A58eyB/EWJ1D35LDSKg7aFwXUgDCd49fCKqctgOeD+v89U5QmGeOO906r6dxppp4ojpRtUQ",
+	"CZK8AldWDdsDKxkvJWQGuFfSQDX06PTQCMlmJSqHFL/d6lqW5bQPWRsrtc4JI6EsQ6hpUl/ucRv/s31z",
+	"9Iqogd5b69edeUz5nZ0ab7OVbVYWLHUv5MLHQtMt70VfJyy6z8gegxTsbXr7BeKwEtjt26pwfjzXayyf",
+	"pyLUfoFRXNaeWblR8LKMo3Xgk1YE4U1qz44Wj3bC+cvi18t07o9r+2C/7latvfOgNoIF/5uDdmov37XY",
+	"pNUBfZOU9asGzX2AvYSmV7gmIeULAQu4L/Ea10515WawOppeCWV8jbQoIGl5VMLWQPwqRGPCh5NLFpfr",
+	"+IWiAdlLrM2FuhmGzTnRcKaLzTHhgh4bc9dReCVNTdCcXa9s0wdw7QuwJ3TtPiN9zMep8PBWWJov5Ofh",
+	"jkOx9mSycKnz630pgRQOQwBfWJ3PdLX2cZQCQykvmV3cjKoAWZImxHVWCF6wUtSd1MqWwMSLKT2xPbhn",
+	"0fvIOHwh5lYKMLinqDpHWQRPYFoO2W/3Dyb7Upt6jLVWUGJpaS9oRgMHd1OWA6WtnkQlSIjRpqYyS5jp",
+	"E9fkCCkxlTC6vBEFug+S+w1vT3k9XCYJ0YBbaGUExdIJOHHeEIpgc+8f5m6n07wrjYWzgtd8xk1Ua9Xx",
+	"P1NjRWfLB8GGgYWb375hT9++efHq5dMP7Nlb9ubthz+/fPMfWIN4QyZXe/tggH5mKSnbbZo91htzex+D",
+	"Kw+/u1oSnX0s/D4elUmlx4+GjnSED0CbCJcY2M3sTSOqKEsbjgMsEOY4KLEGAMDBWkZvSHa/2wa8hDvs",
+	"wUk3oktmHW4M3u0egjkfvG19ni6fSlg5BAivNNM0wOwy1Kk20H+jTXRufdfj4MUZtoWOigdqt4ZUrSGP",
+	"DjKpOTInq1rCjH9AxGIrBHlfhBmcQg+p5qr6U3KX0wTizaDZR2sW6wglvoiqAWgJnv12J7VTqthvxx+0",
+	"nn8T1QyoSZu0zQeMqa0Y8G4599NWlbWzfXbqHXWjXCi3hhAeXSGCjOhaiZOB/Wk7684l/Avx1+2BQF3a",
+	"zMp2GZajLzHirCXVMCsVwt3oBTDjEP7hxm4HySCfHY1HazGbXmkIHDZSXbsCVMMCZOyYn7iW7IcfxOzP",
+	"2Jj9dIkN2j+hvMNP8XwjHbPl4eFrvnHp8+5ZO+05l6VUi24RtVhShGghsBrzWSkgHRouaopeIW8PeFhU",
+	"MbO9tK6XqlEmvoRcrUmJYG5BBF7GcRmynrCMalumxh1M105yFliHwdSyLMFdt8MfFVJWXSA4fLCLBAff",
+	"HWSaEpxz1AAHhji5oYasVv/V07jHcNSx62gf3RjiraXBhObdqGISgOOeCOSr9SoDmAO49Arc9aYO625v",
+	"KVw+XLoJy1ZNtRBZy9O3ta4QFyjqjDUK9BarrgtelRKC7oHNjZnRwQPW1nUcLqHTMwLKX1cUJbKEsAkK",
+	"6scUGtRlQFJMaCaAJoYECWnRCProe8FqtZVeWxUkoIqvfd6XfYk8Ww4hwp4aQ7jzHHwXjZ8rRQUQN0Gi",
+	"bxGfM7jZ9qC+YrVA1GjMFLarMIIgryndGmh/iz7Z32J2TQ+0vhqMpSy1uqQRuU8wLvzwjkbnXCk4RnoQ",
+	"R4ofLorihR8gebVE2f3qoigu2wP3j7a+bxH08VYur6YfEWoeQEcSmbUO3LEH8XG//zMOR9h6eieWZT8M",
+	"tB9Aaj5W+X4FJ+RAQHsnh9sLA7LBo8M2XCifV3o5ILFid1JFF/L40V/+evb62//64cmDvz97+OcPF8l3",
+	"1CqlD7xwYGPX44grnLK/yCd+LHxTal7EpWi+MQzaA1H7CTfi8cPWElhh8ba4WeBIN1121oOcBSPbCcPx",
+	"jXET8NGtoCbYD5b5ccP+8/LtG2+Hc/NB+2RdNSrnFKvw+KFdlkETJZFzuOQYYg3Ctm4niiHDp1wumuA5",
+	"CGVYaEn+UxRpvA+U1qeDKHzthYgDUDuEK2abrjO4n/JCsddVpYsmd2BDep0OdZf/FLtj+yxDtCJ22P9Y",
+	"LzxIeC91zksq80qEIkKqhiKKokDZXv9UEs2a4KNinWpKn6iaQpyp6Rc6ED8txW5e99QhFXYjAfYAGMYC",
+	"RWQwqQSgjwY1phjgosDOdo/zUpSiJ1jruQRRJpOFwdwLXpbttOR2ojDEUf1jmzf+lCrgnSZcCsVKgS0/",
+	"fjg+NHbq686ZH33ZRxfbrwzsMASxoejYvH2hwzvxbT0TuS5E8a7vPrhgM6k4YCLiXea5/uWKV9erslkg",
+	"JeV6oSwTdYhxcPbwKoDY51kzb/30jcFSeA6MT21I4nYdAdEb29/TJ2/fh5gC8ZnnNaAjCrbkK9Au7V5h",
+	"X9w4NJZ3PL/ufQslcTsRj+wOELwQ+uYU2yVXgAVp7MpXulEFRevTcncT7D2/z2eAaPcz3EujLz+O6h9H",
+	"52enk0dfD4Ypi1YjBGQVuGlHYowuU1daZty2ZmOWrWjnIHtrpil1a2kWK55fp/O2ft4R+AeF1sHAvppN",
+	"l5YT5pAYhgdxitNyfbmPcZfuu2NmbmC/TPpa9UQNpdUYPbuFIxntzOCUOjppl9T97UtSgNd1wPiRvPGo",
+	"ox+k9kjAeo6KK24C4REDtmMyVHn44KiwXpqgjV7SAFDndSll9jLUzayeN+Wd4ZwTge/geZd9hEA/APOF",
+	"ugiWmQd2R4QbZfd4UG4IVRwNLcFtnzY1X648Ahl2DNHJyLaW0hgytnnXzEbwip2dnJwA6/P4UuDl4GXH",
+	"KxejoDt4OnrywKJWKcf0EBLDSe0lsS1TbT3yHac3seQbUTxDIaoDeVa4b88enSSKkvhX+u9ceGRnrkw3",
+	"wpRa3THW1yHi8xbaM0LEor9z+NYVjRjStixLe7H4HLFfWS1Pa7cxOF/Qcq90WbSsfYcruO5SjVTWlrrK",
+	"a/S8o9pK+qxmmDWkGAdDMsToTBgUbs/s39MCt3lKzZuM0H1cnvwvofv2646/qpqHNVpacKg7aWsYvgRM",
+	"YUt9A85QNN7vtv/Edau10339Dzx5aeRDOjqtH78PPyLZj+zlXjQlAEHvqOUOG3sa9otKe+IWnfmVtfzu",
+	"Rpj7397PS20ElF2nG2B0/o+fvLKwXe3zUIWnxY8SSo/vNXUmTSsqLfirC73GetsIXkQxNyznysqtUJKH",
+	"jkiLsQ4PDhmObreMEHo7I/WV4Q/Wn8KypEkOkaUKQuRJsPnVqgfMYuVhybEgBF6WeJbeP7/8AJUsbh44",
+	"YK9QIq1VVwwX+hjpLb/SMu+F3ChLvXaVPgyFVwnVLLFUSUn5IHdcyGwcYl9Tg6Ifewr+bsPndTLXXz+5",
+	"TcVTCvnsgLQv+eepVVJEPSXGtR1YUslFKiwoQAai7AQYMKI+D9Pbgv4bA/AfFuSsWdUokO588RcMWR07",
+	"FEBdedT2MGoC+dse5Y2oKlkUokeRC0IxjtZnfeAgEUq/hVHIYbDeK0eDJTkRexOm5x6va1H1DORabEKw",
+	"KACkXUG4nxlHlfa4sucELNbIl7JrscmwfBvBzlInYBPjrBbLVclr9DtTFicMtb16hPf3exBnXezm7Y9e",
+	"b7WI1IqjY5RfC+OqhJKjFIxQlQCH4bgV+d8X+E8Qj2k5CYkHw5PXKvCd1kKI5afPU7zZ4B68tWLeg6cJ",
+	"+LufeV4zfCJAvnAq3KwK5rJ9bw2cmqygC6LNZiVcOuQ2T6kEbEzeJQ4rRfUwAR9i3VemRyra1Qlz2Yuo",
+	"L3fwQVAwtd2YlOS2M3S7U4DY8VjPotpMcMh91xPnfWxpFlfT26mTRJP26HuvwRZLUQBnYzkexupmUA0d",
+	"hpMdU9LlUDGrIxHc3pf8TNzIXKTLD/NyoStZXy37K0DHiKNX3ArhEW6SueJnjx6jnW2WV5tVnbbstdBT",
+	"0kHj3CXOkS1AoraPRQjobXADKSEKB2RKtXZcwnU6LrwfvzdOneoPZYfScbMNYBJhwAmH5ARwnpkjUibS",
+	"CLZhT3bv5gtZiufOAtzeVkjkOS5zlLKC3PMDh9LVljDpdSQV2OunJDUIevQfbqTfRgMbdYkOfH6oz7Se",
+	"Af5tj/Apxrf/r5DRYjnukko47tB8Dk7JFX6OqVBD8OGPT05OcDzmAPPu9p6mFKvevRug3oQh7XUYdlKG",
+	"nQJDk99NCS9h2TtUgGxjdP7w9OzkBAMpRo8/PPvhPx/85a9nr3erv4heC9LNScD+gr+p6ott3VV9wfj/",
+	"k7DnJ5iDT6ZlS3M/HepGQUrqrfUy/AZwy5DitOAv0nOWwcAzbxuWVTgL9v20dSUFeBejGhbVxl5zt6+q",
+	"5qIqcS3SwmAX7z/doLd9o0cKJKJqSWEHDbjL1s7ESCsvnMZ95+phRFxDNoWQlEF3dZjLdsg9ADSOVncc",
+	"yrgV4yJx+IY1CtX1nkj9raoo+ZWAlKxx5zSkKqWMR66OxsCwvXCun/puwnd/9h2G7y591+E7KrASvvDw",
+	"e1H7fmBfw2kesjMYTOpwVlLmxz3skTZAYyvjFkq7w5pw+SnbzQf28mWwSWpHXIrLBXCc11FSTLCenfiF",
+	"ioYxhEffQehDh+nfhYgaIuhd0nIUYpiAyeSBPc5EqdXCbuI54x47if2BpP6MN/XV1H2d/RFtC7l3NrSf",
+	"w+9lkf0xDqaNxhKyt4cdojBF82TzMbTT+h5dHy+fAf2HX95gI1uILdVmWjUJ/RvL7TtxiHJ+VbnBuAi2",
+	"hogiCAqAgIBuKNHhmb8RyFLK1VcaDVVwIkAEQwYVCHCBmssgtWnlPAyGboMxDFdQqSlZhR0jHZZ8AxD+",
+	"Re/KCjwHEDMN0YVQHcfEXBYCqpyrjuLHXZBZhRAuhBDnY2bQ7bxaVLw4crmU289OKVSiCsiqCtNsV54f",
+	"Wmj+1IMP9ZXQT2gfPYDvnWr0gTDfRZHIkbyHCtdo1SxXp3Fk8Pko11Ul8vrela6M2A5oCXhgu/REJdZR",
+	"DQuyWpY6FMb2eh3ZOXtgxpwZunWVB/85nyGol6whQ3q3brlnX/aGbO9+/W4U1e2pdWdPGQ6yNrByAzDE",
+	"9wZ/twsGRLaInYR1GU94m7JmPL8WCpHt/IPOGHowRXXJB+zNO2jGLfUvRCs7AV16it74V+5o/Xd4PYPF",
+	"aITWH5fK6A681dTxLp2W2vJKbP8OPZB+Dv+2tbQ6898NlAA+RXsEERnbytgG70TD+IJLZer4RkwT11AJ",
+	"11fhvIULsz2r3YKciaJrBsbQxIJ90AaBQYkiaIWdOsM9AMG99Tl+gKz+WGLJ0O8UoGCW29gNIZ9aKoZo",
+	"ROQws1KMayk9liMq4XlspNtNJKAsBbkrzEkM9GS7DRsPqMT3XBUeNGsLOl6vhArwNHMv5ZhE3FsANAme",
+	"kX2oXqHI9X4rM9j5MWp4yfMrqSDYwJmavf4X6ReoLyRR3aJzSDOaUgNTOMd9m6f0lEqvdXcuwNK2sBUh",
+	"IEYJUUAgEXhnVS7sKFF5kZZx8PS2Hl7wbhtYjYnPtRVSy7QladrnEYwZni8gpzQk0Fg9iwIY8PUJe7KJ",
+	"nPPA/BTjBRRzwqQQtyhhm2A1jpPK+6AjHL5Z5LbsXYXu/YwKvbPse0/vP9EYEgg2eZa86bmvALEDs0TT",
+	"ZF/lityeVkyKrYTVmVWInlWCzTYIGg8lHyY/qh/Vv5jtlf2LYRkI9i/2WnAodfyvH9W/7t275/9nn82c",
+	"dZ+Gk7F/sYcnJ+xf7MI5JX0wKjJQeHzC8G0ayhS0cv8qmAspho8T0q6uIo8PtbkSZRlwLijMxDXtBuar",
+	"a7fbv/zrq6jwtkdBskxZliKML2R54fun9H5cGd7qhtEc15VWC9cCkfLUcZLQyoVTfV34qwNBiP0fHqgG",
+	"03xdwATlsdtdJAbm+pvragYhGNjRAzdcXpZQ8qnSpfC4ArBkGKHuqqqATgWF06D0knsy9/WeaaNdf0rX",
+	"U8AVxf4eUn8U2uvXFVFfO7vuO43ftVzM3RLEKPxzbq24XaT6yrW3FPWVLqZ2KEQE2OAjGox9FtqCRSS+",
+	"D+8Y1wQvoSDSFMZp8PXvY1LERMXGiEBf08aI8OQFXShu5sLelwFsSoctsktZ8lX0qoOqoF+Mv52w2vM3",
+	"hh5wLdixTu1k4ja2Y5bw1qLbASuJoj6DY6SttlObNbKsmeW+2IGpeSmm5EIPnaA73H9NmXiqrtAeGznL",
+	"ETihjqvL++IF2AWYo6ZLaUAgjScya8prXwQfsmc8ykMKdFixzKEfZ93tJPSF7V1C78I41FPWFfzdrMAI",
+	"hK+51hDyLDRyqZdiposNE6URUVyxfS5+Z1pqxxEdLdmvwdhFjBptGKbVYK31td0XDNGX6C+hQiC+ebmU",
+	"9ZQAluPFgx9sm58aXfNg6ROfcyGK0ADZsqbuworbCGAa3AdjwqErudVOQE0WvG4qEWZrdQOXKxu3hdT3",
+	"jWFGVDc+n9bBdOhrYErwOoakKbO2gj95QJgrRkgo3wpdmRPgc7nIQhAYnLLAlKa+YGcVneY3uoU9g7oQ",
+	"nYna4aHyLovbntaHSBPBzaQkYUxORRLDbFLXyApwOzGaZYp3NrR3embPlQcnhGCKl/N7b7QS7is6Skvh",
+	"R1RrPYWMMmzCMXk489KE8jDduxAKBdtXzs7iVyxrJBdxWMBKrIi/nD2EnXQTXujaMmX4HWKbAGYbYyqt",
+	"Ahgw5qrGRT5BObh49FbVczIDbtDZ9479O3RLOyxL+nY6oBpS0SnUjsPcUByzjTwK4oOTM5145Of1qdFV",
+	"s8Sn3cItRc0LXnMXcjwTngAhORoQ/ieWx6Jx3c4Q4Utqfi180FXE3kEOb3fih+Tn4+Y/jiIGa5Zb3RZ8",
+	"opJs4k3trNOGzwETsQJQ88Ct9WpFbM71R2A3WJqjgUNEcdbpvgJB7+2uUfyGy5LPkJiwR+IalpmJCsgg",
+	"qryKDWPsjhcJyPYBrUZulo5AGap/TV0V965gB4+0svG9EITVVFFAiVryAgXEOnSFBwjDicUB6NTe9iOM",
+	"cS35CrPF8RJGp124LwHrJ77cogYDHBDhaOIfcFPYv2O2bgfc4dLQ7c+uskeCp4DBhphDtFYuYrd78uAR",
+	"r8740+GQiXCk0X67BUAjkB17zPdDPOA0Mm+3mTF+AcxjMMJRIV7iPN57mrBfUsG2N0gW0WOXEWXggy3q",
+	"sF+9iCjEfn6j6xdEJFHTbyM6sV+/Blp5o+sLTyn26wvc3OeOWHAoH40b1ltPM/bTe8GLt0g29uOlJZ2/",
+	"ecqxXwF0wOtAPFEfMcpTIV45GnIfXmm/Oq8sKb33lASzQmp6H4gJx+N3z358FxFVKJKnC/FB61dEVtFa",
+	"U4l2euA1V5v3gbbwOU9fuNB/dSSGs/dkRjsVkZpfO0duOM2FVJ0xP0OqexeIDru6bNEdfvceSc+q2Dfp",
+	"gn7B+rRtZEqZl2XINgP7sc6xelR+QBmhWbLiq0YzXaKOdBtHfDQeoSxlT5eo17q6ticVqFdXu0vf9BS8",
+	"I5SK3fVLIOxt94pgZFxYkii4nIBAb0R1SE7pEBhT2FkHYdpr2ukrNnPBos8egweluVaw9nWoaQBBxPa+",
+	"vkmEsvu+pnlvvBVWaKNuwGpz21y6qlXDviWe6srVGExGccXIUAOSbMm+RYiWMaJ9P+5I2Jk4gCmqVhVc",
+	"b3iZ8WuhprSq15LYHTnpyb4aPlM4QPSNv3laqJmu5gCcruTxgHEeHSWDHObf1lHVUyXNpZijuQmTybDq",
+	"NJmdEHun1AuMz8Zk0KEneHBc0PPPq5Ir3oNLCv4fs8+7Bug+FVuI2rST2yHZkLwCauP8AiCbyjmqN/Qu",
+	"pFStRC7nkgBviGo3AoUZQmGtQFIyTZWuouDaM4NLKaHqvhB1T85yKyRQrIZT5WUtVnvjtbDJsV/oeAap",
+	"3bKiAtXbODLO+rb1jZKj8kVAum7I3Yl6vVkDjZJ1m3U1ikqaTDG7xte0d5X4x6M49yZBHGm3PvS0P5vm",
+	"P1wx7c75WHSqyPTiS+NlkZxsT6HuOL0eHoHjlP0e3KSZA+hqlJ1IgU/0VHtfzuhAbJM0lSZJ/7YfZpvQ",
+	"OaFzAHyFru4efZtcwy59stPfGFlocGvLqmWAMkOKde4dZYd+XPVv2tiwzlG9F5xWLz0dffEhVe7KxD4a",
+	"gOrP0tQaS151C9zbMz98rMQjEoNNQ1RsS7c+yXOYBLvk1fXw4b3m1XVqcEZU8oBZXuLjqYbsddBbKXcm",
+	"6rUQitVrSmYdkkYCC0ctj/2G+DG7JUhuKyTibu+qR6YfgAE/gG9hvu83Zgd7gl+mQ9QNHDPQvFM6rpNg",
+	"4BlluxZUKZRQDTCEvYVDrOdg+gvoJyxTAGolI2TklrnZp2l3NUPXJ0L32v5gayrBlwGVWlfbqBi7jDI4",
+	"5aeuD/z4PvSEXzzz/eHnS9crvR71jd+8gRF8JUPYvugp3EQwZrpSkxC9yC2btXdvAIOWNWg+EF3rXBAJ",
+	"kJ4oliMOIjqgKEVXlfShvD5YNXi2cRPGEdy4S7d35lRX6T9gkHO6W2DWdrYvnzGpTC34AHyUdvGBiMDH",
+	"/tZwsoufftiL/uPaI4QccmYpAX+XdEyPuHzq7smN6xDe7tCm9zDkUtUeyz8ua3vIkrvVdbPds6TpkgK+",
+	"d8cMYCWApMqyrUOAG0YJSeFPtVBc1UyBXzgUOZyw5wC4tUWOlkmlOQ34w2uMQPAb0WY9cH1Dh6NWRcXj",
+	"mQ+szdv5U98NffHB9UafX8ed0neeBblGoiHQV54J/VmnzzSpwT/rplK8HIcIjlTInV/Dds17RHbqqkqr",
+	"Q650O7ynerVJXepXOmWYSwNjgWfWEEdd2l/W3txQNFAWiSvmYGKPMTjIHlytAPdlB+C5H2aJwJgAxKzQ",
+	"EAoDIBWGcgHwV3QOI3m+fJa8zvVapULo00uSV4I70GcYUhIPuacABjjA1IJqSUC/3TWesKzQa5WdW84O",
+	"3dIDUIwCJootdM9cza/tfsgaLI3uWShc0X10qW/wURPFf2oCfgYvAqa2jCnQICBwwZpKE2cH+YoCODfI",
+	"K1wDqBaN1f05OLHQUu+lb81+eoYt2j8vQqv+I2UG1qJapqnoPZ/XzP4cqsnGs0GfIwImdYDq+q8lAFSa",
+	"htf2CSRL8jpDTSu0edcMzzXGqsiamSvdlMWA/AqwpSLd0rxDeuDWwMaOfaTvFGIV22gBqYqK4c4t9QIC",
+	"fOz4Z5uIRnK92kDkkLiSlN1VCl5YmmzXE7aciBWyaPl8Bxb6OgDdL8Kwt0NLHtiK59f9ycnfGGYf6GBj",
+	"9YOLH5BprMvkPVIKXikMZ0RmBosK04kCEhswZ6yjoii6apaUoEYjzHmzuKpZ+xrG/RiNRzcaDQHU32C/",
+	"62rzyjVhP/yNmqEfsCl7RlYDYn4lyeh8VoohqUVo24OVgx5SVP1KquuEwREc6no+NyJlJopscW2KDtzz",
+	"G8OgEdiYKytZO5poLTqUUFwKbppKDLUn7Um4p4gJHIpQvgJEKdV1kqR77FPhACdKE/UZnMhmuGO95tpd",
+	"E3ENOJKDPJ8I9SVd8XYnPLeWONSkW1JZ7AHrFxeOaw/0iRWtQ3lEHyobXYoHW/8Au3taVzJB4Q5hqeX6",
+	"vRK8qmfCKm1tyCVPQesriLhyz2GA0sDhmGTFcZx4bPU8Zsp4mIedTlAY+02JrsxtP5ATwVn2lZxzjCy4",
+	"9WJ3Hi/LNCcjptwt2Q4R2u2GIeAH7CJqM7ytHhfsBTlg0e66VXA1hpkLGEq//+Kcrl+zCbsAQSwTn1jm",
+	"8Jet3M8rUTiU+f0aZzTVsVtMN+hd25RK3iY829OTE5dGGtBuPGYmlBEpRO6w+AYpL544EsrLq6i+/8BS",
+	"xx8ckrZdVIwfn2qV2WMY4WD2V7jtR4DxwegtJH29EkrYeyH8jiCFirmwC7gjXCWvuxAjbp2Z01cVdSX6",
+	"yseIJZdWQ5jmofh7wlcdmxpCSbeQvlRfVbpZXMV1yYNFq4ZFPCJXaWC6DUyzj/DtmI72dnh6vT0IxiuN",
+	"ommUdjvbjM5HuYSIk5UEj0YXcfiUQIWvyGg+KsSq1Bv2s56x04enZ0wrlst7D0ZbuEuJ+lWUx8tXKwxp",
+	"xOCANMjxVhZvKn4JsF+LJaZNgG3TnkIPwAdh7j5sPnky3byHlp6+8s6DngJe7QG+hAyeuXTVIe3rkMMz",
+	"j8L5MRJWQfA8xsJaSV37VCuy5Ax3Ifuoi1tES7gQ2CJsOsSOuVbDmvUR2XsMjOmDMRNlgbkLYFykyGer",
+	"CpldOQ+jo8HVSqL/ncfMPnPHAQK4JEqs0SvZ4QI9y5TJIkMBM6v5tZjCek0GIDlQCEAMcfP4JAVeWUIr",
+	"nhBdCXoP8P7gMeF79AbnbZsS9qADwOomcAHs98dzSNq6W3NHSiztRnF0go33A2SEmq2pjDsntKGFJkoD",
+	"SLuIBG3mMOakepI53QhdxP4VV0XZjslPWzPIqrBr3d9rlLACRO6upy/yWlcfbD8g5V6ncJzfEUuAVDo5",
+	"J8MFPIzQi8Y0R4cXtmCfOnvcSx8YnJ0gVS2LfN/U38oixwa6iC09qeT+XjOQOg7BcJSfGNLGBxg69s/r",
+	"A5WuP0ASRsHsG8NevnPZNIhnC0I8WZggQdFKCLLeLsJ99i2CMKYBXXfGDvcv3tulBE+sVVMBxMF5R6My",
+	"fq21S6HlHKqORfGwGvE1YlyNPjTXNNXeYjru9f16WwpULEEKKVQNl7iyk//R4KxCShJ6mqt50IJBnP0C",
+	"1u8C0vZSupzT3fc088HuFU3va6znH/reIKwkWgqPlrSDEPrObcgVCn26tUvtH4Tx9BTwOSzwvVXcmcKZ",
+	"a3KWEASDi/kCK4mo6mnFpaHEJvsxLwWveiKf09dUsIlTwD7BolUCkXZDKSu8MdMlCynqeUBsObnN4Y3k",
+	"clKtvi5P7DcydcyaGG4fdsPbV6CGN9UuBMSyEs18kB8IYv8KfYMgT4QGxvYLllV8PQ1fZnFsRldEVrU9",
+	"7w5A/talN8IYp3aMx7RFkvIUlIjNFH68SSELvVTMGTZTrhwvpz48+/7h94+/Pfv+0b6KRFRKaIptTaUq",
+	"ZA7JK1t9n7Kl4A7LJi51KA37+OHFve+8ncwP43R/PSSz0sqIqb9MbruEliqmqwFk2Y8ReiC6fKrI6Rux",
+	"vrASShr4/eAa4nv0mkMkUYfs3ylBWAlBx++lvzqpQgVlPNhOjrGexfd4sKBxpQ6e8IAy6LQmP/VszUr+",
+	"RSQMJh7fngJ2MtsIpoQDbEe2zUV2BrIfgOEZLC2dIXVB7qiSB1OAyknvDY997dZRX1V6ae/lxtyC7tLK",
+	"xOF+WV6Wb+cAcLefgn86rHnTX4DGCmKFRkDWECFuBEG0LPlmsDHdHa6AAPp4F/rnARlCIq9ET6YS/mal",
+	"X0BFQTvZQihRwfVodUOgmWGC/AEVVwCYZlcKHMr7EO0S3Lt2yQFbBoIZJywjHMnMVbMGMXA5ZpkPuqUo",
+	"3VWlb6SRWtlvrLLn8NmXVOHPu9xw56icVoB1gZtqJgDTjzTEtSyLnFdF7OgHhB1E3Qlv4AvZ7zPbnq9b",
+	"RI/ZwVipA5RxsCBcvHsJytzGAfcgHkgd0BlQZ4WSx5HE60osdSYLYVAdENpwSB+efP94PByV9sHZLelw",
+	"gC0LGesTrroFPSMIUASidFmfI1PrEvK/qaWIj1OlHYdpOdjYDVnmaCTOrQrbwjKDJS/XfGO8P9zSS3vJ",
+	"47KriNl0zJ13R7fDIGRej5QcnsaQducmdHB/LHWnWHpNq6MhS/fYEk3t8FTMVI02Xa6mzqgyLEDmCVcR",
+	"avcYP0fo3vD55bsL1yiEk9Wy3FFXdQagvHCnegdyY8DjSFHP8wZxdwJl2cW85W3sK0odIu+0KkDtMSpf",
+	"5LW8EU8Iiq9jWbYHFmqhbUuoaYPLx5U9W48fuqr2Y1bIhayt6qUKUZkcQsAA32SzuhKK3NUQcJ/VgE4H",
+	"YUgQa1m0c7mvmtkoqho3+n//cXHv7/zeP0/ufT+999OX0/Hjh19/n4wCjapY7bqjcaq+5lUfmK/7fc/C",
+	"0sLhKjrn4U79Ny7Jst9d2HUGOs/F4+2yyMHp1uGIoiwNXowA+N5xGsXV2FaVXlR8CVsnawMxg5O2QHj2",
+	"6PHxnvNbbe9v5rOBUffcdFFJ6KG77isbA7bLlibRq/vb2Xb1Y6hFIYW5//DM1x8+DeVo82Vxv+/uhLrJ",
+	"/fdIRsPMCHEPnz8K27MnjS/YAV8+g+IfV3rNyDEU5V11LOPZVV2vMrQSceU92pFU5q5wuuvrVnw7FUG8",
+	"K8KOqlXfuonW9uzMRNyyuR1cevoA5allR9uf0l4JvkwOsLfU9YEax8HXZG/AVTi+5sDQuDgnbZBiGHGK",
+	"rQIRh9SH8B33zMcBMx1mhL0IyHAfUKFxeZBUCUNFMIFOHqKCHnhMKzGXnzGZjnKbtlKbfGytcSAQkdE3",
+	"61pPSeXrYYYZqLnQUNZmiZnlIBnAWtEXViiBwu8xBBqCkAo3F+6UMoqiD3FS35hoEmgV2jb+/F/GS10x",
+	"1CxQZfbfkhn2Vpu2+3BC+WLBMgHUiRK8AcxY7s4Fq9eWOixNY2SoFeR1U2cTBhjip/ans3H8gsP8WVey",
+	"rq1WoRnHE6QiCCkA97PbBa7QAK9P5FiJuqmUGQPSy1bfsVDzb8ju7RHMtbJcP7Ub4nPt60kDhKWDEX8a",
+	"OXue8Zqj5kUtxdLqx48vn4X4cs/CfqB2JFlJMUoWXiN2Yhlai0dQRpddY8cnVuWGlh3zTxwgqsvuct3d",
+	"4bnBEQUckC6TJiuWW6fsd1lUSUJEA3dmKcpERWIyUcXYfHX/f95vVvcRW3TCHFRcyKAEFyJ1CCnckAYf",
+	"Y2b0LbRjsbXGer/RiCAPwWyVdAIzHsavUGTulm3ruCXdj9WlIjbgzx5I1hN2EXCJaLk3vt4VAqjlXOE0",
+	"k2PfY5ej45yuxFFqtQDzKZd1sFYhccrg+9sKGzlpMYfHu/WdX0UAa+9Fj/hyGdHXgSJZODb7nBV6CuUL",
+	"jpJEfzFpG4TkKTcOQk0UR42T2oNQtmSFzRO66pCuEDbCJxWN2Wn4eUnWbU1HNeYFaFQ9a12e9pVf4Irq",
+	"Ipzgtg+gp0NlfNN9d6ig3yLio6T99hCSc9SFwMifnswRQMgOjgXLxD3+cShTv+3OlAuRSly/oMpIzdLj",
+	"MYbG5UKB4c9ejZCPAHX9+UY36cBJAMNNRbjosqmpWgD1cvH0FUBkH5W20Ys/mV66kLvXjUWKEd8GBnS6",
+	"LbrE57+ORw6kOLllUdF8jJNqTI1lI3qGclyuBs3CLcXY7X8fyV26jPtuxqdPUhmQVVxIcz0NUAupZDo3",
+	"fZ+3XQdBnRKN7aUY8uwMXIvulFtmBb00ZnCiOTxP9sW+VCToGk3YdlWg2nkla9HNLrRiI9QNCdxwi/iw",
+	"v0qIQ1Ztla6qhTU2qtqum5+3z/SRCoAq4Rx5r8aVLguUMiB/0ByySs6A37d7fr9wvSzL4aW9ex1CP/pQ",
+	"aO3uZufSORWX8p8+VZ02TzHAgBnadoWASjujGeGhGIozwB55qoUYZcFvegpXQRPJizqVyB0hS/gUMB2f",
+	"hp5OmorPZCnrTeyNm5uNyh0O+Q2ksOn5HEMYdbVJxiiiPW9ANiulwCeT3Eoxr3dx3xaCS7sqHObH2UnP",
+	"hF2NwbRSSnV9SF6ZSkK/0cokUAnt9wxO32zjbF05RH8fSHjYxRSiB3o7wtiCA1vuvQ6VrpP5ETEZSxPn",
+	"lBOM64YM7oVep6vck5ozgF4wfraHxXFwZlJFE1jSvGwgYQwLAQJpRNmmIbajlOjP8rseVRNbfvo8JQk4",
+	"iRy9FVCNO5qKjHz67iNrEN8WzBMnlkJPB2fWc5MuNegX2E7FlYQwtV75ffmF6vODD61HdFKOXW0fbDvE",
+	"aa2n4ObqZWiIaAyILVj4ljtkDT3vIrfIeev+X5kWRlL8K5Hh2C2XvVucGAXk2imr44wqDsilDbAUT0qU",
+	"8+Ozh1oNhtqSA46tudJV3VNU86oFW4HGFUQvLnl+3Sqnb38EZjRvyhJMkELlkQADa4lyAxXrOIC2BmAy",
+	"jVlWSzGrBL+GaJusEFjT2/4tjS6tkADf041o/85LbfBbYj4UkylqqJy0ixDSwFEblU8hJmNroO9FTrBb",
+	"HlyCg0TC7EvjLViJYWc7TDnB2apGtEZ+BZY6JNkJRCj9ibXWLMJUvNE1RVyQWIwHZsxmjccVUzqE/tBC",
+	"AZocVYQ6yh3RrNLL+HGFgPy7w9T3+d8Jg8aX3IAz2KebfHT++FSGR0+4DzBrMNenYWR2xe5YotgbFypQ",
+	"w/roPYBecjjotZ47O71ekL8Bo0vIcO01+5uLP+pE//SJCEHr3VpQchz6mpNG1BMWoBu5M1NOdsZBDZog",
+	"Pu1H0ze5o5Nmg8abkgH5z7oiUXpXohMcY9SB6H4LB9gXV7Pawb5k1+iG2k8/4dE+YGc//tTyvZVF/kIq",
+	"yhvrGFxLve4xXsDeY142JEdNtSxyLBKx5Wg8efjdXhP5p0ZUPaGe8BPDR7v+PIjnLKACXCErh4QBfuy1",
+	"QYYX5L//netC/InP8h+bk5Ozx3B//enz5p+dcPizs+++22fwniOYDY66b1kpybU3r1fO2duVUC+fMULG",
+	"RMUSS0uKRB5TOlQvBmnz6+EcCVj3dNbUdbeiyl/EJi81vx4GhNA3x0u7+YdQjlB5tXHYkjUNXFJdwgl7",
+	"i+HVfgcd4hz3mW84oyXfMCuz9EFCNFXZYzyhFXKlEHsqe2xlnlRWW4ZpJZeCaiN2QqLtZpYyBETPZSmm",
+	"jrOO7os6v1/yXKylWvg/Jval8wcjetrFR4MBezQeXYsNodFMIC9yGmobu8tj5Jr6P6dYyfvUctBcw5iJ",
+	"TUWR13Zo28FjYei7mJ4dInoGhbqRlVZQ4hcugXnJFxi/YaWq+VyAlO/x27e5Xmtx0tdOFpYko5sn9hZD",
+	"hUWwSEslfMnUMK4bXkkAxRt8W8Vb0M8H0ce9AmdiUDMaBYIRcvp0wrNUV6JKg287WdGKdBRwACBHVKME",
+	"Og45EQjOSMVMvb/clWKAmANZs5+1VMk7Z7gUeI3JVMORj4juUp7PIESscWbnXhim0hbOfzx2kOzI1kgB",
+	"w1oYVNg9+LXXV1aQbpfoBdmeqvO6MsGqXfgpIaL07XfLq7IHk1psQvkmL83AmrSoq03+43D8dnGbj4pw",
+	"Fzs5h0IVUi2myklGuwSId/gwSlFu8v2pVN8YWgOt0PePWIrz2klBmJLcOmBUbX5ohlWQVvehmNBYx50Z",
+	"71oyk3JpIEfs3/AW7JauXPHZQJ0GE7NnG7tEIaYkVHLyEPJdLXvXQjzFgfWsxfhAEddfUbfHhvGL+BR2",
+	"OYUSk5eQ7b61ln/XirRXF3YXB6v8UysxWZVc1dkY1zozos7gloeUAl5aprq4cvkrUaHznTaLrmP2lvax",
+	"otKrqYFrPXU0mspymLmLqlmVKLRKmrGrANriQjE4GxZdHLvIJAjMuRYbZ9kBw1bHNXo45y4qKImawNaw",
+	"IheidXiObMYtQD7jLxosCGxnQrbZ40IcdfKyR/IKaxVitHxt69peafsKXLvTSumTCy3Ae+Irvh9vFLkW",
+	"YjUVn3MRYgg6bqlruYqWNbiKnLpI1Wotg4i0RakWpSDznu2DChrptXINgdysDRLKUXMAp0qa+4X9l4qO",
+	"JALFU/aWoDr/tgn0f0KYEpVunnNZtgy65hv0TLoDjHXyveP0Fz/GabwNoraQ2IllQTrxVhG3TzojrGwF",
+	"5fePyiKk+3wwjEFHExRrRx7uKqJUNrNRNf8cnO2xbASchV2wJTfX4bCgod6eOC+yL/nneDitrTgQSAHq",
+	"96Wynf8iNnRI5tqqNz3jxWDaX4Fovu6/BhMgQXFlzd24nipdkNCVRA8HECIo43bRIwcXRJQGCndFUW2s",
+	"+tExllcCJJgONOrhAWxHiJdb8Ln7xLZ3PL9OibiHgPmkC8G+j6q/xrZy00Agz+RAhyra/xOlvT41QuXx",
+	"PiOMip0WAoI5XQZsHFAApO44Evs9RdhOGx0sxhrXPRX/0ujWsWKP1ylBXYcRE+o10mqPs0v+M7Hc7wg4",
+	"xv7acmMfXnbXV3cyK56Le0asOMIgEBbBmNVVozAEpdbs9OTs4VZ3Xa9W7CZ+9/HJq5eXf95vFyMQ3MbB",
+	"P0G9HSzSBW/2E/TR9mo6F7uq/vXFWuBOGpbzVd1Ulo8k7zPgN4B0ivjylsfwqhgYfnFwicF33NQfKvCq",
+	"Hb041M4Rig5R6yU0mATDlErWvaF9tfhco7D/n5dv3zBshkTSd5Wu9ayZ+8LXlucIYNxPujlDETxvnaod",
+	"Yvt6/oGTVdyykk+NhjirWkOILihXL+f3XvM6v8qOEUx+NlpNlxwLyCcs2jQpqGRjeWoRxmRqrgpeFbgY",
+	"1MbOQnAA1NVzYYIzm3LWkJn6zl3qB7x9mC+7F0G4GhRzCzoqsCTY6gP96IPiS983pXhbyYVUMdfazSMi",
+	"InZQoze8lAXvUVbI4OEewLk15vZTW/NKuYT9dlev5LWwioM0Nb+OE1coFMFKr2tdFeYXiHdJwwEQ1kJ0",
+	"tjtUH8XQtuk0xNTGq7uXr7ySKbDRQ++BmFHdEcO7XIn812Z6DNXNJUY/nbLXT9hMzHUFDiNdtDlG2P/d",
+	"bOkZsCITut/Nk9CcbhVTb0t2Bi2E6z5Oz0577zxCy0LeCAUJ7ZAMJz41vAxFLEmPW/H6atIGz/hDBK/w",
+	"U/T35PzeT19Oxqdn33794//+/S7R50AmksYoichjD57GFs1u95E2RnC1aCC1Dwp6enbkolstLaDLFDZ7",
+	"ILIM9mrJYDSmD+98C3ZwsQKzLVYBfUX1HwFdSs1ltSR3pTOIA1AUYHxAzLhhRmuXi7hxtXRa3hsXF3QQ",
+	"x30HFrOnVyK/Th3hmqcxcTY0VpFfEyQgInWLwpnyfYmuyWGFL5o6p9KOO8ksDPstvYHQtD/3ICFR6m1d",
+	"SVGcswwDD8Zgo4I4i8xrCddigxSDcQS6Yh/fv5oMle7dEMJMxm4Zk3x0ex6pysQ/gwZPVQvJopk0Ztqb",
+	"kDzjWaN8Va/2mz72FRNYJyybc1lSocKNq3BVVdr+JFWurbxv5I1rBl8LzUBG+TpSBn3wylpX16G4rvNr",
+	"RNXm2hUMkYIgLxBnDMX0/CysIgEDhZD0MKyBJzda63euo+i796HP6NuPre6jH164kUTfvWwNym/vKzDX",
+	"H4IHU9IbydT3HiO47QV5fq8RvN/+fdRFVfr5bUvod2JCvb0i0jmkNNL+k4hbdQGu+SId/Wb6a8RFfj8I",
+	"NVFxqK+LYDmMP9+d8QxbGOL7xKVwcFjBdxcRKNliZwB1NclL3RQTD3sP0Sbm/P59pLEJvTfJofJ86525",
+	"rqB64uh8BO68+7+DcW9jaUyFQ6e9pa0bY4mwCp6eswzagyJUGT44E1N/GVBWt5WrsCrFTLi48zGZyifs",
+	"QjEBVx06uEFExOQzpaGrTcIIfnaUEfy/g1/x/3of3m/M0n5Dp8+v7tNBsBOyIsvKraT5jRw5xBjTma6Y",
+	"gpS+BXlTX011lcTie6cN5jfSLthnhaopSJfBW11rf+yAQLre9q5HFvIBYWOR4ADBlZYRIDHPRM6dTccF",
+	"iFVYLdlj04BodwfRYtsg4JCDBcu3WphPhxXRW1V6VhKRJPQB9FhGEwdNyoqsoNv7MEHFIhkUag3MCD9w",
+	"+DVeC1ODDNkPCGUfmbrgNNOsVrqq4+EdsbBpA5bLCUC6jZbrp92kf7wzIjpGR5igoJUPwtTvhaHc7ONH",
+	"hZpwYgf19b58taANox4DIW8+omtA3RJ97WkqOWGE/+ibra+VuWuSVmtpKkKcq/OrXfnLvIXnYWdjtUM4",
+	"6jG8EPjYBszO9bd3agn6IrVvFx4DvhqZVjJYkKyHIx5GGq2VH0ayXlfdMd+UivHvtC1/teIiGXA7IaMO",
+	"OC4hCHmwOee89oCdySrZug3gejIYHiaUnB4yCvuWspeaeydduM0jUvoBkXZ+nON6CxjLFUYh1EF4rA2N",
+	"8/i7hw8ePXy0tzpLAGAKOSmPHz168GhvDk1/+SyHlL29hVRLoDFOPJCdJ5wu4eNO9pvO+vGf/upKqB/D",
+	"2C9BIYiwNntd4Ed7pd+jmCBL6Q/KEQOPWtsccVG2mum/NnpMvAGXEPlZHCQkawx/EUVPWcE4H3Z/mXZe",
+	"11ahPrBc/yCzbGsg+xbpwKp+f9amBv3aSmztnKliFhs/zh89fHDWTh57QOhPg5HTtmHw4zm00gATHujw",
+	"QIyikUySJv2LSvbHQKmJ9PlUCa00iE+4sWMEH8gMgHx/Ku951YZDididfSpVDr0soYFWcL1eq44/ZNdx",
+	"+zN5Ebb87VTCbUeCh55HadkRXADOMYvxdkIiSFTpqKn1Xi4ZKsnR2rq16COFxGFPQ8QeeGNHWK4JqFnC",
+	"uQmVv+I4FX+s7XWXbPt4nNGtIp44WsLHTS9WnFOdJC17myMEsrvSERCfAI/1jaiuBIei8z6qBNN4sSIf",
+	"AvEbws2UhhXyRlpphC8BzpEimjtniK943pNHzGuwJbXadZfzCdgFML8bfdTzYBnz+WYc3ecDIwcXlW5W",
+	"qbgMXi0sUwCgzwOOmh32f9g2UyeOZnW3vaU6SkNDba0uFhXSCxDAbxPP5neSuvTrGeaaJkxEX3wm7JFK",
+	"xQ2HH/rYLD3iUZIm+0frWt01pKjIwQGgCu5srLkhGLRDYBWO5163AqxOAap1eRudvBBIKl2YBoCzYF6y",
+	"YpnlI9mvxQkPxSTt1WlirLQugx8Pjc4dhggb2DUMBacAsbIDqPEOJO42daci/6hQauLqayqjfci2fQ5z",
+	"xZ10RZD5JTd1TxL5bYtu9Yv+uuzD7eIqKpTNdOXLZWDtO3uTZTdSrEWVsUrwwqAtq4Z6UZjBRD4WvApp",
+	"4wy8GJVpAyXRfQboZJbZDeK1ppJthWYzXV+5KlxGU3+uxTG7lvm1GbMZVxCszXO6fgEIiHqMa6NhjhFX",
+	"gArXqq2mKUaBK+ZrA2PumqxaRdewN+gFeodOfFk6aeICI3DT+ymOCezWedvG5Hvj8F0HTpfweewBJmQe",
+	"GLu9oyUG+yNuN64bbJhftLAfcQwF7tloHJloxiMaOEoYbp1G45HbCHvCbNsDIyksWf3N9WM/vIv6sp+f",
+	"+P7g11af9pu3oV/78QL7JoLtSxYdXsq0cz56632+b8oeR84h+L62lYvcQft2+UWuG3tyB7Xy1D0LTjte",
+	"TKmYVtqptLOCHKAQ8ZKiofZ1/Iwe/WrpiM/KvmgOMBaYvnA7qLSOj4yZEusgqbFXEvzOVO9wObx6ZlOK",
+	"52ChSCztbx7k3hsFTq6UfrOK5TEhgGqtq2sowIFYiZDlmDaoVEkItddow2VSrZrasBX4uXOtioGmlNtE",
+	"lOM7g2p9Wh4nbiBZjS7HF+/fvmZ5yZtD/WjmU5lGjYC/zJSb6c/tkoQR9TaKltY+1il4Hj3WH4QOsl/J",
+	"c+EUA43xCcQxYnRbXguAEMGCo2wjRVn8aqHp6Ch15z+c6TbPSC3I2HO/KHrdbXXEzIgS+5gqscMeySOi",
+	"fjijWBNCrzFaAiOnCSuKanFoBbr3HKH96GbLPJyJrAjuiaoUieWqdMVRO6FEukio0y9QPZbqGgh0sxJU",
+	"S+wcihdha7S7/FoYtqpELgpI1NM3LuhRqutvDMtsF1kPrnMl8npaSLOyBzaRY9hEyc5Vo3x9beGh/53k",
+	"kM6H2am1RGEoWOAUygD95+XbN5P9Csgtg022avmfs+wpVte/92GzEtnYfvbFXe494zW335EAfu85FHm6",
+	"99IVeRqzjBws914AX7v30lWjp/JQ76n20z0oWxVvRCDRZC2g7MS2fmr/c5YxAiLxZ30rkscu4V/1ZXAv",
+	"rXog7WOXUqs/e4Btb+Bgsn9wM3UG1wEDoPfSKJZSXe8G/rJPpPMbe/S1EP7fmYbSSpDIDezBU5eJxVIY",
+	"ESDVISWPxqNSLyAKQQ0N4A2c5RJbC1+8j9oN376CHsLnN9AXeb6mO6q1jy7ipScMA49fyBVDWhrg2urL",
+	"62yJe9s2DfiloHzKgJvjcM1c1RfLR9fcUDHogtAUqFkI81N0OVHF6qimFAobEa5gUgqeBtf7ACuhe8l7",
+	"hRI8Tq/polyLSiDEfDFusThdsVIvFsNR3juicor18cJVpg23NCwfBqSvnQUnp5VHNQwg+/2jhKPawe0/",
+	"PCG+L5rhJYpvrcpDQZIg99tAjPC+KALqIyoSVaQkskG55Mbs6wHEHlF4bjCg2UrM01bZ1y2YdyAelyYQ",
+	"x6hVeCKUZpXWS4drKKuDxqDXw7CXe2IpxiGTwScsQJtheqmzMu4euj7G8Sxodtu0DuidcbWQ56//+l/E",
+	"wnxKVJu0ZKhJJ9XWRfOoFZcQxyM8SC1eUNmOQmHwfukECN6qGaTVvvWLNsxXDAn55DDG7l1nfRvhwqm2",
+	"McKow11DhEV6qhFhK9dls1T9N4FUllVXPAcWBsLx6aSvjsFOGN6w7V7/tIMDYEbH/Xa1vwyW/93LmZPr",
+	"nZ7vW8O7SGsFQ84RERKBWHpFXQTk7EoJVohG3EgUANnL2jgNphAroQonw4dld9BYoBJvy6fRPTI6hyTF",
+	"yXsel4qN9PC0ghVsCOSk34bDgUI1vLhnr7lYTOMrSdCCB8hkLyq9vHj3kkQt++kFNEBjjQrQpkSMtJyK",
+	"UiQ+EQG/gY5WzNJSb500zXsIfBKEMJfBCDUgMolGSE33kY7Lf47yY7wN8R9fSBgfFbOoO6we8sVX5b7S",
+	"9f3ff0GYFFl8DU8GgfnrT770u906sFCQQWR0+fzV86cfmHt/7GznE6u8sotLUGLxjv9xZIQyujL3f/fj",
+	"iP3w5+fvn7ef/rE5OXkg2NlJQgm8U8vobrHt0gtbzqy1Qy4ykLPSkvJcUW9plUIrvmUT5nOnOXhkxoD3",
+	"+lkaCKwHEa+DYkU+CShuB78vhD3fVvHqqaPzS9tkd6v1VR9Wbk+Y3woAb86+c6s2ZoVcyDrA90V3Tja9",
+	"NznHKstLvmEzAeZc8nW6XHPCrbyzlPMD7H1dk+i1MKDlGiaVEVUNYbKECu7icQB/AXP6nSnkVyCSpB2y",
+	"w7Sg/hXmHjhe7rFk3XjxHMCEMv9YBkcBZD57v4/t7Gt7MPScqaYsB4QE20Xfk5PvLlz774dkWcAMTm0G",
+	"BFEHsx6knpFIEPF1V5c7+6QNlvVATmb/dmGqZODxhbP/wGn2f6QUYyvhos6LV2u4jFkG32Qsv9La2IV1",
+	"YTeBkXxjyEgdgnV5GFi9bdWuKH3/SuTXEBfJZlLxahPCAwikwe7ZlfjMC5HLJS9hwvTM9Ep8zlrBYF+C",
+	"fOsWYXQ+WjXL1WnkHj8ffflxZNn1j6NzdnY6efSVXOUQQUiXimP0p/4kuYti4PWwfQPcjn/dQmJPH/wh",
+	"hBpRZUiViJYXlbt/fIHlG53D4v20NdE9YbFdtdyDRO+wA5JS2W7QgyUoja51F8PvMMva99xBjrOwmneC",
+	"s9PiQwfhJW35Y9f9cviHSmIw9qHS1E/jkY80fnRX9H7HEs+tTk9U6I1SEs7iJInTk92lnL9G6xK1cdpu",
+	"Y28TUqWydt83ygQDmXdX5Loq4igHwiixIopc2ueGB331SQBQMbyvZESB4h+v2UpUUhdjJj4TLgMIMEqI",
+	"ArWJvBOOtWMshzAfS8Qv65QH+JW9eFxoSzstG/DCIVxMIRThQ/YX+cReLHRemeEbAMi1JwgeJxEsYb79",
+	"NzO14NrZaR50lpzumDhMjp/eMTu8JU+LbUe4at7k51uP1mAn4ezNZ+zgcZfF4TGxbSpNFjG6vQV5GyJy",
+	"JjbaIYIfEHXs4ylTHpraDt/ynG1+U3HFrABnuYBlOAQNJmsGibwiGom7aD3TEMQzDsid25W1eQn4C4lQ",
+	"fCjac1htjL5aC2+V805B6EctViARW3GfrZ3hD+POlYYM5hadbEeI2DcxXRnNXttV63adBToGNEM/7J7V",
+	"uRHVU7ssc5kn8+rTJcHfRZXA8/A6Wrd0yEp3fh0R1ZeIn68dMpSeUWgeBBnwfCkmhV5yqUzWU+lFLUS1",
+	"qmQKGffyzxf3zh49tspPcpRthSBd6sWYRqS5sgN5bmfKLz/V9bkxJROfrd7N07nyfNkXs/PszSXhZNpL",
+	"6eW7CLM9gNDHc3Dq81wfiDmmxOd6Wgkl1rzcESzuEO8hkhZgEExn83x1F7cibrdRdWeNKoUxnd30hXcI",
+	"m9i/O1gk2VUmdwqlTYbfvfYV5E7D3zGinE+NXKi+ML0IBy3Qx9M3f0ri8QzKn/MkFyOcEYk6qmpNJl6M",
+	"9ojbR2fL2LyDNxwd3r3NbW7vM7gUdbO6TXGYVrIY2DXayWCAg5QMH0LRfbrixqx1tafy+KyRZX1PtqK8",
+	"EcvIWWSc4dC1lzZWCVWA/3r4Kj+nN/YubigttjW1uN/k6lOAy44Yji//hqjIvQGjO4DFqOxdVD5peEEg",
+	"TN5NR88OQyqGQvyOVbqgoQPiNQlRa+/JlOraAY4di3G8NagDAjrrKEAxDt0kC6MLHLHqF0auBJ0X8Ayt",
+	"xAuROiXPr399KOI4uNMvfRTJ6XCH+7Hf7Ea8sDNOAvpy0kt2R/2lTh74F78cQDl9hePC9JM3H2SkpH9z",
+	"gZy7ePOSb1iulRUF24ThLdW//2Lb+ZqluWXdi0YLUaUkCjq3gXGYT20PbSWg+GEuhpaLS+6/f8yvSrQE",
+	"fVt/F874S3Ru3vpijVnBcXh/193iMOA/nry5eP18kvX5xscuuymzPZDTIWo7HVIKo972A5PDFqyVMS9E",
+	"6+TLN5fP339gL998eMucT5f9AROWxmCk/CP728Wrj88v2R8i7/CYERH+cUSFS0crbepFJcz5/fuhmOfZ",
+	"t1jNE3AH7ksd38juhU9lwsi/5zCnnYkXhtQry2TuzgF4ywuk5zJIY1H7TvZ4vRxl2393AU/1G9QQRWo/",
+	"DlTfwXBo110VWZTFYQcUefwhlQ1qWZdDADfoSoKnx25ou+Zj7oLhuHoFt2U6tVilID/sSUzZnkyzWCCm",
+	"61x+TurveFrbpXYiYJQQRJWIVrniq5VQhoG4IQ1YdIAPra82t4bT7rhnhSpMxpaCx3krLj/b1HrV7n4L",
+	"ptmgjG4gjcQ0TuVLxA2RrNkvajJE96+9Z74QueyDlDE1rZsbDWB/hnzHqZNxKgGy64gcKHHZBQrJH48q",
+	"3dTwDeAnjDyglG+EIFKwdHeDl2wpb9pVvPscBDDSGAh8VyhcG6XoqNBJqqiy79hgtYOC8inuJsH+4Mz5",
+	"TvElXrOlNjV7jK6PIYnyB+e4h4SMoZhev33+u6fYnkR4xADoCB8wqtH5wwdnJ4CDWkhzPaUvv3v8EL+k",
+	"cAZEmCFPqO0C3AlTPZ8DROvpeLTgKwMrWvLoB2gHPIlToNvRg5Ni5D9Pvefx7NH3CH1sf8FVHp3+x5NR",
+	"+MKN7PTk2wffPjz97uyhPzDG90PylLORYJLp6Hx0dnL2+N7p2b2zxx9Ovj1/9P35o+//vru+uQavSfzq",
+	"ow8n352fnJyfnPwdVpwjBslZ0EYpPNIgAOwI/Q7JdCmayy5CwsTucdsXGFoZmvsQ7Wm6N9Qw7HOuZwBa",
+	"wiJywU8TIGxeQtYimwnG2VysKZXUMF12wb+kL79z7oKRBF86gKgQY2P7+sawsxNWEoALwp9Yxu8UrD8Y",
+	"IVi2EPW0sVue/bFdN0AaVui1st9VjcIcHMjNqUQp+OCkhbuxAHXwsmjamEnCQmGTYyxF/lj2Bozs63m4",
+	"qt0+6t0OTzqdOWfKUOAgvjLpcu56XgsVt2yVb4DaWUrAT3WnHyihElB3Nvj4yKfHGZ5UdsWL2Lu3HPdl",
+	"Tw0ceIvN3fGieHaZRq9us87tvlFqU/ogX2pgvD2dxkz4rvqMcFkGPN5vHiU+vyWIp85hci8GOXR2pEtC",
+	"09+YwDuTso+7VH6hce6FFaCWbwMs4K677bqnq5JvWpizEIrdQrIflNdl2+n3WUCmsKtpazmBHVE0qVsw",
+	"3Viu8/bk/rQYtylumdhF1OywTApG2bAdtSpqZs2NZ2UuyDqELYglVSlO5GMclCqL8mBIzAifX2Bb+MVH",
+	"F9QHyRqmTlpHM6sNrkL5IVwoCIkmGB5HbigQTVhGNUay8zblwdOuAhBUCaXEVbYRNVQs4jdcllSxyN7D",
+	"/rjFnYClHYqf20co6ZhXwgkj8QIGGc3OD+YRaqCA7uq7PGhp30ft4jeXvnX8/M734dY66mmnV+JdpWeA",
+	"Ne+iMJ2ZONBRBE+PSMMR9IS9FYltdb0S5NKwMtcR8Ztk4nEiSrjOoktm+x7bumRihAmgvOi+GI/cMy3h",
+	"pH0rB65FYka/ZnQndm3UsY4xMkVAbSmrUtYyAmRBHMUJI+RkbdgWqkIngpz3qESTs0d/d0CYIabc63jf",
+	"xvHlYvOfJ3//4XT98me9eX358HT+1z/9KYoxd0o0oWOjYHH6IBF8fh/irL+Ofz2cwN/Q/jFcwO+TLN/C",
+	"9/bIW95oKLvEXoi2PaoLbgbnaP/WKIZU3CQ9gsz9TKRO6V0aXHBSNYJBAAlaIR3wCXv+GUtjEE4KaAyy",
+	"Pgrs8TfBWvy3tEN51nonBqnthdpO1OrysjETn3lelxtf7BJy/T08xIR90O4TKXorbhCWAfT0iq8jbI8s",
+	"hU0NADTTtI9oONnkAbhmWvCap2JlB4MfD+/WFRMWgI0zlYSNk+ydLt9OZnfG6yzJQTzxPjz7/uH3j789",
+	"+35v+QGXyIRtTaWD49kezmlXLI7ypD5+eHHvOygJ3AIbON3Z+/AlqwgUaNpzCg4oWbUPOealIrwJDYEp",
+	"vMTQRatNXIsNWNYqsRJ8eKj2RyMqOkGbYwJHdp/RhBcubbp5QWY5mBbLuMlJMdD+5kLZE+uhzZF7r+x1",
+	"zutWBq83+pQ8vw5aEKTwbUIBk+045R0B47dZm/GtBMG7xYhtxa3S+UinqFP8bJ/80Ls9Gb7Rd9WOEXq1",
+	"3fUgvR6U2d7x2FlfycWVMLUTY4EBoFNuzDhbNdUCfIAFX1oqgQudmgXT38ngoZhmKQ5bGRRvVpVwtgW/",
+	"TNLEWQtRegASLozMPh9kGLJ7axXI3tkuPgSCX+O1FnRfxGQCEyfWLhyH9GtelqLqNYxiux6XKhxCKmXm",
+	"z1qAm60E5ClTQB+2P3B5cfzk0e4wvZqApMy2jcsBkNs5taY8jueMI+ZsxvPrZjVhz3lVSkAwR6ZilwBW",
+	"TWlWarUQFRbH3h8i5aq2hOFvEW2/APNOU3z/fuWFYjWrOq44ZC/m4YoLv1mk8zG28i/gOh/IE5f888BW",
+	"lyiO7n0ylfuEI8I2sE+cz461ted+b1Xkjo7saq5iY8QmsK5mjHAfe0Epuv705ORk20/nQ++7Vk9sl8p5",
+	"RicIuCdnpV576kyLUjukpq+716ToZiwjtY7Ov//++60Z+B931UZru05uU8HAddO/nSHRqZXLjmdgCtU4",
+	"vwMPsAsn/0fSUOEdsHAYzk4njzy1n35HxHx2NnlE1Hp2Com/mJ3a15S9/Fd2HietlDKiMMokbb3sHcFb",
+	"692aURIHGUr5EBBBkgfsOKq6Ihk1pSnpynmN8TagKq6gkxMeGlWanrC3lnAzXOrM1SkxlI0XMrgTEKI+",
+	"2H97am42cZk9bGvM9G2yEGMmmwpRR3de4r6Zs8xvJFy8RtQo5mCCMXJgGhOk6UFufVyaBS3xvJiwd1Z9",
+	"lDUoj0AMmb0fF6J2NtT6gHTldJ701uUA63SLK8KTchIDOppkvEdKk93IyeZzB0c8RKTuIUfYA/gto7Uk",
+	"4iM3gXClto1UizLEO4TyTNsS/i5aATxXYjKpIm79qaIfHFlQWii4DiL6WP1/7L1rd9tGsi78V3pp77M8",
+	"MwemKVl2HM96P8iXZHtvx/ZIyuSsk/ErNIkmiRHYzXQDopks//ezuqr6AhIgQUnULZ4PE4sE0bfq6uq6",
+	"PE+0Llj7aSXK2lqErd8E4bK5+lw0FJ93XmeKDjSH+oxyMm53s1/wISBbYWyFkRP02kgmULDdyJOaHvRa",
+	"I8hnvCBrzozVjOm2fKSmDKNaHlEtNWhFbbfmU6zClZfKB7JOJ3hlt3OK2xeO//Q/U1dbCA6q2lelkFyW",
+	"T9ItOKrhLHN/NpVi+2yB1cpvXTfu6Zz2F0qWuWilr2DYP5gAvHD6tJ+lYISn/dTx1mN0fwVr+LusuQo2",
+	"TipYnVenfxs6yPhAXQi6JOW/x1hAz/r9n16lPejVUtbBSr/2f3zV3LF1gFfPD5fxrhKWnlGm/+PLQVxF",
+	"Se2PP/+xnzw//PqfzXH2q4XBWTnRqhpbQcNXPUnrsfnVOQKc6Q7V7G6LbEqCxzCY/dAOa1h6L8pJ1I+m",
+	"ysh1CdGeLrTZH459a5Yy/M4BYmEzDK/zZZzhBvhfE24vmzUG3ZkWbUncUp0ValgjB41B1dqyrrenXarM",
+	"DNhpm0cYE9OwTEhK9ogGQdFwRtnJxsMJgbpGLcWhBMbaOWPeSCe+Wp/pViwJNf0FVmxiFCCsWqOOj+Xy",
+	"ytHXWLjW+NwaAM2vi931FDR7Q4IEZiyiC4Z7U2I+UYWvYu+xlLxgARLNucXIjie/p5KC6UpKF7Rfus6C",
+	"OwUsA7q+YErj3r/2nmWH+4f9Az4YHg4O+HfPB99/t/999v3+v/b2kj1qy+emntnLk08Cxo9UVUafBeZX",
+	"eyod9JO9TCt/jXI6Pbwn+iy8yE7xv2lf913UyP6x/yz602WdPX/27Olzn3Rv6ClTKs3HUX7w4Ytn3z2H",
+	"QvRYvJ7C9d4eSLWePwtZx/617gN8sb36hUzkemMH+4ffHb54+vzwBX1dbxNObjAT917+GvA5+RCMOleR",
+	"QABOe31rHw0VSFWofa5cNsCDXpf5RMizUVXYi/bvStrpgf+8bAKZ8yK+6mc0/nBEYwLQtNFhanyuEETL",
+	"qdYdgsPGg540FLjvpij8a23Prb3YgFr52QUTViS4Sy5mS7qnX7ArvMNtkras0boUXGey6vLxcakhuO3Z",
+	"DDKsAuNx/cLs88ysLe0UfMGH54bCe14MgcAN5iDmowGWP585P2Kl5qPR0m13M1BKK79UXbM0AaSinuki",
+	"eSfw6NdIE20hrdG+7vK7XyZC/mCf/ur2/9r8djfJ50LM4IPffXAFJjmCbulUlbi8t5a2SZPcLU92fVc0",
+	"7YHEKThcg3iOkqDb3HQHNRGElZRSuw1yHelsZM1cPp0tlp61UCRWc3KD8RqrPn1GfkIhqrwGSIKFH6rB",
+	"horyOskedcdot9TNf0BHPgn9AX/t/37tXhOGRZ6J5RQ9GIuVwGX1g5u/PpIl022dbbJkitQNiWWjYeXE",
+	"3HhmvHaGuttStTQLb+V8t+misv5UOaFvkN7dtcjBITYqcimuo/VwHjUnR+FZ7VhlCNQL0pRFwRe1shLv",
+	"cjggN0LEzP/8sM3dsf5Yql164usnXtcvO/Rmf8ZTu0+eHmA0asiNaATyTh+nCfL/wKXCRbDgycs5O/jj",
+	"3z//iu6Ox5//OEie7jd7O1bOqRZKl8BYSHHgosDcbhSXhDkfJXGjMs4GlbYn7IrrKNnv9/udFvMyR+S1",
+	"H3en7lAD4wNkZEiw9+50e2TwCZcLKRiUPIOaDLB2UkmxNOqDZ8+azsV1zh06FBqcO/G535T0RDZSQsmJ",
+	"gYIqbLfAm1+DPIULt7s6VyVYTlqAT9XVF4BBNuIIZygZr9UE9pht3t2uEyqUzwvhnsOCQVcp6Anw0XuO",
+	"rSfoIoF+O7TaKGJTg15qqPQ8a+LieAXDtbf6okC/3owPzwEb3jYQyXdHozi6DXZvq1SXaGnpLOlSh+ru",
+	"oK173App1JOIxol+C9Wg1vqGxMbuVFfxjbe99ctNef3q3E5JdZlJDjfw1ewD2h4ER4VGxwSCbHDh7dyC",
+	"u9avtrBERJ2gjAf6s6FgvLAbZTxBpmncSxMoORmq2WLLPrRdEDETHbdZWjOkU6cTlzmzS37etd43tlU6",
+	"pTitvcwCOIcjOVRzrjOWRjYJUi9MBTeVtjZHrXqaj1WPrUw7aRxFYE9durhsfmybyVG//0R3n+V7j5ee",
+	"5XlZWdT6JlzaNUlQkbEKCyoj2gnt1wx/krbeNDiz5zKafqBSkKJjKQZFSWd2FxnIhFNSEOMDS+0xSyeY",
+	"v4uUiCPF0im8+cxbAKkzNuFwRsiSGuUl3QJtV86oMNTxv3W8r7hBH5n/i+9yH7zRavbRvdJ9eEyvtnOm",
+	"ZvnwvbgQxeot0ct2h4SwTIiZ0Otvd4VtBvTCcJIXmRYtJZiF687q/pe+0jY3+L7mYGOUqbzkNDBlPoXM",
+	"Qs1LEZuTHKumBqJQ86X3dxh/uwKNZwDDx6gZl7VV81yE/WP7tT53a1ljrBlRq7YYNIa+Qyv16l57RacS",
+	"DHg/Bn02lJU0xOXsdsS5qSDuChfkCBh8zWIv6SyUnVCUQnIZLVCj5vC74MrRp2hDdY89dfekRKktKx29",
+	"SwlZ24LZtAO4wpBPIV+oIb22sBfallAwl2ZO4txpSEcQPD2CX22G8aeWQzONndeoMdbHuBviuKNR7IRp",
+	"wRUfV3o953Ynxb2iY7Fw0GWAeQqmwQLUbyOo4Xkusxhqy1qAZ3wOpRVSnQHTaF4u9giGBuFB6Q9jFZv7",
+	"An2fvOB66qC03If2ubOhkqaawo4eVGZx5gRIC7JWIurUM7j9xh9QhlqyF2GDnxE22ayoxrk8q+REWHN2",
+	"AdbJVOnFmb0wNkEPf062gGs7YtHfLprAC6FLO9Fv5bjIzWSLBJUjuWAKDhaC2a69M6r6lgxmk717AyUU",
+	"MErkDF/jFG9DuqjJJqLm18EWaERY32BmYmhn2ap0a/q0omEYe2+w8hGJ0FDnZT4EcHqX4ga4cfmwGTmu",
+	"JZ/SVwprMVO69AXumFaZiRLHAm4sBM3onnq35kjzk4THmtKrZ+NGhhrfdegwDj2LiuKwuwBnIzD8BLm8",
+	"M25KXAcTl7x2G5KjUNswKvtYB8xZqxWi1Q3bI/FZgk6LrdGepk19rrVUhk2O7A7Xpi2Pe1LwTbwondwN",
+	"gcx8sPAej2CWdjQ/O3ofYKeW6vLtXPlO6XJn3AJuuBDW22uSEe9njGsJcOWaygYi3DZ74IAs8RkfgvL5",
+	"rv/i+fPvn/efvkj2EHcMXuLQ8Vyl6/Nkj7DIKK0CT7+90rlE45jM18S/IMarCy/wPzcuXa6en/o5erjW",
+	"mT7+j7oaYkDw59lyn+hvnHcHdWnXBHlbwo3pe/daNwo9nOQXsPyNI3GtO6S9WvN+TMt/++YpNym0/2yp",
+	"/TANyPb+7OnzF9/1v98/gCQeOKHrq9hvWryD/vff7T872GrlmmfeZ69sM+0UUVo78MN41Fa/ZFVhp92P",
+	"nMbwdQ1aoX045BmtPHCwt8pf2MIVdeKT7/H0Icuvk1L8oDLxc1vJ69Z5FlwL8N6DQwbZ6Z2DnhKu8WgH",
+	"F0vlrtKXRKxx+sn1slnlCI13heXyKyRK+DUQVttrAqAIaXih+wgMXod/komLJ//5hzt4vz75D7fk2u0A",
+	"gF/52gBOMGp2OZxSTAg8DYUyODWY1Ql9TNigKlk6/a0se3xYnEkFlS/s/2O8KlVKKVGZkLkwNK3Czj0v",
+	"mVSIxAtvMz125EI0ULBuBObS2tdDRVxaSeoneMFSrPE8g+J4TFZN2bAQXEPwkJ2A1Ro6LxVLRcnHaQAY",
+	"8UhoSxe+7jXc1wTtiHnz+VhCVSqgfrmpGKhscRWYEc+4sW6Xvc9NeQwPLtlt01y6wN7+JhPN/841ul7g",
+	"j4ARqeEivmFOaVfDuoboJFYCJ+7u4GbPLjzV+jrvkr092B9fCbsFYbbOPIPKusklTK4P8Oz1EP/V249e",
+	"uX7KX8MkXdUtFemsS+bx1MO/4X2fSM8vfbIqIW3U5LGDdBmGzDNwkfAY9hfUWqRAivSvzX7T65udS4E0",
+	"0KWYIHUhUD2r+3i3Fl+fnd524cH5CWyLve7WOL470Me3SaQHF1lZ3TYSFvAxbvYDIjsJPtzU+D95kWe8",
+	"uVzk1rmakNi5KdcBae8CXkkEhnlV0FnbaKXFmbM01gt4mL/AOezQgZqZaN5GNIhAI38Cr1rroWpAeDem",
+	"aWb+ubt5QVff2TwvCtPkhaOqH7Qj7VNwiNNK5bW4eQPYFszBptCUYKZ9ri7FV9VSWHsaVyNeHabRe0dp",
+	"mEsisiJzS5MdoTTSuvutsX5LHw2bgd9qDBcQFfIL5SHe0kyr2XIkFqPEaFGmWW7IFZQicE34AG3bANLH",
+	"UrTmUrRdHV4opCEhkhy60pyL0raNjgR6oV0CeEPHsG2Ygzf4quiD+KXh43f0+toEXkeSb6RhL5/oG17i",
+	"smKXamt3rLROI0RIR6PF2SetSjWoRm5bsnd21fnw3D6WG58yeB18fSuV73hpGecXQib2j2llSiZ+q3iB",
+	"NoPVGhRpmfFycm10SOv14DHlNfC1+rDHPlrLbJ4bQfEE9zjsD81zeIdEb/OV7mTbadYVZDiD87ps9yy5",
+	"6jeqUCzjJgwMcrKLUf4F5QidOqAPuFywqVUPMI4tCrjXV3A3RUcjhbzBJq9v4V+QcrodtA0WQFezcp1R",
+	"zkMyF4Eis7nDj8CDuvR2MKElQNqBQ1h2cBJReud6yIRLQLEt8z07lgwt6pQxLxxTTMcAd0yz0+LIWg+n",
+	"M11B2liesuDhkgoCgSn0Le1o7DTfTF7jq0eOFcNeS+hu3R0Ei0ZHbawqe6RQrHReLsAydIHoaS7tTaEp",
+	"YBkRzD4yuKuByYTiqYlnIOFmMlBcZ7UIJawLSAo3EPKlDk3KEkCD4ao45M2mxJFkR5/esXOxeGTYuzdY",
+	"iwVch75V+/027SGbVIOFCV+wUp1bjd9xSIJriGnX2rBznMuRakAnMASIYDsNOd1izmZajTWfGkrUl5g1",
+	"6PLikSsQJt8kbMClSerV4jglSG+XePx1jCMmTFz4GrapKDUgC+WmVHrRY28h6dO7AdUF8qMu1eRQCY+4",
+	"EJqSrZFBC820U+S2NPYHUIngXNdsWBap7bYfcO9f8l/ylFYMAH30hchQzEvFjt+enMJXF09hJhAV2rj1",
+	"N+wvWEr09qd/AKodlhuR5Ji/NokDqnwvvKZ9VXHipBAZ+C6HWmRCljkvTEw1/8gAmKJWBTNqeC5KGNLf",
+	"2Ft757EqGnE4kGMdaWQLyvvPcSvnGrHeU6v/cfM+tg9RUvuo0qC97UfeJbCAWcxL+p21hR9TFkvaYyGf",
+	"gKAEx6I07LD/tGd7FvYPgZc4PB/3FN0Ul6Ld2LQMpXhTEo8eQz4F7h6MzDCXuwCtwbFurSempICuvNVa",
+	"aYpsA321yhYs/eNfe0OViX/tvWS9Xi9h/3KWIn3yNXUyhuUApuSDItRheqsRMxdwzF6kYRQOttCoqUDE",
+	"BBq7Z3hxdgpH1CQ7DTOu+VTYARZKneO5NxNFIZxtFc5JJNTXwnuU54FxAo0edLkTkrHtONyRc1Sl5IFO",
+	"f0GvYsomgHhvF9ZB4MEw0h/fnqaUIV5WWorMcTiBx2rAh+dIqOC5KnA0tb555lN32osshwQUX58yzXGZ",
+	"uNMpUe3NEt5/mviZhHk/xgiFyeW51VQ6z7AEC0KHJiEzDHVRTYOBSHAJbp/EGdU4DSy1H6aUWBiQrSi6",
+	"0GMnAhDz604hCJVPEJ1WEzwlwkFRxo2dnXzEpAIhFIURlN5qf5NhRMO+2L7yg5IC3/uS/Q1fDRiXQFBV",
+	"f19eBhILYM8g2Z2I4XlA/MSO2VWxsw7Mj+7IrxdD1oUZuupxQvfZT/kriKztP7fmkZPlSAs1KDOUKv8I",
+	"FlpJVB8Q4IQta4KymfIvj23DaQQ+zo6Q5Etjl2oycIShAspVNGTqu72UovEEOBozPhYOmQ3Aa+05kPpS",
+	"HEQTNv4nCeGc0GMeSRdaPfUeaBME5/88pprPx5+4tqNPydMahSizPIsrwVE0tXBmbqgT0sAD22PvYtYN",
+	"I9AxYQeaHotSLx4fjUphO0ua0Nvgng5lyvW5yJDpbCEQqAzRomuhFNTKHgGemq8LhH1G+YpLXIdn/acs",
+	"l6YUHCDKDvuH9UIpf6R4NUy/BpCmQtA1qa3L1AO3t0Zkj9RtlNretuMYOocMBQWUpHoTQP8DHhToHFR+",
+	"wUFpFRzhHK1bV+Kg8R705jJ/iGNq0LQI4ZVLNrInE+kxGNR7XgaqOcRl4llGKrTHXju8JnusoTJ16tVd",
+	"aReuis2eC6gQeUlHQ8jXSUL1iD1QGR9goRoFG0oha916J8G7gEoTNR8cOIm/vduVg5M/Y5z9rcS0pr+h",
+	"JJPJZ7/AdK2/9f4lIZdhKKSJ6auPZnw4EY8Pev2ICHjvvbPlkGLIGgAE9N7r45NqJiSf5Xsv9572+r2n",
+	"6ASZwJXiCR9C2GPchNR8jEtMEgjL+ci4GDcpQxKgZp6bPE43QCsTINnnkh29fg/ETWhQww41fGGoEh3f",
+	"GrzUE+RoF5AhZ417rx7fZXsv934UJQaYjj2zLMojjPGg34/oBuAiFWzSJ/82eKUJPpLNWcwUGP7amOEL",
+	"fe/ZeT/s77e9z3fwyc+SV+VE6fx3keGPnm7+0Q9KD/IsEwgWZarplOsFTgQmika72158+Bg8ohSF+4ye",
+	"jYwPS58ps2Tq7r3cu8gFpWrPmtLe4AZvIhmAugt7VSIJdKgCPviAwNFgJhOrf4CQiMThpF4E4XxREeqW",
+	"3aweqitAa7l+FFiRIab+JCjt7QXcgnVoqGGltdWmvsdSuX/D4ZVlyD9mFrLkXxjwiWMYY4YJPPZMgYL6",
+	"Dy+tnjRES1+Xzk/VinTC2fBKZYtdCCbFtL/WnQ9LFAy73Bkuj2HdBsFFBC8Q7ZX+ZrH/RSv0+t3IzrK/",
+	"+H7zL9Dbmy3txGMsIV/SnR32pTPm9l5+f/j0u/0Xh017E67L0KJV4E94UZxFSbukzFd05Gs1nSpJje1Q",
+	"FGrttAiBtQachiDcA8o9ulXFCYaxvWXG5hHYeUXBQlrt9SjUFTWxskDXrydW1+bmVMRqptMa4QAw4z+J",
+	"griS1K3VDJlenOkK8zpUEyXqa3vtNStAlh7EwBUmYxAYAl6N+f/B2UPQ6OjWWX7MsYoMhSyLRZSfX6oe",
+	"+0Bgmbm/5K8epm/04riSN3WeYmuEA3A7Jyp2oWmnQAR/DmDTADQt87u9VQ43/+KDKn9QlVzeKycTNWfz",
+	"iaLRFso4E7dlV/AqA6hHaa+we2uO1Q0qG2VP4SsMH4kAyg3bS6uiGPDhefv+IjMZsRqIjUAQqYozNZct",
+	"50YbmJgFCLVZe3A8oqoxqr7FSsV80XFAmq3vpWNVFK/48PxGrdNjN2Xf7NOb3lNXPK/KSkvEjUPx7XTJ",
+	"XHs6VT6WWYgmymOEg2hLpE8Yd6nzViFQWnuGTheXjQ+YhZBGgRhNaFrAe12KfxpC65joVAhwvHov8Vhz",
+	"QLEmhxjyJSztUSsu4EIWWc1vxQpOhYlL5xgMOUqNTfa8CxarHJoWKTxi5+/M55d/TZan7r0gxokw7Pow",
+	"YeZc3CoamIsqUbwK5hBrFSC4b9/9WyX0ItTz+CKEvXqmCdYhO+W6AnL9+U5ZmkSP9W2vL7xwrniSMPwG",
+	"m7bl2I2inpCUr9VFbk80hIZs1QdJ65X12jbIzUjbOjF7mKZZk8fxOuSk4106PklMqyMbQv9OFiAii9HM",
+	"xouXqz1y2hy5ycI9beleFoGnNvxiyW3uvObO3dlzsTh/1kgBMYIoWIPOSquTqUqwvkne52btLlkSRsjj",
+	"iM8AnBIlS54DUOZYKg2ZIdyINo3/W03TxwCPz549bQI73LhZMYC41+FJxLC8of2M5Tere/qjFBj8dJUh",
+	"MZ+Sm9W7uuFr+/c9RoJXNzDuqF3v35bgwtsc8yOLgsKGwRpnDmSTnfqyJTUiawUTiOzDlXQuBBbZ9AB9",
+	"PA+gFRij9aHMd6ulcq42LmlwkbicISrlrIclBkSUWSqFvhHls31r9mEEJ8qNS4SxemHZtLW3XsypLxCD",
+	"wpu4puQLE9mzvTjLgq9kSKROybhxgjm8XAyYUGr+SBAKNJDFmrIxvlFTQLu4QK5U7N1l16XBy/oDdl6+",
+	"xuQawPALbsxrVSHBYfPi6YsXz/svOtwnyX/SbgichiOZLoZ+4x30nfsFg9sjq6Aogo0hR8inaT6Ag3Ph",
+	"n64LN+LK8K21SKMbUQS2K3IN8VCTMCnmETTZ7R4/vqcOaOkaI9jL4vHkD/rX142pD9ydOs5X5wseHUn+",
+	"mkwEWp1NNllIaY8mwpteM15OguV14V9Z1301e8whmO83lKh+vkm53CCWD/dGZA9RJzG7Emir+to13c9g",
+	"Cc0nihVqzHIS3I8zId+9YURD4N3IMd+5Uf5jyLvOWjQeNr9LaXLVDq3ajVLZguUdWd03pMioSANhSUJ5",
+	"xq+f7U2Gihh+/QzcyA0md5T0DsuD2hnyyusiAql5zS6UyJJuDED8wPOCXn/Y/96lZIFxCdmvxjHo+1R4",
+	"SHBB2HmibAhA76VSTBVQ8CPkSOmhA0CrSwjaB7CCOzIIP4i5F5BuxuBhszmAZjY3jhT/Idlrl5HO1z5v",
+	"OoinI3sAkesqmLFtBsriSYDhWef0d4vyyGCxjwEqX07o3GxJnl1SNnQzhYZcmYaKrlVhFF7M6eE217wT",
+	"3vVHd1Q8Gaar5eyO0WBaD+9l18nnreW47sl+KL7py4gyubFronwt4vsEn/mj2Xlx6iTMpVKT7CaY5kqU",
+	"SiTioINzOSZZX5HvWF/n0XUF+uRU91r9DMfJqpSfCDzDj3FP3wUxv/5Twg5uG4fB4ZrVnPMoLeVPHCW6",
+	"1KGCtQhe92IexBV35Sw/OxeLdhP4BEpQTVQADJXnbQbtLP8f+7ZdWrTURIs5awcTW7Pv3twjW9YXgN6w",
+	"IXsuFkt27AZj1VDdJpDbzfKhabVeYbV2aL7i+286DQZaxa2xRhC/WcRNFnGtSteL0lWU15M/8mzJGm40",
+	"Rp0srj2m371xhzR1tOWEzrPdmKBObu6+BXp1i5JmeNu1h9Kr4aQZwAFh7bCADL3TVsYAt63JLlyr6BCb",
+	"Yr5Z2f08y/hdELAdJB3CmK7B/PP68Jv1dxXr7/K7ZkVjdryAeR5HXhRuJ3izAb0ES3c0jBbbBQ8bEHcO",
+	"ZM/xCCyC4JEp2xZy3n2V9ba7dc0dDYS4yyXtfm3Obzezu3wzu8o+xdT7DiXFQpY6FzGoKuxTggtbCk9i",
+	"tocaOyeIAZeEjDgRl2AzCOK2gNJ9bBR46Oay3nBIpUdRFhlbiLLljghj2zoR0f7qjA/LbglO/nGEGuv4",
+	"fMm1nfDOzyNYQffnARS/89PIP9L5caRo6T43o1JskyvWPf1sp9FR2/e3KHqbcspIQu9FBtmx4Fj4BYtj",
+	"92isNmDHdNIZT8SXmdKbVYfVEQ2qA1FnSHUsk67Vt/JbaOjbZr5Lm3m7nfflscxWd183Hjq3DRcNUKyN",
+	"7hAStgSi+jMA4XHph4Qdhb8ZEByCseaSHFJyqCRoBMmgkXuxpXGD1De1HQRAVb+3Q7rEFi8nT0pBULqN",
+	"Dr7jigwD+6yQpV1shVR5SmdCJ5RQaacYsJDNcuq2wx+KmWDZB1cZxzwwMcDIhWJTX4XaY294yQfcEGKf",
+	"+FIKLXkBKHi5bZBg9YIJ8lsFfJF2dhAOSAteYDBnVfGcClO+BztsN0Y1vPv0FkpVfcPtiZF2PVw+DAC7",
+	"1FY5IK7h0q4k5d/hbXMZs9vOFeOEZgmV01B71amodah4IQxAgW9XsTrgw/Nqtq5WFUDgGGf4pLtP1gDP",
+	"XrKpKHnGS55YZWgAm7H0deKx/x8IJk0SyHPtQImsKWKCdoXj+LhtdC4GbKJUhFCHqUm5PKfyDAzlGDL/",
+	"PSo1FMpabTs8l2peiGxcL8dwGc8r8FmZKPILocn4B91Oc+BKIwjRFP0AkDDFcjvsYaVFsfC54/SrEdz/",
+	"Q253AMjihg3EuJKJXX5uSjgiCNENKkZ4ZSLoxEATjnBqEB3qsWMs/HVWj6CSxhjX0xUHp20BjlcoDhvc",
+	"CkeA8BlkAhPBuQMNsIJgl6yRUgorY2KgwAa8N4LKQqaPjE/5GEoooRKncUDs8WOotKGfogygMseM/BoC",
+	"clP9ygzb3q5ecaXE8r/UnBXKtqrYnOdUGSQZzxTxkAaYYI9RPBDl3Aoc0THkAUmspa/2zc0dfd4H+GvM",
+	"9Xz6nNCvryv1Uw1LUT4mSrnaQeChkwe55NDVZZ9R4wGA8vNQgknJ3jNs4VrOzx8Qur9p6o4CwCDtQOJ/",
+	"nSlj8kEhGBVzTdVUyDJhlal4USzYQIAqiRyPAA64XOqp5rJQPHO8/QOnFNwJRPt1o4E34NJsDmS94htz",
+	"qn5x1WkDu5ccRZFq2x/EntHu0Fw376+4PLW/b9jdpwF28d2bxBd1JezdJ8azTFvTRGmmoVynpW9IubMh",
+	"V3sNm1jnyJudKnvuFfno7gfeouSBER4s8rJFIgAE6ad1jTUUSozb/ZFWgpdQKcWXmX0dInN7DyXwTQRa",
+	"gyNfUjJRAOVbsqkyJdvv95N+vw/vbfYnvuJyY8UmsA5D18Aayw1wb2zYDVeW/qhV6UvDoPXr2hOt9aPP",
+	"k00ce+uLWqGBhKwubvAcdtdKpdtqXcEC4TIeCjmSB1xa4xVG5X/9Jy2NBYnd4LxEuNmQxwRcMXYHYST7",
+	"FguNBrjfdl7S2ni7OsoyvFrJqG4ONY+SIiQng1thac7Yz7LIzwVLMSXnDEUSgJgjRH6gwFlhYQLbwHFl",
+	"+KL1ShZWxGsETrlhMLr2C8MOs/lfcXnTXotXXG6o5rSLlT9oGLpXXG5AmLvEIdwVVQsNR7zhdwoZOm8A",
+	"gdPhpTPyODiKDXtzzE15RqKttEl9FJCeLHnZUsz5ijq0S8mjJtrEzsPy32Jp02qOp5tdUPJ+kvxFwc/1",
+	"5fI7UceAioR3t+DtE944+nE8bEa4f8ceE0q112Kq7PVJq/PwAvLH5CbOJkXCMHA5V2v0IPRvh6oQ399J",
+	"G+5fs0yuF8mHmha6kutJ410j3s4bSzKwt+l6jPtlQwjktT+0GyQ3EB0ElgBP8xN5N9F5GJsAiP8Hgm/b",
+	"9wEP46IgyNrnTXtMsgg42X5D4ilg9VH62L4pgk6LaTWy3JSVHkS/fWSch7g5KrLTLYUvv424SGj5mEK0",
+	"LZCD8K2b7lLcbbSoS++uU9Fwkmyx1wKcZ/NOa4p50L77Y2PdITqoovMHsVcoHpUblvJZnlrbPZ0V1TiX",
+	"aY1aF7cQxDAi8l2MePCMFaK0dzS7o3kuk8jct4YISwnZ01OoeNQJSqaG26nrmaNrtKeVO7K8Vm4uZ/Qb",
+	"bLt0B29AnbXBqLV5pMJ58TALEldywjeL8Sb0u3a71++X4J6CsJVxwSpH8wfBD27OmwThR1HuTAr6N2qG",
+	"9O4ZON6W6m5LsKzjOMu5qalmTeYAniK65h77x7L+0sDSiiyAPYaArCt8W+B4GJL9HhkMRHLUVnRwndK4",
+	"K6sBe3o7dkMXW/xb2nMzpP4lLYyO1vxQ6DIfQbpwN8dF9APU4ZDrcvr+JNBgurwYMO5hz8myJW7wOm5+",
+	"h2J4Yre9rrXWIpLxhIC7QmV3wF1he1/rWte4Zgy0E//+iRaF4ln7Be7Ie6XwSfI2xctPqQ1HYeVRPcPn",
+	"yANJPPyhBCX6fQOMO7S0XiZarLTashHCvH3ZTVtrV9jybpYvtc51TyRklRRE99+8pV2K4kyrrEInk/9V",
+	"vRyhh4SzeFWHFEFCM/HZXnQvd2BA9aTHFf5Npx5qtLljXoo5X1gbkIcTWCp32YaHiNhPKshKEhllJ7K3",
+	"Lrsxatr+BvcNiiKYksR/p7nM1NRH/TC1Mi/FFKxPYeokht4ZwKWZNyGg/yjK137CN8HWTgR798ZXb0Gi",
+	"r70RjbWqZkuFHITCaxsUX2aFyoR3RTcF7Mx5PqvF7Dpyza9SlptyAUI1Unq6Wxs5zNtaf0LC5kQ0D5ip",
+	"ZYxIjChPPLsfCckwYD+apmGA8zfsykgBnCLboumg6VcotJYBJbgeToRpoLUBgNfRCHL53Gfhrsa984u9",
+	"WjBK4IooSyHG5F393g3XVBBoe/Dax2u2M5x/6xJEBn9Elwd9EUFD5oCbghqyLKQPBHDkFjKBgB6zZRi9",
+	"qRsr67TaoRDvb+tSPjujJ1o7ddihR0eO6LNUsNh2qXMJtQNIkeqy3JVmKfb3LM/Stl7ZV3TO9ECJ+Wjf",
+	"f/9yDpy4b0g7oCV+oAxIsPEbIrVucrYHkKR3PcHiJNNu08YBN6DWRZflRM3ZlMuw2XPIl3LhC45crS4v",
+	"2uAARjlgXrMsH40EcG9KQD9N4noMx/DtcqAP+9+HgJ3Px0ZQzbLiBb1jVV0eDcuPMmjLnfDpwduPqMDr",
+	"Zr0EcdtvlGz1F6iqHKq7i0d/eSfBtc9iuGQ0TqQTYtuNBiGua6Ha/j0C5HkuGfeR6XjvtG3ojbkXzX6L",
+	"rVjNREGOkJe/7vljx/bot73PNUXxh/+2C27y8tnr8uvqVlIgoeftAUJ7U4Cnt3cVuh7fxAn1RpQ8L1o9",
+	"JPDMffJcc+pzm3BunffTdPpEQvUEgmed3GlU37scbct9Ic8CjSkIjiwo6Ga/9nVGa6QMfOBXEbXNVlOp",
+	"ZruVSBxDiyhCWXRt1qJpeYjWE7gEnTg/WonStmrf5oK7rbLbmuS8xiKyLiR9DEFh0I3RT0IeiPPygI87",
+	"KFwopYq1LNTMmWo4FCIzLtfJ/Rjr4OzXk1ozDVEb6Sklr66PGwsuMKc+AV51PGzPapOVEr8GYk43XYvw",
+	"DetrLsLF7bD//cZ0884hbzeh3vOF0EBLtDEPc4dForHx3FhXpLEmdXqJe0dtuQMcuTBeLmAXWAMM5QVz",
+	"/sDr3uB0uT6h/7yznMEaG+WVIJVivbDCefQt0LiIJWKjrHeJK24+MOYOM3BT0GnIZ2XlqefotJvx4TkU",
+	"LjsSmBlfFIpnJgknCZoE7paPKUhP+y0kVZhyQgb8krZTbCCijQjV1CEQEnPuQCbiQb/v+tdjR1Q49fTA",
+	"+xSGXNoXwgSIgAK/skd/sQ/c7UvCJxxmm1FGs+CWEIg4RlwvY9nci6jcL1gqtyKCOzK0GtL+QhL44/UZ",
+	"t0E21UzAxfX09ac4hxwiaI57zWXSRkz1Bu62RrGhFpmQZc4L0xSLWs15PRZ8OOGDvMjLXcEMx03cRv5r",
+	"1H7enjzgsl9lSIC4F1EpSGeNg1JOCUumEeKEYqlt4ejuWSftIq705gwUJQXTag7gRf5nhIKTiR57rSoJ",
+	"2amm5LoMBIn+WbuFIecVn4CqUOKJzlqqaKIMm116XkIrbX4X/0RcTnOeyyzB3Fk/DbeYrrIO8OQSiYJ1",
+	"8Xjyhx3tV0qB7ubvJzdlKL+P6q1szwj5xTA+1MogYZAVjG3LcwaC2V96/KVjMRMc+DCCr9RdXNv8+26g",
+	"qwd/A/qpnYpLwwX4pv4nxxvQOqIMvwA4J26JHxmfsp3OxeDMfpa2QLXeFRoNP+5t4hyHayULUHqw+PLb",
+	"nQLuFHb/JMyUamavr0PCTA5idI3Zi22qIRM8O6NKhU5+2ADiJC7AXlfaHjQmVONTBZNZmFJMWZZnmBME",
+	"oEJ0//CaZcnWZUcY253yBV4ukJLTvV+yFILPqXNouWvNJrLON4Jn72mQl889BkXSJZS+lK18z1BL48na",
+	"EICP61wesB85HmaHPXkl53GXjfokeI+bz3NX2FSrQ5oJPeV22MWiqSL20G4qae1GOs3evSGuKtNWYXS7",
+	"22pHJ18Y1AnESW8hyh+6AGZ6O75itLqQyluvu/qTH69UpbXl5u3ktluJomP4nBeFC6B32sZalHrRvot/",
+	"gkhQbZXJBy4g93DlwobxPHZUR0eEfMl/o3MOnBlsIIZqCkEmKeZxA1vqBawniorpoQMuvKSVmuINoCjo",
+	"t9PEIfPEhPtwcxYZMi/kU8HgOLTjGFUabtruabu7cllFCBAU6IVcOtlEqHBs5/iboro7isqaahiN/Zad",
+	"tC0y4ImaLs3mUFVFRqCmNK2uyi9OgChy8CQvFVKUenE76pEQYbvUZtewjHwCQ1yGHQAJfAU1VI3HIM9H",
+	"JSsEN0jTrUYsxSBgClMVpd6issRhQSLjcmnDUMlRrjGCAl3PlUzqeK+5Yc/6T9HJBGilwW0G6lWBSkPH",
+	"iosXS1/0jdVDq1C5XgVieESD16S9+PsNzfC22o5W5oyC6h20nfuFm+2d306gORxlY9reW1+QA6eLm1h7",
+	"uqwI0r1wOntDpg6jHBc8QHHR5lj7xtv9cht12KWA9VsJd2P/FF/BN3Nu3qpc3oEsLRr/T24NW07MyMvC",
+	"dZEvRwPvtrzSnbmjtG6RQUjvfOLcPp0cVgCZEarbDeGE0bvSJAYTcy/usWPBM4SXFtNI+3vqpOla8Xab",
+	"4puY/9nEvEmaWkT/OtxFmbjIh+KsMuS+bbOmQr5IAImKUkZItRdqPLYnpWSQCES1W/YiBmTkjkgvtzaT",
+	"q9oCk8mdsZ4ltUbkADA5ni3AlHzxd5biT87iAaRg3Ag0eKbtlo39xc9IIb3t7vKNhctcM68+BGyUrlfm",
+	"NWUfbgzYXFOqYQvZ/wNzt3pkHVyqBqbwbeBbt8HeeRMaRFvGgQNS9JPQdqI4B4bHDUvthJ2F/QBXCvgM",
+	"hcdeKyArhFLTyYKfcgm8BxOhBdVRh7c6xHdXmd981riNYHaxE6CcsvSSt1JFCSWd0YWGwLHd3EnEWsbO",
+	"r9k47ZHNDaDPsENbkJ2vEaq5IS0Vs+dEYW+OLu2NsHXw1mtIjAYLhn4smEJf94K305AxlxuXutpjvzQW",
+	"1OO+yZK4QSQHQf5gcqphq3TdjO6ZtlXsX0oNpeHd2GVUuS7+ZkUU1nAgmJkoXUJ+du5vn5AuMhJzahGu",
+	"VZgRRQ46yidMpfhSRj3tsbRUJS9SEg46Zbxgtla+QoVyvHZCVlO767m0j/lZsRsFR2h1QH05rU6wP3t8",
+	"wRHNwP4+2kRH8Krog9fRW6OPP7oG7l1ZbawxNkT2YGFb0GjvhVkWtPmtwX/HeTHgV4IohfOVg05oi68d",
+	"Zdm12jk7c0G7Pn6i8/FKiSLexuFZ9kDRZo+ybMfWTSNg3Eb7XwWhXI8U7yM4Mf6gv2cD1RVwbzm/Jawp",
+	"JtNCydFMaPhoVPAxmA+A4R3dDRo5sRsE7c+yKfw8fwN/W4GI8UTWfpKgKmh322v5zt05EyOYZ7mEIIQp",
+	"xWwVtpmww6iinMFR3XbvjqFiI69D/er9szyXai7dTUYLZs7z2UxkFDWpnVCGj6CeA4MLUEI45ecCs4mF",
+	"LPXCxZM8R2iPnQLbdg6dAcbMhBlRslTI7Mxt7NSDQvgoCZiX1hpOZ4iFAhS1Jk2CNphyX8cLycfKiCji",
+	"g52sDYFUz0JVjGiwQCdBAv9Gb4K5DxrlA9itNx7l9XO0JuzyIUoRQElH4wZq7qZKC3+ugM0PxzzL9ILp",
+	"Sj7Io96HbYIpihseuQKBsY2cXdEZuDNrtU2DbcHBjcta83CS2p1wM4FopV3UEfoyeMnSfGpfvuTlw1RQ",
+	"08bSvWO/xqnjz0RSw9aqYqQ8bKRh3Buai73E30HxL9hT2146f4BWXp/8s3bFxE//++TjB3vJvGUSRztX",
+	"94nCusvVjzzvvJjzhdlQg1PJMp96NbuyfVDCu4WidCUlFjoACrOQJaOf1+Ksm9x976jJG1H5rrEW6XD9",
+	"JwDY26pdXPUA5H6Srvl61XrVH6hsAa4u9vrkn/aWBNzpoGrs6jqKQPZj/qrHjgbqQrDnh+yn/BXB5Ih8",
+	"PCkn9llIVRBTpReYCpcEChBA48KsESEhW854RuBHhpn8dwEMszNr6uE70EmLu99fy4QcKghwohVZgp+L",
+	"ylaAfAf6DchcUM+IC5os86jjLKNTw57zUH8/QfJ7obWrhMHH0ObTlfQAJAM+PB9rexXosU+qKFg6FrXT",
+	"4gx/mZI/0U4MQpGBfxy4eIVmqT1+cjlGqgZTgiM47bEjnDNo0Von1A2g+LNTt7rRUNp3fAIh3alimcKz",
+	"lEf+YV4gtmVwDDUdTvAtHi9NxxPMfHRAub8J+JSI6DoeVm+pLTsdb+lF8Wcn+NL4o2PXQAvJql0uxoux",
+	"0nk5mTqjMVSRgNkulRT+2gDSSHmlQ1VUU8lSZ3yc2delCWXD1r9LyTsB5ZmZNU/QUumxdFbwXKbM8IVZ",
+	"YpIkDHwX8cFKF3LbLVih1DkDaj56Vcsa+fE1+q2h9b1kb5o9s99POP7/Pv7n4OCQ/vHsOf7j6Qv65Nn+",
+	"wV6yNxjqxazsuIIo1J+oRfzrpzfP/L9P/uso/vd+/Af2JPwJ/fF/Yq/8n9g3/PMV9fBrk/yH+lnDC+Rv",
+	"n1X+/mbVoUcfcMuQ+ChHkJNMYQSDL3rgrOKDQsShBXx9a1CBF+XZTJmc0GMbFkmLUf7FflWN8B/USMeJ",
+	"P+FF+cm9w/5x4t5j/3jj3tUwRW9avXTBDvfZWLSfsyCovNE71zYRwQFxRXp0RGAF4F63aVH/o85WoyUA",
+	"XNiYKZ0wrbCnmV6c6Upu17fON/Er2subbuEHOzPJ1tnrdnIJ2uahcK8f7t8I93o8g6VSrqjQduBgF2v5",
+	"Q14IOFXN2t7Yow9OcVM3wazmdDbYcn43ism1hMKm/MvjAeyj59/t91+8eH4Yf/oYWeLM3ss9tDj3tvE/",
+	"kKH+5A8CmWxNYZLBjMSqliGXQ1FgwlLEq+WNwUlwmEesdxIMVQyOwy+SlYIUqZhALNtVOkhoc2UvbgCz",
+	"f/fG49jD8y3F33m2fen3DV0A19//7gvGJa6evZzkbt1uILXotM7fWAEjhBNmLaZiOoDAQOlvOVgWVUm2",
+	"/xxcp0gfTXgLTTCW3wTyfgqkowubaTVGLv3RzqRzRfP6YCyErxrDxlHAdrAgzg9rgdaDTAC6QsE4iBeh",
+	"9mR0qbI/f2SYFF9KR0TSJR4dX4sxgAxGZcHH23KZ1wLIJ37U9yDeEzp7lRCynbNv4eNVgP0SM3wFp7to",
+	"LTmhcyh5OyQORM3Y6C52EeGkFh6OQi9acKOkSai2FwKmEE3WajaLEtITJsU8QthYRubLS+OQ+QjQI5fO",
+	"+fiXFD/qmfx3kf7VYfWYGhspPOIv5/ARJU2jC1JjSnmpPCYVOb2ApKjZ1/32opntpOG6ibdJQx3IzeaM",
+	"7QD+dx2EIzRpvvkbZTtxECwjbNsqpbZ2CQWpmwKC+W9DPIpbJo8NtO48qk2t43O19v31OuOleGx/vNc4",
+	"7PuUYEly22Ka0Ga6N0mUtJPExXoCkvZ6LfEF3Zyt2TE/4MWRcTZZzOyVrMyHvPDwBYAVZBWUL24CWDJH",
+	"gW53nFbVeIJWRVKzShJkXGNazHVe5nKcMK0q/IeZcIDbjGFuE6iedtE5hylfw3309cTuDo7tMl6WYjrD",
+	"KynA6mU9djITw3y0YDz0PYl7rjQbqHLSGAMnR+0uLIt/2DfeAlAAjEry0HQDCHEpZua+BJrtEnkcSO4F",
+	"dg7V+APh5AdSx9fVfrXTm9M+akCBRAa8TgHnQFKyzJtgzysArIS3gTxjAUePHdFncEy7yymQBF4IzZ3d",
+	"nnuMyeYj/Efs5bY29s4rE6lfLUKIc5tgYNHRTdy3msQm9cYGCxpMgYbGNZTjTnJTKgSw2YhFagQQYs5c",
+	"RYoVOCRHowLcKdfnKJbwPfo6EpZpLO/hhdBEuufg3EvlKX8TX4yF7wWZxXspAMpouJuCccin1jomHJ2C",
+	"2+mCqEnGFzBJLtL+yD6shueN7pb/opFvMFAhW88Zyzha6pUjBMzxOu2+60hgOcrHlRZmaw7Lw40UlivG",
+	"HmAU+siNncaVAaR2FlMPHO5NQoApak2v0mp6KXNwCeshACE1d06ifmrqQqmuoQNottf6APkXOBkJcxUf",
+	"qR1wrRJqqaN2k0xU1VoCZSd5+c6QT6vp3suD/cPvDl88fX74HfBa4Ieh1DSXpRg7EsAlgCl8RXRMUPzb",
+	"blPcsW3dmakcjcKGmNzTfj+JuteHPzd0rBPz5C7PBbelW3nAcDa+OU6C05K0Fpt4beiOFDeZG28Ijtq4",
+	"I6W6kqj6MvbTP05PPTFyPX0u4sCdCYkuHmXaqmjf+x7sULhCIy3iFUZyR5jU6/N7GRJ1e3jGy9ow9fDE",
+	"LqcdGmibcvtlxNgrFZBZ2uG01D3e2mJEXeVasIko4nsFjvIyWYsfR8zk06oouRSqMi4GimaYPZDs4BNf",
+	"9g12HCFz202WDydQyezY7+FqS4XEvi7csLEoASPQQ/YNrYGX2kGJLPUZiRNVZELbwxO+ooJqSvGZcyyk",
+	"tt/AIZpd5EbpxUuWl2ymyRsllQ/jKsow4pKV/Bwu8CXUqlCcwl1m1ODf4FnldJ2pZAIxDD/vCWaOAQUd",
+	"PpvEMDA4qvTd6PFPvBxOUge+Bkx5/iU9diykmNvOTgWXxJoOOU5wCSsnOdYupWQ4uHLyUs2s9ZCDiVAo",
+	"U/asuTUUc6h0LwsA1F6k1swwoSo+xU9jZ++/K4CYBwFfYGG6YWou0ciFghrfNiaZjrhm4otdbESGIubL",
+	"oWADUc4F8QXA2j/Ctxi7Qo6lG5JAXc5rv8/8A8i8AWEuXHE3WVTkTl7uw/4hzoFL5wpz3MCtwc+F3QZ7",
+	"OyNbgrd3cprsX6v6auU44EVhZ1kVBEiAd5Ubz9+5toFu4GF1G9/qPiu+Rk0FJFwLV5M65JJgEO3+lcvZ",
+	"MFZEGIf3bKU7/VFGCK7rUlROFRtowc/9gmAMCYK7fBoAIOy2hhK8inTEuzfo60RoKmgubYIyhY1Cgr6d",
+	"X8W+M8CRr85vmmepu8W4a28jM3p2E2A3MHdzgIZFytE/gWRb7c7+Amffmf13+ld/4IG2xBPNnZKGVTJE",
+	"c5dwPVGfXkLYW6rHfTchYRONJBOdFyC79qbNTip0wdtTziOR+H0Kwg872G8Qk9sTJcccYNi4IYsV8mAy",
+	"Z5T12Ec7A/Oc9kwdpbjRvMB57LEjOGk5e9Z/mjTUjTbtNEkq/wr7bEfJAShSUsx5cdNe/A4Hkinzovjz",
+	"HUtgmq3sQ2vyrduFm6MAtUNojKG0ttPnrfRzPs5lzMcBQvjIsFKdA6ZPoeTY/pUQWCeax4ZA+DSZsFLM",
+	"wVN6LqRJaoi7PXZS8rJCnNtoq1PjqiodfhWRBjlawF/sHn3FTT5kdqGFLGllMAfTb8JNWZjv1fhjVe51",
+	"P07shEAOrcwuf5jUL2dqzFRV1hbWLlA7tB8tYODOXlpquegE0QoiEaVG1Zc4pqTDhWalavRhY3d3qi3G",
+	"uWzfOJAH9s7jxTo0epRRwsgZVhrI9qF4y7AZhwTdYuSK5Ip8JDDt4BpW1Lm1XKMFTVDD+q4s5abaa1zb",
+	"5lt4INDHsUNcQ0KxUnpEnYX5f8leCa6FThEOQbCMm8lAcZ15Tw3FPHAOqQYgZJXSyZ3EwCxjY8V4FdWF",
+	"oiyNe+/drsLTr4P03vzZtkZaYa5AzRNA5h12BB908OueKvUTyKTdAGJY6bxc7L389fOygmuTf6ff3BbZ",
+	"fkdIJUVTcBve82Qqyolag+97KorCwNFqFTtglnlSRsXUaGQtkVyOC8FMPpaPlcSNAamyZD8TmnvJh2Wr",
+	"b9i+/ifqy65lz7XTIoJzqFOElJMgf1snHrettfM01lvpqPwaVjZaS5Vnw/YMoBMkl0RMmUjXoRU/Kly6",
+	"4Kf/ef0W13Cg1dyApYluIftMSmj7F/mYlxgaTitdpEurToWgWa7B55dDFW7qtWjPdrXnvj8LL0AxA6/Y",
+	"QLBRLiELCDpmDS0h2TSXVSnITJKLFpJMGOzHPBvu/Oy1jUBrTeL0C0COumOmDHPau1wkaSuNk+w9699Y",
+	"JVe83yupkZq2gHKKKaTVUjipt3Z3YAzcaRsQx48zId+9Ya992eQaJRms++tVklZan6AwriE7/uLTJaL5",
+	"eGQadxuwddLtwZoQKP2Uvo+pMYAVoKe5pEu4KoQHOJ1PFLLqW9N9yiENGVOJxqK0l/Snq1viB+h/fU9c",
+	"v11h348tfTMrbiq+/NC1AsrT5dXC9dtOnmqhzWwKVTdEOd/CrgP+PKzg1qb0MTW8Rzzt+1SfUKVfcFNi",
+	"Ipe9/FPm2QAKLkMMihoNcaFn/dAmppzY98JZjsUJ+GooTtjv9/+OTgKMKnItXLYtxAynuTEiS4HqB4NO",
+	"zz0ktUMttgMVmW1eyWHD+Qwk9j8Fwool15/4wqczWIFZwWX55D/acpuQvGGtnzwk/B/2v3+ebHCcX2ca",
+	"fCaGO0+m+QVnuiv9g5OMjNzBdAs3SjfiCT0smDiYqxq1LkaNMH3dy9IOGCTsl3OelybSIaAeuvGqOEwH",
+	"iGC7sC/mXvbYD2BLhKrX3LBMzaU1kAsMPmNugf2XCwDbfW9/UwrY3fyC54VVzEushLwwipmJmht76SMl",
+	"5kEjXYcwy5TQMawUt13yPsCId7gZsIGWLYDquJ5uErtlEfUyEC+pubztbBRJE7Z1RhD88Mkf9j9fn0Bi",
+	"7zp3NtZqEy2VfbjG80bri0iCvmoUoT7ZiROGkN3jcJWm6sKqmZIvyImWa3A7tgCvnZRq9kYjwaRdx63j",
+	"QWp01pa7eLimUnxpYL0Hy4CuZri4UHgDY+8qWTGvWTsoGyWTq5mhOYXEGScuMgOBwCpIr0IoOTzi6XMa",
+	"CO0gTVown05FlvNSFIu/U+geMWxJO8WF3fU3xJSswK4akzUYoW2XqJN/Z0YIlo6UHoozmCpopCE9AOT0",
+	"hoQUOkK5DFyXNx2gv0ESYRjoZSWzWes9gcVsv7O/z88FS6O1TtigKvHcw3qIuHhBX1iRRnrJD8oV7VmT",
+	"N6qrl4FIsga27iIJIHho37tMAzLZpU+Ha2Bk+sEO5Jvc7VjufELEOj1xDcJZCH6xRiyPPH5pQKIc0JI4",
+	"gEif4Bcbfaju8OQdLBhIP8ojl4sgj1i6QyYw/r50+QQ8C0jgkIkKGjvLzXlT8oZt6iZP6xoYJXc28AOV",
+	"TJxeJ5reVUAXgDYxhKvKY5CRNSHwkO1QF0yXh+5Y1AkLp11WXwfAEPfjkEerZgITDiT8EwIBnrnORX+d",
+	"GwjkqknIoAcusf/ykpZ0edSNYQvBDMPGAT9ccTTOPR/W4sqacFngrAW5zsmO2KfuxI2O15nzovv1QJFD",
+	"In7g0fLnbzvCk7WT74eouVKbB3xfuVZJcxWsG10uAlit6fGgrsrFTCS+jhDYBXQ+xkvwUIsSHaVTbs6b",
+	"ucLBTytOXC+u8cC8Tugv7GXmu9lapOfKgQkRUOks8JbWNDrTgsoZ7gtUmPe/uFGim3Cbi0nsjFEXQuuc",
+	"nH1tPhg86z14PdRSQ4kotn0uFpA4xIui/jX1DYuy636b+iqM8oLwF4W8yLWSUyEJ7nxUcDtGTbzkJOCz",
+	"WbFwbp4f8wvBRA4WcXouFgj/jY2mMXs/3rVNhD5Lyjr0JFkdoyH3ISQaNGyen6UR5Ueaxi6l4J7IRyxa",
+	"UXrEYq97Pn2yrhWch9b6Xfj2Km2RHagcTSjNGSz0XGiQ0wCLhPfThtJ3/FkrSShK9xYkoUQK5YQvSiY3",
+	"eGPyaSBBJgZanUOMG7MS2xlBho2dWUId3lVKB0kaiF2bBmwUYLh5fStdXsCezQBAiKYJcyMi9fnRa8VL",
+	"4HzGeBdazQPGyrlYEGJQJgLfPGlS3DAAHIPazUVRY4WEHe12qNuDIozjBiSyw3kcAhzxXNx2JMOfpEFp",
+	"ObxgBGp1KBDdpCPiA+XlcNKQ7CbI6VzZPWzsXHh4ENRBaMGNPJxJRBZH9S/4o3MhZgxhlzFK1HSwrj8C",
+	"k5jHw5USsfQXriWiJwueCW2Y4QuKs3GSWE8dDPLaY/8jHIXCQPhUiNSnJKeMZ5kvmgUEF3tJWCoxjxMF",
+	"MO0AcOEdJR6yzMCPhS7zEUT0Gm5KqP7r4r+DfCL3fmzuppOKlprPNu0/UBf2LKRyim8ngbcTwhRdYsNH",
+	"/irasJ2wkOzZMBPaWShBGzZp8k/w0ElpxX2XyrzWTlviFGmlO4JR4boTg39c5ipE73G+HuTcX4OJXHNw",
+	"u8Ay3ThJ22CMuaQUJYO8eAaLI5t95LBydNUiVQneodzHGxOXIEHhav/9v1UujafKoR+PeF6YOB2Zrlla",
+	"K01soDVGTRceiqKeeMqEd/omcMIeeYM6PlwwG06Nonalwv7aiTXx3YQdBZMcpyJOx/PHDOE7wO9zOW7E",
+	"d0bxfY9Lt8VdbOmWVIc/J5zWLQHQr/+4qQ3uhs+auO0jkNH248Yxc+GNGfOJA6ndQzt1biJVNdrMIoPd",
+	"XLJCcIMlcaSEl+oSecaUZpW02yXcg+P6zauccN4jHjku28zd0vMwxc4BRBJxkSOrgoJpwk5j9aK2Nng/",
+	"rJi0SIfUagMrzQiNJdLJMR/IUMmhgGwPQ9lXzSYnnZ+tjtQuKigkmIrpb1/OBjrPxuJs+ltZ3gf95Ma+",
+	"jU3cElH4ZrhuNlzVdNkV7H16nSyg9q1dCrMmtBquaVA8CrUijVaB93PUr9mxgQNej3F+IVhO3JLAjlJ7",
+	"228VQodidcqUZ+JxNaOsByKsFAM2Ueqc2Q4TWTkYDL4HHGJyLLUjS2taAo+qYP6QtpQCOYPYAM0WezWu",
+	"21dEqE7JMjjkBACeKkO5OkjTCRMAXpsepXFhtVo64EacCbtWqUMgay14PxXuJnAtmsXK+9lsbH4rHqpi",
+	"uW4DyC7AMZwZra5XIiKoX47+5MrKTpvXTKAanGIf81yaMnLLb6e3GspfCGi9XXOdTkQNIt6By5Eb6yjA",
+	"eFu98Q91wvatfXAQmbQRuG2MPxMQXQHrZsoXuKNfsJ/yV2Bk7APR76yoDCvn+VCw1B7rvSn/cjbjw3NR",
+	"ngHHBgIf4F1oqnSDT+ATjpJKK3YHeOYauOnd5jD2N9SMEGcoPfwgC0NoKgK8fFsVyBIf1MDKk8xai1AB",
+	"UCskYQVuvxdPX7x43n/RRu1XF9VGuBrPdbAX78gnA3c/aN6Xbs0Nq2bWmNhP+v2oMsxeXnQG/AmGpfTO",
+	"M/o6BTcBerrlwksHlKEi+oXSTFWlyTPhgq+AhGPnLwGS4Rq1Q4wyBbEb98YJNx4z0V0ejCK20xTcKimY",
+	"qnw4ad21r2Aidr1nzS1tWjwfzYYDsjk5w632g97JDnR0GkoM79eGdgCxXfYyZ0M1nXKZOUjUUDqmxQyS",
+	"BoCInRi2Zv6H1lCHJ85gl6Z1UAV2JDFy9Mz9EorLOTt25zFMJbT5WmktCvQPvOElX+1JwcvSXVWwFA1N",
+	"AWrjaa0NibkmsO9nle17JfPfKoBvBIIrBNBZ2AtDEqx/egXhzrmLzowbSDy1Og1HC2AkuTQEOkGz5+H2",
+	"sNg2LfOpUFWZQi/87DmbQY1GQMEP/c1LqrYbRV5k2H2N3PcnQmbHnsRsRyrKNXDDGurYznC7YrKLftcV",
+	"z67djR9UjTEEy8LJfYe1qH9JpTpztd1Cm/SvHjbKCStidmJlE5SjkHwCnykCRGcsJ0/OweENjQv1DSAS",
+	"a41dwE2AQ4Kv07+69CTosDfhdSXjEfZWSAQhJuPGj3OQBz48ePdd1PPbFAljXDRqerlqWIsSikDW5RK+",
+	"gc/dAYDPL9V7gMgxTkXPK5iDQfLAL2ivblKV+ShvTm21zR27jm3wmhyRiIOPKa687t1Yjf/nnao/nAac",
+	"lNa7VeABwUWMWSQB7h22xUCw/r0gQ8LRrgrbZbbjuurTxoD/W8jXBj+pVTyeG3OlNz12LCCuCY5LH/Qk",
+	"N2NeNoI3tst1M9PNLB92lVUioLwqIMVNwExAgCmreSpaHQYPxh/XiFm5LFURhMRVDp9LAkvUzoTNsDRx",
+	"bsyMj0WcLghD6LEjBPkTAXXmEF1rRlnblgBezETpkvGinAArJDCnR4x3drD2VajfPRo7X5094pUkIFu0",
+	"nEUWEWEMRYCpDigmuGVjeoQZb8bQzI3fwu14M81HlDscTWXPSoDhlkZp8+R/P4EAfNpj7yTj7Ofj9wmb",
+	"67wULP3fKTz5vw5eUezhP9wHT9ONJ1wDw9Pef+wlt4lhQ1Suq2xcWIJJdzA0E0pdSYD/wDhVbqJjbrAo",
+	"rQLu+8uRbQ4ODfeKttlBowqeaZ4iq0afxzRYz18cPn12+OxZxIXVb+DCugkzYBMuz+wO68vVVLBVYzKi",
+	"yXbreGtasCo64ulgSMLVKhGcDoYllRGe49lxEzYkP7wGOCyyju0kiYypC1FLwmnURNDHXcpdVQjbUHvV",
+	"AhD23h3SJU0z4kQGZ+gyFEtueASMiPFdd7EJuW6Yb+fLQZeQRpYAkIjwgDCygfEH314RFUqU8lJJPOAQ",
+	"YcmVFsD4GjJZtOClsIPdkQPIvvpkJoY3zaQDQ1ojfLGyu7YGN6R2RVgwFKrw3hQ4x6dCltF1QE1neSF6",
+	"98PhjYIEhTaF2GofeZ25IQtlJYXDzh2EYRtzJ3Ys06e34dKkdrtkJXyT7/VK/7iyFnPoloI/IWWG5XJW",
+	"o3mIZLgrf0dDsgLJuM550S7kx6C9Jauk4Rciw4OEEHu8sQMxAuS/q7NgAoEc3Jio0GfpGBmqqTtzUjCo",
+	"UxyrQcfnlNAybWM/HH/8iQ0LXhlASaVQhOP/6bHjFU4da2wD3iZ4QhEaJWBzvmAwcgPeVQfHiewgKUBA",
+	"pom3ifAMy6UpBc/c6LFCyHVbi6HSWWwBKkqjmAmdqyz2Li4NB6cpUBnBG8ldI7geToDTaFKbGakYz7IY",
+	"1SsczFBbak/nShbCEPd1qQWfsqG1xcxyBxr0lV7sWl2B2N2GvrINr1dYNNHgSPe5uFYMMFkQFiBT8tuR",
+	"fc1H9qle0Hlt91gBTJ6aj0boFAfAhKVNtl4nLl2atlKLm5n2jhFfL5YPcOVQMQ4w3Wd4DwIAKUzQOsIn",
+	"IfOcN1yhIg5B5wD/y2H/+7+2Rhdwm3bOx0RT8xozLrvkUuPm4cYN6cEipqG3/xI2Z4sHv67aHUtRBEkN",
+	"ST81bwMqr2aP/Z2Slf5NX63uhSf9UrLTWCTYXT+di9l2msnVtbRopk/VjYraDBJo7A///1+PHv9f/vj3",
+	"/uPvzz5H/+69fPz5j36yf/Dd1//cS24qc3w7T0P/m6fhds2WGyyfQdeE0pCawYdX9FJQycyAD89HeVGs",
+	"s1kCfqZ7GtO0Aph6inV+acSAYC8jM2VyxChyQEoh5GXv91OR9VjQOHnZwRZa9f0B3PYrN457YdUQS+TK",
+	"tEImMGTP34+zB+eecT8C2J8jpccCCz19rBL4K6/fuDHssH/oHMrR1ErRaMvcPSm5Pn3qx9aiTN0S9e5Z",
+	"hgDZrH6PQILAZcydtTRuyufL2Vc/MuDOOU+pAM84902jw4aTt8YB3bjfgOY6z2czq+ag+lCruZVZ0mxR",
+	"NJ4PtTKQeqy5mbhDrrCfebC8WFXWxH2mVVYNRYZWWO0G7NLNbL/H0i4kJf8rZQRLATjbDtKOKpfjYkHF",
+	"QG6yZ7wy4GvDSmM7J4+o/67Sx3ZIIrnpqLIawJ4BCOIQ78sYq2dNUMg9m+WGDwoB6cigK2vrgdh9eExQ",
+	"JsSSKk2olLzZlWUPp7WuLBCLO6Etrt/CdMP6BELbzc48uHE11YCV/icvSURfv3N0benV0j4/fq1tSKvU",
+	"jUcHn71K5L8xqn9Cfdhl3Q8mV2BL6wL89IO7FOI3fnq2M/vd2Df7KFvUs5M9jXhqeYYLWTm8cmzAxfHD",
+	"J/YVrf6BNg8lLs02mhcbu3F7nsb4Z/JTGrc2VzbmY3WSiVEuczzdR76VJJQ4zRHgz3jIA0w8sn8FcST7",
+	"qDKtGch3T7J2pNfW67T75d68lMg1OjijPVvyc2GWMptqrEkrKjAvWcGH5yaUNgOOuasIXNKKCWrNBqco",
+	"yDqpTSRO65L8RPkitNiNHtSbFu676kWtbYTbcKduvxP/7OhADe7Ndbs+FJEd7n9/+LR/uMn8EWU122jX",
+	"Il6so1kjVoyEgvrE0z8RC3BiZspepd3mHGqRCVnmvGgOo51A+7usKYEG2gFVq9ktWa3OkUMEX5SBIvw5",
+	"nms206pE+pHLwGCaXJ6fWcXSfm9xTAxmhYgAsBKQjGKkNBtUeQE1TSOlpy1pxye5PD+F5na5nL6RliWF",
+	"Ad82kil0wk6jXYNL3EngV50um/bJK1w1kzjaTQywMhCu9tipArZFyMYkXh7bJgacFHAZAnOX4BkrhD31",
+	"TAJmJiH6WUWhgCRHkyHqQbzOc8jUyuV52i5QOxemtddc24E7dcndWpzW5bHXUPkA+ERkSE2I2gBQ32Lk",
+	"NJ/ffrMJ7HaZdpQ9Z199GwnsMKQ1UvcgYVN8FrnBBb2EUtyQRU5E/Z7xnlRf4rDnuWEjru1/ZsqYfFD4",
+	"O4pWczaEjMSBgCq70nFsQskdBc/YuxFLrXynmBvKS0RGZsIxhqFyRCoHhxOIZWv8XEjsV96S1H5n5Pya",
+	"j+tLJLXf2Qo1AsCjiE/gh9tGnBvyJFG4N/sg/4EhMq3mREiHHK/1w9ahY84qPRYphXyAChb67a+4Vk+D",
+	"ssascqCEZeu9nMGr6YwA59O0L76URxOFvvvFHLTjTXsz7ej+VL7MbTV0iyezC7+NvQXeKSHo3/Qxf1+8",
+	"jdsLRaOvMVZiLmWSyBCAZixG+pVi7u1U5BewAuXxseDhAR+euyM3ZFkBRHnigt32XT8fv6dgO77Kburr",
+	"ydC8Sfm9q77F2zQx7qspfct+xEuZ4ZAx0tE7gc9eyT8BaqEwyr+McucuopI5e2WVKgqVwfbG1JY5NDRR",
+	"UyLl9XmxOGOZ1SJAWpUBgkYl+QXPC3vJbfNK0AR0R6DaiPNRiuks7bGPjnqRug4jxYQG5FZUjvHaIZgk",
+	"ZH5pMNUova8J3gISfOz2v6OAVjipa30xOO0t3ph7AGthvNy4Deck6XMnHIqIja7do4OC42Rml7AEcCdA",
+	"mQZQioLPTPTJKEDpQ58iSbWH/H6/H1a0W5APHo42NiVMD0GxZYiMiQl5IkB15YBBrDSkTQ2EkIxnalaK",
+	"7O9IRgK4wMvo38/6T1tdUdD2ri7p8PJbcUfhsNZuvQfuknIL27I5N52HHe7useQuVSW6RNI1MfG8XF+7",
+	"6CVzO8Jv7NIZHBOr+EsO49GTAsdHbKRwTKlmhtROLsfJUsFDAINuY0kWs7MoYa8BfonUYgeG3sO1qnH1",
+	"Ev8nNwzDlR8nyK5cvGZbbomO5QnP+k9J6IO988hEZlqdO67ZaXANEr97m6aTUr0vDoANSrK7BdNYY7lS",
+	"RBCcA+EWv2Diy1AQjoUUc0J4sIYB/CtAZ0/zslz1CEQWxDXd/VvEcM3tn5Y+pvGZFVyW1+oRePz5j/3k",
+	"+WGDC8CuzVg9pg+x/x9gO+zMN7ClZdP/ZtnclofAHwSRqwAj/O7kv7KR9ER8mSldbnQh2LsLgLzkcrwE",
+	"BriC65gwVWT2LgNIMgkxjwAthau3s0e/FHP7kL8BYU/YQIy59Ixg9CEW6yA2Tu2KgHeJcSUTxlnBTckQ",
+	"oz+/cHyvAYkmisxY7ZIbxgdwgbX2k1VUMQ7BkJuIsdCfioRhg8T/kdcjcBdRjxGVnTuYn6kfES2p/b5Q",
+	"poxguoFzgE+51XGI1WqfR65wlv6fx7jCj98rU6Ye+BjGrEYjE3lip7kxHpNo5fc/8pkJv0e0n4M+vQPI",
+	"mhGPOhrMlC8gqzTCrDbC6li6/QNEe0POwFv4+TWZw90eJ2jV7j8ATKQtnofw3RbP47w2GPSp1Z5FSrJq",
+	"t0aKM/WTo9+ZCQ3i3GPp0FyksVSroppKw1J8e5ogeQX8l4g9UkxmO8sz+wftTYKoFXKo7OUgddjjuWFp",
+	"Kb6UGKEE+rznhynxAg5yyfXCbe8eOxVfSherNzMteGYmQpSEIgSwU+B+UHpaFdxxiBSExM1nypRazSat",
+	"DjL7Q162oOPCpNnjWlZTq/bc30NzYVXf6ulqH3x8wTWQCgZF+QM08t8nHz+830tqn70++efe521dbGpY",
+	"ivIxGWW1E5FG83IPp7EhCNB4HI7y4hvPHd6K1Bz5dmvQbFiAsdYI7gRAy4s5X5irEjc0naxbY3MDVAm5",
+	"AfEWjwfeASMINchiBOQ0gLQnoG77aaSX7SkCgN414G6lmZjOysUmBO/XSpa5rIinL0XY6NQfn5CngL7E",
+	"oOkooyGVVoHgsUqkfYre65cqQW6elHRj7hSS/SlpSkTPdrgMqT1pSpbOeW6Vk324UOrcnlIp4jO4n/XY",
+	"T94sgTgDkPssWC5LoS84Vmva1gmwAYAFvffeE8ejz5Ow9Pafe4pUO/UU9XB+UOxUwNj7odIwM0raPjim",
+	"ErR+nrk19KaItIoRLt8p+GyBCXVtnKMdzfxPfpL+Ar7sUlnrDqQX6exOTo/fHv109u7Ny48//HDy9jQN",
+	"AR8ry0HG3GUQbKmAU0926kyrobBi02PvSqrImWkxFJmQQ4Eo0OEctqsrhSAyfuRhS7kZpk0GIHjBndcc",
+	"aDvR1HdlNDmU3zuwe/jJktRjgwMxzjHOp1tPVTfatrDTfv/gsBFZfslqsWOp8XyRse/mjYx+2Nb2p6nz",
+	"DghTtvUNpqnlwOdmGB33+Jd971an/Ufo4w+2a/60/wBdws8+f90KGb872P6Dw9BfGdN/qTlgkCIqKSm9",
+	"UHwWB0WlkgIoCkkXwoZq3iwtw7INNI+nH42lwxjuBMNKTanfQ76Am7UD/2FFYTdG4CVZCJroupaMQMj7",
+	"XINCDH4Ecq94Gw6wVawJQ24FLul2Xgv0uMMOoWHAYeuOH7RsKqxgcr9tcJjqsbg2z/2uPJXQy9txVULT",
+	"m9iSDZtb9YYeoexhUiEdL7m7yFu/Yed1xvWAJGxRQMY0vAflHk7llR1lwB5vL6PLL3LnwyOEauAPFb9V",
+	"vPCXAbNKVzpUlSwTRgdHwug0waSnC6GJ+QnqsfydwoOHQTyDsjaoWTqajHN+2uuiqccdHhlnPeG+nUeG",
+	"lIH70+9KTVkuE0dxGqeKwBWN4wXPWhXQ7N9DgLgNsZuDuPKspk0gk4lnrlpDLPUGEjvnXGd4vNP9yN9q",
+	"1gQFT3C9vt1ZljMQMgUxsRkvrUAxzv775OOHwHHrc9OmqlS6R3lpR5JxrfmCiQKxJXPjSmRYikL46/7n",
+	"NEFxdoBb+/ZFuXRkMCDS7FwsUITMTAxzXrDhhGs+hBt99NZcskxVg0Kw3yoF5ugv7v47ykWRpUnMzcvy",
+	"0ohiRHDtZMpSnC+3RqKVQ8fGy7izdaG3Bm9mvKRPE5ZaPQ8OgX26UcChDJ/07VvrrkkvxOB/TN+AEZdR",
+	"nXtKEI8CZxxMh5MZ1+ezohqzqSh1PoSkqtJgNhvioYVHiLPAdbX0lOV2YyeEvRATodrJhYXN+CKKXRAS",
+	"Wys1mCiyK97R4HQi9RUuE173gRR5FZbbuZpPVBFzVE7zosijvd18ocxl2ZIictCP7fGDPvzpTPL9LteK",
+	"o8Ior5+5DzcwVP+ghUAVq5GPL+WGTbkkXjvQxYqy1mKFhpuE6iyVEbJtfPia5aXAIbzYMJzd3xtIrbYW",
+	"09tvv90brPFyNB5rMcZ4qqymQkMCsCiIwMvu3tu4PKBtE7FCt9s0J+DzddVe8U+s+FNIUyBDsmMpJ4CI",
+	"OEeX0A3evUH8Q+Tgtaq5Rk1dGUfngbmb/kzz4cVxfoG7Zpnj3PbypDaiDZkYkGWNFYeGaJ1zE/rZmkHt",
+	"Ilt763lWNypKaL8+oTU6E3uKAUnmOhWxg06gA5vydw3if5Ies10SX0pidAlhtfRvdBDbbyFgy2czwTXj",
+	"coGQIbmjd1nHvfzb9qPZYAhJcKTsgKFypzq2JsUNSvYjxWwgLhA//DAvgLi36yNtoX3snHpm9V8pJLdG",
+	"RJf0E3o2RsmwFimPUVoqpCNuiqGcUlM7lBpsYl3lBI3hLuFYlH5e/GrSJ58vW/qwTdmCEcYA/nplrMU/",
+	"4BACcbfOGEG39PP3CAIwo/zLSiVD0u/3wyR3KWagh8EVXUuG5T75NVNz2VaEgHO1oyIEfPltFCHQsNZK",
+	"8cMuQijdwnbaFVF+HQnUkz/wH2vLEN7kZuhgMmri7eC9vJSCdpvnhfNcZVQNYO+gtIVMEuh66RG+iFJ4",
+	"E5aJi3wIwAHavmY4FAYL7lCFDnhb3ZHbEVFFkfMbQaAt6nxbTYTfKNu5gfClrRniB80KyE0fOdvwJeT3",
+	"glVPKLc+qjjEhAeY11yOU0pqiOqXMKMPvLyYhclLBMZrrXOgdr/VObTVObiFkWFGt9xxG1BbfRMeojUy",
+	"GeyfLQbDj6LcjcD2b0NF35OShu1U7oYKhiO6428sQXiv5lCOyzjKBssipSwV6ZLGcoM2EWkvNwg6MpQb",
+	"8CE4IBqqDcrYuNhcb8Af//75V6w4ePz5j4Pk6f7GggMcwW4LDra1YvrfrJjbKzggdak0VdtEOvMytpCa",
+	"PaGzuBNIQWz2YPJ7Pp54p63dREoK8tX32Gv3NHhL8JHcsN+FVnDW05Ynk4bLc2DfWLAUyEHShKWQZa00",
+	"SzOtZjORQfbisNJayDh5b7+PFwtnaEFiNmIyHskF5UO6Bijtkg/odhGSN4sGwJ1TNaNhbFIjGHKGKEWp",
+	"oDU2WMC1xV2OAoiUz+23GjB3BeYI7NXs9xksao6fdbsK+/tDPkZatM3+mlLN9jo7inZ5ZLqZblEI3mVa",
+	"lzpIaHuYbp0AkqpmfvMNFpC+ZSWtBnWLc3cJH4+aPaFYSpsOwA1aUlhGmDKfch+89GzhdIaG+LjD9QB1",
+	"QUWJXLJ+b/9/+QOXWIamfGF3pauMadqHpy7es7QNO2yXkK0Yleq6lMXoI8jnW01cvFeb6FVlFjRVbQcr",
+	"fJuwQWVyXwb2wDeQG6sPGl7dNbp+y9SOzUleZKwQF6KgnDj48YqXEQ7CUgsogzNw71ej4DRw61aLB+GV",
+	"Hy9MdDIWCzvcEGc9Wq03wGhRIL8HBrF8hEUHWBOALF+u3KClhGBln77Sam5E21ZdlUUqh3LqYMbhaIep",
+	"6rGP0xwoHUdEZma1IH7VckpWcjlP+ToiJHcq8gFT+x5EaVPcAwXuXqD+oNi4RbYmlBbiWnaphtyYruYt",
+	"gG49MgALeiEYL4S2BgckUxlxIbQzN9iRpIKdIocsLC4Drx65u6ViM60GhZhiSge8jcJ+JmSfTHNZWdte",
+	"ZkBZ576e2B1ZGiyQhbCuQ9WFJApnDQC6l7cuoYkEa//NBIxsKQCw12fCSRWXHkKzZKDm2mWY5JKlUOcv",
+	"TI8aaql8OXXzu0uRd220nGe4SrcZo8EexPLqugwSOxG8sBoInQPdBPbJjJuyk9Ri4xHWGxClJo71kuT1",
+	"rcOpRw4Y4+qe+n33grjIxsCBkPGFCZ45NDkNm+T2DQvnifb8ylr8G9Mc8hFL3UNCAgcjnBlqNGoWok+8",
+	"JkhrDw0ceUiijEcPA3cba6lUY0OylB11cyrRwf7hd4cvnj4//O4Wc4pqM9RlGzysqA9sMrshNu20dTsL",
+	"XMmddtRBnxVcj61cj7WqZmhdTVSRWUvLJRmTg4H9Db/4G2bqobr0DKf2h7WofEKXfbLplF6JAzk3yqwa",
+	"FLmZCJ1E5Zk8YFe7NjyhObYI+b+EJ4dd/MUeJWYG6BQG7b+EYisZZGNnmH1dLBifQqXQRLC/4cj/FtVD",
+	"hi+XpsLOwlRwU2mf8wrVDZSMTHvPVYdCiZWSLoAL+gWONOe+aXT3/wyrt623f/fXLexXy5YEkXOKFXnB",
+	"HvY1y20bCGHagWe5OSfZs6s/FVOFNfbNDD1bWHYRYV+nTR0T/F033+g/o77sUNZCM+tyWKKB3qU8lova",
+	"HG0HpBv99vLko3UhuBQAf1iAbYJKodEbB+OPxvtnguS/iNdppxSjoaVAD0W1HagAAyNk06l2dwVqF1pr",
+	"s8a6XwHxS4tZK61otF/XUIu+K40jIIV0cLj11bAKyokGEBErLUef3q2hKrluatFIVTfG5G9L4u8qFUCY",
+	"j9uIwF9ib36LxK+QA1xSD8CLxbDSebkA+Y/Wce/lr5+/Jn/goz8bod0HhRrn+O1n+2t90e5bh8Q56QpD",
+	"4NkMzdtMDasp+e8rXey93HvCZ/kTO5x5LsdPLvbh0kRDWX73J7yYAngxIMvJjNxEdkpyESc6BnzS5Ytw",
+	"L2xeF65KNsKcOjw0T6/KJa7DAhqYaTXWfIqfg4cnasVVDjXUsmGmJZKB/+Xo9fu/1nMxQ/ZleBv+puFl",
+	"r9eX+8T0kSEvXlzYb6PX+1B4Q+FdcHgB4SCXzBUtPTLMqjnpFKWbX+85WnnbyT/e07ih2Kq2XNipgM2I",
+	"BJqlCviDC2R8i5pCqV9t5ydyHjY7GaMX/Bc6DveaqyYRlD/MG8xjbdrwOtmAQSQGbKLUuUnYQOeZF0mk",
+	"rcQRZaLI7SzgwOnCGtAfCaN/YUoxra2V88g0ikNlSjUV2qXBOMmFMYDcE5MP1U/CnQQrJ21z8SpSUk/D",
+	"InpySrsHimqcS5wZEhMAQHDovLy0J3iZT+N5+3ghtM6zxqV7r4bnxhWzw5lPpi5Omt9z1mBhlNZZYnM5",
+	"+Yvooh01CC9tbMx2vlTnQmLFGShA2oYQLhlAqKj+rjGYVSs7Jfw0sVYQOxeLWHisNl7a0lA73CJ7UE/I",
+	"CjV24uKoI+YT5Wd3PuFl/EqoQfwKp4BVlUo+rp3l2x6nzzo+/ZMoJwqPuoMOR92pUj9xaTfd3rMuPXpn",
+	"rzeSF/iDp50O3w9qDkdpzLu93z988ey75+5DNRPSffP86YvDr/8vAAD//w==",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

@@ -52,6 +52,9 @@ func compiled(l *raftstore.AccessList) *acl.Rules {
 	if l.Username != raftstore.AllClients {
 		rules.TieToUsername(nil)
 	}
+	if l.Confined {
+		rules.SetHasAllowRule(true)
+	}
 	l.Compiled.Store(rules)
 	return rules
 }

@@ -90,6 +90,12 @@ func keyOf(username string) string {
 	return " "
 }
 
+// MatchUser returns a function that reports whether the list of username applies to a client with the given username.
+func MatchUser(username string) func(string) bool {
+	key := keyOf(username)
+	return func(other string) bool { return keyOf(other) == key }
+}
+
 // Run calls revise whenever lists have settled, until ctx is done. revise must check the subscriptions of the usernames for
 // which changed returns true. Each of them is a spelling of a name in among, which is nil if any client may be concerned.
 // No timer runs while nothing is pending.

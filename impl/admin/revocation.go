@@ -2,9 +2,12 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -73,4 +76,15 @@ func (c *Cluster) ConfirmRevocation(ctx context.Context, deleted Credential) {
 		}
 	}
 	WarnPending(ctx, pending)
+}
+
+// SyncDeletions waits until a crash cannot bring deleted sessions back. A store that cannot write is no reason to fail, because
+// deleting sessions is how it gets the room to write again.
+func SyncDeletions(ctx context.Context, e *engine.Engine) error {
+	ctx, cancel := context.WithTimeout(ctx, NodeTimeout)
+	defer cancel()
+	if err := e.Sync(ctx); err != nil && !errors.Is(err, packet.QuotaExceeded) {
+		return Fail(Retryable, "the deletion is not persisted, so a crash could undo it; try again")
+	}
+	return nil
 }

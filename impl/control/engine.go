@@ -8,7 +8,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/clients"
 )
 
 // DropSession implements drop_session.
@@ -23,7 +22,7 @@ func (h *handlers) DropSession(ctx context.Context, request api.DropSessionReque
 	case err != nil:
 		return nil, err
 	case session.Persistent:
-		if err := clients.SyncDeletions(ctx, e); err != nil {
+		if err := admin.SyncDeletions(ctx, e); err != nil {
 			return nil, err
 		}
 	}

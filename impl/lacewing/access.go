@@ -62,7 +62,10 @@ func (h *handlers) GetAccessRuleVersion(_ context.Context, r api.GetAccessRuleVe
 // CreateBan implements create_ban.
 func (h *handlers) CreateBan(ctx context.Context, r api.CreateBanRequestObject) (api.CreateBanResponseObject, error) {
 	in := r.Body
-	ban := access.Ban{As: string(in.Type), Who: in.Value, Reason: in.Reason, By: author(ctx), Desc: in.Description, Disconnect: in.Disconnect}
+	ban := access.Ban{As: string(in.Type), Who: in.Value, Reason: in.Reason, By: author(ctx), Desc: in.Description, Disconnect: conv.Or(in.Disconnect, true)}
+	if in.By != "" && caller.Of(ctx).Role != caller.Provisioner { // the other roles can name any author through API v3 too
+		ban.By = in.By
+	}
 	if in.Until != nil {
 		ban.Until = max(in.Until.Unix(), 1) // 0 would mean never
 	}
@@ -110,23 +113,24 @@ func (h *handlers) AddDeviceUser(ctx context.Context, r api.AddDeviceUserRequest
 
 // SetDeviceUserPassword implements set_device_user_password.
 func (h *handlers) SetDeviceUserPassword(ctx context.Context, r api.SetDeviceUserPasswordRequestObject) (api.SetDeviceUserPasswordResponseObject, error) {
+	r.Body.Disconnect = new(conv.Or(r.Body.Disconnect, true))
 	return api.SetDeviceUserPassword204Response{}, h.admin.Access.PutDeviceUser(ctx, credentialKind(r.Params.Kind), *r.Body, true)
 }
 
 // SetDeviceUserSuperuser implements set_device_user_superuser.
 func (h *handlers) SetDeviceUserSuperuser(ctx context.Context, r api.SetDeviceUserSuperuserRequestObject) (api.SetDeviceUserSuperuserResponseObject, error) {
-	return api.SetDeviceUserSuperuser204Response{}, h.admin.Access.SetSuperuser(ctx, credentialKind(r.Params.Kind), r.Body.Name, r.Body.Superuser)
+	return api.SetDeviceUserSuperuser204Response{}, h.admin.Access.SetSuperuser(ctx, credentialKind(r.Params.Kind), r.Body.Name, r.Body.Superuser, conv.Or(r.Body.Disconnect, true))
 }
 
 // DeleteDeviceUser implements delete_device_user.
 func (h *handlers) DeleteDeviceUser(ctx context.Context, r api.DeleteDeviceUserRequestObject) (api.DeleteDeviceUserResponseObject, error) {
-	return api.DeleteDeviceUser204Response{}, h.admin.Access.DeleteDeviceUser(ctx, credentialKind(r.Params.Kind), r.Params.Name)
+	return api.DeleteDeviceUser204Response{}, h.admin.Access.DeleteDeviceUser(ctx, credentialKind(r.Params.Kind), r.Params.Name, false)
 }
 
 // DeleteDeviceUsers implements delete_device_users.
 func (h *handlers) DeleteDeviceUsers(ctx context.Context, r api.DeleteDeviceUsersRequestObject) (api.DeleteDeviceUsersResponseObject, error) {
-	deleted, err := h.admin.Access.DeleteDeviceUsers(ctx, credentialKind(r.Params.Kind), r.Body.Names)
-	return api.DeleteDeviceUsers200JSONResponse{Deleted: deleted, PendingNodes: h.admin.Cluster.ConfirmAccess(ctx)}, err
+	out, err := h.admin.Access.DeleteDeviceUsers(ctx, credentialKind(r.Params.Kind), *r.Body)
+	return api.DeleteDeviceUsers200JSONResponse(out), err
 }
 
 // userExport is the response of export_device_users. It writes the file while it reads the users.
@@ -165,7 +169,7 @@ func (h *handlers) ImportDeviceUsers(ctx context.Context, r api.ImportDeviceUser
 	// A slow upload may have used up the request's time. What follows has timeouts of its own.
 	status, err := h.admin.UserImports.Start(context.WithoutCancel(ctx), credentialKind(r.Params.Kind), file, access.ImportOptions{
 		Options:  userfile.Options{Algorithm: string(conv.Deref(r.Params.Algorithm)), SaltPosition: string(conv.Deref(r.Params.SaltPosition))},
-		Existing: conv.Deref(r.Params.Existing), DryRun: conv.Deref(r.Params.DryRun),
+		Existing: conv.Deref(r.Params.Existing), DryRun: conv.Deref(r.Params.DryRun), Disconnect: conv.Deref(r.Params.Disconnect),
 	})
 	return api.ImportDeviceUsers202JSONResponse(status), err
 }

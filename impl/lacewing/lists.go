@@ -17,7 +17,12 @@ func (h *handlers) ListUserAccess(_ context.Context, r api.ListUserAccessRequest
 
 // PutUserAccess implements put_user_access.
 func (h *handlers) PutUserAccess(ctx context.Context, r api.PutUserAccessRequestObject) (api.PutUserAccessResponseObject, error) {
-	applied, err := h.editLists(ctx, access.ReplaceLists, r.Body.Items...)
+	applied, err := h.admin.Lists.Edit(ctx, access.ReplaceLists, r.Body.Items...)
+	if err == nil && len(r.Body.Items) == 1 {
+		applied.PendingNodes = h.admin.Lists.ConfirmReplacement(ctx, r.Body.Items[0].Username)
+	} else {
+		applied.PendingNodes = h.admin.Cluster.ConfirmAccess(ctx)
+	}
 	return api.PutUserAccess200JSONResponse(applied), err
 }
 
@@ -29,6 +34,11 @@ func (h *handlers) GetUserAccess(_ context.Context, r api.GetUserAccessRequestOb
 
 // DeleteUserAccess implements delete_user_access.
 func (h *handlers) DeleteUserAccess(ctx context.Context, r api.DeleteUserAccessRequestObject) (api.DeleteUserAccessResponseObject, error) {
+	if conv.Deref(r.Params.Unconfine) {
+		applied, err := h.admin.Lists.Release(ctx, r.Params.Username)
+		applied.PendingNodes = h.admin.Cluster.ConfirmAccess(ctx)
+		return api.DeleteUserAccess200JSONResponse(applied), err
+	}
 	applied, err := h.editLists(ctx, access.DeleteLists, api.UserAccess{Username: r.Params.Username})
 	return api.DeleteUserAccess200JSONResponse(applied), err
 }

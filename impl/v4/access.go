@@ -105,7 +105,7 @@ func (h *Handlers) UpdateUser(ctx context.Context, r gen.UpdateUserRequestObject
 func (h *Handlers) DeleteUser(ctx context.Context, r gen.DeleteUserRequestObject) (gen.DeleteUserResponseObject, error) {
 	err := h.requireUsers(ctx)
 	if err == nil {
-		err = h.admin.Access.DeleteDeviceUser(ctx, access.ByUsername, r.Username)
+		err = h.admin.Access.DeleteDeviceUser(ctx, access.ByUsername, r.Username, true)
 	}
 	if _, unknown := errors.AsType[*admin.MissingError](err); unknown {
 		err = nil

@@ -192,7 +192,7 @@ func (h *Handlers) UpdateUser(ctx context.Context, r gen.UpdateUserRequestObject
 func (h *Handlers) DeleteUser(ctx context.Context, r gen.DeleteUserRequestObject) (gen.DeleteUserResponseObject, error) {
 	kind, err := h.users(ctx, r.Id)
 	if err == nil {
-		err = h.admin.Access.DeleteDeviceUser(ctx, kind, r.UserId)
+		err = h.admin.Access.DeleteDeviceUser(ctx, kind, r.UserId, true)
 	}
 	return gen.DeleteUser204Response{}, err
 }

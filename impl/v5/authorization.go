@@ -58,7 +58,7 @@ func (h *Handlers) CreateUserRules(ctx context.Context, r gen.CreateUserRulesReq
 
 // GetUserRules handles GET /authorization/sources/built_in_database/rules/users/{username}.
 func (h *Handlers) GetUserRules(_ context.Context, r gen.GetUserRulesRequestObject) (gen.GetUserRulesResponseObject, error) {
-	l, err := h.admin.Lists.List(r.Username)
+	l, err := h.admin.Lists.Existing(r.Username)
 	return gen.GetUserRules200JSONResponse(listToAPI(l)), err
 }
 

@@ -354,6 +354,12 @@ var (
 		Cause:  "Within the last hour, a message matched no rule, and `mqtt.acl_nomatch = auto` denied it. An MQTT 3 client is not told.",
 		Advice: "Allow the topic, or state `mqtt.acl_nomatch`; see [Access rules](../guides/access.md)",
 	})
+	UsersUnconfined = declare("users_unconfined", Definition{
+		Severity: Warning, Title: "Some users may use every topic, although lists confine others",
+		Page:   "acl",
+		Cause:  "With `mqtt.acl_nomatch = auto`, a list with an allow rule confines only its own user. Another device user has no such list.",
+		Advice: "Set `mqtt.acl_nomatch = deny`, or give that user a list; see [Rules of single users](../guides/access.md#rules-of-single-users)",
+	})
 	UsernameUnverified = declare("username_unverified", Definition{
 		Severity: Warning, Title: "Clients are denied because their usernames are not verified",
 		Logged: true, Lifetime: time.Hour, Page: "acl",

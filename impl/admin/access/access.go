@@ -5,6 +5,7 @@ package access
 
 import (
 	"context"
+	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
@@ -24,13 +25,17 @@ func New(c *admin.Cluster, e Enforcer) *Service {
 	askConnected.Answer(c.Queries, s.connected)
 	askRejects.Answer(c.Queries, s.rejects)
 	s.answerRules(c.Queries)
+	s.answerSessions(c.Queries)
 	s.answerLists(c.Queries)
 	s.answerUserImports(c.Queries)
 	return s
 }
 
-// Run compares the nodes' access settings until ctx is done, and then ends the running import of users.
+// Run maintains the alarms about access until ctx is done, and then ends the running import of users.
 func (s *Service) Run(ctx context.Context) {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() { s.watchUnconfinedUsers(ctx) })
 	s.compareNodes(ctx)
 	s.stopUserImports()
 }

@@ -68,7 +68,7 @@ func (s *Service) DeleteCredential(ctx context.Context, kind CredentialKind, id 
 	if err := s.RequirePlugin(ctx, kind); err != nil {
 		return err
 	}
-	return credentialError(s.DeleteDeviceUser(ctx, kind, id), id)
+	return credentialError(s.DeleteDeviceUser(ctx, kind, id, true), id)
 }
 
 // checkTenantPrefix rejects a name that could never log in, because it misspells the prefix of a tenant, or its tenant is being deleted.

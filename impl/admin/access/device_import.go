@@ -16,6 +16,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 	"github.com/lacewing-mqtt/lacewing/internal/password"
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
@@ -89,6 +90,8 @@ type ImportOptions struct {
 	Scheme   *password.Scheme // if set, it describes the hashes in place of the options and the rows
 	Existing api.ImportDeviceUsersParamsExisting
 	DryRun   bool
+	// Disconnect ends the logins of the users that the import replaces.
+	Disconnect bool
 }
 
 // Start checks a CSV or JSON file and, unless this is a dry run, starts to import it.
@@ -106,6 +109,11 @@ func (u UserImports) start(ctx context.Context, kind CredentialKind, file []byte
 		audit.DryRun(ctx)
 	} else if !admin.CatchUp(ctx, s.cluster.Store.Sync) {
 		return nil, api.DeviceUserImport{}, admin.Fail(admin.Retryable, "the cluster has no leader, so users cannot be imported")
+	}
+	if o.Disconnect {
+		if err := s.cluster.Store.RequireLevel(ctx, featurelevel.Withdrawals); err != nil {
+			return nil, api.DeviceUserImport{}, admin.FeatureError(err)
+		}
 	}
 	all := &s.imports
 	if !all.busy.CompareAndSwap(false, true) {
@@ -135,6 +143,9 @@ func (u UserImports) start(ctx context.Context, kind CredentialKind, file []byte
 	ctx, j.cancel = context.WithCancel(raftstore.WithReceipt(context.Background()))
 	if noSuperusers {
 		ctx = raftstore.WithoutSuperusers(ctx)
+	}
+	if o.Disconnect {
+		ctx = raftstore.WithRevocation(ctx, raftstore.RevokeLogins)
 	}
 	all.recent = append(all.recent[max(len(all.recent)-rememberedImports, 0):], j)
 	all.running.Go(func() {

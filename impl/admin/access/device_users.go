@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -14,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -103,29 +103,63 @@ func (s *Service) DeviceUserPage(kind CredentialKind, like string, superuser *bo
 	})
 }
 
-// PutDeviceUser adds a user, or changes the password of an existing one if update is set.
+// PutDeviceUser adds a user, or changes the password of an existing one if update is set. It disconnects clients only if u asks for that.
 // Errors: BadParam, Forbidden, CredentialExists, *[MissingError], Conflict.
 func (s *Service) PutDeviceUser(ctx context.Context, kind CredentialKind, u api.DeviceUserPassword, update bool) error {
 	audit.Target(ctx, string(kind)+" "+u.Name)
 	if err := checkTenantPrefix(s.cluster.Store.View(), u.Name); err != nil {
 		return err
 	}
-	when := raftstore.IfAbsent
-	if update {
-		when = raftstore.IfPresent
-	}
 	c, err := raftstore.NewCredential(string(kind), u.Name, s.cluster.Config().String(kind.hashKey()), u.Password)
 	switch {
 	case err != nil:
-	case u.Superuser == nil:
-		err = s.cluster.Store.PutCredential(ctx, c, when)
+	case !update:
+		err = s.addCredential(ctx, c, u.Superuser)
+	case conv.Deref(u.Disconnect) && s.canDisconnect(ctx):
+		err = s.changePassword(ctx, c, u)
 	default:
-		err = s.putWithFlag(ctx, c, *u.Superuser, when, "")
-	}
-	if err == nil && !update {
-		s.warnOfAnonymousAccess(ctx)
+		err = s.storeCredential(ctx, c, u.Superuser, raftstore.IfPresent, "")
 	}
 	return deviceUserError(err, kind, u.Name)
+}
+
+func (s *Service) addCredential(ctx context.Context, c raftstore.Credential, superuser *bool) error {
+	// A node that receives a deletion and this write together must still disconnect the clients of the deleted user.
+	if s.cluster.Store.HasLevel(featurelevel.Withdrawals) {
+		ctx = raftstore.WithRevocation(ctx, raftstore.RevokeLogins)
+	}
+	err := s.storeCredential(ctx, c, superuser, raftstore.IfAbsent, "")
+	if err == nil {
+		s.warnOfAnonymousAccess(ctx)
+	}
+	return err
+}
+
+// changePassword stores c, and ends the user's logins unless its password and its rights stay as they are.
+func (s *Service) changePassword(ctx context.Context, c raftstore.Credential, u api.DeviceUserPassword) error {
+	for {
+		old, exists := s.cluster.Store.View().Credential(c.Kind, c.ID)
+		revocation := raftstore.RevokeLogins
+		if exists && old.Check(u.Password) {
+			revocation = raftstore.RevokeIfDemoted
+		}
+		// The comparison is valid only for that hash, so the write depends on it. A rehash or another request makes it try again.
+		err := s.storeCredential(raftstore.WithRevocation(ctx, revocation), c, u.Superuser, raftstore.IfPresent, old.Hash)
+		current, exists := s.cluster.Store.View().Credential(c.Kind, c.ID)
+		if isOutdated := errors.Is(err, raftstore.ErrNotFound) && exists && current.Hash != old.Hash; !isOutdated {
+			return err
+		}
+	}
+}
+
+// canDisconnect reports whether all nodes can end the logins of a changed user. Otherwise it warns, because the change itself is still
+// worth making.
+func (s *Service) canDisconnect(ctx context.Context) bool {
+	err := s.cluster.Store.RequireLevel(ctx, featurelevel.Withdrawals)
+	if err != nil {
+		admin.Warn(ctx, "the user's clients stay connected until you kick them, because not all nodes are upgraded")
+	}
+	return err == nil
 }
 
 // warnOfAnonymousAccess tells whoever adds a user that this keeps no other client out.
@@ -141,8 +175,15 @@ func (s *Service) warnOfAnonymousAccess(ctx context.Context) {
 	admin.Warn(ctx, "%s is true, so an unknown username is admitted with any password; to end that, run: lacewing ctl config set %[1]s false", key)
 }
 
-// putWithFlag stores a credential together with its superuser flag, and records a change of the flag in the audit log.
-func (s *Service) putWithFlag(ctx context.Context, c raftstore.Credential, superuser bool, when raftstore.When, was raftstore.Hash) error {
+// storeCredential stores a credential. If flag is not nil, it sets the superuser flag, and records a change of it in the audit log. If was is not
+// empty, it must be the current hash.
+func (s *Service) storeCredential(ctx context.Context, c raftstore.Credential, flag *bool, when raftstore.When, was raftstore.Hash) error {
+	if flag == nil && was != "" {
+		return s.cluster.Store.ReplaceCredential(ctx, c, was)
+	} else if flag == nil {
+		return s.cluster.Store.PutCredential(ctx, c, when)
+	}
+	superuser := *flag
 	if old, _ := s.cluster.Store.View().Credential(c.Kind, c.ID); old.Superuser != superuser {
 		audit.Change(ctx, map[string]bool{"superuser": old.Superuser}, map[string]bool{"superuser": superuser})
 	}
@@ -150,9 +191,13 @@ func (s *Service) putWithFlag(ctx context.Context, c raftstore.Credential, super
 	return s.cluster.Store.PutDeviceUser(ctx, c, when, was)
 }
 
-// SetSuperuser changes a user's superuser flag, which takes effect at its next login. Errors: *[MissingError], Conflict.
-func (s *Service) SetSuperuser(ctx context.Context, kind CredentialKind, name string, superuser bool) error {
+// SetSuperuser changes a user's superuser flag, which takes effect at its next login. With disconnect, a user that loses the flag loses its
+// connections too. Errors: *[MissingError], Conflict.
+func (s *Service) SetSuperuser(ctx context.Context, kind CredentialKind, name string, superuser, disconnect bool) error {
 	audit.Target(ctx, string(kind)+" "+name)
+	if !superuser && disconnect && s.canDisconnect(ctx) {
+		ctx = raftstore.WithRevocation(ctx, raftstore.RevokeIfDemoted)
+	}
 	lookup := func(v raftstore.View, name string) (raftstore.Credential, bool) {
 		return v.Credential(string(kind), name)
 	}
@@ -160,34 +205,9 @@ func (s *Service) SetSuperuser(ctx context.Context, kind CredentialKind, name st
 		if c == nil {
 			return raftstore.ErrNotFound
 		}
-		return s.putWithFlag(ctx, *c, superuser, raftstore.IfPresent, c.Hash)
+		return s.storeCredential(ctx, *c, &superuser, raftstore.IfPresent, c.Hash)
 	})
 	return deviceUserError(err, kind, name)
-}
-
-// DeleteDeviceUser deletes a user. The nodes then disconnect its clients. Error: *[MissingError].
-func (s *Service) DeleteDeviceUser(ctx context.Context, kind CredentialKind, name string) error {
-	audit.Target(ctx, string(kind)+" "+name)
-	err := s.cluster.Store.DeleteCredential(ctx, string(kind), name)
-	if err == nil {
-		s.cluster.ConfirmRevocation(ctx, admin.Credential{Kind: string(kind), Name: name})
-	}
-	return deviceUserError(err, kind, name)
-}
-
-// DeleteDeviceUsers deletes the named users that exist, and returns their number. A username loses its access rules too. Errors:
-// BadParam, Forbidden, Conflict.
-func (s *Service) DeleteDeviceUsers(ctx context.Context, kind CredentialKind, names []string) (deleted int, err error) {
-	names = slices.Compact(slices.Sorted(slices.Values(names)))
-	view := s.cluster.Store.View()
-	for _, name := range names {
-		if _, exists := view.Credential(string(kind), name); exists {
-			deleted++
-		}
-	}
-	audit.Target(ctx, string(kind)+" "+strings.Join(names, " "))
-	audit.Change(ctx, nil, map[string]int{"names": len(names), "deleted": deleted})
-	return deleted, admin.FeatureError(s.cluster.Store.DeleteDeviceUsers(ctx, string(kind), names, kind == ByUsername))
 }
 
 func deviceUserError(err error, kind CredentialKind, name string) error {

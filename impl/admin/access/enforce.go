@@ -23,6 +23,8 @@ type Enforcer interface {
 	ApplyRules()
 	// ApplyLists puts the latest stored lists and superuser flags into effect.
 	ApplyLists()
+	// ReviseUser checks the subscriptions of a user against its list, which ApplyLists has applied. The error is that of ctx.
+	ReviseUser(ctx context.Context, username string) error
 	// ApplyBans disconnects the clients of the latest bans on client IDs.
 	ApplyBans()
 	// AwaitScan waits until all connections have been checked against the metadata up to a log index, which the node has applied.
@@ -87,6 +89,16 @@ func (s *Service) confirm(ctx context.Context, change raftstore.AccessChange) (n
 		s.enforcer.ApplyRules()
 		s.enforcer.ApplyLists()
 	}
+	for kind, names := range change.Revoked {
+		if err := s.cluster.Engine.RecheckAccounts(ctx, CredentialKind(kind).account(), names); err != nil {
+			return none, err
+		}
+	}
+	if change.List != "" {
+		if err := s.enforcer.ReviseUser(ctx, change.List); err != nil {
+			return none, err
+		}
+	}
 	if change.Scan {
 		return none, s.enforcer.AwaitScan(ctx, change.Index)
 	}
@@ -137,7 +149,11 @@ func (s *Service) dryRunAccess(ctx context.Context, q dryRun) (out api.AccessDry
 
 // dryRunList reports what the clients of this node would lose under another version of one list.
 func (s *Service) dryRunList(ctx context.Context, q listDryRun) (api.AccessDryRun, error) {
-	return s.preview(ctx, s.enforcer.RulesInEffect().Rules, listFromAPI(q.List), q.Limit)
+	l := listFromAPI(q.List)
+	if l.Username != AllClients && keepsConfinement(s.cluster) && s.cluster.Store.View().AccessList(l.Username).Confines() {
+		l.Confined = true
+	}
+	return s.preview(ctx, s.enforcer.RulesInEffect().Rules, l, q.Limit)
 }
 
 func (s *Service) preview(ctx context.Context, rules *acl.Rules, list *raftstore.AccessList, limit int) (out api.AccessDryRun, err error) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
@@ -15,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -43,7 +45,7 @@ func (s Lists) ClearCaches(ctx context.Context) error {
 }
 
 func listToAPI(v raftstore.View, l *raftstore.AccessList) api.UserAccess {
-	return api.UserAccess{Username: l.Username, Etag: etagOf(v, l), Rules: conv.Map(l.Rules, func(r raftstore.AccessRule) api.ListRule {
+	return api.UserAccess{Username: l.Username, Confined: l.Confined, Etag: etagOf(v, l), Rules: conv.Map(l.Rules, func(r raftstore.AccessRule) api.ListRule {
 		return api.ListRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic}
 	})}
 }
@@ -58,12 +60,16 @@ func listETag(v raftstore.View, username string) string {
 	return ""
 }
 
+// etagOf returns "" for a deleted list that still confines its user, so that If-None-Match can create the list again.
 func etagOf(v raftstore.View, l *raftstore.AccessList) string {
+	if l.IsDeleted() {
+		return ""
+	}
 	return admin.ETag(v, l.Username, append([]raftstore.AccessRule{}, l.Rules...))
 }
 
 func listFromAPI(l api.UserAccess) *raftstore.AccessList {
-	return &raftstore.AccessList{Username: l.Username, Rules: conv.Map(l.Rules, func(r api.ListRule) raftstore.AccessRule {
+	return &raftstore.AccessList{Username: l.Username, Confined: l.Confined, Rules: conv.Map(l.Rules, func(r api.ListRule) raftstore.AccessRule {
 		return raftstore.AccessRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic}
 	})}
 }
@@ -89,13 +95,22 @@ func (s Lists) List(username string) (api.UserAccess, error) {
 	return api.UserAccess{Username: username, Rules: api.ListRules{}, Etag: listETag(view, username)}, noList(username)
 }
 
+// Existing is like List, but a deleted list that still confines its user does not exist, as in EMQX.
+func (s Lists) Existing(username string) (api.UserAccess, error) {
+	l, err := s.List(username)
+	if l.Confined && len(l.Rules) == 0 {
+		err = noList(username)
+	}
+	return l, err
+}
+
 func noList(username string) error {
 	return admin.NotFound("user %.100q has no access rules", username)
 }
 
-// findLists returns limit of the users' lists whose username matches, after skipping the first offset of them, and the
+// findLists returns limit of the users' lists that match, after skipping the first offset of them, and the
 // number of all that match. A nil match selects every list.
-func findLists(view raftstore.View, match func(username string) bool, offset, limit int) (rows []api.UserAccess, total int) {
+func findLists(view raftstore.View, match func(*raftstore.AccessList) bool, offset, limit int) (rows []api.UserAccess, total int) {
 	rows = []api.UserAccess{}
 	if match == nil {
 		_, total = view.CountAccessLists("")
@@ -106,7 +121,7 @@ func findLists(view raftstore.View, match func(username string) bool, offset, li
 		return rows, total
 	}
 	view.EachAccessList(0, func(l *raftstore.AccessList) bool {
-		if match(l.Username) {
+		if match(l) {
 			total++
 			if total > offset && len(rows) < limit {
 				rows = append(rows, listToAPI(view, l))
@@ -117,11 +132,11 @@ func findLists(view raftstore.View, match func(username string) bool, offset, li
 	return rows, total
 }
 
-// Page returns a page of the users' lists whose username contains like. Error: BadPage.
+// Page returns a page of the users' lists whose username contains like, as [Lists.Existing] sees them. Error: BadPage.
 func (s Lists) Page(like string, w admin.Window) (admin.Page[api.UserAccess], error) {
-	var match func(string) bool
-	if like != "" {
-		match = func(name string) bool { return strings.Contains(name, like) }
+	var match func(*raftstore.AccessList) bool
+	if like != "" || s.cluster.Store.View().HasDeletedLists() {
+		match = func(l *raftstore.AccessList) bool { return !l.IsDeleted() && strings.Contains(l.Username, like) }
 	}
 	return admin.PageOf(s.cluster, w, func(offset, limit int) ([]api.UserAccess, int, error) {
 		rows, total := findLists(s.cluster.Store.View(), match, offset, limit)
@@ -141,12 +156,12 @@ func (s Lists) Search(search, cursor string, limit int) (api.UserAccessPage, err
 		before, _ := view.CountAccessLists(string(after))
 		out.Items, out.Total = findLists(view, nil, before, limit+1)
 	} else {
-		out.Items, _ = findLists(view, func(name string) bool {
-			matches := strings.Contains(strings.ToLower(name), search)
+		out.Items, _ = findLists(view, func(l *raftstore.AccessList) bool {
+			matches := strings.Contains(strings.ToLower(l.Username), search)
 			if matches {
 				out.Total++
 			}
-			return matches && name > string(after)
+			return matches && l.Username > string(after)
 		}, 0, limit+1)
 	}
 	if len(out.Items) > limit {
@@ -158,9 +173,50 @@ func (s Lists) Search(search, cursor string, limit int) (api.UserAccessPage, err
 // ListsKey is the configuration key that turns the access lists on and off.
 const ListsKey = "mqtt.user_acl"
 
-// Edit changes the given lists, either all or none. The result has no PendingNodes yet. Errors: BadParam, Forbidden,
-// CredentialExists, *[admin.MissingError], Quota, Conflict.
+// keepsConfinement reports whether a user stays confined when its list loses its allow rules. With another value of mqtt.acl_nomatch, those
+// rules confine nobody.
+func keepsConfinement(c *admin.Cluster) bool {
+	return c.Config().IsAuto(config.NoMatchKey) && c.Store.HasLevel(featurelevel.Withdrawals)
+}
+
+// Edit changes the given lists, either all or none. It ends no user's confinement. The result has no PendingNodes yet. Errors: BadParam,
+// Forbidden, CredentialExists, *[admin.MissingError], Quota, Conflict.
 func (s Lists) Edit(ctx context.Context, edit raftstore.ListEdit, lists ...api.UserAccess) (api.UserAccessApplied, error) {
+	if slices.ContainsFunc(lists, func(l api.UserAccess) bool { return l.Confined }) {
+		if err := s.cluster.Store.RequireLevel(ctx, featurelevel.Withdrawals); err != nil {
+			return api.UserAccessApplied{}, admin.FeatureError(err)
+		}
+	}
+	if keepsConfinement(s.cluster) {
+		ctx = raftstore.WithConfinement(ctx)
+	}
+	before := s.cluster.Store.View()
+	out, err := s.edit(ctx, edit, lists)
+	after := s.cluster.Store.View()
+	isReleased := func(l api.UserAccess) bool {
+		return l.Username != AllClients && before.AccessList(l.Username).Confines() && !after.AccessList(l.Username).Confines()
+	}
+	if i := slices.IndexFunc(lists, isReleased); err == nil && i >= 0 && s.cluster.Config().IsAuto(config.NoMatchKey) {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("user %.100q is no longer confined to its list, because not all nodes are upgraded", lists[i].Username))
+	}
+	return out, err
+}
+
+// Release deletes the list of a user, and ends its confinement. Its result and its errors are those of [Lists.Edit].
+func (s Lists) Release(ctx context.Context, username string) (api.UserAccessApplied, error) {
+	return s.edit(ctx, DeleteLists, []api.UserAccess{{Username: username}})
+}
+
+// ConfirmReplacement is [admin.Cluster.ConfirmAccess] for an edit that has replaced the list of one user. The nodes also check that user's
+// subscriptions, because no second request is needed to complete the change.
+func (s Lists) ConfirmReplacement(ctx context.Context, username string) (pending []string) {
+	change := raftstore.TakeChange(ctx)
+	change.List = username
+	_, pending = admin.ConfirmAccessBy(ctx, s.cluster, admin.AskConfirm.With(change))
+	return pending
+}
+
+func (s Lists) edit(ctx context.Context, edit raftstore.ListEdit, lists []api.UserAccess) (api.UserAccessApplied, error) {
 	out, before := api.UserAccessApplied{PendingNodes: []string{}, Warnings: []string{}}, s.cluster.Store.View()
 	stored, seen := conv.Map(lists, listFromAPI), map[string]bool{}
 	auditLists(ctx, edit, before, lists)
@@ -187,7 +243,7 @@ func (s Lists) Edit(ctx context.Context, edit raftstore.ListEdit, lists ...api.U
 	switch err := s.cluster.Store.EditAccessLists(write, edit, stored...); {
 	case errors.Is(err, raftstore.ErrExists):
 		view := s.cluster.Store.View()
-		i := max(0, slices.IndexFunc(lists, func(l api.UserAccess) bool { return view.AccessList(l.Username) != nil }))
+		i := max(0, slices.IndexFunc(lists, func(l api.UserAccess) bool { return !view.AccessList(l.Username).IsDeleted() }))
 		return out, admin.Fail(admin.CredentialExists, fmt.Sprintf("user %.100q already has access rules", lists[i].Username))
 	case errors.Is(err, raftstore.ErrNotFound):
 		return out, noList(lists[0].Username)
@@ -208,6 +264,9 @@ func (s Lists) Edit(ctx context.Context, edit raftstore.ListEdit, lists ...api.U
 	}
 	if edit == ReplaceLists && len(stored) == 1 {
 		out.Etag = etagOf(before, stored[0])
+		if len(stored[0].Rules) == 0 { // it may have become a deleted list
+			out.Etag = listETag(s.cluster.Store.View(), stored[0].Username)
+		}
 	}
 	return out, nil
 }

@@ -2,7 +2,6 @@ package clients
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,7 +10,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
@@ -225,18 +223,7 @@ func (s *Service) act(ctx context.Context, a action) (done int, err error) {
 		}
 	}
 	if a.Do == api.EndSession && persistent {
-		return done, SyncDeletions(ctx, e)
+		return done, admin.SyncDeletions(ctx, e)
 	}
 	return done, nil
-}
-
-// SyncDeletions waits until a crash cannot bring deleted sessions back. A store that cannot write is no reason to fail, because
-// deleting sessions is how it gets the room to write again.
-func SyncDeletions(ctx context.Context, e *engine.Engine) error {
-	ctx, cancel := context.WithTimeout(ctx, admin.NodeTimeout)
-	defer cancel()
-	if err := e.Sync(ctx); err != nil && !errors.Is(err, packet.QuotaExceeded) {
-		return retryLater("the deletion is not persisted, so a crash could undo it")
-	}
-	return nil
 }

@@ -37,5 +37,6 @@ export const alarmViews = new Map<string, ViewName>([
 	['sparkplug_unknown_metric', 'rules'],
 	['tenant_quota', 'tenants'],
 	['username_unverified', 'acl'],
+	['users_unconfined', 'acl'],
 	['validation_failures', 'events'],
 ])

@@ -34,9 +34,20 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		same(await link('Clients with this username').getAttribute('href'), '#/clients?q=user%3Dheir', 'link to the clients')
 		await go('devices?q=heir')
 		await button('Delete', row('heir')).click()
-		await see('Also delete its access rules', dialog)
+		await see(/Its access rules are deleted too: allow all admin/, dialog)
+		await see(/Persistent sessions: 0/, dialog)
 		await answer('Delete')
 		same(await call('GET', api + 'acl/user?username=heir'), 404, 'status of the rules')
+	})
+
+	await step('a user stays confined without its rules, until that is ended', async () => {
+		await change('PUT', 'acl/users', { items: [{ username: 'guest', rules: [{ permission: 'allow', action: 'all', topic: 'lobby' }] }] })
+		await change('DELETE', 'acl/user?username=guest')
+		await go('device/guest')
+		await see(/is still denied every topic/)
+		await button('End confinement').click()
+		await answer('End confinement')
+		same(await call('GET', api + 'acl/user?username=guest'), 404, 'status of the rules')
 	})
 
 	await step('an import changes a superuser only if its file has that column', async () => {

@@ -4,7 +4,7 @@ import { computed, ref, shallowRef, watch } from 'vue'
 import { withPending } from '../actions'
 import { ApiError, ifMatch, lacewing, orNull, unwrap, type Schemas } from '../api'
 import { useDraft } from '../drafts'
-import { showToast, useTask } from '../feedback'
+import { ask, showToast, useTask } from '../feedback'
 import { can } from '../login'
 import { poll } from '../poll'
 import { t } from '../texts'
@@ -21,9 +21,9 @@ const mayEdit = can('operator') || can('provisioner')
 
 const lineOf = (r: Rule) => `${r.permission} ${r.action} ${r.topic}`
 
-async function load(signal: AbortSignal): Promise<{ rules?: Rule[]; text: string; etag?: string; exists: boolean }> {
+async function load(signal: AbortSignal): Promise<{ rules?: Rule[]; text: string; etag?: string; exists: boolean; confined: boolean }> {
 	const list = await (username ? unwrap(lacewing.GET('/acl/user', { params: { query: { username } }, signal })).catch(orNull) : unwrap(lacewing.GET('/acl/all_clients', { signal })))
-	return { rules: list?.rules, text: (list?.rules ?? []).map(lineOf).join('\n'), etag: list?.etag, exists: !!list }
+	return { rules: list?.rules, text: (list?.rules ?? []).map(lineOf).join('\n'), etag: list?.etag, exists: !!list?.etag, confined: !!list && 'confined' in list && !!list.confined }
 }
 const stored = poll(load, 10)
 
@@ -69,11 +69,29 @@ const save = () =>
 		result.value = undefined
 		showToast(applied ? withPending([l.saved, ...applied.warnings].join(' '), applied) : l.saved)
 	})
+
+const unconfine = (username: string) =>
+	ask({
+		title: l.unconfine,
+		text: l.unconfine_means,
+		action: l.unconfine,
+		danger: true,
+		async run() {
+			const applied = await unwrap(lacewing.DELETE('/acl/user', { params: { query: { username, unconfine: true }, header: ifMatch(stored.data.value) } }))
+			await stored.refresh()
+			restart()
+			return withPending(l.saved, applied)
+		},
+	})
 </script>
 
 <template>
 	<Card :title="username ? l.of_user : l.of_all">
 		<Notice v-if="stored.error.value" tone="critical">{{ stored.error.value }}</Notice>
+		<Notice v-if="username && stored.data.value?.confined">
+			{{ l.confined }}
+			<template v-if="can('provisioner')" #actions><button type="button" @click="unconfine(username)">{{ l.unconfine }}</button></template>
+		</Notice>
 		<Field
 			v-model="draft"
 			:label="t.acl.rules"

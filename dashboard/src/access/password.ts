@@ -1,5 +1,5 @@
 // Dialogs that change passwords.
-import { lacewing, renewing, unwrap, v3 } from '../api'
+import { lacewing, renewing, unwrap, v3, type Schemas } from '../api'
 import { cluster } from '../cluster'
 import { ask } from '../feedback'
 import { plain } from '../format'
@@ -30,11 +30,26 @@ export function changeOwnPassword() {
 	})
 }
 
-/** Asks for someone else's new password. */
-export const setPassword = (name: string, save: (password: string) => Promise<unknown>, check?: typeof checkAdminPassword) =>
+/** Asks for the new password of another admin user. */
+export const setPassword = (name: string, save: (password: string) => Promise<unknown>) =>
 	ask({
 		title: t.access.password_title(plain(name)),
 		action: t.login.set,
-		fields: { password: { label: t.login.fresh, type: 'secret', required: true, check, blame: /password/i } },
+		fields: { password: { label: t.login.fresh, type: 'secret', required: true, check: checkAdminPassword, blame: /password/i } },
 		run: ({ password }) => save(password).then(() => t.access.password_set),
+	})
+
+/** Asks for the new password of a device user, and whether its clients are disconnected. */
+export const setDevicePassword = (kind: Schemas['DeviceUserKind'], name: string) =>
+	ask({
+		title: t.access.password_title(plain(name)),
+		action: t.login.set,
+		fields: {
+			password: { label: t.login.fresh, type: 'secret', required: true, blame: /password/i },
+			disconnect: { label: t.devices.disconnect, hint: t.devices.disconnect_hint, type: 'flag', value: 'true' },
+		},
+		async run({ password, disconnect }) {
+			await unwrap(lacewing.PUT('/device_users', { params: { query: { kind } }, body: { name, password, disconnect: disconnect === 'true' } }))
+			return t.access.password_set
+		},
 	})

@@ -38,7 +38,7 @@ const role = (user: User) =>
 		if (isSelf(user)) enter({ ...login.value!, role })
 		else await refresh()
 	})
-const password = (user: User) => (isSelf(user) ? changeOwnPassword() : setPassword(user.username, (password) => unwrap(node.PUT('/users/{name}/password', { params: { path: { name: user.username } }, body: { password } })), checkAdminPassword))
+const password = (user: User) => (isSelf(user) ? changeOwnPassword() : setPassword(user.username, (password) => unwrap(node.PUT('/users/{name}/password', { params: { path: { name: user.username } }, body: { password } }))))
 const remove = ({ username: name }: User) =>
 	ask({
 		title: a.delete_title(plain(name)),

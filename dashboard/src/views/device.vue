@@ -24,7 +24,12 @@ function setSuperuser(superuser: boolean) {
 		text: superuser ? l.promote_means : l.demote_means,
 		action,
 		danger: superuser,
-		run: () => unwrap(lacewing.PUT('/device_users/superuser', { params: { query: { kind: kind.value } }, body: { name, superuser } })).then(refresh).then(() => l.flag_saved),
+		fields: superuser ? undefined : { disconnect: { label: t.devices.disconnect, type: 'flag', value: 'true' } },
+		async run({ disconnect }) {
+			await unwrap(lacewing.PUT('/device_users/superuser', { params: { query: { kind: kind.value } }, body: { name, superuser, disconnect: disconnect === 'true' } }))
+			await refresh()
+			return l.flag_saved
+		},
 	})
 }
 </script>

@@ -2,9 +2,9 @@
 // The passwords that the broker stores for MQTT clients, by username or by client ID.
 import { computed, reactive, ref, watch } from 'vue'
 import Import from '../access/Import.vue'
-import { setPassword } from '../access/password'
+import { setDevicePassword } from '../access/password'
 import { withPending } from '../actions'
-import { download, lacewing, orNull, unwrap, type Schemas } from '../api'
+import { download, lacewing, orNull, unwrap, type ApiError, type Schemas } from '../api'
 import { cluster, openEndpoints } from '../cluster'
 import { ask, attempt } from '../feedback'
 import { count, plain } from '../format'
@@ -78,25 +78,37 @@ async function add() {
 		},
 	})
 }
-const password = (name: string) => setPassword(name, (password) => unwrap(lacewing.PUT('/device_users', { params: params(), body: { name, password } })))
 
-const deleteWithRules = (names: string[]) => unwrap(lacewing.POST('/device_users/delete', { params: params(), body: { names } }))
+/** Asks before it deletes users, and offers to keep their sessions. */
+async function removeUsers(names: string[], subject: string, means: string) {
+	const send = (options: Omit<Schemas['DeviceUserNames'], 'names'>) => unwrap(lacewing.POST('/device_users/delete', { params: params(), body: { names, ...options } }))
+	// During a rolling upgrade, the cluster can delete users, but cannot end their sessions.
+	const trial = await send({ end_sessions: true, dry_run: true }).catch((fault: ApiError) => ((fault.body as Partial<Schemas['Failure']>)?.code === 'upgrade_required' ? null : Promise.reject(fault)))
+	const uncounted = trial?.pending_nodes.length ? d.sessions_uncounted(trial.pending_nodes.join(', ')) : ''
+	const hint = `${d.sessions_lost(count(trial?.sessions ?? 0), count(trial?.messages ?? 0))} ${uncounted}`.trim()
+	await ask({
+		title: t.access.delete_title(subject),
+		text: trial ? means : `${means} ${d.sessions_stay}`,
+		action: t.common.delete,
+		danger: true,
+		fields: trial ? { endSessions: { label: d.end_sessions, hint, type: 'flag', value: 'true' } } : undefined,
+		async run({ endSessions }) {
+			const result = await send({ end_sessions: endSessions === 'true' })
+			// The dialog stays open, because only a repeated request ends the sessions on those nodes.
+			if (endSessions === 'true' && result.pending_nodes.length) {
+				await refresh()
+				throw new Error(d.sessions_remain(result.pending_nodes.join(', ')))
+			}
+			for (const name of names) chosen.delete(name)
+			await refresh()
+			return withPending(t.access.deleted(subject), result)
+		},
+	})
+}
 const remove = (name: string) =>
 	attempt(async () => {
 		const rules = await rulesOf(name)
-		await ask({
-			title: t.access.delete_title(plain(name)),
-			text: d.delete_means,
-			action: t.common.delete,
-			danger: true,
-			fields: rules ? { withRules: { label: d.delete_rules, hint: rules, type: 'flag', value: 'true' } } : undefined,
-			async run({ withRules }) {
-				await (withRules === 'true' ? deleteWithRules([name]) : unwrap(lacewing.DELETE('/device_users', { params: { query: { kind: kind.value, name } } })))
-				chosen.delete(name)
-				await refresh()
-				return t.access.deleted(plain(name))
-			},
-		})
+		await removeUsers([name], plain(name), rules ? `${d.delete_means} ${d.delete_rules(rules)}` : d.delete_means)
 	})
 
 const maxChosen = 10_000 // as many as one request can delete
@@ -114,21 +126,8 @@ const chooseAll = () =>
 		} while (cursor && names.length < maxChosen)
 		if (query.kind === kind.value && query.q === (q.value || undefined)) for (const name of names) chosen.add(name)
 	})
-function removeChosen() {
-	const names = [...chosen]
-	return ask({
-		title: t.access.delete_title(d.found(names.length, count(names.length))),
-		text: kind.value === 'username' ? `${d.delete_chosen_means} ${d.delete_chosen_rules}` : d.delete_chosen_means,
-		action: t.common.delete,
-		danger: true,
-		async run() {
-			const result = await deleteWithRules(names)
-			chosen.clear()
-			await refresh()
-			return withPending(t.access.deleted(d.found(result.deleted, count(result.deleted))), result)
-		},
-	})
-}
+const removeChosen = () =>
+	attempt(() => removeUsers([...chosen], d.found(chosen.size, count(chosen.size)), kind.value === 'username' ? `${d.delete_chosen_means} ${d.delete_chosen_rules}` : d.delete_chosen_means))
 
 const exportAll = () =>
 	ask({
@@ -184,7 +183,7 @@ const columns = computed((): Column<Schemas['DeviceUser']>[] => [
 				</template>
 				<template v-if="can('provisioner')" #actions="{ row }">
 					<template v-if="can('admin') || !row.superuser">
-						<button type="button" class="plain" @click="password(row.name)">{{ t.login.change }}</button>
+						<button type="button" class="plain" @click="setDevicePassword(kind, row.name)">{{ t.login.change }}</button>
 						<button type="button" class="plain danger" @click="remove(row.name)">{{ t.common.delete }}</button>
 					</template>
 				</template>

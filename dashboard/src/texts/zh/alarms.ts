@@ -100,5 +100,6 @@ export default {
 	unapplied_settings: '节点取代了 EMQX 5 或 6，并忽略了 EMQ 2 或 3 的访问限制。',
 	under_replicated: '部分会话的副本不足：再丢失一个节点可能导致这些会话不可用或丢失。',
 	username_unverified: '有客户端被拒绝访问，因为其登录没有验证它所声明的用户名。请让登录验证用户名，或按客户端 ID 授权。',
+	users_unconfined: '规则列表只限制了部分用户，其他用户仍可使用所有主题。请将 mqtt.acl_nomatch 设为 deny，或为这些用户添加列表。',
 	validation_failures: '最近一分钟内，有消息内容不符合其模式。',
 }

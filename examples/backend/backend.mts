@@ -11,6 +11,13 @@ async function enroll(name: string, password: string) {
   console.log(`enrolled ${name}`);
 }
 
+async function retire(name: string) {
+  const { pending_nodes } = await client.deleteDeviceUsers({ names: [name], end_sessions: true });
+  if (pending_nodes.length > 0) throw new Error(`no response from ${pending_nodes.join(', ')}: retire ${name} again later`);
+  await client.deleteRetained(`cp/${name}/#`);
+  console.log(`retired ${name}`);
+}
+
 async function command(name: string, action: string) {
   const id = randomUUID();
   try {
@@ -91,7 +98,8 @@ async function followPresence() {
 
 const [task, name = '', argument = ''] = process.argv.slice(2);
 if (task === 'enroll') await enroll(name, argument);
+else if (task === 'retire') await retire(name);
 else if (task === 'command') await command(name, argument);
 else if (task === 'state') await state();
 else if (task === 'follow') await Promise.all([followReadings(), followPresence()]);
-else throw new Error('usage: enroll NAME PASSWORD | command NAME ACTION | state | follow');
+else throw new Error('usage: enroll NAME PASSWORD | retire NAME | command NAME ACTION | state | follow');

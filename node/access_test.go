@@ -180,6 +180,9 @@ func TestDeniedTopicIsWithheldFromWiderFilter(t *testing.T) {
 	publisher.publish(t, "a/secret", 1, false, "1")
 	publisher.publish(t, "a/public", 1, false, "2")
 	device.want(t, "a/public", "2")
+	if row := expect(t, n, 200, "GET", ownAPI+"/clients/device", nil).(map[string]any); fmt.Sprint(row["withheld"], row["dropped"]) != "1 0" {
+		t.Errorf("got %v, want one withheld message and no dropped one", row)
+	}
 }
 
 func TestTightenedSettingsRemoveSubscriptions(t *testing.T) {

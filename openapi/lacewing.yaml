@@ -3527,7 +3527,8 @@ components:
         queue_empty_in: {type: number, format: double, description: 'Seconds until the queue is empty, at its current rate. Absent unless it is shrinking.'}
         age: {type: number, format: double, description: 'Age of the oldest queued message, in seconds.'}
         inflight: {type: integer, description: Messages sent but not yet acknowledged.}
-        dropped: {type: integer, format: int64, description: 'Messages for this client that a full queue has dropped, that have expired, or that were too large for it, since its session began.'}
+        dropped: {type: integer, format: int64, description: 'Messages for this client that a full queue has dropped, that have expired, that were too large for it, or that the access rules have taken from its queue, since its session began.'}
+        withheld: {type: integer, format: int64, description: 'Messages that an access rule has hidden from this client''s subscriptions since its session began or last moved. Absent if there are none.'}
         ack_time: {type: number, format: double, description: 'Recent time to acknowledge a message, or the age of the oldest unacknowledged message if that is greater, in milliseconds. Absent if there is no measurement.'}
         in: {type: number, format: double, description: Messages published per second.}
         out: {type: number, format: double, description: Messages received per second.}

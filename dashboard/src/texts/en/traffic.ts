@@ -91,6 +91,7 @@ export default {
 		unsubscribe_means: (filter: string) => `The client will be unsubscribed from ${filter} without being notified.`,
 		limit: (n: string) => `Limit ${n}`,
 		on_disk: 'Queued on disk',
+		withheld: 'Withheld by access rules',
 		in_total: (n: string) => `${n} in total`,
 		connection: 'Connection and session',
 		all_subscriptions: 'View all subscriptions',

@@ -87,6 +87,7 @@ const zh: typeof en = {
 		unsubscribe_means: (filter) => `将取消该客户端对 ${filter} 的订阅，客户端不会得到通知。`,
 		limit: (n) => `上限 ${n}`,
 		on_disk: '磁盘上的排队消息',
+		withheld: '被访问规则屏蔽的消息',
 		in_total: (n) => `累计 ${n}`,
 		connection: '连接与会话',
 		all_subscriptions: '查看所有订阅',

@@ -71,6 +71,7 @@ var exceptions = map[string][]string{
 	"node":                        {"node/..."},
 	"node/internal/...":           {"node/..."},
 	"internal/audit":              {"internal/caller", "internal/lazyregexp"},
+	"internal/configured":         {"internal/atomicfile"},
 	"internal/risk":               {"internal/shell"},
 	"internal/rulesql":            {"internal/cborwire", "internal/membudget"},
 	"internal/forwarded":          {"internal/ipaddr"},

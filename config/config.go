@@ -54,6 +54,7 @@ type entry struct {
 	content  []byte // of the file that the value names, if that is translated; see Setting
 
 	isTranslated bool // from the configuration of EMQX 5
+	isKept       bool // see Config.WithFallbacks
 }
 
 // Overrides are the runtime changes, which the cluster replicates. Each map goes from a key's name or alias to its
@@ -103,6 +104,10 @@ func (c *Config) WithFallbacks(values map[string]string, source string) *Config 
 		e, isSet := c.base[name]
 		if isGuess := name == ReleaseKey && c.guessed != Own; !isSet || isGuess || e.value.raw == auto {
 			l.put(OriginFile, source, name, values[name])
+			if e, isValid := l.set[name]; isValid && e.source == source {
+				e.isKept = true
+				l.set[name] = e
+			}
 		}
 	}
 	out := *c
@@ -111,6 +116,33 @@ func (c *Config) WithFallbacks(values map[string]string, source string) *Config 
 		out.notices = append(c.Notices(), err.Error())
 	}
 	return &out
+}
+
+// KeptValues returns the values in effect that are from [Config.WithFallbacks].
+func (c *Config) KeptValues() []Value {
+	return c.valuesWhere(func(e entry) bool { return e.isKept })
+}
+
+// StatedKeys returns the keys of a plugin that the operator has set in the file, a variable or a flag.
+func (c *Config) StatedKeys(plugin string) (names []string) {
+	isStated := func(e entry) bool {
+		return e.key.Plugin == plugin && e.origin < OriginCluster && !e.isKept && !e.isTranslated
+	}
+	for _, v := range c.valuesWhere(isStated) {
+		names = append(names, v.Key)
+	}
+	return names
+}
+
+// valuesWhere returns the values that are set and selected, sorted by key.
+func (c *Config) valuesWhere(isSelected func(entry) bool) (out []Value) {
+	for name, e := range c.set {
+		if isSelected(e) {
+			out = append(out, Value{Key: name, Text: e.shown(), Origin: e.origin, Source: e.source, Hot: e.key.Hot, Row: e.key})
+		}
+	}
+	slices.SortFunc(out, func(a, b Value) int { return strings.Compare(a.Key, b.Key) })
+	return out
 }
 
 // derive returns a snapshot with other values from the same sources.
@@ -173,7 +205,7 @@ func (c *Config) pluginConfigured(k *Key) bool {
 		return slices.ContainsFunc(k.Unless, func(name string) bool { return c.set[name].value.raw != "" })
 	}
 	for _, e := range c.set {
-		if e.key.Plugin == k.Plugin && (k.Type == SecretT || !e.fromImageVariable()) {
+		if e.key.Plugin == k.Plugin && !e.isKept && (k.Type == SecretT || !e.fromImageVariable()) {
 			return true
 		}
 	}

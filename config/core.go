@@ -274,7 +274,7 @@ func httpKeys() []Key {
 		Key{Name: "management.allowed_origins", Type: List, Hot: true, Check: checkWebOrigins,
 			Doc: "Comma-separated origins whose web pages may call the REST APIs on the API and dashboard listeners (CORS), for example https://app.example.com. By default, none may. Wildcards are not accepted."},
 		Key{Name: "management.bootstrap_file", Type: String, AtStart: true,
-			Doc: "File with one API key on each line, as KEY:SECRET or KEY:SECRET:ROLE. Each start creates the keys, or updates their secrets and roles. The roles are administrator (the default), operator, viewer, publisher and provisioner."},
+			Doc: "File with one API key on each line, as KEY:SECRET or KEY:SECRET:ROLE. The keys follow the file until a command changes or deletes them. Removing a line does not delete its key. The roles are administrator (the default), operator, viewer, publisher and provisioner."},
 		Key{Name: "management.max_row_limit", Type: Integer, Default: "10000", Min: 1, Max: 1000000,
 			Doc: "Default and maximum number of rows in one page of a v3 or v4 API response."},
 		Key{Name: "management.v3_dialect", Type: Enum, Enum: []string{"items", "code"}, Default: "items", Compat: map[Release]string{Release3: "code"},
@@ -284,7 +284,7 @@ func httpKeys() []Key {
 		Key{Name: "management.metric_names", Type: Enum, Enum: []string{"slash", "dot"}, Default: "slash",
 			Doc: "Style of metric and stat names in the v3 API: slash gives packets/received, and dot gives packets.received, as in EMQ X 3.2 and later."},
 		Key{Name: "management.bootstrap_app.id", Type: String, AtStart: true,
-			Doc: "ID of an API key (EMQ calls it an application) that is created at startup if it does not exist."},
+			Doc: "ID of an API key (EMQ calls it an application) that the node creates. It follows the configuration until a command changes or deletes it."},
 		Key{Name: "management.bootstrap_app.secret", Type: SecretT, AtStart: true, Public: []string{"public"},
 			Doc: "Secret of the API key named by management.bootstrap_app.id. If it is not set, a random secret is generated."},
 	)
@@ -293,9 +293,9 @@ func httpKeys() []Key {
 	}
 	dashboard := append(listener("dashboard", "the console and the REST APIs (used by admin users)", "18083", "4", "2"),
 		Key{Name: "dashboard.default_user.login", Type: String, AtStart: true, Default: "admin",
-			Doc: "Name of the admin user that is created at startup if it does not exist."},
+			Doc: "Name of the admin user that the node creates."},
 		Key{Name: "dashboard.default_user.password", Type: SecretT, AtStart: true, Default: "public",
-			Doc: "Initial password of the default admin user. It also replaces the built-in default password of an existing user, but no other. The built-in default password is accepted only from loopback addresses."},
+			Doc: "Password of the default admin user. A change applies until a command has changed the password. The built-in default password replaces no other, and is accepted only from loopback addresses."},
 		Key{Name: "dashboard.login_timeout", Type: Duration, Default: "12h", Min: 60_000, Max: 30 * 86_400_000, Hot: true,
 			Doc: "Period of inactivity after which a console login expires."},
 	)
@@ -402,6 +402,8 @@ func zoneKeys() []Key {
 		inherit("allow_anonymous", "mqtt.allow_anonymous", Flag, Key{}),
 		z(Key{Name: "enable_authn", Type: Flag, Default: "on", Unlisted: true, Guards: Logins, Permissive: "false",
 			Doc: "Whether the authentication plugins check the clients of this zone's listeners. With off, passwords are ignored, a client may use any username, and allow_anonymous decides whether it may connect."}),
+		z(Key{Name: "auth_plugins", Type: List, Unlisted: true, Guards: Logins,
+			Doc: "Authentication plugins that check the logins of this zone's listeners, such as auth_jwt. If it is empty, all do. While one of them is not loaded, only the others admit clients, whatever allow_anonymous says. The access rules of all plugins still apply."}),
 		z(Key{Name: "client_attrs", Type: String, Unlisted: true, Check: checkClientAttributes, Guards: Topics,
 			Doc: "Attributes that the clients of this zone's listeners get when they connect, as NAME = EXPRESSION pairs separated by semicolons, such as site = nth(1, tokens(clientid, '-')). docs/reference/access-rules.md lists the variables and functions."}),
 		z(Key{Name: "enable_acl", Type: Flag, Default: "on", Named: map[string]string{"internal": "off"}, Guards: Topics, Permissive: "false",

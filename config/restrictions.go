@@ -25,6 +25,8 @@ type Restrictions struct {
 	Layers  []string          `json:",omitempty"` // the files of EMQX 5 that were translated
 	Values  map[string]string // by key, with secrets masked
 	Plugins []string          // the authentication plugins that the layer loads
+	// Users has the plugins whose users the layer states, and for each whether those load it.
+	Users map[string]bool `json:",omitempty"`
 }
 
 // layer returns the layer of a loaded value, as the rule above counts it.
@@ -32,10 +34,10 @@ func (e entry) layer() Origin { return min(e.origin, OriginEnvironment) }
 
 // Restrictions returns what a layer restricts. authPlugins are all authentication plugins that exist.
 func (c *Config) Restrictions(layer Origin, authPlugins []string) Restrictions {
-	r := Restrictions{Layer: layer, File: absolute(c.file), Layers: c.Translation().Files, Values: map[string]string{}}
+	r := Restrictions{Layer: layer, File: absolute(c.file), Layers: c.Translation().Files, Values: map[string]string{}, Users: map[string]bool{}}
 	for name, e := range c.base {
 		isOfCluster := e.key.Plugin == "" && !e.key.Hot // a node without these keys does not reach its cluster
-		if e.layer() == layer && e.key.isGuardWith(authPlugins) && !isOfCluster && !e.key.IsPermissive(e.value.text()) {
+		if e.layer() == layer && !e.isKept && e.key.isGuardWith(authPlugins) && !isOfCluster && !e.key.IsPermissive(e.value.text()) {
 			r.Values[name] = e.shown()
 		}
 	}
@@ -44,6 +46,11 @@ func (c *Config) Restrictions(layer Origin, authPlugins []string) Restrictions {
 	}
 	if c.base[pluginListKey].layer() == layer {
 		r.Plugins = slices.DeleteFunc(slices.Clone(authPlugins), func(name string) bool { return !c.ListsPlugin(name) })
+	}
+	for _, plugin := range UserPlugins() {
+		if !c.HasOriginalDefaults() && slices.ContainsFunc(c.userEntries(plugin), func(e entry) bool { return e.layer() == layer }) {
+			r.Users[plugin] = c.HasUsersThatLoad(plugin)
+		}
 	}
 	return r
 }
@@ -56,7 +63,7 @@ func absolute(name string) string {
 }
 
 // IsEmpty reports whether the layer restricts nothing.
-func (r Restrictions) IsEmpty() bool { return len(r.Values)+len(r.Plugins) == 0 }
+func (r Restrictions) IsEmpty() bool { return len(r.Values)+len(r.Plugins)+len(r.Users) == 0 }
 
 // Runtime is what a node's metadata adds to its loaded configuration.
 type Runtime struct {
@@ -110,6 +117,13 @@ func (r Restrictions) LostIn(c *Config, runtime Runtime) (losses []Loss) {
 	for _, name := range r.Plugins {
 		if !slices.Contains(runtime.Running, name) && !slices.Contains(runtime.Unloaded, name) && !isStated(pluginListKey) {
 			losses = append(losses, Loss{"the plugin " + name, r.Layer, pluginListKey, strings.Join(runtime.Running, ",")})
+		}
+	}
+	// A user that is no longer stated is deleted in the whole cluster. If all are gone, the configuration itself may have been lost.
+	for _, plugin := range sortedKeys(r.Users) {
+		wereInUse := (r.Users[plugin] || slices.Contains(runtime.Running, plugin)) && !slices.Contains(runtime.Unloaded, plugin)
+		if wereInUse && len(c.StatedUsers(plugin)) == 0 {
+			losses = append(losses, Loss{What: "all configured users of the plugin " + plugin, Layer: r.Layer})
 		}
 	}
 	// The rules that EMQX ships take the place of a missing acl.conf, under the same key.

@@ -17,6 +17,7 @@ type Zone struct {
 	PublishBurst         int64
 	Anonymous            Anonymous
 	EnableAuthn          bool
+	AuthPlugins          string // comma-separated, without the prefix emq_ or emqx_
 	ClientAttributes     string
 	EnableACL            bool
 	EnableBan            bool
@@ -70,6 +71,7 @@ func (c *Config) Zone(name string) Zone {
 		IdleTimeout:          c.Duration(p + "idle_timeout"),
 		Anonymous:            c.anonymousIn(name),
 		EnableAuthn:          c.Bool(p + "enable_authn"),
+		AuthPlugins:          c.authPluginsOf(name),
 		ClientAttributes:     c.String(p + "client_attrs"),
 		EnableACL:            c.Bool(p + "enable_acl"),
 		EnableBan:            c.Bool(p + "enable_ban"),
@@ -321,4 +323,12 @@ func (c *Config) Access(listener string) []AccessRule {
 		out = append(out, r.rule)
 	}
 	return out
+}
+
+func (c *Config) authPluginsOf(zone string) string {
+	var names []string
+	for _, name := range c.List("zone." + zone + ".auth_plugins") {
+		names = append(names, plainApp(name))
+	}
+	return strings.Join(names, ",")
 }

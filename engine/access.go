@@ -54,6 +54,8 @@ type ConnectRequest struct {
 	Tenant string
 	// Proxied is ConnInfo.Proxied.
 	Proxied bool
+	// MayBeAnonymous means that the listener's zone admits any client that no authenticator decides.
+	MayBeAnonymous bool
 	// Attributes are those that Zone.ClientAttributes gives the client, or nil.
 	Attributes *Attributes
 }

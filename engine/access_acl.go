@@ -31,7 +31,7 @@ type aclCache struct {
 	// all of them for every message, so they are packed into two CPU cache lines (BenchmarkDecisions).
 	hashes     []uint32
 	index      map[aclKey]int32 // nil while the list has at most maxUnindexed entries
-	byOptions  bool             // a source is OptionDependent, so the keys have options
+	byOptions  bool             // the chain depends on options, so the keys have options
 	ownOptions bool             // the client has had OptionAware rules, which implies byOptions
 	next       int32            // index of the oldest entry, which is evicted next when the list is full
 	// The entries are valid while Engine.aclChanges equals changes, and beyond that as decided by catchUp.

@@ -38,17 +38,22 @@ func (a *eventAlarm) update(now int64, lifetime time.Duration, applies bool) (ev
 	return "", false
 }
 
-// tickAccessAlarms raises and clears the alarms about clients that only a default has denied.
+// tickAccessAlarms raises and clears the alarms about what only a default or a missing plugin has denied.
 func (e *Engine) tickAccessAlarms(now int64) {
 	if a := &e.refusedNewcomer; a.clearAt != 0 || a.event.Load() != nil {
 		applies := e.hasZone(e.allowsLocal) && e.LacksLogins()
 		if event, hasEnded := a.update(now, alarm.LoginRequired.Lifetime, applies); hasEnded {
 			e.alarms.Clear(alarm.LoginRequired.ID())
 		} else if event != "" {
-			e.log.Warn("clients on other machines need a login, but the node has none", "advice", alarm.LoginAdvice)
-			e.alarms.Raise(alarm.LoginRequired.New(event + "; " + alarm.LoginAdvice + "."))
+			advice := alarm.LoginAdvice
+			if advise := e.loginAdvice.get(); advise != nil {
+				advice = advise()
+			}
+			e.log.Warn("clients on other machines need a login, but no authentication plugin is loaded", "advice", advice)
+			e.alarms.Raise(alarm.LoginRequired.New(event + "; " + advice + "."))
 		}
 	}
+	e.retainer.tickAlarm(now)
 	const verifyAdvice = "have the login verify the username, or grant the topic by client ID; mqtt.trust_usernames = on lets every client use any user's rights"
 	if event, hasEnded := e.unverified.update(now, alarm.UsernameUnverified.Lifetime, e.settings.Load().VerifyUsernames); hasEnded {
 		e.alarms.Clear(alarm.UsernameUnverified.ID())

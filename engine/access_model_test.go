@@ -348,6 +348,31 @@ func (m *accessModel) noteCrash(node int) {
 	}
 }
 
+// replaceUser deletes the user of c with its session, and enrolls a successor with the same names, which must inherit nothing.
+func (m *accessModel) replaceUser(c *modelClient, node int) {
+	for _, w := range m.cluster.nodes {
+		_, err := w.e.EndSessionsOf(m.t.Context(), engine.UsernameAccount, []string{c.username()})
+		testkit.Must(m.t, err)
+	}
+	m.cluster.quiesce()
+	clear(c.due)
+	clear(c.matched)
+	clear(c.held)
+	m.enroll(c, node)
+}
+
+// enroll gives c a new session with its marker and the share group.
+func (m *accessModel) enroll(c *modelClient, node int) {
+	c.filters, c.modelLogin = []string{jobFilter}, modelLogin{internal: true} // the rules could refuse the group
+	if m.connect(c, node); c.present {
+		m.t.Fatalf("%s has got a session of its predecessor", c.id)
+	}
+	c.subscribe("marker/for/client/"+c.id, 1)
+	c.subscribe("$share/g/"+jobFilter, 1)
+	c.internal = false
+	m.connect(c, node)
+}
+
 // impersonate tries the names of c with another user's token.
 func (m *accessModel) impersonate(c *modelClient, node int) {
 	other := m.cluster.movingClient(c.id)
@@ -419,7 +444,7 @@ func (m *accessModel) drawLogin(c *modelClient) {
 }
 
 func (m *accessModel) connect(c *modelClient, node int) {
-	d := &engine.Decision{Result: engine.Allow, Superuser: c.superuser}
+	d := &engine.Decision{Result: engine.Allow, Superuser: c.superuser, Account: engine.UsernameAccount}
 	if len(c.token) > 0 {
 		d.Rules = compileModel(m.t, c.token)
 	}
@@ -473,7 +498,9 @@ func (m *accessModel) sendJobs() {
 func (m *accessModel) step() {
 	c, node := m.clients[m.random.IntN(len(m.clients))], m.random.IntN(3)
 	filter := m.draw(modelFilters)
-	switch n := m.random.IntN(23); {
+	switch n := m.random.IntN(24); {
+	case n == 23:
+		m.replaceUser(c, node)
 	case n == 16:
 		m.impersonate(c, node)
 	case n == 17:
@@ -549,7 +576,7 @@ func runAccessModel(t *testing.T, seed int) {
 		}
 	}, replicated)
 	for i := range 3 {
-		c := &modelClient{movingClient: m.cluster.movingClient(fmt.Sprint("c", i)), filters: []string{jobFilter}, due: map[string]string{}, matched: map[string]bool{}}
+		c := &modelClient{movingClient: m.cluster.movingClient(fmt.Sprint("c", i)), due: map[string]string{}, matched: map[string]bool{}}
 		c.observe = func(p packet.Packet) {
 			if p, ok := p.(*packet.Publish); ok && !strings.HasPrefix(string(p.Topic), "marker/") && c.isLeak(m.rulesOf(c), p) {
 				t.Fatalf("leak: %s with %v has got %q under %v", c.id, c.filters, p.Payload, m.rulesOf(c))
@@ -558,12 +585,7 @@ func runAccessModel(t *testing.T, seed int) {
 		m.clients = append(m.clients, c)
 	}
 	for i, c := range m.clients {
-		c.internal = true // the backend could refuse the group
-		m.connect(c, i)
-		c.subscribe("marker/for/client/"+c.id, 1)
-		c.subscribe("$share/g/"+jobFilter, 1)
-		c.internal = false
-		m.connect(c, i)
+		m.enroll(c, i)
 	}
 	m.changeRules()
 	m.retained = [3]map[string]string{{}, {}, {}}

@@ -32,7 +32,9 @@ func RequestOptions(ctx context.Context) (qos packet.QoS, retain, known bool) {
 
 // dependsOnOptions reports whether any entry of the authorization chain is OptionDependent.
 func (e *Engine) dependsOnOptions() bool {
-	return slices.ContainsFunc(e.authorizers.values(), func(x permission.Entry) bool { return x.Source != nil && sourceOf(&x).dependsOnOptions() })
+	return slices.ContainsFunc(e.authorizers.values(), func(x permission.Entry) bool {
+		return permission.HasOptionRules(x.Rules) || x.Source != nil && sourceOf(&x).dependsOnOptions()
+	})
 }
 
 func (s *source) dependsOnOptions() bool {

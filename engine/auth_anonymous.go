@@ -26,6 +26,8 @@ func (e *Engine) HasLogins() bool { return e.hasLogins.Load() }
 // allowsAnonymous reports whether z admits anonymous clients from anywhere.
 func (e *Engine) allowsAnonymous(z *Zone) bool {
 	switch {
+	case e.missingAuthenticator(z) != "": // it would have refused a wrong password
+		return false
 	case z.Newcomers == AllNewcomers && !e.HasLogins():
 		return true
 	case z.AllowAnonymous != nil:
@@ -34,7 +36,9 @@ func (e *Engine) allowsAnonymous(z *Zone) bool {
 	return e.settings.Load().AllowAnonymous
 }
 
-func (e *Engine) allowsLocal(z *Zone) bool { return z.Newcomers == LocalNewcomers && !e.HasLogins() }
+func (e *Engine) allowsLocal(z *Zone) bool {
+	return z.Newcomers == LocalNewcomers && !e.HasLogins() && z.Authenticators == ""
+}
 
 // mayBeAnonymous reports whether z admits this client without a login.
 func (c *Conn) mayBeAnonymous(z *Zone) bool {
@@ -57,6 +61,9 @@ func (c *Conn) checkAnonymous(hs *handshake, z *Zone) packet.ReasonCode {
 		return packet.Success
 	}
 	hs.why = unknownClientText
+	if name := e.missingAuthenticator(z); name != "" {
+		hs.why = "the zone names the authentication plugin " + name + ", which is not loaded or checks no logins"
+	}
 	if e.allowsLocal(z) {
 		hs.why, hs.lacksLogins = notLocalText, e.LacksLogins()
 		if c.info.CrossSite || c.info.Proxied {
@@ -70,6 +77,9 @@ func (c *Conn) checkAnonymous(hs *handshake, z *Zone) packet.ReasonCode {
 func (e *Engine) LacksLogins() bool {
 	return !e.HasLogins() && !e.hasListener(func(o *ListenerOptions) bool { return o.PrivateCA || o.PeerCertLogin && o.Address != "" })
 }
+
+// SetLoginAdvice sets the function that says how the broker can admit clients while it has no logins. It must not block or call the engine.
+func (e *Engine) SetLoginAdvice(advise func() string) { e.loginAdvice.set(advise) }
 
 // adviseNewcomer raises the alarm for a client that was refused because the broker has no logins. It returns the Reason String.
 func (c *Conn) adviseNewcomer(hs *handshake) string {

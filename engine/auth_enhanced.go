@@ -51,7 +51,7 @@ func (e *Engine) method(name string) (*authMethod, bool) {
 // beginAuth starts the enhanced authentication that a CONNECT requests [MQTT-4.12.0-1].
 func (c *Conn) beginAuth(b *Batch, hs *handshake) Next {
 	m, ok := b.e.method(hs.connect.AuthMethod)
-	if !ok {
+	if !ok || !c.zone.load().usesMethod(m.AuthMethod) {
 		return c.refuse(b, packet.BadAuthenticationMethod)
 	}
 	hs.exchange = m.Begin(&hs.req)

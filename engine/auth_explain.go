@@ -17,10 +17,10 @@ type LoginStep struct {
 // AuthLimits.Concurrent.
 func (e *Engine) ExplainLogin(ctx context.Context, r *ConnectRequest) (d Decision, steps []LoginStep) {
 	z, _ := e.Zone(r.Zone) // a zone that does not exist overrides nothing
-	if r.Attributes == nil && z.attributes != nil {
-		hs := &handshake{req: *r}
-		hs.req.Attributes = z.initialAttributes(hs)
-		r = &hs.req
+	hs := &handshake{req: *r}
+	r = &hs.req
+	if r.MayBeAnonymous = e.allowsAnonymous(&z); r.Attributes == nil && z.attributes != nil {
+		r.Attributes = z.initialAttributes(hs)
 	}
 	for _, l := range e.authenticatorsOf(&z) {
 		began := e.now()
@@ -32,7 +32,7 @@ func (e *Engine) ExplainLogin(ctx context.Context, r *ConnectRequest) (d Decisio
 		}
 	}
 	d = Decision{Result: Deny, Why: "no authenticator recognized the client", Attributes: r.Attributes}
-	admits := e.allowsAnonymous(&z)
+	admits := r.MayBeAnonymous
 	if !admits && e.allowsLocal(&z) {
 		d.Why, admits = notLocalText, (&ConnInfo{Peer: r.Peer, Proxied: r.Proxied}).isLocal()
 	}

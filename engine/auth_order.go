@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 )
@@ -96,10 +97,36 @@ type authEntry struct {
 
 // authenticatorsOf returns the authenticator chain for the listeners of a zone.
 func (e *Engine) authenticatorsOf(z *Zone) []chainEntry[authEntry] {
-	if z.SkipAuthenticators {
+	switch {
+	case z.SkipAuthenticators:
 		return nil
+	case z.Authenticators == "":
+		return e.authenticators.get()
 	}
-	return e.authenticators.get()
+	return slices.DeleteFunc(slices.Clone(e.authenticators.get()), func(l chainEntry[authEntry]) bool { return !z.usesAuthenticator(l.name) })
+}
+
+func (z *Zone) usesAuthenticator(name string) bool {
+	return z.Authenticators == "" || strings.Contains(name, ".") || slices.Contains(strings.Split(z.Authenticators, ","), name)
+}
+
+// An OwnedMethod is an AuthMethod that applies in the zones that use the authenticator with the name that Owner returns. Any other
+// method applies only in zones that use all authenticators.
+type OwnedMethod interface{ Owner() string }
+
+func (z *Zone) usesMethod(m AuthMethod) bool {
+	owned, hasOwner := m.(OwnedMethod)
+	return z.Authenticators == "" || hasOwner && z.usesAuthenticator(owned.Owner())
+}
+
+// missingAuthenticator returns a name in z.Authenticators that the chain lacks, or "".
+func (e *Engine) missingAuthenticator(z *Zone) string {
+	for name := range strings.FieldsFuncSeq(z.Authenticators, func(r rune) bool { return r == ',' }) {
+		if !slices.ContainsFunc(e.authenticators.get(), func(l chainEntry[authEntry]) bool { return l.name == name }) {
+			return name
+		}
+	}
+	return ""
 }
 
 // AddAuthenticator adds a to the authenticator chain. Authenticators with higher sequence numbers are called first, and

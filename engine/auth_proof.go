@@ -63,14 +63,19 @@ func ListProofs(l *Listener) (all []NamedProof) {
 			all = append(all, NamedProof{name, p})
 		}
 	}
+	z := l.opts.Load().zone.load()
 	for _, a := range l.e.authenticators.get() {
-		add(a.name, a.value.a)
+		if z.usesAuthenticator(a.name) {
+			add(a.name, a.value.a)
+		}
 	}
 	l.e.methods.mu.RLock()
 	methods := maps.Clone(l.e.methods.m)
 	l.e.methods.mu.RUnlock()
 	for _, name := range slices.Sorted(maps.Keys(methods)) {
-		add(name, methods[name].AuthMethod)
+		if m := methods[name].AuthMethod; z.usesMethod(m) {
+			add(name, m)
+		}
 	}
 	return all
 }

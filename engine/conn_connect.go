@@ -185,6 +185,7 @@ func (hs *handshake) fillRequest(c *Conn) {
 		ClientID: p.ClientID, Username: p.Username, HasUsername: p.HasUsername, Proxied: c.info.Proxied,
 		Peer: c.info.Peer, Local: c.info.Local, ProtoVer: p.Version, ProtoName: c.l.options().protoName(p.Version), CleanStart: p.CleanStart,
 		KeepAlive: p.KeepAlive, PeerCert: c.info.PeerCert, Listener: c.l.name(), Protocol: c.l.options().Protocol, Zone: c.zone.Load().name,
+		MayBeAnonymous: c.l.e.allowsAnonymous(c.zone.load()),
 	}
 	if p.HasPassword {
 		hs.req.Password = append([]byte{}, p.Password...)

@@ -117,6 +117,7 @@ type Engine struct {
 	methods                          authMethods
 	hasLogins                        atomic.Bool // see SetHasLogins
 	refusedNewcomer, unmatched       eventAlarm
+	loginAdvice                      callback[func() string]
 	unverified                       eventAlarm
 	foldedBanCheck                   callback[func(clientID, username string) bool]
 	otherUsers, rechecks             loglimit.Limiter // limit the log lines about sessions of other users

@@ -163,6 +163,9 @@ type Zone struct {
 	DenyActionCoversSubscribe bool
 	// SkipAuthenticators makes every client of the zone's listeners anonymous, unless it uses an AuthMethod or a certificate login.
 	SkipAuthenticators bool
+	// Authenticators, unless empty, has the comma-separated names of the authenticators and the owners of AuthMethods that apply to the zone's
+	// listeners. An authenticator with a dot in its name is part of a gateway, and always applies. While one is missing, nobody is anonymous.
+	Authenticators string
 	// ClientAttributes defines attributes for the clients of the zone's listeners, as in "site = nth(1, tokens(clientid, '-'))".
 	// Semicolons separate definitions. Decision.Attributes takes precedence.
 	ClientAttributes string

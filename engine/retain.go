@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/turns"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
@@ -39,7 +40,8 @@ type retainer struct {
 	clock      hlc.Clock
 	late       lateRetained
 	stale      staleSessions
-	turns      turns.Table      // by topic; see Batch.publish
+	turns      turns.Table // by topic; see Batch.publish
+	unretained eventAlarm
 	refusedLog loglimit.Limiter // limits the log lines about messages that were not retained
 	aheadLog   loglimit.Limiter // limits the log lines about timestamps in the future
 }
@@ -165,6 +167,9 @@ func (r *retainer) put(b *Batch, m *Message) {
 	if o == nil {
 		if admitted && len(m.Payload) > 0 {
 			r.refuse(b, m, "retained messages are disabled, because the retainer plugin is not loaded")
+			r.unretained.note(r.e, func() string {
+				return fmt.Sprintf("A message on %q was acknowledged, but not retained", clipName(m.Topic))
+			})
 		}
 		return
 	}
@@ -235,6 +240,15 @@ func (r *retainer) refuse(b *Batch, m *Message, why string) {
 	b.counts[RetainedDropped]++
 	if suppressed, ok := mayLog(&r.refusedLog, b.now); ok {
 		r.e.log.Warn("message not retained", "topic", m.Topic, "clientid", m.From, "size", len(m.Payload), "err", why, loglimit.Key, suppressed)
+	}
+}
+
+// tickAlarm raises and clears the alarm about messages that were acknowledged while the retainer was disabled.
+func (r *retainer) tickAlarm(now int64) {
+	if event, hasEnded := r.unretained.update(now, alarm.RetainerMissing.Lifetime, r.options.Load() == nil); hasEnded {
+		r.e.alarms.Clear(alarm.RetainerMissing.ID())
+	} else if event != "" {
+		r.e.alarms.Raise(alarm.RetainerMissing.New(event + ", because the plugin retainer is not loaded; run: lacewing ctl plugins load retainer"))
 	}
 }
 

@@ -172,7 +172,11 @@ func (e *Engine) Rejects(clientID string, claimant *Claimant) bool {
 	return s != nil && s.kind.has(isClient) && s.rejects(claimant, e.time())
 }
 
-const otherUserAdvice = `if the device's username has changed, run "lacewing ctl sessions delete CLIENTID", ` +
+// OtherUserText is the ClientEvent.Text of a login that was refused for the sake of a session's owner.
+const OtherUserText = "the client ID belongs to another user's session"
+
+// OtherUserAdvice says what an operator can do about [OtherUserText].
+const OtherUserAdvice = `if the device's username has changed, run "lacewing ctl sessions delete CLIENTID", ` +
 	"or keep its session by setting zone.NAME.session_user_mismatch = recheck until it has connected"
 
 // refuseOtherUser refuses a client whose client ID is in use by another user.
@@ -180,9 +184,9 @@ func (c *Conn) refuseOtherUser(b *Batch, hs *handshake) Next {
 	b.counts[SessionsOtherUser]++
 	if suppressed, ok := mayLog(&b.e.otherUsers, b.now); ok {
 		b.e.log.Warn("client refused: the client ID belongs to another user's session", "clientid", hs.req.ClientID,
-			"username", c.username, "peer", c.info.Peer, "listener", c.l.name(), "advice", otherUserAdvice, loglimit.Key, suppressed)
+			"username", c.username, "peer", c.info.Peer, "listener", c.l.name(), "advice", OtherUserAdvice, loglimit.Key, suppressed)
 	}
-	hs.why = "the client ID belongs to another user's session"
+	hs.why = OtherUserText
 	if c.info.SameUserOnly {
 		return c.refuse(b, packet.ClientIdentifierNotValid)
 	}

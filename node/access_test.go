@@ -310,7 +310,7 @@ func TestUnsetConfig(t *testing.T) {
 	wantResponse(t, n, 404, "DELETE", "/overrides?key=mqtt.allow_anonymous", nil)
 	wantResponse(t, n, 400, "DELETE", "/overrides?key=nosuch", nil)
 	wantResponse(t, n, 400, "DELETE", "/overrides", nil)
-	effective("false refuse sha")
+	effective("false auto sha")
 	wantResponse(t, n, 200, "DELETE", "/overrides?key=auth.user.anonymous", nil)
 	effective("false ignore sha")
 	wantResponse(t, n, 200, "DELETE", "/overrides?plugin=emqx_auth_username", nil)

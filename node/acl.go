@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
@@ -153,7 +154,18 @@ func (a *accessRules) Authorize(c *engine.ClientInfo, action engine.Action, topi
 	return a.chain().Authorize(c, action, topic)
 }
 
-var _ engine.RuleLister = (*accessRules)(nil)
+var (
+	_ engine.RuleLister  = (*accessRules)(nil)
+	_ engine.OptionAware = (*accessRules)(nil)
+)
+
+// OptionDependent implements engine.OptionAware.
+func (a *accessRules) OptionDependent() bool { return a.inEffect().OptionDependent() }
+
+// AuthorizeWith implements engine.OptionAware.
+func (a *accessRules) AuthorizeWith(c *engine.ClientInfo, action engine.Action, topic string, qos packet.QoS, retain bool) engine.Verdict {
+	return a.chain().AuthorizeWith(c, action, topic, qos, retain)
+}
 
 // AppendRules implements engine.RuleLister.
 func (a *accessRules) AppendRules(rules []engine.TopicRule, c *engine.ClientInfo) []engine.TopicRule {

@@ -139,8 +139,18 @@ func (n *Node) announceAnonymous(cfg *config.Config) {
 		risk.Anonymous.Log(n.logging.always, attrs...)
 	}
 	if isOnlyLocal && n.engine.LacksLogins() {
-		n.logging.always.Info("no logins yet: only clients on this machine can connect", "advice", alarm.LoginAdvice)
+		n.logging.always.Info("no logins yet: only clients on this machine can connect", "advice", n.adviseOnLogins())
 	}
+}
+
+// adviseOnLogins says how a node without an authentication plugin can admit clients. It never suggests opening a node that has users.
+func (n *Node) adviseOnLogins() string {
+	for _, plugin := range config.UserPlugins() {
+		if _, stored := n.meta.View().Credentials(plugin, 0, 0); stored > 0 || len(n.Config().StatedUsers(plugin)) > 0 {
+			return `users exist, but their plugin is not loaded: run "lacewing ctl plugins load ` + plugin + ` --all-nodes"`
+		}
+	}
+	return alarm.LoginAdvice
 }
 
 func (n *Node) announceDefaultPassword(cfg *config.Config) {

@@ -77,7 +77,7 @@ func parseBootstrapKeys(text string) (keys []bootstrapKey, err error) {
 
 // namingKeys has the key, or the pattern, with which a configuration creates each kind of credential.
 var namingKeys = map[string]string{
-	admin.KindAPIKey: "management.bootstrap_app.id", admin.KindAdminUser: "dashboard.default_user.login",
+	admin.KindAPIKey: bootstrapAppKey + ".id", admin.KindAdminUser: "dashboard.default_user.login",
 	"auth_username": "auth.user.$N.username", "auth_clientid": "auth.client.$N.clientid",
 }
 
@@ -107,43 +107,7 @@ func (n *Node) confirmRevocation(ctx context.Context, c admin.Credential) (sourc
 	return "", nil
 }
 
-// storeBootstrapKeys creates the API keys of the file, or updates their secrets and roles.
-func (n *Node) storeBootstrapKeys(ctx context.Context) error {
-	keys, err := readBootstrapFile(n.Config())
-	for _, k := range keys {
-		if err := n.storeBootstrapKey(ctx, k); err != nil {
-			return fmt.Errorf("store API key %s of %s: %w", k.id, bootstrapFileKey, err)
-		}
-	}
-	return err
-}
-
-func (n *Node) storeBootstrapKey(ctx context.Context, k bootstrapKey) error {
-	view := n.meta.View()
-	app, exists := view.Application(k.id)
-	if !exists {
-		app = raftstore.Application{ID: k.id, Name: k.id, Desc: "created at startup (" + bootstrapFileKey + ")", Status: true}
-	} else if secret, err := view.Secret(app); err != nil || secret != k.secret {
-		// The secret of a key cannot be changed. Its other fields survive, so a disabled key stays disabled.
-		if err := n.meta.DeleteApplication(ctx, k.id); err != nil && !errors.Is(err, raftstore.ErrNotFound) {
-			return err
-		}
-	} else if app.Role != k.role && len(app.Topics) == 0 {
-		return n.meta.SetApplicationRole(ctx, k.id, k.role, nil)
-	} else {
-		return nil
-	}
-	app.Role, app.Hash = k.role, ""
-	if len(app.Topics) == 0 { // the file cannot lift a limit to topics
-		app.Roles = nil
-	}
-	if _, err := n.meta.CreateApplication(ctx, app, k.secret); !errors.Is(err, raftstore.ErrExists) { // another node may be starting too
-		return err
-	}
-	return nil
-}
-
-// applyRestored applies restored metadata. The file of API keys takes precedence over it, as it does at each start, so that a
+// applyRestored applies restored metadata. The file of API keys takes precedence over it, so that a
 // secret that was replaced since the backup does not work again.
 func (n *Node) applyRestored(ctx context.Context) (notes []string, err error) {
 	notes, addressErr := n.confineForeignListeners(ctx)
@@ -151,8 +115,8 @@ func (n *Node) applyRestored(ctx context.Context) (notes []string, err error) {
 	if lost := n.acl.lost.Load(); err == nil && lost != nil {
 		err = lost.invalid
 	}
-	err = errors.Join(addressErr, err, n.convertMetadata(ctx))
-	if keysErr := n.storeBootstrapKeys(ctx); keysErr != nil {
+	err = errors.Join(addressErr, err, n.convertMetadata(ctx), n.credentials.Forget())
+	if keysErr := n.applyAPIKeys(ctx); keysErr != nil {
 		n.log.Error("cannot apply the file of API keys after the restore: the keys of the backup are in effect", "err", keysErr)
 	}
 	return notes, err

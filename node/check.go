@@ -127,6 +127,9 @@ func (c *checker) run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, n.engine.Close(ctx)) }()
 
+	cfg, _ = n.withKeptSettings(WithDirectorySettings(cfg, cfg.String("node.data_dir"), cfg.Translation().HasUndecidedInput))
+	c.cfg = cfg
+	n.conf.current.Store(cfg)
 	c.add(streams.CheckConfig(cfg))
 	c.add(checkRole(cfg))
 	c.checkDataDir()

@@ -27,6 +27,9 @@ func (c *checker) checkPlugins(ctx context.Context) error {
 			n.log.Warn("plugins.loaded lists plugins that do not exist in this build; if one is for authentication, the node rejects all clients", "plugins", strings.Join(names, ","))
 		},
 	}, descriptors...)
+	for _, ignored := range set.ListIgnoredKeys(c.cfg) {
+		n.log.Warn("check the configuration", "detail", ignored)
+	}
 	return errors.Join(set.Start(ctx), set.Close(ctx))
 }
 

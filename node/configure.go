@@ -239,6 +239,7 @@ func (n *Node) ReloadConfig(ctx context.Context) error {
 	})
 	if isLoaded {
 		n.importAfterReload(ctx)
+		err = errors.Join(err, n.createDefaultUsers(ctx), n.plugins.Sync(ctx)) // a new user may load its plugin
 	}
 	return err
 }
@@ -271,8 +272,9 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 	if err := n.reportReload("configuration", n.applyReloaded(ctx, next, refresh)); err != nil {
 		return err
 	}
-	previous := n.conf.base.Swap(base).Notices()
-	for _, notice := range base.Notices() {
+	old := n.conf.base.Swap(base)
+	previous := append(old.Notices(), n.plugins.ListIgnoredKeys(old)...)
+	for _, notice := range append(base.Notices(), n.plugins.ListIgnoredKeys(base)...) {
 		if !slices.Contains(previous, notice) {
 			n.logNotice(notice)
 			admin.Warn(ctx, "%s", notice)

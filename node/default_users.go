@@ -3,88 +3,204 @@ package node
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
-	"time"
+	"strings"
 
-	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
+	"github.com/lacewing-mqtt/lacewing/internal/configured"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
-	"github.com/lacewing-mqtt/lacewing/internal/shell"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-const defaultPasswordKey = "dashboard.default_user.password"
+// This file applies the admin user and the API keys that the configuration states. Package configured has the rule.
 
-// createDefaultUsers stores the default admin user, the bootstrap API key and the keys of management.bootstrap_file.
+const (
+	defaultPasswordKey = "dashboard.default_user.password"
+	bootstrapAppKey    = "management.bootstrap_app"
+	// credentialsFile, in the data directory, holds the configured.Record.
+	credentialsFile = "credentials.configured"
+)
+
+// openConfiguredCredentials reads what the node has stated before. The metadata must be open.
+func (n *Node) openConfiguredCredentials() error {
+	if n.Config().HasOriginalDefaults() { // each start of EMQ and EMQX creates what is missing
+		return nil
+	}
+	var err error
+	if n.credentials, err = configured.Open(n.data.file(credentialsFile)); err != nil {
+		n.logging.always.Warn("cannot read which credentials the configuration had: a password that has changed since is ignored", "err", err)
+	}
+	if n.meta.IsEmpty() {
+		return n.credentials.Forget()
+	}
+	return nil
+}
+
+// createDefaultUsers applies the default admin user, the bootstrap API key and the keys of management.bootstrap_file.
 func (n *Node) createDefaultUsers(ctx context.Context) error {
 	if err := n.convertMetadata(ctx); err != nil {
 		return err
 	}
-	cfg := n.Config()
-	if login := cfg.String("dashboard.default_user.login"); login != "" {
-		if err := n.storeDefaultUser(ctx, cfg, login); err != nil {
-			_, source := cfg.Origin(defaultPasswordKey)
-			return fmt.Errorf("create the default admin user %q with %s (%s): %w", login, defaultPasswordKey, cmp.Or(source, "default"), err)
-		}
+	if err := n.applyDefaultUser(ctx); err != nil {
+		return err
 	}
 	if n.gate.Has(gate.Outside) { // API keys would count as data of its own, which prevents the rejoin
 		return nil
 	}
-	if err := n.storeBootstrapKeys(ctx); err != nil {
+	return n.applyAPIKeys(ctx)
+}
+
+func (n *Node) applyDefaultUser(ctx context.Context) error {
+	cfg := n.Config()
+	_, source := cfg.Origin(defaultPasswordKey)
+	c := configured.Credential{
+		Name: cfg.String("dashboard.default_user.login"), Secret: cfg.Secret(defaultPasswordKey).Reveal(),
+		Source: fmt.Sprintf("%s (%s)", defaultPasswordKey, cmp.Or(source, "default")),
+		Replaces: func(hash string) bool {
+			return raftstore.CheckPassword(raftstore.Hash(hash), raftstore.DefaultPassword)
+		},
+	}
+	if c.IsDefault = c.Secret == "" || c.Secret == raftstore.DefaultPassword; c.Name == "" {
+		return nil
+	}
+	return n.credentials.Apply(ctx, adminUsers{syncedStore{n.meta}}, []configured.Credential{c}, n.logging.always)
+}
+
+// applyAPIKeys applies the secrets of the keys, and then the roles of those in the file. A command can change either without
+// detaching the other.
+func (n *Node) applyAPIKeys(ctx context.Context) error {
+	cfg := n.Config()
+	file, err := readBootstrapFile(cfg)
+	if err != nil {
 		return err
 	}
-	if id := cfg.String("management.bootstrap_app.id"); id != "" {
-		if err := n.storeBootstrapApp(ctx, id, cfg.Secret("management.bootstrap_app.secret").Reveal()); err != nil {
-			return fmt.Errorf("create API key %s: %w", id, err)
+	always := func(string) bool { return true } // the file has always replaced what was stored before it
+	keys, secrets, roles := apiKeys{syncedStore{n.meta}, map[string]string{}}, []configured.Credential{}, []configured.Credential{}
+	for _, k := range file {
+		keys.roles[k.id] = k.role
+		secrets = append(secrets, configured.Credential{Name: k.id, Secret: k.secret, Source: bootstrapFileKey, Replaces: always})
+	}
+	if id, secret := cfg.String(bootstrapAppKey+".id"), cfg.Secret(bootstrapAppKey+".secret").Reveal(); id != "" {
+		secrets = append(secrets, configured.Credential{Name: id, Secret: secret, Source: bootstrapAppKey, IsDefault: secret == ""})
+	}
+	if err := n.credentials.Apply(ctx, keys, secrets, n.logging.always); err != nil {
+		return err
+	}
+	for _, k := range file {
+		if app, exists := n.meta.View().Application(k.id); exists && len(app.Topics) == 0 { // the file cannot lift a limit to topics
+			roles = append(roles, configured.Credential{Name: k.id, Secret: k.role, Source: bootstrapFileKey, Replaces: always})
 		}
+	}
+	return n.credentials.Apply(ctx, apiKeyRoles{keys.syncedStore}, roles, n.logging.always)
+}
+
+// syncedStore implements configured.Store.Sync.
+type syncedStore struct{ meta *raftstore.Store }
+
+func (s syncedStore) Sync(ctx context.Context) error {
+	if !s.meta.Sync(ctx) {
+		return raftstore.ErrNoLeader
 	}
 	return nil
 }
 
-// storeDefaultUser creates the user. If it exists, the configured password replaces only the default one.
-func (n *Node) storeDefaultUser(ctx context.Context, cfg *config.Config, login string) error {
-	password := cfg.Secret(defaultPasswordKey).Reveal()
-	if _, exists := n.meta.View().User(login); !exists {
-		if err := n.meta.CreateUser(ctx, login, password, accounts.InitialUserTags); !errors.Is(err, raftstore.ErrExists) {
-			return err
-		}
+// asChanged reports a write that has lost against another node as configured.ErrChanged.
+func asChanged(err error) error {
+	if errors.Is(err, raftstore.ErrExists) || errors.Is(err, raftstore.ErrNotFound) {
+		return configured.ErrChanged
 	}
-	if password == "" || password == raftstore.DefaultPassword {
-		return nil
-	}
-	_, source := cfg.Origin(defaultPasswordKey)
-	return raftstore.Update(ctx, n.meta, raftstore.Row(raftstore.View.User, login), func(ctx context.Context, u *raftstore.User) error {
-		if u == nil || u.Check(password) {
-			return nil
-		}
-		if !u.Check(raftstore.DefaultPassword) {
-			n.logging.always.Warn("configured admin password is ignored, because the user already has another one",
-				"username", login, "from", source, "fix", "lacewing ctl admins passwd "+shell.Quote(login))
-			return nil
-		}
-		err := n.meta.SetUserPassword(ctx, login, password)
-		if err == nil {
-			n.logging.always.Warn("default admin password replaced with the configured one", "username", login, "from", source)
-		}
-		return err
-	})
+	return err
 }
 
-// storeBootstrapApp creates the API key, unless it exists.
-func (n *Node) storeBootstrapApp(ctx context.Context, id, secret string) error {
-	view := n.meta.View()
+// adminUsers implements configured.Store. A verifier is the hash of a password.
+type adminUsers struct{ syncedStore }
+
+func (adminUsers) Kind() string { return admin.KindAdminUser }
+
+func (s adminUsers) Lookup(name string) string {
+	u, _ := s.meta.View().User(name)
+	return string(u.Hash)
+}
+
+func (adminUsers) Matches(hash string, c configured.Credential) bool {
+	return raftstore.CheckPassword(raftstore.Hash(hash), c.Secret)
+}
+
+func (s adminUsers) Put(ctx context.Context, c configured.Credential, was string) error {
+	if was == "" {
+		return asChanged(s.meta.CreateUser(ctx, c.Name, c.Secret, accounts.InitialUserTags))
+	}
+	return s.meta.SetUserPassword(raftstore.WithCondition(ctx, func(v raftstore.View) error {
+		if u, _ := v.User(c.Name); string(u.Hash) != was {
+			return configured.ErrChanged
+		}
+		return nil
+	}), c.Name, c.Secret)
+}
+
+// apiKeys implements configured.Store. A verifier is the time of the key's creation, and a digest of that and the secret.
+type apiKeys struct {
+	syncedStore
+	roles map[string]string // for the keys that have to be created
+}
+
+func (apiKeys) Kind() string { return admin.KindAPIKey }
+
+func verifierOfKey(created, secret string) string {
+	return fmt.Sprintf("%s:%x", created, sha256.Sum256([]byte(created+":"+secret)))
+}
+
+func (s apiKeys) Lookup(id string) string {
+	view := s.meta.View()
 	app, exists := view.Application(id)
 	if !exists {
-		app = raftstore.Application{ID: id, Name: id, Desc: "created at startup (management.bootstrap_app)", Status: true}
-		if _, err := n.meta.CreateApplication(ctx, app, secret); !errors.Is(err, raftstore.ErrExists) {
+		return ""
+	}
+	secret, _ := view.Secret(app) // one that cannot be read matches no stated secret
+	return verifierOfKey(fmt.Sprint(app.Created), secret)
+}
+
+func (apiKeys) Matches(verifier string, c configured.Credential) bool {
+	created, _, _ := strings.Cut(verifier, ":")
+	return verifier == verifierOfKey(created, c.Secret)
+}
+
+// Put creates the key again, because a secret cannot be changed. The other fields survive, so a disabled key stays disabled.
+func (s apiKeys) Put(ctx context.Context, c configured.Credential, was string) error {
+	app, exists := s.meta.View().Application(c.Name)
+	switch {
+	case exists != (was != ""):
+		return configured.ErrChanged
+	case exists:
+		ctx = context.WithoutCancel(ctx) // a key that is left deleted would not return
+		if err := s.meta.DeleteApplication(ctx, c.Name); err != nil && !errors.Is(err, raftstore.ErrNotFound) {
 			return err
 		}
-		return nil
+		app.Hash = ""
+	default:
+		app = raftstore.Application{ID: c.Name, Name: c.Name, Desc: "created at startup (" + c.Source + ")", Status: true, Role: s.roles[c.Name]}
 	}
-	if secret != "" && app.Status && !view.CheckApplication(id, secret, time.Now()) {
-		n.logging.always.Warn("configured secret of an API key is ignored, because the key has another one or has expired",
-			"key", id, "fix", "lacewing ctl apikeys delete "+id+", and restart the node")
-	}
-	return nil
+	_, err := s.meta.CreateApplication(ctx, app, c.Secret)
+	return asChanged(err)
+}
+
+// apiKeyRoles implements configured.Store for the roles of existing keys. A verifier names the roles.
+type apiKeyRoles struct{ syncedStore }
+
+func (apiKeyRoles) Kind() string { return admin.KindAPIKey + "_role" }
+
+func (s apiKeyRoles) Lookup(id string) string {
+	app, _ := s.meta.View().Application(id)
+	return "role " + app.Role + strings.Join(app.Roles, ",")
+}
+
+func (apiKeyRoles) Matches(verifier string, c configured.Credential) bool {
+	return verifier == "role "+c.Secret
+}
+
+func (s apiKeyRoles) Put(ctx context.Context, c configured.Credential, _ string) error {
+	return s.meta.SetApplicationRole(ctx, c.Name, c.Secret, nil)
 }

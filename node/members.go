@@ -107,6 +107,14 @@ func (m *members) afterChange(ctx context.Context, err error) error {
 	return err
 }
 
+// afterReplacement is afterChange for a change that has replaced the metadata, and with it the configured credentials.
+func (m *members) afterReplacement(ctx context.Context, err error) error {
+	if err == nil {
+		err = m.credentials.Forget()
+	}
+	return m.afterChange(ctx, err)
+}
+
 // Join implements control.Members.
 func (m *members) Join(ctx context.Context, address string, force bool) error {
 	if m.cluster == nil {
@@ -162,7 +170,7 @@ func (m *members) join(ctx context.Context, address string, force bool) error {
 		return err
 	}
 	joined := err == nil
-	err = m.afterChange(ctx, err)
+	err = m.afterReplacement(ctx, err)
 	if joined {
 		n.awaitSafeStart(ctx, true)
 		err = errors.Join(err, n.awaitCatchUp(ctx))
@@ -204,7 +212,7 @@ func (m *members) finishJoin(ctx context.Context) {
 	if n.awaitSync(ctx) != nil || m.awaitsRestart() {
 		return
 	}
-	if err := m.afterChange(ctx, nil); err != nil {
+	if err := m.afterReplacement(ctx, nil); err != nil {
 		n.log.Error("cannot apply the cluster's metadata", "err", err)
 	}
 	n.awaitSafeStart(ctx, true)
@@ -230,9 +238,9 @@ func (m *members) Leave(ctx context.Context, now bool) error {
 	ctx = context.WithoutCancel(ctx) // the request may have ended during the wait for the other nodes
 	n.drain.Stop()
 	if n.Config().String("cluster.discovery") == cluster.Manual {
-		return errors.Join(err, m.afterChange(ctx, nil))
+		return errors.Join(err, m.afterReplacement(ctx, nil))
 	}
-	return errors.Join(err, m.afterChange(ctx, n.setJoining(true))) // discovery makes it join again at its next start
+	return errors.Join(err, m.afterReplacement(ctx, n.setJoining(true))) // discovery makes it join again at its next start
 }
 
 // A drained node still passes on a message now and then, so a leave waits for a moment in which it has none.

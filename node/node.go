@@ -25,6 +25,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/impl/services"
+	"github.com/lacewing-mqtt/lacewing/internal/configured"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/node/internal/autotls"
@@ -100,6 +101,8 @@ type Node struct {
 
 	meta    *raftstore.Store // replicated metadata
 	journal journal          // persisted sessions and messages
+
+	credentials *configured.Record // nil with the defaults of EMQ or EMQX
 
 	engine       *engine.Engine
 	driver       *transport.Driver
@@ -218,6 +221,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	if err := n.markOpenedDirectory(directorySettings); err != nil {
 		return err
 	}
+	persistKeptSettings := n.keepEarlierResults()
 	if err := n.checkConfigLoss(ctx); err != nil {
 		return err
 	}
@@ -229,6 +233,9 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 		return err
 	}
 	// Until here, the earlier release can still run after a refusal. From here on, the node writes what that release may misread.
+	if err := persistKeptSettings(); err != nil {
+		return n.data.unusable(err)
+	}
 	if err := n.meta.UpgradeFormat(); err != nil {
 		return n.data.unusable(err)
 	}
@@ -266,6 +273,9 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	n.background.Go(func() { n.mgmt.services.Tenants.Run(background) })
 	n.checkEMQX5()
 	n.inherit(ctx, func(ctx context.Context) { n.reportRejected(n.Reconfigure(ctx)) })
+	for _, ignored := range n.plugins.ListIgnoredKeys(n.Config()) {
+		n.logNotice(ignored)
+	}
 	if err := n.plugins.Start(ctx); err != nil {
 		return asStartError(err)
 	}
@@ -341,6 +351,9 @@ func (n *Node) openMetadata(ctx context.Context) error {
 	if e, ok := errors.AsType[*StartError](err); ok {
 		return e
 	}
+	if err == nil {
+		err = n.openConfiguredCredentials()
+	}
 	switch {
 	case err == nil && n.meta.IsEmpty():
 		return errors.Join(n.setJoining(true), n.joinUnlessDuplicate(ctx))
@@ -391,6 +404,7 @@ func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 		n.cluster.SetAlarms(n.engine.Alarms())
 	}
 	n.engine.AddAuthorizer(access.Authorizer, -1, &n.acl) // checked after the authorizers of plugins
+	n.engine.SetLoginAdvice(n.adviseOnLogins)
 	n.engine.SetBanCheck(n.banned)
 	n.engine.SetFoldedBanCheck(n.bannedFolded)
 	n.enforceState()
@@ -409,7 +423,7 @@ func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 	n.plugins = plugins.NewSet(plugins.Options{
 		Node: n.name, Engine: n.engine, Store: n.meta, Logger: n.log, Say: n.logging.always.With("node", n.name),
 		States: (*pluginStates)(n), Lacking: n.handleMissingPlugins, Sockets: n.listeners.PluginSockets,
-		Gate: &n.gate, Dialer: n.sockets,
+		Gate: &n.gate, Dialer: n.sockets, Credentials: n.credentials,
 	}, n.pluginDescriptors()...)
 	return nil
 }

@@ -23,7 +23,10 @@ func TestOpen(t *testing.T) {
 		"unknown users are left to it": {
 			map[string]string{"plugins.loaded": "emqx_auth_username"}, "mqtt.allow_anonymous including_clients_unknown_to=auth_username",
 		},
-		"unknown users are refused": {map[string]string{"plugins.loaded": "emqx_auth_http", "auth.http.auth_req": web.URL}, ""},
+		"unknown users are refused": {map[string]string{"plugins.loaded": "emqx_auth_http", "auth.http.auth_req": web.URL, "auth.http.anonymous": "refuse"}, ""},
+		"only clients without a username get in": {
+			map[string]string{"plugins.loaded": "emqx_auth_http", "auth.http.auth_req": web.URL}, "mqtt.allow_anonymous including_clients_unknown_to=auth_http",
+		},
 		"nobody is asked": {
 			map[string]string{"plugins.loaded": "emqx_auth_http", "auth.http.pool_size": "2"}, "mqtt.allow_anonymous",
 		},

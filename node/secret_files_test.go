@@ -75,7 +75,10 @@ func TestPathsThatWereSecrets(t *testing.T) {
 
 func mayCall(t *testing.T, n *node.Node, name, secret string) bool {
 	t.Helper()
-	listener := map[string]string{"admin": "http dashboard", "app": "http management"}[name]
+	listener := "http management"
+	if name == "admin" {
+		listener = "http dashboard"
+	}
 	request, err := http.NewRequest(http.MethodGet, "http://"+n.Addr(listener)+"/api/lacewing/v1/nodes", nil)
 	testkit.Must(t, err)
 	request.SetBasicAuth(name, secret)

@@ -90,7 +90,7 @@ func zone(c config.Zone) engine.Zone {
 	case config.AllUntilPlugin:
 		z.Newcomers = engine.AllNewcomers
 	}
-	z.SkipAuthenticators, z.ClientAttributes = !c.EnableAuthn, c.ClientAttributes
+	z.SkipAuthenticators, z.Authenticators, z.ClientAttributes = !c.EnableAuthn, c.AuthPlugins, c.ClientAttributes
 	z.EnableACL = c.EnableACL
 	z.EnableBan = c.EnableBan
 	z.HideFigures = !c.EnableStats

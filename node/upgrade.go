@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"context"
+	"maps"
 	"path/filepath"
 	"slices"
 
@@ -46,6 +47,33 @@ func (n *Node) accessOf(base *config.Config) upgrade.Access {
 		return !a.HasAllowList
 	})
 	return a
+}
+
+// withKeptSettings returns base with the settings that preserve the results of an earlier release, and those settings.
+func (n *Node) withKeptSettings(base *config.Config) (*config.Config, map[string]string) {
+	dir := directoryOf(base)
+	source, kept := filepath.Join(dir.Path, upgrade.SettingsFile), dir.DormantUsers()
+	base = base.WithFallbacks(kept, source) // first, because that decides which plugins run
+	maps.Copy(kept, n.accessOf(base).KeptSettings())
+	return base.WithFallbacks(kept, source), kept
+}
+
+// keepEarlierResults puts the settings of withKeptSettings into effect, and returns the function that persists them. That has to wait until
+// the start can no longer be refused, because the earlier release does not know them.
+func (n *Node) keepEarlierResults() (persist func() error) {
+	base, kept := n.withKeptSettings(n.LoadedConfig())
+	if len(kept) == 0 {
+		return func() error { return nil }
+	}
+	n.conf.base.Store(base)
+	n.conf.current.Store(base)
+	return func() error {
+		for _, key := range sortedKeys(kept) {
+			n.logging.always.Warn("the upgrade has stored a setting that keeps the earlier behavior", "node", n.name, "key", key, "value", kept[key])
+		}
+		maps.Copy(kept, directoryOf(base).Settings())
+		return upgrade.StoreSettings(n.data.path, kept)
+	}
 }
 
 // checkUpgrade prevents a first start after an upgrade that would drop messages, and logs which clients may be refused. It runs before

@@ -16,6 +16,14 @@ type loadedList struct {
 	given bool            // false if the key is not set, so that each plugin's default applies
 	names map[string]bool // without the prefix emq_ or emqx_
 	old   bool            // the list is from EMQ 2.x, where "modules" is a plugin and "management" is not
+	cfg   *config.Config  // its users load their plugin too
+}
+
+// listOf returns the plugins that a configuration makes active.
+func listOf(cfg *config.Config) loadedList {
+	l := parseLoadedList(cfg.LoadedPlugins())
+	l.cfg = cfg
+	return l
 }
 
 // parseLoadedList reads the names in plugins.loaded. It maps the separate module plugins of EMQ 2.0 to their
@@ -41,6 +49,8 @@ func parseLoadedList(names []string, given bool) loadedList {
 // because EMQ has such features in the broker itself.
 func (l loadedList) active(e *entry) bool {
 	switch {
+	case l.cfg != nil && l.cfg.HasUsersThatLoad(e.Name):
+		return true
 	case !l.given:
 		return e.Default
 	case e.Name == "management", e.Name == "bridge_mqtt", e.Name == "adopt", e.Name == "modules" && !l.old:
@@ -51,7 +61,7 @@ func (l loadedList) active(e *entry) bool {
 
 // IsListedIn reports whether a configuration makes the plugin active, unless a recorded state says otherwise.
 func (d Descriptor) IsListedIn(cfg *config.Config) bool {
-	return d.Essential || parseLoadedList(cfg.LoadedPlugins()).active(&entry{Descriptor: d})
+	return d.Essential || listOf(cfg).active(&entry{Descriptor: d})
 }
 
 // shouldRun reports whether a plugin should run. Its recorded state takes precedence over the list.
@@ -68,7 +78,7 @@ func (s *Set) shouldRun(e *entry, l loadedList) bool {
 // IsActive reports whether a plugin is running or is about to be started.
 func (s *Set) IsActive(name string) bool {
 	e := s.entries[name]
-	return e != nil && s.shouldRun(e, parseLoadedList(s.opt.States.Config().LoadedPlugins()))
+	return e != nil && s.shouldRun(e, listOf(s.opt.States.Config()))
 }
 
 // HasFailed reports whether an active plugin has failed to start. It never blocks.
@@ -89,16 +99,53 @@ func (s *Set) isInherited(name string) bool {
 	return store != nil && store.View().IsPluginInherited(store.NodeID(), name) && !s.IsListed(name)
 }
 
+// runsOnlyForItsUsers reports whether a plugin is active only because the configuration states users for it.
+func (s *Set) runsOnlyForItsUsers(name string) bool {
+	cfg := s.opt.States.Config()
+	_, isRecorded := s.opt.States.Active(name)
+	return !isRecorded && cfg.HasUsersThatLoad(name) && !cfg.ListsPlugin(name)
+}
+
 // describeContradiction says how the recorded state of a plugin differs from plugins.loaded, or returns "".
 func (s *Set) describeContradiction(e *entry) string {
 	_, hasList := s.opt.States.Config().LoadedPlugins()
 	switch isActive := s.IsActive(e.Name); {
-	case !hasList, isActive == s.IsListed(e.Name):
+	case !hasList, isActive == s.IsListed(e.Name), !isActive && s.opt.States.Config().HasUsersThatLoad(e.Name): // see ListIgnoredKeys
 		return ""
 	case isActive:
 		return "plugins.loaded omits the plugin, but its stored state loads it; to end that, run: lacewing ctl plugins unload " + e.Name
 	}
 	return "plugins.loaded includes the plugin, but a command has unloaded it; to end that, run: lacewing ctl plugins load " + e.Name
+}
+
+// ListIgnoredKeys returns a sentence for each plugin that cfg has keys for, and that is not loaded. EMQ ships a file for each plugin, so
+// a node with its defaults has none.
+func (s *Set) ListIgnoredKeys(cfg *config.Config) (all []string) {
+	if cfg.HasOriginalDefaults() || cfg.IsTiebreaker() {
+		return nil
+	}
+	list := listOf(cfg)
+	for _, name := range s.order {
+		keys := slices.DeleteFunc(cfg.StatedKeys(name), func(key string) bool { return cfg.Text(key) == "off" || cfg.Text(key) == "" })
+		if len(keys) > 0 && !s.shouldRun(s.entries[name], list) {
+			all = append(all, fmt.Sprintf("the plugin %s is not loaded, so %s no effect; to load it, run: lacewing ctl plugins load %[1]s", name, describeKeys(keys)))
+		}
+	}
+	for _, zone := range cfg.Zones() {
+		for _, name := range cfg.List("zone." + zone + ".auth_plugins") {
+			if e := s.entries[BareName(name)]; e == nil || e.NoAccessControl || !s.shouldRun(e, list) {
+				all = append(all, fmt.Sprintf("zone.%s.auth_plugins names %s, which is no loaded authentication plugin, so it admits nobody", zone, name))
+			}
+		}
+	}
+	return all
+}
+
+func describeKeys(keys []string) string {
+	if len(keys) == 1 {
+		return keys[0] + " has"
+	}
+	return fmt.Sprintf("%s and its other keys have", keys[0])
 }
 
 // updateMissing finds the listed plugins that this build lacks, and reports a change to Options.Lacking. The lifecycle
@@ -144,6 +191,6 @@ func (s *Set) unloadMissing(ctx context.Context, name string, err error) error {
 	if err := s.opt.States.SetActive(ctx, bare, false); err != nil {
 		return named(bare, fmt.Errorf("record the plugin's state: %w", err))
 	}
-	s.updateMissing(parseLoadedList(s.opt.States.Config().LoadedPlugins()))
+	s.updateMissing(listOf(s.opt.States.Config()))
 	return nil
 }

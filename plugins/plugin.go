@@ -20,6 +20,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/configured"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -84,6 +85,8 @@ type Env struct {
 	Gate *gate.Gate
 	// Dialer, if set, opens the unencrypted TCP connections of bridges. It is meant for simulations.
 	Dialer Dialer
+	// Credentials applies the credentials that the configuration states. It may be nil.
+	Credentials *configured.Record
 }
 
 // A Dialer replaces a [net.Dialer].

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/configured"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -34,6 +35,8 @@ type Options struct {
 	Gate *gate.Gate
 	// Dialer becomes [Env.Dialer]. It may be nil.
 	Dialer Dialer
+	// Credentials becomes [Env.Credentials]. It may be nil.
+	Credentials *configured.Record
 }
 
 // States persists which plugins are active on this node. A write is durable when it returns.
@@ -144,7 +147,7 @@ func (s *Set) Start(ctx context.Context) error {
 	defer s.unlock()
 	s.applyAuthOrder(s.opt.States.Config())
 	s.reportPublicSecrets("", s.opt.States.Config().PublicSecrets(""))
-	list := parseLoadedList(s.opt.States.Config().LoadedPlugins())
+	list := listOf(s.opt.States.Config())
 	s.updateMissing(list)
 	for _, name := range s.order {
 		e := s.entries[name]
@@ -201,7 +204,7 @@ func (s *Set) Sync(ctx context.Context) error {
 		return nil
 	}
 	s.Arrange()
-	list := parseLoadedList(s.opt.States.Config().LoadedPlugins())
+	list := listOf(s.opt.States.Config())
 	s.updateMissing(list)
 	var errs []error
 	for _, name := range s.order {
@@ -279,7 +282,8 @@ func (s *Set) Running(name string) (Plugin, bool) {
 // Strict reports whether any running plugin rejects every client that it does not know.
 func (s *Set) Strict() bool {
 	cfg := s.opt.States.Config()
-	if slices.ContainsFunc(cfg.Zones(), func(zone string) bool { return !cfg.Zone(zone).EnableAuthn }) { // no plugin sees its clients
+	skipsPlugins := func(name string) bool { z := cfg.Zone(name); return !z.EnableAuthn || z.AuthPlugins != "" }
+	if slices.ContainsFunc(cfg.Zones(), skipsPlugins) {
 		return false
 	}
 	for _, e := range s.entries {
@@ -291,8 +295,8 @@ func (s *Set) Strict() bool {
 }
 
 // Load starts a plugin and records it as active. It returns ErrUnknown, ErrNotInstalled, ErrAlreadyStarted, or an error
-// of the plugin or the store. After an error, the plugin's state is unchanged. An inherited plugin keeps running, and
-// counts as loaded by a command from then on.
+// of the plugin or the store. After an error, the plugin's state is unchanged. A plugin that is inherited, or that
+// its configured users have loaded, keeps running, and counts as loaded by a command from then on.
 func (s *Set) Load(ctx context.Context, name string) error {
 	if err := s.lock(ctx); err != nil {
 		return err
@@ -302,7 +306,7 @@ func (s *Set) Load(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if e.running() != nil && s.isInherited(e.Name) {
+	if e.running() != nil && (s.isInherited(e.Name) || s.runsOnlyForItsUsers(e.Name)) {
 		return s.opt.States.SetActive(ctx, e.Name, true)
 	}
 	if e.running() != nil {
@@ -417,7 +421,7 @@ func (s *Set) refresh(ctx context.Context, to *config.Config) error {
 		}
 		if key := publicSecretKey(to.Table(), name); key == "" || !hasDefaultSecret(to, key) || hasDefaultSecret(now.config, key) {
 			errs = append(errs, s.apply(ctx, e, now.config, to))
-		} else if s.shouldRun(e, parseLoadedList(to.LoadedPlugins())) { // otherwise Sync is about to stop it
+		} else if s.shouldRun(e, listOf(to)) { // otherwise Sync is about to stop it
 			errs = append(errs, named(name, fmt.Errorf("%s would return to its publicly known default, so anyone could log in; set your own secret in the configuration file, or unload the plugin first", key)))
 		}
 	}
@@ -485,6 +489,7 @@ func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 		Gate:    s.opt.Gate,
 
 		SourceReceiver: s.sourceReceiver,
+		Credentials:    s.opt.Credentials,
 	})
 	if err != nil {
 		err = errors.Join(err, e.sockets.Close(ctx))

@@ -24,6 +24,7 @@ export const alarmViews = new Map<string, ViewName>([
 	['public_secret', 'settings'],
 	['publish_unmatched', 'acl'],
 	['queue_high_watermark', 'connectors'],
+	['retainer_missing', 'plugins'],
 	['rule_conflict', 'rules'],
 	['rule_errors', 'rules'],
 	['rule_files_differ', 'rules'],

@@ -171,14 +171,18 @@ func (r *Rules) RuleFor(c *engine.ClientInfo, action engine.Action, name string)
 
 // First returns the index of the first matching rule, or -1.
 func (r *Rules) First(c *engine.ClientInfo, action engine.Action, name string) int {
+	return r.first(c, action, name, options{})
+}
+
+func (r *Rules) first(c *engine.ClientInfo, action engine.Action, name string, o options) int {
 	if r == nil { // a rule source may return nil for a client that has no rules
 		return -1
 	}
 	if r.index != nil {
-		return r.index.first(r.rules, c, action, name)
+		return r.index.first(r.rules, c, action, name, o)
 	}
 	for i := range r.rules {
-		if r.rules[i].matches(c, action, name) {
+		if r.rules[i].matchesWith(c, action, name, o) {
 			return i
 		}
 	}

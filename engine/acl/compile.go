@@ -3,6 +3,7 @@ package acl
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -45,7 +46,14 @@ func (c *compiler) compile(t *term) (u rule, err *fault) {
 	if u.selector, err = compileSelector(t.elems[1], spellingOf(u.verdict == engine.Deny, false)); err != nil {
 		return u, err
 	}
-	switch a := t.elems[2]; {
+	a := t.elems[2]
+	if a.kind == tuple && len(a.elems) == 2 {
+		if u.except, err = compileConditions(a.elems[1]); err != nil {
+			return u, err
+		}
+		a = a.elems[0]
+	}
+	switch {
 	case a.isAtom("subscribe"):
 		u.subscr = true
 	case a.isAtom("publish"):
@@ -79,6 +87,41 @@ func (c *compiler) compile(t *term) (u rule, err *fault) {
 		u.topics = append(u.topics, p)
 	}
 	return u, nil
+}
+
+// compileConditions compiles a list such as [{qos, [0, 1]}, {retain, false}]. Several conditions on the QoS add up, as in EMQX.
+func compileConditions(t *term) (x exceptions, _ *fault) {
+	if t.kind != list {
+		return x, t.fault("expected a list of conditions such as [{qos, 1}, {retain, false}], found %s", clip(t))
+	}
+	hasLevels := false
+	for _, e := range t.elems {
+		if e.kind != tuple || len(e.elems) != 2 {
+			return x, e.fault("expected {qos, Levels} or {retain, true|false}, found %s", clip(e))
+		}
+		switch name, value := e.elems[0], e.elems[1]; {
+		case name.isAtom("retain") && (value.isAtom("true") || value.isAtom("false") || value.isAtom("all")):
+			x.retained, x.unretained = value.isAtom("false"), value.isAtom("true")
+		case name.isAtom("qos"):
+			levels := []*term{value}
+			if value.kind == list && len(value.elems) > 0 {
+				levels = value.elems
+			}
+			if !hasLevels {
+				x.qos, hasLevels = [3]bool{true, true, true}, true
+			}
+			for _, level := range levels {
+				i := slices.IndexFunc([]string{"0", "1", "2"}, level.isAtom)
+				if i < 0 {
+					return x, level.fault("a QoS is 0, 1 or 2, not %s", clip(level))
+				}
+				x.qos[i] = false
+			}
+		default:
+			return x, e.fault("expected {qos, Levels} or {retain, true|false}, found %s", clip(e))
+		}
+	}
+	return x, nil
 }
 
 func (c *compiler) compileTopic(t *term, deny bool) (pattern, *fault) {

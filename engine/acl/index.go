@@ -117,8 +117,8 @@ func (x *index) listsFor(c *engine.ClientInfo) [5]ruleList {
 }
 
 // first returns the index of the first matching rule, or -1.
-func (x *index) first(rules []rule, c *engine.ClientInfo, action engine.Action, topic string) int {
-	s := search{rules: rules, c: c, action: action, topic: topic, best: -1}
+func (x *index) first(rules []rule, c *engine.ClientInfo, action engine.Action, topic string, o options) int {
+	s := search{rules: rules, c: c, action: action, topic: topic, options: o, best: -1}
 	for _, list := range x.listsFor(c) {
 		if list.byTopic.canSearch(topic) {
 			s.scan(list.byTopic.nodes[0])
@@ -132,11 +132,12 @@ func (x *index) first(rules []rule, c *engine.ClientInfo, action engine.Action, 
 
 // A search finds the first matching rule in several lists.
 type search struct {
-	rules  []rule
-	c      *engine.ClientInfo
-	action engine.Action
-	topic  string
-	best   int // -1 until a rule has matched
+	rules   []rule
+	c       *engine.ClientInfo
+	action  engine.Action
+	topic   string
+	options options
+	best    int // -1 until a rule has matched
 }
 
 // scan checks those of the numbered rules that precede the best match so far.
@@ -145,7 +146,7 @@ func (s *search) scan(numbers []int32) {
 		if s.best >= 0 && int(number) >= s.best {
 			return
 		}
-		if s.rules[number].matches(s.c, s.action, s.topic) {
+		if s.rules[number].matchesWith(s.c, s.action, s.topic, s.options) {
 			s.best = int(number)
 		}
 	}

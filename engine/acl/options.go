@@ -26,12 +26,23 @@ func (x exceptions) include(action engine.Action, qos packet.QoS, retain bool) b
 // OptionDependent implements engine.OptionAware. r may be nil.
 func (r *Rules) OptionDependent() bool { return r != nil && r.hasExceptions }
 
-// AuthorizeWith implements engine.OptionAware. It uses no index, because such rules belong to one client.
+// options are the QoS and the retain flag of a request, if those are known.
+type options struct {
+	areKnown, retain bool
+	qos              packet.QoS
+}
+
+func (u *rule) matchesWith(c *engine.ClientInfo, action engine.Action, name string, o options) bool {
+	if !o.areKnown {
+		return u.matches(c, action, name)
+	}
+	return !u.except.include(action, o.qos, o.retain) && u.covers(c, action, name)
+}
+
+// AuthorizeWith implements engine.OptionAware.
 func (r *Rules) AuthorizeWith(c *engine.ClientInfo, action engine.Action, name string, qos packet.QoS, retain bool) engine.Verdict {
-	for i := range r.rules {
-		if u := &r.rules[i]; !u.except.include(action, qos, retain) && u.covers(c, action, name) {
-			return u.verdict
-		}
+	if i := r.first(c, action, name, options{true, retain, qos}); i >= 0 {
+		return r.rules[i].verdict
 	}
 	return engine.Ignore
 }

@@ -83,6 +83,9 @@ func (u *rule) actions() []bool {
 
 // addScopes records what u, the rule with the given index, decides.
 func (u *rule) addScopes(decided map[scope]int, index int) {
+	if u.except != (exceptions{}) { // it leaves some requests to later rules
+		return
+	}
 	clients := comparableSelector(u.selector)
 	add := func(kind scopeKind, text string) {
 		for _, publish := range u.actions() {

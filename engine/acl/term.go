@@ -132,7 +132,7 @@ func (s *scanner) term(depth int) (*term, error) {
 		}
 		s.at += 2
 		return t, nil
-	case c >= 'a' && c <= 'z':
+	case c >= 'a' && c <= 'z', c >= '0' && c <= '9': // the only numbers are QoS levels
 		from := s.at
 		for s.at < len(s.text) && (s.text[s.at] == '_' || s.text[s.at] == '@' || s.text[s.at] >= '0' && s.text[s.at] <= '9' ||
 			s.text[s.at] >= 'a' && s.text[s.at] <= 'z' || s.text[s.at] >= 'A' && s.text[s.at] <= 'Z') {

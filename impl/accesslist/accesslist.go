@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -166,6 +167,18 @@ func (c Chain) decideWithNext(client *engine.ClientInfo, check func(*acl.Rules) 
 // Authorize implements engine.Authorizer.
 func (c Chain) Authorize(client *engine.ClientInfo, action engine.Action, topic string) engine.Verdict {
 	v, _ := c.check(client, action, topic)
+	return v
+}
+
+// OptionDependent implements engine.OptionAware. Only Next can have such conditions.
+func (c Chain) OptionDependent() bool { return c.Next.OptionDependent() }
+
+// AuthorizeWith implements engine.OptionAware.
+func (c Chain) AuthorizeWith(client *engine.ClientInfo, action engine.Action, topic string, qos packet.QoS, retain bool) engine.Verdict {
+	verdictOf := func(r *acl.Rules) engine.Verdict {
+		return c.Style.forTopic(r, topic).AuthorizeWith(client, action, topic, qos, retain)
+	}
+	v, _ := c.decideWithNext(client, verdictOf, func() engine.Verdict { return verdictOf(c.Next) })
 	return v
 }
 

@@ -23,8 +23,8 @@ type Credential struct {
 	Name string
 }
 
-// AskRevoked makes a node catch up with the metadata. The result is the file or variable from which the node would create the
-// credential again, or "".
+// AskRevoked makes a node catch up with the metadata. The result is the file or variable in which the node's configuration
+// states the credential, or "".
 const AskRevoked Query[Credential, string] = "credential.revoked"
 
 // AskConfirm makes a node wait until it has received a change of access, and put it into effect.
@@ -63,7 +63,7 @@ func WarnPending(ctx context.Context, pending []string) {
 	}
 }
 
-// ConfirmRevocation confirms the deletion of a credential, and warns of the files that will undo it.
+// ConfirmRevocation confirms the deletion of a credential, and warns of the files that could undo it.
 func (c *Cluster) ConfirmRevocation(ctx context.Context, deleted Credential) {
 	sources, pending := ConfirmAccessBy(ctx, c, func(ctx context.Context, n Node) (source Of[string], err error) {
 		source.Node = n.Name()
@@ -72,7 +72,7 @@ func (c *Cluster) ConfirmRevocation(ctx context.Context, deleted Credential) {
 	})
 	for _, source := range sources {
 		if source.Value != "" {
-			Warn(ctx, "node %s will create %.100q again when it or the plugin restarts, unless you remove it from %s", source.Node, deleted.Name, source.Value)
+			Warn(ctx, "node %s still states %.100q in %s; remove it there, or a new node with that configuration will create it again", source.Node, deleted.Name, source.Value)
 		}
 	}
 	WarnPending(ctx, pending)

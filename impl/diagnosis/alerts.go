@@ -584,7 +584,7 @@ func (m *Monitor) repeatAlerts(at time.Time) (found []api.Trouble) {
 		t := api.Trouble{
 			Kind: api.TroubleKindRefusedLogins, Severity: api.Warning, ClientId: &ev.Client.ClientID, Since: start(r), Figures: numbers{"refused": float64(n)},
 			Message: fmt.Sprintf("The login was rejected %d times in the last ten minutes: %s. The last attempt came from %s.",
-				n, strings.ToLower(ev.Code.String()), ev.Peer.Addr().Unmap()),
+				n, describeRefusal(ev), ev.Peer.Addr().Unmap()),
 		}
 		if ev.Client.HasUsername {
 			t.Username = &ev.Client.Username
@@ -703,4 +703,16 @@ func mergeAlert(t *api.Trouble, other api.Trouble) {
 func (m *Monitor) hasDashboard(ctx context.Context) bool {
 	all, err := m.cluster.Local.Listeners(ctx)
 	return err == nil && slices.ContainsFunc(all, func(l admin.Listener) bool { return l.Service == admin.ServiceDashboard })
+}
+
+// describeRefusal says why a login was refused.
+func describeRefusal(ev engine.ClientEvent) string {
+	switch code := strings.ToLower(ev.Code.String()); ev.Text {
+	case "":
+		return code
+	case engine.OtherUserText:
+		return code + ", because " + ev.Text + "; " + engine.OtherUserAdvice
+	default:
+		return code + " (" + ev.Text + ")"
+	}
 }

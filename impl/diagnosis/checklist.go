@@ -109,7 +109,7 @@ func checklistItems() []checklistItem {
 		{id: "serving", group: "operations", title: "Every server serves clients", onNode: (*Monitor).checkServing,
 			alarms: alarms{alarm.NotServing, alarm.NoServingNode}},
 		{id: "log_level", group: "operations", title: "Warnings are logged", onNode: (*Monitor).checkLogLevel},
-		{id: "overrides", group: "operations", title: "No runtime change contradicts a configuration file", onNode: (*Monitor).checkOverrides},
+		{id: "overrides", group: "operations", title: "No runtime change or upgrade overrides the configuration", onNode: (*Monitor).checkOverrides},
 		{id: "alerts", group: "operations", title: "There are no other alerts", once: (*Monitor).checkAlerts},
 	}
 }

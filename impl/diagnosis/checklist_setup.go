@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
@@ -216,6 +217,21 @@ func (m *Monitor) checkOverrides(context.Context) (found []finding) {
 	for _, o := range m.o.Checklist.Overrides() {
 		fix := "If the runtime value is right, remove the other one, and reload the configuration. To use the other one instead, run: lacewing ctl config unset " + o.Key
 		found = append(found, failedIf(o.Conflict, fix, "A runtime change of %s takes precedence over %s.", o.Key, o.FileSource)...)
+	}
+	return append(found, m.checkKeptSettings()...)
+}
+
+// checkKeptSettings reports the settings of plugins that an upgrade has stored, while they have an effect.
+func (m *Monitor) checkKeptSettings() (found []finding) {
+	cfg := m.o.Config()
+	for _, v := range cfg.KeptValues() {
+		_, runs := m.cluster.Plugins.Running(v.Row.Plugin)
+		hasEffect, fix := runs, "State the value that you want, for example with: lacewing ctl config set "+v.Key+" VALUE"
+		if v.Key == config.DormantUsersKey(v.Row.Plugin) {
+			hasEffect = !runs && len(cfg.StatedUsers(v.Row.Plugin)) > 0
+			fix = "Remove those users from the configuration, or run: lacewing ctl plugins load " + v.Row.Plugin
+		}
+		found = append(found, failedIf(hasEffect, fix, "An upgrade has set %s to %s, to keep the behavior of an earlier release.", v.Key, v.Text)...)
 	}
 	return found
 }

@@ -343,10 +343,16 @@ const LoginAdvice = `give each device a login with "lacewing ctl users add NAME"
 // Access.
 var (
 	LoginRequired = declare("login_required", Definition{
-		Severity: Warning, Title: "Clients are refused because the node has no logins yet",
+		Severity: Warning, Title: "Clients are refused because no authentication plugin is loaded",
 		Logged: true, Lifetime: time.Hour, Page: "devices",
 		Cause:  "Within the last hour, a client that is not local was refused, and the node has no way to log in.",
-		Advice: "`lacewing ctl users add NAME`; see [Authentication](../guides/authentication.md)",
+		Advice: "`lacewing ctl users add NAME`, or `lacewing ctl plugins load auth_username` if users exist; see [Authentication](../guides/authentication.md)",
+	})
+	RetainerMissing = declare("retainer_missing", Definition{
+		Severity: Warning, Title: "Retained messages are acknowledged, but not retained",
+		Lifetime: time.Hour, Page: "plugins",
+		Cause:  "Within the last hour, a retained message was acknowledged while the plugin `retainer` was not loaded.",
+		Advice: "`lacewing ctl plugins load retainer`, or set the zone's `retain_available` to `false`",
 	})
 	PublishUnmatched = declare("publish_unmatched", Definition{
 		Severity: Warning, Title: "Messages are dropped because no access rule allows them",

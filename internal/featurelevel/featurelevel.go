@@ -41,3 +41,6 @@ const SinksLikeEMQX = 18
 // Withdrawals is the level from which a write can end the logins, sessions and wills of a device user, and from which a user's list
 // keeps confining after it has lost its allow rules.
 const Withdrawals = 18
+
+// RuleConditions is the level from which the cluster's access rules can have conditions on the QoS and the retain flag.
+const RuleConditions = 18

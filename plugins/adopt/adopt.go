@@ -53,7 +53,7 @@ func Descriptor() plugins.Descriptor {
 	for i := range keys {
 		keys[i].Plugin = name
 		if keys[i].Name == "adopt.ssl.verify" {
-			keys[i].Default, keys[i].Doc = "verify_peer", "verify_peer checks the old broker's certificate and host name. verify_none skips the check, so device passwords are sent to any server that answers."
+			keys[i].Default, keys[i].Doc = "verify_peer", "verify_peer checks the old broker's certificate and host name. verify_ca checks only the certificate. verify_none skips the check, so device passwords are sent to any server that answers."
 		}
 	}
 	return plugins.Descriptor{

@@ -54,7 +54,7 @@ type authJWT struct {
 
 	checks        []check
 	checksAreOff  bool // claims are configured, and auth.jwt.verify_claims is off
-	lacksAudience bool // there is a key set and no audience
+	lacksAudience bool // there are public keys and no audience
 
 	remove []func()
 }
@@ -136,6 +136,9 @@ func (a *authJWT) Health() []plugins.Outage {
 	}
 	return append(a.set.health(), a.checkAlerts()...)
 }
+
+// Owner implements engine.OwnedMethod.
+func (a *authJWT) Owner() string { return name }
 
 // Blocking implements engine.Blocking: a key may have to be fetched.
 func (a *authJWT) Blocking() bool { return a.set != nil }

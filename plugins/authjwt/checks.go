@@ -68,7 +68,9 @@ func (a *authJWT) readChecks(cfg *config.Config) error {
 		a.checks = append(a.checks, c)
 	}
 	checksAudience := slices.ContainsFunc(a.checks, func(c check) bool { return c.claim == "aud" })
-	a.lacksAudience = cfg.String("auth.jwt.jwks") != "" && len(audiences) == 0 && !checksAudience
+	// Whoever has a public key also gets the tokens that its issuer has made for other services. EMQ and EMQX accept those.
+	isOfIssuer := cfg.String("auth.jwt.jwks") != "" || cfg.String("auth.jwt.pubkey") != "" && !cfg.HasOriginalDefaults() && !a.emqx5
+	a.lacksAudience = isOfIssuer && len(audiences) == 0 && !checksAudience
 	return nil
 }
 

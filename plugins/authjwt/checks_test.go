@@ -45,19 +45,22 @@ func TestNamesThatATokenVerifies(t *testing.T) {
 
 func TestAudience(t *testing.T) {
 	const jwks = "auth.jwt.jwks=https://login.test/certs" // not fetched, because the plugin is not started
+	pubkey := "auth.jwt.pubkey=" + filepath.Join(testkit.Certificates(t), "cert.pem")
 	tokens := map[string]claims{"none": {}, "mqtt": {"aud": "mqtt"}, "web": {"aud": "web"}, "list": {"aud": []string{"shop", "mqtt"}}}
 	for name, tt := range map[string]struct {
 		settings []string
 		alert    bool
 		accepted string
 	}{
-		"not set":               {settings: []string{jwks}, accepted: "none"},
-		"no key set":            {accepted: "none mqtt web list"},
-		"any":                   {settings: []string{jwks, "auth.jwt.audience=*"}, accepted: "none mqtt web list"},
-		"one":                   {settings: []string{jwks, "auth.jwt.audience=mqtt"}, accepted: "mqtt list"},
-		"two":                   {settings: []string{"auth.jwt.audience=web, shop"}, accepted: "web list"},
-		"as a claim":            {settings: []string{jwks, "auth.jwt.verify_claims.aud=mqtt"}, accepted: "mqtt list"},
-		"as a claim turned off": {settings: []string{jwks, "auth.jwt.verify_claims.aud=mqtt", "auth.jwt.verify_claims=off"}, alert: true, accepted: "none"},
+		"not set":                    {settings: []string{jwks}, accepted: "none"},
+		"a public key":               {settings: []string{pubkey}, accepted: "none"},
+		"a public key, as in EMQX 5": {settings: []string{pubkey, "auth.jwt.format=emqx5"}, accepted: "none mqtt web list"},
+		"only a secret":              {accepted: "none mqtt web list"},
+		"any":                        {settings: []string{jwks, "auth.jwt.audience=*"}, accepted: "none mqtt web list"},
+		"one":                        {settings: []string{jwks, "auth.jwt.audience=mqtt"}, accepted: "mqtt list"},
+		"two":                        {settings: []string{"auth.jwt.audience=web, shop"}, accepted: "web list"},
+		"as a claim":                 {settings: []string{jwks, "auth.jwt.verify_claims.aud=mqtt"}, accepted: "mqtt list"},
+		"as a claim turned off":      {settings: []string{jwks, "auth.jwt.verify_claims.aud=mqtt", "auth.jwt.verify_claims=off"}, alert: true, accepted: "none"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log strings.Builder

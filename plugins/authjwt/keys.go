@@ -10,7 +10,7 @@ func keys() []config.Key {
 	for i := range tlsKeys {
 		if k := &tlsKeys[i]; k.Name == "auth.jwt.jwks.ssl.verify" {
 			k.Default = "verify_peer"
-			k.Doc = "verify_peer checks the server's certificate and host name. verify_none accepts any certificate, so an attacker on the network can replace the keys and issue tokens."
+			k.Doc = "verify_peer checks the server's certificate and host name. verify_ca checks only the certificate. verify_none accepts any certificate, so an attacker on the network can replace the keys and issue tokens."
 		}
 	}
 	return append([]config.Key{
@@ -58,7 +58,7 @@ func keys() []config.Key {
 		{
 			Name: audienceKey, Type: config.List, Plugin: name,
 			Doc: "Accepted audiences: the claim aud must name one of them. * accepts any audience. With " +
-				"auth.jwt.jwks, set either this key or auth.jwt.verify_claims.aud. Otherwise tokens that have an aud are rejected.",
+				"auth.jwt.jwks or auth.jwt.pubkey, set either this key or auth.jwt.verify_claims.aud. Otherwise tokens that have an aud are rejected.",
 		},
 		{
 			Name: "auth.jwt.acl_claim_name", Type: config.String, Default: "acl", Plugin: name,

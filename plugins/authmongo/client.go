@@ -82,7 +82,8 @@ func (a *authMongo) clientOptions(cfg *config.Config) (*options.ClientOptions, e
 	a.advice = backend.AdviceFor(prefix + "ssl_opts")
 	readKeys := backend.AuthTLS
 	if o.TLSConfig != nil { // the connection string has the certificate verified, unless it states otherwise
-		a.advice = "in " + prefix + "server, set tlsCAFile to its CA, or tlsInsecure=true to skip the check"
+		a.advice.UnknownCA = "in " + prefix + "server, set tlsCAFile to its CA, or tlsInsecure=true to skip the check"
+		a.advice.WrongName = "in " + prefix + "server, use a host name that it has"
 		readKeys = backend.TLS
 	}
 	if cfg.Bool(prefix + "ssl") {

@@ -32,7 +32,7 @@ func TestLogin(t *testing.T) {
 		{"configured", plugintest.User("c", "ann", "first"), packet.Success},
 		{"a wrong password", plugintest.User("c", "ann", "second"), packet.BadUserNameOrPassword},
 		{"an empty password", plugintest.User("c", "ann", ""), packet.BadUserNameOrPassword},
-		{"without a name", plugintest.Anonymous("c"), packet.BadUserNameOrPassword},
+		{"without a name", plugintest.Anonymous("c"), packet.Success},                // anonymous clients may come in
 		{"a name that nobody has", plugintest.User("c", "bob", "x"), packet.Success}, // anonymous clients may come in
 	} {
 		if _, code := b.Login(c.connect); code != c.want {

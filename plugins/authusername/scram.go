@@ -21,6 +21,9 @@ const Method = "SCRAM-SHA-256"
 // scram is the server side of SCRAM-SHA-256 (RFC 5802, RFC 7677), without channel binding.
 type scram struct{ store *raftstore.Store }
 
+// Owner implements engine.OwnedMethod.
+func (scram) Owner() string { return Kind }
+
 // Proof implements [engine.Prover].
 func (scram) Proof(string) (engine.Proof, bool) {
 	return engine.Proof{Verified: engine.NameUsername}, true

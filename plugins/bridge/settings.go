@@ -103,10 +103,6 @@ func keys() []config.Key {
 	for i := range all {
 		k := &all[i]
 		k.Plugin = name
-		if k.Name == p+"verify" {
-			k.Enum = append(k.Enum, "verify_ca")
-			k.Doc += " verify_ca checks the certificate, but not the host name."
-		}
 		for _, known := range append([]string{k.Name}, k.Aliases...) { // the key names of EMQ X 3.2
 			k.Aliases = append(k.Aliases, strings.Replace(known, "bridge.", "bridge.mqtt.", 1))
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
 const courierID = "NegQoS-Client"
@@ -17,6 +18,7 @@ type courier struct {
 	device    *device // nil while it is not connected
 	clientID  string
 	notBefore time.Time // the earliest time for the next login
+	hasWarned bool
 }
 
 // publishUnconnected publishes a QoS -1 message from an address that has no connection [6.8].
@@ -36,12 +38,17 @@ func (g *gateway) publishUnconnected(from netip.AddrPort, m message) {
 }
 
 // ended is called when the courier's connection has ended or its login has failed.
-func (c *courier) ended(node string, reason packet.ReasonCode) {
+func (c *courier) ended(env *plugins.Env, reason packet.ReasonCode) {
 	if reason == packet.SessionTakenOver { // by another node's courier; change the ID, or the two would evict each other forever
-		c.clientID = courierID + "-" + node
+		c.clientID = courierID + "-" + env.Node
 	}
 	if c.device.state == connecting {
 		c.notBefore = time.Now().Add(loginPause)
+		if !c.hasWarned {
+			c.hasWarned = true
+			env.Logger.Warn("messages with QoS -1 are dropped: their shared client was refused", "clientid", courierID, "err", reason,
+				"advice", "give it a login with mqtt.sn.username and mqtt.sn.password, or allow anonymous clients in the gateway's zone")
+		}
 	}
 	c.device = nil
 }

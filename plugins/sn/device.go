@@ -212,7 +212,7 @@ func (d *device) disconnectDevice() {
 func (d *device) end() {
 	g := d.g
 	if g.courier.device == d {
-		g.courier.ended(g.env.Node, d.reason)
+		g.courier.ended(&g.env, d.reason)
 	} else {
 		delete(g.devices, d.addr)
 	}

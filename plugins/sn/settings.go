@@ -31,7 +31,7 @@ func keys() []config.Key {
 			Doc: "Maximum total bytes per second sent to devices that have never answered a REGISTER. The address of such a device may be spoofed. Above this rate, a device must answer a REGISTER before it gets its messages. 0 means no limit.",
 		},
 		{Name: "mqtt.sn.gateway_id", Type: config.Integer, Default: "1", Max: math.MaxUint8, Doc: "Gateway ID in ADVERTISE and GWINFO."},
-		{Name: "mqtt.sn.enable_qos3", Type: config.Flag, Default: "off", Doc: "Whether to accept messages with QoS -1, which need no CONNECT."},
+		{Name: "mqtt.sn.enable_qos3", Type: config.Flag, Default: "off", Doc: "Whether to accept messages with QoS -1, which need no CONNECT. A shared client publishes them. It needs a login in mqtt.sn.username and mqtt.sn.password, or a zone that allows anonymous clients."},
 		{Name: "mqtt.sn.username", Type: config.String, Doc: "Username with which all devices log in, because MQTT-SN has no credentials."},
 		{Name: "mqtt.sn.password", Type: config.SecretT, Doc: "Password with which all devices log in."},
 		{

@@ -49,7 +49,7 @@ func keys() []config.Key {
 	for i := range secure {
 		if k := &secure[i]; k.Name == tlsKeys+".verify" {
 			k.Default = "verify_peer"
-			k.Doc = "verify_peer checks the server's certificate and host name. verify_none accepts any certificate."
+			k.Doc = backend.VerifyDoc
 		}
 	}
 	return append([]config.Key{

@@ -91,6 +91,9 @@ func (r rule5) listRule() listRule {
 	}
 	u.username, _ = term.At(who, 1).(string)
 	action, unconditional := action5(r.action)
+	if name, _, hasConditions := strings.Cut(strings.TrimPrefix(action, "{"), ","); hasConditions { // a list cannot have them
+		action, unconditional = name, false
+	}
 	u.Permission, u.Action = term.Text(r.permission), strings.Replace(action, "pubsub", "all", 1)
 	topics, _ := r.topics.(term.List)
 	if len(topics) != 1 {

@@ -41,10 +41,10 @@ func (v *reader5) translateAuthentication() {
 	} else {
 		v.forceSetting("mqtt.allow_anonymous", "false", changed("set to false, because the sources lack a part of the configuration, which may have authenticators", withAPI))
 	}
-	builtIn := v.translateChain()
+	v.translateChains()
 	switch n := len(v.tables[userTable5]); {
-	case builtIn != nil:
-		v.translateUsers(builtIn, whole)
+	case v.backends.builtIn != nil:
+		v.translateUsers(v.backends.builtIn, whole)
 	case n > 0 && !v.known && len(chain) == 0:
 		v.translateUsers(nil, changed("no source has their authenticator, so EMQX's defaults are assumed: usernames, and SHA-256 with the salt first", withEtc))
 	case n > 0:
@@ -72,8 +72,8 @@ func (v *reader5) translateUsers(authenticator object, result outcome) {
 		v.addLogin(source, as, name, p, super, result)
 	}
 	isStored := v.take(userTable5, inventory.Users, 5, func(t term.Tuple) {
-		if field(t[1], 0) != "mqtt:global" {
-			v.count(inventory.Users, userTable5, 1, missing("users of a gateway or of a single listener", "add them with lacewing ctl users add if they may use every listener"))
+		if field(t[1], 0) != cmp.Or(v.backends.userGroup, "mqtt:global") {
+			v.count(inventory.Users, userTable5, 1, missing("users of a gateway, or of an authenticator that is not migrated", "add them with lacewing ctl users add if they may use every listener"))
 			return
 		}
 		add(userTable5, field(t[1], 1), password5(algorithm, field(t, 2), field(t, 3)), t[4] == term.Atom("true"))

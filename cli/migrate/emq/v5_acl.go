@@ -342,7 +342,7 @@ func hasEarlierLevel(filter string) bool {
 func (v *reader5) writeRule(out *strings.Builder, source, name string, r rule5) {
 	allow := r.permission == term.Atom("allow")
 	who, exact := condition5(r.who, allow)
-	action, unconditional := action5(r.action)
+	action, isActionExact := action5(r.action)
 	list, isList := r.topics.(term.List)
 	if r.topics == atomAll {
 		list, isList = term.List{"#", "$SYS/#"}, true
@@ -358,7 +358,7 @@ func (v *reader5) writeRule(out *strings.Builder, source, name string, r rule5) 
 		obstacle, fix = "the action pubsub, which EMQX 5 does not have,", "write all instead"
 	case !exact:
 		obstacle = "the condition " + inexactCondition5(r.who)
-	case !unconditional:
+	case !isActionExact:
 		obstacle = "the action, or its condition on the QoS or the retain flag,"
 	}
 	if namesAll(r.who) {
@@ -400,7 +400,7 @@ func (v *reader5) writeRule(out *strings.Builder, source, name string, r rule5) 
 		fmt.Fprintf(out, "{%s, all}.\n", verdict)
 	} else if exact && allow && r.topics == atomAll && v.start != nil { // there, # matches no topic that begins with $
 		fmt.Fprintf(out, "{allow, %s, %s, all}.\n", who, action)
-	} else if who != "" && len(topics) > 0 && (unconditional || !allow) {
+	} else if who != "" && len(topics) > 0 && (isActionExact || !allow) {
 		fmt.Fprintf(out, "{%s, %s, %s, [%s]}.\n", verdict, who, action, strings.Join(topics, ", "))
 	}
 	if exact {
@@ -510,28 +510,46 @@ func literalOf(pattern string) (name string, ok bool) {
 	return "", false
 }
 
-// action5 translates the action of a rule, and reports whether it applies to every QoS and retain flag.
-func action5(t any) (action string, unconditional bool) {
+// action5 translates the action of a rule, with its conditions on the QoS and the retain flag. If that is not possible, it returns an
+// action that includes the original one.
+func action5(t any) (action string, isExact bool) {
 	options, _ := term.At(t, 1).(term.List)
-	name := cmp.Or(field(t, 0), term.Text(t))
-	action = map[string]string{"publish": "publish", "subscribe": "subscribe", "all": "pubsub"}[name]
-	var levels term.List
+	action = map[string]string{"publish": "publish", "subscribe": "subscribe", "all": "pubsub"}[cmp.Or(field(t, 0), term.Text(t))]
+	if action == "" {
+		return "pubsub", false
+	}
+	var levels, conditions []string
 	hasLevels := false
 	for _, o := range options {
 		switch value := term.At(o, 1); field(o, 0) {
 		case "qos":
 			list, _ := value.(term.List)
-			levels, hasLevels = append(append(levels, list...), value), true
+			for qos := range int64(3) {
+				isLevel := func(l any) bool { n, is := l.(int64); return is && n == qos }
+				if name := fmt.Sprint(qos); (isLevel(value) || slices.ContainsFunc(list, isLevel)) && !slices.Contains(levels, name) {
+					levels = append(levels, name)
+				}
+			}
+			hasLevels = true
 		case "retain":
-			if value != atomAll && action != "subscribe" {
-				return cmp.Or(action, "pubsub"), false
+			switch flag, _ := value.(term.Atom); {
+			case flag == atomAll || action == "subscribe":
+			case (flag == "true" || flag == "false") && conditions == nil:
+				conditions = append(conditions, "{retain, "+string(flag)+"}")
+			default:
+				return action, false
 			}
 		}
 	}
-	has := func(qos int64) bool {
-		return slices.ContainsFunc(levels, func(l any) bool { n, is := l.(int64); return is && n == qos })
+	if hasLevels && len(levels) == 0 {
+		return action, false
+	} else if hasLevels && len(levels) < 3 {
+		conditions = append(conditions, "{qos, ["+strings.Join(levels, ", ")+"]}")
 	}
-	return cmp.Or(action, "pubsub"), action != "" && (!hasLevels || has(0) && has(1) && has(2))
+	if conditions == nil {
+		return action, true
+	}
+	return "{" + action + ", [" + strings.Join(conditions, ", ") + "]}", true
 }
 
 var namedPlaceholder = lazyregexp.New(`\$\{\w+\}`)

@@ -37,6 +37,13 @@ type backends5 struct {
 	byPlugin map[string]*backend5
 	logins   []string // the plugins in the order of the authenticators
 	sources  []string // the same for the sources of rules, with localRules
+
+	builtIn   object // the built-in authenticator, or nil
+	userGroup string // of its users
+	// chains has the plugins of the global chain, and of each listener that has its own. It lacks a listener whose chain is not translated.
+	chains map[string][]string
+	// isSplit means that some plugins belong to a listener.
+	isSplit bool
 }
 
 // localRules is the name of the ACL file and the access lists in auth.order.
@@ -68,8 +75,33 @@ func (b *backend5) failsClosed() outcome {
 	return changed("an error or an unreadable deny rule denies access; EMQX tries the next rule or source", "")
 }
 
-// translateChain translates the external authenticators, and returns the built-in one, or nil.
-func (v *reader5) translateChain() (builtIn object) {
+// globalChain is the name of the authenticators that apply to the listeners without their own.
+const globalChain = "authentication"
+
+// translateChains translates the global chain of authenticators, and those of the listeners.
+func (v *reader5) translateChains() {
+	all := &v.backends
+	all.chains = map[string][]string{}
+	all.chains[globalChain], _ = v.translateChain(globalChain, "mqtt:global", v.config.list("authentication"))
+	for _, kind := range sorted(defaultPorts5) {
+		named := asObject(v.config.at("listeners")[kind])
+		for _, name := range sorted(named) {
+			l, theirs := asObject(named[name]), "listeners."+kind+"."+name
+			if l == nil || !l.isEnabled() || len(enabled(l.list("authentication"))) == 0 {
+				continue
+			}
+			if plugins, isWhole := v.translateChain(theirs+".authentication", kind+":"+name, l.list("authentication")); isWhole {
+				all.chains[theirs] = plugins
+			}
+		}
+	}
+	all.isSplit = len(all.logins) > len(all.chains[globalChain])
+}
+
+// translateChain translates one list of authenticators, and returns their plugins. userGroup is the group of its built-in users.
+func (v *reader5) translateChain(chain, userGroup string, authenticators []any) (plugins []string, isWhole bool) {
+	all, isWhole := &v.backends, true
+	first := len(all.logins)
 	type failure struct {
 		name string
 		err  error
@@ -85,11 +117,11 @@ func (v *reader5) translateChain() (builtIn object) {
 		}
 		failures = nil
 	}
-	for i, a := range objects(v.config.list("authentication")) {
+	for i, a := range objects(authenticators) {
 		if !a.isEnabled() {
 			continue
 		}
-		name, kind := "authentication."+strconv.Itoa(i+1), a.text("mechanism")
+		name, kind := chain+"."+strconv.Itoa(i+1), a.text("mechanism")
 		if backend := a.text("backend"); kind == "password_based" {
 			kind = backend
 		} else if backend != "" && kind != "jwt" {
@@ -99,21 +131,23 @@ func (v *reader5) translateChain() (builtIn object) {
 		switch {
 		case a.text("precondition") != "":
 			err = errors.New("it has a precondition, without which it would apply to all clients")
+		case kind == "built_in_database" && all.builtIn != nil && all.userGroup != userGroup:
+			err = errors.New("a node can have only one built-in database")
 		case kind == "built_in_database":
-			builtIn = a
-			v.backends.logins = append(v.backends.logins, "auth_"+cmp.Or(a.text("user_id_type"), "username"))
+			all.builtIn, all.userGroup = a, userGroup
+			all.logins = append(all.logins, "auth_"+cmp.Or(a.text("user_id_type"), "username"))
 		default:
 			err = v.addBackend(name, kind, true, a)
 		}
 		if err != nil {
 			a.skip()
-			failures = append(failures, failure{name, err})
+			failures, isWhole = append(failures, failure{name, err}), false
 			continue
 		}
 		report(true)
 	}
 	report(false)
-	return builtIn
+	return slices.Clone(all.logins[first:]), isWhole
 }
 
 const setUpPlugin = "set up the equivalent plugin (see docs/guides/databases.md)"

@@ -231,7 +231,8 @@ func (v *reader5) translateListener(kind, name string, l object) {
 	zone := cmp.Or(l.text("zone"), "default")
 	ours := name5(zone)
 	publishRate := rate5(l.text("messages_rate"))
-	if l.text("enable_authn") == "false" || publishRate != "" { // only a zone has these settings here
+	hasOwnLogins := len(enabled(l.list("authentication"))) > 0
+	if l.text("enable_authn") == "false" || publishRate != "" || hasOwnLogins { // only a zone has these settings here
 		ours = "emqx_" + kind + "_" + name5(name)
 	}
 	v.put(theirs+".messages_rate", "zone."+ours+".publish_limit", publishRate)
@@ -240,6 +241,8 @@ func (v *reader5) translateListener(kind, name string, l object) {
 	if l.text("enable_authn") == "false" {
 		v.put(theirs+".enable_authn", "zone."+ours+".enable_authn", "off")
 		v.put(theirs+".enable_authn", "zone."+ours+".allow_anonymous", "true")
+	} else {
+		v.selectLogins(theirs, ours, hasOwnLogins)
 	}
 	if ours != "external" {
 		v.translateZone(zone, ours)
@@ -261,9 +264,8 @@ func (v *reader5) translateListener(kind, name string, l object) {
 	} else {
 		why = "its mountpoint has a placeholder that a node cannot fill in"
 	}
-	if len(l.list("authentication")) > 0 {
-		why = "it has authenticators of its own"
-		l.skip("authentication")
+	if hasOwnLogins && v.backends.chains[theirs] == nil {
+		why = "one of its own authenticators is not migrated"
 	}
 	if l.text("enable_authn") == "quick_deny_anonymous" {
 		v.put(theirs+".enable_authn", key+".require_username", "on")
@@ -283,6 +285,22 @@ func (v *reader5) translateListener(kind, name string, l object) {
 	}
 	if why != "" {
 		v.disableListener(theirs, key, why)
+	}
+}
+
+// selectLogins limits the zone of a listener to the plugins of its chain, because a plugin otherwise applies to all listeners.
+func (v *reader5) selectLogins(theirs, zone string, hasOwnLogins bool) {
+	all, prefix := &v.backends, "zone."+zone+"."
+	switch global := all.chains[globalChain]; {
+	case hasOwnLogins:
+		v.put(theirs+".authentication", prefix+"auth_plugins", strings.Join(all.chains[theirs], ","))
+		v.put(theirs+".authentication", prefix+"allow_anonymous", "false")
+	case !all.isSplit:
+	case len(global) > 0:
+		v.put(globalChain, prefix+"auth_plugins", strings.Join(global, ","))
+	default: // the global chain is empty, or is not translated
+		v.put(globalChain, prefix+"enable_authn", "off")
+		v.put(globalChain, prefix+"allow_anonymous", v.Settings["mqtt.allow_anonymous"])
 	}
 }
 

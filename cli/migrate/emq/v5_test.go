@@ -133,6 +133,7 @@ func TestEMQX5Layers(t *testing.T) {
 
 func TestEMQX5Configuration(t *testing.T) {
 	const builtIn = "{mechanism = password_based, backend = built_in_database}"
+	const tokens = "{mechanism = jwt, use_jwks = false, algorithm = hmac-based, secret = a-key-for-tokens}"
 	for name, c := range map[string]struct {
 		conf, row string
 		settings  []string
@@ -144,7 +145,15 @@ func TestEMQX5Configuration(t *testing.T) {
 		"external first":         {"authentication = [{mechanism = gssapi}, " + builtIn + "]", "a later authenticator accepts MISSING OPEN", []string{"mqtt.allow_anonymous=false"}},
 		"external rules":         {"authorization.sources = [{type = redis, password = hush}]", "takes its place: redis: it has no cmd MISSING", nil},
 		"rules not exported":     {"authorization.sources = [{type = built_in_database}]", "not in the sources MISSING", nil},
-		"own authenticators":     {"listeners.tcp.default.authentication = [" + builtIn + "]", "of its own MISSING", []string{"listener.tcp.external=off"}},
+		"own authenticator": {"listeners.tcp.default.authentication = [" + builtIn + "]", "users whole 1 auth-built", []string{
+			"listener.tcp.external.zone=emqx_tcp_external", "zone.emqx_tcp_external.auth_plugins=auth_username", "zone.emqx_tcp_external.allow_anonymous=false",
+			"zone.external.enable_authn=off", "zone.external.allow_anonymous=true",
+		}},
+		"own authenticator beside a global one": {"authentication = " + builtIn + ", listeners.ws.default.authentication = [" + tokens + "]", "", []string{
+			"zone.emqx_ws_external.auth_plugins=auth_jwt", "zone.external.auth_plugins=auth_username", "mqtt.allow_anonymous=false",
+		}},
+		"two built-in databases": {"authentication = " + builtIn + ", listeners.tcp.default.authentication = [" + builtIn + "]", "only one built-in database MISSING", []string{"listener.tcp.external=off"}},
+		"two of one kind":        {"authentication = " + tokens + ", listeners.tcp.default.authentication = [" + tokens + "]", "only one of this kind MISSING", []string{"listener.tcp.external=off"}},
 		"no CA":                  {"listeners.ssl.default.ssl_options.verify = verify_peer", "cacertfile cannot be migrated MISSING", []string{"listener.ssl.external=off"}},
 		"certificate as ID":      {"mqtt.peer_cert_as_clientid = cn", "peer_cert_as_clientid", []string{"listener.ssl.external=off", "listener.tcp.external=1883"}},
 		"bad address rule":       {`listeners.tcp.default.access_rules = ["deny 10.0"]`, "", []string{"listener.tcp.external.access.1=deny all"}},
@@ -195,9 +204,9 @@ func TestEMQX5RulesNeverAllowMore(t *testing.T) {
 	for rule, want := range (tree{
 		`{allow, all}.`: `{allow, all}.`,
 		`{allow, {ipaddrs, ["10.0.0.1", "::1"]}, all, ["eq a/#"]}.`:                          `{allow, {'or', [{ipaddr, "10.0.0.1"}, {ipaddr, "::1"}]}, pubsub, [{eq, "a/#"}]}.`,
-		`{allow, all, {publish, [{qos, 1}]}, ["a"]}.`:                                        "",
-		`{allow, all, {publish, [{retain, false}]}, ["a"]}.`:                                 "",
-		`{deny, all, {publish, [{retain, true}]}, ["a"]}.`:                                   `{deny, all, publish, ["a"]}.`,
+		`{allow, all, {publish, [{qos, 1}]}, ["a"]}.`:                                        `{allow, all, {publish, [{qos, [1]}]}, ["a"]}.`,
+		`{allow, all, {publish, [{retain, false}]}, ["a"]}.`:                                 `{allow, all, {publish, [{retain, false}]}, ["a"]}.`,
+		`{deny, all, {publish, [{retain, maybe}]}, ["a"]}.`:                                  `{deny, all, publish, ["a"]}.`,
 		`{allow, {'and', [all, {zone, "a"}]}, all, ["a"]}.`:                                  "",
 		`{allow, {'or', [{user, "u"}, {zone, "a"}]}, all, ["a"]}.`:                           `{allow, {'or', [{user, "u"}]}, pubsub, ["a"]}.`,
 		`{deny, {'and', [{user, "u"}, {clientid, {re, "(?=x)"}}]}, all, ["a"]}.`:             `{deny, {'and', [{user, "u"}, all]}, pubsub, ["a"]}.`,
@@ -209,7 +218,7 @@ func TestEMQX5RulesNeverAllowMore(t *testing.T) {
 		inv := read(t, write(t, tree{"acl.conf": "{deny, {username, \"x\"}, all, []}.\n" + rule}), "acl.conf")
 		_, got, _ := strings.Cut(inv.Rules, "\n")
 		equal(t, rule, strings.TrimSpace(got), want)
-		if exact := strings.Contains(rule, "all}.") && strings.HasPrefix(rule, "{allow") || strings.Contains(rule, "ipaddrs"); exact {
+		if exact := strings.Contains(rule, "all}.") && strings.HasPrefix(rule, "{allow") || strings.Contains(rule, "ipaddrs") || strings.Contains(want, "{publish"); exact {
 			isClean(t, inv)
 		} else {
 			hasRows(t, inv, "MISSING")

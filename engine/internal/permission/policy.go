@@ -100,7 +100,7 @@ func (p *Policy) Decide(who Principal, r Request, answers Answers, trace func(*E
 		e, v := &p.Entries[i], Ignore
 		switch {
 		case e.Source == nil:
-			v = verdictOf(e.Rules, c, Request{Name: r.Name, Action: r.Action}) // the engine caches these verdicts without options
+			v = verdictOf(e.Rules, c, r)
 		case e.Source.Concerns(c, r.Action):
 			a, known := answers.Answer(e, c, r)
 			if !known {

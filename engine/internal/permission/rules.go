@@ -100,8 +100,8 @@ func ReplayName(start, filter string) string {
 	return topic.ReplayPrefix + strings.ToLower(start) + "/" + filter
 }
 
-// An OptionAware Authorizer has rules with conditions on the QoS or the retain flag. AuthorizeWith is used for the rules of a login and of
-// a source, if OptionDependent returns true. Authorize is still called for a check whose options are unknown, and no such condition may then
+// An OptionAware Authorizer has rules with conditions on the QoS or the retain flag. AuthorizeWith is used if
+// OptionDependent returns true. Authorize is still called for a check whose options are unknown, and no such condition may then
 // grant access.
 type OptionAware interface {
 	OptionDependent() bool

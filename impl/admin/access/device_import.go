@@ -126,7 +126,7 @@ func (u UserImports) start(ctx context.Context, kind CredentialKind, file []byte
 	o.Memory = 2 * membudget.Ceiling() // only one import runs at a time
 	rows, status, err := s.checkUsers(kind, userfile.Parse(file, kind.fileKind(), o.Options), o.Scheme, mode, noSuperusers)
 	if s.RequirePlugin(ctx, kind) != nil {
-		status.Warnings = append(status.Warnings, fmt.Sprintf("the plugin %s is not loaded, so these passwords are not checked yet", kind))
+		status.Warnings = append(status.Warnings, fmt.Sprintf("the plugin %s is not loaded, so these passwords are not checked yet; run: lacewing ctl plugins load %[1]s --all-nodes", kind))
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -101,16 +100,10 @@ func checkUnmatchedTopics(a Access) error {
 	return nil
 }
 
-// confiningFormat is the first format of the directory whose releases confine a client that has no rows in a backend.
-const confiningFormat = 4
-
 // checkClientsWithoutRows concerns 0.11.0 and earlier releases, which allowed such a client every topic that no rule denied.
 func checkClientsWithoutRows(a Access) (err error) {
-	text, _ := a.read("format")
-	format, _ := strconv.Atoi(text)
-	hasServed := a.has("access-stamp") || a.hadOpenDefaults()
 	wasOpen := a.Config.IsAuto(config.NoMatchKey) && !a.Rules.HasAllowRule() && !a.Rules.DecidesEverything()
-	if format >= confiningFormat || !hasServed || !wasOpen || a.Config.IsTiebreaker() {
+	if !a.isUpgrade() || !wasOpen || a.Config.IsTiebreaker() {
 		return nil
 	}
 	for _, plugin := range a.Plugins {

@@ -26,6 +26,7 @@ var steps = []struct {
 	metadata func(context.Context, *Metadata) error // at a start, a join and a restore, once the cluster has a leader
 	check    func(Access) error                     // before the store opens
 	advise   func(Access) []string                  // likewise
+	keep     func(*config.Config, string) string    // likewise, for each unset key of a running authentication plugin; "" stores nothing
 }{
 	{name: "keep the emulated release", settings: keepEmulatedRelease},
 	{name: "keep ignoring the settings of EMQX 5", settings: keepIgnoringEMQX5},
@@ -37,6 +38,9 @@ var steps = []struct {
 	{name: "ask about topics that no rule matches", check: ifDefaultsWereOpen(checkUnmatchedTopics)},
 	{name: "ask about unverified usernames", check: ifDefaultsWereOpen(checkUnverifiedUsernames)},
 	{name: "ask about clients without rows", check: checkClientsWithoutRows},
+	{name: "keep refusing clients without a username", keep: keepRefusingWithoutUsername},
+	{name: "keep ignoring the names of servers", keep: keepIgnoringHostNames},
+	{name: "keep accepting any audience", keep: keepAcceptingAudiences},
 	{name: "advise on anonymous clients", advise: adviseOnAnonymousClients},
 	{name: "advise on sessions", advise: adviseOnSessions},
 	{name: "advise on login servers", advise: adviseOnLoginServers},

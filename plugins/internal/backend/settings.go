@@ -33,8 +33,9 @@ func Address(text string, port int) (string, error) {
 	return net.JoinHostPort(host, number), nil
 }
 
-const verifyDoc = "verify_peer checks the server's certificate and host name. verify_none accepts any certificate, " +
-	"so an attacker on the network can read and change the traffic. "
+// VerifyDoc describes the values of the key verify.
+const VerifyDoc = "verify_peer checks the server's certificate and host name. verify_ca checks only the certificate. verify_none accepts any " +
+	"certificate, so an attacker on the network can read and change the traffic."
 
 // TLSKeys returns the keys for a plugin's TLS connections to its server. prefix begins their names, such as
 // "auth.redis.ssl".
@@ -53,9 +54,8 @@ func TLSKeys(plugin, prefix string) []config.Key {
 			Doc: "Private key of the client certificate, in PEM format.",
 		},
 		{
-			Name: prefix + ".verify", Type: config.Enum, Enum: []string{"verify_peer", "verify_none"}, Plugin: plugin,
-			Doc: verifyDoc + "If this key is empty, the certificate must chain to a CA in cacertfile. Without that file, " +
-				"the system's CAs are used, and the host name is checked too; with the configuration files of EMQ or EMQX, nothing is checked then.",
+			Name: prefix + ".verify", Type: config.Enum, Enum: []string{"verify_peer", "verify_ca", "verify_none"}, Plugin: plugin,
+			Doc: VerifyDoc + " If this key is empty, it is verify_peer. With the configuration of EMQ or EMQX, it is then verify_ca if cacertfile is set, and otherwise verify_none.",
 		},
 		{
 			Name: prefix + ".server_name_indication", Type: config.String, Plugin: plugin,
@@ -71,8 +71,7 @@ func VerifiedTLSKeys(plugin, prefix string) []config.Key {
 	for i := range keys {
 		if k := &keys[i]; k.Name == prefix+".verify" {
 			k.Default, k.Compat = "verify_peer", map[config.Release]string{config.Release2: "", config.Release3: ""}
-			k.Doc = verifyDoc + "If this key is empty, as in EMQ's files, the check depends on cacertfile. With cacertfile, " +
-				"the certificate must chain to a CA in that file. Without it, the certificate is not checked."
+			k.Doc = VerifyDoc + " If this key is empty, as in EMQ's files, it is verify_ca if cacertfile is set, and otherwise verify_none."
 		}
 	}
 	return keys
@@ -118,12 +117,12 @@ func TLS(cfg *config.Config, prefix string) (*tls.Config, error) {
 	return c, nil
 }
 
-// AuthTLS is [TLS] for an authentication plugin. Its server decides who gets in, so only a stated verify_none skips the check,
-// or the defaults of EMQ and EMQX.
+// AuthTLS is [TLS] for an authentication plugin. Its server decides who gets in, so only a stated value, or the defaults of EMQ and EMQX,
+// can skip a part of the check.
 func AuthTLS(cfg *config.Config, prefix string) (*tls.Config, error) {
 	c, err := TLS(cfg, prefix)
-	if err == nil && c.RootCAs == nil && cfg.String(prefix+".verify") == "" && !cfg.HasOriginalDefaults() {
-		c.InsecureSkipVerify = false
+	if err == nil && cfg.String(prefix+".verify") == "" && !cfg.HasOriginalDefaults() {
+		c.InsecureSkipVerify, c.VerifyConnection = false, nil
 	}
 	return c, err
 }

@@ -1,9 +1,13 @@
 package backend
 
 import (
+	"cmp"
 	"crypto/tls"
+	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -20,5 +24,40 @@ func TestClientCertificateIsSentWithItsIntermediate(t *testing.T) {
 	testkit.Must(t, err)
 	if len(sent.Certificate) < 2 || !slices.Equal(sent.Certificate[1], intermediate.Raw) {
 		t.Errorf("got a chain of %d certificates without the intermediate in second place", len(sent.Certificate))
+	}
+}
+
+func TestAuthenticationPluginChecksTheNameBesideACA(t *testing.T) {
+	dir := testkit.Certificates(t) // for 127.0.0.1
+	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
+	testkit.Must(t, err)
+	server, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}})
+	testkit.Must(t, err)
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	defer server.Close()
+	serving.Go(func() {
+		for c, err := server.Accept(); err == nil; c, err = server.Accept() {
+			_ = c.(*tls.Conn).Handshake() // the client reports the result
+			c.Close()
+		}
+	})
+	ca := " auth.x.ssl.cacertfile=" + filepath.Join(dir, "ca.pem")
+	for settings, advice := range map[string]string{
+		ca: "set auth.x.ssl.server_name_indication",
+		ca + " auth.x.ssl.server_name_indication=127.0.0.1": "",
+		ca + " auth.x.ssl.verify=verify_ca":                 "",
+		"auth.x.ssl.verify=verify_ca":                       "set auth.x.ssl.cacertfile",
+	} {
+		c, err := AuthTLS(loadConfig(t, strings.Fields(settings)...), "auth.x.ssl")
+		testkit.Must(t, err)
+		c.ServerName = cmp.Or(c.ServerName, "other.example")
+		conn, err := tls.Dial("tcp", server.Addr().String(), c)
+		if err == nil {
+			conn.Close()
+		}
+		if err = AdviceFor("auth.x.ssl").AddTo(err); (err == nil) != (advice == "") || !strings.Contains(fmt.Sprint(err), advice) {
+			t.Errorf("%s: got %v, want %q", settings, err, advice)
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -54,8 +55,12 @@ func (p *Plugin) decide(r *engine.ConnectRequest, mayBlock bool) (d engine.Decis
 
 func (p *Plugin) byPassword(r *engine.ConnectRequest, mayBlock bool) (d engine.Decision, known bool) {
 	name, ok := p.Table.Name(r)
-	if !p.anonymous.Ignores(r) && (!ok || r.Password == nil) {
-		return refused, true
+	switch {
+	case p.anonymous.Ignores(r):
+	case !ok && !p.Table.IDOnly:
+		return p.anonymous.Refuse(r), true
+	case !ok || r.Password == nil:
+		return backend.Refused("the client sent no password"), true
 	}
 	c, ok := p.store.View().Credential(p.Table.Kind, name)
 	switch {

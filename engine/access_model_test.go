@@ -144,6 +144,9 @@ func (m *accessModel) Authenticate(_ context.Context, r *engine.ConnectRequest) 
 	return engine.Decision{}
 }
 
+// HasUser implements engine.UserList. A deleted user has a successor at once.
+func (*accessModel) HasUser(string) bool { return true }
+
 // firstRule returns the index of the first rule that matches, and whether it denies.
 func firstRule(rules []modelRule, client, name string) (i int, deny bool) {
 	if i = slices.IndexFunc(rules, func(r modelRule) bool { return r.matches(client, name) }); i < 0 {

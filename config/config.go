@@ -237,6 +237,22 @@ func (c *Config) IsAuto(name string) bool { return c.must(name).value.raw == aut
 // IsSet reports whether a key has a value of its own, and not a default or the value of another key.
 func (c *Config) IsSet(name string) bool { _, ok := c.set[name]; return ok }
 
+// FollowedKey returns the key whose value applies because name is not set, or "" if there is none.
+func (c *Config) FollowedKey(name string) string {
+	tg, ok := c.table.find(name)
+	if !ok || c.IsSet(tg.name) {
+		return ""
+	}
+	if tg.key.Follows != "" && c.IsSet(instanceName(tg.key.Follows, tg.instance)) {
+		return instanceName(tg.key.Follows, tg.instance)
+	}
+	_, isNamed := tg.key.Named[tg.instance]
+	if _, isCompat := tg.key.Compat[c.release()]; isNamed || isCompat {
+		return ""
+	}
+	return tg.key.Inherit
+}
+
 // Has reports whether name is a key or an alias of the table.
 func (c *Config) Has(name string) bool { _, ok := c.table.find(name); return ok }
 
@@ -414,8 +430,12 @@ func Diff(from, to *Config) []Change {
 		for _, name := range names {
 			a, _ := from.lookup(name)
 			b, _ := to.lookup(name)
-			if a.value.text() != b.value.text() || a.isSampleSecret() != b.isSampleSecret() {
-				out = append(out, Change{Key: name, Old: a.shown(), New: b.shown(), Hot: k.Hot})
+			if a.value.differsFrom(b.value) || a.isSampleSecret() != b.isSampleSecret() {
+				change := Change{Key: name, Old: a.shown(), New: b.shown(), Hot: k.Hot}
+				if k.Auto != "" && b.value.raw == auto {
+					change.New = auto
+				}
+				out = append(out, change)
 			}
 		}
 	}

@@ -126,7 +126,7 @@ func TestHotKeysAreUpdated(t *testing.T) {
 		n, err := c.With(config.Overrides{Cluster: map[string]string{key: keep}})
 		if err != nil {
 			t.Errorf("%v: kept as %q: %v", r, keep, err)
-		} else if d := config.Diff(c, n); len(d) != 0 && c.Text(key) != "auto" { // EMQ has no such value
+		} else if d := config.Diff(c, n); len(d) != 0 && !c.IsAuto(key) { // EMQ has no such value
 			t.Errorf("%v: written back it changes %v", r, d)
 		}
 	}

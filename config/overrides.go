@@ -27,7 +27,7 @@ func (c *Config) Overrides() (all []Override) {
 		was, _ := loaded.lookup(name)
 		all = append(all, Override{
 			Key: name, Value: cmp.Or(now.withheld, now.masked(now.value.raw)), Origin: origin, FileValue: was.masked(was.value.raw), FileSource: was.source,
-			Conflict:  was.origin != OriginDefault && was.value.text() != now.value.text(),
+			Conflict:  was.origin != OriginDefault && was.value.differsFrom(now.value),
 			Inherited: now.source == InheritedSource,
 		})
 	}

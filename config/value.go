@@ -29,6 +29,11 @@ type value struct {
 
 func (v value) text() string { return v.shown }
 
+// differsFrom reports whether two values have different effects. The APIs of EMQ show auto like an ordinary value.
+func (v value) differsFrom(other value) bool {
+	return v.shown != other.shown || (v.raw == auto) != (other.raw == auto)
+}
+
 // auto is the value with which the node decides itself; see Key.Auto.
 const auto = "auto"
 

@@ -459,6 +459,8 @@ type plainHost struct{ settings.Host }
 func (plainHost) Overrides() []config.Override      { return nil }
 func (plainHost) Pending() map[string]config.Change { return nil }
 
+func (plainHost) AutoSizes() map[string]int64 { return nil }
+
 // noClients is the enforcer of a node that has no clients.
 type noClients struct{ access.Enforcer }
 

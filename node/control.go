@@ -81,6 +81,11 @@ func (n controlled) Effective(ctx context.Context) bool { return n.awaitApplied(
 // Overrides implements settings.Host.
 func (n controlled) Overrides() []config.Override { return n.ownConfig().Overrides() }
 
+// AutoSizes implements settings.Host.
+func (n controlled) AutoSizes() map[string]int64 {
+	return map[string]int64{"store.max_bytes": n.storeLimit.current.Load(), "store.queue_memory": n.engine.Backlog().Stats().Memory}
+}
+
 // ConfiguredListeners implements nodes.Listeners.
 func (n controlled) ConfiguredListeners() (all []lacewing.Listener) {
 	if n.IsTiebreaker() {

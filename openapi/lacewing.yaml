@@ -1780,7 +1780,7 @@ paths:
       x-required-role: viewer
       tags: [Cluster]
       summary: List the settings of a node
-      description: Returns every setting with its type, default and origin. Secrets are masked.
+      description: Returns every setting with its type, default and origin, with what is stated and what results. Secrets are masked.
       parameters:
         - {$ref: '#/components/parameters/of_node'}
       responses:
@@ -1812,7 +1812,7 @@ paths:
       tags: [Cluster]
       summary: Change some settings of a plugin
       description: >-
-        Stores the values that differ from those in effect. The plugin's other keys keep following the configuration file.
+        Stores the values that differ from those in effect, or with `store_all` every value. The plugin's other keys keep following the configuration file.
         Nothing is changed if a node rejects the result, or while a node that the request concerns is down.
       parameters:
         - {name: name, in: path, required: true, description: Name of the plugin., schema: {type: string}, example: emqx_bridge_mqtt}
@@ -2545,7 +2545,7 @@ paths:
       tags: [Overrides]
       summary: Change settings at runtime
       description: >-
-        Sets and unsets keys of the broker and of plugins in one step. Other keys keep following the configuration file.
+        Sets and unsets keys of the broker and of plugins in one step. Every value is stored, even if it is already in effect. Other keys keep following the configuration file.
         If a node rejects the result, nothing is changed. `Warning` headers say where a value does not apply.
         Keys that begin with `listener.` add, change and close MQTT listeners. Each node first checks their ports and certificates.
       requestBody:
@@ -4734,7 +4734,17 @@ components:
         key: {type: string, example: mqtt.max_packet_size}
         pattern: {type: string, description: 'The key with its placeholders, if it has any. A row whose `key` equals its `pattern` is a template and has no value.', example: bridge.$name.address, x-go-type-skip-optional-pointer: true}
         type: {type: string, description: 'The type, as in the configuration reference.', example: bytesize}
-        value: {type: string, description: 'The value in effect. Durations are in milliseconds, and sizes in bytes.'}
+        value: {type: string, description: 'The value in effect, unless there is a `result`. Durations are in milliseconds, and sizes in bytes.'}
+        stated: {type: string, description: 'The value as it was written. Absent if the key is not set.', example: 1MB}
+        follows: {type: string, description: 'The key whose value applies because this key is not set.', x-go-type-skip-optional-pointer: true}
+        auto: {type: boolean, description: 'True if the value is `auto`, whether that is stated, followed or the default.', x-go-type-skip-optional-pointer: true}
+        result:
+          type: string
+          description: >-
+            What the node makes of a key that it decides itself: a number in the unit of `value`, `store_limited` for no limit until the
+            store is nearly full, `adaptive` if the node starts with `value` and adapts it, or `per_client`. Absent if `value` applies.
+          x-go-type-skip-optional-pointer: true
+        hot: {type: boolean, description: Whether a change takes effect without a restart of the node or of a plugin., x-go-type-skip-optional-pointer: true}
         default: {type: string, description: 'The default, in the syntax of the configuration file.', example: 1MB}
         choices: {type: array, items: {type: string}, description: The allowed values of an enum or a list., x-go-type-skip-optional-pointer: true}
         origin: {type: string, description: 'Where the value was set: default, file, environment, flag, or at runtime for the cluster, plugin or node.', example: file}
@@ -4778,6 +4788,7 @@ components:
         unset: {type: array, maxItems: 1000, items: {type: string}, description: Keys that return to their defaults., x-go-type-skip-optional-pointer: true}
         drop_samples: {type: boolean, description: 'Turn off the sample queries and requests of a plugin that is not loaded, as the same keys would in a file.', x-go-type-skip-optional-pointer: true}
         force: {type: boolean, description: 'Change a plugin even if its server then rejects the broker''s login, or a stored secret goes to another server.', x-go-type-skip-optional-pointer: true}
+        store_all: {type: boolean, description: 'Store every value in `set`, even one that is already in effect.', x-go-type-skip-optional-pointer: true}
         base_etags: {type: object, maxProperties: 2000, additionalProperties: {type: string}, description: 'The entries of `etags` in `describe_settings` that must still be current, by key. An empty value stands for no entry.', x-go-type-skip-optional-pointer: true}
       example: {set: {bridge.cloud.address: 'mqtts://broker.example.com', bridge.cloud.forwards: 'plant/#'}}
 

@@ -34,7 +34,7 @@ func (s *session) configCommand() *cobra.Command {
 func (s *session) configList() *cobra.Command {
 	var all bool
 	c := leaf("list [prefix]", "List keys with their current values and sources", func(cmd *cobra.Command, args []string) error {
-		a, err := apiclient.Fetch[[]nodeapi.EffectiveConfig](s.Control.EffectiveConfigs(cmd.Context()))
+		settings, err := s.fetchSettings(cmd)
 		if err != nil {
 			return err
 		}
@@ -44,17 +44,19 @@ func (s *session) configList() *cobra.Command {
 		}
 		p := s.table(cmd, empty, "KEY", "VALUE", "SOURCE", "RELOADABLE")
 		keys := node.Table()
-		for _, r := range a.Value {
+		for _, r := range settings {
 			if len(args) > 0 && !strings.HasPrefix(r.Key, args[0]) || !all && len(args) == 0 && r.Origin == "default" && r.Pending == nil {
 				continue
 			}
 			source := string(r.Origin)
-			if r.Source != "" {
+			if r.Follows != "" && r.Origin != "default" {
+				source = "follows " + r.Follows
+			} else if r.Source != "" {
 				source = r.Source
 			}
-			defer notePendingValue(cmd, r)
+			defer notePendingValue(cmd, r.EffectiveConfig)
 			key, _, _ := keys.Lookup(r.Key)
-			if err := p.row(r, r.Key, text(addUnit(keys, r.Key, r.Value)), source, r.Hot || key.Plugin != ""); err != nil {
+			if err := p.row(r, r.Key, text(r.format(keys)), source, r.Hot || key.Plugin != ""); err != nil {
 				return err
 			}
 		}
@@ -65,8 +67,64 @@ func (s *session) configList() *cobra.Command {
 	return c
 }
 
+// setting is a key of this node, with what is stated and what results.
+type setting struct {
+	nodeapi.EffectiveConfig
+	Stated  *string `json:"stated,omitempty"`
+	Follows string  `json:"follows,omitempty"`
+	Auto    bool    `json:"auto,omitempty"`
+	Result  string  `json:"result,omitempty"`
+}
+
+// fetchSettings returns all keys of this node.
+func (s *session) fetchSettings(cmd *cobra.Command) (all []setting, err error) {
+	effective, err := apiclient.Fetch[[]nodeapi.EffectiveConfig](s.Control.EffectiveConfigs(cmd.Context()))
+	if err != nil {
+		return nil, err
+	}
+	byKey := map[string]lacewing.DescribedSetting{}
+	err = s.withNodeName(cmd.Context(), func(name string) error {
+		described, err := apiclient.Fetch[lacewing.DescribedSettings](s.Lacewing.DescribeSettings(cmd.Context(), name))
+		for _, d := range described.Value.Items {
+			byKey[d.Key] = d
+		}
+		return err
+	})
+	for _, r := range effective.Value {
+		d := byKey[r.Key]
+		all = append(all, setting{r, d.Stated, d.Follows, d.Auto, d.Result})
+	}
+	return all, err
+}
+
+// format returns the value as "config set" accepts it.
+func (r setting) format(keys *config.Table) string {
+	if r.Auto {
+		return "auto"
+	}
+	return addUnit(keys, r.Key, r.Value)
+}
+
+// noteResult says if a key is not set, and what the node makes of it.
+func (r setting) noteResult(cmd *cobra.Command) {
+	switch {
+	case r.Follows != "":
+		note(cmd, "%s is not set, and follows %s", r.Key, r.Follows)
+	case r.Origin == "default":
+		note(cmd, "%s is not set, and has its default", r.Key)
+	}
+	explanations := map[string]string{
+		"adaptive":      "the node starts with this value, and adapts it; a value that is set is fixed",
+		"per_client":    "the node decides for each client; see lacewing config reference",
+		"store_limited": "there is no limit until the store is nearly full",
+	}
+	if r.Result != "" {
+		note(cmd, "result: %s", cmp.Or(explanations[r.Result], r.Result))
+	}
+}
+
 func (s *session) configGet(cmd *cobra.Command, args []string) error {
-	a, err := apiclient.Fetch[[]nodeapi.EffectiveConfig](s.Control.EffectiveConfigs(cmd.Context()))
+	settings, err := s.fetchSettings(cmd)
 	if err != nil {
 		return err
 	}
@@ -76,17 +134,18 @@ func (s *session) configGet(cmd *cobra.Command, args []string) error {
 	if known {
 		name = canonical
 	}
-	i := slices.IndexFunc(a.Value, func(r nodeapi.EffectiveConfig) bool { return r.Key == name })
+	i := slices.IndexFunc(settings, func(r setting) bool { return r.Key == name })
 	switch {
 	case i < 0 && known:
 		return fmt.Errorf("%s is not set", args[0])
 	case i < 0:
 		return unknownKey(args[0])
 	case s.json:
-		return json.NewEncoder(cmd.OutOrStdout()).Encode(a.Value[i])
+		return json.NewEncoder(cmd.OutOrStdout()).Encode(settings[i])
 	}
-	defer notePendingValue(cmd, a.Value[i])
-	return s.report(cmd, "%s", addUnit(keys, name, a.Value[i].Value))
+	defer notePendingValue(cmd, settings[i].EffectiveConfig)
+	defer settings[i].noteResult(cmd)
+	return s.report(cmd, "%s", settings[i].format(keys))
 }
 
 // addUnit gives a unit to the value of a duration key, which the API has in milliseconds. It returns other values unchanged.

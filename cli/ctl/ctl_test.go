@@ -205,6 +205,8 @@ func TestCommands(t *testing.T) {
 				{args: "config get cluster.takeover.wait_home", want: "5m"},
 				{args: "config get cluster.takeover.wait_home --json", want: `"300000"`},
 				{args: "config list cluster.takeover.wait_home", want: "5m"},
+				{args: "config get zone.external.max_mqueue_len", want: "auto"},
+				{args: "config get zone.external.max_mqueue_len --json", want: `"auto":true,"result":"store_limited"`},
 				{args: "config get nosuch", fail: "unknown key nosuch"},
 				{args: "config set auth.timeout 5s", want: "set auth.timeout to 5s"},
 				{args: "config set auth.ldap.port 390", want: "set auth.ldap.port to 390"},

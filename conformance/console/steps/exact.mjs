@@ -72,6 +72,23 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await see('changed this setting to “222”', dialog)
 		await answer('Save anyway')
 		await row('111').first().waitFor()
+		await button('Reset', row('111').first()).click()
+		await change('PATCH', 'overrides', { set: { 'mqtt.max_topic_levels': '333' } })
+		await submit('Reset')
+		await see('changed this setting to “333”', dialog)
+		await answer('Reset anyway')
+	})
+
+	await step('a setting shows auto, and stores the value that auto stands for', async () => {
+		await go('settings?q=zone.external.max_mqueue_len')
+		const setting = row('zone.external.max_mqueue_len').first()
+		await see('No limit until the store is nearly full', setting)
+		await button('Edit', setting).click()
+		await answer('Save', { Value: '1000' })
+		await see('Runtime (all nodes)', setting)
+		await button('Reset', setting).click()
+		await answer('Reset')
+		await see('No limit until the store is nearly full', setting)
 	})
 
 	await step('an explanation disappears with its inputs, and its link keeps them', async () => {

@@ -1,6 +1,6 @@
 // The production checklist, which the nodes work out.
 import { computed, ref } from 'vue'
-import { lacewing, unwrap, v3, type Schemas } from '../api'
+import { lacewing, unwrap, type Schemas } from '../api'
 import { cluster, openEndpoints } from '../cluster'
 import { ask } from '../feedback'
 import { can } from '../login'
@@ -19,7 +19,7 @@ export const requireLogin = () =>
 		text: t.start.require_means,
 		action: t.start.actions.anonymous,
 		async run() {
-			const turnOff = (key: string) => unwrap(v3.PUT('/configs/{app}', { params: { path: { app: 'emqx' } }, body: { key, value: 'false' } }))
+			const turnOff = (key: string) => unwrap(lacewing.PATCH('/overrides', { body: { set: { [key]: 'false' } } }))
 			await turnOff('mqtt.allow_anonymous')
 			await cluster().setup.refresh()
 			for (const zone of new Set(openEndpoints()?.map((e) => e.zone))) await turnOff(`zone.${zone}.allow_anonymous`) // these have their own setting

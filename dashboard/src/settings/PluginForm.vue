@@ -60,7 +60,7 @@ useDraft(() => edited.value.length > 0)
 
 /** Stores the edited keys, and resolves to false if the user decides against that. */
 async function store() {
-	const body = { ...change.value, base_etags: Object.fromEntries(edited.value.map((key) => [key, etags[key] ?? ''])) }
+	const body = { ...change.value, store_all: true, base_etags: Object.fromEntries(edited.value.map((key) => [key, etags[key] ?? ''])) }
 	const send = (force?: boolean) => unwrap(lacewing.PATCH('/plugins/{name}/settings', { params: { path: { name: props.plugin } }, body: { ...body, force } })).then(load)
 	const problem = props.running && props.testable && (await findProblem(props.plugin, change.value))
 	if (!problem) return offerForce(t.plugins.save_anyway, send)

@@ -24,11 +24,11 @@ export interface Entry {
 export const fetchSettings = async (node: string, signal?: AbortSignal) => (await unwrap(lacewing.GET('/nodes/{node}/settings', { params: { path: { node } }, signal }))).items
 
 /** Returns a setting's value as one would write it, such as 30s for 30000. */
-export const written = (s: Setting) => normalize(s.type, s.value)
+export const written = (s: Setting) => (s.auto ? 'auto' : normalize(s.type, s.value))
 
 export function entryOf(s: Setting): Entry {
-	const fallback = s.origin === 'default' && s.key !== s.pattern ? s.value : s.default // a default can be inherited from another key
-	return { key: s.key, type: s.type, default: normalize(s.type, fallback), description: s.description, choices: s.choices }
+	const fallback = s.origin === 'default' && s.key !== s.pattern ? written(s) : normalize(s.type, s.default) // a default can be inherited from another key
+	return { key: s.key, type: s.type, default: fallback, description: s.description, choices: s.choices }
 }
 
 const placeholder = /\$name|\$N|\bNAME\b/g

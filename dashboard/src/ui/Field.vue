@@ -45,7 +45,7 @@ const hasLines = model.value.includes('\n') // an input element would remove the
 const measure = computed(() => (props.type === 'duration' || props.type === 'bytesize' ? (props.type as Measure) : undefined))
 const amount = ref('')
 const unit = ref(props.type === 'duration' ? 's' : 'MB')
-const joined = () => amount.value.trim() && amount.value.trim() + unit.value
+const joined = () => (/\d/.test(amount.value) ? amount.value.trim() + unit.value : amount.value.trim()) // a word such as auto has no unit
 watch(
 	model,
 	(text) => {

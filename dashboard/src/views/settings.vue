@@ -2,7 +2,7 @@
 // The settings of one node with their origins. Those that can change at runtime can be edited and reset.
 import { computed } from 'vue'
 import { withPending } from '../actions'
-import { lacewing, unwrap, v3 } from '../api'
+import { lacewing, unwrap } from '../api'
 import { chosenNode, cluster, runningNodes } from '../cluster'
 import { ask } from '../feedback'
 import { count } from '../format'
@@ -44,6 +44,11 @@ const found = computed(() => {
 const conflicts = computed(() => data.value?.filter((row) => row.overridden !== undefined).length)
 
 const changed = () => Promise.all([refresh(), cluster().setup.refresh()])
+/** Returns a warning if someone else has changed a setting since the row was read. */
+async function findChange(row: Setting) {
+	const current = (await fetchSettings(node.value)).find(({ key }) => key === row.key) ?? row
+	return (written(current) !== written(row) || current.origin !== row.origin) && s.changed_meanwhile(written(current))
+}
 const edit = (row: Setting) =>
 	ask({
 		title: row.key,
@@ -54,18 +59,15 @@ const edit = (row: Setting) =>
 			scope: { label: s.scope, choices: { '': t.history.every_node, [node.value]: s.here(node.value) }, value: row.origin === 'node' ? node.value : '', disabled: runningNodes().length < 2 },
 		},
 		async warn({ scope }) {
-			const [now, overrides] = await Promise.all([fetchSettings(node.value), unwrap(lacewing.GET('/overrides'))])
-			const current = now.find(({ key }) => key === row.key) ?? row
+			const [change, overrides] = await Promise.all([findChange(row), unwrap(lacewing.GET('/overrides'))])
 			const own = scope ? [] : overrides.items.filter((o) => o.key === row.key && o.scope === 'node').map((o) => o.node)
-			return [written(current) !== written(row) && s.changed_meanwhile(written(current)), own.length > 0 && s.replaces_own(own.join(', '))].filter(Boolean).join(' ')
+			return [change, own.length > 0 && s.replaces_own(own.join(', '))].filter(Boolean).join(' ')
 		},
 		async run({ value, scope }) {
-			const [app, body] = [row.app!, { key: row.key, value }]
-			// The v3 API shows auto as another value, and takes that value for a row that was only sent back.
-			if (row.choices?.includes('auto')) await unwrap(lacewing.PATCH('/overrides', { body: { node: scope || undefined, set: { [body.key]: body.value } } }))
-			else await unwrap(scope ? v3.PUT('/nodes/{node}/configs/{app}', { params: { path: { node: scope, app } }, body }) : v3.PUT('/configs/{app}', { params: { path: { app } }, body }))
+			const text = atRuntime(row) && value === written(row) ? (row.stated ?? value) : value // the form rounds numbers and changes units
+			const result = await unwrap(lacewing.PATCH('/overrides', { body: { node: scope || undefined, set: { [row.key]: text } } }))
 			await changed()
-			return s.changed(row.key)
+			return withPending(s.changed(row.key), result)
 		},
 	})
 const reset = (row: Setting) =>
@@ -73,6 +75,7 @@ const reset = (row: Setting) =>
 		title: s.reset_title(row.key),
 		text: row.origin === 'node' ? s.reset_node_means : row.overridden === undefined ? s.reset_means : s.reset_to(normalize(row.type, row.overridden)),
 		action: s.reset,
+		warn: () => findChange(row),
 		async run() {
 			const result = await unwrap(lacewing.DELETE('/overrides', { params: { query: { key: row.key, node: row.origin === 'node' ? node.value : undefined } } }))
 			await changed()
@@ -107,6 +110,8 @@ const columns: Column<Setting>[] = [
 				</template>
 				<template #value="{ row }">
 					<Name :text="written(row) || undefined" whole />
+					<p v-if="row.result" class="quiet small">{{ s.results[row.result] ?? s.result(normalize(row.type, row.result)) }}</p>
+					<p v-if="row.follows" class="quiet small">{{ s.follows(row.follows) }}</p>
 					<p v-if="row.overridden !== undefined" class="warning small">{{ s.overrides(normalize(row.type, row.overridden)) }}</p>
 					<p v-if="row.pending !== undefined" class="warning small">{{ s.pending(normalize(row.type, row.pending)) }}</p>
 				</template>
@@ -118,7 +123,7 @@ const columns: Column<Setting>[] = [
 					<!-- A listener is changed only in its form, which asks before it disconnects clients. -->
 					<button v-if="atRuntime(row) && !listenerOf(row.key)" type="button" class="plain" @click="reset(row)">{{ s.reset }}</button>
 					<a v-if="listenerOf(row.key)" class="button plain" :href="to('listener', listenerOf(row.key), { node })">{{ t.common.edit }}</a>
-					<button v-else-if="row.app" type="button" class="plain" @click="edit(row)">{{ t.common.edit }}</button>
+					<button v-else-if="row.app || (row.hot && !row.plugin)" type="button" class="plain" @click="edit(row)">{{ t.common.edit }}</button>
 					<a v-else-if="row.plugin" class="button plain" :href="to('plugins', row.plugin, { node })">{{ t.common.edit }}</a>
 					<span v-else class="quiet small cold" :title="s.cold">{{ s.file_only }}</span>
 				</template>

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -22,8 +23,11 @@ const (
 func (s *Service) answerSettings(q admin.Queries) {
 	askSettings.Answer(q, func(context.Context, struct{}) ([]api.DescribedSetting, error) {
 		rows := describeSettings(s.cluster.Config())
-		pending := s.host.Pending()
+		pending, sizes := s.host.Pending(), s.host.AutoSizes()
 		for i := range rows {
+			if bytes, isChosen := sizes[rows[i].Key]; isChosen && rows[i].Auto {
+				rows[i].Result = strconv.FormatInt(bytes, 10)
+			}
 			if c, waits := pending[rows[i].Key]; waits {
 				rows[i].Value, rows[i].Pending = c.Old, &c.New
 			}
@@ -78,8 +82,14 @@ func describeSettings(cfg *config.Config) (rows []api.DescribedSetting) {
 	for _, v := range cfg.Values() {
 		row := describeKey(v.Row)
 		row.Key, row.Value, row.Origin, row.Source = v.Key, v.Text, v.Origin.String(), v.Source
-		if isInherited(cfg, v) { // it has no value of its own to reset
-			row.Origin, row.Source = config.OriginDefault.String(), ""
+		row.Auto, row.Result = isAuto(cfg, v), describeResult(cfg, v)
+		if cfg.IsSet(v.Key) {
+			row.Stated = new(cfg.Raw(v.Key))
+		} else { // it has no value of its own to reset
+			row.Origin, row.Source, row.Follows = config.OriginDefault.String(), "", cfg.FollowedKey(v.Key)
+		}
+		if conflicts[v.Key] && isAuto(base, v) {
+			row.Overridden = new(auto)
 		} else if conflicts[v.Key] {
 			row.Overridden = new(base.Text(v.Key))
 		}
@@ -101,13 +111,30 @@ func describeSettings(cfg *config.Config) (rows []api.DescribedSetting) {
 	return rows
 }
 
-// isInherited reports whether a setting has the same value as the key that it inherits from.
-func isInherited(cfg *config.Config, v config.Value) bool {
-	if !cfg.Has(v.Row.Inherit) {
-		return false
+// isAuto reports whether the key of v has the value auto in cfg. For other keys, that word may be a name or a password.
+func isAuto(cfg *config.Config, v config.Value) bool { return v.Row.Auto != "" && cfg.IsAuto(v.Key) }
+
+// These are the results that are not a single value.
+const (
+	resultAdaptive     = "adaptive"
+	resultPerClient    = "per_client"
+	resultStoreLimited = "store_limited"
+)
+
+// describeResult says what the node makes of a key that it decides itself, and returns "" for any other key.
+func describeResult(cfg *config.Config, v config.Value) string {
+	zone := func() config.Zone { return cfg.Zone(strings.Split(v.Key, ".")[1]) }
+	switch name := v.Row.Name; {
+	case name == "zone.$name.max_inflight" && zone().AdaptInflight, name == "zone.$name.session_expiry_interval" && zone().ExtendSessions:
+		return resultAdaptive
+	case !isAuto(cfg, v):
+		return ""
+	case v.Row.Type != config.Integer && v.Row.Type != config.Bytesize:
+		return resultPerClient
+	case cfg.Bytes("store.queue_memory") == 0 && v.Row.Plugin == "": // no queue moves to disk
+		return v.Text
 	}
-	origin, source := cfg.Origin(v.Row.Inherit)
-	return origin == v.Origin && source == v.Source && cfg.Text(v.Row.Inherit) == v.Text
+	return resultStoreLimited
 }
 
 // describeKey returns the definition of a key, without a value.
@@ -123,7 +150,7 @@ func describeKey(k *config.Key) api.DescribedSetting {
 		row.Pattern = k.Name
 	}
 	if k.Hot {
-		row.App = k.App
+		row.App, row.Hot = k.App, true
 	}
 	if k.Plugin != "" {
 		row.Plugin = "emqx_" + k.Plugin

@@ -107,7 +107,7 @@ func (s *Service) ChangePluginSettings(ctx context.Context, plugin string, in ap
 }
 
 func (s *Service) translatePluginChange(plugin string, in api.PluginSettingsChange) (Change, error) {
-	c := Change{Node: in.Node, Set: map[string]string{}, DropSamples: in.DropSamples, Force: in.Force, baseETags: in.BaseEtags, isForm: true, needsAll: true}
+	c := Change{Node: in.Node, Set: map[string]string{}, DropSamples: in.DropSamples, Force: in.Force, baseETags: in.BaseEtags, isForm: !in.StoreAll, needsAll: true}
 	if !slices.ContainsFunc(s.cluster.Plugins.List(), func(p plugins.Status) bool { return p.Name == plugin }) {
 		return c, admin.FailOn(admin.UnknownPlugin, plugin, "plugin not found")
 	}

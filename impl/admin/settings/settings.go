@@ -37,6 +37,8 @@ type Host interface {
 	ConfigWith(config.Overrides) *config.Config
 	// Pending returns the settings that a restart would change, by key.
 	Pending() map[string]config.Change
+	// AutoSizes returns the numbers of bytes that auto currently means, by key.
+	AutoSizes() map[string]int64
 	// StoredConfig returns the configuration with all stored changes, even if the node has not applied them.
 	StoredConfig() *config.Config
 	// IsJoining reports whether the node has yet to complete [Service.Inherit].

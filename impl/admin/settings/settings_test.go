@@ -105,3 +105,5 @@ type plainHost struct{ Host }
 
 func (plainHost) Overrides() []config.Override      { return nil }
 func (plainHost) Pending() map[string]config.Change { return nil }
+
+func (plainHost) AutoSizes() map[string]int64 { return nil }

@@ -44,12 +44,12 @@ func checkCommand(stdout io.Writer) *cobra.Command {
 		Use: "check [file]", Short: "Check a configuration, its access rules and its certificates",
 		Long: `Check a configuration, its access rules and its certificates, and report all errors.
 
-The check reads the same file, environment variables and flags as a start. It opens no port and
-does not change the data directory, so it can run beside a running node. It does not know the
-settings that were changed at runtime, or whether another program uses a port.
+The check reads the same file, environment variables, flags and stored settings as a start, so run
+it as the node's user. It opens no port and changes nothing, and asks a running node through its
+control socket. It does not know whether another program uses a port.
 
 Exit codes: 0 valid; 2 invalid command line; 3 invalid configuration, ACL file or certificate;
-4 two listeners have the same address; 5 the data directory cannot be used.`,
+4 two listeners have the same address; 5 the data directory cannot be used or read.`,
 		Example: "  lacewing config check /etc/lacewing/lacewing.conf",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := s.takeFile(cmd, args); err != nil {

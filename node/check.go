@@ -6,13 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -27,7 +25,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// Check loads a configuration and finds the errors that would stop a node with a new data directory from starting. It
+// Check loads a configuration and finds the errors that would stop its node from starting, given what that node has stored. It
 // returns all of them, joined, and [ExitCode] gives the code of that start. It writes the start's warnings to warnings.
 //
 // Check opens no port, and keeps its state in a temporary directory.
@@ -43,7 +41,7 @@ func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*conf
 	if cfg, err = cfg.WriteTranslatedFiles(dir); err != nil {
 		return nil, fmt.Errorf("cannot check the configuration: %w", err)
 	}
-	c := &checker{node: &Node{name: cfg.String("node.name"), data: dataDir{dir}, log: newWarningLogger(warnings)}, cfg: cfg, warnings: warnings, faulty: map[string]bool{}}
+	c := &checker{node: &Node{name: cfg.String("node.name"), data: dataDir{dir}, log: newWarningLogger(warnings)}, cfg: cfg, faulty: map[string]bool{}}
 	c.service = host.PackagedService(cfg.File())
 	c.node.conf.current.Store(cfg)
 	c.node.logging = &logging{log: c.node.log, always: c.node.log}
@@ -93,13 +91,13 @@ func newWarningLogger(w io.Writer) *slog.Logger {
 
 // checker is the state of [Check].
 type checker struct {
-	node    *Node // has only the parts that validation needs, and is never started
-	cfg     *config.Config
+	node    *Node          // has only the parts that validation needs, and is never started
+	cfg     *config.Config // once the stored values are loaded, it includes them
 	certs   certs.Source
-	faulty  map[string]bool // the plugins that have an invalid value, which cfg lacks
-	service *host.Service   // the packaged service if it reads this configuration, or nil
+	stored  *raftstore.Excerpt // nil for a new node, or if it cannot be read
+	faulty  map[string]bool    // the plugins that have an invalid value, which cfg lacks
+	service *host.Service      // the packaged service if it reads this configuration, or nil
 
-	warnings  io.Writer
 	errs      []error
 	addresses []boundAddress
 	conflicts []error // between addresses; a start finds them last
@@ -116,7 +114,7 @@ func (c *checker) add(err error) {
 
 // run makes the checks. Its own error means that it could not.
 func (c *checker) run(ctx context.Context) (err error) {
-	n, cfg := c.node, c.cfg
+	n := c.node
 	quiet := slog.New(slog.DiscardHandler)
 	if n.meta, err = raftstore.Open(raftstore.Options{Dir: n.data.path, Logger: quiet}); err != nil {
 		return err
@@ -127,14 +125,10 @@ func (c *checker) run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, n.engine.Close(ctx)) }()
 
-	cfg, _ = n.withKeptSettings(WithDirectorySettings(cfg, cfg.String("node.data_dir"), cfg.Translation().HasUndecidedInput))
-	c.cfg = cfg
-	n.conf.current.Store(cfg)
-	c.add(streams.CheckConfig(cfg))
-	c.add(checkRole(cfg))
-	c.checkDataDir()
-	c.warnOfLoss()
-	c.listUpgradeSteps()
+	c.add(streams.CheckConfig(c.cfg))
+	c.add(checkRole(c.cfg))
+	c.loadStored(ctx)
+	cfg := c.cfg
 	c.checkServiceFiles("")
 	c.checkCluster()
 	c.add(n.loadACME(quiet))
@@ -165,36 +159,36 @@ func (c *checker) run(ctx context.Context) (err error) {
 	return c.checkPlugins(ctx)
 }
 
-// checkDataDir reports a path at which no directory can exist.
-func (c *checker) checkDataDir() {
-	d := dataDir{c.cfg.String("node.data_dir")}
-	info, err := os.Stat(d.path)
-	if err == nil && !info.IsDir() {
-		err = syscall.ENOTDIR
+// loadStored adds the node's stored values to c.cfg, and makes the checks of a start that need them.
+func (c *checker) loadStored(ctx context.Context) {
+	n, dir := c.node, directoryOf(c.cfg)
+	isValid := len(c.errs) == 0
+	var err error
+	if c.stored, err = readExcerpt(ctx, c.cfg); c.stored != nil {
+		if err = n.meta.RestoreExcerpt(c.stored); err != nil {
+			err = dataDir{dir.Path}.unusable(err)
+		}
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		c.add(d.unusable(err))
+	c.add(err)
+	base, kept := n.withKeptSettings(WithDirectorySettings(c.cfg, dir.Path, dir.HasEMQX5Input))
+	n.conf.base.Store(base)
+	cfg, invalid := n.withOverrides(n.overrides())
+	n.warnOverrides(invalid)
+	n.conf.current.Store(cfg)
+	c.cfg = cfg
+	if err != nil || !isValid { // a value that is missing would look like a lost one
+		return
 	}
-}
-
-// warnOfLoss predicts that the node will not start. Only a start knows the runtime values that could prevent that.
-func (c *checker) warnOfLoss() {
-	if err := c.node.findConfigLoss(dataDir{c.cfg.String("node.data_dir")}, c.cfg); err != nil {
-		fmt.Fprintf(c.warnings, "warning: the node will exit with code %d, unless commands have set these keys or plugins, because %v\n", ExitConfig, err)
+	n.logOverrides()
+	c.add(n.findConfigLoss(dataDir{dir.Path}, base))
+	access := n.accessOf(base)
+	c.add(asUpgradeChoice(access.Check()))
+	c.add(n.checkRuntimeRestrictions(cfg))
+	for _, advice := range access.Advice() {
+		n.log.Warn("the upgrade changes a default", "detail", advice)
 	}
-}
-
-// listUpgradeSteps reports what an upgrade of the data directory changes, as far as the loaded configuration shows it.
-func (c *checker) listUpgradeSteps() {
-	a := c.node.accessOf(c.cfg)
-	if err := a.Check(); err != nil {
-		c.node.log.Warn("the first start will exit, unless a command has made this choice", "detail", err.Error())
-	} else if keys := a.KeysThatMetadataMayNeed(); len(keys) > 0 {
-		c.node.log.Warn("this check cannot see rules that commands have stored: if one of them allows a topic, the first start exits until these keys are set",
-			"keys", strings.Join(keys, " "), "see", "lacewing ctl acl list, and lacewing ctl acl user list")
-	}
-	for _, advice := range a.Advice() {
-		c.node.log.Warn("the upgrade changes a default, unless a command has set its key", "detail", advice)
+	for _, key := range sortedKeys(kept) {
+		n.log.Warn("the upgrade will store a setting that keeps the earlier behavior", "key", key, "value", kept[key])
 	}
 }
 
@@ -220,8 +214,7 @@ func (c *checker) checkServiceFiles(plugin string) {
 	}
 }
 
-// checkDiscovery reports settings with which a new node would wait forever. A start accepts them, because a member of a
-// cluster knows the other members.
+// checkDiscovery reports settings with which a new node would wait forever. A start accepts them.
 func (c *checker) checkDiscovery() {
 	switch seeds := c.cfg.List("cluster.static.seeds"); c.cfg.String("cluster.discovery") {
 	case cluster.Static:
@@ -244,7 +237,9 @@ func (c *checker) checkCluster() {
 	if c.cfg.String("cluster.listen") == "off" {
 		return
 	}
-	c.checkDiscovery()
+	if c.stored == nil || !c.stored.IsClustered {
+		c.checkDiscovery()
+	}
 	address, _ := clusterAddress(c.cfg, c.node.hostname())
 	if _, err := cluster.Cookie(c.cfg.Secret("node.cookie").Reveal(), c.node.data.path, address); err != nil {
 		c.add(lacksCookie("cluster port " + address + " is reachable from other machines"))

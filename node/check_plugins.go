@@ -53,9 +53,9 @@ func (t trialPlugin) Start(ctx context.Context, env plugins.Env) error {
 // Stop implements plugins.Plugin.
 func (trialPlugin) Stop(context.Context) error { return nil }
 
-func (t trialPlugin) try(ctx context.Context, env plugins.Env) (err error) {
-	cfg, create := env.Config, t.New
-	changes := config.Overrides{Node: map[string]string{}}
+func (t trialPlugin) try(ctx context.Context, env plugins.Env) error {
+	n, cfg, create := t.checker.node, env.Config, t.New
+	changes, layer := n.overrides(), n.withOverrides
 	switch t.Name {
 	case plugins.BridgePlugin, "lua_hook", "reloader": // they would connect, run scripts or write a log
 		return nil
@@ -65,16 +65,17 @@ func (t trialPlugin) try(ctx context.Context, env plugins.Env) (err error) {
 	case "statsd": // without metrics, it pushes nothing
 		create = statsd.Descriptor(func(ctx context.Context) ([]byte, error) { <-ctx.Done(); return nil, ctx.Err() }).New
 	case rules.Name: // its sinks would connect, so it gets them only after it has stopped
-		changes.Replaced = []string{rules.Name}
+		changes, layer = config.Overrides{Replaced: []string{rules.Name}}, cfg.With
+	}
+	if changes.Node == nil {
+		changes.Node = map[string]string{}
 	}
 	for _, k := range t.Keys {
 		if k.Type == config.Address && !strings.Contains(k.Name, "$") {
 			changes.Node[k.Name] = "off"
 		}
 	}
-	if env.Config, err = cfg.With(changes); err != nil {
-		return err
-	}
+	env.Config, _ = layer(changes) // the check has already warned of invalid stored values
 	p := create()
 	if err := p.Start(ctx, env); err != nil {
 		return err

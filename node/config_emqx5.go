@@ -115,7 +115,7 @@ func (n *Node) checkRuntimeRestrictions(cfg *config.Config) error {
 	}
 	switch {
 	case len(found) == 0:
-	case ReadDirectoryState(n.data.path) == Untranslated:
+	case ReadDirectoryState(cfg.String("node.data_dir")) == Untranslated: // in a check, n.data is temporary
 		return &StartError{What: "invalid configuration", Err: errors.New(t.DescribeConflict(found)), Code: ExitConfig}
 	default: // the restrictions may have been set with the translation in effect, here or on another member
 		n.logNotice(t.DescribeConflict(found))

@@ -75,6 +75,17 @@ func (d dataDir) unusable(err error) error {
 	return &StartError{What: what, Err: err, Code: ExitData}
 }
 
+// explainMetadataError returns the error for metadata that cannot be opened.
+func (d dataDir) explainMetadataError(err error) error {
+	switch {
+	case errors.Is(err, raftstore.ErrInUse):
+		return &StartError{What: "data directory " + d.path + " is in use by another node", Code: ExitData}
+	case errors.Is(err, raftstore.ErrNewer):
+		return &StartError{What: "data directory " + d.path + " was written by a newer version: run that version, or restore a backup into an empty directory", Err: err, Code: ExitData}
+	}
+	return d.unusable(err)
+}
+
 // adviseAccess says how to give the node access to the file that err is about. It returns "" for other errors.
 func (d dataDir) adviseAccess(err error) string {
 	if errors.Is(err, syscall.EROFS) {

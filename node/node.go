@@ -359,12 +359,8 @@ func (n *Node) openMetadata(ctx context.Context) error {
 		return errors.Join(n.setJoining(true), n.joinUnlessDuplicate(ctx))
 	case err == nil:
 		return n.joinUnlessDuplicate(ctx)
-	case errors.Is(err, raftstore.ErrInUse):
-		return &StartError{What: "data directory " + n.data.path + " is in use by another node", Code: ExitData}
-	case errors.Is(err, raftstore.ErrNewer):
-		return &StartError{What: "data directory " + n.data.path + " was written by a newer version: run that version, or restore a backup into an empty directory", Err: err, Code: ExitData}
 	}
-	return n.data.unusable(err)
+	return n.data.explainMetadataError(err)
 }
 
 // These are the denominators of the parts of the memory limit that tombstones and the input of paused clients may take.

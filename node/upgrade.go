@@ -84,10 +84,18 @@ func (n *Node) checkUpgrade(ctx context.Context) error {
 		a = n.accessOf(n.LoadedConfig())
 	}
 	if err := a.Check(); err != nil {
-		return &StartError{What: "the upgrade needs your choice", Err: err, Code: ExitConfig}
+		return asUpgradeChoice(err)
 	}
 	for _, advice := range a.Advice() {
 		n.logging.always.Warn("the upgrade has changed a default", "node", n.name, "detail", advice)
 	}
 	return nil
+}
+
+// asUpgradeChoice gives an exit code to the result of [upgrade.Access.Check], which may be nil.
+func asUpgradeChoice(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &StartError{What: "the upgrade needs your choice", Err: err, Code: ExitConfig}
 }

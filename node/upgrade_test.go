@@ -52,6 +52,13 @@ func (u upgradedNode) start(more ...string) (*node.Node, error) {
 	return nodetest.TryRun(u.t, node.Options{Config: cfg})
 }
 
+// check returns the warnings and the verdict of a check.
+func (u upgradedNode) check(more ...string) (string, error) {
+	var out strings.Builder
+	_, err := node.Check(u.t.Context(), config.LoadOptions{Set: append(more, u.set...)}, &out)
+	return out.String(), err
+}
+
 func TestFirstStartAsksBeforeItDropsMessages(t *testing.T) {
 	t.Parallel()
 	const allow, deny = `{allow, all, pubsub, ["dev/%u/#"]}.`, `{deny, all, pubsub, ["secret"]}.`
@@ -75,6 +82,9 @@ func TestFirstStartAsksBeforeItDropsMessages(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			u := prepareUpgrade(t, c.rules, c.permission, c.settings)
+			if _, err := u.check(); (node.ExitCode(err) == node.ExitConfig) != (c.want != "") || !strings.Contains(fmt.Sprint(err), c.want) {
+				t.Errorf("the check says %v, want %q", err, c.want)
+			}
 			if c.want != "" {
 				for range 2 { // a refusal must not use up the evidence
 					if _, err := u.start(); node.ExitCode(err) != node.ExitConfig || !strings.Contains(fmt.Sprint(err), c.want) {
@@ -115,10 +125,9 @@ func TestUpgradeAsksAboutClientsWithoutRows(t *testing.T) {
 			u := prepareUpgrade(t, c.rules, "", c.settings)
 			testkit.WriteFile(t, filepath.Join(u.dir, "access-stamp"), []byte("94406bf95e2f9c92/auto/internal/17 0\n")) // of 0.11.0
 			testkit.WriteFile(t, filepath.Join(u.dir, "format"), []byte("3\n"))
-			var out strings.Builder
-			_, err := node.Check(t.Context(), config.LoadOptions{Set: u.set}, &out)
-			if strings.Contains(fmt.Sprint(err, &out), choice) != c.asks {
-				t.Errorf("the check says %v and %q, want the choice: %t", err, &out, c.asks)
+			_, err := u.check()
+			if strings.Contains(fmt.Sprint(err), choice) != c.asks {
+				t.Errorf("the check says %v, want the choice: %t", err, c.asks)
 			}
 			if c.asks {
 				if _, err := u.start(); node.ExitCode(err) != node.ExitConfig || !strings.Contains(fmt.Sprint(err), choice) {
@@ -135,23 +144,11 @@ func TestUpgradeAsksAboutClientsWithoutRows(t *testing.T) {
 	}
 }
 
-func TestCheckSaysThatItCannotSeeStoredRules(t *testing.T) {
-	t.Parallel()
-	var out strings.Builder
-	_, err := node.Check(t.Context(), config.LoadOptions{Set: prepareUpgrade(t, "", "allow", "").set}, &out)
-	if err != nil || !strings.Contains(out.String(), "cannot see rules that commands have stored") {
-		t.Errorf("got %v and the warnings %s", err, &out)
-	}
-}
-
 func TestCheckListsTheUpgradeSteps(t *testing.T) {
 	t.Parallel()
 	u := prepareUpgrade(t, `{allow, all, pubsub, ["a"]}.`, "", "plugins.loaded=auth_http auth.http.auth_req=https://127.0.0.1:1/login")
 	check := func() string {
-		var out strings.Builder
-		_, err := node.Check(t.Context(), config.LoadOptions{Set: u.set}, &out)
-		testkit.Must(t, err)
-		return out.String()
+		return fmt.Sprint(u.check())
 	}
 	steps := []string{"mqtt.acl_nomatch=auto", "mqtt.allow_anonymous = true", "zone.external.session_user_mismatch = recheck", "auth_http verifies its server"}
 	before := check()

@@ -113,6 +113,11 @@ func (s *Store) restore(r io.Reader, full bool) error {
 	if err != nil {
 		return err
 	}
+	return s.install(st, from, full)
+}
+
+// install replaces all metadata with the state of another node.
+func (s *Store) install(st *state, from *backupRecord, full bool) error {
 	if err := firstOf(s.localizeTenants(st, full), s.localize(st, from)); err != nil {
 		return fmt.Errorf("restore backup: %w", err)
 	}

@@ -211,6 +211,11 @@ func (s *state) write(w *streamWriter) {
 // readStream reads a stream into a new state, and returns the backup record if there is one. Its errors are predicates,
 // to which the caller adds the subject, such as "the backup".
 func readStream(in io.Reader) (*state, *backupRecord, error) {
+	return readRecords(in, func(record) bool { return true })
+}
+
+// readRecords is readStream for the records of some types.
+func readRecords(in io.Reader, isWanted func(record) bool) (*state, *backupRecord, error) {
 	r := &streamReader{r: bufio.NewReaderSize(in, 64<<10)}
 	head := r.bytes(len(streamMagic) + 1)
 	switch {
@@ -254,7 +259,7 @@ func readStream(in io.Reader) (*state, *backupRecord, error) {
 		if t == recBackup {
 			backup = &backupRecord{}
 			err = json.Unmarshal(j, backup)
-		} else {
+		} else if isWanted(t) {
 			err = s.read(batch, t, j)
 		}
 		if err != nil {

@@ -18,7 +18,7 @@ const ClosedStamp = "/17"
 
 // Access is what decides about the clients of a node.
 type Access struct {
-	Directory               // its Config includes the runtime changes, as far as they are known
+	Directory               // its Config includes the runtime changes
 	Rules        *acl.Rules // the operator's common rules; nil for the built-in ones
 	HasAllowList bool       // the list of some user has an allow rule
 	Plugins      []string   // the authentication plugins that run
@@ -63,21 +63,6 @@ func (a Access) Advice() (all []string) {
 		}
 	}
 	return all
-}
-
-// KeysThatMetadataMayNeed returns the keys that [Access.Check] could ask for because of rules in the metadata, for a caller that cannot
-// read them.
-func (a Access) KeysThatMetadataMayNeed() (keys []string) {
-	if !a.hadOpenDefaults() {
-		return nil
-	}
-	if !a.isStated(config.NoMatchKey) && !a.Rules.DecidesEverything() {
-		keys = append(keys, config.NoMatchKey)
-	}
-	if len(a.findUnverifiedLogins()) > 0 {
-		keys = append(keys, config.TrustUsernamesKey)
-	}
-	return keys
 }
 
 func (a Access) isStated(key string) bool {

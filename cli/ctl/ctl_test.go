@@ -169,7 +169,7 @@ func TestCommands(t *testing.T) {
 				{args: "auth test --user bob --client c1 --topic a", want: "login      allow   auth_username"},
 				{args: "auth test --user bob --client c1 --topic a", want: "the login is accepted; publish is allowed; subscribe is allowed"},
 				{args: "auth test --user ann --client c1", want: "ignore  auth_username"},
-				{args: "auth test --client c1", want: "the login is refused"},
+				{args: "auth test --client c1", want: "allow   allow_anonymous"},
 				{args: "auth test --user bob --client c1 --json", want: `"allowed"`},
 				{args: "users list", want: "bob"},
 				{args: "users del bob", want: "deleted user bob"},

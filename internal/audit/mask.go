@@ -79,7 +79,7 @@ func mask(value any, secret bool) any {
 		key, _ := v["key"].(string)
 		secretKey := key != "" && IsSecret(key)
 		for name, field := range v {
-			v[name] = mask(field, secret || IsSecret(name) || secretKey && (strings.HasSuffix(name, "value") || name == "overridden" || name == "pending"))
+			v[name] = mask(field, secret || IsSecret(name) || secretKey && (strings.HasSuffix(name, "value") || name == "stated" || name == "overridden" || name == "pending"))
 		}
 	}
 	return value

@@ -228,19 +228,28 @@ func (e *Engine) Authorized(c *ClientInfo, action Action, topic string) bool {
 	if action == ActionSubscribe {
 		topic = bareFilter(topic)
 	}
+	return e.authorized(c, permission.Request{Name: topic, Action: action})
+}
+
+// AuthorizedToRedirect is [Engine.Authorized] for publishing to a topic with the QoS and the retain flag of m.
+func (e *Engine) AuthorizedToRedirect(c *ClientInfo, m *Message, topic string) bool {
+	return e.authorized(c, permission.Request{Name: topic, Action: ActionPublish, Options: permission.OptionsOf(m.QoS, m.Retain)})
+}
+
+func (e *Engine) authorized(c *ClientInfo, r permission.Request) bool {
 	b := e.borrowBatch()
 	defer b.release()
 	conn := e.connOf(c.ClientID)
 	// After a takeover by another user, the old user's will and the new user's packets have the same client ID.
 	if w := e.willsInProgress.of(c.ClientID); w != nil && (conn == nil || conn.username != c.Username || conn.username == w.info.Username) {
-		allow, q := e.permitted(w.info, &w.acl, permission.Request{Name: topic, Action: action}, b.now)
+		allow, q := e.permitted(w.info, &w.acl, r, b.now)
 		if q != nil {
 			q.markPending(&w.acl)
 		}
 		return allow
 	}
 	if conn != nil {
-		allow := conn.allowed(b, action, topic, 0)
+		allow := conn.allowed(b, r.Action, r.Name, r.Options)
 		if q := b.unknown; q != nil {
 			b.unknown = nil
 			q.markPending(&conn.acl)
@@ -248,7 +257,7 @@ func (e *Engine) Authorized(c *ClientInfo, action Action, topic string) bool {
 		return allow
 	}
 	var noCache atomic.Pointer[aclCache]
-	allow, _ := e.permitted(c, &noCache, permission.Request{Name: topic, Action: action}, b.now)
+	allow, _ := e.permitted(c, &noCache, r, b.now)
 	return allow
 }
 

@@ -20,11 +20,12 @@ type revocation struct {
 	exemptions     chain[func(*ClientInfo, Subscription) bool]
 	storesAssigned callback[func() bool] // see SetAssignedCheck
 
-	inDoubt    callback[func() bool] // see SetLoginDoubt
-	loginCheck callback[LoginCheck]
-	logins     atomic.Uint64 // number of calls to RecheckLogins and RecheckLogin
-	willCheck  callback[WillCheck]
-	spellings  spellingIndex
+	inDoubt       callback[func() bool] // see SetLoginDoubt
+	loginCheck    callback[LoginCheck]
+	logins        atomic.Uint64 // number of calls to RecheckLogins and RecheckLogin
+	willCheck     callback[WillCheck]
+	demotionCheck callback[func(*ClientInfo) bool]
+	spellings     spellingIndex
 
 	subscriptions, clients                  atomic.Int64 // see Revocations
 	suspensions, reactivations, disconnects loglimit.Limiter

@@ -95,6 +95,17 @@ type WillCheck func(c *ClientInfo, mayHaveAccount bool) bool
 // the client ID and the username.
 func (e *Engine) SetWillCheck(check WillCheck) { e.revocation.willCheck.set(check) }
 
+// SetDemotionCheck sets a function that reports whether the stored account of a superuser has lost that flag. The will of such a client
+// has to pass the access rules. It is called like a WillCheck, and only for a client that may have an account.
+func (e *Engine) SetDemotionCheck(isDemoted func(*ClientInfo) bool) {
+	e.revocation.demotionCheck.set(isDemoted)
+}
+
+func (e *Engine) isDemoted(w *will) bool {
+	check := e.revocation.demotionCheck.get()
+	return w.info.Superuser && !w.lacksAccount && check != nil && check(w.info)
+}
+
 // allowsWill applies the WillCheck.
 func (e *Engine) allowsWill(w *will) bool {
 	check := e.revocation.willCheck.get()

@@ -117,6 +117,10 @@ func (b *Batch) tryWill(w *will, isPostponed bool) (q *aclLookup, done bool) {
 			info = new(*info)
 			info.Attributes = e.AttributesByName(info)
 		}
+		if e.isDemoted(w) {
+			info = new(*info)
+			info.Superuser = false
+		}
 		allow, q := e.permitted(info, &w.acl, w.request(), b.now)
 		if q != nil {
 			return q, false

@@ -43,6 +43,7 @@ const impliedStamp = "/implied-filters"
 func (n *Node) startAccess() {
 	n.engine.SetLoginCheck(n.checkLogin)
 	n.engine.SetWillCheck(n.checkWill)
+	n.engine.SetDemotionCheck(n.isDemoted)
 	n.engine.OnImpliedFilters(n.reviseAccess)
 	n.engine.SetAssignedCheck(func() bool { return n.meta.HasLevel(featurelevel.AssignedSubscriptions) })
 	n.acl.revocations = newRevocations(n.engine, n.meta)

@@ -158,3 +158,11 @@ func (n *Node) checkWill(c *engine.ClientInfo, mayHaveAccount bool) bool {
 	}
 	return !view.DropsWill(client, now)
 }
+
+// isDemoted reports whether a superuser has a stored user, and none of its stored users has that flag any more.
+func (n *Node) isDemoted(c *engine.ClientInfo) bool {
+	view := n.meta.View()
+	byName, hasName := view.Credential("auth_username", c.Username)
+	byID, hasID := view.Credential("auth_clientid", c.ClientID)
+	return (hasName || hasID) && !byName.Superuser && !byID.Superuser
+}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
@@ -264,7 +265,7 @@ func TestZoneNamesItsAuthenticationPlugins(t *testing.T) {
 func TestACLFileHasConditionsOnQoSAndRetain(t *testing.T) {
 	t.Parallel()
 	const rules = `{deny, all, {publish, [{qos, 2}]}, ["cmd/#"]}. {allow, all, {publish, [{retain, false}]}, ["cmd/#"]}.
-		{allow, all, {subscribe, [{qos, [0, 1]}]}, ["cmd/#"]}.`
+		{allow, all, publish, ["$delayed/#"]}. {allow, all, {subscribe, [{qos, [0, 1]}]}, ["cmd/#"]}.`
 	for _, padding := range []int{0, 20} { // a long list has an index
 		text := strings.Repeat(`{deny, {user, "eve"}, {publish, [{qos, 0}]}, ["other"]}.`, padding) + rules
 		c := newConfiguredNode(t, "mqtt.acl_file="+testkit.WriteFile(t, filepath.Join(t.TempDir(), "acl.conf"), []byte(text)))
@@ -279,5 +280,23 @@ func TestACLFileHasConditionsOnQoSAndRetain(t *testing.T) {
 			pub.publish(t, "cmd/a", 1, false, "allowed")
 			sub.want(t, "cmd/a", "allowed")
 		}
+		pub.publish(t, "$delayed/1/cmd/a", 1, true, "retained")
+		pub.publish(t, "$delayed/1/cmd/a", 1, false, "delayed")
+		sub.want(t, "cmd/a", "delayed")
 	}
+}
+
+func TestWillOfADemotedSuperuserFollowsTheRules(t *testing.T) {
+	t.Parallel()
+	rules := testkit.WriteFile(t, filepath.Join(t.TempDir(), "acl.conf"), []byte(`{allow, all, subscribe, ["#"]}. {allow, all, publish, ["status"]}.`))
+	c := newConfiguredNode(t, annAndBob+"mqtt.acl_file="+rules)
+	watcher := connect(t, c.Node, "watcher", credentials("bob", "first"))
+	watcher.subscribe(t, "#", 1)
+	for _, topic := range []string{"valve", "status"} {
+		request(t, c.Node, "PUT /device_users/superuser", `{"name": "ann", "superuser": true}`).want(t, 204)
+		ann := connect(t, c.Node, "ann", credentials("ann", "first"), func(p *packet.Connect) { p.Will = &packet.Will{Topic: topic, Payload: []byte("gone")} })
+		request(t, c.Node, "PUT /device_users/superuser", `{"name": "ann", "superuser": false}`).want(t, 204)
+		<-ann.Over()
+	}
+	watcher.want(t, "status", "gone")
 }

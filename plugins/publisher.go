@@ -13,5 +13,5 @@ func MayPublish(e *engine.Engine, m *engine.Message, to string) bool {
 	if !connected || c.Username != m.Username { // another user may have taken over the client ID
 		c = engine.ClientInfo{ClientID: m.From, Username: m.Username, HasUsername: m.HasUsername}
 	}
-	return e.Authorized(&c, engine.ActionPublish, to)
+	return e.AuthorizedToRedirect(&c, m, to)
 }

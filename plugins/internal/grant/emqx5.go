@@ -53,7 +53,7 @@ func Rules5(v any) (engine.Authorizer, error) {
 	if _, isObject := v.(map[string]any); isObject {
 		return out, out.Add(acl.Rule{Deny: true, Publish: true, Subscribe: true})
 	}
-	return out, nil
+	return confineIfEmpty(out), nil
 }
 
 // laterConditions are the fields with which releases after EMQX 5.8 restrict a rule to some clients.

@@ -78,9 +78,17 @@ func Rules(v any) (engine.Authorizer, error) {
 				return nil, err
 			}
 		}
-		return out, nil
+		return confineIfEmpty(out), nil
 	}
 	return nil, errors.New("the rules are neither a list nor an object")
+}
+
+// confineIfEmpty makes an empty list count as an [engine.AllowList]. Taking away a client's last right would otherwise grant it all.
+func confineIfEmpty(rules *acl.Rules) *acl.Rules {
+	if rules.Len() == 0 {
+		rules.SetHasAllowRule(true)
+	}
+	return rules
 }
 
 // DropNeutralFields removes the fields qos and retain from rules of the second format where they restrict nothing.

@@ -50,3 +50,16 @@ func TestRules(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyListConfinesItsClient(t *testing.T) {
+	denial := map[string]any{"permission": "deny", "action": "all", "topic": "a"}
+	for _, parse := range []func(any) (engine.Authorizer, error){Rules, Rules5} {
+		for _, list := range [][]any{{}, {denial}} {
+			rules, err := parse(list)
+			testkit.Must(t, err)
+			if got := rules.(engine.AllowList).Confines(&engine.ClientInfo{}); got != (len(list) == 0) {
+				t.Errorf("%v confines its client: %t", list, got)
+			}
+		}
+	}
+}

@@ -2839,7 +2839,8 @@ paths:
       summary: Delete a bridge
       description: >-
         Deletes a bridge whose source is `api` or `plugin` on all nodes. Its queued messages and dead letters remain, with
-        the state `removed`, until they are deleted or a bridge of the same name is created.
+        the state `removed`, until they are deleted or a bridge of the same name is created. Its session at the remote broker
+        remains too, unless the action `end_session` has ended it before.
       parameters:
         - {$ref: '#/components/parameters/connector_name'}
         - {$ref: '#/components/parameters/if_match'}
@@ -4222,9 +4223,10 @@ components:
         dialect: {$ref: '#/components/schemas/RuleDialect'}
         enabled: {type: boolean, description: The default is true.}
         description: {type: string}
-        undefined_as_text: {type: boolean, description: 'Writes an undefined value in JSON as the string `undefined`, as EMQX does, instead of null.'}
-        strings_as_json: {type: boolean, description: 'Makes sinks insert any string that is valid JSON as JSON. If it is absent, an existing rule keeps its value, and a new rule gets false.'}
-        dead_letters: {type: boolean, description: 'Stores the inputs on which the statement fails, as dead letters of the kind `rule`. If it is absent, an existing rule keeps its value, and a new rule gets false.'}
+        undefined_as_text: {type: boolean, description: 'Fills in templates as EMQX does: an undefined value becomes `undefined` in JSON and in a republished topic, and the values in a republished payload are not escaped.'}
+        strings_as_json: {type: boolean, description: 'Makes templates insert any string that is valid JSON as JSON. If it is absent, an existing rule keeps its value, and a new rule gets false.'}
+        dead_letters: {type: boolean, description: 'Stores the inputs on which the statement or a republish action fails, as dead letters of the kind `rule`. If it is absent, an existing rule keeps its value. A new rule then gets true and a `dead_letter_limit` of 10000 if it has a sink and lacks `undefined_as_text`, and otherwise false.'}
+        dead_letter_limit: {type: integer, minimum: 0, description: 'The number of dead letters on each node beyond which the oldest is dropped, or 0 for no limit. If it is absent, an existing rule keeps its value.'}
         actions: {type: array, items: {$ref: '#/components/schemas/RuleAction'}}
       example:
         name: readings
@@ -4243,13 +4245,14 @@ components:
         undefined_as_text: {type: boolean}
         strings_as_json: {type: boolean}
         dead_letters: {type: boolean}
+        dead_letter_limit: {type: integer}
         actions: {type: array, items: {$ref: '#/components/schemas/RuleAction'}}
         source: {$ref: '#/components/schemas/RuleOrigin'}
         sources: {type: array, items: {type: string}, description: The topic filters and events of the FROM clause.}
         counters: {$ref: '#/components/schemas/RuleCounters'}
         rate: {type: number, format: double, description: Matched inputs per second.}
         problem: {type: string, description: Why the rule does not work as it is defined.}
-        warnings: {type: array, items: {type: string}, description: The placeholders of its actions that the statement cannot yield., x-go-type-skip-optional-pointer: true}
+        warnings: {type: array, items: {type: string}, description: 'The placeholders of its actions that the statement cannot yield, and the parts of the statement that can never work.', x-go-type-skip-optional-pointer: true}
         errors: {type: array, items: {$ref: '#/components/schemas/RuleError'}, description: 'The latest errors, newest first. Lists omit them.'}
         etag: {type: string, description: 'The ETag with its quotes, to send as `If-Match`.', x-go-type-skip-optional-pointer: true}
 
@@ -5638,9 +5641,10 @@ components:
         `stop` stops sending, but messages are still queued. `purge` discards the queued messages. `reset` undoes all
         earlier actions, so that the configuration applies. `skip` moves the messages that a remote MQTT broker keeps
         rejecting to the dead letters. For other sinks, it moves the first row on each node where the sink is stopped or
-        fails. The last four actions are only for bridges.
-      enum: [start, stop, purge, reset, skip, add_forward, del_forward, add_subscription, del_subscription]
-      x-enum-varnames: [ActionStart, ActionStop, ActionPurge, ActionReset, ActionSkip, ActionAddForward, ActionDelForward, ActionAddSubscription, ActionDelSubscription]
+        fails. `end_session` stops a bridge, and ends its session at the remote broker; it fails if that broker cannot be
+        reached. The last five actions are only for bridges.
+      enum: [start, stop, purge, reset, skip, end_session, add_forward, del_forward, add_subscription, del_subscription]
+      x-enum-varnames: [ActionStart, ActionStop, ActionPurge, ActionReset, ActionSkip, ActionEndSession, ActionAddForward, ActionDelForward, ActionAddSubscription, ActionDelSubscription]
 
     ConnectorAction:
       type: object

@@ -30,6 +30,8 @@ type Bridging interface {
 	PutBridge(ctx context.Context, name string, settings map[string]string) error
 	// DeleteBridge deletes what the cluster has stored about a bridge, except for its messages.
 	DeleteBridge(ctx context.Context, name string) error
+	// EndSession ends the session of a stopped bridge at its remote broker. The error can be ErrNoConnector.
+	EndSession(ctx context.Context, name string) error
 	// TestBridge connects to the remote broker and disconnects. notes are the limits that the broker announces.
 	TestBridge(ctx context.Context, name string, settings map[string]string) (notes []string, err error)
 	// SyncBridges returns when this node has applied the stored bridges.

@@ -42,13 +42,37 @@ func applyBridgeSettings(settings lacewing.BridgeSettings, name string, args []s
 
 func (s *session) addBridge(cmd *cobra.Command, args []string) error {
 	settings, err := applyBridgeSettings(nil, args[0], args[1:])
-	if err == nil {
-		err = apiclient.Do(s.Lacewing.CreateBridge(cmd.Context(), lacewing.NewBridge{Name: args[0], Settings: settings}))
-	}
 	if err != nil {
 		return err
 	}
-	return s.report(cmd, "created bridge %s", args[0])
+	version := ""
+	if strings.TrimSpace(settings[versionKey]) == "" {
+		version = s.chooseVersion(cmd, args[0], settings)
+	}
+	if err := apiclient.Do(s.Lacewing.CreateBridge(cmd.Context(), lacewing.NewBridge{Name: args[0], Settings: settings})); err != nil {
+		return err
+	}
+	return s.report(cmd, "created bridge %s%s", args[0], version)
+}
+
+const versionKey = "proto_ver"
+
+// chooseVersion adds MQTT 5 to the settings of a new bridge if the remote broker accepts it, and describes the result. Only that version
+// prevents echoes and reports denied messages at every broker.
+func (s *session) chooseVersion(cmd *cobra.Command, name string, settings lacewing.BridgeSettings) string {
+	trial := maps.Clone(settings)
+	trial[versionKey] = "mqttv5"
+	r, err := apiclient.Fetch[lacewing.BridgeTestResult](s.Lacewing.TestBridge(cmd.Context(), lacewing.BridgeTest{Name: &name, Settings: trial}))
+	if err == nil && r.Value.Ok {
+		settings[versionKey] = trial[versionKey]
+		return " with MQTT 5, which the remote broker has accepted"
+	}
+	why := orDash(r.Value.Error)
+	if err != nil { // if the settings are invalid, creating the bridge fails too
+		why = err.Error()
+	}
+	return fmt.Sprintf(" with MQTT 3.1.1, because a connection with MQTT 5 failed: %s; if the remote broker has MQTT 5, run: lacewing ctl bridges set %s proto_ver=mqttv5",
+		clean(why), name)
 }
 
 func (s *session) bridgeDefinition(cmd *cobra.Command, name string) (lacewing.Bridge, error) {
@@ -103,13 +127,36 @@ func (s *session) testBridge(cmd *cobra.Command, args []string) error {
 	return s.report(cmd, "%s", strings.Join(append([]string{"The remote broker accepted the connection."}, r.Value.Notes...), " "))
 }
 
-func (s *session) deleteBridge(cmd *cobra.Command, args []string) error {
-	if err := apiclient.Do(s.Lacewing.DeleteBridge(cmd.Context(), args[0])); err != nil {
+func (s *session) deleteBridgeCommand() *cobra.Command {
+	var endSession bool
+	c := leaf("delete <name>", "Delete a bridge", func(cmd *cobra.Command, args []string) error { return s.deleteBridge(cmd, args[0], endSession) })
+	c.Flags().BoolVar(&endSession, "end-session", false, "first end the bridge's session at the remote broker, with the messages that are queued there")
+	return c
+}
+
+func (s *session) deleteBridge(cmd *cobra.Command, name string, endSession bool) error {
+	b, err := s.bridgeDefinition(cmd, name)
+	if err != nil {
+		return err
+	}
+	text := "deleted bridge " + name
+	switch {
+	case b.Source == lacewing.BridgeFromFile: // the deletion is refused, so the session must not end either
+	case endSession:
+		action := lacewing.ConnectorAction{Action: lacewing.ActionEndSession}
+		if err := apiclient.Do(s.Lacewing.ActOnConnector(cmd.Context(), lacewing.KindBridge, name, action)); err != nil {
+			return fmt.Errorf("the bridge was not deleted: %w", err)
+		}
+		text += ", and ended its session at the remote broker"
+	case !slices.Contains([]string{"true", "on"}, b.Settings["clean_start"]):
+		text += "; its session at the remote broker remains, and a new bridge of that name gets the messages that are queued there (see --end-session)"
+	}
+	if err := apiclient.Do(s.Lacewing.DeleteBridge(cmd.Context(), name)); err != nil {
 		return err
 	}
 	rows, _ := s.Connectors(cmd.Context(), lacewing.KindBridge) // only for the hint
-	if slices.ContainsFunc(rows, func(c lacewing.Connector) bool { return c.Name == args[0] }) {
-		return s.report(cmd, "deleted bridge %s; its queued messages and dead letters remain (see bridges delete-queued and bridges dead-letters)", args[0])
+	if slices.ContainsFunc(rows, func(c lacewing.Connector) bool { return c.Name == name }) {
+		text += "; its queued messages and dead letters remain (see bridges delete-queued and bridges dead-letters)"
 	}
-	return s.report(cmd, "deleted bridge %s", args[0])
+	return s.report(cmd, "%s", text)
 }

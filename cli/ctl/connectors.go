@@ -39,7 +39,7 @@ func (s *session) bridgesCommand() *cobra.Command {
 		withAliases(withSettings(leaf("set <name> <key=value>...", "Change the settings of a bridge", s.setBridge), 2), "update"),
 		leaf("show <name>", "Show the settings of a bridge", s.showBridge),
 		withSettings(leaf("test <name> [key=value]...", "Test the connection to a remote broker", s.testBridge), 1),
-		leaf("delete <name>", "Delete a bridge", s.deleteBridge),
+		s.deleteBridgeCommand(),
 		s.deadLettersCommand(lacewing.KindBridge),
 		leaf("skip <name>", "Move the messages that the remote broker rejects to the dead letters",
 			s.skipQueued(lacewing.KindBridge, "a message is skipped only if the remote broker keeps rejecting it, or if it was unacknowledged when the bridge stopped")),

@@ -85,7 +85,7 @@ func (s *session) showRule(cmd *cobra.Command, args []string) error {
 			{"sql", strings.Join(strings.Split(strings.TrimSpace(r.Sql), "\n"), " ")}, {"dialect", r.Dialect}, {"actions", describeActions(r.Actions)},
 			{"matched", c.Matched}, {"passed", c.Passed}, {"failed", c.Failed}, {"rows", c.Rows}, {"refused", c.Refused},
 			{"actions succeeded", c.ActionsSucceeded}, {"actions failed", c.ActionsFailed},
-			{"dead letters", orZero(r.DeadLetters)}, {"strings as JSON", orZero(r.StringsAsJson)},
+			{"dead letters", describeDeadLetters(r)}, {"strings as JSON", orZero(r.StringsAsJson)},
 		}
 		for _, w := range r.Warnings {
 			lines = append(lines, [2]any{"warning", w})
@@ -112,7 +112,7 @@ func (s *session) printPairs(cmd *cobra.Command, lines [][2]any) error {
 
 // ruleFlags holds the flags that describe a rule.
 type ruleFlags struct {
-	dialect                     int
+	dialect, deadLetterLimit    int
 	sinks                       []string
 	topic, payload, qos, retain string
 	log                         bool
@@ -136,14 +136,18 @@ func (r *ruleFlags) addAll(c *cobra.Command) {
 
 // addOptions adds the flags for the options of a saved rule.
 func (r *ruleFlags) addOptions(c *cobra.Command) {
-	c.Flags().BoolVar(&r.deadLetters, "dead-letters", false, "store the inputs on which the statement fails")
-	c.Flags().BoolVar(&r.stringsAsJSON, "strings-as-json", false, "let sinks insert any string that is valid JSON as JSON")
+	c.Flags().BoolVar(&r.deadLetters, "dead-letters", false, "store the inputs on which the rule fails (default: on with a limit for a new rule with a sink)")
+	c.Flags().IntVar(&r.deadLetterLimit, "dead-letter-limit", 0, "keep only the latest `N` dead letters on each node; 0 means no limit")
+	c.Flags().BoolVar(&r.stringsAsJSON, "strings-as-json", false, "let templates insert any string that is valid JSON as JSON")
 }
 
 // applyOptions copies the options whose flags were given.
 func (r *ruleFlags) applyOptions(c *cobra.Command, spec *api.RuleSpec) {
 	if c.Flags().Changed("dead-letters") {
 		spec.DeadLetters = &r.deadLetters
+	}
+	if c.Flags().Changed("dead-letter-limit") {
+		spec.DeadLetterLimit = &r.deadLetterLimit
 	}
 	if c.Flags().Changed("strings-as-json") {
 		spec.StringsAsJson = &r.stringsAsJSON
@@ -209,6 +213,9 @@ func (s *session) addRuleCommand() *cobra.Command {
 		printWarnings(cmd, a.Value.Warnings)
 		if spec.Actions == nil {
 			return s.report(cmd, "created rule %s; it has no actions, so it only counts", args[0])
+		}
+		if limit := orZero(a.Value.DeadLetterLimit); orZero(a.Value.DeadLetters) && limit > 0 {
+			return s.report(cmd, "created rule %s; each node keeps the latest %d inputs on which it fails as dead letters", args[0], limit)
 		}
 		return s.report(cmd, "created rule %s", args[0])
 	})
@@ -411,4 +418,11 @@ func (s *session) showTrial(cmd *cobra.Command, items []api.RuleTrialItem) error
 		}
 	}
 	return s.printPairs(cmd, lines)
+}
+
+func describeDeadLetters(r api.Rule) any {
+	if limit := orZero(r.DeadLetterLimit); orZero(r.DeadLetters) && limit > 0 {
+		return fmt.Sprintf("the latest %d on each node", limit)
+	}
+	return orZero(r.DeadLetters)
 }

@@ -181,8 +181,19 @@ func (p *plugin) TestBridge(ctx context.Context, bridge string, values map[strin
 	return s.test(ctx, p.env, bridge)
 }
 
-// test connects to the remote broker with a client ID of its own, and returns the limits that the broker announces.
-func (s *settings) test(ctx context.Context, env plugins.Env, identity string) (notes []string, err error) {
+// EndSession implements plugins.Bridging.
+func (p *plugin) EndSession(ctx context.Context, bridge string) error {
+	for _, b := range *p.list.Load() {
+		if s := b.plan.Load().settings; b.name == bridge && s != nil {
+			_, err := s.connectOnce(ctx, p.env, s.id(p.env.Store, bridge))
+			return err
+		}
+	}
+	return plugins.ErrNoConnector
+}
+
+// connectOnce connects to the remote broker with a clean start and disconnects, which leaves no session for the client ID.
+func (s *settings) connectOnce(ctx context.Context, env plugins.Env, clientID string) (*packet.Connack, error) {
 	ctx, cancel := context.WithTimeout(ctx, testTimeout)
 	defer cancel()
 	connect := func(bridgeMode bool) (*packet.Connack, error) {
@@ -193,9 +204,9 @@ func (s *settings) test(ctx context.Context, env plugins.Env, identity string) (
 		defer conn.Close()
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
 		remote := newRemoteConn(conn, env.Engine, s, bridgeMode)
-		ack, err := s.handshake(remote, s.id(env.Store, identity)+"-test", true, nil)
+		ack, err := s.handshake(remote, clientID, true, nil)
 		if err == nil {
-			_ = remote.Send(new(packet.Disconnect)) // the test has succeeded already
+			_ = remote.Send(new(packet.Disconnect)) // the CONNACK was all that mattered
 		}
 		return ack, err
 	}
@@ -208,6 +219,15 @@ func (s *settings) test(ctx context.Context, env plugins.Env, identity string) (
 		return nil, fmt.Errorf("no answer from the remote broker within %v", testTimeout)
 	case err != nil:
 		return nil, errors.New(s.config.Hide(err.Error()))
+	}
+	return ack, nil
+}
+
+// test connects to the remote broker with a client ID of its own, and returns the limits that the broker announces.
+func (s *settings) test(ctx context.Context, env plugins.Env, identity string) (notes []string, err error) {
+	ack, err := s.connectOnce(ctx, env, s.id(env.Store, identity)+"-test")
+	if err != nil {
+		return nil, err
 	}
 	note := func(applies bool, format string, args ...any) {
 		if applies {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -124,6 +125,31 @@ func (s *Service) DeleteBridge(ctx context.Context, name string) error {
 	return err
 }
 
+// endSession stops a bridge, which would otherwise begin another session at once, and ends its session at the remote broker.
+func (s *Service) endSession(ctx context.Context, kind, name string) error {
+	if kind != plugins.KindBridge {
+		return admin.Fail(admin.Conflict, "only a bridge has a session to end")
+	}
+	own, err := s.cluster.Plugins.Bridging()
+	if err != nil {
+		return bridgeError(err)
+	}
+	b, err := s.Bridge(ctx, name)
+	if err != nil {
+		return err
+	}
+	if err := s.ControlConnector(ctx, kind, name, api.ConnectorAction{Action: api.ActionStop}); err != nil {
+		return err
+	}
+	if err := own.EndSession(ctx, name); err != nil {
+		return admin.Fail(admin.Conflict, fmt.Sprintf("bridge %s is stopped, but its session at the remote broker could not be ended: %v", name, err))
+	}
+	if strings.Contains(b.Settings["client_id"], "${node}") && len(s.cluster.Nodes()) > 1 {
+		admin.Warn(ctx, "client_id contains ${node}, so only the session of node %s has ended", s.cluster.NodeName())
+	}
+	return nil
+}
+
 // TestBridge connects to a remote broker from this node. Errors: BadParam, Conflict.
 func (s *Service) TestBridge(ctx context.Context, name string, settings map[string]string) (api.BridgeTestResult, error) {
 	own, err := s.cluster.Plugins.Bridging()
@@ -151,8 +177,6 @@ func bridgeError(err error) error {
 		e.Kind, e.Message = admin.BadParam, strings.ReplaceAll(text, "\n", "; ")
 	case errors.Is(err, raftstore.ErrNoLeader):
 		e.Kind = admin.Retryable
-	case errors.Is(err, raftstore.ErrOlderNode), errors.Is(err, raftstore.ErrUnknownLevel):
-		return admin.FeatureError(err)
 	}
 	return e
 }

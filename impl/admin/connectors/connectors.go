@@ -59,6 +59,9 @@ func (s *Service) Connectors(ctx context.Context) (api.Connectors, error) {
 // ControlConnector applies an action to a connector on all nodes. Errors: ObjectNotFound if no node has it, Conflict.
 func (s *Service) ControlConnector(ctx context.Context, kind, name string, a api.ConnectorAction) error {
 	action := plugins.Action{Verb: string(a.Action), Topic: conv.Deref(a.Topic), QoS: *cmp.Or(a.Qos, new(1))}
+	if action.Verb == plugins.EndSession {
+		return s.endSession(ctx, kind, name)
+	}
 	all, err := askControl.TellAll(ctx, s.cluster, connectorCommand{kind, name, action})
 	if err == nil && !slices.Contains(all, true) {
 		return &admin.Error{Kind: admin.ObjectNotFound, Subject: name, Message: "no such " + kind}

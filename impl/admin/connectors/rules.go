@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -66,6 +67,11 @@ func (s *Rules) PutRule(ctx context.Context, name string, mode PutMode, edit fun
 func (s *Rules) storeRule(ctx context.Context, e *rules.Engine, r rules.Rule, create bool) error {
 	if err := rules.CheckRule(r); err != nil {
 		return invalid(err)
+	}
+	if r.DeadLetterLimit > 0 {
+		if err := s.cluster.Store.RequireLevel(ctx, featurelevel.DeadLetterLimits); err != nil {
+			return admin.FeatureError(err)
+		}
 	}
 	definition, _ := json.Marshal(r) // strings and booleans always encode
 	stored := raftstore.Rule{Name: r.Name, Definition: string(definition)}
@@ -142,7 +148,11 @@ func (s *Rules) SaveRule(ctx context.Context, name string, spec api.RuleSpec) (a
 		// A client that does not know these options must not change them.
 		exists := old.SQL != ""
 		r.KeepStrings = !conv.Or(spec.StringsAsJson, exists && !old.KeepStrings)
-		r.DeadLetters = conv.Or(spec.DeadLetters, old.DeadLetters)
+		// An older node would keep all failed inputs, and reject messages when it cannot.
+		if !exists && spec.DeadLetters == nil && r.HasDeadLettersByDefault() && s.cluster.Store.HasLevel(featurelevel.DeadLetterLimits) {
+			old.DeadLetters, old.DeadLetterLimit = true, rules.DefaultDeadLetterLimit
+		}
+		r.DeadLetters, r.DeadLetterLimit = conv.Or(spec.DeadLetters, old.DeadLetters), conv.Or(spec.DeadLetterLimit, old.DeadLetterLimit)
 		*old = r
 		return nil
 	})
@@ -209,7 +219,8 @@ func ruleToAPI(v raftstore.View, r rules.RuleInfo, stats nodeStats) api.Rule {
 	out := api.Rule{
 		Name: r.Name, Sql: r.SQL, Dialect: r.Dialect, Enabled: !r.Disabled, Description: r.Description, UndefinedAsText: r.UndefinedAsText,
 		Actions: []api.RuleAction{}, Source: origin(r.FromFile), Sources: r.Sources,
-		StringsAsJson: new(!r.KeepStrings), DeadLetters: &r.DeadLetters, Warnings: r.Warnings, Etag: ruleETag(v, r.Rule),
+		StringsAsJson: new(!r.KeepStrings), DeadLetters: &r.DeadLetters, DeadLetterLimit: &r.DeadLetterLimit,
+		Warnings: r.Warnings, Etag: ruleETag(v, r.Rule),
 	}
 	for _, a := range r.Actions {
 		action := api.RuleAction{

@@ -108,10 +108,38 @@ export default async function ({ page, main, dialog, address, step, go, button, 
 		}
 		await go('webhook?tab=settings')
 		await field('message.publish: Topic filter').fill('')
-		await field('message.publish: Topic filter').pressSequentially('alarms/#, \nb, ')
+		await field('message.publish: Topic filter').pressSequentially('alarms/#, alarms/fire\nb, ')
 		await picture('web hook filters')
 		await save()
-		same(Object.values(await overrides(rule)).map((text) => JSON.parse(text).topic), ['alarms/#', 'b'], 'filters after a trailing comma')
+		same(Object.values(await overrides(rule)).map((text) => JSON.parse(text).topic), ['alarms/#', 'b'], 'filters with a covered one and a trailing comma')
+	})
+
+	await step('a web hook without events posts none, starts after a stop, and is deleted', async () => {
+		await go('webhook?tab=settings')
+		await field('message.publish').uncheck()
+		await button('Save and start').click()
+		await row('Running').nth(2).waitFor()
+		same(Object.values(await overrides('web.hook.rule.')), ['off'], 'the rules')
+		await api('POST', 'connectors/web_hook/web_hook/actions', { action: 'stop' })
+		await api('PUT', 'plugins/emqx_web_hook/loaded', { loaded: false })
+		await button('Settings').click()
+		await button('Save and start').click()
+		await row('Running').nth(2).waitFor()
+		await button('Delete').click()
+		await answer('Delete')
+		await see('The web hook is off.')
+		same(await overrides('web.hook.'), {}, 'the settings')
+	})
+
+	await step('a bridge is deleted with its remote session only if that broker answers', async () => {
+		await go('bridge/hub')
+		await button('Delete').click()
+		await field('End its session at the remote broker', dialog).check()
+		await button('Delete', dialog).click()
+		await see('could not be ended', dialog)
+		await field('End its session at the remote broker', dialog).uncheck()
+		await answer('Delete')
+		await see('Deleted hub.')
 	})
 
 	await step('leaving a draft asks first', async () => {

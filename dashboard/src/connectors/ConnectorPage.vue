@@ -22,6 +22,7 @@ const props = defineProps<{ kind: Kind; name: string; parent: ViewName; about?: 
 const c = t.connectors
 const { data, error, refresh } = pollConnectors(2)
 const one = computed(() => data.value?.find(({ kind, name }) => kind === props.kind && name === props.name))
+const active = computed(() => one.value?.nodes.some((n) => n.state !== 'removed') ?? false)
 const blocked = computed(() => one.value?.nodes.some((n) => n.blocked && n.queue))
 
 const available = tabsFor(props.settings)
@@ -66,15 +67,15 @@ const columns: Column<OnNode>[] = [
 				<button v-if="one.state === 'stopped'" type="button" @click="attempt(() => steer('start'))">{{ c.start }}</button>
 				<button v-else-if="one.state !== 'removed'" type="button" @click="confirm('stop')">{{ c.stop }}</button>
 			</template>
-			<slot name="actions" />
+			<slot name="actions" :active="active" />
 		</template>
 		<Notice v-if="(one?.state === 'away' || blocked) && one?.error" :tone="one.state === 'away' ? 'critical' : 'warning'">
 			{{ sentence(plain(one.error)) }}
 			<template v-if="can('admin') && blocked" #actions><button type="button" @click="confirm('skip')">{{ c.skip }}</button></template>
 		</Notice>
-		<slot name="notices" />
+		<slot name="notices" :leftover="!active && !!one?.queue" />
 		<Segments v-model="tab" :label="name" :choices="tabs" tabs />
-		<slot v-if="tab === 'settings'" :active="!!one && one.state !== 'removed'" />
+		<slot v-if="tab === 'settings'" :active="active" />
 		<Card v-else-if="!one" flush><Empty icon="exchange" :text="data ? c.not_running : t.common.loading" /></Card>
 		<DeadLetters v-else-if="tab === 'dead_letters'" :kind="kind" :name="name" @changed="refresh" />
 		<template v-else>

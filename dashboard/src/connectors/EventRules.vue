@@ -1,36 +1,31 @@
 <script setup lang="ts">
 // The web hook's rules for one event: a switch, and one topic filter for each rule. The model has all settings of the web hook.
 import { computed, ref, watch } from 'vue'
-import { parseJson } from '../format'
 import { can } from '../login'
 import type { Values } from '../settings/entries'
 import { t } from '../texts'
-import { splitFilters } from '../topics/filters'
+import { mergeFilters, splitFilters } from '../topics/filters'
 import Field from '../ui/Field.vue'
+import { rulesOf, withRules } from './events'
 
 const { event } = defineProps<{ event: string }>()
 const values = defineModel<Values>({ required: true })
 
-const prefix = `web.hook.rule.${event}.`
-const isRule = (key: string) => key.replace('.message.deliver.', '.message.delivered.').startsWith(prefix)
-const rules = computed(() => Object.entries(values.value).flatMap(([key, text]) => (isRule(key) && text ? ((parseJson(text) ?? {}) as { action?: string; topic?: string }) : [])))
+const rules = computed(() => rulesOf(values.value, event))
 /** It is empty if any rule matches all topics. */
 const filters = computed(() => (rules.value.every(({ topic }) => topic) ? rules.value.map(({ topic }) => topic!) : []))
 
 const stored = filters.value
 const typed = ref(stored.join('\n'))
+const typedFilters = () => mergeFilters(splitFilters(typed.value, stored))
+const showFilters = () => (typed.value = filters.value.join('\n'))
 watch(filters, (now) => {
-	if (now.join('\n') !== splitFilters(typed.value, stored).join('\n')) typed.value = now.join('\n')
+	if (now.join('\n') !== typedFilters().join('\n')) showFilters()
 })
 
-/** Replaces the rules with one for each topic filter. An undefined filter matches all topics. */
-function setRules(topics: (string | undefined)[]) {
-	const action = rules.value[0]?.action ?? `on_${event.replace('.', '_')}`
-	const others = Object.entries(values.value).filter(([key]) => !isRule(key))
-	values.value = Object.fromEntries([...others, ...topics.map((topic, i) => [prefix + (i + 1), JSON.stringify({ action, topic })])])
-}
+const setRules = (topics: (string | undefined)[]) => (values.value = withRules(values.value, event, topics))
 function readTyped() {
-	const topics = splitFilters(typed.value, stored)
+	const topics = typedFilters()
 	setRules(topics.length ? topics : [undefined])
 }
 </script>
@@ -49,6 +44,7 @@ function readTyped() {
 			:aria-label="`${event}: ${t.queues.filter}`"
 			:placeholder="t.connectors.all_topics"
 			@input="readTyped"
+			@blur="showFilters"
 		></textarea>
 	</div>
 </template>

@@ -21,9 +21,22 @@ const r = t.rules
 const readonly = rule?.source === 'file'
 
 const example = 'SELECT\n  clientid,\n  payload.temp AS temp\nFROM "sensors/#"\nWHERE payload.temp > 20'
-const draft = reactive({ name: rule?.name ?? '', description: rule?.description ?? '', sql: rule?.sql ?? example, dialect: String(rule?.dialect ?? 5), enabled: String(rule?.enabled ?? true), dead_letters: String(rule?.dead_letters ?? false) })
+const draft = reactive({ name: rule?.name ?? '', description: rule?.description ?? '', sql: rule?.sql ?? example, dialect: String(rule?.dialect ?? 5), enabled: String(rule?.enabled ?? true) })
 const actions = ref(rule?.actions ?? [])
-const markSaved = useDraftOf(() => [draft, actions.value], [])
+
+// An option that the user has not touched is not sent, so that the node applies its default or keeps the stored value.
+const defaultLimit = 10000
+const letters = reactive<{ on?: boolean; limit?: string }>({})
+const keepsFailed = computed(() => letters.on ?? (rule ? !!rule.dead_letters : actions.value.some(({ type }) => type === 'sink')))
+const limit = computed(() => letters.limit ?? String(rule ? (rule.dead_letter_limit ?? 0) : defaultLimit))
+function letterOptions() {
+	if (letters.on === undefined && letters.limit === undefined) return {}
+	if (!keepsFailed.value) return { dead_letters: false }
+	if (!/^\d+$/.test(limit.value.trim())) throw new Error(r.limit_rule)
+	return { dead_letters: true, dead_letter_limit: Number(limit.value) }
+}
+
+const markSaved = useDraftOf(() => [draft, actions.value, letters], [])
 const trying = useTemplateRef('trying')
 
 const invalid = shallowRef<{ message: string; line?: number }>()
@@ -36,7 +49,7 @@ const nameError = computed(() => !rule && (/already exists/.test(error.value) ||
 const save = () =>
 	run(async () => {
 		if (!/^[\w.:-]+$/.test(draft.name)) throw new Error(t.common.name_rule)
-		const body = { ...draft, dialect: Number(draft.dialect), enabled: draft.enabled === 'true', dead_letters: draft.dead_letters === 'true', undefined_as_text: rule?.undefined_as_text, actions: actions.value }
+		const body = { ...draft, dialect: Number(draft.dialect), enabled: draft.enabled === 'true', ...letterOptions(), undefined_as_text: rule?.undefined_as_text, actions: actions.value }
 		try {
 			base = await unwrap(rule ? lacewing.PUT('/rules/{name}', { params: { path: { name: rule.name }, header: ifMatch(base) }, body }) : lacewing.POST('/rules', { body }))
 		} catch (fault) {
@@ -67,10 +80,13 @@ const save = () =>
 				<Notice v-if="invalid" tone="critical">{{ invalid.message }}</Notice>
 			</Card>
 			<Actions v-model="actions" :disabled="readonly" />
+			<Card>
+				<Field :model-value="String(keepsFailed)" :label="r.keep_failed" type="flag" :disabled="readonly" @update:model-value="letters.on = $event === 'true'" />
+				<Field v-if="keepsFailed" :model-value="limit" :label="r.letter_limit" :hint="r.letter_limit_about" :disabled="readonly" @update:model-value="letters.limit = $event" />
+			</Card>
 			<Notice v-if="error && !nameError" tone="critical">{{ error }}</Notice>
 			<div v-if="!readonly" class="bar">
 				<Field v-model="draft.enabled" :label="t.access.on" type="flag" />
-				<Field v-model="draft.dead_letters" :label="r.keep_failed" type="flag" />
 				<button class="primary end" :disabled="busy">{{ rule ? t.common.save : t.common.create }}</button>
 			</div>
 		</form>

@@ -16,6 +16,9 @@ export function intersect(a: string, b: string): string | undefined {
 	return shared.join('/')
 }
 
+/** Omits each filter that another one covers or repeats. */
+export const mergeFilters = (filters: string[]) => [...new Set(filters)].filter((one, _, all) => !all.some((other) => other !== one && intersect(other, one) === one))
+
 /** Reads a list of filters that are separated by line breaks or commas. A line that is a stored filter keeps its commas and spaces. */
 export const splitFilters = (text: string, stored: string[] = []) =>
 	text

@@ -30,7 +30,9 @@ const remove = (seen: Schemas['Bridge']) =>
 		text: t.connectors.delete_means,
 		action: t.common.delete,
 		danger: true,
-		async run() {
+		fields: { end: { label: t.connectors.end_session, type: 'flag', value: 'false' } },
+		async run({ end }) {
+			if (end === 'true') await unwrap(lacewing.POST('/connectors/{kind}/{name}/actions', { params: { path: { kind: 'bridge', name } }, body: { action: 'end_session' } }))
 			await unwrap(lacewing.DELETE('/bridges/{name}', { params: { ...params, header: ifMatch(seen) } }))
 			proceed(to('connectors'))
 			return t.access.deleted(name)

@@ -154,7 +154,9 @@ func (c *Conn) resumeCauses(s *Session) causes {
 // recheckResumed limits the session that c has resumed to the rights of c, which has not got its CONNACK.
 func (c *Conn) recheckResumed(b *Batch) {
 	if access := c.session.access.Load(); access != nil {
-		c.inheritAnswers(copyAnswers(&access.left)) // a will of the earlier connection may still need them
+		if !c.session.isOutdated(byClearedCache) { // an operator has said that those are wrong
+			c.inheritAnswers(copyAnswers(&access.left)) // a will of the earlier connection may still need them
+		}
 		access.left.Store(nil)
 	}
 	c.recheckOnDriver(b, true)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"strings"
 	"testing"
 	"time"
 
@@ -230,10 +231,14 @@ func TestResumeAsksTheBackendBeforeAnyDelivery(t *testing.T) {
 }
 
 func TestLastAnswersApplyOnlyToTheSameQuery(t *testing.T) {
-	for flat, isSame := range map[string]bool{"7": true, "12": false} {
-		t.Run("flat "+flat, func(t *testing.T) {
+	for name, isSame := range map[string]bool{"7": true, "12": false, "7 after a cleared cache": false} {
+		t.Run("flat "+name, func(t *testing.T) {
 			backendKinds(t, func(t *testing.T, x *resumeScene, backend *changingBackend) {
 				x.phone.giveUp()
+				flat, _, isCleared := strings.Cut(name, " ")
+				if isCleared {
+					x.nodes[x.home].e.RefreshAccess()
+				}
 				x.send("news")
 				backend.down.Store(true)
 				x.login(flat)

@@ -259,6 +259,10 @@ func TestZoneNamesItsAuthenticationPlugins(t *testing.T) {
 		testkit.Must(t, c.reload(step.settings))
 		c.wantLogins(step.want)
 	}
+	changed := request(t, c.Node, "PATCH /overrides", `{"set": {"zone.external.auth_plugins": "auth_jtw"}}`)
+	if got := fmt.Sprint(changed.header, changed.text); !strings.Contains(got, "names auth_jtw") {
+		t.Errorf("got %s, want a warning", got)
+	}
 	c.wantLog("names auth_usernam, which is no loaded authentication plugin")
 }
 

@@ -170,6 +170,13 @@ func (s *Service) warnOfEffects(ctx context.Context, p *plan) {
 		if strings.HasPrefix(strings.TrimSpace(p.Set[key]), config.FileScheme) {
 			admin.Warn(ctx, "%s is now that text and not the content of a file; only a node's own file, variables and flags can name a file", key)
 		}
+		if strings.HasSuffix(key, ".auth_plugins") {
+			for name := range strings.FieldsFuncSeq(p.Set[key], func(r rune) bool { return r == ',' || r == ' ' }) {
+				if set := s.cluster.Plugins; !set.IsActive(plugins.BareName(name)) || !set.Protects(name) {
+					admin.Warn(ctx, "%s names %s, which is no loaded authentication plugin, so it admits nobody", key, name)
+				}
+			}
+		}
 		if strings.HasSuffix(key, ".session_user_mismatch") && strings.EqualFold(strings.TrimSpace(p.Set[key]), "reject") {
 			admin.Warn(ctx, "a device whose session has no username is now rejected when it sends one; if devices have not yet connected "+
 				"with their new logins, set %s to auto, which protects only the sessions of verified users", key)

@@ -96,7 +96,7 @@ func checkClientsWithoutRows(a Access) (err error) {
 		if key := prefix + ".acl_nomatch"; a.Config.ConfinesClientsWithoutRows(prefix) && !a.isStated(key) {
 			err = errors.Join(err, fmt.Errorf("a client that has no access rules in the backend of %s may no longer use every topic, and MQTT 3 cannot "+
 				"tell it that a message was denied. If each client has rules or is a superuser, start the node once with --set %[2]s=auto; "+
-				"to restrict only the clients that have rules there, add %[2]s = deny to the configuration, or ignore if the backend has only deny rules", plugin, key))
+				"to leave the clients without rules there unrestricted, add %[2]s = deny to the configuration, or ignore if the backend has only deny rules", plugin, key))
 		}
 	}
 	return err
